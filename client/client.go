@@ -152,6 +152,7 @@ type Client struct {
 
 	registrar *registrar
 	lookups   *lookups
+	publisher *publisher
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -172,6 +173,7 @@ func New(cfg Config) (*Client, error) {
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.pool = newPool(c, cfg.Endpoints, discovery)
 	c.registrar, c.lookups = newRegistrar(c), &lookups{c: c, all: map[string]*lookup{}}
+	c.publisher = &publisher{c: c, lanes: map[laneKey]*lane{}}
 	return c, nil
 }
 
@@ -239,6 +241,12 @@ func (c *Client) readLarge(ctx context.Context, m wire.Method, req []byte) ([]by
 // taken effect.
 func (c *Client) write(ctx context.Context, m wire.Method, req []byte) ([]byte, error) {
 	t := trial{c: c, r: wire.Request{Method: m, Payload: req}, write: true}
+	return t.runInSession(ctx)
+}
+
+// runInSession is run with a request id, by which the servers know a repetition.
+func (t *trial) runInSession(ctx context.Context) ([]byte, error) {
+	c := t.c
 	if c.cfg.FailFast {
 		return t.run(ctx)
 	}

@@ -45,14 +45,14 @@ func NewMessageOf(key string, content []byte) NewMessage {
 }
 
 // Publish stores messages for the queues that are bound to the topic: all or none. Their ids
-// come back in the same order.
+// come back in the same order. Goroutines that publish to a topic at the same time share requests.
 func (m MQ) Publish(ctx context.Context, topic string, messages ...NewMessage) (Published, error) {
 	return m.Send(ctx, Publication{Topic: topic, Messages: messages})
 }
 
 // Send is Publish with a delay, a time or a publish group.
 func (m MQ) Send(ctx context.Context, p Publication) (Published, error) {
-	return value(Call(ctx, m.c, &api.Publish, &p))
+	return m.c.publisher.publish(ctx, &p)
 }
 
 // Cancel cancels a delayed message. That it was delivered already is not_found.

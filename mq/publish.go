@@ -163,12 +163,16 @@ func shownPublished(data []byte, messages int) (*api.Published, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &api.Published{IDs: make([]string, messages), Unrouted: stored.Unrouted, Duplicates: len(stored.Twice), Revision: stored.Revision}
+	p := &api.Published{IDs: make([]string, messages), Unrouted: uint64(len(stored.Unrouted)), Duplicates: len(stored.Twice), Revision: stored.Revision}
 	for i := range p.IDs {
 		p.IDs[i] = formatID(table.ID{Revision: stored.Revision, Place: uint32(i)})
 	}
 	for _, repeat := range stored.Twice {
 		p.IDs[repeat.Place] = formatID(repeat.As)
+		p.DuplicatesAt = append(p.DuplicatesAt, int(repeat.Place))
+	}
+	for _, place := range stored.Unrouted {
+		p.UnroutedAt = append(p.UnroutedAt, int(place))
 	}
 	return p, nil
 }
@@ -212,7 +216,8 @@ func (s *Service) Cancel(ctx context.Context, r *api.CancelRequest) (*api.Moved,
 
 // An id is the store revision of the publish and the place in it, such as 1234-0.
 func formatID(id table.ID) string {
-	return strconv.FormatUint(id.Revision, 10) + "-" + strconv.FormatUint(uint64(id.Place), 10)
+	b := strconv.AppendUint(make([]byte, 0, 32), id.Revision, 10)
+	return string(strconv.AppendUint(append(b, '-'), uint64(id.Place), 10))
 }
 
 func parseIDs(texts []string, most int) ([]table.ID, error) {

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"slices"
 	"time"
 
 	"nekoq/services/errs"
@@ -18,8 +19,25 @@ func readError(r *record.Reader, what string) error {
 	return nil
 }
 
+// Size is about the bytes of the binary form.
+func (r *PublishRequest) Size() int {
+	size := 24 + len(r.Topic) + len(r.Producer)
+	for i := range r.Messages {
+		m := &r.Messages[i]
+		size += 16 + len(m.Key) + len(m.ID) + len(m.ReplyTo) + len(m.Data)
+		if m.Text != nil {
+			size += len(*m.Text)
+		}
+		for _, h := range m.Headers {
+			size += 4 + len(h.Name) + len(h.Value)
+		}
+	}
+	return size
+}
+
 // Append implements the binary form.
 func (r *PublishRequest) Append(b []byte) []byte {
+	b = slices.Grow(b, r.Size())
 	b = record.AppendBytes(record.AppendBytes(b, r.Topic), r.Producer)
 	b = record.AppendUints(b, uint64(r.Delay), timeNumber(r.At), uint64(len(r.Messages)))
 	for i := range r.Messages {
@@ -54,7 +72,7 @@ func (p *Published) Append(b []byte) []byte {
 	for _, id := range p.IDs {
 		b = record.AppendBytes(b, id)
 	}
-	return b
+	return appendPlaces(appendPlaces(b, p.UnroutedAt), p.DuplicatesAt)
 }
 
 // Decode implements the binary form.
@@ -65,7 +83,23 @@ func (p *Published) Decode(b []byte) error {
 	for i := range p.IDs {
 		p.IDs[i] = string(d.Bytes())
 	}
+	p.UnroutedAt, p.DuplicatesAt = readPlaces(&d), readPlaces(&d)
 	return readError(&d, "answer to a publish")
+}
+
+func appendPlaces(b []byte, places []int) []byte {
+	b = record.AppendUints(b, uint64(len(places)))
+	for _, place := range places {
+		b = record.AppendUints(b, uint64(place))
+	}
+	return b
+}
+
+func readPlaces(d *record.Reader) (places []int) {
+	for range d.CountOf(1) {
+		places = append(places, int(d.Uint()))
+	}
+	return places
 }
 
 // Append implements the binary form.

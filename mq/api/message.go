@@ -118,6 +118,29 @@ type Published struct {
 	Unrouted   uint64   `json:"unrouted,omitempty" doc:"Messages that no queue got."`
 	Duplicates int      `json:"duplicates,omitempty" doc:"Messages that were published before."`
 	Revision   uint64   `json:"revision" doc:"Store revision of the publish."`
+
+	UnroutedAt   []int `json:"unrouted_at,omitempty" doc:"Which messages no queue got, counted from 0."`
+	DuplicatesAt []int `json:"duplicates_at,omitempty" doc:"Which messages were published before, counted from 0."`
+}
+
+// Part gives the answer for count messages from the place first on, as if they had come alone.
+func (p *Published) Part(first, count int) Published {
+	end := first + count
+	within := func(places []int) (own []int) {
+		for _, place := range places {
+			if place >= first && place < end {
+				own = append(own, place-first)
+			}
+		}
+		return own
+	}
+
+	part := Published{Revision: p.Revision, UnroutedAt: within(p.UnroutedAt), DuplicatesAt: within(p.DuplicatesAt)}
+	part.Unrouted, part.Duplicates = uint64(len(part.UnroutedAt)), len(part.DuplicatesAt)
+	if end <= len(p.IDs) { // messages that are not stored have none
+		part.IDs = p.IDs[first:end:end]
+	}
+	return part
 }
 
 // TakeRequest takes messages.

@@ -144,7 +144,7 @@ func (d *Door) Append(ctx context.Context, topic string, messages []api.NewMessa
 		case ack := <-w.Ok():
 			out.IDs[i] = strconv.FormatUint(ack.Sequence, 10)
 			if ack.Duplicate {
-				out.Duplicates++
+				out.Duplicates, out.DuplicatesAt = out.Duplicates+1, append(out.DuplicatesAt, i)
 			}
 		case err := <-w.Err():
 			return nil, appendError(i, err)

@@ -27,7 +27,7 @@ func ReadMissed(r state.Reader, topic uint64) (Missed, error) {
 
 // noteMissed counts the messages that no queue gets: they leave no other trace.
 func (p *publishing) noteMissed() {
-	if p.result.Unrouted == 0 {
+	if len(p.result.Unrouted) == 0 {
 		return
 	}
 	missed, err := ReadMissed(p.tx, p.topic.Number)
@@ -35,7 +35,7 @@ func (p *publishing) noteMissed() {
 		panic(err) // a damaged row; the state stops the node
 	}
 
-	missed.Messages += p.result.Unrouted
+	missed.Messages += uint64(len(p.result.Unrouted))
 	missed.Time = p.wall
 	for i := range p.messages {
 		if m := &p.messages[i]; len(m.targets) == 0 {

@@ -51,7 +51,7 @@ func decodePublish(b []byte) (p Publish, err error) {
 // at the revision.
 type Published struct {
 	Revision uint64
-	Unrouted uint64 // messages that no queue got
+	Unrouted []uint64 // places of the messages that no queue got
 	// Twice has what was published before under the same id, by its place here.
 	Twice []Repeat
 }
@@ -65,7 +65,7 @@ type Repeat struct {
 // Fields is the stored form.
 func (p *Published) Fields(c *record.Codec) {
 	c.Uint(&p.Revision)
-	c.Uint(&p.Unrouted)
+	record.List(c, &p.Unrouted, (*record.Codec).Uint)
 	record.List(c, &p.Twice, func(c *record.Codec, r *Repeat) {
 		c.Uint(&r.Place)
 		r.As.Fields(c)
@@ -95,6 +95,10 @@ type publishing struct {
 	ids      map[string]ID // of messages that have one; nil while none has
 	counts   counts
 	result   Published
+
+	all         *Topology
+	lastQueues  []string
+	lastTargets []target
 }
 
 // routed is a message with the groups that get it.
@@ -115,7 +119,8 @@ type target struct {
 // planPublish judges the bindings of all messages and the limits of the queues that they
 // reach.
 func planPublish(tx *state.Tx, cmd *command.Command, p *Publish) (*publishing, error) {
-	t, ok := topology(tx).GetTopic(p.Topic)
+	all := topology(tx)
+	t, ok := all.GetTopic(p.Topic)
 	if !ok {
 		return nil, missing("topic", p.Topic)
 	}
@@ -128,7 +133,7 @@ func planPublish(tx *state.Tx, cmd *command.Command, p *Publish) (*publishing, e
 	}
 
 	plan := &publishing{
-		tx: tx, wall: uint64(cmd.Time) / 1e6, topic: t, name: p.Topic,
+		tx: tx, all: all, wall: uint64(cmd.Time) / 1e6, topic: t, name: p.Topic,
 		messages: make([]routed, 0, len(p.Messages)), result: Published{Revision: tx.Next()},
 	}
 	if due := max(p.At, plan.wall+p.After); p.At+p.After > 0 && due > plan.wall {
@@ -176,22 +181,34 @@ func (t *Topic) CheckProducer(name, producer string) error {
 
 // route finds the groups that get a message, over the alternates of its topic if nobody does.
 func (p *publishing) route(m *routed) {
-	all := topology(p.tx)
-	for topic := p.name; topic != "" && len(m.targets) == 0; {
-		m.topic = topic
-		for _, name := range all.Route(topic, m.message.Key, m.message.header) {
-			queue, _ := all.GetQueue(name)
-			for _, g := range all.groupsOf(name) {
-				m.targets = append(m.targets, target{group: g.Number, ttl: queue.TTL, queue: &queue})
-			}
+	for topic := p.name; topic != ""; {
+		m.topic, m.targets = topic, p.findTargets(p.all.Route(topic, m.message.Key, m.message.header))
+		if len(m.targets) > 0 {
+			return
 		}
-		next, _ := all.GetTopic(topic)
+		next, _ := p.all.GetTopic(topic)
 		topic = next.Alternate
 	}
-	if len(m.targets) == 0 {
-		m.topic = p.name
-		p.result.Unrouted++
+
+	m.topic = p.name
+	p.result.Unrouted = append(p.result.Unrouted, uint64(m.id.Place))
+}
+
+// findTargets gives the groups of queues. Most messages reach the same ones as the message before.
+func (p *publishing) findTargets(queues []string) []target {
+	if slices.Equal(queues, p.lastQueues) {
+		return p.lastTargets
 	}
+
+	var targets []target
+	for _, name := range queues {
+		queue, _ := p.all.GetQueue(name)
+		for _, g := range p.all.groupsOf(name) {
+			targets = append(targets, target{group: g.Number, ttl: queue.TTL, queue: &queue})
+		}
+	}
+	p.lastQueues, p.lastTargets = queues, targets
+	return targets
 }
 
 // admit counts a message toward the limits of its queues.

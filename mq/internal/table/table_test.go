@@ -170,7 +170,7 @@ func TestLifeOfAMessage(t *testing.T) {
 	}
 	published, err := record.Decode[Published](results[5].Data)
 	require.NoError(t, err)
-	require.EqualValues(t, 1, published.Unrouted)
+	require.Len(t, published.Unrouted, 1)
 
 	first, second, again := taken(6), taken(7), taken(len(results)-1)
 	require.Len(t, first.Slots, 1, "one copy, though two bindings match")

@@ -18,6 +18,9 @@ type walFiles struct{ *walfs.FS }
 // millisecond longer every hundred entries or so.
 const zeroStep = 512 << 10
 
+// largeWrite is the size from which zeros cost more than they save: all is written twice.
+const largeWrite = 64 << 10
+
 var zeros [zeroStep]byte
 
 // Create implements types.VFS.
@@ -68,7 +71,7 @@ func (f *walFile) WriteAt(p []byte, at int64) (int, error) {
 	if end := at + int64(n); err == nil && end > f.written {
 		f.written = end
 		to := min((end/zeroStep+1)*zeroStep, f.size)
-		if to > end {
+		if to > end && n < largeWrite {
 			// Only a help: if it fails, the next write tries again.
 			if _, err := f.WritableFile.WriteAt(zeros[:to-end], end); err == nil {
 				f.written = to

@@ -82,7 +82,7 @@ func (s *nekoqSide) publish(ctx context.Context, data []byte, n int) error {
 	for i := range r.Messages {
 		r.Messages[i] = api.NewMessage{Key: "created", Content: api.Content{Data: data}}
 	}
-	_, err := client.Call(ctx, s.c, &api.Publish, r)
+	_, err := s.c.MQ().Send(ctx, *r)
 	return err
 }
 

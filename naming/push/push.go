@@ -19,6 +19,7 @@ import (
 
 	"nekoq/naming/api"
 	"nekoq/services/auth"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 )
 
@@ -189,13 +190,13 @@ func (x *Door) mayRead(from netip.AddrPort, m request) error {
 
 // push sends lists to those who do not have the present one.
 func (x *Door) push() {
-	ticker := time.NewTicker(min(x.cfg.Interval/4, 250*time.Millisecond))
+	ticker := clock.System().NewTicker(min(x.cfg.Interval/4, 250*time.Millisecond))
 	defer ticker.Stop()
 	for {
 		select {
 		case <-x.ctx.Done():
 			return
-		case now := <-ticker.C:
+		case now := <-ticker.C():
 			for _, l := range x.due(now) {
 				for _, part := range split(l.list) {
 					x.send(l.to, part)

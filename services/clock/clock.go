@@ -11,6 +11,7 @@ import "time"
 type Clock interface {
 	Now() time.Time
 	// NewTimer and NewTicker work as in package time; d must be positive for a ticker.
+	// A ticker must be stopped. Its first tick may come up to 100 ms later than d.
 	NewTimer(d time.Duration) Timer
 	NewTicker(d time.Duration) Ticker
 }
@@ -33,9 +34,17 @@ func System() Clock { return system{} }
 
 type system struct{}
 
-func (system) Now() time.Time                   { return time.Now() }
-func (system) NewTimer(d time.Duration) Timer   { return sysTimer{time.NewTimer(d)} }
-func (system) NewTicker(d time.Duration) Ticker { return sysTicker{time.NewTicker(d)} }
+func (system) Now() time.Time                 { return time.Now() }
+func (system) NewTimer(d time.Duration) Timer { return sysTimer{time.NewTimer(d)} }
+
+func (system) NewTicker(d time.Duration) Ticker {
+	for _, beat := range beats {
+		if d > 0 && d%beat == 0 {
+			return newBeatTicker(d, beat)
+		}
+	}
+	return sysTicker{time.NewTicker(d)}
+}
 
 type sysTimer struct{ t *time.Timer }
 

@@ -192,10 +192,10 @@ func (b *binding) read(c *gin.Context) (any, error) {
 func (b *binding) readParams(c *gin.Context, into reflect.Value) (wrong []error, err error) {
 	for i := range b.params {
 		p := &b.params[i]
-		text, given := "", true
+		text, given := "", p.path
 		if p.path {
 			text = Param(c, p.name)
-		} else {
+		} else if c.Request.URL.RawQuery != "" {
 			text, given = c.GetQuery(p.name)
 		}
 

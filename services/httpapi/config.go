@@ -61,7 +61,7 @@ func DefaultConfig() Config {
 		AccessLog:             AccessLogErrors,
 		SlowRequest:           time.Second,
 		Gzip:                  true,
-		GzipMinBytes:          1024,
+		GzipMinBytes:          8 << 10,
 	}
 }
 

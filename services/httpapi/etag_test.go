@@ -110,7 +110,7 @@ func (versionOut) Version() string { return "17" }
 // routes, to HEAD too, and for the tags of compressed answers.
 func TestNotModified(t *testing.T) {
 	s := newServer(t, testConfig(), Deps{})
-	text := strings.Repeat("text ", 1000)
+	text := strings.Repeat("text ", 2000)
 	raw(s, "GET", "/raw", func(c *gin.Context) {
 		switch known, err := NotModified(c.Request.Context(), "17"); {
 		case err != nil:

@@ -274,7 +274,7 @@ func TestRequestContext(t *testing.T) {
 
 func TestGzip(t *testing.T) {
 	s := newServer(t, testConfig(), Deps{})
-	long := strings.Repeat("text ", 1000)
+	long := strings.Repeat("text ", 2000)
 	raw(s, "GET", "/long", func(c *gin.Context) { c.String(200, long) })
 	raw(s, "GET", "/short", func(c *gin.Context) { c.String(200, "short") })
 	raw(s, "GET", "/bytes", func(c *gin.Context) { c.Data(200, "application/octet-stream", []byte(long)) })

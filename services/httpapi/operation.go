@@ -107,6 +107,11 @@ func (m *mountable) orStream(stream *mountable) {
 	call := m.handler
 	ofCall, ofStream := m.paramsBeside(stream), stream.paramsBeside(m)
 	m.handler = func(c *gin.Context) {
+		if c.Request.URL.RawQuery == "" && !WantsStream(c) {
+			call(c)
+			return
+		}
+
 		handler, others, rule := call, ofStream, "no %s without wait or Accept: text/event-stream"
 		if WantsStream(c) || isWaiting(c) {
 			handler, others, rule = stream.handler, ofCall, "no %s together with wait or Accept: text/event-stream"
@@ -153,8 +158,11 @@ func (m *mountable) paramsBeside(other *mountable) (names []string) {
 // duration is refused by the stream.
 func isWaiting(c *gin.Context) bool {
 	v, given := c.GetQuery("wait")
+	if !given {
+		return false
+	}
 	d, err := time.ParseDuration(v)
-	return given && (err != nil || d != 0)
+	return err != nil || d != 0
 }
 
 func hasParam(doc *huma.Operation, p *huma.Param) bool {

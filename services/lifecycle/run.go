@@ -229,18 +229,23 @@ func (g *Graph) watchFailed(u *unit) {
 	}
 }
 
-// pollReady keeps the states started and ready up to date.
+// pollReady keeps the states started and ready up to date. While all is ready, it sleeps through the
+// rounds in which there is nothing to ask.
 func (g *Graph) pollReady() {
-	ticker := time.NewTicker(g.opts.ReadyInterval)
-	defer ticker.Stop()
-	for round := 0; ; round++ {
+	for round := 0; ; {
+		rounds := readyEvery - round%readyEvery
 		for _, u := range g.units {
 			if g.stateOf(u) == StateStarted || round%readyEvery == 0 {
 				_, _ = g.poll(g.background, u)
 			}
+			if g.stateOf(u) == StateStarted {
+				rounds = 1
+			}
 		}
+
 		select {
-		case <-ticker.C:
+		case <-time.After(time.Duration(rounds) * g.opts.ReadyInterval):
+			round += rounds
 		case <-g.background.Done():
 			return
 		}

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 )
 
@@ -53,11 +54,11 @@ func (d *diskGuard) measure() {
 }
 
 func (d *diskGuard) run(interval time.Duration, stop <-chan struct{}) {
-	t := time.NewTicker(interval)
+	t := clock.System().NewTicker(interval)
 	defer t.Stop()
 	for {
 		select {
-		case <-t.C:
+		case <-t.C():
 			d.measure()
 		case <-stop:
 			return

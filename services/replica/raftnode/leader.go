@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"nekoq/services/clock"
 )
 
 // leaderView is who leads, as this node knows it, and whether this node serves as
@@ -88,11 +90,11 @@ func (v *leaderView) setServing(term uint64) {
 
 // leaderPoll is how often the leader is read from raft beside its observations,
 // which it drops when nobody takes them at once.
-const leaderPoll = 50 * time.Millisecond
+const leaderPoll = 100 * time.Millisecond
 
 // runObserve keeps leaderView up to date.
 func (n *Node) runObserve(r *raft.Raft, seen <-chan raft.Observation) {
-	t := time.NewTicker(leaderPoll)
+	t := clock.System().NewTicker(leaderPoll)
 	defer t.Stop()
 	for {
 		_, id := r.LeaderWithID()
@@ -100,7 +102,7 @@ func (n *Node) runObserve(r *raft.Raft, seen <-chan raft.Observation) {
 
 		select {
 		case <-seen:
-		case <-t.C:
+		case <-t.C():
 		case <-n.life.Done():
 			n.leader.setLeader("", r.CurrentTerm())
 			return

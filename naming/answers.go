@@ -111,7 +111,7 @@ func (s *Service) makeAnswer(n *registry.Name, k *answers, chosen *chooser, old 
 	a.index = s.indexOf(newest, a.hash, old)
 	out.Index = a.index
 	out.Keep(encoded)
-	a.out, a.size = out, int64(len(encoded))*3
+	a.out, a.size = out, int64(len(encoded))*4
 	return a
 }
 

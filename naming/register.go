@@ -34,12 +34,12 @@ func (s *Service) Register(ctx context.Context, r *api.RegisterRequest) (*api.Re
 	list := make([]registry.Registering, len(r.Instances))
 	persistent := 0
 	for i := range r.Instances {
-		at := ""
-		if len(r.Instances) > 1 {
-			at = "instances[" + itoa(i) + "]."
-		}
 		var err error
-		if list[i], err = c.complete(at, &r.Instances[i]); err != nil {
+		list[i], err = c.complete("", &r.Instances[i])
+		if err != nil && len(r.Instances) > 1 { // only a refusal pays for naming its instance
+			list[i], err = c.complete("instances["+itoa(i)+"].", &r.Instances[i])
+		}
+		if err != nil {
 			return nil, err
 		}
 		if list[i].Spec.Persistent {
@@ -49,8 +49,9 @@ func (s *Service) Register(ctx context.Context, r *api.RegisterRequest) (*api.Re
 
 	out := &api.Registered{Instances: make([]api.RegisteredInstance, len(list)), Interval: operation.Duration(s.interval(list[0].Times))}
 	for i, x := range list {
-		out.Instances[i] = api.RegisteredInstance{
-			Service: x.Service, Area: x.Area, ID: x.Spec.ID, Client: cmp.Or(r.Client, registry.OwnClient(x.Area, x.Service, x.Spec.ID)),
+		out.Instances[i] = api.RegisteredInstance{Service: x.Service, Area: x.Area, ID: x.Spec.ID, Client: r.Client}
+		if r.Client == "" {
+			out.Instances[i].Client = registry.OwnClient(x.Area, x.Service, x.Spec.ID)
 		}
 	}
 	switch persistent {

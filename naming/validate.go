@@ -172,10 +172,16 @@ func (c *completer) checkRest(at string, in *api.InstanceSpec) error {
 	if len(in.Tags) > api.MaxTags {
 		return errs.Invalid(at+"tags", len(in.Tags), "up to 64 tags")
 	}
-	for _, text := range slices.Concat(in.Tags, []string{in.Version + " ", in.Zone + " "}) {
-		if text == "" || len(text) > api.MaxTag+1 || !utf8.ValidString(text) {
-			return errs.Invalid(at+"tags", text, "tags, version and zone of up to 255 bytes of text; no empty tag")
+	for _, tag := range in.Tags {
+		if tag == "" || !isShortText(tag) {
+			return errs.Invalid(at+"tags", tag, "1 to 255 bytes of text")
 		}
+	}
+	if !isShortText(in.Version) {
+		return errs.Invalid(at+"version", in.Version, "up to 255 bytes of text")
+	}
+	if !isShortText(in.Zone) {
+		return errs.Invalid(at+"zone", in.Zone, "up to 255 bytes of text")
 	}
 
 	size := 0
@@ -195,6 +201,8 @@ func (c *completer) checkRest(at string, in *api.InstanceSpec) error {
 	}
 	return nil
 }
+
+func isShortText(text string) bool { return len(text) <= api.MaxTag && utf8.ValidString(text) }
 
 func isWeight(w float64) bool { return w >= 0 && w <= api.MaxWeight && !math.IsNaN(w) }
 

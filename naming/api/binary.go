@@ -2,17 +2,23 @@ package api
 
 import (
 	"encoding/json"
+	"slices"
 
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/record"
 )
 
-// Registrations come by the hundred thousand, so they have a binary form on the native door. New
-// members go to the end of Fields, under Codec.More.
+// Registrations and lists come by the hundred thousand, so they have a binary form on the native door.
+// New members go to the end of Fields, under Codec.More.
+
+// usualBytes is enough for most instances.
+const usualBytes = 256
 
 // Append is the form on the native door.
-func (r *RegisterRequest) Append(b []byte) []byte { return record.Append(b, r) }
+func (r *RegisterRequest) Append(b []byte) []byte {
+	return record.Append(slices.Grow(b, usualBytes*len(r.Instances)), r)
+}
 
 // Decode reads what Append wrote.
 func (r *RegisterRequest) Decode(b []byte) error {
@@ -32,6 +38,10 @@ func (r *RegisterRequest) Fields(c *record.Codec) {
 func (r *Registration) Fields(c *record.Codec) {
 	c.String(&r.Service)
 	c.String(&r.Area)
+	specFields(c, &r.InstanceSpec)
+}
+
+func specFields(c *record.Codec, r *InstanceSpec) {
 	c.String(&r.ID)
 	record.List(c, &r.Addresses, (*record.Codec).String)
 	record.Int(c, &r.Port)
@@ -47,23 +57,25 @@ func (r *Registration) Fields(c *record.Codec) {
 	c.String(&r.Data)
 	c.Bool(&r.Disabled)
 	c.Bool(&r.Persistent)
-	asJSON(c, &r.Checks)
+	asJSON(c, &r.Checks, len(r.Checks) > 0)
 }
 
 // asJSON is for what is rare and has many members.
-func asJSON(c *record.Codec, checks *[]Check) {
+func asJSON(c *record.Codec, v any, isSet bool) {
 	var text []byte
-	if c.Writing() && len(*checks) > 0 {
-		text, _ = json.Marshal(*checks) // plain values
+	if c.Writing() && isSet {
+		text, _ = json.Marshal(v) // plain values
 	}
 	c.Bytes(&text)
-	if !c.Writing() && len(text) > 0 && json.Unmarshal(text, checks) != nil {
-		c.Fail("the checks are no JSON")
+	if !c.Writing() && len(text) > 0 && json.Unmarshal(text, v) != nil {
+		c.Fail("a part is no JSON")
 	}
 }
 
 // Append is the form on the native door.
-func (r *Registered) Append(b []byte) []byte { return record.Append(b, r) }
+func (r *Registered) Append(b []byte) []byte {
+	return record.Append(slices.Grow(b, usualBytes/2*len(r.Instances)), r)
+}
 
 // Decode reads what Append wrote.
 func (r *Registered) Decode(b []byte) error { return decode(b, r, record.Decode[Registered]) }
@@ -80,6 +92,45 @@ func (r *Registered) Fields(c *record.Codec) {
 	interval := int64(r.Interval)
 	c.Int(&interval)
 	r.Interval = operation.Duration(interval)
+}
+
+// Append is the form on the native door.
+func (a *Instances) Append(b []byte) []byte {
+	if a.keptBinary != nil {
+		return append(b, a.keptBinary...)
+	}
+	return record.Append(b, a)
+}
+
+// Decode reads what Append wrote.
+func (a *Instances) Decode(b []byte) error { return decode(b, a, record.Decode[Instances]) }
+
+// Fields are the members that travel.
+func (a *Instances) Fields(c *record.Codec) {
+	c.String(&a.Service)
+	c.String(&a.Area)
+	c.Uint(&a.Index)
+	c.Bool(&a.Protected)
+	record.List(c, &a.Instances, instanceFields)
+	if !c.Writing() && a.Instances == nil {
+		a.Instances = []Instance{} // as over HTTP
+	}
+}
+
+func instanceFields(c *record.Codec, x *Instance) {
+	for _, text := range [...]*string{&x.Service, &x.Area, &x.Status, &x.Reason, &x.Client, &x.Node, &x.Token} {
+		c.String(text)
+	}
+	specFields(c, &x.InstanceSpec)
+	c.Time(&x.Registered)
+	c.Bool(&x.Draining)
+
+	// New members of an instance go here, where older clients pass over them.
+	rare := struct {
+		Results *[]CheckResult `json:"results"`
+		Edited  **Edit         `json:"edited"`
+	}{&x.Results, &x.Edited}
+	asJSON(c, &rare, len(x.Results) > 0 || x.Edited != nil)
 }
 
 func decode[T any](b []byte, to *T, read func(b []byte) (T, error)) error {

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"reflect"
 	"testing"
 	"time"
 
@@ -31,6 +32,16 @@ func TestBinaryForms(t *testing.T) {
 	require.Equal(t, answer, got)
 
 	list := Instances{Service: "web", Area: "default", Index: 1 << 60, Protected: true, Instances: []Instance{{Service: "web", InstanceSpec: InstanceSpec{ID: `<"a&b">`}}}}
+	whole := Instance{
+		Service: "db", Area: "eu", InstanceSpec: in.Instances[1].InstanceSpec, Status: Warning, Reason: "r", Results: []CheckResult{{Status: Warning}},
+		Client: "p", Node: "n1", Registered: time.Unix(7, 8).UTC(), Draining: true, Edited: &Edit{Actor: "me"}, Token: "t",
+	}
+	for _, v := range []any{whole, whole.InstanceSpec} {
+		for field, value := range reflect.ValueOf(v).Fields() {
+			require.False(t, value.IsZero(), "the member %s has to travel too: set it here", field.Name)
+		}
+	}
+	list.Instances = append(list.Instances, whole)
 	plain := list.Append(nil)
 	var again Instances
 	require.NoError(t, again.Decode(plain))

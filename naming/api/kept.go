@@ -3,9 +3,11 @@ package api
 import (
 	"encoding/json"
 	"strconv"
+
+	"nekoq/services/record"
 )
 
-// Keep gives the answer its encoded form: instances is its list as JSON. Whoever answers with it
+// Keep gives the answer its encoded forms: instances is its list as JSON. Whoever answers with it
 // copies the bytes.
 func (a *Instances) Keep(instances []byte) {
 	b := make([]byte, 0, len(instances)+len(a.Service)+len(a.Area)+96)
@@ -20,26 +22,19 @@ func (a *Instances) Keep(instances []byte) {
 	if a.Protected {
 		b = append(b, `,"protected":true`...)
 	}
-	a.kept = append(b, '}')
+	a.kept, a.keptBinary = append(b, '}'), record.Encode(a)
 }
 
 // KeptJSON is the encoded form, nil where there is none.
 func (a *Instances) KeptJSON() []byte { return a.kept }
 
-// Append is the form on the native door.
-func (a *Instances) Append(b []byte) []byte {
+// JSON gives the answer as it is over HTTP. The bytes must not be changed.
+func (a *Instances) JSON() []byte {
 	if a.kept != nil {
-		return append(b, a.kept...)
+		return a.kept
 	}
-	type plain Instances
-	out, _ := json.Marshal((*plain)(a)) // of texts, numbers and times
-	return append(b, out...)
-}
-
-// Decode reads what Append wrote.
-func (a *Instances) Decode(b []byte) error {
-	type plain Instances
-	return json.Unmarshal(b, (*plain)(a))
+	out, _ := json.Marshal(a) // of texts, numbers and times
+	return out
 }
 
 // Event lets a browser that reconnects go on where it was.

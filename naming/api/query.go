@@ -49,7 +49,7 @@ type Instances struct {
 	Instances []Instance `json:"instances" doc:"In the order of their ids; with a zone, its own first."`
 	Protected bool       `json:"protected,omitempty" doc:"Too few instances are healthy, so this is the last good list, for 5 minutes at most: the service's protection threshold."`
 
-	kept []byte // see Keep
+	kept, keptBinary []byte // see Keep
 }
 
 // WatchRequest follows the instances of a service.

@@ -52,7 +52,7 @@ const partBytes = 1000
 
 // split makes the messages of a list.
 func split(list *api.Instances) (out []message) {
-	whole := list.Append(nil)
+	whole := list.JSON()
 	sum := crc32.ChecksumIEEE(whole)
 	for rest := whole; len(rest) > 0; {
 		// Quotes take two bytes in a text: what matters is the length after that.

@@ -2,7 +2,6 @@ package record
 
 import (
 	"encoding/binary"
-	"maps"
 	"math"
 	"reflect"
 	"slices"
@@ -188,7 +187,7 @@ func List[T any](c *Codec, v *[]T, element func(c *Codec, v *T)) {
 
 // Map is a map with text as keys, stored in their order. An empty one is nil after reading.
 func Map[V any](c *Codec, v *map[string]V, value func(c *Codec, v *V)) {
-	keys := slices.Sorted(maps.Keys(*v))
+	keys := SortedKeys(make([]string, 0, len(*v)), *v)
 	List(c, &keys, (*Codec).String)
 	if !c.writing {
 		*v = nil
@@ -197,16 +196,27 @@ func Map[V any](c *Codec, v *map[string]V, value func(c *Codec, v *V)) {
 		}
 	}
 
+	var x V // one for all, since it is on the heap
 	for i, k := range keys {
 		if i > 0 && k <= keys[i-1] {
 			c.Fail("the keys of a map are out of order")
 		}
-		x := (*v)[k]
+		x = (*v)[k]
 		value(c, &x)
 		if !c.writing {
 			(*v)[k] = x
 		}
 	}
+}
+
+// SortedKeys gives the keys of m in order, in the memory of buf where they fit.
+func SortedKeys[V any](buf []string, m map[string]V) []string {
+	keys := buf[:0]
+	for k := range m {
+		keys = append(keys, k)
+	}
+	slices.Sort(keys)
+	return keys
 }
 
 // Optional is a value that may be missing, which nil stands for.

@@ -5,7 +5,6 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"math"
-	"slices"
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
@@ -88,12 +87,21 @@ func (r *Registry) compare(a, b *entry) int {
 
 // seek gives where an instance stands or would stand.
 func (s *set) seek(id string, k kind) (int, bool) {
-	return slices.BinarySearchFunc(s.entries, id, func(e entry, id string) int {
-		if c := strings.Compare(e.id(), id); c != 0 {
-			return c
+	low, high := 0, len(s.entries)
+
+	// The last one is asked first, since copies come in the order of ids.
+	for i := high - 1; low < high; i = (low + high) / 2 {
+		e := &s.entries[i]
+		switch order := cmp.Or(strings.Compare(e.id(), id), cmp.Compare(e.kind, k)); {
+		case order == 0:
+			return i, true
+		case order < 0:
+			low = i + 1
+		default:
+			high = i
 		}
-		return cmp.Compare(e.kind, k)
-	})
+	}
+	return low, false
 }
 
 // keyHash names an instance over nodes.

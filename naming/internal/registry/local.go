@@ -52,7 +52,7 @@ func (r *Registry) register(client string, x *Registering, texts *encoded) Versi
 		slot = r.open(client)
 	}
 	r.hear(slot)
-	e := entry{rec: string(texts.rec), clock: r.tick(), part: r.parts.number(string(texts.head)), slot: slot}
+	e := entry{rec: texts.rec, clock: r.tick(), part: r.parts.number(texts.head), slot: slot}
 	if alive {
 		r.oust(&s.entries[i], client)
 	}
@@ -71,7 +71,7 @@ func (r *Registry) isSame(e *entry, client string, x *Registering) bool {
 		return false
 	}
 	again := encode(x.Spec, have.node, x.Times, have.shares)
-	return string(again.head) == text && string(again.rec) == e.rec
+	return again.head == text && again.rec == e.rec
 }
 
 // hear notes that a client lives, and ends the silence of its instances.

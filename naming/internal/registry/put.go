@@ -56,7 +56,7 @@ func (r *Registry) put(s *set, i int, found bool, e entry, from source) {
 	} else {
 		s.entries = slices.Insert(s.entries, i, e)
 	}
-	r.ring.add(change{set: s.number, from: from.node, kind: e.kind, id: e.id()})
+	r.ring.add(change{set: s.number, place: uint32(i), from: from.node, kind: e.kind, id: e.id()})
 
 	if visible(&old, &e, wasAlive, isAlive) {
 		s.summary = nil

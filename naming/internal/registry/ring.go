@@ -10,10 +10,11 @@ type ring struct {
 }
 
 type change struct {
-	set  uint32
-	from uint16 // node that told it
-	kind kind
-	id   string
+	set   uint32
+	place uint32 // of its entry at that time
+	from  uint16 // node that told it
+	kind  kind
+	id    string
 }
 
 func (g *ring) init(size int) { g.max = max(size, 1) }
@@ -79,10 +80,21 @@ func (r *Registry) Changes(at uint64, to string, has []string, limit int) (chunk
 		if skip[c.from] || s == nil {
 			continue
 		}
-		// A later change of the same instance has the same contents.
-		if i, found := s.seek(c.id, c.kind); found && s.entries[i].seq == uint32(at) {
-			w.add(s, &s.entries[i])
+		if e := s.findChanged(c, uint32(at)); e != nil {
+			w.add(s, e)
 		}
 	}
 	return w.chunk(), at, true
+}
+
+// findChanged gives the entry of the change with the number seq. It is nil when the instance has
+// changed again, since the later change has the same contents.
+func (s *set) findChanged(c *change, seq uint32) *entry {
+	if i := int(c.place); i < len(s.entries) && s.entries[i].seq == seq && s.entries[i].id() == c.id {
+		return &s.entries[i]
+	}
+	if i, found := s.seek(c.id, c.kind); found && s.entries[i].seq == seq {
+		return &s.entries[i]
+	}
+	return nil
 }

@@ -3,7 +3,6 @@ package registry
 import (
 	"encoding/binary"
 	"encoding/json"
-	"maps"
 	"math"
 	"net/netip"
 	"slices"
@@ -54,13 +53,13 @@ const (
 )
 
 // encoded is an instance in its two texts.
-type encoded struct{ head, rec []byte }
+type encoded struct{ head, rec string }
 
 // encode makes the texts. isShared decides where the value of a piece of metadata stands; the
 // name is "" for the service data.
 func encode(in *api.InstanceSpec, node string, times Times, isShared func(name, value string) bool) (out encoded) {
-	h := make([]byte, 0, 128)
-	rec := append(append(make([]byte, 0, 96), byte(len(in.ID))), in.ID...)
+	h := make([]byte, 0, 512)
+	rec := append(append(make([]byte, 0, 256), byte(len(in.ID))), in.ID...)
 	rec = binary.AppendUvarint(rec, uint64(in.Port))
 	rec = append(rec, byte(len(in.Addresses)))
 	for _, a := range in.Addresses {
@@ -75,7 +74,7 @@ func encode(in *api.InstanceSpec, node string, times Times, isShared func(name, 
 		flags |= flagChecked
 	}
 	h = record.AppendUints(append(h, flags), uint64(times.Unhealthy), uint64(times.Remove), uint64(len(in.Metadata)))
-	for _, name := range slices.Sorted(maps.Keys(in.Metadata)) {
+	for _, name := range record.SortedKeys(make([]string, 0, 16), in.Metadata) {
 		value := in.Metadata[name]
 		h = record.AppendBytes(h, name)
 		if isShared(name, value) {
@@ -113,7 +112,7 @@ func encode(in *api.InstanceSpec, node string, times Times, isShared func(name, 
 		checks, _ := json.Marshal(in.Checks) // plain values
 		h = record.AppendBytes(h, checks)
 	}
-	return encoded{h, rec}
+	return encoded{string(h), string(rec)}
 }
 
 // The forms of addresses.
@@ -126,7 +125,7 @@ const (
 func appendAddress(b []byte, text string) []byte {
 	ip, err := netip.ParseAddr(text)
 	switch {
-	case err != nil || ip.Zone() != "" || ip.String() != text:
+	case err != nil || ip.Zone() != "" || !ip.Is4() && ip.String() != text:
 		return record.AppendBytes(append(b, hostName), text)
 	case ip.Is4():
 		a := ip.As4()

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -54,21 +56,25 @@ func namingReady(ctx context.Context, n *process.Nekoq) error {
 
 // pod is an instance as Kubernetes would register it: the name of a pod, one address and port, two
 // tags, and five pairs of metadata of which two are its own.
+// It is made without package fmt, which would cost a fifth of what the servers do with it.
 func pod(service, i int) api.Registration {
-	return api.Registration{Service: fmt.Sprintf("service-%05d", service), InstanceSpec: api.InstanceSpec{
-		ID:        fmt.Sprintf("service-%05d-7d4b9c6f5-%07x", service, i),
-		Addresses: []string{fmt.Sprintf("10.%d.%d.%d", i>>16&255, i>>8&255, i&255)}, Port: 8080, Tags: []string{"main", "v2"}, Version: "2.4.1",
-		Metadata: map[string]string{
-			"team": "shop", "region": "eu-north-1", "protocol": "http/2", "pod": fmt.Sprintf("%x", uint32(i)*2654435761), "started": fmt.Sprint(1_700_000_000 + i),
-		},
+	name := "service-" + strconv.Itoa(100_000 + service)[1:]
+	random := strconv.FormatUint(uint64(uint32(i)*2654435761), 16) // another one for each i, in no order
+	address := netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)})
+	return api.Registration{Service: name, InstanceSpec: api.InstanceSpec{
+		ID: name + "-7d4b9c6f5-" + random, Addresses: []string{address.String()}, Port: 8080, Tags: podTags, Version: "2.4.1",
+		Metadata: map[string]string{"team": "shop", "region": "eu-north-1", "protocol": "http/2", "pod": random, "started": strconv.Itoa(1_700_000_000 + i)},
 	}}
 }
+
+var podTags = []string{"main", "v2"}
 
 // registerPods registers instances from one number up to another in batches, each of a process of
 // its own.
 func (s *nekoqSide) registerPods(ctx context.Context, from, to, batch, services int) error {
 	return fillWith(ctx, 64, from/batch, to/batch, func(ctx context.Context, b int) error {
 		r := &api.RegisterRequest{Client: fmt.Sprint("process-", b), Times: api.Times{UnhealthyAfter: operation.Duration(24 * time.Hour), RemoveAfter: operation.Duration(48 * time.Hour)}}
+		r.Instances = make([]api.Registration, 0, batch)
 		for i := b * batch; i < (b+1)*batch; i++ {
 			r.Instances = append(r.Instances, pod(i%services, i))
 		}
@@ -216,7 +222,7 @@ func (s *settings) namingQuery(ctx context.Context, _ *nekoqSide) error {
 		return err
 	}
 
-	size := len(answer.Append(nil))
+	size := len(answer.JSON())
 	head(fmt.Sprintf("Query of a service with 10 instances (%d bytes) over HTTP beside a bare gin handler with the same bytes", size))
 	path := fmt.Sprintf("/bytes/%d", size)
 	for _, clients := range s.clients {

@@ -9,6 +9,7 @@ import (
 	"nekoq/scheduling/internal/runlog"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/errs"
+	"nekoq/services/limits"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 	"nekoq/services/watch"
@@ -18,11 +19,12 @@ import (
 // commands.
 type node struct {
 	*Service
-	id     uint64
-	ctx    context.Context // ends with the lease
-	mu     sync.Mutex
-	active map[table.RunKey]*doing
-	tasks  sync.WaitGroup
+	id       uint64
+	ctx      context.Context // ends with the lease
+	mu       sync.Mutex
+	active   map[table.RunKey]*doing
+	runners  runners
+	outcomes chan table.Ending // on their way to the log
 }
 
 type doing struct {
@@ -87,8 +89,9 @@ func (s *Service) serveRuns(ctx context.Context) error {
 	}
 
 	held, stop := context.WithCancel(ctx)
-	n := &node{Service: s, id: joined.Holder, ctx: held, active: map[table.RunKey]*doing{}}
+	n := &node{Service: s, id: joined.Holder, ctx: held, active: map[table.RunKey]*doing{}, outcomes: make(chan table.Ending, table.MaxEnd)}
 	var keeping sync.WaitGroup
+	keeping.Go(n.reportOutcomes)
 	keeping.Go(func() {
 		n.keepLease(cfg.NodeLease)
 		stop()
@@ -102,7 +105,8 @@ func (s *Service) serveRuns(ctx context.Context) error {
 	defer leaving()
 	n.follow()
 	stop()
-	n.tasks.Wait()
+	n.runners.wait()
+	close(n.outcomes)
 	keeping.Wait()
 
 	// Another node takes over at once what this one leaves behind.
@@ -217,22 +221,15 @@ func (n *node) begin(v *state.View, k table.RunKey, run *table.Run) {
 
 	n.countSent(run)
 	ctx, stop := context.WithCancelCause(n.ctx)
-	d := &doing{run.Token, stop}
-	n.active[k] = d
-	n.tasks.Go(func() {
+	n.active[k] = &doing{run.Token, stop}
+	n.runners.start(func() {
 		defer stop(nil)
 		end := table.Ending{Outcome: table.Failed, Reason: reasonOf(err)}
 		if err == nil {
 			end = n.do(ctx, work)
 		}
-		end.Key, end.Token = k, work.run.Token
-		n.report(end)
-
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		if n.active[k] == d {
-			delete(n.active, k)
-		}
+		end.Key, end.Token, end.Output = k, work.run.Token, tail(end.Output)
+		n.outcomes <- end
 	})
 }
 
@@ -265,21 +262,46 @@ func (n *node) do(ctx context.Context, a *assignment) (end table.Ending) {
 	return end
 }
 
-// report tells how a run ended, until that is in the log or the run is somebody else's.
-func (n *node) report(end table.Ending) {
-	end.Output = tail(end.Output)
+// reportOutcomes brings the outcomes of this node's runs into the log, all that wait together.
+func (n *node) reportOutcomes() {
+	for first := range n.outcomes {
+		ends := []table.Ending{first}
+		for range min(len(n.outcomes), table.MaxEnd-1) {
+			ends = append(ends, <-n.outcomes)
+		}
+		n.storeOutcomes(ends)
+
+		n.mu.Lock()
+		for _, end := range ends {
+			if d := n.active[end.Key]; d != nil && d.token == end.Token {
+				delete(n.active, end.Key)
+			}
+		}
+		n.mu.Unlock()
+
+		if len(ends) > 1 {
+			limits.Pause(n.ctx, settlePause)
+		}
+	}
+}
+
+// storeOutcomes tells how runs ended, until that is in the log or they are somebody else's.
+func (n *node) storeOutcomes(ends []table.Ending) {
 	for n.ctx.Err() == nil {
 		ctx, stop := context.WithTimeout(n.ctx, 15*time.Second)
-		answers, err := n.settle(ctx, []table.Ending{end})
+		answers, err := n.settle(ctx, ends)
 		stop()
-		if err == nil {
-			if answers[0] == table.Stale {
-				n.log.Warn("jobs: a run was given to somebody else before this node had done it", "run", formatRun(end.Key, false))
+		for i, answer := range answers {
+			if answer == table.Stale {
+				n.log.Warn("jobs: a run was given to somebody else before this node had done it", "run", formatRun(ends[i].Key, false))
 			}
+		}
+		if err == nil {
 			return
 		}
-		if !errs.From(err).Retryable() && !errs.Has(err, errs.OutcomeUnknown) && !errs.Has(err, errs.DeadlineExceeded) {
-			n.log.Error("jobs: the outcome of a run cannot be stored", "run", formatRun(end.Key, false), "error", err)
+
+		if n.ctx.Err() == nil && !errs.From(err).Retryable() && !errs.Has(err, errs.OutcomeUnknown) && !errs.Has(err, errs.DeadlineExceeded) {
+			n.log.Error("jobs: the outcomes of runs cannot be stored", "runs", len(ends), "first", formatRun(ends[0].Key, false), "error", err)
 		}
 		n.sleep(n.ctx, retryPause)
 	}

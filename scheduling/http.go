@@ -14,7 +14,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"nekoq/scheduling/api"
@@ -32,47 +31,6 @@ func newTransport(guard *outgoing.Guard) *http.Transport {
 
 // userAgent is how this server calls itself.
 const userAgent = "NekoQ"
-
-// quickStart has requests that begin together wait for the connections of others, which costs
-// less than thousands of new ones. Who waits goes on when none of them has ended for a moment:
-// slow targets hold nobody up.
-var quickStart = struct {
-	places chan struct{}
-	ended  atomic.Uint64
-}{places: make(chan struct{}, 128)}
-
-const (
-	quickWait  = 20 * time.Millisecond
-	quickWaits = 50 // at most
-)
-
-func endQuick() {
-	quickStart.ended.Add(1)
-	<-quickStart.places
-}
-
-func beginRequest(ctx context.Context) (end func()) {
-	select {
-	case quickStart.places <- struct{}{}:
-		return endQuick
-	default:
-	}
-	tick := time.NewTicker(quickWait)
-	defer tick.Stop()
-	for range quickWaits {
-		before := quickStart.ended.Load()
-		select {
-		case quickStart.places <- struct{}{}:
-			return endQuick
-		case <-tick.C:
-		case <-ctx.Done():
-		}
-		if quickStart.ended.Load() == before || ctx.Err() != nil {
-			break
-		}
-	}
-	return func() {}
-}
 
 // request sends the request of a run: to its URL, or to one or all of several addresses.
 func (n *node) request(ctx context.Context, a *assignment) table.Ending {
@@ -202,7 +160,6 @@ func (n *node) send(ctx context.Context, a *assignment, address, host string) ta
 		}
 		return nil
 	}}
-	defer beginRequest(ctx)()
 	answer, err := client.Do(r)
 	if err != nil {
 		return failed(errs.New(errs.Unavailable, "%s", strings.TrimPrefix(err.Error(), method+" ")))

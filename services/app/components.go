@@ -44,7 +44,7 @@ const (
 
 func (a *App) components() {
 	a.graph.Add(lifecycle.Component{Name: compTelemetry, Stop: a.tele.Shutdown})
-	a.graph.Add(lifecycle.Component{Name: compData, Needs: []string{compTelemetry}, Start: a.startData, Stop: a.stopData})
+	a.graph.Add(lifecycle.Component{Name: compData, Needs: []string{compTelemetry}, Start: a.startData, Stop: a.stopData, Failed: a.failure(compData)})
 	a.graph.Add(lifecycle.Component{
 		Name: compState, Needs: []string{compData}, Start: a.startState, Stop: a.stopState, Failed: a.failure(compState),
 		Ready: func(context.Context) error { return a.machine.Storage() },
@@ -202,6 +202,14 @@ func (a *App) stopData(context.Context) error {
 }
 
 func (a *App) startState(context.Context) error {
+	folder, err := os.Stat(a.dataDir)
+	if err != nil {
+		return err
+	}
+	if err := a.refuseEmptiedState(); err != nil {
+		return err
+	}
+
 	a.hub = watch.NewHub(watch.Options{Logger: a.log, Registerer: a.tele.Registry})
 	mode := state.Synced
 	switch {
@@ -218,8 +226,15 @@ func (a *App) startState(context.Context) error {
 		a.hub.Close()
 		return err
 	}
+
 	a.machine = m
 	a.watchFailure(compState, m.Done(), m.Err)
+	if mode == state.Synced {
+		a.markState()
+	}
+	if fail := a.failure(compData); mode != state.Volatile {
+		a.background.Go(func() { a.guardDataDir(folder, fail) })
+	}
 	if a.process {
 		paceCollector(a.ended)
 		a.background.Go(a.returnMemory)

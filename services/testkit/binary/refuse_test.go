@@ -141,3 +141,17 @@ func TestServicesOff(t *testing.T) {
 		require.Contains(t, body, "services."+service)
 	}
 }
+
+func TestEmptiedStateFileIsRefused(t *testing.T) {
+	n := startCluster(t, 0).nodes[0]
+	n.Kill()
+	require.NoError(t, os.Truncate(filepath.Join(n.Dir, "state.db"), 0))
+	require.NoError(t, n.Start())
+	refuses(t, n, "state.db", "it is empty")
+}
+
+func TestMovedDataFolderStopsTheServer(t *testing.T) {
+	n := startCluster(t, 0).nodes[0]
+	require.NoError(t, os.Rename(n.Dir, n.Dir+".moved"))
+	refuses(t, n, "moved or removed")
+}

@@ -1,0 +1,63 @@
+package app
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"nekoq/services/clock"
+	"nekoq/services/datafile"
+	"nekoq/services/errs"
+)
+
+const (
+	// stateMark is a file that says that the state file of a LocalSwitch was whole once. In a cluster
+	// the log knows that.
+	stateMark = "state.made"
+	// folderCheck is how often a node looks whether its data are still in their place.
+	folderCheck = time.Second
+)
+
+// refuseEmptiedState tells a state file that has lost its content from that of a first start that
+// was cut off.
+func (a *App) refuseEmptiedState() error {
+	_, unmarked := os.Stat(filepath.Join(a.dataDir, stateMark))
+	if info, err := os.Stat(a.statePath()); unmarked != nil || err != nil || info.Size() > 0 {
+		return nil
+	}
+	return errs.File("the state file "+a.statePath(), errors.New("it is empty, and was not before"), "restore a backup, or delete the file to begin without data")
+}
+
+// markState writes stateMark. A node whose disk is full starts without it.
+func (a *App) markState() {
+	path := filepath.Join(a.dataDir, stateMark)
+	if _, err := os.Stat(path); err == nil {
+		return
+	}
+	if err := datafile.Replace(path, nil); err != nil {
+		a.log.Warn("a state file that loses its content would not be noticed at the next start", "error", err)
+	}
+}
+
+// guardDataDir stops the node when its folder or state file is moved or removed. It would go on
+// acknowledging writes that no later start finds.
+func (a *App) guardDataDir(opened fs.FileInfo, fail chan<- error) {
+	ticker := clock.System().NewTicker(folderCheck)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-a.ended:
+			return
+		case <-ticker.C():
+		}
+
+		_, stateErr := os.Stat(a.statePath())
+		folder, err := os.Stat(a.dataDir)
+		if errors.Is(stateErr, fs.ErrNotExist) || err == nil && !os.SameFile(opened, folder) {
+			fail <- errs.New(errs.Unavailable, "%s was moved or removed while the server ran, so it stops; put the data folder back, or set node.data_dir to where it is now", a.statePath())
+			return
+		}
+	}
+}

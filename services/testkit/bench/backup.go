@@ -39,6 +39,12 @@ func (s *settings) backups(ctx context.Context) error {
 		return err
 	}
 
+	operator, err := client.New(client.Config{Endpoints: process.Endpoints(neko.nodes)}) // a backup is another program's
+	if err != nil {
+		return err
+	}
+	defer operator.Close()
+
 	head(fmt.Sprintf("puts of 256 B beside a backup of %d MiB, one node; ratio: with a backup to without", s.backupMiB))
 	put := func(ctx context.Context, worker, n int) error {
 		return neko.put(ctx, key(worker, n), make([]byte, 256))
@@ -52,7 +58,7 @@ func (s *settings) backups(ctx context.Context) error {
 			}
 			alone = append(alone, r)
 
-			end := keepBackingUp(ctx, neko.c)
+			end := keepBackingUp(ctx, operator)
 			r, err = load(ctx, clients, s.duration, put, neko.cpu)
 			if failed := end(); failed != nil {
 				return failed

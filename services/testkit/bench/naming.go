@@ -22,6 +22,15 @@ import (
 // naming measures discovery on three nodes: registrations, memory, a node that starts empty,
 // changes on their way to many followers, and a query beside a bare gin handler.
 func (s *settings) naming(ctx context.Context) error {
+	if s.wants("query") {
+		if err := s.namingQuery(ctx); err != nil {
+			return fmt.Errorf("query: %w", err)
+		}
+	}
+	if !slices.ContainsFunc([]string{"followers", "puts", "register", "million"}, s.wants) {
+		return nil
+	}
+
 	ours, err := s.cluster(ctx, "naming", 3)
 	if err != nil {
 		return err
@@ -36,7 +45,7 @@ func (s *settings) naming(ctx context.Context) error {
 		name string
 		run  func(ctx context.Context, ours *nekoqSide) error
 	}{
-		{"query", s.namingQuery}, {"followers", s.namingFollowers}, {"puts", s.namingPuts}, {"register", s.namingRegister}, {"million", s.namingMillion},
+		{"followers", s.namingFollowers}, {"puts", s.namingPuts}, {"register", s.namingRegister}, {"million", s.namingMillion},
 	} {
 		if !s.wants(part.name) {
 			continue
@@ -187,7 +196,7 @@ func (s *settings) namingMillion(ctx context.Context, ours *nekoqSide) error {
 	return nil
 }
 
-func (s *settings) namingQuery(ctx context.Context, _ *nekoqSide) error {
+func (s *settings) namingQuery(ctx context.Context) error {
 	ours, err := s.cluster(ctx, "query", 0) // what is measured is the door and the registry
 	if err != nil {
 		return err

@@ -6,7 +6,7 @@ import (
 	"nekoq/portal/portaltest"
 )
 
-// Somebody switches identities on, makes a role, a user and a token, asks why something is refused,
+// Somebody switches identities on, makes a role, a user, a group and a token, asks why something is refused,
 // and sees who did all that.
 func TestAccess(t *testing.T) {
 	server := portaltest.Start(t)
@@ -37,6 +37,15 @@ func TestAccess(t *testing.T) {
 	page.CheckAccess()
 	page.Picture("access-users")
 
+	page.Click("Groups")
+	page.Click("New group …")
+	page.Fill("Name", "auditors")
+	page.Click("system:reader")
+	page.Click("alice")
+	page.CheckAccess()
+	page.Click("Save")
+	page.WaitText("auditors")
+
 	page.Click("Tokens")
 	page.Click("New token …")
 	page.Fill("For", "ci")
@@ -52,6 +61,9 @@ func TestAccess(t *testing.T) {
 	page.Go("/portal/access?show=test&user=alice&action=read&resource=key%2Fshop%2Fsecret%2Fdb")
 	page.WaitText("deny read key/shop/secret/*")
 	page.CheckAccess()
+
+	page.Go("/portal/access?show=test&user=alice&action=read&resource=key%2Fother")
+	page.WaitText("It comes from the role system:reader of the group auditors.")
 
 	page.Click("Who did what")
 	page.WaitText("users/alice")

@@ -30,5 +30,6 @@ function Verdict({asked}) {
 	const verdict = useGet('/v1/auth/can?' + new URLSearchParams(Object.entries(asked).filter(([, value]) => value)));
 	return html`<${Answer} of=${verdict}>${(d) => html`
 		<h2><${Dot} is=${d.allowed ? 'good' : 'bad'} /> ${d.allowed ? t`Yes` : t`No`}</h2>
-		<p>${d.rule ? t`This rule decides: ${html`<code>${d.rule}</code>`}` : d.reason}</p>`}<//>`;
+		<p>${d.rule ? t`This rule decides: ${html`<code>${d.rule}</code>`}` : d.reason}</p>
+		${d.role && html`<p>${d.group ? t`It comes from the role ${d.role} of the group ${d.group}.` : t`It comes from the role ${d.role}.`}</p>`}`}<//>`;
 }

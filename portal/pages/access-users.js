@@ -1,4 +1,4 @@
-// Users and roles.
+// Users, groups and roles.
 import {html, useState} from '../lib/preact.js';
 import {List} from '../ui/list.js';
 import {Badge, Confirm, Field, Form} from '../ui/parts.js';
@@ -19,6 +19,14 @@ function Named({url, kind, columns, add, note, empty, Edit}) {
 			<p>${t`Whoever needs this is refused from then on, also on connections that are open.`}</p><//>`}`;
 }
 
+// Choices has a box to tick for each user or role that there is.
+function Choices({legend, kind, chosen, choose}) {
+	const all = useGet('/v1/auth/' + kind).data?.[kind] ?? [];
+	const toggle = (name) => choose(chosen.includes(name) ? chosen.filter((other) => other !== name) : [...chosen, name]);
+	return html`<fieldset><legend>${legend}</legend>${all.map((one) => html`<label class="row"><input type="checkbox" checked=${chosen.includes(one.name)}
+		onChange=${() => toggle(one.name)} /><span class="mono">${one.name}</span> <span class="soft">${one.description}</span></label>`)}</fieldset>`;
+}
+
 export function Users({url}) {
 	const columns = [
 		{name: 'name', head: t`User`, value: (u) => u.name, cell: (u) => html`<span class="mono">${u.name}</span>${u.disabled && html` <${Badge} is="warn">${t`disabled`}<//>`}`},
@@ -33,20 +41,43 @@ export function Users({url}) {
 // EditUser makes a user or changes one. An empty password leaves the one that it has.
 function EditUser({old, close}) {
 	const [user, set] = useState({name: '', roles: [], description: '', disabled: false, ...old, password: ''}), change = (part) => set({...user, ...part});
-	const roles = useGet('/v1/auth/roles').data?.roles ?? [];
 	const submit = () => call('PUT', path('users', user.name) + (old.name ? '' : '?new=true'), {
 		roles: user.roles, description: user.description, disabled: user.disabled, ...(user.password && {password: user.password}),
 	});
-	const toggle = (name) => change({roles: user.roles.includes(name) ? user.roles.filter((role) => role !== name) : [...user.roles, name]});
 
 	return html`<${Form} title=${old.name ? t`User ${old.name}` : t`New user`} verb=${t`Save`} ready=${user.name} submit=${submit} close=${close}>
 		${!old.name && html`<${Field} label=${t`Name`}><input class="mono" value=${user.name} spellcheck="false" autofocus onInput=${(e) => change({name: e.target.value})} /><//>`}
 		<${Field} label=${old.name ? t`New password` : t`Password`} hint=${old.name ? t`Empty leaves it as it is.` : t`Empty is none: then only tokens count.`}>
 			<input type="password" autocomplete="new-password" value=${user.password} onInput=${(e) => change({password: e.target.value})} /><//>
-		<fieldset><legend>${t`Roles`}</legend>${roles.map((role) => html`<label class="row"><input type="checkbox" checked=${user.roles.includes(role.name)}
-			onChange=${() => toggle(role.name)} /><span class="mono">${role.name}</span> <span class="soft">${role.description}</span></label>`)}</fieldset>
+		<${Choices} legend=${t`Roles`} kind="roles" chosen=${user.roles} choose=${(roles) => change({roles})} />
 		<${Field} label=${t`Description`}><input value=${user.description} onInput=${(e) => change({description: e.target.value})} /><//>
 		<label class="row"><input type="checkbox" checked=${user.disabled} onChange=${(e) => change({disabled: e.target.checked})} />${t`Disabled: may do nothing`}</label><//>`;
+}
+
+export function Groups({url}) {
+	const columns = [
+		{name: 'name', head: t`Group`, value: (g) => g.name, cell: (g) => html`<span class="mono">${g.name}</span>`},
+		{name: 'roles', head: t`Roles`, value: (g) => g.roles.join(' ')},
+		{name: 'members', head: t`Members`, value: (g) => g.members.join(' ')},
+		{name: 'description', head: t`Description`, value: (g) => g.description ?? ''},
+	];
+	return html`<${Named} url=${url} kind="groups" columns=${columns} add=${t`New group …`} Edit=${EditGroup}
+		note=${t`The members of a group have its roles beside their own.`} empty=${t`There is no group yet.`} />`;
+}
+
+// EditGroup sends who comes and who goes, so that it brings nobody back whom somebody else has removed meanwhile.
+function EditGroup({old, close}) {
+	const [group, set] = useState({name: '', roles: [], members: [], description: '', ...old}), change = (part) => set({...group, ...part});
+	const before = old.members ?? [], without = (names, others) => names.filter((name) => !others.includes(name));
+	const submit = () => call('PUT', path('groups', group.name) + (old.name ? '' : '?new=true'), {
+		roles: group.roles, description: group.description, add: without(group.members, before), remove: without(before, group.members),
+	});
+
+	return html`<${Form} title=${old.name ? t`Group ${old.name}` : t`New group`} verb=${t`Save`} ready=${group.name} submit=${submit} close=${close}>
+		${!old.name && html`<${Field} label=${t`Name`}><input class="mono" value=${group.name} spellcheck="false" autofocus onInput=${(e) => change({name: e.target.value})} /><//>`}
+		<${Choices} legend=${t`Roles`} kind="roles" chosen=${group.roles} choose=${(roles) => change({roles})} />
+		<${Choices} legend=${t`Members`} kind="users" chosen=${group.members} choose=${(members) => change({members})} />
+		<${Field} label=${t`Description`}><input value=${group.description} onInput=${(e) => change({description: e.target.value})} /><//><//>`;
 }
 
 export function Roles({url}) {

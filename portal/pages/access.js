@@ -6,14 +6,14 @@ import {t} from '../ui/text.js';
 import {Audit} from './access-audit.js';
 import {Test} from './access-test.js';
 import {Sessions, Tokens} from './access-tokens.js';
-import {Roles, Users} from './access-users.js';
+import {Groups, Roles, Users} from './access-users.js';
 
 const base = '/portal/access';
 
 export default function Access({url}) {
-	const show = url.searchParams.get('show') ?? '', parts = {roles: Roles, tokens: Tokens, sessions: Sessions, test: Test, audit: Audit}, Part = parts[show] ?? Users;
-	const tabs = [[t`Users`, base], [t`Roles`, base + '?show=roles'], [t`Tokens`, base + '?show=tokens'], [t`Sessions`, base + '?show=sessions'], [t`Who may what`, base + '?show=test'],
-		[t`Who did what`, base + '?show=audit']];
+	const show = url.searchParams.get('show') ?? '', parts = {groups: Groups, roles: Roles, tokens: Tokens, sessions: Sessions, test: Test, audit: Audit}, Part = parts[show] ?? Users;
+	const tabs = [[t`Users`, base], [t`Groups`, base + '?show=groups'], [t`Roles`, base + '?show=roles'], [t`Tokens`, base + '?show=tokens'], [t`Sessions`, base + '?show=sessions'],
+		[t`Who may what`, base + '?show=test'], [t`Who did what`, base + '?show=audit']];
 	return html`<${Sentence} />
 		<${Tabs} label=${t`Access`} at=${show ? `${base}?show=${show}` : base} tabs=${tabs} />
 		<section class="first"><${Part} url=${url} /></section>`;

@@ -171,6 +171,7 @@ func (s *Service) Operations() []*operation.Operation {
 		api.LogOut.Do(s.logOut), api.ListSessions.Do(s.listSessions), api.EndSession.Do(s.endSession), api.EndSessions.Do(s.endSessions),
 		api.Enable.Do(s.enable), api.Disable.Do(s.disable),
 		api.ListUsers.Do(s.listUsers), api.SetUser.Do(s.setUser), api.DeleteUser.Do(s.deleteUser),
+		api.ListGroups.Do(s.listGroups), api.SetGroup.Do(s.setGroup), api.DeleteGroup.Do(s.deleteGroup),
 		api.ListRoles.Do(s.listRoles), api.SetRole.Do(s.setRole), api.DeleteRole.Do(s.deleteRole),
 		api.ListTokens.Do(s.listTokens), api.CreateToken.Do(s.createToken), api.DeleteToken.Do(s.deleteToken),
 		api.ListAccounts.Do(s.listAccounts), api.SetAccount.Do(s.setAccount), api.DeleteAccount.Do(s.deleteAccount), api.RegisterAccount.Do(s.registerAccount),

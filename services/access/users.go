@@ -25,7 +25,7 @@ func (s *Service) self(ctx context.Context, _ *operation.Empty) (*api.Self, erro
 	}
 	p := auth.FromContext(ctx)
 	if r, err := s.rightsOf(d, &p); d.Enabled && err == nil {
-		out.User, out.Roles, out.Token = r.Name, r.AllRoles(), p.Shown.Token
+		out.User, out.Roles, out.Groups, out.Token = r.Name, r.AllRoles(), r.GroupNames(), p.Shown.Token
 		out.Changes = kindsToChange(r, &p)
 	}
 	return out, nil
@@ -115,17 +115,26 @@ func (s *Service) can(ctx context.Context, r *api.CanRequest) (*api.Verdict, err
 	}
 	v := &api.Verdict{Allowed: rights.Allows(&q)}
 	if rule := rights.Deciding(&q); rule != nil {
-		v.Rule = rule.Text
+		v.Rule, v.Role, v.Group = rule.Text, rule.Role, rights.GroupGiving(rule.Role)
 	}
-	switch what := user + " may "; {
-	case v.Allowed:
-		v.Reason = what + r.Action + " " + r.Resource + ": " + v.Rule
-	case v.Rule != "":
-		v.Reason = what + "not " + r.Action + " " + r.Resource + ": " + v.Rule
-	default:
-		v.Reason = what + "not " + r.Action + " " + r.Resource + ": no rule allows it"
-	}
+	v.Reason = explainVerdict(v, user, r.Action+" "+r.Resource)
 	return v, nil
+}
+
+// explainVerdict says in a sentence whether a user may do something, and where the rule comes from.
+func explainVerdict(v *api.Verdict, user, what string) string {
+	if !v.Allowed {
+		what = "not " + what
+	}
+	text := user + " may " + what + ": "
+
+	switch {
+	case v.Rule == "":
+		return text + "no rule allows it"
+	case v.Group == "":
+		return text + v.Rule + " (role " + v.Role + ")"
+	}
+	return text + v.Rule + " (role " + v.Role + " of group " + v.Group + ")"
 }
 
 // quoteResource keeps the blanks of names in one word.

@@ -113,6 +113,8 @@ var audited = []struct {
 
 	{"auth.user_set", "PUT", "/v1/auth/users/alice", `{"roles":["system:reader"]}`, []string{"create auth users/alice (roles system:reader)"}},
 	{"auth.role_set", "PUT", "/v1/auth/roles/shop", `{"rules":["allow read key/shop/*"]}`, []string{"create auth roles/shop (allow read key/shop/*)"}},
+	{"auth.group_set", "PUT", "/v1/auth/groups/team", `{"roles":["shop"]}`, []string{"create auth groups/team (roles shop)"}},
+	{"auth.group_delete", "DELETE", "/v1/auth/groups/team", "", []string{"delete auth groups/team"}},
 	{"auth.role_delete", "DELETE", "/v1/auth/roles/shop", "", []string{"delete auth roles/shop"}},
 	{"auth.token_create", "POST", "/v1/auth/tokens", `{"user":"alice"}`, []string{"create auth tokens/… (for alice)"}},
 	{"auth.user_delete", "DELETE", "/v1/auth/users/alice", "", []string{"delete auth users/alice"}},

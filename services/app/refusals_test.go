@@ -38,7 +38,7 @@ import (
 )
 
 // judged is a node with all doors open and identities on. root's password is secret; mallory, whose
-// password is sesame, may do everything but to what is called a.
+// password is sesame, may do everything but to what is called a. She has that from a group.
 type judged struct {
 	*testing.T
 	*app.App
@@ -61,7 +61,8 @@ func newJudged(t *testing.T) *judged {
 	call(n, n.root, &api.SetRole, &api.SetRoleRequest{Role: "not-a", Rules: rulesWithout("a")})
 	call(n, n.root, &api.SetRole, &api.SetRoleRequest{Role: "lookup", Rules: []string{"allow read service via dns", "deny read service/default/a* via dns"}})
 	password := "sesame"
-	call(n, n.root, &api.SetUser, &api.SetUserRequest{User: "mallory", Password: &password, Roles: &[]string{"not-a"}})
+	call(n, n.root, &api.SetUser, &api.SetUserRequest{User: "mallory", Password: &password})
+	call(n, n.root, &api.SetGroup, &api.SetUserGroupRequest{Group: "staff", Add: []string{"mallory"}, Roles: &[]string{"not-a"}})
 	call(n, n.root, &api.SetUser, &api.SetUserRequest{User: "anonymous", Roles: &[]string{"lookup"}})
 	return n
 }

@@ -293,7 +293,7 @@ func (s *Door) RoleRevokePermission(ctx context.Context, r *pb.AuthRoleRevokePer
 
 // RoleGet implements etcd's Auth. The root role has everything.
 func (s *Door) RoleGet(ctx context.Context, r *pb.AuthRoleGetRequest) (*pb.AuthRoleGetResponse, error) {
-	a, h, err := s.readAuth(ctx, func(x access) bool { return slices.Contains(x.rights.Roles, r.Role) })
+	a, h, err := s.readAuth(ctx, func(x access) bool { return slices.Contains(x.rights.AllRoles(), r.Role) })
 	if err != nil {
 		return nil, err
 	}

@@ -126,10 +126,14 @@ func applyUserDelete(tx *state.Tx, m AuthMeta, p *Name) (Outcome, error) {
 	if _, ok, err := getUser(tx, p.Name); err != nil || !ok {
 		return UserNotFound, err
 	}
+
 	raiseRevision(tx, m)
 	tx.Delete(Users, []byte(p.Name))
 	deleteTokens(tx, func(t *Token) bool { return t.User == p.Name })
 	deleteAccountKeys(tx, p.Name)
+	if err := removeFromGroups(tx, p.Name, func(g *Group) *[]string { return &g.Members }); err != nil {
+		return 0, err
+	}
 	return OK, deleteSessionsOf(tx, p.Name)
 }
 
@@ -233,7 +237,7 @@ func applyRoleDelete(tx *state.Tx, m AuthMeta, p *Name) (Outcome, error) {
 		u.Given = slices.DeleteFunc(u.Given, func(r string) bool { return r == p.Name })
 		putUser(tx, u)
 	}
-	return OK, nil
+	return OK, removeFromGroups(tx, p.Name, func(g *Group) *[]string { return &g.Roles })
 }
 
 func applyPermissionGrant(tx *state.Tx, m AuthMeta, p *Permit) (Outcome, error) {
@@ -300,6 +304,19 @@ func roleExists(tx *state.Tx, name string) (bool, error) {
 	return ok, err
 }
 
+func checkRolesExist(tx *state.Tx, roles []string) error {
+	for _, role := range roles {
+		ok, err := roleExists(tx, role)
+		if err != nil {
+			return err
+		}
+		if !ok {
+			return errs.New(errs.NotFound, "roles: there is no role %q", role).With(errs.Detail{Field: "roles", Value: role})
+		}
+	}
+	return nil
+}
+
 // Limits of names and texts. They change outcomes, so they are constants.
 const (
 	maxDescription = 256
@@ -333,12 +350,8 @@ func applyUserSet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 	if p.Changes&(SetRoles|SetGiven) != 0 {
-		for _, role := range slices.Concat(p.Roles, p.Given) {
-			if ok, err := roleExists(tx, role); err != nil {
-				return nil, err
-			} else if !ok {
-				return nil, errs.New(errs.NotFound, "roles: there is no role %q", role).With(errs.Detail{Field: "roles", Value: role})
-			}
+		if err := checkRolesExist(tx, slices.Concat(p.Roles, p.Given)); err != nil {
+			return nil, err
 		}
 	}
 	isRoot := m.Enabled && p.Name == Root // who may mend everything else
@@ -354,7 +367,7 @@ func applyUserSet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		u.Hash, u.NoPassword, u.TokensFrom = p.Hash, len(p.Hash) == 0, m.Revision
 	}
 	if p.Changes&SetRoles != 0 {
-		u.Roles = slices.Compact(slices.Sorted(slices.Values(p.Roles)))
+		u.Roles = sortedSet(p.Roles)
 	}
 	if p.Changes&SetDisabled != 0 {
 		u.Disabled = p.Disabled
@@ -363,7 +376,7 @@ func applyUserSet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		u.Description = p.Description
 	}
 	if p.Changes&SetGiven != 0 {
-		u.Given = slices.Compact(slices.Sorted(slices.Values(p.Given)))
+		u.Given = sortedSet(p.Given)
 	}
 	if p.Changes&SetNetworks != 0 {
 		u.Networks = p.Networks

@@ -42,6 +42,12 @@ func noteChange(tx *state.Tx, cmd *command.Command) {
 			note(tx, "roles/"+r.Name, state.SetAction(existed), strings.Join(r.Rules, "; "))
 		}
 
+	case KindGroupSet:
+		if g, err := record.Decode[GroupSettings](cmd.Payload); err == nil {
+			_, existed := tx.Get(Groups, []byte(g.Name))
+			note(tx, "groups/"+g.Name, state.SetAction(existed), g.describe())
+		}
+
 	case KindTokenAdd:
 		if t, err := record.Decode[Token](cmd.Payload); err == nil {
 			note(tx, "tokens/"+t.ID, state.Created, "for "+t.User)
@@ -60,7 +66,7 @@ func noteChange(tx *state.Tx, cmd *command.Command) {
 		if r, err := record.Decode[Recovery](cmd.Payload); err == nil {
 			note(tx, "users/root", "recover", "said by "+r.Node)
 		}
-	case KindUserDelete, KindRoleAdd, KindRoleDelete, KindTokenDelete, KindAccountKeyDelete, KindSessionEnd, KindUserSessionsEnd:
+	case KindUserDelete, KindGroupDelete, KindRoleAdd, KindRoleDelete, KindTokenDelete, KindAccountKeyDelete, KindSessionEnd, KindUserSessionsEnd:
 		if n, err := record.Decode[Name](cmd.Payload); err == nil {
 			describeName(tx, cmd.Kind, n.Name)
 		}
@@ -71,6 +77,8 @@ func describeName(tx *state.Tx, k command.Kind, name string) {
 	switch k {
 	case KindUserDelete:
 		note(tx, "users/"+name, state.Deleted, "")
+	case KindGroupDelete:
+		note(tx, "groups/"+name, state.Deleted, "")
 	case KindRoleAdd:
 		note(tx, "roles/"+name, state.Created, "")
 	case KindRoleDelete:
@@ -100,6 +108,25 @@ func (u *UserSettings) describe() string {
 		parts = append(parts, "disabled")
 	case u.Changes&SetDisabled != 0:
 		parts = append(parts, "enabled")
+	}
+	return strings.Join(parts, "; ")
+}
+
+// describe names the roles and members that change.
+func (p *GroupSettings) describe() string {
+	var parts []string
+	if p.Changes&SetRoles != 0 {
+		parts = append(parts, "roles "+strings.Join(p.Roles, ", "))
+	}
+	if p.Changes&SetMembers != 0 {
+		parts = append(parts, "members "+strings.Join(p.Members, ", "))
+	}
+
+	if len(p.Add) > 0 {
+		parts = append(parts, "added "+strings.Join(p.Add, ", "))
+	}
+	if len(p.Remove) > 0 {
+		parts = append(parts, "removed "+strings.Join(p.Remove, ", "))
 	}
 	return strings.Join(parts, "; ")
 }

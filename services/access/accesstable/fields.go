@@ -133,3 +133,20 @@ func (r *Recovered) Fields(c *record.Codec) {
 	c.Uint(&r.Need)
 	c.Bool(&r.Made)
 }
+
+func (g *Group) Fields(c *record.Codec) {
+	c.String(&g.Name)
+	record.List(c, &g.Members, (*record.Codec).String)
+	record.List(c, &g.Roles, (*record.Codec).String)
+	c.String(&g.Description)
+}
+
+func (p *GroupSettings) Fields(c *record.Codec) {
+	c.String(&p.Name)
+	c.Uint(&p.Changes)
+	record.List(c, &p.Members, (*record.Codec).String)
+	record.List(c, &p.Roles, (*record.Codec).String)
+	c.String(&p.Description)
+	record.List(c, &p.Add, (*record.Codec).String)
+	record.List(c, &p.Remove, (*record.Codec).String)
+}

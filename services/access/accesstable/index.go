@@ -21,6 +21,7 @@ type Directory struct {
 	AuthMeta
 	users  map[string]*Rights
 	roles  map[string]Role
+	groups []*Group
 	tokens map[string]*Rights
 
 	keys     map[string]*AccountKey
@@ -42,6 +43,9 @@ func (d *Directory) Role(name string) (Role, bool) {
 	r, ok := d.roles[name]
 	return r, ok
 }
+
+// Groups are in the order of their names.
+func (d *Directory) Groups() []*Group { return d.groups }
 
 // Token gives what who shows a token may do, by the token's id.
 func (d *Directory) Token(id string) (*Rights, bool) {
@@ -162,12 +166,13 @@ func (d *Directory) TokenIDs() []string { return slices.Sorted(maps.Keys(d.token
 
 // indexed are the tables that the Directory is made of. Sessions are not: a log-in changes nobody's
 // rights.
-var indexed = []state.TableID{Users, Roles, Meta, Tokens, AccountKeys, SigningKeys, Ended}
+var indexed = []state.TableID{Users, Roles, Groups, Meta, Tokens, AccountKeys, SigningKeys, Ended}
 
 // index keeps the rows; what views see is made anew after a change, which is rare.
 type index struct {
 	users   map[string]User
 	roles   map[string]Role
+	groups  map[string]Group
 	tokens  map[string]Token
 	keys    map[string]AccountKey
 	signing map[string]SigningKey
@@ -184,7 +189,7 @@ type index struct {
 func (x *index) Rebuild(r state.Reader) {
 	*x = index{
 		users: map[string]User{}, roles: map[string]Role{}, tokens: map[string]Token{}, keys: map[string]AccountKey{}, signing: map[string]SigningKey{}, ended: map[string]bool{},
-		rights: map[string]*Rights{}, verified: accesstoken.NewCache(), meta: AuthMeta{Revision: FirstRevision},
+		groups: map[string]Group{}, rights: map[string]*Rights{}, verified: accesstoken.NewCache(), meta: AuthMeta{Revision: FirstRevision},
 	}
 	for _, t := range indexed {
 		r.Scan(t, nil, nil, func(k, v []byte) bool {
@@ -206,6 +211,9 @@ func (x *index) Change(t state.TableID, key, value []byte) {
 		delete(x.rights, string(key))
 	case Roles:
 		follow(x.roles, key, value)
+		x.rights = map[string]*Rights{}
+	case Groups:
+		follow(x.groups, key, value)
 		x.rights = map[string]*Rights{}
 	case Tokens:
 		follow(x.tokens, key, value)
@@ -240,7 +248,7 @@ func (x *index) Save() func() {
 }
 
 func (x *index) cloneMaps() {
-	x.users, x.roles, x.tokens = maps.Clone(x.users), maps.Clone(x.roles), maps.Clone(x.tokens)
+	x.users, x.roles, x.groups, x.tokens = maps.Clone(x.users), maps.Clone(x.roles), maps.Clone(x.groups), maps.Clone(x.tokens)
 	x.keys, x.signing, x.ended, x.rights = maps.Clone(x.keys), maps.Clone(x.signing), maps.Clone(x.ended), maps.Clone(x.rights)
 	x.saved = false
 }
@@ -255,10 +263,20 @@ func (x *index) Freeze() any {
 		AuthMeta: x.meta, users: make(map[string]*Rights, len(x.users)), roles: maps.Clone(x.roles), tokens: make(map[string]*Rights, len(x.tokens)),
 		keys: make(map[string]*AccountKey, len(x.keys)), signing: slices.Collect(maps.Values(x.signing)), ended: maps.Clone(x.ended), verified: x.verified, guard: Guard(x.meta.Revision),
 	}
+
+	groupsOf := map[string][]*Group{}
+	for _, name := range slices.Sorted(maps.Keys(x.groups)) {
+		g := x.groups[name]
+		d.groups = append(d.groups, &g)
+		for _, member := range g.Members {
+			groupsOf[member] = append(groupsOf[member], &g)
+		}
+	}
+
 	for name, u := range x.users {
 		r := x.rights[name]
 		if r == nil {
-			r = newRights(u, d.roles)
+			r = newRights(u, groupsOf[name], d.roles)
 			x.rights[name] = r
 		}
 		d.users[name] = r

@@ -14,8 +14,10 @@ import (
 // Rights are what a user may do, or who shows one of its tokens.
 type Rights struct {
 	User
-	Root     bool   // with the role root, and by no token with rules of its own
-	Token    *Token // nil for the user itself
+	Root     bool     // with the role root, and by no token with rules of its own
+	Token    *Token   // nil for the user itself
+	groups   []*Group // of which it is a member
+	allRoles []string
 	rules    *ruleSet
 	limit    *ruleSet // of the token's rules; nil is none
 	networks func() policy.Networks
@@ -34,10 +36,15 @@ type Question struct {
 }
 
 // newRights works nothing out yet. roles are those that there are, and don't change.
-func newRights(u User, roles map[string]Role) *Rights {
-	all := u.AllRoles()
+func newRights(u User, groups []*Group, roles map[string]Role) *Rights {
+	all := sortedSet(u.Roles, u.Given)
+	for _, g := range groups {
+		all = sortedSet(all, g.Roles)
+	}
+
 	return &Rights{
-		User: u, Root: slices.Contains(all, Root), rules: newRuleSet(func() []policy.Rule { return rulesOf(all, roles) }),
+		User: u, Root: slices.Contains(all, Root), groups: groups, allRoles: all,
+		rules: newRuleSet(func() []policy.Rule { return rulesOf(all, roles) }),
 		networks: sync.OnceValue(func() policy.Networks {
 			n, _ := policy.ParseNetworks("", u.Networks) // they were checked when they were set
 			return n
@@ -45,12 +52,28 @@ func newRights(u User, roles map[string]Role) *Rights {
 	}
 }
 
-// AllRoles are those that the user was given here and elsewhere.
-func (u *User) AllRoles() []string {
-	if len(u.Given) == 0 {
-		return u.Roles
+// AllRoles are the user's own, those of its log-in elsewhere, and those of its groups, sorted.
+func (r *Rights) AllRoles() []string { return r.allRoles }
+
+// GroupNames are those of the user's groups, sorted.
+func (r *Rights) GroupNames() (names []string) {
+	for _, g := range r.groups {
+		names = append(names, g.Name)
 	}
-	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(u.Roles, u.Given))))
+	return names
+}
+
+// GroupGiving names the first group from which the user has a role, "" if it has the role itself.
+func (r *Rights) GroupGiving(role string) string {
+	if slices.Contains(r.Roles, role) || slices.Contains(r.Given, role) {
+		return ""
+	}
+	for _, g := range r.groups {
+		if slices.Contains(g.Roles, role) {
+			return g.Name
+		}
+	}
+	return ""
 }
 
 // by gives the rights of who shows a token of the user.
@@ -86,6 +109,9 @@ func (r *Rights) Within(q *Question) []policy.Span {
 
 // Deciding gives the rule that decides; nil when no rule speaks of it.
 func (r *Rights) Deciding(q *Question) *policy.Rule {
+	if r.Root { // no denial of another role counts
+		return &rulesOf([]string{Root}, nil)[0]
+	}
 	if r.limit != nil && !r.limit.in(q).Allows(q.Action, q.Kind, q.Names, q.Door, q.From) {
 		return r.limit.in(q).Deciding(q.Action, q.Kind, q.Names, q.Door, q.From)
 	}
@@ -163,10 +189,14 @@ func rulesOf(names []string, roles map[string]Role) (rules []policy.Rule) {
 		if err != nil {
 			continue // it was refused when it was applied
 		}
-		rules = append(rules, parsed...)
 		for i := range role.Permissions {
-			rules = append(rules, role.Permissions[i].rules()...)
+			parsed = append(parsed, role.Permissions[i].rules()...)
 		}
+
+		for i := range parsed {
+			parsed[i].Role = name
+		}
+		rules = append(rules, parsed...)
 	}
 	return rules
 }

@@ -1,4 +1,4 @@
-// Package accesstable is the replicated part of identities: users, roles with their rules,
+// Package accesstable is the replicated part of identities: users, groups, roles with their rules,
 // tokens, and whether they count.
 //
 // It owns the bytes of rows and payloads (docs/architecture.md, Formats). Appliers are pure: they
@@ -29,6 +29,7 @@ const (
 	Sessions    state.TableID = 0x26 // id → Session; countKey → how many
 	Ended       state.TableID = 0x27 // id of a session that was ended → its own end
 	Recoveries  state.TableID = 0x28 // node → Recovery
+	Groups      state.TableID = 0x29 // name → Group
 )
 
 // The commands. The result of the first ones, which are etcd's, is an Outcome and the auth
@@ -58,6 +59,8 @@ const (
 	KindSessionEnd       command.Kind = 0x0315 // Name: the session's id → Session
 	KindUserSessionsEnd  command.Kind = 0x0316 // Name: the user's
 	KindRecover          command.Kind = 0x0317 // Recovery → Recovered
+	KindGroupSet         command.Kind = 0x0318 // GroupSettings → Group
+	KindGroupDelete      command.Kind = 0x0319 // Name
 )
 
 // Root is the name of the user and of the role that may do everything.
@@ -132,7 +135,7 @@ type (
 	}
 	// Disable switches identities off.
 	Disable struct{}
-	// Name names a user, a role or a token.
+	// Name names a user, a group, a role or a token.
 	Name struct {
 		Name string
 	}
@@ -170,7 +173,7 @@ type (
 	}
 )
 
-// The fields of UserSettings that it changes.
+// The fields that UserSettings and GroupSettings change.
 const (
 	SetPassword uint64 = 1 << iota
 	SetRoles
@@ -178,7 +181,8 @@ const (
 	SetDescription
 	SetGiven
 	SetNetworks
-	MustBeNew // refuse a user that is there
+	MustBeNew // refuse a user or group that is there
+	SetMembers
 )
 
 // Outcome is how a command of etcd's ended. Whatever is not OK wrote nothing.
@@ -231,6 +235,7 @@ func Register(reg *state.Registry) {
 	reg.Table(Sessions, "auth_sessions")
 	reg.Table(Ended, "auth_ended_sessions")
 	reg.Table(Recoveries, "auth_recoveries")
+	reg.Table(Groups, "auth_groups")
 
 	for _, k := range []struct {
 		kind  command.Kind
@@ -270,11 +275,14 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindSessionEnd, "auth_session_end", 1, applySessionEnd)
 	reg.Handle(KindUserSessionsEnd, "auth_user_sessions_end", 1, applyUserSessionsEnd)
 	reg.Handle(KindRecover, "auth_recover", 1, applyRecover)
+	reg.Handle(KindGroupSet, "auth_group_set", 1, applyGroupSet)
+	reg.Handle(KindGroupDelete, "auth_group_delete", 1, applyGroupDelete)
 	reg.HandleGuard(KindGuard, "auth_guarded", 1, CheckUnchanged)
 	reg.AuditedAs(
 		noteChange, KindEnable, KindDisable, KindUserAdd, KindUserDelete, KindUserPassword, KindUserGrant, KindUserRevoke,
 		KindRoleAdd, KindRoleDelete, KindPermissionGrant, KindPermissionRevoke, KindUserSet, KindRoleSet, KindTokenAdd, KindTokenDelete,
 		KindAccountKeyAdd, KindAccountKeyDelete, KindSigningKeyAdd, KindSessionAdd, KindSessionEnd, KindUserSessionsEnd, KindRecover,
+		KindGroupSet, KindGroupDelete,
 	)
 	reg.Unaudited("the password is the same", KindHashRenew)
 	reg.AddIndex(IndexName, indexed, func() state.Index { return &index{} })

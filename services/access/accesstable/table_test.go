@@ -58,6 +58,8 @@ func commands(n int) []command.Command {
 			{KindSessionAdd, &Session{ID: SessionID(now.Add(time.Minute).UnixNano(), pick("a", "b")), User: user, Until: now.Add(time.Minute).UnixNano()}},
 			{KindSessionEnd, &Name{SessionID(now.Add(time.Duration(r.IntN(60))*time.Second).UnixNano(), pick("a", "b"))}},
 			{KindUserSessionsEnd, &Name{user}},
+			{KindGroupSet, &GroupSettings{Group: Group{Name: pick("g", "h", ""), Roles: []string{role}}, Changes: SetRoles, Add: []string{user}}},
+			{KindGroupDelete, &Name{pick("g", "")}},
 			{KindRecover, &Recovery{Node: pick("n1", "n2"), Token: pick("t3", "t4"), Hash: []byte("h"), Need: 2}},
 		}
 		k := kinds[r.IntN(len(kinds))]
@@ -88,7 +90,10 @@ func beginning() []command.Command {
 
 // The same log gives the same state, and what is refused writes nothing.
 func TestReplay(t *testing.T) {
-	log := append(beginning(), commands(600)...)
+	withoutRoot := []command.Command{
+		{Kind: KindDisable}, {Kind: KindUserDelete, Payload: record.Encode(&Name{Root})}, {Kind: KindEnable, Payload: record.Encode(&Enable{})},
+	}
+	log := slices.Concat(beginning(), withoutRoot, commands(600))
 	got := replay.Check(t, Register, log)
 	seen := map[Outcome]int{}
 	held, changed := 0, 0
@@ -158,7 +163,7 @@ func describe(a *Directory) string {
 	}
 	for _, n := range a.UserNames() {
 		u, _ := a.User(n)
-		s += fmt.Sprintf(" %s:%+v:%v", n, u.User, u.rules.plain().Spans(auth.Read, "key", "etcd"))
+		s += fmt.Sprintf(" %s:%+v:%v:%v", n, u.User, u.GroupNames(), u.rules.plain().Spans(auth.Read, "key", "etcd"))
 	}
 	for _, n := range a.RoleNames() {
 		r, _ := a.Role(n)
@@ -257,5 +262,10 @@ func TestFormats(t *testing.T) {
 		sample(KindUserSessionsEnd, &Name{"bob"}),
 		sample(KindRecover, &Recovery{Node: "n1", Token: "t9", Hash: []byte("h"), Need: 2}),
 		sample(KindRecover, &Recovery{Node: "n2", Token: "t9", Hash: []byte("h"), Need: 2}),
+		sample(KindGroupSet, &GroupSettings{
+			Group:   Group{Name: "team", Members: []string{"bob", Root}, Roles: []string{"shop"}, Description: "the team"},
+			Changes: SetMembers | SetRoles | SetDescription, Add: []string{"service/orders"}, Remove: []string{Root},
+		}),
+		sample(KindGroupDelete, &Name{"team"}),
 	})
 }

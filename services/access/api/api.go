@@ -108,7 +108,8 @@ func on(a auth.Action, kind, name string) []auth.Demand {
 type Self struct {
 	Enabled bool     `json:"enabled" doc:"Whether identities count. If not, everybody may do everything."`
 	User    string   `json:"user,omitempty" doc:"Who you are; nothing for who has shown nothing."`
-	Roles   []string `json:"roles,omitempty" doc:"Your roles."`
+	Roles   []string `json:"roles,omitempty" doc:"Your roles, with those of your groups."`
+	Groups  []string `json:"groups,omitempty" doc:"Your groups."`
 	Token   string   `json:"token,omitempty" doc:"Id of the token that you show."`
 	Changes []string `json:"changes" doc:"Kinds of things, as rules have them, of which you may change at least one."`
 	OIDC    string   `json:"oidc,omitempty" doc:"Name of the provider elsewhere at which people can log in, for GET /v1/auth/oidc."`
@@ -149,6 +150,8 @@ type CanRequest struct {
 type Verdict struct {
 	Allowed bool   `json:"allowed" doc:"Whether it is allowed."`
 	Rule    string `json:"rule,omitempty" doc:"Rule that decides. None: no rule speaks of it, which is a no."`
+	Role    string `json:"role,omitempty" doc:"Role that has the rule."`
+	Group   string `json:"group,omitempty" doc:"Group from which the user has that role. None: it has the role itself."`
 	Reason  string `json:"reason" doc:"The same in a sentence."`
 }
 

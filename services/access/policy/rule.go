@@ -25,6 +25,7 @@ type Rule struct {
 	Doors   []string       // "via"; none is every door
 	From    []netip.Prefix // none is everywhere
 	Text    string         // as it was written
+	Role    string         // that has it, where that is known
 }
 
 // Actions is a set of actions.

@@ -28,7 +28,7 @@ Name yourself with --user NAME:PASSWORD or --token, or in NEKOQ_USER and NEKOQ_T
   nekoq auth service key create orders
   nekoq auth can alice write key/shop/prices`,
 	}
-	cmd.AddCommand(a.authStatus(), a.authEnable(), a.authDisable(), a.authLogin(), a.authPassword(), a.authCan(), a.authUser(), a.authRole(), a.authToken(), a.authCertificate())
+	cmd.AddCommand(a.authStatus(), a.authEnable(), a.authDisable(), a.authLogin(), a.authPassword(), a.authCan(), a.authUser(), a.authGroup(), a.authRole(), a.authToken(), a.authCertificate())
 	cmd.AddCommand(a.authService(), a.authSession(), a.authAccessToken(), a.authRotate(), a.authRecover())
 	return cmd
 }
@@ -71,6 +71,9 @@ func showSelf(t *table, s *api.Self) {
 	t.row("identities", "on")
 	t.row("user", s.User)
 	t.row("roles", strings.Join(s.Roles, ", "))
+	if len(s.Groups) > 0 {
+		t.row("groups", strings.Join(s.Groups, ", "))
+	}
 	if s.Token != "" {
 		t.row("token", s.Token)
 	}

@@ -1,0 +1,20 @@
+package cli
+
+import (
+	"testing"
+
+	"nekoq/services/localswitch"
+)
+
+func TestGroupCommands(t *testing.T) {
+	s := shell{t: t, sw: localswitch.ForTest(t)}
+	s.has("auth user set alice")
+	s.has("auth user set bob")
+	s.has("auth service set orders")
+
+	s.has("auth group set team --role system:reader --member alice,service/orders", "alice, service/orders")
+	s.has("auth group set team --add bob --remove alice")
+	s.has("auth group list", "system:reader", " bob,service/orders")
+	s.has("auth group delete team")
+	s.has("audit --kind auth", "groups/team", "added bob; removed alice")
+}

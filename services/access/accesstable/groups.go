@@ -1,0 +1,146 @@
+package accesstable
+
+import (
+	"slices"
+
+	"nekoq/services/command"
+	"nekoq/services/errs"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// Group gives its roles to its members, who are users and service accounts. All of them exist: a user
+// or role that is deleted leaves its groups.
+type Group struct {
+	Name        string
+	Members     []string // sorted
+	Roles       []string // sorted
+	Description string
+}
+
+// GroupSettings makes a group or changes what Changes names. Then Add and Remove change single members.
+type GroupSettings struct {
+	Group
+	Changes     uint64 // SetMembers, SetRoles, SetDescription and MustBeNew
+	Add, Remove []string
+}
+
+// maxMembers bounds one group, which is one row. It changes outcomes, so it is a constant.
+const maxMembers = 10_000
+
+func applyGroupSet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[GroupSettings](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	m, err := ReadMeta(tx)
+	if err != nil {
+		return nil, err
+	}
+	if err := p.check(tx); err != nil {
+		return nil, err
+	}
+
+	g, exists, err := readRow[Group](tx, Groups, []byte(p.Name))
+	if err != nil {
+		return nil, err
+	}
+	if exists && p.Changes&MustBeNew != 0 {
+		return nil, errs.New(errs.AlreadyExists, "group: there is a group %q already", p.Name).With(errs.Detail{Field: "group", Value: p.Name})
+	}
+	p.change(&g)
+	if len(g.Members) > maxMembers {
+		return nil, errs.Invalid("members", len(g.Members), "up to 10,000")
+	}
+
+	raiseRevision(tx, m)
+	row := record.Encode(&g)
+	tx.Put(Groups, []byte(g.Name), row)
+	return row, nil
+}
+
+// check refuses users and roles that don't exist. That goes for Remove too: a mistyped name must not
+// look as if somebody had lost its rights.
+func (p *GroupSettings) check(tx *state.Tx) error {
+	if !ValidName(p.Name) {
+		return errs.Invalid("group", p.Name, "1 to 1,024 bytes")
+	}
+	if len(p.Description) > maxDescription {
+		return errs.Invalid("description", len(p.Description), "up to 256 bytes")
+	}
+
+	for _, name := range slices.Concat(p.Members, p.Add, p.Remove) {
+		_, exists, err := getUser(tx, name)
+		if err != nil {
+			return err
+		}
+		if !exists {
+			return errs.New(errs.NotFound, "members: there is no user %q; a service account is called service/NAME", name).With(errs.Detail{Field: "members", Value: name})
+		}
+	}
+	return checkRolesExist(tx, p.Roles)
+}
+
+func (p *GroupSettings) change(g *Group) {
+	g.Name = p.Name
+	if p.Changes&SetMembers != 0 {
+		g.Members = p.Members
+	}
+	if p.Changes&SetRoles != 0 {
+		g.Roles = sortedSet(p.Roles)
+	}
+	if p.Changes&SetDescription != 0 {
+		g.Description = p.Description
+	}
+
+	removed := sortedSet(p.Remove)
+	g.Members = slices.DeleteFunc(sortedSet(g.Members, p.Add), func(name string) bool {
+		_, found := slices.BinarySearch(removed, name)
+		return found
+	})
+}
+
+func applyGroupDelete(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[Name](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	m, err := ReadMeta(tx)
+	if err != nil {
+		return nil, err
+	}
+	if _, ok := tx.Get(Groups, []byte(p.Name)); !ok {
+		return nil, errs.New(errs.NotFound, "group: there is no group %q", p.Name).With(errs.Detail{Field: "group", Value: p.Name})
+	}
+
+	raiseRevision(tx, m)
+	tx.Delete(Groups, []byte(p.Name))
+	return nil, nil
+}
+
+// removeFromGroups takes a name out of one list of every group, so that a later user or role of that
+// name is in none.
+func removeFromGroups(tx *state.Tx, name string, listOf func(g *Group) *[]string) error {
+	var changed []*Group
+	err := eachRow(tx, Groups, func(g *Group) error {
+		list := listOf(g)
+		if at, found := slices.BinarySearch(*list, name); found {
+			*list = slices.Delete(*list, at, at+1)
+			changed = append(changed, g)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+
+	for _, g := range changed {
+		tx.Put(Groups, []byte(g.Name), record.Encode(g))
+	}
+	return nil
+}
+
+// sortedSet gives the names of all lists in order, each once.
+func sortedSet(lists ...[]string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(lists...))))
+}

@@ -178,7 +178,7 @@ func (s *Service) rightsOf(d *accesstable.Directory, p *auth.Principal) (*access
 	now := s.clock.Now()
 	if p.Name == "" || p.Name == auth.Anonymous {
 		// A user of that name says what everybody may do, such as find services by DNS.
-		if rights, ok := d.Who(auth.Anonymous, "", now); ok {
+		if rights, ok := d.Who(auth.Anonymous, "", now); ok && rights.MayComeFrom(p.Addr) {
 			return rights, nil
 		}
 		if p.Shown.Unasked {

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"math"
+	"net/netip"
 	"strings"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"nekoq/services/access/accesstable"
+	"nekoq/services/access/policy"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/grpcserver"
@@ -43,6 +45,7 @@ type access struct {
 	on     bool
 	user   string
 	shown  auth.Shown
+	from   netip.Addr
 	rights *accesstable.Rights
 	rev    uint64 // auth revision that was looked at
 	fresh  bool   // as new as the request
@@ -114,12 +117,13 @@ func (s *Door) identify(ctx context.Context, a *accesstable.Directory) (access, 
 		return access{rev: a.Revision}, nil
 	}
 
-	out := access{on: true, rev: a.Revision}
+	addr := clientAddress(ctx)
+	out := access{on: true, rev: a.Revision, from: policy.AddressOf(addr)}
 	token, given := tokenOf(ctx)
 	if !given {
 		if p := callerOf(ctx); p.Name != auth.Anonymous {
 			out.user = p.Name
-			if rights, ok := a.Who(p.Name, "", s.clock.Now()); ok {
+			if rights, ok := a.Who(p.Name, "", s.clock.Now()); ok && rights.MayComeFrom(addr) {
 				out.rights = rights
 			}
 		}
@@ -127,7 +131,7 @@ func (s *Door) identify(ctx context.Context, a *accesstable.Directory) (access, 
 	}
 
 	u, shown, ok := a.Identify(token, s.clock.Now())
-	if !ok || !u.MayComeFrom(callerOf(ctx).Addr) {
+	if !ok || !u.MayComeFrom(addr) {
 		return out, rpctypes.ErrGRPCInvalidAuthToken
 	}
 	out.user, out.shown, out.rights = u.Name, shown, u
@@ -137,13 +141,13 @@ func (s *Door) identify(ctx context.Context, a *accesstable.Directory) (access, 
 // judgedAnew is the same user by a newer state of auth. A stream lives longer than the log-in that
 // began it, and ends when that was ended.
 func (x access) judgedAnew(a *accesstable.Directory, now time.Time) access {
-	out := access{on: a.Enabled, rev: a.Revision, user: x.user, shown: x.shown}
+	out := access{on: a.Enabled, rev: a.Revision, user: x.user, shown: x.shown, from: x.from}
 	if x.user == "" {
 		return out
 	}
 	shown := x.shown
 	shown.Revision, shown.Until = math.MaxUint64, 0
-	if rights, ok := a.Again(x.user, shown, now); ok {
+	if rights, ok := a.Again(x.user, shown, now); ok && (len(rights.Networks) == 0 || rights.MayComeFrom(x.from.String())) {
 		out.rights = rights
 	}
 	return out
@@ -167,7 +171,7 @@ func (x access) isRoot() bool { return x.rights != nil && x.rights.Root }
 
 func (x access) requireRead(key, end []byte) error {
 	err := x.requireUser()
-	if err == nil && x.on && !x.rights.MayRead(key, end) {
+	if err == nil && x.on && !x.rights.MayRead(key, end, x.from) {
 		err = rpctypes.ErrGRPCPermissionDenied
 	}
 	if err != nil {
@@ -178,7 +182,7 @@ func (x access) requireRead(key, end []byte) error {
 
 func (x access) requireWrite(key, end []byte) error {
 	err := x.requireUser()
-	if err == nil && x.on && !x.rights.MayWrite(key, end) {
+	if err == nil && x.on && !x.rights.MayWrite(key, end, x.from) {
 		err = rpctypes.ErrGRPCPermissionDenied
 	}
 	if err != nil {

@@ -112,6 +112,7 @@ func newGateway(s *Door) (*gateway, error) {
 func (g *gateway) servePaced(next http.Handler, w http.ResponseWriter, r *http.Request) {
 	early := g.door.Rates.Early(&auth.Principal{Name: auth.Anonymous, Door: "etcd", Addr: r.RemoteAddr})
 	if early == 0 || !strings.HasPrefix(r.URL.Path, "/v3") {
+		r.Header.Set(runtime.MetadataHeaderPrefix+clientHeader, r.RemoteAddr) // in place of what the client claims
 		next.ServeHTTP(w, r)
 		return
 	}

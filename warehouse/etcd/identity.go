@@ -9,6 +9,7 @@ import (
 
 	"nekoq/services/access/accesstable"
 	"nekoq/services/auth"
+	"nekoq/services/grpcserver"
 	"nekoq/warehouse/etcd/internal/table"
 )
 
@@ -60,6 +61,21 @@ func callerOf(ctx context.Context) *auth.Principal {
 	return &auth.Principal{Name: "anonymous", Door: "etcd"}
 }
 
+// clientHeader is where the JSON gateway names the address of its client.
+const clientHeader = "nekoq-client"
+
+// clientAddress gives host:port of who asks. clientHeader is believed only on connections within this
+// process, which have no port.
+func clientAddress(ctx context.Context) string {
+	p := callerOf(ctx)
+	if p.Host() == "" {
+		if addr, ok := grpcserver.Header(ctx, clientHeader); ok {
+			return addr
+		}
+	}
+	return p.Addr
+}
+
 // principalCtx answers the principal at the cost of one small allocation.
 type principalCtx struct {
 	context.Context
@@ -106,7 +122,7 @@ func withAuthGuard(ctx context.Context, x *access, leases ...uint64) context.Con
 		if x.rights.Token != nil {
 			token = x.rights.Token.ID
 		}
-		p.Name, p.Guard = x.user, table.LeaseGuard(x.rev, x.user, token, leases)
+		p.Name, p.Guard = x.user, table.LeaseGuard(x.rev, x.user, token, x.from, leases)
 	}
 	return &principalCtx{Context: ctx, p: &p}
 }

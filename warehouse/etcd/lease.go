@@ -192,7 +192,7 @@ func (b *beats) ownLeases(ctx context.Context) ([]uint64, error) {
 	}
 	defer v.Release()
 	for i, id := range b.ids {
-		if !table.MayWriteLease(b.who.rights, v, id) {
+		if !table.MayWriteLease(b.who.rights, b.who.from, v, id) {
 			return b.ids[:i], rpctypes.ErrGRPCPermissionDenied
 		}
 	}

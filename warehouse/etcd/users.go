@@ -90,7 +90,7 @@ func (s *Door) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb
 	}
 
 	// An unknown user costs as much as a wrong password, and who guesses has to pause.
-	addr := callerOf(ctx).Addr
+	addr := clientAddress(ctx)
 	attempt := credentials.Attempt{User: r.Name, Addr: addr, Password: r.Password}
 	u, ok := a.User(r.Name)
 	if ok && !u.NoPassword && !u.Disabled && u.MayComeFrom(addr) {

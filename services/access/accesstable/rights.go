@@ -128,13 +128,17 @@ func (r *Rights) MayComeFrom(addr string) bool {
 }
 
 // MayRead and MayWrite tell the etcd door whether the whole range [key, end) is allowed: end empty
-// is the key alone, "\x00" every key from key on.
-func (r *Rights) MayRead(key, end []byte) bool { return r.mayOnKeys(auth.Read, key, end) }
+// is the key alone, "\x00" every key from key on. from is the client's address.
+func (r *Rights) MayRead(key, end []byte, from netip.Addr) bool {
+	return r.mayOnKeys(auth.Read, key, end, from)
+}
 
 // MayWrite is MayRead for writes.
-func (r *Rights) MayWrite(key, end []byte) bool { return r.mayOnKeys(auth.Write, key, end) }
+func (r *Rights) MayWrite(key, end []byte, from netip.Addr) bool {
+	return r.mayOnKeys(auth.Write, key, end, from)
+}
 
-func (r *Rights) mayOnKeys(a auth.Action, key, end []byte) bool {
+func (r *Rights) mayOnKeys(a auth.Action, key, end []byte, from netip.Addr) bool {
 	if r.Root {
 		return true
 	}
@@ -148,7 +152,7 @@ func (r *Rights) mayOnKeys(a auth.Action, key, end []byte) bool {
 			names = policy.NameSpan(names.From) // an empty range is judged by its beginning
 		}
 	}
-	return r.Allows(&Question{Action: a, Kind: "key", Names: names, Door: "etcd"})
+	return r.Allows(&Question{Action: a, Kind: "key", Names: names, Door: "etcd", From: from})
 }
 
 // ruleSet is rules that are worked out at the first question.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -205,20 +206,20 @@ func TestRights(t *testing.T) {
 		}
 		for a := range letters {
 			k := []byte(letters[a : a+1])
-			if u.MayRead(k, nil) != one(k) {
+			if u.MayRead(k, nil, netip.Addr{}) != one(k) {
 				t.Fatalf("%v: key %s", perms, k)
 			}
-			if u.MayWrite(k, nil) {
+			if u.MayWrite(k, nil, netip.Addr{}) {
 				t.Fatalf("%v: may write %s", perms, k)
 			}
 			// "a" followed by anything stands between "a" and "b".
-			if u.MayRead(k, append(bytes.Clone(k), 0)) != one(k) {
+			if u.MayRead(k, append(bytes.Clone(k), 0), netip.Addr{}) != one(k) {
 				t.Fatalf("%v: the span of %s alone", perms, k)
 			}
-			if open := u.MayRead(k, []byte{0}); open && !one([]byte("zzz")) {
+			if open := u.MayRead(k, []byte{0}, netip.Addr{}); open && !one([]byte("zzz")) {
 				t.Fatalf("%v: from %s on", perms, k)
 			}
-			if u.MayRead(k, []byte("zz")) && !one([]byte("z")) {
+			if u.MayRead(k, []byte("zz"), netip.Addr{}) && !one([]byte("z")) {
 				t.Fatalf("%v: %s to zz", perms, k)
 			}
 		}

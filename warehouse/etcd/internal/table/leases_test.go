@@ -1,6 +1,7 @@
 package table
 
 import (
+	"net/netip"
 	"path/filepath"
 	"testing"
 
@@ -57,11 +58,11 @@ func TestLeaseGuardSeesKeysThatCameMeanwhile(t *testing.T) {
 	v.Release()
 	renew := command.Command{Kind: leasetable.KindRenew, Payload: leasetable.EncodeRenew(7)}
 	revoke := command.Command{Kind: leasetable.KindRevoke, Payload: leasetable.EncodeID(7)}
-	guard := LeaseGuard(revision, "guest", "", []uint64{0, 7})
+	guard := LeaseGuard(revision, "guest", "", netip.Addr{}, []uint64{0, 7})
 	require.NoError(t, apply(guard.Over(renew)))
 
 	require.NoError(t, apply(command.Command{Kind: kindAttach, Payload: []byte("lock")}))
 	require.Equal(t, errs.Forbidden, errs.CodeOf(apply(guard.Over(revoke))))
-	require.True(t, accesstable.Changed(apply(LeaseGuard(revision-1, accesstable.Root, "", []uint64{7}).Over(revoke))))
-	require.NoError(t, apply(LeaseGuard(revision, accesstable.Root, "", []uint64{7}).Over(revoke)))
+	require.True(t, accesstable.Changed(apply(LeaseGuard(revision-1, accesstable.Root, "", netip.Addr{}, []uint64{7}).Over(revoke))))
+	require.NoError(t, apply(LeaseGuard(revision, accesstable.Root, "", netip.Addr{}, []uint64{7}).Over(revoke)))
 }

@@ -3,6 +3,7 @@ package table
 import (
 	"fmt"
 	"math/rand/v2"
+	"net/netip"
 	"path/filepath"
 	"testing"
 	"time"
@@ -104,7 +105,7 @@ func TestFormats(t *testing.T) {
 		return formats.Command{Kind: k, Payload: record.Encode(p)}
 	}
 	late := command.Command{Kind: KindMember, Payload: record.Encode(&Member{ID: "n9"})}
-	ofLeases := LeaseGuard(accesstable.FirstRevision+2, accesstable.Root, "", []uint64{5, 6}).Over(late)
+	ofLeases := LeaseGuard(accesstable.FirstRevision+2, accesstable.Root, "", netip.MustParseAddr("10.0.0.1"), []uint64{5, 6}).Over(late)
 
 	formats.Check(t, register, []formats.Command{
 		sample(accesstable.KindUserAdd, &accesstable.User{Name: accesstable.Root}),

@@ -60,7 +60,7 @@ const (
 
 // judgeCertificate tells of a certificate that has ended or will soon.
 func (a *App) judgeCertificate(context.Context) []console.Notice {
-	n := console.Notice{Code: codeCertificate, Severity: console.Bad, Subject: a.cfg.Node.ID, Remedy: "Renew the file tls.cert_file, or see in the log why it was not renewed", Link: "/portal/cluster"}
+	n := console.Notice{Code: codeCertificate, Severity: console.Bad, Subject: a.cfg.Node.ID, Remedy: "Renew the file tls.cert_file or your company's authority (nekoq cluster ca rotate), or see in the log why it was not renewed", Link: "/portal/cluster"}
 	ends := a.tls.Ends()
 	switch left := ends.Sub(a.clock.Now()); {
 	case ends.IsZero():

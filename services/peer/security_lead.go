@@ -325,6 +325,8 @@ func (s *Service) tryChange(ctx context.Context, o securityOrder) (out api.Secur
 	switch {
 	case o.Change != secureCluster && o.Change != newAuthority && o.Change != newKey:
 		return out, errs.Invalid("change", o.Change, "secure, authority or key")
+	case o.HasAuthority() && (o.Change != newAuthority || o.SelfSigned):
+		return out, errs.New(errs.InvalidArgument, "certificate and key belong to the change authority, without self_signed")
 	case o.KeepOld < 0:
 		return out, errs.Invalid("keep_old", time.Duration(o.KeepOld), "0s or more")
 	case o.Change == secureCluster && secured:
@@ -346,7 +348,7 @@ func (s *Service) tryChange(ctx context.Context, o securityOrder) (out api.Secur
 		if err != nil {
 			return out, err
 		}
-		authority, pin, err := s.trust.Authority(snap.ClusterID)
+		authority, pin, err := s.trust.NextAuthority(snap.ClusterID, snap.Trust, &o.SecurityRequest)
 		if err != nil {
 			return out, err
 		}

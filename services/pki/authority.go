@@ -50,7 +50,7 @@ func PinOfKey(key *ecdsa.PublicKey) (Pin, error) {
 func NewKey() (*ecdsa.PrivateKey, error) { return ecdsa.GenerateKey(elliptic.P256(), rand.Reader) }
 
 // EncodeKey gives a private key as PEM.
-func EncodeKey(key *ecdsa.PrivateKey) ([]byte, error) {
+func EncodeKey(key crypto.Signer) ([]byte, error) {
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), err
 }
@@ -101,7 +101,9 @@ func DecodeCertificates(text []byte) (out []*x509.Certificate, err error) {
 // Authority signs the certificates of one cluster. It is safe for concurrent use.
 type Authority struct {
 	Certificate *x509.Certificate
-	key         *ecdsa.PrivateKey
+	// Chain is Certificate and those above it where a company has issued it, else empty.
+	Chain []*x509.Certificate
+	key   crypto.Signer
 }
 
 // NewAuthority makes the authority of a cluster, with a new key.
@@ -129,11 +131,11 @@ func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 
 // OpenAuthority puts the certificate and the key of an authority together again.
 func OpenAuthority(c *x509.Certificate, key []byte) (*Authority, error) {
-	private, err := DecodeKey(key)
+	private, err := decodeSigner(key)
 	if err != nil {
 		return nil, err
 	}
-	if !private.PublicKey.Equal(c.PublicKey) {
+	if public, ok := private.Public().(interface{ Equal(crypto.PublicKey) bool }); !ok || !public.Equal(c.PublicKey) {
 		return nil, errors.New("the key is not that of the authority's certificate")
 	}
 	return &Authority{Certificate: c, key: private}, nil
@@ -236,7 +238,7 @@ func isHostName(name string) bool {
 }
 
 // sign gives the certificate as everybody else will read it.
-func sign(template, parent *x509.Certificate, key crypto.PublicKey, by *ecdsa.PrivateKey) (*x509.Certificate, error) {
+func sign(template, parent *x509.Certificate, key crypto.PublicKey, by crypto.Signer) (*x509.Certificate, error) {
 	der, err := x509.CreateCertificate(rand.Reader, template, parent, key, by)
 	if err != nil {
 		return nil, err

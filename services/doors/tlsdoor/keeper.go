@@ -260,12 +260,24 @@ func (k *Keeper) names() (out []string) {
 	return out
 }
 
-// Ends tells when the certificate ends; zero before there is one.
+// Ends tells when the certificate ends, or before it a company's authority by which the cluster has
+// signed it; zero before there is one.
 func (k *Keeper) Ends() time.Time {
-	if c := k.certificate.Load(); c != nil {
-		return c.Leaf.NotAfter
+	c := k.certificate.Load()
+	if c == nil {
+		return time.Time{}
 	}
-	return time.Time{}
+	ends := c.Leaf.NotAfter
+	if k.cfg.CertFile != "" {
+		return ends
+	}
+
+	for _, der := range c.Certificate[1:] {
+		if above, err := x509.ParseCertificate(der); err == nil && above.NotAfter.Before(ends) {
+			ends = above.NotAfter
+		}
+	}
+	return ends
 }
 
 func namesOf(c *x509.Certificate) []string {

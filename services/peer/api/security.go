@@ -72,4 +72,11 @@ type Authority struct {
 type SecurityRequest struct {
 	Change  string             `json:"change" required:"true" enum:"secure,authority,key" doc:"secure: give an insecure cluster certificates. authority: another authority. key: another cluster key."`
 	KeepOld operation.Duration `json:"keep_old,omitzero" doc:"How long the old authority stays trusted after the last node has left it; 720h without it."`
+
+	Certificate string `json:"certificate,omitempty" doc:"For authority: one that a company has issued, followed by those above it, as PEM. Without it the cluster makes one."`
+	Key         string `json:"key,omitempty" doc:"Private key of that certificate, as PEM. It is kept sealed, and never shown."`
+	SelfSigned  bool   `json:"self_signed,omitempty" doc:"For authority: the cluster makes one, though a company has issued the present one."`
 }
+
+// HasAuthority tells whether the request brings a company's authority, or a part of one.
+func (r *SecurityRequest) HasAuthority() bool { return r.Certificate != "" || r.Key != "" }

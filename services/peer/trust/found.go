@@ -46,6 +46,8 @@ type Founder struct {
 	RootToken string
 	RootHash  []byte
 	Now       time.Time
+	// Authority is a company's, which signs for the cluster; nil makes one.
+	Authority *pki.Authority
 
 	identities bool // are on without a first start
 }
@@ -81,7 +83,7 @@ func (f *Founder) Found() (cluster string, invited []Invited, err error) {
 	var id [16]byte
 	_, _ = rand.Read(id[:]) // it never fails
 	cluster = hex.EncodeToString(id[:])
-	authority, pin, err := NewAuthority(cluster, keys, f.Now)
+	authority, pin, err := NewAuthority(cluster, f.Authority, keys, f.Now)
 	if err != nil {
 		return "", nil, err
 	}
@@ -131,19 +133,25 @@ func (f *Founder) Refound() error {
 	return err
 }
 
-// NewAuthority makes an authority for a cluster, its key sealed with the newest cluster key.
-func NewAuthority(cluster string, keys *seal.Keyring, now time.Time) (a table.Authority, pin pki.Pin, err error) {
-	made, err := pki.NewAuthority(cluster, now)
+// NewAuthority gives an authority as a cluster keeps it, its key sealed with the newest cluster key.
+// signer is a company's; nil makes one.
+func NewAuthority(cluster string, signer *pki.Authority, keys *seal.Keyring, now time.Time) (a table.Authority, pin pki.Pin, err error) {
+	if signer == nil {
+		if signer, err = pki.NewAuthority(cluster, now); err != nil {
+			return a, pin, err
+		}
+	}
+	key, err := signer.Key()
 	if err != nil {
 		return a, pin, err
 	}
-	key, err := made.Key()
-	if err != nil {
-		return a, pin, err
+
+	a = table.Authority{Certificate: signer.Certificate.Raw}
+	for _, c := range signer.Chain {
+		a.Chain = append(a.Chain, c.Raw...)
 	}
-	a = table.Authority{Certificate: made.Certificate.Raw}
 	a.Key, err = keys.Seal(sealedFor(cluster), key)
-	return a, made.Pin(), err
+	return a, signer.Pin(), err
 }
 
 // NewInvitation makes an invitation for a node, and the text of its token, which names members.

@@ -136,6 +136,9 @@ func (k *Keeper) hold(cluster string, t table.Trust) (*holding, error) {
 		if err == nil {
 			h.signer, err = pki.OpenAuthority(c, key)
 		}
+		if err == nil {
+			h.signer.Chain, err = x509.ParseCertificates(a.Chain)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -382,7 +385,13 @@ func (k *Keeper) IssueDoor(_ context.Context, names []string) (*tls.Certificate,
 	if err != nil {
 		return nil, err
 	}
-	return &tls.Certificate{Certificate: [][]byte{c.Raw}, PrivateKey: key, Leaf: c}, nil
+
+	// Clients may know nothing but the company's root.
+	shown := [][]byte{c.Raw}
+	for _, above := range h.signer.Chain {
+		shown = append(shown, above.Raw)
+	}
+	return &tls.Certificate{Certificate: shown, PrivateKey: key, Leaf: c}, nil
 }
 
 // Roots are the authorities that the cluster trusts, nil for none. Certificates of clients are checked

@@ -101,11 +101,6 @@ func (k *Keeper) TakeKeys(sealed []byte) error {
 	return k.saveKeys()
 }
 
-// Authority makes another authority for the cluster.
-func (k *Keeper) Authority(cluster string) (table.Authority, pki.Pin, error) {
-	return NewAuthority(cluster, k.deps.Keys, k.deps.Clock.Now())
-}
-
 // NewKey makes a cluster key that opens, and seals when all nodes have it. It gives the key's id.
 func (k *Keeper) NewKey() (string, error) {
 	if k.deps.Keys.Path() == "" {

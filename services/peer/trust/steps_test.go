@@ -15,9 +15,9 @@ import (
 func TestStepsWaitForAllMembers(t *testing.T) {
 	now := time.Date(2026, 12, 22, 12, 0, 0, 0, time.UTC)
 	keys := seal.NewKeyring(seal.NewKey())
-	first, pin, err := NewAuthority("c1", keys, now)
+	first, pin, err := NewAuthority("c1", nil, keys, now)
 	require.NoError(t, err)
-	second, other, err := NewAuthority("c1", keys, now)
+	second, other, err := NewAuthority("c1", nil, keys, now)
 	require.NoError(t, err)
 
 	trust := table.Trust{Revision: 1, Phase: table.Both, Authorities: []table.Authority{first}, Signer: pin, KeepOld: time.Hour}

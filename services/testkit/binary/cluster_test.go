@@ -118,7 +118,11 @@ func (c *cluster) logTails() {
 }
 
 func (c *cluster) client(endpoints ...string) *client.Client {
-	cl, err := client.New(client.Config{Endpoints: endpoints, Timeout: 15 * time.Second, NoDiscovery: len(endpoints) == 1})
+	return c.clientAs(c.nodes[0].Token, endpoints...)
+}
+
+func (c *cluster) clientAs(token string, endpoints ...string) *client.Client {
+	cl, err := client.New(client.Config{Endpoints: endpoints, TLS: c.nodes[0].TLS, Token: token, Timeout: 15 * time.Second, NoDiscovery: len(endpoints) == 1})
 	require.NoError(c.t, err)
 	c.t.Cleanup(func() { _ = cl.Close() })
 	return cl
@@ -188,9 +192,9 @@ func call(t *testing.T, n *process.Nekoq, method, path, body string) (int, strin
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+n.HTTP+path, strings.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, method, n.URL(path), strings.NewReader(body))
 	require.NoError(t, err)
-	res, err := http.DefaultClient.Do(req)
+	res, err := n.Do(req)
 	require.NoError(t, err)
 	defer res.Body.Close()
 	b, err := io.ReadAll(res.Body)

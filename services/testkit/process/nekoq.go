@@ -2,11 +2,14 @@ package process
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 )
@@ -21,6 +24,10 @@ type Nekoq struct {
 	args                             []string
 	starts                           int
 	*Process
+
+	// TLS and Token are what clients need for a node of a secure cluster; see Enter.
+	TLS   *tls.Config
+	Token string
 }
 
 // Options of a NekoQ cluster of processes.
@@ -105,6 +112,23 @@ func (n *Nekoq) listens() []string {
 	}
 }
 
+// Enter makes the node one of a secure cluster before its first start. command is "init" or "join" of
+// `nekoq cluster` with its arguments, and the answer is its JSON. Options.Set does not count for such a node.
+func (n *Nekoq) Enter(ctx context.Context, command ...string) ([]byte, error) {
+	own := []string{"-o", "json", "--data-dir", n.Dir, "--advertise", "127.0.0.1", "--set", "cluster.listen=" + n.Cluster}
+	cmd := exec.CommandContext(ctx, n.bin, slices.Concat([]string{"cluster"}, command, own, n.listens())...)
+	cmd.Env = []string{} // without a home, init keeps no log-in
+	var said strings.Builder
+	cmd.Stderr = &said
+
+	out, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("%s: cluster %s: %w: %s%s", n.ID, command[0], err, out, &said)
+	}
+	n.args = []string{"serve", "--data-dir", n.Dir}
+	return out, nil
+}
+
 // Args is the command line of the node.
 func (n *Nekoq) Args() []string { return append([]string{}, n.args...) }
 
@@ -152,15 +176,32 @@ func (n *Nekoq) answers(ctx context.Context, d time.Duration, path, state string
 	return nil
 }
 
+// URL is that of a path at the node's HTTP door.
+func (n *Nekoq) URL(path string) string {
+	if n.TLS != nil {
+		return "https://" + n.HTTP + path
+	}
+	return "http://" + n.HTTP + path
+}
+
+// Do sends a request to the node's HTTP door, with the token where the cluster is secure.
+func (n *Nekoq) Do(req *http.Request) (*http.Response, error) {
+	if n.TLS == nil {
+		return http.DefaultClient.Do(req)
+	}
+	req.Header.Set("Authorization", "Bearer "+n.Token)
+	return (&http.Transport{TLSClientConfig: n.TLS, DisableKeepAlives: true}).RoundTrip(req)
+}
+
 // Get asks the node's HTTP door and wants 200.
 func (n *Nekoq) Get(ctx context.Context, path string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.HTTP+path, nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, n.URL(path), nil)
 	if err != nil {
 		return nil, err
 	}
-	res, err := http.DefaultClient.Do(req)
+	res, err := n.Do(req)
 	if err != nil {
 		return nil, err
 	}

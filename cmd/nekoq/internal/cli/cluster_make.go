@@ -103,9 +103,10 @@ type made struct {
 
 func (a *app) clusterInit() *cobra.Command {
 	var (
-		n     newNode
-		id    string
-		nodes int
+		n       newNode
+		id      string
+		nodes   int
+		company authorityFiles
 	)
 	cmd := &cobra.Command{
 		Use: "init", Short: "Make a new cluster on this machine, and say how the other nodes join", Args: cobra.NoArgs,
@@ -116,6 +117,10 @@ join tokens for the other nodes. They last a day and work once. Start the node w
 			a.offline = true
 			if nodes < 1 || nodes > 7 {
 				return errs.Invalid("--nodes", nodes, "1 to 7; 3 and 5 are common, and more may join later")
+			}
+			authority, err := company.load()
+			if err != nil {
+				return err
 			}
 
 			host := cmp.Or(n.advertise, a.getenv("NEKOQ_NODE__ADVERTISE", ""), ownAddress())
@@ -131,7 +136,7 @@ join tokens for the other nodes. They last a day and work once. Start the node w
 			}
 
 			token, tokenID, hash := credentials.NewToken()
-			f := trust.Founder{DataDir: l.Node.DataDir, NodeID: id, Address: address, RootToken: tokenID, RootHash: hash, Now: time.Now()}
+			f := trust.Founder{DataDir: l.Node.DataDir, NodeID: id, Address: address, RootToken: tokenID, RootHash: hash, Now: time.Now(), Authority: authority}
 			for i := 2; i <= nodes; i++ {
 				f.Others = append(f.Others, "n"+strconv.Itoa(i))
 			}
@@ -152,6 +157,7 @@ join tokens for the other nodes. They last a day and work once. Start the node w
 		},
 	}
 	n.flags(cmd)
+	company.flags(cmd)
 	cmd.Flags().StringVar(&id, "node-id", "n1", "id of this node")
 	cmd.Flags().IntVar(&nodes, "nodes", 3, "how many nodes the cluster is to begin with")
 	return cmd

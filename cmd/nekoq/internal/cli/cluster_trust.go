@@ -15,6 +15,7 @@ import (
 	"nekoq/services/operation"
 	"nekoq/services/peer/api"
 	"nekoq/services/peer/trust"
+	"nekoq/services/pki"
 	"nekoq/services/seal"
 )
 
@@ -105,6 +106,45 @@ are another matter: "nekoq auth enable".`,
 	}
 }
 
+// authorityFiles name an authority that a company has issued.
+type authorityFiles struct{ certificate, key string }
+
+func (f *authorityFiles) flags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.certificate, "ca-cert", "", "PEM file of an authority that your company has issued for this cluster, followed by those above it")
+	cmd.Flags().StringVar(&f.key, "ca-key", "", "PEM file of its private key, which every node then keeps, sealed with the cluster key")
+}
+
+// load gives the authority, nil where no file is named.
+func (f *authorityFiles) load() (*pki.Authority, error) {
+	if f.certificate == "" && f.key == "" {
+		return nil, nil
+	}
+	if f.certificate == "" || f.key == "" {
+		return nil, errs.New(errs.InvalidArgument, "--ca-cert and --ca-key: give both, or none")
+	}
+
+	certificates, err := os.ReadFile(f.certificate)
+	if err != nil {
+		return nil, errs.New(errs.InvalidArgument, "--ca-cert: %v", err)
+	}
+	key, err := os.ReadFile(f.key)
+	if err != nil {
+		return nil, errs.New(errs.InvalidArgument, "--ca-key: %v", err)
+	}
+	return trust.ImportAuthority(string(certificates), string(key), time.Now())
+}
+
+// addTo puts the authority into a request, if one is named.
+func (f *authorityFiles) addTo(r *api.SecurityRequest) error {
+	authority, err := f.load()
+	if authority == nil {
+		return err
+	}
+	key, err := authority.Key()
+	r.Certificate, r.Key = string(pki.EncodeCertificates(authority.Chain...)), string(key)
+	return err
+}
+
 func (a *app) clusterCA() *cobra.Command {
 	cmd := &cobra.Command{Use: "ca", Short: "See and change the authority that signs the certificates of nodes and doors", Args: cobra.NoArgs, RunE: help}
 	pem := false
@@ -127,12 +167,16 @@ func (a *app) clusterCA() *cobra.Command {
 	}
 	show.Flags().BoolVar(&pem, "pem", false, "print the certificates of the authorities, for clients")
 
+	var company authorityFiles
 	r := api.SecurityRequest{Change: "authority"}
 	rotate := &cobra.Command{
 		Use: "rotate", Short: "Give the cluster another authority, without a stop", Args: cobra.NoArgs,
 		Long: `Give the cluster another authority, without a stop: all nodes trust both, then the new one signs. Clients need its certificate
 ("nekoq cluster ca show --pem") before the old one leaves.`,
 		RunE: a.request(func(ctx context.Context, c *client.Client, _ []string) error {
+			if err := company.addTo(&r); err != nil {
+				return err
+			}
 			return a.followSecurity(ctx, c, &r, func(s *api.Security) bool {
 				last := len(s.Authorities) - 1
 				return last >= 0 && s.Authorities[last].Signs && s.WaitsFor == ""
@@ -140,6 +184,8 @@ func (a *app) clusterCA() *cobra.Command {
 		}),
 	}
 	durationFlag(rotate.Flags(), &r.KeepOld, "after", "how long the old one stays trusted after the nodes have left it (default 720h)")
+	company.flags(rotate)
+	rotate.Flags().BoolVar(&r.SelfSigned, "self-signed", false, "let the cluster make one, though your company has issued the present one")
 	cmd.AddCommand(show, rotate)
 	return cmd
 }
@@ -190,7 +236,7 @@ func (a *app) replaceSecrets(ctx context.Context, c *client.Client) error {
 		return err
 	}
 	now := operation.Duration(time.Nanosecond)
-	return a.followSecurity(ctx, c, &api.SecurityRequest{Change: "authority", KeepOld: now}, func(s *api.Security) bool {
+	return a.followSecurity(ctx, c, &api.SecurityRequest{Change: "authority", KeepOld: now, SelfSigned: true}, func(s *api.Security) bool {
 		return len(s.Authorities) == 1 && s.Authorities[0].Signs && s.WaitsFor == ""
 	})
 }

@@ -81,6 +81,18 @@ func (a *Authority) Sign(name string, use x509.ExtKeyUsage, change ...func(*x509
 	return block("CERTIFICATE", der), block("PRIVATE KEY", pkcs8)
 }
 
+// Intermediate gives an authority below this one that may sign no further authorities, with its key, as PEM.
+func (a *Authority) Intermediate(change ...func(*x509.Certificate)) (cert, key []byte) {
+	a.t.Helper()
+	return a.Sign("intermediate "+rand.Text(), x509.ExtKeyUsageAny, func(c *x509.Certificate) {
+		c.IsCA, c.BasicConstraintsValid, c.MaxPathLenZero, c.KeyUsage = true, true, true, x509.KeyUsageCertSign
+		c.DNSNames, c.ExtKeyUsage = nil, nil
+		for _, f := range change {
+			f(c)
+		}
+	})
+}
+
 // User gives the certificate of a client, and a file that has it with its key.
 func (a *Authority) User(name string) (cert tls.Certificate, file string) {
 	a.t.Helper()

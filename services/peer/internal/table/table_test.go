@@ -181,7 +181,7 @@ func TestFormats(t *testing.T) {
 }
 
 var trusted = Trust{
-	Phase: Secure, Authorities: []Authority{{Certificate: []byte("certificate"), Key: []byte("sealed"), Leaves: 5}}, Signer: pki.Pin{1},
+	Phase: Secure, Authorities: []Authority{{Certificate: []byte("certificate"), Key: []byte("sealed"), Leaves: 5, Chain: []byte("chain")}}, Signer: pki.Pin{1},
 	KeepOld: time.Hour, Key: "0a0b0c0d", NextKey: "01020304", First: 3, Identities: true,
 }
 

@@ -66,6 +66,8 @@ type Authority struct {
 	Certificate []byte // DER
 	Key         []byte // its private key, sealed with the cluster key
 	Leaves      int64  // Unix nanoseconds at which it is trusted no more; 0 while it is needed
+	// Chain is Certificate and those above it where a company has issued it, else empty: DER, one after the other.
+	Chain []byte
 }
 
 // Fields is the stored form.
@@ -86,6 +88,7 @@ func (a *Authority) Fields(c *record.Codec) {
 	c.Bytes(&a.Certificate)
 	c.Bytes(&a.Key)
 	c.Int(&a.Leaves)
+	c.Bytes(&a.Chain)
 }
 
 // Invitation lets one new node in. The token that its operator has says id and secret.

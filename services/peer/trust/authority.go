@@ -1,0 +1,47 @@
+package trust
+
+import (
+	"slices"
+	"time"
+
+	"nekoq/services/errs"
+	"nekoq/services/peer/api"
+	"nekoq/services/peer/internal/table"
+	"nekoq/services/pki"
+)
+
+// maxChainBytes bounds the PEM text of a company's certificates: each handshake carries them.
+const maxChainBytes = 32 << 10
+
+// ImportAuthority is pki.ImportAuthority with errors for who gave the files.
+func ImportAuthority(certificates, key string, now time.Time) (*pki.Authority, error) {
+	if len(certificates) > maxChainBytes {
+		return nil, errs.Invalid("certificate", len(certificates), "up to 32 KiB: the authority and those above it")
+	}
+	a, err := pki.ImportAuthority([]byte(certificates), []byte(key), now)
+	if err != nil {
+		return nil, errs.New(errs.InvalidArgument, "the company's authority cannot be used: %v", err)
+	}
+	return a, nil
+}
+
+// NextAuthority gives the authority that is to follow those of t: the one in the request, or a new one.
+func (k *Keeper) NextAuthority(cluster string, t table.Trust, r *api.SecurityRequest) (a table.Authority, pin pki.Pin, err error) {
+	now := k.deps.Clock.Now()
+	if !r.HasAuthority() {
+		if n := len(t.Authorities); n > 0 && len(t.Authorities[n-1].Chain) > 0 && !r.SelfSigned {
+			return a, pin, errs.New(errs.FailedPrecond, "a company has issued this cluster's authority, and clients that trust its root would refuse one that the cluster makes: "+
+				"give the next one with --ca-cert and --ca-key, or say --self-signed")
+		}
+		return NewAuthority(cluster, nil, k.deps.Keys, now)
+	}
+
+	given, err := ImportAuthority(r.Certificate, r.Key, now)
+	if err != nil {
+		return a, pin, err
+	}
+	if slices.ContainsFunc(t.Authorities, func(old table.Authority) bool { return pinOf(old) == given.Pin() }) {
+		return a, pin, errs.New(errs.AlreadyExists, "the cluster has an authority with this key already: the next one needs a new key")
+	}
+	return NewAuthority(cluster, given, k.deps.Keys, now)
+}

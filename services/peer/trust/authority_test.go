@@ -1,0 +1,60 @@
+package trust
+
+import (
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/x509"
+	"encoding/pem"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/services/doors/tlsdoor/tlstest"
+	"nekoq/services/pki"
+)
+
+func TestUselessAuthoritiesAreRefused(t *testing.T) {
+	now := time.Now()
+	root := tlstest.New(t, now)
+	refusal := func(certificates, key []byte) error {
+		_, err := ImportAuthority(string(certificates), string(key), now)
+		return err
+	}
+
+	for want, change := range map[string]func(*x509.Certificate){
+		"CA:TRUE":     func(c *x509.Certificate) { c.IsCA, c.MaxPathLenZero = false, false },
+		"has expired": func(c *x509.Certificate) { c.NotAfter = now.Add(-time.Minute) },
+		"localhost":   func(c *x509.Certificate) { c.PermittedDNSDomains = []string{"example.com"} },
+		"key usage":   func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} },
+	} {
+		require.ErrorContains(t, refusal(root.Intermediate(change)), want)
+	}
+
+	cert, key := root.Intermediate()
+	other, otherKey := root.Intermediate()
+	require.NoError(t, refusal(append(cert, root.PEM()...), key))
+	require.ErrorContains(t, refusal(append(cert, other...), key), "unknown authority")
+	require.ErrorContains(t, refusal(cert, otherKey), "the key is not that of")
+	require.ErrorContains(t, refusal(cert, cert), "no private key")
+	require.ErrorContains(t, refusal(cert, pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY"})), "has a password")
+}
+
+func TestAnAuthorityMayHaveAnRSAKey(t *testing.T) {
+	key, err := rsa.GenerateKey(rand.Reader, 2048)
+	require.NoError(t, err)
+	template := &x509.Certificate{SerialNumber: tlstest.NewSerial(), NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	require.NoError(t, err)
+
+	text := func(kind string, der []byte) string {
+		return string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}))
+	}
+	a, err := ImportAuthority(text("CERTIFICATE", der), text("RSA PRIVATE KEY", x509.MarshalPKCS1PrivateKey(key)), time.Now())
+	require.NoError(t, err)
+
+	kept, err := a.Key()
+	require.NoError(t, err)
+	_, err = pki.OpenAuthority(a.Certificate, kept)
+	require.NoError(t, err)
+}

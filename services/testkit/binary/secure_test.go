@@ -1,0 +1,88 @@
+package binary_test
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/services/doors/tlsdoor/tlstest"
+	"nekoq/services/peer/trust"
+	"nekoq/services/pki"
+	"nekoq/services/testkit/process"
+)
+
+// startSecureCluster makes three nodes by init and join, with everything on: TLS between them and on
+// the doors, identities and the audit. Its clients are root, and trust nothing but the company's root.
+func startSecureCluster(t *testing.T, company *tlstest.Authority) *cluster {
+	t.Helper()
+	c := prepareCluster(t, 3)
+	cert, key := company.Intermediate()
+	out, err := c.nodes[0].Enter(t.Context(), "init", "--ca-cert", tlstest.File(t, cert), "--ca-key", tlstest.File(t, key))
+	require.NoError(t, err)
+	var made struct {
+		RootToken string          `json:"root_token"`
+		Join      []trust.Invited `json:"join"`
+	}
+	require.NoError(t, json.Unmarshal(out, &made))
+
+	for i, n := range c.nodes {
+		if i > 0 {
+			_, err := n.Enter(t.Context(), "join", made.Join[i-1].Token)
+			require.NoError(t, err)
+		}
+		n.TLS, n.Token = &tls.Config{RootCAs: company.Pool()}, made.RootToken
+		c.restart(n)
+	}
+
+	c.awaitRole("n2", "voter")
+	c.awaitRole("n3", "voter")
+	c.c = c.client(process.Endpoints(c.nodes)...)
+	return c
+}
+
+// Clients that know the company's root need nothing new when the cluster gets its next authority.
+func TestAuthorityOfACompany(t *testing.T) {
+	company := tlstest.New(t, time.Now())
+	c := startSecureCluster(t, company)
+	follower := c.follower()
+	run := func(args ...string) string {
+		cmd := exec.CommandContext(t.Context(), bin, args...)
+		cmd.Env = []string{"NEKOQ_ENDPOINTS=" + follower.Native, "NEKOQ_TOKEN=" + follower.Token, "NEKOQ_CA=" + tlstest.File(t, company.PEM()), "NEKOQ_TIMEOUT=1m"}
+		out, _ := cmd.CombinedOutput() // the text tells how it ended
+		return string(out)
+	}
+	require.Contains(t, run("cluster", "ca", "rotate"), "--self-signed")
+
+	cert, key := company.Intermediate(func(c *x509.Certificate) { c.NotAfter = time.Now().Add(72 * time.Hour) })
+	rotate := []string{"cluster", "ca", "rotate", "--ca-cert", tlstest.File(t, cert), "--ca-key", tlstest.File(t, key)}
+	require.Contains(t, run(rotate...), ", signs")
+
+	next, err := pki.DecodeCertificates(cert)
+	require.NoError(t, err)
+	for _, n := range c.nodes {
+		require.NoError(t, process.Until(t.Context(), time.Minute, func(context.Context) error {
+			conn, err := tls.Dial("tcp", n.HTTP, n.TLS)
+			require.NoError(t, err)
+			defer conn.Close()
+			return conn.ConnectionState().PeerCertificates[0].CheckSignatureFrom(next[0])
+		}))
+	}
+
+	// It ends soon, and its key can't be that of the next one.
+	for want, args := range map[string][]string{"certificate of its doors ends on": {"cluster", "attention"}, "needs a new key": rotate} {
+		require.NoError(t, process.Until(t.Context(), time.Minute, func(context.Context) error {
+			if out := run(args...); !strings.Contains(out, want) {
+				return errors.New(out)
+			}
+			return nil
+		}))
+	}
+}

@@ -24,6 +24,9 @@ type Detail struct {
 	Help  string `json:"help,omitempty"`
 }
 
+// RetryAfterField is the Field of a Detail whose Value is the seconds until a request may come again.
+const RetryAfterField = "retry_after"
+
 // Error carries a code of the table in codes.go.
 type Error struct {
 	Code    Code

@@ -110,6 +110,12 @@ func writeProblem(w http.ResponseWriter, p *Problem) {
 	if after := retryAfter(errs.Code(p.Code)); after != "" {
 		h.Set("Retry-After", after)
 	}
+	for _, d := range p.Errors {
+		if d.Field == errs.RetryAfterField && p.Retryable {
+			h.Set("Retry-After", d.Value)
+		}
+	}
+
 	body, err := json.Marshal(p)
 	if err != nil { // strings, ints and bools only: cannot happen
 		panic(err)

@@ -7,11 +7,14 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/gin-gonic/gin"
 
+	"nekoq/services/access/credentials"
 	"nekoq/services/errs"
 )
 
@@ -150,4 +153,19 @@ func get(t testing.TB, client *http.Client, url string) (*http.Response, []byte)
 		t.Fatal(err)
 	}
 	return res, b.Bytes()
+}
+
+// The longer of the pauses of user and address is told.
+func TestRetryAfterTellsThePauseOfGuesses(t *testing.T) {
+	guesses, now := credentials.NewGuesses(), time.Now()
+	for range 10 {
+		guesses.Failed("alice", "10.0.0.1:1", now)
+	}
+	guesses.Failed("bob", "10.0.0.1:1", now)
+
+	rec := httptest.NewRecorder()
+	writeProblem(rec, problemOf(guesses.Check("alice", "10.0.0.1:2", now.Add(time.Millisecond)), "", "/"))
+	if got := rec.Header().Get("Retry-After"); got != "10" {
+		t.Errorf("Retry-After %q: %s", got, rec.Body)
+	}
 }

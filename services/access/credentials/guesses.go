@@ -2,6 +2,7 @@ package credentials
 
 import (
 	"net"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -44,12 +45,19 @@ func keysOf(user, addr string) [2]string {
 func (t *Guesses) Check(user, addr string, now time.Time) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	var pause time.Duration
 	for _, key := range keysOf(user, addr) {
-		if a := t.wrong[key]; a != nil && now.Before(a.until) {
-			return errs.New(errs.TooManyRequests, "too many wrong passwords or secrets: try again in %s", a.until.Sub(now).Round(time.Second)+time.Second)
+		if a := t.wrong[key]; a != nil {
+			pause = max(pause, a.until.Sub(now))
 		}
 	}
-	return nil
+	if pause == 0 {
+		return nil
+	}
+
+	pause = (pause + time.Second - 1).Truncate(time.Second)
+	return errs.New(errs.TooManyRequests, "too many wrong passwords or secrets: try again in %s", pause).
+		With(errs.Detail{Field: errs.RetryAfterField, Value: strconv.Itoa(int(pause.Seconds()))})
 }
 
 // Failed counts a wrong password or secret.

@@ -373,3 +373,23 @@ func TestARefusedRetrySaysNothingOfTheFirstAttempt(t *testing.T) {
 		require.Len(t, f.writes(), 2)
 	}
 }
+
+// The reason of the one server that lives is told, whichever was asked last.
+func TestAnAnswerGoesBeforeServersThatAreDown(t *testing.T) {
+	for _, said := range []*errs.Error{errs.New(errs.NoLeader, "there is no majority"), errs.New(errs.Unavailable, "the cluster key is missing")} {
+		f := newFakeCluster()
+		alive, dead := newFakeNode(t, f, "a"), newFakeNode(t, f, "b")
+		refuse := func(wire.Method) error { return said }
+		alive.before.Store(&refuse)
+		dead.kill()
+
+		for _, nodes := range [][]*fakeNode{{alive, dead}, {dead, alive}} {
+			c := connect(t, Config{FailFast: true}, nodes...)
+			for _, send := range []func(context.Context, wire.Method, []byte) ([]byte, error){c.read, c.write} {
+				_, err := send(t.Context(), mRead, nil)
+				require.EqualError(t, err, said.Error())
+				require.False(t, ReachedNoServer(err))
+			}
+		}
+	}
+}

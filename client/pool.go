@@ -295,7 +295,7 @@ func (ep *endpoint) connect(ctx context.Context) (*wire.Conn, error) {
 		return nil, errs.New(errs.Unavailable, "%s: connected, but nothing answered as a native door (native.listen) within %s", ep.addr, cfg.DialTimeout)
 	case ctx.Err() != nil:
 		return nil, ep.unreachable(ctx.Err())
-	case code == errs.Unauthenticated || code == errs.Forbidden || code == errs.Unavailable || code == errs.ShuttingDown:
+	case code == errs.Unauthenticated || code == errs.Forbidden || code == errs.Unavailable || code == errs.ShuttingDown || code == errs.NoLeader:
 		return nil, err
 	}
 

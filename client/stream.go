@@ -158,6 +158,9 @@ func (s *stream) unanswered(limit time.Duration) error {
 	if s.last != nil {
 		e = errs.New(errs.Unavailable, "nothing began within %s: %s", limit, errs.From(s.last).Message)
 	}
+	if refused(s.last) {
+		e = e.With(noServer)
+	}
 	return e.Wrap(s.last)
 }
 

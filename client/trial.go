@@ -29,6 +29,7 @@ type trial struct {
 	doubt   bool // an attempt may have been carried out
 	expired int
 	last    error    // of the last attempt that a server answered or lost
+	refusal error    // the last unavailable that a server itself has said
 	failed  failures // by endpoint, of this request
 	pause   time.Duration
 }
@@ -78,6 +79,9 @@ func (t *trial) attempt(ctx context.Context, ep *endpoint) ([]byte, error) {
 	out, err := conn.Do(ctx, t.r)
 	if err != nil {
 		slot.check(conn)
+		if errs.Has(err, errs.Unavailable) && conn.Err() == nil && !conn.Draining() {
+			t.refusal = err
+		}
 	}
 	return out, err
 }
@@ -202,13 +206,25 @@ func (t *trial) explain(ctx context.Context, err error) error {
 		return err
 	}
 
-	if e := errs.From(t.last); e != nil && (e.Code == errs.NoLeader || e.Code == errs.NotReady || e.Code == errs.StorageFull) {
-		return e
+	// What a server has said tells more than that the others are down.
+	if t.isAnswer(t.last) {
+		return t.last
+	}
+	for _, f := range t.failed.all {
+		if t.isAnswer(f.err) {
+			return f.err
+		}
 	}
 	if t.last != nil && len(t.failed.all) == 0 {
 		return errs.New(errs.DeadlineExceeded, "no answer before the deadline").Wrap(t.cause(err))
 	}
 	return t.c.nobody(&t.failed, t.cause(err))
+}
+
+// isAnswer tells whether an error is a server's own reason why it can't serve.
+func (t *trial) isAnswer(err error) bool {
+	code := errs.CodeOf(err)
+	return code == errs.NoLeader || code == errs.NotReady || code == errs.StorageFull || err != nil && err == t.refusal
 }
 
 // nobody is the error of a request that no server answered.
@@ -217,7 +233,15 @@ func (c *Client) nobody(f *failures, cause error) error {
 	if len(f.all) == 0 {
 		return errs.New(errs.DeadlineExceeded, "no answer before the deadline").Wrap(cause)
 	}
-	return errs.New(errs.Unavailable, "no server answered: %s%s", f.told(""), f.hint()).Wrap(cause)
+	return errs.New(errs.Unavailable, "no server answered: %s%s", f.told(""), f.hint()).With(noServer).Wrap(cause)
+}
+
+// noServer is the detail of an error that comes of reaching no server.
+var noServer = errs.Detail{Field: "endpoints"}
+
+// ReachedNoServer tells an unavailable that no server has answered from one that a server has said.
+func ReachedNoServer(err error) bool {
+	return errs.Has(err, errs.Unavailable) && slices.Contains(errs.From(err).Details, noServer)
 }
 
 func (t *trial) cause(err error) error {

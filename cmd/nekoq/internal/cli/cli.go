@@ -205,7 +205,7 @@ func (a *app) report(cmd *cobra.Command, err error) int {
 
 	e := errs.From(err)
 	message := e.Message
-	if e.Code == errs.Unavailable && !a.offline && !strings.Contains(message, "TLS") {
+	if client.ReachedNoServer(e) && !strings.Contains(message, "TLS") {
 		message = strings.TrimSuffix(message, "; is `nekoq serve` running?") + "; start one with `nekoq serve`, or name it with --endpoints"
 	}
 	if a.output == "json" {

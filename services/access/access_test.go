@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -341,4 +342,31 @@ func TestVerdicts(t *testing.T) {
 	require.NoError(t, err)
 	_, err = n.as("").KV().Put(t.Context(), "anything", nil)
 	require.NoError(t, err)
+}
+
+// The stream of changes ends with the right to one of its subjects, and names nothing from then on.
+func TestChangesEndWithTheRightToASubject(t *testing.T) {
+	n := newNode(t)
+	rules := []string{"allow read system/changes*", "allow read key/shop/*"}
+	asRoot(n, &api.SetRole, &api.SetRoleRequest{Role: "shop", Rules: rules})
+
+	server := httptest.NewServer(n.sw.App().Handler())
+	defer server.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, "GET", server.URL+"/v1/watch?of=keys:shop/", nil)
+	require.NoError(t, err)
+	req.Header.Set("Accept", "text/event-stream")
+	req.SetBasicAuth("alice", "sesame")
+	res, err := server.Client().Do(req)
+	require.NoError(t, err)
+	defer res.Body.Close()
+	require.Equal(t, 200, res.StatusCode)
+
+	asRoot(n, &api.SetRole, &api.SetRoleRequest{Role: "shop", Rules: rules[:1]})
+	require.NoError(t, second(n.root.KV().Put(ctx, "shop/merger", nil)))
+	told, err := io.ReadAll(res.Body)
+	require.NoError(t, err)
+	require.Contains(t, string(told), "forbidden")
+	require.NotContains(t, string(told), "merger")
 }

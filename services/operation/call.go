@@ -194,6 +194,17 @@ func (m messages[M]) Next(ctx context.Context) (any, error) {
 	return msg, nil
 }
 
+// demanding is a Source that has asked for more rights than its declaration names. Its stream ends
+// when the reader loses one of them.
+type demanding interface{ Demands() []auth.Demand }
+
+func (m messages[M]) Demands() []auth.Demand {
+	if s, ok := m.Source.(demanding); ok {
+		return s.Demands()
+	}
+	return nil
+}
+
 func (m messages[M]) Present() any {
 	if s, ok := m.Source.(interface{ Present() *M }); ok {
 		if present := s.Present(); present != nil {

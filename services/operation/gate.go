@@ -2,6 +2,7 @@ package operation
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"nekoq/services/auth"
@@ -221,6 +222,12 @@ func (g *Gate) Open(ctx context.Context, o *Operation, q any) (Messages, error) 
 		return nil, err
 	}
 	f.Messages = m
+
+	if s, ok := m.(demanding); ok && len(s.Demands()) > 0 {
+		f.stop()
+		f.demands = slices.Concat(f.demands, s.Demands())
+		f.allowed, f.stop = g.rules.Follow(ctx, f.demands)
+	}
 	return f, nil
 }
 

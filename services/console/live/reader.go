@@ -2,8 +2,10 @@ package live
 
 import (
 	"context"
+	"strings"
 	"time"
 
+	"nekoq/services/auth"
 	"nekoq/services/console/api"
 	"nekoq/services/errs"
 	"nekoq/services/watch"
@@ -127,6 +129,15 @@ func (r *Reader) poll() (m *api.Message, wait time.Duration, err error) {
 	r.queue = r.queue[1:]
 	r.fresh = r.fresh && len(r.queue) > 0
 	return &next, 0, nil
+}
+
+// Demands are the rights to what the reader follows. The gate ends the stream when one is lost.
+func (r *Reader) Demands() (all []auth.Demand) {
+	for _, f := range r.feeds {
+		_, name, _ := strings.Cut(f.of, ":")
+		all = append(all, f.subject.Needs(name)...)
+	}
+	return all
 }
 
 // Close ends the reader.

@@ -23,6 +23,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/localswitch"
 	"nekoq/services/operation"
+	peerapi "nekoq/services/peer/api"
 )
 
 // node is a LocalSwitch on which identities are on: root has the password secret, and alice, whose
@@ -369,4 +370,16 @@ func TestChangesEndWithTheRightToASubject(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, string(told), "forbidden")
 	require.NotContains(t, string(told), "merger")
+}
+
+func TestClientSessionsOfOthersStay(t *testing.T) {
+	n := newNode(t)
+	alice := n.as(basic("alice", "sesame"))
+	own, foreign := call(n, alice, &peerapi.OpenSession, &operation.Empty{}), asRoot(n, &peerapi.OpenSession, &operation.Empty{})
+
+	for _, proof := range []string{"", own.Proof} {
+		_, err := client.Call(t.Context(), alice, &peerapi.CloseSession, &peerapi.Session{ID: foreign.ID, Proof: proof})
+		require.Equal(t, errs.Forbidden, errs.CodeOf(err))
+	}
+	call(n, alice, &peerapi.CloseSession, own)
 }

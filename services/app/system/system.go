@@ -6,6 +6,7 @@ package system
 
 import (
 	"context"
+	"crypto/subtle"
 	"runtime"
 	"sync"
 	"time"
@@ -70,6 +71,8 @@ type Deps struct {
 	// Doors are those that keep connections, and Rates what callers may ask of all doors.
 	Doors func() []Connections
 	Rates *limits.Limiter
+	// ClosingProof gives what has to be shown to end a client session, "" for nothing.
+	ClosingProof func(session uint64) string
 }
 
 // Store is what the service reads of the state machine.
@@ -157,11 +160,15 @@ func (s *Service) OpenSession(ctx context.Context, _ *operation.Empty) (*api.Ses
 		return nil, err
 	}
 	id, err := state.SessionID(r.Data)
-	return &api.Session{ID: id}, err
+	return &api.Session{ID: id, Proof: s.ClosingProof(id)}, err
 }
 
 // CloseSession ends a client session, so that it doesn't stay for native.session_ttl.
 func (s *Service) CloseSession(ctx context.Context, session *api.Session) (*operation.Empty, error) {
+	if want := s.ClosingProof(session.ID); want != "" && subtle.ConstantTimeCompare([]byte(want), []byte(session.Proof)) != 1 {
+		return nil, errs.New(errs.Forbidden, "the client session %d can be ended only by who has opened it", session.ID)
+	}
+
 	cmd := state.CloseSession(session.ID)
 	auth.FromContext(ctx).Sign(&cmd)
 	_, err := s.Replica.Propose(ctx, cmd)

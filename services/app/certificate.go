@@ -15,7 +15,7 @@ import (
 const mostCertificateLife = 365 * 24 * time.Hour
 
 // certifyUser signs a client certificate by the cluster's authority.
-func (a *App) certifyUser(_ context.Context, r *api.CertificateRequest) (*api.Certificate, error) {
+func (a *App) certifyUser(ctx context.Context, r *api.CertificateRequest) (*api.Certificate, error) {
 	if !a.cluster() || a.cfg.TLS.ClientName == "" || a.cfg.TLS.ClientCAFile != "" {
 		return nil, errs.New(errs.FailedPrecond, "the doors of this node take no certificates of a cluster's authority: that needs a cluster with certificates, tls.client_name = \"cn\", and no tls.client_ca_file")
 	}
@@ -35,7 +35,12 @@ func (a *App) certifyUser(_ context.Context, r *api.CertificateRequest) (*api.Ce
 	if err != nil {
 		return nil, errs.New(errs.InvalidArgument, "request: %v", err).With(errs.Detail{Field: "request"})
 	}
-	c, err := Find[*trust.Keeper](a).IssueUser(r.User, key, life)
+
+	created, err := a.access.UserCreated(ctx, r.User)
+	if err != nil {
+		return nil, err
+	}
+	c, err := Find[*trust.Keeper](a).IssueUser(r.User, created, key, life)
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"nekoq/services/access"
 	"nekoq/services/auth"
 	"nekoq/services/console"
 	"nekoq/services/doors"
@@ -126,13 +127,22 @@ func (a *App) ownNames() []string {
 	return names
 }
 
+// certificateUser gives the user whom a client's certificate names, "" for nobody.
+func (a *App) certificateUser(state *tls.ConnectionState) (string, auth.Shown) {
+	user := a.tls.User(state)
+	if user == "" {
+		return "", auth.Shown{}
+	}
+	return user, access.ShownCertificate(state.PeerCertificates[0])
+}
+
 // identifyCertificate says who has shown a client certificate and nothing else; without a name it is nobody.
 func (a *App) identifyCertificate(ctx context.Context, state *tls.ConnectionState, addr string) (auth.Principal, error) {
-	user := a.tls.User(state)
+	user, shown := a.certificateUser(state)
 	if user == "" {
 		return auth.Principal{}, nil
 	}
-	return a.access.ByCertificate(ctx, user, addr)
+	return a.access.ByCertificate(ctx, user, shown, addr)
 }
 
 // identifyRequest is identify for the HTTP door. A certificate whose user is gone counts as nothing

@@ -364,9 +364,19 @@ func TestDoorsOfASecureCluster(t *testing.T) {
 	require.NoError(t, err)
 	alice, err := tls.X509KeyPair([]byte(made.Certificate), keyText)
 	require.NoError(t, err)
+	old := map[string]func() error{}
 	for name, open := range doorsWithCertificates {
-		require.NoError(t, open(s, alice)(), name)
+		old[name] = open(s, alice)
+		require.NoError(t, old[name](), name)
 		require.Error(t, open(s)(), name)
+	}
+
+	// The next alice is somebody else.
+	do(t, root, &access.DeleteUser, &access.UserRequest{User: "alice"})
+	s.fill(root)
+	for name, open := range doorsWithCertificates {
+		require.Error(t, open(s, alice)(), name)
+		await(t, name+" refuses the old connection", func() bool { return old[name]() != nil })
 	}
 }
 

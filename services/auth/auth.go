@@ -32,7 +32,7 @@ type Shown struct {
 	Revision uint64 // auth revision of the log-in
 	Until    int64  // end of the log-in in Unix nanoseconds, 0 for none
 	// By is what the log-in rests on, which can be taken away alone: "session/ID", or "key/ID" of a
-	// service account. "" for nothing.
+	// service account, or "user/REVISION" of a certificate. "" for nothing.
 	By string
 	// Unasked: identities were off, so nobody looked at what it showed.
 	Unasked bool

@@ -26,7 +26,7 @@ const scheme = "nekoq"
 //
 //	nekoq://CLUSTER/node/ID/INCARNATION?joined=REVISION
 //	nekoq://CLUSTER/door/ID
-//	nekoq://CLUSTER/user/NAME
+//	nekoq://CLUSTER/user/NAME?created=REVISION
 type Holder struct {
 	Cluster string
 	Role    Role
@@ -35,6 +35,8 @@ type Holder struct {
 	Incarnation string
 	// Joined is the store revision at which a node entered the cluster, 0 for the first ones.
 	Joined uint64
+	// Created is the auth revision that made a user: a later one of the same name is somebody else.
+	Created uint64
 }
 
 // URI is the holder as the certificate has it.
@@ -47,6 +49,9 @@ func (h Holder) URI() *url.URL {
 		if h.Joined > 0 {
 			u.RawQuery = "joined=" + strconv.FormatUint(h.Joined, 10)
 		}
+	}
+	if h.Created > 0 {
+		u.RawQuery = "created=" + strconv.FormatUint(h.Created, 10)
 	}
 	u.Path, u.RawPath = path, escaped
 	return u
@@ -82,6 +87,11 @@ func HolderOf(c *x509.Certificate) (h Holder, err error) {
 			}
 		}
 	case (h.Role == Door || h.Role == User) && len(words) == 2:
+		if created := u.Query().Get("created"); created != "" {
+			if h.Created, err = strconv.ParseUint(created, 10, 64); err != nil {
+				return Holder{}, bad
+			}
+		}
 	default:
 		return Holder{}, bad
 	}

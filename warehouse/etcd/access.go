@@ -122,8 +122,8 @@ func (s *Door) identify(ctx context.Context, a *accesstable.Directory) (access, 
 	token, given := tokenOf(ctx)
 	if !given {
 		if p := callerOf(ctx); p.Name != auth.Anonymous {
-			out.user = p.Name
-			if rights, ok := a.Who(p.Name, "", s.clock.Now()); ok && rights.MayComeFrom(addr) {
+			out.user, out.shown = p.Name, p.Shown
+			if rights, ok := a.Again(p.Name, p.Shown, s.clock.Now()); ok && rights.MayComeFrom(addr) {
 				out.rights = rights
 			}
 		}

@@ -77,7 +77,7 @@ type Deps struct {
 	Witness auth.Witness
 	// CertificateUser gives the user for whom a client's certificate stands, "" for nobody. Nil takes
 	// no names from certificates.
-	CertificateUser func(*tls.ConnectionState) string
+	CertificateUser func(*tls.ConnectionState) (string, auth.Shown)
 	// Passwords hashes them one at a time, over all doors; nil makes turns of the door's own.
 	Passwords *credentials.Passwords
 	// ClusterID gives the cluster's id, "" while it is not known.
@@ -205,7 +205,8 @@ func (s *Door) options() grpcserver.Options {
 func (s *Door) callerAt(c net.Conn) auth.Principal {
 	p := auth.Principal{Name: auth.Anonymous, Door: "etcd", Addr: c.RemoteAddr().String()}
 	if s.deps.CertificateUser != nil {
-		p.Name = cmp.Or(s.deps.CertificateUser(doors.TLSState(c)), p.Name)
+		user, shown := s.deps.CertificateUser(doors.TLSState(c))
+		p.Name, p.Shown = cmp.Or(user, p.Name), shown
 	}
 	return p
 }

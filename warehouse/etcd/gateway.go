@@ -141,11 +141,12 @@ func (s *Door) showCertificate(_ context.Context, r *http.Request) metadata.MD {
 	if s.deps.CertificateUser == nil || r.Header.Get("Authorization") != "" {
 		return nil
 	}
-	user, a := s.deps.CertificateUser(r.TLS), s.localAuth()
+	user, shown := s.deps.CertificateUser(r.TLS)
+	a := s.localAuth()
 	if user == "" || !a.Enabled {
 		return nil
 	}
-	session := credentials.Session{User: user, Revision: a.Revision, Until: s.clock.Now().Add(certificateSession)}
+	session := credentials.Session{User: user, By: shown.By, Revision: a.Revision, Until: s.clock.Now().Add(certificateSession)}
 	return metadata.Pairs(rpctypes.TokenFieldNameGRPC, session.Seal(a.Secret, credentials.ForDoors))
 }
 

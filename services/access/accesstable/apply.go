@@ -115,6 +115,7 @@ func applyUserAdd(tx *state.Tx, m AuthMeta, p *User) (Outcome, error) {
 	// are void.
 	p.Roles = nil
 	p.TokensFrom = raiseRevision(tx, m)
+	p.Created = p.TokensFrom
 	putUser(tx, *p)
 	return OK, nil
 }
@@ -361,7 +362,7 @@ func applyUserSet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	m.Revision = raiseRevision(tx, m)
 	if !exists {
-		u = User{Name: p.Name, NoPassword: true, TokensFrom: m.Revision}
+		u = User{Name: p.Name, NoPassword: true, TokensFrom: m.Revision, Created: m.Revision}
 	}
 	if p.Changes&SetPassword != 0 {
 		u.Hash, u.NoPassword, u.TokensFrom = p.Hash, len(p.Hash) == 0, m.Revision

@@ -14,6 +14,7 @@ func (u *User) Fields(c *record.Codec) {
 	c.String(&u.Description)
 	record.List(c, &u.Given, (*record.Codec).String)
 	record.List(c, &u.Networks, (*record.Codec).String)
+	c.Uint(&u.Created)
 }
 
 func (r *Role) Fields(c *record.Codec) {

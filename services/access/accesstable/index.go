@@ -3,6 +3,7 @@ package accesstable
 import (
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"nekoq/services/access/accesstoken"
@@ -107,14 +108,16 @@ func (d *Directory) Again(user string, s auth.Shown, now time.Time) (*Rights, bo
 	if !ok || s.Token != "" {
 		return r, ok
 	}
-	return r, s.Revision >= r.TokensFrom && (s.Until == 0 || now.UnixNano() < s.Until) && d.stands(s.By, now)
+	return r, s.Revision >= r.TokensFrom && (s.Until == 0 || now.UnixNano() < s.Until) && d.stands(r, s.By, now)
 }
 
 // stands tells whether what a log-in rests on is still there; see auth.Shown.
-func (d *Directory) stands(by string, now time.Time) bool {
+func (d *Directory) stands(r *Rights, by string, now time.Time) bool {
 	switch kind, id := credentials.SplitBy(by); kind {
 	case credentials.BySession:
 		return !d.ended[id]
+	case credentials.ByUser:
+		return id == strconv.FormatUint(r.Created, 10)
 	case credentials.ByKey:
 		_, ok := d.AccountKey(id, now)
 		return ok

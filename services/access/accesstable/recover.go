@@ -78,7 +78,7 @@ func applyRecover(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if has := slices.Contains(u.Roles, Root); !exists || u.Disabled || !has || len(u.Networks) > 0 {
 		revision := raiseRevision(tx, m)
 		if !exists {
-			u = User{Name: Root, NoPassword: true, TokensFrom: revision}
+			u = User{Name: Root, NoPassword: true, TokensFrom: revision, Created: revision}
 		}
 		if !has {
 			u.Roles = slices.Sorted(slices.Values(append(slices.Clone(u.Roles), Root)))

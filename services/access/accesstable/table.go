@@ -81,6 +81,8 @@ type User struct {
 	Given []string
 	// Networks are where it may come from, none everywhere. One with ! in front is refused.
 	Networks []string
+	// Created is the auth revision that made it, which tells it from earlier users of its name.
+	Created uint64
 }
 
 // Role is a named list of rules, and of the permissions that etcd clients gave it, sorted by key.

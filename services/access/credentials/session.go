@@ -82,6 +82,8 @@ const (
 	BySession = "session"
 	ByKey     = "key"
 	ByToken   = "token"
+	// ByUser is for a certificate: its id is the auth revision that made the user for whom it was signed.
+	ByUser = "user"
 )
 
 // SplitBy parts what a log-in rests on into its kind and its id.

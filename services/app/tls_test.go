@@ -219,6 +219,8 @@ func TestCertificatesNameUsersOnEveryDoor(t *testing.T) {
 
 	t.Run("plain clients are told", s.tellsPlainClients)
 	t.Run("more clients", s.servesMoreClients)
+	t.Run("curl", s.servesCurl)
+	t.Run("WebSocket", s.guardsWebSocket)
 
 	root := s.native("Basic " + base64.StdEncoding.EncodeToString([]byte("root:secret")))
 	disabled := true

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
+	"nekoq/services/doors/tlsdoor/tlstest"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/process"
 )
@@ -25,9 +26,11 @@ func wait(t *testing.T, d time.Duration) {
 	}
 }
 
-// Writers with unique values while the leader is killed with -9, again and again.
+// Writers with unique values while the leader is killed with -9, again and again. Everything is on,
+// and rights change all the time.
 func TestSoakLeaderKilledUnderLoad(t *testing.T) {
-	c := startCluster(t, 3)
+	c := startSecureCluster(t, tlstest.New(t, time.Now()))
+	stopChanges := c.changeRights()
 	stop, h := c.writers(64), c.record("hot", 6)
 	end := time.Now().Add(soak(t, 25*time.Second))
 	kills := 0
@@ -42,6 +45,7 @@ func TestSoakLeaderKilledUnderLoad(t *testing.T) {
 		c.restart(l)
 	}
 	wait(t, 2*time.Second)
+	stopChanges()
 	a := stop()
 	h.linearizable(t)
 	c.allReady()
@@ -73,7 +77,7 @@ func TestSoakFrozenLeader(t *testing.T) {
 
 // All three are killed at once, again and again; nothing acknowledged is lost.
 func TestSoakAllKilledAtOnce(t *testing.T) {
-	c := startCluster(t, 3)
+	c := startSecureCluster(t, tlstest.New(t, time.Now()))
 	stop := c.writers(32)
 	for range 3 {
 		wait(t, 1500*time.Millisecond)

@@ -8,12 +8,17 @@ import (
 	"errors"
 	"os/exec"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"nekoq/client"
+	access "nekoq/services/access/api"
 	"nekoq/services/doors/tlsdoor/tlstest"
+	"nekoq/services/errs"
 	"nekoq/services/peer/trust"
 	"nekoq/services/pki"
 	"nekoq/services/testkit/process"
@@ -84,5 +89,47 @@ func TestAuthorityOfACompany(t *testing.T) {
 			}
 			return nil
 		}))
+	}
+}
+
+// changeRights has a role go back and forth between two lists of rules until stop is called. Both allow
+// the key open and refuse the key closed, and a part of one or a mix of them would not.
+func (c *cluster) changeRights() (stop func()) {
+	t := c.t
+	ctx, cancel := context.WithCancel(t.Context())
+	rules := [][]string{{"allow write key/*", "deny write key/closed"}, {"allow write key/open"}}
+	_, err := client.Call(ctx, c.c, &access.SetRole, &access.SetRoleRequest{Role: "shop", Rules: rules[1]})
+	require.NoError(t, err)
+	_, err = client.Call(ctx, c.c, &access.SetUser, &access.SetUserRequest{User: "alice", Roles: &[]string{"shop"}})
+	require.NoError(t, err)
+	token, err := client.Call(ctx, c.c, &access.CreateToken, &access.CreateTokenRequest{User: "alice"})
+	require.NoError(t, err)
+	alice := c.clientAs(token.Text, process.Endpoints(c.nodes)...)
+
+	var wg sync.WaitGroup
+	allowed := 0
+	wg.Go(func() {
+		for round := 0; ctx.Err() == nil; round++ {
+			wg.Go(func() { // a kill may leave its outcome open
+				_, _ = client.Call(ctx, c.c, &access.SetRole, &access.SetRoleRequest{Role: "shop", Rules: rules[round%2]})
+			})
+			for range 5 {
+				_, err := alice.KV().Put(ctx, "closed", nil)
+				assert.Error(t, err)
+				if _, err = alice.KV().Put(ctx, "open", nil); err == nil {
+					allowed++
+				}
+				assert.NotContains(t, []errs.Code{errs.Forbidden, errs.Unauthenticated}, errs.CodeOf(err), "%v", err)
+			}
+		}
+	})
+	t.Cleanup(wg.Wait)
+
+	return func() {
+		cancel()
+		wg.Wait()
+		require.Positive(t, allowed)
+		_, err := c.c.KV().Get(t.Context(), "closed")
+		require.Equal(t, errs.NotFound, errs.CodeOf(err))
 	}
 }

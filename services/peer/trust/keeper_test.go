@@ -1,0 +1,47 @@
+package trust
+
+import (
+	"log/slog"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/services/pki"
+	"nekoq/services/seal"
+	"nekoq/services/testkit/fakeclock"
+)
+
+// A node that was off for a year comes back alone, even when the key of the authority is lost.
+func TestANodeComesBackAfterAYear(t *testing.T) {
+	clock := fakeclock.New(time.Now())
+	founder := Founder{DataDir: t.TempDir(), NodeID: "n1", Now: clock.Now()}
+	cluster, _, err := founder.Found()
+	require.NoError(t, err)
+	folder := filepath.Join(founder.DataDir, Folder)
+	keys, err := seal.Load(filepath.Join(folder, seal.FileName))
+	require.NoError(t, err)
+
+	start := func(keys *seal.Keyring) *Keeper {
+		k, err := Open(Deps{NodeID: "n1", Folder: folder, Keys: keys, Clock: clock, Logger: slog.New(slog.DiscardHandler)})
+		require.NoError(t, err)
+		require.NoError(t, k.Begin("00", 0))
+		_, err = pki.Bundle(k.Bundle()).CheckNode(cluster, k.now.Load().own.Leaf)
+		require.NoError(t, err)
+		return k
+	}
+	datesOf := func(k *Keeper) error { return dateError(k.now.Load().own.Leaf, clock.Now()) }
+
+	start(keys)
+	clock.Advance(365 * 24 * time.Hour)
+	require.Error(t, datesOf(start(seal.NewKeyring(seal.NewKey()))), "without the key the old certificate goes on")
+	k := start(keys)
+	require.NoError(t, datesOf(k))
+
+	// It renews while it runs, too.
+	clock.Advance(pki.RenewAfter + time.Hour)
+	require.NoError(t, k.Renew())
+	clock.Advance(pki.RenewAfter)
+	require.NoError(t, datesOf(k))
+}

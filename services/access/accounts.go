@@ -45,7 +45,7 @@ func (s *Service) checkKey(ctx context.Context, id, secret string, proof *creden
 	}
 	key, known := d.AccountKey(id, now)
 	if !known { // it may have been made a moment ago, on another node
-		newest, err := s.newest(ctx)
+		newest, err := s.newestForLogIn(ctx)
 		if err != nil {
 			return nil, err
 		}

@@ -51,7 +51,7 @@ func (s *Service) ByCertificate(ctx context.Context, user string, shown auth.Sho
 
 	_, known := d.Again(user, shown, s.clock.Now())
 	if !known { // it may have been made a moment ago, on another node
-		newest, err := s.newest(ctx)
+		newest, err := s.newestForLogIn(ctx)
 		if err != nil {
 			return p, err
 		}

@@ -53,7 +53,7 @@ func (s *Service) Identify(ctx context.Context, shown, addr string) (auth.Princi
 
 	rights, by, ok := d.Identify(shown, s.clock.Now())
 	if !ok { // it may have been made a moment ago, on another node
-		newest, err := s.newest(ctx)
+		newest, err := s.newestForLogIn(ctx)
 		if err != nil {
 			return p, err
 		}
@@ -171,12 +171,28 @@ func (s *Service) identifyByPassword(ctx context.Context, user, password, addr s
 	return p, nil
 }
 
+// electionWait is how long a log-in waits for a leader. Clients give a server 2 s to greet them, and
+// take it for dead after that.
+const electionWait = time.Second
+
+// newestForLogIn is newest, but gives up early while this node knows no leader.
+func (s *Service) newestForLogIn(ctx context.Context) (*accesstable.Directory, error) {
+	if r := s.replica.Load(); r != nil {
+		if leader, _ := (*r).Leader(); leader == "" {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, electionWait)
+			defer cancel()
+		}
+	}
+	return s.newest(ctx)
+}
+
 // checkPassword refuses a wrong password, and one that comes too often.
 func (s *Service) checkPassword(ctx context.Context, user, password, addr string) (*accesstable.Directory, *accesstable.Rights, error) {
 	if err := s.passwords.Guesses.Check(user, addr, s.clock.Now()); err != nil {
 		return nil, nil, err // before a read that costs a round
 	}
-	d, err := s.newest(ctx)
+	d, err := s.newestForLogIn(ctx)
 	if err != nil {
 		if d = s.directory(); d == nil || !errs.From(err).Retryable() {
 			return nil, nil, err

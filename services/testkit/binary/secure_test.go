@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"os/exec"
@@ -90,6 +91,23 @@ func TestAuthorityOfACompany(t *testing.T) {
 			return nil
 		}))
 	}
+}
+
+// Without a majority a node still checks passwords, before its client takes it for dead.
+func TestLogInWithoutAMajority(t *testing.T) {
+	c := startSecureCluster(t, tlstest.New(t, time.Now()))
+	last, password := c.follower(), "sesame"
+	_, err := client.Call(t.Context(), c.client(last.Native), &access.SetUser, &access.SetUserRequest{User: "alice", Password: &password, Roles: &[]string{"root"}})
+	require.NoError(t, err)
+	for _, n := range c.nodes {
+		if n != last {
+			n.Kill()
+		}
+	}
+
+	alice := c.clientAs("Basic "+base64.StdEncoding.EncodeToString([]byte("alice:"+password)), last.Native)
+	_, err = alice.KV().Get(t.Context(), "a", client.Stale())
+	require.Equal(t, errs.NotFound, errs.CodeOf(err), "%v", err)
 }
 
 // changeRights has a role go back and forth between two lists of rules until stop is called. Both allow

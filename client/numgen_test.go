@@ -27,7 +27,7 @@ func numgenClientWith(t testing.TB, cfg client.Config) client.Numgen {
 	svc, _ := numgentest.Start(t, n, clock.System(), numgen.DefaultConfig())
 	mux := wire.NewMux()
 	mux.Unary(wire.MethodSessionOpen, "session_open", func(ctx context.Context, _, dst []byte) ([]byte, error) {
-		res, err := n.Replica.Propose(ctx, state.OpenSession())
+		res, err := n.Replica.Propose(ctx, state.OpenSession(0))
 		return append(dst, res.Data...), err
 	})
 	operation.Serve(mux, operation.NewGate(nil, operation.Pages{Default: 100, Max: 1000}), svc.Operations())

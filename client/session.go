@@ -41,7 +41,6 @@ type opening struct {
 type session struct {
 	owner *sessions
 	id    uint64
-	grant []byte        // as the server gave it, which ends it
 	low   atomic.Uint64 // the oldest unanswered number: Acked
 	next  uint64        // the number of the next write; owner.mu
 	done  [sessionWindow / 64]uint64
@@ -119,13 +118,13 @@ func (ss *sessions) open(c *Client, o *opening) {
 	// It ends before those who began to wait with it, who then learn the reason.
 	t := trial{c: c, r: wire.Request{Method: wire.MethodSessionOpen, Deadline: time.Now().Add(c.cfg.Timeout - c.cfg.Timeout/10)}}
 	answer, err := t.run(c.ctx)
-	if err == nil && (len(answer) < 8 || binary.BigEndian.Uint64(answer) == 0) {
+	if err == nil && (len(answer) != 8 || binary.BigEndian.Uint64(answer) == 0) {
 		err = errs.New(errs.Internal, "the server's answer is no session (%d bytes)", len(answer))
 	}
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	if o.err = err; err == nil {
-		s := &session{owner: ss, id: binary.BigEndian.Uint64(answer), grant: answer, next: 1}
+		s := &session{owner: ss, id: binary.BigEndian.Uint64(answer), next: 1}
 		s.low.Store(1)
 		ss.list = append(ss.list, s)
 	}
@@ -150,7 +149,7 @@ func (ss *sessions) sayGoodbye(p *pool) {
 	var wg sync.WaitGroup
 	for _, s := range list {
 		wg.Go(func() {
-			r := wire.Request{Method: wire.MethodSessionClose, Payload: s.grant, Deadline: time.Now().Add(goodbye)}
+			r := wire.Request{Method: wire.MethodSessionClose, Payload: binary.BigEndian.AppendUint64(nil, s.id), Deadline: time.Now().Add(goodbye)}
 			_, _ = conn.Do(p.c.ctx, r)
 		})
 	}

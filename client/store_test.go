@@ -72,7 +72,7 @@ func newStore(t *testing.T, names ...string) *store {
 	require.NoError(t, err)
 	s := &store{t: t, node: warehousetest.NewNode(t, r, hub, nil), doors: map[string]*door{}}
 	s.open = func(ctx context.Context, dst []byte) ([]byte, error) {
-		res, err := r.Propose(ctx, state.OpenSession())
+		res, err := r.Propose(ctx, state.OpenSession(0))
 		return append(dst, res.Data...), err
 	}
 	r.Start()

@@ -21,7 +21,7 @@ import (
 func TestRetriedRequest(t *testing.T) {
 	n := numgentest.Local(t, clock.System())
 	svc, _ := numgentest.Start(t, n, clock.System(), numgen.DefaultConfig())
-	res, err := n.Replica.Propose(t.Context(), state.OpenSession())
+	res, err := n.Replica.Propose(t.Context(), state.OpenSession(0))
 	if err != nil {
 		t.Fatal(err)
 	}

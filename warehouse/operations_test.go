@@ -51,7 +51,7 @@ func open(tb testing.TB, authz auth.Authorizer) (*node, *client.Client) {
 	mux := wire.NewMux()
 	operation.Serve(mux, operation.NewGate(authz, operation.Pages{Default: 2, Max: 2}), n.node.KV.Operations())
 	mux.Unary(wire.MethodSessionOpen, "system.session_open", func(ctx context.Context, _, dst []byte) ([]byte, error) {
-		res, err := r.Propose(ctx, state.OpenSession())
+		res, err := r.Propose(ctx, state.OpenSession(0))
 		return append(dst, res.Data...), err
 	})
 	n.srv = wire.NewServer(mux, wire.ServerOptions{})

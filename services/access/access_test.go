@@ -372,14 +372,10 @@ func TestChangesEndWithTheRightToASubject(t *testing.T) {
 	require.NotContains(t, string(told), "merger")
 }
 
-func TestClientSessionsOfOthersStay(t *testing.T) {
+// Who knows the id of a client session can end it, and read the answers that it keeps.
+func TestClientSessionsCannotBeGuessed(t *testing.T) {
 	n := newNode(t)
-	alice := n.as(basic("alice", "sesame"))
-	own, foreign := call(n, alice, &peerapi.OpenSession, &operation.Empty{}), asRoot(n, &peerapi.OpenSession, &operation.Empty{})
-
-	for _, proof := range []string{"", own.Proof} {
-		_, err := client.Call(t.Context(), alice, &peerapi.CloseSession, &peerapi.Session{ID: foreign.ID, Proof: proof})
-		require.Equal(t, errs.Forbidden, errs.CodeOf(err))
-	}
-	call(n, alice, &peerapi.CloseSession, own)
+	own := call(n, n.as(basic("alice", "sesame")), &peerapi.OpenSession, &operation.Empty{})
+	next := asRoot(n, &peerapi.OpenSession, &operation.Empty{})
+	require.Greater(t, own.ID^next.ID, uint64(1<<24))
 }

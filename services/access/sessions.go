@@ -114,13 +114,3 @@ func (s *Service) logOut(ctx context.Context, _ *operation.Empty) (*operation.Em
 	}
 	return &operation.Empty{}, nil
 }
-
-// ClosingProof gives what only the opener of a client session is told, and has to show to end it:
-// the numbers of sessions are easy to guess. It is "" while identities are off.
-func (s *Service) ClosingProof(session uint64) string {
-	d := s.directory()
-	if d == nil || !d.Enabled {
-		return ""
-	}
-	return credentials.SealBytes(d.Secret, credentials.ForClosing, record.AppendUints(nil, session))
-}

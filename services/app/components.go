@@ -340,7 +340,6 @@ func (a *App) startSystem(context.Context) error {
 		NodeID: a.cfg.Node.ID, Mode: a.cfg.Mode, Version: Version, Insecure: a.insecure, Started: a.started, Clock: a.clock,
 		Graph: a.graph, Replica: a.replica, Cluster: c, State: a.machine, Nodes: nodes{a}, Past: system.NewHistory(a.tele.Registry, a.clock),
 		Log: a.tele.Tail, Settings: a.listSettings, Rules: a.listRules, Disk: a.diskRoom, Doors: a.connections, Rates: a.doors.Rates,
-		ClosingProof: a.access.ClosingProof,
 	})
 	a.system.Start()
 	a.addOperations(running{

@@ -38,7 +38,7 @@ type meta struct {
 
 const (
 	fileMagic   = "NQSTATE\x00"
-	fileVersion = 6
+	fileVersion = 7
 	metaBytes   = 8 + 2 + 6*8 + 8
 )
 

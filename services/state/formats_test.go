@@ -28,11 +28,11 @@ func TestFormats(t *testing.T) {
 	request := func(seq uint64) command.RequestID { return command.RequestID{Session: 1, Seq: seq, Acked: 1} }
 
 	formats.Check(t, register, []formats.Command{
-		sample(state.OpenSession()),
+		sample(state.OpenSession(0)),
 		{Kind: kindAsk, Payload: []byte("yes"), RequestID: request(1)},
 		{Kind: kindAsk, Payload: []byte("no"), RequestID: request(2), Refused: true},
 		sample(state.CloseSession(1)),
-		sample(state.OpenSession()),
+		sample(state.OpenSession(0)),
 		sample(state.ExpireSessions(time.Unix(1_800_000_006, 0))),
 		sample(state.SetClusterVersion(1)),
 		sample(state.CheckContent([]byte("\x00\x01key"), 7)), // from a row of table 1

@@ -78,7 +78,7 @@ func (w *world) batch(t *rapid.T) {
 			cmds = append(cmds, command.Command{Kind: kindSum})
 			w.model.revision++
 		case 9:
-			cmds = append(cmds, OpenSession())
+			cmds = append(cmds, OpenSession(0))
 			w.model.revision++
 			id := w.model.revision
 			cmds = append(cmds, with(put(key, "s"), id, 1, 1), with(put(key, "s"), id, 1, 1))

@@ -39,7 +39,12 @@ func registerOwn(r *Registry) {
 // big-endian (SessionID reads it). Retried with no answer it may leave a second
 // session behind, which expires. When there are MaxSessions, it removes the one that was
 // idle longest: its client is told session_expired, as if it had expired.
-func OpenSession() command.Command { return command.Command{Kind: KindOpenSession} }
+//
+// Whoever knows an id can use and end its session. So the id is the store revision xor secret, a
+// random number.
+func OpenSession(secret uint64) command.Command {
+	return command.Command{Kind: KindOpenSession, Payload: record.AppendUints(nil, secret)}
+}
 
 // SessionID reads the result of OpenSession.
 func SessionID(data []byte) (uint64, error) {
@@ -71,17 +76,21 @@ func SetClusterVersion(v uint32) command.Command {
 }
 
 func openSession(tx *Tx, cmd *command.Command) ([]byte, error) {
-	if err := record.DecodeUints("an opening of a session", cmd.Payload); err != nil {
+	var secret uint64
+	if err := record.DecodeUints("an opening of a session", cmd.Payload, &secret); err != nil {
 		return nil, err
 	}
 
-	t := &tx.m.sessions
+	t, id := &tx.m.sessions, tx.Next()^secret
+	if id == 0 || t.byID[id] != nil {
+		return nil, errs.New(errs.Unavailable, "the random id of the session is taken; try again")
+	}
 	if len(t.byID) >= MaxSessions {
 		tx.removeSession(t.idleLongest(tx.Time()))
 		tx.m.metrics.evicted.Inc()
 	}
 
-	s := &session{id: tx.Next(), lastUse: tx.Time(), acked: 1}
+	s := &session{id: id, lastUse: tx.Time(), acked: 1}
 	t.byID[s.id] = s
 	t.touch(s)
 	tx.wrote = true

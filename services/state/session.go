@@ -102,7 +102,7 @@ type idleSession struct {
 	lastUse int64
 }
 
-// idleLongest gives the session that was used the longest time ago, the oldest among
+// idleLongest gives the session that was used the longest time ago, the lowest id among
 // equals. It depends on the sessions alone, not on what the queue holds: a node that was
 // restarted must choose the same one. now is the replicated clock.
 func (t *sessionTable) idleLongest(now int64) uint64 {

@@ -15,7 +15,7 @@ import (
 
 func openSessionOn(f *fixture) uint64 {
 	f.t.Helper()
-	r := f.apply(OpenSession())
+	r := f.apply(OpenSession(0))
 	require.NoError(f.t, r[0].Err)
 	id, err := SessionID(r[0].Data)
 	require.NoError(f.t, err)
@@ -90,9 +90,9 @@ func TestSessionsEnd(t *testing.T) {
 		c.Time = sec * int64(time.Second)
 		return c
 	}
-	f.apply(at(OpenSession(), 10)) // 1
-	f.apply(at(OpenSession(), 10)) // 2
-	f.apply(at(OpenSession(), 10)) // 3
+	f.apply(at(OpenSession(0), 10)) // 1
+	f.apply(at(OpenSession(0), 10)) // 2
+	f.apply(at(OpenSession(0), 10)) // 3
 	f.flush()                      // rows in the file
 	f.apply(at(with(put("a", "1"), 2, 1, 1), 20))
 	revision := f.hash().Revision
@@ -165,12 +165,12 @@ func TestIdleLongestSessionMakesRoom(t *testing.T) {
 		return r
 	}
 
-	first := both(at(OpenSession(), 1))[0].Revision
+	first := both(at(OpenSession(0), 1))[0].Revision
 	written := at(with(put("a", "1"), first, 1, 1), 1)
 	require.NoError(t, both(written)[0].Err)
 	var cmds []command.Command
 	for i := range MaxSessions - 1 {
-		cmds = append(cmds, at(OpenSession(), 2+int64(i/1000)))
+		cmds = append(cmds, at(OpenSession(0), 2+int64(i/1000)))
 	}
 	for part := range slices.Chunk(cmds, 4096) {
 		both(part...)
@@ -183,7 +183,7 @@ func TestIdleLongestSessionMakesRoom(t *testing.T) {
 	now := int64(1000)
 	for i := range 40 {
 		gone := longest(through)
-		require.NoError(t, both(at(OpenSession(), now))[0].Err)
+		require.NoError(t, both(at(OpenSession(0), now))[0].Err)
 		require.Nil(t, through.sessions.byID[gone])
 		require.Equal(t, MaxSessions, through.Sessions())
 		both(at(with(put("b", "1"), ids[2*i+300], 1, 1), now))

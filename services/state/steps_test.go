@@ -46,7 +46,7 @@ func TestSteps(t *testing.T) {
 		}
 		require.Equal(t, uint64(3), f.apply(put("c", "3"))[0].Revision)
 
-		_, err = f.try(stepsOf(OpenSession()))
+		_, err = f.try(stepsOf(OpenSession(0)))
 		require.ErrorContains(t, err, "can be no step")
 	})
 }

@@ -46,7 +46,7 @@ func TestDiskFullSynced(t *testing.T) {
 			before, index := f.hash(), f.index
 			d.full.Store(true)
 			for range 3 {
-				r, err := f.try(with(put("a", "2"), s, 2, 2), OpenSession(), put("b", "1"))
+				r, err := f.try(with(put("a", "2"), s, 2, 2), OpenSession(0), put("b", "1"))
 				require.NoError(t, err)
 				require.Len(t, r, 3)
 				for _, one := range r {

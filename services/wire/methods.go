@@ -4,7 +4,7 @@ package wire
 // from the range that Method names.
 const (
 	// MethodSessionOpen opens a client session. Empty request; the answer is the
-	// session as 8 bytes, big endian, never 0. While identities are on, a proof follows.
+	// session as 8 bytes, big endian, never 0.
 	MethodSessionOpen Method = 0x0001
 	// MethodPing answers its request unchanged.
 	MethodPing Method = 0x0002

@@ -40,7 +40,7 @@ func (n *Node) take(ctx context.Context) (*session, error) {
 	n.sess.mu.Unlock()
 	s := &session{}
 	err := again(ctx, func() error {
-		r, err := n.Replica.Propose(ctx, state.OpenSession())
+		r, err := n.Replica.Propose(ctx, state.OpenSession(0))
 		if err == nil {
 			s.id = binary.BigEndian.Uint64(r.Data)
 		}

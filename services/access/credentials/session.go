@@ -29,7 +29,6 @@ const (
 	ForDoors   Use = "session" // shown on every door
 	ForRefresh Use = "refresh" // gets new access tokens
 	ForOIDC    Use = "oidc"    // a log-in at a provider that is under way
-	ForClosing Use = "closing" // ends a client session
 )
 
 // Seal signs a session with the secret that all nodes have.

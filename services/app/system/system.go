@@ -6,7 +6,8 @@ package system
 
 import (
 	"context"
-	"crypto/subtle"
+	"crypto/rand"
+	"encoding/binary"
 	"runtime"
 	"sync"
 	"time"
@@ -71,8 +72,6 @@ type Deps struct {
 	// Doors are those that keep connections, and Rates what callers may ask of all doors.
 	Doors func() []Connections
 	Rates *limits.Limiter
-	// ClosingProof gives what has to be shown to end a client session, "" for nothing.
-	ClosingProof func(session uint64) string
 }
 
 // Store is what the service reads of the state machine.
@@ -153,22 +152,21 @@ func (s *Service) Services(ctx context.Context, _ *api.NodeRequest) (*api.Servic
 
 // OpenSession makes a client session.
 func (s *Service) OpenSession(ctx context.Context, _ *operation.Empty) (*api.Session, error) {
-	cmd := state.OpenSession()
+	var secret [8]byte
+	_, _ = rand.Read(secret[:]) // it never fails
+
+	cmd := state.OpenSession(binary.BigEndian.Uint64(secret[:]))
 	auth.FromContext(ctx).Sign(&cmd)
 	r, err := s.Replica.Propose(ctx, cmd)
 	if err != nil {
 		return nil, err
 	}
 	id, err := state.SessionID(r.Data)
-	return &api.Session{ID: id, Proof: s.ClosingProof(id)}, err
+	return &api.Session{ID: id}, err
 }
 
 // CloseSession ends a client session, so that it doesn't stay for native.session_ttl.
 func (s *Service) CloseSession(ctx context.Context, session *api.Session) (*operation.Empty, error) {
-	if want := s.ClosingProof(session.ID); want != "" && subtle.ConstantTimeCompare([]byte(want), []byte(session.Proof)) != 1 {
-		return nil, errs.New(errs.Forbidden, "the client session %d can be ended only by who has opened it", session.ID)
-	}
-
 	cmd := state.CloseSession(session.ID)
 	auth.FromContext(ctx).Sign(&cmd)
 	_, err := s.Replica.Propose(ctx, cmd)

@@ -83,24 +83,20 @@ type NodeRequest struct{ operation.OnNode }
 // On asks the node of that id.
 func On(node string) *NodeRequest { return &NodeRequest{operation.OnNode{Node: node}} }
 
-// Session is the id of a client session, never 0. It travels as 8 bytes, big endian, followed by the proof.
+// Session is the id of a client session, never 0. It travels as 8 bytes, big endian.
 type Session struct {
 	ID uint64 `json:"id,string"`
-	// Proof is needed to end the session while identities are on.
-	Proof string `json:"proof,omitempty"`
 }
 
-// Append encodes the session.
-func (s *Session) Append(b []byte) []byte {
-	return append(binary.BigEndian.AppendUint64(b, s.ID), s.Proof...)
-}
+// Append encodes the id.
+func (s *Session) Append(b []byte) []byte { return binary.BigEndian.AppendUint64(b, s.ID) }
 
 // Decode reads what Append wrote.
 func (s *Session) Decode(b []byte) error {
-	if len(b) < 8 {
+	if len(b) != 8 {
 		return errs.Invalid("session", len(b), "an id of 8 bytes")
 	}
-	s.ID, s.Proof = binary.BigEndian.Uint64(b), string(b[8:])
+	s.ID = binary.BigEndian.Uint64(b)
 	return nil
 }
 

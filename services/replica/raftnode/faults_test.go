@@ -69,7 +69,7 @@ func (l *load) client(ctx context.Context, id int) {
 		key := fmt.Sprintf("k%d", rnd.IntN(4))
 		op, cancel := context.WithTimeout(context.Background(), 1500*time.Millisecond)
 		if id%2 == 1 && session == 0 {
-			if res, err := node.Propose(op, state.OpenSession()); err == nil {
+			if res, err := node.Propose(op, state.OpenSession(0)); err == nil {
 				session, err = state.SessionID(res.Data)
 				if err != nil {
 					l.t.Error(err)

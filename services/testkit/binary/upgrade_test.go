@@ -95,6 +95,16 @@ func (c *cluster) writeEverywhere(name string) {
 			{"POST", "/v1/numgen/generators/parts/ids?count=3", ""},
 			{"POST", "/v1/numgen/generators/timed/ids?count=3", ""},
 			{"PUT", "/v1/warehouse/locks/" + id, `{"holder":"` + id + `"}`},
+			{"PUT", "/v1/mq/topics/" + id, `{}`},
+			{"PUT", "/v1/mq/queues/" + id, `{}`},
+			{"POST", "/v1/mq/bindings", `{"topic":"` + id + `","queue":"` + id + `","key":"a"}`},
+			{"POST", "/v1/mq/topics/" + id + "/messages", `{"messages":[{"key":"a","id":"1","text":"x"},{"key":"b","text":"y"}]}`},
+			{"POST", "/v1/mq/queues/" + id + "/take", `{"ack_wait":"1m"}`},
+			{"POST", "/v1/naming/instances", `{"instances":[{"service":"kept","id":"` + id + `","port":80,"persistent":true}]}`},
+			{"PUT", "/v1/scheduling/jobs/" + id, `{"schedule":{"cron":"0 0 1 1 *"},"target":{"worker":{"queue":"nobody"}}}`},
+			{"POST", "/v1/scheduling/jobs/" + id + "/run", `{}`},
+			{"PUT", "/v1/auth/roles/" + id, `{"rules":["allow read key/` + id + `"]}`},
+			{"PUT", "/v1/auth/users/" + id, `{"roles":["` + id + `"]}`},
 		} {
 			c.write(n, w[0], w[1], w[2])
 		}

@@ -174,7 +174,7 @@ func refusalsAreWhole(t *testing.T, g *Group) {
 
 func retries(t *testing.T, g *Group) {
 	ctx := deadline(t)
-	res := propose(t, ctx, g.Replicas[0], state.OpenSession())
+	res := propose(t, ctx, g.Replicas[0], state.OpenSession(0))
 	session, err := state.SessionID(res.Data)
 	require.NoError(t, err)
 	cmd := register.Append("log", "x")

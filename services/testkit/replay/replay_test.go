@@ -32,7 +32,7 @@ func good(r *state.Registry) {
 }
 
 func commands(n int) []command.Command {
-	out := []command.Command{state.OpenSession()}
+	out := []command.Command{state.OpenSession(0)}
 	for i := range n {
 		c := command.Command{Kind: kindPut, Time: int64(i * 1000 % 7001), Payload: []byte{byte(i % 19)}}
 		if i%11 == 0 {

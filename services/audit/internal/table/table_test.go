@@ -64,7 +64,7 @@ func settings(off bool) command.Command {
 // commands are changes by several people, with what nodes have seen and room that is made between them.
 func commands(n int) []command.Command {
 	r := rand.New(rand.NewPCG(1, 2))
-	all := []command.Command{state.OpenSession(), settings(false)}
+	all := []command.Command{state.OpenSession(0), settings(false)}
 	for i := range n {
 		c := command.Command{
 			Kind: kindChange, Time: int64(i) * 3e8, Actor: fmt.Sprintf("http:user%d", r.IntN(4)), From: fmt.Sprintf("10.0.0.%d", r.IntN(4)),

@@ -38,8 +38,8 @@ pictures: ## make pictures of every page of the portal, into the folder PICTURES
 fuzz: ## run every fuzz target for FUZZTIME (default 20s)
 	@./.ci/fuzz $(or $(FUZZTIME),20s)
 
-bench: ## speed and memory beside etcd and a bare gin handler, as ratios
-	@./.ci/deps
+bench: ## speed and memory beside etcd, JetStream, RabbitMQ and other peers, as ratios
+	@./.ci/deps bench
 	$(GO) run -ldflags '$(LDFLAGS)' ./services/testkit/bench $(BENCH)
 
 soak: ## kill -9 loops, frozen leaders and partitions for SOAK_TIME (default 10m)

@@ -61,13 +61,18 @@ func (s *settings) failover(ctx context.Context) error {
 // killLeader gives the time from the kill until a put is acknowledged again, and
 // starts the node anew.
 func (s *nekoqSide) killLeader(ctx context.Context) (time.Duration, error) {
+	return s.killLeaderUntil(ctx, func() error { return s.put(ctx, "failover", []byte("value")) })
+}
+
+// killLeaderUntil is killLeader for any write.
+func (s *nekoqSide) killLeaderUntil(ctx context.Context, write func() error) (time.Duration, error) {
 	leader, err := s.leader(ctx)
 	if err != nil {
 		return 0, err
 	}
 	leader.Kill()
 	began := time.Now()
-	if err := s.put(ctx, "failover", []byte("value")); err != nil {
+	if err := write(); err != nil {
 		return 0, err
 	}
 	took := time.Since(began)

@@ -40,6 +40,7 @@ type settings struct {
 	messageCount, queueCount, backupMiB int
 
 	etcd     string
+	rabbitmq string
 	nekoq    string
 	base     string
 	only     string
@@ -78,18 +79,19 @@ func parse() (*settings, error) {
 	var s settings
 	clients := flag.String("clients", "1,64,1000", "numbers of concurrent clients")
 	nodes := flag.String("nodes", "1,3", "cluster sizes")
-	parts := flag.String("parts", "kv,tls,peers,etcd,rest,dns,ids,failover,start,million,expiry,mq,scale,naming,jobs,backup,noisy", "what to measure")
+	parts := flag.String("parts", "kv,tls,peers,etcd,rest,dns,ids,failover,start,million,expiry,mq,nats,rabbitmq,scale,naming,jobs,backup,noisy", "what to measure")
 	flag.DurationVar(&s.duration, "duration", 2*time.Second, "counted time of one run (at most 30s)")
 	flag.IntVar(&s.rounds, "rounds", 3, "runs a side; the median counts (at most 15)")
 	flag.IntVar(&s.keys, "keys", 1_000_000, "keys of the memory and restart part")
 	flag.IntVar(&s.leases, "leases", 100_000, "leases of the expiry part (100 to 1000000)")
-	flag.IntVar(&s.messageCount, "messages", 100_000, "messages of the part scale (10000 to 100000000)")
+	flag.IntVar(&s.messageCount, "messages", 100_000, "messages of the part scale, and of a queue that is filled to be taken (10000 to 100000000)")
 	flag.IntVar(&s.queueCount, "queues", 10_000, "queues of the part scale (1 to 100000)")
 	flag.IntVar(&s.backupMiB, "backup-mib", 1024, "size of the state that the part backup backs up, in MiB (1 to 65536)")
 	flag.StringVar(&s.nekoq, "nekoq", "", "a built nekoq binary; built anew when empty")
 	flag.StringVar(&s.base, "base", "", "compare with this commit of NekoQ instead: processor time for keys, the etcd door and ids")
 	flag.StringVar(&s.etcd, "etcd", "etcd", "the etcd server to compare with; .ci/etcd builds a newer one than Debian's")
-	flag.StringVar(&s.only, "only", "", "run one side only: nekoq, etcd or gin")
+	flag.StringVar(&s.rabbitmq, "rabbitmq", "/usr/lib/rabbitmq/bin/rabbitmq-server", "RabbitMQ's own start script; the one that Debian puts on the PATH changes the user")
+	flag.StringVar(&s.only, "only", "", "run one side only, by its name in the tables, such as nekoq, etcd or jetstream")
 	flag.Func("match", "measure only the operations whose name this regular expression finds", func(v string) (err error) {
 		s.match, err = regexp.Compile(v)
 		return err
@@ -176,7 +178,7 @@ func (s *settings) all(ctx context.Context) error {
 	for _, part := range []struct {
 		name string
 		run  func(context.Context) error
-	}{{"kv", s.kv}, {"tls", s.overTLS}, {"peers", s.betweenNodes}, {"etcd", s.etcdDoor}, {"rest", s.rest}, {"dns", s.dns}, {"ids", s.ids}, {"failover", s.failover}, {"start", s.startUp}, {"million", s.million}, {"expiry", s.expiry}, {"mq", s.messages}, {"scale", s.scale}, {"naming", s.naming}, {"jobs", s.measureJobs}, {"backup", s.backups}, {"noisy", s.noisy}} {
+	}{{"kv", s.kv}, {"tls", s.overTLS}, {"peers", s.betweenNodes}, {"etcd", s.etcdDoor}, {"rest", s.rest}, {"dns", s.dns}, {"ids", s.ids}, {"failover", s.failover}, {"start", s.startUp}, {"million", s.million}, {"expiry", s.expiry}, {"mq", s.messages}, {"nats", s.coreNATS}, {"rabbitmq", s.besideRabbitMQ}, {"scale", s.scale}, {"naming", s.naming}, {"jobs", s.measureJobs}, {"backup", s.backups}, {"noisy", s.noisy}} {
 		if !s.parts[part.name] {
 			continue
 		}
@@ -245,19 +247,30 @@ func (s *settings) compareBeside(ctx context.Context, what string, clients int, 
 			*x.to = append(*x.to, r)
 		}
 	}
-	for i, rs := range [][]run{ra, rb} {
+	printMedians(what, clients, [2]string{a.name, b.name}, [2][]run{ra, rb})
+	return nil
+}
+
+// printMedians prints a row for each side that has run, and the ratio of the first to the second.
+func printMedians(what string, clients int, names [2]string, runs [2][]run) {
+	latency := func(d time.Duration) string {
+		if d == 0 {
+			return "" // single operations were not timed
+		}
+		return d.Round(time.Microsecond).String()
+	}
+
+	for i, rs := range runs {
 		if len(rs) == 0 {
 			continue
 		}
 		m, ratio := median(rs), ""
-		if i == 1 && len(ra) > 0 {
-			ratio = fmt.Sprintf("%.2f", median(ra).rate()/m.rate())
+		if i == 1 && len(runs[0]) > 0 {
+			ratio = fmt.Sprintf("%.2f", median(runs[0]).rate()/m.rate())
 		}
-		fmt.Printf(rowFormat, what, strconv.Itoa(clients), []side{a, b}[i].name, fmt.Sprintf("%.0f", m.rate()),
-			m.p50.Round(time.Microsecond), m.p99.Round(time.Microsecond),
+		fmt.Printf(rowFormat, what, strconv.Itoa(clients), names[i], fmt.Sprintf("%.0f", m.rate()), latency(m.p50), latency(m.p99),
 			fmt.Sprintf("%.1f", m.each(m.server)), fmt.Sprintf("%.1f", m.each(m.client)), ratio)
 	}
-	return nil
 }
 
 // wants says whether the operation is to be measured.

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"nekoq/client"
@@ -11,93 +13,218 @@ import (
 	"nekoq/services/operation"
 )
 
-// messages compares publishing and consuming with JetStream. Both have synced every message to
-// the disk, three nodes on a majority of them, when they acknowledge it.
-func (s *settings) messages(ctx context.Context) error {
+// What is measured of queues, by the names that -match finds.
+const (
+	publishOne     = "publish one"
+	publishHundred = "publish 100"
+	takeHundred    = "take 100 and ack"
+	leaderKilled   = "leader killed"
+)
+
+// batchClients is how many clients publish or take hundreds at the same time.
+const batchClients = 16
+
+var messageBody = bytes.Repeat([]byte("m"), 256)
+
+// queueServer is a cluster with one durable queue.
+type queueServer interface {
+	publishOne(ctx context.Context, worker, n int) error
+	publishHundred(ctx context.Context, worker, n int) error
+	// drainQueue takes and acknowledges the count messages that the queue holds.
+	drainQueue(ctx context.Context, count int) error
+	// killQueueLeader gives the time from kill -9 until a message is stored again, and starts the node anew.
+	killQueueLeader(ctx context.Context) (time.Duration, error)
+	cpu() time.Duration
+	close()
+}
+
+// queueProduct is NekoQ or one of its peers.
+type queueProduct struct {
+	name, durability string
+	start            func(ctx context.Context, nodes int) (queueServer, error)
+}
+
+// queueSide is a product that runs.
+type queueSide struct {
+	name string
+	queueServer
+}
+
+// compareQueues measures NekoQ's queues beside those of a peer.
+func (s *settings) compareQueues(ctx context.Context, peer queueProduct) error {
+	products := []queueProduct{{"nekoq", "messages, takes and acks synced on a majority before the answer", s.startQueue}, peer}
 	for _, nodes := range s.nodes {
-		if err := s.messagesOn(ctx, nodes); err != nil {
-			return err
+		title := fmt.Sprintf("Messages of 256 B, %d node(s); nekoq: %s; %s: %s", nodes, products[0].durability, peer.name, peer.durability)
+		if s.wants(takeHundred) || s.wants(publishOne) || s.wants(publishHundred) {
+			err := s.withQueues(ctx, products, nodes, func(sides []queueSide) error {
+				head(title)
+				if err := s.compareTakes(ctx, sides); err != nil { // first, while the queues are empty
+					return err
+				}
+				return s.comparePublishes(ctx, sides)
+			})
+			if err != nil {
+				return err
+			}
+		}
+
+		if nodes >= 3 && s.wants(leaderKilled) {
+			fmt.Printf("\n## %s\n\n", title)
+			if err := s.withQueues(ctx, products, nodes, func(sides []queueSide) error { return s.compareFailovers(ctx, sides) }); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
 }
 
-func (s *settings) messagesOn(ctx context.Context, nodes int) error {
-	data := bytes.Repeat([]byte("m"), 256)
-	head(fmt.Sprintf("Messages of 256 B beside JetStream, %d node(s), synced always", nodes))
-	ours, err := s.cluster(ctx, "mq", nodes)
-	if err != nil {
-		return err
-	}
-	defer ours.close()
-	if err := ours.makeQueue(ctx); err != nil {
-		return err
-	}
-	theirs := &jetStreamSide{}
-	if s.only != "nekoq" {
-		if theirs, err = startJetStream(ctx, s.dir, nodes); err != nil {
-			return err
+// withQueues has new clusters run during measure, of the products that -only leaves.
+func (s *settings) withQueues(ctx context.Context, products []queueProduct, nodes int, measure func([]queueSide) error) error {
+	var sides []queueSide
+	for _, product := range products {
+		if s.only != "" && s.only != product.name {
+			continue
 		}
-		defer theirs.close()
+		server, err := product.start(ctx, nodes)
+		if err != nil {
+			return fmt.Errorf("%s: %w", product.name, err)
+		}
+		defer server.close()
+		sides = append(sides, queueSide{product.name, server})
+	}
+	return measure(sides)
+}
+
+func (s *settings) comparePublishes(ctx context.Context, sides []queueSide) error {
+	var single, batched [2]side
+	for i, q := range sides {
+		single[i], batched[i] = side{q.name, q.publishOne, q.cpu}, side{q.name, q.publishHundred, q.cpu}
 	}
 
 	for _, clients := range s.clients {
-		if err := s.compare(ctx, "publish", clients,
-			side{"nekoq", func(ctx context.Context, _, _ int) error { return ours.publish(ctx, data, 1) }, ours.cpu},
-			side{"jetstream", func(ctx context.Context, w, _ int) error { return theirs.publish(ctx, w, data) }, theirs.cpu}); err != nil {
+		if err := s.compare(ctx, publishOne, clients, single[0], single[1]); err != nil {
 			return err
 		}
 	}
-	if err := s.compare(ctx, "take 100 and ack", 16,
-		side{"nekoq", func(ctx context.Context, w, _ int) error { return ours.consume(ctx, w, data) }, ours.cpu},
-		side{"jetstream", func(ctx context.Context, w, _ int) error {
-			if n, err := theirs.consume(); err != nil || n > 0 {
-				return err
+	return s.compare(ctx, publishHundred, batchClients, batched[0], batched[1])
+}
+
+// compareTakes fills each queue, which is not counted, and takes the time until it is empty. An
+// operation is a hundred messages.
+func (s *settings) compareTakes(ctx context.Context, sides []queueSide) error {
+	if !s.wants(takeHundred) {
+		return nil
+	}
+
+	var names [2]string
+	var runs [2][]run
+	for range s.rounds {
+		for i, q := range sides {
+			r, err := fillAndDrain(ctx, q, s.messageCount/100)
+			if err != nil {
+				return fmt.Errorf("%s, %s: %w", takeHundred, q.name, err)
 			}
-			for range 100 {
-				if err := theirs.publish(ctx, w, data); err != nil {
-					return err
-				}
+			names[i], runs[i] = q.name, append(runs[i], r)
+		}
+	}
+	printMedians(takeHundred, batchClients, names, runs)
+	return nil
+}
+
+func fillAndDrain(ctx context.Context, q queueServer, batches int) (run, error) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
+	defer cancel()
+	err := fillWith(ctx, batchClients, 0, batches, func(ctx context.Context, i int) error { return q.publishHundred(ctx, i%batchClients, i) })
+	if err != nil {
+		return run{}, err
+	}
+	pause(ctx, time.Second) // for what the servers write in the background
+
+	began, server, own := time.Now(), q.cpu(), ownCPU()
+	err = q.drainQueue(ctx, 100*batches)
+	return run{ops: batches, took: time.Since(began), server: q.cpu() - server, client: ownCPU() - own}, err
+}
+
+// takeUntilEmpty has batchClients workers call takeBatch until they have count messages together.
+func takeUntilEmpty(ctx context.Context, count int, takeBatch func(ctx context.Context, worker int) (int, error)) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+
+	var taken atomic.Int64
+	_ = fillWith(ctx, batchClients, 0, batchClients, func(ctx context.Context, worker int) error {
+		for ctx.Err() == nil {
+			n, err := takeBatch(ctx, worker)
+			if err != nil || taken.Add(int64(n)) >= int64(count) {
+				cancel(err)
 			}
-			return nil
-		}, theirs.cpu}); err != nil {
-		return err
+		}
+		return nil
+	})
+	if taken.Load() != int64(count) {
+		return fmt.Errorf("%d of %d messages were taken: %w", taken.Load(), count, context.Cause(ctx))
 	}
 	return nil
 }
 
-func (s *nekoqSide) makeQueue(ctx context.Context) error {
-	if _, err := client.Call(ctx, s.c, &api.SetTopic, &api.SetTopicRequest{Topic: "orders"}); err != nil {
-		return err
+func (s *settings) compareFailovers(ctx context.Context, sides []queueSide) error {
+	for _, q := range sides {
+		var times []time.Duration
+		for range s.rounds {
+			pause(ctx, 2*time.Second) // the node that started last catches up
+			took, err := q.killQueueLeader(ctx)
+			if err != nil {
+				return fmt.Errorf("%s, %s: %w", leaderKilled, q.name, err)
+			}
+			times = append(times, took)
+		}
+		fmt.Printf("%s: kill -9 of the leader to the next stored message: %s\n", q.name, medianAndWorst(times))
 	}
-	if _, err := client.Call(ctx, s.c, &api.SetQueue, &api.SetQueueRequest{Queue: "work", QueueSpec: api.QueueSpec{MaxBytes: 32 << 30}}); err != nil {
-		return err
-	}
-	_, err := client.Call(ctx, s.c, &api.Bind, &api.Binding{Topic: "orders", Queue: "work"})
-	return err
+	return nil
 }
 
-func (s *nekoqSide) publish(ctx context.Context, data []byte, n int) error {
-	r := &api.PublishRequest{Topic: "orders", Messages: make([]api.NewMessage, n)}
-	for i := range r.Messages {
-		r.Messages[i] = api.NewMessage{Key: "created", Content: api.Content{Data: data}}
-	}
-	_, err := s.c.MQ().Send(ctx, *r)
-	return err
+func medianAndWorst(times []time.Duration) string {
+	slices.Sort(times)
+	return fmt.Sprintf("median %v, worst of %d %v", times[len(times)/2].Round(time.Millisecond), len(times), times[len(times)-1].Round(time.Millisecond))
 }
 
-func (s *nekoqSide) consume(ctx context.Context, _ int, data []byte) error {
-	taken, err := client.Call(ctx, s.c, &api.Take, &api.TakeRequest{Queue: "work", Max: 100, AckWait: operation.Duration(time.Minute)})
+// nekoqQueue is NekoQ with a topic and a queue, both named orders.
+type nekoqQueue struct{ *nekoqSide }
+
+func (s *settings) startQueue(ctx context.Context, nodes int) (queueServer, error) {
+	neko, err := s.cluster(ctx, "mq", nodes)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if len(taken.Messages) == 0 {
-		return s.publish(ctx, data, 100)
+	if err := neko.route(ctx, "orders", client.QueueSpec{MaxBytes: 32 << 30}); err != nil {
+		neko.close()
+		return nil, err
 	}
-	settle := &api.SettleRequest{Queue: "work", Action: api.Ack}
-	for _, m := range taken.Messages {
-		settle.Receipts = append(settle.Receipts, m.Receipt)
+	return nekoqQueue{neko}, nil
+}
+
+func (q nekoqQueue) publishOne(ctx context.Context, _, _ int) error { return q.publish(ctx, 1) }
+
+func (q nekoqQueue) publishHundred(ctx context.Context, _, _ int) error { return q.publish(ctx, 100) }
+
+func (q nekoqQueue) publish(ctx context.Context, count int) error {
+	r := &api.PublishRequest{Topic: "orders", Messages: make([]api.NewMessage, count)}
+	for i := range r.Messages {
+		r.Messages[i] = api.NewMessage{Key: "created", Content: api.Content{Data: messageBody}}
 	}
-	_, err = client.Call(ctx, s.c, &api.Settle, settle)
+	_, err := q.c.MQ().Send(ctx, *r)
 	return err
+}
+
+func (q nekoqQueue) drainQueue(ctx context.Context, count int) error {
+	return takeUntilEmpty(ctx, count, func(ctx context.Context, _ int) (int, error) {
+		taken, err := q.c.MQ().Take(ctx, client.TakeMessages{Queue: "orders", Max: 100, AckWait: operation.Duration(time.Minute)})
+		if err != nil || len(taken) == 0 {
+			return 0, err
+		}
+		return len(taken), q.c.MQ().Ack(ctx, "orders", taken...)
+	})
+}
+
+func (q nekoqQueue) killQueueLeader(ctx context.Context) (time.Duration, error) {
+	return q.killLeaderUntil(ctx, func() error { return q.publish(ctx, 1) })
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -200,11 +201,11 @@ func leaderName(group *jetstream.ClusterInfo) string {
 // chooseBatching tries both ways to publish hundreds, keeps the faster, and empties the stream.
 func (q *jetStreamQueue) chooseBatching(ctx context.Context, d time.Duration) error {
 	atomic, err := load(ctx, batchClients, d, q.publishAtomic, nil)
-	if err != nil {
+	if err != nil && !errors.Is(err, errNothing) {
 		return fmt.Errorf("atomic batches: %w", err)
 	}
 	async, err := load(ctx, batchClients, d, q.publishAsync, nil)
-	if err != nil {
+	if err != nil && !errors.Is(err, errNothing) {
 		return fmt.Errorf("asynchronous publishes: %w", err)
 	}
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -14,27 +15,58 @@ import (
 	"nekoq/client"
 	"nekoq/scheduling/api"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/process"
 )
 
-// measureJobs measures what idle jobs cost, how late many are that are due in the same second, and what
-// goes on for long.
+// measureJobs measures how late many jobs are that are due in the same second, what goes on for long,
+// and what idle jobs cost. Each measure has a new cluster.
 func (s *settings) measureJobs(ctx context.Context) error {
 	for _, nodes := range s.nodes {
-		if err := s.jobsOn(ctx, nodes); err != nil {
-			return fmt.Errorf("%d nodes: %w", nodes, err)
+		jobsHead(fmt.Sprintf("Jobs, %d node(s); a due time is synced on a majority before its run is sent", nodes))
+		for _, part := range []struct {
+			name, kind string
+			measure    func(context.Context, *jobCluster) error
+		}{
+			{"burst, worker", byWorker, s.burst},
+			{"burst, HTTP", byHTTP, s.burst},
+			{"pace, worker", byWorker, s.pace},
+			{"pace, HTTP", byHTTP, s.pace},
+			{"idle", byHTTP, s.idle},
+		} {
+			if !s.wants(part.name) {
+				continue
+			}
+			if err := s.withJobCluster(ctx, nodes, part.kind, part.measure); err != nil {
+				return fmt.Errorf("%s, %d nodes: %w", part.name, nodes, err)
+			}
 		}
 	}
 	return nil
 }
 
+func jobsHead(title string) {
+	fmt.Printf("\n## %s\n\n", title)
+	fmt.Println("| what | runs | per second | late p50 | p99 | most | server µs a run | target µs |")
+	fmt.Println("|---|---|---|---|---|---|---|---|")
+}
+
+// The kinds of targets.
 const (
-	idleJobs  = 100_000
-	burstJobs = 10_000
-	paceJobs  = 2_000 // each is due every second
+	byWorker = "worker"
+	byHTTP   = "HTTP"
 )
 
-func (s *settings) jobsOn(ctx context.Context, nodes int) error {
-	fmt.Printf("\n## Jobs, %d node(s); a due time is synced on a majority before its run is sent\n\n", nodes)
+const paceJobs = 2_000 // each is due every second
+
+// jobCluster is a cluster with a target in this process that does nothing but note its runs.
+type jobCluster struct {
+	*nekoqSide
+	kind   string
+	target api.Target
+	seen   *arrivals
+}
+
+func (s *settings) withJobCluster(ctx context.Context, nodes int, kind string, measure func(context.Context, *jobCluster) error) error {
 	side, err := s.cluster(ctx, "jobs", nodes)
 	if err != nil {
 		return err
@@ -45,6 +77,11 @@ func (s *settings) jobsOn(ctx context.Context, nodes int) error {
 		return err
 	}
 	defer seen.close()
+
+	if kind == byHTTP {
+		return measure(ctx, &jobCluster{side, kind, api.Target{HTTP: &api.HTTPTarget{URL: seen.url}}, seen})
+	}
+
 	working, stop := context.WithCancel(ctx)
 	var workers sync.WaitGroup
 	defer workers.Wait()
@@ -57,32 +94,17 @@ func (s *settings) jobsOn(ctx context.Context, nodes int) error {
 			}})
 		})
 	}
-
-	fmt.Println("| what | runs | per second | late p50 | p99 | most | server µs a run |")
-	fmt.Println("|---|---|---|---|---|---|---|")
-	targets := map[string]api.Target{
-		"worker": {Worker: &api.WorkerTarget{Queue: "bench"}},
-		"HTTP":   {HTTP: &api.HTTPTarget{URL: seen.url}},
-	}
-	for _, kind := range []string{"worker", "HTTP"} {
-		if err := s.burst(ctx, side, seen, kind, targets[kind]); err != nil {
-			return err
-		}
-	}
-	for _, kind := range []string{"worker", "HTTP"} {
-		if err := s.pace(ctx, side, seen, kind, targets[kind]); err != nil {
-			return err
-		}
-	}
-	return s.idle(ctx, side)
+	return measure(ctx, &jobCluster{side, kind, api.Target{Worker: &api.WorkerTarget{Queue: "bench"}}, seen})
 }
+
+func jobName(prefix string, i int) string { return fmt.Sprintf("%s-%08d", prefix, i) }
 
 // apply makes jobs, some of them with each request.
 func (s *nekoqSide) apply(ctx context.Context, name string, n int, spec func(i int) api.JobSpec) error {
 	for from := 0; from < n; from += api.MaxApply {
 		r := &api.ApplyRequest{}
 		for i := from; i < min(from+api.MaxApply, n); i++ {
-			r.Jobs = append(r.Jobs, api.NamedSpec{Name: fmt.Sprintf("%s-%06d", name, i), JobSpec: spec(i)})
+			r.Jobs = append(r.Jobs, api.NamedSpec{Name: jobName(name, i), JobSpec: spec(i)})
 		}
 		if _, err := client.Call(ctx, s.c, &api.Apply, r); err != nil {
 			return err
@@ -101,48 +123,102 @@ func (s *nekoqSide) prune(ctx context.Context, name string) error {
 	}
 }
 
-// burst has many jobs due in the same second.
-func (s *settings) burst(ctx context.Context, side *nekoqSide, seen *arrivals, kind string, target api.Target) error {
-	at := time.Now().Add(time.Duration(len(side.nodes)) * 10 * time.Second).Truncate(time.Second)
-	err := side.apply(ctx, "burst", burstJobs, func(int) api.JobSpec {
-		return api.JobSpec{Schedule: &api.Schedule{At: at}, Target: target, Misfire: api.Misfire{Grace: operation.Duration(time.Hour)}}
-	})
-	if err != nil {
-		return err
+// burst has many jobs due in the same second, once for each round.
+func (s *settings) burst(ctx context.Context, c *jobCluster) error {
+	for range s.rounds {
+		due, err := c.planBurst(ctx, s.burstJobs)
+		if err != nil {
+			return err
+		}
+		c.seen.clear()
+		pause(ctx, time.Until(due)-10*time.Millisecond)
+
+		server, own := c.cpu(), ownCPU()
+		if err := c.seen.await(ctx, s.burstJobs, 2*time.Minute); err != nil {
+			return err
+		}
+		c.seen.print(fmt.Sprintf("%d due in one second, %s", s.burstJobs, c.kind), time.Since(due), c.cpu()-server, ownCPU()-own)
+
+		if err := c.awaitRunsEnded(ctx); err != nil {
+			return err
+		}
+		if err := c.prune(ctx, "burst"); err != nil {
+			return err
+		}
 	}
-	if left := time.Until(at); left < time.Second {
-		return fmt.Errorf("the jobs were made too late, %s before they are due", left)
-	}
-	seen.clear()
-	cpu := side.cpu()
-	if err := seen.await(ctx, burstJobs, 2*time.Minute); err != nil {
-		return err
-	}
-	seen.print(fmt.Sprintf("%d due in one second, %s", burstJobs, kind), time.Since(at), side.cpu()-cpu)
-	return side.prune(ctx, "burst")
+	return nil
 }
 
-// pace has jobs due every second for a while.
-func (s *settings) pace(ctx context.Context, side *nekoqSide, seen *arrivals, kind string, target api.Target) error {
-	n := paceJobs
-	if kind == "HTTP" {
-		n /= 2
+// planBurst makes jobs that are due together as soon as is safe. They are first made for a later time,
+// which tells how long it takes to write them all.
+func (c *jobCluster) planBurst(ctx context.Context, jobs int) (time.Time, error) {
+	began := time.Now()
+	due := began.Add(24 * time.Hour)
+	spec := func(int) api.JobSpec {
+		return api.JobSpec{Schedule: &api.Schedule{At: due}, Target: c.target, Misfire: api.Misfire{Grace: operation.Duration(time.Hour)}}
 	}
-	err := side.apply(ctx, "pace", n, func(i int) api.JobSpec {
-		return api.JobSpec{Schedule: &api.Schedule{Every: operation.Duration(time.Second), Start: time.UnixMilli(int64(i) * 997 % 1000)}, Target: target, Concurrency: api.Allow}
+	if err := c.apply(ctx, "burst", jobs, spec); err != nil {
+		return due, err
+	}
+
+	due = time.Now().Add(3*time.Since(began) + 3*time.Second).Truncate(time.Second)
+	if err := c.apply(ctx, "burst", jobs, spec); err != nil {
+		return due, err
+	}
+	if left := time.Until(due); left < time.Second {
+		return due, fmt.Errorf("the jobs were made too late, %s before they are due", left)
+	}
+	return due, nil
+}
+
+func (c *jobCluster) awaitRunsEnded(ctx context.Context) error {
+	return process.Until(ctx, 3*time.Minute, func(ctx context.Context) error {
+		open, err := client.Call(ctx, c.c, &api.ListRuns, &api.ListRunsRequest{Page: operation.Page{Limit: 1}})
+		if err == nil && len(open.Runs) > 0 {
+			err = fmt.Errorf("a run has not ended: %+v", open.Runs[0])
+		}
+		return err
+	})
+}
+
+// pace has jobs due every second for s.paceFor, and prints a row for each minute.
+func (s *settings) pace(ctx context.Context, c *jobCluster) error {
+	jobs := paceJobs
+	if c.kind == byHTTP {
+		jobs /= 2
+	}
+	err := c.apply(ctx, "pace", jobs, func(i int) api.JobSpec {
+		return api.JobSpec{Schedule: &api.Schedule{Every: operation.Duration(time.Second), Start: time.UnixMilli(int64(i) * 997 % 1000)}, Target: c.target, Concurrency: api.Allow}
 	})
 	if err != nil {
 		return err
 	}
 	pause(ctx, 3*time.Second)
-	seen.clear()
-	began, cpu, before := time.Now(), side.cpu(), side.size()
-	pause(ctx, max(s.duration*time.Duration(s.rounds), 10*time.Second))
-	took := time.Since(began)
-	runs := seen.print(fmt.Sprintf("%d jobs every second, %s", n, kind), took, side.cpu()-cpu)
-	_, anon := side.nodes[0].Memory()
-	fmt.Printf("\nafter %s: %d MiB of memory, files of all nodes %+d MiB for %d runs\n\n", took.Round(time.Second), anon>>20, (side.size()-before)>>20, runs)
-	return side.prune(ctx, "pace")
+	c.seen.clear()
+
+	for passed := time.Duration(0); passed < s.paceFor && ctx.Err() == nil; {
+		began, server, own := time.Now(), c.cpu(), ownCPU()
+		step := min(time.Minute, s.paceFor-passed)
+		pause(ctx, step)
+		passed += step
+
+		what := fmt.Sprintf("%d jobs every second, %s, until %s: %s", jobs, c.kind, passed, c.describeFootprint())
+		c.seen.print(what, time.Since(began), c.cpu()-server, ownCPU()-own)
+	}
+	return ctx.Err()
+}
+
+// describeFootprint tells the memory that no file backs and the state file, of the node that has most.
+func (s *nekoqSide) describeFootprint() string {
+	var memory, stateFile int64
+	for _, n := range s.nodes {
+		_, anon := n.Memory()
+		memory = max(memory, anon)
+		if info, err := os.Stat(filepath.Join(n.Dir, "state.db")); err == nil {
+			stateFile = max(stateFile, info.Size())
+		}
+	}
+	return fmt.Sprintf("memory %d MiB, state file %d MiB, files of all nodes %d MiB", memory>>20, stateFile>>20, s.size()>>20)
 }
 
 // size gives the bytes of all files of the nodes.
@@ -159,32 +235,59 @@ func (s *nekoqSide) size() (sum int64) {
 }
 
 // idle tells what jobs cost that are not due.
-func (s *settings) idle(ctx context.Context, side *nekoqSide) error {
-	pause(ctx, 5*time.Second)
-	memory := func() int64 {
-		_, anon := side.nodes[0].Memory()
-		return int64(anon) >> 20
-	}
-	share := func() float64 {
-		cpu, began := side.cpu(), time.Now()
+func (s *settings) idle(ctx context.Context, c *jobCluster) error {
+	describeCost := func() string {
+		cpu, began := c.cpu(), time.Now()
 		pause(ctx, 10*time.Second)
-		return 100 * (side.cpu() - cpu).Seconds() / time.Since(began).Seconds()
+		return fmt.Sprintf("%.2f %% of a core for all nodes, %s", 100*(c.cpu()-cpu).Seconds()/time.Since(began).Seconds(), c.describeFootprint())
 	}
-	before, busy := memory(), share()
-	err := side.apply(ctx, "idle", idleJobs, func(i int) api.JobSpec {
-		return api.JobSpec{Schedule: &api.Schedule{Cron: fmt.Sprintf("%d %d 1 1 *", i%60, i/60%24)}, Target: api.Target{HTTP: &api.HTTPTarget{URL: "http://127.0.0.1:1"}}}
+	pause(ctx, 2*time.Second)
+	fmt.Printf("\nno jobs: %s\n", describeCost())
+
+	began := time.Now()
+	month := began.AddDate(0, 6, 0).Month()
+	err := c.apply(ctx, "idle", s.idleJobs, func(i int) api.JobSpec {
+		return api.JobSpec{Schedule: &api.Schedule{Cron: fmt.Sprintf("%d %d 1 %d *", i%60, i/60%24, month)}, Target: c.target}
 	})
 	if err != nil {
 		return err
 	}
+	made := time.Since(began)
+
 	pause(ctx, time.Minute) // the state file takes in what was written
-	more, busyNow := memory()-before, share()
-	took, err := side.restart(ctx)
+	fmt.Printf("%d idle jobs, made in %s: %s\n", s.idleJobs, made.Round(time.Millisecond), describeCost())
+	return c.restartOverDueTime(ctx)
+}
+
+// restartOverDueTime has a job become due while all nodes are down, and tells how soon it runs.
+func (c *jobCluster) restartOverDueTime(ctx context.Context) error {
+	due := time.Now().Add(5 * time.Second)
+	err := c.apply(ctx, "overdue", 1, func(int) api.JobSpec { return api.JobSpec{Schedule: &api.Schedule{At: due}, Target: c.target} })
 	if err != nil {
 		return err
 	}
-	fmt.Printf("%d idle jobs: %d MiB more on one node (%d before), %.2f %% of a core for all nodes (%.2f %% before); ready %s after a restart\n",
-		idleJobs, more, before, busyNow, busy, took.Round(time.Millisecond))
+
+	var stopping sync.WaitGroup
+	for _, n := range c.nodes {
+		stopping.Go(n.Stop)
+	}
+	stopping.Wait()
+	pause(ctx, time.Until(due))
+	if len(c.seen.clear()) > 0 {
+		return errors.New("a job ran before the nodes had stopped")
+	}
+
+	began := time.Now()
+	if err := c.up(ctx); err != nil {
+		return err
+	}
+	ready := time.Since(began)
+	if err := c.seen.await(ctx, 1, 10*time.Minute); err != nil {
+		return err
+	}
+
+	ran := due.Add(c.seen.clear()[0]).Sub(began)
+	fmt.Printf("restart: ready after %s, a job that was due ran after %s; %s\n", ready.Round(time.Millisecond), ran.Round(time.Millisecond), c.describeFootprint())
 	return nil
 }
 
@@ -220,10 +323,12 @@ func (a *arrivals) note(due time.Time) {
 	a.late = append(a.late, late)
 }
 
-func (a *arrivals) clear() {
+// clear gives what has come since the last call.
+func (a *arrivals) clear() (late []time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.late = nil
+	late, a.late = a.late, nil
+	return late
 }
 
 func (a *arrivals) await(ctx context.Context, n int, most time.Duration) error {
@@ -240,17 +345,21 @@ func (a *arrivals) await(ctx context.Context, n int, most time.Duration) error {
 	}
 }
 
-func (a *arrivals) print(what string, took, cpu time.Duration) (runs int) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if runs = len(a.late); runs == 0 {
+// print writes a row of what has come, and clears it.
+func (a *arrivals) print(what string, took, server, target time.Duration) {
+	printLateness(what, a.clear(), took, server, target)
+}
+
+func printLateness(what string, late []time.Duration, took, server, target time.Duration) {
+	r := run{ops: len(late), took: took}
+	if r.ops == 0 {
 		fmt.Printf("| %s | 0 |\n", what)
-		return 0
+		return
 	}
-	slices.Sort(a.late)
+
+	slices.Sort(late)
 	at := func(share float64) time.Duration {
-		return a.late[min(int(share*float64(runs)), runs-1)].Round(time.Millisecond)
+		return late[min(int(share*float64(r.ops)), r.ops-1)].Round(time.Millisecond)
 	}
-	fmt.Printf("| %s | %d | %.0f | %s | %s | %s | %.0f |\n", what, runs, float64(runs)/took.Seconds(), at(0.5), at(0.99), at(1), float64(cpu.Microseconds())/float64(runs))
-	return runs
+	fmt.Printf("| %s | %d | %.0f | %s | %s | %s | %.0f | %.0f |\n", what, r.ops, r.rate(), at(0.5), at(0.99), at(1), r.each(server), r.each(target))
 }

@@ -95,7 +95,7 @@ func load(ctx context.Context, clients int, d time.Duration, f op, serverCPU fun
 		all = append(all, lat[w]...)
 	}
 	if len(all) == 0 {
-		return run{}, fmt.Errorf("%w in %v", errNothing, took)
+		return r, fmt.Errorf("%w in %v", errNothing, took)
 	}
 	slices.Sort(all)
 	r.p50, r.p99 = all[len(all)/2], all[len(all)*99/100]

@@ -39,6 +39,9 @@ type settings struct {
 
 	messageCount, queueCount, backupMiB int
 
+	burstJobs, idleJobs, kills int
+	paceFor                    time.Duration
+
 	etcd     string
 	rabbitmq string
 	nekoq    string
@@ -79,7 +82,7 @@ func parse() (*settings, error) {
 	var s settings
 	clients := flag.String("clients", "1,64,1000", "numbers of concurrent clients")
 	nodes := flag.String("nodes", "1,3", "cluster sizes")
-	parts := flag.String("parts", "kv,tls,peers,etcd,rest,dns,ids,failover,start,million,expiry,mq,nats,rabbitmq,scale,naming,jobs,backup,noisy", "what to measure")
+	parts := flag.String("parts", "kv,tls,peers,etcd,rest,dns,ids,failover,start,million,expiry,mq,nats,rabbitmq,scale,naming,jobs,ledger,jobpeers,trust,backup,noisy", "what to measure")
 	flag.DurationVar(&s.duration, "duration", 2*time.Second, "counted time of one run (at most 30s)")
 	flag.IntVar(&s.rounds, "rounds", 3, "runs a side; the median counts (at most 15)")
 	flag.IntVar(&s.keys, "keys", 1_000_000, "keys of the memory and restart part")
@@ -87,6 +90,10 @@ func parse() (*settings, error) {
 	flag.IntVar(&s.messageCount, "messages", 100_000, "messages of the part scale, and of a queue that is filled to be taken (10000 to 100000000)")
 	flag.IntVar(&s.queueCount, "queues", 10_000, "queues of the part scale (1 to 100000)")
 	flag.IntVar(&s.backupMiB, "backup-mib", 1024, "size of the state that the part backup backs up, in MiB (1 to 65536)")
+	flag.IntVar(&s.burstJobs, "burst-jobs", 10_000, "jobs that are due in the same second (1 to 100000)")
+	flag.IntVar(&s.idleJobs, "idle-jobs", 100_000, "jobs that are not due (1 to 10000000)")
+	flag.DurationVar(&s.paceFor, "pace", 10*time.Second, "how long jobs are due every second, with a row for each minute (1s to 1h)")
+	flag.IntVar(&s.kills, "kills", 3, "leaders that the part ledger kills, one every 30 s (1 to 120)")
 	flag.StringVar(&s.nekoq, "nekoq", "", "a built nekoq binary; built anew when empty")
 	flag.StringVar(&s.base, "base", "", "compare with this commit of NekoQ instead: processor time for keys, the etcd door and ids")
 	flag.StringVar(&s.etcd, "etcd", "etcd", "the etcd server to compare with; .ci/etcd builds a newer one than Debian's")
@@ -115,6 +122,12 @@ func parse() (*settings, error) {
 	}
 	if s.backupMiB < 1 || s.backupMiB > 1<<16 {
 		return nil, fmt.Errorf("-backup-mib must be 1 to 65536")
+	}
+	if s.burstJobs < 1 || s.burstJobs > 100_000 || s.idleJobs < 1 || s.idleJobs > 10_000_000 {
+		return nil, fmt.Errorf("-burst-jobs must be 1 to 100000 and -idle-jobs 1 to 10000000")
+	}
+	if s.paceFor < time.Second || s.paceFor > time.Hour || s.kills < 1 || s.kills > 120 {
+		return nil, fmt.Errorf("-pace must be 1s to 1h and -kills 1 to 120")
 	}
 	if s.etcdConn < 1 || s.etcdConn > 256 {
 		return nil, fmt.Errorf("-etcd-connections must be 1 to 256")
@@ -178,7 +191,7 @@ func (s *settings) all(ctx context.Context) error {
 	for _, part := range []struct {
 		name string
 		run  func(context.Context) error
-	}{{"kv", s.kv}, {"tls", s.overTLS}, {"peers", s.betweenNodes}, {"etcd", s.etcdDoor}, {"rest", s.rest}, {"dns", s.dns}, {"ids", s.ids}, {"failover", s.failover}, {"start", s.startUp}, {"million", s.million}, {"expiry", s.expiry}, {"mq", s.messages}, {"nats", s.coreNATS}, {"rabbitmq", s.besideRabbitMQ}, {"scale", s.scale}, {"naming", s.naming}, {"jobs", s.measureJobs}, {"backup", s.backups}, {"noisy", s.noisy}} {
+	}{{"kv", s.kv}, {"tls", s.overTLS}, {"peers", s.betweenNodes}, {"etcd", s.etcdDoor}, {"rest", s.rest}, {"dns", s.dns}, {"ids", s.ids}, {"failover", s.failover}, {"start", s.startUp}, {"million", s.million}, {"expiry", s.expiry}, {"mq", s.messages}, {"nats", s.coreNATS}, {"rabbitmq", s.besideRabbitMQ}, {"scale", s.scale}, {"naming", s.naming}, {"jobs", s.measureJobs}, {"ledger", s.ledgerOverKills}, {"jobpeers", s.besideJobPeers}, {"trust", s.measureTrust}, {"backup", s.backups}, {"noisy", s.noisy}} {
 		if !s.parts[part.name] {
 			continue
 		}

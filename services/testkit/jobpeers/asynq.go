@@ -1,0 +1,50 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/hibiken/asynq"
+	"golang.org/x/sync/errgroup"
+)
+
+// asynqServers share the slots. A server takes one task at a time from redis, so it needs many to
+// share a sync of the disk.
+const asynqServers = 32
+
+func (b *burst) startAsynq(ctx context.Context) error {
+	const connections = 64
+	client := asynq.NewClient(asynq.RedisClientOpt{Addr: b.store, PoolSize: connections})
+	defer client.Close()
+	for err := client.Ping(); err != nil; err = client.Ping() {
+		if time.Now().After(b.due) {
+			return fmt.Errorf("redis has not started: %w", err)
+		}
+		time.Sleep(tick)
+	}
+
+	var enqueuing errgroup.Group
+	enqueuing.SetLimit(connections)
+	for range b.jobs {
+		enqueuing.Go(func() error {
+			_, err := client.EnqueueContext(ctx, asynq.NewTask("bench", nil), asynq.ProcessAt(b.due))
+			return err
+		})
+	}
+	if err := enqueuing.Wait(); err != nil {
+		return err
+	}
+
+	handler := asynq.HandlerFunc(func(context.Context, *asynq.Task) error {
+		b.noteRun()
+		return nil
+	})
+	config := asynq.Config{Concurrency: slots / asynqServers, TaskCheckInterval: tick, DelayedTaskCheckInterval: tick, LogLevel: asynq.WarnLevel}
+	for range asynqServers {
+		if err := asynq.NewServer(asynq.RedisClientOpt{Addr: b.store}, config).Start(handler); err != nil {
+			return err
+		}
+	}
+	return nil
+}

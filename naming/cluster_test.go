@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -20,25 +21,34 @@ import (
 	"nekoq/services/errs"
 )
 
-// cluster is three real nodes within the test.
+// cluster is three real nodes within the test, which reach each other through fault proxies.
 type cluster struct {
 	t     *testing.T
 	dir   string
 	peers []string
 	at    []string
 	nodes [3]atomic.Pointer[app.App] // nil while it is down
+
+	cables  [3][3]*cable // for the connections that the first node opens to the second
+	changes []func(*configs.Config)
 }
 
-func startCluster(t *testing.T) *cluster {
-	c := &cluster{t: t, dir: t.TempDir()}
+func startCluster(t *testing.T, changes ...func(*configs.Config)) *cluster {
+	c := &cluster{t: t, dir: t.TempDir(), changes: changes}
+	var reserved []net.Listener
 	for i := range c.nodes {
 		ln, err := net.Listen("tcp", "127.0.0.1:0")
 		require.NoError(t, err)
 		c.at = append(c.at, ln.Addr().String())
 		c.peers = append(c.peers, fmt.Sprintf("n%d=%s", i+1, c.at[i]))
-		require.NoError(t, ln.Close())
+		reserved = append(reserved, ln)
+		for from := range c.nodes {
+			c.cables[from][i] = newCable(t, c.at[i])
+		}
 	}
+
 	for i := range c.nodes {
+		require.NoError(t, reserved[i].Close())
 		c.start(i)
 	}
 	t.Cleanup(func() {
@@ -60,7 +70,13 @@ func (c *cluster) start(i int) {
 	cfg.HTTP.Listen, cfg.Native.Listen, cfg.Etcd.Listen, cfg.DNS.Listen = "127.0.0.1:0", "127.0.0.1:0", "", ""
 	cfg.Cluster.Peer.Listen, cfg.Cluster.Peer.Advertise, cfg.Cluster.Peer.Peers = c.at[i], c.at[i], c.peers
 	cfg.Naming.ReadyAfter = 2 * time.Second
-	a, err := app.New(cfg, app.Deps{Log: io.Discard})
+	for _, change := range c.changes {
+		change(&cfg)
+	}
+
+	a, err := app.New(cfg, app.Deps{Log: io.Discard, DialPeer: func(ctx context.Context, addr string) (net.Conn, error) {
+		return dialTCP(ctx, c.cables[i][slices.Index(c.at, addr)].addr)
+	}})
 	require.NoError(c.t, err)
 	require.NoError(c.t, a.Start(c.t.Context()))
 	c.nodes[i].Store(a)

@@ -66,6 +66,8 @@ type Deps struct {
 	Settings func() (*configs.Loaded, error)
 	// Auth replaces the authorizer, for tests.
 	Auth auth.Authorizer
+	// DialPeer replaces TCP on the way to other nodes, for tests.
+	DialPeer func(ctx context.Context, addr string) (net.Conn, error)
 	// Extra are more services, for tests.
 	Extra []Extra
 }

@@ -269,7 +269,7 @@ func (a *App) startReplica(context.Context) error {
 	}
 	p, err := peer.New(peer.Deps{
 		NodeID: a.cfg.Node.ID, DataDir: a.dataDir, HTTP: a.cfg.HTTPAdvertise(), Native: a.cfg.NativeAdvertise(), Door: a.doors.Door("cluster"),
-		Software: Version, Clock: a.clock, Logger: a.log, Metrics: a.tele.Registry, Trust: keeper, FirstStart: a.firstStart,
+		Software: Version, Clock: a.clock, Logger: a.log, Metrics: a.tele.Registry, Trust: keeper, FirstStart: a.firstStart, Dial: a.deps.DialPeer,
 	}, a.cfg.Cluster.Peer)
 	if err != nil {
 		return err

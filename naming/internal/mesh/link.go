@@ -15,6 +15,8 @@ type link struct {
 	m    *Mesh
 	peer string
 	open atomic.Bool // its changes come
+	// caughtUp is set by each message of the node after which no more changes wait.
+	caughtUp atomic.Bool
 
 	life uint64 // of the node: what the positions are of
 	at   uint64 // its changes up to here are known
@@ -131,12 +133,14 @@ func (l *link) take(ctx context.Context, msg []byte) error {
 			l.marks[i] = c.at
 		}
 		l.compareAll(ctx)
+		l.caughtUp.Store(true)
 		return nil
 	}
 	if _, err := l.m.reg.Merge(c.chunk, l.peer, false, nil); err != nil {
 		return err
 	}
 	l.at = c.at
+	l.caughtUp.Store(len(c.chunk) < changesBytes)
 	return nil
 }
 

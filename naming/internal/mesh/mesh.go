@@ -66,6 +66,9 @@ const (
 	// aliveFor is how long a node counts as alive after it was last heard, for work that one of
 	// the live nodes does.
 	aliveFor = 10 * time.Second
+	// catchUpWait is how long the instances of a lost node that is heard again stay hidden at most. It
+	// is for a node whose changes come only over others.
+	catchUpWait = 3 * roundEach
 	// ackWait is how long the end of an instance waits for a second node that has it.
 	ackWait = 200 * time.Millisecond
 )
@@ -82,9 +85,10 @@ type Mesh struct {
 	mu      sync.Mutex
 	started time.Time
 	links   map[string]*link
-	began   time.Time // when this node began to look for a copy
-	contact time.Time // when another node was last heard
-	alone   time.Time // since when it was, if that was for too long; zero otherwise
+	lost    map[string]time.Time // nodes whose instances are hidden, and when each was last found silent
+	began   time.Time            // when this node began to look for a copy
+	contact time.Time            // when another node was last heard
+	alone   time.Time            // since when it was, if that was for too long; zero otherwise
 
 	running sync.WaitGroup
 	copying sync.Mutex   // one copy at a time
@@ -101,7 +105,7 @@ const (
 // New makes a mesh. Run keeps it going.
 func New(o Options) *Mesh {
 	now := o.Clock.Now()
-	return &Mesh{o: o, reg: o.Registry, log: o.Logger, links: map[string]*link{}, started: now, began: now, contact: now}
+	return &Mesh{o: o, reg: o.Registry, log: o.Logger, links: map[string]*link{}, lost: map[string]time.Time{}, started: now, began: now, contact: now}
 }
 
 // Ready tells whether this node has a copy.
@@ -233,6 +237,8 @@ func (m *Mesh) Others() registry.Others {
 		silence[id] = min(m.o.Peers.Silence(id), running)
 	}
 	takes, live := m.taker(silence)
+	m.keepLostUntilCaughtUp(silence)
+
 	return registry.Others{
 		Silent: func(node string) time.Duration {
 			if d, member := silence[node]; member {
@@ -243,6 +249,30 @@ func (m *Mesh) Others() registry.Others {
 		LostAfter: m.o.LostAfter,
 		Takes:     takes,
 		Live:      live,
+	}
+}
+
+// keepLostUntilCaughtUp has a lost node count as silent until its changes have arrived. It answers pings
+// before that, and what it has deregistered meanwhile would be listed again.
+func (m *Mesh) keepLostUntilCaughtUp(silence map[string]time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := m.o.Clock.Now()
+
+	for id, l := range m.links {
+		lastSilent, wasLost := m.lost[id]
+		silent, member := silence[id]
+		switch {
+		case silent > m.o.LostAfter:
+			if !wasLost {
+				l.caughtUp.Store(false)
+			}
+			m.lost[id] = now
+		case member && wasLost && now.Sub(lastSilent) < catchUpWait && (!l.caughtUp.Load() || l.repair.Load()):
+			silence[id] = m.o.LostAfter + 1
+		default:
+			delete(m.lost, id)
+		}
 	}
 }
 

@@ -1,5 +1,5 @@
 // Package faultproxy stands between two nodes of a test and does to their
-// connections what networks do: delay, stall, cut and refuse, each direction by
+// connections what networks do: delay, stall, garble, cut and refuse, each direction by
 // itself.
 //
 // A Link is safe for concurrent use. Only tests import it.
@@ -33,6 +33,7 @@ type Link struct {
 	mu      sync.Mutex
 	cut     bool
 	stalled [2]bool
+	garbled [2]bool
 	delay   [2]time.Duration
 	changed chan struct{} // closed and replaced on every change
 	pairs   map[*pair]struct{}
@@ -123,8 +124,11 @@ func (l *Link) pump(p *pair, d Direction, from, to net.Conn) {
 		n, err := from.Read(buf)
 		if n > 0 {
 			l.mu.Lock()
-			due := time.Now().Add(l.delay[d])
+			due, garbled := time.Now().Add(l.delay[d]), l.garbled[d]
 			l.mu.Unlock()
+			for i := 0; garbled && i < n; i++ {
+				buf[i] = ^buf[i]
+			}
 			select {
 			case queue <- chunk{buf[:n], due}:
 			case <-done:
@@ -186,6 +190,9 @@ func (l *Link) change(fn func()) {
 // Stall holds the bytes of a direction back, as lost packets do, until Heal.
 func (l *Link) Stall(d Direction) { l.change(func() { l.stalled[d] = true }) }
 
+// Garble inverts every bit of a direction until Heal.
+func (l *Link) Garble(d Direction) { l.change(func() { l.garbled[d] = true }) }
+
 // Delay makes the bytes of a direction arrive later.
 func (l *Link) Delay(d Direction, by time.Duration) { l.change(func() { l.delay[d] = by }) }
 
@@ -210,7 +217,7 @@ func (l *Link) Cut() {
 
 // Heal takes every fault away.
 func (l *Link) Heal() {
-	l.change(func() { l.cut, l.stalled, l.delay = false, [2]bool{}, [2]time.Duration{} })
+	l.change(func() { l.cut, l.stalled, l.garbled, l.delay = false, [2]bool{}, [2]bool{}, [2]time.Duration{} })
 }
 
 // Close ends the link for good and waits for its goroutines.

@@ -30,6 +30,8 @@ type access struct {
 	// disconnect ends a client's connection.
 	disconnect func(id uint64)
 	system     func() *server.Account // nil while no server runs
+	// prepare makes what a client needs before it is let in.
+	prepare func(id uint64) error
 
 	mu      sync.Mutex
 	clients map[uint64]*judged
@@ -81,6 +83,13 @@ func (a *access) Check(c server.ClientAuthentication) bool {
 		a.deps.Logger.Info("nats: a client was refused, as its requests are at all doors", "from", p.Addr, "user", p.Name)
 		return false
 	}
+
+	if err := a.prepare(c.GetID()); err != nil {
+		a.deps.Logger.Warn("nats: a client was turned away, as its messages could not be kept", "from", p.Addr, "error", err)
+		a.disconnect(c.GetID()) // or it would be told that its password is wrong
+		return false
+	}
+
 	if a.everyone {
 		return a.register(c, p.Name, nil)
 	}
@@ -291,7 +300,12 @@ func (r *rights) set(p *server.SubjectPermission, allowed bool, subjects ...stri
 }
 
 func (r *rights) addTopic(name string) {
-	r.set(r.publish, r.may(auth.Write, "topic", name), name, name+".>")
+	write := r.may(auth.Write, "topic", name)
+	r.set(r.publish, write, name, name+".>")
+	if !write { // the stream of MQTT leads into topics too
+		r.set(r.publish, false, subjectsOf(mqttPrefix+name)...)
+	}
+
 	read := r.may(auth.Read, "topic", name)
 	r.set(r.subscribe, read, name, name+".>")
 	// An event log is a stream with the name of its topic, outside the domain of queues.

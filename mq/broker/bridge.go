@@ -70,7 +70,7 @@ func (b *bridge) subscribe() error {
 		}
 		addr := "127.0.0.1:" + itoa(state.LeafNode.Port)
 		b.acks = newLane(b, b.settle)
-		if b.leaf, err = dialLeaf(addr, ownUser, b.door.access.secret, "nekoq-"+b.door.deps.NodeID, func(m *nats.Msg) { b.receive(m, false) }, b.door.bridgeLost); err != nil {
+		if b.leaf, err = dialLeaf(addr, ownUser, b.door.access.secret, "nekoq-"+b.door.deps.NodeID, func(m *nats.Msg, headerBytes int) { b.receive(m, headerBytes, false) }, b.door.bridgeLost); err != nil {
 			return err
 		}
 		b.mu.Lock()

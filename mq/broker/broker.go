@@ -88,8 +88,9 @@ type Door struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	lost    chan struct{} // a connection of the bridge has ended
-	outside *outside      // nil if the server inside keeps the event logs
+	lost     chan struct{} // a connection of the bridge has ended
+	mqttSeen chan struct{} // an MQTT client has published to a topic with QoS 1 or 2
+	outside  *outside      // nil if the server inside keeps the event logs
 
 	mu     sync.Mutex
 	server *server.Server // nil while a node waits for its cluster
@@ -114,13 +115,14 @@ func New(d Deps, cfg Config) (*Door, error) {
 		d.Door = (*doors.Guard)(nil).Door("nats")
 	}
 
-	door := &Door{deps: d, cfg: cfg, log: d.Logger, failed: make(chan error, 1), lost: make(chan struct{}, 1)}
+	door := &Door{deps: d, cfg: cfg, log: d.Logger, failed: make(chan error, 1), lost: make(chan struct{}, 1), mqttSeen: make(chan struct{}, 1)}
 	door.access = newAccess(d, rand.Text())
 	door.access.disconnect = func(id uint64) {
 		if srv := door.running(); srv != nil {
 			_ = srv.DisconnectClientByID(id) // fails only for one that has left
 		}
 	}
+	door.access.prepare = door.prepareForMQTT
 	door.access.system = func() *server.Account {
 		if srv := door.running(); srv != nil {
 			return srv.SystemAccount()
@@ -163,6 +165,7 @@ func (d *Door) Start(context.Context) (err error) {
 	d.wg.Go(d.followTopology)
 	d.wg.Go(d.followLeader)
 	d.wg.Go(d.keepBridge)
+	d.wg.Go(d.relayMQTT)
 	if d.outside != nil {
 		d.wg.Go(d.followOutside)
 	}

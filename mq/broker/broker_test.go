@@ -58,7 +58,7 @@ func startNode(t testing.TB, deps app.Deps, change func(*configs.Config)) *node 
 }
 
 // startThree starts a cluster of three whose NATS doors know each other.
-func startThree(t testing.TB) []*node {
+func startThree(t testing.TB, changes ...func(*configs.Config)) []*node {
 	t.Helper()
 	var peers, at []string
 	for i := range 3 {
@@ -75,6 +75,9 @@ func startThree(t testing.TB) []*node {
 			cfg.Mode, cfg.Insecure, cfg.Node.ID = configs.ModeCluster, true, fmt.Sprintf("n%d", i+1)
 			cfg.Node.DataDir = filepath.Join(dir, cfg.Node.ID)
 			cfg.Cluster.Peer.Listen, cfg.Cluster.Peer.Advertise, cfg.Cluster.Peer.Peers = at[i], at[i], peers
+			for _, change := range changes {
+				change(cfg)
+			}
 		})
 	}
 	for _, n := range nodes {

@@ -26,7 +26,9 @@ func (b *bridge) listen(subject string) (err error) {
 		b.subjects[subject] = nil
 		return b.leaf.subscribe(subject, group)
 	}
-	b.subjects[subject], err = b.conn.QueueSubscribe(subject, group, func(m *nats.Msg) { b.receive(m, true) })
+	b.subjects[subject], err = b.conn.QueueSubscribe(subject, group, func(m *nats.Msg) {
+		b.receive(m, m.Size()-len(m.Subject)-len(m.Reply)-len(m.Data), true)
+	})
 	return err
 }
 
@@ -94,8 +96,13 @@ func (d *Door) followLeader() {
 
 // receive hands a message on to who handles its subject. With wait it waits for room there, and
 // the client library or the server buffers what follows; else a message without room is refused.
-func (b *bridge) receive(m *nats.Msg, wait bool) {
+func (b *bridge) receive(m *nats.Msg, headerBytes int, wait bool) {
 	topic, _ := cutTopic(m.Subject)
+	if isInMQTTStream(m, headerBytes) && b.service.IsStored(topic) {
+		b.door.wakeMQTTRelay()
+		return
+	}
+
 	b.mu.Lock()
 	to := b.topics[topic]
 	if strings.HasPrefix(m.Subject, ackPrefix) {

@@ -26,7 +26,7 @@ import (
 // nats-server gets a new version (TestJetStreamClientsWorkOnQueues).
 type leaf struct {
 	conn    net.Conn
-	receive func(*nats.Msg) // what comes on the subjects that it subscribed to
+	receive func(m *nats.Msg, headerBytes int) // what comes on the subjects that it subscribed to
 	mu      sync.Mutex
 	w       *bufio.Writer
 
@@ -36,7 +36,7 @@ type leaf struct {
 
 const leafTimeout = 5 * time.Second
 
-func dialLeaf(addr, user, password, name string, receive func(*nats.Msg), lost func()) (*leaf, error) {
+func dialLeaf(addr, user, password, name string, receive func(*nats.Msg, int), lost func()) (*leaf, error) {
 	conn, err := net.DialTimeout("tcp", addr, leafTimeout)
 	if err != nil {
 		return nil, err
@@ -91,11 +91,11 @@ func (l *leaf) readUntil(r *bufio.Reader, line string) error {
 		case "-ERR":
 			return fmt.Errorf("it says %s", rest)
 		case "LMSG", "HMSG":
-			m, err := readMessage(r, verb == "HMSG", strings.Fields(rest))
+			m, headerBytes, err := readMessage(r, verb == "HMSG", strings.Fields(rest))
 			if err != nil {
 				return err
 			}
-			l.receive(m)
+			l.receive(m, headerBytes)
 		}
 
 		if line != "" && got == line {
@@ -106,13 +106,13 @@ func (l *leaf) readUntil(r *bufio.Reader, line string) error {
 
 // readMessage reads a message whose first line had these words: the subject; then the reply, or
 // "+ reply queues" or "| queues"; then the size of the headers, if it has any, and of all.
-func readMessage(r *bufio.Reader, hasHeaders bool, words []string) (*nats.Msg, error) {
+func readMessage(r *bufio.Reader, hasHeaders bool, words []string) (_ *nats.Msg, headerBytes int, _ error) {
 	sizes := 1
 	if hasHeaders {
 		sizes = 2
 	}
 	if len(words) <= sizes {
-		return nil, fmt.Errorf("the line of a message has only the words %q", words)
+		return nil, 0, fmt.Errorf("the line of a message has only the words %q", words)
 	}
 	m := &nats.Msg{Subject: words[0]}
 	switch between := words[1 : len(words)-sizes]; {
@@ -124,24 +124,24 @@ func readMessage(r *bufio.Reader, hasHeaders bool, words []string) (*nats.Msg, e
 
 	size, err := strconv.Atoi(words[len(words)-1])
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	body := make([]byte, size+len("\r\n"))
 	if _, err := io.ReadFull(r, body); err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	m.Data = body[:size]
 	if hasHeaders {
 		of, err := strconv.Atoi(words[len(words)-2])
 		if err != nil || of > size {
-			return nil, fmt.Errorf("a message of %d bytes has headers of %q", size, words[len(words)-2])
+			return nil, 0, fmt.Errorf("a message of %d bytes has headers of %q", size, words[len(words)-2])
 		}
 		if m.Header, err = nats.DecodeHeadersMsg(m.Data[:of]); err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 		m.Data = m.Data[of:]
 	}
-	return m, nil
+	return m, size - len(m.Data), nil
 }
 
 // subscribe joins a queue group.

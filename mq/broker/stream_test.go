@@ -2,7 +2,6 @@ package broker_test
 
 import (
 	"fmt"
-	"io"
 	"net"
 	"testing"
 	"time"
@@ -146,16 +145,7 @@ func TestMQTTAndWebSocketReachTopics(t *testing.T) {
 	require.NoError(t, browser.Publish("orders.web", []byte("of a browser")))
 	require.NoError(t, browser.Flush())
 
-	// A publish with QoS 0 after a connect, as MQTT 3.1.1 has them.
-	device, err := net.Dial("tcp", mqtt)
-	require.NoError(t, err)
-	defer device.Close()
-	_, err = device.Write(mqttPacket(0x10, mqttText("MQTT")+"\x04\x02\x00\x3c"+mqttText("device")))
-	require.NoError(t, err)
-	answer := make([]byte, 4)
-	_, err = io.ReadFull(device, answer)
-	require.NoError(t, err)
-	require.Equal(t, []byte{0x20, 2, 0, 0}, answer)
+	device := connectDevice(t, mqtt)
 	_, err = device.Write(mqttPacket(0x30, mqttText("orders/device/7")+"of a device"))
 	require.NoError(t, err)
 

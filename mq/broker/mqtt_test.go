@@ -1,0 +1,175 @@
+package broker_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+	"github.com/stretchr/testify/require"
+
+	"nekoq/configs"
+	"nekoq/mq"
+	"nekoq/mq/api"
+	"nekoq/mq/broker"
+	"nekoq/services/app"
+	"nekoq/services/operation"
+)
+
+// device is a client of MQTT 3.1.1.
+type device struct {
+	net.Conn
+	t *testing.T
+}
+
+// connectDevice tries until it is let in: a new cluster has no streams at first.
+func connectDevice(t *testing.T, addr string) *device {
+	d := &device{t: t}
+	await(t, "the device is let in", func() bool {
+		var err error
+		if d.Conn, err = net.Dial("tcp", addr); err != nil {
+			return false
+		}
+		if d.exchange(0x10, mqttText("MQTT")+"\x04\x02\x00\x3c"+mqttText("device")) == "\x20\x02\x00\x00" {
+			return true
+		}
+		_ = d.Close()
+		return false
+	})
+
+	t.Cleanup(func() { _ = d.Close() })
+	return d
+}
+
+// exchange sends a packet, and gives the four bytes of its answer or the text of an error.
+func (d *device) exchange(kind byte, body string) string {
+	answer := make([]byte, 4)
+	_, err := d.Write(mqttPacket(kind, body))
+	if err == nil {
+		_, err = io.ReadFull(d, answer)
+	}
+	if err != nil {
+		return err.Error()
+	}
+	return string(answer)
+}
+
+const packetID = "\x00\x01"
+
+func (d *device) publishQoS1(topic, text string) {
+	require.Equal(d.t, "\x40\x02"+packetID, d.exchange(0x32, mqttText(topic)+packetID+text))
+}
+
+func (d *device) publishQoS2(topic, text string) {
+	require.Equal(d.t, "\x50\x02"+packetID, d.exchange(0x34, mqttText(topic)+packetID+text))
+	require.Equal(d.t, "\x70\x02"+packetID, d.exchange(0x62, packetID))
+}
+
+// takeTexts takes and acknowledges count messages.
+func (n *node) takeTexts(queue string, count int) (texts []string) {
+	n.t.Helper()
+	for len(texts) < count {
+		taken, err := n.client.MQ().Take(n.t.Context(), api.TakeRequest{Queue: queue, Max: 1, Wait: operation.Duration(time.Minute)})
+		require.NoError(n.t, err)
+		require.NotEmpty(n.t, taken, "after %q", texts)
+		require.NoError(n.t, n.client.MQ().Ack(n.t.Context(), queue, taken...))
+		texts = append(texts, string(taken[0].Bytes()))
+	}
+	return texts
+}
+
+// requireRelayed waits until the stream of MQTT is empty, and wants the queue to have got count messages in all.
+func (n *node) requireRelayed(queue string, count uint64) {
+	n.t.Helper()
+	js, err := jetstream.New(n.connect())
+	require.NoError(n.t, err)
+	await(n.t, "the stream of MQTT is empty", func() bool {
+		stream, err := js.Stream(n.t.Context(), "$MQTT_msgs")
+		return err == nil && stream.CachedInfo().State.Msgs == 0
+	})
+	require.Equal(n.t, count, call(n, &api.GetQueue, &api.GetQueueRequest{Queue: queue}).Groups[0].Published)
+}
+
+func TestMQTTMessagesAreStoredOnceAndInOrder(t *testing.T) {
+	addr := freeAddr(t)
+	n := startNode(t, app.Deps{}, func(cfg *configs.Config) { cfg.MQTT.Listen = addr })
+	n.makeQueue("orders", "work", api.QueueSpec{})
+	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "small", TopicSpec: api.TopicSpec{MaxMessageBytes: 64}})
+	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "closed", TopicSpec: api.TopicSpec{Producers: []string{"others"}}})
+	d := connectDevice(t, addr)
+
+	// What no topic takes does not stay in the stream.
+	d.publishQoS1("no/topic", "")
+	d.publishQoS1("small", strings.Repeat("x", 100))
+	d.publishQoS1("closed", "")
+
+	// The copies for subscribers come over the client connection of the bridge, then over that of the leaf.
+	var want []string
+	for i := range 20 {
+		app.Find[*broker.Door](n.app).SetLeading(i < 10)
+		want = append(want, fmt.Sprint("one", i), fmt.Sprint("two", i))
+		d.publishQoS1("orders/a", want[2*i])
+		d.publishQoS2("orders", want[2*i+1])
+	}
+	require.Equal(t, want, n.takeTexts("work", len(want)))
+
+	// A NATS client passes a message on with the header of MQTT.
+	require.NoError(t, n.connect().PublishMsg(&nats.Msg{Subject: "orders.a", Header: nats.Header{"Nmqtt-Pub": {"1"}}, Data: []byte("passed on")}))
+	require.Equal(t, []string{"passed on"}, n.takeTexts("work", 1))
+	n.requireRelayed("work", 41)
+}
+
+// A full queue refuses messages that the device has been told are safe. They hold up no other topic,
+// outlive the server, and arrive when there is room.
+func TestMQTTMessagesWaitOverARestart(t *testing.T) {
+	addr, dir := freeAddr(t), t.TempDir()
+	settings := func(cfg *configs.Config) { cfg.MQTT.Listen, cfg.Node.DataDir = addr, dir }
+	n := startNode(t, app.Deps{}, settings)
+	n.makeQueue("orders", "work", api.QueueSpec{MaxMessages: 1})
+	n.makeQueue("news", "readers", api.QueueSpec{})
+
+	d := connectDevice(t, addr)
+	d.publishQoS1("orders", "a")
+	d.publishQoS1("orders", "b")
+	d.publishQoS1("news", "c")
+	require.Equal(t, []string{"c"}, n.takeTexts("readers", 1))
+	require.NoError(t, n.client.Close())
+	require.NoError(t, n.app.Stop(context.Background()))
+
+	n = startNode(t, app.Deps{}, settings)
+	require.Equal(t, []string{"a", "b"}, n.takeTexts("work", 2))
+	n.requireRelayed("work", 2)
+}
+
+func TestMQTTMessagesOutliveTheLeader(t *testing.T) {
+	var addrs []string
+	nodes := startThree(t, func(cfg *configs.Config) {
+		cfg.MQTT.Listen = freeAddr(t)
+		addrs = append(addrs, cfg.MQTT.Listen)
+	})
+	nodes[0].makeQueue("orders", "work", api.QueueSpec{MaxMessages: 1})
+	leader := -1
+	await(t, "a node leads", func() bool {
+		leader = slices.IndexFunc(nodes, func(n *node) bool {
+			leads, _ := app.Find[*mq.Service](n.app).Leads()
+			return leads
+		})
+		return leader >= 0
+	})
+	other := (leader + 1) % len(nodes)
+
+	d := connectDevice(t, addrs[other])
+	d.publishQoS1("orders", "a")
+	d.publishQoS1("orders", "b")
+	require.NoError(t, nodes[leader].client.Close())
+	require.NoError(t, nodes[leader].app.Stop(context.Background()))
+
+	require.ElementsMatch(t, []string{"a", "b"}, nodes[other].takeTexts("work", 2))
+	nodes[other].requireRelayed("work", 2)
+}

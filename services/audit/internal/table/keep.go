@@ -97,7 +97,8 @@ func keep(tx *state.Tx, cmd *command.Command, notes []state.Note) {
 
 	var session [2*20 + 1]byte
 	if l.Request == "" && cmd.Session != 0 {
-		id := append(strconv.AppendUint(session[:0], cmd.Session, 10), '.')
+		// The whole id of a session is a secret; its end tells the clients of one caller apart.
+		id := append(strconv.AppendUint(session[:0], cmd.Session%1_000_000, 10), '.')
 		l.Request = string(strconv.AppendUint(id, cmd.Seq, 10))
 	}
 

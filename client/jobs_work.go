@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"nekoq/scheduling/api"
@@ -107,11 +109,15 @@ type workSession struct {
 	wrote   chan struct{} // a run has written
 	running *sync.WaitGroup
 
-	mu   sync.Mutex
-	runs map[string]*JobRun // by run
-	done []api.DoneRun
-	log  waitingLog
-	last map[string]uint64 // newest token of the runs that have ended, since one may be given again
+	streaming atomic.Bool // the stream brings runs
+	compared  time.Time   // when a report last named all runs
+
+	mu    sync.Mutex
+	runs  map[string]*JobRun // by run
+	done  []api.DoneRun
+	log   waitingLog
+	last  map[string]uint64 // newest token of the runs that have ended, since one may be given again
+	older map[string]uint64 // what last had when it was full
 }
 
 func (j Jobs) register(ctx context.Context, w JobWorker, running *sync.WaitGroup) (*workSession, error) {
@@ -192,6 +198,7 @@ func (s *workSession) follow(ctx, doing context.Context) {
 			if p, err = stream.Next(ctx); err == nil {
 				s.take(doing, p)
 			}
+			s.streaming.Store(err == nil)
 		}
 		if stream != nil {
 			stream.Close()
@@ -207,6 +214,11 @@ func (s *workSession) follow(ctx, doing context.Context) {
 // is left to do or to tell.
 func (s *workSession) report(ctx, doing context.Context, leaving bool) (idle bool, err error) {
 	p := &api.PollRequest{Worker: s.id, Leaving: leaving}
+
+	// A busy worker compares all its runs with the server once a second, not with each result.
+	if p.ReportOnly = s.streaming.Load() && time.Since(s.compared) < time.Second; !p.ReportOnly {
+		s.compared = time.Now()
+	}
 
 	// A run ends for the server when all that it wrote is there: whoever follows its log stops then.
 	s.mu.Lock()
@@ -225,6 +237,9 @@ func (s *workSession) report(ctx, doing context.Context, leaving bool) (idle boo
 		p.Running = append(p.Running, api.RunningRun{Run: id, Token: run.Token, Progress: run.percent})
 	}
 	s.mu.Unlock()
+	if p.ReportOnly {
+		p.Running = slices.DeleteFunc(p.Running, func(r api.RunningRun) bool { return r.Progress == 0 })
+	}
 
 	answer, err := Call(ctx, s.c, &api.Poll, p)
 	if err != nil {
@@ -260,7 +275,7 @@ func (s *workSession) take(doing context.Context, p *api.Polled) {
 
 	for _, a := range p.Runs {
 		old := s.runs[a.Run]
-		if a.Token <= s.last[a.Run] || old != nil && a.Token <= old.Token {
+		if a.Token <= max(s.last[a.Run], s.older[a.Run]) || old != nil && a.Token <= old.Token {
 			continue // the server had not heard of it when it answered
 		}
 		if old != nil {
@@ -294,7 +309,7 @@ func (s *workSession) do(ctx context.Context, run *JobRun) {
 	}
 	delete(s.runs, run.Run)
 	if len(s.last) > 10*api.MaxReport {
-		clear(s.last)
+		s.older, s.last = s.last, map[string]uint64{}
 	}
 	s.last[run.Run] = run.Token
 	s.done = append(s.done, done)

@@ -15,6 +15,7 @@ type agenda struct {
 	times *btree.BTreeG[entry]
 	jobs  map[uint32]uint64
 	until uint32 // the last hour that it has
+	ahead entry  // where listAhead goes on
 }
 
 type entry struct {
@@ -81,5 +82,23 @@ func (a *agenda) takeDue(now uint64, most int) (jobs []uint32) {
 		a.set(first.job, 0)
 		jobs = append(jobs, first.job)
 	}
+	return jobs
+}
+
+// listAhead gives jobs that are due up to a time, from where the call before has ended.
+func (a *agenda) listAhead(until uint64, most int) (jobs []uint32) {
+	from := a.ahead
+	a.ahead = entry{at: until + 1}
+	a.times.Ascend(from, func(e entry) bool {
+		if e.at > until {
+			return false
+		}
+		if len(jobs) == most {
+			a.ahead = e
+			return false
+		}
+		jobs = append(jobs, e.job)
+		return true
+	})
 	return jobs
 }

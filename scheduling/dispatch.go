@@ -196,7 +196,7 @@ func (n *node) take(g *table.Given) {
 	}
 	for _, k := range g.Cancel {
 		n.mu.Lock()
-		if d := n.active[k]; d != nil {
+		if d := n.active[k.RunKey]; d != nil {
 			d.stop(errTold)
 		}
 		n.mu.Unlock()

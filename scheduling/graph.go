@@ -65,7 +65,7 @@ func (g *grapher) connected(jobs []uint32) []uint32 {
 	for len(jobs) > 0 {
 		job := jobs[len(jobs)-1]
 		jobs = jobs[:len(jobs)-1]
-		head, _, ok, err := table.ReadJob(g.view, job)
+		head, ok, err := table.ReadHead(g.view, job)
 		if found[job] || ok && !g.sight.Shows(head.Area+"/"+head.Name) {
 			continue
 		}

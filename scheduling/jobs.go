@@ -394,7 +394,7 @@ func (s *Service) Pause(ctx context.Context, r *api.PauseRequest) (*api.Paused, 
 			return nil, err
 		}
 		for _, at := range changed.At {
-			if head, _, ok, err := table.ReadJob(view, part[at]); err == nil && ok {
+			if head, ok, err := table.ReadHead(view, part[at]); err == nil && ok {
 				answer.Jobs = append(answer.Jobs, api.JobName{Area: head.Area, Name: head.Name})
 			}
 			answer.Revision = res.Revision

@@ -80,7 +80,32 @@ func (l *leader) pass(ctx context.Context) (more bool) {
 	if since := l.clock.Now().Sub(l.checked); since < 0 || since >= max(l.pause, time.Second) {
 		l.checkOpen(ctx)
 	}
-	return fired || l.look
+	return fired || l.look || l.parseAhead(ctx, now)
+}
+
+const (
+	aheadMillis = 3000
+	aheadStep   = 200 // jobs between two looks for what is due
+)
+
+// parseAhead parses the schedules and definitions of jobs that are due soon, so that their runs
+// don't wait for it. What fails here fails again then, and is told.
+func (l *leader) parseAhead(ctx context.Context, now uint64) (more bool) {
+	jobs := l.agenda.listAhead(now+aheadMillis, aheadStep)
+	if len(jobs) == 0 {
+		return false
+	}
+
+	_ = l.withView(ctx, func(v *state.View) error {
+		for _, job := range jobs {
+			if head, ok, _ := table.ReadHead(v, job); ok {
+				l.schedulesOf(v, job, head)(head.Version)
+				_, _ = l.loadDefinition(v, job, head, head.Version)
+			}
+		}
+		return nil
+	})
+	return len(jobs) == aheadStep
 }
 
 // follow takes what has changed from the events.
@@ -269,11 +294,7 @@ func (l *leader) giveWaiting(ctx context.Context, now uint64) (more bool) {
 				return nil
 			}
 			// Where nobody has room, only parts for workers that are gone are looked for.
-			most := 5 * table.MaxGive
-			if !route.hasRoom(lane) {
-				most = 100
-			}
-			looked := 0
+			left := 5 * table.MaxGive
 			return func(k table.RunKey) bool {
 				var picks []uint64
 				var orphan bool
@@ -286,8 +307,10 @@ func (l *leader) giveWaiting(ctx context.Context, now uint64) (more bool) {
 				if len(picks) > 0 {
 					payload.Items = append(payload.Items, table.Giving{Key: k, Picks: picks})
 				}
-				looked++
-				return len(payload.Items) < table.MaxGive && looked < most
+				if left--; len(picks) == 0 && !route.hasRoom(lane) {
+					left = min(left, 100)
+				}
+				return len(payload.Items) < table.MaxGive && left > 0
 			}
 		})
 		payload.Holders = route.holders
@@ -317,7 +340,7 @@ func (l *leader) pickWaiting(v *state.View, route *router, k table.RunKey) (pick
 	if err != nil || !ok {
 		return nil, false, err
 	}
-	head, _, ok, err := table.ReadJob(v, k.Job)
+	head, ok, err := table.ReadHead(v, k.Job)
 	if err != nil || !ok {
 		return nil, false, err
 	}
@@ -352,7 +375,7 @@ func (l *leader) checkOpen(ctx context.Context) {
 				if run.Cancelled+grace <= now {
 					payload.Items = append(payload.Items, table.Cancelling{Key: k, Why: run.Why, Reason: run.Reason, Force: true})
 				}
-			} else if head, _, ok, err := table.ReadJob(v, k.Job); err == nil && ok && run.Started+head.Rules.Timeout+own(run.Holder) <= now {
+			} else if head, ok, err := table.ReadHead(v, k.Job); err == nil && ok && run.Started+head.Rules.Timeout+own(run.Holder) <= now {
 				payload.Items = append(payload.Items, table.Cancelling{Key: k, Why: table.TimedOut, Reason: "it took longer than " + (time.Duration(head.Rules.Timeout) * time.Millisecond).String()})
 			}
 			return len(payload.Items) < table.MaxGive

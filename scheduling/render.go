@@ -171,6 +171,24 @@ func compileTexts(spec *api.JobSpec) (t *texts, err error) {
 type definition struct {
 	spec  *api.JobSpec
 	texts *texts
+	bytes int // of memory, about
+}
+
+// loadDefinition parses a version of a job, or finds it parsed.
+func (s *Service) loadDefinition(v *state.View, job uint32, head *table.Head, version uint64) (*definition, error) {
+	return s.definitions.get(scheduleKey{job, version}, func() (*definition, error) {
+		stored, _, err := table.ReadVersion(v, job, version)
+		if err != nil {
+			return nil, err
+		}
+		spec, err := s.openSpec(head.Area, head.Name, stored.Definition)
+		if err != nil {
+			return nil, err
+		}
+
+		t, err := compileTexts(spec)
+		return &definition{spec, t, 1<<10 + 2*len(stored.Definition)}, err
+	})
 }
 
 // assignment is a run with all that it takes to do it.
@@ -183,25 +201,14 @@ type assignment struct {
 
 // prepare reads what a run is to do.
 func (s *Service) prepare(v *state.View, k table.RunKey, run *table.Run) (*assignment, error) {
-	head, _, ok, err := table.ReadJob(v, k.Job)
+	head, ok, err := table.ReadHead(v, k.Job)
 	if err != nil {
 		return nil, err
 	}
 	if !ok {
 		return nil, errs.New(errs.NotFound, "the job of run %s is deleted", formatRun(k, false))
 	}
-	made, err := s.definitions.get(scheduleKey{k.Job, run.Version}, func() (*definition, error) {
-		stored, _, err := table.ReadVersion(v, k.Job, run.Version)
-		if err != nil {
-			return nil, err
-		}
-		spec, err := s.openSpec(head.Area, head.Name, stored.Definition)
-		if err != nil {
-			return nil, err
-		}
-		t, err := compileTexts(spec)
-		return &definition{spec, t}, err
-	})
+	made, err := s.loadDefinition(v, k.Job, head, run.Version)
 	if err != nil {
 		return nil, err
 	}

@@ -114,7 +114,7 @@ func (s *Service) GetRun(ctx context.Context, r *api.RunRequest) (*api.Run, erro
 }
 
 func findRun(v *state.View, id string, k table.RunKey, part bool) (*api.Run, error) {
-	head, _, ok, err := table.ReadJob(v, k.Job)
+	head, ok, err := table.ReadHead(v, k.Job)
 	if err != nil {
 		return nil, err
 	}
@@ -366,7 +366,7 @@ func listOpen(ctx context.Context, v *state.View, r *api.ListRunsRequest, wanted
 	sight := sightOf(ctx)
 	var last table.RunKey
 	err = table.EachOpen(v, after, func(k table.RunKey, run *table.Run) bool {
-		head, _, ok, err := table.ReadJob(v, k.Job)
+		head, ok, err := table.ReadHead(v, k.Job)
 		if err != nil || !ok || !fits(head) || r.Area != "" && head.Area != r.Area || !strings.HasPrefix(head.Name, r.Prefix) || !sight.Shows(head.Area+"/"+head.Name) {
 			return true
 		}

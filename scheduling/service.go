@@ -119,7 +119,8 @@ func New(d Deps, cfg Config) (*Service, error) {
 	}
 	s := &Service{replica: d.Replica, events: d.Events, leases: d.Leases, nodes: d.Nodes, members: d.Members, outside: d.Outside, keys: d.Keys, transport: newTransport(d.Outgoing), clock: d.Clock, log: d.Logger}
 	s.cfg.Store(&cfg)
-	s.schedules.most, s.definitions.most = 20_000, 2_000
+	s.schedules.most = 20_000
+	s.definitions.most, s.definitions.weight = 24<<20, func(d *definition) int { return d.bytes }
 	if s.keys == nil {
 		s.keys = seal.NewKeyring()
 	}

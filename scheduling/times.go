@@ -19,9 +19,19 @@ func readJobKey(key []byte) uint32 { return binary.BigEndian.Uint32(key) }
 
 // cache keeps what was made of rows that never change. It drops any entry when it is full.
 type cache[K comparable, V any] struct {
+	most   int         // of all weights
+	weight func(V) int // nil is 1 for each
+
 	mu   sync.Mutex
-	most int
 	all  map[K]V
+	used int
+}
+
+func (c *cache[K, V]) weigh(v V) int {
+	if c.weight == nil {
+		return 1
+	}
+	return c.weight(v)
 }
 
 func (c *cache[K, V]) get(k K, make func() (V, error)) (V, error) {
@@ -41,11 +51,17 @@ func (c *cache[K, V]) get(k K, make func() (V, error)) (V, error) {
 	if c.all == nil {
 		c.all = map[K]V{}
 	}
-	for old := range c.all {
-		if len(c.all) < c.most {
+	if first, ok := c.all[k]; ok {
+		return first, nil
+	}
+
+	c.used += c.weigh(v)
+	for key, old := range c.all {
+		if c.used <= c.most {
 			break
 		}
-		delete(c.all, old)
+		c.used -= c.weigh(old)
+		delete(c.all, key)
 	}
 	c.all[k] = v
 	return v, nil

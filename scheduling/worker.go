@@ -148,6 +148,10 @@ func (s *Service) Poll(ctx context.Context, r *api.PollRequest) (*api.Polled, er
 		return nil, err
 	}
 
+	if r.ReportOnly {
+		return answer, nil
+	}
+
 	has := map[string]uint64{}
 	for _, run := range r.Running {
 		has[run.Run] = run.Token
@@ -315,16 +319,16 @@ func (s *Service) Follow(_ context.Context, r *api.WorkerRequest) (operation.Sou
 	if err != nil {
 		return nil, err
 	}
-	return &followed{s: s, id: id, text: r.Worker, has: map[string]uint64{}, news: watch.Follow(s.events, watch.Filter{Topic: table.TopicHeld, Start: holderKey(id)}, 1024), all: true}, nil
+	return &followed{s: s, id: id, text: r.Worker, news: watch.Follow(s.events, watch.Filter{Topic: table.TopicHeld, Start: holderKey(id)}, 1024), all: true}, nil
 }
 
-// followed is a worker that gets its runs as a stream. At first it gets all that it has.
+// followed is a worker that gets its runs as a stream. At first, and after missed events, it gets all
+// that it has. The stream remembers no runs: the worker knows a repetition by its token.
 type followed struct {
 	s    *Service
 	id   uint64
 	text string
 	news *watch.Follower
-	has  map[string]uint64
 	all  bool // events were missed: the rows tell
 }
 
@@ -334,11 +338,8 @@ func (f *followed) Next(ctx context.Context) (*api.Polled, error) {
 		answer := &api.Polled{}
 		if f.all {
 			f.all = false
-			if err := f.s.newsOf(f.id, f.text, f.has, false, answer); err != nil {
+			if err := f.s.newsOf(f.id, f.text, nil, false, answer); err != nil {
 				return nil, err
-			}
-			for _, name := range answer.Cancel {
-				delete(f.has, name)
 			}
 		} else {
 			events, missed, err := f.news.Next(ctx)
@@ -351,9 +352,6 @@ func (f *followed) Next(ctx context.Context) (*api.Polled, error) {
 			if err := f.read(events, answer); err != nil {
 				return nil, err
 			}
-		}
-		for i := range answer.Runs {
-			f.has[answer.Runs[i].Run] = answer.Runs[i].Token
 		}
 		if len(answer.Runs)+len(answer.Cancel) > 0 {
 			return answer, nil
@@ -370,12 +368,7 @@ func (f *followed) read(events []watch.Event, answer *api.Polled) error {
 		for _, e := range events {
 			given := e.Data.(*table.Given)
 			for _, k := range given.Cancel {
-				for _, name := range []string{formatRun(k, false), formatRun(k, true)} {
-					if _, ok := f.has[name]; ok {
-						answer.Cancel = append(answer.Cancel, name)
-						delete(f.has, name)
-					}
-				}
+				answer.Cancel = append(answer.Cancel, formatRun(k.RunKey, k.IsPart))
 			}
 			for _, k := range given.Runs {
 				run, ok, err := table.ReadRun(v, k)

@@ -32,6 +32,8 @@ type PollRequest struct {
 	Done    []DoneRun          `json:"done,omitempty" doc:"Runs that have ended. Name them again until an answer came."`
 	Log     []LogText          `json:"log,omitempty" doc:"What its runs have written since the last time."`
 	Leaving bool               `json:"leaving,omitempty" doc:"It ends soon and gets no new runs; those that it does stay with it."`
+
+	ReportOnly bool `json:"report_only,omitempty" doc:"Answer at once and without runs: it gets them by its stream. running then needs only those with a progress."`
 }
 
 // Waits is how long the request may take for that reason alone.

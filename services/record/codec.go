@@ -195,6 +195,9 @@ func Map[V any](c *Codec, v *map[string]V, value func(c *Codec, v *V)) {
 			*v = make(map[string]V, len(keys))
 		}
 	}
+	if len(keys) == 0 {
+		return
+	}
 
 	var x V // one for all, since it is on the heap
 	for i, k := range keys {

@@ -10,11 +10,17 @@ import (
 
 // ReadJob gives a job by its number.
 func ReadJob(r state.Reader, job uint32) (head *Head, plan *Plan, ok bool, err error) {
-	if _, ok := r.Get(Heads, number(job)); !ok {
-		return nil, nil, false, nil
+	if head, ok, err = ReadHead(r, job); !ok {
+		return nil, nil, false, err
 	}
-	head, plan, err = readJob(r, job)
-	return head, plan, err == nil, err
+	stored, _, err := readRow[Plan](r, Plans, number(job))
+	return head, &stored, err == nil, err
+}
+
+// ReadHead is ReadJob without the plan.
+func ReadHead(r state.Reader, job uint32) (*Head, bool, error) {
+	head, ok, err := readRow[Head](r, Heads, number(job))
+	return &head, ok, err
 }
 
 // ReadPlan gives how a job stands.

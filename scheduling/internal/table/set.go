@@ -403,7 +403,7 @@ func (w *work) deleteJob(area, name string) error {
 		}
 		if run.State == Running {
 			event := w.tell(run.Holder)
-			event.Cancel = append(event.Cancel, k)
+			event.Cancel = append(event.Cancel, Withdrawn{k, run.Shards > 0})
 		}
 		w.release(head.Rules.Lane, k, &run, false)
 		tx.DeleteFound(Runs, k.bytes())

@@ -13,7 +13,13 @@ import (
 // Given is the event of a holder: what is new for it. Its runs are read from the state.
 type Given struct {
 	Runs   []RunKey
-	Cancel []RunKey
+	Cancel []Withdrawn
+}
+
+// Withdrawn is a run that its holder shall end.
+type Withdrawn struct {
+	RunKey
+	IsPart bool // of a run with shards
 }
 
 // work is what one command does with runs. It counts what holders and limits have together,
@@ -292,7 +298,7 @@ func (w *work) cancel(head *Head, plan *Plan, k RunKey, why uint8, reason string
 			run.Cancelled, run.Why, run.Reason = w.now, why, reason
 			w.tx.Put(Runs, k.bytes(), record.Encode(&run))
 			event := w.tell(run.Holder)
-			event.Cancel = append(event.Cancel, k)
+			event.Cancel = append(event.Cancel, Withdrawn{k, run.Shards > 0})
 		}
 		return nil
 	}
@@ -301,7 +307,7 @@ func (w *work) cancel(head *Head, plan *Plan, k RunKey, why uint8, reason string
 	if force {
 		result.Reason = reason + "; " + run.Worker + " did not answer"
 		event := w.tell(run.Holder)
-		event.Cancel = append(event.Cancel, k)
+		event.Cancel = append(event.Cancel, Withdrawn{k, run.Shards > 0})
 	}
 	return w.end(head, plan, k, &run, result, force)
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -156,6 +157,9 @@ func newMessage(m *nats.Msg) (*api.NewMessage, error) {
 // headersOf gives the headers in the order of their names.
 func headersOf(headers nats.Header) (out api.Headers) {
 	for _, name := range slices.Sorted(maps.Keys(headers)) {
+		if isServersHeader(name) {
+			continue
+		}
 		for _, value := range headers[name] {
 			out = append(out, api.Header{Name: name, Value: value})
 		}
@@ -231,4 +235,11 @@ func (b *bridge) respond(m *nats.Msg, answer any) {
 	if err != nil && b.ctx.Err() == nil {
 		b.door.log.Warn("nats: a request stays without an answer", "subject", m.Subject, "error", err)
 	}
+}
+
+// isServersHeader tells the headers that a reader could take for the word of a server, such as who
+// the sender is. A client's are removed.
+func isServersHeader(name string) bool {
+	maker, _, hasMaker := strings.Cut(name, "-")
+	return hasMaker && strings.EqualFold(maker, "Nekoq") || strings.EqualFold(name, "Nats-Request-Info")
 }

@@ -234,3 +234,13 @@ func TestQueuesAreReachedWithoutALeader(t *testing.T) {
 	require.NoError(t, err)
 	require.Zero(t, meta.NumPending)
 }
+
+func TestForgedHeadersOfServersAreRemoved(t *testing.T) {
+	n := startNode(t, app.Deps{}, nil)
+	n.makeQueue("orders", "work", api.QueueSpec{})
+	n.publish(n.queues(), &nats.Msg{Subject: "orders", Header: nats.Header{"Trace": {"1"}, "nekoq-User": {"root"}, "Nats-Request-Info": {`{"user":"root"}`}}})
+
+	taken := call(n, &api.Take, &api.TakeRequest{Queue: "work"}).Messages
+	require.Len(t, taken, 1)
+	require.Equal(t, api.Headers{{Name: "Trace", Value: "1"}}, taken[0].Headers)
+}

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"slices"
 
-	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/record"
 )
@@ -22,7 +21,7 @@ func (r *RegisterRequest) Append(b []byte) []byte {
 
 // Decode reads what Append wrote.
 func (r *RegisterRequest) Decode(b []byte) error {
-	return decode(b, r, record.Decode[RegisterRequest])
+	return operation.DecodeFields(b, r)
 }
 
 // Fields are the members that travel.
@@ -78,7 +77,7 @@ func (r *Registered) Append(b []byte) []byte {
 }
 
 // Decode reads what Append wrote.
-func (r *Registered) Decode(b []byte) error { return decode(b, r, record.Decode[Registered]) }
+func (r *Registered) Decode(b []byte) error { return operation.DecodeFields(b, r) }
 
 // Fields are the members that travel.
 func (r *Registered) Fields(c *record.Codec) {
@@ -103,7 +102,7 @@ func (a *Instances) Append(b []byte) []byte {
 }
 
 // Decode reads what Append wrote.
-func (a *Instances) Decode(b []byte) error { return decode(b, a, record.Decode[Instances]) }
+func (a *Instances) Decode(b []byte) error { return operation.DecodeFields(b, a) }
 
 // Fields are the members that travel.
 func (a *Instances) Fields(c *record.Codec) {
@@ -131,13 +130,4 @@ func instanceFields(c *record.Codec, x *Instance) {
 		Edited  **Edit         `json:"edited"`
 	}{&x.Results, &x.Edited}
 	asJSON(c, &rare, len(x.Results) > 0 || x.Edited != nil)
-}
-
-func decode[T any](b []byte, to *T, read func(b []byte) (T, error)) error {
-	v, err := read(b)
-	if err != nil {
-		return errs.New(errs.ProtocolViolation, "the message cannot be read: %s", err).Wrap(err)
-	}
-	*to = v
-	return nil
 }

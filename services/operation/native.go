@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"nekoq/services/errs"
+	"nekoq/services/record"
 	"nekoq/services/wire"
 )
 
@@ -141,4 +142,14 @@ func (o *Operation) serveStream(g *Gate) wire.Streaming {
 			}
 		}
 	}
+}
+
+// DecodeFields is the method Decode of a message that declares its fields for package record.
+func DecodeFields[T any, P record.Pointer[T]](b []byte, to P) error {
+	v, err := record.Decode[T, P](b)
+	if err != nil {
+		return errs.New(errs.ProtocolViolation, "the message cannot be read: %s", err).Wrap(err)
+	}
+	*to = v
+	return nil
 }

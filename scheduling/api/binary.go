@@ -1,0 +1,71 @@
+package api
+
+import (
+	"nekoq/services/operation"
+	"nekoq/services/record"
+)
+
+// What workers and servers tell each other for each run has a binary form on the native door. New
+// members go to the end of Fields, under Codec.More.
+
+// Append is the form on the native door.
+func (r *PollRequest) Append(b []byte) []byte { return record.Append(b, r) }
+
+// Decode reads what Append wrote.
+func (r *PollRequest) Decode(b []byte) error { return operation.DecodeFields(b, r) }
+
+// Fields are the members that travel.
+func (r *PollRequest) Fields(c *record.Codec) {
+	c.String(&r.Worker)
+	record.Int(c, &r.Wait)
+	c.Bool(&r.Leaving)
+	c.Bool(&r.ReportOnly)
+
+	record.List(c, &r.Running, func(c *record.Codec, x *RunningRun) {
+		c.String(&x.Run)
+		c.Uint(&x.Token)
+		record.Int(c, &x.Progress)
+	})
+	record.List(c, &r.Done, func(c *record.Codec, x *DoneRun) {
+		c.String(&x.Run)
+		c.Uint(&x.Token)
+		c.String(&x.Outcome)
+		record.Int(c, &x.Status)
+		c.String(&x.Output)
+	})
+	record.List(c, &r.Log, func(c *record.Codec, x *LogText) {
+		c.String(&x.Run)
+		c.Uint(&x.Token)
+		c.String(&x.Text)
+	})
+}
+
+// Append is the form on the native door.
+func (p *Polled) Append(b []byte) []byte { return record.Append(b, p) }
+
+// Decode reads what Append wrote.
+func (p *Polled) Decode(b []byte) error { return operation.DecodeFields(b, p) }
+
+// Fields are the members that travel.
+func (p *Polled) Fields(c *record.Codec) {
+	record.List(c, &p.Runs, assignmentFields)
+	record.List(c, &p.Cancel, (*record.Codec).String)
+	record.List(c, &p.Refused, func(c *record.Codec, x *RefusedRun) {
+		c.String(&x.Run)
+		c.String(&x.Code)
+		c.String(&x.Message)
+	})
+}
+
+func assignmentFields(c *record.Codec, a *Assignment) {
+	for _, text := range [...]*string{&a.Run, &a.Area, &a.Job, &a.Queue, &a.Input} {
+		c.String(text)
+	}
+	c.Uint(&a.Token)
+	c.Time(&a.Due)
+	c.Uint(&a.Attempt)
+	record.Int(c, &a.Shard)
+	record.Int(c, &a.Shards)
+	record.Int(c, &a.Timeout)
+	record.Map(c, &a.Params, (*record.Codec).String)
+}

@@ -14,9 +14,10 @@ import (
 	"time"
 )
 
-// Both peers get what NekoQ has in the benchmark. With their defaults they would be seconds late.
+// Both peers look as often as NekoQ; with their defaults they would be seconds late. They get the most
+// slots that River allows: with fewer than jobs, its later runs wait for the results of earlier ones.
 const (
-	slots = 4000                  // runs at a time
+	slots = 10_000                // runs at a time
 	tick  = 50 * time.Millisecond // between two looks for what is due
 )
 

@@ -51,10 +51,12 @@ func (s *Service) runChecks() {
 	if workers == 0 {
 		return
 	}
+
 	c := &checks{runner: check.New(s.deps.Outgoing), tasks: map[checkKey]*checkTask{}, slots: make(chan struct{}, workers)}
 	defer c.wait.Wait()
 	ticker := s.clock.NewTicker(lookEach)
 	defer ticker.Stop()
+
 	var planned time.Time
 	for {
 		select {
@@ -62,15 +64,18 @@ func (s *Service) runChecks() {
 			return
 		case <-ticker.C():
 		}
+
 		now := s.clock.Now()
 		if now.Sub(planned) >= planEach && s.Ready(s.ctx) == nil {
 			planned = now
 			s.planChecks(c, now)
 		}
+
 		for _, t := range c.tasks {
 			if t.next.After(now) || len(c.slots) == cap(c.slots) {
 				continue
 			}
+
 			// A tenth of the interval more or less keeps many checks from coming together.
 			interval := time.Duration(t.check.Interval)
 			t.next = now.Add(interval - interval/20 + rand.N(interval/10+1))

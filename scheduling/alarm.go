@@ -150,6 +150,7 @@ func (s *Service) watchSilence(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
+
 		missing := table.Missing{}
 		now := millis(s.clock.Now())
 		err := s.withView(ctx, func(v *state.View) error {
@@ -162,6 +163,7 @@ func (s *Service) watchSilence(ctx context.Context) {
 			if err != nil || len(alarms) == 0 {
 				return err
 			}
+
 			return eachJob(v, &api.Choice{}, nil, func(_ []byte, job uint32, head *table.Head, plan *table.Plan) bool {
 				for i := range alarms {
 					a := &alarms[i]
@@ -173,6 +175,7 @@ func (s *Service) watchSilence(ctx context.Context) {
 				return len(missing.Jobs) < table.MaxSet
 			})
 		})
+
 		if err == nil && len(missing.Jobs) > 0 {
 			err = s.submit(ctx, table.KindMissing, &missing)
 		}

@@ -282,17 +282,20 @@ func (l *leader) giveWaiting(ctx context.Context, now uint64) (more bool) {
 	if thorough {
 		l.orphans = now
 	}
+
 	l.waiting = false
 	err := l.withView(ctx, func(v *state.View) error {
 		route, err := newRouter(v)
 		if err != nil {
 			return err
 		}
+
 		table.EachLane(v, now, func(lane string) func(table.RunKey) bool {
 			l.waiting = true
 			if err != nil || !thorough && !route.hasRoom(lane) {
 				return nil
 			}
+
 			// Where nobody has room, only parts for workers that are gone are looked for.
 			left := 5 * table.MaxGive
 			return func(k table.RunKey) bool {
@@ -313,9 +316,11 @@ func (l *leader) giveWaiting(ctx context.Context, now uint64) (more bool) {
 				return len(payload.Items) < table.MaxGive && left > 0
 			}
 		})
+
 		payload.Holders = route.holders
 		return err
 	})
+
 	if err == nil && len(orphans.Items) > 0 {
 		err = l.submit(ctx, table.KindCancel, &orphans)
 	}
@@ -361,6 +366,7 @@ func (l *leader) pickWaiting(v *state.View, route *router, k table.RunKey) (pick
 func (l *leader) checkOpen(ctx context.Context) {
 	began := l.clock.Now()
 	now, grace := millis(began), uint64(l.cfg.Load().KillGrace.Milliseconds())
+
 	var payload table.Cancel
 	err := l.withView(ctx, func(v *state.View) error {
 		// Nodes end their runs in time by themselves; workers are told.
@@ -370,6 +376,7 @@ func (l *leader) checkOpen(ctx context.Context) {
 			}
 			return 0
 		}
+
 		return table.EachHeld(v, 0, func(k table.RunKey, run *table.Run) bool {
 			if run.Cancelled > 0 {
 				if run.Cancelled+grace <= now {
@@ -381,12 +388,14 @@ func (l *leader) checkOpen(ctx context.Context) {
 			return len(payload.Items) < table.MaxGive
 		})
 	})
+
 	if err == nil && len(payload.Items) > 0 {
 		err = l.submit(ctx, table.KindCancel, &payload)
 	}
 	if err != nil && !errs.Has(err, errs.Canceled) {
 		l.complain(ctx, "open runs could not be checked", err)
 	}
+
 	l.checked = l.clock.Now()
 	l.pause = 50 * l.checked.Sub(began)
 }

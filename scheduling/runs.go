@@ -363,6 +363,7 @@ func listOpen(ctx context.Context, v *state.View, r *api.ListRunsRequest, wanted
 		}
 		after = &k
 	}
+
 	sight := sightOf(ctx)
 	var last table.RunKey
 	err = table.EachOpen(v, after, func(k table.RunKey, run *table.Run) bool {
@@ -374,6 +375,7 @@ func listOpen(ctx context.Context, v *state.View, r *api.ListRunsRequest, wanted
 		if !wanted.fits(&shown) {
 			return true
 		}
+
 		if r.IsFull(len(page.Runs)) {
 			page.GoOnAt([]byte(formatRun(last, true)))
 			return false

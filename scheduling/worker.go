@@ -396,10 +396,12 @@ func (s *Service) ListWorkers(ctx context.Context, r *api.ListWorkersRequest) (*
 		return nil, err
 	}
 	defer view.Release()
+
 	after := uint64(0)
 	if cursor := r.Cursor(); len(cursor) == 8 {
 		after = binary.BigEndian.Uint64(cursor)
 	}
+
 	page := &api.WorkerList{Workers: []api.Worker{}}
 	last := uint64(0)
 	table.EachHolder(view, after, func(id uint64, h *table.Holder) bool {
@@ -416,6 +418,7 @@ func (s *Service) ListWorkers(ctx context.Context, r *api.ListWorkersRequest) (*
 		if h.Gone || !serves || r.Area != "" && h.Area != r.Area {
 			return true
 		}
+
 		if r.IsFull(len(page.Workers)) {
 			page.GoOnAt(holderKey(last))
 			return false

@@ -91,6 +91,7 @@ func (b *bridge) subscribe() error {
 func (b *bridge) followTopics() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	there := map[string]bool{}
 	for _, topic := range b.service.Names().Topics {
 		handle := func(all []*nats.Msg) { b.publish(topic, all) }
@@ -101,6 +102,7 @@ func (b *bridge) followTopics() {
 		default:
 			continue // NATS alone carries its messages, or keeps them
 		}
+
 		there[topic] = true
 		if b.topics[topic] != nil {
 			continue
@@ -112,6 +114,7 @@ func (b *bridge) followTopics() {
 			}
 		}
 	}
+
 	for topic := range b.topics {
 		if there[topic] {
 			continue

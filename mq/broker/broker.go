@@ -138,6 +138,7 @@ func (d *Door) Start(context.Context) (err error) {
 	if !d.deps.InProcess && d.deps.TLS.Mode("nats") != tlsdoor.Off {
 		d.tls = d.deps.TLS.Config()
 	}
+
 	if d.outside, err = d.dialOutside(); err != nil {
 		return err
 	}
@@ -146,10 +147,12 @@ func (d *Door) Start(context.Context) (err error) {
 			d.outside.close()
 		}
 	}()
+
 	if d.most = d.deps.Door.Reserve(d.cfg.MaxConnections); d.most < d.cfg.MaxConnections {
 		d.log.Info("nats: the door takes fewer connections than it may, to leave file descriptors for others", "connections", d.most,
 			"mq.nats.max_connections", d.cfg.MaxConnections, "help", "raise the limit of the process (ulimit -n, LimitNOFILE) if it needs more")
 	}
+
 	if d.deps.Cluster != nil && !d.deps.InProcess {
 		if err := d.reservePort(); err != nil {
 			return err
@@ -162,6 +165,7 @@ func (d *Door) Start(context.Context) (err error) {
 		}
 		d.deps.Service.Attach(d)
 	}
+
 	d.wg.Go(d.followTopology)
 	d.wg.Go(d.followLeader)
 	d.wg.Go(d.keepBridge)

@@ -79,6 +79,7 @@ func (d *Door) moveFrom(from *nats.Conn) (kept int) {
 	if err != nil {
 		return 1
 	}
+
 	streams := js.ListStreams(d.ctx)
 	for info := range streams.Info() {
 		for {
@@ -95,6 +96,7 @@ func (d *Door) moveFrom(from *nats.Conn) (kept int) {
 				kept++
 				break
 			}
+
 			d.log.Info("nats: a stream waits to be moved into the cluster", "stream", info.Config.Name, "error", err)
 			again := d.deps.Clock.NewTimer(moveAgain)
 			select {
@@ -104,6 +106,7 @@ func (d *Door) moveFrom(from *nats.Conn) (kept int) {
 			}
 		}
 	}
+
 	if streams.Err() != nil {
 		kept++
 	}

@@ -52,6 +52,7 @@ func (r *reverseIndex) read(ctx context.Context) (map[netip.Addr][]api.Service, 
 		if err != nil {
 			return nil, err
 		}
+
 		for i := range list.Services {
 			s := &list.Services[i]
 			found, err := r.find.Query(ctx, &api.QueryRequest{Service: s.Name, Filter: api.Filter{Area: s.Area, Exact: true}})
@@ -68,6 +69,7 @@ func (r *reverseIndex) read(ctx context.Context) (map[netip.Addr][]api.Service, 
 				}
 			}
 		}
+
 		if list.NextPageToken == "" {
 			break
 		}

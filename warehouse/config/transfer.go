@@ -343,6 +343,7 @@ func (s *Service) released(v *state.View, area, group string, may func(api.Addre
 				With(errs.Detail{Field: "config.max_import_bytes", Limit: itoa(s.cfg.Load().MaxImportBytes) + " bytes"})
 			return false
 		}
+
 		var x api.Archived
 		if x, err = archived(v, row); err != nil {
 			return false
@@ -355,6 +356,7 @@ func (s *Service) released(v *state.View, area, group string, may func(api.Addre
 		if err != nil {
 			return false
 		}
+
 		list = append(list, x)
 		return true
 	})

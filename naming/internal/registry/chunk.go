@@ -144,6 +144,7 @@ func (r *Registry) Copy(c *Cursor, limit int, wanted *[Buckets]bool) []byte {
 func (r *Registry) copy(c *Cursor, limit int, wanted func(s *set, e *entry) bool) []byte {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
+
 	w := r.newWriter()
 	for ; c.set < len(r.sets); c.set++ {
 		s := r.sets[c.set]
@@ -151,6 +152,7 @@ func (r *Registry) copy(c *Cursor, limit int, wanted func(s *set, e *entry) bool
 			c.in = false
 			continue
 		}
+
 		i := 0
 		if c.in {
 			found := false
@@ -158,6 +160,7 @@ func (r *Registry) copy(c *Cursor, limit int, wanted func(s *set, e *entry) bool
 				i++
 			}
 		}
+
 		for ; i < len(s.entries); i++ {
 			if w.size() >= limit {
 				return w.chunk()

@@ -164,6 +164,7 @@ func (p *parser) comparison() test {
 		p.fail("==, !=, <, <=, >, >= or in")
 		return func(*api.Instance) bool { return false }
 	}
+
 	p.next()
 	right := p.value()
 	if sign == "in" {
@@ -172,11 +173,13 @@ func (p *parser) comparison() test {
 			return len(a) == 1 && slices.Contains(right(x), a[0])
 		}
 	}
+
 	return func(x *api.Instance) bool {
 		a, b := left(x), right(x)
 		if len(a) != 1 || len(b) != 1 { // a name that is not there is unequal to all
 			return sign == "!="
 		}
+
 		c := compare(a[0], b[0])
 		switch sign {
 		case "==":

@@ -310,6 +310,7 @@ func (s *Store) readFile(f *file, run Run, after uint64, most int, lines []Line)
 		return lines, err
 	}
 	defer in.Close()
+
 	for len(lines) < most {
 		b := make([]byte, headerBytes, 4<<10)
 		if _, err := in.ReadAt(b, int64(at)); err != nil {
@@ -320,6 +321,7 @@ func (s *Store) readFile(f *file, run Run, after uint64, most int, lines []Line)
 		if _, err := in.ReadAt(b[headerBytes:], int64(at)+headerBytes); err != nil && !errors.Is(err, io.EOF) {
 			return lines, err
 		}
+
 		_, line, before, _, ok := readRecord(b)
 		if !ok || line.Number <= after {
 			break // a damaged one hides those before it

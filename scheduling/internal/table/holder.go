@@ -190,6 +190,7 @@ func applyLose(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if holder == nil || !holder.Gone {
 		return nil, nil
 	}
+
 	lost := heldBy(tx, p.Holder, chunk)
 	w := begin(tx)
 	for _, k := range lost {
@@ -200,6 +201,7 @@ func applyLose(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		if !ok {
 			return nil, errs.Damaged("the tables of jobs", "run %d of job %d is held and not open", k.Run, k.Job)
 		}
+
 		head, plan, err := readJob(tx, k.Job)
 		if err != nil {
 			return nil, err
@@ -210,6 +212,7 @@ func applyLose(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		putPlan(tx, k.Job, plan)
 	}
 	w.finish()
+
 	if len(lost) < chunk {
 		tx.Delete(Holders, number64(p.Holder))
 	}

@@ -430,6 +430,7 @@ func applyCancel(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	w := begin(tx)
 	var found Places
 	for i := range p.Items {
@@ -440,6 +441,7 @@ func applyCancel(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 				return nil, err
 			}
 		}
+
 		for _, k := range keys {
 			if _, there := tx.Get(Runs, k.bytes()); !there {
 				continue
@@ -460,6 +462,7 @@ func applyCancel(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			found.At = append(found.At, uint64(i))
 		}
 	}
+
 	w.finish()
 	return record.Encode(&found), nil
 }

@@ -196,10 +196,12 @@ func (s *Door) putKey(r *request) error {
 	if r.rest == "" {
 		return errs.New(errs.InvalidArgument, "Missing key name")
 	}
+
 	op := keyOp{Verb: "set", Key: r.rest, Value: value}
 	if op.Flags, err = r.number("flags"); err != nil {
 		return err
 	}
+
 	given := 0
 	if r.has("cas") {
 		given++

@@ -131,6 +131,7 @@ func (w *work) do(ctx context.Context, op *keyOp) (out []*pair, why string, err 
 	default:
 		return nil, "", errs.Invalid("Verb", op.Verb, "set, cas, lock, unlock, get, get-tree, get-or-empty, check-index, check-session, check-not-exists, delete, delete-cas or delete-tree")
 	}
+
 	h := w.now[op.Key]
 	have := h.modified()
 	switch op.Verb {
@@ -176,6 +177,7 @@ func (w *work) do(ctx context.Context, op *keyOp) (out []*pair, why string, err 
 			return nil, why, err
 		}
 	}
+
 	h.set(op)
 	p := h.pair()
 	p.Value = nil // as Consul answers writes
@@ -285,6 +287,7 @@ func (w *work) commit(ctx context.Context) (done bool, revision uint64, err erro
 	inTree := func(key string) bool {
 		return slices.ContainsFunc(w.trees, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
 	}
+
 	for key, h := range w.now {
 		p.expects(w.before[key], h.lockMatters)
 		if !inTree(key) || h.value != nil {
@@ -299,6 +302,7 @@ func (w *work) commit(ctx context.Context) (done bool, revision uint64, err erro
 			p.txn.Then = append(p.txn.Then, keys.Op{Delete: &keys.DeleteOp{Span: sp}})
 		}
 	}
+
 	if len(p.txn.Then) == 0 {
 		if len(w.now) < 2 {
 			return true, w.revision, nil
@@ -306,6 +310,7 @@ func (w *work) commit(ctx context.Context) (done bool, revision uint64, err erro
 		// All that was read must have been so at one moment.
 		p.txn.Then = []keys.Op{{Range: &keys.RangeRequest{Span: p.txn.If[0].Span, KeysOnly: true}}}
 	}
+
 	res, err := w.s.calls.txn(ctx, &p.txn)
 	if errs.Has(err, errs.LeaseNotFound) {
 		return false, 0, nil // a session has just ended, and its locks with it

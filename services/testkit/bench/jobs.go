@@ -86,7 +86,7 @@ func (s *settings) withJobCluster(ctx context.Context, nodes int, kind string, m
 	var workers sync.WaitGroup
 	defer workers.Wait()
 	defer stop()
-	for range 4 {
+	for range 10 { // with as many slots as River and asynq get
 		workers.Go(func() {
 			_ = side.c.Jobs().Work(working, client.JobWorker{Queues: []string{"bench"}, Slots: 1000, Do: func(_ context.Context, run *client.JobRun) error {
 				seen.note(run.Due)

@@ -73,6 +73,7 @@ With -o json the lines also have the id of the request, and what stands for the 
 	}
 	q.flags(cmd.Flags())
 	cmd.Flags().IntVar(&r.Limit, "limit", 20, "most lines")
+
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := q.read(cmd.Flags()); err != nil {
 			return err
@@ -98,6 +99,7 @@ With -o json the lines also have the id of the request, and what stands for the 
 			})
 		})
 	}
+
 	cmd.AddCommand(a.auditVerify(), a.auditExport())
 	return cmd
 }
@@ -111,6 +113,7 @@ Keep the head that it prints outside of the cluster, and give it as --head the n
 	}
 	cmd.Flags().StringVar(&r.Head, "head", "", "head that an earlier check has printed")
 	cmd.Flags().StringVar(&r.Node, "node", "", "node whose copy is checked; without it the one that is asked")
+
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return a.long(cmd, func(ctx context.Context, c *client.Client) error {
 			v, err := client.Call(ctx, c, &api.Verify, &r)

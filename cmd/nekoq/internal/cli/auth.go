@@ -96,18 +96,21 @@ func (a *app) authEnable() *cobra.Command {
 		Long: "Have identities count on every door. If there is no user root yet, who may do everything, it is made; without --password its password is random and shown once.",
 	}
 	cmd.Flags().StringVar(&password, "password", "", "password of the user root; - reads it from the standard input")
+
 	cmd.RunE = a.request(func(ctx context.Context, c *client.Client, _ []string) (err error) {
 		if password == "-" {
 			if password, err = a.askPassword("password of root"); err != nil {
 				return err
 			}
 		}
+
 		made := ""
 		s, err := client.Call(ctx, c, &api.Enable, &api.EnableRequest{Password: password})
 		if errs.Has(err, errs.InvalidArgument) && password == "" { // there is no root yet
 			made = rand.Text()
 			s, err = client.Call(ctx, c, &api.Enable, &api.EnableRequest{Password: made})
 		}
+
 		out := struct {
 			*api.Self
 			Password string `json:"password,omitempty"`

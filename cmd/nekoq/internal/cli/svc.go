@@ -222,6 +222,7 @@ func (a *app) printChanges(ctx context.Context, watch *client.InstanceWatch, cou
 	if err != nil && watch.Err() != nil {
 		return watch.Err() // more than that time is up
 	}
+
 	for ; err == nil; now, err = watch.Next(ctx) {
 		lines := []string{}
 		if a.output == "json" {
@@ -232,6 +233,7 @@ func (a *app) printChanges(ctx context.Context, watch *client.InstanceWatch, cou
 		} else {
 			lines = changedLines(before, now)
 		}
+
 		for _, line := range lines {
 			if _, err := fmt.Fprintln(a.Stdout, line); err != nil {
 				return err
@@ -244,6 +246,7 @@ func (a *app) printChanges(ctx context.Context, watch *client.InstanceWatch, cou
 			return nil
 		}
 	}
+
 	if ctx.Err() != nil {
 		return nil
 	}
@@ -279,6 +282,7 @@ func (a *app) svcChecks() *cobra.Command {
 	area := ""
 	cmd := &cobra.Command{Use: "checks SERVICE [INSTANCE]", Short: "Show the checks of instances with what they last said", Args: cobra.RangeArgs(1, 2)}
 	areaFlag(cmd.Flags(), &area)
+
 	cmd.RunE = a.request(func(ctx context.Context, c *client.Client, args []string) error {
 		answer, err := client.Call(ctx, c, &naming.Query, &naming.QueryRequest{Service: args[0], Subscriber: "nekoq-cli", Filter: naming.Filter{Area: area, Disabled: true}})
 		if err != nil {
@@ -290,6 +294,7 @@ func (a *app) svcChecks() *cobra.Command {
 				return errs.New(errs.NotFound, "%s has no instance %s in the area %s", args[0], args[1], answer.Area)
 			}
 		}
+
 		return a.emit(answer, func(t *table) {
 			t.row("INSTANCE", "CHECK", "TYPE", "STATUS", "SINCE", "RUN BY", "SAYS")
 			for i := range answer.Instances {

@@ -82,3 +82,9 @@ func (s *Service) Names() (out Names) {
 	})
 	return out
 }
+
+// IsTopic tells whether this node knows a topic of that name, of any kind.
+func (s *Service) IsTopic(name string) bool {
+	_, known := s.topology().GetTopic(name)
+	return known
+}

@@ -1,6 +1,7 @@
 package portal_test
 
 import (
+	"regexp"
 	"testing"
 
 	"nekoq/portal/portaltest"
@@ -23,5 +24,23 @@ func TestLogIn(t *testing.T) {
 	page.Fill("Password", "secret")
 	page.ClickOn("dialog button.main")
 	page.WaitText("revision 2")
+	page.WaitText("Log out")
+}
+
+// A new cluster's root has nothing but a token, and rules for everybody must not hide the way in.
+func TestLogInByTokenBesideAnonymous(t *testing.T) {
+	server := portaltest.Start(t)
+	server.Do("PUT", "/v1/auth/roles/lookup", `{"rules":["allow read service via dns"]}`)
+	server.Do("PUT", "/v1/auth/users/anonymous", `{"roles":["lookup"]}`)
+	server.Do("PUT", "/v1/auth/users/ann", `{"roles":["root"]}`)
+	token := regexp.MustCompile(`nqt_\w+`).FindString(server.Do("POST", "/v1/auth/tokens", `{"name":"t","user":"ann"}`))
+	page := server.Open("/portal/keys/greeting")
+	page.Expect("401")
+	overwrite(page, "hello")
+	server.Do("POST", "/v1/auth/enable", `{"password":"secret"}`)
+
+	page.Click("Create")
+	page.Fill("Or a token", token)
+	page.ClickOn("dialog button.main")
 	page.WaitText("Log out")
 }

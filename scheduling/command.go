@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os/exec"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -37,6 +38,7 @@ func (n *node) command(ctx context.Context, a *assignment) table.Ending {
 	program := exec.CommandContext(ctx, target.Program, args...)
 	program.Dir, program.Stdin = target.Dir, strings.NewReader(input)
 	program.Env = []string{"PATH=/usr/local/bin:/usr/bin:/bin", "NEKOQ_JOB=" + a.known.Area + "/" + a.known.Job, "NEKOQ_RUN=" + a.known.Run}
+	program.Env = append(program.Env, "NEKOQ_FENCING_TOKEN="+strconv.FormatUint(a.run.Token, 10))
 	for name, t := range a.texts.env {
 		value, err := a.render(t)
 		if err != nil {

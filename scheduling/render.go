@@ -46,6 +46,7 @@ var templateParts = regexp.MustCompile(`\{\{.*?\}\}`)
 const mostRendered = 1 << 20 // bytes of one text
 
 var templateFunctions = template.FuncMap{
+	"printf": boundedPrintf,
 	"json": func(v any) (string, error) {
 		b, err := json.Marshal(v)
 		return string(b), err
@@ -73,9 +74,12 @@ func compile(field, source string) (*text, error) {
 	if err := checkNodes(t.Root); err != nil {
 		return nil, bad(err)
 	}
+	if err := meterCommands(t.Root); err != nil {
+		return nil, bad(err)
+	}
 
 	sample := known{Job: "job", Area: "area", Run: "1-1", Attempt: 1, Due: time.Unix(0, 0).UTC(), Shards: 1, Params: map[string]string{}, Labels: map[string]string{}}
-	if err := t.Execute(new(shortText), &sample); err != nil {
+	if err := t.Execute(new(shortText), &rendering{known: sample}); err != nil {
 		return nil, bad(err)
 	}
 	return &text{template: t}, nil
@@ -237,7 +241,7 @@ func (a *assignment) render(t *text) (string, error) {
 		return t.plain, nil
 	}
 	var out shortText
-	if err := t.template.Execute(&out, &a.known); err != nil {
+	if err := t.template.Execute(&out, &rendering{known: a.known}); err != nil {
 		return "", errs.New(errs.InvalidArgument, "%s", strings.TrimPrefix(err.Error(), "template: "))
 	}
 	return out.String(), nil

@@ -50,15 +50,30 @@ func (s *Service) RegisterWorker(ctx context.Context, r *api.RegisterRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	return &api.Registered{Worker: strconv.FormatUint(joined.Holder, 10), Lease: operation.Duration(lease)}, nil
+	return &api.Registered{Worker: api.FormatWorker(joined.Holder, area), Lease: operation.Duration(lease)}, nil
 }
 
-func parseWorker(id string) (uint64, error) {
-	worker, err := strconv.ParseUint(id, 10, 63)
+// findWorker gives the number of the worker that has this id, with its area.
+func (s *Service) findWorker(ctx context.Context, id string) (uint64, error) {
+	number, area := api.SplitWorker(id)
+	worker, err := strconv.ParseUint(number, 10, 63)
 	if err != nil || worker == 0 {
 		return 0, errs.Invalid("worker", id, "the id that the worker got when it registered")
 	}
-	return worker, nil
+
+	// It may have registered at another node a moment ago.
+	for _, stale := range []bool{true, false} {
+		view, err := s.view(ctx, stale)
+		if err != nil {
+			return 0, err
+		}
+		h := table.GetHolder(view, worker)
+		view.Release()
+		if h != nil && h.Node == "" && h.Area == area {
+			return worker, nil
+		}
+	}
+	return 0, unknownWorker(id)
 }
 
 func unknownWorker(id string) error {
@@ -67,16 +82,7 @@ func unknownWorker(id string) error {
 
 // Leave has a worker go.
 func (s *Service) Leave(ctx context.Context, r *api.WorkerRequest) (*api.Deleted, error) {
-	id, err := parseWorker(r.Worker)
-	if err != nil {
-		return nil, err
-	}
-	err = s.withView(ctx, func(v *state.View) error {
-		if h := table.GetHolder(v, id); h == nil || h.Node != "" {
-			return unknownWorker(r.Worker)
-		}
-		return nil
-	})
+	id, err := s.findWorker(ctx, r.Worker)
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +129,7 @@ func (s *Service) keep(ctx context.Context, id uint64, text string) error {
 
 // Poll is the one call of a worker.
 func (s *Service) Poll(ctx context.Context, r *api.PollRequest) (*api.Polled, error) {
-	id, err := parseWorker(r.Worker)
+	id, err := s.findWorker(ctx, r.Worker)
 	if err != nil {
 		return nil, err
 	}
@@ -192,6 +198,10 @@ func (s *Service) retire(ctx context.Context, id uint64) error {
 
 // takeReport takes what a worker tells: logs first, so that they are there when a run has ended.
 func (s *Service) takeReport(ctx context.Context, r *api.PollRequest, answer *api.Polled) error {
+	if err := s.withView(ctx, func(v *state.View) error { return refuseForeignRuns(v, r) }); err != nil {
+		return err
+	}
+
 	for _, l := range r.Log {
 		k, _, err := parseRun(l.Run)
 		if err != nil {
@@ -236,6 +246,33 @@ func (s *Service) takeReport(ctx context.Context, r *api.PollRequest, answer *ap
 		}
 	}
 	return nil
+}
+
+// refuseForeignRuns keeps a worker from reporting on runs of other areas, whose ids and tokens can be guessed.
+func refuseForeignRuns(v *state.View, r *api.PollRequest) (refusal error) {
+	_, area := api.SplitWorker(r.Worker)
+	check := func(run string) {
+		k, _, err := parseRun(run)
+		if err != nil {
+			return // it is told where the run is used
+		}
+		if of, known := table.ReadArea(v, k.Job); known && of != area {
+			refusal = errs.New(errs.Forbidden, "run: %s is not of the area %s, where the worker works", run, area).With(errs.Detail{Field: "run", Value: run})
+		}
+	}
+
+	for _, text := range r.Log {
+		check(text.Run)
+	}
+	for _, done := range r.Done {
+		check(done.Run)
+	}
+	for _, running := range r.Running {
+		if running.Progress != 0 {
+			check(running.Run)
+		}
+	}
+	return refusal
 }
 
 // isNewProgress tells whether the row of a run lacks what its worker says.
@@ -314,8 +351,8 @@ func (s *Service) assign(v *state.View, k table.RunKey, run *table.Run) (*api.As
 }
 
 // Follow gives a worker its runs as they come.
-func (s *Service) Follow(_ context.Context, r *api.WorkerRequest) (operation.Source[api.Polled], error) {
-	id, err := parseWorker(r.Worker)
+func (s *Service) Follow(ctx context.Context, r *api.WorkerRequest) (operation.Source[api.Polled], error) {
+	id, err := s.findWorker(ctx, r.Worker)
 	if err != nil {
 		return nil, err
 	}
@@ -406,7 +443,7 @@ func (s *Service) ListWorkers(ctx context.Context, r *api.ListWorkersRequest) (*
 	last := uint64(0)
 	table.EachHolder(view, after, func(id uint64, h *table.Holder) bool {
 		shown := api.Worker{
-			ID: strconv.FormatUint(id, 10), Name: h.Name, Node: h.Node != "", Area: h.Area, Slots: int(h.Slots), Busy: int(h.Busy), Weight: int(h.Weight), Labels: h.Labels, Since: timeOf(h.Since),
+			ID: api.FormatWorker(id, h.Area), Name: h.Name, Node: h.Node != "", Area: h.Area, Slots: int(h.Slots), Busy: int(h.Busy), Weight: int(h.Weight), Labels: h.Labels, Since: timeOf(h.Since),
 		}
 		serves := r.Queue == ""
 		for _, lane := range h.Lanes {

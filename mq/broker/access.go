@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"net"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -38,6 +39,7 @@ type access struct {
 }
 
 type judged struct {
+	conn        server.ClientAuthentication
 	principal   auth.Principal
 	permissions *server.Permissions
 	unfollow    func() // its certificate, if it has shown one
@@ -96,8 +98,8 @@ func (a *access) Check(c server.ClientAuthentication) bool {
 	permissions := a.judge(ctx, p)
 	unfollow := a.deps.TLS.Follow(c.GetTLSConnectionState(), func() { a.disconnect(c.GetID()) })
 	a.mu.Lock()
-	a.clients[c.GetID()] = &judged{principal: p, permissions: permissions, unfollow: unfollow}
-	a.mu.Unlock()
+	defer a.mu.Unlock()
+	a.clients[c.GetID()] = &judged{conn: c, principal: p, permissions: permissions, unfollow: unfollow}
 	return a.register(c, p.Name, permissions)
 }
 
@@ -189,7 +191,7 @@ func (d *Door) followRights() {
 	}
 }
 
-// disconnectChanged ends the connections whose rights have changed.
+// disconnectChanged ends the connections that have lost rights. Those that have gained some get them.
 func (d *Door) disconnectChanged() {
 	srv, a := d.running(), d.access
 	if srv == nil || a.everyone {
@@ -221,12 +223,30 @@ func (d *Door) disconnectChanged() {
 		if reflect.DeepEqual(now, client.permissions) {
 			continue
 		}
+		if onlyGains(client.permissions, now) {
+			client.permissions = now
+			a.register(client.conn, client.principal.Name, now)
+			continue
+		}
+
 		client.unfollow()
 		delete(a.clients, id)
 		if err := srv.DisconnectClientByID(id); err != nil {
 			d.log.Debug("nats: a client whose rights changed had left", "client", client.principal.Addr, "error", err)
 		}
 	}
+}
+
+// onlyGains tells whether a client keeps all that it was allowed, and so its subscriptions and pulls.
+func onlyGains(before, now *server.Permissions) bool {
+	keeps := func(before, now *server.SubjectPermission) bool {
+		allowed := map[string]bool{}
+		for _, subject := range now.Allow {
+			allowed[subject] = true
+		}
+		return slices.Equal(before.Deny, now.Deny) && !slices.ContainsFunc(before.Allow, func(s string) bool { return !allowed[s] })
+	}
+	return before != nil && now != nil && keeps(before.Publish, now.Publish) && keeps(before.Subscribe, now.Subscribe)
 }
 
 // judge makes the permissions of a client. Subjects that belong to no topic are for those who
@@ -248,10 +268,15 @@ func (a *access) judge(ctx context.Context, p auth.Principal) *server.Permission
 	if a.rules != nil && r.mayAll() { // a policy that allows all names allows each of them
 		return nil // what comes later is allowed too, so that a new topic changes nothing
 	}
-	if r.may(auth.Admin, "nats", "") {
+
+	// A stream can listen to any subject and publish to any, whatever its maker may.
+	r.makesStreams = r.may(auth.Read, "topic", "") && r.may(auth.Write, "topic", "")
+	if r.open = r.may(auth.Admin, "nats", ""); r.open {
 		r.publish.Allow, r.subscribe.Allow = []string{">"}, []string{">"}
+		r.set(r.publish, r.makesStreams, subjectsToMake("*")...)
+		r.set(r.subscribe, false, ownInboxes+".>")
 	} else {
-		r.publish.Allow, r.subscribe.Allow = []string{apiPrefix + "INFO"}, []string{"_INBOX.>", inboxOf(p.Name) + ".>"}
+		r.publish.Allow, r.subscribe.Allow = []string{apiPrefix + "INFO", "$JS.API.INFO"}, []string{"_INBOX.>", inboxOf(p.Name) + ".>"}
 	}
 	for _, topic := range names.Topics {
 		r.addTopic(topic)
@@ -264,19 +289,37 @@ func (a *access) judge(ctx context.Context, p auth.Principal) *server.Permission
 	r.set(r.publish, r.may(auth.Admin, "topic", ""), apiPrefix+"STREAM.CREATE.*", apiPrefix+"STREAM.UPDATE.*", apiPrefix+"STREAM.DELETE.*")
 	r.set(r.publish, r.may(auth.Admin, "queue", ""), apiPrefix+"CONSUMER.CREATE.>", apiPrefix+"CONSUMER.DURABLE.CREATE.>", apiPrefix+"CONSUMER.DELETE.>")
 	r.set(r.publish, r.may(auth.Read, "topic", ""), apiPrefix+"STREAM.NAMES", apiPrefix+"STREAM.LIST")
-	return &server.Permissions{Publish: r.publish, Subscribe: r.subscribe, Response: &server.ResponsePermission{MaxMsgs: 1000, Expires: time.Hour}}
+
+	// Answers go to inboxes. nats-server's own right to answer would let a client write anywhere, by asking itself.
+	if r.hears {
+		r.set(r.publish, true, "_INBOX.>", userInboxes+">")
+	}
+	return &server.Permissions{Publish: r.publish, Subscribe: r.subscribe}
 }
+
+func subjectsToMake(stream string) []string {
+	return []string{"$JS.API.STREAM.CREATE." + stream, "$JS.API.STREAM.UPDATE." + stream, "$JS.API.STREAM.RESTORE." + stream}
+}
+
+const (
+	userInboxes = "_INBOX_."
+	ownInboxes  = userInboxes + "%" // of the door, and no user's: all messages of all topics may come there
+)
 
 // inboxOf is the prefix of inboxes that nobody but one user may read. Clients have to choose it: by
 // themselves they take _INBOX, which nats-server can't keep apart by client.
 func inboxOf(user string) string {
-	return "_INBOX_" + strings.NewReplacer("%", "%25", ".", "%2E", "*", "%2A", ">", "%3E", " ", "%20").Replace(user)
+	return userInboxes + strings.NewReplacer("%", "%25", ".", "%2E", "*", "%2A", ">", "%3E", " ", "%20").Replace(user)
 }
 
 // rights collects the subjects of one client.
 type rights struct {
 	may                func(action auth.Action, kind, name string) bool
 	publish, subscribe *server.SubjectPermission
+
+	open         bool // all is allowed but what is listed; else only what is listed
+	makesStreams bool
+	hears        bool // requests can reach it
 }
 
 // mayAll tells whether everything is allowed, as it is while identities are off.
@@ -292,9 +335,9 @@ func (r *rights) mayAll() bool {
 }
 
 func (r *rights) set(p *server.SubjectPermission, allowed bool, subjects ...string) {
-	if allowed {
+	if allowed && !r.open {
 		p.Allow = append(p.Allow, subjects...)
-	} else {
+	} else if !allowed && r.open {
 		p.Deny = append(p.Deny, subjects...)
 	}
 }
@@ -307,16 +350,21 @@ func (r *rights) addTopic(name string) {
 	}
 
 	read := r.may(auth.Read, "topic", name)
+	r.hears = r.hears || read
 	r.set(r.subscribe, read, name, name+".>")
+	if !read {
+		r.set(r.subscribe, false, subjectsOf(mqttPrefix+name)...)
+	}
+
 	// An event log is a stream with the name of its topic, outside the domain of queues.
 	r.set(
 		r.publish, read, "$JS.API.STREAM.INFO."+name, "$JS.API.STREAM.MSG.GET."+name, "$JS.API.DIRECT.GET."+name, "$JS.API.DIRECT.GET."+name+".>", "$JS.API.CONSUMER.*."+name,
 		"$JS.API.CONSUMER.*."+name+".>", "$JS.API.CONSUMER.MSG.NEXT."+name+".>", "$JS.API.CONSUMER.DURABLE.CREATE."+name+".>", "$JS.ACK."+name+".>",
+		"$JS.ACK._.*."+name+".>", "$JS.FC."+name+".>", "$JS.FC._.*."+name+".>",
 	)
-	r.set(
-		r.publish, r.may(auth.Admin, "topic", name), "$JS.API.STREAM.CREATE."+name, "$JS.API.STREAM.UPDATE."+name, "$JS.API.STREAM.DELETE."+name, "$JS.API.STREAM.PURGE."+name,
-		"$JS.API.STREAM.MSG.DELETE."+name, "$JS.API.STREAM.SNAPSHOT."+name, "$JS.API.STREAM.RESTORE."+name,
-	)
+	admin := r.may(auth.Admin, "topic", name)
+	r.set(r.publish, admin, "$JS.API.STREAM.DELETE."+name, "$JS.API.STREAM.PURGE."+name, "$JS.API.STREAM.MSG.DELETE."+name, "$JS.API.STREAM.SNAPSHOT."+name)
+	r.set(r.publish, admin && r.makesStreams, subjectsToMake(name)...)
 	r.set(r.publish, read, apiPrefix+"STREAM.INFO."+name, apiPrefix+"CONSUMER.NAMES."+name, apiPrefix+"CONSUMER.LIST."+name)
 }
 

@@ -30,6 +30,7 @@ func (s secretFor) Allow(_ context.Context, p auth.Principal, action auth.Action
 func TestDenialsHoldForSubjects(t *testing.T) {
 	n := startNode(t, app.Deps{Auth: secretFor("ann")}, nil)
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "open"})
+	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "calls", TopicSpec: api.TopicSpec{Level: "at_most_once"}})
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "secret"})
 
 	violations := make(chan error, 10)
@@ -60,16 +61,16 @@ func TestDenialsHoldForSubjects(t *testing.T) {
 	require.Equal(t, "of ann", string(m.Data))
 
 	// Answers to who has chosen an inbox of its own are for nobody else.
-	cat := n.connect(nats.UserInfo("c.t", ""), nats.CustomInboxPrefix("_INBOX_c%2Et"))
-	_, err = bob.Subscribe("open.question", func(m *nats.Msg) { _ = m.Respond([]byte("answer")) })
+	cat := n.connect(nats.UserInfo("c.t", ""), nats.CustomInboxPrefix("_INBOX_.c%2Et"))
+	_, err = bob.Subscribe("calls.question", func(m *nats.Msg) { _ = m.Respond([]byte("answer")) })
 	require.NoError(t, err)
 	require.NoError(t, bob.Flush())
 	dan := n.connect(nats.UserInfo("dan", ""), nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { violations <- err }))
-	_, err = dan.SubscribeSync("_INBOX_c%2Et.>")
+	_, err = dan.SubscribeSync("_INBOX_.c%2Et.>")
 	require.NoError(t, err)
 	require.NoError(t, dan.Flush())
 	require.ErrorIs(t, <-violations, nats.ErrPermissionViolation)
-	answer, err := cat.Request("open.question", nil, 10*time.Second)
+	answer, err := cat.Request("calls.question", nil, 10*time.Second)
 	require.NoError(t, err)
 	require.Equal(t, "answer", string(answer.Data))
 }
@@ -97,4 +98,63 @@ func TestTheNameOfTheDoorIsNotEnough(t *testing.T) {
 	n := startNode(t, app.Deps{}, nil)
 	_, err := nats.Connect("nats://"+n.app.NATSAddr().String(), nats.UserInfo("nekoq-door", "guess"))
 	require.ErrorIs(t, err, nats.ErrAuthorization)
+}
+
+func TestRepliesDoNotPassDenials(t *testing.T) {
+	n := startNode(t, app.Deps{Auth: secretFor("ann")}, nil)
+	n.makeQueue("secret", "plans", api.QueueSpec{})
+	n.makeQueue("open", "work", api.QueueSpec{})
+	n.publish(n.queues(), &nats.Msg{Subject: "open"})
+	ann := n.connect(nats.UserInfo("ann", ""))
+	secret, err := ann.SubscribeSync("secret.>")
+	require.NoError(t, err)
+	require.NoError(t, ann.Flush())
+
+	// Dan asks himself and the door, for answers into the topic that he may not write.
+	violations := make(chan error, 10)
+	dan := n.connect(nats.UserInfo("dan", ""), nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { violations <- err }))
+	own, err := dan.SubscribeSync("open.self")
+	require.NoError(t, err)
+	require.NoError(t, dan.PublishRequest("open.self", "secret.forged", nil))
+	question, err := own.NextMsg(10 * time.Second)
+	require.NoError(t, err)
+	require.NoError(t, question.Respond(nil))
+	_, err = dan.Request("open.later", nil, 10*time.Second)
+	require.NoError(t, err)
+
+	require.NoError(t, ann.Publish("secret.true", nil))
+	first, err := secret.NextMsg(10 * time.Second)
+	require.NoError(t, err)
+	require.Equal(t, "secret.true", first.Subject)
+	require.ErrorIs(t, <-violations, nats.ErrPermissionViolation)
+}
+
+func TestNewTopicsLeaveClientsConnected(t *testing.T) {
+	n := startNode(t, app.Deps{Auth: secretFor("ann")}, nil)
+	dan := n.connect(nats.UserInfo("dan", ""), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
+	n.makeQueue("secret", "secret", api.QueueSpec{})
+	n.makeQueue("open", "work", api.QueueSpec{})
+
+	await(t, "dan may use the new topic", func() bool {
+		_, err := dan.Request("open", nil, time.Second)
+		return err == nil
+	})
+	require.Zero(t, dan.Stats().Reconnects)
+}
+
+func TestInboxesOfTheDoorAreItsOwn(t *testing.T) {
+	n := startNode(t, app.Deps{Auth: secretFor("ann")}, nil)
+	dan := n.connect(nats.UserInfo("dan", ""))
+	inboxes, err := dan.SubscribeSync("_INBOX.>")
+	require.NoError(t, err)
+	require.NoError(t, dan.Flush())
+
+	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "secret", TopicSpec: api.TopicSpec{Kind: "log"}})
+	call(n, &api.Publish, &api.PublishRequest{Topic: "secret", Messages: []api.NewMessage{{Key: "plan"}}})
+	require.Len(t, call(n, &api.ReadLog, &api.LogRequest{Topic: "secret"}).Messages, 1)
+
+	require.NoError(t, dan.Flush())
+	overheard, _, err := inboxes.Pending()
+	require.NoError(t, err)
+	require.Zero(t, overheard)
 }

@@ -25,7 +25,7 @@ import (
 // takeStream asks for the snapshot of a stream. begin gets what a restore begins with, and chunk the
 // content, part by part.
 func takeStream(ctx context.Context, from *nats.Conn, name string, begin func(*server.JSApiStreamRestoreRequest) error, chunk func([]byte) error) error {
-	chunks, err := from.SubscribeSync(nats.NewInbox())
+	chunks, err := from.SubscribeSync(from.NewInbox())
 	if err != nil {
 		return err
 	}

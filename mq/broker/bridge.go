@@ -46,7 +46,9 @@ func openBridge(d *Door, srv *server.Server) (*bridge, error) {
 	b.leads, _ = b.service.Leads()
 	b.ctx, b.cancel = context.WithCancel(auth.NewContext(d.ctx, auth.Principal{Name: "client", Door: "nats"}))
 	var err error
-	if b.conn, err = nats.Connect("", nats.InProcessServer(inProcess{srv}), nats.UserInfo(ownUser, d.access.secret), nats.Name("nekoq"), nats.NoReconnect(), nats.ClosedHandler(func(*nats.Conn) { d.bridgeLost() })); err != nil {
+	b.conn, err = nats.Connect("", nats.InProcessServer(inProcess{srv}), nats.UserInfo(ownUser, d.access.secret), nats.Name("nekoq"),
+		nats.CustomInboxPrefix(ownInboxes), nats.NoReconnect(), nats.ClosedHandler(func(*nats.Conn) { d.bridgeLost() }))
+	if err != nil {
 		b.cancel()
 		return nil, err
 	}

@@ -83,6 +83,7 @@ type Door struct {
 	// reserved keeps that port until the server opens it; nil when it was given.
 	reserved net.Listener
 	failed   chan error
+	health   streamHealth
 
 	ctx    context.Context // ends with Drain; the base of everything in the background
 	cancel context.CancelFunc
@@ -164,6 +165,7 @@ func (d *Door) Start(context.Context) (err error) {
 			return err
 		}
 		d.deps.Service.Attach(d)
+		d.wg.Go(d.reviveAlone)
 	}
 
 	d.wg.Go(d.followTopology)

@@ -34,6 +34,10 @@ func (d *Door) followCluster() {
 			// The cluster was secured. All nodes do this in the same moment, and clients connect again.
 			secured, used, routed = now, nil, false
 		}
+		if d.stopToRevive() {
+			used, routed = nil, false
+		}
+
 		if d.deps.Cluster.ID() != "" && (complete || d.formed()) && !slices.Equal(addresses, used) {
 			var err error
 			if routed, err = d.useRoutes(addresses, routed); err != nil {

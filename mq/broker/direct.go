@@ -77,7 +77,7 @@ func (d *Door) Request(ctx context.Context, root string, m *api.NewMessage, most
 		return append(answers, answerOf(got)), nil
 	}
 
-	request.Reply = nats.NewInbox()
+	request.Reply = b.conn.NewInbox()
 	sub, err := b.conn.SubscribeSync(request.Reply)
 	if err != nil {
 		return nil, sendError(err)

@@ -103,6 +103,11 @@ func (b *bridge) receive(m *nats.Msg, headerBytes int, wait bool) {
 		return
 	}
 
+	// The door answers with its own rights, so not into a topic, a bucket or an API.
+	if root, _ := cutTopic(m.Reply); strings.HasPrefix(root, "$") || b.service.IsTopic(root) {
+		m.Reply = ""
+	}
+
 	b.mu.Lock()
 	to := b.topics[topic]
 	if strings.HasPrefix(m.Subject, ackPrefix) {
@@ -117,7 +122,9 @@ func (b *bridge) receive(m *nats.Msg, headerBytes int, wait bool) {
 		}
 		return
 	case strings.HasPrefix(m.Subject, apiPrefix):
-		b.start(func() { b.answerAPI(m) })
+		if m.Reply != "" {
+			b.start(func() { b.answerAPI(m) })
+		}
 		return
 	}
 

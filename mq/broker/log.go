@@ -12,8 +12,9 @@ import (
 // logger takes the lines of nats-server. What it would end the process for ends the door:
 // its own logger calls os.Exit, and without one the server goes on in half.
 type logger struct {
-	log  *slog.Logger
-	fail func(error)
+	log    *slog.Logger
+	fail   func(error)
+	health *streamHealth // nil for a server that is not started anew
 }
 
 func (l *logger) Noticef(format string, v ...any) { l.write(slog.LevelDebug, format, v) }
@@ -34,6 +35,9 @@ func (l *logger) Fatalf(format string, v ...any) {
 }
 
 func (l *logger) write(level slog.Level, format string, v []any) {
+	if level >= slog.LevelWarn && l.health != nil {
+		l.health.noteLine(format)
+	}
 	if l.log.Enabled(context.Background(), level) {
 		l.log.Log(context.Background(), level, "nats: "+fmt.Sprintf(format, v...))
 	}

@@ -35,7 +35,7 @@ func (d *Door) startServer(routes []*url.URL) error {
 
 	// What keeps the server from starting comes as a fatal line of the log, before Start returns.
 	fatal := make(chan error, 1)
-	srv.SetLoggerV2(&logger{log: d.log, fail: func(err error) {
+	srv.SetLoggerV2(&logger{log: d.log, health: &d.health, fail: func(err error) {
 		select {
 		case fatal <- err:
 		default:
@@ -206,6 +206,7 @@ func (d *Door) options(routes []*url.URL) (*server.Options, error) {
 			return nil, err
 		}
 		o.Websocket.TLSConfig, o.Websocket.NoTLS = d.tls, d.tls == nil
+		o.Websocket.HandshakeTimeout = handshakeTime / 2
 		o.Websocket.SameOrigin = true // web pages from elsewhere must not reach a door that asks for no identity
 	}
 	if d.deps.MQTT.Listen != "" {

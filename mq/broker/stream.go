@@ -12,6 +12,7 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/services/errs"
+	"nekoq/services/limits"
 )
 
 // Event logs are JetStream streams with the name of their topic.
@@ -190,17 +191,30 @@ func (d *Door) ReadLog(ctx context.Context, r *api.LogRequest) (*api.LogPage, er
 
 	most := cmp.Or(r.Max, defaultRead)
 	page := &api.LogPage{Messages: []api.Message{}, Next: max(r.From, 1)}
-	batch, err := consumer.FetchNoWait(most)
-	if err == nil {
-		err = addToPage(page, batch)
-	}
-	if err != nil || len(page.Messages) > 0 || r.Wait == 0 {
+	if err := fetchPresent(ctx, consumer, most, page); err != nil || len(page.Messages) > 0 || r.Wait == 0 {
 		return page, err
 	}
-	if batch, err = consumer.Fetch(1, jetstream.FetchMaxWait(time.Duration(r.Wait))); err != nil {
+
+	batch, err := consumer.Fetch(1, jetstream.FetchMaxWait(time.Duration(r.Wait)))
+	if err != nil {
 		return nil, streamError(err)
 	}
 	return page, addToPage(page, batch)
+}
+
+// fetchPresent adds what a new consumer has now. The answer that it was made may come before this
+// node knows the way to it.
+func fetchPresent(ctx context.Context, consumer jetstream.Consumer, most int, page *api.LogPage) error {
+	for pause := time.Millisecond; ; pause *= 2 {
+		batch, err := consumer.FetchNoWait(most)
+		if err == nil {
+			err = addToPage(page, batch)
+		}
+		if !errors.Is(err, nats.ErrNoResponders) || pause > time.Second {
+			return err
+		}
+		limits.Pause(ctx, pause)
+	}
 }
 
 func addToPage(page *api.LogPage, batch jetstream.MessageBatch) error {

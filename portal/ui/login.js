@@ -4,10 +4,10 @@ import {Dialog, Field, Problem} from './parts.js';
 import {call, logIns, useAction} from './server.js';
 import {t} from './text.js';
 
-// LogIn asks for a name and a password when the server wants to know who asks.
+// LogIn asks for a name and a password, or a token, when the server wants to know who asks.
 export function LogIn() {
 	const [wanted, want] = useState(logIns.wanted), [round, openAgain] = useState(0), [user, setUser] = useState(''), [password, setPassword] = useState('');
-	const {busy, error, run} = useAction(), elsewhere = useSelf()?.oidc;
+	const {busy, error, run} = useAction(), now = useSelf(), elsewhere = now?.oidc, [token, setToken] = useState('');
 	useEffect(() => {
 		logIns.tell = () => want(logIns.wanted);
 		logIns.tell();
@@ -16,18 +16,21 @@ export function LogIn() {
 
 	const submit = async (e) => {
 		e.preventDefault();
-		if (!busy && await run(() => call('POST', '/v1/auth/login', {user, password}))) {
+		if (!busy && await run(() => call('POST', '/v1/auth/login', token ? {token} : {user, password}))) {
+			setToken('');
 			setPassword('');
 			logIns.done();
 		}
 	};
-	return html`<${Dialog} key=${round} kind="box" label=${t`Log in`} close=${() => openAgain((n) => n + 1)}><form onSubmit=${submit}>
+	const close = () => now?.user === 'anonymous' ? logIns.done(false) : openAgain((n) => n + 1);
+	return html`<${Dialog} key=${round} kind="box" label=${t`Log in`} close=${close}><form onSubmit=${submit}>
 		<h1>${t`Log in`}</h1><p>${t`This server wants to know who you are. What you were doing goes on afterwards.`}</p>
 		<${Field} label=${t`User`}><input name="user" value=${user} autocomplete="username" autofocus onInput=${(e) => setUser(e.target.value)} /><//>
 		<${Field} label=${t`Password`}><input name="password" type="password" value=${password} autocomplete="current-password" onInput=${(e) => setPassword(e.target.value)} /><//>
+		<${Field} label=${t`Or a token`}><input name="token" type="password" value=${token} autocomplete="off" placeholder="nqt_…" onInput=${(e) => setToken(e.target.value)} /><//>
 		${error && html`<${Problem} error=${error} />`}
 		<p class="row ends">${elsewhere && html`<a class="push" href=${'/v1/auth/oidc?return=' + encodeURIComponent(location.pathname + location.search)}>${t`Log in with ${elsewhere}`}</a>`}
-			<button class="main" disabled=${busy || !user || !password}>${busy ? t`Working …` : t`Log in`}</button></p>
+			<button class="main" disabled=${busy || !token && !(user && password)}>${busy ? t`Working …` : t`Log in`}</button></p>
 	</form><//>`;
 }
 
@@ -60,6 +63,11 @@ export function useReading(place) {
 export function Self() {
 	const now = useSelf();
 	if (!now?.user) return null;
+	if (now.user === 'anonymous') {
+		const enter = async () => await logIns.wait() && location.reload();
+		return html`<span class="self"><button class="bare" onClick=${enter}>${t`Log in`}</button></span>`;
+	}
+
 	const leave = () => call('POST', '/v1/auth/logout').then(() => location.reload());
 	return html`<span class="self">${now.user} <button class="bare" onClick=${leave}>${t`Log out`}</button></span>`;
 }

@@ -26,8 +26,7 @@ export async function call(method, path, body, headers = {}, signal = undefined)
 
 	let data;
 	try { data = JSON.parse(text || '{}'); } catch { data = {detail: text.trim()}; }
-	if (res.status === 401 && path !== '/v1/auth/login') {
-		await logIns.wait();
+	if (res.status === 401 && path !== '/v1/auth/login' && !(logIns.declined && method === 'GET') && await logIns.wait()) {
 		return call(method, path, body, headers, signal);
 	}
 	if (!res.ok) throw {status: res.status, detail: res.statusText, ...data};
@@ -35,17 +34,19 @@ export async function call(method, path, body, headers = {}, signal = undefined)
 }
 
 // logIns are the requests that wait until somebody has logged in (login.js). others want to know of each log-in.
+// Who goes on without one, as the user anonymous, is asked again only for a change.
 export const logIns = {
-	wanted: false, waiting: [], others: new Set(), tell: () => {},
+	wanted: false, declined: false, waiting: [], others: new Set(), tell: () => {},
 	wait() {
 		this.wanted = true;
 		this.tell();
 		return new Promise((goOn) => this.waiting.push(goOn));
 	},
-	done() {
+	done(loggedIn = true) {
 		this.wanted = false;
+		this.declined = !loggedIn;
 		this.tell();
-		this.waiting.splice(0).forEach((goOn) => goOn());
+		this.waiting.splice(0).forEach((goOn) => goOn(loggedIn));
 		this.others.forEach((ask) => ask());
 	},
 };

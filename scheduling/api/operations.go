@@ -121,22 +121,22 @@ var (
 var (
 	Register = operation.Call[RegisterRequest, Registered]{
 		Name: "scheduling.worker_register", Method: 0x0420, Effect: operation.Write, Status: 201, Route: "POST " + route + "/workers", Summary: "Register a worker",
-		Needs: func(r *RegisterRequest) []auth.Demand { return onQueue(auth.Read, r.Area) },
+		Needs: func(r *RegisterRequest) []auth.Demand { return onQueue(auth.Write, AreaOf(r.Area)) },
 	}
 	Poll = operation.Call[PollRequest, Polled]{
 		Name: "scheduling.worker_poll", Method: 0x0421, Effect: operation.Repeat, Route: "POST " + route + "/workers/{worker}/poll", Summary: "Report as a worker, and wait for runs",
 		Text:  "A worker that is not known any more gets lease_not_found: its runs are somebody else's, and it registers again.",
-		Needs: func(*PollRequest) []auth.Demand { return onQueue(auth.Read, "") },
+		Needs: func(r *PollRequest) []auth.Demand { return onWorker(r.Worker) },
 	}
 	Follow = operation.Stream[WorkerRequest, Polled]{
 		Name: "scheduling.worker_follow", Method: 0x0422, NativeOnly: "workers over HTTP poll", Summary: "Get the runs of a worker as they come",
 		Text:  "It does not keep the worker's runs: that is for poll.",
-		Needs: func(*WorkerRequest) []auth.Demand { return onQueue(auth.Read, "") },
+		Needs: func(r *WorkerRequest) []auth.Demand { return onWorker(r.Worker) },
 	}
 	Leave = operation.Call[WorkerRequest, Deleted]{
 		Name: "scheduling.worker_leave", Method: 0x0423, Effect: operation.Write, Route: "DELETE " + route + "/workers/{worker}", Summary: "Have a worker go",
 		Text:  "Its runs are lost at once.",
-		Needs: func(*WorkerRequest) []auth.Demand { return onQueue(auth.Read, "") },
+		Needs: func(r *WorkerRequest) []auth.Demand { return onWorker(r.Worker) },
 	}
 	ListWorkers = operation.Call[ListWorkersRequest, WorkerList]{
 		Name: "scheduling.worker_list", Method: 0x0424, Route: "GET " + route + "/workers", Summary: "List workers",
@@ -240,6 +240,12 @@ func JobResource(area, name string) auth.Resource { return onJob(auth.Read, area
 func onRun(a auth.Action, run string) []auth.Demand { return on(a, "run", run) }
 
 func onQueue(a auth.Action, area string) []auth.Demand { return on(a, "worker", area) }
+
+// onWorker demands to work in the area that the id of a worker names. The service sees to it that this is its area.
+func onWorker(id string) []auth.Demand {
+	_, area := SplitWorker(id)
+	return onQueue(auth.Write, area)
+}
 
 // NeedsOfArea is what it takes to follow the jobs of an area, "" for all.
 func NeedsOfArea(area string) []auth.Demand { return onJobs(auth.Read, area) }

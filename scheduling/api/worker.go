@@ -1,6 +1,8 @@
 package api
 
 import (
+	"strconv"
+	"strings"
 	"time"
 
 	"nekoq/services/operation"
@@ -123,4 +125,19 @@ type Worker struct {
 	Weight int               `json:"weight,omitempty" doc:"Its share with weighted routing."`
 	Labels map[string]string `json:"labels,omitempty" doc:"What else it said of itself."`
 	Since  time.Time         `json:"since" doc:"When it came."`
+}
+
+// FormatWorker gives the id of a worker: 17 in the area default, and 17.eu in the area eu.
+func FormatWorker(number uint64, area string) string {
+	id := strconv.FormatUint(number, 10)
+	if AreaOf(area) == RootArea {
+		return id
+	}
+	return id + "." + area
+}
+
+// SplitWorker gives the parts of a worker's id.
+func SplitWorker(id string) (number, area string) {
+	number, area, _ = strings.Cut(id, ".")
+	return number, AreaOf(area)
 }

@@ -109,8 +109,19 @@ func (b besideEtcd) Allow(_ context.Context, p auth.Principal, _ auth.Action, _ 
 	return b.s.allowWhileOff(p)
 }
 
+// UseDoorNames says what a door's own resources are judged as. It is called before any door opens.
+func (s *Service) UseDoorNames(door string, rename func(auth.Resource) auth.Resource) {
+	if s.doorNames == nil {
+		s.doorNames = map[string]func(auth.Resource) auth.Resource{}
+	}
+	s.doorNames[door] = rename
+}
+
 // questionOf puts what a door asks into the words of rules.
 func (s *Service) questionOf(p *auth.Principal, a auth.Action, r auth.Resource) accesstable.Question {
+	if rename := s.doorNames[p.Door]; rename != nil {
+		r = rename(r)
+	}
 	if owner := s.owners[[2]string{r.Service, r.Kind}]; owner != nil && r.Name != "" {
 		if of, known := owner(r.Name); known {
 			r = of
@@ -150,7 +161,13 @@ func (s *Service) judge(d *accesstable.Directory, p *auth.Principal, a auth.Acti
 	} else if rule != nil {
 		why = rule.Text + " is less than all of it"
 	}
-	return errs.New(errs.Forbidden, "%s may not %s %s/%s: %s", p.Name, a, q.Kind, q.Names, why)
+
+	// Browsers, and many other clients of HTTP, show who they are only after a 401.
+	code := errs.Forbidden
+	if p.Name == auth.Anonymous && p.Door == "http" {
+		code, why = errs.Unauthenticated, why+"; log in, or show a token"
+	}
+	return errs.New(code, "%s may not %s %s/%s: %s", p.Name, a, q.Kind, q.Names, why)
 }
 
 // withoutLeader are the services that answer from a node's memory, whatever the others do.

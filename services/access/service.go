@@ -91,6 +91,8 @@ type Service struct {
 	owners map[[2]string]func(name string) (auth.Resource, bool)
 	heard  atomic.Int64              // when a leader was known last, in Unix nanoseconds
 	watch  func(ctx context.Context) // looks for a recovery in the data folder, nil for none
+
+	doorNames map[string]func(auth.Resource) auth.Resource
 }
 
 // Sealer keeps secrets with the cluster key. That of the program is a seal.Keyring.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/api"
@@ -51,7 +52,17 @@ func (s *Service) LogIn(ctx context.Context, r *api.LogInRequest) (*api.Session,
 	if d := s.directory(); !d.Enabled {
 		return nil, errs.New(errs.FailedPrecond, "identities are off: everybody may do everything, and nobody needs to log in")
 	}
-	d, u, err := s.checkPassword(ctx, r.User, r.Password, auth.FromContext(ctx).Addr)
+
+	addr := auth.FromContext(ctx).Addr
+	if token := strings.TrimSpace(r.Token); token != "" {
+		p, err := s.Identify(ctx, "Bearer "+token, addr)
+		if err != nil {
+			return nil, err
+		}
+		return &api.Session{Token: token, Until: s.clock.Now().Add(s.cfg.SessionTTL).Truncate(time.Second), User: p.Name}, nil
+	}
+
+	d, u, err := s.checkPassword(ctx, r.User, r.Password, addr)
 	if err != nil {
 		return nil, err
 	}

@@ -29,6 +29,7 @@ import (
 	"nekoq/services/doors"
 	"nekoq/services/doors/tlsdoor"
 	"nekoq/services/errs"
+	"nekoq/services/gateway/consul"
 	"nekoq/services/httpapi"
 	"nekoq/services/lease"
 	"nekoq/services/lifecycle"
@@ -152,6 +153,7 @@ func New(cfg configs.Config, deps Deps) (*App, error) {
 		return nil, err
 	}
 	a.access = access.New(cfg.Auth, a.clock, a.log)
+	a.access.UseDoorNames("consul", consul.JudgedAs)
 	if a.auth == nil {
 		a.auth = a.access
 	}

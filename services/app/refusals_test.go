@@ -69,7 +69,7 @@ func newJudged(t *testing.T) *judged {
 
 // rulesWithout allow everything but what begins with a name, and what has no names of its own.
 func rulesWithout(name string) []string {
-	rules := []string{"allow * *"}
+	rules := []string{"allow * *", "deny * worker/default"} // workers have no names but their area
 	for _, kind := range policy.Kinds() {
 		if slices.Contains([]string{"lease", "auth", "system"}, kind) {
 			rules = append(rules, "deny * "+kind)

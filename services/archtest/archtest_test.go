@@ -65,28 +65,35 @@ func TestFilesAreNotTooLong(t *testing.T) {
 var applierFiles = []string{"own.go", "session.go", "tx.go", "apply.go", "merge.go", "overlay.go"}
 
 func TestAppliersAreDeterministic(t *testing.T) {
+	paths := []string{Module + "services/state"}
+	for _, p := range listAll(t) {
+		if strings.HasSuffix(p.ImportPath, "table") {
+			paths = append(paths, p.ImportPath)
+		}
+	}
 	pkgs, err := packages.Load(&packages.Config{
 		Dir: root,
 		Mode: packages.NeedName | packages.NeedFiles | packages.NeedCompiledGoFiles | packages.NeedImports |
 			packages.NeedTypes | packages.NeedTypesInfo | packages.NeedSyntax,
-	}, "./...")
+	}, paths...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	checked := 0
 	for _, p := range pkgs {
 		files := p.Syntax
-		switch pkg := strings.TrimPrefix(p.PkgPath, Module); {
-		case pkg == "services/state":
+		if pkg := strings.TrimPrefix(p.PkgPath, Module); pkg == "services/state" {
 			files = slices.DeleteFunc(slices.Clone(files), func(f *ast.File) bool {
 				return !slices.Contains(applierFiles, filepath.Base(p.Fset.Position(f.Pos()).Filename))
 			})
 			if len(files) != len(applierFiles) {
 				t.Errorf("%s: %d of the files %v are there", pkg, len(files), applierFiles)
 			}
-		case strings.HasSuffix(pkg, "/internal/table"), pkg == "services/lease/leasetable":
-		default:
-			continue
+		} else if pkg == "services/access/accesstable" {
+			// These two make what doors read, and keep what they have worked out.
+			files = slices.DeleteFunc(slices.Clone(files), func(f *ast.File) bool {
+				return slices.Contains([]string{"index.go", "rights.go"}, filepath.Base(p.Fset.Position(f.Pos()).Filename))
+			})
 		}
 		checked++
 		for _, e := range p.Errors {

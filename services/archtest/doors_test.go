@@ -1,6 +1,7 @@
 package archtest
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -26,7 +27,7 @@ func TestHTTPDoorsAreServedAlike(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if !httpServer.Match(b) {
+			if !bytes.Contains(b, []byte(`"net/http"`)) || !httpServer.Match(b) {
 				continue
 			}
 			if found++; !sharedCall.Match(b) {

@@ -38,6 +38,7 @@ func newStandard(s *Server) *standard {
 		grpc.MaxConcurrentStreams(o.MaxStreams),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: o.PingMinTime}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: o.PingInterval, Timeout: o.PingTimeout}),
+		grpc.ConnectionTimeout(10*time.Second), // a stop waits for callers who have not finished their greeting
 		grpc.WaitForHandlers(true),
 		grpc.StatsHandler(x),
 		grpc.UnaryInterceptor(x.serveUnary), grpc.StreamInterceptor(x.serveStream),

@@ -205,7 +205,7 @@ func (r *Keyring) Open(purpose string, sealed []byte) ([]byte, error) {
 	}
 	k, ok := r.find(sealed[1 : 1+idBytes])
 	if !ok {
-		return nil, errs.New(errs.Unavailable, "the cluster key %x that sealed this is not on this node: copy the keys of another one", sealed[1:1+idBytes]).Wrap(ErrNoKey)
+		return nil, errs.New(errs.Unavailable, "the cluster key %x that sealed this is not on this node: add it as the first line of secrets/cluster.key, keep the lines that are there, and send SIGHUP", sealed[1:1+idBytes]).Wrap(ErrNoKey)
 	}
 
 	aead, err := chacha20poly1305.NewX(k[:])

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"slices"
@@ -66,7 +67,8 @@ type indexDef struct {
 // in key order cannot answer quickly. It has one Rebuild; a test must show that
 // rebuilt equals incremental. All methods are called by the apply goroutine.
 type Index interface {
-	// Rebuild starts anew from the rows that r reads.
+	// Rebuild starts anew from the rows that r reads. It must not keep their bytes: they lie in pages
+	// of the file, which are used again. FeedIndex copies them.
 	Rebuild(r Reader)
 	// Change follows a row that was put, or deleted when value is nil. Key and
 	// value are immutable.
@@ -77,6 +79,16 @@ type Index interface {
 	// Save is asked before a command of several steps (Steps). What it gives takes back all
 	// changes since then, when a step was refused. It is called once at most.
 	Save() (restore func())
+}
+
+// FeedIndex gives all rows of the tables to the Change of an index, which may keep them.
+func FeedIndex(x Index, r Reader, tables ...TableID) {
+	for _, t := range tables {
+		r.Scan(t, nil, nil, func(key, value []byte) bool {
+			x.Change(t, bytes.Clone(key), bytes.Clone(value))
+			return true
+		})
+	}
 }
 
 // RowIndex is an Index that reads the tables when it follows a row, which lets it

@@ -33,6 +33,7 @@ type reading struct {
 	may     func(api.Address) bool
 	secrets bool
 	masked  bool
+	opened  int // how many secrets were read
 
 	// own stands in for the content of one item that is not written yet; with, for
 	// those of others that are written together with it.
@@ -71,6 +72,9 @@ func (d *reading) load(p *picked) ([]byte, error) {
 	b, ok := table.Content(d.r, p.key)
 	if !ok {
 		return nil, fmt.Errorf("conf: the content of %s is missing", p.address.Path())
+	}
+	if p.content.Secret {
+		d.opened++
 	}
 	return openContent(d.ring, p.address, &p.content, b)
 }
@@ -338,10 +342,12 @@ func (d *reading) evaluate(area string, list []found, values bool) (e evaluated,
 		}
 
 		if values || f.content.Refs {
+			before := d.opened
 			b, problems, err := d.resolve(area, &f.picked)
 			if err != nil {
 				return e, err
 			}
+			v.Secret = v.Secret || d.opened > before // by a reference
 			if f.content.Refs {
 				v.Hash = hashOf(v.Type, b)
 			}

@@ -130,7 +130,7 @@ func (s *Door) identify(ctx context.Context, a *accesstable.Directory) (access, 
 		return out, nil
 	}
 
-	u, shown, ok := a.Identify(token, s.clock.Now())
+	u, shown, ok := s.identifyToken(ctx, a, token)
 	if !ok || !u.MayComeFrom(addr) {
 		return out, rpctypes.ErrGRPCInvalidAuthToken
 	}

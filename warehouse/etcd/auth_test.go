@@ -233,15 +233,33 @@ func TestLogIn(t *testing.T) {
 }
 
 func TestTokensEndAndClientsRenewThem(t *testing.T) {
-	n := node(t, func(c *configs.Config) { c.Etcd.AuthTokenTTL = time.Second })
-	_, alice := guarded(t, n)
+	n := node(t, func(c *configs.Config) { c.Etcd.AuthTokenTTL = 2 * time.Second })
+	root, alice := guarded(t, n)
 	ctx := within(t, time.Minute)
-	began := time.Now()
-	for time.Since(began) < 2500*time.Millisecond {
-		if _, err := alice.Put(ctx, "alice/1", "x"); err != nil {
-			t.Fatal(err)
-		}
+	conn := client(t, n).ActiveConnection()
+	logIn := func() context.Context {
+		r, err := pb.NewAuthClient(conn).Authenticate(ctx, &pb.AuthenticateRequest{Name: root.Username, Password: root.Password})
+		wants(t, "log-in", err, nil)
+		return metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, r.Token)
 	}
+
+	// One that is used goes on, and one that is not ends.
+	idle, used := logIn(), logIn()
+	for began := time.Now(); time.Since(began) < 2500*time.Millisecond; {
+		_, err := pb.NewKVClient(conn).Range(used, &pb.RangeRequest{Key: []byte("a")})
+		wants(t, "a token in use", err, nil)
+	}
+	_, err := pb.NewKVClient(conn).Range(idle, &pb.RangeRequest{Key: []byte("a")})
+	wants(t, "an idle token", err, rpctypes.ErrGRPCInvalidAuthToken)
+	lease, err := alice.Grant(ctx, 60)
+	wants(t, "a client that logs in again", err, nil)
+
+	// Patroni does not do so for keep-alives.
+	beats, err := pb.NewLeaseClient(conn).LeaseKeepAlive(idle)
+	wants(t, "a stream", err, nil)
+	wants(t, "a beat", beats.Send(&pb.LeaseKeepAliveRequest{ID: int64(lease.ID)}), nil)
+	_, err = beats.Recv()
+	wants(t, "its answer", err, nil)
 }
 
 // trap: permission on one key does not leak later keys through a watch.

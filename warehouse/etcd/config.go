@@ -18,7 +18,7 @@ type Config struct {
 	KeepaliveTimeout      time.Duration `koanf:"keepalive_timeout" doc:"How long a ping may stay unanswered before the connection is closed."`
 	RequestTimeout        time.Duration `koanf:"request_timeout" doc:"How long a request for keys or leases may take when its client set no deadline; then it ends with \"etcdserver: request timed out\"."`
 	WatchProgressInterval time.Duration `koanf:"watch_progress_interval" doc:"How often a watch that asked for it, and had no events, is told the revision it has reached."`
-	AuthTokenTTL          time.Duration `koanf:"auth_token_ttl" doc:"Life of the token that a log-in gives."`
+	AuthTokenTTL          time.Duration `koanf:"auth_token_ttl" doc:"How long the token of a log-in counts after its last use."`
 	OpenMemberList        bool          `koanf:"open_member_list" doc:"Tell the members of the cluster to those too who show no name while identities are on. Patroni, such as Debian's 3.0.2, asks for them before it logs in."`
 	GRPCGo                bool          `koanf:"grpc_go" doc:"Serve gRPC with grpc-go's own server instead of NekoQ's, should that one be at fault. It costs more processor time, and doors.memory_bytes does not bound its requests."`
 	DrainTimeout          time.Duration `koanf:"drain_timeout" doc:"How long a stop waits for requests that run."`

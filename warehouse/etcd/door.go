@@ -136,6 +136,8 @@ type Door struct {
 	ctx    context.Context // ends with Stop; the base of everything in the background
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
+
+	tokenEnds tokenEnds
 }
 
 // New makes a door; nothing is opened yet.

@@ -96,7 +96,7 @@ func (s *Door) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 	}
 
 	// The stream is its client's for as long as it lasts, which may be longer than a token.
-	x, err := s.access(ctx, false)
+	x, err := s.access(context.WithValue(ctx, keepAliveKey{}, true), false)
 	if err == nil {
 		err = x.requireUser()
 	}

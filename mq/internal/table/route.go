@@ -192,12 +192,7 @@ func (x *topologyIndex) clear() {
 // Rebuild starts anew from the tables.
 func (x *topologyIndex) Rebuild(r state.Reader) {
 	x.clear()
-	for _, t := range []state.TableID{Topics, Queues, Groups, Bindings} {
-		r.Scan(t, nil, nil, func(k, v []byte) bool {
-			x.Change(t, k, v)
-			return true
-		})
-	}
+	state.FeedIndex(x, r, Topics, Queues, Groups, Bindings)
 }
 
 // Change follows one row. A row that can't be read is a defect that the next command on it

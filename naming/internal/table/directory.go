@@ -105,12 +105,7 @@ func (x *index) clear() {
 // Rebuild starts anew from the tables.
 func (x *index) Rebuild(r state.Reader) {
 	x.clear()
-	for _, t := range []state.TableID{Services, Edits, Instances} {
-		r.Scan(t, nil, nil, func(k, v []byte) bool {
-			x.Change(t, k, v)
-			return true
-		})
-	}
+	state.FeedIndex(x, r, Services, Edits, Instances)
 }
 
 // Change follows one row.

@@ -57,10 +57,7 @@ func newHolders() state.Index {
 // Rebuild reads all rows. A damaged one panics, which fails the loading.
 func (h *holders) Rebuild(r state.Reader) {
 	h.tree.Clear()
-	r.Scan(Holders, nil, nil, func(k, v []byte) bool {
-		h.Change(Holders, k, v)
-		return true
-	})
+	state.FeedIndex(h, r, Holders)
 }
 
 // Change follows a row.

@@ -17,6 +17,13 @@ func ReadJob(r state.Reader, job uint32) (head *Head, plan *Plan, ok bool, err e
 	return head, &stored, err == nil, err
 }
 
+// ReadArea gives the area of a job, which is the first field of its head.
+func ReadArea(r state.Reader, job uint32) (string, bool) {
+	stored, ok := r.Get(Heads, number(job))
+	head := record.NewReader(stored)
+	return string(head.Bytes()), ok
+}
+
 // ReadHead is ReadJob without the plan.
 func ReadHead(r state.Reader, job uint32) (*Head, bool, error) {
 	head, ok, err := readRow[Head](r, Heads, number(job))

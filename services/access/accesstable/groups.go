@@ -48,6 +48,10 @@ func applyGroupSet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if exists && p.Changes&MustBeNew != 0 {
 		return nil, errs.New(errs.AlreadyExists, "group: there is a group %q already", p.Name).With(errs.Detail{Field: "group", Value: p.Name})
 	}
+	if !exists && len(p.Remove) > 0 {
+		return nil, errs.New(errs.NotFound, "group: there is no group %q, so nobody was removed", p.Name).With(errs.Detail{Field: "group", Value: p.Name})
+	}
+
 	p.change(&g)
 	if len(g.Members) > maxMembers {
 		return nil, errs.Invalid("members", len(g.Members), "up to 10,000")

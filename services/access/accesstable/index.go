@@ -194,12 +194,7 @@ func (x *index) Rebuild(r state.Reader) {
 		users: map[string]User{}, roles: map[string]Role{}, tokens: map[string]Token{}, keys: map[string]AccountKey{}, signing: map[string]SigningKey{}, ended: map[string]bool{},
 		groups: map[string]Group{}, rights: map[string]*Rights{}, verified: accesstoken.NewCache(), meta: AuthMeta{Revision: FirstRevision},
 	}
-	for _, t := range indexed {
-		r.Scan(t, nil, nil, func(k, v []byte) bool {
-			x.Change(t, k, v)
-			return true
-		})
-	}
+	state.FeedIndex(x, r, indexed...)
 }
 
 // Change follows one row. A row that cannot be read was refused when it was applied.

@@ -117,8 +117,9 @@ type Self struct {
 
 // LogInRequest has a user's name and password.
 type LogInRequest struct {
-	User     string `json:"user" doc:"Name."`
-	Password string `json:"password" doc:"Password."`
+	User     string `json:"user,omitempty" doc:"Name."`
+	Password string `json:"password,omitempty" doc:"Password."`
+	Token    string `json:"token,omitempty" doc:"A token in place of both. It is the session itself, with its rules and its end."`
 }
 
 // Session is a log-in.

@@ -154,6 +154,9 @@ func (s *Door) listServices(r *request) error {
 		return err
 	}
 	src, err := s.calls.watchList(r.Context(), &api.WatchListRequest{Area: area, Index: index})
+	if errs.Has(err, errs.Forbidden) { // who may not follow all services gets those that it may see
+		return s.compose(r, func(ctx context.Context) (any, error) { return s.filterServices(ctx, r, area) })
+	}
 	if err != nil {
 		return err
 	}
@@ -407,6 +410,9 @@ func (s *Door) listChecksByState(r *request) error {
 // listDatacenters gives the areas that have instances.
 func (s *Door) listDatacenters(r *request) error {
 	src, err := s.calls.watchList(r.Context(), &api.WatchListRequest{})
+	if errs.Has(err, errs.Forbidden) {
+		return r.answer(1, []string{s.cfg.Datacenter})
+	}
 	if err != nil {
 		return err
 	}

@@ -28,6 +28,12 @@ func TestMain(m *testing.M) {
 // start runs a server and gives the addresses of its doors for Consul's clients and for DNS.
 func start(t *testing.T) (addr, resolver string) {
 	t.Helper()
+	a := startApp(t)
+	return a.ConsulAddr().String(), a.DNSAddr().String()
+}
+
+func startApp(t *testing.T) *app.App {
+	t.Helper()
 	cfg := configs.Default()
 	cfg.Node.DataDir = ""
 	cfg.HTTP.Listen, cfg.Native.Listen, cfg.Etcd.Listen, cfg.NATS.Listen = "127.0.0.1:0", "127.0.0.1:0", "", ""
@@ -40,7 +46,7 @@ func start(t *testing.T) (addr, resolver string) {
 		defer cancel()
 		require.NoError(t, a.Stop(ctx))
 	})
-	return a.ConsulAddr().String(), a.DNSAddr().String()
+	return a
 }
 
 // clientOn gives a client as it runs on a machine of its own.

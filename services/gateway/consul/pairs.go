@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	keys "nekoq/warehouse/api"
 )
@@ -25,6 +26,31 @@ const (
 	lockKeys    = ownKeys + "lock/"
 	sessionKeys = ownKeys + "session/"
 )
+
+// JudgedAs gives what rules are asked about when this door touches one of its own keys for a caller:
+// the key that a note is about, and leases for a session. Other resources stay as they are.
+func JudgedAs(r auth.Resource) auth.Resource {
+	for _, notes := range []string{aboutKeys, lockKeys, sessionKeys} {
+		name, begins := strings.CutPrefix(r.Name, notes)
+		if !begins || r.Service != "warehouse" || r.Kind != "kv" {
+			continue
+		}
+
+		end, ends := strings.CutPrefix(r.End, notes)
+		if r.End == string(keys.PrefixEnd([]byte(notes))) {
+			end, ends = "\xff", true
+		}
+		switch {
+		case !ends && r.End != "": // the range goes on into other keys
+		case notes == sessionKeys:
+			return keys.OnLeases(auth.Read).Resource
+		default:
+			r.Name, r.End = name, end
+		}
+		break
+	}
+	return r
+}
 
 // pair is a key as clients know it.
 type pair struct {

@@ -64,6 +64,8 @@ type Keeper struct {
 
 // holding is what a Keeper has at one time. It is not changed.
 type holding struct {
+	forDoors *pki.Authority // signs what clients see; set where signer is
+
 	kept
 	trust   table.Trust
 	bundle  pki.Bundle
@@ -125,22 +127,23 @@ func (k *Keeper) hold(cluster string, t table.Trust) (*holding, error) {
 			return nil, err
 		}
 		h.bundle = append(h.bundle, c)
-		if pki.PinOf(c) != t.Signer {
-			continue
-		}
 
-		key, err := k.deps.Keys.Open(sealedFor(cluster), a.Key)
+		authority, err := k.openAuthority(cluster, c, &a)
 		if errors.Is(err, seal.ErrNoKey) {
 			continue
 		}
-		if err == nil {
-			h.signer, err = pki.OpenAuthority(c, key)
-		}
-		if err == nil {
-			h.signer.Chain, err = x509.ParseCertificates(a.Chain)
-		}
 		if err != nil {
 			return nil, err
+		}
+
+		// Clients may know the oldest one alone, so it signs for the doors until it leaves. Between
+		// two of a company there is nothing to wait for: clients know its root.
+		signs := pki.PinOf(c) == t.Signer
+		if signs {
+			h.signer = authority
+		}
+		if old := h.forDoors; old == nil || signs && (len(old.Chain) > 0 && len(a.Chain) > 0 || k.deps.Clock.Now().After(old.Certificate.NotAfter)) {
+			h.forDoors = authority
 		}
 	}
 	h.roots = h.bundle.Pool()
@@ -250,6 +253,18 @@ func (k *Keeper) certify(h *holding) error {
 		}
 	}
 	return nil
+}
+
+func (k *Keeper) openAuthority(cluster string, c *x509.Certificate, stored *table.Authority) (*pki.Authority, error) {
+	key, err := k.deps.Keys.Open(sealedFor(cluster), stored.Key)
+	if err != nil {
+		return nil, err
+	}
+	authority, err := pki.OpenAuthority(c, key)
+	if err == nil {
+		authority.Chain, err = x509.ParseCertificates(stored.Chain)
+	}
+	return authority, err
 }
 
 // loadKey reads the node's key, or makes it.
@@ -373,6 +388,9 @@ func (k *Keeper) Trust() table.Trust { return k.now.Load().trust }
 // has changed, and when Changed says that the cluster has another authority.
 func (k *Keeper) IssueDoor(_ context.Context, names []string) (*tls.Certificate, error) {
 	h := k.now.Load()
+	if h.signer == nil && len(h.bundle) > 0 {
+		return nil, errs.New(errs.FailedPrecond, "%s lacks the cluster key %s, which opens the authority's; add it as a line of its own", filepath.Join(k.deps.Folder, seal.FileName), h.trust.Key)
+	}
 	if h.signer == nil {
 		return nil, errs.New(errs.FailedPrecond, "this cluster has no certificates: it was not made by nekoq cluster init, nor secured by nekoq cluster secure")
 	}
@@ -381,14 +399,14 @@ func (k *Keeper) IssueDoor(_ context.Context, names []string) (*tls.Certificate,
 		return nil, err
 	}
 	who := pki.Holder{Cluster: h.ClusterID, Role: pki.Door, Name: k.deps.NodeID}
-	c, err := h.signer.Sign(&key.PublicKey, pki.Order{Holder: who, Names: names}, k.deps.Clock.Now())
+	c, err := h.forDoors.Sign(&key.PublicKey, pki.Order{Holder: who, Names: names}, k.deps.Clock.Now())
 	if err != nil {
 		return nil, err
 	}
 
 	// Clients may know nothing but the company's root.
 	shown := [][]byte{c.Raw}
-	for _, above := range h.signer.Chain {
+	for _, above := range h.forDoors.Chain {
 		shown = append(shown, above.Raw)
 	}
 	return &tls.Certificate{Certificate: shown, PrivateKey: key, Leaf: c}, nil

@@ -388,3 +388,29 @@ func TestMembersAreChangedWhileEveryDiskIsLow(t *testing.T) {
 	_, err = cl.PromoteMember(t.Context(), leader)
 	require.NoError(t, err, "it votes already")
 }
+
+// nats-server gives its streams up when their disk is full. They come back with the room, and have
+// what was acknowledged.
+func TestStreamsComeBackAfterAFullDisk(t *testing.T) {
+	if !inMountNamespace(t) {
+		return
+	}
+	for _, nodes := range []int{0, 1} {
+		c := prepareCluster(t, nodes)
+		n := c.nodes[0]
+		mountDisk(t, n.Dir, 256<<20)
+		c.start()
+		c.write(n, "PUT", "/v1/mq/topics/events", `{"kind":"log"}`)
+		c.write(n, "POST", "/v1/mq/topics/events/messages", `{"messages":[{"text":"before"}]}`)
+
+		free := fillDisk(t, n.Dir, 0)
+		large := `{"messages":[{"text":"` + strings.Repeat("x", 100<<10) + `"}]}`
+		status, _ := call(t, n, "POST", "/v1/mq/topics/events/messages", large)
+		require.GreaterOrEqual(t, status, 500)
+		free()
+
+		c.write(n, "POST", "/v1/mq/topics/events/messages", `{"messages":[{"text":"after"}]}`)
+		_, page := call(t, n, "GET", "/v1/mq/topics/events/log", "")
+		require.Regexp(t, `"before".*"after"`, page)
+	}
+}

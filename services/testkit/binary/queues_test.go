@@ -124,6 +124,12 @@ func (q *queues) jetStream(n *process.Nekoq, domain string) jetstream.JetStream 
 		js, err = jetstream.NewWithDomain(nc, domain)
 	}
 	require.NoError(q.t, err)
+
+	// The port opens a moment before the queues are served behind it.
+	require.NoError(q.t, process.Until(q.t.Context(), time.Minute, func(ctx context.Context) error {
+		_, err := js.AccountInfo(ctx)
+		return err
+	}))
 	return js
 }
 

@@ -91,6 +91,12 @@ func TestAuthorityOfACompany(t *testing.T) {
 			return nil
 		}))
 	}
+
+	// An authority that clients don't know yet is not shown to them, after a restart either.
+	require.Contains(t, run("cluster", "ca", "rotate", "--self-signed"), ", signs")
+	follower.Kill()
+	c.restart(follower)
+	require.Contains(t, run("kv", "put", "a", "b"), "revision")
 }
 
 // Without a majority a node still checks passwords, before its client takes it for dead.

@@ -78,7 +78,8 @@ func (c *Clock) Advance(d time.Duration) {
 		c.remove(w)
 		w.fire(c.now())
 		if w.period > 0 {
-			w.when += w.period
+			// Ticks up to the end would find the channel full, unless a reader is quick: none is counted on.
+			w.when += (max(end-w.when, 0)/w.period + 1) * w.period
 			c.insert(w)
 		}
 	}

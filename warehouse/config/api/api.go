@@ -506,7 +506,7 @@ type Value struct {
 	Key      string   `json:"key" doc:"Key."`
 	Type     string   `json:"content_type" doc:"Content type."`
 	Bytes    Bytes    `json:"content" doc:"The content, references resolved."`
-	Secret   bool     `json:"secret,omitempty" doc:"It is secret. An explanation leaves its content out."`
+	Secret   bool     `json:"secret,omitempty" doc:"It is secret, or has a secret by a reference. An explanation leaves its content out."`
 	Hash     string   `json:"hash" doc:"Hash of type and content."`
 	Revision uint64   `json:"revision" doc:"Store revision of the release."`
 	Origin   Origin   `json:"origin" doc:"Where it comes from."`

@@ -144,7 +144,7 @@ func (a *app) auditExport() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "export", Short: "Print lines as JSON, one a line, the oldest first", Args: cobra.NoArgs,
 		Example: `  nekoq audit export > audit.ndjson
-  nekoq audit export --after "$(tail -n 1 audit.ndjson | jq .number)" >> audit.ndjson`,
+  nekoq audit export --after "$(tail -n 1 audit.ndjson | jq -s '.[0].number // 0')" >> audit.ndjson`,
 	}
 	q.flags(cmd.Flags())
 	cmd.Flags().Uint64Var(&after, "after", 0, "only lines with a greater number, such as that of the last line of the export before")

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -256,6 +257,9 @@ func (a *app) authUserSet() *cobra.Command {
 			r.Description = &description
 		}
 		return a.online(cmd, func(ctx context.Context, c *client.Client) error {
+			if disabled && r.Password == nil && r.Roles == nil && isUnknownUser(ctx, c, r.User) {
+				return errs.New(errs.NotFound, "there is no user %q, so nobody was disabled; to make a disabled one, give --role or --password too", r.User)
+			}
 			u, err := client.Call(ctx, c, &api.SetUser, &r)
 			return a.answer(err, u, func(t *table) {
 				t.row("user", u.Name)
@@ -335,7 +339,11 @@ func (a *app) authToken() *cobra.Command {
 			return a.answer(err, all, func(t *table) {
 				t.row("ID", "USER", "NAME", "RULES", "CREATED", "EXPIRES")
 				for _, x := range all.Tokens {
-					t.row(x.ID, x.User, x.Name, strings.Join(x.Rules, "; "), x.Created, x.Expires)
+					expires := "never"
+					if !x.Expires.IsZero() {
+						expires = moment(x.Expires)
+					}
+					t.row(x.ID, x.User, x.Name, strings.Join(x.Rules, "; "), moment(x.Created), expires)
 				}
 			})
 		}),
@@ -347,4 +355,10 @@ func (a *app) authToken() *cobra.Command {
 		}),
 	})
 	return cmd
+}
+
+// isUnknownUser is false also where the caller may not list users.
+func isUnknownUser(ctx context.Context, c *client.Client, name string) bool {
+	all, err := client.Call(ctx, c, &api.ListUsers, &operation.Empty{})
+	return err == nil && !slices.ContainsFunc(all.Users, func(u api.User) bool { return u.Name == name })
 }

@@ -247,7 +247,7 @@ time again, messages that were taken are delivered again, and jobs don't run for
 			return a.answer(err, done, func(t *table) {
 				t.row(fmt.Sprintf("%s has the state of %s, and %s; revisions go on at %d", dir, done.Manifest.Taken.UTC().Format(time.RFC3339), many(len(done.Streams), "stream"), done.Revision))
 				if len(done.Manifest.ClusterKeys) > 0 {
-					t.row("secrets in it need the cluster key " + strings.Join(done.Manifest.ClusterKeys, ", ") + " in " + filepath.Join(dir, "secrets", "cluster.key"))
+					t.row("secrets in it need the cluster key " + strings.Join(done.Manifest.ClusterKeys, ", ") + " in " + filepath.Join(dir, "secrets", "cluster.key") + ": put it there now, before any other command makes a new one")
 				}
 				t.row("run it with: nekoq serve --data-dir " + dir)
 			})

@@ -86,6 +86,7 @@ type app struct {
 	certKey   string
 	offline   bool // the command asks no server
 	running   bool // the arguments were understood
+	reveal    bool // secrets among effective values
 }
 
 // Main runs one command and gives the exit code.

@@ -175,8 +175,9 @@ func (a *app) printMade(m *made, saved string) {
 	}
 	fmt.Fprintf(out, "The token of the user root, who may do everything. It is shown only here:\n\n  %s\n", m.RootToken)
 	if saved != "" {
-		fmt.Fprintf(out, "\nYou are logged in with it on this machine (%s).\n", saved)
+		fmt.Fprintf(out, "\nYou are logged in with it for commands in this folder (%s).\n", saved)
 	}
+	fmt.Fprintln(out, "The portal takes it too. Elsewhere, set NEKOQ_TOKEN, NEKOQ_ENDPOINTS, and NEKOQ_CA to a copy of secrets/ca.pem from the data folder.")
 }
 
 // joinTime is how long a join may take: the cluster may have to find its leader first.

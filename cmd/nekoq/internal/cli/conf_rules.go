@@ -101,3 +101,11 @@ func (a *app) confScope() *cobra.Command {
 	})
 	return cmd
 }
+
+// hideSecret gives the content of a value as it may stand on a screen.
+func (a *app) hideSecret(v confapi.Value) string {
+	if v.Secret && !a.reveal {
+		return "(secret; --reveal shows it)"
+	}
+	return string(v.Bytes)
+}

@@ -99,7 +99,8 @@ func (a *app) confGrayEnd(name string) *cobra.Command {
 }
 
 // clientFlags say which client is asked for.
-func clientFlags(cmd *cobra.Command, q *client.ConfQuery) {
+func (a *app) clientFlags(cmd *cobra.Command, q *client.ConfQuery) {
+	cmd.Flags().BoolVar(&a.reveal, "reveal", false, "show secrets too")
 	cmd.Flags().StringVar(&q.Area, "area", "", "area; that of the client's scope without")
 	cmd.Flags().StringVar(&q.Key, "key", "", "only this key")
 	cmd.Flags().StringVar(&q.Client, "client", "", "name of the client, which gray releases by percentage go by")
@@ -130,7 +131,7 @@ func (a *app) showEffective(e *client.ConfEffective) error {
 		if v.Origin.Gray != "" {
 			from = fmt.Sprintf("%s gray %s", v.Origin.Path(), v.Origin.Gray)
 		}
-		out.Values = append(out.Values, valueJSON{v.Key, v.Type, string(v.Bytes), from, v.Problems})
+		out.Values = append(out.Values, valueJSON{v.Key, v.Type, a.hideSecret(*v), from, v.Problems})
 	}
 	return a.emit(out, func(t *table) {
 		t.row(fmt.Sprintf("group %s in area %s, version %s", e.Group, e.Area, e.Hash))
@@ -169,7 +170,7 @@ func (a *app) confEffective() *cobra.Command {
 			})
 		},
 	}
-	clientFlags(cmd, &q)
+	a.clientFlags(cmd, &q)
 	cmd.Flags().BoolVar(&q.Explain, "explain", false, "every item that has a say in it, which of them counts, and the keys that the client does not get")
 	return cmd
 }
@@ -215,7 +216,7 @@ func (a *app) confWatch() *cobra.Command {
 			})
 		},
 	}
-	clientFlags(cmd, &q)
+	a.clientFlags(cmd, &q)
 	cmd.Flags().IntVarP(&count, "count", "n", 0, "end after this many versions, the present one included; 0 for never")
 	return cmd
 }
@@ -227,7 +228,7 @@ func (a *app) printVersion(s *client.ConfSet) error {
 	if a.output == "json" {
 		for _, k := range s.Keys() {
 			v, _ := s.Get(k)
-			out.Values = append(out.Values, valueJSON{Key: k, Type: v.Type, Content: v.Text(), Origin: v.Origin.Path(), Problems: v.Problems})
+			out.Values = append(out.Values, valueJSON{Key: k, Type: v.Type, Content: a.hideSecret(valueOf(v)), Origin: v.Origin.Path(), Problems: v.Problems})
 		}
 		return a.line(out)
 	}

@@ -329,7 +329,7 @@ func (a *app) jobWork() *cobra.Command {
 		Long: `Be a worker: run a command for each run of a queue, until interrupted. The command gets the job's input as its standard input; what it writes stands in the
 run's log, and its exit code says whether the run has succeeded. It is told to end when the run is killed or takes too long.
 
-NEKOQ_RUN, NEKOQ_JOB, NEKOQ_DUE, NEKOQ_ATTEMPT, NEKOQ_TOKEN, NEKOQ_SHARD and NEKOQ_SHARDS are in its environment, and parameters as NEKOQ_PARAM_NAME.`,
+NEKOQ_RUN, NEKOQ_JOB, NEKOQ_DUE, NEKOQ_ATTEMPT, NEKOQ_FENCING_TOKEN, NEKOQ_SHARD and NEKOQ_SHARDS are in its environment, and parameters as NEKOQ_PARAM_NAME.`,
 		Example: "  nekoq job work reports --slots 4 -- ./make-report.sh\n  nekoq job work cron -- sh",
 	}
 	f := cmd.Flags()
@@ -360,7 +360,7 @@ func (a *app) runForJob(ctx context.Context, run *client.JobRun, command []strin
 	c := exec.CommandContext(ctx, command[0], command[1:]...)
 	c.Stdin, c.Stdout, c.Stderr = strings.NewReader(run.Input), run, run
 	c.Env = append(append([]string{}, a.Environ...), "NEKOQ_RUN="+run.Run, "NEKOQ_JOB="+joinJob(run.Area, run.Job), "NEKOQ_DUE="+moment(run.Due),
-		"NEKOQ_ATTEMPT="+strconv.FormatUint(run.Attempt, 10), "NEKOQ_TOKEN="+strconv.FormatUint(run.Token, 10),
+		"NEKOQ_ATTEMPT="+strconv.FormatUint(run.Attempt, 10), "NEKOQ_FENCING_TOKEN="+strconv.FormatUint(run.Token, 10),
 		"NEKOQ_SHARD="+strconv.Itoa(run.Shard), "NEKOQ_SHARDS="+strconv.Itoa(run.Shards))
 	for name, value := range run.Params {
 		c.Env = append(c.Env, "NEKOQ_PARAM_"+strings.ToUpper(strings.NewReplacer("-", "_", ".", "_").Replace(name))+"="+value)

@@ -215,7 +215,7 @@ func enterMember(tx *state.Tx, m Member) ([]byte, error) {
 		return rejoin(tx, *have, m)
 	}
 	if clash != "" {
-		return nil, errs.New(errs.Conflict, "node %s cannot join at %s: member %s has that address", m.ID, m.Address, clash)
+		return nil, errs.New(errs.Conflict, "node %s cannot join at %s: member %s has that address; give this one another (--advertise)", m.ID, m.Address, clash)
 	}
 	if count >= MaxMembers {
 		return nil, errs.New(errs.Exhausted, "the cluster has %d members, which is the most it can have", MaxMembers)

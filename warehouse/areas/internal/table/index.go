@@ -91,12 +91,7 @@ func (x *index) clear() {
 // Rebuild starts anew from the tables.
 func (x *index) Rebuild(r state.Reader) {
 	x.clear()
-	for _, t := range []state.TableID{Areas, Meta} {
-		r.Scan(t, nil, nil, func(k, v []byte) bool {
-			x.Change(t, k, v)
-			return true
-		})
-	}
+	state.FeedIndex(x, r, Areas, Meta)
 }
 
 // Change follows one row. A row that cannot be read is a defect that the applier

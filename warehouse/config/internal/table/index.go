@@ -84,12 +84,7 @@ func (i *index) clear() {
 // Rebuild starts anew from the tables.
 func (i *index) Rebuild(r state.Reader) {
 	i.clear()
-	for _, t := range []state.TableID{Items, Groups, Scopes, Meta} {
-		r.Scan(t, nil, nil, func(k, v []byte) bool {
-			i.Change(t, k, v)
-			return true
-		})
-	}
+	state.FeedIndex(i, r, Items, Groups, Scopes, Meta)
 }
 
 // Change follows one row. A row that cannot be read is left as it was: the applier

@@ -38,12 +38,7 @@ type index struct {
 // Rebuild reads all rows.
 func (x *index) Rebuild(r state.Reader) {
 	*x = index{members: map[string][]string{}, expected: map[string]Expected{}}
-	for _, t := range []state.TableID{Members, Announced} {
-		r.Scan(t, nil, nil, func(k, v []byte) bool {
-			x.Change(t, k, v)
-			return true
-		})
-	}
+	state.FeedIndex(x, r, Members, Announced)
 }
 
 // Change follows one row. A row that cannot be read was refused when it was applied.

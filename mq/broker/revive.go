@@ -1,0 +1,72 @@
+package broker
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+// After a write that failed, for want of space or descriptors, nats-server gives up one stream or all
+// until its next start. It tells that in its log alone. So the door starts it anew when files can be
+// written again.
+
+const (
+	revivePause = 30 * time.Second // between two such starts: all clients have to connect again
+	probeBytes  = 8 << 20          // a block of a stream
+)
+
+// streamHealth is whether the server has given up streams.
+type streamHealth struct {
+	givenUp atomic.Bool
+	revived time.Time // of the goroutine that starts the server
+}
+
+// noteLine takes an error or a warning of the server.
+func (h *streamHealth) noteLine(format string) {
+	if strings.Contains(format, "will be DISABLED") || strings.Contains(format, "Critical write error") {
+		h.givenUp.Store(true)
+	}
+}
+
+// stopToRevive stops a server that has given up streams, if a new one would do better. The caller
+// starts that.
+func (d *Door) stopToRevive() (stopped bool) {
+	now := d.deps.Clock.Now()
+	if !d.health.givenUp.Load() || now.Sub(d.health.revived) < revivePause {
+		return false
+	}
+	probe := filepath.Join(d.deps.Folder, "probe")
+	if errors.Join(os.WriteFile(probe, make([]byte, probeBytes), 0o600), os.Remove(probe)) != nil {
+		return false
+	}
+
+	d.log.Warn("nats: streams can be written again, so the door starts anew; its clients connect again")
+	d.stopServer()
+	d.health.revived = now
+	d.health.givenUp.Store(false)
+	return true
+}
+
+// reviveAlone is for a server outside of a cluster; in one, followCluster does it.
+func (d *Door) reviveAlone() {
+	tick := d.deps.Clock.NewTicker(clusterPoll)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C():
+		case <-d.ctx.Done():
+			return
+		}
+
+		if !d.stopToRevive() {
+			continue
+		}
+		if err := d.startServer(nil); err != nil && d.ctx.Err() == nil {
+			d.fail(err)
+			return
+		}
+	}
+}

@@ -1,0 +1,56 @@
+package consul_test
+
+import (
+	"context"
+	"net"
+	"testing"
+
+	consul "github.com/hashicorp/consul/api"
+	"github.com/stretchr/testify/require"
+
+	"nekoq/client"
+	access "nekoq/services/access/api"
+)
+
+func TestRightsOnAPrefixAreEnough(t *testing.T) {
+	a := startApp(t)
+	c := clientOn(t, a.ConsulAddr().String(), "")
+	for _, name := range []string{"web", "db"} {
+		require.NoError(t, c.Agent().ServiceRegister(&consul.AgentServiceRegistration{Name: name, Port: 80}))
+	}
+
+	admin, err := client.New(client.Config{Endpoints: []string{"in-process"}, Dialer: func(ctx context.Context, _ string) (net.Conn, error) { return a.Dial(ctx) }})
+	require.NoError(t, err)
+	defer admin.Close()
+	rules := []string{"allow read,write key/app/*", "allow read,write lease", "allow read service/default/web"}
+	_, err = client.Call(t.Context(), admin, &access.SetRole, &access.SetRoleRequest{Role: "app", Rules: rules})
+	require.NoError(t, err)
+	_, err = client.Call(t.Context(), admin, &access.SetUser, &access.SetUserRequest{User: "anonymous", Roles: &[]string{"app"}})
+	require.NoError(t, err)
+	_, err = client.Call(t.Context(), admin, &access.Enable, &access.EnableRequest{Password: "secret"})
+	require.NoError(t, err)
+
+	_, err = c.KV().Put(&consul.KVPair{Key: "app/a", Flags: 4}, nil)
+	require.NoError(t, err)
+	pairs, meta, err := c.KV().List("app/", nil)
+	require.NoError(t, err)
+	require.EqualValues(t, 4, pairs[0].Flags)
+	_, _, err = c.KV().Get("app/a", &consul.QueryOptions{WaitIndex: meta.LastIndex, WaitTime: 1})
+	require.NoError(t, err)
+	_, _, err = c.KV().List("", nil)
+	require.ErrorContains(t, err, "403")
+
+	session, _, err := c.Session().Create(&consul.SessionEntry{TTL: "30s"}, nil)
+	require.NoError(t, err)
+	held, _, err := c.KV().Acquire(&consul.KVPair{Key: "app/lock", Session: session}, nil)
+	require.NoError(t, err)
+	require.True(t, held)
+	_, _, err = c.KV().Acquire(&consul.KVPair{Key: "other/lock", Session: session}, nil)
+	require.ErrorContains(t, err, "403")
+	_, err = c.Session().Destroy(session, nil)
+	require.NoError(t, err)
+
+	services, _, err := c.Catalog().Services(nil)
+	require.NoError(t, err)
+	require.Equal(t, map[string][]string{"web": {}}, services)
+}

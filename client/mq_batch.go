@@ -88,7 +88,11 @@ func (p *publisher) publish(ctx context.Context, r *Publication) (Published, err
 		l.inFlight++
 		p.mu.Unlock()
 		answer, err := p.sendAlone(ctx, *r)
-		p.endRequest(l, &answer)
+
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		l.atomic = answer.Revision != 0
+		p.endRequestLocked(l)
 		return answer, err
 	}
 	b, part := p.joinBatchLocked(l, r.Messages, bytes, deadline)
@@ -96,9 +100,14 @@ func (p *publisher) publish(ctx context.Context, r *Publication) (Published, err
 
 	select {
 	case <-b.done:
+		p.leaveBatch(l, b, part)
 	case <-ctx.Done():
-		return Published{}, p.leaveBatch(b, part, ctx.Err())
+		if sent := p.leaveBatch(l, b, part); sent {
+			return Published{}, errs.New(errs.OutcomeUnknown, "the messages were on their way, and no answer came in time; they may have been stored").Wrap(ctx.Err())
+		}
+		return Published{}, errs.From(ctx.Err())
 	}
+
 	switch {
 	case b.split:
 		return p.sendAlone(ctx, *r)
@@ -156,28 +165,27 @@ func (p *publisher) openBatchLocked(l *lane) {
 	l.gathering = b
 }
 
-// leaveBatch takes out a caller whose context has ended, and gives its error.
-func (p *publisher) leaveBatch(b *publishBatch, part int, cause error) error {
+// leaveBatch takes a caller out, and tells whether its messages were sent. A request counts as under way
+// until its last caller has left, so those who publish again at once share the next one.
+func (p *publisher) leaveBatch(l *lane, b *publishBatch, part int) (sent bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	b.waiting--
 	if b.cancel == nil {
 		b.parts[part].messages = nil
-		return errs.From(cause)
+		return false
 	}
 
 	if b.waiting == 0 {
 		b.cancel()
+		p.endRequestLocked(l)
 	}
-	return errs.New(errs.OutcomeUnknown, "the messages were on their way, and no answer came in time; they may have been stored").Wrap(cause)
+	return true
 }
 
-// endRequest makes room for the batch that has gathered meanwhile. answer is empty after an error.
-func (p *publisher) endRequest(l *lane, answer *Published) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+// endRequestLocked makes room for the batch that has gathered meanwhile.
+func (p *publisher) endRequestLocked(l *lane) {
 	l.inFlight--
-	l.atomic = answer.Revision != 0
 	if l.gathering != nil && l.inFlight < publishesInFlight {
 		p.flushLocked(l)
 	}
@@ -202,19 +210,17 @@ func (p *publisher) flushLocked(l *lane) {
 
 	ctx, cancel := context.WithCancel(p.c.ctx)
 	b.cancel = cancel
+	l.inFlight++
 	if !p.c.spawn(func() { p.sendBatch(ctx, l, b, request) }) {
 		b.err = errClosed
 		close(b.done)
-		return
 	}
-	l.inFlight++
 }
 
 // ownFaults are the refusals that one message, or the size of a batch, may have caused.
 var ownFaults = []errs.Code{errs.InvalidArgument, errs.TooLarge, errs.QuotaExceeded, errs.TooManyRequests}
 
 func (p *publisher) sendBatch(ctx context.Context, l *lane, b *publishBatch, request wire.Request) {
-	defer b.cancel()
 	t := trial{c: p.c, r: request, write: true}
 	answer, err := t.runInSession(ctx)
 	if err == nil {
@@ -227,6 +233,8 @@ func (p *publisher) sendBatch(ctx context.Context, l *lane, b *publishBatch, req
 		b.err, b.split = errs.New(errs.OutcomeUnknown, "the messages were sent, no answer came, and their repetition was refused; they may have been stored").Wrap(err), false
 	}
 
-	p.endRequest(l, &b.answer)
+	p.mu.Lock()
+	l.atomic = b.answer.Revision != 0
+	p.mu.Unlock()
 	close(b.done)
 }

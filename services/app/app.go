@@ -20,6 +20,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"nekoq/configs"
 	"nekoq/services/access"
 	"nekoq/services/app/system"
@@ -130,6 +132,9 @@ type App struct {
 	process    bool           // the process is this node's alone
 	background sync.WaitGroup // ends with ended
 	ended      chan struct{}
+
+	// onScrape has metrics that cost too much for the history, which gathers the others every 10 s.
+	onScrape *prometheus.Registry
 }
 
 // New makes the node from a validated configuration. Nothing is opened yet but

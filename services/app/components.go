@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"nekoq/configs"
 	access "nekoq/services/access/api"
 	"nekoq/services/app/system"
@@ -119,17 +121,22 @@ func (a *App) newTelemetry() (err error) {
 	if err != nil {
 		return err
 	}
-	a.log = a.tele.Log
+	a.log, a.onScrape = a.tele.Log, prometheus.NewRegistry()
 	if a.deps.Logger != nil {
 		a.log = a.deps.Logger
 	}
 	return nil
 }
 
+// gatherAll is what /metrics shows.
+func (a *App) gatherAll() prometheus.Gatherer {
+	return prometheus.Gatherers{a.tele.Registry, a.onScrape}
+}
+
 func (a *App) newHTTP() (err error) {
 	cfg := a.cfg.HTTP
 	a.http, err = httpapi.New(cfg, httpapi.Deps{
-		Log: a.log, AccessLog: a.tele.AccessLog, Auth: a.auth, Identify: a.identifyRequest, Metrics: a.tele.Registry, Gatherer: a.tele.Registry,
+		Log: a.log, AccessLog: a.tele.AccessLog, Auth: a.auth, Identify: a.identifyRequest, Metrics: a.tele.Registry, Gatherer: a.gatherAll(),
 		Tracing: a.tele.Tracing, Version: Version, Door: a.doors.Door("http"), Authorities: a.tls.Bundle,
 		Nodes: nodes{a},
 		Tasks: a.tasks,

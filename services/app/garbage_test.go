@@ -25,3 +25,11 @@ func TestCollectorPace(t *testing.T) {
 	require.Equal(t, mostPercent, cycle(20*time.Millisecond, 1<<20, 64<<20), "busy and next to nothing")
 	require.Equal(t, usualPercent, cycle(time.Millisecond, 16<<20, 1<<10), "two collections in turn, as they are forced at the end of a load")
 }
+
+func TestGapsInTheHeapAreNotCollectedAgainAndAgain(t *testing.T) {
+	const gaps = 3 * slackBytes
+	h := idleHeap{stuck: gaps}
+	require.False(t, h.isWorthReturning(1<<20, gaps+1<<20))
+	require.False(t, h.isWorthReturning(1<<30, 2*gaps), "under load")
+	require.True(t, h.isWorthReturning(1<<30, 2*gaps), "after it")
+}

@@ -24,15 +24,8 @@ const (
 func (a *App) returnMemory() {
 	ticker := a.clock.NewTicker(memoryLook)
 	defer ticker.Stop()
-	sample := []metrics.Sample{
-		{Name: "/gc/heap/allocs:bytes"},
-		{Name: "/memory/classes/heap/objects:bytes"},
-		{Name: "/memory/classes/heap/free:bytes"},
-		{Name: "/memory/classes/heap/unused:bytes"},
-		{Name: "/gc/heap/live:bytes"},
-	}
 
-	var before uint64
+	var idle idleHeap
 	for {
 		select {
 		case <-a.ended:
@@ -40,13 +33,37 @@ func (a *App) returnMemory() {
 		case <-ticker.C():
 		}
 
-		metrics.Read(sample)
-		allocated := sample[0].Value.Uint64()
-		held := sample[1].Value.Uint64() + sample[2].Value.Uint64() + sample[3].Value.Uint64()
-		if live := sample[4].Value.Uint64(); allocated-before < quietBytes && held > live+slackBytes {
+		if idle.isWorthReturning(readHeap()) {
 			runtime.GC() // pools let go of what they hold in the second collection
 			debug.FreeOSMemory()
+			_, idle.stuck = readHeap()
 		}
-		before = allocated
 	}
+}
+
+// idleHeap is what returnMemory knows from its earlier looks, in bytes.
+type idleHeap struct {
+	allocated int64
+	stuck     int64 // gaps between objects that were left the last time: collecting again frees none
+}
+
+func (h *idleHeap) isWorthReturning(allocated, slack int64) bool {
+	quiet := allocated-h.allocated < quietBytes
+	h.allocated, h.stuck = allocated, min(h.stuck, slack)
+	return quiet && slack > h.stuck+slackBytes
+}
+
+// readHeap gives the bytes allocated since the start, and those held beyond what is in use.
+func readHeap() (allocated, slack int64) {
+	sample := []metrics.Sample{
+		{Name: "/gc/heap/allocs:bytes"},
+		{Name: "/memory/classes/heap/objects:bytes"},
+		{Name: "/memory/classes/heap/free:bytes"},
+		{Name: "/memory/classes/heap/unused:bytes"},
+		{Name: "/gc/heap/live:bytes"},
+	}
+	metrics.Read(sample)
+
+	bytes := func(i int) int64 { return int64(sample[i].Value.Uint64()) }
+	return bytes(0), bytes(1) + bytes(2) + bytes(3) - bytes(4)
 }

@@ -168,8 +168,8 @@ func (s *settings) idleQueues(ctx context.Context, neko *nekoqSide) error {
 	}
 	made := time.Since(began)
 
-	pause(ctx, 3*time.Second) // what came with them is written
-	const idle = 10 * time.Second
+	pause(ctx, 10*time.Second) // what came with them is written, and its memory given back
+	const idle = 20 * time.Second
 	cpu := neko.cpu()
 	pause(ctx, idle)
 	used := neko.cpu() - cpu

@@ -116,7 +116,7 @@ func (s *Service) Rules() []console.Rule {
 }
 
 func (s *Service) judgeQueues(ctx context.Context) (all []console.Notice) {
-	s.eachGroup(ctx, func(g table.NamedGroup, queue table.Queue, count table.Count) {
+	s.eachFilledGroup(ctx, func(g table.NamedGroup, queue table.Queue, count table.Count) {
 		share := 0.0
 		if queue.MaxMessages > 0 {
 			share = float64(count.Messages+count.Delayed) / float64(queue.MaxMessages)
@@ -141,7 +141,7 @@ func (s *Service) judgeQueues(ctx context.Context) (all []console.Notice) {
 }
 
 func (s *Service) judgeDead(ctx context.Context) (all []console.Notice) {
-	s.eachGroup(ctx, func(g table.NamedGroup, _ table.Queue, count table.Count) {
+	s.eachFilledGroup(ctx, func(g table.NamedGroup, _ table.Queue, count table.Count) {
 		if count.Dead > 0 {
 			all = append(all, console.Notice{
 				Code: "dead_letters", Severity: console.Warn, Subject: "queue " + g.Queue, Link: "/portal/messages/queues/" + g.Queue + "?show=dead",
@@ -152,16 +152,17 @@ func (s *Service) judgeDead(ctx context.Context) (all []console.Notice) {
 	return all
 }
 
-func (s *Service) eachGroup(ctx context.Context, fn func(g table.NamedGroup, queue table.Queue, count table.Count)) {
+func (s *Service) eachFilledGroup(ctx context.Context, fn func(g table.NamedGroup, queue table.Queue, count table.Count)) {
 	view, err := s.view(ctx, true)
 	if err != nil {
 		return
 	}
 	defer view.Release()
 	topology := table.ReadTopology(view)
-	topology.AscendGroups(func(g table.NamedGroup) bool {
-		queue, _ := topology.GetQueue(g.Queue)
-		fn(g, queue, table.ReadCount(view, g.Number))
-		return true
-	})
+	for _, number := range table.ListFilledGroups(view) {
+		if g, ok := topology.GetGroupByNumber(number); ok {
+			queue, _ := topology.GetQueue(g.Queue)
+			fn(g, queue, table.ReadCount(view, number))
+		}
+	}
 }

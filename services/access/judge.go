@@ -76,7 +76,7 @@ func (s *Service) See(p auth.Principal, demand auth.Demand) []auth.Names {
 	if err != nil {
 		return nil
 	}
-	q := s.questionOf(&p, demand.Action, demand.Resource)
+	q := s.questionOf(rights, &p, demand.Action, demand.Resource)
 	return policy.Back(demand.Resource, rights.Within(&q))
 }
 
@@ -118,16 +118,23 @@ func (s *Service) UseDoorNames(door string, rename func(auth.Resource) auth.Reso
 }
 
 // questionOf puts what a door asks into the words of rules.
-func (s *Service) questionOf(p *auth.Principal, a auth.Action, r auth.Resource) accesstable.Question {
+func (s *Service) questionOf(rights *accesstable.Rights, p *auth.Principal, a auth.Action, r auth.Resource) accesstable.Question {
 	if rename := s.doorNames[p.Door]; rename != nil {
 		r = rename(r)
 	}
-	if owner := s.owners[[2]string{r.Service, r.Kind}]; owner != nil && r.Name != "" {
-		if of, known := owner(r.Name); known {
+	for _, owner := range s.owners {
+		if owner.kind != r.Kind || owner.service != r.Service || r.Name == "" {
+			continue
+		}
+		if of, known := owner.find(r.Name); known {
 			r = of
 		}
 	}
-	q := accesstable.Question{Action: a, Door: p.Door, From: policy.AddressOf(p.Addr)}
+
+	q := accesstable.Question{Action: a, Door: p.Door}
+	if rights.HasConditions() {
+		q.From = policy.AddressOf(p.Addr)
+	}
 	q.Kind, q.Names = policy.Of(r)
 	if s.areas != nil && policy.HasAreas(q.Kind) {
 		q.Areas = s.areas()
@@ -146,7 +153,7 @@ func (s *Service) judge(d *accesstable.Directory, p *auth.Principal, a auth.Acti
 	if err := s.checkAge(r.Service); err != nil {
 		return err
 	}
-	q := s.questionOf(p, a, r)
+	q := s.questionOf(rights, p, a, r)
 	if rights.Allows(&q) {
 		return nil
 	}

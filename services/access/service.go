@@ -85,10 +85,10 @@ type Service struct {
 	noted     notedPointer
 	insists   atomic.Bool // see Insist
 
-	seal   Sealer       // nil: there is no cluster key, so nothing can be kept sealed
-	areas  func() Areas // nil: rules count for the areas alone that they name
-	people People       // nil: nobody logs in elsewhere
-	owners map[[2]string]func(name string) (auth.Resource, bool)
+	seal   Sealer                    // nil: there is no cluster key, so nothing can be kept sealed
+	areas  func() Areas              // nil: rules count for the areas alone that they name
+	people People                    // nil: nobody logs in elsewhere
+	owners []ownerOf                 // few, and asked for each request: a map would cost more
 	heard  atomic.Int64              // when a leader was known last, in Unix nanoseconds
 	watch  func(ctx context.Context) // looks for a recovery in the data folder, nil for none
 
@@ -121,10 +121,12 @@ func (s *Service) UseAreas(present func() Areas) { s.areas = present }
 // UseOwner has what is known by a number judged by what it belongs to, such as a run by its job,
 // whatever area its caller names. owner answers false for a number that this node doesn't know.
 func (s *Service) UseOwner(service, kind string, owner func(name string) (auth.Resource, bool)) {
-	if s.owners == nil {
-		s.owners = map[[2]string]func(string) (auth.Resource, bool){}
-	}
-	s.owners[[2]string{service, kind}] = owner
+	s.owners = append(s.owners, ownerOf{service, kind, owner})
+}
+
+type ownerOf struct {
+	service, kind string
+	find          func(name string) (auth.Resource, bool)
 }
 
 // UsePeople lets people log in at a provider elsewhere.

@@ -241,6 +241,19 @@ func ReadCount(v *state.View, group uint64) Count {
 	return count
 }
 
+// ListFilledGroups gives the numbers of the groups that have messages or dead letters.
+func ListFilledGroups(r state.Reader) (groups []uint64) {
+	var c Count
+	numbers := c.numbers()
+	r.Scan(Counts, nil, nil, func(key, row []byte) bool {
+		if record.DecodeUints("the count of a group", row, numbers...) == nil && c.Messages+c.Delayed+c.Dead > 0 {
+			groups = append(groups, readGroup(key))
+		}
+		return true
+	})
+	return groups
+}
+
 func readCount(r state.Reader, group uint64) (c Count) {
 	row, ok := r.Get(Counts, groupPrefix(group))
 	if !ok {

@@ -235,3 +235,8 @@ func (p *Permission) rules() []policy.Rule {
 	}
 	return []policy.Rule{policy.Allow(words, "key", names)}
 }
+
+// HasConditions tells whether the door or the address of a question can matter.
+func (r *Rights) HasConditions() bool {
+	return !r.Root && (r.rules.plain().HasConditions() || r.limit != nil && r.limit.plain().HasConditions())
+}

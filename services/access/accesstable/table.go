@@ -329,10 +329,7 @@ func CheckUnchanged(tx *state.Tx, condition []byte) error {
 		return err
 	}
 
-	m, err := ReadMeta(tx)
-	if err != nil {
-		return err
-	}
+	m := &tx.Index(IndexName).(*index).meta // each write asks, so the row is not read anew
 	if holds := m.Enabled && m.Revision == want || !m.Enabled && want == off; !holds {
 		return errs.New(errs.Conflict, "users, roles or permissions have changed while the request was under way").
 			With(errs.Detail{Field: changedField, Value: strconv.FormatUint(want, 10), Limit: strconv.FormatUint(m.Revision, 10)})

@@ -222,3 +222,6 @@ func (s *spans) of(a auth.Action, kind string) []Span {
 func (s *spans) allow(a auth.Action, kind string, names Span) bool {
 	return covers(s.of(a, kind), names)
 }
+
+// HasConditions tells whether a rule names doors or networks.
+func (s *Set) HasConditions() bool { return len(s.conditional) > 0 }

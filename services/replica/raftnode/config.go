@@ -47,7 +47,7 @@ func DefaultConfig() Config {
 		HeartbeatTimeout:   450 * time.Millisecond,
 		ElectionTimeout:    450 * time.Millisecond,
 		LeaderLease:        400 * time.Millisecond,
-		CommitTimeout:      100 * time.Millisecond,
+		CommitTimeout:      200 * time.Millisecond,
 		MaxAppendEntries:   128,
 		MaxAppendBytes:     4 << 20,
 		MaxInflight:        4,

@@ -93,7 +93,7 @@ func TestSessionsEnd(t *testing.T) {
 	f.apply(at(OpenSession(0), 10)) // 1
 	f.apply(at(OpenSession(0), 10)) // 2
 	f.apply(at(OpenSession(0), 10)) // 3
-	f.flush()                      // rows in the file
+	f.flush()                       // rows in the file
 	f.apply(at(with(put("a", "1"), 2, 1, 1), 20))
 	revision := f.hash().Revision
 	r := f.apply(at(ExpireSessions(time.Unix(15, 0)), 30), with(put("a", "2"), 1, 1, 1),

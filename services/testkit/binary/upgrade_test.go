@@ -26,9 +26,7 @@ const keptSince = "services/testkit/binary/testdata/formats-kept"
 func TestRollingUpgrade(t *testing.T) {
 	root := git(t, ".", "rev-parse", "--show-toplevel")
 	first := git(t, root, "log", "--diff-filter=A", "--format=%H", "--", keptSince)
-	if first == "" {
-		t.Skipf("NOTHING WAS TESTED: no commit has added %s yet, so no format must be read by later programs", keptSince)
-	}
+	require.NotEmpty(t, first, "no commit has added %s: the test needs the repository with its history", keptSince)
 	commits := strings.Fields(first)
 	old := buildCommit(t, root, commits[len(commits)-1])
 

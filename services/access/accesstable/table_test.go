@@ -263,6 +263,7 @@ func TestFormats(t *testing.T) {
 		sample(KindUserSessionsEnd, &Name{"bob"}),
 		sample(KindRecover, &Recovery{Node: "n1", Token: "t9", Hash: []byte("h"), Need: 2}),
 		sample(KindRecover, &Recovery{Node: "n2", Token: "t9", Hash: []byte("h"), Need: 2}),
+		sample(KindGroupSet, &GroupSettings{Group: Group{Name: "team"}}),
 		sample(KindGroupSet, &GroupSettings{
 			Group:   Group{Name: "team", Members: []string{"bob", Root}, Roles: []string{"shop"}, Description: "the team"},
 			Changes: SetMembers | SetRoles | SetDescription, Add: []string{"service/orders"}, Remove: []string{Root},

@@ -31,7 +31,7 @@ func newCtl(t *testing.T, n *app.App) *ctl {
 
 func (c *ctl) command(ctx context.Context, input string, args ...string) (*exec.Cmd, *bytes.Buffer) {
 	cmd := exec.CommandContext(ctx, c.bin, append([]string{"--endpoints", c.addr}, args...)...)
-	cmd.Env = append(os.Environ(), "ETCDCTL_API=3")
+	cmd.Env = append(os.Environ(), "ETCDCTL_API=3", "ETCDCTL_DIAL_TIMEOUT=30s")
 	cmd.Stdin = strings.NewReader(input)
 	out := &bytes.Buffer{}
 	cmd.Stdout, cmd.Stderr = out, out

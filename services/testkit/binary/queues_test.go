@@ -127,6 +127,8 @@ func (q *queues) jetStream(n *process.Nekoq, domain string) jetstream.JetStream 
 
 	// The port opens a moment before the queues are served behind it.
 	require.NoError(q.t, process.Until(q.t.Context(), time.Minute, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // without a leader JetStream does not answer
+		defer cancel()
 		_, err := js.AccountInfo(ctx)
 		return err
 	}))

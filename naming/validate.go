@@ -96,20 +96,17 @@ func (c *completer) completePlace(at string, in *api.InstanceSpec) error {
 	if len(in.Addresses) > api.MaxAddresses {
 		return errs.Invalid(at+"addresses", len(in.Addresses), "up to 8 addresses")
 	}
-	in.Addresses = slices.Clone(in.Addresses)
 	if len(in.Addresses) == 0 {
 		in.Addresses = []string{c.caller}
 	}
-	for i, a := range in.Addresses {
-		switch a {
-		case "", "*", "0.0.0.0", "::", "[::]":
-			in.Addresses[i] = c.caller
-			continue
+	for i, given := range in.Addresses {
+		address, ok := c.normalizeAddress(given)
+		if !ok {
+			return errs.Invalid(at+"addresses", given, "an IPv4 or IPv6 address or a host name, without a port")
 		}
-		if ip, err := netip.ParseAddr(strings.Trim(a, "[]")); err == nil {
-			in.Addresses[i] = ip.String()
-		} else if !isHost(a) {
-			return errs.Invalid(at+"addresses", a, "an IPv4 or IPv6 address or a host name, without a port")
+		if address != given {
+			in.Addresses = slices.Clone(in.Addresses) // the caller keeps its own
+			in.Addresses[i] = address
 		}
 	}
 
@@ -138,6 +135,24 @@ func (c *completer) completePlace(at string, in *api.InstanceSpec) error {
 		in.ID = net.JoinHostPort(in.Addresses[0], itoa(in.Port))
 	}
 	return checkID(at+"id", in.ID)
+}
+
+// normalizeAddress gives the one way to write an address. Those that mean "any" are the caller's.
+func (c *completer) normalizeAddress(given string) (address string, ok bool) {
+	switch given {
+	case "", "*", "0.0.0.0", "::", "[::]":
+		return c.caller, true
+	}
+
+	bare := strings.Trim(given, "[]")
+	switch ip, err := netip.ParseAddr(bare); {
+	case err != nil:
+		return given, isHost(given)
+	case ip.Is4():
+		return bare, true
+	default:
+		return ip.String(), true
+	}
 }
 
 func isHost(name string) bool {

@@ -27,6 +27,7 @@ func (r *RegisterRequest) Decode(b []byte) error {
 // Fields are the members that travel.
 func (r *RegisterRequest) Fields(c *record.Codec) {
 	c.String(&r.Client)
+	c.ShareStrings()
 	record.List(c, &r.Instances, record.Struct)
 	record.Int(c, (*int64)(&r.UnhealthyAfter))
 	record.Int(c, (*int64)(&r.RemoveAfter))
@@ -52,7 +53,7 @@ func specFields(c *record.Codec, r *InstanceSpec) {
 	record.List(c, &r.Tags, (*record.Codec).String)
 	c.String(&r.Version)
 	c.String(&r.Zone)
-	record.Map(c, &r.Metadata, (*record.Codec).String)
+	c.StringMap(&r.Metadata)
 	c.String(&r.Data)
 	c.Bool(&r.Disabled)
 	c.Bool(&r.Persistent)
@@ -81,6 +82,7 @@ func (r *Registered) Decode(b []byte) error { return operation.DecodeFields(b, r
 
 // Fields are the members that travel.
 func (r *Registered) Fields(c *record.Codec) {
+	c.ShareStrings()
 	record.List(c, &r.Instances, func(c *record.Codec, x *RegisteredInstance) {
 		c.String(&x.Service)
 		c.String(&x.Area)

@@ -67,5 +67,5 @@ func assignmentFields(c *record.Codec, a *Assignment) {
 	record.Int(c, &a.Shard)
 	record.Int(c, &a.Shards)
 	record.Int(c, &a.Timeout)
-	record.Map(c, &a.Params, (*record.Codec).String)
+	c.StringMap(&a.Params)
 }

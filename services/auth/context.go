@@ -10,7 +10,20 @@ var ContextKey any = principalKey{}
 
 // NewContext and FromContext carry the principal from the door to the service.
 func NewContext(ctx context.Context, p Principal) context.Context {
-	return context.WithValue(ctx, ContextKey, &p)
+	return &principalContext{ctx, p}
+}
+
+// principalContext is context.WithValue in one allocation, which every write has.
+type principalContext struct {
+	context.Context
+	principal Principal
+}
+
+func (c *principalContext) Value(key any) any {
+	if _, ours := key.(principalKey); ours {
+		return &c.principal
+	}
+	return c.Context.Value(key)
 }
 
 // FromContext gives the principal, or one named "anonymous" of door "internal".

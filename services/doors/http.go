@@ -156,6 +156,9 @@ type httpConn struct {
 	hijacked bool  // it became another protocol, such as WebSocket
 	memory   link.Loan
 	writeBy  time.Time // the deadline that the handler has set for its writes
+
+	// net/http sets seven read deadlines for a request, and reads under two of them.
+	readBy, armedReadBy time.Time // as it was asked for, and as Conn has it
 }
 
 const (
@@ -169,6 +172,11 @@ func (c *httpConn) Read(b []byte) (int, error) {
 	if !c.state.CompareAndSwap(connIdle, connReading) {
 		return 0, net.ErrClosed
 	}
+
+	c.mu.Lock()
+	_ = c.armReadDeadline() // it fails on a closed connection, and so does the read
+	c.mu.Unlock()
+
 	n, err := c.Conn.Read(b)
 	next := int32(connIdle)
 	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -179,6 +187,33 @@ func (c *httpConn) Read(b []byte) (int, error) {
 	}
 	c.state.Store(next)
 	return n, err
+}
+
+// SetReadDeadline moves the timer of the connection only for a Read that is under way. The next
+// one does so itself.
+func (c *httpConn) SetReadDeadline(t time.Time) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	c.readBy = t
+	if c.state.Load() != connReading {
+		return nil
+	}
+	return c.armReadDeadline()
+}
+
+// SetDeadline sets both deadlines.
+func (c *httpConn) SetDeadline(t time.Time) error {
+	return errors.Join(c.SetReadDeadline(t), c.Conn.SetWriteDeadline(t))
+}
+
+// armReadDeadline is called with the mutex held.
+func (c *httpConn) armReadDeadline() error {
+	if c.armedReadBy.Equal(c.readBy) {
+		return nil
+	}
+	c.armedReadBy = c.readBy
+	return c.Conn.SetReadDeadline(c.readBy)
 }
 
 // isCrowded counts what came, and tells whether the door has no memory for it.

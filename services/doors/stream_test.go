@@ -28,6 +28,9 @@ func TestStreamsShareMemory(t *testing.T) {
 	srv.EnableHTTP2 = true
 	srv.StartTLS()
 	defer srv.Close()
+
+	// With its usual buffer the client would take the whole of an answer that nobody reads.
+	srv.Client().Transport.(*http.Transport).HTTP2 = &http.HTTP2Config{MaxReceiveBufferPerStream: 64 << 10}
 	put := func(size int) int {
 		res, err := srv.Client().Post(srv.URL, "text/plain", strings.NewReader(strings.Repeat("x", size)))
 		if err != nil {

@@ -1,7 +1,9 @@
 package httpapi
 
 import (
+	"bytes"
 	"encoding"
+	"encoding/json"
 	"io"
 	"mime"
 	"net/http"
@@ -38,6 +40,7 @@ type param struct {
 	path     bool
 	required bool
 	resumes  bool // says where a stream goes on: Last-Event-ID is stronger
+	anyText  bool // a string whose schema has no rules
 	index    []int
 	schema   *huma.Schema
 }
@@ -118,6 +121,10 @@ func (b *binding) addParam(registry huma.Registry, f reflect.StructField, name s
 		plain.Nullable = false // a parameter that is there has a value
 		p.schema = &plain
 	}
+	rules, _ := json.Marshal(p.schema)
+	none, _ := json.Marshal(&huma.Schema{Type: huma.TypeString, Description: p.schema.Description})
+	p.anyText = f.Type == reflect.TypeFor[string]() && bytes.Equal(rules, none)
+
 	in := "query"
 	if inPath {
 		in = "path"
@@ -244,6 +251,10 @@ func (b *binding) setParam(c *gin.Context, p *param, into reflect.Value, text st
 		at = "path."
 	}
 	field := into.FieldByIndex(p.index)
+	if p.anyText && utf8.ValidString(text) {
+		field.SetString(text)
+		return nil
+	}
 	if field.Kind() == reflect.Slice && field.Type().Elem().Kind() == reflect.String {
 		for _, v := range c.QueryArray(p.name) {
 			field.Set(reflect.Append(field, reflect.ValueOf(v).Convert(field.Type().Elem())))

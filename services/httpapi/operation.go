@@ -321,7 +321,7 @@ type keptJSON interface{ KeptJSON() []byte }
 // WriteJSON answers with v, and tells when it cannot be encoded.
 func WriteJSON(c *gin.Context, status int, v any) {
 	if k, ok := v.(keptJSON); ok && k.KeptJSON() != nil {
-		c.Data(status, "application/json", k.KeptJSON())
+		writeEncodedJSON(c, status, k.KeptJSON())
 		return
 	}
 	body, err := marshalJSON(v)
@@ -329,7 +329,19 @@ func WriteJSON(c *gin.Context, status int, v any) {
 		Fail(c, errs.New(errs.Internal, "internal error").Wrap(err))
 		return
 	}
-	c.Data(status, "application/json", body)
+	writeEncodedJSON(c, status, body)
+}
+
+// jsonTypeHeader is the Content-Type of all answers, which share it.
+var jsonTypeHeader = []string{jsonType}
+
+func writeEncodedJSON(c *gin.Context, status int, body []byte) {
+	header := c.Writer.Header()
+	header["Content-Type"] = jsonTypeHeader
+	header["Content-Length"] = []string{strconv.Itoa(len(body))}
+
+	c.Status(status)
+	_, _ = c.Writer.Write(body) // it fails when the client has left
 }
 
 // serveStream answers with events, or as a long poll with the next message.

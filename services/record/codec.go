@@ -50,6 +50,15 @@ type Codec struct {
 	writing bool
 	out     []byte
 	in      Reader
+	shared  string // the record as text, after ShareStrings
+}
+
+// ShareStrings makes the strings that are read from here on parts of one copy of the record. That
+// is for messages with many short strings: one that is kept keeps the whole copy.
+func (c *Codec) ShareStrings() {
+	if !c.writing {
+		c.shared = string(c.in.b)
+	}
 }
 
 // Writing tells the direction. Fields needs it only where what is stored is not the field
@@ -152,8 +161,16 @@ func String[T ~string](c *Codec, v *T) {
 	if c.writing {
 		c.out = AppendBytes(c.out, *v)
 	} else {
-		*v = T(c.in.Bytes())
+		*v = T(c.readString())
 	}
+}
+
+func (c *Codec) readString() string {
+	b := c.in.Bytes()
+	if c.shared == "" {
+		return string(b)
+	}
+	return c.shared[c.in.at-len(b) : c.in.at]
 }
 
 // Struct is a struct within another. It is also what List and Optional take for one.
@@ -209,6 +226,37 @@ func Map[V any](c *Codec, v *map[string]V, value func(c *Codec, v *V)) {
 		if !c.writing {
 			(*v)[k] = x
 		}
+	}
+}
+
+// StringMap is Map for values of text. It allocates nothing but the map.
+func (c *Codec) StringMap(v *map[string]string) {
+	keys := make([]string, 0, 16)
+	if c.writing {
+		keys = SortedKeys(keys, *v)
+		c.out = binary.AppendUvarint(c.out, uint64(len(keys)))
+		for _, k := range keys {
+			c.out = AppendBytes(c.out, k)
+		}
+		for _, k := range keys {
+			c.out = AppendBytes(c.out, (*v)[k])
+		}
+		return
+	}
+
+	for i, n := 0, c.in.Count(); i < n && !c.in.Failed(); i++ {
+		keys = append(keys, c.readString())
+		if i > 0 && keys[i] <= keys[i-1] {
+			c.Fail("the keys of a map are out of order")
+		}
+	}
+
+	*v = nil
+	if len(keys) > 0 {
+		*v = make(map[string]string, len(keys))
+	}
+	for _, k := range keys {
+		(*v)[k] = c.readString()
 	}
 }
 

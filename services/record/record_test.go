@@ -3,6 +3,7 @@ package record_test
 import (
 	"bytes"
 	"errors"
+	"maps"
 	"strings"
 	"testing"
 
@@ -118,4 +119,37 @@ func TestReader(t *testing.T) {
 	if err := r.Err("a row"); err == nil || !strings.Contains(err.Error(), "a row cannot be read: it has flags") {
 		t.Fatalf("the first failure does not stick: %v", err)
 	}
+}
+
+type anyMap map[string]string
+
+func (m *anyMap) Fields(c *record.Codec) {
+	record.Map(c, (*map[string]string)(m), (*record.Codec).String)
+}
+
+type sharedMap map[string]string
+
+func (m *sharedMap) Fields(c *record.Codec) {
+	c.ShareStrings()
+	c.StringMap((*map[string]string)(m))
+}
+
+// StringMap writes, reads and refuses what Map does, and shared strings outlive their record.
+func TestStringMapIsMap(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		text := rapid.StringN(0, 3, 20)
+		in := rapid.MapOfN(text, text, 0, 20).Draw(t, "map")
+		b := record.Encode((*sharedMap)(&in))
+		if want := record.Encode((*anyMap)(&in)); !bytes.Equal(b, want) {
+			t.Fatalf("wrote %x, want %x", b, want)
+		}
+
+		b[rapid.IntRange(0, len(b)-1).Draw(t, "place")] ^= rapid.Byte().Draw(t, "damage")
+		want, wantErr := record.Decode[anyMap](b)
+		got, err := record.Decode[sharedMap](b)
+		clear(b)
+		if !maps.Equal(got, want) || (err == nil) != (wantErr == nil) {
+			t.Fatalf("read %q, %v; want %q, %v", got, err, want, wantErr)
+		}
+	})
 }

@@ -86,9 +86,12 @@ type Faults struct {
 
 // Machine is the state machine.
 type Machine struct {
+	// Every request reads these two, so they share no cache line with what every batch writes.
+	reg     *Registry
+	current atomic.Pointer[[]any] // frozen indexes; only those of Registry.Current are kept up to date
+
 	opts Options
 	cfg  Config
-	reg  *Registry
 	log  *slog.Logger
 
 	commitMu sync.Mutex // held while the file is written or replaced
@@ -123,7 +126,6 @@ type Machine struct {
 	gversion uint32
 	gindexes []any
 	gen      atomic.Pointer[generation]
-	current  atomic.Pointer[[]any] // frozen indexes; only those of Registry.Current are kept up to date
 
 	applied   atomic.Pointer[position]
 	behind    atomic.Bool // the newest generation is older than applied; set and cleared under mu

@@ -151,7 +151,7 @@ func (b *Binding) Fields(c *record.Codec) {
 	c.String(&b.Topic)
 	c.String(&b.Queue)
 	c.String(&b.Pattern)
-	record.Map(c, &b.Headers, (*record.Codec).String)
+	c.StringMap(&b.Headers)
 	c.Bool(&b.AnyHeader)
 	b.Stamp.fields(c)
 }
@@ -171,7 +171,7 @@ type headerMatch struct {
 }
 
 func (m *headerMatch) Fields(c *record.Codec) {
-	record.Map(c, &m.headers, (*record.Codec).String)
+	c.StringMap(&m.headers)
 	c.Bool(&m.any)
 }
 

@@ -125,12 +125,11 @@ func (w *writer) chunk() []byte {
 	return append(binary.AppendUvarint(b, w.count), w.body...)
 }
 
-// Cursor is how far a copy has got.
+// Cursor is how far a copy has got. A set is copied from its last entry to its first: entries move
+// only to the front, so none is missed when others are removed meanwhile.
 type Cursor struct {
 	set  int
-	id   string
-	kind kind
-	in   bool // id was sent
+	left int // entries of the set; 0: it is not begun
 }
 
 // Copy gives the next part of the whole table, in a chunk of about limit bytes; nil at the end.
@@ -149,29 +148,21 @@ func (r *Registry) copy(c *Cursor, limit int, wanted func(s *set, e *entry) bool
 	for ; c.set < len(r.sets); c.set++ {
 		s := r.sets[c.set]
 		if s == nil {
-			c.in = false
+			c.left = 0
 			continue
 		}
 
-		i := 0
-		if c.in {
-			found := false
-			if i, found = s.seek(c.id, c.kind); found {
-				i++
-			}
+		if c.left == 0 || c.left > len(s.entries) {
+			c.left = len(s.entries)
 		}
-
-		for ; i < len(s.entries); i++ {
+		for ; c.left > 0; c.left-- {
 			if w.size() >= limit {
 				return w.chunk()
 			}
-			e := &s.entries[i]
-			if wanted(s, e) {
+			if e := &s.entries[c.left-1]; wanted(s, e) {
 				w.add(s, e)
 			}
-			c.id, c.kind, c.in = e.id(), e.kind, true
 		}
-		c.in = false
 	}
 	return w.chunk()
 }
@@ -179,39 +170,52 @@ func (r *Registry) copy(c *Cursor, limit int, wanted func(s *set, e *entry) bool
 // told is a chunk while it is read.
 type told struct {
 	record.Reader
+	whole                 string // a copy of the chunk, which the texts are parts of: clone what stays
 	nodes, clients, heads []string
 	runs                  []uint64
 	sets                  [][2]string // area, name
 }
 
+func (t *told) text() string {
+	size := len(t.Bytes())
+	end := len(t.whole) - t.Len()
+	return t.whole[end-size : end]
+}
+
 func (t *told) texts() []string {
 	out := make([]string, t.Count())
 	for i := range out {
-		out[i] = string(t.Bytes())
+		out[i] = t.text()
 	}
 	return out
 }
 
 // readTold reads and checks what stands before the entries.
 func readTold(chunk []byte) (*told, error) {
-	t := &told{Reader: record.NewReader(chunk)}
+	t := &told{Reader: record.NewReader(chunk), whole: string(chunk)}
 	if v := t.Byte(); v != chunkVersion {
 		return nil, errs.New(errs.ProtocolViolation, "a chunk of version %d; this node reads %d", v, chunkVersion)
 	}
+
 	t.nodes = t.texts()
+	for i, node := range t.nodes {
+		t.nodes[i] = strings.Clone(node)
+	}
 	t.runs = make([]uint64, t.CountOf(8))
 	for i := range t.runs {
 		if b := t.Take(8); b != nil {
 			t.runs[i] = binary.BigEndian.Uint64(b)
 		}
 	}
+
 	t.sets = make([][2]string, t.CountOf(2))
 	for i := range t.sets {
-		t.sets[i] = [2]string{string(t.Bytes()), string(t.Bytes())}
+		t.sets[i] = [2]string{t.text(), t.text()}
 		if t.sets[i][0] == "" || len(t.sets[i][0]) > api.MaxName || api.CheckService("service", t.sets[i][1]) != nil {
 			t.Fail("the name of a service is not valid")
 		}
 	}
+
 	t.clients = t.texts()
 	t.heads = t.texts()
 	for _, text := range t.heads {
@@ -225,8 +229,7 @@ func readTold(chunk []byte) (*told, error) {
 // heardEntry is an entry as it travels.
 type heardEntry struct {
 	set, run, home, client, head uint64
-	entry                        entry
-	rec                          []byte
+	entry                        entry // its record is a part of the chunk
 }
 
 func (t *told) entry(latest uint64) (x heardEntry) {
@@ -253,8 +256,8 @@ func (t *told) entry(latest uint64) (x heardEntry) {
 		}
 		x.head = t.index(len(t.heads))
 	}
-	x.rec = t.Bytes()
-	if x.entry.clock > latest || claim > math.MaxUint32 || turn > math.MaxUint32 || !t.isRecord(&x) {
+	x.entry.rec = t.text()
+	if x.entry.clock > latest || claim > math.MaxUint32 || turn > math.MaxUint32 || !isRecord(&x.entry) {
 		t.Fail("an instance is not valid")
 	}
 	return x
@@ -269,13 +272,13 @@ func (t *told) index(count int) uint64 {
 	return i
 }
 
-// isRecord checks the length of the id and, of a living instance, the rest against its head.
-func (t *told) isRecord(x *heardEntry) bool {
+// isRecord checks the length of the id and, of results, the rest.
+func isRecord(x *entry) bool {
 	if len(x.rec) < 1+1 || len(x.rec) < 1+int(x.rec[0]) || x.rec[0] == 0 {
 		return false
 	}
-	if x.entry.kind == results {
-		_, ok := readResults(string(x.rec))
+	if x.kind == results {
+		_, ok := readResults(x.rec)
 		return ok
 	}
 	return true
@@ -303,7 +306,7 @@ func (r *Registry) Merge(chunk []byte, from string, isCopy bool, seen func(key u
 		return 0, err
 	}
 
-	r.mu.Lock()
+	r.lock()
 	defer r.mu.Unlock()
 	m := merger{r: r, t: t, sets: make([]*set, len(t.sets)), heads: make([]uint32, len(t.heads)), from: source{node: r.nodes.number(from), copy: isCopy}}
 	for i := range entries {
@@ -312,7 +315,7 @@ func (r *Registry) Merge(chunk []byte, from string, isCopy bool, seen func(key u
 			taken++
 		}
 		if seen != nil {
-			seen(m.sets[x.set].keyHash(string(x.rec[1:1+int(x.rec[0])]), x.entry.kind))
+			seen(m.sets[x.set].keyHash(x.entry.id(), x.entry.kind))
 		}
 	}
 	for _, head := range m.heads {
@@ -342,12 +345,12 @@ func (m *merger) take(x *heardEntry) bool {
 
 	e := x.entry
 	e.maker, e.home = r.runs.number(m.t.runs[x.run]), r.nodes.number(m.t.nodes[x.home])
-	i, found := s.seek(string(x.rec[1:1+int(x.rec[0])]), e.kind)
+	i, found := s.seek(e.id(), e.kind)
 	if found && r.compare(&e, &s.entries[i]) <= 0 {
 		return false
 	}
 
-	e.rec = string(x.rec)
+	e.rec = strings.Clone(e.rec)
 	if e.dead || e.kind == results {
 		r.put(s, i, found, e, m.from)
 		return true
@@ -361,7 +364,7 @@ func (m *merger) take(x *heardEntry) bool {
 	e.part = head
 	e.slot = m.session(x, s, i, found)
 	if found && !s.entries[i].dead {
-		r.oust(&s.entries[i], m.client(x))
+		r.oust(&s.entries[i], r.sessions.list[e.slot].client)
 	}
 	r.put(s, i, found, e, m.from)
 	return true
@@ -382,5 +385,5 @@ func (m *merger) session(x *heardEntry, s *set, i int, found bool) uint32 {
 			return slot
 		}
 	}
-	return m.r.open(strings.Clone(client))
+	return m.r.open(client)
 }

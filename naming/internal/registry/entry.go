@@ -85,25 +85,6 @@ func (r *Registry) compare(a, b *entry) int {
 	return cmp.Compare(a.turn, b.turn)
 }
 
-// seek gives where an instance stands or would stand.
-func (s *set) seek(id string, k kind) (int, bool) {
-	low, high := 0, len(s.entries)
-
-	// The last one is asked first, since copies come in the order of ids.
-	for i := high - 1; low < high; i = (low + high) / 2 {
-		e := &s.entries[i]
-		switch order := cmp.Or(strings.Compare(e.id(), id), cmp.Compare(e.kind, k)); {
-		case order == 0:
-			return i, true
-		case order < 0:
-			low = i + 1
-		default:
-			high = i
-		}
-	}
-	return low, false
-}
-
 // keyHash names an instance over nodes.
 func (s *set) keyHash(id string, k kind) uint64 {
 	return mix(s.hash+uint64(k), xxhash.Sum64String(id))

@@ -69,7 +69,7 @@ func TestOrderOfDeliveryDoesNotMatter(t *testing.T) {
 				r.Deregister("default", "web", id)
 			case 4:
 				now += time.Duration(rapid.IntRange(1, 40).Draw(rt, "seconds")) * time.Second
-				r.now = 0 // it was not the node that stood still
+				r.sweptAt = 0 // it was not the node that stood still
 				r.Sweep(alone)
 			case 5:
 				r.SetResult("default", "web", id, Result{Check: "c", Status: Status(rapid.IntRange(0, 2).Draw(rt, "status")), Since: time.UnixMilli(1)}, Critical)
@@ -222,4 +222,53 @@ func FuzzMerge(f *testing.F) {
 			}
 		}
 	})
+}
+
+// Entries move when ended ones are forgotten. A copy that is under way and the changes that wait
+// for a peer still find all of them, and lists are in the order of ids.
+func TestEntriesThatMoveAreFound(t *testing.T) {
+	var now time.Duration
+	a, byCopy, byChanges := at(0, &now), at(1, &now), at(2, &now)
+	for i := range 300 {
+		id := fmt.Sprintf("%03d", i*7%300)
+		a.Register("p", []Registering{{Area: "default", Service: "web", Spec: &api.InstanceSpec{ID: id}}})
+		if i%3 == 0 {
+			a.Deregister("default", "web", id)
+		}
+	}
+	merge := func(to *Registry, chunk []byte) {
+		_, err := to.Merge(chunk, "n0", false, nil)
+		require.NoError(t, err)
+	}
+
+	var cursor Cursor
+	merge(byCopy, a.Copy(&cursor, 3000, nil))
+	require.Less(t, len(shown(byCopy)), 150, "the copy is under way")
+
+	now += 2 * time.Hour
+	for range slowRounds {
+		a.Sweep(alone)
+	}
+	require.Zero(t, a.Counts().Ends)
+
+	merge(byCopy, a.Copy(&cursor, 1<<20, nil))
+	changes, _, _ := a.Changes(0, "n2", nil, 1<<20)
+	merge(byChanges, changes)
+
+	require.Len(t, shown(a), 200)
+	require.IsIncreasing(t, shown(a))
+	require.Equal(t, shown(a), shown(byCopy))
+	require.Equal(t, shown(a), shown(byChanges))
+}
+
+// A copy may bring the results of checks before their instance. They don't go to the disk without it.
+func TestResultsBeforeTheirInstance(t *testing.T) {
+	var now time.Duration
+	r := at(0, &now)
+	r.SetResult("default", "web", "x", Result{Check: "tcp", Status: Warning}, Passing)
+	spec := &api.InstanceSpec{ID: "x", Checks: []api.Check{{Name: "tcp", Type: "tcp"}}}
+	r.Register("p", []Registering{{Area: "default", Service: "web", Times: Times{150, 300}, Spec: spec}})
+
+	require.Len(t, r.One("default", "web", "x").Results(0), 1)
+	require.Nil(t, r.CopySaved(&Cursor{}, 1<<20))
 }

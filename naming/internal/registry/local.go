@@ -20,10 +20,10 @@ func (r *Registry) Register(client string, list []Registering) []Version {
 	texts := make([]encoded, len(list))
 	for i := range list {
 		x := &list[i]
-		texts[i] = encode(x.Spec, r.opts.Node, x.Times, r.sharer(setHash(x.Area, lower(x.Service))))
+		texts[i] = encode(x.Spec, r.opts.Node, x.Times, texts[max(i-1, 0)].head, r.sharer(setHash(x.Area, lower(x.Service))))
 	}
 
-	r.mu.Lock()
+	r.lock()
 	defer r.mu.Unlock()
 	out := make([]Version, len(list))
 	for i := range list {
@@ -70,14 +70,14 @@ func (r *Registry) isSame(e *entry, client string, x *Registering) bool {
 	if !ok {
 		return false
 	}
-	again := encode(x.Spec, have.node, x.Times, have.shares)
+	again := encode(x.Spec, have.node, x.Times, text, have.shares)
 	return again.head == text && again.rec == e.rec
 }
 
 // hear notes that a client lives, and ends the silence of its instances.
 func (r *Registry) hear(slot uint32) {
 	x := &r.sessions
-	x.heard[slot] = r.tenths()
+	x.heard[slot] = r.now.tenths
 	if !x.list[slot].silent {
 		return
 	}
@@ -123,7 +123,7 @@ type Beat struct {
 // Heartbeat notes that a client lives. versions are those that its registrations returned, if
 // it says them. Instances that are at home elsewhere are taken over.
 func (r *Registry) Heartbeat(client string, versions []Version) Beat {
-	r.mu.Lock()
+	r.lock()
 	defer r.mu.Unlock()
 	slot := r.sessions.of[client]
 	if slot == 0 {
@@ -226,7 +226,7 @@ func (r *Registry) WasDeregistered(area, lower, id string) bool {
 // Deregister ends an instance for good. The chunk tells it to other nodes; nil where there was
 // nothing to end.
 func (r *Registry) Deregister(area, lower, id string) (chunk []byte, ended int) {
-	r.mu.Lock()
+	r.lock()
 	defer r.mu.Unlock()
 	s, i := r.seekAlive(area, lower, id)
 	if s == nil {
@@ -239,7 +239,7 @@ func (r *Registry) Deregister(area, lower, id string) (chunk []byte, ended int) 
 
 // DeregisterClient ends all instances of a client.
 func (r *Registry) DeregisterClient(client string) (chunk []byte, ended int) {
-	r.mu.Lock()
+	r.lock()
 	defer r.mu.Unlock()
 	slot := r.sessions.of[client]
 	if slot == 0 {
@@ -261,9 +261,10 @@ func (r *Registry) end(s *set, i int, w *writer) {
 	e.claim, e.dead = gone, true
 	r.put(s, i, true, e, source{})
 	w.add(s, &s.entries[i])
-	if i+1 < len(s.entries) && s.entries[i+1].kind == results && s.entries[i+1].id() == e.id() {
-		c := s.entries[i+1]
+
+	if at, found := s.seek(e.id(), results); found {
+		c := s.entries[at]
 		c.dead = true
-		r.put(s, i+1, true, c, source{})
+		r.put(s, at, true, c, source{})
 	}
 }

@@ -20,8 +20,8 @@ func (r *Registry) oust(old *entry, client string) {
 		return
 	}
 	o := &r.sessions.ousted
-	if o.of == nil || len(o.of) >= maxOusted || r.tenths()-o.at > oustedKept {
-		o.of, o.at = map[uint64]string{}, r.tenths()
+	if o.of == nil || len(o.of) >= maxOusted || r.now.tenths-o.at > oustedKept {
+		o.of, o.at = map[uint64]string{}, r.now.tenths
 	}
 	o.of[r.version(old).hash()] = client
 }

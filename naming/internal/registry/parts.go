@@ -69,5 +69,6 @@ func (p *parts) release(n uint32) {
 
 // isCommon tells whether a value was seen before, and notes it. It needs no lock.
 func (p *parts) isCommon(hash uint64) bool {
-	return p.common[hash>>(64-commonBits)].Swap(hash) == hash
+	seen := &p.common[hash>>(64-commonBits)]
+	return seen.Load() == hash || seen.Swap(hash) == hash // most are, and reading is cheaper
 }

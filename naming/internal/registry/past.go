@@ -30,7 +30,7 @@ func (r *Registry) note(s *set, id, status, reason string) {
 	if r.opts.Past == 0 {
 		return
 	}
-	m := moment{set: s.number, hash: s.hash, at: r.opts.Now().UnixMilli(), id: id, status: status, reason: reason}
+	m := moment{set: s.number, hash: s.hash, at: r.now.unixMilli, id: id, status: status, reason: reason}
 	if len(p.list) < r.opts.Past {
 		p.list = append(p.list, m)
 	} else {
@@ -41,7 +41,7 @@ func (r *Registry) note(s *set, id, status, reason string) {
 
 // Remember notes a change of an instance that the registry does not have itself.
 func (r *Registry) Remember(area, lower, id, status, reason string) {
-	r.mu.Lock()
+	r.lock()
 	defer r.mu.Unlock()
 	r.note(&set{hash: setHash(area, lower)}, id, status, reason)
 }

@@ -45,18 +45,21 @@ func (r *Registry) put(s *set, i int, found bool, e entry, from source) {
 		r.parts.keep(e.part)
 		r.join(s, &e)
 	} else {
-		e.slot, e.part = r.tenths(), 0
+		e.slot, e.part = r.now.tenths, 0
 		if id := 1 + int(e.rec[0]); len(e.rec) > id {
 			e.rec = strings.Clone(e.rec[:id])
 		}
 	}
-	e.saved = r.isSaved(s, i, &e, found && old.saved)
+	e.saved = r.isSaved(s, &e, found && old.saved)
 	if found {
 		s.entries[i] = e
 	} else {
-		s.entries = slices.Insert(s.entries, i, e)
+		s.appendEntry(&e)
 	}
-	r.ring.add(change{set: s.number, place: uint32(i), from: from.node, kind: e.kind, id: e.id()})
+	if isAlive && r.parts.list[e.part].checked {
+		s.saveResultsLike(&e)
+	}
+	r.ring.add(change{set: s.number, place: uint32(i), hash: hashID(e.id(), e.kind), from: from.node})
 
 	if visible(&old, &e, wasAlive, isAlive) {
 		s.summary = nil
@@ -107,39 +110,53 @@ func visible(old, e *entry, was, is bool) bool {
 // and nobody remembers that. seen are the keys that the other node has. What is at home here
 // stays, and so does what came since the node was alone.
 func (r *Registry) KeepOnly(seen map[uint64]bool, alone time.Time) {
-	r.mu.Lock()
+	r.lock()
 	defer r.mu.Unlock()
 	for _, s := range r.sets {
 		if s == nil {
 			continue
 		}
-		for i := len(s.entries) - 1; i >= 0; i-- {
-			e := &s.entries[i]
+		r.removeWhere(s, func(e *entry) bool {
 			lives := e.home == self && r.parts.list[e.part].times.Remove != 0 // its client would be silent by now
-			if !e.dead && !lives && !seen[s.keyHash(e.id(), e.kind)] && TimeOf(e.clock).Before(alone) {
-				r.remove(s, i)
-			}
-		}
+			return !e.dead && !lives && !seen[s.keyHash(e.id(), e.kind)] && TimeOf(e.clock).Before(alone)
+		})
 	}
 }
 
-// remove forgets an entry without a trace.
-func (r *Registry) remove(s *set, i int) {
-	old := s.entries[i]
+// removeWhere forgets entries without a trace. The others keep their order.
+func (r *Registry) removeWhere(s *set, unwanted func(e *entry) bool) {
+	kept := 0
+	for i := range s.entries {
+		e := &s.entries[i]
+		if unwanted(e) {
+			r.uncount(s, e)
+			continue
+		}
+		s.entries[kept] = *e
+		kept++
+	}
+
+	if kept < len(s.entries) {
+		s.entries = slices.Delete(s.entries, kept, len(s.entries))
+		s.rebuildIndex()
+	}
+}
+
+// uncount takes an entry out of all that is counted beside the entries.
+func (r *Registry) uncount(s *set, old *entry) {
 	if old.dead {
 		if old.kind == instance {
 			r.counts.Ends--
 		}
-		s.entries = slices.Delete(s.entries, i, i+1)
 		return
 	}
 
 	key := s.keyHash(old.id(), old.kind)
-	r.digest[key>>(64-bucketBits)] -= r.hashOf(key, &old)
+	r.digest[key>>(64-bucketBits)] -= r.hashOf(key, old)
 	if r.parts.list[old.part].checked {
 		s.checked--
 	}
-	r.leave(s, &old)
+	r.leave(s, old)
 	r.parts.release(old.part)
 	if old.kind == instance {
 		s.live--
@@ -148,7 +165,7 @@ func (r *Registry) remove(s *set, i int) {
 	if old.saved {
 		r.toSave.Add(1)
 	}
-	s.entries = slices.Delete(s.entries, i, i+1)
+
 	s.summary = nil
 	r.changed(s.name)
 }

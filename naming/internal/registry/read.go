@@ -44,17 +44,20 @@ func (r *Registry) hasShown(s *set) bool {
 
 func (r *Registry) isShown(e *entry) bool { return !e.dead && !r.isHidden(e) }
 
-// List takes the instances of a service in an area.
+// List takes the instances of a service in an area, in the order of their ids.
 func (r *Registry) List(n *Name, area string) *Listing {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
 	l := &Listing{Area: area, Title: n.lower}
-	s := n.find(area)
-	if s == nil {
-		return l
+
+	r.mu.RLock()
+	if s := n.find(area); s != nil {
+		l.Title, l.items = s.title, make([]item, 0, s.live)
+		for i := range s.entries {
+			r.listEntry(l, s, &s.entries[i])
+		}
 	}
-	l.items = make([]item, 0, s.live)
-	r.take(l, s, 0, len(s.entries))
+	r.mu.RUnlock()
+
+	slices.SortFunc(l.items, func(a, b item) int { return strings.Compare(idOf(a.rec), idOf(b.rec)) })
 	return l
 }
 
@@ -64,30 +67,23 @@ func (r *Registry) One(area, lower, id string) *Listing {
 	defer r.mu.RUnlock()
 	l := &Listing{Area: area}
 	if s, i := r.seekAlive(area, lower, id); s != nil {
-		r.take(l, s, i, min(i+2, len(s.entries)))
-		l.items = l.items[:min(1, len(l.items))]
+		l.Title = s.title
+		r.listEntry(l, s, &s.entries[i])
 	}
 	return l
 }
 
-// take adds the entries from one up to another.
-func (r *Registry) take(l *Listing, s *set, from, to int) {
-	l.Title = s.title
-	for i := from; i < to; i++ {
-		e := &s.entries[i]
-		if !r.isShown(e) {
-			continue
-		}
-		if e.kind == results {
-			if last := len(l.items) - 1; last >= 0 && idOf(l.items[last].rec) == e.id() {
-				l.items[last].results = e.rec
-			}
-			continue
-		}
-		l.items = append(l.items, item{
-			rec: e.rec, head: r.parts.list[e.part].text, client: r.sessions.list[e.slot].client, version: r.version(e), status: e.status(),
-		})
+// listEntry adds an entry if it is an instance that queries see.
+func (r *Registry) listEntry(l *Listing, s *set, e *entry) {
+	if e.kind != instance || !r.isShown(e) {
+		return
 	}
+
+	x := item{rec: e.rec, head: r.parts.list[e.part].text, client: r.sessions.list[e.slot].client, version: r.version(e), status: e.status()}
+	if said := s.findEntry(e.id(), results); said != nil && r.isShown(said) {
+		x.results = said.rec
+	}
+	l.items = append(l.items, x)
 }
 
 // Len is the number of instances.

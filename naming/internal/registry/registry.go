@@ -65,7 +65,8 @@ type Registry struct {
 	counts   Counts
 	swept    int // the set that the slow part of Sweep goes on with
 	toSave   atomic.Uint64
-	now      uint32
+	sweptAt  uint32  // in tenths
+	now      instant // when the lock was taken for a change
 }
 
 // Counts are figures of the whole table.
@@ -102,7 +103,8 @@ type set struct {
 	hash    uint64
 	live    int
 	checked int     // instances with checks
-	entries []entry // in the order of ids; the results of checks follow their instance
+	entries []entry // in the order of their coming
+	index   index
 	summary *Summary
 }
 
@@ -293,10 +295,17 @@ func setHash(area, lower string) uint64 {
 	return d.Sum64()
 }
 
-// seconds and what is finer than that are counted in tenths since the start: a session's time
-// is one number.
-func (r *Registry) tenths() uint32 {
-	return uint32(r.opts.Now().Sub(r.start)/(100*time.Millisecond)) + 1
+// instant is a time in the two forms that the registry stores.
+type instant struct {
+	tenths    uint32 // of seconds since the start, from 1: a session's time is one number
+	unixMilli int64
+}
+
+// lock takes the lock for a change, and reads the clock once for all of it.
+func (r *Registry) lock() {
+	r.mu.Lock()
+	now := r.opts.Now()
+	r.now = instant{uint32(now.Sub(r.start)/(100*time.Millisecond)) + 1, now.UnixMilli()}
 }
 
 func tenthsOf(d time.Duration) uint32 {
@@ -305,7 +314,7 @@ func tenthsOf(d time.Duration) uint32 {
 
 // tick gives the next hybrid time: not before the node's clock, and after all that was seen.
 func (r *Registry) tick() uint64 {
-	r.clock = max(r.clock+1, uint64(r.opts.Now().UnixMilli())<<clockBits)
+	r.clock = max(r.clock+1, uint64(r.now.unixMilli)<<clockBits)
 	return r.clock
 }
 

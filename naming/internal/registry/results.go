@@ -67,7 +67,7 @@ func (r *Registry) Results(area, lower, id string) []Result {
 // SetResult notes what a check said, and tells whether that is new. title is the name of the
 // service, first the status that the check has before its first result.
 func (r *Registry) SetResult(area, title, id string, c Result, first Status) bool {
-	r.mu.Lock()
+	r.lock()
 	defer r.mu.Unlock()
 	s := r.set(area, title)
 	i, found := s.seek(id, results)

@@ -9,12 +9,12 @@ type ring struct {
 	wake chan struct{} // closed with the next change; nil while nobody waits
 }
 
+// change has no pointer, so that the collector does not read the ring.
 type change struct {
 	set   uint32
 	place uint32 // of its entry at that time
+	hash  uint32 // of its entry in the index of the set
 	from  uint16 // node that told it
-	kind  kind
-	id    string
 }
 
 func (g *ring) init(size int) { g.max = max(size, 1) }
@@ -90,11 +90,15 @@ func (r *Registry) Changes(at uint64, to string, has []string, limit int) (chunk
 // findChanged gives the entry of the change with the number seq. It is nil when the instance has
 // changed again, since the later change has the same contents.
 func (s *set) findChanged(c *change, seq uint32) *entry {
-	if i := int(c.place); i < len(s.entries) && s.entries[i].seq == seq && s.entries[i].id() == c.id {
+	if i := int(c.place); i < len(s.entries) && s.entries[i].seq == seq {
 		return &s.entries[i]
 	}
-	if i, found := s.seek(c.id, c.kind); found && s.entries[i].seq == seq {
-		return &s.entries[i]
+
+	// It may have moved.
+	for i := range s.index.places(c.hash) {
+		if s.entries[i].seq == seq {
+			return &s.entries[i]
+		}
 	}
 	return nil
 }

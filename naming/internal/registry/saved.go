@@ -4,9 +4,9 @@ package registry
 // clients. When all nodes restart, such instances come from the nodes' disks, with the results of
 // their checks. So do their ends: one node may have stood still when an instance ended.
 
-// isSaved tells whether an entry that is put at i goes to the disk. was is that the one before
+// isSaved tells whether an entry that is put goes to the disk. was is that the one before
 // it did.
-func (r *Registry) isSaved(s *set, i int, e *entry, was bool) bool {
+func (r *Registry) isSaved(s *set, e *entry, was bool) bool {
 	switch {
 	case e.dead:
 		return was
@@ -14,7 +14,15 @@ func (r *Registry) isSaved(s *set, i int, e *entry, was bool) bool {
 		return r.parts.list[e.part].times.Remove == 0
 	}
 	// Results go with their instance. One that is not here is in the replicated state.
-	return i == 0 || s.entries[i-1].kind != instance || s.entries[i-1].id() != e.id() || s.entries[i-1].saved
+	owner := s.findEntry(e.id(), instance)
+	return owner == nil || owner.saved
+}
+
+// saveResultsLike has results that came before their instance go where it goes.
+func (s *set) saveResultsLike(owner *entry) {
+	if e := s.findEntry(owner.id(), results); e != nil {
+		e.saved = owner.saved
+	}
 }
 
 // ToSave moves when CopySaved would give something else.

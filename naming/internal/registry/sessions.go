@@ -1,6 +1,9 @@
 package registry
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // sessions are the clients whose heartbeats keep instances alive. A heartbeat stores one
 // number, and one pass over all numbers finds who is late: with a million sessions that takes
@@ -52,8 +55,10 @@ func (r *Registry) open(client string) uint32 {
 		x.heard = append(x.heard, 0)
 		x.due = append(x.due, never)
 	}
+
+	client = strings.Clone(client)
 	x.list[slot] = session{client: client}
-	x.heard[slot], x.due[slot] = r.tenths(), never
+	x.heard[slot], x.due[slot] = r.now.tenths, never
 	if client != "" {
 		x.of[client] = slot
 	}

@@ -56,8 +56,8 @@ const (
 type encoded struct{ head, rec string }
 
 // encode makes the texts. isShared decides where the value of a piece of metadata stands; the
-// name is "" for the service data.
-func encode(in *api.InstanceSpec, node string, times Times, isShared func(name, value string) bool) (out encoded) {
+// name is "" for the service data. A head that equals likelyHead takes no new memory.
+func encode(in *api.InstanceSpec, node string, times Times, likelyHead string, isShared func(name, value string) bool) (out encoded) {
 	h := make([]byte, 0, 512)
 	rec := append(append(make([]byte, 0, 256), byte(len(in.ID))), in.ID...)
 	rec = binary.AppendUvarint(rec, uint64(in.Port))
@@ -111,6 +111,10 @@ func encode(in *api.InstanceSpec, node string, times Times, isShared func(name, 
 	if len(in.Checks) > 0 {
 		checks, _ := json.Marshal(in.Checks) // plain values
 		h = record.AppendBytes(h, checks)
+	}
+
+	if string(h) == likelyHead {
+		return encoded{likelyHead, string(rec)}
 	}
 	return encoded{string(h), string(rec)}
 }

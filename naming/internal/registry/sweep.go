@@ -27,15 +27,15 @@ const (
 
 // Sweep does what time brings; it is called once a second.
 func (r *Registry) Sweep(o Others) {
-	r.mu.Lock()
+	r.lock()
 	defer r.mu.Unlock()
-	now := r.tenths()
-	if late := now - r.now; r.now != 0 && late > frozenAfter {
+	now := r.now.tenths
+	if late := now - r.sweptAt; r.sweptAt != 0 && late > frozenAfter {
 		for slot := range r.sessions.heard {
 			r.sessions.heard[slot] = min(r.sessions.heard[slot]+late, now)
 		}
 	}
-	r.now = now
+	r.sweptAt = now
 
 	for slot, due := range r.sessions.due {
 		if due != never && now-r.sessions.heard[slot] >= due {
@@ -116,7 +116,7 @@ func (r *Registry) takeOver(s *set, o Others) {
 			continue
 		}
 		// The client has as long as after a registration to be heard here.
-		r.sessions.heard[e.slot] = r.tenths()
+		r.sessions.heard[e.slot] = r.now.tenths
 		r.claim(s, i)
 	}
 }
@@ -138,29 +138,28 @@ func (r *Registry) sweepSets(o Others) {
 }
 
 func (r *Registry) sweepSet(s *set, o Others) {
-	kept := tenthsOf(r.opts.EndsKept)
-	for i := len(s.entries) - 1; i >= 0; i-- {
-		e := s.entries[i]
-		switch {
-		case e.dead && r.now-min(e.slot, r.now) > kept:
-			r.remove(s, i)
-		case e.dead:
-		case e.kind == results && !r.hasInstance(s, i, o) && r.opts.Now().Sub(TimeOf(e.clock)) > time.Minute:
+	for i, e := range s.entries {
+		if !e.dead && e.kind == results && !s.hasInstance(e.id(), o) && r.opts.Now().Sub(TimeOf(e.clock)) > time.Minute {
 			e.dead = true
 			r.put(s, i, true, e, source{})
-		case e.kind == instance && r.isHidden(&e) && o.Silent(r.nodes.list[e.home]) > r.opts.EndsKept:
-			r.remove(s, i)
 		}
 	}
+
+	kept := tenthsOf(r.opts.EndsKept)
+	r.removeWhere(s, func(e *entry) bool {
+		if e.dead {
+			return r.sweptAt-min(e.slot, r.sweptAt) > kept
+		}
+		return e.kind == instance && r.isHidden(e) && o.Silent(r.nodes.list[e.home]) > r.opts.EndsKept
+	})
 	if len(s.entries) == 0 {
 		r.dropSet(s)
 	}
 }
 
 // hasInstance tells whether results belong to an instance that is there.
-func (r *Registry) hasInstance(s *set, i int, o Others) bool {
-	id := s.entries[i].id()
-	if i > 0 && !s.entries[i-1].dead && s.entries[i-1].kind == instance && s.entries[i-1].id() == id {
+func (s *set) hasInstance(id string, o Others) bool {
+	if e := s.findEntry(id, instance); e != nil && !e.dead {
 		return true
 	}
 	return o.Logged != nil && o.Logged(s.area, s.name.lower, id)

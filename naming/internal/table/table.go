@@ -160,7 +160,7 @@ func (x *Decision) fields(c *record.Codec) {
 	record.Optional(c, &x.Offline, (*record.Codec).Bool)
 	record.Optional(c, &x.Drain, (*record.Codec).Bool)
 	record.Optional(c, &x.Priority, (*record.Codec).Int)
-	record.Map(c, &x.Metadata, (*record.Codec).String)
+	c.StringMap(&x.Metadata)
 	c.String(&x.Reason)
 }
 
@@ -241,7 +241,7 @@ func (x *Instance) Fields(c *record.Codec) {
 	c.String(&x.Version)
 	c.String(&x.Zone)
 	c.String(&x.Data)
-	record.Map(c, &x.Metadata, (*record.Codec).String)
+	c.StringMap(&x.Metadata)
 	c.Bool(&x.Disabled)
 	record.List(c, &x.Checks, record.Struct)
 	x.Change.fields(c)

@@ -34,7 +34,7 @@ func (h *Holder) Fields(c *record.Codec) {
 	record.List(c, &h.Lanes, (*record.Codec).String)
 	c.Uint(&h.Slots)
 	c.Uint(&h.Weight)
-	record.Map(c, &h.Labels, (*record.Codec).String)
+	c.StringMap(&h.Labels)
 	c.Uint(&h.Since)
 	c.Uint(&h.Busy)
 	c.Bool(&h.Gone)

@@ -70,7 +70,7 @@ type Alarm struct {
 func (a *Alarm) Fields(c *record.Codec) {
 	c.String(&a.Name)
 	c.String(&a.Area)
-	record.Map(c, &a.Labels, (*record.Codec).String)
+	c.StringMap(&a.Labels)
 	record.Uint(c, &a.On)
 	c.Uint(&a.Failures)
 	c.Uint(&a.Silence)
@@ -209,7 +209,7 @@ func (n *Notice) Fields(c *record.Codec) {
 	c.Bool(&n.Well)
 	c.String(&n.Area)
 	c.String(&n.Name)
-	record.Map(c, &n.Labels, (*record.Codec).String)
+	c.StringMap(&n.Labels)
 	record.Uint(c, &n.Job)
 	c.Uint(&n.Run)
 	c.Uint(&n.Due)

@@ -99,7 +99,7 @@ func (r *Rules) Fields(c *record.Codec) {
 	c.Bool(&r.AfterEnd)
 	record.List(c, &r.Calendars, (*record.Codec).String)
 	record.List(c, &r.After, record.Struct)
-	record.Map(c, &r.Labels, (*record.Codec).String)
+	c.StringMap(&r.Labels)
 	c.String(&r.Lane)
 	record.Uint(c, &r.Mode)
 	c.String(&r.HashKey)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -116,4 +117,25 @@ func median(rs []run) run {
 	s := slices.Clone(rs)
 	slices.SortFunc(s, func(a, b run) int { return int(a.rate() - b.rate()) })
 	return s[len(s)/2]
+}
+
+// formatRatio compares the rates of two sides that ran in turns. Few rounds give the ratio of the
+// medians. Ten or more give the geometric mean of the ratios of the rounds, with two standard errors:
+// a machine whose speed drifts is the same for both sides of a short round.
+func formatRatio(a, b []run) string {
+	if len(a) < 10 || len(a) != len(b) {
+		return fmt.Sprintf("%.2f", median(a).rate()/median(b).rate())
+	}
+
+	var sum, squares float64
+	for i := range a {
+		x := math.Log(a[i].rate() / b[i].rate())
+		sum += x
+		squares += x * x
+	}
+
+	n := float64(len(a))
+	ratio := math.Exp(sum / n)
+	variance := (squares - sum*sum/n) / (n - 1)
+	return fmt.Sprintf("%.3f ± %.3f", ratio, 2*ratio*math.Sqrt(variance/n))
 }

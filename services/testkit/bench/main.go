@@ -84,7 +84,7 @@ func parse() (*settings, error) {
 	nodes := flag.String("nodes", "1,3", "cluster sizes")
 	parts := flag.String("parts", "kv,tls,peers,etcd,rest,dns,ids,failover,start,million,expiry,mq,nats,rabbitmq,scale,naming,jobs,ledger,jobpeers,trust,backup,noisy", "what to measure")
 	flag.DurationVar(&s.duration, "duration", 2*time.Second, "counted time of one run (at most 30s)")
-	flag.IntVar(&s.rounds, "rounds", 3, "runs a side; the median counts (at most 15)")
+	flag.IntVar(&s.rounds, "rounds", 3, "runs a side; the median counts (at most 200). From 10 on, the ratio is the mean over the rounds, with its 95 % confidence interval")
 	flag.IntVar(&s.keys, "keys", 1_000_000, "keys of the memory and restart part")
 	flag.IntVar(&s.leases, "leases", 100_000, "leases of the expiry part (100 to 1000000)")
 	flag.IntVar(&s.messageCount, "messages", 100_000, "messages of the part scale, and of a queue that is filled to be taken (10000 to 100000000)")
@@ -111,8 +111,8 @@ func parse() (*settings, error) {
 	})
 	flag.StringVar(&s.profile, "profile", "", "write a CPU profile of this process, the load generator, to this file")
 	flag.Parse()
-	if s.duration < 100*time.Millisecond || s.duration > 30*time.Second || s.rounds < 1 || s.rounds > 15 {
-		return nil, fmt.Errorf("-duration must be 100ms to 30s and -rounds 1 to 15")
+	if s.duration < 100*time.Millisecond || s.duration > 30*time.Second || s.rounds < 1 || s.rounds > 200 {
+		return nil, fmt.Errorf("-duration must be 100ms to 30s and -rounds 1 to 200")
 	}
 	if s.leases < 100 || s.leases > 1_000_000 {
 		return nil, fmt.Errorf("-leases must be 100 to 1000000")
@@ -279,7 +279,7 @@ func printMedians(what string, clients int, names [2]string, runs [2][]run) {
 		}
 		m, ratio := median(rs), ""
 		if i == 1 && len(runs[0]) > 0 {
-			ratio = fmt.Sprintf("%.2f", median(runs[0]).rate()/m.rate())
+			ratio = formatRatio(runs[0], rs)
 		}
 		fmt.Printf(rowFormat, what, strconv.Itoa(clients), names[i], fmt.Sprintf("%.0f", m.rate()), latency(m.p50), latency(m.p99),
 			fmt.Sprintf("%.1f", m.each(m.server)), fmt.Sprintf("%.1f", m.each(m.client)), ratio)

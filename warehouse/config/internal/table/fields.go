@@ -213,7 +213,7 @@ func itemFields(c *record.Codec, i *api.Item) {
 func listenerFields(c *record.Codec, l *api.Listener) {
 	c.String(&l.Client)
 	c.String(&l.Addr)
-	record.Map(c, &l.Labels, (*record.Codec).String)
+	c.StringMap(&l.Labels)
 	c.String(&l.Door)
 	c.String(&l.Node)
 	c.String(&l.Area)

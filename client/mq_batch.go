@@ -17,11 +17,14 @@ import (
 const (
 	// publishesInFlight is how many requests to a topic are under way before publishes gather.
 	publishesInFlight = 2
+	// manyCallers is from how many callers in a request on it is one: two requests would halve them,
+	// and double the syncs of the servers. A few callers would only wait for each other.
+	manyCallers = 8
 	// batchLinger is the longest that a batch waits for one of those to end.
 	batchLinger = 3 * time.Millisecond
 
 	// A batch with so much goes at once, and a publish with an eighth of it goes alone.
-	batchMessages = 256
+	batchMessages = 512
 	batchBytes    = 256 << 10
 
 	// maxLanes is the number of lanes at which the idle ones are forgotten.
@@ -50,6 +53,12 @@ type lane struct {
 	atomic    bool
 	inFlight  int
 	gathering *publishBatch // nil while nobody waits
+	callers   int           // of the last request
+}
+
+// hasRoom tells whether another request may go now.
+func (l *lane) hasRoom() bool {
+	return l.inFlight == 0 || l.inFlight < publishesInFlight && l.callers < manyCallers
 }
 
 // publishBatch is one request for several callers.
@@ -84,8 +93,8 @@ func (p *publisher) publish(ctx context.Context, r *Publication) (Published, err
 	deadline, hasDeadline := ctx.Deadline()
 	p.mu.Lock()
 	l := p.findLaneLocked(laneKey{r.Topic, r.Producer, hasDeadline})
-	if !l.atomic || l.inFlight < publishesInFlight {
-		l.inFlight++
+	if !l.atomic || l.hasRoom() {
+		l.inFlight, l.callers = l.inFlight+1, 1
 		p.mu.Unlock()
 		answer, err := p.sendAlone(ctx, *r)
 
@@ -186,7 +195,7 @@ func (p *publisher) leaveBatch(l *lane, b *publishBatch, part int) (sent bool) {
 // endRequestLocked makes room for the batch that has gathered meanwhile.
 func (p *publisher) endRequestLocked(l *lane) {
 	l.inFlight--
-	if l.gathering != nil && l.inFlight < publishesInFlight {
+	if l.gathering != nil && l.hasRoom() {
 		p.flushLocked(l)
 	}
 }
@@ -210,7 +219,7 @@ func (p *publisher) flushLocked(l *lane) {
 
 	ctx, cancel := context.WithCancel(p.c.ctx)
 	b.cancel = cancel
-	l.inFlight++
+	l.inFlight, l.callers = l.inFlight+1, b.waiting
 	if !p.c.spawn(func() { p.sendBatch(ctx, l, b, request) }) {
 		b.err = errClosed
 		close(b.done)

@@ -21,7 +21,7 @@ import (
 
 const (
 	diskFile = "instances"
-	diskEach = 250 * time.Millisecond // at most so late a change is on the disk
+	diskEach = 200 * time.Millisecond // at most so late a change is on the disk
 	diskPart = 1 << 20                // bytes of a chunk
 	// diskShare bounds the work for large files: after a second of it, 20 others pass.
 	diskShare = 20

@@ -85,6 +85,12 @@ func (a *agenda) takeDue(now uint64, most int) (jobs []uint32) {
 	return jobs
 }
 
+// hasDueBy tells whether a job is due up to a time.
+func (a *agenda) hasDueBy(until uint64) bool {
+	first, ok := a.times.Min()
+	return ok && first.at <= until
+}
+
 // listAhead gives jobs that are due up to a time, from where the call before has ended.
 func (a *agenda) listAhead(until uint64, most int) (jobs []uint32) {
 	from := a.ahead

@@ -43,8 +43,9 @@ func (s *Service) lead(ctx context.Context, _ uint64) {
 	l.work = watch.FollowNotify(s.events, watch.Filter{Topic: table.TopicWork}, 1, notify)
 	defer l.work.Close()
 
-	tick := s.clock.NewTicker(s.cfg.Load().Tick)
-	defer tick.Stop()
+	period := s.cfg.Load().Tick
+	tick := s.clock.NewTicker(period)
+	defer func() { tick.Stop() }()
 	for {
 		select {
 		case <-ctx.Done():
@@ -55,7 +56,23 @@ func (s *Service) lead(ctx context.Context, _ uint64) {
 		}
 		for ctx.Err() == nil && l.pass(ctx) {
 		}
+
+		if next := l.choosePeriod(); next != period {
+			tick.Stop()
+			period, tick = next, s.clock.NewTicker(next)
+		}
 	}
+}
+
+// idleTick is how often the leader wakes up while nothing is due soon. Changes wake it at once.
+const idleTick = 200 * time.Millisecond
+
+func (l *leader) choosePeriod() time.Duration {
+	tick := l.cfg.Load().Tick
+	if l.stale || l.waiting || l.agenda.hasDueBy(millis(l.clock.Now())+aheadMillis) {
+		return tick
+	}
+	return max(tick, idleTick)
 }
 
 // pass does once what there is to do, and tells whether there may be more.

@@ -163,7 +163,7 @@ func (d *Door) followTopology() {
 // authorizer that doesn't tell is asked anew each time, any other one after rightsAgain too, since
 // tokens run out.
 const (
-	rightsPoll  = 500 * time.Millisecond
+	rightsPoll  = 400 * time.Millisecond
 	rightsAgain = 10 * time.Second
 )
 

@@ -190,7 +190,7 @@ func (x *Door) mayRead(from netip.AddrPort, m request) error {
 
 // push sends lists to those who do not have the present one.
 func (x *Door) push() {
-	ticker := clock.System().NewTicker(min(x.cfg.Interval/4, 250*time.Millisecond))
+	ticker := clock.System().NewTicker(min(x.cfg.Interval/4, 200*time.Millisecond))
 	defer ticker.Stop()
 	for {
 		select {

@@ -24,7 +24,7 @@ type follower struct {
 }
 
 // judgeEvery is how long what goes on may outlive its reader's rights.
-const judgeEvery = 500 * time.Millisecond
+const judgeEvery = 400 * time.Millisecond
 
 // Follow implements auth.Policy.
 func (s *Service) Follow(ctx context.Context, demands []auth.Demand) (context.Context, func()) {

@@ -9,6 +9,13 @@ import (
 // of a beat tick on whole beats of the wall clock, and share their wake-ups.
 var beats = []time.Duration{100 * time.Millisecond, 50 * time.Millisecond}
 
+// UntilBeat gives the time until the next tenth of a second, when the node wakes up anyway.
+func UntilBeat() time.Duration { return untilBeat(time.Now(), 100*time.Millisecond) }
+
+func untilBeat(now time.Time, beat time.Duration) time.Duration {
+	return (beat - time.Duration(now.Nanosecond())%beat) % beat
+}
+
 // beatTicker is a ticker whose first tick is put off to the next beat.
 type beatTicker struct {
 	c      chan time.Time
@@ -21,8 +28,7 @@ type beatTicker struct {
 
 func newBeatTicker(period, beat time.Duration) *beatTicker {
 	now := time.Now()
-	toBeat := (beat - time.Duration(now.Nanosecond())%beat) % beat
-	t := &beatTicker{c: make(chan time.Time, 1), period: period, next: now.Add(toBeat).Add(period)}
+	t := &beatTicker{c: make(chan time.Time, 1), period: period, next: now.Add(untilBeat(now, beat)).Add(period)}
 
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -33,7 +33,7 @@ func (s *Service) lead(ctx context.Context, term uint64) {
 	}
 	wg.Go(func() { s.watchRoom(ctx) })
 	d := driver{Service: s, term: term, caught: map[string]time.Time{}}
-	t := s.clock.NewTicker(min(s.cfg.PingInterval, 250*time.Millisecond))
+	t := s.clock.NewTicker(min(s.cfg.PingInterval, 200*time.Millisecond))
 	defer t.Stop()
 	for ctx.Err() == nil {
 		if err := d.round(ctx); err != nil && ctx.Err() == nil && s.health.once("round "+err.Error(), s.clock.Now()) {

@@ -310,8 +310,14 @@ func (m *Machine) putRows(tx *bolt.Tx, b *batch) error {
 		}
 
 		bucket := tx.Bucket(m.reg.tables[i].bucket)
-		bucket.FillPercent = fillPercent
 		c := bucket.Cursor() // Bucket.Delete makes one for each row
+
+		// Rows that continue a table, as those of a queue or a history do, need no room between them.
+		bucket.FillPercent = fillPercent
+		first, _ := t.Min()
+		if last, _ := c.Last(); last != nil && bytes.Compare(first.key, last) >= 0 {
+			bucket.FillPercent = 1
+		}
 
 		var err error
 		t.Scan(func(r row) bool {

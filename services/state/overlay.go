@@ -45,6 +45,7 @@ func (l layer) count() (rows int) {
 type overlay struct {
 	trees     layer
 	hints     []btree.PathHint // by slot: where the last row was put
+	greatest  [][]byte         // by slot: the greatest key that was put
 	dirty     []bool           // changed since the last publish
 	anyDirty  bool
 	published layer
@@ -64,6 +65,7 @@ func newOverlay(tables int) *overlay {
 	return &overlay{
 		trees:     make(layer, tables),
 		hints:     make([]btree.PathHint, tables),
+		greatest:  make([][]byte, tables),
 		dirty:     make([]bool, tables),
 		published: make(layer, tables),
 	}
@@ -79,7 +81,16 @@ func (o *overlay) put(slot int, key, value []byte) {
 		o.trees[slot] = t
 	}
 
-	old, replaced := t.SetHint(row{key, value}, &o.hints[slot])
+	// Queues and histories grow at their end, where Load puts a row without a search.
+	var old row
+	var replaced bool
+	if bytes.Compare(key, o.greatest[slot]) > 0 {
+		o.greatest[slot] = key
+		t.Load(row{key, value})
+	} else {
+		old, replaced = t.SetHint(row{key, value}, &o.hints[slot])
+	}
+
 	o.bytes += int64(len(value))
 	if replaced {
 		o.bytes -= int64(len(old.value))

@@ -3,9 +3,10 @@ package state
 // Page bytes of one commit. Rows whose keys lie far apart cost a page each, ten
 // times their own size, and bbolt holds all pages of a transaction in memory.
 const (
-	densePages = 32 << 20 // of rows that share pages
-	leastPages = 16 << 20 // of scattered rows, when larger commits gain nothing
-	mostPages  = 64 << 20 // of scattered rows that come back to so few pages
+	appendedPages = 8 << 20  // of rows at the ends of a few ranges: a larger commit saves nothing, and holds up the syncs of the log
+	densePages    = 32 << 20 // of rows that share pages
+	leastPages    = 16 << 20 // of scattered rows, when larger commits gain nothing
+	mostPages     = 64 << 20 // of scattered rows that come back to so few pages
 
 	scattered     = 4 // page bytes for each byte of rows, from which rows count as scattered
 	minFlushBytes = 1 << 20
@@ -33,6 +34,8 @@ func (p *pacer) nextFlushBytes(rows, pages int64, r reach, pageSize int64) int64
 
 	most := int64(leastPages)
 	switch {
+	case r.leaves > 0 && int64(r.leaves)*pageSize*8 < min(pages, appendedPages):
+		most = appendedPages
 	case int64(r.leaves)*pageSize*8 < pages: // most of them are new pages
 		most = densePages
 	case p.within > 0 && p.within*float64(pageSize) <= mostPages:

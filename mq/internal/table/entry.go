@@ -64,8 +64,9 @@ func after(prefix []byte) []byte {
 	return nil
 }
 
-func (s slot) key(group uint64) []byte {
-	b := make([]byte, 0, entryBytes)
+func (s slot) key(group uint64) []byte { return s.appendKey(make([]byte, 0, entryBytes), group) }
+
+func (s slot) appendKey(b []byte, group uint64) []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(group))
 	return s.append(append(b, s.order))
 }
@@ -94,8 +95,10 @@ const (
 	entryElsewhere
 )
 
-func (e *Entry) encode() []byte {
-	b := make([]byte, 0, 48+len(e.Topic)+len(e.Message))
+// mostBytes is the room that append needs.
+func (e *Entry) mostBytes() int { return 28 + len(e.Topic) + max(len(e.Message), 20) }
+
+func (e *Entry) append(b []byte) []byte {
 	flags := byte(0)
 	if e.Expires != 0 {
 		flags |= entryExpires

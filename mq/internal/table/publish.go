@@ -181,6 +181,14 @@ func (t *Topic) CheckProducer(name, producer string) error {
 
 // route finds the groups that get a message, over the alternates of its topic if nobody does.
 func (p *publishing) route(m *routed) {
+	if n := len(p.messages); n > 0 {
+		last := &p.messages[n-1]
+		if len(last.targets) > 0 && last.message.Key == m.message.Key && slices.Equal(last.message.Headers, m.message.Headers) {
+			m.topic, m.targets = last.topic, last.targets
+			return
+		}
+	}
+
 	for topic := p.name; topic != ""; {
 		m.topic, m.targets = topic, p.findTargets(p.all.Route(topic, m.message.Key, m.message.header))
 		if len(m.targets) > 0 {
@@ -300,7 +308,9 @@ func putEntry(tx *state.Tx, to target, at slot, entry *Entry, m *Message, wall u
 		// One look each second is enough: who takes messages passes over expired ones anyway.
 		tx.Put(Due, dueKey((entry.Expires/1000+1)*1000, dueExpiry, groupPrefix(to.group)), nil)
 	}
-	tx.Put(Messages, at.key(to.group), entry.encode())
+
+	row := at.appendKey(make([]byte, 0, entryBytes+entry.mostBytes()), to.group) // one allocation for both
+	tx.Put(Messages, row[:entryBytes:entryBytes], entry.append(row[entryBytes:]))
 	workOf(tx).addEntry(to.group, at)
 }
 

@@ -120,7 +120,7 @@ func (m *Mesh) Ready() error {
 // this node, nil for nothing.
 func (m *Mesh) Run(ctx context.Context, alone func()) {
 	defer m.running.Wait()
-	ticker := m.o.Clock.NewTicker(250 * time.Millisecond)
+	ticker := m.o.Clock.NewTicker(200 * time.Millisecond)
 	defer ticker.Stop()
 	for {
 		m.mu.Lock()

@@ -60,7 +60,7 @@ func DefaultConfig() Config {
 		SnapshotLogBytes:   32 << 20,
 		TrailingLogBytes:   64 << 20,
 		DiskReserveBytes:   128 << 20,
-		DiskCheckInterval:  250 * time.Millisecond,
+		DiskCheckInterval:  200 * time.Millisecond,
 		TransportTimeout:   10 * time.Second,
 		ShutdownTransfer:   true,
 		ReadConfirmTimeout: time.Second,

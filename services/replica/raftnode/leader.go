@@ -90,7 +90,7 @@ func (v *leaderView) setServing(term uint64) {
 
 // leaderPoll is how often the leader is read from raft beside its observations,
 // which it drops when nobody takes them at once.
-const leaderPoll = 100 * time.Millisecond
+const leaderPoll = 200 * time.Millisecond
 
 // runObserve keeps leaderView up to date.
 func (n *Node) runObserve(r *raft.Raft, seen <-chan raft.Observation) {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"nekoq/services/clock"
 )
 
 // transport is raft's network transport with some changes; those beside the ones here
@@ -29,6 +31,7 @@ import (
 type transport struct {
 	*raft.NetworkTransport
 	maxBytes     int64
+	maxHold      time.Duration // of a heartbeat, see holdHeartbeat
 	own          chan raft.RPC // nil, or where all messages to raft go through
 	sender       atomic.Pointer[sender]
 	backs        sync.Map               // server id to the term in which raft last went back for it (see mayLookBack)
@@ -52,6 +55,7 @@ func newTransport(peers Peers, addr string, cfg Config, log hclog.Logger) *trans
 			MsgpackUseNewTimeFormat: true,
 		}),
 		maxBytes: cfg.MaxAppendBytes,
+		maxHold:  cfg.LeaderLease / 7,
 	}
 }
 
@@ -86,7 +90,19 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, r
 	}
 	t.limitBytes(req)
 	t.rememberHeader(req)
+	if isHeartbeat := len(req.Entries) == 0 && req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0; isHeartbeat {
+		t.holdHeartbeat()
+	}
 	return t.sendUntilStored(id, target, req, resp)
+}
+
+// holdHeartbeat waits for the next beat of the clock if that is near. raft sends to each follower at
+// random times; on the beat they share one wake-up with each other and with the node's tickers.
+// For Raft this is a slower network.
+func (t *transport) holdHeartbeat() {
+	if wait := clock.UntilBeat(); wait <= t.maxHold {
+		<-time.After(wait)
+	}
 }
 
 func (t *transport) limitBytes(req *raft.AppendEntriesRequest) {

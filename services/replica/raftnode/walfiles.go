@@ -18,8 +18,8 @@ type walFiles struct{ *walfs.FS }
 // millisecond longer every hundred entries or so.
 const zeroStep = 512 << 10
 
-// largeWrite is the size from which zeros cost more than they save: all is written twice.
-const largeWrite = 64 << 10
+// largeWrite is the mean size of writes from which zeros cost more than they save: all is written twice.
+const largeWrite = 48 << 10
 
 var zeros [zeroStep]byte
 
@@ -62,16 +62,19 @@ type walFile struct {
 	file    descriptor
 	size    int64
 	written int64 // everything before has been written once, as far as is known
+	mean    int   // bytes of the last writes
 	synced  bool
 }
 
 // WriteAt implements io.WriterAt.
 func (f *walFile) WriteAt(p []byte, at int64) (int, error) {
 	n, err := f.WritableFile.WriteAt(p, at)
+	f.mean += (n - f.mean) / 8
+
 	if end := at + int64(n); err == nil && end > f.written {
 		f.written = end
 		to := min((end/zeroStep+1)*zeroStep, f.size)
-		if to > end && n < largeWrite {
+		if to > end && max(n, f.mean) < largeWrite {
 			// Only a help: if it fails, the next write tries again.
 			if _, err := f.WritableFile.WriteAt(zeros[:to-end], end); err == nil {
 				f.written = to

@@ -170,12 +170,19 @@ func (s *settings) idleQueues(ctx context.Context, neko *nekoqSide) error {
 
 	pause(ctx, 10*time.Second) // what came with them is written, and its memory given back
 	const idle = 20 * time.Second
-	cpu := neko.cpu()
+	before := make([]time.Duration, len(neko.nodes))
+	for i, n := range neko.nodes {
+		before[i] = n.CPU()
+	}
 	pause(ctx, idle)
-	used := neko.cpu() - cpu
+	percent := make([]float64, len(neko.nodes))
+	for i, n := range neko.nodes {
+		percent[i] = 100 * (n.CPU() - before[i]).Seconds() / idle.Seconds()
+	}
+
 	took, err := neko.restart(ctx)
-	fmt.Printf("%d topics with a queue each: made in %.1f s; idle %.1f %% of a core on all nodes together; ready %.2f s after a restart\n",
-		s.queueCount, made.Seconds(), 100*used.Seconds()/idle.Seconds(), took.Seconds())
+	fmt.Printf("%d topics with a queue each: made in %.1f s; idle %.1f %% of a core on each node; ready %.2f s after a restart\n",
+		s.queueCount, made.Seconds(), percent, took.Seconds())
 	return err
 }
 

@@ -153,6 +153,11 @@ func (s *Service) judge(d *accesstable.Directory, p *auth.Principal, a auth.Acti
 	if err := s.checkAge(r.Service); err != nil {
 		return err
 	}
+
+	isOneKey := r.Service == "warehouse" && r.Kind == "kv" && r.Name != "" && r.End == ""
+	if isOneKey && s.doorNames[p.Door] == nil && rights.AlwaysAllowsKey(a, r.Name) {
+		return nil
+	}
 	q := s.questionOf(rights, p, a, r)
 	if rights.Allows(&q) {
 		return nil

@@ -210,6 +210,27 @@ func TestNodesThatLag(t *testing.T) {
 	require.Equal(t, errs.Unauthenticated, errs.CodeOf(err))
 }
 
+// What a door keeps about a key is judged as that key, also where its own name would be allowed.
+func TestDoorNamesComeBeforeRules(t *testing.T) {
+	n := newNode(t)
+	judge := access.New(access.DefaultConfig(), clock.System(), nil)
+	judge.Attach(n.sw.App().Replica())
+	judge.UseDoorNames("consul", func(r auth.Resource) auth.Resource {
+		r.Name = strings.TrimPrefix(r.Name, "shop/about/")
+		return r
+	})
+
+	made := call(n, n.root, &api.CreateToken, &api.CreateTokenRequest{User: "alice"})
+	p, err := judge.Identify(t.Context(), made.Text, "")
+	require.NoError(t, err)
+	note := auth.Resource{Service: "warehouse", Kind: "kv", Name: "shop/about/payroll"}
+
+	p.Door = "http"
+	require.NoError(t, judge.Allow(t.Context(), p, auth.Read, note))
+	p.Door = "consul"
+	require.Equal(t, errs.Forbidden, errs.CodeOf(judge.Allow(t.Context(), p, auth.Read, note)))
+}
+
 // People are elsewhere, and never meet a password by chance (trust case 15: Nacos' LDAP users).
 func TestNamesOfPeopleElsewhereHaveNoPassword(t *testing.T) {
 	n := newNode(t)

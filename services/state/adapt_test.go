@@ -38,6 +38,12 @@ func TestFlushAdaptsToThePagesOfACommit(t *testing.T) {
 	for range 100 {
 		m.adaptFlushBytes(1<<20, 1<<20, reach{leaves: 1}, pageSize)
 	}
+	if got := m.flushAt.Load(); got != appendedPages {
+		t.Errorf("after commits at the end of one range: %d bytes, want %d", got, appendedPages)
+	}
+	for range 100 {
+		m.adaptFlushBytes(16<<20, 16<<20, reach{leaves: 400}, pageSize)
+	}
 	if got := m.flushAt.Load(); got != 32<<20 {
 		t.Errorf("after cheap commits: %d bytes, want the configured most", got)
 	}

@@ -95,6 +95,11 @@ func (r *Rights) Allows(q *Question) bool {
 	return r.Root || r.rules.in(q).Allows(q.Action, q.Kind, q.Names, q.Door, q.From) && (r.limit == nil || r.limit.in(q).Allows(q.Action, q.Kind, q.Names, q.Door, q.From))
 }
 
+// AlwaysAllowsKey is a quick yes to the most common question. After a no, ask Allows.
+func (r *Rights) AlwaysAllowsKey(a auth.Action, key string) bool {
+	return r.Root || r.rules.plain().AlwaysAllows(a, "key", key) && (r.limit == nil || r.limit.plain().AlwaysAllows(a, "key", key))
+}
+
 // Within gives the names of a question that are allowed.
 func (r *Rights) Within(q *Question) []policy.Span {
 	if r.Root {

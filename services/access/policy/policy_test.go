@@ -32,7 +32,11 @@ func (s *Set) asked(t require.TestingT, question string) bool {
 		from = r.From[0].Addr()
 	}
 	action, _, _ := strings.Cut(question, " ")
-	return s.Allows(auth.Action(action), r.Kind, r.Names, door, from)
+	allowed := s.Allows(auth.Action(action), r.Kind, r.Names, door, from)
+	if !allowed && r.Names == NameSpan(r.Names.From) {
+		require.False(t, s.AlwaysAllows(auth.Action(action), r.Kind, r.Names.From), question)
+	}
+	return allowed
 }
 
 func TestPolicies(t *testing.T) {
@@ -204,6 +208,7 @@ func TestSpans(t *testing.T) {
 		all := true
 		for _, n := range everyName(3) {
 			require.Equal(t, allowed(n), s.Allows(auth.Read, "key", NameSpan(n), "", netip.Addr{}), "%s of %v", n, lines)
+			require.Equal(t, allowed(n), s.AlwaysAllows(auth.Read, "key", n), "%s of %v", n, lines)
 			if whole.has(NameSpan(n)) {
 				all = all && allowed(n)
 			}

@@ -4,6 +4,7 @@ import (
 	"math/bits"
 	"net/netip"
 	"slices"
+	"sort"
 	"strings"
 	"sync"
 
@@ -115,6 +116,18 @@ func NewSet(rules []Rule) *Set {
 // the request comes from.
 func (s *Set) Allows(a auth.Action, kind string, names Span, door string, from netip.Addr) bool {
 	return s.spansFor(door, from).allow(a, kind, names)
+}
+
+// AlwaysAllows is Allows for one name, whatever the request comes from, without an allocation. It
+// says no for a set with conditions: ask Allows then.
+func (s *Set) AlwaysAllows(a auth.Action, kind, name string) bool {
+	if len(s.conditional) > 0 {
+		return false
+	}
+
+	spans := s.plain().of(a, kind)
+	after := sort.Search(len(spans), func(i int) bool { return spans[i].From > name })
+	return after > 0 && (spans[after-1].To == "" || name < spans[after-1].To)
 }
 
 // Within gives the part of a span on which an action is allowed.

@@ -31,6 +31,8 @@ type access struct {
 	// disconnect ends a client's connection.
 	disconnect func(id uint64)
 	system     func() *server.Account // nil while no server runs
+	// locate gives the address that a client comes from.
+	locate func(server.ClientAuthentication) string
 	// prepare makes what a client needs before it is let in.
 	prepare func(id uint64) error
 
@@ -106,10 +108,7 @@ func (a *access) Check(c server.ClientAuthentication) bool {
 // identify says who connects: by a token, or by user and password.
 func (a *access) identify(ctx context.Context, c server.ClientAuthentication) (auth.Principal, error) {
 	o := c.GetOpts()
-	p := auth.Principal{Name: cmp.Or(o.Username, auth.Anonymous), Door: "nats"}
-	if addr := c.RemoteAddress(); addr != nil {
-		p.Addr = addr.String()
-	}
+	p := auth.Principal{Name: cmp.Or(o.Username, auth.Anonymous), Door: "nats", Addr: a.locate(c)}
 	if a.deps.Identify == nil || a.rules == nil || a.rules.IsOff() {
 		return p, nil
 	}

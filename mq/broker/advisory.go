@@ -21,6 +21,10 @@ func (b *bridge) noteStream(m *nats.Msg) {
 	if json.Unmarshal(m.Data, &call) != nil || call.Client == nil || call.Client.User == ownUser {
 		return
 	}
+	if call.Client.Server != b.door.deps.NodeID {
+		return // only its own node knows where a client of WebSocket comes from
+	}
+
 	rest, ok := strings.CutPrefix(call.Subject, server.JSApiPrefix+".STREAM.")
 	verb, stream, named := strings.Cut(rest, ".")
 	var answer struct {
@@ -35,7 +39,7 @@ func (b *bridge) noteStream(m *nats.Msg) {
 		who.Name = auth.Anonymous
 	}
 	if call.Client.Host != "" {
-		who.Addr = "[" + call.Client.Host + "]:0"
+		who.Addr = b.door.web.addressOf(call.Client.ID, "["+call.Client.Host+"]:0")
 	}
 	auth.Note(b.door.deps.Auth, who, auth.Demand{Action: auth.Action(streamVerbs[verb]), Resource: auth.Resource{Service: "mq", Kind: "topic", Name: stream}}, nil)
 }

@@ -82,7 +82,7 @@ func (b *bridge) subscribe() error {
 			return err
 		}
 	}
-	if _, err := b.conn.QueueSubscribe(server.JSAuditAdvisory, group, b.noteStream); err != nil {
+	if _, err := b.conn.Subscribe(server.JSAuditAdvisory, b.noteStream); err != nil {
 		return err
 	}
 	b.followTopics()

@@ -1,7 +1,7 @@
 // Package broker is the NATS door of messages: an embedded nats-server that clients of NATS,
 // JetStream, MQTT and WebSocket reach.
 //
-// It owns the server with its ports and routes (server.go, cluster.go), who may use which
+// It owns the server with its ports and routes (server.go, cluster.go, front.go), who may use which
 // subjects (access.go), and the bridge from subjects to topics and queues (bridge.go). Those
 // are not stored there: they are part of the replicated state, and package mq knows them.
 // JetStream keeps what clients make themselves.
@@ -78,12 +78,12 @@ type Door struct {
 	log    *slog.Logger
 	access *access
 	tls    *tls.Config // of NATS, MQTT and WebSocket; nil without
-	routes int         // port for the other nodes
-	most   int         // connections, as far as there are file descriptors for them
-	// reserved keeps that port until the server opens it; nil when it was given.
-	reserved net.Listener
-	failed   chan error
-	health   streamHealth
+	routes routesFront
+	web    webFront
+	files  int // descriptors that are reserved
+	most   int // connections, as far as there are file descriptors for them
+	failed chan error
+	health streamHealth
 
 	ctx    context.Context // ends with Drain; the base of everything in the background
 	cancel context.CancelFunc
@@ -117,7 +117,9 @@ func New(d Deps, cfg Config) (*Door, error) {
 	}
 
 	door := &Door{deps: d, cfg: cfg, log: d.Logger, failed: make(chan error, 1), lost: make(chan struct{}, 1), mqttSeen: make(chan struct{}, 1)}
+	door.routes.cluster, door.routes.log = d.Cluster, d.Logger
 	door.access = newAccess(d, rand.Text())
+	door.access.locate = door.web.locate
 	door.access.disconnect = func(id uint64) {
 		if srv := door.running(); srv != nil {
 			_ = srv.DisconnectClientByID(id) // fails only for one that has left
@@ -145,17 +147,15 @@ func (d *Door) Start(context.Context) (err error) {
 	}
 	defer func() {
 		if err != nil {
+			d.web.close()
 			d.outside.close()
 		}
 	}()
 
-	if d.most = d.deps.Door.Reserve(d.cfg.MaxConnections); d.most < d.cfg.MaxConnections {
-		d.log.Info("nats: the door takes fewer connections than it may, to leave file descriptors for others", "connections", d.most,
-			"mq.nats.max_connections", d.cfg.MaxConnections, "help", "raise the limit of the process (ulimit -n, LimitNOFILE) if it needs more")
-	}
-
-	if d.deps.Cluster != nil && !d.deps.InProcess {
-		if err := d.reservePort(); err != nil {
+	inCluster := d.deps.Cluster != nil && !d.deps.InProcess
+	d.reserveFiles(inCluster)
+	if inCluster {
+		if err := d.chooseRoutesPort(); err != nil {
 			return err
 		}
 		d.deps.Service.Attach(d)
@@ -179,6 +179,23 @@ func (d *Door) Start(context.Context) (err error) {
 		d.wg.Go(d.followRights)
 	}
 	return nil
+}
+
+// reserveFiles takes the descriptors for clients, and for callers at the port for routes.
+func (d *Door) reserveFiles(inCluster bool) {
+	clients := d.cfg.MaxConnections
+	if inCluster {
+		d.files = d.deps.Door.Reserve(clients + mostPlaces*filesOfPlaces)
+		d.most = min(clients, max(d.files-d.routes.makeLobbies(d.files, clients), d.files/2))
+	} else {
+		d.files = d.deps.Door.Reserve(clients)
+		d.most = d.files
+	}
+
+	if d.most < clients {
+		d.log.Info("nats: the door takes fewer connections than it may, to leave file descriptors for others", "connections", d.most,
+			"mq.nats.max_connections", clients, "help", "raise the limit of the process (ulimit -n, LimitNOFILE) if it needs more")
+	}
 }
 
 // Failed carries the reason why the door cannot go on.
@@ -237,10 +254,11 @@ func (d *Door) Stop(ctx context.Context) error {
 	go func() {
 		defer close(done)
 		d.wg.Wait()
-		d.releasePort()
 		d.stopServer()
+		d.routes.close()
+		d.web.close()
 		d.outside.close()
-		d.deps.Door.Return(d.most)
+		d.deps.Door.Return(d.files)
 	}()
 	select {
 	case <-done:
@@ -252,7 +270,7 @@ func (d *Door) Stop(ctx context.Context) error {
 
 // Status tells of the door.
 func (d *Door) Status(context.Context) (*api.NATS, error) {
-	out := &api.NATS{Node: d.deps.NodeID, RoutesPort: d.routes, Connections: []api.NATSConnection{}}
+	out := &api.NATS{Node: d.deps.NodeID, RoutesPort: d.routes.port, Connections: []api.NATSConnection{}}
 	srv := d.running()
 	if srv == nil {
 		return out, nil
@@ -272,7 +290,7 @@ func (d *Door) Status(context.Context) (*api.NATS, error) {
 			continue
 		}
 		out.Connections = append(out.Connections, api.NATSConnection{
-			ID: c.Cid, Address: net.JoinHostPort(c.IP, itoa(c.Port)), Name: c.Name, User: c.AuthorizedUser, Kind: c.Type, Language: c.Lang, Version: c.Version,
+			ID: c.Cid, Address: d.web.addressOf(c.Cid, net.JoinHostPort(c.IP, itoa(c.Port))), Name: c.Name, User: c.AuthorizedUser, Kind: c.Type, Language: c.Lang, Version: c.Version,
 			Since: c.Start.UTC(), Subscriptions: int(c.NumSubs), In: c.InMsgs, Out: c.OutMsgs, Pending: c.Pending,
 		})
 	}

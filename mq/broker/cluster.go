@@ -100,6 +100,7 @@ func (d *Door) findRoutes(known map[string]string) (addresses []string, complete
 		if !connected || known[m.ID] == "" {
 			if at := d.askRoutes(m); at != "" {
 				known[m.ID] = at
+				d.routes.expect(d.ctx, m.ID, at)
 			}
 		}
 		if at := known[m.ID]; at != "" {
@@ -120,7 +121,7 @@ func (d *Door) askRoutes(m peerapi.Member) string {
 		return ""
 	}
 	if m.ID == d.deps.NodeID {
-		return net.JoinHostPort(host, itoa(d.routes))
+		return net.JoinHostPort(host, itoa(d.routes.port))
 	}
 
 	ctx, cancel := context.WithTimeout(d.ctx, askTimeout)
@@ -130,6 +131,16 @@ func (d *Door) askRoutes(m peerapi.Member) string {
 		return ""
 	}
 	return net.JoinHostPort(host, itoa(status.RoutesPort))
+}
+
+// ownRoutes is the address of this node's routes, which the servers tell each other.
+func (d *Door) ownRoutes() string {
+	for _, m := range d.deps.Cluster.Members() {
+		if m.ID == d.deps.NodeID {
+			return d.askRoutes(m)
+		}
+	}
+	return ""
 }
 
 const askTimeout = 2 * time.Second

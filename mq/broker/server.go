@@ -21,7 +21,7 @@ var errStopping = errs.New(errs.ShuttingDown, "the NATS door is stopping")
 
 // startServer makes the embedded server, with the routes of a cluster or alone.
 func (d *Door) startServer(routes []*url.URL) error {
-	if err := d.checkPorts(len(routes) > 0); err != nil {
+	if err := d.preparePorts(len(routes) > 0); err != nil {
 		return err
 	}
 	o, err := d.options(routes)
@@ -42,9 +42,7 @@ func (d *Door) startServer(routes []*url.URL) error {
 			d.fail(err)
 		}
 	}}, false, false, false)
-	if len(routes) > 0 {
-		d.releasePort()
-	}
+	d.routes.server.Store(srv)
 	srv.Start()
 	ready := false
 	for began := time.Now(); !ready && len(fatal) == 0; {
@@ -127,6 +125,7 @@ func (d *Door) bridgeLost() {
 }
 
 func (d *Door) stopServer() {
+	d.routes.server.Store(nil)
 	d.mu.Lock()
 	srv, b := d.server, d.bridge
 	d.server, d.bridge = nil, nil
@@ -138,15 +137,23 @@ func (d *Door) stopServer() {
 	}
 }
 
-// checkPorts opens each port for a moment, since nats-server does not say which setting has one
-// that is taken.
-func (d *Door) checkPorts(routed bool) error {
-	ports := map[string]string{"mq.nats.listen": d.cfg.Listen, "mq.websocket.listen": d.deps.WebSocket.Listen, "mq.mqtt.listen": d.deps.MQTT.Listen}
-	if routed {
-		ports["mq.nats.routes.listen"] = d.cfg.Routes.Listen
+// preparePorts opens the fronts. It opens the server's own ports for a moment, since nats-server does
+// not say which setting has one that is taken.
+func (d *Door) preparePorts(routed bool) error {
+	if d.deps.InProcess {
+		return nil
 	}
-	for setting, addr := range ports {
-		if addr == "" || d.deps.InProcess {
+	if err := d.openWebSocket(); err != nil {
+		return err
+	}
+	if routed {
+		if err := d.openRoutes(); err != nil {
+			return err
+		}
+	}
+
+	for setting, addr := range map[string]string{"mq.nats.listen": d.cfg.Listen, "mq.mqtt.listen": d.deps.MQTT.Listen} {
+		if addr == "" {
 			continue
 		}
 		ln, err := d.deps.Door.Listen(setting, addr)
@@ -179,34 +186,31 @@ func (d *Door) options(routes []*url.URL) (*server.Options, error) {
 		JetStream:                  true, StoreDir: filepath.Join(d.deps.Folder, folderAlone), JetStreamMaxStore: d.cfg.StreamBytes, JetStreamMaxMemory: d.cfg.MemoryBytes,
 	}
 	if len(routes) > 0 {
-		routesHost, _, err := splitAddress(d.cfg.Routes.Listen)
-		if err != nil {
-			return nil, err
-		}
 		id := d.deps.Cluster.ID()
 		o.StoreDir, o.SyncAlways = filepath.Join(d.deps.Folder, folderCluster), true
 		o.Routes = routes
-		// The id of the cluster keeps the doors of another one out.
-		o.Cluster = server.ClusterOpts{Name: "nekoq-" + id, Host: routesHost, Port: d.routes, Username: routeUser, Password: id, NoAdvertise: true, PingInterval: routePing, MaxPingsOut: 2}
+		o.CustomRouterAuthentication = &d.routes
+		o.Cluster = server.ClusterOpts{
+			Name: "nekoq-" + id, Host: loopback, Port: -1, Advertise: d.ownRoutes(), Username: routeUser, Password: id,
+			NoAdvertise: true, PingInterval: routePing, MaxPingsOut: 2,
+		}
 		if secure := d.deps.Cluster.Secure(); secure != nil {
-			o.Cluster.TLSConfig, o.Cluster.TLSTimeout = secure, routeTLSTime.Seconds()
+			o.Cluster.TLSConfig, o.Cluster.TLSTimeout = secure, greetingTime.Seconds()
 		}
 	}
 	if d.deps.InProcess {
 		return o, nil
 	}
-	o.LeafNode = server.LeafNodeOpts{Host: "127.0.0.1", Port: -1, Username: ownUser, Password: d.access.secret} // for the bridge alone
+	o.LeafNode = server.LeafNodeOpts{Host: loopback, Port: -1, Username: ownUser, Password: d.access.secret} // for the bridge alone
 
 	if d.tls != nil {
 		o.TLSConfig, o.AllowNonTLS, o.TLSTimeout = d.tls, d.deps.TLS.Mode("nats") == tlsdoor.Optional, handshakeTime.Seconds()
 	}
 
 	if d.deps.WebSocket.Listen != "" {
-		if o.Websocket.Host, o.Websocket.Port, err = splitAddress(d.deps.WebSocket.Listen); err != nil {
-			return nil, err
-		}
+		o.Websocket.Host, o.Websocket.Port = loopback, -1
 		o.Websocket.TLSConfig, o.Websocket.NoTLS = d.tls, d.tls == nil
-		o.Websocket.HandshakeTimeout = handshakeTime / 2
+		o.Websocket.HandshakeTimeout = greetingTime
 		o.Websocket.SameOrigin = true // web pages from elsewhere must not reach a door that asks for no identity
 	}
 	if d.deps.MQTT.Listen != "" {
@@ -218,10 +222,8 @@ func (d *Door) options(routes []*url.URL) (*server.Options, error) {
 	return o, nil
 }
 
-// routeTLSTime is how long another door may take to show its certificate.
-const routeTLSTime = 5 * time.Second
-
 const (
+	loopback       = "127.0.0.1"
 	routeUser      = "nekoq"
 	maxHeaderBytes = 64 << 10 // beyond the largest message
 	handshakeTime  = 10 * time.Second
@@ -241,30 +243,6 @@ func splitAddress(addr string) (host string, port int, err error) {
 		return "", 0, errs.Invalid("listen", addr, "host:port").Wrap(err)
 	}
 	return cmp.Or(host, "0.0.0.0"), cmp.Or(port, -1), nil
-}
-
-// reservePort chooses the port for the other nodes, who are told of it before the server opens
-// it. Any free one, which is asked for by 0, is kept until then: others look for free ports too.
-func (d *Door) reservePort() error {
-	_, port, err := splitAddress(d.cfg.Routes.Listen)
-	if err != nil || port > 0 {
-		d.routes = port
-		return err
-	}
-	d.reserved, err = net.Listen("tcp", d.cfg.Routes.Listen)
-	if err != nil {
-		return errs.New(errs.Unavailable, "mq.nats.routes.listen = %q cannot be used: %v", d.cfg.Routes.Listen, err).Wrap(err)
-	}
-	d.routes = d.reserved.Addr().(*net.TCPAddr).Port
-	return nil
-}
-
-// releasePort gives the port to the server, or back at a stop.
-func (d *Door) releasePort() {
-	if d.reserved != nil {
-		_ = d.reserved.Close()
-		d.reserved = nil
-	}
 }
 
 func itoa(n int) string { return strconv.Itoa(n) }

@@ -45,11 +45,24 @@ func (d *Door) listen(setting, addr string, plain bool) (net.Listener, error) {
 	if err != nil {
 		return nil, refusedAddress(setting, addr, err)
 	}
-	ours := &listener{Listener: ln, door: d, done: make(chan struct{})}
+	ours := &listener{Listener: ln, door: d, files: 1, done: make(chan struct{})}
 	if d.guard.tls.Mode(d.name) == tlsdoor.Off {
 		return ours, nil
 	}
 	return d.guard.tls.Listener(ours, d.name, plain), nil
+}
+
+// ListenToForward is Listen for a port whose bytes are passed on as they are, so without TLS. Each
+// connection takes so many file descriptors; with 0 the caller has reserved them and keeps count itself.
+func (d *Door) ListenToForward(setting, addr string, files int64) (net.Listener, error) {
+	ln, err := net.Listen("tcp", addr)
+	if err != nil {
+		return nil, refusedAddress(setting, addr, err)
+	}
+	if files == 0 {
+		return ln, nil
+	}
+	return &listener{Listener: ln, door: d, files: files, done: make(chan struct{})}, nil
 }
 
 // Reserve takes file descriptors for a server that accepts connections without Listen: as many as
@@ -105,6 +118,7 @@ func refusedAddress(setting, addr string, err error) error {
 type listener struct {
 	net.Listener
 	door   *Door
+	files  int64 // descriptors of one slot
 	once   sync.Once
 	done   chan struct{}
 	warned time.Time // of the goroutine that accepts
@@ -112,7 +126,7 @@ type listener struct {
 
 func (l *listener) Accept() (net.Conn, error) {
 	for {
-		freed := l.door.conns.TakeOrWait(1)
+		freed := l.door.conns.TakeOrWait(l.files)
 		if freed == nil {
 			break
 		}
@@ -125,10 +139,10 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 	c, err := l.Listener.Accept()
 	if err != nil {
-		l.door.conns.Return(1)
+		l.door.conns.Return(l.files)
 		return nil, err
 	}
-	return &conn{TCPConn: c.(*net.TCPConn), door: l.door}, nil
+	return &conn{TCPConn: c.(*net.TCPConn), door: l.door, files: l.files}, nil
 }
 
 // warn says that clients wait, at most every 10 s.
@@ -149,13 +163,14 @@ func (l *listener) Close() error {
 type conn struct {
 	*net.TCPConn
 	door   *Door
+	files  int64 // descriptors of one slot
 	closed atomic.Bool
 }
 
 func (c *conn) Close() error {
 	err := c.TCPConn.Close()
 	if !c.closed.Swap(true) {
-		c.door.conns.Return(1)
+		c.door.conns.Return(c.files)
 	}
 	return err
 }

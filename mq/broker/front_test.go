@@ -1,0 +1,59 @@
+package broker_test
+
+import (
+	"io"
+	"net"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+	"github.com/stretchr/testify/require"
+
+	"nekoq/configs"
+	"nekoq/services/app"
+	audit "nekoq/services/audit/api"
+)
+
+// elsewhere dials from another host than the nodes have.
+var elsewhere = &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
+
+func TestWebSocketClientsKeepTheirAddress(t *testing.T) {
+	web := freeAddr(t)
+	n := startNode(t, app.Deps{}, func(cfg *configs.Config) { cfg.WebSocket.Listen = web })
+	browser, err := nats.Connect("ws://"+web, nats.SetCustomDialer(elsewhere))
+	require.NoError(t, err)
+	defer browser.Close()
+	require.Equal(t, browser.LocalAddr(), n.nats().Connections[0].Address)
+
+	js, err := jetstream.New(browser)
+	require.NoError(t, err)
+	_, err = js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "own"})
+	require.NoError(t, err)
+	await(t, "the audit has the address", func() bool {
+		found := call(n, &audit.List, &audit.ListRequest{Filter: audit.Filter{Kind: "topic", Name: "own"}})
+		return len(found.Lines) == 1 && found.Lines[0].From == "127.0.0.2"
+	})
+}
+
+func TestStrangersLeaveMembersTheirPlaces(t *testing.T) {
+	routes := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: startThree(t)[0].nats().RoutesPort}
+	dial := func(from *net.Dialer) net.Conn {
+		conn, err := from.Dial("tcp", routes.String())
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = conn.Close() })
+		return conn
+	}
+
+	member, first := dial(&net.Dialer{}), dial(elsewhere)
+	for range 300 {
+		dial(elsewhere)
+	}
+	said, _ := io.ReadAll(first)
+	require.Empty(t, said)
+
+	// The caller from a member's host came before them all, and still gets to the server.
+	_, err := member.Write([]byte(`CONNECT {"user":"nekoq","pass":"another cluster"}` + "\r\n"))
+	require.NoError(t, err)
+	said, _ = io.ReadAll(member)
+	require.Contains(t, string(said), "Authorization Violation")
+}

@@ -1,0 +1,85 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// webFront is the port for WebSocket. As at the other doors, new connections wait while there are no
+// descriptors for them.
+type webFront struct {
+	front
+	addresses sync.Map // the server's number of a client → where it comes from
+}
+
+// lingerTime is how long a connection is still counted after its end. Package net/http keeps the
+// descriptor for half a second when it has refused a large request.
+const lingerTime = time.Second
+
+// openWebSocket opens the port, if it is wanted and not open yet.
+func (d *Door) openWebSocket() error {
+	if d.web.listener != nil || d.deps.WebSocket.Listen == "" {
+		return nil
+	}
+	listener, err := d.deps.Door.ListenToForward("mq.websocket.listen", d.deps.WebSocket.Listen, filesOfCaller)
+	if err != nil {
+		return err
+	}
+
+	d.web.open(listener, func(ctx context.Context, conn net.Conn) func() {
+		return func() { d.serveWebSocket(ctx, conn) }
+	})
+	return nil
+}
+
+func (d *Door) serveWebSocket(ctx context.Context, conn net.Conn) {
+	greeting := readGreeting(conn)
+	srv := d.running()
+	if len(greeting) == 0 || srv == nil {
+		return
+	}
+
+	var client atomic.Uint64
+	from := conn.RemoteAddr().String()
+	noteAddress := func(id uint64) {
+		client.Store(id)
+		d.web.addresses.Store(id, from)
+	}
+	_, serverAddr, _ := strings.Cut(srv.WebsocketURL(), "://")
+	d.web.forward(&caller{conn, noteAddress}, greeting, serverAddr)
+
+	pause(ctx, lingerTime)
+	d.web.addresses.CompareAndDelete(client.Load(), from)
+}
+
+// locate gives the address of a client that logs in, at whichever port; "" if it has none.
+func (w *webFront) locate(c server.ClientAuthentication) string {
+	seen := c.RemoteAddress()
+	if seen == nil {
+		return ""
+	}
+
+	// A local client of another port may have the same address as a connection of the front. Only the
+	// server's label for its log tells them apart.
+	label := fmt.Sprint(c)
+	if !strings.Contains(label, " - wid:") && !strings.Contains(label, " - mid_ws:") {
+		return seen.String()
+	}
+	w.recognize(seen, c.GetID())
+	return w.addressOf(c.GetID(), seen.String())
+}
+
+// addressOf gives the address of a client that has logged in, and that the server sees at seen.
+func (w *webFront) addressOf(id uint64, seen string) string {
+	if from, ok := w.addresses.Load(id); ok {
+		return from.(string)
+	}
+	return seen
+}

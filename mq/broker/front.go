@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"os"
 	"sync"
 	"time"
 )
@@ -92,8 +93,16 @@ func readGreeting(conn net.Conn) []byte {
 	greeting := make([]byte, 2<<10)
 	_ = conn.SetReadDeadline(time.Now().Add(greetingTime))
 	n, _ := conn.Read(greeting)
+
+	// After a flood the system's queue is full of callers who have left. They cost no more than this look.
+	_ = conn.SetReadDeadline(time.Now().Add(time.Millisecond))
+	more, err := conn.Read(greeting[n:])
+	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+		return nil
+	}
+
 	_ = conn.SetReadDeadline(time.Time{})
-	return greeting[:n]
+	return greeting[:n+more]
 }
 
 // forward passes bytes both ways. It returns when the server has ended its side, even if the caller

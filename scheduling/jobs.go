@@ -356,6 +356,10 @@ func (s *Service) Rollback(ctx context.Context, r *api.RollbackRequest) (*api.Jo
 	if err != nil {
 		return nil, err
 	}
+
+	if err := auth.Ask(ctx, s.auth, api.NeedsOfTarget(&spec.Target)); err != nil {
+		return nil, err
+	}
 	return s.SetJob(ctx, &api.SetJobRequest{Area: area, Job: r.Job, JobSpec: *spec, IfRevision: r.IfRevision})
 }
 

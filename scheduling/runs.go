@@ -13,6 +13,7 @@ import (
 
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
@@ -170,9 +171,41 @@ func findRun(v *state.View, id string, k table.RunKey, part bool) (*api.Run, err
 	return &closed, err
 }
 
+// checkRunParams checks the parameters that somebody gives to runs. They go into what the job sends, so
+// they take the rights to its target.
+func (s *Service) checkRunParams(ctx context.Context, area, name string, params map[string]string) error {
+	if err := checkParams(params); err != nil || len(params) == 0 {
+		return err
+	}
+
+	view, err := s.view(ctx, false)
+	if err != nil {
+		return err
+	}
+	defer view.Release()
+
+	job, head, _, err := findJob(view, api.AreaOf(area), name)
+	if errs.Has(err, errs.NotFound) && replica.IsStep(ctx) {
+		return nil // an earlier step may make it, which takes the same rights
+	}
+	if err != nil {
+		return err
+	}
+
+	stored, _, err := table.ReadVersion(view, job, head.Version)
+	if err != nil {
+		return err
+	}
+	spec, err := readSpec(stored.Definition)
+	if err != nil {
+		return err
+	}
+	return auth.Ask(ctx, s.auth, api.NeedsOfTarget(&spec.Target))
+}
+
 // RunJob runs a job now.
 func (s *Service) RunJob(ctx context.Context, r *api.RunJobRequest) (*api.Run, error) {
-	if err := checkParams(r.Params); err != nil {
+	if err := s.checkRunParams(ctx, r.Area, r.Job, r.Params); err != nil {
 		return nil, err
 	}
 	start := table.Start{Area: api.AreaOf(r.Area), Name: r.Job, Cause: table.ByHand, Params: writeParams(r.Params)}
@@ -185,7 +218,7 @@ func (s *Service) RunJob(ctx context.Context, r *api.RunJobRequest) (*api.Run, e
 
 // Backfill runs a job for due times of the past.
 func (s *Service) Backfill(ctx context.Context, r *api.BackfillRequest) (*api.Backfill, error) {
-	if err := checkParams(r.Params); err != nil {
+	if err := s.checkRunParams(ctx, r.Area, r.Job, r.Params); err != nil {
 		return nil, err
 	}
 	now := s.clock.Now()

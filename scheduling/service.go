@@ -27,6 +27,7 @@ import (
 	"nekoq/scheduling/internal/runlog"
 	"nekoq/scheduling/internal/schedule"
 	"nekoq/scheduling/internal/table"
+	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/lease"
 	"nekoq/services/lease/leasetable"
@@ -72,7 +73,8 @@ type Deps struct {
 	Nodes   operation.Nodes // the other nodes; nil for none
 	Members func() []string // ids of all nodes; nil for this one alone
 	Outside Outside
-	Keys    *seal.Keyring // that seal the secrets of jobs and alarms; nil has none
+	Auth    auth.Authorizer // for rights that depend on what is stored; nil allows all
+	Keys    *seal.Keyring   // that seal the secrets of jobs and alarms; nil has none
 	// Outgoing says which addresses requests may go to; nil has the usual rules.
 	Outgoing *outgoing.Guard
 	Clock    clock.Clock           // nil is the system's
@@ -88,6 +90,7 @@ type Service struct {
 	nodes     operation.Nodes
 	members   func() []string
 	outside   Outside
+	auth      auth.Authorizer
 	keys      *seal.Keyring
 	transport *http.Transport
 	clock     clock.Clock
@@ -118,6 +121,9 @@ func New(d Deps, cfg Config) (*Service, error) {
 		return nil, errors.Join(bad...)
 	}
 	s := &Service{replica: d.Replica, events: d.Events, leases: d.Leases, nodes: d.Nodes, members: d.Members, outside: d.Outside, keys: d.Keys, transport: newTransport(d.Outgoing), clock: d.Clock, log: d.Logger}
+	if s.auth = d.Auth; s.auth == nil {
+		s.auth = auth.AllowAll{}
+	}
 	s.cfg.Store(&cfg)
 	s.schedules.most = 20_000
 	s.definitions.most, s.definitions.weight = 24<<20, func(d *definition) int { return d.bytes }

@@ -184,17 +184,21 @@ var (
 	}
 )
 
-// needsOfApply demands every job that is written, and for a prune all that it may delete.
-// onSpec demands what it takes to write a job. The job publishes as NekoQ itself, so whoever has it do
-// that must be allowed to write the topic.
+// onSpec demands what it takes to write a job.
 func onSpec(area, name string, s *JobSpec) []auth.Demand {
-	needs := onJob(auth.Write, area, name)
-	if m := s.Target.Message; m != nil {
-		needs = append(needs, auth.Demand{Action: auth.Write, Resource: auth.Resource{Service: "mq", Kind: "topic", Name: m.Topic}})
-	}
-	return needs
+	return append(onJob(auth.Write, area, name), NeedsOfTarget(&s.Target)...)
 }
 
+// NeedsOfTarget demands what it takes to say what a job sends. A job publishes as NekoQ itself, so
+// whoever chooses its messages must be allowed to write the topic.
+func NeedsOfTarget(t *Target) []auth.Demand {
+	if t.Message == nil {
+		return nil
+	}
+	return []auth.Demand{{Action: auth.Write, Resource: auth.Resource{Service: "mq", Kind: "topic", Name: t.Message.Topic}}}
+}
+
+// needsOfApply demands every job that is written, and for a prune all that it may delete.
 func needsOfApply(r *ApplyRequest) (needs []auth.Demand) {
 	for i := range r.Jobs {
 		needs = append(needs, onSpec(r.Jobs[i].Area, r.Jobs[i].Name, &r.Jobs[i].JobSpec)...)

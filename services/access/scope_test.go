@@ -92,3 +92,20 @@ func TestCredentialsOutliveThePagesOfTheirStart(t *testing.T) {
 		call(n, n.as(token), &api.CreateToken, &api.CreateTokenRequest{Name: "later"})
 	}
 }
+
+func TestParametersOfAJobTakeTheRightToItsTopic(t *testing.T) {
+	n := newNode(t)
+	asRoot(n, &api.SetRole, &api.SetRoleRequest{Role: "shop", Rules: []string{"allow read,write job", "allow write topic/open"}})
+	for _, topic := range []string{"open", "closed"} {
+		target := jobs.Target{Message: &jobs.MessageTarget{Topic: topic, Content: "{{.Params.text}}"}}
+		asRoot(n, &jobs.SetJob, &jobs.SetJobRequest{Job: topic, JobSpec: jobs.JobSpec{Target: target}})
+	}
+
+	alice, params := n.as(basic("alice", "sesame")), map[string]string{"text": "hers"}
+	require.Equal(t, errs.Forbidden, refusalOf(n, alice, &jobs.RunJob, &jobs.RunJobRequest{Job: "closed", Params: params}))
+	require.Equal(t, errs.Forbidden, refusalOf(n, alice, &jobs.BackfillJob, &jobs.BackfillRequest{Job: "closed", Params: params}))
+	require.Equal(t, errs.Forbidden, refusalOf(n, alice, &jobs.Rollback, &jobs.RollbackRequest{Job: "closed", Version: 1}))
+
+	call(n, alice, &jobs.RunJob, &jobs.RunJobRequest{Job: "closed"})
+	call(n, alice, &jobs.RunJob, &jobs.RunJobRequest{Job: "open", Params: params})
+}

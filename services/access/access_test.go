@@ -263,6 +263,10 @@ func TestTokens(t *testing.T) {
 		require.Equal(t, errs.Forbidden, errs.CodeOf(refused), "%s: %v", name, refused)
 	}
 
+	// A refusal says whose rules it comes from.
+	require.ErrorContains(t, second(ci.KV().Put(t.Context(), "shop/a", nil)), "the token "+made.ID+" (ci) of alice may not write")
+	require.NotContains(t, second(ci.KV().Get(t.Context(), "shop/secret/a")).Error(), "token")
+
 	// Revoked, it ends what goes on too.
 	watch, err := ci.KV().Watch(t.Context(), "shop/a")
 	require.NoError(t, err)

@@ -174,7 +174,19 @@ func (s *Service) judge(d *accesstable.Directory, p *auth.Principal, a auth.Acti
 	if p.Name == auth.Anonymous && p.Door == "http" {
 		code, why = errs.Unauthenticated, why+"; log in, or show a token"
 	}
-	return errs.New(code, "%s may not %s %s/%s: %s", p.Name, a, q.Kind, q.Names, why)
+	return errs.New(code, "%s may not %s %s/%s: %s", nameRefused(p, rights, &q), a, q.Kind, q.Names, why)
+}
+
+// nameRefused says whose rules have refused: the user's, or those of the token that it showed.
+func nameRefused(p *auth.Principal, rights *accesstable.Rights, q *accesstable.Question) string {
+	if !rights.TokenRefuses(q) {
+		return p.Name
+	}
+	token := rights.Token.ID
+	if rights.Token.Name != "" {
+		token += " (" + rights.Token.Name + ")"
+	}
+	return "the token " + token + " of " + p.Name
 }
 
 // withoutLeader are the services that answer from a node's memory, whatever the others do.

@@ -107,12 +107,17 @@ func (r *Rights) Within(q *Question) []policy.Span {
 	return spans
 }
 
+// TokenRefuses tells whether the token's own rules refuse something, whatever its user may.
+func (r *Rights) TokenRefuses(q *Question) bool {
+	return r.limit != nil && !r.limit.in(q).Allows(q.Action, q.Kind, q.Names, q.Door, q.From)
+}
+
 // Deciding gives the rule that decides; nil when no rule speaks of it.
 func (r *Rights) Deciding(q *Question) *policy.Rule {
 	if r.Root { // no denial of another role counts
 		return &rulesOf([]string{Root}, nil)[0]
 	}
-	if r.limit != nil && !r.limit.in(q).Allows(q.Action, q.Kind, q.Names, q.Door, q.From) {
+	if r.TokenRefuses(q) {
 		return r.limit.in(q).Deciding(q.Action, q.Kind, q.Names, q.Door, q.From)
 	}
 	return r.rules.in(q).Deciding(q.Action, q.Kind, q.Names, q.Door, q.From)

@@ -33,6 +33,24 @@ type JobWorker struct {
 	// Grace is how long runs may go on after Work's context has ended. Then theirs ends too.
 	// Default 10 s.
 	Grace time.Duration
+	// OnContact is called with the reason when the worker finds no server that serves it, and with nil
+	// when it has one again. Work tries on meanwhile. It may be nil.
+	OnContact func(lost error)
+}
+
+// tellChanges gives a function that takes the outcome of each request of a worker, and tells when
+// contact is lost and when it is back.
+func tellChanges(ctx context.Context, tell func(lost error)) func(error) {
+	wasLost := false
+	return func(err error) {
+		lost := err != nil
+		refused := lost && (errs.CodeOf(err) == errs.LeaseNotFound || !errs.From(err).Retryable() && !retryClaim(err))
+		if tell == nil || ctx.Err() != nil || refused || lost == wasLost {
+			return
+		}
+		wasLost = lost
+		tell(err)
+	}
 }
 
 // JobRun is a run that this program does. What is written to it stands in the run's log.
@@ -72,11 +90,13 @@ func (j Jobs) Work(ctx context.Context, w JobWorker) error {
 	}
 	w.Slots, w.Grace = cmp.Or(w.Slots, 1), cmp.Or(w.Grace, 10*time.Second)
 	w.Name = cmp.Or(w.Name, j.c.cfg.instance())
+	w.OnContact = tellChanges(ctx, w.OnContact)
 
 	var running sync.WaitGroup
 	defer running.Wait()
 	for pause := time.Duration(0); ; {
 		s, err := j.register(ctx, w, &running)
+		w.OnContact(err)
 		if err == nil {
 			pause = 0
 			err = s.serve(ctx)
@@ -168,6 +188,7 @@ func (s *workSession) serve(ctx context.Context) error {
 
 		gathering = false
 		idle, err := s.report(reporting, doing, ctx.Err() != nil)
+		s.w.OnContact(err)
 		switch {
 		case err == nil:
 			seen = time.Now()

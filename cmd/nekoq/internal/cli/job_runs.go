@@ -348,11 +348,19 @@ NEKOQ_RUN, NEKOQ_JOB, NEKOQ_DUE, NEKOQ_ATTEMPT, NEKOQ_FENCING_TOKEN, NEKOQ_SHARD
 		ctx, end := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGHUP)
 		defer end()
 
-		w.Queues = []string{args[0]}
+		w.Queues, w.OnContact = []string{args[0]}, a.noteContact
 		w.Do = func(ctx context.Context, run *client.JobRun) error { return a.runForJob(ctx, run, args[1:]) }
 		return a.patiently(func(c *client.Client) error { return c.Jobs().Work(ctx, w) })
 	}
 	return cmd
+}
+
+func (a *app) noteContact(lost error) {
+	if lost != nil {
+		a.note("no server serves this worker, which keeps trying: %v", lost)
+	} else {
+		a.note("a server serves this worker now")
+	}
 }
 
 // runForJob runs a command that does a run.

@@ -1,10 +1,14 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -160,4 +164,26 @@ func TestRefusedJobs(t *testing.T) {
 		require.Contains(t, r.errOut, c.want, "%q", c.args)
 	}
 	require.Equal(t, "JOB  DUE  NEXT  LAST RUN  ENDED  NOW\n", s.run("", "job", "list").out)
+}
+
+func TestWorkerSaysThatItReachesNoServer(t *testing.T) {
+	s := newTerminal(t)
+	var up atomic.Bool
+	worker := &background{code: make(chan int, 1)}
+	env := Env{Stdout: &worker.out, Stderr: &worker.errOut, Connect: dial(func(ctx context.Context) (net.Conn, error) {
+		if !up.Load() {
+			return nil, syscall.ECONNREFUSED
+		}
+		return s.sw.App().Dial(ctx)
+	})}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	go func() { worker.code <- Main(ctx, []string{"job", "work", "q", "--timeout", "500ms", "--", "sh"}, env) }()
+
+	s.until("it says why it waits", func() bool { return strings.Contains(worker.errOut.String(), "connection refused") })
+	up.Store(true)
+	s.until("it says that it works", func() bool { return strings.Contains(worker.errOut.String(), "serves this worker now") })
+
+	cancel()
+	require.Equal(t, 1, strings.Count(s.end(worker).errOut, "keeps trying"))
 }

@@ -99,6 +99,7 @@ type Service struct {
 type Sealer interface {
 	Seal(purpose string, plain []byte) ([]byte, error)
 	Open(purpose string, sealed []byte) ([]byte, error)
+	IsNewest(sealed []byte) bool
 }
 
 // Areas is the tree of areas as this node has it.

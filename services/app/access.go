@@ -42,7 +42,7 @@ func startAccess(_ context.Context, a *App) (running, error) {
 			people.Close()
 		}
 	})
-	return running{instance: a.access, operations: a.access.Operations(), forms: rest.Forms()}, nil
+	return running{instance: a.access, operations: a.access.Operations(), forms: rest.Forms(), reseal: a.access.Reseal}, nil
 }
 
 // areaTree gives the tree as this node has it. Every node has the tables of areas, whether it serves

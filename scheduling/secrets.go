@@ -11,6 +11,7 @@ import (
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/errs"
 	"nekoq/services/record"
+	"nekoq/services/seal"
 	"nekoq/services/state"
 )
 
@@ -150,6 +151,10 @@ func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, renewed
 
 // resealVersion seals the secrets of a definition anew, and tells whether one needed it.
 func (s *Service) resealVersion(head *table.Head, version *table.Version) (changed bool, err error) {
+	if !seal.MayHoldText(version.Definition) {
+		return false, nil
+	}
+
 	spec, err := readSpec(version.Definition)
 	if err != nil {
 		return false, err

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"nekoq/configs"
+	"nekoq/services/console"
 	"nekoq/services/reseal"
 	"nekoq/services/state"
 )
@@ -15,8 +16,23 @@ var resealService = service{
 	name:     "reseal",
 	register: func(reg *state.Registry, _ parts) { reseal.Register(reg) },
 	start: func(_ context.Context, a *App) (running, error) {
-		return running{instance: reseal.New(reseal.Deps{Replica: a.replica, Keys: a.keys, Sources: a.sealedSources, Logger: a.log})}, nil
+		loop := reseal.New(reseal.Deps{Replica: a.replica, Keys: a.keys, Sources: a.sealedSources, Logger: a.log})
+		return running{instance: loop, rules: []console.Rule{{Code: codeKeyMissing, Judge: a.judgeKeys}}}, nil
 	},
+}
+
+const codeKeyMissing = "cluster_key_missing"
+
+func (a *App) judgeKeys(context.Context) []console.Notice {
+	missing := Find[*reseal.Loop](a).MissingKey()
+	if missing == nil {
+		return nil
+	}
+	return []console.Notice{{
+		Code: codeKeyMissing, Severity: console.Bad, Subject: a.cfg.Node.ID, Link: "/portal/cluster",
+		Text:   "Secrets can't be read: " + missing.Message,
+		Remedy: "After a restore it is the key of the old cluster; give it to every node. If it is lost, delete what it has sealed and make that anew",
+	}}
 }
 
 func (a *App) sealedSources() []reseal.Source {

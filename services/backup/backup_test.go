@@ -29,6 +29,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/localswitch"
 	"nekoq/services/operation"
+	"nekoq/services/seal"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -399,4 +400,29 @@ func TestBackupOverHTTP(t *testing.T) {
 	checked, err := verify(t, file)
 	require.NoError(t, err)
 	require.Equal(t, "localswitch", checked.Manifest.ClusterID)
+}
+
+func TestRestoreWithoutTheKeyNeedsAttention(t *testing.T) {
+	old, yes := localswitch.ForTest(t), true
+	item := client.ConfAddress{Area: "default", Group: "shop", Key: "password"}
+	_, err := old.Client().Conf().Publish(t.Context(), client.ConfPublish{Address: item, Bytes: []byte("sesame"), Secret: &yes})
+	require.NoError(t, err)
+	key := app.Find[*seal.Keyring](old.App()).Keys()[0]
+
+	dir := t.TempDir()
+	_, err = restore(t, take(t, old.Client()), dir)
+	require.NoError(t, err)
+	restored, _ := start(t, dir, nil)
+	namesKey := func() bool {
+		res, err := restored.HTTPClient().Get("http://nekoq/v1/system/attention")
+		require.NoError(t, err)
+		defer res.Body.Close()
+		notices, err := io.ReadAll(res.Body)
+		require.NoError(t, err)
+		return bytes.Contains(notices, []byte("cluster key "+key.ID()))
+	}
+	require.Eventually(t, namesKey, time.Minute, 5*time.Millisecond)
+
+	app.Find[*seal.Keyring](restored.App()).Add(key)
+	require.Eventually(t, func() bool { return !namesKey() }, time.Minute, 5*time.Millisecond)
 }

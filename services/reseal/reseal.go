@@ -2,7 +2,8 @@
 //
 // It owns the loop on the leader that does it and the command that carries the rows. Services that
 // keep something sealed give it a Source. When all is sealed anew, the log says so, and older keys
-// are needed for backups alone. The composition imports it.
+// are needed for backups alone. It also tells when the key of a secret is missing. The composition
+// imports it.
 package reseal
 
 import (
@@ -10,8 +11,10 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
+	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/reseal/internal/table"
@@ -30,7 +33,7 @@ type Source func(v *state.View, yield func(t state.TableID, key, renewed []byte)
 type Deps struct {
 	Replica replica.Replica
 	Keys    *seal.Keyring
-	Sources func() []Source // asked when the key has changed
+	Sources func() []Source // asked when this node leads
 	Logger  *slog.Logger
 }
 
@@ -38,6 +41,9 @@ type Deps struct {
 type Loop struct {
 	deps Deps
 	done string // id of the key with which all is sealed, as far as this node knows
+
+	readable bool // all secrets were found to have their keys
+	missing  atomic.Pointer[errs.Error]
 }
 
 // again is the pause after something went wrong.
@@ -47,6 +53,7 @@ const again = 5 * time.Second
 func New(d Deps) *Loop {
 	l := &Loop{deps: d}
 	d.Replica.OnLeader("sealing anew", l.lead)
+	d.Replica.OnLeader("missing keys", l.watchForMissingKey)
 	return l
 }
 

@@ -1,6 +1,7 @@
 package seal
 
 import (
+	"bytes"
 	"encoding/base64"
 	"strings"
 
@@ -51,6 +52,9 @@ func (r *Keyring) RenewText(purpose, sealed string) (string, error) {
 	}
 	return r.SealText(purpose, plain, "")
 }
+
+// MayHoldText tells whether a text of SealText may stand in a document, without decoding that.
+func MayHoldText(document []byte) bool { return bytes.Contains(document, []byte(textMark)) }
 
 func readText(sealed string) ([]byte, error) {
 	text, ok := strings.CutPrefix(sealed, textMark)

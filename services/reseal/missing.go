@@ -1,0 +1,56 @@
+package reseal
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"nekoq/services/errs"
+	"nekoq/services/replica"
+	"nekoq/services/seal"
+	"nekoq/services/state"
+)
+
+// MissingKey says which secret can't be read for want of its key, as after a restore without the old
+// cluster key. It is nil if all can, and on a node that does not lead.
+func (l *Loop) MissingKey() *errs.Error { return l.missing.Load() }
+
+// watchForMissingKey looks at all secrets when this node leads for the first time, and again until all
+// can be read.
+func (l *Loop) watchForMissingKey(ctx context.Context, _ uint64) {
+	defer l.missing.Store(nil)
+	for !l.readable {
+		changed := l.deps.Keys.Changed()
+		err := l.openAll(ctx)
+		if !errors.Is(err, seal.ErrNoKey) {
+			l.readable = err == nil // other failures are told to who reads the row
+			return
+		}
+		if l.missing.Swap(errs.From(err)) == nil {
+			l.deps.Logger.Warn("secrets can't be read, since a cluster key is missing; after a restore it is that of the old cluster", "error", errs.From(err))
+		}
+
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		case <-time.After(again):
+		}
+	}
+}
+
+// openAll has the sources open what the newest key has not sealed, and changes nothing.
+func (l *Loop) openAll(ctx context.Context) error {
+	view, _, err := l.deps.Replica.View(ctx, replica.Stale)
+	if err != nil {
+		return err
+	}
+	defer view.Release()
+
+	for _, source := range l.deps.Sources() {
+		if err := source(view, func(state.TableID, []byte, []byte) bool { return ctx.Err() == nil }); err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
+}

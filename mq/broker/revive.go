@@ -1,12 +1,15 @@
 package broker
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"nekoq/services/console"
 )
 
 // After a write that failed, for want of space or descriptors, nats-server gives up one stream or all
@@ -29,6 +32,21 @@ func (h *streamHealth) noteLine(format string) {
 	if strings.Contains(format, "will be DISABLED") || strings.Contains(format, "Critical write error") {
 		h.givenUp.Store(true)
 	}
+}
+
+// Rules give what needs attention.
+func (d *Door) Rules() []console.Rule {
+	const code = "streams_given_up"
+	return []console.Rule{{Code: code, Judge: func(context.Context) []console.Notice {
+		if !d.health.givenUp.Load() {
+			return nil
+		}
+		return []console.Notice{{
+			Code: code, Severity: console.Bad, Subject: d.deps.NodeID, Link: "/portal/cluster",
+			Text:   "Event logs, JetStream streams and MQTT may not work on this node: a write to their files has failed",
+			Remedy: "Make room on the disk of " + d.deps.Folder + ", or see the log for another reason. The NATS door then starts anew by itself",
+		}}
+	}}}
 }
 
 // stopToRevive stops a server that has given up streams, if a new one would do better. The caller

@@ -31,6 +31,10 @@ func startNATS(ctx context.Context, a *App) (opened, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	a.mu.Lock()
+	a.rules = append(a.rules, d.Rules()...)
+	a.mu.Unlock()
 	return d, d.Start(ctx)
 }
 

@@ -407,10 +407,16 @@ func TestStreamsComeBackAfterAFullDisk(t *testing.T) {
 		large := `{"messages":[{"text":"` + strings.Repeat("x", 100<<10) + `"}]}`
 		status, _ := call(t, n, "POST", "/v1/mq/topics/events/messages", large)
 		require.GreaterOrEqual(t, status, 500)
+		needsAttention := func() bool {
+			_, notices := call(t, n, "GET", "/v1/system/attention", "")
+			return strings.Contains(notices, "streams_given_up")
+		}
+		until(t, "the streams need attention", needsAttention)
 		free()
 
 		c.write(n, "POST", "/v1/mq/topics/events/messages", `{"messages":[{"text":"after"}]}`)
 		_, page := call(t, n, "GET", "/v1/mq/topics/events/log", "")
 		require.Regexp(t, `"before".*"after"`, page)
+		until(t, "they need none any more", func() bool { return !needsAttention() })
 	}
 }

@@ -33,8 +33,8 @@ type access struct {
 	system     func() *server.Account // nil while no server runs
 	// locate gives the address that a client comes from.
 	locate func(server.ClientAuthentication) string
-	// prepare makes what a client needs before it is let in.
-	prepare func(id uint64) error
+	// prepare makes what a client needs before it is let in, or refuses it with errs.Forbidden.
+	prepare func(id uint64, p auth.Principal) error
 
 	mu      sync.Mutex
 	clients map[uint64]*judged
@@ -57,6 +57,9 @@ func newAccess(d Deps, secret string) *access {
 }
 
 func (a *access) isOwn(user string) bool { return user == ownUser || user == systemUser }
+
+// hasRules tells whether there may be anything that a client is not allowed.
+func (a *access) hasRules() bool { return !a.everyone && (a.rules == nil || !a.rules.IsOff()) }
 
 // Check implements server.Authentication.
 func (a *access) Check(c server.ClientAuthentication) bool {
@@ -88,7 +91,12 @@ func (a *access) Check(c server.ClientAuthentication) bool {
 		return false
 	}
 
-	if err := a.prepare(c.GetID()); err != nil {
+	err = a.prepare(c.GetID(), p)
+	if errs.Has(err, errs.Forbidden) {
+		a.deps.Logger.Info("nats: a client was refused", "from", p.Addr, "error", err)
+		return false
+	}
+	if err != nil {
 		a.deps.Logger.Warn("nats: a client was turned away, as its messages could not be kept", "from", p.Addr, "error", err)
 		a.disconnect(c.GetID()) // or it would be told that its password is wrong
 		return false
@@ -357,10 +365,14 @@ func (r *rights) addTopic(name string) {
 
 	// An event log is a stream with the name of its topic, outside the domain of queues.
 	r.set(
-		r.publish, read, "$JS.API.STREAM.INFO."+name, "$JS.API.STREAM.MSG.GET."+name, "$JS.API.DIRECT.GET."+name, "$JS.API.DIRECT.GET."+name+".>", "$JS.API.CONSUMER.*."+name,
+		r.publish, read, "$JS.API.STREAM.INFO."+name, "$JS.API.STREAM.MSG.GET."+name, "$JS.API.CONSUMER.*."+name,
 		"$JS.API.CONSUMER.*."+name+".>", "$JS.API.CONSUMER.MSG.NEXT."+name+".>", "$JS.API.CONSUMER.DURABLE.CREATE."+name+".>", "$JS.ACK."+name+".>",
 		"$JS.ACK._.*."+name+".>", "$JS.FC."+name+".>", "$JS.FC._.*."+name+".>",
 	)
+
+	// The answer to a direct get is the bare message, at any subject: it can't be told from a publish.
+	r.set(r.publish, read && r.makesStreams, subjectsOf("$JS.API.DIRECT.GET."+name)...)
+
 	admin := r.may(auth.Admin, "topic", name)
 	r.set(r.publish, admin, "$JS.API.STREAM.DELETE."+name, "$JS.API.STREAM.PURGE."+name, "$JS.API.STREAM.MSG.DELETE."+name, "$JS.API.STREAM.SNAPSHOT."+name)
 	r.set(r.publish, admin && r.makesStreams, subjectsToMake(name)...)

@@ -24,6 +24,7 @@ type bridge struct {
 	js      jetstream.JetStream
 	leaf    *leaf // nil in process
 	acks    *lane // nil in process
+	dropped logLimit
 
 	ctx    context.Context
 	cancel context.CancelFunc

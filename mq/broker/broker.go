@@ -177,6 +177,7 @@ func (d *Door) Start(context.Context) (err error) {
 	}
 	if !d.access.everyone {
 		d.wg.Go(d.followRights)
+		d.wg.Go(d.keepOwnersFew)
 	}
 	return nil
 }

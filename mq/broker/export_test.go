@@ -1,5 +1,10 @@
 package broker
 
+import "time"
+
+// SweepOwners deletes the owners of MQTT client ids that would count no more at that time.
+func (d *Door) SweepOwners(at time.Time) error { return d.bridging().sweepOwners(at) }
+
 // Subscriptions is how many the door's own connection has.
 func (d *Door) Subscriptions() int { return d.bridging().conn.NumSubscriptions() }
 

@@ -103,6 +103,10 @@ func (b *bridge) receive(m *nats.Msg, headerBytes int, wait bool) {
 		return
 	}
 
+	if b.dropsAsAnswer(m) {
+		return
+	}
+
 	// The door answers with its own rights, so not into a topic, a bucket or an API.
 	if root, _ := cutTopic(m.Reply); strings.HasPrefix(root, "$") || b.service.IsTopic(root) {
 		m.Reply = ""

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"nekoq/mq/api"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 )
 
@@ -47,9 +48,8 @@ func isInMQTTStream(m *nats.Msg, headerBytes int) bool {
 	return qos == "1" || qos == "2"
 }
 
-// prepareForMQTT makes the consumer before a client of MQTT is let in. Without one the stream would
-// acknowledge messages and drop them.
-func (d *Door) prepareForMQTT(client uint64) error {
+// prepareForMQTT does what has to be done before a client of MQTT is let in.
+func (d *Door) prepareForMQTT(client uint64, p auth.Principal) error {
 	if d.deps.MQTT.Listen == "" && d.deps.WebSocket.Listen == "" {
 		return nil
 	}
@@ -64,13 +64,22 @@ func (d *Door) prepareForMQTT(client uint64) error {
 
 	ctx, cancel := context.WithTimeout(b.ctx, streamTimeout/2)
 	defer cancel()
-	_, err = b.js.Consumer(ctx, mqttStream, mqttConsumer)
+	if err := b.makeMQTTConsumer(ctx); err != nil || !d.access.hasRules() {
+		return err
+	}
+	return b.claimClientID(ctx, found.Conns[0].MQTTClient, p)
+}
+
+// makeMQTTConsumer makes the consumer, if it is missing. Without one the stream would acknowledge
+// messages and drop them.
+func (b *bridge) makeMQTTConsumer(ctx context.Context) error {
+	_, err := b.js.Consumer(ctx, mqttStream, mqttConsumer)
 	if !isConsumerMissing(err) {
 		return err
 	}
 
 	_, err = b.js.CreateStream(ctx, jetstream.StreamConfig{
-		Name: mqttStream, Subjects: []string{mqttPrefix + ">"}, Retention: jetstream.InterestPolicy, Replicas: d.replicas(),
+		Name: mqttStream, Subjects: []string{mqttPrefix + ">"}, Retention: jetstream.InterestPolicy, Replicas: b.door.replicas(),
 	})
 	if err != nil && !errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) {
 		return err
@@ -178,6 +187,11 @@ func (b *bridge) relayBatch(batch []jetstream.Msg) {
 		place, err := m.Metadata()
 		if err != nil {
 			continue // it is not from the stream
+		}
+
+		if !strings.HasPrefix(m.Subject(), mqttPrefix) || m.Headers().Get(mqttHeader) == "" {
+			_ = m.Ack() // a client had an answer sent into the stream (answers.go)
+			continue
 		}
 
 		// With this id a message that comes twice is stored once. The time tells a stream that was made anew.

@@ -173,3 +173,32 @@ func TestMQTTMessagesOutliveTheLeader(t *testing.T) {
 	require.ElementsMatch(t, []string{"a", "b"}, nodes[other].takeTexts("work", 2))
 	nodes[other].requireRelayed("work", 2)
 }
+
+func TestMQTTClientIDsHaveOwners(t *testing.T) {
+	addr := freeAddr(t)
+	n := startNode(t, app.Deps{Auth: secretFor("ann")}, func(cfg *configs.Config) { cfg.MQTT.Listen = addr })
+	const keep, clean = "\x80", "\x82"
+	const fresh, resumed, refused = "\x20\x02\x00\x00", "\x20\x02\x01\x00", "\x20\x02\x00\x05"
+	visit := func(user, id, flags string) string {
+		conn, err := net.Dial("tcp", addr)
+		require.NoError(t, err)
+		answer := (&device{conn, t}).exchange(0x10, mqttText("MQTT")+"\x04"+flags+"\x00\x3c"+mqttText(id)+mqttText(user))
+		require.NoError(t, conn.Close())
+		await(t, "the device has left", func() bool { return len(n.nats().Connections) == 0 })
+		return answer
+	}
+
+	require.Equal(t, fresh, visit("dan", "meter", keep))
+	require.Equal(t, fresh, visit("dan", "once", clean))
+	require.Equal(t, refused, visit("c.t", "meter", keep))
+	require.Equal(t, refused, visit("c.t", "meter", clean))
+
+	// Later the id without a session is free again, and the other one is not.
+	await(t, "the id is free", func() bool {
+		require.NoError(t, app.Find[*broker.Door](n.app).SweepOwners(time.Now().Add(time.Hour)))
+		return visit("c.t", "once", clean) == fresh
+	})
+	require.Equal(t, refused, visit("c.t", "meter", clean))
+	require.Equal(t, resumed, visit("dan", "meter", keep))
+	await(t, "an administrator takes it", func() bool { return visit("ann", "meter", clean) == fresh })
+}

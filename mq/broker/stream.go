@@ -51,8 +51,9 @@ func (d *Door) SetLog(ctx context.Context, topic *api.Topic) error {
 	defer cancel()
 	config := jetstream.StreamConfig{
 		Name: topic.Name, Description: topic.Description, Subjects: subjectsOf(topic.Name), Storage: jetstream.FileStorage, Replicas: d.replicas(),
-		MaxMsgs: topic.KeepMessages, MaxBytes: topic.KeepBytes, MaxAge: time.Duration(topic.KeepAge), MaxMsgSize: int32(topic.MaxMessageBytes), AllowDirect: true,
-		Duplicates: max(time.Duration(topic.DedupeWindow), 0),
+		MaxMsgs: topic.KeepMessages, MaxBytes: topic.KeepBytes, MaxAge: time.Duration(topic.KeepAge), MaxMsgSize: int32(topic.MaxMessageBytes),
+		AllowDirect: d.outside != nil, // here clients would choose a way to read that few of them may use (addTopic)
+		Duplicates:  max(time.Duration(topic.DedupeWindow), 0),
 	}
 	if config.MaxAge > 0 {
 		config.Duplicates = min(config.Duplicates, config.MaxAge) // JetStream wants it so

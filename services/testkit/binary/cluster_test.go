@@ -2,6 +2,8 @@
 // frozen, starved of disk and started again. What was acknowledged is counted
 // afterwards, on every node, and histories are checked for linearizability.
 //
+// Clusters have everything on: TLS between the nodes and on the doors, identities and the audit.
+//
 // Steps of the clock are not among the faults: all processes of a machine share its
 // clock, so they are tested with fake clocks, in the packages that read the time.
 package binary_test
@@ -21,9 +23,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
+	"nekoq/services/doors/tlsdoor/tlstest"
 	peerapi "nekoq/services/peer/api"
 	"nekoq/services/testkit/process"
 )
@@ -68,11 +72,24 @@ type cluster struct {
 	dir   string
 	nodes []*process.Nekoq
 	c     *client.Client
+
+	secure  bool               // start makes it by init and join
+	company *tlstest.Authority // gives a secure cluster its authority; with nil it makes its own
 }
 
+// startCluster starts a secure cluster of n nodes, or with 0 a LocalSwitch.
 func startCluster(t *testing.T, n int, set ...string) *cluster {
 	t.Helper()
 	c := prepareCluster(t, n, set...)
+	c.start()
+	return c
+}
+
+// startInsecureCluster starts nodes with --insecure, which find each other by a list.
+func startInsecureCluster(t *testing.T, n int, set ...string) *cluster {
+	t.Helper()
+	c := prepareCluster(t, n, set...)
+	c.secure = false
 	c.start()
 	return c
 }
@@ -83,7 +100,7 @@ func prepareCluster(t *testing.T, n int, set ...string) *cluster {
 	dir := t.TempDir()
 	nodes, err := process.NewNekoq(process.Options{Bin: bin, Dir: dir, Nodes: n, Set: set})
 	require.NoError(t, err)
-	c := &cluster{t: t, dir: dir, nodes: nodes}
+	c := &cluster{t: t, dir: dir, nodes: nodes, secure: n > 0}
 	t.Cleanup(func() {
 		for _, n := range c.nodes {
 			if n.Process != nil {
@@ -101,9 +118,14 @@ func prepareCluster(t *testing.T, n int, set ...string) *cluster {
 // start starts all nodes and waits until they serve.
 func (c *cluster) start() {
 	c.t.Helper()
-	for _, n := range c.nodes {
-		require.NoError(c.t, n.Start())
+	if c.secure {
+		c.initAndJoin()
+	} else {
+		for _, n := range c.nodes {
+			require.NoError(c.t, n.Start())
+		}
 	}
+
 	c.allReady()
 	c.c = c.client(process.Endpoints(c.nodes)...)
 }
@@ -126,6 +148,22 @@ func (c *cluster) clientAs(token string, endpoints ...string) *client.Client {
 	require.NoError(c.t, err)
 	c.t.Cleanup(func() { _ = cl.Close() })
 	return cl
+}
+
+// connectNATS gives a client of one of a node's NATS ports, as soon as that serves.
+func connectNATS(t *testing.T, n *process.Nekoq, url string) (nc *nats.Conn) {
+	t.Helper()
+	var options []nats.Option
+	if n.TLS != nil {
+		options = append(options, nats.Secure(n.TLS), nats.Token(n.Token))
+	}
+
+	require.NoError(t, process.Until(t.Context(), time.Minute, func(context.Context) (err error) {
+		nc, err = nats.Connect(url, options...)
+		return err
+	}))
+	t.Cleanup(nc.Close)
+	return nc
 }
 
 // leader finds the node that leads, by asking the nodes that run.

@@ -10,6 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"nekoq/client"
+	access "nekoq/services/access/api"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/etcdload"
 	"nekoq/services/testkit/process"
@@ -27,7 +29,11 @@ func etcdDoors(nodes []*process.Nekoq) (out []string) {
 // promises.
 func TestSoakEtcdDoor(t *testing.T) {
 	c := startCluster(t, 3)
-	l := etcdload.Start(t, etcdload.Options{Endpoints: etcdDoors(c.nodes), Late: 30 * time.Second})
+	password := "sesame"
+	_, err := client.Call(t.Context(), c.c, &access.SetUser, &access.SetUserRequest{User: "alice", Password: &password, Roles: &[]string{"root"}})
+	require.NoError(t, err)
+
+	l := etcdload.Start(t, etcdload.Options{Endpoints: etcdDoors(c.nodes), Late: 30 * time.Second, TLS: c.nodes[0].TLS, User: "alice", Password: password})
 	l.Progress()
 	r := rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), 3))
 	end := time.Now().Add(soak(t, 0))
@@ -98,7 +104,7 @@ func memberIDs(t *testing.T, nodes []*process.Nekoq, learners ...string) map[str
 func TestMembersThroughTheEtcdDoor(t *testing.T) {
 	// A node that joins stays a learner until somebody promotes it.
 	slow := "cluster.catch_up_hold=10m"
-	c := startCluster(t, 3, slow)
+	c := startInsecureCluster(t, 3, slow)
 	memberIDs(t, c.nodes)
 	n4, err := process.JoinNekoq(process.Options{Bin: bin, Dir: c.dir, Set: []string{slow}}, "n4", c.nodes[:2])
 	require.NoError(t, err)

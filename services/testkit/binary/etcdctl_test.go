@@ -76,7 +76,7 @@ func until(t *testing.T, what string, ok func() bool) {
 
 // Debian's etcdctl against every node of a cluster.
 func TestEtcdctlOfACluster(t *testing.T) {
-	c := startCluster(t, 3)
+	c := startInsecureCluster(t, 3)
 	all := etcdDoors(c.nodes)
 	for i, n := range c.nodes {
 		here, next := []string{n.Etcd}, c.nodes[(i+1)%3].Etcd
@@ -144,7 +144,7 @@ func equalHashKV(t *testing.T, doors []string) {
 // Snapshots are saved from every node while clients write, and a mirror elsewhere
 // becomes what the cluster is.
 func TestEtcdctlSnapshotAndMirrorUnderLoad(t *testing.T) {
-	c, to := startCluster(t, 3), startCluster(t, 0)
+	c, to := startInsecureCluster(t, 3), startCluster(t, 0)
 	all, target := etcdDoors(c.nodes), []string{to.nodes[0].Etcd}
 	says(t, all, "", "put w/base 0", "OK")
 	mirrored := goesOn(t, c.nodes[0].Etcd, "make-mirror --prefix w/ "+target[0])

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
-	"nekoq/services/doors/tlsdoor/tlstest"
 	"nekoq/services/errs"
+	peerapi "nekoq/services/peer/api"
 	"nekoq/services/testkit/process"
 )
 
@@ -26,10 +26,10 @@ func wait(t *testing.T, d time.Duration) {
 	}
 }
 
-// Writers with unique values while the leader is killed with -9, again and again. Everything is on,
-// and rights change all the time.
+// Writers with unique values while the leader is killed with -9, again and again. Rights change
+// all the time.
 func TestSoakLeaderKilledUnderLoad(t *testing.T) {
-	c := startSecureCluster(t, tlstest.New(t, time.Now()))
+	c := startCluster(t, 3)
 	stopChanges := c.changeRights()
 	stop, h := c.writers(64), c.record("hot", 6)
 	end := time.Now().Add(soak(t, 25*time.Second))
@@ -77,7 +77,7 @@ func TestSoakFrozenLeader(t *testing.T) {
 
 // All three are killed at once, again and again; nothing acknowledged is lost.
 func TestSoakAllKilledAtOnce(t *testing.T) {
-	c := startSecureCluster(t, tlstest.New(t, time.Now()))
+	c := startCluster(t, 3)
 	stop := c.writers(32)
 	for range 3 {
 		wait(t, 1500*time.Millisecond)
@@ -148,7 +148,7 @@ func TestNoQuorum(t *testing.T) {
 	}
 	// The server ends first, so that the caller learns why, and a watch that can
 	// not begin says so.
-	short, err := client.New(client.Config{Endpoints: []string{keep.Native}, Timeout: 2 * time.Second, NoDiscovery: true})
+	short, err := client.New(client.Config{Endpoints: []string{keep.Native}, TLS: keep.TLS, Token: keep.Token, Timeout: 2 * time.Second, NoDiscovery: true})
 	require.NoError(t, err)
 	defer short.Close()
 	began := time.Now()
@@ -159,10 +159,10 @@ func TestNoQuorum(t *testing.T) {
 	_, err = short.KV().Watch(t.Context(), "before", client.AfterRevision(1))
 	require.Contains(t, []errs.Code{errs.NoLeader, errs.Unavailable}, errs.CodeOf(err), "%v", err)
 	require.Less(t, time.Since(began), 8*time.Second)
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodPut, "http://"+keep.HTTP+"/v1/warehouse/kv/after", http.NoBody)
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPut, keep.URL("/v1/warehouse/kv/after"), http.NoBody)
 	require.NoError(t, err)
 	req.Header.Set("Request-Timeout", "1s")
-	res, err := http.DefaultClient.Do(req)
+	res, err := keep.Do(req)
 	require.NoError(t, err)
 	res.Body.Close()
 	require.Equal(t, http.StatusServiceUnavailable, res.StatusCode)
@@ -184,7 +184,9 @@ func TestJoinAndRemove(t *testing.T) {
 	stop := c.writers(16)
 	n4, err := process.JoinNekoq(process.Options{Bin: bin, Dir: c.dir}, "n4", c.nodes[:2])
 	require.NoError(t, err)
-	require.NoError(t, n4.Start())
+	invited, err := client.Call(t.Context(), c.c, &peerapi.Invite, &peerapi.InviteRequest{ID: n4.ID})
+	require.NoError(t, err)
+	c.join(n4, invited.Token)
 	c.nodes = append(c.nodes, n4)
 	require.NoError(t, n4.Ready(t.Context(), 60*time.Second))
 	c.awaitRole("n4", "voter")

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 
@@ -113,12 +112,7 @@ func (q *queues) testRebinding() {
 // jetStream gives a client for queues on a node.
 func (q *queues) jetStream(n *process.Nekoq, domain string) jetstream.JetStream {
 	q.t.Helper()
-	var nc *nats.Conn
-	require.NoError(q.t, process.Until(q.t.Context(), 30*time.Second, func(context.Context) (err error) {
-		nc, err = nats.Connect("nats://" + n.NATS)
-		return err
-	}))
-	q.t.Cleanup(nc.Close)
+	nc := connectNATS(q.t, n, n.NATS)
 	js, err := jetstream.New(nc)
 	if domain != "" {
 		js, err = jetstream.NewWithDomain(nc, domain)

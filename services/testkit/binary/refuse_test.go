@@ -118,7 +118,7 @@ func TestCorruptLogIsRefused(t *testing.T) {
 // A node that comes back with an empty disk under its old id is refused, and
 // told what to do.
 func TestEmptyDiskUnderAnOldID(t *testing.T) {
-	c := startCluster(t, 3)
+	c := startInsecureCluster(t, 3) // a secure node would lose its settings and its certificate too
 	n := c.follower()
 	n.Kill()
 	require.NoError(t, os.RemoveAll(n.Dir))

@@ -7,7 +7,10 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"os"
 	"os/exec"
+	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -25,39 +28,65 @@ import (
 	"nekoq/services/testkit/process"
 )
 
-// startSecureCluster makes three nodes by init and join, with everything on: TLS between them and on
-// the doors, identities and the audit. Its clients are root, and trust nothing but the company's root.
-func startSecureCluster(t *testing.T, company *tlstest.Authority) *cluster {
+// initAndJoin makes the cluster as people do, and waits until all nodes vote. Its clients are root.
+func (c *cluster) initAndJoin() {
+	t, first := c.t, c.nodes[0]
 	t.Helper()
-	c := prepareCluster(t, 3)
-	cert, key := company.Intermediate()
-	out, err := c.nodes[0].Enter(t.Context(), "init", "--ca-cert", tlstest.File(t, cert), "--ca-key", tlstest.File(t, key))
+	command := []string{"init", "--nodes", strconv.Itoa(len(c.nodes))}
+	if c.company != nil {
+		cert, key := c.company.Intermediate()
+		command = append(command, "--ca-cert", tlstest.File(t, cert), "--ca-key", tlstest.File(t, key))
+	}
+	out, err := first.Enter(t.Context(), command...)
 	require.NoError(t, err)
+
 	var made struct {
 		RootToken string          `json:"root_token"`
 		Join      []trust.Invited `json:"join"`
 	}
 	require.NoError(t, json.Unmarshal(out, &made))
+	first.TLS, first.Token = &tls.Config{RootCAs: c.roots()}, made.RootToken
+	require.NoError(t, first.Start("--set", "cluster.catch_up_hold=0s")) // the others vote a second sooner
+	require.NoError(t, first.Ready(t.Context(), time.Minute))
 
-	for i, n := range c.nodes {
-		if i > 0 {
-			_, err := n.Enter(t.Context(), "join", made.Join[i-1].Token)
-			require.NoError(t, err)
-		}
-		n.TLS, n.Token = &tls.Config{RootCAs: company.Pool()}, made.RootToken
-		c.restart(n)
+	for i, n := range c.nodes[1:] {
+		c.join(n, made.Join[i].Token)
+	}
+	c.allReady()
+	for _, n := range c.nodes[1:] {
+		c.awaitRole(n.ID, "voter")
+	}
+}
+
+// roots is what clients trust: nothing but the company's root, or else the cluster's own authority.
+func (c *cluster) roots() *x509.CertPool {
+	if c.company != nil {
+		return c.company.Pool()
 	}
 
-	c.awaitRole("n2", "voter")
-	c.awaitRole("n3", "voter")
-	c.c = c.client(process.Endpoints(c.nodes)...)
-	return c
+	own, err := os.ReadFile(filepath.Join(c.nodes[0].Dir, trust.Folder, trust.AuthorityFile))
+	require.NoError(c.t, err)
+	pool := x509.NewCertPool()
+	require.True(c.t, pool.AppendCertsFromPEM(own))
+	return pool
+}
+
+// join has a new node join by a token, and starts it.
+func (c *cluster) join(n *process.Nekoq, token string) {
+	c.t.Helper()
+	_, err := n.Enter(c.t.Context(), "join", token)
+	require.NoError(c.t, err)
+	n.TLS, n.Token = c.nodes[0].TLS, c.nodes[0].Token
+	require.NoError(c.t, n.Start())
 }
 
 // Clients that know the company's root need nothing new when the cluster gets its next authority.
 func TestAuthorityOfACompany(t *testing.T) {
 	company := tlstest.New(t, time.Now())
-	c := startSecureCluster(t, company)
+	c := prepareCluster(t, 3)
+	c.company = company
+	c.start()
+
 	follower := c.follower()
 	run := func(args ...string) string {
 		cmd := exec.CommandContext(t.Context(), bin, args...)
@@ -101,7 +130,7 @@ func TestAuthorityOfACompany(t *testing.T) {
 
 // Without a majority a node still checks passwords, before its client takes it for dead.
 func TestLogInWithoutAMajority(t *testing.T) {
-	c := startSecureCluster(t, tlstest.New(t, time.Now()))
+	c := startCluster(t, 3)
 	last, password := c.follower(), "sesame"
 	_, err := client.Call(t.Context(), c.client(last.Native), &access.SetUser, &access.SetUserRequest{User: "alice", Password: &password, Roles: &[]string{"root"}})
 	require.NoError(t, err)

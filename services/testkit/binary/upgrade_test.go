@@ -31,6 +31,7 @@ func TestRollingUpgrade(t *testing.T) {
 	old := buildCommit(t, root, commits[len(commits)-1])
 
 	c := prepareCluster(t, 3)
+	c.secure = false // the old program knows no other way
 	for _, n := range c.nodes {
 		n.UseBinary(old)
 	}

@@ -9,6 +9,7 @@ package etcdload
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -31,6 +32,9 @@ type Options struct {
 	Endpoints []string
 	// Late is how much later than without trouble a lease may end.
 	Late time.Duration
+	// TLS, User and Password are for a secure cluster.
+	TLS            *tls.Config
+	User, Password string
 }
 
 // The limits of one operation and of waiting for something that must come.
@@ -81,9 +85,9 @@ func Start(tb testing.TB, o Options) *Load {
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	tb.Cleanup(func() { l.halt(); l.cancel(); l.watching.Wait() }) // of a test that failed before Finish
 	for _, e := range o.Endpoints {
-		l.each = append(l.each, Client(tb, e))
+		l.each = append(l.each, o.client(tb, e))
 	}
-	l.all = Client(tb, o.Endpoints...)
+	l.all = o.client(tb, o.Endpoints...)
 	l.watchAll()
 	for i, c := range l.each {
 		l.workers.Go(func() { l.useKeys(2*i, i, c) })
@@ -103,7 +107,13 @@ func Start(tb testing.TB, o Options) *Load {
 // Client is etcd's client of some endpoints, closed with the test.
 func Client(tb testing.TB, endpoints ...string) *clientv3.Client {
 	tb.Helper()
+	return Options{}.client(tb, endpoints...)
+}
+
+func (o Options) client(tb testing.TB, endpoints ...string) *clientv3.Client {
+	tb.Helper()
 	c, err := clientv3.New(clientv3.Config{
+		TLS: o.TLS, Username: o.User, Password: o.Password,
 		Endpoints: endpoints, DialTimeout: 10 * time.Second, Logger: zap.NewNop(),
 		DialKeepAliveTime: 5 * time.Second, DialKeepAliveTimeout: 5 * time.Second,
 	})

@@ -19,9 +19,9 @@ import (
 type Nekoq struct {
 	ID                               string
 	HTTP, Native, Cluster, Dir, Etcd string
-	NATS, DNS, routes                string
+	NATS, DNS, Routes                string
 	bin                              string
-	args                             []string
+	args, set                        []string
 	starts                           int
 	*Process
 
@@ -50,7 +50,7 @@ func NewNekoq(o Options) ([]*Nekoq, error) {
 	for i := range n {
 		id := fmt.Sprintf("n%d", i+1)
 		nodes = append(nodes, &Nekoq{
-			ID: id, bin: o.Bin, Dir: filepath.Join(o.Dir, id),
+			ID: id, bin: o.Bin, set: o.Set, Dir: filepath.Join(o.Dir, id),
 		})
 		nodes[i].takePorts(addrs[portsOfNode*i:])
 		peers = append(peers, fmt.Sprintf("%q", id+"="+nodes[i].Cluster))
@@ -80,7 +80,7 @@ func JoinNekoq(o Options, id string, members []*Nekoq) (*Nekoq, error) {
 	if err != nil {
 		return nil, err
 	}
-	node := &Nekoq{ID: id, bin: o.Bin, Dir: filepath.Join(o.Dir, id)}
+	node := &Nekoq{ID: id, bin: o.Bin, set: o.Set, Dir: filepath.Join(o.Dir, id)}
 	node.takePorts(addrs)
 	var join []string
 	for _, m := range members {
@@ -101,19 +101,19 @@ func JoinNekoq(o Options, id string, members []*Nekoq) (*Nekoq, error) {
 const portsOfNode = 7
 
 func (n *Nekoq) takePorts(addrs []string) {
-	n.HTTP, n.Native, n.Cluster, n.Etcd, n.NATS, n.routes, n.DNS = addrs[0], addrs[1], addrs[2], addrs[3], addrs[4], addrs[5], addrs[6]
+	n.HTTP, n.Native, n.Cluster, n.Etcd, n.NATS, n.Routes, n.DNS = addrs[0], addrs[1], addrs[2], addrs[3], addrs[4], addrs[5], addrs[6]
 }
 
 // listens are the settings of the doors, but for that of the cluster.
 func (n *Nekoq) listens() []string {
 	return []string{
 		"--set", "http.listen=" + n.HTTP, "--set", "native.listen=" + n.Native, "--set", "warehouse.etcd.listen=" + n.Etcd,
-		"--set", "mq.nats.listen=" + n.NATS, "--set", "mq.nats.routes.listen=" + n.routes, "--set", "naming.dns.listen=" + n.DNS,
+		"--set", "mq.nats.listen=" + n.NATS, "--set", "mq.nats.routes.listen=" + n.Routes, "--set", "naming.dns.listen=" + n.DNS,
 	}
 }
 
 // Enter makes the node one of a secure cluster before its first start. command is "init" or "join" of
-// `nekoq cluster` with its arguments, and the answer is its JSON. Options.Set does not count for such a node.
+// `nekoq cluster` with its arguments, and the answer is its JSON.
 func (n *Nekoq) Enter(ctx context.Context, command ...string) ([]byte, error) {
 	own := []string{"-o", "json", "--data-dir", n.Dir, "--advertise", "127.0.0.1", "--set", "cluster.listen=" + n.Cluster}
 	cmd := exec.CommandContext(ctx, n.bin, slices.Concat([]string{"cluster"}, command, own, n.listens())...)
@@ -126,6 +126,9 @@ func (n *Nekoq) Enter(ctx context.Context, command ...string) ([]byte, error) {
 		return nil, fmt.Errorf("%s: cluster %s: %w: %s%s", n.ID, command[0], err, out, &said)
 	}
 	n.args = []string{"serve", "--data-dir", n.Dir}
+	for _, s := range n.set {
+		n.args = append(n.args, "--set", s)
+	}
 	return out, nil
 }
 

@@ -1,0 +1,104 @@
+package binary_test
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/stretchr/testify/require"
+
+	"nekoq/services/testkit/process"
+)
+
+// flood connects to addr from a stranger's host again and again, says the greetings in turn and nothing
+// more, and keeps the newest connections open. It returns when it has that many, and goes on until stop.
+func flood(t *testing.T, addr string, open int, greetings ...string) (stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
+	var made atomic.Int64
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		pace := time.NewTicker(time.Millisecond)
+		defer pace.Stop()
+		var conns []net.Conn
+		for ; ctx.Err() == nil; <-pace.C {
+			conn, err := dialer.DialContext(ctx, "tcp", addr)
+			if err != nil {
+				continue
+			}
+			_ = conn.(*net.TCPConn).SetLinger(0) // or the ports of this host would run out
+			_, _ = conn.Write([]byte(greetings[int(made.Add(1))%len(greetings)]))
+			if conns = append(conns, conn); len(conns) > open {
+				_ = conns[0].Close()
+				conns = conns[1:]
+			}
+		}
+
+		for _, conn := range conns {
+			_ = conn.Close()
+		}
+	})
+	t.Cleanup(wg.Wait)
+
+	until(t, "the flood has its size", func() bool { return made.Load() >= int64(open) })
+	return func() { cancel(); wg.Wait() }
+}
+
+// Strangers open more connections at the ports for routes and WebSocket than the nodes may have files.
+// The nodes go on, and one that starts meanwhile gets its routes.
+func TestFloodAtThePortsOfNATS(t *testing.T) {
+	const files = 512
+	c := prepareCluster(t, 3)
+	limited := filepath.Join(c.dir, "limited")
+	require.NoError(t, os.WriteFile(limited, fmt.Appendf(nil, "#!/bin/sh\nulimit -n %d\nexec %q \"$@\"\n", files, bin), 0o700))
+	for _, n := range c.nodes {
+		n.UseBinary(limited)
+	}
+	c.start()
+	first, second := c.nodes[0], c.nodes[1]
+	c.awaitRoute(first, second)
+
+	// Both are flooded, since a route may be made from either side.
+	const halfOfTLS = "\x16\x03\x01"
+	flood(t, first.Routes, files+100, "", halfOfTLS)
+	flood(t, second.Routes, files+100, "", halfOfTLS)
+	web, err := process.FreePorts(1)
+	require.NoError(t, err)
+	second.Kill()
+	require.NoError(t, second.Start("--set", "mq.websocket.listen="+web[0]))
+	c.awaitRoute(first, second)
+
+	stop := flood(t, web[0], files+100, "", halfOfTLS)
+	for _, n := range c.nodes {
+		c.write(n, "PUT", "/v1/warehouse/kv/"+n.ID, "flooded")
+		require.Less(t, c.metric(n, "process_open_fds"), float64(files*3/4))
+		require.NotContains(t, n.Logs(), "too many open files")
+		require.Less(t, strings.Count(n.Logs(), "handshake error"), 300)
+	}
+
+	stop()
+	connectNATS(t, second, "wss://"+web[0])
+}
+
+// awaitRoute waits until a client of one node gets an answer from a client of another.
+func (c *cluster) awaitRoute(from, to *process.Nekoq) {
+	c.t.Helper()
+	asker, answerer := connectNATS(c.t, from, from.NATS), connectNATS(c.t, to, to.NATS)
+	defer asker.Close()
+	defer answerer.Close()
+
+	_, err := answerer.Subscribe("echo", func(m *nats.Msg) { _ = m.Respond(nil) })
+	require.NoError(c.t, err)
+	require.NoError(c.t, process.Until(c.t.Context(), time.Minute, func(context.Context) error {
+		_, err := asker.Request("echo", nil, time.Second)
+		return err
+	}))
+}

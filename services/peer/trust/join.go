@@ -306,9 +306,18 @@ func (j *Joiner) Keep(g *Grant) error {
 // checkUnused refuses a folder that is a node's already.
 func checkUnused(dir string) error {
 	for _, name := range []string{identity.FileName, "raft"} {
-		if _, err := os.Stat(filepath.Join(dir, name)); !errors.Is(err, fs.ErrNotExist) {
+		if holdsData(filepath.Join(dir, name)) {
 			return errs.New(errs.Conflict, "the data folder %s is that of a node already (it has %s): start it with `nekoq serve`, or give another folder with --data-dir", dir, name)
 		}
 	}
 	return nil
+}
+
+// holdsData tells whether there is more at a path than an empty folder, such as a new disk for the log.
+func holdsData(path string) bool {
+	entries, err := os.ReadDir(path)
+	if err != nil {
+		return !errors.Is(err, fs.ErrNotExist)
+	}
+	return len(entries) > 1 || len(entries) == 1 && entries[0].Name() != "lost+found"
 }

@@ -212,7 +212,7 @@ func (s *Service) promoteHere(ctx context.Context, req promoteOrder) (api.Done, 
 		}
 	}
 
-	if err := s.at.Raft.Promote(ctx, req.ID); err != nil {
+	if err := s.giveVote(ctx, req.ID); err != nil {
 		return out, err
 	}
 	cmd := table.SetState(m.ID, m.Incarnation, table.Voter)

@@ -129,6 +129,8 @@ type Store interface {
 	Written(tables ...state.TableID) (at, revision uint64)
 	Applied() (index, term uint64)
 	WaitApplied(ctx context.Context, index uint64) error
+	// Flush brings all that is applied into the state file.
+	Flush(ctx context.Context) error
 	// CheckedContent gives the hash that the state.CheckContent at index has asked for.
 	CheckedContent(ctx context.Context, index uint64) (state.ContentHash, error)
 	// Distrust makes reads of services fail with why, until it is nil.

@@ -199,7 +199,7 @@ func (d *driver) move(ctx context.Context, m table.Member, srv Server, in bool) 
 		if !d.keepsUp(ctx, m.ID) || !d.hasTurn(ctx) {
 			return nil
 		}
-		if err := d.at.Raft.Promote(ctx, m.ID); err != nil {
+		if err := d.giveVote(ctx, m.ID); err != nil {
 			return err
 		}
 		fallthrough
@@ -210,6 +210,27 @@ func (d *driver) move(ctx context.Context, m table.Member, srv Server, in bool) 
 		d.log.Info("a node has caught up and votes now", "node", m.ID)
 	}
 	return nil
+}
+
+// giveVote makes a node a voter. After a crash Raft knows its voters from the log at once, but their
+// addresses are applied again only after an election, which needs them. So they go into the state file
+// first. A full disk does not stop it: another voter may be the way out.
+func (s *Service) giveVote(ctx context.Context, id string) error {
+	if err := s.at.Store.Flush(ctx); err != nil && !errs.Has(err, errs.StorageFull) {
+		return err
+	}
+	return s.at.Raft.Promote(ctx, id)
+}
+
+// flushWhileJoining is giveVote's care on the side of the new node, for a leader that does not come back.
+// It comes before the answer to a ping, by which the leader learns that the node has caught up.
+func (s *Service) flushWhileJoining(ctx context.Context) {
+	if m, ok := s.members().Members[s.nodeID]; ok && m.State != table.Joining {
+		return
+	}
+	if at, _ := s.at.Store.Written(peerTables...); at != s.flushedAt.Load() && s.at.Store.Flush(ctx) == nil {
+		s.flushedAt.Store(at)
+	}
 }
 
 // caughtUp fails unless a joining node is close to this one. This node's index is taken

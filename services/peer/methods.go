@@ -30,11 +30,13 @@ const (
 )
 
 func (s *Service) registerMethods() {
-	s.mux.Unary(methodPing, "peer.ping", unary(func(context.Context, api.Done) (api.Report, error) {
+	s.mux.Unary(methodPing, "peer.ping", unary(func(ctx context.Context, _ api.Done) (api.Report, error) {
 		if s.at.Store == nil {
 			return api.Report{}, errs.New(errs.Unavailable, "the node is starting")
 		}
-		return s.report(), nil
+		report := s.report()
+		s.flushWhileJoining(ctx)
+		return report, nil
 	}))
 	s.mux.Unary(methodJoin, "peer.join", unary(s.admit))
 	s.mux.Unary(methodRemove, "peer.remove", unary(s.removeHere))

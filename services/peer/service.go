@@ -46,6 +46,7 @@ type Service struct {
 	trust     *trust.Keeper
 	numbers   numbers
 	strangers strangers
+	flushedAt atomic.Uint64 // the change of the member table that flushWhileJoining has seen to
 	conns     conns
 	routes    conns // of other services, with RouteTLS
 	links     links

@@ -95,6 +95,24 @@ func TestSoakAllKilledAtOnce(t *testing.T) {
 	c.equalHashes()
 }
 
+// All nodes die right after they have got their votes, and the first one stays away.
+func TestNewClusterKilledAtOnce(t *testing.T) {
+	c := startCluster(t, 3)
+	for _, n := range c.nodes {
+		c.write(n, "PUT", "/v1/warehouse/kv/before", "x") // so its log has all votes
+	}
+	for _, n := range c.nodes {
+		n.Kill()
+	}
+
+	c.nodes = c.nodes[1:]
+	for _, n := range c.nodes {
+		require.NoError(t, n.Start())
+	}
+	c.allReady()
+	c.write(c.nodes[0], "PUT", "/v1/warehouse/kv/after", "x")
+}
+
 // A node is stopped in order and started again, each in turn, under load.
 func TestRollingRestart(t *testing.T) {
 	c := startCluster(t, 3)

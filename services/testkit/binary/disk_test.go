@@ -395,28 +395,35 @@ func TestStreamsComeBackAfterAFullDisk(t *testing.T) {
 	if !inMountNamespace(t) {
 		return
 	}
-	for _, nodes := range []int{0, 1} {
-		c := prepareCluster(t, nodes)
-		n := c.nodes[0]
-		mountDisk(t, n.Dir, 256<<20)
-		c.start()
-		c.write(n, "PUT", "/v1/mq/topics/events", `{"kind":"log"}`)
-		c.write(n, "POST", "/v1/mq/topics/events/messages", `{"messages":[{"text":"before"}]}`)
-
-		free := fillDisk(t, n.Dir, 0)
-		large := `{"messages":[{"text":"` + strings.Repeat("x", 100<<10) + `"}]}`
-		status, _ := call(t, n, "POST", "/v1/mq/topics/events/messages", large)
-		require.GreaterOrEqual(t, status, 500)
-		needsAttention := func() bool {
-			_, notices := call(t, n, "GET", "/v1/system/attention", "")
-			return strings.Contains(notices, "streams_given_up")
-		}
-		until(t, "the streams need attention", needsAttention)
-		free()
-
-		c.write(n, "POST", "/v1/mq/topics/events/messages", `{"messages":[{"text":"after"}]}`)
-		_, page := call(t, n, "GET", "/v1/mq/topics/events/log", "")
-		require.Regexp(t, `"before".*"after"`, page)
-		until(t, "they need none any more", func() bool { return !needsAttention() })
+	for name, nodes := range map[string]int{"LocalSwitch": 0, "cluster": 1} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel() // both mostly wait for a timeout
+			fillDiskOfStreams(t, nodes)
+		})
 	}
+}
+
+func fillDiskOfStreams(t *testing.T, nodes int) {
+	c := prepareCluster(t, nodes)
+	n := c.nodes[0]
+	mountDisk(t, n.Dir, 256<<20)
+	c.start()
+	c.write(n, "PUT", "/v1/mq/topics/events", `{"kind":"log"}`)
+	c.write(n, "POST", "/v1/mq/topics/events/messages", `{"messages":[{"text":"before"}]}`)
+
+	free := fillDisk(t, n.Dir, 0)
+	large := `{"messages":[{"text":"` + strings.Repeat("x", 100<<10) + `"}]}`
+	status, _ := call(t, n, "POST", "/v1/mq/topics/events/messages", large)
+	require.GreaterOrEqual(t, status, 500)
+	needsAttention := func() bool {
+		_, notices := call(t, n, "GET", "/v1/system/attention", "")
+		return strings.Contains(notices, "streams_given_up")
+	}
+	until(t, "the streams need attention", needsAttention)
+	free()
+
+	c.write(n, "POST", "/v1/mq/topics/events/messages", `{"messages":[{"text":"after"}]}`)
+	_, page := call(t, n, "GET", "/v1/mq/topics/events/log", "")
+	require.Regexp(t, `"before".*"after"`, page)
+	until(t, "they need none any more", func() bool { return !needsAttention() })
 }

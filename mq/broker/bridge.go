@@ -24,6 +24,7 @@ type bridge struct {
 	js      jetstream.JetStream
 	leaf    *leaf // nil in process
 	acks    *lane // nil in process
+	dropped logLimit
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -82,7 +83,7 @@ func (b *bridge) subscribe() error {
 			return err
 		}
 	}
-	if _, err := b.conn.QueueSubscribe(server.JSAuditAdvisory, group, b.noteStream); err != nil {
+	if _, err := b.conn.Subscribe(server.JSAuditAdvisory, b.noteStream); err != nil {
 		return err
 	}
 	b.followTopics()

@@ -24,10 +24,9 @@ import (
 // binVar hands the binary under test to a test that runs itself again.
 const binVar = "TEST_NEKOQ_BIN"
 
-// inMountNamespace runs the calling test again, in a process that may mount file
-// systems which nobody else sees and which go away with it. It is true in that
-// process. Root needs a mount namespace, others a user namespace too.
-func inMountNamespace(t *testing.T) bool {
+// inNamespaces runs the calling test again, in a process whose mounts or network nobody else sees,
+// and which go away with it. It is true in that process. Who is not root gets a user namespace too.
+func inNamespaces(t *testing.T, kinds uintptr) bool {
 	t.Helper()
 	if os.Getenv(binVar) != "" {
 		require.NoError(t, syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""))
@@ -43,9 +42,9 @@ func inMountNamespace(t *testing.T) bool {
 		}
 		return cmd.CombinedOutput()
 	}
-	out, err := run(syscall.CLONE_NEWNS)
+	out, err := run(kinds)
 	if errors.Is(err, syscall.EPERM) {
-		out, err = run(syscall.CLONE_NEWNS | syscall.CLONE_NEWUSER)
+		out, err = run(kinds | syscall.CLONE_NEWUSER)
 	}
 	t.Logf("%s", out)
 	require.NoError(t, err)
@@ -194,7 +193,7 @@ func (c *cluster) readableWhileBehind(n *process.Nekoq, key, value string) {
 // that name the file, reads go on, and when space returns writes go on in the
 // same process. A server started on the full disk does the same.
 func TestDiskFullLocalSwitch(t *testing.T) {
-	if !inMountNamespace(t) {
+	if !inNamespaces(t, syscall.CLONE_NEWNS) {
 		return
 	}
 	c := prepareCluster(t, 0)
@@ -239,7 +238,7 @@ func TestDiskFullLocalSwitch(t *testing.T) {
 // code that says why, and when space returns everything goes on in the same
 // processes, with nothing acknowledged missing.
 func TestDiskFullCluster(t *testing.T) {
-	if !inMountNamespace(t) {
+	if !inNamespaces(t, syscall.CLONE_NEWNS) {
 		return
 	}
 	const reserve = 16 << 20
@@ -342,7 +341,7 @@ func (c *cluster) otherLeads(n *process.Nekoq) {
 // that nobody has room, and the membership can still be changed: that may be the
 // way out.
 func TestMembersAreChangedWhileEveryDiskIsLow(t *testing.T) {
-	if !inMountNamespace(t) {
+	if !inNamespaces(t, syscall.CLONE_NEWNS) {
 		return
 	}
 	const reserve = 16 << 20
@@ -392,7 +391,7 @@ func TestMembersAreChangedWhileEveryDiskIsLow(t *testing.T) {
 // nats-server gives its streams up when their disk is full. They come back with the room, and have
 // what was acknowledged.
 func TestStreamsComeBackAfterAFullDisk(t *testing.T) {
-	if !inMountNamespace(t) {
+	if !inNamespaces(t, syscall.CLONE_NEWNS) {
 		return
 	}
 	for name, nodes := range map[string]int{"LocalSwitch": 0, "cluster": 1} {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os/exec"
 	"path/filepath"
@@ -115,7 +116,7 @@ func (n *Nekoq) listens() []string {
 // Enter makes the node one of a secure cluster before its first start. command is "init" or "join" of
 // `nekoq cluster` with its arguments, and the answer is its JSON.
 func (n *Nekoq) Enter(ctx context.Context, command ...string) ([]byte, error) {
-	own := []string{"-o", "json", "--data-dir", n.Dir, "--advertise", "127.0.0.1", "--set", "cluster.listen=" + n.Cluster}
+	own := []string{"-o", "json", "--data-dir", n.Dir, "--advertise", n.Host(), "--set", "cluster.listen=" + n.Cluster}
 	cmd := exec.CommandContext(ctx, n.bin, slices.Concat([]string{"cluster"}, command, own, n.listens())...)
 	cmd.Env = []string{} // without a home, init keeps no log-in
 	var said strings.Builder
@@ -137,6 +138,20 @@ func (n *Nekoq) Args() []string { return append([]string{}, n.args...) }
 
 // UseBinary makes the next Start run another build.
 func (n *Nekoq) UseBinary(bin string) { n.bin = bin }
+
+// Host is the address of the node's ports.
+func (n *Nekoq) Host() string {
+	host, _, _ := net.SplitHostPort(n.Cluster)
+	return host
+}
+
+// UseHost moves all ports to another address, before Enter.
+func (n *Nekoq) UseHost(host string) {
+	for _, addr := range []*string{&n.HTTP, &n.Native, &n.Cluster, &n.Etcd, &n.NATS, &n.Routes, &n.DNS} {
+		_, port, _ := net.SplitHostPort(*addr)
+		*addr = net.JoinHostPort(host, port)
+	}
+}
 
 // Start runs the node, with further arguments if any.
 func (n *Nekoq) Start(more ...string) error {

@@ -1,0 +1,193 @@
+package binary_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"nekoq/client"
+	naming "nekoq/naming/api"
+	"nekoq/services/operation"
+	"nekoq/services/testkit/process"
+)
+
+// Packets between the nodes of a secure cluster vanish, while clients still reach all of them. The
+// majority goes on, the node that is alone still serves discovery, and afterwards nothing is lost.
+func TestSoakNetworkCut(t *testing.T) {
+	if !inNamespaces(t, syscall.CLONE_NEWNS|syscall.CLONE_NEWNET) {
+		return
+	}
+	runIP(t, "link set lo up")
+	c := prepareCluster(t, 3)
+	c.spreadOverHosts()
+	c.start()
+	stopWriters, history, checkMessages := c.writers(4), c.record("cut", 3), c.publishNumbers()
+
+	for round, bothWays := range []bool{true, false} {
+		service, alone := fmt.Sprint("shop", round), c.leader()
+		other := c.follower()
+		c.register(other, service, "ended")
+		c.awaitInstances(alone, service, "ended")
+
+		heal := c.cutOff(alone, bothWays)
+		c.write(other, "PUT", "/v1/warehouse/kv/"+service, "x")
+		_, err := client.Call(t.Context(), c.client(other.Native), &naming.Deregister, &naming.DeregisterRequest{Service: service, ID: "ended"})
+		require.NoError(t, err)
+		c.register(other, service, "majority")
+		c.register(alone, service, "minority")
+		if bothWays {
+			c.awaitInstances(alone, service, "ended", "minority")
+		}
+		heal()
+
+		c.allReady()
+		for _, n := range c.nodes {
+			c.awaitInstances(n, service, "majority", "minority")
+		}
+		awaitRoute(t, alone, other)
+	}
+
+	written := stopWriters()
+	history.linearizable(t)
+	checkMessages()
+	written.everywhere(c)
+	c.equalHashes()
+}
+
+// spreadOverHosts gives each node a network namespace. That of the test is the router between them.
+func (c *cluster) spreadOverHosts() {
+	mountDisk(c.t, "/run", 1<<20) // ip keeps the names of namespaces there
+	require.NoError(c.t, os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0o600))
+
+	for i, n := range c.nodes {
+		router, host := fmt.Sprintf("10.93.%d.1", i), fmt.Sprintf("10.93.%d.2", i)
+		runIP(c.t, "netns add %s", n.ID)
+		runIP(c.t, "link add name %s up type veth peer name eth0 netns %[1]s", n.ID)
+		runIP(c.t, "address add %s/24 dev %s", router, n.ID)
+		runIP(c.t, "-n %s address add %s/24 dev eth0", n.ID, host)
+		runIP(c.t, "-n %s link set lo up", n.ID)
+		runIP(c.t, "-n %s link set eth0 up", n.ID)
+		runIP(c.t, "-n %s route add default via %s", n.ID, router)
+
+		starter := filepath.Join(c.dir, n.ID+".sh")
+		require.NoError(c.t, os.WriteFile(starter, fmt.Appendf(nil, "#!/bin/sh\nexec nsenter --net=/run/netns/%s %q \"$@\"\n", n.ID, bin), 0o700))
+		n.UseBinary(starter)
+		n.UseHost(host)
+	}
+}
+
+// cutOff has the router drop what a node sends to the others and, with bothWays, what they send to it.
+func (c *cluster) cutOff(alone *process.Nekoq, bothWays bool) (heal func()) {
+	changeRules := func(verb string) {
+		for _, n := range c.nodes {
+			runIP(c.t, "rule %s from %s to %s blackhole", verb, alone.Host(), n.Host())
+			if bothWays && n != alone {
+				runIP(c.t, "rule %s from %s to %s blackhole", verb, n.Host(), alone.Host())
+			}
+		}
+	}
+
+	changeRules("add")
+	return func() { changeRules("del") }
+}
+
+func runIP(t *testing.T, format string, args ...any) {
+	t.Helper()
+	line := fmt.Sprintf(format, args...)
+	out, err := exec.CommandContext(t.Context(), "ip", strings.Fields(line)...).CombinedOutput()
+	require.NoError(t, err, "ip %s: %s", line, out)
+}
+
+// register makes an instance that lives without heartbeats.
+func (c *cluster) register(n *process.Nekoq, service, id string) {
+	c.t.Helper()
+	_, err := client.Call(c.t.Context(), c.client(n.Native), &naming.Register, &naming.RegisterRequest{
+		Times: naming.Times{Forever: true}, Instances: []naming.Registration{{Service: service, InstanceSpec: naming.InstanceSpec{ID: id, Port: 80}}},
+	})
+	require.NoError(c.t, err)
+}
+
+func (c *cluster) awaitInstances(n *process.Nekoq, service string, want ...string) {
+	c.t.Helper()
+	at := c.client(n.Native).Naming()
+	require.EventuallyWithT(c.t, func(t *assert.CollectT) {
+		found, err := at.Query(c.t.Context(), client.QueryInstances{Service: service})
+		require.NoError(t, err)
+
+		var ids []string
+		for _, x := range found.Instances {
+			ids = append(ids, x.ID)
+		}
+		require.Equal(t, want, ids, n.ID)
+	}, time.Minute, 50*time.Millisecond)
+}
+
+// awaitRoute waits until a NATS client of one node gets an answer from a client of another.
+func awaitRoute(t *testing.T, from, to *process.Nekoq) {
+	t.Helper()
+	subject := "echo." + nats.NewInbox()
+	_, err := connectNATS(t, to, to.NATS).Subscribe(subject, func(m *nats.Msg) { _ = m.Respond(nil) })
+	require.NoError(t, err)
+
+	caller := connectNATS(t, from, from.NATS)
+	require.NoError(t, process.Until(t.Context(), time.Minute, func(context.Context) error {
+		_, err := caller.Request(subject, nil, time.Second)
+		return err
+	}))
+}
+
+// publishNumbers fills a queue until check, which wants each acknowledged number in it, and none twice.
+func (c *cluster) publishNumbers() (check func()) {
+	t, mq := c.t, c.c.MQ()
+	_, err := mq.CreateTopic(t.Context(), "numbers", client.TopicSpec{})
+	require.NoError(t, err)
+	_, err = mq.CreateQueue(t.Context(), "numbers", client.QueueSpec{AckWait: operation.Duration(time.Hour)})
+	require.NoError(t, err)
+	_, err = mq.Bind(t.Context(), client.Binding{Topic: "numbers", Queue: "numbers"})
+	require.NoError(t, err)
+
+	ctx, stop := context.WithCancel(t.Context())
+	result := make(chan []string, 1)
+	go func() {
+		var acknowledged []string
+		for i := 0; ctx.Err() == nil; i++ {
+			if _, err := mq.Publish(ctx, "numbers", client.NewMessageOf(strconv.Itoa(i), nil)); err == nil {
+				acknowledged = append(acknowledged, strconv.Itoa(i))
+			}
+		}
+		result <- acknowledged
+	}()
+
+	return func() {
+		stop()
+		acknowledged, stored := <-result, map[string]bool{}
+		for {
+			messages, err := mq.Take(t.Context(), client.TakeMessages{Queue: "numbers", Max: 500})
+			require.NoError(t, err)
+			if len(messages) == 0 {
+				break
+			}
+			for _, m := range messages {
+				require.False(t, stored[m.Key], "%s is there twice", m.Key)
+				stored[m.Key] = true
+			}
+			require.NoError(t, mq.Ack(t.Context(), "numbers", messages...))
+		}
+
+		require.NotEmpty(t, acknowledged)
+		for _, key := range acknowledged {
+			require.True(t, stored[key], "%s is lost", key)
+		}
+	}
+}

@@ -23,10 +23,21 @@ run: ## run LocalSwitch: one process, everything on, loopback only
 deps: ## install what the tests need from the system's packages (a C compiler for -race, etcdctl, etcd, Chromium)
 	@./.ci/deps
 
+# These take minutes with the race detector and have nothing for it: appliers are pure functions, which
+# the tests of their services also run with it, and archtest reads source files.
+WITHOUT_RACE := nekoq/services/archtest nekoq/mq/internal/table nekoq/warehouse/internal/table
+# These wait much and take longest, so they begin first and the others fill the gaps.
+LONGEST := nekoq/services/testkit/binary nekoq/warehouse/etcd nekoq/portal
+# The compiler and the linker collect less garbage; the tests have the usual collector. lint has run vet.
+GO_TEST := GOGC=400 $(GO) test -exec 'env -u GOGC' -vet=off -count=1 -timeout $(TEST_TIMEOUT)
+
 test: deps ## run every test of a fresh machine: static checks, unit, replay, conformance, clusters, the built binary
-	@$(MAKE) --no-print-directory lint
-	$(GO) test -race -count=1 -timeout $(TEST_TIMEOUT) ./...
-	cd services/testkit/oidc && $(GO) test -count=1 -timeout 5m ./...
+	@GOGC=400 GOMEMLIMIT=4GiB $(MAKE) --no-print-directory lint
+	failed=0; \
+	$(GO_TEST) $(WITHOUT_RACE) || failed=1; \
+	$(GO_TEST) -race $(LONGEST) $$($(GO) list ./... | grep -vxF $(addprefix -e ,$(WITHOUT_RACE) $(LONGEST))) || failed=1; \
+	(cd services/testkit/oidc && $(GO_TEST) ./...) || failed=1; \
+	exit $$failed
 
 test-short: ## unit tests without the race detector
 	$(GO) test -short -timeout 5m ./...

@@ -237,3 +237,25 @@ func TestClientWithPulledCable(t *testing.T) {
 	c.awaitEverywhere("web", "returns")
 	c.await("the client has the new list", func() bool { return resolves(1) })
 }
+
+// An instance without heartbeats is deregistered on one side of a cut, and then registered as before on the other.
+func TestRegistrationBeatsAnEndBeyondACut(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, withoutExpiry)
+	register := func() string {
+		made, err := c.service(0).Register(t.Context(), &api.RegisterRequest{
+			Times: api.Times{Forever: true}, Instances: []api.Registration{{Service: "web", InstanceSpec: api.InstanceSpec{ID: "p", Port: 80}}},
+		})
+		require.NoError(t, err)
+		return made.Instances[0].Token
+	}
+	first := register()
+	c.awaitEverywhere("web", "p")
+
+	c.cutBetween(0, 1, 2)
+	c.deregister(1, "web", "p")
+	require.Eventually(t, func() bool { return register() != first }, 20*time.Second, 10*time.Millisecond, "the node notices the cut")
+
+	c.heal()
+	c.awaitEverywhere("web", "p")
+}

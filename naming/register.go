@@ -59,6 +59,7 @@ func (s *Service) Register(ctx context.Context, r *api.RegisterRequest) (*api.Re
 		if err := s.refusePersistent(list); err != nil {
 			return nil, err
 		}
+		s.renewWhileApart(list)
 		for i, v := range s.registry.Register(s.clientOf(r.Client, list), list) {
 			out.Instances[i].Token = v.String()
 		}
@@ -67,6 +68,18 @@ func (s *Service) Register(ctx context.Context, r *api.RegisterRequest) (*api.Re
 		return out, s.registerPersistent(ctx, list, out)
 	}
 	return nil, errs.Invalid("persistent", itoa(persistent)+" of "+itoa(len(list)), "all instances of a request or none")
+}
+
+// renewWhileApart protects instances from a deregistration at a node that is out of reach. Those with
+// heartbeats need no protection: they are told to register again.
+func (s *Service) renewWhileApart(list []registry.Registering) {
+	isLasting := func(x registry.Registering) bool { return x.Times.Remove == 0 }
+	if s.mesh == nil || !slices.ContainsFunc(list, isLasting) || s.mesh.HearsAll() {
+		return
+	}
+	for i, x := range list {
+		list[i].Anew = isLasting(x)
+	}
 }
 
 // clientOf gives the client as the registry has it: "" for one that is its instance.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"nekoq/scheduling/internal/runlog"
@@ -20,7 +21,9 @@ import (
 type node struct {
 	*Service
 	id       uint64
-	ctx      context.Context // ends with the lease
+	ctx      context.Context           // ends with the lease
+	ttl      time.Duration             // of the lease
+	renewed  atomic.Pointer[time.Time] // when the last renewal that succeeded was asked for
 	mu       sync.Mutex
 	active   map[table.RunKey]*doing
 	runners  runners
@@ -83,17 +86,20 @@ func (s *Service) serveRuns(ctx context.Context) error {
 	}
 	self := s.replica.NodeID()
 	join := table.Join{Holder: table.Holder{Node: self, Name: self, Lanes: lanes, Slots: uint64(cfg.Slots), Weight: 1}, TTL: uint64(cfg.NodeLease.Milliseconds())}
+	asked := s.clock.Now()
 	joined, err := propose[table.Joined](ctx, s, table.KindJoin, &join)
 	if err != nil {
 		return err
 	}
 
 	held, stop := context.WithCancel(ctx)
-	n := &node{Service: s, id: joined.Holder, ctx: held, active: map[table.RunKey]*doing{}, outcomes: make(chan table.Ending, table.MaxEnd)}
+	n := &node{Service: s, id: joined.Holder, ctx: held, ttl: cfg.NodeLease, active: map[table.RunKey]*doing{}, outcomes: make(chan table.Ending, table.MaxEnd)}
+	n.renewed.Store(&asked)
+
 	var keeping sync.WaitGroup
 	keeping.Go(n.reportOutcomes)
 	keeping.Go(func() {
-		n.keepLease(cfg.NodeLease)
+		n.keepLease()
 		stop()
 	})
 	turn, endTurn := s.beginTurn()
@@ -135,8 +141,8 @@ func (n *node) finishTasks() {
 }
 
 // keepLease returns when the lease is gone.
-func (n *node) keepLease(ttl time.Duration) {
-	tick := n.clock.NewTicker(ttl / 5)
+func (n *node) keepLease() {
+	tick := n.clock.NewTicker(n.ttl / 5)
 	defer tick.Stop()
 	for {
 		select {
@@ -144,14 +150,34 @@ func (n *node) keepLease(ttl time.Duration) {
 			return
 		case <-tick.C():
 		}
-		ctx, stop := context.WithTimeout(n.ctx, ttl)
-		_, err := n.leases.KeepAlive(ctx, n.id)
-		stop()
-		if errs.Has(err, errs.LeaseNotFound) {
+		if errs.Has(n.renewLease(), errs.LeaseNotFound) {
 			n.log.Warn("jobs: this node was not heard of for too long, so its runs are given to others")
 			return
 		}
 	}
+}
+
+func (n *node) renewLease() error {
+	ctx, stop := context.WithTimeout(n.ctx, n.ttl)
+	defer stop()
+
+	asked := n.clock.Now()
+	_, err := n.leases.KeepAlive(ctx, n.id)
+	if err == nil {
+		n.renewed.Store(&asked)
+	}
+	return err
+}
+
+// confirmLease tells whether this node still has its lease, and asks where that is in doubt. A node
+// that was away finds runs in the log that others have done since.
+func (n *node) confirmLease() bool {
+	for n.clock.Now().Sub(*n.renewed.Load()) > n.ttl/2 && n.ctx.Err() == nil {
+		if n.renewLease() != nil {
+			n.sleep(n.ctx, retryPause) // keepLease ends the context when the lease is gone
+		}
+	}
+	return n.ctx.Err() == nil
 }
 
 // follow begins and ends runs as the state says.
@@ -169,7 +195,7 @@ func (n *node) follow() {
 		}
 		var events []watch.Event
 		var err error
-		if events, missed, err = news.Next(n.ctx); err != nil {
+		if events, missed, err = news.Next(n.ctx); err != nil || !n.confirmLease() {
 			return
 		}
 		for _, e := range events {

@@ -3,6 +3,7 @@ package scheduling_test
 import (
 	"context"
 	"fmt"
+	"maps"
 	"sync"
 	"testing"
 	"time"
@@ -130,4 +131,41 @@ func TestTheLedgerIsCompleteOverFaults(t *testing.T) {
 	}
 	t.Logf("%d rows; %d runs were done again because their node was gone", rows, repeated)
 	require.Greater(t, rows, jobs)
+}
+
+// A node that was cut off finds runs for itself in the log. Others have done them since.
+func TestReturningNodeBeginsNoOldRuns(t *testing.T) {
+	g := startGroup(t)
+	s, away := g.of(g.WaitLeader()), g.Followers()[0]
+	spec := api.JobSpec{Target: api.Target{Message: &api.MessageTarget{Topic: "t"}}, Concurrency: api.Allow}
+	_, err := s.Apply(t.Context(), &api.ApplyRequest{Jobs: []api.NamedSpec{{Name: "job", JobSpec: spec}}})
+	require.NoError(t, err)
+
+	awaitHolders := func(want int) {
+		require.Eventually(t, func() bool {
+			list, err := s.ListWorkers(t.Context(), &api.ListWorkersRequest{})
+			open, _ := s.ListRuns(t.Context(), &api.ListRunsRequest{})
+			return err == nil && len(list.Workers) == want && open != nil && len(open.Runs) == 0
+		}, time.Minute, 10*time.Millisecond)
+	}
+	awaitHolders(3)
+
+	// So many entries come in several messages, and the first ones don't tell that its lease has ended.
+	g.Cut(away)
+	for range 300 {
+		_, err := s.RunJob(t.Context(), &api.RunJobRequest{Job: "job"})
+		require.NoError(t, err)
+	}
+	awaitHolders(2)
+	countSent := func() map[string]int {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		return maps.Clone(g.sent)
+	}
+	before := countSent()
+
+	g.Heal()
+	g.Slow(away, 10*time.Millisecond)
+	awaitHolders(3)
+	require.Equal(t, before, countSent())
 }

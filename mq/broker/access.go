@@ -84,6 +84,9 @@ func (a *access) Check(c server.ClientAuthentication) bool {
 	p, err := a.identify(ctx, c)
 	if err != nil {
 		a.deps.Logger.Info("nats: a client was refused", "from", p.Addr, "error", err)
+		if !errs.Has(err, errs.Unauthenticated) && !errs.Has(err, errs.Forbidden) && !errs.Has(err, errs.TooManyRequests) {
+			a.disconnect(c.GetID()) // nobody could tell, and clients give up on a wrong password
+		}
 		return false
 	}
 	if a.deps.Door.Rates.Refuses(&p) {

@@ -173,6 +173,12 @@ func TestNATS(t *testing.T) {
 	_, err = connect(nats.UserInfo("alice", "wrong"))
 	require.Error(t, err)
 
+	// MQTT has no place for a token but the password.
+	token := call(n, n.root, &api.CreateToken, &api.CreateTokenRequest{User: "alice"})
+	byToken, err := connect(nats.UserInfo("token", token.Text))
+	require.NoError(t, err)
+	byToken.Close()
+
 	refused := make(chan error, 1)
 	nc, err := connect(nats.UserInfo("alice", "sesame"), nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { refused <- err }))
 	require.NoError(t, err)

@@ -45,6 +45,9 @@ func (s *Service) Identify(ctx context.Context, shown, addr string) (auth.Princi
 		if err != nil || !ok {
 			return p, errs.New(errs.Unauthenticated, "Authorization: Basic wants base64 of user:password")
 		}
+		if _, _, isToken := credentials.SplitToken(password); isToken {
+			return s.Identify(ctx, password, addr) // MQTT and some other clients have no other place for it
+		}
 		return s.identifyByPassword(ctx, user, password, addr)
 	}
 	if strings.EqualFold(scheme, "Bearer") {

@@ -39,27 +39,41 @@ func (d *Door) ServeHTTP(srv *http.Server, ln net.Listener, refuse Refuse) error
 
 	if d.guard.tls.Mode(d.name) == tlsdoor.Required {
 		srv.Handler = refusePlain(srv.Handler, refuse)
-		srv.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
-			if CheckTLS(c) != nil {
-				return context.WithValue(ctx, plainKey{}, true)
-			}
-			return ctx
-		}
 	}
+	srv.Handler = boundUnreadBodies(srv.Handler)
+	srv.DisableGeneralOptionsHandler = true // it would wait for the body of OPTIONS * for ever
+
+	srv.ConnContext = func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) }
 	return srv.Serve(&httpListener{Listener: ln, door: d, lingering: map[*httpConn]struct{}{}})
 }
 
 // Refuse answers a request with the reason why it is not served.
 type Refuse = func(w http.ResponseWriter, r *http.Request, why error)
 
-// plainKey finds in a request's context that its client should have spoken TLS.
-type plainKey struct{}
+// connKey finds the net.Conn in a request's context.
+type connKey struct{}
 
-// refusePlain answers those clients. The pages that a browser asks for are under https:// too.
+// unreadBodyTime is how long net/http may wait for the rest of a body that its handler has left unread.
+const unreadBodyTime = 30 * time.Second
+
+// boundUnreadBodies sets that limit where the handler has set none, as in refusals and redirects.
+func boundUnreadBodies(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		next.ServeHTTP(w, r)
+		if r.ContentLength == 0 {
+			return
+		}
+		if c, ok := r.Context().Value(connKey{}).(interface{ limitNextReads() }); ok { // those of HTTP/1
+			c.limitNextReads()
+		}
+	})
+}
+
+// refusePlain answers clients that should have spoken TLS. The pages that a browser asks for are under https:// too.
 func refusePlain(next http.Handler, refuse Refuse) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
-		case r.TLS != nil || r.Context().Value(plainKey{}) == nil:
+		case r.TLS != nil || CheckTLS(r.Context().Value(connKey{}).(net.Conn)) == nil:
 			next.ServeHTTP(w, r)
 		case (r.Method == http.MethodGet || r.Method == http.MethodHead) && strings.Contains(r.Header.Get("Accept"), "text/html"):
 			http.Redirect(w, r, "https://"+r.Host+r.URL.RequestURI(), http.StatusTemporaryRedirect)
@@ -200,6 +214,14 @@ func (c *httpConn) SetReadDeadline(t time.Time) error {
 		return nil
 	}
 	return c.armReadDeadline()
+}
+
+func (c *httpConn) limitNextReads() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.readBy.IsZero() && !c.hijacked {
+		c.readBy = time.Now().Add(unreadBodyTime)
+	}
 }
 
 // SetDeadline sets both deadlines.

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -113,5 +114,40 @@ func TestLingeringEndsWithTheDoor(t *testing.T) {
 	_ = conn.SetReadDeadline(time.Now().Add(time.Minute))
 	if b, err := io.ReadAll(conn); err != nil || !strings.Contains(string(b), "404") {
 		t.Errorf("%v: %q", err, b)
+	}
+}
+
+// pipeListener accepts what is sent to it.
+type pipeListener chan net.Conn
+
+func (l pipeListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)} }
+func (l pipeListener) Close() error   { close(l); return nil }
+
+func (l pipeListener) Accept() (net.Conn, error) {
+	if c, ok := <-l; ok {
+		return c, nil
+	}
+	return nil, net.ErrClosed
+}
+
+// Who announces a body and sends none loses its connection, whoever answers the request.
+func TestBodyThatNeverComes(t *testing.T) {
+	for _, head := range []string{"OPTIONS * HTTP/1.1\r\nHost: localhost", "PUT / HTTP/1.1\r\nHost: localhost", "PUT / HTTP/1.1\r\nHost: foreign.example"} {
+		synctest.Test(t, func(t *testing.T) {
+			srv, ln := &http.Server{Handler: http.NotFoundHandler()}, make(pipeListener)
+			defer srv.Close()
+			go func() {
+				_ = (*Guard)(nil).Door("http").ServeHTTP(srv, ln, func(w http.ResponseWriter, r *http.Request, _ error) { http.NotFound(w, r) })
+			}()
+
+			near, far := net.Pipe()
+			defer near.Close()
+			ln <- far
+			_ = near.SetDeadline(time.Now().Add(time.Hour))
+			_, _ = io.WriteString(near, head+"\r\nContent-Length: 9\r\n\r\n")
+			if _, err := io.ReadAll(near); err != nil {
+				t.Errorf("%q: %v", head, err)
+			}
+		})
 	}
 }

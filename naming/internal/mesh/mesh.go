@@ -293,3 +293,11 @@ func (m *Mesh) taker(silence map[string]time.Duration) (takes func(key uint64) b
 		return !slices.ContainsFunc(live, func(node uint64) bool { return registry.Mix(key, node) > mine })
 	}, all
 }
+
+// HearsAll tells whether the changes of all other nodes come. Where packets vanish, it takes 2 s to notice.
+func (m *Mesh) HearsAll() bool {
+	followed := m.follows()
+	return !slices.ContainsFunc(m.o.Peers.Others(), func(id string) bool {
+		return !slices.Contains(followed, id) || m.o.Peers.Silence(id) > roundEach
+	})
+}

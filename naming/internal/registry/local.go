@@ -11,6 +11,8 @@ type Registering struct {
 	Area, Service string
 	Spec          *api.InstanceSpec
 	Times         Times
+	// Anew gives it a new version even if nothing has changed, which beats an end that this node has not heard of.
+	Anew bool
 }
 
 // Register takes instances of a client and gives their versions. "" is a client of its own for
@@ -36,7 +38,7 @@ func (r *Registry) register(client string, x *Registering, texts *encoded) Versi
 	s := r.set(x.Area, x.Service)
 	i, found := s.seek(x.Spec.ID, instance)
 	alive := found && !s.entries[i].dead
-	if alive && r.isSame(&s.entries[i], client, x) {
+	if alive && !x.Anew && r.isSame(&s.entries[i], client, x) {
 		e := s.entries[i]
 		r.hear(e.slot)
 		if e.home != self {

@@ -56,7 +56,7 @@ func (n *Node) transferTo(ctx context.Context, r *raft.Raft, to Server) error {
 	tick := time.NewTicker(busyPause)
 	defer tick.Stop()
 	for {
-		err := waitForFuture(ctx, r.LeadershipTransferToServer(raft.ServerID(to.ID), raft.ServerAddress(to.Addr)))
+		err := waitForFuture(ctx, n.beginTransfer(r, to.ID, to.Addr))
 		if !errors.Is(err, raft.ErrLeadershipTransferInProgress) && !errors.Is(err, raft.ErrEnqueueTimeout) {
 			return err
 		}

@@ -135,7 +135,7 @@ func (n *Node) TransferLeadership(ctx context.Context, id string) error {
 		if addr == "" {
 			return errs.New(errs.NotFound, "node %s is not a voter", id)
 		}
-		err = waitForFuture(ctx, r.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(addr)))
+		err = waitForFuture(ctx, n.beginTransfer(r, id, addr))
 	}
 
 	if err != nil {

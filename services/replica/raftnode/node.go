@@ -80,6 +80,7 @@ type Node struct {
 	confirms    confirms
 	voterCache  atomic.Pointer[voterSet]
 	changes     changes
+	absences    absences
 	progress    sync.Map // node id to the applied index that it last told
 
 	life     context.Context // ends with Shutdown
@@ -297,7 +298,8 @@ func (n *Node) Start() error {
 // of it and of the Raft that will run over it.
 func (n *Node) connect() *transport {
 	trans := newTransport(n.peers, n.addr, n.cfg, n.hclog)
-	trans.waitToRepeat = n.waitInTerm
+	n.absences.isFollower = n.isFollower
+	trans.waitToRepeat, trans.absences = n.waitInTerm, &n.absences
 	if n.mayBeSoleVoter() {
 		trans.acceptOwnMessages(n.life, n.helpers.Go)
 	}

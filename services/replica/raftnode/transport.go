@@ -15,7 +15,7 @@ import (
 )
 
 // transport is raft's network transport with some changes; those beside the ones here
-// are in alone.go (messages to oneself), ghosts.go, hints.go and resend.go.
+// are in absent.go, alone.go (messages to oneself), ghosts.go, hints.go and resend.go.
 //
 // Heartbeats take the normal path: raft's fast path handles them on the
 // connection's goroutine, where one with a newer term races with the main loop
@@ -32,6 +32,7 @@ type transport struct {
 	*raft.NetworkTransport
 	maxBytes     int64
 	maxHold      time.Duration // of a heartbeat, see holdHeartbeat
+	absences     *absences
 	own          chan raft.RPC // nil, or where all messages to raft go through
 	sender       atomic.Pointer[sender]
 	backs        sync.Map               // server id to the term in which raft last went back for it (see mayLookBack)
@@ -54,6 +55,7 @@ func newTransport(peers Peers, addr string, cfg Config, log hclog.Logger) *trans
 			Logger:                  log,
 			MsgpackUseNewTimeFormat: true,
 		}),
+		absences: &absences{isFollower: func(raft.ServerID, uint64) bool { return false }},
 		maxBytes: cfg.MaxAppendBytes,
 		maxHold:  cfg.LeaderLease / 7,
 	}
@@ -90,10 +92,20 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, r
 	}
 	t.limitBytes(req)
 	t.rememberHeader(req)
-	if isHeartbeat := len(req.Entries) == 0 && req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0; isHeartbeat {
+
+	isHeartbeat := len(req.Entries) == 0 && req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0
+	if isHeartbeat {
 		t.holdHeartbeat()
 	}
-	return t.sendUntilStored(id, target, req, resp)
+
+	err := t.sendUntilStored(id, target, req, resp)
+	switch {
+	case isHeartbeat && err == nil:
+		t.absences.noteHeartbeat(id)
+	case !isHeartbeat && err != nil:
+		t.absences.awaitReturn(id, req.Term)
+	}
+	return err
 }
 
 // holdHeartbeat waits for the next beat of the clock if that is near. raft sends to each follower at

@@ -1,0 +1,44 @@
+package raftnode
+
+import (
+	"context"
+	"net"
+	"testing"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
+)
+
+type unreachablePeers struct{ tcpPeers }
+
+func (unreachablePeers) DialRaft(context.Context, string) (net.Conn, error) {
+	return nil, net.ErrClosed
+}
+
+// raft hears of a failed message only when there is a reason to try again, so its pauses don't grow.
+func TestFailureIsToldWhenTheFollowerIsBack(t *testing.T) {
+	for name, end := range map[string]func(a *absences) (isFollower bool){
+		"it answers a heartbeat": func(a *absences) bool { a.noteHeartbeat("b"); return true },
+		"it is to lead":          func(a *absences) bool { a.of("b").successor.Store(true); return true },
+		"it was removed":         func(*absences) bool { return false },
+	} {
+		t.Run(name, func(t *testing.T) {
+			ln, err := net.Listen("tcp", "127.0.0.1:0")
+			require.NoError(t, err)
+			leader := newTransport(unreachablePeers{tcpPeers{Listener: ln}}, "a", DefaultConfig(), &hclogger{log: quiet()})
+			defer leader.Close()
+
+			looks := 0
+			leader.absences.isFollower = func(raft.ServerID, uint64) bool {
+				looks++
+				return looks < 3 || end(leader.absences)
+			}
+
+			var resp raft.AppendEntriesResponse
+			require.Error(t, leader.AppendEntries("b", "b", &raft.AppendEntriesRequest{Term: 9}, &resp))
+			require.Zero(t, looks, "heartbeats fail at once")
+			require.Error(t, leader.AppendEntries("b", "b", &raft.AppendEntriesRequest{Term: 9, PrevLogEntry: 4, PrevLogTerm: 9}, &resp))
+			require.Equal(t, 3, looks)
+		})
+	}
+}

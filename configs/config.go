@@ -81,7 +81,7 @@ type Config struct {
 	MQ          mq.Config         `koanf:"mq" doc:"Messages."`
 	NATS        broker.Config     `koanf:"mq.nats" doc:"The NATS door of messages."`
 	MQTT        broker.Port       `koanf:"mq.mqtt" doc:"MQTT 3.1.1, a part of the NATS door."`
-	WebSocket   broker.Port       `koanf:"mq.websocket" doc:"NATS over WebSocket, a part of the NATS door."`
+	WebSocket   broker.WebSocket  `koanf:"mq.websocket" doc:"NATS over WebSocket, a part of the NATS door."`
 	Scheduling  scheduling.Config `koanf:"scheduling" doc:"Jobs."`
 	Backup      backup.Config     `koanf:"backup" doc:"Backups that are written by themselves."`
 	Portal      portal.Config     `koanf:"portal" doc:"The console for browsers."`
@@ -167,6 +167,7 @@ func Default() Config {
 		Push:        push.DefaultConfig(),
 		MQ:          mq.DefaultConfig(),
 		NATS:        broker.DefaultConfig(),
+		WebSocket:   broker.WebSocket{Origins: []string{}},
 		Scheduling:  scheduling.DefaultConfig(),
 		Backup:      backup.DefaultConfig(),
 		Portal:      portal.DefaultConfig(),

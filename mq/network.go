@@ -14,6 +14,8 @@ type Network interface {
 	Status(ctx context.Context) (*api.NATS, error)
 	// Send publishes a message below a subject, with its key behind that.
 	Send(root string, m *api.NewMessage) error
+	// ShowEvent gives a CloudEvent that a topic has stored to its subscribers, where those may be clients of MQTT.
+	ShowEvent(topic string, m *api.NewMessage)
 	// Request does so and gives up to most answers; with Everybody those of all members that the
 	// nodes say they have asked (AskedHeader).
 	Request(ctx context.Context, root string, m *api.NewMessage, most int) ([]api.Answer, error)

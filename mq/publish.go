@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"nekoq/mq/api"
+	"nekoq/mq/cloudevents"
 	"nekoq/mq/internal/table"
+	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/limits"
@@ -55,7 +58,28 @@ func (s *Service) publish(ctx context.Context, kind command.Kind, r *api.Publish
 	if err != nil {
 		return nil, err
 	}
-	return shownPublished(res.Data, len(r.Messages))
+
+	out, err := shownPublished(res.Data, len(r.Messages))
+	if err == nil && kind == table.KindPublish {
+		s.showEvents(ctx, r, out)
+	}
+	return out, err
+}
+
+// showEvents passes CloudEvents on to clients of MQTT, which can't take from queues. What came over
+// NATS has reached them already, and what is delayed is not due.
+func (s *Service) showEvents(ctx context.Context, r *api.PublishRequest, stored *api.Published) {
+	for i := range r.Messages {
+		if !cloudevents.IsEvent(r.Messages[i].Headers) || slices.Contains(stored.DuplicatesAt, i) {
+			continue
+		}
+
+		network, err := s.attached()
+		if err != nil || r.Delay > 0 || !r.At.IsZero() || auth.FromContext(ctx).Door == "nats" {
+			return
+		}
+		network.ShowEvent(r.Topic, &r.Messages[i])
+	}
 }
 
 // admit keeps messages from taking the log for themselves: it waits until the rates of the settings

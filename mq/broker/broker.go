@@ -61,7 +61,7 @@ type Deps struct {
 	Cluster       Cluster         // nil in LocalSwitch
 	Folder        string          // of the streams that clients make
 	MQTT          Port
-	WebSocket     Port
+	WebSocket     WebSocket
 	// MaxPayload is the size of the largest message.
 	MaxPayload int64
 	// InProcess opens no port: connections come from Dial.

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"net"
+	"net/url"
 	"time"
 
 	"nekoq/services/errs"
@@ -27,6 +28,12 @@ type Routes struct {
 // Port is the section of a further protocol.
 type Port struct {
 	Listen string `koanf:"listen" doc:"Address (host:port) to listen on. Empty is off. Needs mq.nats.listen."`
+}
+
+// WebSocket is the section [mq.websocket].
+type WebSocket struct {
+	Listen  string   `koanf:"listen" doc:"Address (host:port) to listen on. Empty is off. Needs mq.nats.listen."`
+	Origins []string `koanf:"origins" doc:"Web pages that may connect, such as https://shop.example.com. Without any, a page must have the host and port that it connects to, as behind one proxy."`
 }
 
 // DefaultConfig gives the values that are used where nothing is set.
@@ -55,6 +62,16 @@ func (c Config) Validate() []error {
 func (p Port) Validate() []error {
 	var bad errs.Limits
 	bad.Want(p.Listen == "" || isAddress(p.Listen), "listen", p.Listen, "host:port, or empty for off")
+	return bad
+}
+
+// Validate gives every mistake.
+func (w WebSocket) Validate() []error {
+	bad := errs.Limits(Port{w.Listen}.Validate())
+	for _, origin := range w.Origins {
+		u, err := url.ParseRequestURI(origin)
+		bad.Want(err == nil && u.Host != "" && (u.Scheme == "http" || u.Scheme == "https"), "origins", origin, "http:// or https:// and a host, such as https://shop.example.com")
+	}
 	return bad
 }
 

@@ -18,7 +18,7 @@ func (d *Door) Send(root string, m *api.NewMessage) error {
 	if b == nil {
 		return errNotFormed
 	}
-	return sendError(b.conn.PublishMsg(natsMessage(root, m)))
+	return sendError(b.conn.PublishMsg(d.encodeForTopic(root, m)))
 }
 
 func sendError(err error) error {
@@ -53,7 +53,8 @@ func (d *Door) Listen(subject, group string, handle func(*api.Message)) (end fun
 	}
 	sub, err := b.conn.QueueSubscribe(subject, group, func(m *nats.Msg) {
 		topic, key := cutTopic(m.Subject)
-		handle(&api.Message{Topic: topic, Key: key, UniqueID: m.Header.Get(headerID), Headers: headersOf(m.Header), ReplyTo: m.Reply, Content: api.ContentOf(m.Data)})
+		headers, content := decodeOfTopic(m.Header, m.Data)
+		handle(&api.Message{Topic: topic, Key: key, UniqueID: m.Header.Get(headerID), Headers: headers, ReplyTo: m.Reply, Content: content})
 	})
 	if err != nil {
 		return nil, err

@@ -57,3 +57,19 @@ func TestStrangersLeaveMembersTheirPlaces(t *testing.T) {
 	said, _ = io.ReadAll(member)
 	require.Contains(t, string(said), "Authorization Violation")
 }
+
+func TestPagesOfNamedOriginsMayConnect(t *testing.T) {
+	web := freeAddr(t)
+	startNode(t, app.Deps{}, func(cfg *configs.Config) {
+		cfg.WebSocket.Listen, cfg.WebSocket.Origins = web, []string{"https://shop.example"}
+	})
+	connect := func(origin string) (*nats.Conn, error) {
+		return nats.Connect("ws://"+web, nats.WebSocketConnectionHeaders(map[string][]string{"Origin": {origin}}))
+	}
+
+	page, err := connect("https://shop.example")
+	require.NoError(t, err)
+	page.Close()
+	_, err = connect("https://other.example")
+	require.Error(t, err)
+}

@@ -103,7 +103,7 @@ func (b *bridge) receive(m *nats.Msg, headerBytes int, wait bool) {
 		return
 	}
 
-	if b.dropsAsAnswer(m) {
+	if b.dropsAsAnswer(m) || isShownEvent(m) && b.service.IsStored(topic) {
 		return
 	}
 

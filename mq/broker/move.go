@@ -34,6 +34,7 @@ func (d *Door) moveStreams() {
 
 	old, from, err := d.openFolder()
 	if err != nil {
+		d.health.unmoved.Store(true)
 		d.log.Error("nats: the streams that were made before this node was in a cluster can't be read; they stay where they are", "folder", folder, "error", err)
 		return
 	}
@@ -44,6 +45,8 @@ func (d *Door) moveStreams() {
 	if kept > 0 || d.ctx.Err() != nil {
 		return
 	}
+
+	d.health.unmoved.Store(false)
 	if err := os.RemoveAll(folder); err != nil {
 		d.log.Warn("nats: the streams were moved into the cluster, but their old folder can't be removed", "folder", folder, "error", err)
 	}
@@ -80,8 +83,16 @@ func (d *Door) moveFrom(from *nats.Conn) (kept int) {
 		return 1
 	}
 
+	// The list is read whole at first: it ends after five seconds, and a move may take longer.
+	var all []*jetstream.StreamInfo
 	streams := js.ListStreams(d.ctx)
 	for info := range streams.Info() {
+		all = append(all, info)
+	}
+
+	d.health.unmoved.Store(len(all) > 0 || streams.Err() != nil)
+
+	for _, info := range all {
 		for {
 			err := d.moveStream(js, from, info)
 			if err == nil {
@@ -107,7 +118,8 @@ func (d *Door) moveFrom(from *nats.Conn) (kept int) {
 		}
 	}
 
-	if streams.Err() != nil {
+	if err := streams.Err(); err != nil {
+		d.log.Error("nats: not all streams that were made before this node was in a cluster were found; start it again", "error", err)
 		kept++
 	}
 	return kept

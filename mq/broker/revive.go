@@ -24,7 +24,8 @@ const (
 // streamHealth is whether the server has given up streams.
 type streamHealth struct {
 	givenUp atomic.Bool
-	revived time.Time // of the goroutine that starts the server
+	unmoved atomic.Bool // streams wait outside of the cluster, see move.go
+	revived time.Time   // of the goroutine that starts the server
 }
 
 // noteLine takes an error or a warning of the server.
@@ -36,17 +37,28 @@ func (h *streamHealth) noteLine(format string) {
 
 // Rules give what needs attention.
 func (d *Door) Rules() []console.Rule {
-	const code = "streams_given_up"
-	return []console.Rule{{Code: code, Judge: func(context.Context) []console.Notice {
-		if !d.health.givenUp.Load() {
-			return nil
-		}
-		return []console.Notice{{
-			Code: code, Severity: console.Bad, Subject: d.deps.NodeID, Link: "/portal/cluster",
+	while := func(holds *atomic.Bool, n console.Notice) console.Rule {
+		n.Subject, n.Link = d.deps.NodeID, "/portal/cluster"
+		return console.Rule{Code: n.Code, Judge: func(context.Context) []console.Notice {
+			if !holds.Load() {
+				return nil
+			}
+			return []console.Notice{n}
+		}}
+	}
+
+	return []console.Rule{
+		while(&d.health.givenUp, console.Notice{
+			Code: "streams_given_up", Severity: console.Bad,
 			Text:   "Event logs, JetStream streams and MQTT may not work on this node: a write to their files has failed",
 			Remedy: "Make room on the disk of " + d.deps.Folder + ", or see the log for another reason. The NATS door then starts anew by itself",
-		}}
-	}}}
+		}),
+		while(&d.health.unmoved, console.Notice{
+			Code: "streams_not_moved", Severity: console.Bad,
+			Text:   "Event logs, JetStream streams or MQTT sessions from before this node had others are not in the cluster yet",
+			Remedy: "Keep their clients away until this ends. If it stays, the node's log names the stream and what to do",
+		}),
+	}
 }
 
 // stopToRevive stops a server that has given up streams, if a new one would do better. The caller

@@ -211,7 +211,8 @@ func (d *Door) options(routes []*url.URL) (*server.Options, error) {
 		o.Websocket.Host, o.Websocket.Port = loopback, -1
 		o.Websocket.TLSConfig, o.Websocket.NoTLS = d.tls, d.tls == nil
 		o.Websocket.HandshakeTimeout = greetingTime
-		o.Websocket.SameOrigin = true // web pages from elsewhere must not reach a door that asks for no identity
+		o.Websocket.AllowedOrigins = d.deps.WebSocket.Origins
+		o.Websocket.SameOrigin = len(d.deps.WebSocket.Origins) == 0 // web pages from elsewhere must not reach a door that asks for no identity
 	}
 	if d.deps.MQTT.Listen != "" {
 		if o.MQTT.Host, o.MQTT.Port, err = splitAddress(d.deps.MQTT.Listen); err != nil {

@@ -135,7 +135,7 @@ func (d *Door) Append(ctx context.Context, topic string, messages []api.NewMessa
 	defer cancel()
 	waiting := make([]jetstream.PubAckFuture, len(messages))
 	for i := range messages {
-		if waiting[i], err = js.PublishMsgAsync(natsMessage(topic, &messages[i])); err != nil {
+		if waiting[i], err = js.PublishMsgAsync(d.encodeForTopic(topic, &messages[i])); err != nil {
 			return nil, streamError(err)
 		}
 	}
@@ -225,9 +225,10 @@ func addToPage(page *api.LogPage, batch jetstream.MessageBatch) error {
 			return err
 		}
 		topic, key := cutTopic(m.Subject())
+		headers, content := decodeOfTopic(m.Headers(), m.Data())
 		page.Messages = append(page.Messages, api.Message{
 			ID: strconv.FormatUint(meta.Sequence.Stream, 10), Topic: topic, Key: key, UniqueID: m.Headers().Get(headerID),
-			Headers: headersOf(m.Headers()), Published: meta.Timestamp.UTC(), Content: api.ContentOf(m.Data()),
+			Headers: headers, Published: meta.Timestamp.UTC(), Content: content,
 		})
 		page.Next = meta.Sequence.Stream + 1
 	}

@@ -44,6 +44,25 @@ const (
 // IsEvent tells whether a message is an event.
 func IsEvent(h api.Headers) bool { return h.Get(prefix+"specversion") != "" }
 
+// isStructured tells a message whose content is an event in the JSON format, as clients of NATS may
+// send it, and those of MQTT 3.1.1 must.
+func isStructured(m *api.Message) bool {
+	for _, h := range m.Headers {
+		if strings.EqualFold(h.Name, ContentType) {
+			return strings.HasPrefix(strings.ToLower(h.Value), Type) && isEventJSON(m.Bytes())
+		}
+	}
+	return !IsEvent(m.Headers) && isEventJSON(m.Bytes())
+}
+
+func isEventJSON(content []byte) bool {
+	if !bytes.Contains(content, []byte(`"specversion"`)) {
+		return false
+	}
+	_, err := ofJSON(content)
+	return err == nil
+}
+
 // OfJSON makes messages of an event in the JSON format, or of a batch of them. Their key is the
 // type of the event, and their id is made of its source and id, which name it.
 func OfJSON(body []byte, batch bool) ([]api.NewMessage, error) {
@@ -183,6 +202,9 @@ func Complete(m *api.NewMessage) error {
 // Attributes gives the headers of a message as an event. To one that is none they add what the
 // message tells: its id, its topic as source, its key as type.
 func Attributes(m *api.Message) api.Headers {
+	if isStructured(m) { // its content has them
+		return append(slices.Clone(m.Headers), api.Header{Name: ContentType, Value: Type})
+	}
 	if IsEvent(m.Headers) {
 		return slices.DeleteFunc(slices.Clone(m.Headers), func(h api.Header) bool { return h.Name == typesHeader })
 	}
@@ -201,6 +223,10 @@ func Attributes(m *api.Message) api.Headers {
 
 // JSON gives a message as an event in the JSON format.
 func JSON(m *api.Message) []byte {
+	if isStructured(m) {
+		return m.Bytes()
+	}
+
 	kinds := map[string]string{}
 	for pair := range strings.SplitSeq(m.Headers.Get(typesHeader), ",") {
 		name, kind, _ := strings.Cut(pair, "=")

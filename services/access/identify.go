@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
+	"fmt"
 	"math"
 	"net/http"
 	"net/url"
@@ -11,8 +12,11 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/singleflight"
+
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/credentials"
+	"nekoq/services/access/policy"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 )
@@ -122,8 +126,9 @@ func TokenInQuery(u *url.URL) string {
 // basicLogins remembers for a minute whose password was right: programs send it with each request,
 // and a check costs 75 ms.
 type basicLogins struct {
-	mu    sync.Mutex
-	known map[[sha256.Size]byte]time.Time
+	mu       sync.Mutex
+	known    map[[sha256.Size]byte]time.Time
+	checking singleflight.Group
 }
 
 const (
@@ -149,7 +154,7 @@ func (s *Service) identifyByPassword(ctx context.Context, user, password, addr s
 		s.basic.mu.Lock()
 		until, right := s.basic.known[key]
 		s.basic.mu.Unlock()
-		if right && now.Before(until) {
+		if right && now.Before(until) && u.MayComeFrom(addr) {
 			p.Name, p.Shown = user, auth.Shown{Revision: d.Revision}
 			return p, nil
 		}
@@ -166,12 +171,31 @@ func (s *Service) identifyByPassword(ctx context.Context, user, password, addr s
 		}()
 	}
 
-	d, u, err := s.checkPassword(ctx, user, password, addr)
+	revision, err := s.checkPasswordOnce(ctx, d.Revision, user, password, addr)
 	if err != nil {
 		return p, err
 	}
-	p.Name, p.Shown = u.Name, auth.Shown{Revision: d.Revision}
+	p.Name, p.Shown = user, auth.Shown{Revision: revision}
 	return p, nil
+}
+
+// checkPasswordOnce has equal log-ins from one host share a check, as when a program opens many
+// connections. Who has seen a later auth revision does not share it: the password may have changed.
+// It gives the revision at which the password was right.
+func (s *Service) checkPasswordOnce(ctx context.Context, seen uint64, user, password, addr string) (uint64, error) {
+	check := func() (any, error) {
+		d, _, err := s.checkPassword(ctx, user, password, addr)
+		if err != nil {
+			return uint64(0), err
+		}
+		return d.Revision, nil
+	}
+
+	revision, err, shared := s.basic.checking.Do(fmt.Sprintf("%d %q %q %s", seen, user, password, policy.AddressOf(addr)), check)
+	if shared && ctx.Err() == nil && (errs.Has(err, errs.Canceled) || errs.Has(err, errs.DeadlineExceeded)) {
+		revision, err = check() // the first one has left
+	}
+	return revision.(uint64), err
 }
 
 // electionWait is how long a log-in waits for a leader. Clients give a server 2 s to greet them, and

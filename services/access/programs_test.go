@@ -2,6 +2,7 @@ package access_test
 
 import (
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"net/url"
 	"strings"
@@ -324,3 +325,22 @@ type named struct {
 }
 
 func (n named) NodeID() string { return n.id }
+
+// A program that opens more connections at once than log-ins may wait gets them all.
+func TestEqualLogInsShareOneCheck(t *testing.T) {
+	n := newNode(t)
+	fresh := access.New(access.DefaultConfig(), clock.System(), nil)
+	fresh.Attach(n.sw.App().Replica())
+
+	const callers = 200
+	shown, results := "Basic "+base64.StdEncoding.EncodeToString([]byte("alice:sesame")), make(chan error, callers)
+	for range callers {
+		go func() {
+			_, err := fresh.Identify(t.Context(), shown, "10.0.0.1:4000")
+			results <- err
+		}()
+	}
+	for range callers {
+		require.NoError(t, <-results)
+	}
+}

@@ -76,25 +76,35 @@ func (a *App) ownInstance() api.Registration {
 	out := api.Registration{Service: "nekoq", InstanceSpec: api.InstanceSpec{
 		ID: a.cfg.Node.ID, Addresses: []string{host}, Version: Version, Metadata: map[string]string{"mode": a.cfg.Mode},
 	}}
-	add := func(name string, addr net.Addr) {
-		if addr == nil {
-			return
-		}
-		_, text, _ := net.SplitHostPort(addr.String())
+	addPort := func(name, addr string) {
+		_, text, _ := net.SplitHostPort(addr)
 		if port, err := strconv.Atoi(text); err == nil && port > 0 {
 			out.Ports = append(out.Ports, api.Port{Name: strings.ReplaceAll(name, "_", "-"), Port: port})
 		}
 	}
+	add := func(name string, addr net.Addr) {
+		if addr != nil {
+			addPort(name, addr.String())
+		}
+	}
+
 	if !a.deps.InProcess {
 		add(compHTTP, a.HTTPAddr())
 		add(compNative, a.NativeAddr())
+	}
+	if nats := a.NATSAddr(); nats != nil { // in a cluster this door opens some time after its start
+		add(natsDoor.name, nats)
+		addPort("mqtt", a.cfg.MQTT.Listen)
+		addPort("websocket", a.cfg.WebSocket.Listen)
 	}
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var names []string
 	for name := range a.doorAddrs {
-		names = append(names, name)
+		if name != natsDoor.name {
+			names = append(names, name)
+		}
 	}
 	slices.Sort(names)
 	for _, name := range names {

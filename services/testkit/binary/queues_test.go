@@ -406,6 +406,8 @@ func TestLocalSwitchGrowsToThree(t *testing.T) {
 	require.NoError(t, err)
 
 	js := q.jetStream(alone[0], "")
+	_, err = js.CreateStream(ctx, jetstream.StreamConfig{Name: "FIRST"}) // its move waits for the cluster
+	require.NoError(t, err)
 	stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "OWN", Subjects: []string{"own.>"}, MaxAge: 8760 * time.Hour})
 	require.NoError(t, err)
 	_, err = stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "reader", AckPolicy: jetstream.AckExplicitPolicy})

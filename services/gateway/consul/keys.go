@@ -2,6 +2,7 @@ package consul
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"slices"
@@ -190,8 +191,11 @@ func (s *Door) listNames(r *request) error {
 // putKey sets a key; with cas only at an index, with acquire and release under a lock.
 func (s *Door) putKey(r *request) error {
 	value, err := io.ReadAll(r.Body)
-	if err != nil {
+	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
 		return errs.New(errs.TooLarge, "the value is over the limit of consul.max_body_bytes = %d", s.cfg.MaxBodyBytes).Wrap(err)
+	}
+	if err != nil {
+		return errs.New(errs.InvalidArgument, "the value has not come whole: %v", err).Wrap(err)
 	}
 	if r.rest == "" {
 		return errs.New(errs.InvalidArgument, "Missing key name")

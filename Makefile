@@ -33,10 +33,10 @@ GO_TEST := GOGC=400 $(GO) test -exec 'env -u GOGC' -vet=off -count=1 -timeout $(
 
 test: deps ## run every test of a fresh machine: static checks, unit, replay, conformance, clusters, the built binary
 	@GOGC=400 GOMEMLIMIT=4GiB $(MAKE) --no-print-directory lint
+	cd services/testkit/oidc && $(GO_TEST) ./...
 	failed=0; \
 	$(GO_TEST) $(WITHOUT_RACE) || failed=1; \
 	$(GO_TEST) -race $(LONGEST) $$($(GO) list ./... | grep -vxF $(addprefix -e ,$(WITHOUT_RACE) $(LONGEST))) || failed=1; \
-	(cd services/testkit/oidc && $(GO_TEST) ./...) || failed=1; \
 	exit $$failed
 
 test-short: ## unit tests without the race detector

@@ -184,7 +184,9 @@ func (n *node) confirmLease() bool {
 func (n *node) follow() {
 	news := watch.Follow(n.events, watch.Filter{Topic: table.TopicHeld, Start: holderKey(n.id)}, 1024)
 	defer news.Close()
-	for missed := true; ; {
+
+	// The first look needs the lease too: the answer that gave it may have come late.
+	for missed := true; n.confirmLease(); {
 		if missed {
 			_ = n.withView(n.ctx, func(v *state.View) error {
 				return table.EachHeld(v, n.id, func(k table.RunKey, run *table.Run) bool {

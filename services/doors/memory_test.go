@@ -76,7 +76,8 @@ func TestUnfinishedRequestsShareMemory(t *testing.T) {
 			if _, err := io.WriteString(greedy, hold); err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "the share is used up", func() bool { return door.Memory.Used() >= 5<<19 })
+			// All of it: a request beside its last bytes could have the greedy one refused instead.
+			eventually(t, "the share is used up", func() bool { return door.Memory.Used() >= int64(max(len(hold), 5<<19)) })
 
 			eventually(t, "a large request is refused", func() bool { return put(1<<20) == "429" }) // an answer has its memory part by part
 			if got := put(1000); got != "200" {

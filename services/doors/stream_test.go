@@ -68,7 +68,7 @@ func TestStreamsShareMemory(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			end := hold()
-			eventually(t, "the share is used up", func() bool { return door.Memory.Used() >= 5<<19 })
+			eventually(t, "the share is used up", func() bool { return door.Memory.Used() >= 3<<20 })
 			if got := put(1 << 20); got != http.StatusTooManyRequests {
 				t.Errorf("a large request got %d", got)
 			}

@@ -52,8 +52,8 @@ func TestUnfinishedRequestsShareMemory(t *testing.T) {
 			door := guard.Door("http")
 			addr := serveAt(t, door, &http.Server{MaxHeaderBytes: 8 << 20, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if r.URL.Path == "/large" {
-					_, _ = w.Write(make([]byte, 3<<20))
-					_, _ = w.Write(make([]byte, 3<<20)) // more than the buffers of both sides hold
+					// With a small buffer the write blocks, and keeps its memory.
+					_ = r.Context().Value(connKey{}).(*httpConn).Conn.(*conn).SetWriteBuffer(16 << 10)
 					_, _ = w.Write(make([]byte, 3<<20))
 					return
 				}
@@ -79,7 +79,7 @@ func TestUnfinishedRequestsShareMemory(t *testing.T) {
 			// All of it: a request beside its last bytes could have the greedy one refused instead.
 			eventually(t, "the share is used up", func() bool { return door.Memory.Used() >= int64(max(len(hold), 5<<19)) })
 
-			eventually(t, "a large request is refused", func() bool { return put(1<<20) == "429" }) // an answer has its memory part by part
+			eventually(t, "a large request is refused", func() bool { return put(1<<20) == "429" })
 			if got := put(1000); got != "200" {
 				t.Errorf("a small request got %s", got)
 			}

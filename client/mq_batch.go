@@ -17,8 +17,8 @@ import (
 const (
 	// publishesInFlight is how many requests to a topic are under way before publishes gather.
 	publishesInFlight = 2
-	// manyCallers is from how many callers in a request on it is one: two requests would halve them,
-	// and double the syncs of the servers. A few callers would only wait for each other.
+	// After a request with manyCallers, only one is under way at a time: a second one would double
+	// the syncs of the servers. A few callers would only wait for each other.
 	manyCallers = 8
 	// batchLinger is the longest that a batch waits for one of those to end.
 	batchLinger = 3 * time.Millisecond

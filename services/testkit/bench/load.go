@@ -49,6 +49,7 @@ func load(ctx context.Context, clients int, d time.Duration, f op, serverCPU fun
 	}
 	ctx, cancel := context.WithTimeout(ctx, d+d/4+30*time.Second)
 	defer cancel()
+
 	var (
 		wg       sync.WaitGroup
 		stop     atomic.Bool
@@ -76,6 +77,7 @@ func load(ctx context.Context, clients int, d time.Duration, f op, serverCPU fun
 			}
 		})
 	}
+
 	pause(ctx, d/4)
 	server, client := serverCPU(), ownCPU()
 	counting.Store(true)
@@ -84,11 +86,13 @@ func load(ctx context.Context, clients int, d time.Duration, f op, serverCPU fun
 	counting.Store(false)
 	took := time.Since(start)
 	server, client = serverCPU()-server, ownCPU()-client
+
 	stop.Store(true)
 	wg.Wait()
 	if err := failed.Load(); err != nil {
 		return run{}, *err
 	}
+
 	r := run{took: took, server: server, client: client}
 	var all []time.Duration
 	for w := range clients {
@@ -98,6 +102,7 @@ func load(ctx context.Context, clients int, d time.Duration, f op, serverCPU fun
 	if len(all) == 0 {
 		return r, fmt.Errorf("%w in %v", errNothing, took)
 	}
+
 	slices.Sort(all)
 	r.p50, r.p99 = all[len(all)/2], all[len(all)*99/100]
 	return r, nil

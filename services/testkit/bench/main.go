@@ -85,6 +85,7 @@ func parse() (*settings, error) {
 	parts := flag.String("parts", "kv,tls,peers,etcd,rest,dns,ids,failover,start,million,expiry,mq,nats,rabbitmq,scale,naming,jobs,ledger,jobpeers,trust,backup,noisy", "what to measure")
 	flag.DurationVar(&s.duration, "duration", 2*time.Second, "counted time of one run (at most 30s)")
 	flag.IntVar(&s.rounds, "rounds", 3, "runs a side; the median counts (at most 200). From 10 on, the ratio is the mean over the rounds, with its 95 % confidence interval")
+
 	flag.IntVar(&s.keys, "keys", 1_000_000, "keys of the memory and restart part")
 	flag.IntVar(&s.leases, "leases", 100_000, "leases of the expiry part (100 to 1000000)")
 	flag.IntVar(&s.messageCount, "messages", 100_000, "messages of the part scale, and of a queue that is filled to be taken (10000 to 100000000)")
@@ -94,6 +95,7 @@ func parse() (*settings, error) {
 	flag.IntVar(&s.idleJobs, "idle-jobs", 100_000, "jobs that are not due (1 to 10000000)")
 	flag.DurationVar(&s.paceFor, "pace", 10*time.Second, "how long jobs are due every second, with a row for each minute (1s to 1h)")
 	flag.IntVar(&s.kills, "kills", 3, "leaders that the part ledger kills, one every 30 s (1 to 120)")
+
 	flag.StringVar(&s.nekoq, "nekoq", "", "a built nekoq binary; built anew when empty")
 	flag.StringVar(&s.base, "base", "", "compare with this commit of NekoQ instead: processor time for keys, the etcd door and ids")
 	flag.StringVar(&s.etcd, "etcd", "etcd", "the etcd server to compare with; .ci/etcd builds a newer one than Debian's")
@@ -110,6 +112,7 @@ func parse() (*settings, error) {
 		return nil
 	})
 	flag.StringVar(&s.profile, "profile", "", "write a CPU profile of this process, the load generator, to this file")
+
 	flag.Parse()
 	if s.duration < 100*time.Millisecond || s.duration > 30*time.Second || s.rounds < 1 || s.rounds > 200 {
 		return nil, fmt.Errorf("-duration must be 100ms to 30s and -rounds 1 to 200")
@@ -239,6 +242,7 @@ func (s *settings) compareBeside(ctx context.Context, what string, clients int, 
 	if !s.wants(what) {
 		return nil
 	}
+
 	var ra, rb []run
 	for range s.rounds {
 		for _, x := range []struct {
@@ -260,6 +264,7 @@ func (s *settings) compareBeside(ctx context.Context, what string, clients int, 
 			*x.to = append(*x.to, r)
 		}
 	}
+
 	printMedians(what, clients, [2]string{a.name, b.name}, [2][]run{ra, rb})
 	return nil
 }

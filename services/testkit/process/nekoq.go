@@ -46,6 +46,7 @@ func NewNekoq(o Options) ([]*Nekoq, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var nodes []*Nekoq
 	var peers []string
 	for i := range n {
@@ -56,6 +57,7 @@ func NewNekoq(o Options) ([]*Nekoq, error) {
 		nodes[i].takePorts(addrs[portsOfNode*i:])
 		peers = append(peers, fmt.Sprintf("%q", id+"="+nodes[i].Cluster))
 	}
+
 	for _, node := range nodes {
 		node.args = []string{
 			"serve", "--data-dir", node.Dir, "--node-id", node.ID,

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -24,7 +23,7 @@ const compTLS = "tls"
 
 // newTLS makes TLS as the settings have it. It has no certificate before compTLS has started.
 func (a *App) newTLS() {
-	a.tls = tlsdoor.New(a.cfg.TLS, tlsdoor.Deps{Secure: func() bool { return a.cluster() && !a.cfg.Insecure }, Names: a.ownNames(), Clock: a.clock, Logger: a.log})
+	a.tls = tlsdoor.New(a.cfg.TLS, tlsdoor.Deps{Secure: func() bool { return a.cluster() && !a.cfg.Insecure }, Names: a.cfg.OwnNames(), Clock: a.clock, Logger: a.log})
 	a.doors.UseTLS(a.tls)
 }
 
@@ -57,11 +56,16 @@ func (a *App) addTLS() (needs []string) {
 const (
 	codeCertificate = "certificate_ends"
 	certificateMark = 14 * 24 * time.Hour
+	renewByHand     = "Renew it: " + trust.HowToSign
 )
 
 // judgeCertificate tells of a certificate that has ended or will soon.
 func (a *App) judgeCertificate(context.Context) []console.Notice {
 	n := console.Notice{Code: codeCertificate, Severity: console.Bad, Subject: a.cfg.Node.ID, Remedy: "Renew the file tls.cert_file or your company's authority (nekoq cluster ca rotate), or see in the log why it was not renewed", Link: "/portal/cluster"}
+	if a.cluster() && a.cfg.TLS.CertFile == "" && Find[*trust.Keeper](a).SignsByHand() {
+		n.Remedy = renewByHand
+	}
+
 	ends := a.tls.Ends()
 	switch left := ends.Sub(a.clock.Now()); {
 	case ends.IsZero():
@@ -99,32 +103,6 @@ func (a *App) authority() (tlsdoor.Authority, error) {
 	}
 	a.log.Info(text, "file", filepath.Join(folder, tlsdoor.OwnFile), "such_as", "curl --cacert FILE, nekoq --ca FILE")
 	return own, nil
-}
-
-// ownNames are the names and addresses under which clients may reach this node.
-func (a *App) ownNames() []string {
-	names, everywhere := []string{a.cfg.Node.Advertise}, false
-	if host, err := os.Hostname(); err == nil {
-		names = append(names, host)
-	}
-	for _, listen := range []string{a.cfg.HTTP.Listen, a.cfg.Native.Listen, a.cfg.Etcd.Listen, a.cfg.NATS.Listen, a.cfg.MQTT.Listen, a.cfg.WebSocket.Listen, a.cfg.Consul.Listen} {
-		host, _, err := net.SplitHostPort(listen)
-		if ip := net.ParseIP(host); err == nil && host == "" || ip.IsUnspecified() {
-			everywhere = true
-		} else {
-			names = append(names, host)
-		}
-	}
-
-	if everywhere {
-		addresses, _ := net.InterfaceAddrs() // without them the other names are left
-		for _, addr := range addresses {
-			if at, ok := addr.(*net.IPNet); ok && !at.IP.IsLinkLocalUnicast() {
-				names = append(names, at.IP.String())
-			}
-		}
-	}
-	return names
 }
 
 // certificateUser gives the user whom a client's certificate names, "" for nobody.

@@ -4,7 +4,9 @@ import (
 	"context"
 	"crypto/tls"
 	"path/filepath"
+	"time"
 
+	"nekoq/services/console"
 	"nekoq/services/errs"
 	"nekoq/services/peer/trust"
 )
@@ -31,8 +33,24 @@ func (a *App) openTrust() (*trust.Keeper, error) {
 	if k.Trust().Identities {
 		a.access.Insist()
 	}
+
 	a.provide(k)
+	a.rules = append(a.rules, console.Rule{Code: codeNodeCertificate, Judge: a.judgeNodeCertificate})
 	return k, nil
+}
+
+const codeNodeCertificate = "node_certificate_ends"
+
+// judgeNodeCertificate tells of a certificate that somebody has to renew by hand.
+func (a *App) judgeNodeCertificate(context.Context) []console.Notice {
+	k := Find[*trust.Keeper](a)
+	if !k.SignsByHand() || k.Ends().Sub(a.clock.Now()) >= certificateMark {
+		return nil
+	}
+	return []console.Notice{{
+		Code: codeNodeCertificate, Severity: console.Warn, Subject: a.cfg.Node.ID, Remedy: renewByHand, Link: "/portal/cluster",
+		Text: "Its certificate as a node lasts until " + k.Ends().Format(time.DateOnly) + ": members take it after that too, and new nodes don't",
+	}}
 }
 
 // insecure tells whether this is a node of a cluster without certificates.

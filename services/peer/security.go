@@ -74,9 +74,10 @@ const inFlight = time.Minute
 
 // note returns false for a number that went back.
 func (n *numbers) note(h handshake.Hello, now time.Time) bool {
-	if h.Key.IsZero() {
+	if h.Key.IsZero() || h.Number == 0 {
 		return true
 	}
+
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	have := n.seen[h.Key]

@@ -129,7 +129,7 @@ func (d *driver) hasTurn(ctx context.Context) bool {
 // mayVote: two voters are worse than one, and four than three. So until a new cluster has as many as it
 // is to begin with, nodes that are ready get their votes in pairs. It is pure.
 func mayVote(first, voters, ready int) bool {
-	if voters >= first {
+	if voters+ready >= first {
 		return true
 	}
 	most := voters + ready
@@ -247,6 +247,10 @@ func (s *Service) inviteHere(ctx context.Context, r inviteOrder) (out api.Invita
 	if snap.Trust.Phase != table.Secure {
 		return out, errs.New(errs.FailedPrecond, "this cluster has no certificates, so it has no join tokens: secure it with `nekoq cluster secure`")
 	}
+	if trust.AwaitsSigning(snap.Trust) {
+		return out, errs.New(errs.Conflict, "not all members have a certificate of the new authority, so a new node would not know them: install those first (`nekoq cluster ca show`)")
+	}
+
 	life := time.Duration(r.TTL)
 	if life == 0 {
 		life = trust.InvitationLife
@@ -258,7 +262,7 @@ func (s *Service) inviteHere(ctx context.Context, r inviteOrder) (out api.Invita
 		r.ID = freeID(snap)
 	}
 
-	token, i, err := trust.NewInvitation(snap.Trust.Signer, r.ID, s.clock.Now().Add(life), s.reachable(snap)...)
+	token, i, err := trust.NewInvitation(trust.TokenPin(snap.ClusterID, snap.Trust), r.ID, s.clock.Now().Add(life), s.reachable(snap)...)
 	if err != nil {
 		return out, errs.New(errs.FailedPrecond, "%s", err)
 	}
@@ -333,8 +337,10 @@ func (s *Service) tryChange(ctx context.Context, o securityOrder) (out api.Secur
 		return s.security(snap), nil // as asked; a retry is answered like the first try
 	case o.Change != secureCluster && !secured:
 		return out, errs.New(errs.FailedPrecond, "this cluster has no certificates yet: secure it with `nekoq cluster secure`")
-	case waits != "" || next.Phase != table.Secure && secured || next.NextKey != "":
+	case waits != "" && !trust.AwaitsSigning(next) || next.Phase != table.Secure && secured || next.NextKey != "":
 		return out, errs.New(errs.Conflict, "another change of certificates or keys goes on; it waits for %s", waits)
+	case o.ByHand && len(s.security(snap).Nodes) < len(snap.Order):
+		return out, errs.New(errs.FailedPrecond, "a member is down, or has a version that knows no signing by hand: start, upgrade or remove it (`nekoq cluster status`)")
 	case o.Change == newKey:
 		if next.NextKey, err = s.trust.NewKey(); err != nil {
 			return out, err
@@ -386,10 +392,18 @@ func (s *Service) securityHere(ctx context.Context, _ api.Done) (out api.Securit
 func (s *Service) security(snap *table.Snapshot) api.Security {
 	t := snap.Trust
 	out := api.Security{ClusterID: snap.ClusterID, Phase: t.Phase.String(), Key: t.Key, Authorities: []api.Authority{}, Invitations: []api.Invitation{}}
-	_, _, out.WaitsFor = trust.Next(t, s.standings(snap), s.clock.Now())
 	for _, a := range t.Authorities {
 		out.Authorities = append(out.Authorities, trust.Shown(a, t.Signer))
 	}
+
+	standings := s.standings(snap)
+	_, _, out.WaitsFor = trust.Next(t, standings, s.clock.Now())
+	for _, id := range snap.Order {
+		if said := standings[id]; said != nil && !said.Until.IsZero() {
+			out.Nodes = append(out.Nodes, api.NodeCertificate{ID: id, Authority: said.Signer, Until: said.Until, Behind: said.Revision < t.Revision})
+		}
+	}
+
 	for _, i := range snap.Invitations {
 		if i.Expires > s.clock.Now().UnixNano() {
 			out.Invitations = append(out.Invitations, api.Invitation{ID: i.Node, Expires: time.Unix(0, i.Expires).UTC(), Used: !i.Used.IsZero()})

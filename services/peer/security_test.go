@@ -408,6 +408,8 @@ func TestVotesInPairs(t *testing.T) {
 		{5, 3, 1, false},
 		{5, 3, 2, true},
 		{1, 1, 1, true},
+		{2, 1, 1, true},
+		{4, 3, 1, true},
 	} {
 		require.Equal(t, c.want, mayVote(c.first, c.voters, c.ready), "%+v", c)
 	}

@@ -103,7 +103,7 @@ type Authority struct {
 	Certificate *x509.Certificate
 	// Chain is Certificate and those above it where a company has issued it, else empty.
 	Chain []*x509.Certificate
-	key   crypto.Signer
+	key   crypto.Signer // nil where it stays outside the cluster
 }
 
 // NewAuthority makes the authority of a cluster, with a new key.
@@ -141,6 +141,9 @@ func OpenAuthority(c *x509.Certificate, key []byte) (*Authority, error) {
 	return &Authority{Certificate: c, key: private}, nil
 }
 
+// HasKey tells whether the authority can sign here.
+func (a *Authority) HasKey() bool { return a.key != nil }
+
 // Key gives the private key as PEM. Nobody but the cluster's nodes may have it.
 func (a *Authority) Key() ([]byte, error) { return EncodeKey(a.key) }
 
@@ -173,7 +176,7 @@ func (a *Authority) Sign(key *ecdsa.PublicKey, o Order, now time.Time) (*x509.Ce
 
 	c := &x509.Certificate{
 		SerialNumber: serial(o.Number, random),
-		Subject:      pkix.Name{CommonName: o.Holder.Name, OrganizationalUnit: []string{string(o.Holder.Role)}},
+		Subject:      o.Holder.subject(),
 		NotBefore:    now.Add(-Before), NotAfter: now.Add(o.Life),
 		BasicConstraintsValid: true, KeyUsage: x509.KeyUsageDigitalSignature,
 	}

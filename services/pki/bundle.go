@@ -1,10 +1,7 @@
 package pki
 
 import (
-	"crypto/ecdsa"
-	"crypto/rand"
 	"crypto/x509"
-	"errors"
 	"fmt"
 )
 
@@ -44,31 +41,18 @@ func (b Bundle) CheckNode(cluster string, c *x509.Certificate) (Holder, error) {
 		return h, fmt.Errorf("%s %s is no node: this port is for the nodes of the cluster alone", h.Role, h.Name)
 	}
 
+	if b.IssuerOf(c).IsZero() {
+		return h, fmt.Errorf("the certificate of %s was not signed by an authority that this cluster trusts", h.Name)
+	}
+	return h, nil
+}
+
+// IssuerOf gives the pin of the authority that has signed a certificate, zero for none of these.
+func (b Bundle) IssuerOf(c *x509.Certificate) Pin {
 	for _, authority := range b {
 		if c.CheckSignatureFrom(authority) == nil {
-			return h, nil
+			return PinOf(authority)
 		}
 	}
-	return h, fmt.Errorf("the certificate of %s was not signed by an authority that this cluster trusts", h.Name)
-}
-
-// NewRequest asks for a certificate for a key. What is to stand in it is for the cluster to say.
-func NewRequest(key *ecdsa.PrivateKey) ([]byte, error) {
-	return x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
-}
-
-// ReadRequest gives the key for which a certificate is asked; who asks has its private half.
-func ReadRequest(der []byte) (*ecdsa.PublicKey, error) {
-	r, err := x509.ParseCertificateRequest(der)
-	if err != nil {
-		return nil, fmt.Errorf("the certificate request cannot be read: %w", err)
-	}
-	if err := r.CheckSignature(); err != nil {
-		return nil, fmt.Errorf("the certificate request was not signed with its own key: %w", err)
-	}
-	key, ok := r.PublicKey.(*ecdsa.PublicKey)
-	if !ok || key.Curve.Params().Name != "P-256" {
-		return nil, errors.New("the certificate request is not for an ECDSA key on P-256")
-	}
-	return key, nil
+	return Pin{}
 }

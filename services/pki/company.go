@@ -10,23 +10,44 @@ import (
 	"time"
 )
 
-// ImportAuthority takes an authority that a company has issued, both parts as PEM. certificates has
-// its own first, then those above it; the root may be left out. It refuses one whose certificates
-// clients would not take.
-func ImportAuthority(certificates, key []byte, now time.Time) (*Authority, error) {
+// ReadAuthority reads an authority that a company has issued, without its key. certificates (PEM) has
+// its own first, then those above it; the root may be left out.
+func ReadAuthority(certificates []byte, now time.Time) (*Authority, error) {
 	chain, err := DecodeCertificates(certificates)
 	if err != nil {
 		return nil, fmt.Errorf("the certificate cannot be read: %w", err)
 	}
-	if !chain[0].IsCA {
-		return nil, fmt.Errorf("the certificate of %q is not that of an authority: want one with CA:TRUE", chain[0].Subject.CommonName)
-	}
 
-	a, err := OpenAuthority(chain[0], key)
+	c := chain[0]
+	if !c.IsCA || c.KeyUsage != 0 && c.KeyUsage&x509.KeyUsageCertSign == 0 {
+		return nil, fmt.Errorf("the certificate of %q is not that of an authority: want one with CA:TRUE and keyCertSign", c.Subject.CommonName)
+	}
+	if err := VerifyChain(c, chain, x509.ExtKeyUsageAny, now); err != nil {
+		return nil, fmt.Errorf("clients would refuse it: %w", err)
+	}
+	return &Authority{Certificate: c, Chain: chain}, nil
+}
+
+// ReadSigner is ReadAuthority with the private key, as PEM.
+func ReadSigner(certificates, key []byte, now time.Time) (*Authority, error) {
+	public, err := ReadAuthority(certificates, now)
 	if err != nil {
 		return nil, err
 	}
-	a.Chain = chain
+	a, err := OpenAuthority(public.Certificate, key)
+	if err == nil {
+		a.Chain = public.Chain
+	}
+	return a, err
+}
+
+// ImportAuthority is ReadSigner for a cluster that is to sign by itself. It refuses an authority whose
+// certificates for doors and users would not be taken.
+func ImportAuthority(certificates, key []byte, now time.Time) (*Authority, error) {
+	a, err := ReadSigner(certificates, key, now)
+	if err != nil {
+		return nil, err
+	}
 
 	for role, use := range map[Role]x509.ExtKeyUsage{Door: x509.ExtKeyUsageServerAuth, User: x509.ExtKeyUsageClientAuth} {
 		if err := a.verifySample(role, use, now); err != nil {
@@ -36,8 +57,7 @@ func ImportAuthority(certificates, key []byte, now time.Time) (*Authority, error
 	return a, nil
 }
 
-// verifySample signs a certificate and checks it up to the end of the chain, as a client will. That
-// finds wrong dates, a broken chain, and constraints of names, uses and depth.
+// verifySample signs a certificate and checks it.
 func (a *Authority) verifySample(role Role, use x509.ExtKeyUsage, now time.Time) error {
 	key, err := NewKey()
 	if err != nil {
@@ -48,10 +68,15 @@ func (a *Authority) verifySample(role Role, use x509.ExtKeyUsage, now time.Time)
 	if err != nil {
 		return err
 	}
+	return VerifyChain(sample, a.Chain, use, now)
+}
 
-	last := len(a.Chain) - 1
-	_, err = sample.Verify(x509.VerifyOptions{
-		Roots: Bundle(a.Chain[last:]).Pool(), Intermediates: Bundle(a.Chain[:last]).Pool(), CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{use},
+// VerifyChain checks a certificate up to the end of chain, as a client will. That finds wrong dates, a
+// broken chain, and constraints of names, uses and depth.
+func VerifyChain(c *x509.Certificate, chain Bundle, use x509.ExtKeyUsage, now time.Time) error {
+	last := len(chain) - 1
+	_, err := c.Verify(x509.VerifyOptions{
+		Roots: chain[last:].Pool(), Intermediates: chain[:last].Pool(), CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{use},
 	})
 	return err
 }

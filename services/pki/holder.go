@@ -2,6 +2,7 @@ package pki
 
 import (
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/binary"
 	"fmt"
 	"math/big"
@@ -55,6 +56,10 @@ func (h Holder) URI() *url.URL {
 	}
 	u.Path, u.RawPath = path, escaped
 	return u
+}
+
+func (h Holder) subject() pkix.Name {
+	return pkix.Name{CommonName: h.Name, OrganizationalUnit: []string{string(h.Role)}}
 }
 
 func (h Holder) String() string { return h.URI().String() }

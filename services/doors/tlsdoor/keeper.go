@@ -21,6 +21,7 @@ import (
 
 	"nekoq/services/clock"
 	"nekoq/services/errs"
+	"nekoq/services/pki"
 )
 
 // Authority signs the certificate of the doors where no file has one.
@@ -209,7 +210,7 @@ func (k *Keeper) readCertificate() error {
 
 func (k *Keeper) use(c *tls.Certificate, from string) {
 	k.certificate.Store(c)
-	k.log.Info("TLS: the doors have a certificate", "from", from, "names", namesOf(c.Leaf), "until", c.Leaf.NotAfter)
+	k.log.Info("TLS: the doors have a certificate", "from", from, "names", pki.NamesOf(c.Leaf), "until", c.Leaf.NotAfter)
 }
 
 // isDue tells whether two thirds of the certificate's time have passed.
@@ -227,9 +228,13 @@ const renewPause = time.Minute
 
 // renew has the authority sign a certificate.
 func (k *Keeper) renew(ctx context.Context) {
-	c, err := k.authority.IssueDoor(ctx, k.names())
+	c, err := k.authority.IssueDoor(ctx, k.cfg.AllNames(k.deps.Names))
 	if err == nil && c.Leaf == nil {
 		c.Leaf, err = x509.ParseCertificate(c.Certificate[0])
+	}
+
+	if err == nil && c == k.certificate.Load() { // it was signed by hand, and nobody has renewed it
+		return
 	}
 	if err == nil {
 		delete(k.problems, "authority")
@@ -246,10 +251,10 @@ func (k *Keeper) renew(ctx context.Context) {
 	}
 }
 
-// names are those of the certificate, each once.
-func (k *Keeper) names() (out []string) {
+// AllNames are the names for the certificate, each once. own are those that the node knows of itself.
+func (c Config) AllNames(own []string) (out []string) {
 	known := map[string]bool{"": true}
-	for _, list := range [][]string{{"localhost", "127.0.0.1", "::1"}, k.deps.Names, k.cfg.Names} {
+	for _, list := range [][]string{{"localhost", "127.0.0.1", "::1"}, own, c.Names} {
 		for _, name := range list {
 			if name = strings.Trim(name, "[]"); !known[name] {
 				known[name] = true
@@ -278,14 +283,6 @@ func (k *Keeper) Ends() time.Time {
 		}
 	}
 	return ends
-}
-
-func namesOf(c *x509.Certificate) []string {
-	names := c.DNSNames
-	for _, ip := range c.IPAddresses {
-		names = append(names, ip.String())
-	}
-	return names
 }
 
 // Bundle gives the authorities that clients are to trust, as PEM; empty where only the owner of the

@@ -125,6 +125,8 @@ type Standing struct {
 	Revision uint64 `json:"revision"`
 	// Signer is the pin of the authority that signed the node's certificate, "" without one.
 	Signer string `json:"signer"`
+	// Until is the end of that certificate. Versions that know no signing by hand don't tell it.
+	Until time.Time `json:"until,omitzero"`
 	// Plain is how many connections without TLS to other nodes it still has.
 	Plain int `json:"plain"`
 	// Keys are the ids of the cluster keys that it has, oldest first.

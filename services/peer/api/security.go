@@ -51,17 +51,27 @@ type Invitation struct {
 type Security struct {
 	ClusterID string `json:"cluster_id" doc:"Id of the cluster."`
 	// Phase is that of the change from an insecure cluster to a secure one.
-	Phase       string       `json:"phase" enum:"plain,certificates,connections,secure" doc:"plain: nodes have no certificates. certificates: they get them. connections: they leave those without TLS. secure: nothing else is taken."`
-	WaitsFor    string       `json:"waits_for,omitempty" doc:"What a change under way waits for; absent when none is."`
-	Authorities []Authority  `json:"authorities" doc:"Authorities that the cluster trusts, oldest first."`
-	Key         string       `json:"key,omitempty" doc:"Id of the cluster key that seals secrets."`
-	Invitations []Invitation `json:"invitations" doc:"Invitations that have not ended, without their tokens."`
+	Phase       string            `json:"phase" enum:"plain,certificates,connections,secure" doc:"plain: nodes have no certificates. certificates: they get them. connections: they leave those without TLS. secure: nothing else is taken."`
+	WaitsFor    string            `json:"waits_for,omitempty" doc:"What a change under way waits for; absent when none is."`
+	Authorities []Authority       `json:"authorities" doc:"Authorities that the cluster trusts, oldest first."`
+	Key         string            `json:"key,omitempty" doc:"Id of the cluster key that seals secrets."`
+	Invitations []Invitation      `json:"invitations" doc:"Invitations that have not ended, without their tokens."`
+	Nodes       []NodeCertificate `json:"nodes,omitempty" doc:"Certificates of the members that live."`
+}
+
+// NodeCertificate is the certificate by which other nodes know a member.
+type NodeCertificate struct {
+	ID        string    `json:"id" doc:"Id of the node."`
+	Authority string    `json:"authority" doc:"Pin of the authority that has signed it."`
+	Until     time.Time `json:"until" doc:"When it ends."`
+	Behind    bool      `json:"behind,omitempty" doc:"True until the node has taken over the last step of a change."`
 }
 
 // Authority signs the certificates of nodes and doors.
 type Authority struct {
 	Pin         string    `json:"pin" doc:"SHA-256 of its public key."`
 	Signs       bool      `json:"signs" doc:"True for the one that signs now."`
+	ByHand      bool      `json:"by_hand,omitempty" doc:"True where its key stays outside the cluster."`
 	From        time.Time `json:"from" doc:"Beginning of its certificate."`
 	Until       time.Time `json:"until" doc:"End of its certificate."`
 	Leaves      time.Time `json:"leaves,omitzero" doc:"When the cluster trusts it no more."`
@@ -75,8 +85,9 @@ type SecurityRequest struct {
 
 	Certificate string `json:"certificate,omitempty" doc:"For authority: one that a company has issued, followed by those above it, as PEM. Without it the cluster makes one."`
 	Key         string `json:"key,omitempty" doc:"Private key of that certificate, as PEM. It is kept sealed, and never shown."`
+	ByHand      bool   `json:"by_hand,omitempty" doc:"For authority, with certificate and without key: the key stays outside, and certificates are signed by hand."`
 	SelfSigned  bool   `json:"self_signed,omitempty" doc:"For authority: the cluster makes one, though a company has issued the present one."`
 }
 
 // HasAuthority tells whether the request brings a company's authority, or a part of one.
-func (r *SecurityRequest) HasAuthority() bool { return r.Certificate != "" || r.Key != "" }
+func (r *SecurityRequest) HasAuthority() bool { return r.Certificate != "" || r.Key != "" || r.ByHand }

@@ -15,10 +15,19 @@ const maxChainBytes = 32 << 10
 
 // ImportAuthority is pki.ImportAuthority with errors for who gave the files.
 func ImportAuthority(certificates, key string, now time.Time) (*pki.Authority, error) {
+	return readAuthority(certificates, func(text []byte) (*pki.Authority, error) { return pki.ImportAuthority(text, []byte(key), now) })
+}
+
+// OutsideAuthority is the same for an authority whose key stays outside the cluster.
+func OutsideAuthority(certificates string, now time.Time) (*pki.Authority, error) {
+	return readAuthority(certificates, func(text []byte) (*pki.Authority, error) { return pki.ReadAuthority(text, now) })
+}
+
+func readAuthority(certificates string, read func([]byte) (*pki.Authority, error)) (*pki.Authority, error) {
 	if len(certificates) > maxChainBytes {
 		return nil, errs.Invalid("certificate", len(certificates), "up to 32 KiB: the authority and those above it")
 	}
-	a, err := pki.ImportAuthority([]byte(certificates), []byte(key), now)
+	a, err := read([]byte(certificates))
 	if err != nil {
 		return nil, errs.New(errs.InvalidArgument, "the company's authority cannot be used: %v", err)
 	}
@@ -31,15 +40,26 @@ func (k *Keeper) NextAuthority(cluster string, t table.Trust, r *api.SecurityReq
 	if !r.HasAuthority() {
 		if n := len(t.Authorities); n > 0 && len(t.Authorities[n-1].Chain) > 0 && !r.SelfSigned {
 			return a, pin, errs.New(errs.FailedPrecond, "a company has issued this cluster's authority, and clients that trust its root would refuse one that the cluster makes: "+
-				"give the next one with --ca-cert and --ca-key, or say --self-signed")
+				"give the next one with --ca-cert, or say --self-signed")
 		}
 		return NewAuthority(cluster, nil, k.deps.Keys, now)
 	}
 
-	given, err := ImportAuthority(r.Certificate, r.Key, now)
+	var given *pki.Authority
+	switch {
+	case !r.ByHand:
+		given, err = ImportAuthority(r.Certificate, r.Key, now)
+	case r.Key != "":
+		err = errs.New(errs.InvalidArgument, "key: that of an authority that signs by hand stays outside; leave it out")
+	case len(t.Authorities) >= table.MaxAuthorities-1: // the last place is the way back from one that nobody can sign with
+		err = errs.New(errs.Conflict, "the cluster trusts %d authorities, and takes one that signs by hand beside %d at most: wait until old ones have left", len(t.Authorities), table.MaxAuthorities-2)
+	default:
+		given, err = OutsideAuthority(r.Certificate, now)
+	}
 	if err != nil {
 		return a, pin, err
 	}
+
 	if slices.ContainsFunc(t.Authorities, func(old table.Authority) bool { return pinOf(old) == given.Pin() }) {
 		return a, pin, errs.New(errs.AlreadyExists, "the cluster has an authority with this key already: the next one needs a new key")
 	}

@@ -32,7 +32,7 @@ const tlsRecord = 0x16
 type Peer struct {
 	pki.Holder
 	Key    pki.Pin // of its certificate
-	Number uint64  // of its certificate
+	Number uint64  // of its certificate; 0 for one signed by hand, whose serial number may be random
 	// Joins: it is no member, and may do nothing but show a join token.
 	Joins bool
 }
@@ -120,7 +120,12 @@ func (h *holding) check(cs tls.ConnectionState, nodeID string) (*Peer, error) {
 	if nodeID != "" && who.Name != nodeID {
 		return nil, fmt.Errorf("it is node %s, not %s", who.Name, nodeID)
 	}
-	return &Peer{Holder: who, Key: pki.PinOf(c), Number: pki.NumberOf(c)}, nil
+
+	peer := &Peer{Holder: who, Key: pki.PinOf(c)}
+	if len(h.outside) == 0 || h.outside[h.bundle.IssuerOf(c)] == nil {
+		peer.Number = pki.NumberOf(c)
+	}
+	return peer, nil
 }
 
 // joinConfig is for who has no certificate. It shows the authorities too: a joiner knows one by its pin.
@@ -191,7 +196,7 @@ func (p *peeked) Read(b []byte) (int, error) {
 // dateError says that a certificate's dates and this machine's clock don't fit; nil when they do.
 func dateError(c *x509.Certificate, now time.Time) error {
 	if now.Before(c.NotBefore) || now.After(c.NotAfter) {
-		return errs.New(errs.FailedPrecond, "the member's certificate is valid from %s to %s, and this machine's clock shows %s: set the clock right",
+		return errs.New(errs.FailedPrecond, "the member's certificate is valid from %s to %s, and this machine's clock shows %s: set the clock right, or renew the certificate",
 			c.NotBefore.Format(time.RFC3339), c.NotAfter.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
 	return nil

@@ -2,6 +2,7 @@ package trust
 
 import (
 	"crypto/rand"
+	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -94,7 +95,7 @@ func (f *Founder) Found() (cluster string, invited []Invited, err error) {
 
 	first := FirstStart{RootToken: f.RootToken, RootHash: f.RootHash}
 	for _, node := range f.Others {
-		token, i, err := NewInvitation(t.Signer, node, f.Now.Add(InvitationLife), f.Address)
+		token, i, err := NewInvitation(TokenPin(cluster, t), node, f.Now.Add(InvitationLife), f.Address)
 		if err != nil {
 			return "", nil, err
 		}
@@ -105,7 +106,7 @@ func (f *Founder) Found() (cluster string, invited []Invited, err error) {
 	k := &Keeper{deps: Deps{NodeID: f.NodeID, Folder: folder, Keys: keys}}
 	h, err := k.hold(cluster, t)
 	if err == nil {
-		err = errors.Join(save(folder, h), datafile.SaveJSON(filepath.Join(folder, firstStartFile), first))
+		err = errors.Join(save(folder, h), os.RemoveAll(filepath.Join(folder, signedFile)), datafile.SaveJSON(filepath.Join(folder, firstStartFile), first))
 	}
 	if err != nil {
 		return "", nil, err
@@ -141,17 +142,33 @@ func NewAuthority(cluster string, signer *pki.Authority, keys *seal.Keyring, now
 			return a, pin, err
 		}
 	}
-	key, err := signer.Key()
-	if err != nil {
-		return a, pin, err
-	}
 
 	a = table.Authority{Certificate: signer.Certificate.Raw}
 	for _, c := range signer.Chain {
 		a.Chain = append(a.Chain, c.Raw...)
 	}
-	a.Key, err = keys.Seal(sealedFor(cluster), key)
+	if !signer.HasKey() {
+		return a, signer.Pin(), nil
+	}
+
+	key, err := signer.Key()
+	if err == nil {
+		a.Key, err = keys.Seal(sealedFor(cluster), key)
+	}
 	return a, signer.Pin(), err
+}
+
+// TokenPin is the pin by which a new node knows the cluster. An authority outside may sign for other
+// clusters too, so its pin is bound to this one.
+func TokenPin(cluster string, t table.Trust) pki.Pin {
+	if SignsByHand(t) {
+		return bindPin(t.Signer, cluster)
+	}
+	return t.Signer
+}
+
+func bindPin(authority pki.Pin, cluster string) pki.Pin {
+	return sha256.Sum256(append(authority[:], cluster...))
 }
 
 // NewInvitation makes an invitation for a node, and the text of its token, which names members.

@@ -13,6 +13,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -49,6 +50,12 @@ type Grant struct {
 	Trust     []byte  `json:"trust"` // as it is stored
 	Keys      string  `json:"keys"`  // the cluster keys, one a line
 	Members   []Known `json:"members"`
+}
+
+// SignsByHand tells whether the new node needs certificates from outside before it can start.
+func (g *Grant) SignsByHand() bool {
+	t, err := record.Decode[table.Trust](g.Trust)
+	return err == nil && SignsByHand(t)
 }
 
 // Known is a member that a new node can reach.
@@ -225,7 +232,7 @@ func (j *Joiner) joinAt(ctx context.Context, address string) (*Grant, string, er
 }
 
 func (j *Joiner) ask(address string) (*Ask, error) {
-	key, err := loadKey(filepath.Join(j.DataDir, Folder))
+	key, err := loadKey(filepath.Join(j.DataDir, Folder), keyFile)
 	if err != nil {
 		return nil, err
 	}
@@ -237,15 +244,17 @@ func (j *Joiner) ask(address string) (*Ask, error) {
 
 // checkMember knows the cluster by the pin of its authority's key.
 func (j *Joiner) checkMember(cs tls.ConnectionState) error {
-	bundle := pki.Bundle(cs.PeerCertificates[1:])
-	authority := bundle.ByPin(j.Token.Authority)
-	if authority == nil {
-		return errs.New(errs.IdentityRefused, "what answers there is not the cluster that the token is for: its authority has another key")
-	}
-	c := cs.PeerCertificates[0]
+	c, shown := cs.PeerCertificates[0], pki.Bundle(cs.PeerCertificates[1:])
 	who, err := pki.HolderOf(c)
+	at := slices.IndexFunc(shown, func(a *x509.Certificate) bool {
+		return j.Token.Authority == pki.PinOf(a) || j.Token.Authority == bindPin(pki.PinOf(a), who.Cluster)
+	})
+	if at < 0 {
+		return errs.New(errs.IdentityRefused, "what answers there is not the cluster that the token is for: it has another authority or id")
+	}
+
 	if err == nil {
-		_, err = pki.Bundle{authority}.CheckNode(who.Cluster, c)
+		_, err = shown[at:at+1].CheckNode(who.Cluster, c)
 	}
 	if err != nil {
 		return errs.New(errs.IdentityRefused, "what answers there is no member: %v", err)
@@ -264,7 +273,7 @@ func (j *Joiner) Keep(g *Grant) error {
 		return errs.New(errs.ProtocolViolation, "the cluster keys that the member gave cannot be read: %v", err)
 	}
 	folder := filepath.Join(j.DataDir, Folder)
-	key, err := loadKey(folder)
+	key, err := loadKey(folder, keyFile)
 	if err != nil {
 		return err
 	}

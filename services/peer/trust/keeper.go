@@ -4,14 +4,15 @@
 // A Keeper owns the folder DATA/secrets but for the cluster keys, which are those of package seal. It
 // keeps a copy of the cluster's Trust there, so that a node can make its own certificate anew at each
 // start without asking anybody: a cluster that was switched off for a year comes back. Founder and
-// Joiner write that folder for the first time (`nekoq cluster init` and `join`).
+// Joiner write that folder for the first time (`nekoq cluster init` and `join`). Where the authority's
+// key stays outside the cluster, an Applicant brings the certificates.
 //
 // A Keeper is safe for concurrent use. services/peer decides by it whom to talk to, the doors for
 // clients get their certificates from it, and the command line makes clusters with it.
 package trust
 
 import (
-	"context"
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/tls"
 	"crypto/x509"
@@ -23,6 +24,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"nekoq/services/clock"
 	"nekoq/services/datafile"
@@ -64,13 +66,15 @@ type Keeper struct {
 
 // holding is what a Keeper has at one time. It is not changed.
 type holding struct {
-	forDoors *pki.Authority // signs what clients see; set where signer is
+	forDoors *pki.Authority         // signs what clients see; nil where no authority's key is here
+	outside  map[pki.Pin]pki.Bundle // the chains of the authorities that sign by hand
+	signed   handSigned             // by one of those
 
 	kept
 	trust   table.Trust
 	bundle  pki.Bundle
 	roots   *x509.CertPool
-	signer  *pki.Authority   // nil where the cluster key that opens it is not here
+	signer  *pki.Authority   // nil where it signs by hand, or the cluster key that opens it is not here
 	own     *tls.Certificate // of this node; nil before Begin, and without certificates
 	by      pki.Pin          // of the authority that signed own
 	changed chan struct{}    // closed when another holding takes its place
@@ -120,7 +124,7 @@ func ClusterOf(dataDir string) string {
 
 // hold makes what follows from the cluster's trust, but for this node's certificate.
 func (k *Keeper) hold(cluster string, t table.Trust) (*holding, error) {
-	h := &holding{kept: kept{ClusterID: cluster, Trust: record.Encode(&t)}, trust: t, changed: make(chan struct{})}
+	h := &holding{kept: kept{ClusterID: cluster, Trust: record.Encode(&t)}, trust: t, outside: map[pki.Pin]pki.Bundle{}, changed: make(chan struct{})}
 	for _, a := range t.Authorities {
 		c, err := x509.ParseCertificate(a.Certificate)
 		if err != nil {
@@ -128,6 +132,12 @@ func (k *Keeper) hold(cluster string, t table.Trust) (*holding, error) {
 		}
 		h.bundle = append(h.bundle, c)
 
+		if a.IsOutside() {
+			if h.outside[pki.PinOf(c)], err = x509.ParseCertificates(a.Chain); err != nil {
+				return nil, err
+			}
+			continue
+		}
 		authority, err := k.openAuthority(cluster, c, &a)
 		if errors.Is(err, seal.ErrNoKey) {
 			continue
@@ -158,6 +168,7 @@ func sealedFor(cluster string) string { return "authority/" + cluster }
 func (k *Keeper) Begin(incarnation string, joined uint64) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+
 	k.holder = pki.Holder{Role: pki.Node, Name: k.deps.NodeID, Incarnation: incarnation, Joined: joined}
 	h := *k.now.Load()
 	if len(h.bundle) == 0 {
@@ -166,8 +177,12 @@ func (k *Keeper) Begin(incarnation string, joined uint64) error {
 	if err := k.sealWith(h.trust.Key); err != nil && !errors.Is(err, seal.ErrNoKey) {
 		return err
 	}
+
+	// A damaged file of installed certificates stops only a node that has no others. Renew tells of it.
+	var unusable error
+	h.signed, unusable = k.readSigned(&h)
 	if err := k.certify(&h); err != nil {
-		return err
+		return cmp.Or(unusable, err)
 	}
 	k.replace(&h)
 	return nil
@@ -203,58 +218,6 @@ func (k *Keeper) replace(next *holding) {
 	close(k.now.Swap(next).changed)
 }
 
-// certify puts a new certificate of this node into h and its folder. Where the cluster key is
-// missing, the one from before goes on: for members dates are no more than a warning.
-func (k *Keeper) certify(h *holding) error {
-	key, err := loadKey(k.deps.Folder)
-	if err != nil {
-		return err
-	}
-	path := filepath.Join(k.deps.Folder, certificateFile)
-	var before *x509.Certificate
-	text, err := os.ReadFile(path)
-	if err == nil {
-		var found []*x509.Certificate
-		if found, err = pki.DecodeCertificates(text); err == nil {
-			before = found[0]
-		}
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		k.deps.Logger.Warn("this node's old certificate cannot be read, so the numbers of its certificates begin anew", "file", path, "error", err)
-	}
-
-	c := before
-	if h.signer != nil {
-		who := k.holder
-		who.Cluster = h.ClusterID
-		order := pki.Order{Holder: who}
-		if before != nil {
-			order.Number = pki.NumberOf(before) + 1
-		}
-		if c, err = h.signer.Sign(&key.PublicKey, order, k.deps.Clock.Now()); err != nil {
-			return err
-		}
-		if err := datafile.Replace(path, pki.EncodeCertificates(c)); err != nil {
-			return errs.File(path, err, "")
-		}
-	}
-	if c == nil {
-		return errs.New(errs.FailedPrecond, "node %s has no certificate, and can't make one: %s lacks the cluster key %s. Put that back beside those that are there, one a line, or copy the file of another node",
-			k.deps.NodeID, filepath.Join(k.deps.Folder, seal.FileName), h.trust.Key)
-	}
-	if h.signer == nil {
-		k.deps.Logger.Warn("this node's certificate is not renewed: the cluster key that opens the authority's is not here; copy that of another node",
-			"file", filepath.Join(k.deps.Folder, seal.FileName), "valid_until", c.NotAfter)
-	}
-	h.own = &tls.Certificate{Certificate: [][]byte{c.Raw}, PrivateKey: key, Leaf: c}
-	for _, a := range h.bundle {
-		if c.CheckSignatureFrom(a) == nil {
-			h.by = pki.PinOf(a)
-		}
-	}
-	return nil
-}
-
 func (k *Keeper) openAuthority(cluster string, c *x509.Certificate, stored *table.Authority) (*pki.Authority, error) {
 	key, err := k.deps.Keys.Open(sealedFor(cluster), stored.Key)
 	if err != nil {
@@ -267,9 +230,9 @@ func (k *Keeper) openAuthority(cluster string, c *x509.Certificate, stored *tabl
 	return authority, err
 }
 
-// loadKey reads the node's key, or makes it.
-func loadKey(folder string) (*ecdsa.PrivateKey, error) {
-	path := filepath.Join(folder, keyFile)
+// loadKey reads the key of the node or its doors, or makes it.
+func loadKey(folder, file string) (*ecdsa.PrivateKey, error) {
+	path := filepath.Join(folder, file)
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		key, err := pki.NewKey()
@@ -288,6 +251,9 @@ func loadKey(folder string) (*ecdsa.PrivateKey, error) {
 	var key *ecdsa.PrivateKey
 	if err == nil {
 		key, err = pki.DecodeKey(text)
+	}
+	if err != nil && file == doorKeyFile {
+		return nil, errs.File(path, err, "restore it, or delete it and "+HowToSign)
 	}
 	if err != nil {
 		return nil, errs.File(path, err, "restore it, or remove this node from the cluster and let it join anew with an empty data folder")
@@ -310,6 +276,9 @@ func (k *Keeper) Follow(cluster string, t table.Trust) error {
 	}
 
 	next.own, next.by = old.own, old.by
+	if c := old.signed.node; c != nil && !next.bundle.IssuerOf(c.Leaf).IsZero() {
+		next.signed = old.signed
+	}
 	if next.own == nil || next.signer != nil && next.by != t.Signer {
 		if next.signer == nil {
 			return errs.New(errs.Unavailable, "the cluster key is not on this node yet").Wrap(seal.ErrNoKey)
@@ -318,6 +287,7 @@ func (k *Keeper) Follow(cluster string, t table.Trust) error {
 			return err
 		}
 	}
+
 	if err := save(k.deps.Folder, next); err != nil {
 		return err
 	}
@@ -325,21 +295,6 @@ func (k *Keeper) Follow(cluster string, t table.Trust) error {
 		return err
 	}
 	k.replace(next)
-	return nil
-}
-
-// Renew makes a certificate anew that is past two thirds of its life.
-func (k *Keeper) Renew() error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	h := *k.now.Load()
-	if h.own == nil || h.signer == nil || k.deps.Clock.Now().Sub(h.own.Leaf.NotBefore) < pki.Before+pki.RenewAfter {
-		return nil
-	}
-	if err := k.certify(&h); err != nil {
-		return err
-	}
-	k.replace(&h)
 	return nil
 }
 
@@ -374,43 +329,19 @@ func (k *Keeper) Key() pki.Pin {
 	return pki.Pin{}
 }
 
+// Ends tells when this node's certificate ends, zero without one.
+func (k *Keeper) Ends() time.Time {
+	if h := k.now.Load(); h.own != nil {
+		return h.own.Leaf.NotAfter
+	}
+	return time.Time{}
+}
+
 // Keys are the cluster keys of this node.
 func (k *Keeper) Keys() *seal.Keyring { return k.deps.Keys }
 
 // Trust is what this node acts by.
 func (k *Keeper) Trust() table.Trust { return k.now.Load().trust }
-
-// The doors for clients get what they need of TLS from the next three. Until Secured they have
-// nothing, and clients are served without TLS.
-
-// IssueDoor makes a certificate for a door of this node, with a new key. names are the host names and
-// IP addresses by which clients reach it. It is valid for 90 days: ask again after 60, when an address
-// has changed, and when Changed says that the cluster has another authority.
-func (k *Keeper) IssueDoor(_ context.Context, names []string) (*tls.Certificate, error) {
-	h := k.now.Load()
-	if h.signer == nil && len(h.bundle) > 0 {
-		return nil, errs.New(errs.FailedPrecond, "%s lacks the cluster key %s, which opens the authority's; add it as a line of its own", filepath.Join(k.deps.Folder, seal.FileName), h.trust.Key)
-	}
-	if h.signer == nil {
-		return nil, errs.New(errs.FailedPrecond, "this cluster has no certificates: it was not made by nekoq cluster init, nor secured by nekoq cluster secure")
-	}
-	key, err := pki.NewKey()
-	if err != nil {
-		return nil, err
-	}
-	who := pki.Holder{Cluster: h.ClusterID, Role: pki.Door, Name: k.deps.NodeID}
-	c, err := h.forDoors.Sign(&key.PublicKey, pki.Order{Holder: who, Names: names}, k.deps.Clock.Now())
-	if err != nil {
-		return nil, err
-	}
-
-	// Clients may know nothing but the company's root.
-	shown := [][]byte{c.Raw}
-	for _, above := range h.forDoors.Chain {
-		shown = append(shown, above.Raw)
-	}
-	return &tls.Certificate{Certificate: shown, PrivateKey: key, Leaf: c}, nil
-}
 
 // Roots are the authorities that the cluster trusts, nil for none. Certificates of clients are checked
 // against them; pki.HolderOf tells who shows one, and nodes have theirs from the same authorities.

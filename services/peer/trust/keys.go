@@ -38,7 +38,7 @@ func (k *Keeper) KeyLines() string {
 
 // Request asks for something in the name of this node's key, which only this node has.
 func (k *Keeper) Request() ([]byte, error) {
-	key, err := loadKey(k.deps.Folder)
+	key, err := loadKey(k.deps.Folder, keyFile)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +74,7 @@ func (k *Keeper) GiveKeys(request []byte, known pki.Pin) ([]byte, error) {
 // TakeKeys adds what another node's GiveKeys has sealed for this one. The keys open, and seal when the
 // cluster says so.
 func (k *Keeper) TakeKeys(sealed []byte) error {
-	key, err := loadKey(k.deps.Folder)
+	key, err := loadKey(k.deps.Folder, keyFile)
 	if err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func (k *Keeper) Reseal(cluster string, t table.Trust) (table.Trust, bool, error
 	next, changed := t, false
 	next.Authorities = slices.Clone(t.Authorities)
 	for i, a := range next.Authorities {
-		if k.deps.Keys.IsNewest(a.Key) {
+		if a.IsOutside() || k.deps.Keys.IsNewest(a.Key) {
 			continue
 		}
 		plain, err := k.deps.Keys.Open(sealedFor(cluster), a.Key)

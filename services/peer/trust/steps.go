@@ -15,7 +15,7 @@ import (
 // Standing is how far this node is. plain is the number of its connections without TLS.
 func (k *Keeper) Standing(plain int) *api.Standing {
 	h := k.now.Load()
-	out := &api.Standing{Revision: h.trust.Revision, Plain: plain, Keys: k.keyIDs()}
+	out := &api.Standing{Revision: h.trust.Revision, Plain: plain, Keys: k.keyIDs(), Until: k.Ends()}
 	if !h.by.IsZero() {
 		out.Signer = h.by.String()
 	}
@@ -88,11 +88,13 @@ func Next(t table.Trust, members map[string]*api.Standing, now time.Time) (next 
 	if waits = behind(func(s *api.Standing) bool { return s.Signer == newest.String() }); waits != "" {
 		return t, false, "certificates of the new authority for " + waits
 	}
+
 	kept := next.Authorities[:0]
+	latest := now.Add(t.KeepOld).UnixNano() // also for those of earlier changes: a thief has their keys too
 	for _, a := range next.Authorities {
 		switch {
-		case pinOf(a) != newest && a.Leaves == 0:
-			a.Leaves, changed = now.Add(t.KeepOld).UnixNano(), true
+		case pinOf(a) != newest && (a.Leaves == 0 || a.Leaves > latest):
+			a.Leaves, changed = latest, true
 		case a.Leaves != 0 && a.Leaves <= now.UnixNano():
 			changed = true
 			continue
@@ -115,7 +117,7 @@ func pinOf(a table.Authority) pki.Pin {
 
 // Shown is an authority as people see it. signer is the pin of the one that signs.
 func Shown(a table.Authority, signer pki.Pin) api.Authority {
-	out := api.Authority{Pin: pinOf(a).String(), Signs: pinOf(a) == signer}
+	out := api.Authority{Pin: pinOf(a).String(), Signs: pinOf(a) == signer, ByHand: a.IsOutside()}
 	if c, err := x509.ParseCertificate(a.Certificate); err == nil {
 		out.From, out.Until, out.Certificate = c.NotBefore, c.NotAfter, string(pki.EncodeCertificates(c))
 	}
@@ -123,4 +125,11 @@ func Shown(a table.Authority, signer pki.Pin) api.Authority {
 		out.Leaves = time.Unix(0, a.Leaves).UTC()
 	}
 	return out
+}
+
+// AwaitsSigning tells whether a change has come to the step at which operators install certificates.
+// That may take days or never end, so other changes don't wait for it.
+func AwaitsSigning(t table.Trust) bool {
+	last := len(t.Authorities) - 1
+	return last > 0 && t.Authorities[last].IsOutside() && pinOf(t.Authorities[last]) == t.Signer && t.Authorities[last-1].Leaves == 0
 }

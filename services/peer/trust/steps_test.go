@@ -73,6 +73,13 @@ func TestStepsWaitForAllMembers(t *testing.T) {
 	require.Zero(t, next.Authorities[1].Leaves)
 	_, changed, _ = Next(next, members, now.Add(59*time.Minute))
 	require.False(t, changed)
+
+	// After a theft it does not stay as long as it was promised.
+	stolen := next
+	stolen.KeepOld = time.Nanosecond
+	stolen, _, _ = Next(stolen, members, now)
+	require.Equal(t, now.UnixNano()+1, stolen.Authorities[0].Leaves)
+
 	next, changed, _ = Next(next, members, now.Add(time.Hour))
 	require.True(t, changed)
 	require.Equal(t, []table.Authority{second}, next.Authorities)

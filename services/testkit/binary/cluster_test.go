@@ -75,6 +75,7 @@ type cluster struct {
 
 	secure  bool               // start makes it by init and join
 	company *tlstest.Authority // gives a secure cluster its authority; with nil it makes its own
+	outside *outsideAuthority  // of the company, where the nodes are not to have its key
 }
 
 // startCluster starts a secure cluster of n nodes, or with 0 a LocalSwitch.

@@ -6,12 +6,9 @@ import (
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -33,12 +30,17 @@ func (c *cluster) initAndJoin() {
 	t, first := c.t, c.nodes[0]
 	t.Helper()
 	command := []string{"init", "--nodes", strconv.Itoa(len(c.nodes))}
-	if c.company != nil {
+	if c.outside != nil {
+		command = append(command, "--ca-cert", c.outside.cert, "--sign-by-hand")
+	} else if c.company != nil {
 		cert, key := c.company.Intermediate()
 		command = append(command, "--ca-cert", tlstest.File(t, cert), "--ca-key", tlstest.File(t, key))
 	}
 	out, err := first.Enter(t.Context(), command...)
 	require.NoError(t, err)
+	if c.outside != nil {
+		c.outside.certify(first, signWithNekoq)
+	}
 
 	var made struct {
 		RootToken string          `json:"root_token"`
@@ -76,6 +78,10 @@ func (c *cluster) join(n *process.Nekoq, token string) {
 	c.t.Helper()
 	_, err := n.Enter(c.t.Context(), "join", token)
 	require.NoError(c.t, err)
+	if c.outside != nil {
+		c.outside.certify(n, signWithNekoq)
+	}
+
 	n.TLS, n.Token = c.nodes[0].TLS, c.nodes[0].Token
 	require.NoError(c.t, n.Start())
 }
@@ -88,12 +94,7 @@ func TestAuthorityOfACompany(t *testing.T) {
 	c.start()
 
 	follower := c.follower()
-	run := func(args ...string) string {
-		cmd := exec.CommandContext(t.Context(), bin, args...)
-		cmd.Env = []string{"NEKOQ_ENDPOINTS=" + follower.Native, "NEKOQ_TOKEN=" + follower.Token, "NEKOQ_CA=" + tlstest.File(t, company.PEM()), "NEKOQ_TIMEOUT=1m"}
-		out, _ := cmd.CombinedOutput() // the text tells how it ended
-		return string(out)
-	}
+	run := func(args ...string) string { return c.runAsRoot(follower, args...) }
 	require.Contains(t, run("cluster", "ca", "rotate"), "--self-signed")
 
 	cert, key := company.Intermediate(func(c *x509.Certificate) { c.NotAfter = time.Now().Add(72 * time.Hour) })
@@ -102,24 +103,11 @@ func TestAuthorityOfACompany(t *testing.T) {
 
 	next, err := pki.DecodeCertificates(cert)
 	require.NoError(t, err)
-	for _, n := range c.nodes {
-		require.NoError(t, process.Until(t.Context(), time.Minute, func(context.Context) error {
-			conn, err := tls.Dial("tcp", n.HTTP, n.TLS)
-			require.NoError(t, err)
-			defer conn.Close()
-			return conn.ConnectionState().PeerCertificates[0].CheckSignatureFrom(next[0])
-		}))
-	}
+	c.awaitDoorsSignedBy(next[0])
 
 	// It ends soon, and its key can't be that of the next one.
-	for want, args := range map[string][]string{"certificate of its doors ends on": {"cluster", "attention"}, "needs a new key": rotate} {
-		require.NoError(t, process.Until(t.Context(), time.Minute, func(context.Context) error {
-			if out := run(args...); !strings.Contains(out, want) {
-				return errors.New(out)
-			}
-			return nil
-		}))
-	}
+	c.awaitOutput(follower, "certificate of its doors ends on", "cluster", "attention")
+	c.awaitOutput(follower, "needs a new key", rotate...)
 
 	// An authority that clients don't know yet is not shown to them, after a restart either.
 	require.Contains(t, run("cluster", "ca", "rotate", "--self-signed"), ", signs")

@@ -23,8 +23,8 @@ func (a *app) cluster() *cobra.Command {
   nekoq cluster verify --content
   nekoq cluster log n2 --level warn`,
 	}
-	cmd.AddCommand(a.clusterAttention(), a.clusterHistory(), a.clusterSettings(), a.clusterLog(), a.clusterStatus(), a.clusterNode(), a.clusterInit(), a.clusterJoin(), a.clusterInvite(), a.clusterPromote(), a.clusterRemove(), a.clusterTransfer(), a.clusterVerify(), a.clusterSecure(), a.clusterCA(), a.clusterKey(), a.clusterMaintenance(), a.clusterRecover())
-	a.completeArguments(cmd, memberNames, "join", "invite", "maintenance")
+	cmd.AddCommand(a.clusterAttention(), a.clusterHistory(), a.clusterSettings(), a.clusterLog(), a.clusterStatus(), a.clusterNode(), a.clusterInit(), a.clusterJoin(), a.clusterInvite(), a.clusterPromote(), a.clusterRemove(), a.clusterTransfer(), a.clusterVerify(), a.clusterSecure(), a.clusterCA(), a.clusterKey(), a.clusterCSR(), a.clusterSign(), a.clusterInstall(), a.clusterMaintenance(), a.clusterRecover())
+	a.completeArguments(cmd, memberNames, "join", "invite", "maintenance", "sign", "install")
 	return cmd
 }
 

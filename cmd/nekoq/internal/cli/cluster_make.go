@@ -99,6 +99,15 @@ type made struct {
 	DataDir   string          `json:"data_dir"`
 	RootToken string          `json:"root_token,omitempty"`
 	Join      []trust.Invited `json:"join,omitempty"`
+	ByHand    bool            `json:"sign_by_hand,omitempty"`
+}
+
+// howToStart says what is left to do on the node's machine.
+func (m *made) howToStart() string {
+	if m.ByHand {
+		return "Give it its certificates, and start it:\n\n" + signSteps + "\n  nekoq serve\n"
+	}
+	return "Start it:\n\n  nekoq serve\n"
 }
 
 func (a *app) clusterInit() *cobra.Command {
@@ -151,7 +160,7 @@ join tokens for the other nodes. They last a day and work once. Start the node w
 				return err
 			}
 
-			out := made{ClusterID: cluster, Node: id, Address: address, DataDir: l.Node.DataDir, RootToken: token, Join: invited}
+			out := made{ClusterID: cluster, Node: id, Address: address, DataDir: l.Node.DataDir, RootToken: token, Join: invited, ByHand: company.byHand}
 			saved := a.keepLogin(cluster, token)
 			return a.emit(out, func(*table) { a.printMade(&out, saved) })
 		},
@@ -165,7 +174,7 @@ join tokens for the other nodes. They last a day and work once. Start the node w
 
 func (a *app) printMade(m *made, saved string) {
 	out := a.Stdout
-	fmt.Fprintf(out, "This is node %s of the new cluster %s, for others at %s. Start it:\n\n  nekoq serve\n\n", m.Node, m.ClusterID, m.Address)
+	fmt.Fprintf(out, "This is node %s of the new cluster %s, for others at %s. %s\n", m.Node, m.ClusterID, m.Address, m.howToStart())
 	if len(m.Join) > 0 {
 		fmt.Fprint(out, "On each other machine run one of these lines, and then `nekoq serve`. They last a day:\n\n")
 		for _, i := range m.Join {
@@ -227,9 +236,9 @@ has caught up. If the command was cut off, run it again with the same token.`,
 			if err := j.Keep(grant); err != nil {
 				return err
 			}
-			out := made{ClusterID: grant.ClusterID, Node: grant.Node, Address: l.Cluster.Peer.Advertise, DataDir: l.Node.DataDir}
+			out := made{ClusterID: grant.ClusterID, Node: grant.Node, Address: l.Cluster.Peer.Advertise, DataDir: l.Node.DataDir, ByHand: grant.SignsByHand()}
 			return a.emit(out, func(*table) {
-				fmt.Fprintf(a.Stdout, "This is node %s of cluster %s now, for others at %s. Start it:\n\n  nekoq serve\n", out.Node, out.ClusterID, out.Address)
+				fmt.Fprintf(a.Stdout, "This is node %s of cluster %s now, for others at %s. %s", out.Node, out.ClusterID, out.Address, out.howToStart())
 			})
 		},
 	}

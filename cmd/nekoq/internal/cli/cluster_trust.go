@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -67,6 +68,12 @@ func (a *app) followSecurity(ctx context.Context, c *client.Client, r *api.Secur
 	return err
 }
 
+// isSettled tells whether a change waits for nothing, or only for certificates that are signed by hand.
+func isSettled(s *api.Security) bool {
+	isBehind := func(n api.NodeCertificate) bool { return n.Behind }
+	return s.WaitsFor == "" || s.Authorities[len(s.Authorities)-1].ByHand && !slices.ContainsFunc(s.Nodes, isBehind)
+}
+
 func securityTable(t *table, s *api.Security) {
 	t.row("phase", s.Phase)
 	if s.WaitsFor != "" {
@@ -75,16 +82,24 @@ func securityTable(t *table, s *api.Security) {
 	if s.Key != "" {
 		t.row("cluster key", s.Key)
 	}
+
 	for _, one := range s.Authorities {
 		note := "until " + one.Until.UTC().Format(time.DateOnly)
 		if one.Signs {
 			note += ", signs"
+		}
+		if one.ByHand {
+			note += ", its key is outside"
 		}
 		if !one.Leaves.IsZero() {
 			note += ", leaves on " + one.Leaves.UTC().Format(time.DateOnly)
 		}
 		t.row("authority", one.Pin, note)
 	}
+	for _, n := range s.Nodes {
+		t.row("node", n.ID, fmt.Sprintf("until %s, signed by %.8s", n.Until.UTC().Format(time.DateOnly), n.Authority))
+	}
+
 	for _, i := range s.Invitations {
 		note := "until " + i.Expires.UTC().Format(time.RFC3339)
 		if i.Used {
@@ -107,31 +122,64 @@ are another matter: "nekoq auth enable".`,
 }
 
 // authorityFiles name an authority that a company has issued.
-type authorityFiles struct{ certificate, key string }
+type authorityFiles struct {
+	certificate, key string
+	byHand           bool
+}
 
 func (f *authorityFiles) flags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.certificate, "ca-cert", "", "PEM file of an authority that your company has issued for this cluster, followed by those above it")
 	cmd.Flags().StringVar(&f.key, "ca-key", "", "PEM file of its private key, which every node then keeps, sealed with the cluster key")
+	cmd.Flags().BoolVar(&f.byHand, "sign-by-hand", false, "in place of --ca-key: the key stays outside, and you sign and renew certificates (nekoq cluster sign)")
 }
 
-// load gives the authority, nil where no file is named.
+// load gives the authority for a cluster, nil where none is named.
 func (f *authorityFiles) load() (*pki.Authority, error) {
-	if f.certificate == "" && f.key == "" {
+	if *f == (authorityFiles{}) {
 		return nil, nil
 	}
-	if f.certificate == "" || f.key == "" {
-		return nil, errs.New(errs.InvalidArgument, "--ca-cert and --ca-key: give both, or none")
+	if f.certificate == "" || f.byHand == (f.key != "") {
+		return nil, errs.New(errs.InvalidArgument, "give --ca-cert with either --ca-key, which the nodes keep, or --sign-by-hand")
 	}
 
-	certificates, err := os.ReadFile(f.certificate)
+	certificates, key, err := f.read()
 	if err != nil {
-		return nil, errs.New(errs.InvalidArgument, "--ca-cert: %v", err)
+		return nil, err
 	}
-	key, err := os.ReadFile(f.key)
-	if err != nil {
-		return nil, errs.New(errs.InvalidArgument, "--ca-key: %v", err)
+	if f.byHand {
+		return trust.OutsideAuthority(string(certificates), time.Now())
 	}
 	return trust.ImportAuthority(string(certificates), string(key), time.Now())
+}
+
+// loadSigner gives the authority for signing by hand.
+func (f *authorityFiles) loadSigner() (*pki.Authority, error) {
+	if f.certificate == "" || f.key == "" {
+		return nil, errs.New(errs.InvalidArgument, "--ca-cert and --ca-key: give both")
+	}
+	certificates, key, err := f.read()
+	if err != nil {
+		return nil, err
+	}
+
+	authority, err := pki.ReadSigner(certificates, key, time.Now())
+	if err != nil {
+		return nil, errs.New(errs.InvalidArgument, "the authority cannot be used: %v", err)
+	}
+	return authority, nil
+}
+
+func (f *authorityFiles) read() (certificates, key []byte, err error) {
+	if certificates, err = os.ReadFile(f.certificate); err != nil {
+		return nil, nil, errs.New(errs.InvalidArgument, "--ca-cert: %v", err)
+	}
+	if f.key == "" {
+		return certificates, nil, nil
+	}
+	if key, err = os.ReadFile(f.key); err != nil {
+		return nil, nil, errs.New(errs.InvalidArgument, "--ca-key: %v", err)
+	}
+	return certificates, key, nil
 }
 
 // addTo puts the authority into a request, if one is named.
@@ -140,8 +188,13 @@ func (f *authorityFiles) addTo(r *api.SecurityRequest) error {
 	if authority == nil {
 		return err
 	}
+	r.Certificate, r.ByHand = string(pki.EncodeCertificates(authority.Chain...)), f.byHand
+	if f.byHand {
+		return nil
+	}
+
 	key, err := authority.Key()
-	r.Certificate, r.Key = string(pki.EncodeCertificates(authority.Chain...)), string(key)
+	r.Key = string(key)
 	return err
 }
 
@@ -177,10 +230,15 @@ func (a *app) clusterCA() *cobra.Command {
 			if err := company.addTo(&r); err != nil {
 				return err
 			}
-			return a.followSecurity(ctx, c, &r, func(s *api.Security) bool {
+
+			err := a.followSecurity(ctx, c, &r, func(s *api.Security) bool {
 				last := len(s.Authorities) - 1
-				return last >= 0 && s.Authorities[last].Signs && s.WaitsFor == ""
+				return last >= 0 && s.Authorities[last].Signs && isSettled(s)
 			})
+			if err == nil && r.ByHand {
+				a.note("now give each node its certificates:\n\n%s", signSteps)
+			}
+			return err
 		}),
 	}
 	durationFlag(rotate.Flags(), &r.KeepOld, "after", "how long the old one stays trusted after the nodes have left it (default 720h)")
@@ -226,7 +284,7 @@ func (a *app) rotateKey(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	return a.followSecurity(ctx, c, &api.SecurityRequest{Change: "key"}, func(s *api.Security) bool { return s.Key != before.Key && s.WaitsFor == "" })
+	return a.followSecurity(ctx, c, &api.SecurityRequest{Change: "key"}, func(s *api.Security) bool { return s.Key != before.Key && isSettled(s) })
 }
 
 // replaceSecrets gives the cluster another key, and then an authority whose key that one seals. The old
@@ -235,6 +293,17 @@ func (a *app) replaceSecrets(ctx context.Context, c *client.Client) error {
 	if err := a.rotateKey(ctx, c); err != nil {
 		return err
 	}
+
+	s, err := client.Call(ctx, c, &api.GetSecurity, &operation.Empty{})
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(s.Authorities, func(one api.Authority) bool { return !one.ByHand }) {
+		a.note("the authority stays, since no node has its key. Clients and new nodes take the removed node's certificates until they end: " +
+			"go to another authority with `nekoq cluster ca rotate`, and have this one revoked")
+		return nil
+	}
+
 	now := operation.Duration(time.Nanosecond)
 	return a.followSecurity(ctx, c, &api.SecurityRequest{Change: "authority", KeepOld: now, SelfSigned: true}, func(s *api.Security) bool {
 		return len(s.Authorities) == 1 && s.Authorities[0].Signs && s.WaitsFor == ""

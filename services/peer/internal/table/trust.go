@@ -64,11 +64,14 @@ type Trust struct {
 // Authority is one that the cluster trusts.
 type Authority struct {
 	Certificate []byte // DER
-	Key         []byte // its private key, sealed with the cluster key
+	Key         []byte // its private key, sealed with the cluster key; empty where it stays outside
 	Leaves      int64  // Unix nanoseconds at which it is trusted no more; 0 while it is needed
 	// Chain is Certificate and those above it where a company has issued it, else empty: DER, one after the other.
 	Chain []byte
 }
+
+// IsOutside tells whether the authority's key stays outside the cluster, so that it signs by hand.
+func (a Authority) IsOutside() bool { return len(a.Key) == 0 }
 
 // Fields is the stored form.
 func (t *Trust) Fields(c *record.Codec) {
@@ -126,7 +129,7 @@ func fixed(c *record.Codec, b []byte) {
 
 // Limits. They change outcomes, so they are constants.
 const (
-	maxAuthorities = 4
+	MaxAuthorities = 4
 	maxInvitations = 64
 )
 
@@ -197,8 +200,8 @@ func applySetTrust(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, errs.New(errs.RevisionMismatch, "the cluster's certificates were changed at revision %d, by somebody else; try again", have.Revision)
 	case next.Phase < have.Phase:
 		return nil, errs.New(errs.Conflict, "a cluster that speaks TLS does not go back")
-	case len(next.Authorities) == 0 || len(next.Authorities) > maxAuthorities:
-		return nil, errs.New(errs.Conflict, "a cluster trusts 1 to %d authorities, and this would be %d: wait until old ones have left", maxAuthorities, len(next.Authorities))
+	case len(next.Authorities) == 0 || len(next.Authorities) > MaxAuthorities:
+		return nil, errs.New(errs.Conflict, "a cluster trusts 1 to %d authorities, and this would be %d: wait until old ones have left", MaxAuthorities, len(next.Authorities))
 	}
 	p.trust.Revision = tx.Next()
 	tx.Put(Security, trustKey, record.Encode(&p.trust))

@@ -1,0 +1,106 @@
+package pki
+
+import (
+	"crypto/ecdsa"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"time"
+)
+
+const requestBlock = "CERTIFICATE REQUEST"
+
+// EncodeRequest gives a certificate request (PKCS #10) as PEM, for an authority outside the cluster.
+// It names the holder and, for a door, the host names and addresses.
+func EncodeRequest(key *ecdsa.PrivateKey, o Order) ([]byte, error) {
+	var names x509.Certificate
+	addNames(&names, o.Names)
+
+	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{
+		Subject: o.Holder.subject(), URIs: []*url.URL{o.Holder.URI()}, DNSNames: names.DNSNames, IPAddresses: names.IPAddresses,
+	}, key)
+	return pem.EncodeToMemory(&pem.Block{Type: requestBlock, Bytes: der}), err
+}
+
+// SignRequests signs what EncodeRequest gave, one or more of them, for nodes and doors alone. The
+// certificates last for life, or until the authority ends.
+func (a *Authority) SignRequests(text []byte, life time.Duration, now time.Time) ([]*x509.Certificate, error) {
+	var signed []*x509.Certificate
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		if block.Type != requestBlock {
+			continue
+		}
+		c, err := a.signRequest(block.Bytes, min(life, a.Certificate.NotAfter.Sub(now)), now)
+		if err != nil {
+			return nil, err
+		}
+		signed = append(signed, c)
+	}
+
+	if len(signed) == 0 {
+		return nil, errors.New("there is no certificate request in it: want what `nekoq cluster csr` prints")
+	}
+	return signed, nil
+}
+
+func (a *Authority) signRequest(der []byte, life time.Duration, now time.Time) (*x509.Certificate, error) {
+	request, key, err := parseRequest(der)
+	if err != nil {
+		return nil, err
+	}
+	wanted := &x509.Certificate{URIs: request.URIs, DNSNames: request.DNSNames, IPAddresses: request.IPAddresses}
+	holder, err := HolderOf(wanted)
+	if err != nil || holder.Role == User {
+		return nil, fmt.Errorf("the request of %q is not for a node or its doors: want what `nekoq cluster csr` prints", request.Subject.CommonName)
+	}
+
+	c, err := a.Sign(key, Order{Holder: holder, Names: NamesOf(wanted), Life: life}, now)
+	if err != nil || holder.Role != Door {
+		return c, err
+	}
+
+	if err := VerifyChain(c, a.Chain, x509.ExtKeyUsageServerAuth, now); err != nil {
+		return nil, fmt.Errorf("clients would refuse the certificate of the doors (`nekoq cluster csr --names` asks for other names): %w", err)
+	}
+	return c, nil
+}
+
+// NamesOf gives the host names and IP addresses of a certificate.
+func NamesOf(c *x509.Certificate) []string {
+	names := slices.Clone(c.DNSNames)
+	for _, ip := range c.IPAddresses {
+		names = append(names, ip.String())
+	}
+	return names
+}
+
+// NewRequest asks the cluster for a certificate for a key, as DER. The cluster says what stands in it.
+func NewRequest(key *ecdsa.PrivateKey) ([]byte, error) {
+	return x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
+}
+
+// ReadRequest gives the key for which a certificate is asked; who asks has its private half.
+func ReadRequest(der []byte) (*ecdsa.PublicKey, error) {
+	_, key, err := parseRequest(der)
+	return key, err
+}
+
+func parseRequest(der []byte) (*x509.CertificateRequest, *ecdsa.PublicKey, error) {
+	r, err := x509.ParseCertificateRequest(der)
+	if err != nil {
+		return nil, nil, fmt.Errorf("the certificate request cannot be read: %w", err)
+	}
+	if err := r.CheckSignature(); err != nil {
+		return nil, nil, fmt.Errorf("the certificate request was not signed with its own key: %w", err)
+	}
+
+	key, ok := r.PublicKey.(*ecdsa.PublicKey)
+	if !ok || key.Curve.Params().Name != "P-256" {
+		return nil, nil, errors.New("the certificate request is not for an ECDSA key on P-256")
+	}
+	return r, key, nil
+}

@@ -152,7 +152,8 @@ func (m *Machine) rotateOverlay() *batch {
 // one. The caller holds mu.
 func (m *Machine) cutOverlay() *batch {
 	m.sessions.materialize(m.active, m.reg.slot(tableSessions))
-	b := &batch{rows: m.active.trees, meta: m.meta, seq: m.seq, bytes: m.active.bytes, changed: m.changed}
+	rows := m.active.allTrees()
+	b := &batch{rows: rows, meta: m.meta, seq: m.seq, bytes: m.active.bytes, changed: m.changed}
 	m.active = newOverlay(len(m.reg.tables))
 	m.changed = false
 	return b

@@ -24,7 +24,7 @@ func (tx *Tx) Lookup(t TableID) *Lookup { return &Lookup{tx: tx, slot: tx.m.reg.
 
 // Get is Tx.Get.
 func (l *Lookup) Get(key []byte) ([]byte, bool) {
-	for i, t := range [2]*tree{l.tx.active.trees[l.slot], l.tx.base.flushing[l.slot]} {
+	for i, t := range [2]*tree{l.tx.active.tree(l.slot), l.tx.base.flushing[l.slot]} {
 		if t == nil {
 			continue
 		}

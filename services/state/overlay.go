@@ -43,7 +43,8 @@ func (l layer) count() (rows int) {
 // goroutine; readers get layers made by publish. Copying a tree is O(1): the
 // next write to either copy clones only the nodes on its path.
 type overlay struct {
-	trees     layer
+	trees     layer            // read them by tree and allTrees
+	held      []row            // by slot: the newest value of the greatest key, where the tree lacks it
 	hints     []btree.PathHint // by slot: where the last row was put
 	greatest  [][]byte         // by slot: the greatest key that was put
 	dirty     []bool           // changed since the last publish
@@ -64,6 +65,7 @@ type savedTree struct {
 func newOverlay(tables int) *overlay {
 	return &overlay{
 		trees:     make(layer, tables),
+		held:      make([]row, tables),
 		hints:     make([]btree.PathHint, tables),
 		greatest:  make([][]byte, tables),
 		dirty:     make([]bool, tables),
@@ -81,36 +83,60 @@ func (o *overlay) put(slot int, key, value []byte) {
 		o.trees[slot] = t
 	}
 
-	// Queues and histories grow at their end, where Load puts a row without a search.
-	var old row
-	var replaced bool
-	if bytes.Compare(key, o.greatest[slot]) > 0 {
+	// Queues and histories grow at their end, where Load puts a row without a search. The audit puts its
+	// last row again with each command: that one is held until somebody reads the tree.
+	switch bytes.Compare(key, o.greatest[slot]) {
+	case 1:
 		o.greatest[slot] = key
-		t.Load(row{key, value})
-	} else {
-		old, replaced = t.SetHint(row{key, value}, &o.hints[slot])
-	}
-
-	o.bytes += int64(len(value))
-	if replaced {
-		o.bytes -= int64(len(old.value))
-	} else {
-		o.bytes += int64(len(key)) + rowOverhead
+		o.tree(slot).Load(row{key, value})
+		o.bytes += int64(len(key)+len(value)) + rowOverhead
+	case 0:
+		o.held[slot] = row{key, value}
+	default:
+		o.setRow(slot, row{key, value})
 	}
 
 	o.dirty[slot], o.anyDirty = true, true
 }
 
+func (o *overlay) setRow(slot int, r row) {
+	o.bytes += int64(len(r.value))
+	if old, replaced := o.trees[slot].SetHint(r, &o.hints[slot]); replaced {
+		o.bytes -= int64(len(old.value))
+	} else {
+		o.bytes += int64(len(r.key)) + rowOverhead
+	}
+}
+
+// tree gives all rows of a slot, nil where there are none.
+func (o *overlay) tree(slot int) *tree {
+	if held := &o.held[slot]; held.key != nil {
+		o.setRow(slot, *held)
+		*held = row{}
+	}
+	return o.trees[slot]
+}
+
+// allTrees is tree for every slot.
+func (o *overlay) allTrees() layer {
+	for slot := range o.trees {
+		o.tree(slot)
+	}
+	return o.trees
+}
+
 // save begins to keep what is changed, until restore takes the changes back or forget
 // leaves them.
 func (o *overlay) save() (restore, forget func()) {
+	o.allTrees()
 	o.saving = true
 	bytes := o.bytes
 	forget = func() { o.saving, o.before = false, nil }
 
 	return func() {
 		for _, s := range o.before {
-			o.trees[s.slot], o.dirty[s.slot], o.anyDirty = s.tree, true, true
+			o.trees[s.slot], o.held[s.slot] = s.tree, row{}
+			o.dirty[s.slot], o.anyDirty = true, true
 		}
 		o.bytes = bytes
 		forget()
@@ -139,7 +165,7 @@ func (o *overlay) publish() layer {
 	copy(next, o.published)
 	for i, d := range o.dirty {
 		if d {
-			next[i] = o.trees[i].Copy()
+			next[i] = o.tree(i).Copy()
 			o.dirty[i] = false
 		}
 	}

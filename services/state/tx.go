@@ -1,6 +1,7 @@
 package state
 
 import (
+	"bytes"
 	"fmt"
 
 	"github.com/zeebo/xxh3"
@@ -27,6 +28,9 @@ func (tx *Tx) Get(t TableID, key []byte) ([]byte, bool) {
 }
 
 func (tx *Tx) get(slot int, key []byte) ([]byte, bool) {
+	if held := &tx.active.held[slot]; held.key != nil && bytes.Equal(held.key, key) {
+		return held.value, held.value != nil
+	}
 	s := stack{active: tx.active.trees, flushing: tx.base.flushing, base: tx.base.base}
 	return s.get(slot, key)
 }
@@ -58,7 +62,7 @@ func (tx *Tx) scan(t TableID, start, end []byte, reverse bool, fn func(k, v []by
 
 func (tx *Tx) beginScan(m *merge, t TableID, start, end []byte, reverse bool) {
 	slot := tx.m.reg.slot(t)
-	active := tx.active.trees[slot]
+	active := tx.active.tree(slot)
 	if active != nil {
 		active = active.Copy() // so that the command's writes do not move the nodes under the iterator
 	}

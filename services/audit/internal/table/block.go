@@ -63,6 +63,11 @@ type context struct {
 	words         []string
 }
 
+// reset begins a block, in the same memory.
+func (c *context) reset() {
+	*c = context{words: c.words[:0], name: c.name[:0], request: c.request[:0]}
+}
+
 func (c *context) appendWord(b []byte, word string) []byte {
 	if at := slices.Index(c.words, word); at >= 0 {
 		return binary.AppendUvarint(b, uint64(at)+1)
@@ -86,11 +91,11 @@ func (c *context) readWord(r *record.Reader) string {
 
 // appendRest appends a text by what it has in common with the one before, whose place it takes.
 func appendRest(b []byte, before *[]byte, text string) []byte {
-	n := 0
-	for n < len(*before) && n < len(text) && (*before)[n] == text[n] {
+	n, old := 0, *before
+	for n < len(old) && n < len(text) && old[n] == text[n] {
 		n++
 	}
-	*before = append((*before)[:n], text[n:]...)
+	*before = append(old[:n], text[n:]...)
 	return record.AppendBytes(binary.AppendUvarint(b, uint64(n)), text[n:])
 }
 
@@ -186,13 +191,15 @@ func (b *Block) read(key, value []byte) error {
 	}
 	r := record.NewReader(value)
 	b.First, b.Link, b.Before, b.Lines = binary.BigEndian.Uint64(key), r.Take(hashBytes), r.Uint(), b.Lines[:0]
-	b.last = context{words: b.last.words[:0], name: b.last.name[:0], request: b.last.request[:0]}
+	b.last.reset()
+
 	for r.Len() > 0 {
 		b.Lines = append(b.Lines, Line{})
 		l := &b.Lines[len(b.Lines)-1]
 		b.last.read(&r, l)
 		l.Number = b.First + uint64(len(b.Lines)) - 1
 	}
+
 	if len(b.Lines) == 0 {
 		r.Fail("it is empty")
 	}

@@ -108,6 +108,8 @@ func keep(tx *state.Tx, cmd *command.Command, notes []state.Note) {
 		if n.Kind == "" {
 			continue
 		}
+
+		l := l // so that the name stays on the stack
 		if l.Who = n.By; l.Who == "" {
 			l.Who = cmd.Actor
 		}
@@ -145,7 +147,7 @@ func (t *tail) add(tx *state.Tx, l *Line) {
 		}
 		t.key = blockKey(t.next)
 		t.block = binary.AppendUvarint(append(make([]byte, 0, fullBlock+fullBlock/4), link[:]...), t.before)
-		t.context = context{}
+		t.context.reset()
 	}
 	t.block = t.context.append(t.block, l)
 	t.written = false

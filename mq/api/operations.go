@@ -33,7 +33,7 @@ var (
 	DeleteTopic = operation.Call[DeleteTopicRequest, Deleted]{
 		Name: "mq.topic_delete", Method: 0x0503, Effect: operation.Write, Route: "DELETE " + route + "/topics/{topic}", Summary: "Delete a topic",
 		Text:  "Its bindings go with it, and what it keeps for replays. Messages that queues have already stay there.",
-		Needs: func(r *DeleteTopicRequest) []auth.Demand { return onTopic(auth.Delete, r.Topic) },
+		Needs: func(r *DeleteTopicRequest) []auth.Demand { return toRemove(onTopic, r.Topic) },
 	}
 	SetQueue = operation.Call[SetQueueRequest, Queue]{
 		Name: "mq.queue_set", Method: 0x0504, Effect: operation.Write, Status: 201, Route: "PUT " + route + "/queues/{queue}", Summary: "Create or change a queue",
@@ -53,7 +53,7 @@ var (
 	}
 	DeleteQueue = operation.Call[DeleteQueueRequest, Deleted]{
 		Name: "mq.queue_delete", Method: 0x0507, Effect: operation.Write, Route: "DELETE " + route + "/queues/{queue}", Summary: "Delete a queue",
-		Text: "With its bindings, groups and messages.", Needs: func(r *DeleteQueueRequest) []auth.Demand { return onQueue(auth.Delete, r.Queue) },
+		Text: "With its bindings, groups and messages.", Needs: func(r *DeleteQueueRequest) []auth.Demand { return toRemove(onQueue, r.Queue) },
 	}
 	SetGroup = operation.Call[SetGroupRequest, Group]{
 		Name: "mq.group_set", Method: 0x0508, Effect: operation.Write, Status: 201, Route: "PUT " + route + "/queues/{queue}/groups/{group}",
@@ -64,7 +64,7 @@ var (
 	}
 	DeleteGroup = operation.Call[DeleteGroupRequest, Deleted]{
 		Name: "mq.group_delete", Method: 0x0509, Effect: operation.Write, Route: "DELETE " + route + "/queues/{queue}/groups/{group}", Summary: "Delete a subscribe group",
-		Text: "With its messages.", Needs: func(r *DeleteGroupRequest) []auth.Demand { return onQueue(auth.Delete, r.Queue) },
+		Text: "With its messages.", Needs: func(r *DeleteGroupRequest) []auth.Demand { return toRemove(onQueue, r.Queue) },
 	}
 	Bind = operation.Call[Binding, Binding]{
 		Name: "mq.bind", Method: 0x050a, Effect: operation.Write, Status: 201, Route: "POST " + route + "/bindings", Summary: "Bind a queue to a topic",
@@ -182,6 +182,12 @@ func onTopic(a auth.Action, name string) []auth.Demand {
 
 func onQueue(a auth.Action, name string) []auth.Demand {
 	return []auth.Demand{{Action: a, Resource: queue(name)}}
+}
+
+// toRemove is for deleting a topic, queue or group. The right to write includes delete, and every
+// producer and worker has it, so this needs admin too.
+func toRemove(on func(auth.Action, string) []auth.Demand, name string) []auth.Demand {
+	return append(on(auth.Admin, name), on(auth.Delete, name)...)
 }
 
 func onBoth(b *Binding) []auth.Demand {

@@ -156,7 +156,7 @@ func (d *Door) followTopology() {
 	for d.ctx.Err() == nil {
 		sub := d.deps.Events.Subscribe(watch.Filter{Topic: mq.TopicTopology}, 1)
 		for {
-			d.disconnectChanged()
+			d.rejudgeClients()
 			if b := d.bridging(); b != nil {
 				b.followTopics()
 				d.deps.Service.RenewListening(false)
@@ -194,15 +194,15 @@ func (d *Door) followRights() {
 				version = v
 			}
 			judged = now
-			d.disconnectChanged()
+			d.rejudgeClients()
 		case <-d.ctx.Done():
 			return
 		}
 	}
 }
 
-// disconnectChanged ends the connections that have lost rights. Those that have gained some get them.
-func (d *Door) disconnectChanged() {
+// rejudgeClients ends the connections that have lost rights. Those that have gained some get them.
+func (d *Door) rejudgeClients() {
 	srv, a := d.running(), d.access
 	if srv == nil || a.everyone {
 		return
@@ -227,7 +227,7 @@ func (d *Door) disconnectChanged() {
 		same := from{client.principal.Name, host, client.principal.Shown}
 		now, asked := known[same]
 		if !asked {
-			now = a.judge(d.ctx, client.principal)
+			now = a.judge(auth.Unconfirmed(d.ctx), client.principal)
 			known[same] = now
 		}
 		if reflect.DeepEqual(now, client.permissions) {
@@ -268,10 +268,12 @@ func (a *access) judge(ctx context.Context, p auth.Principal) *server.Permission
 		return &server.Permissions{Publish: none, Subscribe: none}
 	}
 
+	// If this node is behind, followRights corrects the permissions when it has caught up.
+	ctx = auth.Unconfirmed(auth.NewContext(ctx, p))
 	names := a.deps.Service.Names()
 	r := rights{
 		may: func(action auth.Action, kind, name string) bool {
-			return a.deps.Auth.Allow(auth.NewContext(ctx, p), p, action, auth.Resource{Service: "mq", Kind: kind, Name: name}) == nil
+			return a.deps.Auth.Allow(ctx, p, action, resourceOf(kind, name)) == nil
 		},
 		publish: &server.SubjectPermission{}, subscribe: &server.SubjectPermission{},
 	}
@@ -295,16 +297,22 @@ func (a *access) judge(ctx context.Context, p auth.Principal) *server.Permission
 		r.addQueue(queue)
 	}
 
-	// What makes and deletes is for those who may do so everywhere: a new name has no rights yet.
-	r.set(r.publish, r.may(auth.Admin, "topic", ""), apiPrefix+"STREAM.CREATE.*", apiPrefix+"STREAM.UPDATE.*", apiPrefix+"STREAM.DELETE.*")
-	r.set(r.publish, r.may(auth.Admin, "queue", ""), apiPrefix+"CONSUMER.CREATE.>", apiPrefix+"CONSUMER.DURABLE.CREATE.>", apiPrefix+"CONSUMER.DELETE.>")
-	r.set(r.publish, r.may(auth.Read, "topic", ""), apiPrefix+"STREAM.NAMES", apiPrefix+"STREAM.LIST")
+	// Calls are judged one by one (callers.go). Who can change nothing does not get that far with a change.
+	r.set(r.publish, true, apiPrefix+"STREAM.NAMES", apiPrefix+"STREAM.LIST", apiPrefix+"STREAM.INFO.*")
+	r.set(r.publish, true, apiPrefix+"CONSUMER.NAMES.*", apiPrefix+"CONSUMER.LIST.*", apiPrefix+"CONSUMER.INFO.*.*")
+	r.set(r.publish, a.mayChangeSome(p, "topic"), apiPrefix+"STREAM.CREATE.*", apiPrefix+"STREAM.UPDATE.*", apiPrefix+"STREAM.DELETE.*")
+	r.set(r.publish, a.mayChangeSome(p, "queue"), apiPrefix+"CONSUMER.CREATE.>", apiPrefix+"CONSUMER.DURABLE.CREATE.>", apiPrefix+"CONSUMER.DELETE.>")
 
 	// Answers go to inboxes. nats-server's own right to answer would let a client write anywhere, by asking itself.
 	if r.hears {
 		r.set(r.publish, true, "_INBOX.>", userInboxes+">")
 	}
 	return &server.Permissions{Publish: r.publish, Subscribe: r.subscribe}
+}
+
+// mayChangeSome tells whether there may be a topic or queue that a client can make or delete.
+func (a *access) mayChangeSome(p auth.Principal, kind string) bool {
+	return a.rules == nil || len(a.rules.See(p, auth.Demand{Action: auth.Admin, Resource: resourceOf(kind, "")})) > 0
 }
 
 func subjectsToMake(stream string) []string {
@@ -341,7 +349,7 @@ func (r *rights) mayAll() bool {
 			}
 		}
 	}
-	return true
+	return r.may(auth.Delete, "topic", "")
 }
 
 func (r *rights) set(p *server.SubjectPermission, allowed bool, subjects ...string) {
@@ -377,17 +385,15 @@ func (r *rights) addTopic(name string) {
 	r.set(r.publish, read && r.makesStreams, subjectsOf("$JS.API.DIRECT.GET."+name)...)
 
 	admin := r.may(auth.Admin, "topic", name)
-	r.set(r.publish, admin, "$JS.API.STREAM.DELETE."+name, "$JS.API.STREAM.PURGE."+name, "$JS.API.STREAM.MSG.DELETE."+name, "$JS.API.STREAM.SNAPSHOT."+name)
+	r.set(r.publish, admin && r.may(auth.Delete, "topic", name), "$JS.API.STREAM.DELETE."+name, "$JS.API.STREAM.PURGE."+name, "$JS.API.STREAM.MSG.DELETE."+name)
+	r.set(r.publish, admin && read, "$JS.API.STREAM.SNAPSHOT."+name)
 	r.set(r.publish, admin && r.makesStreams, subjectsToMake(name)...)
-	r.set(r.publish, read, apiPrefix+"STREAM.INFO."+name, apiPrefix+"CONSUMER.NAMES."+name, apiPrefix+"CONSUMER.LIST."+name)
 }
 
 func (r *rights) addQueue(q mq.QueueNames) {
-	look := r.may(auth.Read, "queue", q.Name)
-	work := look && r.may(auth.Write, "queue", q.Name)
+	work := r.may(auth.Read, "queue", q.Name) && r.may(auth.Write, "queue", q.Name)
 	for _, group := range q.Groups {
 		consumer := consumerName(q.Name, group)
-		r.set(r.publish, look, apiPrefix+"CONSUMER.INFO.*."+consumer)
 		r.set(r.publish, work, apiPrefix+"CONSUMER.MSG.NEXT.*."+consumer, ackPrefix+"*.*."+consumer+".>")
 	}
 }

@@ -34,12 +34,9 @@ func (b *bridge) noteStream(m *nats.Msg) {
 		return
 	}
 
-	who := auth.Principal{Name: call.Client.User, Door: "nats"}
-	if who.Name == "" {
-		who.Name = auth.Anonymous
+	if strings.HasPrefix(stream, "$MQTT_") && call.Client.User == "" {
+		return // the server makes those for itself
 	}
-	if call.Client.Host != "" {
-		who.Addr = b.door.web.addressOf(call.Client.ID, "["+call.Client.Host+"]:0")
-	}
-	auth.Note(b.door.deps.Auth, who, auth.Demand{Action: auth.Action(streamVerbs[verb]), Resource: auth.Resource{Service: "mq", Kind: "topic", Name: stream}}, nil)
+
+	auth.Note(b.door.deps.Auth, b.principalOf(call.Client), auth.Demand{Action: auth.Action(streamVerbs[verb]), Resource: resourceOf("topic", stream)}, nil)
 }

@@ -15,15 +15,17 @@ import (
 )
 
 // bridge connects the subjects of a running server with the service: what is published to a
-// topic (ingest.go), and the JetStream API of the domain mq (jetstream.go, consume.go).
+// topic (ingest.go), and the JetStream API of the domain mq (callers.go, jetstream.go, consume.go).
 type bridge struct {
 	service *mq.Service
 	server  *server.Server
 	door    *Door
 	conn    *nats.Conn
 	js      jetstream.JetStream
-	leaf    *leaf // nil in process
-	acks    *lane // nil in process
+	leaf    *leaf      // nil in process
+	acks    *lane      // nil in process
+	calls   *nats.Conn // in the system account; nil in process
+	changes changes
 	dropped logLimit
 
 	ctx    context.Context
@@ -44,6 +46,7 @@ type inProcess struct{ *server.Server }
 
 func openBridge(d *Door, srv *server.Server) (*bridge, error) {
 	b := &bridge{service: d.deps.Service, server: srv, door: d, subjects: map[string]*nats.Subscription{}, topics: map[string]*lane{}, pulls: map[string][]*pull{}}
+	b.changes = newChanges(b.service, d.deps.Auth)
 	b.leads, _ = b.service.Leads()
 	b.ctx, b.cancel = context.WithCancel(auth.NewContext(d.ctx, auth.Principal{Name: "client", Door: "nats"}))
 	var err error
@@ -77,9 +80,9 @@ func (b *bridge) subscribe() error {
 			return err
 		}
 		b.mu.Lock()
-		err = errors.Join(b.listen(apiPrefix+">"), b.listen(ackPrefix+">"))
+		err = errors.Join(b.listen(nextPrefix+">"), b.listen(ackPrefix+">"))
 		b.mu.Unlock()
-		if err != nil {
+		if err = errors.Join(err, b.serveCalls()); err != nil {
 			return err
 		}
 	}
@@ -140,7 +143,9 @@ func (b *bridge) start(f func()) {
 }
 
 // isWhole tells whether its connections are there.
-func (b *bridge) isWhole() bool { return !b.conn.IsClosed() && (b.leaf == nil || !b.leaf.ended.Load()) }
+func (b *bridge) isWhole() bool {
+	return !b.conn.IsClosed() && (b.leaf == nil || !b.leaf.ended.Load() && !b.calls.IsClosed())
+}
 
 // close ends what runs and the connections.
 func (b *bridge) close() {
@@ -149,6 +154,9 @@ func (b *bridge) close() {
 	b.mu.Unlock()
 	b.cancel()
 	b.conn.Close()
+	if b.calls != nil {
+		b.calls.Close()
+	}
 	b.wg.Wait()
 	if b.leaf != nil {
 		b.leaf.close()

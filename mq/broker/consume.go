@@ -364,7 +364,7 @@ func errorOf(err error) *apiError {
 		code, number = 400, 10003
 	case errs.QuotaExceeded:
 		code, number = 503, 10077
-	case errs.Forbidden:
+	case errs.Forbidden, errs.Unauthenticated:
 		code, number = 403, 10003
 	}
 	return &apiError{Code: code, Number: number, Text: cmp.Or(e.Message, string(e.Code))}

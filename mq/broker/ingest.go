@@ -227,10 +227,12 @@ func sequenceOf(id string) uint64 {
 	return 0
 }
 
-func (b *bridge) respond(m *nats.Msg, answer any) {
+func (b *bridge) respond(m *nats.Msg, answer any) { b.respondOn(b.conn, m, answer) }
+
+func (b *bridge) respondOn(conn *nats.Conn, m *nats.Msg, answer any) {
 	body, err := json.Marshal(answer)
 	if err == nil {
-		err = b.conn.Publish(m.Reply, body)
+		err = conn.Publish(m.Reply, body)
 	}
 	if err != nil && b.ctx.Err() == nil {
 		b.door.log.Warn("nats: a request stays without an answer", "subject", m.Subject, "error", err)

@@ -27,10 +27,13 @@ func (b *bridge) listen(subject string) (err error) {
 		return b.leaf.subscribe(subject, group)
 	}
 	b.subjects[subject], err = b.conn.QueueSubscribe(subject, group, func(m *nats.Msg) {
-		b.receive(m, m.Size()-len(m.Subject)-len(m.Reply)-len(m.Data), true)
+		b.receive(m, headerBytesOf(m), true)
 	})
 	return err
 }
+
+// headerBytesOf is the size of the headers of a message that a subscription has brought, as they came.
+func headerBytesOf(m *nats.Msg) int { return m.Size() - len(m.Subject) - len(m.Reply) - len(m.Data) }
 
 // unlisten ends a subscription that listen made. What has come is still handed on.
 func (b *bridge) unlisten(subject string, sub *nats.Subscription) {
@@ -118,16 +121,11 @@ func (b *bridge) receive(m *nats.Msg, headerBytes int, wait bool) {
 		to = b.acks
 	}
 	b.mu.Unlock()
-	switch {
-	case strings.HasPrefix(m.Subject, nextPrefix):
+
+	if strings.HasPrefix(m.Subject, nextPrefix) {
 		consumer := strings.Split(strings.TrimPrefix(m.Subject, nextPrefix), ".")
 		if len(consumer) == 2 && m.Reply != "" {
 			b.queuePull(consumer[0], consumer[1], m.Reply, m.Data)
-		}
-		return
-	case strings.HasPrefix(m.Subject, apiPrefix):
-		if m.Reply != "" {
-			b.start(func() { b.answerAPI(m) })
 		}
 		return
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"nekoq/mq/api"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
@@ -36,11 +37,8 @@ const (
 	pageSize = 256
 )
 
-// answerAPI carries out one request.
-func (b *bridge) answerAPI(m *nats.Msg) {
-	what := strings.Split(strings.TrimPrefix(m.Subject, apiPrefix), ".")
-	ctx, cancel := context.WithTimeout(b.ctx, apiTimeout)
-	defer cancel()
+// answerAPI carries out one call. what is its subject behind apiPrefix, word by word.
+func (b *bridge) answerAPI(ctx context.Context, m *nats.Msg, what []string) {
 	at := func(i int) string {
 		if i < len(what) {
 			return what[i]
@@ -54,16 +52,17 @@ func (b *bridge) answerAPI(m *nats.Msg) {
 	case kind == "STREAM" && verb == "NAMES", kind == "STREAM" && verb == "LIST":
 		b.listStreams(ctx, m, verb == "NAMES")
 	case kind == "STREAM" && verb == "INFO":
-		b.answerStream(ctx, m, "stream_info_response", at(2), nil)
+		b.answerStream(ctx, m, "stream_info_response", at(2), b.demand(ctx, auth.Read, "topic", at(2)))
 	case kind == "STREAM" && (verb == "CREATE" || verb == "UPDATE"):
 		b.answerStream(ctx, m, "stream_"+strings.ToLower(verb)+"_response", at(2), b.setStream(ctx, m.Data, at(2), verb == "UPDATE"))
 	case kind == "STREAM" && verb == "DELETE":
-		_, err := b.service.DeleteTopic(ctx, &api.DeleteTopicRequest{Topic: at(2)})
+		_, err := b.changes.deleteTopic(ctx, &api.DeleteTopicRequest{Topic: at(2)})
 		b.answerDone(m, "stream_delete_response", err, numberNoStream)
 	case kind == "CONSUMER" && (verb == "NAMES" || verb == "LIST"):
 		b.listConsumers(ctx, m, at(2), verb == "NAMES")
 	case kind == "CONSUMER" && verb == "INFO":
-		b.answerConsumer(ctx, m, "consumer_info_response", at(2), at(3), nil)
+		queue, _, _ := strings.Cut(at(3), ":")
+		b.answerConsumer(ctx, m, "consumer_info_response", at(2), at(3), b.demand(ctx, auth.Read, "queue", queue))
 	case kind == "CONSUMER" && verb == "CREATE":
 		b.createConsumer(ctx, m, at(2), at(3))
 	case kind == "CONSUMER" && verb == "DURABLE" && at(2) == "CREATE":
@@ -71,7 +70,7 @@ func (b *bridge) answerAPI(m *nats.Msg) {
 	case kind == "CONSUMER" && verb == "DELETE":
 		b.answerDone(m, "consumer_delete_response", b.deleteConsumer(ctx, at(3)), numberNoConsumer)
 	default:
-		b.respond(m, reply{apiType + "error", &apiError{400, numberBad, "queues have no " + kind + "." + verb + ": use the REST API or the command line for it, or a stream of your own outside the domain " + Domain}})
+		b.answer(m, reply{apiType + "error", &apiError{400, numberBad, "queues have no " + kind + "." + verb + ": use the REST API or the command line for it, or a stream of your own outside the domain " + Domain}})
 	}
 }
 
@@ -104,7 +103,7 @@ func numbered(err error, missing int) *apiError {
 }
 
 func (b *bridge) answerDone(m *nats.Msg, kind string, err error, missing int) {
-	b.respond(m, struct {
+	b.answer(m, struct {
 		reply
 		Success bool `json:"success"`
 	}{reply{apiType + kind, numbered(err, missing)}, err == nil})
@@ -112,7 +111,7 @@ func (b *bridge) answerDone(m *nats.Msg, kind string, err error, missing int) {
 
 func (b *bridge) answerAccount(m *nats.Msg) {
 	names := b.service.Names()
-	b.respond(m, struct {
+	b.answer(m, struct {
 		reply
 		jetstream.AccountInfo
 	}{reply{Type: apiType + "account_info_response"}, jetstream.AccountInfo{
@@ -139,9 +138,11 @@ func (b *bridge) listStreams(ctx context.Context, m *nats.Msg, namesOnly bool) {
 	if topic, _ := cutTopic(asked.Subject); topic != "" && topic != ">" && topic != "*" {
 		topics = slices.DeleteFunc(topics, func(name string) bool { return name != topic })
 	}
+	topics = slices.DeleteFunc(topics, func(name string) bool { return !b.mayRead(ctx, "topic", name) })
+
 	names, at := readPage(topics, m.Data)
 	if namesOnly {
-		b.respond(m, struct {
+		b.answer(m, struct {
 			reply
 			page
 			Streams []string `json:"streams"`
@@ -155,7 +156,7 @@ func (b *bridge) listStreams(ctx context.Context, m *nats.Msg, namesOnly bool) {
 			list = append(list, info)
 		}
 	}
-	b.respond(m, struct {
+	b.answer(m, struct {
 		reply
 		page
 		Streams []*jetstream.StreamInfo `json:"streams"`
@@ -167,7 +168,7 @@ func (b *bridge) answerStream(ctx context.Context, m *nats.Msg, kind, topic stri
 	if err == nil {
 		info, err = b.readStream(ctx, topic)
 	}
-	b.respond(m, struct {
+	b.answer(m, struct {
 		reply
 		*jetstream.StreamInfo
 	}{reply{apiType + kind, numbered(err, numberNoStream)}, info})
@@ -201,6 +202,10 @@ func subjectsOf(topic string) []string { return []string{topic, topic + ".>"} }
 
 // setStream creates or changes a topic. What a stream does not say stays as it was.
 func (b *bridge) setStream(ctx context.Context, body []byte, name string, update bool) error {
+	if err := b.demand(ctx, auth.Admin, "topic", name); err != nil {
+		return err
+	}
+
 	var c jetstream.StreamConfig
 	if err := json.Unmarshal(body, &c); err != nil {
 		return errs.New(errs.InvalidArgument, "the configuration of the stream cannot be read: %v", err)
@@ -230,7 +235,9 @@ func (b *bridge) setStream(ctx context.Context, body []byte, name string, update
 	r.KeepAge = cmp.Or(operation.Duration(c.MaxAge), r.KeepAge)
 	r.KeepBytes, r.KeepMessages = cmp.Or(max(c.MaxBytes, 0), r.KeepBytes), cmp.Or(max(c.MaxMsgs, 0), r.KeepMessages)
 	r.MaxMessageBytes = cmp.Or(max(int64(c.MaxMsgSize), 0), r.MaxMessageBytes)
-	_, err = b.service.SetTopic(ctx, r)
+
+	_, err = b.changes.setTopic(ctx, r)
+	b.door.rejudgeClients() // so that the caller may use it at once
 	return err
 }
 
@@ -254,19 +261,23 @@ func (b *bridge) boundQueues(ctx context.Context, topic string) (map[string][]st
 }
 
 func (b *bridge) listConsumers(ctx context.Context, m *nats.Msg, topic string, namesOnly bool) {
-	queues, err := b.boundQueues(ctx, topic)
+	var queues map[string][]string
+	err := b.demand(ctx, auth.Read, "topic", topic)
+	if err == nil {
+		queues, err = b.boundQueues(ctx, topic)
+	}
 	if err == nil && len(queues) == 0 {
 		_, err = b.service.GetTopic(ctx, &api.GetTopicRequest{Topic: topic})
 	}
 	kind := map[bool]string{true: "consumer_names_response", false: "consumer_list_response"}[namesOnly]
 	if err != nil {
-		b.respond(m, reply{apiType + kind, numbered(err, numberNoStream)})
+		b.answer(m, reply{apiType + kind, numbered(err, numberNoStream)})
 		return
 	}
 
 	var all []string
 	for _, queue := range b.service.Names().Queues {
-		if queues[queue.Name] == nil {
+		if queues[queue.Name] == nil || !b.mayRead(ctx, "queue", queue.Name) {
 			continue
 		}
 		for _, group := range queue.Groups {
@@ -275,7 +286,7 @@ func (b *bridge) listConsumers(ctx context.Context, m *nats.Msg, topic string, n
 	}
 	names, at := readPage(all, m.Data)
 	if namesOnly {
-		b.respond(m, struct {
+		b.answer(m, struct {
 			reply
 			page
 			Consumers []string `json:"consumers"`
@@ -289,7 +300,7 @@ func (b *bridge) listConsumers(ctx context.Context, m *nats.Msg, topic string, n
 			list = append(list, info)
 		}
 	}
-	b.respond(m, struct {
+	b.answer(m, struct {
 		reply
 		page
 		Consumers []*jetstream.ConsumerInfo `json:"consumers"`
@@ -301,7 +312,7 @@ func (b *bridge) answerConsumer(ctx context.Context, m *nats.Msg, kind, topic, n
 	if err == nil {
 		info, err = b.readConsumer(ctx, topic, name)
 	}
-	b.respond(m, struct {
+	b.answer(m, struct {
 		reply
 		*jetstream.ConsumerInfo
 	}{reply{apiType + kind, numbered(err, numberNoConsumer)}, info})
@@ -384,11 +395,18 @@ func (b *bridge) setConsumer(ctx context.Context, topic, name, action string, c 
 	if err := checkConsumer(c, body); err != nil {
 		return err
 	}
+
+	// The binding needs the most, and a refusal is to leave no queue behind.
+	queue, group, hasGroup := strings.Cut(name, ":")
+	if err := auth.Ask(ctx, b.door.deps.Auth, api.Bind.Needs(&api.Binding{Topic: topic, Queue: queue})); err != nil {
+		return err
+	}
+	defer b.door.rejudgeClients() // so that the caller may use it at once
+
 	kept, err := b.service.GetTopic(ctx, &api.GetTopicRequest{Topic: topic})
 	if err != nil {
 		return err
 	}
-	queue, group, hasGroup := strings.Cut(name, ":")
 	created, err := b.setQueue(ctx, queue, action, c)
 	if err != nil {
 		return err
@@ -397,7 +415,7 @@ func (b *bridge) setConsumer(ctx context.Context, topic, name, action string, c 
 		return err
 	}
 	if hasGroup {
-		if _, err := b.service.SetGroup(ctx, &api.SetGroupRequest{Queue: queue, Group: group}); err != nil {
+		if _, err := b.changes.setGroup(ctx, &api.SetGroupRequest{Queue: queue, Group: group}); err != nil {
 			return err
 		}
 	}
@@ -409,7 +427,7 @@ func (b *bridge) setConsumer(ctx context.Context, topic, name, action string, c 
 	if c.OptStartTime != nil {
 		seek.Time = *c.OptStartTime
 	}
-	_, err = b.service.Seek(ctx, seek)
+	_, err = b.changes.seek(ctx, seek)
 	return err
 }
 
@@ -438,7 +456,7 @@ func (b *bridge) setQueue(ctx context.Context, name, action string, c *jetstream
 			r.BackOff = append(r.BackOff, operation.Duration(wait))
 		}
 	}
-	_, err = b.service.SetQueue(ctx, r)
+	_, err = b.changes.setQueue(ctx, r)
 	return created, err
 }
 
@@ -469,13 +487,13 @@ func (b *bridge) bindFilters(ctx context.Context, topic, queue string, c *jetstr
 		wanted[""] = true
 	}
 	for key := range wanted {
-		if _, err := b.service.Bind(ctx, &api.Binding{Topic: topic, Queue: queue, Key: key}); err != nil {
+		if _, err := b.changes.bind(ctx, &api.Binding{Topic: topic, Queue: queue, Key: key}); err != nil {
 			return err
 		}
 	}
 	for _, binding := range list.Bindings {
 		if !wanted[binding.Key] {
-			if _, err := b.service.Unbind(ctx, &api.UnbindRequest{Binding: binding}); err != nil {
+			if _, err := b.changes.unbind(ctx, &api.UnbindRequest{Binding: binding}); err != nil {
 				return err
 			}
 		}
@@ -487,9 +505,9 @@ func (b *bridge) bindFilters(ctx context.Context, topic, queue string, c *jetstr
 func (b *bridge) deleteConsumer(ctx context.Context, name string) error {
 	queue, group, hasGroup := strings.Cut(name, ":")
 	if hasGroup {
-		_, err := b.service.DeleteGroup(ctx, &api.DeleteGroupRequest{Queue: queue, Group: group})
+		_, err := b.changes.deleteGroup(ctx, &api.DeleteGroupRequest{Queue: queue, Group: group})
 		return err
 	}
-	_, err := b.service.DeleteQueue(ctx, &api.DeleteQueueRequest{Queue: queue})
+	_, err := b.changes.deleteQueue(ctx, &api.DeleteQueueRequest{Queue: queue})
 	return err
 }

@@ -238,7 +238,8 @@ func ask(ctx context.Context, conn *nats.Conn, subject string, request, answer a
 	for began := time.Now(); ; {
 		m, err := conn.RequestWithContext(ctx, subject, body)
 		if errors.Is(err, nats.ErrNoResponders) && time.Since(began) < heardWithin {
-			continue // another node listens, and this one has not heard of it yet
+			<-time.After(10 * time.Millisecond) // another node listens, and this one has not heard of it yet
+			continue
 		}
 		if err != nil || len(m.Data) == 0 {
 			return err

@@ -41,9 +41,13 @@ func (d *Door) dropPeers() {
 	d.log.Info("nats: a removed node has left the group that keeps JetStream's streams", "node", name)
 }
 
+func connectSystem(srv *server.Server, secret string, more ...nats.Option) (*nats.Conn, error) {
+	return nats.Connect("", append(more, nats.InProcessServer(inProcess{srv}), nats.UserInfo(systemUser, secret), nats.NoReconnect())...)
+}
+
 // askSystem sends a request to remove a peer, and waits until the group has agreed.
 func askSystem(srv *server.Server, secret string, request []byte) error {
-	conn, err := nats.Connect("", nats.InProcessServer(inProcess{srv}), nats.UserInfo(systemUser, secret), nats.NoReconnect())
+	conn, err := connectSystem(srv, secret)
 	if err != nil {
 		return err
 	}

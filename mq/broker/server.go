@@ -62,7 +62,10 @@ func (d *Door) startServer(routes []*url.URL) error {
 	}
 	fatal <- nil // what comes from now on ends the door
 
-	b, err := openBridge(d, srv)
+	var b *bridge
+	if err = importCalls(srv); err == nil {
+		b, err = openBridge(d, srv)
+	}
 	if err != nil {
 		srv.Shutdown()
 		srv.WaitForShutdown()

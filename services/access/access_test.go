@@ -248,6 +248,15 @@ func TestTopicsBehindOthers(t *testing.T) {
 	put(201, "/v1/scheduling/jobs/fine", job("mine"))
 }
 
+// A producer can't delete its topic, nor a worker its queue.
+func TestDeletingTopologyNeedsAdmin(t *testing.T) {
+	n := newNode(t)
+	for _, path := range []string{"topics/orders", "queues/bills", "queues/bills/groups/g"} {
+		res, text := n.ask("DELETE", "/v1/mq/"+path, "", "Authorization", basic("alice", "sesame"))
+		require.Equal(t, 403, res.StatusCode, text)
+	}
+}
+
 func TestTokens(t *testing.T) {
 	n := newNode(t)
 	alice := n.as(basic("alice", "sesame"))

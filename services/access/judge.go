@@ -56,7 +56,7 @@ func (s *Service) Allow(ctx context.Context, p auth.Principal, a auth.Action, r 
 	}
 
 	err := s.judge(d, &p, a, r)
-	if err == nil || p.Name == auth.Anonymous || p.Name == "" {
+	if err == nil || p.Name == auth.Anonymous || p.Name == "" || auth.IsUnconfirmed(ctx) {
 		return err
 	}
 	newest, e := s.newest(ctx)

@@ -49,3 +49,14 @@ func May(ctx context.Context, a Authorizer, demands []Demand) bool {
 	}
 	return true
 }
+
+type unconfirmedKey struct{}
+
+// Unconfirmed marks questions that the node's own copy of the rules answers. Before other refusals a
+// node asks the cluster whether it is behind, which is too slow for a question about each of many names.
+func Unconfirmed(ctx context.Context) context.Context {
+	return context.WithValue(ctx, unconfirmedKey{}, true)
+}
+
+// IsUnconfirmed tells whether ctx comes from Unconfirmed.
+func IsUnconfirmed(ctx context.Context) bool { return ctx.Value(unconfirmedKey{}) != nil }

@@ -67,9 +67,12 @@ func (d *reading) levelsByKey(area string, a *asked) (map[string][]api.Level, er
 				}
 				return err == nil
 			})
+			if err != nil {
+				return nil, err
+			}
 		}
 	}
-	return out, err
+	return out, nil
 }
 
 // levelOf shows what an item would give the client. What a hidden one holds is for those who

@@ -155,6 +155,7 @@ func (p *parser) single() test {
 type value = func(x *api.Instance) []string
 
 func (p *parser) comparison() test {
+	ofVersions := p.is("version")
 	left := p.value()
 	sign := p.token
 	if p.quote || !slices.Contains([]string{"==", "!=", "<", "<=", ">", ">=", "in"}, sign) {
@@ -166,6 +167,7 @@ func (p *parser) comparison() test {
 	}
 
 	p.next()
+	ofVersions = ofVersions || p.is("version")
 	right := p.value()
 	if sign == "in" {
 		return func(x *api.Instance) bool {
@@ -180,7 +182,7 @@ func (p *parser) comparison() test {
 			return sign == "!="
 		}
 
-		c := compare(a[0], b[0])
+		c := compare(a[0], b[0], ofVersions)
 		switch sign {
 		case "==":
 			return c == 0
@@ -197,14 +199,15 @@ func (p *parser) comparison() test {
 	}
 }
 
-func compare(a, b string) int {
+// compare orders numbers, versions or texts. 1.10 is a number, unless ofVersions says otherwise.
+func compare(a, b string, ofVersions bool) int {
 	if a == b {
 		return 0
 	}
 	x, errX := strconv.ParseFloat(a, 64)
 	y, errY := strconv.ParseFloat(b, 64)
 	switch {
-	case errX != nil || errY != nil:
+	case errX != nil || errY != nil || ofVersions && isVersion(a) && isVersion(b):
 		if isVersion(a) && isVersion(b) {
 			if c := api.CompareVersions(a, b); c != 0 {
 				return c

@@ -92,6 +92,7 @@ func (c *Config) setDefaults() {
 	def(&c.BackoffMin, 50*time.Millisecond)
 	def(&c.BackoffMax, 2*time.Second)
 	def(&c.MaxFrameBytes, wire.DefaultLimits().MaxFrameBytes)
+
 	if c.Name == "" {
 		c.Name = "go-client"
 	}
@@ -134,6 +135,7 @@ func (c *Config) validate() error {
 	case c.Naming.UnhealthyAfter < 0 || c.Naming.RemoveAfter < 0:
 		return errs.New(errs.InvalidArgument, "Naming: UnhealthyAfter and RemoveAfter are %s and %s: want positive durations", c.Naming.UnhealthyAfter, c.Naming.RemoveAfter)
 	}
+
 	for _, e := range c.Endpoints {
 		if _, _, err := net.SplitHostPort(e); err != nil && c.Dialer == nil {
 			return errs.Invalid("Endpoints", e, "host:port")

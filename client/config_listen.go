@@ -235,14 +235,17 @@ func (l *ConfListener) take(now *ConfSet) {
 	if err := l.save(now); err != nil {
 		l.c.cfg.Logger.Warn("the cache file of the configuration cannot be written", "file", l.sub.CacheFile, "error", err)
 	}
+
 	old := l.cur.Swap(now)
 	l.mu.Lock()
 	l.err = nil
 	bound := l.bound
 	l.mu.Unlock()
+
 	for _, f := range bound {
 		f(now)
 	}
+
 	if old == nil {
 		select {
 		case l.first <- nil:
@@ -250,6 +253,7 @@ func (l *ConfListener) take(now *ConfSet) {
 		}
 		return
 	}
+
 	if l.sub.OnChange != nil && old.Hash != now.Hash {
 		l.sub.OnChange(old, now)
 	}
@@ -287,16 +291,19 @@ func (l *ConfListener) load() (*ConfSet, error) {
 	if l.sub.CacheFile == "" {
 		return nil, nil
 	}
+
 	b, err := os.ReadFile(l.sub.CacheFile)
 	if os.IsNotExist(err) {
 		return nil, nil
 	}
+
 	bad := func(why string) error {
 		return errs.New(errs.Corrupt, "no server answers, and the cache file %s cannot be used: %s", l.sub.CacheFile, why)
 	}
 	if err != nil {
 		return nil, bad(err.Error())
 	}
+
 	var f cacheFile
 	if err := json.Unmarshal(b, &f); err != nil || f.Format != 1 {
 		return nil, bad("it is damaged")
@@ -304,6 +311,7 @@ func (l *ConfListener) load() (*ConfSet, error) {
 	if f.Area != l.sub.Area || f.Effective.Group != l.sub.Group || f.Key != l.sub.Key {
 		return nil, bad("it holds the configuration of another group, key or area")
 	}
+
 	s := newConfSet(&f.Effective)
 	s.Cached = true
 	return s, nil
@@ -327,6 +335,7 @@ func BindConf[T any](l *ConfListener, key string, onChange func(*T)) (*ConfBound
 			b.err.Store(&err)
 			return err
 		}
+
 		b.err.Store(nil)
 		old := b.cur.Swap(v)
 		if old != nil && b.onChange != nil && !reflect.DeepEqual(old, v) {
@@ -334,6 +343,7 @@ func BindConf[T any](l *ConfListener, key string, onChange func(*T)) (*ConfBound
 		}
 		return nil
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := set(l.cur.Load()); err != nil {

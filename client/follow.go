@@ -22,6 +22,7 @@ func (c *Config) followed() bool { return !c.AnyNode && !c.Spread && !c.FailFast
 func (p *pool) follow() {
 	t := time.NewTicker(followEvery)
 	defer t.Stop()
+
 	info := p.info()
 	for {
 		p.moveTo(&info)
@@ -32,6 +33,7 @@ func (p *pool) follow() {
 				return
 			}
 		}
+
 		answer, err := p.ask()
 		if errs.Has(err, errs.Unimplemented) {
 			return // an older server
@@ -63,8 +65,10 @@ func (p *pool) moveTo(info *wire.ServerInfo) {
 	if info.Leader == "" || info.Leader == info.NodeID {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(p.c.ctx, p.c.cfg.DialTimeout)
 	defer cancel()
+
 	for i, ep := range *p.eps.Load() {
 		conn := ep.connected()
 		switch {
@@ -79,6 +83,7 @@ func (p *pool) moveTo(info *wire.ServerInfo) {
 				continue
 			}
 		}
+
 		p.current.Store(uint32(i))
 		return
 	}

@@ -158,12 +158,14 @@ func (s *Session) keep(ctx context.Context, last time.Time) {
 	defer close(s.ended)
 	tick := time.NewTicker(s.ttl / 3)
 	defer tick.Stop()
+
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
+
 		sent := time.Now()
 		try, stop := context.WithDeadline(ctx, last.Add(s.ttl))
 		_, err := s.leases.KeepAlive(try, s.id)

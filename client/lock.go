@@ -98,6 +98,7 @@ func (c *Client) hold(ctx context.Context, of *api.Claims, s *Session, name, hol
 		case err != nil && !retryClaim(err):
 			return nil, err
 		}
+
 		pause := time.Duration(0)
 		if err != nil { // a client that gives up at once must not ask without a pause
 			pause = jitter(c.cfg.BackoffMin)

@@ -250,12 +250,14 @@ func (s *slot) dial(d *dial) {
 	c := s.ep.p.c
 	ctx, cancel := context.WithTimeout(c.ctx, c.cfg.DialTimeout)
 	defer cancel()
+
 	d.conn, d.err = s.ep.connect(ctx)
 	if d.err == nil {
 		s.ep.works(d.conn.ServerInfo())
 	} else if c.ctx.Err() == nil {
 		s.ep.failed(d.err)
 	}
+
 	s.mu.Lock()
 	s.dialing = nil
 	if s.closed && d.conn != nil {
@@ -266,6 +268,7 @@ func (s *slot) dial(d *dial) {
 		s.conn.Store(d.conn)
 	}
 	s.mu.Unlock()
+
 	close(d.done)
 }
 

@@ -177,12 +177,15 @@ func (ss *sessions) wakeLocked() {
 func (s *session) finish(seq uint64) {
 	s.owner.mu.Lock()
 	defer s.owner.mu.Unlock()
+
 	bit := func(n uint64) (*uint64, uint64) {
 		n %= sessionWindow
 		return &s.done[n/64], 1 << (n % 64)
 	}
+
 	w, m := bit(seq)
 	*w |= m
+
 	low := s.low.Load()
 	for low < s.next {
 		w, m := bit(low)
@@ -192,6 +195,7 @@ func (s *session) finish(seq uint64) {
 		*w &^= m
 		low++
 	}
+
 	if low != s.low.Load() {
 		s.low.Store(low)
 		s.owner.wakeLocked()

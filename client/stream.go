@@ -49,6 +49,7 @@ func (c *Client) stream(ctx context.Context, m wire.Method, open func() ([]byte,
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	t := trial{c: c}
 	t.bound(ctx)
+
 	for {
 		ep := c.pool.pick(&t.failed)
 		if ep != nil {
@@ -61,6 +62,7 @@ func (c *Client) stream(ctx context.Context, m wire.Method, open func() ([]byte,
 				return nil, t.explain(ctx, err)
 			}
 		}
+
 		if err := t.wait(ctx, ep == nil); err != nil {
 			s.cancel()
 			return nil, t.explain(ctx, err)
@@ -76,6 +78,7 @@ func (s *stream) connect(ep *endpoint, deadline time.Time) error {
 	if err != nil {
 		return errs.From(err)
 	}
+
 	slot, conn, err := ep.get(s.ctx, deadline)
 	if err != nil {
 		return err
@@ -85,6 +88,7 @@ func (s *stream) connect(ep *endpoint, deadline time.Time) error {
 		slot.check(conn)
 		return err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {

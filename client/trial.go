@@ -96,6 +96,7 @@ func (t *trial) again(ep *endpoint, err error) bool {
 			return false
 		}
 	}
+
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
 		t.last = err
 		return false
@@ -105,10 +106,12 @@ func (t *trial) again(ep *endpoint, err error) bool {
 		t.doubt, t.last = true, err
 		return false
 	}
+
 	// A node without disk space may be behind; another one can answer a read.
 	if !tryElsewhere(code) && (t.write || code != errs.StorageFull) {
 		return false
 	}
+
 	t.last = err
 	t.failed.note(ep, err)
 	return true
@@ -144,6 +147,7 @@ func (t *trial) wait(ctx context.Context, none bool) error {
 	if t.c.cfg.FailFast {
 		return errDeadline
 	}
+
 	// A new round: everyone may be asked again.
 	t.failed.newRound()
 	t.pause = min(max(2*t.pause, retryMin), retryMax)
@@ -154,6 +158,7 @@ func (t *trial) wait(ctx context.Context, none bool) error {
 	if left := time.Until(t.r.Deadline); left <= pause {
 		pause = left
 	}
+
 	if err := sleep(ctx, t.c.ctx, pause); err != nil {
 		return err
 	}

@@ -57,6 +57,7 @@ func (k *KV) Put(ctx context.Context, key string, value []byte, opts ...KVOption
 			return res, o.misplaced("Put")
 		}
 	}
+
 	b, err := k.client().write(ctx, api.Put.Method, r.Append(nil))
 	if err == nil {
 		err = res.Decode(b)

@@ -209,6 +209,7 @@ func (l *loader) value(key string, raw any, origin, shown string) {
 		l.unknown(key, origin, shown)
 		return
 	}
+
 	dst := reflect.ValueOf(&l.out.Config).Elem().FieldByIndex(f.index)
 	fresh := reflect.New(f.typ).Elem()
 	if !assign(fresh, raw) {
@@ -220,10 +221,12 @@ func (l *loader) value(key string, raw any, origin, shown string) {
 			With(errs.Detail{Field: key, Value: value, Limit: f.wanted()}))
 		return
 	}
+
 	if f.needed && fresh.IsZero() {
 		l.refuse(key, origin, errs.New(errs.InvalidArgument, "%s: an empty secret protects nothing: give it a value, or take the setting out", shown).With(errs.Detail{Field: key}))
 		return
 	}
+
 	dst.Set(fresh)
 	l.out.origins[key] = origin
 }

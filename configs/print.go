@@ -25,6 +25,7 @@ func (l *Loaded) Print(w io.Writer, withOrigin bool) error {
 			comment(out, s.doc)
 			fmt.Fprintf(out, "[%s]\n", s.name)
 		}
+
 		for _, f := range s.fields {
 			comment(out, f.doc)
 			_, name, _ := cutLast(f.key)
@@ -38,6 +39,7 @@ func (l *Loaded) Print(w io.Writer, withOrigin bool) error {
 			fmt.Fprintln(out)
 		}
 	}
+
 	return out.Flush()
 }
 

@@ -11,6 +11,7 @@ import (
 func (l *Loaded) TakeOver(next *Loaded) (out *Loaded, taken, restart []string) {
 	out = &Loaded{Config: l.Config, origins: map[string]string{}}
 	maps.Copy(out.origins, l.origins)
+
 	now, then := reflect.ValueOf(&out.Config).Elem(), reflect.ValueOf(next.Config)
 	for _, s := range schema {
 		for _, f := range s.fields {
@@ -18,6 +19,7 @@ func (l *Loaded) TakeOver(next *Loaded) (out *Loaded, taken, restart []string) {
 			if f.live {
 				out.origins[f.key] = next.Origin(f.key)
 			}
+
 			switch {
 			case reflect.DeepEqual(old.Interface(), value.Interface()):
 			case f.live:
@@ -28,5 +30,6 @@ func (l *Loaded) TakeOver(next *Loaded) (out *Loaded, taken, restart []string) {
 			}
 		}
 	}
+
 	return out, taken, restart
 }

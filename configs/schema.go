@@ -128,6 +128,7 @@ func wanted(t reflect.Type) string {
 	case reflect.PointerTo(t).Implements(textType):
 		return "a text"
 	}
+
 	switch t.Kind() {
 	case reflect.String:
 		return "a text"
@@ -277,6 +278,7 @@ func literal(v reflect.Value) string {
 			return quote(string(text))
 		}
 	}
+
 	switch {
 	case v.Type() == durationType:
 		return quote(Duration(time.Duration(v.Int())))

@@ -129,6 +129,7 @@ func (c *Config) doors() []door {
 	if c.Services.Warehouse && c.Etcd.Listen != "" {
 		out = append(out, door{"warehouse.etcd.listen", c.Etcd.Listen})
 	}
+
 	if c.Services.Naming {
 		for _, d := range c.namingDoors() {
 			if d.addr != "" {
@@ -136,6 +137,7 @@ func (c *Config) doors() []door {
 			}
 		}
 	}
+
 	if c.Services.MQ && c.NATS.Listen != "" {
 		for _, d := range c.natsDoors() {
 			if d.addr != "" && (d.key != "mq.nats.routes.listen" || c.Mode == ModeCluster) {
@@ -143,6 +145,7 @@ func (c *Config) doors() []door {
 			}
 		}
 	}
+
 	if c.Mode == ModeCluster {
 		out = append(out, door{"cluster.listen", c.Cluster.Peer.Listen})
 	}

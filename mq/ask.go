@@ -50,9 +50,11 @@ func (s *Service) enter(key poolKey, name string) *member {
 	if name == "" {
 		name = "#" + strconv.FormatUint(s.direct.Add(1), 10)
 	}
+
 	m := &s.members
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	if m.groups[key] == nil {
 		m.groups[key] = map[string]*member{}
 	}
@@ -64,6 +66,7 @@ func (s *Service) enter(key poolKey, name string) *member {
 			m.sweep(s.clock.Now())
 		}
 	}
+
 	w.waiting++
 	return w
 }

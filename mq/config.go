@@ -30,12 +30,14 @@ func (c Config) Validate() (bad []error) {
 	if c.MaxPublishBytes < c.MaxMessageBytes || c.MaxPublishBytes > 12<<20 {
 		bad = append(bad, errs.Invalid("max_publish_bytes", c.MaxPublishBytes, "max_message_bytes to 12 MiB"))
 	}
+
 	if c.PublishRate < 0 || c.PublishRate > 10_000_000 {
 		bad = append(bad, errs.Invalid("publish_rate", c.PublishRate, "0 (without end) to 10000000 messages a second"))
 	}
 	if c.PublishBytes < 0 || c.PublishBytes > 0 && c.PublishBytes < 64<<10 || c.PublishBytes > 16<<30 {
 		bad = append(bad, errs.Invalid("publish_bytes_rate", c.PublishBytes, "0 (without end), or 64 KiB to 16 GiB a second"))
 	}
+
 	if c.MaxWait < 30*time.Second { // as long as clients wait
 		bad = append(bad, errs.Invalid("max_wait", c.MaxWait, "30s or more"))
 	}

@@ -88,12 +88,14 @@ func (s *Service) findMessages(ctx context.Context, q *console.Query) error {
 	}
 	defer view.Release()
 	view.Until(ctx)
+
 	table.ReadTopology(view).AscendGroups(func(g table.NamedGroup) bool {
 		goOn := true
 		err = table.ScanMessages(view, g.Number, nil, func(_ []byte, w table.Waiter) bool {
 			if goOn = q.Go([]byte(g.Queue)); !goOn {
 				return false
 			}
+
 			if snippet, ok := q.MatchContent(w.Message); ok {
 				q.Found(console.Found{
 					Name: formatID(w.ID), Where: "queue " + g.Queue, Snippet: snippet, Rank: console.InContents,
@@ -124,9 +126,11 @@ func (s *Service) judgeQueues(ctx context.Context) (all []console.Notice) {
 		if queue.MaxBytes > 0 {
 			share = max(share, float64(count.Bytes)/float64(queue.MaxBytes))
 		}
+
 		if share < fullMark || queue.DropOldest {
 			return
 		}
+
 		notice := console.Notice{
 			Code: "queue_nearly_full", Severity: console.Warn, Subject: "queue " + g.Queue, Link: "/portal/messages/queues/" + g.Queue,
 			Text:   fmt.Sprintf("It has used %.0f %% of its limit, and refuses messages when it is full", 100*share),

@@ -191,6 +191,7 @@ func (s *Service) takeHeard(ctx context.Context, w *waiter, l *listener, first *
 			taken = stored
 		}
 	}
+
 	taken.Messages = append(taken.Messages, *first)
 	for len(taken.Messages) < most {
 		select {

@@ -42,6 +42,7 @@ func (s *Service) ReadLog(ctx context.Context, r *api.LogRequest) (*api.LogPage,
 	if r.From > 0 && !r.Since.IsZero() {
 		return nil, errs.New(errs.InvalidArgument, "from, since: give one of them").With(errs.Detail{Field: "since"})
 	}
+
 	t, known := s.topology().GetTopic(r.Topic)
 	if !known {
 		return nil, notFound("topic", r.Topic)
@@ -49,6 +50,7 @@ func (s *Service) ReadLog(ctx context.Context, r *api.LogRequest) (*api.LogPage,
 	if !t.Log {
 		return nil, errs.New(errs.FailedPrecond, "topic: %q is no event log; take its messages from a queue that is bound to it", r.Topic).With(errs.Detail{Field: "topic", Value: r.Topic})
 	}
+
 	network, err := s.attached()
 	if err != nil {
 		return nil, err

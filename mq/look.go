@@ -134,6 +134,7 @@ func matchesQuery(query string, m *api.Message) bool {
 	if query == "" {
 		return true
 	}
+
 	var all strings.Builder
 	all.WriteString(m.ID + "\n" + m.Key + "\n" + m.UniqueID + "\n")
 	for _, h := range m.Headers {
@@ -143,6 +144,7 @@ func matchesQuery(query string, m *api.Message) bool {
 		all.WriteString(m.Death.Reason + "\n")
 	}
 	all.Write(m.Bytes())
+
 	in := strings.ToLower(all.String())
 	for word := range strings.FieldsSeq(strings.ToLower(query)) {
 		if !strings.Contains(in, word) {

@@ -21,6 +21,7 @@ func (s *Service) repeat(ctx context.Context, kind command.Kind, payload func(do
 		if next == nil {
 			return moved, nil
 		}
+
 		part, _, err := replica.SubmitFor[table.Moved](ctx, s.replica, kind, next)
 		if err != nil {
 			return nil, err
@@ -29,6 +30,7 @@ func (s *Service) repeat(ctx context.Context, kind command.Kind, payload func(do
 		if !part.More {
 			return moved, nil
 		}
+
 		if pause > 0 {
 			select {
 			case <-time.After(pause):

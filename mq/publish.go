@@ -97,11 +97,13 @@ func (s *Service) admit(ctx context.Context, messages, bytes int) error {
 		if bound.perSecond == 0 {
 			continue
 		}
+
 		wait, ok := bound.rate.Take(bound.n, bound.perSecond)
 		if !ok {
 			return errs.New(errs.TooManyRequests, "messages come faster than %s = %d allows; publish again in %s", bound.setting, bound.perSecond, wait.Round(time.Millisecond)).
 				With(errs.Detail{Field: bound.setting, Limit: text(bound.perSecond), Help: "try again in " + wait.Round(time.Millisecond).String()})
 		}
+
 		if wait > 0 {
 			limits.Pause(ctx, wait)
 		}
@@ -170,6 +172,7 @@ func encodeMessage(m *api.NewMessage) ([]byte, error) {
 	if m.Text != nil && m.Data != nil {
 		return nil, errs.New(errs.InvalidArgument, "text, data: give one of them").With(errs.Detail{Field: "data"})
 	}
+
 	headers := make([]table.Header, len(m.Headers))
 	for i, h := range m.Headers {
 		if h.Name == "" || strings.ContainsAny(h.Name, ":\r\n") || strings.ContainsAny(h.Value, "\r\n") {
@@ -177,6 +180,7 @@ func encodeMessage(m *api.NewMessage) ([]byte, error) {
 		}
 		headers[i] = table.Header(h)
 	}
+
 	return table.EncodeMessage(&table.Message{
 		Key: m.Key, UniqueID: m.ID, Reply: m.ReplyTo, Priority: uint8(m.Priority), TTL: millis(time.Duration(m.TTL)), Headers: headers, Data: m.Bytes(),
 	}), nil
@@ -213,11 +217,13 @@ func (s *Service) Finish(ctx context.Context, r *api.FinishRequest) (*api.Publis
 	if len(ids) == 0 {
 		return nil, errs.Invalid("ids", 0, "1 to "+text(table.MaxPublish)+" ids")
 	}
+
 	finish := table.Finish{Topic: r.Topic, Commit: r.Outcome == "commit", IDs: ids}
 	res, err := replica.Submit(ctx, s.replica, table.KindFinish, record.Encode(&finish))
 	if err != nil {
 		return nil, err
 	}
+
 	messages := 0
 	if finish.Commit {
 		messages = len(ids)

@@ -87,6 +87,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	if bad := cfg.Validate(); len(bad) > 0 {
 		return nil, errors.Join(bad...)
 	}
+
 	s := &Service{replica: d.Replica, events: d.Events, keys: d.Keys, outgoing: d.Outgoing, clock: d.Clock, log: d.Logger, pools: map[poolKey]*pool{}, listeners: listeners{groups: map[poolKey]*listener{}}, members: members{groups: map[poolKey]map[string]*member{}}}
 	s.cfg.Store(&cfg)
 	if s.keys == nil {
@@ -98,11 +99,13 @@ func New(d Deps, cfg Config) (*Service, error) {
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}
+
 	s.ended, s.end = context.WithCancel(context.Background())
 	d.Leases.TickWhile(table.AnyHeld, table.Held)
 	if d.Metrics != nil {
 		d.Metrics.MustRegister(collector{s})
 	}
+
 	s.replica.OnLeader("messages", s.lead)
 	s.replica.OnLeader("webhooks", s.leadWebhooks)
 	return s, nil

@@ -77,6 +77,7 @@ func (b *subscription) forgetSettled(ctx context.Context) error {
 	if len(b.held) == 0 {
 		return nil
 	}
+
 	if b.r.AutoAck { // the reader has had what was given before
 		_, _, err := replica.SubmitFor[table.Settled](ctx, b.s.replica, table.KindSettle, &table.Settle{Action: table.Ack, Receipts: b.held})
 		if err == nil {
@@ -84,11 +85,13 @@ func (b *subscription) forgetSettled(ctx context.Context) error {
 		}
 		return err
 	}
+
 	view, err := b.s.view(ctx, true)
 	if err != nil {
 		return err
 	}
 	defer view.Release()
+
 	still := b.held[:0]
 	for _, receipt := range b.held {
 		if table.IsHeld(view, receipt) {

@@ -259,6 +259,7 @@ func queueOf(view *state.View, name string, q *table.Queue) *api.Queue {
 			MaxDeliveries: int64(q.MaxDeliveries), DeadLetters: "keep", Description: q.Description,
 		},
 	}
+
 	if q.DropOldest {
 		queue.WhenFull = "drop_oldest"
 	}
@@ -268,6 +269,7 @@ func queueOf(view *state.View, name string, q *table.Queue) *api.Queue {
 	for _, pause := range q.BackOff {
 		queue.BackOff = append(queue.BackOff, operation.Duration(duration(pause)))
 	}
+
 	for _, g := range table.ReadTopology(view).GroupsOf(name) {
 		group := shownGroup(view, &g)
 		group.Queue = ""

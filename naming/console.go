@@ -68,6 +68,7 @@ func (s *Service) findInstances(_ context.Context, q *console.Query) error {
 			if !q.Go([]byte(title)) {
 				return nil
 			}
+
 			in := &list[i]
 			text := in.ID + " " + hostPort(&in.InstanceSpec)
 			if snippet, ok := q.MatchContent([]byte(text)); ok {
@@ -104,6 +105,7 @@ func (s *Service) judgeServices(context.Context) (all []console.Notice) {
 		if x.Healthy > 0 && !x.Checked || len(all) == maxNotices {
 			continue
 		}
+
 		lower := strings.ToLower(x.Title)
 		title, list := s.gather(s.registry.Find(lower), lower, x.Area, d)
 		healthy := 0
@@ -115,6 +117,7 @@ func (s *Service) judgeServices(context.Context) (all []console.Notice) {
 		if healthy > 0 || len(list) == 0 {
 			continue
 		}
+
 		all = append(all, console.Notice{
 			Code: "service_down", Severity: console.Bad, Subject: "service " + title + " in " + x.Area, Link: link(title, x.Area),
 			Text: fmt.Sprintf("None of its %d instances is healthy: %s", len(list), list[0].Reason), Remedy: "See the history of the instances (nekoq svc show " + title + ")",

@@ -7,9 +7,11 @@ func (s *Service) registerMetrics(reg prometheus.Registerer) {
 	if reg == nil {
 		return
 	}
+
 	gauge := func(name, help string, f func() float64) prometheus.Collector {
 		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "nekoq_naming_" + name, Help: help}, f)
 	}
+
 	reg.MustRegister(
 		gauge("instances", "Ephemeral instances that this node knows.", func() float64 { return float64(s.registry.Counts().Instances) }),
 		gauge("clients", "Processes whose heartbeats keep instances alive.", func() float64 { return float64(s.registry.Counts().Clients) }),

@@ -228,12 +228,14 @@ const editsEach = time.Minute
 func (s *Service) sweepEdits(ctx context.Context, _ uint64) {
 	ticker := s.clock.NewTicker(editsEach)
 	defer ticker.Stop()
+
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticker.C():
 		}
+
 		if s.Ready(ctx) != nil {
 			continue // what is not known here yet may be there
 		}
@@ -241,6 +243,7 @@ func (s *Service) sweepEdits(ctx context.Context, _ uint64) {
 		if len(p.Lost)+len(p.Found)+len(p.Drop) == 0 {
 			continue
 		}
+
 		if _, err := replica.Submit(replica.AsNode(ctx, "naming"), s.deps.Replica, table.KindNoteEdits, record.Encode(p)); err != nil && ctx.Err() == nil {
 			s.log.Warn("decisions without an instance could not be noted; trying again later", "error", err, "pause", editsEach)
 		}

@@ -193,16 +193,19 @@ const rootArea = "default"
 func (s *Service) followState(changes *watch.Follower) {
 	defer changes.Close()
 	s.holdPersistent()
+
 	for {
 		events, missed, err := changes.Next(s.ctx)
 		if err != nil {
 			return
 		}
+
 		s.holdPersistent()
 		if missed {
 			s.registry.TouchAll()
 			continue
 		}
+
 		for i := range events {
 			area, lower, _ := strings.Cut(string(events[i].Key), "\x00")
 			if moved, ok := events[i].Data.(table.Moved); ok {

@@ -124,8 +124,10 @@ func (s *Service) everywhere(ctx context.Context, r *api.SubscribersRequest) []a
 	if s.deps.Peers == nil {
 		return all
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, askNodes)
 	defer cancel()
+
 	req, _ := json.Marshal(&api.SubscribersRequest{Service: r.Service, Subscriber: r.Subscriber}) // texts
 	others := s.deps.Peers.Others()
 	answers := make(chan []api.Subscriber, len(others))
@@ -138,6 +140,7 @@ func (s *Service) everywhere(ctx context.Context, r *api.SubscribersRequest) []a
 			answers <- list
 		}()
 	}
+
 	for range others {
 		all = append(all, <-answers...)
 	}

@@ -61,6 +61,7 @@ func (c Config) Validate() []error {
 	bad.Want(ok && k != idgen.Format, "default_kind", c.DefaultKind, "one of "+strings.Join(kinds[:len(kinds)-1], ", ")+" (a format needs a template)")
 	bad.Want(c.MaxGenerators >= 1, "max_generators", c.MaxGenerators, "1 or more")
 	bad.Number("max_batch", int64(c.MaxBatch), 1, 1_000_000, "")
+
 	bad.Time("worker_reserve", c.WorkerReserve, 100*time.Millisecond, time.Hour)
 	bad.Time("worker_ttl", c.WorkerTTL, time.Second, 30*24*time.Hour)
 	bad.Time("worker_idle", c.WorkerIdle, 0, 30*24*time.Hour)
@@ -68,10 +69,12 @@ func (c Config) Validate() []error {
 	bad.Time("max_ahead", c.MaxAhead, 2*time.Millisecond, time.Hour)
 	bad.Time("segment_refill", c.SegmentRefill, 100*time.Millisecond, 24*time.Hour)
 	bad.Time("lease_timeout", c.LeaseTimeout, 10*time.Millisecond, 10*time.Minute)
+
 	// After a crash the times start that far ahead of a clock that is right.
 	sum := c.WorkerReserve + c.MaxAhead
 	bad.Want(c.MaxClockDrift >= sum, "max_clock_drift", c.MaxClockDrift, "at least worker_reserve + max_ahead = "+sum.String())
 	bad.Want(c.WorkerTTL >= 2*c.WorkerReserve, "worker_ttl", c.WorkerTTL, "at least twice worker_reserve = "+(2*c.WorkerReserve).String())
+
 	bad.Number("snowflake_workers", int64(c.SnowflakeWorkers), 1, 64, "")
 	bad.Number("segment_max_step", c.SegmentMaxStep, 1, maxStep, "")
 	bad.Want(c.SegmentMinStep >= 1 && (c.SegmentMinStep <= c.SegmentMaxStep || c.SegmentMaxStep < 1), "segment_min_step", c.SegmentMinStep,

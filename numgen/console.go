@@ -38,6 +38,7 @@ func (s *Service) Finders() []console.Finder {
 			return err
 		}
 		defer v.Release()
+
 		return table.List(v, "", "", func(g table.Generator) bool {
 			if !q.Go([]byte(g.Name)) {
 				return false

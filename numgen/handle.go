@@ -129,6 +129,7 @@ func (s *Service) newHandle(g api.Generator) (*handle, error) {
 	kind, _ := idgen.ParseKind(g.Kind)
 	h := &handle{element: g.Element, kind: kind, behind: g.Behind()}
 	h.gen.Store(&g)
+
 	var err error
 	if h.layout, err = g.Options.Layout(h.behind, g.Element); err != nil {
 		return nil, err
@@ -138,6 +139,7 @@ func (s *Service) newHandle(g api.Generator) (*handle, error) {
 			return nil, err
 		}
 	}
+
 	switch {
 	case h.behind.Timed():
 		h.worker = s.pool(h.layout.WorkerWidth())

@@ -25,6 +25,7 @@ func (s *Service) Subjects() []console.Subject {
 				if strings.Contains(area, "/") {
 					return console.Events{}, errs.Invalid("of", kind+":"+area, kind+", or an area after a colon")
 				}
+
 				filter := watch.Filter{Topic: topic}
 				if area != "" {
 					filter.Start, filter.End = []byte(area+"/"), []byte(area+"0") // 0 follows /
@@ -36,6 +37,7 @@ func (s *Service) Subjects() []console.Subject {
 			},
 		}
 	}
+
 	return []console.Subject{subject("jobs", table.TopicJobs), subject("runs", table.TopicRuns)}
 }
 
@@ -48,10 +50,12 @@ func (s *Service) Finders() []console.Finder {
 		}
 		defer view.Release()
 		view.Until(ctx)
+
 		return eachJob(view, &api.Choice{}, nil, func(_ []byte, job uint32, head *table.Head, _ *table.Plan) bool {
 			if !q.Go([]byte(head.Area + "/" + head.Name)) {
 				return false
 			}
+
 			rank, about := q.Match(head.Name), ""
 			if rank == console.None {
 				stored, _, err := table.ReadVersion(view, job, head.Version)
@@ -60,6 +64,7 @@ func (s *Service) Finders() []console.Finder {
 					rank = min(q.Match(about), console.InContents)
 				}
 			}
+
 			if rank != console.None {
 				q.Found(console.Found{
 					Name: head.Name, Where: "area " + head.Area, Snippet: about, Rank: rank, Link: console.Link("jobs", head.Area+"/"+head.Name),
@@ -84,6 +89,7 @@ func (s *Service) judgeFailing(ctx context.Context) []console.Notice {
 	if err != nil || all.Failing == 0 {
 		return nil
 	}
+
 	name := ""
 	_ = s.withView(ctx, func(v *state.View) error {
 		return eachJob(v, &api.Choice{}, nil, func(_ []byte, _ uint32, head *table.Head, plan *table.Plan) bool {
@@ -93,6 +99,7 @@ func (s *Service) judgeFailing(ctx context.Context) []console.Notice {
 			return name == ""
 		})
 	})
+
 	text := fmt.Sprintf("The last run of %d jobs failed, such as %s", all.Failing, name)
 	if all.Failing == 1 {
 		text = "The last run of " + name + " failed"

@@ -255,6 +255,7 @@ func setRouting(rules *table.Rules, spec *api.JobSpec) (err error) {
 	if rules.Shards, err = count("routing.shards", spec.Routing.Shards, 0, api.MaxShards); err != nil {
 		return err
 	}
+
 	addresses := spec.Target.HTTP != nil && (spec.Target.HTTP.Service != "" || len(spec.Target.HTTP.Addresses) > 0)
 	switch {
 	case rules.Mode == routeShard:
@@ -270,6 +271,7 @@ func setRouting(rules *table.Rules, spec *api.JobSpec) (err error) {
 	case addresses: // the node that sends the request chooses among them
 		rules.Mode = routeAny
 	}
+
 	rules.HashKey = spec.Routing.Key
 	return nil
 }
@@ -281,11 +283,13 @@ func checkHTTP(t *api.HTTPTarget) (host string, err error) {
 	if err != nil || to.Scheme != "http" && to.Scheme != "https" || to.Host == "" || len(t.URL) > 4096 {
 		return "", errs.Invalid("target.http.url", t.URL, "an address such as https://shop.example/close, up to 4096 bytes")
 	}
+
 	for _, status := range t.Success {
 		if len(status) != 3 || status[0] < '1' || status[0] > '5' || strings.Trim(status[1:], "0123456789x") != "" {
 			return "", errs.Invalid("target.http.success", status, "statuses such as 200 or 2xx")
 		}
 	}
+
 	if t.Redirects < 0 || t.Redirects > 10 {
 		return "", errs.Invalid("target.http.redirects", t.Redirects, "0 to 10")
 	}
@@ -295,6 +299,7 @@ func checkHTTP(t *api.HTTPTarget) (host string, err error) {
 	if _, err := signingKey(t.Secret); err != nil {
 		return "", err
 	}
+
 	method := cmp.Or(t.Method, "POST")
 	if !slices.Contains([]string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"}, method) {
 		return "", errs.Invalid("target.http.method", method, "GET, HEAD, POST, PUT, PATCH or DELETE")

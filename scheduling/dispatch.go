@@ -45,11 +45,13 @@ const retryPause = 500 * time.Millisecond
 func (s *Service) serveNode(ctx context.Context) {
 	changes := watch.Follow(s.events, watch.Filter{Topic: table.TopicJobs}, 1)
 	defer changes.Close()
+
 	for ctx.Err() == nil && s.leaving.Err() == nil {
 		if s.isResting() {
 			s.sleep(s.leaving, retryPause)
 			continue
 		}
+
 		any := false
 		if err := s.withView(ctx, func(v *state.View) error { any = table.AnyJob(v); return nil }); err != nil {
 			s.sleep(ctx, retryPause)
@@ -61,6 +63,7 @@ func (s *Service) serveNode(ctx context.Context) {
 			}
 			continue
 		}
+
 		if err := s.serveRuns(ctx); err != nil && ctx.Err() == nil {
 			s.log.Warn("jobs: this node could not offer itself for runs and will try again", "error", err)
 			s.sleep(ctx, retryPause)
@@ -222,6 +225,7 @@ func (n *node) take(g *table.Given) {
 	if err != nil && n.ctx.Err() == nil {
 		n.log.Error("jobs: runs of this node cannot be read", "error", err)
 	}
+
 	for _, k := range g.Cancel {
 		n.mu.Lock()
 		if d := n.active[k.RunKey]; d != nil {
@@ -362,6 +366,7 @@ func (n *node) publish(ctx context.Context, a *assignment) table.Ending {
 	if n.outside.Publish == nil {
 		return table.Ending{Outcome: table.Failed, Reason: "the service mq is off on this node (services.mq)"}
 	}
+
 	m := Message{Topic: target.Topic, ID: "job-" + a.known.Run, Headers: map[string]string{}}
 	content, err := a.renderBody(a.texts.body)
 	if err == nil {
@@ -373,6 +378,7 @@ func (n *node) publish(ctx context.Context, a *assignment) table.Ending {
 			m.Headers[name], err = a.render(t)
 		}
 	}
+
 	if err == nil {
 		err = n.outside.Publish(ctx, &m)
 	}

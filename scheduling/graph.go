@@ -69,6 +69,7 @@ func (g *grapher) connected(jobs []uint32) []uint32 {
 		if found[job] || ok && !g.sight.Shows(head.Area+"/"+head.Name) {
 			continue
 		}
+
 		found[job] = true
 		table.EachEdge(g.view, job, func(after uint32) { jobs = append(jobs, after) })
 		if err == nil && ok {
@@ -77,6 +78,7 @@ func (g *grapher) connected(jobs []uint32) []uint32 {
 			}
 		}
 	}
+
 	all := make([]uint32, 0, len(found))
 	for job := range found {
 		all = append(all, job)
@@ -91,10 +93,12 @@ func (g *grapher) add(job uint32) error {
 		return nil
 	}
 	g.seen[job] = true
+
 	head, plan, ok, err := table.ReadJob(g.view, job)
 	if err != nil || !ok || !g.sight.Shows(head.Area+"/"+head.Name) {
 		return err
 	}
+
 	name := api.JobName{Area: head.Area, Name: head.Name}
 	for _, n := range head.Rules.After {
 		if !g.sight.Shows(n.Area + "/" + n.Name) {
@@ -107,6 +111,7 @@ func (g *grapher) add(job uint32) error {
 			From: api.JobName{Area: n.Area, Name: n.Name}, To: name, On: onWords[n.On], Met: slices.Contains(plan.Met, n.Job),
 		})
 	}
+
 	g.graph.Jobs = append(g.graph.Jobs, api.GraphJob{JobName: name, State: shownState(g.view, job, head, plan)})
 	return nil
 }

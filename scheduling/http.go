@@ -76,6 +76,7 @@ func (n *node) request(ctx context.Context, a *assignment) table.Ending {
 func (n *node) orderAddresses(a *assignment, addresses []string) ([]string, error) {
 	order := slices.Clone(addresses)
 	slices.Sort(order)
+
 	from := uint64(0)
 	switch a.spec.Routing.Mode {
 	case "first":
@@ -94,6 +95,7 @@ func (n *node) orderAddresses(a *assignment, addresses []string) ([]string, erro
 	default:
 		from = rand.Uint64()
 	}
+
 	at := int(from % uint64(len(order)))
 	return append(order[at:], order[:at]...), nil
 }
@@ -265,17 +267,20 @@ func (s *Service) postNotice(ctx context.Context, a *api.Alarm, id string, body 
 	if err != nil {
 		return err
 	}
+
 	r.Header.Set("User-Agent", userAgent)
 	r.Header.Set("Content-Type", "application/json")
 	if err := sign(r, id, a.Secret, string(body), s.clock.Now()); err != nil {
 		return err
 	}
+
 	client := http.Client{Transport: s.transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	answer, err := client.Do(r)
 	if err != nil {
 		return err
 	}
 	defer answer.Body.Close()
+
 	_, _ = io.CopyN(io.Discard, answer.Body, 64<<10) // so that the connection can be used again
 	if answer.StatusCode/100 != 2 {
 		return errors.New("the answer is " + answer.Status)

@@ -197,6 +197,7 @@ func (s *Service) ListJobs(ctx context.Context, r *api.ListJobsRequest) (*api.Jo
 	}
 	defer view.Release()
 	view.Until(ctx)
+
 	page := &api.JobList{Jobs: []api.Job{}}
 	var last []byte
 	var bad error
@@ -208,6 +209,7 @@ func (s *Service) ListJobs(ctx context.Context, r *api.ListJobsRequest) (*api.Jo
 			page.GoOnAt(last)
 			return false
 		}
+
 		shown, err := s.shownJob(view, job, head, plan)
 		if bad = err; err != nil {
 			return false

@@ -278,6 +278,7 @@ func (l *leader) loseHolders(ctx context.Context) (more bool) {
 		})
 		return nil
 	})
+
 	for _, id := range gone {
 		if err = l.submit(ctx, table.KindLose, &table.Lose{Holder: id}); err != nil {
 			break

@@ -195,6 +195,7 @@ func byWeight(all []*candidate) *candidate {
 	if total == 0 {
 		return nil
 	}
+
 	at := rand.Uint64N(total)
 	for _, c := range all {
 		if c.free <= 0 {

@@ -60,6 +60,7 @@ func shownOpen(head *table.Head, k table.RunKey, run *table.Run, part bool) api.
 	if run.Given > run.Due {
 		shown.Late = span(run.Given - run.Due)
 	}
+
 	switch {
 	case run.State == table.Running:
 		shown.Started = timeOf(run.Started)
@@ -73,6 +74,7 @@ func shownOpen(head *table.Head, k table.RunKey, run *table.Run, part bool) api.
 	case run.Result != nil: // this part has ended, and others have not
 		shown.State, shown.Started = api.Running, timeOf(run.Started)
 	}
+
 	if part {
 		shown.Shard = int(k.Part)
 	}
@@ -473,6 +475,7 @@ func endingOf(d *api.DoneRun) (table.Ending, error) {
 	if err != nil {
 		return table.Ending{}, err
 	}
+
 	end := table.Ending{Key: k, Token: d.Token, Status: int64(d.Status), Output: tail(d.Output)}
 	switch d.Outcome {
 	case "", api.Succeeded:

@@ -390,6 +390,7 @@ func (f *followed) Next(ctx context.Context) (*api.Polled, error) {
 				return nil, err
 			}
 		}
+
 		if len(answer.Runs)+len(answer.Cancel) > 0 {
 			return answer, nil
 		}
@@ -402,11 +403,13 @@ func (f *followed) read(events []watch.Event, answer *api.Polled) error {
 		if h := table.GetHolder(v, f.id); h == nil || h.Gone {
 			return unknownWorker(f.text)
 		}
+
 		for _, e := range events {
 			given := e.Data.(*table.Given)
 			for _, k := range given.Cancel {
 				answer.Cancel = append(answer.Cancel, formatRun(k.RunKey, k.IsPart))
 			}
+
 			for _, k := range given.Runs {
 				run, ok, err := table.ReadRun(v, k)
 				if err != nil || !ok || run.Holder != f.id {

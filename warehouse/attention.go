@@ -39,11 +39,13 @@ func (s *Service) judgeQuotas(ctx context.Context) (all []console.Notice) {
 	if err != nil {
 		return nil
 	}
+
 	for _, q := range quotas {
 		share, what := nearestLimit(q)
 		if share < quotaMark {
 			continue
 		}
+
 		n := console.Notice{
 			Code: "quota_nearly_used", Severity: console.Warn, Subject: "keys below " + q.Prefix, Text: "The quota is nearly used: " + what,
 			Remedy: "Delete what is not needed there, or raise the quota (nekoq kv quota set)", Link: "/portal/keys?show=quotas",

@@ -20,6 +20,7 @@ func (s *Service) compactLoop(ctx context.Context, _ uint64) {
 	if s.cfg.Load().CompactMode == CompactRevision {
 		every = autoLook
 	}
+
 	tick := s.clock.NewTicker(every)
 	defer tick.Stop()
 	for {
@@ -28,6 +29,7 @@ func (s *Service) compactLoop(ctx context.Context, _ uint64) {
 			return
 		case <-tick.C():
 		}
+
 		rev, err := s.compactTarget(ctx)
 		if err == nil && rev > 0 {
 			_, err = s.Compact(ctx, rev)

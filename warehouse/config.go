@@ -68,14 +68,17 @@ func (c Config) Validate() []error {
 	bad.Number("default_list_limit", int64(c.DefaultListLimit), 1, int64(max(c.MaxListLimit, 1)), "(max_list_limit) keys")
 	bad.Number("max_page_bytes", c.MaxPageBytes, 1<<10, 64<<20, "bytes")
 	bad.Number("max_answer_bytes", c.MaxAnswerBytes, 1<<20, 64<<30, "bytes")
+
 	bad.Number("max_watchers", c.MaxWatchers, 1, 10_000_000, "")
 	bad.Number("watch_buffer", int64(c.WatchBuffer), 1, 1<<20, "events")
 	bad.Number("watch_batch_bytes", c.WatchBatchBytes, 1<<10, 64<<20, "bytes")
 	bad.Time("watch_progress", c.WatchProgress, 10*time.Millisecond, time.Hour)
+
 	bad.Number("sweep_rows", int64(c.SweepRows), 1, table.MaxSweep, "rows")
 	bad.Time("sweep_pause", c.SweepPause, 0, time.Minute)
 	bad.Time("sweep_poll_interval", c.SweepPollInterval, 10*time.Millisecond, time.Hour)
 	bad.Number("max_txn_ops", int64(c.MaxTxnOps), 1, table.MaxTxnOps, "")
+
 	mode := c.CompactMode
 	bad.Want(mode == CompactOff || mode == CompactPeriodic || mode == CompactRevision, "compact_mode", mode, "off, periodic or revision")
 	bad.Time("compact_retention", c.CompactRetention, time.Second, 10*365*24*time.Hour)

@@ -237,6 +237,7 @@ func (l *line) keepAlive(ctx context.Context, lease uint64, ttl time.Duration) (
 			}
 		}
 	}()
+
 	return func() {
 		cancel()
 		<-done
@@ -256,6 +257,7 @@ func (l *line) awaitBefore(ctx context.Context, claims []api.KV, rev, lease uint
 	if before == nil {
 		return nil
 	}
+
 	w, err := l.s.watchSystem(ctx, &api.WatchRequest{Start: before, Exact: true, From: rev + 1, NoPut: true})
 	if err != nil {
 		if errs.Has(err, errs.Compacted) {
@@ -264,6 +266,7 @@ func (l *line) awaitBefore(ctx context.Context, claims []api.KV, rev, lease uint
 		return err
 	}
 	defer w.Close()
+
 	_, err = w.NextEvents(ctx)
 	if errs.Has(err, errs.Compacted) {
 		return nil
@@ -351,6 +354,7 @@ func (s *Service) Proclaim(ctx context.Context, kind api.TokenKind, name string,
 	if err := checkClaim(&api.ClaimRequest{Holder: holder}); err != nil {
 		return api.Header{}, err
 	}
+
 	put := api.Op{Put: &api.PutOp{Key: l.key(lease), Value: []byte(holder), IgnoreLease: true}}
 	res, err := s.runTxn(ctx, &api.Txn{
 		Holding: []api.Token{{Kind: kind, Name: name, Token: token}},

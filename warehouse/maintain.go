@@ -245,6 +245,7 @@ func owned(key []byte, r *table.Record, left *int64) *api.KV {
 func (s *Service) alarmLoop(ctx context.Context, _ uint64) {
 	tick := s.clock.NewTicker(alarmLook)
 	defer tick.Stop()
+
 	had := 0
 	for {
 		if now, err := s.Alarms(ctx); err == nil && len(now) != had {
@@ -256,6 +257,7 @@ func (s *Service) alarmLoop(ctx context.Context, _ uint64) {
 			}
 			had = len(now)
 		}
+
 		select {
 		case <-ctx.Done():
 			return

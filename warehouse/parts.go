@@ -112,6 +112,7 @@ func (p *parts) read(ctx context.Context) (last bool, err error) {
 func (p *parts) collect(v *view) (full, met bool, err error) {
 	clear(p.part.Items) // what the part before held may go
 	p.part = api.RangeResult{Items: p.part.Items[:0]}
+
 	left := p.size
 	var keep copier
 	err = table.VisibleRangeAt(state.ReadHeads(v.View, p.req.KeysOnly), v.meta, p.next, p.end, p.rev, func(k []byte, rec *table.Record) bool {
@@ -120,6 +121,7 @@ func (p *parts) collect(v *view) (full, met bool, err error) {
 		if met || full {
 			return false
 		}
+
 		item := table.NoteKV(keep.clone(k), rec)
 		item.Value = nil
 		if !p.req.KeysOnly {

@@ -85,9 +85,11 @@ func (s *Service) find(ctx context.Context, r *api.GetRequest) (f finding, err e
 	if err := s.checkKey(r.Key); err != nil {
 		return f, err
 	}
+
 	if f.v, err = s.view(ctx, r.Stale); err != nil {
 		return f, err
 	}
+
 	f.rev = f.v.meta.Revision
 	if r.Revision == 0 || r.Revision == f.rev {
 		f.rec, f.found, err = table.Latest(f.v.View, r.Key)

@@ -349,15 +349,18 @@ func (s *Service) LeaseTTL(ctx context.Context, id uint64, keys bool) (Leased, e
 	if err := s.hasLeases(); err != nil {
 		return Leased{}, err
 	}
+
 	v, err := s.view(ctx, false)
 	if err != nil {
 		return Leased{}, err
 	}
 	defer v.Release()
+
 	i, err := lease.Describe(v.View, id, keys)
 	if err != nil {
 		return Leased{}, err
 	}
+
 	out := Leased{ID: id, TTL: i.TTL, Remaining: i.Remaining, Token: i.Revision, Revision: v.meta.Revision}
 	for _, k := range i.Keys {
 		if k.Owner == leasetable.OwnerWarehouse && !bytes.HasPrefix(k.Key, systemPrefix) {

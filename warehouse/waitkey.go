@@ -47,12 +47,14 @@ func (s *Service) changedAfter(ctx context.Context, key []byte, after, seen uint
 		return false, err
 	}
 	defer v.Release()
+
 	if after > max(seen, v.meta.Revision) {
 		return false, table.FutureRevision(after, seen)
 	}
 	if err := table.CheckSeen(v, after); err != nil {
 		return false, err
 	}
+
 	changed, any := false, false
 	err = table.History(v, key, ^uint64(0), func(rec *table.Record) bool {
 		any = true
@@ -62,6 +64,7 @@ func (s *Service) changedAfter(ctx context.Context, key []byte, after, seen uint
 	if err != nil {
 		return false, err
 	}
+
 	if !any && after < v.meta.Compact {
 		return false, table.CompactedError(after, v.meta.Compact)
 	}

@@ -54,17 +54,20 @@ func (s *Service) newWatcher(req *api.WatchRequest, notify func()) (*Watcher, er
 	if err := s.checkWatch(req); err != nil {
 		return nil, err
 	}
+
 	if n := s.watchers.Add(1); n > s.cfg.Load().MaxWatchers {
 		s.watchers.Add(-1)
 		return nil, errs.New(errs.TooManyRequests, "too many watches: the limit is warehouse.max_watchers = %d", s.cfg.Load().MaxWatchers).
 			With(errs.Detail{Field: "warehouse.max_watchers", Limit: itoa(s.cfg.Load().MaxWatchers)})
 	}
+
 	w := &Watcher{s: s, req: *req, end: bound(req.End), notify: notify}
 	w.req.Start = bytes.Clone(req.Start)
 	w.end = bytes.Clone(w.end)
 	if req.Exact {
 		w.end = append(bytes.Clone(req.Start), 0)
 	}
+
 	if err := w.countPrefix(); err != nil {
 		s.watchers.Add(-1)
 		return nil, err
@@ -115,6 +118,7 @@ func (w *Watcher) begin(ctx context.Context) error {
 		return err
 	}
 	defer v.Release()
+
 	switch {
 	case w.req.Now:
 		w.next = v.meta.Revision + 1
@@ -125,9 +129,11 @@ func (w *Watcher) begin(ctx context.Context) error {
 	case w.req.From > 0:
 		w.req.After = w.req.From - 1
 	}
+
 	if w.req.After > v.meta.Revision {
 		return table.FutureRevision(w.req.After, v.meta.Revision)
 	}
+
 	w.next = w.req.After + 1
 	w.behind = w.next <= v.meta.Revision
 	if w.behind && w.next < v.meta.Compact {

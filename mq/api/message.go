@@ -51,6 +51,7 @@ func (h *Headers) UnmarshalJSON(b []byte) error {
 	if err := json.Unmarshal(b, &all); err != nil {
 		return err
 	}
+
 	*h = nil
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		var one string
@@ -58,6 +59,7 @@ func (h *Headers) UnmarshalJSON(b []byte) error {
 			*h = append(*h, Header{name, one})
 			continue
 		}
+
 		var many []string
 		if err := json.Unmarshal(all[name], &many); err != nil {
 			return err

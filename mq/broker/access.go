@@ -180,6 +180,7 @@ const (
 func (d *Door) followRights() {
 	tick := d.deps.Clock.NewTicker(rightsPoll)
 	defer tick.Stop()
+
 	var version any
 	var judged time.Time
 	for {
@@ -193,6 +194,7 @@ func (d *Door) followRights() {
 				}
 				version = v
 			}
+
 			judged = now
 			d.disconnectChanged()
 		case <-d.ctx.Done():

@@ -46,6 +46,7 @@ func openBridge(d *Door, srv *server.Server) (*bridge, error) {
 	b := &bridge{service: d.deps.Service, server: srv, door: d, subjects: map[string]*nats.Subscription{}, topics: map[string]*lane{}, pulls: map[string][]*pull{}}
 	b.leads, _ = b.service.Leads()
 	b.ctx, b.cancel = context.WithCancel(auth.NewContext(d.ctx, auth.Principal{Name: "client", Door: "nats"}))
+
 	var err error
 	b.conn, err = nats.Connect("", nats.InProcessServer(inProcess{srv}), nats.UserInfo(ownUser, d.access.secret), nats.Name("nekoq"),
 		nats.CustomInboxPrefix(ownInboxes), nats.NoReconnect(), nats.ClosedHandler(func(*nats.Conn) { d.bridgeLost() }))
@@ -53,6 +54,7 @@ func openBridge(d *Door, srv *server.Server) (*bridge, error) {
 		b.cancel()
 		return nil, err
 	}
+
 	b.js, err = newStreams(b.conn)
 	if err == nil {
 		err = b.subscribe()
@@ -71,11 +73,13 @@ func (b *bridge) subscribe() error {
 		if err != nil {
 			return err
 		}
+
 		addr := "127.0.0.1:" + itoa(state.LeafNode.Port)
 		b.acks = newLane(b, b.settle)
 		if b.leaf, err = dialLeaf(addr, ownUser, b.door.access.secret, "nekoq-"+b.door.deps.NodeID, func(m *nats.Msg, headerBytes int) { b.receive(m, headerBytes, false) }, b.door.bridgeLost); err != nil {
 			return err
 		}
+
 		b.mu.Lock()
 		err = errors.Join(b.listen(apiPrefix+">"), b.listen(ackPrefix+">"))
 		b.mu.Unlock()
@@ -83,9 +87,11 @@ func (b *bridge) subscribe() error {
 			return err
 		}
 	}
+
 	if _, err := b.conn.Subscribe(server.JSAuditAdvisory, b.noteStream); err != nil {
 		return err
 	}
+
 	b.followTopics()
 	return b.conn.Flush()
 }

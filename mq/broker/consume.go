@@ -183,6 +183,7 @@ func (b *bridge) deliver(p *pull, queue string, messages []api.Message, waiting 
 		}
 		out = append(out, d)
 	}
+
 	if err := b.leaf.send(out...); err != nil {
 		b.door.fail(errs.New(errs.Internal, "the NATS door has lost its connection to the embedded server: %v", err).Wrap(err))
 	}

@@ -89,6 +89,7 @@ func (b *bridge) publish(topic string, all []*nats.Msg) {
 			b.answerPublish(topic, m, nil, 0, err)
 			continue
 		}
+
 		if size += m.Size(); size > maxIngest && len(sent) > 0 {
 			b.publishAll(r, sent)
 			b.publish(topic, all[i:])
@@ -96,6 +97,7 @@ func (b *bridge) publish(topic string, all []*nats.Msg) {
 		}
 		r.Messages, sent = append(r.Messages, *message), append(sent, m)
 	}
+
 	if len(sent) > 0 {
 		b.publishAll(r, sent)
 	}

@@ -182,6 +182,7 @@ func (b *bridge) readStream(ctx context.Context, name string) (*jetstream.Stream
 	if err != nil {
 		return nil, err
 	}
+
 	info := &jetstream.StreamInfo{
 		Domain: Domain, Created: topic.Updated, TimeStamp: time.Now().UTC(), State: jetstream.StreamState{Consumers: len(queues)},
 		Config: jetstream.StreamConfig{
@@ -190,6 +191,7 @@ func (b *bridge) readStream(ctx context.Context, name string) (*jetstream.Stream
 			MaxMsgSize: int32(topic.MaxMessageBytes), Duplicates: max(time.Duration(topic.DedupeWindow), 0),
 		},
 	}
+
 	if topic.Kept != nil {
 		info.State.Msgs, info.State.Bytes, info.State.FirstSeq = topic.Kept.Messages, topic.Kept.Bytes, sequenceOf(topic.Kept.First)
 		info.State.LastSeq = sequenceOf(topic.Kept.Last)
@@ -365,6 +367,7 @@ func checkConsumer(c *jetstream.ConsumerConfig, body []byte) error {
 		} `json:"config"`
 	}
 	_ = json.Unmarshal(body, &push) // createConsumer has read it
+
 	switch {
 	case push.Config.Subject != "":
 		return errs.New(errs.InvalidArgument, "deliver_subject: queues are pulled from; make a pull consumer")
@@ -429,6 +432,7 @@ func (b *bridge) setQueue(ctx context.Context, name, action string, c *jetstream
 	default:
 		created, r.AckWait = true, operation.Duration(defaultAckWait)
 	}
+
 	r.AckWait = cmp.Or(operation.Duration(c.AckWait), r.AckWait)
 	r.MaxDeliveries = cmp.Or(int64(max(c.MaxDeliver, 0)), r.MaxDeliveries)
 	r.Description = cmp.Or(c.Description, r.Description)
@@ -438,6 +442,7 @@ func (b *bridge) setQueue(ctx context.Context, name, action string, c *jetstream
 			r.BackOff = append(r.BackOff, operation.Duration(wait))
 		}
 	}
+
 	_, err = b.service.SetQueue(ctx, r)
 	return created, err
 }

@@ -197,6 +197,7 @@ type delivery struct {
 func (l *leaf) send(all ...delivery) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	for i := range all {
 		d := &all[i]
 		verb := "LMSG "
@@ -212,10 +213,12 @@ func (l *leaf) send(all ...delivery) error {
 			_, _ = l.w.WriteString(" " + strconv.Itoa(len(d.headers)))
 		}
 		_, _ = l.w.WriteString(" " + strconv.Itoa(len(d.headers)+len(d.data)) + "\r\n")
+
 		_, _ = l.w.Write(d.headers)
 		_, _ = l.w.Write(d.data)
 		_, _ = l.w.WriteString("\r\n")
 	}
+
 	return l.w.Flush() // gives the first error of all writes
 }
 

@@ -58,15 +58,18 @@ func (d *Door) openFolder() (*server.Server, *nats.Conn, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+
 	o.DontListen, o.ServerName = true, d.deps.NodeID+"-before"
 	o.LeafNode, o.Websocket, o.MQTT = server.LeafNodeOpts{}, server.WebsocketOpts{}, server.MQTTOpts{}
 	srv, err := server.NewServer(o)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	var fatal error
 	srv.SetLoggerV2(&logger{log: d.log, fail: func(err error) { fatal = err }}, false, false, false)
 	srv.Start()
+
 	conn, err := nats.Connect("", nats.InProcessServer(inProcess{srv}), nats.UserInfo(ownUser, d.access.secret), nats.NoReconnect())
 	if err = errors.Join(fatal, err); err != nil {
 		srv.Shutdown()
@@ -233,8 +236,10 @@ func ask(ctx context.Context, conn *nats.Conn, subject string, request, answer a
 			return err
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
 	defer cancel()
+
 	for began := time.Now(); ; {
 		m, err := conn.RequestWithContext(ctx, subject, body)
 		if errors.Is(err, nats.ErrNoResponders) && time.Since(began) < heardWithin {

@@ -25,6 +25,7 @@ func RecoverStreams(dataDir string) error {
 	if err != nil {
 		return err
 	}
+
 	kept := false
 	for _, folder := range folders {
 		inside, err := filepath.Rel(from, folder)
@@ -36,6 +37,7 @@ func RecoverStreams(dataDir string) error {
 			kept = true // it was on its way into the cluster
 			continue
 		}
+
 		err = errors.Join(keepOneCopy(folder), os.MkdirAll(filepath.Dir(to), 0o700))
 		if err == nil {
 			err = os.Rename(folder, to)
@@ -44,6 +46,7 @@ func RecoverStreams(dataDir string) error {
 			return errs.File("the stream in "+folder, err, "")
 		}
 	}
+
 	if kept {
 		return nil
 	}
@@ -85,10 +88,12 @@ func changeMeta(folder string, members map[string]any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var all map[string]json.RawMessage
 	if err := json.Unmarshal(text, &all); err != nil {
 		return nil, err
 	}
+
 	for name, value := range members {
 		delete(all, name)
 		if value != nil {
@@ -97,6 +102,7 @@ func changeMeta(folder string, members map[string]any) ([]byte, error) {
 			}
 		}
 	}
+
 	if text, err = json.Marshal(all); err != nil {
 		return nil, err
 	}

@@ -47,8 +47,10 @@ func (d *Door) SetLog(ctx context.Context, topic *api.Topic) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, streamTimeout)
 	defer cancel()
+
 	config := jetstream.StreamConfig{
 		Name: topic.Name, Description: topic.Description, Subjects: subjectsOf(topic.Name), Storage: jetstream.FileStorage, Replicas: d.replicas(),
 		MaxMsgs: topic.KeepMessages, MaxBytes: topic.KeepBytes, MaxAge: time.Duration(topic.KeepAge), MaxMsgSize: int32(topic.MaxMessageBytes),
@@ -58,6 +60,7 @@ func (d *Door) SetLog(ctx context.Context, topic *api.Topic) error {
 	if config.MaxAge > 0 {
 		config.Duplicates = min(config.Duplicates, config.MaxAge) // JetStream wants it so
 	}
+
 	if d.outside != nil {
 		err = setOutside(ctx, js, config)
 	} else {

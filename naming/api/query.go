@@ -237,6 +237,7 @@ func ParseVersions(field, text string) (Versions, error) {
 		if part == "" && text == "" {
 			continue
 		}
+
 		version := strings.TrimLeft(part, "<>=!")
 		op := part[:len(part)-len(version)]
 		version = strings.TrimSpace(version)
@@ -248,6 +249,7 @@ func ParseVersions(field, text string) (Versions, error) {
 		if version == "" {
 			return nil, errs.Invalid(field, text, `bounds such as >=1.2,<2`)
 		}
+
 		out = append(out, bound{op, version})
 	}
 	return out, nil
@@ -260,6 +262,7 @@ func (v Versions) Contains(version string) bool {
 		if version == "" {
 			return false
 		}
+
 		c := CompareVersions(version, b.version)
 		ok := false
 		switch b.op {

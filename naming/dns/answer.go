@@ -281,6 +281,7 @@ func appendError(dst []byte, req *dns.Msg, rcode int, reason error) []byte {
 	if len(req.Question) == 0 {
 		m.Question = nil
 	}
+
 	if req.IsEdns0() != nil {
 		m.SetEdns0(ednsSize, false)
 		if reason != nil {
@@ -292,6 +293,7 @@ func appendError(dst []byte, req *dns.Msg, rcode int, reason error) []byte {
 			opt.Option = append(opt.Option, &dns.EDNS0_EDE{InfoCode: code, ExtraText: shorten(errs.From(reason).Message, 200)})
 		}
 	}
+
 	out, err := m.PackBuffer(nil)
 	if err != nil { // an odd question: its header alone
 		out = binary.BigEndian.AppendUint16(make([]byte, 0, 12), req.Id)

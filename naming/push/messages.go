@@ -68,9 +68,11 @@ func split(list *api.Instances) (out []message) {
 			}
 			n += width
 		}
+
 		out = append(out, message{Service: list.Service, Index: list.Index, Part: len(out) + 1, CRC32: sum, Data: string(rest[:n])})
 		rest = rest[n:]
 	}
+
 	for i := range out {
 		out[i].Parts = len(out)
 	}

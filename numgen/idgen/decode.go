@@ -165,6 +165,7 @@ func decodeDate(tokens, s string) (parts []Part, ok bool) {
 		tok, tokens = nextToken(tokens)
 		field := s[:len(tok)]
 		s = s[len(tok):]
+
 		name, isToken := dateNames[tok]
 		if !isToken {
 			if field != tok {
@@ -172,6 +173,7 @@ func decodeDate(tokens, s string) (parts []Part, ok bool) {
 			}
 			continue
 		}
+
 		v, err := strconv.ParseUint(field, 10, 16)
 		if err != nil || int(v) > dateMax[tok] {
 			return nil, false

@@ -263,6 +263,7 @@ func (w *Worker) tooFast(ctx context.Context, s *Stream, g *grant, d time.Durati
 			return nil
 		}
 	}
+
 	t := w.cfg.Clock.NewTimer(max(d, time.Millisecond))
 	defer t.Stop()
 	select {
@@ -281,17 +282,20 @@ func (w *Worker) keep() {
 	defer w.keeping.Store(false)
 	t := w.cfg.Clock.NewTimer(w.cfg.Reserve * 2 / 5)
 	defer t.Stop()
+
 	for {
 		select {
 		case <-w.ctx.Done():
 			return
 		case <-t.C():
 		}
+
 		now := w.cfg.Clock.Now().UnixMilli()
 		idle := now - w.lastUse.Load()
 		if idle > w.cfg.Idle.Milliseconds() {
 			return
 		}
+
 		if g := w.cur.Load(); g != nil && g.high-now < w.reserveMS()*4/5 {
 			if err := w.renew(w.ctx, g, now); err != nil && w.ctx.Err() == nil {
 				w.cfg.Logger.Warn("the worker lease could not be extended; ids go on until its high-water time",
@@ -444,6 +448,7 @@ func (w *Worker) Close(ctx context.Context) error {
 	}
 	w.closed = true
 	w.mu.Unlock()
+
 	w.cancel()
 	w.wg.Wait()
 	select {
@@ -451,6 +456,7 @@ func (w *Worker) Close(ctx context.Context) error {
 	case <-ctx.Done():
 		return errs.From(ctx.Err())
 	}
+
 	r, held := w.retireAll()
 	if !held {
 		return nil

@@ -40,11 +40,13 @@ func At(tb testing.TB, clk clock.Clock, path string, mode state.Mode) Node {
 	if err != nil {
 		tb.Fatal(err)
 	}
+
 	r, err := local.New(local.Options{NodeID: "n1", Machine: m, Clock: clk, Config: local.DefaultConfig()})
 	if err != nil {
 		tb.Fatal(err)
 	}
 	r.Start()
+
 	tb.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
@@ -70,6 +72,7 @@ func Start(tb testing.TB, n Node, clk clock.Clock, cfg numgen.Config) (svc *numg
 	if err := svc.Start(tb.Context()); err != nil {
 		tb.Fatal(err)
 	}
+
 	done := false
 	stop = func() {
 		if done {
@@ -82,6 +85,7 @@ func Start(tb testing.TB, n Node, clk clock.Clock, cfg numgen.Config) (svc *numg
 			tb.Error(err)
 		}
 	}
+
 	tb.Cleanup(stop)
 	return svc, stop
 }

@@ -69,6 +69,7 @@ func (j *Judge) Add(t testing.TB, source string, ids []string) {
 	if j.seen == nil {
 		j.seen, j.last = map[string]string{}, map[string]string{}
 	}
+
 	for _, id := range ids {
 		if strings.Trim(id, "0-") == "" {
 			t.Fatalf("%s: a zero id %q", source, id)
@@ -100,6 +101,7 @@ func concurrent(t *testing.T, nodes []Node) {
 			t.Fatal(name, err)
 		}
 	}
+
 	for name := range Options() {
 		t.Run(name, func(t *testing.T) {
 			var j Judge
@@ -135,12 +137,14 @@ func elementSurvives(t *testing.T, nodes []Node) {
 	if _, err := svc.IDs(t.Context(), "others", 1); err != nil {
 		t.Fatal(err)
 	}
+
 	stop()
 	svc, _ = Start(t, n, clock.System(), numgen.DefaultConfig())
 	second, err := svc.IDs(t.Context(), "orders", 3)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var j Judge
 	j.Add(t, "node", first)
 	j.Add(t, "node", second)
@@ -172,6 +176,7 @@ func noGap(t *testing.T, nodes []Node) {
 	if _, _, err := svcs[0].Create(t.Context(), api.CreateRequest{Name: "bills", Kind: "sequence"}); err != nil {
 		t.Fatal(err)
 	}
+
 	var mu sync.Mutex
 	seen := map[string]bool{}
 	total := 0
@@ -185,6 +190,7 @@ func noGap(t *testing.T, nodes []Node) {
 						t.Error(err)
 						return
 					}
+
 					mu.Lock()
 					for _, id := range ids {
 						seen[id] = true
@@ -196,6 +202,7 @@ func noGap(t *testing.T, nodes []Node) {
 		}
 	}
 	wg.Wait()
+
 	for i := 1; i <= total; i++ {
 		if !seen[strconv.Itoa(i)] {
 			t.Fatalf("%d of %d numbers are different, and %d is missing", len(seen), total, i)
@@ -211,6 +218,7 @@ func segmentStop(t *testing.T, nodes []Node) {
 		if _, _, err := svc.Create(t.Context(), api.CreateRequest{Name: "seg", Kind: "segment", Options: api.Options{MinStep: 10, MaxStep: 1000}}); err != nil {
 			t.Fatal(err)
 		}
+
 		for _, k := range []int{1, 7, 33} {
 			ids, err := svc.IDs(t.Context(), "seg", k)
 			if err != nil {
@@ -223,6 +231,7 @@ func segmentStop(t *testing.T, nodes []Node) {
 				next++
 			}
 		}
+
 		stop()
 	}
 }
@@ -231,6 +240,7 @@ func workerRestart(t *testing.T, nodes []Node) {
 	n := nodes[0]
 	cfg := numgen.DefaultConfig()
 	old, _ := Start(t, n, clock.System(), cfg)
+
 	var j Judge
 	take := func(svc *numgen.Service) {
 		ids, err := svc.IDs(t.Context(), "flakes", 500)
@@ -239,10 +249,12 @@ func workerRestart(t *testing.T, nodes []Node) {
 		}
 		j.Add(t, "node", ids)
 	}
+
 	if _, _, err := old.Create(t.Context(), api.CreateRequest{Name: "flakes", Kind: "snowflake"}); err != nil {
 		t.Fatal(err)
 	}
 	take(old)
+
 	// The node comes back while its former life, which was never stopped, still
 	// believes in its lease: the new one starts after all that was granted.
 	fresh, _ := Start(t, n, clock.System(), cfg)
@@ -253,6 +265,7 @@ func workerRestart(t *testing.T, nodes []Node) {
 	}
 	j.Add(t, "former life", ids)
 	take(fresh)
+
 	l, err := fresh.Workers(t.Context(), api.WorkersRequest{})
 	if err != nil {
 		t.Fatal(err)
@@ -266,11 +279,13 @@ func managed(t *testing.T, nodes []Node) {
 	svcs := services(t, nodes)
 	ctx := t.Context()
 	first, last := svcs[0], svcs[len(svcs)-1]
+
 	req := api.CreateRequest{Name: "a:b.c", Kind: "segment", Options: api.Options{MinStep: 5, MaxStep: 10}}
 	g, created, err := first.Create(ctx, req)
 	if err != nil || !created || g.Element == 0 || g.CreatedRevision == 0 {
 		t.Fatal(g, created, err)
 	}
+
 	again, created, err := last.Create(ctx, req)
 	if err != nil || created || *again != *g {
 		t.Fatal(again, created, err)
@@ -279,9 +294,11 @@ func managed(t *testing.T, nodes []Node) {
 	if _, _, err := last.Create(ctx, req); !errs.Has(err, errs.AlreadyExists) || !strings.Contains(err.Error(), "max_step") {
 		t.Fatal(err)
 	}
+
 	if _, err := last.IDs(ctx, "a:b.c", 3); err != nil {
 		t.Fatal(err)
 	}
+
 	step := int64(20)
 	if g, err = first.Update(ctx, api.UpdateRequest{Name: "a:b.c", MaxStep: &step}); err != nil || g.Options.MaxStep != 20 {
 		t.Fatal(g, err)
@@ -290,12 +307,14 @@ func managed(t *testing.T, nodes []Node) {
 	if err != nil || len(l.Generators) != 1 || l.Generators[0] != *g {
 		t.Fatal(l, err)
 	}
+
 	if err := first.Delete(ctx, "a:b.c"); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := last.Get(ctx, api.NameRequest{Name: "a:b.c"}); !errs.Has(err, errs.NotFound) {
 		t.Fatal(err)
 	}
+
 	req.Options = api.Options{}
 	fresh, created, err := last.Create(ctx, req)
 	if err != nil || !created || fresh.Element <= g.Element {

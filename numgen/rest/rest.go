@@ -175,6 +175,7 @@ func (f *form) wanted(c *gin.Context) (int, error) {
 		if err := wire.DecodeJSON(b, &in); err != nil {
 			return 0, err
 		}
+
 		if in.Count != nil {
 			inBody := strconv.Itoa(*in.Count)
 			if inQuery && said != inBody {
@@ -183,6 +184,7 @@ func (f *form) wanted(c *gin.Context) (int, error) {
 			said, inQuery = inBody, true
 		}
 	}
+
 	if !inQuery {
 		return 1, nil
 	}
@@ -221,6 +223,7 @@ func appendJSON(dst []byte, kind idgen.Kind, packed []byte) []byte {
 			return append(dst, "]}\n"...)
 		}
 		packed = rest
+
 		if !first {
 			dst = append(dst, ',')
 		}

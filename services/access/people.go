@@ -92,6 +92,7 @@ func (s *Service) finishOIDC(ctx context.Context, r *api.OIDCAnswer) (*api.Sessi
 	if err != nil {
 		return nil, err
 	}
+
 	var f flow
 	b, ok := credentials.OpenBytes(s.directory().Secret, credentials.ForOIDC, r.Flow)
 	if !ok || json.Unmarshal(b, &f) != nil || s.clock.Now().Unix() >= f.Until {
@@ -100,10 +101,12 @@ func (s *Service) finishOIDC(ctx context.Context, r *api.OIDCAnswer) (*api.Sessi
 	if r.Error != "" || r.Code == "" {
 		return nil, errs.New(errs.Unauthenticated, "%s did not log you in: %.200s %.500s", people.Name(), r.Error, r.Description)
 	}
+
 	who, err := people.Finish(ctx, f.Of, r.Code, r.State)
 	if err != nil {
 		return nil, err
 	}
+
 	session, err := s.enter(ctx, who, "oidc")
 	if err == nil {
 		session.Return = f.Return

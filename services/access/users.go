@@ -302,12 +302,14 @@ func (s *Service) listRoles(ctx context.Context, _ *operation.Empty) (*api.RoleL
 	if err != nil {
 		return nil, err
 	}
+
 	out, sight := &api.RoleList{Roles: []api.Role{}}, auth.SightOf(ctx, "auth", "roles")
 	for name, rules := range accesstable.BuiltInRoles() {
 		if sight.Shows(name) {
 			out.Roles = append(out.Roles, api.Role{Name: name, Rules: rules, BuiltIn: true})
 		}
 	}
+
 	for _, name := range d.RoleNames() {
 		if _, builtIn := accesstable.BuiltInRoles()[name]; builtIn || !sight.Shows(name) {
 			continue // etcd's clients make the role root, which changes nothing
@@ -315,6 +317,7 @@ func (s *Service) listRoles(ctx context.Context, _ *operation.Empty) (*api.RoleL
 		r, _ := d.Role(name)
 		out.Roles = append(out.Roles, *shownRole(&r))
 	}
+
 	slices.SortFunc(out.Roles, func(a, b api.Role) int { return strings.Compare(a.Name, b.Name) })
 	return out, nil
 }

@@ -27,6 +27,7 @@ func (a *App) addAnnouncement(needs []string) {
 	case !a.cfg.Naming.SelfRegister:
 		off = "naming.register_nodes = false"
 	}
+
 	var stop context.CancelFunc
 	var running sync.WaitGroup
 	a.graph.Add(lifecycle.Component{

@@ -157,12 +157,14 @@ func (a *App) readyFor(ctx context.Context, name string) error {
 		if s.name != name {
 			continue
 		}
+
 		if off := a.offReason(s.toggle); off != "" {
 			return errs.New(errs.ServiceOff, "the service %s is switched off: %s", name, off)
 		}
 		if s.ready == nil {
 			return a.graph.Ready(ctx)
 		}
+
 		for _, c := range a.graph.Snapshot() {
 			if (c.Name == compHTTP || c.Name == name) && c.State != lifecycle.StateReady && c.State != lifecycle.StateStarted {
 				return errs.New(errs.Unavailable, "%s is %s", c.Name, c.State)
@@ -170,6 +172,7 @@ func (a *App) readyFor(ctx context.Context, name string) error {
 		}
 		return s.ready(ctx, a)
 	}
+
 	return errs.Invalid("service", name, "one of "+strings.Join(names, ", "))
 }
 
@@ -181,6 +184,7 @@ func report(ctx context.Context, g *lifecycle.Graph) string {
 		ready = "not ready: " + errs.From(err).Message
 	}
 	b.WriteString(ready + "\n")
+
 	for _, s := range g.Snapshot() {
 		b.WriteString(s.Name + ": " + string(s.State))
 		switch {

@@ -204,6 +204,7 @@ func (a *App) addDoors(needs []string) {
 			if off == "" && d.listen(a) == "" {
 				off = d.key + ` = ""`
 			}
+
 			var port opened
 			a.graph.Add(lifecycle.Component{
 				Name: d.name, Needs: needs, Off: off, Setting: d.key, Failed: a.failure(d.name), DrainTimeout: d.patience(a) + time.Second,

@@ -32,6 +32,7 @@ func (a *App) addTLS() (needs []string) {
 	if a.deps.InProcess || !a.tls.IsOn() {
 		return nil
 	}
+
 	a.graph.Add(lifecycle.Component{Name: compTLS, Needs: []string{compConsensus}, Start: func(ctx context.Context) error {
 		authority, err := a.authority()
 		if err != nil {
@@ -40,6 +41,7 @@ func (a *App) addTLS() (needs []string) {
 		if err := a.tls.Start(ctx, authority); err != nil {
 			return err
 		}
+
 		a.background.Go(func() {
 			ctx, cancel := context.WithCancel(context.Background())
 			defer cancel()
@@ -48,6 +50,7 @@ func (a *App) addTLS() (needs []string) {
 		})
 		return nil
 	}})
+
 	a.rules = append(a.rules, console.Rule{Code: codeCertificate, Judge: a.judgeCertificate})
 	return []string{compTLS}
 }

@@ -42,6 +42,7 @@ func List(dir string, patterns ...string) ([]Package, error) {
 	if err != nil {
 		return nil, fmt.Errorf("go list: %w: %s", err, stderr.Bytes())
 	}
+
 	var list []Package
 	for d := json.NewDecoder(bytes.NewReader(out)); ; {
 		var p Package

@@ -233,6 +233,7 @@ func finish(dir, part string) error {
 	if err := datafile.SyncDir(part); err != nil {
 		return err
 	}
+
 	entries, err := os.ReadDir(part)
 	if err != nil {
 		return err
@@ -243,6 +244,7 @@ func finish(dir, part string) error {
 			names = append(names, e.Name())
 		}
 	}
+
 	for _, name := range append(names, stateFile) {
 		if err := os.Rename(filepath.Join(part, name), filepath.Join(dir, name)); err != nil {
 			return err

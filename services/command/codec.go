@@ -153,6 +153,7 @@ func walk(entry []byte, fn func(*Command) error) error {
 	if r.err != nil {
 		return r.err
 	}
+
 	var c Command
 	for range n {
 		r.command(base, &c)
@@ -166,6 +167,7 @@ func walk(entry []byte, fn func(*Command) error) error {
 			return err
 		}
 	}
+
 	if len(r.buf) != 0 {
 		return fmt.Errorf("%w: %d bytes after the last command", ErrMalformed, len(r.buf))
 	}

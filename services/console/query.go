@@ -193,6 +193,7 @@ func (q *Query) MatchContent(content []byte) (snippet string, ok bool) {
 				}
 			}
 		}
+
 		if missing == 0 {
 			return cutSnippet(content, first), true
 		}

@@ -23,12 +23,14 @@ func Distance(a, b string, limit int) int {
 	if d := len(a) - len(b); d > limit || -d > limit {
 		return limit + 1
 	}
+
 	before := make([]int, len(b)+1)
 	prev := make([]int, len(b)+1)
 	cur := make([]int, len(b)+1)
 	for j := range prev {
 		prev[j] = j
 	}
+
 	for i := 1; i <= len(a); i++ {
 		cur[0] = i
 		for j := 1; j <= len(b); j++ {
@@ -43,5 +45,6 @@ func Distance(a, b string, limit int) int {
 		}
 		before, prev, cur = prev, cur, before
 	}
+
 	return prev[len(b)]
 }

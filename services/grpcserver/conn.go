@@ -128,6 +128,7 @@ func (c *conn) serve() {
 		defer close(flushed)
 		c.w.Run()
 	}()
+
 	err := c.greet()
 	if err != nil {
 		c.srv.log.Debug("connection refused", "peer", c.nc.RemoteAddr().String(), "error", err)
@@ -138,6 +139,7 @@ func (c *conn) serve() {
 		err = c.read()
 		c.part(err)
 	}
+
 	c.fail(err)
 	c.blockMemory.Set(0)
 	c.pool.Wait()
@@ -260,6 +262,7 @@ func (c *conn) settings(f *http2.SettingsFrame) error {
 	if f.IsAck() {
 		return nil
 	}
+
 	table := uint32(math.MaxUint32)
 	err := f.ForeachSetting(func(s http2.Setting) error {
 		if err := s.Valid(); err != nil {
@@ -276,6 +279,7 @@ func (c *conn) settings(f *http2.SettingsFrame) error {
 	if err != nil {
 		return err
 	}
+
 	c.control(func(b []byte) []byte {
 		c.coder.allow(table)
 		return appendFrameHead(b, 0, http2.FrameSettings, http2.FlagSettingsAck, 0)
@@ -303,6 +307,7 @@ func (c *conn) resize(size int64) error {
 func (c *conn) widen(id uint32, n int64) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	window := &c.window
 	if id != 0 {
 		if c.idleLocked(id) {
@@ -314,6 +319,7 @@ func (c *conn) widen(id uint32, n int64) error {
 		}
 		window = &s.window
 	}
+
 	// More than RFC 9113 allows on one stream ends the connection, which is simpler
 	// and as good: no client does it.
 	if *window += n; *window > maxWindow {
@@ -445,6 +451,7 @@ func (c *conn) collect(s *stream, data []byte, n int64) {
 			return
 		}
 	}
+
 	if s.ended {
 		c.start(s)
 		return
@@ -453,6 +460,7 @@ func (c *conn) collect(s *stream, data []byte, n int64) {
 		c.refuse(s, errMoreThanOne)
 		return
 	}
+
 	if s.back += n; s.back >= streamWindow/2 {
 		back := s.back
 		s.back = 0

@@ -230,6 +230,7 @@ func (c *conn) enter(s *stream) bool {
 	if c.closed {
 		return false
 	}
+
 	c.last = s.id
 	if c.parted.Load() || len(c.streams) >= int(c.srv.opts.MaxStreams) || c.orphans >= maxOrphans || c.pending+c.headBytes > maxPending ||
 		c.w.Crowded() || !c.memory.Set(int64(c.pending+c.headBytes)) {
@@ -240,6 +241,7 @@ func (c *conn) enter(s *stream) bool {
 		c.mu.Lock()
 		return false
 	}
+
 	s.window = c.initial
 	s.counted = c.headBytes
 	c.pending += s.counted

@@ -155,6 +155,7 @@ func (s *stream) serveUnary() {
 		binary.BigEndian.PutUint32(out[1:], uint32(len(out)-prefixSize))
 		s.reply(out)
 	}
+
 	if cap(out) <= keepAnswer {
 		a.b = out
 		answers.Put(a)
@@ -218,6 +219,7 @@ func (s *stream) plain(compressed byte, b []byte) ([]byte, error) {
 	if compressed == 0 {
 		return b, nil
 	}
+
 	z := encoding.GetCompressor(s.encoding)
 	if z == nil {
 		return nil, status.Errorf(codes.Internal, "grpc: compressed flag set with identity or empty encoding")
@@ -226,6 +228,7 @@ func (s *stream) plain(compressed byte, b []byte) ([]byte, error) {
 	if err != nil {
 		return nil, status.Errorf(codes.Internal, "grpc: failed to decompress the received message: %v", err)
 	}
+
 	most := s.c.srv.opts.MaxRequestBytes
 	out, err := io.ReadAll(io.LimitReader(r, int64(most)+1))
 	switch {
@@ -338,6 +341,7 @@ func (c *conn) appendFailure(b []byte, s *stream, st *status.Status) []byte {
 	default: // one block for both
 		block = c.coder.opening(nil)
 	}
+
 	block = appendField(block, "grpc-status", strconv.Itoa(int(st.Code())))
 	block = appendField(block, "grpc-message", percent(st.Message()))
 	if p := st.Proto(); p != nil && len(p.Details) > 0 {
@@ -419,6 +423,7 @@ func (s *stream) finish(err error) {
 	c := s.c
 	gone, lone := c.leave(s)
 	s.End(context.Canceled, nil)
+
 	if !gone && c.w.Begin(nil, nil, false) == nil {
 		if st.Code() == codes.OK {
 			b := c.w.Buf
@@ -432,6 +437,7 @@ func (s *stream) finish(err error) {
 		c.voice()
 		c.w.End(lone)
 	}
+
 	c.note(s, st.Code())
 	c.left(lone)
 }

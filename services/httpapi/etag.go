@@ -104,6 +104,7 @@ func NotModified(ctx context.Context, version string) (bool, error) {
 	if r == nil || len(r.in[ifMatch]) == 0 && len(r.in[ifNoneMatch]) == 0 {
 		return false, nil
 	}
+
 	want, err := parseTags(r.in, ifMatch)
 	if err != nil {
 		return false, err
@@ -114,6 +115,7 @@ func NotModified(ctx context.Context, version string) (bool, error) {
 				With(errs.Detail{Field: ifMatch, Value: shorten(strings.Join(r.in[ifMatch], ",")), Limit: `"` + version + `"`})
 		}
 	}
+
 	known, err := parseTags(r.in, ifNoneMatch)
 	if err != nil || !known.given() {
 		return false, err

@@ -33,10 +33,12 @@ func (n *schemaNames) name(t reflect.Type, hint string) string {
 	if t.Kind() != reflect.Struct {
 		return base
 	}
+
 	key := schemaKey{t, base}
 	if name, ok := n.given[key]; ok {
 		return name
 	}
+
 	name := base
 	if n.isTaken(name, t) {
 		name = serviceOf(t) + base

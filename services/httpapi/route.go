@@ -129,12 +129,14 @@ func splitPath(p string) (doc, forGin string) {
 			d.WriteByte('/')
 			g.WriteByte('/')
 		}
+
 		name, isParam := strings.CutPrefix(seg, "{")
 		if !isParam {
 			d.WriteString(seg)
 			g.WriteString(seg)
 			continue
 		}
+
 		name = strings.TrimSuffix(name, "}")
 		tail, rest := strings.CutSuffix(name, "...")
 		d.WriteString("{" + tail + "}")

@@ -192,6 +192,7 @@ func (s *Server) checkHeader(req *http.Request, r *request) error {
 		return errs.New(errs.TooLarge, "the request header has %d bytes: the limit is http.max_header_bytes = %d", size, s.cfg.Load().MaxHeaderBytes).
 			With(errs.Detail{Field: "header", Value: itoa(size), Limit: itoa(s.cfg.Load().MaxHeaderBytes)})
 	}
+
 	if v := req.Header[RequestTimeout]; len(v) > 0 {
 		d, err := time.ParseDuration(v[0])
 		if err != nil || d <= 0 {

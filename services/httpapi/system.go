@@ -111,6 +111,7 @@ func (s *Server) readyRoute(deps Deps, params []*huma.Param, whole gin.HandlerFu
 		OperationID: "readyz", Method: "GET", Path: "/readyz", Tags: []string{"system"}, Summary: "Can the process serve",
 		Parameters: params, Responses: map[string]*huma.Response{"200": Text("ok")},
 	}
+
 	handler := whole
 	if deps.ReadyFor != nil {
 		op.Parameters = append(slices.Clone(params), &huma.Param{
@@ -129,6 +130,7 @@ func (s *Server) readyRoute(deps Deps, params []*huma.Param, whole gin.HandlerFu
 			c.Data(http.StatusOK, "text/plain; charset=utf-8", []byte("ok\n"))
 		}
 	}
+
 	Raw(s, op, Public(), handler)
 }
 

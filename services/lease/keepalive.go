@@ -71,6 +71,7 @@ func (s *Service) cover(ctx context.Context, c replica.Consistency, out []Info) 
 		return 0, false, err
 	}
 	defer v.Release()
+
 	recent = true
 	for i := range out {
 		o := &out[i]
@@ -84,6 +85,7 @@ func (s *Service) cover(ctx context.Context, c replica.Consistency, out []Info) 
 			left++
 			continue
 		}
+
 		recent = recent && roomy
 		o.TTL = time.Duration(l.TTL) * time.Millisecond
 		o.Remaining, o.Revision = o.TTL, l.Granted

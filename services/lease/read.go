@@ -47,11 +47,13 @@ func (s *Service) List(ctx context.Context, from uint64, limit int, c replica.Co
 	if limit < 1 || limit > 10_000 {
 		return nil, false, errs.Invalid("limit", limit, "1 to 10000")
 	}
+
 	v, _, err := s.replica.View(ctx, c)
 	if err != nil {
 		return nil, false, err
 	}
 	defer v.Release()
+
 	_, now := leasetable.Clock(v)
 	leasetable.List(v, from, func(l leasetable.Lease) bool {
 		if l.Auto {

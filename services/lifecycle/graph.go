@@ -136,12 +136,14 @@ func (g *Graph) Add(c Component) {
 func (g *Graph) Snapshot() []Status {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	units := g.units
 	if units == nil {
 		if plan, err := g.Plan(); err == nil {
 			units = g.link(plan)
 		}
 	}
+
 	out := make([]Status, 0, len(units))
 	for _, u := range units {
 		s := Status{
@@ -167,6 +169,7 @@ func (g *Graph) link(plan []Planned) []*unit {
 		}
 		byName[c.Name] = u
 	}
+
 	units := make([]*unit, 0, len(plan))
 	for _, p := range plan {
 		u := byName[p.Name]
@@ -226,6 +229,7 @@ func (g *Graph) Ready(ctx context.Context) error {
 	g.mu.Lock()
 	units := g.units
 	g.mu.Unlock()
+
 	var why []string
 	if units == nil {
 		why = append(why, "nothing has been started")
@@ -242,6 +246,7 @@ func (g *Graph) Ready(ctx context.Context) error {
 	if len(why) == 0 {
 		return nil
 	}
+
 	e := errs.New(errs.Unavailable, "not ready: %s", why[0])
 	for _, w := range why {
 		e = e.With(errs.Detail{Help: w})

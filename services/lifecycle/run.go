@@ -216,6 +216,7 @@ func (g *Graph) watchFailed(u *unit) {
 			if !open {
 				return
 			}
+
 			first := g.fail(u, "run", err)
 			g.cancelStart() // Start, if it still runs, does the stopping
 			if first {

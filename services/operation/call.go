@@ -263,6 +263,7 @@ func newOperation[Q any](name string, method wire.Method, routes []string, nativ
 		}
 		o.Routes = append(o.Routes, Route{verb, path})
 	}
+
 	switch {
 	case name == "" || method == 0:
 		panic("operation " + name + ": it needs a name and a native method")
@@ -271,6 +272,7 @@ func newOperation[Q any](name string, method wire.Method, routes []string, nativ
 	case (len(o.Routes) == 0) != (nativeOnly != ""):
 		panic("operation " + name + ": it has either a route or, in NativeOnly, the reason for having none")
 	}
+
 	_, o.onNode = any(new(Q)).(onNode)
 	o.newRequest = func() any { return new(Q) }
 	o.needs = func(q any) []auth.Demand { return needs(q.(*Q)) }

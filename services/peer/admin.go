@@ -117,6 +117,7 @@ func (s *Service) checkRemoval(m table.Member, force bool) error {
 			dead = append(dead, srv.ID)
 		}
 	}
+
 	if stay == 0 && m.State != table.Joining {
 		return errs.New(errs.Conflict, "node %s is the last voter and cannot be removed", m.ID)
 	}

@@ -100,10 +100,12 @@ func (s *Service) firstStart() error {
 			s.log.Info("the cluster exists already; this node takes its place in it", "cluster", p.cluster)
 			return nil
 		}
+
 		waited := s.clock.Now().Sub(start)
 		if len(p.silent) == 0 || waited >= s.cfg.BootstrapWait && p.answers >= len(s.peers)/2+1 {
 			return s.bootstrap()
 		}
+
 		s.waitsFor("first start: waiting for %s (have %d of %d nodes; a majority is enough after %s)",
 			strings.Join(p.silent, ", "), p.answers, len(s.peers), s.cfg.BootstrapWait)
 		if !s.pause(s.forming, min(s.cfg.RedialMax, 200*time.Millisecond)) {
@@ -211,6 +213,7 @@ func (s *Service) join() error {
 			}
 			last = fmt.Errorf("%s: %w", addr, err)
 		}
+
 		s.waitsFor("joining: no member at cluster.join has taken this node in yet: %v", last)
 		if !s.pause(s.forming, pause) {
 			return s.forming.Err()

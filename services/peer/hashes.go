@@ -31,6 +31,7 @@ func (h *hashState) last() *api.HashReport {
 func (h *hashState) keepReport(r api.HashReport) api.HashReport {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	if h.report != nil {
 		for i, n := range r.Nodes {
 			j := slices.IndexFunc(h.report.Nodes, func(o api.NodeHash) bool { return o.ID == n.ID })
@@ -44,6 +45,7 @@ func (h *hashState) keepReport(r api.HashReport) api.HashReport {
 			}
 		}
 	}
+
 	h.report = &r
 	if r.Content != nil {
 		h.content = &r
@@ -102,11 +104,13 @@ func (s *Service) hashOwnState(ctx context.Context, q hashQuestion) (hashAnswer,
 	if err := s.at.Store.WaitApplied(ctx, q.Index); err != nil {
 		return a, err
 	}
+
 	chain, ok := s.at.Store.ChainAt(q.Index)
 	if !ok {
 		return a, errs.New(errs.Compacted, "node %s no longer has its hash at index %d", s.nodeID, q.Index)
 	}
 	a.Chain = hexHash(chain)
+
 	if q.Content {
 		h, err := s.at.Store.CheckedContent(ctx, q.Index)
 		if err != nil {

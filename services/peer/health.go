@@ -85,20 +85,24 @@ func (s *Service) noteRefused(r *handshake.Refused) {
 	v := r.Verdict
 	s.metrics.refused(reasonName(v.Reason))
 	key := reasonName(v.Reason) + " " + r.Peer.NodeID
+
 	if v.Reason == handshake.Busy {
 		s.log.Debug("a node is not ready for connections yet", "node", r.Peer.NodeID, "reason", v.Message)
 		return
 	}
+
 	if !r.ByPeer {
 		if s.health.once("we "+key, s.clock.Now()) {
 			s.log.Warn("a node was refused", "node", r.Peer.NodeID, "address", r.Peer.Address, "reason", v.Message)
 		}
 		return
 	}
+
 	s.health.with(r.Peer.NodeID, func(n *seen) { n.refused = &v })
 	if s.health.once("they "+key, s.clock.Now()) {
 		s.log.Error("another node refuses this one", "node", r.Peer.NodeID, "address", r.Peer.Address, "reason", v.Message)
 	}
+
 	switch v.Reason {
 	case handshake.Removed:
 		s.setRemoved(v.Message)
@@ -157,6 +161,7 @@ func (s *Service) others() []string {
 	if s.removed.Load() != nil {
 		return nil
 	}
+
 	snap := s.members()
 	var out []string
 	for _, id := range snap.Order {
@@ -164,6 +169,7 @@ func (s *Service) others() []string {
 			out = append(out, id)
 		}
 	}
+
 	if snap.ClusterID == "" {
 		for id := range s.static {
 			out = append(out, id)

@@ -26,12 +26,14 @@ func (s *Service) lead(ctx context.Context, term uint64) {
 	defer cancel()
 	stop := context.AfterFunc(s.ctx, cancel)
 	defer stop()
+
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	if s.cfg.HashInterval > 0 {
 		wg.Go(func() { s.hashLoop(ctx) })
 	}
 	wg.Go(func() { s.watchRoom(ctx) })
+
 	d := driver{Service: s, term: term, caught: map[string]time.Time{}}
 	t := s.clock.NewTicker(min(s.cfg.PingInterval, 200*time.Millisecond))
 	defer t.Stop()
@@ -81,13 +83,16 @@ func (d *driver) round(ctx context.Context) error {
 		}
 		snap = d.refresh()
 	}
+
 	if err := d.leadTrust(ctx, snap); err != nil {
 		return err
 	}
+
 	servers := map[string]Server{}
 	for _, srv := range d.at.Raft.Servers() {
 		servers[srv.ID] = srv
 	}
+
 	var all []error
 	for _, id := range snap.Order {
 		m := snap.Members[id]
@@ -99,6 +104,7 @@ func (d *driver) round(ctx context.Context) error {
 			all = append(all, err)
 		}
 	}
+
 	return errors.Join(append(all, d.raiseVersion(ctx))...)
 }
 

@@ -38,6 +38,7 @@ func (s *Service) registerMethods() {
 		s.flushWhileJoining(ctx)
 		return report, nil
 	}))
+
 	s.mux.Unary(methodJoin, "peer.join", unary(s.admit))
 	s.mux.Unary(methodRemove, "peer.remove", unary(s.removeHere))
 	s.mux.Unary(methodTransfer, "peer.transfer", unary(s.transferHere))
@@ -50,6 +51,7 @@ func (s *Service) registerMethods() {
 	s.mux.Unary(methodInvite, "peer.invite", unary(s.inviteHere))
 	s.mux.Unary(methodTrust, "peer.trust", unary(s.changeTrustHere))
 	s.mux.Unary(methodTrustStatus, "peer.trust_status", unary(s.securityHere))
+
 	s.guestMux.Unary(methodJoin, "peer.join", unary(s.joinByGuest))
 }
 

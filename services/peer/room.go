@@ -87,12 +87,14 @@ func (s *Service) watchRoom(ctx context.Context) {
 			s.noRoom.Store(nil)
 			continue
 		}
+
 		if since.IsZero() {
 			since = now
 		}
 		if now.Sub(since) < s.cfg.PingInterval {
 			continue
 		}
+
 		if !s.giveRoom(ctx, d) {
 			s.pause(ctx, min(roomPause, 5*s.cfg.PingInterval))
 		}

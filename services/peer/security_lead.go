@@ -60,11 +60,13 @@ func (d *driver) beginTrust(ctx context.Context, snap *table.Snapshot) error {
 	if first == nil || err != nil {
 		return err
 	}
+
 	if len(snap.Trust.Authorities) == 0 {
 		if err := d.propose(ctx, table.SetTrust(d.trust.Trust())); err != nil {
 			return err
 		}
 	}
+
 	for _, b := range first.Invitations {
 		i, err := record.Decode[table.Invitation](b)
 		if err != nil {
@@ -77,11 +79,13 @@ func (d *driver) beginTrust(ctx context.Context, snap *table.Snapshot) error {
 			return err
 		}
 	}
+
 	if d.deps.FirstStart != nil {
 		if err := d.deps.FirstStart(ctx, first); err != nil {
 			return fmt.Errorf("the user root of the new cluster: %w", err)
 		}
 	}
+
 	return d.trust.EndFirstStart()
 }
 

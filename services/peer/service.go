@@ -174,19 +174,23 @@ func (s *Service) Start(context.Context) error {
 	if err := s.checkFolder(); err != nil {
 		return err
 	}
+
 	renewed, err := s.renewStamp(time.Time{})
 	if err != nil {
 		return err
 	}
+
 	if err := s.listen(); err != nil {
 		return err
 	}
 	s.listening.Store(true)
+
 	s.newServers()
 	s.goes(s.acceptLoop)
 	s.started.Store(s.goes(s.form))
 	s.goes(s.tick)
 	s.goes(func() { s.keepStamp(renewed) })
+
 	s.log.Info("node-to-node port is open", "address", s.Address(), "node", s.nodeID,
 		"incarnation", s.id.Incarnation().String(), "cluster", s.ClusterID())
 	return nil
@@ -228,6 +232,7 @@ func (s *Service) Stop(ctx context.Context) error {
 	if !first {
 		return nil
 	}
+
 	if s.ln != nil {
 		s.ln.Close()
 	}
@@ -238,6 +243,7 @@ func (s *Service) Stop(ctx context.Context) error {
 			err = gerr
 		}
 	}
+
 	s.cancel()
 	s.raftLn.Close()
 	s.conns.close()
@@ -279,6 +285,7 @@ func (s *Service) Address() string {
 		if err != nil {
 			return s.ln.Addr().String()
 		}
+
 		if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() {
 			for _, p := range s.peers {
 				if p.ID == s.nodeID {

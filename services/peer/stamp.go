@@ -28,6 +28,7 @@ func (s *Service) keepStamp(renewed time.Time) {
 	for s.removed.Load() == nil && s.pause(s.ctx, wait) {
 		m, member := s.look().Members[s.nodeID]
 		stamps := s.id.Get().Stamps
+
 		var err error
 		switch {
 		case !member || !m.Incarnation.IsZero() && m.Incarnation != s.id.Incarnation():

@@ -116,6 +116,7 @@ func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	template := &x509.Certificate{
 		SerialNumber: serial(uint64(now.Unix()), number),
 		Subject:      pkix.Name{CommonName: "NekoQ cluster " + cluster},

@@ -73,11 +73,13 @@ func (b *LineBuffer) Write(p []byte) (int, error) {
 	if b.closed {
 		return b.w.Write(p)
 	}
+
 	if len(b.buf)+len(p) > lineBufferSize {
 		if err := b.flush(); err != nil {
 			return 0, err
 		}
 	}
+
 	if len(b.buf) == 0 {
 		if b.timer == nil {
 			b.timer = time.AfterFunc(b.delay, func() { _ = b.Flush() })

@@ -43,14 +43,17 @@ func New(ctx context.Context, cfg Config, info Info, out io.Writer) (*Telemetry,
 	if out == nil {
 		out = os.Stderr
 	}
+
 	shared := newOutput(out, cfg)
 	t := &Telemetry{level: new(slog.LevelVar), lines: NewLineBuffer(shared, cfg.AccessLogFlush), Tail: shared.tail}
 	if err := t.SetLevel(cfg.LogLevel); err != nil {
 		return nil, err
 	}
+
 	t.Log = slog.New(newHandler(shared, cfg, t.level, redact))
 	t.AccessLog = slog.New(newHandler(t.lines, cfg, t.level, nil))
 	t.Registry = newRegistry(info)
+
 	tracing, err := newTracing(ctx, cfg, info, t.Log)
 	if err != nil {
 		return nil, err

@@ -89,6 +89,7 @@ func NewHub(opts Options) *Hub {
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
+
 	h := &Hub{
 		opts:   opts,
 		wanted: make(map[Topic]int),
@@ -100,6 +101,7 @@ func NewHub(opts Options) *Hub {
 	}
 	h.index.topics = make(map[Topic]*topicIndex)
 	h.metrics = newMetrics(opts.Registerer)
+
 	go h.dispatch()
 	return h
 }
@@ -263,6 +265,7 @@ func (h *Hub) SubscribeNotify(f Filter, buffer int, notify func()) Subscription 
 	}
 	f.Start, f.End = bytes.Clone(f.Start), bytes.Clone(f.End)
 	s := &Sub{hub: h, filter: f, limit: buffer, wake: make(chan struct{}, 1), slot: -1, notify: notify}
+
 	h.index.mu.Lock()
 	defer h.index.mu.Unlock()
 	h.mu.Lock()
@@ -274,6 +277,7 @@ func (h *Hub) SubscribeNotify(f Filter, buffer int, notify func()) Subscription 
 	h.wanted[f.Topic]++
 	s.start = h.next
 	h.mu.Unlock()
+
 	h.index.add(s)
 	h.metrics.subscribers.Inc()
 	return s
@@ -328,8 +332,10 @@ func (h *Hub) lagTopics(lost map[Topic]uint64) {
 	if len(lost) == 0 {
 		return
 	}
+
 	h.index.mu.Lock()
 	defer h.index.mu.Unlock()
+
 	var lagged []*Sub
 	for topic, last := range lost {
 		t := h.index.topics[topic]
@@ -342,6 +348,7 @@ func (h *Hub) lagTopics(lost map[Topic]uint64) {
 			}
 		}
 	}
+
 	h.end(lagged, ErrLagged)
 	h.metrics.lagged.Add(float64(len(lagged)))
 }
@@ -354,6 +361,7 @@ func (h *Hub) handOut(batches [][]Event, from, epoch uint64) {
 			events += len(batches[n])
 			n++
 		}
+
 		h.index.mu.Lock()
 		h.mu.Lock()
 		stale := h.epoch != epoch || h.closed
@@ -364,6 +372,7 @@ func (h *Hub) handOut(batches [][]Event, from, epoch uint64) {
 		}
 		h.chunk(batches[:n], from)
 		h.index.mu.Unlock()
+
 		batches = batches[n:]
 		from += uint64(n)
 	}
@@ -504,6 +513,7 @@ func (s *Sub) Poll() ([]Event, error) {
 	if s.queued == 0 {
 		return nil, nil
 	}
+
 	events := s.queue[s.head]
 	s.queue[s.head] = nil
 	s.queued -= len(events)

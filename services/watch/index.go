@@ -86,6 +86,7 @@ func (x *index) add(s *Sub) {
 		t = &topicIndex{exact: make(map[string]*group)}
 		x.topics[s.filter.Topic] = t
 	}
+
 	sp, exact := spanOf(s.filter)
 	if exact {
 		g := t.exact[string(s.filter.Start)]
@@ -96,6 +97,7 @@ func (x *index) add(s *Sub) {
 		g.add(s)
 		return
 	}
+
 	n := t.ranges.find(sp)
 	if n == nil {
 		n = &node{span: sp, priority: rand.Uint64(), group: new(group)}

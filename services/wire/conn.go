@@ -512,6 +512,7 @@ func (c *Conn) fail(err error) {
 	if err == io.EOF {
 		err = io.ErrUnexpectedEOF // io.EOF is the orderly end of a stream
 	}
+
 	c.mu.Lock()
 	if c.err != nil {
 		c.mu.Unlock()
@@ -522,9 +523,11 @@ func (c *Conn) fail(err error) {
 	calls, streams := c.calls, c.streams
 	c.calls, c.streams = nil, nil
 	c.mu.Unlock()
+
 	c.keep.stop()
 	c.w.Stop(err)
 	_ = c.conn.Close()
+
 	for _, p := range calls {
 		p.lost = true
 		p.ready <- struct{}{}

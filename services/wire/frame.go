@@ -126,6 +126,7 @@ type requestHead struct {
 func appendRequest(b []byte, typ byte, id uint32, h requestHead, payload []byte) []byte {
 	start := len(b)
 	b = appendHeader(b, typ, id, 0)
+
 	var flags byte
 	if h.timeout > 0 {
 		flags |= flagTimeout
@@ -135,6 +136,7 @@ func appendRequest(b []byte, typ byte, id uint32, h requestHead, payload []byte)
 	}
 	b = append(b, flags)
 	b = binary.BigEndian.AppendUint16(b, uint16(h.method))
+
 	if flags&flagTimeout != 0 {
 		// Rounded up, so that a deadline less than 1 µs away is not "none".
 		b = binary.AppendUvarint(b, uint64((h.timeout+time.Microsecond-1)/time.Microsecond))
@@ -144,6 +146,7 @@ func appendRequest(b []byte, typ byte, id uint32, h requestHead, payload []byte)
 		b = binary.AppendUvarint(b, h.id.Seq)
 		b = binary.AppendUvarint(b, h.id.Acked)
 	}
+
 	b = append(b, payload...)
 	setLength(b, start)
 	return b
@@ -201,6 +204,7 @@ func appendErrorBody(b []byte, e *errs.Error) []byte {
 	b = append(b, byte(len(code)))
 	b = append(b, code...)
 	b = appendString(b, e.Message)
+
 	n := 0
 	for size := 0; n < min(len(e.Details), maxErrorDetails) && size < maxDetailBytes; n++ {
 		d := &e.Details[n]
@@ -208,6 +212,7 @@ func appendErrorBody(b []byte, e *errs.Error) []byte {
 			size += min(len(s), maxErrorText)
 		}
 	}
+
 	b = binary.AppendUvarint(b, uint64(n))
 	for _, d := range e.Details[:n] {
 		b = appendString(b, d.Field)

@@ -84,6 +84,7 @@ func appendJSONFields(names []string, path string, t reflect.Type, depth int) []
 	if t.Kind() != reflect.Struct || depth == 0 {
 		return names
 	}
+
 	for _, f := range reflect.VisibleFields(t) {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		if name == "-" || !f.IsExported() || (f.Anonymous && name == "") {
@@ -92,6 +93,7 @@ func appendJSONFields(names []string, path string, t reflect.Type, depth int) []
 		if name == "" {
 			name = f.Name
 		}
+
 		names = append(names, path+name)
 		if !f.Type.Implements(unmarshaler) && !reflect.PointerTo(f.Type).Implements(unmarshaler) {
 			names = appendJSONFields(names, path+name+".", f.Type, depth-1)

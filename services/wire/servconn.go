@@ -96,16 +96,19 @@ func (sc *servConn) serve() {
 		_ = sc.conn.Close()
 		return
 	}
+
 	flushed := make(chan struct{})
 	go func() {
 		defer close(flushed)
 		sc.w.Run()
 	}()
+
 	sc.keep.start()
 	err := sc.read()
 	if _, ours := errors.AsType[*errs.Error](err); ours {
 		sc.violate(errs.From(err))
 	}
+
 	sc.fail(err)
 	sc.pool.Wait()
 	<-flushed

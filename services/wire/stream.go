@@ -76,6 +76,7 @@ func (s *Stream) Recv(ctx context.Context) ([]byte, error) {
 		if len(s.batch) > 0 {
 			return s.pop(), nil
 		}
+
 		s.mu.Lock()
 		if len(s.queue) > 0 {
 			s.batch, s.queue = s.queue, nil
@@ -88,6 +89,7 @@ func (s *Stream) Recv(ctx context.Context) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		select {
 		case <-s.wake:
 		case <-ctx.Done():

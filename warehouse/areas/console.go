@@ -42,6 +42,7 @@ func (s *Service) Finders() []console.Finder {
 		if err != nil {
 			return err
 		}
+
 		t.Ascend("", func(a table.Area) bool {
 			if !q.Go([]byte(a.Name)) {
 				return false

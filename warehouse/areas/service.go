@@ -130,6 +130,7 @@ func (s *Service) Create(ctx context.Context, r *api.CreateRequest) (*api.Area, 
 	if err := checkDescription(r.Description); err != nil {
 		return nil, err
 	}
+
 	t, err := s.Tree(ctx, true)
 	if err != nil {
 		return nil, err
@@ -138,6 +139,7 @@ func (s *Service) Create(ctx context.Context, r *api.CreateRequest) (*api.Area, 
 		return nil, errs.New(errs.Exhausted, "there are %d areas, and areas.max_areas = %d", t.Len(), s.cfg.Load().MaxAreas).
 			With(errs.Detail{Field: "areas.max_areas", Limit: strconv.Itoa(s.cfg.Load().MaxAreas)})
 	}
+
 	return s.write(ctx, table.KindCreate, &table.Create{Name: r.Name, Parent: r.Parent, Description: r.Description})
 }
 

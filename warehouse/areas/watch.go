@@ -97,6 +97,7 @@ func (w *Watcher) changes(evs []watch.Event) *api.Change {
 			last[string(evs[i].Key)] = i
 		}
 	}
+
 	for i := range evs {
 		ev, ok := evs[i].Data.(table.Event)
 		if !ok || evs[i].Revision <= w.at || last[ev.Area.Name] != i {
@@ -109,6 +110,7 @@ func (w *Watcher) changes(evs []watch.Event) *api.Change {
 		}
 		u.Revision = evs[i].Revision
 	}
+
 	if u.Revision == 0 {
 		return nil
 	}

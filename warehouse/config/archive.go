@@ -459,6 +459,7 @@ func place(r *api.ImportRequest, name string) (a api.Address, err error) {
 	if len(parts) < least || len(parts) > 3 {
 		return a, badArchive("%q is not where an item can stand: want area/group/key, or group/key with an area, or key with an area and a group", name)
 	}
+
 	a.Key = parts[len(parts)-1]
 	if len(parts) > 1 {
 		a.Group = parts[len(parts)-2]
@@ -466,6 +467,7 @@ func place(r *api.ImportRequest, name string) (a api.Address, err error) {
 	if len(parts) > 2 {
 		a.Area = parts[0]
 	}
+
 	if r.Area != "" {
 		a.Area = r.Area
 	}

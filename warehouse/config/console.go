@@ -41,6 +41,7 @@ func (s *Service) Subjects() []console.Subject {
 					return console.Events{}, err
 				}
 			}
+
 			return console.Events{
 				Filter: watch.Filter{Topic: watch.TopicConfig},
 				Change: func(e *watch.Event) (console.NamedChange, bool) { return s.nameChange(group, area, e) },
@@ -116,6 +117,7 @@ func (s *Service) findItems(ctx context.Context, q *console.Query, match func(v 
 		return err
 	}
 	defer v.Release()
+
 	indexOf(v).Ascend("", func(_ string, row *table.Row) bool {
 		if row.Deleted {
 			return true
@@ -123,6 +125,7 @@ func (s *Service) findItems(ctx context.Context, q *console.Query, match func(v 
 		if !q.Go([]byte(row.Path())) {
 			return false
 		}
+
 		if rank, snippet := match(v, row); rank != console.None {
 			q.Found(console.Found{
 				Name: row.Group + "/" + row.Key, Where: row.Area, Snippet: snippet, Rank: rank,

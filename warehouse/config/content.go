@@ -67,16 +67,19 @@ func compile(schema []byte) (*jsonschema.Schema, error) {
 		return errs.New(errs.InvalidArgument, "schema: it is not a valid JSON Schema: %s", err).
 			With(errs.Detail{Field: "schema", Limit: "a JSON Schema without references to other documents", Help: err.Error()})
 	}
+
 	doc, err := format.Parse(api.JSON, schema)
 	if err != nil {
 		return nil, bad(err)
 	}
+
 	c := jsonschema.NewCompiler()
 	c.UseLoader(noRemote{})
 	const name = "nekoq:schema"
 	if err := c.AddResource(name, doc); err != nil {
 		return nil, bad(errors.New(schemaText(err)))
 	}
+
 	out, err := c.Compile(name)
 	if err != nil {
 		return nil, bad(errors.New(schemaText(err)))
@@ -104,6 +107,7 @@ func fits(typ string, b []byte, schema *jsonschema.Schema) error {
 	if err != nil {
 		return badContent(typ, err)
 	}
+
 	if schema == nil {
 		return nil
 	}
@@ -111,6 +115,7 @@ func fits(typ string, b []byte, schema *jsonschema.Schema) error {
 		return errs.New(errs.InvalidArgument, "content_type: a content of type text fits no schema: want json, yaml, toml or properties").
 			With(errs.Detail{Field: "content_type", Value: typ, Limit: "json, yaml, toml or properties, since the item has a schema"})
 	}
+
 	if v, err = viaJSON(v); err != nil {
 		return badContent(typ, err)
 	}

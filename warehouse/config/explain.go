@@ -61,6 +61,7 @@ func (d *reading) levelsByKey(area string, a *asked) (map[string][]api.Level, er
 				if row.Deleted {
 					return true
 				}
+
 				var l api.Level
 				if l, err = d.levelOf(row, from.via, &room); err == nil {
 					out[row.Key] = append(out[row.Key], l)

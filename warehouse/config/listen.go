@@ -211,10 +211,12 @@ func (c *cache) put(k cacheKey, d *reading, e evaluated) {
 	if d.gray || d.secrets {
 		return
 	}
+
 	size := 0
 	for i := range e.values {
 		size += len(e.values[i].Bytes) + valueOverhead
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	items, areas := d.x.Counters.Revision, d.tree.Revision()
@@ -224,6 +226,7 @@ func (c *cache) put(k cacheKey, d *reading, e evaluated) {
 	if c.sets == nil || items != c.items || areas != c.areas || len(c.sets) >= maxCached {
 		c.items, c.areas, c.sets, c.bytes = items, areas, map[cacheKey]evaluated{}, 0
 	}
+
 	if old, ok := c.sets[k]; ok && old.values != nil {
 		return
 	}

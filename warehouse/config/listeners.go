@@ -51,10 +51,12 @@ func (r *registry) enter(s *Service, a *asked, from peer) (*entry, error) {
 		return nil, errs.New(errs.TooManyRequests, "too many listeners: the limit is config.max_listeners = %d", s.cfg.Load().MaxListeners).
 			With(errs.Detail{Field: "config.max_listeners", Limit: itoa(s.cfg.Load().MaxListeners)})
 	}
+
 	now := s.clock.Now()
 	if len(r.entries) >= 2*s.cfg.Load().MaxListeners {
 		r.sweep(now, 0)
 	}
+
 	addr := cmp.Or(a.IP, from.Addr)
 	k := entryKey{a.Client, addr, a.Area, a.Group, a.Key}
 	e := r.entries[k]
@@ -66,6 +68,7 @@ func (r *registry) enter(s *Service, a *asked, from peer) (*entry, error) {
 		r.entries[k] = e
 		r.version++
 	}
+
 	e.refs++
 	r.active++
 	return e, nil

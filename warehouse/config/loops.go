@@ -167,6 +167,7 @@ func (s *Service) pruneOf(v state.Reader, row *table.Row, before time.Time) (it 
 		it.Through = rel.Number
 		return false
 	})
+
 	oldest := table.Oldest(v, row.ID)
 	if err != nil || it.Through == 0 || oldest == 0 {
 		return it, 0, err
@@ -174,6 +175,7 @@ func (s *Service) pruneOf(v state.Reader, row *table.Row, before time.Time) (it 
 	if it.Through >= oldest+pruneReleases { // the rest goes another time
 		it.Through = oldest + pruneReleases - 1
 	}
+
 	n = int(it.Through - oldest + 1)
 	if row.Release != nil && row.Release.Number >= oldest && row.Release.Number <= it.Through {
 		n-- // it stays

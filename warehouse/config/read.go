@@ -88,6 +88,7 @@ func (s *Service) Item(ctx context.Context, r api.ItemRequest) (*api.ItemContent
 		if row.Deleted && r.Which == "" {
 			return nil, table.NotFound(r.Address)
 		}
+
 		out := &api.ItemContent{Item: row.Item, Which: r.Which}
 		if r.Which == "" {
 			if row.Release == nil {
@@ -95,6 +96,7 @@ func (s *Service) Item(ctx context.Context, r api.ItemRequest) (*api.ItemContent
 			}
 			out.Which = "release"
 		}
+
 		c, b, err := contentOf(v, row, "which", out.Which)
 		if err != nil {
 			return nil, err
@@ -103,6 +105,7 @@ func (s *Service) Item(ctx context.Context, r api.ItemRequest) (*api.ItemContent
 		if c.Secret && !r.Reveal {
 			return out, nil
 		}
+
 		b, err = s.open(r.Address, &c, b)
 		if out.Bytes = bytes.Clone(b); c.Secret && err == nil {
 			auth.Note(s.auth, auth.FromContext(ctx), auth.Demand{Action: "reveal", Resource: api.SecretResource(r.Address)}, nil)
@@ -265,10 +268,12 @@ func (s *Service) Diff(ctx context.Context, r api.DiffRequest) (*api.Diff, error
 		if err != nil {
 			return nil, err
 		}
+
 		to, toBytes, err := contentOf(v, row, "to", r.To)
 		if err != nil {
 			return nil, err
 		}
+
 		path := r.Path()
 		if from.Secret || to.Secret {
 			return &api.Diff{From: r.From, To: r.To, Equal: from.Hash == to.Hash, Unified: unifiedSecrets(path+"@"+r.From, path+"@"+r.To, from.Hash == to.Hash)}, nil

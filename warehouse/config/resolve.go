@@ -402,6 +402,7 @@ func (s *Service) checkUnder(v *state.View, a api.Address, c api.Content, b []by
 	if !c.Refs {
 		return fits(c.Type, b, schema)
 	}
+
 	d.own, d.with = &candidate{address: a, content: c, bytes: b}, with
 	resolved, problems, err := d.resolve(a.Area, &picked{address: a, content: c, bytes: b})
 	if err != nil {
@@ -412,6 +413,7 @@ func (s *Service) checkUnder(v *state.View, a api.Address, c api.Content, b []by
 			return errs.New(errs.InvalidArgument, "content: %s", p.text).With(errs.Detail{Field: "content", Help: p.text})
 		}
 	}
+
 	err = fits(c.Type, resolved, schema)
 	if err != nil && len(problems) > 0 && fits(c.Type, b, nil) == nil {
 		return nil // what is missing may yet make it fit

@@ -77,6 +77,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	if bad := cfg.Validate(); len(bad) > 0 {
 		return nil, errors.Join(bad...)
 	}
+
 	s := &Service{replica: d.Replica, events: d.Events, keys: d.Keys, auth: d.Auth, clock: d.Clock, log: d.Logger}
 	s.cfg.Store(&cfg)
 	if s.keys == nil {
@@ -91,9 +92,11 @@ func New(d Deps, cfg Config) (*Service, error) {
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}
+
 	s.bell.ch = make(chan struct{})
 	s.listeners.init()
 	s.metrics = newMetrics(d.Metrics, s)
+
 	s.replica.OnLeader("conf schedule", s.scheduleLoop)
 	s.replica.OnLeader("conf retention", s.retentionLoop)
 	return s, nil

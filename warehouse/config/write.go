@@ -191,12 +191,14 @@ func (s *Service) Publish(ctx context.Context, r api.PublishRequest) (*api.Item,
 	if err := checkText("comment", r.Comment); err != nil {
 		return nil, err
 	}
+
 	if r.At != nil {
 		if err := s.checkTime(*r.At); err != nil {
 			return nil, err
 		}
 		op.Do, op.At = table.DoSchedule, r.At
 	}
+
 	if r.Bytes == nil {
 		if r.Type != "" {
 			return nil, errs.Invalid("content_type", r.Type, "none without a content: a draft has its own")
@@ -216,6 +218,7 @@ func (s *Service) stored(ctx context.Context, op table.Op, find func(v *state.Vi
 	if err := op.Address.Check(); err != nil {
 		return nil, err
 	}
+
 	asked := op.If
 	for try := 0; ; try++ {
 		rev, err := s.look(ctx, op.Address, find)
@@ -225,6 +228,7 @@ func (s *Service) stored(ctx context.Context, op table.Op, find func(v *state.Vi
 		if err != nil {
 			return s.settled(ctx, op, err)
 		}
+
 		item, err := s.one(ctx, op)
 		if asked == nil && try < 3 && errs.Has(err, errs.RevisionMismatch) {
 			ctx = onceMore(ctx) // changed since it was looked at
@@ -256,6 +260,7 @@ func (s *Service) look(ctx context.Context, a api.Address, find func(v *state.Vi
 		return 0, err
 	}
 	defer v.Release()
+
 	row, ok, err := table.GetRow(v, a)
 	if err != nil {
 		return 0, err
@@ -263,10 +268,12 @@ func (s *Service) look(ctx context.Context, a api.Address, find func(v *state.Vi
 	if !ok {
 		return 0, table.NotFound(a)
 	}
+
 	rev := row.Revision
 	if row.Deleted {
 		rev = 0
 	}
+
 	c, b, err := find(v, &row)
 	if err == nil {
 		b, err = s.open(a, &c, b)
@@ -438,10 +445,12 @@ func (s *Service) Gray(ctx context.Context, r api.GrayRequest) (*api.Item, error
 			return nil, err
 		}
 	}
+
 	op := table.Op{Do: table.DoGray, Address: r.Address, If: r.IfRevision, Gray: r.Name, Priority: r.Priority, Rule: r.Rule, Comment: r.Comment}
 	if r.Bytes != nil {
 		return s.bring(ctx, op, r.Type, r.Bytes, r.Secret)
 	}
+
 	if r.Secret != nil {
 		return nil, errs.Invalid("secret", *r.Secret, "nothing without a content: that of the gray release stays as it is")
 	}
@@ -496,6 +505,7 @@ func (s *Service) GroupPut(ctx context.Context, g api.Group) (*api.Group, error)
 	if err := checkText("description", g.Description); err != nil {
 		return nil, err
 	}
+
 	if len(g.Quotes) > api.MaxQuotes {
 		return nil, errs.Invalid("quotes", len(g.Quotes), "at most "+itoa(api.MaxQuotes)+" groups")
 	}
@@ -509,6 +519,7 @@ func (s *Service) GroupPut(ctx context.Context, g api.Group) (*api.Group, error)
 		}
 		seen[q] = true
 	}
+
 	g.Stamp = api.Stamp{}
 	stored, _, err := replica.SubmitFor[table.Group](ctx, s.replica, table.KindGroupPut, (*table.Group)(&g))
 	return (*api.Group)(&stored), err

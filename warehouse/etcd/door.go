@@ -398,11 +398,13 @@ func (s *Door) clientURL() string {
 	if addr == "" {
 		return ""
 	}
+
 	if h, p, err := net.SplitHostPort(addr); err == nil {
 		if ip := net.ParseIP(strings.Trim(h, "[]")); h == "" || ip != nil && ip.IsUnspecified() {
 			addr = net.JoinHostPort(reachable(), p)
 		}
 	}
+
 	if s.deps.TLS {
 		return "https://" + addr
 	}

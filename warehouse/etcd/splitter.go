@@ -60,10 +60,12 @@ func (s *splitter) serve() error {
 			}
 			return err
 		}
+
 		if !s.sniffLater(c) {
 			_ = c.Close()
 		}
 	}
+
 	<-s.done
 	return nil
 }

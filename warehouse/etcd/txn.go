@@ -238,6 +238,7 @@ func opsOf(in []*pb.RequestOp) ([]api.Op, error) {
 	if len(in) == 0 {
 		return nil, nil
 	}
+
 	out := make([]api.Op, len(in))
 	for i, op := range in {
 		switch o := op.GetRequest().(type) {

@@ -125,6 +125,7 @@ func (w *watchStream) receiveAll() error {
 		if err != nil {
 			return err
 		}
+
 		switch r := req.RequestUnion.(type) {
 		case *pb.WatchRequest_CreateRequest:
 			if r.CreateRequest != nil {
@@ -504,6 +505,7 @@ func events(in []api.Event) []*mvccpb.Event {
 		event mvccpb.Event
 		kv    mvccpb.KeyValue
 	}
+
 	block := make([]piece, len(in))
 	out := make([]*mvccpb.Event, len(in))
 	for i := range in {

@@ -170,6 +170,7 @@ func (t *Txn) read(path string) (*api.Txn, error) {
 		}
 		out.If = append(out.If, c)
 	}
+
 	for i := range t.Holding {
 		tok, err := t.Holding[i].Token(path + "if_holding[" + strconv.Itoa(i) + "]")
 		if err != nil {
@@ -177,6 +178,7 @@ func (t *Txn) read(path string) (*api.Txn, error) {
 		}
 		out.Holding = append(out.Holding, tok)
 	}
+
 	var err error
 	if out.Then, err = operations(path+"then", t.Then); err != nil {
 		return nil, err
@@ -254,6 +256,7 @@ func (o *Operation) op(field string) (out api.Op, err error) {
 		given++
 		out.Txn, err = o.Txn.read(field + ".txn.")
 	}
+
 	if err == nil && given != 1 {
 		err = errs.Invalid(field, strconv.Itoa(given)+" of them", "one of put, delete, range, txn")
 	}

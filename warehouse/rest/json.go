@@ -188,6 +188,7 @@ func appendJSONString(b []byte, s string) []byte {
 			i += n
 			continue
 		}
+
 		switch {
 		case c == '"' || c == '\\':
 			b = append(b, '\\', c)

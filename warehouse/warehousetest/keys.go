@@ -53,12 +53,14 @@ func testWrites(t *testing.T, nodes []*Node) {
 				t.Fatalf("read of %q: %+v", key, r)
 			}
 		}
+
 		if w = put(t, n, key, ""); w.Version != 2 || w.PrevRevision != w.Revision-1 {
 			t.Fatalf("second put: %+v", w)
 		}
 		if r := get(t, n, key, 0); !r.Found || len(r.KV.Value) != 0 || r.KV.Version != 2 {
 			t.Fatalf("an empty value: %+v", r)
 		}
+
 		if d := del(t, n, key); d.PrevRevision != w.Revision || d.Revision != w.Revision+1 {
 			t.Fatalf("delete: %+v", d)
 		}
@@ -67,6 +69,7 @@ func testWrites(t *testing.T, nodes []*Node) {
 				t.Fatalf("a deleted key: %+v", r)
 			}
 		}
+
 		d := del(t, n, key)
 		if d.PrevRevision != 0 || d.Revision != w.Revision+1 {
 			t.Fatalf("deleting nothing: %+v", d)
@@ -81,6 +84,7 @@ func testRefusals(t *testing.T, nodes []*Node) {
 	put(t, n, "there", "v")
 	lim := n.KV.Limits()
 	long := strings.Repeat("k", int(lim.MaxKeyBytes)+1)
+
 	for _, c := range []struct {
 		name string
 		r    api.PutOp
@@ -104,6 +108,7 @@ func testRefusals(t *testing.T, nodes []*Node) {
 			t.Errorf("%s: %v, want %q", c.name, err, c.code)
 		}
 	}
+
 	for _, c := range []struct {
 		r    api.GetRequest
 		code errs.Code
@@ -116,6 +121,7 @@ func testRefusals(t *testing.T, nodes []*Node) {
 			t.Errorf("get %q at %d: %v, want %q", c.r.Key, c.r.Revision, err, c.code)
 		}
 	}
+
 	if _, err := n.kv().Delete(ctx, &api.DeleteOp{Span: api.One([]byte("/_sys/x"))}); !errs.Has(err, errs.Forbidden) {
 		t.Errorf("delete below /_sys/: %v", err)
 	}
@@ -135,6 +141,7 @@ func testCompareAndSet(t *testing.T, nodes []*Node) {
 					t.Errorf("get: %v", err)
 					return
 				}
+
 				have, _ := strconv.Atoi(string(r.KV.Value))
 				_, err = n.kv().Put(ctx, &api.PutOp{
 					Key: []byte("counter"), Value: strconv.AppendInt(nil, int64(have+1), 10), If: api.If(r.KV.ModRevision),
@@ -150,6 +157,7 @@ func testCompareAndSet(t *testing.T, nodes []*Node) {
 		})
 	}
 	wg.Wait()
+
 	for _, n := range nodes {
 		r := get(t, n, "counter", 0)
 		if string(r.KV.Value) != strconv.Itoa(writers*rounds) || r.KV.Version != writers*rounds {
@@ -220,6 +228,7 @@ func testHistory(t *testing.T, nodes []*Node) {
 	}
 	gone := del(t, n, "h").Revision
 	put(t, n, "h", "again")
+
 	for i, rev := range revs {
 		for _, at := range []uint64{rev, rev + 1} {
 			r := get(t, nodes[i%len(nodes)], "h", at)
@@ -234,6 +243,7 @@ func testHistory(t *testing.T, nodes []*Node) {
 	if r := get(t, n, "h", 1); r.Found {
 		t.Fatalf("before everything: %+v", r)
 	}
+
 	h, err := n.kv().History(ctx, &api.HistoryRequest{Key: []byte("h"), Limit: 3})
 	if err != nil || len(h.Items) != 3 || !h.More || !h.Items[1].Deleted || h.Items[1].ModRevision != gone || h.Items[1].Actor == "" || string(h.Items[0].Value) != "again" {
 		t.Fatalf("history: %+v %v", h, err)

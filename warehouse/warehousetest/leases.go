@@ -32,11 +32,13 @@ func testKeepAlives(t *testing.T, nodes []*Node) {
 		if _, err := nodes[0].kv().Put(ctx, &api.PutOp{Key: key, Lease: keep[0]}); err != nil {
 			t.Fatal(err)
 		}
+
 		for range 3 {
 			for _, n := range nodes {
 				checkKept(t, n, keep, ttl)
 			}
 		}
+
 		revoker := nodes[(round+1)%len(nodes)]
 		if _, err := revoker.kv().Revoke(ctx, keep[0]); err != nil {
 			t.Fatal(err)
@@ -90,15 +92,18 @@ func testMassExpiry(t *testing.T, nodes []*Node) {
 	}
 	stop := keepAliveUntil(t, nodes[len(nodes)-1], kept.ID)
 	defer stop()
+
 	watches := make([]*warehouse.Watcher, len(nodes))
 	for i, n := range nodes {
 		watches[i] = watchOn(t, n, api.WatchRequest{Start: []byte("mass/"), End: []byte("mass0"), Now: true, NoPut: true})
 		defer watches[i].Close()
 	}
+
 	putMass(t, nodes[0], single, shared, each)
 	if _, err := nodes[0].kv().Put(ctx, &api.PutOp{Key: []byte("mass/kept"), Lease: kept.ID}); err != nil {
 		t.Fatal(err)
 	}
+
 	var wg sync.WaitGroup
 	for i, n := range nodes {
 		wg.Go(func() {
@@ -108,6 +113,7 @@ func testMassExpiry(t *testing.T, nodes []*Node) {
 		})
 	}
 	wg.Wait()
+
 	for _, n := range nodes {
 		put(t, n, "beside", "v")
 		r, err := n.kv().Range(ctx, &api.RangeRequest{Span: api.Prefix([]byte("mass/")), Limit: 10})
@@ -150,12 +156,14 @@ func putMass(t *testing.T, n *Node, single, shared, each int) {
 		}
 		ops = nil
 	}
+
 	for i := range single {
 		ops = append(ops, api.Op{Put: &api.PutOp{Key: fmt.Appendf(nil, "mass/%04d", i*7919%single), TTL: 1500}})
 		if len(ops) == 120 {
 			flush()
 		}
 	}
+
 	for i := range shared {
 		l, err := n.kv().Grant(within(t), uint64(1_000_000+i*i), 1500*time.Millisecond, nil)
 		if err != nil {
@@ -175,11 +183,13 @@ func endOnce(ctx context.Context, w *warehouse.Watcher, n int) error {
 	seen := map[string]bool{}
 	by := map[uint64]string{} // revision to the lease
 	last := uint64(0)
+
 	for len(seen) < n {
 		b, err := w.NextEvents(ctx)
 		if err != nil {
 			return fmt.Errorf("after %d of %d keys: %w", len(seen), n, err)
 		}
+
 		for i := range b.Events {
 			e := &b.Events[i]
 			key, rev := string(e.KV.Key), e.KV.ModRevision

@@ -23,6 +23,7 @@ func testTransactions(t *testing.T, nodes []*Node) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var ops []api.Op
 	for i := range 100 {
 		ops = append(ops, putOp(fmt.Sprintf("t/%02d", i), "1"))
@@ -31,6 +32,7 @@ func testTransactions(t *testing.T, nodes []*Node) {
 	if err != nil || res.Revision != head.Revision+1 || res.StoreRevision == 0 {
 		t.Fatalf("%d puts: revision %d after %d, %v", len(ops), res.Revision, head.Revision, err)
 	}
+
 	base := res.Revision
 	all := api.Prefix([]byte("t/"))
 	for _, nd := range nodes {
@@ -39,6 +41,7 @@ func testTransactions(t *testing.T, nodes []*Node) {
 			t.Fatalf("limited range: %d items, more %v, count %d, revision %d, %v", len(r.Items), r.More, r.Count, r.Revision, err)
 		}
 	}
+
 	// A read-only transaction, one that deletes nothing: neither takes a revision.
 	for _, tx := range []*api.Txn{
 		{Then: []api.Op{{Range: &api.RangeRequest{Span: all, CountOnly: true}}}},
@@ -48,6 +51,7 @@ func testTransactions(t *testing.T, nodes []*Node) {
 			t.Fatalf("revision %d, want %d: %v", res.Revision, base, err)
 		}
 	}
+
 	d, err := n.Delete(ctx, &api.DeleteOp{Span: api.Span{Key: []byte("t/10"), End: []byte("t/20")}, Prev: true})
 	if err != nil || d.Deleted != 10 || len(d.Prev) != 10 || d.Revision != base+1 {
 		t.Fatalf("delete: %+v %v", d, err)
@@ -56,6 +60,7 @@ func testTransactions(t *testing.T, nodes []*Node) {
 	if err != nil || p.Prev == nil || string(p.Prev.Value) != "1" || p.Version != 2 {
 		t.Fatalf("put: %+v %v", p, err)
 	}
+
 	diff, err := n.Diff(ctx, &api.DiffRequest{Span: all, From: base, Limit: 5})
 	if err != nil || len(diff.Differences) != 5 || !diff.More || diff.Differences[1].To != nil {
 		t.Fatalf("diff: %+v %v", diff, err)
@@ -64,6 +69,7 @@ func testTransactions(t *testing.T, nodes []*Node) {
 	if err != nil || old.Count != 100 {
 		t.Fatalf("count at %d: %d %v", base, old.Count, err)
 	}
+
 	r, err := n.RollBack(ctx, &api.RollbackRequest{Span: all, Revision: base})
 	if err != nil || r.Put != 11 || r.Deleted != 0 || r.Revision != base+3 {
 		t.Fatalf("rollback: %+v %v", r, err)
@@ -72,6 +78,7 @@ func testTransactions(t *testing.T, nodes []*Node) {
 	if err != nil || now.Count != 100 || now.Items[10].ModRevision != r.Revision {
 		t.Fatalf("after the rollback: %d keys, %v", now.Count, err)
 	}
+
 	if _, err := n.Range(ctx, &api.RangeRequest{Span: all, Revision: r.Revision + 9}); !errs.Has(err, errs.FutureRevision) {
 		t.Fatalf("future: %v", err)
 	}
@@ -104,6 +111,7 @@ func testLocks(t *testing.T, nodes []*Node) {
 		}
 		return c
 	}
+
 	a, b := nodes[0], nodes[len(nodes)-1]
 	la, err := a.KV.GrantLease(ctx, 0, 20*time.Second)
 	if err != nil {
@@ -113,6 +121,7 @@ func testLocks(t *testing.T, nodes []*Node) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	first := lock(a, "a", la.ID, 0)
 	if !first.Held || first.Token == 0 {
 		t.Fatalf("a free lock: %+v", first)
@@ -123,10 +132,12 @@ func testLocks(t *testing.T, nodes []*Node) {
 	if c := lock(b, "b", lb.ID, 0); c.Held || c.Holder != "a" || c.Token != first.Token {
 		t.Fatalf("a taken lock: %+v", c)
 	}
+
 	proof := api.Token{Kind: api.TokenLock, Name: "jobs", Token: first.Token}
 	if _, err := b.KV.Put(ctx, &api.PutOp{Key: []byte("work"), Value: []byte("a"), Holding: []api.Token{proof}}); err != nil {
 		t.Fatalf("a write under a token that holds: %v", err)
 	}
+
 	var wg sync.WaitGroup
 	var second api.Claim
 	wg.Go(func() { second = lock(b, "b", lb.ID, 20*time.Second) })
@@ -141,6 +152,7 @@ func testLocks(t *testing.T, nodes []*Node) {
 	if !second.Held || second.Token <= first.Token || second.Holder != "b" {
 		t.Fatalf("the next holder: %+v after %+v", second, first)
 	}
+
 	if _, err := a.KV.Put(ctx, &api.PutOp{Key: []byte("work"), Value: []byte("stale"), Holding: []api.Token{proof}}); !errs.Has(err, errs.StaleToken) {
 		t.Fatalf("a write under a lost token: %v", err)
 	}
@@ -151,6 +163,7 @@ func testLocks(t *testing.T, nodes []*Node) {
 	if _, err := a.KV.Delete(ctx, &api.DeleteOp{Span: api.Prefix(work.Key), Holding: work.Holding}); !errs.Has(err, errs.StaleToken) {
 		t.Fatalf("a delete of many under a lost token: %v", err)
 	}
+
 	proof.Token = second.Token
 	work.If, work.Holding = api.If(1), []api.Token{proof}
 	if _, err := a.KV.Delete(ctx, &work); !errs.Has(err, errs.RevisionMismatch) {
@@ -163,6 +176,7 @@ func testLocks(t *testing.T, nodes []*Node) {
 	if _, err := a.KV.Put(ctx, &api.PutOp{Key: work.Key, Holding: []api.Token{proof}}); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := a.KV.Release(ctx, &api.ReleaseRequest{Kind: api.TokenLock, Name: "jobs", Lease: lb.ID, Token: first.Token}); !errs.Has(err, errs.NotLeader) {
 		t.Fatalf("release under another token: %v", err)
 	}
@@ -173,6 +187,7 @@ func testLocks(t *testing.T, nodes []*Node) {
 	if err != nil || c.Token != 0 || c.Holder != "" {
 		t.Fatalf("a free lock: %+v %v", c, err)
 	}
+
 	// The system's keys stay hidden.
 	r, err := a.KV.Range(ctx, &api.RangeRequest{Span: api.FromKey(nil)})
 	if err != nil || r.Count != 1 {
@@ -185,6 +200,7 @@ func testLocks(t *testing.T, nodes []*Node) {
 func testAcquire(t *testing.T, nodes []*Node) {
 	ctx := within(t)
 	a, b := nodes[0].KV, nodes[len(nodes)-1].KV
+
 	acquire := func(s *warehouse.Service, who string) api.Claim {
 		t.Helper()
 		ttl := operation.Duration(3 * time.Second)
@@ -194,6 +210,7 @@ func testAcquire(t *testing.T, nodes []*Node) {
 		}
 		return c
 	}
+
 	watch := func(s *warehouse.Service) *warehouse.Observer {
 		t.Helper()
 		o, err := s.WatchClaim(ctx, &api.WatchClaimRequest{Kind: api.TokenElection, Name: "master"})
@@ -203,12 +220,14 @@ func testAcquire(t *testing.T, nodes []*Node) {
 		t.Cleanup(o.Close)
 		return o
 	}
+
 	oa, ob := watch(a), watch(b)
 	first := acquire(a, "node1")
 	second := acquire(b, "node2")
 	if !first.Held || second.Held || second.Holder != "node1" {
 		t.Fatalf("first %+v, second %+v", first, second)
 	}
+
 	began := time.Now()
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
@@ -224,6 +243,7 @@ func testAcquire(t *testing.T, nodes []*Node) {
 	})
 	defer wg.Wait()
 	defer close(stop)
+
 	for _, o := range []*warehouse.Observer{oa, ob} {
 		for {
 			c, err := o.Next(ctx)
@@ -238,6 +258,7 @@ func testAcquire(t *testing.T, nodes []*Node) {
 			}
 		}
 	}
+
 	if took := time.Since(began); took < 2500*time.Millisecond || took > 8*time.Second {
 		t.Errorf("the next leader came after %v, want 3 to 4 s", took)
 	}
@@ -250,6 +271,7 @@ func testFolder(t *testing.T, nodes []*Node) {
 	if _, err := a.WatchFolder(ctx, &api.WatchFolderRequest{Path: "/cfg"}); !errs.Has(err, errs.InvalidArgument) {
 		t.Fatalf("a path without a slash: %v", err)
 	}
+
 	put := func(k, v string) {
 		t.Helper()
 		if _, err := a.Put(ctx, &api.PutOp{Key: []byte(k), Value: []byte(v)}); err != nil {
@@ -258,6 +280,7 @@ func testFolder(t *testing.T, nodes []*Node) {
 	}
 	put("/cfg/a", "1")
 	put("/cfg0", "x")
+
 	f, err := b.WatchFolder(ctx, &api.WatchFolderRequest{Path: "/cfg/"})
 	if err != nil {
 		t.Fatal(err)
@@ -267,11 +290,13 @@ func testFolder(t *testing.T, nodes []*Node) {
 	if err != nil || len(step.Events) != 1 || step.Events[0].Kind != api.FolderExisting || string(step.Events[0].KV.Key) != "/cfg/a" {
 		t.Fatalf("the first event: %+v %v", step, err)
 	}
+
 	put("/cfg/b", "1")
 	put("/cfg/a", "2")
 	if _, err := a.Delete(ctx, &api.DeleteOp{Span: api.One([]byte("/cfg/b"))}); err != nil {
 		t.Fatal(err)
 	}
+
 	want := []string{"created /cfg/b", "modified /cfg/a", "deleted /cfg/b"}
 	var got []string
 	for len(got) < len(want) {
@@ -297,6 +322,7 @@ func testManyWatches(t *testing.T, nodes []*Node) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	const writes = 300
 	start := head.Revision
 	add := func(id int64, r api.WatchRequest) {
@@ -306,6 +332,7 @@ func testManyWatches(t *testing.T, nodes []*Node) {
 			t.Fatal(err)
 		}
 	}
+
 	for id := range int64(20) {
 		add(id, api.WatchRequest{Now: true, Prev: id == 0})
 	}
@@ -314,6 +341,7 @@ func testManyWatches(t *testing.T, nodes []*Node) {
 	if _, err := ws.Add(ctx, 101, &api.WatchRequest{Start: []byte("m/")}); !errs.Has(err, errs.AlreadyExists) {
 		t.Fatalf("an id twice: %v", err)
 	}
+
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for i := range writes {
@@ -330,6 +358,7 @@ func testManyWatches(t *testing.T, nodes []*Node) {
 		}
 	})
 	defer wg.Wait()
+
 	seen := map[int64]uint64{}
 	counts := map[int64]int{}
 	late := false
@@ -338,6 +367,7 @@ func testManyWatches(t *testing.T, nodes []*Node) {
 		if err != nil || step.Err != nil {
 			t.Fatal(err, step.Err)
 		}
+
 		for i := range step.Batch.Events {
 			e := &step.Batch.Events[i]
 			rev := e.KV.ModRevision
@@ -353,10 +383,12 @@ func testManyWatches(t *testing.T, nodes []*Node) {
 			seen[step.ID] = rev
 			counts[step.ID]++
 		}
+
 		if len(seen) == 22 && !late {
 			late = true
 			add(200, api.WatchRequest{From: start + 1}) // all of it again
 		}
+
 		whole := counts[200] == writes && counts[100] == 1
 		for id := range int64(20) {
 			whole = whole && counts[id] == writes
@@ -365,10 +397,12 @@ func testManyWatches(t *testing.T, nodes []*Node) {
 			break
 		}
 	}
+
 	progressFrom(ctx, t, ws, 101, start+writes)
 	if !ws.Remove(100) || ws.Remove(100) || ws.Len() != 22 {
 		t.Fatalf("after a removal there are %d watches", ws.Len())
 	}
+
 	if _, err := kv.Compact(ctx, start+writes); err != nil {
 		t.Fatal(err)
 	}
@@ -376,6 +410,7 @@ func testManyWatches(t *testing.T, nodes []*Node) {
 		st, err := kv.Status(ctx, true)
 		return err == nil && st.CompactRevision == start+writes
 	})
+
 	add(300, api.WatchRequest{From: start + 1})
 	for {
 		step, err := ws.Next(ctx)
@@ -449,6 +484,7 @@ func testQuotas(t *testing.T, nodes []*Node) {
 	if err := kv.SetQuota(ctx, api.Quota{Prefix: "tenant/", MaxKeys: 3, MaxWatches: 1}); err != nil {
 		t.Fatal(err)
 	}
+
 	for i := range 4 {
 		_, err := kv.Put(ctx, &api.PutOp{Key: fmt.Appendf(nil, "tenant/%d", i)})
 		if (i < 3) != (err == nil) || (i == 3 && !errs.Has(err, errs.QuotaExceeded)) {
@@ -458,6 +494,7 @@ func testQuotas(t *testing.T, nodes []*Node) {
 	if _, err := kv.Put(ctx, &api.PutOp{Key: []byte("other/1")}); err != nil {
 		t.Fatal(err)
 	}
+
 	eventually(t, "this node has the quota", func() bool {
 		qs, err := kv.Quotas(ctx, true)
 		return err == nil && len(qs) == 1 && qs[0].Keys == 3
@@ -475,12 +512,14 @@ func testQuotas(t *testing.T, nodes []*Node) {
 		t.Fatalf("after the first closed: %v", err)
 	}
 	w.Close()
+
 	if err := kv.SetStoreLimit(ctx, 5); !errs.Has(err, errs.InvalidArgument) {
 		t.Fatalf("a limit of 5 bytes: %v", err)
 	}
 	if err := kv.SetStoreLimit(ctx, warehouse.MinStoreLimit); err != nil {
 		t.Fatal(err)
 	}
+
 	value := make([]byte, 8<<10)
 	for i := range 20 {
 		if _, err = kv.Put(ctx, &api.PutOp{Key: fmt.Appendf(nil, "fill/%d", i%2), Value: value}); err != nil {
@@ -494,6 +533,7 @@ func testQuotas(t *testing.T, nodes []*Node) {
 		as, err := kv.Alarms(ctx)
 		return err == nil && len(as) >= 1 && as[0].Kind == warehouse.AlarmEarly
 	})
+
 	st, err := kv.Status(ctx, false)
 	if err != nil {
 		t.Fatal(err)

@@ -40,6 +40,7 @@ func collect(ctx context.Context, w *warehouse.Watcher, stop string) (out []stri
 		if b.Revision < last {
 			return out, fmt.Errorf("progress went back from %d to %d", last, b.Revision)
 		}
+
 		prev, sub := last, uint32(0)
 		for i := range b.Events {
 			e := &b.Events[i]
@@ -69,6 +70,7 @@ func testWatches(t *testing.T, nodes []*Node) {
 	var mu sync.Mutex
 	var results []result
 	var watchers, writing sync.WaitGroup
+
 	begin := func(n *Node, name string, r api.WatchRequest) {
 		w := watchOn(t, n, r)
 		watchers.Go(func() {
@@ -82,6 +84,7 @@ func testWatches(t *testing.T, nodes []*Node) {
 			results = append(results, result{name, evs})
 		})
 	}
+
 	prefix := api.WatchRequest{Start: []byte("w/"), End: api.PrefixEnd([]byte("w/"))}
 	live := prefix
 	live.Now = true
@@ -91,6 +94,7 @@ func testWatches(t *testing.T, nodes []*Node) {
 		begin(n, fmt.Sprintf("live on %d", i), live)
 		begin(n, fmt.Sprintf("with prev on %d", i), withPrev)
 	}
+
 	for w := range writers {
 		n := nodes[w%len(nodes)]
 		writing.Go(func() {
@@ -112,6 +116,7 @@ func testWatches(t *testing.T, nodes []*Node) {
 			}
 		})
 	}
+
 	for i, n := range nodes {
 		begin(n, fmt.Sprintf("from the start, during the writes, on %d", i), prefix)
 	}
@@ -121,6 +126,7 @@ func testWatches(t *testing.T, nodes []*Node) {
 		begin(n, fmt.Sprintf("from the start, after the writes, on %d", i), prefix)
 	}
 	watchers.Wait()
+
 	for _, r := range results {
 		if got, want := strings.Join(r.events, "\n"), strings.Join(results[0].events, "\n"); got != want {
 			t.Errorf("%s saw %d events, %s %d", r.name, len(r.events), results[0].name, len(results[0].events))
@@ -129,6 +135,7 @@ func testWatches(t *testing.T, nodes []*Node) {
 	if len(results[0].events) < writers*rounds*8/9 {
 		t.Errorf("only %d events", len(results[0].events))
 	}
+
 	resume(t, nodes, prefix, results[0].events)
 }
 
@@ -160,6 +167,7 @@ func testWatchLargeValues(t *testing.T, nodes []*Node) {
 	ctx, n := within(t), nodes[len(nodes)-1]
 	w := watchOn(t, n, api.WatchRequest{Start: []byte("big"), Exact: true, Now: true, Prev: true})
 	defer w.Close()
+
 	before := ""
 	for i := range 6 {
 		value := strings.Repeat(fmt.Sprint(i), (i+1)*20_000)
@@ -167,6 +175,7 @@ func testWatchLargeValues(t *testing.T, nodes []*Node) {
 			value = "small"
 		}
 		put(t, nodes[0], "big", value)
+
 		b, err := w.NextEvents(ctx)
 		if err != nil || len(b.Events) != 1 || string(b.Events[0].KV.Value) != value {
 			t.Fatalf("event %d: %d events, %v", i, len(b.Events), err)
@@ -198,6 +207,7 @@ func testWatchRefusals(t *testing.T, nodes []*Node) {
 			}
 		}
 	}
+
 	w := watchOn(t, n, api.WatchRequest{After: rev})
 	defer w.Close()
 	put(t, n, "b", "1")
@@ -220,15 +230,18 @@ func testWaitForKey(t *testing.T, nodes []*Node) {
 			t.Fatalf("%q after %d: changed %v", key, after, k.Changed)
 		}
 	}
+
 	check("k", rev-1, true)
 	check("k", rev, false)
 	check("never", rev, false)
+
 	gone := del(t, n, "k").Revision
 	check("k", rev, true)
 	check("k", gone, false)
 	if _, err := n.kv().WatchKey(ctx, "k", gone+1); !errs.Has(err, errs.FutureRevision) {
 		t.Fatalf("a future revision: %v", err)
 	}
+
 	k, err := n.kv().WatchKey(ctx, "k", gone)
 	if err != nil {
 		t.Fatal(err)
@@ -246,11 +259,13 @@ func testTTL(t *testing.T, nodes []*Node) {
 	ctx, n := within(t), nodes[0]
 	w := watchOn(t, n, api.WatchRequest{Start: []byte("ttl"), Exact: true, Now: true})
 	defer w.Close()
+
 	began := time.Now()
 	if _, err := n.kv().Put(ctx, &api.PutOp{Key: []byte("ttl"), Value: []byte("v"), TTL: 1000}); err != nil {
 		t.Fatal(err)
 	}
 	put(t, n, "permanent", "v")
+
 	for deleted := false; !deleted; {
 		b, err := w.NextEvents(ctx)
 		if err != nil {
@@ -265,6 +280,7 @@ func testTTL(t *testing.T, nodes []*Node) {
 			}
 		}
 	}
+
 	if d := time.Since(began); d < time.Second {
 		t.Fatalf("a key with a TTL of 1s ended after %s", d)
 	}
@@ -284,6 +300,7 @@ func testLeases(t *testing.T, nodes []*Node) {
 	if _, err := n.kv().Grant(ctx, l.ID, time.Hour, nil); !errs.Has(err, errs.AlreadyExists) {
 		t.Fatalf("a second grant: %v", err)
 	}
+
 	for _, k := range []string{"l1", "l2"} {
 		if _, err := n.kv().Put(ctx, &api.PutOp{Key: []byte(k), Lease: l.ID}); err != nil {
 			t.Fatal(err)
@@ -292,6 +309,7 @@ func testLeases(t *testing.T, nodes []*Node) {
 	if r := get(t, nodes[0], "l1", 0); r.KV.Lease != l.ID {
 		t.Fatalf("a key on a lease: %+v", r)
 	}
+
 	info, err := nodes[0].Leases.TimeToLive(ctx, l.ID, replica.Linearizable, true)
 	if err != nil || len(info.Keys) != 2 || string(info.Meta) != "meta" || info.Remaining > time.Hour || info.Remaining < 59*time.Minute {
 		t.Fatalf("time to live: %+v %v", info, err)
@@ -303,6 +321,7 @@ func testLeases(t *testing.T, nodes []*Node) {
 	if _, err := n.kv().KeepAlive(ctx, l.ID); err != nil {
 		t.Fatalf("keep alive: %v", err)
 	}
+
 	rev, err := n.kv().Revoke(ctx, l.ID)
 	if err != nil || rev == 0 {
 		t.Fatalf("revoke: %d %v", rev, err)
@@ -312,6 +331,7 @@ func testLeases(t *testing.T, nodes []*Node) {
 			t.Fatal("keys outlived their lease")
 		}
 	}
+
 	for what, err := range map[string]error{
 		"keep alive": second(n.kv().KeepAlive(ctx, l.ID)),
 		"revoke":     second(n.kv().Revoke(ctx, l.ID)),
@@ -335,6 +355,7 @@ func testCompaction(t *testing.T, nodes []*Node) {
 	idle := watchOn(t, n, api.WatchRequest{Start: []byte("elsewhere"), Exact: true, Now: true})
 	defer idle.Close()
 	put(t, n, "c0", "newest")
+
 	if _, err := n.kv().Compact(ctx, rev+100); !errs.Has(err, errs.FutureRevision) {
 		t.Fatalf("compacting the future: %v", err)
 	}
@@ -344,6 +365,7 @@ func testCompaction(t *testing.T, nodes []*Node) {
 	if _, err := n.kv().Compact(ctx, rev); !errs.Has(err, errs.Compacted) {
 		t.Fatalf("compacting again: %v", err)
 	}
+
 	for _, n := range nodes {
 		if r := get(t, n, "c0", rev); string(r.KV.Value) != "kept" {
 			t.Fatalf("at the compact revision: %+v", r)
@@ -357,6 +379,7 @@ func testCompaction(t *testing.T, nodes []*Node) {
 				t.Errorf("%s below the compact revision: %v", what, err)
 			}
 		}
+
 		w := watchOn(t, n, api.WatchRequest{After: rev - 1})
 		b, err := w.NextEvents(ctx)
 		w.Close()
@@ -364,6 +387,7 @@ func testCompaction(t *testing.T, nodes []*Node) {
 			t.Fatalf("watch from the compact revision: %+v %v", b, err)
 		}
 	}
+
 	// The history is swept in the background; the idle watch is not disturbed by it.
 	eventually(t, "the sweep is through", func() bool {
 		h, err := n.kv().History(ctx, &api.HistoryRequest{Key: []byte("c1")})

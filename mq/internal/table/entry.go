@@ -136,6 +136,7 @@ func decodeEntry(b []byte) (e Entry, err error) {
 			e.Order = binary.BigEndian.Uint64(hash)
 		}
 	}
+
 	e.Topic = string(r.Bytes())
 	if flags&entryElsewhere != 0 {
 		var place uint64
@@ -145,6 +146,7 @@ func decodeEntry(b []byte) (e Entry, err error) {
 		e.Message = r.Rest()
 		e.Bytes = uint64(len(e.Message))
 	}
+
 	return e, r.Err("an entry of a queue")
 }
 

@@ -226,6 +226,7 @@ func (s *seeking) run() error {
 			s.result.More = true
 			return false
 		}
+
 		ref, err := record.Decode[Ref](v)
 		if err == nil && ref.Kept && ref.Time >= s.p.Time {
 			err = s.replay(s.result.From, ref)

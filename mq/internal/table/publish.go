@@ -232,6 +232,7 @@ func (p *publishing) admit(m *routed) error {
 				return p.full(to, "bytes", most)
 			}
 		}
+
 		count.Published++
 		count.Bytes += size
 		if p.due > 0 {

@@ -217,6 +217,7 @@ func dropAll(tx *state.Tx, group uint64, count *Count) (more bool, err error) {
 		}
 		return !more
 	})
+
 	for _, r := range rows {
 		entry, err := decodeEntry(r.value)
 		if err != nil {
@@ -226,6 +227,7 @@ func dropAll(tx *state.Tx, group uint64, count *Count) (more bool, err error) {
 		if err != nil {
 			return false, err
 		}
+
 		if held {
 			workOf(tx).dropTimer(place{group, readSlot(r.key)}, &hold)
 		}

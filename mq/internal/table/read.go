@@ -25,6 +25,7 @@ func ScanMessages(r state.Reader, group uint64, from []byte, fn func(key []byte,
 	if from == nil {
 		from = prefix
 	}
+
 	_, now := leasetable.Clock(r)
 	r.Scan(Messages, from, after(prefix), func(k, v []byte) bool {
 		w := Waiter{ID: readSlot(k).ID}
@@ -34,6 +35,7 @@ func ScanMessages(r state.Reader, group uint64, from []byte, fn func(key []byte,
 		if w.Message, err = w.Entry.readMessage(r); err != nil {
 			return false
 		}
+
 		hold, held, failure := readRow[Hold](r, Held, k)
 		if failure != nil {
 			err = failure

@@ -170,6 +170,7 @@ func reason(err error, timeout time.Duration) string {
 	if errors.As(err, &u) {
 		err = u.Err
 	}
+
 	var network *net.OpError
 	var dns *net.DNSError
 	switch {

@@ -126,6 +126,7 @@ func (l *link) take(ctx context.Context, msg []byte) error {
 		return err
 	}
 	l.m.heard()
+
 	if c.gap {
 		// What came before has to be copied.
 		l.life, l.at = c.run, c.at
@@ -136,6 +137,7 @@ func (l *link) take(ctx context.Context, msg []byte) error {
 		l.caughtUp.Store(true)
 		return nil
 	}
+
 	if _, err := l.m.reg.Merge(c.chunk, l.peer, false, nil); err != nil {
 		return err
 	}
@@ -161,10 +163,12 @@ func (l *link) compare(ctx context.Context) {
 	if l.repair.Load() {
 		return
 	}
+
 	theirs, err := l.ask(ctx)
 	if err != nil {
 		return
 	}
+
 	now := digests{l.m.reg.Digest(), theirs.digest}
 	wanted, some, odd := &[registry.Buckets]bool{}, false, 0
 	for i := range wanted {
@@ -172,6 +176,7 @@ func (l *link) compare(ctx context.Context) {
 			l.odd[i] = 0
 			continue
 		}
+
 		l.odd[i]++
 		still := l.odd[i] > 1 && now.mine[i] == l.last.mine[i] && now.theirs[i] == l.last.theirs[i]
 		if !still && l.odd[i] >= oddRounds && odd < manyOdd {
@@ -182,6 +187,7 @@ func (l *link) compare(ctx context.Context) {
 		wanted[i] = still
 		some = some || still
 	}
+
 	l.last = now
 	if some || !l.m.hasCopy() {
 		l.startCopy(ctx, wanted, theirs.state)

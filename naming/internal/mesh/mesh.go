@@ -211,8 +211,10 @@ func (m *Mesh) Tell(ctx context.Context, chunk []byte) {
 	if len(chunk) == 0 || len(others) == 0 {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, ackWait)
 	defer cancel()
+
 	taken := make(chan error, len(others))
 	req := appendFrom(m.reg.Node(), chunk)
 	for _, id := range others {
@@ -221,6 +223,7 @@ func (m *Mesh) Tell(ctx context.Context, chunk []byte) {
 			taken <- err
 		}()
 	}
+
 	for range others {
 		if <-taken == nil {
 			return

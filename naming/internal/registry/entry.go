@@ -70,12 +70,14 @@ func (r *Registry) compare(a, b *entry) int {
 	if a.maker != b.maker {
 		return cmp.Compare(r.runs.list[a.maker], r.runs.list[b.maker])
 	}
+
 	if c := cmp.Compare(a.claim, b.claim); c != 0 {
 		return c
 	}
 	if a.home != b.home {
 		return strings.Compare(r.nodes.list[a.home], r.nodes.list[b.home])
 	}
+
 	if a.dead != b.dead {
 		if a.dead {
 			return 1

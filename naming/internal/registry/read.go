@@ -160,10 +160,12 @@ func (r *Registry) summarize(s *set) *Summary {
 		if e.kind != instance || !r.isShown(e) {
 			continue
 		}
+
 		sum.Instances++
 		if e.status() != Critical {
 			sum.Healthy++
 		}
+
 		if parts[e.part] {
 			continue
 		}
@@ -184,6 +186,7 @@ func (r *Registry) summarize(s *set) *Summary {
 func (r *Registry) EachOf(client string, whole bool, f func(area, service, id, client string)) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
+
 	each := func(client string, slot uint32) {
 		r.eachOf(slot, func(s *set, i int) {
 			if e := &s.entries[i]; r.isShown(e) {
@@ -191,12 +194,14 @@ func (r *Registry) EachOf(client string, whole bool, f func(area, service, id, c
 			}
 		})
 	}
+
 	if whole {
 		if slot := r.sessions.of[client]; slot != 0 {
 			each(client, slot)
 		}
 		return
 	}
+
 	for name, slot := range r.sessions.of {
 		if strings.HasPrefix(name, client) {
 			each(name, slot)

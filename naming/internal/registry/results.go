@@ -101,16 +101,19 @@ func (r *Registry) rememberResults(s *set, old, e *entry, was, is bool) {
 	if !is {
 		return
 	}
+
 	var before []Result
 	if was {
 		before, _ = readResults(old.rec)
 	}
 	now, _ := readResults(e.rec)
+
 	for _, c := range now {
 		i := slices.IndexFunc(before, func(b Result) bool { return b.Check == c.Check })
 		if i >= 0 && before[i].Status == c.Status {
 			continue
 		}
+
 		reason := "check " + c.Check
 		if c.Output != "" {
 			reason += ": " + c.Output

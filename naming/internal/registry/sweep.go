@@ -57,6 +57,7 @@ func (r *Registry) judge(slot, silence uint32) {
 		if e.home != self {
 			return
 		}
+
 		times := r.parts.list[e.part].times
 		switch {
 		case times.Remove > 0 && silence >= times.Remove:
@@ -69,6 +70,7 @@ func (r *Registry) judge(slot, silence uint32) {
 		}
 		left = min(left, times.next(e.status()))
 	})
+
 	if x.list[slot].live > 0 {
 		x.due[slot] = left
 	}

@@ -134,6 +134,7 @@ func (p *parser) single() test {
 		p.fail("less than 32 levels")
 	}
 	defer func() { p.depth-- }()
+
 	switch {
 	case p.is("!"):
 		p.next()
@@ -201,6 +202,7 @@ func compare(a, b string) int {
 	if a == b {
 		return 0
 	}
+
 	x, errX := strconv.ParseFloat(a, 64)
 	y, errY := strconv.ParseFloat(b, 64)
 	switch {

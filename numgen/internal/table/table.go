@@ -49,6 +49,7 @@ func Register(reg *state.Registry) {
 	reg.Table(FreeBlocks, "numgen_free_blocks")
 	reg.Table(SegmentHolders, "numgen_segment_holders")
 	reg.Table(Meta, "numgen_meta")
+
 	reg.Handle(KindCreate, "numgen_create", 1, applyCreate)
 	reg.Handle(KindUpdate, "numgen_update", 1, applyUpdate)
 	reg.Handle(KindDelete, "numgen_delete", 1, applyDelete)
@@ -58,9 +59,11 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindLeaseSegment, "numgen_lease_segment", 1, applyLeaseSegment)
 	reg.Handle(KindReturnSegment, "numgen_return_segment", 1, applyReturnSegment)
 	reg.Handle(KindAllocate, "numgen_allocate", 1, applyAllocate)
+
 	reg.Audited(KindCreate, KindUpdate, KindDelete)
 	reg.Unaudited("ids and the numbers of workers are used all the time",
 		KindAcquireWorker, KindExtendWorker, KindReleaseWorker, KindLeaseSegment, KindReturnSegment, KindAllocate)
+
 	reg.OnRestored(skipLost)
 }
 

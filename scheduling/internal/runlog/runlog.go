@@ -94,12 +94,14 @@ func Open(folder string, cfg Config) (*Store, error) {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
+
 	for _, entry := range names {
 		name, ok := strings.CutSuffix(entry.Name(), ".log")
 		number, err := strconv.ParseUint(name, 10, 64)
 		if !ok || err != nil {
 			continue
 		}
+
 		f, err := s.load(number)
 		if err != nil {
 			return nil, err
@@ -237,12 +239,14 @@ func (s *Store) openFile() error {
 	if s.out != nil && s.files[len(s.files)-1].size < fileBytes {
 		return nil
 	}
+
 	if err := s.closeOut(); err != nil {
 		return err
 	}
 	if err := s.trim(); err != nil {
 		return err
 	}
+
 	if err := os.MkdirAll(s.folder, 0o700); err != nil {
 		return err
 	}
@@ -254,6 +258,7 @@ func (s *Store) openFile() error {
 	if err != nil {
 		return err
 	}
+
 	s.out = out
 	s.files = append(s.files, &file{number: number, tails: map[Run]uint32{}})
 	return nil
@@ -341,11 +346,13 @@ func (s *Store) findTail(f *file, run Run) (at uint32, ok bool, err error) {
 		at, ok = f.tails[run]
 		return at, ok, nil
 	}
+
 	index, err := os.Open(s.path(f.number, "index"))
 	if err != nil {
 		return 0, false, err
 	}
 	defer index.Close()
+
 	entry := make([]byte, entryBytes)
 	for low, high := int64(0), f.runs; low < high; {
 		middle := (low + high) / 2

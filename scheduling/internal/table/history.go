@@ -55,10 +55,12 @@ func FindEntry(r state.Reader, job uint32, run uint64) (e Entry, ok bool, err er
 	if !ok {
 		return e, false, nil
 	}
+
 	entries, err := decodeBlock(block)
 	if err != nil {
 		return e, false, err
 	}
+
 	i, ok := slices.BinarySearchFunc(entries, run, func(e Entry, run uint64) int {
 		switch {
 		case e.Run < run:

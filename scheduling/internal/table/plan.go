@@ -126,9 +126,11 @@ func (f *Firing) fields(c *record.Codec, now uint64) {
 	c.Uint(&f.Edit)
 	distance(c, now, &f.To)
 	distance(c, now, &f.Next)
+
 	flags := bits(f.Moved, f.Replan)
 	record.Uint(c, &flags)
 	f.Moved, f.Replan = flags&1 != 0, flags&2 != 0
+
 	record.List(c, &f.Missed, func(c *record.Codec, m *Missed) {
 		distance(c, now, &m.From)
 		distance(c, now, &m.Until)
@@ -136,6 +138,7 @@ func (f *Firing) fields(c *record.Codec, now uint64) {
 		c.Bool(&m.Paused)
 		c.Uint(&m.Version)
 	})
+
 	record.List(c, &f.Runs, func(c *record.Codec, r *DueRun) {
 		distance(c, now, &r.Due)
 		c.Bool(&r.Moved)
@@ -381,6 +384,7 @@ func applyGive(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	w := begin(tx)
 	for _, g := range p.Items {
 		run, ok, err := readRow[Run](tx, Runs, g.Key.bytes())
@@ -390,6 +394,7 @@ func applyGive(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		if !ok || run.State != Ready || run.NotBefore > w.now {
 			continue
 		}
+
 		head, _, err := readJob(tx, g.Key.Job)
 		if err != nil {
 			return nil, err
@@ -397,6 +402,7 @@ func applyGive(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		w.release(head.Rules.Lane, g.Key, &run, false)
 		w.place(head, g.Key, &run, picked(g.Picks, p.Holders))
 	}
+
 	w.finish()
 	return nil, nil
 }

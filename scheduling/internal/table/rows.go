@@ -100,12 +100,14 @@ func (r *Rules) Fields(c *record.Codec) {
 	record.List(c, &r.Calendars, (*record.Codec).String)
 	record.List(c, &r.After, record.Struct)
 	c.StringMap(&r.Labels)
+
 	c.String(&r.Lane)
 	record.Uint(c, &r.Mode)
 	c.String(&r.HashKey)
 	c.Bool(&r.Split)
 	c.Uint(&r.Shards)
 	c.Bool(&r.Pinned)
+
 	record.Uint(c, &r.Concurrency)
 	for _, n := range []*uint64{&r.QueueMost, &r.Timeout, &r.Retries, &r.Wait, &r.MaxWait} {
 		c.Uint(n)
@@ -114,6 +116,7 @@ func (r *Rules) Fields(c *record.Codec) {
 	record.List(c, &r.Limits, (*record.Codec).String)
 	c.Uint(&r.LateAfter)
 	c.Uint(&r.KeepRuns)
+
 	record.Uint(c, &r.Missed)
 	c.Uint(&r.Grace)
 	c.Uint(&r.MissedWindow)
@@ -285,6 +288,7 @@ func (r *Run) Fields(c *record.Codec) {
 	record.Uint(c, &r.State)
 	c.Uint(&r.Version)
 	c.Bytes(&r.Params)
+
 	for _, n := range []*uint64{&r.Attempt, &r.Losses, &r.NotBefore, &r.Token, &r.Holder} {
 		c.Uint(n)
 	}
@@ -292,10 +296,12 @@ func (r *Run) Fields(c *record.Codec) {
 	c.Uint(&r.Given)
 	c.Uint(&r.Started)
 	record.List(c, &r.Counted, (*record.Codec).String)
+
 	record.Uint(c, &r.Percent)
 	c.Uint(&r.Cancelled)
 	record.Uint(c, &r.Why)
 	c.String(&r.Reason)
+
 	c.Uint(&r.Shards)
 	c.Uint(&r.Left)
 	c.Uint(&r.Pin)

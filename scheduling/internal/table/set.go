@@ -235,6 +235,7 @@ func (c *checker) cycle(d *Definition) error {
 	seen := map[jobName]bool{}
 	from := map[jobName]jobName{} // by which a job was reached
 	left := []jobName{start}
+
 	for len(left) > 0 {
 		at := left[len(left)-1]
 		left = left[:len(left)-1]
@@ -242,6 +243,7 @@ func (c *checker) cycle(d *Definition) error {
 		if err != nil {
 			return err
 		}
+
 		for _, n := range needs {
 			next := jobName{n.Area, n.Name}
 			if next == start {
@@ -366,10 +368,12 @@ func (w *work) moveLane(job uint32, from, to string) error {
 	if from == to || from == "" {
 		return nil
 	}
+
 	keys, err := allParts(w.tx, RunKey{Job: job}, true)
 	if err != nil {
 		return err
 	}
+
 	for _, k := range keys {
 		run, _, err := readRow[Run](w.tx, Runs, k.bytes())
 		if err != nil {

@@ -203,6 +203,7 @@ func (x *index) Change(t state.TableID, key, value []byte) {
 		x.cloneMaps()
 	}
 	x.frozen = nil
+
 	switch t {
 	case Users:
 		follow(x.users, key, value)

@@ -140,10 +140,12 @@ func deleteSessionsOf(tx *state.Tx, user string) error {
 	if len(ids) == 0 {
 		return nil
 	}
+
 	count, err := countSessions(tx)
 	if err != nil {
 		return err
 	}
+
 	for _, id := range ids {
 		tx.Delete(Sessions, id)
 	}

@@ -34,10 +34,12 @@ func (c Config) Validate() []error {
 		bad.Want(c.ClientID == "" && c.ClientSecret == "", "issuer", "", "the address of the provider that auth.oidc.client_id is for")
 		return bad
 	}
+
 	bad.Want(isAddress(c.Issuer), "issuer", c.Issuer, "an address such as https://login.example.com")
 	bad.Want(c.ClientID != "", "client_id", "", "what the provider calls this cluster")
 	bad.Want(c.Address == "" || isAddress(c.Address) && !strings.HasSuffix(c.Address, "/"), "address", c.Address, "an address such as https://nekoq.example.com, without / at its end")
 	bad.Want(c.UserClaim != "", "user_claim", "", "a claim, such as email or sub")
+
 	for _, list := range []struct {
 		name  string
 		pairs []string

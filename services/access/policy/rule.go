@@ -228,6 +228,7 @@ func splitWords(text string) (words []string, err error) {
 			rest = rest[quote+len(quoted):]
 			continue
 		}
+
 		if end < 0 {
 			end = len(rest)
 		}

@@ -70,6 +70,7 @@ func subtract(allowed, denied []Span) (out []Span) {
 			}
 			s.From = d.To
 		}
+
 		if open {
 			out = append(out, s)
 		}

@@ -59,6 +59,7 @@ func (s *Service) othersNotices(ctx context.Context) (all []api.Notice) {
 func askOthers[Q, A any](ctx context.Context, s *Service, call *operation.Call[Q, A], ask func(id string) *Q, take func(*A)) {
 	ctx, cancel := context.WithTimeout(ctx, othersPatience)
 	defer cancel()
+
 	var (
 		mu sync.Mutex
 		wg sync.WaitGroup
@@ -76,6 +77,7 @@ func askOthers[Q, A any](ctx context.Context, s *Service, call *operation.Call[Q
 			}
 		})
 	}
+
 	wg.Wait()
 }
 

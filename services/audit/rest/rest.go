@@ -65,6 +65,7 @@ func readRequest(c *gin.Context) (*api.ExportRequest, error) {
 		if !given {
 			continue
 		}
+
 		value, err := json.Marshal(text)
 		want := "a time such as 2026-12-31T08:00:00Z"
 		if m.number {

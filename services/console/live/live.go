@@ -141,10 +141,12 @@ func (s *Stream) tellPast(ctx context.Context, feeds []*feed, from, now uint64) 
 	if from == now {
 		return nil
 	}
+
 	for _, f := range feeds {
 		if f.subject.State != nil {
 			continue // comes whole anyway
 		}
+
 		if from < now && f.events.Since != nil {
 			changes, ok, err := f.events.Since(ctx, from, maxNames)
 			if err == nil && ok {

@@ -91,6 +91,7 @@ func (c Config) ModeOf(door string, secure bool) string {
 	case "consul":
 		mode = c.Consul
 	}
+
 	if mode != Auto && mode != "" {
 		return mode
 	}

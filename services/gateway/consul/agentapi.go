@@ -90,6 +90,7 @@ func (s *Door) registerAnew(r *request, in *api.Instance, change func(spec *api.
 		one.Initial = cmp.Or(c.Status, one.Initial)
 		spec.Checks = append(spec.Checks, one)
 	}
+
 	o := readOwn(in.Data)
 	if o == nil {
 		return errs.New(errs.Conflict, "the instance %q was registered at another door", in.ID)
@@ -97,10 +98,12 @@ func (s *Door) registerAnew(r *request, in *api.Instance, change func(spec *api.
 	if o.Checks == nil {
 		o.Checks = map[string]ownCheck{}
 	}
+
 	takeBackEdit(spec, in.Edited, o)
 	if err := change(spec, o); err != nil {
 		return err
 	}
+
 	spec.Data = o.encode()
 	return s.put(r, spec, o.ID)
 }
@@ -220,6 +223,7 @@ func (s *Door) checkedBy(r *request, id string) (*api.Instance, error) {
 	has := func(in *api.Instance) bool {
 		return slices.ContainsFunc(in.Results, func(c api.CheckResult) bool { return c.Name == id })
 	}
+
 	if of, ok := strings.CutPrefix(id, "service:"); ok {
 		for _, ref := range s.refs(r.agent, of) {
 			if in, err := s.instanceAt(r, &ref); err != nil || in != nil && has(in) {
@@ -227,6 +231,7 @@ func (s *Door) checkedBy(r *request, id string) (*api.Instance, error) {
 			}
 		}
 	}
+
 	all, err := s.ownInstances(r)
 	if err != nil {
 		return nil, err
@@ -234,6 +239,7 @@ func (s *Door) checkedBy(r *request, id string) (*api.Instance, error) {
 	if i := slices.IndexFunc(all, has); i >= 0 {
 		return all[i], nil
 	}
+
 	// Clients register again when they read this code.
 	return nil, errs.New(errs.NotFound, "Unknown check ID %q. Ensure that the check ID is passed, not the check name. It belongs to the machine %s: name another one with the header %s",
 		id, r.agent.name, AgentHeader)
@@ -387,6 +393,7 @@ func (s *Door) agentHealthByName(r *request) error {
 	if err != nil {
 		return err
 	}
+
 	list, worst := []health{}, api.Passing
 	for _, in := range all {
 		if !strings.EqualFold(in.Service, r.rest) {
@@ -398,6 +405,7 @@ func (s *Door) agentHealthByName(r *request) error {
 			worst = h.AggregatedStatus
 		}
 	}
+
 	if len(list) == 0 {
 		return errs.New(errs.NotFound, "ServiceName %q is not registered by the machine %s", r.rest, r.agent.name)
 	}

@@ -292,11 +292,13 @@ func (s *Door) machines(ctx context.Context, r *request) ([][]entry, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	at, out := map[string]int{}, [][]entry{}
 	for _, e := range all {
 		if e.Node.Datacenter != s.datacenter(area) || !r.wantsNode(e.Node) {
 			continue
 		}
+
 		i, ok := at[e.Node.Node]
 		if !ok {
 			i = len(out)
@@ -305,6 +307,7 @@ func (s *Door) machines(ctx context.Context, r *request) ([][]entry, error) {
 		}
 		out[i] = append(out[i], e)
 	}
+
 	slices.SortFunc(out, func(a, b []entry) int { return strings.Compare(a[0].Node.Node, b[0].Node.Node) })
 	return out, nil
 }
@@ -417,10 +420,12 @@ func (s *Door) listDatacenters(r *request) error {
 		return err
 	}
 	defer src.Close()
+
 	list, err := src.Next(r.Context())
 	if err != nil {
 		return err
 	}
+
 	out := []string{s.cfg.Datacenter}
 	for i := range list.Services {
 		if dc := s.datacenter(list.Services[i].Area); !slices.Contains(out, dc) {

@@ -136,11 +136,13 @@ func (r *request) answerPairs(index uint64, list []*held) error {
 			pairs = append(pairs, p)
 		}
 	}
+
 	if len(pairs) == 0 {
 		r.writeHead(index)
 		r.w.WriteHeader(http.StatusNotFound) // without a body, as clients expect it
 		return nil
 	}
+
 	if r.has("raw") && !r.has("recurse") {
 		r.writeHead(index)
 		r.w.Header().Set("Content-Type", "text/plain; charset=utf-8")
@@ -149,6 +151,7 @@ func (r *request) answerPairs(index uint64, list []*held) error {
 		_, _ = r.w.Write(pairs[0].Value)
 		return nil
 	}
+
 	return r.answer(index, pairs)
 }
 

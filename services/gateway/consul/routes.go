@@ -96,6 +96,7 @@ func findRoute(method, path string) (handler, string) {
 	if method == http.MethodHead {
 		method = get
 	}
+
 	known := false
 	for i := range routes {
 		r := &routes[i]
@@ -110,6 +111,7 @@ func findRoute(method, path string) (handler, string) {
 			break // this path and no other
 		}
 	}
+
 	return refuseRoute(known, method, path), ""
 }
 

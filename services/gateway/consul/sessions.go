@@ -178,6 +178,7 @@ func (s *Door) renewSession(r *request) error {
 	if lease == 0 {
 		return gone
 	}
+
 	_, err := s.calls.keep(r.Context(), &keys.LeaseRequest{ID: lease})
 	if errs.Has(err, errs.LeaseNotFound) {
 		return gone
@@ -185,6 +186,7 @@ func (s *Door) renewSession(r *request) error {
 	if err != nil {
 		return err
 	}
+
 	x, err := s.findSession(r.Context(), r.rest, false)
 	if err != nil {
 		return err

@@ -101,6 +101,7 @@ func (w *work) readAll(ctx context.Context, ops []keyOp) error {
 			names = append(names, ops[i].Key)
 		}
 	}
+
 	for part := range slices.Chunk(names, readPart) {
 		list, revision, err := w.s.readKeys(ctx, part, false)
 		if err != nil {
@@ -268,6 +269,7 @@ func (w *work) doTree(ctx context.Context, op *keyOp) (out []*pair, why string, 
 		}
 		return nil, "", nil
 	}
+
 	list, revision, err := w.s.readTree(ctx, op.Key, false)
 	if err != nil {
 		return nil, "", err

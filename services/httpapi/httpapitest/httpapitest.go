@@ -53,10 +53,12 @@ func CheckDocument(t testing.TB, s *httpapi.Server) {
 	if !strings.HasPrefix(doc.OpenAPI, "3.1") {
 		t.Errorf("openapi is %q, want 3.1", doc.OpenAPI)
 	}
+
 	served := map[string]bool{}
 	for _, g := range s.Engine().Routes() {
 		served[g.Method+" "+g.Path] = true
 	}
+
 	documented := map[string]bool{}
 	for _, r := range s.Routes() {
 		name := r.Method + " " + r.Path
@@ -70,15 +72,18 @@ func CheckDocument(t testing.TB, s *httpapi.Server) {
 			}
 			delete(served, "HEAD "+r.GinPath)
 		}
+
 		documented[name] = true
 		_, has := doc.Paths[r.Path][strings.ToLower(r.Method)]
 		if has == r.Hidden {
 			t.Errorf("%s: in the document is %v, hidden is %v", name, has, r.Hidden)
 		}
 	}
+
 	for name := range served {
 		t.Errorf("gin serves %s, which was not added with Serve or Raw and so is not in the document", name)
 	}
+
 	for path, item := range doc.Paths {
 		for method, op := range item {
 			name := strings.ToUpper(method) + " " + path
@@ -99,6 +104,7 @@ func CheckDocument(t testing.TB, s *httpapi.Server) {
 					t.Errorf("%s: path parameter %s is not documented", name, m[1])
 				}
 			}
+
 			if _, ok := op.Responses["default"].Content[httpapi.ProblemType]; !ok {
 				t.Errorf("%s: no problem answer", name)
 			}
@@ -119,6 +125,7 @@ func CheckAsks(t testing.TB, build func(deny *authtest.Recorder) *httpapi.Server
 	t.Helper()
 	deny := authtest.DenyAll()
 	s := build(deny)
+
 	for _, r := range s.Routes() {
 		name := r.Method + " " + r.Path
 		if r.Public != slices.Contains(public, name) {
@@ -127,6 +134,7 @@ func CheckAsks(t testing.TB, build func(deny *authtest.Recorder) *httpapi.Server
 		if r.Public || r.Operation != "" { // operations have a test of their own
 			continue
 		}
+
 		body, given := inside[name]
 		if given != r.Inside {
 			t.Errorf("%s: inside is %v; the list of such routes says otherwise", name, r.Inside)
@@ -134,6 +142,7 @@ func CheckAsks(t testing.TB, build func(deny *authtest.Recorder) *httpapi.Server
 		if !given {
 			body = "{}"
 		}
+
 		deny.Take()
 		path := paramPattern.ReplaceAllString(r.Path, "1")
 		rec := do(s, httptest.NewRequest(r.Method, path, strings.NewReader(body)))

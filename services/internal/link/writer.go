@@ -170,12 +170,14 @@ func (w *Writer) End(lone bool) int64 {
 		w.mu.Unlock()
 		return offset
 	}
+
 	w.writing = true
 	if !lone || len(w.Buf) > inlineBytes || w.unheard.Load() > inlineWindow {
 		w.mu.Unlock()
 		w.wake <- struct{}{} // has room: only the holder of the baton sends
 		return offset
 	}
+
 	w.writeOnce()
 	more := len(w.Buf) > 0 || w.closing
 	w.writing = more
@@ -263,6 +265,7 @@ func (w *Writer) Run() {
 		case <-w.stopped:
 			return
 		}
+
 		// Let the senders that are ready to run append first: one system call
 		// for all of them. With none ready this costs some 100 ns.
 		runtime.Gosched()
@@ -273,6 +276,7 @@ func (w *Writer) Run() {
 		w.writing = false
 		closing, parting := w.closing, w.parting
 		w.mu.Unlock()
+
 		if closing {
 			w.close(parting) // the reader sees it and ends the rest
 			return

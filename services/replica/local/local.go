@@ -177,6 +177,7 @@ func (r *Replica) refused(batch []*group.Proposal, err error) bool {
 		// A full disk refuses the batch and nothing else: the machine goes on.
 		alive = errs.Has(err, errs.StorageFull)
 	}
+
 	answer := err
 	if !alive {
 		r.log.Error("the state machine has halted", "error", err)
@@ -185,6 +186,7 @@ func (r *Replica) refused(batch []*group.Proposal, err error) bool {
 	for _, p := range batch {
 		p.Finish(replica.Result{}, answer)
 	}
+
 	if !alive {
 		r.fail(err)
 	}

@@ -85,12 +85,14 @@ func (c Config) Validate() []error {
 	bad.Time("transport_timeout", c.TransportTimeout, 100*time.Millisecond, maxTime)
 	bad.Time("disk_check_interval", c.DiskCheckInterval, 10*time.Millisecond, maxTime)
 	bad.Time("read_confirm_timeout", c.ReadConfirmTimeout, 10*time.Millisecond, maxTime)
+
 	bad.Number("max_append_entries", int64(c.MaxAppendEntries), 1, 1024, "")
 	bad.Number("max_append_bytes", c.MaxAppendBytes, 64<<10, 256<<20, "")
 	bad.Number("max_inflight_entries", int64(c.MaxInflight), 1, 16, "")
 	bad.Time("entry_wait", c.EntryWait, 0, time.Second)
 	bad.Number("max_pending_commands", int64(c.MaxPending), 1, 1<<24, "")
 	bad.Number("max_pending_bytes", c.MaxPendingBytes, 1<<20, 1<<40, "")
+
 	bad.Number("log_cache_bytes", c.CacheBytes, 0, 1<<40, "")
 	bad.Number("wal_segment_bytes", c.SegmentBytes, 64<<10, 1<<30, "")
 	bad.Number("snapshot_log_bytes", c.SnapshotLogBytes, 64<<10, 1<<40, "")

@@ -31,9 +31,11 @@ func newMetrics() *metrics {
 	count := func(name, help string) prometheus.Counter {
 		return prometheus.NewCounter(prometheus.CounterOpts{Name: "nekoq_raftnode_" + name, Help: help})
 	}
+
 	short := prometheus.ExponentialBuckets(25e-6, 2, 16) // 25 µs to 0.8 s
 	long := prometheus.ExponentialBuckets(1e-3, 4, 10)   // 1 ms to 4 min
 	sizes := prometheus.ExponentialBuckets(1, 2, 11)     // 1 to 1,024
+
 	return &metrics{
 		logSync:     hist("log_sync_seconds", "Time to write and sync entries to the log.", short),
 		commit:      hist("commit_seconds", "Time of a log entry on the leader, from its forming until it was committed and applied.", short),

@@ -119,6 +119,7 @@ func (s *settings) putBack(ctx context.Context, neko *nekoqSide) error {
 		}
 		fmt.Printf("%s in %v\n", step.name, time.Since(began).Round(10*time.Millisecond))
 	}
+
 	info, err := os.Stat(file)
 	if err != nil {
 		return err

@@ -36,11 +36,13 @@ func startEtcd(ctx context.Context, bin string, conns, nodes int) (*etcdSide, er
 	if err != nil {
 		return nil, err
 	}
+
 	var initial, endpoints []string
 	for i := range nodes {
 		initial = append(initial, fmt.Sprintf("e%d=http://%s", i+1, addrs[2*i]))
 		endpoints = append(endpoints, "http://"+addrs[2*i+1])
 	}
+
 	for i := range nodes {
 		s.args = append(s.args, []string{
 			"--name", fmt.Sprintf("e%d", i+1), "--data-dir", filepath.Join(dir, fmt.Sprintf("e%d", i+1)),
@@ -54,6 +56,7 @@ func startEtcd(ctx context.Context, bin string, conns, nodes int) (*etcdSide, er
 		s.close()
 		return nil, err
 	}
+
 	for range conns {
 		c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, DialTimeout: 5 * time.Second, Logger: zap.NewNop()})
 		if err != nil {
@@ -63,6 +66,7 @@ func startEtcd(ctx context.Context, bin string, conns, nodes int) (*etcdSide, er
 		s.clients = append(s.clients, c)
 	}
 	s.use = len(s.clients)
+
 	if err := s.ready(ctx); err != nil {
 		s.close()
 		return nil, err

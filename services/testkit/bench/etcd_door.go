@@ -63,11 +63,13 @@ func (s *settings) etcdDoorNodes(ctx context.Context, nodes int) error {
 		return err
 	}
 	defer neko.close()
+
 	etcd, err := startEtcd(ctx, s.etcd, s.etcdConn, nodes)
 	if err != nil {
 		return err
 	}
 	defer etcd.close()
+
 	var doors []string
 	for _, n := range neko.nodes {
 		doors = append(doors, n.Etcd)
@@ -78,6 +80,7 @@ func (s *settings) etcdDoorNodes(ctx context.Context, nodes int) error {
 	}
 	defer a.close()
 	b := &doorSide{name: "etcd", clients: etcd.clients, cpu: etcd.cpu, addr: etcd.clients[0].Endpoints()[0]}
+
 	head(fmt.Sprintf("etcd door, %d node(s), 256 B values, etcd's Go client on both sides; writes synced on a majority before the answer", nodes))
 	if err := s.doorOps(ctx, a, b); err != nil {
 		return err
@@ -97,11 +100,13 @@ func (s *settings) doorOps(ctx context.Context, a, b *doorSide) error {
 		_, err := c.Put(ctx, key(worker, n), value)
 		return err
 	}
+
 	for _, x := range []*doorSide{a, b} {
 		if err := fill(ctx, 0, keySpace, func(ctx context.Context, i int) error { return put(ctx, x.of(i), 0, i) }); err != nil {
 			return err
 		}
 	}
+
 	get := func(o ...clientv3.OpOption) func(ctx context.Context, c *clientv3.Client, worker, n int) error {
 		return func(ctx context.Context, c *clientv3.Client, worker, n int) error {
 			r, err := c.Get(ctx, key(worker, n), o...)
@@ -111,6 +116,7 @@ func (s *settings) doorOps(ctx context.Context, a, b *doorSide) error {
 			return err
 		}
 	}
+
 	for _, x := range []struct {
 		what string
 		op   func(ctx context.Context, c *clientv3.Client, worker, n int) error
@@ -141,6 +147,7 @@ func (s *settings) doorLimited(ctx context.Context, a, b *doorSide) error {
 	if !s.wants(what) {
 		return nil
 	}
+
 	value := string(bytes.Repeat([]byte("v"), 256))
 	for _, x := range []*doorSide{a, b} {
 		err := fill(ctx, 0, manyKeys, func(ctx context.Context, i int) error {
@@ -151,6 +158,7 @@ func (s *settings) doorLimited(ctx context.Context, a, b *doorSide) error {
 			return err
 		}
 	}
+
 	read := func(ctx context.Context, c *clientv3.Client, _, _ int) error {
 		r, err := c.Get(ctx, "many/", clientv3.WithPrefix(), clientv3.WithLimit(100))
 		if err == nil && (len(r.Kvs) != 100 || r.Count != manyKeys) {
@@ -180,6 +188,7 @@ func (s *settings) doorBeats(ctx context.Context, a, b *doorSide) error {
 				return err
 			}
 			defer conn.Close()
+
 			ids, streams := make([]int64, clients), make([]pb.Lease_LeaseKeepAliveClient, clients)
 			for i := range clients {
 				l, err := x.clients[0].Grant(ctx, 600)
@@ -191,6 +200,7 @@ func (s *settings) doorBeats(ctx context.Context, a, b *doorSide) error {
 					return err
 				}
 			}
+
 			sides = append(sides, side{x.name, func(_ context.Context, worker, _ int) error {
 				if err := streams[worker].Send(&pb.LeaseKeepAliveRequest{ID: ids[worker]}); err != nil {
 					return err
@@ -202,6 +212,7 @@ func (s *settings) doorBeats(ctx context.Context, a, b *doorSide) error {
 				return err
 			}, x.cpu})
 		}
+
 		if err := s.compare(ctx, "lease keep-alive", clients, sides[0], sides[1]); err != nil {
 			return err
 		}
@@ -224,6 +235,7 @@ func (s *settings) doorWatches(ctx context.Context, a, b *doorSide) error {
 		if !s.wants(what) {
 			continue
 		}
+
 		var sides []side
 		for _, x := range []*doorSide{a, b} {
 			ctx, cancel := context.WithCancel(ctx)
@@ -234,6 +246,7 @@ func (s *settings) doorWatches(ctx context.Context, a, b *doorSide) error {
 			}
 			sides = append(sides, side{x.name, f.round, x.cpu})
 		}
+
 		if err := s.compare(ctx, what, 1, sides[0], sides[1]); err != nil {
 			return err
 		}
@@ -256,10 +269,12 @@ func newFanOut(ctx context.Context, x *doorSide, n int) (*fanOut, error) {
 		return nil, err
 	}
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
+
 	f := &fanOut{c: x.clients[0], n: n, seen: make(chan struct{}, 1)}
 	if f.s, err = pb.NewWatchClient(conn).Watch(ctx); err != nil {
 		return nil, err
 	}
+
 	go func() {
 		for range n {
 			_ = f.s.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("fan")}}})
@@ -270,6 +285,7 @@ func newFanOut(ctx context.Context, x *doorSide, n int) (*fanOut, error) {
 			return nil, err
 		}
 	}
+
 	go f.read()
 	return f, nil
 }

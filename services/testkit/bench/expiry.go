@@ -56,6 +56,7 @@ func (s *settings) expiryOf(ctx context.Context, name string, nodes int) error {
 			return err
 		}
 		defer neko.close()
+
 		var doors []string
 		for _, n := range neko.nodes {
 			doors = append(doors, n.Etcd)
@@ -72,6 +73,7 @@ func (s *settings) expiryOf(ctx context.Context, name string, nodes int) error {
 		defer etcd.close()
 		door = &doorSide{name: name, clients: etcd.clients, cpu: etcd.cpu}
 	}
+
 	m := &massExpiry{x: door, ends: make([]time.Time, s.leases), late: make([]time.Duration, s.leases)}
 	return m.run(ctx)
 }
@@ -97,10 +99,12 @@ func (m *massExpiry) run(ctx context.Context) error {
 	if err := m.grantAll(ctx); err != nil {
 		return err
 	}
+
 	watched := m.x.of(1).Watch(clientv3.WithRequireLeader(ctx), massPrefix, clientv3.WithPrefix(), clientv3.WithFilterPut(), clientv3.WithCreatedNotify())
 	if r, ok := <-watched; !ok || r.Err() != nil || !r.Created {
 		return fmt.Errorf("no watch: %w", r.Err())
 	}
+
 	there, err := m.x.of(2).Get(ctx, massPrefix, clientv3.WithPrefix(), clientv3.WithCountOnly())
 	if err != nil {
 		return err
@@ -108,6 +112,7 @@ func (m *massExpiry) run(ctx context.Context) error {
 	if lost := len(m.ends) - int(there.Count); lost != 0 {
 		return fmt.Errorf("%d of %d keys were gone %v before the first lease ended", lost, len(m.ends), time.Until(m.due))
 	}
+
 	stop, ended := make(chan struct{}), make(chan struct{})
 	pause(ctx, time.Until(m.due)-putsBefore)
 	go func() { defer close(ended); m.putBeside(ctx, stop) }()
@@ -116,10 +121,12 @@ func (m *massExpiry) run(ctx context.Context) error {
 		pause(ctx, time.Until(m.due))
 		cpu <- [2]time.Duration{m.x.cpu(), ownCPU()}
 	}()
+
 	err = m.watch(ctx, watched)
 	if err != nil {
 		cancel()
 	}
+
 	began := <-cpu
 	server, client := m.x.cpu()-began[0], ownCPU()-began[1]
 	close(stop)
@@ -127,6 +134,7 @@ func (m *massExpiry) run(ctx context.Context) error {
 	if err = errors.Join(err, m.putErr); err != nil {
 		return err
 	}
+
 	m.print(server, client)
 	return nil
 }
@@ -169,6 +177,7 @@ func (m *massExpiry) grant(ctx context.Context, i int, prefix string, ttl time.D
 func (m *massExpiry) watch(ctx context.Context, watched clientv3.WatchChan) error {
 	patience := time.NewTimer(time.Until(m.due) + expiryPatience)
 	defer patience.Stop()
+
 	gone := make([]bool, len(m.ends))
 	for m.seen < len(m.ends) {
 		var r clientv3.WatchResponse
@@ -177,10 +186,12 @@ func (m *massExpiry) watch(ctx context.Context, watched clientv3.WatchChan) erro
 		case <-patience.C:
 			return fmt.Errorf("%d of %d keys are still there %v after the first lease was due", len(m.ends)-m.seen, len(m.ends), expiryPatience)
 		}
+
 		now := time.Now()
 		if ctx.Err() != nil || r.Err() != nil || len(r.Events) == 0 && !r.IsProgressNotify() {
 			return fmt.Errorf("the watch ended after %d of %d deletes: %w", m.seen, len(m.ends), errors.Join(ctx.Err(), r.Err()))
 		}
+
 		for _, e := range r.Events {
 			i, err := strconv.Atoi(strings.TrimPrefix(string(e.Kv.Key), massPrefix))
 			if err != nil || i >= len(gone) || gone[i] {
@@ -203,6 +214,7 @@ func (m *massExpiry) putBeside(ctx context.Context, stop <-chan struct{}) {
 	defer wg.Wait()
 	pace := time.NewTicker(putsEvery)
 	defer pace.Stop()
+
 	for i := 0; ; i++ {
 		select {
 		case <-stop:
@@ -211,10 +223,12 @@ func (m *massExpiry) putBeside(ctx context.Context, stop <-chan struct{}) {
 			return
 		case <-pace.C:
 		}
+
 		wg.Go(func() {
 			began := time.Now()
 			_, err := m.x.of(i).Put(ctx, key(0, i), "value")
 			took := time.Since(began)
+
 			m.mu.Lock()
 			defer m.mu.Unlock()
 			switch {

@@ -20,6 +20,7 @@ func (s *settings) failover(ctx context.Context) error {
 		return err
 	}
 	defer neko.close()
+
 	fmt.Println("\n## Followers and the death of the leader (three nodes, one client, every put synced on a majority)")
 	leader, err := neko.leader(ctx)
 	if err != nil {
@@ -38,12 +39,14 @@ func (s *settings) failover(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		role := "a follower, one hop more"
 		if n == leader {
 			role = "the leader"
 		}
 		fmt.Printf("put through %s (%s): p50 %v, p99 %v\n", n.ID, role, r.p50.Round(time.Microsecond), r.p99.Round(time.Microsecond))
 	}
+
 	var times []time.Duration
 	for range max(s.rounds, 5) {
 		d, err := neko.killLeader(ctx)
@@ -52,6 +55,7 @@ func (s *settings) failover(ctx context.Context) error {
 		}
 		times = append(times, d)
 	}
+
 	slices.Sort(times)
 	fmt.Printf("kill -9 of the leader to the next acknowledged put: median %v, worst of %d %v\n",
 		times[len(times)/2].Round(time.Millisecond), len(times), times[len(times)-1].Round(time.Millisecond))

@@ -53,6 +53,7 @@ func (h *httpConns) do(worker int, request []byte) error {
 	if _, err := c.c.Write(request); err != nil {
 		return err
 	}
+
 	line, err := c.r.ReadSlice('\n')
 	if err != nil {
 		return err
@@ -60,6 +61,7 @@ func (h *httpConns) do(worker int, request []byte) error {
 	if len(line) < 12 || line[9] != '2' {
 		return fmt.Errorf("answer %q", bytes.TrimSpace(line))
 	}
+
 	length, chunked := -1, false
 	for {
 		line, err := c.r.ReadSlice('\n')
@@ -69,6 +71,7 @@ func (h *httpConns) do(worker int, request []byte) error {
 		if len(line) <= 2 {
 			break
 		}
+
 		name, value, _ := bytes.Cut(line, []byte(":"))
 		switch {
 		case bytes.EqualFold(name, []byte("Content-Length")):
@@ -80,6 +83,7 @@ func (h *httpConns) do(worker int, request []byte) error {
 			chunked = true
 		}
 	}
+
 	if chunked {
 		return c.chunks()
 	}
@@ -123,6 +127,7 @@ func putRequest(path string, body []byte) []byte {
 func serveGin(addr string) error {
 	gin.SetMode(gin.ReleaseMode)
 	e := gin.New()
+
 	value := bytes.Repeat([]byte("v"), 256)
 	e.GET("/kv/:key", func(c *gin.Context) { c.Data(http.StatusOK, "application/octet-stream", value) })
 	id := []byte("01a2b3c4d5e6f708090a0b0c0d0e0f10")
@@ -134,6 +139,7 @@ func serveGin(addr string) error {
 			c.Data(http.StatusOK, "application/json", many[:min(max(size, 0), len(many))])
 		}
 	}())
+
 	ln, err := net.Listen("tcp", addr)
 	if err != nil {
 		return err

@@ -32,6 +32,7 @@ func (s *settings) idsNodes(ctx context.Context, nodes int) error {
 		return err
 	}
 	defer neko.close()
+
 	g := neko.c.Numgen()
 	for _, k := range idKinds {
 		r := api.CreateRequest{Name: "bench-" + k.String(), Kind: k.String()}
@@ -42,6 +43,7 @@ func (s *settings) idsNodes(ctx context.Context, nodes int) error {
 			return fmt.Errorf("%s: %w", k, err)
 		}
 	}
+
 	fmt.Printf("\n## ids, %d node(s), Go client, 64 clients; sequence and format: one synced log entry batch a request; the others: leased ahead through the log\n", nodes)
 	w := table()
 	fmt.Fprintln(w, "kind\tone at a time, ids/s\tp99\tby 1,000, ids/s\tin process, by 10,000, one core, ids/s")
@@ -55,12 +57,14 @@ func (s *settings) idsNodes(ctx context.Context, nodes int) error {
 		if err != nil {
 			return fmt.Errorf("%s by 1,000: %w", k, err)
 		}
+
 		local := "-"
 		if rate, ok, err := s.localIDs(ctx, g, k); err != nil {
 			return fmt.Errorf("%s in process: %w", k, err)
 		} else if ok {
 			local = fmt.Sprintf("%.0f", rate)
 		}
+
 		fmt.Fprintf(w, "%s\t%.0f\t%v\t%.0f\t%s\n", k, one.rate(), one.p99.Round(time.Microsecond), thousand.rate()*1000, local)
 	}
 	return w.Flush()
@@ -83,6 +87,7 @@ func (s *settings) localIDs(ctx context.Context, g client.Numgen, k idgen.Kind) 
 		return 0, false, err
 	}
 	defer gen.Close(ctx)
+
 	var buf []byte
 	n, began := 0, time.Now()
 	for time.Since(began) < s.duration {
@@ -122,6 +127,7 @@ func entryStats(ctx context.Context, neko *nekoqSide) (out [2]float64, err error
 		if err != nil {
 			return out, err
 		}
+
 		sc := bufio.NewScanner(strings.NewReader(string(b)))
 		for sc.Scan() {
 			for i, name := range []string{"nekoq_raftnode_commands_per_entry_sum ", "nekoq_raftnode_commands_per_entry_count "} {

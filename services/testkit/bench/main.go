@@ -162,6 +162,7 @@ func (s *settings) all(ctx context.Context) error {
 	}
 	defer os.RemoveAll(dir)
 	s.dir = dir
+
 	if s.nekoq == "" && s.base == "" {
 		if s.nekoq, err = process.Build(ctx, dir, "nekoq/cmd/nekoq"); err != nil {
 			return err
@@ -170,9 +171,11 @@ func (s *settings) all(ctx context.Context) error {
 	if s.etcd, err = exec.LookPath(s.etcd); err != nil {
 		return fmt.Errorf("%w: run .ci/deps etcd, or give -etcd", err)
 	}
+
 	if s.base != "" {
 		return s.againstBase(ctx)
 	}
+
 	version, err := exec.CommandContext(ctx, s.etcd, "--version").Output()
 	if err != nil {
 		return err
@@ -180,6 +183,7 @@ func (s *settings) all(ctx context.Context) error {
 	first, _, _ := strings.Cut(string(version), "\n")
 	fmt.Printf("Peers: %s with the best of 1 to %d client connections, gin bare handler; %s a run, %d runs a side, alternating; ratios of medians.\n%s\nLoad average at the start: %s\n",
 		first, s.etcdConn, s.duration, s.rounds, legend, loadAverage())
+
 	if s.profile != "" {
 		f, err := os.Create(s.profile)
 		if err != nil {
@@ -191,6 +195,7 @@ func (s *settings) all(ctx context.Context) error {
 		}
 		defer pprof.StopCPUProfile()
 	}
+
 	for _, part := range []struct {
 		name string
 		run  func(context.Context) error

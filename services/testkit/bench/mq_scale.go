@@ -27,6 +27,7 @@ func (s *settings) scale(ctx context.Context) error {
 			if !s.wants(part.name) {
 				continue
 			}
+
 			neko, err := s.cluster(ctx, fmt.Sprintf("%s%d", part.name, nodes), nodes)
 			if err != nil {
 				return err

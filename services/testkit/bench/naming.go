@@ -138,6 +138,7 @@ func (s *settings) namingRegister(ctx context.Context, ours *nekoqSide) error {
 		if err != nil {
 			return err
 		}
+
 		began, cpu := time.Now(), ours.cpu()
 		if err := ours.registerPods(ctx, at, at+x.count, x.batch, 1000); err != nil {
 			return err
@@ -147,6 +148,7 @@ func (s *settings) namingRegister(ctx context.Context, ours *nekoqSide) error {
 			return err
 		}
 		listed := time.Since(began)
+
 		fmt.Printf("| %d | %d | %.0f | %.0f | %.1f |\n", x.batch, x.count, float64(x.count)/acknowledged.Seconds(), float64(x.count)/listed.Seconds(),
 			float64((ours.cpu()-cpu).Microseconds())/float64(x.count))
 		at += x.count

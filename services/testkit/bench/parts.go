@@ -31,11 +31,13 @@ func (s *settings) kvNodes(ctx context.Context, nodes int, value []byte) error {
 		return err
 	}
 	defer neko.close()
+
 	etcd, err := startEtcd(ctx, s.etcd, s.etcdConn, nodes)
 	if err != nil {
 		return err
 	}
 	defer etcd.close()
+
 	head(fmt.Sprintf("keys, %d node(s), 256 B values; NekoQ: Raft log synced on a majority before the answer; etcd: write-ahead log synced on a majority before the answer", nodes))
 	for _, clients := range s.clients {
 		err := s.againstEtcd(ctx, "put, Go client", clients,
@@ -45,6 +47,7 @@ func (s *settings) kvNodes(ctx context.Context, nodes int, value []byte) error {
 			return err
 		}
 	}
+
 	for i := range keySpace { // gets must find every key
 		if i%64 == 0 {
 			err = fill(ctx, i, min(i+64, keySpace), func(ctx context.Context, i int) error {
@@ -59,6 +62,7 @@ func (s *settings) kvNodes(ctx context.Context, nodes int, value []byte) error {
 			}
 		}
 	}
+
 	for _, clients := range s.clients {
 		err := s.againstEtcd(ctx, "linearizable get, Go client", clients,
 			side{"nekoq", func(ctx context.Context, worker, n int) error { return neko.get(ctx, key(worker, n)) }, neko.cpu},
@@ -67,11 +71,13 @@ func (s *settings) kvNodes(ctx context.Context, nodes int, value []byte) error {
 			return err
 		}
 	}
+
 	for _, clients := range s.clients {
 		conns, err := newHTTPConns(neko.httpAddrs(), clients)
 		if err != nil {
 			return err
 		}
+
 		err = s.againstEtcd(ctx, "put, REST", clients,
 			side{"nekoq", func(_ context.Context, worker, n int) error {
 				return conns.do(worker, putRequest("/v1/warehouse/kv/"+key(worker, n), value))
@@ -89,6 +95,7 @@ func (s *settings) kvNodes(ctx context.Context, nodes int, value []byte) error {
 			return err
 		}
 	}
+
 	return s.printEntrySize(ctx, neko)
 }
 
@@ -114,6 +121,7 @@ func (s *settings) rest(ctx context.Context) error {
 	if err := neko.put(ctx, "bench", bytes.Repeat([]byte("v"), 256)); err != nil {
 		return err
 	}
+
 	addrs, err := process.FreePorts(1)
 	if err != nil {
 		return err
@@ -127,6 +135,7 @@ func (s *settings) rest(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	head("REST beside a bare gin handler (one node; reads, nothing synced)")
 	for _, clients := range s.clients {
 		a, err := newHTTPConns(neko.httpAddrs(), clients)
@@ -137,6 +146,7 @@ func (s *settings) rest(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		requests := func(h *httpConns, path string) op {
 			r := getRequest(path)
 			return func(_ context.Context, worker, _ int) error { return h.do(worker, r) }
@@ -221,10 +231,12 @@ func (s *settings) millionOf(ctx context.Context, name, format string) error {
 		x = etcd
 	}
 	defer x.close()
+
 	memory := func() string {
 		rss, anon := x.server().Memory()
 		return fmt.Sprintf("%d (%d)", rss>>20, anon>>20)
 	}
+
 	value := bytes.Repeat([]byte("v"), 256)
 	began, cpu := time.Now(), x.cpu()
 	err := fill(ctx, 0, s.keys, func(ctx context.Context, i int) error {
@@ -239,13 +251,16 @@ func (s *settings) millionOf(ctx context.Context, name, format string) error {
 	}
 	filled := time.Since(began)
 	cpu = x.cpu() - cpu
+
 	peak, loaded := x.server().Peak()>>20, memory()
 	pause(ctx, 10*time.Second)
 	later := memory()
+
 	d, err := x.restart(ctx)
 	if err != nil {
 		return err
 	}
+
 	fmt.Printf(format, name, fmt.Sprintf("%.0f", float64(s.keys)/filled.Seconds()),
 		fmt.Sprintf("%.1f", float64(cpu.Microseconds())/float64(s.keys)), fmt.Sprint(peak), loaded, later,
 		d.Round(time.Millisecond), memory())
@@ -272,6 +287,7 @@ func fillWith(ctx context.Context, workers, from, to int, f func(ctx context.Con
 			errs <- nil
 		}()
 	}
+
 	var first error
 	for range workers {
 		if err := <-errs; err != nil && first == nil {

@@ -102,6 +102,7 @@ func makeCertificate(ctx context.Context, folder string) (files [2]string, roots
 	if err != nil {
 		return files, nil, err
 	}
+
 	key, err := x509.MarshalPKCS8PrivateKey(pair.PrivateKey)
 	if err != nil {
 		return files, nil, err
@@ -112,6 +113,7 @@ func makeCertificate(ctx context.Context, folder string) (files [2]string, roots
 			return files, nil, err
 		}
 	}
+
 	roots = x509.NewCertPool()
 	roots.AddCert(own.Bundle()[0])
 	return files, roots, nil

@@ -167,6 +167,7 @@ func (m *Member) run(bootstrap []raftnode.Server) (err error) {
 	if m.c.opts.Register != nil {
 		m.c.opts.Register(reg)
 	}
+
 	sc := m.c.opts.State
 	if sc.MmapBytes == 0 {
 		sc.MmapBytes = 1 << 30
@@ -177,6 +178,7 @@ func (m *Member) run(bootstrap []raftnode.Server) (err error) {
 	if m.c.opts.Events != nil {
 		events = m.c.opts.Events(m.ID)
 	}
+
 	m.Machine, err = state.Open(state.Options{
 		Path: filepath.Join(m.Dir, "state.db"), Registry: reg, Mode: state.Logged, Config: sc, Events: events,
 		Faults: state.Faults{BeforeCommit: func() error {
@@ -196,9 +198,11 @@ func (m *Member) run(bootstrap []raftnode.Server) (err error) {
 			m.down()
 		}
 	}()
+
 	if m.port, err = newPort(m.c.net, m.ID); err != nil {
 		return err
 	}
+
 	cfg := DefaultConfig()
 	if m.c.opts.Config != nil {
 		m.c.opts.Config(m.ID, &cfg)
@@ -210,6 +214,7 @@ func (m *Member) run(bootstrap []raftnode.Server) (err error) {
 	if free := m.c.opts.FreeBytes; free != nil {
 		opts.FreeBytes = func(string) (int64, error) { return free(m.ID) }
 	}
+
 	node, err := raftnode.New(opts)
 	if err != nil {
 		return err
@@ -220,11 +225,13 @@ func (m *Member) run(bootstrap []raftnode.Server) (err error) {
 			return err
 		}
 	}
+
 	mux := wire.NewMux()
 	node.Register(mux)
 	if m.c.opts.Mux != nil {
 		m.c.opts.Mux(m.ID, mux)
 	}
+
 	if m.c.opts.Before != nil {
 		m.c.opts.Before(m)
 	}
@@ -459,6 +466,7 @@ func (c *Cluster) WaitEqual() {
 	c.tb.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
+
 	Eventually(c.tb, "all nodes are at the same index", func() error {
 		var want uint64
 		for i, m := range c.up() {
@@ -470,6 +478,7 @@ func (c *Cluster) WaitEqual() {
 		}
 		return nil
 	})
+
 	var first state.Hash
 	for i, m := range c.up() {
 		h, err := m.Machine.Hash(ctx, true)

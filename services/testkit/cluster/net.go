@@ -92,6 +92,7 @@ func (n *network) dial(ctx context.Context, from, to string, use byte) (net.Conn
 			return nil, err
 		}
 	}
+
 	if _, err := c.Write([]byte{use}); err != nil {
 		_ = c.Close()
 		return nil, err
@@ -172,11 +173,13 @@ func (p *port) admit(c net.Conn) {
 	}
 	p.early[c] = struct{}{}
 	p.mu.Unlock()
+
 	var use [1]byte
 	_, err := io.ReadFull(c, use[:])
 	p.mu.Lock()
 	delete(p.early, c)
 	p.mu.Unlock()
+
 	switch {
 	case err != nil:
 		_ = c.Close()
@@ -209,6 +212,7 @@ func (p *port) conn(ctx context.Context, id string) (*wire.Conn, error) {
 			p.mu.Unlock()
 			return nil, errs.New(errs.Unavailable, "node %s is stopping", p.id)
 		}
+
 		if c := p.calls[id]; c != nil {
 			select {
 			case <-c.Done():
@@ -218,6 +222,7 @@ func (p *port) conn(ctx context.Context, id string) (*wire.Conn, error) {
 				return c, nil
 			}
 		}
+
 		wait := p.dialing[id]
 		if wait == nil {
 			wait = make(chan struct{})
@@ -226,6 +231,7 @@ func (p *port) conn(ctx context.Context, id string) (*wire.Conn, error) {
 			return p.connect(ctx, id, wait)
 		}
 		p.mu.Unlock()
+
 		select {
 		case <-wait:
 		case <-ctx.Done():
@@ -268,11 +274,13 @@ func (p *port) close() {
 		delete(p.net.ports, p.id)
 	}
 	p.net.mu.Unlock()
+
 	p.mu.Lock()
 	p.closed = true
 	calls, early := p.calls, p.early
 	p.calls, p.early = map[string]*wire.Conn{}, map[net.Conn]struct{}{}
 	p.mu.Unlock()
+
 	if p.ln != nil {
 		_ = p.ln.Close()
 	}
@@ -283,6 +291,7 @@ func (p *port) close() {
 	for _, c := range calls {
 		_ = c.Close()
 	}
+
 	if p.server != nil {
 		now, cancel := context.WithCancel(context.Background())
 		cancel()

@@ -89,6 +89,7 @@ func (c *Cluster) Run(ctx context.Context, s Schedule) {
 	if s.Most == 0 {
 		s.Least, s.Most = 300*time.Millisecond, 1500*time.Millisecond
 	}
+
 	rnd := rand.New(rand.NewPCG(s.Seed, 0))
 	began := time.Now()
 	for round := 0; round == 0 || time.Since(began) < s.For; round++ {
@@ -96,9 +97,11 @@ func (c *Cluster) Run(ctx context.Context, s Schedule) {
 			if round > 0 && time.Since(began) >= s.For || ctx.Err() != nil {
 				break
 			}
+
 			f := s.Faults[i]
 			lasts := s.Least + time.Duration(rnd.Int64N(int64(s.Most-s.Least)+1))
 			pick := rnd.Uint64()
+
 			what := c.inflict(f, pick, s.Client)
 			c.tb.Logf("%6.2fs %s (%s) for %s", time.Since(began).Seconds(), f, what, lasts.Round(time.Millisecond))
 			pass(ctx, lasts)
@@ -115,6 +118,7 @@ func (c *Cluster) inflict(f Fault, pick uint64, client int) string {
 	l := c.WaitLeader()
 	others := c.Others(l)
 	follower := others[pick%uint64(len(others))]
+
 	switch f {
 	case KillLeader:
 		l.Kill()

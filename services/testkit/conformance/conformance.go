@@ -59,6 +59,7 @@ func Run(t *testing.T, mk Make) {
 			c.test(t, mk(t, func(replica.Replica) {}))
 		})
 	}
+
 	t.Run("LeaderLoops", func(t *testing.T) {
 		t.Parallel()
 		leaderLoops(t, mk)
@@ -207,6 +208,7 @@ func concurrentWriters(t *testing.T, g *Group) {
 		})
 	}
 	wg.Wait()
+
 	for _, r := range g.Replicas {
 		all := get(t, ctx, r, "all")
 		for w := range writers {
@@ -327,6 +329,7 @@ func leaderLoops(t *testing.T, mk Make) {
 		id   string
 		term uint64
 	}
+
 	begun, ended := make(chan run, 16), make(chan run, 16)
 	g := mk(t, func(r replica.Replica) {
 		r.OnLeader("test", func(ctx context.Context, term uint64) {
@@ -335,6 +338,7 @@ func leaderLoops(t *testing.T, mk Make) {
 			ended <- run{r.NodeID(), term}
 		})
 	})
+
 	ctx := deadline(t)
 	var first run
 	select {
@@ -342,6 +346,7 @@ func leaderLoops(t *testing.T, mk Make) {
 	case <-ctx.Done():
 		t.Fatal("no leader loop began")
 	}
+
 	for i, r := range g.Replicas {
 		propose(t, ctx, r, register.Put("k", "v"))
 		id, term := r.Leader()

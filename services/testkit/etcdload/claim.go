@@ -58,6 +58,7 @@ func (l *Load) tenure(ctx context.Context, client int, c *clientv3.Client, kind 
 		op.Drop()
 		return
 	}
+
 	key, token, err := acquire(ctx, c, s, kind)
 	if err != nil {
 		op.Drop()
@@ -66,6 +67,7 @@ func (l *Load) tenure(ctx context.Context, client int, c *clientv3.Client, kind 
 	}
 	held := op.Held(token, claimTTL*time.Second)
 	l.held.Add(1)
+
 	for i := range 1 + rnd.IntN(3) {
 		w := l.fences.Write(client, kind.name(), token)
 		res, err := c.Txn(ctx).If(owns(key, token)).Then(clientv3.OpPut(kind.guard(), fmt.Sprintf("%d by %d, %d", token, client, i))).Commit()
@@ -78,6 +80,7 @@ func (l *Load) tenure(ctx context.Context, client int, c *clientv3.Client, kind 
 			w.Stale()
 		}
 	}
+
 	held.Leave()
 	switch rnd.IntN(6) {
 	case 0: // dies
@@ -120,10 +123,12 @@ func acquire(ctx context.Context, c *clientv3.Client, s *concurrency.Session, ki
 		err := e.Campaign(ctx, fmt.Sprintf("%x", s.Lease()))
 		return e.Key(), uint64(e.Rev()), err
 	}
+
 	res, err := lockpb.NewLockClient(c.ActiveConnection()).Lock(ctx, &lockpb.LockRequest{Name: []byte(kind.name()), Lease: int64(s.Lease())})
 	if err != nil {
 		return "", 0, err
 	}
+
 	got, err := c.Get(ctx, string(res.Key))
 	if err != nil {
 		return "", 0, err

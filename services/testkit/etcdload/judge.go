@@ -20,6 +20,7 @@ func (l *Load) Finish() {
 	l.halt()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
 	defer cancel()
+
 	cluster.Within(l.tb, patience, "all leases end", func() error {
 		one, cancel := context.WithTimeout(ctx, opTimeout)
 		defer cancel()
@@ -32,6 +33,7 @@ func (l *Load) Finish() {
 	for _, id := range l.leases.Open() {
 		l.leases.Found(id, "no lease is listed any more")
 	}
+
 	got, err := l.all.Get(ctx, "", clientv3.WithFromKey())
 	if err != nil {
 		l.tb.Fatal(err)
@@ -40,6 +42,7 @@ func (l *Load) Finish() {
 	l.seeAll(ctx, head)
 	l.cancel()
 	l.watching.Wait()
+
 	l.judge(head)
 	l.compare(ctx, got)
 }
@@ -59,6 +62,7 @@ func (l *Load) seeAll(ctx context.Context, head uint64) {
 		if behind == nil {
 			return nil
 		}
+
 		if time.Since(asked) > 100*time.Millisecond {
 			asked = time.Now()
 			one, cancel := context.WithTimeout(ctx, opTimeout)
@@ -79,6 +83,7 @@ func (l *Load) judge(head uint64) {
 	if err := log.Check(); err != nil {
 		l.tb.Errorf("what happened: %v", err)
 	}
+
 	events, prevs := 0, 0
 	for _, w := range l.watchers {
 		if err := log.Judge(w.Feed); err != nil {
@@ -93,6 +98,7 @@ func (l *Load) judge(head uint64) {
 			}
 		}
 	}
+
 	for _, k := range []claimKind{mutex, lockService, election} {
 		if err := history.TokensGrow(log.Of(k.guard()), tokenOf); err != nil {
 			l.tb.Error(err)
@@ -101,10 +107,12 @@ func (l *Load) judge(head uint64) {
 	l.versions.Check(l.tb)
 	l.fences.Check(l.tb)
 	l.leases.Check(l.tb, l.o.Late)
+
 	if l.released.Load() == 0 || l.lost.Load() == 0 || prevs == 0 {
 		l.tb.Errorf("nothing tested: %d leases ended, %d watches were overtaken by the compaction, %d values before an event",
 			l.released.Load(), l.lost.Load(), prevs)
 	}
+
 	l.tb.Logf("revision %d: %d operations on keys, %d on %d tenures of locks and elections, %d leases (%d ended by themselves), %d events to %d watches, %d told of a compaction",
 		head, l.versions.Len(), l.fences.Len(), l.held.Load(), l.leases.Len(), l.released.Load(), events, len(l.watchers), l.lost.Load())
 }
@@ -149,6 +157,7 @@ func (l *Load) compare(ctx context.Context, got *clientv3.GetResponse) {
 		}
 		want[string(kv.Key)] = string(kv.Value)
 	}
+
 	final := map[string]string{}
 	for _, e := range l.everyone.Events() {
 		if e.Delete {
@@ -160,6 +169,7 @@ func (l *Load) compare(ctx context.Context, got *clientv3.GetResponse) {
 	if !maps.Equal(want, final) {
 		l.tb.Errorf("the events lead to %d keys, and %d are there, or they have other values", len(final), len(want))
 	}
+
 	var hash uint32
 	for i, c := range l.each {
 		res, err := c.Get(ctx, "", clientv3.WithFromKey())
@@ -173,6 +183,7 @@ func (l *Load) compare(ctx context.Context, got *clientv3.GetResponse) {
 		if !maps.Equal(want, have) {
 			l.tb.Errorf("node %d has other keys", i+1)
 		}
+
 		h, err := c.HashKV(ctx, l.o.Endpoints[i], got.Header.Revision)
 		if err != nil {
 			l.tb.Fatal(err)

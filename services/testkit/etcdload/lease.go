@@ -31,6 +31,7 @@ func (l *Load) grant(ctx context.Context, ttl int64) (clientv3.LeaseID, error) {
 func (l *Load) keepLeases() {
 	tick := time.NewTicker(300 * time.Millisecond)
 	defer tick.Stop()
+
 	id := clientv3.NoLease
 	for i := 0; l.next(tick); i++ {
 		ctx, cancel := context.WithTimeout(context.Background(), opTimeout/2)
@@ -43,6 +44,7 @@ func (l *Load) keepLeases() {
 		}
 		cancel()
 	}
+
 	if id == clientv3.NoLease {
 		return
 	}
@@ -89,6 +91,7 @@ func (l *Load) lookAt(ctx context.Context, c *clientv3.Client, id clientv3.Lease
 func (l *Load) abandonLeases() {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
+
 	var open []clientv3.LeaseID
 	for i := 0; ; i++ {
 		going := l.next(tick)
@@ -98,6 +101,7 @@ func (l *Load) abandonLeases() {
 		if !going {
 			<-tick.C
 		}
+
 		ctx, cancel := context.WithTimeout(context.Background(), opTimeout)
 		c := l.each[i%len(l.each)]
 		if going && len(open) < 4 {
@@ -106,6 +110,7 @@ func (l *Load) abandonLeases() {
 				open = append(open, id)
 			}
 		}
+
 		left := open[:0]
 		for _, id := range open {
 			if !l.lookAt(ctx, c, id) {

@@ -84,10 +84,12 @@ func Start(tb testing.TB, o Options) *Load {
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	tb.Cleanup(func() { l.halt(); l.cancel(); l.watching.Wait() }) // of a test that failed before Finish
+
 	for _, e := range o.Endpoints {
 		l.each = append(l.each, o.client(tb, e))
 	}
 	l.all = o.client(tb, o.Endpoints...)
+
 	l.watchAll()
 	for i, c := range l.each {
 		l.workers.Go(func() { l.useKeys(2*i, i, c) })
@@ -179,10 +181,12 @@ func (l *Load) useKeys(client, node int, c *clientv3.Client) {
 	rnd := rand.New(rand.NewPCG(uint64(client), 1))
 	tick := time.NewTicker(pause)
 	defer tick.Stop()
+
 	seen := map[string]uint64{} // revisions that the history has shown
 	for i := 0; l.next(tick); i++ {
 		key := fmt.Sprintf("v/%03d/%d", l.epoch.Load(), rnd.IntN(3))
 		value := fmt.Sprintf("%d-%d", client, i)
+
 		ctx, cancel := context.WithTimeout(context.Background(), opTimeout)
 		wrote := false
 		switch n := rnd.IntN(16); {

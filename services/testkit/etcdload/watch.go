@@ -66,6 +66,7 @@ func (l *Load) follow(name string, c *clientv3.Client, key string, wants func(*h
 func (w *watcher) run(l *Load, ctx context.Context, most int) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	opts := append([]clientv3.OpOption{clientv3.WithRev(int64(w.from + 1))}, w.opts...)
 	n := 0
 	w.note("watch from %d", w.from+1)
@@ -127,21 +128,25 @@ func event(e *clientv3.Event) history.Event {
 func (l *Load) lookBack(node int, c *clientv3.Client) {
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
+
 	for i := 0; l.next(tick); i++ {
 		back := uint64(20 + 15*(i%8))
 		at := l.everyone.At()
 		if at < back+1 {
 			continue
 		}
+
 		const least = "lease0" // locks and keys, and no leases
 		name := fmt.Sprintf("number %d from %d on node %d", i, at-back, node+1)
 		w := &watcher{
 			Feed: history.NewFeed(name, at-back, func(e *history.Event) bool { return e.Key >= least }),
 			c:    c, key: least, opts: []clientv3.OpOption{clientv3.WithFromKey()}, from: at - back,
 		}
+
 		ctx, cancel := context.WithTimeout(l.ctx, opTimeout)
 		w.run(l, ctx, 40)
 		cancel()
+
 		l.mu.Lock()
 		l.watchers = append(l.watchers, w)
 		l.mu.Unlock()

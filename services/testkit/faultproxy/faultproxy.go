@@ -70,11 +70,13 @@ func (l *Link) Carry(ctx context.Context, near net.Conn) error {
 		_ = near.Close()
 		return ErrCut
 	}
+
 	far, err := l.dial(ctx)
 	if err != nil {
 		_ = near.Close()
 		return err
 	}
+
 	p := &pair{near, far}
 	l.mu.Lock()
 	if l.cut || l.closed {
@@ -85,6 +87,7 @@ func (l *Link) Carry(ctx context.Context, near net.Conn) error {
 	l.pairs[p] = struct{}{}
 	l.wg.Add(2)
 	l.mu.Unlock()
+
 	go l.pump(p, Out, near, far)
 	go l.pump(p, Back, far, near)
 	return nil
@@ -119,6 +122,7 @@ func (l *Link) pump(p *pair, d Direction, from, to net.Conn) {
 			}
 		}
 	}()
+
 	for {
 		buf := make([]byte, 32<<10)
 		n, err := from.Read(buf)
@@ -129,6 +133,7 @@ func (l *Link) pump(p *pair, d Direction, from, to net.Conn) {
 			for i := 0; garbled && i < n; i++ {
 				buf[i] = ^buf[i]
 			}
+
 			select {
 			case queue <- chunk{buf[:n], due}:
 			case <-done:
@@ -155,6 +160,7 @@ func (l *Link) pass(d Direction, due time.Time) bool {
 		if closed {
 			return false
 		}
+
 		left := time.Until(due)
 		if !stalled && left <= 0 {
 			return true
@@ -163,6 +169,7 @@ func (l *Link) pass(d Direction, due time.Time) bool {
 			<-changed
 			continue
 		}
+
 		t := time.NewTimer(left)
 		select {
 		case <-t.C:

@@ -140,6 +140,7 @@ func refuseUnknown(t *testing.T, reg *state.Registry, before []Command, s Comman
 	if n := len(s.Payload); n > 0 {
 		others["a byte less"] = s.Payload[:n-1]
 	}
+
 	for how, payload := range others {
 		m := open(t, reg)
 		for i, b := range before {
@@ -147,6 +148,7 @@ func refuseUnknown(t *testing.T, reg *state.Registry, before []Command, s Comman
 				t.Fatal(err)
 			}
 		}
+
 		bad := s
 		bad.Payload = payload
 		_, err := apply(m, uint64(len(before)+1), bad)

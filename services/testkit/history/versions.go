@@ -185,9 +185,11 @@ func revisionsInTime(ops []porcupine.Operation) error {
 			byRev = append(byRev, op)
 		}
 	}
+
 	rev := func(i int) uint64 { return byRev[i].Output.(versionOut).rev }
 	sort.Slice(byRev, func(i, j int) bool { return rev(i) < rev(j) })
 	say := func(i int) string { return versionModel.DescribeOperation(byRev[i].Input, byRev[i].Output) }
+
 	latest := 0 // of all before, the one that was called last
 	for i := 1; i < len(byRev); i++ {
 		if rev(i) == rev(i-1) {

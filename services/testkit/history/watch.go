@@ -74,11 +74,13 @@ func (l *Log) Check() error {
 	at := make(map[key]Event, len(l.events))
 	type life struct{ create, version uint64 }
 	lives := map[string]life{}
+
 	for i, e := range l.events {
 		if i > 0 && !before(l.events[i-1], e) {
 			return fmt.Errorf("two events at one place: %s and %s", l.events[i-1], e)
 		}
 		at[key{e.Revision, e.Key}] = e
+
 		was := lives[e.Key]
 		now := life{e.Create, e.Version}
 		switch {
@@ -93,6 +95,7 @@ func (l *Log) Check() error {
 		}
 		lives[e.Key] = now
 	}
+
 	for _, a := range l.acked {
 		e, ok := at[key{a.Revision, a.Key}]
 		if !ok || e.Value != a.Value || e.Delete != a.Delete {
@@ -231,6 +234,7 @@ func (c *cursor) step(s step) error {
 	case stepBegin:
 		return c.begin(s.rev)
 	}
+
 	if c.told != 0 {
 		return fmt.Errorf("a batch came after the watch had ended as compacted at %d", c.told)
 	}
@@ -239,6 +243,7 @@ func (c *cursor) step(s step) error {
 			return err
 		}
 	}
+
 	if s.rev == 0 {
 		return nil
 	}
@@ -293,6 +298,7 @@ func (c *cursor) event(e Event) error {
 		}
 		return fmt.Errorf("%s comes after %s", e, c.last)
 	}
+
 	want := c.ahead()
 	switch {
 	case want == nil:
@@ -303,6 +309,7 @@ func (c *cursor) event(e Event) error {
 	default:
 		return fmt.Errorf("%s comes where %s happened", e, *want)
 	}
+
 	c.next++
 	c.last = e
 	return nil

@@ -85,6 +85,7 @@ func JoinNekoq(o Options, id string, members []*Nekoq) (*Nekoq, error) {
 	}
 	node := &Nekoq{ID: id, bin: o.Bin, set: o.Set, Dir: filepath.Join(o.Dir, id)}
 	node.takePorts(addrs)
+
 	var join []string
 	for _, m := range members {
 		join = append(join, fmt.Sprintf("%q", m.Cluster))

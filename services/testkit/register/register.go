@@ -28,6 +28,7 @@ const (
 // Register adds the service to reg.
 func Register(reg *state.Registry) {
 	reg.Table(Table, "testkit_register")
+
 	reg.Handle(KindPut, "testkit.put", 1, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		key, value := split(cmd.Payload)
 		old, _ := tx.Get(Table, key)
@@ -35,6 +36,7 @@ func Register(reg *state.Registry) {
 		tx.Put(Table, key, value)
 		return out, nil
 	})
+
 	reg.Handle(KindAppend, "testkit.append", 1, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		key, value := split(cmd.Payload)
 		old, _ := tx.Get(Table, key)
@@ -42,6 +44,7 @@ func Register(reg *state.Registry) {
 		tx.Put(Table, key, joined)
 		return binary.AppendUvarint(nil, uint64(len(joined))), nil
 	})
+
 	reg.Handle(KindCAS, "testkit.cas", 1, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		key, rest := split(cmd.Payload)
 		want, value := split(rest)
@@ -52,6 +55,7 @@ func Register(reg *state.Registry) {
 		tx.Put(Table, key, value)
 		return nil, nil
 	})
+
 	reg.Handle(KindFail, "testkit.fail", 1, func(*state.Tx, *command.Command) ([]byte, error) {
 		return nil, errs.Invalid("value", "bad", "good")
 	})

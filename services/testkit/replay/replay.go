@@ -41,6 +41,7 @@ func Check(tb testing.TB, register func(*state.Registry), cmds []command.Command
 	if len(cmds) == 0 {
 		tb.Fatal("replay: no commands")
 	}
+
 	want := straight(tb, register, cmds)
 	variants := []variant{
 		{name: "one batch", mode: state.Volatile, batch: func(int) int { return command.MaxBatchCommands }},
@@ -58,6 +59,7 @@ func Check(tb testing.TB, register func(*state.Registry), cmds []command.Command
 			reopen: func(int) bool { return r.IntN(8) == 0 },
 		})
 	}
+
 	for _, v := range variants {
 		v.run(tb, register, cmds, want)
 	}
@@ -96,9 +98,11 @@ func (v variant) run(tb testing.TB, register func(*state.Registry), cmds []comma
 	if v.undo {
 		register = withRefusal(register)
 	}
+
 	n := newNode(tb, register, filepath.Join(tb.TempDir(), "variant.db"), v.mode)
 	n.undo = v.undo
 	defer func() { n.close(tb) }()
+
 	for at := 0; at < len(cmds); {
 		end := min(at+min(v.batch(at), command.MaxBatchCommands), len(cmds))
 		n.apply(tb, cmds, at, end)
@@ -112,6 +116,7 @@ func (v variant) run(tb testing.TB, register func(*state.Registry), cmds []comma
 			n.reopen(tb)
 		}
 	}
+
 	compare(tb, v.name, want, n.outcome(tb))
 }
 
@@ -122,11 +127,13 @@ func prefixes(tb testing.TB, register func(*state.Registry), cmds []command.Comm
 	dir := tb.TempDir()
 	source := newNode(tb, register, filepath.Join(dir, "source.db"), state.Volatile)
 	defer source.close(tb)
+
 	step := max(1, len(cmds)/maxPrefixes)
 	for at := 0; at < len(cmds); {
 		end := min(at+step, len(cmds))
 		source.apply(tb, cmds, at, end)
 		at = end
+
 		target := newNode(tb, register, filepath.Join(dir, fmt.Sprintf("at%d.db", at)), state.Volatile)
 		target.apply(tb, cmds, 0, 1)
 		stream := source.snapshot(tb)
@@ -136,11 +143,13 @@ func prefixes(tb testing.TB, register func(*state.Registry), cmds []command.Comm
 		if target.hub.resets != 1 {
 			tb.Fatalf("replay: a restore reset the watchers %d times", target.hub.resets)
 		}
+
 		for rest := at; rest < len(cmds); rest += command.MaxBatchCommands {
 			target.apply(tb, cmds, rest, min(rest+command.MaxBatchCommands, len(cmds)))
 		}
 		got := target.outcome(tb)
 		target.close(tb)
+
 		compareHash(tb, fmt.Sprintf("snapshot after %d commands", at), want.Hash, got.Hash)
 		compareResults(tb, fmt.Sprintf("snapshot after %d commands", at), want.Results[at:], got.Results[1:])
 	}
@@ -242,11 +251,13 @@ func (n *node) apply(tb testing.TB, cmds []command.Command, from, to int) {
 	if len(results) != len(all) {
 		tb.Fatalf("replay: commands %d to %d gave %d results", from, to-1, len(results))
 	}
+
 	for _, at := range own {
 		r := results[at]
 		r.Data = bytes.Clone(r.Data)
 		n.results = append(n.results, r)
 	}
+
 	chain, ok := n.m.ChainAt(uint64(to))
 	if !ok {
 		tb.Fatalf("replay: no chain hash at index %d", to)

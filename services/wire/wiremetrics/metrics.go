@@ -41,6 +41,7 @@ func New(reg prometheus.Registerer, door string) *Metrics {
 	if reg == nil {
 		return m
 	}
+
 	m.reg = prometheus.WrapRegistererWith(prometheus.Labels{"door": door}, reg)
 	m.requests = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "nekoq_wire_requests_total", Help: "Requests and streams that ended, by method and code (ok or the error's).",
@@ -55,6 +56,7 @@ func New(reg prometheus.Registerer, door string) *Metrics {
 	m.out = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "nekoq_wire_sent_bytes_total", Help: "Payload bytes of answers and stream messages.",
 	}, []string{"method"})
+
 	m.reg.MustRegister(m.requests, m.seconds, m.in, m.out)
 	m.byMethod.Store(&map[string]*counters{})
 	return m

@@ -308,6 +308,7 @@ func (r *ItemsRequest) Check() error {
 			return err
 		}
 	}
+
 	if r.Latest < 0 || r.Latest > MaxLatest {
 		return errs.Invalid("latest", r.Latest, "0 to "+strconv.Itoa(MaxLatest))
 	}
@@ -319,6 +320,7 @@ func (r *ItemsRequest) Check() error {
 			return err
 		}
 	}
+
 	for _, h := range r.Has {
 		if h != HasDraft && h != HasScheduled && h != HasGray && h != IsDeleted {
 			return errs.Invalid("has", h, "draft, scheduled, gray or deleted")

@@ -37,6 +37,7 @@ func NextReference(b []byte, from int) (r Reference, ok bool) {
 		if at < 0 {
 			return r, false
 		}
+
 		start := from + at
 		inner := b[start+2:]
 		inner = inner[:min(len(inner), maxReference+1)]
@@ -45,6 +46,7 @@ func NextReference(b []byte, from int) (r Reference, ok bool) {
 			from = start + 2
 			continue
 		}
+
 		r.Start, r.End = start, start+2+end+1
 		if start > 0 && b[start-1] == '$' {
 			r.Start, r.Escaped = start-1, true

@@ -37,6 +37,7 @@ func parseDocuments(b []byte) (first any, err error) {
 		if err = docs.Load(&doc); errors.Is(err, io.EOF) {
 			return first, nil
 		}
+
 		if err == nil {
 			err = checkKeys(&doc)
 		}
@@ -48,6 +49,7 @@ func parseDocuments(b []byte) (first any, err error) {
 			first = v
 		}
 	}
+
 	text := strings.TrimPrefix(err.Error(), "yaml: ") // the reader knows the format
 	return nil, errors.New(text + invisible(b))
 }

@@ -69,6 +69,7 @@ func readEffective(c *gin.Context) (*api.EffectiveRequest, error) {
 		Area: c.Query("area"), Group: httpapi.Param(c, "group"), Key: httpapi.Param(c, "key"), Client: c.Query("client"),
 		IP: c.Query("ip"), Hash: c.Query("hash"),
 	}
+
 	if v := c.Query("labels"); v != "" {
 		r.Labels = map[string]string{}
 		for pair := range strings.SplitSeq(v, ",") {
@@ -79,6 +80,7 @@ func readEffective(c *gin.Context) (*api.EffectiveRequest, error) {
 			r.Labels[name] = value
 		}
 	}
+
 	if v, given := c.GetQuery("explain"); given {
 		on, err := strconv.ParseBool(v)
 		if err != nil && v != "" {
@@ -86,6 +88,7 @@ func readEffective(c *gin.Context) (*api.EffectiveRequest, error) {
 		}
 		r.Explain = on || v == ""
 	}
+
 	var err error
 	r.Stale, err = httpapi.StaleOf(c)
 	return r, err

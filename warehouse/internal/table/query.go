@@ -94,6 +94,7 @@ func (q *Query) visible(start, end []byte, part func(start, end []byte) error) e
 	if q.Within == nil {
 		return visible(start, end, part)
 	}
+
 	for _, w := range q.Within {
 		from, to := start, end
 		if bytes.Compare(w.Start, from) > 0 {
@@ -102,6 +103,7 @@ func (q *Query) visible(start, end []byte, part func(start, end []byte) error) e
 		if w.End != nil && (to == nil || bytes.Compare(w.End, to) < 0) {
 			to = w.End
 		}
+
 		if system(from, to) && !system(start, end) {
 			continue // a range shows the system's keys only when it asks for nothing else
 		}

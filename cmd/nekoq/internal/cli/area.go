@@ -85,6 +85,7 @@ func (a *app) areaMove() *cobra.Command {
   nekoq area move eu.north --parent default`,
 	}
 	rev := ifRevisionFlag(cmd, "only if the area is at this revision")
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		switch {
 		case len(args) == 2 && parent != "":
@@ -94,10 +95,12 @@ func (a *app) areaMove() *cobra.Command {
 		case parent == "":
 			return errs.New(errs.InvalidArgument, "give the area to move it below: nekoq area move %s PARENT", args[0])
 		}
+
 		return a.showArea(cmd, func(ctx context.Context, at client.Areas) (client.Area, error) {
 			return at.Update(ctx, client.AreaChanges{Name: args[0], Parent: &parent, IfRevision: rev.get()})
 		})
 	}
+
 	cmd.Flags().StringVar(&parent, "parent", "", "the area above, instead of PARENT")
 	return cmd
 }
@@ -156,6 +159,7 @@ func (a *app) areaTree() *cobra.Command {
 				for _, x := range all {
 					below[x.Parent] = append(below[x.Parent], x)
 				}
+
 				t.row("AREA", "DESCRIPTION", "CHANGED", "BY")
 				var walk func(parent string, depth int)
 				walk = func(parent string, depth int) {

@@ -203,6 +203,7 @@ Run it with that line on further nodes, until it was on a majority of them: then
 			} else {
 				token, wish = access.NewRecovery()
 			}
+
 			if err := access.WriteRecovery(folder, wish); err != nil {
 				return err
 			}
@@ -214,6 +215,7 @@ Run it with that line on further nodes, until it was on a majority of them: then
 			})
 		},
 	}
+
 	cmd.Flags().StringVar(&folder, "data-dir", "nekoq-data", "data folder of the node")
 	return cmd
 }

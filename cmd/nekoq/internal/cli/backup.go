@@ -153,6 +153,7 @@ Then tell what each service has in it. With -o json there is a hash for each tab
 				return err
 			}
 			defer func() { _ = in.Close() }()
+
 			if scratch == "" {
 				scratch = filepath.Dir(args[0])
 			}
@@ -160,6 +161,7 @@ Then tell what each service has in it. With -o json there is a hash for each tab
 			return a.answer(err, found, func(t *table) { checkedTable(t, args[0], found) })
 		},
 	}
+
 	cmd.Flags().StringVar(&scratch, "scratch", "", "folder in which the state is opened; without it that of FILE")
 	return cmd
 }
@@ -192,12 +194,14 @@ func (a *app) backupList() *cobra.Command {
 					t.row("node " + found.Node + " has no folder for backups (backup.dir)")
 					return
 				}
+
 				if found.Error != "" {
 					t.row("the last one failed: " + found.Error)
 				}
 				if found.Next != nil {
 					t.row("the next one is due " + found.Next.UTC().Format(time.RFC3339))
 				}
+
 				t.row("FILE", "TAKEN", "SIZE", "REVISION", "NOTE")
 				for _, f := range found.Files {
 					t.row(filepath.Join(found.Dir, f.Name), f.Manifest.Taken.UTC().Format(time.RFC3339), sizeText(f.Bytes), f.Manifest.Revision, f.Error)

@@ -76,11 +76,13 @@ func (a *app) clientsRefuse() *cobra.Command {
 			if r.Name == "" && r.Address == "" {
 				return errs.New(errs.InvalidArgument, "say who: --name or --address")
 			}
+
 			r.For = operation.Duration(long)
 			list, err := client.Call(ctx, c, &api.RefuseClients, &r)
 			return a.answer(err, list, func(t *table) { clientsTable(t, list) })
 		}),
 	}
+
 	nodeFlag(cmd, &r.OnNode)
 	cmd.Flags().StringVar(&r.Name, "name", "", "user")
 	cmd.Flags().StringVar(&r.Address, "address", "", "address or network")

@@ -165,6 +165,7 @@ then need its certificate ("nekoq cluster ca show --pem").`,
 			return a.online(cmd, a.replaceSecrets)
 		},
 	}
+
 	cmd.Flags().BoolVar(&stolen, "stolen", false, "its data folder may be in other hands")
 	cmd.Flags().BoolVar(&force, "force", false, "even when the rest has no quorum of live nodes")
 	return cmd
@@ -229,6 +230,7 @@ func (a *app) components() *cobra.Command {
 					}
 					t.row(c.Name, c.State, c.Since.UTC().Format(time.RFC3339), strings.Join(c.Needs, ","), note)
 				}
+
 				if !s.Ready {
 					t.row("not ready: " + s.Reason)
 				}

@@ -158,6 +158,7 @@ func (a *app) clusterHistory() *cobra.Command {
 		q           api.HistoryRequest
 		since, step time.Duration
 	)
+
 	cmd := &cobra.Command{
 		Use: "history [ID]", Short: "Show rates and latencies of the last hour", Args: cobra.MaximumNArgs(1),
 		Long:    "Show rates and latencies of the last hour of the server that answers, or of the member named.",
@@ -168,6 +169,7 @@ func (a *app) clusterHistory() *cobra.Command {
 			return a.answer(err, h, func(t *table) { historyTable(t, h) })
 		}),
 	}
+
 	cmd.Flags().BoolVar(&q.Cluster, "cluster", false, "of all members put together")
 	cmd.Flags().StringVar(&q.Series, "series", "writes,requests,errors,request_p99,commit_p99,sync_p99,cpu,memory", "names with commas between them; \"\" is all")
 	cmd.Flags().DurationVar(&since, "since", 10*time.Minute, "how far to look back, 1h at most")

@@ -30,6 +30,7 @@ that works once and is shown only here. An earlier invitation of the same node e
 			if len(args) > 0 {
 				r.ID = args[0]
 			}
+
 			i, err := client.Call(ctx, c, &api.Invite, &r)
 			return a.answer(err, i, func(*table) {
 				fmt.Fprintf(a.Stdout, "Run this on the machine of the new node %s", i.ID)
@@ -42,6 +43,7 @@ that works once and is shown only here. An earlier invitation of the same node e
 			})
 		}),
 	}
+
 	cmd.Flags().StringVar(&r.Host, "host", "", "host name or IP address of the new node, where it doesn't know that by itself")
 	durationFlag(cmd.Flags(), &r.TTL, "ttl", "how long the token lasts (default 24h)")
 	return cmd

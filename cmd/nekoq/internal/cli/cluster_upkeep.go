@@ -35,6 +35,7 @@ goes on to replicate and to vote, so it counts for the majority. That lasts over
 			if !slices.Contains([]string{"on", "off"}, args[0]) {
 				return errs.Invalid("maintenance", args[0], "on or off, and then the id of the member")
 			}
+
 			r.On, r.ID = args[0] == "on", args[1]
 			_, err := client.Call(ctx, c, &api.Set, &r)
 			return a.answer(err, r, func(t *table) {
@@ -46,6 +47,7 @@ goes on to replicate and to vote, so it counts for the majority. That lasts over
 			})
 		}),
 	}
+
 	cmd.Flags().StringVar(&r.Reason, "reason", "", "why, for others to read")
 	cmd.Flags().BoolVar(&r.Force, "force", false, "even if no member is left that serves")
 	return cmd

@@ -83,6 +83,7 @@ func (a *app) contentFlags(cmd *cobra.Command) func(args []string) ([]byte, erro
 		}
 		return b, err
 	}
+
 	return func(args []string) ([]byte, error) {
 		switch {
 		case len(args) > 0 && *file != "":
@@ -313,6 +314,7 @@ func (a *app) confDraft() *cobra.Command {
 	var r client.ConfWrite
 	cmd := &cobra.Command{Use: "draft ITEM [CONTENT|-]", Short: "Write the draft of an item, which nobody sees before it is published", Args: cobra.RangeArgs(1, 2)}
 	content, rev, secret := a.contentFlags(cmd), ifItemRevision(cmd), secretFlag(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		b, err := content(args[1:])
 		if err != nil {
@@ -321,11 +323,13 @@ func (a *app) confDraft() *cobra.Command {
 		if b == nil {
 			return errs.New(errs.InvalidArgument, "give the content: as an argument, by --file, or - for the standard input")
 		}
+
 		return a.onItem(cmd, args[0], func(ctx context.Context, c client.Conf, at client.ConfAddress) (client.ConfItem, error) {
 			r.Address, r.Bytes, r.Secret, r.IfRevision = at, b, secret(), rev.get()
 			return c.Draft(ctx, r)
 		})
 	}
+
 	cmd.Flags().StringVar(&r.Type, "type", "", typeHelp)
 	cmd.Flags().StringVar(&r.Comment, "comment", "", "why")
 	return cmd
@@ -339,6 +343,7 @@ func (a *app) confPublish() *cobra.Command {
 		Long: "Publish the draft of an item, or the content given, now or at a time. What is published already is no new release.",
 	}
 	content, rev, secret := a.contentFlags(cmd), ifItemRevision(cmd), secretFlag(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var err error
 		if r.Bytes, err = content(args[1:]); err != nil {
@@ -347,11 +352,13 @@ func (a *app) confPublish() *cobra.Command {
 		if r.At, err = readTime("--at", when); err != nil {
 			return err
 		}
+
 		return a.onItem(cmd, args[0], func(ctx context.Context, c client.Conf, at client.ConfAddress) (client.ConfItem, error) {
 			r.Address, r.Secret, r.IfRevision = at, secret(), rev.get()
 			return c.Publish(ctx, r)
 		})
 	}
+
 	cmd.Flags().StringVar(&when, "at", "", "publish at this time, RFC 3339")
 	cmd.Flags().StringVar(&r.Type, "type", "", typeHelp)
 	cmd.Flags().StringVar(&r.Comment, "comment", "", "why")
@@ -478,11 +485,13 @@ func (a *app) confDiff() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			return a.online(cmd, func(ctx context.Context, c *client.Client) error {
 				d, err := c.Conf().Diff(ctx, at, from, to)
 				if err != nil {
 					return err
 				}
+
 				if a.output == "json" {
 					return a.emit(d, nil)
 				}
@@ -491,6 +500,7 @@ func (a *app) confDiff() *cobra.Command {
 			})
 		},
 	}
+
 	cmd.Flags().StringVar(&from, "from", "release", "one side")
 	cmd.Flags().StringVar(&to, "to", "draft", "the other side")
 	return cmd

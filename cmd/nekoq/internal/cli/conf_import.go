@@ -49,6 +49,7 @@ func (a *app) importParts(ctx context.Context, c client.Conf, r client.ConfImpor
 	if len(parts) > 1 && !r.DryRun {
 		rounds = []bool{true, false}
 	}
+
 	var all client.ConfOutcome
 	for _, r.DryRun = range rounds {
 		all.Steps = nil
@@ -59,6 +60,7 @@ func (a *app) importParts(ctx context.Context, c client.Conf, r client.ConfImpor
 				return brokenOff(err, &all, r.DryRun)
 			}
 			all.Revision, all.Steps = out.Revision, append(all.Steps, out.Steps...)
+
 			if len(parts) > 1 {
 				verb := "imported"
 				if r.DryRun {
@@ -68,6 +70,7 @@ func (a *app) importParts(ctx context.Context, c client.Conf, r client.ConfImpor
 			}
 		}
 	}
+
 	return a.outcome(&all)
 }
 
@@ -145,10 +148,12 @@ func unzipped(archive []byte) (files []client.ConfFile, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, f := range z.File {
 		if api.NoItem(f.Name) {
 			continue
 		}
+
 		r, err := f.Open()
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", f.Name, err)
@@ -159,6 +164,7 @@ func unzipped(archive []byte) (files []client.ConfFile, err error) {
 		}
 		files = append(files, client.ConfFile{Name: f.Name, Bytes: b})
 	}
+
 	return files, nil
 }
 

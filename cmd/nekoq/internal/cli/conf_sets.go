@@ -26,6 +26,7 @@ func ruleFlags(cmd *cobra.Command) func() (*client.ConfRule, error) {
 	cmd.Flags().StringSliceVar(&r.IPs, "ip", nil, "client addresses or ranges, such as 10.0.0.0/8")
 	cmd.Flags().StringSliceVar(&labels, "label", nil, "labels, NAME=VALUE; one NAME with several values fits any of them")
 	cmd.Flags().Float64Var(&r.Percent, "percent", 0, "share of the clients, 0.01 to 100")
+
 	return func() (*client.ConfRule, error) {
 		for _, l := range labels {
 			name, value, ok := strings.Cut(l, "=")
@@ -37,6 +38,7 @@ func ruleFlags(cmd *cobra.Command) func() (*client.ConfRule, error) {
 			}
 			r.Labels[name] = append(r.Labels[name], value)
 		}
+
 		if len(r.IPs) == 0 && len(r.Labels) == 0 && !cmd.Flags().Changed("percent") {
 			return nil, nil
 		}
@@ -81,9 +83,11 @@ func (a *app) confGrayEnd(name string) *cobra.Command {
 	if name == "gray-drop" {
 		short = "Take a gray release back"
 	}
+
 	var comment string
 	cmd := &cobra.Command{Use: name + " ITEM NAME", Short: short, Args: cobra.ExactArgs(2)}
 	rev := ifItemRevision(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.onItem(cmd, args[0], func(ctx context.Context, c client.Conf, at client.ConfAddress) (client.ConfItem, error) {
 			if name == "gray-drop" {
@@ -92,6 +96,7 @@ func (a *app) confGrayEnd(name string) *cobra.Command {
 			return rev.on(c).GrayPromote(ctx, at, args[1], comment)
 		})
 	}
+
 	if name != "gray-drop" {
 		cmd.Flags().StringVar(&comment, "comment", "", "why; that of the gray release without")
 	}
@@ -133,11 +138,13 @@ func (a *app) showEffective(e *client.ConfEffective) error {
 		}
 		out.Values = append(out.Values, valueJSON{v.Key, v.Type, a.hideSecret(*v), from, v.Problems})
 	}
+
 	return a.emit(out, func(t *table) {
 		t.row(fmt.Sprintf("group %s in area %s, version %s", e.Group, e.Area, e.Hash))
 		if len(e.Withheld) > 0 {
 			t.row("Secrets that you may not read are left out: " + strings.Join(e.Withheld, ", "))
 		}
+
 		if len(out.Values) == 0 && len(e.Withheld) > 0 {
 			return
 		}
@@ -145,6 +152,7 @@ func (a *app) showEffective(e *client.ConfEffective) error {
 			t.row(fmt.Sprintf("Clients get nothing of it. To give them something: nekoq config publish %s/%s/KEY CONTENT", e.Area, e.Group))
 			return
 		}
+
 		t.row("KEY", "TYPE", "CONTENT", "ORIGIN", "PROBLEMS")
 		for _, v := range out.Values {
 			t.row(v.Key, v.Type, printable([]byte(v.Content), valueWidth), v.Origin, strings.Join(v.Problems, "; "))
@@ -163,6 +171,7 @@ func (a *app) confEffective() *cobra.Command {
 				if err != nil {
 					return err
 				}
+
 				if q.Explain {
 					return a.showExplained(&e)
 				}
@@ -170,6 +179,7 @@ func (a *app) confEffective() *cobra.Command {
 			})
 		},
 	}
+
 	a.clientFlags(cmd, &q)
 	cmd.Flags().BoolVar(&q.Explain, "explain", false, "every item that has a say in it, which of them counts, and the keys that the client does not get")
 	return cmd
@@ -304,6 +314,7 @@ func (a *app) confClone() *cobra.Command {
 			if r.ToArea, r.ToGroup, err = groupAddress(args[1]); err != nil {
 				return err
 			}
+
 			return a.long(cmd, func(ctx context.Context, c *client.Client) error {
 				o, err := c.Conf().Clone(ctx, r)
 				if err != nil {
@@ -313,6 +324,7 @@ func (a *app) confClone() *cobra.Command {
 			})
 		},
 	}
+
 	cmd.Flags().StringSliceVar(&r.Keys, "key", nil, "only these keys")
 	takeFlags(cmd, &r.IfExists, &r.Draft, &r.DryRun, &r.Comment)
 	return cmd

@@ -245,6 +245,7 @@ func (a *app) idWorkers() *cobra.Command {
 					break
 				}
 			}
+
 			return a.emit(ids.WorkerList{Workers: all}, func(t *table) {
 				t.row("WORKER", "HELD", "HOLDER", "TOKEN", "HIGH WATER", "EXPIRES")
 				for _, w := range all {

@@ -262,6 +262,7 @@ func (a *app) jobExport() *cobra.Command {
 		Example: "  nekoq job export --area shop > shop.yaml",
 	}
 	choiceFlags(cmd.Flags(), &r.Choice)
+
 	cmd.RunE = a.request(func(ctx context.Context, c *client.Client, _ []string) error {
 		file := jobsFile{Jobs: []api.NamedSpec{}}
 		for {
@@ -269,6 +270,7 @@ func (a *app) jobExport() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			for i := range page.Jobs {
 				file.Jobs = append(file.Jobs, api.NamedSpec{Area: page.Jobs[i].Area, Name: page.Jobs[i].Name, JobSpec: page.Jobs[i].JobSpec})
 			}

@@ -26,6 +26,7 @@ func (a *app) jobCalendars() *cobra.Command {
 			})
 		}),
 	}
+
 	cmd.AddCommand(&cobra.Command{
 		Use: "set CALENDAR DAY...", Short: "Make or change a calendar", Args: cobra.MinimumNArgs(2),
 		Long: "Make or change a calendar. Days are dates (2027-05-17), days of each year (12-25), weekdays (sat), or spans of these (12-24/01-06).",

@@ -305,6 +305,7 @@ func (a *app) jobWorkers() *cobra.Command {
 	cmd := &cobra.Command{Use: "workers", Short: "List the processes that do runs", Args: cobra.NoArgs}
 	cmd.Flags().StringVar(&r.Area, "area", "", "only those of this area")
 	cmd.Flags().StringVar(&r.Queue, "queue", "", "only those that serve this queue")
+
 	cmd.RunE = a.request(func(ctx context.Context, c *client.Client, _ []string) error {
 		page, err := client.Call(ctx, c, &api.ListWorkers, &r)
 		return a.answer(err, page, func(t *table) {

@@ -45,10 +45,12 @@ func conditions(cmd *cobra.Command) func() ([]client.KVOption, error) {
 	var holding []string
 	cmd.Flags().Uint64Var(&rev, "if-revision", 0, "only if the key is at this mod revision; 0: only if it does not exist")
 	cmd.Flags().StringArrayVar(&holding, "holding", nil, "only while lock:NAME=TOKEN (or election:, key:) is still held; may be repeated")
+
 	return func() (out []client.KVOption, err error) {
 		if cmd.Flags().Changed("if-revision") {
 			out = append(out, client.IfRevision(rev))
 		}
+
 		for _, line := range holding {
 			h, err := parseHolding(line)
 			if err != nil {
@@ -311,6 +313,7 @@ func (a *app) deletePrefix(cmd *cobra.Command, prefix string, dry bool, o []clie
 		if err != nil {
 			return err
 		}
+
 		if dry {
 			names := make([]string, len(d.Prev))
 			for i := range d.Prev {
@@ -318,6 +321,7 @@ func (a *app) deletePrefix(cmd *cobra.Command, prefix string, dry bool, o []clie
 			}
 			return a.emitPlan(map[string]any{"deleted": d.Deleted, "keys": names, "revision": d.Revision}, fmt.Sprintf("%s would be deleted", many(d.Deleted, "key")), names, d.Deleted)
 		}
+
 		return a.emit(map[string]uint64{"deleted": d.Deleted, "revision": d.Revision}, func(t *table) {
 			if d.Deleted == 0 {
 				t.row("nothing to delete")

@@ -146,11 +146,13 @@ func (a *app) kvKeepAlive(show func(client.LeaseInfo, error) error) *cobra.Comma
 		Long: "Give a lease its whole time again, once; with --hold three times in each TTL until interrupted, over the loss of servers too.",
 	}
 	cmd.Flags().BoolVar(&hold, "hold", false, "go on until interrupted")
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		id, err := parseLease(args[0])
 		if err != nil {
 			return err
 		}
+
 		if !hold {
 			return a.online(cmd, func(ctx context.Context, c *client.Client) error { return show(c.Leases().KeepAlive(ctx, id)) })
 		}
@@ -176,6 +178,7 @@ func keepOn(ctx context.Context, l *client.Leases, id uint64, timeout time.Durat
 		case err != nil && !errs.From(err).Retryable() && !errs.Has(err, errs.OutcomeUnknown):
 			return err
 		}
+
 		pause := time.NewTimer(max(time.Duration(info.TTL)/3, 100*time.Millisecond))
 		select {
 		case <-ctx.Done():

@@ -38,11 +38,13 @@ func (a *app) kvDiff() *cobra.Command {
 		Use: "diff KEY", Short: "Show what differs between two revisions", Args: cobra.ExactArgs(1),
 		Example: "  nekoq kv diff --prefix app/ --from 120\n  nekoq kv diff app/db --from 120 --to 130",
 	}
+
 	span := spanArg(cmd)
 	cmd.Flags().Uint64Var(&from, "from", 0, "older revision")
 	cmd.Flags().Uint64Var(&to, "to", 0, "newer revision; 0 is the newest")
 	cmd.Flags().IntVar(&limit, "limit", 0, "most keys; 0 is the server's default")
 	_ = cmd.MarkFlagRequired("from") // the flag exists
+
 	cmd.RunE = a.request(func(ctx context.Context, c *client.Client, args []string) error {
 		res, err := c.KV().Diff(ctx, span(args[0]), from, to, limit)
 		return a.answer(err, form.DifferencesOf(&res), func(t *table) {

@@ -134,6 +134,7 @@ func showOp(t *table, op *keys.Op, res *keys.OpResult, indent string) {
 	was := func(kv *keys.KV) {
 		t.row(indent+"  was "+printable(kv.Key, 0), printable(kv.Value, valueWidth), fmt.Sprintf("revision %d, version %d", kv.ModRevision, kv.Version))
 	}
+
 	switch {
 	case res.Put != nil && op.Put != nil:
 		t.row(indent+"put "+printable(op.Put.Key, 0), fmt.Sprintf("revision %d, version %d", res.Put.Revision, res.Put.Version))

@@ -30,6 +30,7 @@ func (l txnLines) parse() (*form.Txn, error) {
 		}
 		t.If = append(t.If, c)
 	}
+
 	for _, line := range l.holding {
 		h, err := parseHolding(line)
 		if err != nil {
@@ -37,6 +38,7 @@ func (l txnLines) parse() (*form.Txn, error) {
 		}
 		t.Holding = append(t.Holding, h)
 	}
+
 	var err error
 	if t.Then, err = parseOperations("--then", l.then); err != nil {
 		return nil, err
@@ -50,6 +52,7 @@ func parseTxn(text []byte) (*form.Txn, error) {
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
 		return parseJSON("the transaction", text)
 	}
+
 	var blocks [3][]string
 	at := 0
 	for line := range strings.Lines(string(text)) {
@@ -64,6 +67,7 @@ func parseTxn(text []byte) (*form.Txn, error) {
 			at++
 		}
 	}
+
 	l := txnLines{conditions: blocks[0], then: blocks[1], otherwise: blocks[2]}
 	if l.empty() {
 		return nil, errs.New(errs.InvalidArgument, "the file holds no transaction; see nekoq kv txn --help")
@@ -115,6 +119,7 @@ func word(s, stop string) (w, rest string, err error) {
 		}
 		return w, rest, nil
 	}
+
 	if i := strings.IndexAny(s, stop); i >= 0 {
 		return s[:i], s[i:], nil
 	}
@@ -204,6 +209,7 @@ func parseHolding(line string) (h form.Held, err error) {
 	if h.Number, err = strconv.ParseUint(rest[i+1:], 10, 64); err != nil {
 		return h, errs.Invalid("--holding", line, want)
 	}
+
 	switch name := rest[:i]; kind {
 	case "lock":
 		h.Lock = name

@@ -132,6 +132,7 @@ func (a *app) mqTopics() *cobra.Command {
 		Use: "topics", Aliases: []string{"topic"}, Short: "See and change topics; alone: list them", Args: cobra.NoArgs,
 		RunE: a.request(func(ctx context.Context, c *client.Client, _ []string) error { return a.listTopics(ctx, c, "") }),
 	}
+
 	cmd.AddCommand(a.topicCreate(), a.topicUpdate(), &cobra.Command{
 		Use: "list [PREFIX]", Short: "List topics", Args: cobra.MaximumNArgs(1),
 		RunE: a.request(func(ctx context.Context, c *client.Client, args []string) error {
@@ -149,6 +150,7 @@ func (a *app) mqTopics() *cobra.Command {
 			return a.deleted(args[0], c.MQ().DeleteTopic(ctx, args[0]))
 		}),
 	})
+
 	a.completeArguments(cmd, topicNames, "create")
 	return cmd
 }
@@ -181,6 +183,7 @@ func (a *app) showTopic(topic *client.Topic, err error) error {
 		t.row("order by", topic.OrderBy)
 		t.row("alternate", topic.Alternate)
 		t.row("producers", strings.Join(topic.Producers, " "))
+
 		t.row("keeps", keeps(&topic.TopicSpec))
 		if topic.Kept != nil {
 			t.row("kept", fmt.Sprintf("%s, %s, from %s", many(topic.Kept.Messages, "message"), many(topic.Kept.Bytes, "byte"), topic.Kept.First))
@@ -188,6 +191,7 @@ func (a *app) showTopic(topic *client.Topic, err error) error {
 		if u := topic.Unrouted; u != nil {
 			t.row("no queue got", fmt.Sprintf("%s, the last at %s with the key %q", many(u.Messages, "message"), u.Last.Format(time.RFC3339), u.Key))
 		}
+
 		t.row("description", topic.Description)
 		t.row("revision", topic.Revision)
 		t.row("by", topic.Actor)
@@ -250,6 +254,7 @@ func (a *app) mqQueues() *cobra.Command {
 		Use: "queues", Aliases: []string{"queue"}, Short: "See and change queues; alone: list them", Args: cobra.NoArgs,
 		RunE: a.request(func(ctx context.Context, c *client.Client, _ []string) error { return a.listQueues(ctx, c, "") }),
 	}
+
 	cmd.AddCommand(a.queueCreate(), a.queueUpdate(), &cobra.Command{
 		Use: "list [PREFIX]", Short: "List queues", Args: cobra.MaximumNArgs(1),
 		RunE: a.request(func(ctx context.Context, c *client.Client, args []string) error {
@@ -267,6 +272,7 @@ func (a *app) mqQueues() *cobra.Command {
 			return a.deleted(args[0], c.MQ().DeleteQueue(ctx, args[0]))
 		}),
 	})
+
 	a.completeArguments(cmd, queueNames, "create")
 	return cmd
 }
@@ -298,14 +304,17 @@ func (a *app) showQueue(q *client.Queue, err error) error {
 		if q.TTL > 0 {
 			t.row("messages expire after", q.TTL)
 		}
+
 		t.row("workers hold them for", q.AckWait)
 		if len(q.BackOff) > 0 {
 			t.row("by deliveries", (*durations)(&q.BackOff))
 		}
 		t.row("dead letters", fmt.Sprintf("after %s: %s", many(q.MaxDeliveries, "delivery"), q.DeadLetters))
+
 		t.row("description", q.Description)
 		t.row("revision", q.Revision)
 		t.row("by", q.Actor)
+
 		if len(q.Groups) > 0 {
 			t.text("\n")
 			showGroups(t, []client.Queue{*q})

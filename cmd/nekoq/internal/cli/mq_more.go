@@ -90,6 +90,7 @@ func (a *app) mqLag() *cobra.Command {
 func bindingFlags(f *pflag.FlagSet) func(args []string) (client.Binding, error) {
 	headers := f.StringArrayP("header", "H", nil, "NAME=VALUE that a message must have, too; may be repeated")
 	anyOf := f.Bool("any", false, "one of the headers is enough")
+
 	return func(args []string) (b client.Binding, err error) {
 		b = client.Binding{Topic: args[0], Queue: args[1], Key: strings.Join(args[2:], "")}
 		for _, h := range *headers {
@@ -102,6 +103,7 @@ func bindingFlags(f *pflag.FlagSet) func(args []string) (client.Binding, error) 
 			}
 			b.Headers[name] = value
 		}
+
 		if *anyOf {
 			b.Match = "any"
 		}

@@ -15,18 +15,21 @@ func (a *app) mqWebhooks() *cobra.Command {
 		all, err := client.Call(ctx, c, &mqapi.ListWebhooks, &mqapi.ListWebhooksRequest{Queue: strings.Join(args, "")})
 		return a.answer(err, all, func(t *table) { showWebhooks(t, all.Webhooks) })
 	}
+
 	cmd := &cobra.Command{
 		Use: "webhooks", Aliases: []string{"webhook"}, Short: "Send the messages of queues to URLs; alone: list where they go", Args: cobra.NoArgs, RunE: a.request(list),
 		Long: `Send the messages of queues to URLs. Each message is a POST request, and an answer of 2xx acknowledges it. Else it comes again when the queue's back-off or ack
 wait is over, and is a dead letter after its last delivery.`,
 		Example: "  nekoq mq webhooks create mail https://shop.example/messages --secret \"$SECRET\"",
 	}
+
 	remove := &cobra.Command{Use: "delete QUEUE", Short: "Leave the messages to those who take them", Args: cobra.ExactArgs(1)}
 	group := groupFlag(remove)
 	remove.RunE = a.request(func(ctx context.Context, c *client.Client, args []string) error {
 		_, err := client.Call(ctx, c, &mqapi.DeleteWebhook, &mqapi.DeleteWebhookRequest{Queue: args[0], Group: *group})
 		return a.deleted(args[0], err)
 	})
+
 	cmd.AddCommand(a.webhookCreate(), &cobra.Command{Use: "list [QUEUE]", Short: "List where messages go", Args: cobra.MaximumNArgs(1), RunE: a.request(list)}, remove)
 	a.completeArguments(cmd, queueNames)
 	return cmd

@@ -48,6 +48,7 @@ func (a *app) checkOnline(cmd *cobra.Command) error {
 		a.offline = true
 		return nil
 	}
+
 	// Secrets are no defaults of flags, which --help shows.
 	if a.user == "" && a.token == "" {
 		a.user, a.token = a.getenv("NEKOQ_USER", ""), a.getenv("NEKOQ_TOKEN", "")
@@ -56,9 +57,11 @@ func (a *app) checkOnline(cmd *cobra.Command) error {
 	if !cmd.Flag("endpoints").Changed && a.getenv("NEKOQ_ENDPOINTS", "") == "" {
 		a.useOwnNode()
 	}
+
 	if a.timeout <= 0 {
 		return errs.Invalid("--timeout", a.timeout, "a duration above 0, such as 5s (NEKOQ_TIMEOUT sets it too)")
 	}
+
 	if len(a.endpoints) == 0 {
 		return errs.Invalid("--endpoints", "", endpointForm)
 	}
@@ -150,6 +153,7 @@ func (a *app) over(failFast bool, fn func(c *client.Client) error) (err error) {
 	if err != nil {
 		return err
 	}
+
 	part := sync.OnceFunc(func() { a.note("this is not all: what you may not see is left out") })
 	c, err := a.Connect(client.Config{
 		OnPart:    func(string) { part() },
@@ -166,5 +170,6 @@ func (a *app) over(failFast bool, fn func(c *client.Client) error) (err error) {
 			err = cerr
 		}
 	}()
+
 	return fn(c)
 }

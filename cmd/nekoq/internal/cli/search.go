@@ -30,6 +30,7 @@ func (a *app) search() *cobra.Command {
 			})
 		},
 	}
+
 	cmd.Flags().StringVar(&r.Kinds, "kinds", "", "only these kinds, parted by commas")
 	cmd.Flags().BoolVar(&r.Names, "names", false, "look at names alone, not into contents")
 	cmd.Flags().IntVar(&r.Limit, "limit", 0, "most results; 20 for 0")

@@ -106,8 +106,10 @@ func (a *app) svcShow() *cobra.Command {
 		Long:    "Show the instances of a service, with those that get no requests. --addresses prints the host:port of those that get some, one a line, for scripts.",
 		Example: "  nekoq svc show shop\n  nekoq svc show shop --tag v2 --zone eu-1\n  curl \"http://$(nekoq svc show shop --addresses | head -1)/\"",
 	}
+
 	filterFlags(cmd.Flags(), &q.Filter)
 	cmd.Flags().BoolVar(&addresses, "addresses", false, "print addresses alone, of healthy instances that get requests")
+
 	cmd.RunE = a.request(func(ctx context.Context, c *client.Client, args []string) error {
 		q.Service, q.Subscriber, q.Disabled = args[0], "nekoq-cli", !addresses
 		q.Healthy = q.Healthy || addresses
@@ -115,12 +117,14 @@ func (a *app) svcShow() *cobra.Command {
 		if err != nil {
 			return err
 		}
+
 		if len(answer.Instances) == 0 {
 			if err := a.emitNothing(answer); err != nil {
 				return err
 			}
 			return errs.New(errs.NotFound, "no instance of %s in the area %s fits", q.Service, cmp.Or(q.Area, "default"))
 		}
+
 		if addresses && a.output != "json" {
 			return a.printAddresses(answer)
 		}
@@ -176,6 +180,7 @@ func noteOf(in *naming.Instance) string {
 	case in.Disabled:
 		notes = append(notes, "disabled")
 	}
+
 	if in.Edited != nil {
 		by := "by " + in.Edited.Actor
 		if in.Edited.Reason != "" {
@@ -183,6 +188,7 @@ func noteOf(in *naming.Instance) string {
 		}
 		notes = append(notes, by)
 	}
+
 	if in.Reason != "" {
 		notes = append(notes, in.Reason)
 	}
@@ -198,8 +204,10 @@ func (a *app) svcWatch() *cobra.Command {
 the whole list.`,
 		Example: "  nekoq svc watch shop\n  nekoq svc watch shop --healthy -o json | while read -r list; do ./reload.sh \"$list\"; done",
 	}
+
 	filterFlags(cmd.Flags(), &filter)
 	cmd.Flags().IntVarP(&count, "count", "n", 0, "end after this many lines; 0 for never")
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		filter.Disabled = !filter.Healthy
 		return a.patiently(func(c *client.Client) error {
@@ -264,11 +272,13 @@ func changedLines(before map[string]string, now *client.Instances) (lines []stri
 		if note := noteOf(in); note != "" {
 			text += " (" + printable([]byte(note), 0) + ")"
 		}
+
 		if before[in.ID] != text {
 			before[in.ID] = text
 			lines = append(lines, text)
 		}
 	}
+
 	for id := range before {
 		if !there[id] {
 			delete(before, id)
@@ -347,6 +357,7 @@ func (a *app) svcSubscribers() *cobra.Command {
 		Long: "Show which programs have asked for a service in the last ten minutes, or follow it now.",
 	}
 	cmd.Flags().StringVar(&r.Subscriber, "program", "", "only what this program uses")
+
 	cmd.RunE = a.request(func(ctx context.Context, c *client.Client, args []string) error {
 		r.Service = strings.Join(args, "")
 		all := naming.Subscribers{Subscribers: []naming.Subscriber{}}
@@ -360,6 +371,7 @@ func (a *app) svcSubscribers() *cobra.Command {
 				break
 			}
 		}
+
 		return a.emit(all, func(t *table) {
 			t.row("SERVICE", "PROGRAM", "ADDRESS", "DOOR", "FOLLOWS", "LAST ASKED", "NODE")
 			for i := range all.Subscribers {

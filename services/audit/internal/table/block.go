@@ -158,6 +158,7 @@ func (c *context) read(r *record.Reader, l *Line) {
 	c.time += int64(r.Uint())
 	*l = Line{Revision: c.revision, Time: c.time, Who: c.readWord(r), From: c.readWord(r), Kind: c.readWord(r), Action: c.readWord(r)}
 	l.Name = readRest(r, &c.name)
+
 	if flags&hasRequest != 0 {
 		l.Request = readRest(r, &c.request)
 	}

@@ -97,6 +97,7 @@ func Excess(r state.Reader, maxBytes uint64, oldest int64) (keep uint64, err err
 	if err != nil || all.First == 0 {
 		return 0, err
 	}
+
 	var b Block
 	start, looked := uint64(0), 0
 	r.Scan(Blocks, nil, nil, func(key, value []byte) bool {
@@ -106,12 +107,14 @@ func Excess(r state.Reader, maxBytes uint64, oldest int64) (keep uint64, err err
 		if looked == 0 {
 			start = b.Before
 		}
+
 		keep = b.First
 		tooMuch := all.Bytes-(b.Before-start) > maxBytes
 		tooOld := b.Lines[len(b.Lines)-1].Time < oldest
 		looked++
 		return (tooMuch || tooOld) && looked <= MaxTrim
 	})
+
 	if keep == all.First {
 		keep = 0
 	}

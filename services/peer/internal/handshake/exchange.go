@@ -60,10 +60,12 @@ func dial(c net.Conn, kind Kind, self Hello, judge Judge) (Hello, error) {
 	if err := send(c, msgHello, byte(kind), self.append(nil)); err != nil {
 		return Hello{}, err
 	}
+
 	status, body, err := receive(c, msgAnswer)
 	if err != nil {
 		return Hello{}, err
 	}
+
 	d := decoder{record.NewReader(body)}
 	peer := d.hello()
 	theirs := d.verdict()
@@ -73,6 +75,7 @@ func dial(c net.Conn, kind Kind, self Hello, judge Judge) (Hello, error) {
 	if !theirs.OK() {
 		return peer, &Refused{Peer: peer, Own: self, ByPeer: true, Verdict: theirs}
 	}
+
 	ours := judge(kind, peer)
 	if err := send(c, msgVerdict, statusOf(ours), ours.append(nil)); err != nil {
 		return peer, err

@@ -73,6 +73,7 @@ func Open(dir, nodeID string) (*Store, error) {
 	if err != nil {
 		return nil, s.corrupt(err)
 	}
+
 	if s.inc, err = table.ParseIncarnation(s.cur.Incarnation); err != nil || s.inc.IsZero() {
 		return nil, s.corrupt(errors.New("its incarnation is not valid"))
 	}
@@ -143,6 +144,7 @@ func (s *Store) RenewStamps() error {
 func (s *Store) Update(change func(*Identity)) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	next := s.cur
 	next.Peers = maps.Clone(s.cur.Peers)
 	if next.Peers == nil {
@@ -153,6 +155,7 @@ func (s *Store) Update(change func(*Identity)) error {
 		next.Joined == s.cur.Joined && next.Stamps == s.cur.Stamps && maps.Equal(next.Peers, s.cur.Peers) {
 		return nil
 	}
+
 	prev := s.cur
 	s.cur = next
 	if err := s.save(); err != nil {

@@ -378,6 +378,7 @@ func merge(have, m Member) Member {
 	if next.Incarnation.IsZero() {
 		next.Incarnation = m.Incarnation
 	}
+
 	for _, f := range [...]struct{ to, from *string }{
 		{&next.Address, &m.Address}, {&next.HTTP, &m.HTTP}, {&next.Native, &m.Native}, {&next.Software, &m.Software},
 	} {
@@ -385,6 +386,7 @@ func merge(have, m Member) Member {
 			*f.to = *f.from
 		}
 	}
+
 	if m.Version != 0 {
 		next.Version = m.Version
 	}

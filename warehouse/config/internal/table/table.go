@@ -72,6 +72,7 @@ func Register(reg *state.Registry, areas Areas) {
 	reg.Table(Scopes, "conf_scopes")
 	reg.Table(Meta, "conf_meta")
 	reg.Table(Listeners, "conf_listeners")
+
 	reg.Handle(KindWrite, "conf_write", 1, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return applyWrite(tx, cmd, areas)
 	})
@@ -84,8 +85,10 @@ func Register(reg *state.Registry, areas Areas) {
 	reg.Handle(KindScopeDelete, "conf_scope_delete", 1, applyScopeDelete)
 	reg.Handle(KindReport, "conf_report", 1, applyReport)
 	reg.Handle(KindForget, "conf_forget", 1, applyForget)
+
 	reg.Audited(KindWrite, KindGroupPut, KindGroupDelete, KindScopePut, KindScopeDelete)
 	reg.Unaudited("nodes tell who listens, and the leader tidies up", KindPrune, KindReport, KindForget)
+
 	reg.AddIndex(IndexName, []state.TableID{Items, Groups, Scopes, Meta}, func() state.Index { return newIndex() })
 	areas.AddUser("config items", usesArea)
 	areas.AddUser("scopes of the configuration centre", scopeUsesArea)

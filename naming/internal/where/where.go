@@ -134,6 +134,7 @@ func (p *parser) single() test {
 		p.fail("less than 32 levels")
 	}
 	defer func() { p.depth-- }()
+
 	switch {
 	case p.is("!"):
 		p.next()
@@ -204,6 +205,7 @@ func compare(a, b string, ofVersions bool) int {
 	if a == b {
 		return 0
 	}
+
 	x, errX := strconv.ParseFloat(a, 64)
 	y, errY := strconv.ParseFloat(b, 64)
 	switch {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -30,7 +31,7 @@ type access struct {
 	everyone bool        // the authorizer allows everything, so it need not be asked
 	// disconnect ends a client's connection.
 	disconnect func(id uint64)
-	system     func() *server.Account // nil while no server runs
+	system     atomic.Pointer[server.Account] // of the server that was started last
 	// locate gives the address that a client comes from.
 	locate func(server.ClientAuthentication) string
 	// prepare makes what a client needs before it is let in, or refuses it with errs.Forbidden.
@@ -68,7 +69,7 @@ func (a *access) Check(c server.ClientAuthentication) bool {
 		return o.Password == a.secret && a.register(c, ownUser, nil)
 	}
 	if o.Username == systemUser {
-		account := a.system()
+		account := a.system.Load()
 		if o.Password != a.secret || account == nil {
 			return false
 		}

@@ -126,12 +126,6 @@ func New(d Deps, cfg Config) (*Door, error) {
 		}
 	}
 	door.access.prepare = door.prepareForMQTT
-	door.access.system = func() *server.Account {
-		if srv := door.running(); srv != nil {
-			return srv.SystemAccount()
-		}
-		return nil
-	}
 	door.ctx, door.cancel = context.WithCancel(context.Background())
 	return door, nil
 }

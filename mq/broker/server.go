@@ -63,6 +63,7 @@ func (d *Door) startServer(routes []*url.URL) error {
 	fatal <- nil // what comes from now on ends the door
 
 	var b *bridge
+	d.access.system.Store(srv.SystemAccount())
 	if err = importCalls(srv); err == nil {
 		b, err = openBridge(d, srv)
 	}

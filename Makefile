@@ -29,8 +29,11 @@ WITHOUT_RACE := nekoq/services/archtest nekoq/mq/internal/table nekoq/warehouse/
 # These wait much and take longest, so they begin first and the others fill the gaps.
 LONGEST := nekoq/services/testkit/binary nekoq/warehouse/etcd nekoq/portal
 # The compiler and the linker collect less garbage; the tests have the usual collector. lint has run vet.
-GO_TEST := GOGC=400 $(GO) test -exec 'env -u GOGC' -vet=off -count=1 -timeout $(TEST_TIMEOUT)
+# Tests wait much, so one more package runs than there are processors.
+GO_TEST := GOGC=400 GORACE=atexit_sleep_ms=0 $(GO) test -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) -exec 'env -u GOGC' -vet=off -count=1 -timeout $(TEST_TIMEOUT)
 
+# Nobody debugs these builds, and they are quicker without the information for it.
+test: export GOFLAGS := $(shell $(GO) env GOFLAGS) -gcflags=all=-dwarf=false
 test: deps ## run every test of a fresh machine: static checks, unit, replay, conformance, clusters, the built binary
 	@GOGC=400 GOMEMLIMIT=4GiB $(MAKE) --no-print-directory lint
 	cd services/testkit/oidc && $(GO_TEST) ./...

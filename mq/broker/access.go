@@ -45,7 +45,7 @@ type judged struct {
 	conn        server.ClientAuthentication
 	principal   auth.Principal
 	permissions *server.Permissions
-	unfollow    func() // its certificate, if it has shown one
+	unfollow    func() // see followCredentials
 }
 
 // ownUser is the name of the door's own connections.
@@ -110,11 +110,28 @@ func (a *access) Check(c server.ClientAuthentication) bool {
 		return a.register(c, p.Name, nil)
 	}
 	permissions := a.judge(ctx, p)
-	unfollow := a.deps.TLS.Follow(c.GetTLSConnectionState(), func() { a.disconnect(c.GetID()) })
+	unfollow := a.followCredentials(c, p)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.clients[c.GetID()] = &judged{conn: c, principal: p, permissions: permissions, unfollow: unfollow}
 	return a.register(c, p.Name, permissions)
+}
+
+// followCredentials disconnects a client when its certificate or token ends, until stop is called.
+func (a *access) followCredentials(c server.ClientAuthentication, p auth.Principal) (stop func()) {
+	cut := func() { a.disconnect(c.GetID()) }
+	stopCertificate := a.deps.TLS.Follow(c.GetTLSConnectionState(), cut)
+	if a.rules == nil {
+		return stopCertificate
+	}
+
+	lasts, stopToken := a.rules.Follow(auth.NewContext(context.Background(), p), nil)
+	forget := context.AfterFunc(lasts, cut)
+	return func() {
+		forget()
+		stopToken()
+		stopCertificate()
+	}
 }
 
 // identify says who connects: by a token, or by user and password.

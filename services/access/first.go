@@ -31,10 +31,15 @@ func (s *Service) Begin(ctx context.Context, tokenID string, tokenHash []byte) e
 	if _, err := replica.Submit(ctx, *s.replica.Load(), accesstable.KindTokenAdd, record.Encode(&token)); err != nil {
 		return err
 	}
-	if d.Enabled {
-		return nil
+
+	if d.Enabled { // log-ins of the cluster that the backup is from don't count here, nor the other way round
+		return s.changeMeta(ctx, func(meta *accesstable.AuthMeta) { meta.Secret, meta.Stays = newSecret(), true })
 	}
-	if err := s.carryOut(ctx, accesstable.KindEnable, &accesstable.Enable{Secret: newSecret(), Stays: true}); err != nil {
+	sealed, err := s.sealSessionKey(newSecret())
+	if err != nil {
+		return err
+	}
+	if err := s.carryOut(ctx, accesstable.KindEnable, &accesstable.Enable{Secret: sealed, Stays: true}); err != nil {
 		return err
 	}
 	s.enabled()

@@ -7,6 +7,7 @@ import (
 
 	"nekoq/services/access/accesstable"
 	"nekoq/services/auth"
+	"nekoq/services/errs"
 )
 
 // followers are what goes on, such as watches, with what its reader must be allowed.
@@ -93,6 +94,7 @@ func (s *Service) Run(ctx context.Context) {
 		}
 		s.endLost(d, d != judged || now != areas)
 		judged, areas = d, now
+		s.followSecurity(ctx, d)
 	}
 }
 
@@ -119,6 +121,9 @@ func (s *Service) endLost(d *accesstable.Directory, changed bool) {
 	s.followers.mu.Unlock()
 
 	for _, f := range open {
+		if len(f.demands) == 0 && f.until != 0 && now >= f.until {
+			f.end(errs.New(errs.Unauthenticated, "the token or session of %s has ended", f.principal.Name))
+		}
 		for _, demand := range f.demands {
 			if err := s.judge(d, &f.principal, demand.Action, demand.Resource); err != nil {
 				f.end(err)

@@ -58,14 +58,14 @@ func (s *Service) Identify(ctx context.Context, shown, addr string) (auth.Princi
 		shown = strings.TrimSpace(rest)
 	}
 
-	rights, by, ok := d.Identify(shown, s.clock.Now())
+	rights, by, ok := d.Identify(shown, s.SessionKey(d), s.clock.Now())
 	if !ok { // it may have been made a moment ago, on another node
 		newest, err := s.newestForLogIn(ctx)
 		if err != nil {
 			return p, err
 		}
 		if newest.Enabled {
-			rights, by, ok = newest.Identify(shown, s.clock.Now())
+			rights, by, ok = newest.Identify(shown, s.SessionKey(newest), s.clock.Now())
 		}
 	}
 	if !ok {

@@ -86,7 +86,7 @@ func (s *Service) bearerByRefresh(ctx context.Context, token string) (who bearer
 			return who, err
 		}
 	}
-	session, ok := credentials.Open(d.Secret, credentials.ForRefresh, token, now)
+	session, ok := credentials.Open(s.SessionKey(d), credentials.ForRefresh, token, now)
 	shown := auth.Shown{Revision: session.Revision, By: session.By}
 	if ok {
 		_, ok = d.Again(session.User, shown, now)
@@ -159,7 +159,7 @@ func (s *Service) issue(ctx context.Context, who *bearer, audience string) (*api
 			until = who.until
 		}
 		again := credentials.Session{User: who.user, Revision: who.shown.Revision, Until: until, By: who.shown.By}
-		out.RefreshToken = again.Seal(d.Secret, credentials.ForRefresh)
+		out.RefreshToken = again.Seal(s.SessionKey(d), credentials.ForRefresh)
 	}
 	return out, nil
 }
@@ -243,7 +243,10 @@ func (s *Service) rotateSigningKey(ctx context.Context, r *api.RotateRequest) (*
 	from := s.clock.Now()
 	if !r.Now {
 		from = from.Add(keyAnnounced)
+	} else if err := s.replaceSessionKey(ctx); err != nil {
+		return nil, err
 	}
+
 	for { // until no other node is faster
 		if _, err := s.newest(ctx); err != nil { // so that the newest key is known here
 			return nil, err

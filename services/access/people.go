@@ -84,7 +84,7 @@ func (s *Service) beginOIDC(ctx context.Context, r *api.OIDCRequest) (*api.OIDCB
 	if err != nil {
 		return nil, err
 	}
-	return &api.OIDCBegin{URL: address, Flow: credentials.SealBytes(s.directory().Secret, credentials.ForOIDC, b)}, nil
+	return &api.OIDCBegin{URL: address, Flow: credentials.SealBytes(s.SessionKey(s.directory()), credentials.ForOIDC, b)}, nil
 }
 
 func (s *Service) finishOIDC(ctx context.Context, r *api.OIDCAnswer) (*api.Session, error) {
@@ -94,7 +94,7 @@ func (s *Service) finishOIDC(ctx context.Context, r *api.OIDCAnswer) (*api.Sessi
 	}
 
 	var f flow
-	b, ok := credentials.OpenBytes(s.directory().Secret, credentials.ForOIDC, r.Flow)
+	b, ok := credentials.OpenBytes(s.SessionKey(s.directory()), credentials.ForOIDC, r.Flow)
 	if !ok || json.Unmarshal(b, &f) != nil || s.clock.Now().Unix() >= f.Until {
 		return nil, errs.New(errs.Unauthenticated, "this log-in did not begin in this browser, or took longer than %s: begin again", flowTime)
 	}

@@ -6,11 +6,16 @@ import (
 	"nekoq/services/state"
 )
 
-// Reseal gives the keys of service accounts and of access tokens that an older cluster key has sealed,
+// Reseal gives the keys of sessions, service accounts and access tokens that an older cluster key has sealed,
 // sealed anew.
 func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, renewed []byte) bool) error {
 	ring, err := s.sealer()
 	if err != nil {
+		return err
+	}
+
+	row, err := s.resealSessionKey(ring, v.Frozen(accesstable.IndexName).(*accesstable.Directory))
+	if err != nil || row != nil && !yield(accesstable.Meta, accesstable.MetaKey, row) {
 		return err
 	}
 

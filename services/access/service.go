@@ -92,6 +92,10 @@ type Service struct {
 	heard  atomic.Int64              // when a leader was known last, in Unix nanoseconds
 	watch  func(ctx context.Context) // looks for a recovery in the data folder, nil for none
 
+	opened        atomic.Pointer[openedKey]
+	ownSessionKey []byte // see SessionKey
+	isSecure      func() bool
+
 	doorNames map[string]func(auth.Resource) auth.Resource
 }
 
@@ -110,7 +114,7 @@ func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	return &Service{cfg: cfg, clock: c, log: log, passwords: credentials.NewPasswords(cfg.LoginsWaiting), enabled: func() {}}
+	return &Service{ownSessionKey: newSecret(), isSecure: func() bool { return false }, cfg: cfg, clock: c, log: log, passwords: credentials.NewPasswords(cfg.LoginsWaiting), enabled: func() {}}
 }
 
 // UseKeys gives the service the cluster keys. Like all Use functions it is called before Run.
@@ -187,7 +191,7 @@ func (s *Service) Operations() []*operation.Operation {
 }
 
 func newSecret() []byte {
-	secret := make([]byte, 32)
+	secret := make([]byte, sessionKeyBytes)
 	_, _ = rand.Read(secret) // never fails (crypto/rand)
 	return secret
 }

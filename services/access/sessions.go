@@ -33,7 +33,7 @@ func (s *Service) newSession(ctx context.Context, d *accesstable.Directory, u *a
 	if _, err := replica.Submit(listed, *s.replica.Load(), accesstable.KindSessionAdd, record.Encode(&row)); err != nil {
 		s.log.Info("a log-in is not in the list of sessions", "user", u.Name, "error", err)
 	}
-	return &api.Session{Token: session.Seal(d.Secret, credentials.ForDoors), Until: until, User: u.Name, Roles: u.AllRoles()}
+	return &api.Session{Token: session.Seal(s.SessionKey(d), credentials.ForDoors), Until: until, User: u.Name, Roles: u.AllRoles()}
 }
 
 // sessionOf gives the id of the session that a caller shows, "" for none.

@@ -190,8 +190,8 @@ func (s *Service) enable(ctx context.Context, r *api.EnableRequest) (*api.Self, 
 }
 
 func (s *Service) disable(ctx context.Context, _ *operation.Empty) (*api.Self, error) {
-	if s.directory().Stays {
-		return nil, errs.New(errs.Conflict, "this cluster was made with identities, and can't be without: that would open all doors to everybody")
+	if s.directory().Stays || s.isSecure() {
+		return nil, errs.New(errs.Conflict, "a secure cluster can't be without identities: that would open all doors to everybody")
 	}
 	if err := s.carryOut(ctx, accesstable.KindDisable, &accesstable.Disable{}); err != nil {
 		return nil, err

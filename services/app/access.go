@@ -7,6 +7,7 @@ import (
 	"nekoq/services/access/oidc"
 	"nekoq/services/access/rest"
 	"nekoq/services/auth"
+	"nekoq/services/peer/trust"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 	"nekoq/warehouse/areas"
@@ -27,7 +28,9 @@ func startAccess(_ context.Context, a *App) (running, error) {
 	if people != nil {
 		a.access.UsePeople(people)
 	}
-	a.access.UseKeys(a.keys)
+	if a.cluster() {
+		a.access.UseSecurity(Find[*trust.Keeper](a).IsSecure)
+	}
 	a.access.UseAreas(func() access.Areas { return areaTree(a.replica) })
 	if !a.temporary {
 		a.access.UseFolder(a.dataDir, a.majority)

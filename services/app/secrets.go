@@ -49,6 +49,7 @@ func (a *App) startSecrets(ctx context.Context) (err error) {
 		return err
 	}
 	a.provide(a.keys)
+	a.access.UseKeys(a.keys)
 	return nil
 }
 

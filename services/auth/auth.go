@@ -78,7 +78,8 @@ type Policy interface {
 	// Version changes whenever somebody may have got or lost rights. It can be compared.
 	Version() any
 	// Follow gives a context for what goes on, such as a watch: it ends, with the refusal as its
-	// cause, when the caller may no longer do what it demanded. stop ends the following.
+	// cause, when the caller may no longer do what it demanded; without demands, when its token
+	// runs out. stop ends the following.
 	Follow(ctx context.Context, demands []Demand) (followed context.Context, stop func())
 	// See gives the allowed part of a demand that was refused as a whole.
 	See(p Principal, d Demand) []Names

@@ -362,7 +362,11 @@ func (s *Service) tryChange(ctx context.Context, o securityOrder) (out api.Secur
 		if err != nil {
 			return out, err
 		}
-		next.Authorities = append(next.Authorities[:len(next.Authorities):len(next.Authorities)], authority)
+		if next.Authorities, err = trust.MakeRoom(snap.Trust, &o.SecurityRequest); err != nil {
+			return out, err
+		}
+
+		next.Authorities = append(next.Authorities, authority)
 		next.KeepOld = cmp.Or(time.Duration(o.KeepOld), keepOldAuthority)
 		if !secured {
 			next.Signer, next.Phase = pin, table.Both

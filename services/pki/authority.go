@@ -93,7 +93,7 @@ func DecodeCertificates(text []byte) (out []*x509.Certificate, err error) {
 		out = append(out, c)
 	}
 	if len(out) == 0 {
-		return nil, errors.New("there is no certificate in it")
+		return nil, errors.New("there is no certificate in it: want PEM")
 	}
 	return out, nil
 }

@@ -141,3 +141,29 @@ func (l *Loop) renewOnce(ctx context.Context, newest string) (rows int, err erro
 	}
 	return rows, propose()
 }
+
+// ChangeRow replaces one row that holds a secret with what change makes of it, and tries again when
+// somebody else has changed it meanwhile. A missing row, or nil from change, leaves all as it is.
+func ChangeRow(ctx context.Context, r replica.Replica, t state.TableID, key []byte, change func(row []byte) ([]byte, error)) error {
+	for {
+		view, _, err := r.View(ctx, replica.Linearizable)
+		if err != nil {
+			return err
+		}
+		old, ok := view.Get(t, key)
+		old = bytes.Clone(old)
+		view.Release()
+		if !ok {
+			return nil
+		}
+
+		row, err := change(old)
+		if err != nil || row == nil {
+			return err
+		}
+		renewal := table.Renewal{Rows: []table.Row{{Table: t, Key: key, Old: table.Sum(old), New: row}}}
+		if result, err := replica.Submit(ctx, r, table.KindRenew, record.Encode(&renewal)); err != nil || result.Changed {
+			return err
+		}
+	}
+}

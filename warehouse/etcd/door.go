@@ -21,6 +21,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"nekoq/services/access/accesstable"
 	"nekoq/services/access/credentials"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
@@ -80,6 +81,8 @@ type Deps struct {
 	CertificateUser func(*tls.ConnectionState) (string, auth.Shown)
 	// Passwords hashes them one at a time, over all doors; nil makes turns of the door's own.
 	Passwords *credentials.Passwords
+	// SessionKey opens the key that signs log-ins; nil takes it as it is stored.
+	SessionKey func(*accesstable.Directory) []byte
 	// ClusterID gives the cluster's id, "" while it is not known.
 	ClusterID func() string
 	// Advertise is the address, host:port, that members and clients are told; ""
@@ -219,7 +222,8 @@ func (s *Door) callerFor(p auth.Principal, token string) *limits.Caller {
 	if _, _, err := net.SplitHostPort(p.Addr); err != nil {
 		return nil
 	}
-	if who, _, ok := s.localAuth().Identify(strings.TrimPrefix(token, "Bearer "), s.clock.Now()); token != "" && ok {
+	users := s.localAuth()
+	if who, _, ok := users.Identify(strings.TrimPrefix(token, "Bearer "), s.sessionKey(users), s.clock.Now()); token != "" && ok {
 		p.Name = who.Name
 	}
 	return s.deps.Door.Rates.Of(p)

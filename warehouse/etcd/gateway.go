@@ -147,7 +147,7 @@ func (s *Door) showCertificate(_ context.Context, r *http.Request) metadata.MD {
 		return nil
 	}
 	session := credentials.Session{User: user, By: shown.By, Revision: a.Revision, Until: s.clock.Now().Add(certificateSession)}
-	return metadata.Pairs(rpctypes.TokenFieldNameGRPC, session.Seal(a.Secret, credentials.ForDoors))
+	return metadata.Pairs(rpctypes.TokenFieldNameGRPC, session.Seal(s.sessionKey(a), credentials.ForDoors))
 }
 
 // certificateSession is how long a request through the gateway may take to arrive at the door.

@@ -53,12 +53,19 @@ type keepAliveKey struct{}
 // identifyToken is Directory.Identify, but for the end of this door's own tokens.
 func (s *Door) identifyToken(ctx context.Context, a *accesstable.Directory, token string) (*accesstable.Rights, auth.Shown, bool) {
 	now := s.clock.Now()
-	session, sealed := credentials.Open(a.Secret, credentials.ForDoors, token, time.Time{})
+	session, sealed := credentials.Open(s.sessionKey(a), credentials.ForDoors, token, time.Time{})
 	if !sealed || session.By != "" {
-		return a.Identify(token, now)
+		return a.Identify(token, s.sessionKey(a), now)
 	}
 
 	shown := auth.Shown{Revision: session.Revision}
 	rights, ok := a.Again(session.User, shown, now)
 	return rights, shown, ok && (s.tokenEnds.renew(token, session.Until, now, s.cfg.AuthTokenTTL) || ctx.Value(keepAliveKey{}) != nil)
+}
+
+func (s *Door) sessionKey(a *accesstable.Directory) []byte {
+	if s.deps.SessionKey == nil {
+		return a.Secret
+	}
+	return s.deps.SessionKey(a)
 }

@@ -116,7 +116,7 @@ func (s *Door) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb
 		return nil, err
 	}
 	session := credentials.Session{User: u.Name, Revision: a.Revision, Until: s.clock.Now().Add(s.cfg.AuthTokenTTL)}
-	return &pb.AuthenticateResponse{Header: h, Token: session.Seal(a.Secret, credentials.ForDoors)}, nil
+	return &pb.AuthenticateResponse{Header: h, Token: session.Seal(s.sessionKey(a), credentials.ForDoors)}, nil
 }
 
 // hashed makes the hash that is stored: of the password, or the one that the client

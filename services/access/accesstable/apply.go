@@ -34,7 +34,7 @@ func authApplier[P any, F record.Pointer[P]](apply func(tx *state.Tx, m AuthMeta
 // raiseRevision writes the meta row with the next auth revision, and gives it.
 func raiseRevision(tx *state.Tx, m AuthMeta) uint64 {
 	m.Revision++
-	tx.Put(Meta, metaKey, record.Encode(&m))
+	tx.Put(Meta, MetaKey, record.Encode(&m))
 	return m.Revision
 }
 
@@ -87,7 +87,7 @@ func applyEnable(tx *state.Tx, m AuthMeta, p *Enable) (Outcome, error) {
 	}
 
 	m.Enabled, m.Secret, m.Stays = true, p.Secret, p.Stays
-	tx.Put(Meta, metaKey, record.Encode(&m))
+	tx.Put(Meta, MetaKey, record.Encode(&m))
 	return OK, nil
 }
 

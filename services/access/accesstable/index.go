@@ -129,8 +129,8 @@ func (d *Directory) stands(r *Rights, by string, now time.Time) bool {
 }
 
 // Identify gives the rights of who shows a session, a token or an access token, and how it can be
-// judged again.
-func (d *Directory) Identify(shown string, now time.Time) (r *Rights, s auth.Shown, ok bool) {
+// judged again. sessionKey is Secret, opened.
+func (d *Directory) Identify(shown string, sessionKey []byte, now time.Time) (r *Rights, s auth.Shown, ok bool) {
 	if id, secret, isToken := credentials.SplitToken(shown); isToken {
 		t, ok := d.tokens[id]
 		if !ok || !credentials.IsSecret(t.Token.Hash, secret) {
@@ -148,7 +148,7 @@ func (d *Directory) Identify(shown string, now time.Time) (r *Rights, s auth.Sho
 		}
 		user, s = claims.User(), auth.Shown{Revision: claims.Revision, Until: claims.Expires().UnixNano(), By: claims.By}
 	} else {
-		session, ok := credentials.Open(d.Secret, credentials.ForDoors, shown, now)
+		session, ok := credentials.Open(sessionKey, credentials.ForDoors, shown, now)
 		if !ok {
 			return nil, s, false
 		}

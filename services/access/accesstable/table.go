@@ -112,7 +112,7 @@ type Permission struct {
 type AuthMeta struct {
 	Enabled  bool
 	Revision uint64
-	Secret   []byte // signs sessions; new with each enabling
+	Secret   []byte // signs sessions; new with each enabling, and sealed in a secure cluster
 	Stays    bool   // identities can't be switched off, as in a secure cluster
 }
 
@@ -343,14 +343,15 @@ func Changed(err error) bool {
 	return ok && e.Code == errs.Conflict && len(e.Details) > 0 && e.Details[0].Field == changedField
 }
 
-var metaKey = []byte("auth")
+// MetaKey is that of AuthMeta in the table Meta.
+var MetaKey = []byte("auth")
 
 // FirstRevision is the auth revision of a store in which nothing was changed yet.
 const FirstRevision = 1
 
 // ReadMeta reads the state of identities.
 func ReadMeta(r state.Reader) (AuthMeta, error) {
-	m, ok, err := readRow[AuthMeta](r, Meta, metaKey)
+	m, ok, err := readRow[AuthMeta](r, Meta, MetaKey)
 	if !ok && err == nil {
 		m.Revision = FirstRevision
 	}

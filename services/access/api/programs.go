@@ -58,7 +58,7 @@ var (
 	}
 	RotateSigningKey = operation.Call[RotateRequest, PublicKeys]{
 		Name: "auth.rotate", Method: 0x0628, Effect: operation.Write, Route: "POST " + route + "/rotate", Summary: "Have another key sign access tokens",
-		Text: "It begins in a day, when all who check tokens know it. With now it begins at once and the old ones count no more: for a key that was stolen.", Needs: func(*RotateRequest) []auth.Demand { return on(auth.Admin, "signing_keys", "") },
+		Text: "It begins in a day, when all who check tokens know it. With now it begins at once and the old ones count no more, nor do log-ins and refresh tokens: for a key that was stolen.", Needs: func(*RotateRequest) []auth.Demand { return on(auth.Admin, "signing_keys", "") },
 	}
 )
 

@@ -26,7 +26,7 @@ var (
 		Name: "system.security_change", Method: wire.MethodSecurityChange, Effect: operation.Repeat, Route: "POST /v1/system/cluster/security",
 		Summary: "Begin to secure the cluster, or to give it another authority or cluster key",
 		Text:    "That goes on step by step and without a stop; each step waits until all members are through with the one before.",
-		Needs:   demand[SecurityRequest](auth.Admin, "security"),
+		Needs:   (*SecurityRequest).needs,
 	}
 )
 
@@ -70,6 +70,7 @@ type NodeCertificate struct {
 // Authority signs the certificates of nodes and doors.
 type Authority struct {
 	Pin         string    `json:"pin" doc:"SHA-256 of its public key."`
+	Subject     string    `json:"subject" doc:"Its name."`
 	Signs       bool      `json:"signs" doc:"True for the one that signs now."`
 	ByHand      bool      `json:"by_hand,omitempty" doc:"True where its key stays outside the cluster."`
 	From        time.Time `json:"from" doc:"Beginning of its certificate."`
@@ -91,3 +92,12 @@ type SecurityRequest struct {
 
 // HasAuthority tells whether the request brings a company's authority, or a part of one.
 func (r *SecurityRequest) HasAuthority() bool { return r.Certificate != "" || r.Key != "" || r.ByHand }
+
+// needs: who brings an authority can sign a client certificate for any user, which is to give rights.
+func (r *SecurityRequest) needs() []auth.Demand {
+	demands := demand[SecurityRequest](auth.Admin, "security")(r)
+	if r.HasAuthority() {
+		demands = append(demands, auth.Demand{Action: auth.Admin, Resource: auth.Resource{Service: "auth", Kind: "users"}})
+	}
+	return demands
+}

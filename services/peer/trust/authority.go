@@ -51,8 +51,6 @@ func (k *Keeper) NextAuthority(cluster string, t table.Trust, r *api.SecurityReq
 		given, err = ImportAuthority(r.Certificate, r.Key, now)
 	case r.Key != "":
 		err = errs.New(errs.InvalidArgument, "key: that of an authority that signs by hand stays outside; leave it out")
-	case len(t.Authorities) >= table.MaxAuthorities-1: // the last place is the way back from one that nobody can sign with
-		err = errs.New(errs.Conflict, "the cluster trusts %d authorities, and takes one that signs by hand beside %d at most: wait until old ones have left", len(t.Authorities), table.MaxAuthorities-2)
 	default:
 		given, err = OutsideAuthority(r.Certificate, now)
 	}
@@ -64,4 +62,25 @@ func (k *Keeper) NextAuthority(cluster string, t table.Trust, r *api.SecurityReq
 		return a, pin, errs.New(errs.AlreadyExists, "the cluster has an authority with this key already: the next one needs a new key")
 	}
 	return NewAuthority(cluster, given, k.deps.Keys, now)
+}
+
+// MakeRoom gives the authorities that stay when the request adds one. Where they are too many, a request
+// that says how long old ones stay drops those between the oldest, which clients know, and the newest.
+func MakeRoom(t table.Trust, r *api.SecurityRequest) ([]table.Authority, error) {
+	most := table.MaxAuthorities - 1
+	if r.ByHand {
+		most-- // the last place is the way back from one that nobody can sign with
+	}
+
+	stay := slices.Clone(t.Authorities)
+	switch extra := len(stay) - most; {
+	case extra <= 0:
+		return stay, nil
+	case AwaitsSigning(t): // nodes may have certificates of any of them
+		return nil, errs.New(errs.Conflict, "the cluster trusts %d authorities already: install the certificates of the newest, or go back with --self-signed", len(stay))
+	case r.KeepOld == 0:
+		return nil, errs.New(errs.Conflict, "the cluster trusts %d authorities already: wait until old ones have left, or say --after, which drops %d behind the oldest at once", len(stay), extra)
+	default:
+		return slices.Delete(stay, 1, 1+extra), nil
+	}
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/doors/tlsdoor/tlstest"
+	"nekoq/services/peer/api"
+	"nekoq/services/peer/internal/table"
 	"nekoq/services/pki"
 )
 
@@ -57,4 +59,18 @@ func TestAnAuthorityMayHaveAnRSAKey(t *testing.T) {
 	require.NoError(t, err)
 	_, err = pki.OpenAuthority(a.Certificate, kept)
 	require.NoError(t, err)
+}
+
+// After a theft there is room for another authority, however many the cluster has.
+func TestRoomForAnotherAuthority(t *testing.T) {
+	var full table.Trust
+	for _, key := range []string{"a", "b", "c", "d"} {
+		full.Authorities = append(full.Authorities, table.Authority{Key: []byte(key)})
+	}
+
+	_, err := MakeRoom(full, &api.SecurityRequest{})
+	require.ErrorContains(t, err, "--after")
+	stay, err := MakeRoom(full, &api.SecurityRequest{KeepOld: 1})
+	require.NoError(t, err)
+	require.Equal(t, []table.Authority{full.Authorities[0], full.Authorities[2], full.Authorities[3]}, stay)
 }

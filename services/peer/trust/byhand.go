@@ -42,7 +42,13 @@ func (k *Keeper) SignsByHand() bool { return k.now.Load().signsByHand() }
 
 func (h *holding) signsByHand() bool { return h.outside[h.trust.Signer] != nil }
 
-// SignsByHand is the same for what the cluster has decided, which a Keeper may not follow yet.
+// AwaitsCertificate tells whether such an authority has not signed this node's certificate yet.
+func (k *Keeper) AwaitsCertificate() bool {
+	h := k.now.Load()
+	return h.signsByHand() && h.by != h.trust.Signer
+}
+
+// SignsByHand is Keeper.SignsByHand for what the cluster has decided, which a Keeper may not follow yet.
 func SignsByHand(t table.Trust) bool {
 	return slices.ContainsFunc(t.Authorities, func(a table.Authority) bool { return a.IsOutside() && pinOf(a) == t.Signer })
 }
@@ -94,7 +100,8 @@ func (k *Keeper) parseSigned(h *holding, text []byte) (out handSigned, err error
 
 	chain := h.outside[h.bundle.IssuerOf(out.node.Leaf)]
 	if chain == nil {
-		return out, fmt.Errorf("it was signed by %s, and not by the authority that `nekoq cluster ca show` names", out.node.Leaf.Issuer)
+		return out, fmt.Errorf("it was signed by %s with %s, and not by the authority that `nekoq cluster ca show` names with SHA-256 or stronger",
+			out.node.Leaf.Issuer, out.node.Leaf.SignatureAlgorithm)
 	}
 	if out.doors != nil {
 		appendChain(out.doors, chain)
@@ -168,6 +175,15 @@ func (a *Applicant) RequestNode() ([]byte, error) {
 func (a *Applicant) RequestDoors(names []string) ([]byte, error) {
 	who := pki.Holder{Cluster: a.keeper.ClusterID(), Role: pki.Door, Name: a.keeper.deps.NodeID}
 	return a.request(doorKeyFile, pki.Order{Holder: who, Names: names})
+}
+
+// InstalledNames are those of the doors' present certificate, none before the first.
+func (a *Applicant) InstalledNames() []string {
+	signed, _ := a.keeper.readSigned(a.keeper.now.Load()) // one that is damaged has none
+	if signed.doors == nil {
+		return nil
+	}
+	return pki.NamesOf(signed.doors.Leaf)
 }
 
 func (a *Applicant) request(file string, order pki.Order) ([]byte, error) {

@@ -96,6 +96,8 @@ func TestCertificatesAreRenewedByHand(t *testing.T) {
 	k, err := n.start(time.Now().AddDate(1, 0, 0))
 	require.NoError(t, err, "a member starts with a certificate that has ended")
 
+	require.Equal(t, []string{"db1.example.com"}, n.InstalledNames())
+
 	// A node that runs takes the next ones, which end with their authority.
 	require.NoError(t, n.install(n.sign(signer, pki.AuthorityLife)))
 	require.NoError(t, k.Renew())

@@ -25,13 +25,20 @@ func (k *Keeper) certify(h *holding) error {
 		return err
 	}
 	before := k.readOwnCertificate()
+	isTrusted := before != nil && !h.bundle.IssuerOf(before).IsZero()
 
 	switch {
 	case h.signer != nil:
-		return k.signOwnCertificate(h, key, before)
+		err := k.signOwnCertificate(h, key, before)
+		if err == nil || h.own != nil || !isTrusted {
+			return err
+		}
+		// A node starts on a full disk too.
+		k.deps.Logger.Warn("this node's certificate is not renewed", "error", err, "valid_until", before.NotAfter)
+		h.setOwn(newPair(before, key))
 	case h.signed.node != nil:
 		h.setOwn(h.signed.node)
-	case before != nil && !h.bundle.IssuerOf(before).IsZero():
+	case isTrusted:
 		k.deps.Logger.Warn("this node's certificate is not renewed", "reason", k.whyNoSigner(h), "valid_until", before.NotAfter)
 		h.setOwn(newPair(before, key))
 	default:

@@ -253,7 +253,7 @@ func loadKey(folder, file string) (*ecdsa.PrivateKey, error) {
 		key, err = pki.DecodeKey(text)
 	}
 	if err != nil && file == doorKeyFile {
-		return nil, errs.File(path, err, "restore it, or delete it and "+HowToSign)
+		return nil, errs.File(path, err, "restore it, or delete it and ask for new certificates")
 	}
 	if err != nil {
 		return nil, errs.File(path, err, "restore it, or remove this node from the cluster and let it join anew with an empty data folder")
@@ -314,6 +314,12 @@ func save(folder string, h *holding) error {
 
 // Secured tells whether this node has certificates.
 func (k *Keeper) Secured() bool { return k.now.Load().own != nil }
+
+// IsSecure tells whether all nodes have certificates and the cluster key.
+func (k *Keeper) IsSecure() bool { return k.now.Load().trust.Phase >= table.Dialling }
+
+// HasNodeKey tells whether the folder has the key of a node.
+func (k *Keeper) HasNodeKey() bool { return holdsData(filepath.Join(k.deps.Folder, keyFile)) }
 
 // Founded tells whether the folder has the trust of a cluster, also before Begin.
 func (k *Keeper) Founded() bool { return len(k.now.Load().bundle) > 0 }

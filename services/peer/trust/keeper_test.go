@@ -2,6 +2,7 @@ package trust
 
 import (
 	"log/slog"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -36,6 +37,10 @@ func TestANodeComesBackAfterAYear(t *testing.T) {
 	start(keys)
 	clock.Advance(365 * 24 * time.Hour)
 	require.Error(t, datesOf(start(seal.NewKeyring(seal.NewKey()))), "without the key the old certificate goes on")
+	blocked := filepath.Join(folder, certificateFile+".new")
+	require.NoError(t, os.Mkdir(blocked, 0o700))
+	require.Error(t, datesOf(start(keys)), "and so it does on a disk that takes no new one")
+	require.NoError(t, os.RemoveAll(blocked))
 	k := start(keys)
 	require.NoError(t, datesOf(k))
 

@@ -119,6 +119,7 @@ func pinOf(a table.Authority) pki.Pin {
 func Shown(a table.Authority, signer pki.Pin) api.Authority {
 	out := api.Authority{Pin: pinOf(a).String(), Signs: pinOf(a) == signer, ByHand: a.IsOutside()}
 	if c, err := x509.ParseCertificate(a.Certificate); err == nil {
+		out.Subject = c.Subject.String()
 		out.From, out.Until, out.Certificate = c.NotBefore, c.NotAfter, string(pki.EncodeCertificates(c))
 	}
 	if a.Leaves != 0 {

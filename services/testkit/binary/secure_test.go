@@ -1,6 +1,7 @@
 package binary_test
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -20,6 +21,8 @@ import (
 	access "nekoq/services/access/api"
 	"nekoq/services/doors/tlsdoor/tlstest"
 	"nekoq/services/errs"
+	"nekoq/services/operation"
+	peer "nekoq/services/peer/api"
 	"nekoq/services/peer/trust"
 	"nekoq/services/pki"
 	"nekoq/services/testkit/process"
@@ -114,6 +117,49 @@ func TestAuthorityOfACompany(t *testing.T) {
 	follower.Kill()
 	c.restart(follower)
 	require.Contains(t, run("kv", "put", "a", "b"), "revision")
+}
+
+func TestAStolenFolderSignsNothing(t *testing.T) {
+	c := prepareCluster(t, 2)
+	c.company = tlstest.New(t, time.Now())
+	c.start()
+	first, ctx := c.nodes[0], t.Context()
+	_, err := client.Call(ctx, c.c, &access.SetUser, &access.SetUserRequest{User: "op", Password: new("sesame"), Roles: &[]string{"system:operator"}})
+	require.NoError(t, err)
+	session, err := client.Call(ctx, c.c, &access.LogIn, &access.LogInRequest{User: "op", Password: "sesame"})
+	require.NoError(t, err)
+	signed, err := client.Call(ctx, c.c, &access.GetAccessToken, &access.AccessTokenRequest{})
+	require.NoError(t, err)
+
+	// The log-in counts on the other node too. It can't bring an authority, which could sign for root.
+	_, err = client.Call(ctx, c.clientAs(session.Token, c.nodes[1].Native), &peer.ChangeSecurity, &peer.SecurityRequest{Change: "authority", ByHand: true, Certificate: string(c.company.PEM())})
+	require.ErrorContains(t, err, "deny write,admin auth")
+
+	require.Contains(t, c.runAsRoot(first, "cluster", "remove", "n2", "--stolen"), "CN=NekoQ cluster")
+	c.company = nil
+	first.TLS = &tls.Config{RootCAs: c.roots()}
+	require.NoError(t, first.Ready(ctx, time.Minute))
+	for _, token := range []string{session.Token, signed.Text} {
+		_, err := c.clientAs(token, first.Native).KV().Get(ctx, "a")
+		require.Equal(t, errs.Unauthenticated, errs.CodeOf(err), "%v", err)
+	}
+}
+
+func TestSecuredLaterKeepsIdentities(t *testing.T) {
+	c, ctx := startInsecureCluster(t, 1), t.Context()
+	_, err := client.Call(ctx, c.c, &peer.ChangeSecurity, &peer.SecurityRequest{Change: "secure"})
+	require.NoError(t, err)
+	require.Eventually(t, func() bool {
+		notices, _ := c.nodes[0].Get(ctx, "/v1/system/attention") // it is asked again
+		security, err := client.Call(ctx, c.c, &peer.GetSecurity, &operation.Empty{})
+		return err == nil && security.Phase == "secure" && bytes.Contains(notices, []byte("nekoq auth enable"))
+	}, time.Minute, 50*time.Millisecond)
+
+	root := c.clientAs("Basic "+base64.StdEncoding.EncodeToString([]byte("root:sesame")), c.nodes[0].Native)
+	_, err = client.Call(ctx, c.c, &access.Enable, &access.EnableRequest{Password: "sesame"})
+	require.NoError(t, err)
+	_, err = client.Call(ctx, root, &access.Disable, &operation.Empty{})
+	require.Equal(t, errs.Conflict, errs.CodeOf(err), "%v", err)
 }
 
 // Without a majority a node still checks passwords, before its client takes it for dead.

@@ -184,7 +184,7 @@ func (a *app) authRotate() *cobra.Command {
 			})
 		}),
 	}
-	cmd.Flags().BoolVar(&r.Now, "now", false, "at once; all access tokens count no more")
+	cmd.Flags().BoolVar(&r.Now, "now", false, "at once; all access tokens, refresh tokens and log-ins count no more")
 	return cmd
 }
 

@@ -153,8 +153,8 @@ func (a *app) clusterRemove() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "remove ID", Short: "Remove a member for good", Args: cobra.ExactArgs(1),
 		Long: `Remove a member for good. Its data folder can not come back; with an empty one it may join again. Who has that folder can make
-certificates of the cluster: if it may be in other hands, --stolen gives the cluster another key and another authority at once. Clients
-then need its certificate ("nekoq cluster ca show --pem").`,
+certificates of the cluster: if it may be in other hands, --stolen gives the cluster another key and another authority at once, and ends
+all log-ins and access tokens. Clients then need its certificate ("nekoq cluster ca show --pem").`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			err := a.done(cmd, args[0]+" is removed", func(ctx context.Context, c *client.Client) (api.Done, error) {
 				return c.RemoveMember(ctx, args[0], force)

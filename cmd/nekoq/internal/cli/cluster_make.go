@@ -176,7 +176,11 @@ func (a *app) printMade(m *made, saved string) {
 	out := a.Stdout
 	fmt.Fprintf(out, "This is node %s of the new cluster %s, for others at %s. %s\n", m.Node, m.ClusterID, m.Address, m.howToStart())
 	if len(m.Join) > 0 {
-		fmt.Fprint(out, "On each other machine run one of these lines, and then `nekoq serve`. They last a day:\n\n")
+		then := "`nekoq serve`"
+		if m.ByHand {
+			then = "the same steps"
+		}
+		fmt.Fprintf(out, "On each other machine run one of these lines, and then %s. They last a day:\n\n", then)
 		for _, i := range m.Join {
 			fmt.Fprintf(out, "  nekoq cluster join %s\n", i.Token)
 		}
@@ -323,8 +327,8 @@ func (a *app) useOwnNode() {
 		return
 	}
 	a.endpoints = []string{l.NativeAdvertise()}
-	if a.ca == "" && l.TLS.ModeOf("native", !l.Insecure) != tlsdoor.Off && l.TLS.CertFile == "" {
-		a.ca = filepath.Join(dir, trust.Folder, trust.AuthorityFile)
+	if a.ca == "" && l.TLS.ModeOf("native", !l.Insecure) != tlsdoor.Off {
+		a.ca = cmp.Or(l.TLS.CertFile, filepath.Join(dir, trust.Folder, trust.AuthorityFile))
 	}
 
 	cluster := trust.ClusterOf(dir)

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -56,16 +57,13 @@ no secret. "nekoq cluster sign" signs both; other tools take one at a time (--on
 			if only != "" && only != "node" && only != "doors" {
 				return errs.Invalid("--only", only, "node or doors")
 			}
-			if len(names) == 0 {
-				names = settings.TLS.AllNames(settings.OwnNames())
-			}
 
 			var forNode, forDoors []byte
 			if only != "doors" {
 				forNode, err = applicant.RequestNode()
 			}
 			if err == nil && (only == "doors" || only == "" && settings.TLS.CertFile == "") {
-				forDoors, err = applicant.RequestDoors(names)
+				forDoors, err = applicant.RequestDoors(chooseNames(names, applicant, settings))
 			}
 
 			requests := string(forNode) + string(forDoors)
@@ -75,8 +73,25 @@ no secret. "nekoq cluster sign" signs both; other tools take one at a time (--on
 
 	node.add(a, cmd)
 	cmd.Flags().StringVar(&only, "only", "", "node or doors: print that request alone")
-	cmd.Flags().StringSliceVar(&names, "names", nil, "host names and addresses of the doors, in place of all that the node knows of itself")
+	cmd.Flags().StringSliceVar(&names, "names", nil, "host names and addresses of the doors beside node.advertise and tls.names; default those of the last certificate")
 	return cmd
+}
+
+// chooseNames gives the names for the doors: those asked for, else those of the last certificate, else all
+// that the node knows of itself. Those of the settings are always among them.
+func chooseNames(asked []string, applicant *trust.Applicant, settings *configs.Loaded) []string {
+	if len(asked) == 0 {
+		asked = applicant.InstalledNames()
+	}
+	if len(asked) == 0 {
+		asked = settings.TLS.AllNames(settings.OwnNames())
+	}
+	return slices.Concat(asked, settings.TLS.Names, []string{advertisedHost(settings)})
+}
+
+func advertisedHost(settings *configs.Loaded) string {
+	host, _, _ := net.SplitHostPort(settings.NativeAdvertise())
+	return host
 }
 
 func (a *app) clusterSign() *cobra.Command {
@@ -142,7 +157,7 @@ input. A node that runs takes them within seconds. Certificates of others in the
 
 			doorHost := ""
 			if settings.TLS.CertFile == "" {
-				doorHost, _, _ = net.SplitHostPort(settings.NativeAdvertise())
+				doorHost = advertisedHost(settings)
 			}
 			installed, err := applicant.Install(text, doorHost)
 

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
+	access "nekoq/services/access/api"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/peer/api"
@@ -73,7 +75,7 @@ func (a *app) followSecurity(ctx context.Context, c *client.Client, r *api.Secur
 // isSettled tells whether a change waits for nothing, or only for certificates that are signed by hand.
 func isSettled(s *api.Security) bool {
 	isBehind := func(n api.NodeCertificate) bool { return n.Behind }
-	return s.WaitsFor == "" || s.Authorities[len(s.Authorities)-1].ByHand && !slices.ContainsFunc(s.Nodes, isBehind)
+	return (s.WaitsFor == "" || s.Authorities[len(s.Authorities)-1].ByHand) && !slices.ContainsFunc(s.Nodes, isBehind)
 }
 
 func securityTable(t *table, s *api.Security) {
@@ -96,7 +98,7 @@ func securityTable(t *table, s *api.Security) {
 		if !one.Leaves.IsZero() {
 			note += ", leaves on " + one.Leaves.UTC().Format(time.DateOnly)
 		}
-		t.row("authority", one.Pin, note)
+		t.row("authority", one.Pin, note, one.Subject)
 	}
 	for _, n := range s.Nodes {
 		t.row("node", n.ID, fmt.Sprintf("until %s, signed by %.8s", n.Until.UTC().Format(time.DateOnly), n.Authority))
@@ -118,7 +120,11 @@ func (a *app) clusterSecure() *cobra.Command {
 step waits until all members are through with the one before, so all must live. Take "insecure" out of the settings afterwards. Identities
 are another matter: "nekoq auth enable".`,
 		RunE: a.request(func(ctx context.Context, c *client.Client, _ []string) error {
-			return a.followSecurity(ctx, c, &api.SecurityRequest{Change: "secure"}, func(s *api.Security) bool { return s.Phase == "secure" })
+			err := a.followSecurity(ctx, c, &api.SecurityRequest{Change: "secure"}, func(s *api.Security) bool { return s.Phase == "secure" })
+			if err == nil {
+				a.note("the doors for clients are as they were: `nekoq cluster attention` says what is left to do")
+			}
+			return err
 		}),
 	}
 }
@@ -166,7 +172,7 @@ func (f *authorityFiles) loadSigner() (*pki.Authority, error) {
 
 	authority, err := pki.ReadSigner(certificates, key, time.Now())
 	if err != nil {
-		return nil, errs.New(errs.InvalidArgument, "the authority cannot be used: %v", err)
+		return nil, errs.New(errs.InvalidArgument, "the authority cannot be used: %v. docs/security.md says how a cluster leaves one that has ended", err)
 	}
 	return authority, nil
 }
@@ -227,7 +233,7 @@ func (a *app) clusterCA() *cobra.Command {
 	rotate := &cobra.Command{
 		Use: "rotate", Short: "Give the cluster another authority, without a stop", Args: cobra.NoArgs,
 		Long: `Give the cluster another authority, without a stop: all nodes trust both, then the new one signs. Clients need its certificate
-("nekoq cluster ca show --pem") before the old one leaves.`,
+("nekoq cluster ca show --pem") before the old one leaves, and those with client certificates need new ones.`,
 		RunE: a.request(func(ctx context.Context, c *client.Client, _ []string) error {
 			if err := company.addTo(&r); err != nil {
 				return err
@@ -238,7 +244,7 @@ func (a *app) clusterCA() *cobra.Command {
 				return last >= 0 && s.Authorities[last].Signs && isSettled(s)
 			})
 			if err == nil && r.ByHand {
-				a.note("now give each node its certificates:\n\n%s", signSteps)
+				a.note("if clients know only the root of another company's authority, give them this one's first. Then give each node its certificates:\n\n%s", signSteps)
 			}
 			return err
 		}),
@@ -289,13 +295,24 @@ func (a *app) rotateKey(ctx context.Context, c *client.Client) error {
 	return a.followSecurity(ctx, c, &api.SecurityRequest{Change: "key"}, func(s *api.Security) bool { return s.Key != before.Key && isSettled(s) })
 }
 
-// replaceSecrets gives the cluster another key, and then an authority whose key that one seals. The old
-// authority leaves as soon as the nodes have.
+// replaceSecrets replaces what a stolen data folder can sign with. The cluster key is first, since it seals
+// the others. Log-ins end before the authority changes, after which this client can't connect again.
 func (a *app) replaceSecrets(ctx context.Context, c *client.Client) error {
 	if err := a.rotateKey(ctx, c); err != nil {
+		a.note("the stolen folder can still sign. Run `nekoq cluster key rotate`, `nekoq auth rotate --now` and `nekoq cluster ca rotate --after 1s`")
 		return err
 	}
 
+	_, logins := client.Call(ctx, c, &access.RotateSigningKey, &access.RotateRequest{Now: true})
+	if logins != nil {
+		a.note("the stolen folder can still sign log-ins. Have root run `nekoq auth rotate --now`")
+	}
+	a.note("the folder also has the keys of service accounts and all secrets: replace those yourself")
+	return cmp.Or(a.replaceAuthority(ctx, c), logins)
+}
+
+// replaceAuthority makes a new authority. The old ones leave as soon as the nodes have.
+func (a *app) replaceAuthority(ctx context.Context, c *client.Client) error {
 	s, err := client.Call(ctx, c, &api.GetSecurity, &operation.Empty{})
 	if err != nil {
 		return err

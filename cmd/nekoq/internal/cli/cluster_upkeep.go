@@ -100,6 +100,9 @@ start a former member with its old folder again.`,
 			return a.answer(err, s, func(t *table) {
 				t.row(fmt.Sprintf("%s is the first node of a new cluster; revisions go on at %d", s.NodeID, revision))
 				t.row("start it as before, and let others join it with empty folders")
+				if before != "" {
+					t.row("it has a new authority: clients need its secrets/ca.pem")
+				}
 			})
 		},
 	}

@@ -12,7 +12,7 @@ var (
 	Put = operation.Call[PutOp, PutResult]{
 		Name: "warehouse.put", Method: 0x0200, Effect: operation.Write, Route: "PUT " + oneKey, Summary: "Put a key",
 		Text:  "The body is the value, byte for byte.",
-		Needs: func(o *PutOp) []auth.Demand { return appendHolding([]auth.Demand{OnKey(auth.Write, o.Key)}, o.Holding) },
+		Needs: func(o *PutOp) []auth.Demand { return appendHolding(o.appendNeeds(nil), o.Holding) },
 	}
 	Get = operation.Call[GetRequest, GetResult]{
 		Name: "warehouse.get", Method: 0x0201, Route: "GET " + oneKey, Summary: "Get a key",

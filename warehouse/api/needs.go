@@ -64,13 +64,21 @@ func (t *Txn) appendNeeds(d []auth.Demand) []auth.Demand {
 			case o.Range != nil:
 				d = append(d, OnKeys(auth.Read, o.Range.Span))
 			case o.Put != nil:
-				d = append(d, OnKey(auth.Write, o.Put.Key))
+				d = o.Put.appendNeeds(d)
 			case o.Delete != nil:
 				d = append(d, OnKeys(auth.Delete, o.Delete.Span))
 			case o.Txn != nil:
 				d = o.Txn.appendNeeds(d)
 			}
 		}
+	}
+	return d
+}
+
+func (o *PutOp) appendNeeds(d []auth.Demand) []auth.Demand {
+	d = append(d, OnKey(auth.Write, o.Key))
+	if o.Lease != 0 || o.TTL != 0 { // its end deletes the key
+		d = append(d, OnKey(auth.Delete, o.Key))
 	}
 	return d
 }

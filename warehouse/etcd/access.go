@@ -169,24 +169,15 @@ func (x access) requireUser() error {
 // isRoot tells whether x may do everything while auth is on.
 func (x access) isRoot() bool { return x.rights != nil && x.rights.Root }
 
-func (x access) requireRead(key, end []byte) error {
-	err := x.requireUser()
-	if err == nil && x.on && !x.rights.MayRead(key, end, x.from) {
-		err = rpctypes.ErrGRPCPermissionDenied
-	}
-	if err != nil {
-		x.note(api.OnKeys(auth.Read, api.Span{Key: key, End: end}))
-	}
-	return err
-}
+func (x access) requireRead(key, end []byte) error { return x.requireOnKeys(auth.Read, key, end) }
 
-func (x access) requireWrite(key, end []byte) error {
+func (x access) requireOnKeys(a auth.Action, key, end []byte) error {
 	err := x.requireUser()
-	if err == nil && x.on && !x.rights.MayWrite(key, end, x.from) {
+	if err == nil && x.on && !x.rights.MayOnKeys(a, key, end, x.from) {
 		err = rpctypes.ErrGRPCPermissionDenied
 	}
 	if err != nil {
-		x.note(api.OnKeys(auth.Write, api.Span{Key: key, End: end}))
+		x.note(api.OnKeys(a, api.Span{Key: key, End: end}))
 	}
 	return err
 }

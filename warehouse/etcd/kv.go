@@ -100,9 +100,15 @@ func (s *Door) Put(ctx context.Context, r *pb.PutRequest) (*pb.PutResponse, erro
 }
 
 func (s *Door) mayPut(ctx context.Context, x access, r *pb.PutRequest) error {
-	if err := x.requireWrite(r.Key, nil); err != nil {
+	if err := x.requireOnKeys(auth.Write, r.Key, nil); err != nil {
 		return err
 	}
+	if r.Lease != 0 { // its end deletes the key
+		if err := x.requireOnKeys(auth.Delete, r.Key, nil); err != nil {
+			return err
+		}
+	}
+
 	if r.PrevKv {
 		if err := x.requireRead(r.Key, nil); err != nil {
 			return err
@@ -139,7 +145,7 @@ func (s *Door) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (*pb.D
 }
 
 func (s *Door) mayDelete(ctx context.Context, x access, r *pb.DeleteRangeRequest) error {
-	if err := x.requireWrite(r.Key, r.RangeEnd); err != nil {
+	if err := x.requireOnKeys(auth.Delete, r.Key, r.RangeEnd); err != nil {
 		return err
 	}
 	if r.PrevKv {

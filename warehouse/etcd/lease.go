@@ -76,6 +76,9 @@ func (s *Door) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*pb.L
 			err = s.allow(ctx, x.user, api.OnLeases(auth.Write))
 		}
 		if err == nil {
+			err = s.mayDeleteLease(ctx, x, uint64(r.ID))
+		}
+		if err == nil {
 			rev, err = s.store.RevokeLease(withAuthGuard(ctx, &x, uint64(r.ID)), uint64(r.ID))
 		}
 	}
@@ -83,6 +86,28 @@ func (s *Door) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*pb.L
 		return nil, grpcError(ctx, err)
 	}
 	return &pb.LeaseRevokeResponse{Header: s.header(rev)}, nil
+}
+
+// mayDeleteLease demands the right to delete every key of a lease. The guard of the revocation asks
+// for the right to write them, which is the same unless a rule denies deleting alone.
+func (s *Door) mayDeleteLease(ctx context.Context, x access, id uint64) error {
+	if !x.on || x.isRoot() || x.rights.MayDeleteWhatItWrites(x.from) {
+		return nil
+	}
+
+	v, _, err := s.deps.Replica.View(ctx, replica.Linearizable)
+	if err != nil {
+		return err
+	}
+	defer v.Release()
+
+	leasetable.Keys(v, id, func(o leasetable.Owner, key []byte) bool {
+		if o == leasetable.OwnerWarehouse {
+			err = x.requireOnKeys(auth.Delete, key, nil)
+		}
+		return err == nil
+	})
+	return err
 }
 
 // LeaseKeepAlive implements etcd's Lease. Beats are answered in the order in which

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/warehouse/api"
 	"nekoq/warehouse/etcd/electionpb"
@@ -330,7 +331,7 @@ func (s *Door) mayObserve(ctx context.Context, r *api.WatchRequest) error {
 	if err != nil {
 		return err
 	}
-	if err := x.requireRead(r.Start, r.End); err != nil {
+	if err := x.requireOnKeys(auth.Watch, r.Start, r.End); err != nil {
 		return err
 	}
 	return s.allow(ctx, x.user, api.Watch.Needs(r)...)

@@ -217,7 +217,7 @@ func (w *watchStream) checkAccess(r *pb.WatchCreateRequest, a *accesstable.Direc
 		w.who, w.known = x, true
 	}
 
-	if err = x.requireRead(r.Key, r.RangeEnd); err == nil {
+	if err = x.requireOnKeys(auth.Watch, r.Key, r.RangeEnd); err == nil {
 		err = w.door.allowKeys(w.ctx, x.user, auth.Watch, r.Key, r.RangeEnd)
 	}
 	if err != nil {
@@ -405,7 +405,7 @@ func (w *watchStream) lostAccess(one *watched) (reason string) {
 		return ""
 	}
 	x := w.who.judgedAnew(a, w.door.clock.Now())
-	if err := x.requireRead(one.key, one.end); err != nil {
+	if err := x.requireOnKeys(auth.Watch, one.key, one.end); err != nil {
 		return rpctypes.ErrorDesc(err)
 	}
 	one.rev, w.who = a.Revision, x

@@ -140,15 +140,27 @@ func (r *Rights) MayComeFrom(addr string) bool {
 // MayRead and MayWrite tell the etcd door whether the whole range [key, end) is allowed: end empty
 // is the key alone, "\x00" every key from key on. from is the client's address.
 func (r *Rights) MayRead(key, end []byte, from netip.Addr) bool {
-	return r.mayOnKeys(auth.Read, key, end, from)
+	return r.MayOnKeys(auth.Read, key, end, from)
 }
 
 // MayWrite is MayRead for writes.
 func (r *Rights) MayWrite(key, end []byte, from netip.Addr) bool {
-	return r.mayOnKeys(auth.Write, key, end, from)
+	return r.MayOnKeys(auth.Write, key, end, from)
 }
 
-func (r *Rights) mayOnKeys(a auth.Action, key, end []byte, from netip.Addr) bool {
+// MayDeleteWhatItWrites tells the etcd door that no key is allowed to be written but not deleted.
+func (r *Rights) MayDeleteWhatItWrites(from netip.Addr) bool {
+	q := Question{Action: auth.Write, Kind: "key", Door: "etcd", From: from}
+	for _, names := range r.Within(&q) {
+		if q.Action, q.Names = auth.Delete, names; !r.Allows(&q) {
+			return false
+		}
+	}
+	return true
+}
+
+// MayOnKeys is MayRead for any action.
+func (r *Rights) MayOnKeys(a auth.Action, key, end []byte, from netip.Addr) bool {
 	if r.Root {
 		return true
 	}

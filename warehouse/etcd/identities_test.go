@@ -1,0 +1,93 @@
+package etcd_test
+
+import (
+	"context"
+	"encoding/base64"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/metadata"
+
+	sdk "nekoq/client"
+	access "nekoq/services/access/api"
+	"nekoq/services/app"
+	"nekoq/services/errs"
+	"nekoq/services/operation"
+)
+
+// nativeAs connects to the native door.
+func nativeAs(t *testing.T, n *app.App, token string) *sdk.Client {
+	c, err := sdk.New(sdk.Config{
+		Endpoints: []string{"in-process"}, Token: token,
+		Dialer: func(ctx context.Context, _ string) (net.Conn, error) { return n.Dial(ctx) },
+	})
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+func callNative[Q, A any](t *testing.T, c *sdk.Client, o *operation.Call[Q, A], q *Q) *A {
+	t.Helper()
+	a, err := sdk.Call(t.Context(), c, o, q)
+	require.NoError(t, err)
+	return a
+}
+
+// enableIdentities switches them on at the native door. The password of root is secret.
+func enableIdentities(t *testing.T, n *app.App) (root *sdk.Client) {
+	callNative(t, nativeAs(t, n, ""), &access.Enable, &access.EnableRequest{Password: "secret"})
+	return nativeAs(t, n, "Basic "+base64.StdEncoding.EncodeToString([]byte("root:secret")))
+}
+
+func showToken(t *testing.T, token string) context.Context {
+	return metadata.AppendToOutgoingContext(within(t, 20*time.Second), rpctypes.TokenFieldNameSwagger, token)
+}
+
+// openWatch gives a stream that watches a key, and its first answer.
+func openWatch(t *testing.T, c *clientv3.Client, token, key string) (pb.Watch_WatchClient, *pb.WatchResponse) {
+	stream, err := pb.NewWatchClient(c.ActiveConnection()).Watch(showToken(t, token))
+	require.NoError(t, err)
+	create := &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte(key)}}
+	require.NoError(t, stream.Send(&pb.WatchRequest{RequestUnion: create}))
+
+	first, err := stream.Recv()
+	require.NoError(t, err)
+	return stream, first
+}
+
+func TestDenialsOfDeleteAndWatch(t *testing.T) {
+	n := node(t)
+	rules := []string{"allow * *", "deny delete,watch key/kept/*"}
+	token := callNative(t, enableIdentities(t, n), &access.CreateToken, &access.CreateTokenRequest{Rules: rules}).Text
+	c, ctx, must, denied := client(t, n), showToken(t, token), succeeds(t), rpctypes.ErrPermissionDenied
+
+	must(c.Put(ctx, "kept/a", ""))
+	must(c.Get(ctx, "kept/a"))
+	must(c.Delete(ctx, "other"))
+	_, err := c.Delete(ctx, "k", clientv3.WithPrefix())
+	wants(t, "delete", err, denied)
+	_, err = c.Txn(ctx).Then(clientv3.OpTxn(nil, []clientv3.Op{clientv3.OpDelete("kept/a")}, nil)).Commit()
+	wants(t, "nested delete", err, denied)
+	_, first := openWatch(t, c, token, "kept/a")
+	require.Contains(t, first.CancelReason, "permission denied")
+
+	lease, err := c.Grant(ctx, 60)
+	require.NoError(t, err)
+	must(c.Put(ctx, "other", "", clientv3.WithLease(lease.ID)))
+	_, err = c.Put(ctx, "kept/a", "", clientv3.WithLease(lease.ID))
+	wants(t, "put with a lease", err, denied)
+	_, err = nativeAs(t, n, token).KV().Put(ctx, "kept/a", nil, sdk.WithTTL(time.Minute))
+	require.Equal(t, errs.Forbidden, errs.CodeOf(err))
+
+	root := clientAs(t, "root", "secret", n)
+	must(root.Put(t.Context(), "kept/a", "", clientv3.WithLease(lease.ID)))
+	_, err = c.Revoke(ctx, lease.ID)
+	wants(t, "revocation", err, denied)
+	must(root.Delete(t.Context(), "kept/a"))
+	must(c.Revoke(ctx, lease.ID))
+}

@@ -138,8 +138,8 @@ func (s *Door) identify(ctx context.Context, a *accesstable.Directory) (access, 
 	return out, nil
 }
 
-// judgedAnew is the same user by a newer state of auth. A stream lives longer than the log-in that
-// began it, and ends when that was ended.
+// judgedAnew is the same user by a newer state of auth. A stream lives longer than the log-in at
+// this door that began it; checkToken ends it with other tokens.
 func (x access) judgedAnew(a *accesstable.Directory, now time.Time) access {
 	out := access{on: a.Enabled, rev: a.Revision, user: x.user, shown: x.shown, from: x.from}
 	if x.user == "" {

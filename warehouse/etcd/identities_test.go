@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,8 +17,10 @@ import (
 	sdk "nekoq/client"
 	access "nekoq/services/access/api"
 	"nekoq/services/app"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/warehouse/etcd/electionpb"
 )
 
 // nativeAs connects to the native door.
@@ -90,4 +93,61 @@ func TestDenialsOfDeleteAndWatch(t *testing.T) {
 	wants(t, "revocation", err, denied)
 	must(root.Delete(t.Context(), "kept/a"))
 	must(c.Revoke(ctx, lease.ID))
+}
+
+// aheadClock is the system's clock with a time of day that can be put forward.
+type aheadClock struct {
+	clock.Clock
+	by atomic.Int64
+}
+
+func (c *aheadClock) Now() time.Time { return c.Clock.Now().Add(time.Duration(c.by.Load())) }
+
+func TestStreamsEndWithTheirToken(t *testing.T) {
+	ahead := &aheadClock{Clock: clock.System()}
+	n := startWith(t, quick(), app.Deps{Clock: ahead})
+	root, c, must := enableIdentities(t, n), client(t, n), succeeds(t)
+	endsAfter := func(what, token string, end func()) {
+		stream, first := openWatch(t, c, token, "k")
+		require.False(t, first.Canceled, what)
+		end()
+		must(root.KV().Put(t.Context(), "k", nil))
+		_, err := stream.Recv()
+		wants(t, what, err, rpctypes.ErrGRPCInvalidAuthToken)
+	}
+
+	// These streams have nothing to deliver when their token ends.
+	must(root.KV().Put(t.Context(), "election/1", nil))
+	token := callNative(t, root, &access.CreateToken, &access.CreateTokenRequest{})
+	quiet, _ := openWatch(t, c, token.Text, "quiet")
+	observer, err := electionpb.NewElectionClient(c.ActiveConnection()).Observe(showToken(t, token.Text), &electionpb.LeaderRequest{Name: []byte("election")})
+	require.NoError(t, err)
+	must(observer.Recv())
+	beats, err := pb.NewLeaseClient(c.ActiveConnection()).LeaseKeepAlive(showToken(t, token.Text))
+	require.NoError(t, err)
+	require.NoError(t, beats.Send(&pb.LeaseKeepAliveRequest{ID: 1}))
+	must(beats.Recv())
+
+	login, err := c.Authenticate(t.Context(), "root", "secret")
+	require.NoError(t, err)
+	lasting, _ := openWatch(t, c, login.Token, "later")
+
+	later := func() { ahead.by.Add(int64(3 * time.Hour)) }
+	jwt := func() string { return callNative(t, root, &access.GetAccessToken, &access.AccessTokenRequest{}).Text }
+	endsAfter("revoked", token.Text, func() { callNative(t, root, &access.DeleteToken, &access.TokenRequest{ID: token.ID}) })
+	endsAfter("expired", callNative(t, root, &access.CreateToken, &access.CreateTokenRequest{TTL: operation.Duration(time.Hour)}).Text, later)
+	endsAfter("expired JWT", jwt(), later)
+	endsAfter("JWT of a stolen key", jwt(), func() { callNative(t, root, &access.RotateSigningKey, &access.RotateRequest{Now: true}) })
+
+	_, err = quiet.Recv()
+	wants(t, "quiet watch", err, rpctypes.ErrGRPCInvalidAuthToken)
+	_, err = observer.Recv()
+	wants(t, "observer", err, rpctypes.ErrGRPCInvalidAuthToken)
+	_, err = beats.Recv()
+	wants(t, "keep-alives", err, rpctypes.ErrGRPCInvalidAuthToken)
+
+	must(root.KV().Put(t.Context(), "later", nil))
+	got, err := lasting.Recv()
+	require.NoError(t, err)
+	require.Len(t, got.Events, 1, "a watch outlives etcd's own token")
 }

@@ -120,7 +120,7 @@ func (s *Door) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 		return err
 	}
 
-	// The stream is its client's for as long as it lasts, which may be longer than a token.
+	// The stream is its client's for as long as it lasts, which may be longer than a log-in at this door.
 	x, err := s.access(context.WithValue(ctx, keepAliveKey{}, true), false)
 	if err == nil {
 		err = x.requireUser()
@@ -133,6 +133,7 @@ func (s *Door) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 		return err
 	}
 
+	s.followToken(ctx, x, cancel)
 	b := beats{door: s, stream: stream, who: x}
 	err = b.serve(ctx)
 	switch {
@@ -250,6 +251,10 @@ func (b *beats) keep(ctx context.Context, ids []uint64) error {
 
 // checkUser judges the client anew when users or roles have changed.
 func (b *beats) checkUser(ctx context.Context) error {
+	if err := b.door.checkToken(ctx, &b.who); err != nil {
+		return err
+	}
+
 	a := b.door.localAuth()
 	if a.Enabled == b.who.on && a.Revision == b.who.rev {
 		return nil

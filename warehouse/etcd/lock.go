@@ -260,6 +260,12 @@ func (s *Door) Observe(r *electionpb.LeaderRequest, stream electionpb.Election_O
 		return err
 	}
 
+	x, err := s.access(ctx, true)
+	if err != nil {
+		return err
+	}
+	s.followToken(ctx, x, cancel)
+
 	prefix := append(append([]byte(nil), r.Name...), '/')
 	var sent proclaimed
 	for {

@@ -3,8 +3,11 @@ package etcd
 import (
 	"context"
 	"maps"
+	"strings"
 	"sync"
 	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/credentials"
@@ -54,11 +57,67 @@ type keepAliveKey struct{}
 func (s *Door) identifyToken(ctx context.Context, a *accesstable.Directory, token string) (*accesstable.Rights, auth.Shown, bool) {
 	now := s.clock.Now()
 	session, sealed := credentials.Open(a.Secret, credentials.ForDoors, token, time.Time{})
-	if !sealed || session.By != "" {
-		return a.Identify(token, now)
+	by, _ := credentials.SplitBy(session.By)
+	if !sealed || by != "" {
+		rights, shown, ok := a.Identify(token, now)
+		if by == credentials.ByUser { // it only carries a certificate from the gateway to the door
+			shown.Until = 0
+		}
+		return rights, shown, ok
 	}
 
 	shown := auth.Shown{Revision: session.Revision}
 	rights, ok := a.Again(session.User, shown, now)
 	return rights, shown, ok && (s.tokenEnds.renew(token, session.Until, now, s.cfg.AuthTokenTTL) || ctx.Value(keepAliveKey{}) != nil)
+}
+
+// endsWithToken tells whether streams end with what x has shown: a token, an access token, a session of
+// another door, or the key of a service account. A password at this door is not among them, as in etcd.
+func (x access) endsWithToken() bool {
+	return x.shown.Token != "" || x.shown.Until != 0 || strings.HasPrefix(x.shown.By, credentials.ByKey)
+}
+
+// checkToken refuses a stream whose token was revoked or has expired.
+func (s *Door) checkToken(ctx context.Context, x *access) error {
+	if !x.endsWithToken() {
+		return nil
+	}
+
+	a, now := s.localAuth(), s.clock.Now()
+	_, ok := a.Again(x.user, x.shown, now)
+	if ok && x.shown.Until != 0 && a.Revision != x.rev { // the key that signed it may be gone
+		if token, given := tokenOf(ctx); given {
+			_, _, ok = a.Identify(token, now)
+		}
+	}
+	if a.Enabled && !ok {
+		return rpctypes.ErrGRPCInvalidAuthToken
+	}
+	return nil
+}
+
+// tokenPoll is how often the token of a quiet stream is checked.
+const tokenPoll = time.Second
+
+// followToken cancels a stream when checkToken refuses it.
+func (s *Door) followToken(ctx context.Context, x access, cancel context.CancelCauseFunc) {
+	if !x.endsWithToken() {
+		return
+	}
+
+	tick := s.clock.NewTicker(tokenPoll)
+	go func() {
+		defer tick.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-tick.C():
+			}
+
+			if err := s.checkToken(ctx, &x); err != nil {
+				cancel(err)
+			}
+		}
+	}()
 }

@@ -39,6 +39,7 @@ type watchStream struct {
 	door   *Door
 	stream pb.Watch_WatchServer
 	ctx    context.Context
+	end    context.CancelCauseFunc
 	who    access // as of the stream's first watch
 	known  bool
 	set    *warehouse.Watches
@@ -72,7 +73,7 @@ func (s *Door) Watch(stream pb.Watch_WatchServer) error {
 		return err
 	}
 
-	w := &watchStream{door: s, stream: stream, ctx: ctx, set: s.store.NewWatches(), watches: map[int64]*watched{}}
+	w := &watchStream{door: s, stream: stream, ctx: ctx, end: cancel, set: s.store.NewWatches(), watches: map[int64]*watched{}}
 	defer w.closeAll()
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -155,6 +156,10 @@ func (w *watchStream) create(r *pb.WatchCreateRequest) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
+	if err := w.door.checkToken(w.ctx, &w.who); err != nil {
+		return err
+	}
+
 	// The header's revision is read before the watch begins: a client that resumes
 	// there cannot miss anything.
 	h, err := w.door.headNow(w.ctx)
@@ -208,13 +213,14 @@ func (w *watchStream) checkAccess(r *pb.WatchCreateRequest, a *accesstable.Direc
 		return 0, text(err)
 	}
 
-	// A stream lives longer than a token: who asks is settled by its first watch.
+	// A stream may live longer than a log-in: who asks is settled by its first watch.
 	x := w.who.judgedAnew(a, w.door.clock.Now())
 	if !w.known || a.Enabled && x.user == "" {
 		if x, err = w.door.identify(w.ctx, a); err != nil {
 			return 0, text(err)
 		}
 		w.who, w.known = x, true
+		w.door.followToken(w.ctx, x, w.end)
 	}
 
 	if err = x.requireOnKeys(auth.Watch, r.Key, r.RangeEnd); err == nil {
@@ -378,6 +384,10 @@ func (w *watchStream) send(step *warehouse.Step) error {
 	if !ok {
 		return nil
 	}
+	if err := w.door.checkToken(w.ctx, &w.who); err != nil {
+		return err
+	}
+
 	if step.Err != nil {
 		return w.endWatch(step.ID, step.Err)
 	}

@@ -179,6 +179,15 @@ func (s *Service) identifyByPassword(ctx context.Context, user, password, addr s
 	return p, nil
 }
 
+// CheckKey gives the service account of a key whose secret is right, for a door with log-ins of its own.
+func (s *Service) CheckKey(ctx context.Context, id, secret, addr string) (account string, err error) {
+	key, err := s.checkKey(ctx, id, secret, nil, addr)
+	if err != nil {
+		return "", err
+	}
+	return key.Account, nil
+}
+
 // checkPasswordOnce has equal log-ins from one host share a check, as when a program opens many
 // connections. Who has seen a later auth revision does not share it: the password may have changed.
 // It gives the revision at which the password was right.

@@ -45,7 +45,7 @@ func startEtcd(ctx context.Context, a *App) (opened, error) {
 	d, err := etcd.New(etcd.Deps{
 		Store: Find[*warehouse.Service](a), Replica: a.replica, Machine: a.machine, Cluster: a.system.Cluster, Auth: a.etcdAuth(), Witness: a.access, CertificateUser: a.certificateUser, TLS: a.tls.Mode("etcd") == tlsdoor.Required, Passwords: a.access.Passwords(), ClusterID: clusterID,
 		Scratch: a.dataDir, Room: a.room, Advertise: a.cfg.EtcdAdvertise(), Alone: a.local != nil, Admit: func() error { return a.maintenance.Admit("warehouse.") }, InProcess: a.deps.InProcess, Door: a.doors.Door("etcd"), Clock: a.clock, Logger: a.log,
-		Metrics: a.tele.Registry, Gatherer: a.gatherAll(),
+		CheckKey: a.access.CheckKey, Metrics: a.tele.Registry, Gatherer: a.gatherAll(),
 	}, a.cfg.Etcd)
 	if err != nil {
 		return nil, err

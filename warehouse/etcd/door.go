@@ -80,6 +80,8 @@ type Deps struct {
 	CertificateUser func(*tls.ConnectionState) (string, auth.Shown)
 	// Passwords hashes them one at a time, over all doors; nil makes turns of the door's own.
 	Passwords *credentials.Passwords
+	// CheckKey gives the service account of a key whose secret is right; nil knows no keys.
+	CheckKey func(ctx context.Context, key, secret, addr string) (account string, err error)
 	// ClusterID gives the cluster's id, "" while it is not known.
 	ClusterID func() string
 	// Advertise is the address, host:port, that members and clients are told; ""

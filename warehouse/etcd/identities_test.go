@@ -151,3 +151,26 @@ func TestStreamsEndWithTheirToken(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, got.Events, 1, "a watch outlives etcd's own token")
 }
+
+func TestServiceAccountsLogIn(t *testing.T) {
+	n := node(t)
+	root, c := enableIdentities(t, n), client(t, n)
+	callNative(t, root, &access.SetAccount, &access.SetAccountRequest{Service: "orders", Roles: &[]string{"system:reader"}})
+	key := callNative(t, root, &access.CreateKey, &access.CreateKeyRequest{Service: "orders"})
+
+	_, err := c.Authenticate(t.Context(), key.ID, "wrong")
+	wants(t, "a wrong secret", err, rpctypes.ErrAuthFailed)
+	login, err := c.Authenticate(t.Context(), key.ID, key.Secret)
+	require.NoError(t, err)
+	_, err = c.Put(showToken(t, login.Token), "k", "")
+	wants(t, "beyond its role", err, rpctypes.ErrPermissionDenied)
+	watch, first := openWatch(t, c, login.Token, "k")
+	require.False(t, first.Canceled)
+
+	callNative(t, root, &access.DeleteKey, &access.KeyRequest{Service: "orders", Key: key.ID})
+	succeeds(t)(root.KV().Put(t.Context(), "k", nil))
+	_, err = watch.Recv()
+	wants(t, "its watch", err, rpctypes.ErrGRPCInvalidAuthToken)
+	_, first = openWatch(t, c, login.Token, "k")
+	require.Contains(t, first.CancelReason, "invalid auth token")
+}

@@ -58,7 +58,7 @@ func (s *Door) identifyToken(ctx context.Context, a *accesstable.Directory, toke
 	now := s.clock.Now()
 	session, sealed := credentials.Open(a.Secret, credentials.ForDoors, token, time.Time{})
 	by, _ := credentials.SplitBy(session.By)
-	if !sealed || by != "" {
+	if !sealed || by != "" && by != credentials.ByKey {
 		rights, shown, ok := a.Identify(token, now)
 		if by == credentials.ByUser { // it only carries a certificate from the gateway to the door
 			shown.Until = 0
@@ -66,7 +66,7 @@ func (s *Door) identifyToken(ctx context.Context, a *accesstable.Directory, toke
 		return rights, shown, ok
 	}
 
-	shown := auth.Shown{Revision: session.Revision}
+	shown := auth.Shown{Revision: session.Revision, By: session.By}
 	rights, ok := a.Again(session.User, shown, now)
 	return rights, shown, ok && (s.tokenEnds.renew(token, session.Until, now, s.cfg.AuthTokenTTL) || ctx.Value(keepAliveKey{}) != nil)
 }

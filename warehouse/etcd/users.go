@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"slices"
+	"strings"
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -89,25 +90,17 @@ func (s *Door) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb
 		return nil, rpctypes.ErrGRPCAuthNotEnabled
 	}
 
-	// An unknown user costs as much as a wrong password, and who guesses has to pause.
-	addr := clientAddress(ctx)
-	attempt := credentials.Attempt{User: r.Name, Addr: addr, Password: r.Password}
-	u, ok := a.User(r.Name)
-	if ok && !u.NoPassword && !u.Disabled && u.MayComeFrom(addr) {
-		attempt.Hash = u.Hash
+	session := credentials.Session{User: r.Name, Revision: a.Revision}
+	if _, isUser := a.User(r.Name); !isUser && s.deps.CheckKey != nil && strings.HasPrefix(r.Name, credentials.KeyPrefix) {
+		session.By = credentials.ByKey + "/" + r.Name
+		session.User, err = s.deps.CheckKey(ctx, r.Name, r.Password, clientAddress(ctx))
+	} else {
+		err = s.checkPassword(ctx, a, r)
 	}
-	if _, err := s.deps.Passwords.LogIn(ctx, attempt, s.clock.Now()); err != nil {
-		name := ""
-		if ok {
-			name = r.Name // an unknown one may be a password in the wrong field
-		}
-		s.log.Info("etcd door: a log-in was refused", "user", name, "from", addr, "error", err)
-		if errs.Has(err, errs.Unauthenticated) {
-			if s.deps.Witness != nil {
-				s.deps.Witness.Note(*callerOf(ctx), auth.Demand{Action: "log-in", Resource: auth.Resource{Service: "auth", Kind: "users", Name: name}}, err)
-			}
-			return nil, rpctypes.ErrGRPCAuthFailed
-		}
+	if errs.Has(err, errs.Unauthenticated) {
+		return nil, rpctypes.ErrGRPCAuthFailed
+	}
+	if err != nil {
 		return nil, grpcError(ctx, err)
 	}
 
@@ -115,8 +108,32 @@ func (s *Door) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb
 	if err != nil {
 		return nil, err
 	}
-	session := credentials.Session{User: u.Name, Revision: a.Revision, Until: s.clock.Now().Add(s.cfg.AuthTokenTTL)}
+	session.Until = s.clock.Now().Add(s.cfg.AuthTokenTTL)
 	return &pb.AuthenticateResponse{Header: h, Token: session.Seal(a.Secret, credentials.ForDoors)}, nil
+}
+
+// checkPassword refuses a wrong one. An unknown user costs as much, and who guesses has to pause.
+func (s *Door) checkPassword(ctx context.Context, a *accesstable.Directory, r *pb.AuthenticateRequest) error {
+	addr := clientAddress(ctx)
+	attempt := credentials.Attempt{User: r.Name, Addr: addr, Password: r.Password}
+	u, ok := a.User(r.Name)
+	if ok && !u.NoPassword && !u.Disabled && u.MayComeFrom(addr) {
+		attempt.Hash = u.Hash
+	}
+	_, err := s.deps.Passwords.LogIn(ctx, attempt, s.clock.Now())
+	if err == nil {
+		return nil
+	}
+
+	name := ""
+	if ok {
+		name = r.Name // an unknown one may be a password in the wrong field
+	}
+	s.log.Info("etcd door: a log-in was refused", "user", name, "from", addr, "error", err)
+	if errs.Has(err, errs.Unauthenticated) && s.deps.Witness != nil {
+		s.deps.Witness.Note(*callerOf(ctx), auth.Demand{Action: "log-in", Resource: auth.Resource{Service: "auth", Kind: "users", Name: name}}, err)
+	}
+	return err
 }
 
 // hashed makes the hash that is stored: of the password, or the one that the client

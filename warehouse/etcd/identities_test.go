@@ -174,3 +174,20 @@ func TestServiceAccountsLogIn(t *testing.T) {
 	_, first = openWatch(t, c, login.Token, "k")
 	require.Contains(t, first.CancelReason, "invalid auth token")
 }
+
+func TestEqualLogInsAtOnce(t *testing.T) {
+	n := node(t)
+	enableIdentities(t, n)
+	door := pb.NewAuthClient(client(t, n).ActiveConnection())
+
+	results := make(chan error, 100)
+	for range cap(results) {
+		go func() {
+			_, err := door.Authenticate(t.Context(), &pb.AuthenticateRequest{Name: "root", Password: "secret"})
+			results <- err
+		}()
+	}
+	for range cap(results) {
+		require.NoError(t, <-results)
+	}
+}

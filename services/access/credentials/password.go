@@ -19,6 +19,7 @@ import (
 
 	"golang.org/x/crypto/argon2"
 	"golang.org/x/crypto/bcrypt"
+	"golang.org/x/sync/singleflight"
 
 	"nekoq/services/errs"
 )
@@ -40,6 +41,8 @@ type Passwords struct {
 	turn    chan struct{} // held by who hashes
 	waiting chan struct{} // places for those who wait
 	Guesses *Guesses      // at passwords, and at what else people and programs log in with
+
+	checking singleflight.Group // log-ins under way
 }
 
 // NewPasswords lets so many callers wait for their turn; further ones are refused.
@@ -137,8 +140,19 @@ type Attempt struct {
 }
 
 // LogIn is Verify with pauses for those who guess. A wrong password is unauthenticated, one that
-// comes too soon too_many_requests.
+// comes too soon too_many_requests. Equal attempts from one host at the same time share one check.
 func (p *Passwords) LogIn(ctx context.Context, a Attempt, now time.Time) (renew bool, err error) {
+	key := fmt.Sprintf("%q %q %q %q", a.User, keysOf(a.User, a.Addr), a.Hash, a.Password)
+	for {
+		renewed, err, _ := p.checking.Do(key, func() (any, error) { return p.checkAttempt(ctx, a, now) })
+		firstLeft := ctx.Err() == nil && (errs.Has(err, errs.Canceled) || errs.Has(err, errs.DeadlineExceeded))
+		if !firstLeft {
+			return renewed.(bool), err
+		}
+	}
+}
+
+func (p *Passwords) checkAttempt(ctx context.Context, a Attempt, now time.Time) (renew bool, err error) {
 	if err := p.Guesses.Check(a.User, a.Addr, now); err != nil {
 		return false, err
 	}

@@ -269,9 +269,14 @@ func (s *Door) Start(context.Context) error {
 
 	s.wg.Go(func() { s.report(s.split.serve()) })
 	s.wg.Go(func() {
-		if s.awaitCluster() {
-			s.report(s.grpc.Serve(s.split.grpc))
+		if !s.awaitCluster() {
+			return
 		}
+		// Proxies offer both protocols for gRPC. So does curl, which grpc-go's server would refuse.
+		if secured, ok := ln.(interface{ PreferHTTP2() }); ok && !s.cfg.GRPCGo {
+			secured.PreferHTTP2()
+		}
+		s.report(s.grpc.Serve(s.split.grpc))
 	})
 	s.wg.Go(func() { s.report(gate.serve(s.split.http)) })
 	s.wg.Go(s.watchLeader)

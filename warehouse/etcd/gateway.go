@@ -87,6 +87,7 @@ func newGateway(s *Door) (*gateway, error) {
 	g.sockets = &sockets{api: api, limit: 2*s.cfg.MaxRequestBytes + grpcOverhead, ctx: ctx}
 
 	mux := http.NewServeMux()
+	mux.HandleFunc("/", unknownPath)
 	mux.Handle("/v3/", g.sockets)
 	mux.Handle("/v3beta/", oldPaths(g.sockets))
 	mux.HandleFunc("/version", version)
@@ -152,6 +153,17 @@ func (s *Door) showCertificate(_ context.Context, r *http.Request) metadata.MD {
 
 // certificateSession is how long a request through the gateway may take to arrive at the door.
 const certificateSession = time.Minute
+
+// unknownPath answers 404, but not to gRPC from a proxy that got HTTP/1.1 while the node was starting.
+// That proxy has to connect anew, and its client tries again after a 503.
+func unknownPath(w http.ResponseWriter, r *http.Request) {
+	if r.ProtoMajor != 1 || !strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc") {
+		http.NotFound(w, r)
+		return
+	}
+	w.Header().Set("Connection", "close")
+	http.Error(w, "gRPC needs HTTP/2: have the proxy offer h2 alone", http.StatusServiceUnavailable)
+}
 
 // oldPaths serves the prefix of etcd 3.3, as etcd 3.4 and later do.
 func oldPaths(h http.Handler) http.Handler {

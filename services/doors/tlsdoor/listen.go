@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -27,12 +28,12 @@ func (k *Keeper) Listener(ln net.Listener, door string, plain bool) net.Listener
 	}
 	l.config = k.Config(protocolsOf(door)...)
 	l.config.GetConfigForClient = l.begin
+	l.current.Store(l.config)
 	return l
 }
 
-// protocolsOf gives the protocols of ALPN, the best first. At the etcd door HTTP/1.1 comes first:
-// clients of gRPC offer HTTP/2 alone, and others, such as curl and probes, are answered over
-// HTTP/1.1 from the start, before gRPC is served.
+// protocolsOf gives the protocols of ALPN, the best first. At the etcd door HTTP/1.1 comes first until
+// PreferHTTP2, so that curl and probes are answered from the start, before HTTP/2 is served.
 func protocolsOf(door string) []string {
 	switch door {
 	case "http", "consul":
@@ -41,6 +42,13 @@ func protocolsOf(door string) []string {
 		return []string{"http/1.1", "h2"}
 	}
 	return nil
+}
+
+// PreferHTTP2 has clients that offer both protocols get HTTP/2 from now on.
+func (l *listener) PreferHTTP2() {
+	c := l.config.Clone()
+	c.NextProtos = protocolsOf("http")
+	l.current.Store(c)
 }
 
 // Plain is a connection without TLS at a port that requires it. It gets a refusal and nothing else.
@@ -64,6 +72,7 @@ type listener struct {
 	keeper          *Keeper
 	door            string
 	config          *tls.Config
+	current         atomic.Pointer[tls.Config] // config, with the protocols of the moment
 	required, plain bool
 
 	start    sync.Once
@@ -218,10 +227,10 @@ func (l *listener) begin(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		return nil, err
 	}
 	if l.config.ClientAuth == tls.NoClientCert {
-		return nil, nil //nolint:nilnil // that is how crypto/tls wants to hear that nothing changes
+		return l.current.Load(), nil
 	}
 	// Browsers offer the certificates of these authorities.
-	c := l.config.Clone()
+	c := l.current.Load().Clone()
 	c.ClientCAs = l.keeper.clients.Load().roots
 	return c, nil
 }

@@ -151,7 +151,7 @@ func (s *Door) maintainService(r *request) error {
 }
 
 func (s *Door) maintainAgent(r *request) error {
-	all, err := s.ownInstances(r)
+	all, err := s.ownInstances(r, "")
 	if err != nil {
 		return err
 	}
@@ -232,7 +232,7 @@ func (s *Door) checkedBy(r *request, id string) (*api.Instance, error) {
 		}
 	}
 
-	all, err := s.ownInstances(r)
+	all, err := s.visibleInstances(r)
 	if err != nil {
 		return nil, err
 	}
@@ -296,7 +296,7 @@ func (s *Door) report(r *request, status, output string) error {
 
 // agentServices gives the services of the caller's agent, by id.
 func (s *Door) agentServices(r *request) error {
-	all, err := s.ownInstances(r)
+	all, err := s.visibleInstances(r)
 	if err != nil {
 		return err
 	}
@@ -328,7 +328,7 @@ func (s *Door) agentService(r *request) error {
 }
 
 func (s *Door) agentChecks(r *request) error {
-	all, err := s.ownInstances(r)
+	all, err := s.visibleInstances(r)
 	if err != nil {
 		return err
 	}
@@ -389,7 +389,7 @@ func (s *Door) agentHealthByID(r *request) error {
 }
 
 func (s *Door) agentHealthByName(r *request) error {
-	all, err := s.ownInstances(r)
+	all, err := s.ownInstances(r, r.rest)
 	if err != nil {
 		return err
 	}

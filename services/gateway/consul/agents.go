@@ -95,9 +95,32 @@ func (s *Door) instanceAt(r *request, ref *api.RegisteredInstance) (*api.Instanc
 	return nil, nil
 }
 
-// ownInstances gives all services of the caller's agent.
-func (s *Door) ownInstances(r *request) (out []*api.Instance, err error) {
+func isRefusal(err error) bool {
+	return errs.Has(err, errs.Forbidden) || errs.Has(err, errs.Unauthenticated)
+}
+
+// visibleInstances gives the services of the caller's agent that the caller may read.
+func (s *Door) visibleInstances(r *request) (out []*api.Instance, err error) {
 	for _, ref := range s.refs(r.agent, "") {
+		in, err := s.instanceAt(r, &ref)
+		if err != nil && !isRefusal(err) {
+			return nil, err
+		}
+		if in != nil {
+			out = append(out, in)
+		}
+	}
+	return out, nil
+}
+
+// ownInstances gives the services of the caller's agent that have a name, or all for "". The caller
+// must be allowed to read each.
+func (s *Door) ownInstances(r *request, name string) (out []*api.Instance, err error) {
+	for _, ref := range s.refs(r.agent, "") {
+		if name != "" && !strings.EqualFold(ref.Service, name) {
+			continue
+		}
+
 		in, err := s.instanceAt(r, &ref)
 		if err != nil {
 			return nil, err

@@ -27,6 +27,7 @@ type calls struct {
 	watchList  stream[api.WatchListRequest, api.ServiceList]
 
 	txn       call[keys.Txn, keys.TxnResult]
+	readRange call[keys.RangeRequest, keys.RangeResult]
 	past      call[keys.HistoryRequest, keys.HistoryResult]
 	watchKeys stream[keys.WatchRequest, keys.WatchBatch]
 	grant     call[keys.GrantRequest, keys.Lease]
@@ -42,7 +43,8 @@ func newCalls(g *operation.Gate, list []*operation.Operation, limit time.Duratio
 		query: typed(g, &api.Query, list, limit), list: typed(g, &api.List, list, limit),
 		watch: typedStream(g, &api.Watch, list), watchList: typedStream(g, &api.WatchList, list),
 		txn: typed(g, &keys.Transact, list, limit), past: typed(g, &keys.GetHistory, list, limit), watchKeys: typedStream(g, &keys.Watch, list),
-		grant: typed(g, &keys.GrantLease, list, limit), keep: typed(g, &keys.KeepLease, list, limit), revoke: typed(g, &keys.RevokeLease, list, limit),
+		readRange: typed(g, &keys.Range, list, limit),
+		grant:     typed(g, &keys.GrantLease, list, limit), keep: typed(g, &keys.KeepLease, list, limit), revoke: typed(g, &keys.RevokeLease, list, limit),
 	}
 }
 

@@ -164,6 +164,9 @@ func (s *Door) listNames(r *request) error {
 			t.Then = append(t.Then, keys.Op{Range: &keys.RangeRequest{Span: sp, Stale: r.has("stale"), KeysOnly: true, SkipCount: true}})
 		}
 		res, err := s.calls.txn(ctx, t)
+		if isRefusal(err) {
+			res, err = s.readVisible(ctx, t.Then, err)
+		}
 		if err != nil {
 			return 0, nil, err
 		}
@@ -303,4 +306,26 @@ func (s *Door) runTxn(r *request) error {
 	b, err := encode(out, false)
 	_, _ = r.w.Write(b)
 	return err
+}
+
+// readVisible reads what the caller may see of ranges that were refused as a whole. The refusal stands
+// when that is nothing. The revision is that of the first read, so no later change is missed.
+func (s *Door) readVisible(ctx context.Context, ranges []keys.Op, refusal error) (*keys.TxnResult, error) {
+	out := &keys.TxnResult{}
+	for _, op := range ranges {
+		part, err := s.calls.readRange(ctx, op.Range)
+		if isRefusal(err) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		out.Ops = append(out.Ops, keys.OpResult{Range: part})
+	}
+
+	if len(out.Ops) == 0 {
+		return nil, refusal
+	}
+	out.Header = out.Ops[0].Range.Header
+	return out, nil
 }

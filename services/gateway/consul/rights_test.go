@@ -16,7 +16,9 @@ func TestRightsOnAPrefixAreEnough(t *testing.T) {
 	a := startApp(t)
 	c := clientOn(t, a.ConsulAddr().String(), "")
 	for _, name := range []string{"web", "db"} {
-		require.NoError(t, c.Agent().ServiceRegister(&consul.AgentServiceRegistration{Name: name, Port: 80}))
+		require.NoError(t, c.Agent().ServiceRegister(&consul.AgentServiceRegistration{Name: name, Port: 80, Check: &consul.AgentServiceCheck{TTL: "1h"}}))
+		_, err := c.KV().Put(&consul.KVPair{Key: name}, nil)
+		require.NoError(t, err)
 	}
 
 	admin, err := client.New(client.Config{Endpoints: []string{"in-process"}, Dialer: func(ctx context.Context, _ string) (net.Conn, error) { return a.Dial(ctx) }})
@@ -53,4 +55,20 @@ func TestRightsOnAPrefixAreEnough(t *testing.T) {
 	services, _, err := c.Catalog().Services(nil)
 	require.NoError(t, err)
 	require.Equal(t, map[string][]string{"web": {}}, services)
+
+	// Lists leave out what belongs to others.
+	own, err := c.Agent().Services()
+	require.NoError(t, err)
+	require.Len(t, own, 1)
+	checks, err := c.Agent().Checks()
+	require.NoError(t, err)
+	require.Len(t, checks, 1)
+	_, health, err := c.Agent().AgentHealthServiceByName("web")
+	require.NoError(t, err)
+	require.Len(t, health, 1)
+	_, _, err = c.Agent().AgentHealthServiceByName("db")
+	require.Error(t, err)
+	names, _, err := c.KV().Keys("", "/", nil)
+	require.NoError(t, err)
+	require.Equal(t, []string{"app/"}, names)
 }

@@ -92,7 +92,8 @@ func (s *Service) bearerByRefresh(ctx context.Context, token string) (who bearer
 		_, ok = d.Again(session.User, shown, now)
 	}
 	if !ok {
-		return who, errs.New(errs.Unauthenticated, "refresh_token: it has ended, or its key or user counts no more; log in again")
+		return who, errs.New(errs.Unauthenticated, "refresh_token: it has ended, or its key or user counts no more; log in again").
+			With(errs.Detail{Field: "refresh_token"})
 	}
 	return bearer{user: session.User, shown: shown, until: session.Until}, nil
 }

@@ -344,3 +344,15 @@ func TestEqualLogInsShareOneCheck(t *testing.T) {
 		require.NoError(t, <-results)
 	}
 }
+
+func TestOAuthErrors(t *testing.T) {
+	n := newNode(t)
+	for _, test := range []struct{ form, shown, want string }{
+		{"client_id=nqs_x&client_secret=y", "", "invalid_client"},
+		{"grant_type=client_credentials", basic("nqs_x", "y"), "invalid_client"},
+		{"refresh_token=x", "", "invalid_grant"},
+	} {
+		_, body := n.ask("POST", "/v1/auth/token", test.form, "Content-Type", "application/x-www-form-urlencoded", "Authorization", test.shown)
+		require.Contains(t, body, `"error":"`+test.want+`"`)
+	}
+}

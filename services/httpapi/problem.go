@@ -26,6 +26,9 @@ type Problem struct {
 	RequestID string          `json:"request_id,omitempty" doc:"The X-Request-Id of the answer; the server's log has it too."`
 	Retryable bool            `json:"retryable" doc:"Whether the same request may be sent again as it is."`
 	Errors    []ProblemDetail `json:"errors,omitempty" doc:"Each thing that was wrong."`
+
+	OAuthError       string `json:"error,omitempty" doc:"At /v1/auth/token alone: the code of RFC 6749, 5.2."`
+	OAuthDescription string `json:"error_description,omitempty" doc:"At /v1/auth/token alone: the detail, for libraries of OAuth."`
 }
 
 // ProblemDetail names one thing that was wrong.
@@ -70,6 +73,10 @@ func problemOf(err error, id, path string) *Problem {
 	}
 	for _, d := range e.Details {
 		p.Errors = append(p.Errors, ProblemDetail{Field: d.Field, Value: shorten(d.Value), Limit: d.Limit, Help: d.Help})
+	}
+
+	if path == tokenPath {
+		p.addOAuthMembers()
 	}
 	return p
 }

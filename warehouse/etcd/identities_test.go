@@ -3,7 +3,11 @@ package etcd_test
 import (
 	"context"
 	"encoding/base64"
+	"log/slog"
 	"net"
+	"os"
+	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -190,4 +194,22 @@ func TestEqualLogInsAtOnce(t *testing.T) {
 	for range cap(results) {
 		require.NoError(t, <-results)
 	}
+}
+
+func TestSnapshotWarnsOfLostPasswords(t *testing.T) {
+	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = log.Close() })
+	n := startWith(t, quick(), app.Deps{Logger: slog.New(slog.NewTextHandler(log, nil))})
+	enableIdentities(t, n)
+	warningsAfterSave := func() int {
+		succeeds(t)(whole(clientAs(t, "root", "secret", n).Snapshot(t.Context())))
+		text, err := os.ReadFile(log.Name())
+		require.NoError(t, err)
+		return strings.Count(string(text), "users=[root]")
+	}
+
+	require.Equal(t, 1, warningsAfterSave())
+	succeeds(t)(clientAs(t, "root", "secret", n).UserChangePassword(t.Context(), "root", "secret"))
+	require.Equal(t, 1, warningsAfterSave(), "the advice helps")
 }

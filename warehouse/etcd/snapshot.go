@@ -147,7 +147,24 @@ func (s *Door) writeSnapshot(ctx context.Context, f *backend.File) (*pb.Response
 	if err := writeAuth(f, x); err != nil {
 		return nil, err
 	}
+	s.warnOfLostPasswords()
 	return s.header(x.Revision()), nil
+}
+
+// warnOfLostPasswords logs who can't log in to an etcd made of a snapshot; the protocol has no place
+// for a warning. Auth stays on in the file even without root's password: off would open all keys.
+func (s *Door) warnOfLostPasswords() {
+	a := s.localAuth()
+	var lost []string
+	for _, name := range a.UserNames() {
+		if u, _ := a.User(name); !credentials.IsForEtcd(u.Hash) && (len(u.Hash) > 0 || name == accesstable.Root) {
+			lost = append(lost, name)
+		}
+	}
+
+	if len(lost) > 0 {
+		s.log.Warn("etcd door: these users have no password in the snapshot; before a restore into etcd run `etcdctl user passwd`, at least for root, and save again", "users", lost)
+	}
 }
 
 // left is the seconds that a lease has. Without any, one whose keys are being deleted,

@@ -213,3 +213,17 @@ func TestSnapshotWarnsOfLostPasswords(t *testing.T) {
 	succeeds(t)(clientAs(t, "root", "secret", n).UserChangePassword(t.Context(), "root", "secret"))
 	require.Equal(t, 1, warningsAfterSave(), "the advice helps")
 }
+
+func TestBuiltInRolesAreFound(t *testing.T) {
+	n := node(t)
+	enableIdentities(t, n)
+	root := clientAs(t, "root", "secret", n)
+
+	role, err := root.RoleGet(t.Context(), "root")
+	require.NoError(t, err)
+	require.Len(t, role.Perm, 1)
+	succeeds(t)(root.RoleGet(t.Context(), "system:reader"))
+	list, err := root.RoleList(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, []string{"root"}, list.Roles)
+}

@@ -308,19 +308,20 @@ func (s *Door) RoleRevokePermission(ctx context.Context, r *pb.AuthRoleRevokePer
 	return &pb.AuthRoleRevokePermissionResponse{Header: h}, err
 }
 
-// RoleGet implements etcd's Auth. The root role has everything.
+// RoleGet implements etcd's Auth. The root role has everything. Built-in roles are found once auth is on:
+// before that, tools for etcd expect that they have to add root.
 func (s *Door) RoleGet(ctx context.Context, r *pb.AuthRoleGetRequest) (*pb.AuthRoleGetResponse, error) {
 	a, h, err := s.readAuth(ctx, func(x access) bool { return slices.Contains(x.rights.AllRoles(), r.Role) })
 	if err != nil {
 		return nil, err
 	}
 	role, ok := a.Role(r.Role)
-	if !ok {
+	if !ok && (!a.Enabled || accesstable.BuiltInRoles()[r.Role] == nil) {
 		return nil, rpctypes.ErrGRPCRoleNotFound
 	}
 
 	out := &pb.AuthRoleGetResponse{Header: h}
-	if role.Name == accesstable.Root {
+	if r.Role == accesstable.Root {
 		out.Perm = []*authpb.Permission{{PermType: authpb.READWRITE, Key: []byte{}, RangeEnd: []byte{0}}}
 		return out, nil
 	}
@@ -341,5 +342,10 @@ func (s *Door) RoleList(ctx context.Context, _ *pb.AuthRoleListRequest) (*pb.Aut
 	if err != nil {
 		return nil, err
 	}
-	return &pb.AuthRoleListResponse{Header: h, Roles: a.RoleNames()}, nil
+
+	names := a.RoleNames()
+	if at, made := slices.BinarySearch(names, accesstable.Root); a.Enabled && !made {
+		names = slices.Insert(names, at, accesstable.Root)
+	}
+	return &pb.AuthRoleListResponse{Header: h, Roles: names}, nil
 }

@@ -398,3 +398,17 @@ func TestClientSessionsCannotBeGuessed(t *testing.T) {
 	next := asRoot(n, &peerapi.OpenSession, &operation.Empty{})
 	require.Greater(t, own.ID^next.ID, uint64(1<<24))
 }
+
+// Who may only write a key does not get its value by asking for the version before.
+func TestPreviousValuesNeedRead(t *testing.T) {
+	n := newNode(t)
+	token := call(n, n.root, &api.CreateToken, &api.CreateTokenRequest{Rules: []string{"allow write key"}})
+	for op, want := range map[string]int{
+		`"put":{"key":"early","text":"x"}`:             http.StatusOK,
+		`"put":{"key":"early","text":"x","prev":true}`: http.StatusForbidden,
+		`"delete":{"key":"early","prev":true}`:         http.StatusForbidden,
+	} {
+		res, body := n.ask("POST", "/v1/warehouse/txn", `{"then":[{`+op+`}]}`, "Content-Type", "application/json", "X-Token", token.Text)
+		require.Equal(t, want, res.StatusCode, body)
+	}
+}

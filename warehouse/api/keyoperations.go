@@ -88,11 +88,7 @@ var (
 )
 
 func (o *DeleteOp) needs() []auth.Demand {
-	d := []auth.Demand{OnKeys(auth.Delete, o.Span)}
-	if o.DryRun {
-		d = append(d, OnKeys(auth.Read, o.Span)) // it tells names
-	}
-	return appendHolding(d, o.Holding)
+	return appendHolding(o.appendNeeds(nil), o.Holding)
 }
 
 func (r *CopyRequest) needs() []auth.Demand {

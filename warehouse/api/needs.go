@@ -66,7 +66,7 @@ func (t *Txn) appendNeeds(d []auth.Demand) []auth.Demand {
 			case o.Put != nil:
 				d = o.Put.appendNeeds(d)
 			case o.Delete != nil:
-				d = append(d, OnKeys(auth.Delete, o.Delete.Span))
+				d = o.Delete.appendNeeds(d)
 			case o.Txn != nil:
 				d = o.Txn.appendNeeds(d)
 			}
@@ -79,6 +79,17 @@ func (o *PutOp) appendNeeds(d []auth.Demand) []auth.Demand {
 	d = append(d, OnKey(auth.Write, o.Key))
 	if o.Lease != 0 || o.TTL != 0 { // its end deletes the key
 		d = append(d, OnKey(auth.Delete, o.Key))
+	}
+	if o.Prev {
+		d = append(d, OnKey(auth.Read, o.Key))
+	}
+	return d
+}
+
+func (o *DeleteOp) appendNeeds(d []auth.Demand) []auth.Demand {
+	d = append(d, OnKeys(auth.Delete, o.Span))
+	if o.Prev || o.DryRun { // they tell values and names
+		d = append(d, OnKeys(auth.Read, o.Span))
 	}
 	return d
 }

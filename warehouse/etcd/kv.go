@@ -58,7 +58,8 @@ func (s *Door) mayRange(ctx context.Context, r *pb.RangeRequest) (access, error)
 func (s *Door) recheckAccess(ctx context.Context, x access, check func(access) error) (access, error) {
 	a := s.localAuth()
 	if a.Enabled == x.on && a.Revision == x.rev {
-		return x, nil
+		err := s.checkToken(ctx, &x)
+		return x, err
 	}
 	x, err := s.identify(ctx, a)
 	if err != nil {

@@ -77,7 +77,7 @@ func (x access) endsWithToken() bool {
 	return x.shown.Token != "" || x.shown.Until != 0 || strings.HasPrefix(x.shown.By, credentials.ByKey)
 }
 
-// checkToken refuses a stream whose token was revoked or has expired.
+// checkToken refuses a token that was revoked or has expired since x was made. Neither raises the auth revision.
 func (s *Door) checkToken(ctx context.Context, x *access) error {
 	if !x.endsWithToken() {
 		return nil
@@ -85,7 +85,7 @@ func (s *Door) checkToken(ctx context.Context, x *access) error {
 
 	a, now := s.localAuth(), s.clock.Now()
 	_, ok := a.Again(x.user, x.shown, now)
-	if ok && x.shown.Until != 0 && a.Revision != x.rev { // the key that signed it may be gone
+	if ok && x.shown.Until != 0 && a.PublicKeys() != x.signers { // the key that signed it may be gone
 		if token, given := tokenOf(ctx); given {
 			_, _, ok = a.Identify(token, now)
 		}
@@ -93,6 +93,8 @@ func (s *Door) checkToken(ctx context.Context, x *access) error {
 	if a.Enabled && !ok {
 		return rpctypes.ErrGRPCInvalidAuthToken
 	}
+
+	x.signers = a.PublicKeys()
 	return nil
 }
 

@@ -86,8 +86,8 @@ func TestAuthorizerIsAskedByEveryMethod(t *testing.T) {
 	inner := c.KV().Txn().If(client.IfExists("i")).Then(client.OpDelete(client.SpanRange("d", "")))
 	_, err = c.KV().Txn().If(client.IfMissing("k")).Holding(client.Token{Kind: api.TokenElection, Name: "e", Token: 1}).
 		Then(client.OpPut("a", nil), client.OpTxn(inner)).Else(client.OpGet("g")).Commit(ctx)
-	want("txn", err, `read warehouse/kv/"k"-""`, `read warehouse/election/"e"-""`, `write warehouse/kv/"a"-""`, `read warehouse/kv/"i"-""`,
-		`delete warehouse/kv/"d"-"\xff"`, `read warehouse/kv/"g"-""`)
+	want("txn", err, `read warehouse/kv/"k"-""`, `read warehouse/election/"e"-""`, `write warehouse/kv/"a"-""`, `read warehouse/kv/"a"-""`, `read warehouse/kv/"i"-""`,
+		`delete warehouse/kv/"d"-"\xff"`, `read warehouse/kv/"d"-"\xff"`, `read warehouse/kv/"g"-""`)
 	g, err := c.Leases().Grant(ctx, time.Minute)
 	want("grant", err, `write warehouse/lease/""-""`)
 	_, err = c.Leases().KeepAlive(ctx, g.ID)

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"nekoq/services/access/accesstable"
+	"nekoq/services/access/accesstoken"
 	"nekoq/services/access/policy"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -42,13 +43,14 @@ func (s *Door) newestAuth(ctx context.Context) (*accesstable.Directory, error) {
 
 // access is who asks, and what it may do. The zero rights with auth off allow all.
 type access struct {
-	on     bool
-	user   string
-	shown  auth.Shown
-	from   netip.Addr
-	rights *accesstable.Rights
-	rev    uint64 // auth revision that was looked at
-	fresh  bool   // as new as the request
+	on      bool
+	user    string
+	shown   auth.Shown
+	from    netip.Addr
+	rights  *accesstable.Rights
+	rev     uint64              // auth revision that was looked at
+	signers *accesstoken.KeySet // that the token was last checked against
+	fresh   bool                // as new as the request
 
 	// Of who is judged for the last time: the audit is told of a refusal.
 	door *Door
@@ -134,12 +136,12 @@ func (s *Door) identify(ctx context.Context, a *accesstable.Directory) (access, 
 	if !ok || !u.MayComeFrom(addr) {
 		return out, rpctypes.ErrGRPCInvalidAuthToken
 	}
-	out.user, out.shown, out.rights = u.Name, shown, u
+	out.user, out.shown, out.rights, out.signers = u.Name, shown, u, a.PublicKeys()
 	return out, nil
 }
 
-// judgedAnew is the same user by a newer state of auth. A stream lives longer than the log-in that
-// began it, and ends when that was ended.
+// judgedAnew is the same user by a newer state of auth. A stream lives longer than the log-in at
+// this door that began it; checkToken ends it with other tokens.
 func (x access) judgedAnew(a *accesstable.Directory, now time.Time) access {
 	out := access{on: a.Enabled, rev: a.Revision, user: x.user, shown: x.shown, from: x.from}
 	if x.user == "" {
@@ -169,24 +171,15 @@ func (x access) requireUser() error {
 // isRoot tells whether x may do everything while auth is on.
 func (x access) isRoot() bool { return x.rights != nil && x.rights.Root }
 
-func (x access) requireRead(key, end []byte) error {
-	err := x.requireUser()
-	if err == nil && x.on && !x.rights.MayRead(key, end, x.from) {
-		err = rpctypes.ErrGRPCPermissionDenied
-	}
-	if err != nil {
-		x.note(api.OnKeys(auth.Read, api.Span{Key: key, End: end}))
-	}
-	return err
-}
+func (x access) requireRead(key, end []byte) error { return x.requireOnKeys(auth.Read, key, end) }
 
-func (x access) requireWrite(key, end []byte) error {
+func (x access) requireOnKeys(a auth.Action, key, end []byte) error {
 	err := x.requireUser()
-	if err == nil && x.on && !x.rights.MayWrite(key, end, x.from) {
+	if err == nil && x.on && !x.rights.MayOnKeys(a, key, end, x.from) {
 		err = rpctypes.ErrGRPCPermissionDenied
 	}
 	if err != nil {
-		x.note(api.OnKeys(auth.Write, api.Span{Key: key, End: end}))
+		x.note(api.OnKeys(a, api.Span{Key: key, End: end}))
 	}
 	return err
 }

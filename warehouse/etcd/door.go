@@ -83,6 +83,8 @@ type Deps struct {
 	Passwords *credentials.Passwords
 	// SessionKey opens the key that signs log-ins; nil takes it as it is stored.
 	SessionKey func(*accesstable.Directory) []byte
+	// CheckKey gives the service account of a key whose secret is right; nil knows no keys.
+	CheckKey func(ctx context.Context, key, secret, addr string) (account string, err error)
 	// ClusterID gives the cluster's id, "" while it is not known.
 	ClusterID func() string
 	// Advertise is the address, host:port, that members and clients are told; ""
@@ -271,9 +273,14 @@ func (s *Door) Start(context.Context) error {
 
 	s.wg.Go(func() { s.report(s.split.serve()) })
 	s.wg.Go(func() {
-		if s.awaitCluster() {
-			s.report(s.grpc.Serve(s.split.grpc))
+		if !s.awaitCluster() {
+			return
 		}
+		// Proxies offer both protocols for gRPC. So does curl, which grpc-go's server would refuse.
+		if secured, ok := ln.(interface{ PreferHTTP2() }); ok && !s.cfg.GRPCGo {
+			secured.PreferHTTP2()
+		}
+		s.report(s.grpc.Serve(s.split.grpc))
 	})
 	s.wg.Go(func() { s.report(gate.serve(s.split.http)) })
 	s.wg.Go(s.watchLeader)

@@ -58,7 +58,8 @@ func (s *Door) mayRange(ctx context.Context, r *pb.RangeRequest) (access, error)
 func (s *Door) recheckAccess(ctx context.Context, x access, check func(access) error) (access, error) {
 	a := s.localAuth()
 	if a.Enabled == x.on && a.Revision == x.rev {
-		return x, nil
+		err := s.checkToken(ctx, &x)
+		return x, err
 	}
 	x, err := s.identify(ctx, a)
 	if err != nil {
@@ -100,9 +101,15 @@ func (s *Door) Put(ctx context.Context, r *pb.PutRequest) (*pb.PutResponse, erro
 }
 
 func (s *Door) mayPut(ctx context.Context, x access, r *pb.PutRequest) error {
-	if err := x.requireWrite(r.Key, nil); err != nil {
+	if err := x.requireOnKeys(auth.Write, r.Key, nil); err != nil {
 		return err
 	}
+	if r.Lease != 0 { // its end deletes the key
+		if err := x.requireOnKeys(auth.Delete, r.Key, nil); err != nil {
+			return err
+		}
+	}
+
 	if r.PrevKv {
 		if err := x.requireRead(r.Key, nil); err != nil {
 			return err
@@ -139,7 +146,7 @@ func (s *Door) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (*pb.D
 }
 
 func (s *Door) mayDelete(ctx context.Context, x access, r *pb.DeleteRangeRequest) error {
-	if err := x.requireWrite(r.Key, r.RangeEnd); err != nil {
+	if err := x.requireOnKeys(auth.Delete, r.Key, r.RangeEnd); err != nil {
 		return err
 	}
 	if r.PrevKv {

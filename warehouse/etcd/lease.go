@@ -76,6 +76,9 @@ func (s *Door) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*pb.L
 			err = s.allow(ctx, x.user, api.OnLeases(auth.Write))
 		}
 		if err == nil {
+			err = s.mayDeleteLease(ctx, x, uint64(r.ID))
+		}
+		if err == nil {
 			rev, err = s.store.RevokeLease(withAuthGuard(ctx, &x, uint64(r.ID)), uint64(r.ID))
 		}
 	}
@@ -83,6 +86,28 @@ func (s *Door) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*pb.L
 		return nil, grpcError(ctx, err)
 	}
 	return &pb.LeaseRevokeResponse{Header: s.header(rev)}, nil
+}
+
+// mayDeleteLease demands the right to delete every key of a lease. The guard of the revocation asks
+// for the right to write them, which is the same unless a rule denies deleting alone.
+func (s *Door) mayDeleteLease(ctx context.Context, x access, id uint64) error {
+	if !x.on || x.isRoot() || x.rights.MayDeleteWhatItWrites(x.from) {
+		return nil
+	}
+
+	v, _, err := s.deps.Replica.View(ctx, replica.Linearizable)
+	if err != nil {
+		return err
+	}
+	defer v.Release()
+
+	leasetable.Keys(v, id, func(o leasetable.Owner, key []byte) bool {
+		if o == leasetable.OwnerWarehouse {
+			err = x.requireOnKeys(auth.Delete, key, nil)
+		}
+		return err == nil
+	})
+	return err
 }
 
 // LeaseKeepAlive implements etcd's Lease. Beats are answered in the order in which
@@ -95,7 +120,7 @@ func (s *Door) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 		return err
 	}
 
-	// The stream is its client's for as long as it lasts, which may be longer than a token.
+	// The stream is its client's for as long as it lasts, which may be longer than a log-in at this door.
 	x, err := s.access(context.WithValue(ctx, keepAliveKey{}, true), false)
 	if err == nil {
 		err = x.requireUser()
@@ -108,6 +133,7 @@ func (s *Door) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 		return err
 	}
 
+	s.followToken(ctx, x, cancel)
 	b := beats{door: s, stream: stream, who: x}
 	err = b.serve(ctx)
 	switch {
@@ -225,6 +251,10 @@ func (b *beats) keep(ctx context.Context, ids []uint64) error {
 
 // checkUser judges the client anew when users or roles have changed.
 func (b *beats) checkUser(ctx context.Context) error {
+	if err := b.door.checkToken(ctx, &b.who); err != nil {
+		return err
+	}
+
 	a := b.door.localAuth()
 	if a.Enabled == b.who.on && a.Revision == b.who.rev {
 		return nil

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -19,7 +20,7 @@ type Backup struct {
 	chunks *Messages[api.Chunk]
 	cancel context.CancelFunc
 	left   []byte
-	broken atomic.Bool // the connection was lost
+	broken atomic.Bool // the connection was lost, or the server gave up
 
 	// Done and Total are bytes of what is backed up; the file is smaller, as it is compressed.
 	Done, Total int64
@@ -55,7 +56,8 @@ func (b *Backup) Read(p []byte) (int, error) {
 		case errors.Is(err, io.EOF):
 			return 0, io.EOF
 		case err != nil && b.broken.Load():
-			return 0, errs.New(errs.Unavailable, "the connection to the server broke before the backup was whole; take another one").Wrap(err)
+			why := errs.From(cmp.Or(b.chunks.s.last, err))
+			return 0, errs.New(errs.Unavailable, "the backup was not finished: %s", why.Message).Wrap(why)
 		case err != nil:
 			return 0, err
 		}

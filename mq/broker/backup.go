@@ -10,6 +10,8 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -78,18 +80,40 @@ func putStream(ctx context.Context, to *nats.Conn, is *server.JSApiStreamRestore
 	}, nil
 }
 
-// ListStreams gives all streams of this node's cluster.
-func (d *Door) ListStreams(ctx context.Context) ([]api.Stream, error) {
+// namesTimeout bounds the question for the names of streams, which nobody answers during an election.
+const namesTimeout = 3 * time.Second
+
+func listStreamNames(ctx context.Context, js jetstream.JetStream) (names []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, namesTimeout)
+	defer cancel()
+
+	list := js.StreamNames(ctx)
+	for name := range list.Name() {
+		names = append(names, name)
+	}
+	if errors.Is(list.Err(), context.DeadlineExceeded) {
+		return nil, errs.New(errs.Unavailable, "no leader of JetStream answers: it needs a majority of the nodes, and some seconds after their start")
+	}
+	return names, streamError(list.Err())
+}
+
+// ListStreams gives the streams of this node's cluster, and the names of those for which no node answers.
+func (d *Door) ListStreams(ctx context.Context) (all []api.Stream, missing []string, err error) {
 	js, err := d.streams()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	all := []api.Stream{}
+	if missing, err = listStreamNames(ctx, js); err != nil {
+		return nil, nil, err
+	}
+
+	all = []api.Stream{}
 	list := js.ListStreams(ctx)
 	for info := range list.Info() {
 		all = append(all, api.Stream{Name: info.Config.Name, Messages: info.State.Msgs, Bytes: int64(info.State.Bytes)})
+		missing = slices.DeleteFunc(missing, func(name string) bool { return name == info.Config.Name })
 	}
-	return all, streamError(list.Err())
+	return all, missing, streamError(list.Err())
 }
 
 // SaveStream gives what Folder.RestoreStream needs of a stream: head first, then the content.

@@ -25,6 +25,7 @@ import (
 	numgen "nekoq/numgen/api"
 	scheduling "nekoq/scheduling/api"
 	"nekoq/services/app"
+	"nekoq/services/backup"
 	"nekoq/services/backup/api"
 	"nekoq/services/errs"
 	"nekoq/services/localswitch"
@@ -425,4 +426,34 @@ func TestRestoreWithoutTheKeyNeedsAttention(t *testing.T) {
 
 	app.Find[*seal.Keyring](restored.App()).Add(key)
 	require.Eventually(t, func() bool { return !namesKey() }, time.Minute, 5*time.Millisecond)
+}
+
+// electing is a JetStream that has no leader at first, and then none for one stream.
+type electing struct {
+	backup.Streams
+	asked int
+}
+
+func (e *electing) ListStreams(context.Context) ([]api.Stream, []string, error) {
+	switch e.asked++; e.asked {
+	case 1, 2:
+		return nil, nil, errs.New(errs.Unavailable, "no leader")
+	case 3:
+		return nil, []string{"orders"}, nil
+	}
+	return nil, nil, nil
+}
+
+func TestBackupWaitsForJetStreamOrSaysWhy(t *testing.T) {
+	sw, js := localswitch.ForTest(t), &electing{}
+	app.Find[*backup.Service](sw.App()).Streams = func() backup.Streams { return js }
+
+	stale, err := sw.Client().TakeBackup(t.Context(), client.BackupRequest{Stale: true})
+	require.NoError(t, err)
+	defer stale.Close()
+	_, err = io.ReadAll(stale)
+	require.ErrorContains(t, err, "no leader; --no-streams")
+
+	take(t, sw.Client())
+	require.Equal(t, 4, js.asked)
 }

@@ -24,7 +24,8 @@ import (
 
 // Streams are the JetStream streams of a node or its cluster.
 type Streams interface {
-	ListStreams(ctx context.Context) ([]api.Stream, error)
+	// ListStreams gives the streams, and the names of those for which no node answers.
+	ListStreams(ctx context.Context) (all []api.Stream, missing []string, err error)
 	// SaveStream gives what RestoreStream needs of a stream: head first, then the content. A
 	// stream that is gone gives not_found, before begin.
 	SaveStream(ctx context.Context, name string, begin func(head []byte) error, content io.Writer) error

@@ -41,7 +41,7 @@ func (s *Service) write(ctx context.Context, out io.Writer, q *api.TakeRequest, 
 	s.Describe(m)
 	streams := s.Streams()
 	if streams != nil && !q.NoStreams {
-		if m.Streams, err = streams.ListStreams(ctx); err != nil {
+		if m.Streams, err = s.awaitStreams(ctx, streams, q.Stale); err != nil {
 			return withoutStreams(err)
 		}
 	}
@@ -71,6 +71,33 @@ func (s *Service) write(ctx context.Context, out io.Writer, q *api.TakeRequest, 
 	}
 	report(paced.done, paced.done)
 	return file.Close()
+}
+
+// JetStream elects leaders of its own, some seconds after the cluster has one.
+const (
+	streamsPatience = 20 * time.Second
+	streamsPause    = 100 * time.Millisecond
+)
+
+// awaitStreams lists the streams when JetStream answers for all of them. A stale backup asks once, since
+// there may be no majority to wait for. A stream whose nodes stay away does not cost the whole backup.
+func (s *Service) awaitStreams(ctx context.Context, from Streams, stale bool) ([]api.Stream, error) {
+	for began := time.Now(); ; {
+		all, missing, err := from.ListStreams(ctx)
+		mayCome := len(missing) > 0 || errs.Has(err, errs.Unavailable)
+		if !mayCome || stale || time.Since(began) >= streamsPatience {
+			if err == nil && len(missing) > 0 {
+				s.Logger.Warn("the backup leaves out streams for which no node answers", "streams", missing)
+			}
+			return all, err
+		}
+
+		select {
+		case <-time.After(streamsPause):
+		case <-ctx.Done():
+			return nil, errs.From(ctx.Err())
+		}
+	}
 }
 
 func withoutStreams(err error) error {
@@ -159,6 +186,10 @@ func (s *Service) Take(ctx context.Context, q *api.TakeRequest) (operation.Sourc
 		err := s.write(ctx, t, q, func(done, total int64) { t.next.Done, t.next.Total = done, total })
 		if err == nil {
 			err = t.send()
+		}
+
+		if err != nil && ctx.Err() == nil {
+			s.Logger.Warn("a backup that a client asked for failed", "error", err)
 		}
 		if t.err = err; err == nil {
 			t.err = io.EOF

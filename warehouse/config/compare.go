@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 
-	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/state"
 	areasapi "nekoq/warehouse/areas/api"
@@ -29,7 +28,7 @@ func (s *Service) Compare(ctx context.Context, r api.CompareRequest) (*api.Compa
 		return nil, err
 	}
 	defer v.Release()
-	may := s.mayRead(ctx, auth.FromContext(ctx))
+	may := s.callerMayRead(ctx)
 	left, err := s.side(v, r.LeftArea, r.LeftGroup, r.Effective, may)
 	if err != nil {
 		return nil, err

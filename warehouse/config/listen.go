@@ -91,7 +91,7 @@ func (s *Service) Effective(ctx context.Context, r api.EffectiveRequest) (*api.E
 	if r.Explain {
 		return s.explain(v, a)
 	}
-	a.may = s.mayRead(ctx, auth.FromContext(ctx))
+	a.may = s.callerMayRead(ctx)
 	return s.effective(v, a, r.Hash)
 }
 

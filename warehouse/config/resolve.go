@@ -2,6 +2,7 @@ package config
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -33,7 +34,9 @@ type reading struct {
 	may     func(api.Address) bool
 	secrets bool
 	masked  bool
-	opened  int // how many secrets were read
+	opened  int          // how many secrets were read
+	refused *api.Address // the last secret that may did not allow
+	loaded  []string     // hashes of the stored contents that the last resolved one was made of
 
 	// own stands in for the content of one item that is not written yet; with, for
 	// those of others that are written together with it.
@@ -73,6 +76,8 @@ func (d *reading) load(p *picked) ([]byte, error) {
 	if !ok {
 		return nil, fmt.Errorf("conf: the content of %s is missing", p.address.Path())
 	}
+
+	d.loaded = append(d.loaded, p.content.Hash)
 	if p.content.Secret {
 		d.opened++
 	}
@@ -82,7 +87,11 @@ func (d *reading) load(p *picked) ([]byte, error) {
 // maySee notes that a content is secret, and tells whether the reading may have it.
 func (d *reading) maySee(p *picked) bool {
 	d.secrets = d.secrets || p.content.Secret
-	return !p.content.Secret || d.may == nil || d.may(p.address)
+	if !p.content.Secret || d.may == nil || d.may(p.address) {
+		return true
+	}
+	d.refused = new(p.address)
+	return false
 }
 
 func (d *reading) levelsOf(area string) []string {
@@ -217,6 +226,7 @@ const stepCost = 64
 
 // resolve gives the bytes that a client gets. The slice may be the state's.
 func (d *reading) resolve(area string, p *picked) ([]byte, []problem, error) {
+	d.loaded = d.loaded[:0]
 	b, err := d.load(p)
 	if err != nil || !p.content.Refs {
 		return b, nil, err
@@ -348,11 +358,11 @@ func (d *reading) evaluate(area string, list []found, values bool) (e evaluated,
 				return e, err
 			}
 			v.Secret = v.Secret || d.opened > before // by a reference
-			if f.content.Refs {
-				v.Hash = hashOf(v.Type, b)
-			}
 			for _, p := range problems {
 				v.Problems = append(v.Problems, p.text)
+			}
+			if f.content.Refs {
+				v.Hash = d.hashResolved(&v, b)
 			}
 			if values {
 				if size += len(b); size > maxValuesBytes {
@@ -371,6 +381,15 @@ func (d *reading) evaluate(area string, list []found, values bool) (e evaluated,
 	return e, nil
 }
 
+// hashResolved gives the hash of the value that was just resolved. One with a secret is hashed by what is
+// stored: the list of listeners shows their versions, against which anybody could try guesses.
+func (d *reading) hashResolved(v *api.Value, resolved []byte) string {
+	if v.Secret {
+		return hashOf(v.Type, []byte(strings.Join(slices.Concat(d.loaded, v.Problems), "\n")))
+	}
+	return hashOf(v.Type, resolved)
+}
+
 // scopeOf gives the area of the first scope that fits the client, else the root.
 func (d *reading) scopeOf() string {
 	for _, s := range d.x.Scopes() {
@@ -384,25 +403,33 @@ func (d *reading) scopeOf() string {
 // check refuses a content that does not fit its type or the item's schema, and one
 // whose references cannot work. With references it is the resolved content that
 // counts, unless some cannot be resolved yet; then the content as it stands may
-// fit instead.
-func (s *Service) check(v *state.View, a api.Address, c api.Content, b []byte, with candidates) error {
+// fit instead. A reference to a secret that the caller may not read is not resolved.
+func (s *Service) check(ctx context.Context, v *state.View, a api.Address, c api.Content, b []byte, with candidates) error {
 	row, known := indexOf(v).Item(a)
 	schema, err := s.schemaOf(v, row, known)
 	if err != nil {
 		return err
 	}
-	if err = s.checkUnder(v, a, c, b, schema, with); c.Secret {
+
+	if c.Secret && !s.callerMayRead(ctx)(a) {
+		if schema != nil {
+			return errSchemaOnSecret(a)
+		}
+		return nil // its type was checked when it was written
+	}
+	if err = s.checkUnder(ctx, v, a, c, b, schema, with); c.Secret {
 		return withoutDetails(err)
 	}
 	return err
 }
 
-func (s *Service) checkUnder(v *state.View, a api.Address, c api.Content, b []byte, schema *jsonschema.Schema, with candidates) error {
+func (s *Service) checkUnder(ctx context.Context, v *state.View, a api.Address, c api.Content, b []byte, schema *jsonschema.Schema, with candidates) error {
 	d := s.newReading(v, &api.Client{})
 	if !c.Refs {
 		return fits(c.Type, b, schema)
 	}
 
+	d.may = s.callerMayRead(ctx)
 	d.own, d.with = &candidate{address: a, content: c, bytes: b}, with
 	resolved, problems, err := d.resolve(a.Area, &picked{address: a, content: c, bytes: b})
 	if err != nil {
@@ -417,6 +444,9 @@ func (s *Service) checkUnder(v *state.View, a api.Address, c api.Content, b []by
 	err = fits(c.Type, resolved, schema)
 	if err != nil && len(problems) > 0 && fits(c.Type, b, nil) == nil {
 		return nil // what is missing may yet make it fit
+	}
+	if err != nil && d.refused != nil {
+		return badContent(c.Type, fmt.Errorf("it is checked with the reference to %[1]s as it stands, since you may not read secret/%[1]s", d.refused.Path()))
 	}
 	if d.secrets {
 		return withoutDetails(err)

@@ -13,7 +13,8 @@ import (
 )
 
 // Secret contents are sealed before they are proposed, so they lie sealed in the log, the state
-// file, snapshots and backups. They are opened for checks, and for those who may read them.
+// file, snapshots and backups. They are opened only for those who may read them. That holds for
+// checks too: whether a secret fits a schema, or equals a guess, tells what it is.
 
 // purposeOf binds what is sealed to its item.
 func purposeOf(a api.Address) string { return "config/" + a.Path() }
@@ -37,10 +38,10 @@ func (s *Service) open(a api.Address, c *api.Content, stored []byte) ([]byte, er
 
 // seal gives a content as it is stored when it is secret. The same bytes look different each time
 // they are sealed. So those that the item has already are taken as they are: what is published
-// already is no new release.
-func (s *Service) seal(v state.Reader, row *table.Row, a api.Address, c api.Content, b []byte) (api.Content, []byte, error) {
+// already is no new release. That is only for callers who may read the secret.
+func (s *Service) seal(ctx context.Context, v state.Reader, row *table.Row, a api.Address, c api.Content, b []byte) (api.Content, []byte, error) {
 	for have, key := range row.Present {
-		if !have.Secret || have.Type != c.Type {
+		if !have.Secret || have.Type != c.Type || !s.callerMayRead(ctx)(a) {
 			continue
 		}
 		stored, _ := table.Content(v, key)
@@ -58,7 +59,7 @@ func (s *Service) seal(v state.Reader, row *table.Row, a api.Address, c api.Cont
 }
 
 // sealAll seals every content that an op brings.
-func (s *Service) sealAll(v state.Reader, row *table.Row, exists bool, op *table.Op) error {
+func (s *Service) sealAll(ctx context.Context, v state.Reader, row *table.Row, exists bool, op *table.Op) error {
 	if !exists {
 		row = &table.Row{}
 	}
@@ -66,7 +67,7 @@ func (s *Service) sealAll(v state.Reader, row *table.Row, exists bool, op *table
 		if *c == nil {
 			return nil
 		}
-		sealed, stored, err := s.seal(v, row, op.Address, **c, *b)
+		sealed, stored, err := s.seal(ctx, v, row, op.Address, **c, *b)
 		*c, *b = &sealed, stored
 		return err
 	}
@@ -81,6 +82,17 @@ func (s *Service) sealAll(v state.Reader, row *table.Row, exists bool, op *table
 // mayRead tells whose secrets a caller may read.
 func (s *Service) mayRead(ctx context.Context, who auth.Principal) func(api.Address) bool {
 	return func(a api.Address) bool { return s.auth.Allow(ctx, who, auth.Read, api.SecretResource(a)) == nil }
+}
+
+// callerMayRead is mayRead for the caller of a request.
+func (s *Service) callerMayRead(ctx context.Context) func(api.Address) bool {
+	return s.mayRead(ctx, auth.FromContext(ctx))
+}
+
+// errSchemaOnSecret refuses to check a secret against a schema for a caller who may not read it.
+func errSchemaOnSecret(a api.Address) error {
+	return errs.New(errs.Forbidden, "schema: %[1]s is secret, and checking it against a schema takes the right to read it: allow read secret/%[1]s", a.Path()).
+		With(errs.Detail{Field: "schema", Value: a.Path()})
 }
 
 // withoutDetails leaves out of a refusal what it tells of a secret content.

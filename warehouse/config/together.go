@@ -87,7 +87,7 @@ func (s *Service) checkDrafts(ctx context.Context, ops []table.Op) error {
 	}
 
 	for at, draft := range together {
-		if err := s.check(v, at, draft.content, draft.bytes, together); err != nil {
+		if err := s.check(ctx, v, at, draft.content, draft.bytes, together); err != nil {
 			return inItem(&api.Archived{Address: at}, err)
 		}
 	}

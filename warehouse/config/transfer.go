@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"nekoq/services/auth"
 	"nekoq/services/console"
 	"nekoq/services/errs"
 	"nekoq/services/state"
@@ -100,7 +99,7 @@ func (s *Service) plan(ctx context.Context, v *state.View, in *intake, out *api.
 			return nil, errs.Invalid("key", x.Path(), "each item once")
 		}
 		seen[x.Address] = true
-		op, did, err := s.planOne(v, in, x)
+		op, did, err := s.planOne(ctx, v, in, x)
 		if err != nil {
 			return nil, inItem(x, err)
 		}
@@ -142,7 +141,7 @@ func (s *Service) together(v *state.View, in *intake) candidates {
 }
 
 // planOne gives the op that takes one item in, nil when nothing is to be done.
-func (s *Service) planOne(v *state.View, in *intake, x *api.Archived) (*table.Op, string, error) {
+func (s *Service) planOne(ctx context.Context, v *state.View, in *intake, x *api.Archived) (*table.Op, string, error) {
 	if err := x.Check(); err != nil {
 		return nil, "", err
 	}
@@ -163,7 +162,7 @@ func (s *Service) planOne(v *state.View, in *intake, x *api.Archived) (*table.Op
 		return nil, "", errs.New(errs.NotFound, "area: there is no area named %q; create it first", x.Area)
 	}
 
-	check, err := s.intakeContent(v, in, x, &op)
+	check, err := s.intakeContent(ctx, v, in, x, &op)
 	if err != nil {
 		return nil, "", err
 	}
@@ -171,7 +170,7 @@ func (s *Service) planOne(v *state.View, in *intake, x *api.Archived) (*table.Op
 		return nil, "", err
 	}
 	if x.Secret || exists && row.IsSecret() {
-		if err := s.sealAll(v, row, exists, &op); err != nil {
+		if err := s.sealAll(ctx, v, row, exists, &op); err != nil {
 			return nil, "", err
 		}
 	}
@@ -225,7 +224,7 @@ type checker func(typ string, b []byte) (api.Content, error)
 
 // intakeContent checks what is to be published against the schema that comes with
 // it, else against that of the item, and gives how to check the rest.
-func (s *Service) intakeContent(v *state.View, in *intake, x *api.Archived, op *table.Op) (checker, error) {
+func (s *Service) intakeContent(ctx context.Context, v *state.View, in *intake, x *api.Archived, op *table.Op) (checker, error) {
 	if x.Description != "" {
 		if err := checkText("description", x.Description); err != nil {
 			return nil, err
@@ -234,7 +233,7 @@ func (s *Service) intakeContent(v *state.View, in *intake, x *api.Archived, op *
 	}
 
 	check := func(typ string, b []byte) (api.Content, error) {
-		return s.prepareAt(v, x.Address, typ, b, in.with)
+		return s.prepareAt(ctx, v, x.Address, typ, b, in.with)
 	}
 
 	// A schema that comes along is the one that the contents must fit.
@@ -256,7 +255,7 @@ func (s *Service) intakeContent(v *state.View, in *intake, x *api.Archived, op *
 			if err != nil {
 				return c, err
 			}
-			return c, s.checkUnder(v, x.Address, c, b, schema, in.with)
+			return c, s.checkUnder(ctx, v, x.Address, c, b, schema, in.with)
 		}
 	}
 
@@ -296,7 +295,7 @@ func (s *Service) Clone(ctx context.Context, r api.CloneRequest) (*api.Outcome, 
 	if err != nil {
 		return nil, err
 	}
-	list, err := s.released(v, r.FromArea, r.FromGroup, s.mayRead(ctx, auth.FromContext(ctx)))
+	list, err := s.released(v, r.FromArea, r.FromGroup, s.callerMayRead(ctx))
 	v.Release()
 	if err != nil {
 		return nil, err

@@ -3,7 +3,6 @@ package config
 import (
 	"context"
 
-	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/state"
 	"nekoq/warehouse/config/api"
@@ -34,10 +33,17 @@ func (s *Service) Validate(ctx context.Context, r api.ValidateRequest) (*api.Val
 	if err != nil {
 		return nil, err
 	}
+	if secret && !s.callerMayRead(ctx)(at) {
+		if err := s.check(ctx, v, at, api.Content{Type: typ, Secret: true}, nil, nil); err != nil {
+			return nil, err
+		}
+		return &api.Validity{Valid: true, Type: typ}, nil
+	}
+
 	if content, err = content.Plain(); err != nil {
 		return refusal(typ, err)
 	}
-	c, err := s.prepareAt(v, at, typ, content, nil)
+	c, err := s.prepareAt(ctx, v, at, typ, content, nil)
 	if err != nil && secret {
 		err = withoutDetails(err)
 	}
@@ -50,7 +56,7 @@ func (s *Service) Validate(ctx context.Context, r api.ValidateRequest) (*api.Val
 		return out, nil
 	}
 	d := s.newReading(v, &api.Client{})
-	d.may = s.mayRead(ctx, auth.FromContext(ctx))
+	d.may = s.callerMayRead(ctx)
 	d.own = &candidate{address: at, content: c, bytes: content}
 	resolved, problems, err := d.resolve(at.Area, &picked{address: at, content: c, bytes: content})
 	if err != nil {

@@ -90,17 +90,17 @@ func (s *Service) prepare(ctx context.Context, a api.Address, typ string, b []by
 		isSecret = *secret
 	}
 
-	if c, err = s.prepareAt(v, a, typ, b, nil); err != nil && isSecret {
+	if c, err = s.prepareAt(ctx, v, a, typ, b, nil); err != nil && isSecret {
 		err = withoutDetails(err)
 	}
 	if err != nil || !isSecret {
 		return c, b, row.Under(), err
 	}
-	c, stored, err = s.seal(v, row, a, c, b)
+	c, stored, err = s.seal(ctx, v, row, a, c, b)
 	return c, stored, row.Under(), err
 }
 
-func (s *Service) prepareAt(v *state.View, a api.Address, typ string, b []byte, with candidates) (api.Content, error) {
+func (s *Service) prepareAt(ctx context.Context, v *state.View, a api.Address, typ string, b []byte, with candidates) (api.Content, error) {
 	x := indexOf(v)
 	row, known := x.Item(a)
 	c, err := s.describe(typeAt(a, row, known, typ), b)
@@ -112,7 +112,7 @@ func (s *Service) prepareAt(v *state.View, a api.Address, typ string, b []byte, 
 			return c, err
 		}
 	}
-	return c, s.check(v, a, c, b, with)
+	return c, s.check(ctx, v, a, c, b, with)
 }
 
 // typeAt is the type of a content for an item: the one given, else that of the
@@ -281,7 +281,7 @@ func (s *Service) look(ctx context.Context, a api.Address, find func(v *state.Vi
 	if err != nil {
 		return rev, err
 	}
-	return rev, s.check(v, a, c, b, nil)
+	return rev, s.check(ctx, v, a, c, b, nil)
 }
 
 func (s *Service) publishDraft(ctx context.Context, op table.Op) (*api.Item, error) {
@@ -401,12 +401,21 @@ func (s *Service) checkSchema(ctx context.Context, a api.Address, compiled *json
 		return 0, table.NotFound(a)
 	}
 	d := s.newReading(v, &api.Client{})
+	d.may = s.callerMayRead(ctx)
 
 	fit := func(what string, c api.Content, key []byte) error {
-		b, _, err := d.resolve(a.Area, &picked{address: a, content: c, key: key})
+		p := &picked{address: a, content: c, key: key}
+		if !d.maySee(p) {
+			return errSchemaOnSecret(a)
+		}
+		b, _, err := d.resolve(a.Area, p)
 		if err != nil {
 			return err
 		}
+		if d.refused != nil {
+			return errSchemaOnSecret(*d.refused)
+		}
+
 		if err := fits(c.Type, b, compiled); err != nil {
 			e := errs.From(err)
 			if c.Secret || d.secrets {

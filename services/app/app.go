@@ -305,7 +305,11 @@ func (a *App) openDataDir() error {
 	if err := os.MkdirAll(a.dataDir, 0o750); err != nil {
 		return errs.New(errs.Unavailable, "node.data_dir = %q: the folder cannot be made; set node.data_dir to a folder that this user may write", a.dataDir).Wrap(err)
 	}
-	return checkFinished(a.dataDir)
+
+	if err := checkFinished(a.dataDir); err != nil || !a.cluster() {
+		return err
+	}
+	return checkNotOldCluster(a.dataDir)
 }
 
 // checkFolderMode refuses the folder of the other mode, which is not damaged: what a

@@ -16,6 +16,7 @@ import (
 	"nekoq/services/lease"
 	"nekoq/services/peer"
 	"nekoq/services/peer/trust"
+	"nekoq/services/replica/raftnode"
 	"nekoq/services/seal"
 	"nekoq/services/state"
 )
@@ -121,4 +122,19 @@ func checkFinished(dataDir string) error {
 		return errs.New(errs.Conflict, "%s has a recovery that was not finished: run `nekoq cluster recover` once more, with the same settings", dataDir)
 	}
 	return nil
+}
+
+// checkNotOldCluster refuses a restored state beside the secrets of an old node. It would begin a second
+// cluster with the id and the authority of the old one.
+func checkNotOldCluster(dataDir string) error {
+	has := func(name string) bool {
+		_, err := os.Stat(filepath.Join(dataDir, name))
+		return err == nil
+	}
+
+	old := trust.ClusterOf(dataDir)
+	if old == "" || !has("state.db") || has(peer.IdentityFile) || has(raftnode.FolderName) {
+		return nil
+	}
+	return errs.New(errs.Conflict, "%[1]s has a restored state beside the certificates of the old cluster %[2]s: move the old nekoq.toml away, and make it a new cluster with `nekoq cluster init --data-dir %[1]s`, which keeps the state and the cluster key", dataDir, old)
 }

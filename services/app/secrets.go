@@ -2,12 +2,14 @@ package app
 
 import (
 	"context"
+	"os"
 	"path/filepath"
 	"slices"
 
 	"nekoq/configs"
 	"nekoq/services/console"
 	"nekoq/services/reseal"
+	"nekoq/services/seal"
 	"nekoq/services/state"
 )
 
@@ -48,8 +50,28 @@ func (a *App) startSecrets(ctx context.Context) (err error) {
 	if a.keys, err = a.cfg.Secrets.Open(ctx, a.secretsFolder(), !a.cluster()); err != nil {
 		return err
 	}
+	a.protectKeyFile()
 	a.provide(a.keys)
 	return nil
+}
+
+// protectKeyFile closes a cluster key that was copied into the data folder to other users. A link is
+// left alone: its file belongs to somebody else.
+func (a *App) protectKeyFile() {
+	if a.temporary {
+		return
+	}
+	path := filepath.Join(a.secretsFolder(), seal.FileName)
+	info, err := os.Lstat(path)
+	if err != nil || !info.Mode().IsRegular() || info.Mode().Perm()&0o077 == 0 {
+		return
+	}
+
+	if err := os.Chmod(path, 0o600); err != nil {
+		a.log.Warn("the cluster key is open to other users; give it the mode 0600", "file", path, "error", err)
+		return
+	}
+	a.log.Warn("the cluster key was open to other users; it has the mode 0600 now", "file", path)
 }
 
 // secretsFolder is where a node keeps what nobody else may read; "" where nothing is kept.

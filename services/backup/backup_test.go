@@ -30,6 +30,8 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/localswitch"
 	"nekoq/services/operation"
+	"nekoq/services/peer"
+	"nekoq/services/peer/trust"
 	"nekoq/services/seal"
 )
 
@@ -456,4 +458,29 @@ func TestBackupWaitsForJetStreamOrSaysWhy(t *testing.T) {
 
 	take(t, sw.Client())
 	require.Equal(t, 4, js.asked)
+}
+
+func TestRestoreBesideOldSecrets(t *testing.T) {
+	dir := t.TempDir()
+	old := trust.Founder{DataDir: dir, NodeID: "n1", Now: time.Now()}
+	_, _, err := old.Found()
+	require.NoError(t, err)
+	require.NoError(t, os.Remove(filepath.Join(dir, peer.IdentityFile)))
+	_, err = restore(t, take(t, localswitch.ForTest(t).Client()), dir)
+	require.NoError(t, err)
+
+	// It does not start as the old cluster.
+	cfg := configs.Default()
+	cfg.Mode, cfg.Node.ID, cfg.Node.DataDir, cfg.Node.Advertise = configs.ModeCluster, "n1", dir, "127.0.0.1"
+	node, err := app.New(cfg, app.Deps{Log: io.Discard, InProcess: true})
+	require.NoError(t, err)
+	require.ErrorContains(t, node.Start(t.Context()), "certificates of the old cluster")
+
+	// A key that was copied in is closed to others.
+	key := filepath.Join(dir, trust.Folder, seal.FileName)
+	require.NoError(t, os.Chmod(key, 0o644))
+	start(t, dir, nil)
+	info, err := os.Stat(key)
+	require.NoError(t, err)
+	require.EqualValues(t, 0o600, info.Mode().Perm())
 }

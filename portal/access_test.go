@@ -81,3 +81,31 @@ func TestAccess(t *testing.T) {
 	page.WaitFor("document.querySelector('main').hasAttribute('data-reading')")
 	page.WaitGone("New topic …")
 }
+
+func TestReaderSeesNoDeadButtons(t *testing.T) {
+	server := portaltest.Start(t)
+	server.Do("PUT", "/v1/warehouse/kv/a", "x")
+	server.Do("POST", "/v1/warehouse/config/items/default/g/s/publish", `{"content":"pw","secret":true}`)
+	server.Do("PUT", "/v1/auth/users/anonymous", `{"roles":["system:reader"]}`)
+	server.Do("POST", "/v1/auth/enable", `{"password":"secret"}`)
+
+	page := server.Open("/portal/access")
+	page.WaitText("There are no tokens yet")
+	page.WaitGone("Who did what")
+
+	page.Go("/portal/keys/a")
+	page.WaitText("Download")
+	page.WaitGone("Upload …")
+	page.WaitGone("New key")
+
+	page.Go("/portal/jobs")
+	page.Settle()
+	page.WaitGone("New job …")
+
+	page.Go("/portal/config/g/s?area=default")
+	page.WaitText("What stands here is secret")
+	page.WaitGone("Show it")
+	page.Click("Settings …")
+	page.WaitText("JSON Schema")
+	page.WaitGone("Save")
+}

@@ -1,5 +1,6 @@
 // Access: who may do what, and who has done what. /portal/access?show=roles is one of its tabs.
 import {html, useState} from '../lib/preact.js';
+import {useMay} from '../ui/login.js';
 import {Answer, Field, Form, Tabs} from '../ui/parts.js';
 import {call, logIns, useGet} from '../ui/server.js';
 import {t} from '../ui/text.js';
@@ -11,9 +12,14 @@ import {Groups, Roles, Users} from './access-users.js';
 const base = '/portal/access';
 
 export default function Access({url}) {
-	const show = url.searchParams.get('show') ?? '', parts = {groups: Groups, roles: Roles, tokens: Tokens, sessions: Sessions, test: Test, audit: Audit}, Part = parts[show] ?? Users;
-	const tabs = [[t`Users`, base], [t`Groups`, base + '?show=groups'], [t`Roles`, base + '?show=roles'], [t`Tokens`, base + '?show=tokens'], [t`Sessions`, base + '?show=sessions'],
-		[t`Who may what`, base + '?show=test'], [t`Who did what`, base + '?show=audit']];
+	const seesOthers = useMay('reads', 'auth');
+	if (seesOthers === null) return html`<${Sentence} />`;
+
+	// Everybody has tokens, sessions and rights of their own.
+	const show = url.searchParams.get('show') ?? (seesOthers ? '' : 'tokens');
+	const Part = {groups: Groups, roles: Roles, tokens: Tokens, sessions: Sessions, test: Test, audit: Audit}[show] ?? Users;
+	const own = [[t`Tokens`, base + '?show=tokens'], [t`Sessions`, base + '?show=sessions'], [t`Who may what`, base + '?show=test']];
+	const tabs = !seesOthers ? own : [[t`Users`, base], [t`Groups`, base + '?show=groups'], [t`Roles`, base + '?show=roles'], ...own, [t`Who did what`, base + '?show=audit']];
 	return html`<${Sentence} />
 		<${Tabs} label=${t`Access`} at=${show ? `${base}?show=${show}` : base} tabs=${tabs} />
 		<section class="first"><${Part} url=${url} /></section>`;

@@ -47,7 +47,7 @@ function Compare({cluster}) {
 
 	return html`<section><h2>${t`Is the data the same everywhere?`}</h2>
 		<p class="row">${report ? html`<${Verdict} report=${report} />` : t`It has not been compared yet.`}
-			<button disabled=${busy} onClick=${compare}>${busy ? t`Comparing …` : t`Compare every row now`}</button></p>
+			<button data-writes disabled=${busy} onClick=${compare}>${busy ? t`Comparing …` : t`Compare every row now`}</button></p>
 		${error && html`<${Problem} error=${error} />`}</section>`;
 }
 

@@ -47,7 +47,7 @@ export default function Editing({at, own, above, now, start, reload}) {
 	const close = () => show('');
 	return html`<div class="row tools"><span class="soft"><${State} ...${{own, typed}} /></span>
 			${unsaved && html`<span class="push row">
-				<button class="bare" onClick=${() => typed ? clear() : show('discard')}>${t`Discard`}</button>
+				<button data-writes=${typed ? undefined : true} class="bare" onClick=${() => typed ? clear() : show('discard')}>${t`Discard`}</button>
 				${typed && html`<button data-writes disabled=${saving.busy || wrong} onClick=${() => stale ? show('draft') : saving.run(() => saveDraft(own))}>${t`Save as draft`}</button>`}
 				<button data-writes class="main" disabled=${wrong || fixed} onClick=${review}>${t`Review and publish …`}</button></span>`}</div>
 		${saving.error && html`<${Problem} error=${saving.error} />`}

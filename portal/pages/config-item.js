@@ -1,6 +1,7 @@
 // One value in one area: its editor, what it was before, and who gets something else. The other keys of the group stay in sight.
 import {html, useEffect, useRef, useState} from '../lib/preact.js';
 import {go} from '../ui/address.js';
+import {useMay} from '../ui/login.js';
 import {Answer, Badge, When} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
 import {t} from '../ui/text.js';
@@ -46,13 +47,13 @@ function Value({at, url, levels, item, reload}) {
 	const own = there && seen.length ? {...there, revision: Math.min(...seen.map((content) => content.revision))} : there;
 
 	const now = live.data?.content ?? '', all = () => { reload(); live.reload(); drafted.reload(); };
-	const [left, right] = [url.searchParams.get('left'), url.searchParams.get('right')];
+	const [left, right] = [url.searchParams.get('left'), url.searchParams.get('right')], mayReveal = useMay('reads', 'secret');
 	return html`<div class="soft"><a href="/portal/config">${t`Configuration`}</a> / <a href=${groupLink(group, area)}>${group}</a></div>
 		<h1>${t`${html`<span class="mono">${key}</span>`} in ${html`<${PickArea} at=${at} />`}`}</h1>
 		<p class="soft"><${Standing} ...${{at, item, own, above}} /> ${own?.release && html`<${Reached} group=${group} />`}</p>
 		${own?.description && html`<p>${own.description}</p>`}
 		${!revealed && (live.data?.secret || drafted.data?.secret) && html`<div class="note">${t`What stands here is secret, so it is not shown. What you write replaces it.`}
-			${' '}<button class="bare" onClick=${() => reveal(true)}>${t`Show it`}</button></div>`}
+			${' '}${mayReveal && html`<button class="bare" onClick=${() => reveal(true)}>${t`Show it`}</button>`}</div>`}
 		<div class="value"><div>
 			${left && right && item ? html`<${CompareContents} ...${{at, item, left, right}} reload=${all} />`
 			: ready ? html`<${Editing} ...${{at, own, above, now}} start=${drafted.data?.content ?? now} reload=${all} />`

@@ -21,7 +21,7 @@ export function Review({title, about, sides, of, verb, action, close, blocked, c
 		<p class="row ends">${isOld && html`<span role="status"><${Badge} is="warn">${t`Somebody has just changed it`}<//></span>`}
 			<button type="button" onClick=${close}>${t`Cancel`}</button>
 			${isOld ? html`<button key="look" class="main">${t`Show that first`}</button>`
-				: html`<button key="do" class="main" disabled=${busy || blocked} autofocus>${busy ? t`Working …` : verb}</button>`}</p></form><//>`;
+				: html`<button data-writes key="do" class="main" disabled=${busy || blocked} autofocus>${busy ? t`Working …` : verb}</button>`}</p></form><//>`;
 }
 
 // nextHour is a time as an input wants it, in the browser's zone.

@@ -43,5 +43,5 @@ export default function GroupSettings({group, close}) {
 		<${Field} label=${t`Has the keys of these groups too`}
 			hint=${t`Where it has none of its own; the first that has a key gives it. All groups have those of global.`}>
 			<input class="mono" placeholder="lib, common" value=${now.quotes} onInput=${change('quotes')} /><//>
-		<p class="soft">${t`To take a copy: ${link}.`}</p><//>`;
+		<p data-writes class="soft">${t`To take a copy: ${link}.`}</p><//>`;
 }

@@ -34,7 +34,7 @@ function Start({url, show}) {
 	];
 
 	return html`<div class="row"><h1>${t`Configuration`}</h1>
-			<a class="push" href="${api}/export" download>${t`Export all`}</a>
+			<a data-writes class="push" href="${api}/export" download>${t`Export all`}</a>
 			<button data-writes class="bare" onClick=${() => open('import')}>${t`Import …`}</button>
 			<button data-writes class="main" onClick=${() => open('new')}>${t`New value`}</button></div>
 		<p class="soft">${there ? sentence(there) : ' '}</p>
@@ -74,7 +74,7 @@ const Waits = ({of}) => html`${of.drafts > 0 && html`<${Badge} is="accent">${man
 	${of.scheduled > 0 && html`<${Badge}>${t`${of.scheduled} scheduled`}<//> `}${of.gray > 0 && html`<${Badge} is="warn">${t`${of.gray} gray`}<//>`}`;
 
 // Welcome explains the words to somebody who has never seen them, and makes the first value.
-const Welcome = () => html`<div class="halves"><div><h2>${t`Create the first value`}</h2><${NewValue} /></div>
+const Welcome = () => html`<div class="halves"><div data-writes><h2>${t`Create the first value`}</h2><${NewValue} /></div>
 	<div><h2>${t`How it works`}</h2><ol class="steps">
 		<li>${t`A group is named after the program that reads it, such as shop.`}</li>
 		<li>${t`Its keys hold the contents: a whole file such as app.yaml, or a single word.`}</li>

@@ -24,7 +24,7 @@ export default function Jobs({url, rest}) {
 
 function Places({first, url}) {
 	const Shown = {timeline: Timeline, graph: Graph, workers: Workers, rules: Rules}[first] ?? All;
-	return html`<div class="row"><h1>${t`Jobs`}</h1><a class="button push" href="${base}/new">${t`New job …`}</a></div>
+	return html`<div class="row"><h1>${t`Jobs`}</h1><a data-writes class="button push" href="${base}/new">${t`New job …`}</a></div>
 		<${Sentence} />
 		<${Tabs} label=${t`Jobs`} at=${first ? `${base}/${first}` : base} tabs=${[[t`Jobs`, base], [t`Timeline`, base + '/timeline'],
 			[t`Order`, base + '/graph'], [t`Workers`, base + '/workers'], [t`Calendars, limits, alarms`, base + '/rules']]} />
@@ -66,7 +66,7 @@ function All({url}) {
 			<button class="pick" aria-pressed=${value === only} onClick=${() => setQuery({only: value})}>${name}</button>`)}</div>
 		<${List} url=${url} path=${api + '/jobs' + (only && '?only=' + only)} field="jobs" of="runs" columns=${columns} idOf=${fullName} open=${(job) => go(jobLink(job))} actions=${actions}
 			empty=${only ? t`There is none.` : html`${t`There are no jobs yet. A job calls an address, sends a message or has a worker do something, at the times that you say.`}
-				${' '}<a href="${base}/new">${t`Make the first one`}</a>`} />
+				${' '}<a data-writes href="${base}/new">${t`Make the first one`}</a>`} />
 		${doomed && html`<${Confirm} danger title=${many(doomed.jobs.length, 'Delete 1 job?', 'Delete {} jobs?')} verb=${t`Delete`} word="delete" close=${() => doom(null)}
 			action=${() => Promise.all(doomed.jobs.map((job) => call('DELETE', jobPath(job)))).then((done) => { doomed.done(); return done; })}>
 			<p class="soft">${t`Their history goes with them, and their runs are ended.`}</p><//>`}`;

@@ -117,7 +117,7 @@ function Quota({quota, all, close}) {
 		${isTaken && html`<div class="note warn">${t`There is a quota for this prefix already: open it in the list.`}</div>`}
 		${error && html`<${Problem} error=${error} />`}
 		<p class="row ends">
-			${!quota.isNew && html`<button type="button" class="danger" disabled=${busy} onClick=${() => put({})}>${t`Remove`}</button>`}
-			<button type="button" class="push" onClick=${close}>${t`Cancel`}</button><button class="main" disabled=${busy || isTaken}>${t`Save`}</button></p>
+			${!quota.isNew && html`<button data-writes type="button" class="danger" disabled=${busy} onClick=${() => put({})}>${t`Remove`}</button>`}
+			<button type="button" class="push" onClick=${close}>${t`Cancel`}</button><button data-writes class="main" disabled=${busy || isTaken}>${t`Save`}</button></p>
 	</form><//>`;
 }

@@ -127,7 +127,7 @@ function Actions({name, now, ask}) {
 			<button data-writes class="bare" onClick=${() => ask('copy')}>${t`Copy …`}</button>
 			<button data-writes class="bare" onClick=${() => ask('life')}>${t`Lifetime …`}</button>
 			<button class="bare" onClick=${download}>${t`Download`}</button>`}
-		<label class="bare button">${t`Upload …`}<input type="file" class="hidden" onChange=${pick} /></label>
+		<label data-writes class="bare button">${t`Upload …`}<input type="file" class="hidden" onChange=${pick} /></label>
 		${!now.deleted && html`<button data-writes class="bare danger" onClick=${() => ask('delete')}>${t`Delete …`}</button>`}</div>`;
 }
 
@@ -147,7 +147,7 @@ function Review({name, now, text, mine, reload, done, close}) {
 		<p class="row ends">${isOld && html`<span role="status"><${Badge} is="warn">${t`${now.actor} has just changed it`}<//></span>`}
 			<button onClick=${close}>${t`Go on editing`}</button>
 			${isOld ? html`<button key="look" class="main" onClick=${() => { clear(); look(); }}>${t`Show that first`}</button>`
-				: html`<button key="save" class="main" autofocus disabled=${busy || waits} onClick=${save}>${t`Save`}</button>`}</p><//>`;
+				: html`<button data-writes key="save" class="main" autofocus disabled=${busy || waits} onClick=${save}>${t`Save`}</button>`}</p><//>`;
 }
 
 // Meanwhile shows what somebody else did after the draft was begun. base is the answer to what it was then.

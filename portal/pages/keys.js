@@ -28,7 +28,7 @@ export default function Keys({url, rest}) {
 	const isOpen = path || url.searchParams.has('tab'); // phones have room for the tree or for this
 	return html`<div class="keys tabbed ${isOpen && 'open'} ${view && 'wide'}">
 		<div class="top"><${Tabs} label=${t`Views`} at=${view ? addressOfView(show) : '/portal/keys'} tabs=${tabs} />
-			<button class="push" onClick=${() => askForNew(true)}>${t`New key`}</button></div>
+			<button data-writes class="push" onClick=${() => askForNew(true)}>${t`New key`}</button></div>
 		${view ? html`<div class="key">${view(url)}</div>` : html`<${Tree} at=${path} isFolder=${isFolder} /><div class="key">
 			${isFolder ? html`<${FolderPage} key=${path} url=${url} folder=${path} />` : html`<${KeyPage} key=${path} name=${path} url=${url} />`}</div>`}
 		${isNew && html`<${NewKey} folder=${path.slice(0, path.lastIndexOf('/') + 1)} close=${() => askForNew(false)} />`}<${Lag} /></div>`;

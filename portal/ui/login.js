@@ -59,6 +59,12 @@ export function useReading(place) {
 	return Boolean(place?.changes && changes && !place.changes.split(' ').some((kind) => changes.includes(kind)));
 }
 
+// useMay tells whether one 'reads' or 'changes' at least one thing of a kind. It is null until the server has said so.
+export function useMay(does, kind) {
+	const now = useSelf();
+	return now && (now[does]?.includes(kind) ?? true);
+}
+
 // Self says as whom one is here, with the way out; nothing while identities are off.
 export function Self() {
 	const now = useSelf();

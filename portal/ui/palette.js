@@ -2,6 +2,7 @@
 import {html, useEffect, useRef, useState} from '../lib/preact.js';
 import {go, pathOf} from './address.js';
 import {call, useGet} from './server.js';
+import {useMay} from './login.js';
 import {chooseScheme, schemes} from './look.js';
 import {places} from './places.js';
 import {Dialog} from './parts.js';
@@ -9,7 +10,7 @@ import {chooseLanguage, language, languages, t} from './text.js';
 
 // actions can be found by their names from every page.
 const actions = () => [
-	{name: t`Compare the state of all nodes now`, run: () => call('POST', '/v1/system/cluster/hashes').then(() => go('/portal/cluster'))},
+	{name: t`Compare the state of all nodes now`, changes: 'system', run: () => call('POST', '/v1/system/cluster/hashes').then(() => go('/portal/cluster'))},
 	...Object.entries(languages).filter(([code]) => code !== language).map(([code, name]) => ({name, run: () => chooseLanguage(code)})),
 	...Object.entries(schemes()).map(([code, name]) => ({name, run: () => chooseScheme(code)})),
 ];
@@ -49,23 +50,24 @@ function groupKinds(results) {
 
 const open = (link) => link.startsWith('/portal/') ? go(link) : window.open(link, '_blank');
 
-function offer(words, results) {
+function offer(words, results, mayChange) {
 	const own = [
 		...places.map((p) => ({name: p.name(), kind: t`place`, run: () => go('/portal/' + p.path)})),
-		...actions().map((a) => ({...a, kind: t`action`})),
+		...actions().filter((a) => !a.changes || mayChange[a.changes]).map((a) => ({...a, kind: t`action`})),
 	].filter((f) => f.name.toLowerCase().includes(words.toLowerCase()));
 
 	const kinds = kindNames();
 	const found = results.map((r) => ({
 		name: r.name, where: r.where, snippet: r.snippet, kind: kinds[r.kind] ?? r.kind, mono: r.kind !== 'documents', run: () => open(r.link),
 	}));
-	const isNew = words && !/\s|\/$/.test(words) && !results.some((r) => r.kind === 'keys' && r.name === words);
+	const isNew = mayChange.key && words && !/\s|\/$/.test(words) && !results.some((r) => r.kind === 'keys' && r.name === words);
 	return [...own, ...found, ...isNew ? [{name: words, kind: t`new key`, mono: true, run: () => go('/portal/keys/' + pathOf(words))}] : []];
 }
 
 export function Palette({close}) {
+	const mayChange = {key: useMay('changes', 'key'), system: useMay('changes', 'system')};
 	const [typed, type] = useState(''), [at, move] = useState(0), words = typed.trim();
-	const search = useSearch(words), results = groupKinds(search.results), found = offer(words, results);
+	const search = useSearch(words), results = groupKinds(search.results), found = offer(words, results, mayChange);
 	const isPartial = search.partial || results.length < search.results.length;
 
 	const choose = (f) => { close(); f.run(); };

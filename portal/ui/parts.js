@@ -77,7 +77,7 @@ export function Confirm({title, action, verb, word, danger, ready: may = true, c
 		${word && html`<label class="field"><span>${t`Type ${html`<code>${word}</code>`} to go on`}</span>
 			<input class="mono" value=${typed} autocomplete="off" spellcheck="false" autofocus onInput=${(e) => type(e.target.value)} /></label>`}
 		<p class="row ends"><button type="button" onClick=${close}>${t`Cancel`}</button>
-			<button class=${danger ? 'main danger' : 'main'} disabled=${!ready} autofocus=${!word}>${busy ? t`Working …` : verb}</button></p>
+			<button data-writes class=${danger ? 'main danger' : 'main'} disabled=${!ready} autofocus=${!word}>${busy ? t`Working …` : verb}</button></p>
 	</form><//>`;
 }
 
@@ -91,7 +91,7 @@ export function Form({title, verb, ready = true, danger, kind = 'box', submit, c
 	return html`<${Dialog} kind=${kind} label=${title} close=${close}><form onSubmit=${send}><h1>${title}</h1>${children}
 		${error && html`<${Problem} error=${error} />`}
 		<p class="row ends"><button type="button" onClick=${close}>${t`Cancel`}</button>
-			<button class=${danger ? 'main danger' : 'main'} disabled=${busy || !ready}>${verb}</button></p></form><//>`;
+			<button data-writes class=${danger ? 'main danger' : 'main'} disabled=${busy || !ready}>${verb}</button></p></form><//>`;
 }
 
 // Tabs are links: each has an address. tabs are [[name, href]].

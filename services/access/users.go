@@ -27,20 +27,21 @@ func (s *Service) self(ctx context.Context, _ *operation.Empty) (*api.Self, erro
 	p := auth.FromContext(ctx)
 	if r, err := s.rightsOf(d, &p); d.Enabled && err == nil {
 		out.User, out.Roles, out.Groups, out.Token = r.Name, r.AllRoles(), r.GroupNames(), p.Shown.Token
-		out.Changes = kindsToChange(r, &p)
+		out.Changes = allowedKinds(r, &p, auth.Write, auth.Delete, auth.Admin)
+		out.Reads = allowedKinds(r, &p, auth.Read)
 	}
 	return out, nil
 }
 
-// kindsToChange gives the kinds of things of which the caller may change at least one.
-func kindsToChange(r *accesstable.Rights, p *auth.Principal) []string {
+// allowedKinds gives the kinds of things to at least one of which the caller may do one of the actions.
+func allowedKinds(r *accesstable.Rights, p *auth.Principal, actions ...auth.Action) []string {
 	out := []string{}
 	for _, kind := range append(policy.Kinds(), "system") {
 		may := func(a auth.Action) bool {
 			q := accesstable.Question{Action: a, Kind: kind, Names: policy.PrefixSpan(""), Door: p.Door, From: policy.AddressOf(p.Addr)}
 			return len(r.Within(&q)) > 0
 		}
-		if !slices.Contains(out, kind) && (may(auth.Write) || may(auth.Delete) || may(auth.Admin)) {
+		if !slices.Contains(out, kind) && slices.ContainsFunc(actions, may) {
 			out = append(out, kind)
 		}
 	}

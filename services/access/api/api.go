@@ -112,6 +112,7 @@ type Self struct {
 	Groups  []string `json:"groups,omitempty" doc:"Your groups."`
 	Token   string   `json:"token,omitempty" doc:"Id of the token that you show."`
 	Changes []string `json:"changes" doc:"Kinds of things, as rules have them, of which you may change at least one."`
+	Reads   []string `json:"reads" doc:"Kinds of things of which you may read at least one."`
 	OIDC    string   `json:"oidc,omitempty" doc:"Name of the provider elsewhere at which people can log in, for GET /v1/auth/oidc."`
 }
 

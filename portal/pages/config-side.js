@@ -32,7 +32,7 @@ function About({at, own, reload}) {
 	const [asked, ask] = useState(null), close = () => ask(null), show = (dialog) => ask({dialog, own}); // about which version
 	const remove = () => call('DELETE', `${itemPath(at)}?if_revision=${asked.own.revision}`).then(reload);
 	return html`<div><h2>${t`About`}</h2>
-		<p class="soft">${own.release && `${own.release.type}, ${bytes(own.release.size)}. `}
+		<p class="soft">${own.release && `${own.release.type}${own.release.secret ? '' : ', ' + bytes(own.release.size)}. `}
 			${own.schema ? t`A schema says what may be written.` : t`No schema.`}</p>
 		<p class="row"><button class="bare" onClick=${() => show('settings')}>${t`Settings …`}</button>
 			<button data-writes class="bare" onClick=${() => show('delete')} disabled=${own.read_only}>${t`Delete …`}</button></p>

@@ -117,6 +117,9 @@ func (s *Service) can(ctx context.Context, r *api.CanRequest) (*api.Verdict, err
 	if !ok && user == auth.Anonymous {
 		return &api.Verdict{Reason: "who shows nothing may do nothing but ask for health and log in: there is no user anonymous that says more"}, nil
 	}
+	if _, isAccount := d.User(accesstable.ServicePrefix + user); !ok && isAccount {
+		return nil, errs.New(errs.NotFound, "user: there is no user %q that may do anything; the service account is called %s", user, accesstable.ServicePrefix+user)
+	}
 	if !ok {
 		return nil, errs.New(errs.NotFound, "user: there is no user %q that may do anything", user)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/hex"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -63,6 +64,7 @@ func (s *Service) list(ctx context.Context, r *api.ListRequest) (*api.Lines, err
 	if err == nil {
 		err = view.Cut()
 	}
+	out.Actions = fits.otherActions()
 	return out, err
 }
 
@@ -163,7 +165,8 @@ func parseHead(text string) (h table.Head, err error) {
 // matcher is a filter as lines are asked.
 type matcher struct {
 	*api.Filter
-	since, until int64 // Unix milliseconds; 0 for none
+	since, until int64           // Unix milliseconds; 0 for none
+	actions      map[string]bool // those that lines had, and whether each is the one asked for
 }
 
 func checkFilter(f *api.Filter) error {
@@ -174,7 +177,7 @@ func checkFilter(f *api.Filter) error {
 }
 
 func newMatcher(f *api.Filter) matcher {
-	m := matcher{Filter: f}
+	m := matcher{Filter: f, actions: map[string]bool{}}
 	if !f.Since.IsZero() {
 		m.since = f.Since.UnixMilli()
 	}
@@ -189,8 +192,8 @@ func (m *matcher) isAfter(l *table.Line) bool  { return m.until != 0 && l.Time >
 
 func (m *matcher) match(l *table.Line) bool {
 	fits := func(want, have string) bool { return want == "" || want == have }
-	if m.isBefore(l) || m.isAfter(l) || m.Revision != 0 && (m.Revision != l.Revision || l.Node != "") ||
-		!fits(m.Kind, l.Kind) || !fits(m.Name, l.Name) || !fits(m.Action, l.Action) || !fits(m.From, l.From) || !fits(m.RequestID, l.Request) ||
+	if !m.matchAction(l.Action) || m.isBefore(l) || m.isAfter(l) || m.Revision != 0 && (m.Revision != l.Revision || l.Node != "") ||
+		!fits(m.Kind, l.Kind) || !m.matchName(l) || !fits(m.From, l.From) || !fits(m.RequestID, l.Request) ||
 		!strings.HasPrefix(l.Name, m.Prefix) || m.Result != "" && (m.Result == "refused") != (l.Refused != "") {
 		return false
 	}
@@ -199,6 +202,37 @@ func (m *matcher) match(l *table.Line) bool {
 	}
 	door, who := cutActor(l.Who)
 	return fits(m.Who, who) && fits(m.Door, door)
+}
+
+// matchAction takes "delete" and "deleted".
+func (m *matcher) matchAction(action string) bool {
+	if m.Action == "" {
+		return true
+	}
+	fits, seen := m.actions[action]
+	if !seen {
+		fits = m.Action == action || m.Action == api.PastOf(action)
+		m.actions[strings.Clone(action)] = fits
+	}
+	return fits
+}
+
+// otherActions gives the actions that lines had, unless the one asked for was among them.
+func (m *matcher) otherActions() (all []string) {
+	for action, fits := range m.actions {
+		if fits {
+			return nil
+		}
+		all = append(all, action)
+	}
+	slices.Sort(all)
+	return all
+}
+
+// matchName takes "shop/a", and "key/shop/a" where the filter has no kind.
+func (m *matcher) matchName(l *table.Line) bool {
+	kind, name, _ := strings.Cut(m.Name, "/")
+	return m.Name == "" || m.Name == l.Name || m.Kind == "" && kind == l.Kind && name == l.Name
 }
 
 // cutActor parts "door:name". Keys that go with their lease are "lease-expired:ID", which is no door.

@@ -174,6 +174,9 @@ func (r *Keyring) find(id []byte) (Key, bool) {
 	return Key{}, false
 }
 
+// Overhead is how many bytes Seal adds.
+const Overhead = 1 + idBytes + chacha20poly1305.NonceSizeX + chacha20poly1305.Overhead
+
 // Seal encrypts with the newest key. The purpose, such as "config/shop/db.password", must be the
 // same when it is opened: what was sealed for one place can't be put in another. The result differs
 // each time, so it is made before a command is proposed and never in an applier.
@@ -185,7 +188,7 @@ func (r *Keyring) Seal(purpose string, plain []byte) ([]byte, error) {
 	}
 
 	id := k.id()
-	out := make([]byte, 0, 1+idBytes+chacha20poly1305.NonceSizeX+len(plain)+chacha20poly1305.Overhead)
+	out := make([]byte, 0, len(plain)+Overhead)
 	out = append(append(out, layout), id[:]...)
 	nonce := out[len(out) : len(out)+chacha20poly1305.NonceSizeX]
 	_, _ = rand.Read(nonce)

@@ -40,9 +40,9 @@ type Filter struct {
 	Door      string    `json:"door,omitempty" doc:"Door that it came through, such as http or etcd."`
 	From      string    `json:"from,omitempty" doc:"Address that it came from, without a port."`
 	Kind      string    `json:"kind,omitempty" doc:"Kind of what it was done to, as rules have it: key, config, topic, job, auth, system and so on."`
-	Name      string    `json:"name,omitempty" doc:"Name of what it was done to."`
+	Name      string    `json:"name,omitempty" doc:"Name of what it was done to. Without kind also KIND/NAME, as rules have it."`
 	Prefix    string    `json:"prefix,omitempty" doc:"What the name begins with."`
-	Action    string    `json:"action,omitempty" doc:"What was done: create, change, delete, publish, run, read and so on."`
+	Action    string    `json:"action,omitempty" doc:"What was done: create, change, delete, publish, run, read and so on. The past, such as deleted, counts too."`
 	Result    string    `json:"result,omitempty" enum:"done,refused" doc:"Only what was done, or only what was refused."`
 	Since     time.Time `json:"since,omitzero" doc:"Nothing before this time."`
 	Until     time.Time `json:"until,omitzero" doc:"Nothing from this time on."`
@@ -59,9 +59,10 @@ type ListRequest struct {
 
 // Lines are a part of the audit.
 type Lines struct {
-	Lines []Line    `json:"lines" doc:"The newest first."`
-	Since time.Time `json:"since,omitzero" doc:"How far lines go back: older ones have made room."`
-	Off   bool      `json:"off,omitempty" doc:"Nothing is kept at present: audit.enabled is false."`
+	Lines   []Line    `json:"lines" doc:"The newest first."`
+	Since   time.Time `json:"since,omitzero" doc:"How far lines go back: older ones have made room."`
+	Off     bool      `json:"off,omitempty" doc:"Nothing is kept at present: audit.enabled is false."`
+	Actions []string  `json:"actions,omitempty" doc:"When no line has the action that was asked for: the actions that lines have."`
 	operation.Next
 }
 

@@ -9,6 +9,15 @@ import (
 var past = map[string]string{
 	"run": "ran", "read": "read", "bind": "bound", "drop": "dropped", "rollback": "rolled back", "gray": "released in part", "take": "took",
 	"gray_drop": "dropped the part release of", "gray_promote": "promoted the part release of", "log-in": "logged in as", "decide": "decided about", "undecide": "took back the decision about",
+	"backup": "backed up", "certify": "certified", "transfer": "transferred", "unbind": "unbound", "end-sessions": "ended the sessions of",
+}
+
+// PastOf gives an action as sentences have it: "deleted" for "delete".
+func PastOf(action string) string {
+	if verb, irregular := past[action]; irregular {
+		return verb
+	}
+	return strings.TrimSuffix(action, "e") + "ed"
 }
 
 // Say gives the line as a sentence, without its time:
@@ -18,18 +27,12 @@ func (l *Line) Say() string {
 	var b strings.Builder
 	b.WriteString(l.subject())
 
-	verb, irregular := past[l.Action]
-	switch {
-	case l.Refused != "":
+	verb := PastOf(l.Action)
+	if l.Refused != "" {
 		verb = "was refused to " + strings.ReplaceAll(l.Action, "_", " ")
-	case irregular:
-	case strings.HasSuffix(l.Action, "e"):
-		verb = l.Action + "d"
-	default:
-		verb = l.Action + "ed"
 	}
 	b.WriteString(" " + verb + " " + l.Kind)
-	if l.Name != "" {
+	if l.Name != "" && l.Action != "backup" { // its name is only that of the right
 		b.WriteString(" " + l.Name)
 	}
 	if l.Detail != "" {

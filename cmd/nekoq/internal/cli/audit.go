@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -84,13 +85,15 @@ With -o json the lines also have the id of the request, and what stands for the 
 			return a.answer(err, page, func(t *table) {
 				for i := range page.Lines {
 					l := &page.Lines[i]
-					t.row(moment(l.Time), l.Say(), "revision "+strconv.FormatUint(l.Revision, 10))
+					t.row(moment(l.Time), l.Say(), "store revision "+strconv.FormatUint(l.Revision, 10))
 				}
 				switch {
 				case page.Off:
 					t.row("nothing is kept at present: audit.enabled is false")
 				case len(page.Lines) == 0 && page.Since.IsZero():
 					t.row("there are no lines yet")
+				case len(page.Actions) > 0:
+					t.row("no line has the action " + strconv.Quote(r.Action) + "; there are: " + strings.Join(page.Actions, ", "))
 				case len(page.Lines) == 0:
 					t.row("nobody has done that since " + moment(page.Since) + ", when lines begin")
 				case page.NextPageToken != "":

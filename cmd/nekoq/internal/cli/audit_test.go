@@ -18,8 +18,10 @@ func TestWhoDeletedThisKey(t *testing.T) {
 	}
 	out, code := s.run("audit --key app/db --action delete")
 	require.Zero(t, code, out)
-	require.Regexp(t, regexp.MustCompile(`^2\S+Z  anonymous deleted key app/db over native  revision \d+\n$`), out)
+	require.Regexp(t, regexp.MustCompile(`^2\S+Z  anonymous deleted key app/db over native  store revision \d+\n$`), out)
 	s.has("audit --key app/db --limit 3", "changed key app/db", "...")
+	s.has("audit --name key/app/db --action deleted", "deleted key app/db")
+	s.has("audit --action del", `no line has the action "del"`, "create, delete")
 	s.has("audit --key other", "nobody has done that since")
 	s.has("audit --who anonymous --kind key --prefix app/ --since 1h --refused=false", "anonymous created key app/db")
 	out, code = s.run("audit --key a --name b")

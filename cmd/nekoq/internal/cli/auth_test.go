@@ -18,3 +18,11 @@ func TestGroupCommands(t *testing.T) {
 	s.has("auth group delete team")
 	s.has("audit --kind auth", "groups/team", "added bob; removed alice")
 }
+
+func TestCanNamesTheServiceAccount(t *testing.T) {
+	s := shell{t: t, sw: localswitch.ForTest(t)}
+	s.has("auth service set orders")
+	s.has("auth user set anonymous --role root")
+	s.has("auth enable")
+	s.fails("auth can orders read key/a", exitNotFound, "service/orders")
+}

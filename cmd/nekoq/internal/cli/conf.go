@@ -11,6 +11,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/services/errs"
+	"nekoq/services/seal"
 	"nekoq/warehouse/config/api"
 	"nekoq/warehouse/config/format"
 )
@@ -182,21 +183,21 @@ func itemTable(t *table, it *client.ConfItem) {
 		t.row("schema", many(s.Size, "byte"))
 	}
 	if r := it.Release; r != nil {
-		t.row("release", fmt.Sprintf("%d: %s, %s, by %s of %s at %s", r.Number, r.Type, many(r.Size, "byte"), r.By, r.Actor, stampText(r.Time)))
+		t.row("release", fmt.Sprintf("%d: %s, %s, by %s of %s at %s", r.Number, r.Type, many(plainSize(r.Content), "byte"), r.By, r.Actor, stampText(r.Time)))
 	}
 	if it.Release != nil && it.Release.Secret || it.Draft != nil && it.Draft.Secret {
 		t.row("secret", "yes")
 	}
 	if d := it.Draft; d != nil {
-		t.row("draft", fmt.Sprintf("%s, %s, on release %d, of %s at %s", d.Type, many(d.Size, "byte"), d.Base, d.Actor, stampText(d.Time)))
+		t.row("draft", fmt.Sprintf("%s, %s, on release %d, of %s at %s", d.Type, many(plainSize(d.Content), "byte"), d.Base, d.Actor, stampText(d.Time)))
 	}
 	if s := it.Scheduled; s != nil {
-		t.row("scheduled", fmt.Sprintf("for %s: %s, %s, of %s", stampText(s.At), s.Type, many(s.Size, "byte"), s.Actor))
+		t.row("scheduled", fmt.Sprintf("for %s: %s, %s, of %s", stampText(s.At), s.Type, many(plainSize(s.Content), "byte"), s.Actor))
 	}
 
 	for i := range it.Gray {
 		g := &it.Gray[i]
-		t.row("gray "+g.Name, fmt.Sprintf("%s: %s, %s, priority %d", ruleText(&g.Rule), g.Type, many(g.Size, "byte"), g.Priority))
+		t.row("gray "+g.Name, fmt.Sprintf("%s: %s, %s, priority %d", ruleText(&g.Rule), g.Type, many(plainSize(g.Content), "byte"), g.Priority))
 	}
 }
 
@@ -234,7 +235,7 @@ func (a *app) confList() *cobra.Command {
 						it := &all[i]
 						typ, size, number, draft := "", "", "", ""
 						if r := it.Release; r != nil {
-							typ, size, number = r.Type, fmt.Sprint(r.Size), fmt.Sprint(r.Number)
+							typ, size, number = r.Type, fmt.Sprint(plainSize(r.Content)), fmt.Sprint(r.Number)
 						}
 						if it.Deleted {
 							number = "deleted"
@@ -465,7 +466,7 @@ func (a *app) confHistory() *cobra.Command {
 						if r.Gray != "" {
 							by += " of " + r.Gray
 						}
-						t.row(r.Number, by, r.Type, r.Size, stampText(r.Time), r.Actor, r.Comment)
+						t.row(r.Number, by, r.Type, plainSize(r.Content), stampText(r.Time), r.Actor, r.Comment)
 					}
 				})
 			})
@@ -570,4 +571,12 @@ func (a *app) confSet() *cobra.Command {
 	cmd.Flags().StringVar(&schema, "schema", "", "file with a JSON Schema that contents must fit; empty takes it away")
 	cmd.Flags().BoolVar(&readOnly, "read-only", false, "refuse every change of contents; --read-only=false allows them again")
 	return cmd
+}
+
+// plainSize is the size of a content as it was written. The server tells that of a secret as it is sealed.
+func plainSize(c api.Content) int {
+	if c.Secret {
+		return c.Size - seal.Overhead
+	}
+	return c.Size
 }

@@ -310,3 +310,9 @@ nekoq: kinds: "stars" is not valid: want some of areas, config, documents, gener
 `, transcript(t, to, "kv put app/db/port 8080", "search port --kinds keys,values", "search 80 --kinds keys,values", "search 81 --kinds keys,values",
 		"search 80 --names --kinds values -o json", "search x --kinds stars"))
 }
+
+func TestASecretHasItsOwnSize(t *testing.T) {
+	s := shell{t: t, sw: localswitch.ForTest(t)}
+	s.has("config publish default/g/s 0123456789 --secret")
+	s.has("config history default/g/s", " 10 ")
+}

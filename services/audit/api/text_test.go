@@ -1,0 +1,12 @@
+package api
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestABackupIsToldInEnglish(t *testing.T) {
+	line := Line{Who: "root", Action: "backup", Kind: "system", Name: "backup*"}
+	require.Equal(t, "root backed up system", line.Say())
+}

@@ -25,10 +25,13 @@ import (
 	numgen "nekoq/numgen/api"
 	scheduling "nekoq/scheduling/api"
 	"nekoq/services/app"
+	"nekoq/services/backup"
 	"nekoq/services/backup/api"
 	"nekoq/services/errs"
 	"nekoq/services/localswitch"
 	"nekoq/services/operation"
+	"nekoq/services/peer"
+	"nekoq/services/peer/trust"
 	"nekoq/services/seal"
 )
 
@@ -425,4 +428,59 @@ func TestRestoreWithoutTheKeyNeedsAttention(t *testing.T) {
 
 	app.Find[*seal.Keyring](restored.App()).Add(key)
 	require.Eventually(t, func() bool { return !namesKey() }, time.Minute, 5*time.Millisecond)
+}
+
+// electing is a JetStream that has no leader at first, and then none for one stream.
+type electing struct {
+	backup.Streams
+	asked int
+}
+
+func (e *electing) ListStreams(context.Context) ([]api.Stream, []string, error) {
+	switch e.asked++; e.asked {
+	case 1, 2:
+		return nil, nil, errs.New(errs.Unavailable, "no leader")
+	case 3:
+		return nil, []string{"orders"}, nil
+	}
+	return nil, nil, nil
+}
+
+func TestBackupWaitsForJetStreamOrSaysWhy(t *testing.T) {
+	sw, js := localswitch.ForTest(t), &electing{}
+	app.Find[*backup.Service](sw.App()).Streams = func() backup.Streams { return js }
+
+	stale, err := sw.Client().TakeBackup(t.Context(), client.BackupRequest{Stale: true})
+	require.NoError(t, err)
+	defer stale.Close()
+	_, err = io.ReadAll(stale)
+	require.ErrorContains(t, err, "no leader; --no-streams")
+
+	take(t, sw.Client())
+	require.Equal(t, 4, js.asked)
+}
+
+func TestRestoreBesideOldSecrets(t *testing.T) {
+	dir := t.TempDir()
+	old := trust.Founder{DataDir: dir, NodeID: "n1", Now: time.Now()}
+	_, _, err := old.Found()
+	require.NoError(t, err)
+	require.NoError(t, os.Remove(filepath.Join(dir, peer.IdentityFile)))
+	_, err = restore(t, take(t, localswitch.ForTest(t).Client()), dir)
+	require.NoError(t, err)
+
+	// It does not start as the old cluster.
+	cfg := configs.Default()
+	cfg.Mode, cfg.Node.ID, cfg.Node.DataDir, cfg.Node.Advertise = configs.ModeCluster, "n1", dir, "127.0.0.1"
+	node, err := app.New(cfg, app.Deps{Log: io.Discard, InProcess: true})
+	require.NoError(t, err)
+	require.ErrorContains(t, node.Start(t.Context()), "certificates of the old cluster")
+
+	// A key that was copied in is closed to others.
+	key := filepath.Join(dir, trust.Folder, seal.FileName)
+	require.NoError(t, os.Chmod(key, 0o644))
+	start(t, dir, nil)
+	info, err := os.Stat(key)
+	require.NoError(t, err)
+	require.EqualValues(t, 0o600, info.Mode().Perm())
 }

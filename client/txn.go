@@ -42,8 +42,8 @@ func SpanRange(start, end string) KeySpan {
 	return api.Span{Key: []byte(start), End: []byte(end)}
 }
 
-// OpPut writes a key and answers with the version before. Options: WithTTL, WithLease;
-// with another one Commit refuses the transaction.
+// OpPut writes a key and answers with the version before, so it needs the right to read too.
+// Options: WithTTL, WithLease; with another one Commit refuses the transaction.
 func OpPut(key string, value []byte, opts ...KVOption) TxnOp {
 	p := &api.PutOp{Key: []byte(key), Value: value, Prev: true}
 	for _, o := range opts {
@@ -59,7 +59,7 @@ func OpPut(key string, value []byte, opts ...KVOption) TxnOp {
 	return TxnOp{Put: p}
 }
 
-// OpDelete deletes a span and answers with what was deleted.
+// OpDelete deletes a span and answers with what was deleted, so it needs the right to read too.
 func OpDelete(s KeySpan) TxnOp { return TxnOp{Delete: &api.DeleteOp{Span: s, Prev: true}} }
 
 // OpGet reads a key.

@@ -41,7 +41,7 @@ func (s *Service) write(ctx context.Context, out io.Writer, q *api.TakeRequest, 
 	s.Describe(m)
 	streams := s.Streams()
 	if streams != nil && !q.NoStreams {
-		if m.Streams, err = s.awaitStreams(ctx, streams, q.Stale); err != nil {
+		if m.Streams, m.LeftOut, err = s.awaitStreams(ctx, streams, q.Stale); err != nil {
 			return withoutStreams(err)
 		}
 	}
@@ -81,7 +81,7 @@ const (
 
 // awaitStreams lists the streams when JetStream answers for all of them. A stale backup asks once, since
 // there may be no majority to wait for. A stream whose nodes stay away does not cost the whole backup.
-func (s *Service) awaitStreams(ctx context.Context, from Streams, stale bool) ([]api.Stream, error) {
+func (s *Service) awaitStreams(ctx context.Context, from Streams, stale bool) (_ []api.Stream, missing []string, _ error) {
 	for began := time.Now(); ; {
 		all, missing, err := from.ListStreams(ctx)
 		mayCome := len(missing) > 0 || errs.Has(err, errs.Unavailable)
@@ -89,13 +89,13 @@ func (s *Service) awaitStreams(ctx context.Context, from Streams, stale bool) ([
 			if err == nil && len(missing) > 0 {
 				s.Logger.Warn("the backup leaves out streams for which no node answers", "streams", missing)
 			}
-			return all, err
+			return all, missing, err
 		}
 
 		select {
 		case <-time.After(streamsPause):
 		case <-ctx.Done():
-			return nil, errs.From(ctx.Err())
+			return nil, nil, errs.From(ctx.Err())
 		}
 	}
 }

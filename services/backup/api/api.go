@@ -73,6 +73,7 @@ type Manifest struct {
 	Taken          time.Time `json:"taken" doc:"When it was taken."`
 	StateBytes     int64     `json:"state_bytes" doc:"Size of the state."`
 	Streams        []Stream  `json:"streams" doc:"JetStream streams, as they were when it began."`
+	LeftOut        []string  `json:"left_out,omitempty" doc:"JetStream streams that are not in it, since none of their nodes answered."`
 	ClusterKeys    []string  `json:"cluster_keys,omitempty" doc:"Ids of the cluster keys with which secrets in it are sealed."`
 }
 

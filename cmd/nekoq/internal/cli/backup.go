@@ -90,11 +90,18 @@ func (a *app) takeBackup(ctx context.Context, c *client.Client, q client.BackupR
 	file := api.File{Name: path, Bytes: info.Size(), Manifest: *m}
 	return a.emit(file, func(t *table) {
 		t.row(fmt.Sprintf("%s: %s, store revision %d of cluster %s, %s", path, sizeText(file.Bytes), m.Revision, m.ClusterID, many(len(m.Streams), "stream")))
-		keysNeeded(t, m)
+		printCaveats(t, m)
 	})
 }
 
-func keysNeeded(t *table, m *api.Manifest) {
+func printLeftOut(t *table, m *api.Manifest) {
+	if len(m.LeftOut) > 0 {
+		t.row("these streams are NOT in it, since none of their nodes answered: " + strings.Join(m.LeftOut, ", "))
+	}
+}
+
+func printCaveats(t *table, m *api.Manifest) {
+	printLeftOut(t, m)
 	if len(m.ClusterKeys) > 0 {
 		t.row("secrets in it are sealed with the cluster key " + strings.Join(m.ClusterKeys, ", ") + ": keep that too, in another place")
 	}
@@ -169,7 +176,7 @@ Then tell what each service has in it. With -o json there is a hash for each tab
 func checkedTable(t *table, path string, c *api.Checked) {
 	m := &c.Manifest
 	t.row(fmt.Sprintf("%s is whole: store revision %d of cluster %s, taken %s by %s (%s)", path, m.Revision, m.ClusterID, m.Taken.UTC().Format(time.RFC3339), m.NodeID, m.Software))
-	keysNeeded(t, m)
+	printCaveats(t, m)
 	t.row("SERVICE", "ROWS", "SIZE")
 	for _, s := range c.Services {
 		if s.Rows > 0 {
@@ -250,6 +257,7 @@ time again, messages that were taken are delivered again, and jobs don't run for
 			done, err := a.Restore(cmd.Context(), in, dir, a.Stderr, a.percent("restored"))
 			return a.answer(err, done, func(t *table) {
 				t.row(fmt.Sprintf("%s has the state of %s, and %s; revisions go on at %d", dir, done.Manifest.Taken.UTC().Format(time.RFC3339), many(len(done.Streams), "stream"), done.Revision))
+				printLeftOut(t, &done.Manifest)
 				if len(done.Manifest.ClusterKeys) > 0 {
 					t.row("secrets in it need the cluster key " + strings.Join(done.Manifest.ClusterKeys, ", ") + " in " + filepath.Join(dir, "secrets", "cluster.key") + ": put it there now, before any other command makes a new one")
 				}

@@ -10,6 +10,7 @@ import (
 
 	"nekoq/naming/api"
 	"nekoq/naming/internal/registry"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
@@ -159,9 +160,27 @@ func (s *Service) Deregister(ctx context.Context, r *api.DeregisterRequest) (*ap
 
 // DeregisterClient ends all instances of a process.
 func (s *Service) DeregisterClient(ctx context.Context, r *api.DeregisterClientRequest) (*api.Deregistered, error) {
+	if err := s.mayDeregister(ctx, r.Client); err != nil {
+		return nil, err
+	}
+
 	chunk, ended := s.registry.DeregisterClient(r.Client)
 	s.tell(ctx, chunk)
 	return &api.Deregistered{Instances: ended}, nil
+}
+
+// mayDeregister asks whether the caller may end each instance of a client. Knowing its id proves
+// nothing: queries show it, and it can be guessed.
+func (s *Service) mayDeregister(ctx context.Context, client string) error {
+	if s.deps.Auth == nil {
+		return nil
+	}
+
+	var demands []auth.Demand
+	s.registry.EachServiceOf(client, func(area, service string) {
+		demands = append(demands, api.Deregister.Needs(&api.DeregisterRequest{Area: area, Service: service})...)
+	})
+	return auth.Ask(ctx, s.deps.Auth, demands)
 }
 
 // maxOutput is how much of what a check says is kept, in bytes.

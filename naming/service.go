@@ -25,6 +25,7 @@ import (
 	"nekoq/naming/internal/mesh"
 	"nekoq/naming/internal/registry"
 	"nekoq/naming/internal/table"
+	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -53,6 +54,7 @@ type Deps struct {
 	// LocalSwitch.
 	Peers     Peers
 	PeerCalls *wire.Mux
+	Auth      auth.Authorizer       // nil allows everything
 	Outgoing  *outgoing.Guard       // which addresses checks may ask; nil has the usual rules
 	Clock     clock.Clock           // nil is the system's
 	Logger    *slog.Logger          // nil discards

@@ -9,7 +9,6 @@ import (
 
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
-	"nekoq/services/auth"
 	"nekoq/services/state"
 )
 
@@ -43,7 +42,9 @@ func (s *Service) Graph(ctx context.Context, r *api.GraphRequest) (*api.Graph, e
 			return nil, err
 		}
 	}
-	g := grapher{view: view, sight: sightOf(ctx), seen: map[uint32]bool{}, graph: &api.Graph{Jobs: []api.GraphJob{}, Edges: []api.GraphEdge{}}}
+	// Ties lead into other areas than the one that the gate has asked for.
+	shows := func(area, name string) bool { return s.mayReadJob(ctx, area, name) }
+	g := grapher{view: view, shows: shows, seen: map[uint32]bool{}, graph: &api.Graph{Jobs: []api.GraphJob{}, Edges: []api.GraphEdge{}}}
 	for _, job := range g.connected(left) {
 		if err := g.add(job); err != nil {
 			return nil, err
@@ -54,7 +55,7 @@ func (s *Service) Graph(ctx context.Context, r *api.GraphRequest) (*api.Graph, e
 
 type grapher struct {
 	view  *state.View
-	sight *auth.Sight
+	shows func(area, name string) bool
 	seen  map[uint32]bool
 	graph *api.Graph
 }
@@ -66,7 +67,7 @@ func (g *grapher) connected(jobs []uint32) []uint32 {
 		job := jobs[len(jobs)-1]
 		jobs = jobs[:len(jobs)-1]
 		head, ok, err := table.ReadHead(g.view, job)
-		if found[job] || ok && !g.sight.Shows(head.Area+"/"+head.Name) {
+		if found[job] || ok && !g.shows(head.Area, head.Name) {
 			continue
 		}
 
@@ -95,13 +96,13 @@ func (g *grapher) add(job uint32) error {
 	g.seen[job] = true
 
 	head, plan, ok, err := table.ReadJob(g.view, job)
-	if err != nil || !ok || !g.sight.Shows(head.Area+"/"+head.Name) {
+	if err != nil || !ok || !g.shows(head.Area, head.Name) {
 		return err
 	}
 
 	name := api.JobName{Area: head.Area, Name: head.Name}
 	for _, n := range head.Rules.After {
-		if !g.sight.Shows(n.Area + "/" + n.Name) {
+		if !g.shows(n.Area, n.Name) {
 			continue
 		}
 		if err := g.add(n.Job); err != nil {

@@ -173,6 +173,26 @@ func eachShownJob(ctx context.Context, v *state.View, c *api.Choice, after []byt
 // sightOf gives the jobs that a list may show, as AREA/NAME.
 func sightOf(ctx context.Context) *auth.Sight { return auth.SightOf(ctx, "scheduling", "job") }
 
+// mayReadJob tells whether an answer may show a job that its request did not demand.
+func (s *Service) mayReadJob(ctx context.Context, area, name string) bool {
+	return auth.May(auth.Unconfirmed(ctx), s.auth, api.GetJob.Needs(&api.JobRequest{Area: area, Job: name}))
+}
+
+// mayWriteJobs asks whether the caller may change jobs, which may be of any area.
+func (s *Service) mayWriteJobs(ctx context.Context, v *state.View, jobs []uint32) error {
+	var demands []auth.Demand
+	for _, job := range jobs {
+		head, ok, err := table.ReadHead(v, job)
+		if err != nil {
+			return err
+		}
+		if ok {
+			demands = append(demands, auth.Demand{Action: auth.Write, Resource: api.JobResource(head.Area, head.Name)})
+		}
+	}
+	return auth.Ask(ctx, s.auth, demands)
+}
+
 // JobOf gives the job of a run, as this node knows it.
 func (s *Service) JobOf(ctx context.Context, run string) (area, name string, ok bool) {
 	k, _, err := parseRun(run)
@@ -248,6 +268,9 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyRequest) (*api.Applied,
 		change, err := compare(view, d)
 		if err != nil {
 			return nil, err
+		}
+		if change.Action == "changed" && !s.mayReadJob(ctx, area, j.Name) {
+			change.Diff = nil // it shows the stored definition
 		}
 		applied.Changes = append(applied.Changes, *change)
 	}
@@ -380,6 +403,9 @@ func (s *Service) Pause(ctx context.Context, r *api.PauseRequest) (*api.Paused, 
 		}
 		if jobs = []uint32{job}; r.Below {
 			jobs = below(view, job)
+			if err := s.mayWriteJobs(ctx, view, jobs[1:]); err != nil {
+				return nil, err
+			}
 		}
 	} else {
 		err = eachJob(view, &r.Choice, nil, func(_ []byte, job uint32, _ *table.Head, plan *table.Plan) bool {

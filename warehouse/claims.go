@@ -89,6 +89,9 @@ func (s *Service) ListLeases(ctx context.Context, r *api.ListLeasesRequest) (*ap
 		if err != nil {
 			return nil, err
 		}
+		d.Keys = s.keepReadable(ctx, api.TokenKey, d.Keys)
+		d.Locks = s.keepReadable(ctx, api.TokenLock, d.Locks)
+		d.Elections = s.keepReadable(ctx, api.TokenElection, d.Elections)
 		out.Details = append(out.Details, d)
 	}
 	if more {
@@ -125,10 +128,27 @@ func (v *view) leaseDetail(id uint64) (d api.LeaseDetail, err error) {
 	return d, nil
 }
 
+// allowsAll tells that nobody needs to ask the authorizer.
+func (s *Service) allowsAll() bool {
+	p, ok := s.auth.(auth.Policy)
+	return s.auth == nil || ok && p.IsOff()
+}
+
+// keepReadable drops the names of keys, locks or elections that the caller may not read.
+func (s *Service) keepReadable(ctx context.Context, kind api.TokenKind, names []string) []string {
+	if s.allowsAll() {
+		return names
+	}
+	ctx = auth.Unconfirmed(ctx)
+	return slices.DeleteFunc(names, func(name string) bool {
+		return !auth.May(ctx, s.auth, []auth.Demand{api.OnToken(auth.Read, kind, name)})
+	})
+}
+
 // mayRevoke asks whether the caller may delete the keys that go with a lease, and end its locks and
 // elections: the right to leases alone is none to what others have hung on theirs.
 func (s *Service) mayRevoke(ctx context.Context, id uint64) error {
-	if p, ok := s.auth.(auth.Policy); s.auth == nil || ok && p.IsOff() || s.hasLeases() != nil {
+	if s.allowsAll() || s.hasLeases() != nil {
 		return nil
 	}
 	v, err := s.view(ctx, false)
@@ -139,6 +159,9 @@ func (s *Service) mayRevoke(ctx context.Context, id uint64) error {
 
 	var demands []auth.Demand
 	leasetable.Keys(v.View, id, func(owner leasetable.Owner, key []byte) bool {
+		if owner == leasetable.OwnerScheduling { // a worker of jobs, whose area is not known here
+			demands = append(demands, auth.Demand{Action: auth.Write, Resource: auth.Resource{Service: "scheduling", Kind: "worker"}})
+		}
 		if owner != leasetable.OwnerWarehouse {
 			return true
 		}

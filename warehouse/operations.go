@@ -90,7 +90,11 @@ func (s *Service) leaseOperations() []*operation.Operation {
 			return changedAt(s.RevokeLease(ctx, r.ID))
 		}),
 		api.GetLease.Do(func(ctx context.Context, r *api.GetLeaseRequest) (*api.Lease, error) {
-			return shownLease(s.LeaseTTL(ctx, r.ID, r.Keys))
+			shown, err := shownLease(s.LeaseTTL(ctx, r.ID, r.Keys))
+			if err == nil {
+				shown.Keys = s.keepReadable(ctx, api.TokenKey, shown.Keys)
+			}
+			return shown, err
 		}),
 		api.ListLeases.Do(s.ListLeases),
 	}

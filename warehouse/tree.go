@@ -2,8 +2,10 @@ package warehouse
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/warehouse/api"
@@ -64,6 +66,9 @@ func (s *Service) Copy(ctx context.Context, r *api.CopyRequest) (out api.Copied,
 	if err != nil {
 		return out, err
 	}
+	if err := s.mayCopyLeases(ctx, r, c); err != nil {
+		return out, err
+	}
 	if r.DryRun {
 		return s.planCopy(ctx, c)
 	}
@@ -103,6 +108,36 @@ func (s *Service) copyCommand(r *api.CopyRequest) (*table.CopyCommand, error) {
 		return nil, errs.Invalid("if_exists", string(r.IfExists), "refuse, skip or replace")
 	}
 	return c, nil
+}
+
+// mayCopyLeases asks whether the caller may delete the targets that get a lease, since its end deletes
+// them. If that depends on the keys, it makes c refuse those that change after this check.
+func (s *Service) mayCopyLeases(ctx context.Context, r *api.CopyRequest, c *table.CopyCommand) error {
+	from, to := r.Spans()
+	if s.allowsAll() || auth.May(ctx, s.auth, []auth.Demand{api.OnKeys(auth.Delete, to)}) {
+		return nil
+	}
+
+	v, err := s.view(ctx, false)
+	if err != nil {
+		return err
+	}
+	defer v.Release()
+	v.Until(ctx)
+
+	var refusal error
+	start, end := from.Bounds()
+	err = table.VisibleRange(v.View, start, end, func(key []byte, rec *table.Record) bool {
+		if rec.Lease != 0 {
+			refusal = auth.Ask(ctx, s.auth, []auth.Demand{api.OnKey(auth.Delete, c.Target(key))})
+		}
+		return refusal == nil
+	})
+
+	if c.Seen == 0 || c.Seen > v.meta.Revision {
+		c.Seen = v.meta.Revision
+	}
+	return cmp.Or(refusal, v.whole(err))
 }
 
 // planCopy tells what a copy would do now.

@@ -40,7 +40,9 @@ var (
 		Name: "mq.webhook_set", Method: 0x0523, Effect: operation.Write, Route: "PUT " + route + "/queues/{queue}/webhook", Summary: "Send the messages of a group to a URL",
 		Text: "One node does that, so each message goes out once. One that is not answered with 2xx comes again when the queue's back_off or ack_wait is over, " +
 			"and is a dead letter after max_deliveries. While nobody answers at all, messages wait.",
-		Needs: func(r *Webhook) []auth.Demand { return onQueue(auth.Admin, r.Queue) },
+		Needs: func(r *Webhook) []auth.Demand { // who chooses the address gets the messages
+			return append(onQueue(auth.Admin, r.Queue), onQueue(auth.Read, r.Queue)...)
+		},
 	}
 	ListWebhooks = operation.Call[ListWebhooksRequest, WebhookList]{
 		Name: "mq.webhook_list", Method: 0x0524, Route: "GET " + route + "/webhooks", Summary: "List webhooks",

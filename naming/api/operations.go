@@ -30,7 +30,7 @@ var (
 	Heartbeat = operation.Call[HeartbeatRequest, HeartbeatAnswer]{
 		Name: "naming.heartbeat", Method: 0x0301, Effect: operation.Repeat, Route: "POST " + route + "/clients/{client}/heartbeat", Summary: "Keep the instances of a client alive",
 		Text:  "Any node takes it. register_again (404): the node doesn't have one of the registrations, so register anew.",
-		Needs: operation.Public[HeartbeatRequest], // who knows the client's id has registered it
+		Needs: operation.Public[HeartbeatRequest], // it only keeps alive what somebody was allowed to register
 	}
 	Deregister = operation.Call[DeregisterRequest, Deregistered]{
 		Name: "naming.deregister", Method: 0x0302, Effect: operation.Repeat, Status: 200, Route: "DELETE " + instance, Summary: "Deregister an instance",
@@ -38,7 +38,7 @@ var (
 	}
 	DeregisterClient = operation.Call[DeregisterClientRequest, Deregistered]{
 		Name: "naming.client_deregister", Method: 0x0303, Effect: operation.Repeat, Status: 200, Route: "DELETE " + route + "/clients/{client}", Summary: "Deregister all instances of a client",
-		Needs: operation.Public[DeregisterClientRequest],
+		Needs: operation.Public[DeregisterClientRequest], // the service asks for each instance
 	}
 	Report = operation.Call[ReportRequest, operation.Empty]{
 		Name: "naming.report", Method: 0x0304, Effect: operation.Repeat, Route: "POST " + instance + "/report", Summary: "Report the result of a check",

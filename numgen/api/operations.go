@@ -43,8 +43,10 @@ var (
 	}
 	Delete = operation.Call[DeleteRequest, operation.Empty]{
 		Name: "numgen.delete", Joins: true, Method: 0x0105, Effect: operation.Write, Route: "DELETE " + route + "/{name}", Summary: "Delete a generator",
-		Text:  "Its element is never given out again. A sequence or segment made anew under the name starts again.",
-		Needs: func(r *DeleteRequest) []auth.Demand { return on(auth.Delete, r.Name) },
+		Text: "Its element is never given out again. A sequence or segment made anew under the name starts again.",
+		Needs: func(r *DeleteRequest) []auth.Demand { // all who take ids may write, which includes delete
+			return append(on(auth.Admin, r.Name), on(auth.Delete, r.Name)...)
+		},
 	}
 	Decode = operation.Call[DecodeRequest, idgen.Decoded]{
 		Name: "numgen.decode", Method: 0x0106,

@@ -172,7 +172,7 @@ var (
 	}
 	SetAlarm = operation.Call[Alarm, Alarm]{
 		Name: "scheduling.alarm_set", Method: 0x0436, Effect: operation.Write, Status: 201, Route: "PUT " + route + "/alarms/{alarm}", Summary: "Create or change an alarm",
-		Needs: func(r *Alarm) []auth.Demand { return on(auth.Admin, "alarm", r.Alarm) },
+		Needs: needsOfAlarm,
 	}
 	ListAlarms = operation.Call[operation.Empty, AlarmList]{
 		Name: "scheduling.alarm_list", Method: 0x0437, Route: "GET " + route + "/alarms", Summary: "List alarms",
@@ -196,6 +196,15 @@ func NeedsOfTarget(t *Target) []auth.Demand {
 		return nil
 	}
 	return []auth.Demand{{Action: auth.Write, Resource: auth.Resource{Service: "mq", Kind: "topic", Name: t.Message.Topic}}}
+}
+
+// needsOfAlarm also demands the jobs that an alarm tells of, and the topic that it writes.
+func needsOfAlarm(r *Alarm) []auth.Demand {
+	needs := append(on(auth.Admin, "alarm", r.Alarm), onJobs(auth.Read, r.Area)...)
+	if r.Topic != "" {
+		needs = append(needs, NeedsOfTarget(&Target{Message: &MessageTarget{Topic: r.Topic}})...)
+	}
+	return needs
 }
 
 // needsOfApply demands every job that is written, and for a prune all that it may delete.

@@ -82,7 +82,12 @@ func (s *Service) listSessions(ctx context.Context, r *api.SessionsRequest) (*ap
 
 func (s *Service) endSession(ctx context.Context, r *api.SessionRequest) (*operation.Empty, error) {
 	if !s.mayOthers(ctx, auth.Admin) {
-		mine, err := s.listSessions(ctx, &api.SessionsRequest{})
+		p := auth.FromContext(ctx)
+		if err := s.mayManageOwn(&p); err != nil {
+			return nil, err
+		}
+
+		mine, err := s.listSessions(ctx, &api.SessionsRequest{User: p.Name})
 		if err != nil {
 			return nil, err
 		}

@@ -20,6 +20,20 @@ func (s *Service) mayOthers(ctx context.Context, a auth.Action) bool {
 	return s.Allow(ctx, p, a, auth.Resource{Service: "auth", Kind: "users"}) == nil
 }
 
+// mayManageOwn asks whether a caller may make and end the tokens and sessions of its own user.
+func (s *Service) mayManageOwn(p *auth.Principal) error {
+	rights, err := s.rightsOf(s.directory(), p)
+	switch {
+	case err != nil:
+		return err
+	case rights.Name == auth.Anonymous:
+		return errs.New(errs.Unauthenticated, "anonymous can't make or end tokens and sessions: log in first")
+	case rights.Token != nil && len(rights.Token.Rules) > 0:
+		return errs.New(errs.Forbidden, "a token with rules of its own can't make others, nor end other tokens or sessions")
+	}
+	return nil
+}
+
 func (s *Service) listTokens(ctx context.Context, _ *operation.Empty) (*api.TokenList, error) {
 	d, err := s.newest(ctx)
 	if err != nil {
@@ -58,14 +72,10 @@ func (s *Service) createToken(ctx context.Context, r *api.CreateTokenRequest) (*
 	user := r.User
 	if user == "" {
 		p := auth.FromContext(ctx)
-		rights, err := s.rightsOf(s.directory(), &p)
-		if err != nil {
+		if err := s.mayManageOwn(&p); err != nil {
 			return nil, err
 		}
-		if rights.Token != nil && len(rights.Token.Rules) > 0 {
-			return nil, errs.New(errs.Forbidden, "a token with rules of its own can't make others")
-		}
-		user = rights.Name
+		user = p.Name
 	}
 	if len(r.Name) > 256 {
 		return nil, errs.Invalid("name", len(r.Name), "up to 256 bytes")
@@ -95,9 +105,15 @@ func (s *Service) deleteToken(ctx context.Context, r *api.TokenRequest) (*operat
 		return nil, err
 	}
 	p := auth.FromContext(ctx)
-	if t, ok := d.Token(r.ID); !s.mayOthers(ctx, auth.Admin) && (!ok || t.Name != p.Name) {
-		return nil, errs.New(errs.NotFound, "id: you have no token %q", r.ID)
+	if !s.mayOthers(ctx, auth.Admin) {
+		if t, ok := d.Token(r.ID); !ok || t.Name != p.Name {
+			return nil, errs.New(errs.NotFound, "id: you have no token %q", r.ID)
+		}
+		if err := s.mayManageOwn(&p); err != nil && r.ID != p.Shown.Token {
+			return nil, err
+		}
 	}
+
 	payload := record.Encode(&accesstable.Name{Name: r.ID})
 	_, err = replica.Submit(ctx, *s.replica.Load(), accesstable.KindTokenDelete, payload)
 	return &operation.Empty{}, err

@@ -50,7 +50,8 @@ var consoleService = service{
 		}
 		return running{
 			operations: []*operation.Operation{
-				watch, api.Search.Do(search.Find), api.ListTasks.Do(a.tasks.List), api.GetTask.Do(a.tasks.Get), api.CancelTask.Do(a.tasks.Cancel),
+				watch, api.Search.Do(search.Find), api.ListTasks.Do(a.tasks.List),
+				api.GetTask.Do(console.GuardResult(a.auth, a.tasks.Get)), api.CancelTask.Do(console.GuardResult(a.auth, a.tasks.Cancel)),
 			},
 			subjects: []console.Subject{tasks},
 			drain: func(ctx context.Context) error {

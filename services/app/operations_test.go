@@ -24,7 +24,7 @@ import (
 // openOperations may be called by anybody. The list is here so that nothing joins it by accident.
 var openOperations = map[string]bool{
 	"system.ping": true, "system.hello": true,
-	// Who knows the id of a client has registered it.
+	// A heartbeat only keeps instances alive. For a deregistration the service asks about each of them.
 	"naming.heartbeat": true, "naming.client_deregister": true,
 	// What everybody may do for himself.
 	"auth.self": true, "auth.login": true, "auth.logout": true, "auth.password": true, "auth.can": true,

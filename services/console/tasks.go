@@ -45,6 +45,20 @@ type Task struct {
 	Ended     *time.Time `json:"ended,omitempty"`
 	Result    any        `json:"result,omitempty" doc:"The answer of the operation. Lists of tasks leave it out."`
 	Error     *TaskError `json:"error,omitempty" doc:"Why it failed."`
+
+	needs []auth.Demand // of its request
+}
+
+// GuardResult wraps Tasks.Get or Tasks.Cancel. It leaves the result out for a caller who may not make
+// the task's request.
+func GuardResult(authz auth.Authorizer, find func(context.Context, *TaskRequest) (*Task, error)) func(context.Context, *TaskRequest) (*Task, error) {
+	return func(ctx context.Context, r *TaskRequest) (*Task, error) {
+		found, err := find(ctx, r)
+		if err == nil && found.Result != nil && !auth.May(ctx, authz, found.needs) {
+			found.Result = nil
+		}
+		return found, err
+	}
 }
 
 // TaskError says why a task failed, as a problem document does.
@@ -113,7 +127,7 @@ func (t *Tasks) Start(by auth.Principal, subject string, work func(ctx context.C
 	go func() {
 		defer t.wg.Done()
 		defer cancel()
-		result, err := work(ctx, func(o *operation.Operation) error { return t.begin(x, o) })
+		result, err := work(ctx, func(o *operation.Operation, needs []auth.Demand) error { return t.begin(x, o, needs) })
 		t.end(x, result, err)
 		ended <- err
 	}()
@@ -142,7 +156,7 @@ func (t *Tasks) enter() error {
 }
 
 // begin makes work a task.
-func (t *Tasks) begin(x *task, o *operation.Operation) error {
+func (t *Tasks) begin(x *task, o *operation.Operation, needs []auth.Demand) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if x.shown.ID != "" {
@@ -156,6 +170,7 @@ func (t *Tasks) begin(x *task, o *operation.Operation) error {
 	t.last = max(t.last+1, time.Now().UnixMicro())
 	x.shown.ID = t.node + "-" + strconv.FormatInt(t.last, 36)
 	x.shown.Operation, x.shown.Summary, x.shown.State, x.shown.Started = o.Name, o.Summary, Running, time.Now().UTC()
+	x.shown.needs = needs
 	t.all = append(t.all, x)
 	close(x.begun)
 	return nil

@@ -24,7 +24,7 @@ func begin(t *testing.T, tasks *Tasks, work func(ctx context.Context) (any, erro
 
 func start(tasks *Tasks, work func(ctx context.Context) (any, error)) (id string, err error) {
 	return tasks.Start(auth.Principal{Name: "me", Door: "http"}, "POST /x", func(ctx context.Context, begin operation.Begin) (json.RawMessage, error) {
-		if err := begin(&operation.Operation{Name: "x.y", Summary: "Do it"}); err != nil {
+		if err := begin(&operation.Operation{Name: "x.y", Summary: "Do it"}, nil); err != nil {
 			return nil, err
 		}
 		answer, err := work(ctx)

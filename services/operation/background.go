@@ -1,10 +1,14 @@
 package operation
 
-import "context"
+import (
+	"context"
+
+	"nekoq/services/auth"
+)
 
 // Begin is told of a long operation that is allowed and about to run. Its error is the answer
-// in place of the operation's.
-type Begin func(o *Operation) error
+// in place of the operation's. needs is what the request was allowed.
+type Begin func(o *Operation, needs []auth.Demand) error
 
 type beginKey struct{}
 

@@ -161,7 +161,7 @@ func (g *Gate) note(ctx context.Context, o *Operation, q any) {
 func (g *Gate) carryOut(ctx context.Context, o *Operation, q any) (any, error) {
 	if o.Long {
 		if begin, ok := ctx.Value(beginKey{}).(Begin); ok {
-			if err := begin(o); err != nil {
+			if err := begin(o, o.needs(q)); err != nil {
 				return nil, err
 			}
 		}

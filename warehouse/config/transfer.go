@@ -48,6 +48,9 @@ func (s *Service) takeIn(ctx context.Context, in intake) (*api.Outcome, error) {
 		if err := plainText(&in.list[i]); err != nil {
 			return nil, err
 		}
+		if err := s.mayRefer(ctx, &in.list[i]); err != nil {
+			return nil, inItem(&in.list[i], err)
+		}
 	}
 
 	v, err := s.view(ctx, false)
@@ -63,6 +66,15 @@ func (s *Service) takeIn(ctx context.Context, in intake) (*api.Outcome, error) {
 	_, rev, err := s.write(ctx, ops...)
 	out.Revision = rev
 	return out, err
+}
+
+// mayRefer asks whether the caller may read what the contents of an item refer to.
+func (s *Service) mayRefer(ctx context.Context, x *api.Archived) error {
+	demands := api.NeedsOfReferences(x.Address, x.Bytes)
+	for i := range x.Parts {
+		demands = append(demands, api.NeedsOfReferences(x.Address, x.Parts[i].Bytes)...)
+	}
+	return auth.Ask(ctx, s.auth, demands)
 }
 
 // plainText brings everything that an archive holds of an item into the form in which it

@@ -239,6 +239,20 @@ func (r *Registry) Deregister(area, lower, id string) (chunk []byte, ended int) 
 	return w.chunk(), 1
 }
 
+// EachServiceOf calls f with the service of each instance that DeregisterClient would end.
+func (r *Registry) EachServiceOf(client string, f func(area, service string)) {
+	r.lock()
+	defer r.mu.Unlock()
+
+	slot := r.sessions.of[client]
+	if slot == 0 {
+		slot = r.ownSlot(client)
+	}
+	if slot != 0 {
+		r.eachOf(slot, func(s *set, _ int) { f(s.area, s.title) })
+	}
+}
+
 // DeregisterClient ends all instances of a client.
 func (r *Registry) DeregisterClient(client string) (chunk []byte, ended int) {
 	r.lock()

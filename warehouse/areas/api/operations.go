@@ -13,7 +13,7 @@ var (
 		Name: "areas.create", Joins: true, Method: 0x0240, Effect: operation.Write, Status: 201,
 		Route: "POST " + route, Also: []string{"PUT " + route + "/{name}"},
 		Summary: "Create an area", Text: "An area of that name is already_exists.",
-		Needs: func(r *CreateRequest) []auth.Demand { return on(auth.Admin, r.Name) },
+		Needs: func(r *CreateRequest) []auth.Demand { return toPlace(r.Name, &r.Parent) },
 	}
 	Get = operation.Call[GetRequest, Area]{
 		Name: "areas.get", Method: 0x0241, Route: "GET " + route + "/{name}", Summary: "Get an area", Needs: readOne,
@@ -27,7 +27,7 @@ var (
 		Name: "areas.update", Joins: true, Method: 0x0243, Effect: operation.Write, Route: "PATCH " + route + "/{name}",
 		Summary: "Move or describe an area",
 		Text:    "Everything below moves with it. A move below itself, or one that makes the tree deeper than 16 levels, is refused.",
-		Needs:   func(r *UpdateRequest) []auth.Demand { return on(auth.Admin, r.Name) },
+		Needs:   func(r *UpdateRequest) []auth.Demand { return toPlace(r.Name, r.Parent) },
 	}
 	Delete = operation.Call[DeleteRequest, Deleted]{
 		Name: "areas.delete", Joins: true, Method: 0x0244, Effect: operation.Write, Route: "DELETE " + route + "/{name}",
@@ -46,6 +46,16 @@ var (
 		Needs: func(*WatchRequest) []auth.Demand { return on(auth.Watch, "") },
 	}
 )
+
+// toPlace demands an area and its new parent, whose configuration and services it inherits. All areas
+// inherit from the root anyway.
+func toPlace(name string, parent *string) []auth.Demand {
+	needs := on(auth.Admin, name)
+	if parent != nil && *parent != "" && *parent != Root {
+		needs = append(needs, on(auth.Admin, *parent)...)
+	}
+	return needs
+}
 
 func readOne(r *GetRequest) []auth.Demand { return on(auth.Read, r.Name) }
 

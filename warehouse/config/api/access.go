@@ -69,10 +69,14 @@ func readAction(key string) auth.Action {
 // maxDemands bounds the references of one content that are asked about one by one.
 const maxDemands = 200
 
-// onContent demands what writing a content needs. Whoever writes a reference must be
-// allowed to read what it stands for, since it is given to all who read the item.
+// onContent demands what writing a content needs.
 func onContent(a Address, b []byte) []auth.Demand {
-	out := on(auth.Write, a.Area, a.Group, a.Key)
+	return append(on(auth.Write, a.Area, a.Group, a.Key), NeedsOfReferences(a, b)...)
+}
+
+// NeedsOfReferences demands what the references in an item's content stand for. Whoever writes one
+// must be allowed to read that, since it is given to all who read the item.
+func NeedsOfReferences(a Address, b []byte) (out []auth.Demand) {
 	seen := map[auth.Resource]bool{}
 	for from := 0; ; {
 		ref, ok := NextReference(b, from)

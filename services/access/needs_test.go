@@ -1,0 +1,180 @@
+package access_test
+
+import (
+	"archive/zip"
+	"bytes"
+	"encoding/json"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"nekoq/client"
+	mq "nekoq/mq/api"
+	naming "nekoq/naming/api"
+	ids "nekoq/numgen/api"
+	jobs "nekoq/scheduling/api"
+	"nekoq/services/access/api"
+	"nekoq/services/errs"
+	"nekoq/services/operation"
+	keys "nekoq/warehouse/api"
+	areas "nekoq/warehouse/areas/api"
+	config "nekoq/warehouse/config/api"
+)
+
+// These tests are about what a request touches beside the thing that it names.
+
+// aliceWith gives alice these rules alone, and connects as her.
+func (n *node) aliceWith(rules ...string) *client.Client {
+	asRoot(n, &api.SetRole, &api.SetRoleRequest{Role: "shop", Rules: rules})
+	return n.as(basic("alice", "sesame"))
+}
+
+func assertForbidden[Q, A any](n *node, c *client.Client, op *operation.Call[Q, A], q *Q) {
+	n.Helper()
+	assert.Equal(n, errs.Forbidden, refusalOf(n, c, op, q), op.Name)
+}
+
+func TestNeedsOfLeases(t *testing.T) {
+	n := newNode(t)
+	alice := n.aliceWith("allow read,write key/shop/*", "deny delete key/shop/kept", "allow read,write lease")
+	lease := asRoot(n, &keys.GrantLease, &keys.GrantRequest{TTL: operation.Duration(time.Hour)}).ID
+	for key, lease := range map[string]uint64{"shop/leased": lease, "hidden": lease, "shop/plain": 0} {
+		asRoot(n, &keys.Put, &keys.PutOp{Key: []byte(key), Lease: lease})
+	}
+	asRoot(n, &keys.Locks.Acquire, &keys.ClaimRequest{Name: "hidden", Holder: "root", Lease: lease})
+
+	assert.Equal(t, []string{"shop/leased"}, call(n, alice, &keys.GetLease, &keys.GetLeaseRequest{ID: lease, Keys: true}).Keys)
+	for _, detail := range call(n, alice, &keys.ListLeases, &keys.ListLeasesRequest{Detail: true}).Details {
+		assert.NotContains(t, append(detail.Keys, detail.Locks...), "hidden")
+	}
+
+	call(n, alice, &keys.Copy, &keys.CopyRequest{From: []byte("shop/plain"), To: []byte("shop/kept")})
+	call(n, alice, &keys.Copy, &keys.CopyRequest{From: []byte("shop/leased"), To: []byte("shop/other")})
+	assertForbidden(n, alice, &keys.Copy, &keys.CopyRequest{From: []byte("shop/leased"), To: []byte("shop/kept"), IfExists: keys.ReplaceExisting})
+
+	worker, err := strconv.ParseUint(asRoot(n, &jobs.Register, &jobs.RegisterRequest{Queues: []string{"q"}}).Worker, 10, 64)
+	require.NoError(t, err)
+	assertForbidden(n, alice, &keys.RevokeLease, &keys.LeaseRequest{ID: worker})
+}
+
+func TestNeedsOfDeregisteringAClient(t *testing.T) {
+	n := newNode(t)
+	alice := n.aliceWith("allow read service", "allow write service/default/shop")
+	for service, process := range map[string]string{"shop": "hers", "bank": "theirs", "alone": ""} {
+		spec := naming.InstanceSpec{ID: "a", Addresses: []string{"10.0.0.1"}, Port: 80}
+		asRoot(n, &naming.Register, &naming.RegisterRequest{Client: process, Instances: []naming.Registration{{Service: service, InstanceSpec: spec}}})
+	}
+
+	res, text := n.ask("DELETE", "/v1/naming/clients/theirs", "")
+	assert.Equal(t, 401, res.StatusCode, text)
+	assertForbidden(n, alice, &naming.DeregisterClient, &naming.DeregisterClientRequest{Client: "default/alone/a"})
+	assert.Equal(t, 1, call(n, alice, &naming.DeregisterClient, &naming.DeregisterClientRequest{Client: "hers"}).Instances)
+}
+
+func TestNeedsOfJobsInOtherAreas(t *testing.T) {
+	n := newNode(t)
+	spec := jobs.JobSpec{Target: jobs.Target{Worker: &jobs.WorkerTarget{Queue: "q"}}}
+	for _, area := range []string{"eu", "us"} {
+		asRoot(n, &areas.Create, &areas.CreateRequest{Name: area})
+		asRoot(n, &jobs.SetJob, &jobs.SetJobRequest{Area: area, Job: "pay", JobSpec: spec})
+		spec.After = []jobs.Dependency{{Area: area, Job: "pay"}}
+	}
+
+	alice, eu := n.aliceWith("allow read,write job/eu/*"), jobs.Choice{Area: "eu"}
+	assertForbidden(n, alice, &jobs.Pause, &jobs.PauseRequest{Choice: eu, Job: "pay", Below: true, Paused: true})
+	assert.Len(t, call(n, alice, &jobs.GetGraph, &jobs.GraphRequest{Choice: eu, Job: "pay"}).Jobs, 1)
+
+	alice = n.aliceWith("allow write job/eu/*")
+	apply := &jobs.ApplyRequest{DryRun: true, Jobs: []jobs.NamedSpec{{Area: "eu", Name: "pay", JobSpec: spec}}}
+	assert.Empty(t, call(n, alice, &jobs.Apply, apply).Changes[0].Diff)
+	assert.NotEmpty(t, asRoot(n, &jobs.Apply, apply).Changes[0].Diff)
+}
+
+func TestNeedsOfWhatTheServerSends(t *testing.T) {
+	n := newNode(t)
+	asRoot(n, &mq.SetQueue, &mq.SetQueueRequest{Queue: "bills"})
+	alice := n.aliceWith("allow * *", "deny read queue/bills", "deny write topic/closed", "deny read job/us/*")
+
+	assertForbidden(n, alice, &mq.SetWebhook, &mq.Webhook{Queue: "bills", URL: "http://127.0.0.1:1"})
+	assertForbidden(n, alice, &jobs.SetAlarm, &jobs.Alarm{Alarm: "a", Area: "default", Topic: "closed"})
+	assertForbidden(n, alice, &jobs.SetAlarm, &jobs.Alarm{Alarm: "a", Topic: "open"})
+	call(n, alice, &jobs.SetAlarm, &jobs.Alarm{Alarm: "a", Area: "default", Topic: "open"})
+}
+
+func TestNeedsOfDeletingAGenerator(t *testing.T) {
+	n := newNode(t)
+	asRoot(n, &ids.Create, &ids.CreateRequest{Name: "orders"})
+	assertForbidden(n, n.aliceWith("allow write id/orders"), &ids.Delete, &ids.DeleteRequest{Name: "orders"})
+}
+
+func TestNeedsOfReferences(t *testing.T) {
+	n := newNode(t)
+	alice := n.aliceWith("allow * config/default/shop/*")
+	importOf := func(content string) *config.ImportRequest {
+		var archive bytes.Buffer
+		w := zip.NewWriter(&archive)
+		file, err := w.Create("default/shop/a")
+		require.NoError(t, err)
+		_, err = file.Write([]byte(content))
+		require.NoError(t, err)
+		require.NoError(t, w.Close())
+		return &config.ImportRequest{Area: "default", Group: "shop", Archive: archive.Bytes(), IfExists: config.IfExistsOverwrite}
+	}
+	call(n, alice, &config.Import, importOf("${shop/url}"))
+	assertForbidden(n, alice, &config.Import, importOf("${bank/url}"))
+
+	utf16 := "\xff\xfe" + strings.Join(strings.Split("${bank/url}", ""), "\x00") + "\x00"
+	assertForbidden(n, alice, &config.Import, importOf(utf16))
+}
+
+func TestNeedsOfAParentArea(t *testing.T) {
+	n := newNode(t)
+	asRoot(n, &areas.Create, &areas.CreateRequest{Name: "prod"})
+	alice, prod := n.aliceWith("allow * area/dev*", "allow read config/dev*"), "prod"
+	call(n, alice, &areas.Create, &areas.CreateRequest{Name: "dev"})
+	call(n, alice, &areas.Create, &areas.CreateRequest{Name: "dev-1", Parent: "dev"})
+
+	assertForbidden(n, alice, &areas.Create, &areas.CreateRequest{Name: "dev-2", Parent: prod})
+	assertForbidden(n, alice, &areas.Update, &areas.UpdateRequest{Name: "dev", Parent: &prod})
+}
+
+func TestNeedsOfTaskResults(t *testing.T) {
+	n := newNode(t)
+	n.aliceWith("allow read *", "deny read key/hidden")
+	asRoot(n, &keys.Put, &keys.PutOp{Key: []byte("hidden")})
+	_, text := n.ask("GET", "/v1/warehouse/diff?from=1", "", "Authorization", basic("root", "secret"), "Prefer", "respond-async")
+	var started struct{ Task string }
+	require.NoError(t, json.Unmarshal([]byte(text), &started))
+	require.NotEmpty(t, started.Task, text)
+
+	showsKey := func(user, password string) bool {
+		_, text := n.ask("GET", "/v1/system/tasks/"+started.Task, "", "Authorization", basic(user, password))
+		return strings.Contains(text, "hidden")
+	}
+	require.Eventually(t, func() bool { return showsKey("root", "secret") }, 10*time.Second, 10*time.Millisecond)
+	assert.False(t, showsKey("alice", "sesame"))
+}
+
+func TestNeedsOfOwnCredentials(t *testing.T) {
+	n := newNode(t)
+	alice := n.aliceWith("allow read auth")
+	asRoot(n, &api.LogIn, &api.LogInRequest{User: "root", Password: "secret"})
+	session := &api.SessionRequest{ID: asRoot(n, &api.ListSessions, &api.SessionsRequest{User: "root"}).Sessions[0].ID}
+	assert.Equal(t, errs.NotFound, refusalOf(n, alice, &api.EndSession, session))
+
+	// A token with rules may revoke itself, and nothing else of its user.
+	full := asRoot(n, &api.CreateToken, &api.CreateTokenRequest{})
+	narrow := asRoot(n, &api.CreateToken, &api.CreateTokenRequest{Rules: []string{"allow read key/early"}})
+	script := n.as(narrow.Text)
+	assertForbidden(n, script, &api.EndSession, session)
+	assertForbidden(n, script, &api.DeleteToken, &api.TokenRequest{ID: full.ID})
+	call(n, script, &api.DeleteToken, &api.TokenRequest{ID: narrow.ID})
+
+	asRoot(n, &api.SetUser, &api.SetUserRequest{User: "anonymous"})
+	res, text := n.ask("POST", "/v1/auth/tokens", "{}", "Content-Type", "application/json")
+	assert.Equal(t, 401, res.StatusCode, text)
+}

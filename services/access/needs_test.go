@@ -140,6 +140,10 @@ func TestNeedsOfAParentArea(t *testing.T) {
 
 	assertForbidden(n, alice, &areas.Create, &areas.CreateRequest{Name: "dev-2", Parent: prod})
 	assertForbidden(n, alice, &areas.Update, &areas.UpdateRequest{Name: "dev", Parent: &prod})
+
+	// Naming the present parent is no move.
+	asRoot(n, &areas.Update, &areas.UpdateRequest{Name: "dev", Parent: &prod})
+	call(n, alice, &areas.Update, &areas.UpdateRequest{Name: "dev", Parent: &prod})
 }
 
 func TestNeedsOfTaskResults(t *testing.T) {

@@ -17,7 +17,7 @@ var areasService = service{
 		shared.provide(registered)
 	},
 	start: func(_ context.Context, a *App) (running, error) {
-		s, err := areas.New(areas.Deps{Replica: a.replica, Events: a.hub, Logger: a.log}, a.cfg.Areas)
+		s, err := areas.New(areas.Deps{Replica: a.replica, Events: a.hub, Auth: a.auth, Logger: a.log}, a.cfg.Areas)
 		if err != nil {
 			return running{}, err
 		}

@@ -66,13 +66,15 @@ func Present(r replica.Viewer) *Tree { return r.Current(table.IndexName).(*Tree)
 type Deps struct {
 	Replica replica.Replica
 	Events  watch.Source
-	Logger  *slog.Logger // nil discards
+	Auth    auth.Authorizer // nil allows everything
+	Logger  *slog.Logger    // nil discards
 }
 
 // Service is the areas of one node.
 type Service struct {
 	replica  replica.Replica
 	events   watch.Source
+	auth     auth.Authorizer
 	log      *slog.Logger
 	cfg      atomic.Pointer[Config]
 	watchers atomic.Int64
@@ -83,7 +85,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	if bad := cfg.Validate(); len(bad) > 0 {
 		return nil, errors.Join(bad...)
 	}
-	s := &Service{replica: d.Replica, events: d.Events, log: d.Logger}
+	s := &Service{replica: d.Replica, events: d.Events, auth: d.Auth, log: d.Logger}
 	s.cfg.Store(&cfg)
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
@@ -163,7 +165,26 @@ func (s *Service) Update(ctx context.Context, r *api.UpdateRequest) (*api.Area, 
 			return nil, err
 		}
 	}
-	return s.write(ctx, table.KindUpdate, &table.Update{Name: r.Name, Parent: r.Parent, Description: r.Description, IfRevision: r.IfRevision})
+
+	parent, err := s.allowedParent(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	return s.write(ctx, table.KindUpdate, &table.Update{Name: r.Name, Parent: parent, Description: r.Description, IfRevision: r.IfRevision})
+}
+
+// allowedParent gives the parent that an update may set, nil for no move. Forms send the present one
+// along with a description, which takes no right to it.
+func (s *Service) allowedParent(ctx context.Context, r *api.UpdateRequest) (*string, error) {
+	if r.Parent == nil || s.auth == nil || auth.May(ctx, s.auth, api.NeedsOfParent(*r.Parent)) {
+		return r.Parent, nil
+	}
+
+	present, err := s.Get(ctx, &api.GetRequest{Name: r.Name})
+	if err != nil || present.Parent == *r.Parent {
+		return nil, err
+	}
+	return r.Parent, auth.Ask(ctx, s.auth, api.NeedsOfParent(*r.Parent))
 }
 
 // Delete removes an area that has no areas below it and is used by nothing.

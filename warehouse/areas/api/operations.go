@@ -13,7 +13,9 @@ var (
 		Name: "areas.create", Joins: true, Method: 0x0240, Effect: operation.Write, Status: 201,
 		Route: "POST " + route, Also: []string{"PUT " + route + "/{name}"},
 		Summary: "Create an area", Text: "An area of that name is already_exists.",
-		Needs: func(r *CreateRequest) []auth.Demand { return toPlace(r.Name, &r.Parent) },
+		Needs: func(r *CreateRequest) []auth.Demand {
+			return append(on(auth.Admin, r.Name), NeedsOfParent(r.Parent)...)
+		},
 	}
 	Get = operation.Call[GetRequest, Area]{
 		Name: "areas.get", Method: 0x0241, Route: "GET " + route + "/{name}", Summary: "Get an area", Needs: readOne,
@@ -27,7 +29,7 @@ var (
 		Name: "areas.update", Joins: true, Method: 0x0243, Effect: operation.Write, Route: "PATCH " + route + "/{name}",
 		Summary: "Move or describe an area",
 		Text:    "Everything below moves with it. A move below itself, or one that makes the tree deeper than 16 levels, is refused.",
-		Needs:   func(r *UpdateRequest) []auth.Demand { return toPlace(r.Name, r.Parent) },
+		Needs:   func(r *UpdateRequest) []auth.Demand { return on(auth.Admin, r.Name) }, // the service asks for a new parent
 	}
 	Delete = operation.Call[DeleteRequest, Deleted]{
 		Name: "areas.delete", Joins: true, Method: 0x0244, Effect: operation.Write, Route: "DELETE " + route + "/{name}",
@@ -47,14 +49,13 @@ var (
 	}
 )
 
-// toPlace demands an area and its new parent, whose configuration and services it inherits. All areas
-// inherit from the root anyway.
-func toPlace(name string, parent *string) []auth.Demand {
-	needs := on(auth.Admin, name)
-	if parent != nil && *parent != "" && *parent != Root {
-		needs = append(needs, on(auth.Admin, *parent)...)
+// NeedsOfParent demands the new parent of an area, whose configuration and services it inherits. All
+// areas inherit from the root anyway.
+func NeedsOfParent(parent string) []auth.Demand {
+	if parent == "" || parent == Root {
+		return nil
 	}
-	return needs
+	return on(auth.Admin, parent)
 }
 
 func readOne(r *GetRequest) []auth.Demand { return on(auth.Read, r.Name) }

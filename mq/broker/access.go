@@ -222,7 +222,15 @@ func (d *Door) followRights() {
 }
 
 // rejudgeClients ends the connections that have lost rights. Those that have gained some get them.
-func (d *Door) rejudgeClients() {
+func (d *Door) rejudgeClients() { d.rejudge(func(*judged) bool { return true }) }
+
+// rejudgeCaller lets a client use at once what its call has made.
+func (d *Door) rejudgeCaller(ctx context.Context) {
+	addr := auth.FromContext(ctx).Addr
+	d.rejudge(func(client *judged) bool { return client.principal.Addr == addr })
+}
+
+func (d *Door) rejudge(isMeant func(*judged) bool) {
 	srv, a := d.running(), d.access
 	if srv == nil || a.everyone {
 		return
@@ -238,11 +246,15 @@ func (d *Door) rejudgeClients() {
 	}
 	known := map[from]*server.Permissions{}
 	for id, client := range a.clients {
+		if !isMeant(client) {
+			continue
+		}
 		if srv.GetClient(id) == nil {
 			client.unfollow()
 			delete(a.clients, id)
 			continue
 		}
+
 		host, _, _ := net.SplitHostPort(client.principal.Addr)
 		same := from{client.principal.Name, host, client.principal.Shown}
 		now, asked := known[same]

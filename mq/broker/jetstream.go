@@ -239,7 +239,7 @@ func (b *bridge) setStream(ctx context.Context, body []byte, name string, update
 	r.MaxMessageBytes = cmp.Or(max(int64(c.MaxMsgSize), 0), r.MaxMessageBytes)
 
 	_, err = b.changes.setTopic(ctx, r)
-	b.door.rejudgeClients() // so that the caller may use it at once
+	b.door.rejudgeCaller(ctx)
 	return err
 }
 
@@ -404,7 +404,7 @@ func (b *bridge) setConsumer(ctx context.Context, topic, name, action string, c 
 	if err := auth.Ask(ctx, b.door.deps.Auth, api.Bind.Needs(&api.Binding{Topic: topic, Queue: queue})); err != nil {
 		return err
 	}
-	defer b.door.rejudgeClients() // so that the caller may use it at once
+	defer b.door.rejudgeCaller(ctx)
 
 	kept, err := b.service.GetTopic(ctx, &api.GetTopicRequest{Topic: topic})
 	if err != nil {

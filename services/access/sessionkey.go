@@ -95,6 +95,7 @@ func (s *Service) changeMeta(ctx context.Context, change func(*accesstable.AuthM
 }
 
 // resealSessionKey gives the row that has the session key, sealed anew; nil where that is not needed.
+// One that can't be opened is replaced: unlike other secrets, its loss costs no more than a log-in.
 func (s *Service) resealSessionKey(ring Sealer, d *accesstable.Directory) (row []byte, err error) {
 	if !isSealed(d.Secret) || ring.IsNewest(d.Secret) {
 		return nil, nil

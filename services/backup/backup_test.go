@@ -458,6 +458,15 @@ func TestBackupWaitsForJetStreamOrSaysWhy(t *testing.T) {
 
 	take(t, sw.Client())
 	require.Equal(t, 4, js.asked)
+
+	// One that does not wait names what it lacks.
+	js.asked = 2
+	partial, err := sw.Client().TakeBackup(t.Context(), client.BackupRequest{Stale: true})
+	require.NoError(t, err)
+	defer partial.Close()
+	checked, err := app.VerifyBackup(t.Context(), partial, t.TempDir(), io.Discard, nil)
+	require.NoError(t, err)
+	require.Equal(t, []string{"orders"}, checked.Manifest.LeftOut)
 }
 
 func TestRestoreBesideOldSecrets(t *testing.T) {

@@ -76,6 +76,8 @@ func MakeRoom(t table.Trust, r *api.SecurityRequest) ([]table.Authority, error) 
 	switch extra := len(stay) - most; {
 	case extra <= 0:
 		return stay, nil
+	case pinOf(stay[len(stay)-1]) != t.Signer:
+		return nil, errs.New(errs.Conflict, "another change of the authority goes on; try again in a moment")
 	case AwaitsSigning(t): // nodes may have certificates of any of them
 		return nil, errs.New(errs.Conflict, "the cluster trusts %d authorities already: install the certificates of the newest, or go back with --self-signed", len(stay))
 	case r.KeepOld == 0:

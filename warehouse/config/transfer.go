@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/services/auth"
 	"nekoq/services/console"
 	"nekoq/services/errs"
 	"nekoq/services/state"

@@ -9,7 +9,7 @@ LDFLAGS := -X nekoq/services/app.Version=$(VERSION)
 export CGO_ENABLED ?= 1
 
 .DEFAULT_GOAL := help
-.PHONY: help build run test test-short fuzz pictures bench soak lint fix verify-fmt fix-fmt verify-golden fix-golden deps clean
+.PHONY: help build run test test-alone test-short fuzz pictures bench soak lint fix verify-fmt fix-fmt verify-golden fix-golden deps clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  %-14s %s\n", $$1, $$2}'
@@ -32,8 +32,10 @@ LONGEST := nekoq/services/testkit/binary nekoq/warehouse/etcd nekoq/portal
 # Tests wait much, so one more package runs than there are processors.
 GO_TEST := GOGC=400 GORACE=atexit_sleep_ms=0 $(GO) test -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) -exec 'env -u GOGC' -vet=off -count=1 -timeout $(TEST_TIMEOUT)
 
-# Nobody debugs these builds, and they are quicker without the information for it.
-test: export GOFLAGS := $(shell $(GO) env GOFLAGS) -gcflags=all=-dwarf=false
+# Nobody debugs these builds, and they are quicker without the information for it. The race detector
+# would spend minutes inside the hashes of passwords.
+test test-alone: export GOFLAGS := $(shell $(GO) env GOFLAGS) -gcflags=all=-dwarf=false \
+	$(foreach hash,blowfish argon2,-gcflags=golang.org/x/crypto/$(hash)=-race=false)
 test: deps ## run every test of a fresh machine: static checks, unit, replay, conformance, clusters, the built binary
 	@GOGC=400 GOMEMLIMIT=4GiB $(MAKE) --no-print-directory lint
 	cd services/testkit/oidc && $(GO_TEST) ./...
@@ -41,6 +43,9 @@ test: deps ## run every test of a fresh machine: static checks, unit, replay, co
 	$(GO_TEST) $(WITHOUT_RACE) || failed=1; \
 	$(GO_TEST) -race $(LONGEST) $$($(GO) list ./... | grep -vxF $(addprefix -e ,$(WITHOUT_RACE) $(LONGEST))) || failed=1; \
 	exit $$failed
+
+test-alone: ## run the tests of PACKAGES with the race detector, one package at a time
+	$(GO_TEST) -race -p 1 $(PACKAGES)
 
 test-short: ## unit tests without the race detector
 	$(GO) test -short -timeout 5m ./...

@@ -8,7 +8,6 @@ import (
 	"io"
 	"iter"
 	"slices"
-	"sync"
 
 	"github.com/klauspost/compress/zstd"
 )
@@ -35,17 +34,20 @@ var (
 	le         = binary.LittleEndian
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-	// The options are constant and valid, so the constructors cannot fail.
-	compressor = sync.OnceValue(func() *zstd.Encoder {
-		e, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
-			zstd.WithWindowSize(512<<10), zstd.WithEncoderCRC(false))
-		return e
-	})
-	decompressor = sync.OnceValue(func() *zstd.Decoder {
-		d, _ := zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxPayload))
-		return d
-	})
+	// The coders contain channels, so they are created at start-up: a channel that is created inside a
+	// testing/synctest bubble cannot be used outside it. Their large buffers are allocated on first use.
+	compressor, decompressor = newCoders()
 )
+
+func newCoders() (*zstd.Encoder, *zstd.Decoder) {
+	// The options are constant and valid, so the constructors cannot fail.
+	e, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
+		zstd.WithWindowSize(512<<10), zstd.WithEncoderCRC(false))
+	d, _ := zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxPayload))
+
+	e.EncodeAll(nil, nil) // the first call creates the encoder's channel
+	return e, d
+}
 
 // block is a run of entries whose records have consecutive sequence numbers.
 type block struct {
@@ -67,7 +69,7 @@ func checksum(offset int64, data []byte) uint32 {
 func encodeFrame(buf []byte, offset int64, b block, compress bool) []byte {
 	buf = append(buf[:0], make([]byte, frameHeader)...)
 	if compress {
-		buf = compressor().EncodeAll(b.data, buf)
+		buf = compressor.EncodeAll(b.data, buf)
 	} else {
 		buf = append(buf, b.data...)
 	}
@@ -139,7 +141,7 @@ func (r *blockReader) read(segment io.ReaderAt, offset int64) (block, error) {
 }
 
 func (r *blockReader) decompress(b block) (_ block, err error) {
-	if r.data, err = decompressor().DecodeAll(b.data, r.data[:0]); err != nil {
+	if r.data, err = decompressor.DecodeAll(b.data, r.data[:0]); err != nil {
 		return block{}, errDamaged
 	}
 	b.data = r.data

@@ -151,7 +151,7 @@ func (x *index) encode(e extent) []byte {
 		list = append(appendText(list, s.service), s.level)
 		list = appendUvarints(list, uint64(s.offset), s.next, uint64(s.times.from), uint64(s.times.to-s.times.from), uint64(s.longest), s.names, s.leastHash)
 	}
-	file = compressor().EncodeAll(list, file)
+	file = compressor.EncodeAll(list, file)
 	endSection(sectionSummaries)
 
 	for i, bucket := range x.buckets {
@@ -207,7 +207,7 @@ func readSummaries(path string) (summaries []summary, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if data, err = decompressor().DecodeAll(data, nil); err != nil {
+	if data, err = decompressor.DecodeAll(data, nil); err != nil {
 		return nil, errDamaged
 	}
 

@@ -2,11 +2,11 @@ package client
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"nekoq/services/access/accesstoken"
 	"nekoq/services/access/api"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
@@ -17,7 +17,7 @@ type AccessTokens struct {
 	c        *Client
 	audience string
 
-	mu    sync.Mutex
+	mu    clock.Mutex
 	text  string
 	renew time.Time
 	ends  time.Time
@@ -61,7 +61,7 @@ type Verifier struct {
 	audience string
 	known    *accesstoken.Cache
 
-	mu    sync.Mutex
+	mu    clock.Mutex
 	keys  *accesstoken.KeySet // nil before the first answer
 	asked time.Time
 }

@@ -11,6 +11,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table"
 	"nekoq/mq/webhook"
+	"nekoq/services/clock"
 	"nekoq/services/operation"
 	"nekoq/services/record"
 	"nekoq/services/replica"
@@ -30,7 +31,7 @@ type sender struct {
 	policy   *webhook.Policy
 	slots    chan struct{} // has an element for each running request
 
-	storing sync.Mutex
+	storing clock.Mutex
 	stored  table.WebhookStatus
 }
 

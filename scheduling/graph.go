@@ -4,11 +4,11 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
+	"nekoq/services/clock"
 	"nekoq/services/state"
 )
 
@@ -119,7 +119,7 @@ func (g *grapher) add(job uint32) error {
 
 // overview keeps the last answers: they look at all jobs, and pages ask often.
 type overview struct {
-	mu   sync.Mutex
+	mu   clock.Mutex
 	last map[api.JobName]overviewAnswer // by area and prefix, and only without labels
 }
 

@@ -19,6 +19,7 @@ import (
 	"nekoq/hosts/enrol"
 	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/record"
@@ -90,7 +91,7 @@ type session struct {
 	healthy   bool        // a heartbeat has succeeded
 	unknownCA atomic.Bool // a handshake has failed for that reason
 
-	mu     sync.Mutex
+	mu     clock.Mutex
 	parent table.Parent
 	creds  enrol.Credentials
 }

@@ -62,7 +62,7 @@ type Service struct {
 	forming   context.Context // ends with ctx, or before with Drain
 	endForm   context.CancelFunc
 	formEnded chan struct{}
-	inviting  sync.Mutex             // one invitation or change of certificates at a time, on the leader
+	inviting  clock.Mutex            // one invitation or change of certificates at a time, on the leader
 	noRoom    atomic.Pointer[string] // why leadership cannot go to a node with room, while this leader has none
 	waiting   atomic.Pointer[string] // what the formation waits for
 	removed   atomic.Pointer[string] // why this node is out of the cluster

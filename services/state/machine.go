@@ -21,6 +21,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/watch"
 )
@@ -94,7 +95,7 @@ type Machine struct {
 	cfg  Config
 	log  *slog.Logger
 
-	commitMu sync.Mutex // held while the file is written or replaced
+	commitMu clock.Mutex // held while the file is written or replaced
 	defrag   *defragging
 	defragMu sync.Mutex // held by the one Defragment, before all others
 	needed   usageRange // since AutoDefragment began to wait

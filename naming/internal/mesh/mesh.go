@@ -91,7 +91,7 @@ type Mesh struct {
 	alone   time.Time            // since when it was, if that was for too long; zero otherwise
 
 	running sync.WaitGroup
-	copying sync.Mutex   // one copy at a time
+	copying clock.Mutex  // one copy at a time
 	whole   atomic.Int32 // copies under way from nodes that have everything
 }
 

@@ -19,7 +19,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/coreos/go-oidc/v3/oidc"
@@ -28,6 +27,7 @@ import (
 	"nekoq/services/access"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/api"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 )
 
@@ -36,7 +36,7 @@ type Provider struct {
 	cfg    Config
 	client *http.Client
 
-	mu    sync.Mutex
+	mu    clock.Mutex
 	found *oidc.Provider // nil before its first answer
 }
 

@@ -5,12 +5,12 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"nekoq/naming/api"
 	"nekoq/services/auth"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 )
 
@@ -209,7 +209,7 @@ func (s *Door) filterServices(ctx context.Context, r *request, area string) (any
 
 // snapshot holds all instances for a short while: routes that want them all are asked seldom.
 type snapshot struct {
-	mu    sync.Mutex
+	mu    clock.Mutex
 	list  []entry
 	who   auth.Principal // who may see it
 	until time.Time

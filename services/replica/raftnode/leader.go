@@ -126,7 +126,7 @@ func (n *Node) runLeadership(r *raft.Raft, notify <-chan bool) {
 
 	defer wg.Wait()
 	defer end()
-	var turn sync.Mutex // one leadership at a time
+	var turn clock.Mutex // one leadership at a time
 
 	for {
 		select {

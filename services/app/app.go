@@ -72,6 +72,10 @@ type Deps struct {
 	DialPeer func(ctx context.Context, addr string) (net.Conn, error)
 	// Extra are more services, for tests.
 	Extra []Extra
+	// Network replaces TCP for listeners, other nodes and outgoing requests, for tests.
+	Network Network
+	// BeforeSync runs before each write of the Raft log or the state file, for tests with a slow disk.
+	BeforeSync func()
 }
 
 // App is one node.
@@ -169,6 +173,9 @@ func New(cfg configs.Config, deps Deps) (*App, error) {
 	a.newTLS()
 	a.doors.Rates = limits.New(cfg.Limits)
 	a.outgoing = outgoing.New(cfg.Outgoing)
+	if err := a.useNetwork(); err != nil {
+		return nil, err
+	}
 	a.tasks = console.NewTasks(cfg.Node.ID)
 	a.graph = lifecycle.New(lifecycle.Options{Logger: a.log, OnStarted: a.printBanner})
 

@@ -239,7 +239,7 @@ func (a *App) startState(ctx context.Context) error {
 	}
 	m, err := a.openState(ctx, state.Options{
 		Path: a.statePath(), Registry: a.registry, Events: a.hub, Mode: mode, Config: a.cfg.State,
-		Logger: a.log, Metrics: a.tele.Registry,
+		Logger: a.log, Metrics: a.tele.Registry, Faults: a.stateFaults(),
 	})
 	if err != nil {
 		a.hub.Close()
@@ -301,7 +301,7 @@ func (a *App) startReplica(context.Context) error {
 
 	node, err := raftnode.New(raftnode.Options{
 		NodeID: a.cfg.Node.ID, Addr: a.cfg.Node.ID, DataDir: a.dataDir, Machine: a.machine, Peers: p, Clock: a.clock,
-		Logger: a.log, Metrics: a.tele.Registry, Config: a.cfg.Cluster.Raft,
+		Logger: a.log, Metrics: a.tele.Registry, Config: a.cfg.Cluster.Raft, BeforeLog: a.deps.BeforeSync,
 	})
 	if err != nil {
 		return errors.Join(err, p.Stop(context.Background()))

@@ -6,6 +6,7 @@ package doors
 
 import (
 	"log/slog"
+	"net"
 	"strings"
 	"sync"
 
@@ -54,6 +55,8 @@ type Guard struct {
 	Rates *limits.Limiter
 	// Requests is the memory for decoded bodies and responses. It is set like Rates.
 	Requests *memory.Budget
+	// Listen replaces TCP listeners, for tests. It is set like Rates.
+	Listen func(addr string) (net.Listener, error)
 
 	mu    sync.Mutex
 	doors map[string]*Door

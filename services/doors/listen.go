@@ -41,20 +41,20 @@ func (d *Door) ListenToAll(setting, addr string) (net.Listener, error) {
 }
 
 func (d *Door) listen(setting, addr string, plain bool) (net.Listener, error) {
-	ln, err := net.Listen("tcp", addr)
-	if err != nil {
-		return nil, refusedAddress(setting, addr, err)
+	ln, err := d.ListenToForward(setting, addr, 1)
+	if err != nil || d.guard.tls.Mode(d.name) == tlsdoor.Off {
+		return ln, err
 	}
-	ours := &listener{Listener: ln, door: d, files: 1, done: make(chan struct{})}
-	if d.guard.tls.Mode(d.name) == tlsdoor.Off {
-		return ours, nil
-	}
-	return d.guard.tls.Listener(ours, d.name, plain), nil
+	return d.guard.tls.Listener(ln, d.name, plain), nil
 }
 
 // ListenToForward is Listen for a port whose bytes are passed on as they are, so without TLS. Each
 // connection takes so many file descriptors; with 0 the caller has reserved them and keeps count itself.
 func (d *Door) ListenToForward(setting, addr string, files int64) (net.Listener, error) {
+	if d.guard.Listen != nil {
+		return d.guard.Listen(addr) // its connections use no file descriptors
+	}
+
 	ln, err := net.Listen("tcp", addr)
 	if err != nil {
 		return nil, refusedAddress(setting, addr, err)

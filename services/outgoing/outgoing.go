@@ -73,6 +73,10 @@ type rules struct{ deny, allow []netip.Prefix }
 
 // Guard knows which networks may be reached.
 type Guard struct {
+	// Connect replaces TCP, for tests. It gets only IP addresses that the rules allow. Set it before
+	// the first Dial.
+	Connect func(ctx context.Context, address string) (net.Conn, error)
+
 	rules    atomic.Pointer[rules]
 	resolver *net.Resolver // nil is the system's
 }
@@ -92,6 +96,13 @@ func (g *Guard) SetConfig(cfg Config) {
 // Dial opens a connection. To a network that may not be reached it gives Forbidden, and sends
 // nothing there.
 func (g *Guard) Dial(ctx context.Context, network, address string) (net.Conn, error) {
+	if g != nil && g.Connect != nil {
+		if err := g.control(network, address, nil); err != nil {
+			return nil, err
+		}
+		return g.Connect(ctx, address)
+	}
+
 	d := net.Dialer{Timeout: 30 * time.Second, KeepAlive: 30 * time.Second, Control: g.control}
 	if g != nil {
 		d.Resolver = g.resolver

@@ -20,7 +20,7 @@ import (
 // With plain set a port that requires TLS gives those too, each as a *Plain, so that its server can
 // say what is wrong. Without it they are closed.
 //
-// The connections of ln must implement syscall.Conn.
+// The connections of ln must implement syscall.Conn, or have the method Peek() (byte, error).
 func (k *Keeper) Listener(ln net.Listener, door string, plain bool) net.Listener {
 	l := &listener{
 		Listener: ln, keeper: k, door: door, required: k.Mode(door) == Required, plain: plain,
@@ -292,6 +292,10 @@ func (c *handshaking) Close() error {
 
 // peek gives the first byte that a client sends, and leaves it there.
 func peek(c net.Conn) (first byte, err error) {
+	if buffered, ok := c.(interface{ Peek() (byte, error) }); ok {
+		return buffered.Peek()
+	}
+
 	socket, ok := c.(syscall.Conn)
 	if !ok {
 		return 0, errors.ErrUnsupported

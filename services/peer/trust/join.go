@@ -144,6 +144,8 @@ type Joiner struct {
 	Now        func() time.Time
 	// Waits is told why it has to ask again, each reason once.
 	Waits func(why string)
+	// Dial replaces TCP, for tests.
+	Dial func(ctx context.Context, address string) (net.Conn, error)
 }
 
 // askAgain is the pause after no member could answer.
@@ -186,12 +188,19 @@ func (j *Joiner) Join(ctx context.Context) (*Grant, string, error) {
 	}
 }
 
+func (j *Joiner) dial(ctx context.Context, address string) (net.Conn, error) {
+	if j.Dial != nil {
+		return j.Dial(ctx, address)
+	}
+	var d net.Dialer
+	return d.DialContext(ctx, "tcp", address)
+}
+
 func (j *Joiner) joinAt(ctx context.Context, address string) (*Grant, string, error) {
 	unreachable := func(err error) error {
 		return errs.New(errs.Unavailable, "it cannot be reached (%v)", err).Wrap(err)
 	}
-	var d net.Dialer
-	c, err := d.DialContext(ctx, "tcp", address)
+	c, err := j.dial(ctx, address)
 	if err != nil {
 		return nil, "", unreachable(err)
 	}

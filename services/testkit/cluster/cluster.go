@@ -1,5 +1,6 @@
-// Package cluster runs Raft groups of several nodes inside one test, over TCP
-// loopback or in memory, with a fault proxy on every link.
+// Package cluster runs Raft groups of several nodes inside one test, without their listeners and
+// services, and with a fault proxy on every link. Inside virtual.Test it uses the virtual network.
+// Package nodes runs whole nodes.
 //
 // A Cluster is driven by the test's goroutine; Member.Replica may be used from
 // any. Nodes are named n1, n2, ... and their address is their name, so a node
@@ -16,7 +17,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -27,7 +27,10 @@ import (
 	"nekoq/services/replica/raftnode"
 	"nekoq/services/state"
 	"nekoq/services/testkit/faultproxy"
+	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/register"
+	"nekoq/services/testkit/slowdisk"
+	"nekoq/services/testkit/wait"
 	"nekoq/services/watch"
 	"nekoq/services/wire"
 )
@@ -72,8 +75,7 @@ type Member struct {
 	c       *Cluster
 	port    *port
 	dead    *atomic.Bool // the state file is written no more
-	disk    atomic.Int64 // nanoseconds that each sync takes longer
-	stalled sync.RWMutex
+	disk    slowdisk.Disk
 }
 
 var errDead = errors.New("the node was killed")
@@ -105,7 +107,7 @@ func New(tb testing.TB, opts Options) *Cluster {
 	if opts.Nodes == 0 {
 		opts.Nodes = 3
 	}
-	c := &Cluster{tb: tb, opts: opts, net: newNetwork(opts.Memory), root: tb.TempDir()}
+	c := &Cluster{tb: tb, opts: opts, net: newNetwork(opts.Memory, loopback.For(tb)), root: tb.TempDir()}
 	tb.Cleanup(c.close)
 	var servers []raftnode.Server
 	for i := range opts.Nodes {
@@ -187,7 +189,7 @@ func (m *Member) run(bootstrap []raftnode.Server) (err error) {
 			if dead.Load() {
 				return errDead
 			}
-			m.sync()
+			m.disk.Sync()
 			return nil
 		}},
 	})
@@ -211,7 +213,7 @@ func (m *Member) run(bootstrap []raftnode.Server) (err error) {
 	}
 	opts := raftnode.Options{
 		NodeID: m.ID, Addr: m.ID, DataDir: m.Dir, Machine: m.Machine, Peers: m.port,
-		Clock: clock.System(), Logger: m.logger(), Config: cfg, BeforeLog: m.sync,
+		Clock: clock.System(), Logger: m.logger(), Config: cfg, BeforeLog: m.disk.Sync,
 	}
 	if free := m.c.opts.FreeBytes; free != nil {
 		opts.FreeBytes = func(string) (int64, error) { return free(m.ID) }
@@ -327,7 +329,7 @@ func (c *Cluster) Leader() *Member {
 func (c *Cluster) WaitLeader() *Member {
 	c.tb.Helper()
 	var l *Member
-	Eventually(c.tb, "a leader serves", func() error {
+	wait.NoError(c.tb, "a leader serves", func() error {
 		if l = c.Leader(); l == nil {
 			return fmt.Errorf("none does: %s", c.describe())
 		}
@@ -340,7 +342,7 @@ func (c *Cluster) WaitLeader() *Member {
 func (c *Cluster) WaitLeaderBut(not ...*Member) *Member {
 	c.tb.Helper()
 	var found *Member
-	Eventually(c.tb, "another leader serves", func() error {
+	wait.NoError(c.tb, "another leader serves", func() error {
 		for _, m := range c.Members {
 			if m.Up() && !slices.Contains(not, m) {
 				if s := m.Replica.Status(); s.State == "leader" && s.Ready {
@@ -453,31 +455,19 @@ func (c *Cluster) Heal() {
 
 // SlowDisk makes every sync of the log and of the state file of m take d longer, until
 // Heal. It outlasts restarts.
-func (m *Member) SlowDisk(d time.Duration) { m.disk.Store(int64(d)) }
+func (m *Member) SlowDisk(d time.Duration) { m.disk.Delay(d) }
 
 // StallDisk makes every sync of m wait until resume is called.
-func (m *Member) StallDisk() (resume func()) {
-	m.stalled.Lock()
-	return sync.OnceFunc(m.stalled.Unlock)
-}
-
-// sync is what a slow disk adds to a sync.
-func (m *Member) sync() {
-	m.stalled.RLock()
-	defer m.stalled.RUnlock()
-	if d := time.Duration(m.disk.Load()); d > 0 {
-		time.Sleep(d) // as the disk would
-	}
-}
+func (m *Member) StallDisk() (resume func()) { return m.disk.Stall() }
 
 // WaitEqual waits until all running nodes have applied the same entries, and fails
 // the test unless their states are equal.
 func (c *Cluster) WaitEqual() {
 	c.tb.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 2*eventuallyLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*wait.Timeout)
 	defer cancel()
 
-	Eventually(c.tb, "all nodes are at the same index", func() error {
+	wait.NoError(c.tb, "all nodes are at the same index", func() error {
 		up := c.up()
 		var want uint64
 		for i, m := range up {
@@ -540,31 +530,14 @@ func (m *Member) Get(ctx context.Context, key string, c replica.Consistency) (st
 	return register.Get(v, key), nil
 }
 
-// eventuallyLimit is generous: test machines are slow under the race detector.
-const eventuallyLimit = 30 * time.Second
-
-// Eventually polls until check gives nil.
+// Eventually is wait.NoError.
 func Eventually(tb testing.TB, what string, check func() error) {
 	tb.Helper()
-	Within(tb, eventuallyLimit, what, check)
+	wait.NoError(tb, what, check)
 }
 
-// Within is Eventually with a limit of its own.
+// Within is wait.Within.
 func Within(tb testing.TB, d time.Duration, what string, check func() error) {
 	tb.Helper()
-	limit := time.NewTimer(d)
-	defer limit.Stop()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		err := check()
-		if err == nil {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-limit.C:
-			tb.Fatalf("%s: not within %s: %v", what, d, err)
-		}
-	}
+	wait.Within(tb, d, what, check)
 }

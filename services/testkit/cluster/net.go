@@ -10,6 +10,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/replica/raftnode"
 	"nekoq/services/testkit/faultproxy"
+	"nekoq/services/testkit/loopback"
 	"nekoq/services/wire"
 )
 
@@ -22,6 +23,7 @@ const (
 // network is all links between the nodes, over TCP or in memory.
 type network struct {
 	memory bool
+	host   loopback.Host
 
 	mu    sync.Mutex
 	ports map[string]*port // of the nodes that run
@@ -33,8 +35,8 @@ type link struct {
 	ln net.Listener // of the proxy; nil in memory
 }
 
-func newNetwork(memory bool) *network {
-	return &network{memory: memory, ports: map[string]*port{}, links: map[[2]string]*link{}}
+func newNetwork(memory bool, host loopback.Host) *network {
+	return &network{memory: memory, host: host, ports: map[string]*port{}, links: map[[2]string]*link{}}
 }
 
 // link gives the link from one node to another.
@@ -46,7 +48,7 @@ func (n *network) link(from, to string) *link {
 	}
 	l := &link{Link: faultproxy.New(func(ctx context.Context) (net.Conn, error) { return n.reach(ctx, to) })}
 	if !n.memory {
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
+		ln, err := n.host.Listen("127.0.0.1:0")
 		if err != nil {
 			panic(err) // a test machine without loopback
 		}
@@ -66,8 +68,7 @@ func (n *network) reach(ctx context.Context, to string) (net.Conn, error) {
 		return nil, errs.New(errs.Unavailable, "node %s is down", to)
 	}
 	if !n.memory {
-		var d net.Dialer
-		return d.DialContext(ctx, "tcp", p.ln.Addr().String())
+		return n.host.Dial(ctx, p.ln.Addr().String())
 	}
 	client, server := wire.Pipe()
 	go p.admit(server)
@@ -86,9 +87,8 @@ func (n *network) dial(ctx context.Context, from, to string, use byte) (net.Conn
 		}
 		c = near
 	} else {
-		var d net.Dialer
 		var err error
-		if c, err = d.DialContext(ctx, "tcp", l.ln.Addr().String()); err != nil {
+		if c, err = n.host.Dial(ctx, l.ln.Addr().String()); err != nil {
 			return nil, err
 		}
 	}
@@ -135,7 +135,7 @@ func newPort(n *network, id string) (*port, error) {
 	p := &port{id: id, net: n, calls: map[string]*wire.Conn{}, dialing: map[string]chan struct{}{}, early: map[net.Conn]struct{}{}}
 	p.raft = &raftListener{conns: make(chan net.Conn), done: make(chan struct{})}
 	if !n.memory {
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
+		ln, err := n.host.Listen("127.0.0.1:0")
 		if err != nil {
 			return nil, err
 		}

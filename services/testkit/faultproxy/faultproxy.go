@@ -6,6 +6,7 @@
 package faultproxy
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -123,8 +124,8 @@ func (l *Link) pump(p *pair, d Direction, from, to net.Conn) {
 		}
 	}()
 
+	buf := make([]byte, 32<<10)
 	for {
-		buf := make([]byte, 32<<10)
 		n, err := from.Read(buf)
 		if n > 0 {
 			l.mu.Lock()
@@ -135,7 +136,7 @@ func (l *Link) pump(p *pair, d Direction, from, to net.Conn) {
 			}
 
 			select {
-			case queue <- chunk{buf[:n], due}:
+			case queue <- chunk{bytes.Clone(buf[:n]), due}:
 			case <-done:
 				return
 			}

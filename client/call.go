@@ -6,40 +6,49 @@ import (
 
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/wire"
 )
 
 // Call carries out an operation, as the api package of its service declares it:
 //
 //	area, err := client.Call(ctx, c, &areas.Get, &areas.GetRequest{Name: "eu"})
 func Call[Q, A any](ctx context.Context, c *Client, call *operation.Call[Q, A], q *Q) (*A, error) {
+	a := new(A)
+	if err := c.invoke(ctx, call.Name, call.Method, call.Effect, q, a); err != nil {
+		return nil, err
+	}
+	return a, nil
+}
+
+// invoke sends the request q and decodes the response into a. It is not generic, so it is compiled once.
+func (c *Client) invoke(ctx context.Context, name string, method wire.Method, effect operation.Effect, q, a any) error {
 	req, err := encodeRequest(q)
 	if err != nil {
-		return nil, err
+		return err
 	}
 
 	send := c.read
-	switch call.Effect {
+	switch effect {
 	case operation.Write:
 		send = c.write
 	case operation.ReadMuch:
 		send = c.readLarge
 	}
-	answer, err := send(ctx, call.Method, req)
+	answer, err := send(ctx, method, req)
 	if err != nil {
-		return nil, err
+		return err
 	}
 
-	a := new(A)
 	if err := operation.Decode(answer, a); err != nil {
-		return nil, err
+		return err
 	}
-	if part, ok := any(a).(interface{ IsFiltered() bool }); ok && part.IsFiltered() {
+	if part, ok := a.(interface{ IsFiltered() bool }); ok && part.IsFiltered() {
 		if c.cfg.OnPart == nil {
-			return nil, errs.New(errs.Forbidden, "%s: you have permission for only part of the result; set Config.OnPart to accept partial results, or narrow the request", call.Name)
+			return errs.New(errs.Forbidden, "%s: you have permission for only part of the result; set Config.OnPart to accept partial results, or narrow the request", name)
 		}
-		c.cfg.OnPart(call.Name)
+		c.cfg.OnPart(name)
 	}
-	return a, nil
+	return nil
 }
 
 // encodeRequest refuses text that JSON would change on its way: two names that are not

@@ -6,7 +6,6 @@ import (
 	"io"
 	"iter"
 	"reflect"
-	"strings"
 	"sync"
 
 	"nekoq/services/auth"
@@ -84,24 +83,20 @@ func Public[Q any](*Q) []auth.Demand { return nil }
 func LoggedIn[Q any](*Q) []auth.Demand { return []auth.Demand{auth.LoggedIn()} }
 
 // Do binds the declaration to the function that does it.
+//
+//go:noinline
 func (c *Call[Q, A]) Do(do func(ctx context.Context, q *Q) (*A, error)) *Operation {
-	o := newOperation[Q](c.Name, c.Method, append([]string{c.Route}, c.Also...), c.NativeOnly, c.Needs)
-	o.Status, o.Effect, o.Long, o.Joins, o.Noted, o.Partial, o.Summary, o.Text, o.Answer = c.Status, c.Effect, c.Long, c.Joins, c.Noted, c.Partial, c.Summary, c.Text, reflect.TypeFor[A]()
-	o.Credentials = c.Credentials
-	if _, ok := any(new(A)).(parted); c.Partial && !ok {
-		panic("operation " + c.Name + ": its response cannot report filtered items; embed operation.Next or operation.Part")
+	d := declaration{
+		name: c.Name, method: c.Method, route: c.Route, also: c.Also, nativeOnly: c.NativeOnly,
+		status: c.Status, effect: c.Effect, long: c.Long, joins: c.Joins, noted: c.Noted, partial: c.Partial,
+		credentials: c.Credentials, summary: c.Summary, text: c.Text, answer: (*A)(nil),
 	}
-	o.do = func(ctx context.Context, q any) (any, error) {
-		a, err := do(ctx, q.(*Q))
-		if err != nil {
-			return nil, err // not a nil *A, which an any would hide
-		}
-		return a, nil
-	}
-	return o
+	return d.bindCall(func() any { return new(Q) }, untypedNeeds(c.Needs), untypedDo(do))
 }
 
 // DoValue is Do for a function that takes its request by value.
+//
+//go:noinline
 func (c *Call[Q, A]) DoValue(do func(ctx context.Context, q Q) (*A, error)) *Operation {
 	return c.Do(func(ctx context.Context, q *Q) (*A, error) { return do(ctx, *q) })
 }
@@ -133,9 +128,15 @@ type Source[M any] interface {
 // long poll answers at the end of its wait when nothing has changed.
 
 // Open binds the declaration to the function that begins a stream.
+//
+//go:noinline
 func (s *Stream[Q, M]) Open(open func(ctx context.Context, q *Q) (Source[M], error)) *Operation {
-	o := newOperation[Q](s.Name, s.Method, append([]string{s.Route}, s.Also...), s.NativeOnly, s.Needs)
-	o.Long, o.Noted, o.Summary, o.Text, o.Answer, o.Streams = s.Long, s.Noted, s.Summary, s.Text, reflect.TypeFor[M](), true
+	d := declaration{
+		name: s.Name, method: s.Method, route: s.Route, also: s.Also, nativeOnly: s.NativeOnly,
+		long: s.Long, noted: s.Noted, summary: s.Summary, text: s.Text, answer: (*M)(nil),
+	}
+	o := d.newOperation(func() any { return new(Q) }, untypedNeeds(s.Needs))
+	o.Streams = true
 	o.receive = func(from *wire.Stream) Messages { return messages[M]{received[M]{from}} }
 	o.open = func(ctx context.Context, q any) (Messages, error) {
 		src, err := open(ctx, q.(*Q))
@@ -149,6 +150,8 @@ func (s *Stream[Q, M]) Open(open func(ctx context.Context, q *Q) (Source[M], err
 
 // Send binds the declaration to a function that sends all messages one after the other, and
 // so ends the stream by itself. It runs while the reader asks for the next message.
+//
+//go:noinline
 func (s *Stream[Q, M]) Send(sendAll func(ctx context.Context, q *Q, send func(*M) error) error) *Operation {
 	return s.Open(func(ctx context.Context, q *Q) (Source[M], error) {
 		next, stop := iter.Pull2(func(yield func(*M, error) bool) {
@@ -264,36 +267,6 @@ type Route struct{ Method, Path string }
 
 func (r Route) String() string { return r.Method + " " + r.Path }
 
-func newOperation[Q any](name string, method wire.Method, routes []string, nativeOnly string, needs func(*Q) []auth.Demand) *Operation {
-	o := &Operation{Name: name, Method: method, NativeOnly: nativeOnly, Request: reflect.TypeFor[Q]()}
-	_, o.waits = o.Request.FieldByName("Wait")
-	for _, r := range routes {
-		if r == "" {
-			continue
-		}
-		verb, path, ok := strings.Cut(r, " ")
-		if !ok {
-			panic("operation " + name + `: the route "` + r + `" is not of the form "GET /v1/..."`)
-		}
-		o.Routes = append(o.Routes, Route{verb, path})
-	}
-
-	switch {
-	case name == "" || method == 0:
-		panic("operation " + name + ": it needs a name and a native method")
-	case needs == nil:
-		panic("operation " + name + ": Needs is missing; use operation.Public if no permission is required")
-	case (len(o.Routes) == 0) != (nativeOnly != ""):
-		panic("operation " + name + ": it needs either a route or a reason in NativeOnly, not both")
-	}
-
-	_, o.onNode = any(new(Q)).(onNode)
-	o.shape = shape.Of(o.Request)
-	o.newRequest = func() any { return new(Q) }
-	o.needs = func(q any) []auth.Demand { return needs(q.(*Q)) }
-	return o
-}
-
 // BodyUpTo sets the largest body over HTTP in bytes.
 func (o *Operation) BodyUpTo(bytes int64) *Operation {
 	o.MaxBody = bytes
@@ -303,17 +276,10 @@ func (o *Operation) BodyUpTo(bytes int64) *Operation {
 // AppendTo gives a hot operation a second function for the native door, which appends
 // the encoded answer to dst and so copies values once. It must answer what the first does,
 // and keep nothing of q, which is used again. The request needs a binary form.
+//
+//go:noinline
 func (c *Call[Q, A]) AppendTo(o *Operation, appendTo func(ctx context.Context, q *Q, dst []byte) ([]byte, error)) *Operation {
-	if _, ok := any(new(Q)).(decoder); !ok {
-		panic("operation " + o.Name + ": its request has no method Decode")
-	}
-	if o.onNode {
-		panic("operation " + o.Name + ": a hot operation is served by the node that receives it, so its request cannot embed OnNode")
-	}
-	o.append = func(ctx context.Context, q any, dst []byte) ([]byte, error) { return appendTo(ctx, q.(*Q), dst) }
-	o.requests = &sync.Pool{New: func() any { return new(Q) }}
-	o.reset = func(q any) { *q.(*Q) = *new(Q) }
-	return o
+	return o.bindAppend(untypedAppend(appendTo), func(q any) { *q.(*Q) = *new(Q) })
 }
 
 // NewRequest gives a pointer to an empty request.

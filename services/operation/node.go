@@ -94,10 +94,12 @@ func (g *Gate) openNode(ctx context.Context, node string, o *Operation, q any) (
 }
 
 // received is the Source of a stream from another node.
-type received[M any] struct{ *wire.Stream }
+type received[M any] struct{ stream *wire.Stream }
+
+func (r received[M]) Close() { r.stream.Close() }
 
 func (r received[M]) Next(ctx context.Context) (*M, error) {
-	b, err := r.Recv(ctx)
+	b, err := r.stream.Recv(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -41,9 +41,14 @@ func Decode[T any, P Pointer[T]](b []byte) (T, error) {
 	if c.in.why == "" && c.in.Len() == 0 {
 		return v, nil
 	}
-	t := reflect.TypeFor[T]()
+	return *new(T), c.decodeError((*T)(nil))
+}
+
+// decodeError returns why a record could not be read into the type that v points to.
+func (c *Codec) decodeError(v any) error {
+	t := reflect.TypeOf(v).Elem()
 	module := strings.TrimSuffix(reflect.TypeFor[Codec]().PkgPath(), "services/record") // `make module` renames it
-	return *new(T), c.in.Err(strings.TrimPrefix(t.PkgPath(), module) + "." + t.Name())
+	return c.in.Err(strings.TrimPrefix(t.PkgPath(), module) + "." + t.Name())
 }
 
 // Codec writes the fields that it is handed, or sets them from what it reads.

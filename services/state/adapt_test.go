@@ -123,7 +123,7 @@ func TestReach(t *testing.T) {
 		rows := make(layer, len(v.gen().reg.tables))
 		tr := newTree()
 		for _, k := range keys {
-			tr.Set(row{key: []byte(k)})
+			asBTree(tr).Set(row{key: []byte(k)})
 		}
 		rows[v.gen().reg.slot(tblKV)] = tr
 		return s.reachOf(v.gen().base, rows)

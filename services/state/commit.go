@@ -317,13 +317,13 @@ func (m *Machine) putRows(tx *bolt.Tx, b *batch) error {
 
 		// Rows that continue a table, as those of a queue or a history do, need no room between them.
 		bucket.FillPercent = fillPercent
-		first, _ := t.Min()
+		first, _ := asBTree(t).Min()
 		if last, _ := c.Last(); last != nil && bytes.Compare(first.key, last) >= 0 {
 			bucket.FillPercent = 1
 		}
 
 		var err error
-		t.Scan(func(r row) bool {
+		asBTree(t).Scan(func(r row) bool {
 			if n++; n%256 == 0 {
 				runtime.Gosched() // requests wait for a processor, the file does not
 			}

@@ -52,8 +52,8 @@ func mergeBatches(batches []*batch) *batch {
 			if merged.rows[slot] == nil {
 				merged.rows[slot] = newTree()
 			}
-			t.Scan(func(r row) bool {
-				merged.rows[slot].Set(r)
+			asBTree(t).Scan(func(r row) bool {
+				asBTree(merged.rows[slot]).Set(r)
 				return true
 			})
 		}

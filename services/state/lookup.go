@@ -28,7 +28,7 @@ func (l *Lookup) Get(key []byte) ([]byte, bool) {
 		if t == nil {
 			continue
 		}
-		if r, ok := t.GetHint(row{key: key}, &l.hints[i]); ok {
+		if r, ok := asBTree(t).GetHint(row{key: key}, &l.hints[i]); ok {
 			return r.value, r.value != nil
 		}
 	}

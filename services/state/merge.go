@@ -16,12 +16,12 @@ type stack struct {
 
 func (s *stack) get(slot int, key []byte) ([]byte, bool) {
 	if t := s.active[slot]; t != nil {
-		if r, ok := t.Get(row{key: key}); ok {
+		if r, ok := asBTree(t).Get(row{key: key}); ok {
 			return r.value, r.value != nil
 		}
 	}
 	if t := s.flushing[slot]; t != nil {
-		if r, ok := t.Get(row{key: key}); ok {
+		if r, ok := asBTree(t).Get(row{key: key}); ok {
 			return r.value, r.value != nil
 		}
 	}
@@ -37,7 +37,7 @@ type source struct {
 }
 
 func (s *source) seekTree(t *tree, start, end []byte, reverse bool) {
-	s.iter.Init(t, false)
+	s.iter.Init(asBTree(t), false)
 	switch {
 	case !reverse && start == nil:
 		s.valid = s.iter.First()
@@ -139,18 +139,27 @@ type merge struct {
 // askAfter is how many rows a scan gives before it asks whether its caller still waits.
 const askAfter = 256
 
+// tableLayers is one table as a reader sees it, newest layer first.
+type tableLayers struct {
+	active, flushing *tree
+	base             *base
+	slot             int
+	until            *ending
+}
+
 // open stands before the first row of a range. What it takes from the base must go
 // back with close.
-func (m *merge) open(active, flushing *tree, b *base, slot int, start, end []byte, reverse bool) {
-	m.start, m.end, m.reverse, m.base, m.slot = start, end, reverse, b, slot
+func (m *merge) open(table tableLayers, start, end []byte, reverse bool) {
+	m.start, m.end, m.reverse, m.base, m.slot = start, end, reverse, table.base, table.slot
+	m.until, m.rows = table.until, askAfter-1 // the first row asks: there may be many short scans
 
-	for _, t := range [2]*tree{active, flushing} {
-		if t != nil && t.Len() > 0 {
+	for _, t := range [2]*tree{table.active, table.flushing} {
+		if t != nil && asBTree(t).Len() > 0 {
 			m.src[m.n].seekTree(t, start, end, reverse)
 			m.n++
 		}
 	}
-	m.src[m.n].seekBucket(b.cursor(slot), start, end, reverse)
+	m.src[m.n].seekBucket(m.base.cursor(m.slot), start, end, reverse)
 	m.n++
 }
 
@@ -222,19 +231,38 @@ func (m *merge) scan(fn func(k, v []byte) bool) {
 // Cursor walks the rows of a range in key order, for who reads several tables side by
 // side or passes over many rows. It is one goroutine's, and valid as long as the slices
 // of its Reader; Close must be called when it is done with.
-type Cursor struct{ m merge }
+type Cursor struct {
+	// m is a *merge. The interface and go:noinline hide its generic iterators from importers: see tree.
+	m any
+}
+
+func newCursor(table tableLayers, start, end []byte) *Cursor {
+	both := new(struct { // one allocation
+		cursor Cursor
+		merge  merge
+	})
+	both.merge.open(table, start, end, false)
+	both.cursor.m = &both.merge
+	return &both.cursor
+}
 
 // Next gives the next row.
+//
+//go:noinline
 func (c *Cursor) Next() (key, value []byte, ok bool) {
-	r, ok := c.m.nextRow()
+	r, ok := c.m.(*merge).nextRow()
 	return r.key, r.value, ok
 }
 
 // Seek passes over the rows before key. It never goes back.
-func (c *Cursor) Seek(key []byte) { c.m.skipTo(key) }
+//
+//go:noinline
+func (c *Cursor) Seek(key []byte) { c.m.(*merge).skipTo(key) }
 
 // Close ends the walk.
-func (c *Cursor) Close() { c.m.close() }
+//
+//go:noinline
+func (c *Cursor) Close() { c.m.(*merge).close() }
 
 // pickFirst returns the input whose row comes first, the newest among equals, -1 at
 // the end of all.

@@ -10,7 +10,14 @@ import (
 // is empty and not nil.
 type row struct{ key, value []byte }
 
-type tree = btree.BTreeG[row]
+// tree holds the changed rows of a table; asBTree gives access to them. It is not an alias, because
+// every importer compiles all methods of the generic types that it can reach from Tx or View, even
+// through unexported fields and method signatures.
+type tree btree.BTreeG[row]
+
+func asBTree(t *tree) *btree.BTreeG[row] { return (*btree.BTreeG[row])(t) }
+
+func (t *tree) clone() *tree { return (*tree)(asBTree(t).Copy()) }
 
 // rowOverhead is the estimated memory of a row beside its key and value: two
 // slice headers in a tree node that is three quarters full.
@@ -23,7 +30,7 @@ const treeDegree = 12
 func rowLess(a, b row) bool { return bytes.Compare(a.key, b.key) < 0 }
 
 func newTree() *tree {
-	return btree.NewBTreeGOptions(rowLess, btree.Options{NoLocks: true, Degree: treeDegree})
+	return (*tree)(btree.NewBTreeGOptions(rowLess, btree.Options{NoLocks: true, Degree: treeDegree}))
 }
 
 // layer is an immutable set of trees, one slot a table, nil where unchanged.
@@ -32,7 +39,7 @@ type layer []*tree
 func (l layer) count() (rows int) {
 	for _, t := range l {
 		if t != nil {
-			rows += t.Len()
+			rows += asBTree(t).Len()
 		}
 	}
 	return rows
@@ -75,7 +82,7 @@ func (o *overlay) put(slot int, key, value []byte) {
 	switch bytes.Compare(key, o.greatest[slot]) {
 	case 1:
 		o.greatest[slot] = key
-		o.tree(slot).Load(row{key, value})
+		asBTree(o.tree(slot)).Load(row{key, value})
 		o.record(slot, wasAbsent, row{key: key})
 		o.bytes += int64(len(key)+len(value)) + rowOverhead
 	case 0:
@@ -90,7 +97,7 @@ func (o *overlay) put(slot int, key, value []byte) {
 
 func (o *overlay) setRow(slot int, r row) {
 	o.bytes += int64(len(r.value))
-	if old, replaced := o.trees[slot].SetHint(r, &o.hints[slot]); replaced {
+	if old, replaced := asBTree(o.trees[slot]).SetHint(r, &o.hints[slot]); replaced {
 		o.record(slot, wasInTree, old)
 		o.bytes -= int64(len(old.value))
 	} else {
@@ -127,7 +134,7 @@ func (o *overlay) publish() layer {
 	copy(next, o.published)
 	for i, d := range o.dirty {
 		if d {
-			next[i] = o.tree(i).Copy()
+			next[i] = o.tree(i).clone()
 			o.dirty[i] = false
 		}
 	}

@@ -21,7 +21,7 @@ func TestWritesAfterAnUndoKeepAHeldRow(t *testing.T) {
 		o.put(0, []byte(next), []byte("next"))
 
 		got := map[string]string{}
-		for _, r := range o.publish()[0].Items() {
+		for _, r := range asBTree(o.publish()[0]).Items() {
 			got[string(r.key)] = string(r.value)
 		}
 		require.Equal(t, want, got)

@@ -122,25 +122,25 @@ func putLarge(b *bolt.Bucket, key, value []byte, sum uint64) error {
 // ReadHeads gives r for who reads only how rows begin, such as their keys, if heads is
 // true: large values are not compared with their checksums, and so not read.
 func ReadHeads(r Reader, heads bool) Reader {
-	if b, ok := r.(beginner); ok && heads {
+	if b, ok := r.(layered); ok && heads {
 		return headReader{r, b}
 	}
 	return r
 }
 
-// beginner is what View and Tx have in common beside Reader.
-type beginner interface {
-	beginScan(m *merge, t TableID, start, end []byte, reverse bool)
+// layered is what View and Tx have in common beside Reader.
+type layered interface {
+	layers(t TableID) tableLayers
 }
 
 type headReader struct {
 	Reader
-	beginner
+	layered
 }
 
 // Scan is Reader.Scan.
 func (r headReader) Scan(t TableID, start, end []byte, fn func(k, v []byte) bool) {
 	m := merge{heads: true}
-	r.beginScan(&m, t, start, end, false)
+	m.open(r.layers(t), start, end, false)
 	m.scan(fn)
 }

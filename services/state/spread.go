@@ -63,7 +63,7 @@ func (s *spread) reachOf(b *base, rows layer) reach {
 func (s *spread) addLeaves(file *pages.Tree, slot int, t *tree) (again int) {
 	var end []byte // where the leaf of the row before ends; nil is the end of the table
 	begun := false
-	t.Scan(func(r row) bool {
+	asBTree(t).Scan(func(r row) bool {
 		if begun && (end == nil || bytes.Compare(r.key, end) < 0) {
 			return true
 		}

@@ -53,24 +53,22 @@ func (tx *Tx) ScanReverse(t TableID, start, end []byte, fn func(k, v []byte) boo
 // Cursor is Scan that the caller steps through. It must be closed before the applier
 // returns.
 func (tx *Tx) Cursor(t TableID, start, end []byte) *Cursor {
-	c := new(Cursor)
-	tx.beginScan(&c.m, t, start, end, false)
-	return c
+	return newCursor(tx.layers(t), start, end)
 }
 
 func (tx *Tx) scan(t TableID, start, end []byte, reverse bool, fn func(k, v []byte) bool) {
 	var m merge
-	tx.beginScan(&m, t, start, end, reverse)
+	m.open(tx.layers(t), start, end, reverse)
 	m.scan(fn)
 }
 
-func (tx *Tx) beginScan(m *merge, t TableID, start, end []byte, reverse bool) {
+func (tx *Tx) layers(t TableID) tableLayers {
 	slot := tx.m.reg.slot(t)
 	active := tx.active.tree(slot)
 	if active != nil {
-		active = active.Copy() // so that the command's writes do not move the nodes under the iterator
+		active = active.clone() // so that the command's writes do not move the nodes under the iterator
 	}
-	m.open(active, tx.base.flushing[slot], tx.base.base, slot, start, end, reverse)
+	return tableLayers{active: active, flushing: tx.base.flushing[slot], base: tx.base.base, slot: slot}
 }
 
 // Revision is the store revision of the last finished command.

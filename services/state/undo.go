@@ -47,9 +47,9 @@ func (o *overlay) rewind(n int) {
 	for _, u := range slices.Backward(o.journal[n:]) {
 		switch u.place {
 		case wasAbsent:
-			o.trees[u.slot].Delete(u.row)
+			asBTree(o.trees[u.slot]).Delete(u.row)
 		case wasInTree:
-			o.trees[u.slot].Set(u.row)
+			asBTree(o.trees[u.slot]).Set(u.row)
 		case wasHeld:
 			o.held[u.slot] = u.row
 			if u.key != nil { // put takes a held row for that of the greatest key

@@ -111,29 +111,26 @@ func (v *View) Get(t TableID, key []byte) ([]byte, bool) {
 // Scan calls fn for start <= key < end in key order until it returns false.
 func (v *View) Scan(t TableID, start, end []byte, fn func(k, v []byte) bool) {
 	var m merge
-	v.beginScan(&m, t, start, end, false)
+	m.open(v.layers(t), start, end, false)
 	m.scan(fn)
 }
 
 // ScanReverse is Scan from the greatest key down.
 func (v *View) ScanReverse(t TableID, start, end []byte, fn func(k, v []byte) bool) {
 	var m merge
-	v.beginScan(&m, t, start, end, true)
+	m.open(v.layers(t), start, end, true)
 	m.scan(fn)
 }
 
 // Cursor is Scan that the caller steps through.
 func (v *View) Cursor(t TableID, start, end []byte) *Cursor {
-	c := new(Cursor)
-	v.beginScan(&c.m, t, start, end, false)
-	return c
+	return newCursor(v.layers(t), start, end)
 }
 
-func (v *View) beginScan(m *merge, t TableID, start, end []byte, reverse bool) {
+func (v *View) layers(t TableID) tableLayers {
 	g := v.gen()
 	slot := g.reg.slot(t)
-	m.until, m.rows = v.until, askAfter-1 // the first row asks: there may be many short scans
-	m.open(g.active[slot], g.flushing[slot], g.base, slot, start, end, reverse)
+	return tableLayers{active: g.active[slot], flushing: g.flushing[slot], base: g.base, slot: slot, until: v.until}
 }
 
 // Revision is the store revision that the view includes.

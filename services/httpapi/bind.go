@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -41,8 +42,8 @@ type param struct {
 	name     string
 	path     bool
 	required bool
-	resumes  bool // says where a stream goes on: Last-Event-ID is stronger
-	anyText  bool // a string whose schema has no rules
+	resumes  bool        // says where a stream goes on: Last-Event-ID is stronger
+	anyText  func() bool // a string whose schema has no rules
 	index    []int
 	schema   *huma.Schema
 }
@@ -131,9 +132,8 @@ func (b *binding) addParam(registry huma.Registry, f reflect.StructField, name s
 		plain.Nullable = false // a parameter that is there has a value
 		p.schema = &plain
 	}
-	rules, _ := json.Marshal(p.schema)
-	none, _ := json.Marshal(&huma.Schema{Type: huma.TypeString, Description: p.schema.Description})
-	p.anyText = f.Type == reflect.TypeFor[string]() && bytes.Equal(rules, none)
+	isString, schema := f.Type == reflect.TypeFor[string](), p.schema
+	p.anyText = sync.OnceValue(func() bool { return isString && acceptsAnyText(schema) })
 
 	in := "query"
 	if inPath {
@@ -144,6 +144,13 @@ func (b *binding) addParam(registry huma.Registry, f reflect.StructField, name s
 	}
 	b.params = append(b.params, p)
 	b.doc.Parameters = append(b.doc.Parameters, &huma.Param{Name: name, In: in, Required: p.required, Description: f.Tag.Get("doc"), Schema: p.schema})
+}
+
+// acceptsAnyText reports whether schema is that of a string without rules.
+func acceptsAnyText(schema *huma.Schema) bool {
+	rules, _ := json.Marshal(schema)
+	none, _ := json.Marshal(&huma.Schema{Type: huma.TypeString, Description: schema.Description})
+	return bytes.Equal(rules, none)
 }
 
 // documentBody makes the schema of the members in the body: the request's own, or where
@@ -276,7 +283,7 @@ func (b *binding) setParam(c *gin.Context, p *param, into reflect.Value, text st
 		at = "path."
 	}
 	field := into.FieldByIndex(p.index)
-	if p.anyText && utf8.ValidString(text) {
+	if p.anyText() && utf8.ValidString(text) {
 		field.SetString(text)
 		return nil
 	}

@@ -118,6 +118,9 @@ const (
 // reached through the registry's references; each is patched once.
 func (s *Server) patchStrings() {
 	reg := s.api.Components.Schemas
+	if len(s.patched) == len(reg.Map()) {
+		return
+	}
 	for name, schema := range reg.Map() {
 		if s.patched[name] {
 			continue

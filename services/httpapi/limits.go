@@ -10,7 +10,7 @@ import (
 
 // documentLimits shows the limits of a route's request in OpenAPI. maxLength counts bytes. What a
 // form reads beside the fields of its request is bounded by the size of the header or the body.
-func (s *Server) documentLimits(m *mountable) {
+func (s *Server) documentLimits(m *endpoint) {
 	d := limitWriter{registry: s.api.Components.Schemas, seen: map[*huma.Schema]bool{}}
 	for _, p := range m.doc.Parameters {
 		own := *p.Schema // the binding validates with the original, and leaves limits to the gate
@@ -58,11 +58,11 @@ func (d limitWriter) write(schema *huma.Schema, s *shape.Shape) {
 		return
 	}
 	d.seen[schema] = true
-	defer schema.PrecomputeMessages()
 
 	var limit *int
 	if s.Max > 0 {
 		limit = new(s.Max)
+		defer schema.PrecomputeMessages() // they quote the limit
 	}
 	extend(schema, "x-max-total-bytes", s.MaxTotal)
 

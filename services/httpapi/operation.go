@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -24,6 +25,9 @@ import (
 // A request with the member if_revision takes If-Match and If-None-Match in its place. An
 // answer with the method Version() string has an ETag, and a GET then knows 304. One with
 // IsNew() bool is 200 in place of 201 where nothing was made.
+//
+// The schemas cost more than the rest of a node's start, so they are built on first use: by a
+// request for any operation, by API or by Document.
 func (s *Server) Serve(list []*operation.Operation, forms ...Form) {
 	for _, f := range forms {
 		if !slices.ContainsFunc(list, func(o *operation.Operation) bool { return o.Name == f.name }) {
@@ -40,60 +44,98 @@ func (s *Server) Serve(list []*operation.Operation, forms ...Form) {
 		}
 	}
 
-	var mounted []*mountable
+	var routes []*operationRoute
 	for _, o := range list {
 		for i, r := range o.Routes {
 			if o.Streams && slices.ContainsFunc(list, func(c *operation.Operation) bool { return !c.Streams && slices.Contains(c.Routes, r) }) {
 				continue // mounted with the call of the same route
 			}
-			m := s.mountable(o, r, i, forms)
-			if !o.Streams && streams[r] != nil {
-				m.orStream(s.mountable(streams[r], r, i, forms))
+			at := &operationRoute{declared: r, nth: i}
+			if !o.Streams {
+				at.stream = streams[r]
 			}
-			s.mountOperation(o, m)
-			mounted = append(mounted, m)
+			s.mountOperation(at, o, forms)
+			routes = append(routes, at)
 		}
 	}
 
+	bindEarlier := s.bind
+	s.bind = sync.OnceFunc(func() {
+		bindEarlier()
+		s.bindRoutes(routes, forms)
+	})
+}
+
+// operationRoute is one route of an operation.
+type operationRoute struct {
+	route    *route
+	declared operation.Route
+	nth      int                  // among the routes of its operation
+	stream   *operation.Operation // that shares the route with a call, nil for none
+	serve    gin.HandlerFunc      // set by bindRoutes
+}
+
+func (s *Server) mountOperation(at *operationRoute, o *operation.Operation, forms []Form) {
+	var options []Option
+	if o.Long {
+		options = append(options, Long())
+	}
+	if f := findForm(forms, o); f != nil {
+		options = append(options, f.options...)
+	}
+
+	at.route = s.newRoute(&huma.Operation{Method: at.declared.Method, Path: at.declared.Path, MaxBodyBytes: o.MaxBody}, Inside(), options)
+	at.route.operation, at.route.effect = o, o.Effect
+	s.mount(at.route, func(c *gin.Context) {
+		s.bind()
+		at.serve(c)
+	})
+}
+
+// bindRoutes builds the schemas and handlers of routes, and adds the routes to the document.
+func (s *Server) bindRoutes(routes []*operationRoute, forms []Form) {
+	endpoints := make([]*endpoint, len(routes))
+	for i, at := range routes {
+		m := s.newEndpoint(at.route.operation, at.declared, at.nth, forms)
+		if at.stream != nil {
+			m.orStream(s.newEndpoint(at.stream, at.declared, at.nth, forms))
+		}
+		s.documentOperation(at.route, m)
+		at.serve, endpoints[i] = s.wrap(at.route, m.handler), m
+	}
+
 	s.patchStrings()
-	for _, m := range mounted {
+	for _, m := range endpoints {
 		s.documentLimits(m)
 	}
 }
 
-// mountable is a route of an operation before it is mounted.
-type mountable struct {
+// endpoint is the handler and the documentation of an operation's route.
+type endpoint struct {
 	doc     huma.Operation
 	handler gin.HandlerFunc
-	options []Option
 
 	requests []*shape.Shape // of the call and the stream that share the route
 	maxBody  int64
 }
 
-func (s *Server) mountable(o *operation.Operation, r operation.Route, nth int, forms []Form) *mountable {
-	id := strings.NewReplacer(".", "-", "_", "-").Replace(o.Name)
+var hyphenate = strings.NewReplacer(".", "-", "_", "-")
+
+func (s *Server) newEndpoint(o *operation.Operation, r operation.Route, nth int, forms []Form) *endpoint {
+	id := hyphenate.Replace(o.Name)
 	if nth > 0 {
 		id += "-" + strings.ToLower(r.Method)
 	}
 	tag, _, _ := strings.Cut(o.Name, ".")
-	m := &mountable{doc: huma.Operation{
+	m := &endpoint{doc: huma.Operation{
 		OperationID: id, Method: r.Method, Path: r.Path, Summary: o.Summary, Description: o.Text, Tags: []string{tag},
 		Responses: map[string]*huma.Response{},
 	}}
 	if o.Joins {
 		m.doc.Description = strings.TrimSpace(o.Text + " Can be a step of POST /v1/txn, under the name " + o.Name + ".")
 	}
-	if o.MaxBody > 0 {
-		m.options = append(m.options, MaxBody(o.MaxBody))
-	}
-	if o.Long {
-		m.options = append(m.options, Long())
-	}
 
-	if i := slices.IndexFunc(forms, func(f Form) bool { return f.name == o.Name }); i >= 0 {
-		f := &forms[i]
-		m.options = append(m.options, f.options...)
+	if f := findForm(forms, o); f != nil {
 		if f.members == nil {
 			m.requests = []*shape.Shape{shape.Of(o.Request)}
 			f.document(s, &m.doc)
@@ -114,7 +156,7 @@ func (s *Server) mountable(o *operation.Operation, r operation.Route, nth int, f
 }
 
 // orStream lets a stream answer the requests that wait or ask for events.
-func (m *mountable) orStream(stream *mountable) {
+func (m *endpoint) orStream(stream *endpoint) {
 	call := m.handler
 	m.requests = append(m.requests, stream.requests...)
 	ofCall, ofStream := m.paramsBeside(stream), stream.paramsBeside(m)
@@ -157,7 +199,7 @@ func (m *mountable) orStream(stream *mountable) {
 }
 
 // paramsBeside gives the query parameters that other does not take.
-func (m *mountable) paramsBeside(other *mountable) (names []string) {
+func (m *endpoint) paramsBeside(other *endpoint) (names []string) {
 	for _, p := range m.doc.Parameters {
 		if p.In == "query" && !hasParam(&other.doc, p) {
 			names = append(names, p.Name)
@@ -181,18 +223,16 @@ func hasParam(doc *huma.Operation, p *huma.Param) bool {
 	return slices.ContainsFunc(doc.Parameters, func(have *huma.Param) bool { return have.Name == p.Name && have.In == p.In })
 }
 
-func (s *Server) mountOperation(o *operation.Operation, m *mountable) {
+func (s *Server) documentOperation(rt *route, m *endpoint) {
+	o := rt.operation
 	if o.Long && !o.Streams && s.tasks != nil {
 		documentTask(s, &m.doc)
 	}
-	rt := s.newRoute(&m.doc, Inside(), m.options)
 	if o.Effect >= operation.Write && !rt.streamed {
 		documentIdempotency(&m.doc)
 	}
-	rt.operation, rt.effect = o, o.Effect
-	m.maxBody = rt.maxBody
-	s.documentRaw(&m.doc)
-	s.mount(rt, &m.doc, m.handler)
+	m.doc.Path, m.maxBody = rt.path, rt.maxBody
+	s.documentRoute(rt, &m.doc)
 }
 
 // Form is an operation's own form over HTTP: a raw value for a body, a hand-written
@@ -203,6 +243,14 @@ type Form struct {
 	handler  func(g *operation.Gate, o *operation.Operation) gin.HandlerFunc
 	members  func(g *operation.Gate, o *operation.Operation) *operation.Operation
 	options  []Option
+}
+
+// findForm returns the form of o, nil if it has none.
+func findForm(forms []Form, o *operation.Operation) *Form {
+	if i := slices.IndexFunc(forms, func(f Form) bool { return f.name == o.Name }); i >= 0 {
+		return &forms[i]
+	}
+	return nil
 }
 
 // Members gives the operation with the members that its form has, and false where the form is

@@ -79,6 +79,7 @@ type route struct {
 	query     []string // known query parameters
 	anyQuery  bool
 	noHead    bool
+	hidden    bool
 	streamed  bool
 	operation *operation.Operation // that the route belongs to, nil for the server's own
 	effect    operation.Effect
@@ -108,8 +109,8 @@ func (s *Server) Routes() []Route { return slices.Clone(s.routes) }
 // Query parameters that op does not name are refused.
 func Raw(s *Server, op huma.Operation, access Access, h gin.HandlerFunc, opts ...Option) {
 	rt := s.newRoute(&op, access, opts)
-	s.documentRaw(&op)
-	s.mount(rt, &op, h)
+	s.documentRoute(rt, &op)
+	s.mount(rt, s.wrap(rt, h))
 }
 
 // Param gives a path parameter: decoded, and for a {name...} parameter without
@@ -127,7 +128,7 @@ func (s *Server) newRoute(op *huma.Operation, access Access, opts []Option) *rou
 	if !access.public && !access.inside && access.demand.Action == "" {
 		panic("httpapi: " + op.Method + " " + op.Path + " has no access rule; use On, Inside or Public")
 	}
-	rt := &route{method: op.Method, access: access, maxBody: s.cfg.Load().MaxBodyBytes, timeout: s.cfg.Load().RequestTimeout}
+	rt := &route{method: op.Method, access: access, hidden: op.Hidden, maxBody: s.cfg.Load().MaxBodyBytes, timeout: s.cfg.Load().RequestTimeout}
 	if op.MaxBodyBytes > 0 {
 		rt.maxBody = op.MaxBodyBytes
 	}
@@ -170,14 +171,23 @@ func splitPath(p string) (doc, forGin string) {
 	return d.String(), g.String()
 }
 
-// documentRaw puts a hand-written operation into the document.
-func (s *Server) documentRaw(op *huma.Operation) {
+// documentRoute puts op into the document, and has rt accept only the query parameters and the
+// body that op declares.
+func (s *Server) documentRoute(rt *route, op *huma.Operation) {
 	s.documentProblem(op)
+	documentConsistency(op)
+	s.documentSecurity(rt, op)
+
 	for _, p := range op.Parameters {
-		if p.In == "path" {
+		switch p.In {
+		case "path":
 			p.Required = true
+		case "query":
+			rt.query = append(rt.query, p.Name)
 		}
 	}
+	rt.noBody = op.RequestBody == nil && !rt.anyQuery
+
 	if !op.Hidden {
 		s.api.AddOperation(op)
 	}
@@ -211,21 +221,12 @@ func JSON[T any](s *Server, description string) *huma.Response {
 
 // mount hangs the route into gin. A GET route answers HEAD too, with all but the
 // body, which net/http leaves out (RFC 9110, 9.3.2).
-func (s *Server) mount(rt *route, op *huma.Operation, h gin.HandlerFunc) {
-	documentConsistency(op)
-	s.documentSecurity(rt, op)
-	for _, p := range op.Parameters {
-		if p.In == "query" {
-			rt.query = append(rt.query, p.Name)
-		}
-	}
-	s.routes = append(s.routes, Route{Method: rt.method, Path: rt.path, GinPath: rt.ginPath, Public: rt.access.public, Hidden: op.Hidden, Inside: rt.access.inside, NoHead: rt.noHead, OwnErrors: rt.writeError != nil})
+func (s *Server) mount(rt *route, serve gin.HandlerFunc) {
+	s.routes = append(s.routes, Route{Method: rt.method, Path: rt.path, GinPath: rt.ginPath, Public: rt.access.public, Hidden: rt.hidden, Inside: rt.access.inside, NoHead: rt.noHead, OwnErrors: rt.writeError != nil})
 	if rt.operation != nil {
 		s.routes[len(s.routes)-1].Operation = rt.operation.Name
 	}
-	rt.noBody = op.RequestBody == nil && !rt.anyQuery
 	rt.metrics = s.metricsFor(rt.method, rt.path)
-	serve := s.wrap(rt, h)
 	s.engine.Handle(rt.method, rt.ginPath, serve)
 	if rt.method == http.MethodGet && !rt.noHead {
 		s.engine.Handle(http.MethodHead, rt.ginPath, serve)

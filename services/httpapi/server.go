@@ -69,6 +69,7 @@ type Server struct {
 	api           *huma.OpenAPI
 	problemSchema *huma.Schema
 	routes        []Route
+	bind          func()           // builds the schemas and handlers of all operations, once: see Serve
 	off           map[string]error // by the path prefix of a disabled service
 	hints         PathHints
 	handler       http.Handler
@@ -106,6 +107,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	s := &Server{
 		log: deps.Log, access: deps.AccessLog, authz: deps.Auth, who: deps.Identify, door: deps.Door, tasks: deps.Tasks,
 		idle: make(chan struct{}, 1), failed: make(chan error, 1), patched: map[string]bool{}, off: map[string]error{},
+		bind: func() {},
 	}
 
 	s.cfg.Store(&cfg)
@@ -165,9 +167,11 @@ func (s *Server) newEngine() {
 // pseudoRoute stands for requests that fit no route, so that they are counted
 // under one label instead of one for each path that somebody makes up.
 func (s *Server) pseudoRoute(name string) *route {
+	metrics := s.http.Route("any", name)
+	metrics.Publish() // an idle node reports zero requests, not missing metrics
 	return &route{
 		path: name, access: Public(), anyQuery: true, maxBody: s.cfg.Load().MaxBodyBytes, timeout: s.cfg.Load().RequestTimeout,
-		metrics: s.http.Route("any", name),
+		metrics: metrics,
 	}
 }
 
@@ -211,7 +215,10 @@ func (s *Server) newAPI(version string) {
 func (s *Server) Engine() *gin.Engine { return s.engine }
 
 // API gives the document as it is kept.
-func (s *Server) API() *huma.OpenAPI { return s.api }
+func (s *Server) API() *huma.OpenAPI {
+	s.bind()
+	return s.api
+}
 
 // SetConfig takes other settings over while the server runs. Only those with the tag live
 // may differ from the present ones.
@@ -357,6 +364,8 @@ func (s *Server) specChanged() {
 
 // Document gives the OpenAPI 3.1 document as JSON.
 func (s *Server) Document() ([]byte, error) {
+	s.bind()
+
 	s.specMu.Lock()
 	defer s.specMu.Unlock()
 	if s.spec == nil {

@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -40,24 +41,30 @@ func (h *HTTP) Gauge(name, help string, n *atomic.Int64) {
 	}
 }
 
-// HTTPRoute is one route's metrics, resolved once so that a request looks
-// nothing up.
-type HTTPRoute struct {
+// HTTPRoute is one route's metrics. Its series appear with its first request, since most routes of
+// a node are never used and every series adds to the cost of gathering. Later requests look nothing up.
+type HTTPRoute struct{ series func() *routeSeries }
+
+type routeSeries struct {
 	class   [6]prometheus.Counter // by status / 100; 0 for anything odd
 	seconds prometheus.Observer
 }
 
 var classes = [6]string{"other", "1xx", "2xx", "3xx", "4xx", "5xx"}
 
-// Route resolves the metrics of one route.
+// Route returns the metrics of one route.
 func (h *HTTP) Route(method, route string) HTTPRoute {
-	var r HTTPRoute
-	for i, class := range classes {
-		r.class[i] = h.requests.WithLabelValues(method, route, class)
-	}
-	r.seconds = h.seconds.WithLabelValues(method, route)
-	return r
+	return HTTPRoute{sync.OnceValue(func() *routeSeries {
+		s := &routeSeries{seconds: h.seconds.WithLabelValues(method, route)}
+		for i, class := range classes {
+			s.class[i] = h.requests.WithLabelValues(method, route, class)
+		}
+		return s
+	})}
 }
+
+// Publish creates the route's series, at zero, without waiting for a request.
+func (r *HTTPRoute) Publish() { r.series() }
 
 // Observe counts one finished request. The time of one that waited by intent says nothing.
 func (r *HTTPRoute) Observe(status int, took time.Duration, waited bool) {
@@ -65,8 +72,10 @@ func (r *HTTPRoute) Observe(status int, took time.Duration, waited bool) {
 	if class < 1 || class > 5 {
 		class = 0
 	}
-	r.class[class].Inc()
+
+	s := r.series()
+	s.class[class].Inc()
 	if !waited {
-		r.seconds.Observe(took.Seconds())
+		s.seconds.Observe(took.Seconds())
 	}
 }

@@ -149,9 +149,10 @@ func (p *planner) refuseCycle(c *Component) {
 // is off. A chain that is the tail of another's is not said again.
 func (p *planner) refuseOffNeeds() {
 	chains := make(map[string][]string) // component that is on: its shortest chain
+	sound := make(map[string]bool)      // components known to have no chain
 	var find func(c *Component, seen map[string]bool) []string
 	find = func(c *Component, seen map[string]bool) []string {
-		if seen[c.Name] {
+		if seen[c.Name] || sound[c.Name] {
 			return nil
 		}
 		seen[c.Name] = true
@@ -181,6 +182,8 @@ func (p *planner) refuseOffNeeds() {
 		if c.Off == "" {
 			if chain := find(c, make(map[string]bool)); chain != nil {
 				chains[c.Name] = append([]string{c.Name}, chain...)
+			} else {
+				sound[c.Name] = true
 			}
 		}
 	}

@@ -8,9 +8,26 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
+// stopwatch returns strictly increasing times. A virtual clock stands still between a response and the
+// next request, and with equal timestamps the two operations would count as concurrent.
+type stopwatch struct {
+	start time.Time
+	mu    sync.Mutex
+	last  time.Duration
+}
+
+func newStopwatch() *stopwatch { return &stopwatch{start: time.Now()} }
+
+func (s *stopwatch) now() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.last = max(s.last+1, time.Since(s.start))
+	return s.last
+}
+
 // calls is the operations of a history that porcupine judges.
 type calls struct {
-	start time.Time
+	clock *stopwatch
 	mu    sync.Mutex
 	ops   []porcupine.Operation
 }
@@ -31,7 +48,7 @@ func (c *calls) all() []porcupine.Operation {
 
 // begin begins an operation; each client has one at a time.
 func (c *calls) begin(client int, in any) call {
-	return call{of: c, op: porcupine.Operation{ClientId: client, Input: in, Call: int64(time.Since(c.start))}}
+	return call{of: c, op: porcupine.Operation{ClientId: client, Input: in, Call: int64(c.clock.now())}}
 }
 
 // call is an operation that has been called and not answered.
@@ -47,7 +64,7 @@ func (c *call) end(out any, unknown bool) {
 		panic("history: an operation has two answers")
 	}
 	c.done = true
-	c.op.Output, c.op.Return = out, int64(time.Since(c.of.start))
+	c.op.Output, c.op.Return = out, int64(c.of.clock.now())
 	if unknown {
 		c.op.Return = math.MaxInt64
 	}

@@ -23,7 +23,7 @@ type Fences struct {
 }
 
 // NewFences makes an empty history.
-func NewFences() *Fences { return &Fences{calls: calls{start: time.Now()}} }
+func NewFences() *Fences { return &Fences{calls: calls{clock: newStopwatch()}} }
 
 type fenceKind int
 
@@ -120,7 +120,7 @@ type Tenure struct {
 // Keep begins a keep-alive of the tenure's lease, whose TTL is ttl. The function that
 // it gives is called when the server has acknowledged it.
 func (t *Tenure) Keep(ttl time.Duration) (ok func()) {
-	call := time.Since(t.f.start)
+	call := t.f.clock.now()
 	return func() {
 		t.f.mu.Lock()
 		defer t.f.mu.Unlock()
@@ -132,7 +132,7 @@ func (t *Tenure) Keep(ttl time.Duration) (ok func()) {
 
 // Leave ends the tenure. It is called before the release or revocation is sent.
 func (t *Tenure) Leave() {
-	now := time.Since(t.f.start)
+	now := t.f.clock.now()
 	t.f.mu.Lock()
 	defer t.f.mu.Unlock()
 	t.over, t.until = true, min(t.until, now)

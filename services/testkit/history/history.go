@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
+
+	"nekoq/services/testkit/wait"
 )
 
 type kind int
@@ -44,7 +46,7 @@ type output struct {
 type Recorder struct{ calls }
 
 // New makes an empty history.
-func New() *Recorder { return &Recorder{calls{start: time.Now()}} }
+func New() *Recorder { return &Recorder{calls{clock: newStopwatch()}} }
 
 // Op is an operation that has been called and not answered.
 type Op struct{ call }
@@ -127,11 +129,11 @@ func (r *Recorder) Check(tb testing.TB) {
 // judge asks porcupine and fails the test unless the history is linearizable.
 func judge(tb testing.TB, what string, m porcupine.Model, ops []porcupine.Operation) {
 	tb.Helper()
-	res, info := porcupine.CheckOperationsVerbose(m, ops, 60*time.Second)
+	res, info := porcupine.CheckOperationsVerbose(m, ops, wait.Timeout)
 	switch res {
 	case porcupine.Ok:
 	case porcupine.Unknown:
-		tb.Errorf("the history of %d operations on %s could not be checked within a minute", len(ops), what)
+		tb.Errorf("the history of %d operations on %s could not be checked within %s", len(ops), what, wait.Timeout)
 	default:
 		path := filepath.Join(os.TempDir(), fmt.Sprintf("history-%d.html", time.Now().UnixNano()))
 		if err := porcupine.VisualizePath(m, info, path); err != nil {

@@ -2,6 +2,7 @@ package history
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/anishathalye/porcupine"
 	"github.com/stretchr/testify/require"
@@ -17,6 +18,10 @@ func TestOldValueIsFound(t *testing.T) {
 	require.True(t, verdict(r))
 	r.Get(1, "k").Read("a")
 	require.False(t, verdict(r))
+}
+
+func TestOperationsOfOneVirtualInstantKeepTheirOrder(t *testing.T) {
+	synctest.Test(t, TestOldValueIsFound)
 }
 
 func TestUnknownMayTakeEffectLate(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"sort"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/anishathalye/porcupine"
 )
@@ -16,7 +15,7 @@ import (
 type Versions struct{ calls }
 
 // NewVersions makes an empty history.
-func NewVersions() *Versions { return &Versions{calls{start: time.Now()}} }
+func NewVersions() *Versions { return &Versions{calls{clock: newStopwatch()}} }
 
 type versionIn struct {
 	kind  kind // get, put or cas

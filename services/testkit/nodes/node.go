@@ -13,6 +13,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -37,6 +38,15 @@ func Config(t testing.TB) configs.Config {
 	cfg.State.MmapBytes = 1 << 30
 	cfg.Cluster.Raft.SegmentBytes, cfg.Cluster.Raft.DiskReserveBytes = 1<<20, 0
 	return cfg
+}
+
+// TolerateStalls sets Raft timeouts with which a cluster on the real clock keeps its leader on a busy
+// machine. The first election takes over 5 s too, so such a test should call t.Parallel.
+func TolerateStalls(cfg *configs.Config) {
+	const stall = 5 * time.Second
+	raft := &cfg.Cluster.Raft
+	raft.HeartbeatTimeout, raft.ElectionTimeout, raft.LeaderLease, raft.ReadConfirmTimeout = stall, stall, stall, stall
+	raft.LeaderPatience = time.Minute
 }
 
 // Node is a node that can be started any number of times. It stops when the test ends.

@@ -17,6 +17,7 @@ import (
 
 	"nekoq/services/access/accesstable"
 	"nekoq/services/auth"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/grpcserver"
 	"nekoq/warehouse"
@@ -44,7 +45,7 @@ type watchStream struct {
 	known  bool
 	set    *warehouse.Watches
 
-	mu      sync.Mutex
+	mu      clock.Mutex
 	watches map[int64]*watched
 	nextID  int64
 	// all is the pending request for progress of all watches: those that have not

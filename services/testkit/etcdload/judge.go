@@ -9,8 +9,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"nekoq/services/testkit/cluster"
 	"nekoq/services/testkit/history"
+	"nekoq/services/testkit/wait"
 )
 
 // Finish stops the writers of a cluster that is whole again, waits until all leases
@@ -18,10 +18,10 @@ import (
 func (l *Load) Finish() {
 	l.tb.Helper()
 	l.halt()
-	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*wait.Timeout)
 	defer cancel()
 
-	cluster.Within(l.tb, patience, "all leases end", func() error {
+	wait.NoError(l.tb, "all leases end", func() error {
 		one, cancel := context.WithTimeout(ctx, opTimeout)
 		defer cancel()
 		res, err := l.all.Leases(one)
@@ -52,7 +52,7 @@ func (l *Load) Finish() {
 func (l *Load) seeAll(ctx context.Context, head uint64) {
 	l.tb.Helper()
 	asked := time.Now()
-	cluster.Within(l.tb, patience, "all watches see everything", func() error {
+	wait.NoError(l.tb, "all watches see everything", func() error {
 		var behind *watcher
 		for _, w := range l.watchers {
 			if w.on && w.At() < head {

@@ -21,9 +21,11 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 
-	"nekoq/services/testkit/cluster"
 	"nekoq/services/testkit/history"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/wait"
 )
 
 // Options of Start.
@@ -37,10 +39,8 @@ type Options struct {
 	User, Password string
 }
 
-// The limits of one operation and of waiting for something that must come.
 const (
-	opTimeout = 3 * time.Second
-	patience  = 60 * time.Second
+	opTimeout = 3 * time.Second      // an operation that takes longer has an unknown outcome
 	pause     = 8 * time.Millisecond // of each worker between two operations
 )
 
@@ -116,7 +116,8 @@ func (o Options) client(tb testing.TB, endpoints ...string) *clientv3.Client {
 	tb.Helper()
 	c, err := clientv3.New(clientv3.Config{
 		TLS: o.TLS, Username: o.User, Password: o.Password,
-		Endpoints: endpoints, DialTimeout: 10 * time.Second, Logger: zap.NewNop(),
+		Endpoints: endpoints, DialTimeout: wait.Timeout, Logger: zap.NewNop(),
+		DialOptions:       []grpc.DialOption{grpc.WithContextDialer(loopback.For(tb).Dial)},
 		DialKeepAliveTime: 5 * time.Second, DialKeepAliveTimeout: 5 * time.Second,
 	})
 	if err != nil {
@@ -159,7 +160,7 @@ func (l *Load) Progress() {
 		want[i] = l.written[i].Load() + 10
 	}
 	held := l.held.Load() + 2
-	cluster.Within(l.tb, patience, "clients of every node get further", func() error {
+	wait.NoError(l.tb, "clients of every node get further", func() error {
 		for i := range want {
 			if n := l.written[i].Load(); n < want[i] {
 				return fmt.Errorf("%d more writes wanted through node %d", want[i]-n, i+1)

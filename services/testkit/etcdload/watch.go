@@ -24,8 +24,17 @@ type watcher struct {
 
 	mu    sync.Mutex
 	prevs []prev
-	trace []string // of every answer, for whoever has to find out what was wrong
+	trace []traceLine // of every answer, for whoever has to find out what was wrong
 }
+
+// traceLine is formatted only after a failure, because formatting events is expensive.
+type traceLine struct {
+	at     time.Time
+	format string
+	args   []any
+}
+
+func (l traceLine) String() string { return l.at.Format("05.000 ") + fmt.Sprintf(l.format, l.args...) }
 
 // prev is the value before an event, as a watch with prev_kv gave it.
 type prev struct {
@@ -57,6 +66,7 @@ func (l *Load) follow(name string, c *clientv3.Client, key string, wants func(*h
 	l.watching.Go(func() {
 		for l.ctx.Err() == nil {
 			w.run(l, clientv3.WithRequireLeader(l.ctx), 1<<62)
+			time.Sleep(pause) // a node without a leader rejects the watch at once
 		}
 	})
 	return w
@@ -96,7 +106,7 @@ func (w *watcher) run(l *Load, ctx context.Context, most int) {
 func (w *watcher) note(form string, args ...any) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.trace = append(w.trace, time.Now().Format("05.000 ")+fmt.Sprintf(form, args...))
+	w.trace = append(w.trace, traceLine{time.Now(), form, args})
 }
 
 func (w *watcher) take(in []*clientv3.Event) {

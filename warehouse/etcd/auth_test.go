@@ -15,6 +15,8 @@ import (
 
 	"nekoq/configs"
 	"nekoq/services/app"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // succeeds ends the test with the error of a call that has to succeed.
@@ -30,7 +32,7 @@ func succeeds(t *testing.T) func(any, error) {
 // addRoot makes the user and the role without which auth is not switched on.
 func addRoot(t *testing.T, c *clientv3.Client) {
 	t.Helper()
-	ctx, must := within(t, time.Minute), succeeds(t)
+	ctx, must := wait.Context(t), succeeds(t)
 	must(c.UserAdd(ctx, "root", "secret"))
 	must(c.RoleAdd(ctx, "root"))
 	must(c.UserGrantRole(ctx, "root", "root"))
@@ -41,7 +43,7 @@ func addRoot(t *testing.T, c *clientv3.Client) {
 func guarded(t *testing.T, nodes ...*app.App) (root, alice *clientv3.Client) {
 	t.Helper()
 	c := client(t, nodes...)
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	must := succeeds(t)
 	addRoot(t, c)
 	must(c.UserAdd(ctx, "alice", "pw"))
@@ -61,115 +63,112 @@ func wants(t *testing.T, what string, err, want error) {
 }
 
 func TestPermissions(t *testing.T) {
-	n := node(t)
-	root, alice := guarded(t, n)
-	anonymous := client(t, n)
-	ctx := within(t, time.Minute)
-	denied := rpctypes.ErrPermissionDenied
-	_, err := anonymous.Get(ctx, "alice/1")
-	wants(t, "anonymous get", err, rpctypes.ErrUserEmpty)
-	_, err = anonymous.Put(ctx, "alice/1", "x")
-	wants(t, "anonymous put", err, rpctypes.ErrUserEmpty)
-	_, err = anonymous.Grant(ctx, 10)
-	wants(t, "anonymous lease", err, rpctypes.ErrUserEmpty)
-	_, err = alice.Put(ctx, "alice/1", "x")
-	wants(t, "own put", err, nil)
-	_, err = alice.Get(ctx, "alice/", clientv3.WithPrefix())
-	wants(t, "own range", err, nil)
-	_, err = alice.Get(ctx, "alice/", clientv3.WithFromKey())
-	wants(t, "range beyond", err, denied)
-	_, err = alice.Get(ctx, "shared")
-	wants(t, "shared", err, nil)
-	_, err = alice.Get(ctx, "shared", clientv3.WithSerializable())
-	wants(t, "shared, serializable", err, nil)
-	_, err = alice.Put(ctx, "shared", "x")
-	wants(t, "write of what is read", err, denied)
-	_, err = alice.Delete(ctx, "", clientv3.WithPrefix())
-	wants(t, "delete of all", err, denied)
-	_, err = alice.Txn(ctx).If(clientv3.Compare(clientv3.Version("other"), "=", 0)).Commit()
-	wants(t, "compare of another's key", err, denied)
-	_, err = alice.Txn(ctx).Then(clientv3.OpPut("alice/1", "y")).Else(clientv3.OpGet("other")).Commit()
-	wants(t, "a branch that is not taken", err, denied)
-	_, err = alice.Compact(ctx, 2)
-	wants(t, "compaction", err, denied)
-	_, err = alice.UserAdd(ctx, "bob", "x")
-	wants(t, "user add", err, denied)
-	_, err = alice.UserGet(ctx, "alice")
-	wants(t, "oneself", err, nil)
-	_, err = alice.UserGet(ctx, "root")
-	wants(t, "another", err, denied)
-	_, err = alice.RoleGet(ctx, "own")
-	wants(t, "own role", err, nil)
-	_, err = alice.UserList(ctx)
-	wants(t, "user list", err, denied)
-	_, err = root.Put(ctx, "anything", "x")
-	wants(t, "root", err, nil)
-	_, err = root.UserDelete(ctx, "root")
-	wants(t, "root away", err, rpctypes.ErrInvalidAuthMgmt)
-	_, err = root.UserRevokeRole(ctx, "root", "root")
-	wants(t, "root's role away", err, rpctypes.ErrInvalidAuthMgmt)
-	_, err = root.RoleDelete(ctx, "root")
-	wants(t, "root role away", err, rpctypes.ErrInvalidAuthMgmt)
+	virtual.Test(t, func(t *testing.T) {
+		n := node(t)
+		root, alice := guarded(t, n)
+		anonymous := client(t, n)
+		ctx := wait.Context(t)
+		denied := rpctypes.ErrPermissionDenied
+		_, err := anonymous.Get(ctx, "alice/1")
+		wants(t, "anonymous get", err, rpctypes.ErrUserEmpty)
+		_, err = anonymous.Put(ctx, "alice/1", "x")
+		wants(t, "anonymous put", err, rpctypes.ErrUserEmpty)
+		_, err = anonymous.Grant(ctx, 10)
+		wants(t, "anonymous lease", err, rpctypes.ErrUserEmpty)
+		_, err = alice.Put(ctx, "alice/1", "x")
+		wants(t, "own put", err, nil)
+		_, err = alice.Get(ctx, "alice/", clientv3.WithPrefix())
+		wants(t, "own range", err, nil)
+		_, err = alice.Get(ctx, "alice/", clientv3.WithFromKey())
+		wants(t, "range beyond", err, denied)
+		_, err = alice.Get(ctx, "shared")
+		wants(t, "shared", err, nil)
+		_, err = alice.Get(ctx, "shared", clientv3.WithSerializable())
+		wants(t, "shared, serializable", err, nil)
+		_, err = alice.Put(ctx, "shared", "x")
+		wants(t, "write of what is read", err, denied)
+		_, err = alice.Delete(ctx, "", clientv3.WithPrefix())
+		wants(t, "delete of all", err, denied)
+		_, err = alice.Txn(ctx).If(clientv3.Compare(clientv3.Version("other"), "=", 0)).Commit()
+		wants(t, "compare of another's key", err, denied)
+		_, err = alice.Txn(ctx).Then(clientv3.OpPut("alice/1", "y")).Else(clientv3.OpGet("other")).Commit()
+		wants(t, "a branch that is not taken", err, denied)
+		_, err = alice.Compact(ctx, 2)
+		wants(t, "compaction", err, denied)
+		_, err = alice.UserAdd(ctx, "bob", "x")
+		wants(t, "user add", err, denied)
+		_, err = alice.UserGet(ctx, "alice")
+		wants(t, "oneself", err, nil)
+		_, err = alice.UserGet(ctx, "root")
+		wants(t, "another", err, denied)
+		_, err = alice.RoleGet(ctx, "own")
+		wants(t, "own role", err, nil)
+		_, err = alice.UserList(ctx)
+		wants(t, "user list", err, denied)
+		_, err = root.Put(ctx, "anything", "x")
+		wants(t, "root", err, nil)
+		_, err = root.UserDelete(ctx, "root")
+		wants(t, "root away", err, rpctypes.ErrInvalidAuthMgmt)
+		_, err = root.UserRevokeRole(ctx, "root", "root")
+		wants(t, "root's role away", err, rpctypes.ErrInvalidAuthMgmt)
+		_, err = root.RoleDelete(ctx, "root")
+		wants(t, "root role away", err, rpctypes.ErrInvalidAuthMgmt)
 
-	// A lease with another's key cannot be revoked, nor its keys be read.
-	l, err := root.Grant(ctx, 100)
-	wants(t, "grant", err, nil)
-	_, err = root.Put(ctx, "other", "x", clientv3.WithLease(l.ID))
-	wants(t, "put on lease", err, nil)
-	_, err = alice.Revoke(ctx, l.ID)
-	wants(t, "revoke", err, denied)
-	_, err = alice.Put(ctx, "alice/2", "x", clientv3.WithLease(l.ID))
-	wants(t, "own key on another's lease", err, denied)
-	_, err = alice.TimeToLive(ctx, l.ID, clientv3.WithAttachedKeys())
-	wants(t, "keys of a lease", err, denied)
-	_, err = alice.TimeToLive(ctx, l.ID)
-	wants(t, "time to live", err, nil)
-	_, err = alice.Leases(ctx)
-	wants(t, "leases", err, denied)
-	_, err = alice.KeepAliveOnce(ctx, l.ID)
-	wants(t, "keep another's lock alive", err, denied)
-	_, err = alice.Txn(ctx).If(clientv3.Compare(clientv3.Version("alice/3"), "=", 7)).Then(clientv3.OpPut("alice/3", "x", clientv3.WithLease(l.ID))).Commit()
-	wants(t, "another's lease in a branch that is not taken", err, denied)
+		// A lease with another's key cannot be revoked, nor its keys be read.
+		l, err := root.Grant(ctx, 100)
+		wants(t, "grant", err, nil)
+		_, err = root.Put(ctx, "other", "x", clientv3.WithLease(l.ID))
+		wants(t, "put on lease", err, nil)
+		_, err = alice.Revoke(ctx, l.ID)
+		wants(t, "revoke", err, denied)
+		_, err = alice.Put(ctx, "alice/2", "x", clientv3.WithLease(l.ID))
+		wants(t, "own key on another's lease", err, denied)
+		_, err = alice.TimeToLive(ctx, l.ID, clientv3.WithAttachedKeys())
+		wants(t, "keys of a lease", err, denied)
+		_, err = alice.TimeToLive(ctx, l.ID)
+		wants(t, "time to live", err, nil)
+		_, err = alice.Leases(ctx)
+		wants(t, "leases", err, denied)
+		_, err = alice.KeepAliveOnce(ctx, l.ID)
+		wants(t, "keep another's lock alive", err, denied)
+		_, err = alice.Txn(ctx).If(clientv3.Compare(clientv3.Version("alice/3"), "=", 7)).Then(clientv3.OpPut("alice/3", "x", clientv3.WithLease(l.ID))).Commit()
+		wants(t, "another's lease in a branch that is not taken", err, denied)
 
-	// One without keys is for everybody with a name.
-	empty, err := root.Grant(ctx, 100)
-	wants(t, "grant", err, nil)
-	_, err = alice.KeepAliveOnce(ctx, empty.ID)
-	wants(t, "keep alive", err, nil)
-	_, err = anonymous.KeepAliveOnce(ctx, empty.ID)
-	wants(t, "anonymous keep alive", err, rpctypes.ErrUserEmpty)
-	_, err = anonymous.Revoke(ctx, empty.ID)
-	wants(t, "anonymous revocation", err, rpctypes.ErrUserEmpty)
-	_, err = alice.Revoke(ctx, empty.ID)
-	wants(t, "revocation", err, nil)
-	_, err = alice.Revoke(ctx, empty.ID)
-	wants(t, "revocation of none", err, rpctypes.ErrLeaseNotFound)
+		// One without keys is for everybody with a name.
+		empty, err := root.Grant(ctx, 100)
+		wants(t, "grant", err, nil)
+		_, err = alice.KeepAliveOnce(ctx, empty.ID)
+		wants(t, "keep alive", err, nil)
+		_, err = anonymous.KeepAliveOnce(ctx, empty.ID)
+		wants(t, "anonymous keep alive", err, rpctypes.ErrUserEmpty)
+		_, err = anonymous.Revoke(ctx, empty.ID)
+		wants(t, "anonymous revocation", err, rpctypes.ErrUserEmpty)
+		_, err = alice.Revoke(ctx, empty.ID)
+		wants(t, "revocation", err, nil)
+		_, err = alice.Revoke(ctx, empty.ID)
+		wants(t, "revocation of none", err, rpctypes.ErrLeaseNotFound)
 
-	_, err = root.AuthDisable(ctx)
-	wants(t, "disable", err, nil)
-	_, err = anonymous.Put(ctx, "other", "x")
-	wants(t, "open again", err, nil)
+		_, err = root.AuthDisable(ctx)
+		wants(t, "disable", err, nil)
+		_, err = anonymous.Put(ctx, "other", "x")
+		wants(t, "open again", err, nil)
 
-	// The audit knows who was refused, though etcd's own permissions decided.
-	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-		req := httptest.NewRequestWithContext(ctx, "GET", "/v1/audit?door=etcd&who=alice&result=refused", nil)
-		req.SetBasicAuth("root", "secret")
-		rec := httptest.NewRecorder()
-		n.Handler().ServeHTTP(rec, req)
-		if strings.Contains(rec.Body.String(), "alice was not allowed to ") {
-			break
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("no refusal of alice: %s", rec.Body)
-		}
-	}
+		// The audit knows who was refused, though etcd's own permissions decided.
+		wait.For(t, "the audit log has a denial of alice", func() bool {
+			req := httptest.NewRequestWithContext(ctx, "GET", "/v1/audit?door=etcd&who=alice&result=refused", nil)
+			req.SetBasicAuth("root", "secret")
+			rec := httptest.NewRecorder()
+			n.Handler().ServeHTTP(rec, req)
+			return strings.Contains(rec.Body.String(), "alice was not allowed to ")
+		})
+	})
 }
 
 // A user whose password was changed to nothing cannot log in, not with nothing either.
 func TestEmptyPassword(t *testing.T) {
 	n := node(t)
 	root, _ := guarded(t, n)
-	auth, ctx := pb.NewAuthClient(wire(t, n.EtcdAddr().String())), within(t, time.Minute)
+	auth, ctx := pb.NewAuthClient(wire(t, n.EtcdAddr().String())), wait.Context(t)
 	_, err := root.UserChangePassword(ctx, "alice", "")
 	wants(t, "change", err, nil)
 	_, err = auth.Authenticate(ctx, &pb.AuthenticateRequest{Name: "alice"})
@@ -191,7 +190,7 @@ func TestLogIn(t *testing.T) {
 	root, _ := guarded(t, n)
 	conn := wire(t, n.EtcdAddr().String())
 	auth, kv := pb.NewAuthClient(conn), pb.NewKVClient(conn)
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	for _, r := range []*pb.AuthenticateRequest{{Name: "alice", Password: "wrong"}, {Name: "nobody", Password: "pw"}, {Name: "alice"}} {
 		_, err := auth.Authenticate(ctx, r)
 		wants(t, r.Name+" "+r.Password, err, rpctypes.ErrGRPCAuthFailed)
@@ -233,40 +232,42 @@ func TestLogIn(t *testing.T) {
 }
 
 func TestTokensEndAndClientsRenewThem(t *testing.T) {
-	n := node(t, func(c *configs.Config) { c.Etcd.AuthTokenTTL = 2 * time.Second })
-	root, alice := guarded(t, n)
-	ctx := within(t, time.Minute)
-	conn := client(t, n).ActiveConnection()
-	logIn := func() context.Context {
-		r, err := pb.NewAuthClient(conn).Authenticate(ctx, &pb.AuthenticateRequest{Name: root.Username, Password: root.Password})
-		wants(t, "log-in", err, nil)
-		return metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, r.Token)
-	}
+	virtual.Test(t, func(t *testing.T) {
+		n := node(t, func(c *configs.Config) { c.Etcd.AuthTokenTTL = 2 * time.Second })
+		root, alice := guarded(t, n)
+		ctx := wait.Context(t)
+		conn := client(t, n).ActiveConnection()
+		logIn := func() context.Context {
+			r, err := pb.NewAuthClient(conn).Authenticate(ctx, &pb.AuthenticateRequest{Name: root.Username, Password: root.Password})
+			wants(t, "log-in", err, nil)
+			return metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, r.Token)
+		}
 
-	// One that is used goes on, and one that is not ends.
-	idle, used := logIn(), logIn()
-	for began := time.Now(); time.Since(began) < 2500*time.Millisecond; {
-		_, err := pb.NewKVClient(conn).Range(used, &pb.RangeRequest{Key: []byte("a")})
-		wants(t, "a token in use", err, nil)
-	}
-	_, err := pb.NewKVClient(conn).Range(idle, &pb.RangeRequest{Key: []byte("a")})
-	wants(t, "an idle token", err, rpctypes.ErrGRPCInvalidAuthToken)
-	lease, err := alice.Grant(ctx, 60)
-	wants(t, "a client that logs in again", err, nil)
+		// One that is used goes on, and one that is not ends.
+		idle, used := logIn(), logIn()
+		for began := time.Now(); time.Since(began) < 2500*time.Millisecond; time.Sleep(50 * time.Millisecond) {
+			_, err := pb.NewKVClient(conn).Range(used, &pb.RangeRequest{Key: []byte("a")})
+			wants(t, "a token in use", err, nil)
+		}
+		_, err := pb.NewKVClient(conn).Range(idle, &pb.RangeRequest{Key: []byte("a")})
+		wants(t, "an idle token", err, rpctypes.ErrGRPCInvalidAuthToken)
+		lease, err := alice.Grant(ctx, 60)
+		wants(t, "a client that logs in again", err, nil)
 
-	// Patroni does not do so for keep-alives.
-	beats, err := pb.NewLeaseClient(conn).LeaseKeepAlive(idle)
-	wants(t, "a stream", err, nil)
-	wants(t, "a beat", beats.Send(&pb.LeaseKeepAliveRequest{ID: int64(lease.ID)}), nil)
-	_, err = beats.Recv()
-	wants(t, "its answer", err, nil)
+		// Patroni does not do so for keep-alives.
+		beats, err := pb.NewLeaseClient(conn).LeaseKeepAlive(idle)
+		wants(t, "a stream", err, nil)
+		wants(t, "a beat", beats.Send(&pb.LeaseKeepAliveRequest{ID: int64(lease.ID)}), nil)
+		_, err = beats.Recv()
+		wants(t, "its answer", err, nil)
+	})
 }
 
 // trap: permission on one key does not leak later keys through a watch.
 func TestWatchGivesNothingAway(t *testing.T) {
 	n := node(t)
 	root, alice := guarded(t, n)
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	for name, opts := range map[string][]clientv3.OpOption{
 		"from the permitted key on": {clientv3.WithFromKey()},
 		"a wider range":             {clientv3.WithRange("t")},
@@ -303,30 +304,32 @@ func TestWatchGivesNothingAway(t *testing.T) {
 }
 
 func TestAuthOnThreeNodes(t *testing.T) {
-	nodes := three(t)
-	_, alice := guarded(t, nodes[0])
-	ctx := within(t, time.Minute)
-	token, err := pb.NewAuthClient(wire(t, nodes[0].EtcdAddr().String())).Authenticate(ctx, &pb.AuthenticateRequest{Name: "alice", Password: "pw"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := alice.Put(ctx, "alice/1", "x"); err != nil {
-		t.Fatal(err)
-	}
-	for _, n := range nodes { // every node takes the token of one
-		kv := pb.NewKVClient(wire(t, n.EtcdAddr().String()))
-		eventually(t, "auth is on everywhere", func() bool {
-			_, err := kv.Range(ctx, &pb.RangeRequest{Key: []byte("alice/1")})
-			return rpctypes.ErrorDesc(err) == rpctypes.ErrorDesc(rpctypes.ErrGRPCUserEmpty)
-		})
-		r, err := kv.Range(metadata.AppendToOutgoingContext(ctx, "token", token.Token), &pb.RangeRequest{Key: []byte("alice/1")})
-		if err != nil || len(r.Kvs) != 1 {
-			t.Errorf("%v: %v", r, err)
+	virtual.Test(t, func(t *testing.T) {
+		nodes := three(t)
+		_, alice := guarded(t, nodes[0])
+		ctx := wait.Context(t)
+		token, err := pb.NewAuthClient(wire(t, nodes[0].EtcdAddr().String())).Authenticate(ctx, &pb.AuthenticateRequest{Name: "alice", Password: "pw"})
+		if err != nil {
+			t.Fatal(err)
 		}
-		if _, err := kv.Put(metadata.AppendToOutgoingContext(ctx, "token", token.Token), &pb.PutRequest{Key: []byte("other")}); status.Convert(err).Message() != rpctypes.ErrorDesc(rpctypes.ErrGRPCPermissionDenied) {
-			t.Errorf("%v", err)
+		if _, err := alice.Put(ctx, "alice/1", "x"); err != nil {
+			t.Fatal(err)
 		}
-	}
+		for _, n := range nodes { // every node takes the token of one
+			kv := pb.NewKVClient(wire(t, n.EtcdAddr().String()))
+			wait.For(t, "auth is on everywhere", func() bool {
+				_, err := kv.Range(ctx, &pb.RangeRequest{Key: []byte("alice/1")})
+				return rpctypes.ErrorDesc(err) == rpctypes.ErrorDesc(rpctypes.ErrGRPCUserEmpty)
+			})
+			r, err := kv.Range(metadata.AppendToOutgoingContext(ctx, "token", token.Token), &pb.RangeRequest{Key: []byte("alice/1")})
+			if err != nil || len(r.Kvs) != 1 {
+				t.Errorf("%v: %v", r, err)
+			}
+			if _, err := kv.Put(metadata.AppendToOutgoingContext(ctx, "token", token.Token), &pb.PutRequest{Key: []byte("other")}); status.Convert(err).Message() != rpctypes.ErrorDesc(rpctypes.ErrGRPCPermissionDenied) {
+				t.Errorf("%v", err)
+			}
+		}
+	})
 }
 
 // Patroni of Debian 12 asks for the members before it logs in. etcd tells them since 3.4.42, 3.5.28 and
@@ -334,7 +337,7 @@ func TestAuthOnThreeNodes(t *testing.T) {
 func TestMembersForEverybody(t *testing.T) {
 	n := node(t, func(c *configs.Config) { c.Etcd.OpenMemberList = true })
 	guarded(t, n)
-	anonymous, ctx := client(t, n), within(t, time.Minute)
+	anonymous, ctx := client(t, n), wait.Context(t)
 	list, err := anonymous.MemberList(ctx)
 	wants(t, "members", err, nil)
 	if len(list.Members) != 1 {

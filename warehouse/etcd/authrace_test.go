@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync"
 	"testing"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -13,6 +12,7 @@ import (
 
 	"nekoq/services/app"
 	"nekoq/services/auth"
+	"nekoq/services/testkit/wait"
 )
 
 // meanwhile is an authorizer that allows everything and, when a write of a user was
@@ -50,7 +50,7 @@ func (m *meanwhile) next(user string, run func()) {
 func interposed(t *testing.T) (*app.App, *meanwhile) {
 	t.Helper()
 	m := &meanwhile{}
-	return startWith(t, quick(), app.Deps{Auth: m}), m
+	return nodeWith(t, app.Deps{Auth: m}), m
 }
 
 // A write whose permission is revoked between the judgement and its turn in the log
@@ -58,7 +58,7 @@ func interposed(t *testing.T) (*app.App, *meanwhile) {
 func TestPermissionRevokedWhileAWriteIsUnderWay(t *testing.T) {
 	n, m := interposed(t)
 	root, alice := guarded(t, n)
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	denied := rpctypes.ErrPermissionDenied
 	must := succeeds(t)
 	revoke := func() { must(root.RoleRevokePermission(ctx, "own", "alice/", "alice0")) }
@@ -102,7 +102,7 @@ func TestPermissionRevokedWhileAWriteIsUnderWay(t *testing.T) {
 func TestUserChangedWhileARequestIsUnderWay(t *testing.T) {
 	n, m := interposed(t)
 	root, _ := guarded(t, n)
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	must := succeeds(t)
 	conn := wire(t, n.EtcdAddr().String())
 	logIn := func() context.Context {
@@ -129,7 +129,7 @@ func TestUserChangedWhileARequestIsUnderWay(t *testing.T) {
 func TestAuthSwitchedOnWhileAWriteIsUnderWay(t *testing.T) {
 	n, m := interposed(t)
 	c := client(t, n)
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	must := succeeds(t)
 	addRoot(t, c)
 	must(c.Put(ctx, "before", "x"))

@@ -4,32 +4,12 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"path/filepath"
 	"sync/atomic"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
-
-	"nekoq/configs"
-	"nekoq/services/app"
 )
-
-// single is a cluster of one, so that writes go through the log.
-func single(tb testing.TB) *app.App {
-	tb.Helper()
-	cfg := configs.Default()
-	cfg.Mode, cfg.Insecure, cfg.Node.ID = configs.ModeCluster, true, "n1"
-	cfg.Node.DataDir = filepath.Join(tb.TempDir(), "n1")
-	cfg.HTTP.Listen, cfg.Native.Listen, cfg.Etcd.Listen = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
-	cfg.NATS.Listen, cfg.DNS.Listen = "", ""
-	cfg.Cluster.Peer.Listen = freeAddrs(tb, 1)[0]
-	cfg.Cluster.Peer.Peers = []string{"n1=" + cfg.Cluster.Peer.Listen}
-	cfg.Telemetry.LogLevel = "error"
-	a := start(tb, cfg)
-	eventually(tb, "the node is ready", func() bool { return a.Ready(context.Background()) == nil })
-	return a
-}
 
 // BenchmarkDoor is what a request costs server and client together, over TCP.
 func BenchmarkDoor(b *testing.B) {

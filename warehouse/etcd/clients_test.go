@@ -24,13 +24,15 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 	"nekoq/warehouse/etcd/electionpb"
 	"nekoq/warehouse/etcd/lockpb"
 )
 
 func TestConcurrencyPackage(t *testing.T) {
 	n := node(t)
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	t.Run("mutex", func(t *testing.T) {
 		var wg sync.WaitGroup
 		holders, most, total := 0, 0, 0
@@ -38,7 +40,7 @@ func TestConcurrencyPackage(t *testing.T) {
 		for range 5 {
 			c := client(t, n)
 			wg.Go(func() {
-				s, err := concurrency.NewSession(c, concurrency.WithTTL(20))
+				s, err := concurrency.NewSession(c, concurrency.WithTTL(600))
 				if err != nil {
 					t.Error(err)
 					return
@@ -148,12 +150,14 @@ func TestConcurrencyPackage(t *testing.T) {
 func TestOtherClientPackages(t *testing.T) {
 	n := node(t)
 	c := client(t, n)
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	t.Run("mirror", func(t *testing.T) {
+		var puts []clientv3.Op
 		for i := range 2500 { // more than the 1,000 keys of one of its reads
-			if _, err := c.Put(ctx, fmt.Sprintf("m/%04d", i), "v"); err != nil {
-				t.Fatal(err)
-			}
+			puts = append(puts, clientv3.OpPut(fmt.Sprintf("m/%04d", i), "v"))
+		}
+		for batch := range slices.Chunk(puts, 100) {
+			succeeds(t)(c.Txn(ctx).Then(batch...).Commit())
 		}
 		s := mirror.NewSyncer(c, "m/", 0)
 		got, errc := s.SyncBase(ctx)
@@ -261,16 +265,18 @@ func TestOtherClientPackages(t *testing.T) {
 func TestAbandonedLocksLeaveNoKey(t *testing.T) {
 	n := node(t)
 	l, c := lockpb.NewLockClient(wire(t, n.EtcdAddr().String())), client(t, n)
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	lock := func(limit time.Duration) error {
 		lease, err := c.Grant(ctx, 3600)
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = l.Lock(within(t, limit), &lockpb.LockRequest{Name: []byte("x"), Lease: int64(lease.ID)})
+		short, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		_, err = l.Lock(short, &lockpb.LockRequest{Name: []byte("x"), Lease: int64(lease.ID)})
 		return err
 	}
-	if err := lock(time.Minute); err != nil {
+	if err := lock(wait.Timeout); err != nil {
 		t.Fatal(err)
 	}
 	for limit := 50 * time.Microsecond; limit < 20*time.Millisecond; limit += limit / 20 {
@@ -278,224 +284,230 @@ func TestAbandonedLocksLeaveNoKey(t *testing.T) {
 			t.Fatal("two have the lock")
 		}
 	}
-	eventually(t, "only the holder's key is left", func() bool {
+	wait.For(t, "only the holder's key is left", func() bool {
 		r, err := c.Get(ctx, "x/", clientv3.WithPrefix(), clientv3.WithCountOnly())
 		return err == nil && r.Count == 1
 	})
 }
 
 func TestLockService(t *testing.T) {
-	n := node(t)
-	conn := wire(t, n.EtcdAddr().String())
-	l := lockpb.NewLockClient(conn)
-	ctx := within(t, time.Minute)
-	c := client(t, n)
-	grant := func() int64 {
-		t.Helper()
-		g, err := c.Grant(ctx, 60)
+	virtual.Test(t, func(t *testing.T) {
+		n := node(t)
+		conn := wire(t, n.EtcdAddr().String())
+		l := lockpb.NewLockClient(conn)
+		ctx := wait.Context(t)
+		c := client(t, n)
+		grant := func() int64 {
+			t.Helper()
+			g, err := c.Grant(ctx, 60)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return int64(g.ID)
+		}
+		first, second := grant(), grant()
+		a, err := l.Lock(ctx, &lockpb.LockRequest{Name: []byte("x"), Lease: first})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return int64(g.ID)
-	}
-	first, second := grant(), grant()
-	a, err := l.Lock(ctx, &lockpb.LockRequest{Name: []byte("x"), Lease: first})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if want := fmt.Sprintf("x/%x", first); string(a.Key) != want {
-		t.Errorf("key %q, want %q as the client library names it", a.Key, want)
-	}
-	again, err := l.Lock(ctx, &lockpb.LockRequest{Name: []byte("x"), Lease: first})
-	if err != nil || !bytes.Equal(again.Key, a.Key) {
-		t.Errorf("%v %v", again, err)
-	}
-	// Who gives up leaves nothing behind.
-	quitter := grant()
-	short, cancel := context.WithTimeout(ctx, time.Second)
-	_, err = l.Lock(short, &lockpb.LockRequest{Name: []byte("x"), Lease: quitter})
-	cancel()
-	if err == nil {
-		t.Fatal("two have the lock")
-	}
-	eventually(t, "the key of who gave up is gone", func() bool {
-		r, err := c.Get(ctx, "x/", clientv3.WithPrefix(), clientv3.WithCountOnly())
-		return err == nil && r.Count == 1
+		if want := fmt.Sprintf("x/%x", first); string(a.Key) != want {
+			t.Errorf("key %q, want %q as the client library names it", a.Key, want)
+		}
+		again, err := l.Lock(ctx, &lockpb.LockRequest{Name: []byte("x"), Lease: first})
+		if err != nil || !bytes.Equal(again.Key, a.Key) {
+			t.Errorf("%v %v", again, err)
+		}
+		// Who gives up leaves nothing behind.
+		quitter := grant()
+		short, cancel := context.WithTimeout(ctx, time.Second)
+		_, err = l.Lock(short, &lockpb.LockRequest{Name: []byte("x"), Lease: quitter})
+		cancel()
+		if err == nil {
+			t.Fatal("two have the lock")
+		}
+		wait.For(t, "the key of who gave up is gone", func() bool {
+			r, err := c.Get(ctx, "x/", clientv3.WithPrefix(), clientv3.WithCountOnly())
+			return err == nil && r.Count == 1
+		})
+		got := make(chan error, 1)
+		go func() {
+			_, err := l.Lock(ctx, &lockpb.LockRequest{Name: []byte("x"), Lease: second})
+			got <- err
+		}()
+		wait.For(t, "the second waits", func() bool {
+			r, err := c.Get(ctx, "x/", clientv3.WithPrefix(), clientv3.WithCountOnly())
+			return err == nil && r.Count == 2
+		})
+		if _, err := l.Unlock(ctx, &lockpb.UnlockRequest{Key: a.Key}); err != nil {
+			t.Fatal(err)
+		}
+		if err := <-got; err != nil {
+			t.Fatal(err)
+		}
+		// The end of a lease is the end of its lock.
+		go func() {
+			_, err := l.Lock(ctx, &lockpb.LockRequest{Name: []byte("x")})
+			got <- err
+		}()
+		if _, err := c.Revoke(ctx, clientv3.LeaseID(second)); err != nil {
+			t.Fatal(err)
+		}
+		if err := <-got; err != nil {
+			t.Fatal(err)
+		}
+		if _, err := l.Lock(ctx, &lockpb.LockRequest{Name: []byte("y"), Lease: 4711}); rpctypes.ErrorDesc(err) != rpctypes.ErrorDesc(rpctypes.ErrGRPCLeaseNotFound) {
+			t.Errorf("%v", err)
+		}
 	})
-	got := make(chan error, 1)
-	go func() {
-		_, err := l.Lock(ctx, &lockpb.LockRequest{Name: []byte("x"), Lease: second})
-		got <- err
-	}()
-	eventually(t, "the second waits", func() bool {
-		r, err := c.Get(ctx, "x/", clientv3.WithPrefix(), clientv3.WithCountOnly())
-		return err == nil && r.Count == 2
-	})
-	if _, err := l.Unlock(ctx, &lockpb.UnlockRequest{Key: a.Key}); err != nil {
-		t.Fatal(err)
-	}
-	if err := <-got; err != nil {
-		t.Fatal(err)
-	}
-	// The end of a lease is the end of its lock.
-	go func() {
-		_, err := l.Lock(ctx, &lockpb.LockRequest{Name: []byte("x")})
-		got <- err
-	}()
-	if _, err := c.Revoke(ctx, clientv3.LeaseID(second)); err != nil {
-		t.Fatal(err)
-	}
-	if err := <-got; err != nil {
-		t.Fatal(err)
-	}
-	if _, err := l.Lock(ctx, &lockpb.LockRequest{Name: []byte("y"), Lease: 4711}); rpctypes.ErrorDesc(err) != rpctypes.ErrorDesc(rpctypes.ErrGRPCLeaseNotFound) {
-		t.Errorf("%v", err)
-	}
 }
 
 func TestElectionService(t *testing.T) {
-	n := node(t)
-	e := electionpb.NewElectionClient(wire(t, n.EtcdAddr().String()))
-	ctx := within(t, time.Minute)
-	name := []byte("e")
-	if _, err := e.Leader(ctx, &electionpb.LeaderRequest{Name: name}); status.Convert(err).Message() != "election: no leader" {
-		t.Errorf("%v", err)
-	}
-	watch, err := e.Observe(ctx, &electionpb.LeaderRequest{Name: name})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var seen []string
-	see := func() {
-		t.Helper()
-		r, err := watch.Recv()
+	virtual.Test(t, func(t *testing.T) {
+		n := node(t)
+		e := electionpb.NewElectionClient(wire(t, n.EtcdAddr().String()))
+		ctx := wait.Context(t)
+		name := []byte("e")
+		if _, err := e.Leader(ctx, &electionpb.LeaderRequest{Name: name}); status.Convert(err).Message() != "election: no leader" {
+			t.Errorf("%v", err)
+		}
+		watch, err := e.Observe(ctx, &electionpb.LeaderRequest{Name: name})
 		if err != nil {
 			t.Fatal(err)
 		}
-		seen = append(seen, string(r.Kv.Value))
-	}
-	a, err := e.Campaign(ctx, &electionpb.CampaignRequest{Name: name, Value: []byte("a")})
-	if err != nil {
-		t.Fatal(err)
-	}
-	see()
-	got := make(chan *electionpb.CampaignResponse, 1)
-	go func() {
-		b, err := e.Campaign(ctx, &electionpb.CampaignRequest{Name: name, Value: []byte("b")})
-		if err != nil {
-			t.Error(err)
+		var seen []string
+		see := func() {
+			t.Helper()
+			r, err := watch.Recv()
+			if err != nil {
+				t.Fatal(err)
+			}
+			seen = append(seen, string(r.Kv.Value))
 		}
-		got <- b
-	}()
-	if _, err := e.Proclaim(ctx, &electionpb.ProclaimRequest{Leader: a.Leader, Value: []byte("a2")}); err != nil {
-		t.Fatal(err)
-	}
-	see()
-	if _, err := e.Resign(ctx, &electionpb.ResignRequest{Leader: a.Leader}); err != nil {
-		t.Fatal(err)
-	}
-	b := <-got
-	see()
-	if s := strings.Join(seen, " "); s != "a a2 b" {
-		t.Errorf("observed %q", s)
-	}
-	if b.Leader.Rev <= a.Leader.Rev {
-		t.Errorf("the fencing token went from %d to %d", a.Leader.Rev, b.Leader.Rev)
-	}
-	if _, err := e.Proclaim(ctx, &electionpb.ProclaimRequest{Leader: a.Leader, Value: []byte("late")}); status.Convert(err).Message() != "election: not leader" {
-		t.Errorf("%v", err)
-	}
-	if _, err := e.Proclaim(ctx, &electionpb.ProclaimRequest{}); err == nil {
-		t.Error("no leader key was needed")
-	}
+		a, err := e.Campaign(ctx, &electionpb.CampaignRequest{Name: name, Value: []byte("a")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		see()
+		got := make(chan *electionpb.CampaignResponse, 1)
+		go func() {
+			b, err := e.Campaign(ctx, &electionpb.CampaignRequest{Name: name, Value: []byte("b")})
+			if err != nil {
+				t.Error(err)
+			}
+			got <- b
+		}()
+		if _, err := e.Proclaim(ctx, &electionpb.ProclaimRequest{Leader: a.Leader, Value: []byte("a2")}); err != nil {
+			t.Fatal(err)
+		}
+		see()
+		if _, err := e.Resign(ctx, &electionpb.ResignRequest{Leader: a.Leader}); err != nil {
+			t.Fatal(err)
+		}
+		b := <-got
+		see()
+		if s := strings.Join(seen, " "); s != "a a2 b" {
+			t.Errorf("observed %q", s)
+		}
+		if b.Leader.Rev <= a.Leader.Rev {
+			t.Errorf("the fencing token went from %d to %d", a.Leader.Rev, b.Leader.Rev)
+		}
+		if _, err := e.Proclaim(ctx, &electionpb.ProclaimRequest{Leader: a.Leader, Value: []byte("late")}); status.Convert(err).Message() != "election: not leader" {
+			t.Errorf("%v", err)
+		}
+		if _, err := e.Proclaim(ctx, &electionpb.ProclaimRequest{}); err == nil {
+			t.Error("no leader key was needed")
+		}
+	})
 }
 
 // Every node answers every request; members, leader and hashes agree.
 func TestThreeNodes(t *testing.T) {
-	nodes := three(t)
-	ctx := within(t, time.Minute)
-	all := client(t, nodes...)
-	for i, n := range nodes {
-		if _, err := client(t, n).Put(ctx, fmt.Sprint("n", i), "v"); err != nil {
-			t.Fatal(err)
-		}
-	}
-	var leader, hash, id uint64
-	for i, n := range nodes {
-		c := client(t, n)
-		if r, err := c.Get(ctx, "n", clientv3.WithPrefix()); err != nil || r.Count != 3 {
-			t.Fatalf("%v %v", r, err)
-		}
-		// trap: the member list gives addresses that the caller can reach.
-		eventually(t, "all members have told their address", func() bool {
-			r, err := c.MemberList(ctx)
-			return err == nil && !slices.ContainsFunc(r.Members, func(m *pb.Member) bool { return len(m.ClientURLs) == 0 })
-		})
-		r, err := c.MemberList(ctx)
-		if err != nil || len(r.Members) != 3 {
-			t.Fatalf("%v %v", r, err)
-		}
-		for _, m := range r.Members {
-			s, err := c.Status(ctx, m.ClientURLs[0])
-			if err != nil || s.Header.MemberId != m.ID {
-				t.Errorf("%s at %v: %v %v", m.Name, m.ClientURLs, s, err)
+	virtual.Test(t, func(t *testing.T) {
+		nodes := three(t)
+		ctx := wait.Context(t)
+		all := client(t, nodes...)
+		for i, n := range nodes {
+			if _, err := client(t, n).Put(ctx, fmt.Sprint("n", i), "v"); err != nil {
+				t.Fatal(err)
 			}
 		}
-		s, err := c.Status(ctx, n.EtcdAddr().String())
-		if err != nil {
+		var leader, hash, id uint64
+		for i, n := range nodes {
+			c := client(t, n)
+			if r, err := c.Get(ctx, "n", clientv3.WithPrefix()); err != nil || r.Count != 3 {
+				t.Fatalf("%v %v", r, err)
+			}
+			// trap: the member list gives addresses that the caller can reach.
+			wait.For(t, "all members have told their address", func() bool {
+				r, err := c.MemberList(ctx)
+				return err == nil && !slices.ContainsFunc(r.Members, func(m *pb.Member) bool { return len(m.ClientURLs) == 0 })
+			})
+			r, err := c.MemberList(ctx)
+			if err != nil || len(r.Members) != 3 {
+				t.Fatalf("%v %v", r, err)
+			}
+			for _, m := range r.Members {
+				s, err := c.Status(ctx, m.ClientURLs[0])
+				if err != nil || s.Header.MemberId != m.ID {
+					t.Errorf("%s at %v: %v %v", m.Name, m.ClientURLs, s, err)
+				}
+			}
+			s, err := c.Status(ctx, n.EtcdAddr().String())
+			if err != nil {
+				t.Fatal(err)
+			}
+			h, err := c.HashKV(ctx, n.EtcdAddr().String(), 4)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if i > 0 && (s.Leader != leader || uint64(h.Hash) != hash || s.Header.ClusterId != id) {
+				t.Errorf("node %d: leader %x, hash %d, cluster %x; node 0: %x, %d, %x", i, s.Leader, h.Hash, s.Header.ClusterId, leader, hash, id)
+			}
+			leader, hash, id = s.Leader, uint64(h.Hash), s.Header.ClusterId
+			if s.RaftTerm == 0 || s.RaftIndex < s.RaftAppliedIndex || s.DbSize == 0 {
+				t.Errorf("%+v", s)
+			}
+		}
+		if err := all.Sync(ctx); err != nil { // takes the member list for its endpoints
 			t.Fatal(err)
 		}
-		h, err := c.HashKV(ctx, n.EtcdAddr().String(), 4)
-		if err != nil {
-			t.Fatal(err)
+		w := all.Watch(clientv3.WithRequireLeader(ctx), "moved", clientv3.WithCreatedNotify())
+		if r := <-w; r.Err() != nil {
+			t.Fatal(r.Err())
 		}
-		if i > 0 && (s.Leader != leader || uint64(h.Hash) != hash || s.Header.ClusterId != id) {
-			t.Errorf("node %d: leader %x, hash %d, cluster %x; node 0: %x, %d, %x", i, s.Leader, h.Hash, s.Header.ClusterId, leader, hash, id)
+		for _, n := range nodes {
+			c := client(t, n)
+			s, err := c.Status(ctx, n.EtcdAddr().String())
+			if err != nil {
+				t.Fatal(err)
+			}
+			m, err := c.MemberList(ctx)
+			if err != nil {
+				t.Fatal(err)
+			}
+			other := m.Members[0].ID
+			if other == s.Leader {
+				other = m.Members[1].ID
+			}
+			_, err = c.MoveLeader(ctx, other)
+			if s.Header.MemberId != s.Leader {
+				wants(t, "move-leader asked of a follower", err, rpctypes.ErrNotLeader)
+				continue
+			}
+			wants(t, "move-leader to nobody", second(c.MoveLeader(ctx, 12345)), rpctypes.ErrNotLeader)
+			if err != nil {
+				t.Fatal(err)
+			}
+			break
 		}
-		leader, hash, id = s.Leader, uint64(h.Hash), s.Header.ClusterId
-		if s.RaftTerm == 0 || s.RaftIndex < s.RaftAppliedIndex || s.DbSize == 0 {
-			t.Errorf("%+v", s)
+		wait.For(t, "a write after the leader has moved", func() bool {
+			_, err := all.Put(ctx, "moved", "v")
+			return err == nil
+		})
+		if r := <-w; len(r.Events) == 0 {
+			t.Errorf("%+v %v", r, r.Err())
 		}
-	}
-	if err := all.Sync(ctx); err != nil { // takes the member list for its endpoints
-		t.Fatal(err)
-	}
-	w := all.Watch(clientv3.WithRequireLeader(ctx), "moved", clientv3.WithCreatedNotify())
-	if r := <-w; r.Err() != nil {
-		t.Fatal(r.Err())
-	}
-	for _, n := range nodes {
-		c := client(t, n)
-		s, err := c.Status(ctx, n.EtcdAddr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
-		m, err := c.MemberList(ctx)
-		if err != nil {
-			t.Fatal(err)
-		}
-		other := m.Members[0].ID
-		if other == s.Leader {
-			other = m.Members[1].ID
-		}
-		_, err = c.MoveLeader(ctx, other)
-		if s.Header.MemberId != s.Leader {
-			wants(t, "move-leader asked of a follower", err, rpctypes.ErrNotLeader)
-			continue
-		}
-		wants(t, "move-leader to nobody", second(c.MoveLeader(ctx, 12345)), rpctypes.ErrNotLeader)
-		if err != nil {
-			t.Fatal(err)
-		}
-		break
-	}
-	eventually(t, "a write after the leader has moved", func() bool {
-		_, err := all.Put(ctx, "moved", "v")
-		return err == nil
 	})
-	if r := <-w; len(r.Events) == 0 {
-		t.Errorf("%+v %v", r, r.Err())
-	}
 }
 
 func second(_ any, err error) error { return err }
@@ -503,7 +515,7 @@ func second(_ any, err error) error { return err }
 func TestMaintenance(t *testing.T) {
 	n := node(t)
 	c := client(t, n)
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	addr := n.EtcdAddr().String()
 	if _, err := c.Put(ctx, "k", "v"); err != nil {
 		t.Fatal(err)

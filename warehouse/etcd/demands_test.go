@@ -3,7 +3,6 @@ package etcd_test
 import (
 	"context"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -11,14 +10,15 @@ import (
 	"nekoq/services/app"
 	"nekoq/services/auth"
 	"nekoq/services/auth/authtest"
+	"nekoq/services/testkit/wait"
 	"nekoq/warehouse/api"
 )
 
 // The door asks the authorizer for what the operations of warehouse declare to need.
 func TestTheSameDemands(t *testing.T) {
 	deny := authtest.DenyAll()
-	c := client(t, startWith(t, quick(), app.Deps{Auth: deny}))
-	ctx := within(t, time.Minute)
+	c := client(t, nodeWith(t, app.Deps{Auth: deny}))
+	ctx := wait.Context(t)
 
 	key, prefix := api.One([]byte("k")), api.Prefix([]byte("p/"))
 	for name, test := range map[string]struct {

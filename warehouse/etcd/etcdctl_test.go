@@ -8,10 +8,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"nekoq/services/app"
+	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/slow"
+	"nekoq/services/testkit/wait"
 )
 
 // ctl runs Debian's etcdctl (.ci/deps installs it).
@@ -23,7 +24,6 @@ type ctl struct {
 
 func newCtl(t *testing.T, n *app.App) *ctl {
 	t.Helper()
-	slow.Test(t, "needs etcdctl")
 	bin, err := exec.LookPath("etcdctl")
 	if err != nil {
 		t.Fatal("etcdctl is missing: run make deps")
@@ -33,7 +33,8 @@ func newCtl(t *testing.T, n *app.App) *ctl {
 
 func (c *ctl) command(ctx context.Context, input string, args ...string) (*exec.Cmd, *bytes.Buffer) {
 	cmd := exec.CommandContext(ctx, c.bin, append([]string{"--endpoints", c.addr}, args...)...)
-	cmd.Env = append(os.Environ(), "ETCDCTL_API=3", "ETCDCTL_DIAL_TIMEOUT=30s")
+	cmd.Env = append(os.Environ(), "ETCDCTL_API=3", "ETCDCTL_DIAL_TIMEOUT="+wait.Timeout.String(), "ETCDCTL_COMMAND_TIMEOUT="+wait.Timeout.String(),
+		"ETCDCTL_KEEPALIVE_TIMEOUT="+wait.Timeout.String())
 	cmd.Stdin = strings.NewReader(input)
 	out := &bytes.Buffer{}
 	cmd.Stdout, cmd.Stderr = out, out
@@ -43,7 +44,7 @@ func (c *ctl) command(ctx context.Context, input string, args ...string) (*exec.
 // says runs a command and wants words in what it prints.
 func (c *ctl) says(input string, args []string, words ...string) string {
 	c.t.Helper()
-	cmd, out := c.command(within(c.t, 30*time.Second), input, args...)
+	cmd, out := c.command(wait.Context(c.t), input, args...)
 	err := cmd.Run()
 	for _, w := range words {
 		if !strings.Contains(out.String(), w) {
@@ -54,6 +55,8 @@ func (c *ctl) says(input string, args []string, words ...string) string {
 }
 
 func TestEtcdctl(t *testing.T) {
+	slow.Test(t, "needs etcdctl")
+	t.Parallel()
 	n := node(t)
 	c := newCtl(t, n)
 	f := strings.Fields
@@ -69,11 +72,11 @@ func TestEtcdctl(t *testing.T) {
 	c.says("value(\"a\") = \"2\"\nver(\"b\") > \"0\"\n\nput c 3\nget a\n\ndel c\n\n", f("txn"), "SUCCESS", "OK", "a\n2\n")
 	c.says("", f("del c --prev-kv"), "1\nc\n3")
 	c.says("", f("del none"), "0")
-	lease := strings.Fields(c.says("", f("lease grant 100"), "granted with TTL(100s)"))[1]
+	lease := strings.Fields(c.says("", f("lease grant 1000"), "granted with TTL(1000s)"))[1]
 	c.says("", f("put leased v --lease "+lease), "OK")
 	c.says("", f("lease list"), "found 1 leases", lease)
-	c.says("", f("lease timetolive --keys "+lease), "granted with TTL(100s)", "attached keys([leased])")
-	c.says("", f("lease keep-alive --once "+lease), "keepalived with TTL(100)")
+	c.says("", f("lease timetolive --keys "+lease), "granted with TTL(1000s)", "attached keys([leased])")
+	c.says("", f("lease keep-alive --once "+lease), "keepalived with TTL(1000)")
 	c.says("", f("lease revoke "+lease), "revoked")
 	c.says("", f("lock held -- echo inside"), "inside")
 	c.says("", f("member list"), "started", "http://"+c.addr)
@@ -97,8 +100,9 @@ func TestEtcdctl(t *testing.T) {
 }
 
 func TestEtcdctlMembers(t *testing.T) {
-	nodes := three(t)
-	c := newCtl(t, nodes[1])
+	slow.Test(t, "needs etcdctl")
+	t.Parallel()
+	c := newCtl(t, three(t, nodes.TolerateStalls)[1])
 	f := strings.Fields
 	said := c.says("", f("member add n4 --peer-urls=http://127.0.0.1:1"), "Member ", "added to cluster", `ETCD_NAME="n4"`, "n4=http://127.0.0.1:1")
 	id := f(said)[1]
@@ -117,6 +121,8 @@ func TestEtcdctlMembers(t *testing.T) {
 }
 
 func TestEtcdctlUsers(t *testing.T) {
+	slow.Test(t, "needs etcdctl")
+	t.Parallel()
 	n := node(t)
 	c := newCtl(t, n)
 	f := strings.Fields
@@ -153,7 +159,7 @@ func TestEtcdctlUsers(t *testing.T) {
 // running starts a command that goes on until the test has what it wants.
 func (c *ctl) running(args ...string) (out func() string, stop func()) {
 	c.t.Helper()
-	ctx, cancel := context.WithCancel(within(c.t, time.Minute))
+	ctx, cancel := context.WithCancel(wait.Context(c.t))
 	file, err := os.CreateTemp(c.t.TempDir(), "out")
 	if err != nil {
 		c.t.Fatal(err)
@@ -171,6 +177,8 @@ func (c *ctl) running(args ...string) (out func() string, stop func()) {
 }
 
 func TestEtcdctlGoesOn(t *testing.T) {
+	slow.Test(t, "needs etcdctl")
+	t.Parallel()
 	a, b := node(t), node(t)
 	c := newCtl(t, a)
 	f := strings.Fields
@@ -178,14 +186,14 @@ func TestEtcdctlGoesOn(t *testing.T) {
 	watched, _ := c.running(f("watch w/ --prefix --rev 1")...)
 	mirrored, _ := c.running(f("make-mirror --prefix w/ " + b.EtcdAddr().String())...)
 	elected, _ := c.running(f("elect e candidate")...)
-	eventually(t, "the history is watched", func() bool { return strings.Contains(watched(), "past") })
-	eventually(t, "somebody is elected", func() bool { return strings.Contains(elected(), "candidate") })
+	wait.For(t, "the history is watched", func() bool { return strings.Contains(watched(), "past") })
+	wait.For(t, "somebody is elected", func() bool { return strings.Contains(elected(), "candidate") })
 	target := newCtl(t, b)
-	eventually(t, "the base is mirrored", func() bool { return strings.Contains(target.says("", f("get w/1")), "past") })
+	wait.For(t, "the base is mirrored", func() bool { return strings.Contains(target.says("", f("get w/1")), "past") })
 	c.says("", f("put w/2 new"), "OK")
 	c.says("", f("del w/1"), "1")
-	eventually(t, "changes are watched", func() bool { return strings.Contains(watched(), "new") && strings.Contains(watched(), "DELETE\nw/1") })
-	eventually(t, "changes are mirrored", func() bool {
+	wait.For(t, "changes are watched", func() bool { return strings.Contains(watched(), "new") && strings.Contains(watched(), "DELETE\nw/1") })
+	wait.For(t, "changes are mirrored", func() bool {
 		return strings.Contains(target.says("", f("get w/2")), "new") && target.says("", f("get w/1")) == ""
 	})
 	if s := mirrored(); strings.Contains(s, "Error") {

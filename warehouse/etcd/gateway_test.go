@@ -9,20 +9,15 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
-)
 
-// web is a client whose connections end with the test.
-func web(t *testing.T) *http.Client {
-	t.Helper()
-	tr := &http.Transport{}
-	t.Cleanup(tr.CloseIdleConnections)
-	return &http.Client{Transport: tr, Timeout: 30 * time.Second}
-}
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
+)
 
 func post(t *testing.T, addr, path string, body string, header ...string) (int, map[string]any) {
 	t.Helper()
-	req, err := http.NewRequestWithContext(within(t, 30*time.Second), http.MethodPost, "http://"+addr+path, strings.NewReader(body))
+	req, err := http.NewRequestWithContext(wait.Context(t), http.MethodPost, "http://"+addr+path, strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +25,7 @@ func post(t *testing.T, addr, path string, body string, header ...string) (int, 
 		req.Header.Set(header[i], header[i+1])
 	}
 	req.Host = req.Header.Get("Host")
-	res, err := web(t).Do(req)
+	res, err := loopback.Client(t).Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,73 +45,75 @@ func b64(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) 
 
 // trap: int64 as JSON strings.
 func TestGateway(t *testing.T) {
-	n := node(t)
-	addr := n.EtcdAddr().String()
-	if code, r := post(t, addr, "/v3/kv/put", `{"key":"`+b64("k")+`","value":"`+b64("v")+`"}`); code != 200 || r["header"].(map[string]any)["revision"] != "2" {
-		t.Errorf("%d %v", code, r)
-	}
-	code, r := post(t, addr, "/v3/kv/range", `{"key":"`+b64("k")+`"}`)
-	kvs, _ := r["kvs"].([]any)
-	if code != 200 || len(kvs) != 1 || r["count"] != "1" {
-		t.Fatalf("%d %v", code, r)
-	}
-	for field, want := range map[string]string{"key": b64("k"), "value": b64("v"), "create_revision": "2", "mod_revision": "2", "version": "1"} {
-		if got := kvs[0].(map[string]any)[field]; got != want {
-			t.Errorf("%s: %v, want %q", field, got, want)
+	virtual.Test(t, func(t *testing.T) {
+		n := node(t)
+		addr := n.EtcdAddr().String()
+		if code, r := post(t, addr, "/v3/kv/put", `{"key":"`+b64("k")+`","value":"`+b64("v")+`"}`); code != 200 || r["header"].(map[string]any)["revision"] != "2" {
+			t.Errorf("%d %v", code, r)
 		}
-	}
-	if code, r := post(t, addr, "/v3/kv/range", `{}`); code != 400 || r["message"] != "etcdserver: key is not provided" || r["code"] != float64(3) {
-		t.Errorf("%d %v", code, r)
-	}
-	for path, body := range map[string]string{
-		"/v3/kv/txn":                 `{"success":[{"request_put":{"key":"` + b64("t") + `","value":"` + b64("v") + `"}}]}`,
-		"/v3/kv/deleterange":         `{"key":"` + b64("t") + `"}`,
-		"/v3/lease/grant":            `{"TTL":"60","ID":"77"}`,
-		"/v3/lease/timetolive":       `{"ID":"77"}`,
-		"/v3/kv/lease/timetolive":    `{"ID":"77"}`,
-		"/v3/lease/keepalive":        `{"ID":"77"}`,
-		"/v3/lease/leases":           `{}`,
-		"/v3/cluster/member/list":    `{}`,
-		"/v3/maintenance/status":     `{}`,
-		"/v3/maintenance/hashkv":     `{}`,
-		"/v3/maintenance/alarm":      `{}`,
-		"/v3/auth/status":            `{}`,
-		"/v3/auth/user/add":          `{"name":"u","password":"p"}`,
-		"/v3/auth/role/list":         `{}`,
-		"/v3/lock/lock":              `{"name":"` + b64("lock") + `"}`,
-		"/v3/election/campaign":      `{"name":"` + b64("e") + `","value":"` + b64("v") + `"}`,
-		"/v3/election/leader":        `{"name":"` + b64("e") + `"}`,
-		"/v3/maintenance/defragment": `{}`,
-	} {
-		if path == "/v3/lease/timetolive" || path == "/v3/kv/lease/timetolive" || path == "/v3/lease/keepalive" {
-			_, _ = post(t, addr, "/v3/lease/grant", `{"TTL":"60","ID":"77"}`)
+		code, r := post(t, addr, "/v3/kv/range", `{"key":"`+b64("k")+`"}`)
+		kvs, _ := r["kvs"].([]any)
+		if code != 200 || len(kvs) != 1 || r["count"] != "1" {
+			t.Fatalf("%d %v", code, r)
 		}
-		if path == "/v3/election/leader" {
-			_, _ = post(t, addr, "/v3/election/campaign", `{"name":"`+b64("e")+`","value":"`+b64("v")+`"}`)
+		for field, want := range map[string]string{"key": b64("k"), "value": b64("v"), "create_revision": "2", "mod_revision": "2", "version": "1"} {
+			if got := kvs[0].(map[string]any)[field]; got != want {
+				t.Errorf("%s: %v, want %q", field, got, want)
+			}
 		}
-		if path == "/v3/lease/grant" {
-			body = `{"TTL":"60"}`
+		if code, r := post(t, addr, "/v3/kv/range", `{}`); code != 400 || r["message"] != "etcdserver: key is not provided" || r["code"] != float64(3) {
+			t.Errorf("%d %v", code, r)
 		}
-		if path == "/v3/election/campaign" {
-			body = `{"name":"` + b64("e2") + `","value":"` + b64("v") + `"}`
+		for path, body := range map[string]string{
+			"/v3/kv/txn":                 `{"success":[{"request_put":{"key":"` + b64("t") + `","value":"` + b64("v") + `"}}]}`,
+			"/v3/kv/deleterange":         `{"key":"` + b64("t") + `"}`,
+			"/v3/lease/grant":            `{"TTL":"60","ID":"77"}`,
+			"/v3/lease/timetolive":       `{"ID":"77"}`,
+			"/v3/kv/lease/timetolive":    `{"ID":"77"}`,
+			"/v3/lease/keepalive":        `{"ID":"77"}`,
+			"/v3/lease/leases":           `{}`,
+			"/v3/cluster/member/list":    `{}`,
+			"/v3/maintenance/status":     `{}`,
+			"/v3/maintenance/hashkv":     `{}`,
+			"/v3/maintenance/alarm":      `{}`,
+			"/v3/auth/status":            `{}`,
+			"/v3/auth/user/add":          `{"name":"u","password":"p"}`,
+			"/v3/auth/role/list":         `{}`,
+			"/v3/lock/lock":              `{"name":"` + b64("lock") + `"}`,
+			"/v3/election/campaign":      `{"name":"` + b64("e") + `","value":"` + b64("v") + `"}`,
+			"/v3/election/leader":        `{"name":"` + b64("e") + `"}`,
+			"/v3/maintenance/defragment": `{}`,
+		} {
+			if path == "/v3/lease/timetolive" || path == "/v3/kv/lease/timetolive" || path == "/v3/lease/keepalive" {
+				_, _ = post(t, addr, "/v3/lease/grant", `{"TTL":"60","ID":"77"}`)
+			}
+			if path == "/v3/election/leader" {
+				_, _ = post(t, addr, "/v3/election/campaign", `{"name":"`+b64("e")+`","value":"`+b64("v")+`"}`)
+			}
+			if path == "/v3/lease/grant" {
+				body = `{"TTL":"60"}`
+			}
+			if path == "/v3/election/campaign" {
+				body = `{"name":"` + b64("e2") + `","value":"` + b64("v") + `"}`
+			}
+			if code, r := post(t, addr, path, body); code != 200 {
+				t.Errorf("%s: %d %v", path, code, r)
+			}
 		}
-		if code, r := post(t, addr, path, body); code != 200 {
-			t.Errorf("%s: %d %v", path, code, r)
-		}
-	}
+	})
 }
 
 // trap: watch answers are wrapped in {"result": …}.
 func TestGatewayWatch(t *testing.T) {
 	n := node(t)
 	addr := n.EtcdAddr().String()
-	ctx := within(t, 30*time.Second)
+	ctx := wait.Context(t)
 	body := `{"create_request":{"key":"` + b64("k") + `"}}`
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+addr+"/v3/watch", strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
-	res, err := web(t).Do(req)
+	res, err := loopback.Client(t).Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,7 +166,7 @@ func TestGatewayAuth(t *testing.T) {
 func TestPathsBesideTheGateway(t *testing.T) {
 	n := node(t)
 	addr := n.EtcdAddr().String()
-	c := web(t)
+	c := loopback.Client(t)
 	for path, want := range map[string]string{
 		"/version": `"etcdserver":"3.6.5"`, "/health": `"health":"true"`, "/health?serializable=true": `"health":"true"`,
 		"/metrics": "nekoq_etcd_requests_total", "/livez": "ok", "/readyz": "ok",
@@ -184,7 +181,7 @@ func TestPathsBesideTheGateway(t *testing.T) {
 			t.Errorf("%s: %d %.200s", path, res.StatusCode, b)
 		}
 	}
-	s, err := client(t, n).Status(within(t, 10*time.Second), addr)
+	s, err := client(t, n).Status(wait.Context(t), addr)
 	if err != nil || s.Version != "3.6.5" {
 		t.Errorf("%v %v", s, err)
 	}

@@ -2,17 +2,20 @@ package etcd_test
 
 import (
 	"context"
+	"log/slog"
 	"net"
 	"sync"
 	"testing"
 	"time"
 
 	"nekoq/services/access/accesstable"
+	"nekoq/services/doors"
 	"nekoq/services/errs"
 	peerapi "nekoq/services/peer/api"
 	"nekoq/services/state"
 	"nekoq/services/testkit/cluster"
 	"nekoq/services/testkit/faultproxy"
+	"nekoq/services/testkit/loopback"
 	"nekoq/warehouse/etcd"
 	"nekoq/warehouse/warehousetest"
 )
@@ -39,7 +42,7 @@ func startGroup(tb testing.TB, o cluster.Options, set ...func(*etcd.Config)) *gr
 		g.listen(id)
 	}
 	cfg := etcd.DefaultConfig()
-	cfg.Listen, cfg.WatchProgressInterval = "127.0.0.1:0", 100*time.Millisecond
+	cfg.Listen, cfg.WatchProgressInterval, cfg.GRPCGo = "127.0.0.1:0", 100*time.Millisecond, overGRPCGo
 	for _, s := range set {
 		s(&cfg)
 	}
@@ -54,17 +57,13 @@ func startGroup(tb testing.TB, o cluster.Options, set ...func(*etcd.Config)) *gr
 // listen makes the link by which clients reach a node.
 func (g *group) listen(id string) {
 	g.tb.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		g.tb.Fatal(err)
-	}
+	ln, host := loopback.Listen(g.tb), loopback.For(g.tb)
 	l := faultproxy.New(func(ctx context.Context) (net.Conn, error) {
 		d := g.door(id)
 		if d == nil {
 			return nil, errs.New(errs.Unavailable, "node %s is down", id)
 		}
-		var dial net.Dialer
-		return dial.DialContext(ctx, "tcp", d.Addr().String())
+		return host.Dial(ctx, d.Addr().String())
 	})
 	served := make(chan struct{})
 	go func() { defer close(served); l.Serve(ln) }()
@@ -80,7 +79,10 @@ func (g *group) door(id string) *etcd.Door {
 
 func (g *group) open(m *cluster.Member, cfg etcd.Config) {
 	n := warehousetest.NewNode(g.tb, m.Replica, g.hubs.Of(m.ID), nil)
+	guard := doors.New(doors.DefaultConfig(), slog.New(slog.DiscardHandler))
+	guard.Listen = loopback.For(g.tb).Listen
 	d, err := etcd.New(etcd.Deps{
+		Door:  guard.Door("etcd"),
 		Store: n.KV, Replica: m.Replica, Machine: m.Machine, Cluster: members(g.ids), ClusterID: func() string { return "test" },
 	}, cfg)
 	if err == nil {

@@ -16,7 +16,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 	"google.golang.org/grpc/metadata"
 
 	sdk "nekoq/client"
@@ -25,18 +24,18 @@ import (
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/nodes"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 	"nekoq/warehouse/etcd/electionpb"
 )
 
 // nativeAs connects to the native door.
 func nativeAs(t *testing.T, n *app.App, token string) *sdk.Client {
-	c, err := sdk.New(sdk.Config{
+	return nodes.Connect(t, sdk.Config{
 		Endpoints: []string{"in-process"}, Token: token,
 		Dialer: func(ctx context.Context, _ string) (net.Conn, error) { return n.Dial(ctx) },
 	})
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = c.Close() })
-	return c
 }
 
 func callNative[Q, A any](t *testing.T, c *sdk.Client, o *operation.Call[Q, A], q *Q) *A {
@@ -53,7 +52,7 @@ func enableIdentities(t *testing.T, n *app.App) (root *sdk.Client) {
 }
 
 func showToken(t *testing.T, token string) context.Context {
-	return metadata.AppendToOutgoingContext(within(t, 20*time.Second), rpctypes.TokenFieldNameSwagger, token)
+	return metadata.AppendToOutgoingContext(wait.Context(t), rpctypes.TokenFieldNameSwagger, token)
 }
 
 // openWatch gives a stream that watches a key, and its first answer.
@@ -69,35 +68,37 @@ func openWatch(t *testing.T, c *clientv3.Client, token, key string) (pb.Watch_Wa
 }
 
 func TestDenialsOfDeleteAndWatch(t *testing.T) {
-	n := node(t)
-	rules := []string{"allow * *", "deny delete,watch key/kept/*"}
-	token := callNative(t, enableIdentities(t, n), &access.CreateToken, &access.CreateTokenRequest{Rules: rules}).Text
-	c, ctx, must, denied := client(t, n), showToken(t, token), succeeds(t), rpctypes.ErrPermissionDenied
+	virtual.Test(t, func(t *testing.T) {
+		n := node(t)
+		rules := []string{"allow * *", "deny delete,watch key/kept/*"}
+		token := callNative(t, enableIdentities(t, n), &access.CreateToken, &access.CreateTokenRequest{Rules: rules}).Text
+		c, ctx, must, denied := client(t, n), showToken(t, token), succeeds(t), rpctypes.ErrPermissionDenied
 
-	must(c.Put(ctx, "kept/a", ""))
-	must(c.Get(ctx, "kept/a"))
-	must(c.Delete(ctx, "other"))
-	_, err := c.Delete(ctx, "k", clientv3.WithPrefix())
-	wants(t, "delete", err, denied)
-	_, err = c.Txn(ctx).Then(clientv3.OpTxn(nil, []clientv3.Op{clientv3.OpDelete("kept/a")}, nil)).Commit()
-	wants(t, "nested delete", err, denied)
-	_, first := openWatch(t, c, token, "kept/a")
-	require.Contains(t, first.CancelReason, "permission denied")
+		must(c.Put(ctx, "kept/a", ""))
+		must(c.Get(ctx, "kept/a"))
+		must(c.Delete(ctx, "other"))
+		_, err := c.Delete(ctx, "k", clientv3.WithPrefix())
+		wants(t, "delete", err, denied)
+		_, err = c.Txn(ctx).Then(clientv3.OpTxn(nil, []clientv3.Op{clientv3.OpDelete("kept/a")}, nil)).Commit()
+		wants(t, "nested delete", err, denied)
+		_, first := openWatch(t, c, token, "kept/a")
+		require.Contains(t, first.CancelReason, "permission denied")
 
-	lease, err := c.Grant(ctx, 60)
-	require.NoError(t, err)
-	must(c.Put(ctx, "other", "", clientv3.WithLease(lease.ID)))
-	_, err = c.Put(ctx, "kept/a", "", clientv3.WithLease(lease.ID))
-	wants(t, "put with a lease", err, denied)
-	_, err = nativeAs(t, n, token).KV().Put(ctx, "kept/a", nil, sdk.WithTTL(time.Minute))
-	require.Equal(t, errs.Forbidden, errs.CodeOf(err))
+		lease, err := c.Grant(ctx, 60)
+		require.NoError(t, err)
+		must(c.Put(ctx, "other", "", clientv3.WithLease(lease.ID)))
+		_, err = c.Put(ctx, "kept/a", "", clientv3.WithLease(lease.ID))
+		wants(t, "put with a lease", err, denied)
+		_, err = nativeAs(t, n, token).KV().Put(ctx, "kept/a", nil, sdk.WithTTL(time.Minute))
+		require.Equal(t, errs.Forbidden, errs.CodeOf(err))
 
-	root := clientAs(t, "root", "secret", n)
-	must(root.Put(t.Context(), "kept/a", "", clientv3.WithLease(lease.ID)))
-	_, err = c.Revoke(ctx, lease.ID)
-	wants(t, "revocation", err, denied)
-	must(root.Delete(t.Context(), "kept/a"))
-	must(c.Revoke(ctx, lease.ID))
+		root := clientAs(t, "root", "secret", n)
+		must(root.Put(t.Context(), "kept/a", "", clientv3.WithLease(lease.ID)))
+		_, err = c.Revoke(ctx, lease.ID)
+		wants(t, "revocation", err, denied)
+		must(root.Delete(t.Context(), "kept/a"))
+		must(c.Revoke(ctx, lease.ID))
+	})
 }
 
 // aheadClock is the system's clock with a time of day that can be put forward.
@@ -109,72 +110,74 @@ type aheadClock struct {
 func (c *aheadClock) Now() time.Time { return c.Clock.Now().Add(time.Duration(c.by.Load())) }
 
 func TestStreamsEndWithTheirToken(t *testing.T) {
-	ahead := &aheadClock{Clock: clock.System()}
-	n := startWith(t, quick(), app.Deps{Clock: ahead})
-	root, c, must := enableIdentities(t, n), client(t, n), succeeds(t)
-	endsAfter := func(what, token string, end func()) {
-		stream, first := openWatch(t, c, token, "k")
-		require.False(t, first.Canceled, what)
-		end()
-		must(root.KV().Put(t.Context(), "k", nil))
-		_, err := stream.Recv()
-		wants(t, what, err, rpctypes.ErrGRPCInvalidAuthToken)
-	}
+	virtual.Test(t, func(t *testing.T) {
+		ahead := &aheadClock{Clock: clock.System()}
+		n := nodeWith(t, app.Deps{Clock: ahead})
+		root, c, must := enableIdentities(t, n), client(t, n), succeeds(t)
+		endsAfter := func(what, token string, end func()) {
+			stream, first := openWatch(t, c, token, "k")
+			require.False(t, first.Canceled, what)
+			end()
+			must(root.KV().Put(t.Context(), "k", nil))
+			_, err := stream.Recv()
+			wants(t, what, err, rpctypes.ErrGRPCInvalidAuthToken)
+		}
 
-	// These streams have nothing to deliver when their token ends.
-	must(root.KV().Put(t.Context(), "election/1", nil))
-	token := callNative(t, root, &access.CreateToken, &access.CreateTokenRequest{})
-	quiet, _ := openWatch(t, c, token.Text, "quiet")
-	observer, err := electionpb.NewElectionClient(c.ActiveConnection()).Observe(showToken(t, token.Text), &electionpb.LeaderRequest{Name: []byte("election")})
-	require.NoError(t, err)
-	must(observer.Recv())
-	beats, err := pb.NewLeaseClient(c.ActiveConnection()).LeaseKeepAlive(showToken(t, token.Text))
-	require.NoError(t, err)
-	require.NoError(t, beats.Send(&pb.LeaseKeepAliveRequest{ID: 1}))
-	must(beats.Recv())
+		// These streams have nothing to deliver when their token ends.
+		must(root.KV().Put(t.Context(), "election/1", nil))
+		token := callNative(t, root, &access.CreateToken, &access.CreateTokenRequest{})
+		quiet, _ := openWatch(t, c, token.Text, "quiet")
+		observer, err := electionpb.NewElectionClient(c.ActiveConnection()).Observe(showToken(t, token.Text), &electionpb.LeaderRequest{Name: []byte("election")})
+		require.NoError(t, err)
+		must(observer.Recv())
+		beats, err := pb.NewLeaseClient(c.ActiveConnection()).LeaseKeepAlive(showToken(t, token.Text))
+		require.NoError(t, err)
+		require.NoError(t, beats.Send(&pb.LeaseKeepAliveRequest{ID: 1}))
+		must(beats.Recv())
 
-	login, err := c.Authenticate(t.Context(), "root", "secret")
-	require.NoError(t, err)
-	lasting, _ := openWatch(t, c, login.Token, "later")
+		login, err := c.Authenticate(t.Context(), "root", "secret")
+		require.NoError(t, err)
+		lasting, _ := openWatch(t, c, login.Token, "later")
 
-	later := func() { ahead.by.Add(int64(3 * time.Hour)) }
-	jwt := func() string { return callNative(t, root, &access.GetAccessToken, &access.AccessTokenRequest{}).Text }
-	endsAfter("revoked", token.Text, func() { callNative(t, root, &access.DeleteToken, &access.TokenRequest{ID: token.ID}) })
-	endsAfter("expired", callNative(t, root, &access.CreateToken, &access.CreateTokenRequest{TTL: operation.Duration(time.Hour)}).Text, later)
-	endsAfter("expired JWT", jwt(), later)
+		later := func() { ahead.by.Add(int64(3 * time.Hour)) }
+		jwt := func() string { return callNative(t, root, &access.GetAccessToken, &access.AccessTokenRequest{}).Text }
+		endsAfter("revoked", token.Text, func() { callNative(t, root, &access.DeleteToken, &access.TokenRequest{ID: token.ID}) })
+		endsAfter("expired", callNative(t, root, &access.CreateToken, &access.CreateTokenRequest{TTL: operation.Duration(time.Hour)}).Text, later)
+		endsAfter("expired JWT", jwt(), later)
 
-	_, err = quiet.Recv()
-	wants(t, "quiet watch", err, rpctypes.ErrGRPCInvalidAuthToken)
-	_, err = observer.Recv()
-	wants(t, "observer", err, rpctypes.ErrGRPCInvalidAuthToken)
-	_, err = beats.Recv()
-	wants(t, "keep-alives", err, rpctypes.ErrGRPCInvalidAuthToken)
+		_, err = quiet.Recv()
+		wants(t, "quiet watch", err, rpctypes.ErrGRPCInvalidAuthToken)
+		_, err = observer.Recv()
+		wants(t, "observer", err, rpctypes.ErrGRPCInvalidAuthToken)
+		_, err = beats.Recv()
+		wants(t, "keep-alives", err, rpctypes.ErrGRPCInvalidAuthToken)
 
-	must(root.KV().Put(t.Context(), "later", nil))
-	got, err := lasting.Recv()
-	require.NoError(t, err)
-	require.Len(t, got.Events, 1, "a watch outlives etcd's own token")
+		must(root.KV().Put(t.Context(), "later", nil))
+		got, err := lasting.Recv()
+		require.NoError(t, err)
+		require.Len(t, got.Events, 1, "a watch outlives etcd's own token")
 
-	endsAfter("JWT of a stolen key", jwt(), func() { callNative(t, root, &access.RotateSigningKey, &access.RotateRequest{Now: true}) })
-	_, err = lasting.Recv()
-	require.ErrorContains(t, err, "a key rotation invalidated the token")
+		endsAfter("JWT of a stolen key", jwt(), func() { callNative(t, root, &access.RotateSigningKey, &access.RotateRequest{Now: true}) })
+		_, err = lasting.Recv()
+		require.ErrorContains(t, err, "a key rotation invalidated the token")
+	})
 }
 
 func TestClientsWithPasswordsGoOnAfterARotation(t *testing.T) {
-	n := node(t)
-	root, must := enableIdentities(t, n), succeeds(t)
-	c, err := clientv3.New(clientv3.Config{Endpoints: []string{n.EtcdAddr().String()}, Username: "root", Password: "secret", Logger: zap.NewNop()})
-	require.NoError(t, err)
-	defer c.Close()
-	events := c.Watch(within(t, time.Minute), "k", clientv3.WithCreatedNotify())
-	require.True(t, (<-events).Created)
+	virtual.Test(t, func(t *testing.T) {
+		n := node(t)
+		root, must := enableIdentities(t, n), succeeds(t)
+		c := clientAs(t, "root", "secret", n)
+		events := c.Watch(wait.Context(t), "k", clientv3.WithCreatedNotify())
+		require.True(t, (<-events).Created)
 
-	callNative(t, root, &access.RotateSigningKey, &access.RotateRequest{Now: true})
-	must(root.KV().Put(t.Context(), "k", nil))
-	got := <-events
-	require.NoError(t, got.Err())
-	require.Len(t, got.Events, 1)
-	must(c.Get(t.Context(), "k"))
+		callNative(t, root, &access.RotateSigningKey, &access.RotateRequest{Now: true})
+		must(root.KV().Put(t.Context(), "k", nil))
+		got := <-events
+		require.NoError(t, got.Err())
+		require.Len(t, got.Events, 1)
+		must(c.Get(t.Context(), "k"))
+	})
 }
 
 func TestServiceAccountsLogIn(t *testing.T) {
@@ -221,7 +224,7 @@ func TestSnapshotWarnsOfLostPasswords(t *testing.T) {
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = log.Close() })
-	n := startWith(t, quick(), app.Deps{Logger: slog.New(slog.NewTextHandler(log, nil))})
+	n := nodeWith(t, app.Deps{Logger: slog.New(slog.NewTextHandler(log, nil))})
 	enableIdentities(t, n)
 	warningsAfterSave := func() int {
 		succeeds(t)(whole(clientAs(t, "root", "secret", n).Snapshot(t.Context())))

@@ -1,26 +1,34 @@
 package etcd_test
 
 import (
-	"context"
-	"fmt"
-	"path/filepath"
-	"sync"
 	"testing"
-	"time"
+	_ "unsafe" // for go:linkname
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"golang.org/x/crypto/bcrypt"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
 	"nekoq/configs"
 	"nekoq/services/app"
-	"nekoq/services/testkit/cluster"
 	"nekoq/services/testkit/leaks"
-	"nekoq/services/testkit/ports"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/nodes"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
-func TestMain(m *testing.M) { leaks.Main(m) }
+// Every watch of etcd's client waits on this global channel, which stops the virtual clock. The channel
+// is never closed, so nil is equivalent.
+//
+//go:linkname neverDone go.etcd.io/etcd/client/v3.valCtxCh
+var neverDone chan struct{}
+
+func TestMain(m *testing.M) {
+	neverDone = nil
+	leaks.Main(m)
+}
 
 // overGRPCGo serves with grpc-go's own server.
 var overGRPCGo bool
@@ -40,123 +48,77 @@ func TestDoorOverGRPCGo(t *testing.T) {
 	}
 }
 
-// quick is the configuration of a LocalSwitch with its doors at free ports, quiet and
-// cheap to log in to.
-func quick() configs.Config {
-	cfg := configs.Default()
+// enableEtcd enables the etcd listener, with cheap password hashes.
+func enableEtcd(t testing.TB, cfg *configs.Config) {
+	cfg.Etcd.Listen, cfg.Etcd.GRPCGo, cfg.Etcd.BcryptCost = "127.0.0.1:0", overGRPCGo, bcrypt.MinCost
+	if virtual.Network(t) == nil {
+		cfg.Etcd.RequestTimeout = wait.Timeout
+	}
+}
+
+// node starts a LocalSwitch without a data directory.
+func node(t testing.TB, changes ...func(*configs.Config)) *app.App {
+	t.Helper()
+	return nodeWith(t, app.Deps{}, changes...)
+}
+
+func nodeWith(t testing.TB, deps app.Deps, changes ...func(*configs.Config)) *app.App {
+	t.Helper()
+	cfg := nodes.Config(t)
 	cfg.Node.DataDir = ""
-	cfg.HTTP.Listen, cfg.Native.Listen, cfg.Etcd.Listen = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
-	cfg.NATS.Listen, cfg.DNS.Listen = "", ""
-	cfg.Telemetry.LogLevel = "error"
-	cfg.Etcd.GRPCGo = overGRPCGo
-	return cfg
-}
-
-// node is a LocalSwitch with its etcd door at a free port.
-func node(t testing.TB, change ...func(*configs.Config)) *app.App {
-	t.Helper()
-	cfg := quick()
-	for _, c := range change {
-		c(&cfg)
+	enableEtcd(t, &cfg)
+	for _, change := range changes {
+		change(&cfg)
 	}
-	return start(t, cfg)
+	return nodes.New(t, cfg, deps).Start().App
 }
 
-func start(t testing.TB, cfg configs.Config) *app.App {
+// single starts a cluster of one node, so that writes go through the log.
+func single(t testing.TB) *app.App {
 	t.Helper()
-	return startWith(t, cfg, app.Deps{})
+	return nodes.NewCluster(t, nodes.Options{Nodes: 1, Setup: func(n *nodes.Node) {
+		enableEtcd(t, &n.Config)
+		n.Config.Cluster.Raft.SegmentBytes = configs.Default().Cluster.Raft.SegmentBytes // for the benchmarks
+	}}).Nodes[0].App
 }
 
-func startWith(t testing.TB, cfg configs.Config, deps app.Deps) *app.App {
+// three starts a cluster of three nodes.
+func three(t testing.TB, changes ...func(*configs.Config)) []*app.App {
 	t.Helper()
-	a, _ := startStoppable(t, cfg, deps)
-	return a
-}
-
-// startStoppable starts a node that may be stopped before the test ends.
-func startStoppable(t testing.TB, cfg configs.Config, deps app.Deps) (a *app.App, stop func()) {
-	t.Helper()
-	a, err := app.New(cfg, deps)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := a.Start(context.Background()); err != nil {
-		t.Fatal(err)
-	}
-	stop = sync.OnceFunc(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-		defer cancel()
-		if err := a.Stop(ctx); err != nil {
-			t.Errorf("stop: %v", err)
+	c := nodes.NewCluster(t, nodes.Options{Setup: func(n *nodes.Node) {
+		enableEtcd(t, &n.Config)
+		for _, change := range changes {
+			change(&n.Config)
 		}
-	})
-	t.Cleanup(stop)
-	return a, stop
+	}})
+	return []*app.App{c.Nodes[0].App, c.Nodes[1].App, c.Nodes[2].App}
 }
 
-func freeAddrs(t testing.TB, n int) []string { return ports.Addrs(t, n) }
-
-// three is a cluster over TCP, ready.
-func three(t testing.TB) []*app.App {
-	t.Helper()
-	addrs := freeAddrs(t, 3)
-	var peers []string
-	for i, a := range addrs {
-		peers = append(peers, fmt.Sprintf("n%d=%s", i+1, a))
-	}
-	dir := t.TempDir()
-	var out []*app.App
-	for i, a := range addrs {
-		id := fmt.Sprintf("n%d", i+1)
-		cfg := member(id, a, filepath.Join(dir, id))
-		cfg.Cluster.Peer.Peers = peers
-		out = append(out, start(t, cfg))
-	}
-	for _, a := range out {
-		eventually(t, "the cluster is ready", func() bool { return a.Ready(context.Background()) == nil })
-	}
-	return out
-}
-
-// member is the configuration of a node of a cluster at an address.
-func member(id, addr, dir string) configs.Config {
-	cfg := quick()
-	cfg.Mode, cfg.Insecure = configs.ModeCluster, true
-	cfg.Node.ID, cfg.Node.DataDir = id, dir
-	cfg.Cluster.Peer.Listen = addr
-	cluster.Calm(id, &cfg.Cluster.Raft)
-	return cfg
-}
-
-// eventually polls; the deadline is for a broken program.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(30 * time.Second)
-	for !ok() {
-		if time.Now().After(deadline) {
-			t.Fatalf("not in 30 s: %s", what)
-		}
-		<-time.After(5 * time.Millisecond)
-	}
+// member returns a cluster node with a peer address. It has no peers and has not started yet.
+func member(t testing.TB, id, addr string) *nodes.Node {
+	cfg := nodes.Config(t)
+	enableEtcd(t, &cfg)
+	cfg.Mode, cfg.Insecure, cfg.Node.ID, cfg.Cluster.Peer.Listen = configs.ModeCluster, true, id, addr
+	return nodes.New(t, cfg, app.Deps{})
 }
 
 // By default a window grows to 16 MiB, and a stream that is not read would not block the server.
 var streamWindow, connWindow = grpc.WithStaticStreamWindowSize(64 << 10), grpc.WithStaticConnWindowSize(16 << 20)
 
-func client(t testing.TB, nodes ...*app.App) *clientv3.Client {
+func client(t testing.TB, apps ...*app.App) *clientv3.Client {
 	t.Helper()
-	return clientAs(t, "", "", nodes...)
+	return clientAs(t, "", "", apps...)
 }
 
-func clientAs(t testing.TB, user, password string, nodes ...*app.App) *clientv3.Client {
+func clientAs(t testing.TB, user, password string, apps ...*app.App) *clientv3.Client {
 	t.Helper()
 	var ends []string
-	for _, n := range nodes {
+	for _, n := range apps {
 		ends = append(ends, n.EtcdAddr().String())
 	}
 	c, err := clientv3.New(clientv3.Config{
-		Endpoints: ends, DialTimeout: 10 * time.Second, Username: user, Password: password, Logger: zap.NewNop(),
-		DialOptions: []grpc.DialOption{streamWindow, connWindow},
+		Endpoints: ends, DialTimeout: wait.Timeout, Username: user, Password: password, Logger: zap.NewNop(),
+		DialOptions: []grpc.DialOption{streamWindow, connWindow, grpc.WithContextDialer(loopback.For(t).Dial)},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -169,17 +131,10 @@ func clientAs(t testing.TB, user, password string, nodes ...*app.App) *clientv3.
 func wire(t testing.TB, addr string) *grpc.ClientConn {
 	t.Helper()
 	c, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(64<<20)), streamWindow, connWindow)
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(64<<20)), streamWindow, connWindow, grpc.WithContextDialer(loopback.For(t).Dial))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Close() })
 	return c
-}
-
-func within(t testing.TB, d time.Duration) context.Context {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), d)
-	t.Cleanup(cancel)
-	return ctx
 }

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -14,6 +13,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // What etcd 3.4, of which the transcript is, does not know or does otherwise than
@@ -22,7 +25,7 @@ func TestAnswersOfNewerEtcd(t *testing.T) {
 	n := node(t)
 	addr := n.EtcdAddr().String()
 	conn := wire(t, addr)
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	members, care, leases, users := pb.NewClusterClient(conn), pb.NewMaintenanceClient(conn), pb.NewLeaseClient(conn), pb.NewAuthClient(conn)
 	refused := func(what string, err error, code codes.Code, text string) {
 		t.Helper()
@@ -68,7 +71,7 @@ func TestAnswersOfNewerEtcd(t *testing.T) {
 	refused("a longer key than there can be", err, codes.InvalidArgument, "etcdserver: request is too large")
 	hashOfCompacted(ctx, t, conn)
 
-	res, err := web(t).Post("http://"+addr+"/version", "application/json", strings.NewReader("{}"))
+	res, err := loopback.Client(t).Post("http://"+addr+"/version", "application/json", strings.NewReader("{}"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,74 +101,76 @@ func hashOfCompacted(ctx context.Context, t *testing.T, conn *grpc.ClientConn) {
 // With auth on, members and keep-alives are for those who have a name; a stream of
 // keep-alives ends when its user does, and not with the token that it began with.
 func TestNamelessKeepNothingAlive(t *testing.T) {
-	n := node(t)
-	conn := wire(t, n.EtcdAddr().String())
-	leases := pb.NewLeaseClient(conn)
-	ctx := within(t, time.Minute)
-	beat := func(s pb.Lease_LeaseKeepAliveClient, id int64) (ttl int64, err error) {
-		if err := s.Send(&pb.LeaseKeepAliveRequest{ID: id}); err != nil {
-			return 0, err
+	virtual.Test(t, func(t *testing.T) {
+		n := node(t)
+		conn := wire(t, n.EtcdAddr().String())
+		leases := pb.NewLeaseClient(conn)
+		ctx := wait.Context(t)
+		beat := func(s pb.Lease_LeaseKeepAliveClient, id int64) (ttl int64, err error) {
+			if err := s.Send(&pb.LeaseKeepAliveRequest{ID: id}); err != nil {
+				return 0, err
+			}
+			r, err := s.Recv()
+			return r.GetTTL(), err
 		}
-		r, err := s.Recv()
-		return r.GetTTL(), err
-	}
-	begin := func(ctx context.Context) pb.Lease_LeaseKeepAliveClient {
-		t.Helper()
-		s, err := leases.LeaseKeepAlive(ctx)
+		begin := func(ctx context.Context) pb.Lease_LeaseKeepAliveClient {
+			t.Helper()
+			s, err := leases.LeaseKeepAlive(ctx)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return s
+		}
+		early := begin(ctx)
+		l, err := leases.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 60})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return s
-	}
-	early := begin(ctx)
-	l, err := leases.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 60})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if ttl, err := beat(early, l.ID); err != nil || ttl != 60 {
-		t.Fatalf("%d %v", ttl, err)
-	}
-	root, _ := guarded(t, n)
-	empty := rpctypes.ErrGRPCUserEmpty
-	_, err = beat(early, l.ID)
-	wants(t, "a stream from before auth was on", err, empty)
-	_, err = beat(begin(ctx), l.ID)
-	wants(t, "no name", err, empty)
-	_, err = beat(begin(metadata.AppendToOutgoingContext(ctx, "token", "forged")), l.ID)
-	wants(t, "a forged token", err, rpctypes.ErrGRPCInvalidAuthToken)
-	_, err = pb.NewClusterClient(conn).MemberList(ctx, &pb.MemberListRequest{})
-	wants(t, "members without a name", err, empty)
-	_, err = pb.NewClusterClient(conn).MemberList(ctx, &pb.MemberListRequest{Linearizable: true})
-	wants(t, "members without a name", err, empty)
-	if r, err := root.MemberList(ctx); err != nil || len(r.Members) != 1 {
-		t.Errorf("%v %v", r, err)
-	}
-
-	token, err := pb.NewAuthClient(conn).Authenticate(ctx, &pb.AuthenticateRequest{Name: "alice", Password: "pw"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	own := begin(metadata.AppendToOutgoingContext(ctx, "token", token.Token))
-	alive := func(what string) {
-		t.Helper()
-		if ttl, err := beat(own, l.ID); err != nil || ttl != 60 {
-			t.Errorf("%s: %d %v", what, ttl, err)
+		if ttl, err := beat(early, l.ID); err != nil || ttl != 60 {
+			t.Fatalf("%d %v", ttl, err)
 		}
-	}
-	alive("a name")
-	if _, err := root.UserChangePassword(ctx, "alice", "new"); err != nil { // which ends her tokens
-		t.Fatal(err)
-	}
-	alive("after the token")
-	if _, err := root.UserDelete(ctx, "alice"); err != nil {
-		t.Fatal(err)
-	}
-	_, err = beat(own, l.ID)
-	wants(t, "a user that was deleted", err, rpctypes.ErrGRPCPermissionDenied)
-	if _, err := root.AuthDisable(ctx); err != nil {
-		t.Fatal(err)
-	}
-	if ttl, err := beat(begin(ctx), l.ID); err != nil || ttl != 60 {
-		t.Errorf("auth off: %d %v", ttl, err)
-	}
+		root, _ := guarded(t, n)
+		empty := rpctypes.ErrGRPCUserEmpty
+		_, err = beat(early, l.ID)
+		wants(t, "a stream from before auth was on", err, empty)
+		_, err = beat(begin(ctx), l.ID)
+		wants(t, "no name", err, empty)
+		_, err = beat(begin(metadata.AppendToOutgoingContext(ctx, "token", "forged")), l.ID)
+		wants(t, "a forged token", err, rpctypes.ErrGRPCInvalidAuthToken)
+		_, err = pb.NewClusterClient(conn).MemberList(ctx, &pb.MemberListRequest{})
+		wants(t, "members without a name", err, empty)
+		_, err = pb.NewClusterClient(conn).MemberList(ctx, &pb.MemberListRequest{Linearizable: true})
+		wants(t, "members without a name", err, empty)
+		if r, err := root.MemberList(ctx); err != nil || len(r.Members) != 1 {
+			t.Errorf("%v %v", r, err)
+		}
+
+		token, err := pb.NewAuthClient(conn).Authenticate(ctx, &pb.AuthenticateRequest{Name: "alice", Password: "pw"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		own := begin(metadata.AppendToOutgoingContext(ctx, "token", token.Token))
+		alive := func(what string) {
+			t.Helper()
+			if ttl, err := beat(own, l.ID); err != nil || ttl != 60 {
+				t.Errorf("%s: %d %v", what, ttl, err)
+			}
+		}
+		alive("a name")
+		if _, err := root.UserChangePassword(ctx, "alice", "new"); err != nil { // which ends her tokens
+			t.Fatal(err)
+		}
+		alive("after the token")
+		if _, err := root.UserDelete(ctx, "alice"); err != nil {
+			t.Fatal(err)
+		}
+		_, err = beat(own, l.ID)
+		wants(t, "a user that was deleted", err, rpctypes.ErrGRPCPermissionDenied)
+		if _, err := root.AuthDisable(ctx); err != nil {
+			t.Fatal(err)
+		}
+		if ttl, err := beat(begin(ctx), l.ID); err != nil || ttl != 60 {
+			t.Errorf("auth off: %d %v", ttl, err)
+		}
+	})
 }

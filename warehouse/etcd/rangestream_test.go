@@ -7,7 +7,6 @@ import (
 	"io"
 	"strings"
 	"testing"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -16,12 +15,14 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"nekoq/services/app"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // fill writes n keys r/0000... with values of size bytes.
 func fill(t *testing.T, c *clientv3.Client, n, size int) {
 	t.Helper()
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	value := strings.Repeat("v", size)
 	for i := range n {
 		if _, err := c.Put(ctx, fmt.Sprintf("r/%04d", i), value); err != nil {
@@ -73,7 +74,7 @@ func rangeStream(ctx context.Context, t *testing.T, n *app.App, r *pb.RangeReque
 func TestRangeStream(t *testing.T) {
 	n := node(t)
 	c := client(t, n)
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	fill(t, c, 300, 8<<10)
 	if _, err := c.Delete(ctx, "r/0100", clientv3.WithRange("r/0150")); err != nil {
 		t.Fatal(err)
@@ -132,7 +133,7 @@ func TestRangeStream(t *testing.T) {
 func TestRangeStreamRefusals(t *testing.T) {
 	n := node(t)
 	c := client(t, n)
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	fill(t, c, 5, 1)
 	if _, err := c.Compact(ctx, 4); err != nil {
 		t.Fatal(err)
@@ -168,7 +169,7 @@ func TestRangeStreamRefusals(t *testing.T) {
 func TestRangeStreamIsOfOneRevision(t *testing.T) {
 	n := node(t)
 	c := client(t, n)
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	fill(t, c, 128, 32<<10)
 	want, err := c.Get(ctx, "r/", clientv3.WithPrefix())
 	if err != nil {
@@ -211,7 +212,7 @@ func begun(ctx context.Context, t *testing.T, n *app.App) pb.KV_RangeStreamClien
 func TestRangeStreamOverACompaction(t *testing.T) {
 	n := node(t)
 	c := client(t, n)
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	fill(t, c, 128, 32<<10)
 	s := begun(ctx, t, n)
 	r, err := c.Put(ctx, "k", "v")
@@ -232,7 +233,7 @@ func TestRangeStreamPermissions(t *testing.T) {
 	n := node(t)
 	fill(t, client(t, n), 128, 32<<10)
 	root, alice := guarded(t, n)
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	stream := func(c *clientv3.Client, end string) error {
 		ch, err := c.GetStream(ctx, "r/", clientv3.WithRange(end))
 		if err != nil {
@@ -274,7 +275,7 @@ func TestRangeStreamPermissions(t *testing.T) {
 func TestRangeStreamOfSlowClients(t *testing.T) {
 	n := node(t)
 	c := client(t, n)
-	ctx := within(t, 5*time.Minute)
+	ctx := wait.Context(t)
 	const keys, size, slow = 256, 128 << 10, 12
 	fill(t, c, keys, size)
 	before := heap()
@@ -283,7 +284,7 @@ func TestRangeStreamOfSlowClients(t *testing.T) {
 		streams = append(streams, begun(ctx, t, n))
 	}
 	const bound = 24 << 20
-	eventually(t, fmt.Sprintf("memory is bounded while %d clients wait for %d MiB each", slow, keys*size>>20), func() bool {
+	wait.For(t, fmt.Sprintf("memory is bounded while %d clients wait for %d MiB each", slow, keys*size>>20), func() bool {
 		return heap() < before+bound
 	})
 	for i, s := range streams {
@@ -295,18 +296,20 @@ func TestRangeStreamOfSlowClients(t *testing.T) {
 
 // Every node streams, and a linearizable stream has what was written before it.
 func TestRangeStreamOfEveryNode(t *testing.T) {
-	nodes := three(t)
-	ctx := within(t, time.Minute)
-	for i, n := range nodes {
-		other := client(t, nodes[(i+1)%len(nodes)])
-		for j := range 20 {
-			if _, err := other.Put(ctx, fmt.Sprintf("r/%d/%d", i, j), strings.Repeat("v", 64<<10)); err != nil {
-				t.Fatal(err)
+	virtual.Test(t, func(t *testing.T) {
+		nodes := three(t)
+		ctx := wait.Context(t)
+		for i, n := range nodes {
+			other := client(t, nodes[(i+1)%len(nodes)])
+			for j := range 20 {
+				if _, err := other.Put(ctx, fmt.Sprintf("r/%d/%d", i, j), strings.Repeat("v", 64<<10)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			s, _ := rangeStream(ctx, t, n, span("r/", "r0"))
+			if r, err := streamed(t, s); err != nil || r.Count != int64(20*(i+1)) {
+				t.Errorf("node %d: %d keys, %v", i, r.GetCount(), err)
 			}
 		}
-		s, _ := rangeStream(ctx, t, n, span("r/", "r0"))
-		if r, err := streamed(t, s); err != nil || r.Count != int64(20*(i+1)) {
-			t.Errorf("node %d: %d keys, %v", i, r.GetCount(), err)
-		}
-	}
+	})
 }

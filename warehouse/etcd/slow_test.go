@@ -6,10 +6,11 @@ import (
 	"fmt"
 	"runtime"
 	"testing"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"nekoq/services/testkit/wait"
 )
 
 func heap() uint64 {
@@ -25,7 +26,7 @@ func heap() uint64 {
 func TestWatchersThatDoNotRead(t *testing.T) {
 	n := node(t)
 	c := client(t, n)
-	ctx := within(t, 2*time.Minute)
+	ctx := wait.Context(t)
 	const slow, writes, size = 2, 800, 96 << 10 // fewer than the events that wait for one watch
 	create := &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("s/"), RangeEnd: []byte("s0")}}}
 	var streams []pb.Watch_WatchClient
@@ -64,7 +65,7 @@ func TestWatchersThatDoNotRead(t *testing.T) {
 	inOrder(t, "a watch that reads", quick, first.Header.Revision, writes)
 	// Without any watch some 32 MiB of what was written last are in memory (flush_bytes).
 	const bound = 56 << 20
-	eventually(t, fmt.Sprintf("memory is bounded while %d MiB wait for %d clients", writes*size>>20, slow), func() bool {
+	wait.For(t, fmt.Sprintf("memory is bounded while %d MiB wait for %d clients", writes*size>>20, slow), func() bool {
 		return heap() < before+bound
 	})
 	for i, s := range streams {
@@ -107,7 +108,7 @@ func inOrder(t *testing.T, what string, s pb.Watch_WatchClient, rev int64, event
 func TestProgressOfWatchesThatCameLater(t *testing.T) {
 	n := node(t)
 	c := client(t, n)
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	const short, long, size = 40, 160, 100 << 10
 	value := string(bytes.Repeat([]byte("v"), size))
 	for i := range long {
@@ -121,7 +122,7 @@ func TestProgressOfWatchesThatCameLater(t *testing.T) {
 		}
 	}
 	// The server may respond before it reads the second watch, which would test nothing.
-	eventually(t, "the second watch is created before the response", func() bool {
+	wait.For(t, "the second watch is created before the response", func() bool {
 		return watchesAtProgress(t, newTalk(t, n.EtcdAddr().String()), short, long) == 2
 	})
 }

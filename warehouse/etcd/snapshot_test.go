@@ -13,7 +13,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -24,12 +23,17 @@ import (
 
 	"nekoq/configs"
 	"nekoq/services/testkit/ports"
+	"nekoq/services/testkit/slow"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // A snapshot of this door is one of etcd's: Debian's etcdctl says what it holds and
 // restores it, and its etcd then has the same keys at every revision that is not
 // compacted away, the same leases, users and roles, and gives a watch the same history.
 func TestSnapshotRestoresIntoEtcd(t *testing.T) {
+	slow.Test(t, "needs etcd and etcdctl")
+	t.Parallel()
 	for _, compacted := range []bool{false, true} {
 		t.Run(fmt.Sprintf("compacted=%v", compacted), func(t *testing.T) { snapshotIntoEtcd(t, compacted) })
 	}
@@ -38,7 +42,7 @@ func TestSnapshotRestoresIntoEtcd(t *testing.T) {
 func snapshotIntoEtcd(t *testing.T, compacted bool) {
 	n := node(t)
 	ours := client(t, n)
-	ctx := within(t, 60*time.Second)
+	ctx := wait.Context(t)
 	lease := fillForSnapshot(t, ctx, ours)
 	first := int64(1)
 	if compacted {
@@ -79,7 +83,7 @@ func snapshotIntoEtcd(t *testing.T, compacted bool) {
 	// Who had a password here has it there.
 	_, err = theirs.AuthEnable(ctx)
 	require.NoError(t, err)
-	as, err := clientv3.New(clientv3.Config{Endpoints: theirs.Endpoints(), Username: "anna", Password: "secret", DialTimeout: 10 * time.Second})
+	as, err := clientv3.New(clientv3.Config{Endpoints: theirs.Endpoints(), Username: "anna", Password: "secret", DialTimeout: wait.Timeout})
 	require.NoError(t, err)
 	defer as.Close()
 	_, err = as.Get(ctx, "k1")
@@ -91,9 +95,11 @@ func snapshotIntoEtcd(t *testing.T, compacted bool) {
 // What is newest may be a change of NekoQ's own keys, which are left out: the etcd still
 // begins at that revision, and gives none of them away a second time. Nobody sees why.
 func TestSnapshotBeginsAtItsRevision(t *testing.T) {
+	slow.Test(t, "needs etcd and etcdctl")
+	t.Parallel()
 	n := node(t)
 	ours := client(t, n)
-	ctx := within(t, 60*time.Second)
+	ctx := wait.Context(t)
 	_, err := ours.Put(ctx, "k", "v")
 	require.NoError(t, err)
 	rest(t, n, http.MethodPut, "/v1/warehouse/locks/deploy", `{"holder": "host1", "ttl": "300s"}`)
@@ -121,7 +127,7 @@ func TestSnapshotsAndTheDisk(t *testing.T) {
 	data := t.TempDir()
 	n := node(t, func(c *configs.Config) { c.Node.DataDir = data })
 	c := client(t, n)
-	ctx := within(t, 30*time.Second)
+	ctx := wait.Context(t)
 	_, err := c.Put(ctx, "k", strings.Repeat("x", 100_000))
 	require.NoError(t, err)
 	before := names(t, data)
@@ -155,30 +161,32 @@ func TestSnapshotsAndTheDisk(t *testing.T) {
 // Clients that stop reading hold up a bounded number of snapshots, and who is refused for
 // it is told why. When one of them leaves, the next is served.
 func TestSnapshotsThatNobodyReads(t *testing.T) {
-	n := node(t)
-	c := client(t, n)
-	ctx := within(t, 60*time.Second)
-	for i := range 3 {
-		_, err := c.Put(ctx, fmt.Sprint("k", i), strings.Repeat("x", 1<<20))
+	virtual.Test(t, func(t *testing.T) {
+		n := node(t)
+		c := client(t, n)
+		ctx := wait.Context(t)
+		for i := range 3 {
+			_, err := c.Put(ctx, fmt.Sprint("k", i), strings.Repeat("x", 1<<20))
+			require.NoError(t, err)
+		}
+		leave := make([]context.CancelFunc, 4)
+		for i := range leave {
+			one, cancel := context.WithCancel(ctx)
+			defer cancel()
+			leave[i] = cancel
+			r, err := c.Snapshot(one)
+			require.NoError(t, err)
+			defer r.Close()
+			_, err = r.Read(make([]byte, 1)) // it has begun
+			require.NoError(t, err)
+		}
+		_, err := whole(c.Snapshot(ctx))
+		require.ErrorContains(t, err, "already sending 4 snapshots")
+		leave[2]()
+		size, err := whole(c.Snapshot(ctx))
 		require.NoError(t, err)
-	}
-	leave := make([]context.CancelFunc, 4)
-	for i := range leave {
-		one, cancel := context.WithCancel(ctx)
-		defer cancel()
-		leave[i] = cancel
-		r, err := c.Snapshot(one)
-		require.NoError(t, err)
-		defer r.Close()
-		_, err = r.Read(make([]byte, 1)) // it has begun
-		require.NoError(t, err)
-	}
-	_, err := whole(c.Snapshot(ctx))
-	require.ErrorContains(t, err, "already sending 4 snapshots")
-	leave[2]()
-	size, err := whole(c.Snapshot(ctx))
-	require.NoError(t, err)
-	require.Greater(t, size, int64(3<<20))
+		require.Greater(t, size, int64(3<<20))
+	})
 }
 
 func whole(r io.ReadCloser, err error) (int64, error) {
@@ -253,7 +261,7 @@ func restored(t *testing.T, c *ctl, dir, file string) *clientv3.Client {
 			t.Log(out.String())
 		}
 	})
-	theirs, err := clientv3.New(clientv3.Config{Endpoints: []string{strings.TrimPrefix(door, "http://")}, DialTimeout: 10 * time.Second})
+	theirs, err := clientv3.New(clientv3.Config{Endpoints: []string{strings.TrimPrefix(door, "http://")}, DialTimeout: wait.Timeout})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = theirs.Close() })
 	return theirs
@@ -268,7 +276,7 @@ func texts(kvs []*mvccpb.KeyValue) (out []string) {
 
 func history(t *testing.T, c *clientv3.Client, from, to int64) (out []string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout)
 	defer cancel()
 	for r := range c.Watch(ctx, "", clientv3.WithPrefix(), clientv3.WithRev(from)) {
 		require.NoError(t, r.Err())

@@ -6,7 +6,6 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -14,6 +13,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"nekoq/services/app"
+	"nekoq/services/testkit/slow"
+	"nekoq/services/testkit/wait"
 )
 
 // rest sends a request to a node's HTTP door.
@@ -38,11 +39,13 @@ func isNoSpace(t *testing.T, what string, err error) {
 // A store at its limit raises etcd's alarm and refuses what makes it larger; deletes
 // and compaction go on, and with space it serves again, by itself.
 func TestNoSpace(t *testing.T) {
+	slow.Test(t, "needs etcdctl")
+	t.Parallel()
 	n := node(t)
 	rest(t, n, http.MethodPut, "/v1/warehouse/space", `{"limit_bytes": 1048576}`)
 	c, ctl := client(t, n), newCtl(t, n)
 	kv := pb.NewKVClient(wire(t, n.EtcdAddr().String()))
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	value := []byte(strings.Repeat("v", 16<<10))
 	_, err := c.Put(ctx, "last", "x")
 	puts := 0
@@ -77,7 +80,7 @@ func TestNoSpace(t *testing.T) {
 	if _, err := c.Compact(ctx, d.Header.Revision, clientv3.WithCompactPhysical()); err != nil {
 		t.Fatalf("compaction of a full store: %v", err)
 	}
-	eventually(t, "the alarm ends by itself", func() bool {
+	wait.For(t, "the alarm ends by itself", func() bool {
 		a, err := c.AlarmList(ctx)
 		return err == nil && len(a.Alarms) == 0
 	})
@@ -95,7 +98,7 @@ func TestPrefixAtItsQuota(t *testing.T) {
 	rest(t, n, http.MethodPut, "/v1/warehouse/quotas", `{"prefix": "tenant/", "max_keys": 2, "max_bytes": 100}`)
 	c := client(t, n)
 	kv := pb.NewKVClient(wire(t, n.EtcdAddr().String()))
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	put := func(key, value string) error {
 		_, err := kv.Put(ctx, &pb.PutRequest{Key: []byte(key), Value: []byte(value)})
 		return err

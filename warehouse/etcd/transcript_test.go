@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -18,6 +17,9 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // The transcript was recorded from etcd 3.4.23:
@@ -115,12 +117,16 @@ func many(n int, f func(i int) *pb.RequestOp) []*pb.RequestOp {
 }
 
 func TestTranscript(t *testing.T) {
-	addr := *realEtcd
-	if addr == "" {
-		addr = node(t).EtcdAddr().String()
+	if *realEtcd != "" {
+		runTranscript(t, *realEtcd)
+		return
 	}
+	virtual.Test(t, func(t *testing.T) { runTranscript(t, node(t).EtcdAddr().String()) })
+}
+
+func runTranscript(t *testing.T, addr string) {
 	c := wire(t, addr)
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	var out bytes.Buffer
 	seen := map[string]bool{}
 	for _, a := range slices.Concat(kvAsks(), txnAsks(), leaseAsks(), watchAsks(), userAsks()) {

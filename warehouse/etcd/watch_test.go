@@ -15,6 +15,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"nekoq/configs"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // talk is a watch stream spoken by hand.
@@ -25,7 +27,7 @@ type talk struct {
 
 func newTalk(t *testing.T, addr string) *talk {
 	t.Helper()
-	s, err := pb.NewWatchClient(wire(t, addr)).Watch(within(t, time.Minute))
+	s, err := pb.NewWatchClient(wire(t, addr)).Watch(wait.Context(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +55,7 @@ func (k *talk) next() *pb.WatchResponse {
 func TestProgressNeverOvertakesEvents(t *testing.T) {
 	n := node(t)
 	c := client(t, n)
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	k := newTalk(t, n.EtcdAddr().String())
 	const watches, writes = 20, 300
 	for i := range watches {
@@ -102,25 +104,27 @@ func TestProgressNeverOvertakesEvents(t *testing.T) {
 }
 
 func TestProgressOfOneQuietWatch(t *testing.T) {
-	n := node(t, func(c *configs.Config) { c.Etcd.WatchProgressInterval = 100 * time.Millisecond })
-	c := client(t, n)
-	ctx := within(t, time.Minute)
-	w := c.Watch(ctx, "quiet", clientv3.WithProgressNotify())
-	if _, err := c.Put(ctx, "other", "x"); err != nil {
-		t.Fatal(err)
-	}
-	for r := range w {
-		if r.IsProgressNotify() && r.Header.Revision >= 2 {
-			return
+	virtual.Test(t, func(t *testing.T) {
+		n := node(t, func(c *configs.Config) { c.Etcd.WatchProgressInterval = 100 * time.Millisecond })
+		c := client(t, n)
+		ctx := wait.Context(t)
+		w := c.Watch(ctx, "quiet", clientv3.WithProgressNotify())
+		if _, err := c.Put(ctx, "other", "x"); err != nil {
+			t.Fatal(err)
 		}
-	}
-	t.Fatal("no progress")
+		for r := range w {
+			if r.IsProgressNotify() && r.Header.Revision >= 2 {
+				return
+			}
+		}
+		t.Fatal("no progress")
+	})
 }
 
 func TestTenThousandWatchersOnOneStream(t *testing.T) {
 	n := node(t)
 	c := client(t, n)
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	k := newTalk(t, n.EtcdAddr().String())
 	const watches = 10_000
 	go func() {
@@ -158,7 +162,7 @@ func TestTenThousandWatchersOnOneStream(t *testing.T) {
 func TestFragments(t *testing.T) {
 	n := node(t, func(c *configs.Config) { c.Etcd.MaxRequestBytes = 200 << 10 })
 	c := client(t, n)
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	var ops []clientv3.Op
 	for i := range 20 {
 		ops = append(ops, clientv3.OpPut(fmt.Sprintf("f/%02d", i), strings.Repeat("v", 9<<10)))
@@ -203,7 +207,7 @@ func TestFragments(t *testing.T) {
 func TestWatchOfTheFuture(t *testing.T) {
 	n := node(t)
 	c := client(t, n)
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	w := c.Watch(ctx, "k", clientv3.WithRev(5), clientv3.WithCreatedNotify())
 	if r := <-w; !r.Created {
 		t.Fatalf("%+v", r)
@@ -228,7 +232,7 @@ func TestWatchOfTheFuture(t *testing.T) {
 func TestWatchBelowCompaction(t *testing.T) {
 	n := node(t)
 	c := client(t, n)
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	for range 5 {
 		if _, err := c.Put(ctx, "k", "v"); err != nil {
 			t.Fatal(err)
@@ -250,7 +254,7 @@ func TestWatchBelowCompaction(t *testing.T) {
 func TestWatchCancelLeavesOthers(t *testing.T) {
 	n := node(t)
 	c := client(t, n)
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	one, cancel := context.WithCancel(ctx)
 	a, b := c.Watch(one, "k", clientv3.WithCreatedNotify()), c.Watch(ctx, "k", clientv3.WithCreatedNotify())
 	<-a
@@ -269,7 +273,7 @@ func TestWatchCancelLeavesOthers(t *testing.T) {
 func TestWatchEvents(t *testing.T) {
 	n := node(t)
 	c := client(t, n)
-	ctx := within(t, time.Minute)
+	ctx := wait.Context(t)
 	w := c.Watch(ctx, "w/", clientv3.WithPrefix(), clientv3.WithPrevKV(), clientv3.WithCreatedNotify())
 	<-w
 	if _, err := c.Put(ctx, "w/a", "1"); err != nil {
@@ -307,24 +311,25 @@ func TestWatchEvents(t *testing.T) {
 // A watch of what comes next begins right after the revision of its header, while others
 // write: whoever reads at that revision and then follows the watch misses nothing.
 func TestWatchBeginsAfterItsHeader(t *testing.T) {
-	nodes := three(t)
-	conn := wire(t, nodes[0].EtcdAddr().String())
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	writing, stop := context.WithCancel(ctx)
-	var writers sync.WaitGroup
-	for range 4 {
-		writers.Go(func() {
-			for writing.Err() == nil {
-				_, _ = pb.NewKVClient(conn).Put(writing, &pb.PutRequest{Key: []byte("k"), Value: []byte("v")})
-			}
-		})
-	}
-	defer writers.Wait()
-	defer stop()
-	for _, n := range nodes { // two of them follow, and apply a little later
-		beginsAfterHeader(ctx, t, pb.NewWatchClient(wire(t, n.EtcdAddr().String())))
-	}
+	virtual.Test(t, func(t *testing.T) {
+		nodes := three(t)
+		conn := wire(t, nodes[0].EtcdAddr().String())
+		ctx := wait.Context(t)
+		writing, stop := context.WithCancel(ctx)
+		var writers sync.WaitGroup
+		for range 4 {
+			writers.Go(func() {
+				for writing.Err() == nil {
+					_, _ = pb.NewKVClient(conn).Put(writing, &pb.PutRequest{Key: []byte("k"), Value: []byte("v")})
+				}
+			})
+		}
+		defer writers.Wait()
+		defer stop()
+		for _, n := range nodes { // two of them follow, and apply a little later
+			beginsAfterHeader(ctx, t, pb.NewWatchClient(wire(t, n.EtcdAddr().String())))
+		}
+	})
 }
 
 func beginsAfterHeader(ctx context.Context, t *testing.T, c pb.WatchClient) {

@@ -1,7 +1,6 @@
 package etcd_test
 
 import (
-	"context"
 	"encoding/json"
 	"io"
 	"net/http"
@@ -9,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/coder/websocket"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -17,6 +15,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"nekoq/services/app"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // socket is a WebSocket to a path of the JSON gateway.
@@ -34,9 +35,8 @@ func trySocket(t *testing.T, n *app.App, path string, opts *websocket.DialOption
 	if opts == nil {
 		opts = &websocket.DialOptions{}
 	}
-	opts.HTTPClient = web(t)
-	opts.HTTPClient.Timeout = 0
-	c, res, err := websocket.Dial(within(t, 30*time.Second), "ws://"+n.EtcdAddr().String()+path, opts)
+	opts.HTTPClient = loopback.Client(t)
+	c, res, err := websocket.Dial(wait.Context(t), "ws://"+n.EtcdAddr().String()+path, opts)
 	if res != nil && res.Body != nil {
 		_ = res.Body.Close()
 	}
@@ -48,7 +48,7 @@ func trySocket(t *testing.T, n *app.App, path string, opts *websocket.DialOption
 
 func say(t *testing.T, c *websocket.Conn, text string) {
 	t.Helper()
-	if err := c.Write(within(t, 30*time.Second), websocket.MessageText, []byte(text)); err != nil {
+	if err := c.Write(wait.Context(t), websocket.MessageText, []byte(text)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -56,7 +56,7 @@ func say(t *testing.T, c *websocket.Conn, text string) {
 // hear reads one frame as JSON.
 func hear(t *testing.T, c *websocket.Conn) map[string]any {
 	t.Helper()
-	kind, b, err := c.Read(within(t, 30*time.Second))
+	kind, b, err := c.Read(wait.Context(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +89,7 @@ func TestWebSocketWatch(t *testing.T) {
 				t.Fatalf("%v", r)
 			}
 		}
-		if _, err := client(t, n).Put(within(t, 30*time.Second), path+"b", "v"); err != nil {
+		if _, err := client(t, n).Put(wait.Context(t), path+"b", "v"); err != nil {
 			t.Fatal(err)
 		}
 		r := result(t, c)
@@ -104,45 +104,47 @@ func TestWebSocketWatch(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "the watches of clients that are gone have ended", func() bool {
+	wait.For(t, "the watches of clients that are gone have ended", func() bool {
 		return strings.Contains(scrape(t, n), "\netcd_debugging_mvcc_watcher_total 0\n")
 	})
 }
 
 func TestWebSocketOfEveryKind(t *testing.T) {
-	n := node(t)
-	_, _ = post(t, n.EtcdAddr().String(), "/v3/lease/grant", `{"TTL":"60","ID":"77"}`)
-	beats := socket(t, n, "/v3/lease/keepalive", nil)
-	for range 3 {
-		say(t, beats, `{"ID":"77"}`)
-		if r := result(t, beats); r["ID"] != "77" || r["TTL"] != "60" {
+	virtual.Test(t, func(t *testing.T) {
+		n := node(t)
+		_, _ = post(t, n.EtcdAddr().String(), "/v3/lease/grant", `{"TTL":"60","ID":"77"}`)
+		beats := socket(t, n, "/v3/lease/keepalive", nil)
+		for range 3 {
+			say(t, beats, `{"ID":"77"}`)
+			if r := result(t, beats); r["ID"] != "77" || r["TTL"] != "60" {
+				t.Fatalf("%v", r)
+			}
+		}
+		// A path that does not stream answers once and closes.
+		put := socket(t, n, "/v3/kv/put", nil)
+		say(t, put, `{"key":"`+b64("k")+`"}`)
+		if r := hear(t, put); r["header"] == nil {
 			t.Fatalf("%v", r)
 		}
-	}
-	// A path that does not stream answers once and closes.
-	put := socket(t, n, "/v3/kv/put", nil)
-	say(t, put, `{"key":"`+b64("k")+`"}`)
-	if r := hear(t, put); r["header"] == nil {
-		t.Fatalf("%v", r)
-	}
-	if _, _, err := put.Read(within(t, 30*time.Second)); websocket.CloseStatus(err) != websocket.StatusNormalClosure {
-		t.Fatal(err)
-	}
-	bad := socket(t, n, "/v3/kv/put", nil)
-	say(t, bad, `{}`)
-	if r := hear(t, bad); r["code"] != float64(3) || r["error"] != "etcdserver: key is not provided" {
-		t.Fatalf("%v", r)
-	}
-	// A page of another origin is refused: it must not use the door of whoever looks at it.
-	if _, err := trySocket(t, n, "/v3/watch", &websocket.DialOptions{HTTPHeader: http.Header{"Origin": {"http://elsewhere.example"}}}); err == nil {
-		t.Fatal("a page of another origin was let in")
-	}
-	// A frame that is too large ends the connection.
-	large := socket(t, n, "/v3/kv/put", nil)
-	say(t, large, strings.Repeat(" ", 5<<20))
-	if _, _, err := large.Read(within(t, 30*time.Second)); websocket.CloseStatus(err) != websocket.StatusMessageTooBig {
-		t.Fatal(err)
-	}
+		if _, _, err := put.Read(wait.Context(t)); websocket.CloseStatus(err) != websocket.StatusNormalClosure {
+			t.Fatal(err)
+		}
+		bad := socket(t, n, "/v3/kv/put", nil)
+		say(t, bad, `{}`)
+		if r := hear(t, bad); r["code"] != float64(3) || r["error"] != "etcdserver: key is not provided" {
+			t.Fatalf("%v", r)
+		}
+		// A page of another origin is refused: it must not use the door of whoever looks at it.
+		if _, err := trySocket(t, n, "/v3/watch", &websocket.DialOptions{HTTPHeader: http.Header{"Origin": {"http://elsewhere.example"}}}); err == nil {
+			t.Fatal("a page of another origin was let in")
+		}
+		// A frame that is too large ends the connection.
+		large := socket(t, n, "/v3/kv/put", nil)
+		say(t, large, strings.Repeat(" ", 5<<20))
+		if _, _, err := large.Read(wait.Context(t)); websocket.CloseStatus(err) != websocket.StatusMessageTooBig {
+			t.Fatal(err)
+		}
+	})
 }
 
 // The token of a browser comes in the one header that it can set.
@@ -174,11 +176,11 @@ func TestStopEndsWebSockets(t *testing.T) {
 	c := socket(t, n, "/v3/watch", nil)
 	say(t, c, `{"create_request":{"key":"`+b64("k")+`"}}`)
 	_ = result(t, c)
-	if err := n.Stop(within(t, 30*time.Second)); err != nil {
+	if err := n.Stop(wait.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 	for { // the stream may say why it ends
-		if _, _, err := c.Read(within(t, 30*time.Second)); err != nil {
+		if _, _, err := c.Read(wait.Context(t)); err != nil {
 			return
 		}
 	}
@@ -192,8 +194,8 @@ func scrape(t *testing.T, n *app.App) string {
 
 func fetch(t *testing.T, n *app.App, path string) (int, string) {
 	t.Helper()
-	req, _ := http.NewRequestWithContext(within(t, 30*time.Second), http.MethodGet, "http://"+n.EtcdAddr().String()+path, nil)
-	res, err := web(t).Do(req)
+	req, _ := http.NewRequestWithContext(wait.Context(t), http.MethodGet, "http://"+n.EtcdAddr().String()+path, nil)
+	res, err := loopback.Client(t).Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -224,76 +226,79 @@ func TestProbes(t *testing.T) {
 
 // A node that has lost the others is alive and not ready.
 func TestProbesWithoutQuorum(t *testing.T) {
-	nodes := three(t)
-	for _, n := range nodes[1:] {
-		if err := n.Stop(within(t, 30*time.Second)); err != nil {
-			t.Fatal(err)
+	virtual.Test(t, func(t *testing.T) {
+		nodes := three(t)
+		for _, n := range nodes[1:] {
+			if err := n.Stop(wait.Context(t)); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	last := nodes[0]
-	eventually(t, "the node has noticed", func() bool {
-		code, b := fetch(t, last, "/readyz")
-		return code == 503 && strings.Contains(b, "[-]linearizable_read failed: ") && strings.Contains(b, "[+]serializable_read ok\n")
+		last := nodes[0]
+		wait.For(t, "the node has noticed", func() bool {
+			code, b := fetch(t, last, "/readyz")
+			return code == 503 && strings.Contains(b, "[-]linearizable_read failed: ") && strings.Contains(b, "[+]serializable_read ok\n")
+		})
+		if code, b := fetch(t, last, "/livez"); code != 200 {
+			t.Error(code, b)
+		}
+		if code, b := fetch(t, last, "/health"); code != 503 || !strings.Contains(b, `"health":"false"`) {
+			t.Error(code, b)
+		}
+		if code, b := fetch(t, last, "/health?serializable=true"); code != 200 {
+			t.Error(code, b)
+		}
+		wait.For(t, "no leader in the metrics", func() bool { return strings.Contains(scrape(t, last), "\netcd_server_has_leader 0\n") })
 	})
-	if code, b := fetch(t, last, "/livez"); code != 200 {
-		t.Error(code, b)
-	}
-	if code, b := fetch(t, last, "/health"); code != 503 || !strings.Contains(b, `"health":"false"`) {
-		t.Error(code, b)
-	}
-	if code, b := fetch(t, last, "/health?serializable=true"); code != 200 {
-		t.Error(code, b)
-	}
-	eventually(t, "no leader in the metrics", func() bool { return strings.Contains(scrape(t, last), "\netcd_server_has_leader 0\n") })
 }
 
 // What dashboards and alerts for etcd ask for is there, with true values.
 func TestFamiliarMetrics(t *testing.T) {
-	nodes := three(t)
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	c := client(t, nodes[0])
-	for range 3 {
-		if _, err := c.Put(ctx, "k", "v"); err != nil {
+	virtual.Test(t, func(t *testing.T) {
+		nodes := three(t)
+		ctx := wait.Context(t)
+		c := client(t, nodes[0])
+		for range 3 {
+			if _, err := c.Put(ctx, "k", "v"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, err := c.Grant(ctx, -1); err != nil { // a second is the least
 			t.Fatal(err)
 		}
-	}
-	if _, err := c.Grant(ctx, -1); err != nil { // a second is the least
-		t.Fatal(err)
-	}
-	if code, _ := post(t, nodes[0].EtcdAddr().String(), "/v3/kv/put", `{}`); code != 400 {
-		t.Fatal(code)
-	}
-	eventually(t, "the refusal is counted", func() bool { // it is answered first
-		return strings.Contains(scrape(t, nodes[0]), `grpc_server_handled_total{grpc_code="InvalidArgument",grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"} 1`)
-	})
-	if err := c.ActiveConnection().Invoke(ctx, "/made.Up/Method", &pb.PutRequest{}, &pb.PutResponse{}); status.Code(err) != codes.Unimplemented {
-		t.Fatal(err)
-	}
-	eventually(t, "the puts are counted", func() bool {
-		return strings.Contains(scrape(t, nodes[0]), `grpc_server_handled_total{grpc_code="OK",grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"} 3`)
-	})
-	text := scrape(t, nodes[0])
-	if strings.Contains(text, "made.Up") {
-		t.Error("a method that a client made up is kept")
-	}
-	for _, want := range []string{
-		"\netcd_server_has_leader 1\n", "\netcd_debugging_mvcc_current_revision 4\n",
-		"\netcd_debugging_mvcc_keys_total 1\n", "\netcd_server_version{server_version=\"3.6.5\"} 1\n",
-		`grpc_server_handled_total{grpc_code="OK",grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"} 3`,
-		"\netcd_disk_wal_fsync_duration_seconds_bucket{", "\netcd_disk_backend_commit_duration_seconds_count ",
-		"\netcd_server_proposals_committed_total ", "\netcd_server_proposals_applied_total ", "\netcd_server_proposals_pending ",
-		"\netcd_mvcc_db_total_size_in_bytes ", "\netcd_mvcc_db_total_size_in_use_in_bytes ", "\netcd_server_quota_backend_bytes ",
-		"\nprocess_resident_memory_bytes ", "\nnekoq_etcd_requests_total",
-	} {
-		if !strings.Contains(text, want) {
-			t.Errorf("%q is missing", want)
+		if code, _ := post(t, nodes[0].EtcdAddr().String(), "/v3/kv/put", `{}`); code != 400 {
+			t.Fatal(code)
 		}
-	}
-	if !regexp.MustCompile(`\netcd_server_leader_changes_seen_total [1-9]\n`).MatchString(text) {
-		t.Error("the first election is not counted")
-	}
-	eventually(t, "one node leads", func() bool {
-		return len(slices.DeleteFunc(slices.Clone(nodes), func(n *app.App) bool { return !strings.Contains(scrape(t, n), "\netcd_server_is_leader 1\n") })) == 1
+		wait.For(t, "the refusal is counted", func() bool { // it is answered first
+			return strings.Contains(scrape(t, nodes[0]), `grpc_server_handled_total{grpc_code="InvalidArgument",grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"} 1`)
+		})
+		if err := c.ActiveConnection().Invoke(ctx, "/made.Up/Method", &pb.PutRequest{}, &pb.PutResponse{}); status.Code(err) != codes.Unimplemented {
+			t.Fatal(err)
+		}
+		wait.For(t, "the puts are counted", func() bool {
+			return strings.Contains(scrape(t, nodes[0]), `grpc_server_handled_total{grpc_code="OK",grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"} 3`)
+		})
+		text := scrape(t, nodes[0])
+		if strings.Contains(text, "made.Up") {
+			t.Error("a method that a client made up is kept")
+		}
+		for _, want := range []string{
+			"\netcd_server_has_leader 1\n", "\netcd_debugging_mvcc_current_revision 4\n",
+			"\netcd_debugging_mvcc_keys_total 1\n", "\netcd_server_version{server_version=\"3.6.5\"} 1\n",
+			`grpc_server_handled_total{grpc_code="OK",grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"} 3`,
+			"\netcd_disk_wal_fsync_duration_seconds_bucket{", "\netcd_disk_backend_commit_duration_seconds_count ",
+			"\netcd_server_proposals_committed_total ", "\netcd_server_proposals_applied_total ", "\netcd_server_proposals_pending ",
+			"\netcd_mvcc_db_total_size_in_bytes ", "\netcd_mvcc_db_total_size_in_use_in_bytes ", "\netcd_server_quota_backend_bytes ",
+			"\nprocess_resident_memory_bytes ", "\nnekoq_etcd_requests_total",
+		} {
+			if !strings.Contains(text, want) {
+				t.Errorf("%q is missing", want)
+			}
+		}
+		if !regexp.MustCompile(`\netcd_server_leader_changes_seen_total [1-9]\n`).MatchString(text) {
+			t.Error("the first election is not counted")
+		}
+		wait.For(t, "one node leads", func() bool {
+			return len(slices.DeleteFunc(slices.Clone(nodes), func(n *app.App) bool { return !strings.Contains(scrape(t, n), "\netcd_server_is_leader 1\n") })) == 1
+		})
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"nekoq/services/app"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
+	"nekoq/services/testkit/wait"
 )
 
 // secretFor refuses everybody but one user everything on what is called secret, and some subjects that belong to no topic.
@@ -28,6 +29,7 @@ func (s secretFor) Allow(_ context.Context, p auth.Principal, action auth.Action
 }
 
 func TestDenialsHoldForSubjects(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{Auth: secretFor("ann")}, nil)
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "open"})
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "calls", TopicSpec: api.TopicSpec{Level: "at_most_once"}})
@@ -40,23 +42,23 @@ func TestDenialsHoldForSubjects(t *testing.T) {
 		sub, err := nc.SubscribeSync("open.thing")
 		require.NoError(t, err)
 		require.NoError(t, nc.Publish("open.thing", nil))
-		_, err = sub.NextMsg(10 * time.Second)
+		_, err = sub.NextMsg(wait.Timeout)
 		require.NoError(t, err)
 	}
 
 	secret, err := ann.SubscribeSync("secret.>")
 	require.NoError(t, err)
-	require.NoError(t, ann.Flush())
+	require.NoError(t, ann.FlushTimeout(wait.Timeout))
 	require.NoError(t, bob.Publish("secret.plan", []byte("of bob")))
-	require.NoError(t, bob.Flush())
-	require.ErrorIs(t, <-violations, nats.ErrPermissionViolation)
+	require.NoError(t, bob.FlushTimeout(wait.Timeout))
+	require.ErrorIs(t, wait.Receive(t, "a violation", violations), nats.ErrPermissionViolation)
 	_, err = bob.SubscribeSync("secret.plan")
 	require.NoError(t, err)
-	require.NoError(t, bob.Flush())
-	require.ErrorIs(t, <-violations, nats.ErrPermissionViolation)
+	require.NoError(t, bob.FlushTimeout(wait.Timeout))
+	require.ErrorIs(t, wait.Receive(t, "a violation", violations), nats.ErrPermissionViolation)
 
 	require.NoError(t, ann.Publish("secret.plan", []byte("of ann")))
-	m, err := secret.NextMsg(10 * time.Second)
+	m, err := secret.NextMsg(wait.Timeout)
 	require.NoError(t, err)
 	require.Equal(t, "of ann", string(m.Data))
 
@@ -64,18 +66,19 @@ func TestDenialsHoldForSubjects(t *testing.T) {
 	cat := n.connect(nats.UserInfo("c.t", ""), nats.CustomInboxPrefix("_INBOX_.c%2Et"))
 	_, err = bob.Subscribe("calls.question", func(m *nats.Msg) { _ = m.Respond([]byte("answer")) })
 	require.NoError(t, err)
-	require.NoError(t, bob.Flush())
+	require.NoError(t, bob.FlushTimeout(wait.Timeout))
 	dan := n.connect(nats.UserInfo("dan", ""), nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { violations <- err }))
 	_, err = dan.SubscribeSync("_INBOX_.c%2Et.>")
 	require.NoError(t, err)
-	require.NoError(t, dan.Flush())
-	require.ErrorIs(t, <-violations, nats.ErrPermissionViolation)
-	answer, err := cat.Request("calls.question", nil, 10*time.Second)
+	require.NoError(t, dan.FlushTimeout(wait.Timeout))
+	require.ErrorIs(t, wait.Receive(t, "a violation", violations), nats.ErrPermissionViolation)
+	answer, err := cat.Request("calls.question", nil, wait.Timeout)
 	require.NoError(t, err)
 	require.Equal(t, "answer", string(answer.Data))
 }
 
 func TestChangedRightsEndConnections(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{Auth: secretFor("ann")}, nil)
 	back := make(chan struct{}, 1)
 	violations := make(chan error, 10)
@@ -84,23 +87,25 @@ func TestChangedRightsEndConnections(t *testing.T) {
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { violations <- err }),
 	)
 	require.NoError(t, bob.Publish("secret.plan", nil))
-	require.NoError(t, bob.Flush())
+	require.NoError(t, bob.FlushTimeout(wait.Timeout))
 	require.Empty(t, violations)
 
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "secret"})
-	<-back
+	wait.Receive(t, "the client reconnects", back)
 	require.NoError(t, bob.Publish("secret.plan", nil))
-	require.NoError(t, bob.Flush())
-	require.ErrorIs(t, <-violations, nats.ErrPermissionViolation)
+	require.NoError(t, bob.FlushTimeout(wait.Timeout))
+	require.ErrorIs(t, wait.Receive(t, "a violation", violations), nats.ErrPermissionViolation)
 }
 
 func TestTheNameOfTheDoorIsNotEnough(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{}, nil)
-	_, err := nats.Connect("nats://"+n.app.NATSAddr().String(), nats.UserInfo("nekoq-door", "guess"))
+	_, err := dialNATS("nats://"+n.app.NATSAddr().String(), nats.UserInfo("nekoq-door", "guess"))
 	require.ErrorIs(t, err, nats.ErrAuthorization)
 }
 
 func TestRepliesDoNotPassDenials(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{Auth: secretFor("ann")}, nil)
 	n.makeQueue("secret", "plans", api.QueueSpec{})
 	n.makeQueue("open", "work", api.QueueSpec{})
@@ -108,31 +113,32 @@ func TestRepliesDoNotPassDenials(t *testing.T) {
 	ann := n.connect(nats.UserInfo("ann", ""))
 	secret, err := ann.SubscribeSync("secret.>")
 	require.NoError(t, err)
-	require.NoError(t, ann.Flush())
+	require.NoError(t, ann.FlushTimeout(wait.Timeout))
 
 	// Dan asks the door for a response into the topic that he may not write, and then publishes there himself.
 	violations := make(chan error, 10)
 	dan := n.connect(nats.UserInfo("dan", ""), nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { violations <- err }))
 	require.NoError(t, dan.PublishRequest("open.self", "secret.forged", nil))
-	require.ErrorIs(t, <-violations, nats.ErrPermissionViolation)
+	require.ErrorIs(t, wait.Receive(t, "a violation", violations), nats.ErrPermissionViolation)
 	require.NoError(t, dan.Publish("secret.forged", nil))
-	_, err = dan.Request("open.later", nil, 10*time.Second)
+	_, err = dan.Request("open.later", nil, wait.Timeout)
 	require.NoError(t, err)
 
 	require.NoError(t, ann.Publish("secret.true", nil))
-	first, err := secret.NextMsg(10 * time.Second)
+	first, err := secret.NextMsg(wait.Timeout)
 	require.NoError(t, err)
 	require.Equal(t, "secret.true", first.Subject)
-	require.ErrorIs(t, <-violations, nats.ErrPermissionViolation)
+	require.ErrorIs(t, wait.Receive(t, "a violation", violations), nats.ErrPermissionViolation)
 }
 
 func TestNewTopicsLeaveClientsConnected(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{Auth: secretFor("ann")}, nil)
 	dan := n.connect(nats.UserInfo("dan", ""), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 	n.makeQueue("secret", "secret", api.QueueSpec{})
 	n.makeQueue("open", "work", api.QueueSpec{})
 
-	await(t, "dan may use the new topic", func() bool {
+	wait.For(t, "dan may use the new topic", func() bool {
 		_, err := dan.Request("open", nil, time.Second)
 		return err == nil
 	})
@@ -140,6 +146,7 @@ func TestNewTopicsLeaveClientsConnected(t *testing.T) {
 }
 
 func TestInboxesOfTheDoorAreItsOwn(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{Auth: secretFor("ann")}, nil)
 	ann := n.connect(nats.UserInfo("ann", ""), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 	subscribe(t, ann, "_INBOX_.%.>", "")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -16,6 +15,7 @@ import (
 	"nekoq/services/app"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
+	"nekoq/services/testkit/wait"
 )
 
 // eventsOnly allows one user nothing but to use the topic events.
@@ -30,6 +30,7 @@ func (user eventsOnly) Allow(_ context.Context, p auth.Principal, action auth.Ac
 
 // The filter lets ann name these subjects. So would a node of an older version let dan.
 func TestAnswersOfTheServerEnterNoQueue(t *testing.T) {
+	t.Parallel()
 	mqtt := freeAddr(t)
 	n := startNode(t, app.Deps{Auth: eventsOnly("dan")}, func(cfg *configs.Config) { cfg.MQTT.Listen = mqtt })
 	n.makeQueue("secret", "plans", api.QueueSpec{})
@@ -38,7 +39,7 @@ func TestAnswersOfTheServerEnterNoQueue(t *testing.T) {
 
 	violations := make(chan error, 10)
 	dan := n.connect(nats.UserInfo("dan", ""), nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { violations <- err }))
-	js, err := jetstream.New(dan)
+	js, err := jetstream.New(dan, patientAPI)
 	require.NoError(t, err)
 	_, err = js.PublishMsg(t.Context(), &nats.Msg{Subject: "events.a", Header: nats.Header{"Nmqtt-Pub": {"1"}}, Data: []byte("forged")})
 	require.NoError(t, err)
@@ -48,7 +49,7 @@ func TestAnswersOfTheServerEnterNoQueue(t *testing.T) {
 		app.Find[*broker.Door](n.app).SetLeading(way != 1)
 		sent, err := ann.SubscribeSync(into)
 		require.NoError(t, err)
-		require.NoError(t, ann.Flush())
+		require.NoError(t, ann.FlushTimeout(wait.Timeout))
 		reader := fmt.Sprint("reader", way)
 		_, err = js.CreateConsumer(t.Context(), "events", jetstream.ConsumerConfig{Name: reader, FilterSubject: "events.a"})
 		require.NoError(t, err)
@@ -61,7 +62,7 @@ func TestAnswersOfTheServerEnterNoQueue(t *testing.T) {
 			{"$JS.API.CONSUMER.MSG.NEXT.events." + reader, `{"batch":1,"no_wait":true}`},
 		} {
 			require.NoError(t, ann.PublishRequest(request[0], into, []byte(request[1])))
-			_, err := sent.NextMsg(time.Minute)
+			_, err := sent.NextMsg(wait.Timeout)
 			require.NoError(t, err, request)
 		}
 
@@ -73,7 +74,7 @@ func TestAnswersOfTheServerEnterNoQueue(t *testing.T) {
 
 	// A direct get is refused, and client libraries do without.
 	require.NoError(t, dan.PublishRequest("$JS.API.DIRECT.GET.events", "events.direct", []byte(`{"seq":1}`)))
-	await(t, "it is refused", func() bool { return len(violations) == 1 })
+	wait.For(t, "it is refused", func() bool { return len(violations) == 1 })
 	events, err := js.Stream(t.Context(), "events")
 	require.NoError(t, err)
 	_, err = events.GetMsg(t.Context(), 1)

@@ -2,14 +2,12 @@ package broker_test
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
 	"strconv"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
@@ -19,6 +17,7 @@ import (
 	"nekoq/mq/broker"
 	"nekoq/services/app"
 	"nekoq/services/testkit/ports"
+	"nekoq/services/testkit/wait"
 )
 
 func (n *node) metric(name string) float64 {
@@ -42,7 +41,7 @@ func (n *node) burst(subject string, count, size int) {
 	for range count {
 		require.NoError(n.t, nc.Publish(subject, data))
 	}
-	require.NoError(n.t, nc.FlushTimeout(5*time.Minute))
+	require.NoError(n.t, nc.FlushTimeout(wait.Timeout))
 }
 
 const droppedBacklog = `nekoq_nats_dropped_total{reason="backlog"}`
@@ -50,11 +49,11 @@ const droppedBacklog = `nekoq_nats_dropped_total{reason="backlog"}`
 // The publisher is at another node than the backlog.
 func TestBurstHoldsItsPublisherBack(t *testing.T) {
 	t.Parallel()
-	nodes := startThree(t, keepLeader)
+	nodes := startThree(t)
 	nodes[0].makeQueue("orders", "work", api.QueueSpec{})
 	awaitIntake(t, nodes, "work")
 	var leader, follower *node
-	await(t, "one node leads, and all listen for the topic", func() bool {
+	wait.For(t, "one node leads, and all listen for the topic", func() bool {
 		leader = nil
 		for _, n := range nodes {
 			if n.app.Ready(t.Context()) != nil {
@@ -77,70 +76,66 @@ func TestBurstHoldsItsPublisherBack(t *testing.T) {
 	go func() {
 		count := 0
 		for ctx.Err() == nil && count < 400_000 && nc.Publish("orders.new", nil) == nil {
-			if count++; count%100 == 0 && nc.FlushTimeout(5*time.Minute) != nil {
+			if count++; count%100 == 0 && nc.FlushTimeout(wait.Timeout) != nil {
 				break
 			}
 		}
 		sent <- count
 	}()
 
-	await(t, "the publisher is held back", func() bool { return follower.metric("nekoq_nats_throttled_seconds_total") > 0 })
-	_, err := follower.connect().Request("other", nil, time.Minute)
+	wait.For(t, "the publisher is held back", func() bool { return follower.metric("nekoq_nats_throttled_seconds_total") > 0 })
+	_, err := follower.connect().Request("other", nil, wait.Timeout)
 	require.ErrorIs(t, err, nats.ErrNoResponders, "other subjects go on")
 	stop()
 	resume()
 
 	count := <-sent
-	await(t, "all is stored", func() bool { return leader.stored("work") == float64(count) })
+	wait.For(t, "all is stored", func() bool { return leader.stored("work") == float64(count) })
 }
 
 func TestDroppedMessagesAreCounted(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{}, nil)
 	d := app.Find[*broker.Door](n.app)
 	n.makeQueue("orders", "work", api.QueueSpec{})
 	n.makeQueue("small", "small", api.QueueSpec{MaxMessages: 3})
-	await(t, "the node listens for the topics", func() bool { return d.HasBuffer("orders.>") && d.HasBuffer("small.>") })
+	wait.For(t, "the node listens for the topics", func() bool { return d.HasBuffer("orders.>") && d.HasBuffer("small.>") })
 	require.NoError(t, d.FlushBridge())
 
 	n.burst("small.a", 10, 1)
-	await(t, "what a full queue rejects is counted", func() bool { return n.metric(`nekoq_nats_dropped_total{reason="rejected"}`) == 7 })
+	wait.For(t, "what a full queue rejects is counted", func() bool { return n.metric(`nekoq_nats_dropped_total{reason="rejected"}`) == 7 })
 
 	require.NoError(t, d.LimitBuffer("orders.>", 10))
 	resume := d.StallTopic("orders")
 	defer resume()
 	n.burst("orders.new", 5000, 1)
-	await(t, "drops are counted", func() bool { return n.metric(droppedBacklog) > 0 })
+	wait.For(t, "drops are counted", func() bool { return n.metric(droppedBacklog) > 0 })
 	resume()
-	await(t, "each message is stored or counted", func() bool { return n.stored("work")+n.metric(droppedBacklog) == 5000 })
+	wait.For(t, "each message is stored or counted", func() bool { return n.stored("work")+n.metric(droppedBacklog) == 5000 })
 }
 
 // A member without a NATS listener does not keep the others' listeners closed.
 func TestReadyNodeAcceptsNATSClients(t *testing.T) {
-	t.Parallel() // the nodes wait for the third for some seconds
-	peers, listeners := ports.Addrs(t, 3), ports.Addrs(t, 3)
-	start := func(i int) *node {
-		return startNode(t, app.Deps{}, func(cfg *configs.Config) {
-			cfg.Mode, cfg.Insecure, cfg.Node.ID, cfg.NATS.Listen = configs.ModeCluster, true, fmt.Sprintf("n%d", i+1), listeners[i]
-			cfg.Cluster.Peer.Listen, cfg.Cluster.Peer.Advertise = peers[i], peers[i]
-			cfg.Cluster.Peer.Peers = []string{"n1=" + peers[0], "n2=" + peers[1], "n3=" + peers[2]}
-			if i == 2 {
-				cfg.NATS.Listen = ""
-			}
-		})
-	}
-	nodes := []*node{start(0), start(1), start(2)}
+	t.Parallel()
+	var listeners []string
+	nodes := startThree(t, func(cfg *configs.Config) {
+		cfg.NATS.Listen = ""
+		if cfg.Node.ID != "n3" {
+			cfg.NATS.Listen = ports.Addr(t)
+			listeners = append(listeners, cfg.NATS.Listen)
+		}
+	})
 
-	for i, n := range nodes[:2] {
-		await(t, "the node is ready", func() bool { return n.app.Ready(t.Context()) == nil })
-		conn, err := net.Dial("tcp", listeners[i])
+	for _, addr := range listeners {
+		conn, err := net.Dial("tcp", addr)
 		require.NoError(t, err)
 		require.NoError(t, conn.Close())
 	}
 
 	sub, err := nodes[0].connect().SubscribeSync("hello")
 	require.NoError(t, err)
-	await(t, "the nodes are connected", func() bool { return app.Find[*broker.Door](nodes[1].app).HasInterest("hello") })
+	wait.For(t, "the nodes are connected", func() bool { return app.Find[*broker.Door](nodes[1].app).HasInterest("hello") })
 	require.NoError(t, nodes[1].connect().Publish("hello", nil))
-	_, err = sub.NextMsg(time.Minute)
+	_, err = sub.NextMsg(wait.Timeout)
 	require.NoError(t, err)
 }

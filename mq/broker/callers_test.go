@@ -23,6 +23,8 @@ import (
 	audit "nekoq/services/audit/api"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
+	"nekoq/services/testkit/nodes"
+	"nekoq/services/testkit/wait"
 )
 
 // enableIdentities makes the user alice with some rules, and gives her token. The node's client is root then.
@@ -35,19 +37,18 @@ func (n *node) enableIdentities(rules ...string) string {
 	}
 	call(n, &access.Enable, &access.EnableRequest{})
 
-	root, err := client.New(client.Config{Endpoints: []string{n.app.NativeAddr().String()}, Token: tokens["root"]})
-	require.NoError(n.t, err)
+	root := nodes.Connect(n.t, client.Config{Endpoints: []string{n.app.NativeAddr().String()}, Token: tokens["root"]})
 	require.NoError(n.t, n.client.Close())
-	n.t.Cleanup(func() { _ = root.Close() })
 	n.client = root
 	return tokens["alice"]
 }
 
 func TestJetStreamCallsAreJudgedAsAtOtherDoors(t *testing.T) {
+	t.Parallel()
 	n, ctx := startNode(t, app.Deps{}, nil), t.Context()
 	n.makeQueue("payroll", "wages", api.QueueSpec{})
 	token := n.enableIdentities("allow * topic/shop*", "deny delete topic/shop", "allow * queue/shop*")
-	js, err := jetstream.NewWithDomain(n.connect(nats.Token(token)), broker.Domain)
+	js, err := jetstream.NewWithDomain(n.connect(nats.Token(token)), broker.Domain, patientAPI)
 	require.NoError(t, err)
 
 	// Rights to a prefix are enough to make what she needs, and to use it at once.
@@ -58,7 +59,7 @@ func TestJetStreamCallsAreJudgedAsAtOtherDoors(t *testing.T) {
 	work, err := js.CreateOrUpdateConsumer(ctx, "shop", jetstream.ConsumerConfig{Durable: "shop-work"})
 	require.NoError(t, err)
 	n.publish(js, &nats.Msg{Subject: "shop"})
-	_, err = work.Next()
+	_, err = work.Next(jetstream.FetchMaxWait(wait.Timeout))
 	require.NoError(t, err)
 
 	// She can't lead another topic into a queue of hers, nor see it.
@@ -82,6 +83,7 @@ func TestJetStreamCallsAreJudgedAsAtOtherDoors(t *testing.T) {
 }
 
 func TestTheSenderOfACallCannotBeForged(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{Auth: secretFor("ann")}, nil)
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "secret"})
 	ann, err := n.connect(nats.UserInfo("ann", "")).GetClientID()
@@ -98,7 +100,7 @@ func TestTheSenderOfACallCannotBeForged(t *testing.T) {
 		conn, err := net.Dial("tcp", n.app.NATSAddr().String())
 		require.NoError(t, err)
 		defer conn.Close()
-		require.NoError(t, conn.SetDeadline(time.Now().Add(time.Minute)))
+		require.NoError(t, conn.SetDeadline(time.Now().Add(wait.Timeout)))
 
 		headers = "NATS/1.0\r\n" + headers
 		_, err = fmt.Fprintf(conn, "CONNECT {\"user\":\"dan\",\"headers\":true}\r\nSUB _INBOX.a 1\r\nHPUB $JS.mq.API.STREAM.DELETE.secret _INBOX.a %d %[1]d\r\n%s\r\n", len(headers), headers)
@@ -112,16 +114,17 @@ func TestTheSenderOfACallCannotBeForged(t *testing.T) {
 }
 
 func TestTheServersOwnStreamsAreNotAudited(t *testing.T) {
+	t.Parallel()
 	addr := freeAddr(t)
 	n := startNode(t, app.Deps{}, func(cfg *configs.Config) { cfg.MQTT.Listen = addr })
 	connectDevice(t, addr)
-	_, err := n.connect().Request("$JS.API.STREAM.CREATE.own", []byte(`{"name":"own"}`), time.Minute)
+	_, err := n.connect().Request("$JS.API.STREAM.CREATE.own", []byte(`{"name":"own"}`), wait.Timeout)
 	require.NoError(t, err)
 
 	list := func(name string) []audit.Line {
 		return call(n, &audit.List, &audit.ListRequest{Filter: audit.Filter{Kind: "topic", Name: name}}).Lines
 	}
-	await(t, "the audit has the client's stream", func() bool { return len(list("own")) > 0 })
+	wait.For(t, "the audit has the client's stream", func() bool { return len(list("own")) > 0 })
 	require.Len(t, list(""), 1)
 }
 
@@ -139,6 +142,7 @@ func (c *countsConfirmed) Allow(ctx context.Context, p auth.Principal, _ auth.Ac
 }
 
 func TestAClientIsJudgedWithOneReadOfTheCluster(t *testing.T) {
+	t.Parallel()
 	var reads countsConfirmed
 	n := startNode(t, app.Deps{Auth: &reads}, nil)
 	n.makeQueue("orders", "work", api.QueueSpec{})

@@ -64,6 +64,7 @@ func rejectedFields(of any, try func(field string) object) string {
 }
 
 func TestTheManualListsTheDifferencesFromJetStream(t *testing.T) {
+	t.Parallel()
 	ours, theirs := startPeers(t)
 	want := "| | JetStream | Domain `mq` |\n|---|---|---|\n"
 	for i, d := range differences {

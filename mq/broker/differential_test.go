@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/app"
+	"nekoq/services/testkit/wait"
 )
 
 var (
@@ -49,7 +51,7 @@ func startPeers(t *testing.T) (ours, theirs *peer) {
 // request returns the response, with only the number of an error and its description under "why".
 func (p *peer) request(m *nats.Msg) (response object) {
 	p.t.Helper()
-	got, err := p.nc.RequestMsg(m, time.Minute)
+	got, err := p.nc.RequestMsg(m, wait.Timeout)
 	if errors.Is(err, nats.ErrNoResponders) {
 		return object{"error": "no responders"}
 	}
@@ -164,7 +166,7 @@ func (p *peer) pull(stream, consumer string, request object) (messages []*nats.M
 	require.NoError(p.t, p.nc.PublishRequest(p.prefix+"CONSUMER.MSG.NEXT."+stream+"."+consumer, sub.Subject, body))
 
 	for len(messages) < request["batch"].(int) {
-		m, err := sub.NextMsg(time.Minute)
+		m, err := sub.NextMsg(wait.Timeout)
 		if errors.Is(err, nats.ErrNoResponders) {
 			return nil, "503"
 		}
@@ -187,7 +189,7 @@ func (p *peer) describe(m *nats.Msg) string {
 
 // settle reports whether the server confirmed an acknowledgement.
 func (p *peer) settle(m *nats.Msg, verb string) bool {
-	_, err := p.nc.Request(m.Reply, []byte(verb), time.Minute)
+	_, err := p.nc.Request(m.Reply, []byte(verb), wait.Timeout)
 	if !errors.Is(err, nats.ErrNoResponders) {
 		require.NoError(p.t, err)
 	}
@@ -198,6 +200,7 @@ func (p *peer) settle(m *nats.Msg, verb string) bool {
 // rejects it by the name of a field, and after each both have the same streams and consumers. The calls
 // stay clear of the differences in differences_test.go, and no time runs out during them.
 func TestDifferentialJetStream(t *testing.T) {
+	t.Parallel()
 	ours, theirs := startPeers(t)
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -338,12 +341,13 @@ func (d *differential) requireSame(want, got object) {
 
 // compareStates waits, since JetStream tells consumers of changes in the background.
 func (d *differential) compareStates() {
-	want, got := d.theirs.state(), d.ours.state()
-	for deadline := time.Now().Add(20 * time.Second); fmt.Sprint(want) != fmt.Sprint(got) && time.Now().Before(deadline); {
-		want, got = d.theirs.state(), d.ours.state()
-	}
-	require.Equal(d.t, want, got)
-	d.state = got
+	wait.NoError(d.t, "both have the same state", func() error {
+		want := d.theirs.state()
+		if d.state = d.ours.state(); !reflect.DeepEqual(want, d.state) {
+			return fmt.Errorf("they differ:\nJetStream: %v\nmq:        %v", want, d.state)
+		}
+		return nil
+	})
 }
 
 // configOf returns the present configuration of a stream or a stream.consumer, nil for none.

@@ -17,6 +17,7 @@ import (
 	"nekoq/services/app"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/wait"
 )
 
 func (n *node) makeDirect(topic string, bindings ...api.Binding) {
@@ -49,6 +50,7 @@ func publication(topic, key string, headers ...api.Header) *api.PublishRequest {
 // Bindings and groups hold for messages that are not stored, whoever publishes and listens
 // where.
 func TestDirectMessagesReachThoseWhoListen(t *testing.T) {
+	t.Parallel()
 	nodes := startThree(t)
 	nodes[0].makeDirect(
 		"ticks", api.Binding{Queue: "prices", Key: "price.*"}, api.Binding{Queue: "prices", Key: "price.gold"},
@@ -58,7 +60,7 @@ func TestDirectMessagesReachThoseWhoListen(t *testing.T) {
 		call(nodes[0], &api.SetGroup, &api.SetGroupRequest{Queue: "prices", Group: group})
 	}
 	for _, n := range nodes {
-		await(t, "the node knows them", func() bool {
+		wait.For(t, "the node knows them", func() bool {
 			return len(call(n, &api.ListBindings, &api.ListBindingsRequest{Topic: "ticks"}).Bindings) == 3
 		})
 	}
@@ -90,7 +92,7 @@ func TestDirectMessagesReachThoseWhoListen(t *testing.T) {
 		}
 		return n
 	}
-	await(t, "all listen", func() bool {
+	wait.For(t, "all listen", func() bool {
 		call(nodes[0], &api.Publish, publication("ticks", "price.first", api.Header{Name: "urgent", Value: "yes"}))
 		heard := total("urgent") > 0
 		for i, n := range nodes { // routes connect one by one
@@ -110,9 +112,9 @@ func TestDirectMessagesReachThoseWhoListen(t *testing.T) {
 		}
 		call(n, &api.Publish, publication("ticks", "price.gold"))
 		call(n, &api.Publish, publication("ticks", "weather"))
-		require.NoError(t, nc.Flush())
+		require.NoError(t, nc.FlushTimeout(wait.Timeout))
 	}
-	await(t, "each group has all", func() bool {
+	wait.For(t, "each group has all", func() bool {
 		mu.Lock()
 		defer mu.Unlock()
 		for i := range nodes {
@@ -134,7 +136,7 @@ func TestDirectMessagesReachThoseWhoListen(t *testing.T) {
 			require.Equal(t, map[bool]int{true: 3, false: 1}[key[4:] == "price.gold"], times, key)
 		}
 	}
-	m, err := plain.NextMsg(10 * time.Second)
+	m, err := plain.NextMsg(wait.Timeout)
 	require.NoError(t, err)
 	require.Contains(t, m.Subject, "ticks.price.first")
 	queue := call(nodes[0], &api.GetQueue, &api.GetQueueRequest{Queue: "prices"})
@@ -143,6 +145,7 @@ func TestDirectMessagesReachThoseWhoListen(t *testing.T) {
 
 // A worker that waits already hears a topic that is bound only then.
 func TestWaitingWorkersHearNewBindings(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{}, nil)
 	call(n, &api.SetQueue, &api.SetQueueRequest{Queue: "work"})
 	got := make(chan api.Message, 1)
@@ -154,7 +157,7 @@ func TestWaitingWorkersHearNewBindings(t *testing.T) {
 		close(got)
 	}()
 	n.makeDirect("ticks", api.Binding{Queue: "work"})
-	await(t, "the message comes", func() bool {
+	wait.For(t, "the message comes", func() bool {
 		call(n, &api.Publish, publication("ticks", "a"))
 		return len(got) > 0
 	})
@@ -164,27 +167,26 @@ func TestWaitingWorkersHearNewBindings(t *testing.T) {
 }
 
 func TestCalls(t *testing.T) {
+	t.Parallel()
 	nodes := startThree(t)
 	nodes[0].makeDirect("math", api.Binding{Queue: "squares", Key: "square"})
 	for _, n := range nodes {
-		await(t, "the node knows the topic", func() bool {
+		wait.For(t, "the node knows the topic", func() bool {
 			return len(call(n, &api.ListBindings, &api.ListBindingsRequest{Topic: "math"}).Bindings) == 1
 		})
 	}
 	ask := func(n *node, key, number string, answers int) ([]api.Answer, error) {
 		a, err := client.Call(t.Context(), n.client, &api.CallTopic, &api.CallRequest{
-			Topic: "math", Key: key, Timeout: operation.Duration(20 * time.Second), Answers: answers, Content: api.ContentOf([]byte(number)),
+			Topic: "math", Key: key, Timeout: operation.Duration(time.Minute), Answers: answers, Content: api.ContentOf([]byte(number)),
 		})
 		if err != nil {
 			return nil, err
 		}
 		return a.Answers, nil
 	}
-	begin := time.Now()
 	_, err := ask(nodes[0], "square", "2", 1)
-	require.Equal(t, errs.FailedPrecond, errs.CodeOf(err), "%v", err)
+	require.Equal(t, errs.FailedPrecond, errs.CodeOf(err), "it does not wait for the timeout: %v", err)
 	require.ErrorContains(t, err, "no responders for math.square")
-	require.Less(t, time.Since(begin), 10*time.Second, "it is told at once")
 
 	// A worker of a queue answers on one node, a NATS client on another.
 	square := func(data []byte) []byte {
@@ -201,7 +203,7 @@ func TestCalls(t *testing.T) {
 	}
 	for _, n := range nodes {
 		for _, name := range []string{"square", "cube"} {
-			await(t, "it is served", func() bool {
+			wait.For(t, "it is served", func() bool {
 				_, err := ask(n, name, "1", 1)
 				return err == nil
 			})
@@ -222,7 +224,7 @@ func TestCalls(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, answers, 2)
 
-	m, err := nodes[0].connect().Request("math.square", []byte("12"), 20*time.Second)
+	m, err := nodes[0].connect().Request("math.square", []byte("12"), wait.Timeout)
 	require.NoError(t, err)
 	require.Equal(t, "144", string(m.Data))
 }

@@ -22,6 +22,7 @@ import (
 	pb "nekoq/mq/eventspb"
 	"nekoq/services/app"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/wait"
 )
 
 // sampleEvent is an event in both modes, as the specifications write it.
@@ -244,7 +245,7 @@ func (n *node) eventConsumers() map[string]func() wireMessage {
 		n.t.Cleanup(server.Close)
 		makeQueue(format)
 		call(n, &api.SetWebhook, &api.Webhook{Queue: format, URL: server.URL, Format: format, Timeout: operation.Duration(time.Minute)})
-		return func() wireMessage { return <-requests }
+		return func() wireMessage { return wait.Receive(n.t, "a webhook request", requests) }
 	}
 
 	makeQueue("pulled")
@@ -293,6 +294,7 @@ func subscribeOverMQTT(t *testing.T, addr string) func() wireMessage {
 
 // row: eventmesh 13. An event arrives unchanged between any two of HTTP, gRPC, NATS, MQTT and the client port.
 func TestEventsAreUnchangedThroughEveryPairOfBindings(t *testing.T) {
+	t.Parallel()
 	addr := freeAddr(t)
 	n := startNode(t, app.Deps{}, func(cfg *configs.Config) { cfg.MQTT.Listen, cfg.GRPC.Listen = addr, "127.0.0.1:0" })
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "orders", TopicSpec: api.TopicSpec{DedupeWindow: -1}})

@@ -5,7 +5,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strconv"
 	"testing"
@@ -22,12 +21,17 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	peerapi "nekoq/services/peer/api"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/nodes"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // row: eventmesh 12. Topics are created and deleted, and take single events and batches. Consumers
 // of a group share them (clustering) and each group gets all (broadcasting), by stream or webhook.
 // A failed delivery is retried 3 times after 500 ms, and a request gets its reply.
 func TestEventMeshMessaging(t *testing.T) {
+	t.Parallel()
 	const retryDelay = 500 * time.Millisecond
 	n := startNode(t, app.Deps{}, withGRPC)
 	c := n.grpc()
@@ -52,29 +56,29 @@ func TestEventMeshMessaging(t *testing.T) {
 		require.Equal(t, []string{"1", "2", "3"}, audited)
 	})
 
-	t.Run("webhook retries", func(t *testing.T) {
+	virtual.Run(t, "webhook retries", func(t *testing.T) {
+		n := startNode(t, app.Deps{}, func(cfg *configs.Config) { cfg.NATS.Listen = "" })
 		attempts := make(chan time.Time, 100)
-		endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		endpoint := loopback.Server(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if body, _ := io.ReadAll(r.Body); string(body) == "bad" {
 				attempts <- time.Now()
 				w.WriteHeader(http.StatusInternalServerError)
 			}
 		}))
-		defer endpoint.Close()
 
 		n.makeQueue("hooks", "hooked", api.QueueSpec{BackOff: []operation.Duration{operation.Duration(retryDelay)}, MaxDeliveries: 4})
 		call(n, &api.SetWebhook, &api.Webhook{Queue: "hooked", URL: endpoint.URL, Timeout: operation.Duration(time.Minute)})
 		for _, text := range []string{"good", "bad"} {
 			call(n, &api.Publish, &api.PublishRequest{Topic: "hooks", Messages: []api.NewMessage{{Content: api.Content{Text: &text}}}})
 		}
-		await(t, "one event is acknowledged and the other is dead", func() bool {
+		wait.For(t, "one event is acknowledged and the other is dead", func() bool {
 			group := call(n, &api.GetQueue, &api.GetQueueRequest{Queue: "hooked"}).Groups[0]
 			return group.Acked == 1 && group.Dead == 1
 		})
 
 		require.Len(t, attempts, 4)
 		first, _, _, last := <-attempts, <-attempts, <-attempts, <-attempts
-		require.Greater(t, last.Sub(first), 2*retryDelay, "a lower bound, which a slow machine cannot break")
+		require.Greater(t, last.Sub(first), 2*retryDelay)
 	})
 
 	t.Run("request and reply", func(t *testing.T) {
@@ -82,7 +86,7 @@ func TestEventMeshMessaging(t *testing.T) {
 		responder := n.connect()
 		requests, err := responder.SubscribeSync("prices.get")
 		require.NoError(t, err)
-		require.NoError(t, responder.Flush())
+		require.NoError(t, responder.FlushTimeout(wait.Timeout))
 		go func() {
 			if m, err := requests.NextMsgWithContext(t.Context()); err == nil {
 				_ = m.Respond(append(m.Data, " costs 3"...))
@@ -102,6 +106,7 @@ func TestEventMeshMessaging(t *testing.T) {
 // default, unlike EventMesh). Events over the size or rate limit are rejected, and an administrator
 // lists, redirects and blocks clients.
 func TestEventMeshStorageLimitsAndClients(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{}, func(cfg *configs.Config) {
 		withGRPC(cfg)
 		cfg.MQ.MaxMessageBytes = 1024
@@ -121,14 +126,14 @@ func TestEventMeshStorageLimitsAndClients(t *testing.T) {
 		listener := n.connect()
 		live, err := listener.SubscribeSync("memory.>")
 		require.NoError(t, err)
-		require.NoError(t, listener.Flush())
+		require.NoError(t, listener.FlushTimeout(wait.Timeout))
 		for _, topic := range []string{"orders", "memory", "history"} {
 			require.NoError(t, publish(c, topic, 1))
 		}
 
 		require.Len(t, call(n, &api.Peek, &api.PeekRequest{Queue: "work"}).Messages, 1)
 		require.Len(t, call(n, &api.ReadLog, &api.LogRequest{Topic: "history"}).Messages, 1)
-		m, err := live.NextMsg(time.Minute)
+		m, err := live.NextMsg(wait.Timeout)
 		require.NoError(t, err)
 		require.Equal(t, []byte{0}, m.Data)
 	})
@@ -163,14 +168,12 @@ func TestEventMeshStorageLimitsAndClients(t *testing.T) {
 		require.GreaterOrEqual(t, call(n, &peerapi.RedirectClients, &peerapi.RedirectRequest{Address: "127.0.0.1"}).Clients, 3)
 		_, err = stream.Recv()
 		requireStatus(t, err, codes.Unavailable, errs.Unavailable, "subscribe again")
-		await(t, "the client has reconnected", func() bool { return publish(c, "orders", 2) == nil })
+		wait.For(t, "the client has reconnected", func() bool { return publish(c, "orders", 2) == nil })
 
 		// The administrator is in process, because the block covers the address of all other clients.
-		admin, err := client.New(client.Config{
+		admin := nodes.Connect(t, client.Config{
 			Endpoints: []string{"in-process"}, Dialer: func(ctx context.Context, _ string) (net.Conn, error) { return n.app.Dial(ctx) },
 		})
-		require.NoError(t, err)
-		defer admin.Close()
 		block := func(d time.Duration) {
 			call(&node{t, n.app, admin}, &peerapi.RefuseClients, &peerapi.RefuseRequest{Address: "127.0.0.1", For: operation.Duration(d)})
 		}

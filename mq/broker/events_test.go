@@ -17,6 +17,7 @@ import (
 	"nekoq/mq/cloudevents"
 	"nekoq/services/app"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/wait"
 )
 
 // readPacket gives what follows the fixed header of an MQTT packet.
@@ -49,6 +50,7 @@ func (n *node) post(path, event string) string {
 
 // An event has the same attributes and data over REST, NATS and MQTT.
 func TestCloudEventsCrossTheDoors(t *testing.T) {
+	t.Parallel()
 	addr := freeAddr(t)
 	n := startNode(t, app.Deps{}, func(cfg *configs.Config) { cfg.MQTT.Listen = addr })
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "live", TopicSpec: api.TopicSpec{Level: api.AtMostOnce}})
@@ -61,14 +63,14 @@ func TestCloudEventsCrossTheDoors(t *testing.T) {
 	eventOf := func(id string) string {
 		return `{"specversion":"1.0","id":"` + id + `","source":"/a b","type":"made","rank":3,"data":{"n":2}}`
 	}
-	next := func() string { return n.post("/queues/work/next?wait=30s", "") }
+	next := func() string { return n.post("/queues/work/next?wait=1m", "") }
 
 	d := connectDevice(t, addr)
 	d.publishQoS1("orders/mqtt", eventOf("mqtt"))
 	require.JSONEq(t, eventOf("mqtt"), next())
 
 	packets := bufio.NewReader(d)
-	require.NoError(t, d.SetDeadline(time.Now().Add(time.Minute)))
+	require.NoError(t, d.SetDeadline(time.Now().Add(wait.Timeout)))
 	_, err = d.Write(mqttPacket(0x82, packetID+mqttText("+/made")+"\x00"))
 	require.NoError(t, err)
 	require.Equal(t, packetID+"\x00", readPacket(t, packets))

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"nekoq/services/testkit/wait"
 )
 
 // SweepOwners deletes the owners of MQTT client ids that would count no more at that time.
@@ -20,7 +22,7 @@ func (d *Door) SetLeading(leads bool) { d.bridging().setLeading(leads) }
 // CatchUp returns when the embedded server has this node's subscriptions for its topics.
 func (d *Door) CatchUp() error {
 	d.bridging().catchUp()
-	return d.bridging().conn.Flush()
+	return d.bridging().conn.FlushTimeout(wait.Timeout)
 }
 
 // ReconnectOutside has the connection to the outside cluster begin anew.
@@ -70,7 +72,7 @@ func (d *Door) LimitBuffer(subject string, messages int) error {
 }
 
 // FlushBridge returns when the server knows the bridge's subscriptions.
-func (d *Door) FlushBridge() error { return d.bridging().conn.Flush() }
+func (d *Door) FlushBridge() error { return d.bridging().conn.FlushTimeout(wait.Timeout) }
 
 // StallTopic stores nothing that is published to an idle topic until resume is called.
 func (d *Door) StallTopic(topic string) (resume func()) {

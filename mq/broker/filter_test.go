@@ -21,6 +21,8 @@ import (
 	access "nekoq/services/access/api"
 	"nekoq/services/app"
 	"nekoq/services/errs"
+	"nekoq/services/testkit/nodes"
+	"nekoq/services/testkit/wait"
 )
 
 // addUser creates a user with rules of its own, and returns its token.
@@ -39,9 +41,9 @@ func connectAs(t testing.TB, url, token string, o ...nats.Option) *nats.Conn {
 	t.Helper()
 	quiet := nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})
 	var nc *nats.Conn
-	await(t, "the client is admitted", func() bool {
+	wait.For(t, "the client is admitted", func() bool {
 		var err error
-		nc, err = nats.Connect(url, append(o, nats.Token(token), quiet)...)
+		nc, err = dialNATS(url, append(o, nats.Token(token), quiet)...)
 		return err == nil
 	})
 	t.Cleanup(nc.Close)
@@ -51,7 +53,7 @@ func connectAs(t testing.TB, url, token string, o ...nats.Option) *nats.Conn {
 // requireViolation checks that the server has rejected the client's last operation, which names a subject.
 func requireViolation(t *testing.T, nc *nats.Conn, subject string) {
 	t.Helper()
-	require.NoError(t, nc.FlushTimeout(time.Minute))
+	require.NoError(t, nc.FlushTimeout(wait.Timeout))
 	require.ErrorIs(t, nc.LastError(), nats.ErrPermissionViolation, subject)
 	require.ErrorContains(t, nc.LastError(), subject+`"`)
 }
@@ -60,18 +62,19 @@ func subscribe(t *testing.T, nc *nats.Conn, subject, group string) *nats.Subscri
 	t.Helper()
 	sub, err := nc.QueueSubscribeSync(subject, group)
 	require.NoError(t, err)
-	require.NoError(t, nc.FlushTimeout(time.Minute))
+	require.NoError(t, nc.FlushTimeout(wait.Timeout))
 	return sub
 }
 
 func next(t *testing.T, sub *nats.Subscription) *nats.Msg {
 	t.Helper()
-	m, err := sub.NextMsg(time.Minute)
+	m, err := sub.NextMsg(wait.Timeout)
 	require.NoError(t, err)
 	return m
 }
 
 func TestInboxesArePrivate(t *testing.T) {
+	t.Parallel()
 	web, mqtt := freeAddr(t), freeAddr(t)
 	n := startNode(t, app.Deps{}, func(cfg *configs.Config) { cfg.WebSocket.Listen, cfg.MQTT.Listen = web, mqtt })
 	n.makeQueue("pay", "pay", api.QueueSpec{})
@@ -82,7 +85,7 @@ func TestInboxesArePrivate(t *testing.T) {
 
 	_, err := connectAs(t, tcp, responder).Subscribe("calls.ask", func(m *nats.Msg) { _ = m.Respond([]byte("private")) })
 	require.NoError(t, err)
-	await(t, "alice gets a reply", func() bool { _, err := alice.Request("calls.ask", nil, time.Minute); return err == nil })
+	wait.For(t, "alice gets a reply", func() bool { _, err := alice.Request("calls.ask", nil, wait.Timeout); return err == nil })
 	inbox := alice.NewRespInbox()
 	prefix := inbox[:strings.LastIndex(inbox, ".")]
 
@@ -105,12 +108,12 @@ func TestInboxesArePrivate(t *testing.T) {
 	conn, err := net.Dial("tcp", mqtt)
 	require.NoError(t, err)
 	defer conn.Close()
-	require.NoError(t, conn.SetDeadline(time.Now().Add(time.Minute)))
+	require.NoError(t, conn.SetDeadline(time.Now().Add(wait.Timeout)))
 	d := &device{conn, t}
 	require.Equal(t, "\x20\x02\x00\x00", d.exchange(0x10, mqttText("MQTT")+"\x04\xc2\x00\x3c"+mqttText("device")+mqttText("root")+mqttText(rootToken)))
 	require.Equal(t, "\x90\x03"+packetID, d.exchange(0x82, packetID+mqttText("#")+"\x00"))
 
-	_, err = alice.Request("calls.ask", nil, time.Minute)
+	_, err = alice.Request("calls.ask", nil, wait.Timeout)
 	require.NoError(t, err)
 	require.NoError(t, alice.Publish("calls.the.end", []byte("~")))
 	for _, sub := range wide {
@@ -136,12 +139,13 @@ func TestInboxesArePrivate(t *testing.T) {
 }
 
 func TestInboxesArePrivateInACluster(t *testing.T) {
+	t.Parallel()
 	nodes := startThree(t)
 	token := nodes[0].enableIdentities("allow read,write topic")
 	guest := nodes[0].addUser("guest")
 	for _, n := range nodes {
-		await(t, "authentication is on, and the nodes know each other", func() bool {
-			nc, err := nats.Connect(n.app.NATSAddr().String())
+		wait.For(t, "authentication is on, and the nodes know each other", func() bool {
+			nc, err := dialNATS(n.app.NATSAddr().String())
 			nc.Close()
 			return err != nil && app.Find[*broker.Door](n.app).InboxPeers() == len(nodes)
 		})
@@ -150,7 +154,7 @@ func TestInboxesArePrivateInACluster(t *testing.T) {
 	alice := connectAs(t, nodes[0].app.NATSAddr().String(), token)
 	subscribe(t, alice, "_INBOX.one.*", "")
 	subscribe(t, alice, "_INBOX.two.1", "")
-	await(t, "the other node knows the subscriptions", func() bool { return app.Find[*broker.Door](nodes[1].app).HasInterest("_INBOX.two.1") })
+	wait.For(t, "the other node knows the subscriptions", func() bool { return app.Find[*broker.Door](nodes[1].app).HasInterest("_INBOX.two.1") })
 
 	for _, subject := range []string{"_INBOX.one.*", "_INBOX.one.1", "_INBOX.two.1", "_INBOX.two.*", "_INBOX.two.>"} {
 		other := connectAs(t, nodes[1].app.NATSAddr().String(), guest)
@@ -168,11 +172,12 @@ func TestInboxesArePrivateInACluster(t *testing.T) {
 	alice.Close()
 	again.Close()
 	for _, n := range nodes {
-		await(t, "the claims have ended", func() bool { return app.Find[*broker.Door](n.app).ClaimedInboxes() == 0 })
+		wait.For(t, "the claims have ended", func() bool { return app.Find[*broker.Door](n.app).ClaimedInboxes() == 0 })
 	}
 }
 
 func TestResponsesGoOnlyWhereTheClientMayPublish(t *testing.T) {
+	t.Parallel()
 	web := freeAddr(t)
 	n, ctx := startNode(t, app.Deps{}, func(cfg *configs.Config) { cfg.WebSocket.Listen = web }), t.Context()
 	for _, log := range []string{"shop", "bank"} {
@@ -216,22 +221,21 @@ func TestResponsesGoOnlyWhereTheClientMayPublish(t *testing.T) {
 		`{"name":"shop","mirror":{"consumer":{"deliver_subject":"_INBOX.a"}}}`:      "consumer.deliver_subject",
 		`{"name":"shop"} {"name":"shop","republish":{"dest":"$MQTT.sess.another"}}`: "invalid JSON",
 	} {
-		response, err := maker.Request("$JS.API.STREAM.UPDATE.shop", []byte(request), time.Minute)
+		response, err := maker.Request("$JS.API.STREAM.UPDATE.shop", []byte(request), wait.Timeout)
 		require.NoError(t, err)
 		require.Contains(t, string(response.Data), field+":")
 	}
 
-	native, err := client.New(client.Config{Endpoints: []string{n.app.NativeAddr().String()}, Token: token})
-	require.NoError(t, err)
-	defer native.Close()
+	native := nodes.Connect(t, client.Config{Endpoints: []string{n.app.NativeAddr().String()}, Token: token})
 	for reply, code := range map[string]errs.Code{"bank.paid": errs.Forbidden, "_INBOX.a 0\r\n": errs.InvalidArgument} {
-		_, err = client.Call(ctx, native, &api.Publish, &api.PublishRequest{Topic: "calls", Messages: []api.NewMessage{{ReplyTo: reply}}})
+		_, err := client.Call(ctx, native, &api.Publish, &api.PublishRequest{Topic: "calls", Messages: []api.NewMessage{{ReplyTo: reply}}})
 		require.Equal(t, code, errs.CodeOf(err), reply)
 	}
 	require.Empty(t, call(n, &api.ReadLog, &api.LogRequest{Topic: "bank"}).Messages)
 }
 
 func TestDefaultClientsWorkBehindTheFilter(t *testing.T) {
+	t.Parallel()
 	web := freeAddr(t)
 	n, ctx := startNode(t, app.Deps{}, func(cfg *configs.Config) { cfg.WebSocket.Listen = web }), t.Context()
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "events", TopicSpec: api.TopicSpec{Kind: "log"}})
@@ -244,7 +248,7 @@ func TestDefaultClientsWorkBehindTheFilter(t *testing.T) {
 		connectAs(t, tcp, n.rootToken(), nats.CustomInboxPrefix("elsewhere")),
 	} {
 		subject := fmt.Sprint("events.", i)
-		legacy, err := nc.JetStream(nats.MaxWait(time.Minute))
+		legacy, err := nc.JetStream(nats.MaxWait(wait.Timeout))
 		require.NoError(t, err)
 		_, err = legacy.Publish(subject, large)
 		require.NoError(t, err)
@@ -259,7 +263,7 @@ func TestDefaultClientsWorkBehindTheFilter(t *testing.T) {
 		require.NoError(t, err)
 		pull, err := js.CreateConsumer(ctx, "events", jetstream.ConsumerConfig{FilterSubject: subject})
 		require.NoError(t, err)
-		m, err := pull.Next()
+		m, err := pull.Next(jetstream.FetchMaxWait(wait.Timeout))
 		require.NoError(t, err)
 		require.NoError(t, m.DoubleAck(ctx))
 		require.NoError(t, nc.LastError())
@@ -278,6 +282,7 @@ func TestDefaultClientsWorkBehindTheFilter(t *testing.T) {
 
 // The filter and the server must agree on every line, however it is written.
 func TestUnusualLinesDoNotPassTheFilter(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{}, nil)
 	connect := fmt.Sprintf("CONNECT {\"verbose\":false,\"auth_token\":%q}\r\n", n.enableIdentities())
 
@@ -293,7 +298,7 @@ func TestUnusualLinesDoNotPassTheFilter(t *testing.T) {
 		conn, err := net.Dial("tcp", n.app.NATSAddr().String())
 		require.NoError(t, err)
 		defer conn.Close()
-		require.NoError(t, conn.SetDeadline(time.Now().Add(time.Minute)))
+		require.NoError(t, conn.SetDeadline(time.Now().Add(wait.Timeout)))
 		_, err = io.WriteString(conn, connect+lines)
 		require.NoError(t, err)
 
@@ -305,6 +310,7 @@ func TestUnusualLinesDoNotPassTheFilter(t *testing.T) {
 }
 
 func TestReaderOfATopicGetsNothingElse(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{}, nil)
 	n.makeQueue("pay", "pay", api.QueueSpec{})
 	rules := []string{"allow read topic/pay"}

@@ -12,30 +12,33 @@ import (
 	"nekoq/configs"
 	"nekoq/services/app"
 	audit "nekoq/services/audit/api"
+	"nekoq/services/testkit/wait"
 )
 
 // elsewhere dials from another host than the nodes have.
 var elsewhere = &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
 
 func TestWebSocketClientsKeepTheirAddress(t *testing.T) {
+	t.Parallel()
 	web := freeAddr(t)
 	n := startNode(t, app.Deps{}, func(cfg *configs.Config) { cfg.WebSocket.Listen = web })
-	browser, err := nats.Connect("ws://"+web, nats.SetCustomDialer(elsewhere))
+	browser, err := dialNATS("ws://"+web, nats.SetCustomDialer(elsewhere))
 	require.NoError(t, err)
 	defer browser.Close()
 	require.Equal(t, browser.LocalAddr(), n.nats().Connections[0].Address)
 
-	js, err := jetstream.New(browser)
+	js, err := jetstream.New(browser, patientAPI)
 	require.NoError(t, err)
 	_, err = js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "own"})
 	require.NoError(t, err)
-	await(t, "the audit has the address", func() bool {
+	wait.For(t, "the audit has the address", func() bool {
 		found := call(n, &audit.List, &audit.ListRequest{Filter: audit.Filter{Kind: "topic", Name: "own"}})
 		return len(found.Lines) == 1 && found.Lines[0].From == "127.0.0.2"
 	})
 }
 
 func TestStrangersLeaveMembersTheirPlaces(t *testing.T) {
+	t.Parallel()
 	routes := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: startThree(t)[0].nats().RoutesPort}
 	dial := func(from *net.Dialer) net.Conn {
 		conn, err := from.Dial("tcp", routes.String())
@@ -59,12 +62,13 @@ func TestStrangersLeaveMembersTheirPlaces(t *testing.T) {
 }
 
 func TestPagesOfNamedOriginsMayConnect(t *testing.T) {
+	t.Parallel()
 	web := freeAddr(t)
 	startNode(t, app.Deps{}, func(cfg *configs.Config) {
 		cfg.WebSocket.Listen, cfg.WebSocket.Origins = web, []string{"https://shop.example"}
 	})
 	connect := func(origin string) (*nats.Conn, error) {
-		return nats.Connect("ws://"+web, nats.WebSocketConnectionHeaders(map[string][]string{"Origin": {origin}}))
+		return dialNATS("ws://"+web, nats.WebSocketConnectionHeaders(map[string][]string{"Origin": {origin}}))
 	}
 
 	page, err := connect("https://shop.example")

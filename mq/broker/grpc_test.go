@@ -32,6 +32,8 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	peerapi "nekoq/services/peer/api"
+	"nekoq/services/testkit/nodes"
+	"nekoq/services/testkit/wait"
 )
 
 type (
@@ -59,7 +61,7 @@ func (n *node) grpc() pb.EventsClient {
 
 // subscribe returns a function that receives the next delivery.
 func (n *node) subscribe(c pb.EventsClient, r *pb.SubscribeRequest) func() *pb.Delivery {
-	ctx, cancel := context.WithTimeout(n.t.Context(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(n.t.Context(), wait.Timeout)
 	n.t.Cleanup(cancel)
 	stream, err := c.Subscribe(ctx, r)
 	require.NoError(n.t, err)
@@ -96,6 +98,7 @@ func requireStatus(t *testing.T, err error, code codes.Code, reason errs.Code, t
 }
 
 func TestGRPCKeepsEveryType(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{}, withGRPC)
 	n.makeQueue("orders", "work", patient)
 	c := n.grpc()
@@ -172,6 +175,7 @@ func TestGRPCKeepsEveryType(t *testing.T) {
 
 // The bytes are written by hand from the field numbers of io.cloudevents.v1.CloudEventBatch.
 func TestTraceCrossesGRPCAndNATS(t *testing.T) {
+	t.Parallel()
 	const parent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 	n := startNode(t, app.Deps{}, withGRPC)
 	n.makeQueue("orders", "work", patient)
@@ -212,6 +216,7 @@ func TestGRPCEventsHaveTheStandardWireFormat(t *testing.T) {
 }
 
 func TestGRPCRejectsBadRequests(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{}, withGRPC)
 	n.makeQueue("orders", "work", patient)
 	c := n.grpc()
@@ -270,6 +275,7 @@ func firstError(ctx context.Context, c pb.EventsClient, r *pb.SubscribeRequest) 
 }
 
 func TestGRPCFlowControlAndSettlement(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{}, withGRPC)
 	n.makeQueue("orders", "work", api.QueueSpec{})
 	c := n.grpc()
@@ -304,6 +310,7 @@ func TestGRPCFlowControlAndSettlement(t *testing.T) {
 }
 
 func TestGRPCAuthenticatesAndAuthorizes(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{}, withGRPC)
 	n.makeQueue("orders", "work", patient)
 	roles := []string{"shop"}
@@ -312,9 +319,7 @@ func TestGRPCAuthenticatesAndAuthorizes(t *testing.T) {
 	token := call(n, &access.CreateToken, &access.CreateTokenRequest{User: "ann"}).Text
 	call(n, &access.Enable, &access.EnableRequest{Password: "secret"})
 
-	root, err := client.New(client.Config{Endpoints: []string{n.app.NativeAddr().String()}, Token: "Basic " + base64.StdEncoding.EncodeToString([]byte("root:secret"))})
-	require.NoError(t, err)
-	defer root.Close()
+	root := nodes.Connect(t, client.Config{Endpoints: []string{n.app.NativeAddr().String()}, Token: "Basic " + base64.StdEncoding.EncodeToString([]byte("root:secret"))})
 	admin := &node{t, n.app, root}
 
 	c := n.grpc()
@@ -334,7 +339,7 @@ func TestGRPCAuthenticatesAndAuthorizes(t *testing.T) {
 		require.NoError(t, publish(as(token), "orders", size))
 	}
 	requireStatus(t, firstError(t.Context(), c, &pb.SubscribeRequest{Queue: "work"}), codes.Unauthenticated, errs.Unauthenticated, "")
-	_, err = c.Acknowledge(as(token), &pb.AcknowledgeRequest{Queue: "other", Receipts: []string{"x"}})
+	_, err := c.Acknowledge(as(token), &pb.AcknowledgeRequest{Queue: "other", Receipts: []string{"x"}})
 	requireStatus(t, err, codes.PermissionDenied, errs.Forbidden, "other")
 
 	stream, err := c.Subscribe(as(token), &pb.SubscribeRequest{Queue: "work", Prefetch: 1})

@@ -13,6 +13,7 @@ import (
 
 // A trace would be published with the permissions of the node, to a subject that the producer chose.
 func TestRelayedMessagesAreNotTraced(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{}, nil)
 	n.makeDirect("calls")
 	n.makeQueue("orders", "work", api.QueueSpec{})

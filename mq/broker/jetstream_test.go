@@ -15,10 +15,11 @@ import (
 	"nekoq/mq/broker"
 	"nekoq/services/app"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/wait"
 )
 
 // patientAPI replaces the 5 s that a JetStream client waits for a response.
-var patientAPI = jetstream.WithDefaultTimeout(30 * time.Second)
+var patientAPI = jetstream.WithDefaultTimeout(wait.Timeout)
 
 // queues gives a JetStream client for the queues of the node.
 func (n *node) queues() jetstream.JetStream {
@@ -40,7 +41,7 @@ func (n *node) makeQueue(topic, queue string, spec api.QueueSpec) {
 func (n *node) publish(js jetstream.JetStream, m *nats.Msg, o ...jetstream.PublishOpt) *jetstream.PubAck {
 	n.t.Helper()
 	var ack *jetstream.PubAck
-	await(n.t, "the topic takes messages", func() bool {
+	wait.For(n.t, "the topic takes messages", func() bool {
 		var err error
 		ack, err = js.PublishMsg(n.t.Context(), m, o...)
 		if !errors.Is(err, jetstream.ErrNoStreamResponse) {
@@ -53,15 +54,16 @@ func (n *node) publish(js jetstream.JetStream, m *nats.Msg, o ...jetstream.Publi
 
 func fetchOne(t testing.TB, c jetstream.Consumer) jetstream.Msg {
 	t.Helper()
-	m, err := c.Next(jetstream.FetchMaxWait(20 * time.Second))
+	m, err := c.Next(jetstream.FetchMaxWait(wait.Timeout))
 	require.NoError(t, err)
 	return m
 }
 
 func TestJetStreamClientsWorkOnQueues(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{}, nil)
 	n.makeQueue("orders", "work", api.QueueSpec{})
-	plain, err := jetstream.New(n.connect())
+	plain, err := jetstream.New(n.connect(), patientAPI)
 	require.NoError(t, err)
 	sent := &nats.Msg{Subject: "orders.order.created", Data: []byte("first"), Header: nats.Header{"Trace": {"1", "2"}, "Nats-Msg-Id": {"a1"}}}
 	ack := n.publish(plain, sent)
@@ -97,7 +99,7 @@ func TestJetStreamClientsWorkOnQueues(t *testing.T) {
 	m = fetchOne(t, work)
 	require.Equal(t, "orders", m.Subject())
 	require.NoError(t, m.TermWithReason("nonsense"))
-	await(t, "it is a dead letter", func() bool {
+	wait.For(t, "it is a dead letter", func() bool {
 		dead := call(n, &api.ListDead, &api.DeadRequest{Queue: "work"}).Messages
 		return len(dead) == 1 && dead[0].Death.Reason != ""
 	})
@@ -110,6 +112,7 @@ func TestJetStreamClientsWorkOnQueues(t *testing.T) {
 }
 
 func TestJetStreamClientsMakeTopicsAndQueues(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{}, nil)
 	js := n.queues()
 	stream, err := js.CreateOrUpdateStream(t.Context(), jetstream.StreamConfig{Name: "bills", Subjects: []string{"bills.>"}})
@@ -154,11 +157,7 @@ func TestJetStreamClientsMakeTopicsAndQueues(t *testing.T) {
 			}
 		})
 		require.NoError(t, err)
-		select {
-		case <-done:
-		case <-time.After(30 * time.Second):
-			t.Errorf("%d messages came", len(got))
-		}
+		wait.Receive(t, "all messages arrive", done)
 		reading.Stop()
 		mu.Lock()
 		for i, text := range got {
@@ -166,7 +165,7 @@ func TestJetStreamClientsMakeTopicsAndQueues(t *testing.T) {
 		}
 		mu.Unlock()
 	}
-	await(t, "all are acknowledged", func() bool {
+	wait.For(t, "all are acknowledged", func() bool {
 		for _, g := range call(n, &api.GetQueue, &api.GetQueueRequest{Queue: "paid"}).Groups {
 			if g.Acked != all {
 				return false
@@ -188,13 +187,19 @@ func TestJetStreamClientsMakeTopicsAndQueues(t *testing.T) {
 // A worker that held a message for too long has lost it: its late ack does not take it from the
 // second one.
 func TestALateAckIsRefused(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{}, nil)
 	n.makeQueue("orders", "work", api.QueueSpec{AckWait: operation.Duration(50 * time.Millisecond)})
 	js := n.queues()
 	n.publish(js, &nats.Msg{Subject: "orders.a"})
 	work, err := js.Consumer(t.Context(), "orders", "work")
 	require.NoError(t, err)
-	first, second := fetchOne(t, work), fetchOne(t, work)
+	first := fetchOne(t, work)
+
+	// The second delivery must not expire.
+	revision := call(n, &api.GetQueue, &api.GetQueueRequest{Queue: "work"}).Revision
+	call(n, &api.SetQueue, &api.SetQueueRequest{Queue: "work", QueueSpec: patient, IfRevision: &revision})
+	second := fetchOne(t, work)
 	require.Error(t, first.DoubleAck(t.Context()))
 	require.NoError(t, second.InProgress())
 	require.NoError(t, second.DoubleAck(t.Context()))
@@ -202,6 +207,7 @@ func TestALateAckIsRefused(t *testing.T) {
 
 // While nobody leads, the doors take messages, requests and acknowledgements in as leaf nodes.
 func TestQueuesAreReachedWithoutALeader(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{}, nil)
 	n.makeQueue("orders", "work", api.QueueSpec{})
 	js := n.queues()
@@ -219,7 +225,7 @@ func TestQueuesAreReachedWithoutALeader(t *testing.T) {
 	reading, err := work.Messages(jetstream.PullMaxMessages(10))
 	require.NoError(t, err)
 	for i := range all {
-		m, err := reading.Next(jetstream.NextMaxWait(30 * time.Second))
+		m, err := reading.Next(jetstream.NextMaxWait(wait.Timeout))
 		require.NoError(t, err)
 		require.Equal(t, fmt.Sprintf("orders.%04d", i), m.Subject())
 		if i > 0 {
@@ -239,6 +245,7 @@ func TestQueuesAreReachedWithoutALeader(t *testing.T) {
 }
 
 func TestForgedHeadersOfServersAreRemoved(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{}, nil)
 	n.makeQueue("orders", "work", api.QueueSpec{})
 	n.publish(n.queues(), &nats.Msg{Subject: "orders", Header: nats.Header{"Trace": {"1"}, "nekoq-User": {"root"}, "Nats-Request-Info": {`{"user":"root"}`}}})

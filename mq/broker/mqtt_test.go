@@ -20,6 +20,7 @@ import (
 	"nekoq/mq/broker"
 	"nekoq/services/app"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/wait"
 )
 
 // device is a client of MQTT 3.1.1.
@@ -33,7 +34,7 @@ func connectDevice(t *testing.T, addr string) *device { return connectDeviceAs(t
 // connectDeviceAs tries until it is let in: a new cluster has no streams at first.
 func connectDeviceAs(t *testing.T, addr, id string) *device {
 	d := &device{t: t}
-	await(t, "the device is let in", func() bool {
+	wait.For(t, "the device is let in", func() bool {
 		var err error
 		if d.Conn, err = net.Dial("tcp", addr); err != nil {
 			return false
@@ -89,16 +90,17 @@ func (n *node) takeTexts(queue string, count int) (texts []string) {
 // requireRelayed waits until the stream of MQTT is empty, and wants the queue to have got count messages in all.
 func (n *node) requireRelayed(queue string, count uint64) {
 	n.t.Helper()
-	js, err := jetstream.New(n.connect())
+	js, err := jetstream.New(n.connect(), patientAPI)
 	require.NoError(n.t, err)
-	await(n.t, "the stream of MQTT is empty", func() bool {
-		stream, err := js.Stream(n.t.Context(), "$MQTT_msgs")
+	wait.For(n.t, "the stream of MQTT is empty", func() bool {
+		stream, err := js.Stream(attempt(n.t), "$MQTT_msgs")
 		return err == nil && stream.CachedInfo().State.Msgs == 0
 	})
 	require.Equal(n.t, count, call(n, &api.GetQueue, &api.GetQueueRequest{Queue: queue}).Groups[0].Published)
 }
 
 func TestMQTTMessagesAreStoredOnceAndInOrder(t *testing.T) {
+	t.Parallel()
 	addr := freeAddr(t)
 	n := startNode(t, app.Deps{}, func(cfg *configs.Config) { cfg.MQTT.Listen = addr })
 	n.makeQueue("orders", "work", api.QueueSpec{})
@@ -130,6 +132,7 @@ func TestMQTTMessagesAreStoredOnceAndInOrder(t *testing.T) {
 // A full queue refuses messages that the device has been told are safe. They hold up no other topic,
 // outlive the server, and arrive when there is room.
 func TestMQTTMessagesWaitOverARestart(t *testing.T) {
+	t.Parallel()
 	addr, dir := freeAddr(t), t.TempDir()
 	settings := func(cfg *configs.Config) { cfg.MQTT.Listen, cfg.Node.DataDir = addr, dir }
 	n := startNode(t, app.Deps{}, settings)
@@ -150,6 +153,7 @@ func TestMQTTMessagesWaitOverARestart(t *testing.T) {
 }
 
 func TestMQTTMessagesOutliveTheLeader(t *testing.T) {
+	t.Parallel()
 	var addrs []string
 	nodes := startThree(t, func(cfg *configs.Config) {
 		cfg.MQTT.Listen = freeAddr(t)
@@ -157,7 +161,7 @@ func TestMQTTMessagesOutliveTheLeader(t *testing.T) {
 	})
 	nodes[0].makeQueue("orders", "work", api.QueueSpec{MaxMessages: 1})
 	leader := -1
-	await(t, "a node leads", func() bool {
+	wait.For(t, "a node leads", func() bool {
 		leader = slices.IndexFunc(nodes, func(n *node) bool {
 			leads, _ := app.Find[*mq.Service](n.app).Leads()
 			return leads
@@ -177,6 +181,7 @@ func TestMQTTMessagesOutliveTheLeader(t *testing.T) {
 }
 
 func TestMQTTClientIDsHaveOwners(t *testing.T) {
+	t.Parallel()
 	addr := freeAddr(t)
 	n := startNode(t, app.Deps{Auth: secretFor("ann")}, func(cfg *configs.Config) { cfg.MQTT.Listen = addr })
 	const keep, clean = "\x80", "\x82"
@@ -186,7 +191,7 @@ func TestMQTTClientIDsHaveOwners(t *testing.T) {
 		require.NoError(t, err)
 		answer := (&device{conn, t}).exchange(0x10, mqttText("MQTT")+"\x04"+flags+"\x00\x3c"+mqttText(id)+mqttText(user))
 		require.NoError(t, conn.Close())
-		await(t, "the device has left", func() bool { return len(n.nats().Connections) == 0 })
+		wait.For(t, "the device has left", func() bool { return len(n.nats().Connections) == 0 })
 		return answer
 	}
 
@@ -196,11 +201,11 @@ func TestMQTTClientIDsHaveOwners(t *testing.T) {
 	require.Equal(t, refused, visit("c.t", "meter", clean))
 
 	// Later the id without a session is free again, and the other one is not.
-	await(t, "the id is free", func() bool {
+	wait.For(t, "the id is free", func() bool {
 		require.NoError(t, app.Find[*broker.Door](n.app).SweepOwners(time.Now().Add(time.Hour)))
 		return visit("c.t", "once", clean) == fresh
 	})
 	require.Equal(t, refused, visit("c.t", "meter", clean))
 	require.Equal(t, resumed, visit("dan", "meter", keep))
-	await(t, "an administrator takes it", func() bool { return visit("ann", "meter", clean) == fresh })
+	wait.For(t, "an administrator takes it", func() bool { return visit("ann", "meter", clean) == fresh })
 }

@@ -1,7 +1,6 @@
 package broker_test
 
 import (
-	"context"
 	"io"
 	"net/http"
 	"strings"
@@ -18,9 +17,12 @@ import (
 	"nekoq/services/app"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/nodes"
+	"nekoq/services/testkit/wait"
 )
 
 func TestRotationEndsWhatLoginsHaveOpened(t *testing.T) {
+	t.Parallel()
 	web := freeAddr(t)
 	n := startNode(t, app.Deps{}, func(cfg *configs.Config) {
 		cfg.WebSocket.Listen, cfg.Consul.Listen = web, "127.0.0.1:0"
@@ -31,8 +33,7 @@ func TestRotationEndsWhatLoginsHaveOpened(t *testing.T) {
 	call(n, &access.SetUser, &access.SetUserRequest{User: "root", Password: &password})
 	lasting := connectAs(t, n.app.NATSAddr().String(), n.rootToken(), nats.NoReconnect())
 
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
+	ctx := wait.Context(t)
 	browser := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	get := func(url, login string) (*http.Response, error) {
 		r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
@@ -49,10 +50,8 @@ func TestRotationEndsWhatLoginsHaveOpened(t *testing.T) {
 		call(n, &access.LogIn, &access.LogInRequest{User: "root", Password: password}).Token,
 		call(n, &access.GetAccessToken, &access.AccessTokenRequest{}).Text,
 	} {
-		native, err := client.New(client.Config{Endpoints: []string{n.app.NativeAddr().String()}, Token: login, FailFast: true})
-		require.NoError(t, err)
-		defer native.Close()
-		_, err = native.KV().Put(ctx, "key", nil)
+		native := nodes.Connect(t, client.Config{Endpoints: []string{n.app.NativeAddr().String()}, Token: login, FailFast: true})
+		_, err := native.KV().Put(ctx, "key", nil)
 		require.NoError(t, err)
 		polled := make(chan error, 1)
 		go func() {
@@ -92,7 +91,7 @@ func TestRotationEndsWhatLoginsHaveOpened(t *testing.T) {
 
 		for _, url := range []string{n.app.NATSAddr().String(), "ws://" + web} {
 			nc := connectAs(t, url, login, nats.NoReconnect())
-			ends = append(ends, func() { await(t, url+" is closed", nc.IsClosed) })
+			ends = append(ends, func() { wait.For(t, url+" is closed", nc.IsClosed) })
 		}
 
 	}
@@ -103,7 +102,7 @@ func TestRotationEndsWhatLoginsHaveOpened(t *testing.T) {
 		ended()
 	}
 
-	require.NoError(t, lasting.FlushTimeout(time.Minute))
+	require.NoError(t, lasting.FlushTimeout(wait.Timeout))
 
 	// A message that a rejected poll had taken comes again.
 	require.Len(t, call(n, &api.Take, &api.TakeRequest{Queue: "work", Wait: operation.Duration(time.Minute)}).Messages, 1)

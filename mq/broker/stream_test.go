@@ -18,9 +18,11 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/ports"
+	"nekoq/services/testkit/wait"
 )
 
 func TestEventLogs(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{}, nil)
 	topic := &api.SetTopicRequest{Topic: "events", TopicSpec: api.TopicSpec{Kind: "log", KeepMessages: 100}}
 	call(n, &api.SetTopic, topic)
@@ -31,14 +33,14 @@ func TestEventLogs(t *testing.T) {
 	require.Equal(t, []string{"1", "2"}, published.IDs)
 
 	// It is a stream like any other for NATS clients.
-	js, err := jetstream.New(n.connect())
+	js, err := jetstream.New(n.connect(), patientAPI)
 	require.NoError(t, err)
 	ack, err := js.Publish(t.Context(), "events.order.sent", []byte("three"))
 	require.NoError(t, err)
 	require.Equal(t, uint64(3), ack.Sequence)
 	reader, err := js.OrderedConsumer(t.Context(), "events", jetstream.OrderedConsumerConfig{})
 	require.NoError(t, err)
-	m, err := reader.Next()
+	m, err := reader.Next(jetstream.FetchMaxWait(wait.Timeout))
 	require.NoError(t, err)
 	require.Equal(t, "events.order.created", m.Subject())
 
@@ -57,7 +59,7 @@ func TestEventLogs(t *testing.T) {
 	// Who waits gets the next message.
 	got := make(chan *api.LogPage, 1)
 	go func() {
-		later, err := client.Call(t.Context(), n.client, &api.ReadLog, &api.LogRequest{Topic: "events", From: page.Next, Wait: operation.Duration(20 * time.Second)})
+		later, err := client.Call(t.Context(), n.client, &api.ReadLog, &api.LogRequest{Topic: "events", From: page.Next, Wait: operation.Duration(time.Minute)})
 		if err != nil {
 			t.Error(err)
 		}
@@ -75,6 +77,7 @@ func TestEventLogs(t *testing.T) {
 
 // Requests for event logs leave nothing behind in the server.
 func TestEventLogsKeepNoSubscriptions(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{}, nil)
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "events", TopicSpec: api.TopicSpec{Kind: "log"}})
 	call(n, &api.Publish, publication("events", "a"))
@@ -90,22 +93,23 @@ func TestEventLogsKeepNoSubscriptions(t *testing.T) {
 // With mq.nats.url another NATS cluster keeps the event logs: here that of a second NekoQ. Programs
 // go on as before, and queues stay where they are.
 func TestEventLogsOnAnOutsideCluster(t *testing.T) {
+	t.Parallel()
 	far := startNode(t, app.Deps{}, nil)
 	near := startNode(t, app.Deps{}, func(cfg *configs.Config) { cfg.NATS.URL = "nats://" + far.app.NATSAddr().String() })
-	await(t, "the outside cluster is reached", func() bool {
+	wait.For(t, "the outside cluster is reached", func() bool {
 		_, err := client.Call(t.Context(), near.client, &api.SetTopic, &api.SetTopicRequest{Topic: "events", TopicSpec: api.TopicSpec{Kind: "log", KeepMessages: 100}})
 		return err == nil
 	})
 	near.makeQueue("orders", "work", api.QueueSpec{})
 	require.Equal(t, []string{"1"}, call(near, &api.Publish, publication("events", "a")).IDs)
-	js, err := jetstream.New(near.connect())
+	js, err := jetstream.New(near.connect(), patientAPI)
 	require.NoError(t, err)
 	require.EqualValues(t, 2, near.publish(js, &nats.Msg{Subject: "events.b", Header: nats.Header{"Nats-Msg-Id": {"b"}}}).Sequence)
 	require.True(t, near.publish(js, &nats.Msg{Subject: "events.b", Header: nats.Header{"Nats-Msg-Id": {"b"}}}).Duplicate)
 	near.publish(js, &nats.Msg{Subject: "orders.c"})
 
 	require.Len(t, call(near, &api.ReadLog, &api.LogRequest{Topic: "events"}).Messages, 2)
-	outside, err := jetstream.New(far.connect())
+	outside, err := jetstream.New(far.connect(), patientAPI)
 	require.NoError(t, err)
 	stream, err := outside.Stream(t.Context(), "events")
 	require.NoError(t, err)
@@ -116,7 +120,7 @@ func TestEventLogsOnAnOutsideCluster(t *testing.T) {
 	// A log whose stream is missing there gets one when the cluster is reached again.
 	require.NoError(t, outside.DeleteStream(t.Context(), "events"))
 	app.Find[*broker.Door](near.app).ReconnectOutside()
-	await(t, "the stream is there again", func() bool {
+	wait.For(t, "the stream is there again", func() bool {
 		_, err := outside.Stream(t.Context(), "events")
 		return err == nil
 	})
@@ -132,16 +136,17 @@ func mqttPacket(kind byte, body string) []byte {
 func freeAddr(t testing.TB) string { return ports.Addr(t) }
 
 func TestMQTTAndWebSocketReachTopics(t *testing.T) {
+	t.Parallel()
 	mqtt, web := freeAddr(t), freeAddr(t)
 	n := startNode(t, app.Deps{}, func(cfg *configs.Config) { cfg.MQTT.Listen, cfg.WebSocket.Listen = mqtt, web })
 	n.makeQueue("orders", "work", api.QueueSpec{})
 	n.publish(n.queues(), &nats.Msg{Subject: "orders.first"})
 
-	browser, err := nats.Connect("ws://" + web)
+	browser, err := dialNATS("ws://" + web)
 	require.NoError(t, err)
 	defer browser.Close()
 	require.NoError(t, browser.Publish("orders.web", []byte("of a browser")))
-	require.NoError(t, browser.Flush())
+	require.NoError(t, browser.FlushTimeout(wait.Timeout))
 
 	device := connectDevice(t, mqtt)
 	_, err = device.Write(mqttPacket(0x30, mqttText("orders/device/7")+"of a device"))
@@ -149,7 +154,7 @@ func TestMQTTAndWebSocketReachTopics(t *testing.T) {
 
 	got := map[string]string{}
 	for len(got) < 3 {
-		taken := call(n, &api.Take, &api.TakeRequest{Queue: "work", Max: 10, Wait: operation.Duration(20 * time.Second)})
+		taken := call(n, &api.Take, &api.TakeRequest{Queue: "work", Max: 10, Wait: operation.Duration(time.Minute)})
 		require.NotEmpty(t, taken.Messages, fmt.Sprint(got))
 		for _, m := range taken.Messages {
 			got[m.Key] = string(m.Bytes())

@@ -13,11 +13,13 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/broker"
 	"nekoq/services/app"
+	"nekoq/services/testkit/wait"
 )
 
 func TestAStreamWithSubjectsOfItsOwnIsReachedOverREST(t *testing.T) {
+	t.Parallel()
 	n, ctx := startNode(t, app.Deps{}, nil), t.Context()
-	old, err := n.connect().JetStream(nats.Domain(broker.Domain))
+	old, err := n.connect().JetStream(nats.Domain(broker.Domain), nats.MaxWait(wait.Timeout))
 	require.NoError(t, err)
 	_, err = old.AddStream(&nats.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}})
 	require.NoError(t, err)
@@ -31,7 +33,7 @@ func TestAStreamWithSubjectsOfItsOwnIsReachedOverREST(t *testing.T) {
 	sub, err := old.PullSubscribe("orders.*", "work")
 	require.NoError(t, err)
 	for _, subject := range []string{"orders.new", "orders.paid"} {
-		got, err := sub.Fetch(1, nats.MaxWait(time.Minute))
+		got, err := sub.Fetch(1, nats.MaxWait(wait.Timeout))
 		require.NoError(t, err)
 		require.Equal(t, subject, got[0].Subject)
 		require.Empty(t, got[0].Header)
@@ -40,6 +42,7 @@ func TestAStreamWithSubjectsOfItsOwnIsReachedOverREST(t *testing.T) {
 }
 
 func TestMaxAgeRemovesMessagesFromConsumers(t *testing.T) {
+	t.Parallel()
 	n, ctx := startNode(t, app.Deps{}, nil), t.Context()
 	js := n.queues()
 	stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "commands", MaxAge: 100 * time.Millisecond})
@@ -48,7 +51,7 @@ func TestMaxAgeRemovesMessagesFromConsumers(t *testing.T) {
 	require.NoError(t, err)
 	n.publish(js, &nats.Msg{Subject: "commands.open"})
 
-	await(t, "the message expires", func() bool {
+	wait.For(t, "the message expires", func() bool {
 		info, err := stream.Info(ctx)
 		return err == nil && info.State.Msgs == 0
 	})
@@ -58,6 +61,7 @@ func TestMaxAgeRemovesMessagesFromConsumers(t *testing.T) {
 }
 
 func TestPermissionsFollowTheStreamOfAConsumer(t *testing.T) {
+	t.Parallel()
 	n, ctx := startNode(t, app.Deps{}, nil), t.Context()
 	n.makeQueue("payroll", "work", api.QueueSpec{})
 	alice := connectAs(t, n.app.NATSAddr().String(), n.enableIdentities("allow * topic/SHOP", "allow * topic/shop", "allow * queue/work_SHOP"))
@@ -79,6 +83,7 @@ func TestPermissionsFollowTheStreamOfAConsumer(t *testing.T) {
 }
 
 func TestDeletionDisconnectsOnlySubscribers(t *testing.T) {
+	t.Parallel()
 	n, ctx := startNode(t, app.Deps{}, nil), t.Context()
 	credentials := n.enableIdentities("allow * topic/shop*", "allow * queue/shop*")
 	caller := connectAs(t, n.app.NATSAddr().String(), credentials)
@@ -92,17 +97,18 @@ func TestDeletionDisconnectsOnlySubscribers(t *testing.T) {
 	subscriber := connectAs(t, n.app.NATSAddr().String(), credentials)
 	_, err = subscriber.SubscribeSync("shop.new")
 	require.NoError(t, err)
-	require.NoError(t, subscriber.Flush())
+	require.NoError(t, subscriber.FlushTimeout(wait.Timeout))
 
 	require.NoError(t, stream.DeleteConsumer(ctx, "shopw"))
 	require.NoError(t, js.DeleteStream(ctx, "shop"))
-	await(t, "the subscriber is disconnected", func() bool { return !subscriber.IsConnected() || subscriber.Stats().Reconnects > 0 })
+	wait.For(t, "the subscriber is disconnected", func() bool { return !subscriber.IsConnected() || subscriber.Stats().Reconnects > 0 })
 	require.NoError(t, caller.Publish("shop.new", nil))
 	requireViolation(t, caller, "shop.new")
 	require.Zero(t, caller.Stats().Reconnects)
 }
 
 func TestPurgeLeavesNoOlderMessagesBehind(t *testing.T) {
+	t.Parallel()
 	n, ctx := startNode(t, app.Deps{}, nil), t.Context()
 	n.makeQueue("orders", "work", api.QueueSpec{})
 	js := n.queues()
@@ -119,6 +125,7 @@ func TestPurgeLeavesNoOlderMessagesBehind(t *testing.T) {
 }
 
 func TestLongListsComeInPages(t *testing.T) {
+	t.Parallel()
 	n, ctx := startNode(t, app.Deps{}, nil), t.Context()
 	js, metadata := n.queues(), map[string]string{"notes": strings.Repeat("x", 120<<10)}
 	const count = 10

@@ -19,6 +19,7 @@ import (
 	access "nekoq/services/access/api"
 	"nekoq/services/app"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/wait"
 )
 
 // addTopics creates the topics numbered from to to-1, each with a queue bound to it.
@@ -27,7 +28,7 @@ func (n *node) addTopics(from, to int) {
 	group.SetLimit(128)
 	for i := from; i < to; i++ {
 		group.Go(func() error {
-			ctx, cancel := context.WithTimeout(n.t.Context(), time.Minute)
+			ctx, cancel := context.WithTimeout(n.t.Context(), wait.Timeout)
 			defer cancel()
 			name := fmt.Sprint("t", i)
 			_, err := client.Call(ctx, n.client, &api.SetTopic, &api.SetTopicRequest{Topic: name})
@@ -67,7 +68,8 @@ func (n *node) connectUser(rules ...string) {
 	connectAs(n.t, n.app.NATSAddr().String(), n.enableIdentities(rules...))
 }
 
-// Looking at a topic allocates, so allocations count the topics that a change looks at.
+// Looking at a topic allocates, so allocations count the topics that a change looks at. They are counted
+// for the whole process, so this test is not parallel.
 func TestAChangeCostsTheSameAmongManyTopics(t *testing.T) {
 	const topics = 1500
 	allocations := func(cycle func()) float64 {
@@ -89,12 +91,13 @@ func TestAChangeCostsTheSameAmongManyTopics(t *testing.T) {
 	native, streams := allocations(n.cycleTopic), allocations(cycleStream)
 	n.addTopics(0, topics)
 
-	// Allocations are counted for the whole process, and the listener may still be following the new topics.
-	await(t, "a topic's cycle does not look at each topic", func() bool { return allocations(n.cycleTopic) < native+topics })
-	await(t, "a stream's cycle does not look at each topic", func() bool { return allocations(cycleStream) < streams+topics })
+	// The listener may still be following the new topics.
+	wait.For(t, "a topic's cycle does not look at each topic", func() bool { return allocations(n.cycleTopic) < native+topics })
+	wait.For(t, "a stream's cycle does not look at each topic", func() bool { return allocations(cycleStream) < streams+topics })
 }
 
 func TestASubjectMovesBetweenStreams(t *testing.T) {
+	t.Parallel()
 	n, ctx := startNode(t, app.Deps{}, nil), t.Context()
 	js, door := n.queues(), app.Find[*broker.Door](n.app)
 	set := func(name string, subjects ...string) {
@@ -110,12 +113,13 @@ func TestASubjectMovesBetweenStreams(t *testing.T) {
 	require.Equal(t, "B", n.publish(js, &nats.Msg{Subject: "shop.us"}).Stream)
 
 	call(n, &api.DeleteTopic, &api.DeleteTopicRequest{Topic: "A"})
-	await(t, "the subscription ends", func() bool { return !door.HasBuffer("shop.eu") })
+	wait.For(t, "the subscription ends", func() bool { return !door.HasBuffer("shop.eu") })
 	require.True(t, door.HasBuffer("shop.us"))
 }
 
 // A worker of a queue may pull through every topic that the queue is bound to, without access to the topic.
 func TestPermissionsFollowTheBindingsOfAQueue(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{}, nil)
 	connectAs(t, n.app.NATSAddr().String(), n.enableIdentities("allow * queue/work"))
 	mayPull := func() bool {
@@ -123,27 +127,29 @@ func TestPermissionsFollowTheBindingsOfAQueue(t *testing.T) {
 	}
 
 	n.makeQueue("orders", "work", api.QueueSpec{})
-	await(t, "alice may pull", mayPull)
+	wait.For(t, "alice may pull", mayPull)
 	call(n, &api.DeleteTopic, &api.DeleteTopicRequest{Topic: "orders"})
-	await(t, "alice may not pull", func() bool { return !mayPull() })
+	wait.For(t, "alice may not pull", func() bool { return !mayPull() })
 }
 
 func TestATopicReceivesMessagesOnceItIsCreated(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, app.Deps{}, nil)
 	nc := n.connect()
 	for i := range 50 {
 		name := fmt.Sprint("t", i)
 		call(n, &api.SetTopic, &api.SetTopicRequest{Topic: name})
-		_, err := nc.Request(name, nil, time.Minute)
+		_, err := nc.Request(name, nil, wait.Timeout)
 		require.NoError(t, err)
 	}
 }
 
 // The leader's response to a follower's request arrives after the leader's subscriptions.
 func TestAFollowerLearnsOfTheLeadersSubscriptions(t *testing.T) {
+	t.Parallel()
 	nodes := startThree(t)
 	door := app.Find[*broker.Door](nodes[0].app)
-	await(t, "a topic is created", func() bool {
+	wait.For(t, "a topic is created", func() bool {
 		_, err := client.Call(t.Context(), nodes[0].client, &api.SetTopic, &api.SetTopicRequest{Topic: "orders"})
 		return err == nil
 	})
@@ -151,7 +157,7 @@ func TestAFollowerLearnsOfTheLeadersSubscriptions(t *testing.T) {
 
 	for _, n := range nodes[1:] {
 		id := n.nats().Node
-		await(t, "the node responds", func() bool { return door.AskToFollow(id, "orders", revision) == nil })
+		wait.For(t, "the node responds", func() bool { return door.AskToFollow(id, "orders", revision) == nil })
 		require.True(t, app.Find[*broker.Door](n.app).Follows("orders"))
 	}
 }

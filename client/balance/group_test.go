@@ -9,7 +9,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
+	"nekoq/services/testkit/leaks"
 )
+
+func TestMain(m *testing.M) { leaks.Main(m) }
 
 func instance(port int, change ...func(*client.Instance)) client.Instance {
 	in := client.Instance{Status: "passing"}

@@ -1,9 +1,10 @@
-package balance
+package coordination
 
 import (
 	"testing"
 
 	"nekoq/client"
+	"nekoq/client/balance"
 	"nekoq/services/localswitch"
 )
 
@@ -16,13 +17,19 @@ func BenchmarkPick(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
-	t := NewTransport(c, Options{})
+
+	group := balance.NewGroup(balance.Options{})
+	var seen *client.Instances
 	b.ReportAllocs()
 	for b.Loop() {
-		g, err := t.group(b.Context(), "shop")
+		list, err := c.Naming().Resolve(b.Context(), "shop", client.InstanceFilter{})
 		if err != nil {
 			b.Fatal(err)
 		}
-		g.Pick(nil).Done(Worked)
+		if list != seen {
+			group.Update(list.Instances)
+			seen = list
+		}
+		group.Pick(nil).Done(balance.Worked)
 	}
 }

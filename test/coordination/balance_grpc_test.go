@@ -1,8 +1,7 @@
-package grpcbalance_test
+package coordination
 
 import (
 	"context"
-	"net"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -17,11 +16,10 @@ import (
 
 	"nekoq/client"
 	"nekoq/client/balance/grpcbalance"
-	"nekoq/services/localswitch"
-	"nekoq/services/testkit/leaks"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
-
-func TestMain(m *testing.M) { leaks.Main(m) }
 
 // backend is a gRPC server that counts its calls.
 type backend struct {
@@ -37,12 +35,12 @@ func startBackend(t *testing.T, c *client.Client) *backend {
 		return handle(ctx, req)
 	}))
 	grpc_health_v1.RegisterHealthServer(b, health.NewServer())
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
+	l := loopback.Listen(t)
 	go func() { _ = b.Serve(l) }()
 	t.Cleanup(b.Stop)
 
 	port := netip.MustParseAddrPort(l.Addr().String()).Port()
+	var err error
 	b.registered, err = c.Naming().Register(t.Context(), client.Registration{
 		Service: "greeter", InstanceSpec: client.InstanceSpec{Ports: []client.InstancePort{{Name: "grpc", Port: int(port)}}},
 	})
@@ -50,78 +48,87 @@ func startBackend(t *testing.T, c *client.Client) *backend {
 	return b
 }
 
+func dialService(t *testing.T, c *client.Client, target string) (*grpc.ClientConn, error) {
+	return grpc.NewClient(target, grpc.WithResolvers(grpcbalance.Resolver(c)),
+		grpc.WithContextDialer(loopback.For(t).Dial), grpc.WithTransportCredentials(insecure.NewCredentials()))
+}
+
 // A gRPC client over three backends loses one that stays registered, and its calls go on. One that
 // is deregistered gets no more calls, and a new one gets some.
 func TestLosesABackend(t *testing.T) {
-	c := localswitch.ForTest(t).Client()
-	var backends []*backend
-	for range 3 {
-		backends = append(backends, startBackend(t, c))
-	}
-	conn, err := grpc.NewClient("nekoq:///greeter?port=grpc", grpc.WithResolvers(grpcbalance.Resolver(c)), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	require.NoError(t, err)
-	defer conn.Close()
-
-	greeter := grpc_health_v1.NewHealthClient(conn)
-	call := func() error {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		_, err := greeter.Check(ctx, &grpc_health_v1.HealthCheckRequest{})
-		return err
-	}
-	allCalled := func(some []*backend) func() bool {
-		return func() bool {
-			require.NoError(t, call())
-			for _, b := range some {
-				if b.calls.Load() == 0 {
-					return false
-				}
-			}
-			return true
+	virtual.Test(t, func(t *testing.T) {
+		c := startSwitch(t).Client()
+		var backends []*backend
+		for range 3 {
+			backends = append(backends, startBackend(t, c))
 		}
-	}
-	require.Eventually(t, allCalled(backends), time.Minute, time.Millisecond)
+		conn, err := dialService(t, c, "nekoq:///greeter?port=grpc")
+		require.NoError(t, err)
+		defer conn.Close()
 
-	// Calls under way on the connection that breaks may fail; none that begins later does.
-	killed, callers, failed := time.Now(), sync.WaitGroup{}, atomic.Int64{}
-	for range 8 {
-		callers.Go(func() {
-			for well := 0; well < 500; well++ {
-				if call() != nil {
-					well = 0
-					t.Logf("call %d that failed did so %s after the loss", failed.Add(1), time.Since(killed))
+		greeter := grpc_health_v1.NewHealthClient(conn)
+		call := func() error {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			_, err := greeter.Check(ctx, &grpc_health_v1.HealthCheckRequest{})
+			return err
+		}
+		allCalled := func(some []*backend) func() bool {
+			return func() bool {
+				require.NoError(t, call())
+				for _, b := range some {
+					if b.calls.Load() == 0 {
+						return false
+					}
 				}
+				return true
 			}
+		}
+		wait.For(t, "all backends get calls", allCalled(backends))
+
+		// Calls under way on the connection that breaks may fail; none that begins later does.
+		killed, callers, failed := time.Now(), sync.WaitGroup{}, atomic.Int64{}
+		for range 8 {
+			callers.Go(func() {
+				for well := 0; well < 500; well++ {
+					if call() != nil {
+						well = 0
+						t.Logf("call %d that failed did so %s after the loss", failed.Add(1), time.Since(killed))
+					}
+				}
+			})
+		}
+		backends[0].Stop()
+		callers.Wait()
+		require.LessOrEqual(t, failed.Load(), int64(8))
+
+		require.NoError(t, backends[1].registered.Close(t.Context()))
+		wait.For(t, "the deregistered backend gets no calls", func() bool {
+			before := backends[1].calls.Load()
+			for range 20 {
+				require.NoError(t, call())
+			}
+			return backends[1].calls.Load() == before
 		})
-	}
-	backends[0].Stop()
-	callers.Wait()
-	require.LessOrEqual(t, failed.Load(), int64(8))
-
-	require.NoError(t, backends[1].registered.Close(t.Context()))
-	require.Eventually(t, func() bool {
-		before := backends[1].calls.Load()
-		for range 20 {
-			require.NoError(t, call())
-		}
-		return backends[1].calls.Load() == before
-	}, time.Minute, time.Millisecond)
-	backends = append(backends, startBackend(t, c))
-	require.Eventually(t, allCalled(backends[2:]), time.Minute, time.Millisecond)
+		backends = append(backends, startBackend(t, c))
+		wait.For(t, "the new backend gets calls", allCalled(backends[2:]))
+	})
 }
 
 func TestBadTargets(t *testing.T) {
-	c := localswitch.ForTest(t).Client()
-	conn, err := grpc.NewClient("nekoq:///greeter?prot=grpc", grpc.WithResolvers(grpcbalance.Resolver(c)), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err == nil {
+	virtual.Test(t, func(t *testing.T) {
+		c := startSwitch(t).Client()
+		conn, err := dialService(t, c, "nekoq:///greeter?prot=grpc")
+		if err == nil {
+			defer conn.Close()
+			_, err = grpc_health_v1.NewHealthClient(conn).Check(t.Context(), &grpc_health_v1.HealthCheckRequest{})
+		}
+		require.ErrorContains(t, err, "prot")
+
+		conn, err = dialService(t, c, "nekoq:///nobody")
+		require.NoError(t, err)
 		defer conn.Close()
 		_, err = grpc_health_v1.NewHealthClient(conn).Check(t.Context(), &grpc_health_v1.HealthCheckRequest{})
-	}
-	require.ErrorContains(t, err, "prot")
-
-	conn, err = grpc.NewClient("nekoq:///nobody", grpc.WithResolvers(grpcbalance.Resolver(c)), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	require.NoError(t, err)
-	defer conn.Close()
-	_, err = grpc_health_v1.NewHealthClient(conn).Check(t.Context(), &grpc_health_v1.HealthCheckRequest{})
-	require.ErrorContains(t, err, "nobody has no available instance")
+		require.ErrorContains(t, err, "nobody has no available instance")
+	})
 }

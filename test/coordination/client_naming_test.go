@@ -1,4 +1,4 @@
-package client_test
+package coordination
 
 import (
 	"context"
@@ -15,6 +15,8 @@ import (
 	"nekoq/configs"
 	"nekoq/naming/api"
 	"nekoq/services/localswitch"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // place is where clients look for a server, which comes and goes.
@@ -23,9 +25,7 @@ type place struct {
 }
 
 func (p *place) open(t *testing.T) {
-	sw, err := localswitch.Start(t.Context(), localswitch.Options{Change: func(c *configs.Config) { c.Naming.HeartbeatInterval = 100 * time.Millisecond }})
-	require.NoError(t, err)
-	p.here.Store(sw)
+	p.here.Store(startSwitch(t, func(c *configs.Config) { c.Naming.HeartbeatInterval = 100 * time.Millisecond }))
 }
 
 func (p *place) close(t *testing.T) {
@@ -49,10 +49,9 @@ func (p *place) client(t *testing.T, name, cache string) *client.Client {
 	return c
 }
 
-// await reads lists until one has as many instances.
-func await(t *testing.T, w *client.InstanceWatch, instances int) *client.Instances {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
+// awaitInstances reads lists until one has as many instances.
+func awaitInstances(t *testing.T, w *client.InstanceWatch, instances int) *client.Instances {
+	ctx := wait.Context(t)
 	for {
 		now, err := w.Next(ctx)
 		require.NoError(t, err)
@@ -65,59 +64,61 @@ func await(t *testing.T, w *client.InstanceWatch, instances int) *client.Instanc
 // Those who use a service keep its list while the server is away, and over their own restart too.
 // Those who offer it register again with a server that has forgotten them.
 func TestServicesOutliveTheServer(t *testing.T) {
-	var p place
-	p.open(t)
-	defer p.close(t)
-	shop, user, cache := p.client(t, "shop", ""), p.client(t, "user", t.TempDir()), t.TempDir()
+	virtual.Test(t, func(t *testing.T) {
+		var p place
+		p.open(t)
+		defer p.close(t)
+		shop, user, cache := p.client(t, "shop", ""), p.client(t, "user", t.TempDir()), t.TempDir()
 
-	offered, err := shop.Naming().Register(t.Context(), client.Registration{Service: "Shop", InstanceSpec: client.InstanceSpec{Port: 8080, Tags: []string{"v1"}}})
-	require.NoError(t, err)
-	require.Equal(t, "127.0.0.1:8080", offered.ID())
-	w, err := user.Naming().Watch("shop", client.InstanceFilter{Tags: []string{"v1"}})
-	require.NoError(t, err)
-	await(t, w, 1)
-	saver := p.client(t, "saver", cache)
-	_, err = saver.Naming().Resolve(t.Context(), "shop", client.InstanceFilter{})
-	require.NoError(t, err)
-
-	p.close(t)
-	require.Eventually(t, func() bool { return w.Err() != nil && offered.Err() != nil }, time.Minute, time.Millisecond)
-	now, err := user.Naming().Resolve(t.Context(), "shop", client.InstanceFilter{Tags: []string{"v1"}})
-	require.NoError(t, err)
-	require.Len(t, now.Instances, 1)
-	now, err = p.client(t, "later", cache).Naming().Resolve(t.Context(), "shop", client.InstanceFilter{})
-	require.NoError(t, err)
-	require.Equal(t, "127.0.0.1:8080", now.Instances[0].ID)
-	_, err = p.client(t, "stranger", "").Naming().Resolve(shortly(t), "shop", client.InstanceFilter{})
-	require.ErrorContains(t, err, "nobody is there")
-
-	p.open(t)
-	await(t, w, 1)
-	require.Eventually(t, func() bool { return w.Err() == nil && offered.Err() == nil }, time.Minute, time.Millisecond)
-
-	// What others take away comes back, what its own program takes away does not.
-	before := w.Current().Instances[0].Token
-	_, err = client.Call(t.Context(), user, &api.Deregister, &api.DeregisterRequest{Service: "shop", ID: offered.ID()})
-	require.NoError(t, err)
-	for await(t, w, 1).Instances[0].Token == before {
-	}
-	require.NoError(t, offered.Update(t.Context(), func(in *client.InstanceSpec) { in.Tags = append(in.Tags, "v2") }))
-	for !slices.Contains(await(t, w, 1).Instances[0].Tags, "v2") {
-	}
-	require.NoError(t, offered.Close(t.Context()))
-	await(t, w, 0)
-	require.Error(t, offered.Update(t.Context(), func(*client.InstanceSpec) {}))
-
-	// A client that closes takes all of its instances along.
-	other := p.client(t, "other", "")
-	for _, id := range []string{"a", "b"} {
-		_, err := other.Naming().Register(t.Context(), client.Registration{Service: "shop", InstanceSpec: client.InstanceSpec{ID: id, Tags: []string{"v1"}}})
+		offered, err := shop.Naming().Register(t.Context(), client.Registration{Service: "Shop", InstanceSpec: client.InstanceSpec{Port: 8080, Tags: []string{"v1"}}})
 		require.NoError(t, err)
-	}
-	await(t, w, 2)
-	require.NoError(t, other.Close())
-	await(t, w, 0)
-	w.Close()
+		require.Equal(t, "127.0.0.1:8080", offered.ID())
+		w, err := user.Naming().Watch("shop", client.InstanceFilter{Tags: []string{"v1"}})
+		require.NoError(t, err)
+		awaitInstances(t, w, 1)
+		saver := p.client(t, "saver", cache)
+		_, err = saver.Naming().Resolve(t.Context(), "shop", client.InstanceFilter{})
+		require.NoError(t, err)
+
+		p.close(t)
+		wait.For(t, "both clients report the outage", func() bool { return w.Err() != nil && offered.Err() != nil })
+		now, err := user.Naming().Resolve(t.Context(), "shop", client.InstanceFilter{Tags: []string{"v1"}})
+		require.NoError(t, err)
+		require.Len(t, now.Instances, 1)
+		now, err = p.client(t, "later", cache).Naming().Resolve(t.Context(), "shop", client.InstanceFilter{})
+		require.NoError(t, err)
+		require.Equal(t, "127.0.0.1:8080", now.Instances[0].ID)
+		_, err = p.client(t, "stranger", "").Naming().Resolve(shortly(t), "shop", client.InstanceFilter{})
+		require.ErrorContains(t, err, "nobody is there")
+
+		p.open(t)
+		awaitInstances(t, w, 1)
+		wait.For(t, "both clients recover", func() bool { return w.Err() == nil && offered.Err() == nil })
+
+		// What others take away comes back, what its own program takes away does not.
+		before := w.Current().Instances[0].Token
+		_, err = client.Call(t.Context(), user, &api.Deregister, &api.DeregisterRequest{Service: "shop", ID: offered.ID()})
+		require.NoError(t, err)
+		for awaitInstances(t, w, 1).Instances[0].Token == before {
+		}
+		require.NoError(t, offered.Update(t.Context(), func(in *client.InstanceSpec) { in.Tags = append(in.Tags, "v2") }))
+		for !slices.Contains(awaitInstances(t, w, 1).Instances[0].Tags, "v2") {
+		}
+		require.NoError(t, offered.Close(t.Context()))
+		awaitInstances(t, w, 0)
+		require.Error(t, offered.Update(t.Context(), func(*client.InstanceSpec) {}))
+
+		// A client that closes takes all of its instances along.
+		other := p.client(t, "other", "")
+		for _, id := range []string{"a", "b"} {
+			_, err := other.Naming().Register(t.Context(), client.Registration{Service: "shop", InstanceSpec: client.InstanceSpec{ID: id, Tags: []string{"v1"}}})
+			require.NoError(t, err)
+		}
+		awaitInstances(t, w, 2)
+		require.NoError(t, other.Close())
+		awaitInstances(t, w, 0)
+		w.Close()
+	})
 }
 
 func shortly(t *testing.T) context.Context {
@@ -127,14 +128,16 @@ func shortly(t *testing.T) context.Context {
 }
 
 func TestBadServices(t *testing.T) {
-	var p place
-	p.open(t)
-	defer p.close(t)
-	c := p.client(t, "c", "")
-	_, err := c.Naming().Watch("a service", client.InstanceFilter{})
-	require.ErrorContains(t, err, `"a service" is not valid`)
-	_, err = c.Naming().Resolve(t.Context(), "shop", client.InstanceFilter{Versions: "<>1"})
-	require.ErrorContains(t, err, "versions")
-	_, err = c.Naming().Register(t.Context(), client.Registration{Service: "shop", InstanceSpec: client.InstanceSpec{Port: 70000}})
-	require.ErrorContains(t, err, "0 to 65535")
+	virtual.Test(t, func(t *testing.T) {
+		var p place
+		p.open(t)
+		defer p.close(t)
+		c := p.client(t, "c", "")
+		_, err := c.Naming().Watch("a service", client.InstanceFilter{})
+		require.ErrorContains(t, err, `"a service" is not valid`)
+		_, err = c.Naming().Resolve(t.Context(), "shop", client.InstanceFilter{Versions: "<>1"})
+		require.ErrorContains(t, err, "versions")
+		_, err = c.Naming().Register(t.Context(), client.Registration{Service: "shop", InstanceSpec: client.InstanceSpec{Port: 70000}})
+		require.ErrorContains(t, err, "0 to 65535")
+	})
 }

@@ -1,4 +1,4 @@
-package config_test
+package coordination
 
 import (
 	"context"
@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"nekoq/services/app"
-
 	"nekoq/client"
+	"nekoq/services/app"
 	"nekoq/services/localswitch"
+	"nekoq/services/testkit/wait"
 	"nekoq/warehouse/config"
 	"nekoq/warehouse/config/api"
 )
@@ -144,16 +144,13 @@ func BenchmarkListeners(b *testing.B) {
 			})
 		}
 		up.Wait()
-		for { // all of them wait
+		wait.For(b, "all long polls wait", func() bool {
 			l, err := app.Find[*config.Service](sw.App()).Listeners(ctx, api.ListenersRequest{})
 			if err != nil {
 				b.Fatal(err)
 			}
-			if len(l.Listeners) == polls {
-				break
-			}
-			<-time.After(50 * time.Millisecond)
-		}
+			return len(l.Listeners) == polls
+		})
 		publishing(b, sw, polls, got)
 		cancel()
 		wg.Wait()
@@ -189,7 +186,7 @@ func poll(ctx context.Context, web *http.Client, url, hash string, started func(
 // Reads of what a client gets of a group of 20 keys, in an area three deep.
 func BenchmarkEffective(b *testing.B) {
 	sw := localswitch.ForTest(b)
-	f := &fixture{sw: sw, conf: sw.Client().Conf(), ctx: b.Context()}
+	f := &configFixture{sw: sw, conf: sw.Client().Conf(), ctx: b.Context()}
 	for _, a := range [][2]string{{"eu", "default"}, {"north", "eu"}} {
 		if _, err := sw.Client().Areas().Create(f.ctx, a[0], a[1], ""); err != nil {
 			b.Fatal(err)

@@ -1,15 +1,15 @@
-package config_test
+package coordination
 
 import (
-	"context"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
-	"nekoq/configs"
 	"nekoq/services/app"
 	"nekoq/services/auth/authtest"
 	"nekoq/services/errs"
+	"nekoq/services/testkit/nodes"
+	"nekoq/services/testkit/virtual"
 	"nekoq/warehouse/config"
 	"nekoq/warehouse/config/api"
 )
@@ -26,60 +26,58 @@ func startWithSecret(t *testing.T, readable bool) (*config.Service, api.Address)
 		return nil
 	}
 
-	cfg := configs.Default()
-	cfg.Node.DataDir = ""
-	a, err := app.New(cfg, app.Deps{Log: t.Output(), Auth: rules, InProcess: true})
-	require.NoError(t, err)
-	require.NoError(t, a.Start(t.Context()))
-	t.Cleanup(func() { require.NoError(t, a.Stop(context.Background())) })
-
+	a := nodes.New(t, nodes.Config(t), app.Deps{Log: t.Output(), Auth: rules}).Start().App
 	s, item := app.Find[*config.Service](a), at("default/g/s.json")
-	_, err = s.Publish(t.Context(), api.PublishRequest{Address: item, Bytes: []byte(`"pw"`), Secret: new(true)})
+	_, err := s.Publish(t.Context(), api.PublishRequest{Address: item, Bytes: []byte(`"pw"`), Secret: new(true)})
 	require.NoError(t, err)
 	return s, item
 }
 
 // Each guess here is right, and no answer may confirm it.
 func TestSecretsCannotBeGuessed(t *testing.T) {
-	s, secret := startWithSecret(t, false)
-	ctx, probe, guess := t.Context(), at("default/g/probe.json"), new(`{"pattern":"^p"}`)
-	done := func(_ any, err error) { t.Helper(); require.NoError(t, err) }
-	refused := func(_ any, err error) { t.Helper(); require.True(t, errs.Has(err, errs.Forbidden), "%v", err) }
+	virtual.Test(t, func(t *testing.T) {
+		s, secret := startWithSecret(t, false)
+		ctx, probe, guess := t.Context(), at("default/g/probe.json"), new(`{"pattern":"^p"}`)
+		done := func(_ any, err error) { t.Helper(); require.NoError(t, err) }
+		refused := func(_ any, err error) { t.Helper(); require.True(t, errs.Has(err, errs.Forbidden), "%v", err) }
 
-	// By a schema, and by publishing the same again.
-	refused(s.Settings(ctx, api.SettingsRequest{Address: secret, Schema: guess}))
-	again, err := s.Publish(ctx, api.PublishRequest{Address: secret, Bytes: []byte(`"pw"`)})
-	require.NoError(t, err)
-	require.EqualValues(t, 2, again.Release.Number)
+		// By a schema, and by publishing the same again.
+		refused(s.Settings(ctx, api.SettingsRequest{Address: secret, Schema: guess}))
+		again, err := s.Publish(ctx, api.PublishRequest{Address: secret, Bytes: []byte(`"pw"`)})
+		require.NoError(t, err)
+		require.EqualValues(t, 2, again.Release.Number)
 
-	// By a reference: this is JSON only if the secret is.
-	_, err = s.Publish(ctx, api.PublishRequest{Address: probe, Bytes: []byte(`${g/s.json}`)})
-	require.ErrorContains(t, err, "you may not read secret/default/g/s.json")
-	done(s.Publish(ctx, api.PublishRequest{Address: probe, Type: api.YAML, Bytes: []byte(`${g/s.json}`)}))
-	refused(s.Settings(ctx, api.SettingsRequest{Address: probe, Schema: guess}))
+		// By a reference: this is JSON only if the secret is.
+		_, err = s.Publish(ctx, api.PublishRequest{Address: probe, Bytes: []byte(`${g/s.json}`)})
+		require.ErrorContains(t, err, "you may not read secret/default/g/s.json")
+		done(s.Publish(ctx, api.PublishRequest{Address: probe, Type: api.YAML, Bytes: []byte(`${g/s.json}`)}))
+		refused(s.Settings(ctx, api.SettingsRequest{Address: probe, Schema: guess}))
 
-	// By a schema that comes while the secret is a draft or an older release.
-	done(s.Rollback(ctx, api.RollbackRequest{Address: secret, Number: 1}))
-	done(s.Publish(ctx, api.PublishRequest{Address: secret, Bytes: []byte(`"p"`), Secret: new(false)}))
-	done(s.Draft(ctx, api.WriteRequest{Address: secret, Bytes: []byte(`"pw"`), Secret: new(true)}))
-	done(s.Settings(ctx, api.SettingsRequest{Address: secret, Schema: guess}))
-	refused(s.Validate(ctx, api.ValidateRequest{Area: "default", Group: "g", Key: secret.Key, Which: "1"}))
-	refused(s.Rollback(ctx, api.RollbackRequest{Address: secret, Number: 1}))
-	refused(s.Publish(ctx, api.PublishRequest{Address: secret}))
+		// By a schema that comes while the secret is a draft or an older release.
+		done(s.Rollback(ctx, api.RollbackRequest{Address: secret, Number: 1}))
+		done(s.Publish(ctx, api.PublishRequest{Address: secret, Bytes: []byte(`"p"`), Secret: new(false)}))
+		done(s.Draft(ctx, api.WriteRequest{Address: secret, Bytes: []byte(`"pw"`), Secret: new(true)}))
+		done(s.Settings(ctx, api.SettingsRequest{Address: secret, Schema: guess}))
+		refused(s.Validate(ctx, api.ValidateRequest{Area: "default", Group: "g", Key: secret.Key, Which: "1"}))
+		refused(s.Rollback(ctx, api.RollbackRequest{Address: secret, Number: 1}))
+		refused(s.Publish(ctx, api.PublishRequest{Address: secret}))
+	})
 }
 
 func TestSecretsDoNotShowInVersions(t *testing.T) {
-	s, secret := startWithSecret(t, true)
-	hashAfter := func(item api.Address, content string) string {
-		_, err := s.Publish(t.Context(), api.PublishRequest{Address: item, Bytes: []byte(content)})
-		require.NoError(t, err)
-		e, err := s.Effective(t.Context(), api.EffectiveRequest{Area: "default", Group: "g", Key: "url"})
-		require.NoError(t, err)
-		return e.Values[0].Hash
-	}
+	virtual.Test(t, func(t *testing.T) {
+		s, secret := startWithSecret(t, true)
+		hashAfter := func(item api.Address, content string) string {
+			_, err := s.Publish(t.Context(), api.PublishRequest{Address: item, Bytes: []byte(content)})
+			require.NoError(t, err)
+			e, err := s.Effective(t.Context(), api.EffectiveRequest{Area: "default", Group: "g", Key: "url"})
+			require.NoError(t, err)
+			return e.Values[0].Hash
+		}
 
-	guessed := hashAfter(at("default/g/url"), `"pw"`)
-	referred := hashAfter(at("default/g/url"), `${g/s.json}`)
-	require.NotEqual(t, guessed, referred)
-	require.NotEqual(t, referred, hashAfter(secret, `"other"`))
+		guessed := hashAfter(at("default/g/url"), `"pw"`)
+		referred := hashAfter(at("default/g/url"), `${g/s.json}`)
+		require.NotEqual(t, guessed, referred)
+		require.NotEqual(t, referred, hashAfter(secret, `"other"`))
+	})
 }

@@ -1,59 +1,42 @@
-package consul_test
+package coordination
 
 import (
-	"context"
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	consul "github.com/hashicorp/consul/api"
 	"github.com/hashicorp/consul/api/watch"
 	"github.com/miekg/dns"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
 
 	"nekoq/configs"
-	"nekoq/services/app"
 	door "nekoq/services/gateway/consul"
-	"nekoq/services/testkit/leaks"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/nodes"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
-func TestMain(m *testing.M) {
-	// Consul's client keeps idle connections in a pool that nobody can close.
-	leaks.Main(m, goleak.IgnoreAnyFunction("net/http.(*persistConn).readLoop"), goleak.IgnoreAnyFunction("net/http.(*persistConn).writeLoop"))
+// startGateway starts a node with the Consul listener.
+func startGateway(t *testing.T, changes ...func(*configs.Config)) (n *nodes.Node, addr string) {
+	t.Helper()
+	addr = loopback.Addr(t)
+	if network := virtual.Network(t); network != nil {
+		network.SetLatency(0) // requests race with the node's background work
+	}
+	return nodes.Local(t, append(changes, func(cfg *configs.Config) {
+		cfg.Consul.Listen, cfg.Consul.RequestTimeout = addr, wait.Timeout
+	})...), addr
 }
 
-// start runs a server and gives the addresses of its doors for Consul's clients and for DNS.
-func start(t *testing.T) (addr, resolver string) {
+// consulClient gives a client as it runs on a machine of its own.
+func consulClient(t *testing.T, addr, machine string) *consul.Client {
 	t.Helper()
-	a := startApp(t)
-	return a.ConsulAddr().String(), a.DNSAddr().String()
-}
-
-func startApp(t *testing.T) *app.App {
-	t.Helper()
-	cfg := configs.Default()
-	cfg.Node.DataDir = ""
-	cfg.HTTP.Listen, cfg.Native.Listen, cfg.Etcd.Listen, cfg.NATS.Listen = "127.0.0.1:0", "127.0.0.1:0", "", ""
-	cfg.DNS.Listen, cfg.Consul.Listen = "127.0.0.1:0", "127.0.0.1:0"
-	a, err := app.New(cfg, app.Deps{Log: io.Discard})
-	require.NoError(t, err)
-	require.NoError(t, a.Start(t.Context()))
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-		defer cancel()
-		require.NoError(t, a.Stop(ctx))
-	})
-	return a
-}
-
-// clientOn gives a client as it runs on a machine of its own.
-func clientOn(t *testing.T, addr, machine string) *consul.Client {
-	t.Helper()
-	c, err := consul.NewClient(&consul.Config{Address: addr})
+	c, err := consul.NewClient(&consul.Config{Address: addr, HttpClient: loopback.Client(t)})
 	require.NoError(t, err)
 	if machine != "" {
 		c.AddHeader(door.AgentHeader, machine)
@@ -61,9 +44,11 @@ func clientOn(t *testing.T, addr, machine string) *consul.Client {
 	return c
 }
 
+// This test uses the real clock, because DNS needs a socket.
 func TestServices(t *testing.T) {
-	addr, resolver := start(t)
-	one, two := clientOn(t, addr, "m1"), clientOn(t, addr, "m2")
+	n, addr := startGateway(t, func(cfg *configs.Config) { cfg.DNS.Listen = "127.0.0.1:0" })
+	resolver := n.App.DNSAddr().String()
+	one, two := consulClient(t, addr, "m1"), consulClient(t, addr, "m2")
 
 	// Both machines call theirs web, as Consul's users do.
 	for i, c := range []*consul.Client{one, two} {
@@ -72,7 +57,7 @@ func TestServices(t *testing.T) {
 			Meta:            map[string]string{"version": fmt.Sprint(i + 1)},
 			TaggedAddresses: map[string]consul.ServiceAddress{"grpc": {Address: "grpc://10.0.0.1:9000?isSecure=false", Port: 9000}}, // as Kratos does
 			Weights:         &consul.AgentWeights{Passing: 3, Warning: 1},
-			Check:           &consul.AgentServiceCheck{TTL: "30s", Notes: "said by itself", DeregisterCriticalServiceAfter: "600s"},
+			Check:           &consul.AgentServiceCheck{TTL: "1h", Notes: "said by itself", DeregisterCriticalServiceAfter: "600s"},
 		}))
 	}
 	health := func(passing bool, q *consul.QueryOptions) ([]*consul.ServiceEntry, *consul.QueryMeta) {
@@ -94,7 +79,7 @@ func TestServices(t *testing.T) {
 	// A heartbeat counts for the machine that sends it, and wakes who waits.
 	seen := make(chan int, 1)
 	go func() {
-		got, _, err := two.Health().Service("web", "", true, &consul.QueryOptions{WaitIndex: meta.LastIndex, WaitTime: time.Minute})
+		got, _, err := two.Health().Service("web", "", true, &consul.QueryOptions{WaitIndex: meta.LastIndex, WaitTime: wait.Timeout})
 		if err != nil {
 			seen <- -1
 			return
@@ -102,7 +87,7 @@ func TestServices(t *testing.T) {
 		seen <- len(got)
 	}()
 	require.NoError(t, one.Agent().UpdateTTL("service:web", "well", consul.HealthPassing))
-	require.Equal(t, 1, <-seen)
+	require.Equal(t, 1, wait.Receive(t, "the blocking query", seen))
 	list, _ = health(true, nil)
 	require.Len(t, list, 1)
 	require.Equal(t, "10.0.0.1", list[0].Service.Address)
@@ -110,7 +95,7 @@ func TestServices(t *testing.T) {
 		t.Helper()
 		m := new(dns.Msg)
 		m.SetQuestion("web.service.dc1.consul.", dns.TypeSRV)
-		answer, err := dns.Exchange(m, resolver)
+		answer, _, err := (&dns.Client{Timeout: wait.Timeout}).Exchange(m, resolver)
 		require.NoError(t, err)
 		return len(answer.Answer)
 	}
@@ -119,7 +104,7 @@ func TestServices(t *testing.T) {
 	require.Equal(t, 2, resolve())
 
 	// What is not there is told in the way that has clients register again.
-	err := clientOn(t, addr, "m3").Agent().UpdateTTL("service:web", "", consul.HealthPassing)
+	err := consulClient(t, addr, "m3").Agent().UpdateTTL("service:web", "", consul.HealthPassing)
 	require.ErrorContains(t, err, "404")
 	require.ErrorContains(t, err, `Unknown check ID "service:web"`)
 
@@ -217,57 +202,62 @@ func TestServices(t *testing.T) {
 	plan.Handler = func(_ uint64, v any) { counts <- len(v.([]*consul.ServiceEntry)) }
 	done := make(chan error, 1)
 	go func() { done <- plan.RunWithClientAndHclog(one, nil) }()
-	require.Equal(t, 2, <-counts)
+	require.Equal(t, 2, wait.Receive(t, "an update", counts))
 	require.NoError(t, two.Agent().ServiceDeregister("web"))
-	require.Equal(t, 1, <-counts)
+	require.Equal(t, 1, wait.Receive(t, "an update", counts))
 	plan.Stop()
-	require.NoError(t, <-done)
+	require.NoError(t, wait.Receive(t, "the end of the watch", done))
 	services, err := one.Agent().Services()
 	require.NoError(t, err)
 	require.Contains(t, services, "web", "the other machine's is untouched")
 }
 
 func TestKeys(t *testing.T) {
-	addr, _ := start(t)
-	c := clientOn(t, addr, "")
-	kv := c.KV()
-	put := func(key, value string) {
-		t.Helper()
-		_, err := kv.Put(&consul.KVPair{Key: key, Value: []byte(value)}, nil)
-		require.NoError(t, err)
+	run := func(name string, f func(t *testing.T, c *consul.Client, kv *consul.KV)) {
+		virtual.Run(t, name, func(t *testing.T) {
+			_, addr := startGateway(t)
+			c := consulClient(t, addr, "")
+			for _, p := range []*consul.KVPair{{Key: "app/db", Value: []byte("x")}, {Key: "app/flags/on"}, {Key: "top", Value: []byte("1")}} {
+				_, err := c.KV().Put(p, nil)
+				require.NoError(t, err)
+			}
+			f(t, c, c.KV())
+		})
 	}
-	put("app/db", "x")
-	put("app/flags/on", "")
-	put("top", "1")
-	ok, _, err := kv.CAS(&consul.KVPair{Key: "app/db", Value: []byte("y"), ModifyIndex: 1 << 40}, nil)
-	require.NoError(t, err)
-	require.False(t, ok)
-	have, meta, err := kv.Get("app/db", nil)
-	require.NoError(t, err)
-	have.Value, have.Flags = []byte("y"), 1<<63+5
-	ok, _, err = kv.CAS(have, nil)
-	require.NoError(t, err)
-	require.True(t, ok)
-	now, _, err := kv.Get("app/db", &consul.QueryOptions{WaitIndex: meta.LastIndex, WaitTime: time.Minute})
-	require.NoError(t, err)
-	require.Equal(t, []byte("y"), now.Value)
-	require.EqualValues(t, uint64(1<<63+5), now.Flags)
-	require.Equal(t, have.CreateIndex, now.CreateIndex)
-	require.Greater(t, now.ModifyIndex, have.ModifyIndex)
 
-	keys, _, err := kv.Keys("", "/", nil)
-	require.NoError(t, err)
-	require.Equal(t, []string{"app/", "top"}, keys, "what the door keeps for itself is not among them")
-	all, _, err := kv.List("app/", nil)
-	require.NoError(t, err)
-	require.Len(t, all, 2)
-	none, _, err := kv.Get("nothing", nil)
-	require.NoError(t, err)
-	require.Nil(t, none)
-	_, err = kv.Put(&consul.KVPair{Key: ".consul/session/x"}, nil)
-	require.ErrorContains(t, err, "403")
+	run("reads and writes", func(t *testing.T, c *consul.Client, kv *consul.KV) {
+		ok, _, err := kv.CAS(&consul.KVPair{Key: "app/db", Value: []byte("y"), ModifyIndex: 1 << 40}, nil)
+		require.NoError(t, err)
+		require.False(t, ok)
+		have, meta, err := kv.Get("app/db", nil)
+		require.NoError(t, err)
+		have.Value, have.Flags = []byte("y"), 1<<63+5
+		ok, _, err = kv.CAS(have, nil)
+		require.NoError(t, err)
+		require.True(t, ok)
+		now, _, err := kv.Get("app/db", &consul.QueryOptions{WaitIndex: meta.LastIndex, WaitTime: time.Minute})
+		require.NoError(t, err)
+		require.Equal(t, []byte("y"), now.Value)
+		require.EqualValues(t, uint64(1<<63+5), now.Flags)
+		require.Equal(t, have.CreateIndex, now.CreateIndex)
+		require.Greater(t, now.ModifyIndex, have.ModifyIndex)
 
-	t.Run("transactions", func(t *testing.T) {
+		keys, _, err := kv.Keys("", "/", nil)
+		require.NoError(t, err)
+		require.Equal(t, []string{"app/", "top"}, keys, "what the door keeps for itself is not among them")
+		all, _, err := kv.List("app/", nil)
+		require.NoError(t, err)
+		require.Len(t, all, 2)
+		none, _, err := kv.Get("nothing", nil)
+		require.NoError(t, err)
+		require.Nil(t, none)
+		_, err = kv.Put(&consul.KVPair{Key: ".consul/session/x"}, nil)
+		require.ErrorContains(t, err, "403")
+	})
+
+	run("transactions", func(t *testing.T, c *consul.Client, kv *consul.KV) {
+		_, err := kv.Put(&consul.KVPair{Key: "app/db", Value: []byte("y"), Flags: 5}, nil)
+		require.NoError(t, err)
 		ok, res, _, err := kv.Txn(consul.KVTxnOps{
 			{Verb: consul.KVCheckNotExists, Key: "new"}, {Verb: consul.KVSet, Key: "new", Value: []byte("1"), Flags: 7}, {Verb: consul.KVGet, Key: "new"}, {Verb: consul.KVDeleteTree, Key: "app/"},
 		}, nil)
@@ -294,7 +284,7 @@ func TestKeys(t *testing.T) {
 		require.NoError(t, err)
 	})
 
-	t.Run("lock", func(t *testing.T) {
+	run("lock", func(t *testing.T, c *consul.Client, kv *consul.KV) {
 		first, err := c.LockOpts(&consul.LockOptions{Key: "leader", Value: []byte("one"), SessionTTL: "10s"})
 		require.NoError(t, err)
 		lost, err := first.Lock(nil)
@@ -317,6 +307,7 @@ func TestKeys(t *testing.T) {
 			}
 			freed <- err
 		}()
+		synctest.Wait()
 		require.NoError(t, first.Unlock())
 		require.NoError(t, <-freed)
 		<-lost
@@ -353,7 +344,7 @@ func TestKeys(t *testing.T) {
 		require.Nil(t, entry)
 	})
 
-	t.Run("semaphore", func(t *testing.T) {
+	run("semaphore", func(t *testing.T, c *consul.Client, kv *consul.KV) {
 		for range 2 {
 			s, err := c.SemaphoreOpts(&consul.SemaphoreOptions{Prefix: "slots", Limit: 2, SessionTTL: "10s"})
 			require.NoError(t, err)
@@ -368,12 +359,13 @@ func TestKeys(t *testing.T) {
 		require.Nil(t, lost)
 	})
 
-	t.Run("not served", func(t *testing.T) {
+	virtual.Run(t, "not served", func(t *testing.T) {
+		_, addr := startGateway(t)
 		for path, want := range map[string]string{
 			"/v1/query": "501 instead of prepared queries", "/v1/acl/tokens": "501 /v1/acl/tokens is not supported: use NekoQ's users, roles and tokens", "/v1/nonsense": "501 /v1/nonsense is not supported", "/v1/agent/service/register": "405", "/v2/kv/a": "404",
 			"/v1/kv/a?ns=team": "501 ns=team", "/v1/kv/a?index=x": "400 index",
 		} {
-			res, err := http.Get("http://" + addr + path)
+			res, err := loopback.Client(t).Get("http://" + addr + path)
 			require.NoError(t, err)
 			body, err := io.ReadAll(res.Body)
 			require.NoError(t, err)

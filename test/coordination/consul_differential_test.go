@@ -1,7 +1,6 @@
-package consul_test
+package coordination
 
 import (
-	"context"
 	"encoding/base64"
 	"encoding/json"
 	"flag"
@@ -18,8 +17,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/slow"
+	"nekoq/services/testkit/wait"
 )
 
 var (
@@ -30,6 +29,7 @@ var (
 // TestSameAsConsul sends the same requests to a real Consul agent and to us.
 func TestSameAsConsul(t *testing.T) {
 	slow.Test(t, "needs Consul")
+	t.Parallel()
 	p := startPair(t)
 	p.run("services", randomServices)
 	p.run("keys", randomKeys)
@@ -116,7 +116,7 @@ func randomServices(p pair) {
 
 // createSession gives a session the same placeholder on both sides.
 func (p pair) createSession(placeholder, body string) {
-	for _, s := range []*server{p.theirs, p.ours} {
+	for _, s := range []*consulServer{p.theirs, p.ours} {
 		var created struct{ ID string }
 		res := s.send(p.T, "PUT session/create "+body)
 		require.NoError(p, json.Unmarshal([]byte(res.body), &created), res)
@@ -126,8 +126,8 @@ func (p pair) createSession(placeholder, body string) {
 
 // sameAtIndex is same for a request in which INDEX stands for the ModifyIndex of a key.
 func (p pair) sameAtIndex(key, request string) {
-	var responses []response
-	for _, s := range []*server{p.theirs, p.ours} {
+	var responses []consulResponse
+	for _, s := range []*consulServer{p.theirs, p.ours} {
 		pairs := []struct{ ModifyIndex uint64 }{{}}
 		if res := s.send(p.T, "GET kv/"+key); res.status == http.StatusOK {
 			require.NoError(p, json.Unmarshal([]byte(res.body), &pairs))
@@ -272,19 +272,19 @@ func compareChecks(p pair) {
 	add("short", "critical", `"TTL":"300ms","Status":"passing"`)
 	p.same(`PUT agent/service/register {"Name":"checked","Checks":[` + strings.Join(checks, ",") + `]}`)
 
-	for _, s := range []*server{p.theirs, p.ours} {
-		require.NoError(p, process.Until(p.Context(), patience, func(context.Context) error {
+	for _, s := range []*consulServer{p.theirs, p.ours} {
+		wait.NoError(p, "the statuses of the checks", func() error {
 			if got := statuses(p.T, s, "checked"); fmt.Sprint(got) != fmt.Sprint(want) {
 				return fmt.Errorf("%s has %v, want %v", s.addr, got, want)
 			}
 			return nil
-		}))
+		})
 	}
 	p.same("GET agent/checks?filter=CheckID==short", "PUT agent/check/pass/port", "PUT agent/service/deregister/checked")
 }
 
 // statuses returns the status of each check of a service.
-func statuses(t *testing.T, s *server, service string) map[string]string {
+func statuses(t *testing.T, s *consulServer, service string) map[string]string {
 	t.Helper()
 	var checks []struct{ CheckID, Status string }
 	res := s.send(t, "GET health/checks/"+service)
@@ -299,7 +299,7 @@ func statuses(t *testing.T, s *server, service string) map[string]string {
 
 // compareManual sends the request of each row in the manual's table of differences.
 func compareManual(p pair) {
-	manual, err := os.ReadFile("../../../docs/consul-dns.md")
+	manual, err := os.ReadFile("../../docs/consul-dns.md")
 	require.NoError(p, err)
 	rows := regexp.MustCompile("(?m)^\\| `((?:GET|PUT|DELETE) [^`]+)` \\| (\\d{3}) \\| (\\d{3}) \\|").FindAllStringSubmatch(string(manual), -1)
 	require.Greater(p, len(rows), 10)

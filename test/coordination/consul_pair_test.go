@@ -1,4 +1,4 @@
-package consul_test
+package coordination
 
 import (
 	"context"
@@ -14,19 +14,17 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/ports"
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 // machine is what we call a client on 127.0.0.1. The real agent gets the same name.
 const machine = "127-0-0-1"
-
-// patience bounds every wait for a condition.
-const patience = time.Minute
 
 // findConsul returns the program that .ci/deps installs, or the one on the PATH.
 func findConsul(t *testing.T) string {
@@ -42,7 +40,7 @@ func findConsul(t *testing.T) string {
 }
 
 // startConsul runs a real agent in dev mode that listens on loopback and connects to nothing.
-func startConsul(t *testing.T) *server {
+func startConsul(t *testing.T) *consulServer {
 	t.Helper()
 	addrs := ports.Addrs(t, 3)
 	port := func(i int) json.Number {
@@ -64,45 +62,49 @@ func startConsul(t *testing.T) *server {
 	require.NoError(t, err)
 	t.Cleanup(agent.Kill)
 
-	s := &server{addr: addrs[0]}
-	err = process.Until(t.Context(), patience, func(ctx context.Context) error {
-		res, err := s.try(ctx, "GET health/service/consul")
-		if err == nil && !strings.Contains(res.body, "lan_ipv4") {
-			err = fmt.Errorf("the agent is not in its catalog yet: %v", res)
+	s := newConsulServer(t, addrs[0])
+	wait.NoError(t, "Consul is in its own catalog", func() error {
+		res, err := s.try(t.Context(), "GET health/service/consul")
+		if err != nil || !strings.Contains(res.body, "lan_ipv4") {
+			return fmt.Errorf("response %v, error %v\n%s", res, err, agent.Logs())
 		}
-		return err
+		return nil
 	})
-	require.NoError(t, err, agent.Logs())
 	return s
 }
 
-// server is one side of a comparison.
-type server struct {
-	addr  string
-	names []string // pairs of a placeholder and its value here, such as the id of a session
+// consulServer is one side of a comparison.
+type consulServer struct {
+	addr   string
+	client *http.Client
+	names  []string // pairs of a placeholder and its value here, such as the id of a session
 }
 
-type response struct {
+func newConsulServer(t *testing.T, addr string) *consulServer {
+	return &consulServer{client: loopback.Client(t), addr: addr}
+}
+
+type consulResponse struct {
 	status int
 	body   string
 	header http.Header
 }
 
-func (r response) String() string {
+func (r consulResponse) String() string {
 	return fmt.Sprintf("%d %.2000s", r.status, strings.Join(strings.Fields(r.body), " "))
 }
 
 // try sends a request that is written as "METHOD path [body]".
-func (s *server) try(ctx context.Context, request string) (response, error) {
+func (s *consulServer) try(ctx context.Context, request string) (consulResponse, error) {
 	method, rest, _ := strings.Cut(strings.NewReplacer(s.names...).Replace(request), " ")
 	path, body, _ := strings.Cut(rest, " ")
 	req, err := http.NewRequestWithContext(ctx, method, "http://"+s.addr+"/v1/"+path, strings.NewReader(body))
 	if err != nil {
-		return response{}, err
+		return consulResponse{}, err
 	}
-	res, err := http.DefaultClient.Do(req)
+	res, err := s.client.Do(req)
 	if err != nil {
-		return response{}, err
+		return consulResponse{}, err
 	}
 	defer res.Body.Close()
 
@@ -111,10 +113,10 @@ func (s *server) try(ctx context.Context, request string) (response, error) {
 	for name := range slices.Chunk(s.names, 2) {
 		text = strings.ReplaceAll(text, name[1], name[0])
 	}
-	return response{res.StatusCode, text, res.Header}, err
+	return consulResponse{res.StatusCode, text, res.Header}, err
 }
 
-func (s *server) send(t *testing.T, request string) response {
+func (s *consulServer) send(t *testing.T, request string) consulResponse {
 	t.Helper()
 	res, err := s.try(t.Context(), request)
 	require.NoError(t, err, request)
@@ -124,12 +126,12 @@ func (s *server) send(t *testing.T, request string) response {
 // pair sends each request to Consul and to us.
 type pair struct {
 	*testing.T
-	theirs, ours *server
+	theirs, ours *consulServer
 }
 
 func startPair(t *testing.T) pair {
-	addr, _ := start(t)
-	p := pair{t, startConsul(t), &server{addr: addr}}
+	_, addr := startGateway(t)
+	p := pair{t, startConsul(t), newConsulServer(t, addr)}
 	p.same(`PUT agent/service/register {"Name":"anchor"}`) // our machines exist only through their services
 	return p
 }
@@ -143,25 +145,24 @@ func (p pair) run(name string, f func(p pair)) {
 func (p pair) same(requests ...string) {
 	p.Helper()
 	for _, request := range requests {
-		var last error
-		err := process.Until(p.Context(), patience, func(context.Context) error {
+		wait.NoError(p, "equal responses", func() error {
 			theirs, ours := p.theirs.send(p.T, request), p.ours.send(p.T, request)
-			if last = compare(request, theirs, ours); last == nil {
+			err := compare(request, theirs, ours)
+			if err == nil {
 				return nil
 			}
-			last = fmt.Errorf("%s\n%w\nConsul: %v\nours:   %v", request, last, theirs, ours)
-			if strings.HasPrefix(request, "GET ") {
-				return last
+
+			err = fmt.Errorf("%s\n%w\nConsul: %v\nours:   %v", request, err, theirs, ours)
+			if !strings.HasPrefix(request, "GET ") {
+				p.Fatal(err)
 			}
-			return nil
+			return err
 		})
-		require.NoError(p, last)
-		require.NoError(p, err)
 	}
 }
 
 // compare reports a difference other than those that the manual names above its table.
-func compare(request string, theirs, ours response) error {
+func compare(request string, theirs, ours consulResponse) error {
 	isClientError := ours.status/100 == 4
 	if theirs.status != ours.status && (theirs.status != http.StatusInternalServerError || !isClientError) {
 		return fmt.Errorf("status %d, want %d", ours.status, theirs.status)

@@ -1,35 +1,36 @@
-package consul_test
+package coordination
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"os"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	consul "github.com/hashicorp/consul/api"
 	"github.com/stretchr/testify/require"
 
-	"nekoq/client"
-	door "nekoq/services/gateway/consul"
-	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
-func (s *server) expect(t *testing.T, request string, status int, text string) {
+func (s *consulServer) expect(t *testing.T, request string, status int, text string) {
 	t.Helper()
 	res := s.send(t, request)
 	require.Equal(t, status, res.status, "%s: %v", request, res)
 	require.Contains(t, res.body, text, request)
 }
 
-func (s *server) awaitStatus(t *testing.T, service, check, status string, meanwhile ...string) {
+func (s *consulServer) awaitStatus(t *testing.T, service, check, status string, meanwhile ...string) {
 	t.Helper()
-	require.NoError(t, process.Until(t.Context(), patience, func(context.Context) error {
+	wait.NoError(t, "the status of a check", func() error {
 		for _, request := range meanwhile {
 			s.expect(t, request, 200, "")
 		}
@@ -37,42 +38,65 @@ func (s *server) awaitStatus(t *testing.T, service, check, status string, meanwh
 			return fmt.Errorf("the checks are %v, want %s %s", got, check, status)
 		}
 		return nil
-	}))
+	})
+}
+
+// consulRoutes returns the method and a sample path of every route. It reads them from the source,
+// because the gateway does not export its table.
+func consulRoutes(t *testing.T) (all [][2]string) {
+	t.Helper()
+	source, err := os.ReadFile("../../services/gateway/consul/routes.go")
+	require.NoError(t, err)
+	_, table, found := strings.Cut(string(source), "var routes = []route{")
+	require.True(t, found, "the table of routes has moved")
+	table, _, _ = strings.Cut(table, "\n}")
+
+	methods := map[string]string{"get": http.MethodGet, "put": http.MethodPut, "del": http.MethodDelete}
+	for _, row := range regexp.MustCompile(`\n\t\{(get|put|del), "([^"]+)"`).FindAllStringSubmatch(table, -1) {
+		path := "/v1/" + row[2]
+		if strings.HasSuffix(path, "/") {
+			path += "a"
+		}
+		all = append(all, [2]string{methods[row[1]], path})
+	}
+	require.NotEmpty(t, all)
+	require.Len(t, all, strings.Count(table, "\n\t{"), "a route was not recognized")
+	return all
 }
 
 func TestNoRouteIgnoresAParameter(t *testing.T) {
-	addr, _ := start(t)
-	s := &server{addr: addr}
-	for _, route := range door.Routes() {
-		request := route[0] + " " + strings.TrimPrefix(route[1], "/v1/")
-		s.expect(t, request+"?colour=red", 400, `"colour" is not a parameter`)
-		s.expect(t, request+"?dc=nowhere", 500, "No path to datacenter")
-		s.expect(t, request+"?dc=dc1&dc=eu", 400, "dc:")
-		s.expect(t, request+"?dc=%zz", 400, "cannot be decoded")
-		s.expect(t, request+"?wait=30", 400, "wait:")
-		for _, name := range []string{"ns", "partition", "peer", "sameness-group"} {
-			s.expect(t, request+"?"+name+"=team", 501, name+"=team")
+	virtual.Test(t, func(t *testing.T) {
+		_, addr := startGateway(t)
+		s := newConsulServer(t, addr)
+		for _, route := range consulRoutes(t) {
+			request := route[0] + " " + strings.TrimPrefix(route[1], "/v1/")
+			s.expect(t, request+"?colour=red", 400, `"colour" is not a parameter`)
+			s.expect(t, request+"?dc=nowhere", 500, "No path to datacenter")
+			s.expect(t, request+"?dc=dc1&dc=eu", 400, "dc:")
+			s.expect(t, request+"?dc=%zz", 400, "cannot be decoded")
+			s.expect(t, request+"?wait=30", 400, "wait:")
+			for _, name := range []string{"ns", "partition", "peer", "sameness-group"} {
+				s.expect(t, request+"?"+name+"=team", 501, name+"=team")
+			}
 		}
-	}
 
-	s.expect(t, `PUT agent/service/register {"Name":"web","Namespace":"team"}`, 501, "Namespace=team")
-	s.expect(t, `PUT agent/check/register {"Name":"c","TTL":"1m","Partition":"team"}`, 501, "Partition=team")
-	s.expect(t, `PUT txn [{"KV":{"Verb":"set","Key":"a","Namespace":"team"}}]`, 501, "Namespace=team")
-	s.expect(t, `PUT session/create {"Namespace":"team"}`, 501, "Namespace=team")
-	c := clientOn(t, addr, "")
-	c.AddHeader("X-Consul-Namespace", "team")
-	_, err := c.KV().Delete("a", nil)
-	require.ErrorContains(t, err, "X-Consul-Namespace=team")
+		s.expect(t, `PUT agent/service/register {"Name":"web","Namespace":"team"}`, 501, "Namespace=team")
+		s.expect(t, `PUT agent/check/register {"Name":"c","TTL":"1m","Partition":"team"}`, 501, "Partition=team")
+		s.expect(t, `PUT txn [{"KV":{"Verb":"set","Key":"a","Namespace":"team"}}]`, 501, "Namespace=team")
+		s.expect(t, `PUT session/create {"Namespace":"team"}`, 501, "Namespace=team")
+		c := consulClient(t, addr, "")
+		c.AddHeader("X-Consul-Namespace", "team")
+		_, err := c.KV().Delete("a", nil)
+		require.ErrorContains(t, err, "X-Consul-Namespace=team")
+	})
 }
 
 func TestDatacentersAreApart(t *testing.T) {
-	a := startApp(t)
-	admin, err := client.New(client.Config{Endpoints: []string{"in-process"}, Dialer: func(ctx context.Context, _ string) (net.Conn, error) { return a.Dial(ctx) }})
+	n, addr := startGateway(t)
+	admin := n.Client()
+	_, err := admin.Areas().Create(t.Context(), "eu", "", "")
 	require.NoError(t, err)
-	defer admin.Close()
-	_, err = admin.Areas().Create(t.Context(), "eu", "", "")
-	require.NoError(t, err)
-	s := &server{addr: a.ConsulAddr().String()}
+	s := newConsulServer(t, addr)
 
 	t.Run("keys", func(t *testing.T) {
 		s.expect(t, "PUT kv/shop/db?flags=1 here", 200, "true")
@@ -111,10 +135,13 @@ func TestDatacentersAreApart(t *testing.T) {
 }
 
 func TestChecks(t *testing.T) {
-	addr, _ := start(t)
-	s := &server{addr: addr}
+	t.Parallel()
+	_, addr := startGateway(t)
+	s := newConsulServer(t, addr)
 
-	t.Run("a TTL ends whatever else the service does", func(t *testing.T) {
+	virtual.Run(t, "a TTL ends whatever else the service does", func(t *testing.T) {
+		_, addr := startGateway(t)
+		s := newConsulServer(t, addr)
 		const register = `PUT agent/service/register {"Name":"shop","Check":{"TTL":"1h"}}`
 		s.expect(t, register, 200, "")
 		s.expect(t, `PUT agent/check/register {"Name":"disk","ServiceID":"shop","TTL":"1s","Status":"passing"}`, 200, "")
@@ -123,6 +150,8 @@ func TestChecks(t *testing.T) {
 	})
 
 	t.Run("an id moves to the service that registers it", func(t *testing.T) {
+		s.expect(t, `PUT agent/service/register {"Name":"shop","Check":{"TTL":"1h"}}`, 200, "")
+		s.expect(t, `PUT agent/check/register {"Name":"disk","ServiceID":"shop","TTL":"1h"}`, 200, "")
 		s.expect(t, `PUT agent/service/register {"Name":"cart","Check":{"CheckID":"disk","TTL":"1h"}}`, 200, "")
 		require.NotContains(t, statuses(t, s, "shop"), "disk")
 		require.Contains(t, statuses(t, s, "cart"), "disk")
@@ -164,14 +193,19 @@ func TestChecks(t *testing.T) {
 		s.awaitStatus(t, "remote", "tcp", "passing")
 	})
 
-	t.Run("the hash of a service blocks", func(t *testing.T) {
+	virtual.Run(t, "the hash of a service blocks", func(t *testing.T) {
+		_, addr := startGateway(t)
+		s := newConsulServer(t, addr)
+		s.expect(t, `PUT agent/service/register {"Name":"shop","Check":{"TTL":"1h"}}`, 200, "")
+
 		hash := s.send(t, "GET agent/service/shop").header.Get("X-Consul-ContentHash")
 		s.expect(t, "GET agent/service/shop?wait=1ms&hash="+hash, 200, hash)
-		changed := make(chan response, 1)
+		changed := make(chan consulResponse, 1)
 		go func() {
 			res, _ := s.try(t.Context(), "GET agent/service/shop?hash="+hash)
 			changed <- res
 		}()
+		synctest.Wait()
 		s.expect(t, `PUT agent/service/register {"Name":"shop","Port":7}`, 200, "")
 		require.Contains(t, (<-changed).body, `"Port":7`)
 	})

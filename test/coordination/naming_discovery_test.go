@@ -1,4 +1,4 @@
-package naming_test
+package coordination
 
 import (
 	"context"
@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -18,35 +17,44 @@ import (
 	"nekoq/client"
 	"nekoq/naming/api"
 	"nekoq/services/errs"
-	"nekoq/services/localswitch"
 	"nekoq/services/operation"
-	"nekoq/services/testkit/leaks"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/nodes"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
-func TestMain(m *testing.M) { leaks.Main(m) }
-
-type world struct {
+type namingFixture struct {
 	*testing.T
-	sw *localswitch.Switch
+	node   *nodes.Node
+	client *client.Client
 }
 
-func call[Q, A any](w world, c *operation.Call[Q, A], q *Q) *A {
+// startNaming starts a node on a network without latency, so that requests race with its background work.
+func startNaming(t *testing.T) namingFixture {
+	t.Helper()
+	virtual.Network(t).SetLatency(0)
+	n := nodes.Local(t)
+	return namingFixture{t, n, n.Client()}
+}
+
+func call[Q, A any](w namingFixture, c *operation.Call[Q, A], q *Q) *A {
 	w.Helper()
-	a, err := client.Call(w.Context(), w.sw.Client(), c, q)
+	a, err := client.Call(w.Context(), w.client, c, q)
 	require.NoError(w, err)
 	return a
 }
 
-func refused[Q, A any](w world, c *operation.Call[Q, A], q *Q, code errs.Code, field string) {
+func refused[Q, A any](w namingFixture, c *operation.Call[Q, A], q *Q, code errs.Code, field string) {
 	w.Helper()
-	_, err := client.Call(w.Context(), w.sw.Client(), c, q)
+	_, err := client.Call(w.Context(), w.client, c, q)
 	require.Equal(w, code, errs.CodeOf(err), "%v", err)
 	if field != "" {
 		require.Contains(w, errs.From(err).Details[0].Field, field)
 	}
 }
 
-func (w world) register(service, area, id string, change func(*api.Registration)) api.RegisteredInstance {
+func (w namingFixture) register(service, area, id string, change func(*api.Registration)) api.RegisteredInstance {
 	w.Helper()
 	r := api.Registration{Service: service, Area: area, InstanceSpec: api.InstanceSpec{ID: id, Addresses: []string{"10.0.0.1"}, Port: 80}}
 	if change != nil {
@@ -55,7 +63,7 @@ func (w world) register(service, area, id string, change func(*api.Registration)
 	return call(w, &api.Register, &api.RegisterRequest{Instances: []api.Registration{r}}).Instances[0]
 }
 
-func (w world) ids(service string, f api.Filter) string {
+func (w namingFixture) ids(service string, f api.Filter) string {
 	w.Helper()
 	var ids []string
 	for _, x := range call(w, &api.Query, &api.QueryRequest{Service: service, Filter: f}).Instances {
@@ -65,16 +73,20 @@ func (w world) ids(service string, f api.Filter) string {
 }
 
 func TestDiscovery(t *testing.T) {
-	sw := localswitch.ForTest(t)
-	in := func(name string, f func(w world)) { t.Run(name, func(t *testing.T) { f(world{t, sw}) }) }
-	for _, area := range [][2]string{{"eu", ""}, {"eu.north", "eu"}, {"us", ""}} {
-		_, err := sw.Client().Areas().Create(t.Context(), area[0], area[1], "")
-		require.NoError(t, err)
+	in := func(name string, f func(w namingFixture)) {
+		virtual.Run(t, name, func(t *testing.T) {
+			w := startNaming(t)
+			for _, area := range [][2]string{{"eu", ""}, {"eu.north", "eu"}, {"us", ""}} {
+				_, err := w.client.Areas().Create(t.Context(), area[0], area[1], "")
+				require.NoError(t, err)
+			}
+			f(w)
+		})
 	}
 
 	// row: nekoq 4, ayb 1, stardust 4: an instance with all that it can say is listed at once, and
 	// comes back as it was given. Registered twice it is there once.
-	in("register", func(w world) {
+	in("register", func(w namingFixture) {
 		weight := 2.5
 		full := api.Registration{Service: "Shop.Cart", InstanceSpec: api.InstanceSpec{
 			ID: "cart-1", Addresses: []string{"10.1.2.3", "fd00::1", "*", "cart.local"}, Port: 8080, Ports: []api.Port{{Name: "grpc", Port: 9000}}, Weight: &weight,
@@ -102,7 +114,7 @@ func TestDiscovery(t *testing.T) {
 
 	// row: nekoq 5, ayb 2: the nearest level that has instances answers, and areas do not see each
 	// other otherwise.
-	in("areas", func(w world) {
+	in("areas", func(w namingFixture) {
 		w.register("web", "", "root", nil)
 		require.Equal(w, "root", w.ids("web", api.Filter{Area: "eu.north"}))
 		w.register("web", "eu", "europe", nil)
@@ -115,7 +127,7 @@ func TestDiscovery(t *testing.T) {
 	})
 
 	// row: stardust 5: filters on tags, versions, health, zones and expressions.
-	in("filters", func(w world) {
+	in("filters", func(w namingFixture) {
 		for id, say := range map[string]api.InstanceSpec{
 			"a": {Tags: []string{"x", "y"}, Version: "1.2.0", Zone: "one", Metadata: map[string]string{"shard": "7"}},
 			"b": {Tags: []string{"x"}, Version: "2.0.0", Zone: "two"},
@@ -141,7 +153,7 @@ func TestDiscovery(t *testing.T) {
 
 	// What an operator decides goes before what the instance says, outlives its registration and
 	// can be taken back.
-	in("edits", func(w world) {
+	in("edits", func(w namingFixture) {
 		w.register("api", "", "one", nil)
 		w.register("api", "", "two", func(r *api.Registration) { r.Port = 81 })
 		yes, half := true, 0.5
@@ -160,7 +172,7 @@ func TestDiscovery(t *testing.T) {
 		require.Equal(w, "one two", w.ids("api", api.Filter{}))
 	})
 
-	in("persistent", func(w world) {
+	in("persistent", func(w namingFixture) {
 		persist := func(r *api.Registration) { r.Persistent = true }
 		w.register("legacy", "", "old", persist)
 		w.register("legacy", "", "new", nil)
@@ -170,7 +182,10 @@ func TestDiscovery(t *testing.T) {
 		require.Equal(w, "new", w.ids("legacy", api.Filter{}))
 	})
 
-	in("definitions and the list", func(w world) {
+	in("definitions and the list", func(w namingFixture) {
+		for _, service := range []string{"api", "db", "legacy", "web"} {
+			w.register(service, "", "one", nil)
+		}
 		call(w, &api.SetService, &api.SetServiceRequest{Service: "Billing", ServiceSpec: api.ServiceSpec{Owner: "money", Protect: 0.5}})
 		w.register("listed", "us", "one", func(r *api.Registration) { r.Tags = []string{"t"} })
 		list := call(w, &api.List, &api.ListRequest{Search: "i"})
@@ -190,7 +205,7 @@ func TestDiscovery(t *testing.T) {
 		refused(w, &api.DeleteService, &api.DeleteServiceRequest{Service: "billing"}, errs.NotFound, "service")
 	})
 
-	in("bad input", func(w world) {
+	in("bad input", func(w namingFixture) {
 		many, below := map[string]string{"k": strings.Repeat("x", 17000)}, -1.0
 		for field, spec := range map[string]api.InstanceSpec{
 			"ports.name": {Ports: []api.Port{{Name: "a", Port: 1}, {Name: "A", Port: 2}}}, "weight": {Weight: &below}, "checks.type": {Checks: []api.Check{{Type: "ftp"}}},
@@ -203,7 +218,7 @@ func TestDiscovery(t *testing.T) {
 		require.Empty(w, w.ids("x", api.Filter{}), "one that is refused refuses all")
 	})
 
-	in("checks that report", func(w world) {
+	in("checks that report", func(w namingFixture) {
 		w.register("batch", "", "one", func(r *api.Registration) {
 			r.Checks = []api.Check{{Type: "ttl", Interval: operation.Duration(time.Minute)}}
 		})
@@ -223,14 +238,13 @@ func TestDiscovery(t *testing.T) {
 	})
 
 	// row: stardust 7: servers ask the instances, and the status follows with its reason.
-	in("active checks", func(w world) {
+	in("active checks", func(w namingFixture) {
 		var broken atomic.Bool
-		server := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) {
+		server := loopback.Server(w, http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) {
 			if broken.Load() {
 				rw.WriteHeader(500)
 			}
 		}))
-		defer server.Close()
 		host, port, _ := net.SplitHostPort(server.Listener.Addr().String())
 		number, _ := strconv.Atoi(port)
 		check := api.Check{Type: "http", Target: "/health", Interval: operation.Duration(time.Second), Failures: 1}
@@ -241,10 +255,10 @@ func TestDiscovery(t *testing.T) {
 		for _, state := range []string{api.Passing, api.Critical} {
 			broken.Store(state == api.Critical)
 			for _, service := range []string{"asked", "by-definition"} {
-				require.Eventually(w, func() bool {
+				wait.For(w, service+" is "+state, func() bool {
 					x := call(w, &api.Query, &api.QueryRequest{Service: service}).Instances[0]
 					return x.Status == state && len(x.Results) == 1 && x.Results[0].Node == "local"
-				}, 30*time.Second, 20*time.Millisecond, "%s is %s", service, state)
+				})
 				listed := call(w, &api.List, &api.ListRequest{Prefix: service}).Services[0]
 				require.Equal(w, state == api.Passing, listed.Healthy == 1, "the list of services says so too")
 			}
@@ -253,7 +267,7 @@ func TestDiscovery(t *testing.T) {
 	})
 
 	// Too few healthy instances: callers get the last good list, but for what was deregistered.
-	in("protection", func(w world) {
+	in("protection", func(w namingFixture) {
 		call(w, &api.SetService, &api.SetServiceRequest{Service: "vital", ServiceSpec: api.ServiceSpec{Protect: 0.6}})
 		report := func(id, status string) {
 			call(w, &api.Report, &api.ReportRequest{Service: "vital", ID: id, Status: status})
@@ -274,10 +288,13 @@ func TestDiscovery(t *testing.T) {
 		require.Equal(w, "c", w.ids("vital", api.Filter{Healthy: true}))
 	})
 
-	in("rest", func(w world) {
+	in("rest", func(w namingFixture) {
+		w.register("db", "", "a", nil)
+		w.register("db", "", "b", nil)
+		w.register("db", "", "c", func(r *api.Registration) { r.Disabled = true })
 		get := func(url string) (map[string]any, int) {
-			req, _ := http.NewRequestWithContext(w.Context(), "GET", "http://x"+url, nil)
-			res, err := sw.HTTPClient().Do(req)
+			req, _ := http.NewRequestWithContext(w.Context(), "GET", w.node.URL(url), nil)
+			res, err := loopback.Client(w).Do(req)
 			require.NoError(w, err)
 			defer res.Body.Close()
 			b, _ := io.ReadAll(res.Body)
@@ -297,37 +314,40 @@ func TestDiscovery(t *testing.T) {
 
 // row: ayb 11: a thousand rapid changes end in the right list, with few notices, and a follower
 // that has the list gets none.
-func TestWatch(t *testing.T) {
-	w := world{t, localswitch.ForTest(t)}
-	stream, err := client.Watch(t.Context(), w.sw.Client(), &api.Watch, func() *api.WatchRequest {
-		return &api.WatchRequest{QueryRequest: api.QueryRequest{Service: "web", Subscriber: "shop"}}
-	})
-	require.NoError(t, err)
-	defer stream.Close()
-	next := func() *api.Instances {
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-		defer cancel()
-		m, err := stream.Next(ctx)
+func TestNamingWatch(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		w := startNaming(t)
+		virtual.Network(t).SetLatency(100 * time.Microsecond) // or all changes happen in one instant
+		stream, err := client.Watch(t.Context(), w.client, &api.Watch, func() *api.WatchRequest {
+			return &api.WatchRequest{QueryRequest: api.QueryRequest{Service: "web", Subscriber: "shop"}}
+		})
 		require.NoError(t, err)
-		return m
-	}
-	first := next()
-	require.Empty(t, first.Instances)
-	require.Equal(t, "shop", call(w, &api.ListSubscribers, &api.SubscribersRequest{Service: "web"}).Subscribers[0].Name)
+		defer stream.Close()
+		next := func() *api.Instances {
+			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+			defer cancel()
+			m, err := stream.Next(ctx)
+			require.NoError(t, err)
+			return m
+		}
+		first := next()
+		require.Empty(t, first.Instances)
+		require.Equal(t, "shop", call(w, &api.ListSubscribers, &api.SubscribersRequest{Service: "web"}).Subscribers[0].Name)
 
-	const changes = 1000
-	for i := range changes {
-		w.register("web", "", "one", func(r *api.Registration) { r.Port = 1 + i })
-	}
-	notices, last := 0, first
-	for len(last.Instances) == 0 || last.Instances[0].Port != changes {
-		before := last.Index
-		last = next()
-		require.Greater(t, last.Index, before, "the index never goes back")
-		notices++
-	}
-	require.Less(t, notices, changes/10)
+		const changes = 1000
+		for i := range changes {
+			w.register("web", "", "one", func(r *api.Registration) { r.Port = 1 + i })
+		}
+		notices, last := 0, first
+		for len(last.Instances) == 0 || last.Instances[0].Port != changes {
+			before := last.Index
+			last = next()
+			require.Greater(t, last.Index, before, "the index never goes back")
+			notices++
+		}
+		require.Less(t, notices, changes/10)
 
-	call(w, &api.Deregister, &api.DeregisterRequest{Service: "web", ID: "one"})
-	require.Empty(t, next().Instances)
+		call(w, &api.Deregister, &api.DeregisterRequest{Service: "web", ID: "one"})
+		require.Empty(t, next().Instances)
+	})
 }

@@ -1,47 +1,36 @@
-package naming_test
+package coordination
 
 import (
-	"context"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"nekoq/naming/api"
-	"nekoq/services/localswitch"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/virtual"
 )
 
 // Instances that live without heartbeats are there after a restart as they were, with what their
 // checks said last, as a Consul agent keeps its services. Those that were deregistered are not.
 func TestInstancesWithoutHeartbeatsOutliveARestart(t *testing.T) {
-	options := localswitch.Options{DataDir: t.TempDir()}
-	start := func() (w world, stop func()) {
-		sw, err := localswitch.Start(t.Context(), options)
-		require.NoError(t, err)
-		return world{t, sw}, func() {
-			ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-			defer cancel()
-			require.NoError(t, sw.Stop(ctx))
+	virtual.Test(t, func(t *testing.T) {
+		w := startNaming(t)
+		for _, id := range []string{"stays", "ends", "sick"} {
+			call(w, &api.Register, &api.RegisterRequest{Times: api.Times{Forever: true}, Instances: []api.Registration{{Service: "db", InstanceSpec: api.InstanceSpec{
+				ID: id, Port: 5432, Checks: []api.Check{{Type: "ttl", Interval: operation.Duration(time.Hour)}},
+			}}}})
 		}
-	}
+		w.register("db", "", "beats", nil)
+		call(w, &api.Report, &api.ReportRequest{Service: "db", ID: "stays", Status: api.Passing, Output: "fine"})
+		call(w, &api.Report, &api.ReportRequest{Service: "db", ID: "sick", Status: api.Critical})
+		call(w, &api.Deregister, &api.DeregisterRequest{Service: "db", ID: "ends"})
+		before := call(w, &api.Query, &api.QueryRequest{Service: "db"}).Instances
+		require.Len(t, before, 3)
 
-	w, stop := start()
-	for _, id := range []string{"stays", "ends", "sick"} {
-		call(w, &api.Register, &api.RegisterRequest{Times: api.Times{Forever: true}, Instances: []api.Registration{{Service: "db", InstanceSpec: api.InstanceSpec{
-			ID: id, Port: 5432, Checks: []api.Check{{Type: "ttl", Interval: operation.Duration(time.Hour)}},
-		}}}})
-	}
-	w.register("db", "", "beats", nil)
-	call(w, &api.Report, &api.ReportRequest{Service: "db", ID: "stays", Status: api.Passing, Output: "fine"})
-	call(w, &api.Report, &api.ReportRequest{Service: "db", ID: "sick", Status: api.Critical})
-	call(w, &api.Deregister, &api.DeregisterRequest{Service: "db", ID: "ends"})
-	before := call(w, &api.Query, &api.QueryRequest{Service: "db"}).Instances
-	require.Len(t, before, 3)
-	stop()
-
-	w, stop = start()
-	defer stop()
-	require.Equal(t, before[1:], call(w, &api.Query, &api.QueryRequest{Service: "db"}).Instances)
-	require.Equal(t, "stays", w.ids("db", api.Filter{Healthy: true}))
+		w.node.Stop()
+		w.node.Start()
+		require.Equal(t, before[1:], call(w, &api.Query, &api.QueryRequest{Service: "db"}).Instances)
+		require.Equal(t, "stays", w.ids("db", api.Filter{Healthy: true}))
+	})
 }

@@ -1,7 +1,6 @@
-package naming_test
+package coordination
 
 import (
-	"context"
 	"testing"
 	"time"
 
@@ -14,45 +13,43 @@ import (
 	"nekoq/services/localswitch"
 	"nekoq/services/state"
 	"nekoq/services/testkit/fakeclock"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // A decision that has matched no instance for 7 days goes, and one that matches stays.
 func TestDecisionsWithoutInstancesGo(t *testing.T) {
-	clk := fakeclock.New(time.Time{})
-	sw, err := localswitch.Start(t.Context(), localswitch.Options{Clock: clk})
-	require.NoError(t, err)
-	defer func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-		defer cancel()
-		require.NoError(t, sw.Stop(ctx))
-	}()
-	s := app.Find[*naming.Service](sw.App())
-	yes := true
-	for _, id := range []string{"here", "gone"} {
-		_, err := s.SetEdit(t.Context(), &api.EditRequest{Service: "web", ID: id, EditSpec: api.EditSpec{Offline: &yes}})
+	virtual.Test(t, func(t *testing.T) {
+		clk := fakeclock.New(time.Time{})
+		sw := startSwitchWith(t, localswitch.Options{Clock: clk})
+		s := app.Find[*naming.Service](sw.App())
+		yes := true
+		for _, id := range []string{"here", "gone"} {
+			_, err := s.SetEdit(t.Context(), &api.EditRequest{Service: "web", ID: id, EditSpec: api.EditSpec{Offline: &yes}})
+			require.NoError(t, err)
+		}
+		_, err := s.Register(t.Context(), &api.RegisterRequest{Times: api.Times{Forever: true}, Instances: []api.Registration{{Service: "web", InstanceSpec: api.InstanceSpec{ID: "here"}}}})
 		require.NoError(t, err)
-	}
-	_, err = s.Register(t.Context(), &api.RegisterRequest{Times: api.Times{Forever: true}, Instances: []api.Registration{{Service: "web", InstanceSpec: api.InstanceSpec{ID: "here"}}}})
-	require.NoError(t, err)
 
-	const edits state.TableID = 0xc1
-	written := func() uint64 {
-		at, _ := sw.App().Machine().Written(edits)
-		return at
-	}
-	for _, wait := range []time.Duration{2 * time.Minute, 8 * 24 * time.Hour} { // noted, then dropped
-		before := written()
-		clk.Advance(wait)
-		require.Eventually(t, func() bool {
-			if written() > before {
-				return true
-			}
-			clk.Advance(time.Minute) // the sweeper may have started its ticker only now
-			return false
-		}, 30*time.Second, 5*time.Millisecond)
-	}
-	_, err = s.DeleteEdit(t.Context(), &api.UneditRequest{Service: "web", ID: "gone"})
-	require.Equal(t, errs.NotFound, errs.CodeOf(err))
-	_, err = s.DeleteEdit(t.Context(), &api.UneditRequest{Service: "web", ID: "here"})
-	require.NoError(t, err)
+		const edits state.TableID = 0xc1
+		written := func() uint64 {
+			at, _ := sw.App().Machine().Written(edits)
+			return at
+		}
+		for _, age := range []time.Duration{2 * time.Minute, 8 * 24 * time.Hour} { // noted, then dropped
+			before := written()
+			clk.Advance(age)
+			wait.For(t, "the sweeper writes", func() bool {
+				if written() > before {
+					return true
+				}
+				clk.Advance(time.Minute) // the sweeper may have started its ticker only now
+				return false
+			})
+		}
+		_, err = s.DeleteEdit(t.Context(), &api.UneditRequest{Service: "web", ID: "gone"})
+		require.Equal(t, errs.NotFound, errs.CodeOf(err))
+		_, err = s.DeleteEdit(t.Context(), &api.UneditRequest{Service: "web", ID: "here"})
+		require.NoError(t, err)
+	})
 }

@@ -1,4 +1,4 @@
-package naming_test
+package coordination
 
 import (
 	"context"
@@ -15,6 +15,10 @@ import (
 	"nekoq/configs"
 	"nekoq/naming/api"
 	"nekoq/services/testkit/faultproxy"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/nodes"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // cable is a fault proxy with the address at which it listens.
@@ -24,9 +28,8 @@ type cable struct {
 }
 
 func newCable(t *testing.T, to string) *cable {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	link := faultproxy.New(func(ctx context.Context) (net.Conn, error) { return dialTCP(ctx, to) })
+	ln, host := loopback.Listen(t), loopback.For(t)
+	link := faultproxy.New(func(ctx context.Context) (net.Conn, error) { return host.Dial(ctx, to) })
 	go link.Serve(ln)
 
 	t.Cleanup(func() {
@@ -36,26 +39,22 @@ func newCable(t *testing.T, to string) *cable {
 	return &cable{link, ln.Addr().String()}
 }
 
-func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
-	return new(net.Dialer).DialContext(ctx, "tcp", addr)
-}
-
 // disturbSent does something to all that the first node sends, whoever has opened the connection.
-func (c *cluster) disturbSent(fault func(*cable, faultproxy.Direction)) {
+func (c *namingCluster) disturbSent(fault func(*cable, faultproxy.Direction)) {
 	for other := 1; other < len(c.nodes); other++ {
 		fault(c.cables[0][other], faultproxy.Out)
 		fault(c.cables[other][0], faultproxy.Back)
 	}
 }
 
-func (c *cluster) cutBetween(a int, others ...int) {
+func (c *namingCluster) cutBetween(a int, others ...int) {
 	for _, b := range others {
 		c.cables[a][b].Cut()
 		c.cables[b][a].Cut()
 	}
 }
 
-func (c *cluster) heal() {
+func (c *namingCluster) heal() {
 	for from := range c.cables {
 		for _, link := range c.cables[from] {
 			link.Heal()
@@ -63,14 +62,14 @@ func (c *cluster) heal() {
 	}
 }
 
-func (c *cluster) deregister(i int, service, id string) {
+func (c *namingCluster) deregister(i int, service, id string) {
 	c.t.Helper()
 	_, err := c.service(i).Deregister(c.t.Context(), &api.DeregisterRequest{Service: service, ID: id})
 	require.NoError(c.t, err)
 }
 
 // listIDs gives the healthy instances that a node lists, in order.
-func (c *cluster) listIDs(i int, service string) (ids []string) {
+func (c *namingCluster) listIDs(i int, service string) (ids []string) {
 	list, err := c.service(i).Query(c.t.Context(), &api.QueryRequest{Service: service, Filter: api.Filter{Healthy: true}})
 	if err != nil {
 		return nil // it does not know the service yet
@@ -83,18 +82,20 @@ func (c *cluster) listIDs(i int, service string) (ids []string) {
 }
 
 // awaitEverywhere waits until all nodes list these instances as healthy, and no others at all.
-func (c *cluster) awaitEverywhere(service string, ids ...string) {
+func (c *namingCluster) awaitEverywhere(service string, ids ...string) {
 	c.t.Helper()
-	require.EventuallyWithT(c.t, func(t *assert.CollectT) {
+	wait.Within(c.t, time.Minute, "all nodes agree", func() error {
 		for i := range c.nodes {
-			assert.Equal(t, ids, c.listIDs(i, service), "node %d", i+1)
-			assert.Equal(t, len(ids), c.count(i, service), "node %d", i+1)
+			if healthy, all := c.listIDs(i, service), c.count(i, service); !slices.Equal(healthy, ids) || all != len(ids) {
+				return fmt.Errorf("node %d has %d instances, of which %v are healthy; want %v", i+1, all, healthy, ids)
+			}
 		}
-	}, time.Minute, 10*time.Millisecond)
+		return nil
+	})
 }
 
 // forbidReturn follows a node that has dropped an instance, and fails the test if it is ever listed there again.
-func (c *cluster) forbidReturn(i int, service, id string) {
+func (c *namingCluster) forbidReturn(i int, service, id string) {
 	watch, err := c.service(i).Watch(c.t.Context(), &api.WatchRequest{QueryRequest: api.QueryRequest{Service: service}})
 	require.NoError(c.t, err)
 	done := make(chan struct{})
@@ -126,22 +127,21 @@ func withoutExpiry(cfg *configs.Config) {
 func TestNodesAgreeAfterNetworkFaults(t *testing.T) {
 	for _, fault := range []struct {
 		name     string
-		begin    func(*cluster)
+		begin    func(*namingCluster)
 		together []int // the nodes that still get each other's changes
 	}{
-		{"split in two", func(c *cluster) { c.cutBetween(0, 1, 2) }, []int{1, 2}},
-		{"split in three", func(c *cluster) { c.cutBetween(0, 1, 2); c.cutBetween(1, 2) }, nil},
-		{"two meet only over the third", func(c *cluster) { c.cutBetween(0, 1) }, []int{0, 1, 2}},
-		{"bytes pass one way", func(c *cluster) { c.disturbSent((*cable).Stall) }, []int{1, 2}},
-		{"connections open one way", func(c *cluster) { c.cables[1][0].Cut(); c.cables[2][0].Cut() }, []int{1, 2}},
-		{"garbage", func(c *cluster) { c.disturbSent((*cable).Garble) }, []int{1, 2}},
-		{"slow peer", func(c *cluster) {
+		{"split in two", func(c *namingCluster) { c.cutBetween(0, 1, 2) }, []int{1, 2}},
+		{"split in three", func(c *namingCluster) { c.cutBetween(0, 1, 2); c.cutBetween(1, 2) }, nil},
+		{"two meet only over the third", func(c *namingCluster) { c.cutBetween(0, 1) }, []int{0, 1, 2}},
+		{"bytes pass one way", func(c *namingCluster) { c.disturbSent((*cable).Stall) }, []int{1, 2}},
+		{"connections open one way", func(c *namingCluster) { c.cables[1][0].Cut(); c.cables[2][0].Cut() }, []int{1, 2}},
+		{"garbage", func(c *namingCluster) { c.disturbSent((*cable).Garble) }, []int{1, 2}},
+		{"slow peer", func(c *namingCluster) {
 			c.disturbSent(func(link *cable, d faultproxy.Direction) { link.Delay(d, 500*time.Millisecond) })
 		}, []int{0, 1, 2}},
 	} {
-		t.Run(fault.name, func(t *testing.T) {
-			t.Parallel()
-			c := startCluster(t, withoutExpiry)
+		virtual.Run(t, fault.name, func(t *testing.T) {
+			c := startNamingCluster(t, withoutExpiry)
 			added := func(node int) string { return fmt.Sprint("new", node) }
 			removed := func(node int) string { return fmt.Sprint("old", (node+1)%3) }
 			for i := range c.nodes {
@@ -160,7 +160,7 @@ func TestNodesAgreeAfterNetworkFaults(t *testing.T) {
 
 			for _, at := range fault.together {
 				for _, from := range fault.together {
-					c.await(fmt.Sprintf("node %d has the changes of node %d", at+1, from+1), func() bool {
+					wait.For(t, fmt.Sprintf("node %d has the changes of node %d", at+1, from+1), func() bool {
 						ids := c.listIDs(at, "web")
 						return slices.Contains(ids, added(from)) && !slices.Contains(ids, removed(from))
 					})
@@ -179,83 +179,84 @@ func TestNodesAgreeAfterNetworkFaults(t *testing.T) {
 // The instances of a node that is cut off for long are hidden. They return with it, but for those that
 // it has deregistered meanwhile.
 func TestLostNodeReturns(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t, withoutExpiry, func(cfg *configs.Config) { cfg.Naming.LostAfter = 3 * time.Second })
-	c.register(0, "far", "web", "ends", "returns")
-	c.register(1, "near", "web", "stays")
-	c.awaitEverywhere("web", "ends", "returns", "stays")
+	virtual.Test(t, func(t *testing.T) {
+		c := startNamingCluster(t, withoutExpiry, func(cfg *configs.Config) { cfg.Naming.LostAfter = 3 * time.Second })
+		c.register(0, "far", "web", "ends", "returns")
+		c.register(1, "near", "web", "stays")
+		c.awaitEverywhere("web", "ends", "returns", "stays")
 
-	c.cutBetween(0, 1, 2)
-	c.deregister(0, "web", "ends")
-	c.forbidReturn(0, "web", "ends")
-	c.await("the lost node's instances are hidden", func() bool { return slices.Equal(c.listIDs(1, "web"), []string{"stays"}) })
-	c.forbidReturn(1, "web", "ends")
+		c.cutBetween(0, 1, 2)
+		c.deregister(0, "web", "ends")
+		c.forbidReturn(0, "web", "ends")
+		wait.For(t, "the lost node's instances are hidden", func() bool { return slices.Equal(c.listIDs(1, "web"), []string{"stays"}) })
+		c.forbidReturn(1, "web", "ends")
 
-	c.heal()
-	c.awaitEverywhere("web", "returns", "stays")
+		c.heal()
+		c.awaitEverywhere("web", "returns", "stays")
+	})
 }
 
 // A pulled cable closes no connection. The client's instances end by their silence, and it keeps the list
 // that it has. With the cable back it registers again, but not what it has withdrawn meanwhile.
 func TestClientWithPulledCable(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t, func(cfg *configs.Config) {
-		cfg.Naming.HeartbeatInterval, cfg.Naming.UnhealthyAfter, cfg.Naming.RemoveAfter = 100*time.Millisecond, time.Second, 2*time.Second
+	virtual.Test(t, func(t *testing.T) {
+		c := startNamingCluster(t, func(cfg *configs.Config) {
+			cfg.Naming.HeartbeatInterval, cfg.Naming.UnhealthyAfter, cfg.Naming.RemoveAfter = 100*time.Millisecond, time.Second, 2*time.Second
+		})
+		link := newCable(t, c.nodes[0].App.NativeAddr().String())
+		program := nodes.Connect(t, client.Config{Endpoints: []string{link.addr}, NoDiscovery: true})
+
+		offer := func(id string) *client.Registered {
+			offered, err := program.Naming().Register(t.Context(), client.Registration{Service: "web", InstanceSpec: client.InstanceSpec{ID: id, Port: 80}})
+			require.NoError(t, err)
+			return offered
+		}
+		resolves := func(instances int) bool {
+			list, err := program.Naming().Resolve(t.Context(), "web", client.InstanceFilter{})
+			return err == nil && len(list.Instances) == instances
+		}
+		offer("returns")
+		withdrawn := offer("withdrawn")
+		c.awaitEverywhere("web", "returns", "withdrawn")
+		wait.For(t, "the client has the list", func() bool { return resolves(2) })
+
+		link.Stall(faultproxy.Out)
+		link.Stall(faultproxy.Back)
+		for i := range c.nodes {
+			wait.For(t, "the silent client's instances end", func() bool { return c.count(i, "web") == 0 })
+			c.forbidReturn(i, "web", "withdrawn")
+		}
+		require.True(t, resolves(2), "the client keeps its list")
+
+		shortly, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		require.Error(t, withdrawn.Close(shortly), "no server can answer")
+
+		link.Heal()
+		c.awaitEverywhere("web", "returns")
+		wait.For(t, "the client has the new list", func() bool { return resolves(1) })
 	})
-	link := newCable(t, c.nodes[0].Load().NativeAddr().String())
-	program, err := client.New(client.Config{Endpoints: []string{link.addr}, NoDiscovery: true})
-	require.NoError(t, err)
-	defer program.Close()
-
-	offer := func(id string) *client.Registered {
-		offered, err := program.Naming().Register(t.Context(), client.Registration{Service: "web", InstanceSpec: client.InstanceSpec{ID: id, Port: 80}})
-		require.NoError(t, err)
-		return offered
-	}
-	resolves := func(instances int) bool {
-		list, err := program.Naming().Resolve(t.Context(), "web", client.InstanceFilter{})
-		return err == nil && len(list.Instances) == instances
-	}
-	offer("returns")
-	withdrawn := offer("withdrawn")
-	c.awaitEverywhere("web", "returns", "withdrawn")
-	c.await("the client has the list", func() bool { return resolves(2) })
-
-	link.Stall(faultproxy.Out)
-	link.Stall(faultproxy.Back)
-	for i := range c.nodes {
-		c.await("the silent client's instances end", func() bool { return c.count(i, "web") == 0 })
-		c.forbidReturn(i, "web", "withdrawn")
-	}
-	require.True(t, resolves(2), "the client keeps its list")
-
-	shortly, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
-	require.Error(t, withdrawn.Close(shortly), "no server can answer")
-
-	link.Heal()
-	c.awaitEverywhere("web", "returns")
-	c.await("the client has the new list", func() bool { return resolves(1) })
 }
 
 // An instance without heartbeats is deregistered on one side of a cut, and then registered as before on the other.
 func TestRegistrationBeatsAnEndBeyondACut(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t, withoutExpiry)
-	register := func() string {
-		made, err := c.service(0).Register(t.Context(), &api.RegisterRequest{
-			Times: api.Times{Forever: true}, Instances: []api.Registration{{Service: "web", InstanceSpec: api.InstanceSpec{ID: "p", Port: 80}}},
-		})
-		require.NoError(t, err)
-		return made.Instances[0].Token
-	}
-	first := register()
-	c.awaitEverywhere("web", "p")
+	virtual.Test(t, func(t *testing.T) {
+		c := startNamingCluster(t, withoutExpiry)
+		register := func() string {
+			made, err := c.service(0).Register(t.Context(), &api.RegisterRequest{
+				Times: api.Times{Forever: true}, Instances: []api.Registration{{Service: "web", InstanceSpec: api.InstanceSpec{ID: "p", Port: 80}}},
+			})
+			require.NoError(t, err)
+			return made.Instances[0].Token
+		}
+		first := register()
+		c.awaitEverywhere("web", "p")
 
-	c.cutBetween(0, 1, 2)
-	c.deregister(1, "web", "p")
-	require.Eventually(t, func() bool { return register() != first }, 20*time.Second, 10*time.Millisecond, "the node notices the cut")
+		c.cutBetween(0, 1, 2)
+		c.deregister(1, "web", "p")
+		wait.For(t, "the node notices the cut", func() bool { return register() != first })
 
-	c.heal()
-	c.awaitEverywhere("web", "p")
+		c.heal()
+		c.awaitEverywhere("web", "p")
+	})
 }

@@ -17,7 +17,8 @@ import (
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/leaks"
-	"nekoq/services/testkit/ports"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/virtual"
 	"nekoq/services/wire"
 )
 
@@ -233,60 +234,64 @@ func connect(t testing.TB, cfg Config, nodes ...*fakeNode) *Client {
 }
 
 func TestReadFailsOver(t *testing.T) {
-	f := newFakeCluster()
-	a, b := newFakeNode(t, f, "a"), newFakeNode(t, f, "b")
-	c := connect(t, Config{}, a, b)
-	out, err := c.read(t.Context(), mRead, nil)
-	require.NoError(t, err)
-	first, second := a, b
-	if string(out) == "b" {
-		first, second = b, a
-	}
-	for range 10 {
+	virtual.Test(t, func(t *testing.T) {
+		f := newFakeCluster()
+		a, b := newFakeNode(t, f, "a"), newFakeNode(t, f, "b")
+		c := connect(t, Config{}, a, b)
+		out, err := c.read(t.Context(), mRead, nil)
+		require.NoError(t, err)
+		first, second := a, b
+		if string(out) == "b" {
+			first, second = b, a
+		}
+		for range 10 {
+			out, err = c.read(t.Context(), mRead, nil)
+			require.NoError(t, err)
+			require.Equal(t, first.name, string(out), "a client keeps to a live node")
+		}
+		first.kill()
 		out, err = c.read(t.Context(), mRead, nil)
 		require.NoError(t, err)
-		require.Equal(t, first.name, string(out), "a client keeps to a live node")
-	}
-	first.kill()
-	out, err = c.read(t.Context(), mRead, nil)
-	require.NoError(t, err)
-	require.Equal(t, second.name, string(out))
+		require.Equal(t, second.name, string(out))
 
-	// Without a leader the other node is asked, and it is asked again later.
-	var refusals atomic.Int64
-	set(&second.before, func(wire.Method) error {
-		if refusals.Add(1) <= 3 {
-			return errs.New(errs.NoLeader, "no leader is known")
-		}
-		return nil
-	})
-	out, err = c.read(t.Context(), mRead, nil)
-	require.NoError(t, err)
-	require.Equal(t, second.name, string(out))
-}
-
-func TestWriteOnceOverLostAnswers(t *testing.T) {
-	f := newFakeCluster()
-	a, b := newFakeNode(t, f, "a"), newFakeNode(t, f, "b")
-	c := connect(t, Config{}, a, b)
-	var lost atomic.Int64
-	for _, n := range []*fakeNode{a, b} {
-		set(&n.after, func(m wire.Method) error {
-			// The write took effect, and its answer never comes.
-			if m == mWrite && lost.Add(1)%2 == 1 {
-				n.breakConns()
+		// Without a leader the other node is asked, and it is asked again later.
+		var refusals atomic.Int64
+		set(&second.before, func(wire.Method) error {
+			if refusals.Add(1) <= 3 {
+				return errs.New(errs.NoLeader, "no leader is known")
 			}
 			return nil
 		})
-	}
-	for i := range 20 {
-		out, err := c.write(t.Context(), mWrite, fmt.Appendf(nil, "w%d", i))
+		out, err = c.read(t.Context(), mRead, nil)
 		require.NoError(t, err)
-		require.Equal(t, fmt.Sprint(i+1), string(out))
-	}
-	require.Len(t, f.writes(), 20)
-	require.Len(t, f.sessions, 1)
-	require.GreaterOrEqual(t, lost.Load(), int64(40))
+		require.Equal(t, second.name, string(out))
+	})
+}
+
+func TestWriteOnceOverLostAnswers(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f := newFakeCluster()
+		a, b := newFakeNode(t, f, "a"), newFakeNode(t, f, "b")
+		c := connect(t, Config{}, a, b)
+		var lost atomic.Int64
+		for _, n := range []*fakeNode{a, b} {
+			set(&n.after, func(m wire.Method) error {
+				// The write took effect, and its answer never comes.
+				if m == mWrite && lost.Add(1)%2 == 1 {
+					n.breakConns()
+				}
+				return nil
+			})
+		}
+		for i := range 20 {
+			out, err := c.write(t.Context(), mWrite, fmt.Appendf(nil, "w%d", i))
+			require.NoError(t, err)
+			require.Equal(t, fmt.Sprint(i+1), string(out))
+		}
+		require.Len(t, f.writes(), 20)
+		require.Len(t, f.sessions, 1)
+		require.GreaterOrEqual(t, lost.Load(), int64(40))
+	})
 }
 
 // breakConns cuts the connections and stays up.
@@ -301,143 +306,155 @@ func (n *fakeNode) breakConns() {
 }
 
 func TestDeadlines(t *testing.T) {
-	f := newFakeCluster()
-	a := newFakeNode(t, f, "a")
-	c := connect(t, Config{Timeout: 2 * time.Second}, a)
-	_, err := c.read(t.Context(), mBlock, nil)
-	require.Equal(t, errs.DeadlineExceeded, errs.CodeOf(err), "%v", err)
-	_, err = c.write(t.Context(), mBlock, nil)
-	require.Equal(t, errs.OutcomeUnknown, errs.CodeOf(err), "%v", err)
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-	defer cancel()
-	_, err = c.read(ctx, mBlock, nil)
-	require.Equal(t, errs.DeadlineExceeded, errs.CodeOf(err), "%v", err)
-	ctx, cancel = context.WithCancel(t.Context())
-	cancel()
-	_, err = c.read(ctx, mBlock, nil)
-	require.Equal(t, errs.Canceled, errs.CodeOf(err), "%v", err)
+	virtual.Test(t, func(t *testing.T) {
+		f := newFakeCluster()
+		a := newFakeNode(t, f, "a")
+		c := connect(t, Config{Timeout: 2 * time.Second}, a)
+		_, err := c.read(t.Context(), mBlock, nil)
+		require.Equal(t, errs.DeadlineExceeded, errs.CodeOf(err), "%v", err)
+		_, err = c.write(t.Context(), mBlock, nil)
+		require.Equal(t, errs.OutcomeUnknown, errs.CodeOf(err), "%v", err)
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+		defer cancel()
+		_, err = c.read(ctx, mBlock, nil)
+		require.Equal(t, errs.DeadlineExceeded, errs.CodeOf(err), "%v", err)
+		ctx, cancel = context.WithCancel(t.Context())
+		cancel()
+		_, err = c.read(ctx, mBlock, nil)
+		require.Equal(t, errs.Canceled, errs.CodeOf(err), "%v", err)
+	})
 }
 
 func TestSessionExpiry(t *testing.T) {
-	f := newFakeCluster()
-	a := newFakeNode(t, f, "a")
-	c := connect(t, Config{}, a)
-	_, err := c.write(t.Context(), mWrite, []byte("one"))
-	require.NoError(t, err)
-	f.expire()
-	// Refused before anything was done: a new session carries it.
-	_, err = c.write(t.Context(), mWrite, []byte("two"))
-	require.NoError(t, err)
-	// In doubt when the session goes: nobody can tell any more.
-	set(&a.after, func(m wire.Method) error {
-		if m == mWrite {
-			set(&a.after, nil)
-			f.expire()
-			return errs.New(errs.OutcomeUnknown, "the leader was lost")
-		}
-		return nil
+	virtual.Test(t, func(t *testing.T) {
+		f := newFakeCluster()
+		a := newFakeNode(t, f, "a")
+		c := connect(t, Config{}, a)
+		_, err := c.write(t.Context(), mWrite, []byte("one"))
+		require.NoError(t, err)
+		f.expire()
+		// Refused before anything was done: a new session carries it.
+		_, err = c.write(t.Context(), mWrite, []byte("two"))
+		require.NoError(t, err)
+		// In doubt when the session goes: nobody can tell any more.
+		set(&a.after, func(m wire.Method) error {
+			if m == mWrite {
+				set(&a.after, nil)
+				f.expire()
+				return errs.New(errs.OutcomeUnknown, "the leader was lost")
+			}
+			return nil
+		})
+		_, err = c.write(t.Context(), mWrite, []byte("three"))
+		require.Equal(t, errs.OutcomeUnknown, errs.CodeOf(err), "%v", err)
+		require.True(t, errors.Is(err, errs.New(errs.OutcomeUnknown, "")))
+		_, err = c.write(t.Context(), mWrite, []byte("four"))
+		require.NoError(t, err)
+		require.Equal(t, []string{"one", "two", "three", "four"}, f.writes())
 	})
-	_, err = c.write(t.Context(), mWrite, []byte("three"))
-	require.Equal(t, errs.OutcomeUnknown, errs.CodeOf(err), "%v", err)
-	require.True(t, errors.Is(err, errs.New(errs.OutcomeUnknown, "")))
-	_, err = c.write(t.Context(), mWrite, []byte("four"))
-	require.NoError(t, err)
-	require.Equal(t, []string{"one", "two", "three", "four"}, f.writes())
 }
 
 func TestSessionsEndWithTheirClient(t *testing.T) {
-	f := newFakeCluster()
-	a := newFakeNode(t, f, "a")
-	c := connect(t, Config{}, a)
-	_, err := c.write(t.Context(), mWrite, []byte("one"))
-	require.NoError(t, err)
-	require.Len(t, f.sessions, 1)
-	require.NoError(t, c.Close())
-	require.Empty(t, f.sessions)
+	virtual.Test(t, func(t *testing.T) {
+		f := newFakeCluster()
+		a := newFakeNode(t, f, "a")
+		c := connect(t, Config{}, a)
+		_, err := c.write(t.Context(), mWrite, []byte("one"))
+		require.NoError(t, err)
+		require.Len(t, f.sessions, 1)
+		require.NoError(t, c.Close())
+		require.Empty(t, f.sessions)
 
-	// A server that takes nothing any more does not keep Close.
-	c = connect(t, Config{}, a)
-	_, err = c.write(t.Context(), mWrite, []byte("two"))
-	require.NoError(t, err)
-	stuck := make(chan struct{})
-	defer close(stuck)
-	set(&a.before, func(wire.Method) error { <-stuck; return nil })
-	require.NoError(t, c.Close())
-	require.Len(t, f.sessions, 1)
+		// A server that takes nothing any more does not keep Close.
+		c = connect(t, Config{}, a)
+		_, err = c.write(t.Context(), mWrite, []byte("two"))
+		require.NoError(t, err)
+		stuck := make(chan struct{})
+		defer close(stuck)
+		set(&a.before, func(wire.Method) error { <-stuck; return nil })
+		require.NoError(t, c.Close())
+		require.Len(t, f.sessions, 1)
+	})
 }
 
 // TestFailFastWritesOnce: without a session a write goes to the next server only when the
 // one before has surely not carried it out.
 func TestFailFastWritesOnce(t *testing.T) {
-	f := newFakeCluster()
-	a, b := newFakeNode(t, f, "a"), newFakeNode(t, f, "b")
-	c := connect(t, Config{FailFast: true}, a, b)
-	refused := func(wire.Method) error { return errs.New(errs.NoLeader, "no leader is known") }
-	for _, n := range []*fakeNode{a, b} {
-		set(&n.before, refused)
-		_, err := c.write(t.Context(), mWrite, []byte("elsewhere"))
-		require.NoError(t, err)
-		set(&n.before, nil)
-	}
+	virtual.Test(t, func(t *testing.T) {
+		f := newFakeCluster()
+		a, b := newFakeNode(t, f, "a"), newFakeNode(t, f, "b")
+		c := connect(t, Config{FailFast: true}, a, b)
+		refused := func(wire.Method) error { return errs.New(errs.NoLeader, "no leader is known") }
+		for _, n := range []*fakeNode{a, b} {
+			set(&n.before, refused)
+			_, err := c.write(t.Context(), mWrite, []byte("elsewhere"))
+			require.NoError(t, err)
+			set(&n.before, nil)
+		}
 
-	for _, n := range []*fakeNode{a, b} {
-		set(&n.after, func(wire.Method) error { n.breakConns(); return nil })
-	}
-	_, err := c.write(t.Context(), mWrite, []byte("lost"))
-	require.Equal(t, errs.OutcomeUnknown, errs.CodeOf(err), "%v", err)
-	require.Equal(t, []string{"elsewhere", "elsewhere", "lost"}, f.writes())
-	require.Zero(t, f.lastSess)
+		for _, n := range []*fakeNode{a, b} {
+			set(&n.after, func(wire.Method) error { n.breakConns(); return nil })
+		}
+		_, err := c.write(t.Context(), mWrite, []byte("lost"))
+		require.Equal(t, errs.OutcomeUnknown, errs.CodeOf(err), "%v", err)
+		require.Equal(t, []string{"elsewhere", "elsewhere", "lost"}, f.writes())
+		require.Zero(t, f.lastSess)
+	})
 }
 
 func TestNobodyAnswers(t *testing.T) {
-	one, two := ports.Addr(t), ports.Addr(t)
-	for _, fast := range []bool{true, false} {
-		c, err := New(Config{Endpoints: []string{one, two}, Timeout: 2 * time.Second, FailFast: fast})
-		require.NoError(t, err)
-		for _, send := range []func(context.Context, wire.Method, []byte) ([]byte, error){c.read, c.write} {
-			_, err = send(t.Context(), mRead, nil)
-			require.Equal(t, errs.Unavailable, errs.CodeOf(err), "%v", err)
-			msg := errs.From(err).Message
-			require.Contains(t, msg, "no server responded: ")
-			require.Contains(t, msg, one+": connection refused")
-			require.Contains(t, msg, two+": connection refused")
-			require.Contains(t, msg, "; is `nekoq serve` running?")
+	virtual.Test(t, func(t *testing.T) {
+		one, two := loopback.Addr(t), loopback.Addr(t)
+		for _, fast := range []bool{true, false} {
+			c, err := New(Config{Endpoints: []string{one, two}, Dialer: loopback.For(t).Dial, Timeout: 2 * time.Second, FailFast: fast})
+			require.NoError(t, err)
+			for _, send := range []func(context.Context, wire.Method, []byte) ([]byte, error){c.read, c.write} {
+				_, err = send(t.Context(), mRead, nil)
+				require.Equal(t, errs.Unavailable, errs.CodeOf(err), "%v", err)
+				msg := errs.From(err).Message
+				require.Contains(t, msg, "no server responded: ")
+				require.Contains(t, msg, one+": connection refused")
+				require.Contains(t, msg, two+": connection refused")
+				require.Contains(t, msg, "; is `nekoq serve` running?")
+			}
+			require.NoError(t, c.Close())
+			_, err = c.read(t.Context(), mRead, nil)
+			require.Equal(t, errs.Canceled, errs.CodeOf(err))
 		}
-		require.NoError(t, c.Close())
-		_, err = c.read(t.Context(), mRead, nil)
-		require.Equal(t, errs.Canceled, errs.CodeOf(err))
-	}
+	})
 }
 
 func TestStreamResumes(t *testing.T) {
-	f := newFakeCluster()
-	a, b := newFakeNode(t, f, "a"), newFakeNode(t, f, "b")
-	c := connect(t, Config{}, a, b)
-	var sent atomic.Int64
-	for _, n := range []*fakeNode{a, b} {
-		set(&n.before, func(m wire.Method) error {
-			if m == mWatch && sent.Add(1)%10 == 0 {
-				return errs.New(errs.Unavailable, "a hiccup")
-			}
-			return nil
-		})
-	}
-	last := byte(0)
-	s, err := c.stream(t.Context(), mWatch, func() ([]byte, error) { return []byte{last}, nil })
-	require.NoError(t, err)
-	defer s.close()
-	for i := byte(1); i <= 100; i++ {
-		msg, err := s.recv(t.Context())
-		require.NoError(t, err)
-		require.Equal(t, []byte{i}, msg)
-		last = i
-		if i == 50 {
-			go a.breakConns()
-			go b.breakConns()
+	virtual.Test(t, func(t *testing.T) {
+		f := newFakeCluster()
+		a, b := newFakeNode(t, f, "a"), newFakeNode(t, f, "b")
+		c := connect(t, Config{}, a, b)
+		var sent atomic.Int64
+		for _, n := range []*fakeNode{a, b} {
+			set(&n.before, func(m wire.Method) error {
+				if m == mWatch && sent.Add(1)%10 == 0 {
+					return errs.New(errs.Unavailable, "a hiccup")
+				}
+				return nil
+			})
 		}
-	}
-	for range 2 {
-		_, err = s.recv(t.Context())
-		require.Equal(t, io.EOF, err)
-	}
+		last := byte(0)
+		s, err := c.stream(t.Context(), mWatch, func() ([]byte, error) { return []byte{last}, nil })
+		require.NoError(t, err)
+		defer s.close()
+		for i := byte(1); i <= 100; i++ {
+			msg, err := s.recv(t.Context())
+			require.NoError(t, err)
+			require.Equal(t, []byte{i}, msg)
+			last = i
+			if i == 50 {
+				go a.breakConns()
+				go b.breakConns()
+			}
+		}
+		for range 2 {
+			_, err = s.recv(t.Context())
+			require.Equal(t, io.EOF, err)
+		}
+	})
 }

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -17,106 +16,114 @@ import (
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/ports"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 	"nekoq/services/wire"
 )
 
 // TestWritesOnceInAStorm: connections break under many writers on two nodes;
 // every write that was answered took effect once, and none took effect twice.
 func TestWritesOnceInAStorm(t *testing.T) {
-	f := newFakeCluster()
-	a, b := newFakeNode(t, f, "a"), newFakeNode(t, f, "b")
-	c := connect(t, Config{Timeout: 20 * time.Second}, a, b)
-	var n atomic.Int64
-	for _, node := range []*fakeNode{a, b} {
-		hook := func(m wire.Method) error {
-			switch n.Add(1) % 97 {
-			case 0:
-				node.breakConns()
-			case 10:
-				return errs.New(errs.NoLeader, "no leader is known")
-			case 20:
-				return errs.New(errs.OutcomeUnknown, "the leader was lost")
-			}
-			return nil
-		}
-		set(&node.before, hook)
-		set(&node.after, hook)
-	}
-	const writers, each = 50, 40
-	var wg sync.WaitGroup
-	for g := range writers {
-		wg.Go(func() {
-			for i := range each {
-				if _, err := c.write(t.Context(), mWrite, fmt.Appendf(nil, "%d/%d", g, i)); err != nil {
-					t.Errorf("write %d/%d: %v", g, i, err)
+	virtual.Test(t, func(t *testing.T) {
+		f := newFakeCluster()
+		a, b := newFakeNode(t, f, "a"), newFakeNode(t, f, "b")
+		c := connect(t, Config{Timeout: 20 * time.Second}, a, b)
+		var n atomic.Int64
+		for _, node := range []*fakeNode{a, b} {
+			hook := func(m wire.Method) error {
+				switch n.Add(1) % 97 {
+				case 0:
+					node.breakConns()
+				case 10:
+					return errs.New(errs.NoLeader, "no leader is known")
+				case 20:
+					return errs.New(errs.OutcomeUnknown, "the leader was lost")
 				}
+				return nil
 			}
-		})
-	}
-	wg.Wait()
-	seen := map[string]int{}
-	for _, w := range f.writes() {
-		seen[w]++
-	}
-	require.Len(t, seen, writers*each)
-	for w, n := range seen {
-		require.Equal(t, 1, n, w)
-	}
+			set(&node.before, hook)
+			set(&node.after, hook)
+		}
+		const writers, each = 50, 40
+		var wg sync.WaitGroup
+		for g := range writers {
+			wg.Go(func() {
+				for i := range each {
+					if _, err := c.write(t.Context(), mWrite, fmt.Appendf(nil, "%d/%d", g, i)); err != nil {
+						t.Errorf("write %d/%d: %v", g, i, err)
+					}
+				}
+			})
+		}
+		wg.Wait()
+		seen := map[string]int{}
+		for _, w := range f.writes() {
+			seen[w]++
+		}
+		require.Len(t, seen, writers*each)
+		for w, n := range seen {
+			require.Equal(t, 1, n, w)
+		}
+	})
 }
 
 // TestSessionWindow: more writes under way than one session may have open
 // another session, and one that hangs stops nobody.
 func TestSessionWindow(t *testing.T) {
-	f := newFakeCluster()
-	a := newFakeNode(t, f, "a")
-	c := connect(t, Config{Timeout: 20 * time.Second}, a)
-	_, err := c.write(t.Context(), mWrite, []byte("first"))
-	require.NoError(t, err)
-	ctx, cancel := context.WithCancel(t.Context())
-	hung := make(chan error, 1)
-	go func() {
-		_, err := c.write(ctx, mBlock, nil)
-		hung <- err
-	}()
-	require.Eventually(t, func() bool { return a.served.Load() == 3 }, 5*time.Second, time.Millisecond)
-	for i := range sessionWindow + 100 {
-		_, err := c.write(t.Context(), mWrite, fmt.Appendf(nil, "%d", i))
+	virtual.Test(t, func(t *testing.T) {
+		f := newFakeCluster()
+		a := newFakeNode(t, f, "a")
+		c := connect(t, Config{Timeout: 20 * time.Second}, a)
+		_, err := c.write(t.Context(), mWrite, []byte("first"))
 		require.NoError(t, err)
-	}
-	f.mu.Lock()
-	require.Len(t, f.sessions, 2)
-	f.mu.Unlock()
-	cancel()
-	require.Equal(t, errs.Canceled, errs.CodeOf(<-hung))
-	_, err = c.write(t.Context(), mWrite, []byte("last"))
-	require.NoError(t, err)
-	require.Len(t, f.writes(), 1+sessionWindow+100+1)
+		ctx, cancel := context.WithCancel(t.Context())
+		hung := make(chan error, 1)
+		go func() {
+			_, err := c.write(ctx, mBlock, nil)
+			hung <- err
+		}()
+		wait.For(t, "the blocking write arrives", func() bool { return a.served.Load() == 3 })
+		for i := range sessionWindow + 100 {
+			_, err := c.write(t.Context(), mWrite, fmt.Appendf(nil, "%d", i))
+			require.NoError(t, err)
+		}
+		f.mu.Lock()
+		require.Len(t, f.sessions, 2)
+		f.mu.Unlock()
+		cancel()
+		require.Equal(t, errs.Canceled, errs.CodeOf(<-hung))
+		_, err = c.write(t.Context(), mWrite, []byte("last"))
+		require.NoError(t, err)
+		require.Len(t, f.writes(), 1+sessionWindow+100+1)
+	})
 }
 
 func TestAckedFollowsTheOldest(t *testing.T) {
-	var ss sessions
-	s := &session{owner: &ss, id: 1, next: 1}
-	s.low.Store(1)
-	ss.list = []*session{s}
-	c := &Client{ctx: t.Context()}
-	take := func() command.RequestID {
-		_, id, err := ss.take(t.Context(), c, time.Now().Add(time.Second))
-		require.NoError(t, err)
-		return id
-	}
-	for i := range uint64(5) {
-		require.Equal(t, command.RequestID{Session: 1, Seq: i + 1, Acked: 1}, take())
-	}
-	for _, step := range []struct{ finish, acked uint64 }{{2, 1}, {3, 1}, {1, 4}, {5, 4}, {4, 6}} {
-		s.finish(step.finish)
-		require.Equal(t, step.acked, s.acked())
-	}
-	for i := uint64(6); i < 3*sessionWindow; i++ {
-		id := take()
-		require.Equal(t, i, id.Seq)
-		require.Equal(t, i, id.Acked)
-		s.finish(id.Seq)
-	}
+	virtual.Test(t, func(t *testing.T) {
+		var ss sessions
+		s := &session{owner: &ss, id: 1, next: 1}
+		s.low.Store(1)
+		ss.list = []*session{s}
+		c := &Client{ctx: t.Context()}
+		take := func() command.RequestID {
+			_, id, err := ss.take(t.Context(), c, time.Now().Add(time.Second))
+			require.NoError(t, err)
+			return id
+		}
+		for i := range uint64(5) {
+			require.Equal(t, command.RequestID{Session: 1, Seq: i + 1, Acked: 1}, take())
+		}
+		for _, step := range []struct{ finish, acked uint64 }{{2, 1}, {3, 1}, {1, 4}, {5, 4}, {4, 6}} {
+			s.finish(step.finish)
+			require.Equal(t, step.acked, s.acked())
+		}
+		for i := uint64(6); i < 3*sessionWindow; i++ {
+			id := take()
+			require.Equal(t, i, id.Seq)
+			require.Equal(t, i, id.Acked)
+			s.finish(id.Seq)
+		}
+	})
 }
 
 // TestOverTCP: the default dialer, discovery, and a server that goes away.
@@ -131,7 +138,7 @@ func TestOverTCP(t *testing.T) {
 		done := make(chan error, 1)
 		go func() { done <- srv.Serve(ln) }()
 		return ln.Addr().String(), sync.OnceFunc(func() {
-			ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+			ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout)
 			defer cancel()
 			require.NoError(t, srv.Shutdown(ctx))
 			require.NoError(t, <-done)
@@ -141,7 +148,7 @@ func TestOverTCP(t *testing.T) {
 	defer stopB()
 	addrA, stopA := serve(a, addrB)
 	defer stopA()
-	c, err := New(Config{Endpoints: []string{addrA}})
+	c, err := New(Config{Endpoints: []string{addrA}, Timeout: wait.Timeout, DialTimeout: wait.Timeout})
 	require.NoError(t, err)
 	defer func() { _ = c.Close() }()
 	info, err := c.Server(t.Context())
@@ -174,7 +181,7 @@ func TestOverTCP(t *testing.T) {
 // TestFrozenServer: a server that accepts and says nothing, and one that stops
 // answering, do not eat the deadline while another one is well.
 func TestFrozenServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
 		good := &fakeNode{t: t, name: "good", f: f}
 		good.start()
@@ -213,34 +220,36 @@ func TestFrozenServer(t *testing.T) {
 // TestCancelWhileDown: the end of the caller's context or of the client ends the
 // retries at once.
 func TestCancelWhileDown(t *testing.T) {
-	a := newFakeNode(t, newFakeCluster(), "a")
-	a.kill()
-	c := connect(t, Config{Timeout: time.Hour}, a)
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-	defer cancel()
-	_, err := c.read(ctx, mRead, nil)
-	require.Equal(t, errs.Unavailable, errs.CodeOf(err))
-	require.Contains(t, err.Error(), "no server responded: a: ")
-	_, err = c.write(ctx, mWrite, nil)
-	require.Contains(t, []errs.Code{errs.Unavailable, errs.DeadlineExceeded}, errs.CodeOf(err))
+	virtual.Test(t, func(t *testing.T) {
+		a := newFakeNode(t, newFakeCluster(), "a")
+		a.kill()
+		c := connect(t, Config{Timeout: time.Hour}, a)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		_, err := c.read(ctx, mRead, nil)
+		require.Equal(t, errs.Unavailable, errs.CodeOf(err))
+		require.Contains(t, err.Error(), "no server responded: a: ")
+		_, err = c.write(ctx, mWrite, nil)
+		require.Contains(t, []errs.Code{errs.Unavailable, errs.DeadlineExceeded}, errs.CodeOf(err))
 
-	ends := make(chan error, 3)
-	go func() {
-		_, err := c.read(t.Context(), mRead, nil)
-		ends <- err
-	}()
-	go func() {
-		_, err := c.write(t.Context(), mWrite, nil)
-		ends <- err
-	}()
-	go func() {
-		_, err := c.stream(t.Context(), mWatch, func() ([]byte, error) { return []byte{0}, nil })
-		ends <- err
-	}()
-	require.NoError(t, c.Close())
-	for range 3 {
-		require.Equal(t, errs.Canceled, errs.CodeOf(<-ends))
-	}
+		ends := make(chan error, 3)
+		go func() {
+			_, err := c.read(t.Context(), mRead, nil)
+			ends <- err
+		}()
+		go func() {
+			_, err := c.write(t.Context(), mWrite, nil)
+			ends <- err
+		}()
+		go func() {
+			_, err := c.stream(t.Context(), mWatch, func() ([]byte, error) { return []byte{0}, nil })
+			ends <- err
+		}()
+		require.NoError(t, c.Close())
+		for range 3 {
+			require.Equal(t, errs.Canceled, errs.CodeOf(<-ends))
+		}
+	})
 }
 
 // serveWith replaces the node's server.
@@ -251,28 +260,32 @@ func (n *fakeNode) serveWith(so wire.ServerOptions) {
 }
 
 func TestRefusedTokenIsToldAtOnce(t *testing.T) {
-	a := newFakeNode(t, newFakeCluster(), "a")
-	a.serveWith(wire.ServerOptions{Authenticate: func(context.Context, net.Conn, []byte) (auth.Principal, error) {
-		return auth.Principal{}, errs.New(errs.Unauthenticated, "the token is not valid")
-	}})
-	c := connect(t, Config{Timeout: time.Hour}, a)
-	_, err := c.read(t.Context(), mRead, nil)
-	require.Equal(t, errs.Unauthenticated, errs.CodeOf(err))
-	_, err = c.write(t.Context(), mWrite, nil)
-	require.Equal(t, errs.Unauthenticated, errs.CodeOf(err))
+	virtual.Test(t, func(t *testing.T) {
+		a := newFakeNode(t, newFakeCluster(), "a")
+		a.serveWith(wire.ServerOptions{Authenticate: func(context.Context, net.Conn, []byte) (auth.Principal, error) {
+			return auth.Principal{}, errs.New(errs.Unauthenticated, "the token is not valid")
+		}})
+		c := connect(t, Config{Timeout: time.Hour}, a)
+		_, err := c.read(t.Context(), mRead, nil)
+		require.Equal(t, errs.Unauthenticated, errs.CodeOf(err))
+		_, err = c.write(t.Context(), mWrite, nil)
+		require.Equal(t, errs.Unauthenticated, errs.CodeOf(err))
+	})
 }
 
 func TestFullServerIsNamed(t *testing.T) {
-	a := newFakeNode(t, newFakeCluster(), "a")
-	a.serveWith(wire.ServerOptions{Limits: wire.Limits{MaxConns: 1}})
-	c := connect(t, Config{}, a)
-	_, err := c.read(t.Context(), mRead, nil)
-	require.Equal(t, errs.Unimplemented, errs.CodeOf(err))
-	// The server is full: that is told with its address.
-	d := connect(t, Config{Timeout: 2 * time.Second}, a)
-	_, err = d.read(t.Context(), mRead, nil)
-	require.Equal(t, errs.Unavailable, errs.CodeOf(err))
-	require.Contains(t, err.Error(), "a: the server has reached its limit of 1 connections")
+	virtual.Test(t, func(t *testing.T) {
+		a := newFakeNode(t, newFakeCluster(), "a")
+		a.serveWith(wire.ServerOptions{Limits: wire.Limits{MaxConns: 1}})
+		c := connect(t, Config{}, a)
+		_, err := c.read(t.Context(), mRead, nil)
+		require.Equal(t, errs.Unimplemented, errs.CodeOf(err))
+		// The server is full: that is told with its address.
+		d := connect(t, Config{Timeout: 2 * time.Second}, a)
+		_, err = d.read(t.Context(), mRead, nil)
+		require.Equal(t, errs.Unavailable, errs.CodeOf(err))
+		require.Contains(t, err.Error(), "a: the server has reached its limit of 1 connections")
+	})
 }
 
 func TestConfigIsChecked(t *testing.T) {
@@ -288,16 +301,18 @@ func TestConfigIsChecked(t *testing.T) {
 }
 
 func TestSpread(t *testing.T) {
-	f := newFakeCluster()
-	a, b := newFakeNode(t, f, "a"), newFakeNode(t, f, "b")
-	c := connect(t, Config{Spread: true, ConnsPerEndpoint: 2}, a, b)
-	got := map[string]int{}
-	for range 10 {
-		out, err := c.read(t.Context(), mRead, nil)
-		require.NoError(t, err)
-		got[string(out)]++
-	}
-	require.Equal(t, map[string]int{"a": 5, "b": 5}, got)
+	virtual.Test(t, func(t *testing.T) {
+		f := newFakeCluster()
+		a, b := newFakeNode(t, f, "a"), newFakeNode(t, f, "b")
+		c := connect(t, Config{Spread: true, ConnsPerEndpoint: 2}, a, b)
+		got := map[string]int{}
+		for range 10 {
+			out, err := c.read(t.Context(), mRead, nil)
+			require.NoError(t, err)
+			got[string(out)]++
+		}
+		require.Equal(t, map[string]int{"a": 5, "b": 5}, got)
+	})
 }
 
 func BenchmarkClient(b *testing.B) {
@@ -347,49 +362,53 @@ func BenchmarkClient(b *testing.B) {
 // a server that has not asked the state. The caller must not be told that
 // nothing was done.
 func TestARefusedRetrySaysNothingOfTheFirstAttempt(t *testing.T) {
-	for _, code := range []errs.Code{errs.TooManyRequests, errs.StorageFull, errs.ServiceOff} {
-		f := newFakeCluster()
-		a, b := newFakeNode(t, f, "a"), newFakeNode(t, f, "b")
-		c := connect(t, Config{}, a, b)
-		_, err := c.write(t.Context(), mWrite, []byte("first"))
-		require.NoError(t, err)
-		var attempts atomic.Int64
-		for _, n := range []*fakeNode{a, b} {
-			set(&n.before, func(m wire.Method) error {
-				if m == mWrite && attempts.Add(1) == 2 {
-					return errs.New(code, "refused at the door")
-				}
-				return nil
-			})
-			set(&n.after, func(m wire.Method) error {
-				if m == mWrite {
-					n.breakConns()
-				}
-				return nil
-			})
+	virtual.Test(t, func(t *testing.T) {
+		for _, code := range []errs.Code{errs.TooManyRequests, errs.StorageFull, errs.ServiceOff} {
+			f := newFakeCluster()
+			a, b := newFakeNode(t, f, "a"), newFakeNode(t, f, "b")
+			c := connect(t, Config{}, a, b)
+			_, err := c.write(t.Context(), mWrite, []byte("first"))
+			require.NoError(t, err)
+			var attempts atomic.Int64
+			for _, n := range []*fakeNode{a, b} {
+				set(&n.before, func(m wire.Method) error {
+					if m == mWrite && attempts.Add(1) == 2 {
+						return errs.New(code, "refused at the door")
+					}
+					return nil
+				})
+				set(&n.after, func(m wire.Method) error {
+					if m == mWrite {
+						n.breakConns()
+					}
+					return nil
+				})
+			}
+			_, err = c.write(t.Context(), mWrite, []byte("second"))
+			require.True(t, errs.Has(err, errs.OutcomeUnknown), "%s: %v", code, err)
+			require.Len(t, f.writes(), 2)
 		}
-		_, err = c.write(t.Context(), mWrite, []byte("second"))
-		require.True(t, errs.Has(err, errs.OutcomeUnknown), "%s: %v", code, err)
-		require.Len(t, f.writes(), 2)
-	}
+	})
 }
 
 // The reason of the one server that lives is told, whichever was asked last.
 func TestAnAnswerGoesBeforeServersThatAreDown(t *testing.T) {
-	for _, said := range []*errs.Error{errs.New(errs.NoLeader, "there is no majority"), errs.New(errs.Unavailable, "the cluster key is missing")} {
-		f := newFakeCluster()
-		alive, dead := newFakeNode(t, f, "a"), newFakeNode(t, f, "b")
-		refuse := func(wire.Method) error { return said }
-		alive.before.Store(&refuse)
-		dead.kill()
+	virtual.Test(t, func(t *testing.T) {
+		for _, said := range []*errs.Error{errs.New(errs.NoLeader, "there is no majority"), errs.New(errs.Unavailable, "the cluster key is missing")} {
+			f := newFakeCluster()
+			alive, dead := newFakeNode(t, f, "a"), newFakeNode(t, f, "b")
+			refuse := func(wire.Method) error { return said }
+			alive.before.Store(&refuse)
+			dead.kill()
 
-		for _, nodes := range [][]*fakeNode{{alive, dead}, {dead, alive}} {
-			c := connect(t, Config{FailFast: true}, nodes...)
-			for _, send := range []func(context.Context, wire.Method, []byte) ([]byte, error){c.read, c.write} {
-				_, err := send(t.Context(), mRead, nil)
-				require.EqualError(t, err, said.Error())
-				require.False(t, ReachedNoServer(err))
+			for _, nodes := range [][]*fakeNode{{alive, dead}, {dead, alive}} {
+				c := connect(t, Config{FailFast: true}, nodes...)
+				for _, send := range []func(context.Context, wire.Method, []byte) ([]byte, error){c.read, c.write} {
+					_, err := send(t.Context(), mRead, nil)
+					require.EqualError(t, err, said.Error())
+					require.False(t, ReachedNoServer(err))
+				}
 			}
 		}
-	}
+	})
 }

@@ -16,6 +16,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/state"
+	"nekoq/services/testkit/virtual"
 	"nekoq/services/wire"
 )
 
@@ -51,160 +52,168 @@ func numgenClientWith(t testing.TB, cfg client.Config) client.Numgen {
 }
 
 func TestNumgen(t *testing.T) {
-	g := numgenClient(t)
-	ctx := t.Context()
-	for name, req := range numgentest.Options() {
-		req.Name = name
-		made, err := g.Create(ctx, req)
-		if err != nil {
-			t.Fatal(name, err)
-		}
-		var j numgentest.Judge
-		for _, k := range []int{1, 10, 10_000} {
-			ids, err := g.IDs(ctx, name, k)
-			if err != nil || len(ids) != k {
-				t.Fatal(name, len(ids), err)
-			}
-			j.Add(t, name, ids)
-			if _, err := g.Decode(ctx, api.DecodeRequest{Name: name, ID: ids[0]}); err != nil {
+	virtual.Test(t, func(t *testing.T) {
+		g := numgenClient(t)
+		ctx := t.Context()
+		for name, req := range numgentest.Options() {
+			req.Name = name
+			made, err := g.Create(ctx, req)
+			if err != nil {
 				t.Fatal(name, err)
 			}
+			var j numgentest.Judge
+			for _, k := range []int{1, 10, 10_000} {
+				ids, err := g.IDs(ctx, name, k)
+				if err != nil || len(ids) != k {
+					t.Fatal(name, len(ids), err)
+				}
+				j.Add(t, name, ids)
+				if _, err := g.Decode(ctx, api.DecodeRequest{Name: name, ID: ids[0]}); err != nil {
+					t.Fatal(name, err)
+				}
+			}
+			if got, err := g.Get(ctx, name); err != nil || *got != *made {
+				t.Fatal(got, err)
+			}
 		}
-		if got, err := g.Get(ctx, name); err != nil || *got != *made {
-			t.Fatal(got, err)
+		if _, err := g.IDs(ctx, "id128", 10_001); !errs.Has(err, errs.InvalidArgument) {
+			t.Fatal(err)
 		}
-	}
-	if _, err := g.IDs(ctx, "id128", 10_001); !errs.Has(err, errs.InvalidArgument) {
-		t.Fatal(err)
-	}
-	if id, err := g.Next(ctx, "first-use"); err != nil || len(id) != 32 {
-		t.Fatal(id, err)
-	}
-	l, err := g.List(ctx, api.ListRequest{Page: operation.Page{Limit: 2}})
-	if err != nil || len(l.Generators) != 2 || l.NextPageToken == "" {
-		t.Fatal(l, err)
-	}
-	if err := g.Delete(ctx, "first-use"); err != nil {
-		t.Fatal(err)
-	}
-	if w, err := g.Workers(ctx, api.WorkersRequest{}); err != nil || len(w.Workers) < 2 {
-		t.Fatal(w, err)
-	}
+		if id, err := g.Next(ctx, "first-use"); err != nil || len(id) != 32 {
+			t.Fatal(id, err)
+		}
+		l, err := g.List(ctx, api.ListRequest{Page: operation.Page{Limit: 2}})
+		if err != nil || len(l.Generators) != 2 || l.NextPageToken == "" {
+			t.Fatal(l, err)
+		}
+		if err := g.Delete(ctx, "first-use"); err != nil {
+			t.Fatal(err)
+		}
+		if w, err := g.Workers(ctx, api.WorkersRequest{}); err != nil || len(w.Workers) < 2 {
+			t.Fatal(w, err)
+		}
+	})
 }
 
 // Who asks for ids of a name that nobody has made is told, once, also where the ids are
 // then made in the client's own process.
 func TestNewGeneratorIsTold(t *testing.T) {
-	var told []string
-	g := numgenClientWith(t, client.Config{OnNewGenerator: func(name, kind string) { told = append(told, name+" "+kind) }})
-	lease := g.LeaseWorker(client.LocalOptions{})
-	defer func() { _ = lease.Close(t.Context()) }()
-	for range 2 {
-		if _, err := g.Next(t.Context(), "ordres"); err != nil {
-			t.Fatal(err)
+	virtual.Test(t, func(t *testing.T) {
+		var told []string
+		g := numgenClientWith(t, client.Config{OnNewGenerator: func(name, kind string) { told = append(told, name+" "+kind) }})
+		lease := g.LeaseWorker(client.LocalOptions{})
+		defer func() { _ = lease.Close(t.Context()) }()
+		for range 2 {
+			if _, err := g.Next(t.Context(), "ordres"); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := lease.Generator(t.Context(), "odrers"); err != nil {
+				t.Fatal(err)
+			}
 		}
-		if _, err := lease.Generator(t.Context(), "odrers"); err != nil {
-			t.Fatal(err)
+		if want := []string{"ordres id128", "odrers id128"}; !slices.Equal(told, want) {
+			t.Errorf("told %q, want %q", told, want)
 		}
-	}
-	if want := []string{"ordres id128", "odrers id128"}; !slices.Equal(told, want) {
-		t.Errorf("told %q, want %q", told, want)
-	}
+	})
 }
 
 // row: stardust 9: a worker id that no other instance has. Local generation, beside the server's own: no id twice, and the lease goes
 // back at the end.
 func TestLeaseWorker(t *testing.T) {
-	g := numgenClient(t)
-	ctx := t.Context()
-	for _, kind := range []string{"id128", "snowflake", "uuidv7", "ulid"} {
-		if _, err := g.Create(ctx, api.CreateRequest{Name: kind, Kind: kind}); err != nil {
-			t.Fatal(err)
-		}
-		var j numgentest.Judge
-		server := func() {
-			ids, err := g.IDs(ctx, kind, 1000)
-			if err != nil {
+	virtual.Test(t, func(t *testing.T) {
+		g := numgenClient(t)
+		ctx := t.Context()
+		for _, kind := range []string{"id128", "snowflake", "uuidv7", "ulid"} {
+			if _, err := g.Create(ctx, api.CreateRequest{Name: kind, Kind: kind}); err != nil {
 				t.Fatal(err)
 			}
-			j.Add(t, "server", ids)
-		}
-		server()
-		for life := range 3 {
-			lease := g.LeaseWorker(client.LocalOptions{})
-			local, err := lease.Generator(ctx, kind)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if same, err := lease.Generator(ctx, kind); err != nil || same != local {
-				t.Fatal(err)
-			}
-			for range 5 {
-				ids, err := local.IDs(ctx, 1000)
+			var j numgentest.Judge
+			server := func() {
+				ids, err := g.IDs(ctx, kind, 1000)
 				if err != nil {
 					t.Fatal(err)
 				}
-				j.Add(t, "client "+strconv.Itoa(life), ids)
-				server()
+				j.Add(t, "server", ids)
 			}
-			if n := len(lease.Grants()); n != 1 {
-				t.Fatal(n, "grants")
-			}
-			if err := lease.Close(ctx); err != nil {
-				t.Fatal(err)
-			}
-			if _, err := local.Next(ctx); !errs.Has(err, errs.ShuttingDown) {
-				t.Fatal(err)
+			server()
+			for life := range 3 {
+				lease := g.LeaseWorker(client.LocalOptions{})
+				local, err := lease.Generator(ctx, kind)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if same, err := lease.Generator(ctx, kind); err != nil || same != local {
+					t.Fatal(err)
+				}
+				for range 5 {
+					ids, err := local.IDs(ctx, 1000)
+					if err != nil {
+						t.Fatal(err)
+					}
+					j.Add(t, "client "+strconv.Itoa(life), ids)
+					server()
+				}
+				if n := len(lease.Grants()); n != 1 {
+					t.Fatal(n, "grants")
+				}
+				if err := lease.Close(ctx); err != nil {
+					t.Fatal(err)
+				}
+				if _, err := local.Next(ctx); !errs.Has(err, errs.ShuttingDown) {
+					t.Fatal(err)
+				}
 			}
 		}
-	}
-	l, err := g.Workers(ctx, api.WorkersRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, w := range l.Workers {
-		if w.Held != (w.Holder[:5] == "node:") {
-			t.Errorf("%+v", w)
+		l, err := g.Workers(ctx, api.WorkersRequest{})
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	if _, err := g.Create(ctx, api.CreateRequest{Name: "seq", Kind: "sequence"}); err != nil {
-		t.Fatal(err)
-	}
-	lease := g.LeaseWorker(client.LocalOptions{})
-	if _, err := lease.Generator(ctx, "seq"); !errs.Has(err, errs.InvalidArgument) {
-		t.Fatal(err)
-	}
+		for _, w := range l.Workers {
+			if w.Held != (w.Holder[:5] == "node:") {
+				t.Errorf("%+v", w)
+			}
+		}
+		if _, err := g.Create(ctx, api.CreateRequest{Name: "seq", Kind: "sequence"}); err != nil {
+			t.Fatal(err)
+		}
+		lease := g.LeaseWorker(client.LocalOptions{})
+		if _, err := lease.Generator(ctx, "seq"); !errs.Has(err, errs.InvalidArgument) {
+			t.Fatal(err)
+		}
+	})
 }
 
 // Leased segments: what is not used goes back and is given out again.
 func TestLeaseSegment(t *testing.T) {
-	g := numgenClient(t)
-	ctx := t.Context()
-	if _, err := g.Create(ctx, api.CreateRequest{Name: "seg", Kind: "segment", Options: api.Options{MinStep: 10, MaxStep: 100}}); err != nil {
-		t.Fatal(err)
-	}
-	next := 1
-	for range 4 {
-		local, err := g.LeaseSegment(ctx, "seg", client.LocalOptions{})
-		if err != nil {
+	virtual.Test(t, func(t *testing.T) {
+		g := numgenClient(t)
+		ctx := t.Context()
+		if _, err := g.Create(ctx, api.CreateRequest{Name: "seg", Kind: "segment", Options: api.Options{MinStep: 10, MaxStep: 100}}); err != nil {
 			t.Fatal(err)
 		}
-		for _, k := range []int{1, 3, 44} {
-			ids, err := local.IDs(ctx, k)
+		next := 1
+		for range 4 {
+			local, err := g.LeaseSegment(ctx, "seg", client.LocalOptions{})
 			if err != nil {
 				t.Fatal(err)
 			}
-			for _, id := range ids {
-				if id != strconv.Itoa(next) {
-					t.Fatalf("%s, want %d", id, next)
+			for _, k := range []int{1, 3, 44} {
+				ids, err := local.IDs(ctx, k)
+				if err != nil {
+					t.Fatal(err)
 				}
-				next++
+				for _, id := range ids {
+					if id != strconv.Itoa(next) {
+						t.Fatalf("%s, want %d", id, next)
+					}
+					next++
+				}
+			}
+			if err := local.Close(ctx); err != nil {
+				t.Fatal(err)
 			}
 		}
-		if err := local.Close(ctx); err != nil {
-			t.Fatal(err)
-		}
-	}
+	})
 }
 
 func BenchmarkNumgenIDs(b *testing.B) {

@@ -9,6 +9,7 @@ import (
 
 	"nekoq/services/auth"
 	"nekoq/services/errs"
+	"nekoq/services/testkit/virtual"
 	"nekoq/services/wire"
 )
 
@@ -24,33 +25,33 @@ func TestFailFastReconnectsWhenAsked(t *testing.T) {
 			return err
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				a := newFakeNode(t, newFakeCluster(), "a")
-				c := connect(t, Config{FailFast: true}, a)
-				askToReconnect := func() {
-					synctest.Wait()
-					require.Equal(t, 1, a.srv.Reconnect(func(auth.Principal) bool { return true }))
-					synctest.Wait()
-				}
+		virtual.Run(t, name, func(t *testing.T) {
+			a := newFakeNode(t, newFakeCluster(), "a")
+			c := connect(t, Config{FailFast: true}, a)
+			askToReconnect := func() {
+				synctest.Wait()
+				require.Equal(t, 1, a.srv.Reconnect(func(auth.Principal) bool { return true }))
+				synctest.Wait()
+			}
 
-				require.NoError(t, c.Ping(t.Context()))
-				askToReconnect()
-				require.NoError(t, request(t.Context(), c), "the idle connection has closed")
+			require.NoError(t, c.Ping(t.Context()))
+			askToReconnect()
+			require.NoError(t, request(t.Context(), c), "the idle connection has closed")
 
-				go func() { _, _ = c.read(t.Context(), mBlock, nil) }()
-				askToReconnect()
-				require.NoError(t, request(t.Context(), c), "a request keeps the connection open")
-			})
+			go func() { _, _ = c.read(t.Context(), mBlock, nil) }()
+			askToReconnect()
+			require.NoError(t, request(t.Context(), c), "a request keeps the connection open")
 		})
 	}
 }
 
 func TestFailFastReconnectsOnce(t *testing.T) {
-	a := newFakeNode(t, newFakeCluster(), "a")
-	set(&a.before, func(wire.Method) error { return errs.New(errs.ShuttingDown, "the server is stopping") })
+	virtual.Test(t, func(t *testing.T) {
+		a := newFakeNode(t, newFakeCluster(), "a")
+		set(&a.before, func(wire.Method) error { return errs.New(errs.ShuttingDown, "the server is stopping") })
 
-	_, err := connect(t, Config{FailFast: true}, a).write(t.Context(), mWrite, nil)
-	require.ErrorContains(t, err, "the server is stopping")
-	require.EqualValues(t, 2, a.served.Load())
+		_, err := connect(t, Config{FailFast: true}, a).write(t.Context(), mWrite, nil)
+		require.ErrorContains(t, err, "the server is stopping")
+		require.EqualValues(t, 2, a.served.Load())
+	})
 }

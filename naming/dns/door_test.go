@@ -18,6 +18,8 @@ import (
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/leaks"
+	"nekoq/services/testkit/ports"
+	"nekoq/services/testkit/wait"
 )
 
 func TestMain(m *testing.M) { leaks.Main(m) }
@@ -112,7 +114,7 @@ func instance(id string, port int, addresses ...string) api.Instance {
 func open(t *testing.T, find Discovery, change func(*Config)) *Door {
 	t.Helper()
 	cfg := DefaultConfig()
-	cfg.Listen = "127.0.0.1:0"
+	cfg.Listen, cfg.ForwardTimeout = "127.0.0.1:0", time.Minute
 	if change != nil {
 		change(&cfg)
 	}
@@ -120,7 +122,7 @@ func open(t *testing.T, find Discovery, change func(*Config)) *Door {
 	require.NoError(t, err)
 	require.NoError(t, d.Start(t.Context()))
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout)
 		defer cancel()
 		require.NoError(t, d.Drain(ctx))
 		require.NoError(t, d.Stop(ctx))
@@ -134,7 +136,7 @@ func ask(t *testing.T, d *Door, name string, kind uint16, size uint16) *dns.Msg 
 	m := new(dns.Msg)
 	m.SetQuestion(name, kind)
 	m.SetEdns0(max(size, dns.MinMsgSize), false)
-	client := dns.Client{Net: "udp", UDPSize: size, Timeout: 10 * time.Second}
+	client := dns.Client{Net: "udp", UDPSize: size, Timeout: wait.Timeout}
 	if size == 0 {
 		client.Net = "tcp"
 	}
@@ -346,7 +348,7 @@ func TestOddMessages(t *testing.T) {
 		defer c.Close()
 		_, err = c.Write(msg)
 		require.NoError(t, err)
-		_ = c.SetReadDeadline(time.Now().Add(10 * time.Second))
+		_ = c.SetReadDeadline(time.Now().Add(wait.Timeout))
 		answer := make([]byte, 4096)
 		n, err := c.Read(answer)
 		require.NoError(t, err)
@@ -362,7 +364,7 @@ func TestOddMessages(t *testing.T) {
 	m.SetQuestion("web.svc.nekoq.", dns.TypeA)
 	m.SetEdns0(1232, true)
 	m.IsEdns0().SetVersion(1)
-	answer, err := dns.Exchange(m, d.Addr().String())
+	answer, _, err := (&dns.Client{Timeout: wait.Timeout}).Exchange(m, d.Addr().String())
 	require.NoError(t, err)
 	require.Equal(t, dns.RcodeBadVers, answer.Rcode)
 
@@ -372,7 +374,7 @@ func TestOddMessages(t *testing.T) {
 	defer c.Close()
 	_, err = c.Write([]byte{0xff, 0xff, 0, 0})
 	require.NoError(t, err)
-	_ = c.SetReadDeadline(time.Now().Add(10 * time.Second))
+	_ = c.SetReadDeadline(time.Now().Add(wait.Timeout))
 	_, err = c.Read(make([]byte, 1))
 	require.Error(t, err)
 	require.NotErrorIs(t, err, context.DeadlineExceeded)
@@ -382,7 +384,7 @@ func TestForeignNamesAreForwarded(t *testing.T) {
 	upstreams := &book{}
 	upstreams.set("default", "mail", instance("m", 25, "10.5.0.1"))
 	other := open(t, upstreams, func(c *Config) { c.Domain, c.ConsulDomain = "example.org", "" })
-	d := open(t, &book{}, func(c *Config) { c.Forward = []string{"127.0.0.1:1", other.Addr().String()} })
+	d := open(t, &book{}, func(c *Config) { c.Forward = []string{ports.Addr(t), other.Addr().String()} })
 	for _, size := range []uint16{1232, 0} {
 		require.Equal(t, "A 10.5.0.1", shown(ask(t, d, "mail.svc.example.org.", dns.TypeA, size)))
 		require.Equal(t, "REFUSED", shown(ask(t, d, "mail.svc.example.com.", dns.TypeA, size)))

@@ -1,7 +1,6 @@
 package dns
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"os"
@@ -19,6 +18,7 @@ import (
 	"nekoq/services/testkit/ports"
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/slow"
+	"nekoq/services/testkit/wait"
 )
 
 func weighted(port int, weight float64, status, data string) api.Instance {
@@ -190,15 +190,15 @@ func startUnbound(t *testing.T, server string) (resolve func(question) string) {
 	unbound, err := process.Start(dir, "unbound", nil, program, "-d", "-c", file)
 	require.NoError(t, err, "make deps installs unbound")
 	t.Cleanup(unbound.Kill)
-	require.NoError(t, process.Until(t.Context(), time.Minute, func(context.Context) error {
+	wait.NoError(t, "unbound listens", func() error {
 		conn, err := net.Dial("tcp", listen)
 		if err != nil {
 			return fmt.Errorf("%w: %s", err, unbound.Logs())
 		}
 		return conn.Close()
-	}))
+	})
 
-	client := dns.Client{Net: "tcp", Timeout: time.Minute}
+	client := dns.Client{Net: "tcp", Timeout: wait.Timeout}
 	return func(q question) string {
 		m, _, err := client.Exchange(new(dns.Msg).SetQuestion(q.name, q.kind), listen)
 		require.NoError(t, err, q.name)

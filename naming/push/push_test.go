@@ -15,6 +15,7 @@ import (
 
 	"nekoq/naming/api"
 	"nekoq/services/testkit/leaks"
+	"nekoq/services/testkit/wait"
 )
 
 func TestMain(m *testing.M) { leaks.Main(m) }
@@ -45,10 +46,14 @@ func TestSubscriptionEnds(t *testing.T) {
 		defer d.mu.Unlock()
 		return len(d.subs)
 	}
-	from := netip.MustParseAddrPort("127.0.0.1:1")
+
+	conn, err := net.Dial("udp", d.Addr().String())
+	require.NoError(t, err)
+	defer conn.Close()
+	from := netip.MustParseAddrPort(conn.LocalAddr().String())
 	b, _ := json.Marshal(request{Service: "web", Token: d.token(from)})
 	d.hear(from, b)
-	require.Eventually(t, func() bool { return count() == 0 }, 20*time.Second, 5*time.Millisecond)
+	wait.For(t, "the subscription ends", func() bool { return count() == 0 })
 }
 
 // row: ayb 6: a subscriber gets the whole list after each change, also one above 64 KiB, and again
@@ -70,7 +75,7 @@ func TestSubscriberGetsEachList(t *testing.T) {
 	}
 	hear := func() (m message) {
 		b := make([]byte, 64<<10)
-		require.NoError(t, conn.SetReadDeadline(time.Now().Add(20*time.Second)))
+		require.NoError(t, conn.SetReadDeadline(time.Now().Add(wait.Timeout)))
 		n, err := conn.Read(b)
 		require.NoError(t, err)
 		require.LessOrEqual(t, n, 1400)

@@ -21,6 +21,7 @@ import (
 	"nekoq/services/operation"
 	"nekoq/services/testkit/leaks"
 	"nekoq/services/testkit/ports"
+	"nekoq/services/testkit/wait"
 )
 
 func TestMain(m *testing.M) { leaks.Main(m) }
@@ -87,7 +88,7 @@ func TestRun(t *testing.T) {
 		{api.Check{Type: "grpc", Target: rpc + "/none"}, "", api.Critical, `the server does not know the service "none"`},
 	} {
 		if x.check.Timeout == 0 {
-			x.check.Timeout = operation.Duration(10 * time.Second)
+			x.check.Timeout = operation.Duration(wait.Timeout)
 		}
 		status, output := r.Run(context.Background(), &x.check, x.at)
 		require.Equal(t, []string{x.status, x.output}, []string{status, output}, "%+v", x.check)

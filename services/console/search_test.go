@@ -14,6 +14,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/auth/authtest"
 	"nekoq/services/errs"
+	"nekoq/services/testkit/virtual"
 )
 
 func TestMatch(t *testing.T) {
@@ -98,53 +99,61 @@ func shownResults(r *SearchResults) (out []string) {
 }
 
 func TestTheBestComeFirst(t *testing.T) {
-	s := search(auth.AllowAll{}, valuesOf(0, "port"), namesOf("keys", 0, "reports", "a/port", "port/a", "port", "mail"), namesOf("areas", 0, "port"))
-	got, err := s.Find(t.Context(), &SearchRequest{Words: " Port "})
-	require.NoError(t, err)
-	require.Equal(t, []string{"keys port", "areas port", "keys port/a", "keys a/port", "keys reports", "values port"}, shownResults(got))
-	require.False(t, got.Partial)
+	virtual.Test(t, func(t *testing.T) {
+		s := search(auth.AllowAll{}, valuesOf(0, "port"), namesOf("keys", 0, "reports", "a/port", "port/a", "port", "mail"), namesOf("areas", 0, "port"))
+		got, err := s.Find(t.Context(), &SearchRequest{Words: " Port "})
+		require.NoError(t, err)
+		require.Equal(t, []string{"keys port", "areas port", "keys port/a", "keys a/port", "keys reports", "values port"}, shownResults(got))
+		require.False(t, got.Partial)
 
-	got, err = s.Find(t.Context(), &SearchRequest{Words: "port", Kinds: "values,areas", Names: true})
-	require.NoError(t, err)
-	require.Equal(t, []string{"areas port"}, shownResults(got))
+		got, err = s.Find(t.Context(), &SearchRequest{Words: "port", Kinds: "values,areas", Names: true})
+		require.NoError(t, err)
+		require.Equal(t, []string{"areas port"}, shownResults(got))
+	})
 }
 
 // What has the words in its name and in its contents comes once, with both.
 func TestFoundTwice(t *testing.T) {
-	both := valuesOf(0, "port")
-	both.Kind = "keys"
-	got, err := search(auth.AllowAll{}, namesOf("keys", 0, "port"), both).Find(t.Context(), &SearchRequest{Words: "port"})
-	require.NoError(t, err)
-	require.Equal(t, []Found{{Kind: "keys", Name: "port", Snippet: "is port", Rank: Exact}}, []Found{{
-		Kind: got.Results[0].Kind, Name: got.Results[0].Name, Snippet: got.Results[0].Snippet, Rank: got.Results[0].Rank,
-	}})
-	require.Len(t, got.Results, 1)
+	virtual.Test(t, func(t *testing.T) {
+		both := valuesOf(0, "port")
+		both.Kind = "keys"
+		got, err := search(auth.AllowAll{}, namesOf("keys", 0, "port"), both).Find(t.Context(), &SearchRequest{Words: "port"})
+		require.NoError(t, err)
+		require.Equal(t, []Found{{Kind: "keys", Name: "port", Snippet: "is port", Rank: Exact}}, []Found{{
+			Kind: got.Results[0].Kind, Name: got.Results[0].Name, Snippet: got.Results[0].Snippet, Rank: got.Results[0].Rank,
+		}})
+		require.Len(t, got.Results, 1)
+	})
 }
 
 // A hundred names don't hide the one value.
 func TestEachKindHasPlaces(t *testing.T) {
-	var many []string
-	for i := range 200 {
-		many = append(many, fmt.Sprintf("port%03d", i))
-	}
-	got, err := search(auth.AllowAll{}, namesOf("keys", 0, many...), valuesOf(0, "port")).Find(t.Context(), &SearchRequest{Words: "port", Limit: 10})
-	require.NoError(t, err)
-	require.Len(t, got.Results, 10)
-	require.True(t, got.Partial)
-	require.Equal(t, "values port", shownResults(got)[9])
-	require.Equal(t, "keys port000", shownResults(got)[0])
+	virtual.Test(t, func(t *testing.T) {
+		var many []string
+		for i := range 200 {
+			many = append(many, fmt.Sprintf("port%03d", i))
+		}
+		got, err := search(auth.AllowAll{}, namesOf("keys", 0, many...), valuesOf(0, "port")).Find(t.Context(), &SearchRequest{Words: "port", Limit: 10})
+		require.NoError(t, err)
+		require.Len(t, got.Results, 10)
+		require.True(t, got.Partial)
+		require.Equal(t, "values port", shownResults(got)[9])
+		require.Equal(t, "keys port000", shownResults(got)[0])
+	})
 }
 
 func TestOnlyWhatTheCallerMayRead(t *testing.T) {
-	who := &authtest.Recorder{Answer: func(a authtest.Ask) error {
-		if a.Resource.Name == "port/secret" {
-			return errs.New(errs.Forbidden, "no")
-		}
-		return nil
-	}}
-	got, err := search(who, namesOf("keys", 0, "port/secret", "port/a")).Find(t.Context(), &SearchRequest{Words: "port"})
-	require.NoError(t, err)
-	require.Equal(t, []string{"keys port/a"}, shownResults(got))
+	virtual.Test(t, func(t *testing.T) {
+		who := &authtest.Recorder{Answer: func(a authtest.Ask) error {
+			if a.Resource.Name == "port/secret" {
+				return errs.New(errs.Forbidden, "no")
+			}
+			return nil
+		}}
+		got, err := search(who, namesOf("keys", 0, "port/secret", "port/a")).Find(t.Context(), &SearchRequest{Words: "port"})
+		require.NoError(t, err)
+		require.Equal(t, []string{"keys port/a"}, shownResults(got))
+	})
 }
 
 func TestWhatCannotBeSearched(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"nekoq/services/testkit/leaks"
+	"nekoq/services/testkit/wait"
 )
 
 func TestMain(m *testing.M) { leaks.Main(m) }
@@ -108,7 +109,7 @@ func TestLingeringEndsWithTheDoor(t *testing.T) {
 	if _, err := io.WriteString(conn, "PUT / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1000000\r\n\r\n"+strings.Repeat("x", 1000)); err != nil {
 		t.Fatal(err)
 	}
-	_ = conn.SetReadDeadline(time.Now().Add(time.Minute))
+	_ = conn.SetReadDeadline(time.Now().Add(wait.Timeout))
 	if b, err := io.ReadAll(conn); err != nil || !strings.Contains(string(b), "404") {
 		t.Errorf("%v: %q", err, b)
 	}

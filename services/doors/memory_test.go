@@ -10,21 +10,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"nekoq/services/errs"
+	"nekoq/services/testkit/wait"
 )
-
-// eventually polls; the deadline is for a broken program.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !ok(); {
-		if time.Now().After(end) {
-			t.Fatalf("not within a minute: %s", what)
-		}
-		<-time.After(time.Millisecond)
-	}
-}
 
 func dial(t *testing.T, addr net.Addr) net.Conn {
 	t.Helper()
@@ -77,9 +66,9 @@ func TestUnfinishedRequestsShareMemory(t *testing.T) {
 				t.Fatal(err)
 			}
 			// All of it: a request beside its last bytes could have the greedy one refused instead.
-			eventually(t, "the share is used up", func() bool { return door.Memory.Used() >= int64(max(len(hold), 5<<19)) })
+			wait.For(t, "the share is used up", func() bool { return door.Memory.Used() >= int64(max(len(hold), 5<<19)) })
 
-			eventually(t, "a large request is refused", func() bool { return put(1<<20) == "429" })
+			wait.For(t, "a large request is refused", func() bool { return put(1<<20) == "429" })
 			if got := put(1000); got != "200" {
 				t.Errorf("a small request got %s", got)
 			}
@@ -87,7 +76,7 @@ func TestUnfinishedRequestsShareMemory(t *testing.T) {
 				t.Error("another door has nothing left")
 			}
 			_ = greedy.Close()
-			eventually(t, "what it held comes back", func() bool { return door.Memory.Used() == 0 })
+			wait.For(t, "what it held comes back", func() bool { return door.Memory.Used() == 0 })
 		})
 	}
 }

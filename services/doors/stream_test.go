@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"nekoq/services/errs"
+	"nekoq/services/testkit/wait"
 )
 
 // What the requests of HTTP/2 hold counts as that of HTTP/1, though they share a connection.
@@ -68,7 +69,7 @@ func TestStreamsShareMemory(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			end := hold()
-			eventually(t, "the share is used up", func() bool { return door.Memory.Used() >= 3<<20 })
+			wait.For(t, "the share is used up", func() bool { return door.Memory.Used() >= 3<<20 })
 			if got := put(1 << 20); got != http.StatusTooManyRequests {
 				t.Errorf("a large request got %d", got)
 			}
@@ -76,7 +77,7 @@ func TestStreamsShareMemory(t *testing.T) {
 				t.Errorf("a small request got %d", got)
 			}
 			end()
-			eventually(t, "what it held comes back", func() bool { return door.Memory.Used() == 0 })
+			wait.For(t, "what it held comes back", func() bool { return door.Memory.Used() == 0 })
 		})
 	}
 }

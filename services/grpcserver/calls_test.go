@@ -1,6 +1,7 @@
 package grpcserver
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,9 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 func endOf(err error) error {
@@ -88,7 +92,7 @@ func TestCallsOfAllKinds(t *testing.T) {
 	}
 	for name, connect := range over {
 		t.Run(name, func(t *testing.T) {
-			cc, ctx := connect(t), patient(t)
+			cc, ctx := connect(t), wait.Context(t)
 			var wg sync.WaitGroup
 			for i := range 40 {
 				wg.Go(func() {
@@ -144,7 +148,7 @@ func both(ctx context.Context, cc *grpc.ClientConn, n, size int) error {
 }
 
 func TestStreamsOfOneDirection(t *testing.T) {
-	e, ctx := &echo{}, patient(t)
+	e, ctx := &echo{}, wait.Context(t)
 	cc := pair(t, e, Options{})
 	e.stream = func(ss grpc.ServerStream) error {
 		in := &wrapperspb.BytesValue{}
@@ -236,7 +240,7 @@ func TestMetadataBothWays(t *testing.T) {
 			}
 			t.Run(fmt.Sprint(name, sent), func(t *testing.T) {
 				cc := pair(t, e, Options{})
-				ctx := metadata.AppendToOutgoingContext(patient(t), "plain", "p", "raw-bin", bin)
+				ctx := metadata.AppendToOutgoingContext(wait.Context(t), "plain", "p", "raw-bin", bin)
 				var header, trailer metadata.MD
 				_, err := call(ctx, cc, nil, grpc.Header(&header), grpc.Trailer(&trailer))
 				require.Equal(t, status.Code(fail), status.Code(err), err)
@@ -272,14 +276,14 @@ func TestHeaderFindsWhatTheClientSent(t *testing.T) {
 		return fmt.Append(nil, v, other), nil
 	}}
 	long := strings.Repeat("v", 20<<10)
-	got, err := call(metadata.AppendToOutgoingContext(patient(t), "token", long), pair(t, e, Options{}), nil)
+	got, err := call(metadata.AppendToOutgoingContext(wait.Context(t), "token", long), pair(t, e, Options{}), nil)
 	require.NoError(t, err)
 	require.Equal(t, long+"false", string(got))
 }
 
 func TestStatuses(t *testing.T) {
 	e := &echo{}
-	cc, ctx := pair(t, e, Options{}), patient(t)
+	cc, ctx := pair(t, e, Options{}), wait.Context(t)
 	for _, msg := range []string{"", "plain", "100 % of it", "ümläut \x00\x1f\x7f ~", "日本\r\n語", strings.Repeat("long%", 10000)} {
 		st, err := status.New(codes.FailedPrecondition, msg).WithDetails(
 			&errdetails.ErrorInfo{Reason: "R", Domain: "D", Metadata: map[string]string{"a": "b"}}, &errdetails.RequestInfo{RequestId: "7"})
@@ -326,7 +330,7 @@ func TestRefusalsAreWordedAsGRPCsOwn(t *testing.T) {
 	require.NoError(t, err)
 	go func() { _ = theirs.Serve(ln) }()
 	defer theirs.Stop()
-	ours, other, ctx := dial(t, addr), dial(t, ln.Addr().String()), patient(t)
+	ours, other, ctx := dial(t, addr), dial(t, ln.Addr().String()), wait.Context(t)
 	for _, path := range []string{"/test.Echo/Nothing", "/no.Service/Unary", "/a/b/c", "/bad", "/test.Echo/", "//"} {
 		a := ours.Invoke(ctx, path, &emptypb.Empty{}, &emptypb.Empty{})
 		b := other.Invoke(ctx, path, &emptypb.Empty{}, &emptypb.Empty{})
@@ -336,66 +340,58 @@ func TestRefusalsAreWordedAsGRPCsOwn(t *testing.T) {
 }
 
 func TestDeadlines(t *testing.T) {
-	e := &echo{}
-	cc := pair(t, e, Options{})
-	left := make(chan time.Duration, 1)
-	ended := make(chan error, 100)
-	e.unary = func(ctx context.Context, _ []byte) ([]byte, error) {
-		at, _ := ctx.Deadline()
-		select {
-		case left <- time.Until(at):
-		default:
+	virtual.Test(t, func(t *testing.T) {
+		e := &echo{}
+		cc := pair(t, e, Options{})
+		left := make(chan time.Duration, 1)
+		ended := make(chan error, 100)
+		e.unary = func(ctx context.Context, _ []byte) ([]byte, error) {
+			at, _ := ctx.Deadline()
+			left <- time.Until(at)
+			<-ctx.Done()
+			ended <- ctx.Err()
+			return nil, ctx.Err()
 		}
-		<-ctx.Done()
-		ended <- ctx.Err()
-		return nil, ctx.Err()
-	}
-	// On a busy machine a short deadline may pass before the request is there.
-	for limit, seen := 30*time.Millisecond, false; !seen; limit *= 2 {
-		ctx, cancel := context.WithTimeout(t.Context(), limit)
-		_, err := call(ctx, cc, nil)
-		cancel()
-		require.Equal(t, codes.DeadlineExceeded, status.Code(err))
-		select {
-		case d := <-left:
-			require.LessOrEqual(t, d, limit)
-			seen = true
-		default:
-		}
-	}
-	// The client may say first that it leaves.
-	require.Error(t, within(t, ended, "the end of the handler"))
 
-	// Another server: a request that timed out may still be on its way to the first handler.
-	cc = pair(t, &echo{unary: func(ctx context.Context, _ []byte) ([]byte, error) {
-		_, ok := ctx.Deadline()
-		return fmt.Append(nil, ok), ctx.Err()
-	}}, Options{})
-	got, err := call(t.Context(), cc, nil)
-	require.NoError(t, err)
-	require.Equal(t, "false", string(got))
-	for _, d := range []time.Duration{time.Hour, 90 * time.Second, 1 << 62} {
-		ctx, cancel := context.WithTimeout(t.Context(), d)
-		got, err = call(ctx, cc, nil)
-		cancel()
+		const limit = 30 * time.Millisecond
+		ctx, cancel := context.WithTimeout(t.Context(), limit)
+		defer cancel()
+		_, err := call(ctx, cc, nil)
+		require.Equal(t, codes.DeadlineExceeded, status.Code(err))
+		require.LessOrEqual(t, wait.Receive(t, "the handler", left), limit)
+		// The client may say first that it leaves.
+		require.Error(t, wait.Receive(t, "the end of the handler", ended))
+
+		cc = pair(t, &echo{unary: func(ctx context.Context, _ []byte) ([]byte, error) {
+			_, ok := ctx.Deadline()
+			return fmt.Append(nil, ok), ctx.Err()
+		}}, Options{})
+		got, err := call(t.Context(), cc, nil)
 		require.NoError(t, err)
-		require.Equal(t, "true", string(got))
-	}
+		require.Equal(t, "false", string(got))
+		for _, d := range []time.Duration{time.Hour, 90 * time.Second, 1 << 62} {
+			ctx, cancel := context.WithTimeout(t.Context(), d)
+			got, err = call(ctx, cc, nil)
+			cancel()
+			require.NoError(t, err)
+			require.Equal(t, "true", string(got))
+		}
+	})
 }
 
 func TestCancelledCallsEndTheirHandlers(t *testing.T) {
 	e := &echo{}
 	cc := pair(t, e, Options{})
 	began, ended := make(chan struct{}, 1), make(chan error, 1)
-	wait := func(ctx context.Context) {
+	block := func(ctx context.Context) {
 		began <- struct{}{}
 		<-ctx.Done()
 		ended <- ctx.Err()
 	}
-	e.unary = func(ctx context.Context, _ []byte) ([]byte, error) { wait(ctx); return nil, nil }
-	e.stream = func(ss grpc.ServerStream) error { wait(ss.Context()); return nil }
+	e.unary = func(ctx context.Context, _ []byte) ([]byte, error) { block(ctx); return nil, nil }
+	e.stream = func(ss grpc.ServerStream) error { block(ss.Context()); return nil }
 	for _, stream := range []bool{false, true} {
-		ctx, cancel := context.WithCancel(patient(t))
+		ctx, cancel := context.WithCancel(wait.Context(t))
 		result := make(chan error, 1)
 		go func() {
 			if stream {
@@ -409,20 +405,20 @@ func TestCancelledCallsEndTheirHandlers(t *testing.T) {
 			_, err := call(ctx, cc, nil)
 			result <- err
 		}()
-		within(t, began, "the handler")
+		wait.Receive(t, "the handler", began)
 		cancel()
-		require.Equal(t, codes.Canceled, status.Code(within(t, result, "the call")))
-		require.ErrorIs(t, within(t, ended, "the end of the handler"), context.Canceled)
+		require.Equal(t, codes.Canceled, status.Code(wait.Receive(t, "the call", result)))
+		require.ErrorIs(t, wait.Receive(t, "the end of the handler", ended), context.Canceled)
 	}
 }
 
 func TestBigMessages(t *testing.T) {
 	e := &echo{}
-	cc, ctx := pair(t, e, Options{MaxRequestBytes: 20 << 20}), patient(t)
+	cc, ctx := pair(t, e, Options{MaxRequestBytes: 20 << 20}), wait.Context(t)
 	big := pattern(19 << 20)
 	got, err := call(ctx, cc, big)
 	require.NoError(t, err)
-	require.Equal(t, string(big), string(got))
+	require.True(t, bytes.Equal(big, got), "the response differs from the request")
 	require.NoError(t, both(ctx, cc, 4, 5<<20))
 	e.unary = func(context.Context, []byte) ([]byte, error) { return make([]byte, 64<<20), nil }
 	got, err = call(ctx, cc, big[:2<<20])
@@ -431,7 +427,7 @@ func TestBigMessages(t *testing.T) {
 }
 
 func TestMessagesLargerThanTheLimit(t *testing.T) {
-	cc, ctx := pair(t, &echo{}, Options{MaxRequestBytes: 1000}), patient(t)
+	cc, ctx := pair(t, &echo{}, Options{MaxRequestBytes: 1000}), wait.Context(t)
 	text := "grpc: received message larger than max (2003 vs. 1000)"
 	for range 3 {
 		_, err := call(ctx, cc, make([]byte, 2000))
@@ -447,7 +443,7 @@ func TestMessagesLargerThanTheLimit(t *testing.T) {
 }
 
 func TestCompressedRequests(t *testing.T) {
-	cc, ctx := pair(t, &echo{}, Options{}), patient(t)
+	cc, ctx := pair(t, &echo{}, Options{}), wait.Context(t)
 	want := []byte(strings.Repeat("again and ", 50000))
 	got, err := call(ctx, cc, want, grpc.UseCompressor(gzip.Name))
 	require.NoError(t, err)
@@ -471,7 +467,7 @@ func TestHealthService(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- srv.Serve(ln) }()
 	defer func() { srv.Stop(); require.NoError(t, <-done) }()
-	cl, ctx := healthpb.NewHealthClient(dial(t, ln.Addr().String())), patient(t)
+	cl, ctx := healthpb.NewHealthClient(dial(t, ln.Addr().String())), wait.Context(t)
 	a, err := cl.Check(ctx, &healthpb.HealthCheckRequest{})
 	require.NoError(t, err)
 	require.Equal(t, healthpb.HealthCheckResponse_SERVING, a.Status)
@@ -494,7 +490,7 @@ func TestPanicsEndTheCallOnly(t *testing.T) {
 		unary:  func(context.Context, []byte) ([]byte, error) { panic("unary") },
 		stream: func(grpc.ServerStream) error { panic("stream") },
 	}
-	cc, ctx := pair(t, e, Options{}), patient(t)
+	cc, ctx := pair(t, e, Options{}), wait.Context(t)
 	for range 3 {
 		_, err := call(ctx, cc, nil)
 		require.Equal(t, codes.Internal, status.Code(err))
@@ -516,7 +512,7 @@ func TestMaxStreams(t *testing.T) {
 		}
 		return b, nil
 	}}
-	cc, ctx := pair(t, e, Options{MaxStreams: 3}), patient(t)
+	cc, ctx := pair(t, e, Options{MaxStreams: 3}), wait.Context(t)
 	var wg sync.WaitGroup
 	for range 200 {
 		wg.Go(func() {
@@ -532,7 +528,7 @@ func TestMaxStreams(t *testing.T) {
 	r := rawPair(t, e, Options{MaxStreams: 2})
 	for _, id := range []uint32{3, 5} {
 		r.headers(id, false, r.request(bothPath))
-		within(t, began, "a handler")
+		wait.Receive(t, "a handler", began)
 	}
 	r.headers(7, false, r.request(bothPath))
 	r.reset(7, http2.ErrCodeRefusedStream)
@@ -543,18 +539,18 @@ func TestMaxStreams(t *testing.T) {
 func TestAfterIsToldOfEachRequest(t *testing.T) {
 	results := make(chan Result, 10)
 	e := &echo{}
-	cc, ctx := pair(t, e, Options{After: func(r Result) { results <- r }}), patient(t)
+	cc, ctx := pair(t, e, Options{After: func(r Result) { results <- r }}), wait.Context(t)
 	_, err := call(ctx, cc, nil)
 	require.NoError(t, err)
-	r := within(t, results, "a result")
+	r := wait.Receive(t, "a result", results)
 	require.Equal(t, Result{Method: unaryPath, Duration: r.Duration}, r)
 	require.Positive(t, r.Duration)
 	e.stream = func(grpc.ServerStream) error { return status.Error(codes.Aborted, "") }
 	require.Error(t, both(ctx, cc, 1, 1))
-	r = within(t, results, "a result")
+	r = wait.Receive(t, "a result", results)
 	require.Equal(t, Result{Method: bothPath, Stream: true, Code: codes.Aborted, Duration: r.Duration}, r)
 	require.Error(t, cc.Invoke(ctx, "/no/no", &emptypb.Empty{}, &emptypb.Empty{}))
-	r = within(t, results, "a result")
+	r = wait.Receive(t, "a result", results)
 	require.Equal(t, Result{Code: codes.Unimplemented, Duration: r.Duration}, r, "what a client makes up must not be kept")
 }
 
@@ -582,7 +578,7 @@ func TestBursts(t *testing.T) {
 			Flush(ss)
 		}
 	}}
-	s, err := pair(t, e, Options{}).NewStream(patient(t), &bothDesc, bothPath)
+	s, err := pair(t, e, Options{}).NewStream(wait.Context(t), &bothDesc, bothPath)
 	require.NoError(t, err)
 	for i := range 100 {
 		require.NoError(t, s.SendMsg(wrapperspb.Bytes(pattern(i))))

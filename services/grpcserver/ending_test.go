@@ -15,81 +15,90 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 func TestGracefulStopLetsCallsEnd(t *testing.T) {
-	began, release := make(chan struct{}), make(chan struct{})
-	e := &echo{unary: func(_ context.Context, b []byte) ([]byte, error) {
-		close(began)
-		<-release
-		return b, nil
-	}}
-	srv, addr := serve(t, e, Options{})
-	cc, ctx := dial(t, addr), patient(t)
-	r := rawDial(t, addr)
-	r.greet()
-	idle := rawDial(t, addr) // has said nothing yet
-	type result struct {
-		b   []byte
-		err error
-	}
-	results := make(chan result, 1)
-	go func() {
-		b, err := call(ctx, cc, []byte("late"))
-		results <- result{b, err}
-	}()
-	within(t, began, "the handler")
-	stopped := make(chan struct{})
-	go func() { srv.GracefulStop(); close(stopped) }()
-	// Idle connections go at once, after a farewell in two steps.
-	f := r.until(http2.FrameGoAway).(*http2.GoAwayFrame)
-	require.Equal(t, http2.ErrCodeNo, f.ErrCode)
-	require.Equal(t, uint32(1<<31-1), f.LastStreamID)
-	ping := r.until(http2.FramePing).(*http2.PingFrame)
-	require.NoError(t, r.fr.WritePing(true, ping.Data))
-	require.Equal(t, uint32(0), r.until(http2.FrameGoAway).(*http2.GoAwayFrame).LastStreamID)
-	r.closed()
-	idle.closed()
-	_, err := net.Dial("tcp", addr)
-	require.Error(t, err, "new connections are refused")
-	select {
-	case <-stopped:
-		t.Fatal("stopped over a call")
-	default:
-	}
-	close(release)
-	got := within(t, results, "the answer")
-	require.NoError(t, got.err)
-	require.Equal(t, "late", string(got.b))
-	within(t, stopped, "the end")
-	_, err = call(ctx, cc, nil)
-	require.Equal(t, codes.Unavailable, status.Code(err))
+	virtual.Test(t, func(t *testing.T) {
+		began, release := make(chan struct{}), make(chan struct{})
+		e := &echo{unary: func(_ context.Context, b []byte) ([]byte, error) {
+			close(began)
+			<-release
+			return b, nil
+		}}
+		srv, addr := serve(t, e, Options{})
+		cc, ctx := dial(t, addr), wait.Context(t)
+		r := rawDial(t, addr)
+		r.greet()
+		idle := rawDial(t, addr) // has said nothing yet
+		type result struct {
+			b   []byte
+			err error
+		}
+		results := make(chan result, 1)
+		go func() {
+			b, err := call(ctx, cc, []byte("late"))
+			results <- result{b, err}
+		}()
+		wait.Receive(t, "the handler", began)
+		stopped := make(chan struct{})
+		go func() { srv.GracefulStop(); close(stopped) }()
+		// Idle connections go at once, after a farewell in two steps.
+		f := r.until(http2.FrameGoAway).(*http2.GoAwayFrame)
+		require.Equal(t, http2.ErrCodeNo, f.ErrCode)
+		require.Equal(t, uint32(1<<31-1), f.LastStreamID)
+		ping := r.until(http2.FramePing).(*http2.PingFrame)
+		require.NoError(t, r.fr.WritePing(true, ping.Data))
+		require.Equal(t, uint32(0), r.until(http2.FrameGoAway).(*http2.GoAwayFrame).LastStreamID)
+		r.closed()
+		idle.closed()
+		_, err := loopback.For(t).Dial(ctx, addr)
+		require.Error(t, err, "new connections are refused")
+		select {
+		case <-stopped:
+			t.Fatal("stopped over a call")
+		default:
+		}
+		close(release)
+		got := wait.Receive(t, "the answer", results)
+		require.NoError(t, got.err)
+		require.Equal(t, "late", string(got.b))
+		wait.Receive(t, "the end", stopped)
+		_, err = call(ctx, cc, nil)
+		require.Equal(t, codes.Unavailable, status.Code(err))
+	})
 }
 
 // Streams that crossed our first farewell are served, those after the second refused.
 func TestStreamsDuringAGracefulStop(t *testing.T) {
-	e := &echo{}
-	began := hold(e)
-	srv, addr := serve(t, e, Options{})
-	r := rawDial(t, addr)
-	r.greet()
-	r.headers(3, false, r.request(bothPath))
-	within(t, began, "the handler")
-	stopped := make(chan struct{})
-	go func() { srv.GracefulStop(); close(stopped) }()
-	r.until(http2.FrameGoAway)
-	r.call(5)
-	require.NoError(t, r.fr.WritePing(true, partingPing))
-	require.Equal(t, uint32(5), r.until(http2.FrameGoAway).(*http2.GoAwayFrame).LastStreamID)
-	r.headers(7, true, r.request(bothPath))
-	r.reset(7, http2.ErrCodeRefusedStream)
-	require.NoError(t, r.fr.WriteRSTStream(3, http2.ErrCodeCancel))
-	r.closed()
-	within(t, stopped, "the end")
+	virtual.Test(t, func(t *testing.T) {
+		e := &echo{}
+		began := hold(e)
+		srv, addr := serve(t, e, Options{})
+		r := rawDial(t, addr)
+		r.greet()
+		r.headers(3, false, r.request(bothPath))
+		wait.Receive(t, "the handler", began)
+		stopped := make(chan struct{})
+		go func() { srv.GracefulStop(); close(stopped) }()
+		r.until(http2.FrameGoAway)
+		r.call(5)
+		require.NoError(t, r.fr.WritePing(true, partingPing))
+		require.Equal(t, uint32(5), r.until(http2.FrameGoAway).(*http2.GoAwayFrame).LastStreamID)
+		r.headers(7, true, r.request(bothPath))
+		r.reset(7, http2.ErrCodeRefusedStream)
+		require.NoError(t, r.fr.WriteRSTStream(3, http2.ErrCodeCancel))
+		r.closed()
+		wait.Receive(t, "the end", stopped)
+	})
 }
 
 // Whatever the server took on is answered, however many calls are under way.
 func TestNoAnswerIsLostDuringAGracefulStop(t *testing.T) {
+	payload := pattern(50 * 400)
 	for range 10 {
 		var served, refused, answered, lost atomic.Int64
 		e := &echo{unary: func(_ context.Context, b []byte) ([]byte, error) {
@@ -104,8 +113,8 @@ func TestNoAnswerIsLostDuringAGracefulStop(t *testing.T) {
 			cc := dial(t, addr)
 			for i := range 50 {
 				wg.Go(func() {
+					b := payload[:i*400]
 					for {
-						b := pattern(i * 400)
 						got, err := call(t.Context(), cc, b)
 						switch {
 						case err == nil && len(got) == len(b):
@@ -127,7 +136,7 @@ func TestNoAnswerIsLostDuringAGracefulStop(t *testing.T) {
 			}
 		}
 		for range 500 {
-			within(t, warm, "calls under way")
+			wait.Receive(t, "calls under way", warm)
 		}
 		srv.GracefulStop()
 		wg.Wait()
@@ -141,11 +150,11 @@ func TestStopCuts(t *testing.T) {
 	srv, addr := serve(t, e, Options{})
 	cc := dial(t, addr)
 	result := make(chan error, 1)
-	go func() { result <- both(patient(t), cc, 1, 1) }()
-	within(t, began, "the handler")
+	go func() { result <- both(wait.Context(t), cc, 1, 1) }()
+	wait.Receive(t, "the handler", began)
 	quiet := rawDial(t, addr)
 	srv.Stop()
-	require.Equal(t, codes.Unavailable, status.Code(within(t, result, "the end of the call")))
+	require.Equal(t, codes.Unavailable, status.Code(wait.Receive(t, "the end of the call", result)))
 	quiet.closed()
 	require.Zero(t, srv.Conns())
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -160,14 +169,14 @@ func TestStopDuringAGracefulStop(t *testing.T) {
 	began := hold(e)
 	srv, addr := serve(t, e, Options{})
 	result := make(chan error, 1)
-	go func() { result <- both(patient(t), dial(t, addr), 1, 1) }()
-	within(t, began, "the handler")
+	go func() { result <- both(wait.Context(t), dial(t, addr), 1, 1) }()
+	wait.Receive(t, "the handler", began)
 	stopped := make(chan struct{})
 	go func() { srv.GracefulStop(); close(stopped) }()
 	r := rawDialMaybe(addr)
 	srv.Stop()
-	within(t, stopped, "the end")
-	require.Error(t, within(t, result, "the end of the call"))
+	wait.Receive(t, "the end", stopped)
+	require.Error(t, wait.Receive(t, "the end of the call", result))
 	if r != nil {
 		_ = r.Close()
 	}

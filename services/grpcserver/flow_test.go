@@ -7,12 +7,13 @@ import (
 	"runtime"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"nekoq/services/testkit/wait"
 )
 
 // sent reads frames until n bytes of data came on a stream.
@@ -203,7 +204,7 @@ func TestBytesUnderWayAreBounded(t *testing.T) {
 		}
 		id += 2
 	}
-	within(t, resets, "a refusal")
+	wait.Receive(t, "a refusal", resets)
 	require.NoError(t, r.nc.Close())
 	for range resets {
 	}
@@ -225,13 +226,13 @@ func TestClientThatDoesNotRead(t *testing.T) {
 		r.headers(id, false, r.request(unaryPath))
 		r.data(id, true, message(1))
 	}
-	cc, ctx := dial(t, addr), patient(t)
+	cc, ctx := dial(t, addr), wait.Context(t)
 	for range 5 {
 		got, err := call(ctx, cc, nil)
 		require.NoError(t, err)
 		require.Len(t, got, 1<<20)
 	}
-	require.Eventually(t, func() bool { return at.Load() == 105 }, patience, time.Millisecond)
+	wait.For(t, "all handlers to run", func() bool { return at.Load() == 105 })
 	srv.mu.Lock()
 	for c := range srv.conns {
 		require.NoError(t, c.w.Begin(nil, nil, true))
@@ -243,10 +244,14 @@ func TestClientThatDoesNotRead(t *testing.T) {
 
 // A peer that makes us answer and does not read is cut: pings, settings, resets.
 func TestFloods(t *testing.T) {
+	var header []byte
 	for name, flood := range map[string]func(r *raw, i int) error{
 		"settings": func(r *raw, _ int) error { return r.fr.WriteSettings() },
 		"refusals": func(r *raw, i int) error {
-			return r.fr.WriteHeaders(http2.HeadersFrameParam{StreamID: uint32(2*i + 3), BlockFragment: r.request("/none"), EndStream: true, EndHeaders: true})
+			if i < 2 { // the first header fills the HPACK table, and all later ones are identical
+				header = r.request("/none")
+			}
+			return r.fr.WriteHeaders(http2.HeadersFrameParam{StreamID: uint32(2*i + 3), BlockFragment: header, EndStream: true, EndHeaders: true})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -303,7 +308,7 @@ func TestRapidResetIsBounded(t *testing.T) {
 		r.data(id, true, message(1))
 		require.NoError(t, r.fr.WriteRSTStream(id, http2.ErrCodeCancel))
 	}
-	within(t, refused, "a refusal")
+	wait.Receive(t, "a refusal", refused)
 	require.LessOrEqual(t, most.Load(), int64(maxOrphans+100))
 	require.Less(t, runtime.NumGoroutine(), maxOrphans+200)
 	close(release)
@@ -318,6 +323,6 @@ func TestRapidResetIsBounded(t *testing.T) {
 		}
 		return n
 	}
-	require.Eventually(t, func() bool { return orphans() == 0 }, patience, time.Millisecond)
+	wait.For(t, "the orphaned handlers to end", func() bool { return orphans() == 0 })
 	r.call(4*maxOrphans + 3)
 }

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 
+	"nekoq/services/testkit/wait"
 	"nekoq/services/wire"
 )
 
@@ -111,7 +112,7 @@ func FuzzFrames(f *testing.F) {
 			defer close(read)
 			_, _ = io.Copy(io.Discard, client)
 		}()
-		_ = client.SetWriteDeadline(time.Now().Add(patience))
+		_ = client.SetWriteDeadline(time.Now().Add(wait.Timeout))
 		_, err := client.Write(append([]byte(http2.ClientPreface), appendSettings(nil)...))
 		if err == nil {
 			_, err = client.Write(frames(in))

@@ -2,9 +2,7 @@ package grpcserver
 
 import (
 	"context"
-	"net"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
@@ -12,12 +10,10 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"nekoq/services/testkit/leaks"
+	"nekoq/services/testkit/loopback"
 )
 
 func TestMain(m *testing.M) { leaks.Main(m) }
-
-// patience is how long a test waits for what must happen.
-const patience = 2 * time.Minute
 
 // echo is a service whose handlers each test chooses.
 type echo struct {
@@ -92,8 +88,7 @@ func serve(tb testing.TB, e *echo, o Options) (*Server, string) {
 	o.Standard = overStandard
 	srv := New(o)
 	srv.RegisterService(&echoDesc, e)
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(tb, err)
+	ln := loopback.Listen(tb)
 	done := make(chan error, 1)
 	go func() { done <- srv.Serve(ln) }()
 	tb.Cleanup(func() {
@@ -107,6 +102,7 @@ func serve(tb testing.TB, e *echo, o Options) (*Server, string) {
 func dial(tb testing.TB, addr string, o ...grpc.DialOption) *grpc.ClientConn {
 	tb.Helper()
 	o = append([]grpc.DialOption{
+		grpc.WithContextDialer(loopback.For(tb).Dial),
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(128<<20), grpc.MaxCallSendMsgSize(128<<20)),
 	}, o...)
@@ -121,13 +117,6 @@ func pair(t *testing.T, e *echo, o Options) *grpc.ClientConn {
 	t.Helper()
 	_, addr := serve(t, e, o)
 	return dial(t, addr)
-}
-
-func patient(t *testing.T) context.Context {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	t.Cleanup(cancel)
-	return ctx
 }
 
 // call makes one call with one answer.
@@ -155,15 +144,4 @@ func pattern(n int) []byte {
 		b[i] = byte(x)
 	}
 	return b
-}
-
-// within waits for a channel.
-func within[T any](t *testing.T, c <-chan T, what string) (v T) {
-	t.Helper()
-	select {
-	case v = <-c:
-	case <-time.After(patience):
-		t.Fatal("waited in vain for " + what)
-	}
-	return v
 }

@@ -2,7 +2,6 @@ package grpcserver
 
 import (
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/net/http2"
@@ -10,6 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"nekoq/services/internal/link"
+	"nekoq/services/testkit/wait"
 )
 
 // A client that has sent half of a large request, or reads no answers, leaves others what
@@ -41,18 +41,18 @@ func TestUnfinishedRequestsShareMemory(t *testing.T) {
 			r.greet(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 0})
 			hold(r)
 			// All of it: a call beside its last bytes could get the holder rejected instead.
-			require.Eventually(t, func() bool { return room.Used() > 5<<19 }, patience, time.Millisecond)
+			wait.For(t, "the request to take memory", func() bool { return room.Used() > 5<<19 })
 
 			cc := dial(t, addr)
-			_, err := call(patient(t), cc, pattern(1<<20))
+			_, err := call(wait.Context(t), cc, pattern(1<<20))
 			require.Equal(t, codes.ResourceExhausted, status.Code(err), "%v", err)
 			require.ErrorContains(t, err, "doors.memory_bytes")
-			got, err := call(patient(t), cc, pattern(1000))
+			got, err := call(wait.Context(t), cc, pattern(1000))
 			require.NoError(t, err)
 			require.Equal(t, pattern(1000), got)
 
 			require.NoError(t, r.nc.Close())
-			require.Eventually(t, func() bool { return share-room.Used() >= 3<<20 }, patience, time.Millisecond)
+			wait.For(t, "the release of its memory", func() bool { return share-room.Used() >= 3<<20 })
 		})
 	}
 }

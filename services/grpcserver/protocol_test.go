@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
+
+	"nekoq/services/testkit/virtual"
 )
 
 func hold(e *echo) chan struct{} {
@@ -317,37 +319,39 @@ func TestWhatIsAllowed(t *testing.T) {
 
 // What gRPC refuses on a stream of its own.
 func TestRequestsThatAreNoGRPC(t *testing.T) {
-	r := rawPair(t, &echo{}, Options{})
-	id := uint32(1)
-	try := func(want string, block []byte, body []byte) {
-		t.Helper()
-		id += 2
-		r.headers(id, body == nil, block)
-		if body != nil {
-			r.data(id, true, body)
+	virtual.Test(t, func(t *testing.T) {
+		r := rawPair(t, &echo{}, Options{})
+		id := uint32(1)
+		try := func(want string, block []byte, body []byte) {
+			t.Helper()
+			id += 2
+			r.headers(id, body == nil, block)
+			if body != nil {
+				r.data(id, true, body)
+			}
+			require.Equal(t, want, r.status(id))
 		}
-		require.Equal(t, want, r.status(id))
-	}
-	try("http 405", r.block(":method", "GET", ":scheme", "http", ":path", "/"), nil)
-	try("http 415", r.block(":method", "POST", ":scheme", "http", ":path", unaryPath), nil)
-	try("http 415", r.block(":method", "POST", ":scheme", "http", ":path", unaryPath, "content-type", "application/grpcx"), nil)
-	try("12", r.request("/none"), nil)
-	try("13", r.request(unaryPath), nil)
-	try("13", r.request(unaryPath, "grpc-timeout", "1"), message(1))
-	try("13", r.request(unaryPath, "grpc-timeout", "123456789S"), message(1))
-	try("12", r.request(unaryPath, "grpc-encoding", "nonsense"), message(1))
-	try("13", r.request(unaryPath), append([]byte{2}, message(1)[1:]...))
-	try("13", r.request(unaryPath), append([]byte{1}, message(1)[1:]...)) // compressed by nothing
-	try("13", r.request(unaryPath), message(50)[:40])
-	try("13", r.request(unaryPath), append(message(1), 7))
-	try("13", r.request(unaryPath), append(message(1), message(1)...))
-	try("13", r.request(unaryPath), []byte{0, 0, 0, 0, 1, 0xff})
-	try("13", r.request(bothPath), message(50)[:40])
-	try("0", r.request(bothPath), nil)
-	for _, good := range []string{"99999999H", "2562047H", "99999999M", "99999999S", "99999999m", "1S", "50000000u"} {
-		try("0", r.request(unaryPath, "grpc-timeout", good), message(1))
-	}
-	try("0", r.block(":method", "POST", ":scheme", "http", ":path", unaryPath, "content-type", "application/grpc+proto"), message(1))
+		try("http 405", r.block(":method", "GET", ":scheme", "http", ":path", "/"), nil)
+		try("http 415", r.block(":method", "POST", ":scheme", "http", ":path", unaryPath), nil)
+		try("http 415", r.block(":method", "POST", ":scheme", "http", ":path", unaryPath, "content-type", "application/grpcx"), nil)
+		try("12", r.request("/none"), nil)
+		try("13", r.request(unaryPath), nil)
+		try("13", r.request(unaryPath, "grpc-timeout", "1"), message(1))
+		try("13", r.request(unaryPath, "grpc-timeout", "123456789S"), message(1))
+		try("12", r.request(unaryPath, "grpc-encoding", "nonsense"), message(1))
+		try("13", r.request(unaryPath), append([]byte{2}, message(1)[1:]...))
+		try("13", r.request(unaryPath), append([]byte{1}, message(1)[1:]...)) // compressed by nothing
+		try("13", r.request(unaryPath), message(50)[:40])
+		try("13", r.request(unaryPath), append(message(1), 7))
+		try("13", r.request(unaryPath), append(message(1), message(1)...))
+		try("13", r.request(unaryPath), []byte{0, 0, 0, 0, 1, 0xff})
+		try("13", r.request(bothPath), message(50)[:40])
+		try("0", r.request(bothPath), nil)
+		for _, good := range []string{"99999999H", "2562047H", "99999999M", "99999999S", "99999999m", "1S", "50000000u"} {
+			try("0", r.request(unaryPath, "grpc-timeout", good), message(1))
+		}
+		try("0", r.block(":method", "POST", ":scheme", "http", ":path", unaryPath, "content-type", "application/grpc+proto"), message(1))
+	})
 }
 
 func TestFirstFrames(t *testing.T) {

@@ -13,6 +13,9 @@ import (
 	"golang.org/x/net/http2/hpack"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/wait"
 )
 
 // raw is a client that speaks in frames, so that it can break the rules.
@@ -28,10 +31,10 @@ type raw struct {
 // rawDial connects and says nothing.
 func rawDial(t *testing.T, addr string) *raw {
 	t.Helper()
-	nc, err := net.Dial("tcp", addr)
+	nc, err := loopback.For(t).Dial(t.Context(), addr)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = nc.Close() })
-	require.NoError(t, nc.SetDeadline(time.Now().Add(patience)))
+	require.NoError(t, nc.SetDeadline(time.Now().Add(wait.Timeout)))
 	return newRaw(t, nc)
 }
 

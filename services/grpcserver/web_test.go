@@ -10,6 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"nekoq/services/testkit/wait"
 )
 
 // overHTTP2 is a client that speaks HTTP/2 without TLS.
@@ -17,7 +19,7 @@ func overHTTP2(t *testing.T) *http.Client {
 	tr := &http.Transport{Protocols: new(http.Protocols)}
 	tr.Protocols.SetUnencryptedHTTP2(true)
 	t.Cleanup(tr.CloseIdleConnections)
-	return &http.Client{Transport: tr, Timeout: patience}
+	return &http.Client{Transport: tr, Timeout: wait.Timeout}
 }
 
 // Requests that are no gRPC get to the handler, beside gRPC on the same port: with bodies and
@@ -83,7 +85,7 @@ func TestWebRequests(t *testing.T) {
 	require.NoError(t, res.Body.Close())
 	require.Equal(t, http.StatusNotFound, res.StatusCode)
 
-	out, err := call(patient(t), dial(t, addr), []byte("grpc"))
+	out, err := call(wait.Context(t), dial(t, addr), []byte("grpc"))
 	require.NoError(t, err)
 	require.Equal(t, "grpc", string(out))
 }
@@ -91,7 +93,7 @@ func TestWebRequests(t *testing.T) {
 // A connection that is refused is told why with each request.
 func TestRefusedConnections(t *testing.T) {
 	_, addr := serve(t, &echo{}, Options{Refuse: func(net.Conn) *status.Status { return status.New(codes.FailedPrecondition, "requires TLS") }})
-	_, err := call(patient(t), dial(t, addr), nil)
+	_, err := call(wait.Context(t), dial(t, addr), nil)
 	require.Equal(t, codes.FailedPrecondition, status.Code(err))
 	require.ErrorContains(t, err, "requires TLS")
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
+
+	"nekoq/services/testkit/wait"
 )
 
 // A stream that ends while its next bytes wait for the writer gives the connection back
@@ -32,7 +34,7 @@ func TestStreamsThatEndKeepNoWindow(t *testing.T) {
 	}()
 	t.Cleanup(srv.Stop)
 	t.Cleanup(func() { _ = ours.Close() })
-	require.NoError(t, ours.SetDeadline(time.Now().Add(patience)))
+	require.NoError(t, ours.SetDeadline(time.Now().Add(wait.Timeout)))
 	r := newRaw(t, ours)
 	const window = 1 << 30
 	r.greet(http2.Setting{ID: http2.SettingInitialWindowSize, Val: window})
@@ -49,9 +51,9 @@ func TestStreamsThatEndKeepNoWindow(t *testing.T) {
 			}
 			return full
 		}
-		require.Eventually(t, stuck, patience, time.Millisecond)
+		wait.For(t, "a full write buffer", stuck)
 		require.NoError(t, r.fr.WriteRSTStream(id, http2.ErrCodeCancel))
-		require.Error(t, within(t, ended, "the end of the handler"))
+		require.Error(t, wait.Receive(t, "the end of the handler", ended))
 		require.NoError(t, r.fr.WritePing(false, [8]byte{byte(i)}))
 		for {
 			f, err := r.fr.ReadFrame()

@@ -9,9 +9,10 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/gin-gonic/gin"
+
+	"nekoq/services/testkit/wait"
 )
 
 // HEAD answers what GET does without the body, on hand-written and typed routes, for
@@ -69,11 +70,7 @@ func TestHead(t *testing.T) {
 	if res, _ := ask("HEAD", "/stream", "Accept", StreamType); res.StatusCode != 200 || res.Header.Get("Content-Type") != StreamType {
 		t.Errorf("HEAD of a stream: %d %v", res.StatusCode, res.Header)
 	}
-	select {
-	case <-streamed:
-	case <-time.After(time.Minute):
-		t.Error("the stream that HEAD asked for goes on")
-	}
+	wait.Receive(t, "the end of the stream that HEAD requested", streamed)
 	for path, allow := range map[string]string{"/effect": "GET", "/post": "POST"} {
 		if res, _ := ask("HEAD", path); res.StatusCode != 405 || res.Header.Get("Allow") != allow {
 			t.Errorf("HEAD %s: %d %v", path, res.StatusCode, res.Header)

@@ -18,6 +18,8 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"nekoq/services/errs"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/virtual"
 )
 
 func echo(c *gin.Context) {
@@ -86,57 +88,61 @@ func TestBodyLimit(t *testing.T) {
 }
 
 func TestSlowBody(t *testing.T) {
-	cfg := testConfig()
-	cfg.BodyReadTimeout = 50 * time.Millisecond
-	s := newServer(t, cfg, Deps{})
-	raw(s, "PUT", "/body", echo)
-	base, _ := start(t, s)
-	conn, err := net.Dial("tcp", strings.TrimPrefix(base, "http://"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = conn.Close() }()
-	_, _ = io.WriteString(conn, "PUT /body HTTP/1.1\r\nHost: localhost\r\nContent-Length: 10\r\n\r\nabc")
-	res, err := http.ReadResponse(bufio.NewReader(conn), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	b, _ := io.ReadAll(res.Body)
-	if p := problemIn(t, res.StatusCode, res.Header, b); p.Code != "deadline_exceeded" || res.StatusCode != 504 {
-		t.Errorf("%+v", p)
-	}
+	virtual.Test(t, func(t *testing.T) {
+		cfg := testConfig()
+		cfg.BodyReadTimeout = 50 * time.Millisecond
+		s := newServer(t, cfg, Deps{})
+		raw(s, "PUT", "/body", echo)
+		base, _ := start(t, s)
+		conn, err := loopback.For(t).Dial(t.Context(), strings.TrimPrefix(base, "http://"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = conn.Close() }()
+		_, _ = io.WriteString(conn, "PUT /body HTTP/1.1\r\nHost: localhost\r\nContent-Length: 10\r\n\r\nabc")
+		res, err := http.ReadResponse(bufio.NewReader(conn), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		b, _ := io.ReadAll(res.Body)
+		if p := problemIn(t, res.StatusCode, res.Header, b); p.Code != "deadline_exceeded" || res.StatusCode != 504 {
+			t.Errorf("%+v", p)
+		}
+	})
 }
 
 // The body's read deadline must not end a handler that works on after the body
 // is in.
 func TestHandlerOutlivesBodyDeadline(t *testing.T) {
-	cfg := testConfig()
-	cfg.BodyReadTimeout = time.Second
-	s := newServer(t, cfg, Deps{})
-	raw(s, "PUT", "/work", func(c *gin.Context) {
-		if _, err := io.ReadAll(c.Request.Body); err != nil {
-			Fail(c, err)
-			return
+	virtual.Test(t, func(t *testing.T) {
+		cfg := testConfig()
+		cfg.BodyReadTimeout = time.Second
+		s := newServer(t, cfg, Deps{})
+		raw(s, "PUT", "/work", func(c *gin.Context) {
+			if _, err := io.ReadAll(c.Request.Body); err != nil {
+				Fail(c, err)
+				return
+			}
+			work := time.NewTimer(2 * time.Second)
+			defer work.Stop()
+			select {
+			case <-work.C:
+				c.String(200, "done")
+			case <-c.Request.Context().Done():
+				Fail(c, c.Request.Context().Err())
+			}
+		})
+		base, client := start(t, s)
+		req, _ := http.NewRequest("PUT", base+"/work", strings.NewReader("body"))
+		res, err := client.Do(req)
+		if err != nil {
+			t.Fatal(err)
 		}
-		work := time.NewTimer(2 * time.Second)
-		defer work.Stop()
-		select {
-		case <-work.C:
-			c.String(200, "done")
-		case <-c.Request.Context().Done():
-			Fail(c, c.Request.Context().Err())
+		defer func() { _ = res.Body.Close() }()
+		if b, _ := io.ReadAll(res.Body); string(b) != "done" {
+			t.Errorf("%s", b)
 		}
 	})
-	base, client := start(t, s)
-	req, _ := http.NewRequest("PUT", base+"/work", strings.NewReader("body"))
-	res, err := client.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = res.Body.Close() }()
-	if b, _ := io.ReadAll(res.Body); string(b) != "done" {
-		t.Errorf("%s", b)
-	}
 }
 
 func TestHeaderLimit(t *testing.T) {

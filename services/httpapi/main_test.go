@@ -9,14 +9,17 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/gin-gonic/gin"
 
 	"nekoq/services/auth"
+	"nekoq/services/doors"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/leaks"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 func TestMain(m *testing.M) { leaks.Main(m) }
@@ -34,6 +37,12 @@ func newServer(t testing.TB, cfg Config, deps Deps) *Server {
 	if deps.Log == nil {
 		deps.Log = quiet
 	}
+	if virtual.Network(t) != nil {
+		guard := doors.New(doors.DefaultConfig(), quiet)
+		guard.Listen = loopback.For(t).Listen
+		deps.Door = guard.Door("http")
+	}
+
 	s, err := New(cfg, deps)
 	if err != nil {
 		t.Fatal(err)
@@ -47,10 +56,11 @@ func start(t testing.TB, s *Server) (string, *http.Client) {
 	if err := s.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	tr := &http.Transport{DisableCompression: true}
+	tr := loopback.Transport(t)
+	tr.DisableCompression = true
 	t.Cleanup(func() {
 		tr.CloseIdleConnections()
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout)
 		defer cancel()
 		if err := s.Stop(ctx); err != nil {
 			t.Error(err)

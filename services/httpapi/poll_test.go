@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"strconv"
 	"strings"
@@ -19,6 +18,9 @@ import (
 
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // pollRoutes adds a raw and a typed long poll over one channel.
@@ -121,7 +123,7 @@ func TestWaitingHasItsOwnLimit(t *testing.T) {
 
 func TestDrain(t *testing.T) {
 	for _, inProcess := range []bool{true, false} {
-		t.Run("in process "+strconv.FormatBool(inProcess), func(t *testing.T) {
+		virtual.Run(t, "in process "+strconv.FormatBool(inProcess), func(t *testing.T) {
 			s := newServer(t, testConfig(), Deps{})
 			pollRoutes(s, nil)
 			entered, release := make(chan struct{}), make(chan struct{})
@@ -146,7 +148,7 @@ func TestDrain(t *testing.T) {
 					return res.StatusCode, string(b)
 				}
 				// A connection that never sends anything must not hold up the stop.
-				idle, err := net.Dial("tcp", s.Addr().String())
+				idle, err := loopback.For(t).Dial(t.Context(), s.Addr().String())
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -166,7 +168,7 @@ func TestDrain(t *testing.T) {
 					t.Errorf("long poll: %d %s", code, body)
 				}
 			})
-			eventually(t, func() bool { return s.waiting.Load() == 1 })
+			wait.For(t, "a waiting request", func() bool { return s.waiting.Load() == 1 })
 			drained := make(chan error, 1)
 			go func() { drained <- s.Drain(t.Context()) }()
 			<-polled
@@ -207,20 +209,6 @@ func TestDrainDeadline(t *testing.T) {
 		}
 		close(release)
 	})
-}
-
-func eventually(t testing.TB, ok func() bool) {
-	t.Helper()
-	deadline := time.After(2 * time.Minute)
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatal("did not come true within 10 s")
-		}
-	}
 }
 
 // feed is a source of numbered events for streams.
@@ -375,70 +363,74 @@ func TestStreamResume(t *testing.T) {
 }
 
 func TestStreamHeartbeatAndDrain(t *testing.T) {
-	cfg := testConfig()
-	cfg.StreamHeartbeat = 20 * time.Millisecond
-	f := &feed{ch: make(chan Event)}
-	s, base, client := streamServer(t, cfg, f)
-	_, sc := openStream(t, client, base+"/stream")
-	for range 2 {
-		if got := block(sc); got != ": still here" {
-			t.Errorf("%q", got)
+	virtual.Test(t, func(t *testing.T) {
+		cfg := testConfig()
+		cfg.StreamHeartbeat = 20 * time.Millisecond
+		f := &feed{ch: make(chan Event)}
+		s, base, client := streamServer(t, cfg, f)
+		_, sc := openStream(t, client, base+"/stream")
+		for range 2 {
+			if got := block(sc); got != ": still here" {
+				t.Errorf("%q", got)
+			}
 		}
-	}
-	f.ch <- Event{ID: 1, Data: 1}
-	for {
-		got := block(sc)
-		if got == "id: 1|data: 1" {
-			break
+		f.ch <- Event{ID: 1, Data: 1}
+		for {
+			got := block(sc)
+			if got == "id: 1|data: 1" {
+				break
+			}
+			if got != ": still here" {
+				t.Fatalf("%q", got)
+			}
 		}
-		if got != ": still here" {
-			t.Fatalf("%q", got)
+		drained := make(chan error, 1)
+		go func() { drained <- s.Drain(t.Context()) }()
+		var last string
+		for {
+			got := block(sc)
+			if got == "" {
+				break
+			}
+			last = got
 		}
-	}
-	drained := make(chan error, 1)
-	go func() { drained <- s.Drain(t.Context()) }()
-	var last string
-	for {
-		got := block(sc)
-		if got == "" {
-			break
+		if !strings.Contains(last, `"code":"shutting_down"`) {
+			t.Errorf("%s", last)
 		}
-		last = got
-	}
-	if !strings.Contains(last, `"code":"shutting_down"`) {
-		t.Errorf("%s", last)
-	}
-	if err := <-drained; err != nil {
-		t.Error(err)
-	}
+		if err := <-drained; err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestStreamClientGoes(t *testing.T) {
 	f := &feed{ch: make(chan Event)}
 	s, base, client := streamServer(t, testConfig(), f)
 	res, _ := openStream(t, client, base+"/stream")
-	eventually(t, func() bool { return s.waiting.Load() == 1 })
+	wait.For(t, "a waiting request", func() bool { return s.waiting.Load() == 1 })
 	_ = res.Body.Close()
-	eventually(t, func() bool { return s.waiting.Load() == 0 })
+	wait.For(t, "no waiting request", func() bool { return s.waiting.Load() == 0 })
 }
 
 func TestStreamSlowReader(t *testing.T) {
-	cfg := testConfig()
-	cfg.StreamWriteTimeout = time.Second
-	f := &feed{ch: make(chan Event)}
-	s, base, client := streamServer(t, cfg, f)
-	openStream(t, client, base+"/stream") // and never read
-	eventually(t, func() bool { return s.waiting.Load() == 1 })
-	big := make([]byte, 1<<20)
-	for i := range big {
-		big[i] = '1'
-	}
-	for s.waiting.Load() == 1 {
-		select {
-		case f.ch <- Event{ID: 1, Data: big}:
-		case <-time.After(100 * time.Millisecond):
+	virtual.Test(t, func(t *testing.T) {
+		cfg := testConfig()
+		cfg.StreamWriteTimeout = time.Second
+		f := &feed{ch: make(chan Event)}
+		s, base, client := streamServer(t, cfg, f)
+		openStream(t, client, base+"/stream") // and never read
+		wait.For(t, "a waiting request", func() bool { return s.waiting.Load() == 1 })
+		big := make([]byte, 1<<20)
+		for i := range big {
+			big[i] = '1'
 		}
-	}
+		for s.waiting.Load() == 1 {
+			select {
+			case f.ch <- Event{ID: 1, Data: big}:
+			case <-time.After(100 * time.Millisecond):
+			}
+		}
+	})
 }
 
 func TestStreamMarshalFailure(t *testing.T) {
@@ -452,25 +444,27 @@ func TestStreamMarshalFailure(t *testing.T) {
 }
 
 func TestLongPollOutsideOfARequest(t *testing.T) {
-	timedOut, err := LongPoll(t.Context(), time.Millisecond, func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() })
-	if !timedOut || err != nil {
-		t.Errorf("%v %v", timedOut, err)
-	}
-	// The end of the wait in a service's own words, and an end that is not the wait's.
-	timedOut, err = LongPoll(t.Context(), time.Millisecond, func(ctx context.Context) error {
-		<-ctx.Done()
-		return errs.New(errs.DeadlineExceeded, "no news")
+	virtual.Test(t, func(t *testing.T) {
+		timedOut, err := LongPoll(t.Context(), time.Millisecond, func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() })
+		if !timedOut || err != nil {
+			t.Errorf("%v %v", timedOut, err)
+		}
+		// The end of the wait in a service's own words, and an end that is not the wait's.
+		timedOut, err = LongPoll(t.Context(), time.Millisecond, func(ctx context.Context) error {
+			<-ctx.Done()
+			return errs.New(errs.DeadlineExceeded, "no news")
+		})
+		if !timedOut || err != nil {
+			t.Errorf("%v %v", timedOut, err)
+		}
+		if timedOut, err = LongPoll(t.Context(), time.Hour, func(context.Context) error { return context.DeadlineExceeded }); timedOut || err == nil {
+			t.Errorf("a deadline inside is not the wait's: %v %v", timedOut, err)
+		}
+		other := errors.New("other")
+		if _, err := LongPoll(t.Context(), time.Second, func(context.Context) error { return other }); !errors.Is(err, other) {
+			t.Errorf("%v", err)
+		}
 	})
-	if !timedOut || err != nil {
-		t.Errorf("%v %v", timedOut, err)
-	}
-	if timedOut, err = LongPoll(t.Context(), time.Hour, func(context.Context) error { return context.DeadlineExceeded }); timedOut || err == nil {
-		t.Errorf("a deadline inside is not the wait's: %v %v", timedOut, err)
-	}
-	other := errors.New("other")
-	if _, err := LongPoll(t.Context(), time.Second, func(context.Context) error { return other }); !errors.Is(err, other) {
-		t.Errorf("%v", err)
-	}
 }
 
 // What follows a wait has the request's whole timeout again, however long it was, and

@@ -4,37 +4,38 @@ import (
 	"bytes"
 	"io"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"nekoq/services/testkit/virtual"
 )
 
 // A reader of the log that stands still keeps nobody, and is told what it has missed.
 func TestStalledReaderOfTheLog(t *testing.T) {
-	r, w := io.Pipe()
-	o := newOutput(w, DefaultConfig())
-	o.patience = 10 * time.Millisecond
-	for _, line := range []string{"one\n", "two\n", "three\n"} {
-		n, err := o.Write([]byte(line))
+	virtual.Test(t, func(t *testing.T) {
+		r, w := io.Pipe()
+		o := newOutput(w, DefaultConfig())
+		for _, line := range []string{"one\n", "two\n", "three\n"} {
+			n, err := o.Write([]byte(line))
+			require.NoError(t, err)
+			require.Equal(t, len(line), n)
+		}
+
+		var got bytes.Buffer
+		read := make(chan struct{})
+		go func() {
+			defer close(read)
+			_, _ = io.Copy(&got, r)
+		}()
+		o.turn <- struct{}{} // the first line is written by now
+		<-o.turn
+		_, err := o.Write([]byte("four\n"))
 		require.NoError(t, err)
-		require.Equal(t, len(line), n)
-	}
+		require.NoError(t, w.Close())
+		<-read
+		require.Regexp(t, `^one\ntime=\S+ level=WARN msg="log entries were dropped because the log output was blocked" lost_writes=2\nfour\n$`, got.String())
 
-	o.patience = time.Minute
-	var got bytes.Buffer
-	read := make(chan struct{})
-	go func() {
-		defer close(read)
-		_, _ = io.Copy(&got, r)
-	}()
-	o.turn <- struct{}{} // the first line is written by now
-	<-o.turn
-	_, err := o.Write([]byte("four\n"))
-	require.NoError(t, err)
-	require.NoError(t, w.Close())
-	<-read
-	require.Regexp(t, `^one\ntime=\S+ level=WARN msg="log entries were dropped because the log output was blocked" lost_writes=2\nfour\n$`, got.String())
-
-	_, err = o.Write([]byte("five\n")) // nobody reads any more
-	require.NoError(t, err)
+		_, err = o.Write([]byte("five\n")) // nobody reads any more
+		require.NoError(t, err)
+	})
 }

@@ -27,12 +27,13 @@ func TestTailReadsWhatWasLogged(t *testing.T) {
 		tele, err := New(t.Context(), cfg, Info{}, io.Discard)
 		require.NoError(t, err)
 
+		before := time.Now().Truncate(time.Second)
 		tele.Log.Warn(`a "quoted" = text`, "node", "n 2", "count", 3, "with space", "", "error", errors.New("broken\nline"), "token", "x")
 		lines, _, _ := tele.Tail.Read(LineFilter{Limit: 10})
 		require.Len(t, lines, 1)
 		require.Equal(t, `a "quoted" = text`, lines[0].Message)
 		require.Equal(t, "WARN", lines[0].Level.String())
-		require.WithinDuration(t, time.Now(), lines[0].Time, time.Minute)
+		require.WithinRange(t, lines[0].Time, before, time.Now())
 		require.Equal(t, []Attribute{{"node", "n 2"}, {"count", "3"}, {"with space", ""}, {"error", "broken\nline"}, {"token", Redacted}}, lines[0].Attributes)
 		require.NoError(t, tele.Shutdown(t.Context()))
 	}

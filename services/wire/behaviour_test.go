@@ -20,6 +20,8 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/internal/link"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 func TestTooLarge(t *testing.T) {
@@ -89,14 +91,14 @@ func TestTooMany(t *testing.T) {
 			}
 		})
 	}
-	require.Eventually(t, func() bool { return refused.Load() == 8 }, patience, time.Millisecond)
+	wait.For(t, "eight rejections", func() bool { return refused.Load() == 8 })
 	cancel()
 	wg.Wait()
 	// What was cancelled makes room again.
-	require.Eventually(t, func() bool {
+	wait.For(t, "an accepted call", func() bool {
 		_, err := r.conn.Call(t.Context(), mEcho, nil)
 		return err == nil
-	}, patience, time.Millisecond)
+	})
 }
 
 func TestMaxConns(t *testing.T) {
@@ -124,7 +126,7 @@ func rawCaller(t *testing.T, so ServerOptions) net.Conn {
 		_ = a.Close()
 		<-done
 	})
-	require.NoError(t, a.SetDeadline(time.Now().Add(patience)))
+	require.NoError(t, a.SetDeadline(time.Now().Add(wait.Timeout)))
 	hello, err := appendHello(appendPreamble(nil), callerHello{MaxFrame: 1 << 20, Window: 100})
 	require.NoError(t, err)
 	_, err = a.Write(hello)
@@ -398,27 +400,29 @@ func (c *stuckConn) Close() error {
 }
 
 func TestUnsentIsUnavailable(t *testing.T) {
-	a, b := Pipe()
-	sc := &stuckConn{Conn: a, closed: make(chan struct{})}
-	r := startRigOn(t, NewServer(testMux(), ServerOptions{}), Options{}, sc, b)
-	sc.stuck.Store(true)
-	codes := make(chan errs.Code, 10)
-	for range 10 {
-		go func() {
-			_, err := r.conn.Call(t.Context(), mBlock, nil)
-			codes <- errs.CodeOf(err)
-		}()
-	}
-	require.Eventually(t, func() bool { return r.conn.Pending() == 10 }, patience, time.Millisecond)
-	_ = r.conn.Close()
-	for range 10 {
-		// One batch may be counted as sent; nothing else may.
-		require.Contains(t, []errs.Code{errs.Unavailable, errs.OutcomeUnknown}, <-codes)
-	}
-	_, err := r.conn.Call(t.Context(), mEcho, nil)
-	require.Equal(t, errs.Unavailable, errs.CodeOf(err))
-	_, err = r.conn.Stream(t.Context(), mCount, nil)
-	require.Equal(t, errs.Unavailable, errs.CodeOf(err))
+	virtual.Test(t, func(t *testing.T) {
+		a, b := Pipe()
+		sc := &stuckConn{Conn: a, closed: make(chan struct{})}
+		r := startRigOn(t, NewServer(testMux(), ServerOptions{}), Options{}, sc, b)
+		sc.stuck.Store(true)
+		codes := make(chan errs.Code, 10)
+		for range 10 {
+			go func() {
+				_, err := r.conn.Call(t.Context(), mBlock, nil)
+				codes <- errs.CodeOf(err)
+			}()
+		}
+		wait.For(t, "ten pending calls", func() bool { return r.conn.Pending() == 10 })
+		_ = r.conn.Close()
+		for range 10 {
+			// One batch may be counted as sent; nothing else may.
+			require.Contains(t, []errs.Code{errs.Unavailable, errs.OutcomeUnknown}, <-codes)
+		}
+		_, err := r.conn.Call(t.Context(), mEcho, nil)
+		require.Equal(t, errs.Unavailable, errs.CodeOf(err))
+		_, err = r.conn.Stream(t.Context(), mCount, nil)
+		require.Equal(t, errs.Unavailable, errs.CodeOf(err))
+	})
 }
 
 // pausedConn holds its writes back while it is paused, as the socket of a frozen
@@ -457,7 +461,7 @@ func unsentAtTheDeadlineMayGoOutLater(t *testing.T) {
 		_, err := r.conn.Call(t.Context(), mNote, []byte("first"))
 		first <- err
 	}()
-	require.Eventually(t, func() bool { return r.conn.w.Stalled(0) }, patience, time.Millisecond)
+	wait.For(t, "a blocked write", func() bool { return r.conn.w.Stalled(0) })
 	_, err := r.conn.Do(t.Context(), Request{Method: mNote, Payload: []byte("second"), Deadline: time.Now().Add(10 * time.Millisecond)})
 	require.Equal(t, errs.OutcomeUnknown, errs.CodeOf(err), "%v", err)
 	require.ErrorIs(t, err, context.DeadlineExceeded)
@@ -469,26 +473,28 @@ func unsentAtTheDeadlineMayGoOutLater(t *testing.T) {
 // TestFullPipeHonoursDeadlines: a caller that waits for room in a stuck
 // connection still ends in time.
 func TestFullPipeHonoursDeadlines(t *testing.T) {
-	a, b := Pipe()
-	sc := &stuckConn{Conn: a, closed: make(chan struct{})}
-	r := startRigOn(t, NewServer(testMux(), ServerOptions{}), Options{}, sc, b)
-	sc.stuck.Store(true)
-	body := make([]byte, link.HighWater)
-	var wg sync.WaitGroup
-	for i := range 6 {
-		wg.Go(func() {
-			if i%2 == 0 {
-				_, err := r.conn.Do(t.Context(), Request{Method: mEcho, Payload: body, Deadline: time.Now().Add(30 * time.Millisecond)})
+	virtual.Test(t, func(t *testing.T) {
+		a, b := Pipe()
+		sc := &stuckConn{Conn: a, closed: make(chan struct{})}
+		r := startRigOn(t, NewServer(testMux(), ServerOptions{}), Options{}, sc, b)
+		sc.stuck.Store(true)
+		body := make([]byte, link.HighWater)
+		var wg sync.WaitGroup
+		for i := range 6 {
+			wg.Go(func() {
+				if i%2 == 0 {
+					_, err := r.conn.Do(t.Context(), Request{Method: mEcho, Payload: body, Deadline: time.Now().Add(30 * time.Millisecond)})
+					require.ErrorIs(t, err, context.DeadlineExceeded)
+					return
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
+				defer cancel()
+				_, err := r.conn.Call(ctx, mEcho, body)
 				require.ErrorIs(t, err, context.DeadlineExceeded)
-				return
-			}
-			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
-			defer cancel()
-			_, err := r.conn.Call(ctx, mEcho, body)
-			require.ErrorIs(t, err, context.DeadlineExceeded)
-		})
-	}
-	wg.Wait()
+			})
+		}
+		wg.Wait()
+	})
 }
 
 func TestStreamBackpressure(t *testing.T) {
@@ -551,7 +557,7 @@ func TestStreamEndsWithItsContext(t *testing.T) {
 		_, err = s.Recv(t.Context())
 	}
 	require.Equal(t, errs.Canceled, errs.CodeOf(err))
-	require.Eventually(t, func() bool { return r.conn.Pending() == 0 }, patience, time.Millisecond)
+	wait.For(t, "no pending calls", func() bool { return r.conn.Pending() == 0 })
 
 	s, err = r.conn.Stream(t.Context(), mEndless, nil)
 	require.NoError(t, err)

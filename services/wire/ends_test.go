@@ -16,6 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/errs"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // TestDeadPeers: a peer that freezes is found, on both sides.
@@ -105,7 +107,7 @@ func serveTCP(t *testing.T, srv *Server) string {
 		}
 	})
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout)
 		defer cancel()
 		_ = srv.Shutdown(ctx)
 		wg.Wait()
@@ -164,25 +166,27 @@ func TestShutdownDrains(t *testing.T) {
 }
 
 func TestShutdownGivesUp(t *testing.T) {
-	srv := NewServer(testMux(), ServerOptions{})
-	a, b := Pipe()
-	r := startRigOn(t, srv, Options{}, a, b)
-	answer := make(chan error, 1)
-	go func() {
-		_, err := r.conn.Call(t.Context(), mBlock, nil)
-		answer <- err
-	}()
-	require.Eventually(t, func() bool { return srv.running() == 1 }, patience, time.Millisecond)
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-	defer cancel()
-	require.ErrorIs(t, srv.Shutdown(ctx), context.DeadlineExceeded)
-	require.Equal(t, errs.OutcomeUnknown, errs.CodeOf(<-answer))
-	r.wait()
-	// A connection that comes late is told.
-	a, b = Pipe()
-	go srv.ServeConn(b)
-	_, err := NewConn(t.Context(), a, Options{})
-	require.Equal(t, errs.ShuttingDown, errs.CodeOf(err))
+	virtual.Test(t, func(t *testing.T) {
+		srv := NewServer(testMux(), ServerOptions{})
+		a, b := Pipe()
+		r := startRigOn(t, srv, Options{}, a, b)
+		answer := make(chan error, 1)
+		go func() {
+			_, err := r.conn.Call(t.Context(), mBlock, nil)
+			answer <- err
+		}()
+		wait.For(t, "a running request", func() bool { return srv.running() == 1 })
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+		defer cancel()
+		require.ErrorIs(t, srv.Shutdown(ctx), context.DeadlineExceeded)
+		require.Equal(t, errs.OutcomeUnknown, errs.CodeOf(<-answer))
+		r.wait()
+		// A connection that comes late is told.
+		a, b = Pipe()
+		go srv.ServeConn(b)
+		_, err := NewConn(t.Context(), a, Options{})
+		require.Equal(t, errs.ShuttingDown, errs.CodeOf(err))
+	})
 }
 
 // running counts the requests under way.
@@ -259,7 +263,7 @@ func TestCrowd(t *testing.T) {
 	for _, c := range conns {
 		require.Zero(t, c.Pending())
 	}
-	require.Eventually(t, func() bool { return srv.running() == 0 }, patience, time.Millisecond)
+	wait.For(t, "no running requests", func() bool { return srv.running() == 0 })
 	for _, c := range conns {
 		require.NoError(t, c.Close())
 	}

@@ -12,6 +12,7 @@ import (
 
 	"nekoq/services/errs"
 	"nekoq/services/internal/link"
+	"nekoq/services/testkit/wait"
 )
 
 // What one door may hold of a budget of 8 MiB is 6.25 MiB.
@@ -38,7 +39,7 @@ func TestHalfRequestsShareMemory(t *testing.T) {
 	frame := appendRequest(mustCallerHello(t), frameRequest, 1, requestHead{method: mEcho}, large)
 	_, err := half.Write(frame[:3<<20])
 	require.NoError(t, err)
-	require.Eventually(t, func() bool { return room.Used() > 13<<18 }, patience, time.Millisecond)
+	wait.For(t, "the partial request to take memory", func() bool { return room.Used() > 13<<18 })
 
 	other, err := NewConn(t.Context(), dialTCP(t, addr), Options{})
 	require.NoError(t, err)
@@ -49,7 +50,7 @@ func TestHalfRequestsShareMemory(t *testing.T) {
 	require.NoError(t, err, "the connection goes on")
 
 	require.NoError(t, half.Close())
-	require.Eventually(t, func() bool { return room.Used() <= 1<<18 }, patience, time.Millisecond)
+	wait.For(t, "the release of its memory", func() bool { return room.Used() <= 1<<18 })
 	require.NoError(t, other.Close())
 }
 

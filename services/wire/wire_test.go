@@ -16,13 +16,11 @@ import (
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/leaks"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 func TestMain(m *testing.M) { leaks.Main(m) }
-
-// patience is how long a test waits for what must happen: for a broken program, not for a
-// busy machine.
-const patience = 2 * time.Minute
 
 const (
 	mEcho Method = 0x7001 + iota
@@ -133,18 +131,20 @@ func TestUnary(t *testing.T) {
 }
 
 func TestDeadlineAndCancel(t *testing.T) {
-	r := startRig(t, ServerOptions{}, Options{})
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-	defer cancel()
-	_, err := r.conn.Call(ctx, mBlock, nil)
-	require.Contains(t, []errs.Code{errs.OutcomeUnknown, errs.DeadlineExceeded}, errs.CodeOf(err))
-	_, err = r.conn.Do(t.Context(), Request{Method: mBlock, Deadline: time.Now().Add(20 * time.Millisecond)})
-	require.Contains(t, []errs.Code{errs.OutcomeUnknown, errs.DeadlineExceeded}, errs.CodeOf(err))
-	ctx, cancel = context.WithCancel(t.Context())
-	time.AfterFunc(5*time.Millisecond, cancel)
-	_, err = r.conn.Call(ctx, mBlock, nil)
-	require.Equal(t, errs.Canceled, errs.CodeOf(err))
-	require.Eventually(t, func() bool { return r.conn.Pending() == 0 }, patience, time.Millisecond)
+	virtual.Test(t, func(t *testing.T) {
+		r := startRig(t, ServerOptions{}, Options{})
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+		defer cancel()
+		_, err := r.conn.Call(ctx, mBlock, nil)
+		require.Contains(t, []errs.Code{errs.OutcomeUnknown, errs.DeadlineExceeded}, errs.CodeOf(err))
+		_, err = r.conn.Do(t.Context(), Request{Method: mBlock, Deadline: time.Now().Add(20 * time.Millisecond)})
+		require.Contains(t, []errs.Code{errs.OutcomeUnknown, errs.DeadlineExceeded}, errs.CodeOf(err))
+		ctx, cancel = context.WithCancel(t.Context())
+		time.AfterFunc(5*time.Millisecond, cancel)
+		_, err = r.conn.Call(ctx, mBlock, nil)
+		require.Equal(t, errs.Canceled, errs.CodeOf(err))
+		wait.For(t, "no pending calls", func() bool { return r.conn.Pending() == 0 })
+	})
 }
 
 func TestStreamWithReusedBuffers(t *testing.T) {

@@ -21,6 +21,7 @@ import (
 	"nekoq/services/doors/tlsdoor/tlstest"
 	"nekoq/services/testkit/fakeclock"
 	"nekoq/services/testkit/leaks"
+	"nekoq/services/testkit/wait"
 )
 
 func TestMain(m *testing.M) { leaks.Main(m) }
@@ -112,18 +113,18 @@ func (f *fixture) dial(conf *tls.Config) (*tls.Conn, error) {
 		return nil, err
 	}
 	f.t.Cleanup(func() { _ = c.Close() })
-	_ = c.SetDeadline(time.Now().Add(time.Minute))
+	_ = c.SetDeadline(time.Now().Add(wait.Timeout))
 	_, err = io.ReadFull(c, make([]byte, 5))
 	return c, err
 }
 
-// eventually lets time pass until ok.
-func (f *fixture) eventually(what string, ok func() bool) {
+// advanceUntil advances the fake clock until ok returns true.
+func (f *fixture) advanceUntil(what string, ok func() bool) {
 	f.t.Helper()
-	require.Eventually(f.t, func() bool {
+	wait.For(f.t, what, func() bool {
 		f.clock.Advance(lookEvery)
 		return ok()
-	}, time.Minute, time.Millisecond, what)
+	})
 }
 
 // Certificates are followed without a restart, and a broken file changes nothing.
@@ -143,15 +144,15 @@ func TestFilesAreFollowed(t *testing.T) {
 
 	cert, key = second.Sign("door.test", x509.ExtKeyUsageServerAuth)
 	f.write("a.pem", cert) // the key comes a moment later
-	f.eventually("the log names the files", func() bool {
+	f.advanceUntil("the log names the files", func() bool {
 		return strings.Contains(f.log.String(), "a.pem") && strings.Contains(f.log.String(), "cannot load a changed file")
 	})
 	require.True(t, trusts(first))
 	f.write("a.key", key)
-	f.eventually("the new certificate counts", func() bool { return trusts(second) })
+	f.advanceUntil("the new certificate counts", func() bool { return trusts(second) })
 
 	f.write("a.pem", []byte("nonsense"))
-	f.eventually("the log names the broken file", func() bool { return strings.Count(f.log.String(), "cannot load a changed file") == 2 })
+	f.advanceUntil("the log names the broken file", func() bool { return strings.Count(f.log.String(), "cannot load a changed file") == 2 })
 	require.True(t, trusts(second))
 
 	// A client without TLS is served where it may choose, and told where it may not.
@@ -226,7 +227,7 @@ func TestClientCertificates(t *testing.T) {
 	f.write("revoked.pem", ca.Revoke(serial))
 	cut := make(chan error, 1)
 	go func() { _, err := old.Read(make([]byte, 1)); cut <- err }()
-	f.eventually("the old connection is cut", func() bool { return len(cut) == 1 })
+	f.advanceUntil("the old connection is cut", func() bool { return len(cut) == 1 })
 	require.Error(t, <-cut)
 	_, err = show(cert, key)
 	require.Error(t, err)
@@ -260,7 +261,7 @@ func TestOwnAuthority(t *testing.T) {
 
 	ends := f.k.Ends()
 	f.clock.Advance(61 * 24 * time.Hour)
-	f.eventually("a new certificate", func() bool { return f.k.Ends().After(ends) })
+	f.advanceUntil("a new certificate", func() bool { return f.k.Ends().After(ends) })
 	_, err = f.dial(&tls.Config{RootCAs: poolOf(own.Bundle())})
 	require.NoError(t, err)
 

@@ -7,6 +7,8 @@ import (
 
 	"github.com/itchyny/gojq"
 	"github.com/stretchr/testify/require"
+
+	"nekoq/services/testkit/virtual"
 )
 
 // chainCalling returns a chain whose jq program is one call of the built-in function f.
@@ -20,28 +22,30 @@ func chainCalling(t *testing.T, f func()) *Chain {
 }
 
 func TestJQTimesOutInsideABuiltInFunction(t *testing.T) {
-	var calls atomic.Int32
-	release := make(chan struct{})
-	c := chainCalling(t, func() { calls.Add(1); <-release })
-	in := samples(t, `1`, `2`, `3`)
+	virtual.Test(t, func(t *testing.T) {
+		var calls atomic.Int32
+		release := make(chan struct{})
+		c := chainCalling(t, func() { calls.Add(1); <-release })
+		in := samples(t, `1`, `2`, `3`)
 
-	out, consumed, _, err := c.Run(t.Context(), in)
-	require.NoError(t, err)
-	require.Equal(t, 1, consumed, "the failure is reported without waiting for the rest of the batch")
-	require.ErrorContains(t, out[0].Err, "ran for more than 1s")
+		out, consumed, _, err := c.Run(t.Context(), in)
+		require.NoError(t, err)
+		require.Equal(t, 1, consumed, "the failure is reported without waiting for the rest of the batch")
+		require.ErrorContains(t, out[0].Err, "ran for more than 1s")
 
-	// The next record waits for the abandoned run, but the task can stop.
-	stopped, stop := context.WithCancel(t.Context())
-	stop()
-	_, _, _, err = c.Run(stopped, in[1:])
-	require.ErrorIs(t, err, context.Canceled)
-	require.LessOrEqual(t, calls.Load(), int32(1))
+		// The next record waits for the abandoned run, but the task can stop.
+		stopped, stop := context.WithCancel(t.Context())
+		stop()
+		_, _, _, err = c.Run(stopped, in[1:])
+		require.ErrorIs(t, err, context.Canceled)
+		require.LessOrEqual(t, calls.Load(), int32(1))
 
-	close(release)
-	out, consumed, _, err = c.Run(t.Context(), in[1:])
-	require.NoError(t, err)
-	require.Equal(t, 2, consumed)
-	require.NoError(t, out[1].Err)
+		close(release)
+		out, consumed, _, err = c.Run(t.Context(), in[1:])
+		require.NoError(t, err)
+		require.Equal(t, 2, consumed)
+		require.NoError(t, out[1].Err)
+	})
 }
 
 func TestJQPanicMakesABadRecord(t *testing.T) {

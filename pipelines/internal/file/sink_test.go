@@ -13,6 +13,7 @@ import (
 
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
+	"nekoq/services/testkit/virtual"
 )
 
 const output = "out/events.jsonl"
@@ -81,33 +82,35 @@ func TestSinkRepairsATornLine(t *testing.T) {
 }
 
 func TestSinksDoNotInterleave(t *testing.T) {
-	f := newFixture(t, "", "")
-	f.env.Task.Spec.Sink.File.Content = api.ContentData
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t, "", "")
+		f.env.Task.Spec.Sink.File.Content = api.ContentData
 
-	var writers errgroup.Group
-	for _, letter := range "abcd" {
-		r := event("1", textType, strings.Repeat(string(letter), 1<<18))
-		writers.Go(func() error { return f.write(r, r) })
-	}
-	require.NoError(t, writers.Wait())
-	lines := strings.Fields(f.written())
-	require.Len(t, lines, 8)
-	for i := 0; i < len(lines); i += 2 {
-		require.True(t, lines[i] == lines[i+1] && len(lines[i]) == 1<<18+2)
-	}
+		var writers errgroup.Group
+		for _, letter := range "abcd" {
+			r := event("1", textType, strings.Repeat(string(letter), 1<<18))
+			writers.Go(func() error { return f.write(r, r) })
+		}
+		require.NoError(t, writers.Wait())
+		lines := strings.Fields(f.written())
+		require.Len(t, lines, 8)
+		for i := 0; i < len(lines); i += 2 {
+			require.True(t, lines[i] == lines[i+1] && len(lines[i]) == 1<<18+2)
+		}
 
-	// The line of a writer that holds the lock is not taken for a torn one.
-	holder, err := f.env.Dir.Open(output)
-	require.NoError(t, err)
-	defer holder.Close()
-	require.NoError(t, lock(t.Context(), holder))
-	f.append(output, `{"half`)
+		// The line of a writer that holds the lock is not taken for a torn one.
+		holder, err := f.env.Dir.Open(output)
+		require.NoError(t, err)
+		defer holder.Close()
+		require.NoError(t, lock(t.Context(), holder))
+		f.append(output, `{"half`)
 
-	ctx, cancel := context.WithTimeout(t.Context(), 20*lockInterval)
-	defer cancel()
-	_, err = Sink.Open(ctx, f.env)
-	require.ErrorContains(t, err, "locking")
-	require.True(t, strings.HasSuffix(f.written(), `{"half`))
+		ctx, cancel := context.WithTimeout(t.Context(), 20*lockInterval)
+		defer cancel()
+		_, err = Sink.Open(ctx, f.env)
+		require.ErrorContains(t, err, "locking")
+		require.True(t, strings.HasSuffix(f.written(), `{"half`))
+	})
 }
 
 func TestSinkStaysInsideTheDirectory(t *testing.T) {

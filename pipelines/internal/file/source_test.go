@@ -1,7 +1,6 @@
 package file
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +16,7 @@ import (
 
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
+	"nekoq/services/testkit/wait"
 )
 
 // fixture is a runtime's directory, with a source that can be restarted.
@@ -73,8 +73,7 @@ func (f *fixture) read(n int) (records []connector.Record, err error) {
 		}
 	}
 
-	ctx, cancel := context.WithTimeout(f.Context(), time.Minute)
-	defer cancel()
+	ctx := wait.Context(f)
 	for len(records) < n || !f.env.Task.Spec.Follows() {
 		b, err := f.source.Read(ctx)
 		if errors.Is(err, io.EOF) {

@@ -23,6 +23,8 @@ import (
 	"nekoq/mq/cloudevents"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/virtual"
 )
 
 type request struct {
@@ -33,15 +35,14 @@ type request struct {
 // serve starts an endpoint, and returns the environment of a sink for it and the requests that it gets.
 func serve(t *testing.T, respond func(w http.ResponseWriter, body string)) (connector.Env, chan request) {
 	requests := make(chan request, 1000)
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := loopback.Server(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		requests <- request{r.Header, string(body)}
 		respond(w, string(body))
 	}))
-	t.Cleanup(server.Close)
 
 	spec := &api.HTTPSink{URL: api.Credential{Value: server.URL + "/in?token=hunter2"}}
-	return connector.Env{Task: api.Task{Token: 7, Spec: api.Spec{Sink: api.Sink{HTTP: spec}}}, Dial: new(net.Dialer).DialContext}, requests
+	return connector.Env{Task: api.Task{Token: 7, Spec: api.Spec{Sink: api.Sink{HTTP: spec}}}, Dial: loopback.Transport(t).DialContext}, requests
 }
 
 func accept(http.ResponseWriter, string) {}
@@ -156,20 +157,22 @@ func TestStatuses(t *testing.T) {
 }
 
 func TestRetryAfter(t *testing.T) {
-	env, requests := serve(t, func(w http.ResponseWriter, _ string) {
-		w.Header().Set("Retry-After", "86400")
-		w.WriteHeader(http.StatusTooManyRequests)
-	})
-	s := mustOpen(t, env)
-	_, err := s.Write(t.Context(), batchOf("1"))
-	require.ErrorContains(t, err, "429")
-	require.LessOrEqual(t, time.Until(s.notBefore), maxRetryAfter)
+	virtual.Test(t, func(t *testing.T) {
+		env, requests := serve(t, func(w http.ResponseWriter, _ string) {
+			w.Header().Set("Retry-After", "86400")
+			w.WriteHeader(http.StatusTooManyRequests)
+		})
+		s := mustOpen(t, env)
+		_, err := s.Write(t.Context(), batchOf("1"))
+		require.ErrorContains(t, err, "429")
+		require.LessOrEqual(t, time.Until(s.notBefore), maxRetryAfter)
 
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	_, err = s.Write(ctx, batchOf("1"))
-	require.ErrorIs(t, err, context.DeadlineExceeded)
-	require.Len(t, requests, 1)
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		_, err = s.Write(ctx, batchOf("1"))
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.Len(t, requests, 1)
+	})
 }
 
 func TestEndlessResponse(t *testing.T) {

@@ -19,6 +19,7 @@ import (
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/services/testkit/slow"
+	"nekoq/services/testkit/virtual"
 )
 
 func (f *fixture) sink() connector.Sink {
@@ -42,55 +43,61 @@ func events(data ...string) (records []connector.Record) {
 }
 
 func TestSinkRejectsWhatExceedsTheTopicsLimit(t *testing.T) {
-	f := newFixture(t, api.ModeCopy)
-	require.NoError(t, f.cluster.CreateTopic("large", 1, map[string]string{"max.message.bytes": "2000000"}))
-	f.env.Task.Spec.Sink.Kafka.Topic, f.env.Task.Spec.Source.Kafka.Topic = "large", "large"
-	fits := strings.Repeat("x", 1999000)
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t, api.ModeCopy)
+		require.NoError(t, f.cluster.CreateTopic("large", 1, map[string]string{"max.message.bytes": "2000000"}))
+		f.env.Task.Spec.Sink.Kafka.Topic, f.env.Task.Spec.Source.Kafka.Topic = "large", "large"
+		fits := strings.Repeat("x", 1999000)
 
-	n, err := f.sink().Write(f.ctx, connector.Batch{Records: events("a", fits+fits, fits)})
-	var rejected connector.Rejected
-	require.ErrorAs(t, err, &rejected)
-	require.ErrorContains(t, err, "max.message.bytes")
-	require.Equal(t, []int{0, 1, 1}, []int{n, len(rejected), rejected[0].Index})
+		n, err := f.sink().Write(f.ctx, connector.Batch{Records: events("a", fits+fits, fits)})
+		var rejected connector.Rejected
+		require.ErrorAs(t, err, &rejected)
+		require.ErrorContains(t, err, "max.message.bytes")
+		require.Equal(t, []int{0, 1, 1}, []int{n, len(rejected), rejected[0].Index})
 
-	f.write(events("a", fits)...)
-	f.write()
-	f.expect("a", fits)
+		f.write(events("a", fits)...)
+		f.write()
+		f.expect("a", fits)
+	})
 }
 
+// On the real clock a stall can split the record batch. Then "c" arrives twice, which at-least-once delivery allows.
 func TestSinkFindsTheRecordThatABrokerRejects(t *testing.T) {
-	f := newFixture(t, api.ModeCopy)
-	f.env.Task.Spec.Source.Kafka.Topic = "out"
-	f.cluster.ControlKey(kmsg.Produce.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
-		f.cluster.KeepControl()
-		request := r.(*kmsg.ProduceRequest)
-		topic, partition := request.Topics[0], request.Topics[0].Partitions[0]
-		if request.Acks == -1 && !strings.Contains(string(partition.Records), "BAD") {
-			return nil, nil, false
-		}
-		response := request.ResponseKind().(*kmsg.ProduceResponse)
-		response.Topics = []kmsg.ProduceResponseTopic{{Topic: topic.Topic, TopicID: topic.TopicID, Partitions: []kmsg.ProduceResponseTopicPartition{
-			{Partition: partition.Partition, ErrorCode: kerr.InvalidRecord.Code},
-		}}}
-		return response, nil, true
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t, api.ModeCopy)
+		f.env.Task.Spec.Source.Kafka.Topic = "out"
+		f.cluster.ControlKey(kmsg.Produce.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+			f.cluster.KeepControl()
+			request := r.(*kmsg.ProduceRequest)
+			topic, partition := request.Topics[0], request.Topics[0].Partitions[0]
+			if request.Acks == -1 && !strings.Contains(string(partition.Records), "BAD") {
+				return nil, nil, false
+			}
+			response := request.ResponseKind().(*kmsg.ProduceResponse)
+			response.Topics = []kmsg.ProduceResponseTopic{{Topic: topic.Topic, TopicID: topic.TopicID, Partitions: []kmsg.ProduceResponseTopicPartition{
+				{Partition: partition.Partition, ErrorCode: kerr.InvalidRecord.Code},
+			}}}
+			return response, nil, true
+		})
+
+		s, records := f.sink(), events("a", "b", "BAD", "c")
+		n, err := s.Write(f.ctx, connector.Batch{Records: records})
+		var rejected connector.Rejected
+		require.ErrorAs(t, err, &rejected)
+		require.Equal(t, []int{2, 2}, []int{n, rejected[0].Index})
+
+		_, err = s.Write(f.ctx, connector.Batch{Records: records[3:]})
+		require.NoError(t, err)
+		f.expect("a", "b", "c")
 	})
-
-	s, records := f.sink(), events("a", "b", "BAD", "c")
-	n, err := s.Write(f.ctx, connector.Batch{Records: records})
-	var rejected connector.Rejected
-	require.ErrorAs(t, err, &rejected)
-	require.Equal(t, []int{2, 2}, []int{n, rejected[0].Index})
-
-	_, err = s.Write(f.ctx, connector.Batch{Records: records[3:]})
-	require.NoError(t, err)
-	f.expect("a", "b", "c")
 }
 
 func TestTLSAndSASL(t *testing.T) {
+	certified := httptest.NewTLSServer(nil)
+	certified.Close()
+
 	for _, mechanism := range []string{"plain", "scram-sha-256", "scram-sha-512"} {
-		t.Run(mechanism, func(t *testing.T) {
-			certified := httptest.NewTLSServer(nil)
-			certified.Close()
+		virtual.Run(t, mechanism, func(t *testing.T) {
 			f := newFixture(t, api.ModeCopy, kfake.TLS(&tls.Config{Certificates: certified.TLS.Certificates}),
 				kfake.EnableSASL(), kfake.Superuser(strings.ToUpper(mechanism), "user", "right"))
 
@@ -113,19 +120,21 @@ func TestTLSAndSASL(t *testing.T) {
 }
 
 func TestCheck(t *testing.T) {
-	read := kfake.ACL{Resource: kmsg.ACLResourceTypeTopic, Name: "*", Pattern: kmsg.ACLResourcePatternTypeLiteral, Operation: kmsg.ACLOperationRead, Allow: true}
-	f := newFixture(t, "", kfake.EnableSASL(), kfake.EnableACLs(), kfake.User("PLAIN", "user", "password", read))
-	spec := f.env.Task.Spec.Source.Kafka
-	spec.SASL, f.env.Task.Spec.Sink.Kafka = &api.SASL{Mechanism: "plain", User: "user", Password: api.Credential{Value: "password"}}, spec
+	virtual.Test(t, func(t *testing.T) {
+		read := kfake.ACL{Resource: kmsg.ACLResourceTypeTopic, Name: "*", Pattern: kmsg.ACLResourcePatternTypeLiteral, Operation: kmsg.ACLOperationRead, Allow: true}
+		f := newFixture(t, "", kfake.EnableSASL(), kfake.EnableACLs(), kfake.User("PLAIN", "user", "password", read))
+		spec := f.env.Task.Spec.Source.Kafka
+		spec.SASL, f.env.Task.Spec.Sink.Kafka = &api.SASL{Mechanism: "plain", User: "user", Password: api.Credential{Value: "password"}}, spec
 
-	require.Empty(t, Source.Check(f.ctx, f.env))
-	require.Contains(t, Sink.Check(f.ctx, f.env)[0].Message, "lacks the permission WRITE")
+		require.Empty(t, Source.Check(f.ctx, f.env))
+		require.Contains(t, Sink.Check(f.ctx, f.env)[0].Message, "lacks the permission WRITE")
 
-	spec.Topic = "absent"
-	require.Contains(t, Source.Check(f.ctx, f.env)[0].Message, "create the topic")
+		spec.Topic = "absent"
+		require.Contains(t, Source.Check(f.ctx, f.env)[0].Message, "create the topic")
 
-	f.env.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("blocked") }
-	require.Contains(t, Source.Check(f.ctx, f.env)[0].Message, "blocked")
+		f.env.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("blocked") }
+		require.Contains(t, Source.Check(f.ctx, f.env)[0].Message, "blocked")
+	})
 }
 
 func TestWithKcat(t *testing.T) {

@@ -16,7 +16,9 @@ import (
 
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
-	"nekoq/services/testkit/ports"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // fixture is a cluster with the topics in and out, and a source that can be restarted.
@@ -30,23 +32,26 @@ type fixture struct {
 }
 
 func newFixture(t *testing.T, mode string, opts ...kfake.Opt) *fixture {
-	t.Parallel()
-	cluster, err := kfake.NewCluster(append(opts, kfake.NumBrokers(2), kfake.SeedTopics(2, "in", "out"))...)
+	if network := virtual.Network(t); network != nil {
+		network.SetLatency(0) // the Kafka client holds mutexes across requests, which would stop the clock
+	}
+
+	listen := kfake.ListenFn(func(string, string) (net.Listener, error) { return loopback.Listen(t), nil })
+	cluster, err := kfake.NewCluster(append(opts, listen, kfake.NumBrokers(2), kfake.SeedTopics(2, "in", "out"))...)
 	require.NoError(t, err)
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 
 	spec := api.Spec{
 		Mode:   mode,
 		Source: api.Source{Kafka: &api.Kafka{Brokers: cluster.ListenAddrs(), Topic: "in"}},
 		Sink:   api.Sink{Kafka: &api.Kafka{Brokers: cluster.ListenAddrs(), Topic: "out"}},
 	}
-	f := &fixture{T: t, ctx: ctx, cluster: cluster, env: connector.Env{Task: api.Task{Pipeline: "p", Token: 7, Spec: spec}, Dial: new(net.Dialer).DialContext}}
-	t.Cleanup(func() { f.stop(); cancel(); cluster.Close() })
+	f := &fixture{T: t, ctx: wait.Context(t), cluster: cluster, env: connector.Env{Task: api.Task{Pipeline: "p", Token: 7, Spec: spec}, Dial: loopback.Transport(t).DialContext}}
+	t.Cleanup(func() { f.stop(); cluster.Close() })
 	return f
 }
 
 func (f *fixture) client(opts ...kgo.Opt) *kgo.Client {
-	cl, err := kgo.NewClient(append(opts, kgo.SeedBrokers(f.cluster.ListenAddrs()...), kgo.DefaultProduceTopic("in"),
+	cl, err := kgo.NewClient(append(opts, kgo.Dialer(f.env.Dial), kgo.SeedBrokers(f.cluster.ListenAddrs()...), kgo.DefaultProduceTopic("in"),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(32<<20))...)
 	require.NoError(f, err)
 	f.Cleanup(cl.Close)
@@ -115,91 +120,103 @@ func (f *fixture) requireLost(err error) {
 }
 
 func TestCopyEndsAndResumes(t *testing.T) {
-	f := newFixture(t, api.ModeCopy)
-	f.env.BatchRecords = 1
-	f.produce(0, "a", "b")
-	f.produce(1, "c")
-	require.NoError(t, f.open())
-	f.produce(0, "later")
-	f.expect("a", "b", "c")
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t, api.ModeCopy)
+		f.env.BatchRecords = 1
+		f.produce(0, "a", "b")
+		f.produce(1, "c")
+		require.NoError(t, f.open())
+		f.produce(0, "later")
+		f.expect("a", "b", "c")
 
-	f.stop()
-	f.expect("later")
+		f.stop()
+		f.expect("later")
+	})
 }
 
 func TestFollowFindsNewPartitions(t *testing.T) {
-	f := newFixture(t, api.ModeFollow)
-	f.produce(0, "old")
-	require.NoError(t, f.open())
-	f.stop()
-	f.produce(0, "new")
-	f.expect("new")
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t, api.ModeFollow)
+		f.produce(0, "old")
+		require.NoError(t, f.open())
+		f.stop()
+		f.produce(0, "new")
+		f.expect("new")
 
-	grow := func(count int32) {
-		request := kmsg.NewPtrCreatePartitionsRequest()
-		request.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: "in", Count: count}}
-		_, err := request.RequestWith(f.ctx, f.client())
-		require.NoError(t, err)
-	}
-	grow(3)
-	f.produce(2, "third")
-	f.expect("third")
+		grow := func(count int32) {
+			request := kmsg.NewPtrCreatePartitionsRequest()
+			request.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: "in", Count: count}}
+			_, err := request.RequestWith(f.ctx, f.client())
+			require.NoError(t, err)
+		}
+		grow(3)
+		f.produce(2, "third")
+		f.expect("third")
 
-	f.stop()
-	grow(4)
-	f.produce(3, "fourth")
-	f.expect("fourth")
+		f.stop()
+		grow(4)
+		f.produce(3, "fourth")
+		f.expect("fourth")
+	})
 }
 
 func TestOnlyCommittedTransactions(t *testing.T) {
-	f := newFixture(t, api.ModeCopy)
-	cl := f.client(kgo.TransactionalID("t"), kgo.TransactionTimeout(10*time.Minute))
-	for _, end := range []kgo.TransactionEndTry{kgo.TryCommit, kgo.TryAbort} {
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t, api.ModeCopy)
+		cl := f.client(kgo.TransactionalID("t"))
+		for _, end := range []kgo.TransactionEndTry{kgo.TryCommit, kgo.TryAbort} {
+			require.NoError(t, cl.BeginTransaction())
+			f.send(cl, 0, map[kgo.TransactionEndTry]string{kgo.TryCommit: "committed", kgo.TryAbort: "aborted"}[end])
+			require.NoError(t, cl.EndTransaction(f.ctx, end))
+		}
 		require.NoError(t, cl.BeginTransaction())
-		f.send(cl, 0, map[kgo.TransactionEndTry]string{kgo.TryCommit: "committed", kgo.TryAbort: "aborted"}[end])
-		require.NoError(t, cl.EndTransaction(f.ctx, end))
-	}
-	require.NoError(t, cl.BeginTransaction())
-	f.send(cl, 0, "open")
+		f.send(cl, 0, "open")
 
-	f.expect("committed")
-	f.source.Committed(f.position)
-	require.Equal(t, api.Progress{}, f.source.Progress())
+		f.expect("committed")
+		f.source.Committed(f.position)
+		require.Equal(t, api.Progress{}, f.source.Progress())
+	})
 }
 
 func TestBacklogCountsWhatIsNotCommitted(t *testing.T) {
-	f := newFixture(t, "")
-	require.NoError(t, f.client().ProduceSync(f.ctx, &kgo.Record{Value: []byte("a"), Timestamp: time.Now().Add(-time.Hour)}).FirstErr())
-	f.expect("a")
-	p := f.source.Progress()
-	require.True(t, p.Copying && p.Backlog == 1 && time.Duration(p.Lag) >= time.Hour, p)
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t, "")
+		require.NoError(t, f.client().ProduceSync(f.ctx, &kgo.Record{Value: []byte("a"), Timestamp: time.Now().Add(-time.Hour)}).FirstErr())
+		f.expect("a")
+		p := f.source.Progress()
+		require.True(t, p.Copying && p.Backlog == 1 && time.Duration(p.Lag) >= time.Hour, p)
 
-	f.source.Committed(f.position)
-	require.Equal(t, api.Progress{}, f.source.Progress())
+		f.source.Committed(f.position)
+		require.Equal(t, api.Progress{}, f.source.Progress())
 
-	f.produce(1, "b", "c")
-	require.Eventually(t, func() bool { return f.source.Progress().Backlog == 2 }, time.Minute, 10*time.Millisecond)
+		f.produce(1, "b", "c")
+		wait.For(t, "a backlog of two records", func() bool { return f.source.Progress().Backlog == 2 })
+	})
 }
 
 func TestRecordsDeletedWhileStopped(t *testing.T) {
-	f := newFixture(t, "")
-	require.NoError(t, f.open())
-	f.stop()
-	f.produce(0, "a", "b")
-	require.NoError(t, f.cluster.DeleteRecords("in", 0, 1))
-	f.requireLost(f.open())
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t, "")
+		require.NoError(t, f.open())
+		f.stop()
+		f.produce(0, "a", "b")
+		require.NoError(t, f.cluster.DeleteRecords("in", 0, 1))
+		f.requireLost(f.open())
+	})
 }
 
 func TestRecordsDeletedWhileBlocked(t *testing.T) {
-	f := newFixture(t, "")
-	f.produce(0, "a")
-	f.expect("a")
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t, "")
+		f.produce(0, "a")
+		f.expect("a")
 
-	// The consumer prefetches one response, which cannot hold two records.
-	large := strings.Repeat("x", fetchBytes*3/4)
-	f.send(f.client(kgo.ProducerBatchCompression(kgo.NoCompression())), 0, large, large, large)
-	require.NoError(t, f.cluster.DeleteRecords("in", 0, 4))
-	f.requireLost(f.failure())
+		// The consumer prefetches one response, which cannot hold two records.
+		large := strings.Repeat("x", fetchBytes*3/4)
+		f.send(f.client(kgo.ProducerBatchCompression(kgo.NoCompression())), 0, large, large, large)
+		require.NoError(t, f.cluster.DeleteRecords("in", 0, 4))
+		f.requireLost(f.failure())
+	})
 }
 
 func (f *fixture) failure() (err error) {
@@ -210,44 +227,49 @@ func (f *fixture) failure() (err error) {
 }
 
 func TestRecreatedTopic(t *testing.T) {
-	f := newFixture(t, "")
-	f.produce(0, "a")
-	f.expect("a")
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t, "")
+		f.produce(0, "a")
+		f.expect("a")
 
-	require.NoError(t, f.cluster.DeleteTopic("in"))
-	require.NoError(t, f.cluster.CreateTopic("in", 2, nil))
-	f.produce(0, "b", "c")
-	require.Error(t, f.failure())
-	f.requireLost(f.open())
+		require.NoError(t, f.cluster.DeleteTopic("in"))
+		require.NoError(t, f.cluster.CreateTopic("in", 2, nil))
+		f.produce(0, "b", "c")
+		require.Error(t, f.failure())
+		f.requireLost(f.open())
+	})
 }
 
 func TestUnreachableClusterFailsTheTask(t *testing.T) {
-	// The ports are reserved, so that the cluster of another test cannot take them over.
-	f := newFixture(t, "", kfake.ListenFn(func(string, string) (net.Listener, error) { return ports.Listen(t), nil }))
-	require.NoError(t, f.open())
-	f.cluster.Close()
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t, "")
+		require.NoError(t, f.open())
+		f.cluster.Close()
 
-	err := f.failure()
-	require.ErrorContains(t, err, "topic in of Kafka")
-	require.False(t, connector.IsPermanent(err))
+		err := f.failure()
+		require.ErrorContains(t, err, "topic in of Kafka")
+		require.False(t, connector.IsPermanent(err))
+	})
 }
 
 func TestDecompressionIsBounded(t *testing.T) {
-	f := newFixture(t, api.ModeCopy, kfake.BrokerConfigs(map[string]string{"message.max.bytes": "33554432"}))
-	cl := f.client(kgo.ProducerBatchCompression(kgo.ZstdCompression()))
-	large := strings.Repeat("x", api.MaxBatchBytes)
-	f.send(cl, 0, large, large, large, large, large, strings.Repeat(large, 3), strings.Repeat(large, 5), "last")
-	require.NoError(t, f.open())
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t, api.ModeCopy, kfake.BrokerConfigs(map[string]string{"message.max.bytes": "33554432"}))
+		cl := f.client(kgo.ProducerBatchCompression(kgo.ZstdCompression()))
+		large := strings.Repeat("x", api.MaxBatchBytes)
+		f.send(cl, 0, large, large, large, large, large, strings.Repeat(large, 3), strings.Repeat(large, 5), "last")
+		require.NoError(t, f.open())
 
-	b, err := f.source.Read(f.ctx)
-	require.NoError(t, err)
-	require.Len(t, b.Records, 1)
-	require.LessOrEqual(t, len(f.source.(*source).fetched), 3)
+		b, err := f.source.Read(f.ctx)
+		require.NoError(t, err)
+		require.Len(t, b.Records, 1)
+		require.LessOrEqual(t, len(f.source.(*source).fetched), 3)
 
-	rest := f.read(7)
-	require.Len(t, rest, 7)
-	require.NoError(t, rest[3].Err)
-	require.ErrorContains(t, rest[4].Err, "offset 5: the value has 12582912 bytes")
-	require.ErrorContains(t, rest[5].Err, "offsets 6 to 6: the record batch decompresses")
-	require.Equal(t, "last", string(rest[6].Data))
+		rest := f.read(7)
+		require.Len(t, rest, 7)
+		require.NoError(t, rest[3].Err)
+		require.ErrorContains(t, rest[4].Err, "offset 5: the value has 12582912 bytes")
+		require.ErrorContains(t, rest[5].Err, "offsets 6 to 6: the record batch decompresses")
+		require.Equal(t, "last", string(rest[6].Data))
+	})
 }

@@ -56,6 +56,7 @@ func TestMalformedHandshakeIsAnError(t *testing.T) {
 }
 
 func TestTLSModes(t *testing.T) {
+	t.Parallel()
 	slow.Test(t, "needs MariaDB")
 	web := httptest.NewTLSServer(nil) // for its certificate, which is valid for 127.0.0.1
 	web.Close()

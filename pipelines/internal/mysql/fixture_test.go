@@ -14,6 +14,7 @@ import (
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/pipelinestest"
+	"nekoq/services/testkit/wait"
 )
 
 func TestMain(m *testing.M) {
@@ -21,8 +22,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// database is an empty database on the shared server. Tests don't run in parallel, because some change
-// global settings or purge the binary log.
+// database is an empty database on the shared server. A test that changes global settings or purges the
+// binary log must not run in parallel.
 type database struct {
 	*testing.T
 	ctx       context.Context
@@ -32,9 +33,7 @@ type database struct {
 
 func newDatabase(t *testing.T) *database {
 	server := pipelinestest.SharedMariaDB(t)
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
-	t.Cleanup(cancel)
-	db := &database{T: t, ctx: ctx, server: server, url: server.Database(t)}
+	db := &database{T: t, ctx: wait.Context(t), server: server, url: server.Database(t)}
 	db.name = db.exec("SELECT DATABASE()")
 	return db
 }
@@ -65,16 +64,6 @@ func (db *database) setGlobal(name, value, restore string) {
 func (db *database) user() (account, url string) {
 	db.exec("DROP USER IF EXISTS ''@localhost; CREATE USER " + db.name + " IDENTIFIED BY 'p@ss word'")
 	return db.name, "mysql://" + db.name + ":p%40ss%20word@" + db.server.Addr + "/"
-}
-
-func (db *database) eventually(what string, done func() bool) {
-	db.Helper()
-	for !done() {
-		if db.ctx.Err() != nil {
-			db.Fatalf("timed out waiting until %s", what)
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
 }
 
 func (db *database) must(err error) {

@@ -266,6 +266,7 @@ func TestLostCommitResponse(t *testing.T) {
 }
 
 func TestFrozenSinkDoesNotBlockItsSuccessor(t *testing.T) {
+	t.Parallel()
 	db := newDatabase(t)
 	db.exec("CREATE TABLE t (id INT PRIMARY KEY)")
 	frozen, thaw, failed := make(chan struct{}), make(chan struct{}), make(chan error, 1)

@@ -14,6 +14,7 @@ import (
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/pipelinestest"
+	"nekoq/services/testkit/wait"
 )
 
 // numbers is a table with the column n from 1 to count, which is at most 10,000.
@@ -143,7 +144,7 @@ func TestBlockedReaderHoldsOneBatchAndSurvivesDisconnect(t *testing.T) {
 	records := r.batch()
 
 	b := r.Source.(*source).follower.Load().buffer
-	db.eventually("the buffer is full", func() bool {
+	wait.For(t, "the buffer is full", func() bool {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		return len(b.records) == api.MaxBatchRecords
@@ -181,7 +182,7 @@ func TestPositionAdvancesWithOtherTables(t *testing.T) {
 
 func (db *database) purgeLogs() {
 	db.exec("FLUSH BINARY LOGS")
-	db.eventually("the old logs are purged", func() bool {
+	wait.For(db, "the old logs are purged", func() bool {
 		db.kill("command LIKE 'Binlog Dump%'")
 		logs := strings.Split(db.exec("SHOW BINARY LOGS"), ";")
 		last, _, _ := strings.Cut(logs[len(logs)-1], ",")

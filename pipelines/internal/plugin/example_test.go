@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -16,6 +15,7 @@ import (
 	"nekoq/pipelines/connector"
 	"nekoq/services/testkit/ports"
 	"nekoq/services/testkit/slow"
+	"nekoq/services/testkit/wait"
 )
 
 // startRedis returns the server's address, and a function that runs a command on it.
@@ -30,7 +30,7 @@ func startRedis(t *testing.T) (address string, command func(...string) string) {
 		out, _ := exec.Command("redis-cli", append([]string{"-h", host, "-p", port}, args...)...).Output()
 		return strings.TrimSpace(string(out))
 	}
-	require.Eventually(t, func() bool { return command("ping") == "PONG" }, time.Minute, 20*time.Millisecond)
+	wait.For(t, "Redis to start", func() bool { return command("ping") == "PONG" })
 	return address, command
 }
 

@@ -25,6 +25,7 @@ import (
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/steps"
+	"nekoq/services/testkit/wait"
 )
 
 // The test binary is a plug-in if it is called by this name.
@@ -242,10 +243,10 @@ func TestCloseEndsTheProcessGroup(t *testing.T) {
 
 	env, _ := scripted(t, "spawn "+path)
 	require.NoError(t, openedSink(t, env).Close())
-	require.Eventually(t, func() bool {
+	wait.For(t, "the child to close the pipe", func() bool {
 		_, err := pipe.Read(make([]byte, 1))
 		return err == io.EOF
-	}, time.Minute, 10*time.Millisecond)
+	})
 }
 
 func TestEnvironmentHasNoCredentials(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/pipelinestest"
+	"nekoq/services/testkit/wait"
 )
 
 // row: eventmesh 1
@@ -66,7 +67,7 @@ func TestSourceCopyEndsEqualDespiteWritesAndRestarts(t *testing.T) {
 	require.Greater(t, round, 2)
 
 	f.exec("INSERT INTO items VALUES (9999, 'last')")
-	f.until("the last row", func() bool {
+	wait.For(t, "the last row", func() bool {
 		apply()
 		return replica["9999"] != ""
 	})

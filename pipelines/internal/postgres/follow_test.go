@@ -15,6 +15,7 @@ import (
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/change"
+	"nekoq/services/testkit/wait"
 )
 
 const itemsTable = "CREATE TABLE items (id int PRIMARY KEY, name text);"
@@ -63,7 +64,7 @@ func TestSourceAdvancesTheSlotWhenOnlyOtherTablesAreWritten(t *testing.T) {
 
 	end := f.value("INSERT INTO other SELECT generate_series(1, 1000); SELECT pg_current_wal_insert_lsn() - '0/0'")
 	target, _ := strconv.ParseUint(end, 10, 64)
-	f.until("a position after the other table's rows", func() bool {
+	wait.For(t, "a position after the other table's rows", func() bool {
 		require.Empty(t, f.read())
 		return uint64(decodePosition(t, f.position).LSN) >= target
 	})
@@ -85,7 +86,7 @@ func TestSourceConfirmsOnlyWhatIsCommitted(t *testing.T) {
 	f.source.Committed(committed)
 	f.await(f.slotColumn(fmt.Sprintf("confirmed_flush_lsn = '%s'", decodePosition(t, committed).LSN)))
 	require.Positive(t, f.source.Progress().Lag)
-	f.until("retained bytes", func() bool { return f.source.Progress().RetainedBytes > 0 })
+	wait.For(t, "retained bytes", func() bool { return f.source.Progress().RetainedBytes > 0 })
 
 	f.open(committed)
 	f.expect(insertedItem(2))
@@ -165,7 +166,7 @@ func TestSourceSendsStatusWhileNobodyReads(t *testing.T) {
 	f.exec("INSERT INTO items VALUES (0)")
 
 	// A machine that stalls for the timeout loses the connection, and gets another attempt.
-	f.until("a connection outlives the timeout", func() bool {
+	wait.For(t, "a connection outlives the timeout", func() bool {
 		f.open(f.position)
 		f.exec("UPDATE items SET name = 'x' WHERE id = 0")
 		if _, err := f.tryRead(); err != nil {
@@ -176,7 +177,7 @@ func TestSourceSendsStatusWhileNobodyReads(t *testing.T) {
 		since := f.value("INSERT INTO items SELECT g, repeat('x', 1 << 20) FROM generate_series(1, 16) g ON CONFLICT DO NOTHING; SELECT now()")
 		replied := fmt.Sprintf("SELECT (SELECT reply_time > '%s'::timestamptz + '1.5s' FROM pg_stat_replication WHERE pid = (%s))", since, f.slotColumn("active_pid"))
 		var state string
-		f.until("a late status, or the end of the connection", func() bool {
+		wait.For(t, "a late status, or the end of the connection", func() bool {
 			state = f.value(replied)
 			return state == "t" || f.value(f.slotColumn("active")) == "f"
 		})

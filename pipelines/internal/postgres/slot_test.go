@@ -10,6 +10,7 @@ import (
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/pipelinestest"
+	"nekoq/services/testkit/wait"
 )
 
 func TestSourceNeedsAResetIfChangesMayBeLost(t *testing.T) {
@@ -104,12 +105,12 @@ func TestSourceResetAndCleanup(t *testing.T) {
 	next.exec("INSERT INTO other VALUES (2); INSERT INTO items VALUES (2)")
 	next.expect(insertedItem(2))
 
-	next.until("a late slot of the earlier epoch is created", func() bool {
+	wait.For(t, "a late slot of the earlier epoch is created", func() bool {
 		// The source ends this connection if it sees the slot while that is being created.
 		_, err := pipelinestest.PostgresQuery(next.url, "SELECT pg_create_logical_replication_slot('"+old.slotName()+"', 'pgoutput')")
 		return err == nil
 	})
-	next.until("a late slot of the earlier epoch is dropped", func() bool { return next.created() == created })
+	wait.For(t, "a late slot of the earlier epoch is dropped", func() bool { return next.created() == created })
 
 	probe := next.env
 	probe.Task.Token = 0

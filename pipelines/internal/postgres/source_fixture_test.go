@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"encoding/json"
@@ -19,14 +18,11 @@ import (
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/pipelinestest"
 	"nekoq/services/testkit/slow"
+	"nekoq/services/testkit/wait"
 )
 
-const (
-	sourceWait = time.Minute
-
-	// largeText is an SQL value that is stored out of line, because it does not compress.
-	largeText = "(SELECT string_agg(md5(g::text), '') FROM generate_series(1, 400) g)"
-)
+// largeText is an SQL value that is stored out of line, because it does not compress.
+const largeText = "(SELECT string_agg(md5(g::text), '') FROM generate_series(1, 400) g)"
 
 // sourceFixture is a pipeline over a database of its own. It plays the runtime.
 type sourceFixture struct {
@@ -84,14 +80,7 @@ func (f *sourceFixture) value(sql string) string {
 // await polls until a query returns true.
 func (f *sourceFixture) await(sql string) {
 	f.t.Helper()
-	f.until(sql, func() bool { return f.value(sql) == "t" })
-}
-
-func (f *sourceFixture) until(what string, done func() bool) {
-	f.t.Helper()
-	for deadline := time.Now().Add(sourceWait); !done(); time.Sleep(10 * time.Millisecond) {
-		require.False(f.t, time.Now().After(deadline), "timed out: %s", what)
-	}
+	wait.For(f.t, sql, func() bool { return f.value(sql) == "t" })
 }
 
 func (f *sourceFixture) connect() *pgconn.PgConn {
@@ -144,9 +133,7 @@ func (f *sourceFixture) close() {
 }
 
 func (f *sourceFixture) tryRead() ([]connector.Record, error) {
-	ctx, cancel := context.WithTimeout(f.t.Context(), sourceWait)
-	defer cancel()
-	batch, err := f.source.Read(ctx)
+	batch, err := f.source.Read(wait.Context(f.t))
 	if err == nil {
 		require.NotEmpty(f.t, batch.Position)
 		require.LessOrEqual(f.t, len(batch.Records), f.env.MaxRecords())
@@ -165,8 +152,8 @@ func (f *sourceFixture) read() []connector.Record {
 // take reads until it has at least n records.
 func (f *sourceFixture) take(n int) (records []connector.Record) {
 	f.t.Helper()
-	for deadline := time.Now().Add(sourceWait); len(records) < n; {
-		require.False(f.t, time.Now().After(deadline), "got %d of %d records", len(records), n)
+	for ctx := wait.Context(f.t); len(records) < n; {
+		require.NoError(f.t, ctx.Err(), "got %d of %d records", len(records), n)
 		records = append(records, f.read()...)
 	}
 	return records
@@ -188,7 +175,7 @@ func (f *sourceFixture) copyAll() (all []connector.Record) {
 // failure reads until the source fails.
 func (f *sourceFixture) failure() (err error) {
 	f.t.Helper()
-	f.until("the source fails", func() bool {
+	wait.For(f.t, "the source fails", func() bool {
 		_, err = f.tryRead()
 		return err != nil
 	})

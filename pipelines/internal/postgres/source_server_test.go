@@ -17,6 +17,7 @@ import (
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/pipelinestest"
 	"nekoq/services/pki"
+	"nekoq/services/testkit/wait"
 )
 
 // The cases change settings of the whole server, so they take turns on one of their own.
@@ -29,7 +30,7 @@ func TestSourceUnderServerSettings(t *testing.T) {
 	t.Run("invalidated slot", func(t *testing.T) {
 		f := sourceFixtureAt(t, server, api.ModeFollow, "CREATE TABLE lost (id int PRIMARY KEY)", "lost")
 		start := f.start()
-		f.until("the slot is invalidated", func() bool {
+		wait.For(t, "the slot is invalidated", func() bool {
 			f.exec("INSERT INTO lost SELECT count(*) FROM lost; SELECT pg_switch_wal()")
 			f.exec("CHECKPOINT")
 			return f.value(f.slotColumn("wal_status")) == "lost"

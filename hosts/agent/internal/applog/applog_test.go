@@ -10,9 +10,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"nekoq/services/testkit/wait"
 )
 
 // openLog returns a log and the file of its app. The caller closes the log.
@@ -54,10 +55,10 @@ func TestOutputIsMovedWithoutAReader(t *testing.T) {
 
 	for _, want := range []string{"one\n", "one\ntwo\n"} {
 		write(t, output, want[len(want)-4:])
-		require.Eventually(t, func() bool {
+		wait.For(t, "the output in the segment", func() bool {
 			text, _ := os.ReadFile(l.segmentPath(0))
 			return string(text) == want
-		}, time.Minute, 5*time.Millisecond)
+		})
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"nekoq/hosts/api"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/wait"
 )
 
 // meta 4, stardust 12: a killed process is restarted every time, and other apps are unaffected.
@@ -39,7 +40,7 @@ func TestRestartAfterEveryKill(t *testing.T) {
 	}
 
 	var other api.InstanceReport
-	r.eventually(func() bool {
+	wait.For(t, "the other app to be healthy", func() bool {
 		r.with(func() { other = r.reports[len(r.reports)-1].Instances[0] })
 		return healthy(other)
 	})
@@ -254,8 +255,8 @@ func TestClusterAway(t *testing.T) {
 
 	r.with(func() { r.away = true })
 	require.NoError(t, syscall.Kill(s.PID, syscall.SIGKILL))
-	r.eventually(func() bool { return !alive(s.PID) })
-	r.eventually(func() bool {
+	wait.For(t, "the process to end", func() bool { return !alive(s.PID) })
+	wait.For(t, "the check to pass", func() bool {
 		return probe(t.Context(), "127.0.0.1:"+strconv.Itoa(s.Port), release.Spec.Service.Check) == nil
 	})
 	r.with(func() { r.away = false })
@@ -269,7 +270,7 @@ func TestOutputWithoutAnAgent(t *testing.T) {
 	r.m.Close()
 
 	r.touch(dataDir, "go")
-	r.eventually(func() bool { _, err := os.Stat(r.path(dataDir, "written")); return err == nil })
+	wait.For(t, "the file that the app writes", func() bool { _, err := os.Stat(r.path(dataDir, "written")); return err == nil })
 	r.open()
 	require.Equal(t, "300000", r.awaitLog(1000)[999])
 	require.Contains(t, r.m.ReadLog(&api.LogQuery{AppRef: api.AppRef{Name: "nope"}}).Error, "not on this host")

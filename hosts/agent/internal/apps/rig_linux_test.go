@@ -30,14 +30,11 @@ import (
 	"nekoq/services/operation"
 	"nekoq/services/testkit/leaks"
 	"nekoq/services/testkit/ports"
+	"nekoq/services/testkit/wait"
 	tracesapi "nekoq/traces/api"
 )
 
-const (
-	patience = time.Minute
-	tick     = 5 * time.Millisecond
-	idle     = "exec sleep 600"
-)
+const idle = "exec sleep 600"
 
 var shop = api.AppRef{Area: "prod", Name: "shop"}
 
@@ -81,7 +78,7 @@ func newRig(t *testing.T, adjust ...func(*timings)) *rig {
 	r := &rig{T: t, dir: dir, packages: map[string][]byte{}, listed: map[string]client.Registration{}, served: map[api.AppRef][]string{}}
 	r.timings = timings{
 		minBackoff: 5 * time.Millisecond, maxBackoff: 40 * time.Millisecond, stableAfter: time.Hour, drain: time.Millisecond,
-		grace: patience, inspect: 20 * time.Millisecond, coalesce: time.Millisecond, crashReports: 20 * time.Millisecond,
+		grace: wait.Timeout, inspect: 20 * time.Millisecond, coalesce: time.Millisecond, crashReports: 20 * time.Millisecond,
 	}
 	for _, f := range adjust {
 		f(&r.timings)
@@ -217,7 +214,7 @@ func (r *rig) server(number uint64) *api.HostRelease {
 	self, err := os.Executable()
 	require.NoError(r, err)
 	release := r.script(number, "exec "+self)
-	check := api.CheckSpec{HTTP: "/health", Interval: operation.Duration(10 * time.Millisecond), Timeout: operation.Duration(patience)}
+	check := api.CheckSpec{HTTP: "/health", Interval: operation.Duration(10 * time.Millisecond), Timeout: operation.Duration(wait.Timeout)}
 	// Another listener could take a port that the agent picks before the server has started.
 	port := int(netip.MustParseAddrPort(ports.Addr(r.T)).Port())
 	release.Spec.Service = &api.ServiceSpec{Port: port, Check: check}
@@ -239,7 +236,7 @@ func (r *rig) deploy(step uint64, release *api.HostRelease) api.InstanceReport {
 // await returns the last report of the app once it is as wanted.
 func (r *rig) await(wanted func(api.InstanceReport) bool) (last api.InstanceReport) {
 	r.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(tick) {
+	wait.NoError(r, "the wanted report", func() error {
 		last = api.InstanceReport{}
 		r.with(func() {
 			if n := len(r.reports); n > 0 {
@@ -250,21 +247,16 @@ func (r *rig) await(wanted func(api.InstanceReport) bool) (last api.InstanceRepo
 			}
 		})
 		if wanted(last) {
-			return last
+			return nil
 		}
-	}
-	r.Fatalf("the last report is %+v", last)
+		return fmt.Errorf("the last report is %+v", last)
+	})
 	return last
-}
-
-func (r *rig) eventually(condition func() bool) {
-	r.Helper()
-	require.Eventually(r, condition, patience, tick)
 }
 
 func (r *rig) awaitListed(want bool) (entry client.Registration) {
 	r.Helper()
-	r.eventually(func() (listed bool) {
+	wait.For(r, "the registration to change", func() (listed bool) {
 		r.with(func() { entry, listed = r.listed[shop.String()] })
 		return listed == want
 	})
@@ -275,7 +267,7 @@ func (r *rig) awaitListed(want bool) (entry client.Registration) {
 func (r *rig) awaitLog(n int) []string {
 	r.Helper()
 	var text string
-	r.eventually(func() bool {
+	wait.For(r, "the log lines", func() bool {
 		text = string(r.m.ReadLog(&api.LogQuery{AppRef: shop, Lines: 1000}).Text)
 		return strings.Count(text, "\n") >= n
 	})

@@ -10,6 +10,7 @@ import (
 
 	"nekoq/hosts/api"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/wait"
 )
 
 func undoneTo(release uint64) func(api.InstanceReport) bool {
@@ -30,7 +31,7 @@ func TestStageSwitchAndRollBack(t *testing.T) {
 
 	r.with(func() { r.away = true })
 	r.apply(api.AppTask{Run: third, Step: 3})
-	r.eventually(func() bool { return !alive(old.PID) })
+	wait.For(t, "the old process to end", func() bool { return !alive(old.PID) })
 	r.with(func() { r.away = false })
 	r.await(func(s api.InstanceReport) bool { return s.Release == 3 && s.StepDone })
 	kept, err := os.ReadDir(r.path(releasesDir))
@@ -84,7 +85,7 @@ func TestDownloadWaitsForTheCluster(t *testing.T) {
 	r.with(func() { r.away = true })
 	release := r.script(1, idle)
 	r.apply(api.AppTask{Stage: release})
-	r.eventually(func() bool { _, err := os.Stat(r.path(releasesDir, packageDir(release)+".partial")); return err == nil })
+	wait.For(t, "the partial release", func() bool { _, err := os.Stat(r.path(releasesDir, packageDir(release)+".partial")); return err == nil })
 
 	r.restartAgent()
 	r.with(func() { r.away = false })

@@ -23,6 +23,9 @@ import (
 	"nekoq/hosts/agent/internal/applog"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/leaks"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 	"nekoq/services/tracecontext"
 	"nekoq/traces/api"
 )
@@ -39,6 +42,7 @@ type fixture struct {
 	*testing.T
 	relay    *Relay
 	app      *App
+	client   *http.Client
 	failure  atomic.Pointer[errs.Error]
 	attempts atomic.Int64
 
@@ -49,18 +53,17 @@ type fixture struct {
 }
 
 func newFixture(t *testing.T) *fixture {
-	f := &fixture{T: t, rate: 1}
+	f := &fixture{T: t, client: loopback.Client(t), rate: 1}
 	var log bytes.Buffer
 	f.relay = New(Options{
 		Host: "web1", ShipLogs: true, Export: f.export, Logger: slog.New(slog.NewTextHandler(&log, nil)),
-		Listen: func() (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") },
+		Listen: func() (net.Listener, error) { return loopback.For(t).Listen("127.0.0.1:0") },
 	})
 	f.relay.batch, f.relay.maxBackoff, f.relay.recheck = 5*time.Millisecond, 5*time.Millisecond, time.Hour
 	f.app = f.relay.Add("shop", "KEY")
 	t.Cleanup(func() {
 		f.app.Close()
 		f.relay.Close()
-		http.DefaultClient.CloseIdleConnections()
 		require.Empty(t, log.String())
 	})
 	return f
@@ -95,11 +98,11 @@ func (f *fixture) export(_ context.Context, r *api.ExportRequest) (*api.Exported
 
 func (f *fixture) await(condition func() bool) {
 	f.Helper()
-	require.Eventually(f, func() bool {
+	wait.For(f, "the relay", func() bool {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		return condition()
-	}, time.Minute, time.Millisecond)
+	})
 }
 
 func (f *fixture) post(url, body string, header ...string) *http.Response {
@@ -109,7 +112,7 @@ func (f *fixture) post(url, body string, header ...string) *http.Response {
 	for i := 0; i < len(header); i += 2 {
 		req.Header.Set(header[i], header[i+1])
 	}
-	res, err := http.DefaultClient.Do(req)
+	res, err := f.client.Do(req)
 	require.NoError(f, err)
 	require.NoError(f, res.Body.Close())
 	return res
@@ -135,52 +138,56 @@ func TestVariables(t *testing.T) {
 }
 
 func TestReceiver(t *testing.T) {
-	f := newFixture(t)
-	f.rate = 0.25
-	endpoint := f.app.Serve(nil)["OTEL_EXPORTER_OTLP_ENDPOINT"]
-	url := endpoint + "/v1/traces"
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.rate = 0.25
+		endpoint := f.app.Serve(nil)["OTEL_EXPORTER_OTLP_ENDPOINT"]
+		url := endpoint + "/v1/traces"
 
-	res, err := http.Get(endpoint + "/sampling?service=shop")
-	require.NoError(t, err)
-	strategy, _ := io.ReadAll(res.Body)
-	require.NoError(t, res.Body.Close())
-	require.JSONEq(t, `{"strategyType":"PROBABILISTIC","probabilisticSampling":{"samplingRate":0.25}}`, string(strategy))
+		res, err := f.client.Get(endpoint + "/sampling?service=shop")
+		require.NoError(t, err)
+		strategy, _ := io.ReadAll(res.Body)
+		require.NoError(t, res.Body.Close())
+		require.JSONEq(t, `{"strategyType":"PROBABILISTIC","probabilisticSampling":{"samplingRate":0.25}}`, string(strategy))
 
-	require.Equal(t, "0.25", f.post(url, spansJSON).Header.Get(api.RateHeader))
-	require.Equal(t, 200, f.post(url, compress(spansJSON), "Content-Encoding", "gzip").StatusCode)
-	require.Equal(t, 200, f.post(endpoint+"/v1/logs", `{"resourceLogs":[{"scopeLogs":[{"logRecords":[{"body":{"stringValue":"hi"}}]}]}]}`).StatusCode)
+		require.Equal(t, "0.25", f.post(url, spansJSON).Header.Get(api.RateHeader))
+		require.Equal(t, 200, f.post(url, compress(spansJSON), "Content-Encoding", "gzip").StatusCode)
+		require.Equal(t, 200, f.post(endpoint+"/v1/logs", `{"resourceLogs":[{"scopeLogs":[{"logRecords":[{"body":{"stringValue":"hi"}}]}]}]}`).StatusCode)
 
-	require.Equal(t, 400, f.post(url, "{").StatusCode)
-	require.Equal(t, 400, f.post(url, "\xff", "Content-Type", "application/x-protobuf").StatusCode)
-	require.Equal(t, 415, f.post(url, spansJSON, "Content-Type", "text/plain").StatusCode)
-	require.Equal(t, 403, f.post(url, spansJSON, "Origin", "https://page.example").StatusCode)
-	require.Equal(t, 404, f.post(strings.Replace(url, "KEY", "shop", 1), spansJSON).StatusCode)
-	require.Equal(t, 413, f.post(url, compress(strings.Repeat(" ", api.MaxRequestBytes+1)), "Content-Encoding", "gzip").StatusCode)
-	require.Equal(t, 413, f.post(url, `{"resourceSpans":[`+strings.Repeat("{},", 400_000)+`{}]}`).StatusCode)
+		require.Equal(t, 400, f.post(url, "{").StatusCode)
+		require.Equal(t, 400, f.post(url, "\xff", "Content-Type", "application/x-protobuf").StatusCode)
+		require.Equal(t, 415, f.post(url, spansJSON, "Content-Type", "text/plain").StatusCode)
+		require.Equal(t, 403, f.post(url, spansJSON, "Origin", "https://page.example").StatusCode)
+		require.Equal(t, 404, f.post(strings.Replace(url, "KEY", "shop", 1), spansJSON).StatusCode)
+		require.Equal(t, 413, f.post(url, compress(strings.Repeat(" ", api.MaxRequestBytes+1)), "Content-Encoding", "gzip").StatusCode)
+		require.Equal(t, 413, f.post(url, `{"resourceSpans":[`+strings.Repeat("{},", 400_000)+`{}]}`).StatusCode)
 
-	for code, status := range map[errs.Code]int{errs.TooManyRequests: 429, errs.DeadlineExceeded: 503, errs.StorageFull: 503} {
-		f.failure.Store(errs.New(code, "no"))
-		res := f.post(url, spansJSON)
-		require.Equal(t, status, res.StatusCode)
-		require.NotEmpty(t, res.Header.Get("Retry-After"))
-	}
-	f.await(func() bool { return len(f.spans) == 2 && f.spans[1].TraceID().String() == traceID && len(f.lines) == 1 })
-	f.await(func() bool { used, _ := f.relay.budget.Usage(); return used == 0 })
+		for code, status := range map[errs.Code]int{errs.TooManyRequests: 429, errs.DeadlineExceeded: 503, errs.StorageFull: 503} {
+			f.failure.Store(errs.New(code, "no"))
+			res := f.post(url, spansJSON)
+			require.Equal(t, status, res.StatusCode)
+			require.NotEmpty(t, res.Header.Get("Retry-After"))
+		}
+		f.await(func() bool { return len(f.spans) == 2 && f.spans[1].TraceID().String() == traceID && len(f.lines) == 1 })
+		f.await(func() bool { used, _ := f.relay.budget.Usage(); return used == 0 })
+	})
 }
 
 func TestClusterWithoutTraces(t *testing.T) {
-	for _, code := range []errs.Code{errs.ServiceOff, errs.Unimplemented} {
-		f := newFixture(t)
-		f.failure.Store(errs.New(code, "no"))
-		for range 3 {
-			require.Equal(t, 200, f.post(f.app.Serve(nil)["OTEL_EXPORTER_OTLP_ENDPOINT"]+"/v1/traces", spansJSON).StatusCode)
-		}
-		require.EqualValues(t, 1, f.attempts.Load())
+	virtual.Test(t, func(t *testing.T) {
+		for _, code := range []errs.Code{errs.ServiceOff, errs.Unimplemented} {
+			f := newFixture(t)
+			f.failure.Store(errs.New(code, "no"))
+			for range 3 {
+				require.Equal(t, 200, f.post(f.app.Serve(nil)["OTEL_EXPORTER_OTLP_ENDPOINT"]+"/v1/traces", spansJSON).StatusCode)
+			}
+			require.EqualValues(t, 1, f.attempts.Load())
 
-		req := newCall("")
-		require.Nil(t, f.app.StartCall(req, "orders"))
-		require.Empty(t, req.Header)
-	}
+			req := newCall("")
+			require.Nil(t, f.app.StartCall(req, "orders"))
+			require.Empty(t, req.Header)
+		}
+	})
 }
 
 func newCall(traceparent string) *http.Request {
@@ -190,54 +197,60 @@ func newCall(traceparent string) *http.Request {
 }
 
 func TestCallsContinueATrace(t *testing.T) {
-	f := newFixture(t)
-	unsampled := newCall("00-" + traceID + "-00f067aa0ba902b7-00")
-	require.Nil(t, f.app.StartCall(unsampled, "orders"))
-	require.Equal(t, "00-"+traceID+"-00f067aa0ba902b7-00", unsampled.Header.Get("Traceparent"))
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		unsampled := newCall("00-" + traceID + "-00f067aa0ba902b7-00")
+		require.Nil(t, f.app.StartCall(unsampled, "orders"))
+		require.Equal(t, "00-"+traceID+"-00f067aa0ba902b7-00", unsampled.Header.Get("Traceparent"))
 
-	req := newCall("00-" + traceID + "-00f067aa0ba902b7-01")
-	f.app.StartCall(req, "orders").End(502, "")
-	f.await(func() bool { return len(f.spans) == 1 })
+		req := newCall("00-" + traceID + "-00f067aa0ba902b7-01")
+		f.app.StartCall(req, "orders").End(502, "")
+		f.await(func() bool { return len(f.spans) == 1 })
 
-	span := f.spans[0]
-	require.Equal(t, tracecontext.Trace{Parent: "00-" + traceID + "-" + span.SpanID().String() + "-01", State: "a=1"}, tracecontext.FromHTTP(req.Header))
-	require.Equal(t, "00f067aa0ba902b7", span.ParentSpanID().String())
-	require.Equal(t, ptrace.StatusCodeError, span.Status().Code())
-	require.Equal(t, "/orders/1", span.Attributes().AsRaw()["url.path"])
+		span := f.spans[0]
+		require.Equal(t, tracecontext.Trace{Parent: "00-" + traceID + "-" + span.SpanID().String() + "-01", State: "a=1"}, tracecontext.FromHTTP(req.Header))
+		require.Equal(t, "00f067aa0ba902b7", span.ParentSpanID().String())
+		require.Equal(t, ptrace.StatusCodeError, span.Status().Code())
+		require.Equal(t, "/orders/1", span.Attributes().AsRaw()["url.path"])
+	})
 }
 
 func TestCallsFollowTheSamplingRate(t *testing.T) {
-	f := newFixture(t)
-	f.rate, f.relay.rateAge = 0.25, time.Hour
-	f.app.StartCall(newCall(""), "orders") // which fetches the rate
-	f.await(func() bool { rate, _ := f.app.samplingRate(time.Now()); return rate == 0.25 })
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.rate = 0.25
+		f.app.StartCall(newCall(""), "orders") // which fetches the rate
+		f.await(func() bool { rate, _ := f.app.samplingRate(time.Now()); return rate == 0.25 })
 
-	for range 1000 {
-		req := newCall("")
-		call := f.app.StartCall(req, "orders")
-		trace := tracecontext.FromHTTP(req.Header)
-		id, _, flags := trace.Fields()
+		for range 1000 {
+			req := newCall("")
+			call := f.app.StartCall(req, "orders")
+			trace := tracecontext.FromHTTP(req.Header)
+			id, _, flags := trace.Fields()
 
-		sampled := id[9] >= 0xc0
-		require.Equal(t, sampled, call != nil)
-		require.Equal(t, sampled, flags == sampledFlag)
-		require.Equal(t, sampled, trace.State == "ot=th:c")
-	}
-	require.EqualValues(t, randomRange, thresholdOf(0))
-	require.Zero(t, thresholdOf(1))
+			sampled := id[9] >= 0xc0
+			require.Equal(t, sampled, call != nil)
+			require.Equal(t, sampled, flags == sampledFlag)
+			require.Equal(t, sampled, trace.State == "ot=th:c")
+		}
+		require.EqualValues(t, randomRange, thresholdOf(0))
+		require.Zero(t, thresholdOf(1))
+	})
 }
 
 func TestCallsWaitForTheClusterWithinALimit(t *testing.T) {
-	f := newFixture(t)
-	f.failure.Store(errs.New(errs.Unavailable, "no"))
-	for range maxQueuedCalls + 10 {
-		f.app.StartCall(newCall(""), "orders").End(200, "")
-	}
-	f.failure.Store(nil)
-	f.await(func() bool {
-		f.app.calls.mu.Lock()
-		defer f.app.calls.mu.Unlock()
-		return len(f.spans) == maxQueuedCalls && !f.app.calls.sending
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.failure.Store(errs.New(errs.Unavailable, "no"))
+		for range maxQueuedCalls + 10 {
+			f.app.StartCall(newCall(""), "orders").End(200, "")
+		}
+		f.failure.Store(nil)
+		f.await(func() bool {
+			f.app.calls.mu.Lock()
+			defer f.app.calls.mu.Unlock()
+			return len(f.spans) == maxQueuedCalls && !f.app.calls.sending
+		})
 	})
 }
 

@@ -3,10 +3,11 @@ package sidecar
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
-	"net/http/httptest"
 	"net/netip"
 	"strings"
 	"sync/atomic"
@@ -22,12 +23,13 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/leaks"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 	traces "nekoq/traces/api"
 )
 
 func TestMain(m *testing.M) { leaks.Main(m) }
-
-const patience = time.Minute
 
 var shop = api.AppRef{Area: "prod", Name: "shop"}
 
@@ -82,6 +84,12 @@ func openSidecar(t testing.TB, dir string, c cluster) *Sidecar {
 	s, err := open(dir, c, slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
 	t.Cleanup(s.Close)
+
+	if virtual.Network(t) != nil {
+		s.store.listenOn = func(port int) (net.Listener, error) { return loopback.For(t).Listen(fmt.Sprint("127.0.0.1:", port)) }
+		dial := loopback.Transport(t).DialContext
+		s.transports.http1.DialContext, s.transports.http2.DialContext = dial, dial
+	}
 	return s
 }
 
@@ -123,23 +131,17 @@ func tracedSidecarFor(t testing.TB, addresses ...string) (string, <-chan ptrace.
 // awaitSpan waits for a span with the value of an attribute.
 func awaitSpan(t testing.TB, spans <-chan ptrace.Span, key, value string) {
 	t.Helper()
-	for timeout := time.After(patience); ; {
-		select {
-		case span := <-spans:
-			if got, ok := span.Attributes().Get(key); ok && got.AsString() == value {
-				return
-			}
-		case <-timeout:
-			t.Fatalf("no span has %s = %s", key, value)
+	for {
+		span := wait.Receive(t, "a span with "+key+" = "+value, spans)
+		if got, ok := span.Attributes().Get(key); ok && got.AsString() == value {
+			return
 		}
 	}
 }
 
 // provider starts an instance and returns its address.
 func provider(t testing.TB, handler http.HandlerFunc) string {
-	server := httptest.NewServer(handler)
-	t.Cleanup(server.Close)
-	return server.Listener.Addr().String()
+	return loopback.Server(t, handler).Listener.Addr().String()
 }
 
 func echo(w http.ResponseWriter, r *http.Request) {
@@ -151,8 +153,12 @@ func echoToken(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, r.Header.Get("X-Token"))
 }
 
-// app never retries, because it uses each connection once.
-var app = &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true, DisableCompression: true}}
+// app returns a client that never retries, because it uses each connection once.
+func app(t testing.TB) *http.Client {
+	transport := loopback.Transport(t)
+	transport.DisableKeepAlives, transport.DisableCompression = true, true
+	return &http.Client{Timeout: wait.Timeout, Transport: transport}
+}
 
 type response struct {
 	status int
@@ -170,7 +176,7 @@ func call(t testing.TB, method, url string, body io.Reader, header ...string) re
 	}
 	req.Host = req.Header.Get("Host")
 
-	res, err := app.Do(req)
+	res, err := app(t).Do(req)
 	require.NoError(t, err)
 	defer res.Body.Close()
 	content, err := io.ReadAll(res.Body)
@@ -200,7 +206,5 @@ func requireProblem(t *testing.T, res response, status int, code errs.Code, deta
 // awaitBody polls until url responds with this body.
 func awaitBody(t *testing.T, url, want string) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); get(t, url).body != want; time.Sleep(10 * time.Millisecond) {
-		require.True(t, time.Now().Before(deadline), "%s never responded with %q", url, want)
-	}
+	wait.For(t, "the response "+want, func() bool { return get(t, url).body == want })
 }

@@ -2,7 +2,6 @@ package sidecar
 
 import (
 	"bufio"
-	"context"
 	"io"
 	"net"
 	"net/http"
@@ -20,6 +19,7 @@ import (
 
 	"nekoq/services/errs"
 	"nekoq/services/testkit/ports"
+	"nekoq/services/testkit/wait"
 )
 
 // stardust 13: the sidecar adds the token, and changes nothing else in either direction.
@@ -78,7 +78,7 @@ func TestRejectsWebPages(t *testing.T) {
 
 func TestServerSentEvents(t *testing.T) {
 	left := make(chan struct{})
-	res, err := app.Get(sidecarFor(t, provider(t, func(w http.ResponseWriter, r *http.Request) {
+	res, err := app(t).Get(sidecarFor(t, provider(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
 		_, _ = io.WriteString(w, "data: 1\n\n")
 		w.(http.Flusher).Flush()
@@ -104,7 +104,7 @@ func TestResponseBeginsDuringUpload(t *testing.T) {
 
 	body, upload := io.Pipe()
 	defer upload.Close()
-	res, err := app.Post(url, "text/plain", body)
+	res, err := app(t).Post(url, "text/plain", body)
 	require.NoError(t, err)
 	defer res.Body.Close()
 
@@ -134,8 +134,7 @@ func TestWebSocket(t *testing.T) {
 	})))
 	url := serveOrders(t, s)
 
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
+	ctx := wait.Context(t)
 	conn, _, err := websocket.Dial(ctx, url, &websocket.DialOptions{HTTPHeader: http.Header{"Origin": {url}}})
 	require.NoError(t, err)
 	defer conn.CloseNow()
@@ -184,8 +183,7 @@ func dialGRPC(t *testing.T, url string) *grpc.ClientConn {
 }
 
 func TestSpansOfStreamsAndFailures(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
+	ctx := wait.Context(t)
 	url, spans := tracedSidecarFor(t, provider(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Upgrade") == "" {
 			w.(http.Flusher).Flush()
@@ -200,7 +198,7 @@ func TestSpansOfStreamsAndFailures(t *testing.T) {
 	_ = conn.CloseNow()
 	awaitSpan(t, spans, "http.response.status_code", "101")
 
-	res, err := app.Get(url + "/events")
+	res, err := app(t).Get(url + "/events")
 	require.NoError(t, err)
 	require.NoError(t, res.Body.Close())
 	awaitSpan(t, spans, "url.path", "/events")
@@ -212,8 +210,7 @@ func TestSpansOfStreamsAndFailures(t *testing.T) {
 
 func TestGRPC(t *testing.T) {
 	const method = "/shop.Orders/Echo"
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
+	ctx := wait.Context(t)
 	conn := dialGRPC(t, sidecarFor(t, ports.Addr(t), grpcProvider(t)))
 	var reply wrapperspb.StringValue
 

@@ -12,6 +12,7 @@ import (
 
 	"nekoq/services/errs"
 	"nekoq/services/testkit/ports"
+	"nekoq/services/testkit/virtual"
 )
 
 // responding returns a handler that reads each request, counts it and responds with this status.
@@ -126,22 +127,22 @@ func TestRetryAfterUnavailable(t *testing.T) {
 }
 
 func TestRetriesOfFailingServiceAreLimited(t *testing.T) {
-	var count atomic.Int64
-	var addresses []string
-	for range maxSends + 1 {
-		addresses = append(addresses, provider(t, responding(http.StatusServiceUnavailable, &count)))
-	}
-	url := sidecarFor(t, addresses...)
-	began := time.Now()
-	require.Equal(t, "from the provider", get(t, url).body)
-	require.EqualValues(t, maxSends, count.Load())
-
-	const requests = 300
-	for range requests - 1 {
+	virtual.Test(t, func(t *testing.T) {
+		var count atomic.Int64
+		var addresses []string
+		for range maxSends + 1 {
+			addresses = append(addresses, provider(t, responding(http.StatusServiceUnavailable, &count)))
+		}
+		url := sidecarFor(t, addresses...)
 		require.Equal(t, "from the provider", get(t, url).body)
-	}
-	windows := 1 + int(time.Since(began)/time.Second+1)/budgetSeconds
-	require.LessOrEqual(t, int(count.Load())-requests, requests/5+100*windows)
+		require.EqualValues(t, maxSends, count.Load())
+
+		const requests = 300
+		for range requests - 1 {
+			require.Equal(t, "from the provider", get(t, url).body)
+		}
+		require.LessOrEqual(t, int(count.Load())-requests, requests/5+100)
+	})
 }
 
 func TestBudget(t *testing.T) {

@@ -16,6 +16,8 @@ import (
 
 	"nekoq/hosts/api"
 	"nekoq/services/errs"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 func TestServeOpensOnePortForEachService(t *testing.T) {
@@ -31,11 +33,11 @@ func TestServeOpensOnePortForEachService(t *testing.T) {
 	require.NotEqual(t, env["ORDERS_URL"], other["ORDERS_URL"], "an app of another area has its own port")
 
 	require.Equal(t, env["ORDERS_URL"], serveOrders(t, s))
-	_, err = app.Get(env["ORDER_API_V2_URL"])
+	_, err = app(t).Get(env["ORDER_API_V2_URL"])
 	require.Error(t, err, "the app no longer uses this service")
 
 	s.Remove(shop)
-	_, err = app.Get(env["ORDERS_URL"])
+	_, err = app(t).Get(env["ORDERS_URL"])
 	require.Error(t, err)
 	require.Equal(t, "token-1", get(t, other["ORDERS_URL"]).body)
 
@@ -100,13 +102,15 @@ func TestStartsWithTakenPortOrDamagedFile(t *testing.T) {
 }
 
 func TestTokenIsRenewed(t *testing.T) {
-	c := newCluster(provider(t, echoToken))
-	c.lifetime = 400 * time.Millisecond
-	url := serveOrders(t, openSidecar(t, t.TempDir(), c))
-	awaitBody(t, url, "token-1")
+	virtual.Test(t, func(t *testing.T) {
+		c := newCluster(provider(t, echoToken))
+		c.lifetime = 400 * time.Millisecond
+		url := serveOrders(t, openSidecar(t, t.TempDir(), c))
+		awaitBody(t, url, "token-1")
 
-	c.issued.Store(new("token-2"))
-	awaitBody(t, url, "token-2")
+		c.issued.Store(new("token-2"))
+		awaitBody(t, url, "token-2")
+	})
 }
 
 func TestFollowsInstances(t *testing.T) {
@@ -123,22 +127,24 @@ func TestFollowsInstances(t *testing.T) {
 }
 
 func TestRequestWithoutFirstTokenNamesTheCause(t *testing.T) {
-	c := newCluster(provider(t, echoToken))
-	c.issued.Store(nil)
-	s := openSidecar(t, t.TempDir(), c)
-	url := serveOrders(t, s)
+	virtual.Test(t, func(t *testing.T) {
+		c := newCluster(provider(t, echoToken))
+		c.issued.Store(nil)
+		s := openSidecar(t, t.TempDir(), c)
+		url := serveOrders(t, s)
 
-	// A request whose context has ended does not wait for startTimeout.
-	ended, cancel := context.WithCancel(t.Context())
-	cancel()
-	r := s.routes[routeKey{shop, "orders"}]
-	require.Eventually(t, func() bool {
-		w := httptest.NewRecorder()
-		r.ServeHTTP(w, httptest.NewRequestWithContext(ended, http.MethodGet, url, nil))
-		return w.Code == http.StatusServiceUnavailable &&
-			strings.Contains(w.Body.String(), "no access token of app prod/shop for orders yet") && strings.Contains(w.Body.String(), "no server responds")
-	}, patience, 10*time.Millisecond)
+		// A request whose context has ended does not wait for startTimeout.
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		r := s.routes[routeKey{shop, "orders"}]
+		wait.For(t, "a response that names the cause", func() bool {
+			w := httptest.NewRecorder()
+			r.ServeHTTP(w, httptest.NewRequestWithContext(ended, http.MethodGet, url, nil))
+			return w.Code == http.StatusServiceUnavailable &&
+				strings.Contains(w.Body.String(), "no access token of app prod/shop for orders yet") && strings.Contains(w.Body.String(), "no server responds")
+		})
 
-	c.issued.Store(new("token-1"))
-	awaitBody(t, url, "token-1")
+		c.issued.Store(new("token-1"))
+		awaitBody(t, url, "token-1")
+	})
 }

@@ -40,8 +40,9 @@ type storeFile struct {
 
 // store keeps the ports and tokens of all routes in one file.
 type store struct {
-	path   string
-	logger *slog.Logger
+	path     string
+	logger   *slog.Logger
+	listenOn func(port int) (net.Listener, error) // tests replace it
 
 	mu     sync.Mutex
 	routes []savedRoute
@@ -52,7 +53,7 @@ func openStore(dir string, logger *slog.Logger) (*store, error) {
 		return nil, err
 	}
 
-	s := &store{path: filepath.Join(dir, "sidecar.json"), logger: logger}
+	s := &store{path: filepath.Join(dir, "sidecar.json"), logger: logger, listenOn: listenLoopback}
 	var file storeFile
 	switch err := datafile.LoadJSON(s.path, &file); {
 	case err == nil:
@@ -71,7 +72,7 @@ func (s *store) listen(key routeKey) (net.Listener, savedRoute, error) {
 	route := savedRoute{App: key.app, Service: key.service}
 	if i := s.index(key); i >= 0 {
 		route = s.routes[i]
-		ln, err := listenLoopback(route.Port)
+		ln, err := s.listenOn(route.Port)
 		if !errors.Is(err, syscall.EADDRINUSE) {
 			return ln, route, err
 		}
@@ -99,7 +100,7 @@ func (s *store) listenFree() (net.Listener, error) {
 		if slices.ContainsFunc(s.routes, func(r savedRoute) bool { return r.Port == port }) {
 			continue
 		}
-		if ln, err := listenLoopback(port); !errors.Is(err, syscall.EADDRINUSE) {
+		if ln, err := s.listenOn(port); !errors.Is(err, syscall.EADDRINUSE) {
 			return ln, err
 		}
 	}

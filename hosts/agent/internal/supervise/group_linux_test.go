@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"nekoq/services/testkit/wait"
 )
 
 func TestKillGroupNeedsProofOfOrigin(t *testing.T) {
@@ -36,7 +38,7 @@ func TestKillGroupNeedsProofOfOrigin(t *testing.T) {
 	require.False(t, KillGroup(leader, "ORIGIN=2"))
 	require.True(t, KillGroup(leader, "ORIGIN=1"))
 
-	require.NoError(t, output.SetReadDeadline(time.Now().Add(time.Minute)))
+	require.NoError(t, output.SetReadDeadline(time.Now().Add(wait.Timeout)))
 	_, err = io.ReadAll(output)
 	require.NoError(t, err, "the child has closed the pipe")
 }

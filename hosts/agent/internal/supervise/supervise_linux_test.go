@@ -14,9 +14,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
-)
 
-const patience, tick = time.Minute, 5 * time.Millisecond
+	"nekoq/services/testkit/wait"
+)
 
 func shell(t *testing.T, script string) Spec {
 	t.Helper()
@@ -45,11 +45,11 @@ func mustStart(t *testing.T, spec Spec) *Process {
 // awaitWords waits until the script has printed n words.
 func awaitWords(t *testing.T, spec Spec, n int) (words []string) {
 	t.Helper()
-	require.Eventually(t, func() bool {
+	wait.For(t, "the output", func() bool {
 		text, _ := os.ReadFile(spec.Output.Name())
 		words = strings.Fields(string(text))
 		return len(words) >= n
-	}, patience, tick)
+	})
 	return words
 }
 
@@ -81,9 +81,9 @@ func TestStopEndsChildrenOfAKilledWrapper(t *testing.T) {
 	children := awaitWords(t, spec, 3)
 	// A process shows no environment, and so no tag, while it is replacing its program.
 	for _, pid := range children {
-		require.Eventually(t, func() bool { name, _ := os.ReadFile("/proc/" + pid + "/comm"); return string(name) == "sleep\n" }, patience, tick)
+		wait.For(t, "the child to run sleep", func() bool { name, _ := os.ReadFile("/proc/" + pid + "/comm"); return string(name) == "sleep\n" })
 	}
-	require.Eventually(t, func() bool { return len(p.id.members()) == 4 }, patience, tick)
+	wait.For(t, "four processes", func() bool { return len(p.id.members()) == 4 })
 
 	require.NoError(t, unix.Kill(p.Identity().PID, unix.SIGKILL))
 	<-p.Done()
@@ -100,7 +100,7 @@ func TestStopTerminatesFirstAndKillsAfterTheGracePeriod(t *testing.T) {
 	polite := shell(t, `trap 'sleep 0.1 && exit 7' TERM; echo ready; while :; do sleep 0.05; done`)
 	p := mustStart(t, polite)
 	awaitWords(t, polite, 1)
-	require.NoError(t, p.Stop(t.Context(), patience))
+	require.NoError(t, p.Stop(t.Context(), wait.Timeout))
 	require.Equal(t, "exit status 7", p.Exit())
 
 	stubborn := shell(t, `trap '' TERM; echo ready; exec sleep 600`)
@@ -137,7 +137,7 @@ func TestAdoptAProcessOfAnotherParent(t *testing.T) {
 	require.NoError(t, err)
 	stat, err := readStat(pid)
 	require.NoError(t, err)
-	require.Eventually(t, func() bool { name, _ := readProc(parent.id.PID, "comm"); return name == "sleep\n" }, patience, tick)
+	wait.For(t, "the parent to run sleep", func() bool { name, _ := readProc(parent.id.PID, "comm"); return name == "sleep\n" })
 
 	p, ok := Adopt(Identity{Boot: bootID(), PID: pid, StartTicks: stat.startTicks, Tag: spec.Tag})
 	require.True(t, ok)
@@ -182,7 +182,7 @@ func TestMemoryCountsAllProcesses(t *testing.T) {
 	t.Parallel()
 	// Each dd fills its buffer, and blocks on a pipe that nobody reads.
 	p := mustStart(t, shell(t, `for n in 1 2 3; do dd if=/dev/zero bs=8M count=1 iflag=fullblock | sleep 600 & done; wait`))
-	require.Eventually(t, func() bool { _, above := p.MemoryAbove(20 << 20); return above }, patience, tick)
+	wait.For(t, "the memory to exceed the limit", func() bool { _, above := p.MemoryAbove(20 << 20); return above })
 
 	used, above := p.MemoryAbove(100 << 20)
 	require.False(t, above, "%d bytes", used)

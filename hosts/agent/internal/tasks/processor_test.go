@@ -14,6 +14,7 @@ import (
 
 	"nekoq/hosts/api"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/wait"
 )
 
 // serveProcessor starts a processor whose behaviour the body of each message selects.
@@ -54,20 +55,20 @@ func TestProcessorOutcomes(t *testing.T) {
 	}
 	summary := func(r *api.ResultReport) string { return r.Outcome + "/" + r.Code + "/" + string(r.Stdout) }
 
-	assert.Equal(t, "refused/unknown_type/", summary(call("crop", "ok", patience)))
-	assert.Equal(t, "refused/processor_down/", summary(call("resize", "ok", patience)))
+	assert.Equal(t, "refused/unknown_type/", summary(call("crop", "ok", wait.Timeout)))
+	assert.Equal(t, "refused/processor_down/", summary(call("resize", "ok", wait.Timeout)))
 
 	dir, err := os.MkdirTemp("", "nq") // t.TempDir can be too long for a socket
 	require.NoError(t, err)
 	defer os.RemoveAll(dir)
 	h.socket = filepath.Join(dir, "socket")
-	assert.Equal(t, "refused/processor_down/", summary(call("resize", "ok", patience)))
+	assert.Equal(t, "refused/processor_down/", summary(call("resize", "ok", wait.Timeout)))
 
 	serveProcessor(t, h.socket)
-	assert.Equal(t, "ok//resize", summary(call("resize", "ok", patience)))
-	assert.Equal(t, "failed//resize", summary(call("resize", "err", patience)))
-	assert.Contains(t, call("resize", "maybe", patience).Error, "must be ok or err")
-	assert.Contains(t, call("resize", "huge", patience).Error, "the limit is 1048576")
+	assert.Equal(t, "ok//resize", summary(call("resize", "ok", wait.Timeout)))
+	assert.Equal(t, "failed//resize", summary(call("resize", "err", wait.Timeout)))
+	assert.Contains(t, call("resize", "maybe", wait.Timeout).Error, "must be ok or err")
+	assert.Contains(t, call("resize", "huge", wait.Timeout).Error, "the limit is 1048576")
 
 	limit := 100 * time.Millisecond
 	r := call("resize", "hang", limit)
@@ -75,5 +76,5 @@ func TestProcessorOutcomes(t *testing.T) {
 		limit *= 2
 	}
 	assert.Equal(t, "timed_out//", summary(r))
-	assert.Equal(t, "failed/processor_down/", summary(call("resize", "crash", patience)))
+	assert.Equal(t, "failed/processor_down/", summary(call("resize", "crash", wait.Timeout)))
 }

@@ -23,9 +23,8 @@ import (
 	"nekoq/hosts/api"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/wait"
 )
-
-const patience = time.Minute
 
 const rules = `
 max_commands = 1
@@ -75,7 +74,7 @@ func (h *host) open() {
 
 func (h *host) task(command string, args ...string) api.Task {
 	h.lastID++
-	return api.Task{ID: h.lastID, Key: fmt.Sprint("key", h.lastID), Message: api.Message{Command: command, Args: args}, TimeLeft: operation.Duration(patience)}
+	return api.Task{ID: h.lastID, Key: fmt.Sprint("key", h.lastID), Message: api.Message{Command: command, Args: args}, TimeLeft: operation.Duration(wait.Timeout)}
 }
 
 // script returns a task that runs in the test's directory.
@@ -83,13 +82,7 @@ func (h *host) script(text string) api.Task { return h.task("sh", "cd "+h.dir+"\
 
 func (h *host) next() *api.ResultReport {
 	h.t.Helper()
-	select {
-	case r := <-h.results:
-		return r
-	case <-time.After(patience):
-		require.FailNow(h.t, "no result")
-		return nil
-	}
+	return wait.Receive(h.t, "a result", h.results)
 }
 
 func (h *host) run(task api.Task) *api.ResultReport {
@@ -102,10 +95,10 @@ func (h *host) run(task api.Task) *api.ResultReport {
 func (h *host) await(name string) string {
 	h.t.Helper()
 	var text []byte
-	require.Eventually(h.t, func() bool {
+	wait.For(h.t, "a line in "+name, func() bool {
 		text, _ = os.ReadFile(filepath.Join(h.dir, name))
 		return strings.HasSuffix(string(text), "\n")
-	}, patience, 5*time.Millisecond)
+	})
 	return string(text)
 }
 
@@ -194,7 +187,7 @@ func TestDeadlineKillsTheProcessGroup(t *testing.T) {
 			assert.Equal(t, api.TimedOut, r.Outcome)
 			break
 		}
-		require.Less(t, limit, patience)
+		require.Less(t, limit, wait.Timeout)
 	}
 
 	// Reading the pipe ends only when no other process has it open.
@@ -224,7 +217,7 @@ func TestMaintenanceDrainsAndRefusesForGood(t *testing.T) {
 	h.touch("go")
 	assert.Equal(t, api.OK, h.next().Outcome)
 
-	h.Close(patience)
+	h.Close(wait.Timeout)
 	h.open()
 	assert.Equal(t, api.Lost, h.run(refused).Outcome)
 	assert.NoFileExists(t, filepath.Join(h.dir, "ran"))
@@ -255,13 +248,13 @@ func TestResultWaitsOnDiskAndNothingRunsTwice(t *testing.T) {
 		h.Submit(task)
 	}
 	h.await("runs")
-	h.Close(patience)
+	h.Close(wait.Timeout)
 
 	h.unreachable.Store(false)
 	h.open()
 	assert.Equal(t, "done\n", string(h.next().Stdout))
 
-	h.Close(patience)
+	h.Close(wait.Timeout)
 	h.open()
 	assert.Equal(t, api.Lost, h.run(task).Outcome, "a cluster that asks again has lost the result")
 	assert.Equal(t, "run\n", h.await("runs"))
@@ -303,13 +296,13 @@ func TestDeletedJournalRepeatsNothing(t *testing.T) {
 	h.Resume([]string{first.Key, second.Key})
 	require.Equal(t, api.OK, h.run(first).Outcome, "the journal is complete")
 	require.Equal(t, api.OK, h.run(second).Outcome)
-	h.Close(patience)
+	h.Close(wait.Timeout)
 
 	require.NoError(t, os.RemoveAll(filepath.Join(h.dir, "journal")))
 	h.open()
 	h.Resume([]string{first.Key, second.Key})
 	assert.Equal(t, api.Lost, h.run(first).Outcome)
-	h.Close(patience)
+	h.Close(wait.Timeout)
 
 	h.open()
 	h.Resume([]string{second.Key})
@@ -341,7 +334,7 @@ func TestFewResultsAreReportedAtOnce(t *testing.T) {
 		assert.EqualValues(t, atOnce, reports.Load())
 
 		close(reachable)
-		r.Close(patience)
+		r.Close(wait.Timeout)
 		assert.EqualValues(t, results, reports.Load())
 	})
 }
@@ -357,10 +350,10 @@ func TestNextAgentKillsAnInterruptedCommand(t *testing.T) {
 
 	// A second runner gets the journal as the death of the agent would leave it.
 	var entry []byte
-	require.Eventually(t, func() bool {
+	wait.For(t, "the journal entry", func() bool {
 		entry, _ = os.ReadFile(filepath.Join(h.dir, "journal", task.Key))
 		return strings.Count(string(entry), "\n") == 2
-	}, patience, 5*time.Millisecond)
+	})
 	next := &host{t: t, dir: t.TempDir(), results: make(chan *api.ResultReport, 1)}
 	require.NoError(t, os.Mkdir(filepath.Join(next.dir, "journal"), 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(next.dir, "journal", task.Key), entry, 0o600))

@@ -1,4 +1,4 @@
-package mq_test
+package workloads_test
 
 import (
 	"testing"
@@ -6,28 +6,31 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/mq/api"
+	"nekoq/services/testkit/virtual"
 )
 
 // row: nekoq 12. Keys with * route; a queue gets one copy however many bindings match; the members
 // of a group share, and each group gets all.
 func TestRoutingAndSharing(t *testing.T) {
-	w := newWorld(t, api.TopicSpec{}, api.QueueSpec{})
-	call(w, &api.Unbind, &api.UnbindRequest{Binding: api.Binding{Topic: "orders", Queue: "work"}})
-	for _, key := range []string{"order.*", "order.created", "*.created"} {
-		call(w, &api.Bind, &api.Binding{Topic: "orders", Queue: "work", Key: key})
-	}
-	for _, name := range []string{"one", "two"} {
-		call(w, &api.SetGroup, &api.SetGroupRequest{Queue: "work", Group: name})
-	}
-	published := call(w, &api.Publish, &api.PublishRequest{Topic: "orders", Messages: []api.NewMessage{
-		{Key: "order.created"}, {Key: "order.paid"}, {Key: "user.created"}, {Key: "order.created.late"}, {Key: "user.deleted"},
-	}})
-	require.EqualValues(t, 2, published.Unrouted)
+	virtual.Test(t, func(t *testing.T) {
+		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{})
+		call(w, &api.Unbind, &api.UnbindRequest{Binding: api.Binding{Topic: "orders", Queue: "work"}})
+		for _, key := range []string{"order.*", "order.created", "*.created"} {
+			call(w, &api.Bind, &api.Binding{Topic: "orders", Queue: "work", Key: key})
+		}
+		for _, name := range []string{"one", "two"} {
+			call(w, &api.SetGroup, &api.SetGroupRequest{Queue: "work", Group: name})
+		}
+		published := call(w, &api.Publish, &api.PublishRequest{Topic: "orders", Messages: []api.NewMessage{
+			{Key: "order.created"}, {Key: "order.paid"}, {Key: "user.created"}, {Key: "order.created.late"}, {Key: "user.deleted"},
+		}})
+		require.EqualValues(t, 2, published.Unrouted)
 
-	member := func(group, name string, most int) []string {
-		return keysOf(call(w, &api.Take, &api.TakeRequest{Queue: "work", Group: group, Member: name, Max: most}).Messages)
-	}
-	require.Equal(t, []string{"order.created", "order.paid"}, member("one", "a", 2))
-	require.Equal(t, []string{"user.created"}, member("one", "b", 9))
-	require.Equal(t, []string{"order.created", "order.paid", "user.created"}, member("two", "a", 9))
+		member := func(group, name string, most int) []string {
+			return keysOf(call(w, &api.Take, &api.TakeRequest{Queue: "work", Group: group, Member: name, Max: most}).Messages)
+		}
+		require.Equal(t, []string{"order.created", "order.paid"}, member("one", "a", 2))
+		require.Equal(t, []string{"user.created"}, member("one", "b", 9))
+		require.Equal(t, []string{"order.created", "order.paid", "user.created"}, member("two", "a", 9))
+	})
 }

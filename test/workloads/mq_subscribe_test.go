@@ -1,4 +1,4 @@
-package mq_test
+package workloads_test
 
 import (
 	"context"
@@ -10,168 +10,184 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
 	"nekoq/mq/api"
 	"nekoq/services/errs"
-	"nekoq/services/localswitch"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // subscribe runs a subscription of the queue work until the test or the returned function ends
 // it.
-func (w *world) subscribe(c *client.Client, s client.Subscription) (end func()) {
+func (w *queueSite) subscribe(c *client.Client, s client.Subscription) (end func()) {
 	ctx, cancel := context.WithCancel(w.t.Context())
-	ended := make(chan error, 1)
 	s.Queue = "work"
-	go func() { ended <- c.MQ().Subscribe(ctx, s) }()
-	end = sync.OnceFunc(func() {
+	var err error
+	var running sync.WaitGroup
+	running.Go(func() { err = c.MQ().Subscribe(ctx, s) })
+
+	end = func() {
 		cancel()
-		require.NoError(w.t, <-ended)
-	})
+		running.Wait()
+		assert.NoError(w.t, err)
+	}
 	w.t.Cleanup(end)
 	return end
 }
 
-func (w *world) until(what string, done func(g api.Group) bool) {
+func (w *queueSite) until(what string, done func(g api.Group) bool) {
 	w.t.Helper()
-	require.Eventually(w.t, func() bool { return done(w.group()) }, 30*time.Second, 5*time.Millisecond, what)
+	wait.For(w.t, what, func() bool { return done(w.group()) })
 }
 
 // Connections that break under a subscription cost it no message.
 func TestSubscribeSurvivesLostConnections(t *testing.T) {
-	sw := localswitch.ForTest(t)
-	w := worldOf(t, sw.Client(), api.TopicSpec{}, api.QueueSpec{})
-	var mu sync.Mutex
-	var conns []net.Conn
-	c, err := client.New(client.Config{Endpoints: []string{"in-process"}, Dialer: func(ctx context.Context, _ string) (net.Conn, error) {
-		conn, err := sw.App().Dial(ctx)
-		mu.Lock()
-		defer mu.Unlock()
-		conns = append(conns, conn)
-		return conn, err
-	}})
-	require.NoError(t, err)
-	t.Cleanup(func() { c.Close() })
+	virtual.Test(t, func(t *testing.T) {
+		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{})
+		var mu sync.Mutex
+		var conns []net.Conn
+		host := loopback.For(t)
+		c := w.connectWith(client.Config{Dialer: func(ctx context.Context, address string) (net.Conn, error) {
+			conn, err := host.Dial(ctx, address)
+			mu.Lock()
+			defer mu.Unlock()
+			conns = append(conns, conn)
+			return conn, err
+		}})
 
-	const all = 400
-	var keys []string
-	for i := range all {
-		keys = append(keys, strconv.Itoa(i))
-	}
-	w.publish(keys...)
-	handled := map[string]int{}
-	w.subscribe(c, client.Subscription{Workers: 8, Prefetch: 20, Handle: func(_ context.Context, m *client.Message) error {
+		const all = 400
+		var keys []string
+		for i := range all {
+			keys = append(keys, strconv.Itoa(i))
+		}
+		w.publish(keys...)
+		handled := map[string]int{}
+		w.subscribe(c, client.Subscription{Workers: 8, Prefetch: 20, Handle: func(_ context.Context, m *client.Message) error {
+			mu.Lock()
+			defer mu.Unlock()
+			if handled[m.Key]++; len(handled)%50 == 0 {
+				for _, conn := range conns {
+					conn.Close()
+				}
+				conns = nil
+			}
+			return nil
+		}})
+		w.until("all are acknowledged", func(g api.Group) bool { return g.Acked == all })
 		mu.Lock()
 		defer mu.Unlock()
-		if handled[m.Key]++; len(handled)%50 == 0 {
-			for _, conn := range conns {
-				conn.Close()
-			}
-			conns = nil
-		}
-		return nil
-	}})
-	w.until("all are acknowledged", func(g api.Group) bool { return g.Acked == all })
-	mu.Lock()
-	defer mu.Unlock()
-	require.Len(t, handled, all)
+		require.Len(t, handled, all)
+	})
 }
 
 // A handler may take longer than the queue lets workers hold a message.
 func TestSubscribeHoldsWhatIsHandled(t *testing.T) {
-	w := newWorld(t, api.TopicSpec{}, api.QueueSpec{AckWait: operation.Duration(3 * time.Second)})
-	w.publish("long")
-	begun, finish := make(chan struct{}, 9), make(chan struct{})
-	w.subscribe(w.c, client.Subscription{Handle: func(context.Context, *client.Message) error {
-		begun <- struct{}{}
-		<-finish
-		return nil
-	}})
-	<-begun
-	other := call(w, &api.Take, &api.TakeRequest{Queue: "work", Wait: operation.Duration(4500 * time.Millisecond)})
-	require.Empty(t, other.Messages)
-	close(finish)
-	w.until("it is acknowledged", func(g api.Group) bool { return g.Acked == 1 && g.Delivered == 1 })
+	virtual.Test(t, func(t *testing.T) {
+		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{AckWait: operation.Duration(3 * time.Second)})
+		w.publish("long")
+		begun, finish := make(chan struct{}, 9), make(chan struct{})
+		w.subscribe(w.root, client.Subscription{Handle: func(context.Context, *client.Message) error {
+			begun <- struct{}{}
+			<-finish
+			return nil
+		}})
+		<-begun
+		other := call(w, &api.Take, &api.TakeRequest{Queue: "work", Wait: operation.Duration(4500 * time.Millisecond)})
+		require.Empty(t, other.Messages)
+		close(finish)
+		w.until("it is acknowledged", func(g api.Group) bool { return g.Acked == 1 && g.Delivered == 1 })
+	})
 }
 
 // The error of a handler says what becomes of the message.
 func TestSubscribeErrors(t *testing.T) {
-	w := newWorld(t, api.TopicSpec{}, api.QueueSpec{BackOff: []operation.Duration{operation.Duration(time.Millisecond), operation.Duration(time.Hour)}})
-	w.publish("bad", "later", "soon", "good")
-	w.subscribe(w.c, client.Subscription{Workers: 2, AckWait: time.Hour, Handle: func(_ context.Context, m *client.Message) error {
-		switch {
-		case m.Key == "bad":
-			return fmt.Errorf("of no use: %w", client.Reject(errors.New("no address")))
-		case m.Key == "later" && m.Attempt == 1:
-			return client.RetryAfter(time.Millisecond, errors.New("busy"))
-		case m.Key == "soon" && m.Attempt == 1:
-			return errors.New("busy")
-		}
-		return nil
-	}})
-	w.until("all but one are acknowledged", func(g api.Group) bool { return g.Acked == 3 && g.Dead == 1 && g.Delivered == 6 })
-	dead := call(w, &api.ListDead, &api.DeadRequest{Queue: "work"}).Messages
-	require.Equal(t, "of no use: no address", dead[0].Death.Reason)
+	virtual.Test(t, func(t *testing.T) {
+		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{BackOff: []operation.Duration{operation.Duration(time.Millisecond), operation.Duration(time.Hour)}})
+		w.publish("bad", "later", "soon", "good")
+		w.subscribe(w.root, client.Subscription{Workers: 2, AckWait: time.Hour, Handle: func(_ context.Context, m *client.Message) error {
+			switch {
+			case m.Key == "bad":
+				return fmt.Errorf("of no use: %w", client.Reject(errors.New("no address")))
+			case m.Key == "later" && m.Attempt == 1:
+				return client.RetryAfter(time.Millisecond, errors.New("busy"))
+			case m.Key == "soon" && m.Attempt == 1:
+				return errors.New("busy")
+			}
+			return nil
+		}})
+		w.until("all but one are acknowledged", func(g api.Group) bool { return g.Acked == 3 && g.Dead == 1 && g.Delivered == 6 })
+		dead := call(w, &api.ListDead, &api.DeadRequest{Queue: "work"}).Messages
+		require.Equal(t, "of no use: no address", dead[0].Death.Reason)
+	})
 }
 
 // With an ordering key, the messages of each key are handled in their order, also when one of
 // them has to come again.
 func TestSubscribeKeepsOrder(t *testing.T) {
-	w := newWorld(t, api.TopicSpec{OrderBy: "header:of"}, api.QueueSpec{MaxDeliveries: 2})
-	r := &api.PublishRequest{Topic: "orders"}
-	for i := range 60 {
-		r.Messages = append(r.Messages, api.NewMessage{Key: strconv.Itoa(i), Headers: api.Headers{{Name: "of", Value: strconv.Itoa(i % 3)}}})
-	}
-	call(w, &api.Publish, r)
-
-	var mu sync.Mutex
-	done := map[string][]int{}
-	w.subscribe(w.c, client.Subscription{Workers: 5, Prefetch: 30, Handle: func(_ context.Context, m *client.Message) error {
-		n, _ := strconv.Atoi(m.Key)
-		if n%7 == 0 && m.Attempt == 1 {
-			return client.RetryAfter(20*time.Millisecond, errors.New("not yet"))
+	virtual.Test(t, func(t *testing.T) {
+		w := startQueue(t, api.TopicSpec{OrderBy: "header:of"}, api.QueueSpec{MaxDeliveries: 2})
+		r := &api.PublishRequest{Topic: "orders"}
+		for i := range 60 {
+			r.Messages = append(r.Messages, api.NewMessage{Key: strconv.Itoa(i), Headers: api.Headers{{Name: "of", Value: strconv.Itoa(i % 3)}}})
 		}
-		mu.Lock()
-		defer mu.Unlock()
-		of := m.Headers.Get("of")
-		done[of] = append(done[of], n)
-		return nil
-	}})
-	w.until("all are acknowledged", func(g api.Group) bool { return g.Acked == 60 })
-	for of, numbers := range done {
-		require.IsIncreasing(t, numbers, "of %s", of)
-	}
+		call(w, &api.Publish, r)
+
+		var mu sync.Mutex
+		done := map[string][]int{}
+		w.subscribe(w.root, client.Subscription{Workers: 5, Prefetch: 30, Handle: func(_ context.Context, m *client.Message) error {
+			n, _ := strconv.Atoi(m.Key)
+			if n%7 == 0 && m.Attempt == 1 {
+				return client.RetryAfter(20*time.Millisecond, errors.New("not yet"))
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			of := m.Headers.Get("of")
+			done[of] = append(done[of], n)
+			return nil
+		}})
+		w.until("all are acknowledged", func(g api.Group) bool { return g.Acked == 60 })
+		for of, numbers := range done {
+			require.IsIncreasing(t, numbers, "of %s", of)
+		}
+	})
 }
 
 // Who stops gives back what it has not begun, and others get it at once, as if for the first
 // time.
 func TestSubscribeReturnsWhatItLeaves(t *testing.T) {
-	w := newWorld(t, api.TopicSpec{}, api.QueueSpec{AckWait: operation.Duration(time.Hour), MaxDeliveries: 1})
-	w.publish("a", "b", "c")
-	begun, finish := make(chan struct{}, 9), make(chan struct{})
-	end := w.subscribe(w.c, client.Subscription{Prefetch: 3, Handle: func(context.Context, *client.Message) error {
-		begun <- struct{}{}
-		<-finish
-		return nil
-	}})
-	<-begun
-	go end()
-	rest := w.take(1)
-	rest = append(rest, w.take(1)...)
-	require.Equal(t, []string{"b", "c"}, keysOf(rest))
-	require.EqualValues(t, 1, rest[0].Attempt)
-	close(finish)
-	end()
-	require.EqualValues(t, 1, w.group().Acked)
+	virtual.Test(t, func(t *testing.T) {
+		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{AckWait: operation.Duration(time.Hour), MaxDeliveries: 1})
+		w.publish("a", "b", "c")
+		begun, finish := make(chan struct{}, 9), make(chan struct{})
+		end := w.subscribe(w.root, client.Subscription{Prefetch: 3, Handle: func(context.Context, *client.Message) error {
+			begun <- struct{}{}
+			<-finish
+			return nil
+		}})
+		<-begun
+		go end()
+		rest := w.take(1)
+		rest = append(rest, w.take(1)...)
+		require.Equal(t, []string{"b", "c"}, keysOf(rest))
+		require.EqualValues(t, 1, rest[0].Attempt)
+		close(finish)
+		end()
+		require.EqualValues(t, 1, w.group().Acked)
+	})
 }
 
 func TestSubscribeRefusals(t *testing.T) {
-	w := newWorld(t, api.TopicSpec{}, api.QueueSpec{})
-	handle := func(context.Context, *client.Message) error { return nil }
-	err := w.c.MQ().Subscribe(t.Context(), client.Subscription{Queue: "wrok", Handle: handle})
-	require.Equal(t, errs.NotFound, errs.CodeOf(err), "%v", err)
-	err = w.c.MQ().Subscribe(t.Context(), client.Subscription{Queue: "work"})
-	require.Equal(t, errs.InvalidArgument, errs.CodeOf(err), "%v", err)
+	virtual.Test(t, func(t *testing.T) {
+		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{})
+		handle := func(context.Context, *client.Message) error { return nil }
+		err := w.root.MQ().Subscribe(t.Context(), client.Subscription{Queue: "wrok", Handle: handle})
+		require.Equal(t, errs.NotFound, errs.CodeOf(err), "%v", err)
+		err = w.root.MQ().Subscribe(t.Context(), client.Subscription{Queue: "work"})
+		require.Equal(t, errs.InvalidArgument, errs.CodeOf(err), "%v", err)
+	})
 }

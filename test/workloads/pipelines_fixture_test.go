@@ -1,13 +1,9 @@
-package pipelines_test
+package workloads_test
 
 import (
-	"context"
 	"crypto/rand"
 	"encoding/json"
 	"fmt"
-	"io"
-	"net"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -19,11 +15,16 @@ import (
 	"nekoq/configs"
 	"nekoq/pipelines"
 	"nekoq/pipelines/api"
-	access "nekoq/services/access/api"
-	"nekoq/services/app"
-	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/state"
+	"nekoq/services/testkit/wait"
 	config "nekoq/warehouse/config/api"
+)
+
+// The IDs of the service's tables are part of the format on disk.
+const (
+	pipelinesTable state.TableID = 0x1a0
+	tasksTable     state.TableID = 0x1a1
 )
 
 // Definitions for fake runtimes, which connect to nothing.
@@ -32,66 +33,14 @@ const (
 	database = `"source":{"postgres":{"url":{"value":"postgres://ann:hunter2@db.invalid/shop"},"tables":["orders"]}},"sink":{"file":{"path":"out"}}`
 )
 
-// site is a node without ports, and by default without a runtime and with leases that never expire.
-type site struct {
-	t    *testing.T
-	app  *app.App
-	root *client.Client
-	stop func()
-}
-
-func baseConfig() configs.Config {
-	cfg := configs.Default()
-	cfg.Node.DataDir, cfg.NATS.Listen, cfg.DNS.Listen, cfg.Etcd.Listen = "", "", "", ""
+// forFakeRuntimes disables the built-in runtime, and makes leases outlast a test.
+func forFakeRuntimes(cfg *configs.Config) {
 	cfg.Pipelines.Runtime, cfg.Pipelines.Lease, cfg.Pipelines.HeartbeatInterval = pipelines.RuntimeOff, time.Hour, 30*time.Second
 	cfg.Pipelines.RuntimeWait = time.Minute
-	return cfg
 }
 
-func startSite(t *testing.T, changes ...func(*configs.Config)) *site {
-	cfg := baseConfig()
-	for _, change := range changes {
-		change(&cfg)
-	}
-	return startNode(t, cfg, app.Deps{Log: io.Discard, InProcess: true})
-}
-
-func startNode(t *testing.T, cfg configs.Config, deps app.Deps) *site {
-	a, err := app.New(cfg, deps)
-	require.NoError(t, err)
-	require.NoError(t, a.Start(t.Context()))
-
-	s := &site{t: t, app: a, stop: func() { require.NoError(t, a.Stop(context.Background())) }}
-	t.Cleanup(s.stop)
-	s.root = s.connect("")
-	return s
-}
-
-func (s *site) connect(token string) *client.Client {
-	c, err := client.New(client.Config{
-		Endpoints: []string{"in-process"}, NoDiscovery: true, AnyNode: true, Token: token, Timeout: time.Minute, DialTimeout: time.Minute,
-		Dialer: func(ctx context.Context, _ string) (net.Conn, error) { return s.app.Dial(ctx) },
-	})
-	require.NoError(s.t, err)
-	s.t.Cleanup(func() { _ = c.Close() })
-	return c
-}
-
-func (s *site) enableAuthentication() {
-	succeed(s.t, s.root, &access.Enable, &access.EnableRequest{Password: "long secret"})
-	s.root = s.connect(succeed(s.t, s.connect(""), &access.LogIn, &access.LogInRequest{User: "root", Password: "long secret"}).Token)
-}
-
-// user returns a client with one role.
-func (s *site) user(name, role string) *client.Client {
-	succeed(s.t, s.root, &access.SetUser, &access.SetUserRequest{User: name, Roles: &[]string{role}})
-	return s.connect(succeed(s.t, s.root, &access.CreateToken, &access.CreateTokenRequest{User: name}).Text)
-}
-
-// grant replaces the rules of a user.
-func (s *site) grant(name string, rules ...string) *client.Client {
-	succeed(s.t, s.root, &access.SetRole, &access.SetRoleRequest{Role: name, Rules: rules})
-	return s.user(name, name)
+func startPipelines(t *testing.T, changes ...func(*configs.Config)) *site {
+	return startSite(t, slices.Insert(changes, 0, forFakeRuntimes)...)
 }
 
 // publishSecret sets default/shop/KEY.
@@ -123,14 +72,8 @@ func (s *site) publish(topic, body string) {
 	require.NoError(s.t, err)
 }
 
-func (s *site) http(method, path, body string) (int, string) {
-	response := httptest.NewRecorder()
-	s.app.Handler().ServeHTTP(response, httptest.NewRequestWithContext(s.t.Context(), method, path, strings.NewReader(body)))
-	return response.Code, response.Body.String()
-}
-
 // definition returns a request with these JSON members.
-func definition(t *testing.T, name string, members ...string) *api.ApplyRequest {
+func definition(t testing.TB, name string, members ...string) *api.ApplyRequest {
 	r := &api.ApplyRequest{Ref: api.Ref{Name: name}}
 	require.NoError(t, json.Unmarshal([]byte("{"+strings.Join(members, ",")+"}"), r))
 	return r
@@ -149,58 +92,22 @@ func (s *site) do(call *operation.Call[api.Ref, api.Pipeline], name string) *api
 // await waits for a state whose reason contains a text.
 func (s *site) await(name, state, reason string) (p *api.Pipeline) {
 	s.t.Helper()
-	eventually(s.t, fmt.Sprintf("%s is %s (%s)", name, state, reason), func() bool {
+	wait.For(s.t, fmt.Sprintf("%s is %s (%s)", name, state, reason), func() bool {
 		p = s.do(&api.Get, name)
 		return p.State == state && strings.Contains(p.Reason, reason)
 	})
 	return p
 }
 
-func succeed[Q, A any](t *testing.T, c *client.Client, call *operation.Call[Q, A], q *Q) *A {
-	t.Helper()
-	a, err := client.Call(t.Context(), c, call, q)
-	require.NoError(t, err)
-	return a
-}
-
-func fail[Q, A any](t *testing.T, code errs.Code, text string, c *client.Client, call *operation.Call[Q, A], q *Q) {
-	t.Helper()
-	_, err := client.Call(t.Context(), c, call, q)
-	require.Equal(t, code, errs.CodeOf(err), "%v", err)
-	require.ErrorContains(t, err, text)
-}
-
-// begin makes a call in the background, and returns the function that waits for it.
-func begin[Q, A any](t *testing.T, c *client.Client, call *operation.Call[Q, A], q *Q) func() (*A, error) {
-	var a *A
-	done := make(chan error, 1)
-	go func() {
-		var err error
-		a, err = client.Call(t.Context(), c, call, q)
-		done <- err
-	}()
-	return func() (*A, error) {
-		err := <-done
-		return a, err
-	}
-}
-
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !holds(); time.Sleep(5 * time.Millisecond) {
-		require.True(t, time.Now().Before(deadline), "timed out waiting until %s", what)
-	}
-}
-
-// fake is a runtime that polls only when the test says so.
-type fake struct {
-	t      *testing.T
+// fakeRuntime is a runtime that polls only when the test says so.
+type fakeRuntime struct {
+	t      testing.TB
 	client *client.Client
 	api.PollRequest
 }
 
-func (s *site) runtime(name string, changes ...func(*fake)) *fake {
-	f := &fake{t: s.t, client: s.root, PollRequest: api.PollRequest{Runtime: api.Runtime{Name: name, Instance: rand.Text(), Files: true}}}
+func (s *site) runtime(name string, changes ...func(*fakeRuntime)) *fakeRuntime {
+	f := &fakeRuntime{t: s.t, client: s.root, PollRequest: api.PollRequest{Runtime: api.Runtime{Name: name, Instance: rand.Text(), Files: true}}}
 	for _, change := range changes {
 		change(f)
 	}
@@ -209,15 +116,15 @@ func (s *site) runtime(name string, changes ...func(*fake)) *fake {
 }
 
 // poll returns at once, because it names no version.
-func (f *fake) poll() *api.Assignment {
+func (f *fakeRuntime) poll() *api.Assignment {
 	f.t.Helper()
 	return succeed(f.t, f.client, &api.Poll, &f.PollRequest)
 }
 
 // task waits for the first task of a pipeline that meets the conditions.
-func (f *fake) task(pipeline string, conditions ...func(api.Task) bool) (task api.Task) {
+func (f *fakeRuntime) task(pipeline string, conditions ...func(api.Task) bool) (task api.Task) {
 	f.t.Helper()
-	eventually(f.t, f.Name+" holds "+pipeline, func() bool {
+	wait.For(f.t, f.Name+" holds "+pipeline, func() bool {
 		return slices.ContainsFunc(f.poll().Tasks, func(t api.Task) bool {
 			task = t
 			return t.Pipeline == pipeline && !slices.ContainsFunc(conditions, func(holds func(api.Task) bool) bool { return !holds(t) })
@@ -230,15 +137,15 @@ func after(old api.Task) func(api.Task) bool {
 	return func(t api.Task) bool { return t.Token > old.Token }
 }
 
-func (f *fake) awaitIdle() {
+func (f *fakeRuntime) awaitIdle() {
 	f.t.Helper()
-	eventually(f.t, f.Name+" has no task", func() bool { return len(f.poll().Tasks) == 0 })
+	wait.For(f.t, f.Name+" has no task", func() bool { return len(f.poll().Tasks) == 0 })
 }
 
-func (f *fake) probe(kind string) api.Probe {
+func (f *fakeRuntime) probe(kind string) api.Probe {
 	f.t.Helper()
 	var probes []api.Probe
-	eventually(f.t, f.Name+" has a probe", func() bool {
+	wait.For(f.t, f.Name+" has a probe", func() bool {
 		probes = f.poll().Probes
 		return len(probes) == 1 && probes[0].Kind == kind
 	})
@@ -246,33 +153,33 @@ func (f *fake) probe(kind string) api.Probe {
 }
 
 // report replaces the runtime's reports.
-func (f *fake) report(t api.Task, status api.Status) {
+func (f *fakeRuntime) report(t api.Task, status api.Status) {
 	f.t.Helper()
 	f.Reports = []api.Report{{Pipeline: t.Pipeline, Index: t.Index, Token: t.Token, Status: status}}
 	f.poll()
 }
 
-func (f *fake) leave() {
+func (f *fakeRuntime) leave() {
 	f.t.Helper()
 	f.Leaving = true
 	require.Empty(f.t, f.poll().Tasks)
 }
 
-func (f *fake) lease(t api.Task) *api.Lease {
+func (f *fakeRuntime) lease(t api.Task) *api.Lease {
 	return &api.Lease{Runtime: f.Name, Pipeline: t.Pipeline, Index: t.Index, Token: t.Token}
 }
 
 // batch is the commit of one record.
-func (f *fake) batch(t api.Task, number uint64, position string) *api.CommitRequest {
+func (f *fakeRuntime) batch(t api.Task, number uint64, position string) *api.CommitRequest {
 	return &api.CommitRequest{Lease: *f.lease(t), Checkpoint: api.Checkpoint{Batch: number, Position: []byte(position)}, Counts: api.Counts{Read: 1, Written: 1}}
 }
 
-func (f *fake) commit(t api.Task, number uint64, position string) {
+func (f *fakeRuntime) commit(t api.Task, number uint64, position string) {
 	f.t.Helper()
 	succeed(f.t, f.client, &api.Commit, f.batch(t, number, position))
 }
 
-func (f *fake) resume(t api.Task) api.Checkpoint {
+func (f *fakeRuntime) resume(t api.Task) api.Checkpoint {
 	f.t.Helper()
 	return *succeed(f.t, f.client, &api.Resume, f.lease(t))
 }

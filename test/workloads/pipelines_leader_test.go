@@ -1,10 +1,7 @@
-package pipelines_test
+package workloads_test
 
 import (
-	"context"
-	"fmt"
-	"io"
-	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -14,230 +11,207 @@ import (
 	"nekoq/configs"
 	mq "nekoq/mq/api"
 	"nekoq/pipelines/api"
-	"nekoq/pipelines/internal/table"
-	"nekoq/services/app"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/state"
-	"nekoq/services/testkit/ports"
+	"nekoq/services/testkit/nodes"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // row: eventmesh 4
 func TestHeartbeatsGetDurableAssignments(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	durable := func(c *configs.Config) {
-		c.Node.DataDir, c.Pipelines.HeartbeatInterval = dir, configs.Default().Pipelines.HeartbeatInterval
-	}
-	s := startSite(t, durable)
-	s.apply("p", fileCopy)
-	s.await("p", api.Pending, "no runtime has a directory")
+	virtual.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		durable := func(c *configs.Config) {
+			c.Node.DataDir, c.Pipelines.HeartbeatInterval = dir, configs.Default().Pipelines.HeartbeatInterval
+		}
+		s := startPipelines(t, durable)
+		s.apply("p", fileCopy)
+		s.await("p", api.Pending, "no runtime has a directory")
 
-	r := s.runtime("r")
-	task := r.task("p")
-	require.Equal(t, operation.Duration(5*time.Second), r.poll().Interval)
+		r := s.runtime("r")
+		task := r.task("p")
+		require.Equal(t, operation.Duration(5*time.Second), r.poll().Interval)
 
-	// Heartbeats name the current task, and write nothing.
-	r.report(task, api.Status{State: api.Running})
-	written, _ := s.app.Replica().Written(table.Pipelines, table.Tasks)
-	r.report(task, api.Status{State: api.Running, Rate: 7})
-	require.EqualValues(t, 7, s.do(&api.Get, "p").Rate)
-	now, _ := s.app.Replica().Written(table.Pipelines, table.Tasks)
-	require.Equal(t, written, now)
-	require.Equal(t, []string{"p/0"}, succeed(t, s.root, &api.ListRuntimes, &operation.Empty{}).Runtimes[0].Tasks)
+		// Heartbeats name the current task, and write nothing.
+		r.report(task, api.Status{State: api.Running})
+		written, _ := s.node.App.Replica().Written(pipelinesTable, tasksTable)
+		r.report(task, api.Status{State: api.Running, Rate: 7})
+		require.EqualValues(t, 7, s.do(&api.Get, "p").Rate)
+		now, _ := s.node.App.Replica().Written(pipelinesTable, tasksTable)
+		require.Equal(t, written, now)
+		require.Equal(t, []string{"p/0"}, succeed(t, s.root, &api.ListRuntimes, &operation.Empty{}).Runtimes[0].Tasks)
 
-	// After a restart the holder keeps its task, which is not running until it says so.
-	require.NoError(t, s.root.Close())
-	s.stop()
-	s = startSite(t, durable)
-	require.Empty(t, s.runtime("other").poll().Tasks)
-	require.Equal(t, task.Token, s.await("p", api.Pending, "waiting for a heartbeat of runtime r").Tasks[0].Token)
+		// After a restart the holder keeps its task, which is not running until it says so.
+		require.NoError(t, s.root.Close())
+		s.node.Stop()
+		s = startPipelines(t, durable)
+		require.Empty(t, s.runtime("other").poll().Tasks)
+		require.Equal(t, task.Token, s.await("p", api.Pending, "waiting for a heartbeat of runtime r").Tasks[0].Token)
 
-	r.client = s.root
-	require.Equal(t, task, r.task("p"))
-	require.Equal(t, api.Running, s.do(&api.Get, "p").State)
+		r.client = s.root
+		require.Equal(t, task, r.task("p"))
+		require.Equal(t, api.Running, s.do(&api.Get, "p").State)
+	})
 }
 
 // row: eventmesh 5
 func TestRuntimeFetchesItsTaskAndReportsStates(t *testing.T) {
-	t.Parallel()
-	s := startSite(t)
-	s.apply("p", `"source":{"plugin":{"name":"redis","config":{"list":"a"},"secrets":{"password":{"value":"hunter2"}}}},"sink":{"file":{"path":"out"}}`)
-	without := s.runtime("without")
-	s.await("p", api.Pending, "--plugin redis=PATH")
+	virtual.Test(t, func(t *testing.T) {
+		s := startPipelines(t)
+		s.apply("p", `"source":{"plugin":{"name":"redis","config":{"list":"a"},"secrets":{"password":{"value":"hunter2"}}}},"sink":{"file":{"path":"out"}}`)
+		without := s.runtime("without")
+		s.await("p", api.Pending, "--plugin redis=PATH")
 
-	r := s.runtime("r", func(f *fake) { f.Plugins = []string{"redis"} })
-	task := r.task("p")
-	require.Empty(t, without.poll().Tasks)
-	require.JSONEq(t, `{"list":"a"}`, string(task.Spec.Source.Plugin.Config))
-	require.Equal(t, "hunter2", task.Spec.Source.Plugin.Secrets["password"].Value)
-	require.Zero(t, r.resume(task))
+		r := s.runtime("r", func(f *fakeRuntime) { f.Plugins = []string{"redis"} })
+		task := r.task("p")
+		require.Empty(t, without.poll().Tasks)
+		require.JSONEq(t, `{"list":"a"}`, string(task.Spec.Source.Plugin.Config))
+		require.Equal(t, "hunter2", task.Spec.Source.Plugin.Secrets["password"].Value)
+		require.Zero(t, r.resume(task))
 
-	for _, status := range []api.Status{{State: api.Starting}, {State: api.Running}, {State: api.Failed, Reason: "no list"}, {State: api.Running}} {
-		r.report(task, status)
-		require.Equal(t, status, s.do(&api.Get, "p").Status)
-	}
+		for _, status := range []api.Status{{State: api.Starting}, {State: api.Running}, {State: api.Failed, Reason: "no list"}, {State: api.Running}} {
+			r.report(task, status)
+			require.Equal(t, status, s.do(&api.Get, "p").Status)
+		}
 
-	// The report under the old token says nothing about the new one.
-	r.commit(task, 1, "7")
-	require.NotEqual(t, api.Running, s.do(&api.Restart, "p").State)
-	task = r.task("p", after(task))
-	require.Equal(t, api.Checkpoint{Batch: 1, Position: []byte("7")}, r.resume(task))
+		// The report under the old token says nothing about the new one.
+		r.commit(task, 1, "7")
+		require.NotEqual(t, api.Running, s.do(&api.Restart, "p").State)
+		task = r.task("p", after(task))
+		require.Equal(t, api.Checkpoint{Batch: 1, Position: []byte("7")}, r.resume(task))
 
-	last := r.batch(task, 2, "")
-	last.Complete = true
-	succeed(t, s.root, &api.Commit, last)
-	require.Equal(t, api.Checkpoint{Batch: 2, Position: []byte("7"), Complete: true}, r.resume(task))
-	r.awaitIdle()
-	p := s.do(&api.Restart, "p")
-	require.Equal(t, api.Complete, p.State)
-	require.Equal(t, api.Counts{Read: 2, Written: 2}, p.Counts)
+		last := r.batch(task, 2, "")
+		last.Complete = true
+		succeed(t, s.root, &api.Commit, last)
+		require.Equal(t, api.Checkpoint{Batch: 2, Position: []byte("7"), Complete: true}, r.resume(task))
+		r.awaitIdle()
+		p := s.do(&api.Restart, "p")
+		require.Equal(t, api.Complete, p.State)
+		require.Equal(t, api.Counts{Read: 2, Written: 2}, p.Counts)
 
-	s.do(&api.Reset, "p")
-	require.Zero(t, r.resume(r.task("p", after(task))))
+		s.do(&api.Reset, "p")
+		require.Zero(t, r.resume(r.task("p", after(task))))
+	})
 }
 
 func TestTasksGoToTheLeastBusyAndStay(t *testing.T) {
-	t.Parallel()
-	s := startSite(t)
-	inZone := func(f *fake) { f.Labels = map[string]string{"zone": "eu", "disk": "fast"} }
-	a, b, unlabelled := s.runtime("a", inZone), s.runtime("b", inZone), s.runtime("unlabelled")
-	const members = `"source":{"queue":"q"},"sink":{"topic":"t"},"parallel":4`
-	s.apply("p", members, `"labels":{"zone":"eu"}`)
-	a.task("p")
-	kept := b.poll().Tasks
-	require.Len(t, kept, 2)
+	virtual.Test(t, func(t *testing.T) {
+		s := startPipelines(t)
+		inZone := func(f *fakeRuntime) { f.Labels = map[string]string{"zone": "eu", "disk": "fast"} }
+		a, b, unlabelled := s.runtime("a", inZone), s.runtime("b", inZone), s.runtime("unlabelled")
+		const members = `"source":{"queue":"q"},"sink":{"topic":"t"},"parallel":4`
+		s.apply("p", members, `"labels":{"zone":"eu"}`)
+		a.task("p")
+		kept := b.poll().Tasks
+		require.Len(t, kept, 2)
 
-	c := s.runtime("c", inZone)
-	require.Empty(t, c.poll().Tasks)
-	a.leave()
-	require.Len(t, c.poll().Tasks, 2)
-	require.Equal(t, kept, b.poll().Tasks)
-	require.Empty(t, unlabelled.poll().Tasks)
+		c := s.runtime("c", inZone)
+		require.Empty(t, c.poll().Tasks)
+		a.leave()
+		require.Len(t, c.poll().Tasks, 2)
+		require.Equal(t, kept, b.poll().Tasks)
+		require.Empty(t, unlabelled.poll().Tasks)
 
-	// A poll that was abandoned before the runtime left does not bring it back.
-	a.Leaving = false
-	a.poll()
-	require.Len(t, succeed(t, s.root, &api.ListRuntimes, &operation.Empty{}).Runtimes, 3)
+		// A poll that was abandoned before the runtime left does not bring it back.
+		a.Leaving = false
+		a.poll()
+		require.Len(t, succeed(t, s.root, &api.ListRuntimes, &operation.Empty{}).Runtimes, 3)
 
-	s.apply("p", members, `"labels":{"zone":"us"}`)
-	s.await("p", api.Pending, "no runtime has the label zone=us")
-	b.awaitIdle()
+		s.apply("p", members, `"labels":{"zone":"us"}`)
+		s.await("p", api.Pending, "no runtime has the label zone=us")
+		b.awaitIdle()
+	})
 }
 
 func TestSilentRuntimeLosesItsTaskAndIsFenced(t *testing.T) {
-	t.Parallel()
-	s := startSite(t, func(c *configs.Config) {
-		c.Pipelines.HeartbeatInterval, c.Pipelines.Lease = 100*time.Millisecond, 600*time.Millisecond
+	virtual.Test(t, func(t *testing.T) {
+		s := startPipelines(t, func(c *configs.Config) {
+			c.Pipelines.HeartbeatInterval, c.Pipelines.Lease = 100*time.Millisecond, 600*time.Millisecond
+		})
+		s.declare("out")
+		s.apply("p", fileCopy)
+		dead := s.runtime("dead")
+		old := dead.task("p")
+		dead.report(old, api.Status{State: api.Running})
+		s.await("p", api.Pending, "no runtime")
+
+		_, err := s.root.Transact(t.Context(), client.PublishStep("out", client.NewMessageOf("", nil)), client.NewStep(&api.Commit, dead.batch(old, 1, "late")))
+		require.True(t, errs.Has(err, errs.StaleToken), err)
+		require.Zero(t, succeed(t, s.root, &mq.GetQueue, &mq.GetQueueRequest{Queue: "out"}).Groups[0].Published)
+		failWith(t, errs.StaleToken, "does not hold", s.root, &api.Resume, dead.lease(old))
+
+		s.runtime("next").task("p", after(old))
 	})
-	s.declare("out")
-	s.apply("p", fileCopy)
-	dead := s.runtime("dead")
-	old := dead.task("p")
-	dead.report(old, api.Status{State: api.Running})
-	s.await("p", api.Pending, "no runtime")
-
-	_, err := s.root.Transact(t.Context(), client.PublishStep("out", client.NewMessageOf("", nil)), client.NewStep(&api.Commit, dead.batch(old, 1, "late")))
-	require.True(t, errs.Has(err, errs.StaleToken), err)
-	require.Zero(t, succeed(t, s.root, &mq.GetQueue, &mq.GetQueueRequest{Queue: "out"}).Groups[0].Published)
-	fail(t, errs.StaleToken, "does not hold", s.root, &api.Resume, dead.lease(old))
-
-	s.runtime("next").task("p", after(old))
 }
 
 func TestBatchesCommitInTurn(t *testing.T) {
-	t.Parallel()
-	s := startSite(t)
-	s.apply("p", fileCopy)
-	r := s.runtime("r")
-	task := r.task("p")
-	r.commit(task, 1, "a")
-	for _, number := range []uint64{0, 1, 3} {
-		fail(t, errs.Conflict, "out of turn", s.root, &api.Commit, r.batch(task, number, "b"))
-	}
-	require.Equal(t, api.Counts{Read: 1, Written: 1}, s.do(&api.Get, "p").Counts)
+	virtual.Test(t, func(t *testing.T) {
+		s := startPipelines(t)
+		s.apply("p", fileCopy)
+		r := s.runtime("r")
+		task := r.task("p")
+		r.commit(task, 1, "a")
+		for _, number := range []uint64{0, 1, 3} {
+			failWith(t, errs.Conflict, "out of turn", s.root, &api.Commit, r.batch(task, number, "b"))
+		}
+		require.Equal(t, api.Counts{Read: 1, Written: 1}, s.do(&api.Get, "p").Counts)
+	})
 }
 
 func TestRestoreVoidsAssignments(t *testing.T) {
-	t.Parallel()
-	s := startSite(t)
-	s.apply("p", fileCopy)
-	r := s.runtime("r")
-	old := r.task("p")
-	r.commit(old, 1, "a")
+	virtual.Test(t, func(t *testing.T) {
+		s := startPipelines(t)
+		s.apply("p", fileCopy)
+		r := s.runtime("r")
+		old := r.task("p")
+		r.commit(old, 1, "a")
 
-	const lost = 1000 // revisions, and so tokens, that may have been issued after the backup
-	_, err := s.app.Replica().Propose(t.Context(), state.Restored(time.Now(), lost))
-	require.NoError(t, err)
-	fail(t, errs.StaleToken, "does not hold", s.root, &api.Commit, r.batch(old, 2, "b"))
+		const lost = 1000 // revisions, and so tokens, that may have been issued after the backup
+		_, err := s.node.App.Replica().Propose(t.Context(), state.Restored(time.Now(), lost))
+		require.NoError(t, err)
+		failWith(t, errs.StaleToken, "does not hold", s.root, &api.Commit, r.batch(old, 2, "b"))
 
-	task := r.task("p", after(old))
-	require.Greater(t, task.Token, old.Token+lost)
-	require.Equal(t, "a", string(r.resume(task).Position))
-}
-
-// retry repeats a call that an election may interrupt.
-func retry[Q, A any](t *testing.T, c *client.Client, call *operation.Call[Q, A], q *Q) (a *A) {
-	t.Helper()
-	eventually(t, call.Name+" succeeds", func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-		defer cancel()
-		var err error
-		if a, err = client.Call(ctx, c, call, q); err != nil {
-			t.Logf("%s: %v", call.Name, err)
-		}
-		return err == nil
+		task := r.task("p", after(old))
+		require.Greater(t, task.Token, old.Token+lost)
+		require.Equal(t, "a", string(r.resume(task).Position))
 	})
-	return a
 }
 
 func TestFollowersForwardAndANewLeaderKeepsTheHolders(t *testing.T) {
-	t.Parallel()
-	var peers []string
-	addresses := []string{ports.Addr(t), ports.Addr(t), ports.Addr(t)}
-	for i, address := range addresses {
-		peers = append(peers, fmt.Sprintf("n%d=%s", i, address))
-	}
-	var nodes []*site
-	for i, address := range addresses {
-		cfg := baseConfig()
-		cfg.Mode, cfg.Insecure, cfg.Node.ID, cfg.Node.DataDir = configs.ModeCluster, true, fmt.Sprintf("n%d", i), filepath.Join(t.TempDir(), "data")
-		cfg.HTTP.Listen, cfg.Native.Listen, cfg.Services.Naming = "127.0.0.1:0", "127.0.0.1:0", false
-		cfg.Cluster.Peer.Listen, cfg.Cluster.Peer.Peers = address, peers
-		nodes = append(nodes, startNode(t, cfg, app.Deps{Log: io.Discard}))
-	}
-	retry(t, nodes[0].root, &api.Apply, definition(t, "p", fileCopy))
-
-	holder := &api.PollRequest{Runtime: api.Runtime{Name: "holder", Instance: "1", Files: true}}
-	var tasks []api.Task
-	eventually(t, "the task is assigned", func() bool {
-		tasks = retry(t, nodes[0].root, &api.Poll, holder).Tasks
-		return len(tasks) == 1
-	})
-	holder.Reports = []api.Report{{Pipeline: "p", Token: tasks[0].Token, Status: api.Status{State: api.Running}}}
-	awaitRunning := func(pollAt, getAt *site) {
-		eventually(t, "the report is shown", func() bool {
-			require.Equal(t, tasks, retry(t, pollAt.root, &api.Poll, holder).Tasks)
-			return retry(t, getAt.root, &api.Get, &api.Ref{Name: "p"}).State == api.Running
-		})
-		require.Equal(t, 1, retry(t, getAt.root, &api.GetDemand, &api.DemandRequest{}).Tasks)
-	}
-	for i := range nodes {
-		awaitRunning(nodes[i], nodes[(i+1)%3])
-	}
-
-	eventually(t, "the leader has stopped", func() bool {
-		for i, n := range nodes {
-			if n.app.Replica().IsLeader() {
-				require.NoError(t, n.root.Close())
-				n.stop()
-				nodes = append(nodes[:i], nodes[i+1:]...)
-				return true
-			}
+	virtual.Test(t, func(t *testing.T) {
+		c := nodes.NewCluster(t, nodes.Options{Setup: func(n *nodes.Node) { forFakeRuntimes(&n.Config) }})
+		var sites []*site
+		for _, n := range c.Nodes {
+			sites = append(sites, siteOf(t, n))
 		}
-		return false
+		succeed(t, sites[0].root, &api.Apply, definition(t, "p", fileCopy))
+
+		holder := &api.PollRequest{Runtime: api.Runtime{Name: "holder", Instance: "1", Files: true}}
+		var tasks []api.Task
+		wait.For(t, "the task is assigned", func() bool {
+			tasks = succeed(t, sites[0].root, &api.Poll, holder).Tasks
+			return len(tasks) == 1
+		})
+		holder.Reports = []api.Report{{Pipeline: "p", Token: tasks[0].Token, Status: api.Status{State: api.Running}}}
+		awaitRunning := func(pollAt, getAt *site) {
+			wait.For(t, "the report is shown", func() bool {
+				require.Equal(t, tasks, succeed(t, pollAt.root, &api.Poll, holder).Tasks)
+				return succeed(t, getAt.root, &api.Get, &api.Ref{Name: "p"}).State == api.Running
+			})
+			require.Equal(t, 1, succeed(t, getAt.root, &api.GetDemand, &api.DemandRequest{}).Tasks)
+		}
+		for i := range sites {
+			awaitRunning(sites[i], sites[(i+1)%3])
+		}
+
+		old := c.Leader()
+		old.Stop()
+		c.Leader(old).WaitReady()
+		sites = slices.DeleteFunc(sites, func(s *site) bool { return s.node == old })
+		require.Empty(t, succeed(t, sites[0].root, &api.Poll, &api.PollRequest{Runtime: api.Runtime{Name: "idle", Instance: "2", Files: true}}).Tasks)
+		require.Equal(t, api.Pending, succeed(t, sites[1].root, &api.Get, &api.Ref{Name: "p"}).State)
+		awaitRunning(sites[0], sites[1])
 	})
-	require.Empty(t, retry(t, nodes[0].root, &api.Poll, &api.PollRequest{Runtime: api.Runtime{Name: "idle", Instance: "2", Files: true}}).Tasks)
-	require.Equal(t, api.Pending, retry(t, nodes[1].root, &api.Get, &api.Ref{Name: "p"}).State)
-	awaitRunning(nodes[0], nodes[1])
 }

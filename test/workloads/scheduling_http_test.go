@@ -1,4 +1,4 @@
-package scheduling_test
+package workloads_test
 
 import (
 	"compress/gzip"
@@ -16,10 +16,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
-	"nekoq/configs"
 	"nekoq/scheduling/api"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/virtual"
 )
 
 // recorder is a target that notes each request in a line before its handler runs.
@@ -29,16 +30,15 @@ type recorder struct {
 	lines []string
 }
 
-func (w *world) record(handler http.HandlerFunc) *recorder {
+func (w *jobSite) record(handler http.HandlerFunc) *recorder {
 	r := &recorder{}
-	r.Server = httptest.NewServer(http.HandlerFunc(func(out http.ResponseWriter, in *http.Request) {
+	r.Server = loopback.Server(w.t, http.HandlerFunc(func(out http.ResponseWriter, in *http.Request) {
 		body, _ := io.ReadAll(in.Body)
 		r.mu.Lock()
 		r.lines = append(r.lines, strings.TrimSpace(fmt.Sprintf("%s %s #%s %s", in.Method, in.RequestURI, in.Header.Get("Nekoq-Attempt"), body)))
 		r.mu.Unlock()
 		handler(out, in)
 	}))
-	w.t.Cleanup(r.Close)
 	return r
 }
 
@@ -61,7 +61,7 @@ func httpJob(target api.HTTPTarget) api.JobSpec {
 }
 
 // runOnce runs a definition under the name of the test.
-func (w *world) runOnce(spec api.JobSpec) *api.Run {
+func (w *jobSite) runOnce(spec api.JobSpec) *api.Run {
 	w.t.Helper()
 	name := strings.ReplaceAll(w.t.Name(), "/", ".")
 	w.set(name, spec)
@@ -69,16 +69,15 @@ func (w *world) runOnce(spec api.JobSpec) *api.Run {
 }
 
 func TestRuns(t *testing.T) {
-	w := newWorld(t, func(c *configs.Config) { c.Scheduling.WorkerLease = time.Hour })
-	for name, part := range map[string]func(w *world){
+	for name, part := range map[string]func(w *jobSite){
 		"headers": headersAreSent, "bad headers": badHeaders, "redirects": redirects, "long response": longResponse, "lost response": lostResponse,
 		"no resend": noResend, "lost broadcast": lostBroadcast, "timeout": lostByTimeout, "zone": dueInZone, "parameters": unknownParameters, "worker stops": workerStops,
 	} {
-		t.Run(name, func(t *testing.T) { part(&world{t: t, c: w.c, target: w.target}) })
+		virtual.Run(t, name, func(t *testing.T) { part(startJobs(t, longLeases)) })
 	}
 }
 
-func headersAreSent(w *world) {
+func headersAreSent(w *jobSite) {
 	seen := make(chan *http.Request, 1)
 	target := w.record(func(out http.ResponseWriter, r *http.Request) {
 		seen <- r
@@ -99,7 +98,7 @@ func headersAreSent(w *world) {
 	}
 }
 
-func badHeaders(w *world) {
+func badHeaders(w *jobSite) {
 	for _, headers := range []map[string]string{
 		{"a b": "1"},
 		{"A": "1\n"},
@@ -113,7 +112,7 @@ func badHeaders(w *world) {
 		{"Trailer": "A"},
 	} {
 		spec := httpJob(api.HTTPTarget{URL: w.target.URL, Headers: headers, Secret: "s", Body: "x"})
-		_, err := client.Call(w.t.Context(), w.c, &api.SetJob, &api.SetJobRequest{Job: "bad", JobSpec: spec})
+		_, err := client.Call(w.t.Context(), w.root, &api.SetJob, &api.SetJobRequest{Job: "bad", JobSpec: spec})
 		require.ErrorContains(w.t, err, "target.http.headers.", headers)
 	}
 
@@ -124,7 +123,7 @@ func badHeaders(w *world) {
 	require.Empty(w.t, target.take())
 }
 
-func redirects(w *world) {
+func redirects(w *jobSite) {
 	target := w.record(func(out http.ResponseWriter, r *http.Request) {
 		if status, err := strconv.Atoi(r.URL.Path[1:]); err == nil {
 			http.Redirect(out, r, "/new", status)
@@ -146,7 +145,7 @@ func redirects(w *world) {
 	require.Empty(w.t, target.take())
 }
 
-func longResponse(w *world) {
+func longResponse(w *jobSite) {
 	body := strings.Repeat(".", 300<<10) + "imported" + strings.Repeat(".", 300<<10) + "the end"
 	target := w.record(func(out http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/breaks" {
@@ -165,7 +164,7 @@ func longResponse(w *world) {
 	require.Contains(w.t, run.Reason, "was cut off")
 }
 
-func lostResponse(w *world) {
+func lostResponse(w *jobSite) {
 	first, second := w.record(hangUp), w.record(respond)
 	spec := httpJob(api.HTTPTarget{URL: "http://shop/", Addresses: []string{"127.0.0.1:1", first.address(), second.address()}})
 	spec.Routing.Mode, spec.Retry = "failover", api.Retry{Most: 2, Wait: operation.Duration(time.Millisecond)}
@@ -180,7 +179,7 @@ func lostResponse(w *world) {
 }
 
 // Left alone, net/http repeats a GET whose reused connection breaks.
-func noResend(w *world) {
+func noResend(w *jobSite) {
 	target := w.record(func(out http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/drop" && r.Header.Get("Nekoq-Attempt") == "1" {
 			hangUp(out, r)
@@ -196,7 +195,7 @@ func noResend(w *world) {
 	}
 }
 
-func lostBroadcast(w *world) {
+func lostBroadcast(w *jobSite) {
 	drops := make(chan struct{}, 1)
 	good, shaky := w.record(respond), w.record(func(out http.ResponseWriter, r *http.Request) {
 		select {
@@ -219,15 +218,15 @@ func lostBroadcast(w *world) {
 	require.Len(w.t, shaky.take(), 1)
 }
 
-func lostByTimeout(w *world) {
+func lostByTimeout(w *jobSite) {
 	target := w.record(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	spec := httpJob(api.HTTPTarget{URL: target.URL})
 	spec.OnLost, spec.Timeout, spec.Retry = "fail", operation.Duration(time.Second), api.Retry{Most: 10, Wait: operation.Duration(time.Millisecond)}
 	require.Equal(w.t, api.Lost, w.runOnce(spec).State)
-	require.LessOrEqual(w.t, len(target.take()), 1)
+	require.Len(w.t, target.take(), 1)
 }
 
-func dueInZone(w *world) {
+func dueInZone(w *jobSite) {
 	target := w.record(func(out http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(out, r.Header.Get("Nekoq-Due")) })
 	spec := httpJob(api.HTTPTarget{URL: target.URL + `/{{.Due.Format "2006-01-02"}}`, Method: "GET"})
 	spec.Schedule = &api.Schedule{Cron: "0 7 2 12 *", Zone: "Asia/Shanghai"}
@@ -239,7 +238,7 @@ func dueInZone(w *world) {
 	require.Equal(w.t, "2025-12-02T07:00:00+08:00", run.Output)
 }
 
-func unknownParameters(w *world) {
+func unknownParameters(w *jobSite) {
 	target := w.record(respond)
 	spec := httpJob(api.HTTPTarget{URL: target.URL + `/c/{{.Params.id}}{{with index .Params "dry-run"}}?dry{{end}}`, Method: "DELETE"})
 	w.set("remove", spec)
@@ -261,7 +260,7 @@ func unknownParameters(w *world) {
 }
 
 // A run that its worker's shutdown interrupts is lost, not failed.
-func workerStops(w *world) {
+func workerStops(w *jobSite) {
 	spec := worker("stopping")
 	spec.OnLost = "fail"
 	w.set("interrupted", spec)
@@ -269,7 +268,7 @@ func workerStops(w *world) {
 
 	ctx, stop := context.WithCancel(w.t.Context())
 	defer stop()
-	require.NoError(w.t, w.c.Jobs().Work(ctx, client.JobWorker{Queues: []string{"stopping"}, Grace: time.Millisecond, Do: func(ctx context.Context, _ *client.JobRun) error {
+	require.NoError(w.t, w.root.Jobs().Work(ctx, client.JobWorker{Queues: []string{"stopping"}, Grace: time.Millisecond, Do: func(ctx context.Context, _ *client.JobRun) error {
 		stop()
 		<-ctx.Done()
 		return ctx.Err()

@@ -1,8 +1,8 @@
-package scheduling_test
+package workloads_test
 
 import (
-	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
 
 	"nekoq/client"
 	"nekoq/configs"
@@ -24,16 +23,15 @@ import (
 	names "nekoq/naming/api"
 	"nekoq/scheduling/api"
 	"nekoq/services/errs"
-	"nekoq/services/localswitch"
 	"nekoq/services/operation"
-	"nekoq/services/testkit/leaks"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
-// world is a node with a client, and a target that answers requests.
-type world struct {
-	t testing.TB
-	c *client.Client
-
+// jobSite is a node with a client, and a target that answers requests.
+type jobSite struct {
+	*site
 	target *target
 }
 
@@ -45,102 +43,77 @@ type target struct {
 	bodies []string
 }
 
-func newWorld(t testing.TB, changes ...func(*configs.Config)) *world {
-	w := &world{t: t, target: &target{}}
-	w.target.Server = httptest.NewServer(http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
+func startJobs(t testing.TB, changes ...func(*configs.Config)) *jobSite {
+	w := &jobSite{target: &target{}}
+	w.target.Server = loopback.Server(t, http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		w.target.mu.Lock()
 		defer w.target.mu.Unlock()
 		w.target.asked, w.target.bodies = append(w.target.asked, r), append(w.target.bodies, string(body))
 		_, _ = io.WriteString(out, "closed 3 orders")
 	}))
-	t.Cleanup(w.target.Close)
-	node, err := localswitch.Start(t.Context(), localswitch.Options{Change: func(c *configs.Config) {
+
+	w.site = startSite(t, slices.Insert(changes, 0, func(c *configs.Config) {
 		c.Scheduling.WorkerLease, c.Scheduling.KillGrace = 2*time.Second, 500*time.Millisecond
 		c.Scheduling.Commands = []string{"/bin/sh"}
-		c.NATS.Listen = ""
-		for _, change := range changes {
-			change(c)
-		}
-	}})
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-		defer cancel()
-		require.NoError(t, node.Stop(ctx))
-	})
-	w.c = node.Client()
+	})...)
 	return w
 }
 
-func TestMain(m *testing.M) {
-	leaks.Main(m, goleak.IgnoreAnyFunction("net/http.(*persistConn).readLoop"), goleak.IgnoreAnyFunction("net/http.(*persistConn).writeLoop"))
-}
-
-func call[Q, A any](w *world, c *operation.Call[Q, A], q *Q) *A {
-	w.t.Helper()
-	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute) // the default of 5 s also cuts a long poll short
-	defer cancel()
-	a, err := client.Call(ctx, w.c, c, q)
-	require.NoError(w.t, err)
-	return a
-}
-
-func refused[Q, A any](w *world, c *operation.Call[Q, A], q *Q, code errs.Code) {
-	w.t.Helper()
-	_, err := client.Call(w.t.Context(), w.c, c, q)
-	require.Equal(w.t, code, errs.CodeOf(err), "%v", err)
+// longLeases keeps nodes and workers from losing their runs.
+func longLeases(c *configs.Config) {
+	c.Scheduling.NodeLease, c.Scheduling.WorkerLease = time.Hour, time.Hour
 }
 
 // ended waits for the end of a run.
-func (w *world) ended(run string) *api.Run {
+func (w *jobSite) ended(run string) *api.Run {
 	w.t.Helper()
 	return w.awaits(run, func(r *api.Run) bool { return !r.Ended.IsZero() || r.State == api.Skipped })
 }
 
-func (w *world) awaits(run string, is func(*api.Run) bool) *api.Run {
+func (w *jobSite) awaits(run string, is func(*api.Run) bool) (r *api.Run) {
 	w.t.Helper()
-	ctx, stop := context.WithTimeout(w.t.Context(), 30*time.Second)
-	defer stop()
-	for {
-		r, err := client.Call(ctx, w.c, &api.GetRun, &api.RunRequest{Run: run})
-		require.NoError(w.t, err)
-		if is(r) {
-			return r
+	wait.NoError(w.t, "run "+run, func() error {
+		if r = call(w, &api.GetRun, &api.RunRequest{Run: run}); !is(r) {
+			return fmt.Errorf("it is still %+v", r)
 		}
-		select {
-		case <-ctx.Done():
-			w.t.Fatalf("the run is still %+v", r)
-		case <-time.After(5 * time.Millisecond):
-		}
-	}
+		return nil
+	})
+	return r
 }
 
-func (w *world) http(spec api.JobSpec) api.JobSpec {
+func (w *jobSite) withTarget(spec api.JobSpec) api.JobSpec {
 	spec.Target.HTTP = &api.HTTPTarget{URL: w.target.URL + "/{{.Job}}"}
 	return spec
 }
 
-// Each part has jobs of its own.
 func TestJobs(t *testing.T) {
-	w := newWorld(t)
-	for name, part := range map[string]func(w *world){
-		"request": runOverHTTP, "service": callService, "bad targets": badTargets, "retries": retries, "timeout": timeout, "command": command, "message": message, "order": dependencies,
-		"concurrency": concurrency, "kill": kill, "versions": versions, "backfill": backfill, "alarm": alarm, "limits": limits, "calendar": calendar,
-		"after end": afterEnd, "bad input": badInput, "transaction": transaction,
+	for name, part := range map[string]func(w *jobSite){
+		"request": runOverHTTP, "service": callService, "bad targets": badTargets, "message": jobMessage, "calendar": jobCalendar,
+		"after end": afterEnd, "bad input": badInput,
+	} {
+		virtual.Run(t, name, func(t *testing.T) { part(startJobs(t)) })
+	}
+
+	// These start processes, and so need the real clock. Each has jobs of its own.
+	w := startJobs(t, longLeases, func(c *configs.Config) { c.Scheduling.KillGrace = time.Hour })
+	for name, part := range map[string]func(w *jobSite){
+		"retries": jobRetries, "timeout": jobTimeout, "command": jobCommand, "order": jobDependencies, "concurrency": jobConcurrency, "kill": jobKill,
+		"versions": jobVersions, "backfill": jobBackfill, "alarm": jobAlarm, "limits": jobLimits, "transaction": jobTransaction,
 	} {
 		t.Run(name, func(t *testing.T) {
-			part(&world{t: t, c: w.c, target: w.target})
+			t.Parallel()
+			part(&jobSite{site: siteOf(t, w.node)})
 		})
 	}
 }
 
-func (w *world) run(job string) *api.Run {
+func (w *jobSite) run(job string) *api.Run {
 	w.t.Helper()
 	return w.ended(call(w, &api.RunJob, &api.RunJobRequest{Job: job}).ID)
 }
 
-func (w *world) set(job string, spec api.JobSpec) *api.Job {
+func (w *jobSite) set(job string, spec api.JobSpec) *api.Job {
 	w.t.Helper()
 	return call(w, &api.SetJob, &api.SetJobRequest{Job: job, JobSpec: spec})
 }
@@ -150,7 +123,7 @@ func shell(script string) api.JobSpec {
 	return api.JobSpec{Target: api.Target{Command: &api.CommandTarget{Program: "/bin/sh", Args: []string{"-c", script}}}}
 }
 
-func retries(w *world) {
+func jobRetries(w *jobSite) {
 	spec := shell(`test "$TRY" = 3`)
 	spec.Target.Command.Env = map[string]string{"TRY": "{{.Attempt}}"}
 	spec.Retry = api.Retry{Most: 2, Wait: operation.Duration(time.Millisecond)}
@@ -168,14 +141,14 @@ func retries(w *world) {
 	require.Equal(w.t, "third", call(w, &api.ListJobs, &api.ListJobsRequest{Only: "failing", Choice: api.Choice{Prefix: "third"}}).Jobs[0].Name)
 }
 
-func timeout(w *world) {
-	spec := shell("sleep 60 & sleep 60")
+func jobTimeout(w *jobSite) {
+	spec := shell("sleep 600 & sleep 600")
 	spec.Timeout = operation.Duration(100 * time.Millisecond)
 	w.set("slow", spec)
 	require.Equal(w.t, api.TimedOut, w.run("slow").State)
 }
 
-func command(w *world) {
+func jobCommand(w *jobSite) {
 	spec := shell("echo $0; cat; echo wrong >&2; exit 4")
 	spec.Target.Command.Args = append(spec.Target.Command.Args, "{{.Params.a}}; rm -rf x")
 	spec.Target.Command.Stdin, spec.Params = "in\n", map[string]string{"a": "$(id)"}
@@ -184,12 +157,12 @@ func command(w *world) {
 	require.Equal(w.t, 4, run.Status)
 	require.Equal(w.t, "$(id); rm -rf x\nin\nwrong", run.Output)
 
-	lines, err := client.Watch(w.t.Context(), w.c, &api.FollowLog, func() *api.LogRequest { return &api.LogRequest{Run: run.ID} })
+	lines, err := client.Watch(w.t.Context(), w.root, &api.FollowLog, func() *api.LogRequest { return &api.LogRequest{Run: run.ID} })
 	require.NoError(w.t, err)
 	defer lines.Close()
 	text := ""
 	for {
-		line, err := lines.Next(w.t.Context())
+		line, err := lines.Next(wait.Context(w.t))
 		if err != nil {
 			require.ErrorIs(w.t, err, io.EOF)
 			break
@@ -202,7 +175,7 @@ func command(w *world) {
 	require.Contains(w.t, w.run("secret").Reason, "scheduling.commands")
 }
 
-func message(w *world) {
+func jobMessage(w *jobSite) {
 	call(w, &mqapi.SetTopic, &mqapi.SetTopicRequest{Topic: "reports"})
 	call(w, &mqapi.SetQueue, &mqapi.SetQueueRequest{Queue: "reports"})
 	call(w, &mqapi.Bind, &mqapi.Binding{Topic: "reports", Queue: "reports"})
@@ -215,7 +188,7 @@ func message(w *world) {
 
 // A job runs when all that it runs after have ended as it says. A graph can be stopped and
 // resumed, and goes on where it was.
-func dependencies(w *world) {
+func jobDependencies(w *jobSite) {
 	after := func(script string, jobs ...api.Dependency) api.JobSpec {
 		spec := shell(script)
 		spec.After, spec.Labels = jobs, map[string]string{"graph": "order"}
@@ -242,14 +215,14 @@ func dependencies(w *world) {
 	lastOf := func(job string, state string) *api.Run {
 		w.t.Helper()
 		var last *api.Run
-		require.Eventually(w.t, func() bool {
+		wait.For(w.t, job, func() bool {
 			runs := call(w, &api.ListRuns, &api.ListRunsRequest{Job: job}).Runs
 			if len(runs) == 0 || runs[0].State != state {
 				return false
 			}
 			last = &runs[0]
 			return true
-		}, 20*time.Second, 5*time.Millisecond, job)
+		})
 		return last
 	}
 	w.run("first")
@@ -272,8 +245,8 @@ func dependencies(w *world) {
 	refused(w, &api.DeleteJob, &api.DeleteJobRequest{Job: "first"}, errs.Conflict)
 }
 
-func concurrency(w *world) {
-	spec := shell("sleep 60")
+func jobConcurrency(w *jobSite) {
+	spec := shell("sleep 600")
 	spec.Concurrency = api.Forbid
 	w.set("one", spec)
 	first := call(w, &api.RunJob, &api.RunJobRequest{Job: "one"}).ID
@@ -298,15 +271,15 @@ func concurrency(w *world) {
 	refused(w, &api.GetRun, &api.RunRequest{Run: last.ID}, errs.NotFound)
 }
 
-func kill(w *world) {
-	w.set("endless", shell("sleep 60"))
+func jobKill(w *jobSite) {
+	w.set("endless", shell("sleep 600"))
 	run := call(w, &api.RunJob, &api.RunJobRequest{Job: "endless"}).ID
 	w.awaits(run, func(r *api.Run) bool { return r.State == api.Running })
 	call(w, &api.KillRun, &api.KillRequest{Run: run})
 	require.Equal(w.t, api.Killed, w.ended(run).State)
 }
 
-func versions(w *world) {
+func jobVersions(w *jobSite) {
 	w.set("v", shell("true"))
 	w.set("v", shell("false"))
 	require.EqualValues(w.t, 2, w.set("v", shell("false")).Version)
@@ -326,7 +299,7 @@ func versions(w *world) {
 }
 
 // A service is found through naming. All of its instances are asked, or one after the other.
-func callService(w *world) {
+func callService(w *jobSite) {
 	host, portText, err := net.SplitHostPort(w.target.Listener.Addr().String())
 	require.NoError(w.t, err)
 	port, err := strconv.Atoi(portText)
@@ -352,9 +325,9 @@ func callService(w *world) {
 
 // A target that redirects to itself, never ends or answers garbage ends its run and nothing
 // else.
-func badTargets(w *world) {
+func badTargets(w *jobSite) {
 	var server *httptest.Server
-	server = httptest.NewServer(http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
+	server = loopback.Server(w.t, http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body) // else the context does not end with the client
 		switch r.URL.Path {
 		case "/loop":
@@ -363,6 +336,7 @@ func badTargets(w *world) {
 			for r.Context().Err() == nil {
 				_, _ = io.WriteString(out, strings.Repeat("x", 1<<10))
 				out.(http.Flusher).Flush()
+				time.Sleep(time.Millisecond)
 			}
 		case "/silent":
 			<-r.Context().Done()
@@ -374,7 +348,6 @@ func badTargets(w *world) {
 			}
 		}
 	}))
-	defer server.Close()
 	for path, want := range map[string][2]string{
 		"/loop": {api.Failed, "302 Found to " + server.URL}, "/endless": {api.TimedOut, "timed out after"}, "/silent": {api.TimedOut, "timed out after"}, "/garbage": {api.Failed, "malformed"},
 	} {
@@ -389,7 +362,7 @@ func badTargets(w *world) {
 	}
 }
 
-func backfill(w *world) {
+func jobBackfill(w *jobSite) {
 	spec := shell("true")
 	spec.Schedule = &api.Schedule{Cron: "0 0 * * *", Zone: "Europe/Berlin"}
 	w.set("nightly", spec)
@@ -403,15 +376,14 @@ func backfill(w *world) {
 	require.Equal(w.t, time.Date(2026, 10, 31, 23, 0, 0, 0, time.UTC), last.Due)
 }
 
-func alarm(w *world) {
+func jobAlarm(w *jobSite) {
 	notices := make(chan api.Notice, 10)
-	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	receiver := loopback.Server(w.t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		var n api.Notice
 		if json.NewDecoder(r.Body).Decode(&n) == nil {
 			notices <- n
 		}
 	}))
-	defer receiver.Close()
 	call(w, &api.SetAlarm, &api.Alarm{Alarm: "ops", URL: receiver.URL, Labels: []string{"alarm=yes"}, Failures: 2})
 	spec := shell("test {{.Params.ok}} = yes")
 	spec.Labels, spec.Params = map[string]string{"alarm": "yes"}, map[string]string{"ok": "no"}
@@ -420,34 +392,34 @@ func alarm(w *world) {
 		w.run("shaky")
 	}
 	call(w, &api.RunJob, &api.RunJobRequest{Job: "shaky", Params: map[string]string{"ok": "yes"}})
-	codes := []string{(<-notices).Code, (<-notices).Code}
+	codes := []string{wait.Receive(w.t, "a notice", notices).Code, wait.Receive(w.t, "a notice", notices).Code}
 	slices.Sort(codes) // they are sent side by side
 	require.Equal(w.t, []string{"failed", "well"}, codes)
 	call(w, &api.DeleteAlarm, &api.AlarmRequest{Alarm: "ops"})
 }
 
 // A key, a job and a run of it come together, or none of them.
-func transaction(w *world) {
+func jobTransaction(w *jobSite) {
 	steps := []client.Step{
 		client.NewStep(&api.SetJob, &api.SetJobRequest{Job: "together", JobSpec: shell("true")}),
 		client.NewStep(&api.RunJob, &api.RunJobRequest{Job: "together"}),
-		w.c.KV().Txn().If(client.IfExists("together")).Then(client.OpPut("together", []byte("2"))).Step(),
+		w.root.KV().Txn().If(client.IfExists("together")).Then(client.OpPut("together", []byte("2"))).Step(),
 	}
-	_, err := w.c.Transact(w.t.Context(), steps...)
+	_, err := w.root.Transact(w.t.Context(), steps...)
 	require.Equal(w.t, errs.FailedPrecond, errs.CodeOf(err))
 	refused(w, &api.GetJob, &api.JobRequest{Job: "together"}, errs.NotFound)
 
-	_, err = w.c.KV().Put(w.t.Context(), "together", []byte("1"))
+	_, err = w.root.KV().Put(w.t.Context(), "together", []byte("1"))
 	require.NoError(w.t, err)
-	_, err = w.c.Transact(w.t.Context(), steps...)
+	_, err = w.root.Transact(w.t.Context(), steps...)
 	require.NoError(w.t, err)
 	run := call(w, &api.ListRuns, &api.ListRunsRequest{Job: "together"}).Runs[0].ID
 	require.Equal(w.t, api.Succeeded, w.ended(run).State)
 }
 
-func limits(w *world) {
+func jobLimits(w *jobSite) {
 	call(w, &api.SetLimit, &api.Limit{Limit: "database", Most: 1})
-	spec := shell("sleep 60")
+	spec := shell("sleep 600")
 	spec.Limits, spec.Concurrency = []string{"database"}, api.Allow
 	w.set("heavy", spec)
 	one := call(w, &api.RunJob, &api.RunJobRequest{Job: "heavy"}).ID
@@ -460,7 +432,7 @@ func limits(w *world) {
 	call(w, &api.DeleteJob, &api.DeleteJobRequest{Job: "heavy"})
 }
 
-func calendar(w *world) {
+func jobCalendar(w *jobSite) {
 	call(w, &api.SetCalendar, &api.Calendar{Calendar: "feasts", Days: []string{"12-25"}})
 	preview := &api.PreviewRequest{From: time.Date(2027, 12, 24, 12, 0, 0, 0, time.UTC), Count: 1, Schedule: &api.Schedule{Cron: "@daily", Exclude: []string{"feasts"}}}
 	require.Equal(w.t, 26, call(w, &api.GetPreview, preview).Times[0].At.Day())
@@ -470,18 +442,18 @@ func calendar(w *world) {
 	refused(w, &api.DeleteCalendar, &api.CalendarRequest{Calendar: "feasts"}, errs.Conflict)
 }
 
-func afterEnd(w *world) {
-	spec := shell("true")
+func afterEnd(w *jobSite) {
+	spec := w.withTarget(api.JobSpec{})
 	spec.Schedule = &api.Schedule{AfterEnd: operation.Duration(time.Second)}
 	w.set("again", spec)
-	require.Eventually(w.t, func() bool {
+	wait.For(w.t, "a run is due a second after the previous one ended", func() bool {
 		runs := call(w, &api.ListRuns, &api.ListRunsRequest{Job: "again", States: []string{api.Succeeded}}).Runs
 		return len(runs) >= 2 && runs[0].Due.Equal(runs[1].Ended.Add(time.Second))
-	}, 20*time.Second, 50*time.Millisecond)
+	})
 	call(w, &api.DeleteJob, &api.DeleteJobRequest{Job: "again"})
 }
 
-func badInput(w *world) {
+func badInput(w *jobSite) {
 	for want, change := range map[string]func(s *api.JobSpec){
 		"cron":    func(s *api.JobSpec) { s.Schedule = &api.Schedule{Cron: "61 * * * *"} },
 		"never":   func(s *api.JobSpec) { s.Schedule = &api.Schedule{Cron: "0 0 30 2 *"} },
@@ -494,16 +466,16 @@ func badInput(w *world) {
 	} {
 		spec := shell("true")
 		change(&spec)
-		_, err := client.Call(w.t.Context(), w.c, &api.SetJob, &api.SetJobRequest{Job: "bad", JobSpec: spec})
+		_, err := client.Call(w.t.Context(), w.root, &api.SetJob, &api.SetJobRequest{Job: "bad", JobSpec: spec})
 		require.Equal(w.t, errs.InvalidArgument, errs.CodeOf(err), want)
 		require.Contains(w.t, strings.ToLower(err.Error()), strings.ToLower(want))
 	}
 	refused(w, &api.SetJob, &api.SetJobRequest{Area: "nowhere", Job: "bad", JobSpec: shell("true")}, errs.NotFound)
 }
 
-func runOverHTTP(w *world) {
+func runOverHTTP(w *jobSite) {
 	t := w.t
-	spec := w.http(api.JobSpec{Params: map[string]string{"shop": "1"}})
+	spec := w.withTarget(api.JobSpec{Params: map[string]string{"shop": "1"}})
 	spec.Target.HTTP.Secret = "s"
 	spec.Target.HTTP.Headers = map[string]string{"Shop": "{{.Params.shop}}"}
 	made := call(w, &api.SetJob, &api.SetJobRequest{Job: "close", JobSpec: spec})

@@ -1,7 +1,6 @@
-package scheduling_test
+package workloads_test
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -10,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
-	"nekoq/configs"
 	"nekoq/scheduling/api"
 	"nekoq/services/errs"
+	"nekoq/services/testkit/virtual"
 )
 
 // grow is a template that prints 15 bytes, quadrupled so many times.
@@ -24,10 +23,9 @@ func grow(times int) string {
 func whenRun(source string) string { return `{{if .Params.go}}` + source + `{{end}}` }
 
 func TestBudgetsOfJobs(t *testing.T) {
-	w := newWorld(t, func(c *configs.Config) { c.Scheduling.WorkerLease = time.Hour })
 	params := map[string]string{"go": "yes"}
-	withHeaders := func(source string) api.JobSpec {
-		spec := w.http(api.JobSpec{Params: params})
+	withHeaders := func(w *jobSite, source string) api.JobSpec {
+		spec := w.withTarget(api.JobSpec{Params: params})
 		spec.Target.HTTP.Headers = map[string]string{}
 		for i := range 20 {
 			spec.Target.HTTP.Headers[fmt.Sprint("h", i)] = source
@@ -35,38 +33,35 @@ func TestBudgetsOfJobs(t *testing.T) {
 		return spec
 	}
 
-	t.Run("definition", func(t *testing.T) {
-		w := &world{t: t, c: w.c, target: w.target}
-		_, err := client.Call(t.Context(), w.c, &api.SetJob, &api.SetJobRequest{Job: "large", JobSpec: withHeaders(grow(8))})
+	virtual.Run(t, "definition", func(t *testing.T) {
+		w := startJobs(t, longLeases)
+		_, err := client.Call(t.Context(), w.root, &api.SetJob, &api.SetJobRequest{Job: "large", JobSpec: withHeaders(w, grow(8))})
 		require.ErrorContains(t, err, "in total")
 	})
 
-	t.Run("run", func(t *testing.T) {
-		w := &world{t: t, c: w.c, target: w.target}
-		w.set("hidden", withHeaders(whenRun(grow(8))))
+	virtual.Run(t, "run", func(t *testing.T) {
+		w := startJobs(t, longLeases)
+		w.set("hidden", withHeaders(w, whenRun(grow(8))))
 		run := w.run("hidden")
 		require.Equal(t, api.Failed, run.State)
 		require.Contains(t, run.Reason, "in total")
 	})
 
-	t.Run("apply", func(t *testing.T) {
-		w := &world{t: t, c: w.c, target: w.target}
-		spec := w.http(api.JobSpec{})
+	virtual.Run(t, "apply", func(t *testing.T) {
+		w := startJobs(t, longLeases)
+		spec := w.withTarget(api.JobSpec{})
 		spec.Target.HTTP.Body = grow(8)
 		apply := &api.ApplyRequest{DryRun: true}
 		for i := range 100 {
 			apply.Jobs = append(apply.Jobs, api.NamedSpec{Name: fmt.Sprint("job", i), JobSpec: spec})
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		_, err := client.Call(ctx, w.c, &api.Apply, apply)
-		require.Equal(t, errs.TooLarge, errs.CodeOf(err), "%v", err)
+		refused(w, &api.Apply, apply, errs.TooLarge)
 	})
 
 	// The shards need more memory together than large runs have, and their definition is large too.
-	t.Run("large runs take turns", func(t *testing.T) {
-		w := &world{t: t, c: w.c, target: w.target}
-		spec := w.http(api.JobSpec{Routing: api.Routing{Mode: "shard", Shards: 40}})
+	virtual.Run(t, "large runs take turns", func(t *testing.T) {
+		w := startJobs(t, longLeases)
+		spec := w.withTarget(api.JobSpec{Routing: api.Routing{Mode: "shard", Shards: 40}})
 		spec.Target.HTTP.Body = strings.Repeat(`{{.Job}}`, 100) + grow(8)
 		w.set("shards", spec)
 		require.Equal(t, api.Succeeded, w.run("shards").State)
@@ -74,8 +69,8 @@ func TestBudgetsOfJobs(t *testing.T) {
 		require.Len(t, w.target.bodies[39], 100*len("shards")+15<<16)
 	})
 
-	t.Run("worker", func(t *testing.T) {
-		w := &world{t: t, c: w.c, target: w.target}
+	virtual.Run(t, "worker", func(t *testing.T) {
+		w := startJobs(t, longLeases)
 		spec := worker("large")
 		spec.Params, spec.Routing = params, api.Routing{Mode: "shard", Shards: 8}
 		spec.Target.Worker.Input = grow(8)

@@ -1,4 +1,4 @@
-package scheduling_test
+package workloads_test
 
 import (
 	"context"
@@ -16,15 +16,16 @@ import (
 	"nekoq/scheduling/api"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/virtual"
 )
 
 // hand is a worker that a test plays with single polls, as a script with curl would.
 type hand struct {
-	*world
+	*jobSite
 	id string
 }
 
-func (w *world) register(queue string, slots int) *hand {
+func (w *jobSite) register(queue string, slots int) *hand {
 	w.t.Helper()
 	r := call(w, &api.Register, &api.RegisterRequest{Queues: []string{queue}, Name: "hand of " + queue, Slots: slots})
 	require.Equal(w.t, 2*time.Second, time.Duration(r.Lease))
@@ -33,7 +34,7 @@ func (w *world) register(queue string, slots int) *hand {
 
 func (h *hand) poll(wait time.Duration, running []api.RunningRun, done ...api.DoneRun) *api.Polled {
 	h.t.Helper()
-	return call(h.world, &api.Poll, &api.PollRequest{Worker: h.id, Wait: operation.Duration(wait), Running: running, Done: done})
+	return call(h.jobSite, &api.Poll, &api.PollRequest{Worker: h.id, Wait: operation.Duration(wait), Running: running, Done: done})
 }
 
 func (h *hand) take() api.Assignment {
@@ -56,20 +57,16 @@ func worker(queue string) api.JobSpec {
 }
 
 func TestWorkers(t *testing.T) {
-	w := newWorld(t)
-	for name, part := range map[string]func(w *world){
+	for name, part := range map[string]func(w *jobSite){
 		"lost": lostWorker, "poll": pollOfWorker, "go": goWorkers, "all": broadcast, "shards": shards, "leave": leavingWorker, "fail": failWhenLost,
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			part(&world{t: t, c: w.c, target: w.target})
-		})
+		virtual.Run(t, name, func(t *testing.T) { part(startJobs(t)) })
 	}
 }
 
 // A worker that was silent for too long loses its run, and what it says of it later does not
 // count (reports 12, 18 and 19 of the issue).
-func lostWorker(w *world) {
+func lostWorker(w *jobSite) {
 	w.set("lost", worker("lost"))
 	frozen := w.register("lost", 1)
 	run := call(w, &api.RunJob, &api.RunJobRequest{Job: "lost"}).ID
@@ -88,7 +85,7 @@ func lostWorker(w *world) {
 	refused(w, &api.CompleteRun, &api.CompleteRequest{Run: late.Run, Token: late.Token}, errs.StaleToken)
 }
 
-func failWhenLost(w *world) {
+func failWhenLost(w *jobSite) {
 	spec := worker("half")
 	spec.OnLost, spec.Concurrency = "fail", api.Forbid
 	w.set("half", spec)
@@ -98,7 +95,7 @@ func failWhenLost(w *world) {
 	call(w, &api.RunJob, &api.RunJobRequest{Job: "half"}) // no ghost forbids it
 }
 
-func pollOfWorker(w *world) {
+func pollOfWorker(w *jobSite) {
 	spec := worker("poll")
 	spec.Target.Worker.Input, spec.Params = "{{.Params.a}}!", map[string]string{"a": "b"}
 	w.set("poll", spec)
@@ -126,7 +123,7 @@ func pollOfWorker(w *world) {
 	require.Equal(w.t, "stale_token", h.poll(0, nil, doneWith(first)).Refused[0].Code)
 }
 
-func goWorkers(w *world) {
+func goWorkers(w *jobSite) {
 	spec := worker("count")
 	spec.KeepRuns = 1000
 	w.set("count", spec)
@@ -136,7 +133,7 @@ func goWorkers(w *world) {
 	seen := map[string]int{}
 	for range 3 {
 		working.Go(func() {
-			err := w.c.Jobs().Work(ctx, client.JobWorker{Queues: []string{"count"}, Slots: 10, Do: func(_ context.Context, run *client.JobRun) error {
+			err := w.root.Jobs().Work(ctx, client.JobWorker{Queues: []string{"count"}, Slots: 10, Do: func(_ context.Context, run *client.JobRun) error {
 				fmt.Fprintln(run, "counting")
 				mu.Lock()
 				defer mu.Unlock()
@@ -162,7 +159,7 @@ func goWorkers(w *world) {
 }
 
 // A run for all workers has a part for each, and gathers what they say.
-func broadcast(w *world) {
+func broadcast(w *jobSite) {
 	spec := worker("all")
 	spec.Routing.Mode = "all"
 	w.set("all", spec)
@@ -186,7 +183,7 @@ func broadcast(w *world) {
 
 // The shards of a run stay the same when one worker comes and another dies: the dead one's goes
 // to somebody else.
-func shards(w *world) {
+func shards(w *jobSite) {
 	spec := worker("shards")
 	spec.Routing = api.Routing{Mode: "shard", Shards: 3}
 	w.set("shards", spec)
@@ -210,7 +207,7 @@ func shards(w *world) {
 	require.Equal(w.t, api.Succeeded, w.ended(run).State)
 }
 
-func leavingWorker(w *world) {
+func leavingWorker(w *jobSite) {
 	w.set("leave", worker("leave"))
 	h := w.register("leave", 5)
 	run := call(w, &api.RunJob, &api.RunJobRequest{Job: "leave"}).ID
@@ -226,19 +223,21 @@ func leavingWorker(w *world) {
 
 // A worker that never reports gets a run a bounded number of times, and the run shows it.
 func TestRedeliveryIsBounded(t *testing.T) {
-	w := newWorld(t, func(c *configs.Config) { c.Scheduling.WorkerLease = time.Minute })
-	call(w, &api.SetJob, &api.SetJobRequest{Job: "a", JobSpec: worker("q")})
-	h := &hand{w, call(w, &api.Register, &api.RegisterRequest{Queues: []string{"q"}}).Worker}
-	run := call(w, &api.RunJob, &api.RunJobRequest{Job: "a"}).ID
+	virtual.Test(t, func(t *testing.T) {
+		w := startJobs(t, func(c *configs.Config) { c.Scheduling.WorkerLease = time.Minute })
+		call(w, &api.SetJob, &api.SetJobRequest{Job: "a", JobSpec: worker("q")})
+		h := &hand{w, call(w, &api.Register, &api.RegisterRequest{Queues: []string{"q"}}).Worker}
+		run := call(w, &api.RunJob, &api.RunJobRequest{Job: "a"}).ID
 
-	for delivery := range 30 {
-		require.EqualValues(t, 1+delivery/3, h.take().Attempt)
-	}
-	require.Empty(t, h.poll(0, nil).Runs)
+		for delivery := range 30 {
+			require.EqualValues(t, 1+delivery/3, h.take().Attempt)
+		}
+		require.Empty(t, h.poll(0, nil).Runs)
 
-	lost := w.ended(run)
-	require.Equal(t, api.Lost, lost.State)
-	require.EqualValues(t, 10, lost.Attempt)
-	require.Contains(t, lost.Reason, "received the run 3 times")
-	require.Contains(t, call(w, &api.GetLog, &api.LogRequest{Run: run}).Lines[0].Text, "delivery 2 of 3")
+		lost := w.ended(run)
+		require.Equal(t, api.Lost, lost.State)
+		require.EqualValues(t, 10, lost.Attempt)
+		require.Contains(t, lost.Reason, "received the run 3 times")
+		require.Contains(t, call(w, &api.GetLog, &api.LogRequest{Run: run}).Lines[0].Text, "delivery 2 of 3")
+	})
 }

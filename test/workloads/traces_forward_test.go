@@ -1,11 +1,10 @@
-package traces_test
+package workloads_test
 
 import (
 	"crypto/rand"
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -16,52 +15,55 @@ import (
 
 	"nekoq/configs"
 	"nekoq/services/app"
-	"nekoq/services/localswitch"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 	"nekoq/traces"
 )
 
 func startForwarding(t *testing.T, to http.HandlerFunc, change func(*configs.Config)) *receiver {
-	endpoint := httptest.NewServer(to)
-	t.Cleanup(endpoint.Close)
-	return startReceiver(t, localswitch.Options{Change: func(c *configs.Config) {
+	endpoint := loopback.Server(t, to)
+	return startReceiver(t, func(c *configs.Config) {
 		c.Traces.ForwardEndpoint, c.Traces.ForwardHeaders = endpoint.URL, "X-Key=top%20secret"
 		if change != nil {
 			change(c)
 		}
-	}})
+	})
 }
 
 func (r *receiver) awaitForwarded(signal, outcome string, want float64) {
 	r.t.Helper()
 	series := fmt.Sprintf(`nekoq_otlp_forwarded_records_total{outcome=%q,signal=%q}`, outcome, signal)
-	require.Eventually(r.t, func() bool { return r.metric(series) == want }, time.Minute, 5*time.Millisecond, series)
+	wait.For(r.t, series, func() bool { return r.metric(series) == want })
 }
 
 var sentTrace = "/v1/traces/" + pcommon.TraceID{1}.String()
 
 func TestForwardingRetriesUntilTheEndpointAccepts(t *testing.T) {
-	target := startReceiver(t, localswitch.Options{})
-	var attempts atomic.Int32
-	r := startForwarding(t, func(w http.ResponseWriter, req *http.Request) {
-		assert.Equal(t, "top secret", req.Header.Get("X-Key"))
-		switch attempts.Add(1) {
-		case 1:
-			panic(http.ErrAbortHandler)
-		case 2:
-			w.WriteHeader(http.StatusServiceUnavailable)
-		default:
-			target.Handler().ServeHTTP(w, req)
-		}
-	}, nil)
+	virtual.Test(t, func(t *testing.T) {
+		target := startReceiver(t)
+		var attempts atomic.Int32
+		r := startForwarding(t, func(w http.ResponseWriter, req *http.Request) {
+			assert.Equal(t, "top secret", req.Header.Get("X-Key"))
+			switch attempts.Add(1) {
+			case 1:
+				panic(http.ErrAbortHandler)
+			case 2:
+				w.WriteHeader(http.StatusServiceUnavailable)
+			default:
+				target.node.App.Handler().ServeHTTP(w, req)
+			}
+		}, nil)
 
-	require.EqualValues(t, 1, partialSuccess(t, r.send("shop", "in\tvalid")).RejectedSpans())
-	r.awaitForwarded("traces", "sent", 1)
-	r.must("POST", "/v1/logs", `{"resourceLogs":[{"scopeLogs":[{"logRecords":[{"body":{"stringValue":"hello"}}]}]}]}`)
-	r.awaitForwarded("logs", "sent", 1)
+		require.EqualValues(t, 1, partialSuccess(t, r.send("shop", "in\tvalid")).RejectedSpans())
+		r.awaitForwarded("traces", "sent", 1)
+		r.must("POST", "/v1/logs", `{"resourceLogs":[{"scopeLogs":[{"logRecords":[{"body":{"stringValue":"hello"}}]}]}]}`)
+		r.awaitForwarded("logs", "sent", 1)
 
-	assert.JSONEq(t, r.must("GET", sentTrace, ""), target.must("GET", sentTrace, ""))
-	assert.Contains(t, target.must("GET", "/v1/logs", ""), "hello")
-	assert.NotContains(t, r.must("GET", "/v1/system/settings", ""), "top%20secret")
+		assert.JSONEq(t, r.must("GET", sentTrace, ""), target.must("GET", sentTrace, ""))
+		assert.Contains(t, target.must("GET", "/v1/logs", ""), "hello")
+		assert.NotContains(t, r.must("GET", "/v1/system/settings", ""), "top%20secret")
+	})
 }
 
 func TestForwardingCountsWhatIsLost(t *testing.T) {
@@ -82,7 +84,7 @@ func TestForwardingCountsWhatIsLost(t *testing.T) {
 			w.WriteHeader(429)
 		}, "expired", 2},
 	} {
-		t.Run(name, func(t *testing.T) {
+		virtual.Run(t, name, func(t *testing.T) {
 			var attempts atomic.Int32
 			r := startForwarding(t, func(w http.ResponseWriter, _ *http.Request) {
 				attempts.Add(1)
@@ -97,39 +99,44 @@ func TestForwardingCountsWhatIsLost(t *testing.T) {
 }
 
 func TestForwardingObeysTheOutgoingRules(t *testing.T) {
-	r := startForwarding(t, func(http.ResponseWriter, *http.Request) { t.Error("the endpoint was called") },
-		func(c *configs.Config) { c.Outgoing.Deny = []string{"127.0.0.0/8"} })
-	r.send("shop")
-	r.awaitForwarded("traces", "rejected", 1)
+	virtual.Test(t, func(t *testing.T) {
+		r := startForwarding(t, func(http.ResponseWriter, *http.Request) { t.Error("the endpoint was called") },
+			func(c *configs.Config) { c.Outgoing.Deny = []string{"127.0.0.0/8"} })
+		r.send("shop")
+		r.awaitForwarded("traces", "rejected", 1)
+	})
 }
 
 func TestForwardingToItselfDoesNotLoop(t *testing.T) {
-	var self atomic.Pointer[receiver]
-	r := startForwarding(t, func(w http.ResponseWriter, req *http.Request) { self.Load().Handler().ServeHTTP(w, req) }, nil)
-	self.Store(r)
+	virtual.Test(t, func(t *testing.T) {
+		var self atomic.Pointer[receiver]
+		r := startForwarding(t, func(w http.ResponseWriter, req *http.Request) { self.Load().node.App.Handler().ServeHTTP(w, req) }, nil)
+		self.Store(r)
 
-	r.send("shop")
-	r.awaitForwarded("traces", "rejected", 1)
-	assert.EqualValues(t, 1, r.metric(acceptedSpans))
+		r.send("shop")
+		r.awaitForwarded("traces", "rejected", 1)
+		assert.EqualValues(t, 1, r.metric(acceptedSpans))
 
-	rules := app.Find[*traces.Service](r.App()).Rules()
-	var notices string
-	for _, rule := range rules {
-		notices += fmt.Sprint(rule.Judge(t.Context()))
-	}
-	assert.Contains(t, notices, "forwarding loop")
+		rules := app.Find[*traces.Service](r.node.App).Rules()
+		var notices string
+		for _, rule := range rules {
+			notices += fmt.Sprint(rule.Judge(t.Context()))
+		}
+		assert.Contains(t, notices, "forwarding loop")
+	})
 }
 
 func TestFullForwardingQueue(t *testing.T) {
-	// Two of these fit into the queue, also when they are compressed.
-	td := spanOfEach("shop")
 	noise := make([]byte, 6<<20)
 	_, _ = rand.Read(noise)
-	nthSpan(td, 0).Attributes().PutEmptyBytes("noise").FromRaw(noise)
-	large := marshalSpans(t, td)
 
 	for _, only := range []bool{false, true} {
-		t.Run(fmt.Sprint("forward_only=", only), func(t *testing.T) {
+		virtual.Run(t, fmt.Sprint("forward_only=", only), func(t *testing.T) {
+			// Two of these fit into the queue, also when they are compressed.
+			td := spanOfEach("shop")
+			nthSpan(td, 0).Attributes().PutEmptyBytes("noise").FromRaw(noise)
+			large := marshalSpans(t, td)
+
 			release := make(chan struct{})
 			defer close(release)
 			r := startForwarding(t, func(_ http.ResponseWriter, req *http.Request) {
@@ -149,24 +156,8 @@ func TestFullForwardingQueue(t *testing.T) {
 
 			assert.Contains(t, statusMessage(t, third, 429, protobufType), "forward_queue_bytes")
 			assert.Equal(t, 404, r.do("GET", sentTrace, "", nil).Code)
+			time.Sleep(time.Millisecond) // the range of a query ends before the present
 			assert.Contains(t, r.must("GET", "/v1/traces/services", ""), `"count":2`)
 		})
-	}
-}
-
-func TestInvalidForwardingSettingsShowNoSecret(t *testing.T) {
-	for _, change := range []func(*traces.Config){
-		func(c *traces.Config) { c.ForwardEndpoint = "https://me:hunter2@collector" },
-		func(c *traces.Config) { c.ForwardEndpoint = "collector:4318" },
-		func(c *traces.Config) { c.ForwardEndpoint = "https://collector/v1/traces" },
-		func(c *traces.Config) { c.ForwardHeaders = "Authorization: hunter2" },
-		func(c *traces.Config) { c.ForwardHeaders = "X-Key=hunter2%0d%0aHost: a" },
-		func(c *traces.Config) { c.ForwardOnly = true },
-	} {
-		cfg := traces.DefaultConfig()
-		change(&cfg)
-		problems := cfg.Validate()
-		require.Len(t, problems, 1)
-		assert.NotContains(t, problems[0].Error(), "hunter2")
 	}
 }

@@ -1,16 +1,14 @@
-package traces_test
+package workloads_test
 
 import (
 	"bytes"
 	"compress/gzip"
-	"context"
 	"crypto/rand"
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -25,9 +23,8 @@ import (
 
 	"nekoq/client"
 	"nekoq/configs"
-	"nekoq/services/clock"
 	"nekoq/services/errs"
-	"nekoq/services/localswitch"
+	"nekoq/services/testkit/virtual"
 	"nekoq/traces/api"
 )
 
@@ -39,16 +36,12 @@ const (
 
 // receiver is a LocalSwitch that is called over HTTP.
 type receiver struct {
-	*localswitch.Switch
-	t     *testing.T
+	*site
 	token string
 }
 
-func startReceiver(t *testing.T, o localswitch.Options) *receiver {
-	sw, err := localswitch.Start(t.Context(), o)
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = sw.Stop(context.Background()) })
-	return &receiver{Switch: sw, t: t}
+func startReceiver(t *testing.T, changes ...func(*configs.Config)) *receiver {
+	return &receiver{site: startSite(t, changes...)}
 }
 
 func (r *receiver) do(method, path, contentType string, body []byte, header ...string) *httptest.ResponseRecorder {
@@ -62,7 +55,7 @@ func (r *receiver) do(method, path, contentType string, body []byte, header ...s
 	}
 
 	rec := httptest.NewRecorder()
-	r.Handler().ServeHTTP(rec, req)
+	r.node.App.Handler().ServeHTTP(rec, req)
 	return rec
 }
 
@@ -107,7 +100,7 @@ func nthSpan(td ptrace.Traces, n int) ptrace.Span {
 	return td.ResourceSpans().At(n).ScopeSpans().At(0).Spans().At(0)
 }
 
-func marshalSpans(t *testing.T, td ptrace.Traces) []byte {
+func marshalSpans(t testing.TB, td ptrace.Traces) []byte {
 	b, err := new(ptrace.ProtoMarshaler).MarshalTraces(td)
 	require.NoError(t, err)
 	return b
@@ -146,9 +139,8 @@ func partialSuccess(t *testing.T, rec *httptest.ResponseRecorder) ptraceotlp.Exp
 
 // row: stardust 15
 func TestOTLPOverHTTP(t *testing.T) {
-	r := startReceiver(t, localswitch.Options{})
-
-	t.Run("JSON has hexadecimal IDs and may have unknown fields", func(t *testing.T) {
+	virtual.Run(t, "JSON has hexadecimal IDs and may have unknown fields", func(t *testing.T) {
+		r := startReceiver(t)
 		now := strconv.FormatInt(time.Now().UnixNano(), 10)
 		body := `{"new":[1],"resourceSpans":[{"scopeSpans":[{"spans":[{"traceId":"` + strings.ToUpper(exampleID) + `","spanId":"eee19b7ec3c1b174",
 			"name":"a \"[b\\","kind":2,"startTimeUnixNano":"` + now + `","endTimeUnixNano":` + now + `}]}]}]}`
@@ -156,19 +148,21 @@ func TestOTLPOverHTTP(t *testing.T) {
 		require.Equal(t, "{}", rec.Body.String())
 		require.Equal(t, jsonType, rec.Header().Get("Content-Type"))
 
-		trace, err := client.Call(t.Context(), r.Client(), &api.GetTrace, &api.TraceRequest{TraceID: exampleID})
+		trace, err := client.Call(t.Context(), r.root, &api.GetTrace, &api.TraceRequest{TraceID: exampleID})
 		require.NoError(t, err)
 		require.Len(t, trace.Spans, 1)
 		assert.Equal(t, "eee19b7ec3c1b174", trace.Spans[0].SpanID)
 		assert.Equal(t, "unknown_service", trace.Spans[0].Service)
 	})
 
-	t.Run("a log record needs no time", func(t *testing.T) {
+	virtual.Run(t, "a log record needs no time", func(t *testing.T) {
+		r := startReceiver(t)
 		r.must("POST", "/v1/logs", `{"resourceLogs":[{"scopeLogs":[{"logRecords":[{"body":{"stringValue":"timeless"}}]}]}]}`)
 		assert.Contains(t, r.must("GET", "/v1/logs", ""), "timeless")
 	})
 
-	t.Run("full success has no partial_success", func(t *testing.T) {
+	virtual.Run(t, "full success has no partial_success", func(t *testing.T) {
+		r := startReceiver(t)
 		for _, rec := range []*httptest.ResponseRecorder{r.send("shop"), r.send()} {
 			assert.Equal(t, 200, rec.Code)
 			assert.Equal(t, protobufType, rec.Header().Get("Content-Type"))
@@ -176,7 +170,8 @@ func TestOTLPOverHTTP(t *testing.T) {
 		}
 	})
 
-	t.Run("invalid spans are rejected and the rest is kept", func(t *testing.T) {
+	virtual.Run(t, "invalid spans are rejected and the rest is kept", func(t *testing.T) {
+		r := startReceiver(t)
 		td := spanOfEach("a", "a", "a", "a", "new\nline", strings.Repeat("x", 257), api.Other, "a")
 		nthSpan(td, 0).SetTraceID(pcommon.TraceID{})
 		nthSpan(td, 1).SetSpanID(pcommon.SpanID{})
@@ -192,7 +187,8 @@ func TestOTLPOverHTTP(t *testing.T) {
 		assert.Contains(t, r.must("POST", "/v1/traces", `{"resourceSpans":[{"scopeSpans":[{"spans":[{}]}]}]}`), `"rejectedSpans":"1"`)
 	})
 
-	t.Run("errors", func(t *testing.T) {
+	virtual.Run(t, "errors", func(t *testing.T) {
+		r := startReceiver(t)
 		valid, huge := marshalSpans(t, spanOfEach("shop")), make([]byte, api.MaxRequestBytes+1)
 		for _, c := range []struct {
 			path, contentType, encoding string
@@ -218,115 +214,114 @@ func TestOTLPOverHTTP(t *testing.T) {
 		assert.Contains(t, statusMessage(t, r.do("POST", "/v1/traces", "text/plain", valid), 415, jsonType), protobufType)
 	})
 
-	t.Run("Export replaces the service", func(t *testing.T) {
+	virtual.Run(t, "Export replaces the service", func(t *testing.T) {
+		r := startReceiver(t)
 		td := spanOfEach("other", "other")
 		nthSpan(td, 0).SetTraceID(pcommon.TraceID{2})
 		nthSpan(td, 1).SetSpanID(pcommon.SpanID{})
-		exported, err := client.Call(t.Context(), r.Client(), &api.Export, &api.ExportRequest{Service: "app", Traces: marshalSpans(t, td)})
+		exported, err := client.Call(t.Context(), r.root, &api.Export, &api.ExportRequest{Service: "app", Traces: marshalSpans(t, td)})
 		require.NoError(t, err)
 		assert.EqualValues(t, 1, exported.Rejected)
 		assert.Contains(t, r.must("GET", "/v1/traces/"+pcommon.TraceID{2}.String(), ""), `"service":"app"`)
 
-		_, err = client.Call(t.Context(), r.Client(), &api.Export, &api.ExportRequest{Service: "app", Logs: []byte("x")})
+		_, err = client.Call(t.Context(), r.root, &api.Export, &api.ExportRequest{Service: "app", Logs: []byte("x")})
 		assert.Equal(t, errs.InvalidArgument, errs.CodeOf(err))
 	})
 }
 
 func TestSendingNeedsPermissionForTheService(t *testing.T) {
-	r := startReceiver(t, localswitch.Options{})
-	tokenOf := func(response string) string {
-		var session struct{ Token string }
-		require.NoError(t, json.Unmarshal([]byte(response), &session))
-		return session.Token
-	}
-	r.must("POST", "/v1/auth/enable", `{"password":"secret"}`)
-	r.token = tokenOf(r.must("POST", "/v1/auth/login", `{"user":"root","password":"secret"}`))
-	r.must("PUT", "/v1/auth/roles/shop", `{"rules":["allow read,write telemetry/shop*","deny * telemetry/shop-admin"]}`)
-	r.must("PUT", "/v1/auth/users/shop", `{"roles":["shop"]}`)
-	r.must("PUT", "/v1/auth/users/reader", `{"roles":["system:reader"]}`)
-	r.must("PUT", "/v1/traces/sampling", `{"service":"bank","rate":0.5}`)
-	shop, reader := tokenOf(r.must("POST", "/v1/auth/tokens", `{"user":"shop"}`)), tokenOf(r.must("POST", "/v1/auth/tokens", `{"user":"reader"}`))
+	virtual.Test(t, func(t *testing.T) {
+		r := startReceiver(t)
+		tokenOf := func(response string) string {
+			var session struct{ Token string }
+			require.NoError(t, json.Unmarshal([]byte(response), &session))
+			return session.Token
+		}
+		r.must("POST", "/v1/auth/enable", `{"password":"secret"}`)
+		r.token = tokenOf(r.must("POST", "/v1/auth/login", `{"user":"root","password":"secret"}`))
+		r.must("PUT", "/v1/auth/roles/shop", `{"rules":["allow read,write telemetry/shop*","deny * telemetry/shop-admin"]}`)
+		r.must("PUT", "/v1/auth/users/shop", `{"roles":["shop"]}`)
+		r.must("PUT", "/v1/auth/users/reader", `{"roles":["system:reader"]}`)
+		r.must("PUT", "/v1/traces/sampling", `{"service":"bank","rate":0.5}`)
+		shop, reader := tokenOf(r.must("POST", "/v1/auth/tokens", `{"user":"shop"}`)), tokenOf(r.must("POST", "/v1/auth/tokens", `{"user":"reader"}`))
 
-	for token, code := range map[string]int{"": 401, "wrong": 401, reader: 403} {
-		r.token = token
-		assert.NotEmpty(t, statusMessage(t, r.send("shop"), code, protobufType))
-		assert.NotEmpty(t, statusMessage(t, r.do("POST", "/v1/logs", jsonType, []byte("{}")), code, jsonType))
-	}
+		for token, code := range map[string]int{"": 401, "wrong": 401, reader: 403} {
+			r.token = token
+			assert.NotEmpty(t, statusMessage(t, r.send("shop"), code, protobufType))
+			assert.NotEmpty(t, statusMessage(t, r.do("POST", "/v1/logs", jsonType, []byte("{}")), code, jsonType))
+		}
 
-	r.token = shop
-	assert.Contains(t, statusMessage(t, r.send("bank"), 403, protobufType), "telemetry/bank")
-	partial := partialSuccess(t, r.send("bank", "shop", "shop-admin", "shop-cart"))
-	assert.EqualValues(t, 2, partial.RejectedSpans())
-	assert.Contains(t, partial.ErrorMessage(), "telemetry/bank")
-	assert.Equal(t, 403, r.do("PUT", "/v1/traces/sampling", jsonType, []byte(`{"service":"shop","rate":1}`)).Code)
-	assert.NotContains(t, r.must("GET", "/v1/traces/sampling", ""), "bank")
+		r.token = shop
+		assert.Contains(t, statusMessage(t, r.send("bank"), 403, protobufType), "telemetry/bank")
+		partial := partialSuccess(t, r.send("bank", "shop", "shop-admin", "shop-cart"))
+		assert.EqualValues(t, 2, partial.RejectedSpans())
+		assert.Contains(t, partial.ErrorMessage(), "telemetry/bank")
+		assert.Equal(t, 403, r.do("PUT", "/v1/traces/sampling", jsonType, []byte(`{"service":"shop","rate":1}`)).Code)
+		assert.NotContains(t, r.must("GET", "/v1/traces/sampling", ""), "bank")
 
-	r.token = reader
-	stored := r.must("GET", "/v1/traces/"+pcommon.TraceID{1}.String(), "")
-	assert.Contains(t, stored, "shop-cart")
-	assert.NotContains(t, stored, "bank")
-	assert.NotContains(t, stored, "shop-admin")
+		r.token = reader
+		stored := r.must("GET", "/v1/traces/"+pcommon.TraceID{1}.String(), "")
+		assert.Contains(t, stored, "shop-cart")
+		assert.NotContains(t, stored, "bank")
+		assert.NotContains(t, stored, "shop-admin")
+	})
 }
-
-// steppedClock stands still until a test moves it. Its timers are real.
-type steppedClock struct {
-	clock.Clock
-	now atomic.Int64
-}
-
-func (c *steppedClock) Now() time.Time { return time.Unix(0, c.now.Load()) }
 
 func TestFloodGets429AndIsCounted(t *testing.T) {
-	c := &steppedClock{Clock: clock.System()}
-	c.now.Store(time.Now().UnixNano())
-	r := startReceiver(t, localswitch.Options{Clock: c, Change: func(cfg *configs.Config) { cfg.Traces.MaxRecordsPerSecond = 1 }})
+	virtual.Test(t, func(t *testing.T) {
+		r := startReceiver(t, func(cfg *configs.Config) { cfg.Traces.MaxRecordsPerSecond = 1 })
 
-	require.Equal(t, 200, r.send("a", "a", "a", "a").Code, "a batch may be larger than the rate")
-	rec := r.send("a")
-	assert.Contains(t, statusMessage(t, rec, 429, protobufType), "traces.max_records_per_second")
-	assert.Equal(t, "1", rec.Header().Get("Retry-After"))
-	assert.EqualValues(t, 1, r.metric(`nekoq_otlp_rejected_requests_total{code="too_many_requests"}`))
-	assert.EqualValues(t, 4, r.metric(acceptedSpans))
+		require.Equal(t, 200, r.send("a", "a", "a", "a").Code, "a batch may be larger than the rate")
+		rec := r.send("a")
+		assert.Contains(t, statusMessage(t, rec, 429, protobufType), "traces.max_records_per_second")
+		assert.Equal(t, "1", rec.Header().Get("Retry-After"))
+		assert.EqualValues(t, 1, r.metric(`nekoq_otlp_rejected_requests_total{code="too_many_requests"}`))
+		assert.EqualValues(t, 4, r.metric(acceptedSpans))
 
-	c.now.Add(int64(time.Second))
-	assert.Equal(t, 200, r.send("a").Code)
+		time.Sleep(time.Second)
+		assert.Equal(t, 200, r.send("a").Code)
+	})
 }
 
 // row: stardust 15
 func TestSamplingByService(t *testing.T) {
-	r := startReceiver(t, localswitch.Options{})
-	requireRate := func(service, want string) {
-		t.Helper()
-		require.JSONEq(t, `{"strategyType":"PROBABILISTIC","probabilisticSampling":{"samplingRate":`+want+`}}`, r.must("GET", "/sampling?service="+service, ""))
-		require.Equal(t, want, r.send(service).Header().Get(api.RateHeader))
+	virtual.Test(t, func(t *testing.T) {
+		r := startReceiver(t)
+		requireRate := func(service, want string) {
+			t.Helper()
+			require.JSONEq(t, `{"strategyType":"PROBABILISTIC","probabilisticSampling":{"samplingRate":`+want+`}}`, r.must("GET", "/sampling?service="+service, ""))
+			require.Equal(t, want, r.send(service).Header().Get(api.RateHeader))
 
-		exported, err := client.Call(t.Context(), r.Client(), &api.Export, &api.ExportRequest{Service: service})
-		require.NoError(t, err)
-		require.Equal(t, want, strconv.FormatFloat(exported.Rate, 'f', -1, 64))
-	}
-	requireRate("shop", "1")
+			exported, err := client.Call(t.Context(), r.root, &api.Export, &api.ExportRequest{Service: service})
+			require.NoError(t, err)
+			require.Equal(t, want, strconv.FormatFloat(exported.Rate, 'f', -1, 64))
+		}
+		requireRate("shop", "1")
 
-	r.must("PUT", "/v1/traces/sampling", `{"rate":0.25}`)
-	r.must("PUT", "/v1/traces/sampling", `{"service":"shop","rate":0}`)
-	requireRate("shop", "0")
-	requireRate("bank", "0.25")
-	assert.JSONEq(t, `{"default":0.25,"services":[{"service":"shop","rate":0}]}`, r.must("GET", "/v1/traces/sampling", ""))
+		r.must("PUT", "/v1/traces/sampling", `{"rate":0.25}`)
+		r.must("PUT", "/v1/traces/sampling", `{"service":"shop","rate":0}`)
+		requireRate("shop", "0")
+		requireRate("bank", "0.25")
+		assert.JSONEq(t, `{"default":0.25,"services":[{"service":"shop","rate":0}]}`, r.must("GET", "/v1/traces/sampling", ""))
 
-	r.must("DELETE", "/v1/traces/sampling?service=shop", "")
-	requireRate("shop", "0.25")
+		r.must("DELETE", "/v1/traces/sampling?service=shop", "")
+		requireRate("shop", "0.25")
 
-	_, err := client.Call(t.Context(), r.Client(), &api.SetSampling, &api.Sampling{Rate: 1.5})
-	assert.Equal(t, errs.InvalidArgument, errs.CodeOf(err))
-	assert.Equal(t, http.StatusBadRequest, r.do("GET", "/sampling?service=%00", "", nil).Code)
+		_, err := client.Call(t.Context(), r.root, &api.SetSampling, &api.Sampling{Rate: 1.5})
+		assert.Equal(t, errs.InvalidArgument, errs.CodeOf(err))
+		assert.Equal(t, http.StatusBadRequest, r.do("GET", "/sampling?service=%00", "", nil).Code)
+	})
 }
 
 func TestSamplingRatesAreLimited(t *testing.T) {
-	r := startReceiver(t, localswitch.Options{})
-	for i := range api.MaxServices {
-		r.must("PUT", "/v1/traces/sampling", `{"service":"s`+strconv.Itoa(i)+`","rate":1}`)
-	}
+	virtual.Test(t, func(t *testing.T) {
+		r := startReceiver(t)
+		for i := range api.MaxServices {
+			r.must("PUT", "/v1/traces/sampling", `{"service":"s`+strconv.Itoa(i)+`","rate":1}`)
+		}
 
-	assert.Contains(t, r.do("PUT", "/v1/traces/sampling", jsonType, []byte(`{"service":"more","rate":1}`)).Body.String(), "exhausted")
-	r.must("PUT", "/v1/traces/sampling", `{"service":"s0","rate":0.5}`)
-	r.must("PUT", "/v1/traces/sampling", `{"rate":0.5}`)
+		assert.Contains(t, r.do("PUT", "/v1/traces/sampling", jsonType, []byte(`{"service":"more","rate":1}`)).Body.String(), "exhausted")
+		r.must("PUT", "/v1/traces/sampling", `{"service":"s0","rate":0.5}`)
+		r.must("PUT", "/v1/traces/sampling", `{"rate":0.5}`)
+	})
 }

@@ -3,7 +3,6 @@ package mq_test
 import (
 	"context"
 	"fmt"
-	"maps"
 	"strconv"
 	"strings"
 	"sync"
@@ -19,6 +18,8 @@ import (
 	"nekoq/services/operation"
 	"nekoq/services/state"
 	"nekoq/services/testkit/cluster"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 	"nekoq/services/watch"
 )
 
@@ -79,8 +80,9 @@ type flow struct {
 	published map[string]int
 	// acked is the last message of each producer that may be done with.
 	acked map[string]int
-	// confirmed are the messages, as producer/number, whose acknowledgement was confirmed.
-	confirmed  map[string]bool
+	// confirmed are the messages, as producer/number, whose acknowledgement was confirmed, each with the
+	// number of earlier confirmations.
+	confirmed  map[string]int
 	deliveries int
 }
 
@@ -88,50 +90,52 @@ type flow struct {
 // acknowledged is delivered, none again after its confirmed acknowledgement, and the messages
 // of one producer are handled in their order.
 func TestNothingIsLostOverFaults(t *testing.T) {
-	g := startGroup(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute+2*cluster.SoakTime(t))
-	defer cancel()
-	cluster.Eventually(t, "the queue is bound", func() error {
-		s := g.of(g.WaitLeader())
-		_, err := s.SetTopic(ctx, &api.SetTopicRequest{Topic: "orders", TopicSpec: api.TopicSpec{OrderBy: "key", DedupeWindow: operation.Duration(time.Hour)}})
-		if err == nil {
-			_, err = s.SetQueue(ctx, &api.SetQueueRequest{Queue: "work", QueueSpec: api.QueueSpec{AckWait: operation.Duration(300 * time.Millisecond), MaxDeliveries: 1_000_000}})
-		}
-		if err == nil {
-			_, err = s.Bind(ctx, &api.Binding{Topic: "orders", Queue: "work"})
-		}
-		return err
-	})
-
-	f := &flow{t: t, published: map[string]int{}, acked: map[string]int{}, confirmed: map[string]bool{}}
-	stop := make(chan struct{})
-	var producers, workers sync.WaitGroup
-	for p := range 4 {
-		producers.Go(func() { f.produce(ctx, g, p, stop) })
-	}
-	working, done := context.WithCancel(ctx)
-	defer done()
-	for w := range 3 {
-		workers.Go(func() { f.work(working, g, w) })
-	}
-	g.Run(ctx, cluster.Schedule{Seed: 1, For: cluster.SoakTime(t), Least: 200 * time.Millisecond, Most: 1500 * time.Millisecond})
-	close(stop)
-	producers.Wait()
-
-	cluster.Within(t, time.Minute, "every message is handled", func() error {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		for key, last := range f.published {
-			if f.acked[key] < last {
-				return fmt.Errorf("%s: %d of %d", key, f.acked[key], last)
+	virtual.Test(t, func(t *testing.T) {
+		g := startGroup(t)
+		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute+2*cluster.SoakTime(t))
+		defer cancel()
+		wait.NoError(t, "the queue is bound", func() error {
+			s := g.of(g.WaitLeader())
+			_, err := s.SetTopic(ctx, &api.SetTopicRequest{Topic: "orders", TopicSpec: api.TopicSpec{OrderBy: "key", DedupeWindow: operation.Duration(time.Hour)}})
+			if err == nil {
+				_, err = s.SetQueue(ctx, &api.SetQueueRequest{Queue: "work", QueueSpec: api.QueueSpec{AckWait: operation.Duration(300 * time.Millisecond), MaxDeliveries: 1_000_000}})
 			}
+			if err == nil {
+				_, err = s.Bind(ctx, &api.Binding{Topic: "orders", Queue: "work"})
+			}
+			return err
+		})
+
+		f := &flow{t: t, published: map[string]int{}, acked: map[string]int{}, confirmed: map[string]int{}}
+		stop := make(chan struct{})
+		var producers, workers sync.WaitGroup
+		for p := range 4 {
+			producers.Go(func() { f.produce(ctx, g, p, stop) })
 		}
-		return nil
+		working, done := context.WithCancel(ctx)
+		defer done()
+		for w := range 3 {
+			workers.Go(func() { f.work(working, g, w) })
+		}
+		g.Run(ctx, cluster.Schedule{Seed: 1, For: cluster.SoakTime(t), Least: 200 * time.Millisecond, Most: 1500 * time.Millisecond})
+		close(stop)
+		producers.Wait()
+
+		wait.Within(t, time.Minute, "every message is handled", func() error {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			for key, last := range f.published {
+				if f.acked[key] < last {
+					return fmt.Errorf("%s: %d of %d", key, f.acked[key], last)
+				}
+			}
+			return nil
+		})
+		done()
+		workers.Wait()
+		g.checkEqual(t)
+		require.Greater(t, f.deliveries, 100)
 	})
-	done()
-	workers.Wait()
-	g.checkEqual(t)
-	require.Greater(t, f.deliveries, 100)
 }
 
 // produce publishes one message after the other, each again under the same id until it is
@@ -171,7 +175,7 @@ func (f *flow) work(ctx context.Context, g *group, number int) {
 		s := g.of(g.Members[try%3])
 		op, cancel := context.WithTimeout(ctx, 2*time.Second)
 		f.mu.Lock()
-		before := maps.Clone(f.confirmed) // what comes from now on is none of these
+		before := len(f.confirmed) // what comes from now on is none of these
 		f.mu.Unlock()
 		taken, err := s.Take(op, &api.TakeRequest{Queue: "work", Max: 10, Wait: operation.Duration(500 * time.Millisecond), Member: strconv.Itoa(number)})
 		if err != nil {
@@ -181,19 +185,19 @@ func (f *flow) work(ctx context.Context, g *group, number int) {
 			continue
 		}
 		for _, m := range taken.Messages {
-			f.handle(op, s, &m, before[m.UniqueID])
+			f.handle(op, s, &m, before)
 		}
 		cancel()
 	}
 }
 
 // handle checks the order of a message and acknowledges it.
-func (f *flow) handle(ctx context.Context, s *mq.Service, m *api.Message, before bool) {
+func (f *flow) handle(ctx context.Context, s *mq.Service, m *api.Message, confirmedBefore int) {
 	n, err := strconv.Atoi(string(m.Bytes()))
 	require.NoError(f.t, err)
 	f.mu.Lock()
 	f.deliveries++
-	if before {
+	if position, ok := f.confirmed[m.UniqueID]; ok && position < confirmedBefore {
 		f.t.Errorf("%s: message %d came again after its acknowledgement was confirmed", m.Key, n)
 	}
 	if n > f.acked[m.Key]+1 {
@@ -206,7 +210,9 @@ func (f *flow) handle(ctx context.Context, s *mq.Service, m *api.Message, before
 	switch errs.CodeOf(err) {
 	case "":
 		f.mu.Lock()
-		f.confirmed[m.UniqueID] = true
+		if _, ok := f.confirmed[m.UniqueID]; !ok {
+			f.confirmed[m.UniqueID] = len(f.confirmed)
+		}
 		f.mu.Unlock()
 	case errs.StaleToken, errs.NotFound: // too late: another worker has it, or had
 	default:

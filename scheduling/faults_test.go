@@ -14,9 +14,10 @@ import (
 	"nekoq/scheduling/api"
 	"nekoq/services/lease"
 	"nekoq/services/operation"
-	"nekoq/services/replica/raftnode"
 	"nekoq/services/state"
 	"nekoq/services/testkit/cluster"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 	"nekoq/services/watch"
 )
 
@@ -34,16 +35,13 @@ type group struct {
 	hosts fakeHosts
 }
 
-func startGroup(t testing.TB) *group { return startGroupWith(t, nil) }
-
-func startGroupWith(t testing.TB, config func(string, *raftnode.Config)) *group {
+func startGroup(t testing.TB) *group {
 	g := &group{nodes: map[string]*scheduling.Service{}, sent: map[string]int{}}
 	hubs := cluster.NewHubs(t)
 	cfg := scheduling.DefaultConfig()
 	cfg.NodeLease = time.Second
 	g.Cluster = cluster.New(t, cluster.Options{
 		Nodes:    3,
-		Config:   config,
 		Register: func(reg *state.Registry) { scheduling.Register(reg, anywhere{}, lease.Register(reg)) },
 		Events:   func(id string) watch.Publisher { return hubs.Events(id) },
 		Before: func(m *cluster.Member) {
@@ -76,106 +74,107 @@ func (g *group) of(m *cluster.Member) *scheduling.Service {
 // The test counts the ledger by the schedule alone: each due time has one row, each run one
 // outcome, and each that succeeded was sent.
 func TestTheLedgerIsCompleteOverFaults(t *testing.T) {
-	const jobs = 100
-	g := startGroup(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute+2*cluster.SoakTime(t))
-	defer cancel()
-	apply := &api.ApplyRequest{}
-	for i := range jobs {
-		apply.Jobs = append(apply.Jobs, api.NamedSpec{Name: fmt.Sprintf("job-%d", i), JobSpec: api.JobSpec{
-			Schedule: &api.Schedule{Every: operation.Duration(time.Second)}, Target: api.Target{Message: &api.MessageTarget{Topic: "t"}}, Concurrency: api.Allow, KeepRuns: 100_000,
-			Misfire: api.Misfire{Policy: []string{"all", "once", "skip"}[i%3], Grace: operation.Duration(time.Second)},
-		}})
-	}
-	cluster.Eventually(t, "the jobs are defined", func() error {
-		_, err := g.of(g.WaitLeader()).Apply(ctx, apply)
-		return err
-	})
+	virtual.Test(t, func(t *testing.T) {
+		const jobs = 100
+		g := startGroup(t)
+		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute+2*cluster.SoakTime(t))
+		defer cancel()
+		apply := &api.ApplyRequest{}
+		for i := range jobs {
+			apply.Jobs = append(apply.Jobs, api.NamedSpec{Name: fmt.Sprintf("job-%d", i), JobSpec: api.JobSpec{
+				Schedule: &api.Schedule{Every: operation.Duration(time.Second)}, Target: api.Target{Message: &api.MessageTarget{Topic: "t"}}, Concurrency: api.Allow, KeepRuns: 100_000,
+				Misfire: api.Misfire{Policy: []string{"all", "once", "skip"}[i%3], Grace: operation.Duration(time.Second)},
+			}})
+		}
+		wait.NoError(t, "the jobs are defined", func() error {
+			_, err := g.of(g.WaitLeader()).Apply(ctx, apply)
+			return err
+		})
 
-	g.Run(ctx, cluster.Schedule{
-		Seed: 1, For: cluster.SoakTime(t), Least: 200 * time.Millisecond, Most: 1500 * time.Millisecond,
-		Faults: []cluster.Fault{cluster.KillLeader, cluster.KillFollower, cluster.PartitionLeader, cluster.KillLeader, cluster.RestartAll},
-	})
-	s := g.of(g.WaitLeader())
-	cluster.Within(t, time.Minute, "the jobs are paused", func() error {
-		_, err := s.Pause(ctx, &api.PauseRequest{Paused: true})
-		return err
-	})
-	cluster.Within(t, time.Minute, "every run has ended", func() error {
-		open, err := s.ListRuns(ctx, &api.ListRunsRequest{})
-		if err == nil && len(open.Runs) > 0 {
-			err = fmt.Errorf("%d are open, such as %+v", len(open.Runs), open.Runs[0])
-		}
-		return err
-	})
+		g.Run(ctx, cluster.Schedule{
+			Seed: 1, For: cluster.SoakTime(t), Least: 200 * time.Millisecond, Most: 1500 * time.Millisecond,
+			Faults: []cluster.Fault{cluster.KillLeader, cluster.KillFollower, cluster.PartitionLeader, cluster.KillLeader, cluster.RestartAll},
+		})
+		s := g.of(g.WaitLeader())
+		wait.Within(t, time.Minute, "the jobs are paused", func() error {
+			_, err := s.Pause(ctx, &api.PauseRequest{Paused: true})
+			return err
+		})
+		wait.Within(t, time.Minute, "every run has ended", func() error {
+			open, err := s.ListRuns(ctx, &api.ListRunsRequest{})
+			if err == nil && len(open.Runs) > 0 {
+				err = fmt.Errorf("%d are open, such as %+v", len(open.Runs), open.Runs[0])
+			}
+			return err
+		})
 
-	rows, repeated := 0, 0
-	for i := range jobs {
-		list, err := s.ListRuns(ctx, &api.ListRunsRequest{Job: fmt.Sprintf("job-%d", i)})
-		require.NoError(t, err)
-		due := map[time.Time]int{}
-		for _, r := range list.Runs {
-			for at, n := r.Due, max(r.Count, 1); n > 0; at, n = at.Add(time.Second), n-1 {
-				due[at]++
+		rows, repeated := 0, 0
+		for i := range jobs {
+			list, err := s.ListRuns(ctx, &api.ListRunsRequest{Job: fmt.Sprintf("job-%d", i)})
+			require.NoError(t, err)
+			due := map[time.Time]int{}
+			for _, r := range list.Runs {
+				for at, n := r.Due, max(r.Count, 1); n > 0; at, n = at.Add(time.Second), n-1 {
+					due[at]++
+				}
+				if r.State != api.Skipped {
+					require.Equal(t, api.Succeeded, r.State, "%+v", r)
+					g.mu.Lock()
+					require.NotZero(t, g.sent["job-"+r.ID], "%+v", r)
+					repeated += g.sent["job-"+r.ID] - 1
+					g.mu.Unlock()
+				}
+				rows++
 			}
-			if r.State != api.Skipped {
-				require.Equal(t, api.Succeeded, r.State, "%+v", r)
-				g.mu.Lock()
-				require.NotZero(t, g.sent["job-"+r.ID], "%+v", r)
-				repeated += g.sent["job-"+r.ID] - 1
-				g.mu.Unlock()
+			first, last := list.Runs[len(list.Runs)-1].Due, list.Runs[0].Due
+			if list.Runs[0].Until.After(last) {
+				last = list.Runs[0].Until
 			}
-			rows++
+			require.Len(t, due, int(last.Sub(first)/time.Second)+1, "job %d lacks due times", i)
+			for at, n := range due {
+				require.Equal(t, 1, n, "job %d has %s more than once", i, at)
+			}
 		}
-		first, last := list.Runs[len(list.Runs)-1].Due, list.Runs[0].Due
-		if list.Runs[0].Until.After(last) {
-			last = list.Runs[0].Until
-		}
-		require.Len(t, due, int(last.Sub(first)/time.Second)+1, "job %d lacks due times", i)
-		for at, n := range due {
-			require.Equal(t, 1, n, "job %d has %s more than once", i, at)
-		}
-	}
-	t.Logf("%d rows; %d runs were done again because their node was gone", rows, repeated)
-	require.Greater(t, rows, jobs)
+		t.Logf("%d rows; %d runs were done again because their node was gone", rows, repeated)
+		require.Greater(t, rows, jobs)
+	})
 }
 
 // A node that was cut off finds runs for itself in the log. Others have done them since.
 func TestReturningNodeBeginsNoOldRuns(t *testing.T) {
-	g := startGroupWith(t, cluster.Calm)
-	s, away := g.of(g.WaitLeader()), g.Followers()[0]
-	spec := api.JobSpec{Target: api.Target{Message: &api.MessageTarget{Topic: "t"}}, Concurrency: api.Allow}
-	_, err := s.Apply(t.Context(), &api.ApplyRequest{Jobs: []api.NamedSpec{{Name: "job", JobSpec: spec}}})
-	require.NoError(t, err)
+	virtual.Test(t, func(t *testing.T) {
+		g := startGroup(t)
+		s, away := g.of(g.WaitLeader()), g.Followers()[0]
+		spec := api.JobSpec{Target: api.Target{Message: &api.MessageTarget{Topic: "t"}}, Concurrency: api.Allow}
+		_, err := s.Apply(t.Context(), &api.ApplyRequest{Jobs: []api.NamedSpec{{Name: "job", JobSpec: spec}}})
+		require.NoError(t, err)
 
-	awaitHolders := func(want int) {
-		require.Eventually(t, func() bool {
-			list, err := s.ListWorkers(t.Context(), &api.ListWorkersRequest{})
-			open, _ := s.ListRuns(t.Context(), &api.ListRunsRequest{})
-			return err == nil && len(list.Workers) == want && open != nil && len(open.Runs) == 0
-		}, time.Minute, 10*time.Millisecond)
-	}
-	awaitHolders(3)
+		awaitHolders := func(want int) {
+			wait.For(t, "all runs have ended, and the live nodes are listed", func() bool {
+				list, err := s.ListWorkers(t.Context(), &api.ListWorkersRequest{})
+				open, _ := s.ListRuns(t.Context(), &api.ListRunsRequest{})
+				return err == nil && len(list.Workers) == want && open != nil && len(open.Runs) == 0
+			})
+		}
+		awaitHolders(3)
 
-	// So many entries come in several messages, and the first ones don't tell that its lease has ended.
-	g.Cut(away)
-	for range 300 {
-		// With one node away, a stall of either other one causes an election.
-		cluster.Eventually(t, "a run is created", func() error {
+		// So many entries come in several messages, and the first ones don't tell that its lease has ended.
+		g.Cut(away)
+		for range 300 {
 			_, err := s.RunJob(t.Context(), &api.RunJobRequest{Job: "job"})
-			return err
-		})
-	}
-	awaitHolders(2)
-	countSent := func() map[string]int {
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		return maps.Clone(g.sent)
-	}
-	before := countSent()
+			require.NoError(t, err)
+		}
+		awaitHolders(2)
+		countSent := func() map[string]int {
+			g.mu.Lock()
+			defer g.mu.Unlock()
+			return maps.Clone(g.sent)
+		}
+		before := countSent()
 
-	g.Heal()
-	g.Slow(away, 10*time.Millisecond)
-	awaitHolders(3)
-	require.Equal(t, before, countSent())
+		g.Heal()
+		g.Slow(away, 10*time.Millisecond)
+		awaitHolders(3)
+		require.Equal(t, before, countSent())
+	})
 }

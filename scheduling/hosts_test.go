@@ -15,7 +15,8 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/state"
-	"nekoq/services/testkit/cluster"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // fakeHosts stores commands by key, and lets the test decide their results.
@@ -73,7 +74,7 @@ func (f *fakeHosts) Cancel(_ context.Context, id uint64) error {
 // await returns a copy of the last command once there are id commands and ready accepts it.
 func (f *fakeHosts) await(t *testing.T, id int, ready func(c *fakeCommand) bool) (found fakeCommand) {
 	t.Helper()
-	cluster.Within(t, time.Minute, fmt.Sprintf("command %d is ready", id), func() error {
+	wait.Within(t, time.Minute, fmt.Sprintf("command %d is ready", id), func() error {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		if len(f.commands) != id {
@@ -96,7 +97,7 @@ func (f *fakeHosts) finish(id int, results ...scheduling.HostResult) {
 
 func (g *group) awaitRun(t *testing.T, job, want string) (run api.Run) {
 	t.Helper()
-	cluster.Within(t, time.Minute, "the run is "+want, func() error {
+	wait.Within(t, time.Minute, "the run is "+want, func() error {
 		list, err := g.of(g.WaitLeader()).ListRuns(t.Context(), &api.ListRunsRequest{Job: job})
 		if err != nil {
 			return err
@@ -111,47 +112,49 @@ func (g *group) awaitRun(t *testing.T, job, want string) (run api.Run) {
 }
 
 func TestHostsTargetOverNodeLoss(t *testing.T) {
-	g := startGroup(t)
-	spec := api.JobSpec{
-		Target: api.Target{Hosts: &api.HostsTarget{All: true, Command: "reload", Args: []string{"{{.Params.unit}}"}}},
-		Params: map[string]string{"unit": "nginx"},
-	}
-
-	cluster.Within(t, time.Minute, "the target is rejected during an upgrade", func() error {
-		_, err := g.of(g.WaitLeader()).SetJob(t.Context(), &api.SetJobRequest{Job: "reload", JobSpec: spec})
-		if !errs.Has(err, errs.FailedPrecond) {
-			return fmt.Errorf("got %v", err)
+	virtual.Test(t, func(t *testing.T) {
+		g := startGroup(t)
+		spec := api.JobSpec{
+			Target: api.Target{Hosts: &api.HostsTarget{All: true, Command: "reload", Args: []string{"{{.Params.unit}}"}}},
+			Params: map[string]string{"unit": "nginx"},
 		}
-		return nil
+
+		wait.Within(t, time.Minute, "the target is rejected during an upgrade", func() error {
+			_, err := g.of(g.WaitLeader()).SetJob(t.Context(), &api.SetJobRequest{Job: "reload", JobSpec: spec})
+			if !errs.Has(err, errs.FailedPrecond) {
+				return fmt.Errorf("got %v", err)
+			}
+			return nil
+		})
+		wait.Within(t, time.Minute, "the job has a run", func() error {
+			leader := g.WaitLeader()
+			if _, err := leader.Replica.Propose(t.Context(), state.SetClusterVersion(2)); err != nil {
+				return err
+			}
+			s := g.of(leader)
+			if _, err := s.SetJob(t.Context(), &api.SetJobRequest{Job: "reload", JobSpec: spec}); err != nil {
+				return err
+			}
+			if _, err := s.RunJob(t.Context(), &api.RunJobRequest{Job: "reload"}); !errs.Has(err, errs.Conflict) {
+				return err
+			}
+			return nil
+		})
+
+		first := g.hosts.await(t, 1, func(c *fakeCommand) bool { return c.followers > 0 })
+		require.Equal(t, api.HostsTarget{All: true, Command: "reload", Args: []string{"nginx"}, Timeout: operation.Duration(time.Hour)}, first.target)
+
+		// Another node follows the same command.
+		holder := g.Member(g.awaitRun(t, "reload", api.Running).Worker)
+		g.Isolate(holder)
+		g.WaitLeaderBut(holder)
+		followed := g.hosts.await(t, 1, func(c *fakeCommand) bool { return c.followers > first.followers })
+		require.False(t, followed.cancelled)
+		g.Heal()
+
+		g.hosts.finish(1, scheduling.HostResult{Host: "web1", OK: true, Outcome: "ok"})
+		run := g.awaitRun(t, "reload", api.Succeeded)
+		require.Greater(t, run.Attempt, uint64(1))
+		require.Equal(t, "command 1: 1 of 1 hosts ok", run.Output)
 	})
-	cluster.Within(t, time.Minute, "the job has a run", func() error {
-		leader := g.WaitLeader()
-		if _, err := leader.Replica.Propose(t.Context(), state.SetClusterVersion(2)); err != nil {
-			return err
-		}
-		s := g.of(leader)
-		if _, err := s.SetJob(t.Context(), &api.SetJobRequest{Job: "reload", JobSpec: spec}); err != nil {
-			return err
-		}
-		if _, err := s.RunJob(t.Context(), &api.RunJobRequest{Job: "reload"}); !errs.Has(err, errs.Conflict) {
-			return err
-		}
-		return nil
-	})
-
-	first := g.hosts.await(t, 1, func(c *fakeCommand) bool { return c.followers > 0 })
-	require.Equal(t, api.HostsTarget{All: true, Command: "reload", Args: []string{"nginx"}, Timeout: operation.Duration(time.Hour)}, first.target)
-
-	// Another node follows the same command.
-	holder := g.Member(g.awaitRun(t, "reload", api.Running).Worker)
-	g.Isolate(holder)
-	g.WaitLeaderBut(holder)
-	followed := g.hosts.await(t, 1, func(c *fakeCommand) bool { return c.followers > first.followers })
-	require.False(t, followed.cancelled)
-	g.Heal()
-
-	g.hosts.finish(1, scheduling.HostResult{Host: "web1", OK: true, Outcome: "ok"})
-	run := g.awaitRun(t, "reload", api.Succeeded)
-	require.Greater(t, run.Attempt, uint64(1))
-	require.Equal(t, "command 1: 1 of 1 hosts ok", run.Output)
 }

@@ -10,23 +10,26 @@ import (
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
+	"nekoq/services/testkit/virtual"
 )
 
 func TestOutcomeOfAPublish(t *testing.T) {
-	for want, codes := range map[uint8][]errs.Code{
-		table.Succeeded: {errs.NoLeader},
-		table.Lost:      {errs.OutcomeUnknown},
-		table.Failed:    {errs.NotFound},
-	} {
-		n := &node{Service: &Service{clock: clock.System()}}
-		n.outside.Publish = func(context.Context, *Message) (err error) {
-			if len(codes) > 0 {
-				err, codes = errs.New(codes[0], "rejected"), codes[1:]
+	virtual.Test(t, func(t *testing.T) {
+		for want, codes := range map[uint8][]errs.Code{
+			table.Succeeded: {errs.NoLeader},
+			table.Lost:      {errs.OutcomeUnknown},
+			table.Failed:    {errs.NotFound},
+		} {
+			n := &node{Service: &Service{clock: clock.System()}}
+			n.outside.Publish = func(context.Context, *Message) (err error) {
+				if len(codes) > 0 {
+					err, codes = errs.New(codes[0], "rejected"), codes[1:]
+				}
+				return err
 			}
-			return err
-		}
 
-		run := &assignment{definition: &definition{spec: &api.JobSpec{Target: api.Target{Message: &api.MessageTarget{Topic: "t"}}}}}
-		require.Equal(t, want, n.publish(t.Context(), run, &rendered{}).Outcome)
-	}
+			run := &assignment{definition: &definition{spec: &api.JobSpec{Target: api.Target{Message: &api.MessageTarget{Topic: "t"}}}}}
+			require.Equal(t, want, n.publish(t.Context(), run, &rendered{}).Outcome)
+		}
+	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/cloudevents"
+	"nekoq/services/testkit/wait"
 )
 
 type request struct {
@@ -31,7 +32,7 @@ func serve(t *testing.T, respond http.HandlerFunc) (*Endpoint, <-chan request) {
 	server.Start()
 	t.Cleanup(server.Close)
 
-	return &Endpoint{URL: server.URL, Client: NewClient(nil, 1, time.Minute), Now: func() time.Time { return start }}, requests
+	return &Endpoint{URL: server.URL, Client: NewClient(nil, 1, wait.Timeout), Now: func() time.Time { return start }}, requests
 }
 
 func accept(http.ResponseWriter, *http.Request) {}

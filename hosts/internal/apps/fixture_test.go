@@ -97,7 +97,6 @@ func (f *fixture) publish(item, value string, secret bool) {
 
 // newFixture enrols the hosts in prod, with the label role=web.
 func newFixture(t *testing.T, hosts ...string) *fixture {
-	t.Parallel()
 	reg := state.NewRegistry()
 	table.Register(reg, areaTree{})
 	hub := watch.NewHub(watch.Options{})

@@ -17,6 +17,7 @@ import (
 	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
+	"nekoq/services/testkit/virtual"
 )
 
 func requireCode(t *testing.T, code errs.Code, err error) {
@@ -318,31 +319,33 @@ func TestApplyRejects(t *testing.T) {
 
 // The other tests drive the leader by hand. Here events alone must wake it, and the watch.
 func TestLeaderLoopAndWatch(t *testing.T) {
-	f := newFixture(t, "a", "b")
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	defer cancel()
-	wg.Go(func() { f.lead(ctx, 1) })
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t, "a", "b")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		defer cancel()
+		wg.Go(func() { f.lead(ctx, 1) })
 
-	_, err := f.try(version("1"))
-	require.NoError(t, err)
-	w, err := f.Watch(ctx, new(shop))
-	require.NoError(t, err)
-	defer w.Close()
-	for app := (&api.App{}); app.State != api.AppRunning; {
-		app, err = w.Next(ctx)
+		_, err := f.try(version("1"))
 		require.NoError(t, err)
-		for _, a := range f.agents {
-			a.sync()
+		w, err := f.Watch(ctx, new(shop))
+		require.NoError(t, err)
+		defer w.Close()
+		for app := (&api.App{}); app.State != api.AppRunning; {
+			app, err = w.Next(ctx)
+			require.NoError(t, err)
+			for _, a := range f.agents {
+				a.sync()
+			}
 		}
-	}
-	f.expect(api.AppRunning, "1", "1")
+		f.expect(api.AppRunning, "1", "1")
 
-	_, err = f.Delete(ctx, new(shop))
-	require.NoError(t, err)
-	for err == nil {
-		_, err = w.Next(ctx)
-	}
-	requireCode(t, errs.NotFound, err)
+		_, err = f.Delete(ctx, new(shop))
+		require.NoError(t, err)
+		for err == nil {
+			_, err = w.Next(ctx)
+		}
+		requireCode(t, errs.NotFound, err)
+	})
 }

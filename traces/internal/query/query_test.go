@@ -21,6 +21,8 @@ import (
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 	"nekoq/services/wire"
 	"nekoq/traces/api"
 	"nekoq/traces/internal/stats"
@@ -172,36 +174,40 @@ func TestFollowLosesAndRepeatsNothing(t *testing.T) {
 }
 
 func TestFollowWaitsForAnyNode(t *testing.T) {
-	a, b, c := startCluster(t)
-	c.down.Store(true)
-	_, list := a.logs(api.LogsRequest{})
-	bodies, list := a.logs(api.LogsRequest{After: list.Cursor, Wait: operation.Duration(time.Millisecond)})
-	require.Empty(t, bodies)
-	require.Equal(t, []string{"c"}, list.MissingNodes)
+	virtual.Test(t, func(t *testing.T) {
+		a, b, c := startCluster(t)
+		c.down.Store(true)
+		_, list := a.logs(api.LogsRequest{})
+		bodies, list := a.logs(api.LogsRequest{After: list.Cursor, Wait: operation.Duration(time.Millisecond)})
+		require.Empty(t, bodies)
+		require.Equal(t, []string{"c"}, list.MissingNodes)
 
-	done := make(chan *api.LogList, 1)
-	go func() {
-		list, _ := a.findLogs(t.Context(), &api.LogsRequest{After: list.Cursor, Query: "wanted", Wait: operation.Duration(time.Minute)})
-		done <- list
-	}()
-	require.Eventually(t, func() bool { return len(b.waiters.slots) > 0 }, time.Minute, time.Millisecond)
-	a.log("other", 3)
-	want := b.log("wanted", 1)
-	require.Equal(t, want[0], (<-done).Records[0].Body)
+		done := make(chan *api.LogList, 1)
+		go func() {
+			list, _ := a.findLogs(t.Context(), &api.LogsRequest{After: list.Cursor, Query: "wanted", Wait: operation.Duration(time.Minute)})
+			done <- list
+		}()
+		wait.For(t, "the follower waits", func() bool { return len(b.waiters.slots) > 0 })
+		a.log("other", 3)
+		want := b.log("wanted", 1)
+		require.Equal(t, want[0], (<-done).Records[0].Body)
+	})
 }
 
 func TestDrainEndsFollowers(t *testing.T) {
-	a, _, _ := startCluster(t)
-	_, list := a.logs(api.LogsRequest{})
-	done := make(chan error, 1)
-	go func() {
-		_, err := a.findLogs(t.Context(), &api.LogsRequest{After: list.Cursor, Wait: operation.Duration(time.Minute)})
-		done <- err
-	}()
-	require.Eventually(t, func() bool { return len(a.waiters.slots) > 0 }, time.Minute, time.Millisecond)
+	virtual.Test(t, func(t *testing.T) {
+		a, _, _ := startCluster(t)
+		_, list := a.logs(api.LogsRequest{})
+		done := make(chan error, 1)
+		go func() {
+			_, err := a.findLogs(t.Context(), &api.LogsRequest{After: list.Cursor, Wait: operation.Duration(time.Minute)})
+			done <- err
+		}()
+		wait.For(t, "the follower waits", func() bool { return len(a.waiters.slots) > 0 })
 
-	a.Drain()
-	require.Equal(t, errs.ShuttingDown, errs.CodeOf(<-done))
+		a.Drain()
+		require.Equal(t, errs.ShuttingDown, errs.CodeOf(<-done))
+	})
 }
 
 func TestLogResponsesAreBoundedInBytes(t *testing.T) {
@@ -234,20 +240,23 @@ func TestMergedResponsesCountTheEncodedSize(t *testing.T) {
 }
 
 func TestFrozenNodeIsNamed(t *testing.T) {
-	a, b, c := startCluster(t)
-	a.NodeTimeout = 10 * time.Millisecond
-	a.spans(1, 2, time.Second, false)
-	b.frozen.Store(true)
-	c.frozen.Store(true)
+	virtual.Test(t, func(t *testing.T) {
+		a, b, c := startCluster(t)
+		a.NodeTimeout = 10 * time.Millisecond
+		a.spans(1, 2, time.Second, false)
+		time.Sleep(time.Millisecond) // the range of a query ends before the present
+		b.frozen.Store(true)
+		c.frozen.Store(true)
 
-	list, err := a.listServices(t.Context(), &api.ServicesRequest{})
-	require.NoError(t, err)
-	require.Equal(t, []string{"b", "c"}, list.MissingNodes)
-	require.EqualValues(t, 2, list.Services[0].Count)
+		list, err := a.listServices(t.Context(), &api.ServicesRequest{})
+		require.NoError(t, err)
+		require.Equal(t, []string{"b", "c"}, list.MissingNodes)
+		require.EqualValues(t, 2, list.Services[0].Count)
 
-	_, err = a.getTrace(t.Context(), &api.TraceRequest{TraceID: strings.Repeat("AB", 16)})
-	require.True(t, errs.Has(err, errs.NotFound), err)
-	require.ErrorContains(t, err, "did not respond: b, c")
+		_, err = a.getTrace(t.Context(), &api.TraceRequest{TraceID: strings.Repeat("AB", 16)})
+		require.True(t, errs.Has(err, errs.NotFound), err)
+		require.ErrorContains(t, err, "did not respond: b, c")
+	})
 }
 
 func TestFindMergesInOrder(t *testing.T) {
@@ -350,20 +359,22 @@ func TestInvalidRequests(t *testing.T) {
 }
 
 func TestConcurrentQueriesAreBounded(t *testing.T) {
-	a, _, _ := startCluster(t)
-	a.queries.queueTime = time.Millisecond
-	_, list := a.logs(api.LogsRequest{})
-	for range maxQueries {
-		require.NoError(t, a.queries.acquire(t.Context()))
-	}
-	_, err := a.findLogs(t.Context(), &api.LogsRequest{})
-	require.True(t, errs.Has(err, errs.TooManyRequests), err)
+	virtual.Test(t, func(t *testing.T) {
+		a, _, _ := startCluster(t)
+		a.queries.queueTime = time.Millisecond
+		_, list := a.logs(api.LogsRequest{})
+		for range maxQueries {
+			require.NoError(t, a.queries.acquire(t.Context()))
+		}
+		_, err := a.findLogs(t.Context(), &api.LogsRequest{})
+		require.True(t, errs.Has(err, errs.TooManyRequests), err)
 
-	// Followers have a limit of their own.
-	a.logs(api.LogsRequest{After: list.Cursor})
-	for range maxFollowers {
-		require.NoError(t, a.followers.acquire(t.Context()))
-	}
-	_, err = a.findLogs(t.Context(), &api.LogsRequest{After: list.Cursor})
-	require.True(t, errs.Has(err, errs.TooManyRequests), err)
+		// Followers have a limit of their own.
+		a.logs(api.LogsRequest{After: list.Cursor})
+		for range maxFollowers {
+			require.NoError(t, a.followers.acquire(t.Context()))
+		}
+		_, err = a.findLogs(t.Context(), &api.LogsRequest{After: list.Cursor})
+		require.True(t, errs.Has(err, errs.TooManyRequests), err)
+	})
 }

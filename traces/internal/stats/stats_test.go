@@ -17,6 +17,7 @@ import (
 	"go.opentelemetry.io/collector/pdata/ptrace"
 
 	"nekoq/services/testkit/fakeclock"
+	"nekoq/services/testkit/wait"
 	"nekoq/traces/api"
 )
 
@@ -281,7 +282,7 @@ func TestSpansReachTheDiskWithoutClose(t *testing.T) {
 	f.add("shop", 3, nil)
 	require.NoError(t, f.clock.BlockUntil(t.Context(), 1))
 	f.clock.Advance(flushInterval)
-	require.Eventually(t, func() bool { return f.Bytes() > 0 }, time.Minute, time.Millisecond)
+	wait.For(t, "the spans are flushed", func() bool { return f.Bytes() > 0 })
 	f.flushMu.Lock()
 	defer f.flushMu.Unlock()
 	require.EqualValues(t, 3, open(t, dir, 0).count("shop", Hour))

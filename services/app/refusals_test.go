@@ -95,7 +95,7 @@ func (n *judged) as(token string) *client.Client {
 	return c
 }
 
-func call[Q, A any](n *judged, c *client.Client, o *operation.Call[Q, A], q *Q) *A {
+func call[Q, A any](n testing.TB, c *client.Client, o *operation.Call[Q, A], q *Q) *A {
 	n.Helper()
 	a, err := client.Call(n.Context(), c, o, q)
 	require.NoError(n, err)

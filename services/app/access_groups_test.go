@@ -1,4 +1,4 @@
-package access_test
+package app_test
 
 import (
 	"testing"
@@ -12,7 +12,7 @@ import (
 )
 
 // asRoot calls an operation that must succeed.
-func asRoot[Q, A any](n *node, o *operation.Call[Q, A], q *Q) *A {
+func asRoot[Q, A any](n *shopNode, o *operation.Call[Q, A], q *Q) *A {
 	n.Helper()
 	a, err := client.Call(n.Context(), n.root, o, q)
 	require.NoError(n, err)
@@ -20,8 +20,8 @@ func asRoot[Q, A any](n *node, o *operation.Call[Q, A], q *Q) *A {
 }
 
 // newTeam is a node on which alice and the service account orders have the role books from the group team.
-func newTeam(t *testing.T) *node {
-	n := newNode(t)
+func newTeam(t *testing.T) *shopNode {
+	n := newShopNode(t)
 	asRoot(n, &api.SetRole, &api.SetRoleRequest{Role: "books", Rules: []string{"allow read,write key/books/*", "deny write key/shop/till"}})
 	asRoot(n, &api.SetAccount, &api.SetAccountRequest{Service: "orders"})
 	asRoot(n, &api.SetGroup, &api.SetUserGroupRequest{Group: "team", Roles: &[]string{"books"}, Members: &[]string{"service/orders", "alice", "alice"}})

@@ -1,8 +1,9 @@
-package access_test
+package app_test
 
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -59,7 +60,8 @@ func BenchmarkWatchesJudgedAnew(b *testing.B) {
 	_, err := client.Call(b.Context(), sw.Client(), &api.Enable, &api.EnableRequest{Password: "secret"})
 	require.NoError(b, err)
 	root := dial(b, sw, basic("root", "secret"))
-	s := access.New(access.DefaultConfig(), clock.System(), nil)
+	stepped := steppedClock{clock.System(), make(chan struct{}), make(chan time.Time)}
+	s := access.New(access.DefaultConfig(), stepped, nil)
 	s.Attach(sw.App().Replica())
 	for i := range 1000 {
 		name := fmt.Sprintf("u%d", i)
@@ -74,8 +76,15 @@ func BenchmarkWatchesJudgedAnew(b *testing.B) {
 			defer func() { require.NoError(b, followed.Err()) }()
 		}
 	}
+
+	go s.Run(b.Context())
+	<-stepped.idle
 	b.ReportAllocs()
 	for b.Loop() {
-		s.JudgeAll()
+		b.StopTimer()
+		call(b, root, &api.SetRole, &api.SetRoleRequest{Role: "other"})
+		call(b, root, &api.DeleteRole, &api.RoleRequest{Role: "other"})
+		b.StartTimer()
+		stepped.step()
 	}
 }

@@ -1,4 +1,4 @@
-package access_test
+package app_test
 
 import (
 	"testing"
@@ -15,7 +15,7 @@ import (
 )
 
 func TestKeysOfProgramsAreSealedAnew(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	key := newProgram(n, "orders")
 	logIn := func() {
 		_, status := n.getToken(&api.AccessTokenRequest{Key: key.ID, Secret: key.Secret})
@@ -35,7 +35,7 @@ func TestKeysOfProgramsAreSealedAnew(t *testing.T) {
 
 // The state of a secure cluster, and so a backup, is not enough to sign a log-in.
 func TestTheKeyOfLogInsIsSealed(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	service := app.Find[*access.Service](n.sw.App())
 	_, id, hash := credentials.NewToken()
 	require.NoError(t, service.Begin(t.Context(), id, hash))

@@ -1,4 +1,4 @@
-package access_test
+package app_test
 
 import (
 	"encoding/json"
@@ -44,7 +44,7 @@ func commandJob() jobs.JobSpec {
 }
 
 func TestSecretsStayWithTheirDestination(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	alice := n.aliceWith("allow read *", "allow * job", "allow write topic")
 	specs := map[string]jobs.JobSpec{
 		"http":    httpJob("http://{{.Params.host}}:1/{{.Params.id}}?token=" + madeUp),
@@ -100,7 +100,7 @@ func TestSecretsStayWithTheirDestination(t *testing.T) {
 }
 
 func TestGuessAtASecretIsAChange(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	alice := n.aliceWith("allow read,write job")
 	inURL := jobs.JobSpec{Target: jobs.Target{HTTP: &jobs.HTTPTarget{URL: "http://127.0.0.1:1/?token=" + madeUp}}}
 
@@ -124,7 +124,7 @@ func TestGuessAtASecretIsAChange(t *testing.T) {
 }
 
 func TestSecretsReachOnlyTheirServer(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	requests := make(chan *http.Request, 2)
 	second := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		requests <- r
@@ -158,7 +158,7 @@ func TestSecretsReachOnlyTheirServer(t *testing.T) {
 }
 
 func TestSecretsOfWebhooksAndAlarms(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	const url, elsewhere = "http://bob:" + madeUp + "@127.0.0.1:1/", "http://" + hidden + "@127.0.0.1:2/"
 
 	asRoot(n, &mq.SetQueue, &mq.SetQueueRequest{Queue: "bills"})
@@ -178,7 +178,7 @@ func TestSecretsOfWebhooksAndAlarms(t *testing.T) {
 }
 
 func TestSecretsOfHealthChecks(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	asked := make(chan string, 100)
 	instance := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		asked <- r.Header.Get("Edited") + " " + r.Header.Get("Authorization") + " " + r.URL.RawQuery

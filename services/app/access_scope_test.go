@@ -1,4 +1,4 @@
-package access_test
+package app_test
 
 import (
 	"encoding/json"
@@ -18,13 +18,13 @@ import (
 	areas "nekoq/warehouse/areas/api"
 )
 
-func refusalOf[Q, A any](n *node, c *client.Client, op *operation.Call[Q, A], q *Q) errs.Code {
+func refusalOf[Q, A any](n *shopNode, c *client.Client, op *operation.Call[Q, A], q *Q) errs.Code {
 	_, err := client.Call(n.Context(), c, op, q)
 	return errs.CodeOf(err)
 }
 
 func TestWorkersStayInTheirArea(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	asRoot(n, &areas.Create, &areas.CreateRequest{Name: "eu"})
 	asRoot(n, &api.SetRole, &api.SetRoleRequest{Role: "shop", Rules: []string{"allow read *", "allow write worker/eu"}})
 	alice := n.as(basic("alice", "sesame"))
@@ -45,7 +45,7 @@ func TestWorkersStayInTheirArea(t *testing.T) {
 }
 
 func TestLogInByTokenKeepsItsRules(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	_, text := n.ask("POST", "/v1/auth/tokens", `{"name":"ci","rules":["allow read key/early"]}`, "Authorization", basic("root", "secret"), "Content-Type", "application/json")
 	token := text[strings.Index(text, "nqt_"):]
 	token, _, _ = strings.Cut(token, `"`)
@@ -65,17 +65,17 @@ func TestLogInByTokenKeepsItsRules(t *testing.T) {
 }
 
 func TestRemovalFromAMistypedGroupIsRefused(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	require.Equal(t, errs.NotFound, refusalOf(n, n.root, &api.SetGroup, &api.SetUserGroupRequest{Group: "taem", Remove: []string{"alice"}}))
 }
 
 // What a start reads of users and tokens must not stay in pages of the state file, which are used again.
 func TestCredentialsOutliveThePagesOfTheirStart(t *testing.T) {
 	dir := t.TempDir()
-	start := func() *node {
+	start := func() *shopNode {
 		sw, err := localswitch.Start(t.Context(), localswitch.Options{DataDir: dir})
 		require.NoError(t, err)
-		return &node{T: t, sw: sw}
+		return &shopNode{T: t, sw: sw}
 	}
 	n := start()
 	call(n, n.sw.Client(), &api.Enable, &api.EnableRequest{Password: "secret"})
@@ -94,7 +94,7 @@ func TestCredentialsOutliveThePagesOfTheirStart(t *testing.T) {
 }
 
 func TestParametersOfAJobTakeTheRightToItsTopic(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	asRoot(n, &api.SetRole, &api.SetRoleRequest{Role: "shop", Rules: []string{"allow read,write job", "allow write topic/open"}})
 	for _, topic := range []string{"open", "closed"} {
 		target := jobs.Target{Message: &jobs.MessageTarget{Topic: topic, Content: "{{.Params.text}}"}}

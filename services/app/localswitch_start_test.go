@@ -1,4 +1,4 @@
-package localswitch_test
+package app_test
 
 import (
 	"bufio"
@@ -15,10 +15,7 @@ import (
 	"nekoq/client"
 	"nekoq/services/errs"
 	"nekoq/services/localswitch"
-	"nekoq/services/testkit/leaks"
 )
-
-func TestMain(m *testing.M) { leaks.Main(m) }
 
 // row: nekoq 15: one process serves every service, without a port or a file.
 func TestAWholeNekoQInsideATest(t *testing.T) {

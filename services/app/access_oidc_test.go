@@ -1,4 +1,4 @@
-package oidc_test
+package app_test
 
 import (
 	"crypto/ed25519"

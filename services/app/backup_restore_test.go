@@ -1,4 +1,4 @@
-package backup_test
+package app_test
 
 import (
 	"bytes"
@@ -33,13 +33,10 @@ import (
 	"nekoq/services/peer"
 	"nekoq/services/peer/trust"
 	"nekoq/services/seal"
-	"nekoq/services/testkit/leaks"
 )
 
-func TestMain(m *testing.M) { leaks.Main(m) }
-
-// start starts a LocalSwitch with a data folder. It can be stopped before the test ends.
-func start(t *testing.T, dir string, change func(*configs.Config)) (sw *localswitch.Switch, stop func()) {
+// startSwitch starts a LocalSwitch with a data folder. It can be stopped before the test ends.
+func startSwitch(t *testing.T, dir string, change func(*configs.Config)) (sw *localswitch.Switch, stop func()) {
 	t.Helper()
 	sw, err := localswitch.Start(t.Context(), localswitch.Options{DataDir: dir, Change: change})
 	require.NoError(t, err)
@@ -55,21 +52,21 @@ func start(t *testing.T, dir string, change func(*configs.Config)) (sw *localswi
 	return sw, stop
 }
 
-// door lets NATS clients in without a port.
-type door struct{ *app.App }
+// natsDialer lets NATS clients in without a port.
+type natsDialer struct{ *app.App }
 
-func (d door) InProcessConn() (net.Conn, error) { return d.DialNATS(context.Background()) }
+func (d natsDialer) InProcessConn() (net.Conn, error) { return d.DialNATS(context.Background()) }
 
-func streams(t *testing.T, sw *localswitch.Switch) (jetstream.JetStream, func()) {
+func jetStream(t *testing.T, sw *localswitch.Switch) (jetstream.JetStream, func()) {
 	t.Helper()
-	nc, err := nats.Connect("nats://in-process", nats.InProcessServer(door{sw.App()}), nats.MaxReconnects(0))
+	nc, err := nats.Connect("nats://in-process", nats.InProcessServer(natsDialer{sw.App()}), nats.MaxReconnects(0))
 	require.NoError(t, err)
 	js, err := jetstream.New(nc)
 	require.NoError(t, err)
 	return js, nc.Close
 }
 
-func take(t *testing.T, c *client.Client) []byte {
+func takeBackup(t *testing.T, c *client.Client) []byte {
 	t.Helper()
 	b, err := c.TakeBackup(t.Context(), client.BackupRequest{})
 	require.NoError(t, err)
@@ -80,20 +77,20 @@ func take(t *testing.T, c *client.Client) []byte {
 	return file
 }
 
-func verify(t *testing.T, file []byte) (*api.Checked, error) {
+func verifyBackup(t *testing.T, file []byte) (*api.Checked, error) {
 	t.Helper()
 	scratch := t.TempDir()
 	checked, err := app.VerifyBackup(t.Context(), bytes.NewReader(file), scratch, io.Discard, nil)
-	require.Empty(t, names(t, scratch))
+	require.Empty(t, fileNames(t, scratch))
 	return checked, err
 }
 
-func restore(t *testing.T, file []byte, dir string) (*api.Restored, error) {
+func restoreBackup(t *testing.T, file []byte, dir string) (*api.Restored, error) {
 	t.Helper()
 	return app.RestoreBackup(t.Context(), bytes.NewReader(file), dir, io.Discard, nil)
 }
 
-func names(t *testing.T, dir string) (all []string) {
+func fileNames(t *testing.T, dir string) (all []string) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
 	require.NoError(t, err)
@@ -131,8 +128,8 @@ func acquire(t *testing.T, c *client.Client, name string) *client.Lock {
 	return lock
 }
 
-// seed uses every service. Nothing of it changes by itself while the test runs.
-func seed(t *testing.T, sw *localswitch.Switch) (lock *client.Lock) {
+// seedServices uses every service. Nothing of it changes by itself while the test runs.
+func seedServices(t *testing.T, sw *localswitch.Switch) (lock *client.Lock) {
 	t.Helper()
 	c, ctx := sw.Client(), t.Context()
 	for i := range 300 {
@@ -175,7 +172,7 @@ func seed(t *testing.T, sw *localswitch.Switch) (lock *client.Lock) {
 
 	lock = acquire(t, c, "door")
 
-	js, end := streams(t, sw)
+	js, end := jetStream(t, sw)
 	defer end()
 	_, err = js.CreateStream(ctx, jetstream.StreamConfig{Name: "own", Subjects: []string{"own.>"}})
 	require.NoError(t, err)
@@ -200,9 +197,9 @@ var changedByRestore = map[string]bool{
 // row: nekoq 15: a backup taken while everything is in use has all of it at one revision. What it is
 // restored to goes on where nothing of what was given out since can come twice.
 func TestBackupUnderLoadIsRestored(t *testing.T) {
-	old, stop := start(t, t.TempDir(), nil)
+	old, stop := startSwitch(t, t.TempDir(), nil)
 	c, ids := old.Client(), drawn{}
-	lock := seed(t, old)
+	lock := seedServices(t, old)
 	ids.draw(t, c)
 
 	// Pairs are written at one revision each, before and while the backup is taken.
@@ -222,7 +219,7 @@ func TestBackupUnderLoadIsRestored(t *testing.T) {
 		}
 	})
 	<-written
-	file := take(t, c)
+	file := takeBackup(t, c)
 	enough()
 	load.Wait()
 
@@ -233,7 +230,7 @@ func TestBackupUnderLoadIsRestored(t *testing.T) {
 	late := acquire(t, c, "late")
 	stop()
 
-	before, err := verify(t, file)
+	before, err := verifyBackup(t, file)
 	require.NoError(t, err)
 	rows := map[string]uint64{}
 	for _, s := range before.Services {
@@ -253,18 +250,18 @@ func TestBackupUnderLoadIsRestored(t *testing.T) {
 	require.EqualValues(t, 100, own(before.Streams))
 
 	dir := filepath.Join(t.TempDir(), "new")
-	restored, err := restore(t, file, dir)
+	restored, err := restoreBackup(t, file, dir)
 	require.NoError(t, err)
 	require.Greater(t, restored.Revision, late.Token)
 	require.EqualValues(t, 100, own(restored.Streams))
-	_, err = restore(t, file, dir)
+	_, err = restoreBackup(t, file, dir)
 	require.True(t, errs.Has(err, errs.Conflict), err)
 	require.ErrorContains(t, err, "not empty")
 
 	// All rows are the same but those that a restore has to change.
-	fresh, _ := start(t, dir, nil)
+	fresh, _ := startSwitch(t, dir, nil)
 	c = fresh.Client()
-	after, err := verify(t, take(t, c))
+	after, err := verifyBackup(t, takeBackup(t, c))
 	require.NoError(t, err)
 	for i, s := range before.Services {
 		for j, table := range s.Tables {
@@ -311,7 +308,7 @@ func TestBackupUnderLoadIsRestored(t *testing.T) {
 	require.NoError(t, err)
 	require.Zero(t, job.State.Running)
 	require.Empty(t, job.State.LastRun)
-	js, end := streams(t, fresh)
+	js, end := jetStream(t, fresh)
 	defer end()
 	reader, err := js.Consumer(t.Context(), "own", "reader")
 	require.NoError(t, err)
@@ -322,42 +319,42 @@ func TestBackupUnderLoadIsRestored(t *testing.T) {
 
 // A damaged file leaves an empty folder empty, so the next one can go there.
 func TestDamagedBackupRestoresNothing(t *testing.T) {
-	sw, _ := start(t, t.TempDir(), nil)
+	sw, _ := startSwitch(t, t.TempDir(), nil)
 	_, err := sw.Client().KV().Put(t.Context(), "a", []byte("b"))
 	require.NoError(t, err)
-	js, end := streams(t, sw)
+	js, end := jetStream(t, sw)
 	defer end()
 	_, err = js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "own", Subjects: []string{"own"}})
 	require.NoError(t, err)
-	file := take(t, sw.Client())
+	file := takeBackup(t, sw.Client())
 
 	altered := bytes.Clone(file)
 	altered[len(altered)-100] ^= 1
 	for what, bad := range map[string][]byte{"the backup is truncated": file[:len(file)-1], "damaged": altered} {
-		_, err := verify(t, bad)
+		_, err := verifyBackup(t, bad)
 		require.ErrorContains(t, err, what)
 
 		dir := t.TempDir()
-		_, err = restore(t, bad, dir)
+		_, err = restoreBackup(t, bad, dir)
 		require.ErrorContains(t, err, what)
-		require.Empty(t, names(t, dir))
-		_, err = restore(t, file, dir)
+		require.Empty(t, fileNames(t, dir))
+		_, err = restoreBackup(t, file, dir)
 		require.NoError(t, err)
 	}
 
 	// A folder that has anything of a node stays as it is.
 	full := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(full, "state.db"), []byte("mine"), 0o600))
-	_, err = restore(t, file, full)
+	_, err = restoreBackup(t, file, full)
 	require.True(t, errs.Has(err, errs.Conflict), err)
-	require.Equal(t, []string{"state.db"}, names(t, full))
+	require.Equal(t, []string{"state.db"}, fileNames(t, full))
 }
 
 // row: nekoq 15: backups come by themselves, the old ones go, and a folder that can't be written to
 // is told in what needs attention.
 func TestBackupsOnASchedule(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "backups")
-	sw, stop := start(t, "", func(cfg *configs.Config) { cfg.Backup.Dir, cfg.Backup.Keep = dir, 2 })
+	sw, stop := startSwitch(t, "", func(cfg *configs.Config) { cfg.Backup.Dir, cfg.Backup.Keep = dir, 2 })
 	c := sw.Client()
 	list := func() *api.Backups {
 		b, err := client.Call(t.Context(), c, &api.List, &api.ListRequest{})
@@ -375,10 +372,10 @@ func TestBackupsOnASchedule(t *testing.T) {
 	kept := list().Files
 	require.Len(t, kept, 2)
 	require.NotContains(t, kept, first)
-	require.Len(t, names(t, dir), 2)
+	require.Len(t, fileNames(t, dir), 2)
 	file, err := os.ReadFile(filepath.Join(dir, kept[0].Name))
 	require.NoError(t, err)
-	checked, err := verify(t, file)
+	checked, err := verifyBackup(t, file)
 	require.NoError(t, err)
 	require.Equal(t, kept[0].Manifest, checked.Manifest)
 
@@ -407,7 +404,7 @@ func TestBackupOverHTTP(t *testing.T) {
 	file, err := io.ReadAll(res.Body)
 	require.NoError(t, err)
 	require.True(t, strings.HasPrefix(string(file), "NQBACKUP"))
-	checked, err := verify(t, file)
+	checked, err := verifyBackup(t, file)
 	require.NoError(t, err)
 	require.Equal(t, "localswitch", checked.Manifest.ClusterID)
 }
@@ -420,9 +417,9 @@ func TestRestoreWithoutTheKeyNeedsAttention(t *testing.T) {
 	key := app.Find[*seal.Keyring](old.App()).Keys()[0]
 
 	dir := t.TempDir()
-	_, err = restore(t, take(t, old.Client()), dir)
+	_, err = restoreBackup(t, takeBackup(t, old.Client()), dir)
 	require.NoError(t, err)
-	restored, _ := start(t, dir, nil)
+	restored, _ := startSwitch(t, dir, nil)
 	namesKey := func() bool {
 		res, err := restored.HTTPClient().Get("http://nekoq/v1/system/attention")
 		require.NoError(t, err)
@@ -463,7 +460,7 @@ func TestBackupWaitsForJetStreamOrSaysWhy(t *testing.T) {
 	_, err = io.ReadAll(stale)
 	require.ErrorContains(t, err, "no leader; use --no-streams")
 
-	take(t, sw.Client())
+	takeBackup(t, sw.Client())
 	require.Equal(t, 4, js.asked)
 
 	// One that does not wait names what it lacks.
@@ -482,7 +479,7 @@ func TestRestoreBesideOldSecrets(t *testing.T) {
 	_, _, err := old.Found()
 	require.NoError(t, err)
 	require.NoError(t, os.Remove(filepath.Join(dir, peer.IdentityFile)))
-	_, err = restore(t, take(t, localswitch.ForTest(t).Client()), dir)
+	_, err = restoreBackup(t, takeBackup(t, localswitch.ForTest(t).Client()), dir)
 	require.NoError(t, err)
 
 	// It does not start as the old cluster.
@@ -495,7 +492,7 @@ func TestRestoreBesideOldSecrets(t *testing.T) {
 	// A key that was copied in is closed to others.
 	key := filepath.Join(dir, trust.Folder, seal.FileName)
 	require.NoError(t, os.Chmod(key, 0o644))
-	start(t, dir, nil)
+	startSwitch(t, dir, nil)
 	info, err := os.Stat(key)
 	require.NoError(t, err)
 	require.EqualValues(t, 0o600, info.Mode().Perm())

@@ -1,4 +1,4 @@
-package access_test
+package app_test
 
 import (
 	"archive/zip"
@@ -15,7 +15,7 @@ import (
 	"nekoq/client"
 	mq "nekoq/mq/api"
 	naming "nekoq/naming/api"
-	ids "nekoq/numgen/api"
+	numgen "nekoq/numgen/api"
 	jobs "nekoq/scheduling/api"
 	"nekoq/services/access/api"
 	"nekoq/services/errs"
@@ -28,18 +28,18 @@ import (
 // These tests are about what a request touches beside the thing that it names.
 
 // aliceWith gives alice these rules alone, and connects as her.
-func (n *node) aliceWith(rules ...string) *client.Client {
+func (n *shopNode) aliceWith(rules ...string) *client.Client {
 	asRoot(n, &api.SetRole, &api.SetRoleRequest{Role: "shop", Rules: rules})
 	return n.as(basic("alice", "sesame"))
 }
 
-func assertForbidden[Q, A any](n *node, c *client.Client, op *operation.Call[Q, A], q *Q) {
+func assertForbidden[Q, A any](n *shopNode, c *client.Client, op *operation.Call[Q, A], q *Q) {
 	n.Helper()
 	assert.Equal(n, errs.Forbidden, refusalOf(n, c, op, q), op.Name)
 }
 
 func TestNeedsOfLeases(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	alice := n.aliceWith("allow read,write key/shop/*", "deny delete key/shop/kept", "allow read,write lease")
 	lease := asRoot(n, &keys.GrantLease, &keys.GrantRequest{TTL: operation.Duration(time.Hour)}).ID
 	for key, lease := range map[string]uint64{"shop/leased": lease, "hidden": lease, "shop/plain": 0} {
@@ -62,7 +62,7 @@ func TestNeedsOfLeases(t *testing.T) {
 }
 
 func TestNeedsOfDeregisteringAClient(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	alice := n.aliceWith("allow read service", "allow write service/default/shop")
 	for service, process := range map[string]string{"shop": "hers", "bank": "theirs", "alone": ""} {
 		spec := naming.InstanceSpec{ID: "a", Addresses: []string{"10.0.0.1"}, Port: 80}
@@ -76,7 +76,7 @@ func TestNeedsOfDeregisteringAClient(t *testing.T) {
 }
 
 func TestNeedsOfJobsInOtherAreas(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	spec := jobs.JobSpec{Target: jobs.Target{Worker: &jobs.WorkerTarget{Queue: "q"}}}
 	for _, area := range []string{"eu", "us"} {
 		asRoot(n, &areas.Create, &areas.CreateRequest{Name: area})
@@ -96,7 +96,7 @@ func TestNeedsOfJobsInOtherAreas(t *testing.T) {
 }
 
 func TestNeedsOfWhatTheServerSends(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	asRoot(n, &mq.SetQueue, &mq.SetQueueRequest{Queue: "bills"})
 	alice := n.aliceWith("allow * *", "deny read queue/bills", "deny write topic/closed", "deny read job/us/*")
 
@@ -107,13 +107,13 @@ func TestNeedsOfWhatTheServerSends(t *testing.T) {
 }
 
 func TestNeedsOfDeletingAGenerator(t *testing.T) {
-	n := newNode(t)
-	asRoot(n, &ids.Create, &ids.CreateRequest{Name: "orders"})
-	assertForbidden(n, n.aliceWith("allow write id/orders"), &ids.Delete, &ids.DeleteRequest{Name: "orders"})
+	n := newShopNode(t)
+	asRoot(n, &numgen.Create, &numgen.CreateRequest{Name: "orders"})
+	assertForbidden(n, n.aliceWith("allow write id/orders"), &numgen.Delete, &numgen.DeleteRequest{Name: "orders"})
 }
 
 func TestNeedsOfReferences(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	alice := n.aliceWith("allow * config/default/shop/*")
 	importOf := func(content string) *config.ImportRequest {
 		var archive bytes.Buffer
@@ -133,7 +133,7 @@ func TestNeedsOfReferences(t *testing.T) {
 }
 
 func TestNeedsOfAParentArea(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	asRoot(n, &areas.Create, &areas.CreateRequest{Name: "prod"})
 	alice, prod := n.aliceWith("allow * area/dev*", "allow read config/dev*"), "prod"
 	call(n, alice, &areas.Create, &areas.CreateRequest{Name: "dev"})
@@ -148,7 +148,7 @@ func TestNeedsOfAParentArea(t *testing.T) {
 }
 
 func TestNeedsOfTaskResults(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	n.aliceWith("allow read *", "deny read key/hidden")
 	asRoot(n, &keys.Put, &keys.PutOp{Key: []byte("hidden")})
 	_, text := n.ask("GET", "/v1/warehouse/diff?from=1", "", "Authorization", basic("root", "secret"), "Prefer", "respond-async")
@@ -165,7 +165,7 @@ func TestNeedsOfTaskResults(t *testing.T) {
 }
 
 func TestNeedsOfOwnCredentials(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	alice := n.aliceWith("allow read auth")
 	asRoot(n, &api.LogIn, &api.LogInRequest{User: "root", Password: "secret"})
 	session := &api.SessionRequest{ID: asRoot(n, &api.ListSessions, &api.SessionsRequest{User: "root"}).Sessions[0].ID}
@@ -185,7 +185,7 @@ func TestNeedsOfOwnCredentials(t *testing.T) {
 }
 
 func TestNeedsOfKeepingALeaseAlive(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	alice := n.aliceWith("allow read,write key/shop/*", "allow read,write lease")
 	grant := &keys.GrantRequest{TTL: operation.Duration(time.Hour)}
 	roots, hers := asRoot(n, &keys.GrantLease, grant).ID, call(n, alice, &keys.GrantLease, grant).ID
@@ -208,7 +208,7 @@ func TestNeedsOfKeepingALeaseAlive(t *testing.T) {
 }
 
 func TestNeedsOfLeavingAnArea(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	for _, area := range []areas.CreateRequest{{Name: "prod"}, {Name: "eu", Parent: "prod"}, {Name: "us", Parent: "prod"}, {Name: "p1", Parent: "eu"}} {
 		asRoot(n, &areas.Create, &area)
 	}
@@ -228,7 +228,7 @@ func TestNeedsOfLeavingAnArea(t *testing.T) {
 }
 
 func TestNeedsOfAWorker(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	asRoot(n, &areas.Create, &areas.CreateRequest{Name: "eu"})
 	runIn := func(area string, target jobs.Target) string {
 		asRoot(n, &jobs.SetJob, &jobs.SetJobRequest{Area: area, Job: "a", JobSpec: jobs.JobSpec{Target: target, Concurrency: jobs.Allow}})
@@ -248,6 +248,6 @@ func TestNeedsOfAWorker(t *testing.T) {
 }
 
 func TestDenyRulesWithASlashCoverSingleResources(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	assertForbidden(n, n.aliceWith("allow * *", "deny * auth/enabled/*"), &api.Disable, &operation.Empty{})
 }

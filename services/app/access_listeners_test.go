@@ -1,9 +1,8 @@
-package access_test
+package app_test
 
 import (
 	"bytes"
 	"context"
-	"encoding/base64"
 	"encoding/json"
 	"io"
 	"net"
@@ -26,16 +25,16 @@ import (
 	peerapi "nekoq/services/peer/api"
 )
 
-// node is a LocalSwitch on which identities are on: root has the password secret, and alice, whose
+// shopNode is a LocalSwitch on which identities are on: root has the password secret, and alice, whose
 // role is shop, sesame.
-type node struct {
+type shopNode struct {
 	*testing.T
 	sw   *localswitch.Switch
 	root *client.Client
 }
 
-func newNode(t *testing.T) *node {
-	n := &node{T: t, sw: localswitch.ForTest(t)}
+func newShopNode(t *testing.T) *shopNode {
+	n := &shopNode{T: t, sw: localswitch.ForTest(t)}
 	open := n.sw.Client()
 
 	// Connected while identities are off, it goes on as who it is.
@@ -58,16 +57,12 @@ func newNode(t *testing.T) *node {
 	return n
 }
 
-func basic(user, password string) string {
-	return "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+password))
-}
-
 // as connects over the native door.
-func (n *node) as(token string) *client.Client {
+func (n *shopNode) as(token string) *client.Client {
 	return n.connect(client.Config{Token: token, FailFast: true})
 }
 
-func (n *node) connect(cfg client.Config) *client.Client { return connect(n, n.sw, cfg) }
+func (n *shopNode) connect(cfg client.Config) *client.Client { return connect(n, n.sw, cfg) }
 
 func connect(t testing.TB, sw *localswitch.Switch, cfg client.Config) *client.Client {
 	cfg.Endpoints = []string{"in-process"}
@@ -84,7 +79,7 @@ func dial(t testing.TB, sw *localswitch.Switch, token string) *client.Client {
 }
 
 // ask sends a request over HTTP and gives status and body.
-func (n *node) ask(method, path, body string, header ...string) (*http.Response, string) {
+func (n *shopNode) ask(method, path, body string, header ...string) (*http.Response, string) {
 	req, err := http.NewRequestWithContext(n.Context(), method, "http://nekoq"+path, strings.NewReader(body))
 	require.NoError(n, err)
 	for i := 0; i+1 < len(header); i += 2 {
@@ -100,7 +95,7 @@ func (n *node) ask(method, path, body string, header ...string) (*http.Response,
 
 // The same person may do the same on each door, and who shows nothing may do nothing.
 func TestDoorsAgree(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	_, err := n.root.KV().Put(t.Context(), "shop/secret/key", []byte("x"))
 	require.NoError(t, err)
 
@@ -157,7 +152,7 @@ func TestDoorsAgree(t *testing.T) {
 }
 
 func TestNATS(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	for _, call := range []func() error{
 		func() error { _, err := n.root.MQ().CreateTopic(t.Context(), "orders", client.TopicSpec{}); return err },
 		func() error { _, err := n.root.MQ().CreateTopic(t.Context(), "other", client.TopicSpec{}); return err },
@@ -166,7 +161,7 @@ func TestNATS(t *testing.T) {
 	}
 
 	connect := func(o ...nats.Option) (*nats.Conn, error) {
-		return nats.Connect("nats://in-process", append(o, nats.InProcessServer(inProcess{n}), nats.MaxReconnects(0))...)
+		return nats.Connect("nats://in-process", append(o, nats.InProcessServer(natsDialer{n.sw.App()}), nats.MaxReconnects(0))...)
 	}
 	_, err := connect()
 	require.Error(t, err)
@@ -194,13 +189,9 @@ func TestNATS(t *testing.T) {
 	}
 }
 
-type inProcess struct{ n *node }
-
-func (p inProcess) InProcessConn() (net.Conn, error) { return p.n.sw.App().DialNATS(p.n.Context()) }
-
 // The right to leases is none to what others have hung on theirs.
 func TestLeasesOfOthers(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	_, err := client.Call(t.Context(), n.root, &api.SetRole, &api.SetRoleRequest{Role: "shop", Rules: []string{"allow read,write key/shop/*", "allow write lease", "allow write lock/shop/*"}})
 	require.NoError(t, err)
 	alice := []string{"Authorization", basic("alice", "sesame")}
@@ -230,7 +221,7 @@ func TestLeasesOfOthers(t *testing.T) {
 
 // Nobody gets a message into a topic by having NekoQ publish it.
 func TestTopicsBehindOthers(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	_, err := client.Call(t.Context(), n.root, &api.SetRole, &api.SetRoleRequest{Role: "shop", Rules: []string{"allow * topic/mine", "allow * job"}})
 	require.NoError(t, err)
 	put := func(want int, path, body string) {
@@ -250,7 +241,7 @@ func TestTopicsBehindOthers(t *testing.T) {
 
 // A producer can't delete its topic, nor a worker its queue.
 func TestDeletingTopologyNeedsAdmin(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	for _, path := range []string{"topics/orders", "queues/bills", "queues/bills/groups/g"} {
 		res, text := n.ask("DELETE", "/v1/mq/"+path, "", "Authorization", basic("alice", "sesame"))
 		require.Equal(t, 403, res.StatusCode, text)
@@ -258,7 +249,7 @@ func TestDeletingTopologyNeedsAdmin(t *testing.T) {
 }
 
 func TestTokens(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	alice := n.as(basic("alice", "sesame"))
 	made, err := client.Call(t.Context(), alice, &api.CreateToken, &api.CreateTokenRequest{Name: "ci", Rules: []string{"allow read key/shop/*"}})
 	require.NoError(t, err)
@@ -294,11 +285,9 @@ func TestTokens(t *testing.T) {
 	require.Equal(t, errs.Unauthenticated, errs.CodeOf(err))
 }
 
-func second[A any](_ A, err error) error { return err }
-
 // A browser logs in, and gets a cookie that scripts and other sites can't use.
 func TestBrowser(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	res, body := n.ask("POST", "/v1/auth/login", `{"user":"alice","password":"sesame"}`, "Content-Type", "application/json")
 	require.Equal(t, 200, res.StatusCode, body)
 	cookie := res.Cookies()[0]
@@ -326,7 +315,7 @@ func TestBrowser(t *testing.T) {
 
 // Guessing is slowed down, however the name is written.
 func TestGuessing(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	for i, name := range []string{"alice", "Alice", "ALICE ", "alice", "alice", "alice", "alice", "alice", "alice", "alice", "alice"} {
 		_, err := client.Call(t.Context(), n.root, &api.LogIn, &api.LogInRequest{User: name, Password: "guess"})
 		want := errs.Unauthenticated
@@ -338,7 +327,7 @@ func TestGuessing(t *testing.T) {
 }
 
 func TestVerdicts(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	for _, c := range []struct {
 		action, resource string
 		allowed          bool
@@ -366,7 +355,7 @@ func TestVerdicts(t *testing.T) {
 
 // The stream of changes ends with the right to one of its subjects, and names nothing from then on.
 func TestChangesEndWithTheRightToASubject(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	rules := []string{"allow read system/changes*", "allow read key/shop/*"}
 	asRoot(n, &api.SetRole, &api.SetRoleRequest{Role: "shop", Rules: rules})
 
@@ -393,7 +382,7 @@ func TestChangesEndWithTheRightToASubject(t *testing.T) {
 
 // Who knows the id of a client session can end it, and read the answers that it keeps.
 func TestClientSessionsCannotBeGuessed(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	own := call(n, n.as(basic("alice", "sesame")), &peerapi.OpenSession, &operation.Empty{})
 	next := asRoot(n, &peerapi.OpenSession, &operation.Empty{})
 	require.Greater(t, own.ID^next.ID, uint64(1<<24))
@@ -401,7 +390,7 @@ func TestClientSessionsCannotBeGuessed(t *testing.T) {
 
 // Who may only write a key does not get its value by asking for the version before.
 func TestPreviousValuesNeedRead(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	token := call(n, n.root, &api.CreateToken, &api.CreateTokenRequest{Rules: []string{"allow write key"}})
 	for op, want := range map[string]int{
 		`"put":{"key":"early","text":"x"}`:             http.StatusOK,

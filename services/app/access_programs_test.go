@@ -1,4 +1,4 @@
-package access_test
+package app_test
 
 import (
 	"context"
@@ -24,24 +24,15 @@ import (
 	"nekoq/services/replica"
 )
 
-func call[Q, A any](n *node, c *client.Client, o *operation.Call[Q, A], q *Q) *A {
-	n.Helper()
-	ctx, cancel := context.WithTimeout(n.Context(), time.Minute) // the default of 5 s also cuts a long poll short
-	defer cancel()
-	a, err := client.Call(ctx, c, o, q)
-	require.NoError(n, err)
-	return a
-}
-
 // newProgram makes a service account with the role shop, and a key for it.
-func newProgram(n *node, name string) *api.NewKey {
+func newProgram(n *shopNode, name string) *api.NewKey {
 	n.Helper()
 	call(n, n.root, &api.SetAccount, &api.SetAccountRequest{Service: name, Roles: &[]string{"shop"}})
 	return call(n, n.root, &api.CreateKey, &api.CreateKeyRequest{Service: name})
 }
 
 // getToken asks for an access token over HTTP, as nobody.
-func (n *node) getToken(q *api.AccessTokenRequest) (*api.AccessToken, int) {
+func (n *shopNode) getToken(q *api.AccessTokenRequest) (*api.AccessToken, int) {
 	n.Helper()
 	body, err := json.Marshal(q)
 	require.NoError(n, err)
@@ -56,7 +47,7 @@ func (n *node) getToken(q *api.AccessTokenRequest) (*api.AccessToken, int) {
 
 // Programs log in with a key, prove it without telling it, and use what they get. row: stardust 1, 2, 3
 func TestPrograms(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	key := newProgram(n, "orders")
 
 	t.Run("log in by secret or proof", func(t *testing.T) {
@@ -198,7 +189,7 @@ func (l lagging) Current(name string) any {
 // A token that was just made works on a node that lags, and a right that was just taken does not
 // (trust case 10: Consul's «ACL not found»).
 func TestNodesThatLag(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	r := n.sw.App().Replica()
 	behind := access.New(access.DefaultConfig(), clock.System(), nil)
 	behind.Attach(lagging{r, r.Current(accesstable.IndexName)})
@@ -215,7 +206,7 @@ func TestNodesThatLag(t *testing.T) {
 
 // What a door keeps about a key is judged as that key, also where its own name would be allowed.
 func TestDoorNamesComeBeforeRules(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	judge := access.New(access.DefaultConfig(), clock.System(), nil)
 	judge.Attach(n.sw.App().Replica())
 	judge.UseDoorNames("consul", func(r auth.Resource) auth.Resource {
@@ -236,7 +227,7 @@ func TestDoorNamesComeBeforeRules(t *testing.T) {
 
 // People are elsewhere, and never meet a password by chance (trust case 15: Nacos' LDAP users).
 func TestNamesOfPeopleElsewhereHaveNoPassword(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	password := "nacos"
 	for _, name := range []string{"oidc/alice@example.com", "service/orders"} {
 		_, err := client.Call(t.Context(), n.root, &api.SetUser, &api.SetUserRequest{User: name, Password: &password})
@@ -252,7 +243,7 @@ func TestNamesOfPeopleElsewhereHaveNoPassword(t *testing.T) {
 // Sessions are listed and ended alone, and a long poll that ends in the same moment tells so (trust
 // case 9: Consul's empty 200).
 func TestSessionsEnd(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	logIn := func() *api.Session {
 		return call(n, n.root, &api.LogIn, &api.LogInRequest{User: "alice", Password: "sesame"})
 	}
@@ -289,7 +280,7 @@ func TestSessionsEnd(t *testing.T) {
 
 // Whoever lost root's password, and may write where the nodes keep their data, gets a new token.
 func TestRecovery(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	folder, nodes := t.TempDir(), []string{"n1", "n2"}
 	token, wish := access.NewRecovery()
 	require.Error(t, access.WriteRecovery(folder, wish[:20]))
@@ -330,7 +321,7 @@ func (n named) NodeID() string { return n.id }
 
 // A program that opens more connections at once than log-ins may wait gets them all.
 func TestEqualLogInsShareOneCheck(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	fresh := access.New(access.DefaultConfig(), clock.System(), nil)
 	fresh.Attach(n.sw.App().Replica())
 
@@ -348,7 +339,7 @@ func TestEqualLogInsShareOneCheck(t *testing.T) {
 }
 
 func TestOAuthErrors(t *testing.T) {
-	n := newNode(t)
+	n := newShopNode(t)
 	for _, test := range []struct{ form, shown, want string }{
 		{"client_id=nqs_x&client_secret=y", "", "invalid_client"},
 		{"grant_type=client_credentials", basic("nqs_x", "y"), "invalid_client"},

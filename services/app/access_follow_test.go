@@ -1,4 +1,4 @@
-package access_test
+package app_test
 
 import (
 	"context"

@@ -104,7 +104,7 @@ func awaitState(ctx context.Context, pipelines client.Pipelines, r *api.Applied,
 	for {
 		p := &r.Pipeline
 		failedBefore := r.Outcome == api.Updated && p.State == api.Failed && p.LastErrorAt.Equal(lastErrorAt)
-		if !failedBefore && !slices.Contains([]string{api.Pending, api.Starting}, p.State) || time.Now().After(deadline) {
+		if !failedBefore && !slices.Contains([]string{api.Pending, api.Starting}, p.State) || !time.Now().Before(deadline) {
 			return
 		}
 

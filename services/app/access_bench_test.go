@@ -10,14 +10,14 @@ import (
 	"nekoq/client"
 	"nekoq/services/access"
 	"nekoq/services/access/api"
+	"nekoq/services/app"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
-	"nekoq/services/localswitch"
 )
 
 // BenchmarkRequests compares requests of one caller with identities off and on.
 func BenchmarkRequests(b *testing.B) {
-	sw := localswitch.ForTest(b)
+	a := startInProcess(b, app.Deps{})
 	run := func(name string, c *client.Client) {
 		_, err := c.KV().Put(b.Context(), "shop/a", []byte("v"))
 		require.NoError(b, err)
@@ -36,11 +36,11 @@ func BenchmarkRequests(b *testing.B) {
 			}
 		})
 	}
-	run("off", sw.Client())
+	run("off", dial(b, a, ""))
 
-	_, err := client.Call(b.Context(), sw.Client(), &api.Enable, &api.EnableRequest{Password: "secret"})
+	_, err := client.Call(b.Context(), dial(b, a, ""), &api.Enable, &api.EnableRequest{Password: "secret"})
 	require.NoError(b, err)
-	root := dial(b, sw, basic("root", "secret"))
+	root := dial(b, a, basic("root", "secret"))
 	rules := []string{"deny * key/shop/secret/*"}
 	for i := range 10 {
 		rules = append(rules, fmt.Sprintf("allow read,write key/team%d/*", i))
@@ -50,19 +50,19 @@ func BenchmarkRequests(b *testing.B) {
 	password := "sesame"
 	_, err = client.Call(b.Context(), root, &api.SetUser, &api.SetUserRequest{User: "alice", Password: &password, Roles: &[]string{"shop"}})
 	require.NoError(b, err)
-	run("on", dial(b, sw, basic("alice", password)))
+	run("on", dial(b, a, basic("alice", password)))
 }
 
 // BenchmarkWatchesJudgedAnew judges 10,000 watches of 1,000 users, as after each change of users and
 // roles.
 func BenchmarkWatchesJudgedAnew(b *testing.B) {
-	sw := localswitch.ForTest(b)
-	_, err := client.Call(b.Context(), sw.Client(), &api.Enable, &api.EnableRequest{Password: "secret"})
+	a := startInProcess(b, app.Deps{})
+	_, err := client.Call(b.Context(), dial(b, a, ""), &api.Enable, &api.EnableRequest{Password: "secret"})
 	require.NoError(b, err)
-	root := dial(b, sw, basic("root", "secret"))
+	root := dial(b, a, basic("root", "secret"))
 	stepped := steppedClock{clock.System(), make(chan struct{}), make(chan time.Time)}
 	s := access.New(access.DefaultConfig(), stepped, nil)
-	s.Attach(sw.App().Replica())
+	s.Attach(a.Replica())
 	for i := range 1000 {
 		name := fmt.Sprintf("u%d", i)
 		_, err := client.Call(b.Context(), root, &api.SetRole, &api.SetRoleRequest{Role: name, Rules: []string{"allow read,write key/" + name + "/*", "deny read key/" + name + "/secret/*", "allow read service"}})

@@ -10,8 +10,8 @@ import (
 	"nekoq/client"
 	"nekoq/services/access"
 	"nekoq/services/access/api"
+	"nekoq/services/app"
 	"nekoq/services/clock"
-	"nekoq/services/localswitch"
 	"nekoq/services/operation"
 )
 
@@ -38,11 +38,11 @@ func (c steppedClock) step() {
 
 // While authentication is disabled, every connection looks like one from before it was enabled.
 func TestClientsStayConnectedOnceAuthenticationIsDisabledAgain(t *testing.T) {
-	sw := localswitch.ForTest(t)
+	a := startInProcess(t, app.Deps{})
 	stepped := steppedClock{clock.System(), make(chan struct{}), make(chan time.Time)}
 	service, reconnects := access.New(access.DefaultConfig(), stepped, nil), 0
 	service.OnEnabled(func() { reconnects++ })
-	service.Attach(sw.App().Replica())
+	service.Attach(a.Replica())
 
 	ctx, stop := context.WithCancel(t.Context())
 	go service.Run(ctx)
@@ -50,12 +50,12 @@ func TestClientsStayConnectedOnceAuthenticationIsDisabledAgain(t *testing.T) {
 	defer func() { stop(); <-stepped.idle }()
 	stepped.step()
 
-	_, err := client.Call(ctx, sw.Client(), &api.Enable, &api.EnableRequest{Password: "secret"})
+	_, err := client.Call(ctx, dial(t, a, ""), &api.Enable, &api.EnableRequest{Password: "secret"})
 	require.NoError(t, err)
 	stepped.step()
 	require.Equal(t, 1, reconnects)
 
-	_, err = client.Call(ctx, dial(t, sw, basic("root", "secret")), &api.Disable, &operation.Empty{})
+	_, err = client.Call(ctx, dial(t, a, basic("root", "secret")), &api.Disable, &operation.Empty{})
 	require.NoError(t, err)
 	stepped.step()
 	require.Equal(t, 1, reconnects)

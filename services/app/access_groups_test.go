@@ -9,14 +9,13 @@ import (
 	"nekoq/services/access/api"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/virtual"
 )
 
 // asRoot calls an operation that must succeed.
 func asRoot[Q, A any](n *shopNode, o *operation.Call[Q, A], q *Q) *A {
 	n.Helper()
-	a, err := client.Call(n.Context(), n.root, o, q)
-	require.NoError(n, err)
-	return a
+	return call(n, n.root, o, q)
 }
 
 // newTeam is a node on which alice and the service account orders have the role books from the group team.
@@ -29,30 +28,32 @@ func newTeam(t *testing.T) *shopNode {
 }
 
 func TestGroupsGiveRoles(t *testing.T) {
-	n := newTeam(t)
-	mayWrite := func(user, key string) *api.Verdict {
-		return asRoot(n, &api.Can, &api.CanRequest{User: user, Action: "write", Resource: "key/" + key})
-	}
-	require.Equal(t, "alice may write key/books/a: allow read,write key/books/* (role books of group team)", mayWrite("alice", "books/a").Reason)
-	require.Equal(t, "alice may write key/shop/a: allow read,write key/shop/* (role shop)", mayWrite("alice", "shop/a").Reason)
-	require.Equal(t, "alice may not write key/shop/till: deny write key/shop/till (role books of group team)", mayWrite("alice", "shop/till").Reason)
+	virtual.Test(t, func(t *testing.T) {
+		n := newTeam(t)
+		mayWrite := func(user, key string) *api.Verdict {
+			return asRoot(n, &api.Can, &api.CanRequest{User: user, Action: "write", Resource: "key/" + key})
+		}
+		require.Equal(t, "alice may write key/books/a: allow read,write key/books/* (role books of group team)", mayWrite("alice", "books/a").Reason)
+		require.Equal(t, "alice may write key/shop/a: allow read,write key/shop/* (role shop)", mayWrite("alice", "shop/a").Reason)
+		require.Equal(t, "alice may not write key/shop/till: deny write key/shop/till (role books of group team)", mayWrite("alice", "shop/till").Reason)
 
-	alice := n.as(basic("alice", "sesame"))
-	self, err := client.Call(t.Context(), alice, &api.GetSelf, &operation.Empty{})
-	require.NoError(t, err)
-	require.Equal(t, []string{"books", "shop"}, self.Roles)
-	require.Equal(t, []string{"team"}, self.Groups)
+		alice := n.as(basic("alice", "sesame"))
+		self, err := client.Call(t.Context(), alice, &api.GetSelf, &operation.Empty{})
+		require.NoError(t, err)
+		require.Equal(t, []string{"books", "shop"}, self.Roles)
+		require.Equal(t, []string{"team"}, self.Groups)
 
-	// Who leaves loses what is open, and the others stay.
-	watch, err := alice.KV().Watch(t.Context(), "books/a")
-	require.NoError(t, err)
-	defer watch.Close()
-	asRoot(n, &api.SetGroup, &api.SetUserGroupRequest{Group: "team", Remove: []string{"alice"}})
-	require.Equal(t, errs.Forbidden, errs.CodeOf(second(watch.Next(t.Context()))))
-	require.True(t, mayWrite("service/orders", "books/a").Allowed)
+		// Who leaves loses what is open, and the others stay.
+		watch, err := alice.KV().Watch(t.Context(), "books/a")
+		require.NoError(t, err)
+		defer watch.Close()
+		asRoot(n, &api.SetGroup, &api.SetUserGroupRequest{Group: "team", Remove: []string{"alice"}})
+		require.Equal(t, errs.Forbidden, errs.CodeOf(second(watch.Next(t.Context()))))
+		require.True(t, mayWrite("service/orders", "books/a").Allowed)
 
-	asRoot(n, &api.DeleteGroup, &api.UserGroupRequest{Group: "team"})
-	require.False(t, mayWrite("service/orders", "books/a").Allowed)
+		asRoot(n, &api.DeleteGroup, &api.UserGroupRequest{Group: "team"})
+		require.False(t, mayWrite("service/orders", "books/a").Allowed)
+	})
 }
 
 func TestGroupsHoldOnlyWhatExists(t *testing.T) {

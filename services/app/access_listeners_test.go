@@ -19,63 +19,42 @@ import (
 
 	"nekoq/client"
 	"nekoq/services/access/api"
+	"nekoq/services/app"
 	"nekoq/services/errs"
-	"nekoq/services/localswitch"
 	"nekoq/services/operation"
 	peerapi "nekoq/services/peer/api"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/nodes"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // shopNode is a LocalSwitch on which identities are on: root has the password secret, and alice, whose
 // role is shop, sesame.
 type shopNode struct {
 	*testing.T
-	sw   *localswitch.Switch
+	app  *app.App
 	root *client.Client
 }
 
-func newShopNode(t *testing.T) *shopNode {
-	n := &shopNode{T: t, sw: localswitch.ForTest(t)}
-	open := n.sw.Client()
+func newShopNode(t *testing.T) *shopNode { return setUpShop(t, startInProcess(t, app.Deps{})) }
 
-	// Connected while identities are off, it goes on as who it is.
-	early := n.connect(client.Config{Token: basic("root", "secret")})
-	_, err := early.KV().Put(t.Context(), "early", nil)
-	require.NoError(t, err)
-	_, err = client.Call(t.Context(), open, &api.Enable, &api.EnableRequest{})
-	require.Equal(t, errs.InvalidArgument, errs.CodeOf(err), "without a password for root")
-	_, err = client.Call(t.Context(), open, &api.Enable, &api.EnableRequest{Password: "secret"})
-	require.NoError(t, err)
+func setUpShop(t *testing.T, a *app.App) *shopNode {
+	n := &shopNode{T: t, app: a}
+	enableAuth(t, n.app)
+	n.root = dial(t, n.app, basic("root", "secret"))
+	put(t, n.root, "early", "")
 
-	n.root = early
-	_, err = client.Call(t.Context(), n.root, &api.SetRole, &api.SetRoleRequest{Role: "shop", Rules: []string{
+	asRoot(n, &api.SetRole, &api.SetRoleRequest{Role: "shop", Rules: []string{
 		"allow read,write key/shop/*", "deny read,write key/shop/secret/*", "allow write topic/orders", "allow read,write queue/bills",
 	}})
-	require.NoError(t, err)
-	password := "sesame"
-	_, err = client.Call(t.Context(), n.root, &api.SetUser, &api.SetUserRequest{User: "alice", Password: &password, Roles: &[]string{"shop"}})
-	require.NoError(t, err)
+	addUser(t, n.app, "alice", "sesame", "shop")
 	return n
 }
 
 // as connects over the native door.
 func (n *shopNode) as(token string) *client.Client {
-	return n.connect(client.Config{Token: token, FailFast: true})
-}
-
-func (n *shopNode) connect(cfg client.Config) *client.Client { return connect(n, n.sw, cfg) }
-
-func connect(t testing.TB, sw *localswitch.Switch, cfg client.Config) *client.Client {
-	cfg.Endpoints = []string{"in-process"}
-	cfg.Dialer = func(ctx context.Context, _ string) (net.Conn, error) { return sw.App().Dial(ctx) }
-	c, err := client.New(cfg)
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = c.Close() })
-	return c
-}
-
-// dial connects as who shows a token.
-func dial(t testing.TB, sw *localswitch.Switch, token string) *client.Client {
-	return connect(t, sw, client.Config{Token: token})
+	return connectInProcess(n, n.app, client.Config{Token: token, FailFast: true})
 }
 
 // ask sends a request over HTTP and gives status and body.
@@ -85,12 +64,27 @@ func (n *shopNode) ask(method, path, body string, header ...string) (*http.Respo
 	for i := 0; i+1 < len(header); i += 2 {
 		req.Header.Set(header[i], header[i+1])
 	}
-	res, err := n.sw.HTTPClient().Do(req)
-	require.NoError(n, err)
-	defer res.Body.Close()
-	b, err := io.ReadAll(res.Body)
-	require.NoError(n, err)
-	return res, string(b)
+	rec := httptest.NewRecorder()
+	n.app.Handler().ServeHTTP(rec, req)
+	return rec.Result(), rec.Body.String()
+}
+
+// A client that connected while authentication was disabled continues as the user of its credentials.
+func TestEnablingAuthenticationKeepsClients(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		a := inProcess(t, nil)
+		anonymous, root := dial(t, a, ""), dial(t, a, basic("root", "secret"))
+		put(t, root, "early", "")
+
+		_, err := client.Call(t.Context(), anonymous, &api.Enable, &api.EnableRequest{})
+		require.Equal(t, errs.InvalidArgument, errs.CodeOf(err), "without a password for root")
+		call(t, anonymous, &api.Enable, &api.EnableRequest{Password: "secret"})
+
+		call(t, root, &api.SetUser, &api.SetUserRequest{User: "alice", Password: new("sesame")})
+		time.Sleep(5 * time.Second) // the node renews its old connections
+		require.Equal(t, "root", call(t, root, &api.GetSelf, &operation.Empty{}).User)
+		require.Equal(t, "alice", call(t, dial(t, a, basic("alice", "sesame")), &api.GetSelf, &operation.Empty{}).User)
+	})
 }
 
 // The same person may do the same on each door, and who shows nothing may do nothing.
@@ -104,7 +98,7 @@ func TestDoorsAgree(t *testing.T) {
 		return func(key string) error {
 			c, err := clientv3.New(clientv3.Config{
 				Endpoints: []string{"in-process"}, Username: user, Password: password, Context: t.Context(),
-				DialOptions: []grpc.DialOption{grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return n.sw.App().DialEtcd(ctx) })},
+				DialOptions: []grpc.DialOption{grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return n.app.DialEtcd(ctx) })},
 			})
 			if err != nil {
 				return err
@@ -152,7 +146,8 @@ func TestDoorsAgree(t *testing.T) {
 }
 
 func TestNATS(t *testing.T) {
-	n := newShopNode(t)
+	// Over TCP, because rejecting an in-process connection takes 10 seconds.
+	n := setUpShop(t, nodes.Local(t, withNATS).App)
 	for _, call := range []func() error{
 		func() error { _, err := n.root.MQ().CreateTopic(t.Context(), "orders", client.TopicSpec{}); return err },
 		func() error { _, err := n.root.MQ().CreateTopic(t.Context(), "other", client.TopicSpec{}); return err },
@@ -161,7 +156,7 @@ func TestNATS(t *testing.T) {
 	}
 
 	connect := func(o ...nats.Option) (*nats.Conn, error) {
-		return nats.Connect("nats://in-process", append(o, nats.InProcessServer(natsDialer{n.sw.App()}), nats.MaxReconnects(0))...)
+		return nats.Connect(n.app.NATSAddr().String(), append(o, nats.Timeout(wait.Timeout), nats.MaxReconnects(0))...)
 	}
 	_, err := connect()
 	require.Error(t, err)
@@ -178,15 +173,10 @@ func TestNATS(t *testing.T) {
 	nc, err := connect(nats.UserInfo("alice", "sesame"), nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { refused <- err }))
 	require.NoError(t, err)
 	defer nc.Close()
-	_, err = nc.Request("orders", []byte("one"), 10*time.Second)
+	_, err = nc.Request("orders", []byte("one"), wait.Timeout)
 	require.NoError(t, err)
 	require.NoError(t, nc.Publish("other", []byte("one")))
-	select {
-	case err := <-refused:
-		require.ErrorIs(t, err, nats.ErrPermissionViolation)
-	case <-time.After(10 * time.Second):
-		t.Fatal("the topic other takes messages of alice")
-	}
+	require.ErrorIs(t, wait.Receive(t, "the topic other rejects alice", refused), nats.ErrPermissionViolation)
 }
 
 // The right to leases is none to what others have hung on theirs.
@@ -249,40 +239,42 @@ func TestDeletingTopologyNeedsAdmin(t *testing.T) {
 }
 
 func TestTokens(t *testing.T) {
-	n := newShopNode(t)
-	alice := n.as(basic("alice", "sesame"))
-	made, err := client.Call(t.Context(), alice, &api.CreateToken, &api.CreateTokenRequest{Name: "ci", Rules: []string{"allow read key/shop/*"}})
-	require.NoError(t, err)
+	virtual.Test(t, func(t *testing.T) {
+		n := newShopNode(t)
+		alice := n.as(basic("alice", "sesame"))
+		made, err := client.Call(t.Context(), alice, &api.CreateToken, &api.CreateTokenRequest{Name: "ci", Rules: []string{"allow read key/shop/*"}})
+		require.NoError(t, err)
 
-	// It may do what its rules allow, of what alice may.
-	ci := n.as(made.Text)
-	_, err = n.root.KV().Put(t.Context(), "shop/a", []byte("v"))
-	require.NoError(t, err)
-	_, err = ci.KV().Get(t.Context(), "shop/a")
-	require.NoError(t, err)
-	for name, refused := range map[string]error{
-		"a write":            second(ci.KV().Put(t.Context(), "shop/a", []byte("v"))),
-		"what alice may not": second(ci.KV().Get(t.Context(), "shop/secret/a")),
-		"a further token":    second(client.Call(t.Context(), ci, &api.CreateToken, &api.CreateTokenRequest{})),
-		"one for root":       second(client.Call(t.Context(), alice, &api.CreateToken, &api.CreateTokenRequest{User: "root"})),
-	} {
-		require.Equal(t, errs.Forbidden, errs.CodeOf(refused), "%s: %v", name, refused)
-	}
+		// It may do what its rules allow, of what alice may.
+		ci := n.as(made.Text)
+		_, err = n.root.KV().Put(t.Context(), "shop/a", []byte("v"))
+		require.NoError(t, err)
+		_, err = ci.KV().Get(t.Context(), "shop/a")
+		require.NoError(t, err)
+		for name, refused := range map[string]error{
+			"a write":            second(ci.KV().Put(t.Context(), "shop/a", []byte("v"))),
+			"what alice may not": second(ci.KV().Get(t.Context(), "shop/secret/a")),
+			"a further token":    second(client.Call(t.Context(), ci, &api.CreateToken, &api.CreateTokenRequest{})),
+			"one for root":       second(client.Call(t.Context(), alice, &api.CreateToken, &api.CreateTokenRequest{User: "root"})),
+		} {
+			require.Equal(t, errs.Forbidden, errs.CodeOf(refused), "%s: %v", name, refused)
+		}
 
-	// A refusal says whose rules it comes from.
-	require.ErrorContains(t, second(ci.KV().Put(t.Context(), "shop/a", nil)), "the token "+made.ID+" (ci) of alice may not write")
-	require.NotContains(t, second(ci.KV().Get(t.Context(), "shop/secret/a")).Error(), "token")
+		// A refusal says whose rules it comes from.
+		require.ErrorContains(t, second(ci.KV().Put(t.Context(), "shop/a", nil)), "the token "+made.ID+" (ci) of alice may not write")
+		require.NotContains(t, second(ci.KV().Get(t.Context(), "shop/secret/a")).Error(), "token")
 
-	// Revoked, it ends what goes on too.
-	watch, err := ci.KV().Watch(t.Context(), "shop/a")
-	require.NoError(t, err)
-	defer watch.Close()
-	_, err = client.Call(t.Context(), n.root, &api.DeleteToken, &api.TokenRequest{ID: made.ID})
-	require.NoError(t, err)
-	_, err = watch.Next(t.Context())
-	require.Equal(t, errs.Unauthenticated, errs.CodeOf(err), "%v", err)
-	_, err = ci.KV().Get(t.Context(), "shop/a")
-	require.Equal(t, errs.Unauthenticated, errs.CodeOf(err))
+		// Revoked, it ends what goes on too.
+		watch, err := ci.KV().Watch(t.Context(), "shop/a")
+		require.NoError(t, err)
+		defer watch.Close()
+		_, err = client.Call(t.Context(), n.root, &api.DeleteToken, &api.TokenRequest{ID: made.ID})
+		require.NoError(t, err)
+		_, err = watch.Next(t.Context())
+		require.Equal(t, errs.Unauthenticated, errs.CodeOf(err), "%v", err)
+		_, err = ci.KV().Get(t.Context(), "shop/a")
+		require.Equal(t, errs.Unauthenticated, errs.CodeOf(err))
+	})
 }
 
 // A browser logs in, and gets a cookie that scripts and other sites can't use.
@@ -315,15 +307,17 @@ func TestBrowser(t *testing.T) {
 
 // Guessing is slowed down, however the name is written.
 func TestGuessing(t *testing.T) {
-	n := newShopNode(t)
-	for i, name := range []string{"alice", "Alice", "ALICE ", "alice", "alice", "alice", "alice", "alice", "alice", "alice", "alice"} {
-		_, err := client.Call(t.Context(), n.root, &api.LogIn, &api.LogInRequest{User: name, Password: "guess"})
-		want := errs.Unauthenticated
-		if i == 10 {
-			want = errs.TooManyRequests
+	virtual.Test(t, func(t *testing.T) {
+		n := newShopNode(t)
+		for i, name := range []string{"alice", "Alice", "ALICE ", "alice", "alice", "alice", "alice", "alice", "alice", "alice", "alice"} {
+			_, err := client.Call(t.Context(), n.root, &api.LogIn, &api.LogInRequest{User: name, Password: "guess"})
+			want := errs.Unauthenticated
+			if i == 10 {
+				want = errs.TooManyRequests
+			}
+			require.Equal(t, want, errs.CodeOf(err), "%d: %v", i, err)
 		}
-		require.Equal(t, want, errs.CodeOf(err), "%d: %v", i, err)
-	}
+	})
 }
 
 func TestVerdicts(t *testing.T) {
@@ -355,29 +349,29 @@ func TestVerdicts(t *testing.T) {
 
 // The stream of changes ends with the right to one of its subjects, and names nothing from then on.
 func TestChangesEndWithTheRightToASubject(t *testing.T) {
-	n := newShopNode(t)
-	rules := []string{"allow read system/changes*", "allow read key/shop/*"}
-	asRoot(n, &api.SetRole, &api.SetRoleRequest{Role: "shop", Rules: rules})
+	virtual.Test(t, func(t *testing.T) {
+		n := newShopNode(t)
+		rules := []string{"allow read system/changes*", "allow read key/shop/*"}
+		asRoot(n, &api.SetRole, &api.SetRoleRequest{Role: "shop", Rules: rules})
 
-	server := httptest.NewServer(n.sw.App().Handler())
-	defer server.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, "GET", server.URL+"/v1/watch?of=keys:shop/", nil)
-	require.NoError(t, err)
-	req.Header.Set("Accept", "text/event-stream")
-	req.SetBasicAuth("alice", "sesame")
-	res, err := server.Client().Do(req)
-	require.NoError(t, err)
-	defer res.Body.Close()
-	require.Equal(t, 200, res.StatusCode)
+		server := loopback.Server(t, n.app.Handler())
+		ctx := wait.Context(t)
+		req, err := http.NewRequestWithContext(ctx, "GET", server.URL+"/v1/watch?of=keys:shop/", nil)
+		require.NoError(t, err)
+		req.Header.Set("Accept", "text/event-stream")
+		req.SetBasicAuth("alice", "sesame")
+		res, err := server.Client().Do(req)
+		require.NoError(t, err)
+		defer res.Body.Close()
+		require.Equal(t, 200, res.StatusCode)
 
-	asRoot(n, &api.SetRole, &api.SetRoleRequest{Role: "shop", Rules: rules[:1]})
-	require.NoError(t, second(n.root.KV().Put(ctx, "shop/merger", nil)))
-	told, err := io.ReadAll(res.Body)
-	require.NoError(t, err)
-	require.Contains(t, string(told), "forbidden")
-	require.NotContains(t, string(told), "merger")
+		asRoot(n, &api.SetRole, &api.SetRoleRequest{Role: "shop", Rules: rules[:1]})
+		require.NoError(t, second(n.root.KV().Put(ctx, "shop/merger", nil)))
+		told, err := io.ReadAll(res.Body)
+		require.NoError(t, err)
+		require.Contains(t, string(told), "forbidden")
+		require.NotContains(t, string(told), "merger")
+	})
 }
 
 // Who knows the id of a client session can end it, and read the answers that it keeps.

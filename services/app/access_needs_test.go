@@ -20,6 +20,8 @@ import (
 	"nekoq/services/access/api"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 	keys "nekoq/warehouse/api"
 	areas "nekoq/warehouse/areas/api"
 	config "nekoq/warehouse/config/api"
@@ -39,40 +41,44 @@ func assertForbidden[Q, A any](n *shopNode, c *client.Client, op *operation.Call
 }
 
 func TestNeedsOfLeases(t *testing.T) {
-	n := newShopNode(t)
-	alice := n.aliceWith("allow read,write key/shop/*", "deny delete key/shop/kept", "allow read,write lease")
-	lease := asRoot(n, &keys.GrantLease, &keys.GrantRequest{TTL: operation.Duration(time.Hour)}).ID
-	for key, lease := range map[string]uint64{"shop/leased": lease, "hidden": lease, "shop/plain": 0} {
-		asRoot(n, &keys.Put, &keys.PutOp{Key: []byte(key), Lease: lease})
-	}
-	asRoot(n, &keys.Locks.Acquire, &keys.ClaimRequest{Name: "hidden", Holder: "root", Lease: lease})
+	virtual.Test(t, func(t *testing.T) {
+		n := newShopNode(t)
+		alice := n.aliceWith("allow read,write key/shop/*", "deny delete key/shop/kept", "allow read,write lease")
+		lease := asRoot(n, &keys.GrantLease, &keys.GrantRequest{TTL: operation.Duration(time.Hour)}).ID
+		for key, lease := range map[string]uint64{"shop/leased": lease, "hidden": lease, "shop/plain": 0} {
+			asRoot(n, &keys.Put, &keys.PutOp{Key: []byte(key), Lease: lease})
+		}
+		asRoot(n, &keys.Locks.Acquire, &keys.ClaimRequest{Name: "hidden", Holder: "root", Lease: lease})
 
-	assert.Equal(t, []string{"shop/leased"}, call(n, alice, &keys.GetLease, &keys.GetLeaseRequest{ID: lease, Keys: true}).Keys)
-	for _, detail := range call(n, alice, &keys.ListLeases, &keys.ListLeasesRequest{Detail: true}).Details {
-		assert.NotContains(t, append(detail.Keys, detail.Locks...), "hidden")
-	}
+		assert.Equal(t, []string{"shop/leased"}, call(n, alice, &keys.GetLease, &keys.GetLeaseRequest{ID: lease, Keys: true}).Keys)
+		for _, detail := range call(n, alice, &keys.ListLeases, &keys.ListLeasesRequest{Detail: true}).Details {
+			assert.NotContains(t, append(detail.Keys, detail.Locks...), "hidden")
+		}
 
-	call(n, alice, &keys.Copy, &keys.CopyRequest{From: []byte("shop/plain"), To: []byte("shop/kept")})
-	call(n, alice, &keys.Copy, &keys.CopyRequest{From: []byte("shop/leased"), To: []byte("shop/other")})
-	assertForbidden(n, alice, &keys.Copy, &keys.CopyRequest{From: []byte("shop/leased"), To: []byte("shop/kept"), IfExists: keys.ReplaceExisting})
+		call(n, alice, &keys.Copy, &keys.CopyRequest{From: []byte("shop/plain"), To: []byte("shop/kept")})
+		call(n, alice, &keys.Copy, &keys.CopyRequest{From: []byte("shop/leased"), To: []byte("shop/other")})
+		assertForbidden(n, alice, &keys.Copy, &keys.CopyRequest{From: []byte("shop/leased"), To: []byte("shop/kept"), IfExists: keys.ReplaceExisting})
 
-	worker, err := strconv.ParseUint(asRoot(n, &jobs.Register, &jobs.RegisterRequest{Queues: []string{"q"}}).Worker, 10, 64)
-	require.NoError(t, err)
-	assertForbidden(n, alice, &keys.RevokeLease, &keys.LeaseRequest{ID: worker})
+		worker, err := strconv.ParseUint(asRoot(n, &jobs.Register, &jobs.RegisterRequest{Queues: []string{"q"}}).Worker, 10, 64)
+		require.NoError(t, err)
+		assertForbidden(n, alice, &keys.RevokeLease, &keys.LeaseRequest{ID: worker})
+	})
 }
 
 func TestNeedsOfDeregisteringAClient(t *testing.T) {
-	n := newShopNode(t)
-	alice := n.aliceWith("allow read service", "allow write service/default/shop")
-	for service, process := range map[string]string{"shop": "hers", "bank": "theirs", "alone": ""} {
-		spec := naming.InstanceSpec{ID: "a", Addresses: []string{"10.0.0.1"}, Port: 80}
-		asRoot(n, &naming.Register, &naming.RegisterRequest{Client: process, Instances: []naming.Registration{{Service: service, InstanceSpec: spec}}})
-	}
+	virtual.Test(t, func(t *testing.T) {
+		n := newShopNode(t)
+		alice := n.aliceWith("allow read service", "allow write service/default/shop")
+		for service, process := range map[string]string{"shop": "hers", "bank": "theirs", "alone": ""} {
+			spec := naming.InstanceSpec{ID: "a", Addresses: []string{"10.0.0.1"}, Port: 80}
+			asRoot(n, &naming.Register, &naming.RegisterRequest{Client: process, Instances: []naming.Registration{{Service: service, InstanceSpec: spec}}})
+		}
 
-	res, text := n.ask("DELETE", "/v1/naming/clients/theirs", "")
-	assert.Equal(t, 401, res.StatusCode, text)
-	assertForbidden(n, alice, &naming.DeregisterClient, &naming.DeregisterClientRequest{Client: "default/alone/a"})
-	assert.Equal(t, 1, call(n, alice, &naming.DeregisterClient, &naming.DeregisterClientRequest{Client: "hers"}).Instances)
+		res, text := n.ask("DELETE", "/v1/naming/clients/theirs", "")
+		assert.Equal(t, 401, res.StatusCode, text)
+		assertForbidden(n, alice, &naming.DeregisterClient, &naming.DeregisterClientRequest{Client: "default/alone/a"})
+		assert.Equal(t, 1, call(n, alice, &naming.DeregisterClient, &naming.DeregisterClientRequest{Client: "hers"}).Instances)
+	})
 }
 
 func TestNeedsOfJobsInOtherAreas(t *testing.T) {
@@ -96,14 +102,16 @@ func TestNeedsOfJobsInOtherAreas(t *testing.T) {
 }
 
 func TestNeedsOfWhatTheServerSends(t *testing.T) {
-	n := newShopNode(t)
-	asRoot(n, &mq.SetQueue, &mq.SetQueueRequest{Queue: "bills"})
-	alice := n.aliceWith("allow * *", "deny read queue/bills", "deny write topic/closed", "deny read job/us/*")
+	virtual.Test(t, func(t *testing.T) {
+		n := newShopNode(t)
+		asRoot(n, &mq.SetQueue, &mq.SetQueueRequest{Queue: "bills"})
+		alice := n.aliceWith("allow * *", "deny read queue/bills", "deny write topic/closed", "deny read job/us/*")
 
-	assertForbidden(n, alice, &mq.SetWebhook, &mq.Webhook{Queue: "bills", URL: "http://127.0.0.1:1"})
-	assertForbidden(n, alice, &jobs.SetAlarm, &jobs.Alarm{Alarm: "a", Area: "default", Topic: "closed"})
-	assertForbidden(n, alice, &jobs.SetAlarm, &jobs.Alarm{Alarm: "a", Topic: "open"})
-	call(n, alice, &jobs.SetAlarm, &jobs.Alarm{Alarm: "a", Area: "default", Topic: "open"})
+		assertForbidden(n, alice, &mq.SetWebhook, &mq.Webhook{Queue: "bills", URL: "http://127.0.0.1:1"})
+		assertForbidden(n, alice, &jobs.SetAlarm, &jobs.Alarm{Alarm: "a", Area: "default", Topic: "closed"})
+		assertForbidden(n, alice, &jobs.SetAlarm, &jobs.Alarm{Alarm: "a", Topic: "open"})
+		call(n, alice, &jobs.SetAlarm, &jobs.Alarm{Alarm: "a", Area: "default", Topic: "open"})
+	})
 }
 
 func TestNeedsOfDeletingAGenerator(t *testing.T) {
@@ -148,20 +156,22 @@ func TestNeedsOfAParentArea(t *testing.T) {
 }
 
 func TestNeedsOfTaskResults(t *testing.T) {
-	n := newShopNode(t)
-	n.aliceWith("allow read *", "deny read key/hidden")
-	asRoot(n, &keys.Put, &keys.PutOp{Key: []byte("hidden")})
-	_, text := n.ask("GET", "/v1/warehouse/diff?from=1", "", "Authorization", basic("root", "secret"), "Prefer", "respond-async")
-	var started struct{ Task string }
-	require.NoError(t, json.Unmarshal([]byte(text), &started))
-	require.NotEmpty(t, started.Task, text)
+	virtual.Test(t, func(t *testing.T) {
+		n := newShopNode(t)
+		n.aliceWith("allow read *", "deny read key/hidden")
+		asRoot(n, &keys.Put, &keys.PutOp{Key: []byte("hidden")})
+		_, text := n.ask("GET", "/v1/warehouse/diff?from=1", "", "Authorization", basic("root", "secret"), "Prefer", "respond-async")
+		var started struct{ Task string }
+		require.NoError(t, json.Unmarshal([]byte(text), &started))
+		require.NotEmpty(t, started.Task, text)
 
-	showsKey := func(user, password string) bool {
-		_, text := n.ask("GET", "/v1/system/tasks/"+started.Task, "", "Authorization", basic(user, password))
-		return strings.Contains(text, "hidden")
-	}
-	require.Eventually(t, func() bool { return showsKey("root", "secret") }, time.Minute, 10*time.Millisecond)
-	assert.False(t, showsKey("alice", "sesame"))
+		showsKey := func(user, password string) bool {
+			_, text := n.ask("GET", "/v1/system/tasks/"+started.Task, "", "Authorization", basic(user, password))
+			return strings.Contains(text, "hidden")
+		}
+		wait.For(t, "the task has a result", func() bool { return showsKey("root", "secret") })
+		assert.False(t, showsKey("alice", "sesame"))
+	})
 }
 
 func TestNeedsOfOwnCredentials(t *testing.T) {
@@ -185,26 +195,28 @@ func TestNeedsOfOwnCredentials(t *testing.T) {
 }
 
 func TestNeedsOfKeepingALeaseAlive(t *testing.T) {
-	n := newShopNode(t)
-	alice := n.aliceWith("allow read,write key/shop/*", "allow read,write lease")
-	grant := &keys.GrantRequest{TTL: operation.Duration(time.Hour)}
-	roots, hers := asRoot(n, &keys.GrantLease, grant).ID, call(n, alice, &keys.GrantLease, grant).ID
+	virtual.Test(t, func(t *testing.T) {
+		n := newShopNode(t)
+		alice := n.aliceWith("allow read,write key/shop/*", "allow read,write lease")
+		grant := &keys.GrantRequest{TTL: operation.Duration(time.Hour)}
+		roots, hers := asRoot(n, &keys.GrantLease, grant).ID, call(n, alice, &keys.GrantLease, grant).ID
 
-	for _, lease := range []uint64{roots, hers} {
-		call(n, alice, &keys.KeepLease, &keys.LeaseRequest{ID: lease})
-		asRoot(n, &keys.Put, &keys.PutOp{Key: []byte("shop/" + strconv.FormatUint(lease, 10)), Lease: lease})
-		call(n, alice, &keys.KeepLease, &keys.LeaseRequest{ID: lease})
-		asRoot(n, &keys.Locks.Acquire, &keys.ClaimRequest{Name: strconv.FormatUint(lease, 10), Holder: "root", Lease: lease})
-	}
-	assertForbidden(n, alice, &keys.KeepLease, &keys.LeaseRequest{ID: roots})
+		for _, lease := range []uint64{roots, hers} {
+			call(n, alice, &keys.KeepLease, &keys.LeaseRequest{ID: lease})
+			asRoot(n, &keys.Put, &keys.PutOp{Key: []byte("shop/" + strconv.FormatUint(lease, 10)), Lease: lease})
+			call(n, alice, &keys.KeepLease, &keys.LeaseRequest{ID: lease})
+			asRoot(n, &keys.Locks.Acquire, &keys.ClaimRequest{Name: strconv.FormatUint(lease, 10), Holder: "root", Lease: lease})
+		}
+		assertForbidden(n, alice, &keys.KeepLease, &keys.LeaseRequest{ID: roots})
 
-	// What others attach does not take a lease from its grantor. Losing the permission does.
-	call(n, alice, &keys.KeepLease, &keys.LeaseRequest{ID: hers})
-	assertForbidden(n, n.aliceWith("allow read,write lease"), &keys.KeepLease, &keys.LeaseRequest{ID: hers})
+		// What others attach does not take a lease from its grantor. Losing the permission does.
+		call(n, alice, &keys.KeepLease, &keys.LeaseRequest{ID: hers})
+		assertForbidden(n, n.aliceWith("allow read,write lease"), &keys.KeepLease, &keys.LeaseRequest{ID: hers})
 
-	worker, err := strconv.ParseUint(asRoot(n, &jobs.Register, &jobs.RegisterRequest{Queues: []string{"q"}}).Worker, 10, 64)
-	require.NoError(t, err)
-	assertForbidden(n, alice, &keys.KeepLease, &keys.LeaseRequest{ID: worker})
+		worker, err := strconv.ParseUint(asRoot(n, &jobs.Register, &jobs.RegisterRequest{Queues: []string{"q"}}).Worker, 10, 64)
+		require.NoError(t, err)
+		assertForbidden(n, alice, &keys.KeepLease, &keys.LeaseRequest{ID: worker})
+	})
 }
 
 func TestNeedsOfLeavingAnArea(t *testing.T) {
@@ -228,23 +240,25 @@ func TestNeedsOfLeavingAnArea(t *testing.T) {
 }
 
 func TestNeedsOfAWorker(t *testing.T) {
-	n := newShopNode(t)
-	asRoot(n, &areas.Create, &areas.CreateRequest{Name: "eu"})
-	runIn := func(area string, target jobs.Target) string {
-		asRoot(n, &jobs.SetJob, &jobs.SetJobRequest{Area: area, Job: "a", JobSpec: jobs.JobSpec{Target: target, Concurrency: jobs.Allow}})
-		return asRoot(n, &jobs.RunJob, &jobs.RunJobRequest{Area: area, Job: "a"}).ID
-	}
-	queue := jobs.Target{Worker: &jobs.WorkerTarget{Queue: "q"}}
-	alice := n.aliceWith("allow write worker/eu")
-	assertForbidden(n, alice, &jobs.CompleteRun, &jobs.CompleteRequest{Run: runIn("default", queue), Token: 1})
-	assertForbidden(n, alice, &jobs.CompleteRun, &jobs.CompleteRequest{Run: runIn("eu", jobs.Target{Message: &jobs.MessageTarget{Topic: "a"}}), Token: 1})
+	virtual.Test(t, func(t *testing.T) {
+		n := newShopNode(t)
+		asRoot(n, &areas.Create, &areas.CreateRequest{Name: "eu"})
+		runIn := func(area string, target jobs.Target) string {
+			asRoot(n, &jobs.SetJob, &jobs.SetJobRequest{Area: area, Job: "a", JobSpec: jobs.JobSpec{Target: target, Concurrency: jobs.Allow}})
+			return asRoot(n, &jobs.RunJob, &jobs.RunJobRequest{Area: area, Job: "a"}).ID
+		}
+		queue := jobs.Target{Worker: &jobs.WorkerTarget{Queue: "q"}}
+		alice := n.aliceWith("allow write worker/eu")
+		assertForbidden(n, alice, &jobs.CompleteRun, &jobs.CompleteRequest{Run: runIn("default", queue), Token: 1})
+		assertForbidden(n, alice, &jobs.CompleteRun, &jobs.CompleteRequest{Run: runIn("eu", jobs.Target{Message: &jobs.MessageTarget{Topic: "a"}}), Token: 1})
 
-	worker := call(n, alice, &jobs.Register, &jobs.RegisterRequest{Area: "eu", Queues: []string{"q"}}).Worker
-	for _, rule := range []string{"allow write worker/eu", "allow write job/eu/a"} {
-		runIn("eu", queue)
-		run := asRoot(n, &jobs.Poll, &jobs.PollRequest{Worker: worker, Wait: operation.Duration(20 * time.Second)}).Runs[0]
-		assert.Equal(t, jobs.Succeeded, call(n, n.aliceWith(rule), &jobs.CompleteRun, &jobs.CompleteRequest{Run: run.Run, Token: run.Token}).State)
-	}
+		worker := call(n, alice, &jobs.Register, &jobs.RegisterRequest{Area: "eu", Queues: []string{"q"}}).Worker
+		for _, rule := range []string{"allow write worker/eu", "allow write job/eu/a"} {
+			runIn("eu", queue)
+			run := asRoot(n, &jobs.Poll, &jobs.PollRequest{Worker: worker, Wait: operation.Duration(20 * time.Second)}).Runs[0]
+			assert.Equal(t, jobs.Succeeded, call(n, n.aliceWith(rule), &jobs.CompleteRun, &jobs.CompleteRequest{Run: run.Run, Token: run.Token}).State)
+		}
+	})
 }
 
 func TestDenyRulesWithASlashCoverSingleResources(t *testing.T) {

@@ -24,6 +24,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/localswitch"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/wait"
 )
 
 // provider is an OpenID provider at which everybody is who says so. test/oidc tests the
@@ -96,7 +97,7 @@ func (p *provider) giveToken(w http.ResponseWriter, r *http.Request, answer func
 		delete(p.logins, r.FormValue("code"))
 	}
 
-	claims := jwt.MapClaims{"iss": p.URL, "aud": "nekoq", "sub": "1", "exp": time.Now().Add(time.Minute).Unix(), "iat": time.Now().Unix(), "nonce": nonce}
+	claims := jwt.MapClaims{"iss": p.URL, "aud": "nekoq", "sub": "1", "exp": time.Now().Add(time.Hour).Unix(), "iat": time.Now().Unix(), "nonce": nonce}
 	for name, value := range p.says {
 		claims[name] = value
 	}
@@ -147,16 +148,13 @@ func (b browser) get(t *testing.T, address string) (*http.Response, string) {
 }
 
 func TestPeopleLogInElsewhere(t *testing.T) {
+	t.Parallel()
 	p := newProvider(t)
-	sw, err := localswitch.Start(t.Context(), localswitch.Options{Change: func(c *configs.Config) {
-		c.Node.DataDir = ""
+	sw, _ := startSwitch(t, "", func(c *configs.Config) {
 		c.OIDC.Issuer, c.OIDC.ClientID, c.OIDC.ClientSecret = p.URL, "nekoq", "secret"
 		c.OIDC.Roles, c.OIDC.Users = []string{"ops=system:operator", "*=system:reader"}, []string{"boss@example.com=root"}
-	}})
-	require.NoError(t, err)
-	defer func() { require.NoError(t, sw.Stop(t.Context())) }()
-	_, err = client.Call(t.Context(), sw.Client(), &api.Enable, &api.EnableRequest{Password: "secret"})
-	require.NoError(t, err)
+	})
+	enableAuth(t, sw.App())
 
 	logIn := func(b browser, claims jwt.MapClaims) (*http.Response, string) {
 		p.say(claims)
@@ -208,16 +206,16 @@ func TestPeopleLogInElsewhere(t *testing.T) {
 
 	t.Run("on the command line", func(t *testing.T) {
 		p.say(jwt.MapClaims{"email": "bob@example.com", "email_verified": true})
-		d, err := client.Call(t.Context(), sw.Client(), &api.BeginDevice, &operation.Empty{})
+		d, err := client.Call(wait.Context(t), sw.Client(), &api.BeginDevice, &operation.Empty{})
 		require.NoError(t, err)
 		require.Equal(t, "BDWP", d.UserCode)
 		p.mu.Lock()
 		p.device = true
 		p.mu.Unlock()
-		s, err := client.Call(t.Context(), sw.Client(), &api.FinishDevice, &api.DeviceRequest{Code: d.Code, Interval: d.Interval})
+		s, err := client.Call(wait.Context(t), sw.Client(), &api.FinishDevice, &api.DeviceRequest{Code: d.Code, Interval: d.Interval})
 		require.NoError(t, err)
 		require.Equal(t, "oidc/bob@example.com", s.User)
-		_, err = client.Call(t.Context(), sw.Client(), &api.LogIn, &api.LogInRequest{User: s.User, Password: ""})
+		_, err = client.Call(wait.Context(t), sw.Client(), &api.LogIn, &api.LogInRequest{User: s.User, Password: ""})
 		require.Equal(t, errs.Unauthenticated, errs.CodeOf(err))
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -22,6 +23,8 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // newProgram makes a service account with the role shop, and a key for it.
@@ -190,7 +193,7 @@ func (l lagging) Current(name string) any {
 // (trust case 10: Consul's «ACL not found»).
 func TestNodesThatLag(t *testing.T) {
 	n := newShopNode(t)
-	r := n.sw.App().Replica()
+	r := n.app.Replica()
 	behind := access.New(access.DefaultConfig(), clock.System(), nil)
 	behind.Attach(lagging{r, r.Current(accesstable.IndexName)})
 
@@ -208,7 +211,7 @@ func TestNodesThatLag(t *testing.T) {
 func TestDoorNamesComeBeforeRules(t *testing.T) {
 	n := newShopNode(t)
 	judge := access.New(access.DefaultConfig(), clock.System(), nil)
-	judge.Attach(n.sw.App().Replica())
+	judge.Attach(n.app.Replica())
 	judge.UseDoorNames("consul", func(r auth.Resource) auth.Resource {
 		r.Name = strings.TrimPrefix(r.Name, "shop/about/")
 		return r
@@ -243,72 +246,77 @@ func TestNamesOfPeopleElsewhereHaveNoPassword(t *testing.T) {
 // Sessions are listed and ended alone, and a long poll that ends in the same moment tells so (trust
 // case 9: Consul's empty 200).
 func TestSessionsEnd(t *testing.T) {
-	n := newShopNode(t)
-	logIn := func() *api.Session {
-		return call(n, n.root, &api.LogIn, &api.LogInRequest{User: "alice", Password: "sesame"})
-	}
-	one, two := logIn(), logIn()
-	mine := call(n, n.as(one.Token), &api.ListSessions, &api.SessionsRequest{})
-	require.Len(t, mine.Sessions, 2)
-	ended := mine.Sessions[0]
-	if ended.Own { // the other one
-		ended = mine.Sessions[1]
-	}
+	virtual.Test(t, func(t *testing.T) {
+		n := newShopNode(t)
+		logIn := func() *api.Session {
+			return call(n, n.root, &api.LogIn, &api.LogInRequest{User: "alice", Password: "sesame"})
+		}
+		one, two := logIn(), logIn()
+		mine := call(n, n.as(one.Token), &api.ListSessions, &api.SessionsRequest{})
+		require.Len(t, mine.Sessions, 2)
+		ended := mine.Sessions[0]
+		if ended.Own { // the other one
+			ended = mine.Sessions[1]
+		}
 
-	answer := make(chan int, 1)
-	go func() {
-		res, _ := n.ask("GET", "/v1/warehouse/kv/shop/none?wait=20s", "", "Authorization", "Bearer "+two.Token)
-		answer <- res.StatusCode
-	}()
-	_, err := n.root.KV().Put(t.Context(), "shop/b", nil)
-	require.NoError(t, err)
-	call(n, n.as(one.Token), &api.EndSession, &api.SessionRequest{ID: ended.ID})
-	require.Equal(t, 401, <-answer)
-	res, _ := n.ask("GET", "/v1/warehouse/kv/shop/b", "", "Authorization", "Bearer "+one.Token)
-	require.Equal(t, 200, res.StatusCode, "the other one goes on")
+		answer := make(chan int, 1)
+		go func() {
+			res, _ := n.ask("GET", "/v1/warehouse/kv/shop/none?wait=20s", "", "Authorization", "Bearer "+two.Token)
+			answer <- res.StatusCode
+		}()
+		synctest.Wait() // the long poll has begun
+		_, err := n.root.KV().Put(t.Context(), "shop/b", nil)
+		require.NoError(t, err)
+		call(n, n.as(one.Token), &api.EndSession, &api.SessionRequest{ID: ended.ID})
+		require.Equal(t, 401, <-answer)
+		res, _ := n.ask("GET", "/v1/warehouse/kv/shop/b", "", "Authorization", "Bearer "+one.Token)
+		require.Equal(t, 200, res.StatusCode, "the other one goes on")
 
-	res, _ = n.ask("POST", "/v1/auth/logout", "", "Cookie", access.CookieName+"="+one.Token)
-	require.Equal(t, 204, res.StatusCode)
-	res, _ = n.ask("GET", "/v1/warehouse/kv/shop/b", "", "Authorization", "Bearer "+one.Token)
-	require.Equal(t, 401, res.StatusCode)
+		res, _ = n.ask("POST", "/v1/auth/logout", "", "Cookie", access.CookieName+"="+one.Token)
+		require.Equal(t, 204, res.StatusCode)
+		res, _ = n.ask("GET", "/v1/warehouse/kv/shop/b", "", "Authorization", "Bearer "+one.Token)
+		require.Equal(t, 401, res.StatusCode)
 
-	three := logIn()
-	call(n, n.root, &api.EndSessions, &api.UserRequest{User: "alice"})
-	res, _ = n.ask("GET", "/v1/warehouse/kv/shop/b", "", "Authorization", "Bearer "+three.Token)
-	require.Equal(t, 401, res.StatusCode)
+		three := logIn()
+		call(n, n.root, &api.EndSessions, &api.UserRequest{User: "alice"})
+		res, _ = n.ask("GET", "/v1/warehouse/kv/shop/b", "", "Authorization", "Bearer "+three.Token)
+		require.Equal(t, 401, res.StatusCode)
+	})
 }
 
 // Whoever lost root's password, and may write where the nodes keep their data, gets a new token.
 func TestRecovery(t *testing.T) {
-	n := newShopNode(t)
-	folder, nodes := t.TempDir(), []string{"n1", "n2"}
-	token, wish := access.NewRecovery()
-	require.Error(t, access.WriteRecovery(folder, wish[:20]))
-	require.NoError(t, access.WriteRecovery(folder, wish))
+	virtual.Test(t, func(t *testing.T) {
+		n := newShopNode(t)
+		folder, ids := t.TempDir(), []string{"n1", "n2"}
+		token, wish := access.NewRecovery()
+		require.Error(t, access.WriteRecovery(folder, wish[:20]))
+		require.NoError(t, access.WriteRecovery(folder, wish))
 
-	for i, id := range nodes { // the second one completes the majority
+		for i, id := range ids { // the second one completes the majority
+			_, err := n.as(token).KV().Put(t.Context(), "any", nil)
+			require.Equal(t, errs.Unauthenticated, errs.CodeOf(err), "%d: %v", i, err)
+
+			looks := access.New(access.DefaultConfig(), clock.System(), nil)
+			looks.Attach(named{n.app.Replica(), id})
+			looks.UseFolder(folder, func() int { return 2 })
+			ctx, cancel := context.WithCancel(t.Context())
+			done := make(chan struct{})
+			go func() { defer close(done); looks.Run(ctx) }()
+			wait.For(t, "the node has read the recovery file", func() bool {
+				view, _, err := n.app.Replica().View(t.Context(), replica.Stale)
+				require.NoError(t, err)
+				defer view.Release()
+				_, told := view.Get(accesstable.Recoveries, []byte(id))
+				_, made := view.Get(accesstable.Tokens, []byte(strings.Split(wish, ".")[0]))
+				return told || made
+			})
+			cancel()
+			<-done
+		}
 		_, err := n.as(token).KV().Put(t.Context(), "any", nil)
-		require.Equal(t, errs.Unauthenticated, errs.CodeOf(err), "%d: %v", i, err)
-
-		looks := access.New(access.DefaultConfig(), clock.System(), nil)
-		looks.Attach(named{n.sw.App().Replica(), id})
-		looks.UseFolder(folder, func() int { return 2 })
-		ctx, cancel := context.WithCancel(t.Context())
-		done := make(chan struct{})
-		go func() { defer close(done); looks.Run(ctx) }()
-		require.Eventually(t, func() bool {
-			view, _, err := n.sw.App().Replica().View(t.Context(), replica.Stale)
-			require.NoError(t, err)
-			defer view.Release()
-			_, told := view.Get(accesstable.Recoveries, []byte(id))
-			_, made := view.Get(accesstable.Tokens, []byte(strings.Split(wish, ".")[0]))
-			return told || made
-		}, 20*time.Second, 10*time.Millisecond)
-		cancel()
-		<-done
-	}
-	_, err := n.as(token).KV().Put(t.Context(), "any", nil)
-	require.NoError(t, err)
+		require.NoError(t, err)
+	})
 }
 
 // named is the replica of a node with another name.
@@ -322,8 +330,9 @@ func (n named) NodeID() string { return n.id }
 // A program that opens more connections at once than log-ins may wait gets them all.
 func TestEqualLogInsShareOneCheck(t *testing.T) {
 	n := newShopNode(t)
+	asRoot(n, &api.SetUser, &api.SetUserRequest{User: "alice", Password: new("sesame")}) // at the real cost, so that logins overlap
 	fresh := access.New(access.DefaultConfig(), clock.System(), nil)
-	fresh.Attach(n.sw.App().Replica())
+	fresh.Attach(n.app.Replica())
 
 	const callers = 200
 	shown, results := "Basic "+base64.StdEncoding.EncodeToString([]byte("alice:sesame")), make(chan error, callers)

@@ -10,11 +10,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
+	"nekoq/configs"
 	jobs "nekoq/scheduling/api"
 	"nekoq/services/access/api"
+	"nekoq/services/app"
 	"nekoq/services/errs"
-	"nekoq/services/localswitch"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/virtual"
 	areas "nekoq/warehouse/areas/api"
 )
 
@@ -24,24 +26,26 @@ func refusalOf[Q, A any](n *shopNode, c *client.Client, op *operation.Call[Q, A]
 }
 
 func TestWorkersStayInTheirArea(t *testing.T) {
-	n := newShopNode(t)
-	asRoot(n, &areas.Create, &areas.CreateRequest{Name: "eu"})
-	asRoot(n, &api.SetRole, &api.SetRoleRequest{Role: "shop", Rules: []string{"allow read *", "allow write worker/eu"}})
-	alice := n.as(basic("alice", "sesame"))
-	require.Equal(t, errs.Forbidden, refusalOf(n, alice, &jobs.Register, &jobs.RegisterRequest{Queues: []string{"q"}}), "to read is not to work")
-	own := call(n, alice, &jobs.Register, &jobs.RegisterRequest{Area: "eu", Queues: []string{"q"}}).Worker
-	call(n, alice, &jobs.Poll, &jobs.PollRequest{Worker: own})
+	virtual.Test(t, func(t *testing.T) {
+		n := newShopNode(t)
+		asRoot(n, &areas.Create, &areas.CreateRequest{Name: "eu"})
+		asRoot(n, &api.SetRole, &api.SetRoleRequest{Role: "shop", Rules: []string{"allow read *", "allow write worker/eu"}})
+		alice := n.as(basic("alice", "sesame"))
+		require.Equal(t, errs.Forbidden, refusalOf(n, alice, &jobs.Register, &jobs.RegisterRequest{Queues: []string{"q"}}), "to read is not to work")
+		own := call(n, alice, &jobs.Register, &jobs.RegisterRequest{Area: "eu", Queues: []string{"q"}}).Worker
+		call(n, alice, &jobs.Poll, &jobs.PollRequest{Worker: own})
 
-	// Another area's worker has a run.
-	foreign := asRoot(n, &jobs.Register, &jobs.RegisterRequest{Queues: []string{"q"}}).Worker
-	spec := jobs.JobSpec{Schedule: &jobs.Schedule{Every: operation.Duration(time.Second)}, Target: jobs.Target{Worker: &jobs.WorkerTarget{Queue: "q"}}}
-	asRoot(n, &jobs.Apply, &jobs.ApplyRequest{Jobs: []jobs.NamedSpec{{Name: "pay", JobSpec: spec}}})
-	run := asRoot(n, &jobs.Poll, &jobs.PollRequest{Worker: foreign, Wait: operation.Duration(20 * time.Second)}).Runs[0]
+		// Another area's worker has a run.
+		foreign := asRoot(n, &jobs.Register, &jobs.RegisterRequest{Queues: []string{"q"}}).Worker
+		spec := jobs.JobSpec{Schedule: &jobs.Schedule{Every: operation.Duration(time.Second)}, Target: jobs.Target{Worker: &jobs.WorkerTarget{Queue: "q"}}}
+		asRoot(n, &jobs.Apply, &jobs.ApplyRequest{Jobs: []jobs.NamedSpec{{Name: "pay", JobSpec: spec}}})
+		run := asRoot(n, &jobs.Poll, &jobs.PollRequest{Worker: foreign, Wait: operation.Duration(20 * time.Second)}).Runs[0]
 
-	require.Equal(t, errs.Forbidden, refusalOf(n, alice, &jobs.Poll, &jobs.PollRequest{Worker: foreign}))
-	require.Equal(t, errs.LeaseNotFound, refusalOf(n, alice, &jobs.Leave, &jobs.WorkerRequest{Worker: foreign + ".eu"}))
-	done := []jobs.DoneRun{{Run: run.Run, Token: run.Token, Outcome: jobs.Succeeded}}
-	require.Equal(t, errs.Forbidden, refusalOf(n, alice, &jobs.Poll, &jobs.PollRequest{Worker: own, Done: done}))
+		require.Equal(t, errs.Forbidden, refusalOf(n, alice, &jobs.Poll, &jobs.PollRequest{Worker: foreign}))
+		require.Equal(t, errs.LeaseNotFound, refusalOf(n, alice, &jobs.Leave, &jobs.WorkerRequest{Worker: foreign + ".eu"}))
+		done := []jobs.DoneRun{{Run: run.Run, Token: run.Token, Outcome: jobs.Succeeded}}
+		require.Equal(t, errs.Forbidden, refusalOf(n, alice, &jobs.Poll, &jobs.PollRequest{Worker: own, Done: done}))
+	})
 }
 
 func TestLogInByTokenKeepsItsRules(t *testing.T) {
@@ -73,21 +77,18 @@ func TestRemovalFromAMistypedGroupIsRefused(t *testing.T) {
 func TestCredentialsOutliveThePagesOfTheirStart(t *testing.T) {
 	dir := t.TempDir()
 	start := func() *shopNode {
-		sw, err := localswitch.Start(t.Context(), localswitch.Options{DataDir: dir})
-		require.NoError(t, err)
-		return &shopNode{T: t, sw: sw}
+		return &shopNode{T: t, app: startInProcess(t, app.Deps{}, func(cfg *configs.Config) { cfg.Node.DataDir = dir })}
 	}
 	n := start()
-	call(n, n.sw.Client(), &api.Enable, &api.EnableRequest{Password: "secret"})
+	enableAuth(t, n.app)
 	n.root = n.as(basic("root", "secret"))
 	var tokens []string
 	for i := range 30 {
 		tokens = append(tokens, asRoot(n, &api.CreateToken, &api.CreateTokenRequest{Name: fmt.Sprint(i)}).Text)
 	}
-	require.NoError(t, n.sw.Stop(t.Context()))
+	require.NoError(t, n.app.Stop(t.Context()))
 
 	n = start()
-	defer func() { require.NoError(t, n.sw.Stop(t.Context())) }()
 	for _, token := range tokens {
 		call(n, n.as(token), &api.CreateToken, &api.CreateTokenRequest{Name: "later"})
 	}

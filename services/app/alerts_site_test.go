@@ -23,6 +23,9 @@ import (
 	"nekoq/services/app"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/nodes"
+	"nekoq/services/testkit/wait"
 )
 
 // alertSite is a node that evaluates its alert rules all the time.
@@ -32,32 +35,24 @@ type alertSite struct {
 	c   *client.Client
 }
 
-func startAlertSite(t *testing.T, changes ...func(*configs.Config)) *alertSite {
-	cfg := configs.Default()
-	cfg.Node.DataDir, cfg.HTTP.Listen, cfg.Native.Listen = "", "127.0.0.1:0", "127.0.0.1:0"
-	cfg.NATS.Listen, cfg.DNS.Listen, cfg.Etcd.Listen, cfg.Services.Naming = "", "", "", false
+func evaluateOften(cfg *configs.Config) {
 	cfg.Pipelines.Runtime, cfg.Pipelines.Lease, cfg.Pipelines.HeartbeatInterval = pipelines.RuntimeOff, time.Hour, 20*time.Millisecond
-	cfg.Alerts.Interval = 10 * time.Millisecond
-	for _, change := range changes {
-		change(&cfg)
-	}
+	cfg.Services.Naming, cfg.Alerts.Interval = false, 50*time.Millisecond
+}
 
-	a, err := app.New(cfg, app.Deps{Log: io.Discard})
-	require.NoError(t, err)
-	require.NoError(t, a.Start(t.Context()))
-	s := &alertSite{t: t, app: a}
-	t.Cleanup(func() { require.NoError(t, a.Stop(context.Background())) })
+func startAlertSite(t *testing.T, changes ...func(*configs.Config)) *alertSite {
+	return newAlertSite(t, nodes.Local(t, slices.Insert(changes, 0, evaluateOften)...))
+}
+
+func newAlertSite(t *testing.T, n *nodes.Node) *alertSite {
+	s := &alertSite{t: t, app: n.App}
 	s.c = s.connect(client.Config{})
 	return s
 }
 
 func (s *alertSite) connect(cfg client.Config) *client.Client {
 	cfg.Endpoints, cfg.NoDiscovery, cfg.AnyNode = []string{s.app.NativeAddr().String()}, true, true
-	cfg.Timeout, cfg.DialTimeout = time.Minute, time.Minute
-	c, err := client.New(cfg)
-	require.NoError(s.t, err)
-	s.t.Cleanup(func() { _ = c.Close() })
-	return c
+	return nodes.Connect(s.t, cfg)
 }
 
 func (s *alertSite) stop() {
@@ -65,17 +60,10 @@ func (s *alertSite) stop() {
 	require.NoError(s.t, s.app.Stop(context.Background()))
 }
 
-func (s *alertSite) await(what string, holds func() bool) {
-	s.t.Helper()
-	for deadline := time.Now().Add(time.Minute); !holds(); time.Sleep(10 * time.Millisecond) {
-		require.True(s.t, time.Now().Before(deadline), "timed out waiting until %s", what)
-	}
-}
-
 // insist repeats a request while the cluster has no leader.
 func insist[Q, A any](s *alertSite, call *operation.Call[Q, A], q *Q) (a *A) {
 	s.t.Helper()
-	s.await(call.Name+" succeeds", func() bool {
+	wait.For(s.t, call.Name+" succeeds", func() bool {
 		var err error
 		if a, err = client.Call(s.t.Context(), s.c, call, q); err != nil {
 			require.True(s.t, errs.From(err).Retryable() || errs.Has(err, errs.OutcomeUnknown) || errs.Has(err, errs.VersionTooOld), "%s: %v", call.Name, err)
@@ -106,7 +94,7 @@ func (s *alertSite) set(name string, rule api.Rule) *api.Rule {
 // awaitAlert waits until the newest alert of a rule is in a state, and its delivery error contains a text.
 func (s *alertSite) awaitAlert(rule, state, deliveryError string) (alert api.Alert) {
 	s.t.Helper()
-	s.await(rule+" is "+state+" "+deliveryError, func() bool {
+	wait.For(s.t, rule+" is "+state+" "+deliveryError, func() bool {
 		all := insist(s, &api.List, &operation.Empty{}).Alerts
 		i := slices.IndexFunc(all, func(a api.Alert) bool { return a.Rule == rule })
 		if i >= 0 {
@@ -127,7 +115,7 @@ func (s *alertSite) get(path string) string {
 // awaitDelivered waits until this node knows of no pending notification.
 func (s *alertSite) awaitDelivered() {
 	s.t.Helper()
-	s.await("nothing is pending", func() bool { return strings.Contains(s.get("/metrics"), "nekoq_alert_notifications_pending 0\n") })
+	wait.For(s.t, "nothing is pending", func() bool { return strings.Contains(s.get("/metrics"), "nekoq_alert_notifications_pending 0\n") })
 }
 
 // notified returns the routing keys of the messages in a queue, once nothing is pending.
@@ -158,7 +146,7 @@ type hookRequest struct {
 func newAlertHook(t *testing.T, down bool) *alertHook {
 	h := &alertHook{}
 	h.down.Store(down)
-	h.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	h.Server = loopback.Server(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		request := hookRequest{header: r.Header, accepted: !h.down.Load()}
 		request.body, _ = io.ReadAll(r.Body)
 		if json.Unmarshal(request.body, &request.Alert) != nil || !request.accepted {
@@ -169,7 +157,6 @@ func newAlertHook(t *testing.T, down bool) *alertHook {
 		defer h.mu.Unlock()
 		h.requests = append(h.requests, request)
 	}))
-	t.Cleanup(h.Close)
 	return h
 }
 

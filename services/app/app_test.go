@@ -1,88 +1,21 @@
 package app_test
 
 import (
-	"context"
-	"encoding/json"
-	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
-	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"nekoq/client"
 	"nekoq/configs"
 	"nekoq/services/app"
 	"nekoq/services/errs"
-	"nekoq/services/testkit/leaks"
-	"nekoq/services/testkit/ports"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/nodes"
+	"nekoq/services/testkit/virtual"
 )
-
-func TestMain(m *testing.M) { leaks.Main(m) }
-
-func freeAddr(t testing.TB) string { return ports.Addr(t) }
-
-// startNode starts a node and stops it with the test.
-func startNode(t *testing.T, cfg configs.Config) *app.App {
-	t.Helper()
-	a, err := app.New(cfg, app.Deps{Log: testLog{t}})
-	require.NoError(t, err)
-	require.NoError(t, a.Start(t.Context()))
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-		defer cancel()
-		require.NoError(t, a.Stop(ctx))
-	})
-	return a
-}
-
-// testLog sends log lines to the test.
-type testLog struct{ t *testing.T }
-
-func (l testLog) Write(b []byte) (int, error) {
-	if l.t.Context().Err() == nil {
-		l.t.Log(strings.TrimSpace(string(b)))
-	}
-	return len(b), nil
-}
-
-// request repeats a GET or PUT that an election has interrupted.
-func request(t *testing.T, method, addr, path, body string) (int, string) {
-	t.Helper()
-	idempotent := method == http.MethodGet || method == http.MethodPut
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		status, text := requestOnce(t, method, addr, path, body)
-		var problem struct{ Code errs.Code }
-		interrupted := status >= 500 && json.Unmarshal([]byte(text), &problem) == nil && (problem.Code == errs.NoLeader || problem.Code == errs.OutcomeUnknown)
-		if !idempotent || !interrupted || time.Now().After(deadline) {
-			return status, text
-		}
-	}
-}
-
-func requestOnce(t *testing.T, method, addr, path, body string) (int, string) {
-	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+addr+path, strings.NewReader(body))
-	require.NoError(t, err)
-	req.Close = true
-	res, err := http.DefaultClient.Do(req)
-	require.NoError(t, err)
-	defer res.Body.Close()
-	b, err := io.ReadAll(res.Body)
-	require.NoError(t, err)
-	return res.StatusCode, string(b)
-}
-
-// await polls until ok, without a fixed sleep: the deadline is for a broken program.
-func await(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	require.Eventually(t, ok, 30*time.Second, 10*time.Millisecond, what)
-}
 
 // A limit holds also where its section is not used.
 func TestValuesOutsideTheirLimits(t *testing.T) {
@@ -125,102 +58,72 @@ func TestLocalSwitchServesOverPorts(t *testing.T) {
 	}
 }
 
-// startThree starts a cluster of three and waits until it serves.
-func startThree(t *testing.T, change func(*configs.Config)) map[string]*app.App {
-	t.Helper()
-	var peers []string
-	addrs := map[string]string{}
-	for i := 1; i <= 3; i++ {
-		id := fmt.Sprintf("n%d", i)
-		addrs[id] = freeAddr(t)
-		peers = append(peers, id+"="+addrs[id])
-	}
-	nodes := map[string]*app.App{}
-	dir := t.TempDir()
-	for id, addr := range addrs {
-		cfg := configs.Default()
-		cfg.Mode, cfg.Insecure, cfg.Node.ID, cfg.Node.DataDir = configs.ModeCluster, true, id, filepath.Join(dir, id)
-		cfg.HTTP.Listen, cfg.Native.Listen, cfg.Etcd.Listen = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
-		cfg.NATS.Listen, cfg.NATS.Routes.Listen, cfg.DNS.Listen = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
-		cfg.Cluster.Peer.Listen, cfg.Cluster.Peer.Peers = addr, peers
-		if change != nil {
-			change(&cfg)
-		}
-		nodes[id] = startNode(t, cfg)
-	}
-	for id, n := range nodes {
-		await(t, id+" is ready", func() bool { return n.Ready(t.Context()) == nil })
-	}
-	return nodes
-}
-
 func TestThreeNodesServeOneState(t *testing.T) {
-	nodes := startThree(t, nil)
-	for id, n := range nodes {
-		code, body := request(t, "PUT", n.HTTPAddr().String(), "/v1/warehouse/kv/from/"+id, id)
-		require.Equal(t, 200, code, body)
-	}
-	for _, n := range nodes {
-		for id := range nodes {
-			code, body := request(t, "GET", n.HTTPAddr().String(), "/v1/warehouse/kv/from/"+id+"?raw=true", "")
+	virtual.Test(t, func(t *testing.T) {
+		apps := appsByID(startCluster(t))
+		for id, n := range apps {
+			code, body := request(t, "PUT", n.HTTPAddr().String(), "/v1/warehouse/kv/from/"+id, id)
 			require.Equal(t, 200, code, body)
-			require.Equal(t, id, body)
 		}
-		code, body := request(t, "POST", n.HTTPAddr().String(), "/v1/system/cluster/hashes", `{"content":true}`)
-		require.Equal(t, 200, code, body)
-		require.Contains(t, body, `"equal":true`)
-	}
+		for _, n := range apps {
+			for id := range apps {
+				code, body := request(t, "GET", n.HTTPAddr().String(), "/v1/warehouse/kv/from/"+id+"?raw=true", "")
+				require.Equal(t, 200, code, body)
+				require.Equal(t, id, body)
+			}
+			code, body := request(t, "POST", n.HTTPAddr().String(), "/v1/system/cluster/hashes", `{"content":true}`)
+			require.Equal(t, 200, code, body)
+			require.Contains(t, body, `"equal":true`)
+		}
+	})
 }
 
 // The folder of the other mode is called that: nothing in it is damaged, and it serves
 // its own mode afterwards.
 func TestFolderOfTheOtherModeIsRefused(t *testing.T) {
-	others := false // in the list of the first nodes
-	config := func(mode, dir string) configs.Config {
-		cfg := configs.Default()
-		cfg.Mode, cfg.Node.ID, cfg.Node.DataDir, cfg.Insecure = mode, "n1", dir, true
-		cfg.HTTP.Listen, cfg.Native.Listen, cfg.Etcd.Listen = "127.0.0.1:0", "127.0.0.1:0", ""
-		cfg.NATS.Listen, cfg.NATS.Routes.Listen, cfg.DNS.Listen = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
-		if mode == configs.ModeCluster {
-			cfg.Cluster.Peer.Listen = freeAddr(t)
-			cfg.Cluster.Peer.Peers = []string{"n1=" + cfg.Cluster.Peer.Listen}
-			if others {
-				cfg.Cluster.Peer.Peers = append(cfg.Cluster.Peer.Peers, "n2="+freeAddr(t))
+	virtual.Test(t, func(t *testing.T) {
+		others := false // in the list of the first nodes
+		config := func(mode, dir string) configs.Config {
+			cfg := nodes.Config(t)
+			cfg.Mode, cfg.Node.ID, cfg.Node.DataDir, cfg.Insecure = mode, "n1", dir, true
+			if mode == configs.ModeCluster {
+				cfg.Cluster.Peer.Listen = loopback.Addr(t)
+				cfg.Cluster.Peer.Peers = []string{"n1=" + cfg.Cluster.Peer.Listen}
+				if others {
+					cfg.Cluster.Peer.Peers = append(cfg.Cluster.Peer.Peers, "n2="+loopback.Addr(t))
+				}
 			}
+			return cfg
 		}
-		return cfg
-	}
-	run := func(mode, dir, value string) error {
-		a, err := app.New(config(mode, dir), app.Deps{Log: testLog{t}})
-		require.NoError(t, err)
-		if err := a.Start(t.Context()); err != nil {
-			return err
+		run := func(mode, dir, value string) error {
+			n := nodes.New(t, config(mode, dir), app.Deps{Log: testLog{t}})
+			if err := n.TryStart(); err != nil {
+				return err
+			}
+			a := n.WaitReady().App
+			code, body := request(t, "PUT", a.HTTPAddr().String(), "/v1/warehouse/kv/k", value)
+			require.Equal(t, 200, code, body)
+			return a.Stop(t.Context())
 		}
-		await(t, "ready", func() bool { return a.Ready(t.Context()) == nil })
-		code, body := request(t, "PUT", a.HTTPAddr().String(), "/v1/warehouse/kv/k", value)
-		require.Equal(t, 200, code, body)
-		return a.Stop(t.Context())
-	}
 
-	for mode, other := range map[string]string{configs.ModeCluster: configs.ModeLocalSwitch, configs.ModeLocalSwitch: configs.ModeCluster} {
-		dir := t.TempDir()
-		require.NoError(t, run(mode, dir, "1"))
-		others = other == configs.ModeCluster // alone, it could begin a cluster with that folder
-		err := run(other, dir, "2")
-		others = false
-		require.ErrorContains(t, err, "start it with mode = "+mode)
-		require.NotContains(t, err.Error(), "damaged")
-		require.NoError(t, run(mode, dir, "3"))
-	}
+		for mode, other := range map[string]string{configs.ModeCluster: configs.ModeLocalSwitch, configs.ModeLocalSwitch: configs.ModeCluster} {
+			dir := t.TempDir()
+			require.NoError(t, run(mode, dir, "1"))
+			others = other == configs.ModeCluster // alone, it could begin a cluster with that folder
+			err := run(other, dir, "2")
+			others = false
+			require.ErrorContains(t, err, "start it with mode = "+mode)
+			require.NotContains(t, err.Error(), "damaged")
+			require.NoError(t, run(mode, dir, "3"))
+		}
+	})
 }
 
 // What can be taken over takes effect, the rest is named, and settings that are not valid
 // change nothing.
 func TestReload(t *testing.T) {
 	a := inProcess(t, nil)
-	c, err := client.New(client.Config{Endpoints: []string{"in-process"}, Dialer: func(ctx context.Context, _ string) (net.Conn, error) { return a.Dial(ctx) }})
-	require.NoError(t, err)
-	defer c.Close()
+	c := dial(t, a, "")
 	ids := func(n int) error { _, err := c.Numgen().IDs(t.Context(), "orders", n); return err }
 	poll := func() int {
 		w := httptest.NewRecorder()
@@ -229,8 +132,7 @@ func TestReload(t *testing.T) {
 	}
 	require.NoError(t, ids(100))
 
-	cfg := configs.Default()
-	cfg.Node.DataDir = ""
+	cfg := inProcessConfig()
 	cfg.Numgen.MaxBatch, cfg.HTTP.MaxWait, cfg.Telemetry.LogLevel, cfg.HTTP.Listen = 50, time.Second, "debug", "127.0.0.1:1"
 	taken, restart, err := a.Reload(cfg)
 	require.NoError(t, err)

@@ -1,7 +1,6 @@
 package app_test
 
 import (
-	"context"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -21,6 +20,8 @@ import (
 	"nekoq/services/app"
 	"nekoq/services/audit/api"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // audited are requests in the order in which they are made, with the lines that each leaves:
@@ -188,63 +189,66 @@ const (
 // Each operation that changes something leaves exactly the lines that it should, with who, from where
 // and by which request; or somebody has said why not.
 func TestEveryChangeIsAudited(t *testing.T) {
-	a := inProcess(t, nil, theatre)
-	byName := map[string]*operation.Operation{}
-	for _, o := range a.Operations() {
-		byName[o.Name] = o
-	}
-	request := func(method, path, body, id string) *httptest.ResponseRecorder {
-		req := httptest.NewRequestWithContext(t.Context(), method, path, strings.NewReader(strings.ReplaceAll(body, "LATER", time.Now().Add(time.Hour).Format(time.RFC3339))))
-		req.Header.Set("X-Request-Id", id)
-		rec := httptest.NewRecorder()
-		a.Handler().ServeHTTP(rec, req)
-		return rec
-	}
-
-	seen := map[string]bool{}
-	for i, x := range audited {
-		require.NotNil(t, byName[x.operation], x.operation)
-		seen[x.operation] = true
-		id := fmt.Sprintf("%s-%d", x.operation, i)
-		rec := request(x.method, x.path, x.body, id)
-		if !strings.HasPrefix(rec.Result().Status, "2") {
-			t.Errorf("%s: %s", id, rec.Body)
-			continue
+	virtual.Test(t, func(t *testing.T) {
+		a := inProcess(t, nil, theatre)
+		byName := map[string]*operation.Operation{}
+		for _, o := range a.Operations() {
+			byName[o.Name] = o
+		}
+		request := func(method, path, body, id string) *httptest.ResponseRecorder {
+			req := httptest.NewRequestWithContext(t.Context(), method, path, strings.NewReader(strings.ReplaceAll(body, "LATER", time.Now().Add(time.Hour).Format(time.RFC3339))))
+			req.Header.Set("X-Request-Id", id)
+			rec := httptest.NewRecorder()
+			a.Handler().ServeHTTP(rec, req)
+			return rec
 		}
 
-		rec = request(http.MethodGet, "/v1/audit?request_id="+url.QueryEscape(id), "", "look")
-		require.Equal(t, http.StatusOK, rec.Code, rec.Body)
-		var found api.Lines
-		require.NoError(t, json.Unmarshal(rec.Body.Bytes(), &found))
-		var lines []string
-		for _, l := range slices.Backward(found.Lines) {
-			text := l.Action + " " + l.Kind + " " + l.Name
-			if strings.HasPrefix(l.Name, "tokens/") {
-				text = l.Action + " " + l.Kind + " tokens/…" // a random id
+		seen := map[string]bool{}
+		for i, x := range audited {
+			require.NotNil(t, byName[x.operation], x.operation)
+			seen[x.operation] = true
+			id := fmt.Sprintf("%s-%d", x.operation, i)
+			rec := request(x.method, x.path, x.body, id)
+			if !strings.HasPrefix(rec.Result().Status, "2") {
+				t.Errorf("%s: %s", id, rec.Body)
+				continue
 			}
-			if l.Detail != "" {
-				text += " (" + l.Detail + ")"
-			}
-			lines = append(lines, text)
-			if l.Who != "anonymous" && l.Who != "lease-revoked:7" || l.Door != "http" && l.Door != "" || l.From != "192.0.2.1" || l.Revision == 0 || l.Refused != "" {
-				t.Errorf("%s: %+v", id, l)
-			}
-		}
-		if !slices.Equal(lines, x.lines) {
-			t.Errorf("%s left\n  %q\nwant\n  %q", id, lines, x.lines)
-		}
-	}
 
-	for name, o := range byName {
-		if o.Effect >= operation.Write && !seen[name] && notAudited[name] == "" {
-			t.Errorf("%s changes something: say in this test which lines it leaves, or in notAudited why none", name)
+			rec = request(http.MethodGet, "/v1/audit?request_id="+url.QueryEscape(id), "", "look")
+			require.Equal(t, http.StatusOK, rec.Code, rec.Body)
+			var found api.Lines
+			require.NoError(t, json.Unmarshal(rec.Body.Bytes(), &found))
+			var lines []string
+			for _, l := range slices.Backward(found.Lines) {
+				text := l.Action + " " + l.Kind + " " + l.Name
+				if strings.HasPrefix(l.Name, "tokens/") {
+					text = l.Action + " " + l.Kind + " tokens/…" // a random id
+				}
+				if l.Detail != "" {
+					text += " (" + l.Detail + ")"
+				}
+				lines = append(lines, text)
+				if l.Who != "anonymous" && l.Who != "lease-revoked:7" || l.Door != "http" && l.Door != "" || l.From != "192.0.2.1" || l.Revision == 0 || l.Refused != "" {
+					t.Errorf("%s: %+v", id, l)
+				}
+			}
+			if !slices.Equal(lines, x.lines) {
+				t.Errorf("%s left\n  %q\nwant\n  %q", id, lines, x.lines)
+			}
 		}
-	}
+
+		for name, o := range byName {
+			if o.Effect >= operation.Write && !seen[name] && notAudited[name] == "" {
+				t.Errorf("%s changes something: say in this test which lines it leaves, or in notAudited why none", name)
+			}
+		}
+	})
 }
 
 // trust.md, case 21: a token that was used, and a password, stand in no log line, no line of the audit
 // and no trace, also when they came in the query. What was refused is kept.
 func TestTheAuditKeepsNoSecrets(t *testing.T) {
+	t.Parallel()
 	var log, traces lockedBuffer
 	collector := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(&traces, r.Body)
@@ -286,16 +290,14 @@ func TestTheAuditKeepsNoSecrets(t *testing.T) {
 	require.Equal(t, 200, as(root, "GET", "/v1/auth/users", "").Code)
 
 	lines := ""
-	require.Eventually(t, func() bool {
+	wait.For(t, "the audit log has the denied requests and the read", func() bool {
 		lines = as(root, "GET", "/v1/audit/export", "").Body.String()
 		return strings.Contains(lines, `"refused":"unauthenticated"`) && strings.Contains(lines, `"action":"read","kind":"auth","name":"users/*"`)
-	}, 20*time.Second, 50*time.Millisecond, "%s", &log)
+	})
 	require.Contains(t, lines, `"action":"create","kind":"key","name":"a","after":"`)
 	require.Contains(t, lines, `"action":"enable","kind":"auth","name":"enabled"`)
 
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-	defer cancel()
-	require.NoError(t, a.Stop(ctx)) // which sends the last traces
+	require.NoError(t, a.Stop(wait.Context(t))) // which sends the last traces
 	require.Contains(t, traces.String(), "/v1/warehouse/kv/")
 	for place, text := range map[string]string{"the log": log.String(), "the audit": lines, "the traces": traces.String()} {
 		for what, hidden := range map[string]string{"token": secret, "password": password, "value": "the-value-itself"} {

@@ -33,17 +33,27 @@ import (
 	"nekoq/services/peer"
 	"nekoq/services/peer/trust"
 	"nekoq/services/seal"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
-// startSwitch starts a LocalSwitch with a data folder. It can be stopped before the test ends.
+// startSwitch starts a LocalSwitch with a data folder, and with NATS on the real clock.
+// It can be stopped before the test ends.
 func startSwitch(t *testing.T, dir string, change func(*configs.Config)) (sw *localswitch.Switch, stop func()) {
 	t.Helper()
-	sw, err := localswitch.Start(t.Context(), localswitch.Options{DataDir: dir, Change: change})
+	sw, err := localswitch.Start(t.Context(), localswitch.Options{DataDir: dir, Change: func(cfg *configs.Config) {
+		if virtual.Network(t) != nil {
+			cfg.NATS.Listen = ""
+		}
+		if change != nil {
+			change(cfg)
+		}
+	}})
 	require.NoError(t, err)
 	var once sync.Once
 	stop = func() {
 		once.Do(func() {
-			ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+			ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout)
 			defer cancel()
 			assert.NoError(t, sw.Stop(ctx))
 		})
@@ -59,16 +69,16 @@ func (d natsDialer) InProcessConn() (net.Conn, error) { return d.DialNATS(contex
 
 func jetStream(t *testing.T, sw *localswitch.Switch) (jetstream.JetStream, func()) {
 	t.Helper()
-	nc, err := nats.Connect("nats://in-process", nats.InProcessServer(natsDialer{sw.App()}), nats.MaxReconnects(0))
+	nc, err := nats.Connect("nats://in-process", nats.InProcessServer(natsDialer{sw.App()}), nats.Timeout(wait.Timeout), nats.MaxReconnects(0))
 	require.NoError(t, err)
-	js, err := jetstream.New(nc)
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(wait.Timeout))
 	require.NoError(t, err)
 	return js, nc.Close
 }
 
 func takeBackup(t *testing.T, c *client.Client) []byte {
 	t.Helper()
-	b, err := c.TakeBackup(t.Context(), client.BackupRequest{})
+	b, err := c.TakeBackup(wait.Context(t), client.BackupRequest{})
 	require.NoError(t, err)
 	defer b.Close()
 	file, err := io.ReadAll(b)
@@ -120,7 +130,7 @@ func sortable(id string) string { return fmt.Sprintf("%40s", id) }
 
 func acquire(t *testing.T, c *client.Client, name string) *client.Lock {
 	t.Helper()
-	session, err := c.Leases().Session(t.Context(), time.Minute)
+	session, err := c.Leases().Session(t.Context(), time.Hour)
 	require.NoError(t, err)
 	t.Cleanup(session.Abandon)
 	lock, err := c.Locks().Acquire(t.Context(), session, name, "me")
@@ -131,7 +141,7 @@ func acquire(t *testing.T, c *client.Client, name string) *client.Lock {
 // seedServices uses every service. Nothing of it changes by itself while the test runs.
 func seedServices(t *testing.T, sw *localswitch.Switch) (lock *client.Lock) {
 	t.Helper()
-	c, ctx := sw.Client(), t.Context()
+	c, ctx := sw.Client(), wait.Context(t)
 	for i := range 300 {
 		_, err := c.KV().Put(ctx, fmt.Sprintf("many/%d", -i), bytes.Repeat([]byte("v"), i))
 		require.NoError(t, err)
@@ -197,8 +207,9 @@ var changedByRestore = map[string]bool{
 // row: nekoq 15: a backup taken while everything is in use has all of it at one revision. What it is
 // restored to goes on where nothing of what was given out since can come twice.
 func TestBackupUnderLoadIsRestored(t *testing.T) {
+	t.Parallel()
 	old, stop := startSwitch(t, t.TempDir(), nil)
-	c, ids := old.Client(), drawn{}
+	c, ids := dial(t, old.App(), ""), drawn{}
 	lock := seedServices(t, old)
 	ids.draw(t, c)
 
@@ -228,6 +239,7 @@ func TestBackupUnderLoadIsRestored(t *testing.T) {
 	last, err := c.KV().Put(t.Context(), "lost", nil)
 	require.NoError(t, err)
 	late := acquire(t, c, "late")
+	require.NoError(t, c.Close())
 	stop()
 
 	before, err := verifyBackup(t, file)
@@ -260,7 +272,7 @@ func TestBackupUnderLoadIsRestored(t *testing.T) {
 
 	// All rows are the same but those that a restore has to change.
 	fresh, _ := startSwitch(t, dir, nil)
-	c = fresh.Client()
+	c = dial(t, fresh.App(), "")
 	after, err := verifyBackup(t, takeBackup(t, c))
 	require.NoError(t, err)
 	for i, s := range before.Services {
@@ -296,7 +308,7 @@ func TestBackupUnderLoadIsRestored(t *testing.T) {
 	// there with who reads it.
 	var texts []string
 	for len(texts) < 2 {
-		messages, err := c.MQ().Take(t.Context(), client.TakeMessages{Queue: "mailer", Max: 2, Wait: operation.Duration(10 * time.Second)})
+		messages, err := c.MQ().Take(t.Context(), client.TakeMessages{Queue: "mailer", Max: 2, Wait: operation.Duration(time.Minute)})
 		require.NoError(t, err)
 		require.NotEmpty(t, messages)
 		for _, m := range messages {
@@ -312,7 +324,7 @@ func TestBackupUnderLoadIsRestored(t *testing.T) {
 	defer end()
 	reader, err := js.Consumer(t.Context(), "own", "reader")
 	require.NoError(t, err)
-	m, err := reader.Next()
+	m, err := reader.Next(jetstream.FetchMaxWait(wait.Timeout))
 	require.NoError(t, err)
 	require.Equal(t, "0", string(m.Data()))
 }
@@ -320,7 +332,7 @@ func TestBackupUnderLoadIsRestored(t *testing.T) {
 // A damaged file leaves an empty folder empty, so the next one can go there.
 func TestDamagedBackupRestoresNothing(t *testing.T) {
 	sw, _ := startSwitch(t, t.TempDir(), nil)
-	_, err := sw.Client().KV().Put(t.Context(), "a", []byte("b"))
+	_, err := sw.Client().KV().Put(wait.Context(t), "a", []byte("b"))
 	require.NoError(t, err)
 	js, end := jetStream(t, sw)
 	defer end()
@@ -353,44 +365,47 @@ func TestDamagedBackupRestoresNothing(t *testing.T) {
 // row: nekoq 15: backups come by themselves, the old ones go, and a folder that can't be written to
 // is told in what needs attention.
 func TestBackupsOnASchedule(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "backups")
-	sw, stop := startSwitch(t, "", func(cfg *configs.Config) { cfg.Backup.Dir, cfg.Backup.Keep = dir, 2 })
-	c := sw.Client()
-	list := func() *api.Backups {
-		b, err := client.Call(t.Context(), c, &api.List, &api.ListRequest{})
-		require.NoError(t, err)
-		return b
-	}
-	require.Eventually(t, func() bool { return len(list().Files) == 1 }, time.Minute, 10*time.Millisecond) // the first is due at once
-	first := list().Files[0]
-	require.NotNil(t, list().Next)
+	virtual.Test(t, func(t *testing.T) {
+		dir := filepath.Join(t.TempDir(), "backups")
+		sw, stop := startSwitch(t, "", func(cfg *configs.Config) { cfg.Backup.Dir, cfg.Backup.Keep = dir, 2 })
+		c := sw.Client()
+		list := func() *api.Backups {
+			b, err := client.Call(t.Context(), c, &api.List, &api.ListRequest{})
+			require.NoError(t, err)
+			return b
+		}
+		wait.For(t, "the first backup", func() bool { return len(list().Files) == 1 }) // the first is due at once
+		first := list().Files[0]
+		require.NotNil(t, list().Next)
 
-	for range 2 {
-		_, err := client.Call(t.Context(), c, &api.Save, &api.SaveRequest{})
+		for range 2 {
+			time.Sleep(time.Second) // files are named by their time
+			_, err := client.Call(t.Context(), c, &api.Save, &api.SaveRequest{})
+			require.NoError(t, err)
+		}
+		kept := list().Files
+		require.Len(t, kept, 2)
+		require.NotContains(t, kept, first)
+		require.Len(t, fileNames(t, dir), 2)
+		file, err := os.ReadFile(filepath.Join(dir, kept[0].Name))
 		require.NoError(t, err)
-	}
-	kept := list().Files
-	require.Len(t, kept, 2)
-	require.NotContains(t, kept, first)
-	require.Len(t, fileNames(t, dir), 2)
-	file, err := os.ReadFile(filepath.Join(dir, kept[0].Name))
-	require.NoError(t, err)
-	checked, err := verifyBackup(t, file)
-	require.NoError(t, err)
-	require.Equal(t, kept[0].Manifest, checked.Manifest)
+		checked, err := verifyBackup(t, file)
+		require.NoError(t, err)
+		require.Equal(t, kept[0].Manifest, checked.Manifest)
 
-	// Something else stands in the folder's place.
-	require.NoError(t, os.RemoveAll(dir))
-	require.NoError(t, os.WriteFile(dir, nil, 0o600))
-	_, err = client.Call(t.Context(), c, &api.Save, &api.SaveRequest{})
-	require.ErrorContains(t, err, dir)
-	res, err := sw.HTTPClient().Get("http://nekoq/v1/system/attention")
-	require.NoError(t, err)
-	defer res.Body.Close()
-	notices, err := io.ReadAll(res.Body)
-	require.NoError(t, err)
-	require.Contains(t, string(notices), "backup_failed")
-	stop()
+		// Something else stands in the folder's place.
+		require.NoError(t, os.RemoveAll(dir))
+		require.NoError(t, os.WriteFile(dir, nil, 0o600))
+		_, err = client.Call(t.Context(), c, &api.Save, &api.SaveRequest{})
+		require.ErrorContains(t, err, dir)
+		res, err := sw.HTTPClient().Get("http://nekoq/v1/system/attention")
+		require.NoError(t, err)
+		defer res.Body.Close()
+		notices, err := io.ReadAll(res.Body)
+		require.NoError(t, err)
+		require.Contains(t, string(notices), "backup_failed")
+		stop()
+	})
 }
 
 // Over HTTP a backup is a file, and says how much is in it.
@@ -410,28 +425,30 @@ func TestBackupOverHTTP(t *testing.T) {
 }
 
 func TestRestoreWithoutTheKeyNeedsAttention(t *testing.T) {
-	old, yes := localswitch.ForTest(t), true
-	item := client.ConfAddress{Area: "default", Group: "shop", Key: "password"}
-	_, err := old.Client().Conf().Publish(t.Context(), client.ConfPublish{Address: item, Bytes: []byte("sesame"), Secret: &yes})
-	require.NoError(t, err)
-	key := app.Find[*seal.Keyring](old.App()).Keys()[0]
-
-	dir := t.TempDir()
-	_, err = restoreBackup(t, takeBackup(t, old.Client()), dir)
-	require.NoError(t, err)
-	restored, _ := startSwitch(t, dir, nil)
-	namesKey := func() bool {
-		res, err := restored.HTTPClient().Get("http://nekoq/v1/system/attention")
+	virtual.Test(t, func(t *testing.T) {
+		old, _ := startSwitch(t, "", nil)
+		item := client.ConfAddress{Area: "default", Group: "shop", Key: "password"}
+		_, err := old.Client().Conf().Publish(t.Context(), client.ConfPublish{Address: item, Bytes: []byte("sesame"), Secret: new(true)})
 		require.NoError(t, err)
-		defer res.Body.Close()
-		notices, err := io.ReadAll(res.Body)
-		require.NoError(t, err)
-		return bytes.Contains(notices, []byte("cluster key "+key.ID()))
-	}
-	require.Eventually(t, namesKey, time.Minute, 5*time.Millisecond)
+		key := app.Find[*seal.Keyring](old.App()).Keys()[0]
 
-	app.Find[*seal.Keyring](restored.App()).Add(key)
-	require.Eventually(t, func() bool { return !namesKey() }, time.Minute, 5*time.Millisecond)
+		dir := t.TempDir()
+		_, err = restoreBackup(t, takeBackup(t, old.Client()), dir)
+		require.NoError(t, err)
+		restored, _ := startSwitch(t, dir, nil)
+		namesKey := func() bool {
+			res, err := restored.HTTPClient().Get("http://nekoq/v1/system/attention")
+			require.NoError(t, err)
+			defer res.Body.Close()
+			notices, err := io.ReadAll(res.Body)
+			require.NoError(t, err)
+			return bytes.Contains(notices, []byte("cluster key "+key.ID()))
+		}
+		wait.For(t, "a notice names the missing key", namesKey)
+
+		app.Find[*seal.Keyring](restored.App()).Add(key)
+		wait.For(t, "the notice is gone", func() bool { return !namesKey() })
+	})
 }
 
 // electing is a JetStream that has no leader at first, and then none for one stream.
@@ -451,26 +468,29 @@ func (e *electing) ListStreams(context.Context) ([]api.Stream, []string, error) 
 }
 
 func TestBackupWaitsForJetStreamOrSaysWhy(t *testing.T) {
-	sw, js := localswitch.ForTest(t), &electing{}
-	app.Find[*backup.Service](sw.App()).Streams = func() backup.Streams { return js }
+	virtual.Test(t, func(t *testing.T) {
+		sw, _ := startSwitch(t, "", nil)
+		js := &electing{}
+		app.Find[*backup.Service](sw.App()).Streams = func() backup.Streams { return js }
 
-	stale, err := sw.Client().TakeBackup(t.Context(), client.BackupRequest{Stale: true})
-	require.NoError(t, err)
-	defer stale.Close()
-	_, err = io.ReadAll(stale)
-	require.ErrorContains(t, err, "no leader; use --no-streams")
+		stale, err := sw.Client().TakeBackup(t.Context(), client.BackupRequest{Stale: true})
+		require.NoError(t, err)
+		defer stale.Close()
+		_, err = io.ReadAll(stale)
+		require.ErrorContains(t, err, "no leader; use --no-streams")
 
-	takeBackup(t, sw.Client())
-	require.Equal(t, 4, js.asked)
+		takeBackup(t, sw.Client())
+		require.Equal(t, 4, js.asked)
 
-	// One that does not wait names what it lacks.
-	js.asked = 2
-	partial, err := sw.Client().TakeBackup(t.Context(), client.BackupRequest{Stale: true})
-	require.NoError(t, err)
-	defer partial.Close()
-	checked, err := app.VerifyBackup(t.Context(), partial, t.TempDir(), io.Discard, nil)
-	require.NoError(t, err)
-	require.Equal(t, []string{"orders"}, checked.Manifest.LeftOut)
+		// One that does not wait names what it lacks.
+		js.asked = 2
+		partial, err := sw.Client().TakeBackup(t.Context(), client.BackupRequest{Stale: true})
+		require.NoError(t, err)
+		defer partial.Close()
+		checked, err := app.VerifyBackup(t.Context(), partial, t.TempDir(), io.Discard, nil)
+		require.NoError(t, err)
+		require.Equal(t, []string{"orders"}, checked.Manifest.LeftOut)
+	})
 }
 
 func TestRestoreBesideOldSecrets(t *testing.T) {

@@ -13,8 +13,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"nekoq/configs"
 	"nekoq/services/app"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/nodes"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // events reads an event stream.
@@ -32,7 +35,7 @@ func followChanges(t *testing.T, a *app.App, lastID string, of ...string) *event
 	if lastID != "" {
 		req.Header.Set("Last-Event-ID", lastID)
 	}
-	res, err := http.DefaultClient.Do(req)
+	res, err := loopback.Client(t).Do(req)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = res.Body.Close() })
 	require.Equal(t, 200, res.StatusCode)
@@ -71,74 +74,74 @@ func names(data map[string]any) (out []string) {
 
 // Every subject tells what its service changes.
 func TestOneStreamForAll(t *testing.T) {
-	cfg := configs.Default()
-	cfg.Node.DataDir = t.TempDir()
-	cfg.HTTP.Listen, cfg.Native.Listen, cfg.Etcd.Listen = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
-	cfg.NATS.Listen, cfg.NATS.Routes.Listen, cfg.DNS.Listen = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
-	a := startNode(t, cfg)
-	do := func(method, path, body string) {
-		t.Helper()
-		code, answer := request(t, method, a.HTTPAddr().String(), path, body)
-		require.Less(t, code, 300, answer)
-	}
-	do("POST", "/v1/warehouse/areas", `{"name":"eu"}`)
-	do("POST", "/v1/warehouse/areas", `{"name":"us"}`)
-
-	all := followChanges(t, a, "", "keys:app/", "config:shop@eu", "areas", "generators", "locks", "elections", "cluster", "attention")
-	all.until("alive", "")
-	require.Equal(t, "localswitch", all.until("state", "cluster")["value"].(map[string]any)["cluster_id"])
-
-	for _, c := range []struct{ method, path, body, of, name string }{
-		{"PUT", "/v1/warehouse/kv/app/x", "1", "keys:app/", "app/x"},
-		{"DELETE", "/v1/warehouse/kv/app/x", "", "keys:app/", "app/x"},
-		{"POST", "/v1/warehouse/config/items/us/shop/color/publish", `{"content":"red"}`, "", ""},
-		{"POST", "/v1/warehouse/config/items/eu/shop/color/publish", `{"content":"red"}`, "config:shop@eu", "eu/shop/color"},
-		{"POST", "/v1/warehouse/areas", `{"name":"eu.north","parent":"eu"}`, "areas", "eu.north"},
-		{"POST", "/v1/numgen/generators", `{"name":"orders"}`, "generators", "orders"},
-		{"PUT", "/v1/warehouse/locks/backup", `{"holder":"me"}`, "locks", "backup"},
-		{"PUT", "/v1/warehouse/elections/boss", `{"holder":"me"}`, "elections", "boss"},
-	} {
-		do(c.method, c.path, c.body)
-		if c.of != "" {
-			data := all.until("change", c.of)
-			require.Equal(t, []string{c.name}, names(data))
-			require.Equal(t, c.method == "DELETE", data["changes"].([]any)[0].(map[string]any)["deleted"] == true)
+	virtual.Test(t, func(t *testing.T) {
+		a := startNode(t, nodes.Config(t))
+		do := func(method, path, body string) {
+			t.Helper()
+			code, answer := request(t, method, a.HTTPAddr().String(), path, body)
+			require.Less(t, code, 300, answer)
 		}
-	}
+		do("POST", "/v1/warehouse/areas", `{"name":"eu"}`)
+		do("POST", "/v1/warehouse/areas", `{"name":"us"}`)
 
-	code, body := request(t, "GET", a.HTTPAddr().String(), "/v1/watch?of=key:a", "")
-	require.Equal(t, 400, code)
-	require.Contains(t, body, "one of alerts, apps, areas, attention, audit, cluster, config, elections, generators, jobs, keys, locks")
+		all := followChanges(t, a, "", "keys:app/", "config:shop@eu", "areas", "generators", "locks", "elections", "cluster", "attention")
+		all.until("alive", "")
+		require.Equal(t, "localswitch", all.until("state", "cluster")["value"].(map[string]any)["cluster_id"])
+
+		for _, c := range []struct{ method, path, body, of, name string }{
+			{"PUT", "/v1/warehouse/kv/app/x", "1", "keys:app/", "app/x"},
+			{"DELETE", "/v1/warehouse/kv/app/x", "", "keys:app/", "app/x"},
+			{"POST", "/v1/warehouse/config/items/us/shop/color/publish", `{"content":"red"}`, "", ""},
+			{"POST", "/v1/warehouse/config/items/eu/shop/color/publish", `{"content":"red"}`, "config:shop@eu", "eu/shop/color"},
+			{"POST", "/v1/warehouse/areas", `{"name":"eu.north","parent":"eu"}`, "areas", "eu.north"},
+			{"POST", "/v1/numgen/generators", `{"name":"orders"}`, "generators", "orders"},
+			{"PUT", "/v1/warehouse/locks/backup", `{"holder":"me"}`, "locks", "backup"},
+			{"PUT", "/v1/warehouse/elections/boss", `{"holder":"me"}`, "elections", "boss"},
+		} {
+			do(c.method, c.path, c.body)
+			if c.of != "" {
+				data := all.until("change", c.of)
+				require.Equal(t, []string{c.name}, names(data))
+				require.Equal(t, c.method == "DELETE", data["changes"].([]any)[0].(map[string]any)["deleted"] == true)
+			}
+		}
+
+		code, body := request(t, "GET", a.HTTPAddr().String(), "/v1/watch?of=key:a", "")
+		require.Equal(t, 400, code)
+		require.Contains(t, body, "one of alerts, apps, areas, attention, audit, cluster, config, elections, generators, jobs, keys, locks")
+	})
 }
 
 // A reader that comes from another node misses nothing.
 func TestStreamGoesOnAtAnotherNode(t *testing.T) {
-	nodes := startThree(t, nil)
-	put := func(key string) {
-		code, body := request(t, "PUT", nodes["n3"].HTTPAddr().String(), "/v1/warehouse/kv/"+key, "1")
-		require.Equal(t, 200, code, body)
-	}
+	virtual.Test(t, func(t *testing.T) {
+		apps := appsByID(startCluster(t))
+		put := func(key string) {
+			code, body := request(t, "PUT", apps["n3"].HTTPAddr().String(), "/v1/warehouse/kv/"+key, "1")
+			require.Equal(t, 200, code, body)
+		}
 
-	first := followChanges(t, nodes["n1"], "", "keys:app/", "areas")
-	first.until("alive", "")
-	opened := first.id
-	put("app/seen")
-	require.Equal(t, []string{"app/seen"}, names(first.until("change", "keys:app/")))
-	if first.id == opened { // the hub had not finished that revision yet
+		first := followChanges(t, apps["n1"], "", "keys:app/", "areas")
 		first.until("alive", "")
-	}
+		opened := first.id
+		put("app/seen")
+		require.Equal(t, []string{"app/seen"}, names(first.until("change", "keys:app/")))
+		if first.id == opened { // the hub had not finished that revision yet
+			first.until("alive", "")
+		}
 
-	put("app/missed")
-	put("other")
-	for _, id := range []string{"n2", "n3", "n1"} {
-		on := followChanges(t, nodes[id], first.id, "keys:app/", "areas")
-		require.Equal(t, []string{"app/missed"}, names(on.until("change", "keys:app/")), id)
-		seen, err := strconv.Atoi(first.id)
-		require.NoError(t, err)
-		now, err := strconv.Atoi(on.id)
-		require.NoError(t, err)
-		require.Greater(t, now, seen)
-	}
+		put("app/missed")
+		put("other")
+		for _, id := range []string{"n2", "n3", "n1"} {
+			on := followChanges(t, apps[id], first.id, "keys:app/", "areas")
+			require.Equal(t, []string{"app/missed"}, names(on.until("change", "keys:app/")), id)
+			seen, err := strconv.Atoi(first.id)
+			require.NoError(t, err)
+			now, err := strconv.Atoi(on.id)
+			require.NoError(t, err)
+			require.Greater(t, now, seen)
+		}
+	})
 }
 
 // Whatever a service has is found by its name and by what is in it, with a link to its page.
@@ -194,7 +197,7 @@ func TestLongWorkAsATask(t *testing.T) {
 		require.Equal(t, http.StatusAccepted, rec.Code, rec.Body)
 		require.Equal(t, "respond-async", rec.Header().Get("Preference-Applied"))
 		require.Equal(t, "/v1/system/tasks/"+answer["task"].(string), rec.Header().Get("Location"))
-		await(t, "the task ends", func() bool {
+		wait.For(t, "the task ends", func() bool {
 			_, task = do("GET", rec.Header().Get("Location"), "")
 			return task["state"] != "running"
 		})
@@ -239,27 +242,29 @@ func TestLongWorkAsATask(t *testing.T) {
 
 // A task may be asked about and cancelled on any node.
 func TestTaskOnAnotherNode(t *testing.T) {
-	nodes := startThree(t, nil)
-	req, err := http.NewRequestWithContext(t.Context(), "POST", "http://"+nodes["n1"].HTTPAddr().String()+"/v1/system/cluster/hashes", nil)
-	require.NoError(t, err)
-	req.Header.Set("Prefer", "respond-async")
-	req.Close = true
-	res, err := http.DefaultClient.Do(req)
-	require.NoError(t, err)
-	require.NoError(t, res.Body.Close())
-	require.Equal(t, http.StatusAccepted, res.StatusCode)
+	virtual.Test(t, func(t *testing.T) {
+		apps := appsByID(startCluster(t))
+		req, err := http.NewRequestWithContext(t.Context(), "POST", "http://"+apps["n1"].HTTPAddr().String()+"/v1/system/cluster/hashes", nil)
+		require.NoError(t, err)
+		req.Header.Set("Prefer", "respond-async")
+		req.Close = true
+		res, err := loopback.Client(t).Do(req)
+		require.NoError(t, err)
+		require.NoError(t, res.Body.Close())
+		require.Equal(t, http.StatusAccepted, res.StatusCode)
 
-	for id, n := range nodes {
-		await(t, id+" tells how it ended", func() bool {
-			code, body := request(t, "GET", n.HTTPAddr().String(), res.Header.Get("Location"), "")
+		for id, n := range apps {
+			wait.For(t, id+" tells how it ended", func() bool {
+				code, body := request(t, "GET", n.HTTPAddr().String(), res.Header.Get("Location"), "")
+				require.Equal(t, 200, code, body)
+				return strings.Contains(body, `"equal":true`)
+			})
+			code, body := request(t, "DELETE", n.HTTPAddr().String(), res.Header.Get("Location"), "")
 			require.Equal(t, 200, code, body)
-			return strings.Contains(body, `"equal":true`)
-		})
-		code, body := request(t, "DELETE", n.HTTPAddr().String(), res.Header.Get("Location"), "")
-		require.Equal(t, 200, code, body)
-		require.Contains(t, body, `"state":"done"`)
-		code, body = request(t, "GET", n.HTTPAddr().String(), "/v1/system/tasks?node=n1", "")
-		require.Equal(t, 200, code, body)
-		require.Contains(t, body, "system.compare_hashes")
-	}
+			require.Contains(t, body, `"state":"done"`)
+			code, body = request(t, "GET", n.HTTPAddr().String(), "/v1/system/tasks?node=n1", "")
+			require.Equal(t, 200, code, body)
+			require.Contains(t, body, "system.compare_hashes")
+		}
+	})
 }

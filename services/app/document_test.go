@@ -2,39 +2,19 @@ package app_test
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"flag"
 	"os"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"nekoq/configs"
-	"nekoq/services/app"
-	"nekoq/services/auth"
 	"nekoq/services/auth/authtest"
 	"nekoq/services/httpapi"
 	"nekoq/services/httpapi/httpapitest"
 )
 
 var update = flag.Bool("update", false, "rewrite docs/openapi.json")
-
-func inProcess(t *testing.T, authz auth.Authorizer, extra ...app.Extra) *app.App {
-	t.Helper()
-	cfg := configs.Default()
-	cfg.Node.DataDir = ""
-	a, err := app.New(cfg, app.Deps{Log: testLog{t}, InProcess: true, Auth: authz, Extra: extra})
-	require.NoError(t, err)
-	require.NoError(t, a.Start(t.Context()))
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-		defer cancel()
-		require.NoError(t, a.Stop(ctx))
-	})
-	return a
-}
 
 // docs/openapi.json is the document that is served.
 func TestOpenAPIDocumentIsGolden(t *testing.T) {

@@ -29,6 +29,8 @@ import (
 	"nekoq/services/replica"
 	"nekoq/services/seal"
 	"nekoq/services/state"
+	"nekoq/services/testkit/nodes"
+	"nekoq/services/testkit/wait"
 	"nekoq/warehouse/config"
 )
 
@@ -76,14 +78,7 @@ func newGuarded(t *testing.T) *guarded {
 
 	cfg := configs.Default()
 	cfg.Node.DataDir, cfg.Telemetry.LogLevel = g.dir, "debug"
-	g.a, err = app.New(cfg, app.Deps{Log: g.log, InProcess: true})
-	require.NoError(t, err)
-	require.NoError(t, g.a.Start(t.Context()))
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-		defer cancel()
-		require.NoError(t, g.a.Stop(ctx))
-	})
+	g.a = nodes.New(t, cfg, app.Deps{Log: g.log, InProcess: true}).Start().App
 	g.c = newClient(t, g.a, new(atomic.Bool))
 
 	g.keepSecrets()
@@ -102,24 +97,25 @@ func (g *guarded) keepSecrets() {
 	_, err := g.c.Conf().Publish(g.t.Context(), client.ConfPublish{Address: secretItem, Bytes: []byte(secrets[0]), Secret: &yes, Comment: plain})
 	require.NoError(g.t, err)
 
-	do(g.t, g.c, &jobs.SetJob, &jobs.SetJobRequest{Job: "a", JobSpec: jobs.JobSpec{
+	call(g.t, g.c, &jobs.SetJob, &jobs.SetJobRequest{Job: "a", JobSpec: jobs.JobSpec{
 		Description: plain,
 		Target:      jobs.Target{HTTP: &jobs.HTTPTarget{URL: url, Headers: map[string]string{"Authorization": "Bearer " + secrets[1], "Shop": plain}, Secret: secrets[2]}},
 	}})
-	do(g.t, g.c, &jobs.SetJob, &jobs.SetJobRequest{Job: "b", JobSpec: jobs.JobSpec{
+	call(g.t, g.c, &jobs.SetJob, &jobs.SetJobRequest{Job: "b", JobSpec: jobs.JobSpec{
 		Target: jobs.Target{Command: &jobs.CommandTarget{Program: "/bin/true", Env: map[string]string{"DB_PASSWORD": secrets[3]}}},
 	}})
-	do(g.t, g.c, &jobs.SetAlarm, &jobs.Alarm{Alarm: "a", URL: url, Secret: secrets[4]})
+	call(g.t, g.c, &jobs.SetAlarm, &jobs.Alarm{Alarm: "a", URL: url, Secret: secrets[4]})
 
-	do(g.t, g.c, &mqapi.SetTopic, &mqapi.SetTopicRequest{Topic: "a"})
-	do(g.t, g.c, &mqapi.SetQueue, &mqapi.SetQueueRequest{Queue: "a", QueueSpec: mqapi.QueueSpec{MaxDeliveries: 1}})
-	do(g.t, g.c, &mqapi.Bind, &mqapi.Binding{Topic: "a", Queue: "a"})
-	do(g.t, g.c, &mqapi.SetWebhook, &mqapi.Webhook{Queue: "a", URL: url, Secret: secrets[5], PreviousSecret: secrets[6], Headers: &mqapi.WebhookHeaders{"X-Shop": secrets[7]}})
+	call(g.t, g.c, &mqapi.SetTopic, &mqapi.SetTopicRequest{Topic: "a"})
+	call(g.t, g.c, &mqapi.SetQueue, &mqapi.SetQueueRequest{Queue: "a", QueueSpec: mqapi.QueueSpec{MaxDeliveries: 1}})
+	call(g.t, g.c, &mqapi.Bind, &mqapi.Binding{Topic: "a", Queue: "a"})
+	call(g.t, g.c, &mqapi.SetWebhook, &mqapi.Webhook{Queue: "a", URL: url, Secret: secrets[5], PreviousSecret: secrets[6], Headers: &mqapi.WebhookHeaders{"X-Shop": secrets[7]}})
 }
 
 // Secrets are on no disk, in no log and in no answer but those to people who may read them, and are
 // sealed anew after a change of the key. What users name leads to no address that the settings close.
 func TestSecretsAndWebhooksAreGuarded(t *testing.T) {
+	t.Parallel()
 	g := newGuarded(t)
 	t.Run("requests to a closed network are refused", g.refusesToSend)
 	t.Run("whoever may read secrets gets them", g.givesSecrets)
@@ -129,15 +125,15 @@ func TestSecretsAndWebhooksAreGuarded(t *testing.T) {
 }
 
 func (g *guarded) refusesToSend(t *testing.T) {
-	do(g.t, g.c, &mqapi.Publish, &mqapi.PublishRequest{Topic: "a", Messages: []mqapi.NewMessage{{Key: "a", Content: mqapi.ContentOf([]byte(plain))}}})
-	await(t, "the message is a dead letter that says why", func() bool {
-		dead := do(g.t, g.c, &mqapi.ListDead, &mqapi.DeadRequest{Queue: "a"}).Messages
+	call(g.t, g.c, &mqapi.Publish, &mqapi.PublishRequest{Topic: "a", Messages: []mqapi.NewMessage{{Key: "a", Content: mqapi.ContentOf([]byte(plain))}}})
+	wait.For(t, "the message is a dead letter that says why", func() bool {
+		dead := call(g.t, g.c, &mqapi.ListDead, &mqapi.DeadRequest{Queue: "a"}).Messages
 		return len(dead) == 1 && strings.Contains(dead[0].Death.Reason, "outgoing.deny")
 	})
 
-	run := do(g.t, g.c, &jobs.RunJob, &jobs.RunJobRequest{Job: "a"}).ID
-	await(t, "the run fails and says why", func() bool {
-		r := do(g.t, g.c, &jobs.GetRun, &jobs.RunRequest{Run: run})
+	run := call(g.t, g.c, &jobs.RunJob, &jobs.RunJobRequest{Job: "a"}).ID
+	wait.For(t, "the run fails and says why", func() bool {
+		r := call(g.t, g.c, &jobs.GetRun, &jobs.RunRequest{Run: run})
 		return r.State == jobs.Failed && strings.Contains(r.Reason, "outgoing.deny")
 	})
 	_, err := client.Call(t.Context(), g.c, &mqapi.SetWebhook, &mqapi.Webhook{Queue: "a", URL: "http://[::ffff:169.254.169.254]/"})
@@ -169,7 +165,7 @@ func (g *guarded) givesSecrets(t *testing.T) {
 
 // hidesSecrets asks every GET route as somebody with the role system:reader.
 func (g *guarded) hidesSecrets(t *testing.T) {
-	do(g.t, g.c, &api.Enable, &api.EnableRequest{Password: password})
+	call(g.t, g.c, &api.Enable, &api.EnableRequest{Password: password})
 	as := func(user, method, path, body string) *httptest.ResponseRecorder {
 		r := httptest.NewRequestWithContext(t.Context(), method, path, strings.NewReader(body))
 		r.SetBasicAuth(user, password)
@@ -277,7 +273,7 @@ func (g *guarded) sealsAnew(t *testing.T) {
 		}))
 		return rows
 	}
-	await(t, "all is sealed with the new key", func() bool {
+	wait.For(t, "all is sealed with the new key", func() bool {
 		return strings.Contains(g.log.text(), "all secrets are encrypted with the newest cluster key")
 	})
 	require.Zero(t, old())
@@ -286,8 +282,8 @@ func (g *guarded) sealsAnew(t *testing.T) {
 	require.Equal(t, secrets[0], string(shown.Bytes))
 
 	// A definition that says its secrets are hidden keeps them.
-	job := do(g.t, g.c, &jobs.GetJob, &jobs.JobRequest{Job: "a"})
+	job := call(g.t, g.c, &jobs.GetJob, &jobs.JobRequest{Job: "a"})
 	require.Equal(t, "(hidden)", job.Target.HTTP.Headers["Authorization"])
-	same := do(g.t, g.c, &jobs.SetJob, &jobs.SetJobRequest{Job: "a", JobSpec: job.JobSpec})
+	same := call(g.t, g.c, &jobs.SetJob, &jobs.SetJobRequest{Job: "a", JobSpec: job.JobSpec})
 	require.Equal(t, job.Version, same.Version)
 }

@@ -24,6 +24,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/peer/api"
+	"nekoq/services/testkit/wait"
 )
 
 // crowded is a node with all doors open and little memory for what is unfinished.
@@ -86,12 +87,12 @@ func refusesTheHasty(t *testing.T, a *app.App) {
 }
 
 func sendsClientsAway(t *testing.T, a *app.App, c *client.Client) {
-	kv, err := clientv3.New(clientv3.Config{Endpoints: []string{a.EtcdAddr().String()}, DialTimeout: 10 * time.Second})
+	kv, err := clientv3.New(clientv3.Config{Endpoints: []string{a.EtcdAddr().String()}, DialTimeout: wait.Timeout})
 	require.NoError(t, err)
 	defer kv.Close()
 	_, err = kv.Get(t.Context(), "a")
 	require.NoError(t, err)
-	messages, err := nats.Connect(a.NATSAddr().String(), nats.Name("shop"), nats.MaxReconnects(-1), nats.ReconnectWait(10*time.Millisecond))
+	messages, err := nats.Connect(a.NATSAddr().String(), nats.Name("shop"), nats.Timeout(wait.Timeout), nats.MaxReconnects(-1), nats.ReconnectWait(10*time.Millisecond))
 	require.NoError(t, err)
 	defer messages.Close()
 
@@ -113,25 +114,23 @@ func sendsClientsAway(t *testing.T, a *app.App, c *client.Client) {
 	require.NoError(t, err)
 	_, err = kv.Get(t.Context(), "a")
 	require.NoError(t, err)
-	await(t, "the NATS client is back", messages.IsConnected)
+	wait.For(t, "the NATS client is back", messages.IsConnected)
 
 	refuse := func(d time.Duration) {
 		_, err := client.Call(t.Context(), c, &api.RefuseClients, &api.RefuseRequest{Address: "127.0.0.0/8", For: operation.Duration(d)})
 		require.NoError(t, err)
 	}
-	refuse(time.Minute)
+	refuse(wait.Timeout)
 	_, err = kv.Get(t.Context(), "a")
 	require.Equal(t, codes.ResourceExhausted, status.Code(err), "%v", err)
 	res, err := from("127.0.0.4").Get("http://" + a.HTTPAddr().String() + "/v1/warehouse/kv/a")
 	require.NoError(t, err)
 	require.Equal(t, http.StatusTooManyRequests, res.StatusCode)
 	res.Body.Close()
-	_, err = nats.Connect(a.NATSAddr().String())
+	_, err = nats.Connect(a.NATSAddr().String(), nats.Timeout(wait.Timeout))
 	require.Error(t, err)
 
-	native, err := client.New(client.Config{Endpoints: []string{a.NativeAddr().String()}})
-	require.NoError(t, err)
-	defer native.Close()
+	native := connect(t, client.Config{Endpoints: []string{a.NativeAddr().String()}})
 	_, err = client.Call(t.Context(), native, &api.GetNode, &api.NodeRequest{})
 	require.True(t, errs.Has(err, errs.TooManyRequests), "%v", err)
 

@@ -8,19 +8,20 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
 	"nekoq/services/errs"
 	"nekoq/services/localswitch"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // row: nekoq 15: one process serves every service, without a port or a file.
 func TestAWholeNekoQInsideATest(t *testing.T) {
 	sw := localswitch.ForTest(t)
-	ctx := t.Context()
+	ctx := wait.Context(t)
 	require.Nil(t, sw.App().HTTPAddr())
 	require.Nil(t, sw.App().NativeAddr())
 
@@ -46,41 +47,43 @@ func TestAWholeNekoQInsideATest(t *testing.T) {
 // A client that ends leaves nothing in the replicated state, and one that tries once has
 // put nothing there.
 func TestClientSessionsEnd(t *testing.T) {
-	sw := localswitch.ForTest(t)
-	sessions := func() string {
-		res, err := sw.HTTPClient().Get("http://nekoq/metrics")
-		require.NoError(t, err)
-		defer res.Body.Close()
-		for lines := bufio.NewScanner(res.Body); lines.Scan(); {
-			if n, ok := strings.CutPrefix(lines.Text(), "nekoq_state_sessions "); ok {
-				return n
+	virtual.Test(t, func(t *testing.T) {
+		sw, _ := startSwitch(t, "", nil)
+		sessions := func() string {
+			res, err := sw.HTTPClient().Get("http://nekoq/metrics")
+			require.NoError(t, err)
+			defer res.Body.Close()
+			for lines := bufio.NewScanner(res.Body); lines.Scan(); {
+				if n, ok := strings.CutPrefix(lines.Text(), "nekoq_state_sessions "); ok {
+					return n
+				}
 			}
+			return "none"
 		}
-		return "none"
-	}
-	for _, c := range []struct {
-		failFast bool
-		during   string
-	}{{false, "1"}, {true, "0"}} {
-		cl, err := client.New(client.Config{
-			Endpoints: []string{"in-process"}, FailFast: c.failFast,
-			Dialer: func(ctx context.Context, _ string) (net.Conn, error) { return sw.App().Dial(ctx) },
-		})
-		require.NoError(t, err)
-		_, err = cl.KV().Put(t.Context(), "k", []byte("v"))
-		require.NoError(t, err)
-		require.Equal(t, c.during, sessions())
-		require.NoError(t, cl.Close())
-		require.Equal(t, "0", sessions())
-	}
+		for _, c := range []struct {
+			failFast bool
+			during   string
+		}{{false, "1"}, {true, "0"}} {
+			cl, err := client.New(client.Config{
+				Endpoints: []string{"in-process"}, FailFast: c.failFast,
+				Dialer: func(ctx context.Context, _ string) (net.Conn, error) { return sw.App().Dial(ctx) },
+			})
+			require.NoError(t, err)
+			_, err = cl.KV().Put(wait.Context(t), "k", []byte("v"))
+			require.NoError(t, err)
+			require.Equal(t, c.during, sessions())
+			require.NoError(t, cl.Close())
+			require.Equal(t, "0", sessions())
+		}
+	})
 }
 
 // Two in one process do not see each other.
 func TestSwitchesAreIndependent(t *testing.T) {
 	a, b := localswitch.ForTest(t), localswitch.ForTest(t)
-	_, err := a.Client().KV().Put(t.Context(), "k", []byte("a"))
+	_, err := a.Client().KV().Put(wait.Context(t), "k", []byte("a"))
 	require.NoError(t, err)
-	_, err = b.Client().KV().Get(t.Context(), "k")
+	_, err = b.Client().KV().Get(wait.Context(t), "k")
 	require.True(t, errs.Has(err, errs.NotFound), err)
 }
 
@@ -90,15 +93,13 @@ func TestDataFolderIsKept(t *testing.T) {
 		s, err := localswitch.Start(t.Context(), localswitch.Options{DataDir: dir})
 		require.NoError(t, err)
 		if i > 0 {
-			got, err := s.Client().KV().Get(t.Context(), fmt.Sprintf("k%d", i-1))
+			got, err := s.Client().KV().Get(wait.Context(t), fmt.Sprintf("k%d", i-1))
 			require.NoError(t, err)
 			require.Equal(t, strings.Repeat("v", i-1), string(got.Value))
 		}
-		_, err = s.Client().KV().Put(t.Context(), fmt.Sprintf("k%d", i), []byte(strings.Repeat("v", i)))
+		_, err = s.Client().KV().Put(wait.Context(t), fmt.Sprintf("k%d", i), []byte(strings.Repeat("v", i)))
 		require.NoError(t, err)
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-		require.NoError(t, s.Stop(ctx))
-		cancel()
+		require.NoError(t, s.Stop(wait.Context(t)))
 	}
 }
 

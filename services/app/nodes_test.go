@@ -2,20 +2,21 @@ package app_test
 
 import (
 	"bufio"
-	"context"
 	"encoding/json"
 	"net/http"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"nekoq/configs"
 	"nekoq/services/app"
 	"nekoq/services/peer/api"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // get reads an answer of a node.
@@ -29,41 +30,42 @@ func get[A any](t *testing.T, n *app.App, path string) (a A) {
 
 // Any node answers for any other, and names the members when it is asked for another one.
 func TestAnyNodeAnswersForAnyOther(t *testing.T) {
-	nodes := startThree(t, func(c *configs.Config) { c.HTTP.AccessLog = "all" })
-	for asked, n := range nodes {
-		for id, other := range nodes {
-			require.Equal(t, id, get[api.Self](t, n, "/v1/system/node?node="+id).ID, "asked "+asked)
-			require.NotEmpty(t, get[api.Services](t, n, "/v1/system/services?node="+id).Services)
-			require.Contains(t, get[api.History](t, n, "/v1/system/history?series=writes&node="+id).Series, "writes")
-			require.Contains(t, get[api.History](t, n, "/v1/system/history?cluster=true&series=writes&node="+id).Series, "writes")
+	virtual.Test(t, func(t *testing.T) {
+		apps := appsByID(startCluster(t, func(c *configs.Config) { c.HTTP.AccessLog = "all" }))
+		for asked, n := range apps {
+			for id, other := range apps {
+				require.Equal(t, id, get[api.Self](t, n, "/v1/system/node?node="+id).ID, "asked "+asked)
+				require.NotEmpty(t, get[api.Services](t, n, "/v1/system/services?node="+id).Services)
+				require.Contains(t, get[api.History](t, n, "/v1/system/history?series=writes&node="+id).Series, "writes")
+				require.Contains(t, get[api.History](t, n, "/v1/system/history?cluster=true&series=writes&node="+id).Series, "writes")
 
-			settings := map[string]string{}
-			for _, s := range get[api.Settings](t, n, "/v1/system/settings?node="+id).Settings {
-				settings[s.Key] = s.Value
+				settings := map[string]string{}
+				for _, s := range get[api.Settings](t, n, "/v1/system/settings?node="+id).Settings {
+					settings[s.Key] = s.Value
+				}
+				require.Equal(t, `"`+id+`"`, settings["node.id"])
+
+				lines := get[api.Log](t, n, "/v1/system/log?limit=1&q=node-to-node+port&node="+id).Lines
+				require.Len(t, lines, 1)
+				require.Contains(t, lines[0].Attributes, api.LogAttribute{Name: "node", Value: id})
+
+				followLog(t, n, id, other)
 			}
-			require.Equal(t, `"`+id+`"`, settings["node.id"])
-
-			lines := get[api.Log](t, n, "/v1/system/log?limit=1&q=node-to-node+port&node="+id).Lines
-			require.Len(t, lines, 1)
-			require.Contains(t, lines[0].Attributes, api.LogAttribute{Name: "node", Value: id})
-
-			followLog(t, n, id, other)
+			code, body := request(t, "GET", n.HTTPAddr().String(), "/v1/system/node?node=n9", "")
+			require.Equal(t, 404, code, body)
+			require.Contains(t, body, "the cluster has n1, n2, n3")
 		}
-		code, body := request(t, "GET", n.HTTPAddr().String(), "/v1/system/node?node=n9", "")
-		require.Equal(t, 404, code, body)
-		require.Contains(t, body, "the cluster has n1, n2, n3")
-	}
+	})
 }
 
 // followLog asks n for the log of another node, and sees there what that one has just done.
 func followLog(t *testing.T, n *app.App, id string, other *app.App) {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
+	ctx := wait.Context(t)
 	req, err := http.NewRequestWithContext(ctx, "GET", "http://"+n.HTTPAddr().String()+"/v1/system/log?limit=1&node="+id, nil)
 	require.NoError(t, err)
 	req.Header.Set("Accept", "text/event-stream")
 	req.Close = true
-	res, err := http.DefaultClient.Do(req)
+	res, err := loopback.Client(t).Do(req)
 	require.NoError(t, err)
 	defer res.Body.Close()
 
@@ -83,47 +85,49 @@ func followLog(t *testing.T, n *app.App, id string, other *app.App) {
 // What needs attention is the same on every node that lives, and the command that it gives
 // for a new member works.
 func TestAttentionAndJoin(t *testing.T) {
-	nodes := startThree(t, nil)
-	codes := func(n *app.App) (out []string) {
-		for _, one := range get[api.Attention](t, n, "/v1/system/attention").Notices {
-			out = append(out, one.Code+" "+one.Subject)
-			require.False(t, one.Since.IsZero())
+	virtual.Test(t, func(t *testing.T) {
+		apps := appsByID(startCluster(t))
+		codes := func(n *app.App) (out []string) {
+			for _, one := range get[api.Attention](t, n, "/v1/system/attention").Notices {
+				out = append(out, one.Code+" "+one.Subject)
+				require.False(t, one.Since.IsZero())
+			}
+			return out
 		}
-		return out
-	}
-	code, body := request(t, "PUT", nodes["n1"].HTTPAddr().String(), "/v1/warehouse/quotas", `{"prefix":"a/","max_keys":1}`)
-	require.Equal(t, 200, code, body)
-	code, body = request(t, "PUT", nodes["n1"].HTTPAddr().String(), "/v1/warehouse/kv/a/b", "x")
-	require.Equal(t, 200, code, body)
-	for _, n := range nodes {
-		await(t, "the quota shows", func() bool { return slices.Contains(codes(n), "quota_used keys with prefix a/") })
-		require.Contains(t, codes(n), "insecure cluster")
-	}
+		code, body := request(t, "PUT", apps["n1"].HTTPAddr().String(), "/v1/warehouse/quotas", `{"prefix":"a/","max_keys":1}`)
+		require.Equal(t, 200, code, body)
+		code, body = request(t, "PUT", apps["n1"].HTTPAddr().String(), "/v1/warehouse/kv/a/b", "x")
+		require.Equal(t, 200, code, body)
+		for _, n := range apps {
+			wait.For(t, "the quota shows", func() bool { return slices.Contains(codes(n), "quota_used keys with prefix a/") })
+			require.Contains(t, codes(n), "insecure cluster")
+		}
 
-	invite := func(body string) (code int, i api.Invitation) {
-		code, text := request(t, "POST", nodes["n2"].HTTPAddr().String(), "/v1/system/cluster/invitations", body)
-		require.NoError(t, json.Unmarshal([]byte(text), &i))
-		return code, i
-	}
-	code, join := invite(`{"host":"127.0.0.1"}`)
-	require.Equal(t, 201, code)
-	require.Equal(t, "n4", join.ID)
-	loaded, err := configs.Load(configs.Source{Set: sets(join.Command)})
-	require.NoError(t, err)
-	cfg := loaded.Config
-	cfg.Mode, cfg.Insecure, cfg.Node.ID, cfg.Node.DataDir = configs.ModeCluster, true, "n4", filepath.Join(t.TempDir(), "n4")
-	cfg.HTTP.Listen, cfg.Native.Listen, cfg.Etcd.Listen, cfg.Cluster.Peer.Listen = "127.0.0.1:0", "127.0.0.1:0", "", freeAddr(t)
-	cfg.NATS.Listen, cfg.NATS.Routes.Listen, cfg.DNS.Listen = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
-	cfg.Cluster.Peer.Advertise = ""
-	n4 := startNode(t, cfg)
-	await(t, "n4 is ready", func() bool { return n4.Ready(t.Context()) == nil })
+		invite := func(body string) (code int, i api.Invitation) {
+			code, text := request(t, "POST", apps["n2"].HTTPAddr().String(), "/v1/system/cluster/invitations", body)
+			require.NoError(t, json.Unmarshal([]byte(text), &i))
+			return code, i
+		}
+		code, join := invite(`{"host":"127.0.0.1"}`)
+		require.Equal(t, 201, code)
+		require.Equal(t, "n4", join.ID)
+		loaded, err := configs.Load(configs.Source{Set: sets(join.Command)})
+		require.NoError(t, err)
+		cfg := loaded.Config
+		cfg.Mode, cfg.Insecure, cfg.Node.ID, cfg.Node.DataDir = configs.ModeCluster, true, "n4", filepath.Join(t.TempDir(), "n4")
+		cfg.HTTP.Listen, cfg.Native.Listen, cfg.Etcd.Listen, cfg.Cluster.Peer.Listen = "127.0.0.1:0", "127.0.0.1:0", "", loopback.Addr(t)
+		cfg.NATS.Listen, cfg.DNS.Listen = "", ""
+		cfg.Cluster.Peer.Advertise = ""
+		n4 := startNode(t, cfg)
+		wait.For(t, "n4 is ready", func() bool { return n4.Ready(t.Context()) == nil })
 
-	await(t, "n2 knows n4", func() bool { return len(get[api.Cluster](t, nodes["n2"], "/v1/system/cluster").Nodes) == 4 })
-	code, _ = invite(`{"id":"n4"}`)
-	require.Equal(t, 409, code)
+		wait.For(t, "n2 knows n4", func() bool { return len(get[api.Cluster](t, apps["n2"], "/v1/system/cluster").Nodes) == 4 })
+		code, _ = invite(`{"id":"n4"}`)
+		require.Equal(t, 409, code)
 
-	require.NoError(t, nodes["n3"].Stop(t.Context()))
-	await(t, "the loss of n3 shows", func() bool { return strings.Contains(strings.Join(codes(n4), ", "), "member_down n3") })
+		require.NoError(t, apps["n3"].Stop(t.Context()))
+		wait.For(t, "the loss of n3 shows", func() bool { return strings.Contains(strings.Join(codes(n4), ", "), "member_down n3") })
+	})
 }
 
 // sets gives the settings of a command.

@@ -2,7 +2,6 @@ package app_test
 
 import (
 	"encoding/json"
-	"io"
 	"net/http/httptest"
 	"regexp"
 	"strings"
@@ -30,7 +29,7 @@ func serveRequest(t *testing.T, a *app.App, method, path, body string, header ..
 
 func TestOpenAPIDeclaresAuthentication(t *testing.T) {
 	a := inProcess(t, nil)
-	require.Equal(t, 200, serveRequest(t, a, "POST", "/v1/auth/enable", `{"password":"secret"}`).Code)
+	enableAuth(t, a)
 	var session struct{ Token string }
 	require.NoError(t, json.NewDecoder(serveRequest(t, a, "POST", "/v1/auth/login", `{"user":"root","password":"secret"}`).Body).Decode(&session))
 
@@ -128,13 +127,7 @@ func TestNotFoundNamesTheRightPath(t *testing.T) {
 }
 
 func TestNotFoundNamesADisabledService(t *testing.T) {
-	cfg := configs.Default()
-	cfg.Node.DataDir, cfg.Services.Scheduling = "", false
-	a, err := app.New(cfg, app.Deps{Log: io.Discard, InProcess: true})
-	require.NoError(t, err)
-	require.NoError(t, a.Start(t.Context()))
-
+	a := startInProcess(t, app.Deps{}, func(cfg *configs.Config) { cfg.Services.Scheduling = false })
 	detail := notFoundDetail(t, a, "/v1/jobs")
-	require.NoError(t, a.Stop(t.Context()))
 	require.Contains(t, detail, "use /v1/scheduling/jobs, but service scheduling is disabled")
 }

@@ -1,8 +1,6 @@
 package app_test
 
 import (
-	"context"
-	"io"
 	"maps"
 	"os"
 	"reflect"
@@ -14,7 +12,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"nekoq/configs"
 	hosts "nekoq/hosts/api"
 	mq "nekoq/mq/api"
 	naming "nekoq/naming/api"
@@ -104,12 +101,7 @@ type permissionNode struct {
 }
 
 func newPermissionNode(t *testing.T) *permissionNode {
-	cfg := configs.Default()
-	cfg.Node.DataDir = ""
-	a, err := app.New(cfg, app.Deps{Log: io.Discard, InProcess: true})
-	require.NoError(t, err)
-	require.NoError(t, a.Start(t.Context()))
-	t.Cleanup(func() { require.NoError(t, a.Stop(context.Background())) })
+	a := startInProcess(t, app.Deps{}, withNATS)
 
 	identities := app.Find[*access.Service](a)
 	n := &permissionNode{gate: operation.NewGate(identities, operation.Pages{Default: 100, Max: 1000}), operations: map[string]*operation.Operation{}}
@@ -117,11 +109,11 @@ func newPermissionNode(t *testing.T) *permissionNode {
 		n.operations[o.Name] = o
 	}
 
-	asNode(t, n, &api.Enable, &api.EnableRequest{Password: "secret"})
+	enableAuth(t, a)
 	n.grant(t, nil)
-	password := "sesame"
-	asNode(t, n, &api.SetUser, &api.SetUserRequest{User: "tester", Password: &password, Roles: &[]string{"tested"}})
+	addUser(t, a, "tester", "sesame", "tested")
 	token := asNode(t, n, &api.CreateToken, &api.CreateTokenRequest{User: "tester"})
+	var err error
 	n.tester, err = identities.Identify(t.Context(), token.Text, "127.0.0.1:1")
 	require.NoError(t, err)
 	n.tester.Door = "http"

@@ -35,6 +35,8 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/wait"
 	"nekoq/services/wire"
 )
 
@@ -53,16 +55,15 @@ func newJudged(t *testing.T) *judged {
 	for _, listen := range []*string{&cfg.HTTP.Listen, &cfg.Native.Listen, &cfg.Etcd.Listen, &cfg.NATS.Listen, &cfg.DNS.Listen, &cfg.Consul.Listen} {
 		*listen = "127.0.0.1:0"
 	}
-	cfg.MQTT.Listen = freeAddr(t)
+	cfg.MQTT.Listen = loopback.Addr(t)
 	n := &judged{T: t, App: startNode(t, cfg), mqtt: cfg.MQTT.Listen}
 	n.http = "http://" + n.HTTPAddr().String()
 
-	call(n, n.as(""), &api.Enable, &api.EnableRequest{Password: "secret"})
+	enableAuth(t, n.App)
 	n.root = n.as(basic("root", "secret"))
 	call(n, n.root, &api.SetRole, &api.SetRoleRequest{Role: "not-a", Rules: rulesWithout("a")})
 	call(n, n.root, &api.SetRole, &api.SetRoleRequest{Role: "lookup", Rules: []string{"allow read service via dns", "deny read service/default/a* via dns"}})
-	password := "sesame"
-	call(n, n.root, &api.SetUser, &api.SetUserRequest{User: "mallory", Password: &password})
+	addUser(t, n.App, "mallory", "sesame")
 	call(n, n.root, &api.SetGroup, &api.SetUserGroupRequest{Group: "staff", Add: []string{"mallory"}, Roles: &[]string{"not-a"}})
 	call(n, n.root, &api.SetUser, &api.SetUserRequest{User: "anonymous", Roles: &[]string{"lookup"}})
 	return n
@@ -89,17 +90,7 @@ func basic(user, password string) string {
 }
 
 func (n *judged) as(token string) *client.Client {
-	c, err := client.New(client.Config{Endpoints: []string{n.NativeAddr().String()}, Token: token, FailFast: true})
-	require.NoError(n, err)
-	n.Cleanup(func() { _ = c.Close() })
-	return c
-}
-
-func call[Q, A any](n testing.TB, c *client.Client, o *operation.Call[Q, A], q *Q) *A {
-	n.Helper()
-	a, err := client.Call(n.Context(), c, o, q)
-	require.NoError(n, err)
-	return a
+	return connect(n, client.Config{Endpoints: []string{n.NativeAddr().String()}, Token: token, FailFast: true})
 }
 
 // The same denied names are refused on each door, by every operation that there is. docs/permissions.md
@@ -141,7 +132,7 @@ func TestRefusalsOnEachDoor(t *testing.T) {
 
 		for _, route := range o.Routes {
 			rec := httptest.NewRecorder()
-			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second) // for a stream that is not refused
+			ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout) // for a stream that is not refused
 			hr := httpRequest(t, o, route, q).WithContext(ctx)
 			hr.Header.Set("Authorization", basic("mallory", "sesame"))
 			n.Handler().ServeHTTP(rec, hr)
@@ -247,7 +238,7 @@ func (n *judged) dnsRefuses(out map[string][]string) {
 	ask := func(name string) int {
 		q := new(dns.Msg)
 		q.SetQuestion(name, dns.TypeA)
-		answer, err := dns.ExchangeContext(n.Context(), q, n.DNSAddr().String())
+		answer, _, err := (&dns.Client{Timeout: wait.Timeout}).ExchangeContext(n.Context(), q, n.DNSAddr().String())
 		require.NoError(n, err)
 		return answer.Rcode
 	}
@@ -267,14 +258,14 @@ func (n *judged) messagesAreRefused(out map[string][]string) {
 	}
 
 	violations := make(chan error, 10)
-	nc, err := nats.Connect("nats://"+n.NATSAddr().String(), nats.UserInfo("mallory", "sesame"), nats.MaxReconnects(0), nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { violations <- err }))
+	nc, err := nats.Connect("nats://"+n.NATSAddr().String(), nats.UserInfo("mallory", "sesame"), nats.Timeout(wait.Timeout), nats.MaxReconnects(0), nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { violations <- err }))
 	require.NoError(n, err)
 	defer nc.Close()
 	require.NoError(n, nc.Publish("a", nil))
-	require.ErrorIs(n, <-violations, nats.ErrPermissionViolation)
+	require.ErrorIs(n, wait.Receive(n, "a violation", violations), nats.ErrPermissionViolation)
 	_, err = nc.SubscribeSync("a.>")
 	require.NoError(n, err)
-	require.ErrorIs(n, <-violations, nats.ErrPermissionViolation)
+	require.ErrorIs(n, wait.Receive(n, "a violation", violations), nats.ErrPermissionViolation)
 
 	text := func(s string) string { return string([]byte{0, byte(len(s))}) + s }
 	packet := func(kind byte, body string) []byte { return append([]byte{kind, byte(len(body))}, body...) }
@@ -290,7 +281,7 @@ func (n *judged) messagesAreRefused(out map[string][]string) {
 	_, err = device.Write(append(packet(0x30, text("a")+"denied"), packet(0x30, text("b")+"allowed")...))
 	require.NoError(n, err)
 
-	taken := call(n, n.root, &mqapi.Take, &mqapi.TakeRequest{Queue: "of-b", Max: 10, Wait: operation.Duration(20 * time.Second)})
+	taken := call(n, n.root, &mqapi.Take, &mqapi.TakeRequest{Queue: "of-b", Max: 10, Wait: operation.Duration(time.Minute)})
 	require.Len(n, taken.Messages, 1)
 	require.Equal(n, "allowed", string(taken.Messages[0].Bytes()))
 	require.Empty(n, call(n, n.root, &mqapi.Take, &mqapi.TakeRequest{Queue: "of-a", Max: 10}).Messages)
@@ -385,9 +376,7 @@ func TestTokensAreNotLogged(t *testing.T) {
 	ask("GET", "/v1/warehouse/status?access_token="+token, "")
 	ask("GET", "/v1/warehouse/status", "", "Authorization", "Bearer "+token)
 
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-	defer cancel()
-	require.NoError(t, a.Stop(ctx))
+	require.NoError(t, a.Stop(wait.Context(t)))
 	require.Contains(t, log.String(), "/v1/warehouse/status")
 	for _, secret := range []string{token, strings.Split(token, "_")[2], "open sesame", basic("root", "open sesame")} {
 		require.NotContains(t, log.String(), secret)

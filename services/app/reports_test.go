@@ -18,6 +18,7 @@ import (
 	mqapi "nekoq/mq/api"
 	"nekoq/services/access/api"
 	"nekoq/services/testkit/slow"
+	"nekoq/services/testkit/wait"
 )
 
 // What others got wrong: trust cases 3, 4, 7 and 23.
@@ -70,12 +71,12 @@ func (s *secured) guardsWebSocket(t *testing.T) {
 	wantStatus(t, s.web(false), 403, "GET", "https://"+s.websocket, "", append(upgrade, "Origin", "https://evil.example")...)
 
 	root := s.native(basic("root", "secret"))
-	do(t, root, &mqapi.SetTopic, &mqapi.SetTopicRequest{Topic: "payroll"})
-	token := do(t, root, &api.CreateToken, &api.CreateTokenRequest{User: "alice"})
+	call(t, root, &mqapi.SetTopic, &mqapi.SetTopicRequest{Topic: "payroll"})
+	token := call(t, root, &api.CreateToken, &api.CreateTokenRequest{User: "alice"})
 	browser, err := s.nats("wss://"+s.websocket, nats.Token(token.Text), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 	require.NoError(t, err)
 	require.NoError(t, browser.Publish("payroll", nil))
-	require.NoError(t, browser.Flush())
+	require.NoError(t, browser.FlushTimeout(wait.Timeout))
 	require.ErrorIs(t, browser.LastError(), nats.ErrPermissionViolation)
 }
 

@@ -71,6 +71,7 @@ func allocatedBy(f func()) int {
 
 func TestJSONIsMeasuredBeforeItIsDecoded(t *testing.T) {
 	a := inProcess(t, nil)
+	a.HTTP().API() // builds the schemas, which would count towards the first request
 	many := "[" + strings.Repeat("{},", 600_000) + "{}]"
 
 	for _, c := range []struct{ path, body, want string }{

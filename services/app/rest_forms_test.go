@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/app"
+	"nekoq/services/testkit/virtual"
 )
 
 // mustServe returns the body of a response that must be a success.
@@ -26,41 +27,45 @@ func registerWorker(t *testing.T, a *app.App) (pollPath string) {
 }
 
 func TestWaitInQueryOrBody(t *testing.T) {
-	a := inProcess(t, nil)
-	mustServe(t, a, "PUT", "/v1/mq/queues/q", `{}`)
+	virtual.Test(t, func(t *testing.T) {
+		a := inProcess(t, nil)
+		mustServe(t, a, "PUT", "/v1/mq/queues/q", `{}`)
 
-	for _, path := range []string{"/v1/mq/queues/q/take", "/v1/mq/queues/q/next", registerWorker(t, a)} {
-		mustServe(t, a, "POST", path+"?wait=10ms", "")
-		mustServe(t, a, "POST", path, `{"wait":"10ms"}`)
-		mustServe(t, a, "POST", path+"?wait=10ms", `{"wait":0.01}`)
+		for _, path := range []string{"/v1/mq/queues/q/take", "/v1/mq/queues/q/next", registerWorker(t, a)} {
+			mustServe(t, a, "POST", path+"?wait=10ms", "")
+			mustServe(t, a, "POST", path, `{"wait":"10ms"}`)
+			mustServe(t, a, "POST", path+"?wait=10ms", `{"wait":0.01}`)
 
-		// The limit applies in both places, so the value has arrived.
-		assert.Contains(t, serveRequest(t, a, "POST", path+"?wait=30d", `{}`).Body.String(), "720h0m0s", path)
-		assert.Contains(t, serveRequest(t, a, "POST", path, `{"wait":"30d"}`).Body.String(), "720h0m0s", path)
+			// The limit applies in both places, so the value has arrived.
+			assert.Contains(t, serveRequest(t, a, "POST", path+"?wait=30d", `{}`).Body.String(), "720h0m0s", path)
+			assert.Contains(t, serveRequest(t, a, "POST", path, `{"wait":"30d"}`).Body.String(), "720h0m0s", path)
 
-		conflict := serveRequest(t, a, "POST", path+"?wait=1s", `{"wait":"2s"}`)
-		assert.Equal(t, 400, conflict.Code, path)
-		assert.Contains(t, conflict.Body.String(), "omit one of them")
-	}
-	assert.Contains(t, mustServe(t, a, "PUT", "/v1/warehouse/locks/l?wait=1", `{"holder":"me","ttl":60}`), `"held":true`)
+			conflict := serveRequest(t, a, "POST", path+"?wait=1s", `{"wait":"2s"}`)
+			assert.Equal(t, 400, conflict.Code, path)
+			assert.Contains(t, conflict.Body.String(), "omit one of them")
+		}
+		assert.Contains(t, mustServe(t, a, "PUT", "/v1/warehouse/locks/l?wait=1", `{"holder":"me","ttl":60}`), `"held":true`)
+	})
 }
 
 func TestDurationsInSecondsAndDays(t *testing.T) {
-	a := inProcess(t, nil)
-	queue := mustServe(t, a, "PUT", "/v1/mq/queues/q", `{"ack_wait":30,"ttl":"1d12h","back_off":[0.5,"2","1m"]}`)
-	for _, want := range []string{`"ack_wait":"30s"`, `"ttl":"36h0m0s"`, `"back_off":["500ms","2s","1m0s"]`} {
-		assert.Contains(t, queue, want)
-	}
+	virtual.Test(t, func(t *testing.T) {
+		a := inProcess(t, nil)
+		queue := mustServe(t, a, "PUT", "/v1/mq/queues/q", `{"ack_wait":30,"ttl":"1d12h","back_off":[0.5,"2","1m"]}`)
+		for _, want := range []string{`"ack_wait":"30s"`, `"ttl":"36h0m0s"`, `"back_off":["500ms","2s","1m0s"]`} {
+			assert.Contains(t, queue, want)
+		}
 
-	mustServe(t, a, "PUT", "/v1/mq/topics/t", `{}`)
-	mustServe(t, a, "POST", "/v1/mq/topics/t/publish?ttl=1d&delay=30", "x")
-	mustServe(t, a, "PUT", "/v1/warehouse/kv/k?ttl=1d", "x")
-	mustServe(t, a, "GET", "/v1/warehouse/watch?wait=0.01", "")
-	mustServe(t, a, "POST", "/v1/warehouse/txn", `{"then":[{"put":{"key":"k","text":"x","ttl":"1d"}}]}`)
+		mustServe(t, a, "PUT", "/v1/mq/topics/t", `{}`)
+		mustServe(t, a, "POST", "/v1/mq/topics/t/publish?ttl=1d&delay=30", "x")
+		mustServe(t, a, "PUT", "/v1/warehouse/kv/k?ttl=1d", "x")
+		mustServe(t, a, "GET", "/v1/warehouse/watch?wait=0.01", "")
+		mustServe(t, a, "POST", "/v1/warehouse/txn", `{"then":[{"put":{"key":"k","text":"x","ttl":"1d"}}]}`)
 
-	for _, bad := range []string{`"1w"`, `true`, `1e10`, strings.Repeat("1", 100)} {
-		assert.Equal(t, 400, serveRequest(t, a, "POST", "/v1/warehouse/leases", `{"ttl":`+bad+`}`).Code, bad)
-	}
+		for _, bad := range []string{`"1w"`, `true`, `1e10`, strings.Repeat("1", 100)} {
+			assert.Equal(t, 400, serveRequest(t, a, "POST", "/v1/warehouse/leases", `{"ttl":`+bad+`}`).Code, bad)
+		}
+	})
 }
 
 func TestEmptyListsInResponses(t *testing.T) {

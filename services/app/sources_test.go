@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/miekg/dns"
 	"github.com/stretchr/testify/require"
@@ -18,6 +17,7 @@ import (
 
 	naming "nekoq/naming/api"
 	"nekoq/services/access/api"
+	"nekoq/services/testkit/wait"
 )
 
 // Two addresses of this machine, in two networks.
@@ -43,7 +43,7 @@ func TestDNSHasViewsBySource(t *testing.T) {
 	call(n, n.root, &naming.Register, &naming.RegisterRequest{Instances: []naming.Registration{{Service: "web", InstanceSpec: at}, {Service: "db", InstanceSpec: at}}})
 
 	ask := func(network, source, name string, kind uint16) *dns.Msg {
-		c := dns.Client{Net: network, Dialer: dialerAt(network, source), Timeout: time.Minute}
+		c := dns.Client{Net: network, Dialer: dialerAt(network, source), Timeout: wait.Timeout}
 		answer, _, err := c.ExchangeContext(t.Context(), new(dns.Msg).SetQuestion(name, kind), n.DNSAddr().String())
 		require.NoError(t, err)
 		return answer

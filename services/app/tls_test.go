@@ -35,10 +35,11 @@ import (
 	"nekoq/services/doors/tlsdoor"
 	"nekoq/services/doors/tlsdoor/tlstest"
 	"nekoq/services/errs"
-	"nekoq/services/operation"
 	"nekoq/services/peer/trust"
 	"nekoq/services/pki"
+	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/slow"
+	"nekoq/services/testkit/wait"
 )
 
 // secured is a LocalSwitch whose doors need TLS. Its user alice may read the keys below shop/.
@@ -54,7 +55,7 @@ type secured struct {
 
 func startSecured(t *testing.T) *secured {
 	users := tlstest.New(t, time.Now())
-	s := &secured{t: t, mqtt: freeAddr(t), websocket: freeAddr(t)}
+	s := &secured{t: t, mqtt: loopback.Addr(t), websocket: loopback.Addr(t)}
 	s.alice, s.aliceFile = users.User("alice")
 
 	cfg := configs.Default()
@@ -72,7 +73,7 @@ func startSecured(t *testing.T) *secured {
 	s.trust(filepath.Join(cfg.Node.DataDir, "tls", tlsdoor.OwnFile))
 	c := s.native("")
 	s.fill(c)
-	do(t, c, &access.Enable, &access.EnableRequest{Password: "secret"})
+	enableAuth(t, s.App)
 	return s
 }
 
@@ -88,23 +89,16 @@ func (s *secured) trust(file string) {
 func (s *secured) fill(c *client.Client) {
 	put(s.t, c, "shop/a", "1")
 	put(s.t, c, "other", "1")
-	do(s.t, c, &mqapi.SetTopic, &mqapi.SetTopicRequest{Topic: "shop"})
+	call(s.t, c, &mqapi.SetTopic, &mqapi.SetTopicRequest{Topic: "shop"})
 	roles, none := []string{"shop"}, ""
-	do(s.t, c, &access.SetRole, &access.SetRoleRequest{Role: "shop", Rules: []string{"allow read key/shop/*", "allow read key/.consul/*", "allow read,write topic/shop"}})
-	do(s.t, c, &access.SetUser, &access.SetUserRequest{User: "alice", Roles: &roles, Password: &none})
+	call(s.t, c, &access.SetRole, &access.SetRoleRequest{Role: "shop", Rules: []string{"allow read key/shop/*", "allow read key/.consul/*", "allow read,write topic/shop"}})
+	call(s.t, c, &access.SetUser, &access.SetUserRequest{User: "alice", Roles: &roles, Password: &none})
 }
 
 func put(t *testing.T, c *client.Client, key, value string) {
 	t.Helper()
 	_, err := c.KV().Put(t.Context(), key, []byte(value))
 	require.NoError(t, err)
-}
-
-func do[Q, A any](t *testing.T, c *client.Client, call *operation.Call[Q, A], q *Q) *A {
-	t.Helper()
-	a, err := client.Call(t.Context(), c, call, q)
-	require.NoError(t, err)
-	return a
 }
 
 // tls trusts the server, and shows certificates.
@@ -114,10 +108,7 @@ func (s *secured) tls(shown ...tls.Certificate) *tls.Config {
 
 // native gives a client of the native door that shows a token, or certificates.
 func (s *secured) native(token string, shown ...tls.Certificate) *client.Client {
-	c, err := client.New(client.Config{Endpoints: []string{"tls://" + s.NativeAddr().String()}, TLS: s.tls(shown...), Token: token, FailFast: true})
-	require.NoError(s.t, err)
-	s.t.Cleanup(func() { _ = c.Close() })
-	return c
+	return connect(s.t, client.Config{Endpoints: []string{"tls://" + s.NativeAddr().String()}, TLS: s.tls(shown...), Token: token, FailFast: true})
 }
 
 // web gives a client of HTTP/1.1 or HTTP/2.
@@ -126,7 +117,7 @@ func (s *secured) web(h2 bool, shown ...tls.Certificate) *http.Client {
 	tr.Protocols.SetHTTP1(!h2)
 	tr.Protocols.SetHTTP2(h2)
 	s.t.Cleanup(tr.CloseIdleConnections)
-	return &http.Client{Transport: tr, Timeout: time.Minute}
+	return &http.Client{Transport: tr, Timeout: wait.Timeout}
 }
 
 // ask sends a request and gives the answer; one that is not 200 is an error.
@@ -148,14 +139,14 @@ func (s *secured) ask(c *http.Client, method, url, body string) (string, error) 
 }
 
 func (s *secured) etcd(shown ...tls.Certificate) *clientv3.Client {
-	c, err := clientv3.New(clientv3.Config{Endpoints: []string{"https://" + s.EtcdAddr().String()}, TLS: s.tls(shown...), DialTimeout: time.Minute, Logger: zap.NewNop()})
+	c, err := clientv3.New(clientv3.Config{Endpoints: []string{"https://" + s.EtcdAddr().String()}, TLS: s.tls(shown...), DialTimeout: wait.Timeout, Logger: zap.NewNop()})
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { _ = c.Close() })
 	return c
 }
 
 func (s *secured) nats(url string, o ...nats.Option) (*nats.Conn, error) {
-	c, err := nats.Connect(url, append(o, nats.RootCAs(s.caFile), nats.NoReconnect(), nats.Timeout(time.Minute))...)
+	c, err := nats.Connect(url, append(o, nats.RootCAs(s.caFile), nats.NoReconnect(), nats.Timeout(wait.Timeout))...)
 	if err == nil {
 		s.t.Cleanup(c.Close)
 	}
@@ -193,7 +184,7 @@ var doorsWithCertificates = map[string]func(s *secured, shown ...tls.Certificate
 			if err != nil {
 				return err
 			}
-			return c.Flush()
+			return c.FlushTimeout(wait.Timeout)
 		}
 	},
 }
@@ -225,6 +216,7 @@ func (s *secured) readsRange(c *http.Client) func() error {
 // A certificate names its user on every door, also through the JSON gateway (report 5 of trust.md).
 // A user who is disabled is refused at once, over old connections too (report 6).
 func TestCertificatesNameUsersOnEveryDoor(t *testing.T) {
+	t.Parallel()
 	s := startSecured(t)
 	old := map[string]func() error{}
 	for name, open := range doorsWithCertificates {
@@ -244,9 +236,9 @@ func TestCertificatesNameUsersOnEveryDoor(t *testing.T) {
 
 	root := s.native("Basic " + base64.StdEncoding.EncodeToString([]byte("root:secret")))
 	disabled := true
-	do(t, root, &access.SetUser, &access.SetUserRequest{User: "alice", Disabled: &disabled})
+	call(t, root, &access.SetUser, &access.SetUserRequest{User: "alice", Disabled: &disabled})
 	for name, ask := range old {
-		await(t, name+" refuses alice", func() bool { return ask() != nil })
+		wait.For(t, name+" refuses alice", func() bool { return ask() != nil })
 	}
 }
 
@@ -267,9 +259,7 @@ func (s *secured) tellsPlainClients(t *testing.T) {
 	require.NoError(t, res.Body.Close())
 	require.Equal(t, "https://"+s.HTTPAddr().String()+"/portal/keys?a=b", res.Header.Get("Location"))
 
-	c, err := client.New(client.Config{Endpoints: []string{s.NativeAddr().String()}, FailFast: true})
-	require.NoError(t, err)
-	defer c.Close()
+	c := connect(t, client.Config{Endpoints: []string{s.NativeAddr().String()}, FailFast: true})
 	require.ErrorContains(t, c.Ping(t.Context()), told)
 	grpc, err := clientv3.New(clientv3.Config{Endpoints: []string{s.EtcdAddr().String()}, Logger: zap.NewNop()})
 	require.NoError(t, err)
@@ -279,9 +269,7 @@ func (s *secured) tellsPlainClients(t *testing.T) {
 	require.ErrorContains(t, s.publishesOverGRPC(insecure.NewCredentials())(), told)
 
 	// The other way round, and a server that is not trusted.
-	bad, err := client.New(client.Config{Endpoints: []string{"tls://" + s.NativeAddr().String()}, FailFast: true})
-	require.NoError(t, err)
-	defer bad.Close()
+	bad := connect(t, client.Config{Endpoints: []string{"tls://" + s.NativeAddr().String()}, FailFast: true})
 	require.ErrorContains(t, bad.Ping(t.Context()), "signed by an untrusted CA")
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -293,9 +281,7 @@ func (s *secured) tellsPlainClients(t *testing.T) {
 			_ = c.Close()
 		}
 	}()
-	other, err := client.New(client.Config{Endpoints: []string{"tls://" + silent.Addr().String()}, FailFast: true})
-	require.NoError(t, err)
-	defer other.Close()
+	other := connect(t, client.Config{Endpoints: []string{"tls://" + silent.Addr().String()}, FailFast: true})
 	require.ErrorContains(t, other.Ping(t.Context()), "does not use TLS")
 }
 
@@ -336,7 +322,8 @@ func (s *secured) servesMoreClients(t *testing.T) {
 	ctl, err := exec.LookPath("etcdctl")
 	require.NoError(t, err, "run make deps")
 	for _, who := range [][]string{{"--user", "root:secret"}, {"--cert", s.aliceFile, "--key", s.aliceFile}} {
-		cmd := exec.CommandContext(t.Context(), ctl, append(who, "--endpoints", "https://"+s.EtcdAddr().String(), "--cacert", s.caFile, "get", "shop/a")...)
+		cmd := exec.CommandContext(t.Context(), ctl, append(who, "--endpoints", "https://"+s.EtcdAddr().String(), "--cacert", s.caFile,
+			"--dial-timeout", wait.Timeout.String(), "--command-timeout", wait.Timeout.String(), "get", "shop/a")...)
 		cmd.Env = append(os.Environ(), "ETCDCTL_API=3")
 		out, err := cmd.CombinedOutput()
 		require.NoError(t, err, "%s", out)
@@ -345,7 +332,7 @@ func (s *secured) servesMoreClients(t *testing.T) {
 
 	browser, err := s.nats("wss://"+s.websocket, nats.UserInfo("root", "secret"))
 	require.NoError(t, err)
-	require.NoError(t, browser.Flush())
+	require.NoError(t, browser.FlushTimeout(wait.Timeout))
 	_, err = s.nats("tls://"+s.NATSAddr().String(), nats.UserInfo("alice", "guess"))
 	require.Error(t, err)
 	device, err := (&tls.Dialer{Config: s.tls()}).DialContext(t.Context(), "tcp", s.mqtt)
@@ -356,8 +343,9 @@ func (s *secured) servesMoreClients(t *testing.T) {
 // The doors of a cluster with certificates need TLS without a setting, and its authority signs what
 // users show there.
 func TestDoorsOfASecureCluster(t *testing.T) {
+	t.Parallel()
 	token, id, hash := credentials.NewToken()
-	dir, addr := t.TempDir(), freeAddr(t)
+	dir, addr := t.TempDir(), loopback.Addr(t)
 	founder := trust.Founder{DataDir: dir, NodeID: "n1", Address: addr, RootToken: id, RootHash: hash, Now: time.Now()}
 	_, _, err := founder.Found()
 	require.NoError(t, err)
@@ -370,10 +358,10 @@ func TestDoorsOfASecureCluster(t *testing.T) {
 	}
 	cfg.TLS.ClientName = tlsdoor.CommonName
 	s := &secured{App: startNode(t, cfg), t: t}
-	await(t, "ready", func() bool { return s.Ready(t.Context()) == nil && s.NATSAddr() != nil })
+	wait.For(t, "ready", func() bool { return s.Ready(t.Context()) == nil && s.NATSAddr() != nil })
 	s.trust(filepath.Join(dir, trust.Folder, trust.AuthorityFile))
 	root := s.native(token)
-	await(t, "the root token is known", func() bool { _, err := root.KV().Put(t.Context(), "first", nil); return err == nil })
+	wait.For(t, "the root token is known", func() bool { _, err := root.KV().Put(t.Context(), "first", nil); return err == nil })
 	s.fill(root)
 
 	key, err := pki.NewKey()
@@ -396,11 +384,11 @@ func TestDoorsOfASecureCluster(t *testing.T) {
 	}
 
 	// The next alice is somebody else.
-	do(t, root, &access.DeleteUser, &access.UserRequest{User: "alice"})
+	call(t, root, &access.DeleteUser, &access.UserRequest{User: "alice"})
 	s.fill(root)
 	for name, open := range doorsWithCertificates {
 		require.Error(t, open(s, alice)(), name)
-		await(t, name+" refuses the old connection", func() bool { return old[name]() != nil })
+		wait.For(t, name+" refuses the old connection", func() bool { return old[name]() != nil })
 	}
 }
 

@@ -19,10 +19,11 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/replica"
-	"nekoq/services/replica/raftnode"
 	"nekoq/services/testkit/cluster"
 	"nekoq/services/testkit/leaks"
 	"nekoq/services/testkit/register"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 func TestMain(m *testing.M) { leaks.Main(m) }
@@ -30,111 +31,112 @@ func TestMain(m *testing.M) { leaks.Main(m) }
 // The leader is killed again and again while clients write. Each change that was acknowledged has one
 // line, no line is of a change that did not happen, and all nodes have the same chain.
 func TestNoChangeWithoutItsLine(t *testing.T) {
-	services := map[string]*Service{}
-	c := cluster.New(t, cluster.Options{
-		Memory: true, Register: Register,
-		Before: func(m *cluster.Member) {
-			services[m.ID] = New(Deps{Replica: m.Replica, Clock: clock.System(), Logger: slog.New(slog.DiscardHandler)}, DefaultConfig())
-		},
-		Config: func(_ string, cfg *raftnode.Config) {
-			cfg.HeartbeatTimeout, cfg.ElectionTimeout = 250*time.Millisecond, 250*time.Millisecond
-		},
-	})
-
-	// A write is made once; what became of it is known afterwards, or not.
-	const writers, writes = 4, 60
-	acknowledged, refused := sync.Map{}, sync.Map{}
-	var wg sync.WaitGroup
-	var node sync.Mutex // over who may be asked
-	for w := range writers {
-		wg.Go(func() {
-			for i := range writes {
-				id := fmt.Sprintf("w%d-%d", w, i)
-				cmd := register.Append(fmt.Sprintf("key%d", w), "x")
-				auth.Principal{Name: "alice", Door: "test", Addr: "10.0.0.1:9", Request: id}.Sign(&cmd)
-
-				node.Lock()
-				to := c.Members[i%len(c.Members)].Replica
-				node.Unlock()
-				if to == nil {
-					continue
-				}
-				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-				_, err := to.Propose(ctx, cmd)
-				cancel()
-				switch {
-				case err == nil:
-					acknowledged.Store(id, true)
-				case errs.Has(err, errs.NoLeader) || errs.Has(err, errs.TooManyRequests) || errs.Has(err, errs.DeadlineExceeded):
-					refused.Store(id, true)
-				}
-			}
+	virtual.Test(t, func(t *testing.T) {
+		services := map[string]*Service{}
+		c := cluster.New(t, cluster.Options{
+			Memory: true, Register: Register,
+			Before: func(m *cluster.Member) {
+				services[m.ID] = New(Deps{Replica: m.Replica, Clock: clock.System(), Logger: slog.New(slog.DiscardHandler)}, DefaultConfig())
+			},
 		})
-	}
-	for range 2 {
+
+		// A write is made once; what became of it is known afterwards, or not.
+		const writers, writes = 4, 60
+		acknowledged, refused := sync.Map{}, sync.Map{}
+		var wg sync.WaitGroup
+		restarting := make(chan struct{}, 1) // guards Member.Replica; waiting for a mutex would stop the clock
+		for w := range writers {
+			wg.Go(func() {
+				for i := range writes {
+					time.Sleep(20 * time.Millisecond) // so that the writes span both elections
+					id := fmt.Sprintf("w%d-%d", w, i)
+					cmd := register.Append(fmt.Sprintf("key%d", w), "x")
+					auth.Principal{Name: "alice", Door: "test", Addr: "10.0.0.1:9", Request: id}.Sign(&cmd)
+
+					restarting <- struct{}{}
+					to := c.Members[i%len(c.Members)].Replica
+					<-restarting
+					if to == nil {
+						continue
+					}
+					ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+					_, err := to.Propose(ctx, cmd)
+					cancel()
+					switch {
+					case err == nil:
+						acknowledged.Store(id, true)
+					case errs.Has(err, errs.NoLeader) || errs.Has(err, errs.TooManyRequests) || errs.Has(err, errs.DeadlineExceeded):
+						refused.Store(id, true)
+					}
+				}
+			})
+		}
+		for range 2 {
+			leader := c.WaitLeader()
+			time.Sleep(200 * time.Millisecond)
+			restarting <- struct{}{}
+			leader.Kill()
+			<-restarting
+			c.WaitLeaderBut(leader)
+			restarting <- struct{}{}
+			leader.Start()
+			<-restarting
+		}
+		wg.Wait()
+		c.WaitLeader()
+		c.WaitEqual()
+
+		count := map[string]int{}
+		changes := 0
+		view := c.Members[0].Machine.View()
+		require.NoError(t, table.Oldest(view, 0, func(l *table.Line) bool {
+			if l.Request != "" {
+				count[l.Request]++
+				require.Equal(t, "test:alice", l.Who)
+				require.Equal(t, "10.0.0.1", l.From)
+			}
+			return true
+		}))
+		for w := range writers {
+			changes += len(register.Get(view, fmt.Sprintf("key%d", w)))
+		}
+		view.Release()
+		require.Equal(t, changes, len(count), "one line for each change")
+		for id, n := range count {
+			require.Equal(t, 1, n, id)
+			_, not := refused.Load(id)
+			require.False(t, not, "%s was refused, and has a line", id)
+		}
+		acknowledged.Range(func(id, _ any) bool {
+			require.Equal(t, 1, count[id.(string)], "%s was acknowledged, and has no line", id)
+			return true
+		})
+
+		head := ""
+		for _, m := range c.Members {
+			v, err := services[m.ID].verify(t.Context(), &api.VerifyRequest{Head: head})
+			require.NoError(t, err)
+			require.True(t, v.OK, v.Reason)
+			require.True(t, head == "" || head == v.Head)
+			head = v.Head
+		}
+
+		// trust.md, case 22: at its limit the oldest lines go, and the service goes on.
 		leader := c.WaitLeader()
-		node.Lock()
-		leader.Kill()
-		node.Unlock()
-		c.WaitLeaderBut(leader)
-		node.Lock()
-		leader.Start()
-		node.Unlock()
-	}
-	wg.Wait()
-	c.WaitLeader()
-	c.WaitEqual()
-
-	count := map[string]int{}
-	changes := 0
-	view := c.Members[0].Machine.View()
-	require.NoError(t, table.Oldest(view, 0, func(l *table.Line) bool {
-		if l.Request != "" {
-			count[l.Request]++
-			require.Equal(t, "test:alice", l.Who)
-			require.Equal(t, "10.0.0.1", l.From)
+		small := DefaultConfig()
+		small.MaxBytes = 3000
+		for _, s := range services {
+			s.SetConfig(small)
 		}
-		return true
-	}))
-	for w := range writers {
-		changes += len(register.Get(view, fmt.Sprintf("key%d", w)))
-	}
-	view.Release()
-	require.Equal(t, changes, len(count), "one line for each change")
-	for id, n := range count {
-		require.Equal(t, 1, n, id)
-		_, not := refused.Load(id)
-		require.False(t, not, "%s was refused, and has a line", id)
-	}
-	acknowledged.Range(func(id, _ any) bool {
-		require.Equal(t, 1, count[id.(string)], "%s was acknowledged, and has no line", id)
-		return true
+		wait.NoError(t, "old lines make room", func() error {
+			v, err := services[leader.ID].verify(t.Context(), &api.VerifyRequest{Head: head})
+			if err != nil || !v.OK || v.Bytes > 3000 {
+				return fmt.Errorf("%+v %w", v, err)
+			}
+			return nil
+		})
+		leader.Put(t.Context(), "after", "x")
 	})
-
-	head := ""
-	for _, m := range c.Members {
-		v, err := services[m.ID].verify(t.Context(), &api.VerifyRequest{Head: head})
-		require.NoError(t, err)
-		require.True(t, v.OK, v.Reason)
-		require.True(t, head == "" || head == v.Head)
-		head = v.Head
-	}
-
-	// trust.md, case 22: at its limit the oldest lines go, and the service goes on.
-	leader := c.WaitLeader()
-	small := DefaultConfig()
-	small.MaxBytes = 3000
-	for _, s := range services {
-		s.SetConfig(small)
-	}
-	cluster.Eventually(t, "old lines make room", func() error {
-		v, err := services[leader.ID].verify(t.Context(), &api.VerifyRequest{Head: head})
-		if err != nil || !v.OK || v.Bytes > 3000 {
-			return fmt.Errorf("%+v %w", v, err)
-		}
-		return nil
-	})
-	leader.Put(t.Context(), "after", "x")
 }
 
 // proposer keeps what is proposed, and fails when it is told to.

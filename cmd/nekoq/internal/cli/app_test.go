@@ -10,34 +10,37 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/exit"
 	"nekoq/hosts/api"
 	"nekoq/services/errs"
+	"nekoq/services/testkit/virtual"
 )
 
 func TestAppApplyFollowsTheOutcomeOfItsRelease(t *testing.T) {
-	shop := func(state string, latest api.Release) api.App {
-		return api.App{AppRef: api.AppRef{Name: "shop"}, State: state, Hosts: 2, Latest: latest}
-	}
-	rolling := shop(api.AppRollingOut, api.Release{Number: 2, State: api.ReleaseRollingOut})
+	virtual.Test(t, func(t *testing.T) {
+		shop := func(state string, latest api.Release) api.App {
+			return api.App{AppRef: api.AppRef{Name: "shop"}, State: state, Hosts: 2, Latest: latest}
+		}
+		rolling := shop(api.AppRollingOut, api.Release{Number: 2, State: api.ReleaseRollingOut})
 
-	for _, c := range []struct {
-		end  api.App
-		code int
-		want string
-	}{
-		{shop(api.AppRunning, api.Release{Number: 2, State: api.ReleaseCompleted, Pending: []string{"web2"}}), exit.OK, "follow later: web2"},
-		{api.App{State: api.AppRunning, Latest: api.Release{Number: 2, State: api.ReleaseCompleted}}, exit.Error, "runs nowhere"},
-		{shop(api.AppAwaitingPromotion, rolling.Latest), exit.OK, "nekoq app promote shop"},
-		{shop(api.AppRollingBack, api.Release{Number: 2, State: api.ReleaseFailed, Error: "web1 crashed"}), exit.Error, "release 2 failed: web1 crashed"},
-		{shop(api.AppRunning, api.Release{Number: 3, State: api.ReleaseCompleted}), exit.Error, "release 2 was replaced"},
-	} {
-		s := serveScript(t, script{
-			api.ApplyApp.Method:     {api.AppliedApp{App: rolling, Changed: true}},
-			api.WatchApp.Method:     {[]any{rolling, errs.New(errs.Unavailable, "the node is stopping")}, []any{c.end}},
-			api.ListReleases.Method: {api.ReleaseList{Releases: []api.Release{c.end.Latest, {Number: 2, State: api.ReleaseSuperseded}}}},
-		})
-		r := run(t, setup{connect: s.connect, stdin: "name: shop\ncommand: [/bin/shop]"}, strings.Fields("app apply -f - --follow --timeout 1m")...)
-		assert.Equal(t, c.code, r.code, r.errOut)
-		assert.Contains(t, r.errOut, c.want)
-	}
+		for _, c := range []struct {
+			end  api.App
+			code int
+			want string
+		}{
+			{shop(api.AppRunning, api.Release{Number: 2, State: api.ReleaseCompleted, Pending: []string{"web2"}}), exit.OK, "follow later: web2"},
+			{api.App{State: api.AppRunning, Latest: api.Release{Number: 2, State: api.ReleaseCompleted}}, exit.Error, "runs nowhere"},
+			{shop(api.AppAwaitingPromotion, rolling.Latest), exit.OK, "nekoq app promote shop"},
+			{shop(api.AppRollingBack, api.Release{Number: 2, State: api.ReleaseFailed, Error: "web1 crashed"}), exit.Error, "release 2 failed: web1 crashed"},
+			{shop(api.AppRunning, api.Release{Number: 3, State: api.ReleaseCompleted}), exit.Error, "release 2 was replaced"},
+		} {
+			s := serveScript(t, script{
+				api.ApplyApp.Method:     {api.AppliedApp{App: rolling, Changed: true}},
+				api.WatchApp.Method:     {[]any{rolling, errs.New(errs.Unavailable, "the node is stopping")}, []any{c.end}},
+				api.ListReleases.Method: {api.ReleaseList{Releases: []api.Release{c.end.Latest, {Number: 2, State: api.ReleaseSuperseded}}}},
+			})
+			r := run(t, setup{connect: s.connect, stdin: "name: shop\ncommand: [/bin/shop]"}, strings.Fields("app apply -f - --follow --timeout 1m")...)
+			assert.Equal(t, c.code, r.code, r.errOut)
+			assert.Contains(t, r.errOut, c.want)
+		}
+	})
 }
 
 func TestAppNameWithoutAnArea(t *testing.T) {
@@ -67,22 +70,24 @@ func TestAppNameWithoutAnArea(t *testing.T) {
 }
 
 func TestAppLogsFollowJoinsLinesAndKeepsCursors(t *testing.T) {
-	logs := func(hosts ...api.HostLog) api.Logs { return api.Logs{Hosts: hosts} }
-	offline := api.HostLog{Host: "web2", Error: "offline"}
-	s := serveScript(t, script{api.GetAppLogs.Method: {
-		logs(api.HostLog{Host: "web1", Text: "one\ntw", Cursor: "web1:6"}, api.HostLog{Host: "web2", Text: "a\n", Cursor: "web2:2"}),
-		logs(api.HostLog{Host: "web1", Text: "o\n", Cursor: "web1:8"}, offline),
-		logs(api.HostLog{Host: "web1", Text: "three\n", Cursor: "web1:14"}, offline),
-		errs.New(errs.NotFound, "the app was deleted"),
-	}})
+	virtual.Test(t, func(t *testing.T) {
+		logs := func(hosts ...api.HostLog) api.Logs { return api.Logs{Hosts: hosts} }
+		offline := api.HostLog{Host: "web2", Error: "offline"}
+		s := serveScript(t, script{api.GetAppLogs.Method: {
+			logs(api.HostLog{Host: "web1", Text: "one\ntw", Cursor: "web1:6"}, api.HostLog{Host: "web2", Text: "a\n", Cursor: "web2:2"}),
+			logs(api.HostLog{Host: "web1", Text: "o\n", Cursor: "web1:8"}, offline),
+			logs(api.HostLog{Host: "web1", Text: "three\n", Cursor: "web1:14"}, offline),
+			errs.New(errs.NotFound, "the app was deleted"),
+		}})
 
-	r := s.run(t, "app logs prod/shop --follow")
-	assert.Equal(t, exit.NotFound, r.code)
-	assert.Equal(t, "web1 | one\nweb2 | a\nweb1 | two\nweb1 | three\n", r.out)
-	assert.Equal(t, 1, strings.Count(r.errOut, "host web2: offline"))
+		r := s.run(t, "app logs prod/shop --follow")
+		assert.Equal(t, exit.NotFound, r.code)
+		assert.Equal(t, "web1 | one\nweb2 | a\nweb1 | two\nweb1 | three\n", r.out)
+		assert.Equal(t, 1, strings.Count(r.errOut, "host web2: offline"))
 
-	requests := s.received(api.GetAppLogs.Method)
-	require.Len(t, requests, 4)
-	assert.Contains(t, requests[3], `"web1:14"`)
-	assert.Contains(t, requests[3], `"web2:2"`)
+		requests := s.received(api.GetAppLogs.Method)
+		require.Len(t, requests, 4)
+		assert.Contains(t, requests[3], `"web1:14"`)
+		assert.Contains(t, requests[3], `"web2:2"`)
+	})
 }

@@ -8,12 +8,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/cmd/nekoq/internal/cli/exit"
-	"nekoq/services/localswitch"
 )
 
 // Who deleted this key? One command, and one line that a person reads.
 func TestWhoDeletedThisKey(t *testing.T) {
-	s := shell{t: t, sw: localswitch.ForTest(t)}
+	s := newShell(t)
 	for _, line := range []string{"kv put app/db one", "kv put app/db two", "kv delete app/db", "kv put app/db three"} {
 		s.has(line)
 	}

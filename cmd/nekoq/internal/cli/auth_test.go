@@ -4,11 +4,10 @@ import (
 	"testing"
 
 	"nekoq/cmd/nekoq/internal/cli/exit"
-	"nekoq/services/localswitch"
 )
 
 func TestGroupCommands(t *testing.T) {
-	s := shell{t: t, sw: localswitch.ForTest(t)}
+	s := newShell(t)
 	s.has("auth user set alice")
 	s.has("auth user set bob")
 	s.has("auth service set orders")
@@ -21,7 +20,7 @@ func TestGroupCommands(t *testing.T) {
 }
 
 func TestCanNamesTheServiceAccount(t *testing.T) {
-	s := shell{t: t, sw: localswitch.ForTest(t)}
+	s := newShell(t)
 	s.has("auth service set orders")
 	s.has("auth user set anonymous --role root")
 	s.has("auth enable")

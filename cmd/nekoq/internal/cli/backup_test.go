@@ -13,7 +13,7 @@ import (
 
 // row: nekoq 15: a backup is taken, checked and put back by commands, each of which says what it found.
 func TestBackupCommands(t *testing.T) {
-	s, dir := setup{connect: on(localswitch.ForTest(t))}, t.TempDir()
+	s, dir := setup{connect: on(localswitch.ForTest(t).App())}, t.TempDir()
 	file, data := filepath.Join(dir, "monday.nqb"), filepath.Join(dir, "data")
 	says := func(code int, text string, args ...string) {
 		t.Helper()

@@ -24,9 +24,12 @@ import (
 	node "nekoq/services/app"
 	"nekoq/services/errs"
 	"nekoq/services/lifecycle"
-	"nekoq/services/localswitch"
 	"nekoq/services/peer/api"
 	"nekoq/services/testkit/leaks"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/nodes"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 	"nekoq/services/wire"
 )
 
@@ -65,17 +68,27 @@ var at = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 func dial(to func(ctx context.Context) (net.Conn, error)) func(client.Config) (*client.Client, error) {
 	return func(cfg client.Config) (*client.Client, error) {
 		cfg.Dialer = func(ctx context.Context, _ string) (net.Conn, error) { return to(ctx) }
-		cfg.DialTimeout = time.Minute // most commands make only one attempt
+		cfg.Timeout = max(cfg.Timeout, wait.Timeout)
+		cfg.DialTimeout = wait.Timeout // most commands make only one attempt
 		return client.New(cfg)
 	}
 }
 
-// on connects to a LocalSwitch, with a timeout that allows for a slow machine.
-func on(sw *localswitch.Switch) func(client.Config) (*client.Client, error) {
-	return func(cfg client.Config) (*client.Client, error) {
-		cfg.Timeout = max(cfg.Timeout, time.Minute)
-		return dial(sw.App().Dial)(cfg)
-	}
+// startNode starts a temporary LocalSwitch that opens no port and also runs in virtual time.
+func startNode(t *testing.T) *node.App {
+	cfg := configs.Default()
+	cfg.Node.DataDir, cfg.NATS.Listen, cfg.DNS.Listen, cfg.Etcd.Listen = "", "", "", ""
+	return nodes.New(t, cfg, node.Deps{InProcess: true}).Start().App
+}
+
+// on connects to a node in this process.
+func on(sw *node.App) func(client.Config) (*client.Client, error) { return dial(sw.Dial) }
+
+func clientOf(t *testing.T, sw *node.App) *client.Client {
+	return nodes.Connect(t, client.Config{
+		Endpoints: []string{"in-process"},
+		Dialer:    func(ctx context.Context, _ string) (net.Conn, error) { return sw.Dial(ctx) },
+	})
 }
 
 // answers are what a cluster says of itself, by method of the native door.
@@ -188,7 +201,7 @@ func run(t *testing.T, s setup, args ...string) result {
 		Connect: func(cfg client.Config) (*client.Client, error) {
 			r.endpoints, r.timeout = cfg.Endpoints, cfg.Timeout
 			if s.connect == nil {
-				s.connect = on(localswitch.ForTest(t))
+				s.connect = on(startNode(t))
 			}
 			return s.connect(cfg)
 		},
@@ -226,12 +239,12 @@ func transcript(t *testing.T, connect func(client.Config) (*client.Client, error
 }
 
 func TestTranscripts(t *testing.T) {
-	golden(t, "testdata/id.golden", transcript(t, on(localswitch.ForTest(t)),
+	golden(t, "testdata/id.golden", transcript(t, on(startNode(t)),
 		"id create orders --kind snowflake", "id create tickets --kind format --template T-{n:6} --description desk", "id next tickets -n 3", "id next tickets -o json",
 		"id next odrers", "id list", "id list -o json", "id get orders", "id get nope", "id get nope -o json", "id create seg --kind segment", "id update seg --min-step 5",
 		"id delete orders", "id decode --kind ulid 01M7YMM25B000001002V386RRN", "id decode 01ARZ", "id workers",
 	))
-	golden(t, "testdata/kv.golden", transcript(t, on(localswitch.ForTest(t)),
+	golden(t, "testdata/kv.golden", transcript(t, on(startNode(t)),
 		"kv put app/db host=db1", "kv put app/db", "kv put app/db x --ttl 0s", "kv put app/db x -o json", "kv get app/db", "kv get app/db --stale",
 		"kv get app/db -o json", "kv get app/db --raw", "kv get nope", "kv list app/", "kv list --keys-only", "kv list -o json", "kv list --limit -1",
 		"kv delete app/db", "kv delete nope", "kv delete app/db -o json", "kv put app/b \xff", "kv watch app/db --after 1 -n 2", "kv watch --prefix --after 1 -n 2 -o json",
@@ -271,21 +284,24 @@ func TestUsageErrors(t *testing.T) {
 }
 
 func TestEndpointsAndTimeout(t *testing.T) {
-	r := run(t, setup{}, "kv", "status")
-	require.Equal(t, []string{"127.0.0.1:9313"}, r.endpoints)
-	require.Equal(t, 5*time.Second, r.timeout)
-	env := []string{"NEKOQ_ENDPOINTS=a:1, b:2", "NEKOQ_TIMEOUT=2", "NEKOQ_OUTPUT=json"}
-	r = run(t, setup{environ: env}, "kv", "status")
-	require.Equal(t, []string{"a:1", "b:2"}, r.endpoints)
-	require.Equal(t, 2*time.Second, r.timeout)
-	require.True(t, json.Valid([]byte(r.out)))
-	r = run(t, setup{environ: env}, "kv", "status", "--endpoints", "c:3", "--timeout=9s")
-	require.Equal(t, []string{"c:3"}, r.endpoints)
-	require.Equal(t, 9*time.Second, r.timeout)
+	virtual.Test(t, func(t *testing.T) {
+		r := run(t, setup{}, "kv", "status")
+		require.Equal(t, []string{"127.0.0.1:9313"}, r.endpoints)
+		require.Equal(t, 5*time.Second, r.timeout)
+		env := []string{"NEKOQ_ENDPOINTS=a:1, b:2", "NEKOQ_TIMEOUT=2", "NEKOQ_OUTPUT=json"}
+		r = run(t, setup{environ: env}, "kv", "status")
+		require.Equal(t, []string{"a:1", "b:2"}, r.endpoints)
+		require.Equal(t, 2*time.Second, r.timeout)
+		require.True(t, json.Valid([]byte(r.out)))
+		r = run(t, setup{environ: env}, "kv", "status", "--endpoints", "c:3", "--timeout=9s")
+		require.Equal(t, []string{"c:3"}, r.endpoints)
+		require.Equal(t, 9*time.Second, r.timeout)
+	})
 }
 
 func TestPutTakesBytesFromThreePlaces(t *testing.T) {
-	sw := localswitch.ForTest(t)
+	sw := startNode(t)
+	c := clientOf(t, sw)
 	file := filepath.Join(t.TempDir(), "v")
 	require.NoError(t, os.WriteFile(file, []byte("from a file\x00"), 0o644))
 	for _, x := range []struct{ stdin, want, args string }{
@@ -296,7 +312,7 @@ func TestPutTakesBytesFromThreePlaces(t *testing.T) {
 	} {
 		r := run(t, setup{connect: on(sw), stdin: x.stdin}, strings.Fields("kv put k "+x.args)...)
 		require.Zero(t, r.code, r.errOut)
-		kv, err := sw.Client().KV().Get(t.Context(), "k")
+		kv, err := c.KV().Get(t.Context(), "k")
 		require.NoError(t, err)
 		require.Equal(t, x.want, string(kv.Value))
 		require.Equal(t, strings.Contains(x.args, "--ttl"), kv.Lease != 0)
@@ -306,8 +322,9 @@ func TestPutTakesBytesFromThreePlaces(t *testing.T) {
 }
 
 func TestGetIsRawInAPipe(t *testing.T) {
-	sw := localswitch.ForTest(t)
-	_, err := sw.Client().KV().Put(t.Context(), "app/db", []byte("host=db1"))
+	sw := startNode(t)
+	c := clientOf(t, sw)
+	_, err := c.KV().Put(t.Context(), "app/db", []byte("host=db1"))
 	require.NoError(t, err)
 	get := func(pipe bool, more ...string) string {
 		return run(t, setup{connect: on(sw), pipe: pipe}, append([]string{"kv", "get", "app/db"}, more...)...).out
@@ -319,13 +336,14 @@ func TestGetIsRawInAPipe(t *testing.T) {
 }
 
 func TestListsGoThroughThePages(t *testing.T) {
-	sw := localswitch.ForTest(t)
+	sw := startNode(t)
+	c := clientOf(t, sw)
 	for i := range invocation.PageSize + 5 {
-		_, err := sw.Client().KV().Put(t.Context(), fmt.Sprintf("app/%04d", i), nil)
+		_, err := c.KV().Put(t.Context(), fmt.Sprintf("app/%04d", i), nil)
 		require.NoError(t, err)
 	}
 	for range invocation.PageSize + 5 {
-		_, err := sw.Client().KV().Put(t.Context(), "other", nil)
+		_, err := c.KV().Put(t.Context(), "other", nil)
 		require.NoError(t, err)
 	}
 	for args, want := range map[string]int{
@@ -365,15 +383,21 @@ func TestExitCodes(t *testing.T) {
 }
 
 func TestNobodyAnswers(t *testing.T) {
-	var out, errOut bytes.Buffer
-	code := Main(t.Context(), []string{"kv", "get", "k", "--endpoints", "127.0.0.1:1"}, invocation.Env{
-		Stdin: strings.NewReader(""), Stdout: &out, Stderr: &errOut, Connect: client.New, Terminal: true,
+	virtual.Test(t, func(t *testing.T) {
+		var out, errOut bytes.Buffer
+		code := Main(t.Context(), []string{"kv", "get", "k", "--endpoints", "127.0.0.1:1"}, invocation.Env{
+			Stdin: strings.NewReader(""), Stdout: &out, Stderr: &errOut, Terminal: true,
+			Connect: func(cfg client.Config) (*client.Client, error) {
+				cfg.Dialer = loopback.For(t).Dial
+				return client.New(cfg)
+			},
+		})
+		require.Equal(t, exit.Unavailable, code, errOut.String())
+		require.Contains(t, errOut.String(), "no server responded")
+		require.Contains(t, errOut.String(), "127.0.0.1:1")
+		require.Contains(t, errOut.String(), "nekoq serve")
+		require.Contains(t, errOut.String(), "--endpoints")
 	})
-	require.Equal(t, exit.Unavailable, code, errOut.String())
-	require.Contains(t, errOut.String(), "no server responded")
-	require.Contains(t, errOut.String(), "127.0.0.1:1")
-	require.Contains(t, errOut.String(), "nekoq serve")
-	require.Contains(t, errOut.String(), "--endpoints")
 }
 
 func TestLostQuorumAndDivergenceShowInTheExitCode(t *testing.T) {
@@ -454,35 +478,40 @@ func TestConfigCommands(t *testing.T) {
 }
 
 func TestVersionAndCompletion(t *testing.T) {
-	require.Contains(t, run(t, setup{}, "version").out, "nekoq v1.2.3 (go")
-	require.Contains(t, run(t, setup{}, "version", "-o", "json").out, `"version": "v1.2.3"`)
-	require.Equal(t, run(t, setup{}, "version").out, run(t, setup{}, "--version").out)
-	require.Contains(t, run(t, setup{}, "--version", "-o", "json").out, `"version": "v1.2.3"`)
-	for _, shell := range []string{"bash", "zsh", "fish", "powershell"} {
-		r := run(t, setup{}, "completion", shell)
-		require.Zero(t, r.code)
-		require.Contains(t, r.out, "nekoq")
-	}
-	require.Contains(t, run(t, setup{}, "__complete", "serve", "--set", "http.li").out, "http.listen=")
-	require.Contains(t, run(t, setup{}, "__complete", "id", "create", "--kind", "").out, "snowflake")
-	sw := localswitch.ForTest(t)
-	_, err := sw.Client().KV().Put(t.Context(), "app/db", nil)
-	require.NoError(t, err)
-	_, err = sw.Client().Numgen().Next(t.Context(), "orders")
-	require.NoError(t, err)
-	require.Contains(t, run(t, setup{connect: on(sw)}, "__complete", "id", "next", "").out, "orders")
-	require.Contains(t, run(t, setup{connect: on(sw)}, "__complete", "kv", "get", "").out, "app/db")
-	require.NotContains(t, run(t, setup{connect: on(sw)}, "__complete", "kv", "put", "k", "").out, "app/db")
-	three := clusterOf(t, threeNodes)
-	require.Contains(t, run(t, setup{connect: three}, "__complete", "cluster", "transfer", "").out, "n2\tleader, ready")
-	require.NotContains(t, run(t, setup{connect: three}, "__complete", "cluster", "invite", "").out, "n2")
+	virtual.Test(t, func(t *testing.T) {
+		require.Contains(t, run(t, setup{}, "version").out, "nekoq v1.2.3 (go")
+		require.Contains(t, run(t, setup{}, "version", "-o", "json").out, `"version": "v1.2.3"`)
+		require.Equal(t, run(t, setup{}, "version").out, run(t, setup{}, "--version").out)
+		require.Contains(t, run(t, setup{}, "--version", "-o", "json").out, `"version": "v1.2.3"`)
+		for _, shell := range []string{"bash", "zsh", "fish", "powershell"} {
+			r := run(t, setup{}, "completion", shell)
+			require.Zero(t, r.code)
+			require.Contains(t, r.out, "nekoq")
+		}
+		require.Contains(t, run(t, setup{}, "__complete", "serve", "--set", "http.li").out, "http.listen=")
+		require.Contains(t, run(t, setup{}, "__complete", "id", "create", "--kind", "").out, "snowflake")
+		sw := startNode(t)
+		c := clientOf(t, sw)
+		_, err := c.KV().Put(t.Context(), "app/db", nil)
+		require.NoError(t, err)
+		_, err = c.Numgen().Next(t.Context(), "orders")
+		require.NoError(t, err)
+		require.Contains(t, run(t, setup{connect: on(sw)}, "__complete", "id", "next", "").out, "orders")
+		require.Contains(t, run(t, setup{connect: on(sw)}, "__complete", "kv", "get", "").out, "app/db")
+		require.NotContains(t, run(t, setup{connect: on(sw)}, "__complete", "kv", "put", "k", "").out, "app/db")
+		three := clusterOf(t, threeNodes)
+		require.Contains(t, run(t, setup{connect: three}, "__complete", "cluster", "transfer", "").out, "n2\tleader, ready")
+		require.NotContains(t, run(t, setup{connect: three}, "__complete", "cluster", "invite", "").out, "n2")
+	})
 }
 
 func TestCompletionAsksTheServersThatAreNamed(t *testing.T) {
-	require.Equal(t, []string{invocation.DefaultEndpoint}, run(t, setup{}, "__complete", "kv", "get", "").endpoints)
-	r := run(t, setup{environ: []string{"NEKOQ_ENDPOINTS=h1:1,h2:2"}}, "__complete", "kv", "get", "")
-	require.Equal(t, []string{"h1:1", "h2:2"}, r.endpoints)
-	require.Contains(t, run(t, setup{}, "__complete", "kv", "get", "--endpoints", "h3:3", "").endpoints, "h3:3")
+	virtual.Test(t, func(t *testing.T) {
+		require.Equal(t, []string{invocation.DefaultEndpoint}, run(t, setup{}, "__complete", "kv", "get", "").endpoints)
+		r := run(t, setup{environ: []string{"NEKOQ_ENDPOINTS=h1:1,h2:2"}}, "__complete", "kv", "get", "")
+		require.Equal(t, []string{"h1:1", "h2:2"}, r.endpoints)
+		require.Contains(t, run(t, setup{}, "__complete", "kv", "get", "--endpoints", "h3:3", "").endpoints, "h3:3")
+	})
 }
 
 func TestEndpointsAreChecked(t *testing.T) {

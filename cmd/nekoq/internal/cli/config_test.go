@@ -16,24 +16,26 @@ import (
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/exit"
 	"nekoq/cmd/nekoq/internal/cli/invocation"
-	"nekoq/services/localswitch"
+	node "nekoq/services/app"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 	"nekoq/warehouse/config/importer"
 )
 
 // shell runs commands against a whole NekoQ in this process.
 type shell struct {
 	t  *testing.T
-	sw *localswitch.Switch
+	sw *node.App
 }
 
 func (s shell) run(line string) (string, int) {
 	s.t.Helper()
 	var out, errOut strings.Builder
-	ctx, cancel := context.WithTimeout(s.t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(s.t.Context(), wait.Timeout)
 	defer cancel()
 	code := Main(ctx, strings.Fields(line), invocation.Env{
 		Stdin: strings.NewReader("from stdin"), Stdout: &out, Stderr: &errOut, Terminal: true,
-		Connect: on(s.sw),
+		Connect: on(s.sw), Environ: []string{"NEKOQ_TIMEOUT=" + wait.Timeout.String()},
 	})
 	return out.String() + errOut.String(), code
 }
@@ -59,105 +61,109 @@ func (s shell) fails(line string, code int, want string) {
 }
 
 func newShell(t *testing.T) shell {
-	return shell{t, localswitch.ForTest(t)}
+	return shell{t, startNode(t)}
 }
 
 func TestAreaCommands(t *testing.T) {
-	s := newShell(t)
-	s.has("area create eu --description Europe", "name eu", "parent default", "description Europe")
-	s.has("area create north --parent eu", "parent eu")
-	s.has("area tree", "AREA DESCRIPTION", "\n eu Europe", "\n north")
-	s.has("area list", "AREA DESCRIPTION", "\n eu Europe", "\n north")
-	s.has("area levels north", "north\neu\ndefault\n")
-	s.has("area move north default", "parent default")
-	s.has("area describe north cold", "description cold")
-	s.has("area get north -o json", `"description": "cold"`)
-	s.has("area watch -n 1", `has north below "default"`)
-	s.has("area delete north", "deleted north")
-	s.fails("area delete default", exit.Conflict, "root")
-	s.fails("area get north", exit.NotFound, "north")
-	s.fails("area create a/b", exit.Usage, "letters")
-	s.has("__complete area get e", "eu")
+	virtual.Test(t, func(t *testing.T) {
+		s := newShell(t)
+		s.has("area create eu --description Europe", "name eu", "parent default", "description Europe")
+		s.has("area create north --parent eu", "parent eu")
+		s.has("area tree", "AREA DESCRIPTION", "\n eu Europe", "\n north")
+		s.has("area list", "AREA DESCRIPTION", "\n eu Europe", "\n north")
+		s.has("area levels north", "north\neu\ndefault\n")
+		s.has("area move north default", "parent default")
+		s.has("area describe north cold", "description cold")
+		s.has("area get north -o json", `"description": "cold"`)
+		s.has("area watch -n 1", `has north below "default"`)
+		s.has("area delete north", "deleted north")
+		s.fails("area delete default", exit.Conflict, "root")
+		s.fails("area get north", exit.NotFound, "north")
+		s.fails("area create a/b", exit.Usage, "letters")
+		s.has("__complete area get e", "eu")
+	})
 }
 
 func TestConfCommands(t *testing.T) {
-	s := newShell(t)
-	s.has("area create eu")
-	dir := t.TempDir()
-	file := filepath.Join(dir, "app.yaml")
-	require.NoError(t, os.WriteFile(file, []byte("port: 80\n"), 0o600))
-	s.has("conf publish default/shop/app.yaml --file "+file+" --comment first", "release 1: yaml, 9 bytes, publish by")
-	s.has("conf draft default/shop/app.yaml port:81", "draft yaml, 7 bytes, based on release 1")
-	s.has("conf diff default/shop/app.yaml", "-port: 80", "+port:81")
-	s.fails("conf publish default/shop/app.yaml [", exit.Usage, "not valid yaml")
-	s.has("conf publish default/shop/app.yaml", "release 2:")
-	s.has("conf rollback default/shop/app.yaml --to 1", "release 3:")
-	s.has("conf history default/shop/app.yaml", "3 rollback to 1 yaml", "1 publish yaml 9", "first")
-	require.Equal(t, "port: 80\n", s.has("conf get default/shop/app.yaml"))
-	s.has("conf get default/shop/app.yaml --which 2 -o json", `"content": "port:81"`)
-	s.has("conf get default/shop/app.yaml --info", "release 3")
-	s.has("conf publish eu/shop/text -", "release 1: text, 10 bytes")
-	s.has("conf publish eu/shop/piped --file -", "release 1: text, 10 bytes")
-	s.has("conf gray default/shop/app.yaml canary port:90 --ip 10.0.0.0/8 --label env=a --label env=b --percent 100", "gray canary ip in 10.0.0.0/8 and env in a,b and 100 %")
-	s.has("conf effective shop --area eu", "app.yaml yaml", "default/shop/app.yaml release 3", "eu/shop/text release 1")
-	s.has("conf effective shop --area eu --explain", "app.yaml default/shop/app.yaml yes release 3 yaml", "gray canary", "text eu/shop/text yes release 1 text")
-	s.has("conf validate default/shop/app.yaml port:1", "valid yaml")
-	s.fails("conf validate default/shop/app.yaml [", exit.Usage, "not valid yaml")
-	s.has("conf validate default/shop/app.yaml --which 1", "valid yaml")
-	s.has("conf list /shop --has gray", "default/shop/app.yaml")
-	s.has("conf draft eu/many/a one")
-	s.has("conf draft eu/many/b two")
-	s.has("conf publish-drafts eu/many", "eu/many/a change", "eu/many/b change")
-	s.fails("conf publish-drafts eu/many", exit.Conflict, "no drafts")
-	s.has("conf delete eu/many/a")
-	s.has("conf delete eu/many/b")
-	s.has("conf effective none", "nekoq config publish default/none/KEY")
-	s.has("conf overview", "GROUP ITEMS DRAFTS SCHEDULED GRAY AREAS", "shop 3 0 0 1 default,eu")
-	s.has("conf effective shop --ip 10.0.0.1 --label env=b --key app.yaml", "port:90", "gray canary")
-	s.has("conf gray-promote default/shop/app.yaml canary", "release 4:")
-	s.has("conf set default/shop/app.yaml --read-only --description what", "read-only yes", "description what")
-	s.fails("conf delete default/shop/app.yaml", exit.Conflict, "read-only")
-	s.has("conf list default/shop", "default/shop/app.yaml yaml 7 4", "what")
-	at := time.Now().Add(time.Hour).UTC().Format(time.RFC3339)
-	s.has("conf publish eu/shop/text later --at "+at, "scheduled for "+at)
-	s.has("conf unschedule eu/shop/text", "draft text, 5 bytes")
-	s.has("conf discard eu/shop/text")
-	s.fails("conf publish eu/shop/text --at soon", exit.Usage, "--at")
-	s.fails("conf publish shop/text", exit.Usage, "AREA/GROUP/KEY")
+	virtual.Test(t, func(t *testing.T) {
+		s := newShell(t)
+		s.has("area create eu")
+		dir := t.TempDir()
+		file := filepath.Join(dir, "app.yaml")
+		require.NoError(t, os.WriteFile(file, []byte("port: 80\n"), 0o600))
+		s.has("conf publish default/shop/app.yaml --file "+file+" --comment first", "release 1: yaml, 9 bytes, publish by")
+		s.has("conf draft default/shop/app.yaml port:81", "draft yaml, 7 bytes, based on release 1")
+		s.has("conf diff default/shop/app.yaml", "-port: 80", "+port:81")
+		s.fails("conf publish default/shop/app.yaml [", exit.Usage, "not valid yaml")
+		s.has("conf publish default/shop/app.yaml", "release 2:")
+		s.has("conf rollback default/shop/app.yaml --to 1", "release 3:")
+		s.has("conf history default/shop/app.yaml", "3 rollback to 1 yaml", "1 publish yaml 9", "first")
+		require.Equal(t, "port: 80\n", s.has("conf get default/shop/app.yaml"))
+		s.has("conf get default/shop/app.yaml --which 2 -o json", `"content": "port:81"`)
+		s.has("conf get default/shop/app.yaml --info", "release 3")
+		s.has("conf publish eu/shop/text -", "release 1: text, 10 bytes")
+		s.has("conf publish eu/shop/piped --file -", "release 1: text, 10 bytes")
+		s.has("conf gray default/shop/app.yaml canary port:90 --ip 10.0.0.0/8 --label env=a --label env=b --percent 100", "gray canary ip in 10.0.0.0/8 and env in a,b and 100 %")
+		s.has("conf effective shop --area eu", "app.yaml yaml", "default/shop/app.yaml release 3", "eu/shop/text release 1")
+		s.has("conf effective shop --area eu --explain", "app.yaml default/shop/app.yaml yes release 3 yaml", "gray canary", "text eu/shop/text yes release 1 text")
+		s.has("conf validate default/shop/app.yaml port:1", "valid yaml")
+		s.fails("conf validate default/shop/app.yaml [", exit.Usage, "not valid yaml")
+		s.has("conf validate default/shop/app.yaml --which 1", "valid yaml")
+		s.has("conf list /shop --has gray", "default/shop/app.yaml")
+		s.has("conf draft eu/many/a one")
+		s.has("conf draft eu/many/b two")
+		s.has("conf publish-drafts eu/many", "eu/many/a change", "eu/many/b change")
+		s.fails("conf publish-drafts eu/many", exit.Conflict, "no drafts")
+		s.has("conf delete eu/many/a")
+		s.has("conf delete eu/many/b")
+		s.has("conf effective none", "nekoq config publish default/none/KEY")
+		s.has("conf overview", "GROUP ITEMS DRAFTS SCHEDULED GRAY AREAS", "shop 3 0 0 1 default,eu")
+		s.has("conf effective shop --ip 10.0.0.1 --label env=b --key app.yaml", "port:90", "gray canary")
+		s.has("conf gray-promote default/shop/app.yaml canary", "release 4:")
+		s.has("conf set default/shop/app.yaml --read-only --description what", "read-only yes", "description what")
+		s.fails("conf delete default/shop/app.yaml", exit.Conflict, "read-only")
+		s.has("conf list default/shop", "default/shop/app.yaml yaml 7 4", "what")
+		at := time.Now().Add(time.Hour).UTC().Format(time.RFC3339)
+		s.has("conf publish eu/shop/text later --at "+at, "scheduled for "+at)
+		s.has("conf unschedule eu/shop/text", "draft text, 5 bytes")
+		s.has("conf discard eu/shop/text")
+		s.fails("conf publish eu/shop/text --at soon", exit.Usage, "--at")
+		s.fails("conf publish shop/text", exit.Usage, "AREA/GROUP/KEY")
 
-	s.has("conf clone default/shop eu/copy --dry-run", "eu/copy/app.yaml create")
-	s.has("conf clone default/shop eu/copy", "eu/copy/app.yaml create")
-	s.has("conf compare default/shop eu/copy", "app.yaml same")
-	s.has("conf publish eu/copy/app.yaml port:91")
-	s.has("conf compare default/shop eu/copy --diff", "app.yaml differs", "-port:90", "+port:91")
-	out := filepath.Join(dir, "out")
-	s.has("conf export "+out, "4 items as of revision")
-	b, err := os.ReadFile(filepath.Join(out, "eu", "copy", "app.yaml"))
-	require.NoError(t, err)
-	require.Equal(t, "port:91", string(b))
-	s.has("conf import "+out+" --dry-run", "eu/copy/app.yaml same")
-	require.NoError(t, os.WriteFile(filepath.Join(out, "eu", "copy", "app.yaml"), []byte("port: 1"), 0o600))
-	s.fails("conf import "+out, exit.Conflict, "eu/copy/app.yaml")
-	s.has("conf import "+out+" --if-exists overwrite", "eu/copy/app.yaml change")
-	zip := filepath.Join(dir, "x.zip")
-	s.has("conf export "+zip+" --area eu --group copy", "1 item as of")
-	s.has("conf import "+zip+" --area eu --group third", "eu/third/app.yaml create")
-	s.fails("conf import "+filepath.Join(dir, "none"), exit.Usage, "none")
+		s.has("conf clone default/shop eu/copy --dry-run", "eu/copy/app.yaml create")
+		s.has("conf clone default/shop eu/copy", "eu/copy/app.yaml create")
+		s.has("conf compare default/shop eu/copy", "app.yaml same")
+		s.has("conf publish eu/copy/app.yaml port:91")
+		s.has("conf compare default/shop eu/copy --diff", "app.yaml differs", "-port:90", "+port:91")
+		out := filepath.Join(dir, "out")
+		s.has("conf export "+out, "4 items as of revision")
+		b, err := os.ReadFile(filepath.Join(out, "eu", "copy", "app.yaml"))
+		require.NoError(t, err)
+		require.Equal(t, "port:91", string(b))
+		s.has("conf import "+out+" --dry-run", "eu/copy/app.yaml same")
+		require.NoError(t, os.WriteFile(filepath.Join(out, "eu", "copy", "app.yaml"), []byte("port: 1"), 0o600))
+		s.fails("conf import "+out, exit.Conflict, "eu/copy/app.yaml")
+		s.has("conf import "+out+" --if-exists overwrite", "eu/copy/app.yaml change")
+		zip := filepath.Join(dir, "x.zip")
+		s.has("conf export "+zip+" --area eu --group copy", "1 item as of")
+		s.has("conf import "+zip+" --area eu --group third", "eu/third/app.yaml create")
+		s.fails("conf import "+filepath.Join(dir, "none"), exit.Usage, "none")
 
-	s.has("conf group put shop --quote lib,other", "includes lib, other")
-	s.has("conf group list", "shop lib,other")
-	s.has("conf group delete shop", "deleted shop")
-	s.has("conf scope put office --ip 10.0.0.0/8 --area eu", "ip in 10.0.0.0/8 use area eu")
-	s.has("conf scope list", "office 0 ip in 10.0.0.0/8 eu")
-	s.has("conf effective shop --ip 10.1.1.1", "in area eu")
-	s.has("conf scope delete office", "deleted office")
-	s.fails("conf scope put office --area eu", exit.Usage, "rule")
-	s.has("conf watch shop -n 1 --client me", "group shop in area default")
-	s.has("conf watch shop -n 1 -o json", `"content":"port:90"`)
-	s.has("conf listeners", "CLIENT ADDRESS")
-	s.has("conf delete eu/third/app.yaml --comment gone", "deleted yes")
-	s.has("conf list eu/third --deleted", "eu/third/app.yaml - - deleted")
-	s.has("__complete conf get eu/c", "eu/copy/app.yaml")
+		s.has("conf group put shop --quote lib,other", "includes lib, other")
+		s.has("conf group list", "shop lib,other")
+		s.has("conf group delete shop", "deleted shop")
+		s.has("conf scope put office --ip 10.0.0.0/8 --area eu", "ip in 10.0.0.0/8 use area eu")
+		s.has("conf scope list", "office 0 ip in 10.0.0.0/8 eu")
+		s.has("conf effective shop --ip 10.1.1.1", "in area eu")
+		s.has("conf scope delete office", "deleted office")
+		s.fails("conf scope put office --area eu", exit.Usage, "rule")
+		s.has("conf watch shop -n 1 --client me", "group shop in area default")
+		s.has("conf watch shop -n 1 -o json", `"content":"port:90"`)
+		s.has("conf listeners", "CLIENT ADDRESS")
+		s.has("conf delete eu/third/app.yaml --comment gone", "deleted yes")
+		s.has("conf list eu/third --deleted", "eu/third/app.yaml - - deleted")
+		s.has("__complete conf get eu/c", "eu/copy/app.yaml")
+	})
 }
 
 // Bad command lines of areas and the configuration centre are told apart from what
@@ -230,7 +236,7 @@ func TestForgottenFileFlag(t *testing.T) {
 // with what belongs to an item together.
 func TestImportInParts(t *testing.T) {
 	s := newShell(t)
-	conf := s.sw.Client().Conf()
+	conf := clientOf(t, s.sw).Conf()
 	files := []client.ConfFile{
 		{Name: "default/shop/a", Bytes: []byte("1")},
 		{Name: "_more/default/shop/c/draft", Bytes: []byte("new")},
@@ -293,7 +299,7 @@ func TestWords(t *testing.T) {
 }
 
 func TestSearch(t *testing.T) {
-	to := on(localswitch.ForTest(t))
+	to := on(startNode(t))
 	require.Equal(t, `$ nekoq kv put app/db/port 8080
 revision N, version 1
 
@@ -322,7 +328,7 @@ nekoq: kinds: "stars" is not valid: want one or more of alerts, apps, areas, con
 }
 
 func TestASecretHasItsOwnSize(t *testing.T) {
-	s := shell{t: t, sw: localswitch.ForTest(t)}
+	s := newShell(t)
 	s.has("config publish default/g/s 0123456789 --secret")
 	s.has("config history default/g/s", " 10 ")
 }

@@ -15,7 +15,6 @@ import (
 
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/exit"
-	"nekoq/services/localswitch"
 )
 
 // operator runs commands with a configuration directory of its own.
@@ -169,7 +168,7 @@ func TestContextsOfNewClusters(t *testing.T) {
 
 func TestLoginSavesTheSession(t *testing.T) {
 	o := newOperator(t)
-	o.connect = on(localswitch.ForTest(t))
+	o.connect = on(startNode(t))
 	o.ok("auth user set alice --password -")
 	o.ok("auth enable --password -")
 

@@ -16,6 +16,7 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/exit"
 	"nekoq/hosts/api"
 	"nekoq/services/errs"
+	"nekoq/services/testkit/virtual"
 	"nekoq/services/wire"
 )
 
@@ -185,21 +186,23 @@ func TestHostRunSaysThatAKeyRanNothing(t *testing.T) {
 }
 
 func TestHostRunSurvivesLostResponsesAndStreams(t *testing.T) {
-	web1, web2 := api.Result{Host: "web1", State: api.OK, Stdout: "1"}, api.Result{Host: "web2", State: api.OK, Stdout: "2"}
-	script := commandWith(web1, web2)
-	script[api.Dispatch.Method] = append([]any{errs.New(errs.OutcomeUnknown, "the leader changed")}, script[api.Dispatch.Method]...)
-	broken := []any{api.Progress{Results: []api.Result{web1}}, errs.New(errs.Unavailable, "the node is stopping")}
-	script[api.FollowCommand.Method] = append([]any{broken}, script[api.FollowCommand.Method]...)
+	virtual.Test(t, func(t *testing.T) {
+		web1, web2 := api.Result{Host: "web1", State: api.OK, Stdout: "1"}, api.Result{Host: "web2", State: api.OK, Stdout: "2"}
+		script := commandWith(web1, web2)
+		script[api.Dispatch.Method] = append([]any{errs.New(errs.OutcomeUnknown, "the leader changed")}, script[api.Dispatch.Method]...)
+		broken := []any{api.Progress{Results: []api.Result{web1}}, errs.New(errs.Unavailable, "the node is stopping")}
+		script[api.FollowCommand.Method] = append([]any{broken}, script[api.FollowCommand.Method]...)
 
-	s := serveScript(t, script)
-	r := s.run(t, "host run disk --all")
-	assert.Equal(t, exit.OK, r.code, r.errOut)
-	assert.Equal(t, "web1 | 1\nweb2 | 2\n", r.out)
+		s := serveScript(t, script)
+		r := s.run(t, "host run disk --all")
+		assert.Equal(t, exit.OK, r.code, r.errOut)
+		assert.Equal(t, "web1 | 1\nweb2 | 2\n", r.out)
 
-	requests := s.received(api.Dispatch.Method)
-	require.Len(t, requests, 2)
-	assert.Contains(t, requests[0], `"key"`)
-	assert.Equal(t, requests[0], requests[1])
+		requests := s.received(api.Dispatch.Method)
+		require.Len(t, requests, 2)
+		assert.Contains(t, requests[0], `"key"`)
+		assert.Equal(t, requests[0], requests[1])
+	})
 }
 
 func TestHostRunPrintsTheWholeOutput(t *testing.T) {

@@ -13,9 +13,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/exit"
 	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/scheduling/api"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 const jobsYAML = `
@@ -86,25 +89,28 @@ func TestJobsAsFiles(t *testing.T) {
 
 // What jobs share is made, listed and deleted; a calendar takes effect at once.
 func TestJobRules(t *testing.T) {
-	s := newTerminal(t)
-	for _, c := range []struct{ args, want string }{
-		{"calendars set holidays 12-24/12-26 01-01", "2 days in holidays\n"},
-		{"next --cron @daily --exclude holidays --from 2027-12-23T00:00:00Z -n 1", "2027-12-27T00:00:00Z"},
-		{"limits set database --most 4", "database: at most 4 runs\n"},
-		{"alarms set ops --url http://127.0.0.1:1/hook --on failed,late --failures 2", "ops notifies http://127.0.0.1:1/hook\n"},
-		{"calendars", "12-24/12-26 01-01"},
-		{"limits", "database  4    0"},
-		{"alarms", "failed late"},
-		{"alarms delete ops", "deleted ops\n"},
-	} {
-		r := s.run("", append([]string{"job"}, strings.Fields(c.args)...)...)
-		require.Zero(t, r.code, "%s: %s", c.args, r.errOut)
-		require.Contains(t, r.out, c.want, c.args)
-	}
+	virtual.Test(t, func(t *testing.T) {
+		s := newTerminal(t)
+		for _, c := range []struct{ args, want string }{
+			{"calendars set holidays 12-24/12-26 01-01", "2 days in holidays\n"},
+			{"next --cron @daily --exclude holidays --from 2027-12-23T00:00:00Z -n 1", "2027-12-27T00:00:00Z"},
+			{"limits set database --most 4", "database: at most 4 runs\n"},
+			{"alarms set ops --url http://127.0.0.1:1/hook --on failed,late --failures 2", "ops notifies http://127.0.0.1:1/hook\n"},
+			{"calendars", "12-24/12-26 01-01"},
+			{"limits", "database  4    0"},
+			{"alarms", "failed late"},
+			{"alarms delete ops", "deleted ops\n"},
+		} {
+			r := s.run("", append([]string{"job"}, strings.Fields(c.args)...)...)
+			require.Zero(t, r.code, "%s: %s", c.args, r.errOut)
+			require.Contains(t, r.out, c.want, c.args)
+		}
+	})
 }
 
 // A worker on a machine does runs with a command: its output is their log, its exit code their outcome.
 func TestJobsRunByCommand(t *testing.T) {
+	t.Parallel()
 	s := newTerminal(t)
 	require.Zero(t, s.run("", "area", "create", "eu").code)
 	require.Zero(t, s.run(jobsYAML, "job", "apply", "-f", "-").code)
@@ -120,7 +126,7 @@ func TestJobsRunByCommand(t *testing.T) {
 	r := s.run("", "job", "run", "report", "-p", "day=friday", "--follow")
 	require.Zero(t, r.code, r.errOut)
 	require.Equal(t, "report of friday, friday\n", r.out)
-	s.until("the job after it has run", func() bool { return s.run("", "job", "logs", "late").out == "after\n" })
+	wait.For(t, "the job after it has run", func() bool { return s.run("", "job", "logs", "late").out == "after\n" })
 
 	r = s.run("", "job", "run", "parts", "--follow") // one after the other, since there is one worker
 	require.Zero(t, r.code, r.errOut)
@@ -170,22 +176,27 @@ func TestRefusedJobs(t *testing.T) {
 }
 
 func TestWorkerSaysThatItReachesNoServer(t *testing.T) {
+	t.Parallel()
 	s := newTerminal(t)
 	var up atomic.Bool
 	worker := &background{code: make(chan int, 1)}
-	env := invocation.Env{Stdout: &worker.out, Stderr: &worker.errOut, Connect: dial(func(ctx context.Context) (net.Conn, error) {
-		if !up.Load() {
-			return nil, syscall.ECONNREFUSED
+	env := invocation.Env{Stdout: &worker.out, Stderr: &worker.errOut, Connect: func(cfg client.Config) (*client.Client, error) {
+		cfg.DialTimeout = wait.Timeout
+		cfg.Dialer = func(ctx context.Context, _ string) (net.Conn, error) {
+			if !up.Load() {
+				return nil, syscall.ECONNREFUSED
+			}
+			return s.sw.Dial(ctx)
 		}
-		return s.sw.App().Dial(ctx)
-	})}
+		return client.New(cfg)
+	}}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	go func() { worker.code <- Main(ctx, []string{"job", "work", "q", "--timeout", "2s", "--", "sh"}, env) }()
 
-	s.until("it says why it waits", func() bool { return strings.Contains(worker.errOut.String(), "connection refused") })
+	wait.For(t, "it says why it waits", func() bool { return strings.Contains(worker.errOut.String(), "connection refused") })
 	up.Store(true)
-	s.until("it says that it works", func() bool { return strings.Contains(worker.errOut.String(), "the worker is connected") })
+	wait.For(t, "it says that it works", func() bool { return strings.Contains(worker.errOut.String(), "the worker is connected") })
 
 	cancel()
 	require.Equal(t, 1, strings.Count(s.end(worker).errOut, "keeps retrying"))

@@ -14,6 +14,7 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/exit"
 	"nekoq/pipelines/api"
 	"nekoq/services/errs"
+	"nekoq/services/testkit/virtual"
 )
 
 const pipelineFile = "name: a\nsource: {queue: in}\nsink: {topic: out}\n"
@@ -23,25 +24,27 @@ func pipelineIn(state, reason string) api.Pipeline {
 }
 
 func TestPipelineApplyReportsTheStateReached(t *testing.T) {
-	starting, failed := pipelineIn(api.Starting, ""), pipelineIn(api.Failed, "no table")
-	for _, c := range []struct {
-		flags   string
-		applied api.Applied
-		then    []any
-		want    string
-	}{
-		{"--wait 1m", api.Applied{Outcome: api.Created, Pipeline: starting}, []any{starting, pipelineIn(api.Running, "")}, "a: created, running\n"},
-		{"--wait 1m", api.Applied{Outcome: api.Created, Pipeline: starting}, []any{failed}, "a: created, failed\n  no table\n"},
-		{"--wait 1m", api.Applied{Outcome: api.Updated, Pipeline: failed}, []any{pipelineIn(api.Running, "")}, "a: updated, running\n"},
-		{"--wait 0", api.Applied{Outcome: api.Created, Pipeline: pipelineIn(api.Pending, "no runtime")}, []any{failed}, "a: created, pending\n  no runtime\n"},
-		{"--dry-run", api.Applied{Outcome: api.Updated, Pipeline: starting}, []any{failed}, "a: would be updated\n"},
-	} {
-		s := serveScript(t, script{api.Apply.Method: {c.applied}, api.Get.Method: c.then})
-		r := run(t, setup{connect: s.connect, stdin: pipelineFile}, strings.Fields("pipeline apply -f - --timeout 1m "+c.flags)...)
-		assert.Equal(t, exit.OK, r.code, r.errOut)
-		assert.Contains(t, r.out, c.want)
-		assert.Equal(t, c.flags == "--dry-run", strings.Contains(s.received(api.Apply.Method)[0], `"dry_run":true`))
-	}
+	virtual.Test(t, func(t *testing.T) {
+		starting, failed := pipelineIn(api.Starting, ""), pipelineIn(api.Failed, "no table")
+		for _, c := range []struct {
+			flags   string
+			applied api.Applied
+			then    []any
+			want    string
+		}{
+			{"--wait 1m", api.Applied{Outcome: api.Created, Pipeline: starting}, []any{starting, pipelineIn(api.Running, "")}, "a: created, running\n"},
+			{"--wait 1m", api.Applied{Outcome: api.Created, Pipeline: starting}, []any{failed}, "a: created, failed\n  no table\n"},
+			{"--wait 1m", api.Applied{Outcome: api.Updated, Pipeline: failed}, []any{pipelineIn(api.Running, "")}, "a: updated, running\n"},
+			{"--wait 0", api.Applied{Outcome: api.Created, Pipeline: pipelineIn(api.Pending, "no runtime")}, []any{failed}, "a: created, pending\n  no runtime\n"},
+			{"--dry-run", api.Applied{Outcome: api.Updated, Pipeline: starting}, []any{failed}, "a: would be updated\n"},
+		} {
+			s := serveScript(t, script{api.Apply.Method: {c.applied}, api.Get.Method: c.then})
+			r := run(t, setup{connect: s.connect, stdin: pipelineFile}, strings.Fields("pipeline apply -f - --timeout 1m "+c.flags)...)
+			assert.Equal(t, exit.OK, r.code, r.errOut)
+			assert.Contains(t, r.out, c.want)
+			assert.Equal(t, c.flags == "--dry-run", strings.Contains(s.received(api.Apply.Method)[0], `"dry_run":true`))
+		}
+	})
 }
 
 func TestPipelineApplyLocatesErrorsAndGoesOn(t *testing.T) {
@@ -118,15 +121,17 @@ func TestPipelineFindingsFailAndAreHarmless(t *testing.T) {
 }
 
 func TestPipelineProbesAreRetriedOnANewLeader(t *testing.T) {
-	stopping, electing := errs.New(errs.ShuttingDown, "node n1 is stopping"), errs.New(errs.NoLeader, "no leader is known")
-	s := serveScript(t, script{
-		api.Check.Method:  {stopping, electing, api.Checked{}},
-		api.Verify.Method: {stopping, electing, api.Verified{}},
+	virtual.Test(t, func(t *testing.T) {
+		stopping, electing := errs.New(errs.ShuttingDown, "node n1 is stopping"), errs.New(errs.NoLeader, "no leader is known")
+		s := serveScript(t, script{
+			api.Check.Method:  {stopping, electing, api.Checked{}},
+			api.Verify.Method: {stopping, electing, api.Verified{}},
+		})
+		for _, command := range []string{"check", "verify"} {
+			r := s.run(t, "pipeline "+command+" a")
+			assert.Equal(t, exit.OK, r.code, r.errOut)
+		}
 	})
-	for _, command := range []string{"check", "verify"} {
-		r := s.run(t, "pipeline "+command+" a")
-		assert.Equal(t, exit.OK, r.code, r.errOut)
-	}
 }
 
 func tryPipeline(t *testing.T, definition, events string, args ...string) result {

@@ -18,8 +18,10 @@ import (
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/exit"
 	"nekoq/cmd/nekoq/internal/cli/invocation"
+	node "nekoq/services/app"
 	"nekoq/services/errs"
-	"nekoq/services/localswitch"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 	"nekoq/warehouse/form"
 )
 
@@ -27,12 +29,12 @@ import (
 type terminal struct {
 	t  testing.TB
 	c  *client.Client
-	sw *localswitch.Switch
+	sw *node.App
 }
 
 func newTerminal(t *testing.T) *terminal {
-	sw := localswitch.ForTest(t)
-	return &terminal{t, sw.Client(), sw}
+	sw := startNode(t)
+	return &terminal{t, clientOf(t, sw), sw}
 }
 
 // safeBuffer is read while a command writes it.
@@ -65,7 +67,8 @@ func (s *terminal) start(stdin string, args ...string) *background {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	b.cancel = cancel
 	env := invocation.Env{
-		Stdin: strings.NewReader(stdin), Stdout: &b.out, Stderr: &b.errOut, Environ: append(os.Environ(), "XDG_CONFIG_HOME="+s.t.TempDir()), Terminal: true, Connect: on(s.sw),
+		Stdin: strings.NewReader(stdin), Stdout: &b.out, Stderr: &b.errOut, Terminal: true, Connect: on(s.sw),
+		Environ: append(os.Environ(), "XDG_CONFIG_HOME="+s.t.TempDir(), "NEKOQ_TIMEOUT="+wait.Timeout.String()),
 	}
 	go func() { b.code <- Main(ctx, args, env) }()
 	return b
@@ -83,16 +86,10 @@ func (s *terminal) end(b *background) result {
 	select {
 	case code := <-b.code:
 		return result{code: code, out: b.out.String(), errOut: b.errOut.String()}
-	case <-time.After(time.Minute):
+	case <-time.After(wait.Timeout):
 		require.FailNow(s.t, "the command does not end", "out %s, err %s", b.out.String(), b.errOut.String())
 		return result{}
 	}
-}
-
-// until polls, since another command's doing is awaited.
-func (s *terminal) until(what string, cond func() bool) {
-	s.t.Helper()
-	require.Eventually(s.t, cond, time.Minute, 5*time.Millisecond, what)
 }
 
 func TestTxn(t *testing.T) {
@@ -183,8 +180,8 @@ var tokenOut = regexp.MustCompile(`token (\d+)`)
 
 func TestLockIsHeldWhileACommandRuns(t *testing.T) {
 	s := newTerminal(t)
-	first := s.start("", "lock", "deploy", "--holder", "one")
-	s.until("it is held", func() bool { return tokenOut.MatchString(first.out.String()) })
+	first := s.start("", "lock", "deploy", "--holder", "one", "--ttl", "1h")
+	wait.For(t, "it is held", func() bool { return tokenOut.MatchString(first.out.String()) })
 	token := tokenOut.FindStringSubmatch(first.out.String())[1]
 	require.Contains(t, s.run("", "kv", "lock", "deploy").out, token)
 
@@ -200,8 +197,8 @@ func TestLockIsHeldWhileACommandRuns(t *testing.T) {
 	require.Zero(t, s.run("", "kv", "txn", "--holding", "lock:deploy="+token, "--then", "put v 1").code)
 
 	second := s.start("in", "lock", "deploy", "--holder", "two", "--", "sh", "-c", `cat; echo " $NEKOQ_LOCK $NEKOQ_FENCING_TOKEN $NEKOQ_LEASE"; exit 7`)
-	s.until("it waits", func() bool { return strings.Contains(s.run("", "kv", "lock", "deploy").out, "two") })
-	s.until("it says so", func() bool {
+	wait.For(t, "it waits", func() bool { return strings.Contains(s.run("", "kv", "lock", "deploy").out, "two") })
+	wait.For(t, "it says so", func() bool {
 		return strings.Contains(second.errOut.String(), `waiting for lock deploy, held by "one"`)
 	})
 	first.cancel()
@@ -218,17 +215,18 @@ func TestLockIsHeldWhileACommandRuns(t *testing.T) {
 // The leases must not expire before they are revoked. Their loss shows after a third of the TTL, so both
 // commands wait together.
 func TestLostLockEndsItsCommand(t *testing.T) {
+	t.Parallel()
 	s := newTerminal(t)
-	b := s.start("", "lock", "l", "--ttl", "6s", "-o", "json", "--", "sh", "-c", "trap 'echo ended; exit 0' TERM; echo up; while :; do sleep 0.05; done")
-	s.until("it runs", func() bool { return strings.Contains(b.out.String(), "up") })
+	b := s.start("", "lock", "l", "--ttl", "12s", "-o", "json", "--", "sh", "-c", "trap 'echo ended; exit 0' TERM; echo up; while :; do sleep 0.05; done")
+	wait.For(t, "it runs", func() bool { return strings.Contains(b.out.String(), "up") })
 	var told struct{ Name, Lease string }
 	require.NoError(t, json.Unmarshal([]byte(b.errOut.String()), &told))
 	require.Equal(t, "l", told.Name)
 	require.Zero(t, s.run("", "kv", "lease", "revoke", told.Lease).code)
 
 	// Without a command too.
-	elect := s.start("", "elect", "e", "v", "--ttl", "6s", "-o", "json")
-	s.until("it leads", func() bool { return strings.Contains(elect.out.String(), "\n") })
+	elect := s.start("", "elect", "e", "v", "--ttl", "12s", "-o", "json")
+	wait.For(t, "it leads", func() bool { return strings.Contains(elect.out.String(), "\n") })
 	require.NoError(t, json.Unmarshal([]byte(elect.out.String()), &told))
 	require.Zero(t, s.run("", "kv", "lease", "revoke", told.Lease).code)
 
@@ -246,7 +244,7 @@ func TestLostLockEndsItsCommand(t *testing.T) {
 func TestInterruptEndsTheCommandAndGivesTheLockBack(t *testing.T) {
 	s := newTerminal(t)
 	b := s.start("", "lock", "l", "--", "sh", "-c", "echo up; exec sleep 600")
-	s.until("it runs", func() bool { return strings.Contains(b.out.String(), "up") })
+	wait.For(t, "it runs", func() bool { return strings.Contains(b.out.String(), "up") })
 	b.cancel()
 	r := s.end(b)
 	require.Equal(t, 128+15, r.code, r.errOut)
@@ -256,12 +254,12 @@ func TestInterruptEndsTheCommandAndGivesTheLockBack(t *testing.T) {
 func TestElections(t *testing.T) {
 	s := newTerminal(t)
 	watch := s.start("", "kv", "election", "e", "--watch", "-n", "3", "-o", "json")
-	s.until("it watches", func() bool { return strings.Contains(watch.out.String(), `"holder":""`) })
+	wait.For(t, "it watches", func() bool { return strings.Contains(watch.out.String(), `"holder":""`) })
 
 	// A watch shows states, so this one has to last until it was seen.
-	lead := s.start("", "elect", "e", "host1:80")
-	s.until("it leads", func() bool { return tokenOut.MatchString(lead.out.String()) })
-	s.until("the leader is seen", func() bool { return strings.Contains(watch.out.String(), `"holder":"host1:80"`) })
+	lead := s.start("", "elect", "e", "host1:80", "--ttl", "1h")
+	wait.For(t, "it leads", func() bool { return tokenOut.MatchString(lead.out.String()) })
+	wait.For(t, "the leader is seen", func() bool { return strings.Contains(watch.out.String(), `"holder":"host1:80"`) })
 	r := s.run("", "elect", "e", "host2:80", "--try")
 	require.Equal(t, exit.Conflict, r.code)
 	require.Contains(t, r.errOut, `held by "host1:80"`)
@@ -282,7 +280,7 @@ func TestWritesWhileHeld(t *testing.T) {
 	s := newTerminal(t)
 	r := s.run("", "lock", "l", "--", "sh", "-c", "echo $NEKOQ_FENCING_TOKEN")
 	require.Zero(t, r.code, r.errOut)
-	session, err := s.c.Leases().Session(t.Context(), time.Minute)
+	session, err := s.c.Leases().Session(t.Context(), time.Hour)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, session.Close(context.Background())) }()
 	lock, err := s.c.Locks().Acquire(t.Context(), session, "l", "me")
@@ -333,45 +331,47 @@ func TestHoldRefusals(t *testing.T) {
 }
 
 func TestLeasesAndFolder(t *testing.T) {
-	s := newTerminal(t)
-	var lease struct{ ID string }
-	r := s.run("", "kv", "lease", "grant", "60s", "-o", "json")
-	require.NoError(t, json.Unmarshal([]byte(r.out), &lease), r.errOut)
-	require.Equal(t, lease.ID+"\n", s.run("", "kv", "lease", "list").out)
-	require.JSONEq(t, `{"leases":["`+lease.ID+`"]}`, s.run("", "kv", "lease", "list", "-o", "json").out)
-	var more struct{ ID string }
-	require.NoError(t, json.Unmarshal([]byte(s.run("", "kv", "lease", "grant", "60s", "-o", "json").out), &more))
-	require.Len(t, strings.Fields(s.run("", "kv", "lease", "list").out), 2)
-	require.Len(t, strings.Fields(s.run("", "kv", "lease", "list", "--limit", "1").out), 1)
-	require.Zero(t, s.run("", "kv", "lease", "revoke", more.ID).code)
-	require.Zero(t, s.run("", "kv", "put", "f/a", "1", "--lease", lease.ID).code)
-	require.Contains(t, s.run("", "kv", "lease", "ttl", lease.ID).out, "f/a")
-	keep := s.start("", "kv", "lease", "keepalive", lease.ID, "--hold")
+	virtual.Test(t, func(t *testing.T) {
+		s := newTerminal(t)
+		var lease struct{ ID string }
+		r := s.run("", "kv", "lease", "grant", "60s", "-o", "json")
+		require.NoError(t, json.Unmarshal([]byte(r.out), &lease), r.errOut)
+		require.Equal(t, lease.ID+"\n", s.run("", "kv", "lease", "list").out)
+		require.JSONEq(t, `{"leases":["`+lease.ID+`"]}`, s.run("", "kv", "lease", "list", "-o", "json").out)
+		var more struct{ ID string }
+		require.NoError(t, json.Unmarshal([]byte(s.run("", "kv", "lease", "grant", "60s", "-o", "json").out), &more))
+		require.Len(t, strings.Fields(s.run("", "kv", "lease", "list").out), 2)
+		require.Len(t, strings.Fields(s.run("", "kv", "lease", "list", "--limit", "1").out), 1)
+		require.Zero(t, s.run("", "kv", "lease", "revoke", more.ID).code)
+		require.Zero(t, s.run("", "kv", "put", "f/a", "1", "--lease", lease.ID).code)
+		require.Contains(t, s.run("", "kv", "lease", "ttl", lease.ID).out, "f/a")
+		keep := s.start("", "kv", "lease", "keepalive", lease.ID, "--hold")
 
-	folder := s.start("", "kv", "folder", "f/", "-n", "4")
-	s.until("it tells what is there", func() bool { return strings.Contains(folder.out.String(), "existing f/a 1") })
-	require.Zero(t, s.run("", "kv", "put", "f/b", "2").code)
-	require.Zero(t, s.run("", "kv", "put", "f/b", "3").code)
-	require.Zero(t, s.run("", "kv", "lease", "revoke", lease.ID).code)
-	r = s.end(folder)
-	require.Zero(t, r.code, r.errOut)
-	require.Equal(t, "2 existing f/a 1\n3 created f/b 2\n4 modified f/b 3\n5 deleted f/a\n", r.out)
-	keep.cancel()
-	require.Contains(t, []int{exit.OK, exit.NotFound}, s.end(keep).code)
+		folder := s.start("", "kv", "folder", "f/", "-n", "4")
+		wait.For(t, "it tells what is there", func() bool { return strings.Contains(folder.out.String(), "existing f/a 1") })
+		require.Zero(t, s.run("", "kv", "put", "f/b", "2").code)
+		require.Zero(t, s.run("", "kv", "put", "f/b", "3").code)
+		require.Zero(t, s.run("", "kv", "lease", "revoke", lease.ID).code)
+		r = s.end(folder)
+		require.Zero(t, r.code, r.errOut)
+		require.Equal(t, "2 existing f/a 1\n3 created f/b 2\n4 modified f/b 3\n5 deleted f/a\n", r.out)
+		keep.cancel()
+		require.Contains(t, []int{exit.OK, exit.NotFound}, s.end(keep).code)
 
-	require.Zero(t, s.run("", "kv", "put", "g", "1").code)
-	require.Contains(t, s.run("", "kv", "del", "--prefix", "f/").out, "1 deleted at revision 7")
-	require.Contains(t, s.run("", "kv", "del", "--prefix", "f/").out, "nothing to delete")
-	require.Zero(t, s.run("", "kv", "get", "g").code)
-	require.Contains(t, s.run("", "kv", "diff", "f/", "--prefix", "--from", "4").out, "f/b")
-	require.Contains(t, s.run("", "kv", "rollback", "f/", "--prefix", "--revision", "4").out, "2 written, 0 deleted")
-	require.Contains(t, s.run("", "kv", "alarms").out, "alarms")
-	require.Zero(t, s.run("", "kv", "defrag").code)
-	require.Zero(t, s.run("", "kv", "quota", "set", "f/", "--keys", "2").code)
-	r = s.run("", "kv", "put", "f/c", "x")
-	require.NotZero(t, r.code)
-	require.Contains(t, r.errOut, string(errs.QuotaExceeded))
-	require.Contains(t, s.run("", "kv", "quota", "list").out, "2/2")
+		require.Zero(t, s.run("", "kv", "put", "g", "1").code)
+		require.Contains(t, s.run("", "kv", "del", "--prefix", "f/").out, "1 deleted at revision 7")
+		require.Contains(t, s.run("", "kv", "del", "--prefix", "f/").out, "nothing to delete")
+		require.Zero(t, s.run("", "kv", "get", "g").code)
+		require.Contains(t, s.run("", "kv", "diff", "f/", "--prefix", "--from", "4").out, "f/b")
+		require.Contains(t, s.run("", "kv", "rollback", "f/", "--prefix", "--revision", "4").out, "2 written, 0 deleted")
+		require.Contains(t, s.run("", "kv", "alarms").out, "alarms")
+		require.Zero(t, s.run("", "kv", "defrag").code)
+		require.Zero(t, s.run("", "kv", "quota", "set", "f/", "--keys", "2").code)
+		r = s.run("", "kv", "put", "f/c", "x")
+		require.NotZero(t, r.code)
+		require.Contains(t, r.errOut, string(errs.QuotaExceeded))
+		require.Contains(t, s.run("", "kv", "quota", "list").out, "2/2")
+	})
 }
 
 func TestTreeCopyAndDryRuns(t *testing.T) {
@@ -399,8 +399,8 @@ func TestTreeCopyAndDryRuns(t *testing.T) {
 	require.NotZero(t, s.run("", "kv", "delete", "new/name", "--dry-run").code)
 	shows(`(?m)^new/ +3$`, "kv", "tree")
 
-	lock := s.start("", "lock", "deploy", "--holder", "me", "--", "sleep", "60")
-	s.until("the lock is in the list", func() bool { return strings.Contains(s.run("", "kv", "lock").out, "deploy  me") })
+	lock := s.start("", "lock", "deploy", "--holder", "me", "--", "sleep", "600")
+	wait.For(t, "the lock is in the list", func() bool { return strings.Contains(s.run("", "kv", "lock").out, "deploy  me") })
 	shows(` deploy +-`, "kv", "lease", "list", "--detail")
 	lock.cancel()
 	s.end(lock)

@@ -12,6 +12,7 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/exit"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/virtual"
 	"nekoq/traces/api"
 )
 
@@ -105,24 +106,26 @@ func TestTraceFlags(t *testing.T) {
 }
 
 func TestLogsFollowKeepsItsCursorAcrossAnOutage(t *testing.T) {
-	page := func(cursor, body string, missing ...string) api.LogList {
-		record := api.LogRecord{Time: traceStart, Level: "warn", Service: "shop", Host: "web1", Body: body}
-		return api.LogList{Records: []api.LogRecord{record}, Cursor: cursor, Coverage: api.Coverage{MissingNodes: missing}}
-	}
-	s := serveScript(t, script{api.FindLogs.Method: {
-		page("c1", "one"), errs.New(errs.OutcomeUnknown, "the connection was lost"), page("c2", "two", "n3"), page("c3", "three", "n3"),
-		errs.New(errs.Forbidden, "permission denied"),
-	}})
+	virtual.Test(t, func(t *testing.T) {
+		page := func(cursor, body string, missing ...string) api.LogList {
+			record := api.LogRecord{Time: traceStart, Level: "warn", Service: "shop", Host: "web1", Body: body}
+			return api.LogList{Records: []api.LogRecord{record}, Cursor: cursor, Coverage: api.Coverage{MissingNodes: missing}}
+		}
+		s := serveScript(t, script{api.FindLogs.Method: {
+			page("c1", "one"), errs.New(errs.OutcomeUnknown, "the connection was lost"), page("c2", "two", "n3"), page("c3", "three", "n3"),
+			errs.New(errs.Forbidden, "permission denied"),
+		}})
 
-	r := s.run(t, "logs shop -f --since 5m")
-	assert.Equal(t, exit.Denied, r.code)
-	const prefix = "2026-12-24T18:00:00.000Z WARN  shop web1 "
-	assert.Equal(t, prefix+"one\n"+prefix+"two\n"+prefix+"three\n", r.out)
-	assert.Equal(t, 1, strings.Count(r.errOut, "no response from n3"))
+		r := s.run(t, "logs shop -f --since 5m")
+		assert.Equal(t, exit.Denied, r.code)
+		const prefix = "2026-12-24T18:00:00.000Z WARN  shop web1 "
+		assert.Equal(t, prefix+"one\n"+prefix+"two\n"+prefix+"three\n", r.out)
+		assert.Equal(t, 1, strings.Count(r.errOut, "no response from n3"))
 
-	requests := s.received(api.FindLogs.Method)
-	require.Len(t, requests, 5)
-	for i, cursor := range []string{"c1", "c1", "c2", "c3"} {
-		assert.Contains(t, requests[i+1], `"after":"`+cursor+`"`)
-	}
+		requests := s.received(api.FindLogs.Method)
+		require.Len(t, requests, 5)
+		for i, cursor := range []string{"c1", "c1", "c2", "c3"} {
+			assert.Contains(t, requests[i+1], `"after":"`+cursor+`"`)
+		}
+	})
 }

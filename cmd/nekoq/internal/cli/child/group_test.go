@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"nekoq/services/testkit/wait"
 )
 
 // A command that is told to end ends with the programs that it has started, also with one that
@@ -33,7 +35,7 @@ func TestCommandsEndTogether(t *testing.T) {
 
 	// Whoever is left holds the other end of the pipe.
 	require.NoError(t, alive.Close())
-	require.NoError(t, held.SetReadDeadline(time.Now().Add(30*time.Second)))
+	require.NoError(t, held.SetReadDeadline(time.Now().Add(wait.Timeout)))
 	_, err = held.Read(up)
 	require.ErrorIs(t, err, io.EOF)
 }

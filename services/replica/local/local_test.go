@@ -24,6 +24,7 @@ import (
 	"nekoq/services/testkit/conformance"
 	"nekoq/services/testkit/leaks"
 	"nekoq/services/testkit/register"
+	"nekoq/services/testkit/virtual"
 )
 
 func TestMain(m *testing.M) { leaks.Main(m) }
@@ -197,25 +198,27 @@ func TestQueueIsBounded(t *testing.T) {
 }
 
 func TestDeadlineSaysWhetherItWasSent(t *testing.T) {
-	gate := make(chan struct{})
-	entered := make(chan struct{}, 16)
-	m := open(t, filepath.Join(t.TempDir(), "state.db"), state.Synced, state.Faults{BeforeCommit: func() error {
-		entered <- struct{}{}
-		<-gate
-		return nil
-	}})
-	r := newLocal(t, m, nil)
-	t.Cleanup(func() { close(gate) })
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
-	defer cancel()
-	_, err := r.Propose(ctx, register.Put("sent", "x"))
-	require.Equal(t, errs.OutcomeUnknown, errs.CodeOf(err), "%v", err)
-	require.True(t, errors.Is(err, context.DeadlineExceeded))
-	<-entered
-	ctx, cancel = context.WithTimeout(context.Background(), 50*time.Millisecond)
-	defer cancel()
-	_, err = r.Propose(ctx, register.Put("waiting", "x"))
-	require.Equal(t, errs.DeadlineExceeded, errs.CodeOf(err), "%v", err)
+	virtual.Test(t, func(t *testing.T) {
+		gate := make(chan struct{})
+		entered := make(chan struct{}, 16)
+		m := open(t, filepath.Join(t.TempDir(), "state.db"), state.Synced, state.Faults{BeforeCommit: func() error {
+			entered <- struct{}{}
+			<-gate
+			return nil
+		}})
+		r := newLocal(t, m, nil)
+		t.Cleanup(func() { close(gate) })
+		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+		defer cancel()
+		_, err := r.Propose(ctx, register.Put("sent", "x"))
+		require.Equal(t, errs.OutcomeUnknown, errs.CodeOf(err), "%v", err)
+		require.True(t, errors.Is(err, context.DeadlineExceeded))
+		<-entered
+		ctx, cancel = context.WithTimeout(context.Background(), 50*time.Millisecond)
+		defer cancel()
+		_, err = r.Propose(ctx, register.Put("waiting", "x"))
+		require.Equal(t, errs.DeadlineExceeded, errs.CodeOf(err), "%v", err)
+	})
 }
 
 func BenchmarkPropose(b *testing.B) {

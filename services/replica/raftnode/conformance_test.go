@@ -18,13 +18,8 @@ func TestConformance(t *testing.T) {
 		t.Run(fmt.Sprintf("%d nodes %s", v.nodes, v.store), func(t *testing.T) {
 			conformance.Run(t, func(t *testing.T, before func(replica.Replica)) *conformance.Group {
 				c := cluster.New(t, cluster.Options{
-					Nodes: v.nodes,
-					Config: func(id string, cfg *raftnode.Config) {
-						cfg.LogStore = v.store
-						if v.nodes > 1 {
-							cluster.Calm(id, cfg)
-						}
-					},
+					Nodes:  v.nodes,
+					Config: func(_ string, cfg *raftnode.Config) { cfg.LogStore = v.store },
 					Before: func(m *cluster.Member) { before(m.Replica) },
 				})
 				g := &conformance.Group{Stop: func(i int) { c.Members[i].Stop() }}

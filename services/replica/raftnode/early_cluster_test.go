@@ -6,20 +6,18 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"nekoq/services/testkit/cluster"
 	"nekoq/services/testkit/register"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 func TestFollowersWriteWhileTheLeaderSyncsAndTheCommitWaitsForIt(t *testing.T) {
-	t.Parallel()
-	c := silentCluster(t)
-	ctx := within(t, time.Minute)
-
-	// observe reports false if an election came between its steps, or if no entry was sent early, as
-	// happens while another message is on its way to each follower.
-	observe := func(leader *cluster.Member) bool {
-		term := leader.Replica.Status().Term
+	virtual.Test(t, func(t *testing.T) {
+		c := silentCluster(t)
+		ctx := wait.Context(t)
+		leader := c.WaitLeader()
 		leader.Put(ctx, "k", "before")
+		time.Sleep(20 * time.Millisecond) // an entry is sent early only if no other message is in flight
 		before := leader.Replica.Status()
 
 		resume := leader.StallDisk()
@@ -30,28 +28,15 @@ func TestFollowersWriteWhileTheLeaderSyncsAndTheCommitWaitsForIt(t *testing.T) {
 			result <- err
 		}()
 
-		sent, elected := false, false
-		for deadline := time.Now().Add(time.Second); !sent && !elected && time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
-			for _, f := range c.Others(leader) {
-				s := f.Replica.Status()
-				sent = sent || s.LastLog > before.LastLog
-				elected = elected || s.Term != term || s.LeaderID != leader.ID
-			}
+		time.Sleep(50 * time.Millisecond)
+		for _, f := range c.Others(leader) {
+			require.Greater(t, f.Replica.Status().LastLog, before.LastLog, "%s got no entry during the leader's sync", f.ID)
 		}
-		if elected || !sent {
-			resume()
-			<-result
-			return false
-		}
-
 		require.Equal(t, before.CommitIndex, leader.Replica.Status().CommitIndex)
 		require.Empty(t, result, "acknowledged before the leader's sync")
-		resume()
-		return <-result == nil
-	}
 
-	for !observe(c.WaitLeader()) {
-		require.NoError(t, ctx.Err(), "no follower got an entry during the leader's sync")
-	}
-	c.WaitEqual()
+		resume()
+		require.NoError(t, <-result)
+		c.WaitEqual()
+	})
 }

@@ -20,6 +20,8 @@ import (
 	"nekoq/services/testkit/faultproxy"
 	"nekoq/services/testkit/history"
 	"nekoq/services/testkit/register"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // load is clients that read and write registers through all nodes until stopped,
@@ -36,7 +38,7 @@ type load struct {
 }
 
 func startLoad(t *testing.T, c *cluster.Cluster, clients int) *load {
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(t.Context())
 	l := &load{t: t, rec: history.New(), stop: cancel}
 	for _, m := range c.Members {
 		l.nodes = append(l.nodes, m.Replica)
@@ -44,6 +46,7 @@ func startLoad(t *testing.T, c *cluster.Cluster, clients int) *load {
 	for i := range clients {
 		l.wg.Go(func() { l.client(ctx, i) })
 	}
+	t.Cleanup(l.wg.Wait)
 	return l
 }
 
@@ -82,6 +85,7 @@ func (l *load) client(ctx context.Context, id int) {
 			l.write(op, id, n, session, node, key)
 		}
 		cancel()
+		time.Sleep(time.Duration(rnd.IntN(3)) * time.Millisecond) // a call may take no virtual time
 	}
 }
 
@@ -135,7 +139,7 @@ func (l *load) progress(n int) {
 	l.mu.Lock()
 	want := l.acked + n
 	l.mu.Unlock()
-	cluster.Eventually(l.t, "writes are acknowledged", func() error {
+	wait.NoError(l.t, "writes are acknowledged", func() error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if l.acked < want {
@@ -167,7 +171,6 @@ func followerGoes(how func(*cluster.Cluster, *cluster.Member)) func(*testing.T, 
 }
 
 func TestFaults(t *testing.T) {
-	t.Parallel()
 	for _, s := range []struct {
 		name   string
 		memory bool
@@ -220,8 +223,7 @@ func TestFaults(t *testing.T) {
 			c.Heal()
 		}},
 	} {
-		t.Run(s.name, func(t *testing.T) {
-			t.Parallel()
+		virtual.Run(t, s.name, func(t *testing.T) {
 			c := cluster.New(t, cluster.Options{Memory: s.memory})
 			l := startLoad(t, c, 10)
 			l.progress(20)
@@ -237,65 +239,67 @@ func TestFaults(t *testing.T) {
 // A leader whose network stands still must not answer from its own state once
 // another one may have been elected.
 func TestIsolatedLeaderGivesNoOldValue(t *testing.T) {
-	t.Parallel()
-	c := cluster.New(t, cluster.Options{})
-	ctx := within(t, 20*time.Second)
-	old := c.WaitLeader()
-	old.Put(ctx, "k", "old")
-	c.Isolate(old)
-	read := make(chan error, 1)
-	go func() {
-		short, cancel := context.WithTimeout(context.Background(), 2*time.Second)
-		defer cancel()
-		_, err := old.Get(short, "k", replica.Linearizable)
-		read <- err
-	}()
-	next := c.WaitLeaderBut(old)
-	next.Put(ctx, "k", "new")
-	err := <-read
-	require.Contains(t, []errs.Code{errs.NoLeader, errs.DeadlineExceeded}, errs.CodeOf(err), "%v", err)
-	stale, err := old.Get(ctx, "k", replica.Stale)
-	require.NoError(t, err)
-	require.Equal(t, "old", stale)
-	c.Heal()
-	got, err := old.Get(ctx, "k", replica.Linearizable)
-	require.NoError(t, err)
-	require.Equal(t, "new", got)
-	c.WaitEqual()
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.New(t, cluster.Options{})
+		ctx := wait.Context(t)
+		old := c.WaitLeader()
+		old.Put(ctx, "k", "old")
+		c.Isolate(old)
+		read := make(chan error, 1)
+		go func() {
+			short, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+			defer cancel()
+			_, err := old.Get(short, "k", replica.Linearizable)
+			read <- err
+		}()
+		next := c.WaitLeaderBut(old)
+		next.Put(ctx, "k", "new")
+		err := <-read
+		require.Contains(t, []errs.Code{errs.NoLeader, errs.DeadlineExceeded}, errs.CodeOf(err), "%v", err)
+		stale, err := old.Get(ctx, "k", replica.Stale)
+		require.NoError(t, err)
+		require.Equal(t, "old", stale)
+		c.Heal()
+		got, err := old.Get(ctx, "k", replica.Linearizable)
+		require.NoError(t, err)
+		require.Equal(t, "new", got)
+		c.WaitEqual()
+	})
 }
 
 func TestWithoutMajority(t *testing.T) {
-	t.Parallel()
-	c := cluster.New(t, cluster.Options{})
-	ctx := within(t, 20*time.Second)
-	left := c.Members[0]
-	left.Put(ctx, "k", "v")
-	_, err := left.Get(ctx, "k", replica.Linearizable)
-	require.NoError(t, err)
-	c.Members[1].Kill()
-	c.Members[2].Kill()
-	for range 3 {
-		short, cancel := context.WithTimeout(context.Background(), 400*time.Millisecond)
-		begin := time.Now()
-		_, err = left.Replica.Propose(short, register.Put("k", "w"))
-		require.Contains(t, []errs.Code{errs.NoLeader, errs.OutcomeUnknown, errs.DeadlineExceeded}, errs.CodeOf(err), "%v", err)
-		require.Less(t, time.Since(begin), 3*time.Second)
-		cancel()
-		short, cancel = context.WithTimeout(context.Background(), 400*time.Millisecond)
-		_, err = left.Get(short, "k", replica.Linearizable)
-		require.Contains(t, []errs.Code{errs.NoLeader, errs.DeadlineExceeded}, errs.CodeOf(err), "%v", err)
-		cancel()
-	}
-	v, lag, err := left.Replica.View(ctx, replica.Stale)
-	require.NoError(t, err)
-	require.Equal(t, "v", register.Get(v, "k"))
-	require.True(t, lag.Known)
-	v.Release()
-	c.Members[1].Start()
-	c.WaitLeader()
-	left.Put(ctx, "k", "x")
-	c.Members[2].Start()
-	c.WaitEqual()
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.New(t, cluster.Options{})
+		ctx := wait.Context(t)
+		left := c.Members[0]
+		left.Put(ctx, "k", "v")
+		_, err := left.Get(ctx, "k", replica.Linearizable)
+		require.NoError(t, err)
+		c.Members[1].Kill()
+		c.Members[2].Kill()
+		for range 3 {
+			short, cancel := context.WithTimeout(context.Background(), 400*time.Millisecond)
+			begin := time.Now()
+			_, err = left.Replica.Propose(short, register.Put("k", "w"))
+			require.Contains(t, []errs.Code{errs.NoLeader, errs.OutcomeUnknown, errs.DeadlineExceeded}, errs.CodeOf(err), "%v", err)
+			require.Less(t, time.Since(begin), 3*time.Second)
+			cancel()
+			short, cancel = context.WithTimeout(context.Background(), 400*time.Millisecond)
+			_, err = left.Get(short, "k", replica.Linearizable)
+			require.Contains(t, []errs.Code{errs.NoLeader, errs.DeadlineExceeded}, errs.CodeOf(err), "%v", err)
+			cancel()
+		}
+		v, lag, err := left.Replica.View(ctx, replica.Stale)
+		require.NoError(t, err)
+		require.Equal(t, "v", register.Get(v, "k"))
+		require.True(t, lag.Known)
+		v.Release()
+		c.Members[1].Start()
+		c.WaitLeader()
+		left.Put(ctx, "k", "x")
+		c.Members[2].Start()
+		c.WaitEqual()
+	})
 }
 
 // small makes logs short enough that followers fall off them within a test.
@@ -307,15 +311,13 @@ func small(_ string, cfg *raftnode.Config) {
 }
 
 func TestFollowerGetsTheStateUnderLoad(t *testing.T) {
-	t.Parallel()
 	for _, store := range []string{raftnode.LogStoreWAL, raftnode.LogStoreBolt} {
-		t.Run(store, func(t *testing.T) {
-			t.Parallel()
+		virtual.Run(t, store, func(t *testing.T) {
 			c := cluster.New(t, cluster.Options{Config: func(id string, cfg *raftnode.Config) {
 				small(id, cfg)
 				cfg.LogStore = store
 			}})
-			ctx := within(t, 60*time.Second)
+			ctx := wait.Context(t)
 			leader, away := c.WaitLeader(), c.Followers()[0]
 			away.Kill()
 			fill := func(n int) {
@@ -325,7 +327,7 @@ func TestFollowerGetsTheStateUnderLoad(t *testing.T) {
 				}
 			}
 			fill(300)
-			cluster.Eventually(t, "the log is shortened", func() error {
+			wait.NoError(t, "the log is shortened", func() error {
 				if s := leader.Replica.Status(); s.FirstLog < 50 {
 					return fmt.Errorf("it begins at %d of %d, snapshot %d", s.FirstLog, s.LastLog, s.SnapshotIndex)
 				}
@@ -345,105 +347,108 @@ func TestFollowerGetsTheStateUnderLoad(t *testing.T) {
 }
 
 func TestKilledNodesKeepWhatWasAcknowledged(t *testing.T) {
-	t.Parallel()
-	c := cluster.New(t, cluster.Options{Config: small})
-	ctx := within(t, 60*time.Second)
-	next := 0
-	for round := range 5 {
-		l := c.WaitLeader()
-		for range 40 {
-			l.Put(ctx, fmt.Sprintf("k%d", next), fmt.Sprint(next))
-			next++
-		}
-		switch round % 3 {
-		case 0:
-			l.Kill()
-			c.WaitLeaderBut(l)
-			l.Start()
-		case 1:
-			for _, m := range c.Members {
-				m.Kill()
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.New(t, cluster.Options{Config: small})
+		ctx := wait.Context(t)
+		next := 0
+		for round := range 5 {
+			l := c.WaitLeader()
+			for range 40 {
+				l.Put(ctx, fmt.Sprintf("k%d", next), fmt.Sprint(next))
+				next++
 			}
-			for _, m := range c.Members {
-				m.Start()
+			switch round % 3 {
+			case 0:
+				l.Kill()
+				c.WaitLeaderBut(l)
+				l.Start()
+			case 1:
+				for _, m := range c.Members {
+					m.Kill()
+				}
+				for _, m := range c.Members {
+					m.Start()
+				}
+			default:
+				f := c.Followers()[0]
+				f.Stop()
+				f.Start()
 			}
-		default:
-			f := c.Followers()[0]
-			f.Stop()
-			f.Start()
 		}
-	}
-	c.WaitLeader()
-	for _, m := range c.Members {
-		v, _, err := m.Replica.View(ctx, replica.Linearizable)
-		require.NoError(t, err)
-		for i := range next {
-			require.Equal(t, fmt.Sprint(i), register.Get(v, fmt.Sprintf("k%d", i)))
+		c.WaitLeader()
+		for _, m := range c.Members {
+			v, _, err := m.Replica.View(ctx, replica.Linearizable)
+			require.NoError(t, err)
+			for i := range next {
+				require.Equal(t, fmt.Sprint(i), register.Get(v, fmt.Sprintf("k%d", i)))
+			}
+			v.Release()
 		}
-		v.Release()
-	}
-	c.WaitEqual()
+		c.WaitEqual()
+	})
 }
 
 func TestMembership(t *testing.T) {
-	t.Parallel()
-	c := cluster.New(t, cluster.Options{Config: cluster.Calm})
-	ctx := within(t, 30*time.Second)
-	first := c.WaitLeader()
-	for i := range 50 {
-		first.Put(ctx, fmt.Sprint(i), "v")
-	}
-	n4 := c.Add("n4")
-	require.False(t, n4.Replica.IsLeader())
-	require.NoError(t, first.Replica.AddNonvoter(ctx, "n4", "n4"))
-	cluster.Eventually(t, "the new node has caught up", func() error {
-		p, err := first.Replica.Progress(ctx, "n4")
-		if err != nil {
-			return err
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.New(t, cluster.Options{})
+		ctx := wait.Context(t)
+		first := c.WaitLeader()
+		for i := range 50 {
+			first.Put(ctx, fmt.Sprint(i), "v")
 		}
-		if at, _ := first.Machine.Applied(); p.Applied < at {
-			return fmt.Errorf("it is at %d of %d", p.Applied, at)
-		}
-		return nil
-	})
-	require.NoError(t, first.Replica.Promote(ctx, "n4"))
-	cluster.Eventually(t, "the new node knows of its vote", func() error {
-		if have := n4.Replica.Servers(); !slices.Contains(have, raftnode.Server{ID: "n4", Addr: "n4", Voter: true}) {
-			return fmt.Errorf("%v", have)
-		}
-		return nil
-	})
-	got, err := n4.Get(ctx, "7", replica.Linearizable)
-	require.NoError(t, err)
-	require.Equal(t, "v", got)
+		n4 := c.Add("n4")
+		require.False(t, n4.Replica.IsLeader())
+		require.NoError(t, first.Replica.AddNonvoter(ctx, "n4", "n4"))
+		wait.NoError(t, "the new node has caught up", func() error {
+			p, err := first.Replica.Progress(ctx, "n4")
+			if err != nil {
+				return err
+			}
+			if at, _ := first.Machine.Applied(); p.Applied < at {
+				return fmt.Errorf("it is at %d of %d", p.Applied, at)
+			}
+			return nil
+		})
+		require.NoError(t, first.Replica.Promote(ctx, "n4"))
+		wait.NoError(t, "the new node knows of its vote", func() error {
+			if have := n4.Replica.Servers(); !slices.Contains(have, raftnode.Server{ID: "n4", Addr: "n4", Voter: true}) {
+				return fmt.Errorf("%v", have)
+			}
+			return nil
+		})
+		got, err := n4.Get(ctx, "7", replica.Linearizable)
+		require.NoError(t, err)
+		require.Equal(t, "v", got)
 
-	require.Equal(t, errs.NoLeader, errs.CodeOf(c.Followers()[0].Replica.Remove(ctx, "n4")))
-	require.Equal(t, errs.NotFound, errs.CodeOf(first.Replica.Promote(ctx, "nobody")))
-	require.NoError(t, first.Replica.Remove(ctx, first.ID))
-	second := c.WaitLeaderBut(first)
-	first.Stop()
-	require.Len(t, second.Replica.Servers(), 3)
-	second.Put(ctx, "after", "v")
-	require.NoError(t, second.Replica.TransferLeadership(ctx, "n4"))
-	cluster.Eventually(t, "n4 leads", func() error {
-		if l := c.Leader(); l != n4 {
-			return fmt.Errorf("%v does", l)
-		}
-		return nil
+		require.Equal(t, errs.NoLeader, errs.CodeOf(c.Followers()[0].Replica.Remove(ctx, "n4")))
+		require.Equal(t, errs.NotFound, errs.CodeOf(first.Replica.Promote(ctx, "nobody")))
+		require.NoError(t, first.Replica.Remove(ctx, first.ID))
+		second := c.WaitLeaderBut(first)
+		first.Stop()
+		require.Len(t, second.Replica.Servers(), 3)
+		second.Put(ctx, "after", "v")
+		require.NoError(t, second.Replica.TransferLeadership(ctx, "n4"))
+		wait.NoError(t, "n4 leads", func() error {
+			if l := c.Leader(); l != n4 {
+				return fmt.Errorf("%v does", l)
+			}
+			return nil
+		})
+		c.WaitEqual()
 	})
-	c.WaitEqual()
 }
 
 func TestHaltedNodeStopsLoudly(t *testing.T) {
-	t.Parallel()
-	c := cluster.New(t, cluster.Options{Nodes: 1})
-	node := c.Members[0].Replica
-	_, err := node.Propose(within(t, 10*time.Second), register.Halt())
-	require.Equal(t, errs.OutcomeUnknown, errs.CodeOf(err), "%v", err)
-	<-node.Failed()
-	require.Error(t, node.Err())
-	_, err = node.Propose(within(t, 10*time.Second), register.Put("k", "v"))
-	require.Equal(t, errs.Unavailable, errs.CodeOf(err), "%v", err)
-	_, _, err = node.View(within(t, 10*time.Second), replica.Linearizable)
-	require.Equal(t, errs.Unavailable, errs.CodeOf(err), "%v", err)
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.New(t, cluster.Options{Nodes: 1})
+		node := c.Members[0].Replica
+		_, err := node.Propose(wait.Context(t), register.Halt())
+		require.Equal(t, errs.OutcomeUnknown, errs.CodeOf(err), "%v", err)
+		<-node.Failed()
+		require.Error(t, node.Err())
+		_, err = node.Propose(wait.Context(t), register.Put("k", "v"))
+		require.Equal(t, errs.Unavailable, errs.CodeOf(err), "%v", err)
+		_, _, err = node.View(wait.Context(t), replica.Linearizable)
+		require.Equal(t, errs.Unavailable, errs.CodeOf(err), "%v", err)
+	})
 }

@@ -17,6 +17,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/state"
 	"nekoq/services/testkit/register"
+	"nekoq/services/testkit/wait"
 )
 
 // byHand is a follower whose leaders are the test: it sends what they would.
@@ -45,7 +46,8 @@ func newByHand(t *testing.T, store string) *byHand {
 	h.addr = raft.ServerAddress(ln.Addr().String())
 	cfg := DefaultConfig()
 	cfg.LogStore = store
-	cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLease = time.Minute, time.Minute, time.Minute
+	cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLease = time.Hour, time.Hour, time.Hour
+	cfg.TransportTimeout = wait.Timeout
 	cfg.DiskCheckInterval = time.Hour
 	h.node, err = New(Options{
 		NodeID: "n2", Addr: string(h.addr), DataDir: t.TempDir(), Machine: h.machine, Peers: tcpPeers{Listener: ln},
@@ -59,7 +61,7 @@ func newByHand(t *testing.T, store string) *byHand {
 	h.tr = newTransport(tcpPeers{Listener: mine}, mine.Addr().String(), cfg, &hclogger{log: quiet()})
 	t.Cleanup(func() {
 		require.NoError(t, h.tr.Close())
-		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout)
 		defer cancel()
 		require.NoError(t, h.node.Shutdown(ctx))
 		require.NoError(t, h.machine.Close())
@@ -120,7 +122,7 @@ func (h *byHand) disk(free int64) {
 
 func (h *byHand) requireTerms(index uint64, want string) {
 	h.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout)
 	defer cancel()
 	require.NoError(h.t, h.machine.WaitApplied(ctx, index))
 	v := h.machine.View()

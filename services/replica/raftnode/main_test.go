@@ -1,11 +1,9 @@
 package raftnode_test
 
 import (
-	"context"
 	"fmt"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -13,21 +11,17 @@ import (
 	"nekoq/services/testkit/cluster"
 	"nekoq/services/testkit/leaks"
 	"nekoq/services/testkit/register"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 func TestMain(m *testing.M) { leaks.Main(m) }
 
-func within(t *testing.T, d time.Duration) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), d)
-	t.Cleanup(cancel)
-	return ctx
-}
-
 func TestThreeNodesWriteAndReadAnywhere(t *testing.T) {
 	for _, memory := range []bool{true, false} {
-		t.Run(fmt.Sprintf("memory=%v", memory), func(t *testing.T) {
-			c := cluster.New(t, cluster.Options{Memory: memory, Config: cluster.Calm})
-			ctx := within(t, 20*time.Second)
+		virtual.Run(t, fmt.Sprintf("memory=%v", memory), func(t *testing.T) {
+			c := cluster.New(t, cluster.Options{Memory: memory})
+			ctx := wait.Context(t)
 			for i, m := range c.Members {
 				want := fmt.Sprintf("v%d", i)
 				res, err := m.Replica.Propose(ctx, register.Put("k", want))
@@ -46,27 +40,28 @@ func TestThreeNodesWriteAndReadAnywhere(t *testing.T) {
 }
 
 func TestCommandsShareEntries(t *testing.T) {
-	t.Parallel()
-	c := cluster.New(t, cluster.Options{Config: cluster.Calm})
-	ctx := within(t, 30*time.Second)
-	l := c.WaitLeader()
-	before, _ := l.Machine.Applied()
-	const writers, each = 256, 20
-	var wg sync.WaitGroup
-	for w := range writers {
-		wg.Go(func() {
-			for i := range each {
-				if _, err := l.Replica.Propose(ctx, register.Put(fmt.Sprintf("w%d", w), fmt.Sprint(i))); err != nil {
-					t.Error(err)
-					return
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.New(t, cluster.Options{})
+		ctx := wait.Context(t)
+		l := c.WaitLeader()
+		before, _ := l.Machine.Applied()
+		const writers, each = 256, 20
+		var wg sync.WaitGroup
+		for w := range writers {
+			wg.Go(func() {
+				for i := range each {
+					if _, err := l.Replica.Propose(ctx, register.Put(fmt.Sprintf("w%d", w), fmt.Sprint(i))); err != nil {
+						t.Error(err)
+						return
+					}
 				}
-			}
-		})
-	}
-	wg.Wait()
-	after, _ := l.Machine.Applied()
-	perEntry := float64(writers*each) / float64(after-before)
-	t.Logf("%.1f commands per entry", perEntry)
-	require.GreaterOrEqual(t, perEntry, 20.0)
-	c.WaitEqual()
+			})
+		}
+		wg.Wait()
+		after, _ := l.Machine.Applied()
+		perEntry := float64(writers*each) / float64(after-before)
+		t.Logf("%.1f commands per entry", perEntry)
+		require.GreaterOrEqual(t, perEntry, 20.0)
+		c.WaitEqual()
+	})
 }

@@ -13,112 +13,116 @@ import (
 	"nekoq/services/state"
 	"nekoq/services/testkit/cluster"
 	"nekoq/services/testkit/register"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // A follower may apply, and show, what the leader has committed and not yet
 // applied. A read on the leader that begins after such a reading must see it too,
 // so it waits for the commit index and not just for what is applied.
 func TestALeaderSlowToApplyShowsNothingOlderThanItsFollowers(t *testing.T) {
-	t.Parallel()
-	const kindHold = command.Kind(0x7ff8)
-	// Nodes register in the order of their ids; gates holds what blocks each.
-	var gates [3]atomic.Pointer[chan struct{}]
-	var made atomic.Int32
-	c := cluster.New(t, cluster.Options{Config: cluster.Calm, Register: func(reg *state.Registry) {
-		node := made.Add(1) - 1
-		reg.Handle(kindHold, "test.hold", 1, func(tx *state.Tx, _ *command.Command) ([]byte, error) {
-			if gate := gates[node].Load(); gate != nil {
-				<-*gate
+	virtual.Test(t, func(t *testing.T) {
+		const kindHold = command.Kind(0x7ff8)
+		// Nodes register in the order of their ids; gates holds what blocks each.
+		var gates [3]atomic.Pointer[chan struct{}]
+		var made atomic.Int32
+		c := cluster.New(t, cluster.Options{Register: func(reg *state.Registry) {
+			node := made.Add(1) - 1
+			reg.Handle(kindHold, "test.hold", 1, func(tx *state.Tx, _ *command.Command) ([]byte, error) {
+				if gate := gates[node].Load(); gate != nil {
+					<-*gate
+				}
+				tx.Put(register.Table, []byte("k"), []byte("new"))
+				return nil, nil
+			})
+		}})
+		ctx := wait.Context(t)
+		leader := c.WaitLeader()
+		leader.Put(ctx, "k", "old")
+		gate := make(chan struct{})
+		for i, m := range c.Members {
+			if m == leader {
+				gates[i].Store(&gate)
 			}
-			tx.Put(register.Table, []byte("k"), []byte("new"))
-			return nil, nil
+		}
+		written := make(chan error, 1)
+		go func() {
+			_, err := leader.Replica.Propose(ctx, command.Command{Kind: kindHold})
+			written <- err
+		}()
+		follower := c.Followers()[0]
+		wait.NoError(t, "a follower shows the new value", func() error {
+			v, err := follower.Get(ctx, "k", replica.Stale)
+			if err == nil && v != "new" {
+				err = errs.New(errs.Conflict, "still %q", v)
+			}
+			return err
 		})
-	}})
-	ctx := within(t, 30*time.Second)
-	leader := c.WaitLeader()
-	leader.Put(ctx, "k", "old")
-	gate := make(chan struct{})
-	for i, m := range c.Members {
-		if m == leader {
-			gates[i].Store(&gate)
+		type answer struct {
+			value string
+			err   error
 		}
-	}
-	written := make(chan error, 1)
-	go func() {
-		_, err := leader.Replica.Propose(ctx, command.Command{Kind: kindHold})
-		written <- err
-	}()
-	follower := c.Followers()[0]
-	cluster.Eventually(t, "a follower shows the new value", func() error {
-		v, err := follower.Get(ctx, "k", replica.Stale)
-		if err == nil && v != "new" {
-			err = errs.New(errs.Conflict, "still %q", v)
+		read := make(chan answer, 1)
+		go func() {
+			v, err := leader.Get(ctx, "k", replica.Linearizable)
+			read <- answer{v, err}
+		}()
+		select {
+		case a := <-read:
+			t.Errorf("the leader answered %q (%v) before it had applied what a follower already shows", a.value, a.err)
+			read <- a
+		case <-time.After(300 * time.Millisecond): // long enough for many rounds
 		}
-		return err
+		close(gate)
+		a := <-read
+		require.NoError(t, a.err)
+		require.Equal(t, "new", a.value)
+		require.NoError(t, <-written)
+		c.WaitEqual()
 	})
-	type answer struct {
-		value string
-		err   error
-	}
-	read := make(chan answer, 1)
-	go func() {
-		v, err := leader.Get(ctx, "k", replica.Linearizable)
-		read <- answer{v, err}
-	}()
-	select {
-	case a := <-read:
-		t.Errorf("the leader answered %q (%v) before it had applied what a follower already shows", a.value, a.err)
-		read <- a
-	case <-time.After(300 * time.Millisecond): // long enough for many rounds
-	}
-	close(gate)
-	a := <-read
-	require.NoError(t, a.err)
-	require.Equal(t, "new", a.value)
-	require.NoError(t, <-written)
-	c.WaitEqual()
 }
 
 // The leader answers long before a follower that is slow has applied the entry. What is
 // proposed through that follower is answered when its own state has it, a refusal too.
 func TestASlowFollowerAnswersWithWhatItShows(t *testing.T) {
-	t.Parallel()
-	const kindSlow = command.Kind(0x7ff8)
-	var slow [3]atomic.Bool // nodes register in the order of their ids
-	var made atomic.Int32
-	c := cluster.New(t, cluster.Options{Config: cluster.Calm, Register: func(reg *state.Registry) {
-		node := made.Add(1) - 1
-		reg.Handle(kindSlow, "test.slow", 1, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-			if slow[node].Load() {
-				time.Sleep(20 * time.Millisecond)
-			}
-			if register.Get(tx, "k") == string(cmd.Payload) {
-				return nil, errs.New(errs.Conflict, "it is there already")
-			}
-			tx.Put(register.Table, []byte("k"), cmd.Payload)
-			return nil, nil
-		})
-	}})
-	ctx := within(t, 30*time.Second)
-	leader, follower := c.WaitLeader(), c.Followers()[0]
-	for i, m := range c.Members {
-		slow[i].Store(m == follower)
-	}
+	virtual.Test(t, func(t *testing.T) {
+		const kindSlow = command.Kind(0x7ff8)
+		var slow [3]atomic.Bool // nodes register in the order of their ids
+		var made atomic.Int32
+		c := cluster.New(t, cluster.Options{Register: func(reg *state.Registry) {
+			node := made.Add(1) - 1
+			reg.Handle(kindSlow, "test.slow", 1, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+				if slow[node].Load() {
+					time.Sleep(20 * time.Millisecond)
+				}
+				if register.Get(tx, "k") == string(cmd.Payload) {
+					return nil, errs.New(errs.Conflict, "it is there already")
+				}
+				tx.Put(register.Table, []byte("k"), cmd.Payload)
+				return nil, nil
+			})
+		}})
+		ctx := wait.Context(t)
+		leader, follower := c.WaitLeader(), c.Followers()[0]
+		for i, m := range c.Members {
+			slow[i].Store(m == follower)
+		}
 
-	for _, value := range []string{"one", "two", "three"} {
-		_, err := follower.Replica.Propose(ctx, command.Command{Kind: kindSlow, Payload: []byte(value)})
+		for _, value := range []string{"one", "two", "three"} {
+			_, err := follower.Replica.Propose(ctx, command.Command{Kind: kindSlow, Payload: []byte(value)})
+			require.NoError(t, err)
+			shown, err := follower.Get(ctx, "k", replica.Stale)
+			require.NoError(t, err)
+			require.Equal(t, value, shown)
+		}
+
+		// Another client writes through the leader, and the follower is told that it was late.
+		_, err := leader.Replica.Propose(ctx, command.Command{Kind: kindSlow, Payload: []byte("four")})
 		require.NoError(t, err)
+		_, err = follower.Replica.Propose(ctx, command.Command{Kind: kindSlow, Payload: []byte("four")})
+		require.Equal(t, errs.Conflict, errs.CodeOf(err))
 		shown, err := follower.Get(ctx, "k", replica.Stale)
 		require.NoError(t, err)
-		require.Equal(t, value, shown)
-	}
-
-	// Another client writes through the leader, and the follower is told that it was late.
-	_, err := leader.Replica.Propose(ctx, command.Command{Kind: kindSlow, Payload: []byte("four")})
-	require.NoError(t, err)
-	_, err = follower.Replica.Propose(ctx, command.Command{Kind: kindSlow, Payload: []byte("four")})
-	require.Equal(t, errs.Conflict, errs.CodeOf(err))
-	shown, err := follower.Get(ctx, "k", replica.Stale)
-	require.NoError(t, err)
-	require.Equal(t, "four", shown)
+		require.Equal(t, "four", shown)
+	})
 }

@@ -20,6 +20,8 @@ import (
 	"nekoq/services/replica"
 	"nekoq/services/state"
 	"nekoq/services/testkit/register"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // Group is the replicas of one state, started.
@@ -33,7 +35,7 @@ type Group struct {
 // each replica before it starts.
 type Make func(t *testing.T, before func(r replica.Replica)) *Group
 
-// Run runs the suite.
+// Run runs the suite in virtual time.
 func Run(t *testing.T, mk Make) {
 	for _, c := range []struct {
 		name string
@@ -54,22 +56,10 @@ func Run(t *testing.T, mk Make) {
 		{"CallersMayReuseTheirMemory", memoryReuse},
 		{"StoppingIsSaid", stopping},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
-			c.test(t, mk(t, func(replica.Replica) {}))
-		})
+		virtual.Run(t, c.name, func(t *testing.T) { c.test(t, mk(t, func(replica.Replica) {})) })
 	}
 
-	t.Run("LeaderLoops", func(t *testing.T) {
-		t.Parallel()
-		leaderLoops(t, mk)
-	})
-}
-
-func deadline(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
-	t.Cleanup(cancel)
-	return ctx
+	virtual.Run(t, "LeaderLoops", func(t *testing.T) { leaderLoops(t, mk) })
 }
 
 func get(t *testing.T, ctx context.Context, r replica.Replica, key string) string {
@@ -88,7 +78,7 @@ func propose(t *testing.T, ctx context.Context, r replica.Replica, cmd command.C
 }
 
 func writesAreSeen(t *testing.T, g *Group) {
-	ctx := deadline(t)
+	ctx := wait.Context(t)
 	var last replica.Result
 	for i, r := range g.Replicas {
 		value := fmt.Sprintf("from %d", i)
@@ -111,7 +101,7 @@ func writesAreSeen(t *testing.T, g *Group) {
 // answersAreShown: whoever was answered by a replica finds there what the answer told,
 // without asking for more than that replica's own state.
 func answersAreShown(t *testing.T, g *Group) {
-	ctx := deadline(t)
+	ctx := wait.Context(t)
 	stale := func(r replica.Replica) string {
 		v, _, err := r.View(ctx, replica.Stale)
 		require.NoError(t, err)
@@ -137,7 +127,7 @@ func answersAreShown(t *testing.T, g *Group) {
 }
 
 func resultsAreOwn(t *testing.T, g *Group) {
-	ctx := deadline(t)
+	ctx := wait.Context(t)
 	var wg sync.WaitGroup
 	for w := range 32 {
 		r := g.Replicas[w%len(g.Replicas)]
@@ -158,7 +148,7 @@ func resultsAreOwn(t *testing.T, g *Group) {
 }
 
 func refusalsAreWhole(t *testing.T, g *Group) {
-	ctx := deadline(t)
+	ctx := wait.Context(t)
 	before := propose(t, ctx, g.Replicas[0], register.Put("k", "a"))
 	for _, r := range g.Replicas {
 		_, err := r.Propose(ctx, register.Fail())
@@ -174,7 +164,7 @@ func refusalsAreWhole(t *testing.T, g *Group) {
 }
 
 func retries(t *testing.T, g *Group) {
-	ctx := deadline(t)
+	ctx := wait.Context(t)
 	res := propose(t, ctx, g.Replicas[0], state.OpenSession(0))
 	session, err := state.SessionID(res.Data)
 	require.NoError(t, err)
@@ -193,7 +183,7 @@ func retries(t *testing.T, g *Group) {
 }
 
 func concurrentWriters(t *testing.T, g *Group) {
-	ctx := deadline(t)
+	ctx := wait.Context(t)
 	const writers, each = 64, 25
 	var wg sync.WaitGroup
 	for w := range writers {
@@ -218,7 +208,7 @@ func concurrentWriters(t *testing.T, g *Group) {
 }
 
 func viewsDoNotChange(t *testing.T, g *Group) {
-	ctx := deadline(t)
+	ctx := wait.Context(t)
 	r := g.Replicas[len(g.Replicas)-1]
 	propose(t, ctx, r, register.Put("k", "old"))
 	v, _, err := r.View(ctx, replica.Linearizable)
@@ -230,7 +220,7 @@ func viewsDoNotChange(t *testing.T, g *Group) {
 }
 
 func staleViews(t *testing.T, g *Group) {
-	ctx := deadline(t)
+	ctx := wait.Context(t)
 	propose(t, ctx, g.Replicas[0], register.Put("k", "v"))
 	for _, r := range g.Replicas {
 		require.Equal(t, "v", get(t, ctx, r, "k")) // so it is there already
@@ -259,11 +249,11 @@ func contextsEnd(t *testing.T, g *Group) {
 		require.Equal(t, errs.DeadlineExceeded, errs.CodeOf(err), "%v", err)
 		cancel()
 	}
-	require.Empty(t, get(t, deadline(t), g.Replicas[0], "never"))
+	require.Empty(t, get(t, wait.Context(t), g.Replicas[0], "never"))
 }
 
 func badCommands(t *testing.T, g *Group) {
-	ctx := deadline(t)
+	ctx := wait.Context(t)
 	for _, r := range g.Replicas {
 		_, err := r.Propose(ctx, command.Command{})
 		require.Equal(t, errs.Internal, errs.CodeOf(err))
@@ -277,20 +267,16 @@ func badCommands(t *testing.T, g *Group) {
 }
 
 func largeCommands(t *testing.T, g *Group) {
-	ctx := deadline(t)
+	ctx := wait.Context(t)
 	for i, r := range g.Replicas {
 		value := strings.Repeat(fmt.Sprint(i), 4<<20) // more than one batch may have
-		_, err := r.Propose(ctx, register.Put("big", value))
-		for errs.Has(err, errs.OutcomeUnknown) && ctx.Err() == nil { // on a busy machine the entry can outlast the leader's lease
-			_, err = r.Propose(ctx, register.Put("big", value))
-		}
-		require.NoError(t, err)
+		propose(t, ctx, r, register.Put("big", value))
 		require.Equal(t, value, get(t, ctx, r, "big"))
 	}
 }
 
 func timeIsMonotonic(t *testing.T, g *Group) {
-	ctx := deadline(t)
+	ctx := wait.Context(t)
 	var last int64
 	for i := range 20 {
 		r := g.Replicas[i%len(g.Replicas)]
@@ -307,7 +293,7 @@ func timeIsMonotonic(t *testing.T, g *Group) {
 }
 
 func memoryReuse(t *testing.T, g *Group) {
-	ctx := deadline(t)
+	ctx := wait.Context(t)
 	for i, r := range g.Replicas {
 		cmd := register.Put("k", fmt.Sprintf("value %d", i))
 		propose(t, ctx, r, cmd)
@@ -317,7 +303,7 @@ func memoryReuse(t *testing.T, g *Group) {
 }
 
 func stopping(t *testing.T, g *Group) {
-	ctx := deadline(t)
+	ctx := wait.Context(t)
 	propose(t, ctx, g.Replicas[0], register.Put("k", "v"))
 	for i, r := range g.Replicas {
 		g.Stop(i)
@@ -343,13 +329,8 @@ func leaderLoops(t *testing.T, mk Make) {
 		})
 	})
 
-	ctx := deadline(t)
-	var first run
-	select {
-	case first = <-begun:
-	case <-ctx.Done():
-		t.Fatal("no leader loop began")
-	}
+	ctx := wait.Context(t)
+	first := wait.Receive(t, "a leader loop begins", begun)
 
 	for i, r := range g.Replicas {
 		propose(t, ctx, r, register.Put("k", "v"))

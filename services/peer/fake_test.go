@@ -2,6 +2,7 @@ package peer
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -24,7 +25,9 @@ import (
 	"nekoq/services/seal"
 	"nekoq/services/state"
 	"nekoq/services/testkit/leaks"
-	"nekoq/services/testkit/ports"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 	"nekoq/services/wire"
 )
 
@@ -84,7 +87,7 @@ type setup struct {
 	version uint32
 }
 
-func listener(t testing.TB) net.Listener { return ports.Listen(t) }
+func listener(t testing.TB) net.Listener { return loopback.Listen(t) }
 
 // methodEcho is of raftnode's range, which no raftnode uses here.
 const methodEcho wire.Method = 0x0f00
@@ -103,6 +106,12 @@ func (g *group) try(o setup) (*fakeNode, error) {
 	deps := Deps{
 		NodeID: o.id, DataDir: o.dir, Listener: o.ln, Logger: log, Version: o.version,
 		HTTP: o.id + ":http", Native: o.id + ":native", Software: "test",
+	}
+	if virtual.Network(g.t) != nil {
+		deps.Dial = loopback.For(g.t).Dial
+	} else {
+		o.cfg.DeadAfter = wait.Timeout
+		o.cfg.DialTimeout, o.cfg.HandshakeTimeout, o.cfg.CallTimeout = time.Minute, time.Minute, time.Minute // the maximum
 	}
 	folder := filepath.Join(o.dir, trust.Folder)
 	keys, err := seal.DefaultConfig().Open(g.t.Context(), folder, false)
@@ -167,7 +176,7 @@ func (n *fakeNode) stop() {
 		lead()
 	}
 	n.g.ending.Wait()
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout)
 	defer cancel()
 	if err := n.svc.Stop(ctx); err != nil {
 		n.g.t.Errorf("stop of %s: %v", n.id, err)
@@ -398,28 +407,15 @@ func (n *fakeNode) fill(full bool) {
 	n.full = full
 }
 
-// patience is how long a test waits for what must happen: for a broken program, not for a
-// busy machine.
-const patience = 2 * time.Minute
-
 // eventually polls until f returns "", and fails with what it said last.
 func eventually(t testing.TB, f func() string) {
 	t.Helper()
-	deadline := time.NewTimer(patience)
-	defer deadline.Stop()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		why := f()
-		if why == "" {
-			return
+	wait.NoError(t, "the cluster's state", func() error {
+		if why := f(); why != "" {
+			return errors.New(why)
 		}
-		select {
-		case <-tick.C:
-		case <-deadline.C:
-			t.Fatalf("not in time: %s", why)
-		}
-	}
+		return nil
+	})
 }
 
 // three starts a cluster of three nodes and waits until all are known.

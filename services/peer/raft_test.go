@@ -22,12 +22,11 @@ import (
 	"nekoq/services/replica/raftnode"
 	"nekoq/services/state"
 	"nekoq/services/testkit/cluster"
-	"nekoq/services/testkit/ports"
+	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/register"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
-
-// patience is how long a test waits for what must happen.
-const patience = 2 * time.Minute
 
 // realNode is a node as services/app builds it: state, Raft and the real port.
 type realNode struct {
@@ -51,7 +50,7 @@ func quick() peer.Config {
 
 func listenAt(t *testing.T, addr string) net.Listener {
 	t.Helper()
-	ln, err := net.Listen("tcp", addr)
+	ln, err := loopback.For(t).Listen(addr)
 	require.NoError(t, err)
 	return ln
 }
@@ -67,12 +66,10 @@ func run(t *testing.T, id, dir string, ln net.Listener, cfg peer.Config) *realNo
 		Path: filepath.Join(dir, "state.db"), Registry: reg, Mode: state.Logged, Config: state.Config{MmapBytes: 1 << 28},
 	})
 	require.NoError(t, err)
-	svc, err := peer.New(peer.Deps{NodeID: id, DataDir: dir, Listener: ln, Logger: log, HTTP: id + ":http", Native: id + ":native"}, cfg)
+	svc, err := peer.New(peer.Deps{NodeID: id, DataDir: dir, Listener: ln, Dial: loopback.For(t).Dial, Logger: log, HTTP: id + ":http", Native: id + ":native"}, cfg)
 	require.NoError(t, err)
-	calm := cluster.DefaultConfig()
-	cluster.Calm(id, &calm)
 	node, err := raftnode.New(raftnode.Options{
-		NodeID: id, Addr: id, DataDir: dir, Machine: m, Peers: svc, Clock: clock.System(), Logger: log, Config: calm,
+		NodeID: id, Addr: id, DataDir: dir, Machine: m, Peers: svc, Clock: clock.System(), Logger: log, Config: cluster.DefaultConfig(),
 	})
 	require.NoError(t, err)
 	node.Register(svc.Mux())
@@ -102,25 +99,6 @@ func (n *realNode) stop(orderly bool) {
 	}
 }
 
-func poll(t *testing.T, f func() error) {
-	t.Helper()
-	deadline := time.NewTimer(patience)
-	defer deadline.Stop()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		err := f()
-		if err == nil {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-deadline.C:
-			t.Fatalf("not in time: %v", err)
-		}
-	}
-}
-
 func (n *realNode) status() api.Cluster {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
@@ -132,7 +110,7 @@ func (n *realNode) status() api.Cluster {
 // voters waits until this node sees exactly ids as live, ready voters.
 func (n *realNode) voters(ids ...string) {
 	n.t.Helper()
-	poll(n.t, func() error {
+	wait.NoError(n.t, "all voters are ready", func() error {
 		c := n.status()
 		var got []string
 		for _, m := range c.Nodes {
@@ -171,7 +149,7 @@ func startThree(t *testing.T) ([]*realNode, []string) {
 	var lns []net.Listener
 	var peers []string
 	for i := range 3 {
-		ln := ports.Listen(t)
+		ln := loopback.Listen(t)
 		lns = append(lns, ln)
 		peers = append(peers, fmt.Sprintf("n%d=%s", i+1, ln.Addr()))
 	}
@@ -197,170 +175,174 @@ func byID(nodes []*realNode, id string) *realNode {
 }
 
 func TestRealClusterGrowsAndLosesItsFirstNode(t *testing.T) {
-	nodes, _ := startThree(t)
-	for i := range 300 {
-		require.NoError(t, nodes[i%3].put(fmt.Sprintf("k%03d", i), "v"))
-	}
-	cfg := quick()
-	cfg.Join = []string{nodes[1].addr}
-	n4 := run(t, "n4", t.TempDir(), ports.Listen(t), cfg)
-	all := append(nodes, n4)
-	for _, n := range all {
-		n.voters("n1", "n2", "n3", "n4")
-	}
-	got, err := n4.get("k299")
-	require.NoError(t, err)
-	require.Equal(t, "v", got)
-
-	// n1 leads and is removed through a follower.
-	done, err := n4.svc.Transfer(t.Context(), api.TransferRequest{To: "n1"})
-	require.NoError(t, err)
-	require.Equal(t, "n1", done.LeaderID)
-	_, err = n4.svc.Remove(t.Context(), api.RemoveRequest{ID: "n1"})
-	require.NoError(t, err)
-	for _, n := range all[1:] {
-		n.voters("n2", "n3", "n4")
-	}
-	require.NoError(t, n4.put("after", "1"))
-	poll(t, func() error {
-		err := nodes[0].svc.Ready(t.Context())
-		if err == nil || !strings.Contains(err.Error(), "was removed from cluster") {
-			return fmt.Errorf("n1 is ready: %v", err)
+	virtual.Test(t, func(t *testing.T) {
+		nodes, _ := startThree(t)
+		for i := range 300 {
+			require.NoError(t, nodes[i%3].put(fmt.Sprintf("k%03d", i), "v"))
 		}
-		return nil
-	})
-	_, err = nodes[0].get("after")
-	require.Error(t, err, "a removed node answers no linearizable read")
+		cfg := quick()
+		cfg.Join = []string{nodes[1].addr}
+		n4 := run(t, "n4", t.TempDir(), loopback.Listen(t), cfg)
+		all := append(nodes, n4)
+		for _, n := range all {
+			n.voters("n1", "n2", "n3", "n4")
+		}
+		got, err := n4.get("k299")
+		require.NoError(t, err)
+		require.Equal(t, "v", got)
 
-	rep, err := n4.svc.CompareHashes(t.Context(), api.HashRequest{Content: true})
-	require.NoError(t, err)
-	require.True(t, rep.Equal, "%+v", rep)
-	require.Len(t, rep.Nodes, 3)
-	for _, h := range rep.Nodes {
-		require.Equal(t, api.HashEqual, h.Verdict, "%+v", rep)
-	}
+		// n1 leads and is removed through a follower.
+		done, err := n4.svc.Transfer(t.Context(), api.TransferRequest{To: "n1"})
+		require.NoError(t, err)
+		require.Equal(t, "n1", done.LeaderID)
+		_, err = n4.svc.Remove(t.Context(), api.RemoveRequest{ID: "n1"})
+		require.NoError(t, err)
+		for _, n := range all[1:] {
+			n.voters("n2", "n3", "n4")
+		}
+		require.NoError(t, n4.put("after", "1"))
+		wait.NoError(t, "n1 knows of its removal", func() error {
+			err := nodes[0].svc.Ready(t.Context())
+			if err == nil || !strings.Contains(err.Error(), "was removed from cluster") {
+				return fmt.Errorf("n1 is ready: %v", err)
+			}
+			return nil
+		})
+		_, err = nodes[0].get("after")
+		require.Error(t, err, "a removed node answers no linearizable read")
+
+		rep, err := n4.svc.CompareHashes(t.Context(), api.HashRequest{Content: true})
+		require.NoError(t, err)
+		require.True(t, rep.Equal, "%+v", rep)
+		require.Len(t, rep.Nodes, 3)
+		for _, h := range rep.Nodes {
+			require.Equal(t, api.HashEqual, h.Verdict, "%+v", rep)
+		}
+	})
 }
 
 func TestRealClusterOverADeadNode(t *testing.T) {
-	nodes, peers := startThree(t)
-	leader := byID(nodes, nodes[0].status().LeaderID)
-	require.NoError(t, leader.put("a", "1"))
-	leader.stop(false)
-	var rest []*realNode
-	for _, n := range nodes {
-		if n != leader {
-			rest = append(rest, n)
-		}
-	}
-	poll(t, func() error { return rest[0].put("a", "2") })
-	got, err := rest[1].get("a")
-	require.NoError(t, err)
-	require.Equal(t, "2", got)
-	poll(t, func() error {
-		c := rest[0].status()
-		for _, n := range c.Nodes {
-			if n.ID == leader.id && (n.Alive || n.Role != "voter" || n.LastSeen == nil || n.Reason == "" || n.Leader) {
-				return fmt.Errorf("%+v", n)
+	virtual.Test(t, func(t *testing.T) {
+		nodes, peers := startThree(t)
+		leader := byID(nodes, nodes[0].status().LeaderID)
+		require.NoError(t, leader.put("a", "1"))
+		leader.stop(false)
+		var rest []*realNode
+		for _, n := range nodes {
+			if n != leader {
+				rest = append(rest, n)
 			}
 		}
-		if c.Quorum.State != api.QuorumDegraded || c.Quorum.MayFail != 0 {
-			return fmt.Errorf("%+v", c.Quorum)
-		}
-		return nil
-	})
+		wait.NoError(t, "a new leader accepts writes", func() error { return rest[0].put("a", "2") })
+		got, err := rest[1].get("a")
+		require.NoError(t, err)
+		require.Equal(t, "2", got)
+		wait.NoError(t, "the dead node is reported", func() error {
+			c := rest[0].status()
+			for _, n := range c.Nodes {
+				if n.ID == leader.id && (n.Alive || n.Role != "voter" || n.LastSeen == nil || n.Reason == "" || n.Leader) {
+					return fmt.Errorf("%+v", n)
+				}
+			}
+			if c.Quorum.State != api.QuorumDegraded || c.Quorum.MayFail != 0 {
+				return fmt.Errorf("%+v", c.Quorum)
+			}
+			return nil
+		})
 
-	// It comes back on its folder and takes part.
-	cfg := quick()
-	cfg.Peers = peers
-	back := run(t, leader.id, leader.dir, listenAt(t, leader.addr), cfg)
-	back.voters("n1", "n2", "n3")
-	got, err = back.get("a")
-	require.NoError(t, err)
-	require.Equal(t, "2", got)
-	back.stop(true)
+		// It comes back on its folder and takes part.
+		cfg := quick()
+		cfg.Peers = peers
+		back := run(t, leader.id, leader.dir, listenAt(t, leader.addr), cfg)
+		back.voters("n1", "n2", "n3")
+		got, err = back.get("a")
+		require.NoError(t, err)
+		require.Equal(t, "2", got)
+		back.stop(true)
 
-	// With an empty folder it is refused, and its votes do not count.
-	lost := run(t, leader.id, t.TempDir(), listenAt(t, leader.addr), cfg)
-	select {
-	case err := <-lost.svc.Failed():
+		// With an empty folder it is refused, and its votes do not count.
+		lost := run(t, leader.id, t.TempDir(), listenAt(t, leader.addr), cfg)
+		err = wait.Receive(t, "the lost node is refused", lost.svc.Failed())
 		require.Equal(t, errs.IdentityRefused, errs.CodeOf(err))
 		require.ErrorContains(t, err, "nekoq cluster remove "+leader.id)
-	case <-time.After(patience):
-		t.Fatal("the lost node was not refused")
-	}
-	require.False(t, lost.raft.HasState())
-	require.NoError(t, rest[0].put("a", "3"))
-	lost.stop(true)
+		require.False(t, lost.raft.HasState())
+		require.NoError(t, rest[0].put("a", "3"))
+		lost.stop(true)
 
-	_, err = rest[0].svc.Remove(t.Context(), api.RemoveRequest{ID: leader.id})
-	require.NoError(t, err)
-	cfg = quick()
-	cfg.Join = []string{rest[1].addr, rest[0].addr}
-	joined := run(t, leader.id, t.TempDir(), ports.Listen(t), cfg)
-	joined.voters("n1", "n2", "n3")
-	got, err = joined.get("a")
-	require.NoError(t, err)
-	require.Equal(t, "3", got)
+		_, err = rest[0].svc.Remove(t.Context(), api.RemoveRequest{ID: leader.id})
+		require.NoError(t, err)
+		cfg = quick()
+		cfg.Join = []string{rest[1].addr, rest[0].addr}
+		joined := run(t, leader.id, t.TempDir(), loopback.Listen(t), cfg)
+		joined.voters("n1", "n2", "n3")
+		got, err = joined.get("a")
+		require.NoError(t, err)
+		require.Equal(t, "3", got)
+	})
 }
 
 // All nodes start again together: with the folders that they left, and with copies that
 // were put back of all folders of one stop.
 func TestRealClusterRestartsWhole(t *testing.T) {
-	nodes, peers := startThree(t)
-	require.NoError(t, nodes[0].put("a", "1"))
-	id := nodes[0].svc.ClusterID()
-	stopAll := func() {
-		for _, n := range nodes {
-			n.stop(true)
+	virtual.Test(t, func(t *testing.T) {
+		nodes, peers := startThree(t)
+		require.NoError(t, nodes[0].put("a", "1"))
+		id := nodes[0].svc.ClusterID()
+		stopAll := func() {
+			for _, n := range nodes {
+				n.stop(true)
+			}
 		}
-	}
-	startAll := func(dirs []string) {
-		for i, n := range nodes {
-			cfg := quick()
-			cfg.Peers = peers
-			nodes[i] = run(t, n.id, dirs[i], listenAt(t, n.addr), cfg)
+		startAll := func(dirs []string) {
+			for i, n := range nodes {
+				cfg := quick()
+				cfg.Peers = peers
+				nodes[i] = run(t, n.id, dirs[i], listenAt(t, n.addr), cfg)
+			}
+			for _, n := range nodes {
+				n.voters("n1", "n2", "n3")
+				require.Equal(t, id, n.svc.ClusterID())
+				got, err := n.get("a")
+				require.NoError(t, err)
+				require.Equal(t, "1", got)
+			}
 		}
-		for _, n := range nodes {
-			n.voters("n1", "n2", "n3")
-			require.Equal(t, id, n.svc.ClusterID())
-			got, err := n.get("a")
-			require.NoError(t, err)
-			require.Equal(t, "1", got)
-		}
-	}
 
-	stopAll()
-	var left, copies []string
-	for _, n := range nodes {
-		left, copies = append(left, n.dir), append(copies, t.TempDir())
-		require.NoError(t, os.CopyFS(copies[len(copies)-1], os.DirFS(n.dir)))
-	}
-	startAll(left)
-	_, err := nodes[2].svc.Transfer(t.Context(), api.TransferRequest{})
-	require.NoError(t, err)
-	poll(t, func() error { return nodes[0].put("a", "2") })
-	stopAll()
-	startAll(copies)
+		stopAll()
+		var left, copies []string
+		for _, n := range nodes {
+			left, copies = append(left, n.dir), append(copies, t.TempDir())
+			require.NoError(t, os.CopyFS(copies[len(copies)-1], os.DirFS(n.dir)))
+		}
+		startAll(left)
+		_, err := nodes[2].svc.Transfer(t.Context(), api.TransferRequest{})
+		require.NoError(t, err)
+		wait.NoError(t, "a new leader accepts writes", func() error { return nodes[0].put("a", "2") })
+		stopAll()
+		startAll(copies)
+	})
 }
 
 func TestOneRealNodeGrowsToThree(t *testing.T) {
-	ln := ports.Listen(t)
-	cfg := quick()
-	cfg.Peers = []string{"n1=" + ln.Addr().String()}
-	n1 := run(t, "n1", t.TempDir(), ln, cfg)
-	n1.voters("n1")
-	require.NoError(t, n1.put("a", "1"))
-	cfg = quick()
-	cfg.Join = []string{n1.addr}
-	n2 := run(t, "n2", t.TempDir(), ports.Listen(t), cfg)
-	n3 := run(t, "n3", t.TempDir(), ports.Listen(t), cfg)
-	for _, n := range []*realNode{n1, n2, n3} {
-		n.voters("n1", "n2", "n3")
-	}
-	got, err := n3.get("a")
-	require.NoError(t, err)
-	require.Equal(t, "1", got)
-	_, err = n2.svc.Remove(t.Context(), api.RemoveRequest{ID: "n3"})
-	require.NoError(t, err)
-	n2.voters("n1", "n2")
+	virtual.Test(t, func(t *testing.T) {
+		ln := loopback.Listen(t)
+		cfg := quick()
+		cfg.Peers = []string{"n1=" + ln.Addr().String()}
+		n1 := run(t, "n1", t.TempDir(), ln, cfg)
+		n1.voters("n1")
+		require.NoError(t, n1.put("a", "1"))
+		cfg = quick()
+		cfg.Join = []string{n1.addr}
+		n2 := run(t, "n2", t.TempDir(), loopback.Listen(t), cfg)
+		n3 := run(t, "n3", t.TempDir(), loopback.Listen(t), cfg)
+		for _, n := range []*realNode{n1, n2, n3} {
+			n.voters("n1", "n2", "n3")
+		}
+		got, err := n3.get("a")
+		require.NoError(t, err)
+		require.Equal(t, "1", got)
+		_, err = n2.svc.Remove(t.Context(), api.RemoveRequest{ID: "n3"})
+		require.NoError(t, err)
+		n2.voters("n1", "n2")
+	})
 }

@@ -13,6 +13,7 @@ import (
 
 	"nekoq/services/peer/api"
 	"nekoq/services/testkit/fakeclock"
+	"nekoq/services/testkit/virtual"
 )
 
 func TestRoomiest(t *testing.T) {
@@ -51,73 +52,75 @@ func TestRoomiest(t *testing.T) {
 // A leader without disk space hands leadership over by itself; one that finds nobody
 // with room goes on leading and says why, until there is.
 func TestALeaderWithoutRoomHandsOver(t *testing.T) {
-	g := newGroup(t)
-	reg := prometheus.NewRegistry()
-	g.metrics = func(id string) prometheus.Registerer {
-		if id == "n1" {
-			return reg
+	virtual.Test(t, func(t *testing.T) {
+		g := newGroup(t)
+		reg := prometheus.NewRegistry()
+		g.metrics = func(id string) prometheus.Registerer {
+			if id == "n1" {
+				return reg
+			}
+			return nil
 		}
-		return nil
-	}
-	nodes, _ := g.three()
-	byID := map[string]*fakeNode{}
-	for _, n := range nodes {
-		byID[n.id] = n
-	}
-	require.True(t, g.elect("n1"))
-	leads := func(ids string) {
-		t.Helper()
+		nodes, _ := g.three()
+		byID := map[string]*fakeNode{}
+		for _, n := range nodes {
+			byID[n.id] = n
+		}
+		require.True(t, g.elect("n1"))
+		leads := func(ids string) {
+			t.Helper()
+			eventually(t, func() string {
+				if id, _ := nodes[0].Leader(); id == "" || !strings.Contains(ids, id) {
+					return fmt.Sprintf("%q leads, want one of %s", id, ids)
+				}
+				return ""
+			})
+		}
+		byID["n1"].fill(true)
+		byID["n3"].fill(true)
+		leads("n2")
+		st := find(t, byID["n3"].status(t), "n1")
+		require.True(t, st.Disk.Full)
+		require.Contains(t, st.Reason, "the disk of n1 is full")
+		require.True(t, st.Alive)
+
 		eventually(t, func() string {
-			if id, _ := nodes[0].Leader(); id == "" || !strings.Contains(ids, id) {
-				return fmt.Sprintf("%q leads, want one of %s", id, ids)
+			for _, id := range []string{"n1", "n3"} {
+				if r := byID["n2"].svc.health.get(id).report; r == nil || !r.Disk.Full {
+					return "n2 does not know yet that " + id + " is full"
+				}
 			}
 			return ""
 		})
-	}
-	byID["n1"].fill(true)
-	byID["n3"].fill(true)
-	leads("n2")
-	st := find(t, byID["n3"].status(t), "n1")
-	require.True(t, st.Disk.Full)
-	require.Contains(t, st.Reason, "the disk of n1 is full")
-	require.True(t, st.Alive)
-
-	eventually(t, func() string {
-		for _, id := range []string{"n1", "n3"} {
-			if r := byID["n2"].svc.health.get(id).report; r == nil || !r.Disk.Full {
-				return "n2 does not know yet that " + id + " is full"
+		byID["n2"].fill(true)
+		eventually(t, func() string {
+			st := find(t, byID["n1"].status(t), "n2")
+			if !strings.Contains(st.Reason, "no other voter can take over: n1 has no disk space either, n3 has no disk space either") {
+				return fmt.Sprintf("%+v %+v", st, st.Disk)
 			}
-		}
-		return ""
-	})
-	byID["n2"].fill(true)
-	eventually(t, func() string {
-		st := find(t, byID["n1"].status(t), "n2")
-		if !strings.Contains(st.Reason, "no other voter can take over: n1 has no disk space either, n3 has no disk space either") {
-			return fmt.Sprintf("%+v %+v", st, st.Disk)
-		}
-		return ""
-	})
-	leads("n2")
-	byID["n1"].fill(false)
-	leads("n1")
-	eventually(t, func() string { // a node that does not lead needs nobody
-		if st := find(t, byID["n3"].status(t), "n2"); strings.Contains(st.Reason, "no other voter") {
-			return st.Reason
-		}
-		return ""
-	})
-	require.Equal(t, &api.Disk{FreeBytes: 1000, ReserveBytes: 100}, find(t, byID["n3"].status(t), "n1").Disk)
-	got, err := reg.Gather()
-	require.NoError(t, err)
-	require.True(t, func() bool {
-		for _, f := range got {
-			if f.GetName() == "nekoq_peer_disk_handovers_total" {
-				return f.GetMetric()[0].GetCounter().GetValue() >= 1
+			return ""
+		})
+		leads("n2")
+		byID["n1"].fill(false)
+		leads("n1")
+		eventually(t, func() string { // a node that does not lead needs nobody
+			if st := find(t, byID["n3"].status(t), "n2"); strings.Contains(st.Reason, "no other voter") {
+				return st.Reason
 			}
-		}
-		return false
-	}())
+			return ""
+		})
+		require.Equal(t, &api.Disk{FreeBytes: 1000, ReserveBytes: 100}, find(t, byID["n3"].status(t), "n1").Disk)
+		got, err := reg.Gather()
+		require.NoError(t, err)
+		require.True(t, func() bool {
+			for _, f := range got {
+				if f.GetName() == "nekoq_peer_disk_handovers_total" {
+					return f.GetMetric()[0].GetCounter().GetValue() >= 1
+				}
+			}
+			return false
+		}())
+	})
 }
 
 // lonely is a leader that nobody with room can take over from.

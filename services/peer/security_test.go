@@ -22,6 +22,9 @@ import (
 	"nekoq/services/peer/internal/table"
 	"nekoq/services/peer/trust"
 	"nekoq/services/pki"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // founded is a secure cluster: a first node, and the tokens for the others.
@@ -91,7 +94,7 @@ func (n *fakeNode) authority(t *testing.T) *pki.Authority {
 	return out
 }
 
-// A secure cluster from nothing to three voters, and everybody who must not get in.
+// A secure cluster from nothing to three voters, and everybody who must not get in. It uses TCP.
 func TestSecureCluster(t *testing.T) {
 	f := found(t, func(c *Config) { c.MaxStrangers = 8 }, "n2", "n3")
 	n1 := f.n1
@@ -153,7 +156,7 @@ func dialRoute(t *testing.T, from, to *fakeNode) (net.Conn, error) {
 	require.NoError(t, err)
 	t.Cleanup(func() { there.Close() })
 	for _, end := range []net.Conn{c, there} {
-		require.NoError(t, end.SetDeadline(time.Now().Add(patience)))
+		require.NoError(t, end.SetDeadline(time.Now().Add(wait.Timeout)))
 	}
 
 	refusal := make(chan error, 1)
@@ -192,7 +195,7 @@ func strangersAreRefused(t *testing.T, n *fakeNode) {
 	require.NoError(t, err)
 	defer c.Close()
 	hello := handshake.Hello{Protocol: handshake.Protocol, ClusterID: n.svc.ClusterID(), NodeID: "n2", Incarnation: n.svc.members().Members["n2"].Incarnation}
-	_, err = handshake.Dial(t.Context(), c, handshake.Calls, hello, func(handshake.Kind, handshake.Hello) handshake.Verdict { return handshake.Verdict{} }, 10*time.Second)
+	_, err = handshake.Dial(t.Context(), c, handshake.Calls, hello, func(handshake.Kind, handshake.Hello) handshake.Verdict { return handshake.Verdict{} }, wait.Timeout)
 	require.Error(t, err)
 
 	// Who has stolen a node's folder makes a certificate for a member that nobody has heard of yet.
@@ -219,12 +222,11 @@ func hearsNothing(t *testing.T, n *fakeNode, name string, cert *tls.Certificate)
 	if cert != nil {
 		cfg.Certificates = []tls.Certificate{*cert}
 	}
-	c, err := tls.Dial("tcp", n.addr, cfg)
-	if err != nil {
-		return
-	}
+	raw, err := loopback.For(t).Dial(t.Context(), n.addr)
+	require.NoError(t, err)
+	c := tls.Client(raw, cfg)
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(patience))
+	_ = c.SetDeadline(time.Now().Add(wait.Timeout))
 	got, err := io.ReadAll(c) // with TLS 1.3 the refusal comes now
 	require.Error(t, err, name)
 	require.Empty(t, got, name)
@@ -288,7 +290,7 @@ func silentCallersKeepNobodyOut(t *testing.T, n, other *fakeNode) {
 		defer c.Close()
 	}
 	for range 3 {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout)
 		c, err := other.svc.DialRaft(ctx, n.id)
 		cancel()
 		require.NoError(t, err)
@@ -305,7 +307,7 @@ func olderFolderIsRefused(t *testing.T, f *founded, n *fakeNode) {
 	require.NoError(t, err)
 
 	n.stop()
-	ln, err := net.Listen("tcp", n.addr)
+	ln, err := loopback.For(t).Listen(n.addr)
 	require.NoError(t, err)
 	again := f.start(setup{id: n.id, dir: n.dir, ln: ln, cfg: testConfig()})
 	again.waitMembers(3)
@@ -326,70 +328,72 @@ func olderFolderIsRefused(t *testing.T, f *founded, n *fakeNode) {
 
 // An insecure cluster gets certificates while calls go on, then another authority and another cluster key.
 func TestInsecureClusterIsSecured(t *testing.T) {
-	g := newGroup(t)
-	nodes, _ := g.three()
-	calls, stop := make(chan error, 1), make(chan struct{})
-	go func() {
-		for {
-			select {
-			case <-stop:
-				calls <- nil
-				return
-			default:
+	virtual.Test(t, func(t *testing.T) {
+		g := newGroup(t)
+		nodes, _ := g.three()
+		calls, stop := make(chan error, 1), make(chan struct{})
+		go func() {
+			for {
+				select {
+				case <-stop:
+					calls <- nil
+					return
+				default:
+				}
+				if _, err := nodes[0].svc.Call(context.Background(), "n2", methodEcho, []byte("x")); err != nil {
+					calls <- err
+					return
+				}
 			}
-			if _, err := nodes[0].svc.Call(context.Background(), "n2", methodEcho, []byte("x")); err != nil {
-				calls <- err
-				return
-			}
-		}
-	}()
+		}()
 
-	change := func(what string, done func(api.Security) bool) {
-		t.Helper()
-		_, err := nodes[1].svc.ChangeSecurity(t.Context(), api.SecurityRequest{Change: what, KeepOld: operation.Duration(time.Nanosecond)})
-		require.NoError(t, err)
-		eventually(t, func() string {
-			s, err := nodes[2].svc.Security(t.Context())
+		change := func(what string, done func(api.Security) bool) {
+			t.Helper()
+			_, err := nodes[1].svc.ChangeSecurity(t.Context(), api.SecurityRequest{Change: what, KeepOld: operation.Duration(time.Nanosecond)})
 			require.NoError(t, err)
-			if !done(s) || s.WaitsFor != "" {
-				return fmt.Sprintf("%+v", s)
-			}
-			return ""
-		})
-	}
-	_, err := nodes[0].svc.ChangeSecurity(t.Context(), api.SecurityRequest{Change: "key"})
-	require.ErrorContains(t, err, "has no certificates yet")
-	change("secure", func(s api.Security) bool { return s.Phase == "secure" })
-	close(stop)
-	require.NoError(t, <-calls, "no call was lost on the way")
-	for _, n := range nodes {
-		eventually(t, func() string { return map[bool]string{true: "connections without TLS"}[n.svc.plainConnections() > 0] })
-	}
-	hearsNothing(t, nodes[0], "no certificate", nil)
+			eventually(t, func() string {
+				s, err := nodes[2].svc.Security(t.Context())
+				require.NoError(t, err)
+				if !done(s) || s.WaitsFor != "" {
+					return fmt.Sprintf("%+v", s)
+				}
+				return ""
+			})
+		}
+		_, err := nodes[0].svc.ChangeSecurity(t.Context(), api.SecurityRequest{Change: "key"})
+		require.ErrorContains(t, err, "has no certificates yet")
+		change("secure", func(s api.Security) bool { return s.Phase == "secure" })
+		close(stop)
+		require.NoError(t, <-calls, "no call was lost on the way")
+		for _, n := range nodes {
+			eventually(t, func() string { return map[bool]string{true: "connections without TLS"}[n.svc.plainConnections() > 0] })
+		}
+		hearsNothing(t, nodes[0], "no certificate", nil)
 
-	key := nodes[0].svc.members().Trust.Key
-	change("key", func(s api.Security) bool { return s.Key != key })
-	before, newest := nodes[0].svc.trust.Roots(), nodes[0].svc.refresh().Trust.Key
-	changed := nodes[0].svc.trust.Changed()
-	change("authority", func(s api.Security) bool { return len(s.Authorities) == 1 && s.Authorities[0].Signs })
-	<-changed
-	require.False(t, before.Equal(nodes[0].svc.trust.Roots()))
-	now := nodes[0].svc.refresh().Trust
-	require.Equal(t, newest, now.Key, "the old key does not come back")
-	for _, n := range nodes {
-		eventually(t, func() string {
-			if got := trust.SealingKey(n.svc.trust.Keys()); got == key {
-				return n.id + " still seals with the old key"
-			}
-			return ""
-		})
-		_, err := n.svc.Call(t.Context(), map[string]string{"n1": "n2", "n2": "n3", "n3": "n1"}[n.id], methodEcho, []byte("x"))
+		key := nodes[0].svc.members().Trust.Key
+		change("key", func(s api.Security) bool { return s.Key != key })
+		before, newest := nodes[0].svc.trust.Roots(), nodes[0].svc.refresh().Trust.Key
+		changed := nodes[0].svc.trust.Changed()
+		change("authority", func(s api.Security) bool { return len(s.Authorities) == 1 && s.Authorities[0].Signs })
+		<-changed
+		require.False(t, before.Equal(nodes[0].svc.trust.Roots()))
+		now := nodes[0].svc.refresh().Trust
+		require.Equal(t, newest, now.Key, "the old key does not come back")
+		for _, n := range nodes {
+			eventually(t, func() string {
+				if got := trust.SealingKey(n.svc.trust.Keys()); got == key {
+					return n.id + " still seals with the old key"
+				}
+				return ""
+			})
+			_, err := n.svc.Call(t.Context(), map[string]string{"n1": "n2", "n2": "n3", "n3": "n1"}[n.id], methodEcho, []byte("x"))
+			require.NoError(t, err)
+		}
+		require.True(t, nodes[0].svc.trust.Keys().IsNewest(now.Authorities[0].Key), "the new key seals the authority's")
+		door, err := nodes[2].svc.trust.IssueDoor(t.Context(), []string{"localhost"})
 		require.NoError(t, err)
-	}
-	require.True(t, nodes[0].svc.trust.Keys().IsNewest(now.Authorities[0].Key), "the new key seals the authority's")
-	door, err := nodes[2].svc.trust.IssueDoor(t.Context(), []string{"localhost"})
-	require.NoError(t, err)
-	require.IsType(t, &ecdsa.PrivateKey{}, door.PrivateKey)
+		require.IsType(t, &ecdsa.PrivateKey{}, door.PrivateKey)
+	})
 }
 
 // Votes are given in pairs until a new cluster has its first nodes.

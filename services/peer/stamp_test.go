@@ -1,7 +1,6 @@
 package peer
 
 import (
-	"net"
 	"os"
 	"testing"
 	"time"
@@ -9,12 +8,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/errs"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/virtual"
 )
 
 // restart starts the node again, in its folder and at its address.
 func (n *fakeNode) restart(peers []string) *fakeNode {
 	n.g.t.Helper()
-	ln, err := net.Listen("tcp", n.addr)
+	ln, err := loopback.For(n.g.t).Listen(n.addr)
 	require.NoError(n.g.t, err)
 	cfg := testConfig()
 	cfg.Peers = peers
@@ -35,65 +36,71 @@ func (n *fakeNode) waitStamped(of *fakeNode) {
 // A node whose folder was put back from an older copy ends with the way out, and stays
 // refused however often it is started.
 func TestOlderFolderIsRefused(t *testing.T) {
-	g := newGroup(t)
-	nodes, peers := g.three()
-	n3 := nodes[2]
-	nodes[0].waitStamped(n3)
-	n3.stop()
-	old := t.TempDir()
-	require.NoError(t, os.CopyFS(old, os.DirFS(n3.dir)))
-
-	n3 = n3.restart(peers)
-	nodes[0].waitStamped(n3)
-	n3.stop()
-	n3.dir = old
-	for range 3 {
-		n3 = n3.restart(peers)
-		err := n3.failure(t)
-		require.Equal(t, errs.IdentityRefused, errs.CodeOf(err))
-		require.ErrorContains(t, err, "the data directory of node n3 is an older copy")
-		require.ErrorContains(t, err, "nekoq cluster remove n3")
-		require.NoError(t, nodes[0].svc.Ready(t.Context()), "the others go on")
+	virtual.Test(t, func(t *testing.T) {
+		g := newGroup(t)
+		nodes, peers := g.three()
+		n3 := nodes[2]
+		nodes[0].waitStamped(n3)
 		n3.stop()
-	}
+		old := t.TempDir()
+		require.NoError(t, os.CopyFS(old, os.DirFS(n3.dir)))
+
+		n3 = n3.restart(peers)
+		nodes[0].waitStamped(n3)
+		n3.stop()
+		n3.dir = old
+		for range 3 {
+			n3 = n3.restart(peers)
+			err := n3.failure(t)
+			require.Equal(t, errs.IdentityRefused, errs.CodeOf(err))
+			require.ErrorContains(t, err, "the data directory of node n3 is an older copy")
+			require.ErrorContains(t, err, "nekoq cluster remove n3")
+			require.NoError(t, nodes[0].svc.Ready(t.Context()), "the others go on")
+			n3.stop()
+		}
+	})
 }
 
 // A crash between the two places of a stamp never makes a good folder look old.
 func TestStampThatTheTableLacks(t *testing.T) {
-	g := newGroup(t)
-	nodes, peers := g.three()
-	n3 := nodes[2]
-	for range 3 {
+	virtual.Test(t, func(t *testing.T) {
+		g := newGroup(t)
+		nodes, peers := g.three()
+		n3 := nodes[2]
+		for range 3 {
+			nodes[0].waitStamped(n3)
+			n3.stop()
+			require.NoError(t, n3.svc.id.RenewStamps())
+			n3 = n3.restart(peers)
+			n3.waitMembers(3)
+		}
 		nodes[0].waitStamped(n3)
-		n3.stop()
-		require.NoError(t, n3.svc.id.RenewStamps())
-		n3 = n3.restart(peers)
-		n3.waitMembers(3)
-	}
-	nodes[0].waitStamped(n3)
-	select {
-	case err := <-n3.svc.Failed():
-		t.Fatal(err)
-	default:
-	}
+		select {
+		case err := <-n3.svc.Failed():
+			t.Fatal(err)
+		default:
+		}
+	})
 }
 
 // A running node renews its stamp from time to time, so that a copy of the folder in use
 // grows old too.
 func TestStampIsRenewedWhileTheNodeRuns(t *testing.T) {
-	g := newGroup(t)
-	nodes, _ := g.three()
-	for _, n := range nodes {
-		nodes[0].waitStamped(n)
-	}
-	s := nodes[1].svc
-	before := s.id.Get().Stamps
-	s.goes(func() { s.keepStamp(s.clock.Now().Add(-renewStampAfter + time.Millisecond)) })
-	eventually(t, func() string {
-		if s.id.Get().Stamps.Before != before.Present {
-			return "the stamp is the old one"
+	virtual.Test(t, func(t *testing.T) {
+		g := newGroup(t)
+		nodes, _ := g.three()
+		for _, n := range nodes {
+			nodes[0].waitStamped(n)
 		}
-		return ""
+		s := nodes[1].svc
+		before := s.id.Get().Stamps
+		s.goes(func() { s.keepStamp(s.clock.Now().Add(-renewStampAfter + time.Millisecond)) })
+		eventually(t, func() string {
+			if s.id.Get().Stamps.Before != before.Present {
+				return "the stamp is the old one"
+			}
+			return ""
+		})
+		nodes[0].waitStamped(nodes[1])
 	})
-	nodes[0].waitStamped(nodes[1])
 }

@@ -16,6 +16,8 @@ import (
 	"nekoq/services/peer/internal/table"
 	"nekoq/services/record"
 	"nekoq/services/testkit/leaks"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 func TestMain(m *testing.M) { leaks.Main(m) }
@@ -48,10 +50,10 @@ func shake(t *testing.T, kind Kind, dialJudge, acceptJudge Judge) (dialler, acce
 	done := make(chan side)
 	go func() {
 		var s side
-		s.kind, s.peer, s.err = Accept(t.Context(), b, func() Hello { return sample("n2") }, acceptJudge, 5*time.Second)
+		s.kind, s.peer, s.err = Accept(t.Context(), b, func() Hello { return sample("n2") }, acceptJudge, wait.Timeout)
 		done <- s
 	}()
-	dialler.peer, dialler.err = Dial(t.Context(), a, kind, sample("n1"), dialJudge, 5*time.Second)
+	dialler.peer, dialler.err = Dial(t.Context(), a, kind, sample("n1"), dialJudge, wait.Timeout)
 	return dialler, <-done
 }
 
@@ -100,13 +102,13 @@ func TestHandshakeReadsNoFurther(t *testing.T) {
 	defer b.Close()
 	errc := make(chan error, 1)
 	go func() {
-		_, err := Dial(t.Context(), a, Raft, sample("n1"), anyone, time.Second)
+		_, err := Dial(t.Context(), a, Raft, sample("n1"), anyone, wait.Timeout)
 		if err == nil {
 			_, err = a.Write([]byte("first bytes"))
 		}
 		errc <- err
 	}()
-	_, _, err := Accept(t.Context(), b, func() Hello { return sample("n2") }, anyone, time.Second)
+	_, _, err := Accept(t.Context(), b, func() Hello { return sample("n2") }, anyone, wait.Timeout)
 	require.NoError(t, err)
 	buf := make([]byte, 64)
 	n, err := b.Read(buf)
@@ -116,30 +118,32 @@ func TestHandshakeReadsNoFurther(t *testing.T) {
 }
 
 func TestOtherProtocolsAndSilence(t *testing.T) {
-	serve := func(t *testing.T, write string) error {
+	virtual.Test(t, func(t *testing.T) {
+		serve := func(t *testing.T, write string) error {
+			a, b := net.Pipe()
+			defer a.Close()
+			defer b.Close()
+			go a.Write([]byte(write))
+			_, _, err := Accept(t.Context(), b, func() Hello { return sample("n2") }, anyone, 2*time.Second)
+			return err
+		}
+		err := serve(t, "GET / HTTP/1.1\r\n\r\n")
+		require.Equal(t, errs.ProtocolViolation, errs.CodeOf(err))
+		require.ErrorContains(t, err, "GET ")
+		require.Equal(t, errs.ProtocolViolation, errs.CodeOf(serve(t, "NQP\x01\xff\xff")))
+		require.ErrorContains(t, serve(t, "NQP\x01\x00\x02\xff\xff"), "cannot be decoded")
+		var ne net.Error
+		require.ErrorAs(t, serve(t, "NQ"), &ne)
+		require.True(t, ne.Timeout(), "a silent peer costs a bounded time")
+
+		ctx, cancel := context.WithCancel(t.Context())
 		a, b := net.Pipe()
 		defer a.Close()
 		defer b.Close()
-		go a.Write([]byte(write))
-		_, _, err := Accept(t.Context(), b, func() Hello { return sample("n2") }, anyone, 2*time.Second)
-		return err
-	}
-	err := serve(t, "GET / HTTP/1.1\r\n\r\n")
-	require.Equal(t, errs.ProtocolViolation, errs.CodeOf(err))
-	require.ErrorContains(t, err, "GET ")
-	require.Equal(t, errs.ProtocolViolation, errs.CodeOf(serve(t, "NQP\x01\xff\xff")))
-	require.ErrorContains(t, serve(t, "NQP\x01\x00\x02\xff\xff"), "cannot be decoded")
-	var ne net.Error
-	require.ErrorAs(t, serve(t, "NQ"), &ne)
-	require.True(t, ne.Timeout(), "a silent peer costs a bounded time")
-
-	ctx, cancel := context.WithCancel(t.Context())
-	a, b := net.Pipe()
-	defer a.Close()
-	defer b.Close()
-	cancel()
-	_, err = Dial(ctx, a, Raft, sample("n1"), anyone, time.Minute)
-	require.Error(t, err)
+		cancel()
+		_, err = Dial(ctx, a, Raft, sample("n1"), anyone, time.Minute)
+		require.Error(t, err)
+	})
 }
 
 func TestUnknownKindIsRefused(t *testing.T) {
@@ -147,7 +151,7 @@ func TestUnknownKindIsRefused(t *testing.T) {
 	defer a.Close()
 	defer b.Close()
 	go send(a, msgHello, 9, sample("n1").append(nil))
-	_, _, err := Accept(t.Context(), b, func() Hello { return sample("n2") }, anyone, time.Second)
+	_, _, err := Accept(t.Context(), b, func() Hello { return sample("n2") }, anyone, wait.Timeout)
 	require.ErrorContains(t, err, "unknown kind 9")
 }
 
@@ -194,7 +198,7 @@ func FuzzAccept(f *testing.F) {
 	f.Add(whole.Bytes())
 	f.Add([]byte("NQP\x01\x00\x00"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		kind, h, err := Accept(t.Context(), &script{in: bytes.NewReader(b)}, func() Hello { return sample("n2") }, anyone, time.Second)
+		kind, h, err := Accept(t.Context(), &script{in: bytes.NewReader(b)}, func() Hello { return sample("n2") }, anyone, wait.Timeout)
 		if err == nil && (kind < Raft || kind > Bulk) {
 			t.Fatalf("let in %v %+v", kind, h)
 		}

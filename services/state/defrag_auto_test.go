@@ -12,6 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/command"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 // autoFixture polls by hand, with a clock and a disk of its own.
@@ -172,27 +174,29 @@ func TestAutoDefragBacksOffWithoutDiskSpace(t *testing.T) {
 }
 
 func TestAutoDefragmentRunsUnlessSwitchedOff(t *testing.T) {
-	node := Node{Disk: func() (int64, int64, error) { return 1 << 40, 0, nil }, Rank: func() int { return 0 }}
-	cfg := lazy()
-	cfg.DefragMinBytes, cfg.DefragDelay, cfg.NoAutoDefrag = 1<<20, 10*time.Millisecond, true
-	f := open(t, Options{Config: cfg})
-	f.backlog(20)
-	shrunk := func() bool {
-		size, _ := f.Sizes()
-		return size < 1<<20
-	}
+	virtual.Test(t, func(t *testing.T) {
+		node := Node{Disk: func() (int64, int64, error) { return 1 << 40, 0, nil }, Rank: func() int { return 0 }}
+		cfg := lazy()
+		cfg.DefragMinBytes, cfg.DefragDelay, cfg.NoAutoDefrag = 1<<20, 10*time.Millisecond, true
+		f := open(t, Options{Config: cfg})
+		f.backlog(20)
+		shrunk := func() bool {
+			size, _ := f.Sizes()
+			return size < 1<<20
+		}
 
-	f.AutoDefragment(node)
-	require.False(t, shrunk())
-
-	f.opts.Config.NoAutoDefrag = false
-	f.reopen()
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
 		f.AutoDefragment(node)
-	}()
-	require.Eventually(t, shrunk, time.Minute, 5*time.Millisecond)
-	require.NoError(t, f.Close())
-	<-ended
+		require.False(t, shrunk())
+
+		f.opts.Config.NoAutoDefrag = false
+		f.reopen()
+		ended := make(chan struct{})
+		go func() {
+			defer close(ended)
+			f.AutoDefragment(node)
+		}()
+		wait.For(t, "the file shrinks", shrunk)
+		require.NoError(t, f.Close())
+		<-ended
+	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"nekoq/services/command"
 	"nekoq/services/errs"
+	"nekoq/services/testkit/virtual"
 )
 
 func TestApplyAndRead(t *testing.T) {
@@ -163,27 +164,29 @@ func TestAdvanceAndConfiguration(t *testing.T) {
 }
 
 func TestWaitApplied(t *testing.T) {
-	f := open(t, Options{})
-	f.apply(put("a", "1"))
-	require.NoError(t, f.WaitApplied(context.Background(), 1))
-	ctx, cancel := context.WithTimeout(context.Background(), time.Millisecond)
-	require.True(t, errs.Has(f.WaitApplied(ctx, 2), errs.DeadlineExceeded))
-	cancel()
-	require.Zero(t, f.waiting.Load())
-	done := make(chan error, 3)
-	for i := range uint64(3) {
-		go func() { done <- f.WaitApplied(context.Background(), 4-i) }()
-	}
-	for range 3 {
+	virtual.Test(t, func(t *testing.T) {
+		f := open(t, Options{})
 		f.apply(put("a", "1"))
-	}
-	for range 3 {
-		require.NoError(t, <-done)
-	}
-	go func() { done <- f.WaitApplied(context.Background(), 100) }()
-	require.NoError(t, f.Machine.Close())
-	require.True(t, errs.Has(<-done, errs.ShuttingDown))
-	require.Nil(t, f.View())
+		require.NoError(t, f.WaitApplied(context.Background(), 1))
+		ctx, cancel := context.WithTimeout(context.Background(), time.Millisecond)
+		require.True(t, errs.Has(f.WaitApplied(ctx, 2), errs.DeadlineExceeded))
+		cancel()
+		require.Zero(t, f.waiting.Load())
+		done := make(chan error, 3)
+		for i := range uint64(3) {
+			go func() { done <- f.WaitApplied(context.Background(), 4-i) }()
+		}
+		for range 3 {
+			f.apply(put("a", "1"))
+		}
+		for range 3 {
+			require.NoError(t, <-done)
+		}
+		go func() { done <- f.WaitApplied(context.Background(), 100) }()
+		require.NoError(t, f.Machine.Close())
+		require.True(t, errs.Has(<-done, errs.ShuttingDown))
+		require.Nil(t, f.View())
+	})
 }
 
 func TestTimedFlush(t *testing.T) {
@@ -291,15 +294,17 @@ func TestRegistryRefusesDuplicates(t *testing.T) {
 }
 
 func TestCloseReportsOpenViews(t *testing.T) {
-	cfg := lazy()
-	cfg.CloseTimeout = 20 * time.Millisecond
-	f := open(t, Options{Config: cfg})
-	f.apply(put("a", "1"))
-	f.flush()
-	v := f.View()
-	require.ErrorContains(t, f.Machine.Close(), "1 read views")
-	value, ok := v.Get(tblKV, []byte("a")) // still mapped
-	require.True(t, ok)
-	require.Equal(t, "1", string(value))
-	v.Release()
+	virtual.Test(t, func(t *testing.T) {
+		cfg := lazy()
+		cfg.CloseTimeout = 20 * time.Millisecond
+		f := open(t, Options{Config: cfg})
+		f.apply(put("a", "1"))
+		f.flush()
+		v := f.View()
+		require.ErrorContains(t, f.Machine.Close(), "1 read views")
+		value, ok := v.Get(tblKV, []byte("a")) // still mapped
+		require.True(t, ok)
+		require.Equal(t, "1", string(value))
+		v.Release()
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/command"
+	"nekoq/services/testkit/wait"
 )
 
 // Batches that nobody looked at are there for the view that comes at last: rows,
@@ -126,7 +127,7 @@ func TestWrittenDuringARestore(t *testing.T) {
 		}()
 		select {
 		case <-done:
-		case <-time.After(10 * time.Second):
+		case <-time.After(wait.Timeout):
 			t.Error("it waits for the restore")
 		}
 		return nil

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -12,6 +13,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"nekoq/services/errs"
+	"nekoq/services/testkit/virtual"
 )
 
 // closedFile makes a state file with some rows.
@@ -80,12 +82,14 @@ func TestOpenForeignAndNewerFiles(t *testing.T) {
 }
 
 func TestOpenInUse(t *testing.T) {
-	f := open(t, Options{})
-	began := time.Now()
-	_, err := Open(Options{Path: f.opts.Path, Registry: testRegistry(), Config: Config{LockTimeout: 60 * time.Millisecond}})
-	require.True(t, errs.Has(err, errs.Conflict), "%v", err)
-	require.ErrorContains(t, err, "in use by another process")
-	require.Less(t, time.Since(began), 5*time.Second)
+	virtual.Test(t, func(t *testing.T) {
+		f := open(t, Options{})
+		began := time.Now()
+		_, err := Open(Options{Path: f.opts.Path, Registry: testRegistry(), Config: Config{LockTimeout: 60 * time.Millisecond}})
+		require.True(t, errs.Has(err, errs.Conflict), "%v", err)
+		require.ErrorContains(t, err, "in use by another process")
+		require.Less(t, time.Since(began), 5*time.Second)
+	})
 }
 
 func TestOpenWithoutAFolder(t *testing.T) {
@@ -117,19 +121,24 @@ func TestCheckFileFindsDamage(t *testing.T) {
 	require.NoError(t, err)
 	r := rand.New(rand.NewPCG(1, 2))
 	found := 0
-	dir := t.TempDir()
+	file, err := os.OpenFile(path, os.O_WRONLY, 0)
+	require.NoError(t, err)
+	defer file.Close()
 	for range 150 {
-		bad := append([]byte(nil), good...)
-		page := r.IntN(40)  // most of the file is room to grow
-		for i := range 16 { // a page header, where damage always matters if the page is in use
-			bad[page*4096+i] ^= byte(1 + r.IntN(255))
+		at := int64(r.IntN(40)) * 4096 // most of the file is room to grow
+		header := good[at : at+16]     // where damage always matters if the page is in use
+		bad := bytes.Clone(header)
+		for i := range bad {
+			bad[i] ^= byte(1 + r.IntN(255))
 		}
-		p := filepath.Join(dir, "bad.db")
-		require.NoError(t, os.WriteFile(p, bad, 0o600))
-		if err := CheckFile(p); err != nil {
+		_, err = file.WriteAt(bad, at)
+		require.NoError(t, err)
+		if err := CheckFile(path); err != nil {
 			require.True(t, errs.Has(err, errs.Corrupt), "%v", err)
 			found++
 		}
+		_, err = file.WriteAt(header, at)
+		require.NoError(t, err)
 	}
 	require.NotZero(t, found)
 }

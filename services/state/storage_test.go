@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/errs"
+	"nekoq/services/testkit/virtual"
 )
 
 // disk fails while full is set, before or after the rows were written.
@@ -240,25 +241,27 @@ func TestTinyMap(t *testing.T) {
 // TestTinyMapWaitsForOldViews shows that an old view delays the commit that
 // needs a larger map, and nothing else.
 func TestTinyMapWaitsForOldViews(t *testing.T) {
-	cfg := lazy()
-	cfg.MmapBytes = 32 << 10
-	f := open(t, Options{Config: cfg})
-	f.apply(put("a", "1"))
-	f.flush()
-	old := f.View()
-	f.apply(put("a", "2"))
-	f.flush()
-	f.apply(put("big", string(make([]byte, 256<<10))))
-	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
-	defer cancel()
-	require.True(t, errs.Has(f.Flush(ctx), errs.DeadlineExceeded))
-	f.apply(put("a", "3"))
-	require.Equal(t, map[string]string{"a": "1"}, rowsOf(old))
-	require.Len(t, f.rows(), 2)
-	old.Release()
-	f.flush()
-	require.Len(t, f.rows(), 2)
-	require.Equal(t, f.index, f.Durable())
+	virtual.Test(t, func(t *testing.T) {
+		cfg := lazy()
+		cfg.MmapBytes = 32 << 10
+		f := open(t, Options{Config: cfg})
+		f.apply(put("a", "1"))
+		f.flush()
+		old := f.View()
+		f.apply(put("a", "2"))
+		f.flush()
+		f.apply(put("big", string(make([]byte, 256<<10))))
+		ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
+		defer cancel()
+		require.True(t, errs.Has(f.Flush(ctx), errs.DeadlineExceeded))
+		f.apply(put("a", "3"))
+		require.Equal(t, map[string]string{"a": "1"}, rowsOf(old))
+		require.Len(t, f.rows(), 2)
+		old.Release()
+		f.flush()
+		require.Len(t, f.rows(), 2)
+		require.Equal(t, f.index, f.Durable())
+	})
 }
 
 func TestIsFull(t *testing.T) {

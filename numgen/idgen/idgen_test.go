@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/uuid"
@@ -16,6 +17,8 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/testkit/fakeclock"
 	"nekoq/services/testkit/leaks"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 func TestMain(m *testing.M) { leaks.Main(m) }
@@ -79,7 +82,7 @@ func newTestWorker(t testing.TB, clk clock.Clock, l *leaser) *Worker {
 	w := NewWorker(WorkerConfig{
 		Holder: "h", Min: 0, Max: 1024, MaxNumbers: 4,
 		Limits:  Limits{MaxDrift: 10 * time.Second, MaxAhead: time.Second},
-		Reserve: 5 * time.Second, TTL: time.Minute, Idle: time.Minute, Timeout: time.Second, Clock: clk,
+		Reserve: 5 * time.Second, TTL: time.Minute, Idle: time.Minute, Timeout: wait.Timeout, Clock: clk,
 	}, l)
 	t.Cleanup(func() { _ = w.Close(context.Background()) })
 	return w
@@ -211,38 +214,26 @@ func TestHighWater(t *testing.T) {
 // The high-water time is kept ahead in the background while ids are made, and
 // no longer when none are.
 func TestKeeping(t *testing.T) {
-	clk := fakeclock.New(time.Time{})
-	l := &leaser{}
-	w := newTestWorker(t, clk, l)
-	s := w.Stream(Layout{Kind: ID128})
-	if _, err := w.Append(t.Context(), s, nil, 1); err != nil {
-		t.Fatal(err)
-	}
-	for range 60 { // of 2 s each
-		poll(t, func() bool { return clk.Waiters() == 1 || !w.keeping.Load() })
-		clk.Advance(2 * time.Second)
-	}
-	poll(t, func() bool { return !w.keeping.Load() })
-	l.mu.Lock()
-	calls := l.calls
-	l.mu.Unlock()
-	if calls < 20 || calls > 40 {
-		t.Fatalf("%d calls in a minute of keeping", calls)
-	}
-}
-
-func poll(t testing.TB, ok func() bool) {
-	t.Helper()
-	deadline := time.After(10 * time.Second)
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatal("it did not come about within 10 s")
+	virtual.Test(t, func(t *testing.T) {
+		clk := fakeclock.New(time.Time{})
+		l := &leaser{}
+		w := newTestWorker(t, clk, l)
+		s := w.Stream(Layout{Kind: ID128})
+		if _, err := w.Append(t.Context(), s, nil, 1); err != nil {
+			t.Fatal(err)
 		}
-	}
+		for range 60 { // of 2 s each
+			synctest.Wait()
+			clk.Advance(2 * time.Second)
+		}
+		wait.For(t, "the renewals end", func() bool { return !w.keeping.Load() })
+		l.mu.Lock()
+		calls := l.calls
+		l.mu.Unlock()
+		if calls < 20 || calls > 40 {
+			t.Fatalf("%d calls in a minute of keeping", calls)
+		}
+	})
 }
 
 // Demand beyond 4,096 ids a millisecond first runs ahead of the clock, then

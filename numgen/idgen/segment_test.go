@@ -8,6 +8,7 @@ import (
 
 	"nekoq/services/errs"
 	"nekoq/services/testkit/fakeclock"
+	"nekoq/services/testkit/wait"
 )
 
 // blocks is a fake of the replicated counter, as strict as the real one.
@@ -52,7 +53,7 @@ func (b *blocks) Return(_ context.Context, rest []Block, nonce uint64) error {
 }
 
 func newTestSegment(clk *fakeclock.Clock, b *blocks) *SegmentSource {
-	return NewSegment(SegmentConfig{MinStep: 10, MaxStep: 1000, Refill: 10 * time.Second, Timeout: time.Second, Clock: clk}, b, 99)
+	return NewSegment(SegmentConfig{MinStep: 10, MaxStep: 1000, Refill: 10 * time.Second, Timeout: wait.Timeout, Clock: clk}, b, 99)
 }
 
 func TestSegmentIsDenseAndGivesBack(t *testing.T) {

@@ -8,12 +8,12 @@ import (
 	"context"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"nekoq/numgen"
 	"nekoq/services/clock"
 	"nekoq/services/replica/local"
 	"nekoq/services/state"
+	"nekoq/services/testkit/wait"
 	"nekoq/services/watch"
 )
 
@@ -48,7 +48,7 @@ func At(tb testing.TB, clk clock.Clock, path string, mode state.Mode) Node {
 	r.Start()
 
 	tb.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout)
 		defer cancel()
 		if err := r.Shutdown(ctx); err != nil {
 			tb.Error(err)
@@ -79,7 +79,7 @@ func Start(tb testing.TB, n Node, clk clock.Clock, cfg numgen.Config) (svc *numg
 			return
 		}
 		done = true
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout)
 		defer cancel()
 		if err := svc.Stop(ctx); err != nil {
 			tb.Error(err)

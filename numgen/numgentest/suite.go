@@ -1,22 +1,22 @@
 package numgentest
 
 import (
-	"context"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"nekoq/numgen"
 	"nekoq/numgen/api"
 	"nekoq/numgen/idgen"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
-// Suite runs what every replica must give numgen. start makes a fresh cluster
-// of one or several nodes whose state has numgen's tables.
+// Suite runs what every replica must give numgen, in virtual time. start makes a fresh
+// cluster of one or several nodes whose state has numgen's tables.
 func Suite(t *testing.T, start func(t *testing.T) []Node) {
 	for _, c := range []struct {
 		name string
@@ -29,7 +29,7 @@ func Suite(t *testing.T, start func(t *testing.T) []Node) {
 		{"a worker lease is superseded by a restart", workerRestart},
 		{"generators are managed from any node", managed},
 	} {
-		t.Run(c.name, func(t *testing.T) { c.run(t, start(t)) })
+		virtual.Run(t, c.name, func(t *testing.T) { c.run(t, start(t)) })
 	}
 }
 
@@ -103,27 +103,25 @@ func concurrent(t *testing.T, nodes []Node) {
 	}
 
 	for name := range Options() {
-		t.Run(name, func(t *testing.T) {
-			var j Judge
-			var wg sync.WaitGroup
-			for i, svc := range svcs {
-				for w := range 3 {
-					wg.Go(func() {
-						// What one caller sees increases; what a node gives does too.
-						source := "node " + strconv.Itoa(i) + " caller " + strconv.Itoa(w)
-						for r := range 20 {
-							ids, err := svc.IDs(t.Context(), name, 1+r*7%100)
-							if err != nil {
-								t.Error(err)
-								return
-							}
-							j.Add(t, source, ids)
+		var j Judge
+		var wg sync.WaitGroup
+		for i, svc := range svcs {
+			for w := range 3 {
+				wg.Go(func() {
+					// What one caller sees increases; what a node gives does too.
+					source := name + ", node " + strconv.Itoa(i) + " caller " + strconv.Itoa(w)
+					for r := range 20 {
+						ids, err := svc.IDs(t.Context(), name, 1+r*7%100)
+						if err != nil {
+							t.Error(source, err)
+							return
 						}
-					})
-				}
+						j.Add(t, source, ids)
+					}
+				})
 			}
-			wg.Wait()
-		})
+		}
+		wg.Wait()
 	}
 }
 
@@ -320,24 +318,8 @@ func managed(t *testing.T, nodes []Node) {
 	if err != nil || !created || fresh.Element <= g.Element {
 		t.Fatal(fresh, created, err)
 	}
-	eventually(t, func() bool {
+	wait.For(t, "the new generator starts at 1", func() bool {
 		ids, err := last.IDs(ctx, "a:b.c", 1)
 		return err == nil && ids[0] == "1"
 	})
-}
-
-// eventually waits until ok, which another node's events decide.
-func eventually(t *testing.T, ok func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-	defer cancel()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatal("it did not come about within 10 s")
-		}
-	}
 }

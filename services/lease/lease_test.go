@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"nekoq/services/clock"
@@ -16,6 +17,8 @@ import (
 	"nekoq/services/state"
 	"nekoq/services/testkit/fakeclock"
 	"nekoq/services/testkit/leaks"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 func TestMain(m *testing.M) { leaks.Main(m) }
@@ -139,7 +142,7 @@ func (m *member) pass(tb testing.TB, d time.Duration) {
 	for ; d > 0; d -= DefaultConfig().Tick {
 		before, _ := m.node.now()
 		m.clk.Advance(DefaultConfig().Tick)
-		wait(tb, "a step of the lease clock", func() bool {
+		wait.For(tb, "a step of the lease clock", func() bool {
 			after, _ := m.node.now()
 			return after > before || !m.node.any()
 		})
@@ -152,19 +155,6 @@ func (s *shared) any() bool {
 	return leasetable.Any(v)
 }
 
-func wait(tb testing.TB, what string, cond func() bool) {
-	tb.Helper()
-	deadline := time.Now().Add(20 * time.Second)
-	tick := time.NewTicker(200 * time.Microsecond)
-	defer tick.Stop()
-	for !cond() {
-		if time.Now().After(deadline) {
-			tb.Fatalf("never came true: %s", what)
-		}
-		<-tick.C
-	}
-}
-
 func (m *member) alive(id uint64) bool {
 	v := m.node.m.View()
 	defer v.Release()
@@ -175,159 +165,163 @@ func (m *member) alive(id uint64) bool {
 // The remaining time survives changes of the leader: no full time again, no early
 // end, whatever the wall clocks of the nodes say.
 func TestLeaderChanges(t *testing.T) {
-	s := newShared(t)
-	ctx := context.Background()
-	nodes := []*member{
-		newMember(t, s, "a", time.Time{}),
-		newMember(t, s, "b", fakeclock.Epoch.Add(time.Hour)),
-		newMember(t, s, "c", fakeclock.Epoch.Add(-time.Hour)),
-	}
-	nodes[0].elect()
-	l, err := nodes[0].Grant(ctx, 0, 10*time.Second, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	nodes[0].pass(t, 200*time.Millisecond)
-	led := 200 * time.Millisecond
-	for i := 0; led < 8800*time.Millisecond; i++ {
-		m := nodes[i%3]
-		if i > 0 {
-			m.elect()
-			m.clk.Advance(DefaultConfig().Tick)
-			led += DefaultConfig().Tick
-			wait(t, "the new leader's first step", func() bool { _, now := s.now(); return now >= uint64(led.Milliseconds()) })
+	virtual.Test(t, func(t *testing.T) {
+		s := newShared(t)
+		ctx := context.Background()
+		nodes := []*member{
+			newMember(t, s, "a", time.Time{}),
+			newMember(t, s, "b", fakeclock.Epoch.Add(time.Hour)),
+			newMember(t, s, "c", fakeclock.Epoch.Add(-time.Hour)),
 		}
-		m.pass(t, time.Second)
-		led += time.Second
-		if !m.alive(l.ID) {
-			t.Fatalf("the lease ended after %s of its 10s", led)
+		nodes[0].elect()
+		l, err := nodes[0].Grant(ctx, 0, 10*time.Second, nil)
+		if err != nil {
+			t.Fatal(err)
 		}
-		m.depose()
-		// Time without a leader, and a step of the wall clock: neither counts.
-		m.clk.Step(time.Duration(i%3-1) * time.Hour)
-		m.clk.Advance(5 * time.Second)
-	}
-	last := nodes[0]
-	last.elect()
-	last.pass(t, 3*time.Second+leasetable.Slack*time.Millisecond)
-	if last.alive(l.ID) {
-		_, now := s.now()
-		t.Fatalf("the lease got more than its time: %d ms on the lease clock", now)
-	}
-	if _, err := last.KeepAlive(ctx, l.ID); !errs.Has(err, errs.LeaseNotFound) {
-		t.Fatalf("keep-alive of an ended lease: %v", err)
-	}
+		nodes[0].pass(t, 200*time.Millisecond)
+		led := 200 * time.Millisecond
+		for i := 0; led < 8800*time.Millisecond; i++ {
+			m := nodes[i%3]
+			if i > 0 {
+				m.elect()
+				m.clk.Advance(DefaultConfig().Tick)
+				led += DefaultConfig().Tick
+				wait.For(t, "the new leader's first step", func() bool { _, now := s.now(); return now >= uint64(led.Milliseconds()) })
+			}
+			m.pass(t, time.Second)
+			led += time.Second
+			if !m.alive(l.ID) {
+				t.Fatalf("the lease ended after %s of its 10s", led)
+			}
+			m.depose()
+			// Time without a leader, and a step of the wall clock: neither counts.
+			m.clk.Step(time.Duration(i%3-1) * time.Hour)
+			m.clk.Advance(5 * time.Second)
+		}
+		last := nodes[0]
+		last.elect()
+		last.pass(t, 3*time.Second+leasetable.Slack*time.Millisecond)
+		if last.alive(l.ID) {
+			_, now := s.now()
+			t.Fatalf("the lease got more than its time: %d ms on the lease clock", now)
+		}
+		if _, err := last.KeepAlive(ctx, l.ID); !errs.Has(err, errs.LeaseNotFound) {
+			t.Fatalf("keep-alive of an ended lease: %v", err)
+		}
+	})
 }
 
 // A step of the wall clock under the leader moves the lease clock by at most one
 // bounded step, which the slack covers.
 func TestWallClockSteps(t *testing.T) {
-	s := newShared(t)
-	m := newMember(t, s, "a", time.Time{})
-	m.elect()
-	l, err := m.Grant(context.Background(), 0, 3*time.Second, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	m.pass(t, time.Second)
-	m.clk.Step(time.Hour)
-	m.pass(t, 200*time.Millisecond)
-	m.clk.Step(-2 * time.Hour)
-	m.pass(t, 1800*time.Millisecond)
-	if !m.alive(l.ID) {
-		t.Fatal("the lease ended early")
-	}
-	m.pass(t, 2*time.Second)
-	if m.alive(l.ID) {
-		t.Fatal("the lease did not end")
-	}
+	virtual.Test(t, func(t *testing.T) {
+		s := newShared(t)
+		m := newMember(t, s, "a", time.Time{})
+		m.elect()
+		l, err := m.Grant(context.Background(), 0, 3*time.Second, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		m.pass(t, time.Second)
+		m.clk.Step(time.Hour)
+		m.pass(t, 200*time.Millisecond)
+		m.clk.Step(-2 * time.Hour)
+		m.pass(t, 1800*time.Millisecond)
+		if !m.alive(l.ID) {
+			t.Fatal("the lease ended early")
+		}
+		m.pass(t, 2*time.Second)
+		if m.alive(l.ID) {
+			t.Fatal("the lease did not end")
+		}
+	})
 }
 
 // Two that both think they lead do not run the clock at double speed.
 func TestTwoLeaders(t *testing.T) {
-	s := newShared(t)
-	a, b := newMember(t, s, "a", time.Time{}), newMember(t, s, "b", time.Time{})
-	a.elect()
-	b.elect()
-	if _, err := a.Grant(context.Background(), 0, time.Hour, nil); err != nil {
-		t.Fatal(err)
-	}
-	const ticks = 50
-	for range ticks {
-		before, _ := s.now()
-		a.clk.Advance(200 * time.Millisecond)
-		b.clk.Advance(200 * time.Millisecond)
-		_ = before
-		wait(t, "both have looked", func() bool { return a.clk.Waiters() == 1 && b.clk.Waiters() == 1 })
-	}
-	if _, now := s.now(); now > ticks*200 {
-		t.Fatalf("the lease clock ran %d ms in %d", now, ticks*200)
-	}
+	virtual.Test(t, func(t *testing.T) {
+		s := newShared(t)
+		a, b := newMember(t, s, "a", time.Time{}), newMember(t, s, "b", time.Time{})
+		a.elect()
+		b.elect()
+		if _, err := a.Grant(context.Background(), 0, time.Hour, nil); err != nil {
+			t.Fatal(err)
+		}
+		const ticks = 50
+		for range ticks {
+			a.clk.Advance(200 * time.Millisecond)
+			b.clk.Advance(200 * time.Millisecond)
+			synctest.Wait()
+		}
+		if _, now := s.now(); now > ticks*200 {
+			t.Fatalf("the lease clock ran %d ms in %d", now, ticks*200)
+		}
+	})
 }
 
 // Renewals keep a lease.
 func TestKeepAlive(t *testing.T) {
-	s := newShared(t)
-	m := newMember(t, s, "a", time.Time{})
-	m.elect()
-	l, err := m.Grant(context.Background(), 42, 2*time.Second, []byte("m"))
-	if err != nil || l.ID != 42 {
-		t.Fatal(l, err)
-	}
-	for range 10 {
-		m.pass(t, 1800*time.Millisecond)
-		if _, err := m.KeepAlive(context.Background(), 42); err != nil {
-			t.Fatal(err)
+	virtual.Test(t, func(t *testing.T) {
+		s := newShared(t)
+		m := newMember(t, s, "a", time.Time{})
+		m.elect()
+		l, err := m.Grant(context.Background(), 42, 2*time.Second, []byte("m"))
+		if err != nil || l.ID != 42 {
+			t.Fatal(l, err)
 		}
-	}
-	if err := func() error { _, err := m.Revoke(context.Background(), 42); return err }(); err != nil || m.alive(42) {
-		t.Fatalf("revoke: %v", err)
-	}
+		for range 10 {
+			m.pass(t, 1800*time.Millisecond)
+			if _, err := m.KeepAlive(context.Background(), 42); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := func() error { _, err := m.Revoke(context.Background(), 42); return err }(); err != nil || m.alive(42) {
+			t.Fatalf("revoke: %v", err)
+		}
+	})
 }
 
 // Many leases that end in the same second end soon after it, and other writes go on
 // meanwhile.
 func TestManyEndTogether(t *testing.T) {
-	const n = 30_000
-	s := newShared(t)
-	r := &node{shared: s, id: "a"}
-	for id := uint64(1); id <= n; {
-		var batch []command.Command
-		for ; id <= n && len(batch) < command.MaxBatchCommands; id++ {
-			batch = append(batch, command.Command{Kind: leasetable.KindGrant, Payload: (&leasetable.Grant{ID: id, TTL: 1000}).Encode()})
+	virtual.Test(t, func(t *testing.T) {
+		const n = 30_000
+		s := newShared(t)
+		r := &node{shared: s, id: "a"}
+		for id := uint64(1); id <= n; {
+			var batch []command.Command
+			for ; id <= n && len(batch) < command.MaxBatchCommands; id++ {
+				batch = append(batch, command.Command{Kind: leasetable.KindGrant, Payload: (&leasetable.Grant{ID: id, TTL: 1000}).Encode()})
+			}
+			s.index++
+			if _, err := s.m.ApplyEntry(s.index, 1, command.AppendBatch(nil, batch)); err != nil {
+				t.Fatal(err)
+			}
 		}
-		s.index++
-		if _, err := s.m.ApplyEntry(s.index, 1, command.AppendBatch(nil, batch)); err != nil {
+		svc, err := New(Deps{Replica: r, Clock: clock.System()}, DefaultConfig())
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	svc, err := New(Deps{Replica: r, Clock: clock.System()}, DefaultConfig())
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	began := time.Now()
-	done := make(chan struct{})
-	go func() { defer close(done); r.lead(ctx, 1) }()
-	slowest := time.Duration(0)
-	wait(t, "all leases have ended", func() bool {
-		t0 := time.Now()
-		if _, err := svc.Grant(ctx, 0, time.Hour, nil); err != nil {
-			t.Error(err)
+		ctx, cancel := context.WithCancel(context.Background())
+		began := time.Now()
+		done := make(chan struct{})
+		go func() { defer close(done); r.lead(ctx, 1) }()
+		wait.For(t, "all leases have ended", func() bool {
+			if _, err := svc.Grant(ctx, 0, time.Hour, nil); err != nil {
+				t.Error(err)
+			}
+			_, err := svc.TimeToLive(ctx, n, replica.Stale, false)
+			v := s.m.View()
+			defer v.Release()
+			return err != nil && !leasetable.Due(v)
+		})
+		took := time.Since(began)
+		cancel()
+		<-done
+		if took < time.Second || took > 3*time.Second {
+			t.Fatalf("leases of 1s ended after %s", took)
 		}
-		slowest = max(slowest, time.Since(t0))
-		_, err := svc.TimeToLive(ctx, n, replica.Stale, false)
-		v := s.m.View()
-		defer v.Release()
-		return err != nil && !leasetable.Due(v)
 	})
-	took := time.Since(began)
-	cancel()
-	<-done
-	t.Logf("30,000 leases of 1s ended %s after the leader began; slowest other write %s", took, slowest)
-	if took < time.Second {
-		t.Fatalf("leases of 1s ended after %s", took)
-	}
 }
 
 func TestConfig(t *testing.T) {
@@ -342,26 +336,28 @@ func TestConfig(t *testing.T) {
 // The ticks of a busy machine are not whole milliseconds apart. What is left of each
 // counts with the next: a lease of a day would else end minutes late.
 func TestClockKeepsPartsOfMilliseconds(t *testing.T) {
-	s := newShared(t)
-	m := newMember(t, s, "a", time.Time{})
-	m.elect()
-	if _, err := m.Grant(context.Background(), 0, time.Hour, nil); err != nil {
-		t.Fatal(err)
-	}
-	m.pass(t, 200*time.Millisecond)
-	_, from := s.now()
-	const odd = 200*time.Millisecond + 900*time.Microsecond
-	var passed time.Duration
-	for range 600 {
-		before, _ := s.now()
-		m.clk.Advance(odd)
-		passed += odd
-		wait(t, "a step of the lease clock", func() bool { after, _ := s.now(); return after > before })
-	}
-	_, now := s.now()
-	if got := time.Duration(now-from) * time.Millisecond; got > passed || got < passed-DefaultConfig().Tick {
-		t.Fatalf("%s on the lease clock in %s", got, passed)
-	}
+	virtual.Test(t, func(t *testing.T) {
+		s := newShared(t)
+		m := newMember(t, s, "a", time.Time{})
+		m.elect()
+		if _, err := m.Grant(context.Background(), 0, time.Hour, nil); err != nil {
+			t.Fatal(err)
+		}
+		m.pass(t, 200*time.Millisecond)
+		_, from := s.now()
+		const odd = 200*time.Millisecond + 900*time.Microsecond
+		var passed time.Duration
+		for range 600 {
+			before, _ := s.now()
+			m.clk.Advance(odd)
+			passed += odd
+			wait.For(t, "a step of the lease clock", func() bool { after, _ := s.now(); return after > before })
+		}
+		_, now := s.now()
+		if got := time.Duration(now-from) * time.Millisecond; got > passed || got < passed-DefaultConfig().Tick {
+			t.Fatalf("%s on the lease clock in %s", got, passed)
+		}
+	})
 }
 
 // Ids that a node chooses follow each other, and those of two nodes do not meet.

@@ -295,12 +295,12 @@ func (ws *Watches) answerProgress(ctx context.Context, m *member) (Step, bool) {
 	case err == nil && len(b.Events) > 0:
 		ws.requeue(m)
 		return Step{ID: m.id, Batch: b}, true
-	case err != nil || b.Revision == 0:
+	case err == nil && b.Revision == 0:
 		ws.requeue(m)
 		return Step{}, false
-	case !settled:
+	case err != nil || !settled:
 		// The client may know a newer revision already, from a write of its own: it is
-		// not told an older one.
+		// not told an older one. An error that persists is returned by settle.
 		ws.look = ws.s.clock.Now().Add(settlePause)
 		return Step{}, false
 	}

@@ -3,11 +3,16 @@ package warehouse_test
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/services/errs"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 	"nekoq/warehouse/api"
 )
 
@@ -15,8 +20,7 @@ import (
 // set has put off, as the events of other watches, is done between the stretches.
 func TestHistoryIsReadInStretchesBetweenOtherWork(t *testing.T) {
 	n := localNode(t, nil)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
+	ctx := wait.Context(t)
 	const rows, each = 40_000, 100 // more than two stretches
 	for i := 0; i < rows; i += each {
 		r := &api.Txn{}
@@ -39,4 +43,40 @@ func TestHistoryIsReadInStretchesBetweenOtherWork(t *testing.T) {
 	require.NoError(t, step.Err)
 	require.Len(t, step.Batch.Events, 1)
 	require.GreaterOrEqual(t, calls, 2, "nothing was done while the history was read")
+}
+
+// unreadable is a replica whose reads fail while failures is positive.
+type unreadable struct {
+	replica.Replica
+	failures *atomic.Int64
+}
+
+func (u unreadable) View(ctx context.Context, c replica.Consistency) (*state.View, replica.Lag, error) {
+	if u.failures.Add(-1) >= 0 {
+		return nil, replica.Lag{}, errs.New(errs.ShuttingDown, "the state is closed")
+	}
+	return u.Replica.View(ctx, c)
+}
+
+// A progress request fails if the state cannot be read, and is not retried in a busy loop.
+func TestProgressRequestReportsAReadError(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		var failures atomic.Int64
+		n := localNodeOver(t, nil, func(r replica.Replica) replica.Replica { return unreadable{r, &failures} })
+		ctx := wait.Context(t)
+		set := n.KV.NewWatches()
+		defer set.Close()
+		from, err := set.Add(ctx, 1, &api.WatchRequest{Now: true})
+		require.NoError(t, err)
+
+		failures.Store(1000)
+		set.Progress(1)
+		_, err = set.Next(ctx)
+		require.Equal(t, errs.ShuttingDown, errs.CodeOf(err), "%v", err)
+
+		failures.Store(0)
+		step, err := set.Next(ctx)
+		require.NoError(t, err)
+		require.Equal(t, from, step.Batch.Revision, "the request is still pending")
+	})
 }

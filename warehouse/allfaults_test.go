@@ -16,6 +16,9 @@ import (
 	"nekoq/services/replica/raftnode"
 	"nekoq/services/testkit/cluster"
 	"nekoq/services/testkit/history"
+	"nekoq/services/testkit/slow"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 	"nekoq/warehouse"
 	"nekoq/warehouse/api"
 )
@@ -23,14 +26,24 @@ import (
 // Registers, compare-and-set, transactions, locks, elections, leases and watches, all
 // at once and with a compaction going on, over every fault of the schedule. What
 // clients saw is explained by one history.
+func TestEverythingOverFaults(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) { runEverything(t, 1, 0) })
+}
+
+// The same on the real clock and over TCP: computing takes no virtual time, so some races show only here.
 func TestSoakEverythingOverFaults(t *testing.T) {
+	slow.Test(t, "every fault on the real clock")
 	soak := cluster.SoakTime(t)
 	seed := uint64(1)
 	if soak > 0 {
 		seed = uint64(time.Now().UnixNano())
 		t.Logf("seed %d", seed)
 	}
-	r := startRun(t, 5*time.Minute+2*soak)
+	runEverything(t, seed, soak)
+}
+
+func runEverything(t *testing.T, seed uint64, soak time.Duration) {
+	r := startRun(t, 5*wait.Timeout+2*soak)
 	for i := range r.g.Members {
 		r.watchAll(i)
 		r.watchSet(i)
@@ -145,7 +158,7 @@ func (r *run) failed(what string, err error) (unknown bool) {
 func (r *run) progress(when string) {
 	r.t.Helper()
 	writes, held, compactions := r.writes.Load()+40, r.held.Load()+1, r.compactions.Load()+1
-	cluster.Eventually(r.t, "clients go on "+when, func() error {
+	wait.NoError(r.t, "clients go on "+when, func() error {
 		if w, h, c := r.writes.Load(), r.held.Load(), r.compactions.Load(); w < writes || h < held || c < compactions {
 			return fmt.Errorf("%d of %d writes, held %d of %d times, %d of %d compactions", w, writes, h, held, c, compactions)
 		}
@@ -177,7 +190,7 @@ func (r *run) finish() {
 // hung on them.
 func (r *run) expired() {
 	r.t.Helper()
-	cluster.Eventually(r.t, "all leases end", func() error {
+	wait.NoError(r.t, "all leases end", func() error {
 		for _, id := range r.leases.Open() {
 			one, cancel := r.op()
 			_, err := r.kv(0).LeaseTTL(one, id, false)
@@ -232,7 +245,11 @@ func (r *run) judge() {
 	r.judgePast(log)
 	r.versions.Check(r.t)
 	r.fences.Check(r.t)
-	r.leases.Check(r.t, 30*time.Second)
+	maxLate := wait.Timeout
+	if virtual.Network(r.t) != nil {
+		maxLate = 30 * time.Second
+	}
+	r.leases.Check(r.t, maxLate)
 	r.t.Logf("revision %d, %d events, %d operations on keys, %d on locks and elections, held %d times, %d leases (%d deletions seen), %d compactions, %d watches overtaken, %d reads of the past, %d snapshots installed",
 		r.head, len(log.Events()), r.versions.Len(), r.fences.Len(), r.held.Load(), r.leases.Len(), r.seenGone.Load(), r.compactions.Load(), r.overtaken.Load(), len(r.asked), r.g.resets.Load())
 	if r.seenGone.Load() == 0 || r.overtaken.Load() == 0 || len(r.asked) == 0 {

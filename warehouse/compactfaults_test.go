@@ -10,6 +10,7 @@ import (
 
 	"nekoq/services/errs"
 	"nekoq/services/testkit/cluster"
+	"nekoq/services/testkit/virtual"
 	"nekoq/warehouse"
 	"nekoq/warehouse/api"
 )
@@ -29,7 +30,7 @@ type twins struct {
 func TestSoakCompactionChangesNothingButSpace(t *testing.T) {
 	end := time.Now().Add(cluster.SoakTime(t))
 	for seed := uint64(1); seed <= 8 || time.Now().Before(end); seed++ {
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+		virtual.Run(t, fmt.Sprint("seed ", seed), func(t *testing.T) {
 			tw := &twins{
 				T: t, ctx: t.Context(), rnd: rand.New(rand.NewPCG(seed, 0)),
 				whole: localNode(t, nil).KV, lean: localNode(t, nil).KV,

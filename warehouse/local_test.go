@@ -4,13 +4,13 @@ import (
 	"context"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"nekoq/services/clock"
 	"nekoq/services/replica"
 	"nekoq/services/replica/local"
 	"nekoq/services/state"
 	"nekoq/services/testkit/leaks"
+	"nekoq/services/testkit/wait"
 	"nekoq/services/watch"
 	"nekoq/warehouse/warehousetest"
 )
@@ -49,7 +49,7 @@ func localNodeOver(tb testing.TB, clk clock.Clock, over func(r replica.Replica) 
 	n := warehousetest.NewNode(tb, over(r), hub, clk)
 	r.Start()
 	tb.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout)
 		defer cancel()
 		if err := r.Shutdown(ctx); err != nil {
 			tb.Errorf("shutdown: %v", err)

@@ -17,6 +17,8 @@ import (
 	"nekoq/services/operation"
 	"nekoq/services/replica/local"
 	"nekoq/services/state"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 	"nekoq/services/watch"
 	"nekoq/services/wire"
 	"nekoq/warehouse/warehousetest"
@@ -55,12 +57,12 @@ func open(tb testing.TB, authz auth.Authorizer) (*node, *client.Client) {
 		return append(dst, res.Data...), err
 	})
 	n.srv = wire.NewServer(mux, wire.ServerOptions{})
-	c, err := client.New(client.Config{Endpoints: []string{"here"}, Dialer: n.dial, BackoffMin: time.Millisecond, Timeout: 30 * time.Second})
+	c, err := client.New(client.Config{Endpoints: []string{"here"}, Dialer: n.dial, BackoffMin: time.Millisecond, Timeout: wait.Timeout})
 	if err != nil {
 		tb.Fatal(err)
 	}
 	tb.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout)
 		defer cancel()
 		err := errors.Join(c.Close(), n.srv.Shutdown(ctx))
 		n.wg.Wait()
@@ -170,62 +172,64 @@ func second[T any](_ T, err error) error { return err }
 // A watch goes on over cut connections and resets of the event hub, with every
 // event once and in order.
 func TestWatchSurvives(t *testing.T) {
-	n, c := open(t, nil)
-	ctx, kv := t.Context(), c.KV()
-	w, err := kv.Watch(ctx, "w/")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer w.Close()
-	const total = 600
-	var writer sync.WaitGroup
-	defer writer.Wait() // the events may all be there before the last put has its answer
-	writer.Go(func() {
-		for i := range total {
-			if _, err := kv.Put(ctx, fmt.Sprintf("w/%d", i%5), fmt.Append(nil, i)); err != nil {
-				t.Errorf("put: %v", err)
-				return
+	virtual.Test(t, func(t *testing.T) {
+		n, c := open(t, nil)
+		ctx, kv := t.Context(), c.KV()
+		w, err := kv.Watch(ctx, "w/")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer w.Close()
+		const total = 600
+		var writer sync.WaitGroup
+		defer writer.Wait() // the events may all be there before the last put has its answer
+		writer.Go(func() {
+			for i := range total {
+				if _, err := kv.Put(ctx, fmt.Sprintf("w/%d", i%5), fmt.Append(nil, i)); err != nil {
+					t.Errorf("put: %v", err)
+					return
+				}
+				switch {
+				case i%97 == 50:
+					n.cut()
+				case i%151 == 70:
+					n.hub.Reset()
+				}
 			}
-			switch {
-			case i%97 == 50:
-				n.cut()
-			case i%151 == 70:
-				n.hub.Reset()
+		})
+		last := uint64(0)
+		for i := 0; i < total; {
+			evs, err := w.Next(ctx)
+			if err != nil {
+				t.Fatalf("after %d events: %v", i, err)
 			}
+			for _, e := range evs {
+				if string(e.KV.Value) != fmt.Sprint(i) || e.KV.ModRevision <= last {
+					t.Fatalf("event %d is %s=%s at %d after %d", i, e.KV.Key, e.KV.Value, e.KV.ModRevision, last)
+				}
+				last = e.KV.ModRevision
+				i++
+			}
+		}
+		if w.Revision() != last {
+			t.Fatalf("the watch stands at %d, not %d", w.Revision(), last)
+		}
+		// From the past, and over a compaction.
+		past, err := kv.WatchKey(ctx, "w/3", client.AfterRevision(1), client.WithPrev())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer past.Close()
+		if evs, err := past.Next(ctx); err != nil || string(evs[0].KV.Value) != "3" || string(evs[1].Prev.Value) != "3" {
+			t.Fatalf("the past: %+v %v", evs, err)
+		}
+		if _, err := kv.Compact(ctx, last); err != nil {
+			t.Fatal(err)
+		}
+		if w, err := kv.WatchKey(ctx, "w/3", client.AfterRevision(1)); !errs.Has(err, errs.Compacted) {
+			t.Fatalf("a compacted past: %v %v", w, err)
 		}
 	})
-	last := uint64(0)
-	for i := 0; i < total; {
-		evs, err := w.Next(ctx)
-		if err != nil {
-			t.Fatalf("after %d events: %v", i, err)
-		}
-		for _, e := range evs {
-			if string(e.KV.Value) != fmt.Sprint(i) || e.KV.ModRevision <= last {
-				t.Fatalf("event %d is %s=%s at %d after %d", i, e.KV.Key, e.KV.Value, e.KV.ModRevision, last)
-			}
-			last = e.KV.ModRevision
-			i++
-		}
-	}
-	if w.Revision() != last {
-		t.Fatalf("the watch stands at %d, not %d", w.Revision(), last)
-	}
-	// From the past, and over a compaction.
-	past, err := kv.WatchKey(ctx, "w/3", client.AfterRevision(1), client.WithPrev())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer past.Close()
-	if evs, err := past.Next(ctx); err != nil || string(evs[0].KV.Value) != "3" || string(evs[1].Prev.Value) != "3" {
-		t.Fatalf("the past: %+v %v", evs, err)
-	}
-	if _, err := kv.Compact(ctx, last); err != nil {
-		t.Fatal(err)
-	}
-	if w, err := kv.WatchKey(ctx, "w/3", client.AfterRevision(1)); !errs.Has(err, errs.Compacted) {
-		t.Fatalf("a compacted past: %v %v", w, err)
-	}
 }
 
 // asked records what the door asks.

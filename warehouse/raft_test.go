@@ -12,6 +12,8 @@ import (
 	"nekoq/services/replica/raftnode"
 	"nekoq/services/state"
 	"nekoq/services/testkit/cluster"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 	"nekoq/services/watch"
 	"nekoq/warehouse/api"
 	"nekoq/warehouse/warehousetest"
@@ -22,7 +24,7 @@ func TestRaftOne(t *testing.T) {
 }
 
 func TestRaftThree(t *testing.T) {
-	warehousetest.Run(t, func(tb testing.TB) []*warehousetest.Node { return startRaftWith(tb, 3, cluster.Calm).all() })
+	warehousetest.Run(t, func(tb testing.TB) []*warehousetest.Node { return startRaft(tb, 3).all() })
 }
 
 // group is warehouse over a Raft group.
@@ -82,57 +84,58 @@ func (g *group) all() []*warehousetest.Node {
 // acknowledged is there; watches that resume by revision see each change once and
 // in order; a TTL is neither cut short nor given anew.
 func TestLeaderKills(t *testing.T) {
-	g := startRaftWith(t, 3, cluster.Calm)
-	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
-	defer cancel()
-	const ttl = 4 * time.Second
-	granted := time.Now()
-	if _, err := g.node("n1").KV.Put(ctx, &api.PutOp{Key: []byte("ttl"), TTL: uint64(ttl.Milliseconds())}); err != nil {
-		t.Fatal(err)
-	}
-	stop := make(chan struct{})
-	acked := make([]map[string]string, 4)
-	var writers sync.WaitGroup
-	for w := range acked {
-		acked[w] = map[string]string{}
-		writers.Go(func() { g.write(ctx, w, acked[w], stop) })
-	}
-	for range 2 {
-		l := g.WaitLeader()
-		l.Kill()
-		g.WaitLeaderBut(l)
-		l.Start()
-	}
-	g.WaitLeader()
-	gone := g.waitGone(ctx, t, "ttl")
-	close(stop)
-	writers.Wait()
-	if d := gone.Sub(granted); d < ttl {
-		t.Errorf("a key with a TTL of %s ended after %s", ttl, d)
-	}
-	for _, m := range g.Members {
-		m.Stop()
-	}
-	for _, m := range g.Members {
-		m.Start()
-	}
-	g.WaitLeader()
-	total := 0
-	for _, n := range g.all() {
-		for _, keys := range acked {
-			total += len(keys)
-			for k, v := range keys {
-				r, err := n.KV.Get(ctx, &api.GetRequest{Key: []byte(k)})
-				if err != nil || string(r.KV.Value) != v {
-					t.Fatalf("acknowledged %s=%s; read %+v %v", k, v, r, err)
+	virtual.Test(t, func(t *testing.T) {
+		g := startRaft(t, 3)
+		ctx := wait.Context(t)
+		const ttl = 4 * time.Second
+		granted := time.Now()
+		if _, err := g.node("n1").KV.Put(ctx, &api.PutOp{Key: []byte("ttl"), TTL: uint64(ttl.Milliseconds())}); err != nil {
+			t.Fatal(err)
+		}
+		stop := make(chan struct{})
+		acked := make([]map[string]string, 4)
+		var writers sync.WaitGroup
+		for w := range acked {
+			acked[w] = map[string]string{}
+			writers.Go(func() { g.write(ctx, w, acked[w], stop) })
+		}
+		for range 2 {
+			l := g.WaitLeader()
+			l.Kill()
+			g.WaitLeaderBut(l)
+			l.Start()
+		}
+		g.WaitLeader()
+		gone := g.waitGone(ctx, t, "ttl")
+		close(stop)
+		writers.Wait()
+		if d := gone.Sub(granted); d < ttl {
+			t.Errorf("a key with a TTL of %s ended after %s", ttl, d)
+		}
+		for _, m := range g.Members {
+			m.Stop()
+		}
+		for _, m := range g.Members {
+			m.Start()
+		}
+		g.WaitLeader()
+		total := 0
+		for _, n := range g.all() {
+			for _, keys := range acked {
+				total += len(keys)
+				for k, v := range keys {
+					r, err := n.KV.Get(ctx, &api.GetRequest{Key: []byte(k)})
+					if err != nil || string(r.KV.Value) != v {
+						t.Fatalf("acknowledged %s=%s; read %+v %v", k, v, r, err)
+					}
 				}
 			}
+			g.checkWatch(ctx, t, n)
 		}
-		g.checkWatch(ctx, t, n)
-	}
-	if total == 0 {
-		t.Fatal("nothing was acknowledged")
-	}
+		if total == 0 {
+			t.Fatal("nothing was acknowledged")
+		}
+	})
 }
 
 // write puts keys of its own, each once, and remembers what was acknowledged.
@@ -141,7 +144,9 @@ func (g *group) write(ctx context.Context, w int, acked map[string]string, stop 
 		select {
 		case <-stop:
 			return
-		default:
+		case <-ctx.Done():
+			return
+		case <-time.After(time.Millisecond): // a call may take no virtual time
 		}
 		m := g.Members[(i+w)%len(g.Members)]
 		k, v := fmt.Sprintf("w%d/%06d", w, i), fmt.Sprint(i)
@@ -156,20 +161,15 @@ func (g *group) write(ctx context.Context, w int, acked map[string]string, stop 
 
 func (g *group) waitGone(ctx context.Context, t *testing.T, key string) time.Time {
 	t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for {
+	wait.For(t, key+" expires", func() bool {
 		for _, n := range g.all() {
-			r, err := n.KV.Get(ctx, &api.GetRequest{Key: []byte(key)})
-			if err == nil && !r.Found {
-				return time.Now()
-			}
-			if ctx.Err() != nil {
-				t.Fatalf("%s never ended: %v", key, err)
+			if r, err := n.KV.Get(ctx, &api.GetRequest{Key: []byte(key)}); err == nil && !r.Found {
+				return true
 			}
 		}
-		<-tick.C
-	}
+		return false
+	})
+	return time.Now()
 }
 
 // checkWatch replays all history on a node and compares it with its keys.
@@ -210,46 +210,47 @@ func (g *group) checkWatch(ctx context.Context, t *testing.T, n *warehousetest.N
 // With the majority gone, stale reads go on with their lag, and writes and
 // linearizable reads are refused within their deadline.
 func TestNoQuorum(t *testing.T) {
-	g := startRaftWith(t, 3, cluster.Calm)
-	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
-	defer cancel()
-	if _, err := g.node("n1").KV.Put(ctx, &api.PutOp{Key: []byte("k"), Value: []byte("v")}); err != nil {
-		t.Fatal(err)
-	}
-	// All nodes have it before two of them go.
-	for _, n := range g.all() {
-		if _, err := n.KV.Get(ctx, &api.GetRequest{Key: []byte("k")}); err != nil {
+	virtual.Test(t, func(t *testing.T) {
+		g := startRaft(t, 3)
+		ctx := wait.Context(t)
+		if _, err := g.node("n1").KV.Put(ctx, &api.PutOp{Key: []byte("k"), Value: []byte("v")}); err != nil {
 			t.Fatal(err)
 		}
-	}
-	g.Members[0].Stop()
-	g.Members[1].Stop()
-	n := g.node("n3")
-	r, err := n.KV.Get(ctx, &api.GetRequest{Key: []byte("k"), Stale: true})
-	if err != nil || string(r.KV.Value) != "v" || r.Stale == nil {
-		t.Fatalf("a stale read: %+v %v", r, err)
-	}
-	for what, do := range map[string]func(ctx context.Context) error{
-		"put": func(ctx context.Context) error {
-			_, err := n.KV.Put(ctx, &api.PutOp{Key: []byte("k")})
-			return err
-		},
-		"get": func(ctx context.Context) error {
-			_, err := n.KV.Get(ctx, &api.GetRequest{Key: []byte("k")})
-			return err
-		},
-	} {
-		short, stop := context.WithTimeout(ctx, 2*time.Second)
-		began := time.Now()
-		err := do(short)
-		stop()
-		switch errs.CodeOf(err) {
-		case errs.NoLeader, errs.OutcomeUnknown, errs.DeadlineExceeded, errs.Unavailable:
-		default:
-			t.Errorf("%s without a quorum: %v", what, err)
+		// All nodes have it before two of them go.
+		for _, n := range g.all() {
+			if _, err := n.KV.Get(ctx, &api.GetRequest{Key: []byte("k")}); err != nil {
+				t.Fatal(err)
+			}
 		}
-		if d := time.Since(began); d > 4*time.Second {
-			t.Errorf("%s without a quorum took %s", what, d)
+		g.Members[0].Stop()
+		g.Members[1].Stop()
+		n := g.node("n3")
+		r, err := n.KV.Get(ctx, &api.GetRequest{Key: []byte("k"), Stale: true})
+		if err != nil || string(r.KV.Value) != "v" || r.Stale == nil {
+			t.Fatalf("a stale read: %+v %v", r, err)
 		}
-	}
+		for what, do := range map[string]func(ctx context.Context) error{
+			"put": func(ctx context.Context) error {
+				_, err := n.KV.Put(ctx, &api.PutOp{Key: []byte("k")})
+				return err
+			},
+			"get": func(ctx context.Context) error {
+				_, err := n.KV.Get(ctx, &api.GetRequest{Key: []byte("k")})
+				return err
+			},
+		} {
+			short, stop := context.WithTimeout(ctx, 2*time.Second)
+			began := time.Now()
+			err := do(short)
+			stop()
+			switch errs.CodeOf(err) {
+			case errs.NoLeader, errs.OutcomeUnknown, errs.DeadlineExceeded, errs.Unavailable:
+			default:
+				t.Errorf("%s without a quorum: %v", what, err)
+			}
+			if d := time.Since(began); d > 4*time.Second {
+				t.Errorf("%s without a quorum took %s", what, d)
+			}
+		}
+	})
 }

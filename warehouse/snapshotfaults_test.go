@@ -11,8 +11,9 @@ import (
 
 	"nekoq/services/operation"
 	"nekoq/services/replica/raftnode"
-	"nekoq/services/testkit/cluster"
 	"nekoq/services/testkit/history"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 	"nekoq/warehouse"
 	"nekoq/warehouse/api"
 )
@@ -21,79 +22,79 @@ import (
 // open all the while, see no gap; whoever observes an election or waits for a lock
 // there learns what happened.
 func TestWatchesOverSnapshotInstall(t *testing.T) {
-	g := startRaftWith(t, 3, func(id string, c *raftnode.Config) {
-		cluster.Calm(id, c)
-		c.SnapshotLogBytes, c.TrailingLogBytes, c.SegmentBytes, c.CacheBytes = 128<<10, 64<<10, 64<<10, 64<<10
-	})
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	cut := g.Followers()[0]
-	far, near := g.node(cut.ID).KV, g.node(g.WaitLeader().ID).KV
-	wr := writer{t: t, kv: near}
-	wr.some(ctx, 20)
-
-	held := wr.claim(ctx, api.TokenLock, "first")
-	led := wr.claim(ctx, api.TokenElection, "first")
-	observer, err := far.WatchClaim(ctx, &api.WatchClaimRequest{Kind: api.TokenElection, Name: "x"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer observer.Close()
-	if c, err := observer.Next(ctx); err != nil || c.Token != led.Token {
-		t.Fatalf("the observer begins with %+v %v", c, err)
-	}
-	var wg sync.WaitGroup
-	lease, err := far.GrantLease(ctx, 0, 10*time.Minute)
-	if err != nil {
-		t.Fatal(err)
-	}
-	wg.Go(func() {
-		c, err := far.Claim(ctx, &api.ClaimRequest{Kind: api.TokenLock, Name: "x", Holder: "second", Lease: lease.ID, Wait: operation.Duration(time.Minute)})
-		if err != nil || !c.Held || c.Token <= held.Token {
-			t.Errorf("who waited for the lock: %+v %v", c, err)
-		}
-	})
-	cluster.Eventually(t, "the second waits in line", func() error {
-		c, err := near.GetClaim(ctx, &api.GetClaimRequest{Kind: api.TokenLock, Name: "x"})
-		if err == nil && len(c.Waiting) != 1 {
-			err = fmt.Errorf("%d wait", len(c.Waiting))
-		}
-		return err
-	})
-	feeds := startWatches(ctx, t, far)
-
-	g.Isolate(cut)
-	near = g.node(g.WaitLeaderBut(cut).ID).KV
-	wr.kv = near
-	has := cut.Replica.Status().LastLog
-	cluster.Eventually(t, "the log begins after what the node that was cut off has", func() error {
+	virtual.Test(t, func(t *testing.T) {
+		g := startRaftWith(t, 3, func(_ string, c *raftnode.Config) {
+			c.SnapshotLogBytes, c.TrailingLogBytes, c.SegmentBytes, c.CacheBytes = 128<<10, 64<<10, 64<<10, 64<<10
+		})
+		ctx := wait.Context(t)
+		cut := g.Followers()[0]
+		far, near := g.node(cut.ID).KV, g.node(g.WaitLeader().ID).KV
+		wr := writer{t: t, kv: near}
 		wr.some(ctx, 20)
-		if s := g.WaitLeaderBut(cut).Replica.Status(); s.FirstLog <= has+1 {
-			return fmt.Errorf("it begins at %d of %d, the node has %d", s.FirstLog, s.LastLog, has)
+
+		held := wr.claim(ctx, api.TokenLock, "first")
+		led := wr.claim(ctx, api.TokenElection, "first")
+		observer, err := far.WatchClaim(ctx, &api.WatchClaimRequest{Kind: api.TokenElection, Name: "x"})
+		if err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		defer observer.Close()
+		if c, err := observer.Next(ctx); err != nil || c.Token != led.Token {
+			t.Fatalf("the observer begins with %+v %v", c, err)
+		}
+		var wg sync.WaitGroup
+		lease, err := far.GrantLease(ctx, 0, 10*time.Minute)
+		if err != nil {
+			t.Fatal(err)
+		}
+		wg.Go(func() {
+			c, err := far.Claim(ctx, &api.ClaimRequest{Kind: api.TokenLock, Name: "x", Holder: "second", Lease: lease.ID, Wait: operation.Duration(time.Minute)})
+			if err != nil || !c.Held || c.Token <= held.Token {
+				t.Errorf("who waited for the lock: %+v %v", c, err)
+			}
+		})
+		wait.NoError(t, "the second waits in line", func() error {
+			c, err := near.GetClaim(ctx, &api.GetClaimRequest{Kind: api.TokenLock, Name: "x"})
+			if err == nil && len(c.Waiting) != 1 {
+				err = fmt.Errorf("%d wait", len(c.Waiting))
+			}
+			return err
+		})
+		feeds := startWatches(ctx, t, far)
+
+		g.Isolate(cut)
+		near = g.node(g.WaitLeaderBut(cut).ID).KV
+		wr.kv = near
+		has := cut.Replica.Status().LastLog
+		wait.NoError(t, "the log begins after what the node that was cut off has", func() error {
+			wr.some(ctx, 20)
+			if s := g.WaitLeaderBut(cut).Replica.Status(); s.FirstLog <= has+1 {
+				return fmt.Errorf("it begins at %d of %d, the node has %d", s.FirstLog, s.LastLog, has)
+			}
+			return nil
+		})
+		wr.release(ctx, api.TokenLock, held)
+		wr.release(ctx, api.TokenElection, led)
+		led = wr.claim(ctx, api.TokenElection, "later")
+		g.Heal()
+		wr.some(ctx, 20) // what comes after the snapshot is live again
+		log, head := logOf(ctx, t, near)
+		feeds.end(head)
+		wg.Wait()
+		for c := (api.Claim{}); c.Token != led.Token; {
+			if c, err = observer.Next(ctx); err != nil {
+				t.Fatalf("the observer: %v", err)
+			}
+			if c.Token > led.Token {
+				t.Fatalf("the observer sees %+v after %+v", c, led)
+			}
+		}
+		judgeAll(t, log, feeds.feeds)
+		if g.resets.Load() == 0 {
+			t.Error("no snapshot was installed")
+		}
+		g.WaitEqual()
 	})
-	wr.release(ctx, api.TokenLock, held)
-	wr.release(ctx, api.TokenElection, led)
-	led = wr.claim(ctx, api.TokenElection, "later")
-	g.Heal()
-	wr.some(ctx, 20) // what comes after the snapshot is live again
-	log, head := logOf(ctx, t, near)
-	feeds.end(head)
-	wg.Wait()
-	for c := (api.Claim{}); c.Token != led.Token; {
-		if c, err = observer.Next(ctx); err != nil {
-			t.Fatalf("the observer: %v", err)
-		}
-		if c.Token > led.Token {
-			t.Fatalf("the observer sees %+v after %+v", c, led)
-		}
-	}
-	judgeAll(t, log, feeds.feeds)
-	if g.resets.Load() == 0 {
-		t.Error("no snapshot was installed")
-	}
-	g.WaitEqual()
 }
 
 // writer changes keys in every way, one after the other.
@@ -119,31 +120,19 @@ func (w *writer) some(ctx context.Context, n int) {
 		case 2:
 			txn.Then = append(txn.Then, api.Op{Delete: &api.DeleteOp{Span: api.Prefix([]byte("b/"))}})
 		}
-		again(ctx, w.t, func() error { _, err := w.kv.Txn(ctx, &txn); return err })
-	}
-}
-
-// again repeats what failed; that it may then be done twice does not matter here.
-func again(ctx context.Context, t *testing.T, do func() error) {
-	t.Helper()
-	for {
-		err := do()
-		if err == nil {
-			return
-		}
-		if ctx.Err() != nil {
-			t.Fatal(err)
+		if _, err := w.kv.Txn(ctx, &txn); err != nil {
+			w.t.Fatal(err)
 		}
 	}
 }
 
-func (w *writer) claim(ctx context.Context, kind api.TokenKind, holder string) (c api.Claim) {
+func (w *writer) claim(ctx context.Context, kind api.TokenKind, holder string) api.Claim {
 	w.t.Helper()
 	ttl := operation.Duration(10 * time.Minute)
-	again(ctx, w.t, func() (err error) {
-		c, err = w.kv.Claim(ctx, &api.ClaimRequest{Kind: kind, Name: "x", Holder: holder, TTL: &ttl})
-		return err
-	})
+	c, err := w.kv.Claim(ctx, &api.ClaimRequest{Kind: kind, Name: "x", Holder: holder, TTL: &ttl})
+	if err != nil {
+		w.t.Fatal(err)
+	}
 	if !c.Held {
 		w.t.Fatalf("%s does not hold: %+v", holder, c)
 	}

@@ -5,9 +5,9 @@ import (
 	"context"
 	"fmt"
 	"testing"
-	"time"
 
 	"nekoq/services/testkit/history"
+	"nekoq/services/testkit/wait"
 	"nekoq/warehouse"
 	"nekoq/warehouse/api"
 )
@@ -16,8 +16,7 @@ import (
 // also where an event needs more than the buffer has of it.
 func TestWatchOutlivesItsContexts(t *testing.T) {
 	n := localNode(t, nil)
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
+	ctx := wait.Context(t)
 	w, err := n.KV.Watch(ctx, &api.WatchRequest{Now: true, Prev: true})
 	if err != nil {
 		t.Fatal(err)
@@ -99,8 +98,7 @@ func logOf(ctx context.Context, t *testing.T, kv *warehouse.Service) (log *histo
 // It is caught up from the history, whole; and when that is gone, it is told so, and
 // a new one goes on where the history begins.
 func TestSlowWatchers(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
+	ctx := wait.Context(t)
 	n := localNode(t, nil)
 	feeds := map[*history.Feed]*warehouse.Watcher{}
 	for i := range 4 {

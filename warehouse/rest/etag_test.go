@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"nekoq/services/testkit/virtual"
 )
 
 // with is do that expects a status, and of errors the code and the header at fault.
@@ -22,37 +24,39 @@ func (d *door) with(method, path string, status int, code, field string, header 
 }
 
 func TestReadsByETag(t *testing.T) {
-	d := open(t)
-	put := d.with("PUT", "k", 200, "", "")
-	if put.header.Get("ETag") != `"2"` {
-		t.Errorf("put: %v", put.header)
-	}
-	d.with("PUT", "other", 200, "", "") // the store goes on, the key does not
-	for _, path := range []string{"k", "k?raw=true", "k?consistency=stale", "k?revision=2"} {
-		get := d.with("GET", path, 200, "", "")
-		if get.header.Get("ETag") != `"2"` {
-			t.Errorf("%s: %v", path, get.header)
+	virtual.Test(t, func(t *testing.T) {
+		d := open(t)
+		put := d.with("PUT", "k", 200, "", "")
+		if put.header.Get("ETag") != `"2"` {
+			t.Errorf("put: %v", put.header)
 		}
-		same := d.with("GET", path, 304, "", "", "If-None-Match", `"2"`)
-		if same.header.Get("ETag") != `"2"` || same.body != "" || same.header.Get("Nekoq-Revision") != get.header.Get("Nekoq-Revision") {
-			t.Errorf("%s: %v %q", path, same.header, same.body)
+		d.with("PUT", "other", 200, "", "") // the store goes on, the key does not
+		for _, path := range []string{"k", "k?raw=true", "k?consistency=stale", "k?revision=2"} {
+			get := d.with("GET", path, 200, "", "")
+			if get.header.Get("ETag") != `"2"` {
+				t.Errorf("%s: %v", path, get.header)
+			}
+			same := d.with("GET", path, 304, "", "", "If-None-Match", `"2"`)
+			if same.header.Get("ETag") != `"2"` || same.body != "" || same.header.Get("Nekoq-Revision") != get.header.Get("Nekoq-Revision") {
+				t.Errorf("%s: %v %q", path, same.header, same.body)
+			}
+			d.with("GET", path, 200, "", "", "If-None-Match", `"1", "3"`)
+			d.with("GET", path, 200, "", "", "If-Match", `"2"`)
+			d.with("GET", path, 412, "failed_precondition", "If-Match", "If-Match", `"3"`)
+			d.with("GET", path, 400, "invalid_argument", "If-None-Match", "If-None-Match", `2`)
 		}
-		d.with("GET", path, 200, "", "", "If-None-Match", `"1", "3"`)
-		d.with("GET", path, 200, "", "", "If-Match", `"2"`)
-		d.with("GET", path, 412, "failed_precondition", "If-Match", "If-Match", `"3"`)
-		d.with("GET", path, 400, "invalid_argument", "If-None-Match", "If-None-Match", `2`)
-	}
-	d.with("PUT", "k", 200, "", "")
-	if a := d.with("GET", "k", 200, "", "", "If-None-Match", `"2"`); a.header.Get("ETag") != `"4"` {
-		t.Errorf("after a change: %v", a.header)
-	}
-	d.with("GET", "k?revision=3", 304, "", "", "If-None-Match", `"2"`)
-	d.with("GET", "none", 404, "not_found", "key", "If-None-Match", `*`)
-	d.with("GET", "none", 404, "not_found", "key", "If-Match", `"2"`)
-	// A poll that nothing came of.
-	if a := d.with("GET", "k?wait=1ms&revision=4", 304, "", "", "If-None-Match", `"4"`); a.header.Get("Nekoq-Changed") != "false" {
-		t.Errorf("poll: %v", a.header)
-	}
+		d.with("PUT", "k", 200, "", "")
+		if a := d.with("GET", "k", 200, "", "", "If-None-Match", `"2"`); a.header.Get("ETag") != `"4"` {
+			t.Errorf("after a change: %v", a.header)
+		}
+		d.with("GET", "k?revision=3", 304, "", "", "If-None-Match", `"2"`)
+		d.with("GET", "none", 404, "not_found", "key", "If-None-Match", `*`)
+		d.with("GET", "none", 404, "not_found", "key", "If-Match", `"2"`)
+		// A poll that nothing came of.
+		if a := d.with("GET", "k?wait=1ms&revision=4", 304, "", "", "If-None-Match", `"4"`); a.header.Get("Nekoq-Changed") != "false" {
+			t.Errorf("poll: %v", a.header)
+		}
+	})
 }
 
 // row: nekoq 8. Compare and set by the headers of HTTP.

@@ -9,9 +9,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"nekoq/services/auth/authtest"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 func (d *door) json(method, path, body string) answer {
@@ -24,40 +25,42 @@ func (d *door) json(method, path, body string) answer {
 }
 
 func TestLeases(t *testing.T) {
-	d := open(t)
-	a := d.do("POST", "/v1/warehouse/leases", `{"ttl":"1m"}`)
-	id, _ := a.json["id"].(string)
-	if a.status != http.StatusCreated || id == "" || a.json["ttl"] != "1m0s" || a.json["remaining"] != "1m0s" {
-		t.Fatalf("grant: %d %s", a.status, a.body)
-	}
-	d.has(d.do("POST", "/v1/warehouse/leases", `{"id":"7","ttl":"90s"}`), map[string]any{"id": "7", "ttl": "1m30s"})
-	d.ok("PUT", "/v1/warehouse/kv/l/b?lease=7", "x")
-	d.ok("PUT", "/v1/warehouse/kv/l/a?lease=7", "x")
-	d.ok("PUT", "/v1/warehouse/kv/own?ttl=60s", "x")
-	l := d.ok("GET", "/v1/warehouse/leases/7?keys=true", "")
-	if keys := fmt.Sprint(l.json["keys"]); keys != "[l/a l/b]" || l.json["ttl"] != "1m30s" || l.json["token"] == nil {
-		t.Errorf("with keys: %s", l.body)
-	}
-	if l := d.ok("GET", "/v1/warehouse/leases/7", ""); l.json["keys"] != nil {
-		t.Errorf("keys that were not asked for: %s", l.body)
-	}
-	if l := d.ok("GET", "/v1/warehouse/leases", ""); len(l.json["leases"].([]any)) != 2 || !strings.Contains(l.body, `"7"`) {
-		t.Errorf("list, without that of a key's TTL: %s", l.body)
-	}
-	d.has(d.ok("POST", "/v1/warehouse/leases/7/keepalive", ""), map[string]any{"id": "7", "remaining": "1m30s"})
-	r := d.ok("DELETE", "/v1/warehouse/leases/7", "")
-	if gone := d.do("GET", "/v1/warehouse/kv/l/a", ""); gone.status != 404 {
-		t.Errorf("a key of a revoked lease: %s", gone.body)
-	}
-	for _, k := range []string{"l/a", "l/b"} { // both went as one revision, the one that was told
-		h := d.ok("GET", "/v1/warehouse/history/"+k, "")
-		if member(h.json, "versions", 0, "deleted") != true || member(h.json, "versions", 0, "mod_revision") != r.json["revision"] {
-			t.Errorf("revoked at %v: %s", r.json["revision"], h.body)
+	virtual.Test(t, func(t *testing.T) {
+		d := open(t)
+		a := d.do("POST", "/v1/warehouse/leases", `{"ttl":"1m"}`)
+		id, _ := a.json["id"].(string)
+		if a.status != http.StatusCreated || id == "" || a.json["ttl"] != "1m0s" || a.json["remaining"] != "1m0s" {
+			t.Fatalf("grant: %d %s", a.status, a.body)
 		}
-	}
-	for _, c := range [][2]string{{"GET", "/v1/warehouse/leases/7"}, {"DELETE", "/v1/warehouse/leases/7"}, {"POST", "/v1/warehouse/leases/7/keepalive"}, {"PUT", "/v1/warehouse/kv/x?lease=7"}} {
-		d.refused(c[0], c[1], "", http.StatusNotFound, "lease_not_found", "")
-	}
+		d.has(d.do("POST", "/v1/warehouse/leases", `{"id":"7","ttl":"90s"}`), map[string]any{"id": "7", "ttl": "1m30s"})
+		d.ok("PUT", "/v1/warehouse/kv/l/b?lease=7", "x")
+		d.ok("PUT", "/v1/warehouse/kv/l/a?lease=7", "x")
+		d.ok("PUT", "/v1/warehouse/kv/own?ttl=60s", "x")
+		l := d.ok("GET", "/v1/warehouse/leases/7?keys=true", "")
+		if keys := fmt.Sprint(l.json["keys"]); keys != "[l/a l/b]" || l.json["ttl"] != "1m30s" || l.json["token"] == nil {
+			t.Errorf("with keys: %s", l.body)
+		}
+		if l := d.ok("GET", "/v1/warehouse/leases/7", ""); l.json["keys"] != nil {
+			t.Errorf("keys that were not asked for: %s", l.body)
+		}
+		if l := d.ok("GET", "/v1/warehouse/leases", ""); len(l.json["leases"].([]any)) != 2 || !strings.Contains(l.body, `"7"`) {
+			t.Errorf("list, without that of a key's TTL: %s", l.body)
+		}
+		d.has(d.ok("POST", "/v1/warehouse/leases/7/keepalive", ""), map[string]any{"id": "7", "remaining": "1m30s"})
+		r := d.ok("DELETE", "/v1/warehouse/leases/7", "")
+		if gone := d.do("GET", "/v1/warehouse/kv/l/a", ""); gone.status != 404 {
+			t.Errorf("a key of a revoked lease: %s", gone.body)
+		}
+		for _, k := range []string{"l/a", "l/b"} { // both went as one revision, the one that was told
+			h := d.ok("GET", "/v1/warehouse/history/"+k, "")
+			if member(h.json, "versions", 0, "deleted") != true || member(h.json, "versions", 0, "mod_revision") != r.json["revision"] {
+				t.Errorf("revoked at %v: %s", r.json["revision"], h.body)
+			}
+		}
+		for _, c := range [][2]string{{"GET", "/v1/warehouse/leases/7"}, {"DELETE", "/v1/warehouse/leases/7"}, {"POST", "/v1/warehouse/leases/7/keepalive"}, {"PUT", "/v1/warehouse/kv/x?lease=7"}} {
+			d.refused(c[0], c[1], "", http.StatusNotFound, "lease_not_found", "")
+		}
+	})
 }
 
 func TestLeasePages(t *testing.T) {
@@ -133,7 +136,7 @@ func TestBadLeases(t *testing.T) {
 // write under an old token is refused.
 func TestLocks(t *testing.T) {
 	for _, many := range []string{"locks", "elections"} {
-		t.Run(many, func(t *testing.T) {
+		virtual.Run(t, many, func(t *testing.T) {
 			d := open(t)
 			path := "/v1/warehouse/" + many + "/jobs%2Fnightly"
 			param := map[string]string{"locks": "if_lock", "elections": "if_election"}[many]
@@ -213,27 +216,29 @@ func TestLocks(t *testing.T) {
 
 // A look that waits answers at the change, and at the end of its wait without one.
 func TestLookWaits(t *testing.T) {
-	d := open(t)
-	if a := d.ok("GET", "/v1/warehouse/elections/e?wait=20ms&token=0", ""); a.json["token"] != 0.0 || a.json["holder"] != "" {
-		t.Errorf("nobody: %s", a.body)
-	}
-	got := make(chan answer, 1)
-	go func() { got <- d.do("GET", "/v1/warehouse/elections/e?wait=1m&token=0", "") }()
-	lead := d.ok("PUT", "/v1/warehouse/elections/e", `{"holder":"me","ttl":"60s"}`)
-	if a := <-got; a.json["holder"] != "me" || a.json["token"] != lead.json["token"] || a.json["held"] != false {
-		t.Errorf("observed: %s", a.body)
-	}
-	for _, known := range []any{0, lead.json["token"]} {
-		if a := d.ok("GET", fmt.Sprint("/v1/warehouse/elections/e?wait=1ns&token=", known), ""); a.json["holder"] != "me" {
-			t.Errorf("a wait that is shorter than the read, token %v: %s", known, a.body)
+	virtual.Test(t, func(t *testing.T) {
+		d := open(t)
+		if a := d.ok("GET", "/v1/warehouse/elections/e?wait=20ms&token=0", ""); a.json["token"] != 0.0 || a.json["holder"] != "" {
+			t.Errorf("nobody: %s", a.body)
 		}
-	}
-	if a := d.ok("GET", "/v1/warehouse/elections/e?consistency=stale", ""); a.json["holder"] != "me" {
-		t.Errorf("stale: %s", a.body)
-	}
-	if a := d.ok("GET", "/v1/warehouse/elections/e?stale=true", ""); a.json["holder"] != "me" {
-		t.Errorf("stale: %s", a.body)
-	}
+		got := make(chan answer, 1)
+		go func() { got <- d.do("GET", "/v1/warehouse/elections/e?wait=1m&token=0", "") }()
+		lead := d.ok("PUT", "/v1/warehouse/elections/e", `{"holder":"me","ttl":"60s"}`)
+		if a := <-got; a.json["holder"] != "me" || a.json["token"] != lead.json["token"] || a.json["held"] != false {
+			t.Errorf("observed: %s", a.body)
+		}
+		for _, known := range []any{0, lead.json["token"]} {
+			if a := d.ok("GET", fmt.Sprint("/v1/warehouse/elections/e?wait=1ns&token=", known), ""); a.json["holder"] != "me" {
+				t.Errorf("a wait that is shorter than the read, token %v: %s", known, a.body)
+			}
+		}
+		if a := d.ok("GET", "/v1/warehouse/elections/e?consistency=stale", ""); a.json["holder"] != "me" {
+			t.Errorf("stale: %s", a.body)
+		}
+		if a := d.ok("GET", "/v1/warehouse/elections/e?stale=true", ""); a.json["holder"] != "me" {
+			t.Errorf("stale: %s", a.body)
+		}
+	})
 }
 
 func TestBadClaims(t *testing.T) {
@@ -311,137 +316,137 @@ func TestClaimsAsk(t *testing.T) {
 
 // A claim whose caller goes away while it waits does not stay in line.
 func TestWaiterThatGoesAway(t *testing.T) {
-	d := open(t)
-	d.ok("PUT", "/v1/warehouse/locks/l", `{"holder":"one","ttl":"60s"}`)
-	ctx, cancel := context.WithCancel(d.ctx)
-	req, err := http.NewRequestWithContext(ctx, "PUT", d.url+"/v1/warehouse/locks/l", strings.NewReader(`{"holder":"two","ttl":"60s","wait":"1h"}`))
-	if err != nil {
-		t.Fatal(err)
-	}
-	req.Header.Set("Content-Type", "application/json")
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		if res, err := d.cl.Do(req); err == nil {
-			res.Body.Close()
+	virtual.Test(t, func(t *testing.T) {
+		d := open(t)
+		d.ok("PUT", "/v1/warehouse/locks/l", `{"holder":"one","ttl":"60s"}`)
+		ctx, cancel := context.WithCancel(d.ctx)
+		req, err := http.NewRequestWithContext(ctx, "PUT", d.url+"/v1/warehouse/locks/l", strings.NewReader(`{"holder":"two","ttl":"60s","wait":"1h"}`))
+		if err != nil {
+			t.Fatal(err)
 		}
-	}()
-	line := func(want int) {
-		t.Helper()
-		for end := time.Now().Add(time.Minute); ; {
-			a := d.ok("GET", "/v1/warehouse/locks/l", "")
-			if len(a.json["waiting"].([]any)) == want {
-				return
+		req.Header.Set("Content-Type", "application/json")
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			if res, err := d.cl.Do(req); err == nil {
+				res.Body.Close()
 			}
-			if time.Now().After(end) {
-				t.Fatalf("the line stays %s", a.body)
-			}
+		}()
+		line := func(want int) {
+			t.Helper()
+			wait.For(t, fmt.Sprint(want, " waiters"), func() bool {
+				return len(d.ok("GET", "/v1/warehouse/locks/l", "").json["waiting"].([]any)) == want
+			})
 		}
-	}
-	line(1)
-	cancel()
-	<-done
-	line(0)
+		line(1)
+		cancel()
+		<-done
+		line(0)
+	})
 }
 
 // row: nekoq 9: a path ends with a slash; first what exists, then what changes.
 func TestFolder(t *testing.T) {
-	d := open(t)
-	d.ok("PUT", "/v1/warehouse/kv/f/a", "1")
-	d.ok("PUT", "/v1/warehouse/kv/fa", "not in it")
-	a := d.ok("GET", "/v1/warehouse/folders/f/", "")
-	if len(a.json["existing"].([]any)) != 1 || member(a.json, "existing", 0, "key") != "f/a" {
-		t.Fatalf("existing: %s", a.body)
-	}
-	since := fmt.Sprintf("%.0f", a.json["revision"])
-	got := make(chan answer, 1)
-	go func() { got <- d.do("GET", "/v1/warehouse/folders/f/?wait=1m&revision="+since, "") }()
-	d.ok("PUT", "/v1/warehouse/kv/f/b", "2")
-	if b := <-got; member(b.json, "events", 0, "type") != "created" || member(b.json, "events", 0, "key") != "f/b" || b.json["revision"] != a.json["revision"].(float64)+1 {
-		t.Errorf("poll: %s", b.body)
-	}
-	d.ok("PUT", "/v1/warehouse/kv/f/b", "3")
-	d.ok("DELETE", "/v1/warehouse/kv/f/a", "")
-	if b := d.ok("GET", "/v1/warehouse/folders/f/?revision="+since, ""); len(b.json["events"].([]any)) == 0 {
-		t.Errorf("what was missed: %s", b.body)
-	}
-	ctx, cancel := context.WithCancel(d.ctx)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, "GET", d.url+"/v1/warehouse/folders/f/", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	req.Header.Set("Accept", "text/event-stream")
-	req.Header.Set("Last-Event-ID", since)
-	res, err := d.cl.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer res.Body.Close()
-	var events []string
-	for lines := bufio.NewScanner(res.Body); lines.Scan() && len(events) < 3; {
-		if kind, is := strings.CutPrefix(lines.Text(), "event: "); is {
-			events = append(events, kind)
+	virtual.Test(t, func(t *testing.T) {
+		d := open(t)
+		d.ok("PUT", "/v1/warehouse/kv/f/a", "1")
+		d.ok("PUT", "/v1/warehouse/kv/fa", "not in it")
+		a := d.ok("GET", "/v1/warehouse/folders/f/", "")
+		if len(a.json["existing"].([]any)) != 1 || member(a.json, "existing", 0, "key") != "f/a" {
+			t.Fatalf("existing: %s", a.body)
 		}
-	}
-	if want := "created modified deleted"; strings.Join(events, " ") != want {
-		t.Errorf("stream: %v, want %s", events, want)
-	}
-	d.refused("GET", "/v1/warehouse/folders/f", "", http.StatusBadRequest, "invalid_argument", "path", "ends with /")
-	d.refused("GET", "/v1/warehouse/folders/f/?revision=0", "", http.StatusBadRequest, "invalid_argument", "revision")
-	d.refused("GET", "/v1/warehouse/folders/f/?revision=999", "", http.StatusBadRequest, "future_revision", "revision")
+		since := fmt.Sprintf("%.0f", a.json["revision"])
+		got := make(chan answer, 1)
+		go func() { got <- d.do("GET", "/v1/warehouse/folders/f/?wait=1m&revision="+since, "") }()
+		d.ok("PUT", "/v1/warehouse/kv/f/b", "2")
+		if b := <-got; member(b.json, "events", 0, "type") != "created" || member(b.json, "events", 0, "key") != "f/b" || b.json["revision"] != a.json["revision"].(float64)+1 {
+			t.Errorf("poll: %s", b.body)
+		}
+		d.ok("PUT", "/v1/warehouse/kv/f/b", "3")
+		d.ok("DELETE", "/v1/warehouse/kv/f/a", "")
+		if b := d.ok("GET", "/v1/warehouse/folders/f/?revision="+since, ""); len(b.json["events"].([]any)) == 0 {
+			t.Errorf("what was missed: %s", b.body)
+		}
+		ctx, cancel := context.WithCancel(d.ctx)
+		defer cancel()
+		req, err := http.NewRequestWithContext(ctx, "GET", d.url+"/v1/warehouse/folders/f/", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		req.Header.Set("Accept", "text/event-stream")
+		req.Header.Set("Last-Event-ID", since)
+		res, err := d.cl.Do(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer res.Body.Close()
+		var events []string
+		for lines := bufio.NewScanner(res.Body); lines.Scan() && len(events) < 3; {
+			if kind, is := strings.CutPrefix(lines.Text(), "event: "); is {
+				events = append(events, kind)
+			}
+		}
+		if want := "created modified deleted"; strings.Join(events, " ") != want {
+			t.Errorf("stream: %v, want %s", events, want)
+		}
+		d.refused("GET", "/v1/warehouse/folders/f", "", http.StatusBadRequest, "invalid_argument", "path", "ends with /")
+		d.refused("GET", "/v1/warehouse/folders/f/?revision=0", "", http.StatusBadRequest, "invalid_argument", "revision")
+		d.refused("GET", "/v1/warehouse/folders/f/?revision=999", "", http.StatusBadRequest, "future_revision", "revision")
+	})
 }
 
 func TestUpkeep(t *testing.T) {
-	d := open(t)
-	d.ok("PUT", "/v1/warehouse/kv/t/a", "1")
-	d.ok("PUT", "/v1/warehouse/kv/t/a", "2")
-	d.ok("PUT", "/v1/warehouse/kv/t/b", "1")
-	a := d.ok("GET", "/v1/warehouse/diff?prefix=t/&from=2", "")
-	if len(a.json["differences"].([]any)) != 2 || member(a.json, "differences", 0, "from", "version") != 1.0 || member(a.json, "differences", 0, "to", "version") != 2.0 ||
-		member(a.json, "differences", 1, "from") != nil {
-		t.Errorf("diff: %s", a.body)
-	}
-	if a := d.ok("GET", "/v1/warehouse/diff?from=2&limit=1", ""); a.json["more"] != true || len(a.json["differences"].([]any)) != 1 {
-		t.Errorf("diff of all, one: %s", a.body)
-	}
-	d.has(d.ok("POST", "/v1/warehouse/rollback", `{"prefix":"t/","revision":2}`), map[string]any{"revision": 5, "put": 1, "deleted": 1})
-	d.has(d.ok("GET", "/v1/warehouse/kv/t/a", ""), map[string]any{"value": "MQ==", "mod_revision": 5, "version": 3})
-	d.ok("PUT", "/v1/warehouse/quotas", `{"prefix":"t/","max_keys":1,"max_bytes":100}`)
-	d.refused("PUT", "/v1/warehouse/kv/t/b", "", http.StatusInsufficientStorage, "quota_exceeded", "max_keys", "1 keys")
-	d.refused("PUT", "/v1/warehouse/kv/t/a", strings.Repeat("x", 200), http.StatusInsufficientStorage, "quota_exceeded", "max_bytes", "100 bytes")
-	d.ok("PUT", "/v1/warehouse/kv/u/b", "another tenant goes on")
-	q := d.ok("GET", "/v1/warehouse/quotas", "")
-	if member(q.json, "quotas", 0, "keys") != 1.0 || member(q.json, "quotas", 0, "max_keys") != 1.0 {
-		t.Errorf("quotas: %s", q.body)
-	}
-	d.ok("PUT", "/v1/warehouse/quotas", `{"prefix":"t/"}`)
-	if q := d.ok("GET", "/v1/warehouse/quotas", ""); len(q.json["quotas"].([]any)) != 0 {
-		t.Errorf("removed: %s", q.body)
-	}
-	d.has(d.ok("PUT", "/v1/warehouse/space", `{"limit_bytes":65536}`), map[string]any{"limit_bytes": 65536})
-	d.refused("PUT", "/v1/warehouse/kv/big", strings.Repeat("x", 70000), http.StatusInsufficientStorage, "quota_exceeded", "")
-	d.has(d.ok("PUT", "/v1/warehouse/space", `{"limit_bytes":0}`), map[string]any{"limit_bytes": 8 << 30})
-	d.refused("POST", "/v1/warehouse/defrag", "", http.StatusServiceUnavailable, "service_off", "") // no file stands behind this door
+	virtual.Test(t, func(t *testing.T) {
+		d := open(t)
+		d.ok("PUT", "/v1/warehouse/kv/t/a", "1")
+		d.ok("PUT", "/v1/warehouse/kv/t/a", "2")
+		d.ok("PUT", "/v1/warehouse/kv/t/b", "1")
+		a := d.ok("GET", "/v1/warehouse/diff?prefix=t/&from=2", "")
+		if len(a.json["differences"].([]any)) != 2 || member(a.json, "differences", 0, "from", "version") != 1.0 || member(a.json, "differences", 0, "to", "version") != 2.0 ||
+			member(a.json, "differences", 1, "from") != nil {
+			t.Errorf("diff: %s", a.body)
+		}
+		if a := d.ok("GET", "/v1/warehouse/diff?from=2&limit=1", ""); a.json["more"] != true || len(a.json["differences"].([]any)) != 1 {
+			t.Errorf("diff of all, one: %s", a.body)
+		}
+		d.has(d.ok("POST", "/v1/warehouse/rollback", `{"prefix":"t/","revision":2}`), map[string]any{"revision": 5, "put": 1, "deleted": 1})
+		d.has(d.ok("GET", "/v1/warehouse/kv/t/a", ""), map[string]any{"value": "MQ==", "mod_revision": 5, "version": 3})
+		d.ok("PUT", "/v1/warehouse/quotas", `{"prefix":"t/","max_keys":1,"max_bytes":100}`)
+		d.refused("PUT", "/v1/warehouse/kv/t/b", "", http.StatusInsufficientStorage, "quota_exceeded", "max_keys", "1 keys")
+		d.refused("PUT", "/v1/warehouse/kv/t/a", strings.Repeat("x", 200), http.StatusInsufficientStorage, "quota_exceeded", "max_bytes", "100 bytes")
+		d.ok("PUT", "/v1/warehouse/kv/u/b", "another tenant goes on")
+		q := d.ok("GET", "/v1/warehouse/quotas", "")
+		if member(q.json, "quotas", 0, "keys") != 1.0 || member(q.json, "quotas", 0, "max_keys") != 1.0 {
+			t.Errorf("quotas: %s", q.body)
+		}
+		d.ok("PUT", "/v1/warehouse/quotas", `{"prefix":"t/"}`)
+		if q := d.ok("GET", "/v1/warehouse/quotas", ""); len(q.json["quotas"].([]any)) != 0 {
+			t.Errorf("removed: %s", q.body)
+		}
+		d.has(d.ok("PUT", "/v1/warehouse/space", `{"limit_bytes":65536}`), map[string]any{"limit_bytes": 65536})
+		d.refused("PUT", "/v1/warehouse/kv/big", strings.Repeat("x", 70000), http.StatusInsufficientStorage, "quota_exceeded", "")
+		d.has(d.ok("PUT", "/v1/warehouse/space", `{"limit_bytes":0}`), map[string]any{"limit_bytes": 8 << 30})
+		d.refused("POST", "/v1/warehouse/defrag", "", http.StatusServiceUnavailable, "service_off", "") // no file stands behind this door
 
-	bad := func(method, path, body, field string, words ...string) {
-		t.Helper()
-		d.refused(method, path, body, http.StatusBadRequest, "invalid_argument", field, words...)
-	}
-	bad("GET", "/v1/warehouse/diff", "", "from", "required")
-	bad("GET", "/v1/warehouse/diff?from=0", "", "from")
-	bad("GET", "/v1/warehouse/diff?from=1&key=a&prefix=b", "", "key", "one of key, prefix")
-	bad("GET", "/v1/warehouse/diff?from=1&limit=-1", "", "limit")
-	d.refused("GET", "/v1/warehouse/diff?from=99", "", http.StatusBadRequest, "future_revision", "revision")
-	bad("POST", "/v1/warehouse/rollback", `{"revision":1}`, "key")
-	bad("POST", "/v1/warehouse/rollback", `{"key":"a"}`, "revision", "required")
-	bad("PUT", "/v1/warehouse/quotas", `{}`, "prefix", "required")
-	bad("PUT", "/v1/warehouse/quotas", `{"prefix":"a","max_keys":-1}`, "max_keys")
-	bad("PUT", "/v1/warehouse/quotas", `{"prefix":"a","write_rate":1000000001}`, "write_rate", "1000000000")
-	bad("PUT", "/v1/warehouse/space", `{"limit_bytes":65535}`, "limit_bytes", "65536")
-	bad("PUT", "/v1/warehouse/space", `{}`, "limit_bytes", "required")
-	d.refused("PUT", "/v1/warehouse/quotas", `{"prefix":"/_sys/","max_keys":1}`, http.StatusForbidden, "forbidden", "key")
-	d.ok("POST", "/v1/warehouse/compact", `{"revision":4}`)
-	d.refused("POST", "/v1/warehouse/rollback", `{"key":"t/a","revision":2}`, http.StatusGone, "compacted", "revision")
-	d.refused("GET", "/v1/warehouse/diff?from=2", "", http.StatusGone, "compacted", "revision")
+		bad := func(method, path, body, field string, words ...string) {
+			t.Helper()
+			d.refused(method, path, body, http.StatusBadRequest, "invalid_argument", field, words...)
+		}
+		bad("GET", "/v1/warehouse/diff", "", "from", "required")
+		bad("GET", "/v1/warehouse/diff?from=0", "", "from")
+		bad("GET", "/v1/warehouse/diff?from=1&key=a&prefix=b", "", "key", "one of key, prefix")
+		bad("GET", "/v1/warehouse/diff?from=1&limit=-1", "", "limit")
+		d.refused("GET", "/v1/warehouse/diff?from=99", "", http.StatusBadRequest, "future_revision", "revision")
+		bad("POST", "/v1/warehouse/rollback", `{"revision":1}`, "key")
+		bad("POST", "/v1/warehouse/rollback", `{"key":"a"}`, "revision", "required")
+		bad("PUT", "/v1/warehouse/quotas", `{}`, "prefix", "required")
+		bad("PUT", "/v1/warehouse/quotas", `{"prefix":"a","max_keys":-1}`, "max_keys")
+		bad("PUT", "/v1/warehouse/quotas", `{"prefix":"a","write_rate":1000000001}`, "write_rate", "1000000000")
+		bad("PUT", "/v1/warehouse/space", `{"limit_bytes":65535}`, "limit_bytes", "65536")
+		bad("PUT", "/v1/warehouse/space", `{}`, "limit_bytes", "required")
+		d.refused("PUT", "/v1/warehouse/quotas", `{"prefix":"/_sys/","max_keys":1}`, http.StatusForbidden, "forbidden", "key")
+		d.ok("POST", "/v1/warehouse/compact", `{"revision":4}`)
+		d.refused("POST", "/v1/warehouse/rollback", `{"key":"t/a","revision":2}`, http.StatusGone, "compacted", "revision")
+		d.refused("GET", "/v1/warehouse/diff?from=2", "", http.StatusGone, "compacted", "revision")
+	})
 }

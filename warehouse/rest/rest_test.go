@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -21,6 +20,9 @@ import (
 	"nekoq/services/replica/local"
 	"nekoq/services/state"
 	"nekoq/services/testkit/leaks"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 	"nekoq/services/watch"
 	"nekoq/warehouse/rest"
 	"nekoq/warehouse/warehousetest"
@@ -60,8 +62,8 @@ func openAs(t *testing.T, authz auth.Authorizer) *door {
 		t.Fatal(err)
 	}
 	s.Serve(n.KV.Operations(), rest.Forms(n.KV.Limits)...)
-	srv := httptest.NewServer(s.Handler())
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	srv := loopback.Server(t, s.Handler())
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout)
 	t.Cleanup(func() {
 		srv.CloseClientConnections()
 		srv.Close()
@@ -138,48 +140,50 @@ func (d *door) has(a answer, want map[string]any) {
 
 // row: nekoq 8
 func TestKeys(t *testing.T) {
-	d := open(t)
-	d.has(d.ok("PUT", "/v1/warehouse/kv/app/db%2Fx%20y%C3%A4?if_revision=0", "host=\x00\xff"),
-		map[string]any{"key": "app/db/x yä", "revision": 2, "create_revision": 2, "mod_revision": 2, "version": 1, "store_revision": 1})
-	if a := d.do("PUT", "/v1/warehouse/kv/app/db/x%20y%C3%A4?if_revision=0", "again"); a.status != 409 || a.json["code"] != "revision_mismatch" {
-		t.Errorf("set if absent: %d %s", a.status, a.body)
-	}
-	a := d.ok("GET", "/v1/warehouse/kv/app/db/x%20y%C3%A4", "")
-	d.has(a, map[string]any{
-		"key": "app/db/x yä", "value": base64.StdEncoding.EncodeToString([]byte("host=\x00\xff")),
-		"mod_revision": 2, "version": 1, "revision": 2, "actor": "http:anonymous",
+	virtual.Test(t, func(t *testing.T) {
+		d := open(t)
+		d.has(d.ok("PUT", "/v1/warehouse/kv/app/db%2Fx%20y%C3%A4?if_revision=0", "host=\x00\xff"),
+			map[string]any{"key": "app/db/x yä", "revision": 2, "create_revision": 2, "mod_revision": 2, "version": 1, "store_revision": 1})
+		if a := d.do("PUT", "/v1/warehouse/kv/app/db/x%20y%C3%A4?if_revision=0", "again"); a.status != 409 || a.json["code"] != "revision_mismatch" {
+			t.Errorf("set if absent: %d %s", a.status, a.body)
+		}
+		a := d.ok("GET", "/v1/warehouse/kv/app/db/x%20y%C3%A4", "")
+		d.has(a, map[string]any{
+			"key": "app/db/x yä", "value": base64.StdEncoding.EncodeToString([]byte("host=\x00\xff")),
+			"mod_revision": 2, "version": 1, "revision": 2, "actor": "http:anonymous",
+		})
+		if _, err := time.Parse(time.RFC3339Nano, a.json["modified"].(string)); err != nil {
+			t.Error(err)
+		}
+		raw := d.ok("GET", "/v1/warehouse/kv/app/db/x%20y%C3%A4?raw=true", "")
+		if raw.body != "host=\x00\xff" || raw.header.Get("Nekoq-Mod-Revision") != "2" || raw.header.Get("Content-Type") != "application/octet-stream" {
+			t.Errorf("raw: %q %v", raw.body, raw.header)
+		}
+		d.has(d.ok("PUT", "/v1/warehouse/kv/app/db/x%20y%C3%A4?if_revision=2", ""), map[string]any{"revision": 3, "version": 2, "prev_revision": 2})
+		d.has(d.ok("GET", "/v1/warehouse/kv/app/db/x%20y%C3%A4?revision=2", ""), map[string]any{"mod_revision": 2, "revision": 2})
+		stale := d.ok("GET", "/v1/warehouse/kv/app/db/x%20y%C3%A4?consistency=stale", "")
+		if stale.json["stale"] == nil || stale.header.Get("Nekoq-Lag-Entries") == "" {
+			t.Errorf("a stale answer without its lag: %s %v", stale.body, stale.header)
+		}
+		d.has(d.ok("DELETE", "/v1/warehouse/kv/app/db/x%20y%C3%A4?if_revision=3", ""), map[string]any{"deleted": true, "revision": 4, "prev_revision": 3})
+		d.has(d.ok("DELETE", "/v1/warehouse/kv/app/db/x%20y%C3%A4", ""), map[string]any{"deleted": false, "revision": 4})
+		if a := d.do("GET", "/v1/warehouse/kv/app/db/x%20y%C3%A4", ""); a.status != 404 || a.json["code"] != "not_found" {
+			t.Errorf("a deleted key: %d %s", a.status, a.body)
+		}
+		h := d.ok("GET", "/v1/warehouse/history/app/db/x%20y%C3%A4?limit=2", "")
+		if v := h.json["versions"].([]any); len(v) != 2 || v[0].(map[string]any)["deleted"] != true || h.json["more"] != true {
+			t.Errorf("history: %s", h.body)
+		}
+		d.ok("PUT", "/v1/warehouse/kv/t?ttl=30s", "x")
+		if lease, ok := d.ok("GET", "/v1/warehouse/kv/t", "").json["lease"].(string); !ok || lease == "" {
+			t.Error("a key with a TTL has no lease")
+		}
+		d.has(d.ok("POST", "/v1/warehouse/compact", `{"revision":4}`), map[string]any{"compact_revision": 4})
+		d.has(d.ok("GET", "/v1/warehouse/status", ""), map[string]any{"revision": 5, "keys": 1, "compact_revision": 4})
+		if a := d.do("GET", "/v1/warehouse/kv/t?revision=3", ""); a.status != 410 || a.json["code"] != "compacted" {
+			t.Errorf("below the compaction: %d %s", a.status, a.body)
+		}
 	})
-	if _, err := time.Parse(time.RFC3339Nano, a.json["modified"].(string)); err != nil {
-		t.Error(err)
-	}
-	raw := d.ok("GET", "/v1/warehouse/kv/app/db/x%20y%C3%A4?raw=true", "")
-	if raw.body != "host=\x00\xff" || raw.header.Get("Nekoq-Mod-Revision") != "2" || raw.header.Get("Content-Type") != "application/octet-stream" {
-		t.Errorf("raw: %q %v", raw.body, raw.header)
-	}
-	d.has(d.ok("PUT", "/v1/warehouse/kv/app/db/x%20y%C3%A4?if_revision=2", ""), map[string]any{"revision": 3, "version": 2, "prev_revision": 2})
-	d.has(d.ok("GET", "/v1/warehouse/kv/app/db/x%20y%C3%A4?revision=2", ""), map[string]any{"mod_revision": 2, "revision": 2})
-	stale := d.ok("GET", "/v1/warehouse/kv/app/db/x%20y%C3%A4?consistency=stale", "")
-	if stale.json["stale"] == nil || stale.header.Get("Nekoq-Lag-Entries") == "" {
-		t.Errorf("a stale answer without its lag: %s %v", stale.body, stale.header)
-	}
-	d.has(d.ok("DELETE", "/v1/warehouse/kv/app/db/x%20y%C3%A4?if_revision=3", ""), map[string]any{"deleted": true, "revision": 4, "prev_revision": 3})
-	d.has(d.ok("DELETE", "/v1/warehouse/kv/app/db/x%20y%C3%A4", ""), map[string]any{"deleted": false, "revision": 4})
-	if a := d.do("GET", "/v1/warehouse/kv/app/db/x%20y%C3%A4", ""); a.status != 404 || a.json["code"] != "not_found" {
-		t.Errorf("a deleted key: %d %s", a.status, a.body)
-	}
-	h := d.ok("GET", "/v1/warehouse/history/app/db/x%20y%C3%A4?limit=2", "")
-	if v := h.json["versions"].([]any); len(v) != 2 || v[0].(map[string]any)["deleted"] != true || h.json["more"] != true {
-		t.Errorf("history: %s", h.body)
-	}
-	d.ok("PUT", "/v1/warehouse/kv/t?ttl=30s", "x")
-	if lease, ok := d.ok("GET", "/v1/warehouse/kv/t", "").json["lease"].(string); !ok || lease == "" {
-		t.Error("a key with a TTL has no lease")
-	}
-	d.has(d.ok("POST", "/v1/warehouse/compact", `{"revision":4}`), map[string]any{"compact_revision": 4})
-	d.has(d.ok("GET", "/v1/warehouse/status", ""), map[string]any{"revision": 5, "keys": 1, "compact_revision": 4})
-	if a := d.do("GET", "/v1/warehouse/kv/t?revision=3", ""); a.status != 410 || a.json["code"] != "compacted" {
-		t.Errorf("below the compaction: %d %s", a.status, a.body)
-	}
 }
 
 func TestLists(t *testing.T) {
@@ -296,38 +300,40 @@ func TestBadInput(t *testing.T) {
 }
 
 func TestLongPolls(t *testing.T) {
-	d := open(t)
-	d.ok("PUT", "/v1/warehouse/kv/w/a", "1")
-	// What has happened already is answered at once.
-	a := d.ok("GET", "/v1/warehouse/watch?prefix=w/&revision=1&wait=20s", "")
-	d.has(a, map[string]any{"revision": 2})
-	ev := a.json["events"].([]any)[0].(map[string]any)
-	if ev["type"] != "put" || ev["key"] != "w/a" {
-		t.Errorf("event %v", ev)
-	}
-	d.has(d.ok("GET", "/v1/warehouse/watch?prefix=w/&revision=2", ""), map[string]any{"revision": 2})
-	d.has(d.ok("GET", "/v1/warehouse/watch?prefix=w/&revision=2&wait=60ms", ""), map[string]any{"revision": 2})
-	d.has(d.ok("GET", "/v1/warehouse/kv/w/a?revision=2&wait=60ms", ""), map[string]any{"changed": false, "mod_revision": 2, "revision": 2})
-	d.has(d.ok("GET", "/v1/warehouse/kv/w/a?revision=1&wait=20s", ""), map[string]any{"changed": true})
-	got := make(chan answer, 2)
-	go func() { got <- d.do("GET", "/v1/warehouse/watch?key=w/a&revision=2&wait=20s&prev=true", "") }()
-	go func() { got <- d.do("GET", "/v1/warehouse/kv/w/a?revision=2&wait=20s", "") }()
-	d.ok("PUT", "/v1/warehouse/kv/w/b", "other")
-	d.ok("PUT", "/v1/warehouse/kv/w/a", "2")
-	for range 2 {
-		a := <-got
-		if a.status != 200 {
-			t.Fatalf("%d %s", a.status, a.body)
+	virtual.Test(t, func(t *testing.T) {
+		d := open(t)
+		d.ok("PUT", "/v1/warehouse/kv/w/a", "1")
+		// What has happened already is answered at once.
+		a := d.ok("GET", "/v1/warehouse/watch?prefix=w/&revision=1&wait=20s", "")
+		d.has(a, map[string]any{"revision": 2})
+		ev := a.json["events"].([]any)[0].(map[string]any)
+		if ev["type"] != "put" || ev["key"] != "w/a" {
+			t.Errorf("event %v", ev)
 		}
-		if evs, ok := a.json["events"].([]any); ok {
-			e := evs[0].(map[string]any)
-			if len(evs) != 1 || e["mod_revision"] != 4.0 || e["prev_revision"] != 2.0 || e["prev"].(map[string]any)["mod_revision"] != 2.0 {
-				t.Errorf("watch: %s", a.body)
+		d.has(d.ok("GET", "/v1/warehouse/watch?prefix=w/&revision=2", ""), map[string]any{"revision": 2})
+		d.has(d.ok("GET", "/v1/warehouse/watch?prefix=w/&revision=2&wait=60ms", ""), map[string]any{"revision": 2})
+		d.has(d.ok("GET", "/v1/warehouse/kv/w/a?revision=2&wait=60ms", ""), map[string]any{"changed": false, "mod_revision": 2, "revision": 2})
+		d.has(d.ok("GET", "/v1/warehouse/kv/w/a?revision=1&wait=20s", ""), map[string]any{"changed": true})
+		got := make(chan answer, 2)
+		go func() { got <- d.do("GET", "/v1/warehouse/watch?key=w/a&revision=2&wait=20s&prev=true", "") }()
+		go func() { got <- d.do("GET", "/v1/warehouse/kv/w/a?revision=2&wait=20s", "") }()
+		d.ok("PUT", "/v1/warehouse/kv/w/b", "other")
+		d.ok("PUT", "/v1/warehouse/kv/w/a", "2")
+		for range 2 {
+			a := <-got
+			if a.status != 200 {
+				t.Fatalf("%d %s", a.status, a.body)
 			}
-			continue
+			if evs, ok := a.json["events"].([]any); ok {
+				e := evs[0].(map[string]any)
+				if len(evs) != 1 || e["mod_revision"] != 4.0 || e["prev_revision"] != 2.0 || e["prev"].(map[string]any)["mod_revision"] != 2.0 {
+					t.Errorf("watch: %s", a.body)
+				}
+				continue
+			}
+			d.has(a, map[string]any{"changed": true, "mod_revision": 4})
 		}
-		d.has(a, map[string]any{"changed": true, "mod_revision": 4})
-	}
+	})
 }
 
 // sse reads one event of a stream.
@@ -377,60 +383,64 @@ func (d *door) stream(path string, header ...string) (*bufio.Reader, func()) {
 }
 
 func TestStream(t *testing.T) {
-	d := open(t)
-	d.ok("PUT", "/v1/warehouse/kv/s/1", "one")
-	r, stop := d.stream("/v1/warehouse/watch?prefix=s/&revision=1")
-	defer stop()
-	next := func(r *bufio.Reader) sseEvent {
-		t.Helper()
+	virtual.Test(t, func(t *testing.T) {
+		d := open(t)
+		d.ok("PUT", "/v1/warehouse/kv/s/1", "one")
+		r, stop := d.stream("/v1/warehouse/watch?prefix=s/&revision=1")
+		defer stop()
+		next := func(r *bufio.Reader) sseEvent {
+			t.Helper()
+			for {
+				e, err := readEvent(r)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if e.kind != "progress" {
+					return e
+				}
+			}
+		}
+		if e := next(r); e.kind != "put" || e.id != "2" || !strings.Contains(e.data, `"key":"s/1"`) {
+			t.Fatalf("first: %+v", e)
+		}
+		d.ok("PUT", "/v1/warehouse/kv/other", "x")
+		d.ok("DELETE", "/v1/warehouse/kv/s/1", "")
+		if e := next(r); e.kind != "delete" || e.id != "4" || !strings.Contains(e.data, `"prev_revision":2`) {
+			t.Fatalf("second: %+v", e)
+		}
+		d.ok("PUT", "/v1/warehouse/kv/s/2", "while away")
+		again, stop2 := d.stream("/v1/warehouse/watch?prefix=s/", "Last-Event-ID", "4")
+		defer stop2()
+		if e := next(again); e.id != "5" {
+			t.Fatalf("resumed: %+v", e)
+		}
+		// An idle stream reports how far it has come.
+		d.ok("PUT", "/v1/warehouse/kv/other", "y")
 		for {
-			e, err := readEvent(r)
+			e, err := readEvent(again)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if e.kind != "progress" {
-				return e
+			if e.kind == "progress" && e.id == "6" {
+				break
 			}
 		}
-	}
-	if e := next(r); e.kind != "put" || e.id != "2" || !strings.Contains(e.data, `"key":"s/1"`) {
-		t.Fatalf("first: %+v", e)
-	}
-	d.ok("PUT", "/v1/warehouse/kv/other", "x")
-	d.ok("DELETE", "/v1/warehouse/kv/s/1", "")
-	if e := next(r); e.kind != "delete" || e.id != "4" || !strings.Contains(e.data, `"prev_revision":2`) {
-		t.Fatalf("second: %+v", e)
-	}
-	d.ok("PUT", "/v1/warehouse/kv/s/2", "while away")
-	again, stop2 := d.stream("/v1/warehouse/watch?prefix=s/", "Last-Event-ID", "4")
-	defer stop2()
-	if e := next(again); e.id != "5" {
-		t.Fatalf("resumed: %+v", e)
-	}
-	// An idle stream reports how far it has come.
-	d.ok("PUT", "/v1/warehouse/kv/other", "y")
-	for {
-		e, err := readEvent(again)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if e.kind == "progress" && e.id == "6" {
-			break
-		}
-	}
+	})
 }
 
 // The revision that a read tells is the one that a conditional write and a long poll of
 // the same key want, whatever else was written and compacted meanwhile.
 func TestRevisionOfAReadGoesBackIn(t *testing.T) {
-	d := open(t)
-	d.ok("PUT", "/v1/warehouse/kv/mine", "1")
-	d.ok("PUT", "/v1/warehouse/kv/other", "1")
-	d.ok("POST", "/v1/warehouse/compact", `{"revision":3}`)
-	read := fmt.Sprint(d.ok("GET", "/v1/warehouse/kv/mine", "").json["revision"])
-	d.has(d.ok("GET", "/v1/warehouse/kv/mine?wait=1ms&revision="+read, ""), map[string]any{"changed": false})
-	d.ok("PUT", "/v1/warehouse/kv/mine?if_revision="+read, "2")
-	if a := d.do("DELETE", "/v1/warehouse/kv/mine?if_revision="+read, ""); a.status != 409 {
-		t.Errorf("a delete with the revision before: %d %s", a.status, a.body)
-	}
+	virtual.Test(t, func(t *testing.T) {
+		d := open(t)
+		d.ok("PUT", "/v1/warehouse/kv/mine", "1")
+		d.ok("PUT", "/v1/warehouse/kv/other", "1")
+		d.ok("POST", "/v1/warehouse/compact", `{"revision":3}`)
+		read := fmt.Sprint(d.ok("GET", "/v1/warehouse/kv/mine", "").json["revision"])
+		d.has(d.ok("GET", "/v1/warehouse/kv/mine?wait=1ms&revision="+read, ""), map[string]any{"changed": false})
+		d.ok("PUT", "/v1/warehouse/kv/mine?if_revision="+read, "2")
+		if a := d.do("DELETE", "/v1/warehouse/kv/mine?if_revision="+read, ""); a.status != 409 {
+			t.Errorf("a delete with the revision before: %d %s", a.status, a.body)
+		}
+	})
 }

@@ -8,12 +8,13 @@ import (
 	"testing"
 
 	"nekoq/services/errs"
+	"nekoq/services/testkit/wait"
 	"nekoq/warehouse/api"
 )
 
 func put(t *testing.T, n *Node, key, value string) api.PutResult {
 	t.Helper()
-	w, err := n.kv().Put(within(t), &api.PutOp{Key: []byte(key), Value: []byte(value)})
+	w, err := n.kv().Put(wait.Context(t), &api.PutOp{Key: []byte(key), Value: []byte(value)})
 	if err != nil {
 		t.Fatalf("put %q: %v", key, err)
 	}
@@ -22,7 +23,7 @@ func put(t *testing.T, n *Node, key, value string) api.PutResult {
 
 func del(t *testing.T, n *Node, key string) api.DeleteResult {
 	t.Helper()
-	w, err := n.kv().Delete(within(t), &api.DeleteOp{Span: api.One([]byte(key))})
+	w, err := n.kv().Delete(wait.Context(t), &api.DeleteOp{Span: api.One([]byte(key))})
 	if err != nil {
 		t.Fatalf("delete %q: %v", key, err)
 	}
@@ -31,7 +32,7 @@ func del(t *testing.T, n *Node, key string) api.DeleteResult {
 
 func get(t *testing.T, n *Node, key string, rev uint64) api.GetResult {
 	t.Helper()
-	r, err := n.kv().Get(within(t), &api.GetRequest{Key: []byte(key), Revision: rev})
+	r, err := n.kv().Get(wait.Context(t), &api.GetRequest{Key: []byte(key), Revision: rev})
 	if err != nil {
 		t.Fatalf("get %q at %d: %v", key, rev, err)
 	}
@@ -80,7 +81,7 @@ func testWrites(t *testing.T, nodes []*Node) {
 
 // row: nekoq 8. Users cannot write below /_sys/.
 func testRefusals(t *testing.T, nodes []*Node) {
-	ctx, n := within(t), nodes[len(nodes)-1]
+	ctx, n := wait.Context(t), nodes[len(nodes)-1]
 	put(t, n, "there", "v")
 	lim := n.KV.Limits()
 	long := strings.Repeat("k", int(lim.MaxKeyBytes)+1)
@@ -130,7 +131,7 @@ func testRefusals(t *testing.T, nodes []*Node) {
 // row: nekoq 8. Counters that many writers raise by compare-and-set lose nothing.
 func testCompareAndSet(t *testing.T, nodes []*Node) {
 	const writers, rounds = 6, 15
-	ctx := within(t)
+	ctx := wait.Context(t)
 	var wg sync.WaitGroup
 	for w := range writers {
 		n := nodes[w%len(nodes)]
@@ -167,7 +168,7 @@ func testCompareAndSet(t *testing.T, nodes []*Node) {
 }
 
 func testLists(t *testing.T, nodes []*Node) {
-	ctx, n := within(t), nodes[0]
+	ctx, n := wait.Context(t), nodes[0]
 	for i := range 25 {
 		put(t, n, fmt.Sprintf("app/%02d", i), fmt.Sprint(i))
 	}
@@ -220,7 +221,7 @@ func testLists(t *testing.T, nodes []*Node) {
 }
 
 func testHistory(t *testing.T, nodes []*Node) {
-	ctx, n := within(t), nodes[0]
+	ctx, n := wait.Context(t), nodes[0]
 	var revs []uint64
 	for i := range 5 {
 		revs = append(revs, put(t, n, "h", fmt.Sprint(i)).Revision)

@@ -10,6 +10,7 @@ import (
 
 	"nekoq/services/errs"
 	"nekoq/services/replica"
+	"nekoq/services/testkit/wait"
 	"nekoq/warehouse"
 	"nekoq/warehouse/api"
 )
@@ -17,7 +18,7 @@ import (
 // testKeepAlives has every node keep leases alive, most of the times without a write,
 // and none of them a moment longer than the lease is there.
 func testKeepAlives(t *testing.T, nodes []*Node) {
-	ctx := within(t)
+	ctx := wait.Context(t)
 	const ttl = time.Hour
 	for round := range 20 {
 		var keep []uint64
@@ -61,7 +62,7 @@ func testKeepAlives(t *testing.T, nodes []*Node) {
 func checkKept(t *testing.T, n *Node, ids []uint64, want ...time.Duration) {
 	t.Helper()
 	var kept []warehouse.LeaseInfo
-	err := again(within(t), func() (err error) { kept, err = n.KV.KeepLeases(within(t), ids, kept[:0]); return err })
+	err := again(wait.Context(t), func() (err error) { kept, err = n.KV.KeepLeases(wait.Context(t), ids, kept[:0]); return err })
 	if err != nil || len(kept) != len(ids) {
 		t.Fatalf("%d of %d leases were kept alive: %v", len(kept), len(ids), err)
 	}
@@ -73,7 +74,7 @@ func checkKept(t *testing.T, n *Node, ids []uint64, want ...time.Duration) {
 		if w == 0 {
 			continue
 		}
-		if i, err := n.Leases.TimeToLive(within(t), k.ID, replica.Linearizable, false); err != nil || i.Remaining > w || i.Remaining < w-time.Minute {
+		if i, err := n.Leases.TimeToLive(wait.Context(t), k.ID, replica.Linearizable, false); err != nil || i.Remaining > w || i.Remaining < w-time.Minute {
 			t.Fatalf("node %s, lease %d after its keep-alive: %+v %v", n.Replica.NodeID(), k.ID, i, err)
 		}
 	}
@@ -85,7 +86,7 @@ func checkKept(t *testing.T, n *Node, ids []uint64, want ...time.Duration) {
 // that is kept alive stays.
 func testMassExpiry(t *testing.T, nodes []*Node) {
 	const single, shared, each = 1200, 150, 3
-	ctx := within(t)
+	ctx := wait.Context(t)
 	kept, err := nodes[0].kv().Grant(ctx, 0, time.Second, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -150,7 +151,7 @@ func putMass(t *testing.T, n *Node, single, shared, each int) {
 	var ops []api.Op
 	flush := func() {
 		t.Helper()
-		err := again(within(t), func() error { return second(n.KV.Txn(within(t), &api.Txn{Then: ops})) })
+		err := again(wait.Context(t), func() error { return second(n.KV.Txn(wait.Context(t), &api.Txn{Then: ops})) })
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -165,7 +166,7 @@ func putMass(t *testing.T, n *Node, single, shared, each int) {
 	}
 
 	for i := range shared {
-		l, err := n.kv().Grant(within(t), uint64(1_000_000+i*i), 1500*time.Millisecond, nil)
+		l, err := n.kv().Grant(wait.Context(t), uint64(1_000_000+i*i), 1500*time.Millisecond, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

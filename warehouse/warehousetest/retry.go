@@ -14,9 +14,8 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// retrying is warehouse as a client sees it: a slow machine may cost a Raft group
-// its leader at any time, so writes carry request ids and are sent again until
-// their outcome is known. That each takes effect once is part of the test.
+// retrying is warehouse as a client sees it: writes carry request ids and are sent again
+// until their outcome is known. That each takes effect once is part of the test.
 type retrying struct{ *Node }
 
 func (n *Node) kv() retrying { return retrying{n} }

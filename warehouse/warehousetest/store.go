@@ -9,6 +9,7 @@ import (
 
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/wait"
 	"nekoq/warehouse"
 	"nekoq/warehouse/api"
 )
@@ -17,7 +18,7 @@ func putOp(k, v string) api.Op { return api.Op{Put: &api.PutOp{Key: []byte(k), V
 
 // row: nekoq 8. Transactions, deletes of ranges, counts, rollback and diff.
 func testTransactions(t *testing.T, nodes []*Node) {
-	ctx := within(t)
+	ctx := wait.Context(t)
 	n := nodes[len(nodes)-1].KV
 	head, err := n.Head(ctx, false)
 	if err != nil {
@@ -102,7 +103,7 @@ func sameHash(ctx context.Context, t *testing.T, nodes []*Node) {
 
 // Locks: one holder at a time, in line, tokens grow, a lost token is refused.
 func testLocks(t *testing.T, nodes []*Node) {
-	ctx := within(t)
+	ctx := wait.Context(t)
 	lock := func(n *Node, who string, lease uint64, wait time.Duration) api.Claim {
 		t.Helper()
 		c, err := n.KV.Claim(ctx, &api.ClaimRequest{Kind: api.TokenLock, Name: "jobs", Holder: who, Lease: lease, Wait: operation.Duration(wait), Stay: wait > 0})
@@ -141,7 +142,7 @@ func testLocks(t *testing.T, nodes []*Node) {
 	var wg sync.WaitGroup
 	var second api.Claim
 	wg.Go(func() { second = lock(b, "b", lb.ID, 20*time.Second) })
-	eventually(t, "b waits in line", func() bool {
+	wait.For(t, "b waits in line", func() bool {
 		c, err := a.KV.GetClaim(ctx, &api.GetClaimRequest{Kind: api.TokenLock, Name: "jobs"})
 		return err == nil && len(c.Waiting) == 1 && c.Waiting[0] == "b"
 	})
@@ -198,7 +199,7 @@ func testLocks(t *testing.T, nodes []*Node) {
 // row: nekoq 10. The second node gets the first's name; after the holder dies another
 // wins, and both learn it.
 func testAcquire(t *testing.T, nodes []*Node) {
-	ctx := within(t)
+	ctx := wait.Context(t)
 	a, b := nodes[0].KV, nodes[len(nodes)-1].KV
 
 	acquire := func(s *warehouse.Service, who string) api.Claim {
@@ -266,7 +267,7 @@ func testAcquire(t *testing.T, nodes []*Node) {
 
 // row: nekoq 9
 func testFolder(t *testing.T, nodes []*Node) {
-	ctx := within(t)
+	ctx := wait.Context(t)
 	a, b := nodes[0].KV, nodes[len(nodes)-1].KV
 	if _, err := a.WatchFolder(ctx, &api.WatchFolderRequest{Path: "/cfg"}); !errs.Has(err, errs.InvalidArgument) {
 		t.Fatalf("a path without a slash: %v", err)
@@ -314,7 +315,7 @@ func testFolder(t *testing.T, nodes []*Node) {
 
 // Many watches on one reader: from the past, from the future, filtered, with progress.
 func testManyWatches(t *testing.T, nodes []*Node) {
-	ctx := within(t)
+	ctx := wait.Context(t)
 	kv := nodes[len(nodes)-1].KV
 	ws := kv.NewWatches()
 	defer ws.Close()
@@ -406,7 +407,7 @@ func testManyWatches(t *testing.T, nodes []*Node) {
 	if _, err := kv.Compact(ctx, start+writes); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "this node has the compaction", func() bool {
+	wait.For(t, "this node has the compaction", func() bool {
 		st, err := kv.Status(ctx, true)
 		return err == nil && st.CompactRevision == start+writes
 	})
@@ -450,7 +451,7 @@ func progressFrom(ctx context.Context, t *testing.T, ws *warehouse.Watches, id i
 // Whoever writes and asks for progress at the same node gets a revision that has the
 // write, also when it has left nothing behind.
 func testProgressHasOwnWrites(t *testing.T, nodes []*Node) {
-	ctx := within(t)
+	ctx := wait.Context(t)
 	for _, n := range nodes {
 		ws := n.KV.NewWatches()
 		defer ws.Close()
@@ -479,7 +480,7 @@ func testProgressHasOwnWrites(t *testing.T, nodes []*Node) {
 
 // A prefix at its quota is refused and the others go on; watches count on their server.
 func testQuotas(t *testing.T, nodes []*Node) {
-	ctx := within(t)
+	ctx := wait.Context(t)
 	kv := nodes[len(nodes)-1].KV
 	if err := kv.SetQuota(ctx, api.Quota{Prefix: "tenant/", MaxKeys: 3, MaxWatches: 1}); err != nil {
 		t.Fatal(err)
@@ -495,7 +496,7 @@ func testQuotas(t *testing.T, nodes []*Node) {
 		t.Fatal(err)
 	}
 
-	eventually(t, "this node has the quota", func() bool {
+	wait.For(t, "this node has the quota", func() bool {
 		qs, err := kv.Quotas(ctx, true)
 		return err == nil && len(qs) == 1 && qs[0].Keys == 3
 	})
@@ -529,7 +530,7 @@ func testQuotas(t *testing.T, nodes []*Node) {
 	if !errs.Has(err, errs.QuotaExceeded) {
 		t.Fatalf("the full store: %v", err)
 	}
-	eventually(t, "an alarm at 80 %", func() bool {
+	wait.For(t, "an alarm at 80 %", func() bool {
 		as, err := kv.Alarms(ctx)
 		return err == nil && len(as) >= 1 && as[0].Kind == warehouse.AlarmEarly
 	})

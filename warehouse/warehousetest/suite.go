@@ -6,7 +6,6 @@
 package warehousetest
 
 import (
-	"context"
 	"testing"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"nekoq/services/lease"
 	"nekoq/services/replica"
 	"nekoq/services/state"
+	"nekoq/services/testkit/virtual"
 	"nekoq/services/watch"
 	"nekoq/warehouse"
 )
@@ -55,7 +55,7 @@ func NewNode(tb testing.TB, r replica.Replica, events watch.Source, clk clock.Cl
 // test.
 type Start func(tb testing.TB) []*Node
 
-// Run runs the suite. Each test starts a cluster of its own.
+// Run runs the suite in virtual time. Each test starts a cluster of its own.
 func Run(t *testing.T, start Start) {
 	for _, c := range []struct {
 		name string
@@ -83,30 +83,6 @@ func Run(t *testing.T, start Start) {
 		{"ProgressHasOwnWrites", testProgressHasOwnWrites},
 		{"Quotas", testQuotas},
 	} {
-		t.Run(c.name, func(t *testing.T) { c.run(t, start(t)) })
-	}
-}
-
-// patience bounds every wait of the suite.
-const patience = 30 * time.Second
-
-func within(t *testing.T) context.Context {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	t.Cleanup(cancel)
-	return ctx
-}
-
-// eventually polls until cond is true.
-func eventually(t *testing.T, what string, cond func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(patience)
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for !cond() {
-		if time.Now().After(deadline) {
-			t.Fatalf("never came true: %s", what)
-		}
-		<-tick.C
+		virtual.Run(t, c.name, func(t *testing.T) { c.run(t, start(t)) })
 	}
 }

@@ -10,13 +10,14 @@ import (
 
 	"nekoq/services/errs"
 	"nekoq/services/replica"
+	"nekoq/services/testkit/wait"
 	"nekoq/warehouse"
 	"nekoq/warehouse/api"
 )
 
 func watchOn(t *testing.T, n *Node, r api.WatchRequest) *warehouse.Watcher {
 	t.Helper()
-	w, err := n.kv().Watch(within(t), &r)
+	w, err := n.kv().Watch(wait.Context(t), &r)
 	if err != nil {
 		t.Fatalf("watch %+v: %v", r, err)
 	}
@@ -61,7 +62,7 @@ func collect(ctx context.Context, w *warehouse.Watcher, stop string) (out []stri
 // Watches on all nodes, begun before, during and after the writes, live or from
 // the past, see the same events: all of them, once, in order.
 func testWatches(t *testing.T, nodes []*Node) {
-	ctx := within(t)
+	ctx := wait.Context(t)
 	const writers, rounds = 4, 120
 	type result struct {
 		name   string
@@ -143,7 +144,7 @@ func testWatches(t *testing.T, nodes []*Node) {
 // had reached.
 func resume(t *testing.T, nodes []*Node, r api.WatchRequest, want []string) {
 	t.Helper()
-	ctx := within(t)
+	ctx := wait.Context(t)
 	var got []string
 	for i := 0; len(got) < len(want); i++ {
 		w := watchOn(t, nodes[i%len(nodes)], r)
@@ -164,7 +165,7 @@ func resume(t *testing.T, nodes []*Node, r api.WatchRequest, want []string) {
 
 // Values too large for the event ring come from the history.
 func testWatchLargeValues(t *testing.T, nodes []*Node) {
-	ctx, n := within(t), nodes[len(nodes)-1]
+	ctx, n := wait.Context(t), nodes[len(nodes)-1]
 	w := watchOn(t, n, api.WatchRequest{Start: []byte("big"), Exact: true, Now: true, Prev: true})
 	defer w.Close()
 
@@ -188,7 +189,7 @@ func testWatchLargeValues(t *testing.T, nodes []*Node) {
 }
 
 func testWatchRefusals(t *testing.T, nodes []*Node) {
-	ctx, n := within(t), nodes[0]
+	ctx, n := wait.Context(t), nodes[0]
 	rev := put(t, n, "a", "1").Revision
 	for name, c := range map[string]struct {
 		r    api.WatchRequest
@@ -217,7 +218,7 @@ func testWatchRefusals(t *testing.T, nodes []*Node) {
 }
 
 func testWaitForKey(t *testing.T, nodes []*Node) {
-	ctx, n := within(t), nodes[0]
+	ctx, n := wait.Context(t), nodes[0]
 	rev := put(t, n, "k", "1").Revision
 	check := func(key string, after uint64, want bool) {
 		t.Helper()
@@ -256,7 +257,7 @@ func testWaitForKey(t *testing.T, nodes []*Node) {
 // A key with a TTL is there for all of its time, and then goes, with a deletion
 // that watchers see.
 func testTTL(t *testing.T, nodes []*Node) {
-	ctx, n := within(t), nodes[0]
+	ctx, n := wait.Context(t), nodes[0]
 	w := watchOn(t, n, api.WatchRequest{Start: []byte("ttl"), Exact: true, Now: true})
 	defer w.Close()
 
@@ -292,7 +293,7 @@ func testTTL(t *testing.T, nodes []*Node) {
 }
 
 func testLeases(t *testing.T, nodes []*Node) {
-	ctx, n := within(t), nodes[len(nodes)-1]
+	ctx, n := wait.Context(t), nodes[len(nodes)-1]
 	l, err := n.kv().Grant(ctx, 0, time.Hour, []byte("meta"))
 	if err != nil || l.ID == 0 || l.TTL != time.Hour || l.Revision == 0 {
 		t.Fatalf("grant: %+v %v", l, err)
@@ -346,7 +347,7 @@ func testLeases(t *testing.T, nodes []*Node) {
 func second[T any](_ T, err error) error { return err }
 
 func testCompaction(t *testing.T, nodes []*Node) {
-	ctx, n := within(t), nodes[len(nodes)-1]
+	ctx, n := wait.Context(t), nodes[len(nodes)-1]
 	for i := range 300 {
 		put(t, n, fmt.Sprintf("c%d", i%10), fmt.Sprint(i))
 	}
@@ -389,7 +390,7 @@ func testCompaction(t *testing.T, nodes []*Node) {
 	}
 
 	// The history is swept in the background; the idle watch is not disturbed by it.
-	eventually(t, "the sweep is through", func() bool {
+	wait.For(t, "the sweep is through", func() bool {
 		h, err := n.kv().History(ctx, &api.HistoryRequest{Key: []byte("c1")})
 		return err == nil && len(h.Items) == 1
 	})

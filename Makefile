@@ -6,11 +6,20 @@ TEST_TIMEOUT ?= 45m
 SOAK_TIME ?= 10m
 # The binary reads its version from Go's build information, unless VERSION is set.
 LDFLAGS := $(if $(VERSION),-X nekoq/services/app.Version=$(VERSION))
-GO_BUILD = CGO_ENABLED=$(or $(CGO_ENABLED),0) $(GO) build -trimpath -buildvcs=auto -ldflags '$(LDFLAGS)'
+
+# All targets use the same flags, so they share one build cache, also with other clones and with the older
+# commits that tests build (-trimpath). Builds are quicker without gin's MessagePack codec and without debug
+# information, and the race detector would spend minutes inside password hashes.
+export CGO_ENABLED ?= 0
+BUILD_FLAGS := -trimpath -tags=nomsgpack -gcflags=all=-dwarf=false \
+	$(foreach hash,blowfish argon2,-gcflags=golang.org/x/crypto/$(hash)=-race=false)
+export GOFLAGS := $(BUILD_FLAGS) $(filter-out $(BUILD_FLAGS),$(shell $(GO) env GOFLAGS))
+# With GOGC, the compiler and the linker collect less garbage.
+GO_BUILD = GOGC=400 GOMEMLIMIT=1500MiB $(GO) build -buildvcs=auto -ldflags '-w $(LDFLAGS)'
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 
 .DEFAULT_GOAL := help
-.PHONY: help build run test test-alone test-short fuzz pictures bench soak lint fix verify-fmt fix-fmt verify-golden fix-golden deps clean
+.PHONY: help build run test test-alone test-short test-stress fuzz pictures bench soak lint fix verify-fmt fix-fmt verify-golden fix-golden deps clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  %-14s %s\n", $$1, $$2}'
@@ -43,42 +52,40 @@ deps: ## install the programs that test-full and lint need (Debian, as root or w
 
 # Rules about the source. They run in lint.
 STATIC := nekoq/test/archtest nekoq/test/release
-# Whole packages that only test-full runs: the built binary, the browser, and the real etcd and NATS clients.
+# Whole packages that only test-full runs: the built binary and the browser. The longest start first.
 # Single slow tests call services/testkit/slow instead.
-SLOW := $(addprefix nekoq/test/,binary sdk hosts pipelines traces install) nekoq/portal nekoq/warehouse/etcd nekoq/mq/broker
+SLOW := nekoq/test/binary nekoq/portal $(addprefix nekoq/test/,sdk pipelines hosts traces install)
 # Appliers and parsers start no goroutines, and the tests of their services also run them with the race detector.
 SEQUENTIAL := 'nekoq/.*/internal/table' 'nekoq/scheduling/cron.*' nekoq/scheduling/jobfile nekoq/warehouse/config/format nekoq/deploy/module
-# These drive a browser, or programs that are built without the race detector. The longest start first.
-EXTERNAL := nekoq/test/binary nekoq/portal $(addprefix nekoq/test/,sdk pipelines hosts traces install manual)
+# These drive a browser, or programs that are built without the race detector.
+EXTERNAL := $(SLOW) nekoq/test/manual
 # These take longest, so they start first and the others fill the gaps.
-LONGEST := nekoq/warehouse/etcd nekoq/services/app nekoq/mq/broker
-packages_except = $$($(GO) list ./... | grep -vx $(addprefix -e ,$(1)))
+LONGEST := nekoq/mq/broker nekoq/warehouse/etcd nekoq/services/app nekoq/warehouse $(addprefix nekoq/test/,workloads coordination simulation)
+packages_except = $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -vx $(addprefix -e ,$(1)))
 
-# The compiler and the linker collect less garbage; the tests have the usual collector. lint runs vet.
-GO_TEST := GOGC=400 GORACE=atexit_sleep_ms=0 $(GO) test -exec '"$(CURDIR)/test/exec"' -vet=off -count=1 -timeout $(TEST_TIMEOUT)
+# test/exec gives the tests the usual collector. lint runs vet.
+GO_TEST := GOGC=400 GORACE=atexit_sleep_ms=0 $(GO) test -exec '"$(CURDIR)/test/exec"' -vet=off -count=1 -parallel 4 -timeout $(TEST_TIMEOUT) $(TESTFLAGS)
 GO_TEST_RACE := CGO_ENABLED=1 $(GO_TEST) -race
-# Cluster tests wait for two thirds of their time, so more packages run than there are processors.
+# Tests with real sockets often wait, so more packages run than there are processors.
 processors_plus = $$(($$(getconf _NPROCESSORS_ONLN) + $(1)))
 
-# All checks use the same flags, so they share one build cache, also with the older commits that tests
-# build (-trimpath). Builds are quicker without debug information, and the race detector would spend
-# minutes inside password hashes.
 CHECKS := test test-full test-peers test-external test-race test-alone lint precompile
-$(CHECKS): export CGO_ENABLED := 0
-$(CHECKS): export GOFLAGS := $(filter-out -trimpath -gcflags=%,$(shell $(GO) env GOFLAGS)) -trimpath -gcflags=all=-dwarf=false \
-	$(foreach hash,blowfish argon2,-gcflags=golang.org/x/crypto/$(hash)=-race=false)
 # On a disk that the linker keeps busy, one fsync can outlast the election timeout of a test cluster.
 $(CHECKS): export TMPDIR := $(shell test/tmpdir)
 .PHONY: $(CHECKS)
 
-test: ## run the unit, property, replay and cluster tests; needs only Go
-	$(GO_TEST) -p $(call processors_plus,2) -short $(call packages_except,$(STATIC) $(SLOW))
+test: ## run the unit, cluster and listener tests and the simulation, or those of PACKAGES; needs only Go
+	$(GO_TEST) -p $(call processors_plus,2) -short $(or $(PACKAGES),$(LONGEST) $(call packages_except,$(STATIC) $(SLOW) $(LONGEST)))
 
 test-full: ## run the slow suites (binary, browser, upgrades, installation, real peers) and the race detector
 	@./.ci/deps full
 	@failed=0; \
 	for suite in test-external test-peers test-race; do $(MAKE) --no-print-directory $$suite || failed=1; done; \
 	exit $$failed
+
+test-stress: ## beside busy processors, run test STRESS_RUNS times (10) and test-full STRESS_FULL_RUNS times (2)
+	test/stress $(or $(STRESS_RUNS),10) $(MAKE) --no-print-directory test
+	test/stress $(or $(STRESS_FULL_RUNS),2) $(MAKE) --no-print-directory test-full
 
 test-peers:
 	test/peers/patroni
@@ -116,8 +123,8 @@ bench: ## speed and memory beside etcd, JetStream, RabbitMQ and other peers, as 
 	@$(if $(filter -base -base=%,$(BENCH)),,./.ci/deps bench)
 	$(GO) run -ldflags '$(LDFLAGS)' ./test/bench $(BENCH)
 
-soak: ## kill -9 loops, frozen leaders and partitions for SOAK_TIME (default 10m)
-	NEKOQ_SOAK=$(SOAK_TIME) $(GO) test -race -timeout 2h -run 'Soak' -v ./test/binary ./warehouse ./test/pipelines
+soak: ## simulation seeds, kill -9 loops, frozen leaders and partitions for SOAK_TIME (default 10m)
+	NEKOQ_SOAK=$(SOAK_TIME) $(GO_TEST_RACE) -timeout 2h -run 'Soak' -v $(or $(PACKAGES),./test/simulation ./test/binary ./warehouse ./test/pipelines)
 
 lint: export GOGC := 400
 lint: export GOMEMLIMIT := 4GiB

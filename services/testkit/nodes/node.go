@@ -164,14 +164,14 @@ func (n *Node) Client() *client.Client {
 }
 
 // Connect returns a client on the test's network, and closes it when the test ends. On the real clock,
-// the default timeout is one that only a hang can miss.
+// the default timeout is one that only a hang can miss. In virtual time, the client has a Dialer, and so
+// discovers no further endpoints.
 func Connect(t testing.TB, cfg client.Config) *client.Client {
 	t.Helper()
-	if cfg.Dialer == nil {
-		cfg.Dialer = loopback.For(t).Dial
-	}
 	if virtual.Network(t) == nil {
 		cfg.Timeout = cmp.Or(cfg.Timeout, wait.Timeout)
+	} else if cfg.Dialer == nil {
+		cfg.Dialer = loopback.For(t).Dial
 	}
 
 	c, err := client.New(cfg)

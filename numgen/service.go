@@ -17,6 +17,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -104,9 +105,18 @@ func (s *Service) Start(context.Context) error {
 	return nil
 }
 
+// releaseTimeout is less than the time that a node allows a service for its drain.
+const releaseTimeout = 10 * time.Second
+
 // Stop ends the making of ids and gives leases and unused numbers back, so that
 // an orderly stop leaves no gap. The replica must still run.
+//
+// Without a quorum, as on the last node of a cluster to stop, it gives up after releaseTimeout.
+// That is not an error: the leases expire, as they do after a crash.
 func (s *Service) Stop(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
+	defer cancel()
+
 	if s.cancel != nil {
 		s.cancel()
 	}
@@ -125,7 +135,8 @@ func (s *Service) Stop(ctx context.Context) error {
 			return
 		}
 		s.log.Warn(what+" could not be released", "err", err)
-		if first == nil {
+		transient := errs.From(err).Retryable() || errs.Has(err, errs.OutcomeUnknown)
+		if first == nil && !transient {
 			first = err
 		}
 	}

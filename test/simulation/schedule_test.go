@@ -1,0 +1,222 @@
+package simulation
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/client"
+	"nekoq/services/peer/api"
+	"nekoq/services/testkit/nodes"
+	"nekoq/services/testkit/wait"
+)
+
+// faultClass is one way to disturb the cluster. After it, the network heals and nodes that are down start again.
+type faultClass struct {
+	name   string
+	target target
+	run    func(s *simulation, f fault)
+}
+
+type target int
+
+const (
+	noNode target = iota
+	leader
+	follower
+	leaderOrFollower
+)
+
+// The holders of locks pause on their own; see startLocks.
+var faultClasses = []faultClass{
+	{"isolate", leader, isolate},
+	{"isolate", follower, isolate},
+	{"isolate, in one direction,", leader, partitionOneWay},
+	{"cut the link from the leader to", follower, cutOneLink},
+	{"partition all nodes", noNode, partitionAll},
+	{"partition half of the clients", noNode, partitionClients},
+	{"lose all responses", noNode, loseResponses},
+	{"delay the disk and links of", leaderOrFollower, delay},
+	{"pause", leaderOrFollower, pause},
+	{"stop", leaderOrFollower, stop},
+	{"kill", leader, kill},
+	{"kill all nodes", noNode, killAll},
+	{"replace", leaderOrFollower, replace},
+}
+
+type fault struct {
+	faultClass
+	length time.Duration
+	rand   *rand.Rand
+	node   *nodes.Node // chosen when the fault begins, since roles change
+}
+
+// newSchedule returns a fault of every class, in random order. The shortest ones end during the election
+// that they cause, and the longest outlast leases.
+func newSchedule(r *rand.Rand) (schedule []fault) {
+	for _, i := range r.Perm(len(faultClasses)) {
+		f := fault{faultClass: faultClasses[i], length: between(r, 500*time.Millisecond, 4*time.Second), rand: rand.New(rand.NewPCG(r.Uint64(), 0))}
+		if f.target == leaderOrFollower {
+			f.target = pick(r, leader, leader, follower)
+		}
+		schedule = append(schedule, f)
+	}
+	return schedule
+}
+
+func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
+
+// inject runs a fault and repairs it.
+func (s *simulation) inject(f fault) {
+	switch f.target {
+	case leader:
+		f.node = s.cluster.Leader()
+		f.name += " the leader " + f.node.ID()
+	case follower:
+		f.node = pick(f.rand, s.cluster.Followers()...)
+		f.name += " the follower " + f.node.ID()
+	}
+	s.logFault("%s", f.name)
+	f.run(s, f)
+
+	s.logFault("  repair")
+	s.cluster.Heal()
+	for _, n := range s.cluster.Nodes {
+		if n.App == nil {
+			n.Start()
+		}
+	}
+}
+
+func (s *simulation) logFault(format string, args ...any) {
+	s.history.add(event{source: "FAULT", kind: injection, text: fmt.Sprintf(format, args...)})
+}
+
+// isolate separates a node from its peers, but not from its clients. The packets in flight are lost.
+func isolate(s *simulation, f fault) {
+	s.cluster.Isolate(f.node)
+	time.Sleep(f.length)
+	s.cluster.Cut(f.node)
+}
+
+// partitionOneWay holds a node's packets to its peers, or theirs to it. They arrive after the repair.
+func partitionOneWay(s *simulation, f fault) {
+	inbound := pick(f.rand, true, false)
+	for _, peer := range s.cluster.Running(f.node) {
+		from, to := f.node.ID(), peer.ID()
+		if inbound {
+			from, to = to, from
+		}
+		s.logFault("  from %s to %s", from, to)
+		s.cluster.Network().Drop(from, to)
+	}
+	time.Sleep(f.length)
+}
+
+// cutOneLink leaves two majorities that overlap in the third node.
+func cutOneLink(s *simulation, f fault) {
+	s.cluster.Network().Cut(s.cluster.Leader().ID(), f.node.ID())
+	time.Sleep(f.length)
+}
+
+func partitionAll(s *simulation, f fault) {
+	s.cluster.WaitReady()
+	for _, n := range s.cluster.Nodes {
+		s.cluster.Cut(n)
+	}
+	time.Sleep(f.length)
+	for _, check := range s.withoutQuorum {
+		check()
+	}
+}
+
+// partitionClients outlasts the leases of workers and runtimes. Their requests arrive after the repair.
+func partitionClients(s *simulation, f fault) {
+	hosts := slices.DeleteFunc(slices.Clone(s.clientHosts), func(string) bool { return pick(f.rand, true, false) })
+	s.logFault("  %s", hosts)
+	eachLink(s.cluster.Nodes, hosts, s.dropBothWays)
+	time.Sleep(4*time.Second + f.length/2)
+}
+
+// loseResponses lets requests take effect, and then resets the connections that hold their responses.
+func loseResponses(s *simulation, f fault) {
+	eachLink(s.cluster.Nodes, s.clientHosts, s.cluster.Network().Drop)
+	time.Sleep(f.length)
+	eachLink(s.cluster.Nodes, s.clientHosts, s.cluster.Network().Cut)
+}
+
+func delay(s *simulation, f fault) {
+	disk, links := between(f.rand, 0, 100*time.Millisecond), between(f.rand, 20*time.Millisecond, 300*time.Millisecond)
+	s.logFault("  by %s and %s", disk, links)
+	f.node.Disk.Delay(disk)
+	s.cluster.Slow(f.node, links)
+	time.Sleep(f.length)
+	f.node.Disk.Delay(0)
+}
+
+// pause stalls a node's disk and holds all its traffic. Unlike under SIGSTOP, its timers still fire.
+func pause(s *simulation, f fault) {
+	resume := f.node.Disk.Stall()
+	s.cluster.Isolate(f.node)
+	eachLink([]*nodes.Node{f.node}, s.clientHosts, s.dropBothWays)
+	time.Sleep(f.length)
+	resume()
+}
+
+func stop(_ *simulation, f fault) {
+	f.node.Stop()
+	time.Sleep(f.length)
+}
+
+func kill(s *simulation, f fault) {
+	s.killMidWrite(f.node)
+	time.Sleep(f.length)
+}
+
+func killAll(s *simulation, f fault) {
+	s.killMidWrite(s.cluster.Nodes...)
+	time.Sleep(f.length)
+}
+
+// killMidWrite slows the links first, so that the nodes die with entries that are only partly replicated.
+func (s *simulation) killMidWrite(victims ...*nodes.Node) {
+	for _, n := range victims {
+		s.cluster.Slow(n, 50*time.Millisecond)
+	}
+	time.Sleep(300 * time.Millisecond)
+	for _, n := range victims {
+		n.Kill()
+	}
+}
+
+// replace adds a fourth voter, and then removes a node, which keeps running for a while.
+func replace(s *simulation, f fault) {
+	s.cluster.WaitReady()
+	added := s.cluster.Add()
+	s.logFault("  %s is a voter", added.ID())
+	for i := range s.members {
+		s.members[i].CompareAndSwap(f.node, added)
+	}
+
+	_, err := client.Call(wait.Context(s.t), s.admin, &api.RemoveMember, &api.RemoveRequest{ID: f.node.ID()})
+	require.NoError(s.t, err)
+	s.cluster.Nodes = s.cluster.Running(f.node)
+	time.Sleep(f.length / 2)
+	f.node.Kill()
+}
+
+func eachLink(from []*nodes.Node, hosts []string, apply func(node, host string)) {
+	for _, n := range from {
+		for _, host := range hosts {
+			apply(n.ID(), host)
+		}
+	}
+}
+
+func (s *simulation) dropBothWays(a, b string) {
+	s.cluster.Network().Drop(a, b)
+	s.cluster.Network().Drop(b, a)
+}

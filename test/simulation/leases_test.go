@@ -11,7 +11,11 @@ import (
 	"nekoq/services/errs"
 )
 
-// startLeases checks that a lease's key is never deleted early, and is late by at most a second (two after
+// leaseTolerance is the "about" in the bound on lateness. A change of the leader, even a transfer without an
+// outage, loses the running tick of the lease clock and a step that was not committed yet.
+const leaseTolerance = 400 * time.Millisecond
+
+// startLeases checks that a lease's key is never deleted early, and is late by about a second (two after
 // a renewal) plus any time without a leader.
 func startLeases(w *workload) (check func()) {
 	var expired atomic.Int64
@@ -66,7 +70,7 @@ func (l *lease) awaitExpiry(ctx context.Context) bool {
 	for ; ctx.Err() == nil; time.Sleep(250 * time.Millisecond) {
 		overdue := now() - l.latest - l.w.leaderlessSince(l.sent)
 		_, err := l.KV().Get(ctx, l.key)
-		if l.observe(err, "get") && overdue > 0 {
+		if l.observe(err, "get") && overdue > leaseTolerance {
 			l.w.Errorf("%s still exists %s after its latest expiry", l.key, overdue)
 			return false
 		}
@@ -90,12 +94,12 @@ func isExpired(err error) bool {
 }
 
 // leaderlessSince estimates the time without a leader from above. It adds up the unusual gaps between the
-// successes of the keys workload, which has clients on every node.
+// successes of the keys workload, which has clients on every node, and takes each for a change of the leader.
 func (s *simulation) leaderlessSince(start time.Duration) (total time.Duration) {
 	last := start
 	for _, at := range append(s.history.successes("keys", start), now()) {
 		if gap := at - last; gap > 200*time.Millisecond {
-			total += gap
+			total += gap + leaseTolerance
 		}
 		last = at
 	}

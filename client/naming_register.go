@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -36,6 +37,7 @@ type registrar struct {
 	mu       sync.Mutex
 	kept     []*Registered            // in the order of their registration
 	ended    map[instanceKey]struct{} // taken back while heartbeats go on; see endAgain
+	services map[serviceKey]struct{}  // in which it has had instances; see deregisterOrphans
 	interval time.Duration
 	beating  bool
 	closed   bool
@@ -43,6 +45,8 @@ type registrar struct {
 }
 
 type instanceKey struct{ area, service, id string }
+
+type serviceKey struct{ area, service string }
 
 // Registered is an instance that this program keeps registered. It is safe for concurrent use.
 type Registered struct {
@@ -56,7 +60,7 @@ type Registered struct {
 func newRegistrar(c *Client) *registrar {
 	id := c.cfg.instance()
 	id = fmt.Sprintf("%s-%d-%s", id[:min(len(id), api.MaxName-40)], os.Getpid(), rand.Text()[:16])
-	return &registrar{c: c, id: id, turn: make(chan struct{}, 1), ended: map[instanceKey]struct{}{}, interval: firstBeat}
+	return &registrar{c: c, id: id, turn: make(chan struct{}, 1), ended: map[instanceKey]struct{}{}, services: map[serviceKey]struct{}{}, interval: firstBeat}
 }
 
 func (g *registrar) firstService() string {
@@ -151,6 +155,7 @@ func (g *registrar) keep(r *Registered) error {
 	g.kept = slices.DeleteFunc(g.kept, func(other *Registered) bool { return other.key == r.key })
 	g.kept = append(g.kept, r)
 	delete(g.ended, r.key)
+	g.services[serviceKey{r.key.area, r.key.service}] = struct{}{}
 	if !g.beating {
 		g.beating = g.c.spawn(g.beat)
 	}
@@ -204,7 +209,7 @@ func (g *registrar) beatOnce() bool {
 	}
 	if answer != nil && answer.Instances <= len(tokens) {
 		clear(g.ended)
-	} else if answer != nil && len(g.ended) > 0 {
+	} else if answer != nil {
 		g.c.spawn(g.endAgain)
 	}
 	return true
@@ -273,6 +278,32 @@ func (g *registrar) endAgain() {
 	for _, key := range ended {
 		if g.deregister(ctx, key) != nil {
 			return // the next heartbeat finds it again
+		}
+	}
+	g.deregisterOrphans(ctx)
+}
+
+// deregisterOrphans deregisters the instances that are listed as this client's, but that it does not keep.
+// They remain if a node confirms a deregistration and dies before it has told its peers, and the client's
+// heartbeats would keep them alive. The caller has the turn. After an error, the next heartbeat tries again.
+func (g *registrar) deregisterOrphans(ctx context.Context) {
+	g.mu.Lock()
+	services := slices.Collect(maps.Keys(g.services))
+	kept := map[instanceKey]bool{}
+	for _, r := range g.kept {
+		kept[instanceKey{r.key.area, strings.ToLower(r.key.service), r.key.id}] = true
+	}
+	g.mu.Unlock()
+
+	for _, s := range services {
+		list, err := Call(ctx, g.c, &api.Query, &api.QueryRequest{Service: s.service, Filter: api.Filter{Area: s.area, Exact: true, Disabled: true}})
+		if err != nil {
+			continue
+		}
+		for _, instance := range list.Instances {
+			if key := (instanceKey{s.area, strings.ToLower(s.service), instance.ID}); instance.Client == g.id && !kept[key] {
+				_ = g.deregister(ctx, key)
+			}
 		}
 	}
 }

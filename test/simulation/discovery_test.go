@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"testing"
 	"time"
 
 	"nekoq/client"
@@ -39,18 +40,23 @@ func startDiscovery(w *workload) (check func()) {
 		slices.Sort(want)
 
 		for _, n := range w.cluster.Nodes {
-			naming := w.cluster.Client(n).Naming()
-			wait.NoError(w, n.ID()+" lists the registered instances", func() error {
-				list, err := naming.Query(w.Context(), client.QueryInstances{Service: "web"})
-				var got []string
-				for _, instance := range list.Instances {
-					got = append(got, instance.ID)
-				}
-				if slices.Sort(got); err == nil && !slices.Equal(got, want) {
-					return fmt.Errorf("got %s, want %s", got, want)
-				}
-				return err
-			})
+			awaitInstances(w, w.cluster.Client(n), want)
 		}
 	}
+}
+
+// awaitInstances waits until the sorted IDs of the service's instances are the given ones.
+func awaitInstances(t testing.TB, c *client.Client, want []string) {
+	t.Helper()
+	wait.NoError(t, "the registered instances are listed", func() error {
+		list, err := c.Naming().Query(t.Context(), client.QueryInstances{Service: "web"})
+		var got []string
+		for _, instance := range list.Instances {
+			got = append(got, instance.ID)
+		}
+		if slices.Sort(got); err == nil && !slices.Equal(got, want) {
+			return fmt.Errorf("got %s, want %s", got, want)
+		}
+		return err
+	})
 }

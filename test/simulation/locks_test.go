@@ -10,6 +10,7 @@ import (
 	"nekoq/client"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/history"
+	"nekoq/services/testkit/wait"
 )
 
 const lockTTL = time.Second
@@ -26,15 +27,17 @@ func startLocks(w *workload) (check func()) {
 	}
 
 	a := w.newActor("sleeper", anyNode)
-	a.repeat(3*time.Second, func(ctx context.Context, _ string) {
-		locks.hold(ctx, a, anyNode, func(session *client.Session) {
-			a.note(nil, "pause")
-			session.Abandon()
-			time.Sleep(3 * lockTTL)
-		})
-	})
+	oversleep := func(session *client.Session) {
+		a.note(nil, "pause")
+		session.Abandon()
+		time.Sleep(3 * lockTTL)
+	}
+	a.repeat(3*time.Second, func(ctx context.Context, _ string) { locks.hold(ctx, a, anyNode, oversleep) })
 
 	return func() {
+		if locks.rejected.Load() == 0 { // outages can extend the lease beyond every pause
+			locks.hold(wait.Context(w), a, anyNode, oversleep)
+		}
 		locks.Check(w)
 		assert.Positive(w, locks.rejected.Load(), "no write of a former holder was rejected")
 	}

@@ -10,8 +10,8 @@ import (
 	"nekoq/pipelines/connect"
 )
 
-// startPipelines checks that a pipeline writes each message of a queue to a topic exactly once, while its
-// tasks move between two real runtimes.
+// startPipelines checks that a pipeline writes each message of a queue to a topic exactly once. Two real
+// runtimes share its tasks, and lose them in the longer faults.
 func startPipelines(w *workload) (check func()) {
 	flow := &messageFlow{w: w}
 	flow.createQueue("source")

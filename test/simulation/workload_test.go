@@ -98,7 +98,9 @@ func (a *actor) repeat(pause time.Duration, step func(ctx context.Context, uniqu
 	a.w.load.Go(func() {
 		for i := 0; !a.w.stopping.Load(); i++ {
 			ctx, cancel := context.WithCancel(a.w.Context())
+			limit := time.AfterFunc(wait.Timeout, cancel) // a deadline would replace the SDK's timeout of each request
 			step(ctx, fmt.Sprint(a.name, "-", i))
+			limit.Stop()
 			cancel()
 			time.Sleep(between(a.rand, pause/2, pause*3/2))
 		}

@@ -12,24 +12,25 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
 	"nekoq/services/peer/trust"
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 // Patience bounds every wait. Tests only reach it when they fail.
-const Patience = time.Minute
+const Patience = wait.Timeout
 
 // Binary builds nekoq into a directory, unless TEST_NEKOQ_BIN names one that is built.
 func Binary(dir string) (string, error) {
 	if bin := os.Getenv("TEST_NEKOQ_BIN"); bin != "" {
 		return bin, nil
 	}
-	return process.Build(context.Background(), dir, "nekoq/cmd/nekoq")
+	bin := filepath.Join(dir, "nekoq")
+	return bin, process.BuildNekoq(context.Background(), ".", bin)
 }
 
 // Cluster is server processes and a client with all permissions.
@@ -77,7 +78,7 @@ func StartCluster(t *testing.T, bin string, settings ...string) *Cluster {
 	}
 
 	for _, n := range c.Nodes[1:] {
-		require.NoError(t, n.Ready(t.Context(), Patience))
+		n.WaitReady(t)
 	}
 	c.Eventually("all nodes vote", func(ctx context.Context) error {
 		members, err := first.Get(ctx, "/v1/system/cluster")
@@ -147,7 +148,7 @@ func (c *Cluster) Connect(token string) *client.Client {
 func (c *Cluster) Restart(n *process.Nekoq) {
 	c.T.Helper()
 	require.NoError(c.T, n.Start())
-	require.NoError(c.T, n.Ready(c.T.Context(), Patience))
+	n.WaitReady(c.T)
 }
 
 // Leader waits for a node that considers itself the leader.
@@ -168,24 +169,14 @@ func (c *Cluster) Leader() (leader *process.Nekoq) {
 	return leader
 }
 
-// Eventually polls until check returns nil.
+// Eventually is wait.NoError for a check that needs a context.
 func (c *Cluster) Eventually(what string, check func(ctx context.Context) error) {
 	c.T.Helper()
-	ctx, cancel := context.WithTimeout(c.T.Context(), Patience)
-	defer cancel()
-
-	var last error
-	for ctx.Err() == nil {
-		err := check(ctx)
-		if err == nil {
-			return
-		}
-		if last == nil || ctx.Err() == nil {
-			last = err
-		}
-		time.Sleep(25 * time.Millisecond)
-	}
-	require.FailNow(c.T, "timed out waiting until "+what, "%v", last)
+	wait.NoError(c.T, what, func() error {
+		ctx, cancel := context.WithTimeout(c.T.Context(), wait.Timeout)
+		defer cancel()
+		return check(ctx)
+	})
 }
 
 // Nekoq runs the command line with all permissions, and returns both output streams and the exit code.
@@ -205,10 +196,12 @@ func (c *Cluster) Nekoq(args ...string) (output string, exitCode int) {
 // unknown, as after an election, so this does: in a cluster, the command must be safe to repeat.
 func (c *Cluster) MustNekoq(args ...string) string {
 	c.T.Helper()
-	out, code := c.Nekoq(args...)
-	for end := time.Now().Add(Patience); code != 0 && len(c.Nodes) > 1 && strings.Contains(out, "(outcome_unknown)") && time.Now().Before(end); {
+	var out string
+	var code int
+	wait.For(c.T, "the outcome of the command is known", func() bool {
 		out, code = c.Nekoq(args...)
-	}
+		return code == 0 || len(c.Nodes) == 1 || !strings.Contains(out, "(outcome_unknown)")
+	})
 	require.Zero(c.T, code, "nekoq %s:\n%s", strings.Join(args, " "), out)
 	return out
 }

@@ -9,6 +9,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+
+	"nekoq/services/testkit/process"
 )
 
 // Commit is the last release.
@@ -44,8 +46,7 @@ func Build(ctx context.Context, root, commit, bin string) error {
 	if err := Extract(ctx, root, commit, dir); err != nil {
 		return err
 	}
-	_, err = run(ctx, dir, "go", "build", "-o", bin, "./cmd/nekoq")
-	return err
+	return process.BuildNekoq(ctx, dir, bin)
 }
 
 func run(ctx context.Context, dir string, args ...string) (string, error) {

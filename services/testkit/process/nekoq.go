@@ -12,7 +12,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"testing"
 	"time"
+
+	"nekoq/services/testkit/wait"
 )
 
 // Nekoq is one node run from the built binary. Its addresses and folder stay the
@@ -37,6 +40,12 @@ type Options struct {
 	Dir   string   // holds a folder a node and the logs
 	Nodes int      // 1, 3 or 5; with 0 one LocalSwitch
 	Set   []string // more --set key=value for every node
+}
+
+// StableLeader returns the given settings and Raft timeouts with which a stall of a few seconds starts no
+// election. A failover takes that much longer.
+func StableLeader(settings ...string) []string {
+	return append([]string{"cluster.heartbeat_timeout=4s", "cluster.election_timeout=4s", "cluster.leader_lease_timeout=4s"}, settings...)
 }
 
 // NewNekoq prepares the nodes without starting them. Their ports are reserved on loopback.
@@ -171,6 +180,20 @@ func (n *Nekoq) Ready(ctx context.Context, d time.Duration) error {
 	return n.answers(ctx, d, "/readyz", "ready")
 }
 
+// WaitReady is Ready for tests.
+func (n *Nekoq) WaitReady(t testing.TB) {
+	t.Helper()
+	wait.NoError(t, n.ID+" is ready", func() error {
+		select {
+		case <-n.Done():
+			t.Fatalf("%s ended with code %d:\n%s", n.ID, n.ExitCode(), n.Logs())
+		default:
+		}
+		_, err := n.Get(t.Context(), "/readyz")
+		return err
+	})
+}
+
 // Alive is Ready for a node that may have no reason to be: it waits for /healthz.
 func (n *Nekoq) Alive(ctx context.Context, d time.Duration) error {
 	return n.answers(ctx, d, "/healthz", "alive")
@@ -218,7 +241,7 @@ func (n *Nekoq) Do(req *http.Request) (*http.Response, error) {
 
 // Get asks the node's HTTP door and wants 200.
 func (n *Nekoq) Get(ctx context.Context, path string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, wait.Timeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, n.URL(path), nil)
 	if err != nil {

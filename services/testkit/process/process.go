@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"nekoq/services/testkit/ports"
+	"nekoq/services/testkit/wait"
 )
 
 // Process is one server process of a side. It dies with the benchmark.
@@ -52,11 +53,16 @@ func (p *Process) Kill() {
 }
 
 // Stop asks the process to end and kills it after ten seconds.
-func (p *Process) Stop() {
+func (p *Process) Stop() { p.stopWithin(10 * time.Second) }
+
+// Terminate is Stop for a test that relies on a graceful shutdown: it kills only a process that hangs.
+func (p *Process) Terminate() { p.stopWithin(wait.Timeout) }
+
+func (p *Process) stopWithin(limit time.Duration) {
 	_ = p.cmd.Process.Signal(syscall.SIGTERM)
 	select {
 	case <-p.done:
-	case <-time.After(10 * time.Second):
+	case <-time.After(limit):
 		p.Kill()
 	}
 }
@@ -124,7 +130,7 @@ func FreePorts(n int) ([]string, error) {
 	return addrs, nil
 }
 
-// Until calls f every 5 ms until it gives nil or the time is up.
+// Until calls f every 5 ms until it gives nil or the time is up. It serves benchmarks; tests use package wait.
 func Until(ctx context.Context, d time.Duration, f func(ctx context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
@@ -150,7 +156,7 @@ func (p *Process) Freeze() error {
 	if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		return err
 	}
-	return Until(context.Background(), time.Minute, func(context.Context) error {
+	return Until(context.Background(), wait.Timeout, func(context.Context) error {
 		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.cmd.Process.Pid))
 		for _, path := range threads {
 			b, _ := os.ReadFile(path) // a thread may have ended
@@ -187,3 +193,18 @@ func Build(ctx context.Context, dir, pkg string) (string, error) {
 	}
 	return bin, nil
 }
+
+// BuildNekoq writes the nekoq command of the module that contains dir to the absolute path bin, with the
+// GOFLAGS of this process. Unlike go build, go run caches executables, so the same source is linked only once.
+func BuildNekoq(ctx context.Context, dir, bin string) error {
+	cmd := exec.CommandContext(ctx, "go", "run", "-exec", "install", "nekoq/cmd/nekoq", bin)
+	cmd.Dir = dir
+	cmd.Env = append(cmd.Environ(), BuildGC)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("build nekoq in %s: %w\n%s", dir, err, out)
+	}
+	return nil
+}
+
+// BuildGC is the environment variable that makes the compiler and the linker collect garbage less often.
+const BuildGC = "GOGC=400"

@@ -9,7 +9,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"time"
+
+	"nekoq/services/testkit/wait"
 )
 
 // Machines are those of the README, which names them before each command. Each has a loopback address
@@ -77,9 +78,9 @@ func (m *Machines) FollowReadme(ctx context.Context, path string) (commands []st
 	return commands, nil
 }
 
-// Run gives what a shell command prints on a machine, within a minute.
+// Run gives what a shell command prints on a machine.
 func (m *Machines) Run(ctx context.Context, name, command string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, wait.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "sh", m.script(name, command)...)
 	cmd.Env = append(os.Environ(), m.env(name)...)
@@ -89,7 +90,7 @@ func (m *Machines) Run(ctx context.Context, name, command string) (string, error
 
 func (m *Machines) env(name string) []string {
 	return []string{
-		"PATH=" + m.Dir + ":" + os.Getenv("PATH"), "HOME=" + filepath.Join(m.Dir, name), "XDG_CONFIG_HOME=", "NEKOQ_TIMEOUT=50s",
+		"PATH=" + m.Dir + ":" + os.Getenv("PATH"), "HOME=" + filepath.Join(m.Dir, name), "XDG_CONFIG_HOME=", "NEKOQ_TIMEOUT=2m",
 		"NEKOQ_NODE__ADVERTISE=" + m.Network + strings.TrimPrefix(name, "host"),
 	}
 }

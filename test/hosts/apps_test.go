@@ -37,7 +37,7 @@ func startSupervised(t *testing.T) supervised {
 
 	_, err := c.Client.Apps().Apply(t.Context(), s.ref, api.AppSpec{
 		Command: program("web"),
-		Service: &api.ServiceSpec{Check: api.CheckSpec{HTTP: "/", Timeout: operation.Duration(patience)}},
+		Service: &api.ServiceSpec{Check: api.CheckSpec{HTTP: "/", Timeout: operation.Duration(time.Minute)}},
 		Update:  api.UpdateSpec{HealthyFor: operation.Duration(time.Millisecond)},
 	})
 	require.NoError(t, err)
@@ -97,7 +97,7 @@ func TestAppStaysRegisteredWhileItsAgentRestarts(t *testing.T) {
 	s.awaitHealthy(0)
 	s.awaitRegistered(1)
 
-	s.host.Stop()
+	s.host.Terminate()
 	found, err := s.Client.Naming().Query(t.Context(), client.QueryInstances{Service: s.ref.Name})
 	require.NoError(t, err)
 	require.Len(t, found.Instances, 1)

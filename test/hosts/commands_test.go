@@ -17,6 +17,7 @@ import (
 	"nekoq/hosts/api"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 // onHosts returns the request for a command with one argument. Without hosts it selects all.
@@ -24,7 +25,7 @@ func onHosts(command, arg string, hosts ...string) api.DispatchRequest {
 	return api.DispatchRequest{
 		Selector: api.Selector{All: len(hosts) == 0, Hosts: hosts},
 		Message:  api.Message{Command: command, Args: []string{arg}},
-		Pacing:   api.Pacing{Timeout: operation.Duration(5 * patience)},
+		Pacing:   api.Pacing{Timeout: operation.Duration(5 * wait.Timeout)},
 	}
 }
 
@@ -110,7 +111,7 @@ func TestCommandThatLeavesADaemon(t *testing.T) {
 // meta 7.
 func TestHostsRunInParallelAndADeadOneDelaysNobody(t *testing.T) {
 	t.Parallel()
-	c := startLocalSwitch(t, "hosts.offline_after=10m")
+	c := startLocalSwitch(t)
 	c.startAgent("web1")
 	c.startAgent("web2")
 	dead := c.startAgent("web3")
@@ -162,7 +163,7 @@ func TestOfflineHost(t *testing.T) {
 	assert.Equal(t, api.Offline, c.run(expiring)[absent.name].State)
 
 	// From here on, a stalled machine must not take a host offline.
-	c.Nodes[0].Stop()
+	c.Nodes[0].Terminate()
 	require.NoError(t, c.Nodes[0].Start("--set", "hosts.offline_after=10m"))
 	absent.start()
 	c.awaitHost("web2", true)
@@ -234,7 +235,7 @@ const (
 
 func TestCrashAtEachStepOfACommand(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "hosts.offline_after=10m")
+	c := startCluster(t)
 	a := c.startAgent("web1")
 
 	for _, victim := range []string{"agent", "leader"} {

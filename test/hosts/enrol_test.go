@@ -22,6 +22,7 @@ import (
 	"nekoq/services/operation"
 	"nekoq/services/pki"
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 // failJoin runs a join that must fail, and returns what it prints.
@@ -70,7 +71,7 @@ func TestJoin(t *testing.T) {
 	assert.Contains(t, out, "another agent is using")
 	assert.Regexp(t, "used|spent|not valid", c.newAgent("web2").failJoin(token))
 
-	a.Stop()
+	a.Terminate()
 	assert.Zero(t, a.ExitCode())
 	assert.Contains(t, a.failJoin(token), "--force")
 	require.NoError(t, filepath.WalkDir(a.dir, func(path string, entry fs.DirEntry, _ error) error {
@@ -86,7 +87,7 @@ func TestExpiredToken(t *testing.T) {
 	c := startLocalSwitch(t)
 	invite, err := c.Client.Hosts().Invite(t.Context(), api.InviteRequest{TTL: operation.Duration(time.Second)})
 	require.NoError(t, err)
-	time.Sleep(time.Until(invite.Expires.Add(time.Second)))
+	wait.For(t, "the token has expired", func() bool { return time.Now().After(invite.Expires.Add(time.Second)) })
 
 	out := c.newAgent("web1").failJoin(invite.Token)
 	assert.Contains(t, out, "expired")
@@ -104,7 +105,7 @@ func TestNothingIsAllowedWithoutSettings(t *testing.T) {
 	assert.Contains(t, a.Logs(), "allows no commands and no apps")
 	assert.Equal(t, api.CodeUnknownCommand, c.run(onHosts("echo", "x", a.name))[a.name].Code)
 
-	a.Stop()
+	a.Terminate()
 	require.NoError(t, os.WriteFile(settings, []byte(defaultRules()), 0o600))
 	require.NoError(t, os.Chmod(settings, 0o666))
 	out, code := c.Nekoq("agent", "--dir", a.dir)
@@ -160,7 +161,7 @@ func TestClonedDiskIsRejected(t *testing.T) {
 	original.requireServing()
 	assert.NotContains(t, clone.Logs(), "connected to the cluster")
 
-	clone.Stop()
+	clone.Terminate()
 	c.MustNekoq("agent", "join", c.invite(api.InviteRequest{}), "--dir", clone.dir, "--name", clone.name, "--force")
 	clone.start()
 	clone.requireServing()
@@ -189,7 +190,7 @@ func TestRevokedHostKeepsItsApps(t *testing.T) {
 	successor := c.newAgent("successor")
 	successor.name = a.name
 	successor.join(c.invite(api.InviteRequest{}))
-	a.Stop()
+	a.Terminate()
 	a.launch()
 	a.awaitLog("its key was revoked")
 	assert.Equal(t, pids, a.appProcesses())
@@ -237,13 +238,13 @@ func TestAgentOutlastsItsServer(t *testing.T) {
 	// The server returns on another port, and requires TLS.
 	ports, err := process.FreePorts(1)
 	require.NoError(t, err)
-	node.Stop()
+	node.Terminate()
 	require.NoError(t, node.Start("--set", "native.listen="+ports[0], "--set", "tls.native=required"))
-	require.NoError(t, node.Ready(t.Context(), patience))
+	node.WaitReady(t)
 	a.awaitLog("no connection to the cluster")
 
 	// Its settings lead the agent there.
-	a.Stop()
+	a.Terminate()
 	a.configure(fmt.Sprintf("endpoints = [%q]\nca_file = %q\n", ports[0], filepath.Join(node.Dir, "tls", tlsdoor.OwnFile)))
 	a.start()
 }
@@ -293,7 +294,7 @@ func TestAgentFollowsTheCluster(t *testing.T) {
 		}
 		return nil
 	})
-	a.Stop()
+	a.Terminate()
 	a.start()
 	c.Eventually("the agent stores both CAs", func(context.Context) error {
 		if stored, _ := os.ReadFile(filepath.Join(a.dir, "host.json")); strings.Count(string(stored), "BEGIN CERTIFICATE") < 2 {

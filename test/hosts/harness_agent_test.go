@@ -16,6 +16,7 @@ import (
 
 	"nekoq/hosts/api"
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 // agent is a host with a directory, a machine ID and a loopback address of its own.
@@ -126,14 +127,11 @@ func (a *agent) appProcesses() (pids []int) {
 
 // killApps kills the apps of this host. Together with Kill it imitates a power failure.
 func (a *agent) killApps() {
-	_ = process.Until(context.Background(), patience, func(context.Context) error {
+	wait.For(a.cluster.T, "the apps have exited", func() bool {
 		pids := a.appProcesses()
 		for _, pid := range pids {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
-		if len(pids) > 0 {
-			return errors.New("some were still running")
-		}
-		return nil
+		return len(pids) == 0
 	})
 }

@@ -17,8 +17,6 @@ import (
 	"nekoq/test/harness"
 )
 
-const patience = harness.Patience
-
 var (
 	bin  string // nekoq
 	self string // this test binary, which doubles as the programs that hosts run
@@ -60,7 +58,7 @@ type cluster struct {
 
 // shortIntervals make heartbeats quick. Hosts go offline late, so that a stalled machine fails no
 // test; a test that waits for it adds offlineSoon.
-var shortIntervals = []string{"hosts.heartbeat_interval=200ms", "hosts.metrics_interval=1s", "hosts.offline_after=1m"}
+var shortIntervals = []string{"hosts.heartbeat_interval=200ms", "hosts.metrics_interval=1s", "hosts.offline_after=10m"}
 
 const offlineSoon = "hosts.offline_after=2s"
 

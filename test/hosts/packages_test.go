@@ -28,6 +28,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 var packageOwner = api.AppRef{Name: "shop"}
@@ -105,7 +106,7 @@ func (c *cluster) awaitPackageOn(p *testPackage, nodes ...*process.Nekoq) {
 
 // connectOnlyTo returns a client that never changes node.
 func (c *cluster) connectOnlyTo(n *process.Nekoq) *client.Client {
-	cl, err := client.New(client.Config{Endpoints: []string{n.Native}, NoDiscovery: true, TLS: n.TLS, Token: n.Token, Timeout: patience})
+	cl, err := client.New(client.Config{Endpoints: []string{n.Native}, NoDiscovery: true, TLS: n.TLS, Token: n.Token, Timeout: wait.Timeout})
 	require.NoError(c.T, err)
 	c.T.Cleanup(func() { _ = cl.Close() })
 	return cl
@@ -166,7 +167,7 @@ func (c *cluster) uploadedBytes(n *process.Nekoq) (total float64) {
 
 func TestPackagesInACluster(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t)
+	c := startCluster(t, process.StableLeader()...)
 	ctx, a, b, last := t.Context(), c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	viaA, viaB, viaLast := c.connectOnlyTo(a), c.connectOnlyTo(b), c.connectOnlyTo(last)
 
@@ -215,7 +216,7 @@ func TestPackagesInACluster(t *testing.T) {
 
 func TestPackageNeedsAMajorityOfCopies(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t)
+	c := startCluster(t, process.StableLeader()...)
 	for _, n := range c.Nodes[1:] { // a file in the place of the directory
 		require.NoError(t, os.MkdirAll(filepath.Join(n.Dir, "hosts"), 0o700))
 		require.NoError(t, os.WriteFile(filepath.Join(n.Dir, "hosts", "packages"), nil, 0o600))
@@ -324,7 +325,7 @@ func TestPackagesKeepTheDiskReserve(t *testing.T) {
 
 func TestAPackageHashGivesNoAccess(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t)
+	c := startCluster(t, process.StableLeader()...)
 	ctx, p, unfinished, stranger := t.Context(), newTestPackage(t, 1000), newTestPackage(t, 1000), api.AppRef{Name: "till"}
 	c.uploadPackage(c.Client, packageOwner, p)
 	_, err := client.Call(ctx, c.Client, &api.UploadPackage, unfinished.part(packageOwner, 0, unfinished.Size-1))

@@ -27,7 +27,9 @@ import (
 	access "nekoq/services/access/api"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/slow"
+	"nekoq/services/testkit/wait"
 )
 
 func init() { programs["gated"] = serveGated }
@@ -63,7 +65,7 @@ func startRollouts(c *cluster, hosts int) *rollouts {
 func (r *rollouts) spec(version string) api.AppSpec {
 	return api.AppSpec{
 		Hosts: map[string]string{"role": "web"}, Command: program("gated", r.gates), Env: map[string]string{"VERSION": version},
-		Service: &api.ServiceSpec{Check: api.CheckSpec{HTTP: "/", Interval: operation.Duration(100 * time.Millisecond), Timeout: operation.Duration(patience)}},
+		Service: &api.ServiceSpec{Check: api.CheckSpec{HTTP: "/", Interval: operation.Duration(100 * time.Millisecond), Timeout: operation.Duration(time.Minute)}},
 		Update:  api.UpdateSpec{Canary: 1, HealthyFor: operation.Duration(100 * time.Millisecond)},
 	}
 }
@@ -104,7 +106,7 @@ func (r *rollouts) awaitServing(release uint64) api.App {
 }
 
 func (r *rollouts) get(a *agent, port int) string {
-	c := http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
+	c := http.Client{Timeout: wait.Timeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	response, err := c.Get("http://" + net.JoinHostPort(a.address, strconv.Itoa(port)))
 	if err != nil {
 		return err.Error()
@@ -195,7 +197,7 @@ func TestReleasesOfPackages(t *testing.T) {
 	r.awaitLogs("two")
 
 	bad := r.packaged(platform, "bad")
-	bad.Update.HealthyFor = operation.Duration(patience)
+	bad.Update.HealthyFor = operation.Duration(time.Minute)
 	r.apply(bad)
 	after := r.awaitServing(2)
 	require.Contains(t, after.Latest.Error, "host web1")
@@ -376,7 +378,7 @@ func TestHostThatDiesInItsStepFollowsLater(t *testing.T) {
 func TestSecretsAndTokensOfAppsNeedPermissions(t *testing.T) {
 	slow.Test(t, "starts a cluster")
 	t.Parallel()
-	r := startRollouts(startCluster(t), 0)
+	r := startRollouts(startCluster(t, process.StableLeader()...), 0)
 	ctx := t.Context()
 	for key, value := range map[string]string{"password": "s3cret", "url": "db:${shop/password}"} {
 		address := client.ConfAddress{Area: "default", Group: "shop", Key: key}

@@ -22,6 +22,7 @@ import (
 	"nekoq/hosts/api"
 	"nekoq/services/access/accesstoken"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/wait"
 )
 
 func init() {
@@ -59,7 +60,7 @@ func TestSidecarWithAndWithoutCluster(t *testing.T) {
 		c.Eventually(name+" runs", func(ctx context.Context) error {
 			app, err := c.Client.Apps().Apply(ctx, api.AppRef{Name: name}, api.AppSpec{
 				Hosts: map[string]string{"app": name}, Command: command, Uses: uses,
-				Service: &api.ServiceSpec{Check: api.CheckSpec{Interval: operation.Duration(100 * time.Millisecond), Timeout: operation.Duration(patience)}},
+				Service: &api.ServiceSpec{Check: api.CheckSpec{Interval: operation.Duration(100 * time.Millisecond), Timeout: operation.Duration(time.Minute)}},
 				Update:  api.UpdateSpec{HealthyFor: operation.Duration(100 * time.Millisecond)},
 			})
 			if err != nil {
@@ -78,7 +79,7 @@ func TestSidecarWithAndWithoutCluster(t *testing.T) {
 
 	var keys *accesstoken.KeySet
 	callOrders := func(context.Context) error {
-		res, err := (&http.Client{Timeout: patience}).Post("http://"+net.JoinHostPort(front.address, strconv.Itoa(shop.Port)), "text/plain", strings.NewReader("order"))
+		res, err := (&http.Client{Timeout: wait.Timeout}).Post("http://"+net.JoinHostPort(front.address, strconv.Itoa(shop.Port)), "text/plain", strings.NewReader("order"))
 		if err != nil {
 			return err
 		}

@@ -21,6 +21,8 @@ import (
 	"nekoq/client"
 	"nekoq/hosts/api"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 	traces "nekoq/traces/api"
 )
 
@@ -62,7 +64,7 @@ func (c *cluster) deployTraced(on *agent, name string, env map[string]string, us
 	c.Eventually(name+" runs", func(ctx context.Context) error {
 		app, err := c.Client.Apps().Apply(ctx, api.AppRef{Name: name}, api.AppSpec{
 			Hosts: map[string]string{"role": "web"}, Command: program("traced"), Env: env, Uses: uses,
-			Service: &api.ServiceSpec{Check: api.CheckSpec{Interval: operation.Duration(100 * time.Millisecond), Timeout: operation.Duration(patience)}},
+			Service: &api.ServiceSpec{Check: api.CheckSpec{Interval: operation.Duration(100 * time.Millisecond), Timeout: operation.Duration(time.Minute)}},
 			Update:  api.UpdateSpec{HealthyFor: operation.Duration(100 * time.Millisecond)},
 		})
 		if err != nil {
@@ -78,7 +80,7 @@ func (c *cluster) deployTraced(on *agent, name string, env map[string]string, us
 }
 
 func getTraced(url string) (status int, traceID string, err error) {
-	res, err := (&http.Client{Timeout: patience}).Get(url)
+	res, err := (&http.Client{Timeout: wait.Timeout}).Get(url)
 	if err != nil {
 		return 0, "", err
 	}
@@ -90,7 +92,7 @@ func getTraced(url string) (status int, traceID string, err error) {
 // row: stardust 15
 func TestAppsGetTracesAndLogs(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "naming.ready_after=1s")
+	c := startCluster(t, process.StableLeader("naming.ready_after=1s")...)
 	web := c.startAgent("web1", "role=web")
 	orders := c.deployTraced(web, "orders", map[string]string{"OTEL_SERVICE_NAME": "billing", "OTEL_RESOURCE_ATTRIBUTES": "host.name=other,team=a"})
 	shop := c.deployTraced(web, "shop", nil, "orders")

@@ -137,7 +137,7 @@ func (c *cluster) take(queue string, n int) (all []client.Message) {
 	c.T.Helper()
 	for len(all) < n {
 		messages, err := c.Client.MQ().Take(c.T.Context(), client.TakeMessages{
-			Queue: queue, Max: min(n-len(all), 1000), Wait: operation.Duration(harness.Patience), AckWait: operation.Duration(time.Hour),
+			Queue: queue, Max: min(n-len(all), 1000), Wait: operation.Duration(time.Minute), AckWait: operation.Duration(time.Hour),
 		})
 		require.NoError(c.T, err)
 		require.NotEmpty(c.T, messages, "%s had %d of %d messages", queue, len(all), n)

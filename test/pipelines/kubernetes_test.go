@@ -47,7 +47,7 @@ func TestKubernetesRuntimesScaleFromZero(t *testing.T) {
 	t.Parallel()
 	m := readManifest(t, "../../deploy/kubernetes/connect.yaml")
 	container, trigger := m.Spec.Template.Spec.Containers[0], m.Spec.Triggers[0].Metadata
-	c := &cluster{Cluster: harness.StartCluster(t, bin, "pipelines.heartbeat_interval=200ms")}
+	c := &cluster{Cluster: harness.StartCluster(t, bin, process.StableLeader("pipelines.heartbeat_interval=200ms")...)}
 	secret := documentedTokens(c)
 
 	metric, err := url.Parse(trigger["url"])

@@ -11,6 +11,7 @@ import (
 
 // row: eventmesh 1
 func TestMySQLTableIsReplicatedAndVerified(t *testing.T) {
+	t.Parallel()
 	from, to := pipelinestest.MariaDBDatabase(t), pipelinestest.MariaDBDatabase(t)
 	const create = "CREATE TABLE orders (id BIGINT UNSIGNED PRIMARY KEY, amount DECIMAL(20,2), note JSON)"
 	pipelinestest.MariaDBExec(t, from, create+`; INSERT INTO orders VALUES (1, 0.10, '[1]'), (2, 5, NULL)`)

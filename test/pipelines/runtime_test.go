@@ -22,6 +22,7 @@ import (
 	"nekoq/pipelines/api"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 // row: eventmesh 3, 6: a runtime changes to another node when one disappears. A dead or frozen runtime's
@@ -88,7 +89,7 @@ func TestTerminatedRuntimeHandsOver(t *testing.T) {
 	require.NoError(t, first.Signal(syscall.SIGTERM))
 	c.publish("in", numbered(5001, 6000)...)
 	require.Equal(t, numbered(1, 6000), bodies(c.take("out", 6000)))
-	<-first.Done()
+	wait.Receive(t, "the process exits", first.Done())
 	require.Zero(t, first.ExitCode())
 }
 
@@ -321,7 +322,7 @@ func TestProbeContinuesOnANewLeader(t *testing.T) {
 
 	leader := c.Leader()
 	require.NoError(t, leader.Signal(syscall.SIGTERM))
-	<-leader.Done()
+	wait.Receive(t, "the process exits", leader.Done())
 	c.startRuntime()
-	require.Contains(t, <-checked, "found 0 problems")
+	require.Contains(t, wait.Receive(t, "the check ends", checked), "found 0 problems")
 }

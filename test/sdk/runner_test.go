@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"nekoq/client"
+	"nekoq/services/testkit/wait"
 )
 
 // goRunner is the runner of the Go SDK, in a process of its own like the others.
@@ -68,7 +69,7 @@ func connectGoRunner() (*client.Client, error) {
 
 	key := os.Getenv("SCENARIO_KEY") + ":" + os.Getenv("SCENARIO_SECRET")
 	return client.New(client.Config{
-		Endpoints: strings.Split(os.Getenv("SCENARIO_ENDPOINTS"), ","), NoDiscovery: true, Timeout: time.Minute,
+		Endpoints: strings.Split(os.Getenv("SCENARIO_ENDPOINTS"), ","), NoDiscovery: true, Timeout: wait.Timeout,
 		TLS: &tls.Config{RootCAs: roots}, Token: "Basic " + base64.StdEncoding.EncodeToString([]byte(key)),
 	})
 }

@@ -19,6 +19,7 @@ import (
 	"nekoq/client"
 	jobs "nekoq/scheduling/api"
 	"nekoq/services/testkit/faultproxy"
+	"nekoq/services/testkit/wait"
 	"nekoq/test/harness"
 )
 
@@ -110,7 +111,7 @@ func (s *stage) restartAll() {
 		require.NoError(s.T, n.Start())
 	}
 	for _, n := range s.Nodes {
-		require.NoError(s.T, n.Ready(s.T.Context(), harness.Patience))
+		n.WaitReady(s.T)
 	}
 }
 
@@ -264,11 +265,7 @@ func (s *stage) shutDown() {
 		require.NoError(s.T, r.stdin.Close())
 	}
 	for _, r := range s.runners {
-		select {
-		case <-r.ended:
-		case <-time.After(harness.Patience):
-			require.FailNow(s.T, r.name+" does not exit")
-		}
+		wait.Receive(s.T, r.name+" exits", r.ended)
 		assert.Zero(s.T, r.cmd.ProcessState.ExitCode(), r.name)
 
 		lock, err := s.Client.Locks().Holder(s.T.Context(), r.name)

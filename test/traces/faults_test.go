@@ -24,6 +24,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/types/known/emptypb"
 
+	"nekoq/services/testkit/wait"
 	"nekoq/test/harness"
 	"nekoq/traces/api"
 )
@@ -67,6 +68,7 @@ func encoded(b []byte) *emptypb.Empty {
 }
 
 func TestGRPCStatuses(t *testing.T) {
+	t.Parallel()
 	c := &cluster{Cluster: harness.StartLocalSwitch(t, bin, "traces.max_records_per_second=2")}
 	conn := dial(t, c.enableGRPC(c.Nodes[0]))
 	call := func(method string, body []byte) *status.Status {
@@ -89,10 +91,11 @@ func TestGRPCStatuses(t *testing.T) {
 	// Throttling lasts a second, which a slow machine can miss.
 	body, err := request.MarshalProto()
 	require.NoError(t, err)
-	throttled := call(exportSpans, body)
-	for attempt := 0; throttled.Code() == codes.OK && attempt < 100; attempt++ {
+	var throttled *status.Status
+	wait.For(t, "an export is throttled", func() bool {
 		throttled = call(exportSpans, body)
-	}
+		return throttled.Code() != codes.OK
+	})
 	require.Equal(t, codes.Unavailable, throttled.Code())
 	require.Len(t, throttled.Details(), 1)
 	assert.Equal(t, time.Second, throttled.Details()[0].(*errdetails.RetryInfo).RetryDelay.AsDuration())
@@ -142,6 +145,7 @@ func TestBombsAreRejectedWithinBoundedMemory(t *testing.T) {
 }
 
 func TestKillLeavesTheStoreReadable(t *testing.T) {
+	t.Parallel()
 	const spans = 200
 	c := &cluster{Cluster: harness.StartLocalSwitch(t, bin, "traces.max_records_per_second=100000000")}
 	n := c.Nodes[0]
@@ -162,7 +166,7 @@ func TestKillLeavesTheStoreReadable(t *testing.T) {
 				}
 			}
 		})
-		assert.Eventually(t, func() bool { return accepted.Load() >= enough }, harness.Patience, time.Millisecond)
+		wait.For(t, "100 more traces are accepted", func() bool { return accepted.Load() >= enough })
 		n.Kill()
 		sender.Wait()
 		c.Restart(n)

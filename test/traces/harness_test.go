@@ -42,7 +42,7 @@ type cluster struct {
 
 // startCluster starts three nodes with TLS and authentication. The user may send as shop*.
 func startCluster(t *testing.T, settings ...string) *cluster {
-	c := &cluster{Cluster: harness.StartCluster(t, bin, settings...)}
+	c := &cluster{Cluster: harness.StartCluster(t, bin, process.StableLeader(settings...)...)}
 	c.MustNekoq("auth", "role", "set", "sender", "--rule", "allow write telemetry/shop*")
 	c.MustNekoq("auth", "user", "set", "sender", "--role", "sender")
 	c.token = strings.TrimSpace(c.MustNekoq("auth", "token", "create", "--for", "sender"))
@@ -53,9 +53,9 @@ func startCluster(t *testing.T, settings ...string) *cluster {
 func (c *cluster) enableGRPC(n *process.Nekoq) string {
 	addresses, err := process.FreePorts(1)
 	require.NoError(c.T, err)
-	n.Stop()
+	n.Terminate()
 	require.NoError(c.T, n.Start("--set", "traces.grpc_listen="+addresses[0]))
-	require.NoError(c.T, n.Ready(c.T.Context(), harness.Patience))
+	n.WaitReady(c.T)
 	return addresses[0]
 }
 

@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"nekoq/services/localswitch"
 	"nekoq/services/peer/api"
 	"nekoq/services/testkit/fakeclock"
+	"nekoq/services/testkit/wait"
 )
 
 // startWith runs a LocalSwitch behind a handler of the test's own.
@@ -36,6 +38,7 @@ func startWith(t *testing.T, o localswitch.Options, around func(http.Handler) ht
 
 // What is wrong stands first with its remedy, changes appear while one looks, and times have a zone.
 func TestOverviewTellsWhatIsWrong(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	page := server.Open("/portal/")
 	page.WaitText("The node is up")
@@ -57,6 +60,7 @@ func TestOverviewTellsWhatIsWrong(t *testing.T) {
 
 // The overview counts services, queues and jobs, and a warning about any of them changes the headline.
 func TestOverviewCountsAndWarns(t *testing.T) {
+	t.Parallel()
 	broken := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusGone) }))
 	defer broken.Close()
 	server := portaltest.Start(t)
@@ -77,11 +81,11 @@ func TestOverviewCountsAndWarns(t *testing.T) {
 	server.Do("POST", "/v1/mq/topics/orders/messages", `{"messages": [{"key": "order.created", "text": "b"}]}`)
 	server.Do("POST", "/v1/naming/instances", fmt.Sprintf(`{"instances": [{"service": "search", "addresses": ["127.0.0.1"], "port": %d, "persistent": true,
 		"checks": [{"type": "http", "target": "/health", "initial": "critical"}]}]}`, broken.Listener.Addr().(*net.TCPAddr).Port))
-	require.Eventually(t, func() bool {
+	wait.For(t, "all three notices", func() bool {
 		server.Do("GET", "/v1/scheduling", "") // refreshes the counts that the rule reads
 		notices := server.Do("GET", "/v1/system/attention", "")
 		return strings.Contains(notices, "jobs_failing") && strings.Contains(notices, "webhook_failing") && strings.Contains(notices, "service_down")
-	}, time.Minute, 100*time.Millisecond)
+	})
 
 	page.Go("/portal/")
 	page.WaitText("4 issues need attention")
@@ -91,8 +95,32 @@ func TestOverviewCountsAndWarns(t *testing.T) {
 	page.Picture("overview-issues")
 }
 
+// The counts need the user's permissions, so the page requests those again after a failure.
+func TestOverviewRecoversFromAFailedPermissionsRequest(t *testing.T) {
+	t.Parallel()
+	var available atomic.Bool
+	var rejected atomic.Int64
+	server := startWith(t, localswitch.Options{}, func(h http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/v1/auth" && !available.Load() {
+				rejected.Add(1)
+				w.WriteHeader(http.StatusServiceUnavailable)
+				return
+			}
+			h.ServeHTTP(w, r)
+		})
+	})
+	page := server.Open("/portal/")
+	page.Expect("503")
+	wait.For(t, "the request is rejected", func() bool { return rejected.Load() > 0 })
+
+	available.Store(true)
+	waitIn(page, ".summary", "Services 0")
+}
+
 // A disabled service is not an outage.
 func TestOverviewWithDisabledServices(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t, func(c *configs.Config) { c.Services.MQ, c.Services.Scheduling, c.Services.Hosts = false, false, false })
 	page := server.Open("/portal/")
 	page.Expect("503")
@@ -107,6 +135,7 @@ func TestOverviewWithDisabledServices(t *testing.T) {
 
 // The chart of every range goes on moving.
 func TestChartsGoOnMoving(t *testing.T) {
+	t.Parallel()
 	clock := fakeclock.New(time.Now())
 	server := startWith(t, localswitch.Options{Clock: clock}, func(h http.Handler) http.Handler { return h })
 	points := func() int {
@@ -117,7 +146,7 @@ func TestChartsGoOnMoving(t *testing.T) {
 	step := func() {
 		before := points()
 		clock.Advance(10 * time.Second)
-		require.Eventually(t, func() bool { return points() > before }, time.Minute, 10*time.Millisecond, "the history goes on")
+		wait.For(t, "the history grows", func() bool { return points() > before })
 	}
 	for range 3 {
 		step()
@@ -140,6 +169,7 @@ func TestChartsGoOnMoving(t *testing.T) {
 
 // One slow call holds up nothing else on the page.
 func TestSlowCallHoldsUpNothing(t *testing.T) {
+	t.Parallel()
 	release := make(chan struct{})
 	defer close(release)
 	server := startWith(t, localswitch.Options{}, func(h http.Handler) http.Handler {

@@ -2,6 +2,7 @@
 import {html, useEffect, useState} from '../lib/preact.js';
 import {Dialog, Field, Problem} from './parts.js';
 import {call, logIns, useAction} from './server.js';
+import {isDown, retryPause} from './standing.js';
 import {t} from './text.js';
 
 // LogIn asks for a name and a password, or a token, when the server wants to know who asks.
@@ -39,7 +40,9 @@ const self = {now: null, listeners: new Set()};
 const askSelf = () => call('GET', '/v1/auth').then((answer) => {
 	self.now = answer;
 	self.listeners.forEach((listener) => listener(answer));
-}, () => {});
+}, (error) => {
+	if (isDown(error)) setTimeout(askSelf, retryPause);
+});
 logIns.others.add(askSelf);
 askSelf();
 

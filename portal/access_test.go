@@ -9,6 +9,7 @@ import (
 // Somebody switches identities on, makes a role, a user, a group and a token, asks why something is refused,
 // and sees who did all that.
 func TestAccess(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	page := server.Open("/portal/access")
 	page.Expect("401")
@@ -84,6 +85,7 @@ func TestAccess(t *testing.T) {
 }
 
 func TestReaderSeesNoDeadButtons(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	server.Do("PUT", "/v1/warehouse/kv/a", "x")
 	server.Do("POST", "/v1/warehouse/config/items/default/g/s/publish", `{"content":"pw","secret":true}`)

@@ -11,6 +11,7 @@ import (
 
 // An administrator creates a service account, rotates its key and deletes it.
 func TestServiceAccounts(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	server.Do("PUT", "/v1/warehouse/kv/greeting", "hello")
 	server.Do("POST", "/v1/auth/enable", `{"password":"secret"}`)

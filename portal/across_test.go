@@ -5,7 +5,6 @@ import (
 	"net"
 	"net/http/httptest"
 	"testing"
-	"time"
 
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
@@ -15,10 +14,12 @@ import (
 	"nekoq/portal/portaltest"
 	"nekoq/services/localswitch"
 	"nekoq/services/testkit/ports"
+	"nekoq/services/testkit/wait"
 )
 
 // A value is found whose key one has forgotten, and Enter opens it.
 func TestFindAValue(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	server.Do("PUT", "/v1/warehouse/kv/app/db/url", "jdbc:postgres://db1:5432/shop")
 	server.Do("PUT", "/v1/warehouse/kv/other", "x")
@@ -50,36 +51,36 @@ func search(t *testing.T, page *portaltest.Page, words string, want ...string) {
 		found += fmt.Sprintf(" && !!document.querySelector('#found-%d')?.innerText.includes(%q)", i, text)
 	}
 
-	for range 10 {
+	wait.For(t, fmt.Sprintf("a search for %q finds %q", words, want), func() bool {
 		page.Fill("Search", words)
 		page.WaitFor(found + " || document.body.innerText.includes('Searched:')")
 		if portaltest.Eval[bool](page, found) {
-			return
+			return true
 		}
 
 		page.Type(kb.Escape)
 		page.WaitFor("!document.querySelector('dialog')")
 		page.Type("/")
-	}
-	t.Fatalf("no search for %q found %q", words, want)
+		return false
+	})
 }
 
 // What somebody else changes appears at once.
 func TestChangesAppear(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	server.Do("PUT", "/v1/warehouse/kv/first", "x")
 	page := server.Open("/portal/keys")
 	page.WaitText("first")
 	page.WaitText("Live")
 
-	start := time.Now()
 	server.Do("PUT", "/v1/warehouse/kv/second", "x")
 	page.WaitText("second")
-	t.Logf("it took %s", time.Since(start))
 }
 
 // Browsers open six connections to a server. However many tabs are open, the next request gets through.
 func TestManyTabs(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	page := server.Open("/portal/keys")
 	tabs := []*portaltest.Page{page}
@@ -98,6 +99,7 @@ func TestManyTabs(t *testing.T) {
 // Pages that are open while their server is away say so, claim nothing that they can't know, and go on by themselves: also one
 // that was opened meanwhile.
 func TestServerIsStartedAnew(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	start := func(addr string) (url string, stop func()) {
 		sw, err := localswitch.Start(t.Context(), localswitch.Options{Change: func(c *configs.Config) { c.Node.DataDir = dir }})
@@ -147,6 +149,7 @@ func TestServerIsStartedAnew(t *testing.T) {
 
 // Long work shows at the foot of every page, whoever began it, and can be stopped there.
 func TestLongWorkIsSeen(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	for i := range 3 {
 		server.Do("PUT", fmt.Sprintf("/v1/warehouse/kv/logs/%d", i), "x")

@@ -24,6 +24,7 @@ const actionsPage = `<!doctype html><link rel="icon" href="data:,"><main>
 
 // The page changes after an action has aimed and before its input arrives. Only the target may see the input.
 func TestActionsReachOnlyTheirTarget(t *testing.T) {
+	t.Parallel()
 	site := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
 		_, _ = io.WriteString(w, actionsPage)

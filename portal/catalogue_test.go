@@ -1,10 +1,11 @@
-package portal
+package portal_test
 
 import (
 	"encoding/json"
-	"io/fs"
 	"maps"
+	"os"
 	"path"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -18,12 +19,12 @@ import (
 // that was changed in a page would else stay English without a word.
 func TestCatalogues(t *testing.T) {
 	for _, folder := range []string{"ui", "pages"} {
-		modules, err := fs.Glob(embedded, folder+"/*.js")
+		modules, err := filepath.Glob(folder + "/*.js")
 		require.NoError(t, err)
 
 		wanted := map[string]map[string]bool{} // catalogue -> texts
 		for _, module := range modules {
-			source, err := fs.ReadFile(embedded, module)
+			source, err := os.ReadFile(module)
 			require.NoError(t, err)
 			name := catalogueOf(module)
 			if wanted[name] == nil {
@@ -42,11 +43,11 @@ func TestCatalogues(t *testing.T) {
 
 func checkCatalogue(t *testing.T, name string, texts map[string]bool) {
 	catalogue := map[string]string{}
-	if data, err := embedded.ReadFile("texts/zh/" + name + ".json"); err == nil {
+	if data, err := os.ReadFile("texts/zh/" + name + ".json"); err == nil {
 		require.NoError(t, json.Unmarshal(data, &catalogue))
 	}
 	shared := map[string]string{} // the frame's texts are there on every page
-	if data, err := embedded.ReadFile("texts/zh/ui.json"); err == nil && name != "ui" {
+	if data, err := os.ReadFile("texts/zh/ui.json"); err == nil && name != "ui" {
 		require.NoError(t, json.Unmarshal(data, &shared))
 	}
 
@@ -69,12 +70,12 @@ func checkCatalogue(t *testing.T, name string, texts map[string]bool) {
 // The browser merges the catalogues of all pages that it has opened, so a text with two translations
 // would change with the order of visits.
 func TestCataloguesAgree(t *testing.T) {
-	files, err := fs.Glob(embedded, "texts/zh/*.json")
+	files, err := filepath.Glob("texts/zh/*.json")
 	require.NoError(t, err)
 
 	merged := map[string]string{}
 	for _, file := range files {
-		data, err := embedded.ReadFile(file)
+		data, err := os.ReadFile(file)
 		require.NoError(t, err)
 		var catalogue map[string]string
 		require.NoError(t, json.Unmarshal(data, &catalogue))

@@ -3,11 +3,9 @@ package portal_test
 import (
 	"encoding/json"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"nekoq/configs"
 	"nekoq/portal/portaltest"
 	"nekoq/services/peer/api"
 )
@@ -21,10 +19,8 @@ func statusOf(t *testing.T, n *portaltest.Node) (c api.Cluster) {
 // Members are steered from any node: leadership handed over, data compared, the command for a new
 // one, one removed. And a cluster without a majority says so, and how to get out of it.
 func TestSteerACluster(t *testing.T) {
-	nodes := portaltest.StartCluster(t, func(c *configs.Config) { // a stall must not start an election
-		raft := &c.Cluster.Raft
-		raft.HeartbeatTimeout, raft.ElectionTimeout, raft.LeaderLease = 4*time.Second, 4*time.Second, 4*time.Second
-	})
+	t.Parallel()
+	nodes := portaltest.StartCluster(t)
 	leader := 0
 	for i, n := range nodes {
 		if statusOf(t, nodes[0]).LeaderID == n.ID {
@@ -88,6 +84,7 @@ func TestSteerACluster(t *testing.T) {
 
 // What another node says of itself is read on any node.
 func TestLookIntoANode(t *testing.T) {
+	t.Parallel()
 	nodes := portaltest.StartCluster(t)
 	page := nodes[0].Open("/portal/cluster/n2/log")
 	page.WaitText("node-to-node port is listening")

@@ -64,6 +64,7 @@ func write(page *portaltest.Page, text string) {
 
 // Somebody who has never seen it makes a group with its first value.
 func TestConfigFirstValue(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	page := server.Open("/portal/config")
 	page.WaitText("Create the first item")
@@ -103,6 +104,7 @@ func TestConfigFirstValue(t *testing.T) {
 // Publishing shows first what would change: old on the left, new on the right. What the form doesn't
 // show stays as it is.
 func TestConfigPublishShowsTheDifference(t *testing.T) {
+	t.Parallel()
 	server := shopServer(t)
 	server.Do("PATCH", configAPI+"/items/default/shop/app.yaml", `{"description":"of the shop","schema":"{\"required\":[\"port\"]}"}`)
 	page := server.Open("/portal/config/shop/app.yaml?area=default")
@@ -133,6 +135,7 @@ func TestConfigPublishShowsTheDifference(t *testing.T) {
 // Two people edit one value: the second sees what the first did before it is overwritten, even if that
 // happened in the last moment.
 func TestConfigTwoPeople(t *testing.T) {
+	t.Parallel()
 	server := shopServer(t)
 	const path = "default/shop/greeting"
 	publish := func(text string) { server.Do("POST", configAPI+"/items/"+path+"/publish", `{"content":"`+text+`"}`) }
@@ -163,6 +166,7 @@ func TestConfigTwoPeople(t *testing.T) {
 
 // The editor gets the room, and the other keys stay in sight, also beside a long content.
 func TestConfigPlacesStayInSight(t *testing.T) {
+	t.Parallel()
 	server := shopServer(t)
 	server.Do("POST", configAPI+"/items/default/shop/long.yaml/publish", `{"content":"`+strings.Repeat(`- entry\n`, 5000)+`"}`)
 	page := server.Open("/portal/config/shop/long.yaml?area=default")
@@ -186,6 +190,7 @@ func TestConfigPlacesStayInSight(t *testing.T) {
 
 // Some clients get a value first; it is seen who does, and it is stopped.
 func TestConfigGrayRelease(t *testing.T) {
+	t.Parallel()
 	server := shopServer(t)
 	page := server.Open("/portal/config/shop/greeting?area=default")
 	write(page, " (new)")
@@ -242,6 +247,7 @@ func TestConfigGrayRelease(t *testing.T) {
 }
 
 func TestConfigHistoryAndRollback(t *testing.T) {
+	t.Parallel()
 	server := shopServer(t)
 	page := server.Open("/portal/config/shop/app.yaml?area=default")
 	page.Click("Release 1")
@@ -274,6 +280,7 @@ func TestConfigHistoryAndRollback(t *testing.T) {
 
 // Drafts are reviewed and published together, or at a time.
 func TestConfigDrafts(t *testing.T) {
+	t.Parallel()
 	server := shopServer(t)
 	page := server.Open("/portal/config?show=changes")
 	page.Click("Select eu/shop/flags.json")
@@ -302,6 +309,7 @@ func TestConfigDrafts(t *testing.T) {
 }
 
 func TestConfigAreas(t *testing.T) {
+	t.Parallel()
 	server := shopServer(t)
 	page := server.Open("/portal/config?show=areas")
 	page.Click("Add child to us")
@@ -331,6 +339,7 @@ func TestConfigAreas(t *testing.T) {
 
 // Programs that name no area get one by rule.
 func TestConfigScopes(t *testing.T) {
+	t.Parallel()
 	server := shopServer(t)
 	page := server.Open("/portal/config?show=areas")
 	page.Click("New rule …")
@@ -349,6 +358,7 @@ func TestConfigScopes(t *testing.T) {
 
 // An archive says what it would do before it does it.
 func TestConfigImport(t *testing.T) {
+	t.Parallel()
 	from, to := shopServer(t), portaltest.Start(t)
 	file := filepath.Join(t.TempDir(), "shop.zip")
 	require.NoError(t, os.WriteFile(file, []byte(from.Do("GET", configAPI+"/export?area=default&group=shop", "")), 0o600))
@@ -367,6 +377,7 @@ func TestConfigImport(t *testing.T) {
 }
 
 func TestConfigCompare(t *testing.T) {
+	t.Parallel()
 	server := shopServer(t)
 	page := server.Open("/portal/config?show=compare")
 	page.Choose("Left group", "shop")
@@ -381,6 +392,7 @@ func TestConfigCompare(t *testing.T) {
 
 // Each part of the pages can be used with a keyboard and a screen reader, and fits its window.
 func TestConfigPagesFit(t *testing.T) {
+	t.Parallel()
 	server := shopServer(t)
 	looks := map[string]portaltest.Look{"-dark": {Dark: true}, "-phone-zh": {Width: 390, Height: 844, Language: "zh"}}
 	if os.Getenv("PICTURES") != "" {

@@ -1,8 +1,9 @@
-package portal
+package portal_test
 
 import (
 	"fmt"
 	"math"
+	"os"
 	"regexp"
 	"testing"
 
@@ -11,7 +12,7 @@ import (
 
 // Every pair of colours that the portal puts on each other keeps WCAG AA: 4.5 for text, 3 for the edge of a control.
 func TestContrast(t *testing.T) {
-	css, err := embedded.ReadFile("ui/ui.css")
+	css, err := os.ReadFile("ui/ui.css")
 	require.NoError(t, err)
 	colours := map[string][2]float64{} // name: luminance in light and dark
 	for _, m := range regexp.MustCompile(`--([a-z-]+): light-dark\(#(\w{6}), #(\w{6})\)`).FindAllStringSubmatch(string(css), -1) {

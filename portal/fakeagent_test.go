@@ -6,13 +6,13 @@ import (
 	"encoding/hex"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
 	"nekoq/hosts/api"
 	"nekoq/portal/portaltest"
+	"nekoq/services/testkit/wait"
 )
 
 // markup is text that a host sends. Pages must show it as it is.
@@ -118,12 +118,7 @@ func (a *fakeAgent) sendSample(cpu float64) {
 // finish waits for the next command, reports a result for it, and returns it.
 func (a *fakeAgent) finish(result api.ResultReport) api.Task {
 	a.t.Helper()
-	var task api.Task
-	select {
-	case task = <-a.tasks:
-	case <-time.After(time.Minute):
-		a.t.Fatal("no command arrived")
-	}
+	task := wait.Receive(a.t, "a command", a.tasks)
 
 	result.ID, result.Key = task.ID, task.Key
 	_, err := client.Call(a.t.Context(), a.client, &api.ReportResult, &result)

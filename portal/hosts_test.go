@@ -32,6 +32,7 @@ func submit(page *portaltest.Page) {
 
 // stardust 10: a user invites a host, and sees its state, metrics and history.
 func TestHosts(t *testing.T) {
+	t.Parallel()
 	server := startHosts(t)
 	page := server.Open("/portal/hosts")
 	page.Expect("404") // a poll can cross the removal
@@ -85,6 +86,7 @@ func TestHosts(t *testing.T) {
 
 // stardust 10: a silent host is shown as offline, on the overview too.
 func TestOfflineHost(t *testing.T) {
+	t.Parallel()
 	server := portaltest.StartNode(t, func(c *configs.Config) {
 		c.Hosts.HeartbeatInterval, c.Hosts.OfflineAfter = 100*time.Millisecond, 500*time.Millisecond
 	})
@@ -100,6 +102,7 @@ func TestOfflineHost(t *testing.T) {
 
 // A user who may only read hosts gets no controls, and no errors about apps and commands.
 func TestHostsReadOnly(t *testing.T) {
+	t.Parallel()
 	server := startHosts(t)
 	startAgent(t, server, invite(t, server), "web1", false)
 	server.Do("PUT", "/v1/auth/roles/viewer", `{"rules":["allow read host"]}`)
@@ -115,6 +118,7 @@ func TestHostsReadOnly(t *testing.T) {
 // meta 7, 8 and 9: results arrive host by host, with stdout, stderr and exit status apart and those of
 // a child cluster nested. A retry takes only the hosts that did not succeed.
 func TestHostCommands(t *testing.T) {
+	t.Parallel()
 	server := startHosts(t)
 	token := invite(t, server)
 	web1, web2, eu := startAgent(t, server, token, "web1", false), startAgent(t, server, token, "web2", false), startAgent(t, server, token, "eu", true)
@@ -171,6 +175,7 @@ var phoneLook = map[string]portaltest.Look{"-phone-zh": {Width: 390, Height: 844
 
 // stardust 14: a user promotes a canary, sees why a release failed, and rolls back with one action.
 func TestApps(t *testing.T) {
+	t.Parallel()
 	server := startHosts(t)
 	token := invite(t, server)
 	startAgent(t, server, token, "web1", false)

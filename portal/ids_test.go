@@ -12,6 +12,7 @@ import (
 
 // A generator is made, gives an id that is taken apart, is changed and deleted.
 func TestGenerator(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	page := server.Open("/portal/ids")
 	page.WaitText("No generators yet.")
@@ -50,6 +51,7 @@ func TestGenerator(t *testing.T) {
 
 // A mistake is told in the server's words, beside the form that keeps what was typed.
 func TestGeneratorIsRefused(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	server.Do("POST", "/v1/numgen/generators", `{"name":"orders","kind":"sequence"}`)
 	server.Do("POST", "/v1/numgen/generators/orders/ids", "")

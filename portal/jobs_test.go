@@ -18,6 +18,7 @@ import (
 // Somebody who has never seen jobs makes one, and sees when it will be due while typing. It runs by
 // hand, fails, is found by its failure, is run for the past, changed and paused.
 func TestJobs(t *testing.T) {
+	t.Parallel()
 	var broken atomic.Bool
 	shop := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if broken.Load() {
@@ -92,6 +93,7 @@ func TestJobs(t *testing.T) {
 
 // The editor shows the target hosts, and keeps the fields that it has no input for.
 func TestJobOnHosts(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	server.Do("PUT", "/v1/scheduling/jobs/reload", `{"target": {"hosts": {"labels": {"role": "web"}, "command": "reload", "args": ["nginx"], "expire": "1h", "batch": "2"}}}`)
 

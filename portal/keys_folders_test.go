@@ -6,13 +6,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 	"github.com/stretchr/testify/require"
 
 	"nekoq/portal/portaltest"
+	"nekoq/services/testkit/wait"
 )
 
 // keysOf lists the keys over REST.
@@ -32,6 +32,7 @@ func inTree(path string) string {
 // Complaint: the first level of a large tree takes minutes. Here it is one request, and what comes or goes while
 // one looks appears by itself.
 func TestTreeFollowsTheServer(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	for f := 0; f < 300; f += 100 { // a hundred folders a transaction, with two keys each
 		for _, key := range []string{"a", "b"} {
@@ -66,6 +67,7 @@ func TestTreeFollowsTheServer(t *testing.T) {
 }
 
 func TestRenameAFolder(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	for _, key := range []string{"app/a", "app/b/c", "new/a"} {
 		server.Do("PUT", "/v1/warehouse/kv/"+key, "of "+key)
@@ -94,6 +96,7 @@ func TestRenameAFolder(t *testing.T) {
 }
 
 func TestDeleteAFolderAndBringItBack(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	for _, key := range []string{"app/a", "app/b", "other"} {
 		server.Do("PUT", "/v1/warehouse/kv/"+key, "of "+key)
@@ -109,7 +112,7 @@ func TestDeleteAFolderAndBringItBack(t *testing.T) {
 	page.Click("Undo …")
 	page.WaitText("2 keys will be written")
 	page.Click("Roll back")
-	require.Eventually(t, func() bool { return keysOf(server, "") == "app/a app/b other" }, 30*time.Second, 20*time.Millisecond) // the tree may still show the folder from before
+	wait.For(t, "the keys are restored", func() bool { return keysOf(server, "") == "app/a app/b other" }) // the tree may still show the folder from before
 	page.WaitFor(inTree("app/"))
 	require.Equal(t, "of app/b", valueOf(server, "app/b"))
 
@@ -144,6 +147,7 @@ func TestDeleteAFolderAndBringItBack(t *testing.T) {
 
 // Complaint: rows chosen with Shift are forgotten, or acted on one by one.
 func TestChosenKeysAreDeletedTogether(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	for _, key := range []string{"a", "b", "c", "d", "e"} {
 		server.Do("PUT", "/v1/warehouse/kv/x/"+key, "")
@@ -168,6 +172,7 @@ func TestChosenKeysAreDeletedTogether(t *testing.T) {
 }
 
 func TestExportAndImport(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	server.Do("PUT", "/v1/warehouse/kv/app/text", "häuser\n")
 	server.Do("PUT", "/v1/warehouse/kv/app/bytes", "\x00\xff")
@@ -197,6 +202,7 @@ func TestExportAndImport(t *testing.T) {
 
 // Keys can be read on a node that has lost the others.
 func TestKeysWithoutALeader(t *testing.T) {
+	t.Parallel()
 	nodes := portaltest.StartCluster(t)
 	nodes[0].Do("PUT", "/v1/warehouse/kv/app/a", "still here")
 	nodes[1].Stop()
@@ -209,6 +215,7 @@ func TestKeysWithoutALeader(t *testing.T) {
 }
 
 func TestLocksLeasesAndQuotas(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	fillKeys(server)
 	page := server.Open("/portal/keys?show=locks")

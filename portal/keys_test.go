@@ -69,6 +69,7 @@ func waitValue(page *portaltest.Page, text string) {
 
 // What the Keys pages look like: make pictures.
 func TestKeysPages(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	fillKeys(server)
 	looks := map[string]portaltest.Look{"": {}, "-phone-dark-zh": {Width: 390, Height: 844, Dark: true, Language: "zh"}}
@@ -80,6 +81,7 @@ func TestKeysPages(t *testing.T) {
 }
 
 func TestCreateEditAndRollBackAKey(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	page := server.Open("/portal/keys")
 	page.Click("New key")
@@ -108,6 +110,7 @@ func TestCreateEditAndRollBackAKey(t *testing.T) {
 
 // Complaint: of two people who edit one thing, the second overwrites the first unseen.
 func TestTwoPeopleEditOneKey(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	server.Do("PUT", "/v1/warehouse/kv/shared", "first\n")
 	page := server.Open("/portal/keys/shared")
@@ -146,6 +149,7 @@ func TestTwoPeopleEditOneKey(t *testing.T) {
 
 // Complaint: saving a value loses what the form doesn't show.
 func TestSavingKeepsTheLease(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	server.Do("PUT", "/v1/warehouse/kv/session?ttl=1h", "ada")
 	lease := member(server.Do("GET", "/v1/warehouse/kv/session", ""), "lease")
@@ -167,6 +171,7 @@ func TestSavingKeepsTheLease(t *testing.T) {
 
 // Complaint: an empty value can't be saved, a last newline goes, line ends are changed.
 func TestValuesStayByteForByte(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	page := server.Open("/portal/keys/empty")
 	page.Click("Create")
@@ -193,6 +198,7 @@ func TestValuesStayByteForByte(t *testing.T) {
 
 // Complaint: a large value stops the browser.
 func TestLargeValue(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	line := `{"name": "a line of some length", "number": 12345},` + "\n"
 	large := strings.Repeat(line, 3<<19/len(line))
@@ -210,6 +216,7 @@ func TestLargeValue(t *testing.T) {
 
 // Complaint: pages ask "leave without saving?", also when nothing was changed. Drafts are kept instead.
 func TestDraftsStay(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	server.Do("PUT", "/v1/warehouse/kv/a", "one")
 	server.Do("PUT", "/v1/warehouse/kv/b", "two")
@@ -236,6 +243,7 @@ func TestDraftsStay(t *testing.T) {
 
 // Complaint: names that are long or deep break the layout.
 func TestLongAndDeepNames(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	long, deep := strings.Repeat("long", 1024), strings.Repeat("deep/", 50)+"key"
 	for _, key := range []string{long, deep, "odd//name", "/first", "up/../down", "slash/", "50%? #1", "\U0001F408", "\uffee"} {

@@ -9,6 +9,7 @@ import (
 
 // Identities that are switched on while somebody types cost nothing of what was typed.
 func TestLogIn(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	page := server.Open("/portal/keys/greeting")
 	page.Expect("401")
@@ -30,6 +31,7 @@ func TestLogIn(t *testing.T) {
 
 // A new cluster's root has nothing but a token, and rules for everybody must not hide the way in.
 func TestLogInByTokenBesideAnonymous(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	server.Do("PUT", "/v1/auth/roles/lookup", `{"rules":["allow read service via dns"]}`)
 	server.Do("PUT", "/v1/auth/users/anonymous", `{"roles":["lookup"]}`)

@@ -11,6 +11,7 @@ import (
 // Somebody who has never seen messages makes a topic and a queue, publishes, and finds the
 // message; a dead letter is edited and delivered again.
 func TestMessages(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	page := server.Open("/portal/messages")
 	page.Click("New topic …")

@@ -16,6 +16,7 @@ func TestMain(m *testing.M) { portaltest.Main(m) }
 // Every page opens in both schemes, on a desk and on a phone, says no error, asks no other host, and can
 // be used with a keyboard and a screen reader.
 func TestPagesOpen(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t)
 	server.Do("PUT", "/v1/warehouse/kv/app/settings.json", `{"dark": true}`)
 
@@ -66,6 +67,7 @@ func pictureOf(path string) string {
 }
 
 func TestPaletteGoesToPlaces(t *testing.T) {
+	t.Parallel()
 	page := portaltest.Start(t).Open("/portal/")
 	page.Expect("404")
 	page.Type("/")

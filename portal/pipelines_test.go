@@ -12,6 +12,7 @@ import (
 )
 
 func TestPipelines(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	server := portaltest.Start(t, func(c *configs.Config) { c.Pipelines.RuntimeDir = dir })
 	page := server.Open("/portal/pipelines")

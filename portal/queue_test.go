@@ -14,6 +14,7 @@ import (
 	"nekoq/portal/portaltest"
 	"nekoq/services/localswitch"
 	"nekoq/services/testkit/fakeclock"
+	"nekoq/services/testkit/wait"
 )
 
 // bindQueue creates a queue that receives the keys order.* of the topic orders.
@@ -47,15 +48,16 @@ func subscribe(t *testing.T, server *portaltest.Server, queue, consumer string) 
 }
 
 func TestQueueShowsRatesConsumersAndBindings(t *testing.T) {
+	t.Parallel()
 	clock := fakeclock.New(time.Now())
 	server := startWith(t, localswitch.Options{Clock: clock}, func(h http.Handler) http.Handler { return h })
 	bindQueue(server, "mail")
 	sample := func(want int) {
 		clock.Advance(5 * time.Second)
-		require.Eventually(t, func() bool {
+		wait.For(t, "the next sample", func() bool {
 			var rates api.Rates
 			return json.Unmarshal([]byte(server.Do("GET", "/v1/mq/queues/mail/rates", "")), &rates) == nil && len(rates.Samples) == want
-		}, time.Minute, 10*time.Millisecond)
+		})
 	}
 
 	sample(1)

@@ -13,6 +13,7 @@ import (
 // Somebody registers an instance by hand, drains it with a reason, sees who did what and why, and
 // who uses the service.
 func TestServices(t *testing.T) {
+	t.Parallel()
 	server := portaltest.Start(t, func(c *configs.Config) { // web-2 sends no heartbeats
 		c.Naming.UnhealthyAfter, c.Naming.RemoveAfter = time.Hour, time.Hour
 	})

@@ -1,4 +1,4 @@
-package portal
+package portal_test
 
 import (
 	"encoding/json"
@@ -13,7 +13,7 @@ import (
 // Without a leader pages ask a node for what it knows itself. They do it only where the operation
 // takes the parameter stale: others would refuse it.
 func TestStalePaths(t *testing.T) {
-	source, err := embedded.ReadFile("ui/server.js")
+	source, err := os.ReadFile("ui/server.js")
 	require.NoError(t, err)
 	parts := regexp.MustCompile(`hasStale = new RegExp\('(.*)' \+\s*'(.*)'\)`).FindStringSubmatch(string(source))
 	require.Len(t, parts, 3)

@@ -5,7 +5,6 @@ import (
 	"io"
 	"net"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -15,10 +14,12 @@ import (
 	"nekoq/services/access/api"
 	"nekoq/services/app"
 	"nekoq/services/doors/tlsdoor"
+	"nekoq/services/testkit/wait"
 )
 
 // The portal over TLS: by HTTP/2, with streams beside requests, and a session that stays.
 func TestOverTLS(t *testing.T) {
+	t.Parallel()
 	cfg := configs.Default()
 	cfg.Node.DataDir = ""
 	cfg.HTTP.Listen, cfg.Native.Listen, cfg.Etcd.Listen, cfg.NATS.Listen, cfg.DNS.Listen = "127.0.0.1:0", "127.0.0.1:0", "", "", ""
@@ -27,7 +28,7 @@ func TestOverTLS(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, a.Start(t.Context()))
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout)
 		defer cancel()
 		require.NoError(t, a.Stop(ctx))
 	})

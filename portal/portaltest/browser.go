@@ -9,6 +9,8 @@ import (
 
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
+
+	"nekoq/services/testkit/wait"
 )
 
 // shared is the one browser of a test binary; tests have sessions of their own in it.
@@ -44,7 +46,7 @@ func browser(t testing.TB) context.Context {
 	}
 	require.NoError(t, err, "the portal's tests need Chromium: make deps installs it")
 
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.WSURLReadTimeout(patience),
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.WSURLReadTimeout(wait.Timeout),
 		chromedp.Flag("allow-pre-commit-input", true), // or input is dropped until a page has painted
 		// Each window would start renderers for a toolbar that nobody sees.
 		chromedp.Flag("disable-features", "Translate,InitialWebUI,PreloadTopChromeWebUI,WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIReloadButton"),

@@ -20,13 +20,9 @@ import (
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
+
+	"nekoq/services/testkit/wait"
 )
-
-// patience is how long a step waits for what it needs. It is long, since the machine may be busy;
-// a step goes on as soon as it can.
-const patience = time.Minute
-
-const pollInterval = 30 * time.Millisecond
 
 // Look is how a page is opened. The zero value is 1440 x 900, light, English.
 type Look struct {
@@ -134,22 +130,27 @@ func (p *Page) WaitFor(expression string) {
 // poll calls try until it succeeds, or fails the test with the last reason.
 func (p *Page) poll(what string, try func(context.Context) error) {
 	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.ctx, patience)
-	defer cancel()
+	succeeded := false
+	defer func() {
+		if !succeeded {
+			p.t.Logf("The page says:\n%s", p.text())
+		}
+	}()
 
-	var reason error
-	for ctx.Err() == nil {
+	wait.NoError(p.t, what, func() error {
+		ctx, cancel := context.WithTimeout(p.ctx, wait.Timeout)
+		defer cancel()
 		err := try(ctx)
-		if err == nil {
-			return
+		if err != nil {
+			time.Sleep(frame)
 		}
-		if reason == nil || ctx.Err() == nil {
-			reason = err
-		}
-		time.Sleep(pollInterval)
-	}
-	p.t.Fatalf("waiting for %s: %v\nThe page says:\n%s", what, reason, p.text())
+		return err
+	})
+	succeeded = true
 }
+
+// frame paces polls: each one forces a layout, and takes time from the page that it waits for.
+const frame = 16 * time.Millisecond
 
 // WaitText waits until the page shows a text.
 func (p *Page) WaitText(text string) {
@@ -166,7 +167,7 @@ func (p *Page) WaitGone(text string) {
 // Eval runs a script and gives what it makes.
 func Eval[T any](p *Page, script string) T {
 	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.ctx, patience)
+	ctx, cancel := context.WithTimeout(p.ctx, wait.Timeout)
 	defer cancel()
 	value, err := evaluate[T](ctx, script)
 	require.NoError(p.t, err, "%s", script)
@@ -176,7 +177,7 @@ func Eval[T any](p *Page, script string) T {
 // Eval runs a script.
 func (p *Page) Eval(script string) {
 	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.ctx, patience)
+	ctx, cancel := context.WithTimeout(p.ctx, wait.Timeout)
 	defer cancel()
 	require.NoError(p.t, execute(ctx, script), "%s", script)
 }
@@ -203,7 +204,7 @@ func (p *Page) HoldResponsesUntil(path string) {
 func (p *Page) Picture(name string) {
 	p.t.Helper()
 	if dir := os.Getenv("PICTURES"); dir != "" {
-		ctx, cancel := context.WithTimeout(p.ctx, patience)
+		ctx, cancel := context.WithTimeout(p.ctx, wait.Timeout)
 		defer cancel()
 		png, err := chromedp.Run(ctx, chromedp.CaptureScreenshot())
 		require.NoError(p.t, err)
@@ -237,7 +238,7 @@ func (p *Page) Expect(text string) {
 
 func (p *Page) do(steps ...chromedp.Action[chromedp.Void]) {
 	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.ctx, patience)
+	ctx, cancel := context.WithTimeout(p.ctx, wait.Timeout)
 	defer cancel()
 	require.NoError(p.t, chromedp.Do(ctx, steps...))
 }

@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"time"
 
 	"nekoq/configs"
 	"nekoq/naming"
@@ -12,6 +13,9 @@ import (
 
 var namingService = service{
 	name: "naming", toggle: "naming",
+	// Draining saves the instances, which may fill half of the memory.
+	drainTimeout: 2 * time.Minute,
+
 	register: func(reg *state.Registry, _ parts) { naming.Register(reg) },
 	ready:    func(ctx context.Context, a *App) error { return Find[*naming.Service](a).Ready(ctx) },
 	start: func(ctx context.Context, a *App) (running, error) {

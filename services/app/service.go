@@ -39,6 +39,8 @@ type service struct {
 	start func(ctx context.Context, a *App) (running, error)
 	// ready tells whether it serves, where that needs no leader; nil asks all components.
 	ready func(ctx context.Context, a *App) error
+	// drainTimeout replaces the default limit of its drain, unless it is 0.
+	drainTimeout time.Duration
 	// doors are ports of its own.
 	doors []door
 }
@@ -167,7 +169,7 @@ func (a *App) addServices() (on []string) {
 
 		var run running
 		a.graph.Add(lifecycle.Component{
-			Name: s.name, Needs: append([]string{compReplica}, s.needs...), Off: off, Setting: settingOf(s.toggle),
+			Name: s.name, Needs: append([]string{compReplica}, s.needs...), Off: off, Setting: settingOf(s.toggle), DrainTimeout: s.drainTimeout,
 			Start: func(ctx context.Context) (err error) {
 				if run, err = s.start(ctx, a); err != nil {
 					return err

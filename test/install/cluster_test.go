@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"nekoq/services/testkit/wait"
 )
 
 // tokens is the output of `nekoq cluster init -o json`.
@@ -34,7 +36,7 @@ func (h *host) login(endpoint, ca, token string) {
 // awaitVoters waits until the cluster that the host is logged in to has three live voters.
 func (h *host) awaitVoters() {
 	h.t.Helper()
-	eventually(h.t, func() error {
+	wait.NoError(h.t, "three voters are alive", func() error {
 		status, err := output("", nil, h.enter([]string{"nekoq", "cluster", "status"})...)
 		if err == nil && !strings.Contains(status, "3 of 3 voters") {
 			return fmt.Errorf("cluster status:\n%s", status)

@@ -34,7 +34,8 @@ func TestGitRoutes(t *testing.T) {
 		run(t, checkout, nil, "make", "module", "MODULE="+module, "OUT="+out)
 		require.NoError(t, publish(out, module))
 
-		env := append(moduleEnv(t, module, "off"), "GOBIN="+bin)
+		// The build cache has no package under the new path, and unoptimised code compiles faster.
+		env := append(moduleEnv(t, module, "off", "'-gcflags="+module+"/...=-N -l -dwarf=false'"), "GOBIN="+bin)
 		run(t, bin, env, "go", "install", module+"/cmd/nekoq@latest")
 		renamed := serve(t, filepath.Join(bin, "nekoq"))
 
@@ -74,13 +75,13 @@ func makeInstall(t *testing.T, checkout string) string {
 // moduleEnv makes Go fetch the private module with git, into a module cache of the tests. Other modules come
 // from the user's cache, which stays unchanged, or else from the fallback proxy. With -trimpath, the build
 // cache is valid for both module caches.
-func moduleEnv(t *testing.T, private, fallback string) []string {
+func moduleEnv(t *testing.T, private, fallback string, flags ...string) []string {
 	goEnv := func(name string) string { return run(t, "", nil, "go", "env", name) }
 	return []string{
 		"GOMODCACHE=" + filepath.Join(scratch, "modules"),
 		"GOPROXY=file://" + goEnv("GOMODCACHE") + "/cache/download," + fallback,
 		"GOPRIVATE=" + private, "GONOPROXY=" + private, "GOSUMDB=off",
-		"GOFLAGS=" + goEnv("GOFLAGS") + " -trimpath -modcacherw", "GOWORK=off", "CGO_ENABLED=0",
+		"GOFLAGS=" + goEnv("GOFLAGS") + " -trimpath -modcacherw " + strings.Join(flags, " "), "GOWORK=off", "CGO_ENABLED=0",
 	}
 }
 

@@ -2,7 +2,6 @@ package install_test
 
 import (
 	"bufio"
-	"fmt"
 	"os"
 	"os/exec"
 	"slices"
@@ -11,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"nekoq/services/testkit/wait"
 )
 
 // host is a simulated machine: a set of mount, network, PID and UTS namespaces. Its changes to /etc, /usr and
@@ -102,7 +103,7 @@ func (h *host) sh(script string) string {
 // await repeats a command until it succeeds, and returns its output.
 func (h *host) await(args ...string) (out string) {
 	h.t.Helper()
-	eventually(h.t, func() (err error) {
+	wait.NoError(h.t, "the command succeeds", func() (err error) {
 		out, err = output("", nil, h.enter(args)...)
 		return err
 	})
@@ -115,8 +116,8 @@ func (h *host) awaitHTTP(url string) {
 	h.await("curl", "--fail", "--silent", "--show-error", "--insecure", "--max-time", "30", url)
 }
 
-// start runs a command in the background; the host has one at a time. wait checks that it exits with 0.
-func (h *host) start(args ...string) (wait func()) {
+// start runs a command in the background; the host has one at a time. waitForExit checks that it exits with 0.
+func (h *host) start(args ...string) (waitForExit func()) {
 	log, err := os.CreateTemp(h.t.TempDir(), "log")
 	require.NoError(h.t, err)
 	defer log.Close()
@@ -135,16 +136,7 @@ func (h *host) start(args ...string) (wait func()) {
 	})
 	return func() {
 		h.t.Helper()
-		var exit error
-		eventually(h.t, func() error {
-			select {
-			case exit = <-done:
-				return nil
-			default:
-				return fmt.Errorf("%s is still running", args)
-			}
-		})
-		require.NoError(h.t, exit)
+		require.NoError(h.t, wait.Receive(h.t, "the exit of "+strings.Join(args, " "), done))
 	}
 }
 

@@ -4,18 +4,18 @@
 package install_test
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 const (
@@ -24,8 +24,6 @@ const (
 	// upstream is the repository that holds the working tree, with the tag version.
 	upstream = gitHost + "/upstream/nekoq.git"
 	version  = "v1.2.3-rc.1"
-
-	patience = 3 * time.Minute
 )
 
 // scratch holds what the tests share: the git repositories, a module cache and the release files.
@@ -96,7 +94,7 @@ func output(dir string, env []string, args ...string) (string, error) {
 	var stderr strings.Builder
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Dir, cmd.Stderr = dir, &stderr
-	cmd.Env = append(cmd.Environ(), env...)
+	cmd.Env = slices.Concat(cmd.Environ(), []string{process.BuildGC}, env)
 
 	out, err := cmd.Output()
 	if err != nil {
@@ -113,18 +111,6 @@ func run(t *testing.T, dir string, env []string, args ...string) string {
 	return out
 }
 
-// eventually repeats a check until it succeeds.
-func eventually(t *testing.T, check func() error) {
-	t.Helper()
-	require.NoError(t, process.Until(t.Context(), patience, func(context.Context) error {
-		err := check()
-		if err != nil {
-			time.Sleep(100 * time.Millisecond) // each check starts processes
-		}
-		return err
-	}))
-}
-
 // serve runs a binary as LocalSwitch, checks its version, and puts and gets a key with its command line.
 func serve(t *testing.T, bin string) *process.Nekoq {
 	t.Helper()
@@ -134,9 +120,9 @@ func serve(t *testing.T, bin string) *process.Nekoq {
 	node := nodes[0]
 	require.NoError(t, node.Start())
 	t.Cleanup(node.Stop)
-	require.NoError(t, node.Ready(t.Context(), patience))
+	node.WaitReady(t)
 
-	env := []string{"XDG_CONFIG_HOME=" + dir, "NEKOQ_ENDPOINTS=" + node.Native, "NEKOQ_TIMEOUT=" + patience.String()}
+	env := []string{"XDG_CONFIG_HOME=" + dir, "NEKOQ_ENDPOINTS=" + node.Native, "NEKOQ_TIMEOUT=" + wait.Timeout.String()}
 	require.Contains(t, run(t, dir, env, bin, "--version"), "nekoq "+version+" (")
 	run(t, dir, env, bin, "kv", "put", "greeting", "hello")
 	require.Equal(t, "hello", run(t, dir, env, bin, "kv", "get", "greeting"))

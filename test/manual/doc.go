@@ -2,7 +2,7 @@
 //
 // TestExamples runs all pages in order against one LocalSwitch on the default ports, in a network namespace of its
 // own. Each page has one bash, an empty HOME and a working directory with only a link to examples/.
-// NEKOQ_TEST_BINARY names a prebuilt binary; without it, the test builds one. To run one page:
+// TEST_NEKOQ_BIN names a prebuilt binary; without it, the test builds one. To run one page:
 //
 //	go test ./test/manual -run TestExamples/kv
 //

@@ -1,16 +1,15 @@
 package manual
 
 import (
-	"context"
 	"errors"
 	"flag"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -18,15 +17,15 @@ import (
 
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/slow"
+	"nekoq/services/testkit/wait"
+	"nekoq/test/harness"
 )
 
-const (
-	binaryVar = "NEKOQ_TEST_BINARY"
-	binDirVar = "MANUAL_BIN_DIR" // set only inside the namespaces
-)
+const binDirVar = "MANUAL_BIN_DIR" // set only inside the namespaces
 
 func TestExamples(t *testing.T) {
 	slow.Test(t, "needs the built binary, curl, dig, etcdctl and python3")
+	t.Parallel()
 	pages := readManual(t) // also outside the namespaces, so that the test cache sees the pages
 
 	binDir := os.Getenv(binDirVar)
@@ -52,7 +51,7 @@ func TestExamples(t *testing.T) {
 }
 
 func runCommands(t *testing.T, sh *shell, path string, commands []command) {
-	patience, hasJobs := time.Minute, false
+	hasJobs := false
 	for _, c := range commands {
 		hasJobs = hasJobs || c.inBackground()
 		run := func() int {
@@ -63,35 +62,40 @@ func runCommands(t *testing.T, sh *shell, path string, commands []command) {
 
 		status := run()
 		err := c.check(status, sh.output())
-		for deadline := time.Now().Add(patience); err != nil && (hasJobs || c.isReadOnly()) && time.Now().Before(deadline); {
-			time.Sleep(200 * time.Millisecond)
+		if err == nil {
+			continue
+		}
+		describe := func(err error) error {
+			return fmt.Errorf("%s:%d: %w\n$ %s\n%s", path, c.line, err, c.script, sh.output())
+		}
+		// After a failure, later output may never come.
+		if t.Failed() || !hasJobs && !c.isReadOnly() {
+			t.Error(describe(err))
+			continue
+		}
+
+		wait.NoError(t, "the documented output", func() error {
 			if c.isReadOnly() {
 				status = run()
 			}
-			err = c.check(status, sh.output())
-		}
-
-		if err != nil {
-			t.Errorf("%s:%d: %v\n$ %s\n%s", path, c.line, err, c.script, sh.output())
-			patience = 2 * time.Second // the page has failed; report the rest quickly
-		}
+			if err := c.check(status, sh.output()); err != nil {
+				return describe(err)
+			}
+			return nil
+		})
 	}
 }
 
 // installBinary returns a directory that holds the command nekoq.
 func installBinary(t *testing.T) string {
-	dir := t.TempDir()
-	prebuilt := os.Getenv(binaryVar)
-	if prebuilt == "" {
-		_, err := process.Build(t.Context(), dir, "nekoq/cmd/nekoq")
-		require.NoError(t, err)
-		return dir
-	}
-
-	prebuilt, err := filepath.Abs(prebuilt)
+	bin, err := harness.Binary(t.TempDir())
 	require.NoError(t, err)
-	require.FileExists(t, prebuilt, binaryVar)
-	require.NoError(t, os.Symlink(prebuilt, filepath.Join(dir, "nekoq")))
+	bin, err = filepath.Abs(bin)
+	require.NoError(t, err)
+	require.FileExists(t, bin)
+
+	dir := t.TempDir()
+	require.NoError(t, os.Symlink(bin, filepath.Join(dir, "nekoq")))
 	return dir
 }
 
@@ -146,13 +150,16 @@ func startLocalSwitch(t *testing.T, bin string) {
 	require.NoError(t, err)
 	t.Cleanup(server.Stop)
 
-	err = process.Until(t.Context(), commandTimeout, func(ctx context.Context) error {
-		return exec.CommandContext(ctx, "curl", "--noproxy", "*", "--fail", "http://127.0.0.1:9310/readyz").Run()
+	wait.NoError(t, "the server is ready", func() error {
+		if err := exec.CommandContext(wait.Context(t), "curl", "--noproxy", "*", "--fail", "http://127.0.0.1:9310/readyz").Run(); err != nil {
+			return fmt.Errorf("%w\n%s", err, server.Logs())
+		}
+		return nil
 	})
-	require.NoError(t, err, server.Logs())
 }
 
 func TestGoExamplesCompile(t *testing.T) {
+	t.Parallel()
 	for _, p := range readManual(t) {
 		for _, b := range p.blocks {
 			if b.language != "go" || len(b.lines) == 0 || !strings.HasPrefix(b.lines[0].text, "package ") {
@@ -166,7 +173,9 @@ func TestGoExamplesCompile(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "example.go")
 			require.NoError(t, os.WriteFile(file, []byte(source.String()), 0o600))
 
-			out, err := exec.CommandContext(t.Context(), "go", "build", "-o", os.DevNull, file).CombinedOutput()
+			build := exec.CommandContext(t.Context(), "go", "build", "-o", os.DevNull, file)
+			build.Env = append(os.Environ(), process.BuildGC)
+			out, err := build.CombinedOutput()
 			assert.NoError(t, err, "%s:%d:\n%s", p.path, b.lines[0].number, out)
 		}
 	}

@@ -20,6 +20,7 @@ const pipelinesPage = "docs/pipelines.md"
 
 func TestPipelinesGuide(t *testing.T) {
 	slow.Test(t, "needs the built binary and PostgreSQL")
+	t.Parallel()
 	commands, err := readPage(t, pipelinesPage).commands()
 	require.NoError(t, err)
 
@@ -28,14 +29,12 @@ func TestPipelinesGuide(t *testing.T) {
 	t.Cleanup(postgres.Stop)
 
 	binDir := installBinary(t)
-	t.Setenv(binaryVar, "") // restores it after the test
-	require.NoError(t, os.Unsetenv(binaryVar), "the server would take it for a setting")
 	nodes, err := process.NewNekoq(process.Options{Bin: filepath.Join(binDir, "nekoq"), Dir: t.TempDir()})
 	require.NoError(t, err)
 	server := nodes[0]
 	require.NoError(t, server.Start())
 	t.Cleanup(server.Stop)
-	require.NoError(t, server.Ready(t.Context(), commandTimeout))
+	server.WaitReady(t)
 
 	sh := startShell(t, binDir+":"+postgres.Bin)
 	_, err = sh.run(fmt.Sprintf("export NEKOQ_ENDPOINTS=%q DATABASE_URL=%q", server.Native, postgres.Database(t)))

@@ -12,10 +12,9 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-)
 
-// commandTimeout only ends a command that hangs.
-const commandTimeout = 2 * time.Minute
+	"nekoq/services/testkit/wait"
+)
 
 // shell is one bash. All its commands append their output to one file, as they would to a terminal.
 type shell struct {
@@ -44,8 +43,8 @@ func startShell(t *testing.T, binDir string) *shell {
 	require.NoError(t, err)
 	require.NoError(t, os.Symlink(examples, filepath.Join(bash.Dir, "examples")))
 	bash.Env = []string{"PATH=" + binDir + ":" + os.Getenv("PATH"), "HOME=" + t.TempDir(), "LANG=C.UTF-8", "TZ=UTC"}
-	bash.Env = append(bash.Env, "NEKOQ_TIMEOUT=30s", "ETCDCTL_DIAL_TIMEOUT=30s", "ETCDCTL_COMMAND_TIMEOUT=30s") // for busy machines
-	bash.Env = append(bash.Env, "NEKOQ_CLUSTER__HEARTBEAT_TIMEOUT=2s", "NEKOQ_CLUSTER__ELECTION_TIMEOUT=2s", "NEKOQ_CLUSTER__LEADER_LEASE_TIMEOUT=2s")
+	bash.Env = append(bash.Env, "NEKOQ_TIMEOUT=2m", "ETCDCTL_DIAL_TIMEOUT=2m", "ETCDCTL_COMMAND_TIMEOUT=2m") // for busy machines
+	bash.Env = append(bash.Env, "NEKOQ_CLUSTER__HEARTBEAT_TIMEOUT=4s", "NEKOQ_CLUSTER__ELECTION_TIMEOUT=4s", "NEKOQ_CLUSTER__LEADER_LEASE_TIMEOUT=4s")
 	stdin, err := bash.StdinPipe()
 	require.NoError(t, err)
 	require.NoError(t, bash.Start())
@@ -59,7 +58,7 @@ func startShell(t *testing.T, binDir string) *shell {
 		_, _ = io.WriteString(stdin, "for job in $(jobs -p); do kill -- -$job; done; wait\n")
 		_ = stdin.Close()
 
-		stuck := time.AfterFunc(commandTimeout, func() { _ = bash.Process.Kill() })
+		stuck := time.AfterFunc(wait.Timeout, func() { _ = bash.Process.Kill() })
 		defer stuck.Stop()
 		_ = bash.Wait()
 		_ = statuses.Close()
@@ -71,7 +70,7 @@ func startShell(t *testing.T, binDir string) *shell {
 func (s *shell) run(script string) (status int, err error) {
 	s.offset += len(s.output())
 	require.NoError(s.t, os.WriteFile(s.script, []byte(script+"\n"), 0o600))
-	require.NoError(s.t, s.statuses.SetReadDeadline(time.Now().Add(commandTimeout)))
+	require.NoError(s.t, s.statuses.SetReadDeadline(time.Now().Add(wait.Timeout)))
 
 	if _, err := fmt.Fprintf(s.stdin, "source %q </dev/null >>%q 2>&1; echo $?\n", s.script, s.terminal); err != nil {
 		return 0, err

@@ -3,7 +3,6 @@
 package oidc
 
 import (
-	"context"
 	"io"
 	"log/slog"
 	"net/http"
@@ -20,6 +19,7 @@ import (
 	"nekoq/services/access"
 	"nekoq/services/access/oidc"
 	"nekoq/services/errs"
+	"nekoq/services/testkit/wait"
 )
 
 // where the browser comes back.
@@ -126,9 +126,7 @@ func TestDeviceFlow(t *testing.T) {
 	b := newBrowser(t)
 	b.submit(cfg.Issuer+"device/login", url.Values{"user_code": {d.UserCode}, "username": {"alice"}, "password": {password}})
 	b.submit(cfg.Issuer+"device/confirm", url.Values{"action": {"allowed"}})
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	who, err := p.FinishDevice(ctx, d.Code, time.Second)
+	who, err := p.FinishDevice(wait.Context(t), d.Code, time.Second)
 	require.NoError(t, err)
 	require.Equal(t, "oidc/alice@example.com", who.User)
 }

@@ -83,12 +83,13 @@ func Start(tb testing.TB, o Options) *Load {
 		written: make([]atomic.Int64, len(o.Endpoints)), stop: make(chan struct{}),
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
-	tb.Cleanup(func() { l.halt(); l.cancel(); l.watching.Wait() }) // of a test that failed before Finish
 
 	for _, e := range o.Endpoints {
 		l.each = append(l.each, o.client(tb, e))
 	}
 	l.all = o.client(tb, o.Endpoints...)
+	// If the test fails before Finish, the workers must stop before their clients are closed.
+	tb.Cleanup(func() { l.halt(); l.cancel(); l.watching.Wait() })
 
 	l.watchAll()
 	for i, c := range l.each {

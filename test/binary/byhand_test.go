@@ -1,7 +1,6 @@
 package binary_test
 
 import (
-	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -15,6 +14,7 @@ import (
 	"nekoq/services/doors/tlsdoor/tlstest"
 	"nekoq/services/pki"
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 // outsideAuthority signs by hand. No node sees its key.
@@ -49,7 +49,7 @@ func (o *outsideAuthority) certify(n *process.Nekoq, script string) {
 // runAsRoot gives what a command prints that speaks to a node of a company's cluster.
 func (c *cluster) runAsRoot(n *process.Nekoq, args ...string) string {
 	cmd := exec.CommandContext(c.t.Context(), bin, args...)
-	cmd.Env = []string{"NEKOQ_ENDPOINTS=" + n.Native, "NEKOQ_TOKEN=" + n.Token, "NEKOQ_CA=" + tlstest.File(c.t, c.company.PEM()), "NEKOQ_TIMEOUT=1m"}
+	cmd.Env = []string{"NEKOQ_ENDPOINTS=" + n.Native, "NEKOQ_TOKEN=" + n.Token, "NEKOQ_CA=" + tlstest.File(c.t, c.company.PEM()), "NEKOQ_TIMEOUT=" + wait.Timeout.String()}
 	out, _ := cmd.CombinedOutput() // the text tells how it ended
 	return string(out)
 }
@@ -57,29 +57,30 @@ func (c *cluster) runAsRoot(n *process.Nekoq, args ...string) string {
 // awaitOutput repeats runAsRoot until it prints want.
 func (c *cluster) awaitOutput(n *process.Nekoq, want string, args ...string) {
 	c.t.Helper()
-	require.NoError(c.t, process.Until(c.t.Context(), time.Minute, func(context.Context) error {
+	wait.NoError(c.t, "the command prints the text", func() error {
 		if out := c.runAsRoot(n, args...); !strings.Contains(out, want) {
 			return errors.New(out)
 		}
 		return nil
-	}))
+	})
 }
 
 // awaitDoorsSignedBy waits until all nodes show a certificate of an authority. Clients trust each on the way.
 func (c *cluster) awaitDoorsSignedBy(authority *x509.Certificate) {
 	c.t.Helper()
 	for _, n := range c.nodes {
-		require.NoError(c.t, process.Until(c.t.Context(), time.Minute, func(context.Context) error {
+		wait.NoError(c.t, "the CA has signed the certificate", func() error {
 			conn, err := tls.Dial("tcp", n.HTTP, n.TLS)
 			require.NoError(c.t, err)
 			defer conn.Close()
 			return conn.ConnectionState().PeerCertificates[0].CheckSignatureFrom(authority)
-		}))
+		})
 	}
 }
 
 func TestAnAuthorityThatSignsByHand(t *testing.T) {
-	c := prepareCluster(t, 3)
+	t.Parallel()
+	c := prepareCluster(t, 3, process.StableLeader()...)
 	c.company = tlstest.New(t, time.Now())
 	c.outside = newOutsideAuthority(t, c.company)
 	c.start()

@@ -4,6 +4,8 @@
 //
 // Clusters have everything on: TLS between the nodes and on the doors, identities and the audit.
 //
+// Tests run in parallel, except for the floods that need much CPU time or memory.
+//
 // Steps of the clock are not among the faults: all processes of a machine share its
 // clock, so they are tested with fake clocks, in the packages that read the time.
 package binary_test
@@ -20,6 +22,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -30,26 +33,26 @@ import (
 	"nekoq/services/doors/tlsdoor/tlstest"
 	peerapi "nekoq/services/peer/api"
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
+	"nekoq/test/harness"
 )
-
-// patience bounds waits that only a failing test exhausts.
-const patience = time.Minute
 
 // bin is the binary under test, built once.
 var bin string
 
+// buildDir holds the binaries that this run builds.
+var buildDir string
+
 func TestMain(m *testing.M) {
 	os.Exit(func() int {
-		if bin = os.Getenv(binVar); bin != "" {
-			return m.Run() // in a mount namespace of its own; see disk_test.go
-		}
 		dir, err := os.MkdirTemp("", "nekoq-binary-")
 		if err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			return 1
 		}
 		defer os.RemoveAll(dir)
-		if bin, err = process.Build(context.Background(), dir, "nekoq/cmd/nekoq"); err != nil {
+		buildDir = dir
+		if bin, err = harness.Binary(dir); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			return 1
 		}
@@ -67,6 +70,21 @@ func soak(t *testing.T, ordinary time.Duration) time.Duration {
 	d, err := time.ParseDuration(text)
 	require.NoError(t, err, "NEKOQ_SOAK")
 	return d
+}
+
+// parallelUnlessSoaking marks a test as parallel. In a soak run, it has the machine to itself.
+func parallelUnlessSoaking(t *testing.T) {
+	if soak(t, 0) == 0 {
+		t.Parallel()
+	}
+}
+
+// writeScript writes an executable file. A child that another test forked meanwhile would inherit the open
+// file, and running the script would fail with ETXTBSY.
+func writeScript(t *testing.T, path, text string) {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o700))
 }
 
 // cluster is processes of the binary and a client of all of them.
@@ -148,7 +166,7 @@ func (c *cluster) client(endpoints ...string) *client.Client {
 }
 
 func (c *cluster) clientAs(token string, endpoints ...string) *client.Client {
-	cl, err := client.New(client.Config{Endpoints: endpoints, TLS: c.nodes[0].TLS, Token: token, Timeout: patience, NoDiscovery: len(endpoints) == 1})
+	cl, err := client.New(client.Config{Endpoints: endpoints, TLS: c.nodes[0].TLS, Token: token, Timeout: wait.Timeout, NoDiscovery: len(endpoints) == 1})
 	require.NoError(c.t, err)
 	c.t.Cleanup(func() { _ = cl.Close() })
 	return cl
@@ -157,15 +175,15 @@ func (c *cluster) clientAs(token string, endpoints ...string) *client.Client {
 // connectNATS gives a client of one of a node's NATS ports, as soon as that serves.
 func connectNATS(t *testing.T, n *process.Nekoq, url string) (nc *nats.Conn) {
 	t.Helper()
-	var options []nats.Option
+	options := []nats.Option{nats.Timeout(wait.Timeout)}
 	if n.TLS != nil {
 		options = append(options, nats.Secure(n.TLS), nats.Token(n.Token))
 	}
 
-	require.NoError(t, process.Until(t.Context(), time.Minute, func(context.Context) (err error) {
+	wait.NoError(t, "the NATS listener accepts a client", func() (err error) {
 		nc, err = nats.Connect(url, options...)
 		return err
-	}))
+	})
 	t.Cleanup(nc.Close)
 	return nc
 }
@@ -174,12 +192,12 @@ func connectNATS(t *testing.T, n *process.Nekoq, url string) (nc *nats.Conn) {
 func (c *cluster) leader() *process.Nekoq {
 	c.t.Helper()
 	var found *process.Nekoq
-	err := process.Until(c.t.Context(), patience, func(ctx context.Context) error {
+	wait.NoError(c.t, "a node leads", func() error {
 		for _, n := range c.nodes {
 			if !running(n) {
 				continue
 			}
-			b, err := n.Get(ctx, "/v1/system/node")
+			b, err := n.Get(c.t.Context(), "/v1/system/node")
 			if err != nil {
 				continue
 			}
@@ -194,7 +212,6 @@ func (c *cluster) leader() *process.Nekoq {
 		}
 		return fmt.Errorf("no node leads")
 	})
-	require.NoError(c.t, err)
 	return found
 }
 
@@ -224,20 +241,20 @@ func (c *cluster) restart(n *process.Nekoq) {
 	c.t.Helper()
 	require.False(c.t, n.Process != nil && running(n), "%s still runs, and would answer in place of the new process", n.ID)
 	require.NoError(c.t, n.Start())
-	require.NoError(c.t, n.Ready(c.t.Context(), 60*time.Second))
+	n.WaitReady(c.t)
 }
 
 func (c *cluster) allReady() {
 	c.t.Helper()
 	for _, n := range c.nodes {
-		require.NoError(c.t, n.Ready(c.t.Context(), 60*time.Second))
+		n.WaitReady(c.t)
 	}
 }
 
 // call sends one HTTP request and gives status and body.
 func call(t *testing.T, n *process.Nekoq, method, path, body string) (int, string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, n.URL(path), strings.NewReader(body))
 	require.NoError(t, err)
@@ -253,7 +270,7 @@ func call(t *testing.T, n *process.Nekoq, method, path, body string) (int, strin
 // that are still catching up are unknown, so it asks again for a while.
 func (c *cluster) equalHashes() {
 	c.t.Helper()
-	err := process.Until(c.t.Context(), 60*time.Second, func(context.Context) error {
+	wait.NoError(c.t, "the hashes are equal", func() error {
 		code, body := call(c.t, c.nodes[len(c.nodes)-1], "POST", "/v1/system/cluster/hashes", `{"content":true}`)
 		if code != http.StatusOK {
 			return fmt.Errorf("%d: %s", code, body)
@@ -273,7 +290,6 @@ func (c *cluster) equalHashes() {
 		}
 		return nil
 	})
-	require.NoError(c.t, err)
 }
 
 // acked is the writes that were acknowledged, by key.

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -13,18 +14,19 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
 	naming "nekoq/naming/api"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 // Packets between the nodes of a secure cluster vanish, while clients still reach all of them. The
 // majority goes on, the node that is alone still serves discovery, and afterwards nothing is lost.
 func TestSoakNetworkCut(t *testing.T) {
+	parallelUnlessSoaking(t)
 	if !inNamespaces(t, syscall.CLONE_NEWNS|syscall.CLONE_NEWNET) {
 		return
 	}
@@ -81,7 +83,7 @@ func (c *cluster) spreadOverHosts() {
 		runIP(c.t, "-n %s route add default via %s", n.ID, router)
 
 		starter := filepath.Join(c.dir, n.ID+".sh")
-		require.NoError(c.t, os.WriteFile(starter, fmt.Appendf(nil, "#!/bin/sh\nexec nsenter --net=/run/netns/%s %q \"$@\"\n", n.ID, bin), 0o700))
+		writeScript(c.t, starter, fmt.Sprintf("#!/bin/sh\nexec nsenter --net=/run/netns/%s %q \"$@\"\n", n.ID, bin))
 		n.UseBinary(starter)
 		n.UseHost(host)
 	}
@@ -121,16 +123,21 @@ func (c *cluster) register(n *process.Nekoq, service, id string) {
 func (c *cluster) awaitInstances(n *process.Nekoq, service string, want ...string) {
 	c.t.Helper()
 	at := c.client(n.Native).Naming()
-	require.EventuallyWithT(c.t, func(t *assert.CollectT) {
+	wait.NoError(c.t, n.ID+" lists the instances", func() error {
 		found, err := at.Query(c.t.Context(), client.QueryInstances{Service: service})
-		require.NoError(t, err)
+		if err != nil {
+			return err
+		}
 
 		var ids []string
 		for _, x := range found.Instances {
 			ids = append(ids, x.ID)
 		}
-		require.Equal(t, want, ids, n.ID)
-	}, time.Minute, 50*time.Millisecond)
+		if !slices.Equal(ids, want) {
+			return fmt.Errorf("got %v, want %v", ids, want)
+		}
+		return nil
+	})
 }
 
 // awaitRoute waits until a NATS client of one node gets an answer from a client of another.
@@ -141,10 +148,10 @@ func awaitRoute(t *testing.T, from, to *process.Nekoq) {
 	require.NoError(t, err)
 
 	caller := connectNATS(t, from, from.NATS)
-	require.NoError(t, process.Until(t.Context(), time.Minute, func(context.Context) error {
+	wait.NoError(t, "a NATS route", func() error {
 		_, err := caller.Request(subject, nil, time.Second)
 		return err
-	}))
+	})
 }
 
 // publishNumbers fills a queue until check, which wants each acknowledged number in it, and none twice.

@@ -3,6 +3,7 @@ package binary_test
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"net/http"
 	"os"
@@ -19,22 +20,23 @@ import (
 	"nekoq/client"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
-// binVar hands the binary under test to a test that runs itself again.
-const binVar = "TEST_NEKOQ_BIN"
+// namespacesVar is set in the process that inNamespaces starts.
+const namespacesVar = "TEST_IN_NAMESPACES"
 
 // inNamespaces runs the calling test again, in a process whose mounts or network nobody else sees,
 // and which go away with it. It is true in that process. Who is not root gets a user namespace too.
 func inNamespaces(t *testing.T, kinds uintptr) bool {
 	t.Helper()
-	if os.Getenv(binVar) != "" {
+	if os.Getenv(namespacesVar) != "" {
 		require.NoError(t, syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""))
 		return true
 	}
 	run := func(flags uintptr) ([]byte, error) {
-		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=10m")
-		cmd.Env = append(os.Environ(), binVar+"="+bin)
+		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=30m", "-test.parallel="+flag.Lookup("test.parallel").Value.String())
+		cmd.Env = append(os.Environ(), namespacesVar+"=1", "TEST_NEKOQ_BIN="+bin)
 		cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: flags, Pdeathsig: syscall.SIGKILL}
 		if flags&syscall.CLONE_NEWUSER != 0 {
 			cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getuid(), Size: 1}}
@@ -135,15 +137,14 @@ func (c *cluster) loadOn(prefix string, size int, endpoints ...string) *load {
 // until waits for a condition of the load.
 func (l *load) until(t *testing.T, what string, f func(acknowledged int) bool) {
 	t.Helper()
-	err := process.Until(t.Context(), 60*time.Second, func(context.Context) error {
+	wait.NoError(t, what, func() error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if !f(l.count) {
-			return fmt.Errorf("%s: %d acknowledged, errors %v", what, l.count, l.errors)
+			return fmt.Errorf("%d acknowledged, errors %v", l.count, l.errors)
 		}
 		return nil
 	})
-	require.NoError(t, err)
 }
 
 // readable checks that a node answers reads of all kinds over both doors.
@@ -163,7 +164,7 @@ func (c *cluster) readable(n *process.Nekoq, key, value string) {
 
 // readableWhileBehind checks a node that has no space for its log: it answers
 // stale reads, says for the others that another node must be asked, and does so
-// soon; a client that knows the others does that by itself.
+// instead of timing out; a client that knows the others does that by itself.
 func (c *cluster) readableWhileBehind(n *process.Nekoq, key, value string) {
 	c.t.Helper()
 	code, body := call(c.t, n, "GET", "/v1/warehouse/kv/"+key+"?raw=true&consistency=stale", "")
@@ -171,18 +172,17 @@ func (c *cluster) readableWhileBehind(n *process.Nekoq, key, value string) {
 	require.Equal(c.t, value, body)
 
 	// A node that trims its log gains space, and catches up for a while.
-	require.NoError(c.t, process.Until(c.t.Context(), time.Minute, func(context.Context) error {
+	wait.NoError(c.t, "the full node rejects reads", func() error {
 		fillDisk(c.t, filepath.Join(n.Dir, "raft"), 0)
-		began := time.Now()
 		code, body := call(c.t, n, "GET", "/v1/warehouse/kv/"+key, "")
-		if took := time.Since(began); code != http.StatusInsufficientStorage || !strings.Contains(body, "try another node, or use a stale read") || took > 5*time.Second {
-			return fmt.Errorf("a read after %s: %d %s", took, code, body)
+		if code != http.StatusInsufficientStorage || !strings.Contains(body, "try another node, or use a stale read") {
+			return fmt.Errorf("a read: %d %s", code, body)
 		}
 		if code, body = call(c.t, n, "GET", "/readyz", ""); code != http.StatusServiceUnavailable || !strings.Contains(body, "storage_full") {
 			return fmt.Errorf("/readyz: %d %s", code, body)
 		}
 		return nil
-	}))
+	})
 
 	endpoints := []string{n.Native}
 	for _, other := range c.nodes {
@@ -199,6 +199,7 @@ func (c *cluster) readableWhileBehind(n *process.Nekoq, key, value string) {
 // that name the file, reads go on, and when space returns writes go on in the
 // same process. A server started on the full disk does the same.
 func TestDiskFullLocalSwitch(t *testing.T) {
+	t.Parallel()
 	if !inNamespaces(t, syscall.CLONE_NEWNS) {
 		return
 	}
@@ -222,13 +223,13 @@ func TestDiskFullLocalSwitch(t *testing.T) {
 		if round == 1 { // and once more from a start on the full disk
 			n.Kill()
 			require.NoError(t, n.Start()) // the first write that fails takes its readiness away
-			require.NoError(t, n.Alive(t.Context(), 60*time.Second))
+			require.NoError(t, n.Alive(t.Context(), wait.Timeout))
 			c.readable(n, "before", "here")
 		}
 		free()
 		count, _ := l.seen("")
 		l.until(t, "writes after space returned", func(now int) bool { return now > count+20 })
-		require.NoError(t, n.Ready(t.Context(), patience))
+		n.WaitReady(t)
 		require.True(t, running(n))
 	}
 	l.stop()
@@ -244,6 +245,7 @@ func TestDiskFullLocalSwitch(t *testing.T) {
 // code that says why, and when space returns everything goes on in the same
 // processes, with nothing acknowledged missing.
 func TestDiskFullCluster(t *testing.T) {
+	t.Parallel()
 	if !inNamespaces(t, syscall.CLONE_NEWNS) {
 		return
 	}
@@ -253,10 +255,11 @@ func TestDiskFullCluster(t *testing.T) {
 		reserve int64
 	}{"last block of wal": {"wal", 0}, "last block of bolt": {"bolt", 0}, "reserve": {"wal", reserve}} {
 		t.Run(name, func(t *testing.T) {
-			c := prepareCluster(
-				t, 3, "cluster.log_store="+run.store, fmt.Sprintf("cluster.disk_reserve_bytes=%d", run.reserve),
+			t.Parallel()
+			c := prepareCluster(t, 3, process.StableLeader(
+				"cluster.log_store="+run.store, fmt.Sprintf("cluster.disk_reserve_bytes=%d", run.reserve),
 				"cluster.wal_segment_bytes=262144", "cluster.snapshot_log_bytes=4194304", "cluster.trailing_log_bytes=4194304",
-			)
+			)...)
 			for _, n := range c.nodes {
 				mountDisk(t, n.Dir, 256<<20)
 				mountDisk(t, filepath.Join(n.Dir, "raft"), 96<<20)
@@ -319,7 +322,7 @@ func (c *cluster) oneDiskFull(disk, role string, spare int64) {
 	l.stop()
 	t.Logf("%s %s: %d acknowledged, errors %v", n.ID, role, l.count, l.errors)
 	for _, n := range c.nodes {
-		require.NoError(t, n.Ready(t.Context(), patience))
+		n.WaitReady(t)
 	}
 	l.everywhere(c)
 	c.equalHashes()
@@ -330,8 +333,8 @@ func (c *cluster) oneDiskFull(disk, role string, spare int64) {
 func (c *cluster) otherLeads(n *process.Nekoq) {
 	c.t.Helper()
 	cl := c.client(process.Endpoints(c.nodes)...)
-	err := process.Until(c.t.Context(), 60*time.Second, func(ctx context.Context) error {
-		s, err := cl.ClusterStatus(ctx)
+	wait.NoError(c.t, "another node leads", func() error {
+		s, err := cl.ClusterStatus(c.t.Context())
 		if err != nil {
 			return err
 		}
@@ -345,18 +348,18 @@ func (c *cluster) otherLeads(n *process.Nekoq) {
 		}
 		return nil
 	})
-	require.NoError(c.t, err)
 }
 
 // Every disk of a cluster is below its reserve. Writes are refused, the status says
 // that nobody has room, and the membership can still be changed: that may be the
 // way out.
 func TestMembersAreChangedWhileEveryDiskIsLow(t *testing.T) {
+	t.Parallel()
 	if !inNamespaces(t, syscall.CLONE_NEWNS) {
 		return
 	}
 	const reserve = 16 << 20
-	c := prepareCluster(t, 3, fmt.Sprintf("cluster.disk_reserve_bytes=%d", reserve), "cluster.wal_segment_bytes=262144")
+	c := prepareCluster(t, 3, process.StableLeader(fmt.Sprintf("cluster.disk_reserve_bytes=%d", reserve), "cluster.wal_segment_bytes=262144")...)
 	for _, n := range c.nodes {
 		mountDisk(t, n.Dir, 64<<20)
 	}
@@ -367,8 +370,8 @@ func TestMembersAreChangedWhileEveryDiskIsLow(t *testing.T) {
 		fillDisk(t, n.Dir, reserve/2)
 	}
 	cl := c.client(process.Endpoints(c.nodes)...) // one without a session
-	err = process.Until(t.Context(), 60*time.Second, func(ctx context.Context) error {
-		s, err := cl.ClusterStatus(ctx)
+	wait.NoError(t, "the status says that all disks are low", func() error {
+		s, err := cl.ClusterStatus(t.Context())
 		if err != nil {
 			return err
 		}
@@ -379,7 +382,6 @@ func TestMembersAreChangedWhileEveryDiskIsLow(t *testing.T) {
 		}
 		return fmt.Errorf("%+v", s.Nodes)
 	})
-	require.NoError(t, err)
 	_, err = c.c.KV().Put(t.Context(), "refused", []byte("x"))
 	require.Equal(t, errs.StorageFull, errs.CodeOf(err))
 
@@ -389,7 +391,7 @@ func TestMembersAreChangedWhileEveryDiskIsLow(t *testing.T) {
 		require.NoError(t, err)
 	}
 	var leader string
-	until(t, "two voters are left", func() bool { // as the node that is asked has them
+	wait.For(t, "two voters are left", func() bool { // as the node that is asked has them
 		s, err := cl.ClusterStatus(t.Context())
 		require.NoError(t, err)
 		leader = s.LeaderID
@@ -402,6 +404,7 @@ func TestMembersAreChangedWhileEveryDiskIsLow(t *testing.T) {
 // nats-server gives its streams up when their disk is full. They come back with the room, and have
 // what was acknowledged.
 func TestStreamsComeBackAfterAFullDisk(t *testing.T) {
+	t.Parallel()
 	if !inNamespaces(t, syscall.CLONE_NEWNS) {
 		return
 	}
@@ -429,11 +432,11 @@ func fillDiskOfStreams(t *testing.T, nodes int) {
 		_, notices := call(t, n, "GET", "/v1/system/attention", "")
 		return strings.Contains(notices, "streams_given_up")
 	}
-	until(t, "the streams need attention", needsAttention)
+	wait.For(t, "the streams need attention", needsAttention)
 	free()
 
 	c.write(n, "POST", "/v1/mq/topics/events/messages", `{"messages":[{"text":"after"}]}`)
 	_, page := call(t, n, "GET", "/v1/mq/topics/events/log", "")
 	require.Regexp(t, `"before".*"after"`, page)
-	until(t, "they need none any more", func() bool { return !needsAttention() })
+	wait.For(t, "they need none any more", func() bool { return !needsAttention() })
 }

@@ -1,7 +1,6 @@
 package binary_test
 
 import (
-	"context"
 	"errors"
 	"math/rand/v2"
 	"slices"
@@ -16,6 +15,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/testkit/etcdload"
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 func etcdDoors(nodes []*process.Nekoq) (out []string) {
@@ -29,12 +29,13 @@ func etcdDoors(nodes []*process.Nekoq) (out []string) {
 // with -9 and frozen, and all of them killed at once: what they are told is what etcd
 // promises.
 func TestSoakEtcdDoor(t *testing.T) {
+	parallelUnlessSoaking(t)
 	c := startCluster(t, 3)
 	password := "sesame"
 	_, err := client.Call(t.Context(), c.c, &access.SetUser, &access.SetUserRequest{User: "alice", Password: &password, Roles: &[]string{"root"}})
 	require.NoError(t, err)
 
-	l := etcdload.Start(t, etcdload.Options{Endpoints: etcdDoors(c.nodes), Late: 30 * time.Second, TLS: c.nodes[0].TLS, User: "alice", Password: password})
+	l := etcdload.Start(t, etcdload.Options{Endpoints: etcdDoors(c.nodes), Late: wait.Timeout, TLS: c.nodes[0].TLS, User: "alice", Password: password})
 	l.Progress()
 	r := rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), 3))
 	end := time.Now().Add(soak(t, 0))
@@ -43,14 +44,14 @@ func TestSoakEtcdDoor(t *testing.T) {
 		t.Logf("%s killed", leader.ID)
 		leader.Kill()
 		c.leader()
-		wait(t, random(r, time.Second))
+		pause(t.Context(), random(r, time.Second))
 		c.restart(leader)
 		l.Progress()
 
 		leader = c.leader()
 		t.Logf("%s frozen", leader.ID)
 		require.NoError(t, leader.Freeze())
-		wait(t, 2500*time.Millisecond)
+		pause(t.Context(), 2500*time.Millisecond)
 		require.NoError(t, leader.Thaw())
 		c.allReady()
 		l.Progress()
@@ -76,9 +77,9 @@ func memberIDs(t *testing.T, nodes []*process.Nekoq, learners ...string) map[str
 	var ids map[string]uint64
 	for _, at := range nodes {
 		cl := etcdload.Client(t, at.Etcd)
-		err := process.Until(t.Context(), patience, func(ctx context.Context) error {
+		wait.NoError(t, "all members are listed", func() error {
 			ids = map[string]uint64{}
-			res, err := cl.MemberList(ctx)
+			res, err := cl.MemberList(wait.Context(t))
 			if err != nil {
 				return err
 			}
@@ -95,7 +96,6 @@ func memberIDs(t *testing.T, nodes []*process.Nekoq, learners ...string) map[str
 			}
 			return nil
 		})
-		require.NoError(t, err)
 	}
 	return ids
 }
@@ -103,18 +103,18 @@ func memberIDs(t *testing.T, nodes []*process.Nekoq, learners ...string) map[str
 // Members are promoted and removed and leadership is moved through the etcd door; all
 // nodes list the members as they are.
 func TestMembersThroughTheEtcdDoor(t *testing.T) {
+	t.Parallel()
 	// A node that joins stays a learner until somebody promotes it.
-	slow := "cluster.catch_up_hold=10m"
-	c := startInsecureCluster(t, 3, slow)
+	settings := process.StableLeader("cluster.catch_up_hold=10m")
+	c := startInsecureCluster(t, 3, settings...)
 	memberIDs(t, c.nodes)
-	n4, err := process.JoinNekoq(process.Options{Bin: bin, Dir: c.dir, Set: []string{slow}}, "n4", c.nodes[:2])
+	n4, err := process.JoinNekoq(process.Options{Bin: bin, Dir: c.dir, Set: settings}, "n4", c.nodes[:2])
 	require.NoError(t, err)
 	require.NoError(t, n4.Start())
 	c.nodes = append(c.nodes, n4)
-	require.NoError(t, n4.Ready(t.Context(), 60*time.Second))
+	n4.WaitReady(t)
 	ids := memberIDs(t, c.nodes, "n4")
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
+	ctx := wait.Context(t)
 
 	door := etcdload.Client(t, c.follower().Etcd)
 	_, err = door.MemberPromote(ctx, ids["n1"])
@@ -124,7 +124,7 @@ func TestMembersThroughTheEtcdDoor(t *testing.T) {
 
 	// An election can come between finding a node in its role and asking it, and a transfer has only one election timeout.
 	moveLeader := func(through func() *process.Nekoq, to string, want error) {
-		require.NoError(t, process.Until(ctx, patience, func(ctx context.Context) error {
+		wait.NoError(t, "the leadership transfer has its outcome", func() error {
 			_, err := etcdload.Client(t, through().Etcd).MoveLeader(ctx, ids[to])
 			if errors.Is(err, want) {
 				return nil
@@ -132,7 +132,7 @@ func TestMembersThroughTheEtcdDoor(t *testing.T) {
 			require.Error(t, err, "want %v", want)
 			pause(ctx, 200*time.Millisecond)
 			return err
-		}))
+		})
 	}
 	moveLeader(c.follower, "n4", rpctypes.ErrNotLeader)
 	moveLeader(c.leader, "n4", rpctypes.ErrBadLeaderTransferee) // a learner
@@ -142,7 +142,7 @@ func TestMembersThroughTheEtcdDoor(t *testing.T) {
 	memberIDs(t, c.nodes)
 
 	moveLeader(c.leader, "n4", nil)
-	err = process.Until(ctx, patience, func(ctx context.Context) error {
+	wait.NoError(t, "n4 leads", func() error {
 		for _, n := range c.nodes {
 			s, err := etcdload.Client(t, n.Etcd).Status(ctx, n.Etcd)
 			if err != nil {
@@ -154,7 +154,6 @@ func TestMembersThroughTheEtcdDoor(t *testing.T) {
 		}
 		return nil
 	})
-	require.NoError(t, err)
 
 	gone := c.nodes[0]
 	c.nodes = c.nodes[1:]

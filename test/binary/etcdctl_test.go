@@ -10,28 +10,25 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"nekoq/services/errs"
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 // etcdctlEnv raises the default timeouts of two and five seconds.
 func etcdctlEnv() []string {
-	return append(os.Environ(), "ETCDCTL_API=3", "ETCDCTL_DIAL_TIMEOUT=30s", "ETCDCTL_COMMAND_TIMEOUT=30s")
+	return append(os.Environ(), "ETCDCTL_API=3", "ETCDCTL_DIAL_TIMEOUT=2m", "ETCDCTL_COMMAND_TIMEOUT=2m")
 }
 
 // etcdctl runs Debian's etcdctl (.ci/deps installs it) against some doors and gives
 // what it prints.
-func etcdctl(t *testing.T, d time.Duration, doors []string, input string, args ...string) (string, error) {
+func etcdctl(t *testing.T, doors []string, input string, args ...string) (string, error) {
 	t.Helper()
 	bin, err := exec.LookPath("etcdctl")
 	require.NoError(t, err, "etcdctl is missing: run make deps")
-	ctx, cancel := context.WithTimeout(t.Context(), d)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, bin, append([]string{"--endpoints", strings.Join(doors, ",")}, args...)...)
+	cmd := exec.CommandContext(wait.Context(t), bin, append([]string{"--endpoints", strings.Join(doors, ",")}, args...)...)
 	cmd.Env = etcdctlEnv()
 	cmd.Stdin = strings.NewReader(input)
 	var out bytes.Buffer
@@ -43,7 +40,7 @@ func etcdctl(t *testing.T, d time.Duration, doors []string, input string, args .
 // says wants words in what a command prints.
 func says(t *testing.T, doors []string, input, line string, words ...string) string {
 	t.Helper()
-	out, err := etcdctl(t, 60*time.Second, doors, input, strings.Fields(line)...)
+	out, err := etcdctl(t, doors, input, strings.Fields(line)...)
 	for _, w := range words {
 		require.Contains(t, out, w, "etcdctl %s: %v", line, err)
 	}
@@ -69,19 +66,10 @@ func goesOn(t *testing.T, door, line string) (out func() string) {
 	}
 }
 
-func until(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	require.NoError(t, process.Until(t.Context(), patience, func(context.Context) error {
-		if !ok() {
-			return errs.New(errs.Conflict, "not yet: %s", what)
-		}
-		return nil
-	}))
-}
-
 // Debian's etcdctl against every node of a cluster.
 func TestEtcdctlOfACluster(t *testing.T) {
-	c := startInsecureCluster(t, 3)
+	parallelUnlessSoaking(t)
+	c := startInsecureCluster(t, 3, process.StableLeader()...)
 	all := etcdDoors(c.nodes)
 	for i, n := range c.nodes {
 		here, next := []string{n.Etcd}, c.nodes[(i+1)%3].Etcd
@@ -92,18 +80,18 @@ func TestEtcdctlOfACluster(t *testing.T) {
 		says(t, here, "", "get --prefix --keys-only "+k, k+"/a")
 		says(t, here, "value(\""+k+"/a\") = \"2\"\n\nput "+k+"/b 3\n\n\n", "txn", "SUCCESS", "OK")
 		watched := goesOn(t, next, "watch --prefix "+k+"/ --rev 1")
-		until(t, "the history is watched", func() bool { return strings.Contains(watched(), k+"/b\n3") })
+		wait.For(t, "the history is watched", func() bool { return strings.Contains(watched(), k+"/b\n3") })
 		says(t, here, "", "del "+k+"/b --prev-kv", "1\n"+k+"/b\n3")
-		until(t, "the delete is watched", func() bool { return strings.Contains(watched(), "DELETE\n"+k+"/b") })
-		lease := strings.Fields(says(t, here, "", "lease grant 100", "granted with TTL(100s)"))[1]
+		wait.For(t, "the delete is watched", func() bool { return strings.Contains(watched(), "DELETE\n"+k+"/b") })
+		lease := strings.Fields(says(t, here, "", "lease grant 600", "granted with TTL(600s)"))[1]
 		says(t, []string{next}, "", "put "+k+"/l v --lease "+lease, "OK")
-		says(t, here, "", "lease keep-alive --once "+lease, "keepalived with TTL(100)")
+		says(t, here, "", "lease keep-alive --once "+lease, "keepalived with TTL(600)")
 		says(t, []string{next}, "", "lease timetolive --keys "+lease, "attached keys(["+k+"/l])")
 		says(t, []string{next}, "", "lease revoke "+lease, "revoked")
 		require.Empty(t, says(t, here, "", "get "+k+"/l"))
 		says(t, here, "", "lock "+k+"-lock -- echo inside", "inside")
 		elected := goesOn(t, n.Etcd, "elect "+k+"-election "+k)
-		until(t, "somebody is elected", func() bool { return strings.Contains(elected(), k) })
+		wait.For(t, "somebody is elected", func() bool { return strings.Contains(elected(), k) })
 		says(t, here, "", "user add "+k+"-user:pw", "created")
 		says(t, here, "", "role add "+k+"-role", "created")
 		says(t, []string{next}, "", "user grant-role "+k+"-user "+k+"-role", "is granted")
@@ -119,7 +107,7 @@ func TestEtcdctlOfACluster(t *testing.T) {
 	}
 	equalHashKV(t, all)
 	if soak(t, 0) > 0 { // takes a minute
-		out, err := etcdctl(t, 2*time.Minute, all, "", "check", "perf", "--load=s")
+		out, err := etcdctl(t, all, "", "check", "perf", "--load=s")
 		require.NoError(t, err, out)
 		require.Contains(t, out, "PASS: Throughput")
 		require.NotContains(t, out, "FAIL")
@@ -133,9 +121,9 @@ func equalHashKV(t *testing.T, doors []string) {
 	require.NotNil(t, rev)
 	var out string
 	hash := regexp.MustCompile(`(?m), (\d+)$`)
-	until(t, "every node gives the same hash", func() bool {
+	wait.For(t, "every node gives the same hash", func() bool {
 		var err error
-		if out, err = etcdctl(t, 30*time.Second, doors[:1], "", "endpoint", "hashkv", "--cluster", "--rev", rev[1]); err != nil {
+		if out, err = etcdctl(t, doors[:1], "", "endpoint", "hashkv", "--cluster", "--rev", rev[1]); err != nil {
 			return false // a node that has not come so far
 		}
 		found := hash.FindAllStringSubmatch(out, -1)
@@ -149,15 +137,16 @@ func equalHashKV(t *testing.T, doors []string) {
 // Snapshots are saved from every node while clients write, and a mirror elsewhere
 // becomes what the cluster is.
 func TestEtcdctlSnapshotAndMirrorUnderLoad(t *testing.T) {
-	c, to := startInsecureCluster(t, 3), startCluster(t, 0)
+	t.Parallel()
+	c, to := startInsecureCluster(t, 3, process.StableLeader()...), startCluster(t, 0)
 	all, target := etcdDoors(c.nodes), []string{to.nodes[0].Etcd}
 	says(t, all, "", "put w/base 0", "OK")
 	mirrored := goesOn(t, c.nodes[0].Etcd, "make-mirror --prefix w/ "+target[0])
-	until(t, "the base is mirrored", func() bool { return strings.Contains(says(t, target, "", "get w/base"), "0") })
+	wait.For(t, "the base is mirrored", func() bool { return strings.Contains(says(t, target, "", "get w/base"), "0") })
 	stop := c.writers(4)
 	for i, d := range all {
 		file := filepath.Join(t.TempDir(), fmt.Sprintf("snapshot%d", i))
-		out, err := etcdctl(t, 60*time.Second, []string{d}, "", "snapshot", "save", file)
+		out, err := etcdctl(t, []string{d}, "", "snapshot", "save", file)
 		require.NoError(t, err, out)
 		require.Contains(t, out, "saved")
 		info, err := os.Stat(file)
@@ -169,7 +158,7 @@ func TestEtcdctlSnapshotAndMirrorUnderLoad(t *testing.T) {
 	a := stop()
 	a.everywhere(c)
 	says(t, all, "", "put w/last z", "OK")
-	until(t, "the last change is mirrored: "+mirrored(), func() bool { return strings.Contains(says(t, target, "", "get w/last"), "z") })
+	wait.For(t, "the last change is mirrored: "+mirrored(), func() bool { return strings.Contains(says(t, target, "", "get w/last"), "z") })
 	want := says(t, all, "", "get --prefix w/")
 	require.Equal(t, want, says(t, target, "", "get --prefix w/"), "the mirror is not what it mirrors: %s", mirrored())
 	require.NotContains(t, mirrored(), "Error")

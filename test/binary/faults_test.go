@@ -13,29 +13,20 @@ import (
 	"nekoq/services/errs"
 	peerapi "nekoq/services/peer/api"
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
-
-// wait passes time in which load runs against the cluster; it synchronises nothing.
-func wait(t *testing.T, d time.Duration) {
-	t.Helper()
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-t.Context().Done():
-	}
-}
 
 // Writers with unique values while the leader is killed with -9, again and again. Rights change
 // all the time.
 func TestSoakLeaderKilledUnderLoad(t *testing.T) {
+	parallelUnlessSoaking(t)
 	c := startCluster(t, 3)
 	stopChanges := c.changeRights()
 	stop, h := c.writers(64), c.record("hot", 6)
 	end := time.Now().Add(soak(t, 25*time.Second))
 	kills := 0
 	for ; kills < 5 || time.Now().Before(end); kills++ {
-		wait(t, 2*time.Second)
+		pause(t.Context(), 2*time.Second)
 		l := c.leader()
 		l.Kill()
 		began := time.Now()
@@ -44,7 +35,7 @@ func TestSoakLeaderKilledUnderLoad(t *testing.T) {
 		t.Logf("%s killed, %s leads after %v", l.ID, next.ID, took)
 		c.restart(l)
 	}
-	wait(t, 2*time.Second)
+	pause(t.Context(), 2*time.Second)
 	stopChanges()
 	a := stop()
 	h.linearizable(t)
@@ -56,6 +47,7 @@ func TestSoakLeaderKilledUnderLoad(t *testing.T) {
 
 // A leader frozen for 3 s under reads and writes never gives an old value.
 func TestSoakFrozenLeader(t *testing.T) {
+	parallelUnlessSoaking(t)
 	c := startCluster(t, 3)
 	h := c.record("frozen", 9)
 	freezes := 4
@@ -63,24 +55,25 @@ func TestSoakFrozenLeader(t *testing.T) {
 		freezes = 20
 	}
 	for range freezes {
-		wait(t, time.Second)
+		pause(t.Context(), time.Second)
 		l := c.leader()
 		require.NoError(t, l.Freeze())
-		wait(t, 3*time.Second)
+		pause(t.Context(), 3*time.Second)
 		require.NoError(t, l.Thaw())
 		c.allReady()
 	}
-	wait(t, time.Second)
+	pause(t.Context(), time.Second)
 	h.linearizable(t)
 	c.equalHashes()
 }
 
 // All three are killed at once, again and again; nothing acknowledged is lost.
 func TestSoakAllKilledAtOnce(t *testing.T) {
+	parallelUnlessSoaking(t)
 	c := startCluster(t, 3)
 	stop := c.writers(32)
 	for range 3 {
-		wait(t, 1500*time.Millisecond)
+		pause(t.Context(), 1500*time.Millisecond)
 		for _, n := range c.nodes {
 			n.Kill()
 		}
@@ -89,7 +82,7 @@ func TestSoakAllKilledAtOnce(t *testing.T) {
 		}
 		c.allReady()
 	}
-	wait(t, time.Second)
+	pause(t.Context(), time.Second)
 	a := stop()
 	a.everywhere(c)
 	c.equalHashes()
@@ -97,6 +90,7 @@ func TestSoakAllKilledAtOnce(t *testing.T) {
 
 // All nodes die right after they have got their votes, and the first one stays away.
 func TestNewClusterKilledAtOnce(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, 3)
 	for _, n := range c.nodes {
 		c.write(n, "PUT", "/v1/warehouse/kv/before", "x") // so its log has all votes
@@ -115,15 +109,16 @@ func TestNewClusterKilledAtOnce(t *testing.T) {
 
 // A node is stopped in order and started again, each in turn, under load.
 func TestRollingRestart(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, 3)
 	stop, h := c.writers(32), c.record("rolling", 6)
 	for _, n := range c.nodes {
-		wait(t, time.Second)
-		terminate(n.Process)
+		pause(t.Context(), time.Second)
+		n.Terminate()
 		require.Zero(t, n.ExitCode(), n.Logs())
 		c.restart(n)
 	}
-	wait(t, time.Second)
+	pause(t.Context(), time.Second)
 	a := stop()
 	h.linearizable(t)
 	a.everywhere(c)
@@ -134,19 +129,20 @@ func TestRollingRestart(t *testing.T) {
 // its caller's, so on a busy machine the reason can come too late. The request must then time out.
 func reportsNoLeader(t *testing.T, request func() error) {
 	t.Helper()
-	require.NoError(t, process.Until(t.Context(), patience, func(context.Context) error {
+	wait.NoError(t, "the request fails with no_leader", func() error {
 		err := request()
 		if errs.Has(err, errs.NoLeader) {
 			return nil
 		}
 		require.Contains(t, []errs.Code{errs.DeadlineExceeded, errs.OutcomeUnknown, errs.Unavailable}, errs.CodeOf(err), "%v", err)
 		return err
-	}))
+	})
 }
 
 // With two of three nodes gone, stale reads are answered and say their lag, and
-// writes and linearizable reads fail within their deadline.
+// writes and linearizable reads fail. test/simulation checks that they do so by their deadline.
 func TestNoQuorum(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, 3)
 	_, err := c.c.KV().Put(t.Context(), "before", []byte("here"))
 	require.NoError(t, err)
@@ -170,16 +166,11 @@ func TestNoQuorum(t *testing.T) {
 		"put": func(ctx context.Context) error { _, err := cl.KV().Put(ctx, "after", []byte("x")); return err },
 		"get": func(ctx context.Context) error { _, err := cl.KV().Get(ctx, "before"); return err },
 	} {
-		// A stall delays one request. An ignored deadline delays all.
-		until(t, name+" fails by its deadline", func() bool {
-			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-			defer cancel()
-			began := time.Now()
-			err := do(ctx)
-			require.Error(t, err, name)
-			require.Contains(t, []errs.Code{errs.NoLeader, errs.OutcomeUnknown, errs.DeadlineExceeded, errs.Unavailable}, errs.CodeOf(err), "%s: %v", name, err)
-			return time.Since(began) < 4*time.Second
-		})
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		err := do(ctx)
+		cancel()
+		require.Error(t, err, name)
+		require.Contains(t, []errs.Code{errs.NoLeader, errs.OutcomeUnknown, errs.DeadlineExceeded, errs.Unavailable}, errs.CodeOf(err), "%s: %v", name, err)
 	}
 	// The server ends first, so that the caller learns why, and a watch that can
 	// not begin says so.
@@ -211,51 +202,50 @@ func TestNoQuorum(t *testing.T) {
 
 // A fourth node joins, catches up and is promoted; the first is removed.
 func TestJoinAndRemove(t *testing.T) {
-	c := startCluster(t, 3)
+	t.Parallel()
+	c := startCluster(t, 3, process.StableLeader()...)
 	stop := c.writers(16)
-	n4, err := process.JoinNekoq(process.Options{Bin: bin, Dir: c.dir}, "n4", c.nodes[:2])
+	n4, err := process.JoinNekoq(process.Options{Bin: bin, Dir: c.dir, Set: process.StableLeader()}, "n4", c.nodes[:2])
 	require.NoError(t, err)
 	invited, err := client.Call(t.Context(), c.c, &peerapi.Invite, &peerapi.InviteRequest{ID: n4.ID})
 	require.NoError(t, err)
 	c.join(n4, invited.Token)
 	c.nodes = append(c.nodes, n4)
-	require.NoError(t, n4.Ready(t.Context(), 60*time.Second))
+	n4.WaitReady(t)
 	c.awaitRole("n4", "voter")
 	n1 := c.nodes[0]
 	c.write(n4, "DELETE", "/v1/system/cluster/members/n1", "")
 	c.nodes = c.nodes[1:]
-	err = process.Until(t.Context(), patience, func(ctx context.Context) error {
-		_, err := n1.Get(ctx, "/readyz")
+	wait.NoError(t, "the removed node is not ready", func() error {
+		_, err := n1.Get(t.Context(), "/readyz")
 		if err == nil {
 			return errs.New(errs.Conflict, "the removed node still says that it is ready")
 		}
 		return nil
 	})
-	require.NoError(t, err)
 	n1.Kill()
-	wait(t, time.Second)
+	pause(t.Context(), time.Second)
 	a := stop()
 	a.everywhere(c)
 	c.equalHashes()
 	// The removed node does not come back under its old identity.
 	require.NoError(t, n1.Start())
-	err = process.Until(t.Context(), patience, func(ctx context.Context) error {
+	wait.NoError(t, "the removed node does not serve", func() error {
 		if !running(n1) {
 			return nil
 		}
-		b, err := n1.Get(ctx, "/v1/system/cluster")
+		b, err := n1.Get(t.Context(), "/v1/system/cluster")
 		if err == nil {
 			return errs.New(errs.Conflict, "it answers: %s", b)
 		}
 		return nil
 	})
-	require.NoError(t, err)
 	n1.Kill()
 }
 
 func (c *cluster) awaitRole(id, role string) {
 	c.t.Helper()
-	err := process.Until(c.t.Context(), 60*time.Second, func(ctx context.Context) error {
+	wait.NoError(c.t, id+" is a "+role, func() error {
 		code, body := call(c.t, c.nodes[1], "GET", "/v1/system/cluster", "")
 		if code != 200 {
 			return errs.New(errs.Unavailable, "%d %s", code, body)
@@ -265,28 +255,29 @@ func (c *cluster) awaitRole(id, role string) {
 		}
 		return nil
 	})
-	require.NoError(c.t, err)
 }
 
 // SIGTERM drains: what was acknowledged is there after the start.
 func TestGracefulStopOfLocalSwitch(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, 0)
 	stop := c.writers(16)
-	wait(t, time.Second)
+	pause(t.Context(), time.Second)
 	require.NoError(t, c.nodes[0].Signal(syscall.SIGTERM))
-	<-c.nodes[0].Done()
+	wait.Receive(t, "the process exits", c.nodes[0].Done())
 	require.Zero(t, c.nodes[0].ExitCode(), c.nodes[0].Logs())
 	c.restart(c.nodes[0])
-	wait(t, 300*time.Millisecond)
+	pause(t.Context(), 300*time.Millisecond)
 	stop().everywhere(c)
 }
 
 // The data folder of a LocalSwitch survives kill -9.
 func TestKillLocalSwitch(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, 0)
 	stop := c.writers(16)
 	for range 4 {
-		wait(t, 700*time.Millisecond)
+		pause(t.Context(), 700*time.Millisecond)
 		c.nodes[0].Kill()
 		c.restart(c.nodes[0])
 	}

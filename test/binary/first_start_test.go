@@ -1,7 +1,6 @@
 package binary_test
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
@@ -10,12 +9,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	peerapi "nekoq/services/peer/api"
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 // workstation is one user's machine. Its nodes have the default ports on loopback addresses of their own.
@@ -46,12 +46,12 @@ func (w *workstation) try(args ...string) (string, error) {
 // run repeats a command until it succeeds and prints want.
 func (w *workstation) run(want string, args ...string) (out string) {
 	w.t.Helper()
-	require.NoError(w.t, process.Until(w.t.Context(), 2*time.Minute, func(context.Context) (err error) {
+	wait.NoError(w.t, "the command prints the text", func() (err error) {
 		if out, err = w.try(args...); err == nil && !strings.Contains(out, want) {
 			err = fmt.Errorf("%q does not contain %q", out, want)
 		}
 		return err
-	}))
+	})
 	return out
 }
 
@@ -59,13 +59,13 @@ func (w *workstation) run(want string, args ...string) (out string) {
 func (w *workstation) serve(name, started string, args ...string) *process.Process {
 	p, err := process.Start(w.home, name, w.env(), bin, append([]string{"serve", "--data-dir", filepath.Join(w.home, name)}, args...)...)
 	require.NoError(w.t, err)
-	w.t.Cleanup(func() { p.Stop() })
-	require.NoError(w.t, process.Until(w.t.Context(), 2*time.Minute, func(context.Context) error {
+	w.t.Cleanup(p.Kill)
+	wait.NoError(w.t, name+" starts", func() error {
 		if log := p.Logs(); !strings.Contains(log, started) {
 			return fmt.Errorf("%s has not started: %s", name, log)
 		}
 		return nil
-	}))
+	})
 	return p
 }
 
@@ -75,14 +75,18 @@ func (w *workstation) formCluster(name string, hosts ...string) (nodes []*proces
 	out := w.run("", "cluster", "init", "-o", "json", "--context", name, "--nodes", fmt.Sprint(len(hosts)), "--advertise", w.network+hosts[0], "--data-dir", name+hosts[0])
 	require.NoError(w.t, json.Unmarshal([]byte(out), &created))
 
+	var flags []string
+	for _, setting := range process.StableLeader("telemetry.log_format=json") {
+		flags = append(flags, "--set", setting)
+	}
 	for i, host := range hosts {
 		if i > 0 {
 			w.run("", "cluster", "join", created.Join[i-1].Token, "--advertise", w.network+host, "--data-dir", name+host)
 		}
-		nodes = append(nodes, w.serve(name+host, `"msg":"started"`, "--set", "telemetry.log_format=json"))
+		nodes = append(nodes, w.serve(name+host, `"msg":"started"`, flags...))
 	}
 
-	require.NoError(w.t, process.Until(w.t.Context(), 2*time.Minute, func(context.Context) error {
+	wait.NoError(w.t, "all nodes are ready voters", func() error {
 		var status peerapi.Cluster
 		out := w.run("", "cluster", "status", "-o", "json")
 		require.NoError(w.t, json.Unmarshal([]byte(out), &status))
@@ -96,11 +100,12 @@ func (w *workstation) formCluster(name string, hosts ...string) (nodes []*proces
 			return fmt.Errorf("not all nodes are ready voters: %s", out)
 		}
 		return nil
-	}))
+	})
 	return nodes
 }
 
 func TestFirstStartOfLocalSwitchPrintsABanner(t *testing.T) {
+	t.Parallel()
 	w := newWorkstation(t)
 	var args []string
 	for i, listener := range []string{"http", "native", "warehouse.etcd", "mq.nats", "naming.dns"} {
@@ -118,29 +123,16 @@ func TestFirstStartOfLocalSwitchPrintsABanner(t *testing.T) {
 	require.Less(t, strings.Count(log, "\n"), 20, log)
 }
 
-// A stall of this machine can cause a true warning, such as a missed heartbeat. A false one appears in
-// every attempt.
+// With the default Raft timeouts a stall causes true warnings, so test/simulation covers those timeouts.
 func TestFirstStartOfSecureClustersLogsNoWarning(t *testing.T) {
-	const attempts = 4
-	var warnings []string
-	for range attempts {
-		w := newWorkstation(t)
-		nodes := append(w.formCluster("single", "9"), w.formCluster("triple", "1", "2", "3")...)
-		checkContexts(w)
+	t.Parallel()
+	w := newWorkstation(t)
+	nodes := append(w.formCluster("single", "9"), w.formCluster("triple", "1", "2", "3")...)
+	checkContexts(w)
 
-		warnings = nil
-		for _, node := range nodes {
-			warnings = append(warnings, warningsIn(t, node.Logs())...)
-		}
-		for _, node := range nodes {
-			node.Stop()
-		}
-		if len(warnings) == 0 {
-			return
-		}
-		t.Log(strings.Join(warnings, ""))
+	for _, node := range nodes {
+		assert.Empty(t, warningsIn(t, node.Logs()))
 	}
-	t.Fatalf("all %d attempts logged warnings", attempts)
 }
 
 // warningsIn returns the warnings and errors of a log, which must be JSON throughout.

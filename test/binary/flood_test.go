@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -16,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 // flood connects to addr from a stranger's host again and again, says the greetings in turn and nothing
@@ -48,7 +48,7 @@ func flood(t *testing.T, addr string, open int, greetings ...string) (stop func(
 	})
 	t.Cleanup(wg.Wait)
 
-	until(t, "the flood has its size", func() bool { return made.Load() >= int64(open) })
+	wait.For(t, "the flood has its size", func() bool { return made.Load() >= int64(open) })
 	return func() { cancel(); wg.Wait() }
 }
 
@@ -58,7 +58,7 @@ func TestFloodAtThePortsOfNATS(t *testing.T) {
 	const files = 512
 	c := prepareCluster(t, 3)
 	limited := filepath.Join(c.dir, "limited")
-	require.NoError(t, os.WriteFile(limited, fmt.Appendf(nil, "#!/bin/sh\nulimit -n %d\nexec %q \"$@\"\n", files, bin), 0o700))
+	writeScript(t, limited, fmt.Sprintf("#!/bin/sh\nulimit -n %d\nexec %q \"$@\"\n", files, bin))
 	for _, n := range c.nodes {
 		n.UseBinary(limited)
 	}
@@ -97,8 +97,8 @@ func (c *cluster) awaitRoute(from, to *process.Nekoq) {
 
 	_, err := answerer.Subscribe("echo", func(m *nats.Msg) { _ = m.Respond(nil) })
 	require.NoError(c.t, err)
-	require.NoError(c.t, process.Until(c.t.Context(), time.Minute, func(context.Context) error {
+	wait.NoError(c.t, "a NATS route", func() error {
 		_, err := asker.Request("echo", nil, time.Second)
 		return err
-	}))
+	})
 }

@@ -1,7 +1,6 @@
 package binary_test
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -10,14 +9,13 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 // format3Commit wrote data directories of format 3.
@@ -31,14 +29,14 @@ func format3Binary(t *testing.T) string {
 	t.Helper()
 	old := buildCommit(t, git(t, ".", "rev-parse", "--show-toplevel"), format3Commit)
 	script := filepath.Join(t.TempDir(), "nekoq-format3")
-	require.NoError(t, os.WriteFile(script, []byte(`#!/bin/sh
+	writeScript(t, script, `#!/bin/sh
 for arg; do
 	shift
 	case $arg in mq.*|naming.*|consul.*) arg=auth.enabled=false;; esac
 	set -- "$@" "$arg"
 done
 exec '`+old+`' "$@"
-`), 0o700))
+`)
 	return script
 }
 
@@ -50,11 +48,12 @@ func startAll(t *testing.T, binary string, nodes ...*process.Nekoq) {
 		require.NoError(t, n.Start())
 	}
 	for _, n := range nodes {
-		require.NoError(t, n.Ready(t.Context(), 60*time.Second))
+		n.WaitReady(t)
 	}
 }
 
 func TestFormat3LocalSwitch(t *testing.T) {
+	t.Parallel()
 	old := format3Binary(t)
 	c := prepareCluster(t, 0, format3Settings...)
 	n, d := c.nodes[0], &format3Data{t: t, issued: map[string]bool{}}
@@ -71,13 +70,13 @@ func TestFormat3LocalSwitch(t *testing.T) {
 	d.checkCompaction(n)
 
 	// The original files are a data directory for the old binary.
-	n.Stop()
+	n.Terminate()
 	kept, err := filepath.Glob(filepath.Join(n.Dir, "before-migration-*"))
 	require.NoError(t, err)
 	require.Len(t, kept, 1)
 	n.UseBinary(old)
 	require.NoError(t, n.Start("--data-dir", kept[0]))
-	require.NoError(t, n.Ready(t.Context(), 60*time.Second))
+	n.WaitReady(t)
 	d.token = d.login(n, "root")
 	assert.Contains(t, d.must(n, "GET /v1/warehouse/kv/app/db"), base64Of("value 19"))
 }
@@ -101,8 +100,10 @@ func (d *format3Data) checkCompaction(n *process.Nekoq) {
 
 // TestFormat3Cluster follows docs/operations.md after a crash of all nodes.
 func TestFormat3Cluster(t *testing.T) {
+	t.Parallel()
 	for _, store := range []string{"wal", "bolt"} {
 		t.Run(store, func(t *testing.T) {
+			t.Parallel()
 			old := format3Binary(t)
 			c, d := startFormat3Cluster(t, old, store)
 			leader := c.leader()
@@ -115,7 +116,7 @@ func TestFormat3Cluster(t *testing.T) {
 			refuses(t, leader, "files are unchanged", "start the old binary", "SIGTERM")
 
 			startAll(t, old, c.nodes...)
-			c.stopFollowersFirst(d, terminate)
+			c.stopFollowersFirst(d, (*process.Process).Terminate)
 			startAll(t, bin, c.nodes...)
 			for _, n := range c.nodes {
 				d.check(n)
@@ -128,19 +129,20 @@ func TestFormat3Cluster(t *testing.T) {
 
 // A node that has applied more housekeeping than the new leader takes the leader's state.
 func TestFormat3ClusterWithNodeAhead(t *testing.T) {
+	t.Parallel()
 	old := format3Binary(t)
 	c, d := startFormat3Cluster(t, old, "wal")
 	for _, n := range c.nodes {
 		n.Kill() // a node that has issued IDs extends its worker lease, which is no housekeeping
 	}
 	startAll(t, old, c.nodes...)
-	c.stopFollowersFirst(d, terminate)
+	c.stopFollowersFirst(d, (*process.Process).Terminate)
 
 	startAll(t, old, c.nodes...)
 	applied := func(n *process.Nekoq) float64 { return c.metric(n, "nekoq_state_applied_index") }
 	ahead := c.leader()
 	start := applied(ahead)
-	until(t, "steps of the lease clock", func() bool { return applied(ahead) > start+15 })
+	wait.For(t, "steps of the lease clock", func() bool { return applied(ahead) > start+15 })
 	ahead = c.stopFollowersFirst(d, (*process.Process).Kill)
 
 	others := slices.DeleteFunc(slices.Clone(c.nodes), func(n *process.Nekoq) bool { return n == ahead })
@@ -188,26 +190,20 @@ func (c *cluster) stopFollowersFirst(d *format3Data, end func(*process.Process))
 			end(n.Process)
 		}
 	}
-	terminate(leader.Process)
+	leader.Terminate()
 	return leader
-}
-
-// terminate is Stop without its kill after some seconds.
-func terminate(p *process.Process) {
-	_ = p.Signal(syscall.SIGTERM) // it fails only for a process that has ended
-	<-p.Done()
 }
 
 func (d *format3Data) checkHashes(n *process.Nekoq) {
 	d.t.Helper()
-	require.NoError(d.t, process.Until(d.t.Context(), time.Minute, func(context.Context) error {
+	wait.NoError(d.t, "the hashes are equal", func() error {
 		status, body := d.send(n, d.token, `POST /v1/system/cluster/hashes {"content":true}`)
 		require.NotContains(d.t, body, "diverged")
 		if status != http.StatusOK || strings.Count(body, `"verdict":"equal"`) != 3 {
 			return fmt.Errorf("not compared yet: %s", body)
 		}
 		return nil
-	}))
+	})
 }
 
 // checkJoinToken lets a node join the migrated cluster, which it can only with cluster.join_token.
@@ -219,8 +215,8 @@ func (d *format3Data) checkJoinToken(c *cluster) {
 	refuses(d.t, n, "cluster.join_token")
 
 	require.NoError(d.t, n.Start("--set", "cluster.join_token=sesame"))
-	require.NoError(d.t, n.Ready(d.t.Context(), time.Minute))
-	until(d.t, "the new node has the data", func() bool {
+	n.WaitReady(d.t)
+	wait.For(d.t, "the new node has the data", func() bool {
 		_, body := d.send(n, d.token, "GET /v1/warehouse/kv/app/db")
 		return strings.Contains(body, base64Of("value 19"))
 	})
@@ -228,12 +224,13 @@ func (d *format3Data) checkJoinToken(c *cluster) {
 
 // The old command line either works or is told to upgrade, and changes nothing by a request that is misread.
 func TestFormat3Clients(t *testing.T) {
+	t.Parallel()
 	old := format3Binary(t)
 	n := startCluster(t, 0).nodes[0]
 	status, body := call(t, n, "PUT", "/v1/warehouse/kv/a", "value")
 	require.Less(t, status, 300, body)
 	run := func(line string) string {
-		cmd := exec.CommandContext(t.Context(), old, append([]string{"--endpoints", n.Native, "--timeout", "30s"}, strings.Fields(line)...)...)
+		cmd := exec.CommandContext(t.Context(), old, append([]string{"--endpoints", n.Native, "--timeout", wait.Timeout.String()}, strings.Fields(line)...)...)
 		cmd.Stdin = strings.NewReader("content")
 		out, _ := cmd.CombinedOutput()
 		return string(out)
@@ -251,6 +248,7 @@ func TestFormat3Clients(t *testing.T) {
 
 // Every setting of the old version, as it prints them, still loads.
 func TestFormat3Settings(t *testing.T) {
+	t.Parallel()
 	printed, err := exec.CommandContext(t.Context(), format3Binary(t), "config", "print").Output()
 	require.NoError(t, err)
 	file := filepath.Join(t.TempDir(), "old.toml")

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"nekoq/services/testkit/wait"
 )
 
 // Instances and the backlog of an ordering key are kept in memory, so a node runs out of it long
@@ -43,7 +45,7 @@ func TestRegistrationsAndOrderedPublishesStopAtAFullHeap(t *testing.T) {
 
 			// Stopping saves the instances, and there is no room for a copy of them.
 			require.NoError(t, n.Signal(syscall.SIGTERM))
-			<-n.Done()
+			wait.Receive(t, "the process exits", n.Done())
 			require.Zero(t, n.ExitCode())
 			return
 		}
@@ -60,7 +62,7 @@ func TestIncompleteNATSMessagesDoNotEndANode(t *testing.T) {
 		require.NoError(t, err)
 		t.Cleanup(func() { _ = conn.Close() })
 
-		require.NoError(t, conn.SetDeadline(time.Now().Add(time.Minute)))
+		require.NoError(t, conn.SetDeadline(time.Now().Add(wait.Timeout)))
 		_, err = conn.Write([]byte(`CONNECT {"verbose":false}` + "\r\nPING\r\n"))
 		require.NoError(t, err)
 		for lines := bufio.NewScanner(conn); lines.Text() != "PONG"; {

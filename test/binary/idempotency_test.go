@@ -8,11 +8,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 // keyedRequest is a write with an Idempotency-Key.
@@ -53,18 +53,18 @@ func (r keyedRequest) try(ctx context.Context, n *process.Nekoq) (keyedResponse,
 // send retries as a client does, on the nodes in turn.
 func (r keyedRequest) send(t *testing.T, nodes ...*process.Nekoq) (res keyedResponse) {
 	attempt := 0
-	if err := process.Until(t.Context(), time.Minute, func(ctx context.Context) (err error) {
+	ctx := wait.Context(t)
+	wait.NoError(t, r.method+" "+r.path, func() (err error) {
 		attempt++
 		res, err = r.try(ctx, nodes[attempt%len(nodes)])
 		return err
-	}); err != nil {
-		t.Errorf("%s %s: %v", r.method, r.path, err)
-	}
+	})
 	return res
 }
 
 func TestIdempotencyKey(t *testing.T) {
-	c := startCluster(t, 3)
+	t.Parallel()
+	c := startCluster(t, 3, process.StableLeader()...)
 	first := c.nodes[0]
 	c.write(first, "POST", "/v1/numgen/generators", `{"name":"invoices","kind":"sequence"}`)
 	c.write(first, "PUT", "/v1/mq/topics/orders", `{}`)

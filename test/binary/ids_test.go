@@ -14,6 +14,7 @@ import (
 	"nekoq/client"
 	"nekoq/numgen/api"
 	"nekoq/services/errs"
+	"nekoq/services/testkit/wait"
 )
 
 // ids is what was given out, of one generator.
@@ -28,6 +29,7 @@ type ids struct {
 // twice, each node's increase, and a sequence has no more gaps than requests that
 // ended without an answer.
 func TestSoakIDsUnderFaults(t *testing.T) {
+	parallelUnlessSoaking(t)
 	const batch = 7
 	c := startCluster(t, 3)
 	var all []*ids
@@ -49,16 +51,22 @@ func TestSoakIDsUnderFaults(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 2))
-	for end := time.Now().Add(soak(t, 8*time.Second)); time.Now().Before(end); {
-		wait(t, random(r, time.Second))
+	for faults, end := 0, time.Now().Add(soak(t, 8*time.Second)); faults < minFaults || time.Now().Before(end); faults++ {
+		pause(t.Context(), random(r, time.Second))
 		c.oneFault(r)
 		c.allReady()
 	}
-	wait(t, time.Second)
+	pause(t.Context(), time.Second)
+	for _, x := range all {
+		wait.For(t, x.name+" has issued IDs", func() bool {
+			x.mu.Lock()
+			defer x.mu.Unlock()
+			return len(x.seen) > 0
+		})
+	}
 	cancel()
 	wg.Wait()
 	for _, x := range all {
-		require.NotEmpty(t, x.seen, x.name)
 		t.Logf("%s: %d different ids", x.name, len(x.seen))
 	}
 	sequence := all[len(all)-1]
@@ -96,12 +104,12 @@ func (x *ids) take(ctx context.Context, t *testing.T, cl *client.Client, node st
 		}
 		x.mu.Unlock()
 		if err == nil {
-			pause(ctx, 2*time.Millisecond)
+			pause(ctx, 2*time.Millisecond) // all IDs must fit into memory
 		}
 	}
 }
 
-// pause keeps the number of ids such that all of them can be remembered.
+// pause paces a load, or lets it run before and during a fault. It synchronises nothing.
 func pause(ctx context.Context, d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

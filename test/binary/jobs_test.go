@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -13,11 +14,13 @@ import (
 	"nekoq/client"
 	"nekoq/scheduling/api"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/wait"
 )
 
 // A job of each kind of target is due every second. The leader is killed in such a second, and
 // then all nodes at once. Each due time has one row in the ledger afterwards, and none failed.
 func TestJobsOverKilledNodes(t *testing.T) {
+	t.Parallel()
 	// A program that a killed node was about to start holds the lock of the state file until it runs.
 	c := startCluster(t, 3, `scheduling.commands=["/bin/echo"]`, "scheduling.node_lease=2s", "state.lock_timeout=30s")
 	ctx := t.Context()
@@ -62,23 +65,35 @@ func TestJobsOverKilledNodes(t *testing.T) {
 func (c *cluster) count(jobs []api.NamedSpec) {
 	c.t.Helper()
 	ctx := c.t.Context()
-	require.Eventually(c.t, func() bool { // some due times come after the last fault
-		rows, err := client.Call(ctx, c.c, &api.ListRuns, &api.ListRunsRequest{Job: jobs[0].Name})
-		return err == nil && len(rows.Runs) > 6
-	}, time.Minute, 50*time.Millisecond)
+	// Pausing skips the runs that have not started, so those that were due during the faults must end first.
+	healed := time.Now()
+	for _, j := range jobs {
+		wait.For(c.t, j.Name+" runs after the last fault", func() bool {
+			rows, err := client.Call(ctx, c.c, &api.ListRuns, &api.ListRunsRequest{Job: j.Name})
+			return err == nil && len(rows.Runs) > 6 && rows.Runs[0].Due.After(healed)
+		})
+	}
+	cutoff := time.Now()
+	wait.For(c.t, "the runs so far have ended", func() bool {
+		open, err := client.Call(ctx, c.c, &api.ListRuns, &api.ListRunsRequest{Page: operation.Page{Limit: 1000}})
+		return err == nil && !slices.ContainsFunc(open.Runs, func(r api.Run) bool { return r.Due.Before(cutoff) })
+	})
+
 	_, err := client.Call(ctx, c.c, &api.Pause, &api.PauseRequest{Paused: true})
 	require.NoError(c.t, err)
-	require.Eventually(c.t, func() bool {
+	wait.For(c.t, "no run is open", func() bool {
 		open, err := client.Call(ctx, c.c, &api.ListRuns, &api.ListRunsRequest{})
 		return err == nil && len(open.Runs) == 0
-	}, time.Minute, 50*time.Millisecond)
+	})
 
 	for _, j := range jobs {
 		rows, err := client.Call(ctx, c.c, &api.ListRuns, &api.ListRunsRequest{Job: j.Name, Page: operation.Page{Limit: 1000}})
 		require.NoError(c.t, err)
 		require.Greater(c.t, len(rows.Runs), 5)
 		for i, r := range rows.Runs {
-			require.Equal(c.t, api.Succeeded, r.State, "%+v", r)
+			if r.Due.Before(healed) || r.Reason != "the job was paused" {
+				require.Equal(c.t, api.Succeeded, r.State, "%+v", r)
+			}
 			require.Equal(c.t, rows.Runs[0].Due.Add(-time.Duration(i)*time.Second), r.Due, "%s has a gap or a due time twice", j.Name)
 		}
 	}

@@ -28,6 +28,7 @@ import (
 	"nekoq/services/operation"
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/shapes"
+	"nekoq/services/testkit/wait"
 	"nekoq/services/wire"
 )
 
@@ -65,7 +66,7 @@ func TestEveryLimitOfEveryOperation(t *testing.T) {
 
 	x.node.Kill()
 	require.NoError(t, x.node.Start())
-	require.NoError(t, x.node.Ready(t.Context(), 2*time.Minute))
+	x.node.WaitReady(t)
 }
 
 func declaredOperations(t *testing.T) []*operation.Operation {
@@ -96,10 +97,10 @@ type inflater struct {
 }
 
 func startInflating(t *testing.T) *inflater {
-	c := prepareCluster(t, 1, "mq.max_message_bytes=8388608", "mq.max_publish_bytes=12582912", "warehouse.max_key_bytes=8192",
+	c := prepareCluster(t, 1, longRequests, "mq.max_message_bytes=8388608", "mq.max_publish_bytes=12582912", "warehouse.max_key_bytes=8192",
 		"warehouse.max_value_bytes=33554432", "warehouse.max_txn_ops=10000", "txn.max_steps=1000", "naming.max_metadata_bytes=1048576")
 	capped := filepath.Join(c.dir, "capped")
-	require.NoError(t, os.WriteFile(capped, fmt.Appendf(nil, "#!/bin/sh\nulimit -d %d\nexec %q \"$@\"\n", 1<<20, bin), 0o700))
+	writeScript(t, capped, fmt.Sprintf("#!/bin/sh\nulimit -d %d\nexec %q \"$@\"\n", 1<<20, bin))
 	x := &inflater{t: t, node: c.nodes[0], accepted: map[string]bool{}, doc: openAPI{shapes: map[*apiSchema]*shapes.Shape{}}}
 	x.node.UseBinary(capped)
 	require.NoError(t, x.node.Start())
@@ -223,7 +224,7 @@ func (x *inflater) sendNative(o *operation.Operation, request object, excess int
 		}
 	}
 
-	ctx, cancel := context.WithTimeout(x.t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(x.t.Context(), wait.Timeout)
 	defer cancel()
 	if o.Streams {
 		err = x.openStream(ctx, o, payload, excess > 0)

@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
-	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 // writers put unique values under unique keys until stop is called, which gives
@@ -37,7 +37,7 @@ func (c *cluster) writers(n int) (stop func() *acked) {
 		})
 	}
 
-	until(c.t, "a write is acknowledged", func() bool {
+	wait.For(c.t, "a write is acknowledged", func() bool {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		return len(a.values) > 0
@@ -147,24 +147,31 @@ func mayHaveHappened(err error) bool {
 	return true
 }
 
-// linearizable stops the clients and checks what they saw.
-func (h *history) linearizable(t *testing.T) {
-	t.Helper()
-	h.end()
-	h.wg.Wait()
-	reads, writes := 0, 0
+func (h *history) count() (reads, writes int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	for _, o := range h.ops {
 		if o.Input.(registerIn).write {
 			writes++
-		} else {
-			reads++
 		}
 	}
-	require.Greater(t, reads, 20, "too few reads to say anything")
-	require.Greater(t, writes, 20, "too few writes to say anything")
+	return len(h.ops) - writes, writes
+}
+
+// linearizable stops the clients and checks what they saw.
+func (h *history) linearizable(t *testing.T) {
+	t.Helper()
+	wait.For(t, "more than 20 reads and 20 writes", func() bool {
+		reads, writes := h.count()
+		return reads > 20 && writes > 20
+	})
+	h.end()
+	h.wg.Wait()
+
+	reads, writes := h.count()
 	for _, ops := range register.Partition(h.ops) {
 		ops = withoutUnseenWrites(ops)
-		if res := porcupine.CheckOperationsTimeout(register, ops, time.Minute); res != porcupine.Ok {
+		if res := porcupine.CheckOperationsTimeout(register, ops, wait.Timeout); res != porcupine.Ok {
 			t.Fatalf("the history of %d operations is %v; it turns so here:\n%s", len(ops), res, turningPoint(ops))
 		}
 	}

@@ -12,13 +12,16 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"nekoq/services/testkit/wait"
 )
 
 // A client of the JSON gateway that goes away in the middle of an answer is no news:
 // the log has lines of its own form only.
 func TestLogHasOneForm(t *testing.T) {
+	t.Parallel()
 	n := startCluster(t, 0).nodes[0]
-	client := &http.Client{Timeout: 20 * time.Second}
+	client := &http.Client{Timeout: wait.Timeout}
 	for i := range 8 {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPut, fmt.Sprintf("http://%s/v1/warehouse/kv/k%d", n.HTTP, i), strings.NewReader(strings.Repeat("x", 1<<20)))
 		require.NoError(t, err)
@@ -29,9 +32,9 @@ func TestLogHasOneForm(t *testing.T) {
 	}
 	client.CloseIdleConnections()
 	for range 3 {
-		c, err := net.DialTimeout("tcp", n.Etcd, 5*time.Second)
+		c, err := net.DialTimeout("tcp", n.Etcd, wait.Timeout)
 		require.NoError(t, err)
-		require.NoError(t, c.SetDeadline(time.Now().Add(20*time.Second)))
+		require.NoError(t, c.SetDeadline(time.Now().Add(wait.Timeout)))
 		_, err = fmt.Fprintf(c, "POST /v3/maintenance/snapshot HTTP/1.1\r\nHost: %s\r\nContent-Length: 2\r\n\r\n{}", n.Etcd)
 		require.NoError(t, err)
 		_, err = io.ReadFull(c, make([]byte, 1000))
@@ -39,11 +42,7 @@ func TestLogHasOneForm(t *testing.T) {
 		require.NoError(t, c.Close())
 	}
 	require.NoError(t, n.Signal(os.Interrupt))
-	select {
-	case <-n.Done():
-	case <-time.After(30 * time.Second):
-		t.Fatal("the node still runs")
-	}
+	wait.Receive(t, "the node exits", n.Done())
 	banner := regexp.MustCompile(`\nNekoQ .*\n\n(  .*\n)+\n`)
 	for line := range strings.Lines(banner.ReplaceAllString(n.Logs(), "")) {
 		require.True(t, strings.HasPrefix(line, "time="), "%s", line)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -22,6 +21,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 // startWithMemory starts a LocalSwitch, or a cluster without TLS, whose processes may use mib MiB each.
@@ -31,7 +31,7 @@ func startWithMemory(t *testing.T, nodes, mib int, set ...string) *cluster {
 	c.secure = false
 
 	limited := filepath.Join(c.dir, "limited")
-	require.NoError(t, os.WriteFile(limited, fmt.Appendf(nil, "#!/bin/sh\nunset GOMEMLIMIT\nulimit -d %d\nexec %q \"$@\"\n", mib<<10, bin), 0o700))
+	writeScript(t, limited, fmt.Sprintf("#!/bin/sh\nunset GOMEMLIMIT\nulimit -d %d\nexec %q \"$@\"\n", mib<<10, bin))
 	for _, n := range c.nodes {
 		n.UseBinary(limited)
 	}
@@ -160,11 +160,11 @@ func loadUnderAMemoryLimit(t *testing.T, c *cluster) {
 	t.Logf("%d requests were served and %d rejected; peak of %d MiB with mapped files", served.Load(), rejected.Load(), n.Peak()>>20)
 
 	// Afterwards all memory is back, and each of the requests is served.
-	until(t, "no request holds memory", func() bool {
+	wait.For(t, "no request holds memory", func() bool {
 		return strings.Contains(mustCall(t, n, "GET", "/metrics", ""), "\nnekoq_request_memory_bytes 0\n")
 	})
 	for name, load := range loads {
-		until(t, name+" is served", func() bool {
+		wait.For(t, name+" is served", func() bool {
 			_, ok := load.send(t.Context())
 			return ok
 		})

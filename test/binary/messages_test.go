@@ -16,6 +16,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 // restartAll kills all nodes at once and starts them again.
@@ -31,6 +32,7 @@ func (c *cluster) restartAll() {
 }
 
 func TestMessagesOverRestarts(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, 3)
 	mq := c.c.MQ()
 	t.Run("topology", func(t *testing.T) { testTopology(t, c, mq) })
@@ -88,8 +90,8 @@ func testTopology(t *testing.T, c *cluster, mq client.MQ) {
 // exactly_once is invisible until the commit, and then comes once, over restarts of all nodes.
 func testLevels(t *testing.T, c *cluster, mq client.MQ) {
 	ctx := t.Context()
-	take := func(queue string, wait time.Duration) []client.Message {
-		messages, err := mq.Take(ctx, client.TakeMessages{Queue: queue, Wait: operation.Duration(wait)})
+	take := func(queue string, timeout time.Duration) []client.Message {
+		messages, err := mq.Take(ctx, client.TakeMessages{Queue: queue, Wait: operation.Duration(timeout)})
 		require.NoError(t, err)
 		return messages
 	}
@@ -180,7 +182,7 @@ func testSubscription(t *testing.T, c *cluster, mq client.MQ) {
 		_, err := mq.Publish(ctx, "jobs", client.NewMessageOf(strconv.Itoa(i), nil))
 		require.NoError(t, err)
 	}
-	require.Eventually(t, func() bool {
+	wait.For(t, "all messages are acknowledged", func() bool {
 		queues, err := mq.Queues(ctx, "")
 		done := 0
 		for _, q := range queues {
@@ -189,9 +191,9 @@ func testSubscription(t *testing.T, c *cluster, mq client.MQ) {
 			}
 		}
 		return err == nil && done == 2
-	}, time.Minute, 20*time.Millisecond)
+	})
 	stop()
-	require.NoError(t, <-ended)
+	require.NoError(t, wait.Receive(t, "the subscription ends", ended))
 	mu.Lock()
 	defer mu.Unlock()
 	require.Len(t, handled, all)

@@ -1,7 +1,6 @@
 package binary_test
 
 import (
-	"context"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -17,6 +16,7 @@ import (
 
 	"nekoq/services/errs"
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 // tiny settings make snapshots, cuts of the log and whole copies of the state
@@ -34,10 +34,17 @@ func tiny(store string) []string {
 // Nodes are killed, frozen and stopped at random moments, also while they start,
 // with logs so short that a node that comes back needs a copy of the state.
 func TestSoakMixedFaults(t *testing.T) {
+	parallelUnlessSoaking(t)
 	for _, store := range []string{"wal", "bolt"} {
-		t.Run(store, func(t *testing.T) { mixedFaults(t, store, soak(t, 8*time.Second)) })
+		t.Run(store, func(t *testing.T) {
+			parallelUnlessSoaking(t)
+			mixedFaults(t, store, soak(t, 8*time.Second))
+		})
 	}
 }
+
+// minFaults is how many random faults a test injects even if a busy machine has used up its time.
+const minFaults = 3
 
 func mixedFaults(t *testing.T, store string, d time.Duration) {
 	c := startCluster(t, 3, tiny(store)...)
@@ -46,15 +53,15 @@ func mixedFaults(t *testing.T, store string, d time.Duration) {
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 1))
 	faults := 0
-	for end := time.Now().Add(d); time.Now().Before(end); faults++ {
-		wait(t, random(r, 1500*time.Millisecond))
+	for end := time.Now().Add(d); faults < minFaults || time.Now().Before(end); faults++ {
+		pause(t.Context(), random(r, 1500*time.Millisecond))
 		c.oneFault(r)
 		if r.IntN(3) > 0 {
 			c.allReady()
 		}
 	}
 	c.allReady()
-	wait(t, time.Second)
+	pause(t.Context(), time.Second)
 	a := stop()
 	h.linearizable(t)
 	a.everywhere(c)
@@ -78,22 +85,22 @@ func (c *cluster) oneFault(r *rand.Rand) {
 	case kind < 4:
 		t.Logf("%s killed", n.ID)
 		n.Kill()
-		wait(t, random(r, 2*time.Second))
+		pause(t.Context(), random(r, 2*time.Second))
 		require.NoError(t, n.Start())
 		if r.IntN(2) == 0 { // and again while it starts
-			wait(t, random(r, 500*time.Millisecond))
+			pause(t.Context(), random(r, 500*time.Millisecond))
 			n.Kill()
 			require.NoError(t, n.Start())
 		}
 	case kind < 6:
 		t.Logf("%s frozen", n.ID)
 		require.NoError(t, n.Freeze())
-		wait(t, random(r, 3*time.Second))
+		pause(t.Context(), random(r, 3*time.Second))
 		require.NoError(t, n.Thaw())
 	case kind == 6:
 		t.Logf("%s stopped, and killed on the way", n.ID)
 		require.NoError(t, n.Signal(syscall.SIGTERM))
-		wait(t, random(r, 300*time.Millisecond))
+		pause(t.Context(), random(r, 300*time.Millisecond))
 		n.Kill()
 		require.NoError(t, n.Start())
 	default:
@@ -123,6 +130,7 @@ func (c *cluster) logged(words string) (lines int) {
 // A follower is away until the others have dropped what it needs of the log, gets
 // a copy of the state, and is killed in the middle of it.
 func TestKilledWhileItTakesTheStateOver(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, 3, tiny("wal")...)
 	r := rand.New(rand.NewPCG(1, 2))
 	stop := c.writers(16)
@@ -130,16 +138,15 @@ func TestKilledWhileItTakesTheStateOver(t *testing.T) {
 		f := c.follower()
 		f.Kill()
 		was := c.firstLog()
-		err := process.Until(t.Context(), 60*time.Second, func(context.Context) error {
+		wait.NoError(t, "the leader trims its log", func() error {
 			if now := c.firstLog(); now < was+100 {
 				return errs.New(errs.Conflict, "the log still begins at %.0f", now)
 			}
 			return nil
 		})
-		require.NoError(t, err)
 		for range 3 {
 			require.NoError(t, f.Start())
-			wait(t, random(r, 400*time.Millisecond))
+			pause(t.Context(), random(r, 400*time.Millisecond))
 			f.Kill()
 		}
 		c.restart(f)
@@ -170,21 +177,18 @@ func (c *cluster) metric(n *process.Nekoq, name string) float64 {
 // The leader is asked to stop under load: it answers what it has taken, hands
 // leadership over, and nothing that was acknowledged is gone.
 func TestStoppedLeaderLosesNothing(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, 3)
 	stop, h := c.writers(32), c.record("stopped", 6)
 	for range 3 {
-		wait(t, time.Second)
+		pause(t.Context(), time.Second)
 		l := c.leader()
 		require.NoError(t, l.Signal(syscall.SIGTERM))
-		select {
-		case <-l.Done():
-		case <-time.After(60 * time.Second):
-			t.Fatalf("%s has not stopped:\n%s", l.ID, l.Logs())
-		}
+		wait.Receive(t, l.ID+" exits", l.Done())
 		require.Zero(t, l.ExitCode(), l.Logs())
 		c.restart(l)
 	}
-	wait(t, time.Second)
+	pause(t.Context(), time.Second)
 	a := stop()
 	h.linearizable(t)
 	a.everywhere(c)
@@ -193,7 +197,8 @@ func TestStoppedLeaderLosesNothing(t *testing.T) {
 
 // A write through a follower goes to the leader and nowhere else: one hop.
 func TestFollowersForwardToTheLeader(t *testing.T) {
-	c := startCluster(t, 3)
+	t.Parallel()
+	c := startCluster(t, 3, process.StableLeader()...)
 	const writes = 50
 	forwarded := func() (all []float64) {
 		for _, n := range c.nodes {
@@ -211,9 +216,7 @@ func TestFollowersForwardToTheLeader(t *testing.T) {
 			_, err := cl.KV().Put(t.Context(), fmt.Sprintf("f/%s/%d", n.ID, w), []byte("x"))
 			require.NoError(t, err)
 		}
-		if c.leader() != leader {
-			return // a machine this busy makes elections: forwarded again, and rightly
-		}
+		require.Equal(t, leader.ID, c.leader().ID)
 		for j, after := range forwarded() {
 			switch {
 			case j != i:

@@ -19,12 +19,14 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 // What queues promise, each through every door that it is about, on one cluster. Rates and times
 // of the same things are in make bench.
 func TestQueues(t *testing.T) {
-	c := startCluster(t, 3)
+	t.Parallel()
+	c := startCluster(t, 3, process.StableLeader()...)
 	q := &queues{cluster: c, t: t, mq: c.c.MQ()}
 	prepared := q.prepare()
 
@@ -72,11 +74,11 @@ func (q *queues) publish(topic, key string, n int) {
 func (q *queues) drain(queue string, atLeast int) (contents []string) {
 	q.t.Helper()
 	for {
-		wait := 100 * time.Millisecond
+		timeout := 100 * time.Millisecond
 		if len(contents) < atLeast {
-			wait = 30 * time.Second
+			timeout = time.Minute
 		}
-		messages, err := q.mq.Take(q.t.Context(), client.TakeMessages{Queue: queue, Max: 1000, Wait: operation.Duration(wait)})
+		messages, err := q.mq.Take(q.t.Context(), client.TakeMessages{Queue: queue, Max: 1000, Wait: operation.Duration(timeout)})
 		require.NoError(q.t, err)
 		if len(messages) == 0 {
 			return contents
@@ -113,19 +115,19 @@ func (q *queues) testRebinding() {
 func (q *queues) jetStream(n *process.Nekoq, domain string) jetstream.JetStream {
 	q.t.Helper()
 	nc := connectNATS(q.t, n, n.NATS)
-	js, err := jetstream.New(nc)
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(wait.Timeout))
 	if domain != "" {
-		js, err = jetstream.NewWithDomain(nc, domain)
+		js, err = jetstream.NewWithDomain(nc, domain, jetstream.WithDefaultTimeout(wait.Timeout))
 	}
 	require.NoError(q.t, err)
 
 	// The port opens a moment before the queues are served behind it.
-	require.NoError(q.t, process.Until(q.t.Context(), time.Minute, func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // without a leader JetStream does not answer
+	wait.NoError(q.t, "JetStream responds", func() error {
+		ctx, cancel := context.WithTimeout(q.t.Context(), 2*time.Second) // without a leader JetStream does not answer
 		defer cancel()
 		_, err := js.AccountInfo(ctx)
 		return err
-	}))
+	})
 	return js
 }
 
@@ -137,7 +139,7 @@ func (q *queues) workers() map[string]worker {
 	js := q.jetStream(q.nodes[1], "mq")
 	return map[string]worker{
 		"go": func(queue string) func() error {
-			m, err := q.mq.Take(ctx, client.TakeMessages{Queue: queue, Wait: operation.Duration(30 * time.Second)})
+			m, err := q.mq.Take(ctx, client.TakeMessages{Queue: queue, Wait: operation.Duration(time.Minute)})
 			require.NoError(q.t, err)
 			require.Len(q.t, m, 1)
 			return func() error { return q.mq.Ack(ctx, queue, m...) }
@@ -159,7 +161,7 @@ func (q *queues) workers() map[string]worker {
 		"nats": func(queue string) func() error {
 			consumer, err := js.Consumer(ctx, queue, queue)
 			require.NoError(q.t, err)
-			m, err := consumer.Next(jetstream.FetchMaxWait(30 * time.Second))
+			m, err := consumer.Next(jetstream.FetchMaxWait(time.Minute))
 			require.NoError(q.t, err)
 			return func() error { return m.DoubleAck(ctx) }
 		},
@@ -264,7 +266,7 @@ func (q *queues) testAsk() {
 		}()
 	}
 	var answers []string
-	require.NoError(q.t, process.Until(ctx, 30*time.Second, func(ctx context.Context) error {
+	wait.NoError(q.t, "all members reply", func() error {
 		got, err := q.mq.Ask(ctx, client.AskMembers{Queue: "asked", Content: api.ContentOf([]byte("work"))})
 		answers = nil
 		for _, a := range got {
@@ -274,12 +276,12 @@ func (q *queues) testAsk() {
 			err = fmt.Errorf("%q", answers)
 		}
 		return err
-	}))
+	})
 	slices.Sort(answers)
 	require.Equal(q.t, []string{"n1 has work", "n2 has work", "n3 has work"}, answers)
 	stop()
 	for range q.nodes {
-		require.NoError(q.t, <-ended)
+		require.NoError(q.t, wait.Receive(q.t, "the subscription ends", ended))
 	}
 }
 
@@ -341,6 +343,7 @@ func (q *queues) testPrepared(p client.Published) {
 // A configuration change and its event in one transaction, while leaders are killed: both or
 // neither, once, and in order. With NEKOQ_SOAK up to 200 leaders are killed.
 func TestSoakTransactionsOverServices(t *testing.T) {
+	parallelUnlessSoaking(t)
 	most, until := 3, time.Now().Add(soak(t, time.Hour))
 	if soak(t, 0) > 0 {
 		most = 200
@@ -370,7 +373,7 @@ func TestSoakTransactionsOverServices(t *testing.T) {
 	kills := 0
 	for ; kills < most && time.Now().Before(until); kills++ {
 		leader := c.leader()
-		wait(t, 50*time.Millisecond)
+		pause(t.Context(), 50*time.Millisecond)
 		leader.Kill()
 		c.restart(leader)
 	}
@@ -395,6 +398,7 @@ func TestSoakTransactionsOverServices(t *testing.T) {
 // The folder of a LocalSwitch becomes the first node of a cluster, and others join: keys, waiting
 // messages and the streams that clients have made are there, on all nodes, whoever has died.
 func TestLocalSwitchGrowsToThree(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	alone, err := process.NewNekoq(process.Options{Bin: bin, Dir: dir})
 	require.NoError(t, err)
@@ -428,19 +432,19 @@ func TestLocalSwitchGrowsToThree(t *testing.T) {
 		_, err := js.Publish(ctx, "own."+strconv.Itoa(i), []byte(strconv.Itoa(i)))
 		require.NoError(t, err)
 	}
-	terminate(alone[0].Process)
+	alone[0].Terminate()
 
 	first, err := process.NewNekoq(process.Options{Bin: bin, Dir: dir, Nodes: 1})
 	require.NoError(t, err)
 	c.nodes = first
 	c.start()
 	js = q.jetStream(first[0], "")
-	require.NoError(t, process.Until(ctx, patience, func(ctx context.Context) error {
+	wait.NoError(t, "a single-node cluster has the stream", func() error {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 		defer cancel()
 		_, err := js.Stream(ctx, "OWN")
 		return err
-	}), "a cluster of one has them")
+	})
 	for _, id := range []string{"n2", "n3"} {
 		n, err := process.JoinNekoq(process.Options{Bin: bin, Dir: dir}, id, first)
 		require.NoError(t, err)
@@ -452,7 +456,7 @@ func TestLocalSwitchGrowsToThree(t *testing.T) {
 	q.mq = c.c.MQ()
 
 	js = q.jetStream(c.nodes[2], "")
-	require.NoError(t, process.Until(ctx, time.Minute, func(ctx context.Context) (err error) {
+	wait.NoError(t, "the grown cluster has the stream", func() (err error) {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // what comes too early is not answered
 		defer cancel()
 		moved, err := js.Stream(ctx, "OWN")
@@ -471,7 +475,7 @@ func TestLocalSwitchGrowsToThree(t *testing.T) {
 			require.Equal(t, "own.0", m.Subject())
 		}
 		return err
-	}))
+	})
 
 	for _, n := range c.nodes[1:] {
 		c.awaitRole(n.ID, "voter")

@@ -1,7 +1,6 @@
 package binary_test
 
 import (
-	"context"
 	"crypto/tls"
 	"encoding/json"
 	"fmt"
@@ -10,17 +9,18 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	peerapi "nekoq/services/peer/api"
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 // The README's commands make a secure cluster of three as they stand there. Only the addresses are others,
 // and the tokens are those that the commands print.
 func TestReadmeMakesACluster(t *testing.T) {
+	t.Parallel()
 	m := process.NewMachines(bin, t.TempDir())
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -34,7 +34,7 @@ func TestReadmeMakesACluster(t *testing.T) {
 
 	// All three vote, and the last one has what was put.
 	var status peerapi.Cluster
-	err = process.Until(t.Context(), time.Minute, func(context.Context) error {
+	wait.NoError(t, "three voters are alive", func() error {
 		out, err := m.Run(t.Context(), "host1", "nekoq cluster status -o json 2>/dev/null")
 		if err == nil {
 			err = json.Unmarshal([]byte(out), &status)
@@ -44,7 +44,6 @@ func TestReadmeMakesACluster(t *testing.T) {
 		}
 		return err
 	})
-	require.NoError(t, err)
 	put := strings.Fields(commands[6])
 	root := regexp.MustCompile(`"[0-9a-f]{32}": "(nqt_\w+)"`).FindStringSubmatch(readFile(t, filepath.Join(m.Dir, "host1/.config/nekoq/logins.json")))
 	require.Len(t, root, 2)

@@ -7,12 +7,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	peerapi "nekoq/services/peer/api"
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 func hasRole(cluster, id, role string) bool {
@@ -31,11 +31,7 @@ func hasRole(cluster, id, role string) bool {
 // refuses waits for the process to end by itself and wants words in what it said.
 func refuses(t *testing.T, n *process.Nekoq, words ...string) {
 	t.Helper()
-	select {
-	case <-n.Done():
-	case <-time.After(patience):
-		t.Fatalf("%s still runs:\n%s", n.ID, n.Logs())
-	}
+	wait.Receive(t, n.ID+" exits", n.Done())
 	require.NotZero(t, n.ExitCode())
 	for _, w := range words {
 		require.Contains(t, n.Logs(), w)
@@ -43,6 +39,7 @@ func refuses(t *testing.T, n *process.Nekoq, words ...string) {
 }
 
 func TestPortInUseNamesTheSetting(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, 0)
 	for setting, addr := range map[string]string{"http.listen": c.nodes[0].HTTP, "native.listen": c.nodes[0].Native, "warehouse.etcd.listen": c.nodes[0].Etcd} {
 		other, err := process.NewNekoq(process.Options{Bin: bin, Dir: t.TempDir()})
@@ -60,6 +57,7 @@ func TestPortInUseNamesTheSetting(t *testing.T) {
 }
 
 func TestDataFolderInUse(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, 0)
 	other, err := process.NewNekoq(process.Options{Bin: bin, Dir: c.dir})
 	require.NoError(t, err)
@@ -83,6 +81,7 @@ func damage(t *testing.T, path string) {
 }
 
 func TestCorruptStateFileIsRefused(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, 0)
 	c.nodes[0].Kill()
 	damage(t, filepath.Join(c.nodes[0].Dir, "state.db"))
@@ -91,6 +90,7 @@ func TestCorruptStateFileIsRefused(t *testing.T) {
 }
 
 func TestCorruptLogIsRefused(t *testing.T) {
+	t.Parallel()
 	for _, store := range []string{"wal", "bolt"} {
 		t.Run(store, func(t *testing.T) {
 			c := startCluster(t, 1, "cluster.log_store="+store)
@@ -118,6 +118,7 @@ func TestCorruptLogIsRefused(t *testing.T) {
 // A node that comes back with an empty disk under its old id is refused, and
 // told what to do.
 func TestEmptyDiskUnderAnOldID(t *testing.T) {
+	t.Parallel()
 	c := startInsecureCluster(t, 3) // a secure node would lose its settings and its certificate too
 	n := c.follower()
 	n.Kill()
@@ -130,6 +131,7 @@ func TestEmptyDiskUnderAnOldID(t *testing.T) {
 
 // Services are switched off one by one; what needs one that is off says so.
 func TestServicesOff(t *testing.T) {
+	t.Parallel()
 	for _, service := range []string{"numgen", "warehouse"} {
 		c := startCluster(t, 0, "services."+service+"=false")
 		code, body := call(t, c.nodes[0], "GET", "/readyz?verbose", "")
@@ -143,6 +145,7 @@ func TestServicesOff(t *testing.T) {
 }
 
 func TestEmptiedStateFileIsRefused(t *testing.T) {
+	t.Parallel()
 	n := startCluster(t, 0).nodes[0]
 	n.Kill()
 	require.NoError(t, os.Truncate(filepath.Join(n.Dir, "state.db"), 0))
@@ -151,6 +154,7 @@ func TestEmptiedStateFileIsRefused(t *testing.T) {
 }
 
 func TestMovedDataFolderStopsTheServer(t *testing.T) {
+	t.Parallel()
 	n := startCluster(t, 0).nodes[0]
 	require.NoError(t, os.Rename(n.Dir, n.Dir+".moved"))
 	refuses(t, n, "moved or removed")

@@ -1,7 +1,6 @@
 package binary_test
 
 import (
-	"context"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
@@ -27,10 +26,12 @@ import (
 	"nekoq/services/state"
 	"nekoq/services/testkit/ports"
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 	"nekoq/test/release"
 )
 
 func TestLocalSwitchOfTheRelease(t *testing.T) {
+	t.Parallel()
 	c, s := startRelease(t, 0)
 	n := c.nodes[0]
 	before := s.run(t, n, "read.txt")
@@ -43,6 +44,7 @@ func TestLocalSwitchOfTheRelease(t *testing.T) {
 }
 
 func TestClusterOfTheRelease(t *testing.T) {
+	t.Parallel()
 	c, s := startRelease(t, 3)
 	released := c.clusterVersion()
 	t.Run("backup", func(t *testing.T) { s.restoreBackup(t, c.nodes[0], s.run(t, c.nodes[0], "read.txt")) })
@@ -102,7 +104,7 @@ func startRelease(t *testing.T, nodes int) (*cluster, *scripts) {
 		"target":   startJobTarget(t),
 	}}
 
-	c := prepareCluster(t, nodes)
+	c := prepareCluster(t, nodes, process.StableLeader()...)
 	for _, n := range c.nodes {
 		n.UseBinary(s.cli)
 	}
@@ -160,19 +162,19 @@ func (s *scripts) restoreBackup(t *testing.T, from *process.Nekoq, before []resp
 
 // upgrade restarts a node with the current build.
 func (c *cluster) upgrade(n *process.Nekoq) {
-	n.Stop()
+	n.Terminate()
 	n.UseBinary(bin)
 	c.restart(n)
 }
 
 func (c *cluster) moveLeadership(to *process.Nekoq) {
-	require.NoError(c.t, process.Until(c.t.Context(), time.Minute, func(context.Context) error {
+	wait.NoError(c.t, to.ID+" leads", func() error {
 		if c.leader() == to {
 			return nil
 		}
 		_, body := call(c.t, to, "POST", "/v1/system/cluster/leader", `{"to":"`+to.ID+`"}`)
 		return errors.New(body)
-	}))
+	})
 }
 
 func (c *cluster) clusterVersion() string {
@@ -182,12 +184,12 @@ func (c *cluster) clusterVersion() string {
 }
 
 func (c *cluster) awaitClusterVersion(want uint32) {
-	require.NoError(c.t, process.Until(c.t.Context(), time.Minute, func(context.Context) error {
+	wait.NoError(c.t, "the cluster version rises", func() error {
 		if is := c.clusterVersion(); is != strconv.Itoa(int(want)) {
 			return fmt.Errorf("cluster version %s, want %d", is, want)
 		}
 		return nil
-	}))
+	})
 }
 
 // changedByRestore are the fields that a restore changes on purpose (docs/backup.md): revisions jump, and

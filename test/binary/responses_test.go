@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 // listOf returns a JSON array of n times the element.
@@ -44,15 +45,19 @@ func sendTo(t *testing.T, method, address, body string, header ...string) (int, 
 	return res.StatusCode, string(b)
 }
 
+// longRequests is for requests that take seconds of CPU time.
+var longRequests = "http.request_timeout=" + wait.Timeout.String()
+
 // startWithConsul starts a LocalSwitch with 1 GiB, and returns the address of its Consul listener too.
 func startWithConsul(t *testing.T) (n *process.Nekoq, consul string) {
 	addrs, err := process.FreePorts(1)
 	require.NoError(t, err)
-	return startWithMemory(t, 0, 1024, "consul.listen="+addrs[0]).nodes[0], addrs[0]
+	return startWithMemory(t, 0, 1024, "consul.listen="+addrs[0], longRequests).nodes[0], addrs[0]
 }
 
 // Small requests that ask for huge responses are rejected before they change anything.
 func TestResponsesAreBounded(t *testing.T) {
+	t.Parallel()
 	n, consul := startWithConsul(t)
 	value := strings.Repeat("x", 1<<20)
 	mustCall(t, n, "PUT", "/v1/warehouse/kv/big", value)
@@ -158,6 +163,7 @@ func TestResponsesAreBounded(t *testing.T) {
 
 // Requests that are cheap to send and costly to decode, parse or compile are rejected first.
 func TestCostlyInputIsRejected(t *testing.T) {
+	t.Parallel()
 	n, consul := startWithConsul(t)
 	kv := etcdKV(t, n)
 
@@ -228,7 +234,7 @@ func TestCostlyInputIsRejected(t *testing.T) {
 			conn, err := net.Dial("tcp", r.addr)
 			require.NoError(t, err)
 			defer conn.Close()
-			require.NoError(t, conn.SetDeadline(time.Now().Add(time.Minute)))
+			require.NoError(t, conn.SetDeadline(time.Now().Add(wait.Timeout)))
 			_, err = fmt.Fprintf(conn, "%s HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1000000\r\n\r\n", r.request)
 			require.NoError(t, err)
 

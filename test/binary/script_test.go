@@ -1,7 +1,6 @@
 package binary_test
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -11,12 +10,12 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/peer/trust"
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 // step is one request of a script in testdata/release. Its line is "METHOD PATH BODY" or "nekoq ARGS", and
@@ -65,18 +64,21 @@ func (s *scripts) run(t *testing.T, n *process.Nekoq, name string) (responses []
 	t.Helper()
 	for _, step := range readScript(t, name) {
 		var body string
-		err := process.Until(t.Context(), time.Minute, func(context.Context) (err error) {
+		what := fmt.Sprintf("%s on %s: %s", name, n.ID, step.request)
+		wait.NoError(t, what, func() (err error) {
 			var repeatable bool
 			body, repeatable, err = s.send(t, n, step)
 			if err == nil {
 				err = s.check(t, step, body)
 			}
+			if err != nil {
+				err = fmt.Errorf("%w\n%s", err, body)
+			}
 			if !repeatable {
-				require.NoError(t, err, "%s on %s: %s\n%s", name, n.ID, step.request, body)
+				require.NoError(t, err, what)
 			}
 			return err
 		})
-		require.NoError(t, err, "%s on %s: %s\n%s", name, n.ID, step.request, body)
 
 		for _, save := range step.options["save"] {
 			variable, field, _ := strings.Cut(save, " ")
@@ -131,7 +133,7 @@ func (s *scripts) expand(t *testing.T, text string) string {
 func runCLI(t *testing.T, bin string, n *process.Nekoq, args ...string) (string, error) {
 	cmd := exec.CommandContext(t.Context(), bin, args...)
 	cmd.Dir = filepath.Dir(n.Dir)
-	cmd.Env = []string{"NEKOQ_ENDPOINTS=" + n.Native, "NEKOQ_TOKEN=" + n.Token, "NEKOQ_TIMEOUT=1m"}
+	cmd.Env = []string{"NEKOQ_ENDPOINTS=" + n.Native, "NEKOQ_TOKEN=" + n.Token, "NEKOQ_TIMEOUT=" + wait.Timeout.String()}
 	if n.TLS != nil {
 		cmd.Env = append(cmd.Env, "NEKOQ_CA="+filepath.Join(n.Dir, trust.Folder, trust.AuthorityFile))
 	}

@@ -26,6 +26,7 @@ import (
 	"nekoq/services/peer/trust"
 	"nekoq/services/pki"
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 )
 
 // initAndJoin makes the cluster as people do, and waits until all nodes vote. Its clients are root.
@@ -52,7 +53,7 @@ func (c *cluster) initAndJoin() {
 	require.NoError(t, json.Unmarshal(out, &made))
 	first.TLS, first.Token = &tls.Config{RootCAs: c.roots()}, made.RootToken
 	require.NoError(t, first.Start("--set", "cluster.catch_up_hold=0s")) // the others vote a second sooner
-	require.NoError(t, first.Ready(t.Context(), time.Minute))
+	first.WaitReady(t)
 
 	for i, n := range c.nodes[1:] {
 		c.join(n, made.Join[i].Token)
@@ -91,8 +92,9 @@ func (c *cluster) join(n *process.Nekoq, token string) {
 
 // Clients that know the company's root need nothing new when the cluster gets its next authority.
 func TestAuthorityOfACompany(t *testing.T) {
+	t.Parallel()
 	company := tlstest.New(t, time.Now())
-	c := prepareCluster(t, 3)
+	c := prepareCluster(t, 3, process.StableLeader()...)
 	c.company = company
 	c.start()
 
@@ -120,7 +122,8 @@ func TestAuthorityOfACompany(t *testing.T) {
 }
 
 func TestAStolenFolderSignsNothing(t *testing.T) {
-	c := prepareCluster(t, 2)
+	t.Parallel()
+	c := prepareCluster(t, 2, process.StableLeader()...)
 	c.company = tlstest.New(t, time.Now())
 	c.start()
 	first, ctx := c.nodes[0], t.Context()
@@ -138,7 +141,7 @@ func TestAStolenFolderSignsNothing(t *testing.T) {
 	require.Contains(t, c.runAsRoot(first, "cluster", "remove", "n2", "--stolen"), "CN=NekoQ cluster")
 	c.company = nil
 	first.TLS = &tls.Config{RootCAs: c.roots()}
-	require.NoError(t, first.Ready(ctx, time.Minute))
+	first.WaitReady(t)
 	for _, token := range []string{session.Token, signed.Text} {
 		_, err := c.clientAs(token, first.Native).KV().Get(ctx, "a")
 		require.Equal(t, errs.Unauthenticated, errs.CodeOf(err), "%v", err)
@@ -146,14 +149,15 @@ func TestAStolenFolderSignsNothing(t *testing.T) {
 }
 
 func TestSecuredLaterKeepsIdentities(t *testing.T) {
+	t.Parallel()
 	c, ctx := startInsecureCluster(t, 1), t.Context()
 	_, err := client.Call(ctx, c.c, &peer.ChangeSecurity, &peer.SecurityRequest{Change: "secure"})
 	require.NoError(t, err)
-	require.Eventually(t, func() bool {
+	wait.For(t, "the cluster is secure", func() bool {
 		notices, _ := c.nodes[0].Get(ctx, "/v1/system/attention") // it is asked again
 		security, err := client.Call(ctx, c.c, &peer.GetSecurity, &operation.Empty{})
 		return err == nil && security.Phase == "secure" && bytes.Contains(notices, []byte("nekoq auth enable"))
-	}, time.Minute, 50*time.Millisecond)
+	})
 
 	root := c.clientAs("Basic "+base64.StdEncoding.EncodeToString([]byte("root:sesame")), c.nodes[0].Native)
 	_, err = client.Call(ctx, c.c, &access.Enable, &access.EnableRequest{Password: "sesame"})
@@ -164,6 +168,7 @@ func TestSecuredLaterKeepsIdentities(t *testing.T) {
 
 // Without a majority a node still checks passwords, before its client takes it for dead.
 func TestLogInWithoutAMajority(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, 3)
 	last, password := c.follower(), "sesame"
 	_, err := client.Call(t.Context(), c.client(last.Native), &access.SetUser, &access.SetUserRequest{User: "alice", Password: &password, Roles: &[]string{"root"}})

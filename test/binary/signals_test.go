@@ -12,11 +12,14 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"nekoq/services/testkit/wait"
 )
 
 // SIGHUP reads the settings again and cuts nobody off. Settings that are not valid are told
 // and change nothing.
 func TestHangupReadsTheSettingsAgain(t *testing.T) {
+	t.Parallel()
 	c := prepareCluster(t, 0)
 	n, file := c.nodes[0], filepath.Join(c.dir, "nekoq.toml")
 	write := func(text string) { require.NoError(t, os.WriteFile(file, []byte(text), 0o600)) }
@@ -40,18 +43,19 @@ func TestHangupReadsTheSettingsAgain(t *testing.T) {
 	} {
 		write(step.settings)
 		require.NoError(t, n.Signal(syscall.SIGHUP))
-		require.Eventually(t, func() bool { return strings.Contains(n.Logs(), step.told) }, 30*time.Second, 5*time.Millisecond, "%s", step.told)
+		wait.For(t, step.told, func() bool { return strings.Contains(n.Logs(), step.told) })
 	}
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPut, "http://"+n.HTTP+"/v1/warehouse/kv/none", strings.NewReader("now"))
 	require.NoError(t, err)
 	res, err := http.DefaultClient.Do(req)
 	require.NoError(t, err)
 	res.Body.Close()
-	require.Equal(t, http.StatusOK, <-polled)
+	require.Equal(t, http.StatusOK, wait.Receive(t, "the long poll returns", polled))
 }
 
 // The server goes on when the reader of its log ends.
 func TestReaderOfTheLogEnds(t *testing.T) {
+	t.Parallel()
 	c := prepareCluster(t, 0, "http.access_log=all")
 	n := c.nodes[0]
 	r, w, err := os.Pipe()
@@ -63,7 +67,7 @@ func TestReaderOfTheLogEnds(t *testing.T) {
 	defer func() { _, _ = cmd.Process.Kill(), cmd.Wait() }()
 	require.NoError(t, w.Close())
 	ready := func() bool { _, err := n.Get(t.Context(), "/readyz"); return err == nil }
-	require.Eventually(t, ready, 60*time.Second, 5*time.Millisecond)
+	wait.For(t, "the server is ready", ready)
 
 	require.NoError(t, r.Close())
 	require.NoError(t, cmd.Process.Signal(syscall.SIGHUP)) // writes a line at once
@@ -77,6 +81,7 @@ func TestReaderOfTheLogEnds(t *testing.T) {
 // A command that runs under a lock ends when the nekoq that holds the lock is killed: a
 // second one would soon run beside it.
 func TestCommandUnderALockEndsWithItsHolder(t *testing.T) {
+	t.Parallel()
 	c := prepareCluster(t, 0)
 	n := c.nodes[0]
 	require.NoError(t, n.Start())
@@ -85,7 +90,7 @@ func TestCommandUnderALockEndsWithItsHolder(t *testing.T) {
 	r, w, err := os.Pipe()
 	require.NoError(t, err)
 	defer r.Close()
-	holder := exec.Command(bin, "lock", "job", "--endpoints", n.Native, "--timeout", "1m", "--", "sh", "-c", "echo running; exec sleep 600")
+	holder := exec.Command(bin, "lock", "job", "--endpoints", n.Native, "--timeout", wait.Timeout.String(), "--", "sh", "-c", "echo running; exec sleep 600")
 	holder.Stdout = w
 	holder.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	require.NoError(t, holder.Start())
@@ -95,7 +100,7 @@ func TestCommandUnderALockEndsWithItsHolder(t *testing.T) {
 
 	require.NoError(t, holder.Process.Kill())
 	require.Error(t, holder.Wait())
-	require.NoError(t, r.SetReadDeadline(time.Now().Add(30*time.Second)))
+	require.NoError(t, r.SetReadDeadline(time.Now().Add(wait.Timeout)))
 	_, err = r.Read(make([]byte, 1)) // the pipe ends when the last process that writes to it has ended
 	require.ErrorIs(t, err, io.EOF)
 }

@@ -1,19 +1,19 @@
 package binary_test
 
 import (
-	"context"
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/services/testkit/wait"
 	"nekoq/test/release"
 )
 
 // The release commits a binding whose row key is too long, and then stops at it at every start.
 func TestClusterThatIsStuckOnAnOversizedRowStarts(t *testing.T) {
+	t.Parallel()
 	root, err := release.Root(t.Context())
 	require.NoError(t, err)
 	c := prepareCluster(t, 3)
@@ -26,10 +26,8 @@ func TestClusterThatIsStuckOnAnOversizedRowStarts(t *testing.T) {
 	c.write(leader, "PUT", "/v1/mq/topics/orders", `{}`)
 	c.write(leader, "PUT", "/v1/mq/queues/mail", `{}`)
 
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
 	binding := `{"topic":"orders","queue":"mail","headers":{"region":"` + strings.Repeat("x", 40_000) + `"}}`
-	req, err := http.NewRequestWithContext(ctx, "POST", leader.URL("/v1/mq/bindings"), strings.NewReader(binding))
+	req, err := http.NewRequestWithContext(wait.Context(t), "POST", leader.URL("/v1/mq/bindings"), strings.NewReader(binding))
 	require.NoError(t, err)
 	if res, err := leader.Do(req); err == nil {
 		require.NoError(t, res.Body.Close())

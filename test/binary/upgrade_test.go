@@ -1,18 +1,19 @@
 package binary_test
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 
-	"nekoq/services/testkit/process"
-	"nekoq/test/release"
-
 	"github.com/stretchr/testify/require"
+
+	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
+	"nekoq/test/release"
 )
 
 // oldestKept is the first commit whose logs and state files every later version reads.
@@ -22,6 +23,7 @@ const oldestKept = "09eb363df34934406848a36d859ab3b860263a00"
 // by this one, one after the other. Every service is written to on the way, through nodes
 // of both, and the states are equal at each step.
 func TestRollingUpgrade(t *testing.T) {
+	t.Parallel()
 	root := git(t, ".", "rev-parse", "--show-toplevel")
 	old := buildCommit(t, root, oldestKept)
 
@@ -34,8 +36,7 @@ func TestRollingUpgrade(t *testing.T) {
 	c.writeEverywhere("old")
 
 	for i, n := range c.nodes {
-		n.Stop()
-		<-n.Done()
+		n.Terminate()
 		n.UseBinary(bin)
 		c.restart(n)
 		c.writeEverywhere(fmt.Sprintf("step%d", i+1))
@@ -55,11 +56,16 @@ func git(t *testing.T, dir string, args ...string) string {
 // commitBuilds maps a commit to a function that builds it once.
 var commitBuilds sync.Map
 
+// building serialises the builds, which would otherwise each compile the packages that they share.
+var building sync.Mutex
+
 // buildCommit returns the binary of an older commit. All tests of a run share it.
 func buildCommit(t *testing.T, root, commit string) string {
 	t.Helper()
-	old := bin + "-" + commit
+	old := filepath.Join(buildDir, "nekoq-"+commit)
 	build, _ := commitBuilds.LoadOrStore(commit, sync.OnceValue(func() error {
+		building.Lock()
+		defer building.Unlock()
 		return release.Build(t.Context(), root, commit, old)
 	}))
 	require.NoError(t, build.(func() error)())
@@ -108,7 +114,7 @@ func (c *cluster) writeEverywhere(name string) {
 func (c *cluster) write(n *process.Nekoq, method, path, body string) {
 	c.t.Helper()
 	repeated := false
-	err := process.Until(c.t.Context(), patience, func(context.Context) error {
+	wait.NoError(c.t, "the write is accepted", func() error {
 		status, answer := call(c.t, n, method, path, body)
 		if status < http.StatusMultipleChoices || repeated && status == http.StatusConflict {
 			return nil
@@ -120,5 +126,4 @@ func (c *cluster) write(n *process.Nekoq, method, path, body string) {
 		}
 		return err
 	})
-	require.NoError(c.t, err)
 }

@@ -71,7 +71,8 @@ func (l *eventLog) summary() string {
 	for _, name := range slices.Sorted(maps.Keys(workloads)) {
 		text += fmt.Sprintf(" %s=%d", name, len(l.successes(name, 0)))
 	}
-	return text
+	all := l.format(func(e event) bool { return e.kind == detail })
+	return fmt.Sprintf("%s; snapshots installed: %d", text, strings.Count(all, "Installed remote snapshot"))
 }
 
 // print logs the history of the workloads that failed and the faults, and saves all events to a file.

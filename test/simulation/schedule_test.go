@@ -33,7 +33,7 @@ const (
 // The holders of locks pause on their own; see startLocks.
 var faultClasses = []faultClass{
 	{"isolate", leader, isolate},
-	{"isolate", follower, isolate},
+	{"compact the log without", follower, leaveBehind},
 	{"isolate, in one direction,", leader, partitionOneWay},
 	{"cut the link from the leader to", follower, cutOneLink},
 	{"partition all nodes", noNode, partitionAll},
@@ -100,6 +100,20 @@ func isolate(s *simulation, f fault) {
 	s.cluster.Isolate(f.node)
 	time.Sleep(f.length)
 	s.cluster.Cut(f.node)
+}
+
+// leaveBehind cuts a follower off, and writes so much that it needs a snapshot to catch up.
+func leaveBehind(s *simulation, f fault) {
+	s.cluster.Cut(f.node)
+	c := s.cluster.Client(s.cluster.Running(f.node)...)
+	defer c.Close()
+
+	const writes = 3
+	for range writes {
+		_, err := c.KV().Put(wait.Context(s.t), "ballast", make([]byte, snapshotBytes))
+		require.NoError(s.t, err)
+		time.Sleep(f.length / writes)
+	}
 }
 
 // partitionOneWay holds a node's packets to its peers, or theirs to it. They arrive after the repair.

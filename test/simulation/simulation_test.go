@@ -72,7 +72,10 @@ func TestSimulationSoak(t *testing.T) {
 	}
 }
 
-const clusterSize = 3
+const (
+	clusterSize   = 3
+	snapshotBytes = 256 << 10
+)
 
 // simulation is the run of one seed.
 type simulation struct {
@@ -148,7 +151,8 @@ func (s *simulation) configure(n *nodes.Node) {
 	n.Deps.Log = nodeLog{s.history, n.ID()}
 
 	cfg := &n.Config
-	cfg.Cluster.Raft.SnapshotLogBytes, cfg.Cluster.Raft.TrailingLogBytes = 64<<10, 8<<10
+	cfg.Cluster.Raft.SnapshotLogBytes, cfg.Cluster.Raft.TrailingLogBytes = snapshotBytes, 0
+	cfg.Cluster.Raft.SegmentBytes, cfg.Cluster.Raft.CacheBytes = 64<<10, 64<<10
 	cfg.Pipelines.HeartbeatInterval, cfg.Pipelines.Lease = time.Second, 3*time.Second
 	cfg.Scheduling.WorkerLease = 3 * time.Second
 	cfg.Naming.ReadyAfter = 2 * time.Second

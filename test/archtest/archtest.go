@@ -24,6 +24,8 @@ type Package struct {
 	Dir          string
 	Doc          string
 	GoFiles      []string
+	TestGoFiles  []string
+	XTestGoFiles []string
 	Imports      []string
 	TestImports  []string
 	XTestImports []string
@@ -32,7 +34,7 @@ type Package struct {
 // List runs go list in dir over patterns.
 func List(dir string, patterns ...string) ([]Package, error) {
 	args := append([]string{
-		"list", "-e", "-json=ImportPath,Name,Dir,Doc,GoFiles,Imports,TestImports,XTestImports",
+		"list", "-e", "-json=ImportPath,Name,Dir,Doc,GoFiles,TestGoFiles,XTestGoFiles,Imports,TestImports,XTestImports",
 	}, patterns...)
 	cmd := exec.Command("go", args...)
 	cmd.Dir = dir

@@ -61,6 +61,7 @@ SEQUENTIAL := 'nekoq/.*/internal/table' 'nekoq/scheduling/cron.*' nekoq/scheduli
 EXTERNAL := $(SLOW) nekoq/test/manual
 # These take longest, so they start first and the others fill the gaps.
 LONGEST := nekoq/mq/broker nekoq/warehouse/etcd nekoq/services/app nekoq/warehouse $(addprefix nekoq/test/,workloads coordination simulation)
+RACE_PACKAGES = $(LONGEST) $(call packages_except,$(STATIC) $(SEQUENTIAL) $(EXTERNAL) $(LONGEST))
 packages_except = $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -vx $(addprefix -e ,$(1)))
 
 # test/exec gives the tests the usual collector. lint runs vet.
@@ -80,7 +81,8 @@ test: ## run the unit, cluster and listener tests and the simulation, or those o
 test-full: ## run the slow suites (binary, browser, upgrades, installation, real peers) and the race detector
 	@./.ci/deps full
 	@failed=0; \
-	for suite in test-external test-peers test-race; do $(MAKE) --no-print-directory $$suite || failed=1; done; \
+	$(MAKE) --no-print-directory -k -j2 test-external test-peers || failed=1; \
+	$(MAKE) --no-print-directory test-race || failed=1; \
 	exit $$failed
 
 test-stress: ## beside busy processors, run test STRESS_RUNS times (10) and test-full STRESS_FULL_RUNS times (2)
@@ -95,15 +97,14 @@ test-external:
 	$(GO_TEST) -p 2 $(EXTERNAL)
 	cd test/oidc && $(GO_TEST) ./...
 
-# Nothing runs beside this: idle clusters cost much with the race detector, so more at once is slower.
 test-race:
-	$(GO_TEST_RACE) -p $(call processors_plus,1) $(LONGEST) $(call packages_except,$(STATIC) $(SEQUENTIAL) $(EXTERNAL) $(LONGEST))
+	$(GO_TEST_RACE) -p $(call processors_plus,1) $(RACE_PACKAGES)
 
 # Fills the caches of test-race and lint with the processor time that waiting tests leave unused.
 precompile: export GOGC := 400
 precompile: export GOMEMLIMIT := 4GiB
 precompile:
-	CGO_ENABLED=1 nice -n 19 $(GO) build -race ./...
+	CGO_ENABLED=1 nice -n 19 $(GO) list -race -test -export $(RACE_PACKAGES)
 	nice -n 19 $(GO) vet ./...
 	nice -n 19 $(GO) tool staticcheck ./...
 

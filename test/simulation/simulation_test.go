@@ -102,7 +102,7 @@ func simulate(t *testing.T, seed uint64) {
 			if t.Failed() {
 				s.history.print(t)
 				t.Logf("Seed %d failed. It fixes the faults, but not the order of goroutines, so run it several times:\n"+
-					"NEKOQ_SEED=%[1]d go test ./test/simulation -run '^TestSimulation$' -count 20 -failfast", seed)
+					"NEKOQ_SEED=%[1]d make test PACKAGES=./test/simulation TESTFLAGS='-run TestSimulation -count 20 -failfast'", seed)
 			}
 		}()
 		virtual.Test(t, s.run)

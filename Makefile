@@ -61,7 +61,6 @@ SEQUENTIAL := 'nekoq/.*/internal/table' 'nekoq/scheduling/cron.*' nekoq/scheduli
 EXTERNAL := $(SLOW) nekoq/test/manual
 # These take longest, so they start first and the others fill the gaps.
 LONGEST := nekoq/mq/broker nekoq/warehouse/etcd nekoq/services/app nekoq/warehouse $(addprefix nekoq/test/,workloads coordination simulation)
-RACE_PACKAGES = $(LONGEST) $(call packages_except,$(STATIC) $(SEQUENTIAL) $(EXTERNAL) $(LONGEST))
 packages_except = $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -vx $(addprefix -e ,$(1)))
 
 # test/exec gives the tests the usual collector. lint runs vet.
@@ -70,7 +69,7 @@ GO_TEST_RACE := CGO_ENABLED=1 $(GO_TEST) -race
 # Tests with real sockets often wait, so more packages run than there are processors.
 processors_plus = $$(($$(getconf _NPROCESSORS_ONLN) + $(1)))
 
-CHECKS := test test-full test-peers test-external test-race test-alone lint precompile
+CHECKS := test test-full test-peers test-external test-race test-alone lint
 # On a disk that the linker keeps busy, one fsync can outlast the election timeout of a test cluster.
 $(CHECKS): export TMPDIR := $(shell test/tmpdir)
 .PHONY: $(CHECKS)
@@ -98,15 +97,7 @@ test-external:
 	cd test/oidc && $(GO_TEST) ./...
 
 test-race:
-	$(GO_TEST_RACE) -p $(call processors_plus,1) $(RACE_PACKAGES)
-
-# Fills the caches of test-race and lint with the processor time that waiting tests leave unused.
-precompile: export GOGC := 400
-precompile: export GOMEMLIMIT := 4GiB
-precompile:
-	CGO_ENABLED=1 nice -n 19 $(GO) list -race -test -export $(RACE_PACKAGES)
-	nice -n 19 $(GO) vet ./...
-	nice -n 19 $(GO) tool staticcheck ./...
+	$(GO_TEST_RACE) -p $(call processors_plus,1) $(LONGEST) $(call packages_except,$(STATIC) $(SEQUENTIAL) $(EXTERNAL) $(LONGEST))
 
 test-alone: ## run the tests of PACKAGES with the race detector, one package at a time
 	$(GO_TEST_RACE) -p 1 $(PACKAGES)

@@ -200,6 +200,9 @@ func (m *Machine) writeBatch(b *batch) error {
 			err = m.writeTx(m.base.h.db, b)
 		}
 	}
+	if errs.DiskFull(err) && !m.haltedNow() && m.opts.Reclaim != nil && m.opts.Reclaim() {
+		err = m.writeTx(m.base.h.db, b)
+	}
 
 	if err == nil {
 		m.metrics.committed(time.Since(began), b.bytes)

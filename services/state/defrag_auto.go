@@ -20,6 +20,11 @@ type Node struct {
 	Rank func() int
 }
 
+// DefragmentOn is Defragment, but fails instead of using the disk reserve of the node.
+func (m *Machine) DefragmentOn(ctx context.Context, node Node) error {
+	return m.defragment(ctx, (&autoDefrag{m: m, node: node}).checkDisk)
+}
+
 // AutoDefragment defragments the file whenever it has stayed mostly unused for Config.DefragDelay.
 // It returns when the machine halts or is closed, and at once with Config.NoAutoDefrag.
 func (m *Machine) AutoDefragment(node Node) {

@@ -70,6 +70,9 @@ type Options struct {
 	// OnStorage is told when commits to the file begin to fail (an *errs.Error,
 	// storage_full) and when they work again (nil). It must not block.
 	OnStorage func(error)
+	// Reclaim is called when a commit finds the disk full. If it reports free space, the commit is
+	// tried once more. It may be nil.
+	Reclaim func() bool
 	// Faults are hooks for tests.
 	Faults Faults
 }

@@ -54,6 +54,7 @@ func (c *Codec) decodeError(v any) error {
 // Codec writes the fields that it is handed, or sets them from what it reads.
 type Codec struct {
 	writing bool
+	version uint32 // the highest that Since has seen in use
 	out     []byte
 	in      Reader
 	shared  string // the record as text, after ShareStrings
@@ -146,6 +147,23 @@ func (c *Codec) More(set bool) bool {
 		return set
 	}
 	return c.in.Len() > 0
+}
+
+// Since is More for fields that are added to the payload of an existing kind of command. A command
+// that sets them is rejected below the given cluster version; see state.Payload.
+func (c *Codec) Since(version uint32, set bool) bool {
+	if !c.More(set) {
+		return false
+	}
+	c.version = max(c.version, version)
+	return true
+}
+
+// Version returns the cluster version that the fields in b need, or 0 if none of them is under Since.
+func Version[T any, P Pointer[T]](b []byte) (uint32, error) {
+	c := Codec{in: Reader{b: b}}
+	P(new(T)).Fields(&c)
+	return c.version, c.decodeError((*T)(nil))
 }
 
 // Uint is an unsigned number of any type.

@@ -53,7 +53,7 @@ type Lag struct {
 // refusal too, comes when this replica has applied the entry: every View that is taken
 // here afterwards, a Stale one too, shows what the answer tells.
 //
-// Errors: an *errs.Error of the applier (nothing was written); no_leader or
+// Errors: an *errs.Error of the applier (nothing was written); no_leader, version_too_old or
 // too_many_requests (nothing was sent); outcome_unknown (it may yet take
 // effect); deadline_exceeded (nothing was sent).
 type Proposer interface {

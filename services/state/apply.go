@@ -164,9 +164,8 @@ func (m *Machine) applyCommand(cmd *command.Command) (Result, error) {
 }
 
 func (m *Machine) runApplier(h *kind, cmd *command.Command) (Result, error) {
-	if m.version < h.since {
-		return Result{Revision: m.meta.revision, Err: errs.New(errs.VersionTooOld,
-			"%s needs cluster version %d; the cluster is at %d", h.name, h.since, m.version)}, nil
+	if err := h.checkSince(m.version); err != nil {
+		return Result{Revision: m.meta.revision, Err: err}, nil
 	}
 
 	if h.wraps != nil {

@@ -14,7 +14,7 @@ import (
 )
 
 // MaxClusterVersion is the newest cluster version that this program knows.
-const MaxClusterVersion uint32 = 2
+const MaxClusterVersion uint32 = 3
 
 var keyClusterVersion = []byte("cluster_version")
 

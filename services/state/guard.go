@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"nekoq/services/command"
-	"nekoq/services/errs"
 )
 
 // HandleGuard declares k as the kind of a command.Guard: holds judges its condition,
@@ -20,8 +19,8 @@ func (r *Registry) HandleGuard(k command.Kind, name string, since uint32, holds 
 		if h == nil || h.guard || h.wraps != nil {
 			return nil, fmt.Errorf("state: %s cannot guard kind %#x", name, uint16(kind))
 		}
-		if v := tx.ClusterVersion(); v < h.since {
-			return nil, errs.New(errs.VersionTooOld, "%s needs cluster version %d; the cluster is at %d", h.name, h.since, v)
+		if err := h.checkSince(tx.ClusterVersion()); err != nil {
+			return nil, err
 		}
 
 		if err := holds(tx, condition); err != nil {

@@ -119,6 +119,8 @@ type Machine struct {
 	torn       bool          // the apply state holds a part of an entry that failed
 	wrote      []bool        // by slot: rows that Written has not told of
 
+	appliedVersion atomic.Uint32 // version, for readers that do not hold mu
+
 	writtenMu sync.Mutex // guards what Written tells: mu is held as long as a restore loads
 	batches   uint64     // counts batches
 	written   []uint64   // by slot: the batch that last wrote the table
@@ -461,6 +463,7 @@ func (m *Machine) publishIfBehind() {
 
 // notifyApplied tells how far the machine has applied, when views show it. The caller holds mu.
 func (m *Machine) notifyApplied() {
+	m.appliedVersion.Store(m.version)
 	m.tellWritten()
 	m.applied.Store(&position{m.meta.index, m.meta.term})
 	m.wakeApplied(m.meta.index)

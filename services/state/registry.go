@@ -62,6 +62,10 @@ type kind struct {
 	wraps func(m *Machine, cmd *command.Command) (Result, error)
 	// describe is that of AuditedAs.
 	describe func(tx *Tx, cmd *command.Command)
+	// feature is what version_too_old errors call the kind, if not its name.
+	feature string
+	// fieldsSince returns the cluster version that the fields of a payload need. Payload sets it.
+	fieldsSince func(payload []byte) (uint32, error)
 }
 
 type indexDef struct {
@@ -132,7 +136,7 @@ func (r *Registry) Table(id TableID, name string) {
 }
 
 // Handle declares the applier of k. since is the cluster version from which
-// the kind may be proposed (1 at first); below it the command is refused.
+// the kind may be proposed (1 at first); below it CheckVersion rejects the command.
 func (r *Registry) Handle(k command.Kind, name string, since uint32, a Applier) {
 	if k == 0 || a == nil {
 		panic(fmt.Sprintf("state: kind %#x %q needs a number and an applier", k, name))

@@ -121,8 +121,8 @@ func (tx *Tx) runStep(cmd *command.Command, result *StepResult) error {
 	if !m.reg.CanBeStep(cmd.Kind) {
 		return fmt.Errorf("state: kind %#x cannot be a transaction step", uint16(cmd.Kind))
 	}
-	if m.version < h.since {
-		return errs.New(errs.VersionTooOld, "%s needs cluster version %d; the cluster is at %d", h.name, h.since, m.version)
+	if err := h.checkSince(m.version); err != nil {
+		return err
 	}
 
 	data, err := tx.carryOut(h, cmd)

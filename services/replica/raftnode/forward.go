@@ -173,7 +173,7 @@ func (n *Node) serveCommands(ctx context.Context, req, dst []byte, full func() e
 	}
 
 	before := len(dst)
-	n.queue.DoAll(ctx, cmds, func(res replica.Result, err error) {
+	n.proposeForwarded(ctx, cmds, func(res replica.Result, err error) {
 		dst = appendOutcome(dst, res, err)
 	})
 	n.fsm.hints.release(0) // the follower responds once it has applied them

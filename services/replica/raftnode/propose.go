@@ -30,6 +30,9 @@ func (n *Node) Propose(ctx context.Context, cmd command.Command) (replica.Result
 	if err := ctx.Err(); err != nil {
 		return replica.Result{}, errs.From(err) // whoever leads, and if nobody does
 	}
+	if err := n.checkVersion(ctx, &cmd); err != nil {
+		return replica.Result{}, err
+	}
 
 	var (
 		maybeSent bool

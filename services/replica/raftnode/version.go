@@ -1,0 +1,37 @@
+package raftnode
+
+import (
+	"context"
+
+	"nekoq/services/command"
+	"nekoq/services/replica"
+)
+
+// checkVersion rejects a command that some node could not apply. A follower checks its own commands
+// because its leader may be an older release, and the leader checks forwarded ones for the same reason.
+func (n *Node) checkVersion(ctx context.Context, cmd *command.Command) error {
+	if n.machine.CheckVersion(cmd) == nil {
+		return nil
+	}
+
+	// The version may have been raised by an entry that this node has not applied yet.
+	view, _, err := n.View(ctx, replica.Linearizable)
+	if err != nil {
+		return err
+	}
+	view.Release()
+	return n.machine.CheckVersion(cmd)
+}
+
+// proposeForwarded proposes the commands that pass checkVersion, and reports the outcomes of all in order.
+func (n *Node) proposeForwarded(ctx context.Context, cmds []command.Command, report func(replica.Result, error)) {
+	first := 0
+	for i := range cmds {
+		if err := n.checkVersion(ctx, &cmds[i]); err != nil {
+			n.queue.DoAll(ctx, cmds[first:i], report)
+			report(replica.Result{}, err)
+			first = i + 1
+		}
+	}
+	n.queue.DoAll(ctx, cmds[first:], report)
+}

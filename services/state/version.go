@@ -1,0 +1,105 @@
+package state
+
+import (
+	"cmp"
+
+	"nekoq/services/command"
+	"nekoq/services/errs"
+	"nekoq/services/record"
+)
+
+// Payload declares T as the payload of kinds that are already handled. It is required if T has fields
+// under record.Codec.Since, so that CheckVersion finds the commands that set them.
+func Payload[T any, P record.Pointer[T]](r *Registry, kinds ...command.Kind) {
+	for _, k := range kinds {
+		r.kinds[k].fieldsSince = record.Version[T, P]
+	}
+}
+
+// DeclaresPayload reports whether Payload was called for k.
+func (r *Registry) DeclaresPayload(k command.Kind) bool { return r.kinds[k].fieldsSince != nil }
+
+// Since returns the first cluster version that has the kind k.
+func (r *Registry) Since(k command.Kind) uint32 { return r.kinds[k].since }
+
+// Feature sets what version_too_old errors call kinds that are already handled, such as "pipelines".
+// The default is the name of the kind.
+func (r *Registry) Feature(feature string, kinds ...command.Kind) {
+	for _, k := range kinds {
+		r.kinds[k].feature = feature
+	}
+}
+
+// CheckVersion returns version_too_old if cmd has a kind or a field that is newer than the applied
+// cluster version. A replica must call it before it proposes cmd: a node that cannot read a committed
+// entry halts, and does so again at every start. The version never falls, so an accepted command stays valid.
+func (m *Machine) CheckVersion(cmd *command.Command) error {
+	version := m.appliedVersion.Load()
+	if version == MaxClusterVersion {
+		return nil
+	}
+	return m.reg.checkVersion(version, cmd.Kind, cmd.Payload)
+}
+
+// checkVersion checks a command and those that it carries.
+func (r *Registry) checkVersion(version uint32, k command.Kind, payload []byte) error {
+	h := r.kinds[k]
+	if h == nil {
+		return errs.New(errs.VersionTooOld, "command kind %#x is unknown to this node; upgrade all nodes first", uint16(k))
+	}
+	if err := h.checkSince(version); err != nil {
+		return err
+	}
+
+	if h.fieldsSince != nil {
+		since, err := h.fieldsSince(payload)
+		if err != nil {
+			return err
+		}
+		if version < since {
+			return ErrVersionTooOld("these options of "+cmp.Or(h.feature, h.name), since, version)
+		}
+	}
+
+	carried, err := h.carried(payload)
+	if err != nil {
+		return err
+	}
+	for _, step := range carried {
+		if err := r.checkVersion(version, step.Kind, step.Payload); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// carried returns the commands under a guard, under an idempotency key, or in a transaction.
+func (h *kind) carried(payload []byte) ([]Step, error) {
+	switch {
+	case h.guard:
+		_, kind, inner, err := command.Guarded(payload)
+		return []Step{{kind, inner}}, err
+	case h.kind == KindIdempotent:
+		k, err := record.Decode[keyed](payload)
+		return []Step{{k.Kind, k.Data}}, err
+	case h.kind == KindSteps:
+		return record.Decode[stepList](payload)
+	}
+	return nil, nil
+}
+
+// checkSince rejects a kind that is newer than version. It also runs when a command is applied, because
+// the logs of earlier releases can hold commands that were not checked before.
+func (h *kind) checkSince(version uint32) error {
+	if version < h.since {
+		return ErrVersionTooOld(cmp.Or(h.feature, h.name), h.since, version)
+	}
+	return nil
+}
+
+// ErrVersionTooOld rejects a feature that needs a newer cluster version than the current one. Services
+// use it only for what CheckVersion cannot see, such as a new function in a stored template.
+func ErrVersionTooOld(feature string, needed, current uint32) error {
+	return errs.New(errs.VersionTooOld, "cluster version %d is required for %s, and the cluster is at %d: upgrade and start all nodes first; nothing was changed",
+		needed, feature, current)
+}

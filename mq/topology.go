@@ -225,17 +225,7 @@ func (s *Service) submitQueue(ctx context.Context, set *table.SetQueue) error {
 		return err
 	}
 
-	view, err := s.view(ctx, false)
-	if err != nil {
-		return err
-	}
-	version := view.ClusterVersion()
-	view.Release()
-	if version < 2 {
-		return errs.New(errs.VersionTooOld, "dead_max_messages, dead_max_bytes and dead_retention need cluster version 2, and the cluster is at %d; upgrade all nodes first", version)
-	}
-
-	_, _, err = replica.SubmitFor[table.Queue](ctx, s.replica, table.KindSetQueueV2, &table.SetQueueV2{SetQueue: *set})
+	_, _, err := replica.SubmitFor[table.Queue](ctx, s.replica, table.KindSetQueueV2, &table.SetQueueV2{SetQueue: *set})
 	return err
 }
 

@@ -40,25 +40,10 @@ func (s *Service) SetWebhook(ctx context.Context, r *api.Webhook) (*api.Webhook,
 	kind := table.KindSetWebhook
 	if hook.HasOptions() {
 		kind = table.KindSetWebhookWithOptions
-		if upgraded, err := s.hasWebhookOptions(ctx, false); err != nil {
-			return nil, err
-		} else if !upgraded {
-			return nil, errs.New(errs.FailedPrecond, "headers, previous_secret, origin, rate and disabled need cluster version 2; upgrade all nodes first")
-		}
 	}
 
 	stored, _, err := replica.SubmitFor[table.Webhook](ctx, s.replica, kind, &table.SetWebhook{Queue: r.Queue, Group: r.Group, Webhook: *hook})
 	return shownWebhook(r.Queue, r.Group, &stored), err
-}
-
-// hasWebhookOptions reports whether all nodes can read the options and the status of a webhook.
-func (s *Service) hasWebhookOptions(ctx context.Context, stale bool) (bool, error) {
-	view, err := s.view(ctx, stale)
-	if err != nil {
-		return false, err
-	}
-	defer view.Release()
-	return view.ClusterVersion() >= 2, nil
 }
 
 // parseWebhook validates a definition. The secrets of its result are not encrypted yet.

@@ -12,6 +12,7 @@ import (
 	"nekoq/mq/internal/table"
 	"nekoq/mq/webhook"
 	"nekoq/services/clock"
+	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/record"
 	"nekoq/services/replica"
@@ -292,12 +293,9 @@ func (w *sender) storeStatus() {
 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.ctx), writeTimeout)
 	defer cancel()
-	upgraded, err := w.s.hasWebhookOptions(ctx, true)
-	if upgraded {
-		command := table.SetWebhookStatus{Queue: w.of.queue, Group: w.of.group, Revision: w.hook.Revision, Status: status}
-		_, err = replica.Submit(ctx, w.s.replica, table.KindSetWebhookStatus, record.Encode(&command))
-	}
-	if err != nil {
+	command := table.SetWebhookStatus{Queue: w.of.queue, Group: w.of.group, Revision: w.hook.Revision, Status: status}
+	_, err := replica.Submit(ctx, w.s.replica, table.KindSetWebhookStatus, record.Encode(&command))
+	if err != nil && !errs.Has(err, errs.VersionTooOld) { // during an upgrade, only this node keeps the status
 		w.s.log.Warn("mq: failed to store the status of a webhook", "queue", w.of.queue, "group", w.of.group, "error", err)
 		return
 	}

@@ -54,7 +54,7 @@ func (s *Service) checkHostsTarget(ctx context.Context, spec *api.JobSpec, clust
 	case t == nil:
 		return nil
 	case clusterVersion < 2:
-		return errs.New(errs.FailedPrecond, "target.hosts: nodes of the previous release do not support it; finish the upgrade first").With(errs.Detail{Field: "target.hosts"})
+		return state.ErrVersionTooOld("target.hosts", 2, clusterVersion)
 	case s.outside.Hosts == nil:
 		return errHostsDisabled
 	case (t.Command == "") == (t.Type == ""):

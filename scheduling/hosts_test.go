@@ -121,7 +121,7 @@ func TestHostsTargetOverNodeLoss(t *testing.T) {
 
 		wait.Within(t, time.Minute, "the target is rejected during an upgrade", func() error {
 			_, err := g.of(g.WaitLeader()).SetJob(t.Context(), &api.SetJobRequest{Job: "reload", JobSpec: spec})
-			if !errs.Has(err, errs.FailedPrecond) {
+			if !errs.Has(err, errs.VersionTooOld) {
 				return fmt.Errorf("got %v", err)
 			}
 			return nil

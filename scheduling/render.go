@@ -179,7 +179,7 @@ func checkTemplates(spec *api.JobSpec, clusterVersion uint32) (work int, err err
 		return 0, err
 	}
 	if t.usesRaw && clusterVersion < 2 {
-		return 0, errs.New(errs.FailedPrecond, "target: nodes of the previous release do not support the template function raw; finish the upgrade first").With(errs.Detail{Field: "target"})
+		return 0, state.ErrVersionTooOld("the template function raw", 2, clusterVersion)
 	}
 	sample := assignment{definition: &definition{spec: spec, texts: t}, lenient: mayLackParams | mayLackLabels, known: known{
 		Job: "job", Area: "area", Run: "1-1", Attempt: 1, Due: time.Unix(0, 0).UTC(), Shards: 1, Params: map[string]string{}, Labels: labels{},

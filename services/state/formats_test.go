@@ -23,7 +23,7 @@ func TestFormats(t *testing.T) {
 			case "no":
 				return nil, errs.New(errs.Conflict, "not now").With(errs.Detail{Field: "f", Value: "v", Limit: "l", Help: "h"})
 			}
-			return nil, errs.Damaged("ask", "%q", cmd.Payload)
+			return nil, errs.Damaged("ask", "%q is truncated or has trailing bytes", cmd.Payload)
 		})
 		reg.Unaudited("it changes nothing", kindAsk)
 		reg.Handle(kindTell, "tell", 1, func(tx *state.Tx, _ *command.Command) ([]byte, error) {

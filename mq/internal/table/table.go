@@ -218,6 +218,7 @@ func Register(reg *state.Registry) {
 		reg.Handle(k.kind, k.name, 1, k.apply)
 	}
 	reg.Handle(KindSetQueueV2, "mq_set_queue_v2", 2, applySetQueueV2)
+	reg.Feature("dead_max_messages, dead_max_bytes and dead_retention", KindSetQueueV2)
 	reg.Audited(KindSetTopic, KindDeleteTopic, KindSetQueue, KindSetQueueV2, KindDeleteQueue, KindSetGroup, KindDeleteGroup, KindBind, KindUnbind, KindSetWebhook, KindDeleteWebhook, KindRedrive, KindPurge, KindSeek)
 	reg.Unaudited("single messages", KindPublish, KindTake, KindSettle, KindPrepare, KindFinish, KindCancel)
 	reg.Unaudited("the leader's loop moves what is due", KindCome, KindSweep, KindTrim)
@@ -227,10 +228,13 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindSetStream, "mq_set_stream", 2, applySetStream)
 	reg.Handle(KindSetConsumer, "mq_set_consumer", 2, applySetConsumer)
 	reg.Handle(KindPurgeStream, "mq_purge_stream", 2, applyPurgeStream)
+	reg.Feature("changing streams and consumers over NATS", KindSetStream, KindSetConsumer, KindPurgeStream)
 	reg.Audited(KindSetStream, KindSetConsumer, KindPurgeStream)
 
 	reg.Handle(KindSetWebhookWithOptions, "mq_set_webhook_with_options", 2, applySetWebhook)
 	reg.Handle(KindSetWebhookStatus, "mq_set_webhook_status", 2, applySetWebhookStatus)
+	reg.Feature("a webhook's headers, previous_secret, origin, rate and disabled", KindSetWebhookWithOptions)
+	state.Payload[SetWebhook](reg, KindSetWebhook, KindSetWebhookWithOptions)
 	reg.Audited(KindSetWebhookWithOptions)
 	reg.Unaudited("the sender records what the endpoint responded", KindSetWebhookStatus)
 }

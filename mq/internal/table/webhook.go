@@ -51,7 +51,7 @@ func (w *Webhook) Fields(c *record.Codec) {
 	c.Uint(&w.Timeout)
 	c.Bool(&w.Events)
 	w.Stamp.fields(c)
-	if c.More(w.HasOptions()) {
+	if c.Since(2, w.HasOptions()) {
 		c.String(&w.PreviousSecret)
 		c.StringMap(&w.Headers)
 		c.String(&w.Origin)

@@ -106,7 +106,7 @@ func (s *Store) view(ctx context.Context) (*state.View, error) {
 			return nil, errs.From(err)
 		}
 	}
-	return nil, errs.New(errs.VersionTooOld, "Idempotency-Key needs cluster version 2: upgrade and start all nodes, or omit the header; nothing was changed")
+	return nil, state.ErrVersionTooOld("the header Idempotency-Key", 2, 1)
 }
 
 func admit(r state.Reader, key *command.IdempotencyKey) error {

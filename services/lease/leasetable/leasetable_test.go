@@ -266,7 +266,7 @@ func TestFormats(t *testing.T) {
 		// A command that attaches keys, as a service's own commands do.
 		reg.Handle(0x3000, "attach", 1, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			if string(cmd.Payload) != "attach" {
-				return nil, errs.Damaged("attach", "%q", cmd.Payload)
+				return nil, errs.Damaged("attach", "%q is truncated or has trailing bytes", cmd.Payload)
 			}
 			Attach(tx, 7, OwnerNaming, []byte("one"))
 			Attach(tx, 7, OwnerScheduling, []byte("two"))

@@ -26,7 +26,7 @@ const File = "testdata/formats.golden"
 var update = flag.Bool("update", false, "append what is new to the golden file of formats")
 
 const rule = `Logs and state files hold the old bytes, and nodes of two versions apply one log.
-So a new field needs a new kind with a newer "since", and stands at the end of a row under Codec.More (docs/architecture.md, "Formats").
+So a new field goes at the end, under Codec.Since with a new cluster version, or into a new kind (docs/architecture.md, "Formats").
 Only if no commit that others run has the old bytes: delete the file and run the test with -update.`
 
 // Command is a sample. Its fields should all be set, and differ from each other.
@@ -136,7 +136,7 @@ func apply(m *state.Machine, index uint64, s Command) (state.Result, error) {
 // instead of being carried out in part.
 func refuseUnknown(t *testing.T, reg *state.Registry, before []Command, s Command) {
 	t.Helper()
-	others := map[string][]byte{"a byte more": append(s.Payload[:len(s.Payload):len(s.Payload)], 1)}
+	others := map[string][]byte{"a byte more": append(s.Payload[:len(s.Payload):len(s.Payload)], 0xff)}
 	if n := len(s.Payload); n > 0 {
 		others["a byte less"] = s.Payload[:n-1]
 	}
@@ -152,8 +152,13 @@ func refuseUnknown(t *testing.T, reg *state.Registry, before []Command, s Comman
 		bad := s
 		bad.Payload = payload
 		_, err := apply(m, uint64(len(before)+1), bad)
-		if _, damage := errors.AsType[*errs.Damage](err); !damage {
+		damage, ok := errors.AsType[*errs.Damage](err)
+		switch {
+		case !ok:
 			t.Errorf("formats: %s with %s: %v; want an *errs.Damage, which stops the node", reg.KindName(s.Kind), how, err)
+		case len(payload) > len(s.Payload) && !strings.Contains(damage.Why, "trailing bytes") && !reg.DeclaresPayload(s.Kind):
+			t.Errorf("formats: %s reads the further byte as an optional field (%v), which would halt the nodes of an older release: "+
+				"put the field under Codec.Since, and declare the payload with state.Payload", reg.KindName(s.Kind), damage)
 		}
 	}
 }

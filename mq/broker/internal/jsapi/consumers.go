@@ -66,9 +66,6 @@ func (a *API) planConsumer(ctx context.Context, s *stream, q *consumerRequest) (
 			return nil, err
 		}
 	}
-	if err := checkVersion(s.view, "consumers"); err != nil {
-		return nil, err
-	}
 
 	set, err := a.consumerCommand(s, q, queue)
 	if err != nil {

@@ -227,14 +227,6 @@ func (a *API) write(ctx context.Context, c *change) error {
 	return err
 }
 
-// checkVersion rejects a change that older nodes could not apply.
-func checkVersion(view *state.View, what string) error {
-	if view.ClusterVersion() >= 2 {
-		return nil
-	}
-	return errs.New(errs.VersionTooOld, "%s cannot be created or changed over NATS until all nodes are upgraded; finish the upgrade, or use the REST API", what)
-}
-
 func on(kind, name string, actions ...auth.Action) (needs []auth.Demand) {
 	for _, action := range actions {
 		needs = append(needs, auth.Demand{Action: action, Resource: auth.Resource{Service: "mq", Kind: kind, Name: name}})

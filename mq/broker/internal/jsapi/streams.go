@@ -77,9 +77,6 @@ func (a *API) planStream(ctx context.Context, r *request, update bool) (*change,
 	if err != nil {
 		return nil, err
 	}
-	if err := checkVersion(view, "streams"); err != nil {
-		return nil, err
-	}
 
 	set, err := a.streamCommand(s, &c)
 	if err != nil {

@@ -76,6 +76,7 @@ func (s *Service) Run(ctx context.Context) {
 		}
 
 		d := s.directory()
+		s.announceOwnerChanges(ctx, d)
 		if d == nil || !d.Enabled {
 			judged = d
 			continue

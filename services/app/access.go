@@ -9,6 +9,7 @@ import (
 	"nekoq/services/access/oidc"
 	"nekoq/services/access/rest"
 	"nekoq/services/auth"
+	"nekoq/services/owner"
 	"nekoq/services/peer/trust"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -49,6 +50,9 @@ func startAccess(_ context.Context, a *App) (running, error) {
 	})
 	return running{instance: a.access, operations: a.access.Operations(), forms: rest.Forms(), reseal: a.access.Reseal}, nil
 }
+
+// owners records and checks the owners of stored work.
+func (a *App) owners() owner.Checker { return owner.Checker{Authority: a.access} }
 
 // areaTree gives the tree as this node has it. Every node has the tables of areas, whether it serves
 // them or not.

@@ -49,6 +49,7 @@ var rooms = []room{
 	{"services/operation", 2, 3, "what services can do, declared once for every door"},
 	{"services/txn", 2, 5, "one change of several services"},
 	{"services/console", 2, 5, "what spans services and is shown to people"},
+	{"services/owner", 2, 5, "the users on whose behalf stored work runs"},
 	{"services/httpapi", 2, 6, "the HTTP door"},
 	{"services/lease", 2, 3, "TTLs that survive leader changes"},
 	{"services/replica/raftnode", 2, 3, "the replica over Raft"},

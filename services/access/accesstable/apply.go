@@ -36,6 +36,9 @@ func authApplier[P any, F record.Pointer[P]](apply func(tx *state.Tx, m AuthMeta
 // raiseRevision writes the meta row with the next auth revision, and gives it.
 func raiseRevision(tx *state.Tx, m AuthMeta) uint64 {
 	m.Revision++
+	if m.OwnersSince == 0 && tx.ClusterVersion() >= 3 {
+		m.OwnersSince = m.Revision
+	}
 	tx.Put(Meta, MetaKey, record.Encode(&m))
 	return m.Revision
 }

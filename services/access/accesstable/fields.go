@@ -35,6 +35,9 @@ func (m *AuthMeta) Fields(c *record.Codec) {
 	c.Uint(&m.Revision)
 	c.Bytes(&m.Secret)
 	c.Bool(&m.Stays)
+	if c.More(m.OwnersSince != 0) {
+		c.Uint(&m.OwnersSince)
+	}
 }
 
 func (t *Token) Fields(c *record.Codec) {

@@ -90,6 +90,29 @@ func (r *Rights) by(t *Token) *Rights {
 	return &out
 }
 
+// NarrowedBy returns the rights that a token with these rules would have.
+func (r *Rights) NarrowedBy(rules []string) *Rights { return r.by(&Token{Rules: rules}) }
+
+// FromUnknownAddress returns the rights for an earlier request that was allowed, but whose address was
+// not recorded. Of the rules that name networks, those that allow apply, and those that deny do not.
+func (r *Rights) FromUnknownAddress() *Rights {
+	if !r.HasConditions() {
+		return r
+	}
+
+	out := *r
+	out.rules = newRuleSet(func() (rules []policy.Rule) {
+		for _, rule := range r.rules.lines() {
+			if !rule.Deny || len(rule.From) == 0 {
+				rule.From = nil
+				rules = append(rules, rule)
+			}
+		}
+		return rules
+	})
+	return &out
+}
+
 // Allows tells whether the user may do something to all names that it asks for.
 func (r *Rights) Allows(q *Question) bool {
 	return r.Root || r.rules.in(q).Allows(q.Action, q.Kind, q.Names, q.Door, q.From) && (r.limit == nil || r.limit.in(q).Allows(q.Action, q.Kind, q.Names, q.Door, q.From))

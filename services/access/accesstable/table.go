@@ -114,6 +114,9 @@ type AuthMeta struct {
 	Revision uint64
 	Secret   []byte // signs sessions; new with each enabling, and sealed in a secure cluster
 	Stays    bool   // identities can't be switched off, as in a secure cluster
+	// OwnersSince is the first revision at cluster version 3, or 0. A user who was created from then on
+	// is not the actor of a definition that was stored without an owner.
+	OwnersSince uint64
 }
 
 // Token is what a program shows in place of a password.

@@ -1,0 +1,155 @@
+package access
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"sync"
+
+	"nekoq/services/access/accesstable"
+	"nekoq/services/auth"
+	"nekoq/services/errs"
+	"nekoq/services/owner"
+	"nekoq/services/replica"
+)
+
+// maxOwnerRuleBytes bounds the rules of a token, because every definition that it applies stores a copy.
+const maxOwnerRuleBytes = 32 << 10
+
+// OwnerOf implements owner.Authority.
+func (s *Service) OwnerOf(ctx context.Context) (owner.Owner, error) {
+	p := auth.FromContext(ctx)
+	if isInternal(p.Door) || !s.directory().Enabled {
+		return owner.Owner{}, nil
+	}
+	if upgraded, err := s.hasOwners(ctx, replica.Linearizable); !upgraded {
+		return owner.Owner{}, err
+	}
+
+	rights, err := s.rightsOf(s.directory(), &p)
+	if err != nil {
+		return owner.Owner{}, err
+	}
+	o := owner.Owner{User: rights.Name, Created: rights.Created, Listener: p.Door, Address: p.Host()}
+	if rights.Token != nil {
+		o.Rules = rights.Token.Rules
+	}
+
+	size := 0
+	for _, rule := range o.Rules {
+		size += len(rule)
+	}
+	if size > maxOwnerRuleBytes {
+		return owner.Owner{}, errs.New(errs.TooLarge, "the token has %d bytes of rules, and the limit for applying a definition is %d; move the rules to a role", size, maxOwnerRuleBytes).
+			With(errs.Detail{Value: strconv.Itoa(size), Limit: strconv.Itoa(maxOwnerRuleBytes)})
+	}
+	return o, nil
+}
+
+// hasOwners reports whether the cluster version has owners. It reads the state only until it has.
+func (s *Service) hasOwners(ctx context.Context, c replica.Consistency) (bool, error) {
+	if s.ownersOn.Load() {
+		return true, nil
+	}
+	view, _, err := (*s.replica.Load()).View(ctx, c)
+	if err != nil {
+		return false, err
+	}
+	defer view.Release()
+
+	if view.ClusterVersion() >= owner.Since {
+		s.ownersOn.Store(true)
+	}
+	return s.ownersOn.Load(), nil
+}
+
+// DenyOwner implements owner.Authority. It denies nothing during the upgrade to cluster version 3,
+// when nobody could take the work over.
+func (s *Service) DenyOwner(o owner.Owner, demands []auth.Demand) string {
+	d := s.directory()
+	if !d.Enabled {
+		return ""
+	}
+	if upgraded, err := s.hasOwners(context.Background(), replica.Stale); err == nil && !upgraded {
+		return ""
+	}
+
+	rights, exists := d.User(o.User)
+	switch {
+	case !exists || !isOwner(d, rights, o):
+		return "was deleted"
+	case rights.Disabled:
+		return "is disabled"
+	case o.Inferred:
+		rights = rights.FromUnknownAddress()
+	case !rights.MayComeFrom(o.Address):
+		return "may not connect from " + o.Address
+	case len(o.Rules) > 0:
+		rights = rights.NarrowedBy(o.Rules)
+	}
+
+	p := auth.Principal{Name: o.User, Door: o.Listener, Addr: o.Address}
+	for _, demand := range demands {
+		q := s.questionOf(rights, &p, demand.Action, demand.Resource)
+		switch {
+		case rights.TokenRefuses(&q):
+			return fmt.Sprintf("used a token that may not %s %s/%s", q.Action, q.Kind, q.Names)
+		case !rights.Allows(&q):
+			return fmt.Sprintf("may not %s %s/%s", q.Action, q.Kind, q.Names)
+		}
+	}
+	return ""
+}
+
+// isOwner reports whether a user is the owner, and not a later user of the same name.
+func isOwner(d *accesstable.Directory, user *accesstable.Rights, o owner.Owner) bool {
+	if o.Inferred {
+		return d.OwnersSince == 0 || user.Created < d.OwnersSince
+	}
+	return user.Created == o.Created
+}
+
+// ownerInputs are all that DenyOwner depends on.
+type ownerInputs struct {
+	directory *accesstable.Directory
+	areas     Areas
+	upgraded  bool
+}
+
+// ownerChanges wakes the work that waits for a change of permissions.
+type ownerChanges struct {
+	mu      sync.Mutex
+	seen    ownerInputs
+	changed chan struct{} // nil while nobody waits
+}
+
+// OwnersChanged implements owner.Authority.
+func (s *Service) OwnersChanged() <-chan struct{} {
+	c := &s.ownerChanges
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.changed == nil {
+		c.changed = make(chan struct{})
+	}
+	return c.changed
+}
+
+// announceOwnerChanges closes the channel of OwnersChanged if an input has changed since the last call.
+func (s *Service) announceOwnerChanges(ctx context.Context, d *accesstable.Directory) {
+	now := ownerInputs{directory: d}
+	if d != nil && d.Enabled {
+		now.upgraded, _ = s.hasOwners(ctx, replica.Stale) // after an error, the next call sees the change
+		if s.areas != nil {
+			now.areas = s.areas()
+		}
+	}
+
+	c := &s.ownerChanges
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now != c.seen && c.changed != nil {
+		close(c.changed)
+		c.changed = nil
+	}
+	c.seen = now
+}

@@ -1,0 +1,76 @@
+package owner
+
+import (
+	"context"
+	"strings"
+
+	"nekoq/services/auth"
+	"nekoq/services/errs"
+	"nekoq/services/peer/api"
+)
+
+// Authority knows the users and their permissions. That of the program is services/access.
+type Authority interface {
+	// OwnerOf returns the caller of ctx as an owner.
+	OwnerOf(ctx context.Context) (Owner, error)
+	// DenyOwner returns why an owner does not meet the demands, such as "was deleted", or "" if it does.
+	DenyOwner(o Owner, demands []auth.Demand) string
+	// OwnersChanged returns a channel that is closed when DenyOwner may answer differently.
+	OwnersChanged() <-chan struct{}
+}
+
+// Checker is what a service holds to record and check owners. The zero value records none and allows everything.
+type Checker struct{ Authority Authority }
+
+// Caller returns the owner of what the caller of ctx stores. It is zero while authentication is disabled,
+// and below cluster version 3, so that the command stays one that older nodes can read.
+func (c Checker) Caller(ctx context.Context) (Owner, error) {
+	if c.Authority == nil {
+		return Owner{}, nil
+	}
+	return c.Authority.OwnerOf(ctx)
+}
+
+// Check returns a forbidden error unless the owner exists, is enabled and meets all demands now. It reads
+// only this node's memory, which is at least as new as any view that was taken before the call.
+func (c Checker) Check(o Owner, demands ...auth.Demand) error {
+	if c.Authority == nil || o.IsZero() {
+		return nil
+	}
+	if why := c.Authority.DenyOwner(o, demands); why != "" {
+		return errs.New(errs.Forbidden, "its owner %s %s; %s", o.User, why, remedy)
+	}
+	return nil
+}
+
+// Changed returns a channel that is closed within half a second of the next change of users, roles or areas.
+// Get it before Check, so that no change is missed.
+func (c Checker) Changed() <-chan struct{} {
+	if c.Authority == nil {
+		return nil
+	}
+	return c.Authority.OwnersChanged()
+}
+
+const remedy = "apply it again as a user who has the permissions that it needs"
+
+// Reason returns the text of an error of Check for a status field, and "" for nil.
+func Reason(err error) string {
+	if err == nil {
+		return ""
+	}
+	return errs.From(err).Message
+}
+
+// Code is the code of every Notice, and of the console rules that return them.
+const Code = "owner_not_permitted"
+
+// Notice says that work needs attention because Check returned err. subject is its kind and name, such
+// as "job shop/report", and link is its page in the portal.
+func Notice(subject, link string, err error) api.Notice {
+	return api.Notice{
+		Code: Code, Severity: api.Warn, Subject: subject, Link: link,
+		Text:   "It is blocked because " + strings.TrimSuffix(Reason(err), "; "+remedy),
+		Remedy: "Restore the owner's access, or " + remedy,
+	}
+}

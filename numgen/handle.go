@@ -52,7 +52,7 @@ func (s *Service) findOrCreate(ctx context.Context, name string) (h *handle, cre
 		return h, false, err
 	}
 
-	g, created, err := s.Create(withoutRequestID(ctx), api.CreateRequest{Name: name})
+	g, created, err := s.Create(replica.Continued(ctx), api.CreateRequest{Name: name})
 	if err != nil && !errs.Has(err, errs.AlreadyExists) {
 		return nil, false, err
 	}

@@ -9,7 +9,6 @@ import (
 
 	"nekoq/numgen/idgen"
 	"nekoq/numgen/internal/table"
-	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
@@ -185,11 +184,4 @@ func (s *Service) issueFormat(ctx context.Context, h *handle, dst []byte, n int)
 		}
 		dst, packed = t.AppendPacked(dst, num, at), rest
 	}
-}
-
-func withoutRequestID(ctx context.Context) context.Context {
-	if command.RequestIDFrom(ctx) == (command.RequestID{}) {
-		return ctx
-	}
-	return command.NewContext(ctx, command.RequestID{})
 }

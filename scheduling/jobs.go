@@ -368,8 +368,14 @@ func (s *Service) Pause(ctx context.Context, r *api.PauseRequest) (*api.Paused, 
 	}
 
 	answer := &api.Paused{Jobs: []api.JobName{}}
+	if len(jobs) > table.MaxSet { // no part has the whole result, and a retry changes the jobs that are left
+		ctx = replica.Continued(ctx)
+	}
 	for part := range slices.Chunk(jobs, table.MaxSet) {
 		changed, res, err := replica.SubmitFor[table.Places](ctx, s.replica, table.KindPause, &table.Pause{Jobs: part, Paused: r.Paused})
+		if err != nil && len(answer.Jobs) > 0 {
+			return nil, replica.Partial(err, "%d of %d jobs were changed", len(answer.Jobs), len(jobs))
+		}
 		if err != nil {
 			return nil, err
 		}

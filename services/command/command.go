@@ -73,6 +73,9 @@ type requestIDKey struct{}
 
 // NewContext carries the request id from the door to the service.
 func NewContext(ctx context.Context, id RequestID) context.Context {
+	if OnceFrom(ctx) != nil {
+		ctx = context.WithValue(ctx, onceKey{}, (*Once)(nil))
+	}
 	return context.WithValue(ctx, requestIDKey{}, id)
 }
 

@@ -24,7 +24,8 @@ const (
 	// ReadMuch changes nothing but may cost a lot: it is not sent to the next node by itself.
 	ReadMuch
 	// Write changes the replicated state: it travels under a request id, so that a repeated
-	// request takes effect once and gets its first answer.
+	// request takes effect once and gets its first answer. It does so with one command, which
+	// replica.Submit enforces.
 	Write
 	// Repeat changes something and may be carried out twice without harm. It has no request
 	// id, and so works where no session can be opened.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"nekoq/services/auth"
+	"nekoq/services/command"
 	"nekoq/services/errs"
 )
 
@@ -119,6 +120,9 @@ func (g *Gate) judgeAndDo(ctx context.Context, o *Operation, q any, do func(ctx 
 		v, err := g.judge(ctx, o, q)
 		if err != nil {
 			return err
+		}
+		if o.Effect == Write {
+			v.ctx = command.WithOnce(v.ctx)
 		}
 		err = do(v.ctx, v.part)
 

@@ -5,9 +5,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"nekoq/services/auth"
 	"nekoq/services/command"
+	"nekoq/services/errs"
 	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
 // proposed keeps the last command.
@@ -38,4 +42,49 @@ func TestSubmitCarriesTheCaller(t *testing.T) {
 	if p.Kind != 7 || p.RequestID != (command.RequestID{}) || p.Actor != "internal:numgen" {
 		t.Errorf("%+v", p.Command)
 	}
+}
+
+// scripted gives every command the same outcome, and keeps their kinds.
+type scripted struct {
+	changed bool
+	err     error
+	kinds   []command.Kind
+}
+
+func (s *scripted) Propose(_ context.Context, c command.Command) (replica.Result, error) {
+	s.kinds = append(s.kinds, c.Kind)
+	return replica.Result{Changed: s.changed}, s.err
+}
+
+func TestARequestChangesTheStateOnce(t *testing.T) {
+	ctx := command.WithOnce(t.Context())
+	submit := func(ctx context.Context, p *scripted) error {
+		_, err := replica.Submit(ctx, p, 7, nil)
+		return err
+	}
+
+	// Commands without an effect do not count.
+	require.ErrorContains(t, submit(ctx, &scripted{err: errs.New(errs.Conflict, "taken")}), "taken")
+	require.NoError(t, submit(ctx, &scripted{}))
+
+	p := &scripted{changed: true}
+	require.NoError(t, submit(ctx, p))
+	require.ErrorContains(t, submit(ctx, p), "replica.Atomically")
+	require.Len(t, p.kinds, 1)
+
+	require.NoError(t, submit(replica.Continued(ctx), p))
+	require.NoError(t, submit(replica.AsNode(ctx, "test"), p))
+}
+
+func TestAtomicallyProposesOneCommandAndNamesNoStep(t *testing.T) {
+	rejection := errs.Invalid("name", "x", "another name")
+	p := &scripted{err: state.StepRefused(1, rejection)}
+	step := replica.Step(p, 0x1000, &state.Step{})
+
+	require.Equal(t, rejection, replica.Atomically(t.Context(), p, step, step))
+	require.Equal(t, []command.Kind{state.KindSteps}, p.kinds)
+
+	nested := func(ctx context.Context) error { return replica.Atomically(ctx, p, step, step) }
+	require.ErrorContains(t, replica.Atomically(t.Context(), p, step, nested), "began another transaction")
+	require.Len(t, p.kinds, 1)
 }

@@ -3,9 +3,11 @@ package replica
 import (
 	"context"
 	"iter"
+	"strings"
 
 	"nekoq/services/command"
 	"nekoq/services/errs"
+	"nekoq/services/record"
 	"nekoq/services/state"
 )
 
@@ -17,6 +19,10 @@ import (
 //
 // An error names the step that was refused; nothing has happened then, but for outcome_unknown.
 func Together(ctx context.Context, p Proposer, steps []func(ctx context.Context) error) (Result, error) {
+	if IsStep(ctx) { // the state cannot apply steps within steps
+		return Result{}, errs.New(errs.Internal, "internal error: a transaction step began another transaction")
+	}
+
 	all := make([]*part, 0, len(steps))
 	defer func() {
 		for _, s := range all {
@@ -64,6 +70,34 @@ func Together(ctx context.Context, p Proposer, steps []func(ctx context.Context)
 		}
 	}
 	return res, nil
+}
+
+// Atomically is Together for the commands of one operation. Its caller knows of no steps, so an
+// error names none.
+func Atomically(ctx context.Context, p Proposer, steps ...func(ctx context.Context) error) error {
+	if len(steps) == 1 {
+		return steps[0](ctx)
+	}
+	_, err := Together(ctx, p, steps)
+	if err == nil {
+		return nil
+	}
+
+	plain := *errs.From(err)
+	if last := len(plain.Details) - 1; last >= 0 && plain.Details[last].Field == "steps" {
+		if message, named := strings.CutPrefix(plain.Message, "step "+plain.Details[last].Value+": "); named {
+			plain.Message, plain.Details = message, plain.Details[:last:last]
+		}
+	}
+	return &plain
+}
+
+// Step returns a step for Atomically that submits a command and ignores its result.
+func Step(p Proposer, kind command.Kind, payload record.Fields) func(context.Context) error {
+	return func(ctx context.Context) error {
+		_, err := Submit(ctx, p, kind, record.Encode(payload))
+		return err
+	}
 }
 
 // IsStep tells an operation that its command takes effect together with others. What it does

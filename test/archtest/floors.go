@@ -23,6 +23,7 @@ var rooms = []room{
 	{"services/datafile", 0, 2, "the small files of a data folder"},
 	{"services/dirtree", 0, 2, "the files below a directory"},
 	{"services/memory", 0, 2, "the memory limit of the process, and the budget for requests"},
+	{"services/sandbox", 0, 3, "worker processes with limits on memory and time"},
 	{"services/seal", 0, 3, "what must not lie readable"},
 	{"services/pki", 0, 2, "certificates and join tokens"},
 	{"services/access/accesstoken", 0, 2, "tokens that programs show each other"},

@@ -1,0 +1,17 @@
+//go:build unix
+
+package sandbox
+
+import (
+	"syscall"
+	"time"
+)
+
+// ownProcessGroup keeps a terminal's signals from a worker.
+func ownProcessGroup() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
+
+func usedCPUTime() time.Duration {
+	var usage syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // fails only for invalid arguments
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+}

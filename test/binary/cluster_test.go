@@ -40,9 +40,6 @@ import (
 // bin is the binary under test, built once.
 var bin string
 
-// buildDir holds the binaries that this run builds.
-var buildDir string
-
 func TestMain(m *testing.M) {
 	os.Exit(func() int {
 		dir, err := os.MkdirTemp("", "nekoq-binary-")
@@ -51,7 +48,6 @@ func TestMain(m *testing.M) {
 			return 1
 		}
 		defer os.RemoveAll(dir)
-		buildDir = dir
 		if bin, err = harness.Binary(dir); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			return 1

@@ -27,7 +27,7 @@ var format3Settings = []string{"auth.enabled=false", "cluster.join_token=sesame"
 // format3Binary returns a script that runs the old binary without the settings of listeners that it lacks.
 func format3Binary(t *testing.T) string {
 	t.Helper()
-	old := buildCommit(t, git(t, ".", "rev-parse", "--show-toplevel"), format3Commit)
+	old := binaryOf(t, format3Commit)
 	script := filepath.Join(t.TempDir(), "nekoq-format3")
 	writeScript(t, script, `#!/bin/sh
 for arg; do

@@ -96,9 +96,7 @@ func (c *cluster) storeError() *client.Client {
 // startRelease starts the release as a secure cluster, or with 0 nodes as a LocalSwitch with authentication,
 // and stores every kind of data in it.
 func startRelease(t *testing.T, nodes int) (*cluster, *scripts) {
-	root, err := release.Root(t.Context())
-	require.NoError(t, err)
-	s := &scripts{cli: buildCommit(t, root, release.Commit), vars: map[string]string{
+	s := &scripts{cli: binaryOf(t, release.Version1Commit), vars: map[string]string{
 		"tomorrow": time.Now().Add(24 * time.Hour).UTC().Format(time.RFC3339),
 		"unused":   ports.Addr(t),
 		"target":   startJobTarget(t),

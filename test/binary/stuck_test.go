@@ -11,14 +11,12 @@ import (
 	"nekoq/test/release"
 )
 
-// The release commits a binding whose row key is too long, and then stops at it at every start.
+// The release of cluster version 1 commits a binding whose row key is too long, and then stops at it at every start.
 func TestClusterThatIsStuckOnAnOversizedRowStarts(t *testing.T) {
 	t.Parallel()
-	root, err := release.Root(t.Context())
-	require.NoError(t, err)
 	c := prepareCluster(t, 3)
 	for _, n := range c.nodes {
-		n.UseBinary(buildCommit(t, root, "8969f98333c74453cd095749125a78e862ef23db"))
+		n.UseBinary(binaryOf(t, release.Version1Commit))
 	}
 	c.start()
 	leader := c.leader()

@@ -3,10 +3,6 @@ package binary_test
 import (
 	"fmt"
 	"net/http"
-	"os/exec"
-	"path/filepath"
-	"strings"
-	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -24,8 +20,7 @@ const oldestKept = "09eb363df34934406848a36d859ab3b860263a00"
 // of both, and the states are equal at each step.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	root := git(t, ".", "rev-parse", "--show-toplevel")
-	old := buildCommit(t, root, oldestKept)
+	old := binaryOf(t, oldestKept)
 
 	c := prepareCluster(t, 3)
 	c.secure = false // the old program knows no other way
@@ -44,31 +39,11 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 }
 
-func git(t *testing.T, dir string, args ...string) string {
+// binaryOf returns the binary of an older commit, which is built only once.
+func binaryOf(t *testing.T, commit string) string {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "git", args...)
-	cmd.Dir = dir
-	out, err := cmd.Output()
-	require.NoError(t, err, "git %s: the test needs the repository with its history", strings.Join(args, " "))
-	return strings.TrimSpace(string(out))
-}
-
-// commitBuilds maps a commit to a function that builds it once.
-var commitBuilds sync.Map
-
-// building serialises the builds, which would otherwise each compile the packages that they share.
-var building sync.Mutex
-
-// buildCommit returns the binary of an older commit. All tests of a run share it.
-func buildCommit(t *testing.T, root, commit string) string {
-	t.Helper()
-	old := filepath.Join(buildDir, "nekoq-"+commit)
-	build, _ := commitBuilds.LoadOrStore(commit, sync.OnceValue(func() error {
-		building.Lock()
-		defer building.Unlock()
-		return release.Build(t.Context(), root, commit, old)
-	}))
-	require.NoError(t, build.(func() error)())
+	old, err := release.Binary(t.Context(), commit)
+	require.NoError(t, err)
 	return old
 }
 

@@ -13,7 +13,6 @@ const commandsFile = "docs/cli.md"
 
 func TestCommandsAndFlagsOfTheReleaseRemain(t *testing.T) {
 	old, now := readBoth(t, commandsFile)
-	old = strings.ReplaceAll(old, "--data-dir nekoq serve", "--data-dir string") // the release garbles this placeholder
 	require.Subset(t, commands(old), []string{"nekoq kv put", "nekoq kv put --output string", "nekoq kv put -o for --output", "nekoq mq pub alias publish"})
 	requireNone(t, brokenCommands(t, old, now))
 }

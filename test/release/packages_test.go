@@ -34,10 +34,7 @@ func TestManualListsTheStablePackages(t *testing.T) {
 func TestPackagesOfTheReleaseRemain(t *testing.T) {
 	old := loadModule(t, oldTree)
 	require.Contains(t, old.stable, "nekoq/client")
-	broken := brokenPackages(t, old, loadModule(t, thisTree))
-
-	// It holds the rules for this repository's own source, and is in test/archtest.
-	requireNone(t, slices.DeleteFunc(broken, func(b string) bool { return b == "nekoq/services/archtest: removed" }))
+	requireNone(t, brokenPackages(t, old, loadModule(t, thisTree)))
 }
 
 func TestPackageCheckFails(t *testing.T) {

@@ -4,17 +4,25 @@ package release
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
+	"sync"
 
 	"nekoq/services/testkit/process"
 )
 
-// Commit is the last release.
-const Commit = "8969f98333c74453cd095749125a78e862ef23db"
+const (
+	// Commit is the last release.
+	Commit = "51e4335d5073a5f215da3d515418634c9c77a963"
+
+	// Version1Commit is the release whose clusters run at cluster version 1.
+	Version1Commit = "8969f98333c74453cd095749125a78e862ef23db"
+)
 
 // Root returns the top directory of the repository that holds the working directory.
 func Root(ctx context.Context) (string, error) {
@@ -47,6 +55,47 @@ func Build(ctx context.Context, root, commit, bin string) error {
 		return err
 	}
 	return process.BuildNekoq(ctx, dir, bin)
+}
+
+// building serialises the builds, which would otherwise each compile the packages that they share.
+var building sync.Mutex
+
+// Binary returns the path of the nekoq command of a commit, which is given by its full hash.
+// It builds the command once, and keeps it in the user's cache directory.
+func Binary(ctx context.Context, commit string) (string, error) {
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		return "", err
+	}
+	bin := filepath.Join(cache, "nekoq", "commits", runtime.GOOS+"-"+runtime.GOARCH, "nekoq-"+commit)
+	if _, err := os.Stat(bin); err == nil {
+		return bin, nil
+	}
+
+	building.Lock()
+	defer building.Unlock()
+	if _, err := os.Stat(bin); err == nil {
+		return bin, nil
+	}
+	return bin, buildAtomically(ctx, commit, bin)
+}
+
+// buildAtomically never lets another process see a part of the file bin.
+func buildAtomically(ctx context.Context, commit, bin string) error {
+	root, err := Root(ctx)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(bin), 0o755); err != nil {
+		return err
+	}
+
+	partial := bin + "." + rand.Text()
+	defer os.Remove(partial)
+	if err := Build(ctx, root, commit, partial); err != nil {
+		return err
+	}
+	return os.Rename(partial, bin)
 }
 
 func run(ctx context.Context, dir string, args ...string) (string, error) {

@@ -2,7 +2,6 @@ package release_test
 
 import (
 	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -12,13 +11,13 @@ import (
 const settingsFile = "docs/settings.md"
 
 func TestSettingsOfTheReleaseRemain(t *testing.T) {
-	old, now := readFile(t, oldTree, "docs/configuration.md"), readFile(t, thisTree, settingsFile)
+	old, now := readBoth(t, settingsFile)
 	require.Greater(t, len(settings(old)), 250)
 	requireNone(t, brokenSettings(t, old, now))
 }
 
 func TestSettingCheckFails(t *testing.T) {
-	const old = "| `http.listen` | text | `\":9310\"` | Address. |\n| `http.max` | integer | `10` | Limit. |\n"
+	const old = "| `http.listen` | string | `\":9310\"` | Address. |\n| `http.max` | integer | `10` | Limit. |\n"
 	checkEdits(t, old, brokenSettings, []edit{
 		{"http.max", "http.limit", "http.max"},
 		{"integer", "duration", "http.max"},
@@ -38,7 +37,7 @@ var settingRow = regexp.MustCompile("(?m)^\\| `([\\w.]+)` \\| ([a-z ]+) \\| (.*?
 // so their defaults are left out.
 func settings(reference string) (all []string) {
 	for _, row := range settingRow.FindAllStringSubmatch(reference, -1) {
-		key, kind, value := row[1], strings.ReplaceAll(row[2], "text", "string"), row[3] // two words for one type
+		key, kind, value := row[1], row[2], row[3]
 		setting := "setting " + key + " of type " + kind
 		if kind != "integer" && kind != "float" && kind != "duration" {
 			setting += " with the default " + value

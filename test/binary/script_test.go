@@ -32,7 +32,7 @@ type step struct {
 }
 
 func readScript(t *testing.T, name string) (steps []step) {
-	for line := range strings.Lines(readFile(t, filepath.Join("testdata", "release", name))) {
+	for line := range strings.Lines(readFile(t, filepath.Join("testdata", "release", "v1", name))) {
 		text := strings.TrimSpace(line)
 		switch {
 		case text == "" || text[0] == '#':

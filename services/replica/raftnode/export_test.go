@@ -1,0 +1,18 @@
+package raftnode
+
+import (
+	"context"
+
+	"nekoq/services/command"
+	"nekoq/services/record"
+	"nekoq/services/replica"
+)
+
+// ServeForwarded handles cmds as a batch from a follower, and reports the outcomes in the response.
+func (n *Node) ServeForwarded(ctx context.Context, cmds []command.Command, report func(replica.Result, error)) error {
+	response, err := n.serveForward(ctx, command.AppendBatch(nil, cmds), nil)
+	for r := (outcomeReader{record.NewReader(response)}); r.Len() > 0; {
+		report(r.next())
+	}
+	return err
+}

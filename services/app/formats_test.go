@@ -6,6 +6,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"nekoq/services/command"
+	"nekoq/services/errs"
+	"nekoq/services/state"
 )
 
 // unwritten are tables that no command of this version writes.
@@ -50,5 +57,30 @@ func TestEveryKindSpeaksOfTheAudit(t *testing.T) {
 		if _, said := reg.IsAudited(k.ID); !said {
 			t.Errorf("nobody said whether somebody may ask later who did %s (%#x): name it in reg.Audited, or in reg.Unaudited with the reason, beside reg.Handle", k.Name, uint16(k.ID))
 		}
+	}
+}
+
+// releasedKinds is how many kinds of commands the release of each cluster version knows. It leaves out
+// state.KindSkipped, which is never proposed.
+var releasedKinds = map[uint32]int{1: 133, 2: 185}
+
+// At the cluster version of a release, every kind that was added later is rejected before it is proposed.
+func TestEveryNewKindWaitsForTheUpgrade(t *testing.T) {
+	reg := newRegistry(services)
+	for version, released := range releasedKinds {
+		m, err := state.Open(state.Options{Path: filepath.Join(t.TempDir(), "state.db"), Registry: reg, Mode: state.Volatile})
+		require.NoError(t, err)
+		defer m.Close()
+		_, err = m.ApplyEntry(1, 1, command.AppendBatch(nil, []command.Command{state.SetClusterVersion(version)}))
+		require.NoError(t, err)
+
+		allowed := 0
+		for _, k := range reg.Kinds() {
+			require.LessOrEqual(t, reg.Since(k.ID), state.MaxClusterVersion, "%s can never be proposed", k.Name)
+			if k.ID != state.KindSkipped && !errs.Has(m.CheckVersion(&command.Command{Kind: k.ID}), errs.VersionTooOld) {
+				allowed++
+			}
+		}
+		assert.Equal(t, released, allowed, "kinds at cluster version %d, which is released: give reg.Handle a later version for a new kind", version)
 	}
 }

@@ -2,8 +2,10 @@ package outgoing
 
 import (
 	"errors"
+	"net/http"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 
 	"nekoq/services/errs"
@@ -24,11 +26,33 @@ var (
 	urlParts       = regexp.MustCompile(`(?s)^(?:[^/?#]*//)?(?:([^/?#]*)@)?[^/?#]*([^?#]*)(.*)$`) // user, path, query and fragment
 	pathSegment    = regexp.MustCompile(`[^/]+`)
 	queryPair      = regexp.MustCompile(`[?&#](?:([^&#=]*)=)?([^&#]*)`)
+
+	// malformedURLParts is urlParts for a password with an unescaped /, ? or #, which looks like an invalid port.
+	malformedURLParts = regexp.MustCompile(`(?s)^[^/?#]*//([^/?#@\[]*:[0-9]*[^/?#@0-9\x00][^/?#@]*[/?#].*)@[^/?#]*([^?#]*)(.*)$`)
 )
 
 // IsSecretName reports whether the value of a header or environment variable is secret, such as that
 // of Authorization, X-Api-Key or DB_PASSWORD.
 func IsSecretName(name string) bool { return secretName.MatchString(name) }
+
+// isSecretHeader is IsSecretName, except for the fencing token that NekoQ adds to requests.
+func isSecretHeader(name string) bool { return IsSecretName(name) && name != "Nekoq-Token" }
+
+// ConfineSecrets removes the secrets from a redirected request, once any request of the chain has left
+// the scheme, host and port of the first.
+func ConfineSecrets(next *http.Request, before []*http.Request) {
+	first := before[0].URL
+	isElsewhere := func(r *http.Request) bool { return r.URL.Scheme != first.Scheme || r.URL.Host != first.Host }
+	if !isElsewhere(next) && !slices.ContainsFunc(before, isElsewhere) {
+		return
+	}
+
+	for name := range next.Header {
+		if isSecretHeader(name) || name == "Referer" || name == "Webhook-Signature" {
+			delete(next.Header, name)
+		}
+	}
+}
 
 // IsRoutingHeader reports whether proxies choose a backend by a header, which makes it a part of the
 // destination of secrets.
@@ -37,17 +61,36 @@ func IsRoutingHeader(name string) bool { return routingHeader.MatchString(name) 
 // RedactURL replaces with Hidden the parts of a URL that may be secret: user and password, path
 // segments that look like tokens, and query values other than short words and numbers. The URL may be
 // a path alone, or a Go template, whose actions stay.
-func RedactURL(text string) string {
-	masked := action.ReplaceAllStringFunc(text, func(a string) string { return strings.Repeat("\x00", len(a)) })
-	parts := urlParts.FindStringSubmatchIndex(masked)
+func RedactURL(text string) string { return hideSpans(text, secretSpans(text)) }
 
+// span is the start and the end of a part of a text.
+type span [2]int
+
+// hideSpans replaces parts of a text with Hidden. They are sorted by their starts, and may overlap.
+func hideSpans(text string, spans []span) string {
 	var out strings.Builder
 	copied := 0
+	for i, at := range spans {
+		if i == 0 || at[0] > copied {
+			out.WriteString(text[copied:at[0]])
+			out.WriteString(Hidden)
+		}
+		copied = max(copied, at[1])
+	}
+	return out.String() + text[copied:]
+}
+
+// secretSpans returns the parts of a URL that may be secret.
+func secretSpans(text string) (spans []span) {
+	masked := action.ReplaceAllStringFunc(text, func(a string) string { return strings.Repeat("\x00", len(a)) })
+	parts := malformedURLParts.FindStringSubmatchIndex(masked)
+	if parts == nil {
+		parts = urlParts.FindStringSubmatchIndex(masked)
+	}
+
 	hide := func(from, to int) {
 		for _, run := range literalRun.FindAllStringIndex(masked[from:to], -1) {
-			out.WriteString(text[copied : from+run[0]])
-			out.WriteString(Hidden)
-			copied = from + run[1]
+			spans = append(spans, span{from + run[0], from + run[1]})
 		}
 	}
 
@@ -69,7 +112,7 @@ func RedactURL(text string) string {
 			hide(parts[6]+at[4], parts[6]+at[5])
 		}
 	}
-	return out.String() + text[copied:]
+	return spans
 }
 
 // looksLikeToken reports whether a path segment has a run of 20 letters or digits, or a run of 10 that
@@ -103,12 +146,19 @@ func ErrSecretNeeded(field, changed string) error {
 		With(errs.Detail{Field: field, Value: Hidden, Help: "send the secret instead of " + Hidden})
 }
 
+// errMalformedURL replaces the errors of url.Parse, which quote a piece of the URL.
+var errMalformedURL = errors.New("the URL is malformed; percent-encode special characters")
+
 // RedactError hides the secrets in the URL that an error of net/http quotes.
 func RedactError(err error) error {
-	if e, ok := errors.AsType[*url.Error](err); ok {
-		return &url.Error{Op: e.Op, URL: RedactURL(e.URL), Err: e.Err}
+	e, ok := errors.AsType[*url.Error](err)
+	switch {
+	case !ok:
+		return err
+	case e.Op == "parse":
+		return &url.Error{Op: e.Op, URL: Hidden, Err: errMalformedURL}
 	}
-	return err
+	return &url.Error{Op: e.Op, URL: RedactURL(e.URL), Err: e.Err}
 }
 
 var quotedURL = regexp.MustCompile(`https?://[^\s"]+`)

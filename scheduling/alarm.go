@@ -116,12 +116,17 @@ func (s *Service) tell(ctx context.Context, a *table.Alarm, number uint64, n *ta
 
 	sender := notify.Sender{Transport: s.transport, Publish: s.publishNotice, Clock: s.clock}
 	err := sender.Retry(ctx, func() error {
+		if err := s.checkAlarmOwner(a); err != nil {
+			return err
+		}
 		to, err := s.alarmDestination(a)
 		if err != nil {
 			return err
 		}
 		return sender.Send(ctx, to, notify.Notification{ID: noticeID(a.Name, number), RoutingKey: notice.Code, Body: body})
-	}, func(attempts int, _ error) bool { return attempts < noticeTries })
+	}, func(attempts int, err error) bool {
+		return attempts < noticeTries && !errs.Has(err, errs.Forbidden) // a blocked alert must not delay the others
+	})
 	if err != nil && ctx.Err() == nil {
 		s.log.Error("jobs: failed to send an alert", "alarm", a.Name, "job", n.Area+"/"+n.Name, "notice", notice.Text, "error", err)
 	}

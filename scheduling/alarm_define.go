@@ -13,6 +13,7 @@ import (
 	"nekoq/services/notify"
 	"nekoq/services/operation"
 	"nekoq/services/outgoing"
+	"nekoq/services/owner"
 	"nekoq/services/replica"
 )
 
@@ -22,8 +23,9 @@ var troubles = []struct {
 	code string
 }{{table.TroubleFailed, "failed"}, {table.TroubleLate, "late"}, {table.TroubleSkipped, "skipped"}, {table.TroubleMissing, "missing"}}
 
-func shownAlarm(a *table.Alarm) *api.Alarm {
+func (s *Service) shownAlarm(a *table.Alarm) *api.Alarm {
 	shown := &api.Alarm{Alarm: a.Name, Area: a.Area, Failures: int(a.Failures), Silence: span(a.Silence), URL: outgoing.RedactURL(a.URL), Topic: a.Topic, Changed: shownStamp(&a.Stamp)}
+	shown.Owner, shown.Blocked = a.EffectiveOwner().User, owner.Reason(s.checkAlarmOwner(a))
 	for name, value := range a.Labels {
 		shown.Labels = append(shown.Labels, name+"="+value)
 	}
@@ -82,14 +84,19 @@ func (s *Service) SetAlarm(ctx context.Context, r *api.Alarm) (*api.Alarm, error
 	if err := s.sealAlarm(ctx, &a); err != nil {
 		return nil, err
 	}
+
+	var err error
+	if a.Owner, err = s.owners.Caller(ctx); err != nil {
+		return nil, err
+	}
 	stored, _, err := replica.SubmitFor[table.Alarm](ctx, s.replica, table.KindSetAlarm, &a)
-	return shownAlarm(&stored), err
+	return s.shownAlarm(&stored), err
 }
 
 // ListAlarms gives all alarms.
 func (s *Service) ListAlarms(ctx context.Context, _ *operation.Empty) (*api.AlarmList, error) {
 	list := &api.AlarmList{Alarms: []api.Alarm{}}
-	return list, listNamed(ctx, s, table.Alarms, func(a *table.Alarm) { list.Alarms = append(list.Alarms, *shownAlarm(a)) })
+	return list, listNamed(ctx, s, table.Alarms, func(a *table.Alarm) { list.Alarms = append(list.Alarms, *s.shownAlarm(a)) })
 }
 
 // DeleteAlarm deletes an alarm.

@@ -37,6 +37,10 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyRequest) (*api.Applied,
 	defer view.Release()
 
 	var set table.Set
+	if set.Owner, err = s.owners.Caller(ctx); err != nil {
+		return nil, err
+	}
+
 	applied := &api.Applied{Changes: []api.JobChange{}}
 	work, diffBytes, size := 0, 0, int64(0)
 	for i := range r.Jobs {

@@ -10,6 +10,7 @@ import (
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/console"
 	"nekoq/services/errs"
+	"nekoq/services/owner"
 	"nekoq/services/state"
 	"nekoq/services/watch"
 )
@@ -78,7 +79,7 @@ func (s *Service) Finders() []console.Finder {
 
 // Rules say when jobs need attention.
 func (s *Service) Rules() []console.Rule {
-	return []console.Rule{{Code: "jobs_failing", Judge: s.judgeFailing}, {Code: "no_worker", Judge: s.judgeQueues}}
+	return []console.Rule{{Code: "jobs_failing", Judge: s.judgeFailing}, {Code: "no_worker", Judge: s.judgeQueues}, {Code: owner.Code, Judge: s.blockedNotices}}
 }
 
 // ruleAge is how old the figures may be by which rules judge: they are asked often.

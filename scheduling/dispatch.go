@@ -248,6 +248,9 @@ func (n *node) begin(v *state.View, k table.RunKey, run *table.Run) {
 		return
 	}
 	work, err := n.prepare(v, k, run)
+	if err == nil {
+		err = n.checkRunOwner(v, work)
+	}
 	var timeout time.Duration
 	if err != nil {
 		copied := *run

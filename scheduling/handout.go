@@ -18,7 +18,7 @@ type handout struct {
 	bytes  int
 	traced bool           // the worker can decode the traces of runs
 	later  []table.RunKey // runs that did not fit
-	failed []table.Ending // runs whose input cannot be rendered
+	failed []table.Ending // runs whose input cannot be rendered, or whose owner may not run them
 }
 
 // assign adds a run as a worker gets it.
@@ -35,6 +35,9 @@ func (s *Service) assign(v *state.View, k table.RunKey, run *table.Run, to *hand
 	b := runBudget()
 	texts, err := a.renderAll(b)
 	to.bytes += b.output + b.work
+	if err == nil {
+		err = s.checkRunOwner(v, a)
+	}
 	if err != nil {
 		to.failed = append(to.failed, table.Ending{Key: k, Token: run.Token, Outcome: table.Failed, Reason: reasonOf(err)})
 		return nil

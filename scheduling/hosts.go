@@ -69,9 +69,14 @@ func (s *Service) checkHostsTarget(ctx context.Context, spec *api.JobSpec, clust
 	return s.mayChooseTarget(ctx, &spec.Target)
 }
 
-// mayChooseTarget requires the permissions for choosing what a job sends. Hosts are checked in each
-// area that the job reaches, because a deny rule may name one below the target's.
+// mayChooseTarget requires the permissions for choosing what a job sends.
 func (s *Service) mayChooseTarget(ctx context.Context, t *api.Target) error {
+	return auth.Ask(ctx, s.auth, s.targetDemands(t))
+}
+
+// targetDemands returns the permissions that a target needs. Hosts are checked in each area that the
+// job reaches, because a deny rule may name one below the target's.
+func (s *Service) targetDemands(t *api.Target) []auth.Demand {
 	needs := api.NeedsOfTarget(t)
 	if t.Hosts != nil && t.Hosts.Area != "" && s.outside.Hosts != nil {
 		below := *t.Hosts
@@ -79,7 +84,7 @@ func (s *Service) mayChooseTarget(ctx context.Context, t *api.Target) error {
 			needs = append(needs, api.NeedsOfTarget(&api.Target{Hosts: &below})...)
 		}
 	}
-	return auth.Ask(ctx, s.auth, needs)
+	return needs
 }
 
 // mayBackfillHosts requires the permissions of the author of a job that reaches hosts: a backfill

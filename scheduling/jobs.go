@@ -15,6 +15,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/owner"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -73,6 +74,7 @@ func (s *Service) shownJob(v *state.View, job uint32, head *table.Head, plan *ta
 		return nil, err
 	}
 	shown := &api.Job{Area: head.Area, Name: head.Name, JobSpec: *spec, Version: head.Version, State: shownState(v, job, head, plan), Changed: shownStamp(&head.Stamp)}
+	shown.State.Owner, shown.State.Blocked = stored.EffectiveOwner().User, owner.Reason(s.checkJobOwner(head.Area, head.Name, &stored, &spec.Target))
 
 	// The leader works the next time out right after a change. Who asks before gets the same.
 	if plan.Replan && !plan.Paused {
@@ -115,6 +117,9 @@ func (s *Service) SetJob(ctx context.Context, r *api.SetJobRequest) (*api.Job, e
 
 	d.IfRevision = r.IfRevision
 	set := table.Set{Jobs: []table.Definition{*d}}
+	if set.Owner, err = s.owners.Caller(ctx); err != nil {
+		return nil, err
+	}
 	if _, _, err := replica.SubmitFor[table.Outcome](ctx, s.replica, table.KindSet, &set); err != nil {
 		return nil, err
 	}

@@ -259,7 +259,13 @@ func (s *Service) prepare(v *state.View, k table.RunKey, run *table.Run) (*assig
 	if !ok {
 		return nil, errs.New(errs.NotFound, "the job of run %s was deleted", formatRun(k, false))
 	}
-	made, err := s.loadDefinition(v, k.Job, head, run.Version)
+
+	// A version that is no longer stored has no owner, so it must not run from the cache.
+	version := run.Version
+	if version+table.MaxVersions <= head.Version {
+		version = head.Version
+	}
+	made, err := s.loadDefinition(v, k.Job, head, version)
 	if err != nil {
 		return nil, err
 	}
@@ -273,6 +279,7 @@ func (s *Service) prepare(v *state.View, k table.RunKey, run *table.Run) (*assig
 		maps.Copy(params, own)
 	}
 	copied := *run
+	copied.Version = version
 	copied.Params = nil // it belongs to the view
 	return &assignment{definition: made, key: k, run: &copied, overridden: len(run.Params) > 0 && !maps.Equal(params, made.spec.Params), known: known{
 		Job: head.Name, Area: head.Area, Run: formatRun(k, run.Shards > 0), Attempt: max(run.Attempt, 1), Due: timeOf(run.Due).In(made.zone),

@@ -34,6 +34,7 @@ import (
 	"nekoq/services/lease/leasetable"
 	"nekoq/services/operation"
 	"nekoq/services/outgoing"
+	"nekoq/services/owner"
 	"nekoq/services/replica"
 	"nekoq/services/seal"
 	"nekoq/services/state"
@@ -79,7 +80,8 @@ type Deps struct {
 	// AreaExists lets a dry run check areas; nil accepts all.
 	AreaExists func(r state.Reader, area string) bool
 	Auth       auth.Authorizer // for rights that depend on what is stored; nil allows all
-	Keys       *seal.Keyring   // that seal the secrets of jobs and alarms; nil has none
+	Owners     owner.Checker
+	Keys       *seal.Keyring // that seal the secrets of jobs and alarms; nil has none
 	// Outgoing says which addresses requests may go to; nil has the usual rules.
 	Outgoing *outgoing.Guard
 	Clock    clock.Clock           // nil is the system's
@@ -97,6 +99,7 @@ type Service struct {
 	outside   Outside
 	hasArea   func(r state.Reader, area string) bool
 	auth      auth.Authorizer
+	owners    owner.Checker
 	keys      *seal.Keyring
 	transport *http.Transport
 	singleUse *http.Transport // opens a connection for each request
@@ -112,6 +115,7 @@ type Service struct {
 	heard       heard
 	deliveries  deliveries
 	overview    overview
+	blocked     blockedCache
 	metrics     metrics
 
 	resting resting
@@ -129,7 +133,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	if bad := cfg.Validate(); len(bad) > 0 {
 		return nil, errors.Join(bad...)
 	}
-	s := &Service{replica: d.Replica, events: d.Events, leases: d.Leases, nodes: d.Nodes, members: d.Members, outside: d.Outside, hasArea: d.AreaExists, keys: d.Keys, clock: d.Clock, log: d.Logger}
+	s := &Service{replica: d.Replica, events: d.Events, leases: d.Leases, nodes: d.Nodes, members: d.Members, outside: d.Outside, hasArea: d.AreaExists, owners: d.Owners, keys: d.Keys, clock: d.Clock, log: d.Logger}
 	s.transport, s.singleUse = newTransport(d.Outgoing, 1000), newTransport(d.Outgoing, -1)
 	if s.auth = d.Auth; s.auth == nil {
 		s.auth = auth.AllowAll{}

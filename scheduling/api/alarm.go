@@ -18,6 +18,9 @@ type Alarm struct {
 	Secret   string             `json:"secret,omitempty" maxBytes:"4096" doc:"Key for the signature in the webhook-signature header. Responses show it as (hidden); sending (hidden) keeps the stored key."`
 	Topic    string             `json:"topic,omitempty" maxBytes:"128" doc:"Topic that receives each notification as a message, with the code as its routing key."`
 	Changed
+
+	Owner   string `json:"owner,omitempty" maxBytes:"1024" doc:"In responses: the user who set it last, and whose permissions it needs."`
+	Blocked string `json:"blocked,omitempty" maxBytes:"4096" doc:"In responses: why it sends no notifications, if its owner is gone or lacks a permission."`
 }
 
 // Notice is what an alarm sends.

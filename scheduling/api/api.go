@@ -202,6 +202,8 @@ type JobState struct {
 	LastOutcome string    `json:"last_outcome,omitempty" doc:"Outcome of the last finished run."`
 	LastEnded   time.Time `json:"last_ended,omitzero" doc:"End time of the last finished run."`
 	Unmet       []string  `json:"unmet,omitempty" doc:"Upstream jobs that the job is still waiting for."`
+	Owner       string    `json:"owner,omitempty" doc:"User who applied the job last, and whose permissions it needs."`
+	Blocked     string    `json:"blocked,omitempty" doc:"Why runs fail without starting, if the owner is gone or lacks a permission."`
 }
 
 // SetJobRequest creates or changes a job.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"nekoq/services/command"
+	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -21,6 +22,7 @@ type Alarm struct {
 	Secret   string
 	Topic    string
 	Stamp    Stamp
+	Owner    owner.Owner
 }
 
 // Fields is the stored form.
@@ -35,7 +37,13 @@ func (a *Alarm) Fields(c *record.Codec) {
 	c.String(&a.Secret)
 	c.String(&a.Topic)
 	a.Stamp.Fields(c)
+	if c.Since(owner.Since, !a.Owner.IsZero()) {
+		a.Owner.Fields(c)
+	}
 }
+
+// EffectiveOwner returns the recorded owner, or else the actor of a row from before cluster version 3.
+func (a *Alarm) EffectiveOwner() owner.Owner { return a.Owner.OrActor(a.Stamp.Actor) }
 
 func applySetAlarm(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	p, err := record.Decode[Alarm](cmd.Payload)

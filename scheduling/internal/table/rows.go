@@ -2,6 +2,7 @@ package table
 
 import (
 	"nekoq/services/command"
+	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/services/tracecontext"
@@ -148,6 +149,7 @@ type Version struct {
 	Definition []byte // as package scheduling writes it
 	Schedule   []byte // as Rules has it
 	Stamp      Stamp
+	Owner      owner.Owner
 }
 
 // Fields is the stored form.
@@ -155,7 +157,13 @@ func (v *Version) Fields(c *record.Codec) {
 	c.Bytes(&v.Definition)
 	c.Bytes(&v.Schedule)
 	v.Stamp.Fields(c)
+	if c.More(!v.Owner.IsZero()) {
+		v.Owner.Fields(c)
+	}
 }
+
+// EffectiveOwner returns the recorded owner, or else the actor of a row from before cluster version 3.
+func (v *Version) EffectiveOwner() owner.Owner { return v.Owner.OrActor(v.Stamp.Actor) }
 
 // Span says what was in force for a job up to a time.
 type Span struct {

@@ -7,6 +7,7 @@ import (
 
 	"nekoq/services/command"
 	"nekoq/services/errs"
+	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -15,6 +16,7 @@ import (
 type Set struct {
 	Jobs   []Definition
 	Delete []Deletion
+	Owner  owner.Owner // of all Jobs
 }
 
 // Definition is a job as it is to be.
@@ -45,6 +47,9 @@ func (s *Set) Fields(c *record.Codec) {
 		c.String(&d.Name)
 		record.Optional(c, &d.IfRevision, (*record.Codec).Uint)
 	})
+	if c.Since(owner.Since, !s.Owner.IsZero()) {
+		s.Owner.Fields(c)
+	}
 }
 
 // What became of a job.
@@ -108,7 +113,7 @@ func (t *tables) applySet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	w := begin(tx)
 	var out Outcome
 	for i := range p.Jobs {
-		became, err := w.set(cmd, &p.Jobs[i])
+		became, err := w.set(cmd, &p.Jobs[i], p.Owner)
 		if err != nil {
 			return nil, err
 		}
@@ -315,7 +320,7 @@ func (c *checker) needs(name jobName) ([]Need, error) {
 }
 
 // set creates or changes a job.
-func (w *work) set(cmd *command.Command, d *Definition) (Became, error) {
+func (w *work) set(cmd *command.Command, d *Definition, caller owner.Owner) (Became, error) {
 	tx := w.tx
 	job, _ := FindJob(tx, d.Area, d.Name)
 	old, exists, err := readRow[Head](tx, Heads, number(job))
@@ -329,8 +334,12 @@ func (w *work) set(cmd *command.Command, d *Definition) (Became, error) {
 	var before Version
 	if exists {
 		before, _, err = readRow[Version](tx, Versions, pair(job, uint32(old.Version)))
-		if err != nil || bytes.Equal(before.Definition, d.Definition) {
-			return Became{Unchanged, old.Version}, err
+		if err != nil {
+			return Became{}, err
+		}
+		if bytes.Equal(before.Definition, d.Definition) {
+			w.takeOver(job, &old, &before, caller)
+			return Became{Unchanged, old.Version}, nil
 		}
 	}
 
@@ -351,7 +360,7 @@ func (w *work) set(cmd *command.Command, d *Definition) (Became, error) {
 	}
 
 	tx.Put(Heads, number(job), record.Encode(&head))
-	tx.Put(Versions, pair(job, uint32(head.Version)), record.Encode(&Version{Definition: d.Definition, Schedule: d.Rules.Schedule, Stamp: head.Stamp}))
+	tx.Put(Versions, pair(job, uint32(head.Version)), record.Encode(&Version{Definition: d.Definition, Schedule: d.Rules.Schedule, Stamp: head.Stamp, Owner: caller}))
 	if head.Version > MaxVersions {
 		tx.Delete(Versions, pair(job, uint32(head.Version-MaxVersions)))
 	}
@@ -369,6 +378,15 @@ func (w *work) set(cmd *command.Command, d *Definition) (Became, error) {
 		return Became{Changed, head.Version}, nil
 	}
 	return Became{Created, head.Version}, nil
+}
+
+// takeOver makes the caller the owner of a job's current version.
+func (w *work) takeOver(job uint32, head *Head, version *Version, caller owner.Owner) {
+	name := head.Area + "/" + head.Name
+	if version.Owner.TakeOver(w.tx, caller, "job", name) {
+		w.tx.Put(Versions, pair(job, uint32(head.Version)), record.Encode(version))
+		w.tx.Emit(TopicJobs, []byte(name), JobEvent{})
+	}
 }
 
 // note tells the audit what was done to the job.

@@ -175,6 +175,8 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 		reg.Handle(k.kind, k.name, 1, k.apply)
 	}
 	reg.Handle(KindStartTraced, "jobs_start_traced", TracedSince, applyStartTraced)
+	state.Payload[Set](reg, KindSet)
+	state.Payload[Alarm](reg, KindSetAlarm)
 
 	reg.Audited(KindSet, KindPause, KindStart, KindStartTraced, KindCancel, KindSetCalendar, KindDeleteCalendar, KindSetLimit, KindDeleteLimit, KindSetAlarm, KindDeleteAlarm)
 	reg.Unaudited("runs are recorded in the history of their job", KindFire, KindGive, KindEnd, KindLose, KindSent, KindMissing)

@@ -5,6 +5,7 @@ import (
 
 	"nekoq/services/command"
 	"nekoq/services/lease/leasetable"
+	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/services/testkit/formats"
@@ -38,6 +39,7 @@ func TestFormats(t *testing.T) {
 		return formats.Command{Kind: kind, Payload: record.Encode(&Named{name})}
 	}
 	one := uint64(1)
+	ann := owner.Owner{User: "ann", Created: 7, Listener: "http", Address: "10.0.0.1", Rules: []string{"allow * *"}}
 	split := rulesOf(func(r *Rules) {
 		r.Split, r.Shards, r.Lane, r.Mode, r.HashKey, r.Pinned, r.AfterEnd, r.FailLost = true, 2, "worker/default/q", 9, "k", true, true, true
 		r.After, r.Concurrency, r.Retries, r.Missed, r.MissedWindow, r.MissedMost = []Need{{Area: "default", Name: "a", On: OnEnd}}, Queue, 1, MissedAll, 5, 6
@@ -79,5 +81,11 @@ func TestFormats(t *testing.T) {
 		{Kind: KindStartTraced, Payload: record.Encode(&StartTraced{
 			Start: Start{Area: "default", Name: "a", Cause: ByBackfill}, Trace: tracecontext.Trace{Parent: "parent", State: "state"},
 		})},
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(owner.Since).Payload},
+		{Kind: KindSetAlarm, Payload: record.Encode(&Alarm{Name: "ops", Topic: "t", Owner: ann})},
+		{Kind: KindSet, Payload: record.Encode(&Set{Owner: ann, Jobs: []Definition{
+			{Area: "default", Name: "a", Definition: []byte("{}"), Rules: rulesOf(nil)}, // is taken over
+			{Area: "default", Name: "c", Definition: []byte("{}"), Rules: rulesOf(nil)},
+		}})},
 	})
 }

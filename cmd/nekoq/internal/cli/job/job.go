@@ -165,6 +165,9 @@ func dueWords(s *api.JobSpec) string {
 
 func jobNow(s *api.JobState) string {
 	var words []string
+	if s.Blocked != "" {
+		words = append(words, "blocked")
+	}
 	if s.Paused {
 		words = append(words, "paused")
 	}
@@ -233,6 +236,12 @@ func (a *app) showJob(job *api.Job, next *api.Preview) error {
 		t.Row("version", job.Version)
 		t.Row("revision", job.Revision)
 		t.Row("by", job.Actor)
+		if job.State.Owner != "" {
+			t.Row("owner", job.State.Owner)
+		}
+		if job.State.Blocked != "" {
+			t.Row("blocked", job.State.Blocked)
+		}
 		t.Text("\n" + definition)
 	})
 }

@@ -92,10 +92,10 @@ func (a *app) jobAlarms() *cobra.Command {
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			list, err := client.Call(ctx, c, &api.ListAlarms, &operation.Empty{})
 			return a.PrintResponse(err, list, func(t *output.Table) {
-				t.Row("ALERT", "ON", "AREA", "LABELS", "NOTIFIES")
+				t.Row("ALERT", "ON", "AREA", "LABELS", "NOTIFIES", "OWNER", "BLOCKED")
 				for i := range list.Alarms {
 					one := &list.Alarms[i]
-					t.Row(one.Alarm, strings.Join(one.On, " "), one.Area, strings.Join(one.Labels, " "), strings.TrimSpace(one.URL+" "+one.Topic))
+					t.Row(one.Alarm, strings.Join(one.On, " "), one.Area, strings.Join(one.Labels, " "), strings.TrimSpace(one.URL+" "+one.Topic), one.Owner, one.Blocked)
 				}
 			})
 		}),

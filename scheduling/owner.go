@@ -1,0 +1,106 @@
+package scheduling
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"nekoq/scheduling/api"
+	"nekoq/scheduling/internal/table"
+	"nekoq/services/auth"
+	"nekoq/services/clock"
+	"nekoq/services/console"
+	"nekoq/services/owner"
+	"nekoq/services/state"
+)
+
+// checkJobOwner returns an error unless the owner of a version could apply it now.
+func (s *Service) checkJobOwner(area, name string, version *table.Version, target *api.Target) error {
+	write := auth.Demand{Action: auth.Write, Resource: api.JobResource(area, name)}
+	return s.owners.Check(version.EffectiveOwner(), append(s.targetDemands(target), write)...)
+}
+
+// checkRunOwner is called before each attempt. A run belongs to the owner of its own version, so that
+// whoever replaces a definition lends no permissions to the runs of the old one.
+func (s *Service) checkRunOwner(v *state.View, a *assignment) error {
+	if auth.AllowsAll(s.auth) {
+		return nil
+	}
+	version, _, err := table.ReadVersion(v, a.key.Job, a.run.Version)
+	if err != nil {
+		return err
+	}
+	return s.checkJobOwner(a.known.Area, a.known.Job, &version, &a.spec.Target)
+}
+
+// checkAlarmOwner returns an error unless the owner of an alert could set it now.
+func (s *Service) checkAlarmOwner(a *table.Alarm) error {
+	return s.owners.Check(a.EffectiveOwner(), api.SetAlarm.Needs(&api.Alarm{Alarm: a.Name, Area: a.Area, Topic: a.Topic})...)
+}
+
+// maxBlockedNotices is the number of blocked jobs that are named. One user may own thousands.
+const maxBlockedNotices = 20
+
+// blockedCache keeps the result of findBlocked, which reads every job, until definitions or permissions change.
+type blockedCache struct {
+	mu      clock.Mutex
+	written uint64
+	changed <-chan struct{}
+	notices []console.Notice
+}
+
+// blockedNotices reports the jobs and alerts that their owners may no longer run.
+func (s *Service) blockedNotices(ctx context.Context) []console.Notice {
+	if auth.AllowsAll(s.auth) {
+		return nil
+	}
+	c := &s.blocked
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	written, _ := s.replica.Written(table.Versions, table.Alarms)
+	if changed := s.owners.Changed(); changed != c.changed || written != c.written {
+		if notices, err := s.findBlocked(ctx); err == nil {
+			c.written, c.changed, c.notices = written, changed, notices
+		}
+	}
+	return slices.Clone(c.notices)
+}
+
+func (s *Service) findBlocked(ctx context.Context) (notices []console.Notice, err error) {
+	v, err := s.view(ctx, true)
+	if err != nil {
+		return nil, err
+	}
+	defer v.Release()
+	v.Until(ctx)
+
+	blocked := 0
+	jobsErr := eachJob(v, &api.Choice{}, nil, func(_ []byte, job uint32, head *table.Head, _ *table.Plan) bool {
+		version, _, readErr := table.ReadVersion(v, job, head.Version)
+		spec, specErr := readSpec(version.Definition)
+		if readErr != nil || specErr != nil {
+			return true // the runs of a damaged job fail, and say why
+		}
+		if err := s.checkJobOwner(head.Area, head.Name, &version, &spec.Target); err != nil {
+			if blocked++; blocked <= maxBlockedNotices {
+				name := head.Area + "/" + head.Name
+				notices = append(notices, owner.Notice("job "+name, console.Link("jobs", name), err))
+			}
+		}
+		return true
+	})
+	if blocked > maxBlockedNotices {
+		rest := notices[0]
+		rest.Subject, rest.Link, rest.Text = "jobs", "/portal/jobs", fmt.Sprintf("More jobs are blocked because of their owners: %d", blocked-maxBlockedNotices)
+		notices = append(notices, rest)
+	}
+
+	alarmsErr := table.EachNamed(v, table.Alarms, func(a *table.Alarm) {
+		if err := s.checkAlarmOwner(a); err != nil {
+			notices = append(notices, owner.Notice("job alert "+a.Name, "/portal/jobs/rules", err))
+		}
+	})
+	return notices, cmp.Or(jobsErr, alarmsErr, v.Cut())
+}

@@ -9,6 +9,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/console"
 	"nekoq/services/errs"
+	"nekoq/services/owner"
 	"nekoq/services/watch"
 )
 
@@ -114,7 +115,12 @@ const fullMark = 0.8
 
 // Rules say when messages need attention.
 func (s *Service) Rules() []console.Rule {
-	return []console.Rule{{Code: "queue_nearly_full", Judge: s.judgeQueues}, {Code: "dead_letters", Judge: s.judgeDead}, {Code: "webhook_failing", Judge: s.judgeWebhooks}}
+	return []console.Rule{
+		{Code: "queue_nearly_full", Judge: s.judgeQueues},
+		{Code: "dead_letters", Judge: s.judgeDead},
+		{Code: "webhook_failing", Judge: s.judgeWebhooks},
+		{Code: owner.Code, Judge: s.blockedNotices},
+	}
 }
 
 func (s *Service) judgeQueues(ctx context.Context) (all []console.Notice) {

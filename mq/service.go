@@ -26,6 +26,7 @@ import (
 	"nekoq/services/limits"
 	"nekoq/services/operation"
 	"nekoq/services/outgoing"
+	"nekoq/services/owner"
 	"nekoq/services/replica"
 	"nekoq/services/seal"
 	"nekoq/services/state"
@@ -47,6 +48,7 @@ type Deps struct {
 	Events  watch.Source
 	Leases  *lease.Service // whose clock measures how long workers hold messages
 	Keys    *seal.Keyring  // that seal the keys of webhooks; nil has none
+	Owners  owner.Checker  // of webhooks
 	// Outgoing says which addresses webhooks may have; nil has the usual rules.
 	Outgoing *outgoing.Guard
 	Clock    clock.Clock           // nil is the system's
@@ -61,6 +63,7 @@ type Service struct {
 	events   watch.Source
 	peers    Peers
 	keys     *seal.Keyring
+	owners   owner.Checker
 	outgoing *outgoing.Guard
 	clock    clock.Clock
 	log      *slog.Logger
@@ -92,7 +95,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 		return nil, errors.Join(bad...)
 	}
 
-	s := &Service{replica: d.Replica, events: d.Events, peers: d.Peers, keys: d.Keys, outgoing: d.Outgoing, clock: d.Clock, log: d.Logger, pools: map[poolKey]*pool{}, listeners: listeners{groups: map[poolKey]*listener{}}, members: members{groups: map[poolKey]map[string]*member{}}}
+	s := &Service{replica: d.Replica, events: d.Events, peers: d.Peers, keys: d.Keys, owners: d.Owners, outgoing: d.Outgoing, clock: d.Clock, log: d.Logger, pools: map[poolKey]*pool{}, listeners: listeners{groups: map[poolKey]*listener{}}, members: members{groups: map[poolKey]map[string]*member{}}}
 	s.cfg.Store(&cfg)
 	if s.keys == nil {
 		s.keys = seal.NewKeyring()

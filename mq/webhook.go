@@ -18,6 +18,7 @@ import (
 	"nekoq/services/notify"
 	"nekoq/services/operation"
 	"nekoq/services/outgoing"
+	"nekoq/services/owner"
 	"nekoq/services/replica"
 	"nekoq/services/watch"
 )
@@ -36,6 +37,9 @@ func (s *Service) SetWebhook(ctx context.Context, r *api.Webhook) (*api.Webhook,
 	if err := s.sealWebhookSecrets(ctx, r, hook); err != nil {
 		return nil, err
 	}
+	if hook.Owner, err = s.owners.Caller(ctx); err != nil {
+		return nil, err
+	}
 
 	kind := table.KindSetWebhook
 	if hook.HasOptions() {
@@ -43,7 +47,7 @@ func (s *Service) SetWebhook(ctx context.Context, r *api.Webhook) (*api.Webhook,
 	}
 
 	stored, _, err := replica.SubmitFor[table.Webhook](ctx, s.replica, kind, &table.SetWebhook{Queue: r.Queue, Group: r.Group, Webhook: *hook})
-	return shownWebhook(r.Queue, r.Group, &stored), err
+	return s.shownWebhook(r.Queue, r.Group, &stored), err
 }
 
 // parseWebhook validates a definition. The secrets of its result are not encrypted yet.
@@ -92,10 +96,11 @@ func (s *Service) parseWebhook(r *api.Webhook) (*table.Webhook, error) {
 	return hook, err
 }
 
-func shownWebhook(queue, group string, w *table.Webhook) *api.Webhook {
+func (s *Service) shownWebhook(queue, group string, w *table.Webhook) *api.Webhook {
 	shown := &api.Webhook{
 		Queue: queue, Group: group, URL: outgoing.RedactURL(w.URL), Signed: w.Secret != "", Parallel: int(w.Parallel), Timeout: operation.Duration(duration(w.Timeout)), Format: "raw",
 		Origin: w.Origin, Rate: int(w.Rate), Disabled: w.Status.Disabled, Error: w.Status.Problem, Changed: shownChange(&w.Stamp),
+		Owner: w.EffectiveOwner().User, Blocked: owner.Reason(s.checkWebhookOwner(queue, w)),
 	}
 	if w.Events {
 		shown.Format = "cloudevents"
@@ -123,7 +128,7 @@ func (s *Service) ListWebhooks(ctx context.Context, r *api.ListWebhooksRequest) 
 	list := &api.WebhookList{Webhooks: []api.Webhook{}}
 	err = table.ScanWebhooks(view, func(queue, group string, w table.Webhook) {
 		if r.Queue == "" || r.Queue == queue {
-			list.Webhooks = append(list.Webhooks, *shownWebhook(queue, group, &w))
+			list.Webhooks = append(list.Webhooks, *s.shownWebhook(queue, group, &w))
 		}
 	})
 	return list, err

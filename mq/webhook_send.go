@@ -137,10 +137,10 @@ func (w *sender) prepare() (ready bool) {
 	return r.Err == nil
 }
 
-// awaitTurn waits until the policy allows requests, and returns how many. It returns 0 if the sender
+// awaitTurn waits until owner and policy allow requests, and returns how many. It returns 0 if the sender
 // is stopped or disabled.
 func (w *sender) awaitTurn() int {
-	for w.ctx.Err() == nil && !w.policy.Status().Disabled {
+	for !w.policy.Status().Disabled && w.awaitOwner() {
 		wait, requests := w.policy.Next(time.Now())
 		if wait == 0 {
 			return requests
@@ -185,7 +185,7 @@ func (w *sender) releaseSlots(slots int) {
 
 // admit reports whether a request for a message may start now.
 func (w *sender) admit(m *api.Message) bool {
-	return w.ctx.Err() == nil && w.policy.Admit(time.Now(), m)
+	return w.ctx.Err() == nil && w.s.checkWebhookOwner(w.of.queue, &w.hook) == nil && w.policy.Admit(time.Now(), m)
 }
 
 // lanesOf groups messages by their ordering key. Lanes may be sent in parallel.

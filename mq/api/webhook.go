@@ -26,6 +26,9 @@ type Webhook struct {
 	Disabled       bool            `json:"disabled,omitempty" doc:"Whether delivery is suspended; messages wait in the queue. A 410 Gone response sets it. To resume, set the webhook again without it."`
 	PausedUntil    time.Time       `json:"paused_until,omitzero" doc:"In responses: the end of a pause that the endpoint requested with Retry-After."`
 	Error          string          `json:"error,omitempty" maxBytes:"256" doc:"In responses: the reason why the endpoint receives no messages or fails all of them."`
+
+	Owner   string `json:"owner,omitempty" maxBytes:"1024" doc:"In responses: the user who set it last, and whose permissions it needs."`
+	Blocked string `json:"blocked,omitempty" maxBytes:"4096" doc:"In responses: why its messages wait, if its owner is gone or lacks a permission."`
 }
 
 // WebhookHeaders are values by name. Webhook points to them so that it remains comparable.

@@ -13,7 +13,7 @@ var mqService = service{
 	name: "mq", toggle: "mq", needs: []string{compLease},
 	register: func(reg *state.Registry, _ parts) { mq.Register(reg) },
 	start: func(_ context.Context, a *App) (running, error) {
-		s, err := mq.New(mq.Deps{Replica: a.replica, Events: a.hub, Leases: a.leases, Keys: a.keys, Outgoing: a.outgoing, Clock: a.clock, Logger: a.log, Metrics: a.onScrape, Peers: nodes{a}}, a.cfg.MQ)
+		s, err := mq.New(mq.Deps{Replica: a.replica, Events: a.hub, Leases: a.leases, Owners: a.owners(), Keys: a.keys, Outgoing: a.outgoing, Clock: a.clock, Logger: a.log, Metrics: a.onScrape, Peers: nodes{a}}, a.cfg.MQ)
 		if err != nil {
 			return running{}, err
 		}

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"nekoq/services/lease/leasetable"
+	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/services/testkit/formats"
@@ -88,5 +89,7 @@ func TestFormats(t *testing.T) {
 		{Kind: KindSetWebhookStatus, Payload: record.Encode(&SetWebhookStatus{
 			Queue: "calls", Revision: 45, Status: WebhookStatus{Disabled: true, PausedUntil: 5000, Problem: "410 Gone"},
 		})},
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(owner.Since).Payload},
+		{Kind: KindSetWebhookWithOptions, Payload: record.Encode(&SetWebhook{Queue: "calls", Webhook: Webhook{URL: "http://shop", Owner: owner.Owner{User: "ann", Created: 7}}})},
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"nekoq/services/command"
+	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -23,7 +24,12 @@ type Webhook struct {
 	Origin         string            // of the validation handshake, "" for none
 	Rate           uint64            // requests per minute, 0 for no limit
 	Status         WebhookStatus
+
+	Owner owner.Owner
 }
+
+// EffectiveOwner returns the recorded owner, or else the actor of a row from before cluster version 3.
+func (w *Webhook) EffectiveOwner() owner.Owner { return w.Owner.OrActor(w.Actor) }
 
 // WebhookStatus is what the sender has learned from the endpoint.
 type WebhookStatus struct {
@@ -40,7 +46,7 @@ func (s *WebhookStatus) fields(c *record.Codec) {
 
 // HasOptions reports whether the webhook has fields that KindSetWebhook cannot carry.
 func (w *Webhook) HasOptions() bool {
-	return w.PreviousSecret != "" || len(w.Headers) > 0 || w.Origin != "" || w.Rate > 0 || w.Status != WebhookStatus{}
+	return w.PreviousSecret != "" || len(w.Headers) > 0 || w.Origin != "" || w.Rate > 0 || w.Status != WebhookStatus{} || !w.Owner.IsZero()
 }
 
 // Fields is the stored form.
@@ -57,6 +63,9 @@ func (w *Webhook) Fields(c *record.Codec) {
 		c.String(&w.Origin)
 		c.Uint(&w.Rate)
 		w.Status.fields(c)
+	}
+	if c.Since(owner.Since, !w.Owner.IsZero()) {
+		w.Owner.Fields(c)
 	}
 }
 

@@ -110,6 +110,8 @@ func parseWebhookHeaders(lines []string) (*mqapi.WebhookHeaders, error) {
 
 func webhookStatus(w *mqapi.Webhook) string {
 	switch {
+	case w.Blocked != "":
+		return "blocked: " + w.Blocked
 	case w.Disabled:
 		return strings.TrimSuffix("disabled: "+w.Error, ": ")
 	case !w.PausedUntil.IsZero():

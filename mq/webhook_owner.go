@@ -1,0 +1,49 @@
+package mq
+
+import (
+	"context"
+	"strings"
+
+	"nekoq/mq/api"
+	"nekoq/mq/internal/table"
+	"nekoq/services/console"
+	"nekoq/services/owner"
+)
+
+// checkWebhookOwner returns an error unless the owner of a webhook could set it now.
+func (s *Service) checkWebhookOwner(queue string, hook *table.Webhook) error {
+	return s.owners.Check(hook.EffectiveOwner(), api.SetWebhook.Needs(&api.Webhook{Queue: queue})...)
+}
+
+// awaitOwner waits while the webhook is blocked, which leaves its messages in the queue. It returns
+// false if the sender is stopped.
+func (w *sender) awaitOwner() bool {
+	for w.ctx.Err() == nil {
+		changed := w.s.owners.Changed()
+		if w.s.checkWebhookOwner(w.of.queue, &w.hook) == nil {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-w.ctx.Done():
+		}
+	}
+	return false
+}
+
+// blockedNotices reports the webhooks that their owners may no longer run.
+func (s *Service) blockedNotices(ctx context.Context) (notices []console.Notice) {
+	view, err := s.view(ctx, true)
+	if err != nil {
+		return nil
+	}
+	defer view.Release()
+
+	// The leader logs a damaged row.
+	_ = table.ScanWebhooks(view, func(queue, group string, hook table.Webhook) {
+		if err := s.checkWebhookOwner(queue, &hook); err != nil {
+			notices = append(notices, owner.Notice("webhook "+strings.TrimSuffix(queue+"/"+group, "/"), "/portal/messages/webhooks", err))
+		}
+	})
+	return notices
+}

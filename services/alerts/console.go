@@ -11,6 +11,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/console"
 	"nekoq/services/errs"
+	"nekoq/services/owner"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 	"nekoq/services/watch"
@@ -88,6 +89,7 @@ func (s *Service) Rules() []console.Rule {
 		{Code: codeFiring, Judge: s.judgeFiring},
 		{Code: codeDeliveryFailing, Judge: s.judgeDeliveries},
 		{Code: codeRuleFailing, Judge: s.judgeEvaluations},
+		{Code: owner.Code, Judge: s.blockedNotices},
 	}
 }
 

@@ -106,9 +106,11 @@ func (s *Service) deliver(ctx context.Context, receiver uint64, n *table.Notific
 func (s *Service) attempt(ctx context.Context, delivery table.Delivery, alert *api.Alert) error {
 	// The read is linearizable, so that a deposed leader sends nothing.
 	var receiver *table.Receiver
+	var retired bool
 	err := s.read(ctx, replica.Linearizable, func(view *state.View) (err error) {
 		if table.IsPending(view, delivery.Receiver, delivery.Sequence) {
 			receiver, err = table.FindReceiver(view, delivery.Receiver)
+			retired = receiver != nil && isRetired(view, receiver)
 		}
 		return err
 	})
@@ -117,6 +119,11 @@ func (s *Service) attempt(ctx context.Context, delivery table.Delivery, alert *a
 	}
 
 	to, err := s.openDestination(receiver)
+	if retired && errs.Has(err, errs.Forbidden) { // nobody can take this destination over, so give up at once
+		delivery.Error = clip(err.Error())
+		s.record(ctx, delivery)
+		return nil
+	}
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"nekoq/services/alerts/api"
 	"nekoq/services/alerts/internal/table"
+	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -98,6 +99,20 @@ func (s *Service) evaluateAll(ctx context.Context, trackers map[string]*tracker)
 func (s *Service) evaluate(ctx context.Context, t *tracker) error {
 	ctx, cancel := context.WithTimeout(ctx, evaluationTimeout)
 	defer cancel()
+
+	err := s.read(ctx, replica.Stale, func(view *state.View) error {
+		_, receiver, err := table.GetRule(view, t.Name)
+		if err != nil {
+			return err
+		}
+		return s.checkOwner(receiver)
+	})
+	if errs.Has(err, errs.Forbidden) || errs.Has(err, errs.NotFound) { // it is blocked, or was just deleted
+		t.holdsSince = nil
+		return nil
+	} else if err != nil {
+		return err
+	}
 
 	condition, err := s.condition(t.On)
 	if err != nil {

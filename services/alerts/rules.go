@@ -13,6 +13,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/outgoing"
+	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -38,13 +39,16 @@ func (s *Service) SetRule(ctx context.Context, request *api.Rule) (*api.Rule, er
 	set := table.SetRule{Definition: table.Definition{
 		Name: r.Name, On: r.On, Target: r.Target, Operation: r.Operation, Above: r.Above, Window: time.Duration(r.Window), For: time.Duration(r.For),
 	}}
+	if set.Owner, err = s.deps.Owners.Caller(ctx); err != nil {
+		return nil, err
+	}
 	if set.Destination, err = s.sealDestination(ctx, &r); err != nil {
 		return nil, err
 	}
 	if _, err := replica.Submit(ctx, s.deps.Replica, table.KindSetRule, record.Encode(&set)); err != nil {
 		return nil, err
 	}
-	return s.describeRule(&set.Definition, &set.Destination), nil
+	return s.describeRule(&set.Definition, &table.Receiver{Destination: set.Destination, Owner: set.Owner, Watched: set.Definition}), nil
 }
 
 // require checks permissions that the declaration of an operation does not list.
@@ -80,7 +84,7 @@ func (s *Service) GetRule(ctx context.Context, r *api.Ref) (*api.Rule, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.describeRule(&rule.Definition, &receiver.Destination), nil
+	return s.describeRule(&rule.Definition, receiver), nil
 }
 
 func (s *Service) getRule(ctx context.Context, name string) (rule *table.Rule, receiver *table.Receiver, err error) {
@@ -108,7 +112,7 @@ func (s *Service) ListRules(ctx context.Context, _ *operation.Empty) (*api.RuleL
 				return err
 			}
 			if sight.Shows(rules[i].Name) {
-				list.Rules = append(list.Rules, *s.describeRule(&rules[i].Definition, &receiver.Destination))
+				list.Rules = append(list.Rules, *s.describeRule(&rules[i].Definition, receiver))
 			}
 		}
 		return nil
@@ -124,8 +128,9 @@ func ruleOf(d *table.Definition) *api.Rule {
 }
 
 // describeRule returns a rule with its secrets hidden.
-func (s *Service) describeRule(d *table.Definition, to *table.Destination) *api.Rule {
+func (s *Service) describeRule(d *table.Definition, to *table.Receiver) *api.Rule {
 	r := ruleOf(d)
+	r.Owner, r.Blocked = to.Owner.User, owner.Reason(s.checkOwner(to))
 	r.Topic, r.URL = to.Topic, outgoing.Hidden // all of it, if its cluster key is missing
 	if plain, err := s.deps.Keys.OpenText(urlPurpose(d.Name), to.URL); err == nil {
 		r.URL = outgoing.RedactURL(plain)

@@ -47,7 +47,12 @@ func (s *Service) sealDestination(ctx context.Context, r *api.Rule) (to table.De
 	return to, err
 }
 
+// openDestination decrypts a destination, if its owner may still send notifications there.
 func (s *Service) openDestination(r *table.Receiver) (to notify.Destination, err error) {
+	if err := s.checkOwner(r); err != nil {
+		return to, err
+	}
+
 	to.Topic = r.Topic
 	if to.URL, err = s.deps.Keys.OpenText(urlPurpose(r.Rule), r.URL); err != nil {
 		return to, err

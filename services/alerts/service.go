@@ -25,6 +25,7 @@ import (
 	"nekoq/services/notify"
 	"nekoq/services/operation"
 	"nekoq/services/outgoing"
+	"nekoq/services/owner"
 	"nekoq/services/replica"
 	"nekoq/services/seal"
 	"nekoq/services/state"
@@ -45,6 +46,7 @@ type Deps struct {
 	Replica  replica.Replica
 	Events   watch.Source
 	Auth     auth.Authorizer
+	Owners   owner.Checker
 	Keys     *seal.Keyring
 	Outgoing *outgoing.Guard
 	Topics   Topics

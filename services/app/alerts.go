@@ -17,7 +17,7 @@ var alertsService = service{
 	register: func(reg *state.Registry, _ parts) { alerts.Register(reg) },
 	start: func(_ context.Context, a *App) (running, error) {
 		s := alerts.New(alerts.Deps{
-			Replica: a.replica, Events: a.hub, Auth: a.auth, Keys: a.keys, Outgoing: a.outgoing,
+			Replica: a.replica, Events: a.hub, Auth: a.auth, Owners: a.owners(), Keys: a.keys, Outgoing: a.outgoing,
 			Topics: topicsForAlerts{a}, Conditions: a.alertConditions,
 			Clock: a.clock, Logger: a.log, Metrics: a.onScrape,
 		}, a.cfg.Alerts)

@@ -87,6 +87,9 @@ type Rule struct {
 	URL       string             `json:"url,omitempty" maxBytes:"2048" doc:"URL that receives each notification as a JSON POST request."`
 	Secret    string             `json:"secret,omitempty" maxBytes:"4096" doc:"Standard Webhooks signing key. Responses show it as (hidden); sending (hidden) keeps the stored key."`
 	Topic     string             `json:"topic,omitempty" maxBytes:"128" doc:"Topic that receives each notification as a message, with the state as its routing key."`
+
+	Owner   string `json:"owner,omitempty" maxBytes:"1024" doc:"In responses: the user who set it last, and whose permissions it needs."`
+	Blocked string `json:"blocked,omitempty" maxBytes:"4096" doc:"In responses: why it is not evaluated, if its owner is gone or lacks a permission."`
 }
 
 // RuleList is the response to ListRules.

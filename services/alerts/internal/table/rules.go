@@ -6,6 +6,7 @@ import (
 	"nekoq/services/alerts/api"
 	"nekoq/services/command"
 	"nekoq/services/errs"
+	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -17,12 +18,16 @@ const maxReceivers = 2 * api.MaxRules
 type SetRule struct {
 	Definition  Definition
 	Destination Destination
+	Owner       owner.Owner
 }
 
 // Fields is the stored form.
 func (s *SetRule) Fields(c *record.Codec) {
 	s.Definition.Fields(c)
 	s.Destination.Fields(c)
+	if c.Since(owner.Since, !s.Owner.IsZero()) {
+		s.Owner.Fields(c)
+	}
 }
 
 func applySetRule(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -40,6 +45,11 @@ func applySetRule(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	sameRule := sameReceiver && old.Definition == p.Definition
 	switch {
 	case sameRule && receiver.Secret == p.Destination.Secret:
+		if receiver.Owner.TakeOver(tx, p.Owner, "alert", name) {
+			receiver.Watched = p.Definition
+			tx.Put(Receivers, ReceiverKey(receiver.ID), record.Encode(receiver))
+			tx.Emit(Topic, []byte(name), false)
+		}
 		return nil, nil
 	case old == nil && count(tx, Rules, nil, nil) >= api.MaxRules:
 		return nil, errs.New(errs.Exhausted, "name: the limit of %d alert rules is reached; delete one, or watch all targets with one rule", api.MaxRules).
@@ -57,7 +67,7 @@ func applySetRule(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if !sameReceiver {
 		receiver = &Receiver{ID: tx.Next(), Rule: name}
 	}
-	receiver.Destination = p.Destination
+	receiver.Destination, receiver.Owner, receiver.Watched = p.Destination, p.Owner, p.Definition
 	tx.Put(Receivers, ReceiverKey(receiver.ID), record.Encode(receiver))
 	if !sameRule {
 		tx.Put(Rules, []byte(name), record.Encode(&Rule{Definition: p.Definition, Revision: tx.Next(), Receiver: receiver.ID}))

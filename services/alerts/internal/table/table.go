@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"nekoq/services/command"
+	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/services/watch"
@@ -46,6 +47,7 @@ func Register(reg *state.Registry) {
 	reg.Table(Notifications, "alert_notifications")
 
 	reg.Handle(KindSetRule, "alert_rule_set", since, applySetRule)
+	state.Payload[SetRule](reg, KindSetRule)
 	reg.Handle(KindDeleteRule, "alert_rule_delete", since, applyDeleteRule)
 	reg.Audited(KindSetRule, KindDeleteRule)
 
@@ -103,6 +105,10 @@ type Receiver struct {
 	Rule string
 	Destination
 	Error string // why its first pending notification has not been delivered
+
+	// Owner set the rule last, and must be allowed to read Watched. Both are here because notifications outlive their rule.
+	Owner   owner.Owner
+	Watched Definition
 }
 
 // Fields is the stored form.
@@ -111,6 +117,10 @@ func (r *Receiver) Fields(c *record.Codec) {
 	c.String(&r.Rule)
 	r.Destination.Fields(c)
 	c.String(&r.Error)
+	if c.More(!r.Owner.IsZero()) {
+		r.Owner.Fields(c)
+		r.Watched.Fields(c)
+	}
 }
 
 // ReceiverKey is the key of a row of Receivers, and the prefix of its notifications.

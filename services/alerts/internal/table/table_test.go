@@ -13,6 +13,7 @@ import (
 	"nekoq/services/clock"
 	"nekoq/services/command"
 	"nekoq/services/errs"
+	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/replica/local"
@@ -69,7 +70,7 @@ func (s *store) view() *state.View {
 }
 
 func (s *store) set(name, topic string, above float64) *Rule {
-	s.do(KindSetRule, &SetRule{Definition{Name: name, On: api.Backlog, Above: above}, Destination{Topic: topic}})
+	s.do(KindSetRule, &SetRule{Definition: Definition{Name: name, On: api.Backlog, Above: above}, Destination: Destination{Topic: topic}})
 	rule, _, err := GetRule(s.view(), name)
 	require.NoError(s.t, err)
 	return rule
@@ -166,7 +167,7 @@ func TestLimitsOfAlerts(t *testing.T) {
 func TestLimitsOfRules(t *testing.T) {
 	s := newStore(t)
 	rejects := func(name, text string) {
-		_, err := s.try(KindSetRule, &SetRule{Definition{Name: name}, Destination{Topic: "new"}})
+		_, err := s.try(KindSetRule, &SetRule{Definition: Definition{Name: name}, Destination: Destination{Topic: "new"}})
 		require.True(t, errs.Has(err, errs.Exhausted), "%v", err)
 		require.ErrorContains(t, err, text)
 	}
@@ -188,12 +189,15 @@ func TestFormats(t *testing.T) {
 	formats.Check(t, Register, []formats.Command{
 		{Kind: session.Kind, Payload: session.Payload}, // on an empty state the upgrade would not be audited
 		{Kind: upgrade.Kind, Payload: upgrade.Payload},
-		{Kind: KindSetRule, Payload: record.Encode(&SetRule{definition, Destination{URL: "url", Secret: "secret", Topic: "topic"}})},
+		{Kind: KindSetRule, Payload: record.Encode(&SetRule{Definition: definition, Destination: Destination{URL: "url", Secret: "secret", Topic: "topic"}})},
 		{Kind: KindTransition, Payload: record.Encode(&Transition{Rule: "a", Revision: ruleRevision, Fire: []Observation{{"shop", 0.7, "slow"}, {"mail", 0.8, "slower"}}})},
 		{Kind: KindTransition, Payload: record.Encode(&Transition{Rule: "a", Revision: ruleRevision, Resolve: []Observation{{"shop", 0.1, "fast"}}})},
 		{Kind: KindDelivery, Payload: record.Encode(&Delivery{Receiver: ruleRevision, Sequence: Sequence{ruleRevision + 1, 0}, Error: "down", Retry: true})},
 		{Kind: KindDelivery, Payload: record.Encode(&Delivery{Receiver: ruleRevision, Sequence: Sequence{ruleRevision + 1, 1}, Error: "gone"})},
 		{Kind: KindDeleteRule, Payload: record.Encode(&DeleteRule{Name: "a"})},
 		{Kind: KindDeleteRule, Payload: record.Encode(&DeleteRule{Name: "a"}), Refused: true},
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(owner.Since).Payload},
+		{Kind: KindSetRule, Payload: record.Encode(&SetRule{Definition: definition, Owner: owner.Owner{User: "ann", Created: 7}})},
+		{Kind: KindSetRule, Payload: record.Encode(&SetRule{Definition: definition, Owner: owner.Owner{User: "bob", Created: 8}})},
 	})
 }

@@ -119,14 +119,14 @@ func (a *app) delete() *cobra.Command {
 }
 
 func printRules(t *output.Table, rules ...api.Rule) {
-	t.Row("NAME", "CONDITION", "TARGET", "FOR", "NOTIFIES")
+	t.Row("NAME", "CONDITION", "TARGET", "FOR", "NOTIFIES", "OWNER", "BLOCKED")
 	for i := range rules {
 		r := &rules[i]
 		target := cmp.Or(r.Target, "(all)")
 		if r.Operation != "" {
 			target += " " + r.Operation
 		}
-		t.Row(r.Name, describeCondition(r), target, time.Duration(r.For), cmp.Or(r.URL, "topic "+r.Topic))
+		t.Row(r.Name, describeCondition(r), target, time.Duration(r.For), cmp.Or(r.URL, "topic "+r.Topic), r.Owner, r.Blocked)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/owner"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -117,7 +118,7 @@ func (n *node) runOnHosts(ctx context.Context, a *assignment, texts *rendered, l
 	// An attempt that replaces a lost one has the same key, and so follows the same command.
 	key := fmt.Sprintf("run %s, attempt %d", a.known.Run, a.run.Attempt-a.run.Losses)
 	asJob := func(ctx context.Context) context.Context {
-		return replica.AsNode(ctx, "job/"+a.known.Area+"/"+a.known.Job)
+		return replica.AsNode(owner.NewContext(ctx, a.owner), "job/"+a.known.Area+"/"+a.known.Job)
 	}
 
 	// Cancelling the run does not interrupt these calls: a command whose ID is unknown cannot be cancelled.

@@ -31,6 +31,7 @@ func (s *Service) checkRunOwner(v *state.View, a *assignment) error {
 	if err != nil {
 		return err
 	}
+	a.owner = version.EffectiveOwner()
 	return s.checkJobOwner(a.known.Area, a.known.Job, &version, &a.spec.Target)
 }
 

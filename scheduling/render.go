@@ -17,6 +17,7 @@ import (
 	"nekoq/scheduling/internal/escape"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/errs"
+	"nekoq/services/owner"
 	"nekoq/services/state"
 )
 
@@ -245,6 +246,7 @@ type assignment struct {
 	key   table.RunKey
 	run   *table.Run
 	known known
+	owner owner.Owner // set by checkRunOwner
 
 	overridden bool     // the run has parameters that differ from the job's
 	lenient    leniency // of a sample run

@@ -18,14 +18,17 @@ const maxOwnerRuleBytes = 32 << 10
 
 // OwnerOf implements owner.Authority.
 func (s *Service) OwnerOf(ctx context.Context) (owner.Owner, error) {
-	p := auth.FromContext(ctx)
-	if isInternal(p.Door) || !s.directory().Enabled {
+	if !s.directory().Enabled {
 		return owner.Owner{}, nil
 	}
 	if upgraded, err := s.hasOwners(ctx, replica.Linearizable); !upgraded {
 		return owner.Owner{}, err
 	}
 
+	p := auth.FromContext(ctx)
+	if isInternal(p.Door) {
+		return owner.FromContext(ctx), nil
+	}
 	rights, err := s.rightsOf(s.directory(), &p)
 	if err != nil {
 		return owner.Owner{}, err

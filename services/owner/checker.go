@@ -31,6 +31,20 @@ func (c Checker) Caller(ctx context.Context) (Owner, error) {
 	return c.Authority.OwnerOf(ctx)
 }
 
+type contextKey struct{}
+
+// NewContext is for work that stores more work, such as a job that dispatches a command. What the node
+// stores under the returned context belongs to o.
+func NewContext(ctx context.Context, o Owner) context.Context {
+	return context.WithValue(ctx, contextKey{}, o)
+}
+
+// FromContext returns the owner of NewContext, or zero.
+func FromContext(ctx context.Context) Owner {
+	o, _ := ctx.Value(contextKey{}).(Owner)
+	return o
+}
+
 // Check returns a forbidden error unless the owner exists, is enabled and meets all demands now. It reads
 // only this node's memory, which is at least as new as any view that was taken before the call.
 func (c Checker) Check(o Owner, demands ...auth.Demand) error {

@@ -64,21 +64,16 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyRequest) (*api.Applied,
 	if err := s.read(ctx, replica.Linearizable, func(view *state.View) error { return s.prepare(ctx, view, c) }); err != nil {
 		return nil, err
 	}
-	if err := s.checkMessaging(ctx, c); err != nil {
-		return nil, err
-	}
 	if r.DryRun {
 		return s.preview(ctx, c)
 	}
 
-	if err := s.createMessaging(ctx, c); err != nil {
-		return nil, err
-	}
-	applied, _, err := replica.SubmitFor[table.Applied](ctx, s.deps.Replica, table.KindApply, &c.Apply)
+	result, err := s.commit(ctx, table.KindApply, &c.Apply, func() ([]write, error) { return s.planTopology(ctx, c) })
 	if err != nil {
 		return nil, err
 	}
-	if err := s.releaseOldTopic(ctx, c); err != nil {
+	applied, err := decodeResult[table.Applied](result)
+	if err != nil {
 		return nil, err
 	}
 
@@ -211,6 +206,10 @@ func withoutConnection(source api.Source) api.Source {
 
 // preview returns the response of a dry run.
 func (s *Service) preview(ctx context.Context, c *change) (*api.Applied, error) {
+	if _, err := s.planTopology(ctx, c); err != nil {
+		return nil, err
+	}
+
 	pipeline := &api.Pipeline{Name: c.Name, Desired: api.Running, Status: api.Status{State: api.Pending}, Tasks: []api.TaskStatus{}}
 	if c.old != nil {
 		var err error

@@ -28,11 +28,11 @@ func (s *Service) control(kind command.Kind) func(context.Context, *api.Ref) (*a
 	}
 }
 
-// Delete deletes a pipeline with what it has created. It goes last, so that an interrupted request
-// leaves a stopped pipeline rather than a forgotten replication slot.
+// Delete deletes a pipeline and its queue in one command. A replication slot is dropped before that, so
+// that an interrupted request leaves a stopped pipeline rather than a forgotten slot.
 func (s *Service) Delete(ctx context.Context, r *api.Ref) (*api.Deleted, error) {
 	payload := &table.Delete{Name: r.Name}
-	var spec *api.Spec
+	spec := new(api.Spec)
 	var id string
 	var hasSlot bool
 	err := s.read(ctx, replica.Linearizable, func(view *state.View) error {
@@ -56,18 +56,16 @@ func (s *Service) Delete(ctx context.Context, r *api.Ref) (*api.Deleted, error) 
 			payload.Leftovers = []string{slotLeftover(id, err)}
 		}
 	}
-	deleted, _, err := replica.SubmitFor[table.Delete](ctx, s.deps.Replica, table.KindDelete, payload)
-	if err != nil {
+
+	result, err := s.commit(ctx, table.KindDelete, payload, func() ([]write, error) { return s.planRelease(ctx, r.Name, &spec.Source, &api.Source{}) })
+	switch {
+	case err != nil && hasSlot:
+		return nil, replica.Partial(err, "pipeline %q was stopped to drop its replication slot", r.Name)
+	case err != nil:
 		return nil, err
 	}
-
-	if spec != nil && spec.Source.Topic != "" {
-		queue := api.SourceQueue(r.Name, &spec.Source)
-		if err := s.deleteQueue(ctx, queue); err != nil {
-			deleted.Leftovers = append(deleted.Leftovers, fmt.Sprintf("Queue %s was not deleted: %s. Run nekoq mq queues delete %s", queue, errs.From(err).Message, queue))
-		}
-	}
-	return &api.Deleted{Leftovers: deleted.Leftovers}, nil
+	deleted, err := decodeResult[table.Delete](result)
+	return &api.Deleted{Leftovers: deleted.Leftovers}, err
 }
 
 // cleanUp has a runtime drop the replication slot of a stopped pipeline.

@@ -9,7 +9,6 @@ import (
 	"nekoq/pipelines/api"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
-	"nekoq/services/replica"
 )
 
 // Topics is what pipelines need of topics. Its methods check no permissions.
@@ -27,9 +26,6 @@ type Queues interface {
 	Bind(context.Context, *mqapi.Binding) (*mqapi.Binding, error)
 	Unbind(context.Context, *mqapi.UnbindRequest) (*mqapi.Deleted, error)
 }
-
-// sourceDeliveries keeps the messages of a pipeline that fails for long out of the dead letters.
-const sourceDeliveries = 1_000_000
 
 // The reads of this file are stale: each caller but Commit has just made a linearizable one.
 
@@ -149,93 +145,6 @@ func (s *Service) checkSourceTopic(ctx context.Context, c *change) error {
 		return errs.New(errs.AlreadyExists, "queue %q exists and is not this pipeline's; consume it with source.queue, or name the pipeline differently", queue.Name)
 	}
 	return err
-}
-
-// createMessaging creates the queue of a topic source, and the missing topics that the caller may create.
-func (s *Service) createMessaging(ctx context.Context, c *change) error {
-	ctx = replica.Continued(ctx)
-	for _, name := range c.spec.Topics() {
-		if err := s.createTopic(ctx, c, name); err != nil {
-			return inField(topicField(c.spec, name), err)
-		}
-	}
-	if c.spec.Source.Topic == "" {
-		return nil
-	}
-
-	binding := &mqapi.Binding{Topic: c.spec.Source.Topic, Queue: api.SourceQueue(c.Name, &c.spec.Source)}
-	if err := s.bindQueue(ctx, binding, mqapi.QueueSpec{MaxDeliveries: sourceDeliveries, Description: sourceDescription(c.Name)}); err != nil {
-		return inField("source.topic", err)
-	}
-	return nil
-}
-
-// createTopic gives a topic for bad records a queue of its name, to keep them. Other topics get none:
-// a queue that nobody consumes would fill up and block the pipeline.
-func (s *Service) createTopic(ctx context.Context, c *change, name string) error {
-	request := &mqapi.SetTopicRequest{Topic: name, TopicSpec: mqapi.TopicSpec{Description: "Created for pipeline " + c.Name}}
-	needs := mqapi.SetTopic.Needs(request)
-	binding, forErrors := &mqapi.Binding{Topic: name, Queue: name}, topicField(c.spec, name) == "on_error.topic"
-	if forErrors {
-		needs = append(needs, mqapi.Bind.Needs(binding)...)
-	} else if c.spec.Source.Postgres != nil || c.spec.Source.MySQL != nil {
-		request.OrderBy = "header:ce-subject"
-	}
-
-	if topic, err := s.topic(ctx, name); topic != nil || err != nil || !auth.AllowsAll(s.deps.Auth) && !auth.May(ctx, s.deps.Auth, needs) {
-		return err
-	}
-	topics, err := s.deps.Topics()
-	if err != nil {
-		return err
-	}
-	if _, err := topics.SetTopic(ctx, request); err != nil || !forErrors {
-		return ignore(err, errs.AlreadyExists)
-	}
-
-	if queue, err := s.queue(ctx, name); queue != nil || err != nil {
-		return err // its consumers don't expect these records
-	}
-	return s.bindQueue(ctx, binding, mqapi.QueueSpec{Description: "Bad records of pipeline " + c.Name})
-}
-
-// bindQueue binds a queue, which it creates if needed.
-func (s *Service) bindQueue(ctx context.Context, binding *mqapi.Binding, spec mqapi.QueueSpec) error {
-	queues, err := s.deps.Queues()
-	if err != nil {
-		return err
-	}
-	if _, err := queues.SetQueue(ctx, &mqapi.SetQueueRequest{Queue: binding.Queue, QueueSpec: spec}); ignore(err, errs.AlreadyExists) != nil {
-		return err
-	}
-	_, err = queues.Bind(ctx, binding)
-	return ignore(err, errs.AlreadyExists)
-}
-
-// releaseOldTopic undoes what a replaced topic source has created.
-func (s *Service) releaseOldTopic(ctx context.Context, c *change) error {
-	if c.old == nil || c.old.Source.Topic == "" || c.old.Source.Topic == c.spec.Source.Topic {
-		return nil
-	}
-	queue := api.SourceQueue(c.Name, &c.old.Source)
-	if api.SourceQueue(c.Name, &c.spec.Source) != queue {
-		return s.deleteQueue(ctx, queue)
-	}
-
-	queues, err := s.deps.Queues()
-	if err != nil || c.spec.Source.Topic == "" {
-		return err // with source.queue the user has taken the queue over
-	}
-	_, err = queues.Unbind(asNode(ctx), &mqapi.UnbindRequest{Binding: mqapi.Binding{Topic: c.old.Source.Topic, Queue: queue}})
-	return ignore(err, errs.NotFound)
-}
-
-func (s *Service) deleteQueue(ctx context.Context, name string) error {
-	queues, err := s.deps.Queues()
-	if err == nil {
-		_, err = queues.DeleteQueue(asNode(ctx), &mqapi.DeleteQueueRequest{Queue: name})
-	}
-	return ignore(err, errs.NotFound)
 }
 
 // messagingProblems returns why a pipeline cannot use its queue and topics now.

@@ -1,0 +1,124 @@
+package pipelines
+
+import (
+	"context"
+	"slices"
+
+	mqapi "nekoq/mq/api"
+	"nekoq/pipelines/api"
+	"nekoq/services/auth"
+)
+
+// sourceDeliveries keeps the messages of a pipeline that fails for long out of the dead letters.
+const sourceDeliveries = 1_000_000
+
+// planTopology checks the topics and queues of a change, and returns the writes that it needs: the missing
+// topics that the caller may create, and the queue of a topic source.
+func (s *Service) planTopology(ctx context.Context, c *change) (writes []write, err error) {
+	if err := s.checkMessaging(ctx, c); err != nil {
+		return nil, err
+	}
+	for _, name := range c.spec.Topics() {
+		created, err := s.planTopic(ctx, c, name)
+		if err != nil {
+			return nil, inField(topicField(c.spec, name), err)
+		}
+		writes = append(writes, created...)
+	}
+
+	if c.spec.Source.Topic != "" {
+		binding := &mqapi.Binding{Topic: c.spec.Source.Topic, Queue: api.SourceQueue(c.Name, &c.spec.Source)}
+		bound, err := s.planBinding(ctx, binding, mqapi.QueueSpec{MaxDeliveries: sourceDeliveries, Description: sourceDescription(c.Name)})
+		if err != nil {
+			return nil, inField("source.topic", err)
+		}
+		writes = append(writes, bound...)
+	}
+
+	if c.old == nil {
+		return writes, nil
+	}
+	released, err := s.planRelease(ctx, c.Name, &c.old.Source, &c.spec.Source)
+	return append(writes, released...), err
+}
+
+// planTopic gives a topic for bad records a queue of its name, to keep them. Other topics get none:
+// a queue that nobody consumes would fill up and block the pipeline.
+func (s *Service) planTopic(ctx context.Context, c *change, name string) ([]write, error) {
+	request := &mqapi.SetTopicRequest{Topic: name, TopicSpec: mqapi.TopicSpec{Description: "Created for pipeline " + c.Name}}
+	needs := mqapi.SetTopic.Needs(request)
+	binding, forErrors := &mqapi.Binding{Topic: name, Queue: name}, topicField(c.spec, name) == "on_error.topic"
+	if forErrors {
+		needs = append(needs, mqapi.Bind.Needs(binding)...)
+	} else if c.spec.Source.Postgres != nil || c.spec.Source.MySQL != nil {
+		request.OrderBy = "header:ce-subject"
+	}
+
+	if topic, err := s.topic(ctx, name); topic != nil || err != nil || !auth.AllowsAll(s.deps.Auth) && !auth.May(ctx, s.deps.Auth, needs) {
+		return nil, err
+	}
+	topics, err := s.deps.Topics()
+	if err != nil {
+		return nil, err
+	}
+	writes := []write{writeOf(topics.SetTopic, request)}
+
+	if queue, err := s.queue(ctx, name); !forErrors || queue != nil || err != nil {
+		return writes, err // the consumers of an existing queue don't expect these records
+	}
+	bound, err := s.planBinding(ctx, binding, mqapi.QueueSpec{Description: "Bad records of pipeline " + c.Name})
+	return append(writes, bound...), err
+}
+
+// planBinding creates a queue and binds it, as far as that has not been done.
+func (s *Service) planBinding(ctx context.Context, binding *mqapi.Binding, spec mqapi.QueueSpec) (writes []write, err error) {
+	queues, err := s.deps.Queues()
+	if err != nil {
+		return nil, err
+	}
+	if bound, err := s.isBound(ctx, binding); bound || err != nil {
+		return nil, err
+	}
+
+	queue, err := s.queue(ctx, binding.Queue)
+	if queue == nil {
+		writes = append(writes, writeOf(queues.SetQueue, &mqapi.SetQueueRequest{Queue: binding.Queue, QueueSpec: spec}))
+	}
+	return append(writes, writeOf(queues.Bind, binding)), err
+}
+
+// isBound reports whether a queue gets all messages of a topic.
+func (s *Service) isBound(ctx context.Context, binding *mqapi.Binding) (bool, error) {
+	topics, err := s.deps.Topics()
+	if err != nil {
+		return false, err
+	}
+	list, err := topics.ListBindings(ctx, &mqapi.ListBindingsRequest{Topic: binding.Topic, Queue: binding.Queue, Stale: true})
+	if err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(list.Bindings, func(b mqapi.Binding) bool { return b.Key == "" && len(b.Headers) == 0 }), nil
+}
+
+// planRelease undoes what a topic source has created. next is the source that replaces it, or empty.
+func (s *Service) planRelease(ctx context.Context, pipeline string, old, next *api.Source) ([]write, error) {
+	binding := mqapi.Binding{Topic: old.Topic, Queue: api.SourceQueue(pipeline, old)}
+	if old.Topic == "" || old.Topic == next.Topic || next.Queue == binding.Queue { // with source.queue the user takes the queue over
+		return nil, nil
+	}
+	queues, err := s.deps.Queues()
+	if err != nil {
+		return nil, err
+	}
+
+	if next.Topic != "" {
+		if bound, err := s.isBound(ctx, &binding); !bound {
+			return nil, err
+		}
+		return []write{writeOf(queues.Unbind, &mqapi.UnbindRequest{Binding: binding})}, nil
+	}
+	if queue, err := s.queue(ctx, binding.Queue); queue == nil {
+		return nil, err
+	}
+	return []write{writeOf(queues.DeleteQueue, &mqapi.DeleteQueueRequest{Queue: binding.Queue})}, nil
+}

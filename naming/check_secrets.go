@@ -1,6 +1,7 @@
 package naming
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -61,7 +62,7 @@ func restoreCheck(field string, c *api.Check, stored []api.Check) error {
 	verifies := func(c *api.Check) bool { return c.TLSVerify == nil || *c.TLSVerify }
 	i := slices.IndexFunc(stored, func(old api.Check) bool {
 		return old.Name == c.Name && old.Type == c.Type && hideCheck(old).Target == c.Target && old.Method == c.Method &&
-			verifies(&old) == verifies(c) && slices.Equal(hostHeader(&old), hostHeader(c)) &&
+			verifies(&old) == verifies(c) && maps.EqualFunc(routingHeaders(&old), routingHeaders(c), slices.Equal) &&
 			old.Localhost == c.Localhost && old.TLSServerName == c.TLSServerName && old.FollowRedirects == c.FollowRedirects
 	})
 	if i < 0 {
@@ -81,13 +82,10 @@ func restoreCheck(field string, c *api.Check, stored []api.Check) error {
 	return nil
 }
 
-func hostHeader(c *api.Check) (hosts []string) {
-	for name, values := range c.Headers {
-		if strings.EqualFold(name, "Host") {
-			hosts = append(hosts, values...)
-		}
-	}
-	return hosts
+func routingHeaders(c *api.Check) map[string][]string {
+	routing := maps.Clone(hideCheck(*c).Headers)
+	maps.DeleteFunc(routing, func(name string, _ []string) bool { return !outgoing.IsRoutingHeader(name) })
+	return routing
 }
 
 // restoreChecks applies restoreCheck to a registration. Its secrets come from the instance that it

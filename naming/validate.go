@@ -18,6 +18,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/outgoing"
 )
 
 func itoa(n int) string { return strconv.Itoa(n) }
@@ -261,7 +262,7 @@ func completeCheck(at string, x *api.Check) error {
 	case "ttl", "tcp", "grpc":
 	case "http":
 		if u, err := url.Parse(x.Target); x.Target != "" && (err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "") && !strings.HasPrefix(x.Target, "/") {
-			return errs.Invalid(at+"target", x.Target, "an http or https URL, or a path on the instance")
+			return errs.Invalid(at+"target", outgoing.RedactURL(x.Target), "an http or https URL, or a path on the instance")
 		}
 	default:
 		return errs.Invalid(at+"type", x.Type, "http, tcp, grpc or ttl")

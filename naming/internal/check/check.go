@@ -10,6 +10,7 @@ import (
 	"crypto/tls"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -23,6 +24,8 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/outgoing"
 )
+
+const maxRedirects = 10
 
 // Runner runs checks.
 type Runner struct{ guard *outgoing.Guard }
@@ -43,11 +46,26 @@ func (r *Runner) client(c *api.Check) *http.Client {
 		t.Protocols.SetUnencryptedHTTP2(!c.TLS)
 	}
 
-	client := &http.Client{Transport: t}
-	if !c.FollowRedirects {
-		client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	return &http.Client{Transport: t, CheckRedirect: func(next *http.Request, before []*http.Request) error {
+		switch {
+		case !c.FollowRedirects:
+			return http.ErrUseLastResponse
+		case len(before) >= maxRedirects:
+			return fmt.Errorf("stopped after %d redirects", maxRedirects)
+		}
+		outgoing.ConfineSecrets(next, before)
+		return nil
+	}}
+}
+
+// redactor hides the secrets of a check, which a malformed response may repeat.
+func redactor(c *api.Check) *outgoing.Redactor {
+	r := new(outgoing.Redactor)
+	r.AddURL(c.Target)
+	for name, values := range c.Headers {
+		r.AddNamed(name, values...)
 	}
-	return client
+	return r
 }
 
 func tlsConfig(c *api.Check) *tls.Config {
@@ -70,7 +88,7 @@ func (r *Runner) Run(ctx context.Context, c *api.Check, at string) (status, outp
 		status, err = api.Passing, r.dial(ctx, c, at)
 	}
 	if err != nil {
-		return api.Critical, reason(err, time.Duration(c.Timeout))
+		return api.Critical, redactor(c).Text(reason(outgoing.RedactError(err), time.Duration(c.Timeout)))
 	}
 	return status, output
 }

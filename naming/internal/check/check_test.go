@@ -159,3 +159,23 @@ func TestLocalhost(t *testing.T) {
 		require.Equal(t, x.isNodeLocal, IsNodeLocal(c, ""), "%+v", x)
 	}
 }
+
+func TestSecretsReachNeitherAnotherOriginNorTheOutput(t *testing.T) {
+	echo := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if secrets := r.Header.Get("X-Api-Key") + r.Referer(); secrets != "" {
+			conn, _, _ := http.NewResponseController(w).Hijack()
+			defer conn.Close()
+			_, _ = io.WriteString(conn, secrets+"\r\n")
+		}
+	}))
+	defer echo.Close()
+	redirect := httptest.NewServer(http.RedirectHandler(echo.URL, http.StatusFound))
+	defer redirect.Close()
+
+	for target, want := range map[string]string{redirect.URL: "HTTP 200", echo.URL: `malformed HTTP response "(hidden)"`} {
+		c := &api.Check{Type: "http", Target: target, Headers: map[string][]string{"X-Api-Key": {"tiger"}}, Timeout: operation.Duration(time.Minute)}
+		c.FollowRedirects = true
+		_, output := New(nil).Run(t.Context(), c, "")
+		require.Contains(t, output, want)
+	}
+}

@@ -34,7 +34,8 @@ func (n *node) command(ctx context.Context, a *assignment, texts *rendered) tabl
 	}
 	ownGroup(program)
 	program.WaitDelay = 5 * time.Second
-	out := &lineWriter{left: n.cfg.Load().MaxAnswer, write: func(text string) { n.write(a.key, a.run.Attempt, text) }}
+	secrets := redactorOf(a.spec, texts)
+	out := &lineWriter{left: n.cfg.Load().MaxAnswer, write: func(text string) { n.write(a.key, a.run.Attempt, secrets.Text(text)) }}
 	program.Stdout, program.Stderr = out, out
 
 	err := program.Run()
@@ -42,7 +43,7 @@ func (n *node) command(ctx context.Context, a *assignment, texts *rendered) tabl
 		err = nil // it has ended well, and something that it left behind holds its output
 	}
 	out.flush()
-	end := table.Ending{Outcome: table.Succeeded, Output: out.last}
+	end := table.Ending{Outcome: table.Succeeded, Output: secrets.Text(out.last)}
 	if err != nil {
 		end.Outcome, end.Status, end.Reason = table.Failed, -1, tail(err.Error())
 		if exit, ok := errors.AsType[*exec.ExitError](err); ok {
@@ -63,6 +64,9 @@ type lineWriter struct {
 
 const piece = 4 << 10
 
+// lastBytes is more than a run keeps as its output, so that a secret is hidden before it is cut.
+const lastBytes = 2 * table.MaxOutput
+
 // truncatedNote ends the part of an output or a response that a log keeps.
 const truncatedNote = "… output truncated (scheduling.max_answer_bytes)\n"
 
@@ -70,8 +74,8 @@ const truncatedNote = "… output truncated (scheduling.max_answer_bytes)\n"
 func (w *lineWriter) Write(b []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.last = w.last + string(b[max(0, len(b)-table.MaxOutput):])
-	w.last = w.last[max(0, len(w.last)-table.MaxOutput):]
+	w.last = w.last + string(b[max(0, len(b)-lastBytes):])
+	w.last = w.last[max(0, len(w.last)-lastBytes):]
 
 	w.rest = append(w.rest, b...)
 	end := strings.LastIndexByte(string(w.rest), '\n') + 1

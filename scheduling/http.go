@@ -145,13 +145,14 @@ func (n *node) send(ctx context.Context, a *assignment, texts *rendered, host st
 	if a.failsWhenLost() {
 		x.transport = n.singleUse // a target that closes an idle connection would look like a lost response
 	}
+	secrets := redactorOf(a.spec, texts)
 	response, err := x.do(r, cancel)
 	if err == nil {
 		defer response.Body.Close()
-		return n.readResponse(ctx, a, response), true
+		return n.readResponse(ctx, a, response, secrets), true
 	}
 
-	end = table.Ending{Outcome: table.Failed, Reason: tail(outgoing.RedactError(err).Error())}
+	end = table.Ending{Outcome: table.Failed, Reason: tail(secrets.Text(outgoing.RedactError(err).Error()))}
 	if x.sent.Load() && !x.responded.Load() {
 		end.Outcome, end.Reason = table.Lost, tail("the request was sent, but no response arrived: "+end.Reason)
 	}

@@ -18,7 +18,7 @@ import (
 )
 
 // readResponse reads a response to its end, and returns the outcome of the request.
-func (n *node) readResponse(ctx context.Context, a *assignment, response *http.Response) table.Ending {
+func (n *node) readResponse(ctx context.Context, a *assignment, response *http.Response, secrets *outgoing.Redactor) table.Ending {
 	target := a.spec.Target.HTTP
 	scan := bodyScan{maxHead: n.cfg.Load().MaxAnswer, wanted: []byte(target.Contains)}
 	err := scan.read(response)
@@ -27,20 +27,20 @@ func (n *node) readResponse(ctx context.Context, a *assignment, response *http.R
 	if scan.size > scan.maxHead {
 		text += "\n" + truncatedNote
 	}
-	n.write(a.key, a.run.Attempt, text)
+	n.write(a.key, a.run.Attempt, secrets.Text(text))
 
-	end := table.Ending{Outcome: table.Failed, Status: int64(response.StatusCode), Output: tail(string(scan.window))}
+	end := table.Ending{Outcome: table.Failed, Status: int64(response.StatusCode), Output: tail(secrets.Text(string(scan.window)))}
 	switch {
 	case err != nil && ctx.Err() != nil: // the target may still be working
 		end.Outcome, end.Reason = table.Lost, "the response did not complete"
 	case err != nil:
-		end.Reason = tail(fmt.Sprintf("the response was cut off: %s", err))
+		end.Reason = tail(fmt.Sprintf("the response was cut off: %s", secrets.Error(err)))
 	case !isSuccess(response.StatusCode, target.Success):
 		end.Reason = "the target responded with " + response.Status
 		if response.StatusCode/100 == 3 {
 			end.Reason += " to " + outgoing.RedactURL(response.Header.Get("Location"))
 		}
-		end.Reason = tail(end.Reason)
+		end.Reason = tail(secrets.Text(end.Reason))
 	case !scan.found:
 		end.Reason = fmt.Sprintf("the response does not contain %.200q", target.Contains)
 	default:

@@ -99,22 +99,9 @@ func (x *exchange) checkRedirect(next *http.Request, before []*http.Request) err
 	x.responded.Store(false)
 
 	first := before[0]
-	isAbroad := func(r *http.Request) bool { return r.URL.Scheme != first.URL.Scheme || r.URL.Host != first.URL.Host }
 	if next.Host = ""; next.URL.Host == first.URL.Host {
 		next.Host = first.Host
 	}
-	if isAbroad(next) || slices.ContainsFunc(before, isAbroad) {
-		dropSecrets(next.Header)
-	}
+	outgoing.ConfineSecrets(next, before)
 	return nil
-}
-
-// dropSecrets removes what may only go to the scheme, host and port of the first request.
-func dropSecrets(header http.Header) {
-	for name := range header {
-		isSecret := outgoing.IsSecretName(name) && name != "Nekoq-Token" // that is a fencing token
-		if isSecret || name == "Referer" || name == "Webhook-Signature" {
-			delete(header, name)
-		}
-	}
 }

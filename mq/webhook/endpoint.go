@@ -161,7 +161,7 @@ func (e *Endpoint) do(ctx context.Context, method string, header http.Header, bo
 	start := time.Now()
 	response, err := e.Client.Do(request)
 	if err != nil {
-		return Response{Err: outgoing.RedactError(err), Connected: connected.Load(), Elapsed: time.Since(start)}
+		return Response{Err: e.redactor().Error(outgoing.RedactError(err)), Connected: connected.Load(), Elapsed: time.Since(start)}
 	}
 	defer response.Body.Close()
 
@@ -170,6 +170,18 @@ func (e *Endpoint) do(ctx context.Context, method string, header http.Header, bo
 		Status: response.StatusCode, Connected: true, RetryAfter: retryAfter(response.Header, time.Now()), Elapsed: time.Since(start),
 		header: response.Header,
 	}
+}
+
+// redactor hides the secrets that a malformed response may repeat. All headers of an endpoint are secret.
+func (e *Endpoint) redactor() *outgoing.Redactor {
+	r := new(outgoing.Redactor)
+	r.AddURL(e.URL)
+	for name, value := range e.Headers {
+		if name != "Nekoq-Token" { // a fencing token
+			r.Add(value)
+		}
+	}
+	return r
 }
 
 // retryAfter reads Retry-After as seconds or as a date. A date counts from the response's own Date, so

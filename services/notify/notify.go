@@ -77,7 +77,9 @@ func (s *Sender) Send(ctx context.Context, to Destination, n Notification) error
 	client := http.Client{Transport: s.Transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	response, err := client.Do(request)
 	if err != nil {
-		return outgoing.RedactError(err)
+		var secrets outgoing.Redactor // the error may quote a malformed response
+		secrets.AddURL(to.URL)
+		return secrets.Error(outgoing.RedactError(err))
 	}
 	defer response.Body.Close()
 

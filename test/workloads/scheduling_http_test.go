@@ -72,8 +72,24 @@ func TestRuns(t *testing.T) {
 	for name, part := range map[string]func(w *jobSite){
 		"headers": headersAreSent, "bad headers": badHeaders, "redirects": redirects, "long response": longResponse, "lost response": lostResponse,
 		"no resend": noResend, "lost broadcast": lostBroadcast, "timeout": lostByTimeout, "zone": dueInZone, "parameters": unknownParameters, "worker stops": workerStops,
+		"echoed secrets": echoedSecrets,
 	} {
 		virtual.Run(t, name, func(t *testing.T) { part(startJobs(t, longLeases)) })
+	}
+}
+
+func echoedSecrets(w *jobSite) {
+	echo := w.record(func(out http.ResponseWriter, r *http.Request) {
+		out.Header().Set("Location", "/"+r.Header.Get("X-Api-Key"))
+		out.WriteHeader(http.StatusFound)
+		fmt.Fprintln(out, r.RequestURI, r.Header.Get("X-Api-Key"))
+	})
+	run := w.runOnce(httpJob(api.HTTPTarget{URL: echo.URL + "/?token=lion", Headers: map[string]string{"X-Api-Key": "tiger"}}))
+	require.Contains(w.t, run.Reason, "to /(hidden)")
+
+	for _, path := range []string{"", "/log"} {
+		_, shown := w.base().http("GET", "/v1/scheduling/runs/"+run.ID+path, "")
+		require.Contains(w.t, shown, "/?token=(hidden) (hidden)")
 	}
 }
 

@@ -1,0 +1,23 @@
+package audit
+
+import (
+	"slices"
+	"strings"
+
+	"nekoq/services/audit/internal/table"
+	"nekoq/services/state"
+)
+
+// Actors returns who made the changes of a kind of resource at some store revisions, as "listener:name".
+// It leaves out the revisions that the audit log no longer has.
+func Actors(r state.Reader, kind string, revisions []uint64) (map[uint64]string, error) {
+	wanted, actors := slices.Sorted(slices.Values(revisions)), map[uint64]string{}
+	err := table.Newest(r, 0, func(l *table.Line) bool {
+		// Entries with a node are rejected or unreplicated requests, which have no revision of their own.
+		if _, found := slices.BinarySearch(wanted, l.Revision); found && l.Kind == kind && l.Node == "" {
+			actors[l.Revision] = strings.Clone(l.Who)
+		}
+		return len(actors) < len(wanted)
+	})
+	return actors, err
+}

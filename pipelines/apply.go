@@ -13,6 +13,8 @@ import (
 	"nekoq/pipelines/steps"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
+	"nekoq/services/outgoing"
+	"nekoq/services/owner"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -104,7 +106,8 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 		_ = s.unseal(c.Name, c.old) // credentials whose key is lost must be sent again
 	}
 
-	if err := cmp.Or(restoreHidden(c.spec, c.old), checkSize(c.spec), c.spec.Validate()); err != nil {
+	restored, err := restoreHidden(c.spec, c.old)
+	if err := cmp.Or(err, checkSize(c.spec), c.spec.Validate()); err != nil {
 		return err
 	}
 	if err := steps.Validate(c.spec.Steps); err != nil {
@@ -115,11 +118,19 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 		return err
 	}
 
+	if view.ClusterVersion() >= owner.Since {
+		caller, err := s.deps.Owners.Caller(ctx)
+		if err != nil {
+			return err
+		}
+		c.Approval = resolved.approvedBy(caller)
+	}
+
 	c.Parallel = uint8(max(c.spec.Parallel, 1))
 	c.HoldsLog = holdsLog(c.spec)
 	if old != nil {
 		c.Restart = c.Parallel != old.Parallel || !sameJSON(c.spec.Source, c.old.Source) || !sameJSON(c.spec.Sink, c.old.Sink)
-		if err := s.checkSourceChange(ctx, view, c, resolved, old); err != nil {
+		if err := cmp.Or(checkRestored(restored, resolved, old), s.checkSourceChange(ctx, view, c, resolved.spec, old)); err != nil {
 			return err
 		}
 	}
@@ -130,12 +141,12 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 }
 
 // grantSecrets checks that the caller may read the secrets, and returns the definition with their values.
-func (s *Service) grantSecrets(ctx context.Context, view *state.View, c *change) (*api.Spec, error) {
-	resolved, err := c.spec.Clone()
+func (s *Service) grantSecrets(ctx context.Context, view *state.View, c *change) (*resolved, error) {
+	spec, err := c.spec.Clone()
 	if err != nil {
 		return nil, err
 	}
-	_, err = s.resolve(ctx, view, resolved, func(d auth.Demand) error {
+	r, err := s.resolve(ctx, view, c.Name, spec, func(d auth.Demand) error {
 		c.Grants = append(c.Grants, d.Resource.String())
 		return s.require(ctx, d)
 	})
@@ -145,15 +156,25 @@ func (s *Service) grantSecrets(ctx context.Context, view *state.View, c *change)
 
 	slices.Sort(c.Grants)
 	c.Grants = slices.Compact(c.Grants)
-	return resolved, cmp.Or(checkSize(resolved), resolved.Validate())
+	return r, cmp.Or(checkSize(spec), spec.Validate())
+}
+
+// checkRestored rejects a credential that was sent back hidden, if a configuration item has redirected it.
+func checkRestored(restored []string, r *resolved, old *table.Entry) error {
+	for _, field := range r.redirected(&old.Approval) {
+		if slices.Contains(restored, field) {
+			return outgoing.ErrSecretNeeded(field, "an address in a configuration item")
+		}
+	}
+	return nil
 }
 
 // checkSourceChange rejects a change that would void the position without a reset, or abandon a
 // replication slot, which fills the database's disk.
 func (s *Service) checkSourceChange(ctx context.Context, view *state.View, c *change, resolved *api.Spec, old *table.Entry) error {
 	was, now := "", databaseOf(&resolved.Source)
-	if before, _, err := s.runnableSpec(ctx, view, &old.Pipeline); err == nil {
-		was = databaseOf(&before.Source)
+	if before, err := s.resolveStored(ctx, view, &old.Pipeline); err == nil {
+		was = databaseOf(&before.spec.Source)
 	}
 	moved := was != "" && now != "" && was != now
 

@@ -2,6 +2,7 @@ package pipelines
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/console"
 	"nekoq/services/errs"
+	"nekoq/services/owner"
 	peerapi "nekoq/services/peer/api"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -53,7 +55,8 @@ func (s *Service) Finders() []console.Finder {
 
 // overview returns all pipelines on the leader, which alone has their reports, and none elsewhere.
 func (s *Service) overview(ctx context.Context) (all []*described) {
-	if s.leader.Load() == nil {
+	l := s.leader.Load()
+	if l == nil {
 		return nil
 	}
 	_ = s.loadEach(ctx, replica.Stale, "", func(d *described) bool { // it fails only while the node stops
@@ -61,6 +64,12 @@ func (s *Service) overview(ctx context.Context) (all []*described) {
 		return true
 	})
 	s.addStatus(ctx, all...)
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, d := range all {
+		d.blocked = l.blocked[d.Name].reason
+	}
 	return all
 }
 
@@ -70,6 +79,7 @@ func (s *Service) Rules() []console.Rule {
 		s.rule("pipeline_failed", console.Bad, judgeFailure),
 		s.rule("pipeline_pending", console.Warn, s.judgePending),
 		s.rule("pipeline_retains_log", console.Warn, s.judgeRetainedLog),
+		{Code: owner.Code, Judge: s.ownerNotices},
 	}
 }
 
@@ -86,6 +96,15 @@ func (s *Service) rule(code string, severity peerapi.Severity, judge func(contex
 	}}
 }
 
+func (s *Service) ownerNotices(ctx context.Context) (notices []console.Notice) {
+	for _, d := range s.overview(ctx) {
+		if errs.Has(d.blocked, errs.Forbidden) {
+			notices = append(notices, owner.Notice("pipeline "+d.Name, console.Link("pipelines", d.Name), d.blocked))
+		}
+	}
+	return notices
+}
+
 func judgeFailure(_ context.Context, d *described) (text, remedy string) {
 	if d.State != api.Failed {
 		return "", ""
@@ -94,6 +113,13 @@ func judgeFailure(_ context.Context, d *described) (text, remedy string) {
 }
 
 func (s *Service) judgePending(ctx context.Context, d *described) (text, remedy string) {
+	switch {
+	case errs.Has(d.blocked, errs.Forbidden):
+		return "", "" // ownerNotices reports it
+	case errors.Is(d.blocked, errNeedsApply):
+		return "The pipeline cannot run: " + errs.From(d.blocked).Message, "Undo the change of the configuration, or apply the pipeline again"
+	}
+
 	if d.State != api.Pending || d.pendingSince.IsZero() || s.deps.Clock.Now().Sub(d.pendingSince) < s.cfg.PendingAlertAfter {
 		return "", ""
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"nekoq/pipelines/api"
+	"nekoq/pipelines/internal/credential"
 	"nekoq/pipelines/internal/table"
 	"nekoq/pipelines/steps"
 	"nekoq/services/command"
@@ -108,7 +109,7 @@ func (s *Service) Check(ctx context.Context, r *api.Ref) (*api.Checked, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.RuntimeWait+probeTime)
 	defer cancel()
 
-	task, err := s.probeTask(ctx, r.Name)
+	task, err := s.probeTask(ctx, r.Name, api.ProbeCheck)
 	if err != nil {
 		return nil, err
 	}
@@ -168,23 +169,32 @@ func (s *Service) Try(ctx context.Context, r *api.TryRequest) (*api.Tried, error
 }
 
 // probeTask returns a pipeline as a probe carries it.
-func (s *Service) probeTask(ctx context.Context, name string) (task *api.Task, err error) {
+func (s *Service) probeTask(ctx context.Context, name, kind string) (task *api.Task, err error) {
 	err = s.read(ctx, replica.Linearizable, func(view *state.View) error {
 		e, err := table.Get(view, name)
 		if err != nil {
 			return err
 		}
-		spec, _, err := s.runnableSpec(ctx, view, &e.Pipeline)
-		if err == nil {
-			task = &api.Task{Pipeline: e.Name, ID: e.ID, Epoch: e.Epoch, Spec: *spec}
+		r, err := s.resolveStored(ctx, view, &e.Pipeline)
+		if err != nil {
+			return err
 		}
-		return err
+
+		check := s.checkApproval
+		if kind == api.ProbeCleanup {
+			check = s.checkCleanup
+		}
+		if err := check(e, r); err != nil {
+			return errs.New(errs.FailedPrecond, "pipeline %q is blocked: %s", name, errs.From(err).Message)
+		}
+		task = new(r.task(&e.Pipeline))
+		return nil
 	})
 	return task, err
 }
 
 func (s *Service) probePipeline(ctx context.Context, name, kind string) (*api.ProbeResult, error) {
-	task, err := s.probeTask(ctx, name)
+	task, err := s.probeTask(ctx, name, kind)
 	if err != nil {
 		return nil, err
 	}
@@ -196,10 +206,14 @@ func (s *Service) probe(ctx context.Context, p api.Probe) (*api.ProbeResult, err
 	signal(s.needed)
 	p.ID = randomID(16)
 	result, err := callProbe.on(ctx, s, &probeRequest{Probe: p, Wait: shareOfDeadline(ctx, s.cfg.RuntimeWait)})
+	if err != nil {
+		return nil, err
+	}
+	if p.Task != nil {
+		credential.RedactResult(result, credential.Redactor(p.Task).Text)
+	}
 
 	switch {
-	case err != nil:
-		return nil, err
 	case result.Error != "":
 		return nil, errs.New(errs.FailedPrecond, "%s on runtime %s: %s", p.Kind, result.Runtime, result.Error)
 	case p.Kind == api.ProbeCheck && result.Checked == nil, p.Kind == api.ProbeVerify && result.Verified == nil, p.Kind == api.ProbeTry && result.Tried == nil:

@@ -1,20 +1,15 @@
 package pipelines
 
 import (
-	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"reflect"
-	"slices"
 	"strings"
 
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/internal/table"
-	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/outgoing"
 	"nekoq/services/record"
@@ -140,16 +135,15 @@ func (u databaseURL) redacted() string {
 }
 
 // restoreHidden puts the stored credentials in place of those that were sent back as a response showed
-// them. old is decrypted, and nil for a new pipeline.
-func restoreHidden(spec, old *api.Spec) error {
-	var restored []string
+// them, and returns their fields. old is decrypted, and nil for a new pipeline.
+func restoreHidden(spec, old *api.Spec) (restored []string, err error) {
 	before := literals(old)
 	for field, c := range spec.Credentials() {
 		if !strings.Contains(c.Value, outgoing.Hidden) {
 			continue
 		}
 		if c.Value != hide(field, before[field]) || before[field] == outgoing.Hidden {
-			return outgoing.ErrSecretNeeded(field, field)
+			return nil, outgoing.ErrSecretNeeded(field, field)
 		}
 		c.Value, restored = before[field], append(restored, field)
 	}
@@ -157,10 +151,10 @@ func restoreHidden(spec, old *api.Spec) error {
 	for _, field := range restored {
 		owner, now := destination(spec, field)
 		if _, was := destination(old, field); !sameJSON(now, was) {
-			return outgoing.ErrSecretNeeded(field, owner)
+			return nil, outgoing.ErrSecretNeeded(field, owner)
 		}
 	}
-	return nil
+	return restored, nil
 }
 
 // destination returns the part of a definition that decides who receives a credential, with its path.
@@ -208,53 +202,6 @@ func sameJSON(a, b any) bool {
 		}
 	}
 	return reflect.DeepEqual(trees[0], trees[1])
-}
-
-// resolve replaces the references to secrets with their values. The fingerprint changes with any of them.
-func (s *Service) resolve(ctx context.Context, view *state.View, spec *api.Spec, allow func(auth.Demand) error) (fingerprint string, err error) {
-	hashes := map[string]string{}
-	for field, c := range spec.Credentials() {
-		if c.Secret == "" {
-			continue
-		}
-		area, rest, _ := strings.Cut(c.Secret, "/")
-		group, key, _ := strings.Cut(rest, "/")
-		secret, err := s.deps.LookupSecret(ctx, view, area, group, key, allow)
-		if err != nil {
-			return "", inField(field+".secret", err)
-		}
-
-		value := strings.TrimRight(secret.Value, "\r\n") // as echo and editors leave it
-		if value == "" || len(value) > maxCredentialBytes {
-			return "", inField(field+".secret", errs.New(errs.FailedPrecond, "%s has %d bytes; a credential has 1 to %d", c.Secret, len(value), maxCredentialBytes))
-		}
-		hashes[c.Secret], *c = secret.Hash, api.Credential{Value: value}
-	}
-	if len(hashes) == 0 {
-		return "", nil
-	}
-
-	sum := sha256.Sum256(fmt.Append(nil, hashes)) // maps are printed in the order of their keys
-	return hex.EncodeToString(sum[:16]), nil
-}
-
-// runnableSpec returns a definition as a runtime gets it.
-func (s *Service) runnableSpec(ctx context.Context, view *state.View, p *table.Pipeline) (spec *api.Spec, fingerprint string, err error) {
-	if spec, err = storedSpec(p); err != nil {
-		return nil, "", err
-	}
-	if err := s.unseal(p.Name, spec); err != nil {
-		return nil, "", err
-	}
-
-	// A configuration item can be changed to refer to a secret that the pipeline's author may not read.
-	fingerprint, err = s.resolve(ctx, view, spec, func(d auth.Demand) error {
-		if auth.AllowsAll(s.deps.Auth) || slices.Contains(p.Grants, d.Resource.String()) {
-			return nil
-		}
-		return errs.New(errs.FailedPrecond, "it now needs %s %s; apply the pipeline again as a user who may read that", d.Resource.Kind, d.Resource.Name)
-	})
-	return spec, fingerprint, err
 }
 
 // Reseal yields the rows whose credentials an older cluster key encrypted, encrypted with the newest.

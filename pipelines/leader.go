@@ -14,6 +14,7 @@ import (
 	"nekoq/pipelines/internal/table"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/outgoing"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 	"nekoq/services/watch"
@@ -28,16 +29,17 @@ type leader struct {
 	term context.Context // ends with the leadership
 	wake chan struct{}   // a runtime has come or gone
 
-	mu       sync.Mutex
-	runtimes map[table.Holder]*runtime
-	probes   []*probe
-	blocked  map[string]blockage // pipelines with a task that cannot be assigned
-	changed  chan struct{}       // closed and replaced when an assignment may have changed
+	mu        sync.Mutex
+	runtimes  map[table.Holder]*runtime
+	probes    []*probe
+	blocked   map[string]blockage           // pipelines with a task that cannot be assigned
+	redactors map[string]*outgoing.Redactor // of the published tasks, by pipeline
+	changed   chan struct{}                 // closed and replaced when an assignment may have changed
 }
 
 // blockage says why a pipeline is pending.
 type blockage struct {
-	reason string
+	reason error
 	since  time.Time
 }
 
@@ -95,9 +97,13 @@ func (s *Service) lead(ctx context.Context, _ uint64) {
 	}
 
 	p := &planner{leader: l}
+	var permissions <-chan struct{} // nil without pipelines
 	for stale, checked := true, s.deps.Clock.Now(); ctx.Err() == nil; {
 		if stale {
-			stale = p.run(ctx)
+			permissions = s.deps.Owners.Changed()
+			if stale = p.run(ctx); len(p.definitions) == 0 {
+				permissions = nil
+			}
 		}
 
 		// Without runtimes there is no lease to check.
@@ -111,6 +117,8 @@ func (s *Service) lead(ctx context.Context, _ uint64) {
 		case <-ctx.Done():
 		case <-tick:
 			stale = stale || p.unresolved // a cluster key arrives without an event
+		case <-permissions:
+			stale = true
 		case <-l.wake:
 			stale = true
 		case <-events:
@@ -301,7 +309,10 @@ func (l *leader) observe(_ context.Context, q *observeRequest) (*observations, e
 
 	all := observations{}
 	for _, name := range q.Pipelines {
-		all[name] = &observation{Blocked: l.blocked[name].reason, Since: l.blocked[name].since, Reports: map[int][]report{}}
+		all[name] = &observation{Reports: map[int][]report{}}
+		if b, ok := l.blocked[name]; ok {
+			all[name].Blocked, all[name].Since = errs.From(b.reason).Message, b.since
+		}
 	}
 	for _, r := range l.connectedRuntimes() {
 		for i := range r.tasks {
@@ -312,11 +323,28 @@ func (l *leader) observe(_ context.Context, q *observeRequest) (*observations, e
 		}
 		for id, sent := range r.reports {
 			if o := all[id.pipeline]; o != nil {
-				o.Reports[id.index] = append(o.Reports[id.index], sent)
+				o.Reports[id.index] = append(o.Reports[id.index], l.redact(r, id, sent))
 			}
 		}
 	}
 	return &all, nil
+}
+
+// redact hides secrets in a report, which older runtimes don't. A report under a token that is not
+// published loses its texts, because its secrets are unknown. The caller holds mu.
+func (l *leader) redact(r *runtime, id taskID, sent report) report {
+	status := &sent.Status
+	if status.Reason == "" && status.LastError == "" {
+		return sent
+	}
+
+	if slices.ContainsFunc(r.tasks, func(t api.Task) bool { return t.Pipeline == id.pipeline && t.Token == sent.Token }) {
+		redactor := l.redactors[id.pipeline]
+		status.Reason, status.LastError = redactor.Text(status.Reason), redactor.Text(status.LastError)
+	} else {
+		status.Reason, status.LastError, status.LastErrorAt = "", "", time.Time{}
+	}
+	return sent
 }
 
 // find returns the last report of a task's holder under its current token.

@@ -94,20 +94,40 @@ func whyUnusable(topic *mqapi.Topic) string {
 
 const useQueueTopic = "use a topic of kind queue with level at_least_once or exactly_once"
 
+// messagingUse is a field that names a topic or a queue, with the permissions that it takes.
+type messagingUse struct {
+	field string
+	needs []auth.Demand
+}
+
+func messagingUses(spec *api.Spec) (uses []messagingUse) {
+	for _, name := range spec.Topics() {
+		uses = append(uses, messagingUse{topicField(spec, name), mqapi.Publish.Needs(&mqapi.PublishRequest{Topic: name})})
+	}
+
+	switch source := &spec.Source; {
+	case source.Queue != "":
+		uses = append(uses, messagingUse{"source.queue", mqapi.Take.Needs(&mqapi.TakeRequest{Queue: source.Queue})})
+	case source.Topic != "":
+		uses = append(uses, messagingUse{"source.topic", mqapi.GetTopic.Needs(&mqapi.GetTopicRequest{Topic: source.Topic})})
+	}
+	return uses
+}
+
 // checkMessaging checks the caller's permissions for topics and queues, and rejects those that cannot work.
 func (s *Service) checkMessaging(ctx context.Context, c *change) error {
-	for _, name := range c.spec.Topics() {
-		if err := s.checkTopic(ctx, name, mqapi.Publish.Needs(&mqapi.PublishRequest{Topic: name})); err != nil {
-			return inField(topicField(c.spec, name), err)
+	for _, use := range messagingUses(c.spec) {
+		if err := s.require(ctx, use.needs...); err != nil {
+			return inField(use.field, err)
 		}
 	}
 
-	switch source := &c.spec.Source; {
-	case source.Queue != "":
-		if err := s.require(ctx, mqapi.Take.Needs(&mqapi.TakeRequest{Queue: source.Queue})...); err != nil {
-			return inField("source.queue", err)
+	for _, name := range c.spec.Topics() {
+		if err := s.checkTopic(ctx, name); err != nil {
+			return inField(topicField(c.spec, name), err)
 		}
-	case source.Topic != "":
+	}
+	if c.spec.Source.Topic != "" {
 		if err := s.checkSourceTopic(ctx, c); err != nil {
 			return inField("source.topic", err)
 		}
@@ -115,10 +135,7 @@ func (s *Service) checkMessaging(ctx context.Context, c *change) error {
 	return nil
 }
 
-func (s *Service) checkTopic(ctx context.Context, name string, needs []auth.Demand) error {
-	if err := s.require(ctx, needs...); err != nil {
-		return err
-	}
+func (s *Service) checkTopic(ctx context.Context, name string) error {
 	topic, err := s.topic(ctx, name)
 	if topic != nil && whyUnusable(topic) != "" {
 		return errs.New(errs.InvalidArgument, "%s; %s", whyUnusable(topic), useQueueTopic)
@@ -130,7 +147,7 @@ func sourceDescription(pipeline string) string { return "Source of pipeline " + 
 
 func (s *Service) checkSourceTopic(ctx context.Context, c *change) error {
 	name := c.spec.Source.Topic
-	if err := s.checkTopic(ctx, name, mqapi.GetTopic.Needs(&mqapi.GetTopicRequest{Topic: name})); err != nil {
+	if err := s.checkTopic(ctx, name); err != nil {
 		return err
 	}
 	if topic, err := s.topic(ctx, name); err != nil {

@@ -10,8 +10,10 @@ import (
 	"strings"
 
 	"nekoq/pipelines/api"
+	"nekoq/pipelines/internal/credential"
 	"nekoq/pipelines/internal/table"
 	"nekoq/services/errs"
+	"nekoq/services/outgoing"
 	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -81,14 +83,14 @@ func (n *needs) unmet(builtIn bool) string {
 	return message
 }
 
-// definition is a pipeline as runtimes get it. It is immutable.
+// definition is a pipeline as runtimes get it.
 type definition struct {
-	revision uint64
-	spec     *api.Spec
-	secrets  string // their fingerprint
-	needs    needs
-	bytes    int
-	problem  string // why it cannot run anywhere; the other fields are then unset
+	*resolved // nil if that has failed
+	revision  uint64
+	needs     needs
+	bytes     int
+	redactor  *outgoing.Redactor
+	problem   error // why it cannot run anywhere
 }
 
 // candidate is a runtime during one round of planning.
@@ -105,7 +107,9 @@ func (c *candidate) accepts(d *definition) bool {
 }
 
 func (c *candidate) add(p *table.Pipeline, d *definition, index int, token uint64) {
-	c.tasks = append(c.tasks, api.Task{Pipeline: p.Name, ID: p.ID, Epoch: p.Epoch, Index: index, Token: token, Stopped: p.Stopped, Spec: *d.spec})
+	t := d.task(p)
+	t.Index, t.Token, t.Stopped = index, token, p.Stopped
+	c.tasks = append(c.tasks, t)
 	c.bytes += d.bytes
 
 	hash := fnv.New64a()
@@ -116,7 +120,8 @@ func (c *candidate) add(p *table.Pipeline, d *definition, index int, token uint6
 // plan is the result of one round.
 type plan struct {
 	candidates map[table.Holder]*candidate
-	blocked    map[string]string
+	blocked    map[string]error
+	adoptions  []table.Adoption
 	moves      []table.Move
 	builtIn    bool // this node has a built-in runtime
 }
@@ -125,13 +130,13 @@ type plan struct {
 type planner struct {
 	*leader
 	definitions map[string]*definition
-	unresolved  bool // a definition has a problem
+	unresolved  bool // a definition waits for something that has no event
 }
 
 // forgetSecrets drops the definitions that name secrets, and reports whether there were any.
 func (p *planner) forgetSecrets() bool {
 	before := len(p.definitions)
-	maps.DeleteFunc(p.definitions, func(_ string, d *definition) bool { return d.secrets != "" || d.problem != "" })
+	maps.DeleteFunc(p.definitions, func(_ string, d *definition) bool { return d.resolved == nil || d.fingerprint != "" })
 	return len(p.definitions) < before
 }
 
@@ -148,14 +153,20 @@ func (p *planner) run(ctx context.Context) (again bool) {
 			p.logFailure(ctx, err)
 			return true
 		}
-		if len(next.moves) == 0 {
-			p.publish(next)
+
+		switch {
+		case len(next.adoptions) > 0:
+			failure = p.adopt(ctx, next.adoptions)
+		case len(next.moves) > 0:
+			moves := &table.Assign{Moves: next.moves[:min(len(next.moves), maxMoves)]}
+			_, failure = replica.Submit(ctx, p.deps.Replica, table.KindAssign, record.Encode(moves))
+		default:
+			p.publish(next, p.definitions)
 			return failure != nil
 		}
 
 		// After a failure, such as a full disk, the tasks that need not move are still published.
-		moves := &table.Assign{Moves: next.moves[:min(len(next.moves), maxMoves)]}
-		if _, failure = replica.Submit(ctx, p.deps.Replica, table.KindAssign, record.Encode(moves)); failure != nil {
+		if failure != nil {
 			p.logFailure(ctx, failure)
 		}
 	}
@@ -184,7 +195,7 @@ func (p *planner) plan(ctx context.Context, view *state.View, mayMove bool) (*pl
 		index int
 	}
 	var free []freeTask
-	next := &plan{candidates: p.candidates(entries), blocked: map[string]string{}, builtIn: p.deps.BuiltIn}
+	next := &plan{candidates: p.candidates(entries), blocked: map[string]error{}, builtIn: p.deps.BuiltIn}
 	for _, e := range entries {
 		for i := range e.Tasks {
 			if e.NeedsRuntime(&e.Tasks[i]) && !next.keep(e, i, p.definitions[e.Name]) {
@@ -199,7 +210,8 @@ func (p *planner) plan(ctx context.Context, view *state.View, mayMove bool) (*pl
 	for _, t := range free {
 		next.place(t.Entry, t.index, p.definitions[t.Name])
 	}
-	return next, nil
+	next.adoptions, err = p.findAdoptions(view, entries)
+	return next, err
 }
 
 // define brings the definitions up to date.
@@ -209,18 +221,28 @@ func (p *planner) define(ctx context.Context, view *state.View, entries []*table
 
 	for _, e := range entries {
 		d := known[e.Name]
-		if d == nil || d.revision != e.Revision || d.problem != "" {
-			spec, secrets, err := p.runnableSpec(ctx, view, &e.Pipeline)
-			if err == nil {
-				err = cmp.Or(checkSize(spec), spec.Validate()) // a secret may have changed
-			}
-			if err != nil {
-				d = &definition{problem: errs.From(err).Message}
-			} else {
-				d = &definition{revision: e.Revision, spec: spec, secrets: secrets, needs: needsOf(spec), bytes: sizeOf(spec)}
-			}
+		if d == nil || d.revision != e.Revision || d.resolved == nil {
+			d = p.newDefinition(ctx, view, e)
 		}
-		p.definitions[e.Name], p.unresolved = d, p.unresolved || d.problem != ""
+		if d.resolved != nil {
+			d.problem = p.checkApproval(e, d.resolved)
+		}
+		p.definitions[e.Name], p.unresolved = d, p.unresolved || d.resolved == nil
+	}
+}
+
+func (p *planner) newDefinition(ctx context.Context, view *state.View, e *table.Entry) *definition {
+	r, err := p.resolveStored(ctx, view, &e.Pipeline)
+	if err == nil {
+		err = cmp.Or(checkSize(r.spec), r.spec.Validate()) // a secret may have changed
+	}
+	if err != nil {
+		return &definition{problem: err}
+	}
+
+	return &definition{
+		resolved: r, revision: e.Revision, needs: needsOf(r.spec), bytes: sizeOf(r.spec) + sizeOf(r.confidential),
+		redactor: credential.Redactor(new(r.task(&e.Pipeline))),
 	}
 }
 
@@ -253,7 +275,7 @@ func (p *plan) keep(e *table.Entry, index int, d *definition) bool {
 		return false
 	case holder.presence == inherited:
 		return true
-	case d.problem != "" || t.Secrets != d.secrets || !holder.accepts(d):
+	case d.problem != nil || t.Secrets != d.fingerprint || !holder.accepts(d):
 		return false
 	}
 	holder.add(&e.Pipeline, d, index, t.Token)
@@ -263,11 +285,11 @@ func (p *plan) keep(e *table.Entry, index int, d *definition) bool {
 // place moves a task, or records why it cannot run.
 func (p *plan) place(e *table.Entry, index int, d *definition) {
 	t := &e.Tasks[index]
-	move := table.Move{Pipeline: e.Name, Index: uint8(index), Revision: e.Revision, Token: t.Token}
+	move := table.Move{Pipeline: e.Name, Index: uint8(index), Revision: e.Revision, Token: t.Token, Secrets: t.Secrets}
 
 	if to, reason := p.choose(t.Holder, d); to != nil {
 		to.add(&e.Pipeline, d, index, 0) // the plan is made again after its moves
-		move.To, move.Secrets = table.Holder{Runtime: to.Name, Instance: to.Instance}, d.secrets
+		move.To, move.Secrets = table.Holder{Runtime: to.Name, Instance: to.Instance}, d.fingerprint
 	} else if p.blocked[e.Name] = reason; !t.Assigned() {
 		return
 	}
@@ -275,12 +297,12 @@ func (p *plan) place(e *table.Entry, index int, d *definition) {
 }
 
 // choose prefers the current holder, which only needs a new token for changed secrets.
-func (p *plan) choose(current table.Holder, d *definition) (best *candidate, reason string) {
-	if d.problem != "" {
+func (p *plan) choose(current table.Holder, d *definition) (best *candidate, reason error) {
+	if d.problem != nil {
 		return nil, d.problem
 	}
 	if c := p.candidates[current]; c != nil && c.accepts(d) {
-		return c, ""
+		return c, nil
 	}
 
 	suitable := false
@@ -292,15 +314,15 @@ func (p *plan) choose(current table.Holder, d *definition) (best *candidate, rea
 	}
 	switch {
 	case best != nil:
-		return best, ""
+		return best, nil
 	case suitable:
-		return nil, fmt.Sprintf("each suitable runtime has reached its limit of %d tasks or %d MiB of definitions; start another one", maxRuntimeTasks, maxRuntimeBytes>>20)
+		return nil, errs.New(errs.Exhausted, "each suitable runtime has reached its limit of %d tasks or %d MiB of definitions; start another one", maxRuntimeTasks, maxRuntimeBytes>>20)
 	}
-	return nil, d.needs.unmet(p.builtIn)
+	return nil, errs.New(errs.FailedPrecond, "%s", d.needs.unmet(p.builtIn))
 }
 
 // publish hands a plan without moves to the polls.
-func (l *leader) publish(p *plan) {
+func (l *leader) publish(p *plan, definitions map[string]*definition) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
@@ -314,5 +336,10 @@ func (l *leader) publish(p *plan) {
 		blocked[name] = blockage{reason, cmp.Or(l.blocked[name].since, l.deps.Clock.Now())}
 	}
 	l.blocked = blocked
+
+	l.redactors = make(map[string]*outgoing.Redactor, len(definitions))
+	for name, d := range definitions {
+		l.redactors[name] = d.redactor
+	}
 	l.notify()
 }

@@ -6,12 +6,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/pipelines/internal/table"
+	"nekoq/services/errs"
 )
 
 func TestUnmetNeedsNameTheSettingsOfTheBuiltInRuntime(t *testing.T) {
 	reason := func(n needs, builtIn bool) string {
 		_, reason := (&plan{builtIn: builtIn}).choose(table.Holder{}, &definition{needs: n})
-		return reason
+		return errs.From(reason).Message
 	}
 
 	const connect = "no runtime has a directory; start one with nekoq connect --dir DIR"

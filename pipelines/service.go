@@ -19,6 +19,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/operation"
+	"nekoq/services/owner"
 	"nekoq/services/replica"
 	"nekoq/services/seal"
 	"nekoq/services/state"
@@ -26,7 +27,13 @@ import (
 )
 
 // Secret is the value of a configuration item that a pipeline names.
-type Secret struct{ Value, Hash string }
+type Secret struct {
+	Value, Hash  string
+	Resource     auth.Resource // guards the item if it is a secret
+	Confidential bool          // the item is a secret, or references one
+	Composed     bool          // the item references other items
+	PlainHash    string        // changes with each item that is a part of the value and no secret
+}
 
 // Deps are the dependencies of the service. Every field is required.
 type Deps struct {
@@ -34,6 +41,7 @@ type Deps struct {
 	Events  watch.Source
 	Nodes   operation.Nodes
 	Auth    auth.Authorizer
+	Owners  owner.Checker
 	Keys    *seal.Keyring
 	// BuiltIn is set if this node starts a runtime after AwaitUse.
 	BuiltIn bool

@@ -24,6 +24,8 @@ type described struct {
 	rows []table.Task // without positions
 	// pendingSince is when the pipeline became pending, or zero if that is not known.
 	pendingSince time.Time
+	// blocked is why the leader cannot assign the pipeline. Only overview sets it.
+	blocked error
 	// runningSince is when the last of its running tasks began to run.
 	runningSince time.Time
 }
@@ -37,7 +39,7 @@ func (s *Service) load(e *table.Entry) (*described, error) {
 	_ = s.unseal(e.Name, spec) // the status names a missing key
 	hideAll(spec)
 
-	d := &described{Pipeline: api.Pipeline{Name: e.Name, ID: e.ID, Revision: e.Revision, Spec: *spec, Desired: api.Running}, rows: e.Tasks}
+	d := &described{Pipeline: api.Pipeline{Name: e.Name, ID: e.ID, Revision: e.Revision, Spec: *spec, Desired: api.Running, Owner: e.Approval.Owner.User}, rows: e.Tasks}
 	if e.Stopped {
 		d.Desired = api.Stopped
 	}

@@ -119,6 +119,7 @@ type Pipeline struct {
 	Revision uint64 `json:"revision" doc:"Store revision of the last change of the definition."`
 	Spec     Spec   `json:"spec" doc:"The definition, with confidential values hidden."`
 	Desired  string `json:"desired" enum:"running,stopped" doc:"State that the user has set."`
+	Owner    string `json:"owner,omitempty" doc:"User who applied the pipeline last, and whose permissions it needs."`
 	Status
 	Counts Counts       `json:"counts" doc:"Totals since the last reset."`
 	Tasks  []TaskStatus `json:"tasks" doc:"Status of each task."`

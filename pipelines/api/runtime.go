@@ -83,6 +83,8 @@ type Task struct {
 	Token    uint64 `json:"token" doc:"Fencing token. It is greater than that of every earlier assignment."`
 	Stopped  bool   `json:"stopped,omitempty" doc:"The runtime only reports how much of a database's log the pipeline holds back."`
 	Spec     Spec   `json:"spec" doc:"The definition, with secrets resolved."`
+
+	Confidential []string `json:"confidential,omitempty" doc:"Fields of the definition that hold a secret item. No part of their values may be reported or logged."`
 }
 
 // Lease identifies an assignment.

@@ -21,6 +21,7 @@ import (
 	"nekoq/client"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/credential"
 	"nekoq/services/errs"
 	"nekoq/services/outgoing"
 )
@@ -253,7 +254,7 @@ func (r *runtime) leave(ctx context.Context) {
 // envOf returns what the connectors of a task get.
 func (r *runtime) envOf(t api.Task) connector.Env {
 	env := r.env
-	env.Task, env.Logger = t, env.Logger.With("pipeline", t.Pipeline, "task", t.Index)
+	env.Task, env.Logger = t, credential.Redactor(&t).Logger(env.Logger.With("pipeline", t.Pipeline, "task", t.Index))
 	return env
 }
 

@@ -161,7 +161,7 @@ func (d *delivery) reportBad(ctx context.Context) error {
 		return nil
 	}
 	var p publication
-	p.addBad(d.spec.OnError.Topic, d.lease.Pipeline, d.bad[d.reported:])
+	p.addBad(d.spec.OnError.Topic, d.attempt.spec.Load(), d.bad[d.reported:])
 	p.deduplicate(&d.env.Task)
 	if err := d.commit(ctx, api.CommitRequest{}, p.steps()...); err != nil {
 		return p.explain(err)
@@ -181,7 +181,7 @@ func (d *delivery) finish(ctx context.Context) error {
 	var p publication
 	p.addGood(d.spec.Sink.Topic, d.good)
 	if d.reported < len(d.bad) {
-		p.addBad(d.spec.OnError.Topic, d.lease.Pipeline, d.bad[d.reported:])
+		p.addBad(d.spec.OnError.Topic, d.attempt.spec.Load(), d.bad[d.reported:])
 	}
 
 	request, steps := api.CommitRequest{Counts: d.totals()}, p.steps()

@@ -9,6 +9,7 @@ import (
 	"nekoq/client"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/credential"
 	"nekoq/pipelines/steps"
 )
 
@@ -41,6 +42,10 @@ func (r *runtime) answer(ctx context.Context, p api.Probe) {
 	result := api.ProbeResult{Runtime: r.self.Name, ID: p.ID}
 	if err := r.probe(ctx, p, &result); err != nil {
 		result = api.ProbeResult{Runtime: r.self.Name, ID: p.ID, Error: clip(err.Error(), maxTextBytes)}
+	}
+
+	if p.Task != nil {
+		credential.RedactResult(&result, redactorOf(p.Task))
 	}
 
 	for ctx.Err() == nil {

@@ -44,14 +44,15 @@ func (p *publication) addGood(topic string, records []connector.Record) {
 	}
 }
 
-func (p *publication) addBad(topic, pipeline string, records []connector.Record) {
+func (p *publication) addBad(topic string, t *api.Task, records []connector.Record) {
+	redact := redactorOf(t)
 	clear(p.open)
 	for _, r := range records {
 		others := slices.DeleteFunc(slices.Clone(r.Headers), func(h mqapi.Header) bool {
 			return h.Name == errorHeader || h.Name == pipelineHeader
 		})
-		reason := strings.Join(strings.Fields(clip(r.Err.Error(), maxTextBytes)), " ")
-		r.Headers = append(others, mqapi.Header{Name: errorHeader, Value: reason}, mqapi.Header{Name: pipelineHeader, Value: pipeline})
+		reason := strings.Join(strings.Fields(redact(r.Err.Error())), " ")
+		r.Headers = append(others, mqapi.Header{Name: errorHeader, Value: reason}, mqapi.Header{Name: pipelineHeader, Value: t.Pipeline})
 		p.add(topic, &r)
 	}
 }

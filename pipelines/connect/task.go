@@ -9,6 +9,7 @@ import (
 
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/credential"
 )
 
 const (
@@ -100,7 +101,18 @@ func (t *task) isDone() bool {
 }
 
 func (t *task) report() api.Report {
-	return api.Report{Pipeline: t.lease.Pipeline, Index: t.lease.Index, Token: t.lease.Token, Status: t.status.snapshot(time.Now())}
+	status := t.status.snapshot(time.Now())
+	if status.Reason != "" || status.LastError != "" {
+		redact := redactorOf(t.spec.Load())
+		status.Reason, status.LastError = redact(status.Reason), redact(status.LastError)
+	}
+	return api.Report{Pipeline: t.lease.Pipeline, Index: t.lease.Index, Token: t.lease.Token, Status: status}
+}
+
+// redactorOf returns a function that hides the secrets of a task in a text, and limits its length.
+func redactorOf(t *api.Task) func(string) string {
+	redactor := credential.Redactor(t)
+	return func(text string) string { return clip(redactor.Text(text), maxTextBytes) }
 }
 
 func (t *task) setState(state, reason string) {

@@ -27,7 +27,7 @@ var pipelinesService = service{
 	register: func(reg *state.Registry, _ parts) { pipelines.Register(reg) },
 	start: func(_ context.Context, a *App) (running, error) {
 		s := pipelines.New(pipelines.Deps{
-			Replica: a.replica, Events: a.hub, Nodes: nodes{a}, Auth: a.auth, Keys: a.keys, BuiltIn: a.hasRuntime(),
+			Replica: a.replica, Events: a.hub, Nodes: nodes{a}, Auth: a.auth, Owners: a.owners(), Keys: a.keys, BuiltIn: a.hasRuntime(),
 			Topics:       func() (pipelines.Topics, error) { return a.messaging() },
 			Queues:       func() (pipelines.Queues, error) { return a.messaging() },
 			LookupSecret: a.lookupSecret, SecretTopics: []watch.Topic{watch.TopicConfig, areas.Topic},
@@ -50,11 +50,14 @@ func (a *App) lookupSecret(ctx context.Context, view *state.View, area, group, k
 	if s == nil {
 		return pipelines.Secret{}, errs.New(errs.ServiceOff, "secrets need the service warehouse, which is disabled on this node (services.warehouse)")
 	}
-	v, err := s.Lookup(ctx, view, configapi.Address{Area: area, Group: group, Key: key}, allow)
+	v, parts, err := s.LookupParts(ctx, view, configapi.Address{Area: area, Group: group, Key: key}, allow)
 	if err != nil {
 		return pipelines.Secret{}, err
 	}
-	return pipelines.Secret{Value: string(v.Bytes), Hash: v.Hash}, nil
+	return pipelines.Secret{
+		Value: string(v.Bytes), Hash: v.Hash, Resource: configapi.SecretResource(v.Origin.Address),
+		Confidential: v.Secret, Composed: parts.Count > 1, PlainHash: parts.PlainHash,
+	}, nil
 }
 
 func (a *App) hasRuntime() bool {

@@ -136,8 +136,8 @@ func TestPermissions(t *testing.T) {
 		}
 
 		// A user who may not create topics does not create them through a pipeline.
-		ann := s.grant("ann", own, "allow write topic")
-		succeed(t, ann, &api.Apply, definition(t, "p2", `"source":{"file":{"path":"in"}},"sink":{"topic":"new"}`))
+		bob := s.grant("bob", own, "allow write topic")
+		succeed(t, bob, &api.Apply, definition(t, "p2", `"source":{"file":{"path":"in"}},"sink":{"topic":"new"}`))
 		failWith(t, errs.NotFound, "new", s.root, &mq.GetTopic, &mq.GetTopicRequest{Topic: "new"})
 
 		// The role of runtimes is enough for a task, and for little else.

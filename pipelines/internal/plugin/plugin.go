@@ -10,13 +10,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
-	"slices"
-	"strings"
 
 	"nekoq/mq/cloudevents"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/services/errs"
+	"nekoq/services/outgoing"
 )
 
 // protocolVersion changes only if existing plug-ins would break.
@@ -64,7 +63,7 @@ type response struct {
 type conn struct {
 	name     string
 	process  *process
-	redactor *strings.Replacer
+	redactor outgoing.Redactor // applied before a text is shortened
 	lastID   uint64
 	broken   error // why the process has ended
 }
@@ -81,14 +80,15 @@ func open(ctx context.Context, env connector.Env, p *api.Plugin, role string, fi
 		Protocol: protocolVersion, Role: role, Pipeline: task.Pipeline, Task: task.Index, Token: task.Token,
 		Mode: cmp.Or(task.Spec.Mode, api.ModeCopyAndFollow), Config: p.Config, Secrets: map[string]string{},
 	}
+	c := &conn{name: p.Name}
 	for name, secret := range p.Secrets {
+		c.redactor.Add(secret.Value)
 		first.Secrets[name] = secret.Value
 	}
 
 	var err error
-	c := &conn{name: p.Name, redactor: newRedactor(first.Secrets)}
 	logger := cmp.Or(env.Logger, slog.New(slog.DiscardHandler)).With("plugin", p.Name, "role", role)
-	if c.process, err = startProcess(path, logger, c.redactor.Replace); err != nil {
+	if c.process, err = startProcess(path, logger, c.redactor.Text); err != nil {
 		return nil, nil, fmt.Errorf("plug-in %s: %w; it must be an executable file, and a script needs a #! line", p.Name, err)
 	}
 
@@ -98,21 +98,6 @@ func open(ctx context.Context, env connector.Env, p *api.Plugin, role string, fi
 		return nil, nil, err
 	}
 	return c, r, nil
-}
-
-// newRedactor hides secrets in what a plug-in reports, the longest first.
-func newRedactor(secrets map[string]string) *strings.Replacer {
-	var values, pairs []string
-	for _, value := range secrets {
-		if value = strings.TrimSpace(value); value != "" {
-			values = append(values, value)
-		}
-	}
-	slices.SortFunc(values, func(a, b string) int { return len(b) - len(a) })
-	for _, value := range values {
-		pairs = append(pairs, value, "(hidden)")
-	}
-	return strings.NewReplacer(pairs...)
 }
 
 // call returns a response of the wanted type. If the plug-in reports an error, it returns that along with
@@ -138,7 +123,7 @@ func (c *conn) call(ctx context.Context, req request, want string) (*response, e
 	r := &response{}
 	switch err := json.Unmarshal(line, r); {
 	case err != nil:
-		return nil, c.fail("%.200q is not a response (%v): logs belong on standard error", c.redactor.Replace(string(line)), err)
+		return nil, c.fail("%.200q is not a response (%v): logs belong on standard error", c.redactor.Text(string(line)), err)
 	case r.ID != req.ID:
 		return nil, c.fail("the response to request %d has the id %d: it must repeat the request's id", req.ID, r.ID)
 	case r.Type == "error" && r.Permanent:
@@ -152,7 +137,7 @@ func (c *conn) call(ctx context.Context, req request, want string) (*response, e
 }
 
 func (c *conn) reported(message string) error {
-	return fmt.Errorf("plug-in %s: %.900s", c.name, cmp.Or(c.redactor.Replace(message), "an error without a message"))
+	return fmt.Errorf("plug-in %s: %.900s", c.name, cmp.Or(c.redactor.Text(message), "an error without a message"))
 }
 
 // fail ends the process. All later calls return the same error, so the task fails.

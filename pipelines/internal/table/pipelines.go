@@ -18,8 +18,9 @@ type Apply struct {
 	// Base is the revision that the definition was compared with, or 0 for a new pipeline.
 	Base uint64
 	Definition
-	Restart bool // the change needs new tokens
-	Reset   bool
+	Restart  bool // the change needs new tokens
+	Reset    bool
+	Approval Approval
 }
 
 // Fields is the stored form.
@@ -30,6 +31,7 @@ func (a *Apply) Fields(c *record.Codec) {
 	a.Definition.Fields(c)
 	c.Bool(&a.Restart)
 	c.Bool(&a.Reset)
+	a.Approval.Fields(c)
 }
 
 // Outcome returns what the command does to a pipeline, which is nil if it does not exist.
@@ -37,7 +39,7 @@ func (a *Apply) Outcome(old *Entry) string {
 	switch {
 	case old == nil:
 		return api.Created
-	case !a.Reset && bytes.Equal(a.Spec, old.Spec) && slices.Equal(a.Grants, old.Grants):
+	case !a.Reset && bytes.Equal(a.Spec, old.Spec) && slices.Equal(a.Grants, old.Grants) && !a.Approval.rebinds(&old.Approval):
 		return api.Unchanged
 	}
 	return api.Updated
@@ -67,6 +69,7 @@ func applyDefinition(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	result := record.Encode(&Applied{Outcome: outcome})
 	switch {
 	case outcome == api.Unchanged:
+		reapprove(tx, e, &a.Approval)
 		return result, nil
 	case a.Parallel < 1 || a.Parallel > api.MaxParallel:
 		return nil, errs.Invalid("parallel", a.Parallel, "1 to 64")
@@ -80,7 +83,7 @@ func applyDefinition(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 
 	note := state.Note{Kind: "pipeline", Name: []byte(a.Name), Action: state.SetAction(a.Base != 0), Before: e.Spec, After: a.Spec}
-	e.Definition, e.Revision = a.Definition, tx.Next()
+	e.Definition, e.Approval, e.Revision = a.Definition, a.Approval, tx.Next()
 	resize(tx, e)
 	switch {
 	case a.Reset && a.Base != 0:

@@ -6,6 +6,7 @@ import (
 	"nekoq/pipelines/api"
 	"nekoq/services/command"
 	"nekoq/services/errs"
+	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/services/watch"
@@ -27,6 +28,7 @@ const (
 	KindDelete  command.Kind = 0x7005 // Delete, which is also the result
 	KindAssign  command.Kind = 0x7006 // Assign
 	KindCommit  command.Kind = 0x7007 // Commit
+	KindAdopt   command.Kind = 0x7008 // Adopt
 )
 
 // Topic has an event, with the pipeline's name as key, for every change except a commit that does
@@ -47,11 +49,13 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindRestart, "pipeline_restart", since, control("restart", restart))
 	reg.Handle(KindReset, "pipeline_reset", since, control("reset", reset))
 	reg.Handle(KindDelete, "pipeline_delete", since, applyDelete)
+	state.Payload[Apply](reg, KindApply)
 	reg.Audited(KindApply, KindStart, KindStop, KindRestart, KindReset, KindDelete)
 
 	reg.Handle(KindAssign, "pipeline_assign", since, applyAssign)
 	reg.Handle(KindCommit, "pipeline_commit", since, applyCommit)
-	reg.Unaudited("the leader and the runtimes only carry out what a user has applied", KindAssign, KindCommit)
+	reg.Handle(KindAdopt, "pipeline_adopt", owner.Since, applyAdopt)
+	reg.Unaudited("the leader and the runtimes only carry out what a user has applied", KindAssign, KindCommit, KindAdopt)
 
 	reg.OnRestored(releaseAll)
 }
@@ -82,6 +86,7 @@ type Pipeline struct {
 	Epoch    uint64
 	Stopped  bool
 	Definition
+	Approval Approval
 }
 
 // Fields is the stored form.
@@ -92,6 +97,7 @@ func (p *Pipeline) Fields(c *record.Codec) {
 	c.Uint(&p.Epoch)
 	c.Bool(&p.Stopped)
 	p.Definition.Fields(c)
+	p.Approval.Fields(c)
 }
 
 // NeedsRuntime reports whether a task should be assigned.

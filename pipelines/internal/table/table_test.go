@@ -9,6 +9,7 @@ import (
 
 	"nekoq/pipelines/api"
 	"nekoq/services/command"
+	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/services/testkit/formats"
@@ -37,6 +38,11 @@ func samples() []formats.Command {
 		})
 	}
 
+	owners := state.SetClusterVersion(owner.Since)
+	approval := func(user, binding string) Approval {
+		return Approval{Recorded: true, Owner: owner.Owner{User: user, Created: 4, Listener: "http"}, Bindings: []string{binding}}
+	}
+
 	return []formats.Command{
 		{Kind: session.Kind, Payload: session.Payload}, // on an empty state the upgrade would not be audited
 		{Kind: upgrade.Kind, Payload: upgrade.Payload},
@@ -56,6 +62,14 @@ func samples() []formats.Command {
 		sample(KindApply, &Apply{Name: "orders", ID: "unused", Base: 2, Definition: Definition{Spec: []byte(`{"b":2}`), Parallel: 1}, Restart: true, Reset: true}),
 		{Kind: restored.Kind, Payload: restored.Payload},
 		sample(KindDelete, &Delete{Name: "orders", Base: 10, Leftovers: []string{"slot"}}),
+		sample(KindApply, &Apply{Name: "old", ID: "ba9876543210", Definition: definition}),
+		{Kind: owners.Kind, Payload: owners.Payload},
+		sample(KindAdopt, &Adopt{Pipelines: []Adoption{
+			{Name: "gone", Revision: 1, Approval: approval("ann", "here")},
+			{Name: "old", Revision: 1013, Approval: approval("ann", "here")},
+		}}),
+		sample(KindApply, &Apply{Name: "old", Base: 1013, Definition: definition, Approval: approval("bob", "here")}),
+		sample(KindApply, &Apply{Name: "old", Base: 1013, Definition: definition, Approval: approval("bob", "there")}),
 	}
 }
 

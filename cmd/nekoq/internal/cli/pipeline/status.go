@@ -60,6 +60,7 @@ func showPipeline(t *output.Table, p *api.Pipeline) {
 	t.Row("pipeline", p.Name)
 	t.Row("state", stateOf(&p.Status))
 	optional("reason", p.Reason)
+	optional("owner", p.Owner)
 	t.Row("source", describeSource(&p.Spec.Source))
 	optional("mode", p.Spec.Mode)
 	optional("steps", describeSteps(p.Spec.Steps))

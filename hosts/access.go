@@ -5,6 +5,7 @@ import (
 
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/agents"
+	"nekoq/hosts/internal/table"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
@@ -38,4 +39,32 @@ func (s *Service) AllowHost(p auth.Principal, a auth.Action, r auth.Resource) er
 		}
 		return errs.New(errs.Forbidden, "host %q may not %s %s: a host key allows only what the host's own apps need", host.Name, a, r)
 	})
+}
+
+// CheckInstance returns a forbidden error unless the calling host may be an instance of a service now.
+func (s *Service) CheckInstance(ctx context.Context, area, service string) error {
+	return s.platform.Read(ctx, replica.Stale, func(view *state.View) error {
+		host, err := agents.Caller(ctx, view)
+		if err != nil {
+			return err
+		}
+		return s.apps.CheckInstance(view, host, api.AppRef{Area: area, Name: service})
+	})
+}
+
+// WasRemoved reports whether the actor of the write at a revision was a host that has been removed since.
+// An actor does not distinguish a host from a user named host:NAME, so isUser must rule that out.
+func WasRemoved(ctx context.Context, r replica.Viewer, actor string, revision uint64, isUser func(name string) bool) bool {
+	principal, name, ok := agents.ParseActor(actor)
+	if !ok || isUser(principal) {
+		return false
+	}
+	view, _, err := r.View(ctx, replica.Stale)
+	if err != nil {
+		return false
+	}
+	defer view.Release()
+
+	host, err := table.GetHost(view, name)
+	return errs.Has(err, errs.NotFound) || err == nil && host.Revision > revision
 }

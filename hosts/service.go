@@ -37,7 +37,7 @@ type (
 	ConfigValue = apps.ConfigValue
 )
 
-// Deps are the dependencies of the service. Every field is required.
+// Deps are the dependencies of the service. Every field but Deregister is required.
 type Deps struct {
 	Platform
 	Apps AppDeps
@@ -47,6 +47,8 @@ type Deps struct {
 	Room func(bytes int64) error
 	// Disconnect closes the client connections of the matching callers.
 	Disconnect func(matches func(auth.Principal) bool)
+	// Deregister ends the instances that a removed host has in discovery.
+	Deregister func(ctx context.Context, host string)
 }
 
 // Register declares the tables and appliers.
@@ -88,6 +90,9 @@ func New(d Deps, cfg Config) (*Service, error) {
 	s.background.Go(func() {
 		s.agents.Run(ctx, func(host string) {
 			d.Disconnect(func(p auth.Principal) bool { return agents.IsPrincipalOf(&p, host) })
+			if d.Deregister != nil {
+				d.Deregister(ctx, host)
+			}
 		})
 	})
 	return s, nil

@@ -23,8 +23,10 @@ func (s *Service) Register(ctx context.Context, r *api.RegisterRequest) (*api.Re
 	if n := len(r.Instances); n == 0 || n > maxRegistrations {
 		return nil, errs.Invalid("instances", n, "1 to 1000 instances")
 	}
-	if r.Client != "" {
-		if err := checkID("client", r.Client); err != nil {
+	host := s.callingHost(ctx)
+	client := host.client(r.Client)
+	if client != "" {
+		if err := checkID("client", client); err != nil {
 			return nil, err
 		}
 	}
@@ -57,11 +59,15 @@ func (s *Service) Register(ctx context.Context, r *api.RegisterRequest) (*api.Re
 
 	out := &api.Registered{Instances: make([]api.RegisteredInstance, len(list)), Interval: operation.Duration(s.interval(list[0].Times))}
 	for i, x := range list {
-		out.Instances[i] = api.RegisteredInstance{Service: x.Service, Area: x.Area, ID: x.Spec.ID, Client: r.Client}
-		if r.Client == "" {
+		out.Instances[i] = api.RegisteredInstance{Service: x.Service, Area: x.Area, ID: x.Spec.ID, Client: client}
+		if client == "" {
 			out.Instances[i].Client = registry.OwnClient(x.Area, x.Service, x.Spec.ID)
 		}
 	}
+	if host != "" {
+		return out, s.registerForHost(ctx, host, r.Times, list, out)
+	}
+
 	switch persistent {
 	case 0:
 		if err := s.refusePersistent(list); err != nil {
@@ -71,7 +77,7 @@ func (s *Service) Register(ctx context.Context, r *api.RegisterRequest) (*api.Re
 		for i := range list {
 			s.dropStaleResults(&list[i])
 		}
-		for i, v := range s.registry.Register(s.clientOf(r.Client, list), list) {
+		for i, v := range s.registry.Register(s.clientOf(client, list), list) {
 			out.Instances[i].Token = v.String()
 			s.startTTLs(&list[i], r.KeptChecks)
 		}
@@ -153,7 +159,12 @@ func (s *Service) interval(t registry.Times) time.Duration {
 // Heartbeat keeps the instances of a client alive. One that is not known here, or not as the
 // client says, has to register again.
 func (s *Service) Heartbeat(ctx context.Context, r *api.HeartbeatRequest) (*api.HeartbeatAnswer, error) {
-	if err := s.mayHeartbeat(ctx, r.Client); err != nil {
+	client := r.Client
+	if host := s.callingHost(ctx); host != "" {
+		client = host.client(client)
+		s.endForbiddenInstances(ctx, host, client)
+	}
+	if err := s.mayHeartbeat(ctx, client); err != nil {
 		return nil, err
 	}
 
@@ -166,7 +177,7 @@ func (s *Service) Heartbeat(ctx context.Context, r *api.HeartbeatRequest) (*api.
 		versions[i] = v
 	}
 
-	beat := s.registry.Heartbeat(r.Client, versions)
+	beat := s.registry.Heartbeat(client, versions)
 	switch {
 	case beat.Ousted != "":
 		return nil, errs.New(errs.Conflict, "client: another process, %q, has since registered an instance of %q; give each process unique instance IDs", beat.Ousted, r.Client).
@@ -206,21 +217,30 @@ func (s *Service) Deregister(ctx context.Context, r *api.DeregisterRequest) (*ap
 		return nil, err
 	}
 	area, lower := cmp.Or(r.Area, rootArea), strings.ToLower(r.Service)
+	if err := s.checkOwnInstance(s.callingHost(ctx), area, lower, r.ID); err != nil {
+		return nil, err
+	}
+
 	if s.directory().Instance(area, lower, r.ID) != nil {
 		return s.deregisterPersistent(ctx, area, lower, r.ID)
 	}
-	chunk, ended := s.registry.Deregister(area, lower, r.ID)
+	return &api.Deregistered{Instances: s.deregisterEphemeral(ctx, area, lower, r.ID)}, nil
+}
+
+func (s *Service) deregisterEphemeral(ctx context.Context, area, lower, id string) (ended int) {
+	chunk, ended := s.registry.Deregister(area, lower, id)
 	s.tell(ctx, chunk)
-	return &api.Deregistered{Instances: ended}, nil
+	return ended
 }
 
 // DeregisterClient ends all instances of a process.
 func (s *Service) DeregisterClient(ctx context.Context, r *api.DeregisterClientRequest) (*api.Deregistered, error) {
-	if err := s.mayDeregister(ctx, r.Client); err != nil {
+	client := s.callingHost(ctx).client(r.Client)
+	if err := s.mayDeregister(ctx, client); err != nil {
 		return nil, err
 	}
 
-	chunk, ended := s.registry.DeregisterClient(r.Client)
+	chunk, ended := s.registry.DeregisterClient(client)
 	s.tell(ctx, chunk)
 	return &api.Deregistered{Instances: ended}, nil
 }
@@ -244,7 +264,7 @@ const maxOutput = 8 << 10
 
 // Report takes the result of a check that the instance runs itself. For a ttl check it is the
 // heartbeat too.
-func (s *Service) Report(_ context.Context, r *api.ReportRequest) (*operation.Empty, error) {
+func (s *Service) Report(ctx context.Context, r *api.ReportRequest) (*operation.Empty, error) {
 	if err := api.CheckService("service", r.Service); err != nil {
 		return nil, err
 	}
@@ -255,6 +275,9 @@ func (s *Service) Report(_ context.Context, r *api.ReportRequest) (*operation.Em
 	}
 
 	area, lower := cmp.Or(r.Area, rootArea), strings.ToLower(r.Service)
+	if err := s.checkOwnInstance(s.callingHost(ctx), area, lower, r.ID); err != nil {
+		return nil, err
+	}
 	x, ok := s.find(area, lower, r.ID)
 	if !ok {
 		return nil, registerAgain(registry.OwnClient(area, lower, r.ID))

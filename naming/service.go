@@ -55,6 +55,7 @@ type Deps struct {
 	Peers     Peers
 	PeerCalls *wire.Mux
 	Auth      auth.Authorizer       // nil allows everything
+	Hosts     Hosts                 // nil if no caller has a host key
 	Outgoing  *outgoing.Guard       // which addresses checks may ask; nil has the usual rules
 	Clock     clock.Clock           // nil is the system's
 	Logger    *slog.Logger          // nil discards
@@ -127,6 +128,9 @@ func New(d Deps, cfg Config) (*Service, error) {
 	}
 	s.registerMetrics(d.Metrics)
 	d.Replica.OnLeader("naming edits", s.sweepEdits)
+	if d.Hosts != nil {
+		d.Replica.OnLeader("naming orphans", s.sweepOrphans)
+	}
 	return s, nil
 }
 

@@ -144,6 +144,12 @@ type Hosts interface {
 	AllowHost(p auth.Principal, a auth.Action, r auth.Resource) error
 }
 
+// HasUser reports whether this node knows a user.
+func (s *Service) HasUser(name string) bool {
+	_, ok := s.directory().User(name)
+	return ok
+}
+
 // UseHosts sets who decides for hosts.
 func (s *Service) UseHosts(h Hosts) { s.hosts = h }
 

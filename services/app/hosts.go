@@ -35,6 +35,7 @@ func startHosts(_ context.Context, a *App) (running, error) {
 			LookupConfig: a.lookupConfig, ConfigTopic: watch.TopicConfig, AreaTopic: areas.Topic,
 		},
 		Room:       a.room,
+		Deregister: a.deregisterHost,
 		Endpoints:  a.agentEndpoints,
 		Disconnect: func(matches func(auth.Principal) bool) { a.native.server.Reconnect(matches) },
 	}, a.cfg.Hosts)

@@ -22,6 +22,7 @@ var namingService = service{
 		deps := naming.Deps{
 			NodeID: a.cfg.Node.ID, Replica: a.replica, Events: a.hub, Clock: a.clock, Logger: a.log, Metrics: a.tele.Registry, Folder: a.dataDir,
 			Levels: func(area string) []string { return areas.Present(a.replica).Levels(area) }, AreaTopic: areas.Topic, Outgoing: a.outgoing, Auth: a.auth,
+			Hosts: hostsForDiscovery{a},
 		}
 		if a.peers != nil {
 			deps.Peers, deps.PeerCalls = a.peers, a.peers.Mux()

@@ -65,7 +65,7 @@ func (r *Registry) Operations() []*operation.Operation {
 }
 
 // Run wakes streams and passes heartbeats on until ctx ends. It calls removed for each host that
-// is removed, so that its connections can be closed.
+// is removed, so that its connections and instances can be ended.
 func (r *Registry) Run(ctx context.Context, removed func(host string)) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -92,7 +92,7 @@ func (r *Registry) followRemovals(ctx context.Context, removed func(host string)
 	changes := watch.Follow(r.Events, watch.Filter{Topic: table.TopicHosts}, 2*api.MaxHosts)
 	defer changes.Close()
 	for {
-		// A missed removal only leaves an idle connection: every request checks the host again.
+		// A missed removal leaves an idle connection and instances that expire: every request checks the host again.
 		events, _, err := changes.Next(ctx)
 		if err != nil {
 			return

@@ -37,6 +37,12 @@ func IsPrincipalOf(p *auth.Principal, host string) bool {
 	return IsHost(p) && p.Name == namePrefix+host
 }
 
+// ParseActor returns the names of the principal and the host, if the actor of a command can be a host.
+func ParseActor(actor string) (principal, host string, ok bool) {
+	host, ok = strings.CutPrefix(actor, "native:"+namePrefix)
+	return namePrefix + host, host, ok
+}
+
 func by(h *table.Host) string { return byPrefix + strconv.FormatUint(h.Revision, 10) }
 
 func revoked(host string) error {

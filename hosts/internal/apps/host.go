@@ -109,6 +109,14 @@ func (s *Service) HostMay(view *state.View, host *table.Host, action auth.Action
 	return false
 }
 
+// CheckInstance returns a forbidden error unless a host may be listed in discovery for an app.
+func (s *Service) CheckInstance(view *state.View, host *table.Host, ref api.AppRef) error {
+	if !s.hostHas(view, host, ref.Area, func(a *appView, p *placement) bool { return a.Key == ref.String() && p.allows(isService) }) {
+		return errs.New(errs.Forbidden, "host %s has no app %s with a service", host.Name, ref)
+	}
+	return nil
+}
+
 // hostHasAppNamed reports whether an app of this name in any area selects a host. That includes a
 // stopped app, whose last output may not have been sent yet.
 func (s *Service) hostHasAppNamed(view *state.View, host *table.Host, name string) (found bool) {

@@ -104,6 +104,24 @@ func (s *Service) DenyOwner(o owner.Owner, demands []auth.Demand) string {
 	return ""
 }
 
+// DenyOwnerByRule implements owner.Authority.
+func (s *Service) DenyOwnerByRule(o owner.Owner, demands []auth.Demand) string {
+	d := s.directory()
+	rights, exists := d.User(o.User)
+	if !exists || !isOwner(d, rights, o) {
+		return ""
+	}
+
+	rights = rights.FromUnknownAddress()
+	for i, demand := range demands {
+		q := s.questionOf(rights, &auth.Principal{Name: o.User, Door: o.Listener}, demand.Action, demand.Resource)
+		if rule := rights.Deciding(&q); rule != nil && rule.Deny {
+			return s.DenyOwner(o, demands[i:i+1])
+		}
+	}
+	return ""
+}
+
 // isOwner reports whether a user is the owner, and not a later user of the same name.
 func isOwner(d *accesstable.Directory, user *accesstable.Rights, o owner.Owner) bool {
 	if o.Inferred {

@@ -15,6 +15,8 @@ type Authority interface {
 	OwnerOf(ctx context.Context) (Owner, error)
 	// DenyOwner returns why an owner does not meet the demands, such as "was deleted", or "" if it does.
 	DenyOwner(o Owner, demands []auth.Demand) string
+	// DenyOwnerByRule is DenyOwner for deny rules alone.
+	DenyOwnerByRule(o Owner, demands []auth.Demand) string
 	// OwnersChanged returns a channel that is closed when DenyOwner may answer differently.
 	OwnersChanged() <-chan struct{}
 }
@@ -51,10 +53,23 @@ func (c Checker) Check(o Owner, demands ...auth.Demand) error {
 	if c.Authority == nil || o.IsZero() {
 		return nil
 	}
-	if why := c.Authority.DenyOwner(o, demands); why != "" {
-		return errs.New(errs.Forbidden, "its owner %s %s; %s", o.User, why, remedy)
+	return forbidden(o, c.Authority.DenyOwner(o, demands))
+}
+
+// CheckDenyRules is Check for demands that were not made yet when the work of an inferred owner was
+// stored. Only a deny rule rejects them, so that an upgrade stops nothing for want of a new rule.
+func (c Checker) CheckDenyRules(o Owner, demands ...auth.Demand) error {
+	if c.Authority == nil || o.IsZero() {
+		return nil
 	}
-	return nil
+	return forbidden(o, c.Authority.DenyOwnerByRule(o, demands))
+}
+
+func forbidden(o Owner, why string) error {
+	if why == "" {
+		return nil
+	}
+	return errs.New(errs.Forbidden, "its owner %s %s; %s", o.User, why, remedy)
 }
 
 // Changed returns a channel that is closed within half a second of the next change of users, roles or areas.

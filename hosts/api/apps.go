@@ -14,7 +14,7 @@ const appRoute = route + "/apps/{name}"
 var (
 	ApplyApp = operation.Call[ApplyAppRequest, AppliedApp]{
 		Name: "apps.apply", Method: 0x0840, Effect: operation.Write, Route: "PUT " + appRoute, Summary: "Create or update an app",
-		Text:  "A changed definition starts a release; the same definition again changes nothing. The caller must also be able to read the configuration and secrets that it names.",
+		Text:  "A changed definition starts a release; the same definition again only makes the caller its owner. The caller also needs write telemetry/NAME, write service/AREA/NAME if it has a service, and read on the services, configuration and secrets that it names.",
 		Needs: func(r *ApplyAppRequest) []auth.Demand { return r.need(auth.Write) },
 	}
 	ListApps = operation.Call[ListAppsRequest, AppList]{
@@ -155,6 +155,8 @@ type App struct {
 	Hosts     int        `json:"hosts" doc:"Number of hosts that the app selects."`
 	Healthy   int        `json:"healthy" doc:"Number of online hosts on which it is healthy."`
 	Instances []Instance `json:"instances,omitzero" doc:"State on each host. Not in lists."`
+	Owner     string     `json:"owner,omitempty" doc:"User with whose permissions the app acts. Absent if it was applied without authentication."`
+	Blocked   string     `json:"blocked,omitempty" doc:"Why the owner could not apply the app now. Its processes keep running, but it gets no new configuration or hosts."`
 }
 
 // The phases of a Rollout.

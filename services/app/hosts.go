@@ -28,7 +28,7 @@ func startHosts(_ context.Context, a *App) (running, error) {
 	s, err := hosts.New(hosts.Deps{
 		Platform: hosts.Platform{
 			Replica: a.replica, Events: a.hub, Nodes: nodes{a}, Areas: func() hosts.Areas { return areas.Present(a.replica) },
-			Auth: a.auth, Dir: hosts.Dir(a.dataDir), Clock: a.clock, Logger: a.log, Metrics: a.tele.Registry,
+			Auth: a.auth, Owners: a.owners(), Dir: hosts.Dir(a.dataDir), Clock: a.clock, Logger: a.log, Metrics: a.tele.Registry,
 		},
 		Apps: hosts.AppDeps{
 			Keys: a.keys, IssueToken: a.access.IssueAppToken,

@@ -59,7 +59,7 @@ var permissionSections = []permissionSection{
 	{"Hosts and commands", []string{"hosts"}, `- "host key" marks the operations of agents. No rule allows them, and a host key allows nothing else but what the host's own apps need.
 - A command and its results require ~read~ or ~write~ on ~command/COMMAND~, and each result the same on ~host/AREA/HOST~. Retrying and cancelling require what dispatching does. ~COMMAND~ is the command, or a processor's message type.
 - Enrolment tokens are listed and revoked with ~admin host/AREA/*~. Moving a host requires ~admin~ in both areas. Maintenance mode requires ~admin~ or ~write~ on the host.`},
-	{"Apps and packages", []string{"apps", "packages"}, `~write~ on an app is the right to run code on its hosts, as the users that their ~agent.toml~ allows. A release and a rollback also require ~read~ on the configuration items and secrets that the app names.`},
+	{"Apps and packages", []string{"apps", "packages"}, `~write~ on an app is the right to run code on its hosts, as the users that their ~agent.toml~ allows. A release and a rollback also require ~read~ on the configuration items and secrets that the app names. They, a promotion and the start of a stopped app require [what the app does](apps.md#permissions): ~write~ on its telemetry and its service, and ~read~ on the services that it uses.`},
 	{"Pipelines", []string{"pipelines"}, `Applying a pipeline also requires ~write~ on the topics that it publishes to, ~read~ and ~write~ on its source queue, ~read~ on its source topic, and ~read~ on the configuration items and secrets that it names. Missing topics are created if the user may create them. ~write~ on a runtime gives it the credentials of the pipelines that are assigned to it; the role ~system:runtime~ has all that a runtime needs.`},
 	{"Traces and logs", []string{"traces", "logs"}, `OTLP over HTTP (~POST /v1/traces~, ~POST /v1/logs~) and gRPC requires ~write telemetry/SERVICE~. The records of other services in a request are rejected, and the rest is accepted. The default sampling rate requires ~admin telemetry/*~.`},
 	{"Alerts", []string{"alerts"}, `Setting a rule also requires ~read~ on what it watches (on all of that kind, if it has no target). Setting and testing it require ~write~ on its topic. ~read~ on a rule shows its alerts.`},
@@ -119,6 +119,7 @@ var permissionOverrides = map[string][]string{
 	"scheduling.worker_poll":   {"write worker/AREA"},
 	"scheduling.worker_follow": {"write worker/AREA"},
 	"scheduling.worker_leave":  {"write worker/AREA"},
+	"apps.apply":               {"write app/AREA/NAME", "write telemetry/NAME"},
 	"hosts.dispatch":           {"write command/COMMAND", "write host/AREA/HOST"},
 	"hosts.host_get":           {"read host/AREA/HOST"},
 	"hosts.host_metrics":       {"read host/AREA/HOST"},

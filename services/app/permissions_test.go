@@ -95,6 +95,7 @@ func TestDocumentedPermissions(t *testing.T) {
 
 // permissionNode calls operations through the gate, which all listeners share (TestEveryDoorAsksTheSame).
 type permissionNode struct {
+	app        *app.App
 	gate       *operation.Gate
 	operations map[string]*operation.Operation
 	tester     auth.Principal
@@ -104,7 +105,7 @@ func newPermissionNode(t *testing.T) *permissionNode {
 	a := startInProcess(t, app.Deps{}, withNATS)
 
 	identities := app.Find[*access.Service](a)
-	n := &permissionNode{gate: operation.NewGate(identities, operation.Pages{Default: 100, Max: 1000}), operations: map[string]*operation.Operation{}}
+	n := &permissionNode{app: a, gate: operation.NewGate(identities, operation.Pages{Default: 100, Max: 1000}), operations: map[string]*operation.Operation{}}
 	for _, o := range a.Operations() {
 		n.operations[o.Name] = o
 	}
@@ -210,7 +211,11 @@ func (n *permissionNode) createFixtures(t *testing.T) {
 
 // try returns the code of the operation's error. A filtered list counts as forbidden.
 func (n *permissionNode) try(t *testing.T, p auth.Principal, row documented) errs.Code {
-	o, q, ctx := n.operations[row.operation], n.request(t, row), auth.NewContext(t.Context(), p)
+	return n.send(t, p, n.operations[row.operation], n.request(t, row))
+}
+
+func (n *permissionNode) send(t *testing.T, p auth.Principal, o *operation.Operation, q any) errs.Code {
+	ctx := auth.NewContext(t.Context(), p)
 	if o.Streams {
 		stream, err := n.gate.Open(ctx, o, q)
 		if err == nil {
@@ -240,6 +245,7 @@ func ownRequests() map[string]any {
 		keys.RollBack.Name:      keys.RollbackRequest{Span: keys.Prefix([]byte("a")), Revision: 1},
 		api.ChangePassword.Name: api.PasswordRequest{Old: "sesame", New: "sesame"},
 		config.Validate.Name:    config.ValidateRequest{Area: "a", Group: "a", Key: "a"},
+		hosts.ApplyApp.Name:     hosts.ApplyAppRequest{AppRef: hosts.AppRef{Name: "a"}, AppSpec: hosts.AppSpec{Command: []string{"/bin/a"}}},
 		hosts.Dispatch.Name:     hosts.DispatchRequest{Selector: hosts.Selector{Hosts: []string{"a"}}, Message: hosts.Message{Command: "a"}},
 		numgen.Update.Name:      numgen.UpdateRequest{Name: "a"},
 	}

@@ -15,6 +15,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/console"
 	"nekoq/services/errs"
+	"nekoq/services/owner"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 	"nekoq/services/watch"
@@ -35,15 +36,16 @@ const failureAlertFor = 24 * time.Hour
 type alertCache struct {
 	blocked sync.Map // on the leader: why an app cannot follow its configuration, by app
 
-	mu      sync.Mutex
-	written uint64 // state of the tables that notices were made from
-	notices []console.Notice
+	mu          sync.Mutex
+	written     uint64          // state of the tables that notices were made from
+	permissions <-chan struct{} // replaced when the permissions of owners change
+	notices     []console.Notice
 }
 
 // Rules returns the alerts about apps.
 func (s *Service) Rules() []console.Rule {
 	rules := []console.Rule{{Code: alertConfigBlocked, Judge: s.blockedNotices}}
-	for _, code := range []string{alertCrashLoop, alertRolloutFailed, alertRollbackFailing} {
+	for _, code := range []string{alertCrashLoop, alertRolloutFailed, alertRollbackFailing, owner.Code} {
 		rules = append(rules, console.Rule{Code: code, Judge: func(ctx context.Context) []console.Notice {
 			return slices.DeleteFunc(s.notices(ctx), func(n console.Notice) bool {
 				return n.Code != code || code == alertRolloutFailed && s.Clock.Now().Sub(n.Since) > failureAlertFor
@@ -71,11 +73,12 @@ func (s *Service) notices(ctx context.Context) []console.Notice {
 	s.alerts.mu.Lock()
 	defer s.alerts.mu.Unlock()
 
-	if written, _ := s.Replica.Written(table.Apps, table.AppInstances, table.Hosts); written != s.alerts.written {
+	permissions := s.Owners.Changed()
+	if written, _ := s.Replica.Written(table.Apps, table.AppInstances, table.Hosts); written != s.alerts.written || permissions != s.alerts.permissions {
 		_ = s.Read(ctx, replica.Stale, func(view *state.View) error {
 			notices, err := s.findNotices(view)
 			if err == nil {
-				s.alerts.written, s.alerts.notices = written, notices
+				s.alerts.written, s.alerts.permissions, s.alerts.notices = written, permissions, notices
 			}
 			return err
 		})
@@ -106,7 +109,16 @@ func (s *Service) findNotices(view *state.View) (notices []console.Notice, err e
 			notices = append(notices, failureNotice(app))
 		}
 
-		instances, err := s.viewOf(view, app).instances(crashing[app.Key])
+		a := s.viewOf(view, app)
+		release, err := a.defining()
+		if err != nil {
+			return false, err
+		}
+		if err := a.checkOwner(release); err != nil && stateOf(app) != api.AppStopped {
+			notices = append(notices, owner.Notice("app "+app.Key, console.Link("hosts/apps", app.Key), err))
+		}
+
+		instances, err := a.instances(crashing[app.Key])
 		instances = slices.DeleteFunc(instances, func(i instance) bool { return crashLoop(i.report) == "" })
 		if len(instances) > 0 {
 			text := fmt.Sprintf("Hosts in a crash loop: %d. On %s %s", len(instances), instances[0].host.Name, crashLoop(instances[0].report))

@@ -8,6 +8,7 @@ import (
 
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/table"
+	"nekoq/services/owner"
 	"nekoq/services/state"
 )
 
@@ -19,7 +20,8 @@ type feed struct {
 	service    *Service
 	started    bool
 	sent       []taskVersion
-	registered []string // the apps that the host may register in discovery
+	registered []string        // the apps that the host may register in discovery
+	awaited    <-chan struct{} // the change of permissions that wakes the stream
 }
 
 // taskVersion identifies an api.AppTask. Releases are immutable, so comparing versions tells whether
@@ -28,19 +30,30 @@ type taskVersion struct {
 	app, platform                 string
 	incarnation, run, stage, step uint64
 	mayUndo                       bool
+	blocked                       string // why the release to run is withheld
 }
 
 // fill adds the host's apps to the next message, if they have changed.
-func (f *feed) fill(_ context.Context, view *state.View, host *table.Host, next *api.Assignment) error {
+func (f *feed) fill(ctx context.Context, view *state.View, host *table.Host, next *api.Assignment) error {
 	var (
 		apps       []*appView
 		placements []*placement
 		versions   []taskVersion
 		registered []string
 	)
+	permissions := f.service.Owners.Changed()
 	err := f.service.eachPlacement(view, host, "", func(a *appView, p *placement) bool {
+		blocked := owner.Reason(a.checkOwner(p.run))
+		if blocked != "" {
+			f.wakeAfter(ctx, permissions, host.Name)
+		}
+		if a.checkOwner(p.stage) != nil {
+			p.stage = nil // an error would fail the rollout, which only pauses
+			f.wakeAfter(ctx, permissions, host.Name)
+		}
+
 		apps, placements = append(apps, a), append(placements, p)
-		versions = append(versions, taskVersion{a.Key, platformOf(host), a.Incarnation, numberOf(p.run), numberOf(p.stage), p.step, p.mayUndo})
+		versions = append(versions, taskVersion{a.Key, platformOf(host), a.Incarnation, numberOf(p.run), numberOf(p.stage), p.step, p.mayUndo, blocked})
 		if p.allows(isService) {
 			registered = append(registered, a.Key)
 		}
@@ -63,10 +76,26 @@ func (f *feed) fill(_ context.Context, view *state.View, host *table.Host, next 
 		p := placements[i]
 		next.Apps.Apps[i] = api.AppTask{
 			AppRef: refOf(a.App), Incarnation: a.Incarnation, Step: p.step, MayUndo: p.mayUndo,
-			Run: a.forHost(p.run, host, &room), Stage: a.forHost(p.stage, host, &room),
+			Run: a.forHost(p.run, host, versions[i].blocked, &room), Stage: a.forHost(p.stage, host, "", &room),
 		}
 	}
 	return nil
+}
+
+// wakeAfter makes the stream call fill again when permissions change. Only the hosts from which a
+// release is withheld need that.
+func (f *feed) wakeAfter(ctx context.Context, permissions <-chan struct{}, host string) {
+	if f.awaited == permissions {
+		return
+	}
+	f.awaited = permissions
+	go func() {
+		select {
+		case <-permissions:
+			f.service.streams.Wake(host)
+		case <-ctx.Done():
+		}
+	}()
 }
 
 func numberOf(release *table.Release) uint64 {
@@ -77,14 +106,15 @@ func numberOf(release *table.Release) uint64 {
 }
 
 // forHost returns a release as a host needs it, and takes its size from room. A release that the
-// host cannot run carries the reason, and does not affect its other apps.
-func (a *appView) forHost(release *table.Release, host *table.Host, room *int) *api.HostRelease {
+// host cannot run carries the reason, and does not affect its other apps. An agent that runs the
+// release already keeps doing so with its own copy.
+func (a *appView) forHost(release *table.Release, host *table.Host, blocked string, room *int) *api.HostRelease {
 	if release == nil {
 		return nil
 	}
 
 	out := &api.HostRelease{Number: release.Number}
-	if err := a.fillRelease(out, release, host); err != nil {
+	if err := a.fillRelease(out, release, host, blocked); err != nil {
 		out.Env, out.Error = nil, err.Error()
 	}
 	encoded, _ := json.Marshal(out) // strings and numbers always encode
@@ -95,9 +125,12 @@ func (a *appView) forHost(release *table.Release, host *table.Host, room *int) *
 	return out
 }
 
-func (a *appView) fillRelease(out *api.HostRelease, release *table.Release, host *table.Host) (err error) {
+func (a *appView) fillRelease(out *api.HostRelease, release *table.Release, host *table.Host, blocked string) (err error) {
 	if out.Spec, err = specOf(release); err != nil {
 		return err
+	}
+	if blocked != "" {
+		return fmt.Errorf("release %d is blocked: %s", release.Number, blocked)
 	}
 	if len(release.Packages) > 0 {
 		found, ok := table.GetPackage(a.view, refOf(a.App), packageFor(release.Packages, host))

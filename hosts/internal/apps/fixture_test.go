@@ -312,7 +312,7 @@ func (a *agent) sync() {
 	for _, task = range a.tasks {
 		instances = append(instances, a.execute(&task))
 	}
-	if task.Step != a.step {
+	if task.Step != a.step && (task.Run == nil || task.Run.Error == "") {
 		if a.step = task.Step; task.Run != nil {
 			a.starts = append(a.starts, task.Run.Env["V"])
 		} else {
@@ -332,6 +332,10 @@ func (a *agent) execute(task *api.AppTask) api.InstanceReport {
 	switch run := task.Run; {
 	case run == nil:
 		r.State = api.InstanceStopped
+	case run.Error != "" && task.Step == a.step: // it has its own copy
+		r.State, r.Release, r.StepDone = api.InstanceHealthy, run.Number, true
+	case run.Error != "":
+		r.State, r.StepError = api.InstancePending, run.Error
 	case run.Env["V"] == "bad" || run.Env["V"] == a.broken:
 		r.State, r.Release, r.Restarts, r.StepError = api.InstanceCrashing, run.Number, crashLoopRestarts, "exit status 1"
 	default:

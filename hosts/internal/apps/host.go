@@ -1,6 +1,7 @@
 package apps
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -64,19 +65,18 @@ func storedInstance(app string, r *api.InstanceReport) table.Instance {
 
 // Token returns the access token with which one of the calling host's apps calls a service that it uses.
 func (s *Service) Token(ctx context.Context, r *api.AppTokenRequest) (*api.AppToken, error) {
-	app := r.AppRef.String()
 	err := s.Read(ctx, replica.Stale, func(view *state.View) error {
 		host, err := agents.Caller(ctx, view)
-		if err == nil && !s.hostHas(view, host, "", func(a *appView, p *placement) bool { return a.Key == app && p.allows(uses(r.Service)) }) {
-			err = errs.New(errs.Forbidden, "host %s has no app %s that uses the service %q", host.Name, app, r.Service)
+		if err != nil {
+			return err
 		}
-		return err
+		return s.checkLent(view, host, r.AppRef, onService(auth.Read, cmp.Or(r.Area, api.DefaultArea), r.Service))
 	})
 	if err != nil {
 		return nil, err
 	}
 
-	token, life, err := s.outside.IssueToken(ctx, app, r.Service)
+	token, life, err := s.outside.IssueToken(ctx, r.AppRef.String(), r.Service)
 	return &api.AppToken{Token: token, ExpiresIn: operation.Duration(life)}, err
 }
 
@@ -90,42 +90,55 @@ func (s *Service) HostHasPackage(view *state.View, host *table.Host, hash string
 // HostMay reports whether a host's apps give it a permission: to register them in discovery,
 // to resolve the services that they use, or to send their traces and logs.
 func (s *Service) HostMay(view *state.View, host *table.Host, action auth.Action, r auth.Resource) bool {
-	if r.Service == "traces" && r.Kind == "telemetry" && r.End == "" {
-		return action == auth.Write && s.hostHasAppNamed(view, host, r.Name)
-	}
-
-	area, service, ok := strings.Cut(r.Name, "/")
-	if !ok || area == "" || r.Service != "naming" || r.Kind != "service" || r.End != "" {
-		return false
-	}
-
-	switch action {
-	case auth.Write:
+	area, service, _ := strings.Cut(r.Name, "/")
+	switch demand := (auth.Demand{Action: action, Resource: r}); demand {
+	case writeTelemetry(r.Name):
+		return s.hostMayWriteTelemetry(view, host, r.Name)
+	case onService(auth.Read, area, service):
+		return s.hostHas(view, host, area, func(a *appView, p *placement) bool { return p.allows(a.lends(demand)) })
+	case onService(auth.Write, area, service):
+		// This suffices to deregister. To list an instance, discovery also calls CheckInstance.
 		return s.hostHas(view, host, area, func(a *appView, p *placement) bool { return a.Key == r.Name && p.allows(isService) }) ||
 			s.departures.has(idOf(host), r.Name, s.Clock.Now())
-	case auth.Read:
-		return s.hostHas(view, host, area, func(_ *appView, p *placement) bool { return p.allows(uses(service)) })
 	}
 	return false
 }
 
 // CheckInstance returns a forbidden error unless a host may be listed in discovery for an app.
-func (s *Service) CheckInstance(view *state.View, host *table.Host, ref api.AppRef) error {
-	if !s.hostHas(view, host, ref.Area, func(a *appView, p *placement) bool { return a.Key == ref.String() && p.allows(isService) }) {
-		return errs.New(errs.Forbidden, "host %s has no app %s with a service", host.Name, ref)
-	}
-	return nil
+func (s *Service) CheckInstance(view *state.View, host *table.Host, app api.AppRef) error {
+	return s.checkLent(view, host, app, onService(auth.Write, app.Area, app.Name))
 }
 
-// hostHasAppNamed reports whether an app of this name in any area selects a host. That includes a
-// stopped app, whose last output may not have been sent yet.
-func (s *Service) hostHasAppNamed(view *state.View, host *table.Host, name string) (found bool) {
+// checkLent returns a forbidden error unless an app lends a permission to a host.
+func (s *Service) checkLent(view *state.View, host *table.Host, ref api.AppRef, d auth.Demand) error {
+	app, err := s.getApp(view, ref.String())
+	if err == nil {
+		if p, err := app.place(host); err != nil || p.allows(app.lends(d)) {
+			return err
+		}
+	} else if !errs.Has(err, errs.NotFound) {
+		return err
+	}
+	return errs.New(errs.Forbidden, "host %s may not %s %s/%s for app %s: it has no release that needs this and whose owner may do it; see `nekoq app status`",
+		host.Name, d.Action, d.Resource.Kind, d.Resource.Name, ref)
+}
+
+// hostMayWriteTelemetry reports whether an app of this name in any area lets a host send its telemetry.
+// That includes a stopped or failed app, whose last output may not have been sent yet.
+func (s *Service) hostMayWriteTelemetry(view *state.View, host *table.Host, name string) (found bool) {
 	err := table.ScanApps(view, "", "", func(app *table.App) (bool, error) {
-		if _, own, _ := strings.Cut(app.Key, "/"); own != name {
+		if app.Name() != name {
 			return true, nil
 		}
-		p, err := s.viewOf(view, app).place(host)
-		found = p.selected
+		a := s.viewOf(view, app)
+		defining, err := a.defining()
+		if err != nil {
+			return false, err
+		}
+
+		p, err := a.place(host)
+		lends := a.lends(writeTelemetry(name))
+		found = p.allows(lends) || p.targeted && lends(defining)
 		return !found, err
 	})
 	return found && err == nil
@@ -141,10 +154,6 @@ func (s *Service) hostHas(view *state.View, host *table.Host, area string, match
 }
 
 func isService(r *table.Release) bool { return r.Service }
-
-func uses(service string) func(*table.Release) bool {
-	return func(r *table.Release) bool { return slices.Contains(r.Uses, service) }
-}
 
 // deregisterWithin is how long a host keeps its permission on a service that it has lost.
 const deregisterWithin = time.Minute

@@ -12,6 +12,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/errs"
+	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -78,7 +79,11 @@ func (s *Service) lead(ctx context.Context, _ uint64) {
 	defer s.alerts.blocked.Clear()
 
 	l := &leader{Service: s, waits: map[string]map[wait]time.Time{}}
+	var permissions <-chan struct{}
 	for all := true; ctx.Err() == nil; {
+		if next := s.Owners.Changed(); next != permissions {
+			permissions, all = next, true
+		}
 		events, missed, err := changes.poll()
 		if err != nil {
 			return
@@ -89,12 +94,12 @@ func (s *Service) lead(ctx context.Context, _ uint64) {
 		if all = !l.round(platform.AsNode(ctx), w); all {
 			s.Sleep(ctx, retryAfter)
 		} else {
-			l.sleep(ctx, changes)
+			l.sleep(ctx, changes, permissions)
 		}
 	}
 }
 
-func (l *leader) sleep(ctx context.Context, changes *changes) {
+func (l *leader) sleep(ctx context.Context, changes *changes, permissions <-chan struct{}) {
 	var recheck <-chan time.Time
 	if len(l.waits) > 0 {
 		timer := l.Clock.NewTimer(recheckAfter)
@@ -104,6 +109,7 @@ func (l *leader) sleep(ctx context.Context, changes *changes) {
 	select {
 	case <-ctx.Done():
 	case <-changes.ready:
+	case <-permissions:
 	case <-recheck:
 	}
 }
@@ -178,6 +184,10 @@ func (l *leader) advance(a *appView, hosts []*table.Host, waited map[wait]time.T
 	if a.Rollout == nil {
 		return a.unhold(hosts)
 	}
+	if a.isPaused() {
+		return nil, nil
+	}
+
 	instances, err := a.instances(hosts)
 	if err != nil {
 		return nil, err
@@ -257,6 +267,10 @@ func (a *appView) reconfigure(ctx context.Context) (*table.ApplyApp, error) {
 	if err != nil {
 		return nil, err
 	}
+	if a.checkOwner(base) != nil {
+		return nil, nil // that has an alert of its own
+	}
+
 	hashes, err := a.presentHashes(ctx, base)
 	if err != nil {
 		return nil, err
@@ -288,5 +302,8 @@ func (a *appView) reconfigure(ctx context.Context) (*table.ApplyApp, error) {
 		return nil, err
 	}
 	payload.IfRevision = a.Revision
+	if a.view.ClusterVersion() >= owner.Since {
+		payload.Owner = a.ownerOf(base)
+	}
 	return payload, nil
 }

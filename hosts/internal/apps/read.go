@@ -10,6 +10,7 @@ import (
 	"nekoq/hosts/internal/table"
 	"nekoq/services/auth"
 	"nekoq/services/operation"
+	"nekoq/services/owner"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 	"nekoq/services/watch"
@@ -112,12 +113,17 @@ func (a *appView) describe(hosts []*table.Host) (*api.App, error) {
 	if err != nil {
 		return nil, err
 	}
+	defining, err := a.defining()
+	if err != nil {
+		return nil, err
+	}
 	instances, err := a.instances(hosts)
 	if err != nil {
 		return nil, err
 	}
 
 	out := &api.App{AppRef: refOf(a.App), State: stateOf(a.App), Current: a.Current, Failure: a.Failure, Hosts: len(instances)}
+	out.Owner, out.Blocked = a.ownerOf(defining).User, owner.Reason(a.checkOwner(defining))
 	if out.Latest, err = describeRelease(latest); err != nil {
 		return nil, err
 	}
@@ -169,6 +175,8 @@ func (a *appView) describeRollout(instances []instance) (*api.Rollout, error) {
 		out.Note = stuckRollback + p.Stuck
 	} else if a.Failure != "" {
 		out.Note = a.Failure
+	} else if a.isPaused() {
+		out.Note = "paused while the app is blocked"
 	}
 	return out, nil
 }
@@ -220,6 +228,7 @@ func (w *appWatch) Next(ctx context.Context) (*api.App, error) {
 
 	// The state is read before each wait, because an earlier call may have ended between the two.
 	for {
+		permissions := w.service.Owners.Changed()
 		if _, _, err := w.changes.poll(); err != nil {
 			return nil, err
 		}
@@ -234,6 +243,7 @@ func (w *appWatch) Next(ctx context.Context) (*api.App, error) {
 
 		select {
 		case <-w.changes.ready:
+		case <-permissions:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}

@@ -13,6 +13,7 @@ import (
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -53,6 +54,13 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyAppRequest) (*api.Appli
 	if err != nil {
 		return nil, err
 	}
+	if err := s.requireDelegated(ctx, r.AppRef, &payload.Definition); err != nil {
+		return nil, err
+	}
+	if payload.Owner, err = s.Owners.Caller(ctx); err != nil {
+		return nil, err
+	}
+
 	applied, _, err := replica.SubmitFor[table.AppApplied](ctx, s.Replica, table.KindAppApply, payload)
 	if err != nil {
 		return nil, err
@@ -107,6 +115,7 @@ func (s *Service) checkPlatforms(view *state.View, area string, spec *api.AppSpe
 }
 
 // RollBack returns an app to a completed release, with the configuration values of that time.
+// The caller needs all that the release does, and becomes its owner.
 func (s *Service) RollBack(ctx context.Context, r *api.RollbackRequest) (*api.App, error) {
 	if err := checkRef(&r.AppRef); err != nil {
 		return nil, err
@@ -127,12 +136,18 @@ func (s *Service) RollBack(ctx context.Context, r *api.RollbackRequest) (*api.Ap
 				return err
 			}
 		}
+		if err := s.requireDelegated(ctx, r.AppRef, &release.Definition); err != nil {
+			return err
+		}
 
 		payload.Incarnation, payload.Release = app.Incarnation, release.Number
 		payload.Hashes, _ = app.presentHashes(ctx, release) // an item that is gone does not prevent a rollback
 		return nil
 	})
 	if err != nil {
+		return nil, err
+	}
+	if payload.Owner, err = s.Owners.Caller(ctx); err != nil {
 		return nil, err
 	}
 	return s.submit(ctx, table.KindAppRollBack, payload.Key, payload)
@@ -176,17 +191,20 @@ func (a *appView) presentHashes(ctx context.Context, release *table.Release) (ha
 
 // Promote continues a rollout after its canary.
 func (s *Service) Promote(ctx context.Context, r *api.AppRef) (*api.App, error) {
-	return s.control(ctx, table.KindAppPromote, r)
+	return s.startProcesses(ctx, table.KindAppPromote, r)
 }
 
 // Restart restarts an app in batches, or starts a stopped one.
 func (s *Service) Restart(ctx context.Context, r *api.AppRef) (*api.App, error) {
-	return s.control(ctx, table.KindAppRestart, r)
+	return s.startProcesses(ctx, table.KindAppRestart, r)
 }
 
 // Stop stops an app on all hosts.
 func (s *Service) Stop(ctx context.Context, r *api.AppRef) (*api.App, error) {
-	return s.control(ctx, table.KindAppStop, r)
+	if err := checkRef(r); err != nil {
+		return nil, err
+	}
+	return s.submit(ctx, table.KindAppStop, r.String(), &table.AppName{Key: r.String()})
 }
 
 // Delete stops and deletes an app.
@@ -198,8 +216,31 @@ func (s *Service) Delete(ctx context.Context, r *api.AppRef) (*operation.Empty, 
 	return &operation.Empty{}, err
 }
 
-func (s *Service) control(ctx context.Context, kind command.Kind, r *api.AppRef) (*api.App, error) {
+// startProcesses promotes or restarts an app, unless it is blocked. The owner stays the same.
+func (s *Service) startProcesses(ctx context.Context, kind command.Kind, r *api.AppRef) (*api.App, error) {
 	if err := checkRef(r); err != nil {
+		return nil, err
+	}
+
+	err := s.Read(ctx, replica.Linearizable, func(view *state.View) error {
+		app, err := s.getApp(view, r.String())
+		if err != nil {
+			return err
+		}
+		release, err := app.defining()
+		if err != nil {
+			return err
+		}
+
+		if err := app.checkOwner(release); err != nil {
+			return errs.New(errs.Forbidden, "app %s is blocked: %s", app.Key, owner.Reason(err))
+		}
+		if kind == table.KindAppRestart && !app.Stopped {
+			return nil // the same release runs on the same hosts afterwards
+		}
+		return s.requireDelegated(ctx, *r, &release.Definition)
+	})
+	if err != nil {
 		return nil, err
 	}
 	return s.submit(ctx, kind, r.String(), &table.AppName{Key: r.String()})

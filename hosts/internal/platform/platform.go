@@ -13,6 +13,7 @@ import (
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/owner"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 	"nekoq/services/watch"
@@ -38,6 +39,7 @@ type Deps struct {
 	Nodes   Nodes
 	Areas   func() Areas
 	Auth    auth.Authorizer
+	Owners  owner.Checker
 	Dir     string // for the files of the service; it may not exist yet
 	Clock   clock.Clock
 	Logger  *slog.Logger
@@ -97,6 +99,9 @@ func (d *Deps) Sleep(ctx context.Context, wait time.Duration) bool {
 		return false
 	}
 }
+
+// NodeActor is the actor of the commands that are proposed with AsNode.
+const NodeActor = "internal:hosts"
 
 // AsNode returns a context for what the service does on its own behalf.
 func AsNode(ctx context.Context) context.Context { return replica.AsNode(ctx, "hosts") }

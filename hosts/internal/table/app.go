@@ -8,6 +8,7 @@ import (
 
 	"nekoq/services/auth"
 	"nekoq/services/errs"
+	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/services/watch"
@@ -126,7 +127,7 @@ func (r *Rollout) Fields(c *record.Codec) {
 	c.String(&r.Stuck)
 }
 
-// Release is a row of AppReleases. Only its outcome changes.
+// Release is a row of AppReleases. Only its outcome and its owner, with Needs, change.
 type Release struct {
 	Number  uint64
 	Actor   string
@@ -136,6 +137,7 @@ type Release struct {
 	State   string // api.Release.State
 	Error   string
 	Pending []string
+	Owner   owner.Owner
 }
 
 // Fields is the stored form.
@@ -147,6 +149,9 @@ func (r *Release) Fields(c *record.Codec) {
 	c.String(&r.State)
 	c.String(&r.Error)
 	record.List(c, &r.Pending, (*record.Codec).String)
+	if c.More(!r.Owner.IsZero()) {
+		r.Owner.Fields(c)
+	}
 }
 
 // Definition is what a release is made of.

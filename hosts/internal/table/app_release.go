@@ -11,6 +11,7 @@ import (
 	"nekoq/hosts/api"
 	"nekoq/services/command"
 	"nekoq/services/errs"
+	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -42,6 +43,8 @@ func registerApps(reg *state.Registry, areas Areas) {
 	reg.Handle(KindAppDelete, "app_delete", since, onApp(deleteApp))
 	reg.Handle(KindAppAdvance, "app_advance", since, applyAdvance)
 	reg.Handle(KindAppReport, "app_report", since, applyInstanceReport)
+	state.Payload[ApplyApp](reg, KindAppApply)
+	state.Payload[RollBackApp](reg, KindAppRollBack)
 	reg.Audited(KindAppApply, KindAppPromote, KindAppRollBack, KindAppRestart, KindAppStop, KindAppDelete)
 	reg.Unaudited("only the outcome of a rollout is of interest later, and it is noted", KindAppAdvance)
 	reg.Unaudited("hosts report the state of processes", KindAppReport)
@@ -58,6 +61,7 @@ type ApplyApp struct {
 	Definition
 	Hashes     map[string]string // of the configuration values, by GROUP/KEY
 	IfRevision uint64            // if not 0, the app must have this revision
+	Owner      owner.Owner
 }
 
 // Fields is the stored form.
@@ -67,6 +71,9 @@ func (p *ApplyApp) Fields(c *record.Codec) {
 	p.Definition.Fields(c)
 	c.StringMap(&p.Hashes)
 	c.Uint(&p.IfRevision)
+	if c.Since(owner.Since, !p.Owner.IsZero()) {
+		p.Owner.Fields(c)
+	}
 }
 
 // AppApplied is the result of ApplyApp.
@@ -90,8 +97,10 @@ func applyApp(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte, error) {
 	}
 
 	configChanged := app.rememberConfig(p.Hashes, releases)
-	if slices.ContainsFunc(releases, func(r Release) bool { return r.Number == app.Target() && r.Digest == p.Digest }) {
-		if configChanged {
+	if i := slices.IndexFunc(releases, func(r Release) bool { return r.Number == app.Target() && r.Digest == p.Digest }); i >= 0 {
+		if takeOver(tx, app, &releases[i], &p) {
+			publishApp(tx, app)
+		} else if configChanged {
 			tx.Note(state.Note{})
 			putApp(tx, app)
 		}
@@ -102,7 +111,7 @@ func applyApp(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte, error) {
 		return nil, err
 	}
 	app.Latest++
-	putRelease(tx, app.Key, &Release{Number: app.Latest, Actor: cmd.Actor, Created: txTime(tx), Definition: p.Definition, State: api.ReleaseRollingOut})
+	putRelease(tx, app.Key, &Release{Number: app.Latest, Actor: cmd.Actor, Created: txTime(tx), Definition: p.Definition, State: api.ReleaseRollingOut, Owner: p.Owner})
 	if err := pruneReleases(tx, app, releases); err != nil {
 		return nil, err
 	}
@@ -112,6 +121,21 @@ func applyApp(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte, error) {
 	noteApp(tx, app, state.SetAction(app.Latest > 1), fmt.Sprintf("release %d", app.Latest))
 	publishApp(tx, app)
 	return record.Encode(&AppApplied{Changed: true}), nil
+}
+
+// takeOver gives a release to the user who has applied it unchanged, and reports whether that changed it.
+// Its needs become those that this user was checked for: an item may have ceased to refer to a secret.
+func takeOver(tx *state.Tx, app *App, release *Release, p *ApplyApp) bool {
+	if !release.Owner.TakeOver(tx, p.Owner, "app", app.Key) {
+		if p.Owner.IsZero() || slices.Equal(release.Needs, p.Needs) {
+			return false
+		}
+		tx.Note(state.Note{})
+	}
+
+	release.Needs = p.Needs
+	putRelease(tx, app.Key, release)
+	return true
 }
 
 // appToApply checks an ApplyApp, and returns its app, which may be a new one.
@@ -257,6 +281,7 @@ type RollBackApp struct {
 	Incarnation uint64
 	Release     uint64
 	Hashes      map[string]string // of the present values of the release's configuration items
+	Owner       owner.Owner       // replaces that of the release, unless it is zero
 }
 
 // Fields is the stored form.
@@ -265,6 +290,9 @@ func (p *RollBackApp) Fields(c *record.Codec) {
 	c.Uint(&p.Incarnation)
 	c.Uint(&p.Release)
 	c.StringMap(&p.Hashes)
+	if c.Since(owner.Since, !p.Owner.IsZero()) {
+		p.Owner.Fields(c)
+	}
 }
 
 func applyRollBack(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -291,6 +319,10 @@ func applyRollBack(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, nil
 	}
 
+	if !p.Owner.IsZero() {
+		release.Owner = p.Owner
+		putRelease(tx, app.Key, release)
+	}
 	if err := supersede(tx, app); err != nil {
 		return nil, err
 	}

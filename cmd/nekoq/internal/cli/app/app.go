@@ -105,7 +105,11 @@ func (a *app) list() *cobra.Command {
 			t.Row("APP", "STATE", "RELEASE", "HEALTHY")
 			for i := range apps {
 				s := &apps[i]
-				t.Row(shortName(s.AppRef), output.Words(s.State), number(s.Current), fmt.Sprintf("%d/%d", s.Healthy, s.Hosts))
+				state := output.Words(s.State)
+				if s.Blocked != "" {
+					state += ", blocked"
+				}
+				t.Row(shortName(s.AppRef), state, number(s.Current), fmt.Sprintf("%d/%d", s.Healthy, s.Hosts))
 			}
 		})
 	})
@@ -139,6 +143,12 @@ func showApp(t *output.Table, s *api.App) {
 	}
 	if s.Failure != "" {
 		t.Row("failure", s.Failure)
+	}
+	if s.Owner != "" {
+		t.Row("owner", s.Owner)
+	}
+	if s.Blocked != "" {
+		t.Row("blocked", s.Blocked)
 	}
 	t.Row("healthy", fmt.Sprintf("%d of %s", s.Healthy, output.Count(s.Hosts, "host")))
 

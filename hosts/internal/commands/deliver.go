@@ -36,7 +36,7 @@ func (s *Service) taskFeed() agents.Feed {
 		err := table.ScanOpen(view, host.Name, func(d *table.Deadline) bool {
 			if sent[*d] {
 				stillOpen[*d] = true
-			} else if d.Running && len(unsent) < maxTasksPerMessage {
+			} else if d.Running {
 				unsent = append(unsent, *d)
 			}
 			return true
@@ -47,12 +47,15 @@ func (s *Service) taskFeed() agents.Feed {
 
 		sent = stillOpen
 		for _, d := range unsent {
+			if len(next.Tasks) == maxTasksPerMessage {
+				break
+			}
 			task, err := s.taskOf(view, host, d)
 			if err != nil {
 				return err
 			}
 			sent[d] = true
-			if task.TimeLeft > 0 {
+			if task != nil && task.TimeLeft > 0 {
 				next.Tasks = append(next.Tasks, *task)
 			}
 		}
@@ -83,13 +86,14 @@ func runningKeys(view *state.View, host string) (keys []string, err error) {
 	return keys, nil
 }
 
+// taskOf returns nil for a command that its owner may no longer run on the host. Its result then times out.
 func (s *Service) taskOf(view *state.View, host *table.Host, d table.Deadline) (*api.Task, error) {
 	c, err := table.GetCommand(view, d.Command)
 	if err != nil {
 		return nil, err
 	}
 	spec, err := table.GetSpec(view, d.Command)
-	if err != nil {
+	if err != nil || !s.ownerMay(spec, host.Ref()) {
 		return nil, err
 	}
 

@@ -53,6 +53,7 @@ func New(d platform.Deps, registry *agents.Registry, cfg Config) *Service {
 
 	registry.AddFeed(s.taskFeed)
 	d.Replica.OnLeader("hosts.deadlines", s.enforceDeadlines)
+	d.Replica.OnLeader("hosts.owners", s.enforceOwners)
 	return s
 }
 
@@ -95,6 +96,9 @@ func (s *Service) dispatch(ctx context.Context, r *api.DispatchRequest, only map
 		return s.repeated(ctx, earlier.ID, r)
 	}
 	if err := s.requireHosts(ctx, p.Hosts); err != nil {
+		return nil, err
+	}
+	if p.Spec.Owner, err = s.Owners.Caller(ctx); err != nil {
 		return nil, err
 	}
 
@@ -270,7 +274,7 @@ func (s *Service) Cancel(ctx context.Context, r *api.CommandRequest) (*api.Comma
 		return nil, err
 	}
 
-	c, _, err := replica.SubmitFor[table.Command](ctx, s.Replica, table.KindCancel, &table.CommandRef{ID: r.Command})
+	c, _, err := replica.SubmitFor[table.Command](ctx, s.Replica, table.KindCancel, &table.Cancel{ID: r.Command})
 	if err != nil {
 		return nil, err
 	}

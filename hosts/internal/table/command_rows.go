@@ -6,6 +6,7 @@ import (
 
 	"nekoq/hosts/api"
 	"nekoq/services/errs"
+	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/services/watch"
@@ -39,10 +40,18 @@ type Spec struct {
 	Actor     string
 	DedupeKey string
 	Path      []string
+	Owner     owner.Owner
 }
 
 // Fields is the stored form.
 func (s *Spec) Fields(c *record.Codec) {
+	s.fieldsWithoutOwner(c)
+	if c.More(!s.Owner.IsZero()) {
+		s.Owner.Fields(c)
+	}
+}
+
+func (s *Spec) fieldsWithoutOwner(c *record.Codec) {
 	c.Bool(&s.Selector.All)
 	record.List(c, &s.Selector.Hosts, (*record.Codec).String)
 	c.StringMap(&s.Selector.Labels)

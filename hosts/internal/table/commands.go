@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -8,6 +9,7 @@ import (
 	"nekoq/hosts/api"
 	"nekoq/services/command"
 	"nekoq/services/errs"
+	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -17,7 +19,7 @@ const (
 	KindDispatch command.Kind = 0x6010 // Dispatch; the result is the Command
 	KindResult   command.Kind = 0x6011 // Report
 	KindExpire   command.Kind = 0x6012 // Deadline
-	KindCancel   command.Kind = 0x6013 // CommandRef; the result is the Command
+	KindCancel   command.Kind = 0x6013 // Cancel; the result is the Command
 	KindPrune    command.Kind = 0x6014 // CommandRef
 )
 
@@ -38,8 +40,11 @@ type Dispatch struct {
 
 // Fields is the stored form.
 func (d *Dispatch) Fields(c *record.Codec) {
-	d.Spec.Fields(c)
+	d.Spec.fieldsWithoutOwner(c)
 	record.List(c, &d.Hosts, record.Struct[HostRef])
+	if c.Since(owner.Since, !d.Spec.Owner.IsZero()) {
+		d.Spec.Owner.Fields(c)
+	}
 }
 
 // Report is the outcome of a command on a host.
@@ -62,6 +67,20 @@ type CommandRef struct{ ID uint64 }
 // Fields is the stored form.
 func (r *CommandRef) Fields(c *record.Codec) { c.Uint(&r.ID) }
 
+// Cancel skips the hosts that have not started a command.
+type Cancel struct {
+	ID     uint64
+	Reason string // empty if a user has asked for it
+}
+
+// Fields is the stored form.
+func (p *Cancel) Fields(c *record.Codec) {
+	c.Uint(&p.ID)
+	if c.Since(owner.Since, p.Reason != "") {
+		c.String(&p.Reason)
+	}
+}
+
 func registerCommands(reg *state.Registry) {
 	reg.Table(Specs, "host_command_specs")
 	reg.Table(Commands, "host_commands")
@@ -76,6 +95,8 @@ func registerCommands(reg *state.Registry) {
 	reg.Handle(KindExpire, "host_result_expire", since, applyExpire)
 	reg.Handle(KindCancel, "host_command_cancel", since, applyCancel)
 	reg.Handle(KindPrune, "host_command_prune", since, applyPrune)
+	state.Payload[Dispatch](reg, KindDispatch)
+	state.Payload[Cancel](reg, KindCancel)
 	reg.Audited(KindDispatch, KindCancel)
 	reg.Unaudited("the results of a command are its record", KindResult, KindExpire, KindPrune)
 	reg.OnRestored(endUnfinished)
@@ -180,7 +201,7 @@ func applyExpire(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 }
 
 func applyCancel(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[CommandRef](cmd.Payload)
+	p, err := record.Decode[Cancel](cmd.Payload)
 	if err != nil {
 		return nil, err
 	}
@@ -192,7 +213,7 @@ func applyCancel(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return record.Encode(e.Command), nil
 	}
 
-	if err := e.skipRest("the command was cancelled"); err != nil {
+	if err := e.skipRest(cmp.Or(p.Reason, "the command was cancelled")); err != nil {
 		return nil, err
 	}
 	tx.Note(state.Note{Kind: "command", Name: []byte(e.Name), Action: "cancel", Detail: "command " + strconv.FormatUint(e.ID, 10)})

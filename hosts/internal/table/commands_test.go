@@ -286,7 +286,7 @@ func (f *fleet) randomHistory(r *rand.Rand) (ids []uint64) {
 			f.expire(host.Name)
 		case len(open) == 0:
 		case action == 7:
-			f.must(KindCancel, &CommandRef{ID: open[r.IntN(len(open))].Command})
+			f.must(KindCancel, &Cancel{ID: open[r.IntN(len(open))].Command})
 		default:
 			d := open[r.IntN(len(open))]
 			f.report(d.Command, d.Host, []string{api.OK, api.OK, api.Failed}[r.IntN(3)])

@@ -6,6 +6,7 @@ import (
 
 	"nekoq/hosts/api"
 	"nekoq/services/command"
+	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/services/testkit/formats"
@@ -18,6 +19,7 @@ func TestFormats(t *testing.T) {
 	samples = append(samples, appSamples(revision())...)
 	samples = append(samples, uplinkSamples(revision()+2)...)
 	samples = append(samples, packageSamples()...)
+	samples = append(samples, ownerSamples(revision()-4)...) // four of the samples before make none
 	formats.Check(t, registerWithEveryArea, samples)
 }
 
@@ -46,7 +48,7 @@ func hostSamples() []formats.Command {
 		sampleOf(KindFacts, &NewFacts{Host: host, Facts: facts}),
 		sampleOf(KindHostUpdate, &Update{Host: host, Area: "prod", Labels: map[string]string{"zone": "a"}, RemoveLabels: []string{"old"}}),
 		sampleOf(KindDispatch, &Dispatch{Spec: waiting, Hosts: []HostRef{host}}),
-		sampleOf(KindCancel, &CommandRef{ID: 6}),
+		sampleOf(KindCancel, &Cancel{ID: 6}),
 		sampleOf(KindPresence, &Presence{Host: "web1", Online: true}),
 		sampleOf(KindDispatch, &Dispatch{Spec: spec, Hosts: []HostRef{host}}),
 		sampleOf(KindResult, &Report{Command: 9, Host: "web1", Outcome: outcome}),
@@ -56,5 +58,25 @@ func hostSamples() []formats.Command {
 		sampleOf(KindMaintenance, &Maintenance{Host: host, On: true}),
 		sampleOf(KindHostRemove, &host),
 		sampleOf(KindInviteDelete, &Invite{ID: "id"}),
+	}
+}
+
+// ownerSamples raise the cluster version again, in a state at this revision, and set its fields.
+func ownerSamples(revision uint64) []formats.Command {
+	const key = "prod/owned"
+	upgrade, ann, bob := state.SetClusterVersion(owner.Since), owner.Owner{User: "ann", Created: 2}, owner.Owner{User: "bob", Created: 3}
+	waiting := Spec{Message: api.Message{Command: "disk"}, Expire: int64(time.Hour), BatchSize: 1, Owner: ann}
+
+	return []formats.Command{
+		{Kind: upgrade.Kind, Payload: upgrade.Payload},
+		sampleOf(KindAppApply, &ApplyApp{Area: "prod", Name: "owned", Owner: ann}),
+		sampleOf(KindAppApply, &ApplyApp{Area: "prod", Name: "owned", Owner: bob}),
+		sampleOf(KindAppAdvance, &Advance{Key: key, Revision: revision + 2, Action: AdvanceComplete}),
+		sampleOf(KindAppStop, &AppName{Key: key}),
+		sampleOf(KindAppRollBack, &RollBackApp{Key: key, Incarnation: revision + 1, Release: 1, Owner: ann}),
+		sampleOf(KindInviteCreate, &Invite{ID: "owned", Area: "prod", UsesLeft: 1, Expires: int64(time.Hour)}),
+		sampleOf(KindEnrol, &Enrolment{Invite: "owned", Name: "owned1"}),
+		sampleOf(KindDispatch, &Dispatch{Spec: waiting, Hosts: []HostRef{{Name: "owned1", Area: "prod", Revision: revision + 7}}}),
+		sampleOf(KindCancel, &Cancel{ID: revision + 8, Reason: "reason"}),
 	}
 }

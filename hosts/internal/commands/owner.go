@@ -1,0 +1,86 @@
+package commands
+
+import (
+	"context"
+
+	"nekoq/hosts/api"
+	"nekoq/hosts/internal/platform"
+	"nekoq/hosts/internal/table"
+	"nekoq/services/auth"
+	"nekoq/services/record"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+)
+
+// ownerMay reports whether the user who dispatched a command may still run it on a host.
+func (s *Service) ownerMay(spec *table.Spec, host table.HostRef) bool {
+	return s.Owners.Check(spec.Owner,
+		auth.Demand{Action: auth.Write, Resource: api.CommandResource(spec.Message.Name())},
+		auth.Demand{Action: auth.Write, Resource: api.HostResource(host.Area, host.Name)},
+	) == nil
+}
+
+// enforceOwners runs on the leader. It cancels the commands that wait for a host on which their owner
+// may no longer run them. Until it has, the task feed holds them back.
+func (s *Service) enforceOwners(ctx context.Context, _ uint64) {
+	for ctx = platform.AsNode(ctx); ctx.Err() == nil; {
+		changed := s.Owners.Changed()
+		if err := s.cancelForbidden(ctx); err != nil {
+			s.Sleep(ctx, retryPause)
+			continue
+		}
+
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (s *Service) cancelForbidden(ctx context.Context) error {
+	var forbidden []*table.Cancel
+	err := s.Read(ctx, replica.Stale, func(view *state.View) (err error) {
+		forbidden, err = s.findForbidden(view)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+
+	for _, cancel := range forbidden {
+		if _, err := replica.Submit(ctx, s.Replica, table.KindCancel, record.Encode(cancel)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Service) findForbidden(view *state.View) (forbidden []*table.Cancel, err error) {
+	unfinished := map[uint64]bool{}
+	err = table.ScanOpen(view, "", func(d *table.Deadline) bool {
+		unfinished[d.Command] = true
+		return true
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	for id := range unfinished {
+		spec, err := table.GetSpec(view, id)
+		if err != nil {
+			return nil, err
+		}
+		err = table.ScanResults(view, id, "", func(res *table.Result) bool {
+			if res.State != api.Queued && res.State != api.Waiting || s.ownerMay(spec, res.Host) {
+				return true
+			}
+			reason := "the command was cancelled, because " + spec.Owner.User + " may no longer run it on all of its hosts"
+			forbidden = append(forbidden, &table.Cancel{ID: id, Reason: reason})
+			return false
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return forbidden, nil
+}

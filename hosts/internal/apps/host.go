@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -16,6 +17,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/outgoing"
 	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -59,8 +61,17 @@ func (s *Service) Report(ctx context.Context, r *api.InstanceReports) (*operatio
 func storedInstance(app string, r *api.InstanceReport) table.Instance {
 	return table.Instance{
 		App: app, Incarnation: r.Incarnation, State: r.State, Release: r.Release, PID: r.PID, Port: r.Port, Restarts: r.Restarts,
-		Started: r.Started, Message: r.Message, Step: r.Step, StepDone: r.StepDone, StepError: r.StepError, Staged: r.Staged, StageError: r.StageError,
+		Started: r.Started, Message: hideResponse(r.Message), Step: r.Step, StepDone: r.StepDone,
+		StepError: hideResponse(r.StepError), Staged: r.Staged, StageError: r.StageError,
 	}
+}
+
+var quotedResponse = regexp.MustCompile(`(?s)(: GET /[^"]*)".*`)
+
+// hideResponse removes what an older agent quotes of a malformed response to a health check, which may
+// hold any part of a secret.
+func hideResponse(message string) string {
+	return quotedResponse.ReplaceAllString(message, "${1}"+outgoing.Hidden)
 }
 
 // Token returns the access token with which one of the calling host's apps calls a service that it uses.

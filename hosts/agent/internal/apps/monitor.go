@@ -3,7 +3,9 @@ package apps
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -139,6 +141,10 @@ func probe(ctx context.Context, address string, check api.CheckSpec) error {
 	}
 	response, err := checkTransport.RoundTrip(request)
 	if err != nil {
+		// Errors of the parser quote the response, which may hold one of the app's secrets.
+		if !errors.As(err, new(net.Error)) && !errors.Is(err, io.EOF) {
+			err = errors.New("the app sent no valid HTTP response")
+		}
 		return fmt.Errorf("GET %s: %w", check.HTTP, err)
 	}
 	defer response.Body.Close()

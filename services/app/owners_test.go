@@ -70,6 +70,11 @@ var storedWorks = []storedWork{
 		apply: `PUT /v1/alerts/rules/work {"on": "backlog", "target": "in", "topic": "out"}`, show: "/v1/alerts/rules/work",
 		needs: []string{"write alert/work", "read queue/in", "write topic/out"}, provoke: (*ownerSite).fillAndPurge,
 	},
+	{
+		operation: "apps.apply", subject: "app default/work", show: "/v1/hosts/apps/work",
+		apply: `PUT /v1/hosts/apps/work {"command": ["/bin/work"], "service": {}, "uses": ["orders"]}`,
+		needs: []string{"write app/default/work", "write telemetry/work", "write service/default/work", "read service/default/orders"},
+	},
 }
 
 func TestStoredWorkNeverExceedsItsOwner(t *testing.T) {

@@ -26,7 +26,9 @@ export function AppPage({area, name, url}) {
 	return html`<${Up} href="${base}/apps">${t`Apps`}<//><${Answer} of=${response}>${(/** @type {App} */ app) => html`
 		<div class="row"><h1 class="mono">${appName(app)}</h1><${Actions} app=${app} reload=${response.reload} /></div>
 		<p class="row lead"><${State} look=${appLook(app)} /><span class="soft">
-			${app.current && t`Release ${app.current}` + ' · '}${t`healthy on ${num(app.healthy)} of ${many(app.hosts, '1 host', '{} hosts')}`}</span></p>
+			${app.current && t`Release ${app.current}` + ' · '}${t`healthy on ${num(app.healthy)} of ${many(app.hosts, '1 host', '{} hosts')}`}
+			${app.owner && ' · ' + t`acts as ${app.owner}`}</span></p>
+		${app.blocked && html`<p class="note warn wraps">${t`The app gets no new configuration or hosts: ${app.blocked}`}</p>`}
 		${app.failure && html`<p class="note bad wraps sentence">${app.failure}</p>`}
 		${app.rollout && html`<${Progress} app=${app} rollout=${app.rollout} />`}
 		<${Tabs} label=${t`App`} at=${current.href} tabs=${tabs.map((tab) => [tab.name, tab.href])} />

@@ -29,7 +29,7 @@ import {api, base, formatLabels, LabelList, refreshMs, State} from './hosts-part
 
 /**
  * @typedef {AppRef & {state: string, current?: number, latest: Release, rollout?: Rollout, failure?: string,
- *   hosts: number, healthy: number, instances?: Instance[]}} App
+ *   hosts: number, healthy: number, instances?: Instance[], owner?: string, blocked?: string}} App
  */
 
 /** @type {(app: AppRef, operation?: string) => string} */
@@ -40,14 +40,15 @@ export const appLink = ({area = 'default', name}) => `${base}/apps/${encodeURICo
 export const appName = ({area = 'default', name}) => area === 'default' ? name : `${area}/${name}`;
 
 /** @type {(app: App) => StateLook} */
-export function appLook({state, hosts, healthy}) {
+export function appLook({state, hosts, healthy, blocked}) {
 	/** @type {Record<string, StateLook>} */
 	const looks = {
 		running: healthy < hosts ? ['warn', t`degraded`] : ['live', t`running`],
 		rolling_out: ['', t`rolling out`], awaiting_promotion: ['warn', t`awaiting promotion`], rolling_back: ['warn', t`rolling back`],
 		failed: ['bad', t`failed`], stopped: ['', t`stopped`],
 	};
-	return looks[state] ?? ['', state];
+	const look = looks[state] ?? ['', state];
+	return blocked ? ['warn', t`${look[1]}, blocked`] : look;
 }
 
 /** @returns {ListColumn<App>[]} */

@@ -66,6 +66,17 @@ var storedWorks = []storedWork{
 		needs: []string{"read queue/in", "admin queue/in"}, provoke: (*ownerSite).publish,
 	},
 	{
+		operation: "pipelines.apply", subject: "pipeline work", setup: []string{forwardsOut},
+		apply: `PUT /v1/pipelines/work {"source": {"queue": "in"}, "sink": {"topic": "out"}, "on_error": {"topic": "bad"}}`, show: "/v1/pipelines/work",
+		needs: []string{"write pipeline/work", "read queue/in", "write topic/out", "write topic/bad"}, provoke: (*ownerSite).publish,
+	},
+	{
+		operation: "pipelines.apply", subject: "pipeline work",
+		setup: []string{`POST /v1/warehouse/config/items/default/shop/url/publish {"content": "$HOOK", "secret": true}`},
+		apply: `PUT /v1/pipelines/work {"source": {"topic": "in"}, "sink": {"http": {"url": {"secret": "default/shop/url"}}}}`, show: "/v1/pipelines/work",
+		needs: []string{"read topic/in", "read config/default/shop/url", "read secret/default/shop/url"}, provoke: (*ownerSite).publish,
+	},
+	{
 		operation: "alerts.rule_set", subject: "alert work", setup: []string{forwardsOut},
 		apply: `PUT /v1/alerts/rules/work {"on": "backlog", "target": "in", "topic": "out"}`, show: "/v1/alerts/rules/work",
 		needs: []string{"write alert/work", "read queue/in", "write topic/out"}, provoke: (*ownerSite).fillAndPurge,

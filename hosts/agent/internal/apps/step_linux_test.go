@@ -152,3 +152,17 @@ func TestNoUndoToAnotherIncarnation(t *testing.T) {
 	require.EqualValues(t, 2, s.Release)
 	require.False(t, alive(old.PID))
 }
+
+// The cluster sends the release of a blocked app with an error, and without its package and environment.
+func TestBlockedReleaseKeepsRunning(t *testing.T) {
+	r := newRig(t)
+	release := r.script(1, idle)
+	old := r.deploy(1, release)
+
+	r.apply(api.AppTask{Run: &api.HostRelease{Number: 1, Spec: release.Spec, Error: "blocked"}, Step: 1, Stage: r.script(2, idle)})
+	require.Equal(t, old.PID, r.await(func(s api.InstanceReport) bool { return s.Staged == 2 }).PID)
+
+	r.restartAgent()
+	require.NoError(t, syscall.Kill(old.PID, syscall.SIGKILL))
+	require.EqualValues(t, 1, r.await(replaced(old)).Release)
+}

@@ -10,8 +10,7 @@ import (
 func executable() (string, error) { return "/proc/self/exe", nil }
 
 // setKernelLimit stops allocations that are too fast for the watchdog. It limits the address space, because
-// RLIMIT_DATA lets one allocation of any size through: Go maps its heap over a reservation, which the kernel
-// does not check as growth.
+// the Go runtime then reports that it is out of memory. Under RLIMIT_DATA it often ends with a segmentation fault.
 func setKernelLimit(maxBytes int64) error {
 	// If the cgroup runs out of memory, the kernel should kill a worker. Some containers forbid the write.
 	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0)

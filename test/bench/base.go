@@ -18,9 +18,12 @@ import (
 
 // The parts and flags that a comparison with -base honours.
 var (
-	baseParts = []string{"clients", "kv", "etcd", "ids", "mq"}
-	baseFlags = []string{"parts", "match", "clients", "nodes", "rounds", "duration", "etcd"}
+	baseParts = []string{"clients", "kv", "etcd", "ids", "mq", basePipelinePart}
+	baseFlags = []string{"parts", "match", "clients", "nodes", "rounds", "duration", "etcd", "rows"}
 )
+
+// basePipelinePart always runs beside jq, so it needs a run of its own without -only.
+const basePipelinePart = "pipeline-file"
 
 // cost is what one operation took in one run, in microseconds of processor time of server
 // and client together. Where a part prints rates alone, it is the time between two
@@ -46,6 +49,11 @@ func (s *settings) againstBase(ctx context.Context) error {
 	}
 	if err := release.Extract(ctx, ".", s.base, tree); err != nil {
 		return err
+	}
+
+	if _, err := os.Stat(filepath.Join(tree, "pipelines")); err != nil && s.parts[basePipelinePart] {
+		fmt.Fprintf(os.Stderr, "%s has no pipelines: leaving out the part %s\n", s.base, basePipelinePart)
+		delete(s.parts, basePipelinePart)
 	}
 
 	old, err := buildTree(ctx, "base", tree, s.dir)
@@ -106,21 +114,26 @@ func buildTree(ctx context.Context, name, tree, to string) (build, error) {
 
 // runBuild lets a side measure itself once.
 func (s *settings) runBuild(ctx context.Context, b build) ([]cost, error) {
-	args := []string{"-nekoq", b.nekoq, "-only", "nekoq", "-rounds", "1", "-duration", s.duration.String(), "-etcd", s.etcd, "-clients", joinNumbers(s.clients), "-nodes", joinNumbers(s.nodes)}
+	args := []string{"-nekoq", b.nekoq, "-rounds", "1", "-duration", s.duration.String(), "-etcd", s.etcd, "-clients", joinNumbers(s.clients), "-nodes", joinNumbers(s.nodes)}
 	if s.match != nil {
 		args = append(args, "-match", s.match.String())
 	}
-	var parts []string
-	for _, p := range baseParts {
-		if s.parts[p] {
-			parts = append(parts, p)
-		}
+
+	var runs [][]string
+	if parts := slices.DeleteFunc(slices.Clone(baseParts), func(p string) bool { return !s.parts[p] || p == basePipelinePart }); len(parts) > 0 {
+		runs = append(runs, []string{"-only", "nekoq", "-parts", strings.Join(parts, ",")})
 	}
-	cmd := exec.CommandContext(ctx, b.bench, append(args, "-parts", strings.Join(parts, ","))...)
+	if s.parts[basePipelinePart] {
+		runs = append(runs, []string{"-rows", strconv.Itoa(s.rows), "-parts", basePipelinePart})
+	}
+
 	var out bytes.Buffer
-	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &out, &out, 10*time.Second
-	if err := cmd.Run(); err != nil {
-		return nil, fmt.Errorf("the benchmark of %s: %w: %s", b.name, err, out.Bytes())
+	for _, selection := range runs {
+		cmd := exec.CommandContext(ctx, b.bench, slices.Concat(args, selection)...)
+		cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &out, &out, 10*time.Second
+		if err := cmd.Run(); err != nil {
+			return nil, fmt.Errorf("the benchmark of %s: %w: %s", b.name, err, out.Bytes())
+		}
 	}
 	return readCosts(out.String()), nil
 }
@@ -133,7 +146,7 @@ func joinNumbers(list []int) string {
 	return strings.Join(text, ",")
 }
 
-// readCosts finds the rows of head and of the table of ids in what a benchmark printed.
+// readCosts finds the rows of head, of the table of ids and of the file pipeline in what a benchmark printed.
 func readCosts(out string) (all []cost) {
 	part := ""
 	for line := range strings.Lines(out) {
@@ -158,7 +171,14 @@ func readCosts(out string) (all []cost) {
 			}
 			continue
 		}
-		if words := strings.Fields(line); strings.HasPrefix(part, "ids") && len(words) == 5 {
+
+		words := strings.Fields(line)
+		if strings.HasPrefix(part, "JSONL file") && len(words) == 6 && words[0] == "nekoq" {
+			if total, err := strconv.ParseFloat(words[5], 64); err == nil {
+				all = append(all, cost{"pipeline: file, filter, template, file; node and runtime for each record", total})
+			}
+		}
+		if strings.HasPrefix(part, "ids") && len(words) == 5 {
 			if rate, err := strconv.ParseFloat(words[1], 64); err == nil && rate > 0 {
 				all = append(all, cost{part + ": " + words[0] + ", one at a time", 1e6 / rate})
 			}

@@ -163,7 +163,8 @@ func (a *attempt) pump(ctx context.Context) error {
 	}()
 	defer func() {
 		stopReading()
-		for range batches {
+		for b := range batches {
+			b.claim.Release()
 		}
 	}()
 

@@ -22,7 +22,9 @@ import (
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/credential"
+	"nekoq/pipelines/internal/quota"
 	"nekoq/services/errs"
+	"nekoq/services/memory"
 	"nekoq/services/outgoing"
 )
 
@@ -31,6 +33,8 @@ const (
 	pollTimeout = 3 * time.Second
 	// pollPause follows a failed poll, and newsPause collects the news of several tasks.
 	pollPause, newsPause = 250 * time.Millisecond, 20 * time.Millisecond
+	// minOutputBytes is the least memory for the output of steps, which is otherwise an eighth of the limit.
+	minOutputBytes = 32 << 20
 )
 
 // Options configure a runtime. Only Client and Name are required.
@@ -59,6 +63,7 @@ type runtime struct {
 	env     connector.Env // without a task
 	drivers func(*api.Spec) (connector.SourceDriver, connector.SinkDriver)
 	news    chan struct{}
+	output  *quota.Pool
 
 	tasks   map[taskKey]*task
 	probes  map[string]context.CancelFunc
@@ -97,6 +102,7 @@ func newRuntime(o Options) *runtime {
 		env:     connector.Env{Dial: o.Dial, Plugins: o.Plugins, Logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler))},
 		drivers: driversOf,
 		news:    make(chan struct{}, 1),
+		output:  quota.NewPool(int(max(memory.Detect().Usable()/8, minOutputBytes))),
 		tasks:   map[taskKey]*task{},
 		probes:  map[string]context.CancelFunc{},
 	}

@@ -12,13 +12,20 @@ import (
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/plugin"
+	"nekoq/pipelines/internal/quota"
 	"nekoq/pipelines/steps"
+	"nekoq/services/sandbox"
 )
 
 const (
 	// A batch is one commit, so what the steps make of it must fit into one request.
 	maxCommitBytes   = 12 << 20
 	maxCommitRecords = 20_000
+
+	// exemptBytes is how much the steps may add to a batch without using the runtime's quota.
+	exemptBytes = 32 << 10
+	// memoryWaitTime is how long a task waits for that quota before it says so.
+	memoryWaitTime = 10 * time.Second
 
 	hopsAttribute = "nekoqhops"
 )
@@ -33,12 +40,14 @@ type batch struct {
 	good, bad []connector.Record
 	position  []byte
 	counts    api.Counts // read and filtered
+	claim     *quota.Claim
 
 	readTime, stepsTime time.Duration
 }
 
 // read passes the source's batches through the current steps, until an error or errEnd.
 func (a *attempt) read(ctx context.Context, out chan<- *batch) error {
+	ctx = sandbox.WithOwner(ctx, "pipeline "+a.lease.Pipeline)
 	var chain liveChain
 	defer chain.close()
 	if err := chain.use(ctx, a.env, a.spec.Load()); err != nil {
@@ -63,7 +72,7 @@ func (a *attempt) read(ctx context.Context, out chan<- *batch) error {
 		if err := chain.use(ctx, a.env, spec); err != nil {
 			return err
 		}
-		if err := b.process(ctx, chain.Chain, in.Records, a.env.MaxRecords(), spec.Spec.OnError != nil); err != nil {
+		if err := a.runSteps(ctx, b, chain.Chain, in.Records, spec.Spec.OnError != nil); err != nil {
 			return err
 		}
 		b.stepsTime = time.Since(began) - b.readTime
@@ -71,9 +80,40 @@ func (a *attempt) read(ctx context.Context, out chan<- *batch) error {
 		select {
 		case out <- b:
 		case <-ctx.Done():
+			b.claim.Release()
 			return ctx.Err()
 		}
 	}
+}
+
+// runSteps fills a batch within the runtime's quota. Output up to the size of the input is exempt, so
+// pipelines that enlarge their records do not hold up those that don't.
+func (a *attempt) runSteps(ctx context.Context, b *batch, chain *steps.Chain, in []connector.Record, hasOnError bool) (err error) {
+	exempt := exemptBytes
+	for i := range in {
+		exempt += quota.Footprint(1, len(in[i].Headers), in[i].Size())
+	}
+
+	var slow *time.Timer
+	waiting := func() {
+		if slow == nil {
+			slow = time.AfterFunc(memoryWaitTime, func() {
+				a.setState(api.Pending, quota.ErrFull.Error()+"; check for blocked sinks, or give the runtime more memory")
+			})
+		}
+	}
+
+	b.claim, err = a.runtime.output.Run(ctx, a.lease.Pipeline, exempt, func(ctx context.Context) error {
+		err := b.process(ctx, chain, in, a.env.MaxRecords(), hasOnError)
+		if err != nil {
+			b.good, b.bad, b.counts = nil, nil, api.Counts{}
+		}
+		return err
+	}, waiting)
+	if slow != nil {
+		slow.Stop()
+	}
+	return err
 }
 
 // process runs the steps over records that were read with a limit.

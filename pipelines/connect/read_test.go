@@ -1,13 +1,19 @@
 package connect
 
 import (
+	"bytes"
+	"strings"
 	"testing"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/quota"
 	"nekoq/pipelines/steps"
+	"nekoq/services/testkit/virtual"
 )
 
 func TestTimeoutFailsABatchAtOnceWithoutOnError(t *testing.T) {
@@ -26,4 +32,42 @@ func TestTimeoutFailsABatchAtOnceWithoutOnError(t *testing.T) {
 	require.NoError(t, continued.process(t.Context(), chain, in, len(in), true))
 	require.Len(t, continued.bad, 1)
 	require.Len(t, continued.good, 1)
+}
+
+func TestBatchesThatWaitForTheirSinksShareTheQuota(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		r := &runtime{output: quota.NewPool(8 << 20)}
+		in := []connector.Record{connector.NewKind("/test", "test", connector.JSONType).Record("1", "", bytes.Repeat([]byte("1"), 1000))}
+		batches := make(chan *batch, 100)
+
+		// start makes a batch of about so many kilobytes.
+		start := func(pipeline string, copies int) *attempt {
+			chain, err := steps.Open(t.Context(), []api.Step{{Template: []byte("[" + strings.Repeat(`"$.data",`, copies) + "0]")}}, nil)
+			require.NoError(t, err)
+			a := &attempt{task: &task{runtime: r, lease: api.Lease{Pipeline: pipeline}}}
+			go func() {
+				b := &batch{}
+				assert.NoError(t, a.runSteps(t.Context(), b, chain, in, false))
+				batches <- b
+			}()
+			time.Sleep(2 * memoryWaitTime)
+			return a
+		}
+
+		for range 10 {
+			start("blocked", 1000)
+		}
+		require.Len(t, batches, 4, "one pipeline gets half")
+		start("other", 4400)
+		require.Len(t, batches, 5)
+		require.Equal(t, api.Pending, start("late", 8000).status.snapshot(time.Now()).State)
+		start("plain", 1)
+		require.Len(t, batches, 6, "small output needs no quota")
+
+		for range 13 {
+			b := <-batches
+			require.Len(t, b.good, 1)
+			b.claim.Release()
+		}
+	})
 }

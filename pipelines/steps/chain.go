@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/quota"
 	"nekoq/pipelines/steps/internal/template"
 )
 
@@ -40,14 +40,11 @@ type Result struct {
 // Chain runs the steps of a pipeline. One goroutine uses it.
 type Chain struct {
 	stages []stage
-
-	// Memory that is reused from record to record.
-	input         input
-	current, next []connector.Record
+	steps  int
 }
 
-// stage is either a plug-in, which takes whole batches, or the steps between plug-ins. Those take one
-// record after the other, so that they share the work of parsing it.
+// stage is a plug-in or an isolated step, which take many records at once, or the steps between those. They
+// take one record after the other, so that they share the work of parsing it.
 type stage struct {
 	steps  []step
 	plugin Processor
@@ -55,33 +52,32 @@ type stage struct {
 
 // Open compiles steps and starts their plug-ins. If plugin is nil, it rejects plug-in steps.
 func Open(ctx context.Context, steps []api.Step, plugin func(context.Context, *api.Plugin) (Processor, error)) (*Chain, error) {
-	c := &Chain{}
-	for i := range steps {
-		if err := c.add(ctx, i, &steps[i], plugin); err != nil {
+	prepared, err := prepare(ctx, steps)
+	if err != nil {
+		return nil, err
+	}
+
+	c := &Chain{steps: len(steps)}
+	for i, s := range prepared {
+		if err := c.add(ctx, s, steps[i].Plugin, plugin); err != nil {
 			return nil, errors.Join(err, c.Close())
 		}
 	}
 	return c, nil
 }
 
-func (c *Chain) add(ctx context.Context, index int, s *api.Step, plugin func(context.Context, *api.Plugin) (Processor, error)) error {
-	compiled, err := compile(index, s)
-	last := len(c.stages) - 1
+func (c *Chain) add(ctx context.Context, s step, p *api.Plugin, plugin func(context.Context, *api.Plugin) (Processor, error)) (err error) {
+	added, last := stage{steps: []step{s}}, len(c.stages)-1
 	switch {
-	case err != nil:
-		return err
-	case s.Plugin == nil && last >= 0 && c.stages[last].plugin == nil:
-		c.stages[last].steps = append(c.stages[last].steps, compiled)
-		return nil
-	case s.Plugin != nil && plugin == nil:
-		return invalid(compiled.field, errors.New("plug-ins run only in a runtime: leave this step out to try the others"))
-	}
-
-	added := stage{steps: []step{compiled}}
-	if s.Plugin != nil {
-		if added.plugin, err = plugin(ctx, s.Plugin); err != nil {
-			return fmt.Errorf("%s: %w", compiled.field, err)
+	case p != nil && plugin == nil:
+		return invalid(s.field, errors.New("plug-ins run only in a runtime: leave this step out to try the others"))
+	case p != nil:
+		if added.plugin, err = plugin(ctx, p); err != nil {
+			return fmt.Errorf("%s: %w", s.field, err)
 		}
+	case !s.isolated && last >= 0 && c.stages[last].plugin == nil && !c.stages[last].steps[0].isolated:
+		c.stages[last].steps = append(c.stages[last].steps, s)
+		return nil
 	}
 	c.stages = append(c.stages, added)
 	return nil
@@ -101,8 +97,8 @@ func (c *Chain) Close() (err error) {
 // and without any other result. Filtered counts the records that yield nothing.
 //
 // Run consumes at least one record, and stops early once out has about api.MaxBatchBytes or ten times
-// api.MaxBatchRecords, or after a record on which a step timed out. It fails only if a plug-in fails or
-// the context ends.
+// api.MaxBatchRecords, or after a record on which a step exceeded its time or memory. It fails only if a
+// plug-in fails, a worker cannot run or the context ends.
 func (c *Chain) Run(ctx context.Context, in []connector.Record) (out []connector.Record, consumed, filtered int, err error) {
 	if len(c.stages) == 0 {
 		return in, len(in), 0, nil
@@ -114,19 +110,29 @@ func (c *Chain) Run(ctx context.Context, in []connector.Record) (out []connector
 			results[i].Records = in[i : i+1]
 		}
 	}
-	for _, s := range c.stages {
+	for i, s := range c.stages {
+		// The input of the first stage is the source's, and that of later ones is the output of steps.
+		var input tally
+		for j := 0; i > 0 && j < len(results); j++ {
+			input.add(results[j].Records)
+		}
+
 		if s.plugin != nil {
 			results, err = runPlugin(ctx, s, results)
 		} else {
-			results, err = c.runSteps(ctx, s.steps, in, results)
+			p := pass{steps: s.steps, claim: quota.FromContext(ctx), inputBytes: input.footprint(), local: local{programs: make([]program, c.steps)}}
+			results, err = p.run(ctx, in, results)
 		}
 		if err != nil {
 			return nil, 0, 0, err
 		}
+		clear(results[len(results):cap(results)]) // what did not fit is computed again by the next Run
 	}
 
+	var total tally
 	for i, result := range results {
 		if result.Err != nil {
+			total.bytes += len(result.Err.Error())
 			bad := in[i]
 			bad.Err = result.Err
 			out = append(out, bad)
@@ -134,67 +140,22 @@ func (c *Chain) Run(ctx context.Context, in []connector.Record) (out []connector
 			filtered++
 		}
 	}
-	return out, len(results), filtered, nil
+
+	total.add(out)
+	return out, len(results), filtered, quota.FromContext(ctx).Keep(total.footprint())
 }
 
-// runSteps advances results in place, and returns those that fit into a batch.
-func (c *Chain) runSteps(ctx context.Context, steps []step, in []connector.Record, results []Result) ([]Result, error) {
-	var total tally
-	c.input.timedOut = false
-	for i := range results {
-		if len(results[i].Records) > 0 {
-			c.input.original = &in[i]
-			results[i] = c.runRecord(ctx, steps, results[i].Records)
-		}
-		if err := ctx.Err(); err != nil {
-			return nil, err
-		}
-		if total.add(results[i].Records); total.fillsBatch() || c.input.timedOut {
-			return results[:i+1], nil
-		}
-	}
-	return results, nil
-}
-
-// runRecord passes the records that stem from one record of the source through steps.
-func (c *Chain) runRecord(ctx context.Context, steps []step, records []connector.Record) Result {
-	c.current = append(c.current[:0], records...)
-	loaded := false
-	for i := range steps {
-		s := &steps[i]
-		c.next = c.next[:0]
-
-		var total tally
-		for j := range c.current {
-			if c.input.record = c.current[j]; !loaded {
-				c.input.event.Load(&c.input.record)
-			}
-			first := len(c.next)
-
-			var err error
-			if c.next, err = s.apply(ctx, &c.input, c.next); err == nil {
-				err = total.addResults(c.next[first:])
-			}
-			if err != nil {
-				return s.reject(err)
-			}
-		}
-
-		if len(c.next) == 0 || ctx.Err() != nil {
-			return Result{}
-		}
-		loaded = s.selects && len(c.current) == 1
-		c.current, c.next = c.next, c.current
-	}
-	return Result{Records: slices.Clone(c.current)}
-}
-
-// runPlugin is like runSteps. The plug-in sees the records beyond a full batch again in the next Run.
-func runPlugin(ctx context.Context, s stage, results []Result) ([]Result, error) {
-	var records []connector.Record
+func recordsOf(results []Result) []connector.Record {
+	records := make([]connector.Record, 0, len(results))
 	for _, result := range results {
 		records = append(records, result.Records...)
 	}
+	return records
+}
+
+// runPlugin is like pass.run. The plug-in sees the records beyond a full batch again in the next Run.
+func runPlugin(ctx context.Context, s stage, results []Result) ([]Result, error) {
+	records := recordsOf(results)
 	if len(records) == 0 {
 		return results, nil
 	}
@@ -251,11 +212,14 @@ func numberResults(from *connector.Record, results []connector.Record) {
 }
 
 // tally measures records.
-type tally struct{ records, bytes int }
+type tally struct{ records, headers, bytes int }
+
+func (t *tally) footprint() int { return quota.Footprint(t.records, t.headers, t.bytes) }
 
 func (t *tally) add(records []connector.Record) {
 	t.records += len(records)
 	for i := range records {
+		t.headers += len(records[i].Headers)
 		t.bytes += records[i].Size()
 	}
 }

@@ -1,31 +1,26 @@
 package steps
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"math"
 	"slices"
-	"time"
 	"unicode/utf8"
 
 	"github.com/itchyny/gojq"
 
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
+	"nekoq/pipelines/steps/internal/event"
 	"nekoq/pipelines/steps/internal/rawjson"
 	"nekoq/pipelines/steps/internal/template"
+	"nekoq/services/sandbox"
 )
 
-// jqTimeout limits a jq program for each record.
-const jqTimeout = time.Second
-
-var errJQTimeout = fmt.Errorf("the program ran for more than %v", jqTimeout)
-
 // compileJQ passes no options, so a program has no environment, further inputs or modules.
-func compileJQ(program string) (applyFunc, error) {
-	query, err := gojq.Parse(program)
+func compileJQ(text string) (program, error) {
+	query, err := gojq.Parse(text)
 	if syntax, ok := errors.AsType[*gojq.ParseError](err); ok {
 		return nil, fmt.Errorf("%w at byte %d of the program", err, syntax.Offset)
 	} else if err != nil {
@@ -35,71 +30,24 @@ func compileJQ(program string) (applyFunc, error) {
 	if err != nil {
 		return nil, err
 	}
-	return jqStep(code), nil
-}
 
-func jqStep(code *gojq.Code) applyFunc {
-	runner := jqRunner{code: code, busy: make(chan struct{}, 1)}
-	return func(ctx context.Context, in *input, out []connector.Record) ([]connector.Record, error) {
-		whole := in.event.Whole()
-		if err := in.event.Err(); err != nil {
-			return out, err
+	return func(e *event.Event, o *outcome) (err error) {
+		whole := e.Whole()
+		if err := e.Err(); err != nil {
+			return err
 		}
-		results, err := runner.run(ctx, whole.Decode())
-		in.timedOut = errors.Is(err, errJQTimeout)
+		input := whole.Decode()
+		e.Load(&connector.Record{}) // frees the index
 
-		first := len(out)
-		for _, data := range results {
-			out = append(out, withJSON(in.record, data))
-		}
-		numberResults(&in.record, out[first:])
-		return out, err
-	}
+		sandbox.RestartTimer()
+		o.data, err = runJQ(code, input)
+		return err
+	}, nil
 }
 
-// jqRunner runs a program on another goroutine. gojq cannot interrupt a built-in function, and one such
-// as == can take years on a value with shared parts. The task must still be able to fail and to stop.
-type jqRunner struct {
-	code *gojq.Code
-	busy chan struct{} // held until a run ends, so that abandoned runs do not pile up
-}
-
-func (r jqRunner) run(ctx context.Context, event any) ([][]byte, error) {
-	select {
-	case r.busy <- struct{}{}:
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer cancelLater(ctx, cancel).Stop()
-
-	var results [][]byte
-	done := make(chan error, 1)
-	go func() {
-		var err error
-		defer func() {
-			if p := recover(); p != nil {
-				err = fmt.Errorf("the program crashed: %v", p)
-			}
-			<-r.busy
-			done <- err
-		}()
-		results, err = runJQ(ctx, r.code, event)
-	}()
-
-	select {
-	case err := <-done:
-		return results, err
-	case <-ctx.Done():
-		return nil, errJQTimeout
-	}
-}
-
-func runJQ(ctx context.Context, code *gojq.Code, event any) (results [][]byte, err error) {
+func runJQ(code *gojq.Code, input any) (results [][]byte, err error) {
 	size := 0
-	for values := code.RunWithContext(ctx, event); ; {
+	for values := code.Run(input); ; {
 		v, ok := values.Next()
 		if !ok {
 			return results, nil
@@ -107,9 +55,6 @@ func runJQ(ctx context.Context, code *gojq.Code, event any) (results [][]byte, e
 		if err, ok := v.(error); ok {
 			if halt, ok := errors.AsType[*gojq.HaltError](err); ok && halt.ExitCode() == 0 {
 				return results, nil
-			}
-			if ctx.Err() != nil {
-				return nil, errJQTimeout
 			}
 			return nil, printable(err)
 		}
@@ -132,22 +77,6 @@ func printable(err error) error {
 		}
 	}
 	return err
-}
-
-// cancelLater counts jqTimeout in ticks. A pause of the whole process costs only one of them, so it does
-// not turn a good record into a bad one.
-func cancelLater(ctx context.Context, cancel func()) *time.Timer {
-	const ticks = 10
-	return time.AfterFunc(jqTimeout/ticks, func() {
-		for range ticks - 1 {
-			select {
-			case <-ctx.Done():
-				return
-			case <-time.After(jqTimeout / ticks):
-			}
-		}
-		cancel()
-	})
 }
 
 // appendJSON encodes a result. Unlike gojq.Marshal it stops at the size limit, which a small value with

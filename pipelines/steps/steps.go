@@ -2,6 +2,9 @@
 // CloudEvent in the JSON format.
 //
 // The server validates steps, a runtime runs them, and the command line tries them on samples.
+//
+// Each step is compiled and run in one of two places, both bounded over all concurrent work: in this process
+// if its cost follows from small sizes (local.go), and otherwise in a capped worker process (worker.go).
 package steps
 
 import (
@@ -15,85 +18,96 @@ import (
 	"nekoq/mq/cloudevents"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
-	"nekoq/pipelines/steps/internal/event"
-	"nekoq/pipelines/steps/internal/pattern"
-	"nekoq/pipelines/steps/internal/rawjson"
 	"nekoq/pipelines/steps/internal/template"
 	"nekoq/services/errs"
+	"nekoq/services/record"
 )
 
-// step is a compiled step.
+// step is a step of a definition, prepared for running.
 type step struct {
-	field     string // such as steps[1].filter
-	apply     applyFunc
-	selects   bool // it leaves the event as it is
-	unbounded bool // in memory or time
-}
-
-// applyFunc appends the results for one record to out. Its error makes the record bad.
-type applyFunc func(ctx context.Context, in *input, out []connector.Record) ([]connector.Record, error)
-
-// input is a record on its way into a step.
-type input struct {
-	event    event.Event
-	record   connector.Record
-	original *connector.Record // as the source read it
-	timedOut bool              // a step reached its time limit
+	index    int
+	kind     string
+	field    string      // such as steps[1].filter
+	rules    []api.Route // of a route
+	source   string      // encoded; empty for original and plugin
+	isolated bool        // it always runs in a worker
 }
 
 // Validate compiles steps without running them. The error's Detail.Field is a path such as steps[1].filter.
-func Validate(steps []api.Step) error {
+func Validate(steps []api.Step) error { return ValidateContext(context.Background(), steps) }
+
+// ValidateContext is like Validate, and stops waiting for a worker when the context ends.
+func ValidateContext(ctx context.Context, steps []api.Step) error {
+	_, err := prepare(ctx, steps)
+	return err
+}
+
+// NeedsRuntime reports whether steps are too costly to try on a cluster node: jq, plug-ins, and templates
+// with JSONPath filter expressions.
+func NeedsRuntime(steps []api.Step) bool {
+	return slices.ContainsFunc(steps, func(s api.Step) bool {
+		return s.Plugin != nil || s.JQ != "" || template.HasFilters(s.Template)
+	})
+}
+
+// prepare decides where each step runs, and checks there that it compiles.
+func prepare(ctx context.Context, steps []api.Step) ([]step, error) {
+	prepared, localBytes := make([]step, len(steps)), 0
 	for i := range steps {
-		if _, err := compile(i, &steps[i]); err != nil {
-			return err
+		field, kinds := fmt.Sprintf("steps[%d]", i), kindsOf(&steps[i])
+		if len(kinds) != 1 {
+			return nil, errs.Invalid(field, strings.Join(kinds, ", "), "exactly one of filter, original, constant, template, jq, route and plugin")
 		}
+
+		s := &prepared[i]
+		*s = step{index: i, kind: kinds[0], field: field + "." + kinds[0], rules: steps[i].Route}
+		src := source{s.kind, textsOf(&steps[i])}
+		if src.texts == nil {
+			continue
+		}
+
+		s.source = string(record.Encode(&src))
+		if s.isolated = localBytes+len(s.source) > maxLocalSourceBytes || src.isUnbounded(); !s.isolated {
+			localBytes += len(s.source)
+		}
+		if err := s.check(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return prepared, nil
+}
+
+func (s *step) check(ctx context.Context) error {
+	check := checkLocally
+	if s.isolated {
+		check = checkInWorker
+	}
+	rejected, err := check(ctx, s)
+	switch rule, inRule := errors.AsType[ruleError](rejected); {
+	case err != nil:
+		return err
+	case inRule && s.kind == "route":
+		return invalid(fmt.Sprintf("%s[%d].when", s.field, rule.index), rejected)
+	case rejected != nil:
+		return invalid(s.field, rejected)
+	}
+
+	if i := slices.IndexFunc(s.rules, func(r api.Route) bool { return r.Topic == "" }); i >= 0 {
+		return invalid(fmt.Sprintf("%s[%d].topic", s.field, i), errors.New("a rule needs a topic"))
 	}
 	return nil
 }
 
-// NeedsRuntime reports whether steps must not run on a cluster node, because their cost is not bounded:
-// jq, plug-ins, and templates with JSONPath filter expressions.
-func NeedsRuntime(steps []api.Step) bool {
-	return slices.ContainsFunc(steps, func(s api.Step) bool {
-		compiled, err := compile(0, &s)
-		return err == nil && compiled.unbounded
-	})
-}
-
-// compile leaves apply nil for a plug-in.
-func compile(index int, s *api.Step) (step, error) {
-	field := fmt.Sprintf("steps[%d]", index)
-	kinds := kindsOf(s)
-	if len(kinds) != 1 {
-		return step{}, errs.Invalid(field, strings.Join(kinds, ", "), "exactly one of filter, original, constant, template, jq, route and plugin")
+func textsOf(s *api.Step) (texts [][]byte) {
+	for _, text := range [][]byte{s.Filter, s.Constant, s.Template, []byte(s.JQ)} {
+		if len(text) > 0 {
+			texts = append(texts, text)
+		}
 	}
-
-	var err error
-	c := step{field: field + "." + kinds[0]}
-	switch kinds[0] {
-	case "filter":
-		c.selects = true
-		c.apply, err = compileFilter(s.Filter)
-	case "route":
-		c.selects = true
-		c.apply, err = compileRoute(c.field, s.Route)
-		return c, err
-	case "original":
-		c.apply = restoreOriginal
-	case "constant":
-		c.apply, err = compileConstant(s.Constant)
-	case "template":
-		c.apply, c.unbounded, err = compileTemplate(s.Template)
-	case "jq":
-		c.unbounded = true
-		c.apply, err = compileJQ(s.JQ)
-	case "plugin":
-		c.unbounded = true
+	for _, rule := range s.Route {
+		texts = append(texts, rule.When)
 	}
-	if err != nil {
-		return step{}, invalid(c.field, err)
-	}
-	return c, nil
+	return texts
 }
 
 func kindsOf(s *api.Step) (kinds []string) {
@@ -113,83 +127,51 @@ func invalid(field string, err error) error {
 	return errs.New(errs.InvalidArgument, "%s: %.1000v", field, err).With(errs.Detail{Field: field})
 }
 
-func compileFilter(text []byte) (applyFunc, error) {
-	p, err := pattern.Compile(text)
-	if err != nil {
-		return nil, err
-	}
-	return func(_ context.Context, in *input, out []connector.Record) ([]connector.Record, error) {
-		if p.Match(&in.event) {
-			out = append(out, in.record)
+// selects reports whether the step leaves the event as it is.
+func (s *step) selects() bool { return s.kind == "filter" || s.kind == "route" }
+
+// appendResults appends the records that an outcome makes of a record.
+func (s *step) appendResults(out []connector.Record, r, original *connector.Record, o *outcome) []connector.Record {
+	first := len(out)
+	switch s.kind {
+	case "filter":
+		if o.match > 0 {
+			out = append(out, *r)
 		}
-		return out, in.event.Err()
-	}, nil
+	case "route":
+		if out = append(out, *r); o.match > 0 {
+			out[first].Topic = s.rules[o.match-1].Topic
+		}
+	case "original":
+		out = append(out, withOriginal(r, original))
+	default:
+		for _, data := range o.data {
+			out = append(out, withJSON(*r, data))
+		}
+		numberResults(r, out[first:])
+	}
+	return out
 }
 
-func compileRoute(field string, rules []api.Route) (applyFunc, error) {
-	patterns := make([]*pattern.Pattern, len(rules))
-	for i, rule := range rules {
-		var err error
-		if patterns[i], err = pattern.Compile(rule.When); err != nil {
-			return nil, invalid(fmt.Sprintf("%s[%d].when", field, i), err)
-		}
-		if rule.Topic == "" {
-			return nil, invalid(fmt.Sprintf("%s[%d].topic", field, i), errors.New("a rule needs a topic"))
-		}
-	}
-
-	return func(_ context.Context, in *input, out []connector.Record) ([]connector.Record, error) {
-		r := in.record
-		if i := slices.IndexFunc(patterns, func(p *pattern.Pattern) bool { return p.Match(&in.event) }); i >= 0 {
-			r.Topic = rules[i].Topic
-		}
-		return append(out, r), in.event.Err()
-	}, nil
-}
-
-func compileConstant(text []byte) (applyFunc, error) {
-	v, err := rawjson.Parse(text)
-	if err != nil {
-		return nil, fmt.Errorf("the constant is not valid JSON: %w", err)
-	}
-	data := slices.Clip(v.AppendCompact(nil))
-	return func(_ context.Context, in *input, out []connector.Record) ([]connector.Record, error) {
-		return append(out, withJSON(in.record, data)), nil
-	}, nil
-}
-
-func compileTemplate(text []byte) (apply applyFunc, unbounded bool, err error) {
-	t, err := template.Compile(text)
-	if err != nil {
-		return nil, false, err
-	}
-	return func(_ context.Context, in *input, out []connector.Record) ([]connector.Record, error) {
-		data, err := t.Render(&in.event)
-		if err != nil {
-			return out, err
-		}
-		return append(out, withJSON(in.record, data)), nil
-	}, t.HasFilters(), nil
-}
-
-func restoreOriginal(_ context.Context, in *input, out []connector.Record) ([]connector.Record, error) {
-	r := in.record
-	r.Data, r.Headers = in.original.Data, nil
-	for _, h := range in.record.Headers {
+// withOriginal restores the data that the source read, and what described it.
+func withOriginal(current, original *connector.Record) connector.Record {
+	r := *current
+	r.Data, r.Headers = original.Data, nil
+	for _, h := range current.Headers {
 		if !describesData(h) && h.Name != cloudevents.TypesHeader {
 			r.Headers = append(r.Headers, h)
 		}
 	}
-	for _, h := range in.original.Headers {
+	for _, h := range original.Headers {
 		if describesData(h) {
 			r.Headers = append(r.Headers, h)
 		}
 	}
 
-	attributes, _ := splitTypes(in.record.Headers)
-	_, data := splitTypes(in.original.Headers)
+	attributes, _ := splitTypes(current.Headers)
+	_, data := splitTypes(original.Headers)
 	r.Headers = appendTypes(r.Headers, append(attributes, data...))
-	return append(out, r), nil
+	return r
 }
 
 // withJSON replaces a record's data, and removes what described the previous data.

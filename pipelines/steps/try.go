@@ -11,6 +11,8 @@ import (
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/steps/internal/rawjson"
 	"nekoq/services/errs"
+	"nekoq/services/memory"
+	"nekoq/services/sandbox"
 )
 
 // Limits of the response to Try.
@@ -43,8 +45,7 @@ func Sample(index int, sample []byte) (connector.Record, error) {
 	return connector.Record{Key: messages[0].Key, Headers: messages[0].Headers, Data: messages[0].Data}, nil
 }
 
-// Try runs steps on samples. An invalid sample is a result with an error. It rejects plug-in steps, but
-// runs all others, so a server must check NeedsRuntime first.
+// Try runs steps on samples. An invalid sample is a result with an error. It rejects plug-in steps.
 func Try(ctx context.Context, r *api.TryRequest) (*api.Tried, error) {
 	chain, err := Open(ctx, r.Steps, nil)
 	if err != nil {
@@ -58,7 +59,7 @@ func Try(ctx context.Context, r *api.TryRequest) (*api.Tried, error) {
 		if err != nil {
 			record.Err = err
 		}
-		out, _, _, err := chain.Run(ctx, []connector.Record{record})
+		out, err := trySample(ctx, chain, record)
 		if err != nil {
 			return nil, err
 		}
@@ -70,9 +71,25 @@ func Try(ctx context.Context, r *api.TryRequest) (*api.Tried, error) {
 				return nil, errs.New(errs.InvalidArgument, "events: the steps yield more than %d records or %d bytes: try fewer samples",
 					maxTriedResults, maxTriedBytes).With(errs.Detail{Field: "events"})
 			}
+			if err := memory.FromContext(ctx).Cover(int64(size)); err != nil {
+				return nil, err
+			}
 		}
 	}
 	return tried, nil
+}
+
+// tryGate bounds the intermediate results of all samples, as a runtime's quota does those of its tasks.
+var tryGate = sandbox.NewGate(2)
+
+func trySample(ctx context.Context, chain *Chain, sample connector.Record) ([]connector.Record, error) {
+	if err := tryGate.Enter(ctx); err != nil {
+		return nil, err
+	}
+	defer tryGate.Leave(ctx)
+
+	out, _, _, err := chain.Run(ctx, []connector.Record{sample})
+	return out, err
 }
 
 func tryResult(sample int, r *connector.Record) api.TryResult {

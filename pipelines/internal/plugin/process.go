@@ -3,7 +3,6 @@ package plugin
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -13,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"nekoq/pipelines/internal/quota"
 )
 
 const (
@@ -35,11 +36,10 @@ type process struct {
 	stdin          io.WriteCloser
 	stdout, stderr *os.File
 
-	lines   chan []byte // closed at the end of standard output, after readErr is set
-	readErr error
-	exited  chan struct{}
-	logged  chan struct{} // closed at the end of standard error, after tail is set
-	tail    string
+	output chan fragment // closed at the end of standard output
+	exited chan struct{}
+	logged chan struct{} // closed at the end of standard error, after tail is set
+	tail   string
 
 	stopping chan struct{}
 	stopOnce sync.Once
@@ -48,8 +48,8 @@ type process struct {
 // startProcess starts a program in its own process group. Its log passes through redact.
 func startProcess(path string, logger *slog.Logger, redact func(string) string) (*process, error) {
 	p := &process{
-		cmd:   exec.Command(path),
-		lines: make(chan []byte), exited: make(chan struct{}), logged: make(chan struct{}), stopping: make(chan struct{}),
+		cmd:    exec.Command(path),
+		output: make(chan fragment), exited: make(chan struct{}), logged: make(chan struct{}), stopping: make(chan struct{}),
 	}
 	p.cmd.Env, p.cmd.SysProcAttr = environment(), ownGroup()
 	if err := p.start(); err != nil {
@@ -57,7 +57,7 @@ func startProcess(path string, logger *slog.Logger, redact func(string) string) 
 		return nil, err
 	}
 
-	go p.readLines()
+	go p.readOutput()
 	go p.readLog(logger, redact)
 	go func() {
 		defer close(p.exited)
@@ -94,17 +94,19 @@ func environment() []string {
 	})
 }
 
-func (p *process) readLines() {
-	defer close(p.lines)
-	scanner := bufio.NewScanner(p.stdout)
-	scanner.Buffer(make([]byte, 64<<10), maxLineBytes)
-	for scanner.Scan() {
+// readOutput reads ahead by one fragment, so a response takes memory only while exchange accounts for it.
+func (p *process) readOutput() {
+	defer close(p.output)
+	for reader := bufio.NewReaderSize(p.stdout, 64<<10); ; {
+		text, more, err := reader.ReadLine()
+		if err != nil {
+			return
+		}
 		select {
-		case p.lines <- slices.Clone(scanner.Bytes()):
+		case p.output <- fragment{slices.Clone(text), more}:
 		case <-p.stopping:
 		}
 	}
-	p.readErr = scanner.Err()
 }
 
 func (p *process) readLog(logger *slog.Logger, redact func(string) string) {
@@ -122,7 +124,7 @@ func (p *process) readLog(logger *slog.Logger, redact func(string) string) {
 	}
 }
 
-// exchange writes lines and reads one. After an error the process has ended.
+// exchange writes lines and reads one. After an error other than quota.ErrFull the process has ended.
 func (p *process) exchange(ctx context.Context, request []byte) ([]byte, error) {
 	timeout := time.NewTimer(responseTimeout)
 	defer timeout.Stop()
@@ -134,16 +136,22 @@ func (p *process) exchange(ctx context.Context, request []byte) ([]byte, error) 
 		_, _ = p.stdin.Write(request)
 	}()
 
-	var response []byte
-	for lines := p.lines; lines != nil || written != nil; {
+	response := lineBuffer{claim: quota.FromContext(ctx)}
+	for output := p.output; output != nil || written != nil; {
 		select {
 		case <-written:
 			written = nil
-		case line, ok := <-lines:
+		case f, ok := <-output:
 			if !ok {
 				return nil, p.outputEnded()
 			}
-			response, lines = line, nil
+			if response.add(f.text); response.size >= maxLineBytes {
+				p.stop(0)
+				return nil, fmt.Errorf("a response is longer than the limit of %d bytes: send fewer records at a time", maxLineBytes)
+			}
+			if !f.more {
+				output = nil
+			}
 		case <-timeout.C:
 			p.stop(0)
 			return nil, fmt.Errorf("no response within %v: it must write one line for each request and flush it%s", responseTimeout, p.lastOutput())
@@ -152,14 +160,34 @@ func (p *process) exchange(ctx context.Context, request []byte) ([]byte, error) 
 			return nil, ctx.Err()
 		}
 	}
-	return response, nil
+	return slices.Concat(response.parts...), response.err
+}
+
+// fragment is a part of a line of standard output.
+type fragment struct {
+	text []byte
+	more bool // the line continues
+}
+
+// lineBuffer collects a response. Once the quota of a step denies the memory, it only measures the rest.
+type lineBuffer struct {
+	claim *quota.Claim
+	parts [][]byte
+	size  int
+	err   error
+}
+
+func (l *lineBuffer) add(text []byte) {
+	const copies = 3 // the line, its events and their records
+	l.size += len(text)
+	if err := l.claim.Cover(copies * l.size); err != nil {
+		l.parts, l.err = nil, err
+	} else if l.err == nil {
+		l.parts = append(l.parts, text)
+	}
 }
 
 func (p *process) outputEnded() error {
-	if errors.Is(p.readErr, bufio.ErrTooLong) {
-		p.stop(0)
-		return fmt.Errorf("a response is longer than the limit of %d bytes: send fewer records at a time", maxLineBytes)
-	}
 	p.stop(exitTimeout)
 	return fmt.Errorf("ended unexpectedly (%v)%s", p.cmd.ProcessState, p.lastOutput())
 }

@@ -23,9 +23,13 @@ var errTooMuchWork = errors.New("the record takes too much work: use fewer condi
 //
 // Its errors are sticky: after one, members are missing and the caller must discard its result.
 type Event struct {
+	// Scratch is a buffer that steps reuse from record to record.
+	Scratch []byte
+
 	record      connector.Record
 	parser      rawjson.Parser
-	texts       []byte // attributes as JSON
+	texts       []byte                   // attributes as JSON
+	long        map[string]rawjson.Value // attributes that are too long to copy for each lookup
 	data, whole rawjson.Value
 	work        int
 	err         error
@@ -35,8 +39,16 @@ type Event struct {
 func (e *Event) Load(r *connector.Record) {
 	e.parser.Reset()
 	e.record, e.texts, e.work, e.err = *r, e.texts[:0], 0, nil
-	e.data, e.whole = rawjson.Value{}, rawjson.Value{}
+	e.data, e.whole, e.long = rawjson.Value{}, rawjson.Value{}, nil
+
+	const maxKeptBytes = 2 << 20
+	if cap(e.texts)+cap(e.Scratch) > maxKeptBytes {
+		e.texts, e.Scratch = nil, nil
+	}
 }
+
+// Work returns what has been spent on the record.
+func (e *Event) Work() int { return e.work }
 
 // Err returns why the record is bad.
 func (e *Event) Err() error { return e.err }
@@ -69,7 +81,22 @@ func (e *Event) Member(name string) rawjson.Value {
 	if value == "" || e.hasTypes() || !utf8.ValidString(value) {
 		return e.build().Member(name)
 	}
-	return e.parseString(value)
+	return e.parseAttribute(name, value)
+}
+
+func (e *Event) parseAttribute(name, value string) rawjson.Value {
+	const maxCopiedBytes = 128
+	if len(value) <= maxCopiedBytes {
+		return e.parseString(value)
+	}
+
+	if e.long == nil {
+		e.long = map[string]rawjson.Value{}
+	}
+	if e.Spend(len(value)); e.long[name].Kind() == rawjson.Missing {
+		e.long[name] = e.parseString(value)
+	}
+	return e.long[name]
 }
 
 // Whole returns the event as an object.

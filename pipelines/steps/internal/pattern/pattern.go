@@ -2,6 +2,7 @@
 package pattern
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +13,10 @@ import (
 
 // maxDepth limits the names in the path of a field.
 const maxDepth = 64
+
+// maxPathFactor limits the paths of all fields to a multiple of the pattern's size. Each path repeats the
+// names above it, so their size could otherwise be quadratic.
+const maxPathFactor = maxDepth
 
 // Pattern holds the conditions on one object, all of which must be met.
 type Pattern struct {
@@ -32,8 +37,27 @@ func Compile(text []byte) (*Pattern, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the pattern is not valid JSON: %w", err)
 	}
+	if size, limit := pathBytes(v, 0), maxPathFactor*len(text); size > limit {
+		return nil, fmt.Errorf("the full paths of the pattern's fields have %d bytes together, and the limit is %d: use shorter names, or nest fewer fields under them", size, limit)
+	}
+
 	p := &Pattern{}
 	return p, p.add(v, "")
+}
+
+// pathBytes bounds the size of all paths below a value whose own path has prefix bytes.
+func pathBytes(v rawjson.Value, prefix int) (total int) {
+	for key, member := range v.Members() {
+		if name := key.Text(); string(name) != "$or" {
+			path := prefix + len(name) + 1
+			total += min(1+bytes.Count(name, []byte(".")), maxDepth)*path + pathBytes(member, path)
+			continue
+		}
+		for alternative := range member.Elements() {
+			total += pathBytes(alternative, prefix)
+		}
+	}
+	return total
 }
 
 // add adds the conditions of an object. The prefix is its path and a dot, or empty for the event.

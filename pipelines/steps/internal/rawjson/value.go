@@ -91,6 +91,18 @@ func (v Value) Elements() iter.Seq[Value] {
 	}
 }
 
+// Children yields the elements of an Array or the values of an Object.
+func (v Value) Children() iter.Seq[Value] {
+	return func(yield func(Value) bool) {
+		name := 0 // nodes before each child
+		if v.Kind() == Object {
+			name = 1
+		}
+		for i := 1 + name; i < len(v.nodes) && yield(v.child(i)); i += name + int(v.nodes[i].size) {
+		}
+	}
+}
+
 // Decode returns the value as package json does with UseNumber.
 func (v Value) Decode() any {
 	switch v.Kind() {

@@ -24,6 +24,9 @@ type path struct {
 	filters  bool
 }
 
+// mayFilter also counts a stray backslash, after which the parser might see other quotes than this does.
+func mayFilter(path string) bool { return indexUnquoted(path, `?\`) >= 0 }
+
 func parsePath(text string) (*path, error) {
 	parsed, err := jsonpath.Parse(text)
 	if err != nil {
@@ -125,26 +128,22 @@ func (s *selection) apply(segment *spec.Segment, v rawjson.Value) {
 	if len(s.values) > maxSelected || !s.event.Spend(costOfValue*v.Size()*len(segment.Selectors())) {
 		return
 	}
-	children := slices.Collect(v.Elements())
-	for _, member := range v.Members() {
-		children = append(children, member)
-	}
 
 	for _, selector := range segment.Selectors() {
 		switch selector := selector.(type) {
 		case spec.WildcardSelector:
-			for _, c := range children {
+			for c := range v.Children() {
 				s.add(c)
 			}
 		case *spec.FilterSelector:
-			for _, c := range children {
+			for c := range v.Children() {
 				if selector.Eval(c.Decode(), s.root) {
 					s.add(c)
 				}
 			}
 		case spec.SliceSelector:
 			if v.Kind() == rawjson.Array {
-				s.addSlice(selector, children)
+				s.addSlice(selector, v)
 			}
 		default:
 			s.add(child(v, selector))
@@ -152,19 +151,28 @@ func (s *selection) apply(segment *spec.Segment, v rawjson.Value) {
 	}
 
 	if segment.IsDescendant() {
-		for _, c := range children {
+		for c := range v.Children() {
 			s.apply(segment, c)
 		}
 	}
 }
 
-func (s *selection) addSlice(slice spec.SliceSelector, elements []rawjson.Value) {
-	lower, upper := slice.Bounds(len(elements))
-	step := slice.Step()
-	for i := lower; step > 0 && i < upper; i += step {
-		s.add(elements[i])
+// addSlice walks the array instead of indexing it, since a list of its elements can be 24 times its size.
+func (s *selection) addSlice(slice spec.SliceSelector, array rawjson.Value) {
+	length := 0
+	for range array.Elements() {
+		length++
 	}
-	for i := upper; step < 0 && i > lower; i += step {
-		s.add(elements[i])
+	lower, upper := slice.Bounds(length)
+
+	i, step, first := 0, slice.Step(), len(s.values)
+	for element := range array.Elements() {
+		if step > 0 && lower <= i && i < upper && (i-lower)%step == 0 || step < 0 && lower < i && i <= upper && (upper-i)%step == 0 {
+			s.add(element)
+		}
+		i++
+	}
+	if step < 0 {
+		slices.Reverse(s.values[first:])
 	}
 }

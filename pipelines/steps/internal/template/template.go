@@ -16,11 +16,10 @@ import (
 // ErrTooLarge reports data beyond the limit of a record.
 var ErrTooLarge = fmt.Errorf("the data is larger than the limit of %d bytes", api.MaxRecordBytes)
 
-// Template is a compiled template. One goroutine uses it.
+// Template is a compiled template. It is safe for concurrent use.
 type Template struct {
-	parts   []part
-	filters bool
-	buffer  []byte
+	parts     []part
+	parsePath func(text string) (*path, error)
 }
 
 // part is literal JSON, followed by the value of a path if it has one.
@@ -40,17 +39,26 @@ const (
 )
 
 // Compile parses a template.
-func Compile(text []byte) (*Template, error) {
+func Compile(text []byte) (*Template, error) { return compile(text, parsePath) }
+
+// HasFilters reports whether Compile may meet a filter expression. Neither parsing nor evaluating one has a
+// bounded cost, so this parses no path.
+func HasFilters(text []byte) (found bool) {
+	_, _ = compile(text, func(text string) (*path, error) { // Compile stops at the same errors
+		found = found || mayFilter(text)
+		return nil, nil
+	})
+	return found
+}
+
+func compile(text []byte, parsePath func(string) (*path, error)) (*Template, error) {
 	v, err := rawjson.Parse(text)
 	if err != nil {
 		return nil, fmt.Errorf("the template is not valid JSON: %w", err)
 	}
-	t := &Template{parts: []part{{}}}
+	t := &Template{parts: []part{{}}, parsePath: parsePath}
 	return t, t.add(v)
 }
-
-// HasFilters reports whether a path has a filter expression, whose cost is not bounded.
-func (t *Template) HasFilters() bool { return t.filters }
 
 func (t *Template) add(v rawjson.Value) error {
 	switch v.Kind() {
@@ -120,7 +128,7 @@ func (t *Template) addString(text string) error {
 			t.addLiteral("$")
 			n = 2
 		case strings.HasPrefix(text, "${"):
-			if n = closingBrace(text) + 1; n == 0 {
+			if n = indexUnquoted(text, "}") + 1; n == 0 {
 				return fmt.Errorf("%.200q has no closing brace (write $$ for a literal $)", text)
 			}
 			if err := t.addPath(text[2:n-1], inString); err != nil {
@@ -135,12 +143,12 @@ func (t *Template) addString(text string) error {
 	return nil
 }
 
-// closingBrace returns the offset of the first } outside of a path's quotes, or -1.
-func closingBrace(text string) int {
+// indexUnquoted returns the offset of the first of some characters outside of a path's quotes, or -1.
+func indexUnquoted(text, characters string) int {
 	var quote byte
 	for i := 0; i < len(text); i++ {
 		switch c := text[i]; {
-		case quote == 0 && c == '}':
+		case quote == 0 && strings.IndexByte(characters, c) >= 0:
 			return i
 		case quote == 0 && (c == '"' || c == '\''):
 			quote = c
@@ -159,19 +167,19 @@ func (t *Template) addLiteral(text string) {
 }
 
 func (t *Template) addPath(text string, where place) error {
-	p, err := parsePath(text)
+	p, err := t.parsePath(text)
 	if err != nil {
 		return err
 	}
 	last := &t.parts[len(t.parts)-1]
 	last.path, last.place = p, where
-	t.parts, t.filters = append(t.parts, part{}), t.filters || p.filters
+	t.parts = append(t.parts, part{})
 	return nil
 }
 
 // Render returns the template filled in from an event, as compact JSON.
 func (t *Template) Render(e *event.Event) ([]byte, error) {
-	out := t.buffer[:0]
+	out := e.Scratch[:0]
 	for i := range t.parts {
 		p, start := &t.parts[i], len(out)
 		if p.place == asMember && out[start-1] != '{' {
@@ -196,7 +204,7 @@ func (t *Template) Render(e *event.Event) ([]byte, error) {
 			return nil, ErrTooLarge
 		}
 	}
-	t.buffer = out
+	e.Scratch = out
 	return slices.Clone(out), nil
 }
 

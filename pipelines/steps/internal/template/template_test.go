@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"github.com/theory/jsonpath"
 
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/steps/internal/event"
@@ -72,5 +73,16 @@ func TestErrors(t *testing.T) {
 	} {
 		_, err := render(c.template, c.data)
 		assert.ErrorContains(t, err, c.want, c.template)
+	}
+}
+
+func TestSlicesSelectWhatTheLibraryDoes(t *testing.T) {
+	numbers := []string{"", "-9", "-3", "-2", "-1", "0", "1", "2", "3", "9"}
+	for i := range 1000 {
+		selector := "[0," + numbers[i/100] + ":" + numbers[i/10%10] + ":" + numbers[i%10] + "]"
+		want, _ := json.Marshal(jsonpath.MustParse("$" + selector).Select([]any{0, 1, 2, 3, 4}))
+		got, err := render(`"$.data`+selector+`"`, `[0,1,2,3,4]`)
+		require.NoError(t, err)
+		require.Equal(t, string(want), got, selector)
 	}
 }

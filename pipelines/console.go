@@ -78,6 +78,7 @@ func (s *Service) Rules() []console.Rule {
 	return []console.Rule{
 		s.rule("pipeline_failed", console.Bad, judgeFailure),
 		s.rule("pipeline_pending", console.Warn, s.judgePending),
+		s.rule("pipeline_loses_runtimes", console.Bad, s.describeLosses),
 		s.rule("pipeline_retains_log", console.Warn, s.judgeRetainedLog),
 		{Code: owner.Code, Judge: s.ownerNotices},
 	}

@@ -32,6 +32,7 @@ type leader struct {
 	mu        sync.Mutex
 	runtimes  map[table.Holder]*runtime
 	probes    []*probe
+	losses    map[lossKey]losses
 	blocked   map[string]blockage           // pipelines with a task that cannot be assigned
 	redactors map[string]*outgoing.Redactor // of the published tasks, by pipeline
 	changed   chan struct{}                 // closed and replaced when an assignment may have changed
@@ -85,6 +86,7 @@ func (s *Service) checkInterval() time.Duration { return min(time.Second, s.cfg.
 func (s *Service) lead(ctx context.Context, _ uint64) {
 	ctx = asNode(ctx)
 	l := &leader{Service: s, term: ctx, wake: make(chan struct{}, 1), runtimes: map[table.Holder]*runtime{}, changed: make(chan struct{})}
+	l.losses = map[lossKey]losses{}
 	s.leader.Store(l)
 	defer s.leader.Store(nil)
 
@@ -157,6 +159,7 @@ func (l *leader) expire(now time.Time, suspended bool) (expired bool) {
 			delete(l.runtimes, holder)
 		case r.presence != departed:
 			l.deps.Logger.Warn("the lease of a pipeline runtime has expired", "runtime", r.Name, "lease", l.cfg.Lease)
+			l.noteLoss(r, now)
 			l.depart(r)
 			expired = true
 		}

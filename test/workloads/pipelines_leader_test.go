@@ -215,3 +215,26 @@ func TestFollowersForwardAndANewLeaderKeepsTheHolders(t *testing.T) {
 		awaitRunning(sites[0], sites[1])
 	})
 }
+
+func TestTaskThatKeepsLosingRuntimesNeedsAttention(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const code = "pipeline_loses_runtimes"
+		s := startPipelines(t, func(c *configs.Config) { c.Pipelines.HeartbeatInterval, c.Pipelines.Lease = time.Second, 3*time.Second })
+		requireQuietAfter := func(d time.Duration) {
+			time.Sleep(d)
+			_, body := s.http("GET", "/v1/system/attention", "")
+			require.NotContains(t, body, code)
+		}
+		s.apply("p", fileCopy)
+
+		orderly := s.runtime("orderly")
+		orderly.task("p")
+		orderly.leave()
+		s.runtime("first").task("p")
+		requireQuietAfter(time.Minute)
+
+		s.runtime("second").task("p")
+		s.awaitAlert(code)
+		requireQuietAfter(11 * time.Minute)
+	})
+}

@@ -42,7 +42,7 @@ spec:
               valueFrom: { secretKeyRef: { name: nekoq-connect, key: runtime-token } }
           resources:
             requests: { cpu: 250m, memory: 128Mi }
-            limits: { memory: 512Mi }
+            limits: { memory: 1Gi }
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -39,6 +39,12 @@ func (p *Parser) Reset() {
 
 // Parse is like the function Parse. The value is valid until Reset.
 func (p *Parser) Parse(text []byte) (Value, error) {
+	// An index that grows in steps takes more than twice its size meanwhile. Earlier values keep the old one.
+	const largeBytes = 1 << 20
+	if len(text) > largeBytes {
+		p.nodes = make([]node, 0, estimateNodes(text))
+	}
+
 	first := len(p.nodes)
 	p.text = text
 
@@ -57,6 +63,22 @@ func (p *Parser) Parse(text []byte) (Value, error) {
 		return Value{}, fmt.Errorf("it ends unexpectedly after %d bytes", len(text))
 	}
 	return Value{}, fmt.Errorf("unexpected %q at byte %d", text[i:i+1], i+1)
+}
+
+// estimateNodes counts the punctuation that precedes values and names, and adds room for a few small texts.
+func estimateNodes(text []byte) int {
+	n, inString := 0, false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			inString = !inString
+		case !inString && (c == ',' || c == ':' || c == '[' || c == '{'):
+			n++
+		}
+	}
+	return min(n, len(text)/2) + 1024
 }
 
 // tooDeep takes the place of an error's offset.

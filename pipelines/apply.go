@@ -16,6 +16,7 @@ import (
 	"nekoq/services/outgoing"
 	"nekoq/services/owner"
 	"nekoq/services/replica"
+	"nekoq/services/sandbox"
 	"nekoq/services/state"
 )
 
@@ -66,6 +67,9 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyRequest) (*api.Applied,
 	if err := s.read(ctx, replica.Linearizable, func(view *state.View) error { return s.prepare(ctx, view, c) }); err != nil {
 		return nil, err
 	}
+	if err := steps.ValidateContext(withCallersTurn(ctx), c.spec.Steps); err != nil { // may wait, so it holds no view
+		return nil, err
+	}
 	if r.DryRun {
 		return s.preview(ctx, c)
 	}
@@ -84,6 +88,11 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyRequest) (*api.Applied,
 		return nil, err
 	}
 	return &api.Applied{Outcome: applied.Outcome, Pipeline: *pipeline}, nil
+}
+
+// withCallersTurn makes users take turns at compiling and trying steps.
+func withCallersTurn(ctx context.Context) context.Context {
+	return sandbox.WithOwner(ctx, "user "+auth.FromContext(ctx).Name)
 }
 
 // prepare validates a change and completes its command.
@@ -108,9 +117,6 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 
 	restored, err := restoreHidden(c.spec, c.old)
 	if err := cmp.Or(err, checkSize(c.spec), c.spec.Validate()); err != nil {
-		return err
-	}
-	if err := steps.Validate(c.spec.Steps); err != nil {
 		return err
 	}
 	resolved, err := s.grantSecrets(ctx, view, c)

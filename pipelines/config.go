@@ -25,7 +25,7 @@ type Config struct {
 	RecoveredAfter    time.Duration `koanf:"recovered_after" doc:"How long a failed pipeline must run again before its alert is resolved."`
 	RetainedAlert     int64         `koanf:"retained_alert_bytes" doc:"A pipeline needs attention when it holds back more than this many bytes of a database's log."`
 
-	Runtime        string   `koanf:"runtime" doc:"Whether this node runs tasks itself: on, off or auto (on in LocalSwitch, off in a cluster). Steps have no memory limit, so clusters should use nekoq connect."`
+	Runtime        string   `koanf:"runtime" doc:"Whether this node runs tasks itself: on, off or auto (on in LocalSwitch, off in a cluster). Tasks compete with the node for CPU and memory, so clusters should use nekoq connect."`
 	RuntimeDir     string   `koanf:"runtime_dir" doc:"Directory that the file connectors of the built-in runtime may read and write. Empty allows none."`
 	RuntimeLabels  []string `koanf:"runtime_labels" doc:"Labels of the built-in runtime, as NAME=VALUE."`
 	RuntimePlugins []string `koanf:"runtime_plugins" doc:"Plug-ins of the built-in runtime, as NAME=PATH with an absolute path."`

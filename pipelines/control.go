@@ -146,7 +146,8 @@ func (s *Service) Verify(ctx context.Context, r *api.Ref) (*api.Verified, error)
 
 // Try runs steps on samples.
 func (s *Service) Try(ctx context.Context, r *api.TryRequest) (*api.Tried, error) {
-	if err := steps.Validate(r.Steps); err != nil {
+	ctx = withCallersTurn(ctx)
+	if err := steps.ValidateContext(ctx, r.Steps); err != nil {
 		return nil, err
 	}
 	for i := range r.Steps {

@@ -26,7 +26,8 @@ var errTooManyResults = fmt.Errorf("the record yields more than %d records or %d
 
 // Processor is a step that runs in a plug-in.
 type Processor interface {
-	// Process returns one result for each record. After an error the processor is unusable.
+	// Process returns one result for each record. After an error the processor is unusable, unless the
+	// runtime only lacked the memory for the results.
 	Process(ctx context.Context, records []connector.Record) ([]Result, error)
 	Close() error
 }

@@ -71,6 +71,7 @@ var rooms = []room{
 	{"traces", 3, 1, "traces, span metrics and logs"},
 	{"client", 4, 1, "the Go SDK"},
 	{"pipelines/connector", 4, 1, "what sources and sinks implement"},
+	{"pipelines/internal/quota", 4, 1, "the memory for the output of steps"},
 	{"pipelines/steps", 4, 2, "filters, transforms and routes"},
 	{"pipelines/internal", 4, 3, "the connectors"},
 	{"pipelines/pipelinefile", 4, 3, "pipeline files, parsed like configuration items"},

@@ -276,3 +276,21 @@ func TestServiceCanBeDisabled(t *testing.T) {
 		failWith(t, errs.ServiceOff, "services.mq", s.root, &api.Apply, definition(t, "p", fileCopy, `"on_error":{"topic":"bad"}`))
 	})
 }
+
+func TestTaskThatExceedsItsMemoryFailsAlone(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startPipelines(t, func(c *configs.Config) { c.Pipelines.Runtime = pipelines.RuntimeOn })
+		s.declare("in")
+		s.declare("out")
+		const ends = `"source":{"topic":"in"},"sink":{"topic":"out"}`
+		s.apply("greedy", ends, `"steps":[{"jq":"\"x\" * 1e9"}]`)
+		s.apply("modest", ends, `"steps":[{"jq":".data"}]`)
+
+		s.publish("in", "1")
+		require.Regexp(t, `^record ".+": steps\[0\].jq: the program (needed|ran for) more than`, s.await("greedy", api.Failed, "").Reason)
+		s.awaitAlert("pipeline_failed")
+
+		s.publish("in", "2")
+		wait.For(t, "the other pipeline goes on", func() bool { return s.do(&api.Get, "modest").Counts.Written == 2 })
+	})
+}

@@ -8,12 +8,14 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 
 	"nekoq/mq/cloudevents"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/quota"
 	"nekoq/services/errs"
 	"nekoq/services/outgoing"
 )
@@ -101,7 +103,7 @@ func open(ctx context.Context, env connector.Env, p *api.Plugin, role string, fi
 }
 
 // call returns a response of the wanted type. If the plug-in reports an error, it returns that along with
-// the response. Any other error ends the process.
+// the response. Any other error but quota.ErrFull ends the process.
 func (c *conn) call(ctx context.Context, req request, want string) (*response, error) {
 	if c.broken != nil {
 		return nil, c.broken
@@ -116,6 +118,9 @@ func (c *conn) call(ctx context.Context, req request, want string) (*response, e
 		return nil, c.fail("%w", err)
 	}
 	line, err := c.process.exchange(ctx, buffer.Bytes())
+	if errors.Is(err, quota.ErrFull) {
+		return nil, err
+	}
 	if err != nil {
 		return nil, c.fail("%w", err)
 	}

@@ -24,6 +24,7 @@ import (
 	mqapi "nekoq/mq/api"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/quota"
 	"nekoq/pipelines/steps"
 	"nekoq/services/testkit/wait"
 )
@@ -295,4 +296,25 @@ func TestStep(t *testing.T) {
 	assert.ErrorContains(t, err, "1 results for 4 records")
 	_, err = process(`{}`, in[:1])
 	assert.ErrorContains(t, err, `either "records" or "error"`)
+}
+
+func TestResponseOfAStepWaitsForTheQuota(t *testing.T) {
+	const response = `{"type":"results","results":[{"records":[` + event + `]}]}`
+	env, _ := scripted(t, ok, response+strings.Repeat(" ", 200<<10), response)
+	s, err := OpenStep(t.Context(), env, env.Task.Spec.Sink.Plugin)
+	require.NoError(t, err)
+	defer s.Close()
+
+	pool := quota.NewPool(1 << 20)
+	other, err := pool.Run(t.Context(), "other", 0, func(ctx context.Context) error { return quota.FromContext(ctx).Keep(1 << 20) }, nil)
+	require.NoError(t, err)
+
+	var outcomes []error
+	_, err = pool.Run(t.Context(), "orders", 0, func(ctx context.Context) error {
+		_, err := s.Process(ctx, batchOf("1").Records)
+		outcomes = append(outcomes, err)
+		return err
+	}, other.Release)
+	require.NoError(t, err)
+	require.Equal(t, []error{quota.ErrFull, nil}, outcomes)
 }

@@ -36,6 +36,10 @@ func (s *Service) evaluateRules(ctx context.Context, _ uint64) {
 
 	var trackers map[string]*tracker
 	for {
+		if err := s.adoptRules(ctx); err != nil && ctx.Err() == nil {
+			s.deps.Logger.Warn("cannot record the owners of alert rules; will retry", "error", err)
+		}
+
 		var rules []table.Rule
 		err := s.read(ctx, replica.Stale, func(view *state.View) (err error) {
 			rules, err = table.ListRules(view)

@@ -2,13 +2,16 @@ package alerts
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"nekoq/services/alerts/api"
 	"nekoq/services/alerts/internal/table"
+	"nekoq/services/audit"
 	"nekoq/services/console"
 	"nekoq/services/errs"
 	"nekoq/services/owner"
+	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -44,4 +47,46 @@ func (s *Service) blockedNotices(ctx context.Context) (notices []console.Notice)
 func isRetired(view *state.View, r *table.Receiver) bool {
 	rule, _, err := table.GetRule(view, r.Rule)
 	return err != nil || rule.Receiver != r.ID
+}
+
+// adoptRules gives each rule from before cluster version 3 to the user whom the audit log names as its author.
+func (s *Service) adoptRules(ctx context.Context) error {
+	var rules, actors map[uint64]string // by revision
+	err := s.read(ctx, replica.Stale, func(view *state.View) (err error) {
+		if rules, err = findUnadopted(view); err == nil && len(rules) > 0 {
+			actors, err = audit.Actors(view, "alert", slices.Collect(maps.Keys(rules)))
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+
+	for revision, name := range rules {
+		adopt := table.Adopt{Rule: name, Owner: owner.Owner{}.OrActor(actors[revision])}
+		if _, err := replica.Submit(ctx, s.deps.Replica, table.KindAdopt, record.Encode(&adopt)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// findUnadopted returns the names of the rules whose owner can and must be recorded, by their revision.
+func findUnadopted(view *state.View) (map[uint64]string, error) {
+	rules, err := table.ListRules(view)
+	if err != nil || view.ClusterVersion() < owner.Since {
+		return nil, err
+	}
+
+	names := map[uint64]string{}
+	for _, rule := range rules {
+		receiver, err := table.FindReceiver(view, rule.Receiver)
+		if err != nil {
+			return nil, err
+		}
+		if !receiver.IsOwnerRecorded() {
+			names[rule.Revision] = rule.Name
+		}
+	}
+	return names, nil
 }

@@ -67,7 +67,10 @@ func applySetRule(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if !sameReceiver {
 		receiver = &Receiver{ID: tx.Next(), Rule: name}
 	}
-	receiver.Destination, receiver.Owner, receiver.Watched = p.Destination, p.Owner, p.Definition
+	receiver.Destination = p.Destination
+	if tx.ClusterVersion() >= owner.Since {
+		receiver.Owner, receiver.Watched = p.Owner, p.Definition
+	}
 	tx.Put(Receivers, ReceiverKey(receiver.ID), record.Encode(receiver))
 	if !sameRule {
 		tx.Put(Rules, []byte(name), record.Encode(&Rule{Definition: p.Definition, Revision: tx.Next(), Receiver: receiver.ID}))
@@ -78,6 +81,34 @@ func applySetRule(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	tx.Note(state.Note{Kind: "alert", Name: []byte(name), Action: state.SetAction(old != nil), Detail: p.Definition.On})
 	tx.Emit(Topic, []byte(name), false)
+	return nil, nil
+}
+
+// Adopt records the owner of a rule from before cluster version 3, unless a user has set the rule since.
+type Adopt struct {
+	Rule  string
+	Owner owner.Owner
+}
+
+// Fields is the stored form.
+func (a *Adopt) Fields(c *record.Codec) {
+	c.String(&a.Rule)
+	a.Owner.Fields(c)
+}
+
+func applyAdopt(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[Adopt](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	rule, receiver, err := GetRule(tx, p.Rule)
+	if err != nil || receiver.IsOwnerRecorded() {
+		return nil, err
+	}
+
+	receiver.Owner, receiver.Watched = p.Owner, rule.Definition
+	tx.Put(Receivers, ReceiverKey(receiver.ID), record.Encode(receiver))
+	tx.Emit(Topic, []byte(p.Rule), false)
 	return nil, nil
 }
 

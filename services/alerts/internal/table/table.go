@@ -29,6 +29,7 @@ const (
 	KindDeleteRule command.Kind = 0x0801 // DeleteRule
 	KindTransition command.Kind = 0x0802 // Transition
 	KindDelivery   command.Kind = 0x0803 // Delivery
+	KindAdopt      command.Kind = 0x0804 // Adopt
 )
 
 // Topic has an event for every change, with the rule's name as key. The data is a bool: whether the
@@ -54,6 +55,9 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindTransition, "alert_transition", since, applyTransition)
 	reg.Handle(KindDelivery, "alert_delivery", since, applyDelivery)
 	reg.Unaudited("the leader only carries out a rule, and alerts have their own history", KindTransition, KindDelivery)
+
+	reg.Handle(KindAdopt, "alert_rule_adopt", owner.Since, applyAdopt)
+	reg.Unaudited("it repeats what the audit log says", KindAdopt)
 }
 
 // Definition is what a rule watches.
@@ -117,11 +121,14 @@ func (r *Receiver) Fields(c *record.Codec) {
 	c.String(&r.Rule)
 	r.Destination.Fields(c)
 	c.String(&r.Error)
-	if c.More(!r.Owner.IsZero()) {
+	if c.More(r.IsOwnerRecorded()) {
 		r.Owner.Fields(c)
 		r.Watched.Fields(c)
 	}
 }
+
+// IsOwnerRecorded is false for a row from before cluster version 3. A recorded owner may be zero.
+func (r *Receiver) IsOwnerRecorded() bool { return r.Watched.Name != "" }
 
 // ReceiverKey is the key of a row of Receivers, and the prefix of its notifications.
 func ReceiverKey(id uint64) []byte { return binary.BigEndian.AppendUint64(nil, id) }

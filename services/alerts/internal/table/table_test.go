@@ -43,7 +43,7 @@ func newStore(t *testing.T) *store {
 		require.NoError(t, machine.Close())
 	})
 
-	s := &store{t: t, replica: r, log: []command.Command{state.SetClusterVersion(since)}}
+	s := &store{t: t, replica: r, log: []command.Command{state.SetClusterVersion(state.MaxClusterVersion)}}
 	_, err = r.Propose(t.Context(), s.log[0])
 	require.NoError(t, err)
 	return s
@@ -196,7 +196,10 @@ func TestFormats(t *testing.T) {
 		{Kind: KindDelivery, Payload: record.Encode(&Delivery{Receiver: ruleRevision, Sequence: Sequence{ruleRevision + 1, 1}, Error: "gone"})},
 		{Kind: KindDeleteRule, Payload: record.Encode(&DeleteRule{Name: "a"})},
 		{Kind: KindDeleteRule, Payload: record.Encode(&DeleteRule{Name: "a"}), Refused: true},
+		{Kind: KindSetRule, Payload: record.Encode(&SetRule{Definition: definition})},
 		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(owner.Since).Payload},
+		{Kind: KindAdopt, Payload: record.Encode(&Adopt{Rule: "a", Owner: owner.Owner{}.OrActor("http:ann")})},
+		{Kind: KindAdopt, Payload: record.Encode(&Adopt{Rule: "a"})}, // changes nothing
 		{Kind: KindSetRule, Payload: record.Encode(&SetRule{Definition: definition, Owner: owner.Owner{User: "ann", Created: 7}})},
 		{Kind: KindSetRule, Payload: record.Encode(&SetRule{Definition: definition, Owner: owner.Owner{User: "bob", Created: 8}})},
 	})

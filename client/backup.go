@@ -26,7 +26,8 @@ type Backup struct {
 	Done, Total int64
 }
 
-// TakeBackup has a server take a backup of everything while it runs.
+// TakeBackup has a server take a backup of everything while it runs. If streams or packages
+// cannot be reached, it or the first Read fails, unless the request has AllowIncomplete.
 func (c *Client) TakeBackup(ctx context.Context, r BackupRequest) (*Backup, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	b := &Backup{cancel: cancel}

@@ -8,6 +8,7 @@ import (
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/agents"
 	"nekoq/hosts/internal/packages"
+	"nekoq/hosts/internal/table"
 	"nekoq/services/state"
 )
 
@@ -16,6 +17,12 @@ func Dir(dataDir string) string { return filepath.Join(dataDir, "hosts") }
 
 // Packages returns the packages of this node, for backups.
 func (s *Service) Packages() *packages.Service { return s.packages }
+
+// HasRecentPackages reports whether the state names packages that belong in a backup.
+func HasRecentPackages(view *state.View) bool {
+	_, recent := table.PackagesInUse(view)
+	return len(recent) > 0
+}
 
 // RestorePackage adds a package from a backup to a data directory that no server uses.
 func RestorePackage(dataDir, hash string, size int64, content io.Reader) error {

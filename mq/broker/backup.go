@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -146,6 +147,16 @@ func (d *Door) SaveStream(ctx context.Context, name string, begin func(head []by
 
 // FolderName is the folder of the door in a node's data folder.
 const FolderName = "nats"
+
+// HasStreams reports whether a data directory holds any JetStream stream.
+func HasStreams(dataDir string) bool {
+	found, _ := fs.Glob(os.DirFS(dataDir), FolderName+"/*/jetstream/*/streams/*") // only a bad pattern fails
+	return len(found) > 0
+}
+
+// HasUnmovedStreams reports whether this node has streams that ListStreams misses, because they are
+// not in the cluster yet.
+func (d *Door) HasUnmovedStreams() bool { return d.health.unmoved.Load() }
 
 // Folder is the streams of a node that does not run.
 type Folder struct {

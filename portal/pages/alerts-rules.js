@@ -13,7 +13,7 @@ import {refreshMs, useFields} from './hosts-parts.js';
 /**
  * @typedef {object} Condition
  * @property {unknown} name
- * @property {unknown} target What the rule's target names.
+ * @property {unknown} [target] What the rule's target names.
  * @property {unknown} [unit] Unit of the threshold, if there is one.
  * @property {number} [scale] Units in a threshold of 1.
  * @property {boolean} [ofSpans] Whether it has an operation and a window.
@@ -33,6 +33,7 @@ const conditions = () => ({
 	disk: {name: t`Disk usage`, target: t`Host`, unit: '%', scale: 100},
 	crash_loop: {name: t`Crash loop`, target: t`App`},
 	rollback: {name: t`Rolled-back release`, target: t`App`},
+	backup_failed: {name: t`Failed backup`},
 });
 
 /** @type {(on: string) => Condition} */
@@ -101,7 +102,7 @@ function RuleForm({rule, saved, close}) {
 			throw new Error(`${t`A rule named ${name} already exists.`}`);
 		}
 		await call('PUT', rulePath(name), {
-			on: fields.on, target: text('target'), for: text('for'), ...isWebhook ? {url: text('url'), secret: text('secret')} : {topic: text('topic')},
+			on: fields.on, target: target ? text('target') : undefined, for: text('for'), ...isWebhook ? {url: text('url'), secret: text('secret')} : {topic: text('topic')},
 			...Boolean(unit) && {above: Number(fields.above) / scale}, ...ofSpans && {operation: text('operation'), window: text('window')},
 		});
 		saved();
@@ -111,7 +112,7 @@ function RuleForm({rule, saved, close}) {
 		<${Field} label=${t`Name`}><input class="mono" required disabled=${Boolean(rule)} ...${input('name')} /><//>
 		<${Field} label=${t`Condition`}><select value=${fields.on} onChange=${input('on').onInput}>
 			${Object.entries(conditions()).map(([on, {name}]) => html`<option value=${on}>${name}</option>`)}</select><//>
-		<${Field} label=${target} hint=${t`Leave empty to watch each one.`}><input class="mono" ...${input('target')} /><//>
+		${target && html`<${Field} label=${target} hint=${t`Leave empty to watch each one.`}><input class="mono" ...${input('target')} /><//>`}
 		${unit && html`<${Field} label=${t`Threshold (${unit})`}><input type="number" min="0" step="any" required ...${input('above')} /><//>`}
 		${ofSpans && html`<${Field} label=${t`Operation`} hint=${t`Leave empty for all requests.`}><input class="mono" ...${input('operation')} /><//>
 			<${Field} label=${t`Evaluation window`}><input class="mono" placeholder="5m" ...${input('window')} /><//>`}

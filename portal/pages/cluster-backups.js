@@ -17,7 +17,10 @@ export function Backups() {
 		${d.files.length > 0 && html`<${Files} all=${d.files} />`}`}<//></section>`;
 }
 
+const omissions = (m) => [m.left_out, m.left_out_packages, m.left_out_other].flatMap((names) => names ?? []).join(', ');
+
 const Files = ({all}) => html`<${Table} label=${t`Backups`} rows=${all} columns=${[
-	[t`File`, (f) => html`<span class="mono">${f.name}</span>${f.error && html`<div class="bad">${f.error}</div>`}`],
+	[t`File`, (f) => html`<span class="mono">${f.name}</span>${f.error && html`<div class="bad">${f.error}</div>`}
+		${omissions(f.manifest) && html`<div class="bad">${t`Incomplete. It lacks:`} ${omissions(f.manifest)}</div>`}`],
 	[t`Created`, (f) => f.manifest.taken && html`<${When} at=${f.manifest.taken} />`],
 	[t`Size`, (f) => bytes(f.bytes), 'num'], [t`Store revision`, (f) => num(f.manifest.revision), 'num'], [t`Node`, (f) => f.manifest.node_id]]} />`;

@@ -29,6 +29,9 @@ func (s *Service) SetRule(ctx context.Context, request *api.Rule) (*api.Rule, er
 	if err != nil {
 		return nil, err
 	}
+	if err := s.checkVersion(ctx, r.On); err != nil {
+		return nil, err
+	}
 	if err := s.require(ctx, append(condition.Needs(&r), publishDemands(r.Topic)...)); err != nil {
 		return nil, err
 	}
@@ -49,6 +52,16 @@ func (s *Service) SetRule(ctx context.Context, request *api.Rule) (*api.Rule, er
 		return nil, err
 	}
 	return s.describeRule(&set.Definition, &table.Receiver{Destination: set.Destination, Owner: set.Owner, Watched: set.Definition}), nil
+}
+
+// checkVersion rejects a condition that an older node could not evaluate as the leader.
+func (s *Service) checkVersion(ctx context.Context, on string) error {
+	return s.read(ctx, replica.Linearizable, func(view *state.View) error {
+		if since := conditionSpecs[on].since; view.ClusterVersion() < since {
+			return state.ErrVersionTooOld("the condition "+on, since, view.ClusterVersion())
+		}
+		return nil
+	})
 }
 
 // require checks permissions that the declaration of an operation does not list.

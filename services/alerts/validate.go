@@ -37,8 +37,10 @@ var (
 var conditionSpecs = map[string]struct {
 	service string
 	above   *threshold
-	spans   bool // it uses operation and window
-	app     bool // its target is AREA/NAME
+	spans   bool   // it uses operation and window
+	app     bool   // its target is AREA/NAME
+	single  bool   // it has no targets to choose from
+	since   uint32 // the cluster version that it needs, if it is newer than alerts
 }{
 	api.ErrorRate:      {service: "traces", above: fraction, spans: true},
 	api.P99:            {service: "traces", above: seconds, spans: true},
@@ -49,6 +51,7 @@ var conditionSpecs = map[string]struct {
 	api.Disk:           {service: "hosts", above: fraction},
 	api.CrashLoop:      {service: "hosts", app: true},
 	api.Rollback:       {service: "hosts", app: true},
+	api.BackupFailed:   {service: "backup", single: true, since: 3},
 }
 
 var validName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
@@ -83,6 +86,8 @@ func normalize(r *api.Rule) error {
 	switch {
 	case spec.above == nil && r.Above != 0:
 		return errUnused("above", r.On)
+	case spec.single && r.Target != "":
+		return errUnused("target", r.On)
 	case !spec.spans && r.Operation != "":
 		return errUnused("operation", r.On)
 	case !spec.spans && r.Window != 0:

@@ -28,26 +28,25 @@ var backupService = service{
 	name:     "backup",
 	register: func(*state.Registry, parts) {},
 	start: func(_ context.Context, a *App) (running, error) {
+		sources := backupSources{a}
 		s := backup.New(backup.Deps{
 			Replica: a.replica, Machine: a.machine, Clock: a.clock, Logger: a.log, Describe: a.describeBackup,
-			Streams: func() backup.Streams {
-				if d := Find[*broker.Door](a); d != nil {
-					return d
-				}
-				return nil
-			},
-			Packages: func() backup.Packages {
-				if s := Find[*hosts.Service](a); s != nil {
-					return s.Packages()
-				}
-				return nil
-			},
+			Streams: sources.streams, Packages: sources.packages, OutOfReach: sources.outOfReach, Nodes: nodes{a},
 		}, a.cfg.Backup)
-		s.Start()
+		a.onScrape.MustRegister(s.Collector())
 		return running{
-			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Backup) }, operations: s.Operations(), forms: rest.Forms(), rules: s.Rules(), drain: s.Drain,
+			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Backup) }, operations: s.Operations(), forms: rest.Forms(),
+			rules: s.Rules(), conditions: s.Conditions(), drain: s.Drain,
 		}, nil
 	},
+}
+
+// scheduleBackups is called when all components run. An earlier backup would miss the packages and
+// streams of those that have not started yet.
+func (a *App) scheduleBackups() {
+	if s := Find[*backup.Service](a); s != nil {
+		s.Start()
+	}
 }
 
 func (a *App) describeBackup(m *api.Manifest) {

@@ -484,7 +484,7 @@ func TestBackupWaitsForJetStreamOrSaysWhy(t *testing.T) {
 
 		// One that does not wait names what it lacks.
 		js.asked = 2
-		partial, err := sw.Client().TakeBackup(t.Context(), client.BackupRequest{Stale: true})
+		partial, err := sw.Client().TakeBackup(t.Context(), client.BackupRequest{Stale: true, AllowIncomplete: true})
 		require.NoError(t, err)
 		defer partial.Close()
 		checked, err := app.VerifyBackup(t.Context(), partial, t.TempDir(), io.Discard, nil)

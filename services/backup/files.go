@@ -63,6 +63,7 @@ func (f *Files) Verify(ctx context.Context, in io.Reader, scratch string) (*api.
 	if err != nil {
 		return nil, err
 	}
+	out.Incomplete = out.Manifest.Omissions()
 	return out, nil
 }
 
@@ -226,6 +227,7 @@ func (f *Files) Restore(ctx context.Context, in io.Reader, dir string) (*api.Res
 		_ = os.RemoveAll(part)
 		return nil, errs.From(err)
 	}
+	out.Incomplete = out.Manifest.Omissions()
 	return out, nil
 }
 

@@ -47,14 +47,14 @@ func (s *packageSet) addRecent(ctx context.Context) error {
 	return err
 }
 
-// describe lists the packages in the manifest. One that is lost does not cost the whole backup.
+// describe lists the packages in the manifest, and names those that are lost.
 func (s *packageSet) describe(ctx context.Context, m *api.Manifest, log *slog.Logger) error {
 	for _, hash := range slices.Sorted(maps.Keys(s.sizes)) {
 		switch err := s.source.Verify(ctx, hash, s.sizes[hash]); {
 		case ctx.Err() != nil:
 			return errs.From(ctx.Err())
 		case err != nil:
-			log.Warn("the backup omits a package", "hash", hash, "error", err)
+			log.Warn("a package cannot be backed up", "hash", hash, "error", err)
 			m.LeftOutPackages = append(m.LeftOutPackages, hash)
 		default:
 			m.Packages = append(m.Packages, api.PackageFile{Hash: hash, Size: s.sizes[hash]})

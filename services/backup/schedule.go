@@ -3,7 +3,6 @@ package backup
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,7 +11,6 @@ import (
 
 	"nekoq/services/backup/api"
 	"nekoq/services/backup/archive"
-	"nekoq/services/console"
 	"nekoq/services/datafile"
 	"nekoq/services/errs"
 )
@@ -31,12 +29,6 @@ const (
 	retryAfter = 5 * time.Minute
 )
 
-// failure is why the folder has no newer backup.
-type failure struct {
-	err   error
-	since time.Time
-}
-
 // keepFolder writes a backup whenever one is due and this node is the one to do it.
 func (s *Service) keepFolder() {
 	tick := s.Clock.NewTicker(folderPoll)
@@ -45,17 +37,14 @@ func (s *Service) keepFolder() {
 	for {
 		now := s.Clock.Now().UTC()
 		cfg := s.cfg.Load()
-		if s.writes(cfg) && s.isDue(cfg, now) && now.Sub(tried).Abs() >= retryAfter {
-			tried = now
-			file, err := s.save(s.ctx, cfg, func(int64, int64) {})
-			if s.ctx.Err() != nil {
-				return
-			}
-			if s.noteOutcome(err); err != nil {
+		switch {
+		case !s.writes(cfg):
+			s.noteOutcome(nil) // the node that has taken over reports its own failures
+			tried = time.Time{}
+		case s.cluster() != "" && now.Sub(tried).Abs() >= retryAfter: // a cluster without its ID has not formed yet
+			if err := s.saveIfDue(cfg, now); err != nil && s.ctx.Err() == nil {
+				tried = now
 				s.Logger.Error("backup failed; retrying", "folder", cfg.Dir, "error", err, "pause", retryAfter)
-			} else {
-				tried = time.Time{}
-				s.Logger.Info("backup written", "file", filepath.Join(cfg.Dir, file.Name), "bytes", file.Bytes, "revision", file.Manifest.Revision)
 			}
 		}
 
@@ -80,53 +69,38 @@ func dueAt(cfg *Config, now time.Time) time.Time {
 	return now.Add(-cfg.Offset).Truncate(cfg.Every).Add(cfg.Offset)
 }
 
-// isDue tells whether the folder lacks the backup that was due last. A cluster without its id is
-// not formed yet.
-func (s *Service) isDue(cfg *Config, now time.Time) bool {
-	if s.cluster() == "" {
-		return false
-	}
+// saveIfDue writes a backup if the current period has no good one, or the last attempt failed. The
+// first of a period may be incomplete, since it is better than none. Retries write only a complete one.
+func (s *Service) saveIfDue(cfg *Config, now time.Time) error {
 	own, err := s.own(cfg.Dir)
-	return err != nil || len(own) == 0 || own[0].at.Before(dueAt(cfg, now))
-}
-
-func (s *Service) noteOutcome(err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	switch {
-	case err == nil:
-		s.failed = nil
-	case s.failed == nil:
-		s.failed = &failure{err, s.Clock.Now().UTC()}
-	default:
-		s.failed.err = err
-	}
-}
-
-func (s *Service) lastFailure() *failure {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.failed == nil {
+	first := err != nil || len(own) == 0 || own[0].at.Before(dueAt(cfg, now))
+	if !first && s.lastFailure() == nil && cfg.accepts(describe(cfg.Dir, own[0].name)) {
 		return nil
 	}
-	f := *s.failed
-	return &f
+
+	file, err := s.save(s.ctx, cfg, first || cfg.AllowIncomplete, func(int64, int64) {})
+	if err == nil {
+		s.Logger.Info("backup written", "file", filepath.Join(cfg.Dir, file.Name), "bytes", file.Bytes, "revision", file.Manifest.Revision)
+	}
+	err = cfg.outcome(file, err)
+	s.noteOutcome(err)
+	return err
 }
 
-// Rules give what needs attention.
-func (s *Service) Rules() []console.Rule {
-	return []console.Rule{{Code: "backup_failed", Judge: func(context.Context) []console.Notice {
-		f := s.lastFailure()
-		if f == nil {
-			return nil
-		}
-		return []console.Notice{{
-			Code: "backup_failed", Severity: console.Bad, Subject: s.Replica.NodeID(), Since: f.since.Truncate(time.Second), Link: "/portal/cluster",
-			Text:   "The backup failed: " + errs.From(f.err).Message,
-			Remedy: fmt.Sprintf("The backup is retried every %s. Check that %s (backup.dir) exists and that its disk has free space", retryAfter, s.cfg.Load().Dir),
-		}}
-	}}}
+// outcome returns why the result of save does not count as a success, or nil if it does.
+func (c *Config) outcome(file *api.File, err error) error {
+	switch {
+	case err != nil:
+		return err
+	case file.Error != "":
+		return errs.New(errs.Corrupt, "%s cannot be read: %s", file.Name, file.Error)
+	case c.AllowIncomplete:
+		return nil
+	}
+	return file.Manifest.CheckComplete()
 }
+
+func (c *Config) accepts(file *api.File) bool { return c.outcome(file, nil) == nil }
 
 // saved is a file of this cluster in the folder.
 type saved struct {
@@ -164,7 +138,7 @@ func (s *Service) own(dir string) (list []saved, err error) {
 
 // save writes a backup into the folder and removes what is too old. A file has its name only when
 // it is whole and on the disk.
-func (s *Service) save(ctx context.Context, cfg *Config, report func(done, total int64)) (*api.File, error) {
+func (s *Service) save(ctx context.Context, cfg *Config, allowIncomplete bool, report func(done, total int64)) (*api.File, error) {
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, folderError(cfg.Dir, err)
 	}
@@ -175,7 +149,7 @@ func (s *Service) save(ctx context.Context, cfg *Config, report func(done, total
 		return nil, folderError(cfg.Dir, err)
 	}
 
-	err = s.write(ctx, out, &api.TakeRequest{}, report)
+	err = s.write(ctx, out, &api.TakeRequest{AllowIncomplete: allowIncomplete}, report)
 	if err == nil {
 		err = out.Sync()
 	}
@@ -203,12 +177,20 @@ func folderError(dir string, err error) error {
 }
 
 // removeOld removes the backups beyond those that are kept, and what an end of this node cut off.
+// The newest complete backup always stays.
 func (s *Service) removeOld(cfg *Config) {
 	list, err := s.own(cfg.Dir)
 	if err != nil {
 		return
 	}
-	for _, old := range list[min(cfg.Keep, len(list)):] {
+	lastComplete := slices.IndexFunc(list, func(one saved) bool {
+		file := describe(cfg.Dir, one.name)
+		return file.Error == "" && file.Manifest.CheckComplete() == nil
+	})
+	for i, old := range list {
+		if i < cfg.Keep || i == lastComplete {
+			continue
+		}
 		if err := os.Remove(filepath.Join(cfg.Dir, old.name)); err != nil {
 			s.Logger.Warn("cannot remove an old backup", "file", old.name, "error", err)
 		}

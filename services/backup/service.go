@@ -46,6 +46,10 @@ type Deps struct {
 	Streams func() Streams
 	// Packages returns those of the node, nil while it has none. The field may be nil too.
 	Packages func() Packages
+	// OutOfReach describes data that exists, but that Streams and Packages do not list. It may be nil.
+	OutOfReach func(ctx context.Context, withStreams bool) ([]string, error)
+	// Nodes reaches the node that backup.node names.
+	Nodes operation.Nodes
 	// Describe fills in what the node knows: its cluster, id and version, and the cluster keys.
 	Describe func(m *api.Manifest)
 	Clock    clock.Clock  // nil is the system's

@@ -47,14 +47,11 @@ func (s *Service) write(ctx context.Context, out io.Writer, q *api.TakeRequest, 
 
 	m := &api.Manifest{ClusterVersion: version, Revision: snapshot.Revision(), Taken: s.Clock.Now().UTC().Truncate(time.Millisecond), StateBytes: snapshot.Size(), Streams: []api.Stream{}}
 	s.Describe(m)
-	streams := s.Streams()
-	if streams != nil && !q.NoStreams {
-		if m.Streams, m.LeftOut, err = s.awaitStreams(ctx, streams, q.Stale); err != nil {
-			return withoutStreams(err)
-		}
+	var streams Streams
+	if !q.NoStreams {
+		streams = s.Streams()
 	}
-
-	if err := packages.describe(ctx, m, s.Logger); err != nil {
+	if err := s.listContents(ctx, m, q, streams, packages); err != nil {
 		return err
 	}
 
@@ -90,6 +87,32 @@ func (s *Service) write(ctx context.Context, out io.Writer, q *api.TakeRequest, 
 	return file.Close()
 }
 
+// listContents adds the streams and packages to the manifest. It rejects an incomplete backup before
+// the first byte is written, so that every protocol can report the error.
+func (s *Service) listContents(ctx context.Context, m *api.Manifest, q *api.TakeRequest, streams Streams, packages *packageSet) (err error) {
+	if streams != nil {
+		if m.Streams, m.LeftOut, err = s.awaitStreams(ctx, streams, q.Stale); err != nil {
+			if !q.AllowIncomplete || ctx.Err() != nil {
+				return withoutStreams(err)
+			}
+			m.Streams, m.LeftOut = []api.Stream{}, nil
+			m.LeftOutOther = []string{"all JetStream streams: " + errs.From(err).Message}
+		}
+	}
+	if s.OutOfReach != nil {
+		others, err := s.OutOfReach(ctx, !q.NoStreams)
+		if err != nil {
+			return err
+		}
+		m.LeftOutOther = append(m.LeftOutOther, others...)
+	}
+
+	if err := packages.describe(ctx, m, s.Logger); err != nil || q.AllowIncomplete {
+		return err
+	}
+	return m.CheckComplete()
+}
+
 // JetStream elects leaders of its own, some seconds after the cluster has one.
 const (
 	streamsPatience = 20 * time.Second
@@ -97,14 +120,14 @@ const (
 )
 
 // awaitStreams lists the streams when JetStream answers for all of them. A stale backup asks once, since
-// there may be no majority to wait for. A stream whose nodes stay away does not cost the whole backup.
+// there may be no majority to wait for.
 func (s *Service) awaitStreams(ctx context.Context, from Streams, stale bool) (_ []api.Stream, missing []string, _ error) {
 	for began := time.Now(); ; {
 		all, missing, err := from.ListStreams(ctx)
 		mayCome := len(missing) > 0 || errs.Has(err, errs.Unavailable)
 		if !mayCome || stale || time.Since(began) >= streamsPatience {
 			if err == nil && len(missing) > 0 {
-				s.Logger.Warn("the backup omits streams for which no node responded", "streams", missing)
+				s.Logger.Warn("streams cannot be backed up, because none of their nodes responded", "streams", missing)
 			}
 			return all, missing, err
 		}
@@ -278,13 +301,13 @@ func (t *taking) Close() {
 }
 
 // Save writes a backup into the folder now.
-func (s *Service) Save(ctx context.Context, _ *api.SaveRequest) (*api.File, error) {
+func (s *Service) Save(ctx context.Context, q *api.SaveRequest) (*api.File, error) {
 	cfg := s.cfg.Load()
 	if cfg.Dir == "" {
 		return nil, errs.New(errs.FailedPrecond, "this node has no backup directory; set backup.dir, or download a backup with `nekoq backup FILE`")
 	}
-	file, err := s.save(ctx, cfg, func(done, total int64) { console.Report(ctx, done, total) })
-	s.noteOutcome(err)
+	file, err := s.save(ctx, cfg, q.AllowIncomplete, func(done, total int64) { console.Report(ctx, done, total) })
+	s.noteOutcome(cfg.outcome(file, err))
 	if errors.Is(err, context.Canceled) {
 		err = errs.From(err)
 	}

@@ -437,7 +437,7 @@ func TestBackupsHoldTheCurrentAndPreviousPackages(t *testing.T) {
 	c.releasePackage(api.AppRef{Name: "till"}, lost)
 	lost.damageOn(t, node)
 
-	assert.Contains(t, c.MustNekoq("backup", file), "NOT in the backup, because no intact copy could be reached: "+lost.Hash)
+	assert.Contains(t, c.MustNekoq("backup", file, "--allow-incomplete"), "incomplete: it lacks packages of which no intact copy could be reached: "+lost.Hash)
 	var checked backupapi.Checked
 	require.NoError(t, json.Unmarshal([]byte(c.MustNekoq("backup", "verify", file, "--output", "json")), &checked))
 	assert.ElementsMatch(t, []backupapi.PackageFile{backupapi.PackageFile(previous.Package), backupapi.PackageFile(current.Package)}, checked.Manifest.Packages)

@@ -59,6 +59,7 @@ const (
 	Disk           = "disk"
 	CrashLoop      = "crash_loop"
 	Rollback       = "rollback"
+	BackupFailed   = "backup_failed"
 )
 
 // Limits of alerts.
@@ -78,7 +79,7 @@ type Ref struct {
 // Rule says what to watch and whom to notify.
 type Rule struct {
 	Ref
-	On        string             `json:"on" enum:"error_rate,p99,backlog,dead_letters,pipeline_failed,host_offline,disk,crash_loop,rollback" doc:"Condition to watch."`
+	On        string             `json:"on" enum:"error_rate,p99,backlog,dead_letters,pipeline_failed,host_offline,disk,crash_loop,rollback,backup_failed" doc:"Condition to watch."`
 	Target    string             `json:"target,omitempty" maxBytes:"512" doc:"Service, queue, pipeline, host or app to watch. By default each one is watched, and has its own alert."`
 	Operation string             `json:"operation,omitempty" maxBytes:"256" doc:"For error_rate and p99: the operation to watch. Defaults to the service's requests."`
 	Above     float64            `json:"above,omitempty" doc:"Threshold: a fraction for error_rate and disk, seconds for p99, and messages for backlog and dead_letters. Defaults to 0.9 for disk, and otherwise to 0; p99 requires it."`

@@ -40,6 +40,8 @@ type TakeRequest struct {
 	operation.OnNode
 	Stale     bool `json:"stale,omitempty" doc:"Back up this node's local state, which works without a quorum. The latest writes may be missing."`
 	NoStreams bool `json:"no_streams,omitempty" doc:"Exclude the JetStream streams: event logs and streams created by NATS clients."`
+
+	AllowIncomplete bool `json:"allow_incomplete,omitempty" doc:"Accept a backup that lacks streams or packages which cannot be reached. By default it is rejected."`
 }
 
 // Chunk is the next bytes of a backup file.
@@ -78,6 +80,7 @@ type Manifest struct {
 
 	Packages        []PackageFile `json:"packages,omitempty" doc:"Packages of the current and previous releases of apps."`
 	LeftOutPackages []string      `json:"left_out_packages,omitempty" doc:"Hashes of the packages that are missing because no intact copy could be reached."`
+	LeftOutOther    []string      `json:"left_out_other,omitempty" doc:"Descriptions of other missing data, such as that of a service that is disabled on the node."`
 }
 
 // Bytes is how much is backed up, as far as it was known at the beginning.
@@ -109,7 +112,10 @@ type Stream struct {
 type ListRequest struct{ operation.OnNode }
 
 // SaveRequest names the node that writes.
-type SaveRequest struct{ operation.OnNode }
+type SaveRequest struct {
+	operation.OnNode
+	AllowIncomplete bool `json:"allow_incomplete,omitempty" doc:"Accept a backup that lacks streams or packages which cannot be reached. By default it is rejected."`
+}
 
 // File is a backup in the folder of a node.
 type File struct {
@@ -125,7 +131,7 @@ type Backups struct {
 	Dir   string     `json:"dir" doc:"The node's backup directory (backup.dir); empty if none is configured."`
 	Files []File     `json:"files" doc:"Backups in the directory, newest first."`
 	Next  *time.Time `json:"next,omitempty" doc:"Time of this node's next backup; absent if another node writes backups or none is scheduled."`
-	Error string     `json:"error,omitempty" doc:"Why the last backup failed; absent if it succeeded."`
+	Error string     `json:"error,omitempty" doc:"Why the last backup failed or is incomplete; absent if it succeeded."`
 }
 
 // Checked is what `nekoq backup verify` has found in a file that is whole.
@@ -133,6 +139,8 @@ type Checked struct {
 	Manifest Manifest  `json:"manifest"`
 	Services []Service `json:"services"` // in the order of their names
 	Streams  []Stream  `json:"streams"`
+	// Incomplete has the omissions of the manifest.
+	Incomplete []string `json:"incomplete,omitempty"`
 }
 
 // Service is what a backup has of one service.
@@ -158,4 +166,6 @@ type Restored struct {
 	// Revision is the store revision with which the new state begins.
 	Revision uint64   `json:"revision"`
 	Streams  []Stream `json:"streams"`
+	// Incomplete has the omissions of the manifest.
+	Incomplete []string `json:"incomplete,omitempty"`
 }

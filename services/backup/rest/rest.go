@@ -38,6 +38,7 @@ func document(_ *httpapi.Server, doc *huma.Operation) {
 		query("node", "string", "ID of the node that takes the backup. Default: the node that receives the request."),
 		httpapi.StaleParam(),
 		query("no_streams", "boolean", "Exclude the JetStream streams."),
+		query("allow_incomplete", "boolean", "Accept a backup that lacks streams or packages which cannot be reached. By default it is rejected."),
 	}
 	doc.Responses["200"] = &huma.Response{
 		Description: "The backup file. An interrupted response leaves a truncated file, which `nekoq backup verify` detects.",
@@ -50,18 +51,24 @@ func document(_ *httpapi.Server, doc *huma.Operation) {
 // file from being used again.
 const writeTimeout = 30 * time.Second
 
+func readRequest(c *gin.Context) (q *api.TakeRequest, err error) {
+	q = &api.TakeRequest{OnNode: operation.OnNode{Node: c.Query("node")}}
+	for name, flag := range map[string]*bool{"no_streams": &q.NoStreams, "allow_incomplete": &q.AllowIncomplete} {
+		if v, given := c.GetQuery(name); given {
+			if *flag, err = strconv.ParseBool(v); err != nil {
+				return nil, errs.Invalid(name, v, "true or false")
+			}
+		}
+	}
+	q.Stale, err = httpapi.StaleOf(c)
+	return q, err
+}
+
 func serve(c *gin.Context, open func(context.Context, *api.TakeRequest) (operation.Source[api.Chunk], error)) {
-	q := &api.TakeRequest{OnNode: operation.OnNode{Node: c.Query("node")}}
-	var err error
-	if q.Stale, err = httpapi.StaleOf(c); err != nil {
+	q, err := readRequest(c)
+	if err != nil {
 		httpapi.Fail(c, err)
 		return
-	}
-	if v, given := c.GetQuery("no_streams"); given {
-		if q.NoStreams, err = strconv.ParseBool(v); err != nil {
-			httpapi.Fail(c, errs.Invalid("no_streams", v, "true or false"))
-			return
-		}
 	}
 	ctx := c.Request.Context()
 	chunks, err := open(ctx, q)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"testing"
@@ -8,12 +9,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/cmd/nekoq/internal/cli/exit"
+	server "nekoq/services/app"
+	"nekoq/services/backup"
+	"nekoq/services/errs"
 	"nekoq/services/localswitch"
 )
 
 // row: nekoq 15: a backup is taken, checked and put back by commands, each of which says what it found.
 func TestBackupCommands(t *testing.T) {
-	s, dir := setup{connect: on(localswitch.ForTest(t).App())}, t.TempDir()
+	node := localswitch.ForTest(t).App()
+	s, dir := setup{connect: on(node)}, t.TempDir()
 	file, data := filepath.Join(dir, "monday.nqb"), filepath.Join(dir, "data")
 	says := func(code int, text string, args ...string) {
 		t.Helper()
@@ -32,6 +37,21 @@ func TestBackupCommands(t *testing.T) {
 
 	whole, err := os.ReadFile(file)
 	require.NoError(t, err)
+
+	// An incomplete backup replaces a file only on request.
+	server.Find[*backup.Service](node).OutOfReach = func(context.Context, bool) ([]string, error) { return []string{"the orders"}, nil }
+	const incomplete = "the backup is incomplete: it lacks the orders"
+	says(exit.For(errs.FailedPrecond), incomplete, "backup", file, "--force")
+	kept, err := os.ReadFile(file)
+	require.NoError(t, err)
+	require.Equal(t, whole, kept)
+	require.NoFileExists(t, file+".part")
+
+	says(0, incomplete, "backup", file, "--force", "--allow-incomplete")
+	says(0, incomplete, "backup", "-", "--allow-incomplete")
+	says(0, incomplete, "backup", "verify", file)
+	says(0, incomplete, "restore", file, "--data-dir", t.TempDir())
+
 	require.NoError(t, os.WriteFile(file, whole[:len(whole)/2], 0o600))
 	says(exit.Error, "the backup is truncated", "backup", "verify", file)
 }

@@ -20,7 +20,7 @@ import (
 // conditionFlag selects a condition.
 type conditionFlag struct {
 	name, on string
-	target   string                             // the flag that names what it watches
+	target   string                             // the flag that names what it watches, if any
 	parse    func(text string) (float64, error) // of the threshold; nil if the flag takes no value
 	usage    string
 }
@@ -35,6 +35,7 @@ var conditionFlags = []conditionFlag{
 	{"disk", api.Disk, "host", parseDiskPercent, "fire when a host's disk is more than this `PERCENT` full, such as 90%"},
 	{"crash-loop", api.CrashLoop, "app", nil, "fire when an app keeps crashing"},
 	{"rollback", api.Rollback, "app", nil, "fire when a rollout of an app has failed"},
+	{"backup-failed", api.BackupFailed, "", nil, "fire when a scheduled backup has failed or is incomplete"},
 }
 
 var targetFlags = []string{"service", "queue", "pipeline", "host", "app"}
@@ -96,6 +97,9 @@ func readCondition(f *pflag.FlagSet, rule *api.Rule) (err error) {
 
 	c := chosen[0]
 	for _, name := range targetFlags {
+		if f.Changed(name) && c.target == "" {
+			return errs.New(errs.InvalidArgument, "--%s does not apply to --%s, which has no target", name, c.name)
+		}
 		if f.Changed(name) && name != c.target {
 			return errs.New(errs.InvalidArgument, "--%s does not apply to --%s; use --%s", name, c.name, c.target)
 		}

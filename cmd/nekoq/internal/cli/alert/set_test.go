@@ -26,6 +26,7 @@ func TestConditionFlags(t *testing.T) {
 		"--dead-letters":                 "dead_letters > 0",
 		"--dead-letters=7":               "dead_letters > 7",
 		"--pipeline p --pipeline-failed": "pipeline_failed",
+		"--backup-failed":                "backup_failed",
 		"--host-offline":                 "host_offline",
 		"--host web1 --disk 90%":         "disk > 90%",
 		"--app prod/shop --crash-loop":   "crash_loop",

@@ -37,6 +37,8 @@ func Command(state *invocation.State) *cobra.Command {
 streams as of just after it. If FILE is -, the backup goes to standard output. FILE appears only
 once it is complete. Restore it with "nekoq restore".
 
+If a stream or a package cannot be reached, the command fails and leaves FILE as it was.
+
 Secrets stay encrypted in the backup. Store the cluster key separately.`,
 		Example: `  nekoq backup monday.nqb
   nekoq backup - | ssh store 'cat > monday.nqb'
@@ -48,10 +50,13 @@ Secrets stay encrypted in the backup. Store the cluster key separately.`,
 	cmd.Flags().StringVar(&q.Node, "node", "", "node that takes the backup (default: the connected node)")
 	cmd.Flags().BoolVar(&q.Stale, "stale", false, "back up the node's local state, which works without a quorum")
 	cmd.Flags().BoolVar(&q.NoStreams, "no-streams", false, "exclude JetStream streams")
+	cmd.Flags().BoolVar(&q.AllowIncomplete, "allow-incomplete", false, allowIncompleteUsage)
 	cmd.Flags().BoolVar(&force, "force", false, "overwrite FILE if it exists")
 	cmd.AddCommand(a.backupVerify(), a.backupList(), a.backupSave())
 	return cmd
 }
+
+const allowIncompleteUsage = "accept a backup that lacks streams or packages which cannot be reached"
 
 func oneFile(cmd *cobra.Command, args []string) error {
 	if len(args) > 1 && args[0] == "restore" {
@@ -66,13 +71,11 @@ func (a *app) takeBackup(ctx context.Context, c *client.Client, q client.BackupR
 			return errs.New(errs.AlreadyExists, "%s already exists; choose another name, or overwrite it with --force", path)
 		}
 	}
-	b, err := c.TakeBackup(ctx, q)
-	if err != nil {
-		return err
-	}
-	defer b.Close()
 	if path == "-" {
-		_, err := a.receive(b, a.Stdout)
+		m, err := a.download(ctx, c, q, a.Stdout)
+		if err == nil && len(m.Omissions()) > 0 {
+			a.Notef("the backup is incomplete: it lacks %s", strings.Join(m.Omissions(), "; and "))
+		}
 		return err
 	}
 
@@ -81,7 +84,7 @@ func (a *app) takeBackup(ctx context.Context, c *client.Client, q client.BackupR
 	if err != nil {
 		return err
 	}
-	m, err := a.receive(b, out)
+	m, err := a.download(ctx, c, q, out)
 	if err == nil {
 		err = out.Sync()
 	}
@@ -112,11 +115,8 @@ func (a *app) takeBackup(ctx context.Context, c *client.Client, q client.BackupR
 }
 
 func printLeftOut(t *output.Table, m *api.Manifest) {
-	if len(m.LeftOut) > 0 {
-		t.Row("these streams are NOT in the backup, because none of their nodes responded: " + strings.Join(m.LeftOut, ", "))
-	}
-	if len(m.LeftOutPackages) > 0 {
-		t.Row("these packages are NOT in the backup, because no intact copy could be reached: " + strings.Join(m.LeftOutPackages, ", "))
+	for _, omission := range m.Omissions() {
+		t.Row("the backup is incomplete: it lacks " + omission)
 	}
 }
 
@@ -127,8 +127,28 @@ func printCaveats(t *output.Table, m *api.Manifest) {
 	}
 }
 
+// download writes a backup to out. An older server does not know allow_incomplete and sends whatever
+// it has, so the manifest is checked here too.
+func (a *app) download(ctx context.Context, c *client.Client, q client.BackupRequest, out io.Writer) (*api.Manifest, error) {
+	m, err := a.receive(ctx, c, q, out)
+	switch {
+	case q.AllowIncomplete && errs.Has(err, errs.UnknownField):
+		q.AllowIncomplete = false
+		return a.receive(ctx, c, q, out)
+	case err != nil || q.AllowIncomplete:
+		return m, err
+	}
+	return m, m.CheckComplete()
+}
+
 // receive passes a backup on and checks it on the way.
-func (a *app) receive(b *client.Backup, out io.Writer) (*api.Manifest, error) {
+func (a *app) receive(ctx context.Context, c *client.Client, q client.BackupRequest, out io.Writer) (*api.Manifest, error) {
+	b, err := c.TakeBackup(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	defer b.Close()
+
 	r, err := archive.NewReader(io.TeeReader(&watched{b, a.percent("received")}, out))
 	if err != nil {
 		return nil, err
@@ -238,7 +258,11 @@ func (a *app) backupList() *cobra.Command {
 
 				t.Row("FILE", "TAKEN", "SIZE", "REVISION", "NOTE")
 				for _, f := range found.Files {
-					t.Row(filepath.Join(found.Dir, f.Name), f.Manifest.Taken.UTC().Format(time.RFC3339), output.Size(f.Bytes), f.Manifest.Revision, f.Error)
+					note := f.Error
+					if len(f.Manifest.Omissions()) > 0 {
+						note = "incomplete"
+					}
+					t.Row(filepath.Join(found.Dir, f.Name), f.Manifest.Taken.UTC().Format(time.RFC3339), output.Size(f.Bytes), f.Manifest.Revision, note)
 				}
 			})
 		}),
@@ -246,15 +270,19 @@ func (a *app) backupList() *cobra.Command {
 }
 
 func (a *app) backupSave() *cobra.Command {
-	return &cobra.Command{
+	var allowIncomplete bool
+	cmd := &cobra.Command{
 		Use: "save [ID]", Short: "Write a backup to a node's backup directory now", Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithSlowClient(cmd, func(ctx context.Context, c *client.Client) error {
-				f, err := client.Call(ctx, c, &api.Save, &api.SaveRequest{OnNode: syntax.OptionalNode(args)})
+				f, err := client.Call(ctx, c, &api.Save, &api.SaveRequest{OnNode: syntax.OptionalNode(args), AllowIncomplete: allowIncomplete})
 				return a.PrintResponse(err, f, func(t *output.Table) {
 					t.Row(fmt.Sprintf("%s: %s, store revision %d", f.Name, output.Size(f.Bytes), f.Manifest.Revision))
+					printLeftOut(t, &f.Manifest)
 				})
 			})
 		},
 	}
+	cmd.Flags().BoolVar(&allowIncomplete, "allow-incomplete", false, allowIncompleteUsage)
+	return cmd
 }

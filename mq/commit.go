@@ -2,7 +2,6 @@ package mq
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"nekoq/mq/api"
@@ -102,9 +101,7 @@ func (s *Service) commitParts(ctx context.Context, topic string, parts [][]table
 		done := len(all.IDs)
 		part, err := s.finish(ctx, &table.Finish{Topic: topic, Commit: true, IDs: ids})
 		if err != nil {
-			failure := *errs.From(err)
-			failure.Message = fmt.Sprintf("the first %d messages were committed, but the next batch failed: %s", done, failure.Message)
-			return nil, &failure
+			return nil, afterProgress(err, uint64(done), "committed", "the first ones of the request")
 		}
 
 		all.IDs, all.Revision = append(all.IDs, part.IDs...), part.Revision

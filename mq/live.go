@@ -261,7 +261,7 @@ func (s *Service) sendDirect(ctx context.Context, r *api.PublishRequest) (*api.P
 
 	for i := range r.Messages {
 		if err := network.Send(r.Topic, &r.Messages[i]); err != nil {
-			return nil, err
+			return nil, afterProgress(err, uint64(i), "sent", "the first ones of the request")
 		}
 	}
 	return &api.Published{IDs: []string{}}, nil

@@ -2,10 +2,13 @@ package mq
 
 import (
 	"context"
+	"reflect"
 	"time"
 
 	"nekoq/mq/api"
+	"nekoq/mq/internal/table"
 	"nekoq/services/errs"
+	"nekoq/services/replica"
 )
 
 // Topics of the kind log are event logs. The NATS door keeps them as JetStream streams; only
@@ -30,6 +33,9 @@ func (s *Service) appendLog(ctx context.Context, r *api.PublishRequest) (*api.Pu
 	}
 	return network.Append(ctx, r.Topic, r.Messages)
 }
+
+// MaxMessageBytes returns the size of the largest message that a topic accepts.
+func (s *Service) MaxMessageBytes(topic string) int { return s.mostBytes(topic) }
 
 // ReadLog gives messages of an event log from a position or time on.
 func (s *Service) ReadLog(ctx context.Context, r *api.LogRequest) (*api.LogPage, error) {
@@ -58,15 +64,67 @@ func (s *Service) ReadLog(ctx context.Context, r *api.LogRequest) (*api.LogPage,
 	return network.ReadLog(ctx, r)
 }
 
-// setLog makes the stream of an event log fit its definition.
-func (s *Service) setLog(ctx context.Context, topic *api.Topic) error {
+// setLog stores the definition of an event log and makes its stream fit. The definition comes first,
+// because it can be taken back, whereas tighter limits on a stream delete messages.
+func (s *Service) setLog(ctx context.Context, set *table.SetTopic) (*api.Topic, error) {
 	network, err := s.attached()
-	if err == nil {
-		err = network.SetLog(ctx, topic)
-	}
 	if err != nil {
-		e := errs.From(err)
-		return errs.New(e.Code, "topic %q exists, but the stream for its messages could not be set up: %s; set the topic again", topic.Name, e.Message).Wrap(err)
+		return nil, err
 	}
-	return nil
+	before, err := s.newestTopology(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	topic, err := s.submitTopic(ctx, set)
+	if err != nil {
+		return nil, err
+	}
+	// A retry gets the first result of its command, even if that was taken back.
+	if now, _ := s.topology().GetTopic(set.Name); !reflect.DeepEqual(shownTopic(set.Name, &now).TopicSpec, topic.TopicSpec) {
+		return nil, errs.New(errs.Conflict, "topic %q was changed or deleted while its stream was being set up; set it again", set.Name)
+	}
+
+	// After any other error than a rejection, the stream may have changed.
+	switch err := network.SetLog(ctx, topic); {
+	case err == nil:
+		return topic, nil
+	case errs.Has(err, errs.FailedPrecond) && s.revertTopic(ctx, before, topic) == nil:
+		return nil, err
+	default:
+		return nil, replica.Partial(err, "the definition of event log %q was stored (set the topic again to set up its stream)", topic.Name)
+	}
+}
+
+// revertTopic gives a topic the definition that it had before, unless somebody has changed it again.
+func (s *Service) revertTopic(ctx context.Context, before *table.Topology, topic *api.Topic) (err error) {
+	ctx = replica.Continued(ctx)
+	if old, existed := before.GetTopic(topic.Name); existed {
+		_, err = s.submitTopic(ctx, &table.SetTopic{Name: topic.Name, Spec: old.TopicSpec, Change: true, IfRevision: &topic.Revision})
+	} else {
+		_, _, err = replica.SubmitFor[table.Topic](ctx, s.replica, table.KindDeleteTopic, &table.Named{Name: topic.Name, IfRevision: &topic.Revision})
+	}
+	return err
+}
+
+// deleteLog deletes the stream of a topic that is an event log and may be deleted. The stream goes
+// first: a topic without one can be deleted again, but a stream without a topic would be forgotten.
+func (s *Service) deleteLog(ctx context.Context, deletion *table.Named) (isLog bool, err error) {
+	topology, err := s.newestTopology(ctx)
+	if err != nil {
+		return false, err
+	}
+	topic, _ := topology.GetTopic(deletion.Name)
+	if !topic.Log {
+		return false, nil
+	}
+	if err := topology.CheckDeletion(deletion, &topic); err != nil {
+		return true, err
+	}
+
+	network, err := s.attached()
+	if err != nil {
+		return true, err
+	}
+	return true, network.DeleteLog(ctx, deletion.Name)
 }

@@ -2,7 +2,6 @@ package mq
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"nekoq/mq/api"
@@ -14,8 +13,8 @@ import (
 )
 
 // repeat proposes a command until it has done all, or payload gives none for what is done already. Each does a part, so that keys and other
-// messages pass between them.
-func (s *Service) repeat(ctx context.Context, kind command.Kind, payload func(done uint64) record.Fields, pause time.Duration) (*api.Moved, error) {
+// messages pass between them. verb says what happens to the messages.
+func (s *Service) repeat(ctx context.Context, kind command.Kind, verb string, payload func(done uint64) record.Fields, pause time.Duration) (*api.Moved, error) {
 	moved := &api.Moved{}
 	for {
 		next := payload(moved.Messages)
@@ -25,7 +24,7 @@ func (s *Service) repeat(ctx context.Context, kind command.Kind, payload func(do
 
 		part, _, err := replica.SubmitFor[table.Moved](ctx, s.replica, kind, next)
 		if err != nil {
-			return nil, afterProgress(err, moved.Messages, "repeat the request for the rest")
+			return nil, afterProgress(err, moved.Messages, verb, "repeat the request for the rest")
 		}
 		moved.Messages += part.Count
 		if !part.More {
@@ -37,25 +36,23 @@ func (s *Service) repeat(ctx context.Context, kind command.Kind, payload func(do
 			select {
 			case <-time.After(pause):
 			case <-ctx.Done():
-				return nil, ctx.Err()
+				return nil, afterProgress(ctx.Err(), moved.Messages, verb, "repeat the request for the rest")
 			}
 		}
 	}
 }
 
-// afterProgress adds to the error of a full queue what the request has done before, and how to go on.
-func afterProgress(err error, done uint64, remedy string) error {
-	if done == 0 || !errs.Has(err, errs.QuotaExceeded) {
+// afterProgress adds to an error what the request has done before, and how to go on.
+func afterProgress(err error, done uint64, verb, remedy string) error {
+	if done == 0 {
 		return err
 	}
-	failure := *errs.From(err)
-	failure.Message = fmt.Sprintf("%d messages were requeued (%s) before an error occurred: %s", done, remedy, failure.Message)
-	return &failure
+	return replica.Partial(err, "%d messages were %s (%s)", done, verb, remedy)
 }
 
 // Purge deletes the messages of a group that nobody holds.
 func (s *Service) Purge(ctx context.Context, r *api.PurgeRequest) (*api.Moved, error) {
-	return s.repeat(ctx, table.KindPurge, func(uint64) record.Fields { return &table.Purge{Queue: r.Queue, Group: r.Group} }, 0)
+	return s.repeat(ctx, table.KindPurge, "deleted", func(uint64) record.Fields { return &table.Purge{Queue: r.Queue, Group: r.Group} }, 0)
 }
 
 // Seek has a group read a topic from another place on.
@@ -75,18 +72,18 @@ func (s *Service) Seek(ctx context.Context, r *api.SeekRequest) (*api.Moved, err
 		seek.Time = uint64(max(r.Time.UnixMilli(), 0))
 	}
 
-	// What lies before the place goes first.
-	if (seek.From != table.ID{}) || seek.Time > 0 {
-		purge := &table.Purge{Queue: r.Queue, Group: r.Group, Topic: r.Topic, Before: seek.From, Time: seek.Time}
-		if _, err := s.repeat(ctx, table.KindPurge, func(uint64) record.Fields { return purge }, 0); err != nil {
-			return nil, err
-		}
+	skipped, err := s.skipTo(ctx, &seek)
+	if err != nil {
+		return nil, err
 	}
 	moved := &api.Moved{}
 	for {
 		part, _, err := replica.SubmitFor[table.Sought](ctx, s.replica, table.KindSeek, &seek)
+		if err != nil && moved.Messages == 0 {
+			return nil, afterProgress(err, skipped, "skipped", "repeat the request for the replay")
+		}
 		if err != nil {
-			return nil, afterProgress(err, moved.Messages, "for the rest, consume them and seek to ID "+formatID(seek.From))
+			return nil, afterProgress(err, moved.Messages, "requeued", "for the rest, consume them and seek to ID "+formatID(seek.From))
 		}
 		moved.Messages += part.Count
 		if !part.More {
@@ -94,6 +91,28 @@ func (s *Service) Seek(ctx context.Context, r *api.SeekRequest) (*api.Moved, err
 		}
 		ctx, seek.From, seek.Until = replica.Continued(ctx), part.From, part.Until
 	}
+}
+
+// skipTo deletes the messages before the position of a seek, and counts them. It first checks that
+// the topic can be replayed, because nothing brings them back otherwise.
+func (s *Service) skipTo(ctx context.Context, seek *table.Seek) (uint64, error) {
+	if seek.From == (table.ID{}) && seek.Time == 0 {
+		return 0, nil
+	}
+	topology, err := s.newestTopology(ctx)
+	if err != nil {
+		return 0, err
+	}
+	if _, err := topology.Replayable(seek.Topic); err != nil {
+		return 0, err
+	}
+
+	purge := &table.Purge{Queue: seek.Queue, Group: seek.Group, Topic: seek.Topic, Before: seek.From, Time: seek.Time}
+	purged, err := s.repeat(replica.Continued(ctx), table.KindPurge, "skipped", func(uint64) record.Fields { return purge }, 0)
+	if err != nil {
+		return 0, err
+	}
+	return purged.Messages, nil
 }
 
 // Redrive delivers dead letters again.
@@ -132,9 +151,14 @@ func (s *Service) moveDead(ctx context.Context, redrive *table.Redrive, names []
 	if err != nil {
 		return nil, err
 	}
+	verb := "requeued"
+	if redrive.Drop {
+		verb = "deleted"
+	}
+
 	if redrive.IDs = ids; len(ids) > 0 {
 		// Each command skips those that are gone. The count ends it if they become dead letters again.
-		return s.repeat(ctx, table.KindRedrive, func(done uint64) record.Fields {
+		return s.repeat(ctx, table.KindRedrive, verb, func(done uint64) record.Fields {
 			if done >= uint64(len(ids)) {
 				return nil
 			}
@@ -153,7 +177,7 @@ func (s *Service) moveDead(ctx context.Context, redrive *table.Redrive, names []
 		}
 	}
 	most := redrive.Most
-	return s.repeat(ctx, table.KindRedrive, func(done uint64) record.Fields {
+	return s.repeat(ctx, table.KindRedrive, verb, func(done uint64) record.Fields {
 		if done >= all {
 			return nil
 		}

@@ -36,19 +36,31 @@ func (s *Service) SetTopic(ctx context.Context, r *api.SetTopicRequest) (*api.To
 	}
 
 	set := table.SetTopic{Name: r.Topic, Spec: spec, Change: r.IfRevision != nil, IfRevision: r.IfRevision}
-	stored, _, err := replica.SubmitFor[table.Topic](ctx, s.replica, table.KindSetTopic, &set)
+	if spec.Log {
+		return s.setLog(ctx, &set)
+	}
+	return s.submitTopic(ctx, &set)
+}
+
+func (s *Service) submitTopic(ctx context.Context, set *table.SetTopic) (*api.Topic, error) {
+	stored, _, err := replica.SubmitFor[table.Topic](ctx, s.replica, table.KindSetTopic, set)
 	if err != nil {
 		return nil, err
 	}
 	if network, err := s.attached(); err == nil {
-		network.AwaitTopic(ctx, r.Topic)
+		network.AwaitTopic(ctx, set.Name)
 	}
+	return shownTopic(set.Name, &stored), nil
+}
 
-	topic := shownTopic(r.Topic, &stored)
-	if stored.Log {
-		return topic, s.setLog(ctx, topic)
+// newestTopology returns the topology after a linearizable read.
+func (s *Service) newestTopology(ctx context.Context) (*table.Topology, error) {
+	view, err := s.view(ctx, false)
+	if err != nil {
+		return nil, err
 	}
-	return topic, nil
+	defer view.Release()
+	return table.ReadTopology(view), nil
 }
 
 var levels = map[string]table.Level{"": table.AtLeastOnce, api.AtLeastOnce: table.AtLeastOnce, api.AtMostOnce: table.AtMostOnce, api.ExactlyOnce: table.ExactlyOnce}
@@ -190,18 +202,16 @@ func (s *Service) ListTopics(ctx context.Context, r *api.ListTopicsRequest) (*ap
 
 // DeleteTopic deletes a topic with its bindings.
 func (s *Service) DeleteTopic(ctx context.Context, r *api.DeleteTopicRequest) (*api.Deleted, error) {
-	if t, known := s.topology().GetTopic(r.Topic); known && t.Log && (r.IfRevision == nil || *r.IfRevision == t.Revision) {
-		// The stream goes first: a topic without one can be deleted again, a stream without a topic
-		// would be forgotten.
-		network, err := s.attached()
-		if err == nil {
-			err = network.DeleteLog(ctx, r.Topic)
-		}
-		if err != nil {
-			return nil, err
-		}
+	deletion := &table.Named{Name: r.Topic, IfRevision: r.IfRevision}
+	wasLog, err := s.deleteLog(ctx, deletion)
+	if err != nil {
+		return nil, err
 	}
-	_, res, err := replica.SubmitFor[table.Topic](ctx, s.replica, table.KindDeleteTopic, &table.Named{Name: r.Topic, IfRevision: r.IfRevision})
+
+	_, res, err := replica.SubmitFor[table.Topic](ctx, s.replica, table.KindDeleteTopic, deletion)
+	if wasLog {
+		err = replica.Partial(err, "the messages of event log %q were deleted (delete the topic again)", r.Topic)
+	}
 	return &api.Deleted{Revision: res.Revision}, err
 }
 

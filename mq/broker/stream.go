@@ -68,6 +68,11 @@ func (d *Door) SetLog(ctx context.Context, topic *api.Topic) error {
 	} else {
 		_, err = js.CreateOrUpdateStream(ctx, config)
 	}
+
+	// JetStream gives an invalid configuration and a lack of storage the status 500.
+	if e, ok := errors.AsType[*jetstream.APIError](err); ok && e.Code == 500 {
+		return errRejected(e)
+	}
 	return streamError(err)
 }
 
@@ -122,12 +127,16 @@ func streamError(err error) error {
 		return nil
 	}
 	if e, ok := errors.AsType[*jetstream.APIError](err); ok && e.Code < 500 {
-		return errs.New(errs.FailedPrecond, "JetStream rejected the request: %s", e.Description).Wrap(err)
+		return errRejected(e)
 	}
 	if errors.Is(err, context.Canceled) {
 		return err
 	}
 	return errs.New(errs.Unavailable, "JetStream is unavailable: %v; try again", err).Wrap(err)
+}
+
+func errRejected(e *jetstream.APIError) error {
+	return errs.New(errs.FailedPrecond, "JetStream rejected the request: %s", e.Description).Wrap(e)
 }
 
 // Append implements mq.Network.
@@ -136,11 +145,18 @@ func (d *Door) Append(ctx context.Context, topic string, messages []api.NewMessa
 	if err != nil {
 		return nil, err
 	}
+	encoded, err := d.encodeForLog(topic, messages)
+	if err != nil {
+		return nil, err
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, streamTimeout)
 	defer cancel()
 	waiting := make([]jetstream.PubAckFuture, len(messages))
-	for i := range messages {
-		if waiting[i], err = js.PublishMsgAsync(d.encodeForTopic(topic, &messages[i])); err != nil {
+	for i, m := range encoded {
+		if waiting[i], err = js.PublishMsgAsync(m); err != nil && i > 0 {
+			return nil, appendError(0, err)
+		} else if err != nil {
 			return nil, streamError(err)
 		}
 	}
@@ -160,6 +176,24 @@ func (d *Door) Append(ctx context.Context, topic string, messages []api.NewMessa
 		}
 	}
 	return out, nil
+}
+
+// encodeForLog rejects a batch with a message that the stream would reject after it has stored the
+// others. A message can be larger in NATS than in the request.
+func (d *Door) encodeForLog(topic string, messages []api.NewMessage) ([]*nats.Msg, error) {
+	limit := d.deps.Service.MaxMessageBytes(topic)
+	encoded := make([]*nats.Msg, len(messages))
+	for i := range messages {
+		m := d.encodeForTopic(topic, &messages[i])
+		if size := m.Size() - len(m.Subject) - len(m.Reply); size > limit {
+			return nil, errs.New(errs.TooLarge, "messages: message %d has %d bytes including its NATS headers, but topic %q accepts at most %d", i+1, size, topic, limit)
+		}
+		if m.Reply != "" {
+			return nil, errs.New(errs.InvalidArgument, "reply_to: message %d has one, but topic %q is an event log; use a header instead", i+1, topic)
+		}
+		encoded[i] = m
+	}
+	return encoded, nil
 }
 
 // appendError says how far an append came. It may have come further.

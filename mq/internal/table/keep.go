@@ -182,13 +182,9 @@ func applySeek(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	topic, ok := topology(tx).GetTopic(p.Topic)
-	if !ok {
-		return nil, missing("topic", p.Topic)
-	}
-	if !topic.Keeps() {
-		return nil, errs.New(errs.FailedPrecond, "topic: %q retains no messages for replay; set keep_age, keep_bytes or keep_messages to retain future messages", p.Topic).
-			With(errs.Detail{Field: "topic", Value: p.Topic})
+	topic, err := topology(tx).Replayable(p.Topic)
+	if err != nil {
+		return nil, err
 	}
 
 	s := seeking{tx: tx, p: &p, topic: topic, to: target{group: group.Number, ttl: queue.TTL, queue: &queue, consumer: group.Consumer}, wall: uint64(cmd.Time) / 1e6, count: readCount(tx, group.Number)}
@@ -214,6 +210,19 @@ func applySeek(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 	tx.Note(n)
 	return record.Encode(&s.result), nil
+}
+
+// Replayable returns a topic, or the reason why a group cannot seek in it.
+func (t *Topology) Replayable(name string) (Topic, error) {
+	topic, ok := t.GetTopic(name)
+	if !ok {
+		return topic, missing("topic", name)
+	}
+	if !topic.Keeps() {
+		return topic, errs.New(errs.FailedPrecond, "topic: %q retains no messages for replay; set keep_age, keep_bytes or keep_messages to retain future messages", name).
+			With(errs.Detail{Field: "topic", Value: name})
+	}
+	return topic, nil
 }
 
 // seeking is one step of a replay.

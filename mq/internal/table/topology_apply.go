@@ -98,11 +98,8 @@ func applyDeleteTopic(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := checkChange("topic", p.Name, topic.Revision, true, false, p.IfRevision); err != nil {
+	if err := topology(tx).CheckDeletion(&p, &topic); err != nil {
 		return nil, err
-	}
-	if user := topology(tx).alternateOf(p.Name); user != "" {
-		return nil, errs.New(errs.Conflict, "topic %q is the alternate of %q; change that topic first", p.Name, user).With(errs.Detail{Field: "name", Value: p.Name})
 	}
 
 	queues := topology(tx).queuesBoundTo(p.Name)
@@ -113,6 +110,17 @@ func applyDeleteTopic(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	tx.Put(Leaving, topicKey(topic.Number), nil) // what it kept for replays
 	emitTopology(tx, "topic", p.Name, state.Deleted, queues...)
 	return record.Encode(&topic), nil
+}
+
+// CheckDeletion returns the reason why an existing topic cannot be deleted, or nil.
+func (t *Topology) CheckDeletion(p *Named, topic *Topic) error {
+	if err := checkChange("topic", p.Name, topic.Revision, true, false, p.IfRevision); err != nil {
+		return err
+	}
+	if user := t.alternateOf(p.Name); user != "" {
+		return errs.New(errs.Conflict, "topic %q is the alternate of %q; change that topic first", p.Name, user).With(errs.Detail{Field: "name", Value: p.Name})
+	}
+	return nil
 }
 
 func applySetQueue(tx *state.Tx, cmd *command.Command) ([]byte, error) {

@@ -253,14 +253,11 @@ func (a *API) planDeletion(s *stream, g *table.NamedGroup) func(context.Context)
 		}
 	}
 
-	return func(ctx context.Context) error {
-		for _, b := range s.all.BindingsOf(s.name, g.Queue) {
-			if _, err := replica.Submit(ctx, a.store, table.KindUnbind, record.Encode(&b)); err != nil {
-				return err
-			}
-		}
-		return nil
+	var steps []func(context.Context) error
+	for _, b := range s.all.BindingsOf(s.name, g.Queue) {
+		steps = append(steps, replica.Step(a.store, table.KindUnbind, &b))
 	}
+	return a.deleteAll(steps)
 }
 
 func (a *API) consumerNames(ctx context.Context, r *request) (any, error) {

@@ -227,8 +227,11 @@ func (a *API) remove(ctx context.Context, purge *table.PurgeStream, prepare func
 			if removed += part.Count; err != nil || !part.More {
 				return err
 			}
-			purge.From = part.From
+			ctx, purge.From = replica.Continued(ctx), part.From
 		}
 	}})
+	if removed > 0 {
+		err = replica.Partial(err, "%d messages were removed", removed)
+	}
 	return removed, err
 }

@@ -142,14 +142,35 @@ func (a *API) deleteStream(ctx context.Context, r *request) (any, error) {
 		return nil, err
 	}
 
-	return success{true}, a.write(ctx, &change{needs, func(ctx context.Context) error {
+	steps := []func(context.Context) error{func(ctx context.Context) error {
 		_, err := a.Service.DeleteTopic(ctx, &topic)
-		for i := 0; err == nil && i < len(queues); i++ {
-			_, err = a.Service.DeleteQueue(ctx, &api.DeleteQueueRequest{Queue: queues[i]})
-		}
-		a.Changed(ctx, r.stream)
 		return err
-	}})
+	}}
+	for _, queue := range queues {
+		steps = append(steps, replica.Step(a.store, table.KindDeleteQueue, &table.Named{Name: queue}))
+	}
+
+	defer a.Changed(ctx, r.stream)
+	return success{true}, a.write(ctx, &change{needs, a.deleteAll(steps)})
+}
+
+// maxDeletions keeps the results of one command, which are the deleted rows, below state.MaxStepAnswer.
+const maxDeletions = 200
+
+// deleteAll returns a function that runs deletions as one command, or as several if they are too many.
+func (a *API) deleteAll(steps []func(context.Context) error) func(context.Context) error {
+	done := 0 // the function is called again if the permissions have changed
+	return func(ctx context.Context) error {
+		for part := range slices.Chunk(steps[done:], maxDeletions) {
+			if err := replica.Atomically(replica.Continued(ctx), a.store, part...); err != nil && done > 0 {
+				return replica.Partial(err, "%d of %d topics, queues and bindings were deleted", done, len(steps))
+			} else if err != nil {
+				return err
+			}
+			done += len(part)
+		}
+		return nil
+	}
 }
 
 func (a *API) streamInfo(ctx context.Context, r *request) (any, error) {

@@ -216,16 +216,16 @@ func (s *Service) registerAccount(ctx context.Context, r *api.AccountRequest) (*
 	if err := checkService(r.Service); err != nil {
 		return nil, err
 	}
-	if _, err := s.sealer(); err != nil {
-		return nil, err
+
+	name := accesstable.ServicePrefix + r.Service
+	addAccount := s.userStep(&api.SetUserRequest{User: name, Roles: &s.cfg.RegisteredRoles, New: true})
+	var key *api.NewKey
+	addKey := func(ctx context.Context) (err error) {
+		key, err = s.addKey(ctx, name, 0)
+		return err
 	}
 
-	// Without the guard of the caller, who may do nothing yet, and without its number, which belongs to
-	// one command.
-	as := replica.AsNode(ctx, "registration")
-	name := accesstable.ServicePrefix + r.Service
-	if _, err := s.writeUser(as, &api.SetUserRequest{User: name, Roles: &s.cfg.RegisteredRoles, New: true}); err != nil {
-		return nil, err
-	}
-	return s.addKey(as, name, 0)
+	// The node writes, because the caller may do nothing yet.
+	err := replica.Atomically(replica.AsNode(ctx, "registration"), *s.replica.Load(), addAccount, addKey)
+	return key, err
 }

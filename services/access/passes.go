@@ -13,7 +13,6 @@ import (
 	"nekoq/services/access/api"
 	"nekoq/services/access/credentials"
 	"nekoq/services/auth"
-	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
@@ -241,18 +240,27 @@ func (s *Service) getPublicKeys(context.Context, *operation.Empty) (*api.PublicK
 }
 
 func (s *Service) rotateSigningKey(ctx context.Context, r *api.RotateRequest) (*api.PublicKeys, error) {
-	from := s.clock.Now()
 	if !r.Now {
-		from = from.Add(keyAnnounced)
-	} else if err := s.replaceSessionKey(ctx); err != nil {
-		return nil, err
+		return s.replaceSigningKey(ctx, s.clock.Now().Add(keyAnnounced), false)
 	}
 
+	// Sessions end first, so that none of them can get a token under the new key.
+	if _, err := s.sealer(); err != nil {
+		return nil, err
+	}
+	if err := s.replaceSessionKey(ctx); err != nil {
+		return nil, err
+	}
+	keys, err := s.replaceSigningKey(ctx, s.clock.Now(), true)
+	return keys, replica.Partial(err, "all sessions were ended (log in and rotate again)")
+}
+
+func (s *Service) replaceSigningKey(ctx context.Context, from time.Time, now bool) (*api.PublicKeys, error) {
 	for { // until no other node is faster
 		if _, err := s.newest(ctx); err != nil { // so that the newest key is known here
 			return nil, err
 		}
-		made, err := s.addSigningKey(command.NewContext(ctx, command.RequestID{}), from, r.Now)
+		made, err := s.addSigningKey(replica.Continued(ctx), from, now)
 		if err != nil {
 			return nil, err
 		}
@@ -262,7 +270,7 @@ func (s *Service) rotateSigningKey(ctx context.Context, r *api.RotateRequest) (*
 	}
 
 	// A new auth revision has the writes that are under way or waiting checked again.
-	if r.Now {
+	if now {
 		if err := s.changeMeta(ctx, func(meta *accesstable.AuthMeta) { meta.Revision++ }); err != nil {
 			return nil, err
 		}

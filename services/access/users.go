@@ -168,6 +168,8 @@ func (s *Service) enable(ctx context.Context, r *api.EnableRequest) (*api.Self, 
 	if err != nil {
 		return nil, err
 	}
+
+	var steps []func(context.Context) error
 	if !d.Enabled {
 		root, exists := d.User(accesstable.Root)
 		if !exists && r.Password == "" {
@@ -181,14 +183,15 @@ func (s *Service) enable(ctx context.Context, r *api.EnableRequest) (*api.Self, 
 			change.Roles = &[]string{accesstable.Root}
 		}
 		if change.Password != nil || change.Roles != nil {
-			// The number of the request belongs to the command that follows.
-			if _, err := s.setUser(command.NewContext(ctx, command.RequestID{}), change); err != nil {
-				return nil, err
-			}
+			steps = append(steps, s.userStep(change))
 		}
 	}
+	steps = append(steps, func(ctx context.Context) error {
+		return s.carryOut(ctx, accesstable.KindEnable, &accesstable.Enable{Secret: newSecret()})
+	})
 
-	if err := s.carryOut(ctx, accesstable.KindEnable, &accesstable.Enable{Secret: newSecret()}); err != nil {
+	// A retry has fewer steps, so it could not read the first result. It changes nothing anyway.
+	if err := replica.Atomically(replica.Continued(ctx), *s.replica.Load(), steps...); err != nil {
 		return nil, err
 	}
 	s.enabled() // at once here; other nodes see it within half a second
@@ -257,6 +260,14 @@ func (s *Service) setUser(ctx context.Context, r *api.SetUserRequest) (*api.User
 		return nil, err
 	}
 	return shownUser(u), nil
+}
+
+// userStep returns writeUser as a step for replica.Atomically.
+func (s *Service) userStep(r *api.SetUserRequest) func(context.Context) error {
+	return func(ctx context.Context) error {
+		_, err := s.writeUser(ctx, r)
+		return err
+	}
 }
 
 func (s *Service) writeUser(ctx context.Context, r *api.SetUserRequest) (*accesstable.User, error) {

@@ -212,14 +212,6 @@ func (s *Service) takeReport(ctx context.Context, r *api.PollRequest, answer *ap
 		return err
 	}
 
-	for _, l := range r.Log {
-		k, _, err := parseRun(l.Run)
-		if err != nil {
-			return err
-		}
-		s.write(k, 0, l.Text)
-	}
-
 	var ends []table.Ending
 	for i := range r.Done {
 		end, err := endingOf(&r.Done[i])
@@ -243,6 +235,16 @@ func (s *Service) takeReport(ctx context.Context, r *api.PollRequest, answer *ap
 			ends = append(ends, table.Ending{Key: k, Token: run.Token, Outcome: table.Running, Percent: uint8(run.Progress)})
 		}
 	}
+
+	// The log is written once the report is known to be valid.
+	for _, l := range r.Log {
+		k, _, err := parseRun(l.Run)
+		if err != nil {
+			return err
+		}
+		s.write(k, 0, l.Text)
+	}
+
 	if len(ends) == 0 {
 		return nil
 	}
@@ -264,7 +266,8 @@ func refuseForeignRuns(v *state.View, r *api.PollRequest) (refusal error) {
 	check := func(run string) {
 		k, _, err := parseRun(run)
 		if err != nil {
-			return // it is told where the run is used
+			refusal = err
+			return
 		}
 		if of, known := table.ReadArea(v, k.Job); known && of != area {
 			refusal = errs.New(errs.Forbidden, "run: %s is not in the worker's area, %s", run, area).With(errs.Detail{Field: "run", Value: run})

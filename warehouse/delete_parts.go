@@ -2,9 +2,7 @@ package warehouse
 
 import (
 	"context"
-	"fmt"
 
-	"nekoq/services/errs"
 	"nekoq/services/replica"
 	"nekoq/warehouse/api"
 	"nekoq/warehouse/internal/table"
@@ -37,9 +35,7 @@ func (s *Service) deleteInParts(ctx context.Context, op *api.DeleteOp) (all api.
 	for rest := op.Span; ; {
 		cut, part, err := s.deletePart(ctx, rest, op.Holding)
 		if err != nil && all.Deleted > 0 {
-			failure := *errs.From(err)
-			failure.Message = fmt.Sprintf("the first %d keys were deleted, but the next batch failed: %s", all.Deleted, failure.Message)
-			err = &failure
+			err = replica.Partial(err, "the first %d keys were deleted", all.Deleted)
 		}
 		if err != nil {
 			return api.DeleteResult{}, err

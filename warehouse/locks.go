@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"nekoq/services/command"
 	"nekoq/services/errs"
+	"nekoq/services/replica"
 	"nekoq/warehouse/api"
 	"nekoq/warehouse/internal/table"
 )
@@ -99,7 +99,7 @@ func (s *Service) Claim(ctx context.Context, r *api.ClaimRequest) (api.Claim, er
 
 	// Several commands: none may be answered with the first one's result. A repeated
 	// claim of the same lease changes nothing anyway.
-	ctx = command.NewContext(ctx, command.RequestID{})
+	ctx = replica.Continued(ctx)
 	lease, granted := r.Lease, false
 
 	if lease == 0 {
@@ -337,8 +337,8 @@ func (s *Service) Release(ctx context.Context, r *api.ReleaseRequest) (api.Heade
 	}
 
 	if r.Revoke {
-		if _, err := s.RevokeLease(command.NewContext(ctx, command.RequestID{}), r.Lease); err != nil && !errs.Has(err, errs.LeaseNotFound) {
-			return res.Header, err
+		if _, err := s.RevokeLease(replica.Continued(ctx), r.Lease); err != nil && !errs.Has(err, errs.LeaseNotFound) {
+			return res.Header, replica.Partial(err, "%q was released (lease %d is not revoked)", r.Name, r.Lease)
 		}
 	}
 	return res.Header, nil

@@ -31,11 +31,16 @@ const cleanupTimeout = 5 * time.Second
 var errLeaseGone = status.Error(codes.Unknown, "mutex: session is expired")
 
 // Lock waits for the lock.
-func (s *Door) Lock(ctx context.Context, r *lockpb.LockRequest) (*lockpb.LockResponse, error) {
+func (s *Door) Lock(ctx context.Context, r *lockpb.LockRequest) (_ *lockpb.LockResponse, err error) {
 	lease, err := s.leaseOrNew(ctx, r.Lease)
 	if err != nil {
 		return nil, err
 	}
+	defer func() {
+		if err != nil && r.Lease == 0 {
+			s.revokeUnused(ctx, lease)
+		}
+	}()
 
 	prefix := string(r.Name) + "/"
 	key := fmt.Sprintf("%s%x", prefix, uint64(lease))
@@ -77,6 +82,15 @@ func (s *Door) leaseOrNew(ctx context.Context, id int64) (int64, error) {
 		return 0, err
 	}
 	return l.ID, nil
+}
+
+// revokeUnused ends the lease that leaseOrNew has granted for a request that then failed.
+func (s *Door) revokeUnused(ctx context.Context, lease int64) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	if _, err := s.LeaseRevoke(ctx, &pb.LeaseRevokeRequest{ID: lease}); err != nil {
+		s.log.Debug("etcd: failed to revoke the lease of a failed lock; it remains until it expires", "error", err)
+	}
 }
 
 // joinLine makes the key, or finds the one that the same lease made before.
@@ -170,11 +184,16 @@ var (
 )
 
 // Campaign waits until the caller leads.
-func (s *Door) Campaign(ctx context.Context, r *electionpb.CampaignRequest) (*electionpb.CampaignResponse, error) {
+func (s *Door) Campaign(ctx context.Context, r *electionpb.CampaignRequest) (_ *electionpb.CampaignResponse, err error) {
 	lease, err := s.leaseOrNew(ctx, r.Lease)
 	if err != nil {
 		return nil, err
 	}
+	defer func() {
+		if err != nil && r.Lease == 0 {
+			s.revokeUnused(ctx, lease)
+		}
+	}()
 
 	prefix := string(r.Name) + "/"
 	key := fmt.Sprintf("%s%x", prefix, uint64(lease))

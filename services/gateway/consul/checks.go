@@ -32,10 +32,14 @@ func (s *Door) registerCheck(r *request) error {
 	if err != nil {
 		return err
 	}
-	if err := s.amend(r, in, func(d *draft) { d.defineCheck(r, &def, in) }); err != nil {
+	cs := s.newChangeSet(r)
+	if err := cs.amend(in, func(d *draft) { d.defineCheck(r, &def, in) }); err != nil {
 		return err
 	}
-	if err := s.takeCheckIDs(r, def.ServiceID, []*checkDefinition{&def}); err != nil {
+	if err := cs.takeCheckIDs(def.ServiceID, []*checkDefinition{&def}); err != nil {
+		return err
+	}
+	if err := cs.apply(); err != nil {
 		return err
 	}
 	return r.done()
@@ -43,21 +47,21 @@ func (s *Door) registerCheck(r *request) error {
 
 // takeCheckIDs removes the checks that a service has just registered from the agent's other services,
 // because the id of a check is unique on its agent.
-func (s *Door) takeCheckIDs(r *request, serviceID string, checks []*checkDefinition) error {
+func (cs *changeSet) takeCheckIDs(serviceID string, checks []*checkDefinition) error {
 	checks = slices.DeleteFunc(slices.Clone(checks), func(c *checkDefinition) bool { return strings.HasPrefix(c.ID+":", "service:"+serviceID+":") })
 	if len(checks) == 0 {
 		return nil
 	}
-	all, err := s.visibleInstances(r)
+	all, err := cs.s.visibleInstances(cs.r)
 	if err != nil {
 		return err
 	}
 
 	for _, in := range all {
-		if in.ID == r.agent.instanceID(serviceID) || !slices.ContainsFunc(checks, func(c *checkDefinition) bool { return resultOf(in, c.ID) != nil }) {
+		if in.ID == cs.r.agent.instanceID(serviceID) || !slices.ContainsFunc(checks, func(c *checkDefinition) bool { return resultOf(in, c.ID) != nil }) {
 			continue
 		}
-		err := s.amend(r, in, func(d *draft) {
+		err := cs.amend(in, func(d *draft) {
 			for _, c := range checks {
 				d.removeCheck(c.ID)
 			}

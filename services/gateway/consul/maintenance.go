@@ -70,10 +70,14 @@ func (s *Door) amendAll(r *request, change func(d *draft)) error {
 	if err != nil {
 		return err
 	}
+	cs := s.newChangeSet(r)
 	for _, in := range all {
-		if err := s.amend(r, in, change); err != nil {
+		if err := cs.amend(in, change); err != nil {
 			return err
 		}
+	}
+	if err := cs.apply(); err != nil {
+		return err
 	}
 	return r.done()
 }

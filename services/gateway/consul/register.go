@@ -104,26 +104,13 @@ func resultOf(in *api.Instance, id string) *api.CheckResult {
 	return nil
 }
 
-// put registers a draft. It stays until it is deregistered, or a check removes it.
-func (s *Door) put(r *request, d *draft) error {
-	// With one order, registering the same again changes nothing.
-	slices.SortFunc(d.spec.Checks, func(a, b api.Check) int { return strings.Compare(a.Name, b.Name) })
-	d.spec.Data = d.own.encode()
-
-	_, err := s.calls.register(r.Context(), &api.RegisterRequest{
-		Client: r.agent.client(d.own.ID), Instances: []api.Registration{d.spec}, Times: api.Times{Forever: true}, Caller: r.agent.host, KeptChecks: d.kept,
-	})
-	return err
-}
-
-// amend registers an instance again after a change.
+// amend registers one instance again after a change.
 func (s *Door) amend(r *request, in *api.Instance, change func(d *draft)) error {
-	d, err := draftOf(in)
-	if err != nil {
+	cs := s.newChangeSet(r)
+	if err := cs.amend(in, change); err != nil {
 		return err
 	}
-	change(d)
-	return s.put(r, d)
+	return cs.apply()
 }
 
 // registerService registers a service in place of what the caller's agent has under that id. The checks
@@ -160,15 +147,14 @@ func (s *Door) registerService(r *request) error {
 	for _, c := range checks {
 		d.defineCheck(r, c, had)
 	}
-	if err := s.put(r, d); err != nil {
-		return err
-	}
 
-	// Under another name it was another service.
-	if err := s.deregister(r, d.own.ID, def.Name); err != nil {
+	cs := s.newChangeSet(r)
+	cs.put(d)
+	cs.deregister(d.own.ID, def.Name) // under another name it was another service
+	if err := cs.takeCheckIDs(d.own.ID, checks); err != nil {
 		return err
 	}
-	if err := s.takeCheckIDs(r, d.own.ID, checks); err != nil {
+	if err := cs.apply(); err != nil {
 		return err
 	}
 	return r.done()
@@ -179,21 +165,10 @@ func (s *Door) deregisterService(r *request) error {
 	if len(s.refs(r, r.rest)) == 0 {
 		return unknownService(r, r.rest)
 	}
-	if err := s.deregister(r, r.rest, ""); err != nil {
+	cs := s.newChangeSet(r)
+	cs.deregister(r.rest, "")
+	if err := cs.apply(); err != nil {
 		return err
 	}
 	return r.done()
-}
-
-// deregister removes what the caller's agent has under an id, except in the service named keep.
-func (s *Door) deregister(r *request, id, keep string) error {
-	for _, ref := range s.refs(r, id) {
-		if strings.EqualFold(ref.Service, keep) {
-			continue
-		}
-		if _, err := s.calls.deregister(r.Context(), &api.DeregisterRequest{Service: ref.Service, Area: ref.Area, ID: ref.ID}); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/replica"
 	keys "nekoq/warehouse/api"
 )
 
@@ -113,19 +114,34 @@ func (s *Door) createSession(r *request) error {
 		}
 		ttl = operation.Duration(2 * d)
 	}
-	if _, err := s.calls.grant(r.Context(), &keys.GrantRequest{ID: x.lease(), TTL: ttl}); err != nil {
-		return err
-	}
-
-	b, err := json.Marshal(&x)
-	if err != nil {
-		return err
-	}
-	put := keys.Op{Put: &keys.PutOp{Key: []byte(sessionKeys + x.ID), Value: b, Lease: x.lease()}}
-	if _, err := s.calls.txn(r.Context(), &keys.Txn{Then: []keys.Op{put}}); err != nil {
+	if err := s.storeSession(r.Context(), &x, ttl); err != nil {
 		return err
 	}
 	return r.answer(1, map[string]string{"ID": x.ID})
+}
+
+// storeSession grants the lease of a session and attaches its key. If the key is rejected it revokes
+// the lease, which may have no TTL to end it.
+func (s *Door) storeSession(ctx context.Context, x *session, ttl operation.Duration) error {
+	b, err := json.Marshal(x)
+	if err != nil {
+		return err
+	}
+	put := &keys.Txn{Then: []keys.Op{{Put: &keys.PutOp{Key: []byte(sessionKeys + x.ID), Value: b, Lease: x.lease()}}}}
+	if err := s.require(ctx, keys.Transact.Needs(put)); err != nil {
+		return err
+	}
+
+	if _, err := s.calls.grant(ctx, &keys.GrantRequest{ID: x.lease(), TTL: ttl}); err != nil {
+		return err
+	}
+	if _, err = s.calls.txn(ctx, put); err == nil {
+		return nil
+	}
+	if _, stays := s.calls.revoke(context.WithoutCancel(ctx), &keys.LeaseRequest{ID: x.lease()}); stays != nil {
+		return replica.Partial(err, "lease %d was granted for the session", x.lease())
+	}
+	return err
 }
 
 // readDelay reads text such as 15s, or a number: of seconds if it is small, else of nanoseconds.

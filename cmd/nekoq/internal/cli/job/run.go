@@ -210,9 +210,19 @@ func (a *app) jobKill() *cobra.Command {
 	return &cobra.Command{
 		Use: "kill RUN...", Short: "Terminate runs", Args: cobra.MinimumNArgs(1),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+			// A mistyped ID stops the command before it has killed anything.
+			for _, id := range args[1:] {
+				if _, err := client.Call(ctx, c, &api.GetRun, &api.RunRequest{Run: id}); err != nil && !errs.Has(err, errs.Forbidden) {
+					return err
+				}
+			}
+
 			runs := []api.Run{}
-			for _, id := range args {
+			for i, id := range args {
 				run, err := client.Call(ctx, c, &api.KillRun, &api.KillRequest{Run: id})
+				if err != nil && i > 0 {
+					return fmt.Errorf("after killing %s: %w", strings.Join(args[:i], ", "), err)
+				}
 				if err != nil {
 					return err
 				}

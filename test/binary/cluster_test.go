@@ -171,9 +171,9 @@ func (c *cluster) clientAs(token string, endpoints ...string) *client.Client {
 // connectNATS gives a client of one of a node's NATS ports, as soon as that serves.
 func connectNATS(t *testing.T, n *process.Nekoq, url string) (nc *nats.Conn) {
 	t.Helper()
-	options := []nats.Option{nats.Timeout(wait.Timeout)}
+	options := []nats.Option{nats.Timeout(wait.Timeout), nats.Token(n.Token)}
 	if n.TLS != nil {
-		options = append(options, nats.Secure(n.TLS), nats.Token(n.Token))
+		options = append(options, nats.Secure(n.TLS))
 	}
 
 	wait.NoError(t, "the NATS listener accepts a client", func() (err error) {

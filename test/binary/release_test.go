@@ -1,19 +1,12 @@
 package binary_test
 
 import (
-	"crypto/hmac"
-	"crypto/sha256"
-	"encoding/base64"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
-	"net/http/httptest"
+	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -32,60 +25,76 @@ import (
 
 func TestLocalSwitchOfTheRelease(t *testing.T) {
 	t.Parallel()
-	c, s := startRelease(t, 0)
+	c, s := startRelease(t, release.Commit, 0)
 	n := c.nodes[0]
-	before := s.run(t, n, "read.txt")
-	t.Run("backup", func(t *testing.T) { s.restoreBackup(t, n, before) })
+	f := startFleet(c, s)
+	s.fill(t, n)
+	f.requireWork(n, "released")
+	s.restoreBackup(t, n)
 
-	c.upgrade(n)
-	s.requireSameData(t, n, before)
+	finishLoad := c.startPipelineLoad(s.files)
+	s.upgradeNode(c, n)
 	c.awaitClusterVersion(state.MaxClusterVersion)
-	s.run(t, n, "use.txt")
+	f.requireWork(n, "upgraded")
+	finishLoad()
+
+	s.use(t, n)
 }
 
 func TestClusterOfTheRelease(t *testing.T) {
 	t.Parallel()
-	c, s := startRelease(t, 3)
-	released := c.clusterVersion()
-	t.Run("backup", func(t *testing.T) { s.restoreBackup(t, c.nodes[0], s.run(t, c.nodes[0], "read.txt")) })
+	c, s := startRelease(t, release.Commit, 3)
+	f := startFleet(c, s)
+	s.fill(t, c.nodes[0])
+	f.requireWork(c.nodes[0], "released")
+	s.restoreBackup(t, c.nodes[0])
 
-	// While versions are mixed, first a new node leads and then an old one.
-	for i, leader := range []*process.Nekoq{c.nodes[0], c.nodes[2], nil} {
-		n := c.nodes[i]
-		before := s.run(t, n, "read.txt")
-		c.upgrade(n)
-		s.requireSameData(t, n, before)
-		if leader == nil {
-			break
-		}
+	finishLoad := c.startPipelineLoad(s.files)
+	s.upgradeCluster(c, func(leader *process.Nekoq) { f.requireWork(c.otherThan(leader), "led-by-"+leader.ID) })
+	f.requireWork(c.follower(), "upgraded")
+	f.upgrade()
+	f.requireWork(c.follower(), "fleet-upgraded")
+	finishLoad()
 
-		c.moveLeadership(leader)
-		for _, through := range []*process.Nekoq{c.nodes[0], c.nodes[2]} {
-			s.vars["id"] = "after-" + n.ID + "-through-" + through.ID
-			s.run(t, through, "mixed.txt")
-		}
-		c.equalHashes()
-		require.Equal(t, released, c.clusterVersion(), "while a node of the release is a member")
+	s.use(t, c.follower())
+	s.runBothCLIs(t, c.follower())
+	c.equalHashes()
+}
 
+func TestLocalSwitchOfVersion1(t *testing.T) {
+	t.Parallel()
+	c, s := startRelease(t, release.Version1Commit, 0)
+	n := c.nodes[0]
+	s.fill(t, n)
+	s.restoreBackup(t, n)
+
+	s.upgradeNode(c, n)
+	c.awaitClusterVersion(state.MaxClusterVersion)
+	s.use(t, n)
+}
+
+func TestClusterOfVersion1(t *testing.T) {
+	t.Parallel()
+	c, s := startRelease(t, release.Version1Commit, 3)
+	s.fill(t, c.nodes[0])
+	s.restoreBackup(t, c.nodes[0])
+
+	s.upgradeCluster(c, func(leader *process.Nekoq) {
 		rejected := c.storeError()
 		_, report := call(t, leader, "POST", "/v1/system/cluster/hashes", `{"content":true}`)
 		require.Contains(t, report, peerapi.HashUnknown, "new nodes abstain")
 		require.NotContains(t, report, peerapi.HashDiverged)
-		if i == 0 { // the second error remains until the upgrade is complete, and must compare as equal then
+		if leader == c.nodes[0] { // the second error remains until the upgrade is complete, and must compare as equal then
 			require.NoError(t, rejected.Close())
 		}
-	}
+	})
 
-	c.awaitClusterVersion(state.MaxClusterVersion)
-	s.run(t, c.follower(), "use.txt")
-	for id, cli := range map[string]string{"released-cli": s.cli, "current-cli": bin} {
-		s.vars["id"], s.cli = id, cli
-		s.run(t, c.follower(), "cli.txt")
-	}
+	s.use(t, c.follower())
+	s.runBothCLIs(t, c.follower())
 	c.equalHashes()
 }
 
-// storeError returns a client whose session stores an error that the release words differently.
+// storeError returns a client whose session stores an error that cluster version 1 words differently.
 func (c *cluster) storeError() *client.Client {
 	rejected := c.client(process.Endpoints(c.nodes)...)
 	_, err := rejected.Areas().Create(c.t.Context(), "default", "", "")
@@ -93,16 +102,21 @@ func (c *cluster) storeError() *client.Client {
 	return rejected
 }
 
-// startRelease starts the release as a secure cluster, or with 0 nodes as a LocalSwitch with authentication,
-// and stores every kind of data in it.
-func startRelease(t *testing.T, nodes int) (*cluster, *scripts) {
-	s := &scripts{cli: binaryOf(t, release.Version1Commit), vars: map[string]string{
+// startRelease starts a release as a secure cluster, or with 0 nodes as a LocalSwitch with authentication.
+func startRelease(t *testing.T, commit string, nodes int) (*cluster, *scripts) {
+	testdata, err := filepath.Abs("testdata/release")
+	require.NoError(t, err)
+	s := &scripts{cli: binaryOf(t, commit), files: t.TempDir(), version: clusterVersionOf[commit]}
+	s.vars = map[string]string{
+		"earlier":  time.Now().Add(-10 * time.Minute).UTC().Format(time.RFC3339),
+		"second":   strconv.FormatInt(time.Now().Unix()-1, 10),
 		"tomorrow": time.Now().Add(24 * time.Hour).UTC().Format(time.RFC3339),
 		"unused":   ports.Addr(t),
-		"target":   startJobTarget(t),
-	}}
+		"target":   startTarget(t),
+		"testdata": testdata,
+	}
 
-	c := prepareCluster(t, nodes, process.StableLeader()...)
+	c := prepareCluster(t, nodes, s.settings()...)
 	for _, n := range c.nodes {
 		n.UseBinary(s.cli)
 	}
@@ -113,32 +127,93 @@ func startRelease(t *testing.T, nodes int) (*cluster, *scripts) {
 		c.write(first, "POST", "/v1/auth/enable", `{"password":"root's password"}`)
 		_, login := call(t, first, "POST", "/v1/auth/login", `{"user":"root","password":"root's password"}`)
 		first.Token = jsonField(t, login, "token")
+		c.c = c.client(first.Native)
 	}
-
-	s.run(t, first, "fill.txt")
-	s.vars["filled"] = time.Now().UTC().Format(time.RFC3339Nano)
+	c.awaitClusterVersion(uint32(s.version))
 	return c, s
 }
 
-// startJobTarget returns a URL that accepts only requests with the secrets that the scripts give their jobs.
-func startJobTarget(t *testing.T) string {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		mac := hmac.New(sha256.New, []byte("a job's signing secret"))
-		fmt.Fprintf(mac, "%s.%s.", r.Header.Get("Webhook-Id"), r.Header.Get("Webhook-Timestamp"))
-		_, _ = io.Copy(mac, r.Body)
-		signature := "v1," + base64.StdEncoding.EncodeToString(mac.Sum(nil))
+var clusterVersionOf = map[string]int{release.Version1Commit: 1, release.Commit: 2}
 
-		if r.Header.Get("Authorization") != "Bearer job-secret" || r.Header.Get("Webhook-Signature") != signature {
-			w.WriteHeader(http.StatusForbidden)
-		}
-	}))
-	t.Cleanup(server.Close)
-	return server.URL
+func (s *scripts) settings() []string {
+	if s.version == 1 {
+		return process.StableLeader()
+	}
+	return process.StableLeader("alerts.interval=200ms", "naming.ready_after=1s", "pipelines.runtime_dir="+s.files)
 }
 
-// restoreBackup takes a backup with the release, and restores it as a LocalSwitch of the current build.
-func (s *scripts) restoreBackup(t *testing.T, from *process.Nekoq, before []response) {
-	c := prepareCluster(t, 0)
+// fill stores every kind of data that the release has.
+func (s *scripts) fill(t *testing.T, n *process.Nekoq) {
+	s.run(t, n, "fill.txt")
+	if s.version >= 2 {
+		fillStreams(t, n)
+	}
+	s.vars["filled"] = time.Now().UTC().Format(time.RFC3339Nano)
+}
+
+// use continues what fill began.
+func (s *scripts) use(t *testing.T, n *process.Nekoq) {
+	s.run(t, n, "use.txt")
+	if s.version >= 2 {
+		useStreams(t, n)
+	}
+}
+
+func (s *scripts) runBothCLIs(t *testing.T, n *process.Nekoq) {
+	for id, cli := range map[string]string{"released-cli": s.cli, "current-cli": bin} {
+		s.vars["id"], s.cli = id, cli
+		s.run(t, n, "cli.txt")
+	}
+}
+
+// upgradeNode requires a node to return the same data after its upgrade as before.
+func (s *scripts) upgradeNode(c *cluster, n *process.Nekoq) {
+	before := s.run(c.t, n, "read.txt")
+	c.upgrade(n)
+	s.requireSameData(c.t, n, before)
+}
+
+// upgradeCluster upgrades three nodes in turn. While versions are mixed, first a new node leads and then an old one.
+func (s *scripts) upgradeCluster(c *cluster, whileMixed func(leader *process.Nekoq)) {
+	newAndOld := []*process.Nekoq{c.nodes[0], c.nodes[2]}
+	for i, leader := range newAndOld {
+		s.upgradeNode(c, c.nodes[i])
+		c.moveLeadership(leader)
+
+		for _, through := range newAndOld {
+			s.vars["id"] = "to-" + leader.ID + "-through-" + through.ID
+			s.run(c.t, through, "mixed.txt")
+		}
+		c.equalHashes()
+		require.Equal(c.t, strconv.Itoa(s.version), c.clusterVersion(), "while a node of the release is a member")
+		whileMixed(leader)
+	}
+
+	s.upgradeNode(c, c.nodes[2])
+	c.awaitClusterVersion(state.MaxClusterVersion)
+}
+
+// restoreBackup requires a backup of the release to have the data and the stored work of its origin.
+func (s *scripts) restoreBackup(t *testing.T, from *process.Nekoq) {
+	t.Run("backup", func(t *testing.T) {
+		restored := &scripts{vars: maps.Clone(s.vars), cli: s.cli, version: s.version, files: t.TempDir(), restored: true}
+		require.NoError(t, os.CopyFS(restored.files, os.DirFS(s.files)))
+
+		before := s.run(t, from, "read.txt")
+		n := restored.startFromBackup(t, from)
+		restored.requireSameData(t, n, before, changedByRestore...)
+
+		if s.version >= 2 {
+			restored.vars["id"] = "restored"
+			restored.run(t, n, "work.txt")
+		}
+		restored.use(t, n)
+	})
+}
+
+// startFromBackup takes a backup with the release, and restores it as a LocalSwitch of the current build.
+func (s *scripts) startFromBackup(t *testing.T, from *process.Nekoq) *process.Nekoq {
+	c := prepareCluster(t, 0, s.settings()...)
 	n, file := c.nodes[0], filepath.Join(c.dir, "release.nqb")
 	run := func(bin string, args ...string) {
 		out, err := runCLI(t, bin, from, args...)
@@ -153,9 +228,7 @@ func (s *scripts) restoreBackup(t *testing.T, from *process.Nekoq, before []resp
 	require.NoError(t, os.WriteFile(filepath.Join(n.Dir, key), []byte(readFile(t, filepath.Join(from.Dir, key))), 0o600))
 	n.Token = from.Token
 	c.start()
-
-	s.requireSameData(t, n, before, changedByRestore...)
-	s.run(t, n, "use.txt")
+	return n
 }
 
 // upgrade restarts a node with the current build.
@@ -188,79 +261,4 @@ func (c *cluster) awaitClusterVersion(want uint32) {
 		}
 		return nil
 	})
-}
-
-// changedByRestore are the fields that a restore changes on purpose (docs/backup.md): revisions jump, and
-// runs that have not ended are lost.
-var changedByRestore = []string{"claims.revision", "used_bytes", "jobs.state.running", "runs.state", "runs.reason", "runs.not_before"}
-
-// requireSameData requires a node to return everything that read.txt returned before.
-func (s *scripts) requireSameData(t *testing.T, n *process.Nekoq, before []response, ignore ...string) {
-	t.Helper()
-	var lost []string
-	for i, now := range s.run(t, n, "read.txt") {
-		// The revision of a response is that of the whole store, which every node that starts advances.
-		ignored := slices.Concat(ignore, []string{"revision"}, strings.Fields(strings.Join(now.options["ignore"], " ")))
-		for _, difference := range lostFields("", decodeJSON(t, before[i].body), decodeJSON(t, now.body), ignored) {
-			lost = append(lost, now.request+": "+difference)
-		}
-	}
-	if len(lost) > 0 {
-		t.Errorf("%s returns other data than the release:\n%s", n.ID, strings.Join(lost, "\n"))
-	}
-}
-
-// lostFields lists where two JSON values differ. Added fields are no difference. A path such as
-// locks.ttl, which leaves out positions in lists, is skipped if it is in ignore.
-func lostFields(path string, was, is any, ignore []string) (lost []string) {
-	if slices.Contains(ignore, path) {
-		return nil
-	}
-
-	switch was := was.(type) {
-	case map[string]any:
-		is, _ := is.(map[string]any)
-		for name, value := range was {
-			// This built-in role is not stored. It lists the kinds, to leave out running code on hosts.
-			if was["name"] == "system:operator" && name == "rules" {
-				continue
-			}
-			lost = append(lost, lostFields(strings.TrimPrefix(path+"."+name, "."), value, is[name], ignore)...)
-		}
-	case []any:
-		is, _ := is.([]any)
-		if path == "roles" { // the release lacks this built-in role
-			isAdded := func(item any) bool {
-				role, _ := item.(map[string]any)
-				return role["name"] == "system:runtime"
-			}
-			if !slices.ContainsFunc(was, isAdded) {
-				is = slices.DeleteFunc(slices.Clone(is), isAdded)
-			}
-		}
-		if len(is) != len(was) {
-			return []string{fmt.Sprintf("%s had %d items, has %d", path, len(was), len(is))}
-		}
-		for i := range was {
-			lost = append(lost, lostFields(path, was[i], is[i], ignore)...)
-		}
-	default:
-		if was != is {
-			return []string{fmt.Sprintf("%s was %v, is %v", path, was, is)}
-		}
-	}
-	return lost
-}
-
-func TestDataCheckFails(t *testing.T) {
-	was := decodeJSON(t, `{"keys":[{"id":9007199254740993,"ttl":"1s"}]}`)
-	for is, want := range map[string][]string{
-		`{"keys":[{"id":9007199254740993,"ttl":"2s","added":1}]}`: nil,
-		`{"keys":[{"id":9007199254740992}]}`:                      {"keys.id was 9007199254740993, is 9007199254740992"},
-		`{"keys":[{}]}`:                                           {"keys.id was 9007199254740993, is <nil>"},
-		`{"keys":[{},{}]}`:                                        {"keys had 1 items, has 2"},
-		`{}`:                                                      {"keys had 1 items, has 0"},
-	} {
-		require.Equal(t, want, lostFields("", was, decodeJSON(t, is), []string{"keys.ttl"}), is)
-	}
 }

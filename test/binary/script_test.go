@@ -2,11 +2,15 @@ package binary_test
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -18,27 +22,30 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// step is one request of a script in testdata/release. Its line is "METHOD PATH BODY" or "nekoq ARGS", and
-// must succeed. Indented lines after it add:
+// step is one request of a script in testdata/release, and must succeed. Its line is "METHOD PATH BODY",
+// "METHOD URL" for a server other than the node, "nekoq ARGS", or "APPEND FILE LINE" for a file that pipelines
+// can read. Indented lines after it add:
 //
 //	want TEXT        the response contains the text; a GET is repeated until it does
 //	not TEXT         the response does not contain the text
 //	save NAME FIELD  {{NAME}} stands for this field of the response from now on, such as ids.0
 //	as TOKEN         the token to send
+//	header NAME TEXT a header to send
+//	unless restored  the step needs an agent, or data that backups lack
 //	ignore FIELDS    fields of the response that may differ after an upgrade
 type step struct {
 	request string
 	options map[string][]string
 }
 
-func readScript(t *testing.T, name string) (steps []step) {
-	for line := range strings.Lines(readFile(t, filepath.Join("testdata", "release", "v1", name))) {
+func readScript(t *testing.T, path string) (steps []step) {
+	for line := range strings.Lines(readFile(t, path)) {
 		text := strings.TrimSpace(line)
 		switch {
 		case text == "" || text[0] == '#':
 		case line[0] == '\t':
 			option, value, _ := strings.Cut(text, " ")
-			require.Contains(t, []string{"want", "not", "save", "as", "ignore"}, option)
+			require.Contains(t, []string{"want", "not", "save", "as", "header", "unless", "ignore"}, option)
 			last := steps[len(steps)-1]
 			last.options[option] = append(last.options[option], value)
 		default:
@@ -52,17 +59,39 @@ func readScript(t *testing.T, name string) (steps []step) {
 type scripts struct {
 	vars map[string]string
 	cli  string // the binary that "nekoq" stands for
+
+	version  int    // the cluster version of the release
+	files    string // the directory of the runtime
+	restored bool   // the node was restored from a backup
+}
+
+// steps returns the scripts of this name for all cluster versions up to that of the release.
+func (s *scripts) steps(t *testing.T, name string) (steps []step) {
+	paths, err := filepath.Glob(fmt.Sprintf("testdata/release/v[1-%d]/%s", s.version, name))
+	require.NoError(t, err)
+	require.NotEmpty(t, paths, name)
+
+	for _, path := range paths {
+		steps = append(steps, readScript(t, path)...)
+	}
+	return steps
 }
 
 // response is the result of a step.
 type response struct {
 	step
-	body string
+	body    string
+	skipped bool
 }
 
 func (s *scripts) run(t *testing.T, n *process.Nekoq, name string) (responses []response) {
 	t.Helper()
-	for _, step := range readScript(t, name) {
+	for _, step := range s.steps(t, name) {
+		if s.restored && slices.Contains(step.options["unless"], "restored") {
+			responses = append(responses, response{step: step, skipped: true})
+			continue
+		}
+
 		var body string
 		what := fmt.Sprintf("%s on %s: %s", name, n.ID, step.request)
 		wait.NoError(t, what, func() (err error) {
@@ -84,28 +113,61 @@ func (s *scripts) run(t *testing.T, n *process.Nekoq, name string) (responses []
 			variable, field, _ := strings.Cut(save, " ")
 			s.vars[variable] = jsonField(t, body, field)
 		}
-		responses = append(responses, response{step, body})
+		responses = append(responses, response{step: step, body: body})
 	}
 	return responses
 }
 
 func (s *scripts) send(t *testing.T, n *process.Nekoq, step step) (body string, repeatable bool, err error) {
-	verb, rest, _ := strings.Cut(s.expand(t, step.request), " ")
-	if verb == "nekoq" {
-		body, err = runCLI(t, s.cli, n, strings.Fields(rest)...)
-		return body, false, err
-	}
-
 	caller := *n
 	for _, token := range step.options["as"] {
 		caller.Token = s.expand(t, token)
 	}
+
+	verb, rest, _ := strings.Cut(s.expand(t, step.request), " ")
 	path, payload, _ := strings.Cut(rest, " ")
-	status, body := call(t, &caller, verb, path, payload)
-	if status >= http.StatusMultipleChoices {
-		return body, status == http.StatusServiceUnavailable || verb == "GET" && status >= 500, fmt.Errorf("status %d", status)
+	switch verb {
+	case "nekoq":
+		args := strings.Fields(step.request)[1:]
+		for i := range args {
+			args[i] = s.expand(t, args[i]) // after splitting, since a path may contain spaces
+		}
+		body, err = runCLI(t, s.cli, &caller, args...)
+		return body, false, err
+	case "APPEND":
+		return "", false, appendLine(filepath.Join(s.files, path), payload)
 	}
-	return body, verb == "GET", nil
+
+	url, do := path, http.DefaultClient.Do
+	if strings.HasPrefix(path, "/") {
+		url, do = caller.URL(path), caller.Do
+	}
+	req, err := http.NewRequestWithContext(wait.Context(t), verb, url, strings.NewReader(payload))
+	require.NoError(t, err)
+	for _, header := range step.options["header"] {
+		name, value, _ := strings.Cut(s.expand(t, header), " ")
+		req.Header.Set(name, value)
+	}
+
+	res, err := do(req)
+	if err != nil {
+		return "", false, err
+	}
+	defer res.Body.Close()
+	text, err := io.ReadAll(res.Body)
+	if status := res.StatusCode; status >= http.StatusMultipleChoices {
+		return string(text), status == http.StatusServiceUnavailable || verb == "GET" && status >= 500, fmt.Errorf("status %d", status)
+	}
+	return string(text), verb == "GET", err
+}
+
+func appendLine(path, line string) error {
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(file, line)
+	return errors.Join(err, file.Close())
 }
 
 func (s *scripts) check(t *testing.T, step step, body string) error {

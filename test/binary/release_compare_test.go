@@ -1,0 +1,96 @@
+package binary_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/services/testkit/process"
+)
+
+// changedByRestore are the fields that a restore changes on purpose (docs/backup.md): revisions jump, and
+// runs that have not ended are lost.
+var changedByRestore = []string{"used_bytes", "jobs.state.running", "runs.state", "runs.reason", "runs.not_before"}
+
+// requireSameData requires a node to return everything that read.txt returned before.
+func (s *scripts) requireSameData(t *testing.T, n *process.Nekoq, before []response, ignore ...string) {
+	t.Helper()
+	var lost []string
+	for i, now := range s.run(t, n, "read.txt") {
+		if now.skipped || now.body == before[i].body {
+			continue
+		}
+		require.True(t, json.Valid([]byte(now.body)), "%s returns other bytes than the release", now.request)
+
+		// The revision of a response is that of the whole store, which the load and every node that starts advance.
+		ignored := slices.Concat(ignore, []string{"revision", "claims.revision"}, strings.Fields(strings.Join(now.options["ignore"], " ")))
+		for _, difference := range lostFields("", decodeJSON(t, before[i].body), decodeJSON(t, now.body), ignored) {
+			lost = append(lost, now.request+": "+difference)
+		}
+	}
+	if len(lost) > 0 {
+		t.Errorf("%s returns other data than the release:\n%s", n.ID, strings.Join(lost, "\n"))
+	}
+}
+
+// lostFields lists where two JSON values differ. Added fields are no difference. A path such as
+// locks.ttl, which leaves out positions in lists, is skipped if it is in ignore.
+func lostFields(path string, was, is any, ignore []string) (lost []string) {
+	if slices.Contains(ignore, path) {
+		return nil
+	}
+
+	switch was := was.(type) {
+	case map[string]any:
+		is, _ := is.(map[string]any)
+		if name, _ := was["name"].(string); strings.HasPrefix(name, loadPrefix) && is["name"] == name {
+			return nil // The load keeps changing its counters.
+		}
+		for name, value := range was {
+			// This built-in role is not stored. It lists the kinds, to leave out running code on hosts.
+			if was["name"] == "system:operator" && name == "rules" {
+				continue
+			}
+			lost = append(lost, lostFields(strings.TrimPrefix(path+"."+name, "."), value, is[name], ignore)...)
+		}
+	case []any:
+		is, _ := is.([]any)
+		if path == "roles" { // cluster version 1 lacks this built-in role
+			isAdded := func(item any) bool {
+				role, _ := item.(map[string]any)
+				return role["name"] == "system:runtime"
+			}
+			if !slices.ContainsFunc(was, isAdded) {
+				is = slices.DeleteFunc(slices.Clone(is), isAdded)
+			}
+		}
+		if len(is) != len(was) {
+			return []string{fmt.Sprintf("%s had %d items, has %d", path, len(was), len(is))}
+		}
+		for i := range was {
+			lost = append(lost, lostFields(path, was[i], is[i], ignore)...)
+		}
+	default:
+		if was != is {
+			return []string{fmt.Sprintf("%s was %v, is %v", path, was, is)}
+		}
+	}
+	return lost
+}
+
+func TestDataCheckFails(t *testing.T) {
+	was := decodeJSON(t, `{"keys":[{"id":9007199254740993,"ttl":"1s"}]}`)
+	for is, want := range map[string][]string{
+		`{"keys":[{"id":9007199254740993,"ttl":"2s","added":1}]}`: nil,
+		`{"keys":[{"id":9007199254740992}]}`:                      {"keys.id was 9007199254740993, is 9007199254740992"},
+		`{"keys":[{}]}`:                                           {"keys.id was 9007199254740993, is <nil>"},
+		`{"keys":[{},{}]}`:                                        {"keys had 1 items, has 2"},
+		`{}`:                                                      {"keys had 1 items, has 0"},
+	} {
+		require.Equal(t, want, lostFields("", was, decodeJSON(t, is), []string{"keys.ttl"}), is)
+	}
+}

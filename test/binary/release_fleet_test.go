@@ -1,0 +1,125 @@
+package binary_test
+
+import (
+	"fmt"
+	"os"
+	"os/user"
+	"path/filepath"
+	"strings"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/services/peer/trust"
+	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
+)
+
+// fleet is the programs around a cluster, which stay at the release while the nodes are upgraded:
+// an agent, a parent cluster, and a runtime unless the cluster is a LocalSwitch, which has its own.
+type fleet struct {
+	c *cluster
+	s *scripts
+
+	parent   *process.Nekoq
+	commands [][]string // the arguments of the agent and the runtime
+	running  []*process.Process
+}
+
+const agentRules = `address = "127.0.0.1"
+machine_id_file = %q
+
+[apps]
+allow = ["default/*"]
+users = [%q]
+
+[commands.count]
+run = ["/usr/bin/seq"]
+args = ["[0-9]+"]
+`
+
+func startFleet(c *cluster, s *scripts) *fleet {
+	f := &fleet{c: c, s: s}
+	f.enrolAgent()
+	if c.secure {
+		f.authoriseRuntime()
+	}
+	f.start(s.cli, "released")
+	f.attachToParent()
+	return f
+}
+
+// nekoq runs the released command line against a node.
+func (f *fleet) nekoq(n *process.Nekoq, args ...string) string {
+	f.c.t.Helper()
+	out, err := runCLI(f.c.t, f.s.cli, n, args...)
+	require.NoError(f.c.t, err, out)
+	return out
+}
+
+// token returns the token that a POST request creates.
+func (f *fleet) token(n *process.Nekoq, path, body string) string {
+	_, created := call(f.c.t, n, "POST", path, body)
+	return jsonField(f.c.t, created, "token")
+}
+
+func (f *fleet) enrolAgent() {
+	t, n := f.c.t, f.c.nodes[0]
+	me, err := user.Current()
+	require.NoError(t, err)
+	dir, machineID := filepath.Join(f.c.dir, "web1"), filepath.Join(f.c.dir, "machine-id")
+	require.NoError(t, os.Mkdir(dir, 0o700))
+	require.NoError(t, os.WriteFile(machineID, []byte(dir), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "agent.toml"), fmt.Appendf(nil, agentRules, machineID, me.Username), 0o600))
+
+	f.nekoq(n, "agent", "join", f.token(n, "/v1/hosts/invites", `{"labels":{"role":"web"}}`), "--dir", dir, "--name", "web1")
+	f.commands = append(f.commands, []string{"agent", "--dir", dir})
+}
+
+func (f *fleet) authoriseRuntime() {
+	n := f.c.nodes[0]
+	f.c.write(n, "PUT", "/v1/auth/users/runtimes", `{"roles":["system:runtime"]}`)
+	f.commands = append(f.commands, []string{
+		"connect", "--name", "runtime1", "--dir", f.s.files,
+		"--endpoints", strings.Join(process.Endpoints(f.c.nodes), ","),
+		"--ca", filepath.Join(n.Dir, trust.Folder, trust.AuthorityFile),
+		"--token", f.token(n, "/v1/auth/tokens", `{"name":"runtime","user":"runtimes"}`),
+	})
+}
+
+func (f *fleet) attachToParent() {
+	f.parent = prepareCluster(f.c.t, 0).nodes[0]
+	startAll(f.c.t, f.s.cli, f.parent)
+
+	n := f.c.nodes[0]
+	f.c.write(n, "PUT", "/v1/auth/roles/parent", `{"rules":["allow write command/count","allow write host/*"]}`)
+	f.c.write(n, "PUT", "/v1/auth/users/parent", `{"roles":["parent"]}`)
+	f.nekoq(n, "cluster", "attach", f.token(f.parent, "/v1/hosts/invites", `{}`), "--name", "child")
+}
+
+// start runs the agent and the runtime of a binary, and waits for the agent. label names their logs.
+func (f *fleet) start(binary, label string) {
+	f.running = nil
+	for _, args := range f.commands {
+		p, err := process.Start(f.c.dir, args[0]+"."+label, nil, binary, args...)
+		require.NoError(f.c.t, err)
+		f.c.t.Cleanup(p.Kill)
+		f.running = append(f.running, p)
+	}
+	wait.For(f.c.t, "the agent connects", func() bool { return strings.Contains(f.running[0].Logs(), "connected to the cluster") })
+}
+
+// upgrade restarts the agent and the runtime with the current build.
+func (f *fleet) upgrade() {
+	for _, p := range f.running {
+		p.Terminate()
+	}
+	f.start(bin, "current")
+}
+
+// requireWork requires all stored work to run, the apps to have their first processes, and a command
+// of the parent to reach the agent. id must differ at each call.
+func (f *fleet) requireWork(n *process.Nekoq, id string) {
+	f.s.vars["id"] = id
+	f.s.run(f.c.t, n, "work.txt")
+	require.Contains(f.c.t, f.nekoq(f.parent, "host", "run", "count", "3", "--all", "--deep", "--expire", "1h"), "child/web1 | 3")
+}

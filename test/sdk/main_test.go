@@ -68,14 +68,16 @@ func output(t *testing.T, cmd *exec.Cmd) string {
 	return string(out)
 }
 
-var typeScriptBuild = sync.OnceValue(func() error {
+var typeScriptBuild = sync.OnceValue(func() error { return buildTypeScript(typeScriptDir) })
+
+func buildTypeScript(dir string) error {
 	cmd := exec.Command("sh", "-c", "npm ci --ignore-scripts --no-audit --no-fund --prefer-offline && npm run build")
-	cmd.Dir = typeScriptDir
+	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w:\n%s", err, out)
 	}
 	return nil
-})
+}
 
 // node returns a command that uses the SDK in the checkout, which it builds first.
 func node(t *testing.T, args ...string) *exec.Cmd {

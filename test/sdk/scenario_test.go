@@ -23,9 +23,15 @@ import (
 	"nekoq/test/harness"
 )
 
-var runnerNames = flag.String("runners", "go,python,python-asyncio,typescript", "the runners of TestScenarios")
+var runnerNames = flag.String("runners",
+	"go,python,python-asyncio,typescript,released-go,released-python,released-typescript",
+	"the runners of TestScenarios")
 
 func runnerCommand(t *testing.T, name string) *exec.Cmd {
+	if sdk, ok := strings.CutPrefix(name, "released-"); ok {
+		return releasedRunner(t, sdk)
+	}
+
 	switch name {
 	case "python":
 		return python(t, "tests/scenario.py")

@@ -112,8 +112,18 @@ type place struct {
 	tag  reflect.StructTag
 }
 
-func (p place) child(name string, line int) place {
-	return place{path: strings.TrimPrefix(p.path+"."+name, "."), line: line}
+func (p place) child(name string, line int) place { return p.below("."+name, line) }
+
+// below extends the path. It cuts a long one, since every value below it has a copy.
+func (p place) below(step string, line int) place {
+	const maxPathBytes = 512
+	if len(p.path) >= maxPathBytes {
+		return place{path: p.path, line: line}
+	}
+	if len(step) > maxPathBytes {
+		step = strings.ToValidUTF8(step[:maxPathBytes], "") + "..."
+	}
+	return place{path: strings.TrimPrefix(p.path+step, "."), line: line}
 }
 
 func (d *decoder) fail(at place, problem string, args ...any) error {

@@ -46,7 +46,7 @@ func (d *decoder) writeJSON(b *bytes.Buffer, n *format.Node, at place) error {
 			if i > 0 {
 				b.WriteByte(',')
 			}
-			if err := d.writeJSON(b, item, place{path: fmt.Sprintf("%s[%d]", at.path, i), line: item.Line}); err != nil {
+			if err := d.writeJSON(b, item, at.below(fmt.Sprintf("[%d]", i), item.Line)); err != nil {
 				return err
 			}
 		}

@@ -2,8 +2,8 @@
 // items (json, yaml, toml and properties), job files, settings and zip files.
 //
 // It owns what their bytes mean, for the server that checks them and for the client that decodes
-// them. Reading costs time and memory in proportion to the size. The package holds no state. The
-// domain, the client, the settings and the command line import it.
+// them. Each text is measured before it is parsed, and rejected if it would take too much memory. The
+// package holds no state. The domain, the client, the settings and the command line import it.
 package format
 
 import (
@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"nekoq/services/errs"
+	"nekoq/services/memory"
 	"nekoq/warehouse/config/api"
 )
 
@@ -35,16 +36,30 @@ func TypeOf(name string) string {
 }
 
 // Parse reads a content as its type says, into the shapes that JSON has. Text gives nil.
-func Parse(typ string, b []byte) (any, error) {
+func Parse(typ string, b []byte) (any, error) { return parse(typ, b, processBudget()) }
+
+// ParseWithin is Parse for a request. It reserves its memory in scratch, which the caller releases when
+// it drops the value. An *errs.Error means that the content was not parsed, and any other that it is invalid.
+func ParseWithin(scratch *memory.Scratch, typ string, b []byte) (any, error) {
+	if err := checkValues(b); err != nil {
+		return nil, err
+	}
+	return parse(typ, b, scratch)
+}
+
+func parse(typ string, b []byte, mem budget) (any, error) {
 	switch typ {
 	case api.JSON:
+		if err := mem.Grow(measureJSON(b)); err != nil {
+			return nil, err
+		}
 		return parseJSON(b)
 	case api.YAML:
-		return parseYAML(b)
+		return parseYAML(b, mem)
 	case api.TOML:
-		return parseTOML(b)
+		return parseTOML(b, mem)
 	case api.Properties:
-		p, err := loadProperties(b)
+		p, err := loadProperties(b, mem)
 		if err != nil {
 			return nil, err
 		}
@@ -78,15 +93,17 @@ func parseJSON(b []byte) (v any, err error) {
 // Decode reads a content into what to points to: by the tags json, yaml, toml or
 // properties into a struct.
 func Decode(typ string, b []byte, to any) error {
+	// A node has accepted the content, so an estimate from above must not fail it in a small process.
+	mem := &fixedBudget{limit: maxParseBytes}
 	switch typ {
 	case api.JSON:
 		return json.Unmarshal(b, to)
 	case api.YAML:
-		return decodeYAML(b, to)
+		return decodeYAML(b, to, mem)
 	case api.TOML:
-		return decodeTOML(b, to)
+		return decodeTOML(b, to, mem)
 	case api.Properties:
-		p, err := loadProperties(b)
+		p, err := loadProperties(b, mem)
 		if err != nil {
 			return err
 		}

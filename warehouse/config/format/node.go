@@ -55,22 +55,22 @@ func (n *Node) Get(name string) *Node {
 // and TOML, the text decides.
 func Documents(typ string, b []byte) ([]*Node, error) {
 	if typ == api.TOML {
-		return tomlDocuments(b)
+		return tomlDocuments(b, processBudget())
 	}
 
 	// JSON is nearly YAML, but YAML folds or rejects some characters in strings.
-	docs, jsonErr := jsonDocuments(b)
+	docs, jsonErr := jsonDocuments(b, processBudget())
 	if jsonErr == nil {
 		return docs, nil
 	}
-	docs, err := yamlDocuments(b)
+	docs, err := yamlDocuments(b, processBudget())
 	if err != nil && typ == api.JSON {
 		return nil, jsonErr
 	}
 
 	isYAML := err == nil && !slices.ContainsFunc(docs, func(n *Node) bool { return n.Kind == Scalar })
 	if !isYAML && typ != api.YAML {
-		if docs, err := tomlDocuments(b); err == nil {
+		if docs, err := tomlDocuments(b, processBudget()); err == nil {
 			return docs, nil
 		}
 	}
@@ -81,6 +81,7 @@ func Documents(typ string, b []byte) ([]*Node, error) {
 type lineIndex []int
 
 func indexLines(b []byte) (index lineIndex) {
+	index = make(lineIndex, 0, count(b, "\n")+1)
 	end := 0
 	for line := range bytes.Lines(b) {
 		end += len(line)

@@ -9,10 +9,14 @@ import (
 )
 
 // jsonDocuments parses one value or several, as jq writes them.
-func jsonDocuments(b []byte) (docs []*Node, err error) {
+func jsonDocuments(b []byte, mem budget) (docs []*Node, err error) {
+	if err := mem.Grow(measureJSON(b) + countLines(b)*stringBytes); err != nil {
+		return nil, err
+	}
+
 	// Tokens are neither checked for their depth nor are their errors placed, so this comes first.
-	count := 0
-	for values := json.NewDecoder(bytes.NewReader(b)); ; count++ {
+	total := 0
+	for values := json.NewDecoder(bytes.NewReader(b)); ; total++ {
 		err := values.Decode(new(json.RawMessage))
 		if errors.Is(err, io.EOF) {
 			break
@@ -21,11 +25,14 @@ func jsonDocuments(b []byte) (docs []*Node, err error) {
 			_, placed := parseJSON(b)
 			return nil, placed
 		}
+		if err := mem.Grow(valueBytes); err != nil {
+			return nil, err
+		}
 	}
 
 	r := jsonReader{json.NewDecoder(bytes.NewReader(b)), indexLines(b)}
 	r.UseNumber()
-	for range count {
+	for range total {
 		doc, err := r.value()
 		if err != nil {
 			return nil, err

@@ -3,9 +3,12 @@ package format
 import "github.com/pelletier/go-toml/v2/unstable"
 
 // tomlDocuments parses the one document of a TOML text.
-func tomlDocuments(b []byte) ([]*Node, error) {
+func tomlDocuments(b []byte, mem budget) ([]*Node, error) {
 	// The parser below sees only the syntax. This rejects keys and tables that are defined twice.
-	if _, err := parseTOML(b); err != nil {
+	if _, err := parseTOML(b, mem); err != nil {
+		return nil, err
+	}
+	if err := mem.Grow(count(b, ",", "[", "=") * 2 * valueBytes); err != nil {
 		return nil, err
 	}
 

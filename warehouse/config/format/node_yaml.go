@@ -8,16 +8,10 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// maxExpandedBytes limits a text with its aliases expanded. Each node counts as nodeBytes beside its text.
-const (
-	maxExpandedBytes = 4 * MaxFileBytes
-	nodeBytes        = 32
-)
-
-func yamlDocuments(b []byte) ([]*Node, error) {
-	return withSurrogates(b, func(b []byte) (docs []*Node, err error) {
-		r := yamlReader{anchors: map[*yaml.Node]anchored{}}
-		err = eachDocument(b, func(doc *yaml.Node) error {
+func yamlDocuments(b []byte, mem budget) ([]*Node, error) {
+	return readYAML(b, mem, func(b []byte) (docs []*Node, err error) {
+		r := yamlReader{anchors: map[*yaml.Node]*Node{}}
+		err = eachDocument(b, mem, func(doc *yaml.Node) error {
 			for _, content := range doc.Content {
 				n, err := r.value(content)
 				if err != nil {
@@ -33,22 +27,16 @@ func yamlDocuments(b []byte) ([]*Node, error) {
 
 // yamlReader resolves aliases and merge keys. Aliases share the node of their anchor.
 type yamlReader struct {
-	anchors  map[*yaml.Node]anchored
-	expanded int // bytes so far
-}
-
-type anchored struct {
-	node  *Node
-	bytes int
+	anchors map[*yaml.Node]*Node
 }
 
 func (r *yamlReader) value(y *yaml.Node) (n *Node, err error) {
 	if y.Kind == yaml.AliasNode {
-		return r.alias(y)
+		n = r.anchors[y.Alias] // yamlMeter has found it
+		n.Aliased = true
+		return n, nil
 	}
 
-	before := r.expanded
-	r.expanded += nodeBytes + len(y.Value)
 	n = &Node{Line: y.Line}
 	switch {
 	case y.Style&yaml.TaggedStyle != 0 && !strings.HasPrefix(y.ShortTag(), "!!"):
@@ -70,21 +58,9 @@ func (r *yamlReader) value(y *yaml.Node) (n *Node, err error) {
 	}
 
 	if y.Anchor != "" {
-		r.anchors[y] = anchored{n, r.expanded - before}
+		r.anchors[y] = n
 	}
 	return n, err
-}
-
-func (r *yamlReader) alias(y *yaml.Node) (*Node, error) {
-	a, ok := r.anchors[y.Alias]
-	if !ok {
-		return nil, fmt.Errorf("line %d: the alias *%s is inside its own anchor", y.Line, y.Value)
-	}
-	if r.expanded += a.bytes; r.expanded > maxExpandedBytes {
-		return nil, fmt.Errorf("line %d: with its aliases expanded the file is larger than the limit of %d bytes", y.Line, maxExpandedBytes)
-	}
-	a.node.Aliased = true
-	return a.node, nil
 }
 
 func (r *yamlReader) sequence(n *Node, y *yaml.Node) error {

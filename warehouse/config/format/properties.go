@@ -11,7 +11,11 @@ import (
 )
 
 // loadProperties reads them as java.util.Properties does.
-func loadProperties(b []byte) (*properties.Properties, error) {
+func loadProperties(b []byte, mem budget) (*properties.Properties, error) {
+	if err := mem.Grow(measureProperties(b)); err != nil {
+		return nil, err
+	}
+
 	l := properties.Loader{Encoding: properties.UTF8, DisableExpansion: true}
 	// A line that goes on in the next one may end as those of Windows do.
 	return l.LoadBytes(joinSurrogates(bytes.ReplaceAll(b, []byte("\r\n"), []byte("\n"))))

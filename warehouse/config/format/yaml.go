@@ -9,18 +9,34 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+	"go.yaml.in/yaml/v4/plugin/loaderlimits"
+
+	"nekoq/services/errs"
+	"nekoq/warehouse/config/api"
 )
 
 // linear leaves out the library's search for repeated keys, which compares each key with
 // each other one; checkKeys does it.
-var linear = yaml.Options(yaml.WithV3Defaults(), yaml.WithUniqueKeys(false))
+var linear = yaml.Options(yaml.WithV3Defaults(), yaml.WithUniqueKeys(false), yaml.WithPlugin(loaderlimits.New(loaderlimits.DepthFunc(checkYAMLDepth))))
 
 // parseYAML takes one document or several; the value is that of the first.
-func parseYAML(b []byte) (any, error) { return withSurrogates(b, parseDocuments) }
+func parseYAML(b []byte, mem budget) (any, error) {
+	return readYAML(b, mem, func(b []byte) (any, error) { return parseDocuments(b, mem) })
+}
 
-// withSurrogates calls parse, and again with surrogate pairs joined if that fails.
-func withSurrogates[T any](b []byte, parse func([]byte) (T, error)) (T, error) {
-	v, err := parse(b)
+// readYAML reserves the memory for a text and calls parse, and again with surrogate pairs joined if that fails.
+func readYAML[T any](b []byte, mem budget, parse func([]byte) (T, error)) (v T, err error) {
+	// The library reads UTF-16 too, in which admitYAML would find nothing.
+	if bytes.HasPrefix(b, []byte("\xff\xfe")) || bytes.HasPrefix(b, []byte("\xfe\xff")) {
+		if b, err = api.PlainText(b); err != nil {
+			return v, err
+		}
+	}
+	if err := admitYAML(b, mem); err != nil {
+		return v, err
+	}
+
+	v, err = parse(b)
 	if err != nil && mayHoldSurrogates(b) {
 		return parse(joinSurrogates(b))
 	}
@@ -34,15 +50,15 @@ func mayHoldSurrogates(b []byte) bool {
 	return bytes.Contains(b, []byte(`\ud`)) || bytes.Contains(b, []byte(`\uD`))
 }
 
-func parseDocuments(b []byte) (first any, err error) {
-	count := 0
-	err = eachDocument(b, func(doc *yaml.Node) error {
+func parseDocuments(b []byte, mem budget) (first any, err error) {
+	seen := 0
+	err = eachDocument(b, mem, func(doc *yaml.Node) error {
 		if err := checkKeys(doc); err != nil {
 			return err
 		}
 		var v any
 		err := doc.Load(&v, linear)
-		if count++; count == 1 {
+		if seen++; seen == 1 {
 			first = v
 		}
 		return err
@@ -54,7 +70,8 @@ func parseDocuments(b []byte) (first any, err error) {
 }
 
 // eachDocument calls fn for the documents of a text, up to the first error.
-func eachDocument(b []byte, fn func(doc *yaml.Node) error) error {
+func eachDocument(b []byte, mem budget, fn func(doc *yaml.Node) error) error {
+	meter := yamlMeter{anchors: map[*yaml.Node]extent{}}
 	docs, err := yaml.NewLoader(bytes.NewReader(withoutDirectives(b)), linear)
 	for err == nil {
 		var doc yaml.Node
@@ -62,8 +79,14 @@ func eachDocument(b []byte, fn func(doc *yaml.Node) error) error {
 			return nil
 		}
 		if err == nil {
+			err = meter.admit(&doc, mem)
+		}
+		if err == nil {
 			err = fn(&doc)
 		}
+	}
+	if _, ofBudget := errors.AsType[*errs.Error](err); ofBudget {
+		return err
 	}
 
 	text := strings.TrimPrefix(err.Error(), "yaml: ") // the reader knows the format
@@ -128,14 +151,20 @@ func checkKeys(n *yaml.Node) error {
 }
 
 // decodeYAML reads the first document.
-func decodeYAML(b []byte, to any) error {
-	b = withoutDirectives(b)
-	load := func(b []byte) error { return yaml.Load(b, to, linear, yaml.WithSingleDocument()) }
-	err := load(b)
-	if err != nil && mayHoldSurrogates(b) {
-		return load(joinSurrogates(b))
+func decodeYAML(b []byte, to any, mem budget) error {
+	doc, err := readYAML(b, mem, func(b []byte) (*yaml.Node, error) {
+		var doc yaml.Node
+		return &doc, yaml.Load(withoutDirectives(b), &doc, linear, yaml.WithSingleDocument())
+	})
+	if err != nil {
+		return err
 	}
-	return err
+
+	meter := yamlMeter{anchors: map[*yaml.Node]extent{}}
+	if err := meter.admit(doc, mem); err != nil {
+		return err
+	}
+	return doc.Load(to, linear)
 }
 
 // withoutDirectives makes comments of the lines such as "%YAML 1.2" before a document:

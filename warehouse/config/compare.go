@@ -53,7 +53,11 @@ func (s *Service) Compare(ctx context.Context, r api.CompareRequest) (*api.Compa
 			out.Keys = append(out.Keys, api.Compared{Key: right[0].Key, Status: "right", RightHash: shownHash(&right[0])})
 			right = right[1:]
 		default:
-			out.Keys = append(out.Keys, compared(&r, &left[0], &right[0]))
+			c, err := compared(ctx, &r, &left[0], &right[0])
+			if err != nil {
+				return nil, err
+			}
+			out.Keys = append(out.Keys, c)
 			left, right = left[1:], right[1:]
 		}
 		out.Same = out.Same && out.Keys[len(out.Keys)-1].Status == "same"
@@ -61,15 +65,15 @@ func (s *Service) Compare(ctx context.Context, r api.CompareRequest) (*api.Compa
 	return out, nil
 }
 
-func compared(r *api.CompareRequest, a, b *api.Value) api.Compared {
-	c := api.Compared{Key: a.Key, Status: "same", LeftHash: shownHash(a), RightHash: shownHash(b)}
+func compared(ctx context.Context, r *api.CompareRequest, a, b *api.Value) (c api.Compared, err error) {
+	c = api.Compared{Key: a.Key, Status: "same", LeftHash: shownHash(a), RightHash: shownHash(b)}
 	if a.Hash != b.Hash {
 		c.Status = "differs"
 		if r.Diff && !api.Hidden(a.Key) && !a.Secret && !b.Secret {
-			c.Unified = unified(r.LeftArea+"/"+r.LeftGroup+"/"+a.Key, r.RightArea+"/"+r.RightGroup+"/"+b.Key, a.Type, b.Type, a.Bytes, b.Bytes)
+			c.Unified, err = unified(ctx, r.LeftArea+"/"+r.LeftGroup+"/"+a.Key, r.RightArea+"/"+r.RightGroup+"/"+b.Key, a.Type, b.Type, a.Bytes, b.Bytes)
 		}
 	}
-	return c
+	return c, err
 }
 
 // shownHash keeps those of secrets back, from which a short one could be guessed.

@@ -45,6 +45,11 @@ func TestParsingReservesWhatItTakes(t *testing.T) {
 	require.NoError(t, fits(withBudget(t, 16<<20), api.TOML, []byte(ordinary), nil))
 }
 
+func TestDiffsReserveForEachLine(t *testing.T) {
+	_, err := unified(withBudget(t, 16<<20), "a", "b", api.Text, api.Text, nil, bytes.Repeat([]byte("\n"), 1<<20))
+	require.Equal(t, errs.TooLarge, errs.CodeOf(err))
+}
+
 func TestArchivesAreMeasuredFirst(t *testing.T) {
 	var s Service
 	s.cfg.Store(new(DefaultConfig()))

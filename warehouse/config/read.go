@@ -283,10 +283,11 @@ func (s *Service) Diff(ctx context.Context, r api.DiffRequest) (*api.Diff, error
 		if from.Secret || to.Secret {
 			return &api.Diff{From: r.From, To: r.To, Equal: from.Hash == to.Hash, Unified: unifiedSecrets(path+"@"+r.From, path+"@"+r.To, from.Hash == to.Hash)}, nil
 		}
-		return &api.Diff{
-			From: r.From, To: r.To, Equal: from.Hash == to.Hash,
-			Unified: unified(path+"@"+r.From, path+"@"+r.To, from.Type, to.Type, fromBytes, toBytes),
-		}, nil
+		text, err := unified(ctx, path+"@"+r.From, path+"@"+r.To, from.Type, to.Type, fromBytes, toBytes)
+		if err != nil {
+			return nil, err
+		}
+		return &api.Diff{From: r.From, To: r.To, Equal: from.Hash == to.Hash, Unified: text}, nil
 	})
 }
 
@@ -294,16 +295,26 @@ func (s *Service) Diff(ctx context.Context, r api.DiffRequest) (*api.Diff, error
 // takes time that grows faster than they do.
 const maxDiff = 2 << 20
 
-func unified(from, to, fromType, toType string, a, b []byte) string {
+// diffLineBytes is the memory that the library takes for a line.
+const diffLineBytes = 128
+
+func unified(ctx context.Context, from, to, fromType, toType string, a, b []byte) (string, error) {
 	head := ""
 	if fromType != toType && fromType != "" {
 		head = "content type " + fromType + " -> " + toType + "\n"
 	}
 	if bytes.Equal(a, b) {
-		return head
+		return head, nil
 	}
 	if len(a)+len(b) > maxDiff {
-		return head + "--- " + from + "\n+++ " + to + "\nThe contents differ but are too large to diff.\n"
+		return head + "--- " + from + "\n+++ " + to + "\nThe contents differ but are too large to diff.\n", nil
 	}
-	return head + udiff.Unified(from, to, string(a), string(b))
+
+	scratch := memory.NewScratch(ctx)
+	defer scratch.Release()
+	lines := bytes.Count(a, []byte("\n")) + bytes.Count(b, []byte("\n"))
+	if err := scratch.Grow(memory.Copies*(len(a)+len(b)) + lines*diffLineBytes); err != nil {
+		return "", err
+	}
+	return head + udiff.Unified(from, to, string(a), string(b)), nil
 }

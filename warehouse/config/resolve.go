@@ -42,6 +42,8 @@ type reading struct {
 	// those of others that are written together with it.
 	own  *candidate
 	with candidates
+
+	scratch *memory.Scratch // for the content that was resolved last
 }
 
 type candidate struct {
@@ -54,7 +56,7 @@ type candidate struct {
 type candidates map[api.Address]*candidate
 
 func (s *Service) newReading(ctx context.Context, v *state.View, c *api.Client) *reading {
-	return &reading{ctx: ctx, r: v, ring: s.keys, tree: areas.TreeOf(v), x: indexOf(v), client: c, levels: map[string][]string{}}
+	return &reading{ctx: ctx, r: v, ring: s.keys, tree: areas.TreeOf(v), x: indexOf(v), client: c, levels: map[string][]string{}, scratch: memory.NewScratch(ctx)}
 }
 
 // picked is the content that a client gets of one item.
@@ -218,6 +220,7 @@ type problem struct {
 type expansion struct {
 	d        *reading
 	area     string
+	out      bytes.Buffer
 	room     int // bytes that may still be written
 	problems []problem
 	stack    []string
@@ -227,103 +230,124 @@ type expansion struct {
 // many of them end too.
 const stepCost = 64
 
-// resolve gives the bytes that a client gets. The slice may be the state's.
+// resolve gives the bytes that a client gets. The slice may be the state's. Its memory stays reserved
+// until the next call, or until the caller releases d.scratch.
 func (d *reading) resolve(area string, p *picked) ([]byte, []problem, error) {
+	d.scratch.Release()
 	d.loaded = d.loaded[:0]
 	b, err := d.load(p)
 	if err != nil || !p.content.Refs {
 		return b, nil, err
 	}
+
 	x := &expansion{d: d, area: area, room: api.MaxContent, stack: []string{p.address.Path()}}
-	out, err := x.expand(b)
-	return out, x.problems, err
+	if err := x.expand(b); err != nil {
+		return nil, nil, err
+	}
+	if x.out.Len() > api.MaxContent {
+		x.note(tooLarge)
+	}
+	return x.out.Bytes(), x.problems, nil
 }
 
-func (x *expansion) expand(b []byte) ([]byte, error) {
-	var out bytes.Buffer
-	from := 0
-	for {
+var tooLarge = problem{"the resolved content is larger than " + itoa(api.MaxContent) + " bytes", true}
+
+// expand writes a content with its references resolved.
+func (x *expansion) expand(b []byte) error {
+	for from := 0; ; {
 		ref, ok := api.NextReference(b, from)
 		if !ok {
-			break
+			return x.write(b[from:])
 		}
-
-		out.Write(b[from:ref.Start])
-		x.room -= ref.Start - from
+		if err := x.write(b[from:ref.Start]); err != nil {
+			return err
+		}
+		if err := x.replace(&ref, b[ref.Start:ref.End]); err != nil {
+			return err
+		}
 		from = ref.End
-		if ref.Escaped {
-			out.Write(b[ref.Start+1 : ref.End])
-			continue
-		}
+	}
+}
 
-		text, why, err := x.follow(&ref)
-		if err != nil {
-			return nil, err
-		}
-		if why != nil {
-			x.note(*why)
-			text = b[ref.Start:ref.End]
-		}
-		out.Write(text)
+// replace writes what a reference stands for, or its text if it cannot be followed.
+func (x *expansion) replace(ref *api.Reference, text []byte) error {
+	if ref.Escaped {
+		return x.write(text[1:])
 	}
 
-	out.Write(b[from:])
-	x.room -= len(b) - from
-	return out.Bytes(), nil
+	why, err := x.follow(ref)
+	if why == nil {
+		return err
+	}
+	x.note(*why)
+	return x.write(text)
+}
+
+// write is the one way into the result, so that every byte is counted.
+func (x *expansion) write(b []byte) error {
+	if err := x.d.scratch.Grow(2 * len(b)); err != nil { // the buffer doubles
+		return err
+	}
+	x.room -= len(b)
+	x.out.Write(b)
+	return nil
 }
 
 // maxProblems bounds what is told of one content.
 const maxProblems = 20
 
 func (x *expansion) note(p problem) {
-	if len(x.problems) < maxProblems && !slices.Contains(x.problems, p) {
+	switch {
+	case slices.Contains(x.problems, p):
+	case len(x.problems) < maxProblems:
 		x.problems = append(x.problems, p)
+	case p.fatal: // it rejects the content, so harmless ones must not hide it
+		x.problems[maxProblems-1] = p
 	}
 }
 
-// follow gives what a reference stands for, or why it cannot be followed.
-func (x *expansion) follow(ref *api.Reference) ([]byte, *problem, error) {
+// follow writes what a reference stands for, or returns why it cannot be followed.
+func (x *expansion) follow(ref *api.Reference) (*problem, error) {
 	area := ref.Area
 	if area == "" {
 		area = x.area
 	}
 
 	if x.room -= stepCost; x.room < 0 {
-		return nil, &problem{"the resolved content is larger than " + itoa(api.MaxContent) + " bytes", true}, nil
+		return &tooLarge, nil
 	}
 	p, ok := x.d.pick(area, ref.Group, ref.Key)
 	if !ok {
-		return nil, &problem{ref.Text() + ": item not found in area " + area + " or its ancestors", false}, nil
+		return &problem{ref.Text() + ": item not found in area " + area + " or its ancestors", false}, nil
 	}
 
 	path := p.address.Path()
 	if !x.d.maySee(&p) {
-		return nil, &problem{ref.Text() + ": " + path + " is secret; reading it requires a separate permission", false}, nil
+		return &problem{ref.Text() + ": " + path + " is secret; reading it requires a separate permission", false}, nil
 	}
 	if slices.Contains(x.stack, path) {
-		return nil, &problem{ref.Text() + " creates a reference cycle: " + strings.Join(append(slices.Clone(x.stack), path), " -> "), true}, nil
+		return &problem{ref.Text() + " creates a reference cycle: " + strings.Join(append(slices.Clone(x.stack), path), " -> "), true}, nil
 	}
 	if len(x.stack) > api.MaxRefDepth {
-		return nil, &problem{ref.Text() + " is nested deeper than " + itoa(api.MaxRefDepth) + " references", true}, nil
+		return &problem{ref.Text() + " is nested deeper than " + itoa(api.MaxRefDepth) + " references", true}, nil
 	}
 
 	b, err := x.d.load(&p)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if len(b) > x.room {
-		return nil, &problem{"the resolved content is larger than " + itoa(api.MaxContent) + " bytes", true}, nil
+		x.room = 0 // or each further reference would load and decrypt its content in vain
+		return &tooLarge, nil
 	}
-
 	if !p.content.Refs {
-		x.room -= len(b)
-		return b, nil, nil
+		return nil, x.write(b)
 	}
 
 	x.stack = append(x.stack, path)
-	b, err = x.expand(b)
+	err = x.expand(b)
 	x.stack = x.stack[:len(x.stack)-1]
-	return b, nil, err
+	return nil, err
 }
 
 // evaluated is what a client gets.
@@ -339,6 +363,8 @@ const maxValuesBytes = 64 << 20
 
 // evaluate works out a set of values: their hash, and with values themselves.
 func (d *reading) evaluate(area string, list []found, values bool) (e evaluated, err error) {
+	defer d.scratch.Release()
+
 	h, size := sha256.New(), 0
 	for i := range list {
 		f := &list[i]
@@ -429,12 +455,13 @@ func (s *Service) check(ctx context.Context, v *state.View, a api.Address, c api
 	return err
 }
 
-func (s *Service) checkUnder(ctx context.Context, v *state.View, a api.Address, c api.Content, b []byte, schema *compiledSchema, with candidates) error {
+func (s *Service) checkUnder(ctx context.Context, v *state.View, a api.Address, c api.Content, b []byte, schema jsonSchema, with candidates) error {
 	d := s.newReading(ctx, v, &api.Client{})
 	if !c.Refs {
 		return fits(ctx, c.Type, b, schema)
 	}
 
+	defer d.scratch.Release()
 	d.may = s.callerMayRead(ctx)
 	d.own, d.with = &candidate{address: a, content: c, bytes: b}, with
 	resolved, problems, err := d.resolve(a.Area, &picked{address: a, content: c, bytes: b})

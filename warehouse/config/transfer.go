@@ -260,7 +260,7 @@ func (s *Service) intakeContent(ctx context.Context, v *state.View, in *intake, 
 		if len(op.SchemaBytes) > api.MaxSchema {
 			return nil, errs.Invalid("schema", len(op.SchemaBytes), "at most "+itoa(api.MaxSchema)+" bytes")
 		}
-		schema, err := compile(op.SchemaBytes)
+		schema, err := newSchema(ctx, op.SchemaBytes)
 		if err != nil {
 			return nil, err
 		}

@@ -24,8 +24,8 @@ func checkText(field, text string) error {
 	return nil
 }
 
-// schemaOf compiles an item's schema; nil when it has none.
-func (s *Service) schemaOf(v *state.View, row *table.Row, known bool) (*compiledSchema, error) {
+// schemaOf returns an item's schema, which belongs to the view, or nil if it has none.
+func (s *Service) schemaOf(v *state.View, row *table.Row, known bool) (jsonSchema, error) {
 	if !known || row.Schema == nil {
 		return nil, nil
 	}
@@ -33,7 +33,7 @@ func (s *Service) schemaOf(v *state.View, row *table.Row, known bool) (*compiled
 	if !ok {
 		return nil, errs.Damaged("the schema of a configuration item", "it is missing")
 	}
-	return compile(b)
+	return b, nil
 }
 
 // bring writes an op with a content. Without a type it has that of the item, else
@@ -363,13 +363,13 @@ func (s *Service) Settings(ctx context.Context, r api.SettingsRequest) (*api.Ite
 	}
 
 	// What stands under the item must fit the schema at the revision at which the schema comes.
-	compiled, err := compile(op.SchemaBytes)
+	schema, err := newSchema(ctx, op.SchemaBytes)
 	if err != nil {
 		return nil, err
 	}
 
 	for try := 0; ; try++ {
-		rev, err := s.checkSchema(ctx, r.Address, compiled)
+		rev, err := s.checkSchema(ctx, r.Address, schema)
 		if err != nil {
 			return nil, err
 		}
@@ -387,7 +387,7 @@ func (s *Service) Settings(ctx context.Context, r api.SettingsRequest) (*api.Ite
 
 // checkSchema refuses a schema that what is published, or will be, does not fit. It
 // tells the revision of the item that it looked at.
-func (s *Service) checkSchema(ctx context.Context, a api.Address, compiled *compiledSchema) (uint64, error) {
+func (s *Service) checkSchema(ctx context.Context, a api.Address, schema jsonSchema) (uint64, error) {
 	v, err := s.view(ctx, false)
 	if err != nil {
 		return 0, err
@@ -399,6 +399,7 @@ func (s *Service) checkSchema(ctx context.Context, a api.Address, compiled *comp
 		return 0, table.NotFound(a)
 	}
 	d := s.newReading(ctx, v, &api.Client{})
+	defer d.scratch.Release()
 	d.may = s.callerMayRead(ctx)
 
 	fit := func(what string, c api.Content, key []byte) error {
@@ -414,7 +415,7 @@ func (s *Service) checkSchema(ctx context.Context, a api.Address, compiled *comp
 			return errSchemaOnSecret(*d.refused)
 		}
 
-		if err := fits(ctx, c.Type, b, compiled); err != nil {
+		if err := fits(ctx, c.Type, b, schema); err != nil {
 			if !errs.Has(err, errs.InvalidArgument) {
 				return err // it was not checked
 			}

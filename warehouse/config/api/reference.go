@@ -41,8 +41,8 @@ func NextReference(b []byte, from int) (r Reference, ok bool) {
 		start := from + at
 		inner := b[start+2:]
 		inner = inner[:min(len(inner), maxReference+1)]
-		end := bytes.IndexByte(inner, '}')
-		if end < 0 || !r.parse(string(inner[:end])) {
+		end := bytes.IndexAny(inner, "}$") // no name has a $, so no byte is examined twice
+		if end < 0 || inner[end] != '}' || !r.parse(string(inner[:end])) {
 			from = start + 2
 			continue
 		}

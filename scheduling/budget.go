@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"nekoq/scheduling/internal/escape"
+	"nekoq/services/memory"
 )
 
 // A short template can compute texts of any size without printing them, and loops inside loops take
@@ -28,6 +29,8 @@ const (
 	maxCommands  = 10_000 // in all templates of a definition
 	maxArguments = 16
 	itemCost     = 64 // what a command, a text or an entry of a map counts beside its bytes
+
+	templateBytes = 2048 // of memory, for an empty template
 
 	// Nearly all runs stay within these. So must a routing key, which the leader renders.
 	smallOutputBytes = 16 << 10
@@ -118,6 +121,8 @@ func sizeOf(value any) int {
 
 // compiler compiles the texts of one definition, within its limits.
 type compiler struct {
+	scratch *memory.Scratch
+
 	source    int // bytes of all templates
 	templates int
 	commands  int
@@ -127,7 +132,9 @@ type compiler struct {
 }
 
 // memory is about how many bytes the compiled templates take.
-func (c *compiler) memory() int { return 2048*c.templates + 512*(c.commands+c.lookups) + c.source }
+func (c *compiler) memory() int {
+	return templateBytes*c.templates + 512*(c.commands+c.lookups) + c.source
+}
 
 // meter turns each command of a template into "command | $.Spend", and has rendering print each result.
 func (c *compiler) meter(nodes ...parse.Node) (err error) {

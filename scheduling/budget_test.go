@@ -10,6 +10,7 @@ import (
 
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
+	"nekoq/services/memory"
 )
 
 func renderWithParams(source string) (string, error) {
@@ -31,6 +32,9 @@ func TestTemplatesHaveABudget(t *testing.T) {
 		"a wide verb":    `{{$a := printf "%999999d" 1}}`,
 		"large operands": `{{$a := "<"}}` + strings.Repeat(`{{$a = print $a $a}}`, 18) + `{{$a = js $a $a $a $a $a}}`,
 		"many commands":  strings.Repeat(`{{$}}`, maxCommands),
+		"parentheses":    `{{print '"' ")" ` + strings.Repeat("(", 5000) + "1" + strings.Repeat(")", 5000) + `}}`,
+		"nested blocks":  strings.Repeat(`{{- if "}}{{end}}"}}{{/* }}{{end}} */}}`, 5000),
+		"else if":        `{{if 0}}` + strings.Repeat(`{{else if 0}}`, 5000) + `{{end}}`,
 		"many operands":  `{{$a := print` + strings.Repeat(` .Job`, 17) + `}}`,
 	} {
 		_, err := renderWithParams(`{{if .Params.x}}` + source + `{{end}}`)
@@ -40,6 +44,21 @@ func TestTemplatesHaveABudget(t *testing.T) {
 	text, err := renderWithParams(`{{printf "%03d" .Shard}} {{(.Due.AddDate 0 0 -1).Format "01-02"}} {{range $k, $v := .Params}}{{$k}}={{$v | urlquery}};{{end}}{{or .Params.z "none"}} {{json .Params}}`)
 	require.NoError(t, err)
 	require.Equal(t, `007 11-21 x=1;y=a+b;none {"x":"1","y":"a b"}`, text)
+}
+
+func TestCheckingTemplatesReservesMemory(t *testing.T) {
+	check := func(input string) error {
+		budget := memory.NewBudget(4 << 20)
+		ctx := memory.NewContext(t.Context(), &memory.Account{Budget: budget})
+		_, err := checkTemplates(ctx, &api.JobSpec{Target: api.Target{Worker: &api.WorkerTarget{Input: input}}}, 2)
+		used, _ := budget.Usage()
+		require.Zero(t, used)
+		return err
+	}
+
+	require.NoError(t, check(strings.Repeat(`{{if .Job}}({{else}}){{end}}`, 200)))
+	require.ErrorContains(t, check(`{{print`+strings.Repeat(" 1", 100_000)+`}}`), "bytes of memory")
+	require.ErrorContains(t, check(`{{$a := "x"}}`+strings.Repeat(`{{$a = print $a $a}}`, 19)), "bytes of memory")
 }
 
 // A job that was stored under other limits opens, does not stop the leader, and fails its runs.

@@ -36,7 +36,7 @@ func (s *Service) define(ctx context.Context, r state.Reader, area, name string,
 	if err := setTarget(&d.Rules, area, spec); err != nil {
 		return nil, err
 	}
-	spent, err := checkTemplates(spec, r.ClusterVersion())
+	spent, err := checkTemplates(ctx, spec, r.ClusterVersion())
 	if err != nil {
 		return nil, err
 	}

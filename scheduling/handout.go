@@ -32,8 +32,7 @@ func (s *Service) assign(v *state.View, k table.RunKey, run *table.Run, to *hand
 		return err
 	}
 
-	b := runBudget()
-	texts, err := a.renderAll(b)
+	texts, b, err := s.renderForWorker(a)
 	to.bytes += b.output + b.work
 	if err == nil {
 		err = s.checkRunOwner(v, a)

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"nekoq/scheduling/internal/table"
+	"nekoq/services/memory"
 	"nekoq/services/state"
 )
 
@@ -37,6 +38,42 @@ func (s *Service) renderRun(ctx context.Context, a *assignment) (texts *rendered
 
 	s.largeRuns.Release(int64(renderBytes - size))
 	return texts, func() { s.largeRuns.Release(int64(size)) }, err
+}
+
+// renderForWorker renders the texts of a run that a worker gets, and returns what this took. Any number of
+// workers may poll at once, and a run must not fail for lack of memory, so large runs take turns.
+func (s *Service) renderForWorker(a *assignment) (*rendered, *budget, error) {
+	b := smallBudget()
+	if texts, err := a.renderAll(b); b.exceeded == nil {
+		return texts, b, err
+	}
+
+	s.largeInputs.Lock()
+	defer s.largeInputs.Unlock()
+	b = runBudget()
+	texts, err := a.renderAll(b)
+	return texts, b, err
+}
+
+// renderSample renders the texts of a sample run within the memory of the request, and returns the work
+// that this took.
+func (a *assignment) renderSample(ctx context.Context) (work int, err error) {
+	b := smallBudget()
+	if _, err := a.renderAll(b); b.exceeded == nil {
+		return b.work + b.output, err
+	}
+
+	scratch := memory.NewScratch(ctx)
+	defer scratch.Release()
+	if a.texts.bytes > 0 { // plain texts are not copied
+		if err := scratch.Grow(2 * renderBytes); err != nil { // a function's result exists before it is counted
+			return 0, err
+		}
+	}
+
+	b = runBudget()
+	_, err = a.renderAll(b)
+	return b.work + b.output, err
 }
 
 // dropLargeDefinition lets a run wait without its definition. renderRun loads it again.

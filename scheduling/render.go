@@ -2,6 +2,7 @@ package scheduling
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"maps"
@@ -17,6 +18,7 @@ import (
 	"nekoq/scheduling/internal/escape"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/errs"
+	"nekoq/services/memory"
 	"nekoq/services/owner"
 	"nekoq/services/state"
 )
@@ -65,6 +67,15 @@ func (c *compiler) compile(field, source string) (*text, error) {
 		return nil, errs.New(errs.TooLarge, "%s: the templates of the job have %d bytes or more, over the limit of %d for its definition", field, c.source, api.MaxSpec).
 			With(errs.Detail{Field: field, Limit: strconv.Itoa(api.MaxSpec)})
 	}
+
+	size, err := measureTemplate(source)
+	if err != nil {
+		return nil, made.invalid(err)
+	}
+	if err := c.scratch.Grow(templateBytes + size); err != nil {
+		return nil, err
+	}
+
 	t, err := template.New(field).Funcs(templateFunctions).Option("missingkey=error").Parse(source)
 	if err != nil {
 		return nil, made.invalid(err)
@@ -122,10 +133,15 @@ func checkNodes(n parse.Node) error {
 	return nil
 }
 
-// compileTexts compiles the templates of a definition.
-func compileTexts(spec *api.JobSpec) (t *texts, err error) {
+// compileTexts compiles the templates of a stored definition. The cache of definitions bounds its memory.
+func compileTexts(spec *api.JobSpec) (*texts, error) {
+	return compileWithin(memory.NewScratch(context.Background()), spec)
+}
+
+// compileWithin compiles the templates of a definition, and reserves their memory in scratch.
+func compileWithin(scratch *memory.Scratch, spec *api.JobSpec) (t *texts, err error) {
 	t = &texts{}
-	c := compiler{params: paramUse{names: map[string]bool{}}}
+	c := compiler{scratch: scratch, params: paramUse{names: map[string]bool{}}}
 	one := func(to **text, field, source string) {
 		if err == nil {
 			*to, err = c.compile(field, source)
@@ -174,8 +190,11 @@ func compileTexts(spec *api.JobSpec) (t *texts, err error) {
 
 // checkTemplates compiles the texts of a definition and renders them for sample runs. It returns the
 // work that this took, as a budget counts it.
-func checkTemplates(spec *api.JobSpec, clusterVersion uint32) (work int, err error) {
-	t, err := compileTexts(spec)
+func checkTemplates(ctx context.Context, spec *api.JobSpec, clusterVersion uint32) (work int, err error) {
+	scratch := memory.NewScratch(ctx)
+	defer scratch.Release()
+
+	t, err := compileWithin(scratch, spec)
 	if err != nil {
 		return 0, err
 	}
@@ -186,12 +205,12 @@ func checkTemplates(spec *api.JobSpec, clusterVersion uint32) (work int, err err
 		Job: "job", Area: "area", Run: "1-1", Attempt: 1, Due: time.Unix(0, 0).UTC(), Shards: 1, Params: map[string]string{}, Labels: labels{},
 	}}
 
-	key, run := smallBudget(), runBudget()
+	key := smallBudget()
 	if _, err := sample.render(t.key, asPlain, key); err != nil {
 		return 0, err
 	}
-	_, err = sample.renderAll(run)
-	work = t.bytes/4 + key.work + run.work + run.output
+	spent, err := sample.renderSample(ctx)
+	work = t.bytes/4 + key.work + spent
 	if err != nil || !t.hasLookups {
 		return work, err
 	}
@@ -201,12 +220,11 @@ func checkTemplates(spec *api.JobSpec, clusterVersion uint32) (work int, err err
 	if spec.Schedule == nil && len(spec.After) == 0 {
 		sample.lenient |= mayLackParams
 	}
-	run = runBudget()
-	_, err = sample.renderAll(run)
-	if _, missing := errors.AsType[*missingError](err); !missing {
+	spent, err = sample.renderSample(ctx)
+	if _, missing := errors.AsType[*missingError](err); !missing && errs.Has(err, errs.InvalidArgument) {
 		err = nil
 	}
-	return work + run.work + run.output, err
+	return work + spent, err
 }
 
 // definition is a version of a job, ready to be done.

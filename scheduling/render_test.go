@@ -128,9 +128,9 @@ func TestMissingParameters(t *testing.T) {
 
 func TestRawNeedsAnUpgradedCluster(t *testing.T) {
 	spec := &api.JobSpec{Target: api.Target{Worker: &api.WorkerTarget{Input: `{{.Job | raw}}`}}}
-	_, err := checkTemplates(spec, 1)
+	_, err := checkTemplates(t.Context(), spec, 1)
 	require.ErrorContains(t, err, "upgrade and start all nodes")
-	_, err = checkTemplates(spec, 2)
+	_, err = checkTemplates(t.Context(), spec, 2)
 	require.NoError(t, err)
 }
 

@@ -111,6 +111,7 @@ type Service struct {
 	schedules   cache[scheduleKey, *schedule.Schedule]
 	definitions cache[scheduleKey, *definition]
 	largeRuns   *semaphore.Weighted // bytes; see largeRunBytes
+	largeInputs sync.Mutex          // see renderForWorker
 	settler     settler
 	heard       heard
 	deliveries  deliveries

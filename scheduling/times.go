@@ -22,6 +22,10 @@ type cache[K comparable, V any] struct {
 	most   int         // of all weights
 	weight func(V) int // nil is 1 for each
 
+	// making lets one value be made at a time. Compiling a job can take tens of megabytes, and all
+	// shards of a run ask for it at once.
+	making sync.Mutex
+
 	mu   sync.Mutex
 	all  map[K]V
 	used int
@@ -34,11 +38,21 @@ func (c *cache[K, V]) weigh(v V) int {
 	return c.weight(v)
 }
 
-func (c *cache[K, V]) get(k K, make func() (V, error)) (V, error) {
+func (c *cache[K, V]) find(k K) (V, bool) {
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	v, ok := c.all[k]
-	c.mu.Unlock()
-	if ok {
+	return v, ok
+}
+
+func (c *cache[K, V]) get(k K, make func() (V, error)) (V, error) {
+	if v, ok := c.find(k); ok {
+		return v, nil
+	}
+
+	c.making.Lock()
+	defer c.making.Unlock()
+	if v, ok := c.find(k); ok {
 		return v, nil
 	}
 
@@ -50,9 +64,6 @@ func (c *cache[K, V]) get(k K, make func() (V, error)) (V, error) {
 	defer c.mu.Unlock()
 	if c.all == nil {
 		c.all = map[K]V{}
-	}
-	if first, ok := c.all[k]; ok {
-		return first, nil
 	}
 
 	c.used += c.weigh(v)

@@ -1,6 +1,7 @@
 package consul
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"reflect"
@@ -8,11 +9,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/hashicorp/go-bexpr/grammar"
 
 	"nekoq/services/errs"
 	"nekoq/services/limits"
+	"nekoq/services/memory"
 )
 
 // Filters are parsed by go-bexpr and evaluated here, because its evaluator has dropped two rules that
@@ -22,10 +26,24 @@ import (
 // Limits of a filter expression.
 const (
 	maxFilterBytes      = 16 << 10
-	maxFilterSteps      = 2_000_000 // of the parser, whose work multiplies with each level of parentheses
-	maxFilterLoops      = 3         // "any" and "all" within each other
-	maxFilterIterations = 100_000   // of all loops, for one result
-	maxFilterRegexp     = 20_000    // instructions of all regular expressions
+	maxFilterSteps      = 2_000_000       // of the parser, whose work multiplies with each level of parentheses
+	maxFilterLoops      = 3               // "any" and "all" within each other
+	maxFilterIterations = 100_000         // of all loops, for one result
+	maxFilterRegexp     = 20_000          // instructions of all regular expressions
+	maxFilterParens     = 2048            // each takes kilobytes of the parser's stack
+	maxFilterMatch      = 100_000_000     // instructions times bytes of one match, which cannot be interrupted
+	maxFilterTime       = 5 * time.Second // for all results
+)
+
+// What a filter reserves of the memory for requests.
+const (
+	filterTextBytes  = 512 // for each byte, mostly stack
+	filterParenBytes = 16 << 10
+	filterStepBytes  = 16 // the parser lists each token that it expected
+	instructionBytes = 512
+
+	// smallFilterSteps are enough for most filters, which need not reserve for maxFilterSteps.
+	smallFilterSteps = 20_000
 )
 
 // prepareFilter compiles the request's filter for results of type T, once: a blocking query filters
@@ -39,15 +57,43 @@ func prepareFilter[T any](r *request) error {
 		return errs.Invalid("filter", text, "an expression of at most 16 KiB")
 	}
 
-	tree, err := grammar.Parse("", []byte(text), grammar.MaxExpressions(maxFilterSteps))
+	if n := strings.Count(text, "("); n > maxFilterParens {
+		return badFilter(text, fmt.Errorf("it has %d opening parentheses, over the limit of %d; use fewer", n, maxFilterParens))
+	}
+
+	scratch := memory.NewScratch(r.Context())
+	defer scratch.Release()
+	tree, err := parseFilter(scratch, text)
 	if err == nil {
-		c := filterCompiler{root: reflect.TypeFor[T]()}
+		c := filterCompiler{ctx: r.Context(), root: reflect.TypeFor[T]()}
 		r.filter, err = c.compile(tree)
+	}
+
+	if lacksMemory, ok := errors.AsType[*errs.Error](err); ok {
+		return lacksMemory
 	}
 	if err != nil {
 		return badFilter(text, err)
 	}
 	return nil
+}
+
+func parseFilter(scratch *memory.Scratch, text string) (tree any, err error) {
+	size := len(text)*filterTextBytes + strings.Count(text, "(")*filterParenBytes
+	for _, steps := range []int{smallFilterSteps, maxFilterSteps} {
+		scratch.Release() // a request that holds memory may not wait for more
+		if err := scratch.Grow(size + (steps-smallFilterSteps)*filterStepBytes); err != nil {
+			return nil, err
+		}
+
+		// A stack that has grown would stay with the connection's goroutine.
+		var parser sync.WaitGroup
+		parser.Go(func() { tree, err = grammar.Parse("", []byte(text), grammar.MaxExpressions(uint64(steps))) })
+		if parser.Wait(); err == nil {
+			break
+		}
+	}
+	return tree, err
 }
 
 // filtered keeps what the request's filter wants.
@@ -57,16 +103,17 @@ func filtered[T any](r *request, list []T) ([]T, error) {
 	}
 
 	out := make([]T, 0, len(list))
+	e := evaluation{deadline: time.Now().Add(maxFilterTime)}
 	for i := range list {
 		if err := r.Context().Err(); err != nil {
 			return nil, errs.From(err)
 		}
-		e := evaluation{root: reflect.ValueOf(&list[i]).Elem()}
+		e.root, e.iterations = reflect.ValueOf(&list[i]).Elem(), 0
 		if r.filter(&e) {
 			out = append(out, list[i])
 		}
-		if e.iterations > maxFilterIterations {
-			return nil, badFilter(r.get("filter"), fmt.Errorf("it needs more than %d iterations for one result; use fewer loops", maxFilterIterations))
+		if e.exceeded != nil {
+			return nil, badFilter(r.get("filter"), e.exceeded)
 		}
 	}
 	return out, nil
@@ -77,11 +124,32 @@ func badFilter(text string, err error) error {
 		With(errs.Detail{Field: "filter", Value: text}).Wrap(err)
 }
 
-// evaluation is the state of a filter for one result.
+// evaluation is the state of a filter while it is applied to a list.
 type evaluation struct {
 	root       reflect.Value
 	variables  [2 * maxFilterLoops]reflect.Value // the key and the value of each loop
-	iterations int
+	iterations int                               // for the current result
+
+	deadline time.Time
+	work     int   // since the clock was read
+	exceeded error // the limit that was reached
+}
+
+// spend counts work, in bytes that are examined, and reports whether the evaluation may go on.
+func (e *evaluation) spend(work int) bool {
+	const overhead, workPerCheck = 64, 1 << 20
+	switch e.work += overhead + work; {
+	case e.exceeded != nil:
+	case e.iterations > maxFilterIterations:
+		e.exceeded = fmt.Errorf("it needs more than %d iterations for one result; use fewer loops", maxFilterIterations)
+	case work > maxFilterMatch:
+		e.exceeded = fmt.Errorf("a regular expression needs up to %d steps for one value, over the limit of %d; use a smaller one", work, maxFilterMatch)
+	case e.work > workPerCheck:
+		if e.work = 0; time.Now().After(e.deadline) {
+			e.exceeded = fmt.Errorf("it runs for more than %v; use fewer loops or smaller regular expressions", maxFilterTime)
+		}
+	}
+	return e.exceeded == nil
 }
 
 type (
@@ -90,6 +158,7 @@ type (
 )
 
 type filterCompiler struct {
+	ctx          context.Context // of the request
 	root         reflect.Type
 	variables    []variable // in the order of evaluation.variables
 	instructions int
@@ -223,7 +292,7 @@ func (c *filterCompiler) loop(x *grammar.CollectionExpression, t reflect.Type) (
 	return func(e *evaluation, v reflect.Value) bool {
 		for key, value := range v.Seq2() {
 			e.variables[slot], e.variables[slot+1] = key, value
-			if e.iterations++; e.iterations > maxFilterIterations || inner(e) != all {
+			if e.iterations++; !e.spend(0) || inner(e) != all {
 				return !all
 			}
 		}
@@ -239,6 +308,7 @@ var negatedOperators = []grammar.MatchOperator{
 func (c *filterCompiler) match(x *grammar.MatchExpression, t reflect.Type) (valueTest, error) {
 	var holds func(v reflect.Value) bool
 	var err error
+	before := c.instructions
 	switch x.Operator {
 	case grammar.MatchEqual, grammar.MatchNotEqual:
 		holds, err = equals(t, x.Value.Raw)
@@ -264,7 +334,14 @@ func (c *filterCompiler) match(x *grammar.MatchExpression, t reflect.Type) (valu
 		err = fmt.Errorf("the operator %q does not apply to a %s", x.Operator, t.Kind())
 	}
 	negated := slices.Contains(negatedOperators, x.Operator)
-	return func(_ *evaluation, v reflect.Value) bool { return holds(v) != negated }, err
+	workPerByte := max(c.instructions-before, 1)
+	return func(e *evaluation, v reflect.Value) bool {
+		size := 1
+		if v.Kind() == reflect.String {
+			size += v.Len()
+		}
+		return e.spend(size*workPerByte) && holds(v) != negated
+	}, err
 }
 
 // equals and contains return nil for a type to which they do not apply.
@@ -298,6 +375,14 @@ func contains(t reflect.Type, text string) func(reflect.Value) bool {
 }
 
 func (c *filterCompiler) matches(pattern string) (func(reflect.Value) bool, error) {
+	// Measuring parses the pattern, in which a Unicode class of three bytes takes kilobytes.
+	const classBytes = 8 << 10
+	scratch := memory.NewScratch(c.ctx)
+	defer scratch.Release()
+	if err := scratch.Grow(strings.Count(strings.ToLower(pattern), `\p`) * classBytes); err != nil {
+		return nil, err
+	}
+
 	size, err := limits.RegexpSize(pattern)
 	if c.instructions += size; c.instructions > maxFilterRegexp {
 		return nil, fmt.Errorf("the regular expressions have more than %d instructions; use fewer or smaller repetitions", maxFilterRegexp)
@@ -306,6 +391,9 @@ func (c *filterCompiler) matches(pattern string) (func(reflect.Value) bool, erro
 		return nil, err
 	}
 
+	if err := memory.Reserve(c.ctx, size*instructionBytes/memory.Copies); err != nil {
+		return nil, err
+	}
 	re, err := regexp.Compile(pattern)
 	return func(v reflect.Value) bool { return re.MatchString(v.String()) }, err
 }

@@ -186,6 +186,8 @@ func TestCostlyInputIsRejected(t *testing.T) {
 			`Service.ID matches "^web-[0-9]{1,3}$"`:                           "[]",
 			`Service.ID matches "` + strings.Repeat("a{1000}", 2000) + `"`:    "instructions",
 			strings.Repeat(`any Checks as c { `, 4) + `c.Name == "x" } } } }`: "nested more than 3",
+			`Service.ID matches "` + strings.Repeat("(a?)", 2000) + `"`:       "instructions",
+			strings.Repeat("(", 5000):                                         "parentheses",
 		} {
 			_, response := sendTo(t, "GET", consul+"/v1/health/service/web?filter="+url.QueryEscape(filter), "")
 			require.Contains(t, response, want)
@@ -205,7 +207,8 @@ func TestCostlyInputIsRejected(t *testing.T) {
 			doubling += fmt.Sprintf(`,"d%d":{"allOf":[{"$ref":"#/$defs/d%d"},{"$ref":"#/$defs/d%[2]d"}]}`, i, i-1)
 		}
 		require.Contains(t, setSchema(`{"$ref":"#/$defs/d60","$defs":{`+doubling+`}}`), "too_large")
-		require.Contains(t, setSchema(`{"pattern":"`+strings.Repeat("a{1000}", 2000)+`"}`), "instructions")
+		pattern := `{"pattern":"` + strings.Repeat("a{1000}", 2000) + `"}`
+		require.Contains(t, setSchema(`{"allOf":`+listOf(pattern, 16)+`}`), "too_large")
 		require.NotContains(t, setSchema(`{"type":"object"}`), `"code"`)
 
 		for content, want := range map[string]string{
@@ -215,6 +218,21 @@ func TestCostlyInputIsRejected(t *testing.T) {
 			_, response := call(t, n, "POST", item+"/publish", fmt.Sprintf(`{"content":%q}`, content))
 			require.Contains(t, response, want)
 		}
+	})
+
+	t.Run("references", func(t *testing.T) {
+		publish := func(key, content string) string {
+			_, response := call(t, n, "POST", "/v1/warehouse/config/items/default/refs/"+key+"/publish", fmt.Sprintf(`{"content":%q}`, content))
+			return response
+		}
+		require.NotContains(t, publish("escaped", strings.Repeat("$${a/b}", 100_000)), `"code"`)
+		require.Contains(t, publish("many", strings.Repeat("${refs/escaped}", 10_000)), "resolved content is larger")
+
+		missing := ""
+		for i := range 30 {
+			missing += fmt.Sprintf("${refs/missing%d}", i)
+		}
+		require.Contains(t, publish("cycle", missing+"${refs/cycle}"), "reference cycle")
 	})
 
 	t.Run("authentication comes before the body", func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 
 	"nekoq/services/auth"
 	"nekoq/services/errs"
+	"nekoq/services/memory"
 	"nekoq/services/operation"
 )
 
@@ -41,9 +42,17 @@ type begunTask struct {
 func (s *Server) serveTask(c *gin.Context, r *request, h gin.HandlerFunc) {
 	var out recorder
 	subject := shorten(c.Request.Method + " " + c.Request.URL.RequestURI())
+
+	// The task outlives the request's account, so it has its own in the same budget.
+	account := &memory.Account{}
+	if ofRequest := memory.FromContext(c.Request.Context()); ofRequest != nil {
+		account.Budget = ofRequest.Budget
+	}
+
 	id, err := s.tasks.Start(r.principal, subject, func(ctx context.Context, begin operation.Begin) (json.RawMessage, error) {
+		defer account.Close()
 		out = recorder{header: http.Header{}, status: http.StatusOK}
-		s.handleApart(operation.WithBegin(ctx, begin), c, r, h, &out)
+		s.handleApart(operation.WithBegin(memory.NewContext(ctx, account), begin), c, r, h, &out)
 		return out.result()
 	})
 

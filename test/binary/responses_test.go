@@ -1,6 +1,7 @@
 package binary_test
 
 import (
+	"archive/zip"
 	"bufio"
 	"encoding/json"
 	"fmt"
@@ -218,6 +219,25 @@ func TestCostlyInputIsRejected(t *testing.T) {
 			_, response := call(t, n, "POST", item+"/publish", fmt.Sprintf(`{"content":%q}`, content))
 			require.Contains(t, response, want)
 		}
+	})
+
+	t.Run("background tasks share the budget", func(t *testing.T) {
+		var archive strings.Builder
+		z := zip.NewWriter(&archive)
+		w, err := z.Create("default/shop/tokens.yaml")
+		require.NoError(t, err)
+		_, err = io.WriteString(w, strings.Repeat(`""`, 4_000_000))
+		require.NoError(t, err)
+		require.NoError(t, z.Close())
+
+		status, response := sendTo(t, "POST", n.HTTP+"/v1/warehouse/config/import", archive.String(), "Prefer", "respond-async", "Content-Type", "application/zip")
+		require.Equal(t, http.StatusAccepted, status, response)
+		wait.NoError(t, "the task fails", func() error {
+			if _, tasks := call(t, n, "GET", "/v1/system/tasks", ""); !strings.Contains(tasks, "bytes of memory") {
+				return fmt.Errorf("the tasks are %s", tasks)
+			}
+			return nil
+		})
 	})
 
 	t.Run("references", func(t *testing.T) {

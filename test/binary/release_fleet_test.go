@@ -14,8 +14,7 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// fleet is the programs around a cluster, which stay at the release while the nodes are upgraded:
-// an agent, a parent cluster, and a runtime unless the cluster is a LocalSwitch, which has its own.
+// fleet is the programs around a cluster: an agent, a runtime and a parent cluster. They start at the release.
 type fleet struct {
 	c *cluster
 	s *scripts
@@ -40,9 +39,7 @@ args = ["[0-9]+"]
 func startFleet(c *cluster, s *scripts) *fleet {
 	f := &fleet{c: c, s: s}
 	f.enrolAgent()
-	if c.secure {
-		f.authoriseRuntime()
-	}
+	f.authoriseRuntime()
 	f.start(s.cli, "released")
 	f.attachToParent()
 	return f
@@ -78,12 +75,15 @@ func (f *fleet) enrolAgent() {
 func (f *fleet) authoriseRuntime() {
 	n := f.c.nodes[0]
 	f.c.write(n, "PUT", "/v1/auth/users/runtimes", `{"roles":["system:runtime"]}`)
-	f.commands = append(f.commands, []string{
-		"connect", "--name", "runtime1", "--dir", f.s.files,
+	args := []string{
+		"connect", "--name", "runtime1", "--label", "fleet=yes", "--dir", f.s.files,
 		"--endpoints", strings.Join(process.Endpoints(f.c.nodes), ","),
-		"--ca", filepath.Join(n.Dir, trust.Folder, trust.AuthorityFile),
 		"--token", f.token(n, "/v1/auth/tokens", `{"name":"runtime","user":"runtimes"}`),
-	})
+	}
+	if f.c.secure {
+		args = append(args, "--ca", filepath.Join(n.Dir, trust.Folder, trust.AuthorityFile))
+	}
+	f.commands = append(f.commands, args)
 }
 
 func (f *fleet) attachToParent() {

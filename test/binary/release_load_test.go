@@ -24,13 +24,13 @@ const loadPrefix = "load-"
 func (c *cluster) startPipelineLoad(dir string) (finish func()) {
 	n, input, file := c.nodes[0], loadPrefix+"input", filepath.Join(dir, "numbers.txt")
 	sources := map[string]string{
-		loadPrefix + "messages": `{"queue":"` + input + `"}`,
-		loadPrefix + "lines":    `{"file":{"path":"numbers.*"}}`,
+		loadPrefix + "messages": `"source":{"queue":"` + input + `"},"labels":{"fleet":"yes"}`, // not on a LocalSwitch's own runtime
+		loadPrefix + "lines":    `"source":{"file":{"path":"numbers.*"}}`,
 	}
 	c.createBoundQueue(input)
 	for name, source := range sources {
 		c.createBoundQueue(name)
-		c.write(n, "PUT", "/v1/pipelines/"+name, `{"source":`+source+`,"steps":[{"jq":".data | tonumber | {n: .}"}],"sink":{"topic":"`+name+`"}}`)
+		c.write(n, "PUT", "/v1/pipelines/"+name, `{`+source+`,"steps":[{"jq":".data | tonumber | {n: .}"}],"sink":{"topic":"`+name+`"}}`)
 	}
 
 	keys := &acked{values: map[string]string{}}

@@ -32,13 +32,18 @@ func TestLocalSwitchOfTheRelease(t *testing.T) {
 	f.requireWork(n, "released")
 	s.restoreBackup(t, n)
 
+	// Unlike in the cluster, the agent and the runtime are upgraded before their server.
+	f.upgrade()
 	finishLoad := c.startPipelineLoad(s.files)
+	f.requireWork(n, "fleet-upgraded")
+
 	s.upgradeNode(c, n)
 	c.awaitClusterVersion(state.MaxClusterVersion)
 	f.requireWork(n, "upgraded")
 	finishLoad()
 
 	s.use(t, n)
+	s.run(t, n, "owner.txt")
 }
 
 func TestClusterOfTheRelease(t *testing.T) {
@@ -58,6 +63,7 @@ func TestClusterOfTheRelease(t *testing.T) {
 
 	s.use(t, c.follower())
 	s.runBothCLIs(t, c.follower())
+	s.run(t, c.leader(), "owner.txt")
 	c.equalHashes()
 }
 

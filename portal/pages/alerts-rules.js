@@ -2,13 +2,13 @@
 // Alert rules: list, create, edit, test and delete.
 import {html, useState} from '../lib/preact.js';
 import {List} from '../ui/list.js';
-import {Confirm, Field, Form, Problem} from '../ui/parts.js';
+import {Confirm, Field, Form, Owner, Problem} from '../ui/parts.js';
 import {call, useAction} from '../ui/server.js';
 import {t} from '../ui/text.js';
 import {refreshMs, useFields} from './hosts-parts.js';
 
 /** @import {ListColumn} from './hosts-parts.js' */
-/** @typedef {{name: string, on: string, target?: string, operation?: string, above?: number, window?: string, for?: string, url?: string, secret?: string, topic?: string}} Rule */
+/** @typedef {{name: string, on: string, target?: string, operation?: string, above?: number, window?: string, for?: string, url?: string, secret?: string, topic?: string, owner?: string, blocked?: string}} Rule */
 
 /**
  * @typedef {object} Condition
@@ -73,6 +73,7 @@ export function Rules({url}) {
 		{name: 'condition', head: t`Condition`, value: describe},
 		monoColumn('target', t`Watched item`, (rule) => [rule.target ?? t`(each)`, rule.operation].filter(Boolean).join(' ')),
 		monoColumn('notifies', t`Notifies`, (rule) => rule.url ?? rule.topic ?? ''),
+		{name: 'owner', head: t`Owner`, value: (rule) => rule.owner ?? '', cell: (rule) => html`<${Owner} of=${rule} />`},
 		{name: 'actions', head: html`<span class="hidden">${t`Actions`}</span>`, cell: (rule) => html`<span class="acts" data-writes>
 			<button class="bare" disabled=${test.busy} onClick=${() => sendTest(rule)}>${t`Send test`}</button>
 			<button class="bare" onClick=${() => edit(rule)}>${t`Edit …`}</button>

@@ -3,7 +3,7 @@ import {html, useState} from '../lib/preact.js';
 import {go, setQuery} from '../ui/address.js';
 import {Diff} from '../ui/diff.js';
 import {List} from '../ui/list.js';
-import {Answer, Badge, Confirm, Tabs, When} from '../ui/parts.js';
+import {Answer, Badge, Confirm, Owner, Tabs, When} from '../ui/parts.js';
 import {call, useAction, useCheck, useGet} from '../ui/server.js';
 import {language, many, num, t} from '../ui/text.js';
 import {api, base, fullName, hasSeconds, isBad, isLate, jobLink, jobPath, secondsOf, State, stateWord, took, tookText, wallTime, zoneOf} from './jobs-data.js';
@@ -21,6 +21,7 @@ export function Job({area, name, url}) {
 					${j.schedule && html`<button data-writes onClick=${() => ask('backfill')}>${t`Backfill …`}</button>`}
 					<button data-writes class="danger" onClick=${() => ask('delete')}>${t`Delete …`}</button></span></div>
 			${j.description && html`<p class="soft">${j.description}</p>`}
+			${j.state.owner && html`<p><span class="soft">${t`Owner`}</span> <${Owner} of=${j.state} /></p>`}
 			<${Health} job=${j} />
 			${!tab && html`<div class="halves job"><${Strip} job=${j} /><${Next} job=${j} /></div>`}
 			<${Tabs} label=${t`Job`} at=${tab ? `${here}?show=${tab}` : here} tabs=${[[t`Run history`, here], [t`Definition`, here + '?show=definition'], [t`Versions (${num(j.version)})`, here + '?show=versions']]} />

@@ -46,7 +46,7 @@ function All({url}) {
 	const only = url.searchParams.get('only') ?? '', [doomed, doom] = useState(null);
 	const columns = [
 		{name: 'name', head: t`Job`, value: fullName, cell: (job) => html`<a class="mono" href=${jobLink(job)}>${fullName(job)}</a>
-			${job.state.paused && html` <${Badge} is="warn">${t`paused`}<//>`}`},
+			${job.state.paused && html` <${Badge} is="warn">${t`paused`}<//>`}${job.state.blocked && html` <${Badge} is="warn">${t`blocked`}<//>`}`},
 		{name: 'due', head: t`Schedule`, value: (job) => job.schedule?.cron ?? '', cell: dueText},
 		{name: 'zone', head: t`Time zone`, value: zoneOf, cell: (job) => zoneOf(job) || '–'},
 		{name: 'next', head: t`Next run`, value: (job) => job.state.next ?? '', cell: (job) => job.state.next ? html`<${When} at=${job.state.next} />` : '–'},

@@ -10,6 +10,7 @@ import {headersOf} from './messages-publish.js';
 const groupQuery = (w) => w.group ? '?group=' + encodeURIComponent(w.group) : '';
 
 function statusOf(w) {
+	if (w.blocked) return t`blocked`;
 	if (w.disabled) return t`disabled`;
 	if (w.paused_until) return t`paused`;
 	return w.error ? t`failing` : t`active`;
@@ -25,7 +26,8 @@ export function Webhooks({url}) {
 		{name: 'parallel', head: t`Concurrency`, value: (w) => w.parallel ?? 4, num: true},
 		{name: 'format', head: t`Format`, value: (w) => w.format ?? 'raw'},
 		{name: 'headers', head: t`Headers`, value: (w) => Object.keys(w.headers ?? {}).join(', ')},
-		{name: 'status', head: t`Status`, value: statusOf, cell: (w) => html`${statusOf(w)} <span class="soft">${w.error}</span>`},
+		{name: 'owner', head: t`Owner`, value: (w) => w.owner ?? '–'},
+		{name: 'status', head: t`Status`, value: statusOf, cell: (w) => html`${statusOf(w)} <span class="soft">${w.blocked ?? w.error}</span>`},
 	];
 	const remove = () => Promise.all(doomed.rows.map((w) => call('DELETE', `/v1/mq/queues/${w.queue}/webhook${groupQuery(w)}`))).then(() => { doomed.done(); return {}; });
 	const enable = () => Promise.all(enabling.rows.map(({queue, ...w}) => call('PUT', `/v1/mq/queues/${queue}/webhook`, {...w, disabled: false})))

@@ -6,6 +6,8 @@ import {useAction} from './server.js';
 // Dot tells a state by colour and shape: live, good, warn, bad. label says it to those who don't see it.
 export const Dot = ({is = 'good', label}) => html`<span class="dot ${is}" role="img" aria-label=${label ?? is}></span>`;
 export const Badge = ({is = '', children}) => html`<span class="badge ${is}">${children}</span>`;
+// Owner names the user whose permissions stored work needs, and says why the work is blocked.
+export const Owner = ({of}) => html`${of.owner ?? '–'}${of.blocked && html` <${Badge} is="warn">${t`blocked`}<//> <span class="soft">${of.blocked}</span>`}`;
 export const When = ({at}) => html`<time datetime=${at} title=${moment(at)}>${ago(at)}</time>`;
 
 // Answer shows one of the four states of a useGet: waiting, failed, empty, there. Old data stays below an error.

@@ -29,7 +29,7 @@ import {fieldOf} from './pipelines-json.js';
 /** @typedef {Status & {index: number, runtime?: string}} Task */
 
 /**
- * @typedef {Status & {name: string, revision: number, desired: string, tasks: Task[] | null,
+ * @typedef {Status & {name: string, revision: number, desired: string, owner?: string, tasks: Task[] | null,
  *   spec: {source: Connector, sink: Connector, steps?: object[], on_error?: {topic: string}},
  *   counts: {read: number, written: number, filtered: number, errors: number}}} Pipeline
  */

@@ -38,6 +38,7 @@ function Overview({pipeline}) {
 				[t`Time lag`, formatLag(pipeline)],
 				[t`Backlog`, backlog && num(backlog)],
 				[t`Retained database log`, retained && bytes(retained)],
+				[t`Last applied by`, pipeline.owner],
 				[t`Last error`, error && error !== pipeline.reason && html`<${LastError} of=${{...pipeline, reason: ''}} />`],
 			]} /></section>
 			<section class="first"><h2>${t`Records since the last reset`}</h2><${Facts} facts=${[

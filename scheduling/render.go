@@ -19,6 +19,7 @@ import (
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
+	"nekoq/services/outgoing"
 	"nekoq/services/owner"
 	"nekoq/services/state"
 )
@@ -96,9 +97,16 @@ func (c *compiler) compile(field, source string) (*text, error) {
 }
 
 // invalid names the field of a text in an error.
+// invalid returns the error of a template. It quotes no secret.
 func (t *text) invalid(err error) error {
-	return errs.New(errs.InvalidArgument, "%s: %s", t.field, strings.TrimPrefix(err.Error(), "template: ")).
-		With(errs.Detail{Field: t.field, Value: t.source[:min(len(t.source), 200)]}).Wrap(err)
+	message, source := strings.TrimPrefix(err.Error(), "template: "), t.source
+	switch {
+	case outgoing.IsSecretName(t.field):
+		message, source, err = "the template is invalid or cannot be rendered; details are withheld because the value is secret", hidden, nil
+	case t.field == "target.http.url":
+		source = outgoing.RedactURL(source)
+	}
+	return errs.New(errs.InvalidArgument, "%s: %s", t.field, message).With(errs.Detail{Field: t.field, Value: source[:min(len(source), 200)]}).Wrap(err)
 }
 
 // checkNodes refuses what could go on for long: other templates, and loops over anything but

@@ -81,3 +81,18 @@ func TestSecretsDoNotShowInVersions(t *testing.T) {
 		require.NotEqual(t, referred, hashAfter(secret, `"other"`))
 	})
 }
+
+func TestRejectedCopyDoesNotQuoteASecret(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s, _ := startWithSecret(t, true)
+		target := at("default/h/s.json")
+		_, err := s.Publish(t.Context(), api.PublishRequest{Address: target, Bytes: []byte(`"x"`)})
+		require.NoError(t, err)
+		_, err = s.Settings(t.Context(), api.SettingsRequest{Address: target, Schema: new(`{"pattern":"^x"}`)})
+		require.NoError(t, err)
+
+		_, err = s.Clone(t.Context(), api.CloneRequest{FromArea: "default", FromGroup: "g", ToArea: "default", ToGroup: "h", IfExists: "overwrite"})
+		require.ErrorContains(t, err, "details are withheld")
+		require.NotContains(t, err.Error(), "pw")
+	})
+}

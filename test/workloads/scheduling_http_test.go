@@ -72,7 +72,7 @@ func TestRuns(t *testing.T) {
 	for name, part := range map[string]func(w *jobSite){
 		"headers": headersAreSent, "bad headers": badHeaders, "redirects": redirects, "long response": longResponse, "lost response": lostResponse,
 		"no resend": noResend, "lost broadcast": lostBroadcast, "timeout": lostByTimeout, "zone": dueInZone, "parameters": unknownParameters, "worker stops": workerStops,
-		"echoed secrets": echoedSecrets,
+		"echoed secrets": echoedSecrets, "secrets in bad templates": secretsInBadTemplates,
 	} {
 		virtual.Run(t, name, func(t *testing.T) { part(startJobs(t, longLeases)) })
 	}
@@ -90,6 +90,15 @@ func echoedSecrets(w *jobSite) {
 	for _, path := range []string{"", "/log"} {
 		_, shown := w.base().http("GET", "/v1/scheduling/runs/"+run.ID+path, "")
 		require.Contains(w.t, shown, "/?token=(hidden) (hidden)")
+	}
+}
+
+func secretsInBadTemplates(w *jobSite) {
+	for _, target := range []string{`"url":"http://shop/?token=tiger&a={{none}}"`, `"url":"http://shop/","headers":{"X-Api-Key":"a{{tiger}}"}`} {
+		code, body := w.base().http("PUT", "/v1/scheduling/jobs/bad", `{"target":{"http":{`+target+`}}}`)
+		require.Equal(w.t, http.StatusBadRequest, code)
+		require.Contains(w.t, body, "(hidden)")
+		require.NotContains(w.t, body, "tiger")
 	}
 }
 

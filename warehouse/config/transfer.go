@@ -179,14 +179,15 @@ func (s *Service) planOne(ctx context.Context, v *state.View, in *intake, x *api
 		return nil, "", errs.New(errs.NotFound, "area %q not found; create it first", x.Area)
 	}
 
-	check, err := s.intakeContent(ctx, v, in, x, &op)
+	secret := x.Secret || exists && row.IsSecret()
+	check, err := s.intakeContent(ctx, v, in, x, &op, secret)
 	if err != nil {
 		return nil, "", err
 	}
 	if err := s.intakeParts(in, x, &op, check); err != nil {
 		return nil, "", err
 	}
-	if x.Secret || exists && row.IsSecret() {
+	if secret {
 		if err := s.sealAll(ctx, v, row, exists, &op); err != nil {
 			return nil, "", err
 		}
@@ -239,9 +240,17 @@ func holdsAll(row *table.Row, x *api.Archived, op *table.Op) bool {
 // checker checks one more content of the item that is being taken in.
 type checker func(typ string, b []byte) (api.Content, error)
 
+// withholdingDetails returns a checker whose errors quote nothing of the content.
+func withholdingDetails(check checker) checker {
+	return func(typ string, b []byte) (api.Content, error) {
+		c, err := check(typ, b)
+		return c, withoutDetails(err)
+	}
+}
+
 // intakeContent checks what is to be published against the schema that comes with
 // it, else against that of the item, and gives how to check the rest.
-func (s *Service) intakeContent(ctx context.Context, v *state.View, in *intake, x *api.Archived, op *table.Op) (checker, error) {
+func (s *Service) intakeContent(ctx context.Context, v *state.View, in *intake, x *api.Archived, op *table.Op, secret bool) (checker, error) {
 	if x.Description != "" {
 		if err := checkText("description", x.Description); err != nil {
 			return nil, err
@@ -276,6 +285,9 @@ func (s *Service) intakeContent(ctx context.Context, v *state.View, in *intake, 
 		}
 	}
 
+	if secret {
+		check = withholdingDetails(check)
+	}
 	if x.Unpublished {
 		return check, nil
 	}

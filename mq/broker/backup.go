@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+	"golang.org/x/sync/errgroup"
 
 	"nekoq/services/backup/api"
 	"nekoq/services/errs"
@@ -81,7 +82,7 @@ func putStream(ctx context.Context, to *nats.Conn, is *server.JSApiStreamRestore
 	}, nil
 }
 
-// namesTimeout bounds the question for the names of streams, which nobody answers during an election.
+// namesTimeout bounds the questions for the names and sizes of streams, which nobody answers during an election.
 const namesTimeout = 3 * time.Second
 
 func listStreamNames(ctx context.Context, js jetstream.JetStream) (names []string, err error) {
@@ -98,38 +99,86 @@ func listStreamNames(ctx context.Context, js jetstream.JetStream) (names []strin
 	return names, streamError(list.Err())
 }
 
+// isOutside reports whether a stream is an event log that an external cluster stores.
+func (d *Door) isOutside(stream string) bool { return d.outside != nil && d.deps.Service.IsLog(stream) }
+
 // ListStreams gives the streams of this node's cluster, and the names of those for which no node answers.
+// Of an external cluster it gives only the event logs.
 func (d *Door) ListStreams(ctx context.Context) (all []api.Stream, missing []string, err error) {
-	js, err := d.streams()
+	b := d.bridging()
+	if b == nil {
+		return nil, nil, errNotFormed
+	}
+	if all, missing, err = listStreams(ctx, b.js, d.isOutside); err != nil || d.outside == nil {
+		return all, missing, err
+	}
+
+	js, err := d.outside.streams()
 	if err != nil {
 		return nil, nil, err
 	}
-	if missing, err = listStreamNames(ctx, js); err != nil {
+	logs, missingLogs, err := listStreams(ctx, js, func(name string) bool { return !d.isOutside(name) })
+	return append(all, logs...), append(missing, missingLogs...), err
+}
+
+// parallelInfos is how many streams are asked at once. Each one that is down takes seconds.
+const parallelInfos = 256
+
+// listStreams asks each stream itself. JetStream's own list includes the streams of a node that has
+// stopped, and times out as a whole after a node has crashed.
+func listStreams(ctx context.Context, js jetstream.JetStream, skip func(name string) bool) (all []api.Stream, missing []string, err error) {
+	names, err := listStreamNames(ctx, js)
+	if err != nil {
 		return nil, nil, err
 	}
+	names = slices.DeleteFunc(names, skip)
+
+	streams, failures := make([]jetstream.Stream, len(names)), make([]error, len(names))
+	var group errgroup.Group
+	group.SetLimit(parallelInfos)
+	for i, name := range names {
+		group.Go(func() error {
+			ctx, cancel := context.WithTimeout(ctx, namesTimeout)
+			defer cancel()
+			streams[i], failures[i] = js.Stream(ctx, name)
+			return nil
+		})
+	}
+	_ = group.Wait() // the functions return no error
 
 	all = []api.Stream{}
-	list := js.ListStreams(ctx)
-	for info := range list.Info() {
-		all = append(all, api.Stream{Name: info.Config.Name, Messages: info.State.Msgs, Bytes: int64(info.State.Bytes)})
-		missing = slices.DeleteFunc(missing, func(name string) bool { return name == info.Config.Name })
+	for i, name := range names {
+		if failures[i] != nil || lacksLeader(streams[i].CachedInfo()) {
+			missing = append(missing, name) // if it has just been deleted, the next list lacks its name
+		} else {
+			state := streams[i].CachedInfo().State
+			all = append(all, api.Stream{Name: name, Messages: state.Msgs, Bytes: int64(state.Bytes)})
+		}
 	}
-	return all, missing, streamError(list.Err())
+	return all, missing, ctx.Err()
+}
+
+func lacksLeader(info *jetstream.StreamInfo) bool {
+	return info.Cluster != nil && info.Cluster.Leader == ""
 }
 
 // SaveStream gives what Folder.RestoreStream needs of a stream: head first, then the content.
 func (d *Door) SaveStream(ctx context.Context, name string, begin func(head []byte) error, content io.Writer) error {
 	b := d.bridging()
-	js, err := d.streams()
-	if b == nil || err != nil {
+	if b == nil {
 		return errNotFormed
 	}
+	js, conn := b.js, b.conn
+	if d.isOutside(name) {
+		js, conn = d.outside.js, d.outside.conn
+	}
+
 	// In a cluster nobody answers for a stream that is gone.
 	if _, err := js.Stream(ctx, name); errors.Is(err, jetstream.ErrStreamNotFound) {
 		return errs.New(errs.NotFound, "stream %q no longer exists", name).Wrap(err)
 	}
 
-	err = takeStream(ctx, b.conn, name, func(is *server.JSApiStreamRestoreRequest) error {
+	err := takeStream(ctx, conn, name, func(is *server.JSApiStreamRestoreRequest) error {
 		head, err := json.Marshal(is)
 		if err != nil {
 			return err

@@ -3,6 +3,7 @@ package broker_test
 import (
 	"encoding/binary"
 	"fmt"
+	"io"
 	"testing"
 	"time"
 
@@ -116,6 +117,22 @@ func TestEventLogsOnAnOutsideCluster(t *testing.T) {
 	require.EqualValues(t, 2, stream.CachedInfo().State.Msgs)
 	_, err = js.Stream(t.Context(), "events")
 	require.ErrorIs(t, err, jetstream.ErrStreamNotFound)
+
+	// A backup has the event logs from there, and the other streams from here.
+	_, err = js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "own"})
+	require.NoError(t, err)
+	_, err = outside.CreateStream(t.Context(), jetstream.StreamConfig{Name: "foreign"})
+	require.NoError(t, err)
+	backup, err := near.client.TakeBackup(t.Context(), client.BackupRequest{})
+	require.NoError(t, err)
+	defer backup.Close()
+	checked, err := app.VerifyBackup(t.Context(), backup, t.TempDir(), io.Discard, nil)
+	require.NoError(t, err)
+	messages := map[string]uint64{}
+	for _, s := range checked.Streams {
+		messages[s.Name] = s.Messages
+	}
+	require.Equal(t, map[string]uint64{"events": 2, "own": 0}, messages)
 
 	// A log whose stream is missing there gets one when the cluster is reached again.
 	require.NoError(t, outside.DeleteStream(t.Context(), "events"))

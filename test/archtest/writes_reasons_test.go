@@ -1,0 +1,143 @@
+package archtest
+
+// Reasons that several functions share.
+const (
+	revokesLease   = "the lease is revoked if its key or its wait fails"
+	inParts        = "the work can exceed the budget of one command"
+	outsideTheLog  = "it writes to memory, NATS, a database or another cluster, which no command can include"
+	revocation     = "credentials are revoked in order, and each step is wanted even if the next fails"
+	upload         = "an upload resumes, and a package that no release uses is collected"
+	leaderFinishes = "the first write decides, and the leader's loop does the rest if the request fails"
+	rehash         = "the first write only renews the hash of a correct password"
+	savedLogin     = "the second write only updates the CLI's own files"
+	offline        = "it works on a stopped node, which does not start on unfinished work"
+	retry          = "it writes again only if the attempt before had no effect"
+	readOnlyTxn    = "the earlier transactions only read"
+	conversation   = "each delivery, report or heartbeat stands alone"
+	background     = "it is background work, which the next round completes"
+)
+
+// writesTwice has every function that can write after an earlier write, with the reason why that is safe.
+var writesTwice = map[string]string{
+	// The first write is taken back if the second is rejected.
+	"mq.Service.setLog":                         "the definition is reverted if JetStream rejects the stream; otherwise the error says that it stays",
+	"services/gateway/consul.Door.storeSession": revokesLease,
+	"warehouse.Service.Claim":                   revokesLease,
+	"warehouse/etcd.Door.Campaign":              revokesLease,
+	"warehouse/etcd.Door.Lock":                  revokesLease,
+	"cmd/nekoq/internal/cli/lock.app.hold":      revokesLease,
+	"warehouse/etcd.Door.MemberAdd":             "the second write takes the first back",
+	"services/backup.Files.Restore":             "it works in a directory of its own, which a failure removes",
+
+	// Everything is checked first, and an error says what was done.
+	"mq.Service.Seek":                                   inParts,
+	"mq.Service.commitParts":                            inParts,
+	"mq.Service.repeat":                                 inParts,
+	"mq/broker/internal/jsapi.API.deleteAll":            inParts,
+	"mq/broker/internal/jsapi.API.remove":               inParts,
+	"scheduling.Service.Pause":                          inParts,
+	"warehouse.Service.deleteInParts":                   inParts,
+	"warehouse/config/importer.Import":                  inParts,
+	"cmd/nekoq/internal/cli/job.app.applyJobs":          inParts,
+	"mq.Service.DeleteTopic":                            outsideTheLog,
+	"mq.Service.sendDirect":                             outsideTheLog,
+	"mq/broker.Door.Append":                             outsideTheLog,
+	"hosts/uplink.Service.attach":                       outsideTheLog,
+	"pipelines.Service.Delete":                          outsideTheLog,
+	"services/gateway/consul.changeSet.apply":           outsideTheLog,
+	"services/access.Service.rotateSigningKey":          revocation,
+	"services/access.Service.replaceSigningKey":         revocation,
+	"cmd/nekoq/internal/cli/cluster.app.clusterRemove":  revocation,
+	"cmd/nekoq/internal/cli/cluster.app.replaceSecrets": revocation,
+	"warehouse.Service.Release":                         "revoking a lease can take several commands",
+	"cmd/nekoq/internal/cli/job.app.jobKill":            "each run is a request of its own",
+
+	// An error says what was done.
+	"cmd/nekoq/internal/cli/job.app.importCronJobs": "a job can be paused only once it exists",
+	"cmd/nekoq/internal/cli/mq.app.publish":         "input of any length is sent in atomic batches",
+
+	// What the first write leaves is completed, collected or valid by itself.
+	"client.Packages.send":                              upload,
+	"hosts/internal/packages.Service.upload":            upload,
+	"cmd/nekoq/internal/cli/app.app.applyFile":          upload,
+	"services/lease.Service.Revoke":                     leaderFinishes,
+	"services/peer.Service.promoteHere":                 leaderFinishes,
+	"mq/broker/internal/jsapi.API.deleteConsumer":       leaderFinishes,
+	"services/access.Service.LogIn":                     rehash,
+	"services/access.Service.changePassword":            rehash,
+	"services/gateway/consul.Door.ServeHTTP":            rehash,
+	"services/access.Service.enter":                     "the first write copies what the identity provider says of the user",
+	"naming.Service.registerForHost":                    "it fails only if it has registered nothing",
+	"numgen.Service.Append":                             "a generator is created on first use, after the request has been checked",
+	"mq/broker.Door.prepareForMQTT":                     "the first write sets up a stream that all MQTT clients share",
+	"mq/broker.bridge.claimClientID":                    "the first write sets up a stream that all MQTT clients share",
+	"warehouse/etcd.Door.MemberRemove":                  "the first write records that the member has started, which is true either way",
+	"services/peer.Service.admit":                       "the handshake stores only what a node learns about its cluster",
+	"services/peer.Service.join":                        "the handshake stores only what a node learns about its cluster",
+	"cmd/nekoq/internal/cli/auth.app.authLogin":         savedLogin,
+	"cmd/nekoq/internal/cli/cluster.app.clusterInit":    savedLogin,
+	"cmd/nekoq/internal/cli/cluster.app.clusterJoin":    savedLogin,
+	"cmd/nekoq/internal/cli/contexts.app.delete":        savedLogin,
+	"cmd/nekoq/internal/cli/cluster.app.clusterRecover": offline,
+	"services/app.Recover":                              offline,
+	"services/app.stopped.putAside":                     offline,
+	"services/app.stopped.recoverState":                 offline,
+	"services/backup.finish":                            offline,
+	"services/peer.BeginNew":                            offline,
+	"mq/broker.RecoverStreams":                          offline,
+	"mq/broker.keepOneCopy":                             offline,
+	"cmd/nekoq/internal/cli/config.writeArchive":        "it exports to local files, which the next export overwrites",
+
+	// Only one write takes effect.
+	"cmd/nekoq/internal/cli/auth.app.logInByDevice": retry,
+	"cmd/nekoq/internal/cli/lock.app.takeHeld":      retry,
+	"mq/broker.setOutside":                          retry,
+	"services/peer.Service.changeTrustHere":         retry,
+	"services/reseal.ChangeRow":                     retry,
+	"warehouse/etcd.Door.DeleteRange":               retry,
+	"warehouse/etcd.Door.LeaseRevoke":               retry,
+	"warehouse/etcd.Door.Put":                       retry,
+	"warehouse/etcd.Door.Txn":                       retry,
+	"warehouse/etcd.Door.proposeAsRoot":             retry,
+	"services/gateway/consul.Door.changeKeys":       readOnlyTxn,
+	"services/gateway/consul.Door.destroySession":   readOnlyTxn,
+	"services/gateway/consul.Door.renewSession":     readOnlyTxn,
+	"services/gateway/consul.work.readAll":          readOnlyTxn,
+
+	// The writes are not those of one request.
+	"client.Jobs.Work":                                conversation,
+	"client.consumer.take":                            conversation,
+	"client.registrar.registerAgain":                  conversation,
+	"client.workSession.serve":                        conversation,
+	"cmd/nekoq/internal/cli/kv.keepOn":                conversation,
+	"cmd/nekoq/internal/cli/mq.app.mqPull":            conversation,
+	"cmd/nekoq/internal/cli/svc.app.registerWhile":    conversation,
+	"hosts/internal/agents.Registry.watch":            conversation,
+	"hosts/uplink.session.run":                        conversation,
+	"hosts/uplink.session.sendHeartbeats":             conversation,
+	"hosts/uplink.session.serve":                      conversation,
+	"mq.subscription.Next":                            conversation,
+	"mq/grpcapi.service.deliver":                      conversation,
+	"scheduling.Service.Poll":                         conversation,
+	"services/lease.Service.renew":                    conversation,
+	"warehouse/etcd.beats.serve":                      conversation,
+	"hosts/internal/commands.Service.cancelForbidden": background,
+	"mq/broker.Door.moveStream":                       background,
+	"mq/broker.Door.relayUntil":                       background,
+	"pipelines.planner.adopt":                         background,
+	"scheduling.Service.serveRuns":                    background,
+	"scheduling.settler.submit":                       background,
+	"services/access.Service.Begin":                   background,
+	"services/alerts.Service.adoptRules":              background,
+	"services/alerts.Service.send":                    background,
+	"services/audit.Service.maintain":                 background,
+	"services/internal/idempotency.Store.Expire":      background,
+	"services/peer.driver.beginTrust":                 background,
+	"services/peer.driver.initCluster":                background,
+	"services/peer.driver.leadTrust":                  background,
+	"services/peer.driver.move":                       background,
+	"services/peer.driver.round":                      background,
+	"services/reseal.Loop.renewAll":                   background,
+	"services/reseal.Loop.renewOnce":                  background,
+	"warehouse/config.Service.prune":                  background,
+}

@@ -1,0 +1,71 @@
+package archtest
+
+import (
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/tools/go/packages"
+)
+
+// belowRequests matches the packages whose writes are not those of a user's request: storage engines and
+// caches, which have their own recovery, transports, programs that follow the state, and build tools.
+var belowRequests = under(
+	"services/state", "services/replica/raftnode", "services/replica/local", "services/internal/format3", "services/peer/trust",
+	"traces/internal", "scheduling/internal/runlog", "hosts/internal/samples", "numgen/idgen", "services/sandbox",
+	"services/doors", "services/grpcserver", "services/httpapi", "services/operation", "services/wire",
+	"hosts/agent", "pipelines/connect", "deploy", "examples", "portal/build",
+)
+
+// localCaches are the functions that copy what has been read into a file.
+var localCaches = []string{"client.replaceFile", "services/peer.Service.keepIdentity"}
+
+// A rejected request leaves nothing behind, so no function writes twice without a stated reason. This
+// holds for every listener, the Go client and the CLI.
+func TestNothingWritesTwiceWithoutAReason(t *testing.T) {
+	var paths []string
+	for _, p := range listAll(t) {
+		if pkg := strings.TrimPrefix(p.ImportPath, Module); !forTests(pkg) && !belowRequests(pkg) && len(p.GoFiles) > 0 {
+			paths = append(paths, p.ImportPath)
+		}
+	}
+	found := FindSecondWrites(loadTyped(t, paths...), localCaches...)
+
+	for _, name := range slices.Sorted(maps.Keys(found)) {
+		if at := found[name]; writesTwice[name] == "" {
+			t.Errorf("%s writes in %s:%d and again in line %d, so a failure of the second write leaves the first behind. "+
+				"Join them with replica.Atomically, or give the reason in writesTwice", name, filepath.Base(at[0].Filename), at[0].Line, at[1].Line)
+		}
+	}
+	for name := range writesTwice {
+		if _, still := found[name]; !still {
+			t.Errorf("%s no longer writes twice; remove it from writesTwice", name)
+		}
+	}
+}
+
+func TestFindSecondWrites(t *testing.T) {
+	var got []string
+	for name := range FindSecondWrites(loadTyped(t, "./test/archtest/testdata/writes")) {
+		_, function, _ := strings.Cut(name, ".")
+		got = append(got, function)
+	}
+	slices.Sort(got)
+	if want := []string{"badInterfaceAndField", "badIterator", "badLoopWithClosure", "badSequence"}; !slices.Equal(got, want) {
+		t.Errorf("found %v, want %v", got, want)
+	}
+}
+
+func loadTyped(t *testing.T, paths ...string) []*packages.Package {
+	t.Helper()
+	pkgs, err := packages.Load(&packages.Config{Dir: root, Mode: packages.LoadSyntax}, paths...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if packages.PrintErrors(pkgs) > 0 {
+		t.Fatal("the packages do not compile")
+	}
+	return pkgs
+}

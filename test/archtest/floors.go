@@ -32,6 +32,7 @@ var rooms = []room{
 	{"services/lifecycle", 0, 3, "the dependency graph of components"},
 	{"services/watch", 0, 3, "the event hub"},
 	{"services/command", 1, 1, "the log-entry codec"},
+	{"services/disk", 1, 1, "the account of free disk space"},
 	{"services/telemetry", 1, 1, "logs, metrics and traces"},
 	{"services/auth", 1, 2, "who may do what"},
 	{"services/state", 1, 2, "the replicated state machine"},

@@ -14,7 +14,7 @@ import (
 
 // Config is the section [traces].
 type Config struct {
-	MaxDiskBytes        int64  `koanf:"max_disk_bytes" doc:"Disk budget of this node for spans, logs and span metrics. The oldest are dropped first."`
+	MaxDiskBytes        int64  `koanf:"max_disk_bytes" doc:"Disk budget of this node for spans, logs and span metrics. The oldest data of the largest services is dropped first."`
 	MaxRecordsPerSecond int64  `koanf:"max_records_per_second" doc:"Spans and log records that this node accepts per second. Further requests get status 429."`
 	MaxConcurrent       int64  `koanf:"max_concurrent_requests" doc:"OTLP requests that this node decodes and stores at once. Further requests wait up to 5 s, and then get status 429."`
 	GRPCListen          string `koanf:"grpc_listen" doc:"Address (host:port) of the listener for OTLP over gRPC, such as 127.0.0.1:4317. Empty disables it. Its TLS mode is tls.grpc."`

@@ -24,6 +24,7 @@ import (
 	"nekoq/services/alerts"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
+	"nekoq/services/disk"
 	"nekoq/services/operation"
 	"nekoq/services/outgoing"
 	"nekoq/services/replica"
@@ -48,7 +49,8 @@ type Deps struct {
 	Nodes    Nodes
 	Auth     auth.Authorizer
 	Outgoing *outgoing.Guard
-	DataDir  string // of the node
+	DataDir  string        // of the node
+	Disk     *disk.Account // nil has no limit
 
 	// HostName returns the name of a caller that has a host key, and otherwise "".
 	HostName func(auth.Principal) string
@@ -92,11 +94,11 @@ func Open(d Deps, cfg Config) (_ *Service, err error) {
 	dir := filepath.Join(d.DataDir, "traces")
 
 	// Metrics may take a quarter of the budget. The store gets what they do not use.
-	s.stats, err = stats.Open(filepath.Join(dir, "stats"), stats.Config{MaxBytes: cfg.MaxDiskBytes / 4, Clock: d.Clock, Logger: d.Logger})
+	s.stats, err = stats.Open(filepath.Join(dir, "stats"), stats.Config{MaxBytes: cfg.MaxDiskBytes / 4, Disk: d.Disk, Clock: d.Clock, Logger: d.Logger})
 	if err != nil {
 		return nil, err
 	}
-	s.store, err = store.Open(filepath.Join(dir, "store"), store.Config{MaxBytes: cfg.MaxDiskBytes, Reserved: s.stats.Bytes, Clock: d.Clock, Logger: d.Logger})
+	s.store, err = store.Open(filepath.Join(dir, "store"), store.Config{MaxBytes: cfg.MaxDiskBytes, Reserved: s.stats.Bytes, Disk: d.Disk, Clock: d.Clock, Logger: d.Logger})
 	if err != nil {
 		return nil, errors.Join(err, s.stats.Close())
 	}

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"nekoq/services/disk"
 )
 
 const (
@@ -53,6 +55,7 @@ type files struct {
 	dir       string
 	temporary bool
 	logger    *slog.Logger
+	disk      *disk.Account
 
 	index map[bucket]*file
 	bytes atomic.Int64
@@ -94,6 +97,12 @@ func (f *files) makeDir() (err error) {
 }
 
 func (f *files) append(b bucket, data []byte) error {
+	release, err := f.disk.Claim(writerName, disk.Expendable, int64(len(data)))
+	if err != nil {
+		return err
+	}
+	defer release()
+
 	if f.index[b] == nil {
 		if err := f.makeDir(); err != nil {
 			return err
@@ -145,6 +154,12 @@ func (f *files) compact(b bucket) error {
 }
 
 func (f *files) replace(b bucket, data []byte) error {
+	release, err := f.disk.Claim(writerName, disk.Expendable, int64(len(data)))
+	if err != nil {
+		return err
+	}
+	defer release()
+
 	out, err := os.OpenFile(filepath.Join(f.dir, compactionFile), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
@@ -174,7 +189,11 @@ func (f *files) maintain(now time.Time, maxBytes int64) (err error) {
 	if !overBudget() {
 		return err
 	}
+	return cmp.Or(f.shrinkTo(now, maxBytes), err)
+}
 
+// shrinkTo deletes the oldest files until the rest fits into maxBytes.
+func (f *files) shrinkTo(now time.Time, maxBytes int64) (err error) {
 	// Age is relative to the retention, so that minutes do not displace all the days.
 	// Buckets in the future, which a wrong clock has left, go first.
 	used := func(b bucket) float64 {
@@ -184,7 +203,7 @@ func (f *files) maintain(now time.Time, maxBytes int64) (err error) {
 		return float64(b.age(now)) / float64(b.step.Retention())
 	}
 	for _, b := range slices.SortedFunc(maps.Keys(f.index), func(a, b bucket) int { return cmp.Compare(used(b), used(a)) }) {
-		if !overBudget() {
+		if f.bytes.Load() <= maxBytes {
 			break
 		}
 		err = cmp.Or(f.remove(b), err)

@@ -18,9 +18,13 @@ import (
 	"go.opentelemetry.io/collector/pdata/ptrace"
 
 	"nekoq/services/clock"
+	"nekoq/services/disk"
+	"nekoq/services/errs"
 )
 
 const (
+	writerName = "span metrics" // in the disk account
+
 	flushInterval = 5 * time.Second
 
 	// maxPending is the number of summaries in memory at which Add flushes before it continues.
@@ -32,6 +36,7 @@ const (
 // Config configures Stats.
 type Config struct {
 	MaxBytes int64 // on disk; 0 is no limit
+	Disk     *disk.Account
 	Clock    clock.Clock
 	Logger   *slog.Logger
 }
@@ -72,6 +77,8 @@ func Open(dir string, cfg Config) (*Stats, error) {
 	ctx, stop := context.WithCancel(context.Background())
 	s := &Stats{cfg: cfg, stop: stop, stopped: make(chan struct{}), files: files, names: newNames(storedLimits), pending: Summaries[cell]{}}
 	s.exported = newExported(s.flush)
+	files.disk = cfg.Disk
+	cfg.Disk.Register(writerName, s)
 	go s.run(ctx)
 	return s, nil
 }
@@ -84,6 +91,9 @@ func (s *Stats) Close() error {
 	s.flushMu.Lock()
 	defer s.flushMu.Unlock()
 	err := s.writePending()
+	if errs.DiskFull(err) {
+		err = nil // the metrics are expendable
+	}
 	s.closed = true
 	if s.files.temporary {
 		err = errors.Join(err, os.RemoveAll(s.files.dir))
@@ -93,6 +103,18 @@ func (s *Stats) Close() error {
 
 // Bytes returns the size of the files.
 func (s *Stats) Bytes() int64 { return s.files.bytes.Load() }
+
+// Shrink implements disk.Store. It does not wait for a flush, which may itself be claiming space.
+func (s *Stats) Shrink() (freed int64, ok bool) {
+	if !s.flushMu.TryLock() {
+		return 0, false
+	}
+	defer s.flushMu.Unlock()
+
+	before := s.Bytes()
+	_ = s.files.shrinkTo(s.cfg.Clock.Now(), before*15/16) // a failure frees nothing
+	return before - s.Bytes(), s.Bytes() < before
+}
 
 // Collector returns the metrics for /metrics.
 func (s *Stats) Collector() prometheus.Collector { return s.exported }
@@ -158,6 +180,9 @@ func (s *Stats) flush() {
 	defer s.flushMu.Unlock()
 
 	err := s.writePending()
+	if errs.DiskFull(err) { // the account cannot shrink these files during a flush
+		err = errors.Join(err, s.files.shrinkTo(s.cfg.Clock.Now(), s.Bytes()*15/16))
+	}
 	if err != nil && !s.failing {
 		s.cfg.Logger.Warn("cannot store span metrics", "error", err)
 	}

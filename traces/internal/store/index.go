@@ -2,6 +2,7 @@ package store
 
 import (
 	"encoding/binary"
+	"maps"
 	"math"
 	"os"
 	"slices"
@@ -13,6 +14,8 @@ import (
 // An index file is a table of sections (offset, length and checksum, each a uint32) and then the
 // sections: the extent, the compressed summaries, and the buckets of a hash table of trace IDs. So
 // a lookup costs two small reads for each segment, and no memory.
+//
+// The extent is followed by the shares of the services (evict.go), which older files lack.
 //
 // A posting in a bucket is a uint64: the high bits of the hash of a trace ID, and in the low bits
 // the offset of a block that has records of the trace.
@@ -50,6 +53,7 @@ type summary struct {
 	level     byte   // the highest
 	names     uint64 // a Bloom filter of span names, or of the hosts of log records
 	leastHash uint64 // of the trace IDs
+	bytes     int64  // its share of the frame; the file has only the sum for each service
 }
 
 // extent describes a segment.
@@ -69,7 +73,7 @@ type index struct {
 func (x *index) full() bool { return x.postings >= maxPostings || len(x.summaries) >= maxSummaries }
 
 // summarize returns the summaries of a block, and the hashes of its trace IDs.
-func (st *stream) summarize(offset int64, b block) (summaries []summary, hashes []uint64) {
+func (st *stream) summarize(offset int64, frameBytes int, b block) (summaries []summary, hashes []uint64) {
 	type key struct {
 		service string
 		hour    int64
@@ -78,6 +82,7 @@ func (st *stream) summarize(offset int64, b block) (summaries []summary, hashes 
 		positions = map[key]int{}
 		current   key
 		sum       *summary
+		end       int // of the previous record
 	)
 	hashes = make([]uint64, 0, min(b.records, len(b.data)))
 
@@ -99,6 +104,7 @@ func (st *stream) summarize(offset int64, b block) (summaries []summary, hashes 
 		sum.times = sum.times.union(period{r.time, r.time})
 		sum.longest, sum.level = max(sum.longest, r.duration), max(sum.level, level)
 		sum.names |= nameBit(name)
+		sum.bytes, end = sum.bytes+int64(r.end-end), r.end
 
 		if r.traceID != [16]byte{} {
 			hash := hashTrace(r.traceID)
@@ -109,6 +115,9 @@ func (st *stream) summarize(offset int64, b block) (summaries []summary, hashes 
 		}
 	}
 
+	for i := range summaries {
+		summaries[i].bytes = 1 + summaries[i].bytes*int64(frameBytes)/int64(end)
+	}
 	slices.Sort(hashes)
 	return summaries, slices.Compact(hashes)
 }
@@ -144,6 +153,10 @@ func (x *index) encode(e extent) []byte {
 	}
 
 	file = appendUvarints(file, e.next, uint64(e.times.from), uint64(e.times.to), uint64(e.firstArrived), uint64(e.lastArrived))
+	shares := sharesOf(x.summaries)
+	for _, service := range slices.Sorted(maps.Keys(shares)) {
+		file = appendUvarints(file, uint64(service), uint64(shares[service]))
+	}
 	endSection(sectionExtent)
 
 	var list []byte
@@ -199,7 +212,22 @@ func readSection(path string, section int) ([]byte, error) {
 func readExtent(path string) (extent, error) {
 	data, err := readSection(path, sectionExtent)
 	d := decoder{rest: data}
-	return extent{next: d.uvarint(), times: period{int64(d.uvarint()), int64(d.uvarint())}, firstArrived: int64(d.uvarint()), lastArrived: int64(d.uvarint())}, err
+	return d.extent(), err
+}
+
+func (d *decoder) extent() extent {
+	return extent{next: d.uvarint(), times: period{int64(d.uvarint()), int64(d.uvarint())}, firstArrived: int64(d.uvarint()), lastArrived: int64(d.uvarint())}
+}
+
+// readShares returns no shares for a file that lacks them or is damaged.
+func readShares(path string) shares {
+	data, _ := readSection(path, sectionExtent)
+	d, all := decoder{rest: data}, shares{}
+	for d.extent(); len(d.rest) > 0; {
+		service := serviceKey(d.uvarint())
+		all[service] = int64(d.uvarint())
+	}
+	return all
 }
 
 func readSummaries(path string) (summaries []summary, err error) {

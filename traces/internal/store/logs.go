@@ -34,6 +34,7 @@ func (s *Store) Logs(ctx context.Context, req *api.LogsRequest, after *uint64, v
 
 	p := periodOf(req.From, req.To)
 	q := s.newScan(ctx, &s.logs)
+	defer q.close()
 	var candidates []candidate
 	if req.TraceID != "" {
 		candidates = q.byTrace(p, f.traceID)
@@ -63,6 +64,7 @@ func (s *Store) follow(ctx context.Context, f *logFilter, cursor uint64) ([]api.
 			cursor = s.logs.opened
 		}
 		records, next := q.logsFrom(f, cursor)
+		q.close()
 		if len(records) > 0 || next < q.head.next() || q.err != nil || f.Wait <= 0 {
 			return records, next, q.err
 		}
@@ -130,6 +132,7 @@ func (s *Store) LogServices(from, to time.Time) []string {
 	}
 
 	q := s.newScan(context.Background(), &s.logs)
+	defer q.close()
 	for r := range q.head.all() {
 		if p.contains(r.time) {
 			add(string(r.service))

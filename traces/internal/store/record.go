@@ -47,6 +47,7 @@ type record struct {
 	service, host, resource, scope []byte
 
 	seq              uint64
+	end              int // offset after its entry in the block
 	traceID          [16]byte
 	parentID, spanID [8]byte
 	time, duration   int64
@@ -70,6 +71,7 @@ func (b block) all() iter.Seq[*record] {
 				copy(r.spanID[:], d.take(8))
 				r.time += d.varint()
 				r.duration, r.detail, r.level, r.name = int64(d.uvarint()), d.bytes(), d.byte(), d.bytes()
+				r.end = len(b.data) - len(d.rest)
 				if d.failed || !yield(&r) {
 					return
 				}

@@ -148,7 +148,7 @@ func (s *Store) reindex(st *stream, seg *segment) error {
 	var reader blockReader
 	for offset, frame := range frames(file) {
 		if b, err := reader.decompress(frame); err == nil {
-			summaries, hashes := st.summarize(offset, b)
+			summaries, hashes := st.summarize(offset, frameHeader+len(frame.data), b)
 			rebuilt.add(offset, b, summaries, hashes)
 		}
 	}

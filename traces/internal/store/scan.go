@@ -59,7 +59,9 @@ type scan struct {
 	err        error
 }
 
+// newScan begins a scan, which delays evictions until it is closed.
 func (s *Store) newScan(ctx context.Context, st *stream) *scan {
+	s.evictMu.RLock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if st.grown == nil {
@@ -73,6 +75,8 @@ func (s *Store) newScan(ctx context.Context, st *stream) *scan {
 	}
 	return q
 }
+
+func (q *scan) close() { q.store.evictMu.RUnlock() }
 
 // proceed reports whether the scan may do more work.
 func (q *scan) proceed() bool {

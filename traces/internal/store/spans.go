@@ -37,6 +37,7 @@ func (s *Store) Trace(ctx context.Context, id [16]byte, visible func(service str
 
 	// Newest first: a root span ends last, and should be part of a truncated trace.
 	q := s.newScan(ctx, &s.spans)
+	defer q.close()
 	collect(q.head)
 	for _, c := range q.byTrace(always, id) {
 		if truncated || !q.proceed() {
@@ -65,6 +66,7 @@ func (s *Store) Find(ctx context.Context, req *api.FindRequest) (matches []api.T
 	}
 
 	q := s.newScan(ctx, &s.spans)
+	defer q.close()
 	candidates := q.bySummary(p, func(sum *summary) (int64, bool) {
 		return order(min(sum.times.to, p.to), sum.longest),
 			sum.service == req.Service && sum.level >= level && sum.longest >= shortest && sum.names&names != 0
@@ -107,6 +109,7 @@ func (s *Store) Links(ctx context.Context, from, to time.Time, limit int) ([]Lin
 	priority := func(hash uint64) int64 { return int64(^hash >> 1) }
 
 	q := s.newScan(ctx, &s.spans)
+	defer q.close()
 	candidates := q.bySummary(p, func(sum *summary) (int64, bool) { return priority(sum.leastHash), true })
 
 	best, services := top[Link]{limit: limit}, visibility{}

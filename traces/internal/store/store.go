@@ -2,9 +2,9 @@
 //
 // Spans and logs are two streams of the same design. Small batches collect in the head, which is
 // in memory and in a write-ahead file. A full head becomes a zstd block at the end of the active
-// segment, and a full segment is sealed: it gets an index file and never changes again. The budget
-// is kept by deleting whole segments, oldest first. Only the heads and the indexes of the active
-// segments are in memory, and no file stays open.
+// segment, and a full segment is sealed: it gets an index file. The budget is kept by evicting
+// whole segments, except for the records of small services (evict.go). Only the heads and the
+// indexes of the active segments are in memory, and no file stays open.
 //
 // The directory holds:
 //
@@ -30,10 +30,13 @@ import (
 	"go.opentelemetry.io/collector/pdata/ptrace"
 
 	"nekoq/services/clock"
+	"nekoq/services/disk"
 	"nekoq/services/errs"
 )
 
 const (
+	writerName = "spans and logs" // in the disk account
+
 	defaultMaxBytes = 4 << 30
 	// maxPendingBytes limits the encoded batches that wait for the disk.
 	maxPendingBytes = 32 << 20
@@ -44,6 +47,7 @@ const (
 type Config struct {
 	MaxBytes int64        // the disk budget
 	Reserved func() int64 // the bytes of the budget that others use
+	Disk     *disk.Account
 	Clock    clock.Clock
 	Logger   *slog.Logger
 }
@@ -57,6 +61,11 @@ type Store struct {
 
 	work         int // that a query may do
 	reportDamage sync.Once
+
+	addMu clock.Mutex // serialises batches, and is taken first
+
+	// evictMu is held for reading by scans, so that no records move under them. It is taken before writeMu.
+	evictMu sync.RWMutex
 
 	// writeMu serialises all changes, and is held during their I/O.
 	writeMu   sync.Mutex
@@ -87,6 +96,7 @@ func Open(dir string, cfg Config) (*Store, error) {
 	if err := s.recover(); err != nil {
 		return nil, s.fileError(err)
 	}
+	cfg.Disk.Register(writerName, s)
 	return s, nil
 }
 
@@ -137,6 +147,16 @@ func (s *Store) add(st *stream, e *encoder) error {
 		return errs.New(errs.TooManyRequests, "more than %d MiB of spans and logs are waiting for the disk; retry later, or lower the sampling rate", maxPendingBytes>>20)
 	}
 
+	// One batch at a time claims space, so that waiting ones evict nothing.
+	s.addMu.Lock()
+	defer s.addMu.Unlock()
+	release, err := s.cfg.Disk.Claim(writerName, disk.Expendable, size)
+	if err != nil {
+		return err
+	}
+	defer s.trim()
+	defer release()
+
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
 	if s.closed {
@@ -148,7 +168,6 @@ func (s *Store) add(st *stream, e *encoder) error {
 		if err := s.append(st, e.buf[start:p.end], p.records); err != nil {
 			return s.fileError(err)
 		}
-		s.trim()
 		s.syncSoon()
 		start = p.end
 	}
@@ -191,6 +210,9 @@ func (s *Store) Usage() Usage {
 	}
 	return u
 }
+
+// Bytes implements disk.Store.
+func (s *Store) Bytes() int64 { return s.Usage().Bytes }
 
 func (s *Store) streams() [2]*stream { return [2]*stream{&s.spans, &s.logs} }
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"nekoq/services/datafile"
+	"nekoq/services/disk"
 )
 
 const (
@@ -109,7 +110,7 @@ func (s *Store) appendBlock(st *stream, b block) error {
 		h.add(b)
 		b = h.block
 	}
-	if seg := st.active; seg != nil && (seg.size >= min(s.cfg.MaxBytes/segmentsInBudget, maxSegmentBytes) || seg.index.full()) {
+	if seg := st.active; seg != nil && (seg.size >= s.segmentBytes() || seg.index.full()) {
 		if err := s.seal(st); err != nil {
 			return err
 		}
@@ -132,7 +133,7 @@ func (s *Store) appendBlock(st *stream, b block) error {
 		_ = os.Truncate(s.headPath(st), 0) // recovery ignores what a segment holds too
 	}
 
-	summaries, hashes := st.summarize(seg.size, b)
+	summaries, hashes := st.summarize(seg.size, len(s.frame), b)
 	s.publish(func() {
 		if st.active == nil {
 			st.active, st.segments = seg, append(st.segments, seg)
@@ -142,6 +143,15 @@ func (s *Store) appendBlock(st *stream, b block) error {
 		st.head = head{block: block{first: b.next()}}
 	})
 	return nil
+}
+
+// segmentBytes returns the size at which a segment is sealed. The disk may allow less than the budget.
+func (s *Store) segmentBytes() int64 {
+	budget := s.cfg.MaxBytes
+	if room := s.cfg.Disk.Room(disk.Expendable); room < maxSegmentBytes*segmentsInBudget {
+		budget = min(budget, max(s.Bytes()+room, blockBytes*segmentsInBudget))
+	}
+	return min(budget/segmentsInBudget, maxSegmentBytes)
 }
 
 // seal ends the active segment.
@@ -168,23 +178,6 @@ func (s *Store) writeIndex(seg *segment) error {
 	}
 	s.publish(func() { seg.index, seg.indexBytes = nil, int64(len(file)) })
 	return nil
-}
-
-// trim drops the oldest segments until the store is within its budget. It goes by arrival, since
-// the clocks of senders cannot be trusted.
-func (s *Store) trim() {
-	for budget := s.cfg.MaxBytes - s.cfg.Reserved(); s.Usage().Bytes > budget; {
-		var oldest *stream
-		for _, st := range s.streams() {
-			if len(st.segments) > 0 && (oldest == nil || st.segments[0].lastArrived < oldest.segments[0].lastArrived) {
-				oldest = st
-			}
-		}
-		if oldest == nil {
-			return
-		}
-		s.drop(oldest, oldest.segments[0])
-	}
 }
 
 func (s *Store) drop(st *stream, seg *segment) {

@@ -45,7 +45,7 @@ type Service struct {
 
 // New returns the service, and adds its tasks to the streams of agents.
 func New(d platform.Deps, registry *agents.Registry, cfg Config) *Service {
-	s := &Service{Deps: d, cfg: cfg, outputs: newOutputFiles(filepath.Join(d.Dir, "output"), cfg.OutputBytes)}
+	s := &Service{Deps: d, cfg: cfg, outputs: newOutputFiles(filepath.Join(d.Dir, "output"), cfg.OutputBytes, d.Disk)}
 	s.reported = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "nekoq_host_results_total", Help: "Command results that hosts reported to this node, by outcome.",
 	}, []string{"outcome"})

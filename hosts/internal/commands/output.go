@@ -12,6 +12,7 @@ import (
 
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/table"
+	"nekoq/services/disk"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/record"
@@ -58,7 +59,7 @@ func (s *Service) output(ctx context.Context, r *api.OutputRequest) (*api.Output
 
 	out, err := s.outputs.get(key, res.Host.Name)
 	if err != nil {
-		return nil, errs.New(errs.NotFound, "the whole output of command %d on host %q is no longer stored (hosts.output_bytes); its result has the last 1 KiB", r.Command, r.Host).Wrap(err)
+		return nil, errs.New(errs.NotFound, "the whole output of command %d on host %q is no longer stored (hosts.output_bytes, or a full disk); its result has the last 1 KiB", r.Command, r.Host).Wrap(err)
 	}
 	return out, nil
 }
@@ -73,11 +74,15 @@ func (o *storedOutput) Fields(c *record.Codec) {
 	c.Bool(&o.Truncated)
 }
 
+// outputWriter is the name of the files in the disk account.
+const outputWriter = "command output"
+
 // outputFiles keeps one file for each long output, and deletes the oldest to stay within a size.
 // The files are not synced: the replicated result has the outcome.
 type outputFiles struct {
 	dir      string
 	maxBytes int64
+	disk     *disk.Account
 
 	mu    sync.Mutex
 	files []outputFile // oldest first
@@ -90,8 +95,8 @@ type outputFile struct {
 	written time.Time
 }
 
-func newOutputFiles(dir string, maxBytes int64) *outputFiles {
-	o := &outputFiles{dir: dir, maxBytes: maxBytes}
+func newOutputFiles(dir string, maxBytes int64, account *disk.Account) *outputFiles {
+	o := &outputFiles{dir: dir, maxBytes: maxBytes, disk: account}
 	entries, _ := os.ReadDir(dir) // it is created with the first file
 	for _, e := range entries {
 		if info, err := e.Info(); err == nil {
@@ -100,6 +105,7 @@ func newOutputFiles(dir string, maxBytes int64) *outputFiles {
 		}
 	}
 	slices.SortFunc(o.files, func(a, b outputFile) int { return a.written.Compare(b.written) })
+	account.Register(outputWriter, o)
 	return o
 }
 
@@ -107,6 +113,12 @@ func outputName(key, host string) string { return key + "_" + host }
 
 func (o *outputFiles) put(key, host string, out *api.Output, now time.Time) error {
 	name, content := outputName(key, host), record.Encode((*storedOutput)(out))
+	release, err := o.disk.Claim(outputWriter, disk.Expendable, int64(len(content)))
+	if err != nil {
+		return err
+	}
+	defer release()
+
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.makeRoom(int64(len(content)), now)
@@ -135,10 +147,32 @@ func (o *outputFiles) put(key, host string, out *api.Output, now time.Time) erro
 // makeRoom deletes the files that have outlived their commands, and older ones until size more bytes fit.
 func (o *outputFiles) makeRoom(size int64, now time.Time) {
 	for len(o.files) > 0 && (o.bytes+size > o.maxBytes || len(o.files) >= api.MaxResults || now.Sub(o.files[0].written) > api.KeepCommands) {
-		_ = os.Remove(filepath.Join(o.dir, o.files[0].name))
-		o.bytes -= o.files[0].size
-		o.files = o.files[1:]
+		o.removeOldest()
 	}
+}
+
+func (o *outputFiles) removeOldest() (freed int64) {
+	oldest := o.files[0]
+	_ = os.Remove(filepath.Join(o.dir, oldest.name))
+	o.files, o.bytes = o.files[1:], o.bytes-oldest.size
+	return oldest.size
+}
+
+// Bytes implements disk.Store.
+func (o *outputFiles) Bytes() int64 {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.bytes
+}
+
+// Shrink implements disk.Store.
+func (o *outputFiles) Shrink() (freed int64, ok bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if len(o.files) == 0 {
+		return 0, false
+	}
+	return o.removeOldest(), true
 }
 
 func (o *outputFiles) get(key, host string) (*api.Output, error) {

@@ -182,7 +182,7 @@ func (n reusingNodes) Stream(ctx context.Context, node string, m wire.Method, re
 }
 
 func (s *Service) copyFrom(node string, p api.Package) error {
-	if err := s.opts.Room(p.Size); err != nil {
+	if err := s.checkRoom(copyOwner, p.Size); err != nil {
 		return err
 	}
 
@@ -210,8 +210,8 @@ func (s *Service) copyFrom(node string, p api.Package) error {
 			return cmp.Or(context.Cause(ctx), err)
 		}
 
-		if _, err := file.Write(chunk.Data); err != nil {
-			return s.store.fileError(err)
+		if err := s.write(copyOwner, file, chunk.Data); err != nil {
+			return err
 		}
 		s.metrics.copied.Add(float64(len(chunk.Data)))
 	}

@@ -10,6 +10,7 @@ import (
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
@@ -42,7 +43,7 @@ func (s *Service) upload(ctx context.Context, q *api.PackagePart) (*api.Upload, 
 		}
 	}
 
-	offset, err := s.receive(name, q)
+	offset, err := s.receive(name, auth.FromContext(ctx).Name, q)
 	if err != nil || offset < q.Size {
 		return &api.Upload{Node: s.Nodes.Self(), Offset: offset}, err
 	}
@@ -95,7 +96,7 @@ func (s *Service) begin(ctx context.Context, q *api.PackagePart, offset int64) (
 		if ctx.Err() != nil {
 			return false, errs.From(ctx.Err())
 		}
-		return false, s.opts.Room(q.Size - offset)
+		return false, s.checkRoom(auth.FromContext(ctx).Name, q.Size-offset)
 	}
 
 	if err := s.replicate(ctx, pkg, false); err != nil {
@@ -114,11 +115,8 @@ func (s *Service) putRow(ctx context.Context, q *api.PackagePart) error {
 
 // receive appends what is new in a part, and returns how many bytes have arrived. With the last one the
 // file moves into the store.
-func (s *Service) receive(name string, q *api.PackagePart) (offset int64, err error) {
-	u, err := s.uploads.acquire(name, q.Size, s.opts.MaxTotalBytes)
-	if err != nil {
-		return 0, err
-	}
+func (s *Service) receive(name, owner string, q *api.PackagePart) (offset int64, err error) {
+	u := s.uploads.acquire(name, q.Size)
 	defer s.uploads.release(name, u)
 
 	pkg := api.Package{Hash: q.Hash, Size: q.Size}
@@ -131,15 +129,14 @@ func (s *Service) receive(name string, q *api.PackagePart) (offset int64, err er
 
 	if seen := u.file.size - q.Offset; seen >= 0 && seen < int64(len(q.Data)) {
 		data := q.Data[seen:]
-		if err := s.opts.Room(int64(len(data))); err != nil {
-			u.file.discard()
+		if err := s.uploads.grow(u, owner, int64(len(data)), s.opts.MaxTotalBytes); err != nil {
 			return 0, err
 		}
 		if u.file.size == 0 {
 			s.wakeMaintenance()
 		}
-		if _, err := u.file.Write(data); err != nil {
-			return 0, s.store.fileError(err)
+		if err := s.write(owner, u.file, data); err != nil {
+			return 0, err
 		}
 		s.metrics.uploaded.Add(float64(len(data)))
 	}

@@ -8,11 +8,7 @@ import (
 	"time"
 
 	"nekoq/hosts/api"
-	"nekoq/services/errs"
 )
-
-// maxUploads bounds the unfinished uploads of a node.
-const maxUploads = 256
 
 // uploads are the unfinished uploads of a node.
 type uploads struct {
@@ -24,8 +20,10 @@ type uploads struct {
 type upload struct {
 	// Guarded by uploads.mu.
 	users    int
-	declared int64 // size of the whole package
-	offset   int64 // as of the last release
+	owner    string // who sent the last part; unknown after a restart
+	held     int64  // bytes, with the part that is being written
+	declared int64  // size of the whole package
+	offset   int64  // as of the last release
 	touched  time.Time
 
 	mu     sync.Mutex // held from acquire to release
@@ -48,7 +46,7 @@ func loadUploads(s *store) *uploads {
 			file.discard()
 			continue
 		}
-		all.byName[info.Name()] = &upload{declared: info.Size(), offset: info.Size(), touched: info.ModTime(), file: file}
+		all.byName[info.Name()] = &upload{declared: info.Size(), held: info.Size(), offset: info.Size(), touched: info.ModTime(), file: file}
 	}
 	return all
 }
@@ -64,40 +62,20 @@ func (all *uploads) progress(name string) (offset, declared int64) {
 	return 0, 0
 }
 
-// acquire locks an upload, and begins it if necessary. The declared sizes of all uploads stay within maxBytes.
-func (all *uploads) acquire(name string, size, maxBytes int64) (*upload, error) {
-	u, err := all.admit(name, size, maxBytes)
-	if err == nil {
-		u.mu.Lock()
-	}
-	return u, err
-}
-
-func (all *uploads) admit(name string, size, maxBytes int64) (*upload, error) {
+// acquire locks an upload, and begins it if necessary.
+func (all *uploads) acquire(name string, size int64) *upload {
 	all.mu.Lock()
-	defer all.mu.Unlock()
-
 	u := all.byName[name]
-	if u == nil || u.declared != size {
-		count, bytes := 0, int64(0)
-		for _, other := range all.byName {
-			if other != u {
-				count, bytes = count+1, bytes+max(other.declared, other.offset)
-			}
-		}
-		if count >= maxUploads || bytes+size > maxBytes {
-			return nil, errs.New(errs.QuotaExceeded, "this node has %d unfinished uploads of %d bytes, and the limits are %d and hosts.max_package_total_bytes = %d; abandoned ones are removed after hosts.package_grace",
-				count, bytes, maxUploads, maxBytes)
-		}
-	}
-
 	if u == nil {
 		u = &upload{file: all.store.partial(name)}
 		all.byName[name] = u
 	}
 	u.declared = size
 	u.users++
-	return u, nil
+	all.mu.Unlock()
+
+	u.mu.Lock()
+	return u
 }
 
 // release unlocks an upload, and forgets it if it holds nothing.
@@ -111,6 +89,7 @@ func (all *uploads) release(name string, u *upload) {
 	if u.stored {
 		u.offset = u.declared
 	}
+	u.held = u.offset
 	if u.users == 0 && u.offset == 0 {
 		delete(all.byName, name)
 	}

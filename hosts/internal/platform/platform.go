@@ -11,6 +11,7 @@ import (
 
 	"nekoq/services/auth"
 	"nekoq/services/clock"
+	"nekoq/services/disk"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/owner"
@@ -40,7 +41,8 @@ type Deps struct {
 	Areas   func() Areas
 	Auth    auth.Authorizer
 	Owners  owner.Checker
-	Dir     string // for the files of the service; it may not exist yet
+	Dir     string        // for the files of the service; it may not exist yet
+	Disk    *disk.Account // nil has no limit
 	Clock   clock.Clock
 	Logger  *slog.Logger
 	Metrics prometheus.Registerer

@@ -45,7 +45,10 @@ type Service struct {
 
 // New returns a service. Run must be running for old files to be deleted.
 func New(d platform.Deps) *Service {
-	return &Service{Deps: d, store: store{dir: filepath.Join(d.Dir, "samples"), perFile: maxSamples}}
+	s := &Service{Deps: d, store: store{dir: filepath.Join(d.Dir, "samples"), perFile: maxSamples, disk: d.Disk}}
+	s.store.recount()
+	d.Disk.Register(writerName, &s.store)
+	return s
 }
 
 // Operations returns the operations of this part.

@@ -6,12 +6,15 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"nekoq/hosts/api"
+	"nekoq/services/disk"
 )
 
 // storedSample is the stored form of a sample, in little-endian byte order.
@@ -21,7 +24,10 @@ type storedSample struct {
 	MemoryUsedBytes, MemoryBytes, DiskUsedBytes, DiskBytes int64
 }
 
-const recordBytes = 7 * 8
+const (
+	recordBytes = 7 * 8
+	writerName  = "host metrics" // in the disk account
+)
 
 // enrolment identifies a host. The revision differs when its name is enrolled again.
 type enrolment struct {
@@ -46,6 +52,8 @@ func parseFileName(name string) (e enrolment, ok bool) {
 type store struct {
 	dir     string
 	perFile int64
+	disk    *disk.Account
+	bytes   atomic.Int64
 
 	mu sync.RWMutex
 }
@@ -62,6 +70,12 @@ func (s *store) append(e enrolment, sample api.Sample) error {
 		return err
 	}
 
+	release, err := s.disk.Claim(writerName, disk.Expendable, recordBytes)
+	if err != nil {
+		return err
+	}
+	defer release()
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	path := s.path(e, currentSuffix)
@@ -75,6 +89,9 @@ func (s *store) append(e enrolment, sample api.Sample) error {
 	}
 
 	if count >= s.perFile {
+		if replaced, err := os.Stat(s.path(e, previousSuffix)); err == nil {
+			s.bytes.Add(-replaced.Size())
+		}
 		if err := os.Rename(path, s.path(e, previousSuffix)); err != nil {
 			return err
 		}
@@ -85,7 +102,8 @@ func (s *store) append(e enrolment, sample api.Sample) error {
 	if err != nil {
 		return err
 	}
-	_, err = file.WriteAt(data, count*recordBytes)
+	n, err := file.WriteAt(data, count*recordBytes)
+	s.bytes.Add(int64(n))
 	return errors.Join(err, file.Close())
 }
 
@@ -125,6 +143,7 @@ func (s *store) read(e enrolment, from time.Time) ([]api.Sample, error) {
 func (s *store) prune(before time.Time, removed func(enrolment) bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	defer s.recount()
 	entries, err := os.ReadDir(s.dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -138,4 +157,37 @@ func (s *store) prune(before time.Time, removed func(enrolment) bool) error {
 		}
 	}
 	return err
+}
+
+// recount measures the files, and returns them.
+func (s *store) recount() (files []fs.FileInfo) {
+	var bytes int64
+	entries, _ := os.ReadDir(s.dir) // it is created with the first sample
+	for _, entry := range entries {
+		_, ok := parseFileName(entry.Name())
+		if info, err := entry.Info(); ok && err == nil {
+			files, bytes = append(files, info), bytes+info.Size()
+		}
+	}
+	s.bytes.Store(bytes)
+	return files
+}
+
+// Bytes implements disk.Store.
+func (s *store) Bytes() int64 { return s.bytes.Load() }
+
+// Shrink implements disk.Store. It deletes the oldest eighth of the files.
+func (s *store) Shrink() (freed int64, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	files := s.recount()
+	slices.SortFunc(files, func(a, b fs.FileInfo) int { return a.ModTime().Compare(b.ModTime()) })
+	for _, file := range files[:(len(files)+7)/8] {
+		if os.Remove(filepath.Join(s.dir, file.Name())) == nil {
+			freed, ok = freed+file.Size(), true
+		}
+	}
+	s.bytes.Add(-freed)
+	return freed, ok
 }

@@ -29,6 +29,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
+	"nekoq/services/disk"
 	"nekoq/services/doors"
 	"nekoq/services/doors/tlsdoor"
 	"nekoq/services/errs"
@@ -62,6 +63,8 @@ type Deps struct {
 	TLS           *tlsdoor.Keeper // nil has no TLS
 	Cluster       Cluster         // nil in LocalSwitch
 	Folder        string          // of the streams that clients make
+	Disk          *disk.Account   // nil has no limit
+	Temporary     bool            // Folder does not outlive the process, so nothing is synced
 	MQTT          Port
 	WebSocket     WebSocket
 	// MaxPayload is the size of the largest message.
@@ -87,6 +90,7 @@ type Door struct {
 	most   int // connections, as far as there are file descriptors for them
 	failed chan error
 	health streamHealth
+	space  streamSpace
 
 	metrics  *metrics
 	throttle throttle
@@ -179,6 +183,7 @@ func (d *Door) Start(context.Context) (err error) {
 	d.wg.Go(d.followLeader)
 	d.wg.Go(d.keepBridge)
 	d.wg.Go(d.relayMQTT)
+	d.wg.Go(d.followDisk)
 	if d.outside != nil {
 		d.wg.Go(d.followOutside)
 	}

@@ -78,6 +78,9 @@ func (b *bridge) serveCalls() (err error) {
 	if _, err := b.calls.Subscribe(pauseSubject, func(m *nats.Msg) { b.door.throttle.pause(string(m.Data), pauseTime) }); err != nil {
 		return err
 	}
+	if _, err := b.calls.Subscribe(fullSubject, func(m *nats.Msg) { b.door.space.noteFull(string(m.Data)) }); err != nil {
+		return err
+	}
 	return b.calls.Flush()
 }
 

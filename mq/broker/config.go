@@ -14,6 +14,7 @@ type Config struct {
 	MaxConnections int           `koanf:"max_connections" doc:"Maximum concurrent connections, including MQTT and WebSocket. It is capped at half of the file descriptors available to all listeners."`
 	StreamBytes    int64         `koanf:"stream_bytes" doc:"Maximum disk space for JetStream streams that clients create, in bytes. Queues do not count towards it."`
 	MemoryBytes    int64         `koanf:"memory_bytes" doc:"Maximum memory for in-memory JetStream streams that clients create, in bytes."`
+	SyncInterval   time.Duration `koanf:"sync_interval" doc:"How often JetStream streams, event logs and MQTT messages are synced to disk. 0 syncs each message before it is acknowledged. Anything else is faster, but a power failure can lose the acknowledged messages of that period."`
 	DrainTimeout   time.Duration `koanf:"drain_timeout" doc:"Maximum time to wait for in-flight requests during shutdown."`
 	URL            string        `koanf:"url" secret:"true" doc:"External NATS cluster that stores the event logs instead of the embedded server: comma-separated URLs such as nats://host:4222 or nats://user:password@host:4222."`
 	Credentials    string        `koanf:"credentials" doc:"Credentials file (.creds) for the external NATS cluster."`
@@ -54,6 +55,7 @@ func (c Config) Validate() []error {
 	bad.Number("max_connections", int64(c.MaxConnections), 10, 1_000_000, "")
 	bad.Number("stream_bytes", c.StreamBytes, 1<<20, 1<<50, "")
 	bad.Number("memory_bytes", c.MemoryBytes, 1<<20, 1<<40, "")
+	bad.Want(c.SyncInterval == 0 || c.SyncInterval >= 10*time.Millisecond && c.SyncInterval <= time.Hour, "sync_interval", c.SyncInterval, "0, or 10ms to 1h")
 	bad.Time("drain_timeout", c.DrainTimeout, 0, time.Minute)
 	return bad
 }

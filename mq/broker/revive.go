@@ -53,6 +53,11 @@ func (d *Door) Rules() []console.Rule {
 			Text:   "Event logs, JetStream streams and MQTT may be unavailable on this node: a write to their files failed",
 			Remedy: "Free disk space for " + d.deps.Folder + ", or check the log for another cause. The NATS listener then restarts automatically",
 		}),
+		while(&d.space.rejecting, console.Notice{
+			Code: "streams_disk_full", Severity: console.Bad,
+			Text:   "Event logs, JetStream streams and MQTT reject new messages, to keep the disk reserve free",
+			Remedy: "Purge or delete streams, or free space on the disks of the data directories",
+		}),
 		while(&d.health.unmoved, console.Notice{
 			Code: "streams_not_moved", Severity: console.Bad,
 			Text:   "Event logs, JetStream streams or MQTT sessions from before this node joined a cluster have not been moved into it yet",

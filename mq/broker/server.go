@@ -2,6 +2,7 @@ package broker
 
 import (
 	"cmp"
+	"errors"
 	"net"
 	"net/url"
 	"path/filepath"
@@ -71,7 +72,7 @@ func (d *Door) startServer(routes []*url.URL) error {
 
 	var b *bridge
 	d.access.system.Store(srv.SystemAccount())
-	if err = importCalls(srv); err == nil {
+	if err = errors.Join(d.limitStore(srv, len(routes) > 0), importCalls(srv)); err == nil {
 		b, err = openBridge(d, srv)
 	}
 	if err != nil {
@@ -201,10 +202,11 @@ func (d *Door) options(routes []*url.URL) (*server.Options, error) {
 		MaxPending:                 d.maxPending(),
 		CustomClientAuthentication: d.access,
 		JetStream:                  true, StoreDir: filepath.Join(d.deps.Folder, folderAlone), JetStreamMaxStore: d.cfg.StreamBytes, JetStreamMaxMemory: d.cfg.MemoryBytes,
+		SyncAlways: d.cfg.SyncInterval == 0 && !d.deps.Temporary, SyncInterval: d.cfg.SyncInterval,
 	}
 	if len(routes) > 0 {
 		id := d.deps.Cluster.ID()
-		o.StoreDir, o.SyncAlways = filepath.Join(d.deps.Folder, folderCluster), true
+		o.StoreDir = filepath.Join(d.deps.Folder, folderCluster)
 		o.Routes, o.ConnectErrorReports, o.ReconnectErrorReports = routes, routeErrorEvery, routeErrorEvery
 		o.CustomRouterAuthentication = &d.routes
 		o.Cluster = server.ClusterOpts{

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"time"
 
@@ -126,6 +127,9 @@ func streamError(err error) error {
 	if err == nil {
 		return nil
 	}
+	if isOutOfSpace(err) {
+		return errs.New(errs.StorageFull, "JetStream has reached mq.nats.stream_bytes or the disk reserve (cluster.disk_reserve_bytes); purge a stream, or free some disk space").Wrap(err)
+	}
 	if e, ok := errors.AsType[*jetstream.APIError](err); ok && e.Code < 500 {
 		return errRejected(e)
 	}
@@ -170,6 +174,9 @@ func (d *Door) Append(ctx context.Context, topic string, messages []api.NewMessa
 				out.Duplicates, out.DuplicatesAt = out.Duplicates+1, append(out.DuplicatesAt, i)
 			}
 		case err := <-w.Err():
+			if i == 0 && isOutOfSpace(err) && allOutOfSpace(ctx, waiting[1:]) {
+				return nil, streamError(err)
+			}
 			return nil, appendError(i, err)
 		case <-ctx.Done():
 			return nil, appendError(i, ctx.Err())
@@ -194,6 +201,19 @@ func (d *Door) encodeForLog(topic string, messages []api.NewMessage) ([]*nats.Ms
 		encoded[i] = m
 	}
 	return encoded, nil
+}
+
+// allOutOfSpace reports whether every publish was rejected for lack of space, so that none was stored.
+func allOutOfSpace(ctx context.Context, waiting []jetstream.PubAckFuture) bool {
+	return !slices.ContainsFunc(waiting, func(w jetstream.PubAckFuture) bool {
+		select {
+		case err := <-w.Err():
+			return !isOutOfSpace(err)
+		case <-w.Ok():
+		case <-ctx.Done():
+		}
+		return true
+	})
 }
 
 // appendError says how far an append came. It may have come further.

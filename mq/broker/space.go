@@ -1,0 +1,167 @@
+package broker
+
+import (
+	"errors"
+	"maps"
+	"reflect"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"nekoq/services/disk"
+	"nekoq/services/errs"
+)
+
+// JetStream cannot claim its writes in the disk account, so two of its own limits follow the free space.
+//
+// The server's limit bounds what it stores between two measurements. That is all that a single server
+// needs. In a cluster this limit also stops replication, and with it the consumers. There the account's
+// limit takes effect first, which only makes the leader of a stream reject publishes.
+
+const (
+	// fullSubject is where a node repeats that its disk is full, in the system account.
+	fullSubject = "$NEKOQ.FULL"
+	fullExpiry  = time.Second
+
+	// The disk is measured more often while streams change and less than tightRoom is left.
+	spacePoll = 250 * time.Millisecond
+	tightPoll = 10 * time.Millisecond
+	tightRoom = 1 << 30
+
+	// minRoom is the room below which the disk counts as full.
+	minRoom = 1 << 20
+)
+
+// streamSpace is what the listener knows about the disks of the streams.
+type streamSpace struct {
+	used      atomic.Int64 // by this node's streams, at the last measurement
+	rejecting atomic.Bool
+
+	mu   sync.Mutex
+	full map[string]time.Time // when each node last reported a full disk
+}
+
+func (s *streamSpace) noteFull(node string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.full == nil {
+		s.full = map[string]time.Time{}
+	}
+	s.full[node] = time.Now()
+}
+
+func (s *streamSpace) fullNodes() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.full, func(_ string, at time.Time) bool { return time.Since(at) > fullExpiry })
+	return len(s.full)
+}
+
+// limitStore makes the limit of a started server follow the disk account.
+func (d *Door) limitStore(srv *server.Server, clustered bool) error {
+	used, limit := jetStreamCounter(srv, "storeUsed"), jetStreamCounter(srv, "storeMax")
+	if used == nil || limit == nil {
+		return errs.New(errs.Internal, "the storage limit of nats-server %s cannot be changed; build with the version in NekoQ's go.mod", server.VERSION)
+	}
+	class := disk.Durable
+	if clustered {
+		class = disk.Accepted
+	}
+
+	d.deps.Disk.Follow(func(room func(disk.Class) int64) {
+		bytes, allowed := atomic.LoadInt64(used), int64(-1)
+		if left := room(class); left >= minRoom {
+			allowed = min(d.cfg.StreamBytes, bytes+left/2) // a replica writes each message twice
+		}
+		atomic.StoreInt64(limit, allowed)
+		d.space.used.Store(bytes)
+	})
+	return nil
+}
+
+// jetStreamCounter returns a private field that the server accesses atomically, or nil if this version
+// lacks it. The server has no API that lowers its limit.
+func jetStreamCounter(srv *server.Server, name string) *int64 {
+	field := reflect.ValueOf(srv).Elem().FieldByName("js")
+	if !field.IsValid() {
+		return nil
+	}
+	load := reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).MethodByName("Load")
+	if !load.IsValid() {
+		return nil
+	}
+	js := load.Call(nil)[0].Elem()
+	if !js.IsValid() || js.FieldByName(name).Kind() != reflect.Int64 {
+		return nil
+	}
+	return (*int64)(js.FieldByName(name).Addr().UnsafePointer())
+}
+
+// followDisk measures the disk, which moves the server's limit, and sets the account's limit.
+func (d *Door) followDisk() {
+	timer := d.deps.Clock.NewTimer(tightPoll)
+	defer timer.Stop()
+
+	var used int64
+	var changed time.Time
+	for {
+		select {
+		case <-timer.C():
+		case <-d.ctx.Done():
+			return
+		}
+
+		d.deps.Disk.Reclaim()
+		room := d.deps.Disk.Room(disk.Durable)
+		d.setFull(room < minRoom)
+
+		if now := d.space.used.Load(); now != used {
+			used, changed = now, time.Now()
+		}
+		if room < tightRoom && time.Since(changed) < time.Second {
+			timer.Reset(tightPoll)
+		} else {
+			timer.Reset(spacePoll)
+		}
+	}
+}
+
+// setFull rejects publishes while this node's disk is full, or those of enough nodes to cost a stream its quorum.
+func (d *Door) setFull(full bool) {
+	b := d.bridging()
+	if b == nil || b.calls == nil || !b.server.JetStreamIsClustered() {
+		d.space.rejecting.Store(full)
+		return
+	}
+
+	if full {
+		_ = b.calls.Publish(fullSubject, []byte(d.deps.NodeID)) // fails only where the connection is gone
+	}
+	nodes := d.space.fullNodes()
+	full = full || nodes > 0 && 2*nodes >= d.replicas()
+	if wasFull := d.space.rejecting.Swap(full); !full && !wasFull {
+		return
+	}
+
+	// The limit is set each time, since the server forgets it when it is reloaded or restarted.
+	var limits map[string]server.JetStreamAccountLimits
+	if full {
+		limits = map[string]server.JetStreamAccountLimits{"": {
+			MaxStore: 1, MaxMemory: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1, MemoryMaxStreamBytes: -1, StoreMaxStreamBytes: -1,
+		}}
+	}
+	_ = b.server.GlobalAccount().UpdateJetStreamLimits(limits) // fails only while JetStream is disabled
+}
+
+// isOutOfSpace reports whether one of the two limits has rejected a request.
+func isOutOfSpace(err error) bool {
+	e, ok := errors.AsType[*jetstream.APIError](err)
+	if !ok {
+		return false
+	}
+	code := server.ErrorIdentifier(e.ErrorCode)
+	return code == server.JSInsufficientResourcesErr || code == server.JSAccountResourcesExceededErr
+}

@@ -12,6 +12,7 @@ import (
 
 	"nekoq/naming/internal/registry"
 	"nekoq/services/datafile"
+	"nekoq/services/disk"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 )
@@ -117,15 +118,18 @@ func (s *Service) writeDisk(waits bool, known time.Time) {
 
 // writeChunks writes one chunk at a time, because the instances may take half of the node's memory.
 func (s *Service) writeChunks(f *os.File) error {
+	if _, err := f.Seek(crc32.Size, io.SeekStart); err != nil {
+		return err
+	}
 	sum := crc32.New(castagnoli)
-	out := io.MultiWriter(io.NewOffsetWriter(f, crc32.Size), sum)
+	out := io.MultiWriter(s.deps.Disk.Writer("discovery instances", disk.Accepted, f), sum)
 
 	var at registry.Cursor
 	var framed []byte
 	for chunk := s.registry.CopySaved(&at, diskPart); chunk != nil; chunk = s.registry.CopySaved(&at, diskPart) {
 		framed = record.AppendBytes(framed[:0], chunk)
 		if _, err := out.Write(framed); err != nil {
-			return err
+			return errors.Join(err, f.Truncate(0)) // returns the space
 		}
 	}
 

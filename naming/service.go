@@ -27,6 +27,7 @@ import (
 	"nekoq/naming/internal/table"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
+	"nekoq/services/disk"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/outgoing"
@@ -50,6 +51,7 @@ type Deps struct {
 	AreaTopic watch.Topic
 	// Folder is where a file keeps the instances that nobody registers again.
 	Folder string
+	Disk   *disk.Account // nil has no limit
 	// Peers are the other nodes of a cluster, and PeerCalls is what they may call here. Nil is a
 	// LocalSwitch.
 	Peers     Peers

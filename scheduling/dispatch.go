@@ -363,7 +363,7 @@ func (s *Service) write(k table.RunKey, attempt uint64, text string) {
 	if text == "" {
 		return
 	}
-	if err := s.logs.Append(runlog.Run{Job: k.Job, Run: k.Run}, runlog.Line{Part: k.Part, Attempt: uint32(attempt), Text: text}); err != nil {
+	if err := s.logs.Append(runlog.Run{Job: k.Job, Run: k.Run}, runlog.Line{Part: k.Part, Attempt: uint32(attempt), Text: text}); err != nil && !errs.Has(err, errs.StorageFull) { // the disk account counts those
 		s.log.Warn("jobs: failed to write part of a run's log", "run", formatRun(k, false), "error", err)
 	}
 }

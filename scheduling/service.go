@@ -30,6 +30,7 @@ import (
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
+	"nekoq/services/disk"
 	"nekoq/services/lease"
 	"nekoq/services/lease/leasetable"
 	"nekoq/services/operation"
@@ -74,6 +75,7 @@ type Deps struct {
 	Events  watch.Source
 	Leases  *lease.Service
 	Folder  string          // for logs of runs
+	Disk    *disk.Account   // nil has no limit
 	Nodes   operation.Nodes // the other nodes; nil for none
 	Members func() []string // ids of all nodes; nil for this one alone
 	Outside Outside
@@ -154,7 +156,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	}
 
 	var err error
-	s.logs, err = runlog.Open(filepath.Join(d.Folder, "jobs"), runlog.Config{MaxBytes: cfg.LogBytes, MaxAge: cfg.LogAge, Clock: s.clock, Logger: s.log})
+	s.logs, err = runlog.Open(filepath.Join(d.Folder, "jobs"), runlog.Config{MaxBytes: cfg.LogBytes, MaxAge: cfg.LogAge, Disk: d.Disk, Clock: s.clock, Logger: s.log})
 	if err != nil {
 		return nil, err
 	}

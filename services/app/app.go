@@ -29,6 +29,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/console"
+	"nekoq/services/disk"
 	"nekoq/services/doors"
 	"nekoq/services/doors/tlsdoor"
 	"nekoq/services/errs"
@@ -98,6 +99,7 @@ type App struct {
 
 	dataDir   string
 	temporary bool
+	disk      *disk.Account
 
 	keys     *seal.Keyring
 	registry *state.Registry

@@ -30,7 +30,7 @@ var backupService = service{
 	start: func(_ context.Context, a *App) (running, error) {
 		sources := backupSources{a}
 		s := backup.New(backup.Deps{
-			Replica: a.replica, Machine: a.machine, Clock: a.clock, Logger: a.log, Describe: a.describeBackup,
+			Replica: a.replica, Machine: a.machine, Disk: a.disk, Clock: a.clock, Logger: a.log, Describe: a.describeBackup,
 			Streams: sources.streams, Packages: sources.packages, OutOfReach: sources.outOfReach, Nodes: nodes{a},
 		}, a.cfg.Backup)
 		a.onScrape.MustRegister(s.Collector())

@@ -209,7 +209,13 @@ func report(ctx context.Context, g *lifecycle.Graph) string {
 	return b.String()
 }
 
-func (a *App) startData(context.Context) error { return a.openDataDir() }
+func (a *App) startData(context.Context) error {
+	if err := a.openDataDir(); err != nil {
+		return err
+	}
+	a.openDiskAccount()
+	return nil
+}
 
 func (a *App) stopData(context.Context) error {
 	close(a.ended)
@@ -239,7 +245,7 @@ func (a *App) startState(ctx context.Context) error {
 	}
 	m, err := a.openState(ctx, state.Options{
 		Path: a.statePath(), Registry: a.registry, Events: a.hub, Mode: mode, Config: a.cfg.State,
-		Logger: a.log, Metrics: a.tele.Registry, Faults: a.stateFaults(),
+		Logger: a.log, Metrics: a.tele.Registry, Faults: a.stateFaults(), Reclaim: a.disk.Reclaim,
 	})
 	if err != nil {
 		a.hub.Close()
@@ -301,7 +307,7 @@ func (a *App) startReplica(context.Context) error {
 
 	node, err := raftnode.New(raftnode.Options{
 		NodeID: a.cfg.Node.ID, Addr: a.cfg.Node.ID, DataDir: a.dataDir, Machine: a.machine, Peers: p, Clock: a.clock,
-		Logger: a.log, Metrics: a.tele.Registry, Config: a.cfg.Cluster.Raft, BeforeLog: a.deps.BeforeSync,
+		Logger: a.log, Metrics: a.tele.Registry, Config: a.cfg.Cluster.Raft, BeforeLog: a.deps.BeforeSync, Reclaim: a.disk.Reclaim,
 	})
 	if err != nil {
 		return errors.Join(err, p.Stop(context.Background()))
@@ -315,7 +321,7 @@ func (a *App) startReplica(context.Context) error {
 }
 
 func (a *App) startConsensus(ctx context.Context) error {
-	a.background.Go(func() { a.machine.AutoDefragment(state.Node{Disk: a.diskRoom, Rank: a.memberRank}) })
+	a.background.Go(func() { a.machine.AutoDefragment(a.defragNode()) })
 	if a.local != nil {
 		a.watchFailure(compConsensus, a.local.Failed(), a.local.Err)
 		a.local.Start()
@@ -397,13 +403,4 @@ func (a *App) memberRank() (rank int) {
 		}
 	}
 	return rank
-}
-
-// diskRoom gives the free bytes of the data folder's disk, and how many stay in reserve.
-func (a *App) diskRoom() (free, reserve int64, err error) {
-	if a.cluster() {
-		reserve = a.cfg.Cluster.Raft.DiskReserveBytes
-	}
-	free, err = raftnode.FreeBytes(a.dataDir)
-	return free, reserve, err
 }

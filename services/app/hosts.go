@@ -28,13 +28,13 @@ func startHosts(_ context.Context, a *App) (running, error) {
 	s, err := hosts.New(hosts.Deps{
 		Platform: hosts.Platform{
 			Replica: a.replica, Events: a.hub, Nodes: nodes{a}, Areas: func() hosts.Areas { return areas.Present(a.replica) },
-			Auth: a.auth, Owners: a.owners(), Dir: hosts.Dir(a.dataDir), Clock: a.clock, Logger: a.log, Metrics: a.tele.Registry,
+			Auth: a.auth, Owners: a.owners(), Dir: hosts.Dir(a.dataDir), Disk: a.disk, Clock: a.clock, Logger: a.log, Metrics: a.tele.Registry,
 		},
 		Apps: hosts.AppDeps{
 			Keys: a.keys, IssueToken: a.access.IssueAppToken,
 			LookupConfig: a.lookupConfig, ConfigTopic: watch.TopicConfig, AreaTopic: areas.Topic,
 		},
-		Room:       a.room,
+		Room:       a.disk.Check,
 		Deregister: a.deregisterHost,
 		Endpoints:  a.agentEndpoints,
 		Disconnect: func(matches func(auth.Principal) bool) { a.native.server.Reconnect(matches) },

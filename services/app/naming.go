@@ -20,7 +20,7 @@ var namingService = service{
 	ready:    func(ctx context.Context, a *App) error { return Find[*naming.Service](a).Ready(ctx) },
 	start: func(ctx context.Context, a *App) (running, error) {
 		deps := naming.Deps{
-			NodeID: a.cfg.Node.ID, Replica: a.replica, Events: a.hub, Clock: a.clock, Logger: a.log, Metrics: a.tele.Registry, Folder: a.dataDir,
+			NodeID: a.cfg.Node.ID, Replica: a.replica, Events: a.hub, Clock: a.clock, Logger: a.log, Metrics: a.tele.Registry, Folder: a.dataDir, Disk: a.disk,
 			Levels: func(area string) []string { return areas.Present(a.replica).Levels(area) }, AreaTopic: areas.Topic, Outgoing: a.outgoing, Auth: a.auth,
 			Hosts: hostsForDiscovery{a},
 		}

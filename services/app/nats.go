@@ -23,6 +23,7 @@ var natsDoor = door{
 func startNATS(ctx context.Context, a *App) (opened, error) {
 	deps := broker.Deps{
 		NodeID: a.cfg.Node.ID, Service: Find[*mq.Service](a), Events: a.hub, Auth: a.auth, Identify: a.identify, TLS: a.tls, ByCertificate: a.identifyCertificate, Folder: filepath.Join(a.dataDir, broker.FolderName),
+		Disk: a.disk, Temporary: a.temporary,
 		MQTT: a.cfg.MQTT, WebSocket: a.cfg.WebSocket, MaxPayload: a.cfg.MQ.MaxMessageBytes, InProcess: a.deps.InProcess, Door: a.doors.Door("nats"), Clock: a.clock, Logger: a.log, Metrics: a.tele.Registry,
 	}
 	if a.cluster() {

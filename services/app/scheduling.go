@@ -26,7 +26,7 @@ var schedulingService = service{
 	},
 	start: func(_ context.Context, a *App) (running, error) {
 		s, err := scheduling.New(scheduling.Deps{
-			Replica: a.replica, Events: a.hub, Leases: a.leases, Folder: a.dataDir, Nodes: nodes{a}, Members: a.memberIDs, Outside: scheduling.Outside{Publish: a.publishForJobs, Resolve: a.resolveForJobs, Hosts: hostsForJobs{a}},
+			Replica: a.replica, Events: a.hub, Leases: a.leases, Folder: a.dataDir, Disk: a.disk, Nodes: nodes{a}, Members: a.memberIDs, Outside: scheduling.Outside{Publish: a.publishForJobs, Resolve: a.resolveForJobs, Hosts: hostsForJobs{a}},
 			AreaExists: areas.Exists, Auth: a.auth, Owners: a.owners(), Keys: a.keys, Outgoing: a.outgoing, Clock: a.clock, Logger: a.log, Metrics: a.tele.Registry,
 		}, a.cfg.Scheduling)
 		if err != nil {

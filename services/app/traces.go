@@ -19,7 +19,7 @@ var tracesService = service{
 	start: func(_ context.Context, a *App) (running, error) {
 		s, err := traces.Open(traces.Deps{
 			HostName: hosts.NameOf,
-			Replica:  a.replica, Nodes: nodes{a}, Auth: a.auth, Outgoing: a.outgoing, DataDir: a.dataDir, ClusterID: a.clusterID,
+			Replica:  a.replica, Nodes: nodes{a}, Auth: a.auth, Outgoing: a.outgoing, DataDir: a.dataDir, Disk: a.disk, ClusterID: a.clusterID,
 			Clock: a.clock, Logger: a.log, Metrics: a.onScrape,
 		}, a.cfg.Traces)
 		if err != nil {

@@ -6,9 +6,7 @@ import (
 
 	"nekoq/configs"
 	"nekoq/services/doors/tlsdoor"
-	"nekoq/services/errs"
 	"nekoq/services/lease/leasetable"
-	"nekoq/services/replica/raftnode"
 	"nekoq/services/state"
 	"nekoq/warehouse"
 	"nekoq/warehouse/etcd"
@@ -23,7 +21,7 @@ var warehouseService = service{
 	},
 	start: func(_ context.Context, a *App) (running, error) {
 		s, err := warehouse.New(warehouse.Deps{
-			Replica: a.replica, Events: a.hub, Leases: a.leases, Storage: a.machine, Clock: a.clock, Logger: a.log, Metrics: a.tele.Registry, Auth: a.auth,
+			Replica: a.replica, Events: a.hub, Leases: a.leases, Storage: defragmenter{a.machine, a.defragNode()}, Clock: a.clock, Logger: a.log, Metrics: a.tele.Registry, Auth: a.auth,
 		}, a.cfg.Warehouse)
 		if err != nil {
 			return running{}, err
@@ -44,23 +42,11 @@ func startEtcd(ctx context.Context, a *App) (opened, error) {
 	}
 	d, err := etcd.New(etcd.Deps{
 		Store: Find[*warehouse.Service](a), Replica: a.replica, Machine: a.machine, Cluster: a.system.Cluster, Auth: a.etcdAuth(), Witness: a.access, CertificateUser: a.certificateUser, TLS: a.tls.Mode("etcd") == tlsdoor.Required, Passwords: a.access.Passwords(), ClusterID: clusterID,
-		Scratch: a.dataDir, Room: a.room, Advertise: a.cfg.EtcdAdvertise(), Alone: a.local != nil, Admit: func() error { return a.maintenance.Admit("warehouse.") }, InProcess: a.deps.InProcess, Door: a.doors.Door("etcd"), Clock: a.clock, Logger: a.log,
+		Scratch: a.dataDir, Disk: a.disk, Advertise: a.cfg.EtcdAdvertise(), Alone: a.local != nil, Admit: func() error { return a.maintenance.Admit("warehouse.") }, InProcess: a.deps.InProcess, Door: a.doors.Door("etcd"), Clock: a.clock, Logger: a.log,
 		CheckKey: a.access.CheckKey, SessionKey: a.access.SessionKey, Metrics: a.tele.Registry, Gatherer: a.gatherAll(), AllowMetrics: a.allowEtcdMetrics,
 	}, a.cfg.Etcd)
 	if err != nil {
 		return nil, err
 	}
 	return d, d.Start(ctx)
-}
-
-// room refuses what would bring the data folder's disk below its reserve.
-func (a *App) room(bytes int64) error {
-	free, err := raftnode.FreeBytes(a.dataDir)
-	if err != nil {
-		return errs.New(errs.Internal, "cannot determine the free space of data directory %s: %v", a.dataDir, err).Wrap(err)
-	}
-	if reserve := a.cfg.Cluster.Raft.DiskReserveBytes; free-bytes < reserve {
-		return errs.New(errs.StorageFull, "the disk of the data directory has %d bytes free, of which %d are reserved (cluster.disk_reserve_bytes); free some disk space", free, reserve)
-	}
-	return nil
 }

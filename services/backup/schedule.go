@@ -12,6 +12,7 @@ import (
 	"nekoq/services/backup/api"
 	"nekoq/services/backup/archive"
 	"nekoq/services/datafile"
+	"nekoq/services/disk"
 	"nekoq/services/errs"
 )
 
@@ -149,7 +150,7 @@ func (s *Service) save(ctx context.Context, cfg *Config, allowIncomplete bool, r
 		return nil, folderError(cfg.Dir, err)
 	}
 
-	err = s.write(ctx, out, &api.TakeRequest{AllowIncomplete: allowIncomplete}, report)
+	err = s.write(ctx, s.Disk.Writer("backups", disk.Durable, out), &api.TakeRequest{AllowIncomplete: allowIncomplete}, report)
 	if err == nil {
 		err = out.Sync()
 	}

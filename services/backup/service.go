@@ -19,6 +19,7 @@ import (
 
 	"nekoq/services/backup/api"
 	"nekoq/services/clock"
+	"nekoq/services/disk"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -42,6 +43,7 @@ type Source interface {
 type Deps struct {
 	Replica replica.Replica
 	Machine Source
+	Disk    *disk.Account // nil has no limit
 	// Streams gives those of the node, nil while it has none.
 	Streams func() Streams
 	// Packages returns those of the node, nil while it has none. The field may be nil too.

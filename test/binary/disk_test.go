@@ -430,13 +430,13 @@ func fillDiskOfStreams(t *testing.T, nodes int) {
 	require.GreaterOrEqual(t, status, 500)
 	needsAttention := func() bool {
 		_, notices := call(t, n, "GET", "/v1/system/attention", "")
-		return strings.Contains(notices, "streams_given_up")
+		return strings.Contains(notices, "streams_given_up") || strings.Contains(notices, "streams_disk_full")
 	}
 	wait.For(t, "the streams need attention", needsAttention)
 	free()
+	wait.For(t, "they need none any more", func() bool { return !needsAttention() })
 
 	c.write(n, "POST", "/v1/mq/topics/events/messages", `{"messages":[{"text":"after"}]}`)
 	_, page := call(t, n, "GET", "/v1/mq/topics/events/log", "")
 	require.Regexp(t, `"before".*"after"`, page)
-	wait.For(t, "they need none any more", func() bool { return !needsAttention() })
 }

@@ -25,6 +25,7 @@ import (
 	"nekoq/services/access/credentials"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
+	"nekoq/services/disk"
 	"nekoq/services/doors"
 	"nekoq/services/errs"
 	"nekoq/services/grpcserver"
@@ -102,6 +103,7 @@ type Deps struct {
 	// whether its disk can take so many bytes more; nil is not to ask.
 	Scratch string
 	Room    func(bytes int64) error
+	Disk    *disk.Account // nil has no limit
 	// InProcess opens no port: connections come from Dial.
 	InProcess bool
 	Door      *doors.Door           // its shares of what all doors have; nil has no end

@@ -16,6 +16,7 @@ import (
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/credentials"
 	"nekoq/services/auth"
+	"nekoq/services/disk"
 	"nekoq/services/errs"
 	"nekoq/warehouse"
 	"nekoq/warehouse/etcd/internal/backend"
@@ -46,7 +47,9 @@ func (s *Door) Snapshot(_ *pb.SnapshotRequest, stream pb.Maintenance_SnapshotSer
 	}
 	defer func() { <-s.snapshots }()
 
-	f, err := backend.Create(s.deps.Scratch, s.room)
+	space := snapshotSpace{deps: &s.deps}
+	defer space.release()
+	f, err := backend.Create(s.deps.Scratch, space.claim)
 	if err != nil {
 		return snapshotError(ctx, err)
 	}
@@ -61,6 +64,7 @@ func (s *Door) Snapshot(_ *pb.SnapshotRequest, stream pb.Maintenance_SnapshotSer
 		return snapshotError(ctx, err)
 	}
 	defer image.Close()
+	space.release()
 
 	out := pieces{stream: stream, header: h, left: image.Size(), sum: sha256.New()}
 	if _, err := image.WriteTo(&out); err != nil {
@@ -92,12 +96,28 @@ func snapshotError(ctx context.Context, err error) error {
 	return grpcError(ctx, err)
 }
 
-// room tells whether the data folder's disk can take so many bytes more.
-func (s *Door) room(next int64) error {
-	if s.deps.Room == nil {
-		return nil
+// snapshotSpace holds the disk space for the current step of a snapshot.
+type snapshotSpace struct {
+	deps *Deps
+	done func()
+}
+
+func (s *snapshotSpace) claim(bytes int64) (err error) {
+	s.release()
+	if s.deps.Room != nil {
+		if err := s.deps.Room(bytes); err != nil {
+			return err
+		}
 	}
-	return s.deps.Room(next)
+	s.done, err = s.deps.Disk.Claim("etcd snapshots", disk.Durable, bytes)
+	return err
+}
+
+func (s *snapshotSpace) release() {
+	if s.done != nil {
+		s.done()
+		s.done = nil
+	}
 }
 
 // writeSnapshot writes what this door's clients see.

@@ -31,6 +31,8 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"nekoq/services/clock"
+	"nekoq/services/disk"
+	"nekoq/services/errs"
 )
 
 // Run names a run.
@@ -51,6 +53,7 @@ type Line struct {
 type Config struct {
 	MaxBytes int64
 	MaxAge   time.Duration
+	Disk     *disk.Account
 	Clock    clock.Clock
 	Logger   *slog.Logger
 }
@@ -77,6 +80,8 @@ type file struct {
 }
 
 const (
+	writerName = "job logs" // in the disk account
+
 	fileBytes   = 16 << 20
 	headerBytes = 4 + 8 + 8 + 4 + 8 + 2 + 4 + 4 // length of the text, hash, number, job, run, part, attempt, the record before + 1
 	maxText     = 1 << 20
@@ -109,6 +114,7 @@ func Open(folder string, cfg Config) (*Store, error) {
 		s.files = append(s.files, f)
 		s.last = max(s.last, f.last)
 	}
+	cfg.Disk.Register(writerName, s)
 	return s, nil
 }
 
@@ -146,7 +152,7 @@ func (f *file) note(run Run, number uint64, at uint32) {
 	f.last = number
 }
 
-// closeFile writes the index of a file that is full.
+// closeFile writes the index of a file that is full. On a full disk the index stays in memory.
 func (s *Store) closeFile(f *file) error {
 	runs := make([]Run, 0, len(f.tails))
 	for run := range f.tails {
@@ -161,7 +167,9 @@ func (s *Store) closeFile(f *file) error {
 		b = binary.BigEndian.AppendUint64(b, run.Run)
 		b = binary.BigEndian.AppendUint32(b, f.tails[run])
 	}
-	if err := os.WriteFile(s.path(f.number, "index"), b, 0o600); err != nil {
+	if err := os.WriteFile(s.path(f.number, "index"), b, 0o600); errs.DiskFull(err) {
+		return os.RemoveAll(s.path(f.number, "index"))
+	} else if err != nil {
 		return err
 	}
 	f.tails, f.runs = nil, int64(len(runs))
@@ -198,6 +206,12 @@ func readRecord(b []byte) (run Run, l Line, before uint32, size int, ok bool) {
 // Append writes a piece of text of a run, up to 1 MiB of it.
 func (s *Store) Append(run Run, l Line) error {
 	l.Text = l.Text[:min(len(l.Text), maxText)]
+	release, err := s.cfg.Disk.Claim(writerName, disk.Expendable, int64(headerBytes+len(l.Text)))
+	if err != nil {
+		return err
+	}
+	defer release()
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.openFile(); err != nil {
@@ -281,14 +295,46 @@ func (s *Store) trim() error {
 	}
 	oldest := uint64(max(s.cfg.Clock.Now().Add(-s.cfg.MaxAge).UnixMicro(), 0))
 	for len(s.files) > 0 && (total > s.cfg.MaxBytes || s.files[0].last < oldest) {
-		f := s.files[0]
-		if err := errors.Join(os.Remove(s.path(f.number, "log")), os.Remove(s.path(f.number, "index"))); err != nil {
+		total -= s.files[0].size
+		if err := s.removeOldest(); err != nil {
 			return err
 		}
-		total -= f.size
-		s.files = s.files[1:]
 	}
 	return nil
+}
+
+func (s *Store) removeOldest() error {
+	number := s.files[0].number
+	if err := errors.Join(os.RemoveAll(s.path(number, "log")), os.RemoveAll(s.path(number, "index"))); err != nil {
+		return err
+	}
+
+	if s.files = s.files[1:]; len(s.files) == 0 && s.out != nil {
+		_ = s.out.Close() // its content is gone
+		s.out = nil
+	}
+	return nil
+}
+
+// Bytes implements disk.Store.
+func (s *Store) Bytes() (bytes int64) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, f := range s.files {
+		bytes += f.size
+	}
+	return bytes
+}
+
+// Shrink implements disk.Store.
+func (s *Store) Shrink() (freed int64, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.files) == 0 {
+		return 0, false
+	}
+	freed = s.files[0].size
+	return freed, s.removeOldest() == nil
 }
 
 // MaxReadBytes is the size of texts at which Read leaves older lines out.

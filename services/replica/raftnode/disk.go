@@ -4,10 +4,10 @@ import (
 	"context"
 	"log/slog"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"nekoq/services/clock"
+	"nekoq/services/disk"
 	"nekoq/services/errs"
 )
 
@@ -22,19 +22,23 @@ type diskGuard struct {
 	reserve int64
 	log     *slog.Logger
 	free    func(dir string) (int64, error) // replaced in tests
+	reclaim func() bool                     // see Options.Reclaim
 	low     atomic.Bool                     // below the reserve
 	out     atomic.Bool                     // below a quarter of it
 	last    atomic.Int64                    // free bytes at the last measurement
 }
 
 func newDiskGuard(dir string, reserve int64, log *slog.Logger) *diskGuard {
-	return &diskGuard{dir: dir, reserve: reserve, log: log, free: FreeBytes}
+	return &diskGuard{dir: dir, reserve: reserve, log: log, free: disk.Free, reclaim: func() bool { return false }}
 }
 
 // measure reads the free space and decides what it still allows. When the system does not
 // tell it, nothing changes.
 func (d *diskGuard) measure() {
 	free, err := d.free(d.dir)
+	if err == nil && free < d.reserve && d.reclaim() {
+		free, err = d.free(d.dir)
+	}
 	if err != nil {
 		d.log.Warn("cannot determine the free disk space", "dir", d.dir, "error", err)
 		return
@@ -112,11 +116,5 @@ func errStorageFull(cause error) *errs.Error {
 	return errs.New(errs.StorageFull, "the disk of the data directory is full; reads continue, and writes resume when space is freed").Wrap(cause)
 }
 
-// FreeBytes is what may still be written to the disk of a folder.
-func FreeBytes(dir string) (int64, error) {
-	var st syscall.Statfs_t
-	if err := syscall.Statfs(dir, &st); err != nil {
-		return 0, err
-	}
-	return int64(st.Bavail) * int64(st.Bsize), nil // Bsize is a uint32 on macOS
-}
+// FreeBytes returns the free bytes of a directory's file system.
+func FreeBytes(dir string) (int64, error) { return disk.Free(dir) }

@@ -270,6 +270,14 @@ func (s *logStore) append(logs []*raft.Log) error {
 		s.beforeWrite()
 	}
 
+	err := s.write(logs)
+	if errs.DiskFull(err) && s.disk.reclaim() && s.reopenAfterFailure() == nil {
+		err = s.write(logs)
+	}
+	return err
+}
+
+func (s *logStore) write(logs []*raft.Log) error {
 	s.mu.RLock()
 	err := s.raw.StoreLogs(logs)
 	s.mu.RUnlock()

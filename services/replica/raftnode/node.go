@@ -37,6 +37,9 @@ type Options struct {
 	Logger  *slog.Logger
 	Metrics prometheus.Registerer // nil for none
 	Config  Config
+	// Reclaim deletes expendable data before writes are rejected for lack of space, and reports
+	// whether any space is free. It may be nil.
+	Reclaim func() bool
 	// FreeBytes replaces the measurement of free space, for tests; nil otherwise.
 	FreeBytes func(dir string) (int64, error)
 	// BeforeLog runs before each write of the log, for tests with a slow disk; nil
@@ -129,6 +132,9 @@ func New(opts Options) (*Node, error) {
 	n.leaderReads = reads{fetch: n.askLeader, size: func(int) {}, kick: make(chan struct{}, 1)}
 
 	n.disk = newDiskGuard(dir, opts.Config.DiskReserveBytes, opts.Logger)
+	if opts.Reclaim != nil {
+		n.disk.reclaim = opts.Reclaim
+	}
 	if opts.FreeBytes != nil {
 		n.disk.free = opts.FreeBytes
 	}

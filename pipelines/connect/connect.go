@@ -23,6 +23,7 @@ import (
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/credential"
 	"nekoq/pipelines/internal/quota"
+	"nekoq/services/disk"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/outgoing"
@@ -46,6 +47,8 @@ type Options struct {
 	Plugins map[string]string
 	// Dir is the directory that file connectors are confined to.
 	Dir string
+	// Disk is the account of the node that the runtime is built into, and otherwise nil.
+	Disk *disk.Account
 	// Dial opens the connections of connectors. The default applies the fixed rules of package outgoing.
 	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
 	Logger *slog.Logger
@@ -85,7 +88,7 @@ func Run(ctx context.Context, o Options) error {
 			return fmt.Errorf("cannot use the directory for file connectors: %w", err)
 		}
 		defer root.Close()
-		r.env.Dir = root
+		r.env.Dir, r.env.Disk = root, o.Disk
 	}
 	return r.run(ctx)
 }

@@ -14,6 +14,7 @@ import (
 	"os"
 
 	"nekoq/pipelines/api"
+	"nekoq/services/disk"
 )
 
 // Env is what a runtime gives the connectors of one task.
@@ -25,6 +26,8 @@ type Env struct {
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Dir confines file connectors. It is nil if the runtime has no directory.
 	Dir *os.Root
+	// Disk is the account of the node that the runtime is built into, and otherwise nil.
+	Disk *disk.Account
 	// Plugins has the path of each plug-in by name.
 	Plugins map[string]string
 	Logger  *slog.Logger

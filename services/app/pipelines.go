@@ -118,6 +118,6 @@ func (a *App) runPipelines(ctx context.Context) error {
 
 	cfg := &a.cfg.Pipelines
 	return connect.Run(ctx, connect.Options{
-		Client: c, Name: a.cfg.Node.ID, Labels: cfg.Labels(), Plugins: cfg.Plugins(), Dir: cfg.RuntimeDir, Dial: a.outgoing.Dial, Logger: a.log,
+		Client: c, Name: a.cfg.Node.ID, Labels: cfg.Labels(), Plugins: cfg.Plugins(), Dir: cfg.RuntimeDir, Disk: a.disk, Dial: a.outgoing.Dial, Logger: a.log,
 	})
 }

@@ -23,8 +23,7 @@ var unaccounted = map[string]string{
 	"services/internal/format3": "it migrates the state before the node starts",
 	"services/app":              "an empty marker, and the recovery of a stopped node",
 
-	"services/sandbox":        "it writes to /proc",
-	"pipelines/internal/file": "the runtime is a client, and writes to the directory that the operator gives it",
+	"services/sandbox": "it writes to /proc",
 
 	"services/datafile":               "its callers are checked",
 	"warehouse/etcd/internal/backend": "its caller claims each step",

@@ -19,6 +19,7 @@ import (
 	"nekoq/mq/cloudevents"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
+	"nekoq/services/disk"
 )
 
 // Sink appends records to a JSON Lines file.
@@ -36,6 +37,7 @@ const (
 // sink opens its file for each batch, so the file may be rotated or removed at any time.
 type sink struct {
 	dir      *os.Root
+	disk     *disk.Account
 	name     string
 	dataOnly bool
 	buf      []byte
@@ -43,7 +45,7 @@ type sink struct {
 
 func newSink(env connector.Env) (*sink, error) {
 	spec := env.Task.Spec.Sink.File
-	return &sink{dir: env.Dir, name: path.Clean(spec.Path), dataOnly: spec.Content == api.ContentData}, checkPath(env.Dir, sinkField, spec.Path)
+	return &sink{dir: env.Dir, disk: env.Disk, name: path.Clean(spec.Path), dataOnly: spec.Content == api.ContentData}, checkPath(env.Dir, sinkField, spec.Path)
 }
 
 func openSink(ctx context.Context, env connector.Env) (connector.Sink, error) {
@@ -129,7 +131,7 @@ func (s *sink) append(ctx context.Context, lines []byte) error {
 	if err := repair(f); err != nil {
 		return fmt.Errorf("repairing the last line of %s: %w", s.name, err)
 	}
-	if _, err := f.Write(lines); err != nil {
+	if _, err := s.disk.Writer("file sinks", disk.Durable, f).Write(lines); err != nil {
 		return err
 	}
 	return f.Sync()

@@ -172,7 +172,7 @@ func (d *Door) Start(context.Context) (err error) {
 		d.deps.Service.Attach(d)
 		d.wg.Go(d.followCluster)
 	} else {
-		if err := d.startServer(nil); err != nil {
+		if err := d.startServer(nil); err != nil && !d.reviveLater(err) {
 			return err
 		}
 		d.deps.Service.Attach(d)
@@ -215,6 +215,8 @@ func (d *Door) reserveFiles(inCluster bool) {
 func (d *Door) Ready(context.Context) error {
 	b := d.bridging()
 	switch {
+	case b == nil && d.health.givenUp.Load():
+		return errs.New(errs.StorageFull, "the NATS listener cannot write its files; free some disk space")
 	case b == nil:
 		return errs.New(errs.Unavailable, "the NATS listener is not open; it waits up to %s for the other nodes", routesWait)
 	case !b.isWhole() || !b.caughtUp.Load():

@@ -61,7 +61,7 @@ func (d *Door) followCluster() {
 				d.mesh.Store(&mesh{remotes: len(addresses) - 1, deadline: now.Add(routesWait)})
 			}
 			var err error
-			if routed, err = d.useRoutes(addresses, missing, routed); err != nil {
+			if routed, err = d.useRoutes(addresses, missing, routed); err != nil && !d.reviveLater(err) {
 				if d.ctx.Err() == nil {
 					d.fail(err)
 				}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"nekoq/services/console"
+	"nekoq/services/errs"
 )
 
 // After a write that failed, for want of space or descriptors, nats-server gives up one stream or all
@@ -66,6 +67,16 @@ func (d *Door) Rules() []console.Rule {
 	}
 }
 
+// reviveLater reports whether a start has failed on a full disk. It is then repeated when space returns.
+func (d *Door) reviveLater(err error) bool {
+	if !errs.DiskFull(err) {
+		return false
+	}
+	d.log.Error("nats: the listener stays closed until disk space is freed", "error", err)
+	d.health.givenUp.Store(true)
+	return true
+}
+
 // stopToRevive stops a server that has given up streams, if a new one would do better. The caller
 // starts that.
 func (d *Door) stopToRevive() (stopped bool) {
@@ -74,7 +85,7 @@ func (d *Door) stopToRevive() (stopped bool) {
 		return false
 	}
 	probe := filepath.Join(d.deps.Folder, "probe")
-	if errors.Join(os.WriteFile(probe, make([]byte, probeBytes), 0o600), os.Remove(probe)) != nil {
+	if errors.Join(os.MkdirAll(d.deps.Folder, 0o700), os.WriteFile(probe, make([]byte, probeBytes), 0o600), os.Remove(probe)) != nil {
 		return false
 	}
 
@@ -99,7 +110,7 @@ func (d *Door) reviveAlone() {
 		if !d.stopToRevive() {
 			continue
 		}
-		if err := d.startServer(nil); err != nil && d.ctx.Err() == nil {
+		if err := d.startServer(nil); err != nil && d.ctx.Err() == nil && !d.reviveLater(err) {
 			d.fail(err)
 			return
 		}

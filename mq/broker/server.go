@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -64,9 +65,7 @@ func (d *Door) startServer(routes []*url.URL) error {
 		}
 	}
 	if len(fatal) > 0 {
-		srv.Shutdown()
-		srv.WaitForShutdown()
-		return <-fatal
+		return d.abortStart(srv, <-fatal)
 	}
 	fatal <- nil // what comes from now on ends the door
 
@@ -86,6 +85,17 @@ func (d *Door) startServer(routes []*url.URL) error {
 	b.catchUp()
 	d.deps.Service.RenewListening(true)
 	return nil
+}
+
+// abortStart shuts down a server that has failed to start, and returns the cause.
+func (d *Door) abortStart(srv *server.Server, cause error) error {
+	if !d.deps.InProcess && strings.Contains(cause.Error(), "Can't start JetStream") {
+		srv.AcceptLoop(make(chan struct{})) // Start has not come this far, and Shutdown waits for the loop to end
+	}
+	d.routes.server.Store(nil)
+	srv.Shutdown()
+	srv.WaitForShutdown()
+	return cause
 }
 
 // keepBridge makes the bridge anew when a connection of it has ended: the server closes all of them

@@ -176,7 +176,7 @@ func (s *Service) Start(context.Context) error {
 	}
 
 	renewed, err := s.renewStamp(time.Time{})
-	if err != nil {
+	if err != nil && !errs.DiskFull(err) { // keepStamp renews it when space returns
 		return err
 	}
 

@@ -18,7 +18,10 @@ func (s *Service) renewStamp(last time.Time) (time.Time, error) {
 	if !s.id.Get().Stamps.MayRenew(s.members().Members[s.nodeID].Stamp) {
 		return last, nil
 	}
-	return s.clock.Now(), s.id.RenewStamps()
+	if err := s.id.RenewStamps(); err != nil {
+		return last, err
+	}
+	return s.clock.Now(), nil
 }
 
 // keepStamp brings this node's stamp into the member table, and renews it when renewed, the

@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"log/slog"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -212,7 +213,8 @@ func (s *logStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{
 
 // StoreLogs returns when the entries are on the disk.
 func (s *logStore) StoreLogs(logs []*raft.Log) error {
-	if s.disk.out.Load() {
+	// The entries of an election usually fit into allocated space, and reads need a leader.
+	if s.disk.out.Load() && slices.ContainsFunc(logs, func(l *raft.Log) bool { return l.Type == raft.LogCommand }) {
 		return s.refuse(errStorageFull(nil))
 	}
 

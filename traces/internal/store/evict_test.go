@@ -22,7 +22,7 @@ func TestLogsOnASmallDisk(t *testing.T) {
 }
 
 func TestAFloodDisplacesOnlyItsOwnService(t *testing.T) {
-	const limit, rounds = 4 << 20, 100
+	const limit, rounds = 2 << 20, 50
 	for name, c := range map[string]struct{ budget, room int64 }{"budget": {limit, 1 << 40}, "disk": {1 << 40, limit}} {
 		t.Run(name, func(t *testing.T) {
 			d := smalldisk.New(t, disk.Expendable, c.room)

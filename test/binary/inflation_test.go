@@ -114,9 +114,12 @@ func (v samples) ofMap(s *shapes.Shape) []inflation {
 	return all
 }
 
-func (v samples) ofStruct(s *shapes.Shape, valid object) (all []inflation) {
-	isUnion := len(s.Fields) > 1 && !slices.ContainsFunc(s.Fields, func(f shapes.Field) bool { return f.Kind != shapes.Struct })
+// isUnion reports whether the fields of a struct are alternatives, such as the targets of a job.
+func isUnion(s *shapes.Shape) bool {
+	return len(s.Fields) > 1 && !slices.ContainsFunc(s.Fields, func(f shapes.Field) bool { return f.Kind != shapes.Struct })
+}
 
+func (v samples) ofStruct(s *shapes.Shape, valid object) (all []inflation) {
 	for _, f := range s.Fields {
 		if f.MaxDepth > 0 {
 			all = append(all, inflation{"." + f.Name, shapes.Struct, f.MaxDepth, func(n int) any { return nest(s, f, valid, n) }})
@@ -130,7 +133,7 @@ func (v samples) ofStruct(s *shapes.Shape, valid object) (all []inflation) {
 		for _, in := range v.inflations(f.Shape, part) {
 			all = append(all, in.within("."+f.Name, func(part any) any {
 				out := object{}
-				if !isUnion {
+				if !isUnion(s) {
 					maps.Copy(out, valid)
 				}
 				out[f.Name] = part

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -93,6 +94,7 @@ type inflater struct {
 		MustAccept []string           // proves that the samples are still valid
 	}
 	sent     int
+	response []byte // of the last native call
 	accepted map[string]bool
 }
 
@@ -101,14 +103,21 @@ func startInflating(t *testing.T) *inflater {
 		"warehouse.max_value_bytes=33554432", "warehouse.max_txn_ops=10000", "txn.max_steps=1000", "naming.max_metadata_bytes=1048576")
 	capped := filepath.Join(c.dir, "capped")
 	writeScript(t, capped, fmt.Sprintf("#!/bin/sh\nulimit -d %d\nexec %q \"$@\"\n", 1<<20, bin))
-	x := &inflater{t: t, node: c.nodes[0], accepted: map[string]bool{}, doc: openAPI{shapes: map[*apiSchema]*shapes.Shape{}}}
-	x.node.UseBinary(capped)
-	require.NoError(t, x.node.Start())
+	c.nodes[0].UseBinary(capped)
+	require.NoError(t, c.nodes[0].Start())
 	c.allReady()
+	return newInflater(t, c.nodes[0], "samples.json")
+}
 
+// newInflater connects to a node. A later file of samples overrides the scopes of an earlier one.
+func newInflater(t *testing.T, n *process.Nekoq, sampleFiles ...string) *inflater {
+	x := &inflater{t: t, node: n, accepted: map[string]bool{}, doc: openAPI{shapes: map[*apiSchema]*shapes.Shape{}}}
 	nc, err := net.Dial("tcp", x.node.Native)
 	require.NoError(t, err)
-	x.conn, err = wire.NewConn(t.Context(), nc, wire.Options{})
+	if n.TLS != nil {
+		nc = tls.Client(nc, &tls.Config{RootCAs: n.TLS.RootCAs, ServerName: "127.0.0.1"})
+	}
+	x.conn, err = wire.NewConn(t.Context(), nc, wire.Options{Token: []byte(n.Token)})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = x.conn.Close() })
 
@@ -119,9 +128,12 @@ func startInflating(t *testing.T) *inflater {
 	// Webhooks, checks and jobs get this address.
 	receiver := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(receiver.Close)
-	text, err := os.ReadFile("testdata/samples.json")
-	require.NoError(t, err)
-	require.NoError(t, json.Unmarshal(bytes.ReplaceAll(text, []byte("RECEIVER"), []byte(receiver.URL)), &x.samples))
+	fill := strings.NewReplacer("RECEIVER", receiver.URL, "TOMORROW", time.Now().Add(24*time.Hour).Format(time.RFC3339))
+	for _, name := range sampleFiles {
+		text, err := os.ReadFile(filepath.Join("testdata", name))
+		require.NoError(t, err)
+		require.NoError(t, json.Unmarshal([]byte(fill.Replace(string(text))), &x.samples))
+	}
 	return x
 }
 
@@ -142,13 +154,18 @@ type probe struct {
 	send     func(request object, excess int) (errs.Code, string) // excess is the size if it is over the limit, else 0
 }
 
-func (x *inflater) probesOf(o *operation.Operation) (probes []probe) {
+func (x *inflater) samplesOf(o *operation.Operation, listener string) samples {
 	service, _, _ := strings.Cut(o.Name, ".")
+	values := samples{}
+	for _, scope := range []string{service, o.Name, service + " " + listener, o.Name + " " + listener} {
+		maps.Copy(values, x.samples.Values[scope])
+	}
+	return values
+}
+
+func (x *inflater) probesOf(o *operation.Operation) (probes []probe) {
 	add := func(listener string, s *shapes.Shape, send func(object, int) (errs.Code, string)) {
-		values := samples{}
-		for _, scope := range []string{service, o.Name, service + " " + listener, o.Name + " " + listener} {
-			maps.Copy(values, x.samples.Values[scope])
-		}
+		values := x.samplesOf(o, listener)
 		for _, in := range values.inflations(s, values.request(s)) {
 			require.Positive(x.t, in.limit, "%s%s has no limit (%s)", o.Name, in.path, listener)
 			probes = append(probes, probe{in, o, listener, send})
@@ -229,7 +246,7 @@ func (x *inflater) sendNative(o *operation.Operation, request object, excess int
 	if o.Streams {
 		err = x.openStream(ctx, o, payload, excess > 0)
 	} else {
-		_, err = x.conn.Do(ctx, wire.Request{Method: o.Method, Payload: payload})
+		x.response, err = x.conn.Do(ctx, wire.Request{Method: o.Method, Payload: payload})
 	}
 	if err == nil {
 		return "", ""

@@ -210,8 +210,10 @@ func decodeJSON(t *testing.T, text string) (value any) {
 	return value
 }
 
-// jsonField returns the value at a path such as messages.0.receipt.
-func jsonField(t *testing.T, text, path string) string {
+// jsonField returns the value at a path such as messages.0.receipt, as text.
+func jsonField(t *testing.T, text, path string) string { return fmt.Sprint(jsonValue(t, text, path)) }
+
+func jsonValue(t *testing.T, text, path string) any {
 	value := decodeJSON(t, text)
 	for name := range strings.SplitSeq(path, ".") {
 		list, _ := value.([]any)
@@ -222,5 +224,5 @@ func jsonField(t *testing.T, text, path string) string {
 		}
 		require.NotNil(t, value, "%s of %s", path, text)
 	}
-	return fmt.Sprint(value)
+	return value
 }

@@ -116,6 +116,11 @@ func ScanPackages(r state.Reader, from string, fn func(*Package) bool) (err erro
 
 // CheckPackageQuota rejects a further row if the packages would exceed their limits. A file counts once.
 func CheckPackageQuota(r state.Reader, add api.Package, maxTotalBytes int64) error {
+	// An upload asks before it writes files, which is long before its command is checked.
+	if r.ClusterVersion() < since {
+		return state.ErrVersionTooOld("packages", since, r.ClusterVersion())
+	}
+
 	rows, others, last := 0, int64(0), ""
 	err := ScanPackages(r, "", func(p *Package) bool {
 		if p.Hash != last && p.Hash != add.Hash {

@@ -29,6 +29,7 @@ func TestEveryOperationInAMixedCluster(t *testing.T) {
 	for version, commit := range map[int]string{1: release.Version1Commit, 2: release.Commit} {
 		for leader, index := range map[string]int{"new": 0, "old": 1} {
 			t.Run("version "+strconv.Itoa(version)+", "+leader+" leader", func(t *testing.T) {
+				t.Parallel()
 				m := startMixed(t, commit, index, operations)
 				for _, o := range operations {
 					m.send(o)

@@ -170,12 +170,16 @@ export interface Alarm {
   alarm: string;
   /** Alert only on jobs in this area. Defaults to all areas. */
   area?: string;
+  /** In responses: why it sends no notifications, if its owner is gone or lacks a permission. */
+  blocked?: string;
   /** Number of consecutive failed runs that triggers the alert. Default 1. */
   failures?: number;
   /** Alert only on jobs with all of these labels, such as team=shop. */
   labels?: string[];
   /** Conditions to alert on: failed, late, skipped or missing. Defaults to all. */
   on?: string[];
+  /** In responses: the user who set it last, and whose permissions it needs. */
+  owner?: string;
   /** Store revision of the last change. */
   revision?: number;
   /** Key for the signature in the webhook-signature header. Responses show it as (hidden); sending (hidden) keeps the stored key. */
@@ -230,14 +234,18 @@ export interface AlertList {
 export interface AlertsRule {
   /** Threshold: a fraction for error_rate and disk, seconds for p99, and messages for backlog and dead_letters. Defaults to 0.9 for disk, and otherwise to 0; p99 requires it. */
   above?: number;
+  /** In responses: why it is not evaluated, if its owner is gone or lacks a permission. */
+  blocked?: string;
   /** How long the condition must hold before the alert fires, up to 24h. Defaults to 0s. */
   for?: string;
   /** Name of the alert rule. */
   name: string;
   /** Condition to watch. */
-  on: "error_rate" | "p99" | "backlog" | "dead_letters" | "pipeline_failed" | "host_offline" | "disk" | "crash_loop" | "rollback";
+  on: "error_rate" | "p99" | "backlog" | "dead_letters" | "pipeline_failed" | "host_offline" | "disk" | "crash_loop" | "rollback" | "backup_failed";
   /** For error_rate and p99: the operation to watch. Defaults to the service's requests. */
   operation?: string;
+  /** In responses: the user who set it last, and whose permissions it needs. */
+  owner?: string;
   /** Standard Webhooks signing key. Responses show it as (hidden); sending (hidden) keeps the stored key. */
   secret?: string;
   /** Service, queue, pipeline, host or app to watch. By default each one is watched, and has its own alert. */
@@ -253,12 +261,16 @@ export interface AlertsRule {
 export interface AlertsRuleSetBody {
   /** Threshold: a fraction for error_rate and disk, seconds for p99, and messages for backlog and dead_letters. Defaults to 0.9 for disk, and otherwise to 0; p99 requires it. */
   above?: number;
+  /** In responses: why it is not evaluated, if its owner is gone or lacks a permission. */
+  blocked?: string;
   /** How long the condition must hold before the alert fires, up to 24h. Defaults to 0s. */
   for?: string;
   /** Condition to watch. */
-  on: "error_rate" | "p99" | "backlog" | "dead_letters" | "pipeline_failed" | "host_offline" | "disk" | "crash_loop" | "rollback";
+  on: "error_rate" | "p99" | "backlog" | "dead_letters" | "pipeline_failed" | "host_offline" | "disk" | "crash_loop" | "rollback" | "backup_failed";
   /** For error_rate and p99: the operation to watch. Defaults to the service's requests. */
   operation?: string;
+  /** In responses: the user who set it last, and whose permissions it needs. */
+  owner?: string;
   /** Standard Webhooks signing key. Responses show it as (hidden); sending (hidden) keeps the stored key. */
   secret?: string;
   /** Service, queue, pipeline, host or app to watch. By default each one is watched, and has its own alert. */
@@ -281,6 +293,8 @@ export interface Answer {
 export interface App {
   /** Area of the app. Defaults to default. */
   area?: string;
+  /** Why the owner could not apply the app now. Its processes keep running, but it gets no new configuration or hosts. */
+  blocked?: string;
   /** Number of the last completed release, which new hosts get. */
   current?: number;
   /** Why the last release or restart failed. Absent once the app is changed again. */
@@ -295,6 +309,8 @@ export interface App {
   latest: HostsRelease;
   /** Name of the app, which is also its name in discovery. */
   name: string;
+  /** User with whose permissions the app acts. Absent if it was applied without authentication. */
+  owner?: string;
   /** The rollout that is under way. */
   rollout?: Rollout;
   /** State of the app. */
@@ -345,6 +361,8 @@ export interface Applied {
 export interface AppliedApp {
   /** Area of the app. Defaults to default. */
   area?: string;
+  /** Why the owner could not apply the app now. Its processes keep running, but it gets no new configuration or hosts. */
+  blocked?: string;
   /** False if the app had this definition already. */
   changed: boolean;
   /** Number of the last completed release, which new hosts get. */
@@ -361,6 +379,8 @@ export interface AppliedApp {
   latest: HostsRelease;
   /** Name of the app, which is also its name in discovery. */
   name: string;
+  /** User with whose permissions the app acts. Absent if it was applied without authentication. */
+  owner?: string;
   /** The rollout that is under way. */
   rollout?: Rollout;
   /** State of the app. */
@@ -650,7 +670,7 @@ export interface Backfill {
 export interface Backups {
   /** The node's backup directory (backup.dir); empty if none is configured. */
   dir: string;
-  /** Why the last backup failed; absent if it succeeded. */
+  /** Why the last backup failed or is incomplete; absent if it succeeded. */
   error?: string;
   /** Backups in the directory, newest first. */
   files: File[];
@@ -2406,6 +2426,8 @@ export interface JobSpec {
 }
 
 export interface JobState {
+  /** Why runs fail without starting, if the owner is gone or lacks a permission. */
+  blocked?: string;
   /** Number of consecutive failed runs, up to the latest. */
   failures?: number;
   /** End time of the last finished run. */
@@ -2418,6 +2440,8 @@ export interface JobState {
   moved?: boolean;
   /** Next scheduled time. */
   next?: string;
+  /** User who applied the job last, and whose permissions it needs. */
+  owner?: string;
   /** Whether the job is paused. A paused job is not scheduled until it is resumed. */
   paused?: boolean;
   /** Number of unfinished runs, including waiting ones. */
@@ -2916,6 +2940,8 @@ export interface Manifest {
   cluster_version: number;
   /** JetStream streams that are missing because none of their nodes responded. */
   left_out?: string[];
+  /** Descriptions of other missing data, such as that of a service that is disabled on the node. */
+  left_out_other?: string[];
   /** Hashes of the packages that are missing because no intact copy could be reached. */
   left_out_packages?: string[];
   /** Node that created the backup. */
@@ -3323,6 +3349,8 @@ export interface MqTopicSetBody {
 export interface MqWebhookSetBody {
   /** Author of the last change, as listener:principal. */
   actor?: string;
+  /** In responses: why its messages wait, if its owner is gone or lacks a permission. */
+  blocked?: string;
   /** Whether delivery is suspended; messages wait in the queue. A 410 Gone response sets it. To resume, set the webhook again without it. */
   disabled?: boolean;
   /** In responses: the reason why the endpoint receives no messages or fails all of them. */
@@ -3335,6 +3363,8 @@ export interface MqWebhookSetBody {
   headers?: Record<string, string>;
   /** DNS name of the sender. If set, messages wait until the endpoint consents in the CloudEvents validation handshake. */
   origin?: string;
+  /** In responses: the user who set it last, and whose permissions it needs. */
+  owner?: string;
   /** Maximum concurrent requests, from 1 to 100. Default 4. */
   parallel?: number;
   /** In responses: the end of a pause that the endpoint requested with Retry-After. */
@@ -3851,6 +3881,8 @@ export interface Pipeline {
   last_error_at?: string;
   /** Name of the pipeline. */
   name: string;
+  /** User who applied the pipeline last, and whose permissions it needs. */
+  owner?: string;
   /** Records read per second, since the previous heartbeat. */
   rate: number;
   /** Time to read a batch, including the wait for records. */
@@ -4721,6 +4753,8 @@ export interface SamplingStrategyProbabilisticStruct {
 }
 
 export interface SaveRequest {
+  /** Accept a backup that lacks streams or packages which cannot be reached. By default it is rejected. */
+  allow_incomplete?: boolean;
   /** ID of the node that should respond. Defaults to the node that receives the request. */
   node?: string;
 }
@@ -4776,12 +4810,16 @@ export interface SchedulingAlarmSetBody {
   actor?: string;
   /** Alert only on jobs in this area. Defaults to all areas. */
   area?: string;
+  /** In responses: why it sends no notifications, if its owner is gone or lacks a permission. */
+  blocked?: string;
   /** Number of consecutive failed runs that triggers the alert. Default 1. */
   failures?: number;
   /** Alert only on jobs with all of these labels, such as team=shop. */
   labels?: string[];
   /** Conditions to alert on: failed, late, skipped or missing. Defaults to all. */
   on?: string[];
+  /** In responses: the user who set it last, and whose permissions it needs. */
+  owner?: string;
   /** Store revision of the last change. */
   revision?: number;
   /** Key for the signature in the webhook-signature header. Responses show it as (hidden); sending (hidden) keeps the stored key. */
@@ -5972,6 +6010,8 @@ export interface WarehouseStep {
 export interface Webhook {
   /** Author of the last change, as listener:principal. */
   actor?: string;
+  /** In responses: why its messages wait, if its owner is gone or lacks a permission. */
+  blocked?: string;
   /** Whether delivery is suspended; messages wait in the queue. A 410 Gone response sets it. To resume, set the webhook again without it. */
   disabled?: boolean;
   /** In responses: the reason why the endpoint receives no messages or fails all of them. */
@@ -5984,6 +6024,8 @@ export interface Webhook {
   headers?: Record<string, string>;
   /** DNS name of the sender. If set, messages wait until the endpoint consents in the CloudEvents validation handshake. */
   origin?: string;
+  /** In responses: the user who set it last, and whose permissions it needs. */
+  owner?: string;
   /** Maximum concurrent requests, from 1 to 100. Default 4. */
   parallel?: number;
   /** In responses: the end of a pause that the endpoint requested with Retry-After. */
@@ -6118,12 +6160,16 @@ export interface AlertsRuleSetInput {
   name: string;
   /** Threshold: a fraction for error_rate and disk, seconds for p99, and messages for backlog and dead_letters. Defaults to 0.9 for disk, and otherwise to 0; p99 requires it. */
   above?: number;
+  /** In responses: why it is not evaluated, if its owner is gone or lacks a permission. */
+  blocked?: string;
   /** How long the condition must hold before the alert fires, up to 24h. Defaults to 0s. */
   for?: string;
   /** Condition to watch. */
-  on: "error_rate" | "p99" | "backlog" | "dead_letters" | "pipeline_failed" | "host_offline" | "disk" | "crash_loop" | "rollback";
+  on: "error_rate" | "p99" | "backlog" | "dead_letters" | "pipeline_failed" | "host_offline" | "disk" | "crash_loop" | "rollback" | "backup_failed";
   /** For error_rate and p99: the operation to watch. Defaults to the service's requests. */
   operation?: string;
+  /** In responses: the user who set it last, and whose permissions it needs. */
+  owner?: string;
   /** Standard Webhooks signing key. Responses show it as (hidden); sending (hidden) keeps the stored key. */
   secret?: string;
   /** Service, queue, pipeline, host or app to watch. By default each one is watched, and has its own alert. */
@@ -6827,6 +6873,8 @@ export type BackupListOutput = Backups;
 
 /** Write a backup to a node's backup directory. */
 export interface BackupSaveInput {
+  /** Accept a backup that lacks streams or packages which cannot be reached. By default it is rejected. */
+  allow_incomplete?: boolean;
   /** ID of the node that should respond. Defaults to the node that receives the request. */
   node?: string;
 }
@@ -6841,6 +6889,8 @@ export interface BackupTakeInput {
   stale?: boolean;
   /** Exclude the JetStream streams. */
   no_streams?: boolean;
+  /** Accept a backup that lacks streams or packages which cannot be reached. By default it is rejected. */
+  allow_incomplete?: boolean;
   /** Read consistency. consistency=stale is equivalent to stale=true. */
   consistency?: "linearizable" | "stale";
 }
@@ -8295,6 +8345,8 @@ export interface MqWebhookSetInput {
   queue: string;
   /** Author of the last change, as listener:principal. */
   actor?: string;
+  /** In responses: why its messages wait, if its owner is gone or lacks a permission. */
+  blocked?: string;
   /** Whether delivery is suspended; messages wait in the queue. A 410 Gone response sets it. To resume, set the webhook again without it. */
   disabled?: boolean;
   /** In responses: the reason why the endpoint receives no messages or fails all of them. */
@@ -8307,6 +8359,8 @@ export interface MqWebhookSetInput {
   headers?: Record<string, string>;
   /** DNS name of the sender. If set, messages wait until the endpoint consents in the CloudEvents validation handshake. */
   origin?: string;
+  /** In responses: the user who set it last, and whose permissions it needs. */
+  owner?: string;
   /** Maximum concurrent requests, from 1 to 100. Default 4. */
   parallel?: number;
   /** In responses: the end of a pause that the endpoint requested with Retry-After. */
@@ -8980,12 +9034,16 @@ export interface SchedulingAlarmSetInput {
   actor?: string;
   /** Alert only on jobs in this area. Defaults to all areas. */
   area?: string;
+  /** In responses: why it sends no notifications, if its owner is gone or lacks a permission. */
+  blocked?: string;
   /** Number of consecutive failed runs that triggers the alert. Default 1. */
   failures?: number;
   /** Alert only on jobs with all of these labels, such as team=shop. */
   labels?: string[];
   /** Conditions to alert on: failed, late, skipped or missing. Defaults to all. */
   on?: string[];
+  /** In responses: the user who set it last, and whose permissions it needs. */
+  owner?: string;
   /** Store revision of the last change. */
   revision?: number;
   /** Key for the signature in the webhook-signature header. Responses show it as (hidden); sending (hidden) keeps the stored key. */
@@ -10674,7 +10732,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "authorities": { method: "GET", path: "/.well-known/nekoq-ca.pem", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "backup-list": { method: "GET", path: "/v1/system/backups", pathParams: [], queryParams: ["node"], body: null, idempotencyKey: false, streams: false },
   "backup-save": { method: "POST", path: "/v1/system/backups", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
-  "backup-take": { method: "GET", path: "/v1/system/backup", pathParams: [], queryParams: ["node", "stale", "no_streams", "consistency"], body: null, idempotencyKey: false, streams: false },
+  "backup-take": { method: "GET", path: "/v1/system/backup", pathParams: [], queryParams: ["node", "stale", "no_streams", "allow_incomplete", "consistency"], body: null, idempotencyKey: false, streams: false },
   "config-clone": { method: "POST", path: "/v1/warehouse/config/clone", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "config-compare": { method: "GET", path: "/v1/warehouse/config/compare", pathParams: [], queryParams: ["left_area", "left_group", "right_area", "right_group", "effective", "diff", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
   "config-delete": { method: "DELETE", path: "/v1/warehouse/config/items/{area}/{group}/{key}", pathParams: ["area", "group", "key"], queryParams: ["comment", "if_revision"], body: null, idempotencyKey: true, streams: false },

@@ -183,12 +183,16 @@ class Alarm(TypedDict):
     """Name of the alert rule."""
     area: NotRequired[str]
     """Alert only on jobs in this area. Defaults to all areas."""
+    blocked: NotRequired[str]
+    """In responses: why it sends no notifications, if its owner is gone or lacks a permission."""
     failures: NotRequired[int]
     """Number of consecutive failed runs that triggers the alert. Default 1."""
     labels: NotRequired[list[str]]
     """Alert only on jobs with all of these labels, such as team=shop."""
     on: NotRequired[list[str]]
     """Conditions to alert on: failed, late, skipped or missing. Defaults to all."""
+    owner: NotRequired[str]
+    """In responses: the user who set it last, and whose permissions it needs."""
     revision: NotRequired[int]
     """Store revision of the last change."""
     secret: NotRequired[str]
@@ -242,10 +246,12 @@ class AlertList(TypedDict):
 
 AlertsRule = TypedDict("AlertsRule", {  # noqa: RUF100, UP013
     "above": "NotRequired[float]",
+    "blocked": "NotRequired[str]",
     "for": "NotRequired[str]",
     "name": "str",
-    "on": "Literal['error_rate', 'p99', 'backlog', 'dead_letters', 'pipeline_failed', 'host_offline', 'disk', 'crash_loop', 'rollback']",
+    "on": "Literal['error_rate', 'p99', 'backlog', 'dead_letters', 'pipeline_failed', 'host_offline', 'disk', 'crash_loop', 'rollback', 'backup_failed']",
     "operation": "NotRequired[str]",
+    "owner": "NotRequired[str]",
     "secret": "NotRequired[str]",
     "target": "NotRequired[str]",
     "topic": "NotRequired[str]",
@@ -256,9 +262,11 @@ AlertsRule = TypedDict("AlertsRule", {  # noqa: RUF100, UP013
 
 AlertsRuleSetBody = TypedDict("AlertsRuleSetBody", {  # noqa: RUF100, UP013
     "above": "NotRequired[float]",
+    "blocked": "NotRequired[str]",
     "for": "NotRequired[str]",
-    "on": "Literal['error_rate', 'p99', 'backlog', 'dead_letters', 'pipeline_failed', 'host_offline', 'disk', 'crash_loop', 'rollback']",
+    "on": "Literal['error_rate', 'p99', 'backlog', 'dead_letters', 'pipeline_failed', 'host_offline', 'disk', 'crash_loop', 'rollback', 'backup_failed']",
     "operation": "NotRequired[str]",
+    "owner": "NotRequired[str]",
     "secret": "NotRequired[str]",
     "target": "NotRequired[str]",
     "topic": "NotRequired[str]",
@@ -277,6 +285,8 @@ class Answer(TypedDict):
 class App(TypedDict):
     area: NotRequired[str]
     """Area of the app. Defaults to default."""
+    blocked: NotRequired[str]
+    """Why the owner could not apply the app now. Its processes keep running, but it gets no new configuration or hosts."""
     current: NotRequired[int]
     """Number of the last completed release, which new hosts get."""
     failure: NotRequired[str]
@@ -291,6 +301,8 @@ class App(TypedDict):
     """The newest release."""
     name: str
     """Name of the app, which is also its name in discovery."""
+    owner: NotRequired[str]
+    """User with whose permissions the app acts. Absent if it was applied without authentication."""
     rollout: NotRequired[Rollout]
     """The rollout that is under way."""
     state: Literal["rolling_out", "awaiting_promotion", "rolling_back", "running", "failed", "stopped"]
@@ -341,6 +353,8 @@ class Applied(TypedDict):
 class AppliedApp(TypedDict):
     area: NotRequired[str]
     """Area of the app. Defaults to default."""
+    blocked: NotRequired[str]
+    """Why the owner could not apply the app now. Its processes keep running, but it gets no new configuration or hosts."""
     changed: bool
     """False if the app had this definition already."""
     current: NotRequired[int]
@@ -357,6 +371,8 @@ class AppliedApp(TypedDict):
     """The newest release."""
     name: str
     """Name of the app, which is also its name in discovery."""
+    owner: NotRequired[str]
+    """User with whose permissions the app acts. Absent if it was applied without authentication."""
     rollout: NotRequired[Rollout]
     """The rollout that is under way."""
     state: Literal["rolling_out", "awaiting_promotion", "rolling_back", "running", "failed", "stopped"]
@@ -616,7 +632,7 @@ class Backups(TypedDict):
     dir: str
     """The node's backup directory (backup.dir); empty if none is configured."""
     error: NotRequired[str]
-    """Why the last backup failed; absent if it succeeded."""
+    """Why the last backup failed or is incomplete; absent if it succeeded."""
     files: list[File]
     """Backups in the directory, newest first."""
     next: NotRequired[str]
@@ -2339,6 +2355,8 @@ class JobSpec(TypedDict):
 
 
 class JobState(TypedDict):
+    blocked: NotRequired[str]
+    """Why runs fail without starting, if the owner is gone or lacks a permission."""
     failures: NotRequired[int]
     """Number of consecutive failed runs, up to the latest."""
     last_ended: NotRequired[str]
@@ -2351,6 +2369,8 @@ class JobState(TypedDict):
     """Whether a clock change shifted the next scheduled time."""
     next: NotRequired[str]
     """Next scheduled time."""
+    owner: NotRequired[str]
+    """User who applied the job last, and whose permissions it needs."""
     paused: NotRequired[bool]
     """Whether the job is paused. A paused job is not scheduled until it is resumed."""
     running: NotRequired[int]
@@ -2846,6 +2866,8 @@ class Manifest(TypedDict):
     """Cluster version that a binary must support to restore the backup."""
     left_out: NotRequired[list[str]]
     """JetStream streams that are missing because none of their nodes responded."""
+    left_out_other: NotRequired[list[str]]
+    """Descriptions of other missing data, such as that of a service that is disabled on the node."""
     left_out_packages: NotRequired[list[str]]
     """Hashes of the packages that are missing because no intact copy could be reached."""
     node_id: str
@@ -3233,6 +3255,8 @@ class MqTopicSetBody(TypedDict):
 class MqWebhookSetBody(TypedDict):
     actor: NotRequired[str]
     """Author of the last change, as listener:principal."""
+    blocked: NotRequired[str]
+    """In responses: why its messages wait, if its owner is gone or lacks a permission."""
     disabled: NotRequired[bool]
     """Whether delivery is suspended; messages wait in the queue. A 410 Gone response sets it. To resume, set the webhook again without it."""
     error: NotRequired[str]
@@ -3245,6 +3269,8 @@ class MqWebhookSetBody(TypedDict):
     """Headers to send with every request, such as Authorization. Values are stored encrypted and returned as (hidden). Sending (hidden) keeps the stored value if the destination is unchanged."""
     origin: NotRequired[str]
     """DNS name of the sender. If set, messages wait until the endpoint consents in the CloudEvents validation handshake."""
+    owner: NotRequired[str]
+    """In responses: the user who set it last, and whose permissions it needs."""
     parallel: NotRequired[int]
     """Maximum concurrent requests, from 1 to 100. Default 4."""
     paused_until: NotRequired[str]
@@ -3748,6 +3774,8 @@ class Pipeline(TypedDict):
     """Time of last_error."""
     name: str
     """Name of the pipeline."""
+    owner: NotRequired[str]
+    """User who applied the pipeline last, and whose permissions it needs."""
     rate: float
     """Records read per second, since the previous heartbeat."""
     read: NotRequired[Timing]
@@ -4590,6 +4618,8 @@ class SamplingStrategyProbabilisticStruct(TypedDict):
 
 
 class SaveRequest(TypedDict):
+    allow_incomplete: NotRequired[bool]
+    """Accept a backup that lacks streams or packages which cannot be reached. By default it is rejected."""
     node: NotRequired[str]
     """ID of the node that should respond. Defaults to the node that receives the request."""
 
@@ -4645,12 +4675,16 @@ class SchedulingAlarmSetBody(TypedDict):
     """Author of the last change, as listener:principal."""
     area: NotRequired[str]
     """Alert only on jobs in this area. Defaults to all areas."""
+    blocked: NotRequired[str]
+    """In responses: why it sends no notifications, if its owner is gone or lacks a permission."""
     failures: NotRequired[int]
     """Number of consecutive failed runs that triggers the alert. Default 1."""
     labels: NotRequired[list[str]]
     """Alert only on jobs with all of these labels, such as team=shop."""
     on: NotRequired[list[str]]
     """Conditions to alert on: failed, late, skipped or missing. Defaults to all."""
+    owner: NotRequired[str]
+    """In responses: the user who set it last, and whose permissions it needs."""
     revision: NotRequired[int]
     """Store revision of the last change."""
     secret: NotRequired[str]
@@ -5827,6 +5861,8 @@ class WarehouseStep(TypedDict):
 class Webhook(TypedDict):
     actor: NotRequired[str]
     """Author of the last change, as listener:principal."""
+    blocked: NotRequired[str]
+    """In responses: why its messages wait, if its owner is gone or lacks a permission."""
     disabled: NotRequired[bool]
     """Whether delivery is suspended; messages wait in the queue. A 410 Gone response sets it. To resume, set the webhook again without it."""
     error: NotRequired[str]
@@ -5839,6 +5875,8 @@ class Webhook(TypedDict):
     """Headers to send with every request, such as Authorization. Values are stored encrypted and returned as (hidden). Sending (hidden) keeps the stored value if the destination is unchanged."""
     origin: NotRequired[str]
     """DNS name of the sender. If set, messages wait until the endpoint consents in the CloudEvents validation handshake."""
+    owner: NotRequired[str]
+    """In responses: the user who set it last, and whose permissions it needs."""
     parallel: NotRequired[int]
     """Maximum concurrent requests, from 1 to 100. Default 4."""
     paused_until: NotRequired[str]
@@ -5976,9 +6014,11 @@ AlertsRuleListOutput: TypeAlias = RuleList
 AlertsRuleSetInput = TypedDict("AlertsRuleSetInput", {  # noqa: RUF100, UP013
     "name": "str",
     "above": "NotRequired[float]",
+    "blocked": "NotRequired[str]",
     "for": "NotRequired[str]",
-    "on": "Literal['error_rate', 'p99', 'backlog', 'dead_letters', 'pipeline_failed', 'host_offline', 'disk', 'crash_loop', 'rollback']",
+    "on": "Literal['error_rate', 'p99', 'backlog', 'dead_letters', 'pipeline_failed', 'host_offline', 'disk', 'crash_loop', 'rollback', 'backup_failed']",
     "operation": "NotRequired[str]",
+    "owner": "NotRequired[str]",
     "secret": "NotRequired[str]",
     "target": "NotRequired[str]",
     "topic": "NotRequired[str]",
@@ -6715,6 +6755,8 @@ BackupListOutput: TypeAlias = Backups
 
 class BackupSaveInput(TypedDict):
     """Write a backup to a node's backup directory."""
+    allow_incomplete: NotRequired[bool]
+    """Accept a backup that lacks streams or packages which cannot be reached. By default it is rejected."""
     node: NotRequired[str]
     """ID of the node that should respond. Defaults to the node that receives the request."""
 
@@ -6730,6 +6772,8 @@ class BackupTakeInput(TypedDict):
     """Allow a stale read: respond immediately from this node's local state, and report its lag. By default, the response reflects every write acknowledged before the request."""
     no_streams: NotRequired[bool]
     """Exclude the JetStream streams."""
+    allow_incomplete: NotRequired[bool]
+    """Accept a backup that lacks streams or packages which cannot be reached. By default it is rejected."""
     consistency: NotRequired[Literal["linearizable", "stale"]]
     """Read consistency. consistency=stale is equivalent to stale=true."""
 
@@ -8258,6 +8302,8 @@ class MqWebhookSetInput(TypedDict):
     """Name of the queue."""
     actor: NotRequired[str]
     """Author of the last change, as listener:principal."""
+    blocked: NotRequired[str]
+    """In responses: why its messages wait, if its owner is gone or lacks a permission."""
     disabled: NotRequired[bool]
     """Whether delivery is suspended; messages wait in the queue. A 410 Gone response sets it. To resume, set the webhook again without it."""
     error: NotRequired[str]
@@ -8270,6 +8316,8 @@ class MqWebhookSetInput(TypedDict):
     """Headers to send with every request, such as Authorization. Values are stored encrypted and returned as (hidden). Sending (hidden) keeps the stored value if the destination is unchanged."""
     origin: NotRequired[str]
     """DNS name of the sender. If set, messages wait until the endpoint consents in the CloudEvents validation handshake."""
+    owner: NotRequired[str]
+    """In responses: the user who set it last, and whose permissions it needs."""
     parallel: NotRequired[int]
     """Maximum concurrent requests, from 1 to 100. Default 4."""
     paused_until: NotRequired[str]
@@ -8997,12 +9045,16 @@ class SchedulingAlarmSetInput(TypedDict):
     """Author of the last change, as listener:principal."""
     area: NotRequired[str]
     """Alert only on jobs in this area. Defaults to all areas."""
+    blocked: NotRequired[str]
+    """In responses: why it sends no notifications, if its owner is gone or lacks a permission."""
     failures: NotRequired[int]
     """Number of consecutive failed runs that triggers the alert. Default 1."""
     labels: NotRequired[list[str]]
     """Alert only on jobs with all of these labels, such as team=shop."""
     on: NotRequired[list[str]]
     """Conditions to alert on: failed, late, skipped or missing. Defaults to all."""
+    owner: NotRequired[str]
+    """In responses: the user who set it last, and whose permissions it needs."""
     revision: NotRequired[int]
     """Store revision of the last change."""
     secret: NotRequired[str]
@@ -10429,7 +10481,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "authorities": OperationInfo("GET", "/.well-known/nekoq-ca.pem", (), (), None, False, False),
     "backup-list": OperationInfo("GET", "/v1/system/backups", (), ("node",), None, False, False),
     "backup-save": OperationInfo("POST", "/v1/system/backups", (), (), "json", True, False),
-    "backup-take": OperationInfo("GET", "/v1/system/backup", (), ("node", "stale", "no_streams", "consistency"), None, False, False),
+    "backup-take": OperationInfo("GET", "/v1/system/backup", (), ("node", "stale", "no_streams", "allow_incomplete", "consistency"), None, False, False),
     "config-clone": OperationInfo("POST", "/v1/warehouse/config/clone", (), (), "json", True, False),
     "config-compare": OperationInfo("GET", "/v1/warehouse/config/compare", (), ("left_area", "left_group", "right_area", "right_group", "effective", "diff", "stale", "consistency"), None, False, False),
     "config-delete": OperationInfo("DELETE", "/v1/warehouse/config/items/{area}/{group}/{key}", ("area", "group", "key"), ("comment", "if_revision"), None, True, False),

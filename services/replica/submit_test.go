@@ -10,6 +10,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/errs"
+	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -47,13 +48,14 @@ func TestSubmitCarriesTheCaller(t *testing.T) {
 // scripted gives every command the same outcome, and keeps their kinds.
 type scripted struct {
 	changed bool
+	data    []byte
 	err     error
 	kinds   []command.Kind
 }
 
 func (s *scripted) Propose(_ context.Context, c command.Command) (replica.Result, error) {
 	s.kinds = append(s.kinds, c.Kind)
-	return replica.Result{Changed: s.changed}, s.err
+	return replica.Result{Changed: s.changed, Data: s.data}, s.err
 }
 
 func TestARequestChangesTheStateOnce(t *testing.T) {
@@ -87,4 +89,10 @@ func TestAtomicallyProposesOneCommandAndNamesNoStep(t *testing.T) {
 	nested := func(ctx context.Context) error { return replica.Atomically(ctx, p, step, step) }
 	require.ErrorContains(t, replica.Atomically(t.Context(), p, step, nested), "began another transaction")
 	require.Len(t, p.kinds, 1)
+}
+
+func TestRetryWithMoreStepsThanItsFirstAttempt(t *testing.T) {
+	p := &scripted{data: record.Append([]byte{1}, &state.StepResult{})}
+	step := replica.Step(p, 0x1000, &state.Step{})
+	require.Equal(t, errs.Conflict, errs.CodeOf(replica.Atomically(t.Context(), p, step, step)))
 }

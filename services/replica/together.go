@@ -52,9 +52,11 @@ func Together(ctx context.Context, p Proposer, steps []func(ctx context.Context)
 	if err != nil {
 		return Result{}, err
 	}
+
+	// A retry gets the result of its first attempt, which may have had other steps.
 	results, err := state.StepResults(res.Data)
-	if err != nil {
-		return Result{}, err
+	if err != nil || len(results) < len(commands) {
+		return Result{}, errs.New(errs.Conflict, "an earlier attempt of this request has taken effect with other steps; read the current state").Wrap(err)
 	}
 
 	// Each makes its answer of its result.

@@ -222,11 +222,7 @@ func newRegistry(services []service) *state.Registry {
 func (a *App) Start(ctx context.Context) error {
 	a.started = a.clock.Now()
 	a.announce()
-	if err := a.graph.Start(ctx); err != nil {
-		return err
-	}
-	a.scheduleBackups()
-	return nil
+	return a.graph.Start(ctx)
 }
 
 // Run starts the node and runs it until a signal, the end of ctx or a failure.

@@ -15,6 +15,7 @@ import (
 	"nekoq/services/backup/rest"
 	"nekoq/services/errs"
 	"nekoq/services/lease"
+	"nekoq/services/lifecycle"
 	"nekoq/services/peer"
 	"nekoq/services/peer/trust"
 	"nekoq/services/replica/raftnode"
@@ -41,12 +42,13 @@ var backupService = service{
 	},
 }
 
-// scheduleBackups is called when all components run. An earlier backup would miss the packages and
-// streams of those that have not started yet.
-func (a *App) scheduleBackups() {
-	if s := Find[*backup.Service](a); s != nil {
-		s.Start()
-	}
+// addBackupSchedule starts the scheduled backups after the services and listeners in needs. An earlier
+// backup would miss their packages and streams.
+func (a *App) addBackupSchedule(needs []string) {
+	a.graph.Add(lifecycle.Component{Name: "backup-schedule", Needs: needs, Start: func(context.Context) error {
+		Find[*backup.Service](a).Start()
+		return nil
+	}})
 }
 
 func (a *App) describeBackup(m *api.Manifest) {

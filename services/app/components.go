@@ -79,7 +79,8 @@ func (a *App) components() {
 	a.graph.Add(lifecycle.Component{
 		Name: compNative, Needs: doors, Start: a.startNative, Drain: a.native.drain, Stop: a.native.stop, Failed: a.native.failed,
 	})
-	a.addDoors(doors)
+	listeners := a.addDoors(doors)
+	a.addBackupSchedule(append(listeners, compNative))
 	a.addPipelineRuntime([]string{pipelinesService.name, compHTTP, compNative})
 	a.addAnnouncement(append(doors, compHTTP, compNative))
 }

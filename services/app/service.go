@@ -211,13 +211,16 @@ func settingOf(toggle string) string {
 	return "services." + toggle
 }
 
-// addDoors adds the components of the services' own ports.
-func (a *App) addDoors(needs []string) {
+// addDoors adds the components of the services' own ports, and returns the names of those that are on.
+func (a *App) addDoors(needs []string) (on []string) {
 	for _, s := range a.services {
 		for _, d := range s.doors {
 			off := a.offReason(s.toggle)
 			if off == "" && d.listen(a) == "" {
 				off = d.key + ` = ""`
+			}
+			if off == "" {
+				on = append(on, d.name)
 			}
 
 			var port opened
@@ -241,4 +244,5 @@ func (a *App) addDoors(needs []string) {
 			})
 		}
 	}
+	return on
 }

@@ -100,6 +100,9 @@ func (s *Service) judgeFailing(ctx context.Context) []console.Notice {
 			return name == ""
 		})
 	})
+	if name == "" {
+		return nil // the jobs have recovered since the overview was cached
+	}
 
 	text := fmt.Sprintf("The last run of %d jobs failed, including %s", all.Failing, name)
 	if all.Failing == 1 {

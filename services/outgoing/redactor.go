@@ -26,6 +26,7 @@ const (
 )
 
 var (
+	knownScheme   = regexp.MustCompile(`^(?:https?|postgres(?:ql)?|mysql)://`)
 	authorization = regexp.MustCompile(`(?i)^(?:bearer|basic|token) +(.+)`)
 	assignment    = regexp.MustCompile(`\w"? ?[=:] ?["']?([^\s"';,&]+)`) // as in JSON or a connection string
 )
@@ -51,6 +52,7 @@ func (r *Redactor) Add(secret string) {
 		return
 	}
 
+	secret = knownScheme.ReplaceAllString(secret, "") // of a malformed URL, whose error shows the right form
 	if match := authorization.FindStringSubmatch(secret); match != nil {
 		secret = match[1]
 		if plain, err := base64.StdEncoding.DecodeString(secret); err == nil {

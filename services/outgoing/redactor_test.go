@@ -29,6 +29,7 @@ func TestRedactorFindsEveryForm(t *testing.T) {
 		{`{"user": "ann", "key": "tiger"}`, "ann cannot use tiger", "(hidden) cannot use (hidden)"},
 		{dsn, "user=replicator database=shop: db.example:6432 rejects p@ss", "user=(hidden) database=(hidden): (hidden) rejects (hidden)"},
 		{dsn, `source.postgres: sslmode is "odd"; replication of workshop`, `source.postgres: sslmode is "(hidden)"; replication of workshop`},
+		{"postgres://ann:zz%zz@db", "postgres://ann:zz%zz@db is not postgres://USER", "postgres://(hidden) is not postgres://USER"},
 		{"1", "1 of 2", "1 of 2"},
 
 		// A right and a wrong guess of the next byte look the same.

@@ -98,7 +98,7 @@ function RuleForm({rule, saved, close}) {
 	const {target, unit, scale = 1, ofSpans} = conditionOf(fields.on), isWebhook = fields.destination === 'url';
 
 	const submit = async () => {
-		const name = fields.name.trim(), text = (/** @type {keyof Rule} */ field) => fields[field].trim() || undefined;
+		const name = fields.name.trim(), text = (/** @type {Exclude<keyof Rule, 'owner' | 'blocked'>} */ field) => fields[field].trim() || undefined;
 		if (!rule && (await call('GET', `${api}/rules`)).rules?.some((/** @type {Rule} */ other) => other.name === name)) {
 			throw new Error(`${t`A rule named ${name} already exists.`}`);
 		}

@@ -69,7 +69,7 @@ func (a *app) webhookCreate() *cobra.Command {
 }
 
 func (a *app) webhookEnable() *cobra.Command {
-	cmd := &cobra.Command{Use: "enable QUEUE", Short: "Resume a webhook that is disabled or paused", Args: cobra.ExactArgs(1)}
+	cmd := &cobra.Command{Use: "enable QUEUE", Short: "Resume a webhook that is disabled, paused or blocked, and become its owner", Args: cobra.ExactArgs(1)}
 	group := groupFlag(cmd)
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		all, err := client.Call(ctx, c, &mqapi.ListWebhooks, &mqapi.ListWebhooksRequest{Queue: args[0]})

@@ -21,7 +21,8 @@ func (a *app) apply() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "apply -f FILE", Short: "Create or update pipelines from files", Args: cobra.NoArgs,
 		Long: `Create or update the pipelines of files, and report the state that each reaches. Nothing is sent unless
-all files are valid. A pipeline that is stored counts as a success, even if it is pending or has failed.
+all files are valid. Each pipeline is a request of its own, so if the server rejects one, the others are
+still applied. A pipeline that is stored counts as a success, even if it is pending or has failed.
 
 A change of the source or the mode requires --reset. See docs/pipelines.md for the fields.`,
 		Example: "  nekoq pipeline apply -f orders.yaml --dry-run\n  nekoq pipeline apply -f orders.yaml -f payments.yaml",

@@ -76,7 +76,7 @@ func (a *attempt) open(ctx context.Context) error {
 	spec := &a.env.Task.Spec
 	source, sink := a.runtime.drivers(spec)
 	if queue := api.SourceQueue(a.lease.Pipeline, &spec.Source); queue != "" {
-		a.queue = newQueueSource(a.runtime.client, a.env, queue, a.ttl)
+		a.queue = newQueueSource(a.runtime.client, a.runtime.input, a.env, queue, a.ttl)
 		source.Open = a.queue.open
 	}
 	if source.Open == nil || sink.Open == nil && spec.Sink.Topic == "" {

@@ -66,6 +66,7 @@ type runtime struct {
 	env     connector.Env // without a task
 	drivers func(*api.Spec) (connector.SourceDriver, connector.SinkDriver)
 	news    chan struct{}
+	input   *quota.Pool
 	output  *quota.Pool
 
 	tasks   map[taskKey]*task
@@ -105,6 +106,7 @@ func newRuntime(o Options) *runtime {
 		env:     connector.Env{Dial: o.Dial, Plugins: o.Plugins, Logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler))},
 		drivers: driversOf,
 		news:    make(chan struct{}, 1),
+		input:   quota.NewPool(int(max(memory.Detect().Usable()/8, 8*takeBytes))),
 		output:  quota.NewPool(int(max(memory.Detect().Usable()/8, minOutputBytes))),
 		tasks:   map[taskKey]*task{},
 		probes:  map[string]context.CancelFunc{},

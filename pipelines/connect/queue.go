@@ -14,6 +14,7 @@ import (
 	mqapi "nekoq/mq/api"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/quota"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
@@ -22,25 +23,31 @@ import (
 // unacknowledged, so this is also how long a stop can take.
 const takeWait = 500 * time.Millisecond
 
+// takeBytes is about the size of the largest batch.
+const takeBytes = 4 << 20
+
 // queueSource reads a queue. The position of a batch is its receipts, which the commit acknowledges.
 type queueSource struct {
 	mq      client.MQ
 	take    client.TakeMessages
 	follows bool
+	pool    *quota.Pool
+	owner   string
 
 	ctx      context.Context // until the source is closed
 	stop     context.CancelFunc
 	watching sync.WaitGroup
 
 	mu       sync.Mutex
-	held     [][]byte // positions that are not committed, oldest first
-	kept     []byte   // position that Close must not return
+	held     [][]byte       // positions that are not committed, oldest first
+	claims   []*quota.Claim // one for each held position
+	kept     []byte         // position that Close must not return
 	progress api.Progress
 }
 
 // newQueueSource holds messages for ackWait at a time, so that those of a dead runtime are free when its task moves.
-func newQueueSource(c *client.Client, env connector.Env, queue string, ackWait time.Duration) *queueSource {
-	return &queueSource{mq: c.MQ(), follows: env.Task.Spec.Follows(), take: client.TakeMessages{
+func newQueueSource(c *client.Client, pool *quota.Pool, env connector.Env, queue string, ackWait time.Duration) *queueSource {
+	return &queueSource{mq: c.MQ(), pool: pool, owner: env.Task.Pipeline, follows: env.Task.Spec.Follows(), take: client.TakeMessages{
 		Queue: queue, Group: env.Task.Spec.Source.Group, Max: env.MaxRecords(),
 		Wait: operation.Duration(takeWait), AckWait: operation.Duration(ackWait),
 		Member: "pipeline " + env.Task.Pipeline + "/" + strconv.Itoa(env.Task.Index),
@@ -59,12 +66,26 @@ func (q *queueSource) open(ctx context.Context, _ connector.Env, position []byte
 
 func (q *queueSource) Read(ctx context.Context) (connector.Batch, error) {
 	for ctx.Err() == nil {
-		messages, err := q.mq.Take(q.ctx, q.take)
+		claim, err := q.pool.Reserve(ctx, q.owner, takeBytes)
+		if err != nil {
+			return connector.Batch{}, err
+		}
+
+		// When memory is short, an idle task waits between takes, where it needs no reservation.
+		take, busy := q.take, claim.Busy()
+		if busy {
+			take.Wait = operation.Duration(time.Millisecond)
+		}
+		messages, err := q.mq.Take(q.ctx, take)
+		if len(messages) > 0 {
+			return q.hold(messages, claim), nil
+		}
+		claim.Release()
 		if err != nil && (q.ctx.Err() != nil || !errs.From(err).Retryable()) {
 			return connector.Batch{}, err
 		}
-		if len(messages) > 0 {
-			return q.hold(messages), nil
+		if busy {
+			sleep(ctx, takeWait)
 		}
 
 		if err != nil {
@@ -78,16 +99,20 @@ func (q *queueSource) Read(ctx context.Context) (connector.Batch, error) {
 	return connector.Batch{}, ctx.Err()
 }
 
-func (q *queueSource) hold(messages []client.Message) connector.Batch {
+func (q *queueSource) hold(messages []client.Message, claim *quota.Claim) connector.Batch {
+	size := 0
 	b := connector.Batch{Records: make([]connector.Record, len(messages))}
 	for i := range messages {
 		b.Records[i] = connector.RecordOf(&messages[i])
 		b.Position = append(append(b.Position, messages[i].Receipt...), ' ')
+		size += quota.Footprint(1, len(b.Records[i].Headers), b.Records[i].Size())
 	}
+	claim.Shrink(size)
 
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.held = append(q.held, b.Position)
+	q.claims = append(q.claims, claim)
 	return b
 }
 
@@ -158,7 +183,8 @@ func (q *queueSource) keep(position []byte) {
 func (q *queueSource) Committed([]byte) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.held = q.held[1:]
+	q.claims[0].Release()
+	q.held, q.claims = q.held[1:], q.claims[1:]
 }
 
 func (q *queueSource) Progress() api.Progress {
@@ -171,6 +197,9 @@ func (q *queueSource) Progress() api.Progress {
 func (q *queueSource) Close() error {
 	q.stop()
 	q.watching.Wait()
+	for _, claim := range q.claims {
+		claim.Release()
+	}
 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(q.ctx), pollTimeout)
 	defer cancel()

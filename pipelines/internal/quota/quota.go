@@ -35,6 +35,8 @@ type Claim struct {
 	pool  *Pool
 	owner string
 
+	overdraft bool // the only claim of an owner may exceed the pool
+
 	exempt int // bytes that need no memory of the pool
 	kept   int // bytes of finished output
 	held   int // bytes of the pool
@@ -122,7 +124,7 @@ func (c *Claim) resize(want int) <-chan struct{} {
 	defer p.mu.Unlock()
 
 	owned, free := p.byOwner[c.owner]+more, p.size-p.used-more
-	if more > 0 && (free < 0 || owned > want && owned > free) {
+	if more > 0 && (free < 0 && !c.overdraft || owned > want && owned > free) {
 		if p.freed == nil {
 			p.freed = make(chan struct{})
 		}

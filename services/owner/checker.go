@@ -56,8 +56,8 @@ func (c Checker) Check(o Owner, demands ...auth.Demand) error {
 	return forbidden(o, c.Authority.DenyOwner(o, demands))
 }
 
-// CheckDenyRules is Check for work that goes on unless a deny rule of its owner forbids it, such as
-// work that was stored before an upgrade added these demands.
+// CheckDenyRules is Check for demands that were not made yet when the work of an inferred owner was
+// stored. Only a deny rule rejects them, so that an upgrade stops nothing for want of a new rule.
 func (c Checker) CheckDenyRules(o Owner, demands ...auth.Demand) error {
 	if c.Authority == nil || o.IsZero() {
 		return nil

@@ -88,11 +88,10 @@ func (a *appView) checkOwner(release *table.Release) error {
 	return a.service.checkDelegated(o, delegated(app, &release.Definition)...)
 }
 
-// checkDelegated checks an owner for what its release does through host keys. Only deny rules count in two
-// cases: earlier versions did not ask authors for these permissions, and closing an account must not take
-// a running app out of service.
+// checkDelegated checks an owner for what its release does through host keys. Earlier versions did not
+// ask authors for that, so only a deny rule takes it from their releases.
 func (s *Service) checkDelegated(o owner.Owner, demands ...auth.Demand) error {
-	if closed := s.Owners.Check(o) != nil; closed || o.Inferred {
+	if o.Inferred {
 		return s.Owners.CheckDenyRules(o, demands...)
 	}
 	return s.Owners.Check(o, demands...)

@@ -110,16 +110,6 @@ func TestHostKeyAllowsOnlyWhatTheOwnerMayDo(t *testing.T) {
 	f.expect(api.AppRunning, "1")
 }
 
-func TestAppOfADeletedOwnerStaysInService(t *testing.T) {
-	f := newFixture(t, "a")
-	f.setUsers(users{caller: "ann"})
-	f.apply(version("1", withServices))
-
-	f.setUsers(users{deleted: []string{"ann"}})
-	require.Contains(t, f.app().Blocked, "was deleted")
-	require.Empty(t, f.agents[0].lacks())
-}
-
 func TestBlockedAppKeepsRunningAndGetsNoSecret(t *testing.T) {
 	for name, loss := range map[string]users{
 		"deleted":        {deleted: []string{"ann"}},

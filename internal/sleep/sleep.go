@@ -1,0 +1,48 @@
+// Package sleep provides sleeps that can be cancelled. Each function reports
+// whether it slept for the whole duration. A duration of zero or less only checks
+// for cancellation.
+//
+// Every package but the appliers may import it, including the Go SDK.
+package sleep
+
+import (
+	"context"
+	"time"
+
+	"nekoq/services/clock"
+)
+
+// For sleeps for d on the system clock. It returns false if ctx ends first.
+func For(ctx context.Context, d time.Duration) bool {
+	return sleep(ctx.Done(), clock.System(), d)
+}
+
+// On sleeps for d on the clock c. It returns false if ctx ends first.
+func On(ctx context.Context, c clock.Clock, d time.Duration) bool {
+	return sleep(ctx.Done(), c, d)
+}
+
+// Unless sleeps for d on the system clock. It returns false if done is closed first.
+func Unless(done <-chan struct{}, d time.Duration) bool {
+	return sleep(done, clock.System(), d)
+}
+
+func sleep(done <-chan struct{}, c clock.Clock, d time.Duration) bool {
+	select {
+	case <-done:
+		return false
+	default:
+	}
+	if d <= 0 {
+		return true
+	}
+
+	timer := c.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C():
+		return true
+	case <-done:
+		return false
+	}
+}

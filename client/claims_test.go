@@ -244,8 +244,7 @@ func TestWaiterOverAServerThatStops(t *testing.T) {
 	})
 }
 
-// row: nekoq 10: who asks is told the holder; when that one dies another holds, and
-// both hear of it.
+// A candidate is told who holds the key. When the holder dies another one wins, and both learn of it.
 func TestAcquireAfterTheHolderDies(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := newStore(t, "a", "b")
@@ -340,8 +339,8 @@ func TestElections(t *testing.T) {
 	})
 }
 
-// row: nekoq 9. A folder is told whole, once and in order, while doors stop and connections break.
-func TestFolderOverServersThatStop(t *testing.T) {
+// A folder watch delivers every change once and in order, while listeners stop and connections break.
+func TestFolderWatchSurvivesServersThatStop(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := newStore(t, "a", "b")
 		c, ctx := s.client("a", "b"), t.Context()

@@ -117,9 +117,8 @@ func TestNewGeneratorIsTold(t *testing.T) {
 	})
 }
 
-// row: stardust 9: a worker id that no other instance has. Local generation, beside the server's own: no id twice, and the lease goes
-// back at the end.
-func TestLeaseWorker(t *testing.T) {
+// A leased worker ID is unique: local IDs never collide with the server's, and the lease is returned at the end.
+func TestLeasedWorkerGeneratesUniqueIDs(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := numgenClient(t)
 		ctx := t.Context()

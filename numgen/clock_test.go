@@ -27,9 +27,9 @@ func createAll(t testing.TB, svc *numgen.Service) {
 	}
 }
 
-// row: nekoq 2: ids go on after a clock was set back, never repeat, and never are an empty
-// success. Up to the drift they also increase; beyond it they have the clock's time again.
-func TestClockSetBack(t *testing.T) {
+// IDs are still issued after the clock is set back, never repeat, and are never an empty success. Within the
+// allowed drift they also increase; beyond it they have the clock's time again.
+func TestIDsStayUniqueWhenTheClockIsSetBack(t *testing.T) {
 	clk := fakeclock.New(time.Time{})
 	cfg := numgen.DefaultConfig()
 	svc, _ := numgentest.Start(t, numgentest.Local(t, clk), clk, cfg)
@@ -165,9 +165,8 @@ func TestClockSetBackOverRestart(t *testing.T) {
 	}
 }
 
-// row: nekoq 2: several nodes, restarts with and without notice, and clocks that
-// step by up to an hour each: ids always come, none twice, none zero, and each node's
-// increase while its clock does.
+// Several nodes, restarts with and without notice, and clocks that step by up to an hour each: ids always come,
+// none twice, none zero, and each node's increase while its clock does.
 func TestNoDuplicatesWhateverTheClock(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		base := fakeclock.New(time.Time{})

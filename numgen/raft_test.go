@@ -44,8 +44,8 @@ func TestSuiteOverRaft(t *testing.T) {
 	}
 }
 
-// row: nekoq 2. Ids of every kind from all nodes while the leader is cut off,
-// again and again: no duplicate, no zero, increasing per generator and node.
+// Ids of every kind from all nodes while the leader is cut off, again and again: no duplicate, no zero, increasing
+// per generator and node.
 func TestIDsOverLeaderChanges(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c, nodes := raftNodes(t, 3)

@@ -12,7 +12,6 @@ import (
 )
 
 // A user creates and tests a rule, sees its alert fire and end, and deletes it.
-// row: stardust 15
 func TestAlertRules(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t, func(c *configs.Config) { c.Alerts.Interval = 50 * time.Millisecond })

@@ -30,8 +30,8 @@ func submit(page *portaltest.Page) {
 	page.WaitFor("!document.querySelector('dialog')")
 }
 
-// stardust 10: a user invites a host, and sees its state, metrics and history.
-func TestHosts(t *testing.T) {
+// A user invites a host, and sees its state, metrics and history.
+func TestInvitedHostShowsStateMetricsAndHistory(t *testing.T) {
 	t.Parallel()
 	server := startHosts(t)
 	page := server.Open("/portal/hosts")
@@ -84,8 +84,8 @@ func TestHosts(t *testing.T) {
 	page.WaitText("No valid enrolment tokens.")
 }
 
-// stardust 10: a silent host is shown as offline, on the overview too.
-func TestOfflineHost(t *testing.T) {
+// A silent host is shown as offline, on the overview too.
+func TestSilentHostIsShownOffline(t *testing.T) {
 	t.Parallel()
 	server := portaltest.StartNode(t, func(c *configs.Config) {
 		c.Hosts.HeartbeatInterval, c.Hosts.OfflineAfter = 100*time.Millisecond, 500*time.Millisecond
@@ -115,8 +115,8 @@ func TestHostsReadOnly(t *testing.T) {
 	page.WaitGone("Recent commands")
 }
 
-// meta 7, 8 and 9: results arrive host by host, with stdout, stderr and exit status apart and those of
-// a child cluster nested. A retry takes only the hosts that did not succeed.
+// Results arrive host by host, with stdout, stderr and exit status apart and those of a child cluster nested. A
+// retry takes only the hosts that did not succeed.
 func TestHostCommands(t *testing.T) {
 	t.Parallel()
 	server := startHosts(t)
@@ -173,8 +173,8 @@ func TestHostCommands(t *testing.T) {
 
 var phoneLook = map[string]portaltest.Look{"-phone-zh": {Width: 390, Height: 844, Language: "zh", Dark: true}}
 
-// stardust 14: a user promotes a canary, sees why a release failed, and rolls back with one action.
-func TestApps(t *testing.T) {
+// A user promotes a canary, sees why a release failed, and rolls back with one action.
+func TestAppIsPromotedAndRolledBack(t *testing.T) {
 	t.Parallel()
 	server := startHosts(t)
 	token := invite(t, server)

@@ -50,8 +50,7 @@ func sendLog(server *portaltest.Server, trace, severity int, body string) {
 }
 
 // A user goes from a service's errors to a failed span and its logs. Text from senders stays text.
-// row: stardust 15
-func TestTraces(t *testing.T) {
+func TestServiceErrorsLeadToSpanAndLogs(t *testing.T) {
 	t.Parallel()
 	const ms, info, severe = time.Millisecond, 9, 17
 	node := startHosts(t)

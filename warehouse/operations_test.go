@@ -94,8 +94,7 @@ func (n *node) cut() {
 	n.conns = nil
 }
 
-// row: nekoq 8
-func TestClient(t *testing.T) {
+func TestKeyOperationsThroughTheClient(t *testing.T) {
 	_, c := open(t, auth.AllowAll{})
 	ctx, kv := t.Context(), c.KV()
 	w, err := kv.Put(ctx, "a\x00\xff", []byte("1"), client.IfAbsent())

@@ -80,10 +80,9 @@ func (g *group) all() []*warehousetest.Node {
 	return out
 }
 
-// row: nekoq 8, with kills of the leader and a restart of all. What was
-// acknowledged is there; watches that resume by revision see each change once and
-// in order; a TTL is neither cut short nor given anew.
-func TestLeaderKills(t *testing.T) {
+// The leader is killed repeatedly, and all nodes restart. Acknowledged writes survive, watches that resume by
+// revision see each change once and in order, and a TTL is neither shortened nor renewed.
+func TestKeysWatchesAndTTLsSurviveLeaderKills(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := startRaft(t, 3)
 		ctx := wait.Context(t)

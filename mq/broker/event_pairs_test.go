@@ -292,7 +292,7 @@ func subscribeOverMQTT(t *testing.T, addr string) func() wireMessage {
 	}
 }
 
-// row: eventmesh 13. An event arrives unchanged between any two of HTTP, gRPC, NATS, MQTT and the client port.
+// An event arrives unchanged between any two of HTTP, gRPC, NATS, MQTT and the client port.
 func TestEventsAreUnchangedThroughEveryPairOfBindings(t *testing.T) {
 	t.Parallel()
 	addr := freeAddr(t)

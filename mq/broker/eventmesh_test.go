@@ -27,10 +27,10 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// row: eventmesh 12. Topics are created and deleted, and take single events and batches. Consumers
-// of a group share them (clustering) and each group gets all (broadcasting), by stream or webhook.
-// A failed delivery is retried 3 times after 500 ms, and a request gets its reply.
-func TestEventMeshMessaging(t *testing.T) {
+// Topics are created and deleted, and take single events and batches. Consumers of a group share them (clustering)
+// and each group gets all (broadcasting), by stream or webhook. A failed delivery is retried 3 times after 500 ms,
+// and a request gets its reply.
+func TestEventsReachGroupsWebhooksAndRequesters(t *testing.T) {
 	t.Parallel()
 	const retryDelay = 500 * time.Millisecond
 	n := startNode(t, app.Deps{}, withGRPC)
@@ -102,10 +102,9 @@ func TestEventMeshMessaging(t *testing.T) {
 	requireStatus(t, err, codes.NotFound, errs.NotFound, "orders")
 }
 
-// row: eventmesh 14. A name in the topic's definition selects how events are stored (durably by
-// default, unlike EventMesh). Events over the size or rate limit are rejected, and an administrator
-// lists, redirects and blocks clients.
-func TestEventMeshStorageLimitsAndClients(t *testing.T) {
+// A name in the topic's definition selects how events are stored (durably by default). Events over the size or
+// rate limit are rejected, and an administrator lists, redirects and blocks clients.
+func TestEventStorageLimitsAndClientAdministration(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, app.Deps{}, func(cfg *configs.Config) {
 		withGRPC(cfg)

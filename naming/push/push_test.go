@@ -34,8 +34,7 @@ func instances(index uint64, count int) *api.Instances {
 	return out
 }
 
-// row: ayb 6: a subscription that is not refreshed ends.
-func TestSubscriptionEnds(t *testing.T) {
+func TestSubscriptionEndsUnlessRefreshed(t *testing.T) {
 	f := &finder{}
 	f.list.Store(instances(7, 1))
 	d, err := Start(Deps{Service: f}, Config{Listen: "127.0.0.1:0", MaxSubscribers: 1, KeptFor: time.Millisecond, Interval: 20 * time.Millisecond})
@@ -56,8 +55,8 @@ func TestSubscriptionEnds(t *testing.T) {
 	wait.For(t, "the subscription ends", func() bool { return count() == 0 })
 }
 
-// row: ayb 6: a subscriber gets the whole list after each change, also one above 64 KiB, and again
-// until it has acknowledged it.
+// A subscriber gets the whole list after each change, also one above 64 KiB, and again until it has acknowledged
+// it.
 func TestSubscriberGetsEachList(t *testing.T) {
 	f := &finder{}
 	f.list.Store(instances(7, 2))

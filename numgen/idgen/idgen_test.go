@@ -92,9 +92,8 @@ func layouts() []Layout {
 	return []Layout{{Kind: ID128, Element: 7}, DefaultSnowflake(), {Kind: UUIDv7}, {Kind: ULID}}
 }
 
-// row: nekoq 1 and 2: form and parts of each kind, against the libraries that
-// people parse them with.
-func TestForms(t *testing.T) {
+// The format and the fields of each kind are checked with the libraries that people parse them with.
+func TestIDsParseWithCommonLibraries(t *testing.T) {
 	clk := fakeclock.New(time.Date(2026, 3, 4, 5, 6, 7, 891e6, time.UTC))
 	w := newTestWorker(t, clk, &leaser{})
 	for _, l := range layouts() {

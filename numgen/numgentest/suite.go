@@ -22,8 +22,8 @@ func Suite(t *testing.T, start func(t *testing.T) []Node) {
 		name string
 		run  func(t *testing.T, nodes []Node)
 	}{
-		{"row: nekoq 2: concurrent batches over all nodes", concurrent},
-		{"row: nekoq 2: element survives a restart of the service", elementSurvives},
+		{"concurrent batches over all nodes", concurrent},
+		{"element survives a restart of the service", elementSurvives},
 		{"sequences have no gap over all nodes", noGap},
 		{"an orderly stop leaves no gap in a segment", segmentStop},
 		{"a worker lease is superseded by a restart", workerRestart},

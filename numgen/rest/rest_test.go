@@ -50,9 +50,9 @@ func call(t testing.TB, h http.Handler, method, path, body string, header ...str
 	return w.Code, w.Body.String()
 }
 
-// row: nekoq 1: n of 1 to the limit gives n lines of 32 lower-case hex digits
-// and no final newline; any other n gives 400. NekoQ's limit is a setting.
-func TestPlainLines(t *testing.T) {
+// A count from 1 to the configured limit gives that many lines of 32 lower-case hex digits, without a final
+// newline. Any other count gives 400.
+func TestPlainTextBatchHasOneIDPerLine(t *testing.T) {
 	cfg := numgen.DefaultConfig()
 	cfg.MaxBatch = 100
 	h := serve(t, cfg)

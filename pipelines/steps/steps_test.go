@@ -74,7 +74,6 @@ func run(t *testing.T, steps string, in []connector.Record) (results []string, f
 	return results, filtered
 }
 
-// row: eventmesh 9
 func TestFilterOverAttributesAndData(t *testing.T) {
 	const filter = `[{"filter": {
 		"source": ["/shop", "/web"], "type": [{"prefix": "order."}], "subject": [{"suffix": " b"}], "retry": [{"exists": false}],
@@ -102,7 +101,6 @@ func TestFilterOverAttributesAndData(t *testing.T) {
 	}
 }
 
-// row: eventmesh 10
 func TestTransformsChainInOrder(t *testing.T) {
 	for steps, want := range map[string]string{
 		`[{"original": true}]`: `1 {"a": 1}`,
@@ -117,8 +115,7 @@ func TestTransformsChainInOrder(t *testing.T) {
 	}
 }
 
-// row: eventmesh 10
-func TestValidate(t *testing.T) {
+func TestInvalidStepsAreRejected(t *testing.T) {
 	for step, field := range map[string]string{
 		`{}`:                                "steps[1]",
 		`{"original": true, "constant": 1}`: "steps[1]",

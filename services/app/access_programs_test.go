@@ -48,8 +48,8 @@ func (n *shopNode) getToken(q *api.AccessTokenRequest) (*api.AccessToken, int) {
 	return token, 200
 }
 
-// Programs log in with a key, prove it without telling it, and use what they get. row: stardust 1, 2, 3
-func TestPrograms(t *testing.T) {
+// Programs log in with a key, or with a proof that does not reveal it, and use the tokens that they get.
+func TestProgramsLogInWithKeysAndUseTokens(t *testing.T) {
 	n := newShopNode(t)
 	key := newProgram(n, "orders")
 
@@ -190,8 +190,8 @@ func (l lagging) Current(name string) any {
 }
 
 // A token that was just made works on a node that lags, and a right that was just taken does not
-// (trust case 10: Consul's «ACL not found»).
-func TestNodesThatLag(t *testing.T) {
+// (Consul responds "ACL not found" there).
+func TestLaggingNodeSeesNewTokensAndRevocations(t *testing.T) {
 	n := newShopNode(t)
 	r := n.app.Replica()
 	behind := access.New(access.DefaultConfig(), clock.System(), nil)
@@ -228,8 +228,8 @@ func TestDoorNamesComeBeforeRules(t *testing.T) {
 	require.Equal(t, errs.Forbidden, errs.CodeOf(judge.Allow(t.Context(), p, auth.Read, note)))
 }
 
-// People are elsewhere, and never meet a password by chance (trust case 15: Nacos' LDAP users).
-func TestNamesOfPeopleElsewhereHaveNoPassword(t *testing.T) {
+// Users of an identity provider never get a local password by accident, as Nacos' LDAP users did.
+func TestExternalUsersHaveNoPassword(t *testing.T) {
 	n := newShopNode(t)
 	password := "nacos"
 	for _, name := range []string{"oidc/alice@example.com", "service/orders"} {
@@ -243,8 +243,8 @@ func TestNamesOfPeopleElsewhereHaveNoPassword(t *testing.T) {
 	}
 }
 
-// Sessions are listed and ended alone, and a long poll that ends in the same moment tells so (trust
-// case 9: Consul's empty 200).
+// Sessions are listed and ended alone, and a long poll that ends in the same moment reports it
+// (Consul responds with an empty 200).
 func TestSessionsEnd(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := newShopNode(t)

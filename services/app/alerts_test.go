@@ -34,7 +34,6 @@ import (
 
 var firedAndResolved = []string{api.Firing, api.Resolved}
 
-// row: stardust 15
 func TestAlertsOnQueues(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s, hook := startAlertSite(t), newAlertHook(t, false)
@@ -352,7 +351,6 @@ func TestAlertOnARestartingPipelineDoesNotFlap(t *testing.T) {
 	})
 }
 
-// row: stardust 15
 func TestAlertsAcrossALeaderChange(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		key := seal.NewKey().Format()

@@ -108,7 +108,6 @@ var audited = []struct {
 	{"scheduling.rollback", "POST", "/v1/scheduling/jobs/night/rollback", `{"version":1}`, []string{"change job default/night"}},
 	{"scheduling.pause", "POST", "/v1/scheduling/pause", `{"job":"night","paused":true}`, []string{"pause job default/night"}},
 	{"scheduling.pause", "POST", "/v1/scheduling/pause", `{"job":"night","paused":false}`, []string{"resume job default/night"}},
-	// row: stardust 11: who has sent a command, which is a run of a job.
 	{"scheduling.run", "POST", "/v1/scheduling/jobs/night/run", `{}`, []string{"run job default/night (run 1)"}},
 	{"scheduling.job_delete", "DELETE", "/v1/scheduling/jobs/night", "", []string{"delete job default/night"}},
 
@@ -245,7 +244,7 @@ func TestEveryChangeIsAudited(t *testing.T) {
 	})
 }
 
-// trust.md, case 21: a token that was used, and a password, stand in no log line, no line of the audit
+// A token that was used, and a password, stand in no log line, no line of the audit
 // and no trace, also when they came in the query. What was refused is kept.
 func TestTheAuditKeepsNoSecrets(t *testing.T) {
 	t.Parallel()

@@ -204,8 +204,8 @@ var changedByRestore = map[string]bool{
 	"warehouse_kv": true, "warehouse_log": true, "warehouse_meta": true,
 }
 
-// row: nekoq 15: a backup taken while everything is in use has all of it at one revision. What it is
-// restored to goes on where nothing of what was given out since can come twice.
+// A backup taken while everything is in use has all of it at one revision. What it is restored to goes on where
+// nothing of what was given out since can come twice.
 func TestBackupUnderLoadIsRestored(t *testing.T) {
 	t.Parallel()
 	old, stop := startSwitch(t, t.TempDir(), nil)
@@ -362,8 +362,8 @@ func TestDamagedBackupRestoresNothing(t *testing.T) {
 	require.Equal(t, []string{"state.db"}, fileNames(t, full))
 }
 
-// row: nekoq 15: backups come by themselves, the old ones go, and a folder that can't be written to
-// is told in what needs attention.
+// Backups come by themselves, the old ones go, and a folder that can't be written to is told in what needs
+// attention.
 func TestBackupsOnASchedule(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), "backups")

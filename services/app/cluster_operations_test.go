@@ -93,9 +93,9 @@ func (m *member) clusterID() string {
 	return get[api.Cluster](m.t, m.App, "/v1/system/cluster").ClusterID
 }
 
-// row: nekoq meta 10: a node in maintenance refuses new work and names another one, hands leadership
-// over, leaves discovery, and stays so over a restart. A backup of the cluster begins a new one that
-// others join, and so does a survivor whose majority is lost.
+// A node in maintenance refuses new work and names another one, hands leadership over, leaves discovery, and stays
+// so over a restart. A backup of the cluster begins a new one that others join, and so does a survivor whose
+// majority is lost.
 func TestMaintenanceBackupAndRecovery(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startCluster(t, func(cfg *configs.Config) { cfg.Naming.ReadyAfter = time.Second })

@@ -18,8 +18,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// row: nekoq 15: one process serves every service, without a port or a file.
-func TestAWholeNekoQInsideATest(t *testing.T) {
+// One process serves every service, without a port or a file.
+func TestLocalSwitchServesEveryServiceInProcess(t *testing.T) {
 	sw := localswitch.ForTest(t)
 	ctx := wait.Context(t)
 	require.Nil(t, sw.App().HTTPAddr())

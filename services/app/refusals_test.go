@@ -288,8 +288,7 @@ func (n *judged) messagesAreRefused(out map[string][]string) {
 	out["topic"] = append(out["topic"], "NATS: permissions violation", "MQTT: dropped")
 }
 
-// What others got wrong: trust cases 11, 12, 14 and 21.
-func TestDoorsGiveNothingAway(t *testing.T) {
+func TestListenersLeakNoDataOrSecrets(t *testing.T) {
 	n := newJudged(t)
 	ask := func(method, path string, header ...string) (int, string) {
 		req, err := http.NewRequestWithContext(t.Context(), method, n.http, nil)

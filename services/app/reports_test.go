@@ -21,8 +21,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// What others got wrong: trust cases 3, 4, 7 and 23.
-func TestReportsOfOthers(t *testing.T) {
+// Each case is a way around permissions that was reported against a similar system.
+func TestKnownPermissionBypassesAreRejected(t *testing.T) {
 	n := newJudged(t)
 	call(n, n.root, &api.SetRole, &api.SetRoleRequest{Role: "not-a", Rules: []string{"allow write key", "allow * job/eu/*"}})
 	root, mallory := []string{"Authorization", basic("root", "secret")}, []string{"Authorization", basic("mallory", "sesame")}
@@ -65,7 +65,7 @@ func TestReportsOfOthers(t *testing.T) {
 	})
 }
 
-// NATS over WebSocket refuses foreign pages and denied topics (trust cases 7 and 18).
+// NATS over WebSocket refuses foreign pages and denied topics.
 func (s *secured) guardsWebSocket(t *testing.T) {
 	upgrade := []string{"Connection", "Upgrade", "Upgrade", "websocket", "Sec-WebSocket-Version", "13", "Sec-WebSocket-Key", "AAAAAAAAAAAAAAAAAAAAAA=="}
 	wantStatus(t, s.web(false), 403, "GET", "https://"+s.websocket, "", append(upgrade, "Origin", "https://evil.example")...)

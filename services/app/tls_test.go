@@ -213,8 +213,8 @@ func (s *secured) readsRange(c *http.Client) func() error {
 	}
 }
 
-// A certificate names its user on every door, also through the JSON gateway (report 5 of trust.md).
-// A user who is disabled is refused at once, over old connections too (report 6).
+// A certificate names its user on every door, also through the JSON gateway.
+// A user who is disabled is refused at once, over old connections too.
 func TestCertificatesNameUsersOnEveryDoor(t *testing.T) {
 	t.Parallel()
 	s := startSecured(t)

@@ -121,7 +121,7 @@ func TestNoChangeWithoutItsLine(t *testing.T) {
 			head = v.Head
 		}
 
-		// trust.md, case 22: at its limit the oldest lines go, and the service goes on.
+		// At its limit the oldest lines go, and the service goes on.
 		leader := c.WaitLeader()
 		small := DefaultConfig()
 		small.MaxBytes = 3000

@@ -40,8 +40,8 @@ func TestMessagesOverRestarts(t *testing.T) {
 	t.Run("subscription", func(t *testing.T) { testSubscription(t, c, mq) })
 }
 
-// row: nekoq 11. Creating is idempotent, another level is refused, and all nodes have the same,
-// after a restart too. What is unbound and deleted is gone.
+// Creating is idempotent, another level is refused, and all nodes have the same, after a restart too. What is
+// unbound and deleted is gone.
 func testTopology(t *testing.T, c *cluster, mq client.MQ) {
 	ctx := t.Context()
 	for range 2 {
@@ -86,8 +86,8 @@ func testTopology(t *testing.T, c *cluster, mq client.MQ) {
 	}
 }
 
-// row: nekoq 13. at_least_once delivers again until the acknowledgement, also after a second loss.
-// exactly_once is invisible until the commit, and then comes once, over restarts of all nodes.
+// at_least_once delivers again until the acknowledgement, also after a second loss. exactly_once is invisible
+// until the commit, and then comes once, over restarts of all nodes.
 func testLevels(t *testing.T, c *cluster, mq client.MQ) {
 	ctx := t.Context()
 	take := func(queue string, timeout time.Duration) []client.Message {

@@ -19,10 +19,9 @@ import (
 	"nekoq/warehouse/areas/api"
 )
 
-// row: nekoq 3, 5: default always exists; a child is created under a parent;
-// duplicate, unknown parent and bad name are refused; the levels go from the child
-// to the root.
-func TestClient(t *testing.T) {
+// The area "default" always exists, and a child is created under a parent. A duplicate, an unknown parent and a
+// bad name are rejected. Levels are listed from the child to the root.
+func TestAreasFormATree(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		a := startSwitch(t).Client().Areas()
 		ctx := t.Context()

@@ -120,8 +120,7 @@ func TestInheritanceShowsItsOrigin(t *testing.T) {
 	})
 }
 
-// row: stardust 8: asking with the current version returns no values; drafts are
-// invisible until published; history and rollback.
+// Asking with the current version returns no values; drafts are invisible until published; history and rollback.
 func TestDraftPublishHistoryRollback(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
@@ -242,9 +241,9 @@ func TestSchema(t *testing.T) {
 	})
 }
 
-// row: stardust 9: own over quoted over global keys; ${key@app:scope} resolved; _
-// keys hidden; read-only enforced; scope by IP rule.
-func TestComposition(t *testing.T) {
+// Own keys override quoted ones, which override global ones. ${key@app:scope} is resolved, keys that begin with _
+// are hidden, read-only is enforced, and an IP rule selects the scope.
+func TestConfigLayersReferencesAndScopes(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
 		f.publish("default/global/a", "global")

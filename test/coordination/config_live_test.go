@@ -102,8 +102,7 @@ func TestGrayReleases(t *testing.T) {
 	})
 }
 
-// row: stardust 8: scheduled publish, and clients are notified.
-func TestSchedule(t *testing.T) {
+func TestScheduledPublishNotifiesClients(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		clk := fakeclock.New(time.Time{})
 		f := startConfigWith(t, clk, func(*config.Config) {})

@@ -97,9 +97,9 @@ func (c *namingCluster) count(i int, service string) int {
 	return len(a.Instances)
 }
 
-// row: nekoq 6, 7, ayb 7, 8, 9, 10: any node takes a registration and all show it; with two of
-// three gone the last one goes on; back again, all agree.
-func TestCluster(t *testing.T) {
+// Any node takes a registration and all show it; with two of three gone the last one goes on; back again, all
+// agree.
+func TestDiscoveryConvergesAndServesWithoutAMajority(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startNamingCluster(t)
 		everywhere := func(service string, n int) {

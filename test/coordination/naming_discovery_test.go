@@ -84,8 +84,8 @@ func TestDiscovery(t *testing.T) {
 		})
 	}
 
-	// row: nekoq 4, ayb 1, stardust 4: an instance with all that it can say is listed at once, and
-	// comes back as it was given. Registered twice it is there once.
+	// An instance with all that it can say is listed at once, and comes back as it was given. Registered twice it is
+	// there once.
 	in("register", func(w namingFixture) {
 		weight := 2.5
 		full := api.Registration{Service: "Shop.Cart", InstanceSpec: api.InstanceSpec{
@@ -112,8 +112,7 @@ func TestDiscovery(t *testing.T) {
 		require.Empty(w, w.ids("shop.cart", api.Filter{}))
 	})
 
-	// row: nekoq 5, ayb 2: the nearest level that has instances answers, and areas do not see each
-	// other otherwise.
+	// The nearest level that has instances answers, and areas do not see each other otherwise.
 	in("areas", func(w namingFixture) {
 		w.register("web", "", "root", nil)
 		require.Equal(w, "root", w.ids("web", api.Filter{Area: "eu.north"}))
@@ -126,7 +125,7 @@ func TestDiscovery(t *testing.T) {
 		refused(w, &api.Register, &api.RegisterRequest{Instances: []api.Registration{{Service: "web", Area: "nowhere"}}}, errs.NotFound, "area")
 	})
 
-	// row: stardust 5: filters on tags, versions, health, zones and expressions.
+	// Queries filter on tags, versions, health, zones and expressions.
 	in("filters", func(w namingFixture) {
 		for id, say := range map[string]api.InstanceSpec{
 			"a": {Tags: []string{"x", "y"}, Version: "1.2.0", Zone: "one", Metadata: map[string]string{"shard": "7"}},
@@ -237,7 +236,7 @@ func TestDiscovery(t *testing.T) {
 		refused(w, &api.Report, &api.ReportRequest{Service: "batch", ID: "none", Status: api.Passing}, errs.RegisterAgain, "")
 	})
 
-	// row: stardust 7: servers ask the instances, and the status follows with its reason.
+	// Servers ask the instances, and the status follows with its reason.
 	in("active checks", func(w namingFixture) {
 		var broken atomic.Bool
 		server := loopback.Server(w, http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) {
@@ -312,9 +311,8 @@ func TestDiscovery(t *testing.T) {
 	})
 }
 
-// row: ayb 11: a thousand rapid changes end in the right list, with few notices, and a follower
-// that has the list gets none.
-func TestNamingWatch(t *testing.T) {
+// A thousand rapid changes end in the right list, with few notices, and a follower that has the list gets none.
+func TestDiscoveryWatchCoalescesRapidChanges(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startNaming(t)
 		virtual.Network(t).SetLatency(100 * time.Microsecond) // or all changes happen in one instant

@@ -104,8 +104,8 @@ func TestAppStaysRegisteredWhileItsAgentRestarts(t *testing.T) {
 	require.Zero(t, s.host.ExitCode())
 }
 
-// stardust 12, meta 4, nomad#5593: the next agent adopts the process of a killed agent, restarts it
-// when it is killed, and leaves nothing behind after a stop.
+// The next agent adopts the process of a killed agent, restarts it when it is killed, and leaves nothing behind
+// after a stop (nomad#5593).
 func TestAppOutlivesItsAgent(t *testing.T) {
 	s := startSupervised(t)
 	first := s.awaitHealthy(0)

@@ -62,7 +62,7 @@ func (g gate) awaitRuns(n int) {
 	})
 }
 
-// meta 9, and stardust 11: commands are allow-listed, answered and audited.
+// Commands are allow-listed, answered and audited.
 func TestCommandResults(t *testing.T) {
 	t.Parallel()
 	c := startLocalSwitch(t)
@@ -108,7 +108,6 @@ func TestCommandThatLeavesADaemon(t *testing.T) {
 	daemon.awaitRuns(1)
 }
 
-// meta 7.
 func TestHostsRunInParallelAndADeadOneDelaysNobody(t *testing.T) {
 	t.Parallel()
 	c := startLocalSwitch(t)
@@ -133,8 +132,8 @@ func TestHostsRunInParallelAndADeadOneDelaysNobody(t *testing.T) {
 	assert.Equal(t, api.TimedOut, c.run(short)[dead.name].State)
 }
 
-// salt#57357, salt#31739, ansible#7686, ansible#12735, and stardust 11: commands expire and are retried.
-func TestOfflineHost(t *testing.T) {
+// See salt#57357, salt#31739, ansible#7686 and ansible#12735.
+func TestCommandsForAnOfflineHostExpireAndAreRetried(t *testing.T) {
 	t.Parallel()
 	c := startLocalSwitch(t, offlineSoon)
 	absent := c.newAgent("web1") // enrolled, but never started
@@ -175,7 +174,6 @@ func TestOfflineHost(t *testing.T) {
 	assert.Equal(t, []string{api.OK, api.OK}, []string{results["web1"].State, results["web2"].State})
 }
 
-// meta 10.
 func TestMaintenanceDrainsCommands(t *testing.T) {
 	t.Parallel()
 	c := startLocalSwitch(t)
@@ -304,8 +302,8 @@ func advanceCommand(c *cluster, a *agent, g gate, step string) (id uint64, resum
 	return id, resume
 }
 
-// meta 1 to 4, with the Python example.
-func TestProcessor(t *testing.T) {
+// The processor is the Python example.
+func TestProcessorHandlesCallsAndIsRestarted(t *testing.T) {
 	t.Parallel()
 	c := startLocalSwitch(t)
 	a := c.startAgent("web1")

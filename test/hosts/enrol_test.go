@@ -40,8 +40,8 @@ func (a *agent) requireServing() {
 	require.Equal(a.cluster.T, "ping\n", result.Stdout, "%+v", result)
 }
 
-// meta 5: enrolment needs a valid name and token, and repeating it changes nothing.
-func TestJoin(t *testing.T) {
+// Enrolment needs a valid name and token, and repeating it changes nothing.
+func TestEnrolmentIsValidatedAndIdempotent(t *testing.T) {
 	t.Parallel()
 	c := startLocalSwitch(t)
 	a := c.newAgent("web1")
@@ -113,7 +113,6 @@ func TestNothingIsAllowedWithoutSettings(t *testing.T) {
 	assert.Contains(t, out, "other users may write")
 }
 
-// meta 6 and stardust 10: heartbeats, facts, metrics and history.
 func TestOnlineOfflineAndMetrics(t *testing.T) {
 	t.Parallel()
 	c := startLocalSwitch(t, offlineSoon)

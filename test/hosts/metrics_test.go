@@ -11,7 +11,7 @@ import (
 	"nekoq/services/testkit/process"
 )
 
-// stardust 10: every node serves the metrics of a host, whichever node received them, and names a node that is down.
+// Every node serves the metrics of a host, whichever node received them, and names a node that is down.
 func TestMetricsHistoryOnEveryNode(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t)

@@ -182,7 +182,7 @@ func (r *rollouts) packaged(platform, version string) api.AppSpec {
 	return spec
 }
 
-// stardust 14, nomad#10882
+// See nomad#10882.
 func TestReleasesOfPackages(t *testing.T) {
 	t.Parallel()
 	r := startRollouts(startLocalSwitch(t), 2)

@@ -48,8 +48,8 @@ func forwardToOrders([]string) {
 	log.Fatal(http.ListenAndServe(address, httputil.NewSingleHostReverseProxy(orders)))
 }
 
-// stardust 13: an app calls its agent, which gets a token, resolves the service and forwards the request.
-// That goes on without the cluster, also after the agent has restarted.
+// An app calls its agent, which gets a token, resolves the service and forwards the request. That goes on without
+// the cluster, also after the agent has restarted.
 func TestSidecarWithAndWithoutCluster(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "naming.ready_after=1s")

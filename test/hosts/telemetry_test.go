@@ -89,7 +89,6 @@ func getTraced(url string) (status int, traceID string, err error) {
 	return res.StatusCode, string(body), err
 }
 
-// row: stardust 15
 func TestAppsGetTracesAndLogs(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, process.StableLeader("naming.ready_after=1s")...)

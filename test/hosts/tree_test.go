@@ -18,7 +18,7 @@ import (
 	"nekoq/services/testkit/slow"
 )
 
-// meta 8: the leader of the middle cluster is killed while a command runs below it.
+// The leader of the middle cluster is killed while a command runs below it.
 func TestTreeSurvivesTheLossOfAChildLeader(t *testing.T) {
 	slow.Test(t, "it starts five servers and waits for an election")
 	t.Parallel()

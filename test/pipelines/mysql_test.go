@@ -9,7 +9,6 @@ import (
 	"nekoq/pipelines/pipelinestest"
 )
 
-// row: eventmesh 1
 func TestMySQLTableIsReplicatedAndVerified(t *testing.T) {
 	t.Parallel()
 	from, to := pipelinestest.MariaDBDatabase(t), pipelinestest.MariaDBDatabase(t)

@@ -25,8 +25,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// row: eventmesh 3, 6: a runtime changes to another node when one disappears. A dead or frozen runtime's
-// task moves and resumes at the committed position, and the old token commits nothing.
+// A runtime changes to another node when one disappears. A dead or frozen runtime's task moves and resumes at the
+// committed position, and the old token commits nothing.
 func TestTasksMoveAndLateWritesAreFenced(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, shortLease)
@@ -93,9 +93,9 @@ func TestTerminatedRuntimeHandsOver(t *testing.T) {
 	require.Zero(t, first.ExitCode())
 }
 
-// row: eventmesh 7: the position is committed only after the sink has succeeded, a sink that keeps failing
-// fails the task, and what is read ahead is bounded. A failed pipeline can be stopped.
-func TestFailingSink(t *testing.T) {
+// The position is committed only after the sink has succeeded, a sink that keeps failing fails the task, and what
+// is read ahead is bounded. A failed pipeline can be stopped.
+func TestFailingSinkCommitsNoPosition(t *testing.T) {
 	t.Parallel()
 	var mu sync.Mutex
 	var received []string
@@ -149,7 +149,7 @@ func TestFailingSink(t *testing.T) {
 	require.Len(t, slices.Compact(received), 5000, "failures cost no delivery attempts")
 }
 
-// row: eventmesh 8: totals, rate and timings are reported, and verify names the records that differ.
+// Totals, rate and timings are reported, and verify names the records that differ.
 func TestStatisticsAndVerification(t *testing.T) {
 	t.Parallel()
 	c := startLocalSwitch(t)
@@ -186,7 +186,7 @@ func TestStatisticsAndVerification(t *testing.T) {
 	require.ElementsMatch(t, []api.Difference{{Key: idOf(lines[0]), Kind: api.Missing}, {Key: idOf(lines[1]), Kind: api.Different}}, verified.Differences)
 }
 
-// row: eventmesh 11: changed filters, transforms and routes take effect without a restart.
+// Changed filters, transforms and routes take effect without a restart.
 func TestStepsChangeWhileRunning(t *testing.T) {
 	t.Parallel()
 	c := startLocalSwitch(t)

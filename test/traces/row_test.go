@@ -21,8 +21,6 @@ import (
 )
 
 // A team learns from an alert that a service fails, and follows it to the trace and the log of the cause.
-//
-// row: stardust 15
 func TestFromAlertToCause(t *testing.T) {
 	c := startCluster(t, "alerts.interval=100ms")
 	front := startGoService(t, c.sdkEnv("shop", c.Nodes[0].URL("")), false)

@@ -124,7 +124,6 @@ func run(t *testing.T, dir string, env map[string]string, program string, args .
 	return strings.TrimSpace(out.String())
 }
 
-// row: stardust 15
 func TestOfficialSDKs(t *testing.T) {
 	c := startCluster(t)
 	overGRPC, overHTTP := "https://"+c.enableGRPC(c.Nodes[2]), c.Nodes[1].URL("")

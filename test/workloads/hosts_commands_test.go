@@ -112,7 +112,7 @@ func TestCommandNeedsPermissionOnEveryHost(t *testing.T) {
 		require.Empty(t, succeed(t, outsider, &api.ListInvites, &operation.Empty{}).Invites)
 		require.Empty(t, succeed(t, outsider, &api.ListCommands, &api.ListCommandsRequest{}).Commands)
 
-		// stardust 11: the audit log has the caller, the arguments and the hosts.
+		// The audit log has the caller, the arguments and the hosts.
 		var records []string
 		for _, l := range succeed(t, s.root, &audit.List, &audit.ListRequest{}).Lines {
 			if l.Action == "run" {

@@ -42,7 +42,6 @@ func (s *site) awaitRun(job, state string) (found jobs.Run) {
 	return found
 }
 
-// meta 11
 func TestJobGraphReachesHosts(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startHosts(t)

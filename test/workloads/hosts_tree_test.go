@@ -60,7 +60,6 @@ func outcomesOf(results map[string]api.Result) map[string]string {
 	return outcomes
 }
 
-// meta 8
 func TestDeepCommandReachesGrandchildren(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		root := startHosts(t)

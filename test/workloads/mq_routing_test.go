@@ -9,8 +9,8 @@ import (
 	"nekoq/services/testkit/virtual"
 )
 
-// row: nekoq 12. Keys with * route; a queue gets one copy however many bindings match; the members
-// of a group share, and each group gets all.
+// Keys with * route; a queue gets one copy however many bindings match; the members of a group share, and each
+// group gets all.
 func TestRoutingAndSharing(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{})

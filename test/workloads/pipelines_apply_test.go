@@ -15,7 +15,6 @@ import (
 	"nekoq/services/testkit/virtual"
 )
 
-// row: eventmesh 1
 func TestApplyCreatesAndUpdates(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startPipelines(t)

@@ -23,7 +23,7 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// row: eventmesh 2: single pipelines; the command line acts on several.
+// These operations act on single pipelines; the command line acts on several.
 func TestStartStopRestartDelete(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startPipelines(t)

@@ -19,7 +19,6 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// row: eventmesh 4
 func TestHeartbeatsGetDurableAssignments(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
@@ -56,7 +55,6 @@ func TestHeartbeatsGetDurableAssignments(t *testing.T) {
 	})
 }
 
-// row: eventmesh 5
 func TestRuntimeFetchesItsTaskAndReportsStates(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startPipelines(t)

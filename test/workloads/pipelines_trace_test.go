@@ -49,8 +49,6 @@ func (s *site) requireNextIsTraced(queue string) {
 }
 
 // One of the jobs starts a process, so the clock is real.
-//
-// row: stardust 15
 func TestTraceContinuesThroughQueuePipelineAndJobs(t *testing.T) {
 	t.Parallel()
 	s := startPipelines(t, longLeases, func(c *configs.Config) {

@@ -65,7 +65,7 @@ func TestWorkers(t *testing.T) {
 }
 
 // A worker that was silent for too long loses its run, and what it says of it later does not
-// count (reports 12, 18 and 19 of the issue).
+// count.
 func lostWorker(w *jobSite) {
 	w.set("lost", worker("lost"))
 	frozen := w.register("lost", 1)

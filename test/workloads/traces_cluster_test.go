@@ -95,7 +95,6 @@ func joined[T any](items []T, text func(T) string) string {
 	return strings.Join(texts, " ")
 }
 
-// row: stardust 15
 func TestAnyNodeAnswersForTheCluster(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		var members []*member

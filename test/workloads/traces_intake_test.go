@@ -137,7 +137,6 @@ func partialSuccess(t *testing.T, rec *httptest.ResponseRecorder) ptraceotlp.Exp
 	return response.PartialSuccess()
 }
 
-// row: stardust 15
 func TestOTLPOverHTTP(t *testing.T) {
 	virtual.Run(t, "JSON has hexadecimal IDs and may have unknown fields", func(t *testing.T) {
 		r := startReceiver(t)
@@ -283,7 +282,6 @@ func TestFloodGets429AndIsCounted(t *testing.T) {
 	})
 }
 
-// row: stardust 15
 func TestSamplingByService(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		r := startReceiver(t)

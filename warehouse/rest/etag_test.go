@@ -59,7 +59,7 @@ func TestReadsByETag(t *testing.T) {
 	})
 }
 
-// row: nekoq 8. Compare and set by the headers of HTTP.
+// Compare and set by the headers of HTTP.
 func TestWritesByETag(t *testing.T) {
 	d := open(t)
 	const refused = "failed_precondition"

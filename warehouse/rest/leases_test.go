@@ -345,8 +345,8 @@ func TestWaiterThatGoesAway(t *testing.T) {
 	})
 }
 
-// row: nekoq 9: a path ends with a slash; first what exists, then what changes.
-func TestFolder(t *testing.T) {
+// The path must end with a slash.
+func TestFolderWatchListsKeysThenChanges(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		d := open(t)
 		d.ok("PUT", "/v1/warehouse/kv/f/a", "1")

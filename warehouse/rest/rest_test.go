@@ -138,8 +138,7 @@ func (d *door) has(a answer, want map[string]any) {
 	}
 }
 
-// row: nekoq 8
-func TestKeys(t *testing.T) {
+func TestKeyOperationsOverHTTP(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		d := open(t)
 		d.has(d.ok("PUT", "/v1/warehouse/kv/app/db%2Fx%20y%C3%A4?if_revision=0", "host=\x00\xff"),

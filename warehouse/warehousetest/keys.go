@@ -39,7 +39,7 @@ func get(t *testing.T, n *Node, key string, rev uint64) api.GetResult {
 	return r
 }
 
-// row: nekoq 8. What one node acknowledged, every node reads.
+// What one node acknowledged, every node reads.
 func testWrites(t *testing.T, nodes []*Node) {
 	last := uint64(1)
 	for i, n := range nodes {
@@ -79,7 +79,7 @@ func testWrites(t *testing.T, nodes []*Node) {
 	}
 }
 
-// row: nekoq 8. Users cannot write below /_sys/.
+// Users cannot write below /_sys/.
 func testRefusals(t *testing.T, nodes []*Node) {
 	ctx, n := wait.Context(t), nodes[len(nodes)-1]
 	put(t, n, "there", "v")
@@ -128,7 +128,7 @@ func testRefusals(t *testing.T, nodes []*Node) {
 	}
 }
 
-// row: nekoq 8. Counters that many writers raise by compare-and-set lose nothing.
+// Counters that many writers raise by compare-and-set lose nothing.
 func testCompareAndSet(t *testing.T, nodes []*Node) {
 	const writers, rounds = 6, 15
 	ctx := wait.Context(t)

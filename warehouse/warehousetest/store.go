@@ -16,7 +16,7 @@ import (
 
 func putOp(k, v string) api.Op { return api.Op{Put: &api.PutOp{Key: []byte(k), Value: []byte(v)}} }
 
-// row: nekoq 8. Transactions, deletes of ranges, counts, rollback and diff.
+// Transactions, deletes of ranges, counts, rollback and diff.
 func testTransactions(t *testing.T, nodes []*Node) {
 	ctx := wait.Context(t)
 	n := nodes[len(nodes)-1].KV
@@ -196,8 +196,7 @@ func testLocks(t *testing.T, nodes []*Node) {
 	}
 }
 
-// row: nekoq 10. The second node gets the first's name; after the holder dies another
-// wins, and both learn it.
+// The second node gets the first's name; after the holder dies another wins, and both learn it.
 func testAcquire(t *testing.T, nodes []*Node) {
 	ctx := wait.Context(t)
 	a, b := nodes[0].KV, nodes[len(nodes)-1].KV
@@ -265,7 +264,6 @@ func testAcquire(t *testing.T, nodes []*Node) {
 	}
 }
 
-// row: nekoq 9
 func testFolder(t *testing.T, nodes []*Node) {
 	ctx := wait.Context(t)
 	a, b := nodes[0].KV, nodes[len(nodes)-1].KV

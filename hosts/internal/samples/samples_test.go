@@ -105,8 +105,7 @@ func query(t *testing.T, s *Service, r *api.MetricsRequest) *api.MetricsHistory 
 	return history
 }
 
-// stardust 10: the metrics of a host are kept as a history.
-func TestHistory(t *testing.T) {
+func TestMetricsAreKeptAsHistory(t *testing.T) {
 	s := start(t, nil)
 	enrol(t, s, "web1", 10, 50, 99)
 	enrol(t, s, "web2", 98)

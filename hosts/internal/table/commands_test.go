@@ -147,7 +147,7 @@ func TestOutcomesAtTheDeadline(t *testing.T) {
 	require.Equal(t, []string{api.Lost, api.TimedOut}, f.states(id))
 }
 
-// stardust 11: a command waits for an offline host until it expires, and holds up no batch.
+// A command waits for an offline host until it expires, and holds up no batch.
 func TestCommandWaitsForOfflineHosts(t *testing.T) {
 	f := newFleet(t, "late", "never", "online")
 	f.must(KindPresence, &Presence{Host: "late"})
@@ -195,7 +195,7 @@ func TestEnrolmentErrors(t *testing.T) {
 	f.must(KindInviteCreate, &Invite{ID: "once", SecretHash: "s", Area: "prod", UsesLeft: 1, Expires: int64(time.Hour)})
 	f.must(KindInviteCreate, &Invite{ID: "short", SecretHash: "s", Area: "prod", UsesLeft: 1, Expires: 1})
 	first := &Enrolment{Invite: "once", SecretHash: "s", Name: "b", KeyHash: "b", Hardware: "b"}
-	require.Equal(t, f.must(KindEnrol, first), f.must(KindEnrol, first), "meta 5: enrolment is idempotent")
+	require.Equal(t, f.must(KindEnrol, first), f.must(KindEnrol, first), "enrolment is idempotent")
 
 	for want, p := range map[string]*Enrolment{
 		"used up":              {Invite: "once", SecretHash: "s", Name: "c", KeyHash: "c"},

@@ -111,9 +111,9 @@ func pass(t *testing.T, from, to *Registry) {
 	require.NoError(t, err)
 }
 
-// row: ayb 3, 4, 5, nekoq 6: 15 seconds of silence make an instance critical, a heartbeat makes it
-// well again, 30 seconds end it, and then a heartbeat asks to register again.
-func TestSilence(t *testing.T) {
+// After 15 seconds of silence an instance is critical, and a heartbeat makes it healthy again. After 30 seconds it
+// is removed, and a heartbeat is told to register again.
+func TestSilentInstanceTurnsCriticalThenExpires(t *testing.T) {
 	var now time.Duration
 	r := at(0, &now)
 	v := put(r, "p", "a", 1)

@@ -145,7 +145,6 @@ func TestSinkNeverChangesValues(t *testing.T) {
 	db.wantRows("SELECT COUNT(*) FROM t", "0")
 }
 
-// row: eventmesh 7
 func TestOneBadRowOfAThousand(t *testing.T) {
 	db := newDatabase(t)
 	db.exec("CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(3)); INSERT INTO t VALUES (0, 'old')")
@@ -189,7 +188,6 @@ func TestUpsertKeepsRowsWithOtherKeys(t *testing.T) {
 	db.wantRows("SELECT * FROM t ORDER BY id", "1,c;2,b;3,a")
 }
 
-// row: eventmesh 6
 func TestSinkFencesAndForgetsOldEpochs(t *testing.T) {
 	db := newDatabase(t)
 	db.exec("CREATE TABLE t (id INT PRIMARY KEY)")
@@ -317,7 +315,6 @@ func TestWritesAndRestartsDuringCopy(t *testing.T) {
 	to.wantRows("SELECT * FROM t", from.exec("SELECT * FROM t"))
 }
 
-// row: eventmesh 8
 func TestInspectNamesDifferences(t *testing.T) {
 	db := newDatabase(t)
 	db.exec("CREATE TABLE t (id INT PRIMARY KEY, d DECIMAL(5,2), j JSON, at TIMESTAMP(3) NULL, extra INT DEFAULT 1)")

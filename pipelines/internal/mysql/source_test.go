@@ -98,7 +98,6 @@ func wantSequence(t *testing.T, records []connector.Record) {
 	}
 }
 
-// row: eventmesh 6
 func TestResumeInsideTransaction(t *testing.T) {
 	for _, compressed := range []bool{false, true} {
 		t.Run(fmt.Sprint("compressed=", compressed), func(t *testing.T) {

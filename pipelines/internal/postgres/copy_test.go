@@ -12,7 +12,6 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// row: eventmesh 1
 func TestSourceCopiesInKeyOrderWithoutSideEffects(t *testing.T) {
 	f := newSourceFixture(t, api.ModeCopy, `CREATE TABLE empty (id int PRIMARY KEY);
 		CREATE TYPE mood AS ENUM ('sad', 'glad');

@@ -24,7 +24,6 @@ func insertedItem(id int) string {
 	return fmt.Sprintf(`public.items.insert {"key":{"id":%d},"before":null,"after":{"id":%[1]d,"name":null}}`, id)
 }
 
-// row: eventmesh 1
 func TestSourceFollowsChanges(t *testing.T) {
 	f := newSourceFixture(t, api.ModeFollow, itemsTable+`INSERT INTO items VALUES (0); CREATE TABLE heir () INHERITS (items);
 		CREATE SCHEMA "Sh op"; CREATE TABLE "Sh op"."a"".b" (x text, y int, v int, PRIMARY KEY (x, y));
@@ -72,7 +71,6 @@ func TestSourceAdvancesTheSlotWhenOnlyOtherTablesAreWritten(t *testing.T) {
 	f.await(f.slotColumn("confirmed_flush_lsn - '0/0' >= " + end))
 }
 
-// row: eventmesh 7
 func TestSourceConfirmsOnlyWhatIsCommitted(t *testing.T) {
 	t.Parallel()
 	f := newSourceFixture(t, api.ModeFollow, itemsTable, "items")
@@ -94,7 +92,6 @@ func TestSourceConfirmsOnlyWhatIsCommitted(t *testing.T) {
 	require.Zero(t, f.source.Progress().Lag)
 }
 
-// row: eventmesh 6
 func TestSourceResumesInsideACopyTransaction(t *testing.T) {
 	const rows = 3500
 	f := newSourceFixture(t, api.ModeFollow, itemsTable, "items")

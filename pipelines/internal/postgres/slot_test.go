@@ -55,7 +55,6 @@ func TestSourceNoticesAReplacedTable(t *testing.T) {
 	requireReset(t, f.failure(), "dropped and created again")
 }
 
-// row: eventmesh 6
 func TestSourceTakesTheSlotFromAnOldConnection(t *testing.T) {
 	old := newSourceFixture(t, api.ModeFollow, itemsTable, "items")
 	start := old.start()

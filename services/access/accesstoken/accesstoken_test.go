@@ -12,7 +12,7 @@ import (
 	"nekoq/services/errs"
 )
 
-// Tokens that somebody made himself are refused (trust case 13: Nacos' known signing key).
+// Nacos had a well-known signing key, with which anybody could make tokens.
 func TestForgedTokensAreRefused(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	public, private, err := ed25519.GenerateKey(nil)

@@ -176,7 +176,7 @@ func TestFilesAreFollowed(t *testing.T) {
 }
 
 // Certificates of clients are judged by their authority, their time, their use, and the list of
-// revoked ones; that ends old connections too (row 6 of the reports in trust.md).
+// revoked ones; that ends old connections too.
 func TestClientCertificates(t *testing.T) {
 	f := newFixture(t)
 	ca, foreign := tlstest.New(t, f.clock.Now()), tlstest.New(t, f.clock.Now())

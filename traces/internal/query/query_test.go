@@ -280,7 +280,6 @@ func TestFindMergesInOrder(t *testing.T) {
 	require.Equal(t, []string{"03"}, find(api.FindRequest{Failed: true}))
 }
 
-// row: stardust 15
 func TestMissingDataNeverResolvesAnAlert(t *testing.T) {
 	a, b, c := startCluster(t)
 	state := func(condition int, rule alertsapi.Rule) string {

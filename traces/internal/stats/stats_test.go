@@ -89,7 +89,6 @@ func sum[K comparable](summaries Summaries[K]) (count float64) {
 	return count
 }
 
-// row: stardust 15
 func TestPercentilesOfFewSpansUseTheNearestRank(t *testing.T) {
 	var s Summary
 	s.add(300e6, 1, false)

@@ -20,7 +20,6 @@ func any1(key, value string) PutCommand {
 	return PutCommand{Key: []byte(key), Value: []byte(value), IfRevision: AnyRevision}
 }
 
-// row: nekoq 8. Revisions count as etcd's do.
 func TestRevisionsCountAsEtcd(t *testing.T) {
 	s := openStore(t)
 	if rev := s.meta().Revision; rev != 1 {
@@ -157,7 +156,7 @@ func TestTTLLeases(t *testing.T) {
 	}
 }
 
-// row: nekoq 8. The same log gives the same state on every node.
+// The same log gives the same state on every node.
 func TestReplay(t *testing.T) {
 	r := rand.New(rand.NewPCG(7, 7))
 	var cmds []command.Command

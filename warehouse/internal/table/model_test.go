@@ -97,8 +97,7 @@ func newModelled(rt *rapid.T, reg *state.Registry) (*store, *model) {
 	return s, &model{rev: 1}
 }
 
-// row: nekoq 8
-func TestModel(t *testing.T) {
+func TestStoreAgreesWithModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		s, m := newModelled(rt, registry())
 		acts := m.actions(s)

@@ -15,7 +15,7 @@ import (
 	"nekoq/services/localswitch"
 )
 
-// row: nekoq 15: a backup is taken, checked and put back by commands, each of which says what it found.
+// A backup is taken, checked and put back by commands, each of which says what it found.
 func TestBackupCommands(t *testing.T) {
 	node := localswitch.ForTest(t).App()
 	s, dir := setup{connect: on(node)}, t.TempDir()

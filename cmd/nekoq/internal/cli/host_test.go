@@ -139,7 +139,7 @@ func TestHostRunRejectsBadCommandLines(t *testing.T) {
 	assert.Empty(t, s.received(api.Dispatch.Method))
 }
 
-// meta 8 and 9, salt#31739 and salt#30528.
+// See salt#31739 and salt#30528.
 func TestHostRunKeepsStreamsApartAndNamesFailedHosts(t *testing.T) {
 	r := serveScript(t, commandWith(
 		api.Result{Host: "web1", State: api.Failed, ExitStatus: new(3), Stdout: "a\nb", Stderr: "full\n"},

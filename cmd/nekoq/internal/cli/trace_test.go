@@ -58,7 +58,6 @@ func TestTraceShowBoundsTheWidthOfADeepTrace(t *testing.T) {
 	assert.Less(t, len(r.out), 120*api.MaxTraceSpans)
 }
 
-// row: stardust 15
 func TestTraceTextCannotControlTheTerminal(t *testing.T) {
 	const text = "x\x1b[2J\r\u009b\u202e\nforged"
 	partial := api.Coverage{MissingNodes: []string{"n2", "n3"}}

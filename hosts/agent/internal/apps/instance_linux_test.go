@@ -19,7 +19,7 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// meta 4, stardust 12: a killed process is restarted every time, and other apps are unaffected.
+// A killed process is restarted every time, and other apps are unaffected.
 func TestRestartAfterEveryKill(t *testing.T) {
 	r := newRig(t)
 	release := r.script(1, idle)
@@ -91,8 +91,7 @@ func TestCrashLoopAndUnchangedStateAreNotReported(t *testing.T) {
 	r.await(func(s api.InstanceReport) bool { return s.Restarts >= 10 }) // the status can lag behind the output
 }
 
-// stardust 12: too much memory.
-func TestRestartForMemory(t *testing.T) {
+func TestRestartForTooMuchMemory(t *testing.T) {
 	r := newRig(t, func(t *timings) { t.grace = time.Second }) // a child that is forked during the stop gets no SIGTERM
 	release := r.script(1, `mkdir "$NEKOQ_DATA_DIR/once" || `+idle+"\ndd if=/dev/zero bs=32M count=1 | sleep 600")
 	release.Spec.Restart.Memory = "16MiB"
@@ -102,7 +101,7 @@ func TestRestartForMemory(t *testing.T) {
 	require.Contains(t, s.Message, "more than the limit of 16MiB")
 }
 
-// stardust 12: a changed file, also while the agent is not running.
+// The file may also change while the agent is not running.
 func TestRestartForAChangedFile(t *testing.T) {
 	r := newRig(t)
 	file := filepath.Join(r.dir, "shop.conf")
@@ -120,7 +119,6 @@ func TestRestartForAChangedFile(t *testing.T) {
 	require.Equal(t, 2, r.await(replaced(s)).Restarts)
 }
 
-// stardust 12: failed checks.
 func TestRestartForFailedChecks(t *testing.T) {
 	r := newRig(t)
 	release := r.server(1)
@@ -171,7 +169,7 @@ func TestDeregistersBeforeTheStop(t *testing.T) {
 	require.False(t, alive(s.PID))
 }
 
-// stardust 12, nomad#5593: the same process after a restart of the agent, and none after a stop.
+// The process is the same after a restart of the agent, and is gone after a stop (nomad#5593).
 func TestAdoptThenRemove(t *testing.T) {
 	r := newRig(t)
 	release := r.script(1, `echo kept >"$NEKOQ_DATA_DIR/file"; sleep 600 & echo $!; wait`)

@@ -17,7 +17,7 @@ func undoneTo(release uint64) func(api.InstanceReport) bool {
 	return func(s api.InstanceReport) bool { return s.StepError != "" && s.Release == release && healthy(s) }
 }
 
-// stardust 14: staging disturbs nothing, and a rollback needs no download.
+// Staging disturbs nothing, and a rollback needs no download.
 func TestStageSwitchAndRollBack(t *testing.T) {
 	r := newRig(t)
 	r.deploy(1, r.script(1, idle))

@@ -34,7 +34,6 @@ func parse(t *testing.T, text string) *policy.Policy {
 	return p
 }
 
-// stardust 11: commands are allow-listed.
 func TestPatternsMatchWholeArguments(t *testing.T) {
 	p := parse(t, sample)
 	reload := p.Commands["reload"]

@@ -22,7 +22,7 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// stardust 13: the sidecar adds the token, and changes nothing else in either direction.
+// The sidecar adds the token, and changes nothing else in either direction.
 func TestForwardsRequestAndResponseUnchanged(t *testing.T) {
 	received := make(chan *http.Request, 1)
 	url := sidecarFor(t, provider(t, func(w http.ResponseWriter, r *http.Request) {

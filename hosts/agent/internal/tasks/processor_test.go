@@ -45,7 +45,6 @@ func serveProcessor(t *testing.T, socket string) {
 	t.Cleanup(server.Stop)
 }
 
-// meta 1 and 2.
 func TestProcessorOutcomes(t *testing.T) {
 	h := newHost(t)
 	call := func(kind, body string, limit time.Duration) *api.ResultReport {

@@ -109,7 +109,6 @@ func (h *host) touch(name string) {
 // untilGo blocks a script until the file "go" exists, or the test's directory is gone.
 const untilGo = `while [ ! -e go ] && [ -d "$PWD" ]; do sleep 0.02; done`
 
-// meta 9.
 func TestStreamsAndExitStatus(t *testing.T) {
 	h := newHost(t)
 	r := h.run(h.script("echo out; echo err >&2; exit 3"))
@@ -205,7 +204,6 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// meta 10.
 func TestMaintenanceDrainsAndRefusesForGood(t *testing.T) {
 	h := newHost(t)
 	h.Submit(h.script("echo >begun; " + untilGo))

@@ -49,8 +49,7 @@ func load(data string) *event.Event {
 	return e
 }
 
-// row: eventmesh 9
-func TestMatch(t *testing.T) {
+func TestPatternsMatchEvents(t *testing.T) {
 	for _, c := range cases {
 		p, err := Compile([]byte(`{"data": ` + c.pattern + `}`))
 		require.NoError(t, err, c.pattern)

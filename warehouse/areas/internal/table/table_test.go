@@ -130,8 +130,8 @@ func (m model) remove(name string) errs.Code {
 	return ""
 }
 
-// row: nekoq 3, 5 (level list). The tables, the index and the model agree after
-// any sequence of commands, and a refused command changes nothing.
+// The tables, the index and the model agree after any sequence of commands, and a rejected command changes
+// nothing.
 func TestTreeAgreesWithModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		s := open(rt, t.TempDir())

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/heartbeat"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/internal/table"
 	"nekoq/services/errs"
@@ -31,6 +32,7 @@ type leader struct {
 
 	mu        sync.Mutex
 	runtimes  map[table.Holder]*runtime
+	leases    *heartbeat.Tracker[table.Holder] // has the same keys as runtimes
 	probes    []*probe
 	losses    map[lossKey]losses
 	blocked   map[string]blockage           // pipelines with a task that cannot be assigned
@@ -58,7 +60,6 @@ type runtime struct {
 	api.Runtime
 	presence presence
 	leaving  bool
-	seen     time.Time
 	reports  map[taskID]report
 
 	planned presence // the presence that tasks were published for
@@ -80,13 +81,16 @@ type report struct {
 }
 
 // checkInterval is how often leases are checked.
-func (s *Service) checkInterval() time.Duration { return min(time.Second, s.cfg.HeartbeatInterval/2) }
+func (s *Service) checkInterval() time.Duration {
+	return heartbeat.CheckInterval(s.cfg.HeartbeatInterval)
+}
 
 // lead runs while this node is the leader.
 func (s *Service) lead(ctx context.Context, _ uint64) {
 	ctx = asNode(ctx)
 	l := &leader{Service: s, term: ctx, wake: make(chan struct{}, 1), runtimes: map[table.Holder]*runtime{}, changed: make(chan struct{})}
 	l.losses = map[lossKey]losses{}
+	l.leases = heartbeat.NewTracker[table.Holder](s.deps.Clock, s.cfg.Lease, s.checkInterval()+s.cfg.Lease/2)
 	s.leader.Store(l)
 	defer s.leader.Store(nil)
 
@@ -100,7 +104,7 @@ func (s *Service) lead(ctx context.Context, _ uint64) {
 
 	p := &planner{leader: l}
 	var permissions <-chan struct{} // nil without pipelines
-	for stale, checked := true, s.deps.Clock.Now(); ctx.Err() == nil; {
+	for stale := true; ctx.Err() == nil; {
 		if stale {
 			permissions = s.deps.Owners.Changed()
 			if stale = p.run(ctx); len(p.definitions) == 0 {
@@ -132,9 +136,7 @@ func (s *Service) lead(ctx context.Context, _ uint64) {
 		}
 		stopTimer()
 
-		now := s.deps.Clock.Now()
-		stale = l.expire(now, now.Sub(checked) > s.checkInterval()+s.cfg.Lease/2) || stale
-		checked = now
+		stale = l.expire() || stale
 	}
 }
 
@@ -144,26 +146,23 @@ func (l *leader) hasRuntimes() bool {
 	return len(l.runtimes) > 0
 }
 
-// expire ends the leases of silent runtimes, and reports whether there were any. After this process
-// was suspended, the silence is not their fault.
-func (l *leader) expire(now time.Time, suspended bool) (expired bool) {
+// expire ends the leases of silent runtimes, and reports whether there were any.
+func (l *leader) expire() (expired bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	for holder, r := range l.runtimes {
-		switch {
-		case suspended:
-			r.seen = now
-		case now.Sub(r.seen) <= l.cfg.Lease:
+	for _, holder := range l.leases.Expired() {
+		switch r := l.runtimes[holder]; {
 		case r.planned == departed:
 			delete(l.runtimes, holder)
 		case r.presence != departed:
 			l.deps.Logger.Warn("the lease of a pipeline runtime has expired", "runtime", r.Name, "lease", l.cfg.Lease)
-			l.noteLoss(r, now)
+			l.noteLoss(r, l.deps.Clock.Now())
 			l.depart(r)
 			expired = true
 		}
 	}
+	l.leases.Retain(func(holder table.Holder) bool { return l.runtimes[holder] != nil })
 	return expired
 }
 
@@ -255,7 +254,8 @@ func (l *leader) heartbeat(q *api.PollRequest) (*runtime, error) {
 		r.planned = inherited // what was published before is void
 		signal(l.wake)
 	}
-	r.Runtime, r.seen, r.presence, r.leaving = q.Runtime, now, connected, q.Leaving
+	l.leases.Record(holder)
+	r.Runtime, r.presence, r.leaving = q.Runtime, connected, q.Leaving
 	if q.Leaving {
 		l.depart(r)
 		return r, nil
@@ -367,8 +367,10 @@ type runtimesRequest struct {
 func (l *leader) listRuntimes(ctx context.Context, q *runtimesRequest) (*api.RuntimeList, error) {
 	list := &api.RuntimeList{Runtimes: []api.RuntimeStatus{}}
 	err := l.await(ctx, q.Wait, func() bool {
+		last := l.leases.Last()
 		for _, r := range l.connectedRuntimes() {
-			status := api.RuntimeStatus{Runtime: r.Runtime, Tasks: []string{}, LastSeen: r.seen.UTC()}
+			seen := last[table.Holder{Runtime: r.Name, Instance: r.Instance}]
+			status := api.RuntimeStatus{Runtime: r.Runtime, Tasks: []string{}, LastSeen: seen.UTC()}
 			for i := range r.tasks {
 				status.Tasks = append(status.Tasks, fmt.Sprintf("%s/%d", r.tasks[i].Pipeline, r.tasks[i].Index))
 			}

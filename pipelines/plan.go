@@ -254,7 +254,8 @@ func (l *leader) candidates(entries []*table.Entry) map[table.Holder]*candidate 
 	for _, e := range entries {
 		for _, t := range e.Tasks {
 			if t.Assigned() && l.runtimes[t.Holder] == nil {
-				l.runtimes[t.Holder] = &runtime{Runtime: api.Runtime{Name: t.Runtime, Instance: t.Instance}, seen: l.deps.Clock.Now()}
+				l.runtimes[t.Holder] = &runtime{Runtime: api.Runtime{Name: t.Runtime, Instance: t.Instance}}
+				l.leases.Expect(t.Holder)
 			}
 		}
 	}

@@ -47,7 +47,7 @@ type Registry struct {
 // New returns a registry. Run must be running for streams and heartbeats to work.
 func New(d platform.Deps, cfg Config) *Registry {
 	r := &Registry{Deps: d, cfg: cfg, streams: map[*stream]struct{}{}, byHost: map[string][]*stream{}, onSample: func(string, api.Sample) {}}
-	r.liveness.init()
+	r.liveness.init(d.Clock, cfg.OfflineAfter)
 	r.AddFeed(lineageFeed)
 	d.Replica.OnLeader("hosts.liveness", r.detectFailures)
 	return r

@@ -12,6 +12,8 @@ import (
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
+	"nekoq/internal/heartbeat"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/record"
@@ -22,20 +24,21 @@ import (
 
 // liveness keeps heartbeats in memory. Only the changes between online and offline go into the log.
 type liveness struct {
-	wake chan struct{} // pending is not empty
+	tracker *heartbeat.Tracker[string] // used on the leader
+	wake    chan struct{}              // pending is not empty
 
 	mu      sync.Mutex
-	pending map[string]struct{}  // heard by this node, and not yet passed on
-	failure error                // of the last attempt to pass them on
-	last    map[string]time.Time // on the leader: the last heartbeat of each host
+	pending map[string]struct{} // heard by this node, and not yet passed on
+	failure error               // of the last attempt to pass them on
 }
 
-func (l *liveness) init() {
-	l.wake, l.pending, l.last = make(chan struct{}, 1), map[string]struct{}{}, map[string]time.Time{}
+func (l *liveness) init(c clock.Clock, offlineAfter time.Duration) {
+	l.tracker = heartbeat.NewTracker[string](c, offlineAfter, offlineAfter/2)
+	l.wake, l.pending = make(chan struct{}, 1), map[string]struct{}{}
 }
 
 // period is how often nodes pass heartbeats on, and the leader checks them.
-func (r *Registry) period() time.Duration { return min(time.Second, r.cfg.HeartbeatInterval/2) }
+func (r *Registry) period() time.Duration { return heartbeat.CheckInterval(r.cfg.HeartbeatInterval) }
 
 func (r *Registry) heartbeat(ctx context.Context, beat *api.Heartbeat) (*api.HeartbeatAck, error) {
 	var host *table.Host
@@ -143,16 +146,11 @@ func (r *Registry) exchange(_ context.Context, q *api.Heartbeats) (*api.LastHear
 		return nil, errs.New(errs.NoLeader, "node %s is no longer the leader", r.Replica.NodeID())
 	}
 
-	now := r.Clock.Now()
-	r.liveness.mu.Lock()
-	defer r.liveness.mu.Unlock()
-	for _, host := range q.Hosts {
-		r.liveness.last[host] = now
-	}
+	r.liveness.tracker.Record(q.Hosts...)
 	if !q.Query {
 		return &api.LastHeartbeats{}, nil
 	}
-	return &api.LastHeartbeats{Last: maps.Clone(r.liveness.last)}, nil
+	return &api.LastHeartbeats{Last: r.liveness.tracker.Last()}, nil
 }
 
 // detectFailures runs on the leader, and marks silent hosts as offline.
@@ -161,9 +159,8 @@ func (r *Registry) detectFailures(ctx context.Context, _ uint64) {
 	defer changes.Close()
 
 	// A new leader has heard nothing yet, and agents may still be looking for a live node.
-	checked := r.Clock.Now()
-	notBefore := checked.Add(2 * r.cfg.OfflineAfter)
-	var online map[string]time.Time
+	r.liveness.tracker.Grace(2 * r.cfg.OfflineAfter)
+	var online map[string]bool
 	for stale := true; ; {
 		if stale {
 			loaded, err := r.loadOnline(ctx, online)
@@ -171,26 +168,19 @@ func (r *Registry) detectFailures(ctx context.Context, _ uint64) {
 				online = loaded
 			}
 		}
+		r.markOffline(ctx, r.silent(online))
+
 		if len(online) == 0 && !stale {
 			if _, _, err := changes.Next(ctx); err != nil {
 				return
 			}
-			stale, checked = true, r.Clock.Now()
+			stale = true
 			continue
 		}
 
 		if !r.Sleep(ctx, r.period()) {
 			return
 		}
-		now := r.Clock.Now()
-		if now.Sub(checked) > r.cfg.OfflineAfter/2 { // this process was suspended, not the hosts
-			notBefore = now.Add(r.cfg.OfflineAfter)
-		}
-		if now.After(notBefore) {
-			r.markOffline(ctx, r.silent(online, now))
-		}
-		checked = r.Clock.Now()
-
 		events, missed, err := changes.Poll()
 		if err != nil {
 			return
@@ -199,16 +189,14 @@ func (r *Registry) detectFailures(ctx context.Context, _ uint64) {
 	}
 }
 
-// loadOnline returns the online hosts, each with the time at which this leader first saw it online.
-func (r *Registry) loadOnline(ctx context.Context, before map[string]time.Time) (map[string]time.Time, error) {
-	now, online, enrolled := r.Clock.Now(), map[string]time.Time{}, map[string]bool{}
+// loadOnline returns the online hosts, and starts the timeout of those that were not online before.
+func (r *Registry) loadOnline(ctx context.Context, before map[string]bool) (map[string]bool, error) {
+	online, enrolled := map[string]bool{}, map[string]bool{}
 	err := r.Read(ctx, replica.Stale, func(view *state.View) error {
 		return table.ScanHosts(view, "", func(h *table.Host) bool {
 			enrolled[h.Name] = true
-			if seen, ok := before[h.Name]; h.Online && ok {
-				online[h.Name] = seen
-			} else if h.Online {
-				online[h.Name] = now
+			if h.Online {
+				online[h.Name] = true
 			}
 			return true
 		})
@@ -217,21 +205,18 @@ func (r *Registry) loadOnline(ctx context.Context, before map[string]time.Time) 
 		return nil, err
 	}
 
-	r.liveness.mu.Lock()
-	defer r.liveness.mu.Unlock()
-	maps.DeleteFunc(r.liveness.last, func(host string, _ time.Time) bool { return !enrolled[host] })
+	r.liveness.tracker.Retain(func(host string) bool { return enrolled[host] })
+	for host := range online {
+		if !before[host] {
+			r.liveness.tracker.Expect(host)
+		}
+	}
 	return online, nil
 }
 
-func (r *Registry) silent(online map[string]time.Time, now time.Time) (hosts []string) {
-	r.liveness.mu.Lock()
-	defer r.liveness.mu.Unlock()
-	for host, seen := range online {
-		if now.Sub(seen) > r.cfg.OfflineAfter && now.Sub(r.liveness.last[host]) > r.cfg.OfflineAfter {
-			hosts = append(hosts, host)
-		}
-	}
-	return hosts
+// silent returns the online hosts whose heartbeats have stopped.
+func (r *Registry) silent(online map[string]bool) []string {
+	return slices.DeleteFunc(r.liveness.tracker.Expired(), func(host string) bool { return !online[host] })
 }
 
 // markOffline proposes concurrently, so that the commands share log entries. The next check repeats what fails.

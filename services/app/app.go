@@ -23,6 +23,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"nekoq/configs"
+	"nekoq/internal/idempotency"
 	"nekoq/services/access"
 	"nekoq/services/alerts"
 	"nekoq/services/app/system"
@@ -35,7 +36,6 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/gateway/consul"
 	"nekoq/services/httpapi"
-	"nekoq/services/internal/idempotency"
 	"nekoq/services/lease"
 	"nekoq/services/lifecycle"
 	"nekoq/services/limits"

@@ -14,10 +14,10 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/gin-gonic/gin"
 
+	"nekoq/internal/idempotency"
 	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/errs"
-	"nekoq/services/internal/idempotency"
 	"nekoq/services/operation"
 )
 

@@ -16,10 +16,10 @@ import (
 	"github.com/gin-gonic/gin"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/internal/idempotency"
 	"nekoq/services/auth"
 	"nekoq/services/doors"
 	"nekoq/services/errs"
-	"nekoq/services/internal/idempotency"
 	"nekoq/services/operation"
 	"nekoq/services/telemetry"
 )

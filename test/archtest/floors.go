@@ -44,7 +44,7 @@ var rooms = []room{
 	{"internal/leader", 2, 2, "background loops that run on the leader"},
 	{"internal/longpoll", 2, 2, "requests that wait for a change"},
 	{"services/internal/link", 2, 1, "what connections of framed protocols share"},
-	{"services/internal/idempotency", 2, 2, "the first responses to requests with an idempotency key"},
+	{"internal/idempotency", 2, 2, "the first responses to requests with an idempotency key"},
 	{"services/internal/shape", 2, 1, "the declared limits of requests"},
 	{"services/doors", 2, 2, "what all doors share"},
 	{"services/grpcserver", 2, 2, "gRPC over HTTP/2, for doors"},

@@ -131,7 +131,7 @@ var writesTwice = map[string]string{
 	"services/alerts.Service.adoptRules":              background,
 	"services/alerts.Service.send":                    background,
 	"services/audit.Service.maintain":                 background,
-	"services/internal/idempotency.Store.Expire":      background,
+	"internal/idempotency.Store.Expire":               background,
 	"services/peer.driver.beginTrust":                 background,
 	"services/peer.driver.initCluster":                background,
 	"services/peer.driver.leadTrust":                  background,

@@ -24,6 +24,7 @@ import (
 
 	"nekoq/configs"
 	"nekoq/internal/idempotency"
+	"nekoq/server/consul"
 	"nekoq/services/access"
 	"nekoq/services/alerts"
 	"nekoq/services/app/system"
@@ -34,7 +35,6 @@ import (
 	"nekoq/services/doors"
 	"nekoq/services/doors/tlsdoor"
 	"nekoq/services/errs"
-	"nekoq/services/gateway/consul"
 	"nekoq/services/httpapi"
 	"nekoq/services/lease"
 	"nekoq/services/lifecycle"

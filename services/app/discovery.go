@@ -8,7 +8,7 @@ import (
 	"nekoq/naming"
 	"nekoq/naming/api"
 	"nekoq/naming/dns"
-	"nekoq/services/gateway/consul"
+	"nekoq/server/consul"
 	"nekoq/services/operation"
 	"nekoq/warehouse/areas"
 )

@@ -11,6 +11,6 @@
 // goroutine. After that a Server is safe for concurrent use. A gin.Context must
 // not be kept beyond its handler; the request's context.Context may be.
 //
-// Importers: the services' rest packages, the portal, services/gateway and the
+// Importers: the services' rest packages, the portal, server/consul and the
 // composition in services/app and services/localswitch.
 package httpapi

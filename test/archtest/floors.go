@@ -89,7 +89,7 @@ var rooms = []room{
 	{"hosts/uplink", 4, 3, "the link of a child cluster to its parent"},
 	{"scheduling/jobfile", 4, 1, "job files, parsed like configuration items"},
 	{"scheduling/cronjob", 4, 1, "Kubernetes CronJob manifests as jobs"},
-	{"services/gateway", 4, 1, "protocol doors that span services"},
+	{"server/consul", 4, 1, "protocol doors that span services"},
 	{"portal", 4, 1, "the console"},
 	{"services/internal/format3", 4, 1, "the migration of data directories of format 3"},
 	{"configs", 5, 1, "the one configuration"},
@@ -135,7 +135,7 @@ func under(roots ...string) func(string) bool {
 }
 
 func isDoor(pkg string) bool {
-	return path.Base(pkg) == "rest" || under("services/httpapi", "services/app/system", "services/app/internal/apidoc", "services/gateway", "portal")(pkg)
+	return path.Base(pkg) == "rest" || under("services/httpapi", "services/app/system", "services/app/internal/apidoc", "server/consul", "portal")(pkg)
 }
 
 var externals = []external{

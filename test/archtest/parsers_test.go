@@ -26,7 +26,7 @@ var boundedBy = []struct{ library, pkg, bound string }{
 	{"github.com/tidwall/gjson", "pipelines", "the depth of a record is checked first"},
 	{"github.com/santhosh-tekuri/jsonschema", "warehouse/config/internal/schema", "the sandbox"},
 	{"text/template", "scheduling", "measureTemplate, and the budget of a run"},
-	{"github.com/hashicorp/go-bexpr", "services/gateway/consul", "parseFilter"},
+	{"github.com/hashicorp/go-bexpr", "server/consul", "parseFilter"},
 	{"github.com/aymanbagabas/go-udiff", "warehouse/config", "unified reserves for each line"},
 	{"github.com/aymanbagabas/go-udiff", "scheduling", "the size of a definition"},
 
@@ -38,7 +38,7 @@ var boundedBy = []struct{ library, pkg, bound string }{
 	{"go.yaml.in/yaml", "scheduling/jobfile", "it only writes"},
 	{"github.com/magiconair/properties", "warehouse/config/format", "measureProperties"},
 
-	{dynamicRegexp, "services/gateway/consul", "limits.RegexpSize"},
+	{dynamicRegexp, "server/consul", "limits.RegexpSize"},
 	{dynamicRegexp, "hosts/agent/internal/policy", "only the host's administrator writes the file"},
 	{dynamicRegexp, "deploy/module", "a tool for maintainers"},
 }

@@ -20,14 +20,14 @@ const (
 // writesTwice has every function that can write after an earlier write, with the reason why that is safe.
 var writesTwice = map[string]string{
 	// The first write is taken back if the second is rejected.
-	"mq.Service.setLog":                         "the definition is reverted if JetStream rejects the stream; otherwise the error says that it stays",
-	"services/gateway/consul.Door.storeSession": revokesLease,
-	"warehouse.Service.Claim":                   revokesLease,
-	"warehouse/etcd.Door.Campaign":              revokesLease,
-	"warehouse/etcd.Door.Lock":                  revokesLease,
-	"cmd/nekoq/internal/cli/lock.app.hold":      revokesLease,
-	"warehouse/etcd.Door.MemberAdd":             "the second write takes the first back",
-	"services/backup.Files.Restore":             "it works in a directory of its own, which a failure removes",
+	"mq.Service.setLog":                    "the definition is reverted if JetStream rejects the stream; otherwise the error says that it stays",
+	"server/consul.Door.storeSession":      revokesLease,
+	"warehouse.Service.Claim":              revokesLease,
+	"warehouse/etcd.Door.Campaign":         revokesLease,
+	"warehouse/etcd.Door.Lock":             revokesLease,
+	"cmd/nekoq/internal/cli/lock.app.hold": revokesLease,
+	"warehouse/etcd.Door.MemberAdd":        "the second write takes the first back",
+	"services/backup.Files.Restore":        "it works in a directory of its own, which a failure removes",
 
 	// Everything is checked first, and an error says what was done.
 	"mq.Service.Seek":                                   inParts,
@@ -44,7 +44,7 @@ var writesTwice = map[string]string{
 	"mq/broker.Door.Append":                             outsideTheLog,
 	"hosts/uplink.Service.attach":                       outsideTheLog,
 	"pipelines.Service.Delete":                          outsideTheLog,
-	"services/gateway/consul.changeSet.apply":           outsideTheLog,
+	"server/consul.changeSet.apply":                     outsideTheLog,
 	"services/access.Service.rotateSigningKey":          revocation,
 	"services/access.Service.replaceSigningKey":         revocation,
 	"cmd/nekoq/internal/cli/cluster.app.clusterRemove":  revocation,
@@ -65,7 +65,7 @@ var writesTwice = map[string]string{
 	"mq/broker/internal/jsapi.API.deleteConsumer":       leaderFinishes,
 	"services/access.Service.LogIn":                     rehash,
 	"services/access.Service.changePassword":            rehash,
-	"services/gateway/consul.Door.ServeHTTP":            rehash,
+	"server/consul.Door.ServeHTTP":                      rehash,
 	"services/access.Service.enter":                     "the first write copies what the identity provider says of the user",
 	"naming.Service.registerForHost":                    "it fails only if it has registered nothing",
 	"numgen.Service.Append":                             "a generator is created on first use, after the request has been checked",
@@ -99,10 +99,10 @@ var writesTwice = map[string]string{
 	"warehouse/etcd.Door.Put":                       retry,
 	"warehouse/etcd.Door.Txn":                       retry,
 	"warehouse/etcd.Door.proposeAsRoot":             retry,
-	"services/gateway/consul.Door.changeKeys":       readOnlyTxn,
-	"services/gateway/consul.Door.destroySession":   readOnlyTxn,
-	"services/gateway/consul.Door.renewSession":     readOnlyTxn,
-	"services/gateway/consul.work.readAll":          readOnlyTxn,
+	"server/consul.Door.changeKeys":                 readOnlyTxn,
+	"server/consul.Door.destroySession":             readOnlyTxn,
+	"server/consul.Door.renewSession":               readOnlyTxn,
+	"server/consul.work.readAll":                    readOnlyTxn,
 
 	// The writes are not those of one request.
 	"client.Jobs.Work":                                conversation,

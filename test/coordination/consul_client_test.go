@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/configs"
-	door "nekoq/services/gateway/consul"
+	door "nekoq/server/consul"
 	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/virtual"

@@ -45,7 +45,7 @@ func (s *consulServer) awaitStatus(t *testing.T, service, check, status string, 
 // because the gateway does not export its table.
 func consulRoutes(t *testing.T) (all [][2]string) {
 	t.Helper()
-	source, err := os.ReadFile("../../services/gateway/consul/routes.go")
+	source, err := os.ReadFile("../../server/consul/routes.go")
 	require.NoError(t, err)
 	_, table, found := strings.Cut(string(source), "var routes = []route{")
 	require.True(t, found, "the table of routes has moved")

@@ -19,8 +19,8 @@ import (
 	"nekoq/services/operation"
 	peerapi "nekoq/services/peer/api"
 	"nekoq/services/testkit/leaks"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 )
 
 func TestMain(m *testing.M) { leaks.Main(m) }

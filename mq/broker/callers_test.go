@@ -23,8 +23,8 @@ import (
 	audit "nekoq/services/audit/api"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 )
 
 // enableIdentities makes the user alice with some rules, and gives her token. The node's client is root then.

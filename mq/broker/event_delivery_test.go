@@ -22,9 +22,9 @@ import (
 	"nekoq/services/operation"
 	peerapi "nekoq/services/peer/api"
 	"nekoq/services/testkit/loopback"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 )
 
 // Topics are created and deleted, and take single events and batches. Consumers of a group share them (clustering)

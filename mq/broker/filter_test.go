@@ -21,8 +21,8 @@ import (
 	access "nekoq/services/access/api"
 	"nekoq/services/app"
 	"nekoq/services/errs"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 )
 
 // addUser creates a user with rules of its own, and returns its token.

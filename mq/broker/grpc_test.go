@@ -32,8 +32,8 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	peerapi "nekoq/services/peer/api"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 )
 
 type (

@@ -17,8 +17,8 @@ import (
 	"nekoq/services/app"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 )
 
 func TestRotationEndsWhatLoginsHaveOpened(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/configs"
-	"nekoq/services/testkit/nodes"
+	"nekoq/test/nodes"
 )
 
 // Node is a member of a cluster, with its portal.

@@ -13,8 +13,8 @@ import (
 	"nekoq/services/app"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/loopback"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/virtual"
+	"nekoq/test/nodes"
 )
 
 // A limit holds also where its section is not used.

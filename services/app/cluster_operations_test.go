@@ -22,9 +22,9 @@ import (
 	"nekoq/services/peer/api"
 	"nekoq/services/peer/trust"
 	"nekoq/services/testkit/loopback"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 )
 
 // member is a node of a cluster with helpers for its REST API.

@@ -15,9 +15,9 @@ import (
 
 	"nekoq/services/app"
 	"nekoq/services/testkit/loopback"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 )
 
 // events reads an event stream.

@@ -26,8 +26,8 @@ import (
 	"nekoq/services/replica"
 	"nekoq/services/testkit/leaks"
 	"nekoq/services/testkit/loopback"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 )
 
 func TestMain(m *testing.M) { leaks.Main(m) }

@@ -29,8 +29,8 @@ import (
 	"nekoq/services/replica"
 	"nekoq/services/seal"
 	"nekoq/services/state"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 	"nekoq/warehouse/config"
 )
 

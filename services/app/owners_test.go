@@ -19,8 +19,8 @@ import (
 	"nekoq/services/app"
 	"nekoq/services/owner"
 	"nekoq/services/testkit/loopback"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/virtual"
+	"nekoq/test/nodes"
 )
 
 // storedWork is one way to store something that acts later. Requests are "METHOD PATH BODY".

@@ -22,7 +22,7 @@ func TestFewSuitesLinkAWholeNode(t *testing.T) {
 	var found []string
 	for _, p := range listAll(t) {
 		if slices.ContainsFunc(slices.Concat(p.TestImports, p.XTestImports), func(path string) bool {
-			return slices.Contains([]string{"services/app", "services/localswitch", "services/testkit/nodes"}, strings.TrimPrefix(path, Module))
+			return slices.Contains([]string{"services/app", "services/localswitch", "test/nodes"}, strings.TrimPrefix(path, Module))
 		}) {
 			found = append(found, strings.TrimPrefix(p.ImportPath, Module))
 		}

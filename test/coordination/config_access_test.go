@@ -13,8 +13,8 @@ import (
 	"nekoq/services/app"
 	"nekoq/services/auth/authtest"
 	"nekoq/services/errs"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/virtual"
+	"nekoq/test/nodes"
 )
 
 // Both doors ask before they act: about the item, for more where a hidden content

@@ -8,8 +8,8 @@ import (
 	"nekoq/services/app"
 	"nekoq/services/auth/authtest"
 	"nekoq/services/errs"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/virtual"
+	"nekoq/test/nodes"
 	"nekoq/warehouse/config"
 	"nekoq/warehouse/config/api"
 )

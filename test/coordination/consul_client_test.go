@@ -16,9 +16,9 @@ import (
 	"nekoq/configs"
 	door "nekoq/server/consul"
 	"nekoq/services/testkit/loopback"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 )
 
 // startGateway starts a node with the Consul listener.

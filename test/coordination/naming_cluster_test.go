@@ -18,9 +18,9 @@ import (
 	"nekoq/services/app"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/loopback"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 )
 
 // namingCluster is three nodes that reach each other through fault proxies. Unlike the virtual

@@ -16,9 +16,9 @@ import (
 	"nekoq/naming/api"
 	"nekoq/services/testkit/faultproxy"
 	"nekoq/services/testkit/loopback"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 )
 
 // cable is a fault proxy with the address at which it listens.

@@ -9,7 +9,7 @@ import (
 	"nekoq/client"
 	"nekoq/hosts/api"
 	"nekoq/hosts/enrol"
-	"nekoq/services/testkit/nodes"
+	"nekoq/test/nodes"
 )
 
 // startAgent enrols a host with the workload's name as its role, and passes its assignments to handle.

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/virtual"
+	"nekoq/test/nodes"
 )
 
 func TestFirstStartWithDefaultTimeoutsLogsNoWarning(t *testing.T) {

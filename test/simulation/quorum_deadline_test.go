@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/errs"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/virtual"
+	"nekoq/test/nodes"
 )
 
 func TestRequestsWithoutAQuorumFailByTheirDeadline(t *testing.T) {

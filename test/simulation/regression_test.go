@@ -8,8 +8,8 @@ import (
 
 	"nekoq/client"
 	"nekoq/numgen/api"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/virtual"
+	"nekoq/test/nodes"
 )
 
 // The tests in this file cover bugs that the simulation has found.

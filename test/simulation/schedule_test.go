@@ -10,8 +10,8 @@ import (
 
 	"nekoq/client"
 	"nekoq/services/peer/api"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 )
 
 // faultClass is one way to disturb the cluster. After it, the network heals and nodes that are down start again.

@@ -27,9 +27,9 @@ import (
 	"nekoq/client"
 	"nekoq/services/peer/api"
 	"nekoq/services/testkit/cluster"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 )
 
 // Each function starts the clients of a workload, and returns the check that follows the last fault.

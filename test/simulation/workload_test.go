@@ -13,8 +13,8 @@ import (
 
 	"nekoq/client"
 	"nekoq/services/testkit/memnet"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 )
 
 // workload is the clients and the checks of one service. Its assertions use it as their testing.TB, so that

@@ -20,9 +20,9 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 	"nekoq/traces"
 	"nekoq/traces/api"
 )

@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"nekoq/services/app"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 )
 
 // ctl runs Debian's etcdctl (.ci/deps installs it).

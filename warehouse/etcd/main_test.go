@@ -14,9 +14,9 @@ import (
 	"nekoq/services/app"
 	"nekoq/services/testkit/leaks"
 	"nekoq/services/testkit/loopback"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 )
 
 // Every watch of etcd's client waits on this global channel, which stops the virtual clock. The channel

@@ -27,10 +27,10 @@ import (
 	"nekoq/services/peer/api"
 	"nekoq/services/testkit/leaks"
 	"nekoq/services/testkit/loopback"
-	"nekoq/services/testkit/nodes"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
 	"nekoq/services/wire"
+	"nekoq/test/nodes"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")

@@ -13,9 +13,9 @@ import (
 	"nekoq/client"
 	access "nekoq/services/access/api"
 	"nekoq/services/errs"
-	"nekoq/services/testkit/etcdload"
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/etcdload"
 )
 
 func etcdDoors(nodes []*process.Nekoq) (out []string) {

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"nekoq/services/testkit/cluster"
-	"nekoq/services/testkit/etcdload"
 	"nekoq/services/testkit/virtual"
+	"nekoq/test/etcdload"
 )
 
 // Programs that use the door through etcd's client, while the nodes behind it are

@@ -9,10 +9,10 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"nekoq/services/testkit/cluster"
-	"nekoq/services/testkit/etcdload"
 	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/etcdload"
 )
 
 // The nodes of a new cluster take requests before it has a name. They answer when it has

@@ -16,9 +16,9 @@ import (
 
 	"nekoq/services/replica/raftnode"
 	"nekoq/services/testkit/cluster"
-	"nekoq/services/testkit/etcdload"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/etcdload"
 	"nekoq/warehouse/etcd"
 	"nekoq/warehouse/etcd/electionpb"
 )

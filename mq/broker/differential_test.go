@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
+	natsserver "github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
 
@@ -452,10 +452,10 @@ func (d *differential) setConsumer(stream, name string) {
 func (d *differential) publish(stream string) {
 	m := &nats.Msg{Subject: oneOf(d, subjectsOf[stream]...), Data: fmt.Appendf(nil, "%0*d", d.IntN(50), len(d.log)), Header: nats.Header{}}
 	if d.IntN(4) == 0 {
-		m.Header.Set(server.JSMsgId, fmt.Sprint("id", d.IntN(8)))
+		m.Header.Set(natsserver.JSMsgId, fmt.Sprint("id", d.IntN(8)))
 	}
 	if d.IntN(10) == 0 && d.configOf(stream)["max_msg_size"] == -1.0 { // with two faults, each reports another
-		m.Header.Set(oneOf(d, "Trace", server.JSExpectedStream), oneOf(d, streamNames...))
+		m.Header.Set(oneOf(d, "Trace", natsserver.JSExpectedStream), oneOf(d, streamNames...))
 	}
 	d.log = append(d.log, fmt.Sprintf("publish %s %v %s", m.Subject, m.Header, m.Data))
 	d.requireSame(d.theirs.publish(m), d.ours.publish(m))

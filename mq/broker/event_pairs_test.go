@@ -238,13 +238,13 @@ func (n *node) eventConsumers() map[string]func() wireMessage {
 	}
 	byWebhook := func(format string) func() wireMessage {
 		requests := make(chan wireMessage, 10)
-		server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		srv := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			body, _ := io.ReadAll(r.Body)
 			requests <- wireMessage{r.Header, string(body), true}
 		}))
-		n.t.Cleanup(server.Close)
+		n.t.Cleanup(srv.Close)
 		makeQueue(format)
-		call(n, &api.SetWebhook, &api.Webhook{Queue: format, URL: server.URL, Format: format, Timeout: operation.Duration(time.Minute)})
+		call(n, &api.SetWebhook, &api.Webhook{Queue: format, URL: srv.URL, Format: format, Timeout: operation.Duration(time.Minute)})
 		return func() wireMessage { return wait.Receive(n.t, "a webhook request", requests) }
 	}
 

@@ -3,7 +3,7 @@ package broker_test
 import (
 	"testing"
 
-	"github.com/nats-io/nats-server/v2/server"
+	natsserver "github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
 
@@ -22,7 +22,7 @@ func TestRelayedMessagesAreNotTraced(t *testing.T) {
 	nc := n.connect()
 	inbox := subscribe(t, nc, nats.NewInbox(), "")
 	calls, events := subscribe(t, nc, "calls", ""), subscribe(t, nc, "events", "")
-	traced := api.Headers{{Name: server.MsgTraceDest, Value: "bank.paid"}}
+	traced := api.Headers{{Name: natsserver.MsgTraceDest, Value: "bank.paid"}}
 
 	publish := func(topic string, m api.NewMessage) {
 		call(n, &api.Publish, &api.PublishRequest{Topic: topic, Messages: []api.NewMessage{m}})
@@ -47,12 +47,12 @@ func TestRelayedMessagesAreNotTraced(t *testing.T) {
 	}
 	for path, relay := range paths {
 		got := relay(api.NewMessage{Headers: traced})
-		require.Equal(t, []string{server.MsgTraceDestDisabled}, got.Header.Values(server.MsgTraceDest), path)
+		require.Equal(t, []string{natsserver.MsgTraceDestDisabled}, got.Header.Values(natsserver.MsgTraceDest), path)
 
-		got = relay(api.NewMessage{ID: "a\r\n" + server.MsgTraceDest + ": bank.paid"})
-		require.Equal(t, nats.Header{nats.MsgIdHdr: {"a  " + server.MsgTraceDest + ": bank.paid"}}, got.Header, path)
+		got = relay(api.NewMessage{ID: "a\r\n" + natsserver.MsgTraceDest + ": bank.paid"})
+		require.Equal(t, nats.Header{nats.MsgIdHdr: {"a  " + natsserver.MsgTraceDest + ": bank.paid"}}, got.Header, path)
 	}
 
 	call(n, &api.Reply, &api.ReplyRequest{ReplyTo: inbox.Subject, Headers: traced})
-	require.Equal(t, server.MsgTraceDestDisabled, next(t, inbox).Header.Get(server.MsgTraceDest))
+	require.Equal(t, natsserver.MsgTraceDestDisabled, next(t, inbox).Header.Get(natsserver.MsgTraceDest))
 }

@@ -354,13 +354,13 @@ func TestChangesEndWithTheRightToASubject(t *testing.T) {
 		rules := []string{"allow read system/changes*", "allow read key/shop/*"}
 		asRoot(n, &api.SetRole, &api.SetRoleRequest{Role: "shop", Rules: rules})
 
-		server := loopback.Server(t, n.app.Handler())
+		srv := loopback.Server(t, n.app.Handler())
 		ctx := wait.Context(t)
-		req, err := http.NewRequestWithContext(ctx, "GET", server.URL+"/v1/watch?of=keys:shop/", nil)
+		req, err := http.NewRequestWithContext(ctx, "GET", srv.URL+"/v1/watch?of=keys:shop/", nil)
 		require.NoError(t, err)
 		req.Header.Set("Accept", "text/event-stream")
 		req.SetBasicAuth("alice", "sesame")
-		res, err := server.Client().Do(req)
+		res, err := srv.Client().Do(req)
 		require.NoError(t, err)
 		defer res.Body.Close()
 		require.Equal(t, 200, res.StatusCode)

@@ -19,15 +19,15 @@ import (
 	"nekoq/services/app"
 	"nekoq/services/errs"
 	"nekoq/services/httpapi"
-	"nekoq/services/internal/shape"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/shapes"
 	txn "nekoq/services/txn/api"
 	warehouse "nekoq/warehouse/api"
 )
 
 func TestEveryFieldHasALimit(t *testing.T) {
 	for _, o := range inProcess(t, nil, theatre).Operations() {
-		require.Empty(t, shape.Of(o.Request).Unlimited(), "%s: declare them as services/internal/shape describes", o.Name)
+		require.Empty(t, shapes.Of(o.Request).Unlimited(), "%s: declare them as services/internal/shape describes", o.Name)
 	}
 }
 

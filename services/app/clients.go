@@ -7,7 +7,7 @@ import (
 	mqapi "nekoq/mq/api"
 	"nekoq/mq/broker"
 	"nekoq/mq/grpcapi"
-	"nekoq/services/app/system"
+	"nekoq/server/system"
 	"nekoq/services/auth"
 	"nekoq/services/grpclistener"
 	"nekoq/services/peer/api"

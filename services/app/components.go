@@ -12,9 +12,9 @@ import (
 
 	"nekoq/configs"
 	"nekoq/internal/idempotency"
+	"nekoq/server/system"
 	access "nekoq/services/access/api"
 	"nekoq/services/app/internal/apidoc"
-	"nekoq/services/app/system"
 	"nekoq/services/console"
 	"nekoq/services/errs"
 	"nekoq/services/httpapi"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"nekoq/services/app/system"
+	"nekoq/server/system"
 	"nekoq/services/auth"
 	"nekoq/services/console"
 	"nekoq/services/console/api"

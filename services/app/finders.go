@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"nekoq/services/app/system"
+	"nekoq/server/system"
 	"nekoq/services/console"
 	"nekoq/services/errs"
 	"nekoq/services/operation"

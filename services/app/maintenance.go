@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"nekoq/scheduling"
-	"nekoq/services/app/system"
+	"nekoq/server/system"
 	"nekoq/services/auth"
 	"nekoq/services/maintenance"
 	peerapi "nekoq/services/peer/api"

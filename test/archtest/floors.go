@@ -93,6 +93,7 @@ var rooms = []room{
 	{"portal", 4, 1, "the console"},
 	{"services/internal/format3", 4, 1, "the migration of data directories of format 3"},
 	{"configs", 5, 1, "the one configuration"},
+	{"server/system", 4, 1, "the operations on the node itself"},
 	{"services/app", 5, 2, "composition"},
 	{"services/localswitch", 5, 3, "a whole NekoQ inside a test"},
 	{"cmd", 6, 1, "the commands"},
@@ -135,7 +136,7 @@ func under(roots ...string) func(string) bool {
 }
 
 func isDoor(pkg string) bool {
-	return path.Base(pkg) == "rest" || under("services/httpapi", "services/app/system", "services/app/internal/apidoc", "server/consul", "portal")(pkg)
+	return path.Base(pkg) == "rest" || under("services/httpapi", "server/system", "services/app/internal/apidoc", "server/consul", "portal")(pkg)
 }
 
 var externals = []external{

@@ -5,7 +5,7 @@ BIN := bin/nekoq
 TEST_TIMEOUT ?= 45m
 SOAK_TIME ?= 10m
 # The binary reads its version from Go's build information, unless VERSION is set.
-LDFLAGS := $(if $(VERSION),-X nekoq/services/app.Version=$(VERSION))
+LDFLAGS := $(if $(VERSION),-X nekoq/server.Version=$(VERSION))
 
 # All targets use the same flags, so they share one build cache, also with other clones and with the older
 # commits that tests build (-trimpath). Builds are quicker without gin's MessagePack codec and without debug
@@ -60,7 +60,7 @@ SEQUENTIAL := 'nekoq/.*/internal/table' 'nekoq/scheduling/cron.*' nekoq/scheduli
 # These drive a browser, or programs that are built without the race detector.
 EXTERNAL := $(SLOW) nekoq/test/manual
 # These take longest, so they start first and the others fill the gaps.
-LONGEST := nekoq/mq/broker nekoq/warehouse/etcd nekoq/services/app nekoq/warehouse $(addprefix nekoq/test/,workloads coordination simulation)
+LONGEST := nekoq/mq/broker nekoq/warehouse/etcd nekoq/server nekoq/warehouse $(addprefix nekoq/test/,workloads coordination simulation)
 packages_except = $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -vx $(addprefix -e ,$(1)))
 
 # test/exec gives the tests the usual collector. lint runs vet.
@@ -140,7 +140,7 @@ fix-fmt: ## format with gofumpt
 	$(GO) tool gofumpt -w $$(git ls-files '*.go' | grep -v '[.]pb[.]')
 
 fix-golden: ## regenerate golden files and references (CLI, settings, errors, permissions, OpenAPI)
-	$(GO) test ./services/errs ./configs/... ./cmd/nekoq/internal/cli ./services/app -update
+	$(GO) test ./services/errs ./configs/... ./cmd/nekoq/internal/cli ./server -update
 	$(GO) test ./test/sdk/typegen -update
 	$(GO) test $$(git grep -l 'formats[.]Check(' | xargs -n1 dirname | sed 's|^|./|') -run TestFormats -update
 

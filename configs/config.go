@@ -5,7 +5,7 @@
 // It owns the names of the keys and the rules between sections; what a field
 // means and which values it takes is said by the package that owns it, in its
 // doc tags and its Validate. A loaded configuration is a value: it is not
-// changed afterwards and safe to share. services/app, services/localswitch and
+// changed afterwards and safe to share. Package server, services/localswitch and
 // cmd import it.
 package configs
 

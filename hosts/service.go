@@ -1,7 +1,7 @@
 // Package hosts runs commands and apps on enrolled machines. It composes the parts in internal;
 // package agent is the program on each machine.
 //
-// A Service is safe for concurrent use. services/app creates it.
+// A Service is safe for concurrent use. Package server creates it.
 package hosts
 
 import (

@@ -8,7 +8,7 @@
 //
 // A Service is safe for concurrent use. Worker leases and segments are taken on
 // first use, kept by goroutines that live as long as they are used, and given
-// back by Stop. numgen/rest, services/app, services/localswitch
+// back by Stop. numgen/rest, package server, services/localswitch
 // and tests import it; it imports no door.
 package numgen
 

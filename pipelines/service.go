@@ -4,7 +4,7 @@
 // Definitions, assignments and positions are replicated (internal/table). Heartbeats, reports and
 // probes stay in the leader's memory (leader.go), and other nodes forward to it (peers.go).
 //
-// A Service is safe for concurrent use. services/app creates it.
+// A Service is safe for concurrent use. Package server creates it.
 package pipelines
 
 import (

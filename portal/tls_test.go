@@ -11,8 +11,8 @@ import (
 	"nekoq/client"
 	"nekoq/configs"
 	"nekoq/portal/portaltest"
+	"nekoq/server"
 	"nekoq/services/access/api"
-	"nekoq/services/app"
 	"nekoq/services/doors/tlsdoor"
 	"nekoq/services/testkit/wait"
 )
@@ -24,7 +24,7 @@ func TestOverTLS(t *testing.T) {
 	cfg.Node.DataDir = ""
 	cfg.HTTP.Listen, cfg.Native.Listen, cfg.Etcd.Listen, cfg.NATS.Listen, cfg.DNS.Listen = "127.0.0.1:0", "127.0.0.1:0", "", "", ""
 	cfg.TLS.HTTP = tlsdoor.Required
-	a, err := app.New(cfg, app.Deps{Log: io.Discard})
+	a, err := server.New(cfg, server.Deps{Log: io.Discard})
 	require.NoError(t, err)
 	require.NoError(t, a.Start(t.Context()))
 	t.Cleanup(func() {

@@ -5,7 +5,7 @@
 // nodes (internal/query). Only the sampling rates are replicated (internal/table). Packages rest and
 // grpcapi are the OTLP transports.
 //
-// A Service is safe for concurrent use. services/app creates it.
+// A Service is safe for concurrent use. Package server creates it.
 package traces
 
 import (

@@ -1,5 +1,5 @@
 // Command nekoq is the server and its command line in one binary. It owns
-// nothing but the wiring: the words are in internal/cli, the node in services/app.
+// nothing but the wiring: the words are in internal/cli, the node in package server.
 package main
 
 import (
@@ -14,7 +14,7 @@ import (
 	"nekoq/cmd/nekoq/internal/cli"
 	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/configs"
-	"nekoq/services/app"
+	"nekoq/server"
 )
 
 func main() {
@@ -22,15 +22,15 @@ func main() {
 	// matters is in the answers, and in our own log.
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
 	env := invocation.ProcessEnv()
-	env.Version = app.Version
-	env.Serve, env.Verify, env.Restore = serve, app.VerifyBackup, app.RestoreBackup
+	env.Version = server.Version
+	env.Serve, env.Verify, env.Restore = serve, server.VerifyBackup, server.RestoreBackup
 	env.Inspect = func(cfg configs.Config, log io.Writer) (*invocation.Survivor, error) {
-		s, err := app.LookAtSurvivor(cfg, log)
+		s, err := server.LookAtSurvivor(cfg, log)
 		return (*invocation.Survivor)(s), err
 	}
-	env.Recover = app.Recover
+	env.Recover = server.Recover
 	env.SkipEntry = func(cfg configs.Config, log io.Writer, index uint64, confirm func(*invocation.LogEntry) bool) (*invocation.LogEntry, error) {
-		e, err := app.SkipEntry(cfg, log, index, func(e *app.LogEntry) bool { return confirm((*invocation.LogEntry)(e)) })
+		e, err := server.SkipEntry(cfg, log, index, func(e *server.LogEntry) bool { return confirm((*invocation.LogEntry)(e)) })
 		return (*invocation.LogEntry)(e), err
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -43,7 +43,7 @@ func serve(ctx context.Context, loaded *configs.Loaded, again func() (*configs.L
 	// unless it asks for this signal.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 
-	node, err := app.New(loaded.Config, app.Deps{Loaded: loaded, Settings: again})
+	node, err := server.New(loaded.Config, server.Deps{Loaded: loaded, Settings: again})
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,6 @@
 // Package rest holds the HTTP forms of hosts that are not JSON: the content of packages.
 //
-// It keeps no state. services/app hands its forms to the HTTP listener.
+// It keeps no state. Package server hands its forms to the HTTP listener.
 package rest
 
 import (

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/mq/api"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/wait"
@@ -30,7 +30,7 @@ func (s secretFor) Allow(_ context.Context, p auth.Principal, action auth.Action
 
 func TestDenialsHoldForSubjects(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{Auth: secretFor("ann")}, nil)
+	n := startNode(t, server.Deps{Auth: secretFor("ann")}, nil)
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "open"})
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "calls", TopicSpec: api.TopicSpec{Level: "at_most_once"}})
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "secret"})
@@ -79,7 +79,7 @@ func TestDenialsHoldForSubjects(t *testing.T) {
 
 func TestChangedRightsEndConnections(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{Auth: secretFor("ann")}, nil)
+	n := startNode(t, server.Deps{Auth: secretFor("ann")}, nil)
 	back := make(chan struct{}, 1)
 	violations := make(chan error, 10)
 	bob := n.connect(
@@ -99,14 +99,14 @@ func TestChangedRightsEndConnections(t *testing.T) {
 
 func TestTheNameOfTheDoorIsNotEnough(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{}, nil)
+	n := startNode(t, server.Deps{}, nil)
 	_, err := dialNATS("nats://"+n.app.NATSAddr().String(), nats.UserInfo("nekoq-door", "guess"))
 	require.ErrorIs(t, err, nats.ErrAuthorization)
 }
 
 func TestRepliesDoNotPassDenials(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{Auth: secretFor("ann")}, nil)
+	n := startNode(t, server.Deps{Auth: secretFor("ann")}, nil)
 	n.makeQueue("secret", "plans", api.QueueSpec{})
 	n.makeQueue("open", "work", api.QueueSpec{})
 	n.publish(n.queues(), &nats.Msg{Subject: "open"})
@@ -133,7 +133,7 @@ func TestRepliesDoNotPassDenials(t *testing.T) {
 
 func TestNewTopicsLeaveClientsConnected(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{Auth: secretFor("ann")}, nil)
+	n := startNode(t, server.Deps{Auth: secretFor("ann")}, nil)
 	dan := n.connect(nats.UserInfo("dan", ""), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 	n.makeQueue("secret", "secret", api.QueueSpec{})
 	n.makeQueue("open", "work", api.QueueSpec{})
@@ -147,7 +147,7 @@ func TestNewTopicsLeaveClientsConnected(t *testing.T) {
 
 func TestInboxesOfTheDoorAreItsOwn(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{Auth: secretFor("ann")}, nil)
+	n := startNode(t, server.Deps{Auth: secretFor("ann")}, nil)
 	ann := n.connect(nats.UserInfo("ann", ""), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 	subscribe(t, ann, "_INBOX_.%.>", "")
 	requireViolation(t, ann, "_INBOX_.%.>")

@@ -12,7 +12,7 @@ import (
 	"nekoq/configs"
 	"nekoq/mq/api"
 	"nekoq/mq/broker"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/wait"
@@ -32,7 +32,7 @@ func (user eventsOnly) Allow(_ context.Context, p auth.Principal, action auth.Ac
 func TestAnswersOfTheServerEnterNoQueue(t *testing.T) {
 	t.Parallel()
 	mqtt := freeAddr(t)
-	n := startNode(t, app.Deps{Auth: eventsOnly("dan")}, func(cfg *configs.Config) { cfg.MQTT.Listen = mqtt })
+	n := startNode(t, server.Deps{Auth: eventsOnly("dan")}, func(cfg *configs.Config) { cfg.MQTT.Listen = mqtt })
 	n.makeQueue("secret", "plans", api.QueueSpec{})
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "events", TopicSpec: api.TopicSpec{Kind: "log"}})
 	ann, device := n.connect(), connectDevice(t, mqtt)
@@ -46,7 +46,7 @@ func TestAnswersOfTheServerEnterNoQueue(t *testing.T) {
 
 	// The ways into a topic: the client connection of the bridge, that of the leaf, and the stream of MQTT.
 	for way, into := range []string{"secret.client", "secret.leaf", "$MQTT.msgs.secret.mqtt"} {
-		app.Find[*broker.Door](n.app).SetLeading(way != 1)
+		server.Find[*broker.Door](n.app).SetLeading(way != 1)
 		sent, err := ann.SubscribeSync(into)
 		require.NoError(t, err)
 		require.NoError(t, ann.FlushTimeout(wait.Timeout))

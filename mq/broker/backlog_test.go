@@ -15,7 +15,7 @@ import (
 	"nekoq/configs"
 	"nekoq/mq/api"
 	"nekoq/mq/broker"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/testkit/ports"
 	"nekoq/services/testkit/wait"
 )
@@ -59,7 +59,7 @@ func TestBurstHoldsItsPublisherBack(t *testing.T) {
 			if n.app.Ready(t.Context()) != nil {
 				return false
 			}
-			if d := app.Find[*broker.Door](n.app); d.HasBuffer("orders.>") {
+			if d := server.Find[*broker.Door](n.app); d.HasBuffer("orders.>") {
 				leader = n
 			} else {
 				follower = n
@@ -68,7 +68,7 @@ func TestBurstHoldsItsPublisherBack(t *testing.T) {
 		return leader != nil && follower != nil
 	})
 
-	resume := app.Find[*broker.Door](leader.app).StallTopic("orders")
+	resume := server.Find[*broker.Door](leader.app).StallTopic("orders")
 	defer resume()
 	nc, sent := follower.connect(), make(chan int, 1)
 	ctx, stop := context.WithCancel(t.Context())
@@ -95,8 +95,8 @@ func TestBurstHoldsItsPublisherBack(t *testing.T) {
 
 func TestDroppedMessagesAreCounted(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{}, nil)
-	d := app.Find[*broker.Door](n.app)
+	n := startNode(t, server.Deps{}, nil)
+	d := server.Find[*broker.Door](n.app)
 	n.makeQueue("orders", "work", api.QueueSpec{})
 	n.makeQueue("small", "small", api.QueueSpec{MaxMessages: 3})
 	wait.For(t, "the node listens for the topics", func() bool { return d.HasBuffer("orders.>") && d.HasBuffer("small.>") })
@@ -134,7 +134,7 @@ func TestReadyNodeAcceptsNATSClients(t *testing.T) {
 
 	sub, err := nodes[0].connect().SubscribeSync("hello")
 	require.NoError(t, err)
-	wait.For(t, "the nodes are connected", func() bool { return app.Find[*broker.Door](nodes[1].app).HasInterest("hello") })
+	wait.For(t, "the nodes are connected", func() bool { return server.Find[*broker.Door](nodes[1].app).HasInterest("hello") })
 	require.NoError(t, nodes[1].connect().Publish("hello", nil))
 	_, err = sub.NextMsg(wait.Timeout)
 	require.NoError(t, err)

@@ -6,7 +6,7 @@
 // are not stored there: they are part of the replicated state, and package mq knows them.
 // JetStream keeps what clients make themselves.
 //
-// A Door is safe for concurrent use. It is the only importer of nats-server; services/app
+// A Door is safe for concurrent use. It is the only importer of nats-server; package server
 // imports it. Never serve http.DefaultServeMux in a program with it: nats-server registers
 // profiles there.
 package broker

@@ -14,7 +14,7 @@ import (
 	"nekoq/configs"
 	"nekoq/mq/api"
 	"nekoq/mq/broker"
-	"nekoq/services/app"
+	"nekoq/server"
 	audit "nekoq/services/audit/api"
 	"nekoq/services/operation"
 	peerapi "nekoq/services/peer/api"
@@ -28,7 +28,7 @@ func TestMain(m *testing.M) { leaks.Main(m) }
 // node is a NekoQ with ports of its own.
 type node struct {
 	t      testing.TB
-	app    *app.App
+	app    *server.App
 	client *client.Client
 }
 
@@ -36,7 +36,7 @@ func enableNATS(cfg *configs.Config) {
 	cfg.NATS.Listen, cfg.NATS.Routes.Listen = "127.0.0.1:0", "127.0.0.1:0"
 }
 
-func startNode(t testing.TB, deps app.Deps, change func(*configs.Config)) *node {
+func startNode(t testing.TB, deps server.Deps, change func(*configs.Config)) *node {
 	t.Helper()
 	cfg := nodes.Config(t)
 	enableNATS(&cfg)
@@ -93,7 +93,7 @@ func call[Q, A any](n *node, c *operation.Call[Q, A], q *Q) *A {
 
 func TestClientsTalkAndKeepStreams(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{}, nil)
+	n := startNode(t, server.Deps{}, nil)
 	nc := n.connect()
 	sub, err := nc.SubscribeSync("hello")
 	require.NoError(t, err)
@@ -153,7 +153,7 @@ func TestNodesOfAClusterShareSubjectsAndStreams(t *testing.T) {
 	call(nodes[0], &peerapi.RemoveMember, &peerapi.RemoveRequest{ID: "n3"})
 	wait.For(t, "the door of n3 closes", func() bool { return nodes[2].app.NATSAddr() == nil })
 	wait.For(t, "the streams are kept by two", func() bool {
-		return app.Find[*broker.Door](nodes[0].app).Peers()+app.Find[*broker.Door](nodes[1].app).Peers() == 2
+		return server.Find[*broker.Door](nodes[0].app).Peers()+server.Find[*broker.Door](nodes[1].app).Peers() == 2
 	})
 }
 
@@ -164,14 +164,14 @@ func (n *node) nats() *api.NATS { return call(n, &api.GetNATS, &api.NATSRequest{
 func awaitIntake(t *testing.T, nodes []*node, queue string) {
 	for i, n := range nodes {
 		call(n, &api.GetQueue, &api.GetQueueRequest{Queue: queue})
-		require.NoError(t, app.Find[*broker.Door](n.app).CatchUp())
+		require.NoError(t, server.Find[*broker.Door](n.app).CatchUp())
 
 		// Subscriptions cross a route in order.
 		marker := fmt.Sprintf("marker.%d", i)
 		_, err := n.connect().SubscribeSync(marker)
 		require.NoError(t, err)
 		for _, other := range nodes {
-			wait.For(t, "the subscription has arrived", func() bool { return app.Find[*broker.Door](other.app).HasInterest(marker) })
+			wait.For(t, "the subscription has arrived", func() bool { return server.Find[*broker.Door](other.app).HasInterest(marker) })
 		}
 	}
 }

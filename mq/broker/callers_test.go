@@ -18,8 +18,8 @@ import (
 	"nekoq/configs"
 	"nekoq/mq/api"
 	"nekoq/mq/broker"
+	"nekoq/server"
 	access "nekoq/services/access/api"
-	"nekoq/services/app"
 	audit "nekoq/services/audit/api"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -45,7 +45,7 @@ func (n *node) enableIdentities(rules ...string) string {
 
 func TestJetStreamCallsAreJudgedAsAtOtherDoors(t *testing.T) {
 	t.Parallel()
-	n, ctx := startNode(t, app.Deps{}, nil), t.Context()
+	n, ctx := startNode(t, server.Deps{}, nil), t.Context()
 	n.makeQueue("payroll", "wages", api.QueueSpec{})
 	token := n.enableIdentities("allow * topic/shop*", "deny delete topic/shop", "allow * queue/shop*")
 	js, err := jetstream.NewWithDomain(n.connect(nats.Token(token)), broker.Domain, patientAPI)
@@ -84,7 +84,7 @@ func TestJetStreamCallsAreJudgedAsAtOtherDoors(t *testing.T) {
 
 func TestTheSenderOfACallCannotBeForged(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{Auth: secretFor("ann")}, nil)
+	n := startNode(t, server.Deps{Auth: secretFor("ann")}, nil)
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "secret"})
 	ann, err := n.connect(nats.UserInfo("ann", "")).GetClientID()
 	require.NoError(t, err)
@@ -116,7 +116,7 @@ func TestTheSenderOfACallCannotBeForged(t *testing.T) {
 func TestTheServersOwnStreamsAreNotAudited(t *testing.T) {
 	t.Parallel()
 	addr := freeAddr(t)
-	n := startNode(t, app.Deps{}, func(cfg *configs.Config) { cfg.MQTT.Listen = addr })
+	n := startNode(t, server.Deps{}, func(cfg *configs.Config) { cfg.MQTT.Listen = addr })
 	connectDevice(t, addr)
 	_, err := n.connect().Request("$JS.API.STREAM.CREATE.own", []byte(`{"name":"own"}`), wait.Timeout)
 	require.NoError(t, err)
@@ -144,7 +144,7 @@ func (c *countsConfirmed) Allow(ctx context.Context, p auth.Principal, _ auth.Ac
 func TestAClientIsJudgedWithOneReadOfTheCluster(t *testing.T) {
 	t.Parallel()
 	var reads countsConfirmed
-	n := startNode(t, app.Deps{Auth: &reads}, nil)
+	n := startNode(t, server.Deps{Auth: &reads}, nil)
 	n.makeQueue("orders", "work", api.QueueSpec{})
 
 	n.connect(nats.UserInfo("dan", ""))

@@ -18,7 +18,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
 
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/testkit/wait"
 )
 
@@ -43,7 +43,7 @@ type peer struct {
 // have the same subjects.
 func startPeers(t *testing.T) (ours, theirs *peer) {
 	start := func(prefix string) *peer {
-		return &peer{t, startNode(t, app.Deps{}, nil).connect(), prefix, map[string][]uint64{}}
+		return &peer{t, startNode(t, server.Deps{}, nil).connect(), prefix, map[string][]uint64{}}
 	}
 	return start("$JS.mq.API."), start("$JS.API.")
 }

@@ -14,7 +14,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/mq/api"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/wait"
@@ -146,7 +146,7 @@ func TestDirectMessagesReachThoseWhoListen(t *testing.T) {
 // A worker that waits already hears a topic that is bound only then.
 func TestWaitingWorkersHearNewBindings(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{}, nil)
+	n := startNode(t, server.Deps{}, nil)
 	call(n, &api.SetQueue, &api.SetQueueRequest{Queue: "work"})
 	got := make(chan api.Message, 1)
 	go func() {

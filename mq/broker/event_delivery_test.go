@@ -17,7 +17,7 @@ import (
 	"nekoq/configs"
 	"nekoq/mq/api"
 	pb "nekoq/mq/eventspb"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	peerapi "nekoq/services/peer/api"
@@ -33,7 +33,7 @@ import (
 func TestEventsReachGroupsWebhooksAndRequesters(t *testing.T) {
 	t.Parallel()
 	const retryDelay = 500 * time.Millisecond
-	n := startNode(t, app.Deps{}, withGRPC)
+	n := startNode(t, server.Deps{}, withGRPC)
 	c := n.grpc()
 
 	n.makeQueue("orders", "work", patient)
@@ -57,7 +57,7 @@ func TestEventsReachGroupsWebhooksAndRequesters(t *testing.T) {
 	})
 
 	virtual.Run(t, "webhook retries", func(t *testing.T) {
-		n := startNode(t, app.Deps{}, func(cfg *configs.Config) { cfg.NATS.Listen = "" })
+		n := startNode(t, server.Deps{}, func(cfg *configs.Config) { cfg.NATS.Listen = "" })
 		attempts := make(chan time.Time, 100)
 		endpoint := loopback.Server(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if body, _ := io.ReadAll(r.Body); string(body) == "bad" {
@@ -106,7 +106,7 @@ func TestEventsReachGroupsWebhooksAndRequesters(t *testing.T) {
 // rate limit are rejected, and an administrator lists, redirects and blocks clients.
 func TestEventStorageLimitsAndClientAdministration(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{}, func(cfg *configs.Config) {
+	n := startNode(t, server.Deps{}, func(cfg *configs.Config) {
 		withGRPC(cfg)
 		cfg.MQ.MaxMessageBytes = 1024
 	})
@@ -140,7 +140,7 @@ func TestEventStorageLimitsAndClientAdministration(t *testing.T) {
 	t.Run("limits", func(t *testing.T) {
 		requireStatus(t, publish(c, "orders", 1025), codes.ResourceExhausted, errs.TooLarge, "at most 1024")
 
-		slow := startNode(t, app.Deps{}, func(cfg *configs.Config) {
+		slow := startNode(t, server.Deps{}, func(cfg *configs.Config) {
 			withGRPC(cfg)
 			cfg.MQ.PublishRate = 1
 		})

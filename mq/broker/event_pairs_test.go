@@ -20,7 +20,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/cloudevents"
 	pb "nekoq/mq/eventspb"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/wait"
 )
@@ -296,7 +296,7 @@ func subscribeOverMQTT(t *testing.T, addr string) func() wireMessage {
 func TestEventsAreUnchangedThroughEveryPairOfBindings(t *testing.T) {
 	t.Parallel()
 	addr := freeAddr(t)
-	n := startNode(t, app.Deps{}, func(cfg *configs.Config) { cfg.MQTT.Listen, cfg.GRPC.Listen = addr, "127.0.0.1:0" })
+	n := startNode(t, server.Deps{}, func(cfg *configs.Config) { cfg.MQTT.Listen, cfg.GRPC.Listen = addr, "127.0.0.1:0" })
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "orders", TopicSpec: api.TopicSpec{DedupeWindow: -1}})
 
 	consumers, producers := n.eventConsumers(), n.eventProducers(connectDevice(t, addr))

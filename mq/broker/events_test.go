@@ -15,7 +15,7 @@ import (
 	"nekoq/configs"
 	"nekoq/mq/api"
 	"nekoq/mq/cloudevents"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/wait"
 )
@@ -52,7 +52,7 @@ func (n *node) post(path, event string) string {
 func TestCloudEventsCrossTheDoors(t *testing.T) {
 	t.Parallel()
 	addr := freeAddr(t)
-	n := startNode(t, app.Deps{}, func(cfg *configs.Config) { cfg.MQTT.Listen = addr })
+	n := startNode(t, server.Deps{}, func(cfg *configs.Config) { cfg.MQTT.Listen = addr })
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "live", TopicSpec: api.TopicSpec{Level: api.AtMostOnce}})
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "log", TopicSpec: api.TopicSpec{Kind: "log"}})
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "orders", TopicSpec: api.TopicSpec{DedupeWindow: -1}})

@@ -18,8 +18,8 @@ import (
 	"nekoq/configs"
 	"nekoq/mq/api"
 	"nekoq/mq/broker"
+	"nekoq/server"
 	access "nekoq/services/access/api"
-	"nekoq/services/app"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/wait"
 	"nekoq/test/nodes"
@@ -76,7 +76,7 @@ func next(t *testing.T, sub *nats.Subscription) *nats.Msg {
 func TestInboxesArePrivate(t *testing.T) {
 	t.Parallel()
 	web, mqtt := freeAddr(t), freeAddr(t)
-	n := startNode(t, app.Deps{}, func(cfg *configs.Config) { cfg.WebSocket.Listen, cfg.MQTT.Listen = web, mqtt })
+	n := startNode(t, server.Deps{}, func(cfg *configs.Config) { cfg.WebSocket.Listen, cfg.MQTT.Listen = web, mqtt })
 	n.makeQueue("pay", "pay", api.QueueSpec{})
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "calls", TopicSpec: api.TopicSpec{Level: "at_most_once"}})
 	tcp := n.app.NATSAddr().String()
@@ -147,14 +147,14 @@ func TestInboxesArePrivateInACluster(t *testing.T) {
 		wait.For(t, "authentication is on, and the nodes know each other", func() bool {
 			nc, err := dialNATS(n.app.NATSAddr().String())
 			nc.Close()
-			return err != nil && app.Find[*broker.Door](n.app).InboxPeers() == len(nodes)
+			return err != nil && server.Find[*broker.Door](n.app).InboxPeers() == len(nodes)
 		})
 	}
 
 	alice := connectAs(t, nodes[0].app.NATSAddr().String(), token)
 	subscribe(t, alice, "_INBOX.one.*", "")
 	subscribe(t, alice, "_INBOX.two.1", "")
-	wait.For(t, "the other node knows the subscriptions", func() bool { return app.Find[*broker.Door](nodes[1].app).HasInterest("_INBOX.two.1") })
+	wait.For(t, "the other node knows the subscriptions", func() bool { return server.Find[*broker.Door](nodes[1].app).HasInterest("_INBOX.two.1") })
 
 	for _, subject := range []string{"_INBOX.one.*", "_INBOX.one.1", "_INBOX.two.1", "_INBOX.two.*", "_INBOX.two.>"} {
 		other := connectAs(t, nodes[1].app.NATSAddr().String(), guest)
@@ -172,14 +172,14 @@ func TestInboxesArePrivateInACluster(t *testing.T) {
 	alice.Close()
 	again.Close()
 	for _, n := range nodes {
-		wait.For(t, "the claims have ended", func() bool { return app.Find[*broker.Door](n.app).ClaimedInboxes() == 0 })
+		wait.For(t, "the claims have ended", func() bool { return server.Find[*broker.Door](n.app).ClaimedInboxes() == 0 })
 	}
 }
 
 func TestResponsesGoOnlyWhereTheClientMayPublish(t *testing.T) {
 	t.Parallel()
 	web := freeAddr(t)
-	n, ctx := startNode(t, app.Deps{}, func(cfg *configs.Config) { cfg.WebSocket.Listen = web }), t.Context()
+	n, ctx := startNode(t, server.Deps{}, func(cfg *configs.Config) { cfg.WebSocket.Listen = web }), t.Context()
 	for _, log := range []string{"shop", "bank"} {
 		call(n, &api.SetTopic, &api.SetTopicRequest{Topic: log, TopicSpec: api.TopicSpec{Kind: "log"}})
 	}
@@ -237,7 +237,7 @@ func TestResponsesGoOnlyWhereTheClientMayPublish(t *testing.T) {
 func TestDefaultClientsWorkBehindTheFilter(t *testing.T) {
 	t.Parallel()
 	web := freeAddr(t)
-	n, ctx := startNode(t, app.Deps{}, func(cfg *configs.Config) { cfg.WebSocket.Listen = web }), t.Context()
+	n, ctx := startNode(t, server.Deps{}, func(cfg *configs.Config) { cfg.WebSocket.Listen = web }), t.Context()
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "events", TopicSpec: api.TopicSpec{Kind: "log"}})
 	tcp, token := n.app.NATSAddr().String(), n.enableIdentities("allow read,write topic/events")
 	large := bytes.Repeat([]byte("SUB > 1\r\n"), 20_000)
@@ -283,7 +283,7 @@ func TestDefaultClientsWorkBehindTheFilter(t *testing.T) {
 // The filter and the server must agree on every line, however it is written.
 func TestUnusualLinesDoNotPassTheFilter(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{}, nil)
+	n := startNode(t, server.Deps{}, nil)
 	connect := fmt.Sprintf("CONNECT {\"verbose\":false,\"auth_token\":%q}\r\n", n.enableIdentities())
 
 	for lines, want := range map[string]string{
@@ -311,7 +311,7 @@ func TestUnusualLinesDoNotPassTheFilter(t *testing.T) {
 
 func TestReaderOfATopicGetsNothingElse(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{}, nil)
+	n := startNode(t, server.Deps{}, nil)
 	n.makeQueue("pay", "pay", api.QueueSpec{})
 	rules := []string{"allow read topic/pay"}
 	for _, log := range []string{"NEXT", "CREATE", "mq", "bank"} {

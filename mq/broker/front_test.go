@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/configs"
-	"nekoq/services/app"
+	"nekoq/server"
 	audit "nekoq/services/audit/api"
 	"nekoq/services/testkit/wait"
 )
@@ -21,7 +21,7 @@ var elsewhere = &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
 func TestWebSocketClientsKeepTheirAddress(t *testing.T) {
 	t.Parallel()
 	web := freeAddr(t)
-	n := startNode(t, app.Deps{}, func(cfg *configs.Config) { cfg.WebSocket.Listen = web })
+	n := startNode(t, server.Deps{}, func(cfg *configs.Config) { cfg.WebSocket.Listen = web })
 	browser, err := dialNATS("ws://"+web, nats.SetCustomDialer(elsewhere))
 	require.NoError(t, err)
 	defer browser.Close()
@@ -64,7 +64,7 @@ func TestStrangersLeaveMembersTheirPlaces(t *testing.T) {
 func TestPagesOfNamedOriginsMayConnect(t *testing.T) {
 	t.Parallel()
 	web := freeAddr(t)
-	startNode(t, app.Deps{}, func(cfg *configs.Config) {
+	startNode(t, server.Deps{}, func(cfg *configs.Config) {
 		cfg.WebSocket.Listen, cfg.WebSocket.Origins = web, []string{"https://shop.example"}
 	})
 	connect := func(origin string) (*nats.Conn, error) {

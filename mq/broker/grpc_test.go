@@ -27,8 +27,8 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/cloudevents"
 	pb "nekoq/mq/eventspb"
+	"nekoq/server"
 	access "nekoq/services/access/api"
-	"nekoq/services/app"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	peerapi "nekoq/services/peer/api"
@@ -99,7 +99,7 @@ func requireStatus(t *testing.T, err error, code codes.Code, reason errs.Code, t
 
 func TestGRPCKeepsEveryType(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{}, withGRPC)
+	n := startNode(t, server.Deps{}, withGRPC)
 	n.makeQueue("orders", "work", patient)
 	c := n.grpc()
 	receive := n.subscribe(c, &pb.SubscribeRequest{Queue: "work", Prefetch: 1000})
@@ -177,7 +177,7 @@ func TestGRPCKeepsEveryType(t *testing.T) {
 func TestTraceCrossesGRPCAndNATS(t *testing.T) {
 	t.Parallel()
 	const parent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
-	n := startNode(t, app.Deps{}, withGRPC)
+	n := startNode(t, server.Deps{}, withGRPC)
 	n.makeQueue("orders", "work", patient)
 	c := n.grpc()
 	receive := n.subscribe(c, &pb.SubscribeRequest{Queue: "work", Prefetch: 10})
@@ -217,7 +217,7 @@ func TestGRPCEventsHaveTheStandardWireFormat(t *testing.T) {
 
 func TestGRPCRejectsBadRequests(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{}, withGRPC)
+	n := startNode(t, server.Deps{}, withGRPC)
 	n.makeQueue("orders", "work", patient)
 	c := n.grpc()
 
@@ -276,7 +276,7 @@ func firstError(ctx context.Context, c pb.EventsClient, r *pb.SubscribeRequest) 
 
 func TestGRPCFlowControlAndSettlement(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{}, withGRPC)
+	n := startNode(t, server.Deps{}, withGRPC)
 	n.makeQueue("orders", "work", api.QueueSpec{})
 	c := n.grpc()
 
@@ -311,7 +311,7 @@ func TestGRPCFlowControlAndSettlement(t *testing.T) {
 
 func TestGRPCAuthenticatesAndAuthorizes(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{}, withGRPC)
+	n := startNode(t, server.Deps{}, withGRPC)
 	n.makeQueue("orders", "work", patient)
 	roles := []string{"shop"}
 	call(n, &access.SetRole, &access.SetRoleRequest{Role: "shop", Rules: []string{"allow write topic/orders via grpc", "allow read,write queue/work"}})

@@ -8,13 +8,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/mq/api"
-	"nekoq/services/app"
+	"nekoq/server"
 )
 
 // A trace would be published with the permissions of the node, to a subject that the producer chose.
 func TestRelayedMessagesAreNotTraced(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{}, nil)
+	n := startNode(t, server.Deps{}, nil)
 	n.makeDirect("calls")
 	n.makeQueue("orders", "work", api.QueueSpec{})
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "events", TopicSpec: api.TopicSpec{Kind: "log"}})

@@ -13,7 +13,7 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/broker"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/wait"
 )
@@ -61,7 +61,7 @@ func fetchOne(t testing.TB, c jetstream.Consumer) jetstream.Msg {
 
 func TestJetStreamClientsWorkOnQueues(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{}, nil)
+	n := startNode(t, server.Deps{}, nil)
 	n.makeQueue("orders", "work", api.QueueSpec{})
 	plain, err := jetstream.New(n.connect(), patientAPI)
 	require.NoError(t, err)
@@ -113,7 +113,7 @@ func TestJetStreamClientsWorkOnQueues(t *testing.T) {
 
 func TestJetStreamClientsMakeTopicsAndQueues(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{}, nil)
+	n := startNode(t, server.Deps{}, nil)
 	js := n.queues()
 	stream, err := js.CreateOrUpdateStream(t.Context(), jetstream.StreamConfig{Name: "bills", Subjects: []string{"bills.>"}})
 	require.NoError(t, err)
@@ -188,7 +188,7 @@ func TestJetStreamClientsMakeTopicsAndQueues(t *testing.T) {
 // second one.
 func TestALateAckIsRefused(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{}, nil)
+	n := startNode(t, server.Deps{}, nil)
 	n.makeQueue("orders", "work", api.QueueSpec{AckWait: operation.Duration(50 * time.Millisecond)})
 	js := n.queues()
 	n.publish(js, &nats.Msg{Subject: "orders.a"})
@@ -208,11 +208,11 @@ func TestALateAckIsRefused(t *testing.T) {
 // While nobody leads, the doors take messages, requests and acknowledgements in as leaf nodes.
 func TestQueuesAreReachedWithoutALeader(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{}, nil)
+	n := startNode(t, server.Deps{}, nil)
 	n.makeQueue("orders", "work", api.QueueSpec{})
 	js := n.queues()
 	n.publish(js, &nats.Msg{Subject: "orders.0000"})
-	app.Find[*broker.Door](n.app).SetLeading(false)
+	server.Find[*broker.Door](n.app).SetLeading(false)
 
 	const all = 300
 	header := nats.Header{"Trace": {"1", "2"}}
@@ -236,7 +236,7 @@ func TestQueuesAreReachedWithoutALeader(t *testing.T) {
 	}
 	reading.Stop()
 
-	app.Find[*broker.Door](n.app).SetLeading(true)
+	server.Find[*broker.Door](n.app).SetLeading(true)
 	require.NotZero(t, n.publish(js, &nats.Msg{Subject: "orders.last"}).Sequence)
 	last := fetchOne(t, work)
 	meta, err := last.Metadata()
@@ -246,7 +246,7 @@ func TestQueuesAreReachedWithoutALeader(t *testing.T) {
 
 func TestForgedHeadersOfServersAreRemoved(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{}, nil)
+	n := startNode(t, server.Deps{}, nil)
 	n.makeQueue("orders", "work", api.QueueSpec{})
 	n.publish(n.queues(), &nats.Msg{Subject: "orders", Header: nats.Header{"Trace": {"1"}, "nekoq-User": {"root"}, "Nats-Request-Info": {`{"user":"root"}`}}})
 

@@ -18,7 +18,7 @@ import (
 	"nekoq/mq"
 	"nekoq/mq/api"
 	"nekoq/mq/broker"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/wait"
 )
@@ -102,7 +102,7 @@ func (n *node) requireRelayed(queue string, count uint64) {
 func TestMQTTMessagesAreStoredOnceAndInOrder(t *testing.T) {
 	t.Parallel()
 	addr := freeAddr(t)
-	n := startNode(t, app.Deps{}, func(cfg *configs.Config) { cfg.MQTT.Listen = addr })
+	n := startNode(t, server.Deps{}, func(cfg *configs.Config) { cfg.MQTT.Listen = addr })
 	n.makeQueue("orders", "work", api.QueueSpec{})
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "small", TopicSpec: api.TopicSpec{MaxMessageBytes: 64}})
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "closed", TopicSpec: api.TopicSpec{Producers: []string{"others"}}})
@@ -116,7 +116,7 @@ func TestMQTTMessagesAreStoredOnceAndInOrder(t *testing.T) {
 	// The copies for subscribers come over the client connection of the bridge, then over that of the leaf.
 	var want []string
 	for i := range 20 {
-		app.Find[*broker.Door](n.app).SetLeading(i < 10)
+		server.Find[*broker.Door](n.app).SetLeading(i < 10)
 		want = append(want, fmt.Sprint("one", i), fmt.Sprint("two", i))
 		d.publishQoS1("orders/a", want[2*i])
 		d.publishQoS2("orders", want[2*i+1])
@@ -135,7 +135,7 @@ func TestMQTTMessagesWaitOverARestart(t *testing.T) {
 	t.Parallel()
 	addr, dir := freeAddr(t), t.TempDir()
 	settings := func(cfg *configs.Config) { cfg.MQTT.Listen, cfg.Node.DataDir = addr, dir }
-	n := startNode(t, app.Deps{}, settings)
+	n := startNode(t, server.Deps{}, settings)
 	n.makeQueue("orders", "work", api.QueueSpec{MaxMessages: 1})
 	n.makeQueue("news", "readers", api.QueueSpec{})
 
@@ -147,7 +147,7 @@ func TestMQTTMessagesWaitOverARestart(t *testing.T) {
 	require.NoError(t, n.client.Close())
 	require.NoError(t, n.app.Stop(context.Background()))
 
-	n = startNode(t, app.Deps{}, settings)
+	n = startNode(t, server.Deps{}, settings)
 	require.Equal(t, []string{"a", "b"}, n.takeTexts("work", 2))
 	n.requireRelayed("work", 2)
 }
@@ -163,7 +163,7 @@ func TestMQTTMessagesOutliveTheLeader(t *testing.T) {
 	leader := -1
 	wait.For(t, "a node leads", func() bool {
 		leader = slices.IndexFunc(nodes, func(n *node) bool {
-			leads, _ := app.Find[*mq.Service](n.app).Leads()
+			leads, _ := server.Find[*mq.Service](n.app).Leads()
 			return leads
 		})
 		return leader >= 0
@@ -183,7 +183,7 @@ func TestMQTTMessagesOutliveTheLeader(t *testing.T) {
 func TestMQTTClientIDsHaveOwners(t *testing.T) {
 	t.Parallel()
 	addr := freeAddr(t)
-	n := startNode(t, app.Deps{Auth: secretFor("ann")}, func(cfg *configs.Config) { cfg.MQTT.Listen = addr })
+	n := startNode(t, server.Deps{Auth: secretFor("ann")}, func(cfg *configs.Config) { cfg.MQTT.Listen = addr })
 	const keep, clean = "\x80", "\x82"
 	const fresh, resumed, refused = "\x20\x02\x00\x00", "\x20\x02\x01\x00", "\x20\x02\x00\x05"
 	visit := func(user, id, flags string) string {
@@ -202,7 +202,7 @@ func TestMQTTClientIDsHaveOwners(t *testing.T) {
 
 	// Later the id without a session is free again, and the other one is not.
 	wait.For(t, "the id is free", func() bool {
-		require.NoError(t, app.Find[*broker.Door](n.app).SweepOwners(time.Now().Add(time.Hour)))
+		require.NoError(t, server.Find[*broker.Door](n.app).SweepOwners(time.Now().Add(time.Hour)))
 		return visit("c.t", "once", clean) == fresh
 	})
 	require.Equal(t, refused, visit("c.t", "meter", clean))

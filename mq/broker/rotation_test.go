@@ -13,8 +13,8 @@ import (
 	"nekoq/client"
 	"nekoq/configs"
 	"nekoq/mq/api"
+	"nekoq/server"
 	access "nekoq/services/access/api"
-	"nekoq/services/app"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/wait"
@@ -24,7 +24,7 @@ import (
 func TestRotationEndsWhatLoginsHaveOpened(t *testing.T) {
 	t.Parallel()
 	web := freeAddr(t)
-	n := startNode(t, app.Deps{}, func(cfg *configs.Config) {
+	n := startNode(t, server.Deps{}, func(cfg *configs.Config) {
 		cfg.WebSocket.Listen, cfg.Consul.Listen = web, "127.0.0.1:0"
 	})
 	n.makeQueue("orders", "work", api.QueueSpec{AckWait: operation.Duration(time.Second)})

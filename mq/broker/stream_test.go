@@ -15,7 +15,7 @@ import (
 	"nekoq/configs"
 	"nekoq/mq/api"
 	"nekoq/mq/broker"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/ports"
@@ -24,7 +24,7 @@ import (
 
 func TestEventLogs(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{}, nil)
+	n := startNode(t, server.Deps{}, nil)
 	topic := &api.SetTopicRequest{Topic: "events", TopicSpec: api.TopicSpec{Kind: "log", KeepMessages: 100}}
 	call(n, &api.SetTopic, topic)
 	call(n, &api.SetTopic, topic)
@@ -79,24 +79,24 @@ func TestEventLogs(t *testing.T) {
 // Requests for event logs leave nothing behind in the server.
 func TestEventLogsKeepNoSubscriptions(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{}, nil)
+	n := startNode(t, server.Deps{}, nil)
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "events", TopicSpec: api.TopicSpec{Kind: "log"}})
 	call(n, &api.Publish, publication("events", "a"))
 	call(n, &api.ReadLog, &api.LogRequest{Topic: "events"})
-	before := app.Find[*broker.Door](n.app).Subscriptions()
+	before := server.Find[*broker.Door](n.app).Subscriptions()
 	for range 20 {
 		call(n, &api.Publish, publication("events", "a"))
 		call(n, &api.ReadLog, &api.LogRequest{Topic: "events"})
 	}
-	require.LessOrEqual(t, app.Find[*broker.Door](n.app).Subscriptions(), before)
+	require.LessOrEqual(t, server.Find[*broker.Door](n.app).Subscriptions(), before)
 }
 
 // With mq.nats.url another NATS cluster keeps the event logs: here that of a second NekoQ. Programs
 // go on as before, and queues stay where they are.
 func TestEventLogsOnAnOutsideCluster(t *testing.T) {
 	t.Parallel()
-	far := startNode(t, app.Deps{}, nil)
-	near := startNode(t, app.Deps{}, func(cfg *configs.Config) { cfg.NATS.URL = "nats://" + far.app.NATSAddr().String() })
+	far := startNode(t, server.Deps{}, nil)
+	near := startNode(t, server.Deps{}, func(cfg *configs.Config) { cfg.NATS.URL = "nats://" + far.app.NATSAddr().String() })
 	wait.For(t, "the outside cluster is reached", func() bool {
 		_, err := client.Call(t.Context(), near.client, &api.SetTopic, &api.SetTopicRequest{Topic: "events", TopicSpec: api.TopicSpec{Kind: "log", KeepMessages: 100}})
 		return err == nil
@@ -126,7 +126,7 @@ func TestEventLogsOnAnOutsideCluster(t *testing.T) {
 	backup, err := near.client.TakeBackup(t.Context(), client.BackupRequest{})
 	require.NoError(t, err)
 	defer backup.Close()
-	checked, err := app.VerifyBackup(t.Context(), backup, t.TempDir(), io.Discard, nil)
+	checked, err := server.VerifyBackup(t.Context(), backup, t.TempDir(), io.Discard, nil)
 	require.NoError(t, err)
 	messages := map[string]uint64{}
 	for _, s := range checked.Streams {
@@ -136,7 +136,7 @@ func TestEventLogsOnAnOutsideCluster(t *testing.T) {
 
 	// A log whose stream is missing there gets one when the cluster is reached again.
 	require.NoError(t, outside.DeleteStream(t.Context(), "events"))
-	app.Find[*broker.Door](near.app).ReconnectOutside()
+	server.Find[*broker.Door](near.app).ReconnectOutside()
 	wait.For(t, "the stream is there again", func() bool {
 		_, err := outside.Stream(t.Context(), "events")
 		return err == nil
@@ -155,7 +155,7 @@ func freeAddr(t testing.TB) string { return ports.Addr(t) }
 func TestMQTTAndWebSocketReachTopics(t *testing.T) {
 	t.Parallel()
 	mqtt, web := freeAddr(t), freeAddr(t)
-	n := startNode(t, app.Deps{}, func(cfg *configs.Config) { cfg.MQTT.Listen, cfg.WebSocket.Listen = mqtt, web })
+	n := startNode(t, server.Deps{}, func(cfg *configs.Config) { cfg.MQTT.Listen, cfg.WebSocket.Listen = mqtt, web })
 	n.makeQueue("orders", "work", api.QueueSpec{})
 	n.publish(n.queues(), &nats.Msg{Subject: "orders.first"})
 

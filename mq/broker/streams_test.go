@@ -12,13 +12,13 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/broker"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/testkit/wait"
 )
 
 func TestAStreamWithSubjectsOfItsOwnIsReachedOverREST(t *testing.T) {
 	t.Parallel()
-	n, ctx := startNode(t, app.Deps{}, nil), t.Context()
+	n, ctx := startNode(t, server.Deps{}, nil), t.Context()
 	old, err := n.connect().JetStream(nats.Domain(broker.Domain), nats.MaxWait(wait.Timeout))
 	require.NoError(t, err)
 	_, err = old.AddStream(&nats.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}})
@@ -43,7 +43,7 @@ func TestAStreamWithSubjectsOfItsOwnIsReachedOverREST(t *testing.T) {
 
 func TestMaxAgeRemovesMessagesFromConsumers(t *testing.T) {
 	t.Parallel()
-	n, ctx := startNode(t, app.Deps{}, nil), t.Context()
+	n, ctx := startNode(t, server.Deps{}, nil), t.Context()
 	js := n.queues()
 	stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "commands", MaxAge: 100 * time.Millisecond})
 	require.NoError(t, err)
@@ -62,7 +62,7 @@ func TestMaxAgeRemovesMessagesFromConsumers(t *testing.T) {
 
 func TestPermissionsFollowTheStreamOfAConsumer(t *testing.T) {
 	t.Parallel()
-	n, ctx := startNode(t, app.Deps{}, nil), t.Context()
+	n, ctx := startNode(t, server.Deps{}, nil), t.Context()
 	n.makeQueue("payroll", "work", api.QueueSpec{})
 	alice := connectAs(t, n.app.NATSAddr().String(), n.enableIdentities("allow * topic/SHOP", "allow * topic/shop", "allow * queue/work_SHOP"))
 	js, err := jetstream.NewWithDomain(alice, broker.Domain, patientAPI)
@@ -84,7 +84,7 @@ func TestPermissionsFollowTheStreamOfAConsumer(t *testing.T) {
 
 func TestDeletionDisconnectsOnlySubscribers(t *testing.T) {
 	t.Parallel()
-	n, ctx := startNode(t, app.Deps{}, nil), t.Context()
+	n, ctx := startNode(t, server.Deps{}, nil), t.Context()
 	credentials := n.enableIdentities("allow * topic/shop*", "allow * queue/shop*")
 	caller := connectAs(t, n.app.NATSAddr().String(), credentials)
 	js, err := jetstream.NewWithDomain(caller, broker.Domain, patientAPI)
@@ -109,7 +109,7 @@ func TestDeletionDisconnectsOnlySubscribers(t *testing.T) {
 
 func TestPurgeLeavesNoOlderMessagesBehind(t *testing.T) {
 	t.Parallel()
-	n, ctx := startNode(t, app.Deps{}, nil), t.Context()
+	n, ctx := startNode(t, server.Deps{}, nil), t.Context()
 	n.makeQueue("orders", "work", api.QueueSpec{})
 	js := n.queues()
 	n.publish(js, &nats.Msg{Subject: "orders.old"})
@@ -126,7 +126,7 @@ func TestPurgeLeavesNoOlderMessagesBehind(t *testing.T) {
 
 func TestLongListsComeInPages(t *testing.T) {
 	t.Parallel()
-	n, ctx := startNode(t, app.Deps{}, nil), t.Context()
+	n, ctx := startNode(t, server.Deps{}, nil), t.Context()
 	js, metadata := n.queues(), map[string]string{"notes": strings.Repeat("x", 120<<10)}
 	const count = 10
 	for i := range count {

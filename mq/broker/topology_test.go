@@ -16,8 +16,8 @@ import (
 	"nekoq/client"
 	"nekoq/mq/api"
 	"nekoq/mq/broker"
+	"nekoq/server"
 	access "nekoq/services/access/api"
-	"nekoq/services/app"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/wait"
 )
@@ -42,7 +42,7 @@ func (n *node) addTopics(from, to int) {
 		})
 	}
 	require.NoError(n.t, group.Wait())
-	require.NoError(n.t, app.Find[*broker.Door](n.app).CatchUp())
+	require.NoError(n.t, server.Find[*broker.Door](n.app).CatchUp())
 }
 
 // cycleTopic creates a topic with a queue, takes from the queue, and deletes both.
@@ -80,7 +80,7 @@ func TestAChangeCostsTheSameAmongManyTopics(t *testing.T) {
 		return least
 	}
 
-	n := startNode(t, app.Deps{}, nil)
+	n := startNode(t, server.Deps{}, nil)
 	token := n.enableIdentities("allow * topic/t1", "allow * queue/t1")
 	connectAs(t, n.app.NATSAddr().String(), token)
 	root := call(n, &access.CreateToken, &access.CreateTokenRequest{User: "root"}).Text
@@ -98,8 +98,8 @@ func TestAChangeCostsTheSameAmongManyTopics(t *testing.T) {
 
 func TestASubjectMovesBetweenStreams(t *testing.T) {
 	t.Parallel()
-	n, ctx := startNode(t, app.Deps{}, nil), t.Context()
-	js, door := n.queues(), app.Find[*broker.Door](n.app)
+	n, ctx := startNode(t, server.Deps{}, nil), t.Context()
+	js, door := n.queues(), server.Find[*broker.Door](n.app)
 	set := func(name string, subjects ...string) {
 		_, err := js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: subjects})
 		require.NoError(t, err)
@@ -120,10 +120,10 @@ func TestASubjectMovesBetweenStreams(t *testing.T) {
 // A worker of a queue may pull through every topic that the queue is bound to, without access to the topic.
 func TestPermissionsFollowTheBindingsOfAQueue(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{}, nil)
+	n := startNode(t, server.Deps{}, nil)
 	connectAs(t, n.app.NATSAddr().String(), n.enableIdentities("allow * queue/work"))
 	mayPull := func() bool {
-		return app.Find[*broker.Door](n.app).MayPublish("alice", "$JS.mq.API.CONSUMER.MSG.NEXT.orders.work")
+		return server.Find[*broker.Door](n.app).MayPublish("alice", "$JS.mq.API.CONSUMER.MSG.NEXT.orders.work")
 	}
 
 	n.makeQueue("orders", "work", api.QueueSpec{})
@@ -134,7 +134,7 @@ func TestPermissionsFollowTheBindingsOfAQueue(t *testing.T) {
 
 func TestATopicReceivesMessagesOnceItIsCreated(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, app.Deps{}, nil)
+	n := startNode(t, server.Deps{}, nil)
 	nc := n.connect()
 	for i := range 50 {
 		name := fmt.Sprint("t", i)
@@ -148,7 +148,7 @@ func TestATopicReceivesMessagesOnceItIsCreated(t *testing.T) {
 func TestAFollowerLearnsOfTheLeadersSubscriptions(t *testing.T) {
 	t.Parallel()
 	nodes := startThree(t)
-	door := app.Find[*broker.Door](nodes[0].app)
+	door := server.Find[*broker.Door](nodes[0].app)
 	wait.For(t, "a topic is created", func() bool {
 		_, err := client.Call(t.Context(), nodes[0].client, &api.SetTopic, &api.SetTopicRequest{Topic: "orders"})
 		return err == nil
@@ -158,7 +158,7 @@ func TestAFollowerLearnsOfTheLeadersSubscriptions(t *testing.T) {
 	for _, n := range nodes[1:] {
 		id := n.nats().Node
 		wait.For(t, "the node responds", func() bool { return door.AskToFollow(id, "orders", revision) == nil })
-		require.True(t, app.Find[*broker.Door](n.app).Follows("orders"))
+		require.True(t, server.Find[*broker.Door](n.app).Follows("orders"))
 	}
 }
 
@@ -179,7 +179,7 @@ func BenchmarkTopologyChange(b *testing.B) {
 
 	for _, topics := range []int{1000, 10_000} {
 		b.Run(fmt.Sprint("topics=", topics), func(b *testing.B) {
-			n := startNode(b, app.Deps{}, nil)
+			n := startNode(b, server.Deps{}, nil)
 			n.addTopics(0, topics)
 			js := n.queues()
 			b.Run("native", func(b *testing.B) { measure(b, n.cycleTopic) })

@@ -1,7 +1,7 @@
 // Package system is what a node says of itself and of its cluster, and the
 // operator's verbs on membership. Client sessions are opened here too.
 //
-// A Service is safe for concurrent use. Only services/app makes one.
+// A Service is safe for concurrent use. Only package server makes one.
 package system
 
 import (

@@ -4,7 +4,7 @@
 // Rules, alerts and pending notifications are replicated (internal/table). One command changes the
 // state of an alert and queues its notification, so a new leader neither loses nor repeats it.
 //
-// A Service is safe for concurrent use. services/app creates it.
+// A Service is safe for concurrent use. Package server creates it.
 package alerts
 
 import (

@@ -6,7 +6,7 @@
 // comes here from the doors, is gathered for a second and proposed as one command, so that nobody
 // can fill the log with it. The leader makes room by age and size.
 //
-// A Service is safe for concurrent use. Only services/app makes one.
+// A Service is safe for concurrent use. Only package server makes one.
 package audit
 
 import (

@@ -7,7 +7,7 @@
 // A Service makes backups for who asks (take.go) and by itself into a folder
 // (schedule.go). Verify and Restore work on files, where no server runs.
 //
-// A Service is safe for concurrent use. services/app makes it.
+// A Service is safe for concurrent use. Package server makes it.
 package backup
 
 import (

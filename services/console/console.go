@@ -2,7 +2,7 @@
 // changes, the search, what needs attention, and the progress of long work.
 //
 // A service contributes with small values: a Finder for the search, a Subject for the
-// stream, a Rule for what needs attention. It gives them to services/app beside its
+// stream, a Rule for what needs attention. It gives them to package server beside its
 // operations. Their functions are called by any number of goroutines. Every package from
 // floor 3 up may import this one.
 package console

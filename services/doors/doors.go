@@ -1,6 +1,6 @@
 // Package doors holds what all doors of a node share, whatever protocol they speak.
 //
-// services/app makes one Guard and hands it to every door. A nil Guard, as in tests
+// Package server makes one Guard and hands it to every door. A nil Guard, as in tests
 // of one door, has the values of DefaultConfig.
 package doors
 

@@ -12,5 +12,5 @@
 // not be kept beyond its handler; the request's context.Context may be.
 //
 // Importers: the services' rest packages, the portal, server/consul and the
-// composition in services/app and services/localswitch.
+// composition in package server and services/localswitch.
 package httpapi

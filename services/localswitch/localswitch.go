@@ -18,7 +18,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/configs"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/clock"
 )
 
@@ -39,7 +39,7 @@ type Options struct {
 
 // Switch is a running LocalSwitch.
 type Switch struct {
-	app    *app.App
+	app    *server.App
 	client *client.Client
 }
 
@@ -55,7 +55,7 @@ func Start(ctx context.Context, o Options) (*Switch, error) {
 		o.Log = io.Discard
 	}
 
-	a, err := app.New(cfg, app.Deps{Log: o.Log, Clock: o.Clock, InProcess: true})
+	a, err := server.New(cfg, server.Deps{Log: o.Log, Clock: o.Clock, InProcess: true})
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +87,7 @@ func (s *Switch) HTTPClient() *http.Client {
 }
 
 // App is the node, for tests that look inside.
-func (s *Switch) App() *app.App { return s.app }
+func (s *Switch) App() *server.App { return s.app }
 
 // Stop drains and stops everything.
 func (s *Switch) Stop(ctx context.Context) error {

@@ -3,7 +3,7 @@
 // and votes on, and stays so over restarts, since the state says it.
 //
 // A Service is made before the replica, so that doors can ask it, and attached to it later. It is safe
-// for concurrent use. services/app makes it.
+// for concurrent use. Package server makes it.
 package maintenance
 
 import (

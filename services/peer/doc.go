@@ -19,5 +19,5 @@
 //
 // A Service is safe for concurrent use. Lock order: a link's mutex is taken
 // alone; links.mu, conns.mu and health.mu are never held while calling out.
-// services/app and tests import it; it must not import raftnode.
+// Package server and tests import it; it must not import raftnode.
 package peer

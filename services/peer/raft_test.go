@@ -28,7 +28,7 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// realNode is a node as services/app builds it: state, Raft and the real port.
+// realNode is a node as package server builds it: state, Raft and the real port.
 type realNode struct {
 	t    *testing.T
 	id   string

@@ -219,7 +219,7 @@ func TestImportCheckCatches(t *testing.T) {
 		{"services/errs", "nekoq/services/state", "only from the floors below"},
 		{"services/state", "nekoq/services/replica", "only from the floors below"},
 		{"services/wire", "nekoq/services/peer", "only from the floors below"},
-		{"numgen", "nekoq/services/app", "only from the floors below"},
+		{"numgen", "nekoq/server", "only from the floors below"},
 		{"numgen/rest", "nekoq/warehouse/api", "never import each other"},
 		{"client", "nekoq/services/state", "carries wire types only"},
 		{"client", "nekoq/numgen", "carries wire types only"},
@@ -232,7 +232,7 @@ func TestImportCheckCatches(t *testing.T) {
 		{"numgen", "github.com/gin-gonic/gin", "only HTTP doors"},
 		{"numgen/native", "github.com/danielgtaylor/huma/v2", "only HTTP doors"},
 		{"numgen", "github.com/knadh/koanf/v2", "only configs reads"},
-		{"services/app", "github.com/spf13/cobra", "only cmd"},
+		{"server", "github.com/spf13/cobra", "only cmd"},
 		{"numgen", "testing", "test libraries"},
 		{"numgen", "pgregory.net/rapid", "test libraries"},
 		{"misc", "fmt", "has no room"},
@@ -251,7 +251,7 @@ func TestImportCheckCatches(t *testing.T) {
 		{"client", "nekoq/warehouse/api"},
 		{"services/testkit/cluster", "nekoq/services/replica/raftnode"},
 		{"numgen/numgentest", "testing"},
-		{"cmd/nekoq", "nekoq/services/app"},
+		{"cmd/nekoq", "nekoq/server"},
 	} {
 		if got := CheckImports([]Package{{ImportPath: Module + c.pkg, Imports: []string{c.imp}}}); len(got) > 0 {
 			t.Errorf("%s importing %s is refused: %q", c.pkg, c.imp, got)

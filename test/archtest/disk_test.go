@@ -20,8 +20,8 @@ var outsideServer = under("client", "cmd", "deploy", "portal/build", "hosts/agen
 var unaccounted = map[string]string{
 	"services/state":            "the reserve is kept for it",
 	"services/replica/raftnode": "the reserve is kept for it",
-	"services/internal/format3": "it migrates the state before the node starts",
-	"services/app":              "an empty marker, and the recovery of a stopped node",
+	"server/internal/format3":   "it migrates the state before the node starts",
+	"server":                    "an empty marker, and the recovery of a stopped node",
 
 	"services/sandbox": "it writes to /proc",
 

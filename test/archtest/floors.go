@@ -91,10 +91,10 @@ var rooms = []room{
 	{"scheduling/cronjob", 4, 1, "Kubernetes CronJob manifests as jobs"},
 	{"server/consul", 4, 1, "protocol doors that span services"},
 	{"portal", 4, 1, "the console"},
-	{"services/internal/format3", 4, 1, "the migration of data directories of format 3"},
+	{"server/internal/format3", 4, 1, "the migration of data directories of format 3"},
 	{"configs", 5, 1, "the one configuration"},
 	{"server/system", 4, 1, "the operations on the node itself"},
-	{"services/app", 5, 2, "composition"},
+	{"server", 5, 2, "composition"},
 	{"services/localswitch", 5, 3, "a whole NekoQ inside a test"},
 	{"cmd", 6, 1, "the commands"},
 	{"deploy", 6, 1, "packaging and deployment"},
@@ -136,20 +136,20 @@ func under(roots ...string) func(string) bool {
 }
 
 func isDoor(pkg string) bool {
-	return path.Base(pkg) == "rest" || under("services/httpapi", "server/system", "services/app/internal/apidoc", "server/consul", "portal")(pkg)
+	return path.Base(pkg) == "rest" || under("services/httpapi", "server/system", "server/internal/apidoc", "server/consul", "portal")(pkg)
 }
 
 var externals = []external{
 	{
 		[]string{"github.com/hashicorp/raft", "github.com/hashicorp/raft-wal", "github.com/hashicorp/raft-boltdb"},
-		under("services/replica/raftnode", "services/internal/format3"), // the latter only reads an old log
+		under("services/replica/raftnode", "server/internal/format3"), // the latter only reads an old log
 		"only services/replica/raftnode knows Raft, so that services run the same over a local replica and the library can be replaced",
 	},
 	{
 		[]string{"go.etcd.io/bbolt"},
 		// raftnode for the options of raft-boltdb's log store; backend writes files of etcd's, never the state's;
 		// format3 only reads files of that format.
-		under("services/state", "services/replica/raftnode", "warehouse/etcd/internal/backend", "services/internal/format3"),
+		under("services/state", "services/replica/raftnode", "warehouse/etcd/internal/backend", "server/internal/format3"),
 		"only services/state touches the state file: what bypasses it is neither replicated nor in a snapshot",
 	},
 	{
@@ -238,7 +238,7 @@ func checkInside(pkg string, own room, to string) []string {
 		return nil // definitions name topics and queues
 	case own.floor == 3 && r.floor == 3:
 		return []string{fmt.Sprintf("%s imports %s: product services never import each other, so that each can be switched off; "+
-			"they meet in services/app, which hands each one the small interfaces it asked for", pkg, to)}
+			"they meet in server, which hands each one the small interfaces it asked for", pkg, to)}
 	case own.path == "client" && !clientMay(to):
 		return []string{fmt.Sprintf("%s imports %s: the client is part of users' programs and carries wire types only, "+
 			"never the server", pkg, to)}

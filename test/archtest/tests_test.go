@@ -14,7 +14,7 @@ import (
 
 // wholeNodeSuites are the packages whose tests link a whole node.
 var wholeNodeSuites = []string{
-	"cmd/nekoq/internal/cli", "mq/broker", "portal", "services/app", "warehouse/etcd",
+	"cmd/nekoq/internal/cli", "mq/broker", "portal", "server", "warehouse/etcd",
 	"test/binary", "test/coordination", "test/simulation", "test/workloads",
 }
 
@@ -22,7 +22,7 @@ func TestFewSuitesLinkAWholeNode(t *testing.T) {
 	var found []string
 	for _, p := range listAll(t) {
 		if slices.ContainsFunc(slices.Concat(p.TestImports, p.XTestImports), func(path string) bool {
-			return slices.Contains([]string{"services/app", "services/localswitch", "test/nodes"}, strings.TrimPrefix(path, Module))
+			return slices.Contains([]string{"server", "services/localswitch", "test/nodes"}, strings.TrimPrefix(path, Module))
 		}) {
 			found = append(found, strings.TrimPrefix(p.ImportPath, Module))
 		}

@@ -13,7 +13,7 @@ import (
 // belowRequests matches the packages whose writes are not those of a user's request: storage engines and
 // caches, which have their own recovery, transports, programs that follow the state, and build tools.
 var belowRequests = under(
-	"services/state", "services/replica/raftnode", "services/replica/local", "services/internal/format3", "services/peer/trust",
+	"services/state", "services/replica/raftnode", "services/replica/local", "server/internal/format3", "services/peer/trust",
 	"traces/internal", "scheduling/internal/runlog", "hosts/internal/samples", "numgen/idgen", "services/sandbox",
 	"services/doors", "services/grpcserver", "services/httpapi", "services/operation", "services/wire",
 	"hosts/agent", "pipelines/connect", "deploy", "examples", "portal/build",

@@ -24,7 +24,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/configs"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/process"
@@ -73,7 +73,7 @@ func TestEveryLimitOfEveryOperation(t *testing.T) {
 func declaredOperations(t *testing.T) []*operation.Operation {
 	cfg := configs.Default()
 	cfg.Node.DataDir = ""
-	a, err := app.New(cfg, app.Deps{Log: io.Discard, InProcess: true})
+	a, err := server.New(cfg, server.Deps{Log: io.Discard, InProcess: true})
 	require.NoError(t, err)
 	require.NoError(t, a.Start(t.Context()))
 	defer func() { require.NoError(t, a.Stop(t.Context())) }()

@@ -10,7 +10,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/configs"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/virtual"
@@ -103,7 +103,7 @@ func TestWatchBeyondTheBuffer(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		sw := startSwitch(t)
 		ctx := wait.Context(t)
-		svc := app.Find[*areas.Service](sw.App())
+		svc := server.Find[*areas.Service](sw.App())
 		w, err := svc.Watch(ctx, &api.WatchRequest{})
 		if err != nil {
 			t.Fatal(err)
@@ -148,7 +148,7 @@ func TestLimitOfAreas(t *testing.T) {
 		if _, err := a.Create(t.Context(), "a", "", ""); !errs.Has(err, errs.AlreadyExists) {
 			t.Fatal(err)
 		}
-		svc := app.Find[*areas.Service](sw.App())
+		svc := server.Find[*areas.Service](sw.App())
 		w, err := svc.Watch(t.Context(), &api.WatchRequest{})
 		if err != nil {
 			t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"nekoq/client"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/auth/authtest"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/virtual"
@@ -23,7 +23,7 @@ func TestDoorsAskTheAuthorizer(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		rec := authtest.DenyAll()
 		refuse := rec.Answer
-		a := nodes.New(t, nodes.Config(t), app.Deps{Log: t.Output(), Auth: rec}).Start().App
+		a := nodes.New(t, nodes.Config(t), server.Deps{Log: t.Output(), Auth: rec}).Start().App
 		// from questions are answered with yes, and the next with no.
 		asked := ""
 		from := 0

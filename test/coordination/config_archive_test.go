@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"nekoq/client"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/virtual"
 	"nekoq/warehouse/config"
@@ -194,7 +194,7 @@ func TestExportIsOfOneRevision(t *testing.T) {
 			f.publish("default/app/"+k, "old")
 		}
 		var got []string
-		f.ok(app.Find[*config.Service](f.sw.App()).Export(f.ctx, api.ExportRequest{}, func(x api.Archived) error {
+		f.ok(server.Find[*config.Service](f.sw.App()).Export(f.ctx, api.ExportRequest{}, func(x api.Archived) error {
 			got = append(got, fmt.Sprint(x.Key, "=", string(x.Bytes), "@", x.AsOf-f.revision("a")))
 			if x.Key == "a" {
 				f.publish("default/app/b", "new")

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"nekoq/client"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/localswitch"
 	"nekoq/services/testkit/wait"
 	"nekoq/warehouse/config"
@@ -80,7 +80,7 @@ func BenchmarkListeners(b *testing.B) {
 		ctx, cancel := context.WithCancel(b.Context())
 		var wg sync.WaitGroup
 		for i := range crowd {
-			l, err := app.Find[*config.Service](sw.App()).Listen(ctx, api.EffectiveRequest{Group: "app", Client: fmt.Sprint("c", i), Hash: hash})
+			l, err := server.Find[*config.Service](sw.App()).Listen(ctx, api.EffectiveRequest{Group: "app", Client: fmt.Sprint("c", i), Hash: hash})
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -145,7 +145,7 @@ func BenchmarkListeners(b *testing.B) {
 		}
 		up.Wait()
 		wait.For(b, "all long polls wait", func() bool {
-			l, err := app.Find[*config.Service](sw.App()).Listeners(ctx, api.ListenersRequest{})
+			l, err := server.Find[*config.Service](sw.App()).Listeners(ctx, api.ListenersRequest{})
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -201,7 +201,7 @@ func BenchmarkEffective(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	svc := app.Find[*config.Service](sw.App())
+	svc := server.Find[*config.Service](sw.App())
 	for name, q := range map[string]client.ConfQuery{
 		"values": {Area: "north", Group: "app"}, "unchanged": {Area: "north", Group: "app", Hash: e.Hash}, "one": {Area: "north", Group: "app", Key: "k1"},
 	} {

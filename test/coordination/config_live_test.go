@@ -10,7 +10,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/configs"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/localswitch"
@@ -116,7 +116,7 @@ func TestScheduledPublishNotifiesClients(t *testing.T) {
 		past := clk.Now().Add(-time.Second)
 		_, err = f.conf.Publish(f.ctx, client.ConfPublish{At: &past, Address: a, Bytes: []byte("x")})
 		f.refused(err, errs.InvalidArgument, "a future time")
-		l, err := app.Find[*config.Service](f.sw.App()).Listen(f.ctx, api.EffectiveRequest{Group: "app"})
+		l, err := server.Find[*config.Service](f.sw.App()).Listen(f.ctx, api.EffectiveRequest{Group: "app"})
 		f.ok(err)
 		defer l.Close()
 		e, err := l.Next(f.ctx)
@@ -186,7 +186,7 @@ func TestRetention(t *testing.T) {
 func TestListenersWakeOnlyForWhatTheyGet(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
-		svc := app.Find[*config.Service](f.sw.App())
+		svc := server.Find[*config.Service](f.sw.App())
 		f.publish("default/app/k", "one")
 		listen := func(r api.EffectiveRequest) *config.Listening {
 			l, err := svc.Listen(auth.NewContext(f.ctx, auth.Principal{Addr: "10.0.0.1:5", Door: "test"}), r)

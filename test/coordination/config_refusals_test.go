@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"nekoq/client"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/virtual"
 	"nekoq/warehouse/config"
@@ -62,7 +62,7 @@ func TestTypeWithoutContent(t *testing.T) {
 		_, err = f.conf.Gray(f.ctx, client.ConfGray{Address: g.Address, Name: "g", Type: api.JSON})
 		f.refused(err, errs.InvalidArgument, "content_type")
 		long := client.ConfQuery{Group: "app", Client: "\xff"}
-		_, err = app.Find[*config.Service](f.sw.App()).Effective(f.ctx, long)
+		_, err = server.Find[*config.Service](f.sw.App()).Effective(f.ctx, long)
 		f.refused(err, errs.InvalidArgument, "UTF-8")
 	})
 }

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/auth/authtest"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/virtual"
@@ -26,8 +26,8 @@ func startWithSecret(t *testing.T, readable bool) (*config.Service, api.Address)
 		return nil
 	}
 
-	a := nodes.New(t, nodes.Config(t), app.Deps{Log: t.Output(), Auth: rules}).Start().App
-	s, item := app.Find[*config.Service](a), at("default/g/s.json")
+	a := nodes.New(t, nodes.Config(t), server.Deps{Log: t.Output(), Auth: rules}).Start().App
+	s, item := server.Find[*config.Service](a), at("default/g/s.json")
 	_, err := s.Publish(t.Context(), api.PublishRequest{Address: item, Bytes: []byte(`"pw"`), Secret: new(true)})
 	require.NoError(t, err)
 	return s, item

@@ -15,7 +15,7 @@ import (
 	"nekoq/configs"
 	"nekoq/naming"
 	"nekoq/naming/api"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/virtual"
@@ -53,7 +53,7 @@ func startNamingCluster(t *testing.T, changes ...func(*configs.Config)) *namingC
 	}}).Nodes
 
 	for i, n := range c.nodes {
-		c.services[i].Store(app.Find[*naming.Service](n.App))
+		c.services[i].Store(server.Find[*naming.Service](n.App))
 		wait.For(t, "discovery is ready", func() bool { return c.service(i).Ready(t.Context()) == nil })
 	}
 	t.Cleanup(func() { // before the proxies close
@@ -65,7 +65,7 @@ func startNamingCluster(t *testing.T, changes ...func(*configs.Config)) *namingC
 }
 
 func (c *namingCluster) start(i int) {
-	c.services[i].Store(app.Find[*naming.Service](c.nodes[i].Start().App))
+	c.services[i].Store(server.Find[*naming.Service](c.nodes[i].Start().App))
 }
 
 func (c *namingCluster) stop(i int) {

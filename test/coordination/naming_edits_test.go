@@ -8,7 +8,7 @@ import (
 
 	"nekoq/naming"
 	"nekoq/naming/api"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/errs"
 	"nekoq/services/localswitch"
 	"nekoq/services/state"
@@ -22,7 +22,7 @@ func TestDecisionsWithoutInstancesGo(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		clk := fakeclock.New(time.Time{})
 		sw := startSwitchWith(t, localswitch.Options{Clock: clk})
-		s := app.Find[*naming.Service](sw.App())
+		s := server.Find[*naming.Service](sw.App())
 		yes := true
 		for _, id := range []string{"here", "gone"} {
 			_, err := s.SetEdit(t.Context(), &api.EditRequest{Service: "web", ID: id, EditSpec: api.EditSpec{Offline: &yes}})

@@ -9,7 +9,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/configs"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/wait"
 )
@@ -68,7 +68,7 @@ func (c *Cluster) newNode() *Node {
 	cfg.Cluster.Peer.Listen = loopback.Addr(c.t)
 	cfg.Cluster.Peer.Advertise = cfg.Cluster.Peer.Listen
 
-	n := New(c.t, cfg, app.Deps{})
+	n := New(c.t, cfg, server.Deps{})
 	if c.options.Setup != nil {
 		c.options.Setup(n)
 	}

@@ -19,7 +19,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/configs"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/memnet"
 	"nekoq/services/testkit/slowdisk"
@@ -53,9 +53,9 @@ func TolerateStalls(cfg *configs.Config) {
 type Node struct {
 	// Config and Deps take effect at the next start. Without Deps.Log, the log is discarded.
 	Config configs.Config
-	Deps   app.Deps
+	Deps   server.Deps
 	// App is nil while the node is down.
-	App  *app.App
+	App  *server.App
 	Disk slowdisk.Disk
 
 	t      testing.TB
@@ -65,7 +65,7 @@ type Node struct {
 }
 
 // New returns a node that has not started yet.
-func New(t testing.TB, cfg configs.Config, deps app.Deps) *Node {
+func New(t testing.TB, cfg configs.Config, deps server.Deps) *Node {
 	n := &Node{Config: cfg, Deps: deps, t: t, images: t.TempDir()}
 	t.Cleanup(func() {
 		defer n.killed.Wait()
@@ -81,7 +81,7 @@ func Local(t testing.TB, changes ...func(*configs.Config)) *Node {
 	for _, change := range changes {
 		change(&cfg)
 	}
-	return New(t, cfg, app.Deps{}).Start()
+	return New(t, cfg, server.Deps{}).Start()
 }
 
 // ID returns the node's ID, which is also its host name in the virtual network.
@@ -106,7 +106,7 @@ func (n *Node) TryStart() error {
 		deps.Network = n.host
 	}
 
-	a, err := app.New(n.Config, deps)
+	a, err := server.New(n.Config, deps)
 	if err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func (n *Node) Stop() {
 	}
 }
 
-func stop(a *app.App) error {
+func stop(a *server.App) error {
 	ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout)
 	defer cancel()
 	return a.Stop(ctx)

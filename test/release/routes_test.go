@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestOpenAPIDocumentIsGolden of services/app proves that this file is what the server serves.
+// TestOpenAPIDocumentIsGolden of package server proves that this file is what the server serves.
 const openAPIFile = "docs/openapi.json"
 
 func TestRoutesOfTheReleaseRemain(t *testing.T) {

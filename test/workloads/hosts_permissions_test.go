@@ -11,7 +11,7 @@ import (
 	"nekoq/hosts/api"
 	"nekoq/naming"
 	discovery "nekoq/naming/api"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/owner"
@@ -101,7 +101,7 @@ func TestInstancesEndWithTheirHost(t *testing.T) {
 		for _, name := range []string{"host:web1", "host:web10", "host:user"} {
 			r := instanceOf("shop", "by "+name)
 			r.Instances[0].Persistent = true
-			_, err := app.Find[*naming.Service](s.node.App).Register(auth.NewContext(t.Context(), auth.Principal{Name: name, Door: "native"}), r)
+			_, err := server.Find[*naming.Service](s.node.App).Register(auth.NewContext(t.Context(), auth.Principal{Name: name, Door: "native"}), r)
 			require.NoError(t, err)
 		}
 

@@ -11,7 +11,7 @@ import (
 	"nekoq/configs"
 	"nekoq/hosts"
 	"nekoq/hosts/api"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/virtual"
@@ -182,7 +182,7 @@ func TestCommandDoesNotGoRoundALoop(t *testing.T) {
 
 		request := reloadOn(everywhere)
 		request.Path = []string{eu.uplink().ID}
-		command, err := app.Find[*hosts.Service](root.node.App).Dispatch(t.Context(), request)
+		command, err := server.Find[*hosts.Service](root.node.App).Dispatch(t.Context(), request)
 		require.NoError(t, err)
 		require.Equal(t, map[string]string{"eu": "refused loop"}, outcomesOf(root.results(command.ID)))
 		require.Empty(t, succeed(t, eu.root, &api.ListCommands, &api.ListCommandsRequest{}).Commands)

@@ -13,7 +13,7 @@ import (
 	"nekoq/client"
 	"nekoq/mq"
 	"nekoq/mq/api"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/virtual"
@@ -357,7 +357,7 @@ func TestTakeThatEndsAtDeliveryReturnsItsMessages(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{AckWait: operation.Duration(time.Hour), MaxDeliveries: 1})
 		w.publish("a")
 
-		_, err := app.Find[*mq.Service](w.node.App).Take(cancelledUnnoticed{t.Context()}, &api.TakeRequest{Queue: "work"})
+		_, err := server.Find[*mq.Service](w.node.App).Take(cancelledUnnoticed{t.Context()}, &api.TakeRequest{Queue: "work"})
 		require.Equal(t, errs.Canceled, errs.CodeOf(err), "%v", err)
 		require.Equal(t, []string{"a"}, keysOf(w.take(1)))
 	})

@@ -11,7 +11,7 @@ import (
 	mq "nekoq/mq/api"
 	"nekoq/pipelines"
 	"nekoq/pipelines/api"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/errs"
 	"nekoq/services/seal"
 	"nekoq/services/state"
@@ -71,12 +71,12 @@ func TestCredentialsAreEncryptedWithANewKey(t *testing.T) {
 		s.apply("p", database)
 		before := s.storedPipeline("p")
 
-		app.Find[*seal.Keyring](s.node.App).Add(seal.NewKey())
+		server.Find[*seal.Keyring](s.node.App).Add(seal.NewKey())
 		wait.For(t, "the row has changed", func() bool { return s.storedPipeline("p") != before })
 
 		view := s.node.App.Machine().View()
 		defer view.Release()
-		require.NoError(t, app.Find[*pipelines.Service](s.node.App).Reseal(view, func(state.TableID, []byte, []byte) bool {
+		require.NoError(t, server.Find[*pipelines.Service](s.node.App).Reseal(view, func(state.TableID, []byte, []byte) bool {
 			t.Error("the old key is still in use")
 			return false
 		}))

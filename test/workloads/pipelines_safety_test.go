@@ -11,7 +11,7 @@ import (
 	mq "nekoq/mq/api"
 	"nekoq/pipelines"
 	"nekoq/pipelines/api"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -36,7 +36,7 @@ func TestPipelineChangesWithItsQueueOrNotAtAll(t *testing.T) {
 		s := startPipelines(t)
 		s.declare("a")
 		s.declare("b")
-		service, log := app.Find[*pipelines.Service](s.node.App), s.node.App.Replica()
+		service, log := server.Find[*pipelines.Service](s.node.App), s.node.App.Replica()
 		opened, err := log.Propose(t.Context(), state.OpenSession(0))
 		require.NoError(t, err)
 		session, err := state.SessionID(opened.Data)

@@ -14,9 +14,9 @@ import (
 	"go.opentelemetry.io/collector/pdata/ptrace"
 
 	"nekoq/client"
+	"nekoq/server"
 	access "nekoq/services/access/api"
 	alerts "nekoq/services/alerts/api"
-	"nekoq/services/app"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
@@ -75,7 +75,7 @@ func (m *member) export(service string, number byte, body string) {
 	r := &api.ExportRequest{Service: service}
 	r.Traces, _ = new(ptrace.ProtoMarshaler).MarshalTraces(spans)
 	r.Logs, _ = new(plog.ProtoMarshaler).MarshalLogs(logs)
-	exported, err := app.Find[*traces.Service](m.node.App).Export(replica.AsNode(m.t.Context(), "test"), r)
+	exported, err := server.Find[*traces.Service](m.node.App).Export(replica.AsNode(m.t.Context(), "test"), r)
 	require.NoError(m.t, err)
 	require.Zero(m.t, exported.Rejected, exported.Reason)
 }
@@ -151,7 +151,7 @@ func TestAnyNodeAnswersForTheCluster(t *testing.T) {
 		require.Contains(t, scraped, `nekoq_traces_span_errors_total{operation="order",request="true",service="bank"} 2`)
 
 		// Alerts are evaluated without a caller, and still see the other nodes.
-		p99 := app.Find[*traces.Service](members[0].node.App).Conditions()[1]
+		p99 := server.Find[*traces.Service](members[0].node.App).Conditions()[1]
 		wait.For(t, "the condition holds", func() bool {
 			reading, err := p99.Measure(t.Context(), &alerts.Rule{Target: "bank", Above: 0.5, Window: operation.Duration(time.Hour)})
 			return err == nil && len(reading.Targets) == 1 && reading.Targets[0].Holds

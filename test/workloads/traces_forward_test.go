@@ -14,7 +14,7 @@ import (
 	"go.opentelemetry.io/collector/pdata/pcommon"
 
 	"nekoq/configs"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
@@ -117,7 +117,7 @@ func TestForwardingToItselfDoesNotLoop(t *testing.T) {
 		r.awaitForwarded("traces", "rejected", 1)
 		assert.EqualValues(t, 1, r.metric(acceptedSpans))
 
-		rules := app.Find[*traces.Service](r.node.App).Rules()
+		rules := server.Find[*traces.Service](r.node.App).Rules()
 		var notices string
 		for _, rule := range rules {
 			notices += fmt.Sprint(rule.Judge(t.Context()))

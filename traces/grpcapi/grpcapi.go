@@ -1,6 +1,6 @@
 // Package grpcapi serves OTLP over gRPC.
 //
-// A Listener is safe for concurrent use. Only services/app imports it.
+// A Listener is safe for concurrent use. Only package server imports it.
 package grpcapi
 
 import (

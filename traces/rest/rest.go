@@ -1,6 +1,6 @@
 // Package rest serves OTLP over HTTP, and sampling rates in the format of Jaeger's remote sampling.
 //
-// It keeps no state. services/app mounts it on the HTTP listener.
+// It keeps no state. Package server mounts it on the HTTP listener.
 package rest
 
 import (

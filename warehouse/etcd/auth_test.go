@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"nekoq/configs"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
 )
@@ -40,7 +40,7 @@ func addRoot(t *testing.T, c *clientv3.Client) {
 
 // guarded is a node with auth on: root may all, alice may read and write below
 // "alice/" and read "shared".
-func guarded(t *testing.T, nodes ...*app.App) (root, alice *clientv3.Client) {
+func guarded(t *testing.T, nodes ...*server.App) (root, alice *clientv3.Client) {
 	t.Helper()
 	c := client(t, nodes...)
 	ctx := wait.Context(t)

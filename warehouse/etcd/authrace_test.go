@@ -10,7 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/metadata"
 
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/auth"
 	"nekoq/services/testkit/wait"
 )
@@ -47,10 +47,10 @@ func (m *meanwhile) next(user string, run func()) {
 	m.user, m.run = user, run
 }
 
-func interposed(t *testing.T) (*app.App, *meanwhile) {
+func interposed(t *testing.T) (*server.App, *meanwhile) {
 	t.Helper()
 	m := &meanwhile{}
-	return nodeWith(t, app.Deps{Auth: m}), m
+	return nodeWith(t, server.Deps{Auth: m}), m
 }
 
 // A write whose permission is revoked between the judgement and its turn in the log

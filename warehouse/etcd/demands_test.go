@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/auth"
 	"nekoq/services/auth/authtest"
 	"nekoq/services/testkit/wait"
@@ -17,7 +17,7 @@ import (
 // The door asks the authorizer for what the operations of warehouse declare to need.
 func TestTheSameDemands(t *testing.T) {
 	deny := authtest.DenyAll()
-	c := client(t, nodeWith(t, app.Deps{Auth: deny}))
+	c := client(t, nodeWith(t, server.Deps{Auth: deny}))
 	ctx := wait.Context(t)
 
 	key, prefix := api.One([]byte("k")), api.Prefix([]byte("p/"))

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/wait"
 	"nekoq/test/nodes"
@@ -22,7 +22,7 @@ type ctl struct {
 	addr string
 }
 
-func newCtl(t *testing.T, n *app.App) *ctl {
+func newCtl(t *testing.T, n *server.App) *ctl {
 	t.Helper()
 	bin, err := exec.LookPath("etcdctl")
 	if err != nil {

@@ -19,8 +19,8 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	sdk "nekoq/client"
+	"nekoq/server"
 	access "nekoq/services/access/api"
-	"nekoq/services/app"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -31,7 +31,7 @@ import (
 )
 
 // nativeAs connects to the native door.
-func nativeAs(t *testing.T, n *app.App, token string) *sdk.Client {
+func nativeAs(t *testing.T, n *server.App, token string) *sdk.Client {
 	return nodes.Connect(t, sdk.Config{
 		Endpoints: []string{"in-process"}, Token: token,
 		Dialer: func(ctx context.Context, _ string) (net.Conn, error) { return n.Dial(ctx) },
@@ -46,7 +46,7 @@ func callNative[Q, A any](t *testing.T, c *sdk.Client, o *operation.Call[Q, A], 
 }
 
 // enableIdentities switches them on at the native door. The password of root is secret.
-func enableIdentities(t *testing.T, n *app.App) (root *sdk.Client) {
+func enableIdentities(t *testing.T, n *server.App) (root *sdk.Client) {
 	callNative(t, nativeAs(t, n, ""), &access.Enable, &access.EnableRequest{Password: "secret"})
 	return nativeAs(t, n, "Basic "+base64.StdEncoding.EncodeToString([]byte("root:secret")))
 }
@@ -112,7 +112,7 @@ func (c *aheadClock) Now() time.Time { return c.Clock.Now().Add(time.Duration(c.
 func TestStreamsEndWithTheirToken(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		ahead := &aheadClock{Clock: clock.System()}
-		n := nodeWith(t, app.Deps{Clock: ahead})
+		n := nodeWith(t, server.Deps{Clock: ahead})
 		root, c, must := enableIdentities(t, n), client(t, n), succeeds(t)
 		endsAfter := func(what, token string, end func()) {
 			stream, first := openWatch(t, c, token, "k")
@@ -224,7 +224,7 @@ func TestSnapshotWarnsOfLostPasswords(t *testing.T) {
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = log.Close() })
-	n := nodeWith(t, app.Deps{Logger: slog.New(slog.NewTextHandler(log, nil))})
+	n := nodeWith(t, server.Deps{Logger: slog.New(slog.NewTextHandler(log, nil))})
 	enableIdentities(t, n)
 	warningsAfterSave := func() int {
 		succeeds(t)(whole(clientAs(t, "root", "secret", n).Snapshot(t.Context())))

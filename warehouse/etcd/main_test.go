@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"nekoq/configs"
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/testkit/leaks"
 	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/virtual"
@@ -57,12 +57,12 @@ func enableEtcd(t testing.TB, cfg *configs.Config) {
 }
 
 // node starts a LocalSwitch without a data directory.
-func node(t testing.TB, changes ...func(*configs.Config)) *app.App {
+func node(t testing.TB, changes ...func(*configs.Config)) *server.App {
 	t.Helper()
-	return nodeWith(t, app.Deps{}, changes...)
+	return nodeWith(t, server.Deps{}, changes...)
 }
 
-func nodeWith(t testing.TB, deps app.Deps, changes ...func(*configs.Config)) *app.App {
+func nodeWith(t testing.TB, deps server.Deps, changes ...func(*configs.Config)) *server.App {
 	t.Helper()
 	cfg := nodes.Config(t)
 	cfg.Node.DataDir = ""
@@ -74,7 +74,7 @@ func nodeWith(t testing.TB, deps app.Deps, changes ...func(*configs.Config)) *ap
 }
 
 // single starts a cluster of one node, so that writes go through the log.
-func single(t testing.TB) *app.App {
+func single(t testing.TB) *server.App {
 	t.Helper()
 	return nodes.NewCluster(t, nodes.Options{Nodes: 1, Setup: func(n *nodes.Node) {
 		enableEtcd(t, &n.Config)
@@ -83,7 +83,7 @@ func single(t testing.TB) *app.App {
 }
 
 // three starts a cluster of three nodes.
-func three(t testing.TB, changes ...func(*configs.Config)) []*app.App {
+func three(t testing.TB, changes ...func(*configs.Config)) []*server.App {
 	t.Helper()
 	c := nodes.NewCluster(t, nodes.Options{Setup: func(n *nodes.Node) {
 		enableEtcd(t, &n.Config)
@@ -91,7 +91,7 @@ func three(t testing.TB, changes ...func(*configs.Config)) []*app.App {
 			change(&n.Config)
 		}
 	}})
-	return []*app.App{c.Nodes[0].App, c.Nodes[1].App, c.Nodes[2].App}
+	return []*server.App{c.Nodes[0].App, c.Nodes[1].App, c.Nodes[2].App}
 }
 
 // member returns a cluster node with a peer address. It has no peers and has not started yet.
@@ -99,18 +99,18 @@ func member(t testing.TB, id, addr string) *nodes.Node {
 	cfg := nodes.Config(t)
 	enableEtcd(t, &cfg)
 	cfg.Mode, cfg.Insecure, cfg.Node.ID, cfg.Cluster.Peer.Listen = configs.ModeCluster, true, id, addr
-	return nodes.New(t, cfg, app.Deps{})
+	return nodes.New(t, cfg, server.Deps{})
 }
 
 // By default a window grows to 16 MiB, and a stream that is not read would not block the server.
 var streamWindow, connWindow = grpc.WithStaticStreamWindowSize(64 << 10), grpc.WithStaticConnWindowSize(16 << 20)
 
-func client(t testing.TB, apps ...*app.App) *clientv3.Client {
+func client(t testing.TB, apps ...*server.App) *clientv3.Client {
 	t.Helper()
 	return clientAs(t, "", "", apps...)
 }
 
-func clientAs(t testing.TB, user, password string, apps ...*app.App) *clientv3.Client {
+func clientAs(t testing.TB, user, password string, apps ...*server.App) *clientv3.Client {
 	t.Helper()
 	var ends []string
 	for _, n := range apps {

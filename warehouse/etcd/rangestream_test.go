@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
 )
@@ -60,7 +60,7 @@ func streamed(t *testing.T, s pb.KV_RangeStreamClient) (*pb.RangeResponse, error
 	}
 }
 
-func rangeStream(ctx context.Context, t *testing.T, n *app.App, r *pb.RangeRequest) (pb.KV_RangeStreamClient, pb.KVClient) {
+func rangeStream(ctx context.Context, t *testing.T, n *server.App, r *pb.RangeRequest) (pb.KV_RangeStreamClient, pb.KVClient) {
 	t.Helper()
 	kv := pb.NewKVClient(wire(t, n.EtcdAddr().String()))
 	s, err := kv.RangeStream(ctx, r)
@@ -199,7 +199,7 @@ func TestRangeStreamIsOfOneRevision(t *testing.T) {
 
 // begun is a stream whose client has taken one part of many, so that the server
 // waits for it.
-func begun(ctx context.Context, t *testing.T, n *app.App) pb.KV_RangeStreamClient {
+func begun(ctx context.Context, t *testing.T, n *server.App) pb.KV_RangeStreamClient {
 	t.Helper()
 	s, _ := rangeStream(ctx, t, n, span("r/", "r0"))
 	if _, err := s.Recv(); err != nil {

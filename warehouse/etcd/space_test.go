@@ -12,13 +12,13 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/wait"
 )
 
 // rest sends a request to a node's HTTP door.
-func rest(t *testing.T, n *app.App, method, path, body string) {
+func rest(t *testing.T, n *server.App, method, path, body string) {
 	t.Helper()
 	r := httptest.NewRequestWithContext(t.Context(), method, path, strings.NewReader(body))
 	r.Header.Set("Content-Type", "application/json")

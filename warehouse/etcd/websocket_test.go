@@ -14,14 +14,14 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
 )
 
 // socket is a WebSocket to a path of the JSON gateway.
-func socket(t *testing.T, n *app.App, path string, opts *websocket.DialOptions) *websocket.Conn {
+func socket(t *testing.T, n *server.App, path string, opts *websocket.DialOptions) *websocket.Conn {
 	t.Helper()
 	c, err := trySocket(t, n, path, opts)
 	if err != nil {
@@ -30,7 +30,7 @@ func socket(t *testing.T, n *app.App, path string, opts *websocket.DialOptions) 
 	return c
 }
 
-func trySocket(t *testing.T, n *app.App, path string, opts *websocket.DialOptions) (*websocket.Conn, error) {
+func trySocket(t *testing.T, n *server.App, path string, opts *websocket.DialOptions) (*websocket.Conn, error) {
 	t.Helper()
 	if opts == nil {
 		opts = &websocket.DialOptions{}
@@ -186,13 +186,13 @@ func TestStopEndsWebSockets(t *testing.T) {
 	}
 }
 
-func scrape(t *testing.T, n *app.App) string {
+func scrape(t *testing.T, n *server.App) string {
 	t.Helper()
 	_, b := fetch(t, n, "/metrics")
 	return b
 }
 
-func fetch(t *testing.T, n *app.App, path string) (int, string) {
+func fetch(t *testing.T, n *server.App, path string) (int, string) {
 	t.Helper()
 	req, _ := http.NewRequestWithContext(wait.Context(t), http.MethodGet, "http://"+n.EtcdAddr().String()+path, nil)
 	res, err := loopback.Client(t).Do(req)
@@ -298,7 +298,7 @@ func TestFamiliarMetrics(t *testing.T) {
 			t.Error("the first election is not counted")
 		}
 		wait.For(t, "one node leads", func() bool {
-			return len(slices.DeleteFunc(slices.Clone(nodes), func(n *app.App) bool { return !strings.Contains(scrape(t, n), "\netcd_server_is_leader 1\n") })) == 1
+			return len(slices.DeleteFunc(slices.Clone(nodes), func(n *server.App) bool { return !strings.Contains(scrape(t, n), "\netcd_server_is_leader 1\n") })) == 1
 		})
 	})
 }

@@ -1,6 +1,6 @@
 // Package rest is how a backup looks over HTTP: a file.
 //
-// services/app hands its forms to the HTTP door.
+// Package server hands its forms to the HTTP door.
 package rest
 
 import (

@@ -7,7 +7,7 @@
 // which too much changes, lose names and never memory: they are told to read anew.
 //
 // A Stream is safe for concurrent use, a Reader is read by one goroutine. Only
-// services/app makes a Stream.
+// package server makes a Stream.
 package live
 
 import (

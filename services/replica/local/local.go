@@ -5,7 +5,7 @@
 //
 // A Replica is safe for concurrent use. OnLeader comes before Start. The machine
 // belongs to the caller, who closes it after Shutdown. services/localswitch,
-// services/app and tests import it.
+// package server and tests import it.
 package local
 
 import (

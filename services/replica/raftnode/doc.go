@@ -9,5 +9,5 @@
 //
 // A Node is safe for concurrent use. New opens and checks the files, Bootstrap
 // (first start only) writes the first configuration, Start runs the node,
-// Shutdown stops it. services/peer, services/app and tests import it.
+// Shutdown stops it. services/peer, package server and tests import it.
 package raftnode

@@ -3,7 +3,7 @@
 // writes.
 //
 // Only tests import it. Every table package has a test that calls Check; one in
-// services/app finds kinds and tables that no golden file has.
+// package server finds kinds and tables that no golden file has.
 package formats
 
 import (

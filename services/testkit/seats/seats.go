@@ -1,6 +1,6 @@
 // Package seats books the seats of a theatre. It is the example of "Write a service" in
 // docs/architecture.md, and no part of the program: a test hands it to a node
-// (services/app/seats_test.go).
+// (server/seats_test.go).
 //
 // A Service is safe for concurrent use.
 package seats

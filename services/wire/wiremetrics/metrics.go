@@ -2,7 +2,7 @@
 //
 // It is apart from wire so that the Go client does not pull Prometheus in. It
 // owns the nekoq_wire_* metrics; everything in it is safe for concurrent use.
-// services/peer, services/app and doors may import it.
+// services/peer, package server and doors may import it.
 package wiremetrics
 
 import (

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/cmd/nekoq/internal/cli/exit"
-	server "nekoq/services/app"
+	"nekoq/server"
 	"nekoq/services/backup"
 	"nekoq/services/errs"
 	"nekoq/services/localswitch"

@@ -21,7 +21,7 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/exit"
 	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/configs"
-	node "nekoq/services/app"
+	node "nekoq/server"
 	"nekoq/services/errs"
 	"nekoq/services/lifecycle"
 	"nekoq/services/peer/api"

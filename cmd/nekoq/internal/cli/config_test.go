@@ -16,7 +16,7 @@ import (
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/exit"
 	"nekoq/cmd/nekoq/internal/cli/invocation"
-	node "nekoq/services/app"
+	node "nekoq/server"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
 	"nekoq/warehouse/config/importer"

@@ -18,7 +18,7 @@ import (
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/exit"
 	"nekoq/cmd/nekoq/internal/cli/invocation"
-	node "nekoq/services/app"
+	node "nekoq/server"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"

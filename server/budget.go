@@ -1,0 +1,50 @@
+package server
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"runtime/debug"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"nekoq/configs"
+	"nekoq/services/memory"
+)
+
+// requestMemory returns the size of the budget for all requests: a quarter of the process's limit, and
+// no less than the largest request or response that the settings allow.
+func requestMemory(cfg *configs.Config) int64 {
+	largest := max(cfg.Doors.LargestRequest(), cfg.Warehouse.MaxAnswerBytes)
+	return max(memory.Detect().Usable()/4, memory.Copies*largest)
+}
+
+// newRequestBudget makes the budget and its metrics.
+func (a *App) newRequestBudget() *memory.Budget {
+	budget := memory.NewBudget(requestMemory(&a.cfg))
+	a.reloads = append(a.reloads, func(cfg *configs.Config) { budget.Resize(requestMemory(cfg)) })
+
+	gauge := func(name, help string, value func() int64) {
+		a.tele.Registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) }))
+	}
+	gauge("nekoq_memory_limit_bytes", "Memory limit of the process, in bytes.", func() int64 { return memory.Detect().Bytes })
+	gauge("nekoq_request_memory_bytes", "Memory reserved for decoded requests and responses, in bytes.", func() int64 {
+		used, _ := budget.Usage()
+		return used
+	})
+	return budget
+}
+
+// limitHeap sets the soft memory limit of the Go runtime, unless the user has.
+func (a *App) limitHeap() {
+	limit := memory.Detect()
+	if soft := limit.SoftLimit(); soft > 0 && os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(soft)
+	}
+
+	level := slog.LevelInfo
+	if limit.Source == memory.SourceMachine { // no limit was set
+		level = slog.LevelDebug
+	}
+	a.log.Log(context.Background(), level, "memory limit", "bytes", limit.Bytes, "source", limit.Source, "for_requests", requestMemory(&a.cfg))
+}

@@ -1,0 +1,86 @@
+package server
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"nekoq/services/command"
+	"nekoq/services/errs"
+	"nekoq/services/state"
+)
+
+// unwritten are tables that no command of this version writes.
+var unwritten = map[string]string{
+	"system": "it has a row from the first raised cluster version on",
+}
+
+// Every kind of command and every table stands in a golden file of formats, so that none
+// changes unseen.
+func TestEveryFormatHasAGoldenFile(t *testing.T) {
+	var golden strings.Builder
+	err := filepath.WalkDir("..", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(path, "testdata/formats.golden") {
+			return err
+		}
+		b, err := os.ReadFile(path)
+		golden.Write(b)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	reg := newRegistry(services)
+	const todo = "add a sample to TestFormats of its table package and run that with -update (docs/architecture.md, \"Formats\")"
+	for _, k := range reg.Kinds() {
+		if !strings.Contains(golden.String(), "kind "+k.Name+" ") {
+			t.Errorf("the kind %s (%#x) has no golden bytes: %s", k.Name, uint16(k.ID), todo)
+		}
+	}
+	for _, table := range reg.Tables() {
+		if !strings.Contains(golden.String(), "  row "+table.Name+" ") && unwritten[table.Name] == "" {
+			t.Errorf("the table %s (%#x) has no golden row: %s", table.Name, uint16(table.ID), todo)
+		}
+	}
+}
+
+// Every kind of command says whether the audit keeps what it changes.
+func TestEveryKindSpeaksOfTheAudit(t *testing.T) {
+	reg := newRegistry(services)
+	for _, k := range reg.Kinds() {
+		if _, said := reg.IsAudited(k.ID); !said {
+			t.Errorf("nobody said whether somebody may ask later who did %s (%#x): name it in reg.Audited, or in reg.Unaudited with the reason, beside reg.Handle", k.Name, uint16(k.ID))
+		}
+	}
+}
+
+// releasedKinds is how many kinds of commands the release of each cluster version knows. It leaves out
+// state.KindSkipped, which is never proposed.
+var releasedKinds = map[uint32]int{1: 133, 2: 185}
+
+// At the cluster version of a release, every kind that was added later is rejected before it is proposed.
+func TestEveryNewKindWaitsForTheUpgrade(t *testing.T) {
+	reg := newRegistry(services)
+	for version, released := range releasedKinds {
+		m, err := state.Open(state.Options{Path: filepath.Join(t.TempDir(), "state.db"), Registry: reg, Mode: state.Volatile})
+		require.NoError(t, err)
+		defer m.Close()
+		_, err = m.ApplyEntry(1, 1, command.AppendBatch(nil, []command.Command{state.SetClusterVersion(version)}))
+		require.NoError(t, err)
+
+		allowed := 0
+		for _, k := range reg.Kinds() {
+			require.LessOrEqual(t, reg.Since(k.ID), state.MaxClusterVersion, "%s can never be proposed", k.Name)
+			if k.ID != state.KindSkipped && !errs.Has(m.CheckVersion(&command.Command{Kind: k.ID}), errs.VersionTooOld) {
+				allowed++
+			}
+		}
+		assert.Equal(t, released, allowed, "kinds at cluster version %d, which is released: give reg.Handle a later version for a new kind", version)
+	}
+}

@@ -1,0 +1,125 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"nekoq/hosts"
+	"nekoq/hosts/api"
+	"nekoq/scheduling"
+	jobs "nekoq/scheduling/api"
+	"nekoq/services/errs"
+	"nekoq/warehouse/areas"
+)
+
+// hostsForJobs implements scheduling.Hosts.
+type hostsForJobs struct{ app *App }
+
+func (h hostsForJobs) service() (*hosts.Service, error) {
+	if off := h.app.offReason("hosts"); off != "" {
+		return nil, errs.New(errs.ServiceOff, "service hosts is disabled on this node (%s)", off)
+	}
+	if s := Find[*hosts.Service](h.app); s != nil {
+		return s, nil
+	}
+	return nil, errs.New(errs.Unavailable, "the node is starting")
+}
+
+func dispatchRequest(key string, t *jobs.HostsTarget) *api.DispatchRequest {
+	return &api.DispatchRequest{
+		Selector: api.Selector{All: t.All, Hosts: t.Names, Labels: t.Labels, Area: t.Area, Deep: t.Deep},
+		Message:  api.Message{Type: t.Type, Command: t.Command, Args: t.Args, Input: []byte(t.Input)},
+		Pacing:   api.Pacing{Timeout: t.Timeout, Expire: t.Expire, Batch: t.Batch, MaxFailed: t.MaxFailed},
+		Key:      key,
+	}
+}
+
+func (h hostsForJobs) Check(t *jobs.HostsTarget) error {
+	if _, err := h.service(); err != nil {
+		return err
+	}
+	if narrowed := len(t.Names) > 0 || len(t.Labels) > 0; t.All == narrowed {
+		return errs.New(errs.InvalidArgument, "target.hosts: select hosts either with all, or with names and labels").With(errs.Detail{Field: "target.hosts"})
+	}
+	if t.Area != "" && areas.Present(h.app.replica).Levels(t.Area) == nil {
+		return errs.Invalid("target.hosts.area", t.Area, "an existing area")
+	}
+
+	if err := dispatchRequest("", t).Validate(); err != nil {
+		return errs.New(errs.InvalidArgument, "target.hosts: %s", errs.From(err).Message).With(errs.Detail{Field: "target.hosts"})
+	}
+	return nil
+}
+
+func (h hostsForJobs) AreasBelow(area string) []string {
+	return areas.Present(h.app.replica).Below(area)
+}
+
+func (h hostsForJobs) Dispatch(ctx context.Context, key string, t *jobs.HostsTarget) (uint64, error) {
+	s, err := h.service()
+	if err != nil {
+		return 0, err
+	}
+
+	// No listener has checked the sizes of rendered templates.
+	const maxArgBytes = 4 << 10
+	if size := len(t.Input) + len(strings.Join(t.Args, "")); size > api.MaxInputBytes || slices.ContainsFunc(t.Args, func(arg string) bool { return len(arg) > maxArgBytes }) {
+		return 0, errs.New(errs.TooLarge, "target.hosts: the rendered arguments or input have %d bytes; the limit is %d, and %d for one argument", size, api.MaxInputBytes, maxArgBytes)
+	}
+
+	command, err := s.Dispatch(ctx, dispatchRequest(key, t))
+	if err != nil {
+		return 0, err
+	}
+	return command.ID, nil
+}
+
+func (h hostsForJobs) Follow(ctx context.Context, command uint64, fn func(scheduling.HostResult)) error {
+	s, err := h.service()
+	if err != nil {
+		return err
+	}
+	source, err := s.Follow(ctx, &api.CommandRequest{Command: command})
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+
+	for {
+		progress, err := source.Next(ctx)
+		if err != nil {
+			return err
+		}
+		eachHostResult("", progress.Results, fn)
+		if progress.Done {
+			return nil
+		}
+	}
+}
+
+// eachHostResult flattens nested results, with names such as eu/web1. A cluster is listed itself if
+// its results do not explain its outcome.
+func eachHostResult(prefix string, results []api.Result, fn func(scheduling.HostResult)) {
+	for _, r := range results {
+		eachHostResult(prefix+r.Host+"/", r.Children, fn)
+		explained := len(r.Children) > 0 && (r.State == api.OK || slices.ContainsFunc(r.Children, func(c api.Result) bool { return c.State != api.OK }))
+		if explained || r.Code == api.CodeNoHosts && r.State == api.OK {
+			continue
+		}
+
+		output := r.Stdout
+		if output != "" && r.Stderr != "" && !strings.HasSuffix(output, "\n") {
+			output += "\n"
+		}
+		fn(scheduling.HostResult{Host: prefix + r.Host, OK: r.State == api.OK, Outcome: r.State, Error: r.Error, Output: output + r.Stderr})
+	}
+}
+
+func (h hostsForJobs) Cancel(ctx context.Context, command uint64) error {
+	s, err := h.service()
+	if err == nil {
+		_, err = s.Cancel(ctx, &api.CommandRequest{Command: command})
+	}
+	return err
+}

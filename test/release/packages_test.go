@@ -72,6 +72,34 @@ package tool
 	})
 }
 
+func TestPackageCheckFollowsMoves(t *testing.T) {
+	const sample = `-- go.mod
+module nekoq
+go 1.26
+-- client/client.go
+package client
+import "nekoq/before"
+func Get() *before.Node { return nil }
+-- before/node.go
+package before
+type Node struct{ ID int }
+`
+	moved := strings.ReplaceAll(sample, "before", "after") + `-- before/deprecated.go
+package before
+import "nekoq/after"
+type Node = after.Node
+`
+	old := writeModule(t, sample)
+	check := func(from, to string) string {
+		return strings.Join(brokenPackages(t, old, writeModule(t, strings.Replace(moved, from, to, 1))), "\n")
+	}
+
+	require.Empty(t, check("ID int", "ID, Port int"))
+	require.Contains(t, check("ID int", "Name int"), "nekoq/before: Node.ID: removed")
+	require.Contains(t, check("*after.Node", "[]after.Node"), "nekoq/client: Get: changed")
+	require.Contains(t, check("Node = after", "Node after"), "nekoq/client: Get: changed")
+}
+
 // writeModule loads a module from a text in which "-- name" begins each file.
 func writeModule(t *testing.T, text string) module {
 	dir := t.TempDir()
@@ -120,10 +148,10 @@ func (m module) load(t *testing.T, mode packages.LoadMode, patterns ...string) [
 	return pkgs
 }
 
-// types compiles the reachable packages and returns them by path.
-func (m module) types(t *testing.T) map[string]*types.Package {
+// types compiles the reachable packages and the extra ones, and returns them by path.
+func (m module) types(t *testing.T, extra ...string) map[string]*types.Package {
 	byPath := map[string]*types.Package{}
-	for _, pkg := range m.load(t, packages.NeedTypes, m.reachable...) {
+	for _, pkg := range m.load(t, packages.NeedTypes, slices.Concat(m.reachable, extra)...) {
 		byPath[pkg.PkgPath] = pkg.Types
 	}
 	return byPath
@@ -132,6 +160,33 @@ func (m module) types(t *testing.T) map[string]*types.Package {
 // changedName finds the top-level name in a message of apidiff, such as "(*Error).Retry: removed".
 var changedName = regexp.MustCompile(`\w+`)
 
+// changedType finds the old and the new type in a message of apidiff.
+var changedType = regexp.MustCompile(`: changed from (.+) to (.+)$`)
+
+// movedTo returns the new path of a package whose exported types have all become aliases of their
+// namesakes in one other package, and otherwise "".
+func movedTo(was, is *types.Package) (target string) {
+	if is == nil {
+		return ""
+	}
+	for _, name := range was.Scope().Names() {
+		old, ok := was.Scope().Lookup(name).(*types.TypeName)
+		if !ok || !old.Exported() {
+			continue
+		}
+		alias, ok := is.Scope().Lookup(name).(*types.TypeName)
+		if !ok || !alias.IsAlias() || old.IsAlias() {
+			return ""
+		}
+		named, ok := types.Unalias(alias.Type()).(*types.Named)
+		if !ok || named.Obj().Name() != name || target != "" && target != named.Obj().Pkg().Path() {
+			return ""
+		}
+		target = named.Obj().Pkg().Path()
+	}
+	return target
+}
+
 // brokenPackages lists the packages that are gone, and the incompatible changes of stable packages and of
 // the types that these expose.
 func brokenPackages(t *testing.T, old, now module) (broken []string) {
@@ -139,7 +194,18 @@ func brokenPackages(t *testing.T, old, now module) (broken []string) {
 		broken = append(broken, pkg+": removed")
 	}
 
-	was, is := old.types(t), now.types(t)
+	// A package that has moved is no longer reachable by its old path.
+	was := old.types(t)
+	is := now.types(t, slices.DeleteFunc(slices.Clone(now.importable), func(pkg string) bool { return was[pkg] == nil })...)
+
+	var renames []string
+	for pkg := range was {
+		if target := is[movedTo(was[pkg], is[pkg])]; target != nil && !isStable(pkg) {
+			is[pkg], renames = target, append(renames, pkg+".", target.Path()+".")
+		}
+	}
+	moves := strings.NewReplacer(renames...)
+
 	exposed := exposure{}
 	for _, pkg := range old.stable {
 		exposed.addPackage(was[pkg])
@@ -150,6 +216,9 @@ func brokenPackages(t *testing.T, old, now module) (broken []string) {
 			continue // reported above, or as a change of the package that exposed it
 		}
 		for _, change := range apidiff.Changes(was[pkg], is[pkg]).Changes {
+			if m := changedType.FindStringSubmatch(change.Message); m != nil && m[1] != m[2] && moves.Replace(m[1]) == m[2] {
+				continue // apidiff does not follow aliases into other packages
+			}
 			object := was[pkg].Scope().Lookup(changedName.FindString(change.Message))
 			if !change.Compatible && (slices.Contains(old.stable, pkg) || exposed.has(object)) {
 				broken = append(broken, pkg+": "+change.Message)

@@ -5,7 +5,7 @@ BIN := bin/nekoq
 TEST_TIMEOUT ?= 45m
 SOAK_TIME ?= 10m
 # The binary reads its version from Go's build information, unless VERSION is set.
-LDFLAGS := $(if $(VERSION),-X nekoq/server.Version=$(VERSION))
+LDFLAGS := $(if $(VERSION),-X nekoq/services/app.Version=$(VERSION))
 
 # All targets use the same flags, so they share one build cache, also with other clones and with the older
 # commits that tests build (-trimpath). Builds are quicker without gin's MessagePack codec and without debug

@@ -73,7 +73,7 @@ for platform in "${@:2}"; do
   echo "Building $platform"
   export GOOS=${platform%/*} GOARCH=${platform#*/}
   files=$work/$GOOS-$GOARCH
-  "$GO" build -trimpath -buildvcs=auto -ldflags "-s -w ${VERSION:+-X nekoq/server.Version=$VERSION}" \
+  "$GO" build -trimpath -buildvcs=auto -ldflags "-s -w ${VERSION:+-X nekoq/services/app.Version=$VERSION}" \
     -o "$files/nekoq" ./cmd/nekoq
   version=$(version_of "$files/nekoq")
   deploy/notices.sh >"$files/THIRD_PARTY_NOTICES"

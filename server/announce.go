@@ -75,7 +75,7 @@ func (a *App) announceNode(ctx context.Context) {
 func (a *App) ownInstance() api.Registration {
 	host, _, _ := net.SplitHostPort(a.cfg.HTTPAdvertise())
 	out := api.Registration{Service: "nekoq", InstanceSpec: api.InstanceSpec{
-		ID: a.cfg.Node.ID, Addresses: []string{host}, Version: Version, Metadata: map[string]string{"mode": a.cfg.Mode},
+		ID: a.cfg.Node.ID, Addresses: []string{host}, Version: version, Metadata: map[string]string{"mode": a.cfg.Mode},
 	}}
 	addPort := func(name, addr string) {
 		_, text, _ := net.SplitHostPort(addr)

@@ -301,7 +301,7 @@ func (a *App) announce() {
 			off = append(off, p.Name+" ("+p.Off+")")
 		}
 	}
-	a.log.Info("starting", "version", Version, "mode", a.cfg.Mode, "node", a.cfg.Node.ID)
+	a.log.Info("starting", "version", version, "mode", a.cfg.Mode, "node", a.cfg.Node.ID)
 	a.log.Debug("components", "plan", on, "off", off)
 	for _, warning := range a.settings.Ignored() {
 		a.log.Warn(warning)

@@ -52,7 +52,7 @@ func (a *App) addBackupSchedule(needs []string) {
 }
 
 func (a *App) describeBackup(m *api.Manifest) {
-	m.ClusterID, m.NodeID, m.Software = "localswitch", a.cfg.Node.ID, Version
+	m.ClusterID, m.NodeID, m.Software = "localswitch", a.cfg.Node.ID, version
 	if a.peers != nil {
 		m.ClusterID = a.peers.ClusterID()
 	}

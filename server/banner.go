@@ -24,7 +24,7 @@ func (a *App) printBanner() {
 
 	lines := a.bannerLines()
 	if !a.process || a.deps.Logger != nil || a.cfg.Telemetry.LogFormat == telemetry.FormatJSON {
-		attrs := []any{"version", Version, "mode", a.cfg.Mode, "node", a.cfg.Node.ID}
+		attrs := []any{"version", version, "mode", a.cfg.Mode, "node", a.cfg.Node.ID}
 		for _, l := range lines {
 			attrs = append(attrs, l.key, l.value)
 		}
@@ -37,7 +37,7 @@ func (a *App) printBanner() {
 		mode = "cluster node " + a.cfg.Node.ID
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "\nNekoQ %s (%s)\n\n", Version, mode)
+	fmt.Fprintf(&b, "\nNekoQ %s (%s)\n\n", version, mode)
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	for _, l := range lines {
 		fmt.Fprintf(w, "  %s\t%s\n", l.label, l.value)

@@ -122,7 +122,7 @@ func (a *App) watchFailure(component string, failed <-chan struct{}, err func() 
 }
 
 func (a *App) newTelemetry() (err error) {
-	a.tele, err = telemetry.New(context.Background(), a.cfg.Telemetry, telemetry.Info{Version: Version, NodeID: a.cfg.Node.ID}, a.deps.Log)
+	a.tele, err = telemetry.New(context.Background(), a.cfg.Telemetry, telemetry.Info{Version: version, NodeID: a.cfg.Node.ID}, a.deps.Log)
 	if err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func (a *App) newHTTP() (err error) {
 	cfg := a.cfg.HTTP
 	a.http, err = httpapi.New(cfg, httpapi.Deps{
 		Log: a.log, AccessLog: a.tele.AccessLog, Auth: a.auth, Identify: a.identifyRequest, Metrics: a.tele.Registry, Gatherer: a.gatherAll(),
-		Tracing: a.tele.Tracing, Version: Version, Door: a.doors.Door("http"), Authorities: a.tls.Bundle,
+		Tracing: a.tele.Tracing, Version: version, Door: a.doors.Door("http"), Authorities: a.tls.Bundle,
 		Nodes: nodes{a},
 		Tasks: a.tasks,
 		Ready: a.graph.Ready, ReadyFor: a.readyFor,
@@ -300,7 +300,7 @@ func (a *App) startReplica(context.Context) error {
 	}
 	p, err := peer.New(peer.Deps{
 		NodeID: a.cfg.Node.ID, DataDir: a.dataDir, HTTP: a.cfg.HTTPAdvertise(), Native: a.cfg.NativeAdvertise(), Door: a.doors.Door("cluster"),
-		Software: Version, Clock: a.clock, Logger: a.log, Metrics: a.tele.Registry, Trust: keeper, FirstStart: a.firstStart, Dial: a.deps.DialPeer,
+		Software: version, Clock: a.clock, Logger: a.log, Metrics: a.tele.Registry, Trust: keeper, FirstStart: a.firstStart, Dial: a.deps.DialPeer,
 	}, a.cfg.Cluster.Peer)
 	if err != nil {
 		return err
@@ -364,12 +364,12 @@ func (a *App) startSystem(context.Context) error {
 	var c system.Cluster = a.peers
 	if a.local != nil {
 		c = &system.Alone{
-			ID: a.cfg.Node.ID, HTTP: a.cfg.HTTP.Listen, Native: a.cfg.Native.Listen, Software: Version, Clock: a.clock, Machine: a.machine,
+			ID: a.cfg.Node.ID, HTTP: a.cfg.HTTP.Listen, Native: a.cfg.Native.Listen, Software: version, Clock: a.clock, Machine: a.machine,
 		}
 	}
 	c = maintained{c, a.maintenance}
 	a.system = system.New(system.Deps{
-		NodeID: a.cfg.Node.ID, Mode: a.cfg.Mode, Version: Version, Insecure: a.insecure, Started: a.started, Clock: a.clock,
+		NodeID: a.cfg.Node.ID, Mode: a.cfg.Mode, Version: version, Insecure: a.insecure, Started: a.started, Clock: a.clock,
 		Graph: a.graph, Replica: a.replica, Cluster: c, State: a.machine, Nodes: nodes{a}, Past: system.NewHistory(a.tele.Registry, a.clock),
 		Log: a.tele.Tail, Settings: a.listSettings, Rules: a.listRules, Disk: a.diskRoom, Doors: a.connections, Rates: a.doors.Rates,
 	})

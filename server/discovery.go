@@ -75,7 +75,7 @@ func startConsul(ctx context.Context, a *App) (opened, error) {
 	d, err := consul.New(consul.Deps{
 		Gate: a.newGate(), Operations: a.Operations(), Clients: discovery.ClientInstances, HasArea: discovery.HasArea, Members: a.consulMembers,
 		Identify: a.identify, ByCertificate: a.identifyCertificate, Auth: a.auth,
-		Version: Version, Door: a.doors.Door("consul"), Clock: a.clock, Logger: a.log,
+		Version: version, Door: a.doors.Door("consul"), Clock: a.clock, Logger: a.log,
 	}, a.cfg.Consul)
 	if err != nil || a.deps.InProcess {
 		return d, err

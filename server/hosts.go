@@ -44,7 +44,7 @@ func startHosts(_ context.Context, a *App) (running, error) {
 	}
 
 	link := uplink.New(uplink.Deps{
-		Deps: s.Platform(), Commands: s, Keys: a.keys, Version: Version,
+		Deps: s.Platform(), Commands: s, Keys: a.keys, Version: version,
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
 			return a.outgoing.Dial(ctx, "tcp", address)
 		},

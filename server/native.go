@@ -43,7 +43,7 @@ func (a *App) newNativeDoor() *nativeDoor {
 
 // hello is what a client learns of the node when it connects.
 func (a *App) hello() wire.ServerInfo {
-	info := wire.ServerInfo{NodeID: a.cfg.Node.ID, Version: Version}
+	info := wire.ServerInfo{NodeID: a.cfg.Node.ID, Version: version}
 	if a.peers != nil {
 		info.ClusterID = a.peers.ClusterID()
 		info.Endpoints = a.peers.NativeAddresses()

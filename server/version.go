@@ -4,17 +4,24 @@ import (
 	"reflect"
 	"runtime/debug"
 	"strings"
+	_ "unsafe" // for go:linkname
 )
-
-// Version is the version of NekoQ. It comes from the build information, unless the linker sets it with
-// -X nekoq/server.Version=VERSION.
-var Version = unknownVersion
 
 const unknownVersion = "dev"
 
+// version keeps the linker symbol that it had in nekoq/services/app. Build scripts set it by that name, also
+// in programs that no longer link that package, and programs assign to app.Version.
+//
+//go:linkname version nekoq/services/app.Version
+var version = unknownVersion
+
+// Version returns the version of NekoQ. It comes from the build information, unless the linker sets it with
+// -X nekoq/services/app.Version=VERSION.
+func Version() string { return version }
+
 func init() {
-	if info, ok := debug.ReadBuildInfo(); ok && Version == unknownVersion {
-		Version = moduleVersion(info, strings.TrimSuffix(reflect.TypeFor[App]().PkgPath(), "/server"))
+	if info, ok := debug.ReadBuildInfo(); ok && version == unknownVersion {
+		version = moduleVersion(info, strings.TrimSuffix(reflect.TypeFor[App]().PkgPath(), "/server"))
 	}
 }
 
@@ -38,14 +45,14 @@ func moduleVersion(info *debug.BuildInfo, path string) string {
 	}
 
 	// Other version control systems may report only a revision.
-	version, suffix := unknownVersion, ""
+	name, suffix := unknownVersion, ""
 	for _, s := range info.Settings {
 		switch {
 		case s.Key == "vcs.revision":
-			version += "-" + s.Value[:min(len(s.Value), 12)]
+			name += "-" + s.Value[:min(len(s.Value), 12)]
 		case s.Key == "vcs.modified" && s.Value == "true":
 			suffix = "+dirty"
 		}
 	}
-	return version + suffix
+	return name + suffix
 }

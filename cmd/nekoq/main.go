@@ -22,7 +22,7 @@ func main() {
 	// matters is in the answers, and in our own log.
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
 	env := invocation.ProcessEnv()
-	env.Version = server.Version
+	env.Version = server.Version()
 	env.Serve, env.Verify, env.Restore = serve, server.VerifyBackup, server.RestoreBackup
 	env.Inspect = func(cfg configs.Config, log io.Writer) (*invocation.Survivor, error) {
 		s, err := server.LookAtSurvivor(cfg, log)

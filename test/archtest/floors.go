@@ -95,6 +95,8 @@ var rooms = []room{
 	{"configs", 5, 1, "the one configuration"},
 	{"server/system", 4, 1, "the operations on the node itself"},
 	{"server", 5, 2, "composition"},
+	{"services/app", 5, 3, "deprecated aliases of server"},
+	{"services/gateway", 5, 3, "deprecated aliases of server/consul"},
 	{"services/localswitch", 5, 3, "a whole NekoQ inside a test"},
 	{"cmd", 6, 1, "the commands"},
 	{"deploy", 6, 1, "packaging and deployment"},

@@ -64,7 +64,7 @@ func (c *Cluster) enrol(n *Node) {
 	invitation, err := client.Call(wait.Context(c.t), admin, &api.Invite, &api.InviteRequest{ID: n.ID()})
 	require.NoError(c.t, err)
 
-	joiner := trust.Joiner{DataDir: n.Config.Node.DataDir, Software: server.Version, Now: time.Now, Dial: loopback.For(c.t).Dial}
+	joiner := trust.Joiner{DataDir: n.Config.Node.DataDir, Software: server.Version(), Now: time.Now, Dial: loopback.For(c.t).Dial}
 	joiner.Token, err = pki.ParseJoinToken(invitation.Token)
 	require.NoError(c.t, err)
 	joiner.Host, joiner.Port, err = net.SplitHostPort(n.Config.Cluster.Peer.Listen)

@@ -1,0 +1,46 @@
+package archtest
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
+
+// isFormerPath reports whether a package holds only deprecated aliases of one that has moved.
+var isFormerPath = under("services/app", "services/gateway", "services/testkit/etcdload")
+
+// moduleImports returns the packages of this module that p or its tests import.
+func moduleImports(p Package) (imports []string) {
+	for _, path := range slices.Concat(p.Imports, p.TestImports, p.XTestImports) {
+		if pkg, ok := strings.CutPrefix(path, Module); ok {
+			imports = append(imports, pkg)
+		}
+	}
+	return imports
+}
+
+// The platform imports only itself, which also rules out indirect imports of a product service.
+func TestPlatformImportsNoProductService(t *testing.T) {
+	isPlatform := func(pkg string) bool {
+		return under("services", "internal")(pkg) && !isFormerPath(pkg) && pkg != "services/localswitch"
+	}
+
+	for _, p := range listAll(t) {
+		if pkg := strings.TrimPrefix(p.ImportPath, Module); isPlatform(pkg) {
+			assert.Empty(t, slices.DeleteFunc(moduleImports(p), isPlatform),
+				"%s is below the product services, and so are its tests: code that needs one belongs in server or test", pkg)
+		}
+	}
+}
+
+func TestNothingImportsAFormerPath(t *testing.T) {
+	for _, p := range listAll(t) {
+		for _, to := range moduleImports(p) {
+			if isFormerPath(to) && Module+to != p.ImportPath {
+				t.Errorf("%s imports %s, which remains only for users' programs: import the package that it names", p.ImportPath, to)
+			}
+		}
+	}
+}

@@ -6,14 +6,15 @@ import (
 	"nekoq/services/auth"
 )
 
-// Begin is told of a long operation that is allowed and about to run. Its error is the answer
-// in place of the operation's. needs is what the request was allowed.
-type Begin func(o *Operation, needs []auth.Demand) error
+// Begin is a hook that is called after a long operation was authorized and before it runs. needs lists
+// the permissions that were checked. If the hook returns an error, the operation does not run and the
+// caller gets that error.
+type Begin func(op *Operation, needs []auth.Demand) error
 
 type beginKey struct{}
 
-// WithBegin gives a context in which the gate tells begin of long operations: a door learns
-// by it that its caller need not wait any more.
+// WithBegin returns a context in which the gate calls begin before each long operation. A listener uses
+// it to respond early and let the operation continue in the background.
 func WithBegin(ctx context.Context, begin Begin) context.Context {
 	return context.WithValue(ctx, beginKey{}, begin)
 }

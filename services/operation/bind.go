@@ -20,23 +20,23 @@ type declaration struct {
 	name, summary, text  string
 	method               wire.Method
 	route, nativeOnly    string
-	also                 []string
+	extraRoutes          []string
 	status               int
 	effect               Effect
 	long, joins, partial bool
-	noted                string
+	auditVerb            string
 	credentials          Credentials
-	answer               any // a nil pointer to the response type
+	response             any // a nil pointer to the response type
 }
 
-// newOperation makes what calls and streams have in common. It panics if the declaration is invalid.
-func (d *declaration) newOperation(newRequest func() any, needs func(q any) []auth.Demand) *Operation {
+// newOperation builds the part of an Operation that calls and streams share. It panics if the declaration is invalid.
+func (d *declaration) newOperation(newRequest func() any, needs func(req any) []auth.Demand) *Operation {
 	request := newRequest()
-	o := &Operation{
+	op := &Operation{
 		Name: d.name, Method: d.method, Routes: d.routes(), NativeOnly: d.nativeOnly,
-		Status: d.status, Effect: d.effect, Long: d.long, Joins: d.joins, Noted: d.noted, Partial: d.partial,
+		Status: d.status, Effect: d.effect, Long: d.long, Joins: d.joins, Noted: d.auditVerb, Partial: d.partial,
 		Credentials: d.credentials, Summary: d.summary, Text: d.text,
-		Request: reflect.TypeOf(request).Elem(), Answer: reflect.TypeOf(d.answer).Elem(),
+		Request: reflect.TypeOf(request).Elem(), Answer: reflect.TypeOf(d.response).Elem(),
 		newRequest: newRequest, needs: needs,
 	}
 
@@ -45,18 +45,18 @@ func (d *declaration) newOperation(newRequest func() any, needs func(q any) []au
 		panic("operation " + d.name + ": it needs a name and a native method")
 	case needs == nil:
 		panic("operation " + d.name + ": Needs is missing; use operation.Public if no permission is required")
-	case (len(o.Routes) == 0) != (d.nativeOnly != ""):
+	case (len(op.Routes) == 0) != (d.nativeOnly != ""):
 		panic("operation " + d.name + ": it needs either a route or a reason in NativeOnly, not both")
 	}
 
-	_, o.waits = o.Request.FieldByName("Wait")
-	_, o.onNode = request.(onNode)
-	o.shape = shape.Of(o.Request)
-	return o
+	_, op.waits = op.Request.FieldByName("Wait")
+	_, op.onNode = request.(nodeAddressed)
+	op.shape = shape.Of(op.Request)
+	return op
 }
 
 func (d *declaration) routes() (routes []Route) {
-	for _, r := range append([]string{d.route}, d.also...) {
+	for _, r := range append([]string{d.route}, d.extraRoutes...) {
 		if r == "" {
 			continue
 		}
@@ -69,25 +69,25 @@ func (d *declaration) routes() (routes []Route) {
 	return routes
 }
 
-func (d *declaration) bindCall(newRequest func() any, needs func(q any) []auth.Demand, do func(ctx context.Context, q any) (any, error)) *Operation {
-	o := d.newOperation(newRequest, needs)
-	if _, ok := d.answer.(parted); d.partial && !ok {
+func (d *declaration) bindCall(newRequest func() any, needs func(req any) []auth.Demand, do func(ctx context.Context, req any) (any, error)) *Operation {
+	op := d.newOperation(newRequest, needs)
+	if _, ok := d.response.(filterable); d.partial && !ok {
 		panic("operation " + d.name + ": its response cannot report filtered items; embed operation.Next or operation.Part")
 	}
-	o.do = do
-	return o
+	op.do = do
+	return op
 }
 
 //go:noinline
-func (o *Operation) bindAppend(appendTo func(ctx context.Context, q any, dst []byte) ([]byte, error), reset func(q any)) *Operation {
-	if _, ok := o.newRequest().(decoder); !ok {
-		panic("operation " + o.Name + ": its request has no method Decode")
+func (op *Operation) bindAppend(appendTo func(ctx context.Context, req any, dst []byte) ([]byte, error), reset func(req any)) *Operation {
+	if _, ok := op.newRequest().(decoder); !ok {
+		panic("operation " + op.Name + ": its request has no method Decode")
 	}
-	if o.onNode {
-		panic("operation " + o.Name + ": a hot operation is served by the node that receives it, so its request cannot embed OnNode")
+	if op.onNode {
+		panic("operation " + op.Name + ": a hot operation is served by the node that receives it, so its request cannot embed OnNode")
 	}
-	o.append, o.reset, o.requests = appendTo, reset, &sync.Pool{New: o.newRequest}
-	return o
+	op.append, op.reset, op.requests = appendTo, reset, &sync.Pool{New: op.newRequest}
+	return op
 }
 
 //go:noinline
@@ -95,21 +95,21 @@ func untypedNeeds[Q any](needs func(Q) []auth.Demand) func(any) []auth.Demand {
 	if needs == nil {
 		return nil
 	}
-	return func(q any) []auth.Demand { return needs(q.(Q)) }
+	return func(req any) []auth.Demand { return needs(req.(Q)) }
 }
 
 //go:noinline
 func untypedDo[Q, A any](do func(context.Context, Q) (A, error)) func(context.Context, any) (any, error) {
-	return func(ctx context.Context, q any) (any, error) {
-		a, err := do(ctx, q.(Q))
+	return func(ctx context.Context, req any) (any, error) {
+		resp, err := do(ctx, req.(Q))
 		if err != nil {
-			return nil, err // not a nil pointer, which an any would hide
+			return nil, err // a nil pointer inside an interface would not compare equal to nil
 		}
-		return a, nil
+		return resp, nil
 	}
 }
 
 //go:noinline
 func untypedAppend[Q any](appendTo func(context.Context, Q, []byte) ([]byte, error)) func(context.Context, any, []byte) ([]byte, error) {
-	return func(ctx context.Context, q any, dst []byte) ([]byte, error) { return appendTo(ctx, q.(Q), dst) }
+	return func(ctx context.Context, req any, dst []byte) ([]byte, error) { return appendTo(ctx, req.(Q), dst) }
 }

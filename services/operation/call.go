@@ -15,170 +15,168 @@ import (
 	"nekoq/services/wire"
 )
 
-// Effect says what a client may do when the connection breaks before the answer.
+// Effect says whether a client may retry an operation when the connection breaks before the response.
 type Effect byte
 
 const (
-	// Read changes nothing: it is sent again, to another node if need be.
+	// Read changes nothing. The client retries it, on another node if necessary.
 	Read Effect = iota
-	// ReadMuch changes nothing but may cost a lot: it is not sent to the next node by itself.
+	// ReadMuch changes nothing but may be expensive, so the client does not retry it on another node.
 	ReadMuch
-	// Write changes the replicated state: it travels under a request id, so that a repeated
-	// request takes effect once and gets its first answer. It does so with one command, which
-	// replica.Submit enforces.
+	// Write changes the replicated state. It carries a request ID, so a retry takes effect once and
+	// returns the first response. It must submit a single command, which replica.Submit enforces.
 	Write
-	// Repeat changes something and may be carried out twice without harm. It has no request
-	// id, and so works where no session can be opened.
+	// Repeat is an idempotent change. It needs no request ID, so it also works while no session can be opened.
 	Repeat
 )
 
-// Call declares an operation with one answer A to a request Q. Both are structs whose
-// JSON members are the same on every door. A pair of methods Append([]byte) []byte and
-// Decode([]byte) error gives a type a binary form, which the native door then uses.
+// Call declares a unary operation with the request type Q and the response type A. Both are structs, with
+// the same JSON fields in every protocol. If a type has the methods Append([]byte) []byte and
+// Decode([]byte) error, the client port uses that binary encoding instead of JSON.
 type Call[Q, A any] struct {
-	// Name is "service.operation", such as "areas.create". It names the operation in
-	// metrics, logs and the API document.
+	// Name identifies the operation in metrics, logs and the OpenAPI document. It has the form
+	// "service.operation", such as "areas.create".
 	Name string
-	// Method is its number on the native door.
+	// Method is the operation's number on the client port.
 	Method wire.Method
-	// Route is its method and path over HTTP, such as "GET /v1/warehouse/areas/{name}".
-	// {name} is the member "name" of the request, {name...} takes the rest of the path. The
-	// other members are query parameters of GET and DELETE, and else the body; the tag
-	// in:"query" makes one a query parameter anyway. "" is no route: NativeOnly says why.
+	// Route is the HTTP method and path, such as "GET /v1/warehouse/areas/{name}". {name} binds the
+	// request field "name", and {name...} matches the rest of the path. The other fields are query
+	// parameters for GET and DELETE, and the body otherwise; the tag in:"query" forces a query parameter.
+	// An empty Route requires NativeOnly.
 	Route string
-	// Also are further routes of the same operation.
+	// Also lists additional routes.
 	Also []string
-	// NativeOnly is the reason for which an operation has no route over HTTP.
+	// NativeOnly explains why the operation has no HTTP route.
 	NativeOnly string
-	// Status of success over HTTP; 0 is 200, or 204 for an answer without members.
+	// Status is the HTTP status on success. The default is 200, or 204 for a response without fields.
 	Status int
 	Effect Effect
-	// Long is for work that grows with what is there, such as an import: it has more time.
+	// Long gives the operation a longer timeout. It is for work that grows with the data, such as an import.
 	Long bool
-	// Joins lets it be a step of a transaction over services (POST /v1/txn). It then submits one
-	// command, has no effect beside it, and its applier, or the judge of its kind
-	// (state.Registry.JudgeStep), refuses what is not done as asked.
+	// Joins allows the operation as a step of a cross-service transaction (POST /v1/txn). It must submit
+	// one command and have no other side effect. If the command cannot do what was requested, its applier
+	// or its state.Registry.JudgeStep function must reject it.
 	Joins bool
-	// Noted has the audit keep who has called it, under this verb. It is for what leaves no command
-	// in the log, such as a read that somebody may ask about later.
+	// Noted is the verb under which the audit log records each call. It is for operations that leave no
+	// command in the Raft log, such as sensitive reads.
 	Noted string
-	// Partial is for lists. Who may see some of what it asks for gets that instead of a refusal: the
-	// function leaves out what auth.SightOf(ctx) does not show, and the answer embeds Next or Part.
+	// Partial makes a list return the items that the caller may read instead of rejecting the request.
+	// The handler must filter by auth.SightOf(ctx), and the response must embed Next or Part.
 	Partial bool
 	// Credentials says what a Public operation does with the caller's credentials.
 	Credentials Credentials
-	// Summary is a few words, Text whole sentences; both stand in the API document.
+	// Summary (a few words) and Text (whole sentences) describe the operation in the OpenAPI document.
 	Summary, Text string
-	// Needs lists what a caller must be allowed to do. An operation that needs nothing says
-	// so with Public.
-	Needs func(q *Q) []auth.Demand
+	// Needs returns the permissions that a request requires. Use Public if there are none.
+	Needs func(req *Q) []auth.Demand
 }
 
-// Empty is a request or an answer without members.
+// Empty is a request or response without fields.
 type Empty struct{}
 
-// Public is for operations that anybody may call.
+// Public is the Needs function of an operation that requires no authentication.
 func Public[Q any](*Q) []auth.Demand { return nil }
 
-// LoggedIn is for operations whose permission depends on stored data, so that the service checks it.
+// LoggedIn is the Needs function of an operation that requires only authentication here. Its permission
+// depends on stored data, so the service checks it.
 func LoggedIn[Q any](*Q) []auth.Demand { return []auth.Demand{auth.LoggedIn()} }
 
-// Do binds the declaration to the function that does it.
+// Do binds the declaration to its handler.
 //
 //go:noinline
-func (c *Call[Q, A]) Do(do func(ctx context.Context, q *Q) (*A, error)) *Operation {
+func (c *Call[Q, A]) Do(do func(ctx context.Context, req *Q) (*A, error)) *Operation {
 	d := declaration{
-		name: c.Name, method: c.Method, route: c.Route, also: c.Also, nativeOnly: c.NativeOnly,
-		status: c.Status, effect: c.Effect, long: c.Long, joins: c.Joins, noted: c.Noted, partial: c.Partial,
-		credentials: c.Credentials, summary: c.Summary, text: c.Text, answer: (*A)(nil),
+		name: c.Name, method: c.Method, route: c.Route, extraRoutes: c.Also, nativeOnly: c.NativeOnly,
+		status: c.Status, effect: c.Effect, long: c.Long, joins: c.Joins, auditVerb: c.Noted, partial: c.Partial,
+		credentials: c.Credentials, summary: c.Summary, text: c.Text, response: (*A)(nil),
 	}
 	return d.bindCall(func() any { return new(Q) }, untypedNeeds(c.Needs), untypedDo(do))
 }
 
-// DoValue is Do for a function that takes its request by value.
+// DoValue is Do for a handler that takes its request by value.
 //
 //go:noinline
-func (c *Call[Q, A]) DoValue(do func(ctx context.Context, q Q) (*A, error)) *Operation {
-	return c.Do(func(ctx context.Context, q *Q) (*A, error) { return do(ctx, *q) })
+func (c *Call[Q, A]) DoValue(do func(ctx context.Context, req Q) (*A, error)) *Operation {
+	return c.Do(func(ctx context.Context, req *Q) (*A, error) { return do(ctx, *req) })
 }
 
-// Stream declares an operation that answers a request Q with messages M until the
-// caller leaves. Over HTTP it is an event stream, or with the parameter wait a long poll
-// that gives the next message.
+// Stream declares an operation that responds to a request Q with messages M until the caller disconnects.
+// Over HTTP it is served as server-sent events or, with the parameter "wait", as a long poll for the next
+// message. The fields have the same meaning as in Call.
 type Stream[Q, M any] struct {
 	Name          string
 	Method        wire.Method
-	Route         string // may be the route of a Call, which then answers requests that neither wait nor ask for events
+	Route         string // may be shared with a Call, which serves requests that neither wait nor accept events
 	Also          []string
 	NativeOnly    string
 	Long          bool
-	Noted         string // as a Call's
+	Noted         string
 	Summary, Text string
-	Needs         func(q *Q) []auth.Demand
+	Needs         func(req *Q) []auth.Demand
 }
 
-// Source gives the messages of one stream to one reader.
+// Source yields the messages of one stream to one reader.
+//
+// A Source whose messages are states, such as the current leader, may also have the method Present() *M.
+// A long poll that times out returns that state.
 type Source[M any] interface {
-	// Next blocks for the next message. When its context ended it may be called again; any
-	// other error ends the stream, io.EOF because everything was said.
+	// Next blocks until the next message. After a context error it may be called again. Any other error
+	// ends the stream, and io.EOF is the regular end.
 	Next(ctx context.Context) (*M, error)
 	Close()
 }
 
-// A Source of states, such as who leads, may also have the method Present() *M: what a
-// long poll answers at the end of its wait when nothing has changed.
-
-// Open binds the declaration to the function that begins a stream.
+// Open binds the declaration to the handler that opens a stream.
 //
 //go:noinline
-func (s *Stream[Q, M]) Open(open func(ctx context.Context, q *Q) (Source[M], error)) *Operation {
+func (s *Stream[Q, M]) Open(open func(ctx context.Context, req *Q) (Source[M], error)) *Operation {
 	d := declaration{
-		name: s.Name, method: s.Method, route: s.Route, also: s.Also, nativeOnly: s.NativeOnly,
-		long: s.Long, noted: s.Noted, summary: s.Summary, text: s.Text, answer: (*M)(nil),
+		name: s.Name, method: s.Method, route: s.Route, extraRoutes: s.Also, nativeOnly: s.NativeOnly,
+		long: s.Long, auditVerb: s.Noted, summary: s.Summary, text: s.Text, response: (*M)(nil),
 	}
-	o := d.newOperation(func() any { return new(Q) }, untypedNeeds(s.Needs))
-	o.Streams = true
-	o.receive = func(from *wire.Stream) Messages { return messages[M]{received[M]{from}} }
-	o.open = func(ctx context.Context, q any) (Messages, error) {
-		src, err := open(ctx, q.(*Q))
+	op := d.newOperation(func() any { return new(Q) }, untypedNeeds(s.Needs))
+	op.Streams = true
+	op.receive = func(from *wire.Stream) Messages { return untypedSource[M]{remoteSource[M]{from}} }
+	op.open = func(ctx context.Context, req any) (Messages, error) {
+		src, err := open(ctx, req.(*Q))
 		if err != nil {
 			return nil, err
 		}
-		return messages[M]{src}, nil
+		return untypedSource[M]{src}, nil
 	}
-	return o
+	return op
 }
 
-// Send binds the declaration to a function that sends all messages one after the other, and
-// so ends the stream by itself. It runs while the reader asks for the next message.
+// Send binds the declaration to a handler that sends all messages in sequence; the stream ends when it
+// returns. The handler runs as a coroutine, only while the reader is in Next.
 //
 //go:noinline
-func (s *Stream[Q, M]) Send(sendAll func(ctx context.Context, q *Q, send func(*M) error) error) *Operation {
-	return s.Open(func(ctx context.Context, q *Q) (Source[M], error) {
+func (s *Stream[Q, M]) Send(sendAll func(ctx context.Context, req *Q, send func(*M) error) error) *Operation {
+	return s.Open(func(ctx context.Context, req *Q) (Source[M], error) {
 		next, stop := iter.Pull2(func(yield func(*M, error) bool) {
-			err := sendAll(ctx, q, func(m *M) error {
+			err := sendAll(ctx, req, func(m *M) error {
 				if !yield(m, nil) {
-					return errLeft
+					return errReaderClosed
 				}
 				return nil
 			})
-			if err != nil && !errors.Is(err, errLeft) {
+			if err != nil && !errors.Is(err, errReaderClosed) {
 				yield(nil, err)
 			}
 		})
-		return &sent[M]{next: next, stop: stop}, nil
+		return &senderSource[M]{next: next, stop: stop}, nil
 	})
 }
 
-var errLeft = errs.New(errs.Canceled, "the client closed the stream")
+var errReaderClosed = errs.New(errs.Canceled, "the client closed the stream")
 
-// sent is the Source of a function that sends.
-type sent[M any] struct {
+// senderSource adapts the handler of Send to a Source.
+type senderSource[M any] struct {
 	next func() (*M, error, bool)
 	stop func()
 }
 
-func (s *sent[M]) Next(context.Context) (*M, error) {
+func (s *senderSource[M]) Next(context.Context) (*M, error) {
 	m, err, more := s.next()
 	if !more {
 		return nil, io.EOF
@@ -186,19 +184,19 @@ func (s *sent[M]) Next(context.Context) (*M, error) {
 	return m, err
 }
 
-func (s *sent[M]) Close() { s.stop() }
+func (s *senderSource[M]) Close() { s.stop() }
 
-// Messages is a Source whose type only the operation knows.
+// Messages is a Source without its type parameter.
 type Messages interface {
 	Next(ctx context.Context) (any, error)
-	// Present gives the state that the source stands for, nil when it has none.
+	// Present returns the source's current state, or nil if it does not stream states.
 	Present() any
 	Close()
 }
 
-type messages[M any] struct{ Source[M] }
+type untypedSource[M any] struct{ Source[M] }
 
-func (m messages[M]) Next(ctx context.Context) (any, error) {
+func (m untypedSource[M]) Next(ctx context.Context) (any, error) {
 	memory.FromContext(ctx).Release() // the previous message has been sent
 	msg, err := m.Source.Next(ctx)
 	if err != nil {
@@ -207,18 +205,18 @@ func (m messages[M]) Next(ctx context.Context) (any, error) {
 	return msg, nil
 }
 
-// demanding is a Source that has asked for more rights than its declaration names. Its stream ends
+// extraDemander is a Source that requires more permissions than its declaration lists. Its stream ends
 // when the reader loses one of them.
-type demanding interface{ Demands() []auth.Demand }
+type extraDemander interface{ Demands() []auth.Demand }
 
-func (m messages[M]) Demands() []auth.Demand {
-	if s, ok := m.Source.(demanding); ok {
+func (m untypedSource[M]) Demands() []auth.Demand {
+	if s, ok := m.Source.(extraDemander); ok {
 		return s.Demands()
 	}
 	return nil
 }
 
-func (m messages[M]) Present() any {
+func (m untypedSource[M]) Present() any {
 	if s, ok := m.Source.(interface{ Present() *M }); ok {
 		if present := s.Present(); present != nil {
 			return present
@@ -227,7 +225,8 @@ func (m messages[M]) Present() any {
 	return nil
 }
 
-// Operation is a declaration with the function that does it, as the doors see it.
+// Operation is a declaration bound to its handler, without type parameters. Listeners serve Operations.
+// See Call for the fields that are copied from the declaration.
 type Operation struct {
 	Name          string
 	Method        wire.Method
@@ -237,9 +236,9 @@ type Operation struct {
 	Effect        Effect
 	Summary, Text string
 	Streams       bool
-	// Request and Answer are the struct types; of a stream, Answer is one message.
+	// Request and Answer are the request and response types. For a stream, Answer is the type of one message.
 	Request, Answer reflect.Type
-	// MaxBody bounds the body over HTTP in bytes; 0 is the door's own limit.
+	// MaxBody limits the HTTP body in bytes. Zero selects the listener's default.
 	MaxBody int64
 	Long    bool
 	Joins   bool
@@ -250,41 +249,41 @@ type Operation struct {
 
 	shape      *shape.Shape // the limits of Request
 	newRequest func() any
-	needs      func(q any) []auth.Demand
-	do         func(ctx context.Context, q any) (any, error)
-	open       func(ctx context.Context, q any) (Messages, error)
-	receive    func(from *wire.Stream) Messages // a stream that another node sends
-	onNode     bool                             // the request has OnNode
+	needs      func(req any) []auth.Demand
+	do         func(ctx context.Context, req any) (any, error)
+	open       func(ctx context.Context, req any) (Messages, error)
+	receive    func(from *wire.Stream) Messages // decodes a stream forwarded from another node
+	onNode     bool                             // the request embeds OnNode
 	waits      bool                             // the request has a field Wait
 
-	// Of operations with AppendTo: the function, and requests that are not in use.
-	append   func(ctx context.Context, q any, dst []byte) ([]byte, error)
+	// AppendTo sets these: the appending handler, a pool of requests, and the function that clears one.
+	append   func(ctx context.Context, req any, dst []byte) ([]byte, error)
 	requests *sync.Pool
-	reset    func(q any)
+	reset    func(req any)
 }
 
-// Route is one way to an operation over HTTP.
+// Route is an HTTP method and path pattern.
 type Route struct{ Method, Path string }
 
 func (r Route) String() string { return r.Method + " " + r.Path }
 
-// BodyUpTo sets the largest body over HTTP in bytes.
-func (o *Operation) BodyUpTo(bytes int64) *Operation {
-	o.MaxBody = bytes
-	return o
+// BodyUpTo sets the maximum size of the HTTP body in bytes.
+func (op *Operation) BodyUpTo(bytes int64) *Operation {
+	op.MaxBody = bytes
+	return op
 }
 
-// AppendTo gives a hot operation a second function for the native door, which appends
-// the encoded answer to dst and so copies values once. It must answer what the first does,
-// and keep nothing of q, which is used again. The request needs a binary form.
+// AppendTo adds a fast path for the client port: a handler that appends the encoded response to dst, so
+// that values are copied only once. It must produce the same response as the regular handler, and must
+// not retain req, which is pooled. The request type needs a binary encoding.
 //
 //go:noinline
-func (c *Call[Q, A]) AppendTo(o *Operation, appendTo func(ctx context.Context, q *Q, dst []byte) ([]byte, error)) *Operation {
-	return o.bindAppend(untypedAppend(appendTo), func(q any) { *q.(*Q) = *new(Q) })
+func (c *Call[Q, A]) AppendTo(op *Operation, appendTo func(ctx context.Context, req *Q, dst []byte) ([]byte, error)) *Operation {
+	return op.bindAppend(untypedAppend(appendTo), func(req any) { *req.(*Q) = *new(Q) })
 }
 
-// NewRequest gives a pointer to an empty request.
-func (o *Operation) NewRequest() any { return o.newRequest() }
+// NewRequest returns a pointer to an empty request.
+func (op *Operation) NewRequest() any { return op.newRequest() }
 
-// Demands lists what the caller of a request must be allowed to do; none for a public one.
-func (o *Operation) Demands(q any) []auth.Demand { return o.needs(q) }
+// Demands returns the permissions that a request requires, or none if the operation is public.
+func (op *Operation) Demands(req any) []auth.Demand { return op.needs(req) }

@@ -1,15 +1,14 @@
-// Package operation declares what a service can do: once, for every door.
+// Package operation declares each operation of a service once, for all protocols.
 //
-// A service's api package holds one Call for each operation that answers once and one
-// Stream for each that goes on: its names, its number on the native door, its route
-// over HTTP, its request and answer, what it needs of the authorizer, and its texts. The
-// service binds each declaration to the function that does it (Call.Do, Stream.Open).
-// From that come the REST route with its schemas (services/httpapi), the native method
-// (Serve), and the Go client's call (client.Call).
+// A service's api package holds a [Call] for each unary operation and a [Stream] for each streaming one.
+// A declaration has the name, the method number on the client port, the HTTP route, the request and
+// response types, the required permissions and the documentation. The service binds it to a handler with
+// [Call.Do] or [Stream.Open]. The REST route and its schemas (services/httpapi), the client-port method
+// ([Serve]) and the Go client's call (client.Call) are derived from it.
 //
-// A Gate stands between the doors and the functions: it asks the authorizer for every
-// demand of a request before the function runs. No door goes round it.
+// Listeners reach handlers only through a [Gate], which checks limits and permissions first. DESIGN.md
+// describes the steps.
 //
-// Declarations and operations are immutable once they are served. Everybody from floor
-// 2 up imports this package; it knows no HTTP framework, so that the client can carry it.
+// Declarations and operations are immutable once they are served. The package depends on no HTTP
+// framework, because the Go SDK imports it.
 package operation

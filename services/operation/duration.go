@@ -32,7 +32,7 @@ func (d *Duration) UnmarshalText(text []byte) error {
 func (d *Duration) UnmarshalJSON(b []byte) error {
 	var value any
 	if err := json.Unmarshal(b, &value); err != nil {
-		return errNoDuration
+		return errInvalidDuration
 	}
 
 	switch v := value.(type) {
@@ -47,9 +47,9 @@ func (d *Duration) UnmarshalJSON(b []byte) error {
 }
 
 var (
-	errNoDuration = errors.New("a duration such as 30s")
-	plainSeconds  = regexp.MustCompile(`^[-+]?([0-9]+(\.[0-9]*)?|\.[0-9]+)$`)
-	leadingDays   = regexp.MustCompile(`^([-+]?)([0-9]+(?:\.[0-9]*)?|\.[0-9]+)d([0-9.].*)?$`)
+	errInvalidDuration = errors.New("a duration such as 30s")
+	plainSeconds       = regexp.MustCompile(`^[-+]?([0-9]+(\.[0-9]*)?|\.[0-9]+)$`)
+	leadingDays        = regexp.MustCompile(`^([-+]?)([0-9]+(?:\.[0-9]*)?|\.[0-9]+)d([0-9.].*)?$`)
 )
 
 // ParseDuration accepts what time.ParseDuration does, plain seconds ("30", "0.5"), and days of
@@ -65,12 +65,12 @@ func ParseDuration(text string) (time.Duration, error) {
 
 	parts := leadingDays.FindStringSubmatch(text)
 	if parts == nil {
-		return 0, errNoDuration
+		return 0, errInvalidDuration
 	}
 	sign, days, rest := parts[1], parts[2], parts[3]
-	d, err = time.ParseDuration(sign + strings.Repeat(days+"h", 24) + rest) // it adds them exactly, and reports overflow
+	d, err = time.ParseDuration(sign + strings.Repeat(days+"h", 24) + rest) // time.ParseDuration sums exactly and reports overflow
 	if err != nil {
-		return 0, errNoDuration
+		return 0, errInvalidDuration
 	}
 	return d, nil
 }

@@ -10,297 +10,303 @@ import (
 	"nekoq/services/errs"
 )
 
-// Gate is the one way from a door to the functions: it checks the declared limits of a request,
-// asks the authorizer, reads and makes the tokens of list pages, and sends requests to the node that
-// they name.
+// Gate is the only path from a listener to the handlers. It checks a request's declared limits,
+// authorizes it, decodes and encodes page tokens, and forwards requests that name another node.
 type Gate struct {
-	authz auth.Authorizer    // nil allows everything, and spares the names of the resources
-	rules auth.Policy        // authz, if its rules can change; else nil
-	authn auth.Authenticator // authz, if it is one; else nil
-	pages Pages
-	nodes Nodes // nil answers every request here
-	admit admission
+	authz  auth.Authorizer    // nil allows everything without computing the required permissions
+	policy auth.Policy        // authz, if its rules can change at run time; otherwise nil
+	authn  auth.Authenticator // authz, if it also authenticates; otherwise nil
+	pages  Pages
+	nodes  Nodes // nil serves every request locally
+	admit  admission
 }
 
-// admission is what Nodes may have too: it refuses what this node does not take now.
-type admission interface{ Admit(o *Operation) error }
+// admission is an optional interface of Nodes. It rejects operations that this node does not accept at the moment.
+type admission interface{ Admit(op *Operation) error }
 
-// NewGate makes the gate of a door. authz may be nil, which allows everything.
+// NewGate returns a gate for a listener. A nil authz allows everything.
 func NewGate(authz auth.Authorizer, pages Pages) *Gate {
 	if _, all := authz.(auth.AllowAll); all {
 		authz = nil
 	}
-	rules, _ := authz.(auth.Policy)
+	policy, _ := authz.(auth.Policy)
 	authn, _ := authz.(auth.Authenticator)
-	return &Gate{authz: authz, rules: rules, authn: authn, pages: pages}
+	return &Gate{authz: authz, policy: policy, authn: authn, pages: pages}
 }
 
-// Allow asks for every demand of the request, a pointer to o.Request.
-func (g *Gate) Allow(ctx context.Context, o *Operation, q any) error {
+// Allow checks every permission that req, a pointer to op.Request, requires.
+func (g *Gate) Allow(ctx context.Context, op *Operation, req any) error {
 	if g.admit != nil {
-		if err := g.admit.Admit(o); err != nil {
+		if err := g.admit.Admit(op); err != nil {
 			return err
 		}
 	}
-	if g.authz == nil || g.rules != nil && g.rules.IsOff() {
+	if g.authz == nil || g.policy != nil && g.policy.IsOff() {
 		return nil
 	}
-	return auth.Ask(ctx, g.authz, o.needs(q))
+	return auth.Ask(ctx, g.authz, op.needs(req))
 }
 
-// judgements is how often a request is judged again because the rules changed on its way.
-const judgements = 5
+// maxAuthorizeAttempts limits how often a request is tried when users or roles keep changing while it runs.
+const maxAuthorizeAttempts = 5
 
-// verdict is what a request was allowed by.
-type verdict struct {
-	ctx     context.Context // with the guard of a write, and with what a list may show
-	guarded bool
-	version any  // of the rules, nil where they can't change
-	part    bool // of a list: its caller may see a part of it
+// authorization records the policy under which a request was allowed.
+type authorization struct {
+	ctx      context.Context // carries a write's guard and a list's visible names
+	guarded  bool
+	version  any  // the policy version of a read; nil if the policy cannot change
+	filtered bool // the caller may see only part of the list
 }
 
-// judge asks for what a request needs, and notes by which rules it is allowed.
-func (g *Gate) judge(ctx context.Context, o *Operation, q any) (v verdict, err error) {
-	v.ctx = ctx
-	if g.rules == nil {
-		return v, g.Allow(ctx, o, q)
+// authorize checks a request's permissions and records the policy that allowed it.
+func (g *Gate) authorize(ctx context.Context, op *Operation, req any) (granted authorization, err error) {
+	granted.ctx = ctx
+	if g.policy == nil {
+		return granted, g.Allow(ctx, op, req)
 	}
 
-	// The guard and the version come first: a change after them is seen.
-	if o.Effect < Write {
-		v.version = g.rules.Version()
-	} else if guard := g.rules.Guard(); guard != nil {
+	// Take the guard or the version before checking, so that a concurrent change of the policy is detected.
+	if op.Effect < Write {
+		granted.version = g.policy.Version()
+	} else if guard := g.policy.Guard(); guard != nil {
 		p := auth.FromContext(ctx)
 		p.Guard = guard
-		v.ctx, v.guarded = auth.NewContext(ctx, p), true
+		granted.ctx, granted.guarded = auth.NewContext(ctx, p), true
 	}
 
-	if o.Partial && !g.rules.IsOff() {
-		if sights := g.see(ctx, o.needs(q)); sights != nil {
-			v.ctx, v.part = auth.WithSight(v.ctx, sights), true
-			return v, nil
+	if op.Partial && !g.policy.IsOff() {
+		if visible := g.visibleNames(ctx, op.needs(req)); visible != nil {
+			granted.ctx, granted.filtered = auth.WithSight(granted.ctx, visible), true
+			return granted, nil
 		}
 	}
-	return v, g.Allow(ctx, o, q)
+	return granted, g.Allow(ctx, op, req)
 }
 
-// see gives what of a list its caller may see; nil where it is nothing of a kind.
-func (g *Gate) see(ctx context.Context, demands []auth.Demand) (sights []*auth.Sight) {
+// visibleNames returns the names that the caller may list, for each permission that it holds only in
+// part. It returns nil if the caller holds all permissions in full, or if one of them matches nothing.
+func (g *Gate) visibleNames(ctx context.Context, demands []auth.Demand) (visible []*auth.Sight) {
 	p := auth.FromContext(ctx)
 	for _, d := range demands {
 		if g.authz.Allow(ctx, p, d.Action, d.Resource) == nil {
 			continue
 		}
-		names := g.rules.See(p, d)
+		names := g.policy.See(p, d)
 		if len(names) == 0 {
 			return nil
 		}
-		sights = append(sights, &auth.Sight{Service: d.Resource.Service, Kind: d.Resource.Kind, Names: names})
+		visible = append(visible, &auth.Sight{Service: d.Resource.Service, Kind: d.Resource.Kind, Names: names})
 	}
-	return sights
+	return visible
 }
 
-// underRules has do carry a request out, and gives its result only if the rules that allowed it
-// still stand: those of a write when its turn came in the log, those of a read when it was
-// answered. What was read may be newer than this node's rules were at first. If they changed, the
-// request is judged again. do gets the context to do it in, and whether a list shows a part.
-func (g *Gate) underRules(ctx context.Context, o *Operation, q any, do func(ctx context.Context, part bool) error) error {
-	if err := o.shape.Check(q); err != nil {
+// runAuthorized validates and authorizes a request, and calls do. filtered is true if the caller may see
+// only part of a list.
+func (g *Gate) runAuthorized(ctx context.Context, op *Operation, req any, do func(ctx context.Context, filtered bool) error) error {
+	if err := op.shape.Check(req); err != nil {
 		return err
 	}
 
-	if g.waitsOnLogin(ctx, o) {
-		return g.whileLoggedIn(ctx, o, q, func(ctx context.Context) error { return g.judgeAndDo(ctx, o, q, do) })
+	if g.waitsOnLogin(ctx, op) {
+		return g.whileLoggedIn(ctx, op, req, func(ctx context.Context) error { return g.authorizeAndRun(ctx, op, req, do) })
 	}
-	return g.judgeAndDo(ctx, o, q, do)
+	return g.authorizeAndRun(ctx, op, req, do)
 }
 
-func (g *Gate) judgeAndDo(ctx context.Context, o *Operation, q any, do func(ctx context.Context, part bool) error) error {
-	for try := 1; ; try++ {
-		v, err := g.judge(ctx, o, q)
+// authorizeAndRun returns the result of do only if the policy that allowed the request still holds: for a
+// write when its command is applied, for a read when the response is ready. A read needs the second check
+// because its data may be newer than the policy that this node had at first. If the policy changed, the
+// request is authorized again.
+func (g *Gate) authorizeAndRun(ctx context.Context, op *Operation, req any, do func(ctx context.Context, filtered bool) error) error {
+	for attempt := 1; ; attempt++ {
+		granted, err := g.authorize(ctx, op, req)
 		if err != nil {
 			return err
 		}
-		if o.Effect == Write {
-			v.ctx = command.WithOnce(v.ctx)
+		if op.Effect == Write {
+			granted.ctx = command.WithOnce(granted.ctx)
 		}
-		err = do(v.ctx, v.part)
+		err = do(granted.ctx, granted.filtered)
 
 		switch {
-		case v.guarded:
-			if err == nil || try == judgements || !g.rules.Outdated(err) {
+		case granted.guarded:
+			if err == nil || attempt == maxAuthorizeAttempts || !g.policy.Outdated(err) {
 				return err
 			}
-		case v.version == nil || v.version == g.rules.Version():
+		case granted.version == nil || granted.version == g.policy.Version():
 			return err
-		case !v.part:
-			if refused := g.Allow(ctx, o, q); refused != nil {
-				return refused
+		case !granted.filtered:
+			if denied := g.Allow(ctx, op, req); denied != nil {
+				return denied
 			}
 			return err
-		case try == judgements:
+		case attempt == maxAuthorizeAttempts:
 			return errs.New(errs.Unavailable, "users and roles changed repeatedly during the request; try again")
 		}
 	}
 }
 
-// Do carries out a request, a pointer to o.Request, and gives a pointer to o.Answer.
-func (g *Gate) Do(ctx context.Context, o *Operation, q any) (a any, err error) {
-	err = g.underRules(ctx, o, q, func(ctx context.Context, part bool) (err error) {
-		if a, err = g.carryOut(ctx, o, q); err != nil {
+// Do executes req, a pointer to op.Request, and returns a pointer to op.Answer.
+func (g *Gate) Do(ctx context.Context, op *Operation, req any) (resp any, err error) {
+	err = g.runAuthorized(ctx, op, req, func(ctx context.Context, filtered bool) (err error) {
+		if resp, err = g.dispatch(ctx, op, req); err != nil {
 			return err
 		}
-		if err := cover(ctx, o, a); err != nil {
+		if err := reserveResponse(ctx, op, resp); err != nil {
 			return err
 		}
-		g.note(ctx, o, q)
-		if shown, ok := a.(parted); ok && part {
-			shown.part().Filtered = true
+		g.audit(ctx, op, req)
+		if list, ok := resp.(filterable); ok && filtered {
+			list.part().Filtered = true
 		}
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	return a, nil
+	return resp, nil
 }
 
-// note has the audit keep who has called an operation that asks for it. The node that answered does.
-func (g *Gate) note(ctx context.Context, o *Operation, q any) {
-	if o.Noted == "" || g.authz == nil || g.elsewhere(o, q) != "" {
+// audit records a call of an operation that sets Noted. A forwarded request is recorded by the node that serves it.
+func (g *Gate) audit(ctx context.Context, op *Operation, req any) {
+	if op.Noted == "" || g.authz == nil || g.remoteNode(op, req) != "" {
 		return
 	}
-	service, what, _ := strings.Cut(o.Name, ".")
-	d := auth.Demand{Resource: auth.Resource{Service: service, Kind: what}}
-	if demands := o.needs(q); len(demands) > 0 {
+	service, kind, _ := strings.Cut(op.Name, ".")
+	d := auth.Demand{Resource: auth.Resource{Service: service, Kind: kind}}
+	if demands := op.needs(req); len(demands) > 0 {
 		d = demands[0]
 	}
-	d.Action = auth.Action(o.Noted)
+	d.Action = auth.Action(op.Noted)
 	auth.Note(g.authz, auth.FromContext(ctx), d, nil)
 }
 
-func (g *Gate) carryOut(ctx context.Context, o *Operation, q any) (any, error) {
-	if o.Long {
+// dispatch runs the handler, or forwards the request to the node that it names. For lists it converts
+// between page tokens and cursors.
+func (g *Gate) dispatch(ctx context.Context, op *Operation, req any) (any, error) {
+	if op.Long {
 		if begin, ok := ctx.Value(beginKey{}).(Begin); ok {
-			if err := begin(o, o.needs(q)); err != nil {
+			if err := begin(op, op.needs(req)); err != nil {
 				return nil, err
 			}
 		}
 	}
 
-	p, paged := q.(pager)
+	p, paged := req.(pagedRequest)
 	if paged {
-		if err := p.page().bound(g.pages); err != nil {
+		if err := p.page().resolveLimit(g.pages); err != nil {
 			return nil, err
 		}
 	}
-	if node := g.elsewhere(o, q); node != "" {
-		return g.callNode(ctx, node, o, q)
+	if node := g.remoteNode(op, req); node != "" {
+		return g.callNode(ctx, node, op, req)
 	}
 	if !paged {
-		return o.do(ctx, q)
+		return op.do(ctx, req)
 	}
 
-	scope, err := p.page().open(o, q)
+	scope, err := p.page().decodeToken(op, req)
 	if err != nil {
 		return nil, err
 	}
-	a, err := o.do(ctx, q)
+	resp, err := op.do(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	if n, ok := a.(nexter); ok {
-		n.next().seal(scope)
+	if n, ok := resp.(pagedResponse); ok {
+		n.next().encodeToken(scope)
 	}
-	return a, nil
+	return resp, nil
 }
 
-// Open begins a stream.
-func (g *Gate) Open(ctx context.Context, o *Operation, q any) (Messages, error) {
-	if err := o.shape.Check(q); err != nil {
+// Open validates and authorizes a request, and opens its stream.
+func (g *Gate) Open(ctx context.Context, op *Operation, req any) (Messages, error) {
+	if err := op.shape.Check(req); err != nil {
 		return nil, err
 	}
 
-	var version any // before the first look, so that a change after it is seen
-	if g.rules != nil {
-		version = g.rules.Version()
+	var version any // read before authorizing, so that a concurrent change is detected
+	if g.policy != nil {
+		version = g.policy.Version()
 	}
-	if err := g.Allow(ctx, o, q); err != nil {
+	if err := g.Allow(ctx, op, req); err != nil {
 		return nil, err
 	}
 
-	open := o.open
-	if node := g.elsewhere(o, q); node != "" {
-		open = func(ctx context.Context, q any) (Messages, error) { return g.openNode(ctx, node, o, q) }
+	open := op.open
+	if node := g.remoteNode(op, req); node != "" {
+		open = func(ctx context.Context, req any) (Messages, error) { return g.openNode(ctx, node, op, req) }
 	}
-	if g.rules == nil {
-		return open(ctx, q)
+	if g.policy == nil {
+		return open(ctx, req)
 	}
-	g.note(ctx, o, q)
+	g.audit(ctx, op, req)
 
-	// Who may read now may not for ever.
-	f := &followed{gate: g, opened: ctx, version: version, demands: o.needs(q)}
-	f.allowed, f.stop = g.rules.Follow(ctx, f.demands)
-	m, err := open(ctx, q)
+	// Permissions can be revoked while the stream is open, so watch them.
+	f := &authorizedStream{gate: g, openCtx: ctx, version: version, demands: op.needs(req)}
+	f.permissionCtx, f.stop = g.policy.Follow(ctx, f.demands)
+	m, err := open(ctx, req)
 	if err != nil {
 		f.stop()
 		return nil, err
 	}
 	f.Messages = m
 
-	if s, ok := m.(demanding); ok && len(s.Demands()) > 0 {
+	if s, ok := m.(extraDemander); ok && len(s.Demands()) > 0 {
 		f.stop()
 		f.demands = slices.Concat(f.demands, s.Demands())
-		f.allowed, f.stop = g.rules.Follow(ctx, f.demands)
+		f.permissionCtx, f.stop = g.policy.Follow(ctx, f.demands)
 	}
 	return f, nil
 }
 
-// followed is a stream that ends when its reader may not read it any more.
-type followed struct {
+// authorizedStream is a stream that ends when its reader loses a required permission.
+type authorizedStream struct {
 	Messages
-	gate    *Gate
-	opened  context.Context // of whom it is
-	demands []auth.Demand
-	version any             // of the rules by which it was judged last
-	allowed context.Context // ends with the reader's rights, half a second later at most
-	stop    func()
+	gate          *Gate
+	openCtx       context.Context // identifies the caller
+	demands       []auth.Demand
+	version       any             // the policy version of the last check
+	permissionCtx context.Context // ends within half a second after a permission is lost
+	stop          func()
 
-	// The reader's context, mostly the same for all messages, and one that ends with either.
-	reader, both context.Context
-	cancel       context.CancelCauseFunc
-	forget       func() bool // that both ends with allowed
+	// mergedCtx ends with readerCtx or permissionCtx. It is cached, because a reader usually passes the
+	// same context to every Next.
+	readerCtx, mergedCtx context.Context
+	cancel               context.CancelCauseFunc
+	stopPropagation      func() bool // detaches mergedCtx from permissionCtx
 }
 
-func (f *followed) Next(ctx context.Context) (any, error) {
-	if ctx != f.reader {
+func (f *authorizedStream) Next(ctx context.Context) (any, error) {
+	if ctx != f.readerCtx {
 		f.release()
-		f.reader = ctx
-		f.both, f.cancel = context.WithCancelCause(ctx)
+		f.readerCtx = ctx
+		f.mergedCtx, f.cancel = context.WithCancelCause(ctx)
 		cancel := f.cancel
-		f.forget = context.AfterFunc(f.allowed, func() { cancel(context.Cause(f.allowed)) })
+		f.stopPropagation = context.AfterFunc(f.permissionCtx, func() { cancel(context.Cause(f.permissionCtx)) })
 	}
 
-	// What came in the same moment as the loss of the rights is not for the reader any more, nor is
-	// an answer that nothing came.
-	m, err := f.Messages.Next(f.both)
-	if refused := f.check(); refused != nil {
-		return nil, refused
+	// Check after waiting. Once a permission is lost, the reader must get neither a message nor the
+	// information that there was none.
+	m, err := f.Messages.Next(f.mergedCtx)
+	if denied := f.reauthorize(); denied != nil {
+		return nil, denied
 	}
 	return m, err
 }
 
-// check refuses who may not read any more. It costs a comparison unless the rules changed.
-func (f *followed) check() error {
-	if f.allowed.Err() != nil && f.opened.Err() == nil {
-		return errs.From(context.Cause(f.allowed))
+// reauthorize returns an error if the reader has lost a permission. It costs one comparison unless the
+// policy has changed.
+func (f *authorizedStream) reauthorize() error {
+	if f.permissionCtx.Err() != nil && f.openCtx.Err() == nil {
+		return errs.From(context.Cause(f.permissionCtx))
 	}
-	version := f.gate.rules.Version()
+	version := f.gate.policy.Version()
 	if version == f.version {
 		return nil
 	}
-	if !f.gate.rules.IsOff() {
-		if err := auth.Ask(f.opened, f.gate.authz, f.demands); err != nil {
+	if !f.gate.policy.IsOff() {
+		if err := auth.Ask(f.openCtx, f.gate.authz, f.demands); err != nil {
 			return err
 		}
 	}
@@ -308,52 +314,52 @@ func (f *followed) check() error {
 	return nil
 }
 
-func (f *followed) release() {
+func (f *authorizedStream) release() {
 	if f.cancel != nil {
-		f.forget()
+		f.stopPropagation()
 		f.cancel(nil)
 	}
 }
 
-func (f *followed) Close() {
+func (f *authorizedStream) Close() {
 	f.Messages.Close()
 	f.release()
 	f.stop()
 }
 
-// Typed gives the function behind the gate as the declaration types it, for a door that
-// has a form of its own for an operation.
-func Typed[Q, A any](g *Gate, c *Call[Q, A], o *Operation) func(ctx context.Context, q *Q) (*A, error) {
-	if o.Name != c.Name {
-		panic("operation " + o.Name + " is not " + c.Name)
+// Typed returns a typed function that runs op through the gate. It is for listeners that serve the
+// operation in a format of their own.
+func Typed[Q, A any](g *Gate, c *Call[Q, A], op *Operation) func(ctx context.Context, req *Q) (*A, error) {
+	if op.Name != c.Name {
+		panic("operation " + op.Name + " is not " + c.Name)
 	}
-	return func(ctx context.Context, q *Q) (*A, error) {
-		a, err := g.Do(ctx, o, q)
+	return func(ctx context.Context, req *Q) (*A, error) {
+		resp, err := g.Do(ctx, op, req)
 		if err != nil {
 			return nil, err
 		}
-		return a.(*A), nil
+		return resp.(*A), nil
 	}
 }
 
 // TypedStream is Typed for streams.
-func TypedStream[Q, M any](g *Gate, s *Stream[Q, M], o *Operation) func(ctx context.Context, q *Q) (Source[M], error) {
-	if o.Name != s.Name {
-		panic("operation " + o.Name + " is not " + s.Name)
+func TypedStream[Q, M any](g *Gate, s *Stream[Q, M], op *Operation) func(ctx context.Context, req *Q) (Source[M], error) {
+	if op.Name != s.Name {
+		panic("operation " + op.Name + " is not " + s.Name)
 	}
-	return func(ctx context.Context, q *Q) (Source[M], error) {
-		m, err := g.Open(ctx, o, q)
+	return func(ctx context.Context, req *Q) (Source[M], error) {
+		m, err := g.Open(ctx, op, req)
 		if err != nil {
 			return nil, err
 		}
-		return typed[M]{m}, nil
+		return typedSource[M]{m}, nil
 	}
 }
 
-// typed gives the messages of a stream as its declaration has them.
-type typed[M any] struct{ Messages }
+// typedSource restores the message type of Messages.
+type typedSource[M any] struct{ Messages }
 
-func (t typed[M]) Next(ctx context.Context) (*M, error) {
+func (t typedSource[M]) Next(ctx context.Context) (*M, error) {
 	m, err := t.Messages.Next(ctx)
 	if err != nil {
 		return nil, err
@@ -361,38 +367,38 @@ func (t typed[M]) Next(ctx context.Context) (*M, error) {
 	return m.(*M), nil
 }
 
-// Present implements what a Source of states may have.
-func (t typed[M]) Present() *M {
+// Present implements the optional method of Source.
+func (t typedSource[M]) Present() *M {
 	m, _ := t.Messages.Present().(*M)
 	return m
 }
 
-// Owned is a source that a form reads by itself.
+// Owned is a service's own source, unwrapped by Own. Its user must enforce the permissions with Context and Check.
 type Owned[S any] struct {
 	Source S
-	// Context is the reader's, and ends too when the reader may not read any more: waits go under it.
+	// Context ends with the reader's context, or when the reader loses a permission. Use it for all waits.
 	Context context.Context
-	// Check refuses who may not read any more. It comes before each answer, also before one that
-	// nothing has changed.
+	// Check returns an error if the reader has lost a permission. Call it before every response,
+	// including one that reports no change.
 	Check func() error
-	// Release lets go of what Context holds.
+	// Release frees the resources of Context.
 	Release func()
 }
 
-// Own gives the source that the service itself opened, for a form that needs more of it than Next.
+// Own unwraps the source that the service opened, for a listener that needs more methods than Next.
 func Own[S, M any](ctx context.Context, src Source[M]) Owned[S] {
 	own := Owned[S]{Context: ctx, Check: func() error { return nil }, Release: func() {}}
-	opened := Messages(nil)
-	if t, ok := src.(typed[M]); ok {
-		opened = t.Messages
+	inner := Messages(nil)
+	if t, ok := src.(typedSource[M]); ok {
+		inner = t.Messages
 	}
-	if f, ok := opened.(*followed); ok {
+	if f, ok := inner.(*authorizedStream); ok {
 		bounded, cancel := context.WithCancelCause(ctx)
-		forget := context.AfterFunc(f.allowed, func() { cancel(context.Cause(f.allowed)) })
-		own.Context, own.Release, own.Check = bounded, func() { forget(); cancel(nil) }, f.check
-		opened = f.Messages
+		stopPropagation := context.AfterFunc(f.permissionCtx, func() { cancel(context.Cause(f.permissionCtx)) })
+		own.Context, own.Release, own.Check = bounded, func() { stopPropagation(); cancel(nil) }, f.reauthorize
+		inner = f.Messages
 	}
-	if m, ok := opened.(messages[M]); ok {
+	if m, ok := inner.(untypedSource[M]); ok {
 		src = m.Source
 	}
 	own.Source = src.(S)

@@ -7,8 +7,8 @@ import (
 	"nekoq/services/record"
 )
 
-// The gate checks every request against the limits in its struct tags, which docs/architecture.md
-// lists. The functions here are for hand-written decoders, which must count before they allocate.
+// The gate checks every request against the limits in its struct tags (see DESIGN.md). The functions here
+// are for hand-written decoders, which must check a count before they allocate.
 
 // ListLimit returns the tag maxCount of a list or map in T, for record.Reader.Within.
 func ListLimit[T any](field string) record.ListLimit {

@@ -11,21 +11,21 @@ import (
 	"nekoq/services/wire"
 )
 
-// A type with a binary form has both methods. Decode may keep slices of b.
+// A type with a binary encoding implements both interfaces. Decode may retain slices of b.
 type (
 	appender interface{ Append(b []byte) []byte }
 	decoder  interface{ Decode(b []byte) error }
 )
 
-// Encode appends the native form of a message, a pointer to a request or an answer: its
-// own binary form where it has one, else JSON.
+// Encode appends v, a pointer to a request or response, as it is sent on the client port: in its binary
+// encoding if it has one, and as JSON otherwise.
 func Encode(dst []byte, v any) ([]byte, error) {
 	if a, ok := v.(appender); ok {
 		return a.Append(dst), nil
 	}
 	b, err := json.Marshal(v)
 	if e, ok := errors.AsType[*errs.Error](err); ok {
-		return nil, e // a member says itself why it cannot travel
+		return nil, e // a field's own marshaler has explained the problem
 	}
 	if err != nil {
 		return nil, errs.New(errs.InvalidArgument, "cannot encode the message: %s", err).Wrap(err)
@@ -33,8 +33,8 @@ func Encode(dst []byte, v any) ([]byte, error) {
 	return append(dst, b...), nil
 }
 
-// Decode reads what Encode wrote into v. Unknown members are kept from being ignored
-// only in requests: an older client takes the answers of a newer server.
+// Decode reads the output of Encode into v. Unlike DecodeRequest it ignores unknown fields, so that an
+// older client accepts the responses of a newer server.
 func Decode(b []byte, v any) error {
 	if d, ok := v.(decoder); ok {
 		return d.Decode(b)
@@ -48,81 +48,81 @@ func Decode(b []byte, v any) error {
 	return nil
 }
 
-// DecodeRequest reads a request as it travels on the native door.
-func (o *Operation) DecodeRequest(b []byte) (any, error) {
-	q := o.NewRequest()
-	if d, ok := q.(decoder); ok {
-		return q, d.Decode(b)
+// DecodeRequest decodes a request from the client port, and rejects unknown fields.
+func (op *Operation) DecodeRequest(b []byte) (any, error) {
+	req := op.NewRequest()
+	if d, ok := req.(decoder); ok {
+		return req, d.Decode(b)
 	}
-	return q, wire.DecodeJSON(b, q)
+	return req, wire.DecodeJSON(b, req)
 }
 
-// Serve adds operations to the native door.
+// Serve registers operations on the client port.
 func Serve(mux *wire.Mux, g *Gate, list []*Operation) {
-	for _, o := range list {
+	for _, op := range list {
 		switch {
-		case o.Streams:
-			mux.Streaming(o.Method, o.Name, o.serveStream(g))
+		case op.Streams:
+			mux.Streaming(op.Method, op.Name, op.serveStream(g))
 		default:
-			mux.Unary(o.Method, o.Name, o.serveCall(g))
+			mux.Unary(op.Method, op.Name, op.serveCall(g))
 		}
 	}
 }
 
-func (o *Operation) serveCall(g *Gate) wire.Unary {
-	return func(ctx context.Context, req, dst []byte) ([]byte, error) {
-		if err := g.admitPayload(ctx, o, req); err != nil {
+func (op *Operation) serveCall(g *Gate) wire.Unary {
+	return func(ctx context.Context, payload, dst []byte) ([]byte, error) {
+		if err := g.authenticatePayload(ctx, op, payload); err != nil {
 			return nil, err
 		}
-		if o.append != nil {
-			return o.serveAppended(ctx, g, req, dst)
+		if op.append != nil {
+			return op.serveAppended(ctx, g, payload, dst)
 		}
-		q, err := o.DecodeRequest(req)
+		req, err := op.DecodeRequest(payload)
 		if err != nil {
 			return nil, err
 		}
-		a, err := g.Do(ctx, o, q)
+		resp, err := g.Do(ctx, op, req)
 		if err != nil {
 			return nil, err
 		}
-		return Encode(dst, a)
+		return Encode(dst, resp)
 	}
 }
 
-// serveAppended answers a hot operation. Its requests are used again and again.
-func (o *Operation) serveAppended(ctx context.Context, g *Gate, req, dst []byte) ([]byte, error) {
-	q := o.requests.Get()
+// serveAppended serves an operation through its AppendTo fast path, with a pooled request.
+func (op *Operation) serveAppended(ctx context.Context, g *Gate, payload, dst []byte) ([]byte, error) {
+	req := op.requests.Get()
 	defer func() {
-		o.reset(q)
-		o.requests.Put(q)
+		op.reset(req)
+		op.requests.Put(req)
 	}()
-	if err := q.(decoder).Decode(req); err != nil {
+	if err := req.(decoder).Decode(payload); err != nil {
 		return nil, err
 	}
-	answer := dst
-	err := g.underRules(ctx, o, q, func(ctx context.Context, _ bool) (err error) {
-		answer, err = o.append(ctx, q, dst)
+	resp := dst
+	err := g.runAuthorized(ctx, op, req, func(ctx context.Context, _ bool) (err error) {
+		resp, err = op.append(ctx, req, dst)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	return answer, nil
+	return resp, nil
 }
 
-func (o *Operation) serveStream(g *Gate) wire.Streaming {
-	// A buffer that one large message has made larger does not stay with an idle stream.
-	const keep = 256 << 10
+func (op *Operation) serveStream(g *Gate) wire.Streaming {
+	// An idle stream must not retain the buffer of one large message.
+	const maxIdleBufferBytes = 256 << 10
 
-	return func(ctx context.Context, req []byte, send func(msg []byte) error) error {
-		if err := g.admitPayload(ctx, o, req); err != nil {
+	return func(ctx context.Context, payload []byte, send func(msg []byte) error) error {
+		if err := g.authenticatePayload(ctx, op, payload); err != nil {
 			return err
 		}
-		q, err := o.DecodeRequest(req)
+		req, err := op.DecodeRequest(payload)
 		if err != nil {
 			return err
 		}
-		s, err := g.Open(ctx, o, q)
+		s, err := g.Open(ctx, op, req)
 		if err != nil {
 			return err
 		}
@@ -143,14 +143,14 @@ func (o *Operation) serveStream(g *Gate) wire.Streaming {
 			if err := send(buf); err != nil {
 				return err
 			}
-			if cap(buf) > keep {
+			if cap(buf) > maxIdleBufferBytes {
 				buf = nil
 			}
 		}
 	}
 }
 
-// DecodeFields is the method Decode of a message that declares its fields for package record.
+// DecodeFields implements Decode for a message that declares its fields to package record.
 func DecodeFields[T any, P record.Pointer[T]](b []byte, to P) error {
 	v, err := record.Decode[T, P](b)
 	if overLimit, ok := errors.AsType[*errs.Error](err); ok {

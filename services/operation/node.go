@@ -10,95 +10,94 @@ import (
 	"nekoq/services/wire"
 )
 
-// OnNode is embedded in the request of an operation that each node answers for itself, such
-// as its log. Any node takes the request: the gate sends it to the node that it names, where
-// the same operation runs for the same caller, behind that node's own gate.
+// OnNode is embedded in the request of an operation that concerns one node, such as reading its log. Any
+// node accepts the request, and the gate forwards it to the named node, whose own gate authorizes it
+// again for the same caller.
 type OnNode struct {
 	Node string `json:"node,omitempty" maxBytes:"256" doc:"ID of the node that should respond. Defaults to the node that receives the request."`
 }
 
-// AnsweringNode is the id of the node that is to answer, "" for the one that is asked. A
-// request that says it in another way than by the member node has this method of its own.
+// AnsweringNode returns the ID of the node that must serve the request, or "" for the node that receives
+// it. A request that names the node in another field implements this method itself.
 func (n *OnNode) AnsweringNode() string { return n.Node }
 
-type onNode interface{ AnsweringNode() string }
+type nodeAddressed interface{ AnsweringNode() string }
 
-// Nodes are the members of the cluster, as a gate reaches them. An error of Call or Stream
-// says why a node cannot be asked.
+// Nodes lets a gate call the other nodes of the cluster. Errors from Call and Stream explain why a node
+// is unreachable.
 type Nodes interface {
-	// Self is the id of this node.
+	// Self returns the ID of this node.
 	Self() string
-	Call(ctx context.Context, node string, m wire.Method, req []byte) ([]byte, error)
-	// Stream opens a stream that ends with its Close, and not with ctx.
-	Stream(ctx context.Context, node string, m wire.Method, req []byte) (*wire.Stream, error)
+	Call(ctx context.Context, node string, m wire.Method, payload []byte) ([]byte, error)
+	// Stream opens a stream. It ends when it is closed, not when ctx ends.
+	Stream(ctx context.Context, node string, m wire.Method, payload []byte) (*wire.Stream, error)
 }
 
-// Reach lets the gate send requests that name another node there. Without it they are
-// answered here.
+// Reach enables forwarding of requests that name another node. Without it they are served locally.
 func (g *Gate) Reach(nodes Nodes) *Gate {
 	g.nodes = nodes
 	g.admit, _ = nodes.(admission)
 	return g
 }
 
-// elsewhere gives the other node that is to answer a request, "" for this one.
-func (g *Gate) elsewhere(o *Operation, q any) string {
-	if !o.onNode || g.nodes == nil {
+// remoteNode returns the node to forward a request to, or "" to serve it locally.
+func (g *Gate) remoteNode(op *Operation, req any) string {
+	if !op.onNode || g.nodes == nil {
 		return ""
 	}
-	if node := q.(onNode).AnsweringNode(); node != g.nodes.Self() {
+	if node := req.(nodeAddressed).AnsweringNode(); node != g.nodes.Self() {
 		return node
 	}
 	return ""
 }
 
-// callNode has another node carry out a request.
-func (g *Gate) callNode(ctx context.Context, node string, o *Operation, q any) (any, error) {
-	a := reflect.New(o.Answer).Interface()
-	if err := call(ctx, g.nodes, node, o.Method, q, a); err != nil {
+// callNode forwards a request to another node.
+func (g *Gate) callNode(ctx context.Context, node string, op *Operation, req any) (any, error) {
+	resp := reflect.New(op.Answer).Interface()
+	if err := call(ctx, g.nodes, node, op.Method, req, resp); err != nil {
 		return nil, err
 	}
-	return a, nil
+	return resp, nil
 }
 
-// CallNode asks another node for the caller of ctx. It is for services that put an answer
-// together from those of several nodes; the request has OnNode.
-func CallNode[Q, A any](ctx context.Context, nodes Nodes, node string, c *Call[Q, A], q *Q) (*A, error) {
-	a := new(A)
-	return a, call(ctx, nodes, node, c.Method, q, a)
+// CallNode calls an operation on another node on behalf of the caller in ctx. It is for services that
+// merge the responses of several nodes. The request must embed OnNode.
+func CallNode[Q, A any](ctx context.Context, nodes Nodes, node string, c *Call[Q, A], req *Q) (*A, error) {
+	resp := new(A)
+	return resp, call(ctx, nodes, node, c.Method, req, resp)
 }
 
-func call(ctx context.Context, nodes Nodes, node string, m wire.Method, q, a any) error {
-	req, err := Encode(appendCaller(nil, auth.FromContext(ctx)), q)
+func call(ctx context.Context, nodes Nodes, node string, m wire.Method, req, resp any) error {
+	payload, err := Encode(appendCaller(nil, auth.FromContext(ctx)), req)
 	if err != nil {
 		return err
 	}
-	answer, err := nodes.Call(ctx, node, m, req)
+	reply, err := nodes.Call(ctx, node, m, payload)
 	if err != nil {
 		return err
 	}
-	return Decode(answer, a)
+	return Decode(reply, resp)
 }
 
-// openNode begins a stream at another node.
-func (g *Gate) openNode(ctx context.Context, node string, o *Operation, q any) (Messages, error) {
-	req, err := Encode(appendCaller(nil, auth.FromContext(ctx)), q)
+// openNode opens a stream on another node.
+func (g *Gate) openNode(ctx context.Context, node string, op *Operation, req any) (Messages, error) {
+	payload, err := Encode(appendCaller(nil, auth.FromContext(ctx)), req)
 	if err != nil {
 		return nil, err
 	}
-	s, err := g.nodes.Stream(ctx, node, o.Method, req)
+	s, err := g.nodes.Stream(ctx, node, op.Method, payload)
 	if err != nil {
 		return nil, err
 	}
-	return o.receive(s), nil
+	return op.receive(s), nil
 }
 
-// received is the Source of a stream from another node.
-type received[M any] struct{ stream *wire.Stream }
+// remoteSource reads a stream from another node.
+type remoteSource[M any] struct{ stream *wire.Stream }
 
-func (r received[M]) Close() { r.stream.Close() }
+func (r remoteSource[M]) Close() { r.stream.Close() }
 
-func (r received[M]) Next(ctx context.Context) (*M, error) {
+func (r remoteSource[M]) Next(ctx context.Context) (*M, error) {
 	b, err := r.stream.Recv(ctx)
 	if err != nil {
 		return nil, err
@@ -107,35 +106,34 @@ func (r received[M]) Next(ctx context.Context) (*M, error) {
 	return m, Decode(b, m)
 }
 
-// ServeNodes adds the operations whose requests may name a node to the port on which nodes
-// call each other.
+// ServeNodes registers the operations that can be forwarded on the peer port.
 func ServeNodes(mux *wire.Mux, g *Gate, list []*Operation) {
-	for _, o := range list {
+	for _, op := range list {
 		switch {
-		case !o.onNode:
-		case o.Streams:
-			serve := o.serveStream(g)
-			mux.Streaming(o.Method, o.Name, func(ctx context.Context, req []byte, send func(msg []byte) error) error {
-				caller, req, err := decodeCaller(req)
+		case !op.onNode:
+		case op.Streams:
+			serve := op.serveStream(g)
+			mux.Streaming(op.Method, op.Name, func(ctx context.Context, payload []byte, send func(msg []byte) error) error {
+				caller, payload, err := decodeCaller(payload)
 				if err != nil {
 					return err
 				}
-				return serve(auth.NewContext(ctx, caller), req, send)
+				return serve(auth.NewContext(ctx, caller), payload, send)
 			})
 		default:
-			serve := o.serveCall(g)
-			mux.Unary(o.Method, o.Name, func(ctx context.Context, req, dst []byte) ([]byte, error) {
-				caller, req, err := decodeCaller(req)
+			serve := op.serveCall(g)
+			mux.Unary(op.Method, op.Name, func(ctx context.Context, payload, dst []byte) ([]byte, error) {
+				caller, payload, err := decodeCaller(payload)
 				if err != nil {
 					return nil, err
 				}
-				return serve(auth.NewContext(ctx, caller), req, dst)
+				return serve(auth.NewContext(ctx, caller), payload, dst)
 			})
 		}
 	}
 }
 
-// appendCaller writes who asks, in front of the request.
+// appendCaller encodes the caller's identity, which precedes a forwarded request.
 func appendCaller(b []byte, p auth.Principal) []byte {
 	b = record.AppendBytes(record.AppendBytes(record.AppendBytes(record.AppendBytes(b, p.Name), p.Door), p.Addr), p.Request)
 	b = record.AppendUints(record.AppendBytes(b, p.Shown.Token), p.Shown.Revision, uint64(p.Shown.Until))
@@ -147,14 +145,14 @@ func appendCaller(b []byte, p auth.Principal) []byte {
 	return b
 }
 
-// decodeCaller reads what appendCaller wrote, and gives the request after it.
-func decodeCaller(b []byte) (p auth.Principal, req []byte, err error) {
+// decodeCaller reads the output of appendCaller, and returns the request that follows it.
+func decodeCaller(b []byte) (p auth.Principal, payload []byte, err error) {
 	r := record.NewReader(b)
 	p = auth.Principal{Name: string(r.Bytes()), Door: string(r.Bytes()), Addr: string(r.Bytes()), Request: string(r.Bytes())}
 	p.Shown = auth.Shown{Token: string(r.Bytes()), Revision: r.Uint(), Until: int64(r.Uint()), By: string(r.Bytes())}
 	if r.Bool() {
 		p.Guard = &command.Guard{Kind: command.Kind(r.Uint()), Condition: append([]byte(nil), r.Bytes()...)}
 	}
-	req = r.Rest()
-	return p, req, r.Err("the caller of a request from another node")
+	payload = r.Rest()
+	return p, payload, r.Err("the caller of a request from another node")
 }

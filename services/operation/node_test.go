@@ -20,7 +20,7 @@ type askNode struct {
 	operation.Page
 }
 
-type nodeAnswer struct {
+type nodeResponse struct {
 	Node      string `json:"node"`
 	Principal string `json:"principal"`
 	Limit     int    `json:"limit"`
@@ -32,11 +32,11 @@ func needsNode(*askNode) []auth.Demand {
 }
 
 var (
-	tellNode   = operation.Call[askNode, nodeAnswer]{Name: "test.node", Method: 0x10, Route: "GET /v1/test/node", Needs: needsNode}
-	followNode = operation.Stream[askNode, nodeAnswer]{Name: "test.follow", Method: 0x11, Route: "GET /v1/test/follow", Needs: needsNode}
+	describeNode = operation.Call[askNode, nodeResponse]{Name: "test.node", Method: 0x10, Route: "GET /v1/test/node", Needs: needsNode}
+	followNode   = operation.Stream[askNode, nodeResponse]{Name: "test.follow", Method: 0x11, Route: "GET /v1/test/follow", Needs: needsNode}
 )
 
-// member is a node whose operations tell its id and who asked.
+// member is a node whose operations return its ID and the caller.
 type member struct {
 	id    string
 	gate  *operation.Gate
@@ -57,9 +57,9 @@ func (m *member) Stream(_ context.Context, node string, method wire.Method, req 
 func newMember(id string, authz auth.Authorizer) *member {
 	m := &member{id: id, conns: map[string]*wire.Conn{}}
 	m.gate = operation.NewGate(authz, operation.Pages{Default: 7, Max: 50}).Reach(m)
-	answer := func(ctx context.Context, q *askNode) *nodeAnswer {
+	answer := func(ctx context.Context, q *askNode) *nodeResponse {
 		p := auth.FromContext(ctx)
-		a := &nodeAnswer{Node: id, Principal: p.Actor() + "@" + p.Addr, Limit: q.Limit}
+		a := &nodeResponse{Node: id, Principal: p.Actor() + "@" + p.Addr, Limit: q.Limit}
 		if p.Guard != nil {
 			a.Principal += " under " + string(p.Guard.Condition)
 		}
@@ -69,8 +69,8 @@ func newMember(id string, authz auth.Authorizer) *member {
 		return a
 	}
 	m.list = []*operation.Operation{
-		tellNode.Do(func(ctx context.Context, q *askNode) (*nodeAnswer, error) { return answer(ctx, q), nil }),
-		followNode.Send(func(ctx context.Context, q *askNode, send func(*nodeAnswer) error) error {
+		describeNode.Do(func(ctx context.Context, q *askNode) (*nodeResponse, error) { return answer(ctx, q), nil }),
+		followNode.Send(func(ctx context.Context, q *askNode, send func(*nodeResponse) error) error {
 			for range 3 {
 				if err := send(answer(ctx, q)); err != nil {
 					return err
@@ -96,8 +96,8 @@ func (m *member) connect(t *testing.T, other *member) {
 	t.Cleanup(func() { _ = conn.Close(); <-served })
 }
 
-// A request that names a node is carried out there, for the same caller.
-func TestRequestGoesToTheNodeThatItNames(t *testing.T) {
+// A forwarded request keeps its caller.
+func TestRequestIsForwardedToNamedNode(t *testing.T) {
 	n1, n2 := newMember("n1", nil), newMember("n2", nil)
 	n1.connect(t, n2)
 	who := auth.Principal{Name: "ann", Door: "http", Addr: "10.0.0.1:5"}
@@ -107,23 +107,23 @@ func TestRequestGoesToTheNodeThatItNames(t *testing.T) {
 		q := &askNode{OnNode: operation.OnNode{Node: node}}
 		a, err := n1.gate.Do(ctx, n1.list[0], q)
 		require.NoError(t, err)
-		require.Equal(t, from, a.(*nodeAnswer).Node)
-		require.Equal(t, "http:ann@10.0.0.1:5", a.(*nodeAnswer).Principal)
-		require.Equal(t, 7, a.(*nodeAnswer).Limit, "the limit is that of the door which was asked")
+		require.Equal(t, from, a.(*nodeResponse).Node)
+		require.Equal(t, "http:ann@10.0.0.1:5", a.(*nodeResponse).Principal)
+		require.Equal(t, 7, a.(*nodeResponse).Limit, "the limit is that of the door which was asked")
 
 		// The token of a page belongs to the node that gave it.
-		next := &askNode{OnNode: operation.OnNode{Node: node}, Page: operation.Page{PageToken: a.(*nodeAnswer).NextPageToken}}
+		next := &askNode{OnNode: operation.OnNode{Node: node}, Page: operation.Page{PageToken: a.(*nodeResponse).NextPageToken}}
 		a, err = n1.gate.Do(ctx, n1.list[0], next)
 		require.NoError(t, err)
-		require.Empty(t, a.(*nodeAnswer).NextPageToken)
+		require.Empty(t, a.(*nodeResponse).NextPageToken)
 
 		s, err := n1.gate.Open(ctx, n1.list[1], q)
 		require.NoError(t, err)
 		for range 3 {
 			m, err := s.Next(ctx)
 			require.NoError(t, err)
-			require.Equal(t, from, m.(*nodeAnswer).Node)
-			require.Equal(t, "http:ann@10.0.0.1:5", m.(*nodeAnswer).Principal)
+			require.Equal(t, from, m.(*nodeResponse).Node)
+			require.Equal(t, "http:ann@10.0.0.1:5", m.(*nodeResponse).Principal)
 		}
 		_, err = s.Next(ctx)
 		require.ErrorIs(t, err, io.EOF)
@@ -133,11 +133,10 @@ func TestRequestGoesToTheNodeThatItNames(t *testing.T) {
 	who.Guard = &command.Guard{Kind: 3, Condition: []byte("a condition")}
 	a, err := n1.gate.Do(auth.NewContext(t.Context(), who), n1.list[0], &askNode{OnNode: operation.OnNode{Node: "n2"}})
 	require.NoError(t, err)
-	require.Equal(t, "http:ann@10.0.0.1:5 under a condition", a.(*nodeAnswer).Principal)
+	require.Equal(t, "http:ann@10.0.0.1:5 under a condition", a.(*nodeResponse).Principal)
 }
 
-// The node that is named asks its own authorizer.
-func TestNamedNodeRefuses(t *testing.T) {
+func TestForwardedRequestIsAuthorizedAgain(t *testing.T) {
 	deny := authtest.DenyAll()
 	n1, n2 := newMember("n1", nil), newMember("n2", deny)
 	n1.connect(t, n2)

@@ -54,8 +54,7 @@ func upTo(n int) func(context.Context, *listRequest) (*list, error) {
 	}
 }
 
-// Pages of any size give every entry once and in order.
-func TestPagesGiveEverythingOnce(t *testing.T) {
+func TestPaginationReturnsEachEntryOnce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n, limit := rapid.IntRange(0, 200).Draw(t, "entries"), rapid.IntRange(1, 50).Draw(t, "limit")
 		o := listNumbers.Do(upTo(n))
@@ -108,8 +107,7 @@ func TestPageTokensBelongToTheirQuery(t *testing.T) {
 	}
 }
 
-// Nothing is done for whom the authorizer refuses.
-func TestTheGateAsksFirst(t *testing.T) {
+func TestDeniedRequestDoesNotReachHandler(t *testing.T) {
 	deny := authtest.DenyAll()
 	g := operation.NewGate(deny, operation.Pages{Default: 1, Max: 1})
 	o := listNumbers.Do(func(context.Context, *listRequest) (*list, error) {
@@ -123,8 +121,8 @@ func TestTheGateAsksFirst(t *testing.T) {
 	require.Equal(t, "p", asks[0].Resource.Name)
 }
 
-// A function that sends is a stream that ends by itself, and is left when its reader goes.
-func TestStreamOfAFunctionThatSends(t *testing.T) {
+// A stream bound with Send ends when its handler returns, and stops the handler when the reader closes it.
+func TestSendStream(t *testing.T) {
 	count := operation.Stream[operation.Empty, int]{
 		Name: "numbers.count", Method: 2, Route: "GET /v1/count", Needs: operation.Public[operation.Empty],
 	}
@@ -162,7 +160,7 @@ func TestStreamOfAFunctionThatSends(t *testing.T) {
 	require.True(t, left, "the function went on after its reader had left")
 }
 
-func TestDeclarationsThatSayTooLittlePanic(t *testing.T) {
+func TestIncompleteDeclarationPanics(t *testing.T) {
 	for name, c := range map[string]operation.Call[listRequest, list]{
 		"no name":          {Method: 1, Route: "GET /x", Needs: operation.Public[listRequest]},
 		"no method":        {Name: "a.b", Route: "GET /x", Needs: operation.Public[listRequest]},

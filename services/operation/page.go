@@ -12,7 +12,7 @@ import (
 	"nekoq/services/memory"
 )
 
-// Pages are a door's limits for lists.
+// Pages holds a listener's default and maximum page size.
 type Pages struct{ Default, Max int }
 
 // Page is embedded in the request of a list.
@@ -22,17 +22,17 @@ type Page struct {
 
 	cursor []byte
 
-	measured int   // entries that IsPageFull has seen
-	bytes    int64 // their size
+	measured int   // the number of entries that IsPageFull has measured
+	bytes    int64 // their total size
 }
 
-// MaxPageBytes is the size at which a page ends before its limit.
+// MaxPageBytes ends a page early, even if it has fewer entries than its limit.
 const MaxPageBytes = 4 << 20
 
-// IsPageFull reports whether a page with these entries takes no more, by number or by size. The
-// entries must only grow between calls. A page always takes its first entry.
+// IsPageFull reports whether entries fill the page, by count or by size. The caller must only append
+// between calls. The first entry always fits.
 func IsPageFull[E any](p *Page, entries []E) bool {
-	if len(entries) < p.measured { // the request is served again
+	if len(entries) < p.measured { // the gate is retrying the request
 		p.measured, p.bytes = 0, 0
 	}
 	for ; p.measured < len(entries); p.measured++ {
@@ -41,25 +41,25 @@ func IsPageFull[E any](p *Page, entries []E) bool {
 	return p.IsFull(len(entries)) || p.bytes >= MaxPageBytes
 }
 
-// Cursor is what the page before gave to GoOnAt, nil on the first page.
+// Cursor returns the value that the previous page passed to GoOnAt, or nil on the first page.
 func (p *Page) Cursor() []byte { return p.cursor }
 
-// IsFull tells whether a page of n entries takes no more. Entries that can be large need IsPageFull.
+// IsFull reports whether n entries fill the page. Use IsPageFull if entries can be large.
 func (p *Page) IsFull(n int) bool { return p.Limit > 0 && n >= p.Limit }
 
-// Part is embedded in the answer to a list that is declared with Partial. Next has it.
+// Part is embedded in the response of a list that is declared Partial. Next includes it.
 type Part struct {
 	Filtered bool `json:"filtered,omitempty" doc:"True if items were omitted because the caller lacks permission to read them."`
 }
 
 func (p *Part) part() *Part { return p }
 
-type parted interface{ part() *Part }
+type filterable interface{ part() *Part }
 
-// IsFiltered tells whether the caller of a list got the part that it may see.
+// IsFiltered reports whether the list was restricted to the items that the caller may read.
 func (p *Part) IsFiltered() bool { return p.Filtered }
 
-// Next is embedded in the answer to a list.
+// Next is embedded in the response of a paginated list.
 type Next struct {
 	Part
 	NextPageToken string `json:"next_page_token,omitempty" doc:"Token for the next page. Absent on the last page."`
@@ -67,19 +67,19 @@ type Next struct {
 	cursor []byte
 }
 
-// GoOnAt says that there are more entries, and where the next page begins.
+// GoOnAt records that more entries follow, and the cursor at which the next page begins.
 func (n *Next) GoOnAt(cursor []byte) { n.cursor = cursor }
 
-type pager interface{ page() *Page }
+type pagedRequest interface{ page() *Page }
 
-type nexter interface{ next() *Next }
+type pagedResponse interface{ next() *Next }
 
 func (p *Page) page() *Page { return p }
 
 func (n *Next) next() *Next { return n }
 
-// bound checks the limit, and gives a request without one that of the door.
-func (p *Page) bound(pages Pages) error {
+// resolveLimit validates the limit, or applies the default if there is none.
+func (p *Page) resolveLimit(pages Pages) error {
 	switch {
 	case p.Limit < 0 || p.Limit > pages.Max:
 		return errs.Invalid("limit", p.Limit, "1 to http.max_page_size = "+strconv.Itoa(pages.Max))
@@ -89,17 +89,17 @@ func (p *Page) bound(pages Pages) error {
 	return nil
 }
 
-// open reads the token. What else the request says is the token's scope: a token of
-// another query is refused.
-func (p *Page) open(o *Operation, request any) (scope uint64, err error) {
-	was := *p
+// decodeToken sets the cursor from the page token. It returns the token's scope, a hash of the rest of
+// the request, which is how a token from another query is rejected.
+func (p *Page) decodeToken(op *Operation, request any) (scope uint64, err error) {
+	saved := *p
 	*p = Page{}
-	rest, err := json.Marshal(request)
-	*p = was
+	query, err := json.Marshal(request)
+	*p = saved
 	if err != nil {
 		return 0, errs.New(errs.Internal, "internal error").Wrap(err)
 	}
-	scope = xxh3.HashSeed(rest, xxh3.HashString(o.Name))
+	scope = xxh3.HashSeed(query, xxh3.HashString(op.Name))
 	if p.PageToken == "" {
 		return scope, nil
 	}
@@ -108,14 +108,14 @@ func (p *Page) open(o *Operation, request any) (scope uint64, err error) {
 	return scope, err
 }
 
-// seal makes the token of the next page.
-func (n *Next) seal(scope uint64) {
+// encodeToken sets the token of the next page, if there is one.
+func (n *Next) encodeToken(scope uint64) {
 	if n.cursor != nil {
 		n.NextPageToken = SealToken(n.cursor, scope)
 	}
 }
 
-// Scope makes the scope of a query's tokens of what makes it this query.
+// Scope hashes the parameters that identify a query, for SealToken and OpenToken.
 func Scope(query ...string) uint64 {
 	scope := uint64(0)
 	for _, part := range query {
@@ -124,28 +124,28 @@ func Scope(query ...string) uint64 {
 	return scope
 }
 
-// SealToken makes the page token of a cursor.
+// SealToken encodes a cursor as a page token.
 func SealToken(cursor []byte, scope uint64) string {
-	raw := make([]byte, tokenHeader, tokenHeader+len(cursor))
+	raw := make([]byte, tokenHeaderBytes, tokenHeaderBytes+len(cursor))
 	raw[0] = tokenVersion
 	binary.BigEndian.PutUint64(raw[1:], xxh3.HashSeed(cursor, scope))
 	return base64.RawURLEncoding.EncodeToString(append(raw, cursor...))
 }
 
-// OpenToken gives the cursor of a page token. One of another query is bad_page_token.
+// OpenToken returns the cursor of a page token. A token with another scope fails with bad_page_token.
 func OpenToken(token string, scope uint64) ([]byte, error) {
 	raw, err := base64.RawURLEncoding.DecodeString(token)
-	if err != nil || len(raw) < tokenHeader || raw[0] != tokenVersion ||
-		binary.BigEndian.Uint64(raw[1:tokenHeader]) != xxh3.HashSeed(raw[tokenHeader:], scope) {
+	if err != nil || len(raw) < tokenHeaderBytes || raw[0] != tokenVersion ||
+		binary.BigEndian.Uint64(raw[1:tokenHeaderBytes]) != xxh3.HashSeed(raw[tokenHeaderBytes:], scope) {
 		return nil, errs.New(errs.BadPageToken, "page_token: %.100q is invalid or belongs to another query; omit it to start again", token).
 			With(errs.Detail{Field: "page_token", Value: token, Limit: "the next_page_token of the same query", Help: "omit page_token to start from the first page"})
 	}
-	return raw[tokenHeader:], nil
+	return raw[tokenHeaderBytes:], nil
 }
 
-// A token is one byte of version, eight of hash, and the cursor. The hash guards against
-// mistakes, not against forgers: a token opens nothing that its query doesn't.
+// A token is a version byte, an eight-byte hash and the cursor. The hash detects mistakes, not forgery: a
+// token gives no access beyond that of its query.
 const (
-	tokenVersion = 1
-	tokenHeader  = 1 + 8
+	tokenVersion     = 1
+	tokenHeaderBytes = 1 + 8
 )

@@ -8,10 +8,10 @@ import (
 	"nekoq/services/memory"
 )
 
-// cover reserves the memory for encoding the response of a read. A write has taken effect by now, so
-// one whose response can be large reserves before it proposes.
-func cover(ctx context.Context, o *Operation, response any) error {
-	if o.Effect >= Write || o.append != nil { // hot operations reserve for themselves
+// reserveResponse reserves the memory for encoding the response of a read. It is too late to reject a
+// write, so a write with a large response must reserve before it proposes.
+func reserveResponse(ctx context.Context, op *Operation, response any) error {
+	if op.Effect >= Write || op.append != nil { // AppendTo handlers make their own reservations
 		return nil
 	}
 	if k, ok := response.(interface{ KeptJSON() []byte }); ok && k.KeptJSON() != nil {
@@ -39,15 +39,16 @@ func ResponseTooLarge(limit int64, help string) error {
 // its command, with ExpectResponse. The steps take turns, and need no lock.
 type ResponseLimit struct {
 	limit, size int
-	native      bool
+	binary      bool
 	final       bool
 }
 
 type responseLimitKey struct{}
 
-// NewResponseLimit returns a limit in bytes, for responses in their native form or in JSON.
-func NewResponseLimit(limit int, native bool) *ResponseLimit {
-	return &ResponseLimit{limit: limit, native: native}
+// NewResponseLimit returns a limit in bytes on responses, which are measured in the client port's
+// encoding if binary is set and as JSON otherwise.
+func NewResponseLimit(limit int, binary bool) *ResponseLimit {
+	return &ResponseLimit{limit: limit, binary: binary}
 }
 
 // NewContext returns the context for the steps.
@@ -66,15 +67,15 @@ func (l *ResponseLimit) Add(n int) error {
 // Finish ends the counting, because the transaction is about to be proposed.
 func (l *ResponseLimit) Finish() { l.final = true }
 
-// ExpectResponse declares that the response will have about so many bytes in JSON and in its native
-// form. It does nothing outside of a transaction.
-func ExpectResponse(ctx context.Context, json, native int) error {
+// ExpectResponse declares the approximate size of a step's response, as JSON and in the client port's
+// encoding. It does nothing outside a transaction.
+func ExpectResponse(ctx context.Context, json, binary int) error {
 	l, ok := ctx.Value(responseLimitKey{}).(*ResponseLimit)
 	switch {
 	case !ok:
 		return nil
-	case l.native:
-		return l.Add(native)
+	case l.binary:
+		return l.Add(binary)
 	}
 	return l.Add(json)
 }

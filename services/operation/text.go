@@ -8,8 +8,7 @@ import (
 	"nekoq/services/internal/shape"
 )
 
-// ValuesByName marks a list that is an object in JSON: names with their values, each a text or a
-// list of it.
+// ValuesByName marks a slice type that is encoded as a JSON object, whose values are strings or lists of strings.
 type ValuesByName interface{ ValuesByName() }
 
 // ResponseJSON encodes a response for REST clients. An empty list is [], never null or absent, unless

@@ -14,20 +14,16 @@ import (
 
 // For sleeps for d on the system clock. It returns false if ctx ends first.
 func For(ctx context.Context, d time.Duration) bool {
-	return sleep(ctx.Done(), clock.System(), d)
+	return Unless(ctx.Done(), d)
 }
 
 // On sleeps for d on the clock c. It returns false if ctx ends first.
 func On(ctx context.Context, c clock.Clock, d time.Duration) bool {
-	return sleep(ctx.Done(), c, d)
+	return ctx.Err() == nil && (d <= 0 || clock.Sleep(ctx, c, d) == nil)
 }
 
 // Unless sleeps for d on the system clock. It returns false if done is closed first.
 func Unless(done <-chan struct{}, d time.Duration) bool {
-	return sleep(done, clock.System(), d)
-}
-
-func sleep(done <-chan struct{}, c clock.Clock, d time.Duration) bool {
 	select {
 	case <-done:
 		return false
@@ -37,10 +33,8 @@ func sleep(done <-chan struct{}, c clock.Clock, d time.Duration) bool {
 		return true
 	}
 
-	timer := c.NewTimer(d)
-	defer timer.Stop()
 	select {
-	case <-timer.C():
+	case <-time.After(d):
 		return true
 	case <-done:
 		return false

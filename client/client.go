@@ -19,7 +19,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -294,10 +293,4 @@ func permissionsChanged(err error) bool {
 	}
 	details := errs.From(err).Details
 	return len(details) > 0 && details[0].Field == "auth_revision"
-}
-
-// jitter gives between half of d and d, so that many clients do not return at
-// the same moment.
-func jitter(d time.Duration) time.Duration {
-	return d/2 + time.Duration(rand.Int64N(int64(d/2)+1))
 }

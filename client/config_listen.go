@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/backoff"
+	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 	"nekoq/warehouse/config/api"
 )
@@ -161,21 +163,16 @@ func (l *ConfListener) fail(err error) {
 func (l *ConfListener) run() {
 	stop := context.AfterFunc(l.c.ctx, l.cancel)
 	defer stop()
-	pause := l.c.cfg.BackoffMin
+
+	retry := backoff.Backoff{Min: l.c.cfg.BackoffMin, Max: l.c.cfg.BackoffMax}
 	for l.ctx.Err() == nil {
-		err := l.follow(func() { pause = l.c.cfg.BackoffMin })
+		err := l.follow(retry.Reset)
 		if l.ctx.Err() != nil {
 			break
 		}
 		l.fail(err)
 		l.c.cfg.Logger.Debug("watching the configuration failed; retrying", "group", l.sub.Group, "error", err)
-		timer := time.NewTimer(jitter(pause))
-		select {
-		case <-timer.C:
-		case <-l.ctx.Done():
-		}
-		timer.Stop()
-		pause = min(2*pause, l.c.cfg.BackoffMax)
+		sleep.For(l.ctx, backoff.Jitter(retry.Next()))
 	}
 }
 

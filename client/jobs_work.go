@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/backoff"
 	"nekoq/scheduling/api"
 	"nekoq/services/errs"
 )
@@ -94,11 +95,12 @@ func (j Jobs) Work(ctx context.Context, w JobWorker) error {
 
 	var running sync.WaitGroup
 	defer running.Wait()
-	for pause := time.Duration(0); ; {
+	retry := backoff.Backoff{Min: retryMin, Max: j.c.cfg.BackoffMax}
+	for {
 		s, err := j.register(ctx, w, &running)
 		w.OnContact(err)
 		if err == nil {
-			pause = 0
+			retry.Reset()
 			err = s.serve(ctx)
 		}
 		switch {
@@ -110,8 +112,7 @@ func (j Jobs) Work(ctx context.Context, w JobWorker) error {
 			return err
 		}
 
-		pause = min(max(2*pause, retryMin), j.c.cfg.BackoffMax)
-		if sleep(ctx, j.c.ctx, jitter(pause)) != nil && j.c.closed.Load() {
+		if j.c.sleep(ctx, backoff.Jitter(retry.Next())) != nil && j.c.closed.Load() {
 			return errClosed
 		}
 	}
@@ -206,7 +207,7 @@ func (s *workSession) serve(ctx context.Context) error {
 
 		next := s.lease / 3
 		if err != nil {
-			next = jitter(min(retryMin*4, next))
+			next = backoff.Jitter(min(retryMin*4, next))
 		}
 		timer.Reset(next)
 	}
@@ -226,7 +227,7 @@ func (s *workSession) follow(ctx, doing context.Context) {
 		if stream != nil {
 			stream.Close()
 		}
-		_ = sleep(ctx, s.c.ctx, jitter(s.lease/10))
+		_ = s.c.sleep(ctx, backoff.Jitter(s.lease/10))
 		if s.c.closed.Load() {
 			return
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"nekoq/internal/backoff"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/warehouse/api"
@@ -101,7 +102,7 @@ func (c *Client) hold(ctx context.Context, of *api.Claims, s *Session, name, hol
 
 		pause := time.Duration(0)
 		if err != nil { // a client that gives up at once must not ask without a pause
-			pause = jitter(c.cfg.BackoffMin)
+			pause = backoff.Jitter(c.cfg.BackoffMin)
 		}
 		select {
 		case <-s.Done():

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/backoff"
 	"nekoq/mq/api"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -149,7 +150,7 @@ func (c *consumer) run(ctx context.Context) error {
 
 // take asks for messages while there is room for them, until ctx ends.
 func (c *consumer) take(ctx context.Context) error {
-	pause := time.Duration(0)
+	retry := backoff.Backoff{Min: retryMin, Max: c.mq.c.cfg.BackoffMax}
 	for {
 		most := c.awaitRoom(ctx)
 		if ctx.Err() != nil {
@@ -163,15 +164,14 @@ func (c *consumer) take(ctx context.Context) error {
 		switch {
 		case err == nil:
 			c.add(messages)
-			pause = 0
+			retry.Reset()
 		case ctx.Err() != nil:
 			return nil
 		case !errs.From(err).Retryable() && !retryClaim(err):
 			return err
 		default:
-			pause = min(max(2*pause, retryMin), c.mq.c.cfg.BackoffMax)
 			c.mq.c.cfg.Logger.Debug("cannot receive messages; retrying", "queue", c.s.Queue, "error", err)
-			if sleep(ctx, c.mq.c.ctx, jitter(pause)) != nil && c.mq.c.closed.Load() {
+			if c.mq.c.sleep(ctx, backoff.Jitter(retry.Next())) != nil && c.mq.c.closed.Load() {
 				return errClosed
 			}
 		}
@@ -382,7 +382,8 @@ func (c *consumer) send(ctx context.Context, r SettleMessages, messages []*deliv
 }
 
 func (c *consumer) insist(ctx context.Context, r SettleMessages) ([]RefusedReceipt, error) {
-	for pause := retryMin; ; pause = min(2*pause, c.mq.c.cfg.BackoffMax) {
+	retry := backoff.Backoff{Min: retryMin, Max: c.mq.c.cfg.BackoffMax}
+	for {
 		refused, err := c.mq.Settle(ctx, r)
 		if code := errs.CodeOf(err); len(r.Receipts) == 1 && (code == errs.StaleToken || code == errs.NotFound) {
 			return []RefusedReceipt{{Receipt: r.Receipts[0], Code: string(code)}}, nil
@@ -390,7 +391,7 @@ func (c *consumer) insist(ctx context.Context, r SettleMessages) ([]RefusedRecei
 		if err == nil || !errs.From(err).Retryable() && !retryClaim(err) {
 			return refused, err
 		}
-		if sleep(ctx, c.mq.c.ctx, jitter(pause)) != nil {
+		if c.mq.c.sleep(ctx, backoff.Jitter(retry.Next())) != nil {
 			return nil, err
 		}
 	}

@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/backoff"
+	"nekoq/internal/sleep"
 	"nekoq/naming/api"
 	"nekoq/services/errs"
 )
@@ -174,7 +176,8 @@ func (l *lookup) run() {
 	file := time.AfterFunc(fileAfter, l.takeFile)
 	defer file.Stop()
 
-	for pause := l.owner.c.cfg.BackoffMin; ; pause = min(2*pause, l.owner.c.cfg.BackoffMax) {
+	retry := backoff.Backoff{Min: l.owner.c.cfg.BackoffMin, Max: l.owner.c.cfg.BackoffMax}
+	for {
 		err := l.follow()
 		switch {
 		case l.ctx.Err() != nil:
@@ -189,9 +192,7 @@ func (l *lookup) run() {
 			return
 		}
 		l.tell(nil, err, nil)
-		if sleep(l.ctx, l.ctx, jitter(pause)) != nil {
-			continue
-		}
+		sleep.For(l.ctx, backoff.Jitter(retry.Next()))
 	}
 }
 

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/backoff"
+	"nekoq/internal/sleep"
 	"nekoq/naming/api"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -173,7 +175,7 @@ func (g *registrar) beat() {
 		}
 		g.mu.Unlock()
 
-		if sleep(g.c.ctx, g.c.ctx, jitter(pause)) != nil || !g.beatOnce() {
+		if !sleep.For(g.c.ctx, backoff.Jitter(pause)) || !g.beatOnce() {
 			return
 		}
 	}

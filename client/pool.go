@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"nekoq/internal/backoff"
 	"nekoq/services/errs"
 	"nekoq/services/wire"
 )
@@ -173,8 +174,8 @@ func (ep *endpoint) failed(err error) {
 	cfg := &ep.p.c.cfg
 	ep.lastErr.Store(&err)
 	n := min(ep.fails.Add(1), 16)
-	pause := min(cfg.BackoffMin<<(n-1), cfg.BackoffMax)
-	ep.notBefore.Store(time.Now().Add(jitter(pause)).UnixNano())
+	pause := backoff.Delay(cfg.BackoffMin, cfg.BackoffMax, int(n-1))
+	ep.notBefore.Store(time.Now().Add(backoff.Jitter(pause)).UnixNano())
 	if n == 1 {
 		cfg.Logger.Warn("cannot connect to a server", "endpoint", ep.addr, "error", err)
 	}

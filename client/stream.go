@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/backoff"
 	"nekoq/services/errs"
 	"nekoq/services/wire"
 )
@@ -25,7 +26,7 @@ type stream struct {
 
 	failed failures
 	last   error // why it broke last
-	pause  time.Duration
+	retry  backoff.Backoff
 	over   error // told again and again once it is set
 
 	// told, unless nil, hears from the reader why the stream is broken, and nil when
@@ -45,7 +46,7 @@ func (s *stream) tell(err error) {
 // received. ctx bounds the whole stream's life. The first connection is waited
 // for no longer than the default deadline; after that the stream keeps trying.
 func (c *Client) stream(ctx context.Context, m wire.Method, open func() ([]byte, error)) (*stream, error) {
-	s := &stream{c: c, m: m, open: open}
+	s := &stream{c: c, m: m, open: open, retry: backoff.Backoff{Min: retryMin, Max: c.cfg.BackoffMax}}
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	t := trial{c: c}
 	t.bound(ctx)
@@ -115,7 +116,7 @@ func (s *stream) recv(ctx context.Context) ([]byte, error) {
 
 		msg, err := cur.Recv(ctx)
 		if err == nil {
-			s.pause = 0
+			s.retry.Reset()
 			s.failed = failures{}
 			s.last = nil
 			return msg, nil
@@ -170,12 +171,12 @@ func (s *stream) unanswered(limit time.Duration) error {
 // reopen finds a server that takes the stream, with pauses. An error that is not
 // ctx's ends the stream.
 func (s *stream) reopen(ctx context.Context) error {
-	if s.pause > 0 {
-		if err := s.rest(ctx, jitter(s.pause)); err != nil {
+	if delay := s.retry.Last(); delay > 0 {
+		if err := s.rest(ctx, backoff.Jitter(delay)); err != nil {
 			return err
 		}
 	}
-	s.pause = min(max(2*s.pause, retryMin), s.c.cfg.BackoffMax)
+	s.retry.Next() // The first attempt is immediate, so this delay is for the one after it.
 
 	ep := s.c.pool.pick(&s.failed)
 	if ep == nil {

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"time"
 
+	"nekoq/internal/backoff"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/traces/api"
@@ -89,7 +90,7 @@ func (t Traces) FollowLogs(ctx context.Context, r api.LogsRequest) iter.Seq2[api
 			if ctx.Err() != nil || t.c.ctx.Err() != nil || !isTemporaryReadError(err) {
 				return
 			}
-			if err := sleep(ctx, t.c.ctx, jitter(logRetryPause)); err != nil {
+			if err := t.c.sleep(ctx, backoff.Jitter(logRetryPause)); err != nil {
 				yield(api.LogList{}, err)
 				return
 			}

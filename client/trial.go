@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/backoff"
 	"nekoq/services/errs"
 	"nekoq/services/wire"
 )
@@ -31,7 +32,7 @@ type trial struct {
 	last    error    // of the last attempt that a server answered or lost
 	refusal error    // the last unavailable that a server itself has said
 	failed  failures // by endpoint, of this request
-	pause   time.Duration
+	rounds  int      // how often every endpoint has failed
 }
 
 // bound sets the deadline once: the context's, or the default one, which costs
@@ -153,8 +154,8 @@ func (t *trial) wait(ctx context.Context, none bool) error {
 
 	// A new round: everyone may be asked again.
 	t.failed.newRound()
-	t.pause = min(max(2*t.pause, retryMin), retryMax)
-	pause := jitter(t.pause)
+	pause := backoff.Jitter(backoff.Delay(retryMin, retryMax, t.rounds))
+	t.rounds++
 	if none {
 		pause = max(pause, t.c.pool.untilReady())
 	}
@@ -162,7 +163,7 @@ func (t *trial) wait(ctx context.Context, none bool) error {
 		pause = left
 	}
 
-	if err := sleep(ctx, t.c.ctx, pause); err != nil {
+	if err := t.c.sleep(ctx, pause); err != nil {
 		return err
 	}
 	if !time.Now().Before(t.r.Deadline) {
@@ -174,8 +175,8 @@ func (t *trial) wait(ctx context.Context, none bool) error {
 // errDeadline ends a trial whose time is up; explain says what was tried.
 var errDeadline = errors.New("client: deadline exceeded")
 
-// sleep waits for d, the caller or the client's end.
-func sleep(ctx, client context.Context, d time.Duration) error {
+// sleep waits for d. It returns an error if ctx ends or the client is closed first.
+func (c *Client) sleep(ctx context.Context, d time.Duration) error {
 	timer := time.NewTimer(max(d, 0))
 	defer timer.Stop()
 	select {
@@ -183,7 +184,7 @@ func sleep(ctx, client context.Context, d time.Duration) error {
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
-	case <-client.Done():
+	case <-c.ctx.Done():
 		return errClosed
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table"
 	"nekoq/services/command"
@@ -32,12 +33,8 @@ func (s *Service) repeat(ctx context.Context, kind command.Kind, verb string, pa
 		}
 		ctx = replica.Continued(ctx)
 
-		if pause > 0 {
-			select {
-			case <-time.After(pause):
-			case <-ctx.Done():
-				return nil, afterProgress(ctx.Err(), moved.Messages, verb, "repeat the request for the rest")
-			}
+		if pause > 0 && !sleep.For(ctx, pause) {
+			return nil, afterProgress(ctx.Err(), moved.Messages, verb, "repeat the request for the rest")
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table"
 	"nekoq/mq/webhook"
@@ -96,7 +97,7 @@ func (w *sender) run(replaced *sender) {
 		})
 		if err != nil {
 			w.releaseSlots(slots)
-			w.sleep(time.Second)
+			sleep.For(w.ctx, time.Second)
 			continue
 		}
 
@@ -145,16 +146,9 @@ func (w *sender) awaitTurn() int {
 		if wait == 0 {
 			return requests
 		}
-		w.sleep(wait)
+		sleep.For(w.ctx, wait)
 	}
 	return 0
-}
-
-func (w *sender) sleep(d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-w.ctx.Done():
-	}
 }
 
 // acquireSlots waits for a slot and for its turn, and adds the free slots that the policy allows. It

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/wire"
@@ -110,10 +111,8 @@ func (s *Service) awaitLeadership(ctx context.Context) (*leader, error) {
 			return nil, notLeading(s.deps.Replica.NodeID())
 		}
 
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, 10*time.Millisecond) {
 			return nil, errs.From(ctx.Err())
-		case <-time.After(10 * time.Millisecond):
 		}
 	}
 }

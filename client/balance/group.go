@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"nekoq/client"
+	"nekoq/internal/backoff"
 )
 
 // Options say which instances get requests. The zero value is all of the area default.
@@ -287,7 +288,7 @@ func (t *Target) rest() {
 		return
 	}
 
-	pause := t.group.opts.RestFor << min(t.rests.Add(1)-1, 4)
+	pause := backoff.Delay(t.group.opts.RestFor, 16*t.group.opts.RestFor, int(t.rests.Add(1)-1))
 	t.restsTill.Store(now.Add(pause).UnixNano())
 	t.failures.Store(int32(t.group.opts.Failures) - 1)
 }

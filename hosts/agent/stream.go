@@ -2,13 +2,14 @@ package agent
 
 import (
 	"context"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"nekoq/client"
 	"nekoq/hosts/api"
+	"nekoq/internal/backoff"
+	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
@@ -31,14 +32,15 @@ type stream struct {
 // stayConnected opens one stream after another, each on the next node, until ctx ends.
 func (a *agent) stayConnected(ctx context.Context) {
 	var logged errs.Code // so that a lasting failure is logged once
-	for pause := minReconnect; ; pause *= 2 {
+	retry := backoff.Backoff{Min: minReconnect}
+	for {
 		var s stream
 		err := a.serve(ctx, &s)
 		if ctx.Err() != nil {
 			return
 		}
 		if s.healthy {
-			pause = minReconnect
+			retry.Reset()
 		}
 
 		code, limit := errs.CodeOf(err), maxReconnect
@@ -56,8 +58,8 @@ func (a *agent) stayConnected(ctx context.Context) {
 		}
 
 		a.link.Move()
-		pause = min(pause, limit)
-		if !sleep(ctx, pause/2+rand.N(pause/2)) {
+		retry.Max = limit
+		if !sleep.For(ctx, backoff.Jitter(retry.Next())) {
 			return
 		}
 	}
@@ -141,7 +143,7 @@ func (a *agent) sendHeartbeats(ctx context.Context, s *stream) error {
 			a.keepHouse(ctx)
 		}
 
-		if !sleep(ctx, time.Duration(pause)) {
+		if !sleep.For(ctx, time.Duration(pause)) {
 			return nil
 		}
 
@@ -180,14 +182,4 @@ func (a *agent) updateEndpoints(ctx context.Context) error {
 	}
 	a.link.Update(cfg)
 	return a.identity.save(a.Dir)
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

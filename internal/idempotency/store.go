@@ -14,6 +14,7 @@ import (
 	"slices"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/clock"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -102,8 +103,8 @@ func (s *Store) view(ctx context.Context) (*state.View, error) {
 			return view, err
 		}
 		view.Release()
-		if err := clock.Sleep(ctx, s.Clock, pause); err != nil {
-			return nil, errs.From(err)
+		if !sleep.On(ctx, s.Clock, pause) {
+			return nil, errs.From(ctx.Err())
 		}
 	}
 	return nil, state.ErrVersionTooOld("the header Idempotency-Key", 2, 1)
@@ -145,7 +146,7 @@ func (s *Store) Finish(ctx context.Context, key *command.IdempotencyKey, respons
 		case ctx.Err() != nil, !errs.Has(err, errs.OutcomeUnknown) && !errs.Has(err, errs.NoLeader):
 			return nil, nil
 		}
-		_ = clock.Sleep(ctx, s.Clock, 50*time.Millisecond) // the next proposal notices the end of ctx
+		sleep.On(ctx, s.Clock, 50*time.Millisecond) // the next proposal notices the end of ctx
 	}
 }
 

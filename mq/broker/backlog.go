@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"nekoq/internal/sleep"
 )
 
 // NATS has no flow control: a subscription of the bridge buffers what the state machine cannot take yet,
@@ -62,7 +64,7 @@ func (b *bridge) watchBacklog(sub *nats.Subscription) {
 			if messages <= 0 {
 				return
 			}
-			pause(b.ctx, backlogPoll)
+			sleep.For(b.ctx, backlogPoll)
 		}
 	})
 }
@@ -162,9 +164,7 @@ func (t *throttle) delayOf(input []byte) time.Duration {
 func (d *Door) holdBack(input []byte, closed <-chan struct{}) {
 	for delay := d.throttle.delayOf(input); delay > 0; delay = d.throttle.delayOf(input) {
 		d.metrics.throttled.Add(delay.Seconds())
-		select {
-		case <-time.After(delay):
-		case <-closed:
+		if !sleep.Unless(closed, delay) {
 			return
 		}
 	}

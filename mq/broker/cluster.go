@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 	peerapi "nekoq/services/peer/api"
 )
@@ -74,11 +75,7 @@ func (d *Door) followCluster() {
 		if d.running() == nil {
 			poll = startPoll
 		}
-		next := d.deps.Clock.NewTimer(poll)
-		select {
-		case <-next.C():
-		case <-d.ctx.Done():
-			next.Stop()
+		if !sleep.On(d.ctx, d.deps.Clock, poll) {
 			return
 		}
 	}

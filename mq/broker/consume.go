@@ -7,10 +7,10 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"nekoq/internal/sleep"
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/internal/streams"
-	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
@@ -110,7 +110,7 @@ func (b *bridge) hasReader(inbox string) bool { return b.server.GlobalAccount().
 func (b *bridge) awaitReader(inbox string) bool {
 	const attempts, pause = 200, 10 * time.Millisecond
 	for range attempts {
-		if clock.Sleep(b.ctx, clock.System(), pause) != nil {
+		if !sleep.For(b.ctx, pause) {
 			return false
 		}
 		if b.hasReader(inbox) {

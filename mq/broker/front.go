@@ -9,6 +9,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"nekoq/internal/sleep"
 )
 
 // At its ports for routes and WebSocket nats-server takes any number of connections that have not
@@ -58,7 +60,7 @@ func (f *front) open(listener net.Listener, enter func(context.Context, net.Conn
 				return
 			}
 			if err != nil {
-				pause(ctx, acceptPause)
+				sleep.For(ctx, acceptPause)
 				continue
 			}
 
@@ -167,13 +169,5 @@ func copyBytes(to, from net.Conn) {
 func closeWrite(conn net.Conn) {
 	if half, ok := conn.(interface{ CloseWrite() error }); ok {
 		_ = half.CloseWrite() // fails only where the connection is gone
-	}
-}
-
-// pause waits for what the system or a library does, so not by the node's clock.
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
 	}
 }

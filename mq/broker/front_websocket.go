@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"nekoq/internal/sleep"
 )
 
 // webFront is the port for WebSocket. As at the other doors, new connections wait while there are no
@@ -67,7 +69,7 @@ func (d *Door) serveWebSocket(ctx context.Context, conn net.Conn) {
 	_, serverAddr, _ := strings.Cut(srv.WebsocketURL(), "://")
 	d.web.forward(c, greeting, serverAddr)
 
-	pause(ctx, lingerTime)
+	sleep.For(ctx, lingerTime)
 	d.web.addresses.CompareAndDelete(client.Load(), from)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 )
 
@@ -112,12 +113,7 @@ func (d *Door) moveFrom(from *nats.Conn) (kept int) {
 			}
 
 			d.log.Info("nats: a stream is waiting to be moved into the cluster", "stream", info.Config.Name, "error", err)
-			again := d.deps.Clock.NewTimer(moveAgain)
-			select {
-			case <-again.C():
-			case <-d.ctx.Done():
-				again.Stop()
-			}
+			sleep.On(d.ctx, d.deps.Clock, moveAgain)
 		}
 	}
 

@@ -11,9 +11,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"nekoq/internal/backoff"
+	"nekoq/internal/sleep"
 	"nekoq/mq/api"
 	"nekoq/services/errs"
-	"nekoq/services/limits"
 	"nekoq/services/memory"
 	"nekoq/services/operation"
 )
@@ -281,15 +282,16 @@ func (d *Door) fillPage(ctx context.Context, consumer jetstream.Consumer, most i
 // fetchPresent adds what a new consumer has now. The answer that it was made may come before this
 // node knows the way to it.
 func fetchPresent(ctx context.Context, consumer jetstream.Consumer, most int, page *api.LogPage) error {
-	for pause := time.Millisecond; ; pause *= 2 {
+	const maxRetries = 10 // about a second in all
+	for retries := 0; ; retries++ {
 		batch, err := consumer.FetchNoWait(most)
 		if err == nil {
 			err = addToPage(ctx, page, batch)
 		}
-		if !errors.Is(err, nats.ErrNoResponders) || pause > time.Second {
+		if !errors.Is(err, nats.ErrNoResponders) || retries == maxRetries {
 			return err
 		}
-		limits.Pause(ctx, pause)
+		sleep.For(ctx, backoff.Delay(time.Millisecond, 500*time.Millisecond, retries))
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/backoff"
 	"nekoq/mq/api"
 	"nekoq/services/errs"
 )
@@ -62,7 +63,7 @@ type Policy struct {
 
 	nextRequest time.Time // by the rate limit or the throttle
 	throttled   bool
-	pause       time.Duration // the last one; 0 while the endpoint is reachable
+	reconnect   backoff.Backoff // reset while the endpoint is reachable
 	reconnectAt time.Time
 
 	failed    []string       // ids of the first messages that failed since the last success
@@ -72,7 +73,12 @@ type Policy struct {
 
 // NewPolicy continues from a stored status.
 func NewPolicy(parallel int, status Status) *Policy {
-	return &Policy{parallel: parallel, status: status, deferrals: map[string]int{}}
+	return &Policy{
+		parallel:  parallel,
+		status:    status,
+		reconnect: backoff.Backoff{Min: minPause, Max: maxPause},
+		deferrals: map[string]int{},
+	}
 }
 
 // Status returns the present status.
@@ -88,8 +94,9 @@ func (p *Policy) Ready(rate int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	if p.pause > 0 {
-		p.pause, p.status.Problem = 0, ""
+	if p.reconnect.Last() > 0 {
+		p.reconnect.Reset()
+		p.status.Problem = ""
 	}
 	if rate > 0 {
 		p.interval = time.Minute / time.Duration(rate)
@@ -112,7 +119,7 @@ func (p *Policy) Next(now time.Time) (wait time.Duration, messages int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	if p.interval > 0 || p.throttled || p.pause > 0 {
+	if p.interval > 0 || p.throttled || p.reconnect.Last() > 0 {
 		return p.wait(now), 1
 	}
 	return p.wait(now), p.parallel
@@ -159,8 +166,9 @@ func (p *Policy) Judge(now time.Time, m *api.Message, r *Response) Verdict {
 		return Verdict{Action: api.Return}
 	}
 
-	if p.pause > 0 {
-		p.pause, p.reconnectAt, p.status.Problem = 0, time.Time{}, ""
+	if p.reconnect.Last() > 0 {
+		p.reconnect.Reset()
+		p.reconnectAt, p.status.Problem = time.Time{}, ""
 	}
 	if isOverload(r) && r.RetryAfter > 0 {
 		p.pauseFor(now, r.RetryAfter)
@@ -220,7 +228,7 @@ func (p *Policy) noteFailure(now time.Time, m *api.Message, r *Response) time.Du
 		if p.status.Problem == "" {
 			p.status.Problem = "all recent messages have failed: " + r.String()
 		}
-		outageDelay := min(minOutageDelay<<min(m.Attempt-1, 10), maxOutageDelay)
+		outageDelay := backoff.Delay(minOutageDelay, maxOutageDelay, int(m.Attempt)-1)
 		delay = max(delay, outageDelay+rand.N(outageDelay/10))
 	}
 
@@ -250,6 +258,5 @@ func (p *Policy) backOff(now time.Time) {
 	if now.Before(p.reconnectAt) {
 		return
 	}
-	p.pause = min(max(2*p.pause, minPause), maxPause)
-	p.reconnectAt = now.Add(p.pause/2 + rand.N(p.pause/2))
+	p.reconnectAt = now.Add(backoff.Jitter(p.reconnect.Next()))
 }

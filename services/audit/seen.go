@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/audit/internal/table"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -132,12 +133,7 @@ func (s *Service) Run(ctx context.Context) {
 		case <-s.seen.wake:
 		case <-ctx.Done():
 		}
-		pause := s.deps.Clock.NewTimer(gatherTime)
-		select {
-		case <-pause.C():
-		case <-ctx.Done():
-		}
-		pause.Stop()
+		sleep.On(ctx, s.deps.Clock, gatherTime)
 		s.writeSeen()
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/backup/api"
 	"nekoq/services/backup/archive"
 	"nekoq/services/console"
@@ -132,9 +133,7 @@ func (s *Service) awaitStreams(ctx context.Context, from Streams, stale bool) (_
 			return all, missing, err
 		}
 
-		select {
-		case <-time.After(streamsPause):
-		case <-ctx.Done():
+		if !sleep.For(ctx, streamsPause) {
 			return nil, nil, errs.From(ctx.Err())
 		}
 	}
@@ -197,14 +196,8 @@ func (p *pacer) Write(b []byte) (int, error) {
 	if ahead < -catchUp {
 		p.began = p.began.Add(-ahead - catchUp)
 	}
-	if ahead > paceStep {
-		rest := time.NewTimer(ahead)
-		defer rest.Stop()
-		select {
-		case <-rest.C:
-		case <-p.ctx.Done():
-			return n, errs.From(p.ctx.Err())
-		}
+	if ahead > paceStep && !sleep.For(p.ctx, ahead) {
+		return n, errs.From(p.ctx.Err())
 	}
 	return n, nil
 }

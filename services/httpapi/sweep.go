@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/backoff"
 	"nekoq/services/internal/link"
 )
 
@@ -19,7 +20,7 @@ type sweep struct {
 	mu       sync.Mutex
 	timer    link.Sweeper
 	requests map[*request]*request
-	pause    time.Duration
+	looks    int // since the last new request
 }
 
 const (
@@ -44,12 +45,12 @@ func (s *sweep) watch(r *request) {
 		s.requests, s.timer.Run = map[*request]*request{}, s.look
 	}
 	if _, known := s.requests[r]; !known {
-		s.requests[r], s.pause = r, soonest
+		s.requests[r], s.looks = r, 0
 	}
 	if due := r.due(); due != 0 {
 		s.timer.Note(due)
 	}
-	s.timer.Note(link.Nano() + int64(s.pause))
+	s.timer.Note(link.Nano() + int64(backoff.Delay(soonest, latest, s.looks)))
 }
 
 // remove ends it, before the handler's request may be used again.
@@ -97,8 +98,8 @@ func (s *sweep) look() {
 		due = append(due, r)
 	})
 	if len(s.requests) > 0 {
-		s.timer.Note(link.Nano() + int64(s.pause))
-		s.pause = min(2*s.pause, latest)
+		s.timer.Note(link.Nano() + int64(backoff.Delay(soonest, latest, s.looks)))
+		s.looks++
 	}
 	s.mu.Unlock()
 

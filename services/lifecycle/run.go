@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 )
 
@@ -248,12 +249,10 @@ func (g *Graph) pollReady() {
 			}
 		}
 
-		select {
-		case <-time.After(time.Duration(rounds) * g.opts.ReadyInterval):
-			round += rounds
-		case <-g.background.Done():
+		if !sleep.For(g.background, time.Duration(rounds)*g.opts.ReadyInterval) {
 			return
 		}
+		round += rounds
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 )
@@ -189,12 +190,7 @@ func HoldBack(w http.ResponseWriter, r *http.Request, pause time.Duration) {
 
 // Pause waits, MaxPause at most.
 func Pause(ctx context.Context, pause time.Duration) {
-	timer := time.NewTimer(min(pause, MaxPause))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
+	sleep.For(ctx, min(pause, MaxPause))
 }
 
 // Take counts a request. The connection that it came by is not read for the pause, and the request

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/backoff"
+	"nekoq/internal/sleep"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/outgoing"
@@ -93,9 +95,10 @@ func (s *Sender) Send(ctx context.Context, to Destination, n Notification) error
 // Retry calls attempt until it succeeds, ctx ends or again returns false, and returns the last error.
 // The delay between attempts triples from 1 second up to 5 minutes.
 func (s *Sender) Retry(ctx context.Context, attempt func() error, again func(attempts int, err error) bool) error {
-	for attempts, delay := 1, firstRetryDelay; ; attempts, delay = attempts+1, min(3*delay, maxRetryDelay) {
+	retry := backoff.Backoff{Min: firstRetryDelay, Max: maxRetryDelay, Factor: 3}
+	for attempts := 1; ; attempts++ {
 		err := attempt()
-		if err == nil || ctx.Err() != nil || !again(attempts, err) || clock.Sleep(ctx, s.Clock, delay) != nil {
+		if err == nil || ctx.Err() != nil || !again(attempts, err) || !sleep.On(ctx, s.Clock, retry.Next()) {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/backoff"
 	"nekoq/services/errs"
 	"nekoq/services/peer/internal/handshake"
 	"nekoq/services/peer/internal/identity"
@@ -199,7 +200,7 @@ type joinMember struct {
 // join asks the addresses of cluster.join in turn until one takes this node in
 // or says that none ever will.
 func (s *Service) join() error {
-	pause := s.cfg.RedialMin
+	retry := backoff.Backoff{Min: s.cfg.RedialMin, Max: s.cfg.RedialMax}
 	for {
 		var last error
 		for _, addr := range s.cfg.Join {
@@ -217,10 +218,9 @@ func (s *Service) join() error {
 		}
 
 		s.waitsFor("joining: no node in cluster.join has admitted this node yet: %v", last)
-		if !s.pause(s.forming, pause) {
+		if !s.pause(s.forming, retry.Next()) {
 			return s.forming.Err()
 		}
-		pause = min(2*pause, s.cfg.RedialMax)
 	}
 }
 

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"io"
-	"math/rand/v2"
 	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/backoff"
 	"nekoq/services/errs"
 	"nekoq/services/peer/internal/handshake"
 	"nekoq/services/wire"
@@ -215,13 +215,10 @@ func (s *Service) dialLink(l *link, done chan struct{}) {
 	l.dialing = nil
 	l.lastErr = err
 	if err != nil {
-		pause := s.cfg.RedialMax
-		if l.fails < 16 {
-			pause = min(pause, s.cfg.RedialMin<<l.fails)
-		}
+		delay := backoff.Delay(s.cfg.RedialMin, s.cfg.RedialMax, l.fails)
 		l.fails++
 		// Jitter, so that two nodes do not keep missing each other.
-		l.retryAt = s.clock.Now().Add(pause/2 + rand.N(pause/2+1))
+		l.retryAt = s.clock.Now().Add(backoff.Jitter(delay))
 	} else {
 		l.fails, l.retryAt = 0, time.Time{}
 	}

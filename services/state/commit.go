@@ -12,6 +12,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
 
+	"nekoq/internal/backoff"
 	"nekoq/services/errs"
 )
 
@@ -73,7 +74,7 @@ const (
 // commitOnce hands the active overlay over and writes it, however often it
 // takes. It returns early when the machine stops, halts or is restored.
 func (m *Machine) commitOnce() {
-	pause := firstRetry
+	retry := backoff.Backoff{Min: firstRetry, Max: lastRetry}
 	for b := m.rotateOverlay(); b != nil; {
 		err := m.commitBatch(b)
 		if err == nil || m.haltedNow() {
@@ -81,7 +82,7 @@ func (m *Machine) commitOnce() {
 		}
 
 		// The disk is full. Try again after a pause, or as soon as somebody asks.
-		timer := time.NewTimer(pause)
+		timer := time.NewTimer(retry.Next())
 		select {
 		case <-m.stop:
 			timer.Stop()
@@ -94,7 +95,6 @@ func (m *Machine) commitOnce() {
 		case <-timer.C:
 		}
 
-		pause = min(2*pause, lastRetry)
 		if !m.isFlushing(b) {
 			signal(m.kick) // the one that was taken above may be about newer rows
 			return

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/backoff"
 	"nekoq/services/errs"
 )
 
@@ -74,7 +75,7 @@ type autoDefrag struct {
 
 	freeSince time.Time // zero while the file is not mostly free
 	retryAt   time.Time
-	backoff   time.Duration
+	failures  int
 }
 
 // poll defragments if it is due.
@@ -86,13 +87,14 @@ func (a *autoDefrag) poll() {
 	m := a.m
 	err := m.defragment(context.Background(), a.checkDisk) // it ends when the machine halts
 	if err == nil || m.haltedNow() {
-		a.freeSince, a.backoff = time.Time{}, 0
+		a.freeSince, a.failures = time.Time{}, 0
 		return
 	}
 
-	a.backoff = min(max(2*a.backoff, m.cfg.DefragDelay), maxDefragBackoff*m.cfg.DefragDelay)
-	a.retryAt = a.now().Add(a.backoff)
-	m.log.Warn("cannot defragment the state file; it stays in use as it is", "file", m.opts.Path, "retry_in", a.backoff, "error", err)
+	delay := backoff.Delay(m.cfg.DefragDelay, maxDefragBackoff*m.cfg.DefragDelay, a.failures)
+	a.failures++
+	a.retryAt = a.now().Add(delay)
+	m.log.Warn("cannot defragment the state file; it stays in use as it is", "file", m.opts.Path, "retry_in", delay, "error", err)
 }
 
 func (a *autoDefrag) isDue() bool {

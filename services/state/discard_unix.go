@@ -5,6 +5,8 @@ package state
 import (
 	"syscall"
 	"time"
+
+	"nekoq/internal/sleep"
 )
 
 const (
@@ -33,9 +35,7 @@ func (h *handle) discard(stop <-chan struct{}) {
 		if f.Truncate(size) != nil {
 			return
 		}
-		select {
-		case <-time.After(max(discardPause, time.Since(began))):
-		case <-stop:
+		if !sleep.Unless(stop, max(discardPause, time.Since(began))) {
 			return
 		}
 	}

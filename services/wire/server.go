@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/backoff"
+	"nekoq/internal/sleep"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 )
@@ -51,13 +53,12 @@ func (s *Server) Serve(ln net.Listener) error {
 		return nil
 	}
 	defer s.untrack(ln)
-	const firstPause, lastPause = 5 * time.Millisecond, time.Second
-	pause := firstPause
 
+	retry := backoff.Backoff{Min: 5 * time.Millisecond, Max: time.Second}
 	for {
 		c, err := ln.Accept()
 		if err == nil {
-			pause = firstPause
+			retry.Reset()
 			go s.ServeConn(c)
 			continue
 		}
@@ -71,12 +72,9 @@ func (s *Server) Serve(ln net.Listener) error {
 			return err
 		}
 
+		pause := retry.Next()
 		s.log.Warn("accept failed; retrying", "addr", ln.Addr().String(), "pause", pause, "error", err)
-		select {
-		case <-time.After(pause):
-		case <-s.idle:
-		}
-		pause = min(2*pause, lastPause)
+		sleep.Unless(s.idle, pause)
 	}
 }
 

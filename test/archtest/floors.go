@@ -29,7 +29,7 @@ var rooms = []room{
 	{"services/access/accesstoken", 0, 2, "tokens that programs show each other"},
 	{"services/tracecontext", 0, 2, "the headers that continue a trace"},
 	{"services/record", 0, 2, "the codec of the log and the state file"},
-	{"services/lifecycle", 0, 3, "the dependency graph of components"},
+	{"services/lifecycle", 0, 4, "the dependency graph of components"},
 	{"services/watch", 0, 3, "the event hub"},
 	{"internal/sleep", 0, 3, "sleeps that a context cancels"},
 	{"internal/backoff", 0, 4, "delays between retries"},

@@ -7,6 +7,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"nekoq/internal/sleep"
 )
 
 // sniffTimeout is how long a new connection may take to send its first bytes.
@@ -51,12 +53,10 @@ func (s *splitter) serve() error {
 			default:
 			}
 			if ne, ok := errors.AsType[*net.OpError](err); ok && ne.Temporary() { //nolint:staticcheck // EMFILE and the like
-				select {
-				case <-time.After(acceptPause):
-					continue
-				case <-s.done:
+				if !sleep.Unless(s.done, acceptPause) {
 					return nil
 				}
+				continue
 			}
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/table"
+	"nekoq/internal/backoff"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 	"nekoq/services/watch"
@@ -35,7 +36,8 @@ func (s *Service) maintain() {
 	timer := s.Clock.NewTimer(pause)
 	defer timer.Stop()
 
-	for retry := firstRetry; ; {
+	retry := backoff.Backoff{Min: firstRetry, Max: pause}
+	for {
 		if !discardEvents(changes) {
 			return
 		}
@@ -44,14 +46,13 @@ func (s *Service) maintain() {
 		switch {
 		case err != nil:
 			s.Logger.Debug("package maintenance is incomplete", "error", err)
-			timer.Reset(min(retry, pause))
-			retry = min(2*retry, pause)
+			timer.Reset(retry.Next())
 		case idle:
 			timer.Stop()
-			retry = firstRetry
+			retry.Reset()
 		default:
 			timer.Reset(pause)
-			retry = firstRetry
+			retry.Reset()
 		}
 
 		select {

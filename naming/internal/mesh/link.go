@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/backoff"
+	"nekoq/internal/sleep"
 	"nekoq/naming/internal/registry"
 	"nekoq/services/errs"
 )
@@ -42,12 +44,11 @@ const (
 )
 
 func (l *link) run(ctx context.Context) {
-	const most = time.Second
-	again := pace
+	retry := backoff.Backoff{Min: pace, Max: time.Second}
 	for ctx.Err() == nil {
 		err := l.follow(ctx)
 		if l.open.Swap(false) {
-			again = pace
+			retry.Reset()
 		}
 		if ctx.Err() != nil {
 			return
@@ -55,10 +56,7 @@ func (l *link) run(ctx context.Context) {
 		if err != nil && !errs.Has(err, errs.Unavailable) {
 			l.m.log.Debug("the change stream from a node has stopped", "node", l.peer, "error", err)
 		}
-		if pause(ctx, again) != nil {
-			return
-		}
-		again = min(2*again, most)
+		sleep.For(ctx, retry.Next())
 	}
 }
 

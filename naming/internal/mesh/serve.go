@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/naming/internal/registry"
 	"nekoq/services/record"
 	"nekoq/services/wire"
@@ -48,8 +49,8 @@ func (m *Mesh) sendChanges(ctx context.Context, req []byte, send func(msg []byte
 				return err
 			}
 			for m.said() == outdated {
-				if err := pause(ctx, 10*pace); err != nil {
-					return err
+				if !sleep.For(ctx, 10*pace) {
+					return ctx.Err()
 				}
 			}
 			gap = true
@@ -80,23 +81,9 @@ func (m *Mesh) sendChanges(ctx context.Context, req []byte, send func(msg []byte
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		if err := pause(ctx, pace-time.Since(sent)); err != nil {
-			return err
+		if !sleep.For(ctx, pace-time.Since(sent)) {
+			return ctx.Err()
 		}
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return ctx.Err()
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }
 

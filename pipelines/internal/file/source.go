@@ -14,6 +14,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"nekoq/internal/sleep"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/services/errs"
@@ -289,12 +290,8 @@ func (s *source) Read(ctx context.Context) (connector.Batch, error) {
 		if !s.env.Task.Spec.Follows() {
 			return connector.Batch{}, io.EOF
 		}
-		if scanned {
-			select {
-			case <-ctx.Done():
-				return connector.Batch{}, ctx.Err()
-			case <-time.After(s.poll):
-			}
+		if scanned && !sleep.For(ctx, s.poll) {
+			return connector.Batch{}, ctx.Err()
 		}
 		if err := s.scan(); err != nil {
 			return connector.Batch{}, err

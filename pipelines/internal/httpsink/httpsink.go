@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/mq/cloudevents"
 	"nekoq/mq/webhook"
 	"nekoq/pipelines/api"
@@ -89,8 +90,8 @@ func newSink(env connector.Env) (*sink, error) {
 // Write halves a batch that the endpoint rejects, until it finds the record at fault.
 func (s *sink) Write(ctx context.Context, b connector.Batch) (written int, err error) {
 	for written < len(b.Records) {
-		if err := s.pause(ctx); err != nil {
-			return written, err
+		if !sleep.For(ctx, time.Until(s.notBefore)) {
+			return written, ctx.Err()
 		}
 
 		n, response := s.post(ctx, b.Records[written:])
@@ -109,16 +110,6 @@ func (s *sink) Write(ctx context.Context, b connector.Batch) (written int, err e
 		}
 	}
 	return written, nil
-}
-
-func (s *sink) pause(ctx context.Context) error {
-	if wait := time.Until(s.notBefore); wait > 0 {
-		select {
-		case <-ctx.Done():
-		case <-time.After(wait):
-		}
-	}
-	return ctx.Err()
 }
 
 // post sends one request, and returns how many of the records it holds.

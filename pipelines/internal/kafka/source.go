@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"nekoq/internal/sleep"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/services/operation"
@@ -138,12 +139,7 @@ func (s *source) assignment(from int) map[string]map[int32]kgo.Offset {
 
 // watch describes the topic regularly, also while Read is not called.
 func (s *source) watch(ctx context.Context) {
-	for failures := 0; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(s.interval):
-		}
+	for failures := 0; sleep.For(ctx, s.interval); {
 		state, err := s.admin.describe(ctx)
 
 		s.mu.Lock()

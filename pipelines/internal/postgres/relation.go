@@ -7,6 +7,8 @@ import (
 	"strconv"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"nekoq/internal/sleep"
 )
 
 var errColumnGone = errors.New("the row's key has changed, and its unchanged large values cannot be read because the table's columns have changed since")
@@ -141,8 +143,8 @@ func (d *decoder) awaitVisible(ctx context.Context) error {
 			return err
 		}
 		if d.visible = len(holders) == 0; !d.visible {
-			if err := waitToPoll(ctx); err != nil {
-				return err
+			if !sleep.For(ctx, pollInterval) {
+				return ctx.Err()
 			}
 		}
 	}

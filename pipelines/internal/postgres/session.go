@@ -104,13 +104,3 @@ func tokenOf(application string) uint64 {
 	token, _ := strconv.ParseUint(application[i+len(tokenLabel):], 10, 64)
 	return token
 }
-
-// waitToPoll waits for pollInterval, unless the context ends first.
-func waitToPoll(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(pollInterval):
-		return nil
-	}
-}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"nekoq/internal/sleep"
 	"nekoq/pipelines/connector"
 )
 
@@ -225,7 +226,8 @@ func (s *slot) evict(ctx context.Context, state *slotState) error {
 	if _, err := s.db.query(ctx, sql, state.Name, strconv.Itoa(state.PID)); err != nil {
 		return fmt.Errorf("end process %d, which holds replication slot %s: %w", state.PID, state.Name, err)
 	}
-	return waitToPoll(ctx)
+	sleep.For(ctx, pollInterval)
+	return ctx.Err()
 }
 
 func (*slot) inUse(name string) error {

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/backoff"
 	"nekoq/services/errs"
 )
 
@@ -128,7 +129,7 @@ func (t *Guesses) count(c counter, now time.Time) int {
 
 func (t *Guesses) pause(c counter, first time.Duration, doublings int, now time.Time) {
 	a := t.wrong[c]
-	a.until = now.Add(min(first<<min(doublings, 10), longestPause))
+	a.until = now.Add(backoff.Delay(first, longestPause, doublings))
 	t.wrong[c] = a
 }
 

@@ -17,6 +17,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 	"nekoq/services/peer/internal/identity"
 	"nekoq/services/peer/internal/table"
@@ -180,9 +181,7 @@ func (j *Joiner) Join(ctx context.Context) (*Grant, string, error) {
 			j.Waits(why)
 			told = why
 		}
-		select {
-		case <-time.After(askAgain):
-		case <-ctx.Done():
+		if !sleep.For(ctx, askAgain) {
 			return nil, "", errs.New(errs.Unavailable, "no node of the cluster could admit this node: %s. Retry with the same token", cmp.Or(told, why))
 		}
 	}

@@ -7,6 +7,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"nekoq/internal/backoff"
+	"nekoq/internal/sleep"
 )
 
 // hints tell followers at once that an entry has been committed, when no further entry
@@ -125,7 +128,7 @@ func (h *hints) sendToAll(next hint) {
 // others. It also ends when the follower leaves the configuration.
 func (h *hints) sendUntilTaken(to raft.Server) {
 	var last hint
-	pause := hintPause
+	retry := backoff.Backoff{Min: hintPause, Max: maxHintPause}
 	for {
 		h.mu.Lock()
 		next := h.latest
@@ -137,15 +140,12 @@ func (h *hints) sendUntilTaken(to raft.Server) {
 		h.mu.Unlock()
 
 		if h.send(to, next) {
-			last, pause = next, hintPause
+			last = next
+			retry.Reset()
 			continue
 		}
 
-		select {
-		case <-time.After(pause):
-		case <-h.life.Done():
-		}
-		pause = min(2*pause, maxHintPause)
+		sleep.For(h.life, retry.Next())
 	}
 }
 

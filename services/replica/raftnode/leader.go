@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/clock"
 )
 
@@ -168,10 +169,7 @@ func (n *Node) lead(ctx context.Context, r *raft.Raft) {
 			return
 		}
 		n.log.Warn("the new leader could not commit its first entry yet", "error", err)
-		select {
-		case <-n.clock.NewTimer(20 * time.Millisecond).C():
-		case <-ctx.Done():
-		}
+		sleep.On(ctx, n.clock, 20*time.Millisecond)
 	}
 
 	if ctx.Err() != nil || r.State() != raft.Leader || r.CurrentTerm() != term {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 )
 
@@ -102,8 +103,6 @@ func (s *logStore) trailingIndex() uint64 {
 // runTrim deletes the head of the log step by step. hold keeps it from doing so
 // while a follower that is being sent the state will need it.
 func (s *logStore) runTrim(hold func() bool, stop <-chan struct{}) {
-	pause := time.NewTimer(0)
-	defer pause.Stop()
 	for {
 		select {
 		case <-s.trimWake:
@@ -112,10 +111,7 @@ func (s *logStore) runTrim(hold func() bool, stop <-chan struct{}) {
 		}
 
 		for more := true; more; {
-			pause.Reset(trimPause)
-			select {
-			case <-pause.C:
-			case <-stop:
+			if !sleep.Unless(stop, trimPause) {
 				return
 			}
 

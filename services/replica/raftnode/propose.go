@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"nekoq/internal/backoff"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
@@ -37,7 +38,7 @@ func (n *Node) Propose(ctx context.Context, cmd command.Command) (replica.Result
 	var (
 		maybeSent bool
 		patience  = n.patienceOfFirstTry(ctx)
-		pause     = time.Millisecond
+		retry     = leaderBackoff
 	)
 	defer func() { patience.stop() }()
 	for {
@@ -52,7 +53,7 @@ func (n *Node) Propose(ctx context.Context, cmd command.Command) (replica.Result
 			return replica.Result{}, n.explainRefusal(ctx, err)
 		}
 
-		if err := n.pause(patience.ctx, &pause); err != nil {
+		if err := n.pause(patience.ctx, retry.Next()); err != nil {
 			if maybeSent {
 				return replica.Result{}, group.Unknown(err)
 			}
@@ -143,17 +144,18 @@ func (n *Node) startPatience(ctx context.Context, p *patience) {
 	}
 }
 
-// pause waits before the next attempt: until the leader changes, at most d, which
-// it doubles up to 100 ms.
-func (n *Node) pause(ctx context.Context, d *time.Duration) error {
+// leaderBackoff spaces the attempts to reach the leader. Each request uses its own copy.
+var leaderBackoff = backoff.Backoff{Min: time.Millisecond, Max: 100 * time.Millisecond}
+
+// pause waits before the next attempt, for d or until the leader changes.
+func (n *Node) pause(ctx context.Context, d time.Duration) error {
 	if err := n.usable(); err != nil {
 		return err
 	}
 
 	changed := n.leader.watch()
-	t := n.clock.NewTimer(*d)
+	t := n.clock.NewTimer(d)
 	defer t.Stop()
-	*d = min(2**d, 100*time.Millisecond)
 
 	select {
 	case <-changed:

@@ -49,7 +49,7 @@ func (n *Node) View(ctx context.Context, c replica.Consistency) (*state.View, re
 
 	patience := n.patienceOfFirstRead(ctx)
 	defer func() { patience.stop() }()
-	pause := time.Millisecond
+	retry := leaderBackoff
 	for {
 		err := n.waitUntilCurrent(patience.ctx, c)
 		if err == nil {
@@ -68,7 +68,7 @@ func (n *Node) View(ctx context.Context, c replica.Consistency) (*state.View, re
 		if !retryRead(err) || patience.ctx.Err() != nil {
 			return nil, replica.Lag{}, n.readError(ctx, err)
 		}
-		if err := n.pause(patience.ctx, &pause); err != nil {
+		if err := n.pause(patience.ctx, retry.Next()); err != nil {
 			return nil, replica.Lag{}, n.readError(ctx, err)
 		}
 	}

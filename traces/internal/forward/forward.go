@@ -23,6 +23,8 @@ import (
 	"github.com/klauspost/compress/gzip"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/internal/backoff"
+	"nekoq/internal/sleep"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/outgoing"
@@ -204,7 +206,8 @@ func (f *Forwarder) deliver(ctx context.Context, r *request) {
 		f.bytes -= int64(len(r.body))
 	}()
 
-	for backoff := minBackoff; ctx.Err() == nil; backoff = min(2*backoff, maxBackoff) {
+	retry := backoff.Backoff{Min: minBackoff, Max: maxBackoff}
+	for ctx.Err() == nil {
 		a := f.send(ctx, r)
 		if a.failure != "" {
 			f.fail(a.failure)
@@ -215,16 +218,12 @@ func (f *Forwarder) deliver(ctx context.Context, r *request) {
 			return
 		}
 
-		delay := max(a.retryAfter, backoff/2+rand.N(backoff))
+		mean := retry.Next()
+		delay := max(a.retryAfter, mean/2+rand.N(mean))
 		if f.cfg.Clock.Now().Add(delay).After(r.deadline) {
 			break
 		}
-		timer := f.cfg.Clock.NewTimer(delay)
-		select {
-		case <-timer.C():
-		case <-ctx.Done():
-			timer.Stop()
-		}
+		sleep.On(ctx, f.cfg.Clock, delay)
 	}
 	f.count(r.signal, expired, r.records)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"nekoq/client"
+	"nekoq/internal/sleep"
 )
 
 // discoveryWait is how long a stop or a step waits for discovery to follow.
@@ -50,7 +51,7 @@ func (a *app) list(want endpoint) {
 		a.deregister()
 		listed := want == endpoint{} || a.register(ctx, want, true)
 		close(settled)
-		for failures := 1; !listed && sleep(ctx, a.m.backoff(failures)); failures++ {
+		for failures := 1; !listed && sleep.For(ctx, a.m.backoff(failures)); failures++ {
 			listed = a.register(ctx, want, false)
 		}
 	})

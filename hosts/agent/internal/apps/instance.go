@@ -18,6 +18,7 @@ import (
 	"nekoq/hosts/agent/internal/applog"
 	"nekoq/hosts/agent/internal/supervise"
 	"nekoq/hosts/api"
+	"nekoq/internal/sleep"
 	"nekoq/services/operation"
 )
 
@@ -267,7 +268,7 @@ func (a *app) awaitFreePort(port int) error {
 		if probe(a.m.ctx, a.checkAddress(port), check) != nil {
 			break
 		}
-		if expired || !sleep(a.m.ctx, a.m.minBackoff) {
+		if expired || !sleep.For(a.m.ctx, a.m.minBackoff) {
 			return fmt.Errorf("port %d is in use by another process, such as another app or a daemon that an earlier start left behind; "+
 				"stop that process, or change service.port", port)
 		}
@@ -325,7 +326,7 @@ func (a *app) stop() {
 	if a.listing.want != (endpoint{}) {
 		a.list(endpoint{})
 		a.awaitListing()
-		sleep(a.m.ctx, a.m.drain)
+		sleep.For(a.m.ctx, a.m.drain)
 	}
 	a.end(a.m.grace)
 }

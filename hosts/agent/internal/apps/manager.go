@@ -33,6 +33,7 @@ import (
 	"nekoq/hosts/agent/internal/relay"
 	"nekoq/hosts/agent/internal/sidecar"
 	"nekoq/hosts/api"
+	"nekoq/internal/backoff"
 	"nekoq/services/datafile"
 )
 
@@ -73,7 +74,7 @@ var defaultTimings = timings{
 
 // backoff returns the delay after a number of failures in a row.
 func (t *timings) backoff(failures int) time.Duration {
-	return min(t.minBackoff<<min(max(failures-1, 0), 16), t.maxBackoff)
+	return backoff.Delay(t.minBackoff, t.maxBackoff, failures-1)
 }
 
 // proxy is the sidecar.
@@ -302,15 +303,5 @@ func wake(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
-	}
-}
-
-// sleep reports false if ctx ended first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

@@ -14,11 +14,13 @@ import (
 	"time"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/backoff"
+	"nekoq/internal/sleep"
 )
 
 // The pause between checks of an app that is starting doubles within these bounds.
 const (
-	minStartupPause = 10 * time.Millisecond
+	minStartupPause = 20 * time.Millisecond
 	maxStartupPause = 500 * time.Millisecond
 )
 
@@ -64,7 +66,7 @@ func (a *app) monitor() {
 		i.monitors.Go(func() { i.checkHealth(ctx, address, spec) })
 	case a.failures > 1: // without a check, a process in a crash loop must last a moment to count as healthy
 		i.monitors.Go(func() {
-			if sleep(ctx, a.m.inspect) {
+			if sleep.For(ctx, a.m.inspect) {
 				send(ctx, i.checks, nil)
 			}
 		})
@@ -100,24 +102,24 @@ func send[T any](ctx context.Context, c chan<- T, value T) {
 func (i *instance) checkHealth(ctx context.Context, address string, spec *api.AppSpec) {
 	check, interval := spec.Service.Check, time.Duration(spec.Service.Check.Interval)
 	starting, passing := true, false
-	for pause := minStartupPause; ; {
+	startup := backoff.Backoff{Min: minStartupPause, Max: min(maxStartupPause, interval)}
+	for {
 		err := probe(ctx, address, check)
 		if ctx.Err() != nil {
 			return
 		}
 
 		starting = starting && err != nil && time.Since(i.Started) < time.Duration(spec.Update.Deadline)
+		pause := interval
 		if starting {
-			err, pause = notReadyError{err}, min(2*pause, maxStartupPause, interval)
-		} else {
-			pause = interval
+			err, pause = notReadyError{err}, startup.Next()
 		}
 		if err != nil || !passing {
 			send(ctx, i.checks, err)
 		}
 		passing = err == nil
 
-		if !sleep(ctx, pause) {
+		if !sleep.For(ctx, pause) {
 			return
 		}
 	}
@@ -159,7 +161,7 @@ func probe(ctx context.Context, address string, check api.CheckSpec) error {
 func (i *instance) inspect(ctx context.Context, restart *api.RestartSpec, interval time.Duration) {
 	limit, _ := api.ParseSize(restart.Memory) // zero without a limit
 	last := i.Files
-	for sleep(ctx, interval) {
+	for sleep.For(ctx, interval) {
 		if limit > 0 {
 			if used, above := i.process.MemoryAbove(limit); above {
 				reason := fmt.Sprintf("used %d MiB of memory, more than the limit of %s", used>>20, restart.Memory)

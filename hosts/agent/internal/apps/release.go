@@ -14,6 +14,7 @@ import (
 	"nekoq/hosts/agent/internal/supervise"
 	"nekoq/hosts/agent/internal/unpack"
 	"nekoq/hosts/api"
+	"nekoq/internal/sleep"
 	"nekoq/services/datafile"
 	"nekoq/services/errs"
 )
@@ -136,7 +137,7 @@ func (a *app) install(ctx context.Context, r *api.HostRelease, user supervise.Us
 func (a *app) download(ctx context.Context, p api.Package, path string) error {
 	for failures := 1; ; failures++ {
 		err := a.m.cluster.Download(ctx, p, path)
-		if err == nil || errs.DiskFull(err) || !errs.From(err).Retryable() || !sleep(ctx, a.m.backoff(failures)) {
+		if err == nil || errs.DiskFull(err) || !errs.From(err).Retryable() || !sleep.For(ctx, a.m.backoff(failures)) {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/sleep"
 )
 
 const (
@@ -96,7 +97,7 @@ func (r *reporter) run() {
 		case <-m.ctx.Done():
 			return
 		}
-		if !sleep(m.ctx, m.coalesce) {
+		if !sleep.For(m.ctx, m.coalesce) {
 			return
 		}
 
@@ -118,7 +119,7 @@ func (r *reporter) run() {
 		if failures++; failures == 1 && m.ctx.Err() == nil {
 			m.Logger.Warn("cannot report the state of the apps; retrying", "error", err)
 		}
-		sleep(m.ctx, m.backoff(failures))
+		sleep.For(m.ctx, m.backoff(failures))
 		r.repeat()
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"go.opentelemetry.io/collector/pdata/ptrace"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/tracecontext"
 	"nekoq/traces/api"
 )
@@ -151,7 +152,7 @@ func (a *App) sendCalls() {
 		} else if failures = 0; len(batch) == callsPerBatch {
 			pause = 0
 		}
-		if !a.sleep(pause) {
+		if !sleep.For(a.ctx, pause) {
 			return
 		}
 

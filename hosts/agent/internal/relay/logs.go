@@ -10,6 +10,7 @@ import (
 
 	"go.opentelemetry.io/collector/pdata/plog"
 
+	"nekoq/internal/sleep"
 	"nekoq/traces/api"
 )
 
@@ -69,7 +70,7 @@ func (s *shipper) run() {
 			case <-s.ctx.Done():
 			}
 		}
-		if !s.sleep(pause) {
+		if !sleep.For(s.ctx, pause) {
 			return
 		}
 	}

@@ -22,6 +22,7 @@ import (
 	"go.opentelemetry.io/collector/pdata/pcommon"
 	"golang.org/x/sync/semaphore"
 
+	"nekoq/internal/backoff"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/traces/api"
@@ -205,20 +206,10 @@ func isPermanent(err error) bool {
 	return errs.Has(err, errs.InvalidArgument) || errs.Has(err, errs.TooLarge)
 }
 
-// sleep reports false if the app was closed first.
-func (a *App) sleep(d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-a.ctx.Done():
-		return false
-	}
-}
-
 // backoff returns the pause after a number of failures in a row.
 func (r *Relay) backoff(failures int, err error) time.Duration {
 	if err == errOff {
 		return r.recheck
 	}
-	return min(r.batch<<min(failures, 16), r.maxBackoff)
+	return backoff.Delay(r.batch, r.maxBackoff, failures)
 }

@@ -3,7 +3,6 @@ package sidecar
 import (
 	"context"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/http/httputil"
@@ -15,7 +14,8 @@ import (
 	"nekoq/client/balance"
 	"nekoq/hosts/agent/internal/relay"
 	"nekoq/hosts/api"
-	"nekoq/services/clock"
+	"nekoq/internal/backoff"
+	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 )
 
@@ -126,15 +126,15 @@ func (r *route) close() {
 
 // followInstances keeps the instances up to date. After an error the last list stays in use.
 func (r *route) followInstances(ctx context.Context, c cluster) {
-	var retry backoff
+	retry := backoff.Backoff{Min: minBackoff, Max: maxBackoff}
 	for {
 		err := c.watch(ctx, r.routeKey, func(list []client.Instance) {
 			r.instances.Update(list)
 			r.hasInstances.open()
-			retry.reset()
+			retry.Reset()
 		})
 		r.hasInstances.fail(err)
-		if !retry.wait(ctx, r.logger, "cannot resolve a service for the sidecar; retrying", err) {
+		if !r.awaitRetry(ctx, &retry, "cannot resolve a service for the sidecar; retrying", err) {
 			return
 		}
 	}
@@ -143,17 +143,17 @@ func (r *route) followInstances(ctx context.Context, c cluster) {
 // renewToken renews the token after a quarter of its lifetime, so that most of it is left when the
 // cluster goes down. An expired token is still sent: the provider decides whether it needs one.
 func (r *route) renewToken(ctx context.Context, c cluster, store *store) {
-	var retry backoff
+	retry := backoff.Backoff{Min: minBackoff, Max: maxBackoff}
 	for {
 		token, err := c.token(ctx, r.routeKey)
 		if err != nil {
 			r.hasToken.fail(err)
-			if !retry.wait(ctx, r.logger, "cannot get an app's access token; retrying", err) {
+			if !r.awaitRetry(ctx, &retry, "cannot get an app's access token; retrying", err) {
 				return
 			}
 			continue
 		}
-		retry.reset()
+		retry.Reset()
 
 		if err := store.setToken(r.routeKey, token.Token); err != nil {
 			r.logger.Warn("cannot save an app's access token", "error", err)
@@ -164,7 +164,7 @@ func (r *route) renewToken(ctx context.Context, c cluster, store *store) {
 		if token.Token != "" {
 			interval = max(time.Duration(token.ExpiresIn)/4, minBackoff)
 		}
-		if clock.Sleep(ctx, clock.System(), interval) != nil {
+		if !sleep.For(ctx, interval) {
 			return
 		}
 	}
@@ -228,16 +228,10 @@ func (l *latch) wait(ctx context.Context) error {
 	return *l.err.Load()
 }
 
-// backoff spaces the retries of a failing request to the cluster.
-type backoff struct{ pause time.Duration }
-
-func (b *backoff) reset() { b.pause = 0 }
-
-// wait logs the first error of a series and pauses. It returns false when ctx has ended.
-func (b *backoff) wait(ctx context.Context, logger *slog.Logger, message string, err error) bool {
-	if b.pause == 0 && ctx.Err() == nil {
-		logger.Warn(message, "error", err)
+// awaitRetry logs the first error of a series and sleeps until the next attempt. It returns false if ctx ends first.
+func (r *route) awaitRetry(ctx context.Context, retry *backoff.Backoff, message string, err error) bool {
+	if retry.Last() == 0 && ctx.Err() == nil {
+		r.logger.Warn(message, "error", err)
 	}
-	b.pause = min(max(2*b.pause, minBackoff), maxBackoff)
-	return clock.Sleep(ctx, clock.System(), b.pause/2+rand.N(b.pause/2)) == nil
+	return sleep.For(ctx, backoff.Jitter(retry.Next()))
 }

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"nekoq/internal/backoff"
 )
 
 var bootID = sync.OnceValue(func() string {
@@ -78,12 +80,13 @@ func spawn(spec Spec, cgroup string) (int, error) {
 
 	// A child that was forked while the program was being unpacked holds it open for writing until
 	// that child calls exec (golang/go#22315).
-	for pause := time.Millisecond; ; pause *= 2 {
+	const maxRetries = 12 // about four seconds in all
+	for retries := 0; ; retries++ {
 		pid, err := syscall.ForkExec(spec.Path, spec.Args, attr)
-		if !errors.Is(err, syscall.ETXTBSY) || pause > 3*time.Second {
+		if !errors.Is(err, syscall.ETXTBSY) || retries == maxRetries {
 			return pid, err
 		}
-		time.Sleep(pause)
+		time.Sleep(backoff.Delay(time.Millisecond, 3*time.Second, retries))
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"math/rand/v2"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -20,6 +19,8 @@ import (
 	"nekoq/hosts/agent/internal/policy"
 	"nekoq/hosts/agent/internal/supervise"
 	"nekoq/hosts/api"
+	"nekoq/internal/backoff"
+	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 )
 
@@ -290,7 +291,8 @@ func (r *Runner) deliver(result *api.ResultReport) {
 
 // report retries until the cluster has taken or rejected the result. It returns false if the runner closes first.
 func (r *Runner) report(result *api.ResultReport) bool {
-	for pause := minRetry; ; pause = min(2*pause, maxRetry) {
+	retry := backoff.Backoff{Min: minRetry, Max: maxRetry}
+	for {
 		err := r.Report(r.ctx, result)
 		if err == nil {
 			return true
@@ -300,9 +302,7 @@ func (r *Runner) report(result *api.ResultReport) bool {
 			return true
 		}
 
-		select {
-		case <-time.After(pause/2 + rand.N(pause/2)):
-		case <-r.closing:
+		if !sleep.Unless(r.closing, backoff.Jitter(retry.Next())) {
 			return false
 		}
 	}

@@ -10,11 +10,11 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"nekoq/internal/sleep"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table"
 	"nekoq/services/auth"
-	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/record"
@@ -156,7 +156,7 @@ func (a *API) awaitFilled(ctx context.Context, name, consumer string) (info *ser
 		if err != nil {
 			return nil, err
 		}
-		if !filling || waited >= fillWait || clock.Sleep(ctx, clock.System(), fillPoll) != nil {
+		if !filling || waited >= fillWait || !sleep.For(ctx, fillPoll) {
 			return info, nil
 		}
 	}

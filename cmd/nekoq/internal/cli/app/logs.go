@@ -13,6 +13,7 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/exit"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/hosts/api"
+	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 )
 
@@ -84,10 +85,8 @@ func (t *tail) read(ctx context.Context) ([]api.HostLog, error) {
 // poll prints new text until ctx ends. It outlasts the loss of hosts and nodes.
 func (t *tail) poll(ctx context.Context) error {
 	for pause := pollInterval; ; {
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, pause) {
 			return nil
-		case <-time.After(pause):
 		}
 
 		logs, err := t.read(ctx)

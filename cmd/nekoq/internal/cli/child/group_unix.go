@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"nekoq/internal/backoff"
 )
 
 // terminateGroupOnCancel has a command end with all that it has started: a shell that is told to end leaves
@@ -42,12 +44,13 @@ func terminateGroupOnCancel(c *exec.Cmd) (endRest func()) {
 		if told.IsZero() {
 			return // what it leaves behind by itself may stay
 		}
-		for pause := time.Millisecond; groupAlive(c.Process.Pid); pause = min(2*pause, 100*time.Millisecond) {
+		poll := backoff.Backoff{Min: time.Millisecond, Max: 100 * time.Millisecond}
+		for groupAlive(c.Process.Pid) {
 			if time.Since(told) > c.WaitDelay {
 				_ = syscall.Kill(-c.Process.Pid, syscall.SIGKILL)
 				return
 			}
-			time.Sleep(pause)
+			time.Sleep(poll.Next())
 		}
 	}
 }

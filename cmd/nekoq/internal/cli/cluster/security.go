@@ -15,6 +15,7 @@ import (
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
+	"nekoq/internal/sleep"
 	access "nekoq/services/access/api"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -65,9 +66,7 @@ func (a *app) followSecurity(ctx context.Context, c *client.Client, r *api.Secur
 			said = now
 			fmt.Fprintln(a.Stderr, "nekoq: "+now)
 		}
-		select {
-		case <-time.After(200 * time.Millisecond):
-		case <-ctx.Done():
+		if !sleep.For(ctx, 200*time.Millisecond) {
 			return ctx.Err()
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
+	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 	"nekoq/warehouse/form"
 )
@@ -182,12 +183,8 @@ func keepOn(ctx context.Context, l *client.Leases, id uint64, timeout time.Durat
 			return err
 		}
 
-		pause := time.NewTimer(max(time.Duration(info.TTL)/3, 100*time.Millisecond))
-		select {
-		case <-ctx.Done():
-			pause.Stop()
+		if !sleep.For(ctx, max(time.Duration(info.TTL)/3, 100*time.Millisecond)) {
 			return nil
-		case <-pause.C:
 		}
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/exit"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
+	"nekoq/internal/sleep"
 	naming "nekoq/naming/api"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -209,10 +210,7 @@ func (a *app) runRegistered(ctx context.Context, f *registerFlags, id string, wi
 		case <-ctx.Done():
 		}
 		withdraw()
-		select {
-		case <-ended:
-		case <-time.After(f.linger):
-		}
+		sleep.Unless(ended, f.linger)
 		end()
 	}()
 

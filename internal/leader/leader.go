@@ -124,6 +124,9 @@ func (l *Loop) Run(ctx context.Context, step func(Wakeup) Next) {
 		if err != nil || ctx.Err() != nil {
 			return
 		}
+		if next == Wait() && wakeup == (Wakeup{}) {
+			continue // The hub announced events that the previous step had already received.
+		}
 		next = step(wakeup)
 	}
 }

@@ -160,6 +160,21 @@ func TestHandlersGetTheirOwnEventsAndLosses(t *testing.T) {
 	})
 }
 
+func TestEventsThatAStepReceivedCauseNoFurtherStep(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.Subscriptions = []leader.Subscription{
+			{Topic: topic, Handle: func([]watch.Event, bool) { f.publish(otherTopic, "b") }},
+			{Topic: otherTopic},
+		}
+		steps := f.run(func() leader.Next {
+			f.publish(topic, "a")
+			return leader.Wait()
+		})
+		require.Equal(t, []step{{}, {0, leader.Wakeup{Event: true}}}, steps)
+	})
+}
+
 func TestDueTimes(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		steps := newFixture(t).run(

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/clock"
 	"nekoq/services/watch"
 )
@@ -61,7 +62,7 @@ func (w *waiter) wait(ctx context.Context, next Next) (wakeup Wakeup) {
 	case modeAgain:
 		return Wakeup{}
 	case modeSleep:
-		return Wakeup{Timer: clock.Sleep(ctx, w.loop.Clock, next.delay) == nil}
+		return Wakeup{Timer: sleep.On(ctx, w.loop.Clock, next.delay)}
 	}
 
 	var tick, timeout <-chan time.Time

@@ -19,12 +19,12 @@ import (
 	"nekoq/hosts/enrol"
 	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
+	"nekoq/internal/leader"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/record"
 	"nekoq/services/replica"
-	"nekoq/services/watch"
 )
 
 const (
@@ -37,21 +37,27 @@ const (
 
 // lead holds the link while this node is the leader, and starts over after each attach and detach.
 func (s *Service) lead(ctx context.Context, _ uint64) {
-	changes := watch.Follow(s.Events, watch.Filter{Topic: table.TopicUplink}, 1)
-	defer changes.Close()
 	defer s.setStatus(linkStatus{})
 
-	for {
-		var holding sync.WaitGroup
-		held, release := context.WithCancel(platform.AsNode(ctx))
-		holding.Go(func() { s.stayConnected(held) })
+	stop := func() {}
+	loop := leader.Loop{Events: s.Events, Subscriptions: []leader.Subscription{{Topic: table.TopicUplink}}}
+	loop.Run(ctx, func(leader.Wakeup) leader.Next {
+		stop()
+		stop = s.startLink(ctx)
+		return leader.Wait()
+	})
+	stop()
+}
 
-		_, _, err := changes.Next(ctx)
-		release()
-		holding.Wait()
-		if err != nil {
-			return
-		}
+// startLink connects to the parent in the background. The result closes the link and waits for that.
+func (s *Service) startLink(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(platform.AsNode(ctx))
+	var running sync.WaitGroup
+	running.Go(func() { s.stayConnected(ctx) })
+
+	return func() {
+		cancel()
+		running.Wait()
 	}
 }
 

@@ -13,13 +13,13 @@ import (
 	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
 	"nekoq/internal/heartbeat"
+	"nekoq/internal/leader"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
-	"nekoq/services/watch"
 )
 
 // liveness keeps heartbeats in memory. Only the changes between online and offline go into the log.
@@ -155,14 +155,14 @@ func (r *Registry) exchange(_ context.Context, q *api.Heartbeats) (*api.LastHear
 
 // detectFailures runs on the leader, and marks silent hosts as offline.
 func (r *Registry) detectFailures(ctx context.Context, _ uint64) {
-	changes := watch.Follow(r.Events, watch.Filter{Topic: table.TopicHosts}, 1)
-	defer changes.Close()
-
 	// A new leader has heard nothing yet, and agents may still be looking for a live node.
 	r.liveness.tracker.Grace(2 * r.cfg.OfflineAfter)
+
 	var online map[string]bool
-	for stale := true; ; {
-		if stale {
+	stale := true
+	loop := leader.Loop{Clock: r.Clock, Events: r.Events, Subscriptions: []leader.Subscription{{Topic: table.TopicHosts}}}
+	loop.Run(ctx, func(w leader.Wakeup) leader.Next {
+		if stale || w.Event {
 			loaded, err := r.loadOnline(ctx, online)
 			if stale = err != nil; !stale {
 				online = loaded
@@ -171,22 +171,10 @@ func (r *Registry) detectFailures(ctx context.Context, _ uint64) {
 		r.markOffline(ctx, r.silent(online))
 
 		if len(online) == 0 && !stale {
-			if _, _, err := changes.Next(ctx); err != nil {
-				return
-			}
-			stale = true
-			continue
+			return leader.Wait()
 		}
-
-		if !r.Sleep(ctx, r.period()) {
-			return
-		}
-		events, missed, err := changes.Poll()
-		if err != nil {
-			return
-		}
-		stale = stale || missed || len(events) > 0
-	}
+		return leader.Sleep(r.period())
+	})
 }
 
 // loadOnline returns the online hosts, and starts the timeout of those that were not online before.

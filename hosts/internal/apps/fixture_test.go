@@ -40,7 +40,7 @@ type fixture struct {
 	*Service
 	t      *testing.T
 	clock  *fakeclock.Clock
-	leader *leader
+	leader *controller
 	agents []*agent
 
 	config    map[string]ConfigValue // by GROUP/KEY
@@ -123,7 +123,7 @@ func newFixture(t *testing.T, hosts ...string) *fixture {
 			return app + " to " + service, time.Hour, nil
 		},
 	}, f)
-	f.leader = &leader{Service: f.Service}
+	f.leader = &controller{Service: f.Service}
 	for _, name := range hosts {
 		f.enrol(name, "prod", "web")
 	}

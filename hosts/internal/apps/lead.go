@@ -9,6 +9,7 @@ import (
 
 	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
+	"nekoq/internal/leader"
 	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -28,8 +29,8 @@ const (
 	recheckAfter = 5 * time.Second
 )
 
-// leader drives rollouts and follows configuration for one term.
-type leader struct {
+// controller drives rollouts and follows configuration for one term.
+type controller struct {
 	*Service
 	// waits has, for each app, since when its rollout waits for each host. A new leader starts
 	// them over, because hosts could not report while there was none.
@@ -49,7 +50,12 @@ type work struct {
 	apps             map[string]bool // true if the app itself has changed, false if only its instances
 }
 
-func (w *work) add(events []watch.Event) {
+func (w *work) addAll() { w.rollouts, w.config = true, true }
+
+func (w *work) add(events []watch.Event, missed bool) {
+	if missed {
+		w.addAll()
+	}
 	for _, e := range events {
 		switch e.Topic {
 		case table.TopicApps:
@@ -57,7 +63,7 @@ func (w *work) add(events []watch.Event) {
 		case table.TopicHosts:
 			w.rollouts = true
 		default:
-			w.rollouts, w.config = true, true // areas select hosts too
+			w.addAll() // areas select hosts too
 		}
 	}
 }
@@ -73,49 +79,37 @@ type proposal struct {
 
 // lead runs on the leader. It sleeps while nothing changes and no rollout waits for a host.
 func (s *Service) lead(ctx context.Context, _ uint64) {
-	filters := []watch.Filter{{Topic: table.TopicApps}, {Topic: table.TopicHosts}, {Topic: s.outside.ConfigTopic}, {Topic: s.outside.AreaTopic}}
-	changes := follow(s.Events, 0, filters...)
-	defer changes.close()
+	ctx = platform.AsNode(ctx)
 	defer s.alerts.blocked.Clear()
 
-	l := &leader{Service: s, waits: map[string]map[wait]time.Time{}}
-	var permissions <-chan struct{}
-	for all := true; ctx.Err() == nil; {
-		if next := s.Owners.Changed(); next != permissions {
-			permissions, all = next, true
-		}
-		events, missed, err := changes.poll()
-		if err != nil {
-			return
-		}
-		w := &work{rollouts: all || missed, config: all || missed, apps: map[string]bool{}}
-		w.add(events)
+	l := &controller{Service: s, waits: map[string]map[wait]time.Time{}}
+	pending := &work{rollouts: true, config: true, apps: map[string]bool{}}
+	loop := leader.Loop{Clock: s.Clock, Events: s.Events, Changed: s.Owners.Changed}
+	for _, topic := range []watch.Topic{table.TopicApps, table.TopicHosts, s.outside.ConfigTopic, s.outside.AreaTopic} {
+		loop.Subscriptions = append(loop.Subscriptions, leader.Subscription{Topic: topic, Handle: pending.add, Buffer: watch.DefaultBuffer})
+	}
 
-		if all = !l.round(platform.AsNode(ctx), w); all {
-			s.Sleep(ctx, retryAfter)
-		} else {
-			l.sleep(ctx, changes, permissions)
+	loop.Run(ctx, func(w leader.Wakeup) leader.Next {
+		if w.Changed {
+			pending.addAll()
 		}
-	}
-}
+		ok := l.round(ctx, pending)
+		*pending = work{apps: map[string]bool{}}
 
-func (l *leader) sleep(ctx context.Context, changes *changes, permissions <-chan struct{}) {
-	var recheck <-chan time.Time
-	if len(l.waits) > 0 {
-		timer := l.Clock.NewTimer(recheckAfter)
-		defer timer.Stop()
-		recheck = timer.C()
-	}
-	select {
-	case <-ctx.Done():
-	case <-changes.ready:
-	case <-permissions:
-	case <-recheck:
-	}
+		switch {
+		case !ok:
+			pending.addAll()
+			return leader.Sleep(retryAfter)
+		case len(l.waits) > 0:
+			return leader.WaitAtMost(recheckAfter)
+		default:
+			return leader.Wait()
+		}
+	})
 }
 
 // round proposes the next step of each app that has one. It returns false if it must be repeated.
-func (l *leader) round(ctx context.Context, w *work) (ok bool) {
+func (l *controller) round(ctx context.Context, w *work) (ok bool) {
 	var proposals []*proposal
 	err := l.Read(ctx, replica.Stale, func(view *state.View) (err error) {
 		proposals, err = l.plan(ctx, view, w)
@@ -142,7 +136,7 @@ func (l *leader) round(ctx context.Context, w *work) (ok bool) {
 	return ok
 }
 
-func (l *leader) plan(ctx context.Context, view *state.View, w *work) (proposals []*proposal, err error) {
+func (l *controller) plan(ctx context.Context, view *state.View, w *work) (proposals []*proposal, err error) {
 	waited := l.waits
 	l.waits = map[string]map[wait]time.Time{}
 	for key := range w.apps {
@@ -180,7 +174,7 @@ func (l *leader) plan(ctx context.Context, view *state.View, w *work) (proposals
 }
 
 // advance returns the next step of an app's rollout, nil for none.
-func (l *leader) advance(a *appView, hosts []*table.Host, waited map[wait]time.Time) (*proposal, error) {
+func (l *controller) advance(a *appView, hosts []*table.Host, waited map[wait]time.Time) (*proposal, error) {
 	if a.Rollout == nil {
 		return a.unhold(hosts)
 	}
@@ -245,7 +239,7 @@ func (a *appView) unhold(hosts []*table.Host) (*proposal, error) {
 
 // followConfig returns a new release if configuration that the app names has changed. What
 // prevents one becomes an alert, and the app runs on with the values that it has.
-func (l *leader) followConfig(ctx context.Context, a *appView) *proposal {
+func (l *controller) followConfig(ctx context.Context, a *appView) *proposal {
 	payload, err := a.reconfigure(ctx)
 	if err != nil {
 		l.alerts.blocked.Store(a.Key, errs.From(err).Message)

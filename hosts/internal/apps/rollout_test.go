@@ -163,7 +163,7 @@ func TestSilentHostFailsTheReleaseAfterItsDeadline(t *testing.T) {
 	require.Equal(t, "waiting for b", f.app().Rollout.Note)
 
 	f.clock.Advance(time.Hour)
-	f.leader = &leader{Service: f.Service}
+	f.leader = &controller{Service: f.Service}
 	f.settle()
 	require.Equal(t, api.AppRollingOut, f.app().State, "a new leader gives it the whole time")
 

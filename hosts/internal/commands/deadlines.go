@@ -9,10 +9,10 @@ import (
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
+	"nekoq/internal/leader"
 	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
-	"nekoq/services/watch"
 )
 
 const (
@@ -27,10 +27,10 @@ const (
 // enforceDeadlines runs on the leader. It ends overdue results and deletes old commands.
 func (s *Service) enforceDeadlines(ctx context.Context, _ uint64) {
 	ctx = platform.AsNode(ctx)
-	changes := watch.Follow(s.Events, watch.Filter{Topic: table.TopicDeadlines}, 1)
-	defer changes.Close()
+	elected := s.Clock.Now()
 
-	for elected := s.Clock.Now(); ctx.Err() == nil; {
+	loop := leader.Loop{Clock: s.Clock, Events: s.Events, Subscriptions: []leader.Subscription{{Topic: table.TopicDeadlines}}}
+	loop.Run(ctx, func(leader.Wakeup) leader.Next {
 		due, err := s.findDue(ctx, elected)
 		if err == nil {
 			err = s.settle(ctx, due)
@@ -38,16 +38,15 @@ func (s *Service) enforceDeadlines(ctx context.Context, _ uint64) {
 
 		switch {
 		case err != nil:
-			s.Sleep(ctx, retryPause)
-		case len(due.expired) > 0 || due.prune != 0: // there may be more
+			return leader.Sleep(retryPause)
+		case len(due.expired) > 0 || due.prune != 0:
+			return leader.Again()
 		case due.next.IsZero():
-			_, _, _ = changes.Next(ctx)
+			return leader.Wait()
 		default:
-			wait, cancel := context.WithTimeout(ctx, min(due.next.Sub(s.Clock.Now()), longestWait))
-			_, _, _ = changes.Next(wait)
-			cancel()
+			return leader.WaitAtMost(min(due.next.Sub(s.Clock.Now()), longestWait))
 		}
-	}
+	})
 }
 
 // dueWork is what the leader has to do now, and when it has to look again.

@@ -6,6 +6,7 @@ import (
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
+	"nekoq/internal/leader"
 	"nekoq/services/auth"
 	"nekoq/services/record"
 	"nekoq/services/replica"
@@ -23,18 +24,14 @@ func (s *Service) ownerMay(spec *table.Spec, host table.HostRef) bool {
 // enforceOwners runs on the leader. It cancels the commands that wait for a host on which their owner
 // may no longer run them. Until it has, the task feed holds them back.
 func (s *Service) enforceOwners(ctx context.Context, _ uint64) {
-	for ctx = platform.AsNode(ctx); ctx.Err() == nil; {
-		changed := s.Owners.Changed()
+	ctx = platform.AsNode(ctx)
+	loop := leader.Loop{Clock: s.Clock, Changed: s.Owners.Changed}
+	loop.Run(ctx, func(leader.Wakeup) leader.Next {
 		if err := s.cancelForbidden(ctx); err != nil {
-			s.Sleep(ctx, retryPause)
-			continue
+			return leader.Sleep(retryPause)
 		}
-
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
-	}
+		return leader.Wait()
+	})
 }
 
 func (s *Service) cancelForbidden(ctx context.Context) error {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"nekoq/internal/heartbeat"
+	"nekoq/internal/leader"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/internal/table"
 	"nekoq/services/errs"
@@ -23,12 +24,12 @@ import (
 
 const maxRuntimes = 4096
 
-// leader is what a node knows of runtimes during one term as leader. One goroutine (lead) assigns
+// coordinator is what a node knows of runtimes during one term as leader. One goroutine (lead) assigns
 // tasks and publishes the result, and polls wait for that.
-type leader struct {
+type coordinator struct {
 	*Service
 	term context.Context // ends with the leadership
-	wake chan struct{}   // a runtime has come or gone
+	wake leader.Signal   // a runtime has come or gone
 
 	mu        sync.Mutex
 	runtimes  map[table.Holder]*runtime
@@ -55,7 +56,7 @@ const (
 	departed // it has said so, or its lease has expired
 )
 
-// runtime is one process. Its fields belong to leader.mu, and its slices and maps are replaced, never changed.
+// runtime is one process. Its fields belong to coordinator.mu, and its slices and maps are replaced, never changed.
 type runtime struct {
 	api.Runtime
 	presence presence
@@ -88,66 +89,55 @@ func (s *Service) checkInterval() time.Duration {
 // lead runs while this node is the leader.
 func (s *Service) lead(ctx context.Context, _ uint64) {
 	ctx = asNode(ctx)
-	l := &leader{Service: s, term: ctx, wake: make(chan struct{}, 1), runtimes: map[table.Holder]*runtime{}, changed: make(chan struct{})}
+	l := &coordinator{Service: s, term: ctx, wake: leader.NewSignal(), runtimes: map[table.Holder]*runtime{}, changed: make(chan struct{})}
 	l.losses = map[lossKey]losses{}
 	l.leases = heartbeat.NewTracker[table.Holder](s.deps.Clock, s.cfg.Lease, s.checkInterval()+s.cfg.Lease/2)
 	s.leader.Store(l)
 	defer s.leader.Store(nil)
 
-	events := make(chan struct{}, 1)
-	var followers []*watch.Follower
-	for _, topic := range append([]watch.Topic{table.Topic}, s.deps.SecretTopics...) {
-		follower := watch.FollowNotify(s.deps.Events, watch.Filter{Topic: topic}, 1, func() { signal(events) })
-		defer follower.Close()
-		followers = append(followers, follower)
-	}
-
-	p := &planner{leader: l}
-	var permissions <-chan struct{} // nil without pipelines
-	for stale := true; ctx.Err() == nil; {
-		if stale {
-			permissions = s.deps.Owners.Changed()
-			if stale = p.run(ctx); len(p.definitions) == 0 {
-				permissions = nil
-			}
-		}
-
-		// Without runtimes there is no lease to check.
-		var tick <-chan time.Time
-		stopTimer := func() bool { return false }
-		if stale || p.unresolved || l.hasRuntimes() {
-			timer := s.deps.Clock.NewTimer(s.checkInterval())
-			tick, stopTimer = timer.C(), timer.Stop
-		}
-		select {
-		case <-ctx.Done():
-		case <-tick:
-			stale = stale || p.unresolved // a cluster key arrives without an event
-		case <-permissions:
-			stale = true
-		case <-l.wake:
-			stale = true
-		case <-events:
-			for i, follower := range followers {
-				if news, missed, _ := follower.Poll(); (missed || len(news) > 0) && (i == 0 || p.forgetSecrets()) {
-					stale = true
-				}
-			}
-		}
-		stopTimer()
-
-		stale = l.expire() || stale
-	}
+	l.assignTasks(ctx)
 }
 
-func (l *leader) hasRuntimes() bool {
+// assignTasks plans again whenever an input of the plan changes, until ctx ends.
+func (l *coordinator) assignTasks(ctx context.Context) {
+	p, stale := &planner{coordinator: l}, true
+	onPipeline := func([]watch.Event, bool) { stale = true }
+	onSecret := func([]watch.Event, bool) { stale = p.forgetSecrets() || stale }
+
+	loop := leader.Loop{
+		Clock:         l.deps.Clock,
+		Events:        l.deps.Events,
+		Subscriptions: []leader.Subscription{{Topic: table.Topic, Handle: onPipeline}},
+		Changed:       l.deps.Owners.Changed,
+		Signal:        l.wake,
+	}
+	for _, topic := range l.deps.SecretTopics {
+		loop.Subscriptions = append(loop.Subscriptions, leader.Subscription{Topic: topic, Handle: onSecret})
+	}
+
+	loop.Run(ctx, func(w leader.Wakeup) leader.Next {
+		runtimesChanged := l.expire() || w.Signal
+		ownersChanged := w.Changed && len(p.definitions) > 0
+		retrySecrets := w.Timer && p.unresolved // A cluster key arrives without an event.
+		if stale || runtimesChanged || ownersChanged || retrySecrets {
+			stale = p.run(ctx)
+		}
+
+		if stale || p.unresolved || l.hasRuntimes() {
+			return leader.WaitAtMost(l.checkInterval())
+		}
+		return leader.Wait() // Without runtimes there is no lease to check.
+	})
+}
+
+func (l *coordinator) hasRuntimes() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.runtimes) > 0
 }
 
 // expire ends the leases of silent runtimes, and reports whether there were any.
-func (l *leader) expire() (expired bool) {
+func (l *coordinator) expire() (expired bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
@@ -167,7 +157,7 @@ func (l *leader) expire() (expired bool) {
 }
 
 // depart frees the tasks of a runtime and fails its probes. The caller holds mu.
-func (l *leader) depart(r *runtime) {
+func (l *coordinator) depart(r *runtime) {
 	r.presence, r.reports = departed, nil
 	for _, p := range l.probes {
 		if p.runtime == r {
@@ -177,13 +167,13 @@ func (l *leader) depart(r *runtime) {
 }
 
 // notify wakes the requests that wait. The caller holds mu.
-func (l *leader) notify() {
+func (l *coordinator) notify() {
 	close(l.changed)
 	l.changed = make(chan struct{})
 }
 
 // await calls done under mu until it returns true or the time is up.
-func (l *leader) await(ctx context.Context, limit time.Duration, done func() bool) error {
+func (l *coordinator) await(ctx context.Context, limit time.Duration, done func() bool) error {
 	timer := l.deps.Clock.NewTimer(limit)
 	defer timer.Stop()
 
@@ -205,7 +195,7 @@ func (l *leader) await(ctx context.Context, limit time.Duration, done func() boo
 	}
 }
 
-func (l *leader) poll(ctx context.Context, q *api.PollRequest) (*api.Assignment, error) {
+func (l *coordinator) poll(ctx context.Context, q *api.PollRequest) (*api.Assignment, error) {
 	r, err := l.heartbeat(q)
 	if err != nil {
 		return nil, err
@@ -234,7 +224,7 @@ func (l *leader) poll(ctx context.Context, q *api.PollRequest) (*api.Assignment,
 	return a, nil
 }
 
-func (l *leader) heartbeat(q *api.PollRequest) (*runtime, error) {
+func (l *coordinator) heartbeat(q *api.PollRequest) (*runtime, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
@@ -252,7 +242,7 @@ func (l *leader) heartbeat(q *api.PollRequest) (*runtime, error) {
 
 	if q.Leaving || r.presence != connected {
 		r.planned = inherited // what was published before is void
-		signal(l.wake)
+		l.wake.Notify()
 	}
 	l.leases.Record(holder)
 	r.Runtime, r.presence, r.leaving = q.Runtime, connected, q.Leaving
@@ -279,7 +269,7 @@ func (l *leader) heartbeat(q *api.PollRequest) (*runtime, error) {
 }
 
 // assignment returns what a runtime should do. Its version is the same under every leader. The caller holds mu.
-func (l *leader) assignment(r *runtime) *api.Assignment {
+func (l *coordinator) assignment(r *runtime) *api.Assignment {
 	a := &api.Assignment{Interval: operation.Duration(l.cfg.HeartbeatInterval), Lease: operation.Duration(l.cfg.Lease), Tasks: r.tasks}
 	hash := fnv.New64a()
 	fmt.Fprintln(hash, r.version)
@@ -306,7 +296,7 @@ type observation struct {
 
 type observations map[string]*observation
 
-func (l *leader) observe(_ context.Context, q *observeRequest) (*observations, error) {
+func (l *coordinator) observe(_ context.Context, q *observeRequest) (*observations, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
@@ -335,7 +325,7 @@ func (l *leader) observe(_ context.Context, q *observeRequest) (*observations, e
 
 // redact hides secrets in a report, which older runtimes don't. A report under a token that is not
 // published loses its texts, because its secrets are unknown. The caller holds mu.
-func (l *leader) redact(r *runtime, id taskID, sent report) report {
+func (l *coordinator) redact(r *runtime, id taskID, sent report) report {
 	status := &sent.Status
 	if status.Reason == "" && status.LastError == "" {
 		return sent
@@ -364,7 +354,7 @@ type runtimesRequest struct {
 	Wait time.Duration `json:"wait"` // for the first runtime
 }
 
-func (l *leader) listRuntimes(ctx context.Context, q *runtimesRequest) (*api.RuntimeList, error) {
+func (l *coordinator) listRuntimes(ctx context.Context, q *runtimesRequest) (*api.RuntimeList, error) {
 	list := &api.RuntimeList{Runtimes: []api.RuntimeStatus{}}
 	err := l.await(ctx, q.Wait, func() bool {
 		last := l.leases.Last()
@@ -382,7 +372,7 @@ func (l *leader) listRuntimes(ctx context.Context, q *runtimesRequest) (*api.Run
 }
 
 // connectedRuntimes returns them by name. The caller holds mu.
-func (l *leader) connectedRuntimes() []*runtime {
+func (l *coordinator) connectedRuntimes() []*runtime {
 	all := slices.SortedFunc(maps.Values(l.runtimes), func(a, b *runtime) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Instance, b.Instance))
 	})

@@ -28,7 +28,7 @@ type lossKey struct {
 }
 
 // noteLoss counts an expired runtime against its tasks. The caller holds mu.
-func (l *leader) noteLoss(r *runtime, now time.Time) {
+func (l *coordinator) noteLoss(r *runtime, now time.Time) {
 	maps.DeleteFunc(l.losses, func(_ lossKey, lost losses) bool { return now.After(lost.until) })
 
 	until := now.Add(max(minLossMemory, 4*l.cfg.Lease))

@@ -14,20 +14,20 @@ import (
 type leaderCall[Q, A any] struct {
 	name   string
 	method wire.Method
-	do     func(*leader, context.Context, *Q) (*A, error)
+	do     func(*coordinator, context.Context, *Q) (*A, error)
 }
 
-func newLeaderCall[Q, A any](name string, method wire.Method, do func(*leader, context.Context, *Q) (*A, error)) *leaderCall[Q, A] {
+func newLeaderCall[Q, A any](name string, method wire.Method, do func(*coordinator, context.Context, *Q) (*A, error)) *leaderCall[Q, A] {
 	return &leaderCall[Q, A]{"pipelines.leader_" + name, method, do}
 }
 
 var (
-	callPoll        = newLeaderCall("poll", 0x0920, (*leader).poll)
-	callObserve     = newLeaderCall("observe", 0x0921, (*leader).observe)
-	callRuntimes    = newLeaderCall("runtimes", 0x0922, (*leader).listRuntimes)
-	callProbe       = newLeaderCall("probe", 0x0923, (*leader).runProbe)
-	callFinishProbe = newLeaderCall("finish_probe", 0x0924, (*leader).finishProbe)
-	callCountProbes = newLeaderCall("count_probes", 0x0925, (*leader).countProbes)
+	callPoll        = newLeaderCall("poll", 0x0920, (*coordinator).poll)
+	callObserve     = newLeaderCall("observe", 0x0921, (*coordinator).observe)
+	callRuntimes    = newLeaderCall("runtimes", 0x0922, (*coordinator).listRuntimes)
+	callProbe       = newLeaderCall("probe", 0x0923, (*coordinator).runProbe)
+	callFinishProbe = newLeaderCall("finish_probe", 0x0924, (*coordinator).finishProbe)
+	callCountProbes = newLeaderCall("count_probes", 0x0925, (*coordinator).countProbes)
 )
 
 // ServePeers adds the requests that other nodes forward to the leader.
@@ -102,7 +102,7 @@ func (c *leaderCall[Q, A]) here(ctx context.Context, s *Service, q *Q) (*A, erro
 }
 
 // awaitLeadership bridges the moment between an election and the start of the leader's loop.
-func (s *Service) awaitLeadership(ctx context.Context) (*leader, error) {
+func (s *Service) awaitLeadership(ctx context.Context) (*coordinator, error) {
 	for {
 		if l := s.leader.Load(); l != nil {
 			return l, nil

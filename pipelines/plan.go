@@ -128,7 +128,7 @@ type plan struct {
 
 // planner assigns tasks. Only the leader's loop uses it.
 type planner struct {
-	*leader
+	*coordinator
 	definitions map[string]*definition
 	unresolved  bool // a definition waits for something that has no event
 }
@@ -247,7 +247,7 @@ func (p *planner) newDefinition(ctx context.Context, view *state.View, e *table.
 }
 
 // candidates returns all runtimes. A holder that this leader has not heard from gets a full lease.
-func (l *leader) candidates(entries []*table.Entry) map[table.Holder]*candidate {
+func (l *coordinator) candidates(entries []*table.Entry) map[table.Holder]*candidate {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
@@ -323,7 +323,7 @@ func (p *plan) choose(current table.Holder, d *definition) (best *candidate, rea
 }
 
 // publish hands a plan without moves to the polls.
-func (l *leader) publish(p *plan, definitions map[string]*definition) {
+func (l *coordinator) publish(p *plan, definitions map[string]*definition) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 

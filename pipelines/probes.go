@@ -20,7 +20,7 @@ type probe struct {
 	api.Probe
 	needs   needs
 	bytes   int
-	runtime *runtime // nil until one is chosen; belongs to leader.mu
+	runtime *runtime // nil until one is chosen; belongs to coordinator.mu
 	result  chan *api.ProbeResult
 }
 
@@ -36,7 +36,7 @@ type probeRequest struct {
 	Wait  time.Duration `json:"wait"` // for a suitable runtime
 }
 
-func (l *leader) runProbe(ctx context.Context, q *probeRequest) (*api.ProbeResult, error) {
+func (l *coordinator) runProbe(ctx context.Context, q *probeRequest) (*api.ProbeResult, error) {
 	p := &probe{Probe: q.Probe, bytes: sizeOf(q.Probe), result: make(chan *api.ProbeResult, 1)}
 	if p.Task != nil {
 		p.needs = needsOf(&p.Task.Spec)
@@ -76,7 +76,7 @@ func (l *leader) runProbe(ctx context.Context, q *probeRequest) (*api.ProbeResul
 	}
 }
 
-func (l *leader) addProbe(p *probe) error {
+func (l *coordinator) addProbe(p *probe) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
@@ -91,7 +91,7 @@ func (l *leader) addProbe(p *probe) error {
 	return nil
 }
 
-func (l *leader) removeProbe(p *probe) {
+func (l *coordinator) removeProbe(p *probe) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.probes = slices.DeleteFunc(l.probes, func(other *probe) bool { return other == p })
@@ -99,7 +99,7 @@ func (l *leader) removeProbe(p *probe) {
 }
 
 // isActive reports whether a runtime may be reading the source of a pipeline. The caller holds mu.
-func (l *leader) isActive(pipeline string) bool {
+func (l *coordinator) isActive(pipeline string) bool {
 	for _, r := range l.connectedRuntimes() {
 		if slices.ContainsFunc(r.tasks, func(t api.Task) bool { return t.Pipeline == pipeline && !t.Stopped }) || isBusy(r.reports[taskID{pipeline, 0}].Status.State) {
 			return true
@@ -112,7 +112,7 @@ func isBusy(state string) bool { return state == api.Starting || state == api.Ru
 
 // placeProbe prefers the runtime that holds the pipeline, because it has the same files and network
 // as the task, and otherwise takes the least busy. The caller holds mu.
-func (l *leader) placeProbe(p *probe) bool {
+func (l *coordinator) placeProbe(p *probe) bool {
 	holdsPipeline := func(t api.Task) bool { return p.Task != nil && t.Pipeline == p.Task.Pipeline }
 	for _, r := range l.connectedRuntimes() {
 		if !p.needs.metBy(&r.Runtime) {
@@ -134,7 +134,7 @@ func (l *leader) placeProbe(p *probe) bool {
 }
 
 // finishProbe ignores the result of a probe that has been cancelled.
-func (l *leader) finishProbe(_ context.Context, result *api.ProbeResult) (*operation.Empty, error) {
+func (l *coordinator) finishProbe(_ context.Context, result *api.ProbeResult) (*operation.Empty, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, p := range l.probes {
@@ -146,7 +146,7 @@ func (l *leader) finishProbe(_ context.Context, result *api.ProbeResult) (*opera
 }
 
 // countProbes counts the probes that runtimes with some labels could do.
-func (l *leader) countProbes(_ context.Context, labels *map[string]string) (*int, error) {
+func (l *coordinator) countProbes(_ context.Context, labels *map[string]string) (*int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 

@@ -66,7 +66,7 @@ func Register(reg *state.Registry) { table.Register(reg) }
 type Service struct {
 	deps   Deps
 	cfg    Config
-	leader atomic.Pointer[leader] // nil unless this node leads
+	leader atomic.Pointer[coordinator] // nil unless this node leads
 
 	draining context.Context // ends the requests that wait
 	drain    context.CancelFunc

@@ -75,7 +75,7 @@ func TestStoredJobOverTheLimits(t *testing.T) {
 	view := b.m.View()
 	defer view.Release()
 	run := &table.Run{Version: 1}
-	_, err = (&leader{Service: b.s}).hashKey(view, 1, &table.Head{Rules: rules}, 1, run)
+	_, err = (&scheduler{Service: b.s}).hashKey(view, 1, &table.Head{Rules: rules}, 1, run)
 	require.NoError(t, err)
 
 	a, err := b.s.prepare(view, table.RunKey{Job: 1, Run: 1}, run)

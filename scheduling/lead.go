@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"time"
 
+	"nekoq/internal/leader"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -14,12 +15,10 @@ import (
 	"nekoq/services/watch"
 )
 
-// leader is the loop that decides due times and gives runs out while this node leads.
-type leader struct {
+// scheduler is the loop that decides due times and gives runs out while this node leads.
+type scheduler struct {
 	*Service
 	agenda  *agenda
-	due     *watch.Follower
-	work    *watch.Follower
 	stale   bool // the agenda is to be read anew
 	look    bool // something may have come up for those who wait
 	waiting bool // runs wait
@@ -28,46 +27,37 @@ type leader struct {
 	orphans uint64        // when runs were looked for that nobody can do any more
 }
 
-// lead runs it.
+// lead runs the scheduler for one term.
 func (s *Service) lead(ctx context.Context, _ uint64) {
-	wake := make(chan struct{}, 1)
-	notify := func() {
-		select {
-		case wake <- struct{}{}:
-		default:
-		}
+	l := &scheduler{Service: s, agenda: newAgenda(), stale: true, look: true}
+	loop := leader.Loop{
+		Clock:    s.clock,
+		Interval: s.cfg.Load().Tick,
+		Events:   s.events,
+		Subscriptions: []leader.Subscription{
+			{Topic: table.TopicDue, Handle: l.updateAgenda, Buffer: watch.DefaultBuffer},
+			{Topic: table.TopicWork, Handle: func([]watch.Event, bool) { l.look = true }},
+		},
+		First: leader.Wait(),
 	}
-	l := &leader{Service: s, agenda: newAgenda(), stale: true, look: true}
-	l.due = watch.FollowNotify(s.events, watch.Filter{Topic: table.TopicDue}, 4096, notify)
-	defer l.due.Close()
-	l.work = watch.FollowNotify(s.events, watch.Filter{Topic: table.TopicWork}, 1, notify)
-	defer l.work.Close()
 
-	period := s.cfg.Load().Tick
-	tick := s.clock.NewTicker(period)
-	defer func() { tick.Stop() }()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C():
-			l.look = l.look || l.waiting
-		case <-wake:
+	loop.Run(ctx, func(w leader.Wakeup) leader.Next {
+		if w.Timer && l.waiting {
+			l.look = true
 		}
-		for ctx.Err() == nil && l.pass(ctx) {
+		if l.pass(ctx) {
+			return leader.Again()
 		}
 
-		if next := l.choosePeriod(); next != period {
-			tick.Stop()
-			period, tick = next, s.clock.NewTicker(next)
-		}
-	}
+		loop.Interval = l.choosePeriod()
+		return leader.Wait()
+	})
 }
 
 // idleTick is how often the leader wakes up while nothing is due soon. Changes wake it at once.
 const idleTick = 200 * time.Millisecond
 
-func (l *leader) choosePeriod() time.Duration {
+func (l *scheduler) choosePeriod() time.Duration {
 	tick := l.cfg.Load().Tick
 	if l.stale || l.waiting || l.agenda.hasDueBy(millis(l.clock.Now())+aheadMillis) {
 		return tick
@@ -76,8 +66,7 @@ func (l *leader) choosePeriod() time.Duration {
 }
 
 // pass does once what there is to do, and tells whether there may be more.
-func (l *leader) pass(ctx context.Context) (more bool) {
-	l.follow()
+func (l *scheduler) pass(ctx context.Context) (more bool) {
 	now := millis(l.clock.Now())
 	if l.stale || l.agenda.until < table.HourOf(now)+1 {
 		if err := l.withView(ctx, func(v *state.View) error { return l.agenda.load(v, now, l.stale) }); err != nil {
@@ -107,7 +96,7 @@ const (
 
 // parseAhead parses the schedules and definitions of jobs that are due soon, so that their runs
 // don't wait for it. What fails here fails again then, and is told.
-func (l *leader) parseAhead(ctx context.Context, now uint64) (more bool) {
+func (l *scheduler) parseAhead(ctx context.Context, now uint64) (more bool) {
 	jobs := l.agenda.listAhead(now+aheadMillis, aheadStep)
 	if len(jobs) == 0 {
 		return false
@@ -125,28 +114,15 @@ func (l *leader) parseAhead(ctx context.Context, now uint64) (more bool) {
 	return len(jobs) == aheadStep
 }
 
-// follow takes what has changed from the events.
-func (l *leader) follow() {
-	for {
-		events, missed, err := l.due.Poll()
-		if err != nil || !missed && len(events) == 0 {
-			break
-		}
-		l.stale = l.stale || missed
-		for _, e := range events {
-			l.agenda.set(readJobKey(e.Key), e.Data.(uint64))
-		}
-	}
-	for {
-		events, missed, err := l.work.Poll()
-		if err != nil || !missed && len(events) == 0 {
-			return
-		}
-		l.look = true
+// updateAgenda records the due times that have changed.
+func (l *scheduler) updateAgenda(events []watch.Event, missed bool) {
+	l.stale = l.stale || missed
+	for _, e := range events {
+		l.agenda.set(readJobKey(e.Key), e.Data.(uint64))
 	}
 }
 
-func (l *leader) complain(ctx context.Context, what string, err error) {
+func (l *scheduler) complain(ctx context.Context, what string, err error) {
 	if ctx.Err() == nil {
 		l.log.Warn("jobs: "+what+"; will retry", "error", err)
 	}
@@ -169,7 +145,7 @@ func (s *Service) submit(ctx context.Context, kind command.Kind, payload record.
 }
 
 // fire decides what is due, in one command.
-func (l *leader) fire(ctx context.Context, now uint64) (more bool) {
+func (l *scheduler) fire(ctx context.Context, now uint64) (more bool) {
 	jobs := l.agenda.takeDue(now, table.MaxFire)
 	if len(jobs) == 0 {
 		return false
@@ -224,7 +200,7 @@ func (l *leader) fire(ctx context.Context, now uint64) (more bool) {
 }
 
 // decideJob reads a job and decides its due times.
-func (l *leader) decideJob(v *state.View, route *router, job uint32, now uint64) (f table.Firing, ok bool, err error) {
+func (l *scheduler) decideJob(v *state.View, route *router, job uint32, now uint64) (f table.Firing, ok bool, err error) {
 	head, plan, there, err := table.ReadJob(v, job)
 	if err != nil || !there {
 		return f, false, err
@@ -249,7 +225,7 @@ func (l *leader) decideJob(v *state.View, route *router, job uint32, now uint64)
 }
 
 // hashKey gives what hash routing goes by.
-func (l *leader) hashKey(v *state.View, job uint32, head *table.Head, number uint64, run *table.Run) (string, error) {
+func (l *scheduler) hashKey(v *state.View, job uint32, head *table.Head, number uint64, run *table.Run) (string, error) {
 	if head.Rules.Mode != routeHash {
 		return "", nil
 	}
@@ -268,7 +244,7 @@ func (l *leader) hashKey(v *state.View, job uint32, head *table.Head, number uin
 }
 
 // loseHolders ends the runs of processes that are gone.
-func (l *leader) loseHolders(ctx context.Context) (more bool) {
+func (l *scheduler) loseHolders(ctx context.Context) (more bool) {
 	var gone []uint64
 	err := l.withView(ctx, func(v *state.View) error {
 		table.EachHolder(v, 0, func(id uint64, h *table.Holder) bool {
@@ -294,7 +270,7 @@ func (l *leader) loseHolders(ctx context.Context) (more bool) {
 }
 
 // giveWaiting gives out runs that wait, in one command.
-func (l *leader) giveWaiting(ctx context.Context, now uint64) (more bool) {
+func (l *scheduler) giveWaiting(ctx context.Context, now uint64) (more bool) {
 	var payload table.Give
 	var orphans table.Cancel // parts for a worker that is gone
 	thorough := l.orphans+1000 < now
@@ -359,7 +335,7 @@ func (l *leader) giveWaiting(ctx context.Context, now uint64) (more bool) {
 
 // pickWaiting chooses who gets a run that waits. orphan tells that the only one that may have it
 // is gone.
-func (l *leader) pickWaiting(v *state.View, route *router, k table.RunKey) (picks []uint64, orphan bool, err error) {
+func (l *scheduler) pickWaiting(v *state.View, route *router, k table.RunKey) (picks []uint64, orphan bool, err error) {
 	run, ok, err := table.ReadRun(v, k)
 	if err != nil || !ok {
 		return nil, false, err
@@ -385,7 +361,7 @@ const maxCheckPause = 10 * time.Second
 
 // checkOpen ends runs that take too long, and those whose holder was told to end them and does
 // not answer. It looks at all that are given out, and so less often when these are many.
-func (l *leader) checkOpen(ctx context.Context) {
+func (l *scheduler) checkOpen(ctx context.Context) {
 	began := l.clock.Now()
 	now, grace := millis(began), uint64(l.cfg.Load().KillGrace.Milliseconds())
 

@@ -4,48 +4,37 @@ import (
 	"context"
 	"time"
 
+	"nekoq/internal/leader"
 	"nekoq/mq/internal/table"
 	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
-	"nekoq/services/watch"
 )
 
-// lead brings in what has come up while this node leads: delayed messages, expiry, questions to
-// producers, last deliveries that failed, and rows of what was deleted.
+// lead runs on the leader. It handles delayed and expired messages, status checks with producers,
+// failed last deliveries, and the rows that deletions leave behind.
 func (s *Service) lead(ctx context.Context, _ uint64) {
 	s.tellLeading(true)
 	defer s.tellLeading(false)
-	soon := make(chan struct{}, 1)
-	events := watch.FollowNotify(s.events, watch.Filter{Topic: table.TopicDue}, 1, func() { signal(soon) })
-	defer events.Close()
-	tick := s.clock.NewTicker(s.cfg.Load().Tick)
-	defer tick.Stop()
-	timer := s.clock.NewTimer(s.cfg.Load().Tick)
-	defer timer.Stop()
 
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C():
-		case <-timer.C():
-		case <-soon:
-			if _, _, err := events.Poll(); err != nil {
-				return // the node stops
-			}
-		}
-
-		// The ticks find new duties, and the timer is on time for the next known one.
-		more, next := true, time.Duration(0)
-		for more && ctx.Err() == nil {
-			more, next = s.leadOnce(ctx)
-		}
-		if next > 0 && next <= s.cfg.Load().Tick {
-			timer.Reset(next)
-		}
+	loop := leader.Loop{
+		Clock:         s.clock,
+		Interval:      s.cfg.Load().Tick,
+		Events:        s.events,
+		Subscriptions: []leader.Subscription{{Topic: table.TopicDue}},
+		First:         leader.WaitAtMost(s.cfg.Load().Tick),
 	}
+	loop.Run(ctx, func(leader.Wakeup) leader.Next {
+		switch more, next := s.leadOnce(ctx); {
+		case more:
+			return leader.Again()
+		case next > 0 && next <= s.cfg.Load().Tick: // The next tick could be too late.
+			return leader.WaitAtMost(next)
+		default:
+			return leader.Wait()
+		}
+	})
 }
 
 func (s *Service) tellLeading(leads bool) {

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/leader"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table"
 	"nekoq/mq/webhook"
@@ -142,29 +143,31 @@ func (s *Service) DeleteWebhook(ctx context.Context, r *api.DeleteWebhookRequest
 
 // leadWebhooks runs a sender for each webhook while this node leads.
 func (s *Service) leadWebhooks(ctx context.Context, _ uint64) {
-	changes := watch.Follow(s.events, watch.Filter{Topic: table.TopicTopology}, 0)
-	defer changes.Close()
 	all := senders{running: map[poolKey]*sender{}}
 	defer all.wg.Wait()
 
-	s.runSenders(ctx, &all, nil)
-	for {
-		events, missed, err := changes.Next(ctx)
-		if err != nil {
-			return
-		}
-
-		var changed []poolKey
+	var changed []poolKey
+	noteChanges := func(events []watch.Event, missed bool) {
+		all.current = all.current && !missed
 		for _, e := range events {
 			if change := e.Data.(table.TopologyEvent); change.Kind == "webhook" || change.Kind == "group" && change.Deleted {
 				queue, group, _ := strings.Cut(change.Name, "/")
 				changed = append(changed, poolKey{queue, group})
 			}
 		}
-		if all.current = all.current && !missed; !all.current || len(changed) > 0 {
-			s.runSenders(ctx, &all, changed)
-		}
 	}
+
+	loop := leader.Loop{
+		Events:        s.events,
+		Subscriptions: []leader.Subscription{{Topic: table.TopicTopology, Handle: noteChanges, Buffer: watch.DefaultBuffer}},
+	}
+	loop.Run(ctx, func(leader.Wakeup) leader.Next {
+		if !all.current || len(changed) > 0 {
+			s.runSenders(ctx, &all, changed)
+			changed = nil
+		}
+		return leader.Wait()
+	})
 }
 
 // senders are the senders of one term of leadership.

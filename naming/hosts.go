@@ -6,11 +6,11 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/leader"
 	"nekoq/naming/api"
 	"nekoq/naming/internal/registry"
 	"nekoq/naming/internal/table"
 	"nekoq/services/auth"
-	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
 )
@@ -134,10 +134,11 @@ func (s *Service) DeregisterHost(ctx context.Context, host string) {
 
 // sweepOrphans runs on the leader, for the removals that happened before an upgrade or during an election.
 func (s *Service) sweepOrphans(ctx context.Context, _ uint64) {
-	for ctx.Err() == nil {
+	loop := leader.Loop{Clock: s.clock}
+	loop.Run(ctx, func(leader.Wakeup) leader.Next {
 		s.deregisterOrphans(ctx)
-		_ = clock.Sleep(ctx, s.clock, time.Minute)
-	}
+		return leader.Sleep(time.Minute)
+	})
 }
 
 // deregisterOrphans ends the persistent instances of removed hosts. Earlier versions let a host's key register them.

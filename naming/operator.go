@@ -7,6 +7,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"nekoq/internal/leader"
 	"nekoq/naming/api"
 	"nekoq/naming/internal/registry"
 	"nekoq/naming/internal/table"
@@ -230,30 +231,22 @@ func shownInstance(area string, x *table.Instance) api.Instance {
 // editsEach is how often the leader looks for which decisions there is no instance.
 const editsEach = time.Minute
 
-// sweepEdits runs on the leader. A decision that matches nothing for naming.edits_kept goes.
+// sweepEdits runs on the leader. It deletes the overrides that have matched no instance for naming.edits_kept.
 func (s *Service) sweepEdits(ctx context.Context, _ uint64) {
-	ticker := s.clock.NewTicker(editsEach)
-	defer ticker.Stop()
-
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C():
-		}
-
+	leader.Every(ctx, s.clock, editsEach, func() {
 		if s.Ready(ctx) != nil {
-			continue // what is not known here yet may be there
+			return // This node may not know all instances yet.
 		}
 		p := s.lookForEdits()
 		if len(p.Lost)+len(p.Found)+len(p.Drop) == 0 {
-			continue
+			return
 		}
 
-		if _, err := replica.Submit(replica.AsNode(ctx, "naming"), s.deps.Replica, table.KindNoteEdits, record.Encode(p)); err != nil && ctx.Err() == nil {
+		_, err := replica.Submit(replica.AsNode(ctx, "naming"), s.deps.Replica, table.KindNoteEdits, record.Encode(p))
+		if err != nil && ctx.Err() == nil {
 			s.log.Warn("cannot record which overrides match no instance; retrying later", "error", err, "pause", editsEach)
 		}
-	}
+	})
 }
 
 func (s *Service) lookForEdits() *table.NoteEdits {

@@ -5,6 +5,7 @@ import (
 	"sort"
 	"time"
 
+	"nekoq/internal/leader"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
 	"nekoq/warehouse/internal/table"
@@ -21,15 +22,7 @@ func (s *Service) compactLoop(ctx context.Context, _ uint64) {
 		every = autoLook
 	}
 
-	tick := s.clock.NewTicker(every)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C():
-		}
-
+	leader.Every(ctx, s.clock, every, func() {
 		rev, err := s.compactTarget(ctx)
 		if err == nil && rev > 0 {
 			_, err = s.Compact(ctx, rev)
@@ -37,7 +30,7 @@ func (s *Service) compactLoop(ctx context.Context, _ uint64) {
 		if err != nil && ctx.Err() == nil && !errs.Has(err, errs.Compacted) {
 			s.log.Warn("kv: automatic compaction failed; will retry", "error", err)
 		}
-	}
+	})
 }
 
 // autoLook is how often compact_mode = revision looks.

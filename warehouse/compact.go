@@ -3,6 +3,8 @@ package warehouse
 import (
 	"context"
 
+	"nekoq/internal/leader"
+	"nekoq/internal/sleep"
 	"nekoq/services/replica"
 	"nekoq/warehouse/internal/table"
 )
@@ -23,18 +25,13 @@ func (s *Service) Compact(ctx context.Context, rev uint64) (uint64, error) {
 
 // sweepLoop runs on the leader and removes what compaction gave up.
 func (s *Service) sweepLoop(ctx context.Context, _ uint64) {
-	poll := s.clock.NewTicker(s.cfg.Load().SweepPollInterval)
-	defer poll.Stop()
-	for {
+	loop := leader.Loop{Clock: s.clock, Interval: s.cfg.Load().SweepPollInterval}
+	loop.Run(ctx, func(leader.Wakeup) leader.Next {
 		if s.unswept(ctx) {
 			s.sweep(ctx)
 		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-poll.C():
-		}
-	}
+		return leader.Wait()
+	})
 }
 
 func (s *Service) unswept(ctx context.Context) bool {
@@ -74,22 +71,8 @@ func (s *Service) sweep(ctx context.Context) {
 			s.log.Info("kv: compaction finished", "revision", c.Revision, "rows", rows, "millis", sinceMillis(s.clock, began))
 			return
 		}
-		if !s.pause(ctx) {
+		if !sleep.On(ctx, s.clock, s.cfg.Load().SweepPause) {
 			return
 		}
-	}
-}
-
-func (s *Service) pause(ctx context.Context) bool {
-	if s.cfg.Load().SweepPause == 0 {
-		return ctx.Err() == nil
-	}
-	t := s.clock.NewTimer(s.cfg.Load().SweepPause)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C():
-		return true
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"nekoq/internal/leader"
 	"nekoq/services/errs"
 	"nekoq/warehouse/api"
 	"nekoq/warehouse/internal/table"
@@ -243,11 +244,9 @@ func owned(key []byte, r *table.Record, left *int64) *api.KV {
 
 // alarmLoop tells the log when a mark of the store-wide limit is passed.
 func (s *Service) alarmLoop(ctx context.Context, _ uint64) {
-	tick := s.clock.NewTicker(alarmLook)
-	defer tick.Stop()
-
 	had := 0
-	for {
+	loop := leader.Loop{Clock: s.clock, Interval: alarmLook}
+	loop.Run(ctx, func(leader.Wakeup) leader.Next {
 		if now, err := s.Alarms(ctx); err == nil && len(now) != had {
 			if len(now) > had {
 				a := now[len(now)-1]
@@ -257,13 +256,8 @@ func (s *Service) alarmLoop(ctx context.Context, _ uint64) {
 			}
 			had = len(now)
 		}
-
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C():
-		}
-	}
+		return leader.Wait()
+	})
 }
 
 const alarmLook = time.Second

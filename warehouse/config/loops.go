@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"nekoq/internal/leader"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/replica"
@@ -19,20 +20,8 @@ const again = 200 * time.Millisecond
 // twice, as over a change of leaders, publishes once: it names the schedule that it
 // means, which is gone afterwards.
 func (s *Service) scheduleLoop(ctx context.Context, _ uint64) {
-	for ctx.Err() == nil {
-		rung := s.bell.next()
-		wait := s.fireDue(ctx)
-		if wait == 0 {
-			continue
-		}
-		timer := s.clock.NewTimer(wait)
-		select {
-		case <-ctx.Done():
-		case <-rung:
-		case <-timer.C():
-		}
-		timer.Stop()
-	}
+	loop := leader.Loop{Clock: s.clock, Changed: s.bell.next}
+	loop.Run(ctx, func(leader.Wakeup) leader.Next { return leader.WaitAtMost(s.fireDue(ctx)) })
 }
 
 // longest bounds the wait, so that a clock that is set is noticed.
@@ -78,27 +67,22 @@ func (s *Service) fireDue(ctx context.Context) time.Duration {
 	return 0
 }
 
-// retentionLoop runs on the leader and gives up what is too old, and the reports of
-// nodes that are gone.
+// retentionLoop runs on the leader and deletes old releases.
 func (s *Service) retentionLoop(ctx context.Context, _ uint64) {
-	history := s.clock.NewTicker(s.cfg.Load().RetentionInterval)
-	defer history.Stop()
-	reports := s.clock.NewTicker(staleAfter * s.cfg.Load().ReportInterval)
-	defer reports.Stop()
-	for {
-		var err error
-		select {
-		case <-ctx.Done():
-			return
-		case <-history.C():
-			err = s.prune(ctx)
-		case <-reports.C():
-			err = s.forget(ctx)
-		}
-		if err != nil && ctx.Err() == nil {
+	leader.Every(ctx, s.clock, s.cfg.Load().RetentionInterval, func() {
+		if err := s.prune(ctx); err != nil && ctx.Err() == nil {
 			s.log.Warn("config: failed to remove expired releases; will retry", "error", err)
 		}
-	}
+	})
+}
+
+// staleReportsLoop runs on the leader and deletes the listener reports of nodes that are gone.
+func (s *Service) staleReportsLoop(ctx context.Context, _ uint64) {
+	leader.Every(ctx, s.clock, staleAfter*s.cfg.Load().ReportInterval, func() {
+		if err := s.forget(ctx); err != nil && ctx.Err() == nil {
+			s.log.Warn("config: failed to remove stale listener reports; will retry", "error", err)
+		}
+	})
 }
 
 // Bounds of one step of the retention.

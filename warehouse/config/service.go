@@ -99,6 +99,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 
 	s.replica.OnLeader("scheduled configuration releases", s.scheduleLoop)
 	s.replica.OnLeader("configuration retention", s.retentionLoop)
+	s.replica.OnLeader("stale configuration reports", s.staleReportsLoop)
 	return s, nil
 }
 

@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/leader"
 	"nekoq/services/audit/api"
 	"nekoq/services/audit/internal/table"
 	"nekoq/services/auth"
@@ -43,13 +44,13 @@ type Deps struct {
 type Service struct {
 	deps    Deps
 	cfg     atomic.Pointer[Config]
-	changed chan struct{} // the settings have; capacity 1
+	changed leader.Signal // the settings have changed
 	seen    gathered
 }
 
 // New makes the service. Its work on the leader begins with the leadership.
 func New(d Deps, cfg Config) *Service {
-	s := &Service{deps: d, changed: make(chan struct{}, 1), seen: gathered{wake: make(chan struct{}, 1)}}
+	s := &Service{deps: d, changed: leader.NewSignal(), seen: gathered{wake: make(chan struct{}, 1)}}
 	s.cfg.Store(&cfg)
 	d.Replica.OnLeader("audit", s.lead)
 	return s
@@ -58,10 +59,7 @@ func New(d Deps, cfg Config) *Service {
 // SetConfig takes over new settings.
 func (s *Service) SetConfig(cfg Config) {
 	s.cfg.Store(&cfg)
-	select {
-	case s.changed <- struct{}{}:
-	default:
-	}
+	s.changed.Notify()
 }
 
 // Operations are what the service can do.
@@ -74,19 +72,13 @@ const upkeep = 30 * time.Second
 
 // lead has the whole cluster follow the leader's settings.
 func (s *Service) lead(ctx context.Context, _ uint64) {
-	tick := s.deps.Clock.NewTicker(upkeep)
-	defer tick.Stop()
-	for {
+	loop := leader.Loop{Clock: s.deps.Clock, Interval: upkeep, Signal: s.changed}
+	loop.Run(ctx, func(leader.Wakeup) leader.Next {
 		if err := s.maintain(ctx); err != nil && ctx.Err() == nil {
 			s.deps.Logger.Warn("audit log maintenance failed; retrying", "error", err, "pause", upkeep)
 		}
-		select {
-		case <-tick.C():
-		case <-s.changed:
-		case <-ctx.Done():
-			return
-		}
-	}
+		return leader.Wait()
+	})
 }
 
 func (s *Service) maintain(ctx context.Context) error {

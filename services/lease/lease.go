@@ -21,6 +21,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/internal/leader"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/lease/leasetable"
@@ -175,7 +176,7 @@ func millis(ttl time.Duration) (uint64, error) {
 // came between, the measurement is thrown away and starts anew from now. What has come
 // up ends beside it: however long that takes, the clock loses no time.
 func (s *Service) lead(ctx context.Context, term uint64) {
-	stepped := make(chan struct{}, 1)
+	stepped := leader.NewSignal()
 	var wg sync.WaitGroup
 	wg.Go(func() { s.expire(ctx, stepped) })
 	defer wg.Wait()
@@ -192,31 +193,22 @@ func (s *Service) lead(ctx context.Context, term uint64) {
 	// The leader's clock counts steps of its own time. It goes on only while there are leases.
 	step, _, _ := s.readClock(ctx)
 	since := s.clock.Now() // before the ticker, so that its first tick is measured whole
-	tick := s.clock.NewTicker(s.cfg.Tick)
-	defer tick.Stop()
-
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C():
-		}
-
+	leader.Every(ctx, s.clock, s.cfg.Tick, func() {
 		now := s.clock.Now()
 		at, _ := s.replica.Written(tables...)
 		if idle && at == looked {
 			since = now // there were no leases, and none came
-			continue
+			return
 		}
 
 		seen, leases, err := s.readClock(ctx)
 		if err != nil {
-			continue
+			return
 		}
 		idle, looked = !leases, at
 		if idle || seen != step {
 			step, since = seen, now
-			continue
+			return
 		}
 
 		stepTo, err := s.advance(ctx, step, since, now)
@@ -224,15 +216,11 @@ func (s *Service) lead(ctx context.Context, term uint64) {
 			s.failed(ctx, "advancing the lease clock", err)
 			step, _, _ = s.readClock(ctx)
 			since = s.clock.Now()
-			continue
+			return
 		}
 		step, since = step+1, stepTo
-
-		select {
-		case stepped <- struct{}{}:
-		default:
-		}
-	}
+		stepped.Notify()
+	})
 }
 
 // readClock gives the last step that this node has applied, and whether leases exist or somebody
@@ -275,23 +263,20 @@ func (s *Service) advance(ctx context.Context, after uint64, since, now time.Tim
 // manyLeases is the number of leases in one command from which several commands go at once.
 const manyLeases = 64
 
-// expire proposes, after a step, the end of what has come up.
-func (s *Service) expire(ctx context.Context, stepped <-chan struct{}) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-stepped:
-		}
+// expire revokes the leases that are due after each step of the lease clock.
+func (s *Service) expire(ctx context.Context, stepped leader.Signal) {
+	loop := leader.Loop{Signal: stepped, First: leader.Wait()}
+	loop.Run(ctx, func(leader.Wakeup) leader.Next {
 		for more := s.due(ctx); more && ctx.Err() == nil; {
-			// A command that is full with few leases has large keys, and those go one at a time.
+			// If a few leases fill a command, their keys are large, and commands are proposed one at a time.
 			done := s.expireOnce(ctx)
 			if more = done.More; more && done.Leases >= uint64(min(s.cfg.ExpireBatch, manyLeases)) {
 				s.expireMany(ctx)
 				break
 			}
 		}
-	}
+		return leader.Wait()
+	})
 }
 
 // expireMany keeps several commands under way, so that one is written to the log while

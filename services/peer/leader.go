@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/leader"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/peer/internal/handshake"
@@ -36,27 +37,17 @@ func (s *Service) lead(ctx context.Context, term uint64) {
 	wg.Go(func() { s.watchRoom(ctx) })
 
 	d := driver{Service: s, term: term, caught: map[string]time.Time{}}
-	t := s.clock.NewTicker(min(s.cfg.PingInterval, 200*time.Millisecond))
-	defer t.Stop()
-	for ctx.Err() == nil {
+	loop := leader.Loop{Clock: s.clock, Interval: min(s.cfg.PingInterval, 200*time.Millisecond), Signal: s.kick}
+	loop.Run(ctx, func(leader.Wakeup) leader.Next {
 		if err := d.round(ctx); err != nil && ctx.Err() == nil && s.health.once("round "+err.Error(), s.clock.Now()) {
 			s.log.Warn("cannot reconcile the cluster membership yet", "error", err)
 		}
-		select {
-		case <-t.C():
-		case <-s.kick:
-		case <-ctx.Done():
-		}
-	}
+		return leader.Wait()
+	})
 }
 
-// wake lets the leader's loop go on at once.
-func (s *Service) wake() {
-	select {
-	case s.kick <- struct{}{}:
-	default:
-	}
-}
+// wake makes the leader reconcile the membership at once.
+func (s *Service) wake() { s.kick.Notify() }
 
 // driver is the state of one leadership.
 type driver struct {

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/leader"
 	"nekoq/services/clock"
 	"nekoq/services/doors"
 	"nekoq/services/errs"
@@ -73,7 +74,7 @@ type Service struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	failed chan error
-	kick   chan struct{}
+	kick   leader.Signal
 
 	mu      sync.Mutex // guards stopped, with wg.Add
 	stopped bool
@@ -120,7 +121,7 @@ func New(deps Deps, cfg Config) (*Service, error) {
 		cfg: cfg, deps: deps, nodeID: deps.NodeID, clock: deps.Clock,
 		log: deps.Logger.With("component", "peer"), id: id, peers: peers, static: map[string]string{},
 		mux: wire.NewMux(), guestMux: wire.NewMux(), raftLn: newRaftListener(deps.NodeID), ln: deps.Listener,
-		failed: make(chan error, 1), kick: make(chan struct{}, 1),
+		failed: make(chan error, 1), kick: leader.NewSignal(),
 		links: links{kind: handshake.Calls}, bulk: links{kind: handshake.Bulk},
 		trust: deps.Trust, strangers: strangers{most: cfg.MaxStrangers},
 	}

@@ -3,8 +3,9 @@ package reseal
 import (
 	"context"
 	"errors"
-	"time"
 
+	"nekoq/internal/leader"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
 	"nekoq/services/seal"
@@ -18,25 +19,25 @@ func (l *Loop) MissingKey() *errs.Error { return l.missing.Load() }
 // watchForMissingKey looks at all secrets when this node leads for the first time, and again until all
 // can be read.
 func (l *Loop) watchForMissingKey(ctx context.Context, _ uint64) {
+	if l.readable {
+		return
+	}
 	defer l.missing.Store(nil)
-	for !l.readable {
-		changed := l.deps.Keys.Changed()
+
+	loop := leader.Loop{Clock: clock.System(), Changed: l.deps.Keys.Changed}
+	loop.Run(ctx, func(leader.Wakeup) leader.Next {
 		err := l.openAll(ctx)
 		if !errors.Is(err, seal.ErrNoKey) {
-			l.readable = err == nil // other failures are told to who reads the row
-			return
-		}
-		if l.missing.Swap(errs.From(err)) == nil {
-			l.deps.Logger.Warn("secrets cannot be decrypted because a cluster key is missing; after a restore, add the old cluster's key", "error", errs.From(err))
+			l.readable = err == nil // Other errors are reported to the request that reads the row.
+			return leader.Stop()
 		}
 
-		select {
-		case <-ctx.Done():
-			return
-		case <-changed:
-		case <-time.After(again):
+		if l.missing.Swap(errs.From(err)) == nil {
+			l.deps.Logger.Warn("secrets cannot be decrypted because a cluster key is missing; after a restore, add the old cluster's key",
+				"error", errs.From(err))
 		}
-	}
+		return leader.WaitAtMost(again)
+	})
 }
 
 // openAll has the sources open what the newest key has not sealed, and changes nothing.

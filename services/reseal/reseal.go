@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/leader"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/replica"
@@ -59,20 +61,14 @@ func New(d Deps) *Loop {
 
 func (l *Loop) lead(ctx context.Context, _ uint64) {
 	ctx = replica.AsNode(ctx, "reseal")
-	for {
-		changed := l.deps.Keys.Changed()
-		var retry <-chan time.Time
+	loop := leader.Loop{Clock: clock.System(), Changed: l.deps.Keys.Changed}
+	loop.Run(ctx, func(leader.Wakeup) leader.Next {
 		if err := l.renewAll(ctx); err != nil && ctx.Err() == nil {
 			l.deps.Logger.Warn("cannot re-encrypt secrets with the newest cluster key; retrying", "error", err)
-			retry = time.After(again)
+			return leader.WaitAtMost(again)
 		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-changed:
-		case <-retry:
-		}
-	}
+		return leader.Wait()
+	})
 }
 
 // renewAll goes over all secrets until nothing is left that an older key sealed.

@@ -104,17 +104,17 @@ var placeholder = regexp.MustCompile(`\{\d*\}`)
 func placeholders(text string) []string { return placeholder.FindAllString(text, -1) }
 
 var (
-	callsMany = regexp.MustCompile(`\bmany\([^'"` + "`" + `]*'((?:[^'\\]|\\.)*)',\s*'((?:[^'\\]|\\.)*)'`)
-	callsT    = regexp.MustCompile("(?:^|[^A-Za-z0-9_$.])t`")
-	comment   = regexp.MustCompile(`(?m)^\s*//.*$`)
-	server    = regexp.MustCompile(`(?m)^// server says: (.*)$`)
+	callsMany  = regexp.MustCompile(`\bmany\([^'"` + "`" + `]*'((?:[^'\\]|\\.)*)',\s*'((?:[^'\\]|\\.)*)'`)
+	callsT     = regexp.MustCompile("(?:^|[^A-Za-z0-9_$.])t`")
+	comment    = regexp.MustCompile(`(?m)^\s*//.*$`)
+	serverSays = regexp.MustCompile(`(?m)^// server says: (.*)$`)
 )
 
 // textsOf gives the texts of a module: those of t`…`, the second form of many(…), and the
 // words that the server says and the page names in a line "// server says: one, two".
 func textsOf(source string) []string {
 	var texts []string
-	for _, line := range server.FindAllStringSubmatch(source, -1) {
+	for _, line := range serverSays.FindAllStringSubmatch(source, -1) {
 		texts = append(texts, strings.Split(line[1], ", ")...)
 	}
 	source = comment.ReplaceAllString(source, "")

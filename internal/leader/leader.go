@@ -6,6 +6,7 @@
 //
 // A service runs its loop in the function that it passes to replica.Leadership.OnLeader. That
 // function's context ends with the leadership, and its variables hold the state of one term.
+// Run itself does not check who leads, so it also serves a loop that runs on every node.
 // Steps and event handlers run on the goroutine that calls Run.
 package leader
 

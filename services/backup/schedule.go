@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/leader"
 	"nekoq/services/backup/api"
 	"nekoq/services/backup/archive"
 	"nekoq/services/datafile"
@@ -32,10 +33,9 @@ const (
 
 // keepFolder writes a backup whenever one is due and this node is the one to do it.
 func (s *Service) keepFolder() {
-	tick := s.Clock.NewTicker(folderPoll)
-	defer tick.Stop()
 	var tried time.Time
-	for {
+	loop := leader.Loop{Clock: s.Clock, Interval: folderPoll}
+	loop.Run(s.ctx, func(leader.Wakeup) leader.Next {
 		now := s.Clock.Now().UTC()
 		cfg := s.cfg.Load()
 		switch {
@@ -48,13 +48,8 @@ func (s *Service) keepFolder() {
 				s.Logger.Error("backup failed; retrying", "folder", cfg.Dir, "error", err, "pause", retryAfter)
 			}
 		}
-
-		select {
-		case <-tick.C():
-		case <-s.ctx.Done():
-			return
-		}
-	}
+		return leader.Wait()
+	})
 }
 
 // writes tells whether this node is the one that writes into the folder.

@@ -204,7 +204,7 @@ func (s *Service) Watch(ctx context.Context, r *api.AppRef) (operation.Source[ap
 	}
 
 	w := &appWatch{service: s, key: r.String()}
-	w.changes = follow(s.Events, 1, watch.Filter{Topic: table.TopicApps, Start: []byte(w.key)}, watch.Filter{Topic: table.TopicHosts})
+	w.changes = follow(s.Events, watch.Filter{Topic: table.TopicApps, Start: []byte(w.key)}, watch.Filter{Topic: table.TopicHosts})
 	var err error
 	if w.first, err = s.status(ctx, replica.Linearizable, w.key); err != nil {
 		w.Close()
@@ -229,7 +229,7 @@ func (w *appWatch) Next(ctx context.Context) (*api.App, error) {
 	// The state is read before each wait, because an earlier call may have ended between the two.
 	for {
 		permissions := w.service.Owners.Changed()
-		if _, _, err := w.changes.poll(); err != nil {
+		if err := w.changes.drain(); err != nil {
 			return nil, err
 		}
 		app, err := w.service.status(ctx, replica.Stale, w.key)
@@ -255,10 +255,10 @@ func (w *appWatch) Close() { w.changes.close() }
 // changes follows several topics at once.
 type changes struct {
 	followers []*watch.Follower
-	ready     chan struct{} // receives when poll may have events
+	ready     chan struct{} // receives when there may be new events
 }
 
-func follow(events watch.Source, buffer int, filters ...watch.Filter) *changes {
+func follow(events watch.Source, filters ...watch.Filter) *changes {
 	c := &changes{ready: make(chan struct{}, 1)}
 	notify := func() {
 		select {
@@ -267,26 +267,25 @@ func follow(events watch.Source, buffer int, filters ...watch.Filter) *changes {
 		}
 	}
 	for _, f := range filters {
-		c.followers = append(c.followers, watch.FollowNotify(events, f, buffer, notify))
+		c.followers = append(c.followers, watch.FollowNotify(events, f, 1, notify))
 	}
 	return c
 }
 
-// poll returns the events so far, and whether some were lost.
-func (c *changes) poll() (all []watch.Event, missed bool, err error) {
+// drain discards the events so far.
+func (c *changes) drain() error {
 	for _, f := range c.followers {
 		for {
-			events, lost, err := f.Poll()
+			events, missed, err := f.Poll()
 			if err != nil {
-				return nil, false, err
+				return err
 			}
-			if len(events) == 0 && !lost {
+			if len(events) == 0 && !missed {
 				break
 			}
-			all, missed = append(all, events...), missed || lost
 		}
 	}
-	return all, missed, nil
+	return nil
 }
 
 func (c *changes) close() {

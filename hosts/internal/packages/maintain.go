@@ -10,9 +10,9 @@ import (
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/table"
 	"nekoq/internal/backoff"
+	"nekoq/internal/leader"
 	"nekoq/services/replica"
 	"nekoq/services/state"
-	"nekoq/services/watch"
 )
 
 const (
@@ -21,56 +21,32 @@ const (
 	maxPause = 10 * time.Minute
 )
 
-func (s *Service) wakeMaintenance() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
+func (s *Service) wakeMaintenance() { s.wake.Notify() }
 
 // maintain keeps the files of this node in step with the rows. Without packages it runs no timer.
 func (s *Service) maintain() {
-	changes := watch.FollowNotify(s.Events, watch.Filter{Topic: table.TopicPackages}, 64, s.wakeMaintenance)
-	defer changes.Close()
 	pause := min(s.opts.Grace/4, maxPause)
-	timer := s.Clock.NewTimer(pause)
-	defer timer.Stop()
-
 	retry := backoff.Backoff{Min: firstRetry, Max: pause}
-	for {
-		if !discardEvents(changes) {
-			return
-		}
+	loop := leader.Loop{
+		Clock:         s.Clock,
+		Events:        s.Events,
+		Subscriptions: []leader.Subscription{{Topic: table.TopicPackages, Buffer: 64}},
+		Signal:        s.wake,
+	}
 
+	loop.Run(s.ctx, func(leader.Wakeup) leader.Next {
 		idle, err := s.reconcile(s.Clock.Now().Add(-s.opts.Grace))
-		switch {
-		case err != nil:
+		if err != nil {
 			s.Logger.Debug("package maintenance is incomplete", "error", err)
-			timer.Reset(retry.Next())
-		case idle:
-			timer.Stop()
-			retry.Reset()
-		default:
-			timer.Reset(pause)
-			retry.Reset()
+			return leader.WaitAtMost(retry.Next())
 		}
 
-		select {
-		case <-s.wake:
-		case <-timer.C():
-		case <-s.ctx.Done():
-			return
+		retry.Reset()
+		if idle {
+			return leader.Wait()
 		}
-	}
-}
-
-// discardEvents empties a subscription, and returns false if it is closed.
-func discardEvents(f *watch.Follower) bool {
-	for {
-		if events, missed, err := f.Poll(); err != nil || len(events) == 0 && !missed {
-			return err == nil
-		}
-	}
+		return leader.WaitAtMost(pause)
+	})
 }
 
 // reconcile removes what has been unused since the cutoff, and then copies what is missing.

@@ -18,6 +18,7 @@ import (
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
+	"nekoq/internal/leader"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -50,7 +51,7 @@ type Service struct {
 	openCopy func(ctx context.Context, q *api.CopyRequest) (operation.Source[api.PackageChunk], error)
 	flights  singleflight.Group
 
-	wake    chan struct{} // tells the maintenance loop that there is something to look after
+	wake    leader.Signal // tells the maintenance loop that there is something to look after
 	missing int           // packages that its last pass could not copy
 	ctx     context.Context
 	stop    context.CancelFunc
@@ -84,7 +85,7 @@ func newMetrics(reg prometheus.Registerer) metrics {
 
 // New starts the service. Close stops it.
 func New(d platform.Deps, o Options) *Service {
-	s := &Service{Deps: d, opts: o, store: newStore(d.Dir, d.Clock), metrics: newMetrics(d.Metrics), wake: make(chan struct{}, 1)}
+	s := &Service{Deps: d, opts: o, store: newStore(d.Dir, d.Clock), metrics: newMetrics(d.Metrics), wake: leader.NewSignal()}
 	s.uploads = loadUploads(s.store)
 	s.ctx, s.stop = context.WithCancel(platform.AsNode(context.Background()))
 

@@ -3,8 +3,7 @@ import {html, useState} from '../lib/preact.js';
 import {go} from '../ui/address.js';
 import {Answer, Badge, Confirm, Field, Problem, When} from '../ui/parts.js';
 import {call, useAction, useGet} from '../ui/server.js';
-import {t} from '../ui/text.js';
-import {DeleteGenerators} from './ids.js';
+import {many, t} from '../ui/text.js';
 
 export const pathOfGenerator = (name) => '/v1/numgen/generators/' + encodeURIComponent(name);
 
@@ -50,4 +49,13 @@ function Change({generator, close}) {
 		${generator.kind === 'segment' && [
 			step('min_step', t`Minimum segment size`), step('max_step', t`Maximum segment size`),
 		]}<//>`;
+}
+
+// DeleteGenerators is also the question on a generator's own page.
+export function DeleteGenerators({generators, done, close}) {
+	const one = generators.length === 1, word = one ? generators[0].name : String(generators.length);
+	const title = one ? t`Delete ${word}?` : many(generators.length, 'Delete 1 generator?', 'Delete {} generators?');
+	return html`<${Confirm} danger title=${title} verb=${t`Delete`} word=${word} close=${close}
+		action=${() => Promise.all(generators.map((g) => call('DELETE', pathOfGenerator(g.name)))).then(() => { done(); return {}; })}>
+		<p>${t`Requests for its IDs are rejected, or create a new generator with the same name.`}</p><//>`;
 }

@@ -3,12 +3,12 @@ import {html, useState} from '../lib/preact.js';
 import {go} from '../ui/address.js';
 import {Chart} from '../ui/chart.js';
 import {List} from '../ui/list.js';
-import {Badge, Confirm, Tabs, When} from '../ui/parts.js';
-import {call, useGet} from '../ui/server.js';
-import {many, num, t} from '../ui/text.js';
+import {Badge, Tabs, When} from '../ui/parts.js';
+import {useGet} from '../ui/server.js';
+import {num, t} from '../ui/text.js';
 import {CreateGenerator, sampleOf} from './ids-create.js';
 import {Decode} from './ids-decode.js';
-import {Generator, pathOfGenerator} from './ids-generator.js';
+import {DeleteGenerators, Generator} from './ids-generator.js';
 
 export default function Ids({url, rest}) {
 	const [tab = '', name] = rest, base = '/portal/ids', [creating, create] = useState(false);
@@ -40,15 +40,6 @@ function Generators({url}) {
 				open=${(g) => go('/portal/ids/generators/' + encodeURIComponent(g.name))} actions=${[destroy]}
 				empty=${t`No generators yet. Create one here, or request IDs under a new name from a client.`} /></section>
 		${asked && html`<${DeleteGenerators} ...${asked} close=${() => ask(null)} />`}`;
-}
-
-// DeleteGenerators is also the question on a generator's own page.
-export function DeleteGenerators({generators, done, close}) {
-	const one = generators.length === 1, word = one ? generators[0].name : String(generators.length);
-	const title = one ? t`Delete ${word}?` : many(generators.length, 'Delete 1 generator?', 'Delete {} generators?');
-	return html`<${Confirm} danger title=${title} verb=${t`Delete`} word=${word} close=${close}
-		action=${() => Promise.all(generators.map((g) => call('DELETE', pathOfGenerator(g.name)))).then(() => { done(); return {}; })}>
-		<p>${t`Requests for its IDs are rejected, or create a new generator with the same name.`}</p><//>`;
 }
 
 function Rate() {

@@ -1,5 +1,6 @@
 // What all pages of jobs know: addresses, and how states, times and schedules are said.
 import {html} from '../lib/preact.js';
+import {When} from '../ui/parts.js';
 import {language, moment, num, t} from '../ui/text.js';
 
 export const api = '/v1/scheduling', base = '/portal/jobs';
@@ -63,3 +64,12 @@ export function wallTime(time, zone = 'UTC', withSeconds = hasSeconds([time])) {
 	const second = withSeconds ? '2-digit' : undefined;
 	return new Date(time).toLocaleString(locale, {timeZone: zone, weekday: 'short', day: 'numeric', month: 'short', year: 'numeric', hour: '2-digit', minute: '2-digit', second});
 }
+
+// isZone is false for a name that is still being typed; formatting a time in it would throw.
+function isZone(timeZone) {
+	try { return Boolean(new Intl.DateTimeFormat('en', {timeZone})); } catch { return false; }
+}
+
+export const Times = ({times, zone}) => times && isZone(zone) && html`<ol class="times">${times.map((due) => html`<li><span>${wallTime(due.at, zone, hasSeconds(times.map((one) => one.at)))}</span>
+	<span class="soft"><${When} at=${due.at} />${due.moved && ' · ' + t`shifted by daylight saving time`}</span></li>`)}
+	${!times.length && html`<li class="soft">${t`No upcoming runs.`}</li>`}</ol>`;

@@ -4,8 +4,7 @@ import {draft, go} from '../ui/address.js';
 import {Field, Problem} from '../ui/parts.js';
 import {call, useAction, useCheck, useGet} from '../ui/server.js';
 import {language, t} from '../ui/text.js';
-import {api, base, jobLink, jobPath} from './jobs-data.js';
-import {Times} from './jobs-job.js';
+import {api, base, jobLink, jobPath, Times} from './jobs-data.js';
 import {Pairs, Target} from './jobs-target.js';
 
 const here = Intl.DateTimeFormat().resolvedOptions().timeZone;

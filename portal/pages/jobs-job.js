@@ -6,7 +6,7 @@ import {List} from '../ui/list.js';
 import {Answer, Badge, Confirm, Owner, Tabs, When} from '../ui/parts.js';
 import {call, useAction, useCheck, useGet} from '../ui/server.js';
 import {language, many, num, t} from '../ui/text.js';
-import {api, base, fullName, hasSeconds, isBad, isLate, jobLink, jobPath, secondsOf, State, stateWord, took, tookText, wallTime, zoneOf} from './jobs-data.js';
+import {api, base, fullName, isBad, isLate, jobLink, jobPath, secondsOf, State, stateWord, Times, took, tookText, zoneOf} from './jobs-data.js';
 import {Edit} from './jobs-edit.js';
 import {Backfill, RunNow} from './jobs-actions.js';
 import {kindOf} from './jobs-timeline.js';
@@ -76,15 +76,6 @@ function Next({job}) {
 	return html`<section><h2>${next?.words ?? t`Schedule`}</h2><${Times} times=${next?.times} zone=${schedule.zone} />
 		${job.state.paused && html`<p class="soft">${t`The job is paused: these runs will be skipped.`}</p>`}</section>`;
 }
-
-// isZone is false for a name that is still being typed; formatting a time in it would throw.
-function isZone(timeZone) {
-	try { return Boolean(new Intl.DateTimeFormat('en', {timeZone})); } catch { return false; }
-}
-
-export const Times = ({times, zone}) => times && isZone(zone) && html`<ol class="times">${times.map((due) => html`<li><span>${wallTime(due.at, zone, hasSeconds(times.map((one) => one.at)))}</span>
-	<span class="soft"><${When} at=${due.at} />${due.moved && ' · ' + t`shifted by daylight saving time`}</span></li>`)}
-	${!times.length && html`<li class="soft">${t`No upcoming runs.`}</li>`}</ol>`;
 
 const choices = () => [['', t`All`], ['bad', t`Failed only`], ['skipped', t`Skipped only`]];
 

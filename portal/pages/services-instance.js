@@ -3,8 +3,7 @@ import {html, useState} from '../lib/preact.js';
 import {Answer, Confirm, Dialog, Table, When} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {t} from '../ui/text.js';
-import {Decided, Status} from './services-parts.js';
-import {History} from './services-service.js';
+import {Decided, History, Status} from './services-parts.js';
 
 export function Instance({list, path, of, id, decide, close}) {
 	const instances = useGet(list, {of: 'services'}), find = (d) => d.instances?.find((i) => i.id === id), [asked, ask] = useState(false);

@@ -1,6 +1,7 @@
 // What several pages of services show.
 import {html} from '../lib/preact.js';
-import {Badge, Dot} from '../ui/parts.js';
+import {Answer, Badge, Dot, Table, When} from '../ui/parts.js';
+import {useGet} from '../ui/server.js';
 import {num, t, translate} from '../ui/text.js';
 
 export const addressOf = ({name, area}) => `/portal/services/${encodeURIComponent(name)}?area=${encodeURIComponent(area)}`;
@@ -38,3 +39,12 @@ export const hostPort = (i) => {
 	const host = i.addresses?.[0] ?? '';
 	return (host.includes(':') ? `[${host}]` : host) + (portOf(i) && ':' + portOf(i));
 };
+
+// History is what the node that answers has seen, the newest first.
+export function History({path, of, id = ''}) {
+	const history = useGet(`${path}/history?${of}${id && '&id=' + encodeURIComponent(id)}`, {of: 'services'});
+	return html`<${Answer} of=${history} none=${(d) => !d.changes?.length} empty=${t`No changes since this node started.`}>${(d) => html`
+		<${Table} label=${t`History`} rows=${d.changes} columns=${[[t`Time`, (c) => html`<${When} at=${c.time} />`],
+			...id ? [] : [[t`Instance`, (c) => html`<span class="mono">${c.id}</span>`]],
+			[t`Status`, (c) => html`<${Status} of=${c} />`], [t`Reason`, (c) => c.reason]]} />`}<//>`;
+}

@@ -1,13 +1,13 @@
 // A service: its instances, what became of them, who uses it, and what is said of it.
 import {html, useState} from '../lib/preact.js';
 import {List} from '../ui/list.js';
-import {Answer, Dot, Table, Tabs, When} from '../ui/parts.js';
+import {Answer, Dot, Tabs} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
 import {many, num, t} from '../ui/text.js';
 import {UsedBy} from './services-callers.js';
 import {Decide} from './services-decide.js';
 import {Instance} from './services-instance.js';
-import {Decided, Status, hostPort, pathOfService} from './services-parts.js';
+import {Decided, History, Status, hostPort, pathOfService} from './services-parts.js';
 import {Register} from './services-register.js';
 import {Settings} from './services-settings.js';
 
@@ -55,13 +55,4 @@ function Instances({url, list, path, of}) {
 				{name: t`Bring online`, run: decide('online')}, {name: t`Weight …`, run: decide('weight')}]} />
 		${open && html`<${Instance} list=${list} path=${path} of=${of} id=${open} decide=${decide} close=${() => show('')} />`}
 		${asked && html`<${Decide} path=${path} of=${of} ...${asked} close=${() => ask(null)} />`}`;
-}
-
-// History is what the node that answers has seen, the newest first.
-export function History({path, of, id = ''}) {
-	const history = useGet(`${path}/history?${of}${id && '&id=' + encodeURIComponent(id)}`, {of: 'services'});
-	return html`<${Answer} of=${history} none=${(d) => !d.changes?.length} empty=${t`No changes since this node started.`}>${(d) => html`
-		<${Table} label=${t`History`} rows=${d.changes} columns=${[[t`Time`, (c) => html`<${When} at=${c.time} />`],
-			...id ? [] : [[t`Instance`, (c) => html`<span class="mono">${c.id}</span>`]],
-			[t`Status`, (c) => html`<${Status} of=${c} />`], [t`Reason`, (c) => c.reason]]} />`}<//>`;
 }

@@ -1,12 +1,26 @@
 // Conversions between JavaScript values and the REST API's requests and responses.
 
+import type { IncomingHttpHeaders } from "node:http";
+
 import { classOf, type Code, NekoQError, UnavailableError } from "./errors.js";
 import { type OperationName, OPERATIONS } from "./generated.js";
-import type { HttpRequest, HttpResponse } from "./http.js";
 import { parseDuration } from "./time.js";
 
 /** Text, which is stored as UTF-8, or bytes. */
 export type Data = string | Uint8Array;
+
+export interface HttpRequest {
+  method: string;
+  path: string;
+  headers: Record<string, string>;
+  body: string | Uint8Array | undefined;
+}
+
+export interface HttpResponse {
+  status: number;
+  headers: IncomingHttpHeaders;
+  body: Buffer;
+}
 
 export interface EncodedRequest extends HttpRequest {
   acceptsKey: boolean;

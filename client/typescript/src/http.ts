@@ -4,22 +4,10 @@ import http from "node:http";
 import https from "node:https";
 import { urlToHttpOptions } from "node:url";
 
+import type { HttpRequest, HttpResponse } from "./encoding.js";
 import { NekoQError, TLSError, TooLargeError, UnavailableError } from "./errors.js";
 import type { Settings } from "./settings.js";
 import { startTimer } from "./time.js";
-
-export interface HttpRequest {
-  method: string;
-  path: string;
-  headers: Record<string, string>;
-  body: string | Uint8Array | undefined;
-}
-
-export interface HttpResponse {
-  status: number;
-  headers: http.IncomingHttpHeaders;
-  body: Buffer;
-}
 
 /** A connection failed after the request may have been sent. */
 export class NoResponseError extends UnavailableError {}

@@ -3,10 +3,10 @@
 import { randomInt, randomUUID } from "node:crypto";
 import { setMaxListeners } from "node:events";
 
-import { decodeBody, decodeError, type EncodedRequest, encodeRequest } from "./encoding.js";
+import { decodeBody, decodeError, type EncodedRequest, encodeRequest, type HttpResponse } from "./encoding.js";
 import { ClosedError, hasCode, isTransient, type NekoQError, OutcomeUnknownError, UnavailableError } from "./errors.js";
 import type { AccessToken, OperationName, Operations, Session } from "./generated.js";
-import { Endpoint, type HttpResponse, NoResponseError } from "./http.js";
+import { Endpoint, NoResponseError } from "./http.js";
 import { headerValue, type Settings } from "./settings.js";
 import { Backoff, type Duration, milliseconds, race, sleep } from "./time.js";
 

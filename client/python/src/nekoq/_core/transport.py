@@ -12,7 +12,7 @@ import time
 import weakref
 from collections import deque
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
 from ..errors import (
     ClosedError,
@@ -26,9 +26,6 @@ from .encoding import Request, decode_body, decode_error, encode_request, parse_
 from .http import Connection, Response
 from .runtime import Monitor, Runtime, sleep
 from .settings import Endpoint, Settings, header_value
-
-if TYPE_CHECKING:
-    from .background import Background
 
 log = logging.getLogger("nekoq")
 
@@ -51,6 +48,16 @@ class _NoResponseError(UnavailableError):
     """A connection failed after the request may have been sent."""
 
 
+class Stoppable(Protocol):
+    """A background loop that uses a transport, and must be closed before it."""
+
+    _serves: bool
+
+    def stop(self) -> None: ...
+
+    async def close(self) -> None: ...
+
+
 class Transport:
     def __init__(self, runtime: Runtime, settings: Settings) -> None:
         self.runtime = runtime
@@ -67,7 +74,7 @@ class Transport:
     def reset_process_state(self) -> None:
         """Start afresh. The child of a fork must not use its parent's connections or leases."""
         self.state = Monitor(self.runtime)
-        self.background: set[Background] = set()
+        self.background: set[Stoppable] = set()
         self.failure: BaseException | None = None  # of a consumer or worker
         self._idle = {endpoint: deque[Connection]() for endpoint in self.settings.endpoints}
         self._logging_in = False

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/backoff"
 	"nekoq/naming/internal/registry"
 )
 
@@ -129,6 +130,6 @@ func (f *follow) in(now time.Time, shortest time.Duration) time.Duration {
 	if left := f.last.Add(f.pause).Sub(now); left > 0 {
 		return left
 	}
-	f.pause = min(2*f.pause, longestPause)
+	f.pause = backoff.Delay(f.pause, longestPause, 1)
 	return 0
 }

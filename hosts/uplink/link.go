@@ -19,6 +19,7 @@ import (
 	"nekoq/hosts/enrol"
 	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
+	"nekoq/internal/backoff"
 	"nekoq/internal/leader"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
@@ -64,7 +65,8 @@ func (s *Service) startLink(ctx context.Context) (stop func()) {
 // stayConnected opens one session after another, each on the parent's next node.
 func (s *Service) stayConnected(ctx context.Context) {
 	var logged errs.Code // so that a lasting failure is logged once
-	for turn, pause := rand.IntN(1<<16), minReconnect; ; turn, pause = turn+1, min(2*pause, maxReconnect) {
+	retry := backoff.Backoff{Min: minReconnect, Max: maxReconnect}
+	for turn := rand.IntN(1 << 16); ; turn++ {
 		row, err := s.read(ctx, replica.Stale)
 		if err == nil && row.Parent == nil {
 			return
@@ -74,7 +76,8 @@ func (s *Service) stayConnected(ctx context.Context) {
 			err = session.explain(session.run(ctx, turn))
 			s.setStatus(linkStatus{revision: row.Parent.Revision, err: err})
 			if session.healthy {
-				pause, logged = minReconnect, ""
+				retry.Reset()
+				logged = ""
 			}
 		}
 
@@ -82,7 +85,7 @@ func (s *Service) stayConnected(ctx context.Context) {
 			s.Logger.Warn("no connection to the parent cluster; will retry", "reason", err)
 			logged = code
 		}
-		if !s.Sleep(ctx, pause/2+rand.N(pause/2)) {
+		if !s.Sleep(ctx, backoff.Jitter(retry.Next())) {
 			return
 		}
 	}

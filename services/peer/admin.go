@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -96,7 +97,7 @@ func (s *Service) removeHere(ctx context.Context, req removeOrder) (api.Done, er
 		if now, ok := s.refresh().Members[m.ID]; !ok || now.Incarnation != m.Incarnation {
 			return out, nil
 		}
-		if !s.pause(ctx, s.cfg.RedialMin) {
+		if !sleep.On(ctx, s.clock, s.cfg.RedialMin) {
 			return out, errs.New(errs.OutcomeUnknown, "node %s is still being removed; check the cluster status", m.ID)
 		}
 	}
@@ -172,7 +173,7 @@ func (s *Service) transferHere(ctx context.Context, req api.TransferRequest) (ap
 			out.LeaderID = leader
 			return out, nil
 		}
-		if !s.pause(ctx, s.cfg.RedialMin) {
+		if !sleep.On(ctx, s.clock, s.cfg.RedialMin) {
 			return out, errs.New(errs.OutcomeUnknown, "leadership was transferred, but no new leader is known yet")
 		}
 	}

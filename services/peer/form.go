@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"nekoq/internal/backoff"
+	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 	"nekoq/services/peer/internal/handshake"
 	"nekoq/services/peer/internal/identity"
@@ -110,7 +111,7 @@ func (s *Service) firstStart() error {
 
 		s.waitsFor("first start: waiting for %s (have %d of %d nodes; a majority is enough after %s)",
 			strings.Join(p.silent, ", "), p.answers, len(s.peers), s.cfg.BootstrapWait)
-		if !s.pause(s.forming, min(s.cfg.RedialMax, 200*time.Millisecond)) {
+		if !sleep.On(s.forming, s.clock, min(s.cfg.RedialMax, 200*time.Millisecond)) {
 			return s.forming.Err()
 		}
 	}
@@ -218,7 +219,7 @@ func (s *Service) join() error {
 		}
 
 		s.waitsFor("joining: no node in cluster.join has admitted this node yet: %v", last)
-		if !s.pause(s.forming, retry.Next()) {
+		if !sleep.On(s.forming, s.clock, retry.Next()) {
 			return s.forming.Err()
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 	"nekoq/services/peer/api"
 	"nekoq/services/state"
@@ -162,7 +163,7 @@ const (
 )
 
 func (s *Service) hashLoop(ctx context.Context) {
-	for s.pause(ctx, s.cfg.HashInterval) {
+	for sleep.On(ctx, s.clock, s.cfg.HashInterval) {
 		_, inUse := s.at.Store.Sizes()
 		share := float64(s.cfg.HashInterval) / float64(allContentIn)
 		part := s.hashes.nextPart(max(leastPart, int64(float64(inUse)*share)))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 	"nekoq/services/peer/api"
 	"nekoq/services/wire"
@@ -130,7 +131,7 @@ func onLeader[In, Out any](ctx context.Context, s *Service, m wire.Method, in In
 			}
 			return out, again, err
 		}
-		if !s.pause(ctx, s.cfg.RedialMin) {
+		if !sleep.On(ctx, s.clock, s.cfg.RedialMin) {
 			return out, again, err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/auth"
 	"nekoq/services/peer/internal/handshake"
 	"nekoq/services/wire"
@@ -174,7 +175,7 @@ func (s *Service) acceptLoop() {
 				return
 			}
 			s.log.Warn("accepting a node-to-node connection failed", "error", err)
-			if !s.pause(s.ctx, 50*time.Millisecond) { // out of file descriptors, most likely
+			if !sleep.On(s.ctx, s.clock, 50*time.Millisecond) { // out of file descriptors, most likely
 				return
 			}
 			continue

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/peer/api"
 )
 
@@ -80,7 +81,7 @@ func (s *Service) disk() *api.Disk {
 func (s *Service) watchRoom(ctx context.Context) {
 	defer s.noRoom.Store(nil)
 	var since time.Time // without room, zero while there is
-	for s.pause(ctx, s.cfg.PingInterval/2) {
+	for sleep.On(ctx, s.clock, s.cfg.PingInterval/2) {
 		d, now := s.disk(), s.clock.Now()
 		if d == nil || !d.Full {
 			since = time.Time{}
@@ -96,7 +97,7 @@ func (s *Service) watchRoom(ctx context.Context) {
 		}
 
 		if !s.giveRoom(ctx, d) {
-			s.pause(ctx, min(roomPause, 5*s.cfg.PingInterval))
+			sleep.On(ctx, s.clock, min(roomPause, 5*s.cfg.PingInterval))
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/peer/internal/handshake"
@@ -150,7 +151,7 @@ func (s *Service) serveJoin(c net.Conn) {
 // retire closes a connection when the calls on it have ended.
 func (s *Service) retire(c *wire.Conn) {
 	late := s.clock.Now().Add(s.cfg.CallTimeout)
-	for c.Pending() > 0 && s.clock.Now().Before(late) && s.pause(s.ctx, s.cfg.RedialMin) {
+	for c.Pending() > 0 && s.clock.Now().Before(late) && sleep.On(s.ctx, s.clock, s.cfg.RedialMin) {
 	}
 	c.Close()
 }
@@ -281,7 +282,7 @@ func (s *Service) leavePlain() {
 			}
 		}
 	}
-	if s.pause(s.ctx, time.Duration(turn)*100*time.Millisecond) {
+	if sleep.On(s.ctx, s.clock, time.Duration(turn)*100*time.Millisecond) {
 		s.conns.cut(raft)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 	"nekoq/services/peer/api"
 	"nekoq/services/peer/internal/table"
@@ -317,7 +318,7 @@ func (s *Service) changeTrustHere(ctx context.Context, o securityOrder) (out api
 	defer s.inviting.Unlock()
 	for {
 		// The leader's own loop may have taken a step of an earlier change in the same moment.
-		if out, err = s.tryChange(ctx, o); !errs.Has(err, errs.RevisionMismatch) || !s.pause(ctx, s.cfg.RedialMin) {
+		if out, err = s.tryChange(ctx, o); !errs.Has(err, errs.RevisionMismatch) || !sleep.On(ctx, s.clock, s.cfg.RedialMin) {
 			return out, err
 		}
 	}

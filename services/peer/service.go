@@ -264,18 +264,6 @@ func (s *Service) goes(f func()) bool {
 	return true
 }
 
-// pause waits; false when ctx ended first.
-func (s *Service) pause(ctx context.Context, d time.Duration) bool {
-	t := s.clock.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C():
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
 // Address is where other nodes reach this one.
 func (s *Service) Address() string {
 	switch {

@@ -3,6 +3,7 @@ package peer
 import (
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 	"nekoq/services/peer/internal/handshake"
 	"nekoq/services/peer/internal/table"
@@ -28,7 +29,7 @@ func (s *Service) renewStamp(last time.Time) (time.Time, error) {
 // time of the last renewal, is long past.
 func (s *Service) keepStamp(renewed time.Time) {
 	wait := s.cfg.RedialMin
-	for s.removed.Load() == nil && s.pause(s.ctx, wait) {
+	for s.removed.Load() == nil && sleep.On(s.ctx, s.clock, wait) {
 		m, member := s.look().Members[s.nodeID]
 		stamps := s.id.Get().Stamps
 

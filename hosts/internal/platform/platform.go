@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/disk"
@@ -92,14 +93,7 @@ func (d *Deps) May(ctx context.Context, r auth.Resource, actions ...auth.Action)
 
 // Sleep waits for a duration, and returns false if ctx ends first.
 func (d *Deps) Sleep(ctx context.Context, wait time.Duration) bool {
-	timer := d.Clock.NewTimer(wait)
-	defer timer.Stop()
-	select {
-	case <-timer.C():
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return sleep.On(ctx, d.Clock, wait)
 }
 
 // NodeActor is the actor of the commands that are proposed with AsNode.

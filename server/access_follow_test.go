@@ -37,7 +37,7 @@ func (c steppedClock) step() {
 }
 
 // While authentication is disabled, every connection looks like one from before it was enabled.
-func TestClientsStayConnectedOnceAuthenticationIsDisabledAgain(t *testing.T) {
+func TestUncheckedClientsReconnectOnlyWhileAuthenticationIsEnabled(t *testing.T) {
 	a := startInProcess(t, server.Deps{})
 	stepped := steppedClock{clock.System(), make(chan struct{}), make(chan time.Time)}
 	service, reconnects := access.New(access.DefaultConfig(), stepped, nil), 0
@@ -48,9 +48,11 @@ func TestClientsStayConnectedOnceAuthenticationIsDisabledAgain(t *testing.T) {
 	go service.Run(ctx)
 	<-stepped.idle
 	defer func() { stop(); <-stepped.idle }()
-	stepped.step()
 
-	_, err := client.Call(ctx, dial(t, a, ""), &api.Enable, &api.EnableRequest{Password: "secret"})
+	// No tick sees authentication disabled, as on a node that joins a secure cluster.
+	_, err := service.Identify(ctx, "", "")
+	require.NoError(t, err)
+	_, err = client.Call(ctx, dial(t, a, ""), &api.Enable, &api.EnableRequest{Password: "secret"})
 	require.NoError(t, err)
 	stepped.step()
 	require.Equal(t, 1, reconnects)

@@ -45,8 +45,7 @@ func (s *Service) ByCertificate(ctx context.Context, user string, shown auth.Sho
 		return p, errs.New(errs.Unavailable, "the node is starting")
 	}
 	if !d.Enabled {
-		p.Shown.Unasked = true
-		return p, nil
+		return s.admitUnchecked(p), nil
 	}
 
 	_, known := d.Again(user, shown, s.clock.Now())

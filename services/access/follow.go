@@ -82,7 +82,7 @@ func (s *Service) Run(ctx context.Context) {
 			continue
 		}
 
-		if judged != nil && !judged.Enabled {
+		if s.admittedUnchecked.Swap(false) {
 			renew = 10 // some were just being opened
 		}
 		if renew > 0 {

@@ -32,8 +32,7 @@ func (s *Service) Identify(ctx context.Context, shown, addr string) (auth.Princi
 	p := auth.Principal{Name: auth.Anonymous, Addr: addr}
 	d := s.directory()
 	if d != nil && !d.Enabled {
-		p.Shown.Unasked = true
-		return p, nil
+		return s.admitUnchecked(p), nil
 	}
 	if shown == "" {
 		return p, nil
@@ -255,4 +254,14 @@ func (s *Service) checkPassword(ctx context.Context, user, password, addr string
 		s.renewHash(ctx, u, password)
 	}
 	return d, u, nil
+}
+
+// admitUnchecked marks a caller whose credentials are ignored because authentication is disabled, or
+// because a joining node has no state yet. Run asks it to reconnect once authentication is enabled.
+func (s *Service) admitUnchecked(p auth.Principal) auth.Principal {
+	if !s.admittedUnchecked.Load() {
+		s.admittedUnchecked.Store(true)
+	}
+	p.Shown.Unasked = true
+	return p
 }

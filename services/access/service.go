@@ -93,6 +93,8 @@ type Service struct {
 	heard  atomic.Int64              // when a leader was known last, in Unix nanoseconds
 	watch  func(ctx context.Context) // looks for a recovery in the data folder, nil for none
 
+	admittedUnchecked atomic.Bool // see admitUnchecked
+
 	ownersOn     atomic.Bool // see hasOwners
 	ownerChanges ownerChanges
 

@@ -152,7 +152,9 @@ func (l *controller) plan(ctx context.Context, view *state.View, w *work) (propo
 
 		var p *proposal
 		if w.config || changed {
-			p = l.followConfig(ctx, a)
+			if p = a.recordRevoked(); p == nil {
+				p = l.followConfig(ctx, a)
+			}
 		}
 		if p == nil && (app.Rollout != nil || app.Held) && (w.rollouts || touched || waited[app.Key] != nil) {
 			if hosts == nil {

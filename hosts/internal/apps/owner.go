@@ -97,14 +97,42 @@ func (s *Service) checkDelegated(o owner.Owner, demands ...auth.Demand) error {
 	return s.Owners.Check(o, demands...)
 }
 
-// lends returns a test for the releases that need a permission, and whose owner has it now.
+// lends returns a test for the releases that need a permission, and whose owner has it now. Deleting or
+// disabling a user must not take a running app out of service, so its releases keep what they had then.
 func (a *appView) lends(demand auth.Demand) func(*table.Release) bool {
 	return func(r *table.Release) bool {
 		if !slices.Contains(delegated(refOf(a.App), &r.Definition), demand) {
 			return false
 		}
-		return auth.AllowsAll(a.service.Auth) || a.service.checkDelegated(a.ownerOf(r), demand) == nil
+		if auth.AllowsAll(a.service.Auth) {
+			return true
+		}
+
+		// Check the account last, so that a concurrent deletion is not mistaken for a lost permission.
+		o := a.ownerOf(r)
+		permitted := a.service.checkDelegated(o, demand) == nil
+		if a.service.Owners.Check(o) != nil {
+			return !slices.Contains(r.Revoked, demand) && a.service.Owners.CheckDenyRules(o, demand) == nil
+		}
+		return permitted
 	}
+}
+
+// recordRevoked returns a command that brings Revoked up to date in one release, or nil if all are.
+func (a *appView) recordRevoked() *proposal {
+	if auth.AllowsAll(a.service.Auth) || a.view.ClusterVersion() < owner.Since {
+		return nil
+	}
+
+	releases, _ := table.Releases(a.view, a.Key) // a damaged row fails every change of its app
+	for _, r := range slices.Backward(releases) {
+		revoked := slices.DeleteFunc(delegated(refOf(a.App), &r.Definition), func(d auth.Demand) bool { return a.lends(d)(&r) })
+		if !slices.Equal(revoked, r.Revoked) {
+			payload := &table.RevokeFromRelease{Key: a.Key, Revision: a.Revision, Release: r.Number, Revoked: revoked}
+			return &proposal{app: a.Key, kind: table.KindAppRevoke, payload: payload}
+		}
+	}
+	return nil
 }
 
 // isPaused reports whether the app's rollout waits for a permitted owner. A rollback never does, since

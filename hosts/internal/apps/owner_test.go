@@ -110,6 +110,22 @@ func TestHostKeyAllowsOnlyWhatTheOwnerMayDo(t *testing.T) {
 	f.expect(api.AppRunning, "1")
 }
 
+func TestAppOfADeletedOwnerKeepsOnlyWhatItHad(t *testing.T) {
+	f := newFixture(t, "a")
+	f.setUsers(users{caller: "ann"})
+	f.apply(version("1", withServices))
+	f.setUsers(users{lacking: []string{"ann telemetry/shop"}})
+	f.setUsers(users{lacking: []string{"ann service/prod/orders"}})
+
+	f.setUsers(users{caller: "bob", deleted: []string{"ann"}})
+	require.Contains(t, f.app().Blocked, "was deleted")
+	require.Equal(t, []string{"service/prod/orders"}, f.agents[0].lacks())
+
+	f.apply(version("1", withServices))
+	f.setUsers(users{deleted: []string{"ann", "bob"}})
+	require.Empty(t, f.agents[0].lacks())
+}
+
 func TestBlockedAppKeepsRunningAndGetsNoSecret(t *testing.T) {
 	for name, loss := range map[string]users{
 		"deleted":        {deleted: []string{"ann"}},
@@ -187,6 +203,7 @@ func TestReleaseOfAnEarlierVersionLosesOnlyWhatIsDenied(t *testing.T) {
 	require.Equal(t, []string{"service/prod/shop"}, f.agents[0].lacks())
 
 	f.setUsers(users{deleted: []string{"ann"}})
+	require.Equal(t, []string{"service/prod/shop"}, f.agents[0].lacks(), "deleting the user must not undo its deny rule")
 	f.publish("shop/password", "fourth", true)
 	f.settle()
 	f.expect(api.AppRunning, "")

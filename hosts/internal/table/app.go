@@ -138,6 +138,9 @@ type Release struct {
 	Error   string
 	Pending []string
 	Owner   owner.Owner
+	// Revoked lists the permissions that hosts need for the release and that its owner has lost. It
+	// takes the place of the owner's rules once that user is deleted or disabled.
+	Revoked []auth.Demand
 }
 
 // Fields is the stored form.
@@ -149,8 +152,11 @@ func (r *Release) Fields(c *record.Codec) {
 	c.String(&r.State)
 	c.String(&r.Error)
 	record.List(c, &r.Pending, (*record.Codec).String)
-	if c.More(!r.Owner.IsZero()) {
+	if c.More(!r.Owner.IsZero() || len(r.Revoked) > 0) {
 		r.Owner.Fields(c)
+	}
+	if c.More(len(r.Revoked) > 0) {
+		record.List(c, &r.Revoked, demandFields)
 	}
 }
 
@@ -184,12 +190,14 @@ func (d *Definition) Fields(c *record.Codec) {
 	record.Map(c, &d.Config, (*record.Codec).Uint)
 	c.Bytes(&d.Values)
 	c.Bool(&d.Sealed)
-	record.List(c, &d.Needs, func(c *record.Codec, need *auth.Demand) {
-		record.String(c, &need.Action)
-		c.String(&need.Resource.Service)
-		c.String(&need.Resource.Kind)
-		c.String(&need.Resource.Name)
-	})
+	record.List(c, &d.Needs, demandFields)
+}
+
+func demandFields(c *record.Codec, need *auth.Demand) {
+	record.String(c, &need.Action)
+	c.String(&need.Resource.Service)
+	c.String(&need.Resource.Kind)
+	c.String(&need.Resource.Name)
 }
 
 // Pin is a row of AppPins: what one host runs in place of the app's completed release.

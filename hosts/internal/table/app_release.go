@@ -26,6 +26,7 @@ const (
 	KindAppDelete   command.Kind = 0x6025 // AppName
 	KindAppAdvance  command.Kind = 0x6026 // Advance
 	KindAppReport   command.Kind = 0x6027 // ReportInstances
+	KindAppRevoke   command.Kind = 0x6028 // RevokeFromRelease
 )
 
 func registerApps(reg *state.Registry, areas Areas) {
@@ -43,11 +44,13 @@ func registerApps(reg *state.Registry, areas Areas) {
 	reg.Handle(KindAppDelete, "app_delete", since, onApp(deleteApp))
 	reg.Handle(KindAppAdvance, "app_advance", since, applyAdvance)
 	reg.Handle(KindAppReport, "app_report", since, applyInstanceReport)
+	reg.Handle(KindAppRevoke, "app_revoke", owner.Since, applyRevoke)
 	state.Payload[ApplyApp](reg, KindAppApply)
 	state.Payload[RollBackApp](reg, KindAppRollBack)
 	reg.Audited(KindAppApply, KindAppPromote, KindAppRollBack, KindAppRestart, KindAppStop, KindAppDelete)
 	reg.Unaudited("only the outcome of a rollout is of interest later, and it is noted", KindAppAdvance)
 	reg.Unaudited("hosts report the state of processes", KindAppReport)
+	reg.Unaudited("it follows from a change of users or roles, which is audited", KindAppRevoke)
 
 	areas.AddUser("apps", func(r state.Reader, area string) (used bool) {
 		_ = ScanApps(r, area, "", func(*App) (bool, error) { used = true; return false, nil })
@@ -133,7 +136,7 @@ func takeOver(tx *state.Tx, app *App, release *Release, p *ApplyApp) bool {
 		tx.Note(state.Note{})
 	}
 
-	release.Needs = p.Needs
+	release.Needs, release.Revoked = p.Needs, nil
 	putRelease(tx, app.Key, release)
 	return true
 }
@@ -320,7 +323,7 @@ func applyRollBack(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 
 	if !p.Owner.IsZero() {
-		release.Owner = p.Owner
+		release.Owner, release.Revoked = p.Owner, nil
 		putRelease(tx, app.Key, release)
 	}
 	if err := supersede(tx, app); err != nil {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"nekoq/hosts/api"
+	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/owner"
 	"nekoq/services/record"
@@ -78,5 +79,6 @@ func ownerSamples(revision uint64) []formats.Command {
 		sampleOf(KindEnrol, &Enrolment{Invite: "owned", Name: "owned1"}),
 		sampleOf(KindDispatch, &Dispatch{Spec: waiting, Hosts: []HostRef{{Name: "owned1", Area: "prod", Revision: revision + 7}}}),
 		sampleOf(KindCancel, &Cancel{ID: revision + 8, Reason: "reason"}),
+		sampleOf(KindAppRevoke, &RevokeFromRelease{Key: key, Revision: revision + 5, Release: 1, Revoked: []auth.Demand{{Action: auth.Write}}}),
 	}
 }

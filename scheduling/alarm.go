@@ -3,104 +3,103 @@ package scheduling
 import (
 	"context"
 	"encoding/json"
+	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
+	"nekoq/services/alerts/engine"
 	"nekoq/services/errs"
 	"nekoq/services/notify"
 	"nekoq/services/state"
-	"nekoq/services/watch"
 )
 
 const (
-	noticesAtOnce = 16
-	noticeTries   = 6 // with pauses that grow to some minutes
-	silenceEvery  = time.Minute
+	maxNoticesInFlight   = 16
+	maxNoticeAttempts    = 6 // They span about two minutes.
+	missingCheckInterval = time.Minute
 )
 
-// leadAlarms sends notices while this node leads. What can't be sent after some tries is given
-// up, and logged.
-func (s *Service) leadAlarms(ctx context.Context, _ uint64) {
-	news := watch.Follow(s.events, watch.Filter{Topic: table.TopicWork}, 1)
-	defer news.Close()
-	var looking sync.WaitGroup
-	defer looking.Wait()
-	looking.Go(func() { s.watchSilence(ctx) })
-
-	after := uint64(0)
-	free := make(chan struct{}, noticesAtOnce)
-	for ctx.Err() == nil {
-		var numbers []uint64
-		var notices []table.Notice
-		var alarms []table.Alarm
-		err := s.withView(ctx, func(v *state.View) (err error) {
-			if numbers, notices, err = table.ReadNotices(v, after, 100); err != nil || len(notices) == 0 {
-				return err
-			}
-			return table.EachNamed(v, table.Alarms, func(a *table.Alarm) { alarms = append(alarms, *a) })
-		})
-		if err != nil || len(notices) == 0 {
-			if _, _, err := news.Next(ctx); err != nil {
-				return
-			}
-			continue
-		}
-		for i := range notices {
-			select {
-			case free <- struct{}{}:
-			case <-ctx.Done():
-				return
-			}
-			looking.Go(func() {
-				defer func() { <-free }()
-				s.sendNotice(ctx, alarms, numbers[i], &notices[i])
-			})
-		}
-		after = numbers[len(numbers)-1]
-	}
+// runAlerts runs the alert engine on the job alerts, for one term of leadership.
+//
+// An alarm is the rule of a job alert. Appliers store a notice when a run fails, is late or is skipped,
+// and when its job recovers. Only the lack of a successful run has to be found by evaluation.
+func (s *Service) runAlerts(ctx context.Context, _ uint64) {
+	s.alerts.Run(ctx, engine.Source{
+		Evaluate: s.reportMissingJobs, InitialDelay: missingCheckInterval, Interval: missingCheckInterval,
+		Pending: s.pendingNotices, PendingTopic: table.TopicWork,
+	})
 }
 
-// sendNotice tells all alarms that it is for, and then forgets it.
-func (s *Service) sendNotice(ctx context.Context, alarms []table.Alarm, number uint64, n *table.Notice) {
+// pendingNotices returns the oldest notices, each with a delivery for every alarm that it matches. Each
+// notice is its own queue, so notices are sent concurrently and may arrive out of order.
+func (s *Service) pendingNotices(v *state.View, busy map[uint64]bool) ([]engine.Batch, error) {
+	free := maxNoticesInFlight - len(busy)
+	if free == 0 {
+		return nil, nil
+	}
+
+	// Notices start in order, so all that precede the newest busy one have started.
+	var newest uint64
+	for number := range busy {
+		newest = max(newest, number)
+	}
+	numbers, notices, err := table.ReadNotices(v, newest, free)
+	if err != nil || len(notices) == 0 {
+		return nil, err
+	}
+
+	var alarms []table.Alarm
+	if err := table.EachNamed(v, table.Alarms, func(a *table.Alarm) { alarms = append(alarms, *a) }); err != nil {
+		return nil, err
+	}
+
+	batches := make([]engine.Batch, len(notices))
+	for i, number := range numbers {
+		batches[i] = s.noticeBatch(v, alarms, number, &notices[i])
+	}
+	return batches, nil
+}
+
+func (s *Service) noticeBatch(v *state.View, alarms []table.Alarm, number uint64, n *table.Notice) engine.Batch {
+	batch := engine.Batch{Queue: number, Done: func(ctx context.Context) error {
+		return s.submit(ctx, table.KindSent, &table.Sent{Numbers: []uint64{number}})
+	}}
 	for i := range alarms {
-		if a := &alarms[i]; concerns(a, n) {
-			s.tell(ctx, a, number, n)
+		if a := &alarms[i]; matchesNotice(a, n) {
+			batch.Deliveries = append(batch.Deliveries, s.noticeDelivery(a, describeNotice(v, a, number, n)))
 		}
 	}
-	for ctx.Err() == nil {
-		if err := s.submit(ctx, table.KindSent, &table.Sent{Numbers: []uint64{number}}); err == nil {
-			return
-		}
-		s.sleep(ctx, retryPause)
+	return batch
+}
+
+func (s *Service) noticeDelivery(a *table.Alarm, notice *api.Notice) engine.Delivery {
+	id := "alarm-" + a.Name + "-" + strconv.FormatUint(notice.Number, 10)
+	body, _ := json.Marshal(notice)
+
+	return engine.Delivery{
+		Notification: notify.Notification{ID: id, RoutingKey: notice.Code, Body: body},
+		Receiver:     func(context.Context) (*engine.Receiver, error) { return s.alarmReceiver(a), nil },
+		OnFailure: func(f engine.Failure) (retry bool) {
+			// A forbidden delivery is not retried, because the other alarms of its notice wait behind it.
+			if f.Attempts < maxNoticeAttempts && !errs.Has(f.Err, errs.Forbidden) {
+				return true
+			}
+			s.log.Error("jobs: failed to send an alert", "alarm", a.Name, "job", notice.Area+"/"+notice.Job, "notice", notice.Text, "error", f.Err)
+			return false
+		},
 	}
 }
 
-// concerns tells whether an alarm is for a notice. It tells of failures once, when there are as
-// many as it waits for.
-func concerns(a *table.Alarm, n *table.Notice) bool {
-	on := a.On
-	if on == 0 {
-		on = 0xff
+// describeNotice returns the body of a notification, with its times in the job's time zone.
+func describeNotice(v *state.View, a *table.Alarm, number uint64, n *table.Notice) *api.Notice {
+	zone := zoneOfJob(v, n.Job)
+	notice := &api.Notice{
+		Code: "well", Area: n.Area, Job: n.Name, Time: timeOf(n.Time).In(zone),
+		Text: table.DisplayReason(strings.TrimSpace(n.Text)), Alarm: a.Name, Number: number,
 	}
-	if a.Area != "" && a.Area != n.Area || !hasLabels(n.Labels, a.Labels) {
-		return false
-	}
-	if n.Well {
-		told := n.Trouble & on
-		if n.Failures < a.Failures {
-			told &^= table.TroubleFailed
-		}
-		return told != 0
-	}
-	return n.Trouble&on != 0 && (n.Trouble != table.TroubleFailed || n.Failures == a.Failures)
-}
 
-func (s *Service) tell(ctx context.Context, a *table.Alarm, number uint64, n *table.Notice) {
-	zone := s.zoneOfJob(ctx, n.Job)
-	notice := api.Notice{Code: "well", Area: n.Area, Job: n.Name, Time: timeOf(n.Time).In(zone), Text: table.DisplayReason(strings.TrimSpace(n.Text)), Alarm: a.Name, Number: number}
 	for _, t := range troubles {
 		if !n.Well && n.Trouble == t.bit {
 			notice.Code = t.code
@@ -112,23 +111,14 @@ func (s *Service) tell(ctx context.Context, a *table.Alarm, number uint64, n *ta
 	if n.Due > 0 {
 		notice.Due = timeOf(n.Due).In(zone)
 	}
-	body, _ := json.Marshal(&notice)
+	return notice
+}
 
-	sender := notify.Sender{Transport: s.transport, Publish: s.publishNotice, Clock: s.clock}
-	err := sender.Retry(ctx, func() error {
-		if err := s.checkAlarmOwner(a); err != nil {
-			return err
-		}
-		to, err := s.alarmDestination(a)
-		if err != nil {
-			return err
-		}
-		return sender.Send(ctx, to, notify.Notification{ID: noticeID(a.Name, number), RoutingKey: notice.Code, Body: body})
-	}, func(attempts int, err error) bool {
-		return attempts < noticeTries && !errs.Has(err, errs.Forbidden) // a blocked alert must not delay the others
-	})
-	if err != nil && ctx.Err() == nil {
-		s.log.Error("jobs: failed to send an alert", "alarm", a.Name, "job", n.Area+"/"+n.Name, "notice", notice.Text, "error", err)
+func (s *Service) alarmReceiver(a *table.Alarm) *engine.Receiver {
+	return &engine.Receiver{
+		Owner:   a.EffectiveOwner(),
+		Needs:   api.SetAlarm.Needs(&api.Alarm{Alarm: a.Name, Area: a.Area, Topic: a.Topic}),
+		Decrypt: func() (notify.Destination, error) { return s.alarmDestination(a) },
 	}
 }
 
@@ -149,46 +139,4 @@ func (s *Service) publishNotice(ctx context.Context, topic string, n notify.Noti
 		return errs.New(errs.ServiceOff, "messaging is disabled on this node (services.mq)")
 	}
 	return s.outside.Publish(ctx, &Message{Topic: topic, Key: n.RoutingKey, ID: n.ID, Content: n.Body})
-}
-
-// watchSilence finds jobs whose runs have not succeeded for too long.
-func (s *Service) watchSilence(ctx context.Context) {
-	for {
-		s.sleep(ctx, silenceEvery)
-		if ctx.Err() != nil {
-			return
-		}
-
-		missing := table.Missing{}
-		now := millis(s.clock.Now())
-		err := s.withView(ctx, func(v *state.View) error {
-			var alarms []table.Alarm
-			err := table.EachNamed(v, table.Alarms, func(a *table.Alarm) {
-				if a.Silence > 0 && (a.On == 0 || a.On&table.TroubleMissing != 0) {
-					alarms = append(alarms, *a)
-				}
-			})
-			if err != nil || len(alarms) == 0 {
-				return err
-			}
-
-			return eachJob(v, &api.Choice{}, nil, func(_ []byte, job uint32, head *table.Head, plan *table.Plan) bool {
-				for i := range alarms {
-					a := &alarms[i]
-					if plan.Trouble&table.TroubleMissing == 0 && !plan.Paused && max(plan.LastSuccess, head.Created)+a.Silence < now && (a.Area == "" || a.Area == head.Area) && hasLabels(head.Rules.Labels, a.Labels) {
-						missing.Jobs = append(missing.Jobs, job)
-						break
-					}
-				}
-				return len(missing.Jobs) < table.MaxSet
-			})
-		})
-
-		if err == nil && len(missing.Jobs) > 0 {
-			err = s.submit(ctx, table.KindMissing, &missing)
-		}
-		if err != nil && ctx.Err() == nil {
-			s.log.Warn("jobs: failed to check for jobs without a recent success; will retry", "error", err)
-		}
-	}
 }

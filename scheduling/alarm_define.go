@@ -3,7 +3,6 @@ package scheduling
 import (
 	"cmp"
 	"context"
-	"strconv"
 	"strings"
 	"time"
 
@@ -25,7 +24,7 @@ var troubles = []struct {
 
 func (s *Service) shownAlarm(a *table.Alarm) *api.Alarm {
 	shown := &api.Alarm{Alarm: a.Name, Area: a.Area, Failures: int(a.Failures), Silence: span(a.Silence), URL: outgoing.RedactURL(a.URL), Topic: a.Topic, Changed: shownStamp(&a.Stamp)}
-	shown.Owner, shown.Blocked = a.EffectiveOwner().User, owner.Reason(s.checkAlarmOwner(a))
+	shown.Owner, shown.Blocked = a.EffectiveOwner().User, owner.Reason(s.alerts.CheckOwner(s.alarmReceiver(a)))
 	for name, value := range a.Labels {
 		shown.Labels = append(shown.Labels, name+"="+value)
 	}
@@ -102,9 +101,4 @@ func (s *Service) ListAlarms(ctx context.Context, _ *operation.Empty) (*api.Alar
 // DeleteAlarm deletes an alarm.
 func (s *Service) DeleteAlarm(ctx context.Context, r *api.AlarmRequest) (*api.Deleted, error) {
 	return s.deleteNamed(ctx, table.KindDeleteAlarm, r.Alarm)
-}
-
-// noticeID is the same for each repetition of a notice.
-func noticeID(alarm string, number uint64) string {
-	return "alarm-" + alarm + "-" + strconv.FormatUint(number, 10)
 }

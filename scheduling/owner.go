@@ -35,11 +35,6 @@ func (s *Service) checkRunOwner(v *state.View, a *assignment) error {
 	return s.checkJobOwner(a.known.Area, a.known.Job, &version, &a.spec.Target)
 }
 
-// checkAlarmOwner returns an error unless the owner of an alert could set it now.
-func (s *Service) checkAlarmOwner(a *table.Alarm) error {
-	return s.owners.Check(a.EffectiveOwner(), api.SetAlarm.Needs(&api.Alarm{Alarm: a.Name, Area: a.Area, Topic: a.Topic})...)
-}
-
 // maxBlockedNotices is the number of blocked jobs that are named. One user may own thousands.
 const maxBlockedNotices = 20
 
@@ -99,7 +94,7 @@ func (s *Service) findBlocked(ctx context.Context) (notices []console.Notice, er
 	}
 
 	alarmsErr := table.EachNamed(v, table.Alarms, func(a *table.Alarm) {
-		if err := s.checkAlarmOwner(a); err != nil {
+		if err := s.alerts.CheckOwner(s.alarmReceiver(a)); err != nil {
 			notices = append(notices, owner.Notice("job alert "+a.Name, "/portal/jobs/rules", err))
 		}
 	})

@@ -28,11 +28,13 @@ import (
 	"nekoq/scheduling/internal/runlog"
 	"nekoq/scheduling/internal/schedule"
 	"nekoq/scheduling/internal/table"
+	"nekoq/services/alerts/engine"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/disk"
 	"nekoq/services/lease"
 	"nekoq/services/lease/leasetable"
+	"nekoq/services/notify"
 	"nekoq/services/operation"
 	"nekoq/services/outgoing"
 	"nekoq/services/owner"
@@ -109,6 +111,7 @@ type Service struct {
 	log       *slog.Logger
 	cfg       atomic.Pointer[Config]
 	logs      *runlog.Store
+	alerts    engine.Engine
 
 	schedules   cache[scheduleKey, *schedule.Schedule]
 	definitions cache[scheduleKey, *definition]
@@ -154,6 +157,10 @@ func New(d Deps, cfg Config) (*Service, error) {
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}
+	s.alerts = engine.Engine{
+		Replica: s.replica, Events: s.events, Owners: s.owners, Clock: s.clock,
+		Sender: notify.Sender{Transport: s.transport, Publish: s.publishNotice, Clock: s.clock},
+	}
 
 	var err error
 	s.logs, err = runlog.Open(filepath.Join(d.Folder, "jobs"), runlog.Config{MaxBytes: cfg.LogBytes, MaxAge: cfg.LogAge, Disk: d.Disk, Clock: s.clock, Logger: s.log})
@@ -165,7 +172,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	s.initMetrics(d.Metrics)
 	s.settler.init(s)
 	s.replica.OnLeader("jobs", s.lead)
-	s.replica.OnLeader("job alerts", s.leadAlarms)
+	s.replica.OnLeader("job alerts", s.runAlerts)
 	s.serving.Go(func() { s.serveNode(replica.AsNode(s.ended, "jobs")) })
 	return s, nil
 }

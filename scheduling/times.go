@@ -250,14 +250,10 @@ func zoneOf(s *api.Schedule) *time.Location {
 }
 
 // zoneOfJob is zoneOf for a stored job, which may be deleted.
-func (s *Service) zoneOfJob(ctx context.Context, job uint32) *time.Location {
+func zoneOfJob(v *state.View, job uint32) *time.Location {
 	var stored api.Schedule
-	_ = s.withView(ctx, func(v *state.View) error {
-		head, ok, err := table.ReadHead(v, job)
-		if !ok {
-			return err
-		}
-		return json.Unmarshal(head.Rules.Schedule, &stored)
-	})
+	if head, ok, _ := table.ReadHead(v, job); ok {
+		_ = json.Unmarshal(head.Rules.Schedule, &stored)
+	}
 	return zoneOf(&stored)
 }

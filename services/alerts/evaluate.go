@@ -13,7 +13,6 @@ import (
 	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
-	"nekoq/services/watch"
 )
 
 const (
@@ -27,39 +26,33 @@ type tracker struct {
 	holdsSince map[string]time.Time // by target
 }
 
-// evaluateRules runs on the leader. Without rules it only waits for the first one.
-func (s *Service) evaluateRules(ctx context.Context, _ uint64) {
-	ctx = replica.AsNode(ctx, "alerts")
-	changes := watch.Follow(s.deps.Events, watch.Filter{Topic: table.Topic}, 1)
-	defer changes.Close()
-	defer s.failures.Clear()
+// evaluator holds the trackers of one term of leadership.
+type evaluator struct {
+	*Service
+	trackers map[string]*tracker // by rule
+}
 
-	var trackers map[string]*tracker
-	for {
-		if err := s.adoptRules(ctx); err != nil && ctx.Err() == nil {
-			s.deps.Logger.Warn("cannot record the owners of alert rules; will retry", "error", err)
-		}
-
-		var rules []table.Rule
-		err := s.read(ctx, replica.Stale, func(view *state.View) (err error) {
-			rules, err = table.ListRules(view)
-			return err
-		})
-		if err == nil {
-			trackers = s.track(rules, trackers)
-			s.evaluateAll(ctx, trackers)
-		} else if ctx.Err() == nil {
-			s.deps.Logger.Warn("cannot read the alert rules", "error", err)
-		}
-
-		if err == nil && len(rules) == 0 {
-			if _, _, err := changes.Next(ctx); err != nil {
-				return
-			}
-		} else if !s.sleep(ctx, s.cfg.Interval) {
-			return
-		}
+// evaluateRules evaluates every rule once. It reports that it is idle if there are none.
+func (e *evaluator) evaluateRules(ctx context.Context) (idle bool) {
+	if err := e.adoptRules(ctx); err != nil && ctx.Err() == nil {
+		e.deps.Logger.Warn("cannot record the owners of alert rules; will retry", "error", err)
 	}
+
+	var rules []table.Rule
+	err := e.read(ctx, replica.Stale, func(view *state.View) (err error) {
+		rules, err = table.ListRules(view)
+		return err
+	})
+	if err != nil {
+		if ctx.Err() == nil {
+			e.deps.Logger.Warn("cannot read the alert rules", "error", err)
+		}
+		return false
+	}
+
+	e.trackers = e.track(rules, e.trackers)
+	e.evaluateAll(ctx, e.trackers)
+	return len(rules) == 0
 }
 
 // track returns a tracker for each rule, and forgets what it knew of changed and deleted ones.
@@ -90,7 +83,7 @@ func (s *Service) evaluateAll(ctx context.Context, trackers map[string]*tracker)
 			}
 
 			s.metrics.failedEvaluations.Inc()
-			if _, wasFailing := s.failures.Swap(name, clip(err.Error())); !wasFailing {
+			if _, wasFailing := s.failures.Swap(name, truncate(err.Error())); !wasFailing {
 				s.deps.Logger.Warn("cannot evaluate an alert rule", "rule", name, "error", err)
 			}
 			return nil
@@ -166,17 +159,17 @@ func (t *tracker) decide(reading Reading, firing []table.Alert, now time.Time) t
 				since = now
 			}
 			if holdsSince[m.Target] = since; now.Sub(since) >= t.For {
-				next.Fire = append(next.Fire, table.Observation{Target: m.Target, Value: m.Value, Text: clip(m.Text)})
+				next.Fire = append(next.Fire, table.Observation{Target: m.Target, Value: m.Value, Text: truncate(m.Text)})
 			}
 		case !m.Holds && isFiring:
-			next.Resolve = append(next.Resolve, table.Observation{Target: m.Target, Value: m.Value, Text: clip(m.Text)})
+			next.Resolve = append(next.Resolve, table.Observation{Target: m.Target, Value: m.Value, Text: truncate(m.Text)})
 		}
 	}
 	t.holdsSince = holdsSince
 
 	for i := range firing {
 		if target := firing[i].Target; reading.Complete && unmeasured[target] {
-			next.Resolve = append(next.Resolve, table.Observation{Target: target, Text: clip(target + " no longer exists")})
+			next.Resolve = append(next.Resolve, table.Observation{Target: target, Text: truncate(target + " no longer exists")})
 		}
 	}
 

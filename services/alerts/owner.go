@@ -6,27 +6,42 @@ import (
 	"slices"
 
 	"nekoq/services/alerts/api"
+	"nekoq/services/alerts/engine"
 	"nekoq/services/alerts/internal/table"
 	"nekoq/services/audit"
 	"nekoq/services/console"
 	"nekoq/services/errs"
+	"nekoq/services/notify"
 	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
 
-// checkOwner returns an error unless the owner of a receiver could set its rule now.
-func (s *Service) checkOwner(r *table.Receiver) error {
-	if r.Owner.IsZero() {
-		return nil
+// receiverOf describes a stored receiver to the engine. If it has an owner, the service that supplies
+// its condition must be enabled, because only that service knows which permissions the owner needs.
+func (s *Service) receiverOf(row *table.Receiver) (*engine.Receiver, error) {
+	r := &engine.Receiver{Owner: row.Owner, Decrypt: func() (notify.Destination, error) { return s.decryptDestination(row) }}
+	if row.Owner.IsZero() {
+		return r, nil
 	}
-	rule := ruleOf(&r.Watched)
+
+	rule := ruleOf(&row.Watched)
 	condition, err := s.condition(rule.On)
+	if err != nil {
+		return nil, err
+	}
+	r.Needs = slices.Concat(api.SetRule.Needs(rule), condition.Needs(rule), publishDemands(row.Topic))
+	return r, nil
+}
+
+// checkOwner returns an error unless the owner of a receiver could set its rule now.
+func (s *Service) checkOwner(row *table.Receiver) error {
+	r, err := s.receiverOf(row)
 	if err != nil {
 		return err
 	}
-	return s.deps.Owners.Check(r.Owner, slices.Concat(api.SetRule.Needs(rule), condition.Needs(rule), publishDemands(r.Topic))...)
+	return s.engine.CheckOwner(r)
 }
 
 // blockedNotices reports the rules that their owners may no longer run. Reading fails only while the node stops.

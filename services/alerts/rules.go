@@ -165,14 +165,19 @@ func (s *Service) DeleteRule(ctx context.Context, r *api.Ref) (*operation.Empty,
 
 // TestRule sends a test notification from this node, in one attempt.
 func (s *Service) TestRule(ctx context.Context, r *api.Ref) (*operation.Empty, error) {
-	rule, receiver, err := s.getRule(ctx, r.Name)
+	rule, row, err := s.getRule(ctx, r.Name)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.require(ctx, publishDemands(receiver.Topic)); err != nil {
+	if err := s.require(ctx, publishDemands(row.Topic)); err != nil {
 		return nil, err
 	}
-	to, err := s.openDestination(receiver)
+
+	receiver, err := s.receiverOf(row)
+	if err != nil {
+		return nil, err
+	}
+	to, err := s.engine.Open(receiver)
 	if err != nil {
 		return nil, err
 	}
@@ -181,11 +186,8 @@ func (s *Service) TestRule(ctx context.Context, r *api.Ref) (*operation.Empty, e
 		ID: rand.Text(), State: api.Test, Rule: rule.Name, On: rule.On, Target: rule.Target,
 		Text: "This is a test of the alert rule " + rule.Name, Started: s.deps.Clock.Now().UTC(),
 	}
-	n, err := notificationOf(&alert)
-	if err == nil {
-		err = s.sender.Send(ctx, to, n)
-	}
-	if err != nil { // not a code that clients retry
+	if err := s.engine.Sender.Send(ctx, to, notificationOf(&alert)); err != nil {
+		// Clients do not retry this code, so the test stays one attempt.
 		return nil, errs.New(errs.FailedPrecond, "the test notification was not delivered: %s", cmp.Or(ctx.Err(), err))
 	}
 	return &operation.Empty{}, nil

@@ -47,12 +47,8 @@ func (s *Service) sealDestination(ctx context.Context, r *api.Rule) (to table.De
 	return to, err
 }
 
-// openDestination decrypts a destination, if its owner may still send notifications there.
-func (s *Service) openDestination(r *table.Receiver) (to notify.Destination, err error) {
-	if err := s.checkOwner(r); err != nil {
-		return to, err
-	}
-
+// decryptDestination returns the URL and signing key of a receiver, or its topic. The engine checks the owner first.
+func (s *Service) decryptDestination(r *table.Receiver) (to notify.Destination, err error) {
 	to.Topic = r.Topic
 	if to.URL, err = s.deps.Keys.OpenText(urlPurpose(r.Rule), r.URL); err != nil {
 		return to, err

@@ -3,6 +3,7 @@
 //
 // Rules, alerts and pending notifications are replicated (internal/table). One command changes the
 // state of an alert and queues its notification, so a new leader neither loses nor repeats it.
+// Package engine runs the evaluations and the deliveries, for these rules and for job alerts.
 //
 // A Service is safe for concurrent use. Package server creates it.
 package alerts
@@ -13,11 +14,11 @@ import (
 	"net/http"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"nekoq/services/alerts/api"
+	"nekoq/services/alerts/engine"
 	"nekoq/services/alerts/internal/table"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
@@ -65,7 +66,7 @@ func Register(reg *state.Registry) { table.Register(reg) }
 type Service struct {
 	deps    Deps
 	cfg     Config
-	sender  notify.Sender
+	engine  engine.Engine
 	metrics metrics
 
 	failures sync.Map // on the leader: why the last evaluation failed, by rule
@@ -75,12 +76,25 @@ type Service struct {
 func New(d Deps, cfg Config) *Service {
 	// Notifications are rare, so no connection is kept.
 	transport := d.Outgoing.Transport(&http.Transport{DisableKeepAlives: true, ForceAttemptHTTP2: true, MaxResponseHeaderBytes: 64 << 10})
-	s := &Service{deps: d, cfg: cfg, sender: notify.Sender{Transport: transport, Publish: d.Topics.Publish, Clock: d.Clock}}
+	s := &Service{deps: d, cfg: cfg, engine: engine.Engine{
+		Replica: d.Replica, Events: d.Events, Owners: d.Owners, Clock: d.Clock,
+		Sender: notify.Sender{Transport: transport, Publish: d.Topics.Publish, Clock: d.Clock},
+	}}
 
 	s.registerMetrics()
-	d.Replica.OnLeader("alert rules", s.evaluateRules)
-	d.Replica.OnLeader("alert notifications", s.deliverNotifications)
+	d.Replica.OnLeader("alert rules", s.lead)
 	return s
+}
+
+// lead runs the engine on the alert rules, for one term of leadership.
+func (s *Service) lead(ctx context.Context, _ uint64) {
+	defer s.failures.Clear()
+
+	rules := &evaluator{Service: s}
+	s.engine.Run(replica.AsNode(ctx, "alerts"), engine.Source{
+		Evaluate: rules.evaluateRules, Interval: s.cfg.Interval, RuleTopic: table.Topic,
+		Pending: s.pendingNotifications, PendingTopic: table.Topic,
+	})
 }
 
 // Operations returns the operations of the service.
@@ -112,15 +126,11 @@ func (s *Service) read(ctx context.Context, c replica.Consistency, fn func(view 
 	return fn(view)
 }
 
-// sleep waits for a duration, and returns false if ctx ends first.
-func (s *Service) sleep(ctx context.Context, d time.Duration) bool {
-	return clock.Sleep(ctx, s.deps.Clock, d) == nil
-}
-
 // maxTextBytes bounds the texts and errors that are stored.
 const maxTextBytes = 512
 
-func clip(text string) string {
+// truncate returns text as valid UTF-8 of at most maxTextBytes.
+func truncate(text string) string {
 	if len(text) > maxTextBytes {
 		text = text[:maxTextBytes-len("…")] + "…"
 	}

@@ -35,6 +35,6 @@ type Measurement struct {
 	// Unknown reports that the target exists, but that there is no data to decide on. Its alert
 	// neither fires nor is resolved.
 	Unknown bool
-	// Text is one sentence for people, whether the condition holds or not.
+	// Text is a human-readable sentence. It is set whether the condition holds or not.
 	Text string
 }

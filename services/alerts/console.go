@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"nekoq/services/alerts/api"
 	"nekoq/services/alerts/internal/table"
 	"nekoq/services/auth"
@@ -29,9 +27,12 @@ func (s *Service) Subjects() []console.Subject {
 			if name != "" && checkName(name) != nil {
 				return console.Events{}, errs.Invalid("of", "alerts:"+name, "alerts, or alerts:NAME")
 			}
-			return console.Events{Filter: watch.Filter{Topic: table.Topic, Start: []byte(name)}, Change: func(e *watch.Event) (console.NamedChange, bool) {
-				return console.NamedChange{Name: string(e.Key), Deleted: e.Data.(bool)}, true
-			}}, nil
+			return console.Events{
+				Filter: watch.Filter{Topic: table.Topic, Start: []byte(name)},
+				Change: func(e *watch.Event) (console.NamedChange, bool) {
+					return console.NamedChange{Name: string(e.Key), Deleted: e.Data.(bool)}, true
+				},
+			}, nil
 		},
 	}}
 }
@@ -59,14 +60,15 @@ type summary struct {
 	pending int
 }
 
-// summarize returns what it could read: it fails only while the node stops.
+// summarize reads the summary. It ignores errors, because reading fails only while the node stops.
 func (s *Service) summarize(ctx context.Context) summary {
 	sum := summary{firing: map[string]int{}, failing: map[string]string{}}
 	_ = s.read(ctx, replica.Stale, func(view *state.View) error {
 		receivers, err := table.ListReceivers(view)
 		for _, r := range receivers {
 			pending := table.CountPending(view, r.ID)
-			sum.firing[r.Rule], sum.pending = table.CountFiring(view, r.Rule), sum.pending+pending
+			sum.pending += pending
+			sum.firing[r.Rule] = table.CountFiring(view, r.Rule)
 			if r.Error != "" && pending > 0 {
 				sum.failing[r.Rule] = r.Error
 			}
@@ -76,19 +78,20 @@ func (s *Service) summarize(ctx context.Context) summary {
 	return sum
 }
 
-// The codes of what needs attention.
+// The codes of the console's notices.
 const (
 	codeFiring          = "alert_firing"
 	codeDeliveryFailing = "alert_delivery_failing"
 	codeRuleFailing     = "alert_rule_failing"
 )
 
-// Rules returns what needs attention. It names no target, because its readers may not be allowed to see them.
+// Rules returns the console's checks for alerts. Their notices name no targets, because a reader may not
+// be allowed to see those.
 func (s *Service) Rules() []console.Rule {
 	return []console.Rule{
-		{Code: codeFiring, Judge: s.judgeFiring},
-		{Code: codeDeliveryFailing, Judge: s.judgeDeliveries},
-		{Code: codeRuleFailing, Judge: s.judgeEvaluations},
+		{Code: codeFiring, Judge: s.firingNotices},
+		{Code: codeDeliveryFailing, Judge: s.deliveryNotices},
+		{Code: codeRuleFailing, Judge: s.evaluationNotices},
 		{Code: owner.Code, Judge: s.blockedNotices},
 	}
 }
@@ -97,7 +100,7 @@ func notice(code, rule, text, remedy string) console.Notice {
 	return console.Notice{Code: code, Severity: console.Warn, Subject: "alert " + rule, Text: text, Remedy: remedy, Link: page}
 }
 
-func (s *Service) judgeFiring(ctx context.Context) (notices []console.Notice) {
+func (s *Service) firingNotices(ctx context.Context) (notices []console.Notice) {
 	for rule, firing := range s.summarize(ctx).firing {
 		text := fmt.Sprintf("Firing alerts: %d", firing)
 		if firing >= api.MaxFiring {
@@ -110,51 +113,18 @@ func (s *Service) judgeFiring(ctx context.Context) (notices []console.Notice) {
 	return notices
 }
 
-func (s *Service) judgeDeliveries(ctx context.Context) (notices []console.Notice) {
+func (s *Service) deliveryNotices(ctx context.Context) (notices []console.Notice) {
 	for rule := range s.summarize(ctx).failing {
-		notices = append(notices, notice(codeDeliveryFailing, rule, "Notifications cannot be delivered", "Read the error in nekoq alert list, and fix the endpoint or the topic"))
+		notices = append(notices, notice(codeDeliveryFailing, rule, "Notifications cannot be delivered",
+			"Read the error in nekoq alert list, and fix the endpoint or the topic"))
 	}
 	return notices
 }
 
-func (s *Service) judgeEvaluations(context.Context) (notices []console.Notice) {
+func (s *Service) evaluationNotices(context.Context) (notices []console.Notice) {
 	for rule, reason := range s.failures.Range {
-		notices = append(notices, notice(codeRuleFailing, rule.(string), "The rule cannot be evaluated: "+reason.(string), "Fix the cause, or delete the rule"))
+		text := "The rule cannot be evaluated: " + reason.(string)
+		notices = append(notices, notice(codeRuleFailing, rule.(string), text, "Fix the cause, or delete the rule"))
 	}
 	return notices
-}
-
-type metrics struct {
-	notifications     *prometheus.CounterVec
-	failedEvaluations prometheus.Counter
-}
-
-func (s *Service) registerMetrics() {
-	s.metrics.notifications = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "nekoq_alert_notifications_total", Help: "Attempts of this node to send a notification, by outcome: delivered or failed. given_up counts the last failed attempts again.",
-	}, []string{"outcome"})
-	s.metrics.failedEvaluations = prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "nekoq_alert_evaluation_failures_total", Help: "Evaluations of alert rules that failed while this node was the leader.",
-	})
-	s.deps.Metrics.MustRegister(s.metrics.notifications, s.metrics.failedEvaluations, collector{s})
-}
-
-var (
-	firingMetric  = prometheus.NewDesc("nekoq_alerts_firing", "Firing alerts by rule.", []string{"rule"}, nil)
-	pendingMetric = prometheus.NewDesc("nekoq_alert_notifications_pending", "Notifications that have yet to be delivered.", nil, nil)
-)
-
-type collector struct{ *Service }
-
-func (collector) Describe(out chan<- *prometheus.Desc) {
-	out <- firingMetric
-	out <- pendingMetric
-}
-
-func (c collector) Collect(out chan<- prometheus.Metric) {
-	sum := c.summarize(context.Background())
-	for rule, firing := range sum.firing {
-		out <- prometheus.MustNewConstMetric(firingMetric, prometheus.GaugeValue, float64(firing), rule)
-	}
-	out <- prometheus.MustNewConstMetric(pendingMetric, prometheus.GaugeValue, float64(sum.pending))
 }

@@ -20,10 +20,10 @@ const (
 	evaluationTimeout   = 20 * time.Second
 )
 
-// tracker is what the leader remembers of one revision of a rule.
+// tracker is the leader's in-memory state for one revision of a rule.
 type tracker struct {
 	table.Rule
-	holdsSince map[string]time.Time // by target
+	holdsSince map[string]time.Time // when the condition began to hold, for each target that is not firing yet
 }
 
 // evaluator holds the trackers of one term of leadership.
@@ -55,14 +55,17 @@ func (e *evaluator) evaluateRules(ctx context.Context) (idle bool) {
 	return len(rules) == 0
 }
 
-// track returns a tracker for each rule, and forgets what it knew of changed and deleted ones.
+// track returns a tracker for each rule, and discards the state of changed and deleted rules.
 func (s *Service) track(rules []table.Rule, old map[string]*tracker) map[string]*tracker {
 	trackers := make(map[string]*tracker, len(rules))
 	for _, rule := range rules {
-		if trackers[rule.Name] = old[rule.Name]; old[rule.Name] == nil || old[rule.Name].Revision != rule.Revision {
-			trackers[rule.Name] = &tracker{Rule: rule}
+		t := old[rule.Name]
+		if t == nil || t.Revision != rule.Revision {
+			t = &tracker{Rule: rule}
 		}
+		trackers[rule.Name] = t
 	}
+
 	for name := range old {
 		if trackers[name] != old[name] {
 			s.failures.Delete(name)
@@ -71,6 +74,7 @@ func (s *Service) track(rules []table.Rule, old map[string]*tracker) map[string]
 	return trackers
 }
 
+// evaluateAll evaluates the rules concurrently, and keeps their errors for the console.
 func (s *Service) evaluateAll(ctx context.Context, trackers map[string]*tracker) {
 	var group errgroup.Group
 	group.SetLimit(parallelEvaluations)
@@ -89,7 +93,7 @@ func (s *Service) evaluateAll(ctx context.Context, trackers map[string]*tracker)
 			return nil
 		})
 	}
-	_ = group.Wait() // the functions return no error
+	_ = group.Wait() // The goroutines return no errors.
 }
 
 // evaluate measures one rule, and writes to the log only if an alert fires or is resolved.
@@ -104,7 +108,7 @@ func (s *Service) evaluate(ctx context.Context, t *tracker) error {
 		}
 		return s.checkOwner(receiver)
 	})
-	if errs.Has(err, errs.Forbidden) || errs.Has(err, errs.NotFound) { // it is blocked, or was just deleted
+	if errs.Has(err, errs.Forbidden) || errs.Has(err, errs.NotFound) { // The owner lacks a permission, or the rule was just deleted.
 		t.holdsSince = nil
 		return nil
 	} else if err != nil {
@@ -138,7 +142,7 @@ func (s *Service) evaluate(ctx context.Context, t *tracker) error {
 // decide returns the alerts that a reading fires and resolves.
 func (t *tracker) decide(reading Reading, firing []table.Alert, now time.Time) table.Transition {
 	next := table.Transition{Rule: t.Name, Revision: t.Revision}
-	unmeasured := map[string]bool{}
+	unmeasured := map[string]bool{} // firing targets that have not appeared in the reading yet
 	for i := range firing {
 		unmeasured[firing[i].Target] = true
 	}
@@ -158,7 +162,8 @@ func (t *tracker) decide(reading Reading, firing []table.Alert, now time.Time) t
 			if !held {
 				since = now
 			}
-			if holdsSince[m.Target] = since; now.Sub(since) >= t.For {
+			holdsSince[m.Target] = since
+			if now.Sub(since) >= t.For {
 				next.Fire = append(next.Fire, table.Observation{Target: m.Target, Value: m.Value, Text: truncate(m.Text)})
 			}
 		case !m.Holds && isFiring:
@@ -173,7 +178,7 @@ func (t *tracker) decide(reading Reading, firing []table.Alert, now time.Time) t
 		}
 	}
 
-	room := max(api.MaxFiring-len(firing)+len(next.Resolve), 0)
-	next.Fire = next.Fire[:min(len(next.Fire), room)]
+	capacity := max(api.MaxFiring-len(firing)+len(next.Resolve), 0)
+	next.Fire = next.Fire[:min(len(next.Fire), capacity)]
 	return next
 }

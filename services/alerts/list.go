@@ -35,9 +35,9 @@ func (s *Service) List(ctx context.Context, _ *operation.Empty) (*api.AlertList,
 	slices.SortStableFunc(firing, func(a, b table.Alert) int { return cmp.Compare(b.ID.Revision, a.ID.Revision) })
 	slices.Reverse(resolved)
 
-	list, sight := &api.AlertList{Alerts: []api.Alert{}}, auth.SightOf(ctx, "alerts", "alert")
+	list, visible := &api.AlertList{Alerts: []api.Alert{}}, auth.SightOf(ctx, "alerts", "alert")
 	for _, a := range append(firing, resolved...) {
-		if !sight.Shows(a.Rule) {
+		if !visible.Shows(a.Rule) {
 			continue
 		}
 		if list.Truncated = len(list.Alerts) == api.MaxListed; list.Truncated {
@@ -58,7 +58,7 @@ func (s *Service) List(ctx context.Context, _ *operation.Empty) (*api.AlertList,
 	return list, nil
 }
 
-// retryErrors returns, by the ID of an alert, the error that its notifications wait behind.
+// retryErrors returns the last error of each failing receiver, by the IDs of the alerts that are pending there.
 func retryErrors(view *state.View) (map[table.Sequence]string, error) {
 	receivers, err := table.ListReceivers(view)
 	if err != nil {

@@ -32,7 +32,7 @@ func (s *Service) SetRule(ctx context.Context, request *api.Rule) (*api.Rule, er
 	if err := s.checkVersion(ctx, r.On); err != nil {
 		return nil, err
 	}
-	if err := s.require(ctx, append(condition.Needs(&r), publishDemands(r.Topic)...)); err != nil {
+	if err := s.authorize(ctx, append(condition.Needs(&r), publishDemands(r.Topic)...)); err != nil {
 		return nil, err
 	}
 	if err := s.checkReachable(ctx, &r); err != nil {
@@ -40,7 +40,8 @@ func (s *Service) SetRule(ctx context.Context, request *api.Rule) (*api.Rule, er
 	}
 
 	set := table.SetRule{Definition: table.Definition{
-		Name: r.Name, On: r.On, Target: r.Target, Operation: r.Operation, Above: r.Above, Window: time.Duration(r.Window), For: time.Duration(r.For),
+		Name: r.Name, On: r.On, Target: r.Target, Operation: r.Operation, Above: r.Above,
+		Window: time.Duration(r.Window), For: time.Duration(r.For),
 	}}
 	if set.Owner, err = s.deps.Owners.Caller(ctx); err != nil {
 		return nil, err
@@ -64,8 +65,8 @@ func (s *Service) checkVersion(ctx context.Context, on string) error {
 	})
 }
 
-// require checks permissions that the declaration of an operation does not list.
-func (s *Service) require(ctx context.Context, demands []auth.Demand) error {
+// authorize checks permissions that the declaration of an operation does not list.
+func (s *Service) authorize(ctx context.Context, demands []auth.Demand) error {
 	if auth.AllowsAll(s.deps.Auth) {
 		return nil
 	}
@@ -113,7 +114,7 @@ func (s *Service) getRule(ctx context.Context, name string) (rule *table.Rule, r
 
 // ListRules returns the rules that the caller may read.
 func (s *Service) ListRules(ctx context.Context, _ *operation.Empty) (*api.RuleList, error) {
-	list, sight := &api.RuleList{Rules: []api.Rule{}}, auth.SightOf(ctx, "alerts", "alert")
+	list, visible := &api.RuleList{Rules: []api.Rule{}}, auth.SightOf(ctx, "alerts", "alert")
 	return list, s.read(ctx, replica.Linearizable, func(view *state.View) error {
 		rules, err := table.ListRules(view)
 		if err != nil {
@@ -124,7 +125,7 @@ func (s *Service) ListRules(ctx context.Context, _ *operation.Empty) (*api.RuleL
 			if err != nil {
 				return err
 			}
-			if sight.Shows(rules[i].Name) {
+			if visible.Shows(rules[i].Name) {
 				list.Rules = append(list.Rules, *s.describeRule(&rules[i].Definition, receiver))
 			}
 		}
@@ -144,7 +145,7 @@ func ruleOf(d *table.Definition) *api.Rule {
 func (s *Service) describeRule(d *table.Definition, to *table.Receiver) *api.Rule {
 	r := ruleOf(d)
 	r.Owner, r.Blocked = to.Owner.User, owner.Reason(s.checkOwner(to))
-	r.Topic, r.URL = to.Topic, outgoing.Hidden // all of it, if its cluster key is missing
+	r.Topic, r.URL = to.Topic, outgoing.Hidden // A URL that cannot be decrypted stays hidden entirely.
 	if plain, err := s.deps.Keys.OpenText(urlPurpose(d.Name), to.URL); err == nil {
 		r.URL = outgoing.RedactURL(plain)
 	}
@@ -169,7 +170,7 @@ func (s *Service) TestRule(ctx context.Context, r *api.Ref) (*operation.Empty, e
 	if err != nil {
 		return nil, err
 	}
-	if err := s.require(ctx, publishDemands(row.Topic)); err != nil {
+	if err := s.authorize(ctx, publishDemands(row.Topic)); err != nil {
 		return nil, err
 	}
 

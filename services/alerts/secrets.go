@@ -13,11 +13,12 @@ import (
 	"nekoq/services/state"
 )
 
-// The purposes bind encrypted texts to their rule and field.
+// A purpose binds a ciphertext to its rule and field, so that it cannot be decrypted as another.
 func urlPurpose(rule string) string    { return "alert/" + rule + "/url" }
 func secretPurpose(rule string) string { return "alert/" + rule + "/secret" }
 
-// sealDestination encrypts the URL and the secret of a rule, with the stored ones in place of hidden ones.
+// sealDestination encrypts the URL and the secret of a rule. Where the request has the placeholder
+// outgoing.Hidden, it keeps the stored value.
 func (s *Service) sealDestination(ctx context.Context, r *api.Rule) (to table.Destination, err error) {
 	var stored table.Destination
 	if _, receiver, err := s.getRule(ctx, r.Name); err == nil {
@@ -25,7 +26,7 @@ func (s *Service) sealDestination(ctx context.Context, r *api.Rule) (to table.De
 	} else if !errs.Has(err, errs.NotFound) {
 		return to, err
 	}
-	storedURL, _ := s.deps.Keys.OpenText(urlPurpose(r.Name), stored.URL) // one whose key is lost can be replaced
+	storedURL, _ := s.deps.Keys.OpenText(urlPurpose(r.Name), stored.URL) // A URL whose key is lost can still be replaced.
 
 	url, err := outgoing.RestoreURL("url", r.URL, storedURL)
 	if err != nil {
@@ -37,7 +38,8 @@ func (s *Service) sealDestination(ctx context.Context, r *api.Rule) (to table.De
 	}
 
 	switch {
-	case r.Secret != outgoing.Hidden: // not compared with the stored one, which would confirm a guess
+	case r.Secret != outgoing.Hidden:
+		// The secret is always encrypted afresh. Reporting it as unchanged would confirm a guess.
 		to.Secret, err = s.deps.Keys.SealText(secretPurpose(r.Name), r.Secret, "")
 	case stored.Secret == "" || r.URL != outgoing.RedactURL(storedURL):
 		err = outgoing.ErrSecretNeeded("secret", "url")
@@ -63,7 +65,7 @@ func (s *Service) decryptDestination(r *table.Receiver) (to notify.Destination, 
 	return to, err
 }
 
-// Reseal yields the rows whose secrets an older cluster key encrypted, encrypted with the newest.
+// Reseal encrypts secrets again with the newest cluster key, and yields the rows that changed.
 func (s *Service) Reseal(view *state.View, yield func(t state.TableID, key, renewed []byte) bool) error {
 	receivers, err := table.ListReceivers(view)
 	if err != nil {

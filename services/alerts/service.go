@@ -33,7 +33,7 @@ import (
 	"nekoq/services/watch"
 )
 
-// Topics is what alerts need of messaging.
+// Topics is the part of the messaging service that alerts use.
 type Topics interface {
 	// Check fails if messaging is disabled or the topic does not exist.
 	Check(ctx context.Context, topic string) error
@@ -51,7 +51,7 @@ type Deps struct {
 	Keys     *seal.Keyring
 	Outgoing *outgoing.Guard
 	Topics   Topics
-	// Conditions returns those of the services that are enabled on this node.
+	// Conditions returns the conditions of the services that are enabled on this node.
 	Conditions func() []Condition
 
 	Clock   clock.Clock
@@ -62,7 +62,7 @@ type Deps struct {
 // Register declares the tables and appliers.
 func Register(reg *state.Registry) { table.Register(reg) }
 
-// Service is the alerts of one node.
+// Service serves the alert operations on one node.
 type Service struct {
 	deps    Deps
 	cfg     Config
@@ -72,7 +72,7 @@ type Service struct {
 	failures sync.Map // on the leader: why the last evaluation failed, by rule
 }
 
-// New makes the service. It is called before the replica starts.
+// New creates the service. It must be called before the replica starts.
 func New(d Deps, cfg Config) *Service {
 	// Notifications are rare, so no connection is kept.
 	transport := d.Outgoing.Transport(&http.Transport{DisableKeepAlives: true, ForceAttemptHTTP2: true, MaxResponseHeaderBytes: 64 << 10})
@@ -113,7 +113,8 @@ func (s *Service) condition(on string) (Condition, error) {
 		}
 	}
 	service := conditionSpecs[on].service
-	return Condition{}, errs.New(errs.ServiceOff, "on: %s needs the service %s, which is disabled on this node (services.%s)", on, service, service).
+	return Condition{}, errs.New(errs.ServiceOff,
+		"on: %s needs the service %s, which is disabled on this node (services.%s)", on, service, service).
 		With(errs.Detail{Field: "on", Value: on})
 }
 

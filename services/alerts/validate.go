@@ -30,28 +30,31 @@ type threshold struct {
 var (
 	fraction = &threshold{func(v float64) bool { return v >= 0 && v < 1 }, "a fraction from 0 to less than 1, such as 0.05 for 5%"}
 	seconds  = &threshold{func(v float64) bool { return v > 0 && v <= 86400 }, "seconds, more than 0 and up to 86400"}
-	messages = &threshold{func(v float64) bool { return v >= 0 && v <= 1e15 && v == float64(int64(v)) }, "a whole number of messages, 0 or more"}
+	messages = &threshold{
+		func(v float64) bool { return v >= 0 && v <= 1e15 && v == float64(int64(v)) },
+		"a whole number of messages, 0 or more",
+	}
 )
 
 // conditionSpecs has the service that supplies each condition, and the options that it uses.
 var conditionSpecs = map[string]struct {
-	service string
-	above   *threshold
-	spans   bool   // it uses operation and window
-	app     bool   // its target is AREA/NAME
-	single  bool   // it has no targets to choose from
-	since   uint32 // the cluster version that it needs, if it is newer than alerts
+	service    string
+	above      *threshold // nil if the condition has no threshold
+	usesSpans  bool       // the options operation and window apply
+	targetsApp bool       // the target is AREA/NAME
+	noTarget   bool       // there are no targets to choose from
+	since      uint32     // the minimum cluster version, if it is above that of alerts
 }{
-	api.ErrorRate:      {service: "traces", above: fraction, spans: true},
-	api.P99:            {service: "traces", above: seconds, spans: true},
+	api.ErrorRate:      {service: "traces", above: fraction, usesSpans: true},
+	api.P99:            {service: "traces", above: seconds, usesSpans: true},
 	api.Backlog:        {service: "mq", above: messages},
 	api.DeadLetters:    {service: "mq", above: messages},
 	api.PipelineFailed: {service: "pipelines"},
 	api.HostOffline:    {service: "hosts"},
 	api.Disk:           {service: "hosts", above: fraction},
-	api.CrashLoop:      {service: "hosts", app: true},
-	api.Rollback:       {service: "hosts", app: true},
-	api.BackupFailed:   {service: "backup", single: true, since: 3},
+	api.CrashLoop:      {service: "hosts", targetsApp: true},
+	api.Rollback:       {service: "hosts", targetsApp: true},
+	api.BackupFailed:   {service: "backup", noTarget: true, since: 3},
 }
 
 var validName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
@@ -73,28 +76,28 @@ func normalize(r *api.Rule) error {
 		return errs.Invalid("on", r.On, "one of "+strings.Join(slices.Sorted(maps.Keys(conditionSpecs)), ", "))
 	}
 
-	if spec.spans {
+	if spec.usesSpans {
 		r.Window = cmp.Or(r.Window, defaultWindow)
 	}
 	if r.On == api.Disk {
 		r.Above = cmp.Or(r.Above, defaultDisk)
 	}
-	if spec.app && r.Target != "" && !strings.Contains(r.Target, "/") {
+	if spec.targetsApp && r.Target != "" && !strings.Contains(r.Target, "/") {
 		r.Target = "default/" + r.Target
 	}
 
 	switch {
 	case spec.above == nil && r.Above != 0:
 		return errUnused("above", r.On)
-	case spec.single && r.Target != "":
+	case spec.noTarget && r.Target != "":
 		return errUnused("target", r.On)
-	case !spec.spans && r.Operation != "":
+	case !spec.usesSpans && r.Operation != "":
 		return errUnused("operation", r.On)
-	case !spec.spans && r.Window != 0:
+	case !spec.usesSpans && r.Window != 0:
 		return errUnused("window", r.On)
 	case spec.above != nil && !spec.above.valid(r.Above):
 		return errs.Invalid("above", r.Above, spec.above.want)
-	case spec.spans && (r.Window < minWindow || r.Window > maxDuration):
+	case spec.usesSpans && (r.Window < minWindow || r.Window > maxDuration):
 		return errs.Invalid("window", r.Window, "1m to 24h")
 	case r.For < 0 || r.For > maxDuration:
 		return errs.Invalid("for", r.For, "0s to 24h")

@@ -1,7 +1,7 @@
 // Package notify sends notifications to a webhook or a topic, and signs requests as Standard Webhooks
 // does. It stores nothing: callers keep what is pending in their own tables.
 //
-// Alerts and job alerts use the Sender, which is safe for concurrent use. Queue webhooks, HTTP jobs and
+// The alert engine uses the Sender, which is safe for concurrent use. Queue webhooks, HTTP jobs and
 // pipelines use the signatures.
 package notify
 

@@ -13,27 +13,33 @@ const route = "/v1/alerts"
 // The operations on alerts.
 var (
 	SetRule = operation.Call[Rule, Rule]{
-		Name: "alerts.rule_set", Method: 0x0b00, Effect: operation.Write, Route: "PUT " + route + "/rules/{name}", Summary: "Create or update an alert rule",
-		Text:  "The caller must also be allowed to read what the rule watches, and to publish to its topic. A change of anything but the secret resolves the rule's alerts.",
-		Needs: func(r *Rule) []auth.Demand { return need(auth.Write, r.Name) },
+		Name: "alerts.rule_set", Method: 0x0b00, Effect: operation.Write, Route: "PUT " + route + "/rules/{name}",
+		Summary: "Create or update an alert rule",
+		Text:    "The caller must also be allowed to read what the rule watches, and to publish to its topic. A change of anything but the secret resolves the rule's alerts.",
+		Needs:   func(r *Rule) []auth.Demand { return need(auth.Write, r.Name) },
 	}
 	GetRule = operation.Call[Ref, Rule]{
-		Name: "alerts.rule_get", Method: 0x0b01, Route: "GET " + route + "/rules/{name}", Summary: "Get an alert rule",
-		Needs: func(r *Ref) []auth.Demand { return need(auth.Read, r.Name) },
+		Name: "alerts.rule_get", Method: 0x0b01, Route: "GET " + route + "/rules/{name}",
+		Summary: "Get an alert rule",
+		Needs:   func(r *Ref) []auth.Demand { return need(auth.Read, r.Name) },
 	}
 	ListRules = operation.Call[operation.Empty, RuleList]{
-		Name: "alerts.rule_list", Method: 0x0b02, Route: "GET " + route + "/rules", Summary: "List alert rules", Partial: true, Needs: readAll,
+		Name: "alerts.rule_list", Method: 0x0b02, Route: "GET " + route + "/rules",
+		Summary: "List alert rules", Partial: true, Needs: readAll,
 	}
 	DeleteRule = operation.Call[Ref, operation.Empty]{
-		Name: "alerts.rule_delete", Method: 0x0b03, Effect: operation.Write, Route: "DELETE " + route + "/rules/{name}", Summary: "Delete an alert rule",
-		Needs: func(r *Ref) []auth.Demand { return need(auth.Delete, r.Name) },
+		Name: "alerts.rule_delete", Method: 0x0b03, Effect: operation.Write, Route: "DELETE " + route + "/rules/{name}",
+		Summary: "Delete an alert rule",
+		Needs:   func(r *Ref) []auth.Demand { return need(auth.Delete, r.Name) },
 	}
 	TestRule = operation.Call[Ref, operation.Empty]{
-		Name: "alerts.rule_test", Method: 0x0b04, Effect: operation.Repeat, Route: "POST " + route + "/rules/{name}/test", Summary: "Send a test notification",
-		Needs: func(r *Ref) []auth.Demand { return need(auth.Write, r.Name) },
+		Name: "alerts.rule_test", Method: 0x0b04, Effect: operation.Repeat, Route: "POST " + route + "/rules/{name}/test",
+		Summary: "Send a test notification",
+		Needs:   func(r *Ref) []auth.Demand { return need(auth.Write, r.Name) },
 	}
 	List = operation.Call[operation.Empty, AlertList]{
-		Name: "alerts.list", Method: 0x0b05, Route: "GET " + route, Summary: "List firing and recently resolved alerts", Partial: true, Needs: readAll,
+		Name: "alerts.list", Method: 0x0b05, Route: "GET " + route,
+		Summary: "List firing and recently resolved alerts", Partial: true, Needs: readAll,
 	}
 )
 
@@ -76,7 +82,7 @@ type Ref struct {
 	Name string `json:"name" maxBytes:"63" doc:"Name of the alert rule."`
 }
 
-// Rule says what to watch and whom to notify.
+// Rule defines a condition to watch and the destination of its notifications.
 type Rule struct {
 	Ref
 	On        string             `json:"on" enum:"error_rate,p99,backlog,dead_letters,pipeline_failed,host_offline,disk,crash_loop,rollback,backup_failed" doc:"Condition to watch."`

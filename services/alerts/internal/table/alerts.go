@@ -19,7 +19,7 @@ type Transition struct {
 	Resolve, Fire []Observation
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (t *Transition) Fields(c *record.Codec) {
 	c.String(&t.Rule)
 	c.Uint(&t.Revision)
@@ -97,7 +97,8 @@ func (c *changes) fire(o Observation) {
 	c.notify(alert)
 }
 
-// resolve may exceed MaxPending, by at most MaxFiring: a receiver that learns of an alert also learns of its end.
+// resolve ends an alert. Its notification may exceed MaxPending, by at most MaxFiring, so that a receiver
+// that was notified of an alert is also notified of its end.
 func (c *changes) resolve(alert *Alert, o Observation) {
 	alert.Observation, alert.Ended = o, c.now
 	c.tx.Delete(Firing, firingKey(alert.Rule, alert.Target))
@@ -134,10 +135,10 @@ type Delivery struct {
 	Receiver uint64
 	Sequence Sequence
 	Error    string // empty if it was delivered
-	Retry    bool   // it stays pending
+	Retry    bool   // the notification stays pending
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (d *Delivery) Fields(c *record.Codec) {
 	c.Uint(&d.Receiver)
 	d.Sequence.Fields(c)
@@ -187,7 +188,7 @@ func applyDelivery(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, markUndelivered(tx, &n.Alert, p.Error)
 }
 
-// markUndelivered stores in an alert, if it is still kept, why its notification was given up.
+// markUndelivered records why the notification of an alert was given up, unless the alert has left the history.
 func markUndelivered(tx *state.Tx, notified *Alert, reason string) error {
 	t, key := Firing, firingKey(notified.Rule, notified.Target)
 	alert, err := find[Alert](tx, t, key)

@@ -11,7 +11,7 @@ import (
 	"nekoq/services/state"
 )
 
-// maxReceivers includes those of changed and deleted rules that still have pending notifications.
+// maxReceivers limits the receivers, including those of changed and deleted rules that still have pending notifications.
 const maxReceivers = 2 * api.MaxRules
 
 // SetRule creates or changes a rule.
@@ -21,7 +21,7 @@ type SetRule struct {
 	Owner       owner.Owner
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *SetRule) Fields(c *record.Codec) {
 	s.Definition.Fields(c)
 	s.Destination.Fields(c)
@@ -52,11 +52,13 @@ func applySetRule(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		}
 		return nil, nil
 	case old == nil && count(tx, Rules, nil, nil) >= api.MaxRules:
-		return nil, errs.New(errs.Exhausted, "name: the limit of %d alert rules is reached; delete one, or watch all targets with one rule", api.MaxRules).
+		return nil, errs.New(errs.Exhausted,
+			"name: the limit of %d alert rules is reached; delete one, or watch all targets with one rule", api.MaxRules).
 			With(errs.Detail{Field: "name", Value: name, Limit: strconv.Itoa(api.MaxRules)})
 	case !sameReceiver && count(tx, Receivers, nil, nil) >= maxReceivers:
-		return nil, errs.New(errs.Exhausted, "the limit of %d destinations is reached, because changed or deleted rules have pending notifications; "+
-			"fix their endpoints, or wait for alerts.retry_for", maxReceivers).With(errs.Detail{Limit: strconv.Itoa(maxReceivers)})
+		return nil, errs.New(errs.Exhausted,
+			"the limit of %d destinations is reached, because changed or deleted rules have pending notifications; "+
+				"fix their endpoints, or wait for alerts.retry_for", maxReceivers).With(errs.Detail{Limit: strconv.Itoa(maxReceivers)})
 	}
 
 	if old != nil && !sameRule {
@@ -90,7 +92,7 @@ type Adopt struct {
 	Owner owner.Owner
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (a *Adopt) Fields(c *record.Codec) {
 	c.String(&a.Rule)
 	a.Owner.Fields(c)
@@ -115,7 +117,7 @@ func applyAdopt(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 // DeleteRule deletes a rule.
 type DeleteRule struct{ Name string }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (d *DeleteRule) Fields(c *record.Codec) { c.String(&d.Name) }
 
 func applyDeleteRule(tx *state.Tx, cmd *command.Command) ([]byte, error) {

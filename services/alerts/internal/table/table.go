@@ -67,7 +67,7 @@ type Definition struct {
 	Window, For                 time.Duration
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (d *Definition) Fields(c *record.Codec) {
 	c.String(&d.Name)
 	c.String(&d.On)
@@ -85,7 +85,7 @@ type Rule struct {
 	Receiver uint64
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (r *Rule) Fields(c *record.Codec) {
 	r.Definition.Fields(c)
 	c.Uint(&r.Revision)
@@ -95,7 +95,7 @@ func (r *Rule) Fields(c *record.Codec) {
 // Destination is a webhook or a topic. URL and Secret are encrypted with the cluster key.
 type Destination struct{ URL, Secret, Topic string }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (d *Destination) Fields(c *record.Codec) {
 	c.String(&d.URL)
 	c.String(&d.Secret)
@@ -110,12 +110,13 @@ type Receiver struct {
 	Destination
 	Error string // why its first pending notification has not been delivered
 
-	// Owner set the rule last, and must be allowed to read Watched. Both are here because notifications outlive their rule.
+	// Owner is the user who set the rule last, and must be allowed to read Watched. Both are stored here
+	// because notifications outlive their rule.
 	Owner   owner.Owner
 	Watched Definition
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (r *Receiver) Fields(c *record.Codec) {
 	c.Uint(&r.ID)
 	c.String(&r.Rule)
@@ -139,7 +140,7 @@ type Sequence struct {
 	Index    uint32 // within the command
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *Sequence) Fields(c *record.Codec) {
 	c.Uint(&s.Revision)
 	record.Uint(c, &s.Index)
@@ -160,7 +161,7 @@ type Observation struct {
 	Text   string
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (o *Observation) Fields(c *record.Codec) {
 	c.String(&o.Target)
 	c.Float(&o.Value)
@@ -173,13 +174,13 @@ type Alert struct {
 	Rule, On string
 	Observation
 	Started, Ended time.Time
-	// Muted is set if too many notifications were pending when it fired. It gets none.
+	// Muted is set if too many notifications were pending when the alert fired. A muted alert sends none.
 	Muted bool
 	// Undelivered is the last error of a notification that was given up.
 	Undelivered string
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (a *Alert) Fields(c *record.Codec) {
 	a.ID.Fields(c)
 	c.String(&a.Rule)
@@ -196,10 +197,10 @@ func firingKey(rule, target string) []byte { return []byte(rule + "\x00" + targe
 // Notification is a row of Notifications.
 type Notification struct {
 	Sequence Sequence
-	Alert    Alert // as it was at that time
+	Alert    Alert // as it was when the notification was queued
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (n *Notification) Fields(c *record.Codec) {
 	n.Sequence.Fields(c)
 	n.Alert.Fields(c)

@@ -12,17 +12,16 @@ import (
 
 const pageSize = 4 << 10
 
-// Commits whose rows cost many pages become smaller, those whose rows share pages
-// larger, within the bounds.
+// Within the bounds, commits shrink when their rows dirty many pages, and grow when their rows share pages.
 func TestFlushAdaptsToThePagesOfACommit(t *testing.T) {
 	m := &Machine{cfg: (&Config{FlushBytes: 32 << 20, MaxLagBytes: 96 << 20}).withDefaults()}
-	m.flushAt.Store(8 << 20)
-	m.adaptFlushBytes(8<<20, 8*densePages, reach{leaves: 60_000}, pageSize)
-	if got := m.flushAt.Load(); got != minFlushBytes {
+	m.flushThreshold.Store(8 << 20)
+	m.adaptFlushBytes(8<<20, 8*denseTargetBytes, leafCounts{leaves: 60_000}, pageSize)
+	if got := m.flushThreshold.Load(); got != minFlushBytes {
 		t.Errorf("after a commit of many pages: %d bytes, want the least", got)
 	}
-	m.adaptFlushBytes(2<<20, 100*densePages, reach{leaves: 800_000}, pageSize)
-	if got := m.flushAt.Load(); got != minFlushBytes {
+	m.adaptFlushBytes(2<<20, 100*denseTargetBytes, leafCounts{leaves: 800_000}, pageSize)
+	if got := m.flushThreshold.Load(); got != minFlushBytes {
 		t.Errorf("%d bytes, want the least", got)
 	}
 	if got := m.maxLag(); got != 2*minFlushBytes {
@@ -30,52 +29,52 @@ func TestFlushAdaptsToThePagesOfACommit(t *testing.T) {
 	}
 	// A commit that was asked for early and is small says the same of its rows.
 	for range 10 {
-		m.adaptFlushBytes(32<<10, 1<<20, reach{leaves: 250}, pageSize)
+		m.adaptFlushBytes(32<<10, 1<<20, leafCounts{leaves: 250}, pageSize)
 	}
-	if got := m.flushAt.Load(); got != minFlushBytes {
+	if got := m.flushThreshold.Load(); got != minFlushBytes {
 		t.Errorf("after small commits of scattered rows: %d bytes, want the least pages at their cost", got)
 	}
 	for range 100 {
-		m.adaptFlushBytes(1<<20, 1<<20, reach{leaves: 1}, pageSize)
+		m.adaptFlushBytes(1<<20, 1<<20, leafCounts{leaves: 1}, pageSize)
 	}
-	if got := m.flushAt.Load(); got != appendedPages {
-		t.Errorf("after commits at the end of one range: %d bytes, want %d", got, appendedPages)
+	if got := m.flushThreshold.Load(); got != appendTargetBytes {
+		t.Errorf("after commits at the end of one range: %d bytes, want %d", got, appendTargetBytes)
 	}
 	for range 100 {
-		m.adaptFlushBytes(16<<20, 16<<20, reach{leaves: 400}, pageSize)
+		m.adaptFlushBytes(16<<20, 16<<20, leafCounts{leaves: 400}, pageSize)
 	}
-	if got := m.flushAt.Load(); got != 32<<20 {
+	if got := m.flushThreshold.Load(); got != 32<<20 {
 		t.Errorf("after cheap commits: %d bytes, want the configured most", got)
 	}
 	if got := m.maxLag(); got != 64<<20 {
 		t.Errorf("lag of %d bytes, want two commits", got)
 	}
-	at := m.flushAt.Load()
-	m.adaptFlushBytes(0, 16<<10, reach{}, pageSize)
-	if got := m.flushAt.Load(); got != at {
+	at := m.flushThreshold.Load()
+	m.adaptFlushBytes(0, 16<<10, leafCounts{}, pageSize)
+	if got := m.flushThreshold.Load(); got != at {
 		t.Errorf("%d bytes after a commit without rows, want no change", got)
 	}
 }
 
-// Commits of rows that have a page each stay small, however many there are; those whose
-// rows come back to the same pages grow, and shrink again when that ends.
+// Commits stay small while each row dirties its own page. They grow while rows revisit the same pages,
+// and shrink again afterwards.
 func TestPace(t *testing.T) {
 	var p pacer
 	rows := int64(minFlushBytes)
-	known, most := 0, mostPages/pageSize
+	known, most := 0, hotSetTargetBytes/pageSize
 	// run writes rows of 400 B, each to one of so many leaves.
 	run := func(population int) (large int) {
 		for range 200 {
 			n := float64(rows) / 400
 			leaves := int(float64(population) * -math.Expm1(-n/float64(population)))
-			r := reach{leaves: leaves, revisited: leaves * known / population, known: known}
+			r := leafCounts{leaves: leaves, revisited: leaves * known / population, known: known}
 			if known = known + leaves - r.revisited; known > most {
 				known = min(leaves, population)
 			}
 			pages := int64(leaves)*pageSize + rows
 			next := p.nextFlushBytes(rows, pages, r, pageSize)
 			rows = max(minFlushBytes, min(next, 4*rows, 32<<20))
-			if pages > 2*leastPages {
+			if pages > 2*scatteredTargetBytes {
 				large++
 			}
 		}
@@ -92,9 +91,8 @@ func TestPace(t *testing.T) {
 	}
 }
 
-// The leaves that a commit touches are counted before it, and known ones are told from
-// new ones though each commit moves them, and though they are split.
-func TestReach(t *testing.T) {
+// Leaves are counted before the commit, and are recognized after commits have moved or split them.
+func TestCountLeaves(t *testing.T) {
 	f := open(t, Options{})
 	key := func(i int) string { return fmt.Sprintf("%08d", i*10) }
 	value := string(bytes.Repeat([]byte("v"), 200))
@@ -116,8 +114,8 @@ func TestReach(t *testing.T) {
 		}
 		return n
 	}
-	var s spread
-	of := func(keys ...string) reach {
+	var s leafTracker
+	of := func(keys ...string) leafCounts {
 		v := f.View()
 		defer v.Release()
 		rows := make(layer, len(v.gen().reg.tables))
@@ -126,7 +124,7 @@ func TestReach(t *testing.T) {
 			asBTree(tr).Set(row{key: []byte(k)})
 		}
 		rows[v.gen().reg.slot(tblKV)] = tr
-		return s.reachOf(v.gen().base, rows)
+		return s.countLeaves(v.gen().base, rows)
 	}
 	all := make([]string, keys)
 	for i := range all {
@@ -134,9 +132,9 @@ func TestReach(t *testing.T) {
 	}
 	n := leaves()
 	require.Greater(t, n, 1000)
-	require.Equal(t, reach{leaves: n}, of(all...), "each leaf once")
-	require.Equal(t, reach{leaves: n, revisited: n, known: n}, of(all...))
-	require.Equal(t, reach{leaves: 1, revisited: 1, known: n}, of(key(77), key(77)+"a"))
+	require.Equal(t, leafCounts{leaves: n}, of(all...), "each leaf once")
+	require.Equal(t, leafCounts{leaves: n, revisited: n, known: n}, of(all...))
+	require.Equal(t, leafCounts{leaves: 1, revisited: 1, known: n}, of(key(77), key(77)+"a"))
 
 	rng := rand.New(rand.NewSource(1))
 	for range keys { // between the others: leaves split
@@ -149,28 +147,26 @@ func TestReach(t *testing.T) {
 	require.InDelta(t, after, r.leaves, 3, "a leaf may hold none of the first keys")
 	require.Greater(t, r.revisited, after*9/10, "halves of known leaves are known")
 
-	s = spread{}
+	s = leafTracker{}
 	of(all[:keys/2]...)
 	r = of(all[keys/2:]...)
 	require.LessOrEqual(t, r.revisited, 1, "the other half of the keys")
 }
 
-// What an idle node writes, such as a row of a clock now and then, says nothing of what
-// comes next: the size of commits is that of a node that has just started.
-func TestSmallCommitsTellNothing(t *testing.T) {
+// The occasional writes of an idle node do not predict the next workload, so commits return to their initial size.
+func TestIdleCommitsResetFlushThreshold(t *testing.T) {
 	f := open(t, Options{Config: lazy()})
-	start := f.flushAt.Load()
+	start := f.flushThreshold.Load()
 	f.apply(put("clock", "1"))
 	f.flush()
-	require.Equal(t, start, f.flushAt.Load())
-	f.flushAt.Store(2 * start)
+	require.Equal(t, start, f.flushThreshold.Load())
+	f.flushThreshold.Store(2 * start)
 	f.apply(put("clock", "2"))
 	f.flush()
-	require.Equal(t, start, f.flushAt.Load())
+	require.Equal(t, start, f.flushThreshold.Load())
 }
 
-// With state.no_page_reads nothing reads the format of pages, and commits go on within
-// their bounds.
+// With state.no_page_reads, bbolt's pages are not parsed and commits stay within their bounds.
 func TestCommitsWithoutPageReads(t *testing.T) {
 	for _, off := range []bool{false, true} {
 		cfg := lazy()
@@ -185,8 +181,8 @@ func TestCommitsWithoutPageReads(t *testing.T) {
 			}
 			f.flush()
 		}
-		require.Equal(t, off, f.spread.now.first == nil)
-		require.GreaterOrEqual(t, f.flushAt.Load(), int64(minFlushBytes))
+		require.Equal(t, off, f.leafTracker.current.first == nil)
+		require.GreaterOrEqual(t, f.flushThreshold.Load(), int64(minFlushBytes))
 		f.reopen()
 		require.Equal(t, want, f.rows())
 	}

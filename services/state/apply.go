@@ -9,7 +9,7 @@ import (
 	"nekoq/services/watch"
 )
 
-// EntryError is why the machine halted at a log entry. Nothing of that entry is in the file.
+// EntryError reports the log entry at which the machine halted. No part of that entry is in the state file.
 type EntryError struct {
 	Index uint64
 	Err   error
@@ -18,6 +18,7 @@ type EntryError struct {
 func (e *EntryError) Error() string { return fmt.Sprintf("entry %d: %v", e.Index, e.Err) }
 func (e *EntryError) Unwrap() error { return e.Err }
 
+// panicError converts a recovered panic value into an error.
 func panicError(p any) error {
 	if damage, ok := p.(*errs.Damage); ok {
 		return damage
@@ -28,16 +29,17 @@ func panicError(p any) error {
 	return fmt.Errorf("panic: %v", p)
 }
 
-// ApplyEntry applies the batch in entry (command.AppendBatch) at index. entry is
-// kept and must never change. An entry at or below the applied index is skipped
-// and has no results. Results are in command order. An error halts the machine.
-// Called by one goroutine. It waits while the file lags more than
-// Config.MaxLagBytes.
+// ApplyEntry applies a log entry, which is a batch of commands encoded by command.AppendBatch, and
+// returns the results in command order. It retains entry, which must never be modified. An entry at or
+// below the applied index is skipped and has no results. An error means that the machine has halted.
 //
-// In Synced mode with a full disk every result is storage_full, nothing is
-// visible, Applied has not moved and index may be used again.
+// Only one goroutine may call ApplyEntry. It blocks while the state file lags too far behind, at the
+// latest at Config.MaxLagBytes.
+//
+// If the disk is full in Synced mode, every result is a storage_full error, no change is visible, Applied
+// does not advance, and index may be used again.
 func (m *Machine) ApplyEntry(index, term uint64, entry []byte) ([]Result, error) {
-	if err := m.awaitLag(); err != nil {
+	if err := m.waitForCommitter(); err != nil {
 		return nil, err
 	}
 	if m.opts.Mode == Synced {
@@ -46,7 +48,7 @@ func (m *Machine) ApplyEntry(index, term uint64, entry []byte) ([]Result, error)
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.haltedNow() {
+	if m.isHalted() {
 		return nil, m.err
 	}
 	if index <= m.meta.index {
@@ -58,24 +60,24 @@ func (m *Machine) ApplyEntry(index, term uint64, entry []byte) ([]Result, error)
 		return nil, m.halt(err)
 	}
 
-	// First the state, then the events: who hears of a change must find it.
+	// Publish the state before the events, so that a watcher can read the change that it is notified of.
 	m.announceApplied()
 	m.beginCheck(index)
 	m.publishEvents()
 
-	// The file follows in the background, at once when much has gathered.
+	// Wake the committer. It waits for Config.FlushInterval unless the overlay is already large.
 	m.activeBytes.Store(m.active.bytes)
 	m.changed = true
 	signal(m.dirty)
-	if m.active.bytes >= m.flushAt.Load() {
-		signal(m.kick)
+	if m.active.bytes >= m.flushThreshold.Load() {
+		signal(m.flushNow)
 	}
 	return results, nil
 }
 
 // applyBatch applies entry to the active overlay. The caller holds mu.
 func (m *Machine) applyBatch(index, term uint64, entry []byte) (results []Result, err error) {
-	g := m.acquireGeneration() // keeps the lower layers while the committer moves on
+	g := m.acquireGeneration() // pins the flushing overlay and the file's transaction against concurrent commits
 	if g == nil {
 		return nil, errs.New(errs.ShuttingDown, "the state machine is closed")
 	}
@@ -83,14 +85,14 @@ func (m *Machine) applyBatch(index, term uint64, entry []byte) (results []Result
 	m.tx.base, m.tx.active = g.stack, m.active
 	m.tx.events = nil
 
-	// An applier that panics halts the machine, with the name of its command.
+	// Turn an applier's panic into an error that names the command. The caller then halts the machine.
 	var current *command.Command
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("command kind %s: %w", m.reg.CommandName(current), panicError(p))
 		}
 		if err != nil {
-			m.torn, err = true, &EntryError{Index: index, Err: err}
+			m.partiallyApplied, err = true, &EntryError{Index: index, Err: err}
 		}
 	}()
 
@@ -122,16 +124,16 @@ func (m *Machine) applyBatch(index, term uint64, entry []byte) (results []Result
 	return results, nil
 }
 
-// refreezeIndex takes a new copy of an index that has changed since the last one.
+// refreezeIndex replaces the frozen copy of index i. It copies the slice, which published generations share.
 func (m *Machine) refreezeIndex(i int) {
-	next := append([]any(nil), m.frozenIx...)
+	next := append([]any(nil), m.frozenIndexes...)
 	next[i] = m.indexes[i].Freeze()
-	m.frozenIx = next
+	m.frozenIndexes = next
 	m.tx.changed[i] = false
 }
 
-// applyCommand carries one command out, or answers a retried one. An error
-// halts the machine.
+// applyCommand applies one command, or returns the cached result if the command is a retry. A rejection
+// is returned in the Result; an error halts the machine.
 func (m *Machine) applyCommand(cmd *command.Command) (Result, error) {
 	m.meta.time = max(m.meta.time, cmd.Time)
 	h := m.reg.kinds[cmd.Kind]
@@ -139,15 +141,15 @@ func (m *Machine) applyCommand(cmd *command.Command) (Result, error) {
 		return Result{}, fmt.Errorf("command kind %#x is unknown to this binary; install the version that the cluster runs", uint16(cmd.Kind))
 	}
 
-	// A request of a session is carried out once; a retry gets the first answer.
-	s, first, refused := m.beginRequest(cmd)
+	// A session's request is applied only once. A retry gets the first result.
+	s, cached, rejection := m.beginRequest(cmd)
 	switch {
-	case refused != nil:
-		return Result{Revision: m.meta.revision, Err: refused}, nil
-	case first != nil:
-		r := Result{Revision: first.revision, Changed: first.changed, Data: first.data}
-		if first.err != nil {
-			r.Err = first.err
+	case rejection != nil:
+		return Result{Revision: m.meta.revision, Err: rejection}, nil
+	case cached != nil:
+		r := Result{Revision: cached.revision, Changed: cached.changed, Data: cached.data}
+		if cached.err != nil {
+			r.Err = cached.err
 		}
 		return r, nil
 	}
@@ -163,6 +165,8 @@ func (m *Machine) applyCommand(cmd *command.Command) (Result, error) {
 	return r, nil
 }
 
+// runApplier runs the applier of cmd, and advances the store revision if it wrote anything and its kind
+// is not quiet. A rejection is returned in the Result; an error halts the machine.
 func (m *Machine) runApplier(h *kind, cmd *command.Command) (Result, error) {
 	if err := h.checkSince(m.version); err != nil {
 		return Result{Revision: m.meta.revision, Err: err}, nil
@@ -174,14 +178,14 @@ func (m *Machine) runApplier(h *kind, cmd *command.Command) (Result, error) {
 
 	data, err := m.tx.run(h, cmd)
 	if err != nil {
-		refused, ok := errors.AsType[*errs.Error](err)
+		rejection, ok := errors.AsType[*errs.Error](err)
 		if !ok {
 			return Result{}, err
 		}
 		if m.tx.wrote {
 			return Result{}, fmt.Errorf("it was rejected after it had written: %w", err)
 		}
-		return Result{Revision: m.meta.revision, Err: refused}, nil
+		return Result{Revision: m.meta.revision, Err: rejection}, nil
 	}
 
 	if m.tx.wrote && !h.quiet {
@@ -190,8 +194,8 @@ func (m *Machine) runApplier(h *kind, cmd *command.Command) (Result, error) {
 	return Result{Revision: m.meta.revision, Changed: m.tx.wrote || m.tx.stepped, Data: m.tx.base.base.h.copyIfMapped(data)}, nil
 }
 
-// publishEvents hands the batch's events on, after its generation is visible, and tells
-// how far the state has come.
+// publishEvents passes the entry's events and the current revision to the watchers. The entry must
+// already be visible to views.
 func (m *Machine) publishEvents() {
 	var events []watch.Event
 	events, m.tx.events = m.tx.events, nil

@@ -6,26 +6,28 @@ import (
 	"nekoq/services/command"
 )
 
-// Note is one change as the audit keeps it. Appliers make notes of what people ask about later:
-// who deleted this key? Kind and Name are those of rules, such as "key" and "app/db".
+// Note describes one change for the audit log. Appliers record a Note for each change that operators may
+// need to trace, such as the deletion of a key. Kind and Name identify the resource as in access rules,
+// for example "key" and "app/db".
 type Note struct {
 	Kind   string
 	Name   []byte
-	Action string // Created, Changed, Deleted, or a verb of its own such as "purge"
-	Detail string // what else there is to say in a few words; nothing secret
-	By     string // who, where that is not the command's actor
-	// Before and After are the value, nil where there is none. The audit keeps their hashes.
+	Action string // Created, Changed, Deleted, or a custom verb such as "purge"
+	Detail string // a short description, without secrets
+	By     string // overrides the command's actor
+	// Before and After are the old and the new value, or nil if there is none. The audit log stores only
+	// their hashes.
 	Before, After []byte
 }
 
-// The usual actions.
+// Common values of Note.Action.
 const (
 	Created = "create"
 	Changed = "change"
 	Deleted = "delete"
 )
 
-// SetAction is Changed for what was there before, and else Created.
+// SetAction returns the action of an upsert: Changed if the resource existed, and Created otherwise.
 func SetAction(existed bool) string {
 	if existed {
 		return Changed
@@ -33,18 +35,18 @@ func SetAction(existed bool) string {
 	return Created
 }
 
-// Auditor writes down what a command has changed. It is a part of the command: it writes rows
-// with tx under the rules of appliers, and keeps nothing of what it is given.
+// Auditor writes a command's notes to the audit log. It runs as part of the command, so it must follow
+// the rules for appliers. It must not retain its arguments.
 type Auditor func(tx *Tx, cmd *command.Command, notes []Note)
 
-// Whether a kind of command is audited.
+// Audit modes of a command kind.
 const (
-	unsaid byte = iota // counts as audited
+	auditUndeclared byte = iota // treated as audited
 	audited
 	unaudited
 )
 
-// Audit sets the one auditor.
+// Audit registers the auditor. It panics if there already is one.
 func (r *Registry) Audit(a Auditor) {
 	if r.auditor != nil {
 		panic("state: an auditor is already registered")
@@ -52,69 +54,68 @@ func (r *Registry) Audit(a Auditor) {
 	r.auditor = a
 }
 
-// HasAuditor tells whether there is one.
+// HasAuditor reports whether an auditor is registered.
 func (r *Registry) HasAuditor() bool { return r.auditor != nil }
 
-// Audited says of kinds that are handled already that the audit keeps what they change: their
-// appliers note it. A command that changes something and notes nothing leaves a line with the
-// name of its kind.
-func (r *Registry) Audited(kinds ...command.Kind) { r.sayAudit(audited, kinds) }
+// Audited declares that the given registered kinds are audited. Their appliers call Tx.Note. A command
+// that changes the state without a note gets a generic audit record with the name of its kind.
+func (r *Registry) Audited(kinds ...command.Kind) { r.declareAudit(audited, kinds) }
 
-// AuditedAs is Audited for kinds whose payloads tell what they change. describe notes it before
-// the applier runs; that counts only if the command then changes something.
+// AuditedAs is Audited for kinds whose notes can be derived from the payload. describe runs before the
+// applier and calls Tx.Note. Its notes are discarded if the command changes nothing.
 func (r *Registry) AuditedAs(describe func(tx *Tx, cmd *command.Command), kinds ...command.Kind) {
-	r.sayAudit(audited, kinds)
+	r.declareAudit(audited, kinds)
 	for _, k := range kinds {
 		r.kinds[k].describe = describe
 	}
 }
 
-// Unaudited says of kinds that are handled already why nobody asks later who did them. What their
-// appliers note is kept nevertheless.
-func (r *Registry) Unaudited(why string, kinds ...command.Kind) {
-	if why == "" {
+// Unaudited declares that the given registered kinds need no audit record, and requires a reason. Notes
+// that their appliers record explicitly are still stored.
+func (r *Registry) Unaudited(reason string, kinds ...command.Kind) {
+	if reason == "" {
 		panic("state: Unaudited needs a reason")
 	}
-	r.sayAudit(unaudited, kinds)
+	r.declareAudit(unaudited, kinds)
 }
 
-func (r *Registry) sayAudit(what byte, kinds []command.Kind) {
+func (r *Registry) declareAudit(mode byte, kinds []command.Kind) {
 	for _, k := range kinds {
 		h := r.kinds[k]
-		if h == nil || h.audit != unsaid {
+		if h == nil || h.audit != auditUndeclared {
 			panic(fmt.Sprintf("state: kind %#x has no handler, or its auditing is declared twice", k))
 		}
-		h.audit = what
+		h.audit = mode
 	}
 }
 
-// IsAudited tells what was said of a kind, and whether anything was.
-func (r *Registry) IsAudited(k command.Kind) (is, said bool) {
+// IsAudited reports whether k is audited, and whether that was declared explicitly.
+func (r *Registry) IsAudited(k command.Kind) (enabled, declared bool) {
 	h := r.kinds[k]
-	return h.audit != unaudited, h.audit != unsaid
+	return h.audit != unaudited, h.audit != auditUndeclared
 }
 
-// Quiet has commands of kinds that are handled already change nothing that readers count: the
-// store revision stays. It is for what the store does for itself.
+// Quiet declares that the given registered kinds do not advance the store revision. It is for the store's
+// internal housekeeping.
 func (r *Registry) Quiet(kinds ...command.Kind) {
 	for _, k := range kinds {
 		r.kinds[k].quiet = true
 	}
 }
 
-// Note tells the audit what this command changes. What n refers to stays as it is until the
-// applier returns. An empty Note says that nobody will ask about this change.
+// Note records a change for the audit log. The slices in n must not be modified until the applier
+// returns. An empty Note declares that the change needs no audit record.
 func (tx *Tx) Note(n Note) {
 	if tx.m.reg.auditor != nil {
 		tx.notes = append(tx.notes, n)
 	}
 }
 
-// mostNotes is for how many notes there is room from one command to the next.
-const mostNotes = 1024
+// maxRetainedNotes is the largest capacity of Tx.notes that is reused by the next command.
+const maxRetainedNotes = 1024
 
-// carryOut runs the applier of a command, and has the auditor keep what it has noted.
-func (tx *Tx) carryOut(h *kind, cmd *command.Command) ([]byte, error) {
+// applyAndAudit runs the applier of cmd and, if it changed the state, passes its notes to the auditor.
+func (tx *Tx) applyAndAudit(h *kind, cmd *command.Command) ([]byte, error) {
 	if h.describe != nil && tx.m.reg.auditor != nil {
 		h.describe(tx, cmd)
 	}
@@ -132,7 +133,7 @@ func (tx *Tx) carryOut(h *kind, cmd *command.Command) ([]byte, error) {
 		tx.m.reg.auditor(tx, cmd, tx.notes)
 	}
 	clear(tx.notes)
-	if tx.notes = tx.notes[:0]; cap(tx.notes) > mostNotes {
+	if tx.notes = tx.notes[:0]; cap(tx.notes) > maxRetainedNotes {
 		tx.notes = nil
 	}
 	return data, err

@@ -13,13 +13,13 @@ import (
 	"nekoq/services/record"
 )
 
-// MaxClusterVersion is the newest cluster version that this program knows.
+// MaxClusterVersion is the newest cluster version that this binary supports.
 const MaxClusterVersion uint32 = 3
 
 var keyClusterVersion = []byte("cluster_version")
 
-// registerOwn declares the tables and commands that every state has.
-func registerOwn(r *Registry) {
+// registerBuiltins declares the tables and commands of this package.
+func registerBuiltins(r *Registry) {
 	r.Table(tableSessions, "sessions")
 	r.Table(tableSystem, "system")
 	r.Handle(KindOpenSession, "session.open", 1, openSession)
@@ -38,18 +38,17 @@ func registerOwn(r *Registry) {
 	registerIdempotency(r)
 }
 
-// OpenSession makes a new client session. The result's Data is its id, 8 bytes
-// big-endian (SessionID reads it). Retried with no answer it may leave a second
-// session behind, which expires. When there are MaxSessions, it removes the one that was
-// idle longest: its client is told session_expired, as if it had expired.
+// OpenSession returns a command that creates a client session. SessionID decodes its result, which is the
+// ID in 8 big-endian bytes. A retry after a lost response may leave an unused session, which expires. At
+// MaxSessions the least recently used session is evicted, and its client gets session_expired.
 //
-// Whoever knows an id can use and end its session. So the id is the store revision xor secret, a
-// random number.
+// Knowing an ID is enough to use or close the session, so IDs must not be guessable. The ID is the store
+// revision XOR secret, which must be random.
 func OpenSession(secret uint64) command.Command {
 	return command.Command{Kind: KindOpenSession, Payload: record.AppendUints(nil, secret)}
 }
 
-// SessionID reads the result of OpenSession.
+// SessionID decodes the result of OpenSession.
 func SessionID(data []byte) (uint64, error) {
 	if len(data) != 8 {
 		return 0, errs.New(errs.Internal, "invalid session ID of %d bytes", len(data))
@@ -57,8 +56,8 @@ func SessionID(data []byte) (uint64, error) {
 	return binary.BigEndian.Uint64(data), nil
 }
 
-// ExpireSessions removes every session last used before cutoff. The leader
-// proposes it now and then.
+// ExpireSessions returns a command that removes every session last used before cutoff. The leader
+// proposes it periodically.
 func ExpireSessions(cutoff time.Time) command.Command {
 	return command.Command{
 		Kind:    KindExpireSessions,
@@ -66,14 +65,14 @@ func ExpireSessions(cutoff time.Time) command.Command {
 	}
 }
 
-// CloseSession removes a session; an unknown one is no change.
+// CloseSession returns a command that removes a session. An unknown ID is ignored.
 func CloseSession(id uint64) command.Command {
 	return command.Command{Kind: KindCloseSession, Payload: record.AppendUints(nil, id)}
 }
 
-// SetClusterVersion raises the replicated cluster version, which switches on
-// the kinds that need it. A node whose MaxClusterVersion is lower stops, so the
-// proposer first makes sure that every member knows v.
+// SetClusterVersion returns a command that raises the cluster version, which enables the command kinds
+// that require it. A node with a lower MaxClusterVersion halts, so the proposer must first check that
+// every member supports v.
 func SetClusterVersion(v uint32) command.Command {
 	return command.Command{Kind: KindClusterVersion, Payload: record.AppendUints(nil, uint64(v))}
 }
@@ -129,8 +128,8 @@ func closeSession(tx *Tx, cmd *command.Command) ([]byte, error) {
 	return nil, nil
 }
 
-// removeSession forgets a session and its row. It does not move the revision:
-// no reader can see sessions.
+// removeSession deletes a session and its row. It does not advance the revision, because sessions are
+// invisible to readers.
 func (tx *Tx) removeSession(id uint64) {
 	sessions := &tx.m.sessions
 	s := sessions.byID[id]
@@ -158,13 +157,13 @@ func setClusterVersion(tx *Tx, cmd *command.Command) ([]byte, error) {
 	case v < tx.m.version:
 		return nil, errs.New(errs.FailedPrecond, "the cluster version is %d and cannot be lowered to %d", tx.m.version, v)
 	case v > MaxClusterVersion:
-		// Not a refusal: programs of different versions would answer differently.
+		// Halt instead of rejecting: newer binaries accept the command, so the nodes would diverge.
 		return nil, fmt.Errorf("the cluster moved to version %d, but this binary supports versions up to %d; install a newer binary", v, MaxClusterVersion)
 	}
 
 	note := Note{Kind: "system", Name: []byte("version"), Action: Changed, Detail: fmt.Sprintf("%d to %d", tx.m.version, v)}
 	if tx.Revision() == 0 {
-		note = Note{} // an empty state starts at this version, which is no upgrade
+		note = Note{} // setting the initial version of an empty state is not an upgrade
 	}
 	tx.Note(note)
 	tx.Put(tableSystem, keyClusterVersion, cmd.Payload)
@@ -172,7 +171,7 @@ func setClusterVersion(tx *Tx, cmd *command.Command) ([]byte, error) {
 	return nil, nil
 }
 
-// clusterVersion reads the replicated version; a new state is at version 1.
+// clusterVersion returns the stored cluster version. A new state is at version 1.
 func clusterVersion(r Reader) uint32 {
 	if b, ok := r.Get(tableSystem, keyClusterVersion); ok {
 		if v, err := decodeVersion(b); err == nil {
@@ -182,7 +181,7 @@ func clusterVersion(r Reader) uint32 {
 	return firstVersion
 }
 
-// decodeVersion reads the row, which is also the payload that sets it.
+// decodeVersion decodes the cluster version's row, which has the same format as the payload of SetClusterVersion.
 func decodeVersion(b []byte) (uint32, error) {
 	var v uint64
 	err := record.DecodeUints("the cluster version", b, &v)

@@ -16,8 +16,8 @@ import (
 	"nekoq/services/errs"
 )
 
-// batch is an overlay that was handed to the committer, with the position that
-// the file has once it is written.
+// batch is an overlay that is ready to be committed, with the log position that the file will have
+// afterwards. It can span many log entries.
 type batch struct {
 	rows    layer
 	meta    meta
@@ -26,10 +26,10 @@ type batch struct {
 	changed bool
 }
 
-// commitLoop writes overlays in the background: when one is large, old, or a
-// Flush asks.
+// commitLoop is the committer goroutine. It writes the active overlay to the file when the overlay is
+// large, when Config.FlushInterval has passed, or when Flush requests it.
 func (m *Machine) commitLoop() {
-	debug.SetPanicOnFault(true) // a file that is cut under us halts with an error
+	debug.SetPanicOnFault(true) // a truncated file then halts the machine instead of crashing the process
 	timer := time.NewTimer(time.Hour)
 	timer.Stop()
 	defer timer.Stop()
@@ -38,18 +38,18 @@ func (m *Machine) commitLoop() {
 		select {
 		case <-m.stop:
 			return
-		case <-m.kick:
+		case <-m.flushNow:
 			m.commitOnce()
 			continue
 		case <-m.dirty:
 		}
 
-		// Something was written: give more a chance to come with it.
+		// Let more changes accumulate before committing.
 		timer.Reset(m.cfg.FlushInterval)
 		select {
 		case <-m.stop:
 			return
-		case <-m.kick:
+		case <-m.flushNow:
 			timer.Stop()
 		case <-timer.C:
 		}
@@ -57,7 +57,7 @@ func (m *Machine) commitLoop() {
 	}
 }
 
-// signal sets a flag that the committer waits for.
+// signal sends on ch without blocking. A signal that is already pending is not duplicated.
 func signal(ch chan struct{}) {
 	select {
 	case ch <- struct{}{}:
@@ -67,21 +67,21 @@ func signal(ch chan struct{}) {
 
 // Backoff between attempts while the disk is full.
 const (
-	firstRetry = 50 * time.Millisecond
-	lastRetry  = 2 * time.Second
+	minRetryDelay = 50 * time.Millisecond
+	maxRetryDelay = 2 * time.Second
 )
 
-// commitOnce hands the active overlay over and writes it, however often it
-// takes. It returns early when the machine stops, halts or is restored.
+// commitOnce rotates the active overlay and commits it, retrying while the disk is full. It returns early
+// if the machine stops, halts or is restored.
 func (m *Machine) commitOnce() {
-	retry := backoff.Backoff{Min: firstRetry, Max: lastRetry}
+	retry := backoff.Backoff{Min: minRetryDelay, Max: maxRetryDelay}
 	for b := m.rotateOverlay(); b != nil; {
 		err := m.commitBatch(b)
-		if err == nil || m.haltedNow() {
+		if err == nil || m.isHalted() {
 			return
 		}
 
-		// The disk is full. Try again after a pause, or as soon as somebody asks.
+		// The disk is full. Retry after a delay, or as soon as a flush is requested.
 		timer := time.NewTimer(retry.Next())
 		select {
 		case <-m.stop:
@@ -90,67 +90,68 @@ func (m *Machine) commitOnce() {
 		case <-m.done:
 			timer.Stop()
 			return
-		case <-m.kick: // a Flush wants to know at once
+		case <-m.flushNow: // Flush is waiting for the next attempt
 			timer.Stop()
 		case <-timer.C:
 		}
 
 		if !m.isFlushing(b) {
-			signal(m.kick) // the one that was taken above may be about newer rows
+			signal(m.flushNow) // the signal consumed above may have been for newer rows
 			return
 		}
 	}
 }
 
+// isFlushing reports whether b still has to be committed. A restore discards the flushing batch.
 func (m *Machine) isFlushing(b *batch) bool {
-	m.pub.Lock()
-	defer m.pub.Unlock()
+	m.publishMu.Lock()
+	defer m.publishMu.Unlock()
 	return m.flushing == b
 }
 
-// rotateOverlay makes the active overlay the flushing one and begins a new one. It
-// returns nil when there is nothing to write, and the waiting batch when one
-// is there already.
+// rotateOverlay turns the active overlay into the flushing batch, starts a new overlay, and returns the
+// batch. If a flushing batch already exists, it returns that batch instead. It returns nil if there is
+// nothing to write.
 func (m *Machine) rotateOverlay() *batch {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.pub.Lock()
-	waiting := m.flushing
-	m.pub.Unlock()
-	if waiting != nil {
-		return waiting
+	m.publishMu.Lock()
+	pending := m.flushing
+	m.publishMu.Unlock()
+	if pending != nil {
+		return pending
 	}
 
 	// The file may hold everything already.
-	m.wait.Lock()
-	clean := m.durSeq >= m.seq
-	m.wait.Unlock()
-	if clean || m.haltedNow() {
+	m.waitMu.Lock()
+	clean := m.durableSeq >= m.seq
+	m.waitMu.Unlock()
+	if clean || m.isHalted() {
 		return nil
 	}
 
-	b := m.cutOverlay()
+	b := m.detachOverlay()
 	select {
-	case <-m.kick: // it asked for what was cut: who kicks has applied before
+	case <-m.flushNow: // already satisfied: the sender's changes are in b
 	default:
 	}
 
-	// Until it is written, views find its rows between the new overlay and the file.
-	m.pub.Lock()
-	defer m.pub.Unlock()
+	// Until b is committed, views read it as the layer between the new overlay and the file.
+	m.publishMu.Lock()
+	defer m.publishMu.Unlock()
 	if m.base == nil {
 		return nil // closed
 	}
-	m.flushing, m.layer = b, m.active.published
-	m.flushBytes.Store(b.bytes)
+	m.flushing, m.publishedLayer = b, m.active.published
+	m.flushingBytes.Store(b.bytes)
 	m.activeBytes.Store(0)
 	m.publishApplied()
 	return b
 }
 
-// cutOverlay takes the active overlay out, with the sessions' rows, and begins a new
-// one. The caller holds mu.
-func (m *Machine) cutOverlay() *batch {
+// detachOverlay returns the active overlay, including the modified sessions, as a batch and starts an
+// empty overlay. The caller holds mu.
+func (m *Machine) detachOverlay() *batch {
 	m.sessions.materialize(m.active, m.reg.slot(tableSessions))
 	rows := m.active.allTrees()
 	b := &batch{rows: rows, meta: m.meta, seq: m.seq, bytes: m.active.bytes, changed: m.changed}
@@ -159,8 +160,8 @@ func (m *Machine) cutOverlay() *batch {
 	return b
 }
 
-// commitBatch writes b and makes the file's new state the base of views. Only a
-// full disk is survived; any other failure halts.
+// commitBatch writes b and makes the resulting file state the base of new views. Any failure other than a
+// full disk halts the machine.
 func (m *Machine) commitBatch(b *batch) error {
 	m.commitMu.Lock()
 	defer m.commitMu.Unlock()
@@ -171,27 +172,27 @@ func (m *Machine) commitBatch(b *batch) error {
 		return err
 	}
 
-	// The file's new state takes the place of the old one and of the overlay.
+	// A new read transaction replaces both the old base and the flushing overlay.
 	next, err := newBase(m.base.h, m.reg)
 	if err != nil {
 		return m.halt(fmt.Errorf("state file %s: %w", m.opts.Path, err))
 	}
-	m.pub.Lock()
+	m.publishMu.Lock()
 	old := m.base
 	m.base, m.flushing = next, nil
 	m.publishLocked()
-	m.pub.Unlock()
+	m.publishMu.Unlock()
 	old.release()
 
-	m.flushBytes.Store(0)
+	m.flushingBytes.Store(0)
 	m.durable.Store(b.meta.index)
 	m.setDurable(b.seq)
 	return nil
 }
 
-// writeBatch carries out one transaction. The caller holds commitMu, so m.base does
-// not change. A full disk is reported through Storage and returned; everything
-// else halts.
+// writeBatch commits b to the file, enlarging the memory map or reclaiming disk space if necessary. A
+// full disk is returned as an error and reported through Storage; any other failure halts the machine.
+// The caller holds commitMu, so no other goroutine replaces m.base.
 func (m *Machine) writeBatch(b *batch) error {
 	began := time.Now()
 	err := m.writeTx(m.base.h.db, b)
@@ -200,43 +201,43 @@ func (m *Machine) writeBatch(b *batch) error {
 			err = m.writeTx(m.base.h.db, b)
 		}
 	}
-	if errs.DiskFull(err) && !m.haltedNow() && m.opts.Reclaim != nil && m.opts.Reclaim() {
+	if errs.DiskFull(err) && !m.isHalted() && m.opts.Reclaim != nil && m.opts.Reclaim() {
 		err = m.writeTx(m.base.h.db, b)
 	}
 
 	if err == nil {
 		m.metrics.committed(time.Since(began), b.bytes)
-		m.setStorage(nil)
+		m.setStorageErr(nil)
 		m.recordForDefrag(b)
 		return nil
 	}
-	if m.haltedNow() {
+	if m.isHalted() {
 		return m.err
 	}
 
 	m.metrics.failed()
-	if isFull(err) {
+	if isStorageFull(err) {
 		full := errs.New(errs.StorageFull, "the disk of the state file %s is full; free some space, and writes resume automatically",
 			m.opts.Path).Wrap(err)
-		m.setStorage(full)
+		m.setStorageErr(full)
 		return full
 	}
-	// The file may be good: the next start reads it and knows.
+	// Do not report corruption: the file may be intact, which the next start will show.
 	return m.halt(errs.New(errs.Unavailable, "the state file %s cannot be written: %v; check the disk and restart", m.opts.Path, err).Wrap(err))
 }
 
-// fillPercent is how full bbolt leaves a page that it splits. Overlays come in
-// key order and most tables grow at their end, so fuller than bbolt's half.
+// fillPercent is how full bbolt leaves a page that it splits. It is above bbolt's default of 0.5, because
+// overlays are written in key order and most tables grow at their end.
 const fillPercent = 0.8
 
-// mostFreeListed is how many free pages bbolt may list anew with each put, 8 bytes a page.
-// Without the list the next start searches the file for them, so closing writes it.
-const mostFreeListed = 8 << 10
+// maxSyncedFreelistPages is the longest freelist that is written with every commit outside Logged mode,
+// at 8 bytes per page. Without a stored freelist the next start must scan the file, so close writes it in
+// Synced mode.
+const maxSyncedFreelistPages = 8 << 10
 
-// writeTx puts b's rows in key order and commits. When it fails, the file's
-// last good state stays: bbolt writes to free pages first and the meta page
-// last. Even when only the final sync failed and the new meta page is visible,
-// writing b again is right, since it rewrites every page that b touches.
+// writeTx writes b in one bbolt transaction. A failure leaves the last committed state intact, because
+// bbolt writes to free pages first and the meta page last. Retrying is safe even if only the final sync
+// failed and the new meta page is already visible, because the retry rewrites every page that b touches.
 func (m *Machine) writeTx(db *bolt.DB, b *batch) (err error) {
 	if hook := m.opts.Faults.BeforeCommit; hook != nil {
 		if err := hook(); err != nil {
@@ -244,9 +245,9 @@ func (m *Machine) writeTx(db *bolt.DB, b *batch) (err error) {
 		}
 	}
 
-	if m.opts.Mode != Logged { // there each put is a commit
+	if m.opts.Mode != Logged { // without a log, each put can be a commit of its own
 		stats := db.Stats()
-		db.NoFreelistSync = stats.FreePageN+stats.PendingPageN > mostFreeListed
+		db.NoFreelistSync = stats.FreePageN+stats.PendingPageN > maxSyncedFreelistPages
 	}
 
 	inUse, _ := m.base.usage()
@@ -256,14 +257,14 @@ func (m *Machine) writeTx(db *bolt.DB, b *batch) (err error) {
 	}
 	defer func() {
 		if p := recover(); p != nil {
-			_ = tx.Rollback() // for its locks; the caller halts
+			_ = tx.Rollback() // releases bbolt's locks; the caller halts the machine
 			err = panicError(p)
 		}
 	}()
 
-	var touched reach
-	if !m.cfg.NoPageReads && b.rows.count() >= telling {
-		touched = m.spread.reachOf(m.base, b.rows)
+	var touched leafCounts
+	if !m.cfg.NoPageReads && b.rows.count() >= minSampleLeaves {
+		touched = m.leafTracker.countLeaves(m.base, b.rows)
 	}
 
 	if err = m.putRows(tx, b); err == nil {
@@ -280,33 +281,34 @@ func (m *Machine) writeTx(db *bolt.DB, b *batch) (err error) {
 		return err
 	}
 	stats := tx.Stats()
-	m.needed.widen(inUse, inUse+stats.GetPageAlloc())
+	m.fileUsage.widen(inUse, inUse+stats.GetPageAlloc())
 	m.adaptFlushBytes(b.bytes, stats.GetPageAlloc(), touched, m.base.h.pageSize)
 	return nil
 }
 
-// adaptFlushBytes sets the bytes of changes for the next commits from what a row of this one
-// cost. What matters is pages by row, since a small commit costs few in any case.
-func (m *Machine) adaptFlushBytes(rows, pages int64, r reach, pageSize int64) {
-	if rows <= 0 || pages <= 0 {
+// adaptFlushBytes adjusts the flush threshold after a commit that wrote rowBytes of rows into pageBytes
+// of pages. It uses the ratio of the two, because a small commit needs few pages under any workload.
+func (m *Machine) adaptFlushBytes(rowBytes, pageBytes int64, touched leafCounts, pageSize int64) {
+	if rowBytes <= 0 || pageBytes <= 0 {
 		return
 	}
-	if rows < minFlushBytes && r.leaves < telling { // on an idle node it writes next to nothing and tells nothing
-		m.flushAt.Store(min(m.flushAt.Load(), m.firstFlushBytes()))
+	if rowBytes < minFlushBytes && touched.leaves < minSampleLeaves { // the tiny commits of an idle node do not predict the next workload
+		m.flushThreshold.Store(min(m.flushThreshold.Load(), m.initialFlushBytes()))
 		return
 	}
 
-	next := min(m.pace.nextFlushBytes(rows, pages, r, pageSize), 4*m.flushAt.Load(), m.cfg.FlushBytes)
-	m.flushAt.Store(max(next, min(minFlushBytes, m.cfg.FlushBytes)))
+	next := min(m.pacer.nextFlushBytes(rowBytes, pageBytes, touched, pageSize), 4*m.flushThreshold.Load(), m.cfg.FlushBytes)
+	m.flushThreshold.Store(max(next, min(minFlushBytes, m.cfg.FlushBytes)))
 }
 
-// firstFlushBytes is the bytes of changes for a commit as long as nothing is known of their cost.
-func (m *Machine) firstFlushBytes() int64 { return m.cfg.FlushBytes / 4 }
+// initialFlushBytes returns the flush threshold that is used until the cost of commits has been measured.
+func (m *Machine) initialFlushBytes() int64 { return m.cfg.FlushBytes / 4 }
 
-// maxLag is the bytes of unsaved changes at which applying waits: one commit that is
-// being written and one that gathers.
-func (m *Machine) maxLag() int64 { return min(m.cfg.MaxLagBytes, 2*m.flushAt.Load()) }
+// maxLag returns the number of uncommitted bytes above which applying blocks. It allows for one commit in
+// progress and one that is accumulating.
+func (m *Machine) maxLag() int64 { return min(m.cfg.MaxLagBytes, 2*m.flushThreshold.Load()) }
 
+// putRows writes the rows of b in key order, deletes those that have tombstones, and stores the log position.
 func (m *Machine) putRows(tx *bolt.Tx, b *batch) error {
 	n := 0
 	w := rowWriter{size: int(min(b.bytes, mostBlock))}
@@ -316,9 +318,9 @@ func (m *Machine) putRows(tx *bolt.Tx, b *batch) error {
 		}
 
 		bucket := tx.Bucket(m.reg.tables[i].bucket)
-		c := bucket.Cursor() // Bucket.Delete makes one for each row
+		c := bucket.Cursor() // reused, since Bucket.Delete would allocate a cursor per row
 
-		// Rows that continue a table, as those of a queue or a history do, need no room between them.
+		// Fill pages completely if the rows are appended to the table, as in a queue or a history.
 		bucket.FillPercent = fillPercent
 		first, _ := asBTree(t).Min()
 		if last, _ := c.Last(); last != nil && bytes.Compare(first.key, last) >= 0 {
@@ -328,7 +330,7 @@ func (m *Machine) putRows(tx *bolt.Tx, b *batch) error {
 		var err error
 		asBTree(t).Scan(func(r row) bool {
 			if n++; n%256 == 0 {
-				runtime.Gosched() // requests wait for a processor, the file does not
+				runtime.Gosched() // yield to requests, which are more urgent than the commit
 			}
 			if r.value != nil {
 				err = w.put(bucket, r.key, r.value)
@@ -348,21 +350,21 @@ func (m *Machine) putRows(tx *bolt.Tx, b *batch) error {
 	return writeMeta(tx, &b.meta)
 }
 
-// isFull tells whether err means that the disk, the quota or the file's limit is used up.
-func isFull(err error) bool {
+// isStorageFull reports whether err means that the disk, the quota or the file's size limit is exhausted.
+func isStorageFull(err error) bool {
 	return errors.Is(err, berrors.ErrMaxSizeReached) || errs.DiskFull(err)
 }
 
-// awaitLag waits until the overlays are small enough for another batch.
-func (m *Machine) awaitLag() error {
-	for m.activeBytes.Load()+m.flushBytes.Load() > m.maxLag() {
-		signal(m.kick)
-		m.wait.Lock()
+// waitForCommitter applies backpressure: it blocks until the uncommitted overlays are within maxLag.
+func (m *Machine) waitForCommitter() error {
+	for m.activeBytes.Load()+m.flushingBytes.Load() > m.maxLag() {
+		signal(m.flushNow)
+		m.waitMu.Lock()
 		progress := m.progress
-		m.wait.Unlock()
+		m.waitMu.Unlock()
 
-		// The committer may have been through before progress was taken.
-		if m.activeBytes.Load()+m.flushBytes.Load() <= m.maxLag() {
+		// Check again: the commit may have finished before progress was read.
+		if m.activeBytes.Load()+m.flushingBytes.Load() <= m.maxLag() {
 			return nil
 		}
 		select {
@@ -374,25 +376,25 @@ func (m *Machine) awaitLag() error {
 	return nil
 }
 
-// Flush commits and syncs everything applied so far. With a full disk it fails
-// with storage_full after the next attempt, and what was applied is kept.
+// Flush commits and syncs everything applied so far. If the disk is full, it returns storage_full after
+// the next attempt, and the applied changes stay in memory.
 func (m *Machine) Flush(ctx context.Context) error {
 	m.mu.Lock()
-	want := m.seq
+	targetSeq := m.seq
 	m.mu.Unlock()
-	if m.haltedNow() {
+	if m.isHalted() {
 		return m.err
 	}
 
 	if m.opts.Mode == Synced {
-		return m.flushSynced(want)
+		return m.flushSynced(targetSeq)
 	}
 
-	m.wait.Lock()
-	for m.durSeq < want {
+	m.waitMu.Lock()
+	for m.durableSeq < targetSeq {
 		progress := m.progress
-		m.wait.Unlock()
-		signal(m.kick)
+		m.waitMu.Unlock()
+		signal(m.flushNow)
 
 		select {
 		case <-progress:
@@ -402,36 +404,36 @@ func (m *Machine) Flush(ctx context.Context) error {
 			return m.err
 		}
 
-		m.wait.Lock()
-		if m.durSeq < want && m.storage != nil {
-			err := m.storage
-			m.wait.Unlock()
+		m.waitMu.Lock()
+		if m.durableSeq < targetSeq && m.storageErr != nil {
+			err := m.storageErr
+			m.waitMu.Unlock()
 			return err
 		}
 	}
-	m.wait.Unlock()
+	m.waitMu.Unlock()
 	return nil
 }
 
-// close commits the rest, stops the committer and lets go of the file.
+// close commits the remaining changes, stops the committer and closes the file.
 func (m *Machine) close() error {
 	var flushErr error
-	if !m.haltedNow() {
+	if !m.isHalted() {
 		ctx, cancel := context.WithTimeout(context.Background(), m.cfg.CloseTimeout)
 		flushErr = m.Flush(ctx)
 		cancel()
 	}
 
 	// From here on nothing is applied or committed.
-	halted := m.Err()
+	haltErr := m.Err()
 	_ = m.halt(errs.New(errs.ShuttingDown, "the state machine is closed"))
 	close(m.stop)
-	m.mu.Lock() // what was being applied is through, so no check begins any more
+	m.mu.Lock() // waits for a running apply, so that no further content check can start
 	if m.check != nil {
 		m.check.cancel()
 	}
 	m.mu.Unlock()
-	m.stopped.Wait()
+	m.workers.Wait()
 	m.defragMu.Lock() // a defragmentation ends at its next step, and removes its file
 	defer m.defragMu.Unlock()
 
@@ -440,14 +442,14 @@ func (m *Machine) close() error {
 	defer m.commitMu.Unlock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.pub.Lock()
+	m.publishMu.Lock()
 	h := m.base.h
-	m.pub.Unlock()
+	m.publishMu.Unlock()
 
-	m.dropCurrent()
-	if h.db.NoFreelistSync && m.opts.Mode == Synced && halted == nil {
+	m.releaseGeneration()
+	if h.db.NoFreelistSync && m.opts.Mode == Synced && haltErr == nil {
 		h.db.NoFreelistSync = false
-		_ = h.db.Update(func(*bolt.Tx) error { return nil }) // a failure costs the next start some time
+		_ = h.db.Update(func(*bolt.Tx) error { return nil }) // writes the freelist; a failure only slows the next start
 	}
 	h.release()
 
@@ -464,7 +466,7 @@ func (m *Machine) close() error {
 			m.opts.Path, m.openViews.Load())
 	}
 
-	if halted != nil {
+	if haltErr != nil {
 		return nil // reported by Err already
 	}
 	return flushErr

@@ -23,8 +23,8 @@ type Config struct {
 	DefragDelay    time.Duration `koanf:"defrag_delay" doc:"How long that space must stay free first. In a cluster the second node waits twice as long, the third three times, and so on."`
 }
 
-// DefaultConfig returns the defaults. Commits are large because small ones rewrite the same pages
-// again and again, and their syncs delay those of the log; the pacer shrinks them where that saves memory.
+// DefaultConfig returns the defaults. Commits are large because small commits rewrite the same pages
+// repeatedly, and their syncs delay those of the log. The pacer shrinks commits where that saves memory.
 func DefaultConfig() Config {
 	return Config{
 		FlushBytes:    32 << 20,
@@ -39,21 +39,21 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate returns every mistake; zero fields are fine.
+// Validate returns an error for each invalid field. Zero fields are valid.
 func (c *Config) Validate() []error {
-	var bad errs.Limits
+	var problems errs.Limits
 	d := c.withDefaults()
-	bad.Want(d.FlushBytes >= 4<<10 && d.FlushBytes <= 1<<30, "flush_bytes", c.FlushBytes, "4096 to 1073741824 bytes")
-	bad.Want(d.FlushInterval >= time.Millisecond && d.FlushInterval <= time.Hour, "flush_interval", c.FlushInterval, "1ms to 1h")
-	bad.Want(d.MaxLagBytes >= d.FlushBytes && d.MaxLagBytes <= 16<<30, "max_lag_bytes", c.MaxLagBytes,
+	problems.Want(d.FlushBytes >= 4<<10 && d.FlushBytes <= 1<<30, "flush_bytes", c.FlushBytes, "4096 to 1073741824 bytes")
+	problems.Want(d.FlushInterval >= time.Millisecond && d.FlushInterval <= time.Hour, "flush_interval", c.FlushInterval, "1ms to 1h")
+	problems.Want(d.MaxLagBytes >= d.FlushBytes && d.MaxLagBytes <= 16<<30, "max_lag_bytes", c.MaxLagBytes,
 		fmt.Sprintf("flush_bytes = %d to 17179869184 bytes", d.FlushBytes))
-	bad.Want(d.MmapBytes >= 32<<10 && d.MmapBytes <= 128<<40, "mmap_bytes", c.MmapBytes, "32768 bytes to 128 TiB")
-	bad.Want(c.MaxFileBytes == 0 || c.MaxFileBytes >= 1<<20, "max_file_bytes", c.MaxFileBytes, "0 or at least 1048576 bytes")
-	bad.Want(d.LockTimeout >= 0 && d.LockTimeout <= time.Hour, "lock_timeout", c.LockTimeout, "1ns to 1h")
-	bad.Want(d.CloseTimeout >= 0 && d.CloseTimeout <= time.Hour, "close_timeout", c.CloseTimeout, "1ns to 1h")
-	bad.Want(d.DefragMinBytes >= 1<<20, "defrag_min_bytes", c.DefragMinBytes, "at least 1048576 bytes")
-	bad.Want(d.DefragDelay >= 10*time.Millisecond && d.DefragDelay <= 7*24*time.Hour, "defrag_delay", c.DefragDelay, "10ms to 168h")
-	return bad
+	problems.Want(d.MmapBytes >= 32<<10 && d.MmapBytes <= 128<<40, "mmap_bytes", c.MmapBytes, "32768 bytes to 128 TiB")
+	problems.Want(c.MaxFileBytes == 0 || c.MaxFileBytes >= 1<<20, "max_file_bytes", c.MaxFileBytes, "0 or at least 1048576 bytes")
+	problems.Want(d.LockTimeout >= 0 && d.LockTimeout <= time.Hour, "lock_timeout", c.LockTimeout, "1ns to 1h")
+	problems.Want(d.CloseTimeout >= 0 && d.CloseTimeout <= time.Hour, "close_timeout", c.CloseTimeout, "1ns to 1h")
+	problems.Want(d.DefragMinBytes >= 1<<20, "defrag_min_bytes", c.DefragMinBytes, "at least 1048576 bytes")
+	problems.Want(d.DefragDelay >= 10*time.Millisecond && d.DefragDelay <= 7*24*time.Hour, "defrag_delay", c.DefragDelay, "10ms to 168h")
+	return problems
 }
 
 func (c *Config) withDefaults() Config {

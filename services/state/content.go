@@ -54,18 +54,18 @@ func checkContent(tx *Tx, cmd *command.Command) ([]byte, error) {
 	if err := r.Err("state.CheckContent"); err != nil {
 		return nil, err
 	}
-	tx.m.askedCheck = c
+	tx.m.pendingCheck = c
 	return nil, nil
 }
 
 // beginCheck begins what a CheckContent of the batch at index has asked for. An older
 // check that still runs is given up: nobody waits for it any more. The caller holds mu.
 func (m *Machine) beginCheck(index uint64) {
-	c := m.askedCheck
+	c := m.pendingCheck
 	if c == nil {
 		return
 	}
-	m.askedCheck = nil
+	m.pendingCheck = nil
 	if m.check != nil {
 		m.check.cancel()
 	}
@@ -73,7 +73,7 @@ func (m *Machine) beginCheck(index uint64) {
 	ctx, cancel := context.WithCancel(context.Background())
 	c.index, c.cancel, m.check = index, cancel, c
 	view := m.viewWithSessions()
-	m.stopped.Go(func() {
+	m.workers.Go(func() {
 		defer close(c.done)
 		defer cancel()
 		defer view.Release()
@@ -106,9 +106,9 @@ func (m *Machine) viewWithSessions() *View {
 	if len(m.sessions.dirty) > 0 {
 		m.sessions.materialize(m.active, m.reg.slot(tableSessions))
 		m.seq++
-		m.behind.Store(true)
+		m.generationStale.Store(true)
 	}
-	m.publishIfBehind()
+	m.publishIfStale()
 	return m.View()
 }
 

@@ -65,8 +65,8 @@ func (m *Machine) Sizes() (file, inUse int64) {
 
 // acquireBase takes a reference on the newest state of the file; nil once the machine is closed.
 func (m *Machine) acquireBase() *base {
-	m.pub.Lock()
-	defer m.pub.Unlock()
+	m.publishMu.Lock()
+	defer m.publishMu.Unlock()
 	if m.base != nil {
 		m.base.refs.Add(1)
 	}
@@ -241,7 +241,7 @@ func (m *Machine) advanceCopy(c *fileCopy) error {
 
 // takePending gives the commits that the copy lacks. The caller holds commitMu.
 func (m *Machine) takePending() ([]*batch, error) {
-	if m.haltedNow() {
+	if m.isHalted() {
 		return nil, m.err
 	}
 	d := m.defrag
@@ -320,10 +320,10 @@ func (m *Machine) installCopy(c *fileCopy) error {
 	c.h.refs.Add(1) // the machine's
 	old.h.replaced = m.done
 
-	m.pub.Lock()
+	m.publishMu.Lock()
 	m.base = next
 	m.publishLocked()
-	m.pub.Unlock()
+	m.publishMu.Unlock()
 	old.release()
 	old.h.release()
 	return nil
@@ -338,7 +338,7 @@ func defragError(path string, err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case isFull(err):
+	case isStorageFull(err):
 		return errs.New(errs.StorageFull, "not enough disk space for %s, the defragmented copy of the state file; free some space and try again", path).Wrap(err)
 	default:
 		return errs.New(errs.Internal, "defragmenting to %s: %v", path, err).Wrap(err)

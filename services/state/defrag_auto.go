@@ -86,7 +86,7 @@ func (a *autoDefrag) poll() {
 
 	m := a.m
 	err := m.defragment(context.Background(), a.checkDisk) // it ends when the machine halts
-	if err == nil || m.haltedNow() {
+	if err == nil || m.isHalted() {
 		a.freeSince, a.failures = time.Time{}, 0
 		return
 	}
@@ -114,9 +114,9 @@ func (a *autoDefrag) isDue() bool {
 
 	// Pages are reused two commits after they were freed, so a load fills up to three times the space
 	// that it needs at one moment. The file would grow right back.
-	if a.freeSince.IsZero() || m.needed.widen(inUse, inUse) > free/4 {
+	if a.freeSince.IsZero() || m.fileUsage.widen(inUse, inUse) > free/4 {
 		a.freeSince = now
-		m.needed.reset(inUse)
+		m.fileUsage.reset(inUse)
 	}
 
 	wait := m.cfg.DefragDelay * time.Duration(1+a.node.Rank())

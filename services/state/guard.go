@@ -29,7 +29,7 @@ func (r *Registry) HandleGuard(k command.Kind, name string, since uint32, holds 
 
 		inner := *cmd
 		inner.Kind, inner.Payload = kind, payload
-		return tx.carryOut(h, &inner)
+		return tx.applyAndAudit(h, &inner)
 	})
 	r.kinds[k].guard = true
 	r.Unaudited("the command under it is", k)

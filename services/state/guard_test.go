@@ -24,7 +24,7 @@ func TestGuard(t *testing.T) {
 	under := func(key string, c command.Command) command.Command {
 		return (&command.Guard{Kind: guard, Condition: []byte(key)}).Over(c)
 	}
-	r := f.apply(under("a", put("b", "1")), put("a", "1"), under("a", put("c", "1")), under("a", command.Command{Kind: kindRefuse}))
+	r := f.apply(under("a", put("b", "1")), put("a", "1"), under("a", put("c", "1")), under("a", command.Command{Kind: kindReject}))
 	require.True(t, errs.Has(r[0].Err, errs.Conflict))
 	require.False(t, r[0].Changed)
 	require.NoError(t, r[2].Err)

@@ -10,7 +10,7 @@ import (
 // one consistent generation. The content hash reads every row; ctx ends it.
 func (m *Machine) Hash(ctx context.Context, content bool) (Hash, error) {
 	m.mu.Lock()
-	if m.haltedNow() {
+	if m.isHalted() {
 		m.mu.Unlock()
 		return Hash{}, m.err
 	}

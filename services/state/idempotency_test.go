@@ -42,7 +42,7 @@ func TestIdempotentCommandTakesEffectOnce(t *testing.T) {
 		require.Equal(t, errs.Unavailable, errs.CodeOf(r[4].Err))
 
 		// A rejected command leaves its key free.
-		require.Error(t, f.apply(once(command.Command{Kind: kindRefuse}, keyOf(2, 1)))[0].Err)
+		require.Error(t, f.apply(once(command.Command{Kind: kindReject}, keyOf(2, 1)))[0].Err)
 		require.Equal(t, uint64(3), f.apply(once(put("b", "1"), keyOf(2, 2)))[0].Revision)
 		require.Equal(t, map[string]string{"a": "2", "b": "1"}, f.rows())
 	})

@@ -1,14 +1,14 @@
-// Package state is the replicated state machine over one bbolt file: tables,
-// appliers, read views, snapshot, restore and hash. It knows nothing of Raft.
+// Package state is the replicated state machine, stored in one bbolt file. It provides tables, appliers,
+// read views, snapshots and hashes, and is independent of Raft.
 //
-// One goroutine applies; any number read. A batch is applied to an in-memory
-// overlay and published as one consistent generation; overlays are committed to
-// the file in the background, each in one synced transaction that carries the
-// applied index. See docs/architecture.md.
+// One goroutine applies log entries, and any number read. An entry is applied to an in-memory overlay and
+// becomes visible atomically, as part of an immutable generation. A background goroutine commits each
+// overlay to the file in one synced transaction that includes the applied index. DESIGN.md has the
+// details.
 //
-// Locks, in the order in which they are taken: commitMu (who may write the
-// file), mu (the apply state), pub (the parts of the newest generation), wait.
-// Views take none. Only floors above 1 import it; only it imports bbolt.
+// The lock order is defragMu, commitMu (writing the file), mu (the apply state), publishMu (the parts of
+// the newest generation), waitMu. Reading from a view takes no lock. Services access the state file only
+// through this package.
 package state
 
 import (
@@ -31,34 +31,34 @@ type Result struct {
 	Revision uint64 // store revision after the command
 	Changed  bool
 	Data     []byte
-	Err      error // an *errs.Error: the command was refused and wrote nothing
+	Err      error // an *errs.Error: the command was rejected and wrote nothing
 }
 
 // Hash identifies the state at an index.
 type Hash struct {
 	Index, Revision uint64
-	// Chain is a running hash over every change ever applied: equal on all
-	// nodes at equal index, free to read.
+	// Chain is a running hash of every change ever applied. It is equal on all nodes at the same index,
+	// and requires no scan.
 	Chain uint64
-	// Content is a hash over all rows of all tables; zero where not computed.
+	// Content is a hash of all rows of all tables, or zero if it was not computed.
 	Content uint64
 }
 
-// Mode says what a batch's durability is.
+// Mode selects how applied entries become durable.
 type Mode int
 
 const (
-	// Logged: a log outside makes commands durable; the file follows in the
-	// background with fully synced commits. Used by raftnode.
+	// Logged relies on an external log for durability. The file is updated in the background with synced
+	// commits. raftnode uses it.
 	Logged Mode = iota
-	// Synced: ApplyEntry returns, and readers see the batch, after its own
-	// synced commit. LocalSwitch with a data folder.
+	// Synced commits and syncs each entry before ApplyEntry returns and before readers see it.
+	// LocalSwitch uses it with a data directory.
 	Synced
-	// Volatile: nothing is synced. LocalSwitch with a temporary folder.
+	// Volatile never syncs. LocalSwitch uses it with a temporary directory.
 	Volatile
 )
 
-// Options of a Machine.
+// Options configures Open.
 type Options struct {
 	Path     string // the bbolt file
 	Registry *Registry
@@ -67,8 +67,8 @@ type Options struct {
 	Config   Config
 	Logger   *slog.Logger          // nil for none
 	Metrics  prometheus.Registerer // nil for none
-	// OnStorage is told when commits to the file begin to fail (an *errs.Error,
-	// storage_full) and when they work again (nil). It must not block.
+	// OnStorage is called with a storage_full error when commits start to fail, and with nil when they
+	// succeed again. It must not block.
 	OnStorage func(error)
 	// Reclaim is called when a commit finds the disk full. If it reports free space, the commit is
 	// tried once more. It may be nil.
@@ -77,20 +77,20 @@ type Options struct {
 	Faults Faults
 }
 
-// Faults lets a test fail what the disk would fail. Nil hooks do nothing.
+// Faults lets tests inject disk failures. Nil hooks are ignored.
 type Faults struct {
 	// OpenFile replaces os.OpenFile for the state file.
 	OpenFile func(name string, flag int, perm os.FileMode) (*os.File, error)
-	// BeforeCommit may fail a commit before anything is written, AfterWrite
-	// after every row was put and before bbolt's own commit.
+	// BeforeCommit can fail a commit before anything is written. AfterWrite can fail it after all rows
+	// were put, just before bbolt commits.
 	BeforeCommit, AfterWrite func() error
-	// Restore is called before each step of a restore or a defragmentation, by its name.
+	// Restore is called before each step of a restore or a defragmentation, with the name of the step.
 	Restore func(step string) error
 }
 
 // Machine is the state machine.
 type Machine struct {
-	// Every request reads these two, so they share no cache line with what every batch writes.
+	// Every request reads these two fields, so they must not share a cache line with fields that every entry writes.
 	reg     *Registry
 	current atomic.Pointer[[]any] // frozen indexes; only those of Registry.Current are kept up to date
 
@@ -98,92 +98,92 @@ type Machine struct {
 	cfg  Config
 	log  *slog.Logger
 
-	commitMu clock.Mutex // held while the file is written or replaced
-	defrag   *defragging
-	defragMu sync.Mutex // held by the one Defragment, before all others
-	needed   usageRange // since AutoDefragment began to wait
+	commitMu  clock.Mutex // held while the file is written or replaced
+	defrag    *defragging
+	defragMu  sync.Mutex // held for a whole defragmentation; first in the lock order
+	fileUsage usageRange // observed since AutoDefragment began to wait
 
-	mu         sync.Mutex // guards the apply state down to the blank line
-	meta       meta
-	version    uint32
-	active     *overlay
-	tx         Tx
-	sessions   sessionTable
-	indexes    []Index
-	frozenIx   []any
-	ring       chainRing
-	seq        uint64        // counts changes of the apply state, for Flush
-	check      *contentCheck // the newest
-	askedCheck *contentCheck // by a command of this batch
-	changed    bool          // rows since the last rotation, so a timed flush is due
-	torn       bool          // the apply state holds a part of an entry that failed
-	wrote      []bool        // by slot: rows that Written has not told of
+	mu               sync.Mutex // guards the apply state down to the blank line
+	meta             meta
+	version          uint32
+	active           *overlay
+	tx               Tx
+	sessions         sessionTable
+	indexes          []Index
+	frozenIndexes    []any
+	ring             chainRing
+	seq              uint64        // counts changes of the apply state, for Flush
+	check            *contentCheck // the most recently started check
+	pendingCheck     *contentCheck // requested by a command of the current entry
+	changed          bool          // an entry was applied since the last rotation
+	partiallyApplied bool          // an entry failed halfway, so the apply state must not be published
+	dirtyTables      []bool        // by slot: has writes that Written does not report yet
 
 	appliedVersion atomic.Uint32 // version, for readers that do not hold mu
 
-	writtenMu sync.Mutex // guards what Written tells: mu is held as long as a restore loads
-	batches   uint64     // counts batches
-	written   []uint64   // by slot: the batch that last wrote the table
-	revision  uint64
+	writtenMu       sync.Mutex // guards the data of Written; separate from mu, which a restore holds while it loads
+	writeClock      uint64     // incremented each time the applied position is published
+	lastWriteAt     []uint64   // by slot: writeClock at the table's last write
+	visibleRevision uint64
 
-	pub      sync.Mutex // guards the parts of the newest generation
-	layer    layer
-	flushing *batch
-	base     *base
-	gmeta    meta
-	gversion uint32
-	gindexes []any
-	gen      atomic.Pointer[generation]
+	publishMu        sync.Mutex // guards the parts of the newest generation
+	publishedLayer   layer
+	flushing         *batch
+	base             *base
+	publishedMeta    meta
+	publishedVersion uint32
+	publishedIndexes []any
+	gen              atomic.Pointer[generation]
 
-	applied   atomic.Pointer[position]
-	behind    atomic.Bool // the newest generation is older than applied; set and cleared under mu
-	viewAsked atomic.Bool // somebody has taken a view since the last batch was shown
+	applied         atomic.Pointer[position]
+	generationStale atomic.Bool // the newest generation is older than applied; set and cleared under mu
+	viewRequested   atomic.Bool // View was called since the last announceApplied
 
-	wait     sync.Mutex // guards the blocked callers
-	waiters  waiterHeap
-	durSeq   uint64
-	storage  error         // why the file cannot be written; nil when it can
-	progress chan struct{} // closed and replaced when durSeq or storage changes
+	waitMu     sync.Mutex // guards the fields down to the blank line
+	waiters    waiterHeap
+	durableSeq uint64
+	storageErr error         // why the file cannot be written; nil when it can
+	progress   chan struct{} // closed and replaced when durableSeq or storageErr changes
 
-	waiting      atomic.Int64 // len(waiters), to skip the lock
-	durable      atomic.Uint64
-	activeBytes  atomic.Int64
-	flushAt      atomic.Int64 // bytes of changes from which the file is written, at most cfg.FlushBytes
-	flushBytes   atomic.Int64
-	openViews    atomic.Int64
-	sessionCount atomic.Int64 // len(sessions.byID)
-	pace         pacer        // of commits; their goroutine's own
-	spread       spread       // of their rows; likewise
+	waiterCount    atomic.Int64 // len(waiters), to skip the lock
+	durable        atomic.Uint64
+	activeBytes    atomic.Int64
+	flushThreshold atomic.Int64 // overlay bytes that trigger a commit, at most cfg.FlushBytes
+	flushingBytes  atomic.Int64
+	openViews      atomic.Int64
+	sessionCount   atomic.Int64 // len(sessions.byID)
+	pacer          pacer        // guarded by commitMu
+	leafTracker    leafTracker  // guarded by commitMu
 
-	dirty, kick chan struct{} // capacity 1
-	stop        chan struct{}
-	stopped     sync.WaitGroup
-	done        chan struct{}
-	distrust    atomic.Pointer[error]
-	haltOnce    sync.Once
-	err         error // valid when done is closed
-	closeOnce   sync.Once
-	closeErr    error
-	metrics     *metrics
+	dirty, flushNow chan struct{} // capacity 1; they request a delayed and an immediate commit
+	stop            chan struct{}
+	workers         sync.WaitGroup
+	done            chan struct{}
+	distrustErr     atomic.Pointer[error]
+	haltOnce        sync.Once
+	err             error // valid when done is closed
+	closeOnce       sync.Once
+	closeErr        error
+	metrics         *metrics
 }
 
-// position is the last entry that was applied.
+// position identifies the last applied entry.
 type position struct{ index, term uint64 }
 
-// Open opens or makes the state file and starts its committer. Its errors are
-// *errs.Error: corrupt and conflict (in use) name the file and the way out.
+// Open opens or creates the state file and starts the committer. A damaged file is reported as corrupt
+// and a locked file as conflict, in an *errs.Error that names the file and the remedy.
 func Open(opts Options) (*Machine, error) {
-	if errsFound := opts.Config.Validate(); len(errsFound) > 0 {
-		return nil, errsFound[0]
+	if problems := opts.Config.Validate(); len(problems) > 0 {
+		return nil, problems[0]
 	}
 	m := &Machine{
 		opts: opts, cfg: opts.Config.withDefaults(), reg: opts.Registry, log: opts.Logger,
 		progress: make(chan struct{}),
-		dirty:    make(chan struct{}, 1), kick: make(chan struct{}, 1),
+		dirty:    make(chan struct{}, 1), flushNow: make(chan struct{}, 1),
 		stop: make(chan struct{}), done: make(chan struct{}),
 	}
 
-	m.flushAt.Store(m.firstFlushBytes()) // grows with what commits cost
+	m.flushThreshold.Store(m.initialFlushBytes()) // adaptFlushBytes adjusts it after each commit
 	if m.log == nil {
 		m.log = slog.New(slog.DiscardHandler)
 	}
@@ -203,21 +203,21 @@ func Open(opts Options) (*Machine, error) {
 		return nil, err
 	}
 	if err := m.metrics.register(opts.Metrics); err != nil {
-		m.dropCurrent()
+		m.releaseGeneration()
 		h.release()
 		return nil, err
 	}
 	m.publishEvents()
 
 	if opts.Mode != Synced {
-		m.stopped.Go(m.commitLoop)
+		m.workers.Go(m.commitLoop)
 	}
 	return m, nil
 }
 
-// adoptFile makes h the machine's file: an empty overlay over it, sessions and
-// indexes rebuilt, one generation published. The caller holds commitMu and mu,
-// or is Open. On an error nothing has changed.
+// adoptFile switches the machine to the file h. It loads the sessions, rebuilds the indexes, starts an
+// empty overlay and publishes a generation. On error the machine is unchanged. The caller holds commitMu
+// and mu, or is Open.
 func (m *Machine) adoptFile(h *handle, mt meta) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -231,24 +231,24 @@ func (m *Machine) adoptFile(h *handle, mt meta) (err error) {
 		return corrupt(m.opts.Path, err)
 	}
 
-	// A view of the file alone, for what is derived from it.
+	// Load the sessions and indexes through a temporary view without overlays.
 	tables := len(m.reg.tables)
-	r := &generation{
+	g := &generation{
 		stack: stack{active: make(layer, tables), flushing: make(layer, tables), base: b},
 		reg:   m.reg, meta: mt, open: &m.openViews,
 	}
 	v := &View{}
-	v.g.Store(r)
+	v.g.Store(g)
 
 	var sessions sessionTable
 	if err := sessions.load(v); err != nil {
 		b.release()
 		return corrupt(m.opts.Path, err)
 	}
-	if r.version = clusterVersion(v); r.version > MaxClusterVersion {
+	if g.version = clusterVersion(v); g.version > MaxClusterVersion {
 		b.release()
 		return errs.New(errs.VersionTooOld, "the state file %s is at cluster version %d, but this binary supports versions up to %d; use a newer binary, or restore a backup",
-			m.opts.Path, r.version, MaxClusterVersion)
+			m.opts.Path, g.version, MaxClusterVersion)
 	}
 
 	indexes := make([]Index, len(m.reg.indexes))
@@ -259,25 +259,25 @@ func (m *Machine) adoptFile(h *handle, mt meta) (err error) {
 		frozen[i] = indexes[i].Freeze()
 	}
 
-	m.meta, m.version, m.sessions = mt, r.version, sessions
+	m.meta, m.version, m.sessions = mt, g.version, sessions
 	m.sessionCount.Store(int64(len(sessions.byID)))
-	m.indexes, m.frozenIx = indexes, frozen
+	m.indexes, m.frozenIndexes = indexes, frozen
 	m.active = newOverlay(tables)
 	m.tx = Tx{m: m, changed: make([]bool, len(indexes))}
 	m.ring.reset(mt.index, mt.chain)
 	m.changed = false
 	m.durable.Store(mt.index)
 	m.activeBytes.Store(0)
-	m.flushBytes.Store(0)
+	m.flushingBytes.Store(0)
 	m.seq++
-	m.wrote = slices.Repeat([]bool{true}, tables)
+	m.dirtyTables = slices.Repeat([]bool{true}, tables)
 
 	h.damaged = m.haltDamaged
-	m.pub.Lock()
+	m.publishMu.Lock()
 	old := m.base
-	m.base, m.layer, m.flushing = b, m.active.published, nil
+	m.base, m.publishedLayer, m.flushing = b, m.active.published, nil
 	m.publishApplied()
-	m.pub.Unlock()
+	m.publishMu.Unlock()
 	if old != nil {
 		old.release()
 	}
@@ -286,7 +286,8 @@ func (m *Machine) adoptFile(h *handle, mt meta) (err error) {
 	return nil
 }
 
-// publishApplied makes a generation of the apply state. The caller holds mu and pub.
+// publishApplied publishes a generation with the position and indexes of the apply state. The caller
+// holds mu and publishMu, and has updated publishedLayer.
 func (m *Machine) publishApplied() {
 	for i, c := range m.tx.changed {
 		if c {
@@ -294,16 +295,17 @@ func (m *Machine) publishApplied() {
 		}
 	}
 	m.publishCurrent()
-	m.gmeta, m.gversion, m.gindexes = m.meta, m.version, m.frozenIx
+	m.publishedMeta, m.publishedVersion, m.publishedIndexes = m.meta, m.version, m.frozenIndexes
 	m.publishLocked()
-	m.behind.Store(false) // not before: whoever finds nothing behind takes the newest generation
+	m.generationStale.Store(false) // must come last: View takes gen without locking once this is false
 }
 
-// publishLocked makes a generation of the present parts. The caller holds pub.
+// publishLocked builds a generation from the fields that publishMu guards, and makes it the newest. The
+// caller holds publishMu.
 func (m *Machine) publishLocked() {
 	g := &generation{
-		stack: stack{active: m.layer, base: m.base},
-		reg:   m.reg, meta: m.gmeta, version: m.gversion, indexes: m.gindexes, open: &m.openViews,
+		stack: stack{active: m.publishedLayer, base: m.base},
+		reg:   m.reg, meta: m.publishedMeta, version: m.publishedVersion, indexes: m.publishedIndexes, open: &m.openViews,
 	}
 	if m.flushing != nil {
 		g.flushing = m.flushing.rows
@@ -318,10 +320,10 @@ func (m *Machine) publishLocked() {
 	}
 }
 
-// dropCurrent lets go of the newest generation and base.
-func (m *Machine) dropCurrent() {
-	m.pub.Lock()
-	defer m.pub.Unlock()
+// releaseGeneration drops the machine's references to the newest generation and base.
+func (m *Machine) releaseGeneration() {
+	m.publishMu.Lock()
+	defer m.publishMu.Unlock()
 	if g := m.gen.Swap(nil); g != nil {
 		g.release()
 	}
@@ -331,16 +333,17 @@ func (m *Machine) dropCurrent() {
 	}
 }
 
-// View gives the newest published state, nil once the machine is closed. After an entry has
-// failed it may be older than Applied: a reader who needs the newest state asks Err afterwards.
+// View returns a view of the applied state, or nil if the machine is closed. The caller must release it.
+// After an entry has failed, the view may be older than Applied, so a reader that needs the newest state
+// must check Err afterwards.
 func (m *Machine) View() *View {
-	if !m.viewAsked.Load() {
-		m.viewAsked.Store(true)
+	if !m.viewRequested.Load() {
+		m.viewRequested.Store(true)
 	}
 
-	if m.behind.Load() {
+	if m.generationStale.Load() {
 		m.mu.Lock()
-		m.publishIfBehind()
+		m.publishIfStale()
 		m.mu.Unlock()
 	}
 
@@ -354,72 +357,71 @@ func (m *Machine) View() *View {
 	return v
 }
 
-// Current gives the frozen copy of an index (see Registry.Current) as Applied has it. It
-// costs nothing, where a View makes the next batch copy what it changes.
+// Current returns the frozen copy, as of Applied, of an index that was declared with Registry.Current. It
+// is cheaper than a View, which forces the next entry to copy the tree nodes that it changes.
 func (m *Machine) Current(name string) any { return (*m.current.Load())[m.reg.index(name)] }
 
-// publishCurrent makes the frozen indexes those that Current gives. The caller holds mu.
+// publishCurrent exposes the frozen indexes to Current. The caller holds mu.
 func (m *Machine) publishCurrent() {
-	frozen := m.frozenIx
+	frozen := m.frozenIndexes
 	m.current.Store(&frozen)
 }
 
-// Written gives a number that is another one whenever rows of the tables or the cluster
-// version may have changed since it was asked, and the store revision at which it is so.
-// It tells who looks often whether a View is worth it: one that is taken afterwards is
-// not older.
-func (m *Machine) Written(tables ...TableID) (at, revision uint64) {
+// Written returns a stamp that changes whenever the given tables or the cluster version may have changed,
+// and the current store revision. A polling loop compares stamps to avoid taking a View when nothing has
+// changed. A view taken afterwards is at least as new as the stamp.
+func (m *Machine) Written(tables ...TableID) (stamp, revision uint64) {
 	m.writtenMu.Lock()
 	defer m.writtenMu.Unlock()
-	at = m.written[m.reg.slot(tableSystem)]
+	stamp = m.lastWriteAt[m.reg.slot(tableSystem)]
 	for _, t := range tables {
-		at = max(at, m.written[m.reg.slot(t)])
+		stamp = max(stamp, m.lastWriteAt[m.reg.slot(t)])
 	}
-	return at, m.revision
+	return stamp, m.visibleRevision
 }
 
-// tellWritten makes Written tell of what views show. The caller holds mu.
-func (m *Machine) tellWritten() {
+// publishWrittenTables updates the stamps and the revision that Written returns. The caller holds mu.
+func (m *Machine) publishWrittenTables() {
 	m.writtenMu.Lock()
 	defer m.writtenMu.Unlock()
-	m.batches++
-	m.revision = m.meta.revision
-	if m.written == nil {
-		m.written = make([]uint64, len(m.wrote))
+	m.writeClock++
+	m.visibleRevision = m.meta.revision
+	if m.lastWriteAt == nil {
+		m.lastWriteAt = make([]uint64, len(m.dirtyTables))
 	}
-	for i, w := range m.wrote {
+	for i, w := range m.dirtyTables {
 		if w {
-			m.written[i], m.wrote[i] = m.batches, false
+			m.lastWriteAt[i], m.dirtyTables[i] = m.writeClock, false
 		}
 	}
 }
 
-// acquireGeneration takes a reference on the newest generation.
+// acquireGeneration takes a reference to the newest generation. It returns nil if the machine is closed.
 func (m *Machine) acquireGeneration() *generation {
 	for {
 		g := m.gen.Load()
 		if g == nil || g.acquire() {
 			return g
 		}
-		// It was replaced between the two steps: take the newer one.
+		// g was replaced and released after the Load. Retry with its successor.
 	}
 }
 
-// Applied is the index and term of the last entry that readers can see.
+// Applied returns the index and term of the last entry that readers can see.
 func (m *Machine) Applied() (index, term uint64) {
 	p := m.applied.Load()
 	return p.index, p.term
 }
 
-// Durable is the applied index that the file holds.
+// Durable returns the applied index that is stored in the file.
 func (m *Machine) Durable() uint64 { return m.durable.Load() }
 
-// Advance moves the applied index over entries that carry no batch (no-ops,
-// configuration changes); it becomes durable with the next commit.
+// Advance moves the applied index past entries without commands, such as no-ops and configuration
+// changes. The index becomes durable with the next commit.
 func (m *Machine) Advance(index, term uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if index <= m.meta.index || m.haltedNow() {
+	if index <= m.meta.index || m.isHalted() {
 		return
 	}
 	m.meta.index, m.meta.term = index, term
@@ -428,12 +430,12 @@ func (m *Machine) Advance(index, term uint64) {
 	m.announceApplied()
 }
 
-// announceApplied makes the apply state the one that views see. As long as nobody takes views
-// it is only announced: a batch that is shown has its own copy of every node of the
-// trees that the next one touches, which is half of the work of applying small batches
-// of puts. The caller holds mu.
+// announceApplied makes the apply state visible to new views. Unless a view was requested since the last
+// call, it only marks the generation as stale and leaves publishing to the next View. Publishing forces
+// the next entry to copy every tree node that it touches, which is half the cost of applying small
+// batches of puts. The caller holds mu.
 func (m *Machine) announceApplied() {
-	m.behind.Store(true)
+	m.generationStale.Store(true)
 	for _, i := range m.reg.current {
 		if m.tx.changed[i] {
 			m.refreezeIndex(i)
@@ -441,36 +443,35 @@ func (m *Machine) announceApplied() {
 		}
 	}
 
-	if m.viewAsked.Swap(false) {
-		m.publishIfBehind()
+	if m.viewRequested.Swap(false) {
+		m.publishIfStale()
 	}
 	m.notifyApplied()
 }
 
-// publishIfBehind makes a generation of the apply state, unless the newest is one. The caller
-// holds mu.
-func (m *Machine) publishIfBehind() {
-	if !m.behind.Load() || m.torn {
+// publishIfStale publishes the apply state if it is newer than the newest generation. The caller holds mu.
+func (m *Machine) publishIfStale() {
+	if !m.generationStale.Load() || m.partiallyApplied {
 		return
 	}
-	m.pub.Lock()
+	m.publishMu.Lock()
 	if m.base != nil { // not closed
-		m.layer = m.active.publish()
+		m.publishedLayer = m.active.publish()
 		m.publishApplied()
 	}
-	m.pub.Unlock()
+	m.publishMu.Unlock()
 }
 
-// notifyApplied tells how far the machine has applied, when views show it. The caller holds mu.
+// notifyApplied publishes the applied position and wakes the callers of WaitApplied. The state must
+// already be visible to new views. The caller holds mu.
 func (m *Machine) notifyApplied() {
 	m.appliedVersion.Store(m.version)
-	m.tellWritten()
+	m.publishWrittenTables()
 	m.applied.Store(&position{m.meta.index, m.meta.term})
 	m.wakeApplied(m.meta.index)
 }
 
-// SetConfiguration keeps the Raft configuration that snapshots carry; it
-// becomes durable with the next commit.
+// SetConfiguration stores the Raft configuration that snapshots include. It becomes durable with the next commit.
 func (m *Machine) SetConfiguration(index uint64, encoded []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -485,18 +486,18 @@ func (m *Machine) Configuration() (index uint64, encoded []byte) {
 	return m.meta.configIndex, append([]byte(nil), m.meta.config...)
 }
 
-// ChainAt is the chain hash right after index was applied, for the last 4,096
-// indexes, so that nodes can be compared at a common one.
+// ChainAt returns the chain hash right after index was applied, so that nodes can be compared at a common
+// index. Only the last 4,096 indexes are available.
 func (m *Machine) ChainAt(index uint64) (chain uint64, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.ring.chainAt(index)
 }
 
-// Done is closed when the machine has halted or was closed; Err says why.
+// Done returns a channel that is closed when the machine halts or is closed.
 func (m *Machine) Done() <-chan struct{} { return m.done }
 
-// Err is nil while the machine runs.
+// Err returns the reason why the machine halted, or nil while it runs.
 func (m *Machine) Err() error {
 	select {
 	case <-m.done:
@@ -506,7 +507,7 @@ func (m *Machine) Err() error {
 	}
 }
 
-func (m *Machine) haltedNow() bool {
+func (m *Machine) isHalted() bool {
 	select {
 	case <-m.done:
 		return true
@@ -515,7 +516,7 @@ func (m *Machine) haltedNow() bool {
 	}
 }
 
-// halt stops applying and committing for good. Views go on.
+// halt permanently stops applying and committing, and returns the error of the first call. Views remain usable.
 func (m *Machine) halt(err error) error {
 	m.haltOnce.Do(func() {
 		m.err = err
@@ -527,54 +528,54 @@ func (m *Machine) halt(err error) error {
 	return m.err
 }
 
-// Distrust says that the state is not what it should be, and why, or with nil that it is.
-// Views go on, for who looks into it; those who serve others ask Trusted first.
-func (m *Machine) Distrust(why error) {
-	if why == nil {
-		m.distrust.Store(nil)
+// Distrust marks the state as incorrect for the given reason; nil clears the mark. Views remain available
+// for diagnosis, so code that serves clients must check Trusted first.
+func (m *Machine) Distrust(reason error) {
+	if reason == nil {
+		m.distrustErr.Store(nil)
 	} else {
-		m.distrust.Store(&why)
+		m.distrustErr.Store(&reason)
 	}
 }
 
-// Trusted is nil unless Distrust has said why not.
+// Trusted returns the reason passed to Distrust, or nil if the state is trusted.
 func (m *Machine) Trusted() error {
-	if why := m.distrust.Load(); why != nil {
-		return *why
+	if reason := m.distrustErr.Load(); reason != nil {
+		return *reason
 	}
 	return nil
 }
 
-// haltDamaged halts for a row of the file that is not what was written.
+// haltDamaged halts the machine because a row failed its checksum.
 func (m *Machine) haltDamaged(damage error) { _ = m.halt(corrupt(m.opts.Path, damage)) }
 
-// Close commits what was applied, stops and closes the file. It waits for open
-// views up to Config.CloseTimeout; views that are open still keep the file
-// mapped, and the error says how many there are.
+// Close commits the applied changes, stops the machine and closes the file. It waits up to
+// Config.CloseTimeout for open views. Views that are still open then keep the file mapped, and the error
+// reports their number.
 func (m *Machine) Close() error {
 	m.closeOnce.Do(func() { m.closeErr = m.close() })
 	return m.closeErr
 }
 
-// Storage says why the file cannot be written at present: an *errs.Error with
-// code storage_full, or nil. Reads go on meanwhile; writes go on when it works again.
+// Storage returns a storage_full error while the file cannot be written, and nil otherwise. Reads
+// continue in the meantime, and writes resume automatically.
 func (m *Machine) Storage() error {
-	m.wait.Lock()
-	defer m.wait.Unlock()
-	return m.storage
+	m.waitMu.Lock()
+	defer m.waitMu.Unlock()
+	return m.storageErr
 }
 
-// WaitApplied returns when Applied has reached index. It fails with the
-// context's error or, when the machine halts, with Err.
+// WaitApplied blocks until Applied has reached index. It returns the context's error if ctx ends, and Err
+// if the machine halts.
 func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {
-	if at, _ := m.Applied(); at >= index {
+	if applied, _ := m.Applied(); applied >= index {
 		return nil
 	}
 
 	w := m.addWaiter(index)
-	defer m.dropWaiter(w)
-	// It may have been reached before the waiter stood in the list.
-	if at, _ := m.Applied(); at >= index {
+	defer m.removeWaiter(w)
+	// Check again: the index may have been reached before the waiter was registered.
+	if applied, _ := m.Applied(); applied >= index {
 		return nil
 	}
 

@@ -19,7 +19,7 @@ func TestApplyAndRead(t *testing.T) {
 		h := &hub{}
 		f := open(t, Options{Mode: mode, Events: h})
 		r := f.apply(put("a", "1"), put("b", "2"), command.Command{Kind: kindNothing}, del("missing"),
-			command.Command{Kind: kindRefuse}, command.Command{Kind: kindEmit, Payload: []byte("e")})
+			command.Command{Kind: kindReject}, command.Command{Kind: kindEmit, Payload: []byte("e")})
 		require.Equal(t, []uint64{1, 2, 2, 2, 2, 3}, []uint64{
 			r[0].Revision, r[1].Revision, r[2].Revision, r[3].Revision, r[4].Revision, r[5].Revision,
 		})
@@ -57,7 +57,7 @@ func TestEntriesAtOrBelowTheIndexAreSkipped(t *testing.T) {
 	require.Equal(t, "1", v)
 }
 
-func TestDefectsHalt(t *testing.T) {
+func TestApplierBugsHaltTheMachine(t *testing.T) {
 	good := command.AppendBatch(nil, []command.Command{put("a", "1")})
 	one := func(k command.Kind) []byte {
 		return command.AppendBatch(nil, []command.Command{put("b", "2"), {Kind: k}})
@@ -171,7 +171,7 @@ func TestWaitApplied(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Millisecond)
 		require.True(t, errs.Has(f.WaitApplied(ctx, 2), errs.DeadlineExceeded))
 		cancel()
-		require.Zero(t, f.waiting.Load())
+		require.Zero(t, f.waiterCount.Load())
 		done := make(chan error, 3)
 		for i := range uint64(3) {
 			go func() { done <- f.WaitApplied(context.Background(), 4-i) }()
@@ -215,7 +215,7 @@ func TestFlushBySizeAndLagBound(t *testing.T) {
 	value := string(make([]byte, 1<<10))
 	for i := range 200 {
 		f.apply(put(string(rune('a'+i%26))+string(rune('a'+i/26)), value))
-		require.Less(t, f.activeBytes.Load()+f.flushBytes.Load(), cfg.MaxLagBytes+2<<10)
+		require.Less(t, f.activeBytes.Load()+f.flushingBytes.Load(), cfg.MaxLagBytes+2<<10)
 	}
 	require.NotZero(t, f.Durable())
 	require.Len(t, f.rows(), 200)
@@ -244,7 +244,7 @@ func TestIndexRebuiltEqualsIncremental(t *testing.T) {
 func TestMetrics(t *testing.T) {
 	reg := prometheus.NewPedanticRegistry()
 	f := open(t, Options{Metrics: reg})
-	f.apply(put("a", "1"), command.Command{Kind: kindRefuse})
+	f.apply(put("a", "1"), command.Command{Kind: kindReject})
 	f.flush()
 	found, err := reg.Gather()
 	require.NoError(t, err)
@@ -278,7 +278,7 @@ func TestConfigValidate(t *testing.T) {
 	require.True(t, errs.Has(err, errs.InvalidArgument))
 }
 
-func TestRegistryRefusesDuplicates(t *testing.T) {
+func TestRegistryRejectsDuplicates(t *testing.T) {
 	r := testRegistry()
 	apply := func(*Tx, *command.Command) ([]byte, error) { return nil, nil }
 	require.Panics(t, func() { r.Table(tblKV, "other") })

@@ -30,8 +30,8 @@ const (
 	kindPut     command.Kind = 0x2000 // payload: key length byte, key, value
 	kindDelete  command.Kind = 0x2001 // payload: key
 	kindEmit    command.Kind = 0x2002
-	kindRefuse  command.Kind = 0x2003
-	kindDirty   command.Kind = 0x2004 // writes, then refuses
+	kindReject  command.Kind = 0x2003
+	kindDirty   command.Kind = 0x2004 // writes, then rejects
 	kindBroken  command.Kind = 0x2005 // a plain error
 	kindPanic   command.Kind = 0x2006
 	kindNothing command.Kind = 0x2007
@@ -100,7 +100,7 @@ func testRegistry() *Registry {
 		return nil, nil
 	})
 	refusal := errs.Invalid("size", 9, "less")
-	reg.Handle(kindRefuse, "refuse", 1, func(tx *Tx, cmd *command.Command) ([]byte, error) {
+	reg.Handle(kindReject, "refuse", 1, func(tx *Tx, cmd *command.Command) ([]byte, error) {
 		return nil, fmt.Errorf("wrapped: %w", refusal)
 	})
 	reg.Handle(kindDirty, "dirty", 1, func(tx *Tx, cmd *command.Command) ([]byte, error) {

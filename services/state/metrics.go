@@ -137,7 +137,7 @@ func (c *metrics) Collect(ch chan<- prometheus.Metric) {
 
 	gauge(descDurable, float64(m.Durable()))
 	gauge(descOverlay, float64(m.activeBytes.Load()), "active")
-	gauge(descOverlay, float64(m.flushBytes.Load()), "flushing")
+	gauge(descOverlay, float64(m.flushingBytes.Load()), "flushing")
 	gauge(descViews, float64(m.openViews.Load()))
 	gauge(descSessions, float64(m.Sessions()))
 	full := 0.0

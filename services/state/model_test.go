@@ -61,7 +61,7 @@ func (w *world) batch(t *rapid.T) {
 		case 0, 1, 2, 3, 4:
 			value := strings.Repeat(key, rapid.IntRange(0, 60).Draw(t, "len"))
 			if len(value) > 100 {
-				value = strings.Repeat(value, 60) // it lies by itself in the file
+				value = strings.Repeat(value, 60) // stored in its own bucket
 			}
 			cmds = append(cmds, put(key, value))
 			w.model.rows[key] = value
@@ -73,7 +73,7 @@ func (w *world) batch(t *rapid.T) {
 			}
 			delete(w.model.rows, key)
 		case 7:
-			cmds = append(cmds, command.Command{Kind: kindRefuse})
+			cmds = append(cmds, command.Command{Kind: kindReject})
 		case 8:
 			cmds = append(cmds, command.Command{Kind: kindSum})
 			w.model.revision++
@@ -89,7 +89,7 @@ func (w *world) batch(t *rapid.T) {
 			w.model.rows[key] = "steps"
 			w.model.revision += 3
 		case 11:
-			last := rapid.SampledFrom([]command.Kind{kindRefuse, kindDirty}).Draw(t, "refused")
+			last := rapid.SampledFrom([]command.Kind{kindReject, kindDirty}).Draw(t, "refused")
 			cmds = append(cmds, stepsOf(put(key, "never"), del(keys.Draw(t, "other")), command.Command{Kind: kindSum}, command.Command{Kind: last}))
 		}
 	}
@@ -240,7 +240,7 @@ func TestModel(t *testing.T) {
 		rt.Repeat(map[string]func(*rapid.T){
 			"": w.check,
 			"apply": func(t *rapid.T) {
-				if cfg.MmapBytes < 1<<20 && w.f.activeBytes.Load()+w.f.flushBytes.Load() > w.f.maxLag()/2 {
+				if cfg.MmapBytes < 1<<20 && w.f.activeBytes.Load()+w.f.flushingBytes.Load() > w.f.maxLag()/2 {
 					w.closeViews(t) // applying may wait for a commit, and that for a larger map
 				}
 				w.batch(t)

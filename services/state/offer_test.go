@@ -14,9 +14,9 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// Batches that nobody looked at are there for the view that comes at last: rows,
-// indexes, metadata and the sum over rows alike, before and after the file is written.
-func TestViewsSeeBatchesThatNobodyLookedAt(t *testing.T) {
+// A view includes the entries applied while no view was requested: their rows, indexes, metadata and
+// content hash, both before and after a commit.
+func TestViewIncludesUnpublishedEntries(t *testing.T) {
 	modes(t, func(t *testing.T, mode Mode) {
 		f := open(t, Options{Mode: mode, Config: lazy()})
 		for round := range 4 {
@@ -46,8 +46,8 @@ func TestViewsSeeBatchesThatNobodyLookedAt(t *testing.T) {
 	})
 }
 
-// Current shows an index after each batch though nobody takes a view, after a restore
-// too, and not what could not be written.
+// Current reflects each entry and each restore without a view being taken, and omits entries that could
+// not be committed.
 func TestCurrentIndex(t *testing.T) {
 	modes(t, func(t *testing.T, mode Mode) {
 		full := false
@@ -84,8 +84,8 @@ func TestCurrentIndex(t *testing.T) {
 	})
 }
 
-// Written moves with the rows of a table, with a restore and with the cluster version, and
-// tells the revision at which it stands.
+// The stamp of Written changes with a table's rows, a restore and the cluster version, and comes with the
+// current revision.
 func TestWritten(t *testing.T) {
 	modes(t, func(t *testing.T, mode Mode) {
 		f := open(t, Options{Mode: mode, Config: lazy()})
@@ -109,8 +109,7 @@ func TestWritten(t *testing.T) {
 	})
 }
 
-// A restore keeps nobody waiting who looks what is new, or takes a view, until the new
-// state is there: large ones take long to load.
+// Written and View do not block during a restore, which can take long for a large state.
 func TestWrittenDuringARestore(t *testing.T) {
 	var f *fixture
 	asked := false
@@ -140,7 +139,7 @@ func TestWrittenDuringARestore(t *testing.T) {
 	require.NotEqual(t, before, after)
 }
 
-// Whoever hears that an entry was applied sees it, however views and batches meet.
+// A view taken after Applied has reported an entry includes that entry, under any interleaving.
 func TestViewsAreNeverOlderThanApplied(t *testing.T) {
 	f := open(t, Options{Config: lazy()})
 	f.apply(put("n", string(make([]byte, 8))))

@@ -1,47 +1,49 @@
 package state
 
-// Page bytes of one commit. Rows whose keys lie far apart cost a page each, ten
-// times their own size, and bbolt holds all pages of a transaction in memory.
+// Target sizes of one commit for each write pattern, in bytes of dirty pages. bbolt holds all dirty pages
+// of a transaction in memory, and rows with distant keys dirty one page each, about ten times their own
+// size.
 const (
-	appendedPages = 8 << 20  // of rows at the ends of a few ranges: a larger commit saves nothing, and holds up the syncs of the log
-	densePages    = 32 << 20 // of rows that share pages
-	leastPages    = 16 << 20 // of scattered rows, when larger commits gain nothing
-	mostPages     = 64 << 20 // of scattered rows that come back to so few pages
+	appendTargetBytes    = 8 << 20  // appends to a few ranges: a larger commit saves nothing and delays the log's syncs
+	denseTargetBytes     = 32 << 20 // rows that share pages
+	scatteredTargetBytes = 16 << 20 // scattered rows, for which larger commits gain nothing
+	hotSetTargetBytes    = 64 << 20 // scattered rows whose working set fits in this size
 
-	scattered     = 4 // page bytes for each byte of rows, from which rows count as scattered
-	minFlushBytes = 1 << 20
+	scatteredAmplification = 4 // ratio of page bytes to row bytes above which rows count as scattered
+	minFlushBytes          = 1 << 20
 
-	// telling is how many leaves a commit has to touch to tell anything.
-	telling = 256
+	// minSampleLeaves is the number of leaf pages that a commit must touch to be a useful sample.
+	minSampleLeaves = 256
 )
 
-// pacer finds how many pages a commit should take. When keys are written in no order
-// over a large store, each row has a page of its own however many there are, so small
-// commits cost the same and hold less. When the same keys are written again and again,
-// the rows of a larger commit share pages, and it costs a fraction. Which it is shows in
-// the leaves: where rows come back to w of them, a commit that touches n finds about
-// n*m/w of m that are known (the count of a population by Lincoln and Petersen).
+// pacer chooses the size of commits. With random writes across a large store, each row dirties its own
+// page, so small commits cost the same per row and need less memory. When the same keys are written
+// repeatedly, the rows of a larger commit share pages, and cost much less.
+//
+// To distinguish these cases, the pacer estimates the working set by mark and recapture (the
+// Lincoln-Petersen method). If writes are spread over w leaf pages, of which m were seen before, then a
+// commit that touches n leaves revisits about n*m/w.
 type pacer struct {
-	within float64 // leaves that rows come back to; 0 while unknown
+	workingSetLeaves float64 // the estimate w; 0 while unknown
 }
 
-// nextFlushBytes gives the bytes of rows for the next commit, after one of so many bytes of rows
-// that took so many bytes of pages and had this reach.
-func (p *pacer) nextFlushBytes(rows, pages int64, r reach, pageSize int64) int64 {
-	if r.leaves >= telling && r.known >= telling {
-		p.within = float64(r.leaves) * float64(r.known) / float64(max(r.revisited, 1))
+// nextFlushBytes returns the row bytes at which the next commit should reach its target size. The last
+// commit wrote rowBytes of rows into pageBytes of pages.
+func (p *pacer) nextFlushBytes(rowBytes, pageBytes int64, touched leafCounts, pageSize int64) int64 {
+	if touched.leaves >= minSampleLeaves && touched.known >= minSampleLeaves {
+		p.workingSetLeaves = float64(touched.leaves) * float64(touched.known) / float64(max(touched.revisited, 1))
 	}
 
-	most := int64(leastPages)
+	target := int64(scatteredTargetBytes)
 	switch {
-	case r.leaves > 0 && int64(r.leaves)*pageSize*8 < min(pages, appendedPages):
-		most = appendedPages
-	case int64(r.leaves)*pageSize*8 < pages: // most of them are new pages
-		most = densePages
-	case p.within > 0 && p.within*float64(pageSize) <= mostPages:
-		most = mostPages
-	case pages <= scattered*rows:
-		most = densePages
+	case touched.leaves > 0 && int64(touched.leaves)*pageSize*8 < min(pageBytes, appendTargetBytes):
+		target = appendTargetBytes
+	case int64(touched.leaves)*pageSize*8 < pageBytes: // most of the written pages are new
+		target = denseTargetBytes
+	case p.workingSetLeaves > 0 && p.workingSetLeaves*float64(pageSize) <= hotSetTargetBytes:
+		target = hotSetTargetBytes
+	case pageBytes <= scatteredAmplification*rowBytes:
+		target = denseTargetBytes
 	}
-	return int64(float64(most) * float64(rows) / float64(pages))
+	return int64(float64(target) * float64(rowBytes) / float64(pageBytes))
 }

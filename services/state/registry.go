@@ -112,7 +112,7 @@ type RowIndex interface {
 // NewRegistry returns a registry with the state's own tables and commands.
 func NewRegistry() *Registry {
 	r := &Registry{slots: make([]int16, maxTableID+1), kinds: make(map[command.Kind]*kind)}
-	registerOwn(r)
+	registerBuiltins(r)
 	return r
 }
 

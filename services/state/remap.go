@@ -63,11 +63,11 @@ func (m *Machine) remapFile() error {
 	}
 
 	h.damaged = m.haltDamaged
-	m.pub.Lock()
+	m.publishMu.Lock()
 	oldBase := m.base
 	m.base = next
 	m.publishLocked()
-	m.pub.Unlock()
+	m.publishMu.Unlock()
 	oldBase.release()
 	old.release()
 

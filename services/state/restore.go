@@ -37,12 +37,12 @@ func (m *Machine) Restore(r io.Reader) error {
 	defer m.commitMu.Unlock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.haltedNow() {
+	if m.isHalted() {
 		_ = os.Remove(tmp)
 		return m.err
 	}
 
-	m.publishIfBehind() // views need not wait until the new file is there
+	m.publishIfStale() // views need not wait until the new file is there
 	h, mt, err := openFile(tmp, m.reg, &m.cfg, m.opts.Mode, m.opts.Faults.OpenFile)
 	if err == nil && (mt.index != info.Index || mt.revision != info.Revision || mt.chain != info.Chain) {
 		err = badSnapshot(fmt.Errorf("%w: header and content differ", errSnapshot))
@@ -97,7 +97,7 @@ func (m *Machine) installFile(h *handle, mt meta, tmp string) error {
 	}
 
 	old.release()
-	m.setStorage(nil)
+	m.setStorageErr(nil)
 	return nil
 }
 
@@ -154,7 +154,7 @@ func (m *Machine) injectFault(step string) error {
 }
 
 func writeError(path string, err error) error {
-	if isFull(err) {
+	if isStorageFull(err) {
 		return errs.New(errs.StorageFull, "the disk of %s is full; free some space and try again", path).Wrap(err)
 	}
 	return errs.New(errs.Unavailable, "restoring to %s: %v", path, err).Wrap(err)

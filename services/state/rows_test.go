@@ -116,7 +116,7 @@ func TestCostOfAPutDoesNotDependOnItsNeighbours(t *testing.T) {
 		require.LessOrEqual(t, written("key/000"), before+2*pageSize)
 		written("key/000")
 		free := f.base.h.db.Stats().FreePageN
-		require.Greater(t, free, mostFreeListed)
+		require.Greater(t, free, maxSyncedFreelistPages)
 		f.reopen()
 		require.InDelta(t, free, f.base.h.db.Stats().FreePageN, 100)
 	})

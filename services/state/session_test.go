@@ -35,7 +35,7 @@ func TestRetriesGetTheFirstAnswer(t *testing.T) {
 		s := openSessionOn(f)
 		cmds := []command.Command{
 			with(put("a", "1"), s, 1, 1),
-			with(command.Command{Kind: kindRefuse}, s, 2, 1),
+			with(command.Command{Kind: kindReject}, s, 2, 1),
 			with(command.Command{Kind: kindNothing}, s, 4, 1), // out of order
 			with(command.Command{Kind: kindEmit}, s, 3, 1),
 		}

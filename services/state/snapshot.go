@@ -43,8 +43,8 @@ func (m *Machine) Snapshot() (*Snapshot, error) {
 		return nil, err
 	}
 
-	m.pub.Lock()
-	defer m.pub.Unlock()
+	m.publishMu.Lock()
+	defer m.publishMu.Unlock()
 	if m.base == nil {
 		return nil, errs.New(errs.ShuttingDown, "the state machine is closed")
 	}

@@ -8,81 +8,82 @@ import (
 	"nekoq/services/state/internal/pages"
 )
 
-// spread tells over how many leaves the rows of commits lie. Leaves are known by the
-// keys where they begin and end, since each commit moves them to other pages. Of a leaf
-// that was split both halves are known.
-type spread struct {
-	most       int // leaves that are remembered
-	seed       maphash.Seed
-	known, now leaves // of the commits since it was begun anew, and of this one
+// leafTracker counts, for the pacer, the bbolt leaf pages that a commit touches and how many of them
+// recent commits touched too. A leaf is identified by its boundary keys, because each commit moves it to
+// another page. Either boundary is enough for a match, so both halves of a split leaf are recognized.
+type leafTracker struct {
+	maxKnown       int // limits the number of leaves in known
+	seed           maphash.Seed
+	known, current leafSet // the leaves of earlier commits since the last reset, and of this commit
 }
 
-// leaves are hashes of where leaves begin and end.
-type leaves struct{ first, end map[uint64]struct{} }
+// leafSet holds the hashes of the lower and upper boundary keys of leaves.
+type leafSet struct{ first, end map[uint64]struct{} }
 
-func newLeaves() leaves { return leaves{map[uint64]struct{}{}, map[uint64]struct{}{}} }
+func newLeafSet() leafSet { return leafSet{map[uint64]struct{}{}, map[uint64]struct{}{}} }
 
-// reach is which leaves a commit touches.
-type reach struct {
-	leaves    int // that were there before
-	revisited int // of them, known ones
-	known     int // leaves that were remembered until then
+// leafCounts describes the leaf pages that one commit touches.
+type leafCounts struct {
+	leaves    int // existing leaves that the commit touches
+	revisited int // touched leaves that were already known
+	known     int // leaves that the tracker knew before the commit
 }
 
-// reachOf gives the reach of rows that are about to be written over b. It reads branches only.
-func (s *spread) reachOf(b *base, rows layer) reach {
-	if s.now.first == nil {
-		s.most = int(mostPages / b.h.pageSize)
-		s.seed, s.known, s.now = maphash.MakeSeed(), newLeaves(), newLeaves()
+// countLeaves counts and remembers the leaves of b that committing rows will touch. It searches only branch pages.
+func (s *leafTracker) countLeaves(b *base, rows layer) leafCounts {
+	if s.current.first == nil {
+		s.maxKnown = int(hotSetTargetBytes / b.h.pageSize)
+		s.seed, s.known, s.current = maphash.MakeSeed(), newLeafSet(), newLeafSet()
 	}
 
-	clear(s.now.first)
-	clear(s.now.end)
-	r := reach{known: len(s.known.first)}
+	clear(s.current.first)
+	clear(s.current.end)
+	r := leafCounts{known: len(s.known.first)}
 	for slot, t := range rows {
 		if t == nil {
 			continue
 		}
-		if tree := b.pages(slot); tree.Root != 0 { // else the table is so small that it lies within another page
+		if tree := b.pages(slot); tree.Root != 0 { // 0 is an inline bucket, which has no pages of its own
 			r.revisited += s.addLeaves(&tree, slot, t)
 		}
 	}
 
-	r.leaves = len(s.now.first)
-	// What a large commit tells about all leaves is not mixed with ever older ones.
-	if r.known+r.leaves-r.revisited > s.most || r.leaves > r.known/2 && r.revisited > r.leaves*7/8 {
-		s.known, s.now = s.now, s.known
+	r.leaves = len(s.current.first)
+	// Discard the older samples if the set would grow too large, or if this commit alone covers most of
+	// the working set.
+	if r.known+r.leaves-r.revisited > s.maxKnown || r.leaves > r.known/2 && r.revisited > r.leaves*7/8 {
+		s.known, s.current = s.current, s.known
 		return r
 	}
-	maps.Copy(s.known.first, s.now.first)
-	maps.Copy(s.known.end, s.now.end)
+	maps.Copy(s.known.first, s.current.first)
+	maps.Copy(s.known.end, s.current.end)
 	return r
 }
 
-// addLeaves adds the leaves that t's rows touch to now, and gives how many are known.
-func (s *spread) addLeaves(file *pages.Tree, slot int, t *tree) (again int) {
-	var end []byte // where the leaf of the row before ends; nil is the end of the table
-	begun := false
+// addLeaves adds the leaves that the rows of t touch to s.current, and returns how many of them were already known.
+func (s *leafTracker) addLeaves(file *pages.Tree, slot int, t *tree) (revisited int) {
+	var end []byte // upper bound of the previous row's leaf; nil is the end of the table
+	started := false
 	asBTree(t).Scan(func(r row) bool {
-		if begun && (end == nil || bytes.Compare(r.key, end) < 0) {
+		if started && (end == nil || bytes.Compare(r.key, end) < 0) {
 			return true
 		}
 
-		begun = true
+		started = true
 		var first []byte
 		first, end = file.Leaf(r.key)
 
-		// The slot tells tables apart whose keys are alike.
-		from := maphash.Bytes(s.seed, first) + uint64(slot)
-		to := maphash.Bytes(s.seed, end) + uint64(slot)
+		// Adding the slot distinguishes equal keys in different tables.
+		firstHash := maphash.Bytes(s.seed, first) + uint64(slot)
+		endHash := maphash.Bytes(s.seed, end) + uint64(slot)
 
-		_, begins := s.known.first[from]
-		_, ends := s.known.end[to]
-		if begins || ends {
-			again++
+		_, firstKnown := s.known.first[firstHash]
+		_, endKnown := s.known.end[endHash]
+		if firstKnown || endKnown {
+			revisited++
 		}
-		s.now.first[from], s.now.end[to] = struct{}{}, struct{}{}
+		s.current.first[firstHash], s.current.end[endHash] = struct{}{}, struct{}{}
 		return true
 	})
-	return again
+	return revisited
 }

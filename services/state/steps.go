@@ -125,7 +125,7 @@ func (tx *Tx) runStep(cmd *command.Command, result *StepResult) error {
 		return err
 	}
 
-	data, err := tx.carryOut(h, cmd)
+	data, err := tx.applyAndAudit(h, cmd)
 	if err == nil && h.judge != nil {
 		err = h.judge(cmd, data)
 	}

@@ -35,7 +35,7 @@ func TestSteps(t *testing.T) {
 		require.Equal(t, StepResult{Revision: 2}, results[2])
 
 		told := len(events.events)
-		for _, last := range []command.Kind{kindRefuse, kindDirty} {
+		for _, last := range []command.Kind{kindReject, kindDirty} {
 			r = f.apply(stepsOf(put("a", "other"), del("b"), put("c", "3"), command.Command{Kind: kindEmit}, command.Command{Kind: last}))[0]
 			require.NotNil(t, r.Err)
 			require.Contains(t, r.Err.Error(), "step 5: ")

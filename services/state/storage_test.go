@@ -76,8 +76,7 @@ func TestDiskFullSynced(t *testing.T) {
 			require.NoError(t, f.Machine.Close())
 			require.NoError(t, CheckFile(f.opts.Path))
 
-			// The refused batches have left no trace: a machine that never saw a
-			// full disk has the same state.
+			// The rejected entries left no trace: a machine that never saw a full disk has the same state.
 			clean := open(t, Options{Mode: Synced})
 			openSessionOn(clean)
 			clean.apply(with(put("a", "1"), s, 1, 1))
@@ -111,7 +110,7 @@ func TestDiskFullLogged(t *testing.T) {
 	require.Equal(t, uint64(1), f.Durable())
 	require.NoError(t, f.Err())
 	d.full.Store(false)
-	<-works // by itself
+	<-works // automatically
 	f.flush()
 	require.NoError(t, f.Storage())
 	require.Equal(t, f.index, f.Durable())
@@ -144,8 +143,7 @@ func TestCloseWithAFullDisk(t *testing.T) {
 	require.Equal(t, uint64(1), index) // the log replays the rest
 }
 
-// TestFileLimit fills the file to max_file_bytes, so that bbolt itself refuses
-// in the middle of a commit.
+// TestFileLimit fills the file to max_file_bytes, so that bbolt itself fails in the middle of a commit.
 func TestFileLimit(t *testing.T) {
 	for _, mode := range []Mode{Logged, Synced} {
 		cfg := lazy()
@@ -264,8 +262,8 @@ func TestTinyMapWaitsForOldViews(t *testing.T) {
 	})
 }
 
-func TestIsFull(t *testing.T) {
-	require.True(t, isFull(fmt.Errorf("file resize error: %s", syscall.ENOSPC)))
-	require.True(t, isFull(fmt.Errorf("x: %w", syscall.EDQUOT)))
-	require.False(t, isFull(errors.New("disk on fire")))
+func TestIsStorageFull(t *testing.T) {
+	require.True(t, isStorageFull(fmt.Errorf("file resize error: %s", syscall.ENOSPC)))
+	require.True(t, isStorageFull(fmt.Errorf("x: %w", syscall.EDQUOT)))
+	require.False(t, isStorageFull(errors.New("disk on fire")))
 }

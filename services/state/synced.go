@@ -6,37 +6,36 @@ import (
 	"nekoq/services/errs"
 )
 
-// applySynced applies, commits and then publishes: readers never see a batch
-// that the file does not hold.
+// applySynced is ApplyEntry for Synced mode. It applies, commits and only then publishes, so readers
+// never see an entry that is not in the file.
 func (m *Machine) applySynced(index, term uint64, entry []byte) ([]Result, error) {
 	m.commitMu.Lock()
 	defer m.commitMu.Unlock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.haltedNow() {
+	if m.isHalted() {
 		return nil, m.err
 	}
 	if index <= m.meta.index {
 		return nil, nil
 	}
 
-	m.publishIfBehind() // what Advance left: views that a failure needs wait for nothing
-	before := savepoint{meta: m.meta, version: m.version, seq: m.seq, ring: m.ring.mark(), frozen: m.frozenIx}
+	m.publishIfStale() // Advance may have left it stale, and the View in rollback would then deadlock on mu
+	before := savepoint{meta: m.meta, version: m.version, seq: m.seq, ring: m.ring.mark(), frozen: m.frozenIndexes}
 	results, err := m.applyBatch(index, term, entry)
 	if err != nil {
 		return nil, m.halt(err)
 	}
 
-	// Readers see the batch only when the file holds it.
 	m.changed = true
-	b := m.cutOverlay()
+	b := m.detachOverlay()
 	if err := m.writeBatch(b); err != nil {
-		if m.haltedNow() {
+		if m.isHalted() {
 			return nil, m.err
 		}
 		return m.rollback(before, results, err)
 	}
-	if err := m.publishWritten(b); err != nil {
+	if err := m.publishCommitted(b); err != nil {
 		return nil, err
 	}
 
@@ -45,19 +44,19 @@ func (m *Machine) applySynced(index, term uint64, entry []byte) ([]Result, error
 	return results, nil
 }
 
-// publishWritten shows the file's newest state, which is all there is. The
-// caller holds commitMu and mu.
-func (m *Machine) publishWritten(b *batch) error {
+// publishCommitted publishes the file's state after b was committed. Both overlays are empty at that
+// point. The caller holds commitMu and mu.
+func (m *Machine) publishCommitted(b *batch) error {
 	next, err := newBase(m.base.h, m.reg)
 	if err != nil {
 		return m.halt(fmt.Errorf("state file %s: %w", m.opts.Path, err))
 	}
 
-	m.pub.Lock()
+	m.publishMu.Lock()
 	old := m.base
-	m.base, m.layer = next, m.active.published
+	m.base, m.publishedLayer = next, m.active.published
 	m.publishApplied()
-	m.pub.Unlock()
+	m.publishMu.Unlock()
 
 	old.release()
 	m.notifyApplied()
@@ -66,8 +65,8 @@ func (m *Machine) publishWritten(b *batch) error {
 	return nil
 }
 
-// savepoint is the apply state before a batch, without the sessions and the
-// indexes, which are made anew from the file.
+// savepoint is the apply state before an entry. It omits the sessions and the mutable indexes, which
+// rollback rebuilds from the file.
 type savepoint struct {
 	meta    meta
 	version uint32
@@ -76,14 +75,14 @@ type savepoint struct {
 	frozen  []any
 }
 
-// rollback undoes a batch that could not be written. In Synced mode the file
-// holds everything before it.
+// rollback undoes an entry that could not be committed, and replaces each result with cause. In Synced
+// mode the file holds all earlier entries.
 func (m *Machine) rollback(s savepoint, results []Result, cause error) ([]Result, error) {
-	m.meta, m.version, m.seq, m.frozenIx = s.meta, s.version, s.seq, s.frozen
+	m.meta, m.version, m.seq, m.frozenIndexes = s.meta, s.version, s.seq, s.frozen
 	m.ring.restore(s.ring)
-	m.tx.events, m.askedCheck = nil, nil
+	m.tx.events, m.pendingCheck = nil, nil
 
-	// Sessions and indexes are made anew from the file.
+	// Rebuild the sessions and indexes from the file.
 	v := m.View()
 	defer v.Release()
 	if err := m.sessions.load(v); err != nil {
@@ -100,34 +99,34 @@ func (m *Machine) rollback(s savepoint, results []Result, cause error) ([]Result
 	return results, nil
 }
 
-// flushSynced commits what Advance and SetConfiguration left.
-func (m *Machine) flushSynced(want uint64) error {
+// flushSynced is Flush for Synced mode. It commits the changes of Advance and SetConfiguration.
+func (m *Machine) flushSynced(targetSeq uint64) error {
 	m.commitMu.Lock()
 	defer m.commitMu.Unlock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.haltedNow() {
+	if m.isHalted() {
 		return m.err
 	}
 
-	m.wait.Lock()
-	clean := m.durSeq >= want
-	m.wait.Unlock()
+	m.waitMu.Lock()
+	clean := m.durableSeq >= targetSeq
+	m.waitMu.Unlock()
 	if clean {
 		return nil
 	}
 
-	b := m.cutOverlay()
+	b := m.detachOverlay()
 	if err := m.writeBatch(b); err != nil {
 		return err
 	}
-	return m.publishWritten(b)
+	return m.publishCommitted(b)
 }
 
-// ringMark is a position of the ring to go back to.
+// ringMark is the state needed to undo one chainRing.add.
 type ringMark struct {
 	next, n int
-	entry   struct{ index, chain uint64 } // the one that the next add overwrites
+	entry   struct{ index, chain uint64 } // the entry that the next add overwrites
 }
 
 func (r *chainRing) mark() ringMark {

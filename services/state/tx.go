@@ -141,7 +141,7 @@ func (tx *Tx) write(t TableID, slot int, key, value []byte) {
 	key, value = tx.base.base.h.copyIfMapped(key), tx.base.base.h.copyIfMapped(value)
 	tx.active.put(slot, key, value)
 	tx.Spend(len(key) + len(value) + rowCost)
-	tx.m.wrote[slot] = true
+	tx.m.dirtyTables[slot] = true
 	tx.m.chainChange(t, key, value)
 
 	// Indexes follow each row.

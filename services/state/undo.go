@@ -130,5 +130,5 @@ func (tx *Tx) run(h *kind, cmd *command.Command) (data []byte, err error) {
 		}
 		data, err = nil, invalid.rejection
 	}()
-	return tx.carryOut(h, cmd)
+	return tx.applyAndAudit(h, cmd)
 }

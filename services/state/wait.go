@@ -4,23 +4,24 @@ import "container/heap"
 
 // waiter is one WaitApplied call.
 type waiter struct {
-	index uint64
-	ready chan struct{}
-	at    int // place in the heap, -1 when removed
+	index     uint64
+	ready     chan struct{}
+	heapIndex int // -1 once removed
 }
 
+// waiterHeap is a min-heap of waiters, ordered by log index.
 type waiterHeap []*waiter
 
 func (h waiterHeap) Len() int           { return len(h) }
 func (h waiterHeap) Less(i, j int) bool { return h[i].index < h[j].index }
 func (h waiterHeap) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].at, h[j].at = i, j
+	h[i].heapIndex, h[j].heapIndex = i, j
 }
 
 func (h *waiterHeap) Push(x any) {
 	w := x.(*waiter)
-	w.at = len(*h)
+	w.heapIndex = len(*h)
 	*h = append(*h, w)
 }
 
@@ -29,63 +30,66 @@ func (h *waiterHeap) Pop() any {
 	w := old[len(old)-1]
 	old[len(old)-1] = nil
 	*h = old[:len(old)-1]
-	w.at = -1
+	w.heapIndex = -1
 	return w
 }
 
 func (m *Machine) addWaiter(index uint64) *waiter {
 	w := &waiter{index: index, ready: make(chan struct{})}
-	m.wait.Lock()
+	m.waitMu.Lock()
 	heap.Push(&m.waiters, w)
-	m.waiting.Store(int64(len(m.waiters)))
-	m.wait.Unlock()
+	m.waiterCount.Store(int64(len(m.waiters)))
+	m.waitMu.Unlock()
 	return w
 }
 
-func (m *Machine) dropWaiter(w *waiter) {
-	m.wait.Lock()
-	if w.at >= 0 {
-		heap.Remove(&m.waiters, w.at)
-		m.waiting.Store(int64(len(m.waiters)))
+func (m *Machine) removeWaiter(w *waiter) {
+	m.waitMu.Lock()
+	if w.heapIndex >= 0 {
+		heap.Remove(&m.waiters, w.heapIndex)
+		m.waiterCount.Store(int64(len(m.waiters)))
 	}
-	m.wait.Unlock()
+	m.waitMu.Unlock()
 }
 
-// wakeApplied wakes the waiters for indexes up to index. It is called after the
-// position was stored, so a waiter that is added too late sees it.
+// wakeApplied wakes the waiters for indexes up to index. The caller has already stored the applied
+// position, so a waiter that registers too late for this call sees the position instead.
 func (m *Machine) wakeApplied(index uint64) {
-	if m.waiting.Load() == 0 {
+	if m.waiterCount.Load() == 0 {
 		return
 	}
-	m.wait.Lock()
+	m.waitMu.Lock()
 	for len(m.waiters) > 0 && m.waiters[0].index <= index {
 		close(heap.Pop(&m.waiters).(*waiter).ready)
 	}
-	m.waiting.Store(int64(len(m.waiters)))
-	m.wait.Unlock()
+	m.waiterCount.Store(int64(len(m.waiters)))
+	m.waitMu.Unlock()
 }
 
-// broadcast tells everyone who waits for the committer. The caller holds wait.
+// broadcast wakes all goroutines that wait for the committer. The caller holds waitMu.
 func (m *Machine) broadcast() {
 	close(m.progress)
 	m.progress = make(chan struct{})
 }
 
+// setDurable records that the file holds all changes up to seq.
 func (m *Machine) setDurable(seq uint64) {
-	m.wait.Lock()
-	m.durSeq = max(m.durSeq, seq)
+	m.waitMu.Lock()
+	m.durableSeq = max(m.durableSeq, seq)
 	m.broadcast()
-	m.wait.Unlock()
+	m.waitMu.Unlock()
 }
 
-func (m *Machine) setStorage(err error) {
-	m.wait.Lock()
-	changed := (m.storage == nil) != (err == nil)
-	m.storage = err
+// setStorageErr records the outcome of a commit: storage_full or nil. It logs a transition between the
+// two, and reports it to Options.OnStorage.
+func (m *Machine) setStorageErr(err error) {
+	m.waitMu.Lock()
+	changed := (m.storageErr == nil) != (err == nil)
+	m.storageErr = err
 	if err != nil || changed {
 		m.broadcast()
 	}
-	m.wait.Unlock()
+	m.waitMu.Unlock()
 
 	if !changed {
 		return
@@ -101,7 +105,7 @@ func (m *Machine) setStorage(err error) {
 	}
 }
 
-// chainRing keeps the chain hash at the last indexes.
+// chainRing is a ring buffer of the chain hashes at the most recent log indexes.
 type chainRing struct {
 	entries [4096]struct{ index, chain uint64 }
 	next, n int
@@ -118,7 +122,7 @@ func (r *chainRing) add(index, chain uint64) {
 	r.n = min(r.n+1, len(r.entries))
 }
 
-// chainAt finds index by bisection: indexes only rise.
+// chainAt returns the chain hash at index. Indexes only increase, so it uses binary search.
 func (r *chainRing) chainAt(index uint64) (uint64, bool) {
 	lo, hi := 0, r.n
 	for lo < hi {

@@ -62,7 +62,7 @@ func (m *Machine) ApplyEntry(index, term uint64, entry []byte) ([]Result, error)
 
 	// Publish the state before the events, so that a watcher can read the change that it is notified of.
 	m.announceApplied()
-	m.beginCheck(index)
+	m.startContentCheck(index)
 	m.publishEvents()
 
 	// Wake the committer. It waits for Config.FlushInterval unless the overlay is already large.

@@ -98,7 +98,7 @@ func walkAll(tx *bolt.Tx) error {
 			}
 			last = k
 
-			value, ok := checkRow(b, k, stored)
+			value, ok := verifyRow(b, k, stored)
 			if !ok {
 				return damagedRow(string(name), k)
 			}

@@ -196,7 +196,7 @@ func (m *Machine) commitBatch(b *batch) error {
 func (m *Machine) writeBatch(b *batch) error {
 	began := time.Now()
 	err := m.writeTx(m.base.h.db, b)
-	for errors.Is(err, berrors.ErrMaxSizeReached) && m.mapLimits() {
+	for errors.Is(err, berrors.ErrMaxSizeReached) && m.limitedByMap() {
 		if err = m.remapFile(); err == nil {
 			err = m.writeTx(m.base.h.db, b)
 		}
@@ -311,7 +311,7 @@ func (m *Machine) maxLag() int64 { return min(m.cfg.MaxLagBytes, 2*m.flushThresh
 // putRows writes the rows of b in key order, deletes those that have tombstones, and stores the log position.
 func (m *Machine) putRows(tx *bolt.Tx, b *batch) error {
 	n := 0
-	w := rowWriter{size: int(min(b.bytes, mostBlock))}
+	w := rowWriter{blockBytes: int(min(b.bytes, maxBlockBytes))}
 	for i, t := range b.rows {
 		if t == nil {
 			continue

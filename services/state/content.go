@@ -13,44 +13,45 @@ import (
 	"nekoq/services/record"
 )
 
-// Nodes compare what they hold, not only what they have applied: a disk may lose a write
-// or return an old one, which no checksum of a row tells. They read the same rows as they
-// were at the same index, while writes go on. The command CheckContent says which rows,
-// and the index where it applies is the common one.
+// The chain hash covers only what a node has applied. Nodes also compare their stored rows, because a
+// disk may lose a write or return stale data, which row checksums cannot detect. The CheckContent command
+// names a range of rows, and every node hashes that range as of the command's log index while writes
+// continue.
 
 // KindCheckContent is the kind of CheckContent.
 const KindCheckContent command.Kind = 0x0005
 
-// ContentHash is a hash over some rows, in order of table and key.
+// ContentHash is the hash of a range of rows, ordered by table and key.
 type ContentHash struct {
 	Hash uint64
-	// Next is where the rows after them begin; nil when there are none.
+	// Next is the position of the first row after the range, or nil if there is none.
 	Next []byte
 
-	hasErrors bool // some row is a session that stores an error
+	hasErrors bool // the range includes a session with a cached error
 }
 
-// CheckContent makes every node hash rows of its state as this command finds it, from
-// where ContentHash.Next says (nil: the beginning) until they have so many bytes
-// (0: to the end). It changes nothing; Machine.CheckedContent gives the hash.
-func CheckContent(from []byte, bytes uint64) command.Command {
-	return command.Command{Kind: KindCheckContent, Payload: record.AppendUints(record.AppendBytes(nil, from), bytes)}
+// CheckContent returns a command that makes every node hash a range of rows as of the command's log
+// entry. The range starts at from, a previous ContentHash.Next or nil for the beginning, and ends once it
+// reaches maxBytes (0 for no limit). The command changes nothing. Machine.CheckedContent returns the
+// hash.
+func CheckContent(from []byte, maxBytes uint64) command.Command {
+	return command.Command{Kind: KindCheckContent, Payload: record.AppendUints(record.AppendBytes(nil, from), maxBytes)}
 }
 
-// contentCheck is a CheckContent that was applied.
+// contentCheck is the background computation for one CheckContent command.
 type contentCheck struct {
-	from   []byte
-	bytes  uint64
-	index  uint64
-	cancel context.CancelFunc
-	done   chan struct{}
-	hash   ContentHash // valid when done, as err is
-	err    error
+	from     []byte
+	maxBytes uint64
+	index    uint64
+	cancel   context.CancelFunc
+	done     chan struct{}
+	hash     ContentHash // hash and err are valid once done is closed
+	err      error
 }
 
 func checkContent(tx *Tx, cmd *command.Command) ([]byte, error) {
 	r := record.NewReader(cmd.Payload)
-	c := &contentCheck{from: r.Bytes(), bytes: r.Uint(), done: make(chan struct{})}
+	c := &contentCheck{from: r.Bytes(), maxBytes: r.Uint(), done: make(chan struct{})}
 	if err := r.Err("state.CheckContent"); err != nil {
 		return nil, err
 	}
@@ -58,9 +59,9 @@ func checkContent(tx *Tx, cmd *command.Command) ([]byte, error) {
 	return nil, nil
 }
 
-// beginCheck begins what a CheckContent of the batch at index has asked for. An older
-// check that still runs is given up: nobody waits for it any more. The caller holds mu.
-func (m *Machine) beginCheck(index uint64) {
+// startContentCheck starts hashing in the background if the entry at index contained a CheckContent. It
+// cancels the previous check, whose result is no longer needed. The caller holds mu.
+func (m *Machine) startContentCheck(index uint64) {
 	c := m.pendingCheck
 	if c == nil {
 		return
@@ -77,15 +78,15 @@ func (m *Machine) beginCheck(index uint64) {
 		defer close(c.done)
 		defer cancel()
 		defer view.Release()
-		c.hash, c.err = m.hashContent(ctx, view, c.from, c.bytes)
+		c.hash, c.err = m.hashContent(ctx, view, c.from, c.maxBytes)
 		if c.hash.hasErrors && view.ClusterVersion() < 2 {
 			c.hash, c.err = ContentHash{}, errWordingNotComparable
 		}
 	})
 }
 
-// CheckedContent gives the hash that the CheckContent at index has asked for, and waits
-// for it. It fails with compacted when a newer one has taken its place.
+// CheckedContent waits for the hash that the CheckContent at index requested. It returns a compacted
+// error if a newer check has replaced that one.
 func (m *Machine) CheckedContent(ctx context.Context, index uint64) (ContentHash, error) {
 	m.mu.Lock()
 	c := m.check
@@ -101,7 +102,8 @@ func (m *Machine) CheckedContent(ctx context.Context, index uint64) (ContentHash
 	}
 }
 
-// viewWithSessions takes a view in which sessions are rows too. The caller holds mu.
+// viewWithSessions writes the modified sessions to the overlay and returns a view that includes them. The
+// caller holds mu.
 func (m *Machine) viewWithSessions() *View {
 	if len(m.sessions.dirty) > 0 {
 		m.sessions.materialize(m.active, m.reg.slot(tableSessions))
@@ -112,23 +114,23 @@ func (m *Machine) viewWithSessions() *View {
 	return m.View()
 }
 
-// hashContent is View.contentHash, and halts the machine when the file cannot be read.
-func (m *Machine) hashContent(ctx context.Context, v *View, from []byte, bytes uint64) (h ContentHash, err error) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // a page that is not there
+// hashContent calls View.contentHash, and halts the machine if the file cannot be read.
+func (m *Machine) hashContent(ctx context.Context, v *View, from []byte, maxBytes uint64) (h ContentHash, err error) {
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // a missing page faults in the memory map
 	defer func() {
 		if p := recover(); p != nil {
 			err = m.halt(corrupt(m.opts.Path, panicError(p)))
 		}
 	}()
-	return v.contentHash(ctx, from, bytes)
+	return v.contentHash(ctx, from, maxBytes)
 }
 
-// contentHash hashes rows of all tables, in order of table id and key, from a position
-// on until they have so many bytes; 0 is no limit.
-func (v *View) contentHash(ctx context.Context, from []byte, bytes uint64) (ContentHash, error) {
+// contentHash hashes rows in order of table ID and key until it has read maxBytes (0 for no limit). It
+// starts at from, which is a 2-byte table ID followed by a key.
+func (v *View) contentHash(ctx context.Context, from []byte, maxBytes uint64) (ContentHash, error) {
 	sum := xxh3.New()
-	head := binary.BigEndian.AppendUint64(nil, v.Revision())
-	_, _ = sum.Write(head)
+	header := binary.BigEndian.AppendUint64(nil, v.Revision())
+	_, _ = sum.Write(header)
 
 	first, key := TableID(1), []byte(nil)
 	if len(from) >= 2 {
@@ -144,7 +146,7 @@ func (v *View) contentHash(ctx context.Context, from []byte, bytes uint64) (Cont
 			continue
 		}
 		v.Scan(id, key, nil, func(k, val []byte) bool {
-			if bytes > 0 && size >= bytes {
+			if maxBytes > 0 && size >= maxBytes {
 				next = append(binary.BigEndian.AppendUint16(nil, uint16(id)), k...)
 				return false
 			}
@@ -154,16 +156,16 @@ func (v *View) contentHash(ctx context.Context, from []byte, bytes uint64) (Cont
 				hasErrors = hasErrors || found
 			}
 
-			head = binary.BigEndian.AppendUint16(head[:0], uint16(id))
-			head = binary.BigEndian.AppendUint32(head, uint32(len(k)))
-			head = binary.BigEndian.AppendUint32(head, uint32(len(val)))
-			_, _ = sum.Write(head)
+			header = binary.BigEndian.AppendUint16(header[:0], uint16(id))
+			header = binary.BigEndian.AppendUint32(header, uint32(len(k)))
+			header = binary.BigEndian.AppendUint32(header, uint32(len(val)))
+			_, _ = sum.Write(header)
 			_, _ = sum.Write(k)
 			_, _ = sum.Write(val)
 
-			size += uint64(len(head) + len(k) + len(val))
+			size += uint64(len(header) + len(k) + len(val))
 			if rows++; rows%256 == 0 {
-				runtime.Gosched() // requests wait for a processor, a comparison does not
+				runtime.Gosched() // yield to requests, which are more urgent than the check
 				err = ctx.Err()
 			}
 			return err == nil

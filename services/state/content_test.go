@@ -10,9 +10,9 @@ import (
 	"nekoq/services/errs"
 )
 
-// Two nodes hash the same rows at the index of the command, whatever is written after it
-// and however much of it their files hold. The parts together are all rows.
-func TestContentIsHashedWhereTheCommandApplies(t *testing.T) {
+// Two nodes hash the same rows at the command's index, regardless of later writes and of what they have
+// committed. The ranges together cover all rows.
+func TestContentIsHashedAtTheCommandsIndex(t *testing.T) {
 	modes(t, func(t *testing.T, mode Mode) {
 		a, b := open(t, Options{Mode: mode}), open(t, Options{Mode: mode})
 		both := []*fixture{a, b}
@@ -54,7 +54,7 @@ func TestContentIsHashedWhereTheCommandApplies(t *testing.T) {
 	})
 }
 
-// A check reads what lies in the file, and so finds damage where nobody reads.
+// A check reads the file, so it detects damage in rows that no request reads.
 func TestCheckFindsDamage(t *testing.T) {
 	f := open(t, Options{})
 	// The filler gives the table a page: bbolt may copy a smaller one when it opens it.

@@ -10,18 +10,18 @@ import (
 	"nekoq/services/errs"
 )
 
-// TableContents sums up the rows of a table.
+// TableContents summarizes the rows of a table.
 type TableContents struct {
 	Name        string
 	Rows, Bytes uint64 // bytes of keys and values
-	// Hash is over all rows in key order. Equal tables have the same one, in whatever state.
+	// Hash covers all rows in key order. It depends only on the rows, so it can be compared between different states.
 	Hash uint64
 }
 
-// Contents reads every row of all tables, in the order of their numbers, and so finds damaged
-// ones. ctx ends it.
+// Contents summarizes all tables in order of their IDs. It reads every row, so it also detects damaged
+// rows. It stops when ctx ends.
 func (m *Machine) Contents(ctx context.Context) (all []TableContents, err error) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // a page that is not there
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // a missing page faults in the memory map
 	defer func() {
 		if p := recover(); p != nil {
 			err = corrupt(m.opts.Path, panicError(p))
@@ -38,7 +38,7 @@ func (m *Machine) Contents(ctx context.Context) (all []TableContents, err error)
 
 	view.Until(ctx)
 	for _, table := range m.reg.Tables() {
-		sum := view.sumUp(table)
+		sum := view.summarize(table)
 		if err := view.Cut(); err != nil {
 			return nil, errs.From(err)
 		}
@@ -47,7 +47,7 @@ func (m *Machine) Contents(ctx context.Context) (all []TableContents, err error)
 	return all, nil
 }
 
-func (v *View) sumUp(table Name[TableID]) TableContents {
+func (v *View) summarize(table Name[TableID]) TableContents {
 	hash, sum := xxh3.New(), TableContents{Name: table.Name}
 	var sizes [8]byte
 	v.Scan(table.ID, nil, nil, func(key, value []byte) bool {

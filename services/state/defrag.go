@@ -17,41 +17,42 @@ import (
 // are swapped between two commits.
 
 const (
-	// defragSuffix marks the new file. One that is found at start is removed.
+	// defragSuffix is appended to the name of the new file. A leftover file is removed at startup.
 	defragSuffix = ".defrag"
-	// defragStep is the bytes of rows that one step copies and syncs.
-	defragStep = 8 << 20
-	// smallReplay is the bytes of commits that share a transaction of the copy, and that may be
-	// left to replay while commits wait for the swap.
-	smallReplay = 1 << 20
-	// batchOverhead is the estimated memory of a batch beside its rows.
+	// defragStepBytes is the amount of row data that one step copies and syncs.
+	defragStepBytes = 8 << 20
+	// smallReplayBytes limits the commits that are merged into one transaction of the copy. It also
+	// limits the backlog that is replayed while commits are paused for the swap, unless that is a single
+	// commit.
+	smallReplayBytes = 1 << 20
+	// batchOverhead is the estimated memory of a batch, excluding its rows.
 	batchOverhead = 2 << 10
 	// maxCatchUps is how many steps a complete copy may take to catch up with the commits.
 	maxCatchUps = 64
 )
 
-// defragging records the commits that the copy lacks. commitMu guards it.
-type defragging struct {
+// defragBacklog holds the commits that have not been replayed on the copy. commitMu guards it.
+type defragBacklog struct {
 	h       *handle // the file that is copied; nil once too many commits are pending
 	pending []*batch
 	bytes   int64
 }
 
-// recordForDefrag notes a batch that was written. The caller holds commitMu.
+// recordForDefrag adds a committed batch to the backlog of a running defragmentation. If the backlog
+// grows too large, it is dropped and the attempt fails. The caller holds commitMu.
 func (m *Machine) recordForDefrag(b *batch) {
 	d := m.defrag
 	if d == nil || d.h != m.base.h {
 		return
 	}
-	if d.bytes += b.bytes + batchOverhead; d.bytes > max(m.cfg.MaxLagBytes, 2*defragStep) {
+	if d.bytes += b.bytes + batchOverhead; d.bytes > max(m.cfg.MaxLagBytes, 2*defragStepBytes) {
 		d.h, d.pending = nil, nil
 		return
 	}
 	d.pending = append(d.pending, b)
 }
 
-// Sizes gives the bytes of the state file on the disk and those of them that hold
-// data; the rest is free and will be used again.
+// Sizes returns the size of the state file and the number of its bytes that hold data. The rest is free for reuse.
 func (m *Machine) Sizes() (file, inUse int64) {
 	b := m.acquireBase()
 	if b == nil {
@@ -63,7 +64,7 @@ func (m *Machine) Sizes() (file, inUse int64) {
 	return max(b.tx.Size(), b.h.size()), inUse
 }
 
-// acquireBase takes a reference on the newest state of the file; nil once the machine is closed.
+// acquireBase takes a reference to the newest read transaction. It returns nil if the machine is closed.
 func (m *Machine) acquireBase() *base {
 	m.publishMu.Lock()
 	defer m.publishMu.Unlock()
@@ -73,15 +74,15 @@ func (m *Machine) acquireBase() *base {
 	return m.base
 }
 
-// usage gives the bytes of used and of free pages. The end of the file, which bbolt allocates
-// ahead and has not written, is in neither.
+// usage returns the bytes in used and in free pages. Neither includes the space that bbolt has
+// preallocated at the end of the file.
 func (b *base) usage() (inUse, free int64) {
 	stats := b.h.db.Stats()
 	free = int64(stats.FreePageN+stats.PendingPageN) * b.h.pageSize
 	return max(b.tx.Size()-free, 0), free
 }
 
-// size is the length of the file, or 0 if that is unknown.
+// size returns the length of the file, or 0 if it is unknown.
 func (h *handle) size() int64 {
 	info, err := h.file.Stat()
 	if err != nil {
@@ -90,15 +91,15 @@ func (h *handle) size() int64 {
 	return info.Size()
 }
 
-// Defragment rewrites the state file without its free pages, and so returns them to the file
-// system. Reads and writes continue; commits wait only for the swap. Open views and snapshots
-// keep the old file until they end. A failure changes nothing, and a crash leaves the old or
-// the new file, with the same content. One runs at a time.
+// Defragment rewrites the state file without its free pages, which returns them to the file system. Reads
+// and writes continue; commits wait only for the swap. Open views and snapshots keep the old file until
+// they are released. A failure changes nothing, and a crash leaves the old or the new file, with the same
+// content. A concurrent call fails with conflict.
 func (m *Machine) Defragment(ctx context.Context) error {
 	return m.defragment(ctx, func(int64) error { return nil })
 }
 
-// defragment calls checkDisk before each step, with the bytes that the copy has so far.
+// defragment implements Defragment. Before each step it calls checkDisk with the current size of the copy.
 func (m *Machine) defragment(ctx context.Context, checkDisk func(copied int64) error) error {
 	if !m.defragMu.TryLock() {
 		return errs.New(errs.Conflict, "the state file is already being defragmented")
@@ -106,27 +107,27 @@ func (m *Machine) defragment(ctx context.Context, checkDisk func(copied int64) e
 	defer m.defragMu.Unlock()
 
 	began := time.Now()
-	done, err := m.rewriteFile(ctx, checkDisk)
+	stats, err := m.rewriteFile(ctx, checkDisk)
 	if err != nil {
 		m.metrics.defrags.WithLabelValues("failed").Inc()
 		return err
 	}
 
 	m.metrics.defrags.WithLabelValues("done").Inc()
-	m.metrics.reclaimed.Add(float64(max(done.before-done.after, 0)))
-	m.log.Info("the state file was defragmented", "file", m.opts.Path, "bytes_before", done.before, "bytes", done.after,
-		"duration", time.Since(began), "commits_paused", done.pause)
+	m.metrics.reclaimed.Add(float64(max(stats.before-stats.after, 0)))
+	m.log.Info("the state file was defragmented", "file", m.opts.Path, "bytes_before", stats.before, "bytes", stats.after,
+		"duration", time.Since(began), "commits_paused", stats.pause)
 	return nil
 }
 
-// swap describes the exchange of the files.
-type swap struct {
-	before, after int64 // sizes
+// swapStats describes a completed swap of the files.
+type swapStats struct {
+	before, after int64 // file sizes in bytes
 	pause         time.Duration
 }
 
-// rewriteFile is one attempt. It leaves no temporary file.
-func (m *Machine) rewriteFile(ctx context.Context, checkDisk func(copied int64) error) (done *swap, err error) {
+// rewriteFile makes one attempt to copy and swap the file. It leaves no temporary file behind.
+func (m *Machine) rewriteFile(ctx context.Context, checkDisk func(copied int64) error) (stats *swapStats, err error) {
 	if err := m.Flush(ctx); err != nil {
 		return nil, err
 	}
@@ -150,7 +151,7 @@ func (m *Machine) rewriteFile(ctx context.Context, checkDisk func(copied int64) 
 	}()
 
 	m.commitMu.Lock()
-	m.defrag = &defragging{h: c.source}
+	m.defrag = &defragBacklog{h: c.source}
 	m.commitMu.Unlock()
 	defer func() {
 		m.commitMu.Lock()
@@ -170,8 +171,8 @@ func (m *Machine) rewriteFile(ctx context.Context, checkDisk func(copied int64) 
 		}
 
 		if c.complete {
-			if done, err := m.swapIfCaughtUp(c); done != nil || err != nil {
-				return done, err
+			if stats, err := m.swapIfCaughtUp(c); stats != nil || err != nil {
+				return stats, err
 			}
 			catchUps++
 		}
@@ -179,7 +180,7 @@ func (m *Machine) rewriteFile(ctx context.Context, checkDisk func(copied int64) 
 	return nil, errDefragOvertaken()
 }
 
-// createCopy creates the new file beside the present one.
+// createCopy creates the new file in the directory of the current file.
 func (m *Machine) createCopy() (*fileCopy, error) {
 	b := m.acquireBase()
 	if b == nil {
@@ -213,7 +214,8 @@ func (m *Machine) createCopy() (*fileCopy, error) {
 	return &fileCopy{m: m, source: b.h, path: path, h: h}, nil
 }
 
-// advanceCopy is one step. Commits continue meanwhile.
+// advanceCopy performs one step: it replays the backlog, copies more rows and syncs the copy. Commits
+// continue meanwhile.
 func (m *Machine) advanceCopy(c *fileCopy) error {
 	m.commitMu.Lock()
 	commits, err := m.takePending()
@@ -239,7 +241,8 @@ func (m *Machine) advanceCopy(c *fileCopy) error {
 	return defragError(c.path, err)
 }
 
-// takePending gives the commits that the copy lacks. The caller holds commitMu.
+// takePending returns and clears the backlog. It fails if the backlog overflowed or the file was
+// replaced. The caller holds commitMu.
 func (m *Machine) takePending() ([]*batch, error) {
 	if m.isHalted() {
 		return nil, m.err
@@ -254,12 +257,12 @@ func (m *Machine) takePending() ([]*batch, error) {
 	return commits, nil
 }
 
-// swapIfCaughtUp puts a complete copy in the file's place. It gives nil if the copy lacks so
-// much that commits would wait long.
-func (m *Machine) swapIfCaughtUp(c *fileCopy) (*swap, error) {
+// swapIfCaughtUp replays the remaining backlog and replaces the file with the complete copy. It returns
+// nil, nil if the backlog is so large that commits would be paused for too long.
+func (m *Machine) swapIfCaughtUp(c *fileCopy) (*swapStats, error) {
 	m.commitMu.Lock()
 	defer m.commitMu.Unlock()
-	if d := m.defrag; len(d.pending) > 1 && d.bytes > smallReplay {
+	if d := m.defrag; len(d.pending) > 1 && d.bytes > smallReplayBytes {
 		return nil, nil
 	}
 
@@ -281,11 +284,11 @@ func (m *Machine) swapIfCaughtUp(c *fileCopy) (*swap, error) {
 	if err := m.installCopy(c); err != nil {
 		return nil, err
 	}
-	return &swap{before: before, after: c.h.size(), pause: time.Since(began)}, nil
+	return &swapStats{before: before, after: c.h.size(), pause: time.Since(began)}, nil
 }
 
-// installCopy renames the copy and makes it the base of views. Whatever can fail harmlessly
-// comes before the rename; a failure after it halts. The caller holds commitMu.
+// installCopy renames the copy over the state file and makes it the base of new views. All steps that can
+// fail harmlessly precede the rename; a failure after it halts the machine. The caller holds commitMu.
 func (m *Machine) installCopy(c *fileCopy) error {
 	dir, err := os.Open(filepath.Dir(m.opts.Path))
 	if err != nil {
@@ -316,8 +319,8 @@ func (m *Machine) installCopy(c *fileCopy) error {
 	// From now on the copy is synced and grown like the file that it replaces.
 	old := m.base
 	c.h.db.NoSync, c.h.db.NoGrowSync, c.h.db.AllocSize = old.h.db.NoSync, old.h.db.NoGrowSync, old.h.db.AllocSize
-	c.h.damaged = m.haltDamaged
-	c.h.refs.Add(1) // the machine's
+	c.h.onDamage = m.haltDamaged
+	c.h.refs.Add(1) // the machine's reference
 	old.h.replaced = m.done
 
 	m.publishMu.Lock()
@@ -333,7 +336,7 @@ func errDefragOvertaken() error {
 	return errs.New(errs.Unavailable, "the state file was replaced or written too fast during defragmentation; nothing was changed, try again")
 }
 
-// defragError explains a failure to write the copy. It gives nil for nil.
+// defragError converts a failure to write the copy into an *errs.Error. It returns nil for nil.
 func defragError(path string, err error) error {
 	switch {
 	case err == nil:

@@ -12,12 +12,13 @@ import (
 // maxDefragBackoff is the longest wait after a failed attempt, in units of Config.DefragDelay.
 const maxDefragBackoff = 64
 
-// Node is what automatic defragmentation needs to know of the node that it runs on.
+// Node provides the facts about the local node that automatic defragmentation needs.
 type Node struct {
-	// Disk gives the free bytes of the state file's disk, and how many must stay free for writes.
+	// Disk returns the free bytes on the state file's disk, and the reserve that must stay free for writes.
 	Disk func() (free, reserve int64, err error)
-	// Rank is the node's position among the members of its cluster, from 0. All nodes free their
-	// pages at the same moment, so each waits one more Config.DefragDelay than the one before it.
+	// Rank returns the node's position among the cluster's members, from 0. All nodes free their pages at
+	// the same moment, so Rank staggers them: each waits one Config.DefragDelay longer than the previous
+	// node.
 	Rank func() int
 }
 
@@ -46,14 +47,14 @@ func (m *Machine) AutoDefragment(node Node) {
 	}
 }
 
-// usageRange is the least and the most of the file that commits have needed, in bytes. Polling alone
-// would miss a backlog that comes and goes, and the pages that each commit copies.
+// usageRange tracks the minimum and maximum number of file bytes that commits have needed. Polling alone
+// would miss a short-lived backlog, and the pages that each commit copies on write.
 type usageRange struct {
 	mu        sync.Mutex
 	low, high int64
 }
 
-// widen includes low and high, and gives the width of the range.
+// widen extends the range to include low and high, and returns its width.
 func (r *usageRange) widen(low, high int64) int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -97,6 +98,7 @@ func (a *autoDefrag) poll() {
 	m.log.Warn("cannot defragment the state file; it stays in use as it is", "file", m.opts.Path, "retry_in", delay, "error", err)
 }
 
+// isDue reports whether the file has been mostly free, with stable usage, for this node's delay.
 func (a *autoDefrag) isDue() bool {
 	m, now := a.m, a.now()
 	b := m.acquireBase()
@@ -105,15 +107,16 @@ func (a *autoDefrag) isDue() bool {
 	}
 	defer b.release()
 
-	// With half of the file free, no more is copied than reclaimed.
+	// Require half of the file to be free, so that at least as much is reclaimed as copied.
 	inUse, free := b.usage()
 	if free < max(inUse, m.cfg.DefragMinBytes) {
 		a.freeSince = time.Time{}
 		return false
 	}
 
-	// Pages are reused two commits after they were freed, so a load fills up to three times the space
-	// that it needs at one moment. The file would grow right back.
+	// Restart the delay if usage fluctuates, because the file would grow right back. Freed pages are
+	// reused only two commits later, so a workload occupies up to three times the space that it needs at
+	// any moment.
 	if a.freeSince.IsZero() || m.fileUsage.widen(inUse, inUse) > free/4 {
 		a.freeSince = now
 		m.fileUsage.reset(inUse)
@@ -134,7 +137,7 @@ func (a *autoDefrag) checkDisk(copied int64) error {
 	}
 
 	_, inUse := a.m.Sizes()
-	need := max(inUse+inUse/4-copied, 0) + defragStep + reserve // the copy's pages are not filled completely
+	need := max(inUse+inUse/4-copied, 0) + defragStepBytes + reserve // the copy's pages are not filled completely
 	if free < need {
 		return errs.New(errs.StorageFull, "a copy of the state file needs %d bytes of free disk space, and %d are free; free some space", need, free)
 	}

@@ -39,7 +39,7 @@ func openAuto(t *testing.T, mode Mode) *autoFixture {
 	return a
 }
 
-// pollAfter lets time pass, polls, and gives how often the file was defragmented so far.
+// pollAfter advances the clock, polls, and returns the number of defragmentations so far.
 func (a *autoFixture) pollAfter(d time.Duration) int {
 	a.now = a.now.Add(d)
 	a.auto.poll()
@@ -100,7 +100,7 @@ func TestAutoDefragShrinksADrainedFileOnce(t *testing.T) {
 		require.EqualValues(t, before-after, a.counter("nekoq_state_defrag_reclaimed_bytes_total", ""))
 		require.Contains(t, a.logged.String(), "the state file was defragmented")
 
-		// What bbolt allocates ahead is no reason to begin again.
+		// Space that bbolt preallocates does not trigger another defragmentation.
 		a.fill("more", 1)
 		a.pollAfter(time.Hour)
 		require.Equal(t, 1, a.pollAfter(time.Hour))
@@ -141,7 +141,7 @@ func TestAutoDefragWaitsWhileRowsAreRewritten(t *testing.T) {
 	require.Equal(t, 1, a.pollAfter(time.Minute))
 }
 
-func TestAutoDefragTakesTurnsInACluster(t *testing.T) {
+func TestAutoDefragIsStaggeredByRank(t *testing.T) {
 	for rank := range 3 {
 		a := openAuto(t, Volatile)
 		a.rank = rank

@@ -34,7 +34,7 @@ func benchDefragment(b *testing.B, f *fixture) {
 	before, _ := f.Sizes()
 	old := f.base.h
 	var took, freed time.Duration
-	var done *swap
+	var done *swapStats
 	longest := longestWrite(f, func() {
 		began := time.Now()
 		var err error

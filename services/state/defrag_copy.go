@@ -6,8 +6,8 @@ import (
 	bolt "go.etcd.io/bbolt"
 )
 
-// fileCopy is the new file of a defragmentation. After the pending commits were replayed, it has
-// every row before its position, and each of its rows is as in the source.
+// fileCopy is the new file of a defragmentation. Once the backlog has been replayed, the copy has every
+// row before its position, and each of its rows equals that of the source.
 type fileCopy struct {
 	m      *Machine
 	source *handle
@@ -18,11 +18,11 @@ type fileCopy struct {
 	complete    bool
 }
 
-// replay writes commits of the source. Small ones are merged, so that the copy catches up.
+// replay applies commits of the source to the copy. It merges small commits, so that the copy can catch up.
 func (c *fileCopy) replay(commits []*batch) error {
 	for len(commits) > 0 {
 		n, size := 1, commits[0].bytes
-		for ; n < len(commits) && size+commits[n].bytes <= smallReplay; n++ {
+		for ; n < len(commits) && size+commits[n].bytes <= smallReplayBytes; n++ {
 			size += commits[n].bytes
 		}
 
@@ -35,7 +35,7 @@ func (c *fileCopy) replay(commits []*batch) error {
 	return nil
 }
 
-// mergeBatches gives one batch with the effect of all, in their order.
+// mergeBatches returns one batch that is equivalent to applying batches in order.
 func mergeBatches(batches []*batch) *batch {
 	last := batches[len(batches)-1]
 	if len(batches) == 1 {
@@ -61,26 +61,26 @@ func mergeBatches(batches []*batch) *batch {
 	return merged
 }
 
-// copyRows copies about defragStep bytes of rows in one transaction, and moves the position.
+// copyRows copies about defragStepBytes of rows in one transaction, and advances the position.
 func (c *fileCopy) copyRows(src *bolt.Tx) error {
 	return c.h.db.Update(func(tx *bolt.Tx) error {
 		size := 0
 		buckets := src.Cursor()
 		for name, _ := buckets.Seek(c.bucket); name != nil; name, _ = buckets.Next() {
-			to, err := tx.CreateBucketIfNotExists(name)
+			dstBucket, err := tx.CreateBucketIfNotExists(name)
 			if err != nil {
 				return err
 			}
-			to.FillPercent = 0.9 // some room for rows that come between
+			dstBucket.FillPercent = 0.9 // leave space for later inserts
 
-			from := src.Bucket(name)
-			rows := from.Cursor()
+			srcBucket := src.Bucket(name)
+			rows := srcBucket.Cursor()
 			for key, stored := rows.Seek(c.key); key != nil; key, stored = rows.Next() {
-				if size >= defragStep {
+				if size >= defragStepBytes {
 					c.bucket, c.key = bytes.Clone(name), bytes.Clone(key)
 					return nil
 				}
-				n, err := copyRow(to, from, name, key, stored)
+				n, err := copyRow(dstBucket, srcBucket, name, key, stored)
 				if err != nil {
 					return err
 				}
@@ -94,17 +94,17 @@ func (c *fileCopy) copyRows(src *bolt.Tx) error {
 	})
 }
 
-// copyRow copies a row with its checksum, so that a damaged one stays detectable, and gives its size.
-func copyRow(to, from *bolt.Bucket, table, key, stored []byte) (int, error) {
+// copyRow copies a row and returns its size. It keeps the stored checksum, so that a damaged row stays detectable.
+func copyRow(dstBucket, srcBucket *bolt.Bucket, table, key, stored []byte) (int, error) {
 	if stored != nil {
-		return len(key) + len(stored), to.Put(key, stored)
+		return len(key) + len(stored), dstBucket.Put(key, stored)
 	}
 
-	value, sum := findLarge(from, key)
+	value, sum := findLarge(srcBucket, key)
 	if value == nil {
 		return 0, damagedRow(string(table), key)
 	}
-	return len(key) + len(value), putLarge(to, key, value, sum)
+	return len(key) + len(value), putLarge(dstBucket, key, value, sum)
 }
 
 func (c *fileCopy) sync() error {

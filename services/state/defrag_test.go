@@ -92,7 +92,7 @@ func TestDefragmentFails(t *testing.T) {
 		cfg := lazy()
 		cfg.FlushBytes, cfg.MaxLagBytes = 1<<20, 1<<20
 		f = open(t, Options{Mode: Synced, Config: cfg, Faults: atStep("defrag copy", func() error {
-			for range 2*defragStep>>20 + 1 {
+			for range 2*defragStepBytes>>20 + 1 {
 				f.apply(put("a", strings.Repeat("x", 1<<20)))
 			}
 			require.Empty(t, f.defrag.pending, "commits beyond the limit are not kept")
@@ -164,7 +164,7 @@ func TestDefragmentAgreesWithAModel(t *testing.T) {
 			cmds := make([]command.Command, n)
 			for i := range cmds {
 				key := fmt.Sprintf("k%04d", random.IntN(keys))
-				if size := []int{-1, 0, 100, 5 * largeBytes}[random.IntN(4)]; size < 0 {
+				if size := []int{-1, 0, 100, 5 * maxSmallValueBytes}[random.IntN(4)]; size < 0 {
 					cmds[i] = del(key)
 					delete(model, key)
 				} else {
@@ -198,7 +198,7 @@ func TestDefragmentAgreesWithAModel(t *testing.T) {
 	})
 }
 
-// Each step fails, and the directory as a crash there would leave it has every commit.
+// Each step fails in turn. A crash at that step would lose no commit.
 func TestDefragmentInterrupted(t *testing.T) {
 	for _, step := range []string{"defrag create", "defrag copy", "defrag rename", "defrag sync folder"} {
 		t.Run(step, func(t *testing.T) {
@@ -265,7 +265,7 @@ func TestDefragmentKeepsViewsAndSnapshots(t *testing.T) {
 	<-old.closed
 }
 
-func TestDefragmentLeavesAHardLinkWhole(t *testing.T) {
+func TestDefragmentDoesNotTruncateAHardLink(t *testing.T) {
 	f := open(t, Options{})
 	f.apply(put("a", "1"))
 	f.flush()

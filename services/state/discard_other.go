@@ -3,4 +3,4 @@
 package state
 
 // discard closes a file that was replaced.
-func (h *handle) discard(<-chan struct{}) { h.close() }
+func (h *handle) discard(<-chan struct{}) { h.closeOnce() }

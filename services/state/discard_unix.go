@@ -26,7 +26,7 @@ func (h *handle) discard(stop <-chan struct{}) {
 	defer func() { _ = f.Close() }()
 
 	var info syscall.Stat_t
-	if syscall.Fstat(int(f.Fd()), &info) != nil || info.Nlink > 0 { // somebody has made a hard link
+	if syscall.Fstat(int(f.Fd()), &info) != nil || info.Nlink > 0 { // a hard link still refers to the data
 		return
 	}
 

@@ -20,14 +20,15 @@ import (
 	"nekoq/services/state/internal/pages"
 )
 
-// The bucket that carries the file's own data beside the tables.
+// The bucket that holds the file's metadata, and its keys.
 var (
 	metaBucket = []byte("_meta")
 	metaKey    = []byte("state")
 	confKey    = []byte("raft_configuration")
 )
 
-// meta is the position of the state. One is written with every commit.
+// meta is the log position of the state, with the replicated clock, the chain hash and the Raft
+// configuration. Every commit stores it.
 type meta struct {
 	index, term, revision uint64
 	time                  int64
@@ -55,7 +56,7 @@ func (m *meta) encode() []byte {
 	for _, v := range []uint64{m.index, m.term, m.revision, uint64(m.time), m.chain, m.configIndex} {
 		b = binary.BigEndian.AppendUint64(b, v)
 	}
-	return binary.BigEndian.AppendUint64(b, rowSum(b, m.config))
+	return binary.BigEndian.AppendUint64(b, rowChecksum(b, m.config))
 }
 
 func readMeta(tx *bolt.Tx) (meta, error) {
@@ -83,7 +84,7 @@ func readMeta(tx *bolt.Tx) (meta, error) {
 	n := func(i int) uint64 { return binary.BigEndian.Uint64(v[10+8*i:]) }
 	m := meta{index: n(0), term: n(1), revision: n(2), time: int64(n(3)), chain: n(4), configIndex: n(5)}
 	m.config = append([]byte(nil), b.Get(confKey)...)
-	if n(6) != rowSum(v[:metaBytes-8], m.config) {
+	if n(6) != rowChecksum(v[:metaBytes-8], m.config) {
 		return meta{}, errors.New("its position record does not match its checksum")
 	}
 	return m, nil
@@ -100,35 +101,36 @@ func writeMeta(tx *bolt.Tx, m *meta) error {
 	return b.Put(confKey, m.config)
 }
 
-// corrupt is the error of a state file that cannot be read: damaged, unless the cause
-// is the system's refusal.
+// corrupt returns the error for a state file that cannot be read. It reports corruption unless the cause
+// is an operating system error.
 func corrupt(path string, cause error) error {
 	return errs.File("the state file "+path, cause, "move it away and let the node rejoin, or restore a backup")
 }
 
-// handle is one open bbolt file. The machine, every base and every snapshot
-// hold a reference; the last one closes it.
+// handle is a reference-counted open bbolt file. The machine, every base and every snapshot hold a
+// reference. Releasing the last reference closes the file.
 type handle struct {
 	db       *bolt.DB
-	file     *os.File // bbolt's own, for its size
-	mapBytes int64    // of bbolt's memory map, a lower bound that holds every page
+	file     *os.File // the descriptor that bbolt uses
+	mapBytes int64    // lower bound of the memory map's size; covers every page
 	mapStart uintptr
 	pageSize int64
 	refs     atomic.Int64
 	closed   chan struct{}
-	err      error  // of closing; valid when closed
-	onClosed func() // set before the machine's own reference goes
+	err      error  // the result of closing; valid once closed is closed
+	onClosed func() // must be set before the machine releases its reference
 
-	// replaced is set likewise when a copy has taken the file's place. It is the machine's done.
+	// replaced is set to Machine.done when a defragmented copy has replaced the file, before the machine
+	// releases its reference. The last release then calls discard.
 	replaced <-chan struct{}
 
-	// damaged is told of rows that do not match their checksums. Nil while the file is
-	// being taken over, when the one who reads it finds out by the panic.
-	damaged func(error)
+	// onDamage is called when a row fails its checksum. It is nil while adoptFile loads the file, which
+	// detects damage through the panic instead.
+	onDamage func(error)
 
-	mu    sync.Mutex
-	txs   map[int]int   // open read transactions by transaction id
-	fewer chan struct{} // closed and replaced when one ends
+	mu      sync.Mutex
+	txs     map[int]int   // number of open read transactions by transaction ID
+	txEnded chan struct{} // closed and replaced when a read transaction ends
 }
 
 func (h *handle) release() {
@@ -136,7 +138,7 @@ func (h *handle) release() {
 		return
 	}
 	if h.replaced != nil {
-		go h.discard(h.replaced) // it takes time in proportion to the file, and the caller may be applying
+		go h.discard(h.replaced) // slow for a large file, and the caller may be the apply goroutine
 	} else {
 		h.close()
 	}
@@ -163,7 +165,7 @@ func (h *handle) beginRead() (*bolt.Tx, error) {
 	return tx, nil
 }
 
-// endRead ends a transaction of begin.
+// endRead ends a transaction opened by beginRead, and releases its reference.
 func (h *handle) endRead(tx *bolt.Tx) {
 	id := tx.ID()
 	_ = tx.Rollback()
@@ -171,8 +173,8 @@ func (h *handle) endRead(tx *bolt.Tx) {
 	if h.txs[id]--; h.txs[id] == 0 {
 		delete(h.txs, id)
 	}
-	close(h.fewer)
-	h.fewer = make(chan struct{})
+	close(h.txEnded)
+	h.txEnded = make(chan struct{})
 	h.mu.Unlock()
 	h.release()
 }
@@ -180,8 +182,8 @@ func (h *handle) endRead(tx *bolt.Tx) {
 // opener opens the file that bbolt works on.
 type opener func(name string, flag int, perm os.FileMode) (*os.File, error)
 
-// mapSize rounds n up to a size that bbolt maps as it is: a power of two from
-// 32 KiB, whole GiB above one GiB.
+// mapSize rounds n up to a size that bbolt maps without further rounding: a power of two from 32 KiB to 1
+// GiB, or a multiple of 1 GiB.
 func mapSize(n int64) int64 {
 	for size := int64(32 << 10); size <= 1<<30; size *= 2 {
 		if n <= size {
@@ -191,43 +193,42 @@ func mapSize(n int64) int64 {
 	return (n + 1<<30 - 1) >> 30 << 30
 }
 
-// openFile opens path, creates what is missing and reads its position. Every
-// failure, panics of bbolt on damaged pages included, is an *errs.Error.
+// openFile opens or creates the file at path, adds missing buckets and reads the metadata. Every failure
+// is returned as an *errs.Error, including bbolt's panics on damaged pages.
 func openFile(path string, reg *Registry, cfg *Config, mode Mode, open opener) (h *handle, m meta, err error) {
-	// A page beyond the end of a cut file is a fault of the memory map; as a
-	// panic it can be told from a crash.
+	// Reading past the end of a truncated file faults in the memory map. Turn that crash into a recoverable panic.
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 
 	if open == nil {
 		open = os.OpenFile
 	}
 
-	n := &handle{closed: make(chan struct{}), txs: make(map[int]int), fewer: make(chan struct{})}
-	n.refs.Store(1)
+	opened := &handle{closed: make(chan struct{}), txs: make(map[int]int), txEnded: make(chan struct{})}
+	opened.refs.Store(1)
 	defer func() {
 		if p := recover(); p != nil {
 			err = corrupt(path, panicError(p))
 		}
 		if err != nil {
 			h = nil
-			closeQuietly(n)
+			closeQuietly(opened)
 		}
 	}()
 
-	n.mapBytes = mapSize(cfg.MmapBytes)
+	opened.mapBytes = mapSize(cfg.MmapBytes)
 	if info, serr := os.Stat(path); serr == nil {
-		n.mapBytes = max(n.mapBytes, mapSize(info.Size()))
+		opened.mapBytes = max(opened.mapBytes, mapSize(info.Size()))
 	}
 
-	n.db, err = bolt.Open(path, 0o600, &bolt.Options{
+	opened.db, err = bolt.Open(path, 0o600, &bolt.Options{
 		Timeout:         cfg.LockTimeout,
 		FreelistType:    bolt.FreelistMapType,
-		InitialMmapSize: int(n.mapBytes),
+		InitialMmapSize: int(opened.mapBytes),
 		NoSync:          mode == Volatile,
 		NoGrowSync:      mode == Volatile,
 		OpenFile: func(name string, flag int, perm os.FileMode) (*os.File, error) {
 			f, err := open(name, flag, perm)
-			n.file = f
+			opened.file = f
 			return f, err
 		},
 	})
@@ -235,20 +236,20 @@ func openFile(path string, reg *Registry, cfg *Config, mode Mode, open opener) (
 		return nil, meta{}, openError(path, err)
 	}
 	if !cfg.NoPageReads {
-		if err := pages.CheckHeaders(n.file); err != nil {
+		if err := pages.CheckHeaders(opened.file); err != nil {
 			return nil, meta{}, corrupt(path, err)
 		}
 	}
 
 	if mode == Volatile {
-		n.db.AllocSize = 1 << 20
+		opened.db.AllocSize = 1 << 20
 	}
-	if err := n.createMissing(path, reg); err != nil {
+	if err := opened.createMissing(path, reg); err != nil {
 		return nil, meta{}, err
 	}
 
-	if err := n.db.View(func(tx *bolt.Tx) error {
-		n.mapBytes = max(n.mapBytes, mapSize(tx.Size())) // createMissing may have grown it
+	if err := opened.db.View(func(tx *bolt.Tx) error {
+		opened.mapBytes = max(opened.mapBytes, mapSize(tx.Size())) // createMissing may have grown it
 		var err error
 		m, err = readMeta(tx)
 		return err
@@ -256,23 +257,23 @@ func openFile(path string, reg *Registry, cfg *Config, mode Mode, open opener) (
 		return nil, meta{}, corrupt(path, err)
 	}
 
-	n.mapStart, n.pageSize = n.db.Info().Data, int64(n.db.Info().PageSize)
-	n.limitSize(cfg)
-	return n, m, nil
+	opened.mapStart, opened.pageSize = opened.db.Info().Data, int64(opened.db.Info().PageSize)
+	opened.limitSize(cfg)
+	return opened, m, nil
 }
 
-// copyIfMapped returns b, copied when it lies in the memory map and so does not outlive
-// the transaction that gave it.
+// copyIfMapped returns a copy of b if b points into the memory map, where it is valid only during its
+// transaction. Otherwise it returns b.
 func (h *handle) copyIfMapped(b []byte) []byte {
-	at := uintptr(unsafe.Pointer(unsafe.SliceData(b)))
-	if at >= h.mapStart && at-h.mapStart < uintptr(h.mapBytes) {
+	addr := uintptr(unsafe.Pointer(unsafe.SliceData(b)))
+	if addr >= h.mapStart && addr-h.mapStart < uintptr(h.mapBytes) {
 		return append(make([]byte, 0, len(b)), b...)
 	}
 	return b
 }
 
-// limitSize makes bbolt refuse to grow the file to the end of its memory map, where
-// it would wait for all readers, or beyond the configured size.
+// limitSize makes a commit fail if it would grow the file beyond the configured size or to the end of the
+// memory map. In the latter case bbolt would wait for all readers in order to remap; see remap.go.
 func (h *handle) limitSize(cfg *Config) {
 	h.db.MaxSize = int(h.mapBytes - 1)
 	if cfg.MaxFileBytes > 0 {
@@ -288,8 +289,8 @@ func openError(path string, err error) error {
 	return corrupt(path, err)
 }
 
-// createMissing makes the marker of a new file and the tables that it lacks. A
-// file with other buckets and no marker is not ours and is left alone.
+// createMissing creates the metadata of a new file, and the buckets of any missing tables. A file that
+// has buckets but no format marker belongs to another program, and is rejected unmodified.
 func (h *handle) createMissing(path string, reg *Registry) error {
 	fresh, missing := false, false
 	err := h.db.View(func(tx *bolt.Tx) error {
@@ -342,9 +343,9 @@ func createBuckets(tx *bolt.Tx, reg *Registry) error {
 	return nil
 }
 
-// closeQuietly closes a file that failed to open fully. After a panic inside
-// bbolt its locks may be held and Close would wait for ever; then only the lock
-// of the file is let go (its memory map would keep it) and the descriptor closed.
+// closeQuietly closes a file that failed to open. After a panic, bbolt may still hold its mutexes, so
+// that Close would block forever. In that case closeQuietly only closes the descriptor, after releasing
+// the file lock, which the memory map would otherwise keep.
 func closeQuietly(h *handle) {
 	if h.db == nil {
 		if h.file != nil {
@@ -369,19 +370,19 @@ func closeQuietly(h *handle) {
 	}
 }
 
-// base is a read transaction of the file, shared by generations and counted.
-// bbolt's Bucket.Get and Cursor only read on a read-only transaction (their
-// counters are atomic), so any number of goroutines may share it.
+// base is a reference-counted bbolt read transaction, the bottom layer of one or more generations. Any
+// number of goroutines may share it, because Bucket.Get and Bucket.Cursor do not modify a read-only
+// transaction except for atomic counters.
 type base struct {
 	h       *handle
 	tx      *bolt.Tx
 	reg     *Registry
 	buckets []atomic.Pointer[bolt.Bucket]
-	cursors []sync.Pool // of *bolt.Cursor, by table: a Get or Scan costs no allocation of one
+	cursors []sync.Pool // by slot: reusable *bolt.Cursor values, to save an allocation per read
 	refs    atomic.Int64
 }
 
-// newBase begins a read transaction; it has one reference.
+// newBase begins a read transaction. The caller owns its only reference.
 func newBase(h *handle, reg *Registry) (*base, error) {
 	tx, err := h.beginRead()
 	if err != nil {
@@ -393,7 +394,7 @@ func newBase(h *handle, reg *Registry) (*base, error) {
 	return b, nil
 }
 
-// bucket returns the table's bucket, looked up once.
+// bucket returns the table's bucket, and caches it.
 func (b *base) bucket(slot int) *bolt.Bucket {
 	if p := b.buckets[slot].Load(); p != nil {
 		return p
@@ -403,7 +404,7 @@ func (b *base) bucket(slot int) *bolt.Bucket {
 	return p
 }
 
-// pages gives the table's pages.
+// pages returns the table's B+tree for direct access to its pages.
 func (b *base) pages(slot int) pages.Tree {
 	mapped := unsafe.Add(unsafe.Pointer(nil), b.h.mapStart) // not Go memory: mapped by bbolt
 	return pages.Tree{
@@ -412,7 +413,7 @@ func (b *base) pages(slot int) pages.Tree {
 	}
 }
 
-// cursor gives a cursor of the table, which goes back to cursors.
+// cursor returns a cursor over the table. The caller returns it to b.cursors.
 func (b *base) cursor(slot int) *bolt.Cursor {
 	if c, _ := b.cursors[slot].Get().(*bolt.Cursor); c != nil {
 		return c
@@ -420,7 +421,7 @@ func (b *base) cursor(slot int) *bolt.Cursor {
 	return b.bucket(slot).Cursor()
 }
 
-// getRow looks one key up.
+// getRow returns the verified value of key in the file.
 func (b *base) getRow(slot int, key []byte) ([]byte, bool) {
 	c := b.cursor(slot)
 	k, stored := c.Seek(key)
@@ -428,27 +429,26 @@ func (b *base) getRow(slot int, key []byte) ([]byte, bool) {
 	if k == nil || !bytes.Equal(k, key) {
 		return nil, false
 	}
-	return b.openRow(slot, k, stored, false), true
+	return b.rowValue(slot, k, stored, false), true
 }
 
-// openRow gives the value of a row as a cursor gave it; with head a large one without
-// comparing it with its checksum. A row that does not match halts the machine and is a
-// panic, since no reader has an error to return.
-func (b *base) openRow(slot int, key, stored []byte, head bool) []byte {
+// rowValue verifies a row that a bbolt cursor returned, and returns its value without the checksum. On a
+// mismatch it halts the machine and panics, because the Reader methods cannot return errors.
+func (b *base) rowValue(slot int, key, stored []byte, skipLargeChecksum bool) []byte {
 	bucket := b.bucket(slot)
-	if head && stored == nil {
+	if skipLargeChecksum && stored == nil {
 		if value, _ := findLarge(bucket, key); value != nil {
 			return value
 		}
 	}
-	value, ok := checkRow(bucket, key, stored)
+	value, ok := verifyRow(bucket, key, stored)
 	if ok {
 		return value
 	}
 
 	damage := damagedRow(b.reg.tables[slot].name, key)
-	if b.h.damaged != nil {
-		b.h.damaged(damage)
+	if b.h.onDamage != nil {
+		b.h.onDamage(damage)
 	}
 	panic(damage)
 }
@@ -459,6 +459,6 @@ func (b *base) release() {
 	}
 }
 
-// CheckHeaders notices a damaged header of an open bbolt file, which bbolt passes over and
-// loses the newest transaction with.
+// CheckHeaders returns an error if one of the two meta pages of a bbolt file is damaged. bbolt would
+// silently use the other one, and could lose the newest transaction.
 func CheckHeaders(file io.ReaderAt) error { return pages.CheckHeaders(file) }

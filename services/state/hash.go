@@ -6,8 +6,8 @@ import (
 	"nekoq/services/errs"
 )
 
-// Hash gives the chain hash, and with content also the hash over all rows, of
-// one consistent generation. The content hash reads every row; ctx ends it.
+// Hash returns the chain hash and, if content is true, the hash of all rows at the same index. The
+// content hash reads every row, and can be cancelled through ctx.
 func (m *Machine) Hash(ctx context.Context, content bool) (Hash, error) {
 	m.mu.Lock()
 	if m.isHalted() {

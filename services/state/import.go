@@ -25,16 +25,16 @@ const importStepBytes = 8 << 20
 
 // Import writes a new state file at opts.Path from rows that no applier produced, for a migration.
 // The file is synced when Import returns nil; after an error the caller removes it.
-func Import(opts Options, at Checkpoint, fill func(put PutRow) error) error {
+func Import(opts Options, checkpoint Checkpoint, fill func(put PutRow) error) error {
 	cfg := opts.Config.withDefaults()
 	h, _, err := openFile(opts.Path, opts.Registry, &cfg, Volatile, opts.Faults.OpenFile) // synced once, at the end
 	if err != nil {
 		return err
 	}
 	defer h.release()
-	h.db.MaxSize = 0 // there is no reader for a remap to wait for
+	h.db.MaxSize = 0 // there are no readers, so bbolt can remap freely
 
-	w := &importer{path: opts.Path, db: h.db, rows: rowWriter{size: mostBlock}}
+	w := &importer{path: opts.Path, db: h.db, rows: rowWriter{blockBytes: maxBlockBytes}}
 	defer w.abort()
 	if err := w.begin(); err != nil {
 		return err
@@ -44,8 +44,8 @@ func Import(opts Options, at Checkpoint, fill func(put PutRow) error) error {
 	}
 
 	err = writeMeta(w.tx, &meta{
-		index: at.Index, term: at.Term, revision: at.Revision, time: at.Time, chain: at.Chain,
-		configIndex: at.ConfigurationIndex, config: at.Configuration,
+		index: checkpoint.Index, term: checkpoint.Term, revision: checkpoint.Revision, time: checkpoint.Time, chain: checkpoint.Chain,
+		configIndex: checkpoint.ConfigurationIndex, config: checkpoint.Configuration,
 	})
 	if err == nil {
 		err = w.tx.Commit()
@@ -62,7 +62,7 @@ type importer struct {
 	db    *bolt.DB
 	tx    *bolt.Tx
 	rows  rowWriter
-	bytes int // in tx
+	bytes int // written in tx so far
 }
 
 func (w *importer) begin() (err error) {

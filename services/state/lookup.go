@@ -37,7 +37,7 @@ func (l *Lookup) Get(key []byte) ([]byte, bool) {
 	if !l.moveTo(b, key) {
 		return nil, false
 	}
-	return b.openRow(l.slot, l.key, l.value, false), true
+	return b.rowValue(l.slot, l.key, l.value, false), true
 }
 
 // moveTo moves the cursor to the row, or to the first one after it, and tells whether it

@@ -99,7 +99,7 @@ type Machine struct {
 	log  *slog.Logger
 
 	commitMu  clock.Mutex // held while the file is written or replaced
-	defrag    *defragging
+	defrag    *defragBacklog
 	defragMu  sync.Mutex // held for a whole defragmentation; first in the lock order
 	fileUsage usageRange // observed since AutoDefragment began to wait
 
@@ -272,7 +272,7 @@ func (m *Machine) adoptFile(h *handle, mt meta) (err error) {
 	m.seq++
 	m.dirtyTables = slices.Repeat([]bool{true}, tables)
 
-	h.damaged = m.haltDamaged
+	h.onDamage = m.haltDamaged
 	m.publishMu.Lock()
 	old := m.base
 	m.base, m.publishedLayer, m.flushing = b, m.active.published, nil

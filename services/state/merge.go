@@ -202,7 +202,7 @@ func (m *merge) nextRow() (r row, ok bool) {
 		}
 
 		if ofFile {
-			r.value = m.base.openRow(m.slot, r.key, r.value, m.heads)
+			r.value = m.base.rowValue(m.slot, r.key, r.value, m.heads)
 		}
 		if r.value != nil {
 			return r, true

@@ -10,11 +10,11 @@ import (
 	"nekoq/services/command"
 )
 
-// metrics is the machine's collector: most values are read when they are asked
-// for, so that applying costs one counter a command.
+// metrics is the machine's Prometheus collector. Most values are read at scrape time, so applying a
+// command costs only one counter increment.
 type metrics struct {
 	m        *Machine
-	kinds    map[command.Kind]*[2]atomic.Uint64 // carried out, refused
+	kinds    map[command.Kind]*[2]atomic.Uint64 // the numbers of applied and of rejected commands
 	seconds  prometheus.Histogram
 	bytes    prometheus.Counter
 	failures prometheus.Counter
@@ -87,9 +87,9 @@ func (c *metrics) unregister(r prometheus.Registerer) {
 	}
 }
 
-func (c *metrics) count(k command.Kind, refused bool) {
+func (c *metrics) count(k command.Kind, rejected bool) {
 	i := 0
-	if refused {
+	if rejected {
 		i = 1
 	}
 	c.kinds[k][i].Add(1)

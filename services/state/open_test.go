@@ -92,7 +92,7 @@ func TestOpenInUse(t *testing.T) {
 	})
 }
 
-func TestOpenWithoutAFolder(t *testing.T) {
+func TestOpenWithoutADirectory(t *testing.T) {
 	_, err := Open(Options{Path: filepath.Join(t.TempDir(), "no", "such", "state.db"), Registry: testRegistry()})
 	require.True(t, errs.Has(err, errs.Unavailable), "%v", err)
 	require.Error(t, CheckFile(filepath.Join(t.TempDir(), "none.db")))
@@ -111,9 +111,8 @@ func TestOpenAddsTablesThatAreMissing(t *testing.T) {
 	require.NoError(t, CheckFile(path))
 }
 
-// TestCheckFileFindsDamage flips bytes of a good file: CheckFile and Open must
-// each answer (an error, or fine when the byte is in a free page or a value)
-// and never crash or hang.
+// TestCheckFileFindsDamage flips bytes of a valid file. CheckFile and Open must never crash or hang. They
+// return an error, or succeed if the byte is in a free page or a value.
 func TestCheckFileFindsDamage(t *testing.T) {
 	path := closedFile(t)
 	require.NoError(t, CheckFile(path))
@@ -125,7 +124,7 @@ func TestCheckFileFindsDamage(t *testing.T) {
 	require.NoError(t, err)
 	defer file.Close()
 	for range 150 {
-		at := int64(r.IntN(40)) * 4096 // most of the file is room to grow
+		at := int64(r.IntN(40)) * 4096 // most of the file is preallocated space
 		header := good[at : at+16]     // where damage always matters if the page is in use
 		bad := bytes.Clone(header)
 		for i := range bad {
@@ -143,9 +142,9 @@ func TestCheckFileFindsDamage(t *testing.T) {
 	require.NotZero(t, found)
 }
 
-// bbolt takes the older of the two headers when the newer one is damaged, and the newest
-// transaction is gone: for a LocalSwitch that is an acknowledged write.
-func TestDamagedHeaderIsNotPassedOver(t *testing.T) {
+// If the newer meta page is damaged, bbolt uses the older one and loses the newest transaction. In
+// LocalSwitch mode that is an acknowledged write.
+func TestDamagedHeaderIsDetected(t *testing.T) {
 	for header := range 2 {
 		path := closedFile(t)
 		good, err := os.ReadFile(path)

@@ -11,8 +11,8 @@ import (
 	"nekoq/services/errs"
 )
 
-// A file that cannot be opened is not called damaged: nobody is to throw away a
-// good file because its disk was mounted read-only.
+// A file that cannot be opened is not reported as damaged, so that an operator does not discard a valid
+// file on a read-only mount.
 func TestFileThatCannotBeOpenedIsNotDamaged(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
 	for _, cause := range []error{syscall.EROFS, syscall.EACCES, syscall.EIO, syscall.EMFILE} {

@@ -2,19 +2,18 @@ package state
 
 import "golang.org/x/sys/unix"
 
-// aheadBytes is what Linux reads ahead for one request at least; it cuts larger ones.
-const aheadBytes = 128 << 10
+// readAheadBytes is the size of one read-ahead request. Linux may truncate larger requests.
+const readAheadBytes = 128 << 10
 
-// readAhead asks the system for the whole file, which is about to be read in the
-// order of keys: bbolt has told it not to read ahead, and after a start of the
-// machine each page would be a disk access of its own.
+// readAhead asks the kernel to prefetch the whole file, which is about to be scanned in key order. bbolt
+// disables read-ahead, so with a cold page cache every page would need its own disk access.
 func readAhead(h *handle) {
 	info, err := h.file.Stat()
 	if err != nil {
 		return
 	}
-	for at := int64(0); at < info.Size(); at += aheadBytes {
-		if unix.Fadvise(int(h.file.Fd()), at, aheadBytes, unix.FADV_WILLNEED) != nil {
+	for offset := int64(0); offset < info.Size(); offset += readAheadBytes {
+		if unix.Fadvise(int(h.file.Fd()), offset, readAheadBytes, unix.FADV_WILLNEED) != nil {
 			return
 		}
 	}

@@ -2,5 +2,5 @@
 
 package state
 
-// readAhead does nothing where it is not a plain call.
+// readAhead is implemented only on Linux.
 func readAhead(*handle) {}

@@ -7,27 +7,24 @@ import (
 	"time"
 )
 
-// bbolt enlarges its memory map only while no read transaction is open, and the
-// newest generation always holds one. So the map is made large at the start, and
-// should the file still reach its end, the same file is opened a second time with
-// a larger map, next to the first, which lives until its last reader is done.
+// bbolt can enlarge its memory map only while no read transaction is open, but the newest generation
+// always holds one. The initial map is therefore large. If the file still outgrows it, the same file is
+// opened a second time with a larger map, and the old handle stays open until its last reader finishes.
 
-// mapLimits tells whether bbolt's refusal to grow is about the map and not
-// about the configured size of the file.
-func (m *Machine) mapLimits() bool {
+// limitedByMap reports whether the file's growth is limited by the memory map rather than by Config.MaxFileBytes.
+func (m *Machine) limitedByMap() bool {
 	return m.cfg.MaxFileBytes == 0 || m.base.h.mapBytes-1 < m.cfg.MaxFileBytes
 }
 
-// remapFile moves the machine to a larger map of the same file. The caller holds
-// commitMu, so nothing is written meanwhile.
+// remapFile switches the machine to a new handle with a map of twice the size. The caller holds commitMu,
+// so nothing is written meanwhile.
 //
-// A second opening knows nothing of the readers of the first, and could reuse
-// pages that they see. Readers of the newest transaction are kept safe by a
-// read transaction of the second opening that lasts as long as the first one;
-// older readers are waited for. They hold up only the writing of the file.
+// The new handle does not know the old handle's readers, and could reuse pages that they see. To protect
+// the readers of the newest transaction, remapFile keeps a read transaction open on the new handle until
+// the old handle closes. It waits for all older readers, which delays only commits.
 func (m *Machine) remapFile() error {
 	old := m.base.h
-	if err := m.awaitOlder(old, m.base.tx.ID()); err != nil {
+	if err := m.waitForOlderReaders(old, m.base.tx.ID()); err != nil {
 		return err
 	}
 
@@ -36,7 +33,7 @@ func (m *Machine) remapFile() error {
 	sameFile := func(string, int, os.FileMode) (*os.File, error) { return dupFile(old.file) }
 	h, _, err := openFile(m.opts.Path, m.reg, &cfg, m.opts.Mode, sameFile)
 	if err != nil {
-		if lerr := lockFile(old.file); lerr != nil { // the failed opening unlocked it
+		if lerr := lockFile(old.file); lerr != nil { // the failed open released the shared lock
 			return errors.Join(err, lerr)
 		}
 		return err
@@ -62,7 +59,7 @@ func (m *Machine) remapFile() error {
 		pin.release()
 	}
 
-	h.damaged = m.haltDamaged
+	h.onDamage = m.haltDamaged
 	m.publishMu.Lock()
 	oldBase := m.base
 	m.base = next
@@ -75,8 +72,8 @@ func (m *Machine) remapFile() error {
 	return nil
 }
 
-// awaitOlder waits until h has no read transaction older than newest.
-func (m *Machine) awaitOlder(h *handle, newest int) error {
+// waitForOlderReaders blocks until h has no read transaction with an ID below newest.
+func (m *Machine) waitForOlderReaders(h *handle, newest int) error {
 	warn := time.NewTimer(time.Second)
 	defer warn.Stop()
 
@@ -88,7 +85,7 @@ func (m *Machine) awaitOlder(h *handle, newest int) error {
 				older += n
 			}
 		}
-		fewer := h.fewer
+		txEnded := h.txEnded
 		h.mu.Unlock()
 
 		if older == 0 {
@@ -96,7 +93,7 @@ func (m *Machine) awaitOlder(h *handle, newest int) error {
 		}
 
 		select {
-		case <-fewer:
+		case <-txEnded:
 		case <-warn.C:
 			m.log.Warn("writing the state file is blocked by old read views or snapshots; raise mmap_bytes",
 				"file", m.opts.Path, "readers", older, "mmap_bytes", h.mapBytes)

@@ -7,7 +7,7 @@ import (
 	"os"
 )
 
-// dupFile is not possible here: a lock belongs to one descriptor.
+// dupFile always fails on these systems, where descriptors cannot share a file lock.
 func dupFile(*os.File) (*os.File, error) {
 	return nil, errors.New("the state file has outgrown mmap_bytes; raise it and restart")
 }

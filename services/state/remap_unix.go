@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// dupFile gives a second descriptor of the same opening, which shares its lock.
+// dupFile duplicates the descriptor of f. Both descriptors share one file lock.
 func dupFile(f *os.File) (*os.File, error) {
 	fd, err := syscall.Dup(int(f.Fd()))
 	if err != nil {
@@ -17,12 +17,12 @@ func dupFile(f *os.File) (*os.File, error) {
 	return os.NewFile(uintptr(fd), f.Name()), nil
 }
 
-// lockFile takes bbolt's lock of f again.
+// lockFile reacquires bbolt's file lock on f.
 func lockFile(f *os.File) error {
 	return os.NewSyscallError("flock", syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB))
 }
 
-// unlockFile lets go of bbolt's lock of f.
+// unlockFile releases bbolt's file lock on f.
 func unlockFile(f *os.File) error {
 	return os.NewSyscallError("flock", syscall.Flock(int(f.Fd()), syscall.LOCK_UN))
 }

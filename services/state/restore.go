@@ -12,19 +12,21 @@ import (
 	"nekoq/services/errs"
 )
 
-// restoreSuffix marks a file that a restore is writing. One that is found at
-// start is of a restore that did not finish and is removed.
+// restoreSuffix is appended to the name of the file that a restore writes.
 const restoreSuffix = ".restore"
 
+// removeLeftovers deletes the temporary files of an interrupted restore or defragmentation.
 func removeLeftovers(path string) {
 	_ = os.Remove(path + restoreSuffix)
 	_ = os.Remove(path + defragSuffix)
 }
 
-// Restore replaces the state by a stream that Snapshot.WriteTo made: new file,
-// sync, rename, sync folder, swap, rebuild what is derived, reset the watchers.
-// A damaged stream or a full disk changes nothing. After a crash at any step the
-// file is either the old or the new one. Views taken before stay valid.
+// Restore replaces the state with a stream written by Snapshot.WriteTo. It writes and syncs a new file,
+// renames it over the state file, syncs the directory, rebuilds sessions and indexes, and resets the
+// watchers.
+//
+// A damaged stream or a full disk changes nothing. A crash at any step leaves either the old or the new
+// file. Existing views stay valid.
 func (m *Machine) Restore(r io.Reader) error {
 	tmp := m.opts.Path + restoreSuffix
 	info, err := m.receiveSnapshot(r, tmp)
@@ -42,7 +44,7 @@ func (m *Machine) Restore(r io.Reader) error {
 		return m.err
 	}
 
-	m.publishIfStale() // views need not wait until the new file is there
+	m.publishIfStale() // so that View does not block on mu while the new file loads
 	h, mt, err := openFile(tmp, m.reg, &m.cfg, m.opts.Mode, m.opts.Faults.OpenFile)
 	if err == nil && (mt.index != info.Index || mt.revision != info.Revision || mt.chain != info.Chain) {
 		err = badSnapshot(fmt.Errorf("%w: header and content differ", errSnapshot))
@@ -63,8 +65,8 @@ func (m *Machine) Restore(r io.Reader) error {
 	return nil
 }
 
-// installFile puts the opened new file in the old one's place. The caller holds
-// commitMu and mu.
+// installFile renames tmp, which is open as h, over the state file and switches the machine to it. The
+// caller holds commitMu and mu.
 func (m *Machine) installFile(h *handle, mt meta, tmp string) error {
 	old := m.base.h
 	if err := m.injectFault("rename"); err != nil {
@@ -79,8 +81,7 @@ func (m *Machine) installFile(h *handle, mt meta, tmp string) error {
 		return errs.New(errs.Internal, "restoring the state file %s: %v", m.opts.Path, err).Wrap(err)
 	}
 
-	// From here on the new file is the state; going on with the old one would
-	// lose it, so every failure halts.
+	// After the rename, changes written to the old file would be lost, so every failure halts the machine.
 	err := m.injectFault("sync folder")
 	if err == nil && m.opts.Mode != Volatile {
 		err = syncDir(filepath.Dir(m.opts.Path))
@@ -116,7 +117,7 @@ func (m *Machine) receiveSnapshot(r io.Reader, tmp string) (SnapshotInfo, error)
 	if err != nil {
 		return info, writeError(tmp, err)
 	}
-	defer func() { _ = f.Close() }() // closed below; this is for the failures
+	defer func() { _ = f.Close() }() // for the error paths; Close is checked below
 	if n, err := io.Copy(f, io.TeeReader(io.LimitReader(r, info.FileBytes), sum)); err != nil {
 		return info, writeError(tmp, err)
 	} else if n < info.FileBytes {
@@ -124,7 +125,7 @@ func (m *Machine) receiveSnapshot(r io.Reader, tmp string) (SnapshotInfo, error)
 	}
 
 	// The hash covers everything before it.
-	var trailer [snapshotTrailer]byte
+	var trailer [snapshotTrailerBytes]byte
 	if _, err := io.ReadFull(r, trailer[:]); err != nil {
 		return info, badSnapshot(fmt.Errorf("%w: its hash: %w", errSnapshot, err))
 	}
@@ -146,6 +147,7 @@ func (m *Machine) receiveSnapshot(r io.Reader, tmp string) (SnapshotInfo, error)
 	return info, nil
 }
 
+// injectFault calls the test hook for a step of a restore or a defragmentation.
 func (m *Machine) injectFault(step string) error {
 	if m.opts.Faults.Restore == nil {
 		return nil

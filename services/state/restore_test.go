@@ -14,7 +14,7 @@ import (
 	"nekoq/services/errs"
 )
 
-// donor gives a snapshot stream and the hash of its state.
+// donor returns a snapshot stream and the hash of its state.
 func donor(t *testing.T) ([]byte, Hash) {
 	f := open(t, Options{})
 	s := openSessionOn(f)
@@ -61,11 +61,11 @@ func TestSnapshotHeader(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, SnapshotInfo{
 		Index: want.Index, Term: 1, Revision: want.Revision, ConfigurationIndex: 1, Chain: want.Chain,
-		FileBytes: int64(len(stream) - snapshotHeaderBytes - snapshotTrailer),
+		FileBytes: int64(len(stream) - snapshotHeaderBytes - snapshotTrailerBytes),
 	}, info)
 }
 
-func TestSnapshotIsOneIndexWhateverHappensMeanwhile(t *testing.T) {
+func TestSnapshotIsIsolatedFromLaterChanges(t *testing.T) {
 	f := open(t, Options{})
 	f.apply(put("a", "1"))
 	s, err := f.Snapshot()
@@ -183,7 +183,7 @@ func copyDir(t *testing.T, dir string) string {
 	return to
 }
 
-// TestRestoreWhileTheDiskIsFull replaces a state whose commit is being retried.
+// TestRestoreWhileCommitsFail replaces a state whose commit is being retried.
 func TestRestoreWhileCommitsFail(t *testing.T) {
 	stream, want := donor(t)
 	var d disk

@@ -10,27 +10,28 @@ import (
 // KindRestored is the kind of Restored.
 const KindRestored command.Kind = 0x0010
 
-// Restoration is what services are told when their state comes from a backup, or from a node
-// that had lost its cluster. In both cases others may have seen newer state, which is gone.
+// Restoration describes a recovery from a backup, or from a node that has lost its cluster. In both cases
+// clients may have seen newer state that is now lost.
 type Restoration struct {
-	// Taken is the time of the state, and Now that of the restore, by the replicated clock.
+	// Taken is the time of the restored state, and Now the time of the restore, both by the replicated clock.
 	Taken, Now time.Time
-	// Revision is the store revision that the state had. The one of this command lies so far
-	// above it that the lost state did not come there.
+	// Revision is the store revision of the restored state. The Restored command skips far enough ahead
+	// of it to exceed every revision of the lost state.
 	Revision uint64
 }
 
-// Gap is how much time nobody knows anything of.
+// Gap returns the length of the period whose changes may be lost.
 func (r *Restoration) Gap() time.Duration { return max(r.Now.Sub(r.Taken), 0) }
 
-// OnRestored adds a function that a service needs after a restore, such as to give out no number
-// twice. It obeys the rules of appliers. An error makes the restore fail.
+// OnRestored registers a hook that adjusts a service's tables after a restore, for example so that no ID
+// is issued twice. The hook must follow the rules for appliers. An error fails the restore.
 func (r *Registry) OnRestored(f func(tx *Tx, r *Restoration) error) {
 	r.restored = append(r.restored, f)
 }
 
-// Restored builds the command that ends a restore, before anybody else uses the state. It moves
-// the store revision on by skip and tells all services. taken is the time of the state.
+// Restored returns the command that completes a restore, and must be applied before the state is used. It
+// advances the store revision by skip and runs the OnRestored hooks. taken is the time of the restored
+// state.
 func Restored(taken time.Time, skip uint64) command.Command {
 	return command.Command{Kind: KindRestored, Payload: record.AppendUints(nil, uint64(taken.UnixNano()), skip)}
 }
@@ -51,6 +52,6 @@ func applyRestored(tx *Tx, cmd *command.Command) ([]byte, error) {
 		}
 	}
 
-	tx.wrote = true // the restore is a change, also of an empty state
+	tx.wrote = true // a restore is a change even if no hook wrote anything
 	return nil, nil
 }

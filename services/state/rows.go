@@ -12,87 +12,86 @@ import (
 	"nekoq/services/errs"
 )
 
-// How rows lie in the file. Each has a checksum over its key and value, which every
-// read compares, so that a disk that returns something else is found and nothing wrong
-// is served.
+// Each row in the file has a checksum of its key and value. Reads verify it, so that data corrupted by
+// the disk is never served.
 //
-// A small value has the checksum behind it. A large one lies in a bucket of its own,
-// named like its key, with the checksum as the bucket's sequence: bbolt writes the whole
-// page with each row that changes, so a large value among others would be written again
-// with each change of its neighbours.
+// A small value is followed by its checksum. A large value is stored in a nested bucket that is named
+// after its key, with the checksum as the bucket's sequence number. bbolt rewrites a whole page when any
+// of its rows changes, so an inline large value would be rewritten with every change to its neighbours.
 const (
-	sumBytes   = 4       // behind a small value
-	largeBytes = 4 << 10 // largest value among others
+	checksumBytes      = 4       // appended to a small value
+	maxSmallValueBytes = 4 << 10 // larger values get a nested bucket
 )
 
 // largeKey is the only row of a large value's bucket.
 var largeKey = []byte{0}
 
-// rowSum is the checksum of a row. A small value keeps its lower half. A hash of the
-// value with that of the key as its seed would cost twice as much.
-func rowSum(key, value []byte) uint64 { return xxh3.Hash(value) ^ xxh3.Hash(key)*oddSpread }
+// rowChecksum returns the checksum of a row. Small values store only its lower 32 bits. Seeding the
+// value's hash with the key's hash would take twice as long.
+func rowChecksum(key, value []byte) uint64 { return xxh3.Hash(value) ^ xxh3.Hash(key)*oddSpread }
 
-// damagedRow is a row that is not what was written.
+// damagedRow returns the error for a row that fails its checksum.
 func damagedRow(table string, key []byte) error {
 	return errs.Damaged(fmt.Sprintf("the row %.64q of table %s", key, table), "it does not match its checksum")
 }
 
-// openSmall gives a small value as it was put, and whether it matches its checksum.
-func openSmall(key, stored []byte) (value []byte, ok bool) {
-	n := len(stored) - sumBytes
+// verifySmall strips the checksum from a stored small value, and reports whether it matches.
+func verifySmall(key, stored []byte) (value []byte, ok bool) {
+	n := len(stored) - checksumBytes
 	if n < 0 {
 		return nil, false
 	}
 	value = stored[:n:n]
-	return value, binary.LittleEndian.Uint32(stored[n:]) == uint32(rowSum(key, value))
+	return value, binary.LittleEndian.Uint32(stored[n:]) == uint32(rowChecksum(key, value))
 }
 
-// findLarge gives a large value and its checksum; nil when the row is not there.
+// findLarge returns a large value and its stored checksum, or nil if the row does not exist.
 func findLarge(b *bolt.Bucket, key []byte) (value []byte, sum uint64) {
-	own := b.Bucket(key)
-	if own == nil {
+	nested := b.Bucket(key)
+	if nested == nil {
 		return nil, 0
 	}
-	return own.Get(largeKey), own.Sequence()
+	return nested.Get(largeKey), nested.Sequence()
 }
 
-// checkRow compares a row, as a cursor of b gave it, with its checksum.
-func checkRow(b *bolt.Bucket, key, stored []byte) (value []byte, ok bool) {
+// verifyRow returns the value of a row that a cursor of b yielded, and reports whether its checksum
+// matches. stored is nil for a large value.
+func verifyRow(b *bolt.Bucket, key, stored []byte) (value []byte, ok bool) {
 	if stored != nil {
-		return openSmall(key, stored)
+		return verifySmall(key, stored)
 	}
 	value, sum := findLarge(b, key)
-	return value, value != nil && sum == rowSum(key, value)
+	return value, value != nil && sum == rowChecksum(key, value)
 }
 
-// rowWriter puts rows into the file. bbolt refers to what it is given until the commit
-// is through, so small values are copied with their checksums into blocks of memory.
+// rowWriter writes rows with their checksums. bbolt references values until the commit ends, so a buffer
+// cannot be reused; small values are copied into shared blocks instead.
 type rowWriter struct {
-	block []byte
-	size  int // of the next block
+	block      []byte
+	blockBytes int // capacity of the next block
 }
 
-const mostBlock = 64 << 10
+const maxBlockBytes = 64 << 10
 
-// put writes a row, whatever was there.
+// put inserts or replaces a row.
 func (w *rowWriter) put(b *bolt.Bucket, key, value []byte) error {
-	if len(value) > largeBytes {
-		return putLarge(b, key, value, rowSum(key, value))
+	if len(value) > maxSmallValueBytes {
+		return putLarge(b, key, value, rowChecksum(key, value))
 	}
-	need := len(value) + sumBytes
+	need := len(value) + checksumBytes
 	if cap(w.block)-len(w.block) < need {
-		w.block = make([]byte, 0, max(need, w.size))
+		w.block = make([]byte, 0, max(need, w.blockBytes))
 	}
-	at := len(w.block)
+	start := len(w.block)
 	w.block = append(w.block, value...)
-	w.block = binary.LittleEndian.AppendUint32(w.block, uint32(rowSum(key, value)))
-	return putSmall(b, key, w.block[at:len(w.block):len(w.block)])
+	w.block = binary.LittleEndian.AppendUint32(w.block, uint32(rowChecksum(key, value)))
+	return putSmall(b, key, w.block[start:len(w.block):len(w.block)])
 }
 
 // putSmall writes a small value that has its checksum already.
 func putSmall(b *bolt.Bucket, key, stored []byte) error {
 	err := b.Put(key, stored)
-	if errors.Is(err, berrors.ErrIncompatibleValue) { // the value before was large
+	if errors.Is(err, berrors.ErrIncompatibleValue) { // the previous value was large
 		if err = b.DeleteBucket(key); err == nil {
 			err = b.Put(key, stored)
 		}
@@ -102,25 +101,26 @@ func putSmall(b *bolt.Bucket, key, stored []byte) error {
 
 // putLarge writes a large value.
 func putLarge(b *bolt.Bucket, key, value []byte, sum uint64) error {
-	own := b.Bucket(key)
-	if own == nil {
-		err := b.Delete(key) // the value before may have been small
+	nested := b.Bucket(key)
+	if nested == nil {
+		err := b.Delete(key) // the previous value may have been small
 		if err == nil {
-			own, err = b.CreateBucket(key)
+			nested, err = b.CreateBucket(key)
 		}
 		if err != nil {
 			return err
 		}
 	}
 
-	if err := own.SetSequence(sum); err != nil {
+	if err := nested.SetSequence(sum); err != nil {
 		return err
 	}
-	return own.Put(largeKey, value)
+	return nested.Put(largeKey, value)
 }
 
-// ReadHeads gives r for who reads only how rows begin, such as their keys, if heads is
-// true: large values are not compared with their checksums, and so not read.
+// ReadHeads returns, if heads is true, a Reader whose Scan skips the checksums of large values and so
+// avoids reading them in full. It is for callers that need only keys or the first bytes of values.
+// Otherwise it returns r.
 func ReadHeads(r Reader, heads bool) Reader {
 	if b, ok := r.(layered); ok && heads {
 		return headReader{r, b}
@@ -128,7 +128,7 @@ func ReadHeads(r Reader, heads bool) Reader {
 	return r
 }
 
-// layered is what View and Tx have in common beside Reader.
+// layered gives access to the storage layers of a View or a Tx.
 type layered interface {
 	layers(t TableID) tableLayers
 }
@@ -138,7 +138,7 @@ type headReader struct {
 	layered
 }
 
-// Scan is Reader.Scan.
+// Scan is Reader.Scan without verifying large values.
 func (r headReader) Scan(t TableID, start, end []byte, fn func(k, v []byte) bool) {
 	m := merge{heads: true}
 	m.open(r.layers(t), start, end, false)

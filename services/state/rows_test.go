@@ -35,8 +35,8 @@ func flipBit(t *testing.T, path, what string) {
 	require.NotZero(t, found, "the file does not hold %.20q", what)
 }
 
-// A value or a key that the disk returns with one wrong bit is served to nobody: the
-// machine halts and names the row, and the file is refused at the next start.
+// A key or value with a flipped bit is never served. The machine halts and names the row, and the next
+// start rejects the file.
 func TestDamagedRowsAreNotServed(t *testing.T) {
 	small, large := strings.Repeat("small", 40), strings.Repeat("large", 40_000)
 	for name, damage := range map[string]struct{ key, what string }{
@@ -58,7 +58,7 @@ func TestDamagedRowsAreNotServed(t *testing.T) {
 				<-f.Done()
 				require.True(t, errs.Has(f.Err(), errs.Corrupt), "%v", f.Err())
 				require.ErrorContains(t, f.Err(), f.opts.Path)
-				var heads []byte // who asks for keys reads no large value, and so does not compare it
+				var heads []byte // a scan for keys neither reads nor verifies large values
 				if name == "large value" {
 					ReadHeads(v, true).Scan(tblKV, nil, nil, func(k, _ []byte) bool { heads = append(heads, k[0]); return true })
 					require.Equal(t, "als", string(heads))
@@ -75,7 +75,7 @@ func TestDamagedRowsAreNotServed(t *testing.T) {
 	}
 }
 
-// A commit writes the pages of what changed, and no large value that lies beside it.
+// A commit does not rewrite large values next to the changed rows.
 func TestCostOfAPutDoesNotDependOnItsNeighbours(t *testing.T) {
 	modes(t, func(t *testing.T, mode Mode) {
 		f := open(t, Options{Mode: mode})

@@ -22,22 +22,22 @@ import (
 //	magic "NQSNAP\x00\x01", then big-endian uint64: index, term, revision,
 //	configuration index, chain, length of the file; and the xxh3 hash of these.
 const (
-	snapshotMagic       = "NQSNAP\x00\x01"
-	snapshotHeaderBytes = 8 + 6*8 + 8
-	snapshotTrailer     = 8
+	snapshotMagic        = "NQSNAP\x00\x01"
+	snapshotHeaderBytes  = 8 + 6*8 + 8
+	snapshotTrailerBytes = 8
 )
 
-// Snapshot is the file's state at one index, streamed from a bbolt read
-// transaction. While it is open, pages of the file are not reused.
+// Snapshot is the file's state at one index, streamed from a bbolt read transaction. While it is open,
+// freed pages cannot be reused.
 type Snapshot struct {
-	h     *handle
-	tx    *bolt.Tx
-	meta  meta
-	close sync.Once
-	m     *Machine
+	h         *handle
+	tx        *bolt.Tx
+	meta      meta
+	closeOnce sync.Once
+	m         *Machine
 }
 
-// Snapshot flushes, opens its read transaction and takes the index from it.
+// Snapshot flushes the applied state and returns a snapshot of the file. The caller must close it.
 func (m *Machine) Snapshot() (*Snapshot, error) {
 	if err := m.Flush(context.Background()); err != nil {
 		return nil, err
@@ -63,31 +63,31 @@ func (m *Machine) Snapshot() (*Snapshot, error) {
 	return &Snapshot{h: h, tx: tx, meta: mt, m: m}, nil
 }
 
-// Index is the applied log index that the snapshot holds.
+// Index returns the last log index that the snapshot includes.
 func (s *Snapshot) Index() uint64 { return s.meta.index }
 
-// Term is the term of the entry at Index.
+// Term returns the term of the entry at Index.
 func (s *Snapshot) Term() uint64 { return s.meta.term }
 
-// Revision is the store revision that the snapshot holds.
+// Revision returns the snapshot's store revision.
 func (s *Snapshot) Revision() uint64 { return s.meta.revision }
 
-// Configuration is the Raft configuration that the snapshot holds.
+// Configuration returns the snapshot's Raft configuration.
 func (s *Snapshot) Configuration() (index uint64, encoded []byte) {
 	return s.meta.configIndex, s.meta.config
 }
 
-// Size is the exact number of bytes that WriteTo writes.
+// Size returns the exact number of bytes that WriteTo writes.
 func (s *Snapshot) Size() int64 {
-	return snapshotHeaderBytes + s.tx.Size() + snapshotTrailer
+	return snapshotHeaderBytes + s.tx.Size() + snapshotTrailerBytes
 }
 
 // WriteTo streams the snapshot. It may be called more than once.
 func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	sum := xxh3.New()
 	out := io.MultiWriter(w, sum)
-	head := encodeHeader(&s.meta, s.tx.Size())
-	n, err := out.Write(head)
+	header := encodeHeader(&s.meta, s.tx.Size())
+	n, err := out.Write(header)
 	total := int64(n)
 	if err != nil {
 		return total, err
@@ -105,7 +105,7 @@ func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 
 // Close ends the read transaction.
 func (s *Snapshot) Close() error {
-	s.close.Do(func() {
+	s.closeOnce.Do(func() {
 		s.m.openViews.Add(-1)
 		s.h.endRead(s.tx)
 	})
@@ -121,7 +121,7 @@ func encodeHeader(m *meta, size int64) []byte {
 	return binary.BigEndian.AppendUint64(b, xxh3.Hash(b))
 }
 
-// SnapshotInfo is what a snapshot stream's header says.
+// SnapshotInfo is the decoded header of a snapshot stream.
 type SnapshotInfo struct {
 	Index, Term, Revision, ConfigurationIndex, Chain uint64
 	FileBytes                                        int64
@@ -129,7 +129,7 @@ type SnapshotInfo struct {
 
 var errSnapshot = errors.New("incomplete or damaged snapshot")
 
-// ReadSnapshotInfo reads the header off the front of a snapshot stream.
+// ReadSnapshotInfo reads and verifies the header of a snapshot stream.
 func ReadSnapshotInfo(r io.Reader) (SnapshotInfo, error) {
 	var b [snapshotHeaderBytes]byte
 	if _, err := io.ReadFull(r, b[:]); err != nil {

@@ -39,7 +39,7 @@ func (m *Machine) applySynced(index, term uint64, entry []byte) ([]Result, error
 		return nil, err
 	}
 
-	m.beginCheck(index)
+	m.startContentCheck(index)
 	m.publishEvents()
 	return results, nil
 }

@@ -129,7 +129,7 @@ func (m *Machine) refreezeIndex(i int) {
 	next := append([]any(nil), m.frozenIndexes...)
 	next[i] = m.indexes[i].Freeze()
 	m.frozenIndexes = next
-	m.tx.changed[i] = false
+	m.tx.dirtyIndexes[i] = false
 }
 
 // applyCommand applies one command, or returns the cached result if the command is a retry. A rejection
@@ -191,7 +191,7 @@ func (m *Machine) runApplier(h *kind, cmd *command.Command) (Result, error) {
 	if m.tx.wrote && !h.quiet {
 		m.meta.revision++
 	}
-	return Result{Revision: m.meta.revision, Changed: m.tx.wrote || m.tx.stepped, Data: m.tx.base.base.h.copyIfMapped(data)}, nil
+	return Result{Revision: m.meta.revision, Changed: m.tx.wrote || m.tx.stepsWrote, Data: m.tx.base.base.h.copyIfMapped(data)}, nil
 }
 
 // publishEvents passes the entry's events and the current revision to the watchers. The entry must

@@ -88,17 +88,17 @@ func openSession(tx *Tx, cmd *command.Command) ([]byte, error) {
 		return nil, errs.New(errs.Unavailable, "the random session ID is already in use; try again")
 	}
 	if len(t.byID) >= MaxSessions {
-		tx.removeSession(t.idleLongest(tx.Time()))
+		tx.removeSession(t.leastRecentlyUsed(tx.Time()))
 		tx.m.metrics.evicted.Inc()
 	}
 
 	s := &session{id: id, lastUse: tx.Time(), acked: 1}
 	t.byID[s.id] = s
-	t.touch(s)
+	t.markDirty(s)
 	tx.wrote = true
 
 	key := sessionKey(s.id)
-	tx.m.chainChange(tableSessions, key, []byte{})
+	tx.m.hashChange(tableSessions, key, []byte{})
 	return key, nil
 }
 
@@ -133,7 +133,7 @@ func closeSession(tx *Tx, cmd *command.Command) ([]byte, error) {
 func (tx *Tx) removeSession(id uint64) {
 	sessions := &tx.m.sessions
 	s := sessions.byID[id]
-	sessions.count(s, -s.bytes)
+	sessions.addBytes(s, -s.bytes)
 	s.results = nil // the list of dirty sessions may still refer to s
 	delete(sessions.byID, id)
 
@@ -142,7 +142,7 @@ func (tx *Tx) removeSession(id uint64) {
 	if _, ok := tx.get(slot, key); ok {
 		tx.active.put(slot, key, nil)
 	}
-	tx.m.chainChange(tableSessions, key, nil)
+	tx.m.hashChange(tableSessions, key, nil)
 }
 
 func setClusterVersion(tx *Tx, cmd *command.Command) ([]byte, error) {

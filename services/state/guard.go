@@ -6,9 +6,9 @@ import (
 	"nekoq/services/command"
 )
 
-// HandleGuard declares k as the kind of a command.Guard: holds judges its condition,
-// refusing with an *errs.Error, and the command under it is carried out only then.
-func (r *Registry) HandleGuard(k command.Kind, name string, since uint32, holds func(tx *Tx, condition []byte) error) {
+// HandleGuard registers k as the kind of a command.Guard. check evaluates the guard's condition, and
+// returns an *errs.Error to reject the command. The guarded command is applied only if check returns nil.
+func (r *Registry) HandleGuard(k command.Kind, name string, since uint32, check func(tx *Tx, condition []byte) error) {
 	r.Handle(k, name, since, func(tx *Tx, cmd *command.Command) ([]byte, error) {
 		condition, kind, payload, err := command.Guarded(cmd.Payload)
 		if err != nil {
@@ -23,7 +23,7 @@ func (r *Registry) HandleGuard(k command.Kind, name string, since uint32, holds 
 			return nil, err
 		}
 
-		if err := holds(tx, condition); err != nil {
+		if err := check(tx, condition); err != nil {
 			return nil, err
 		}
 

@@ -9,8 +9,8 @@ import (
 	"nekoq/services/errs"
 )
 
-// A guard lets a command through when its condition holds, and refuses it otherwise;
-// what it cannot guard halts the machine.
+// A guarded command is applied if its condition holds, and rejected otherwise. A kind that cannot be
+// guarded halts the machine.
 func TestGuard(t *testing.T) {
 	const guard = command.Kind(0x6001)
 	reg := testRegistry()

@@ -12,10 +12,10 @@ import (
 	"nekoq/services/record"
 )
 
-// A request with an idempotency key leaves one row, in two stages. The command that carries its
-// outcome stores its result together with its effect, so the effect happens once whatever fails.
-// A second command replaces that result with the response that the client gets. These rows have
-// no revision and no events: nobody reads them but a retry.
+// A request with an idempotency key is stored as one row, in two stages. The request's command stores its
+// result atomically with its effect, so the effect happens only once despite any failure. A second
+// command replaces that result with the response for the client. Only retries read these rows, so they
+// advance no revision and emit no events.
 
 // The commands of idempotency keys.
 const (
@@ -30,10 +30,10 @@ const (
 	maxExpiredBytes = 16 << 20
 )
 
-// idempotencyOverhead is about what a key takes in the file beside its result or response.
+// idempotencyOverhead is the approximate file space of a key, excluding its result or response.
 const idempotencyOverhead = 192
 
-var usageOfAll = []byte("*")
+var totalUsageKey = []byte("*")
 
 func registerIdempotency(r *Registry) {
 	r.Table(tableIdempotency, "idempotency")
@@ -48,15 +48,15 @@ func registerIdempotency(r *Registry) {
 	r.Unaudited("idempotency keys are how clients retry", KindKeepResponse, KindExpireResponses)
 }
 
-// IdempotentRequest is what is stored under an idempotency key.
+// IdempotentRequest is the row stored under an idempotency key.
 type IdempotentRequest struct {
-	User, Request []byte // those of the command.IdempotencyKey
+	User, Request []byte // the hashes from command.IdempotencyKey
 	Revision      uint64 // at which the request's command took effect; 0 for none
 	Answered      bool   // Data is the response, not the command's result
 	Data          []byte
 }
 
-// Fields is the stored form.
+// Fields implements record.Fields.
 func (r *IdempotentRequest) Fields(c *record.Codec) {
 	c.Bytes(&r.User)
 	c.Bytes(&r.Request)
@@ -65,20 +65,20 @@ func (r *IdempotentRequest) Fields(c *record.Codec) {
 	c.Bytes(&r.Data)
 }
 
-// FindIdempotent returns the request that has used the key's name, nil for none. Its bytes are
-// valid as long as r is.
+// FindIdempotent returns the request stored under name, or nil if there is none. Its slices are valid as
+// long as r is.
 func FindIdempotent(r Reader, name [16]byte) (*IdempotentRequest, error) {
 	row, ok := r.Get(tableIdempotency, name[:])
 	if !ok {
 		return nil, nil
 	}
-	first, err := record.Decode[IdempotentRequest](row)
-	return &first, err
+	stored, err := record.Decode[IdempotentRequest](row)
+	return &stored, err
 }
 
-// IdempotencyUsage returns the bytes that the keys of one user take, and those of all users.
+// IdempotencyUsage returns the bytes used by the keys of one user, and by the keys of all users.
 func IdempotencyUsage(r Reader, user [8]byte) (own, all uint64) {
-	return usage(r, user[:]), usage(r, usageOfAll)
+	return usage(r, user[:]), usage(r, totalUsageKey)
 }
 
 // OldestIdempotent returns when the oldest key was first used; ok is false if there is none.
@@ -95,15 +95,15 @@ var ErrKeyReused = errs.New(errs.IdempotencyKeyReused,
 	"this Idempotency-Key was used for a different request: send the first request unchanged, or use a new key; nothing was changed").
 	With(errs.Detail{Field: "Idempotency-Key"})
 
-// keyed is the payload of Idempotent and KeepResponse.
-type keyed struct {
+// keyedPayload is the payload of Idempotent and KeepResponse.
+type keyedPayload struct {
 	User, Name, Request []byte
-	Kind                command.Kind // of Idempotent: the command's
-	Failed              bool         // of KeepResponse: the response is an error
+	Kind                command.Kind // Idempotent only: the kind of the wrapped command
+	Failed              bool         // KeepResponse only: the response is an error
 	Data                []byte       // the command's payload, or the response
 }
 
-func (k *keyed) Fields(c *record.Codec) {
+func (k *keyedPayload) Fields(c *record.Codec) {
 	c.Bytes(&k.User)
 	c.Bytes(&k.Name)
 	c.Bytes(&k.Request)
@@ -112,43 +112,45 @@ func (k *keyed) Fields(c *record.Codec) {
 	c.Bytes(&k.Data)
 }
 
-func keyedBy(key *command.IdempotencyKey) keyed {
-	return keyed{User: key.User[:], Name: key.Name[:], Request: key.Request[:]}
+func newKeyedPayload(key *command.IdempotencyKey) keyedPayload {
+	return keyedPayload{User: key.User[:], Name: key.Name[:], Request: key.Request[:]}
 }
 
-// openKeyed decodes a payload and looks its key up. first is nil for a new key.
-func openKeyed(r Reader, payload []byte) (k keyed, first *IdempotentRequest, err error) {
-	if k, err = record.Decode[keyed](payload); err != nil {
+// decodeAndLookUp decodes a keyedPayload and returns the request stored under its key, which is nil for a new key.
+func decodeAndLookUp(r Reader, payload []byte) (k keyedPayload, stored *IdempotentRequest, err error) {
+	if k, err = record.Decode[keyedPayload](payload); err != nil {
 		return k, nil, err
 	}
 	var shape command.IdempotencyKey
 	if len(k.User) != len(shape.User) || len(k.Name) != len(shape.Name) {
 		return k, nil, errs.Damaged("an idempotency key", "its hashes have %d and %d bytes", len(k.User), len(k.Name))
 	}
-	first, err = FindIdempotent(r, [16]byte(k.Name))
-	return k, first, err
+	stored, err = FindIdempotent(r, [16]byte(k.Name))
+	return k, stored, err
 }
 
 // Idempotent wraps a command that has a Key, so that it takes effect once for that key.
 func Idempotent(cmd command.Command) command.Command {
-	k := keyedBy(cmd.Key)
+	k := newKeyedPayload(cmd.Key)
 	k.Kind, k.Data = cmd.Kind, cmd.Payload
 	cmd.Kind, cmd.Payload, cmd.Key = KindIdempotent, record.Encode(&k), nil
 	return cmd
 }
 
+// applyIdempotent applies the wrapped command if its key is new. Otherwise it returns the stored result
+// or rejects the command.
 func applyIdempotent(m *Machine, cmd *command.Command) (Result, error) {
-	k, first, err := openKeyed(&m.tx, cmd.Payload)
+	k, stored, err := decodeAndLookUp(&m.tx, cmd.Payload)
 	switch {
 	case err != nil:
 		return Result{}, err
-	case first == nil:
-	case !bytes.Equal(first.Request, k.Request):
+	case stored == nil:
+	case !bytes.Equal(stored.Request, k.Request):
 		return Result{Revision: m.meta.revision, Err: ErrKeyReused}, nil
-	case first.Answered:
+	case stored.Answered:
 		return Result{Revision: m.meta.revision, Err: errs.New(errs.Unavailable, "an earlier attempt with this Idempotency-Key has just completed; retry to get its response")}, nil
 	default:
-		return Result{Revision: first.Revision, Changed: true, Data: bytes.Clone(first.Data)}, nil
+		return Result{Revision: stored.Revision, Changed: true, Data: bytes.Clone(stored.Data)}, nil
 	}
 
 	h := m.reg.kinds[k.Kind]
@@ -159,41 +161,42 @@ func applyIdempotent(m *Machine, cmd *command.Command) (Result, error) {
 	inner.Kind, inner.Payload = k.Kind, k.Data
 	r, err := m.runApplier(h, &inner)
 
-	// What changed nothing can be repeated without harm.
+	// A command that changed nothing is safe to repeat, so it needs no row.
 	if err == nil && r.Changed {
 		m.tx.putIdempotent(k.Name, nil, &IdempotentRequest{User: k.User, Request: k.Request, Revision: r.Revision, Data: r.Data})
 	}
 	return r, err
 }
 
-// KeepResponse stores the response to the request with this key, unless one is stored already.
+// KeepResponse returns a command that stores the response for key, unless a response is already stored.
 // failed marks an error response, which never replaces the result of a command that took effect.
-// The command has changed something if this response was stored.
+// Result.Changed reports whether this response was stored.
 func KeepResponse(key *command.IdempotencyKey, response []byte, failed bool) command.Command {
-	k := keyedBy(key)
+	k := newKeyedPayload(key)
 	k.Failed, k.Data = failed, response
 	return command.Command{Kind: KindKeepResponse, Payload: record.Encode(&k)}
 }
 
 func keepResponse(tx *Tx, cmd *command.Command) ([]byte, error) {
-	k, first, err := openKeyed(tx, cmd.Payload)
+	k, stored, err := decodeAndLookUp(tx, cmd.Payload)
 	if err != nil {
 		return nil, err
 	}
 
 	next := IdempotentRequest{User: k.User, Request: k.Request, Answered: true, Data: k.Data}
-	if first != nil {
-		if first.Answered || k.Failed || !bytes.Equal(first.Request, k.Request) {
+	if stored != nil {
+		if stored.Answered || k.Failed || !bytes.Equal(stored.Request, k.Request) {
 			return nil, nil
 		}
-		next.Revision = first.Revision
+		next.Revision = stored.Revision
 	}
-	tx.putIdempotent(k.Name, first, &next)
+	tx.putIdempotent(k.Name, stored, &next)
 	return nil, nil
 }
 
-// ExpireResponses removes the oldest idempotency keys that were first used before cutoff, as long as
-// all keys take more than keepBytes. It has a budget, so it is repeated until it changes nothing.
+// ExpireResponses returns a command that removes idempotency keys first used before cutoff, oldest first,
+// until all keys together use at most keepBytes. Its work is bounded, so the caller repeats it until it
+// changes nothing.
 func ExpireResponses(cutoff time.Time, keepBytes uint64) command.Command {
 	return command.Command{Kind: KindExpireResponses, Payload: record.AppendUints(nil, uint64(cutoff.UnixNano()), keepBytes)}
 }
@@ -206,11 +209,11 @@ func expireResponses(tx *Tx, cmd *command.Command) ([]byte, error) {
 	}
 
 	rows, size := 0, 0
-	tx.Scan(tableIdempotencyAge, nil, binary.BigEndian.AppendUint64(nil, cutoff), func(age, _ []byte) bool {
-		if usage(tx, usageOfAll) <= keepBytes {
+	tx.Scan(tableIdempotencyAge, nil, binary.BigEndian.AppendUint64(nil, cutoff), func(ageKey, _ []byte) bool {
+		if usage(tx, totalUsageKey) <= keepBytes {
 			return false
 		}
-		name := age[8:]
+		name := ageKey[8:]
 		var old *IdempotentRequest
 		if old, err = FindIdempotent(tx, [16]byte(name)); err == nil && old == nil {
 			err = errs.Damaged("an idempotency key", "%x has an age entry but no row", name)
@@ -220,7 +223,7 @@ func expireResponses(tx *Tx, cmd *command.Command) ([]byte, error) {
 		}
 
 		tx.DeleteFound(tableIdempotency, name)
-		tx.DeleteFound(tableIdempotencyAge, age)
+		tx.DeleteFound(tableIdempotencyAge, ageKey)
 		tx.addUsage(old.User, -idempotencyOverhead-len(old.Data))
 		rows, size = rows+1, size+len(old.Data)
 		return rows < maxExpiredRows && size < maxExpiredBytes
@@ -231,30 +234,30 @@ func expireResponses(tx *Tx, cmd *command.Command) ([]byte, error) {
 // putIdempotent writes the row of a key, in place of old if that is not nil. It keeps no slice of
 // the payload, which would keep the whole log entry in memory.
 func (tx *Tx) putIdempotent(name []byte, old, next *IdempotentRequest) {
-	grown := len(next.Data)
+	delta := len(next.Data)
 	if old == nil {
-		grown += idempotencyOverhead
+		delta += idempotencyOverhead
 		tx.Put(tableIdempotencyAge, slices.Concat(binary.BigEndian.AppendUint64(nil, uint64(tx.Time())), name), nil)
 	} else {
-		grown -= len(old.Data)
+		delta -= len(old.Data)
 	}
 	tx.Put(tableIdempotency, bytes.Clone(name), record.Encode(next))
-	tx.addUsage(next.User, grown)
+	tx.addUsage(next.User, delta)
 }
 
-func usage(r Reader, of []byte) uint64 {
-	if row, ok := r.Get(tableIdempotencyUsage, of); ok {
+func usage(r Reader, usageKey []byte) uint64 {
+	if row, ok := r.Get(tableIdempotencyUsage, usageKey); ok {
 		return binary.BigEndian.Uint64(row)
 	}
 	return 0
 }
 
 func (tx *Tx) addUsage(user []byte, size int) {
-	for _, of := range [][]byte{bytes.Clone(user), usageOfAll} {
-		if sum := usage(tx, of) + uint64(size); sum > 0 {
-			tx.Put(tableIdempotencyUsage, of, binary.BigEndian.AppendUint64(nil, sum))
+	for _, usageKey := range [][]byte{bytes.Clone(user), totalUsageKey} {
+		if sum := usage(tx, usageKey) + uint64(size); sum > 0 {
+			tx.Put(tableIdempotencyUsage, usageKey, binary.BigEndian.AppendUint64(nil, sum))
 		} else {
-			tx.Delete(tableIdempotencyUsage, of)
+			tx.Delete(tableIdempotencyUsage, usageKey)
 		}
 	}
 }

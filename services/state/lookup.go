@@ -7,22 +7,22 @@ import (
 	bolt "go.etcd.io/bbolt"
 )
 
-// Lookup reads single rows of one table, as a command sees them at the moment. When
-// the keys come in order it costs a third of Tx.Get: each search begins where the last
-// one ended. It must be closed before the applier returns.
+// Lookup reads individual rows of one table, including the command's own writes. Each search starts where
+// the previous one ended, so for ascending keys it costs a third of Tx.Get. It must be closed before the
+// applier returns.
 type Lookup struct {
 	tx    *Tx
 	slot  int
-	hints [2]btree.PathHint // of the active and the flushing overlay
+	hints [2]btree.PathHint // for the active and the flushing overlay
 
 	cursor     *bolt.Cursor
-	key, value []byte // where the cursor stands, as the file has it; nil at the end
+	key, value []byte // the raw row at the cursor; nil at the end of the table
 }
 
-// Lookup gives a Lookup.
+// Lookup returns a Lookup for table t.
 func (tx *Tx) Lookup(t TableID) *Lookup { return &Lookup{tx: tx, slot: tx.m.reg.slot(t)} }
 
-// Get is Tx.Get.
+// Get returns the value of key, like Tx.Get.
 func (l *Lookup) Get(key []byte) ([]byte, bool) {
 	for i, t := range [2]*tree{l.tx.active.tree(l.slot), l.tx.base.flushing[l.slot]} {
 		if t == nil {
@@ -40,22 +40,21 @@ func (l *Lookup) Get(key []byte) ([]byte, bool) {
 	return b.rowValue(l.slot, l.key, l.value, false), true
 }
 
-// moveTo moves the cursor to the row, or to the first one after it, and tells whether it
-// is there.
+// moveTo moves the cursor to the first row at or after key, and reports whether key exists in the file.
 func (l *Lookup) moveTo(b *base, key []byte) bool {
 	if l.cursor == nil {
 		l.cursor = b.cursor(l.slot)
 	}
 
 	// The row is often one of the next few.
-	for steps := 0; l.key != nil && steps <= nearRows; steps++ {
+	for steps := 0; l.key != nil && steps <= maxLinearSteps; steps++ {
 		switch c := bytes.Compare(l.key, key); {
 		case c == 0:
 			return true
 		case c > 0 && steps > 0:
-			return false // the row before is less
+			return false // the cursor stepped over the key's position
 		case c > 0:
-			steps = nearRows // it may be behind
+			steps = maxLinearSteps // the key is before the cursor; fall back to Seek
 		default:
 			l.key, l.value = l.cursor.Next()
 		}
@@ -65,7 +64,7 @@ func (l *Lookup) moveTo(b *base, key []byte) bool {
 	return bytes.Equal(l.key, key)
 }
 
-// Close gives back what the Lookup took.
+// Close returns the cursor to its pool.
 func (l *Lookup) Close() {
 	if l.cursor != nil {
 		l.tx.base.base.cursors[l.slot].Put(l.cursor)

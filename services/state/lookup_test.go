@@ -10,9 +10,9 @@ import (
 	"nekoq/services/command"
 )
 
-// A Lookup finds what Get finds: keys in order, in none, again and again, there, deleted
-// and never there; from the overlay, from the file, and beside writes of its own command.
-func TestLookupIsGet(t *testing.T) {
+// Lookup agrees with Get for sorted, random and repeated keys; for existing, deleted and unknown rows;
+// and for rows from the overlay, the file and the command's own writes.
+func TestLookupMatchesGet(t *testing.T) {
 	const kindLook command.Kind = 0x2100
 	rnd := rand.New(rand.NewPCG(1, 2))
 	name := func(i int) string { return fmt.Sprintf("key/%06d", i) }

@@ -235,7 +235,7 @@ func (m *Machine) adoptFile(h *handle, mt meta) (err error) {
 	tables := len(m.reg.tables)
 	g := &generation{
 		stack: stack{active: make(layer, tables), flushing: make(layer, tables), base: b},
-		reg:   m.reg, meta: mt, open: &m.openViews,
+		reg:   m.reg, meta: mt, openViews: &m.openViews,
 	}
 	v := &View{}
 	v.g.Store(g)
@@ -254,7 +254,7 @@ func (m *Machine) adoptFile(h *handle, mt meta) (err error) {
 	indexes := make([]Index, len(m.reg.indexes))
 	frozen := make([]any, len(indexes))
 	for i, d := range m.reg.indexes {
-		indexes[i] = d.make()
+		indexes[i] = d.newIndex()
 		indexes[i].Rebuild(v)
 		frozen[i] = indexes[i].Freeze()
 	}
@@ -263,7 +263,7 @@ func (m *Machine) adoptFile(h *handle, mt meta) (err error) {
 	m.sessionCount.Store(int64(len(sessions.byID)))
 	m.indexes, m.frozenIndexes = indexes, frozen
 	m.active = newOverlay(tables)
-	m.tx = Tx{m: m, changed: make([]bool, len(indexes))}
+	m.tx = Tx{m: m, dirtyIndexes: make([]bool, len(indexes))}
 	m.ring.reset(mt.index, mt.chain)
 	m.changed = false
 	m.durable.Store(mt.index)
@@ -289,7 +289,7 @@ func (m *Machine) adoptFile(h *handle, mt meta) (err error) {
 // publishApplied publishes a generation with the position and indexes of the apply state. The caller
 // holds mu and publishMu, and has updated publishedLayer.
 func (m *Machine) publishApplied() {
-	for i, c := range m.tx.changed {
+	for i, c := range m.tx.dirtyIndexes {
 		if c {
 			m.refreezeIndex(i)
 		}
@@ -305,7 +305,7 @@ func (m *Machine) publishApplied() {
 func (m *Machine) publishLocked() {
 	g := &generation{
 		stack: stack{active: m.publishedLayer, base: m.base},
-		reg:   m.reg, meta: m.publishedMeta, version: m.publishedVersion, indexes: m.publishedIndexes, open: &m.openViews,
+		reg:   m.reg, meta: m.publishedMeta, version: m.publishedVersion, indexes: m.publishedIndexes, openViews: &m.openViews,
 	}
 	if m.flushing != nil {
 		g.flushing = m.flushing.rows
@@ -437,7 +437,7 @@ func (m *Machine) Advance(index, term uint64) {
 func (m *Machine) announceApplied() {
 	m.generationStale.Store(true)
 	for _, i := range m.reg.current {
-		if m.tx.changed[i] {
+		if m.tx.dirtyIndexes[i] {
 			m.refreezeIndex(i)
 			m.publishCurrent()
 		}

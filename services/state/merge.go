@@ -7,8 +7,8 @@ import (
 	bolt "go.etcd.io/bbolt"
 )
 
-// stack is one consistent state: the active and the flushing overlay over the
-// file, newest first.
+// stack is a consistent state made of three layers. From newest to oldest they are the active overlay,
+// the flushing overlay and the file.
 type stack struct {
 	active, flushing layer
 	base             *base
@@ -28,7 +28,8 @@ func (s *stack) get(slot int, key []byte) ([]byte, bool) {
 	return s.base.getRow(slot, key)
 }
 
-// source is one ordered input of a merge.
+// source is one sorted input of a merge: an iterator over an overlay's tree or, if cursor is set, over a
+// bbolt bucket.
 type source struct {
 	iter   btree.IterG[row]
 	cursor *bolt.Cursor
@@ -75,17 +76,17 @@ func (s *source) seekBucket(c *bolt.Cursor, start, end []byte, reverse bool) {
 	s.row, s.valid = row{k, v}, k != nil
 }
 
-// nearRows is how many rows seekKey steps over before it searches the tree, which costs
-// as much as some ten steps.
-const nearRows = 3
+// maxLinearSteps is the number of rows to step over before falling back to a tree search, which costs
+// about ten steps.
+const maxLinearSteps = 3
 
-// seekKey goes on to the first row that is not before key.
+// seekKey advances to the first row at or after key.
 func (s *source) seekKey(key []byte) {
 	for steps := 0; ; steps++ {
 		if !s.valid || bytes.Compare(s.row.key, key) >= 0 {
 			return
 		}
-		if steps == nearRows {
+		if steps == maxLinearSteps {
 			break
 		}
 		s.advance(false)
@@ -122,36 +123,36 @@ func (s *source) advance(reverse bool) {
 	}
 }
 
-// merge is the inputs of one scan, newest first; of equal keys the newest wins, and
-// a tombstone hides the key.
+// merge is a merging iterator over the layers of one table, which are in src from newest to oldest. For
+// equal keys the newest layer wins, and a tombstone hides the key.
 type merge struct {
-	src        [3]source
-	n          int
-	start, end []byte
-	reverse    bool
-	base       *base
-	slot       int
-	heads      bool // large values are not compared with their checksums
-	until      *ending
-	rows       uint32 // given since the context of until was last asked
+	src               [3]source
+	n                 int
+	start, end        []byte
+	reverse           bool
+	base              *base
+	slot              int
+	skipLargeChecksum bool // see ReadHeads
+	cancel            *scanCancel
+	rowsSinceCheck    uint32 // rows returned since the last check for cancellation
 }
 
-// askAfter is how many rows a scan gives before it asks whether its caller still waits.
-const askAfter = 256
+// cancelCheckRows is the number of rows between two checks for cancellation.
+const cancelCheckRows = 256
 
 // tableLayers is one table as a reader sees it, newest layer first.
 type tableLayers struct {
 	active, flushing *tree
 	base             *base
 	slot             int
-	until            *ending
+	cancel           *scanCancel
 }
 
-// open stands before the first row of a range. What it takes from the base must go
-// back with close.
+// open positions m before the first row of a range. The caller must call close, which returns the bbolt
+// cursor to its pool.
 func (m *merge) open(table tableLayers, start, end []byte, reverse bool) {
 	m.start, m.end, m.reverse, m.base, m.slot = start, end, reverse, table.base, table.slot
-	m.until, m.rows = table.until, askAfter-1 // the first row asks: there may be many short scans
+	m.cancel, m.rowsSinceCheck = table.cancel, cancelCheckRows-1 // check at the first row, in case of many short scans
 
 	for _, t := range [2]*tree{table.active, table.flushing} {
 		if t != nil && asBTree(t).Len() > 0 {
@@ -165,44 +166,44 @@ func (m *merge) open(table tableLayers, start, end []byte, reverse bool) {
 
 func (m *merge) close() { m.base.cursors[m.slot].Put(m.src[m.n-1].cursor) }
 
-// nextRow gives the next row.
+// nextRow returns the next live row. ok is false at the end of the range, or if the scan was cancelled.
 func (m *merge) nextRow() (r row, ok bool) {
-	if m.until != nil {
-		if m.rows++; m.rows == askAfter {
-			if m.rows = 0; m.until.over() {
+	if m.cancel != nil {
+		if m.rowsSinceCheck++; m.rowsSinceCheck == cancelCheckRows {
+			if m.rowsSinceCheck = 0; m.cancel.shouldStop() {
 				return row{}, false
 			}
 		}
 	}
 
-	in := m.src[:m.n]
+	sources := m.src[:m.n]
 	for {
 		best := 0
-		if len(in) > 1 {
-			best = pickFirst(in, m.reverse)
+		if len(sources) > 1 {
+			best = pickFirst(sources, m.reverse)
 		}
-		if best < 0 || !in[best].valid {
+		if best < 0 || !sources[best].valid {
 			return row{}, false
 		}
 
-		r = in[best].row
-		ofFile := in[best].cursor != nil
+		r = sources[best].row
+		fromFile := sources[best].cursor != nil
 		if !m.reverse && m.end != nil && bytes.Compare(r.key, m.end) >= 0 ||
 			m.reverse && m.start != nil && bytes.Compare(r.key, m.start) < 0 {
 			return row{}, false
 		}
 
-		// Older layers' rows of the same key are hidden. best is the newest
-		// that has the key, so only later inputs can have it too.
-		in[best].advance(m.reverse)
-		for i := best + 1; i < len(in); i++ {
-			if in[i].valid && bytes.Equal(in[i].row.key, r.key) {
-				in[i].advance(m.reverse)
+		// Skip the shadowed rows with the same key. best is the newest source that has the key, so only
+		// later sources can have it too.
+		sources[best].advance(m.reverse)
+		for i := best + 1; i < len(sources); i++ {
+			if sources[i].valid && bytes.Equal(sources[i].row.key, r.key) {
+				sources[i].advance(m.reverse)
 			}
 		}
 
-		if ofFile {
-			r.value = m.base.rowValue(m.slot, r.key, r.value, m.heads)
+		if fromFile {
+			r.value = m.base.rowValue(m.slot, r.key, r.value, m.skipLargeChecksum)
 		}
 		if r.value != nil {
 			return r, true
@@ -210,7 +211,7 @@ func (m *merge) nextRow() (r row, ok bool) {
 	}
 }
 
-// skipTo goes forward to the first row that is not before key.
+// skipTo advances to the first row at or after key.
 func (m *merge) skipTo(key []byte) {
 	for i := range m.src[:m.n] {
 		m.src[i].seekKey(key)
@@ -228,9 +229,9 @@ func (m *merge) scan(fn func(k, v []byte) bool) {
 	m.close()
 }
 
-// Cursor walks the rows of a range in key order, for who reads several tables side by
-// side or passes over many rows. It is one goroutine's, and valid as long as the slices
-// of its Reader; Close must be called when it is done with.
+// Cursor iterates over a range of rows in key order. Unlike Scan, it lets the caller interleave several
+// tables and skip rows. It is not safe for concurrent use, is valid as long as the slices of its Reader,
+// and must be closed.
 type Cursor struct {
 	// m is a *merge. The interface and go:noinline hide its generic iterators from importers: see tree.
 	m any
@@ -246,7 +247,7 @@ func newCursor(table tableLayers, start, end []byte) *Cursor {
 	return &both.cursor
 }
 
-// Next gives the next row.
+// Next returns the next row. ok is false at the end.
 //
 //go:noinline
 func (c *Cursor) Next() (key, value []byte, ok bool) {
@@ -254,22 +255,22 @@ func (c *Cursor) Next() (key, value []byte, ok bool) {
 	return r.key, r.value, ok
 }
 
-// Seek passes over the rows before key. It never goes back.
+// Seek skips the rows before key. It never moves backwards.
 //
 //go:noinline
 func (c *Cursor) Seek(key []byte) { c.m.(*merge).skipTo(key) }
 
-// Close ends the walk.
+// Close releases the cursor.
 //
 //go:noinline
 func (c *Cursor) Close() { c.m.(*merge).close() }
 
-// pickFirst returns the input whose row comes first, the newest among equals, -1 at
-// the end of all.
-func pickFirst(in []source, reverse bool) int {
+// pickFirst returns the index of the source whose row is next in scan order, preferring the newest source
+// for equal keys. It returns -1 if all sources are exhausted.
+func pickFirst(sources []source, reverse bool) int {
 	best := -1
-	for i := range in {
-		if !in[i].valid {
+	for i := range sources {
+		if !sources[i].valid {
 			continue
 		}
 		if best < 0 {
@@ -277,7 +278,7 @@ func pickFirst(in []source, reverse bool) int {
 			continue
 		}
 
-		c := bytes.Compare(in[i].row.key, in[best].row.key)
+		c := bytes.Compare(sources[i].row.key, sources[best].row.key)
 		if reverse {
 			c = -c
 		}

@@ -19,12 +19,12 @@ func asBTree(t *tree) *btree.BTreeG[row] { return (*btree.BTreeG[row])(t) }
 
 func (t *tree) clone() *tree { return (*tree)(asBTree(t).Copy()) }
 
-// rowOverhead is the estimated memory of a row beside its key and value: two
-// slice headers in a tree node that is three quarters full.
+// rowOverhead is the estimated memory of a row, excluding its key and value: two slice headers in a tree
+// node that is three quarters full.
 const rowOverhead = 64
 
-// treeDegree is small, since every batch copies the nodes that it touches: a
-// node of 23 rows at most is 1.1 KiB. Measured best of 8 to 32 for scattered keys.
+// treeDegree is small because writes after a publish copy the nodes that they touch. A full node has 23
+// rows and takes 1.1 KiB. Among degrees from 8 to 32, this one measured best for scattered keys.
 const treeDegree = 12
 
 func rowLess(a, b row) bool { return bytes.Compare(a.key, b.key) < 0 }
@@ -33,7 +33,8 @@ func newTree() *tree {
 	return (*tree)(btree.NewBTreeGOptions(rowLess, btree.Options{NoLocks: true, Degree: treeDegree}))
 }
 
-// layer is an immutable set of trees, one slot a table, nil where unchanged.
+// layer holds one tree per table, indexed by slot (the table's position in Registry.tables). An unchanged
+// table has a nil tree. A published layer is immutable.
 type layer []*tree
 
 func (l layer) count() (rows int) {
@@ -45,49 +46,50 @@ func (l layer) count() (rows int) {
 	return rows
 }
 
-// overlay is what was changed since it was begun. It is owned by the apply
-// goroutine; readers get layers made by publish. Copying a tree is O(1): the
-// next write to either copy clones only the nodes on its path.
+// overlay holds the changes since the last rotation, like the memtable of an LSM tree. Machine.mu guards
+// it; readers use the layers that publish returns. Copying a tree is O(1): the next write to either copy
+// clones only the nodes on its path.
 type overlay struct {
-	trees     layer            // read them by tree and allTrees
-	held      []row            // by slot: the newest value of the greatest key, where the tree lacks it
+	trees     layer            // may lack the buffered rows; read through tree or allTrees
+	buffered  []row            // by slot: an overwrite of maxKey that is not in the tree yet
 	hints     []btree.PathHint // by slot: where the last row was put
-	greatest  [][]byte         // by slot: the greatest key that was put
+	maxKey    [][]byte         // by slot: the greatest key that was put
 	dirty     []bool           // changed since the last publish
 	anyDirty  bool
 	published layer
 	bytes     int64
 
-	journal []undoRow // what the current command has replaced
+	journal []undoRow // the undo log of the current command
 }
 
 func newOverlay(tables int) *overlay {
 	return &overlay{
 		trees:     make(layer, tables),
-		held:      make([]row, tables),
+		buffered:  make([]row, tables),
 		hints:     make([]btree.PathHint, tables),
-		greatest:  make([][]byte, tables),
+		maxKey:    make([][]byte, tables),
 		dirty:     make([]bool, tables),
 		published: make(layer, tables),
 	}
 }
 
+// put records a row, or a tombstone if value is nil.
 func (o *overlay) put(slot int, key, value []byte) {
 	if o.trees[slot] == nil {
 		o.trees[slot] = newTree()
 	}
 
-	// Queues and histories grow at their end, where Load puts a row without a search. The audit puts its
-	// last row again with each command: that one is held until somebody reads the tree.
-	switch bytes.Compare(key, o.greatest[slot]) {
+	// There are two fast paths. Queues and histories append, and Load appends without a search. The audit
+	// log overwrites its last row with every command, so such a row is buffered until the tree is read.
+	switch bytes.Compare(key, o.maxKey[slot]) {
 	case 1:
-		o.greatest[slot] = key
+		o.maxKey[slot] = key
 		asBTree(o.tree(slot)).Load(row{key, value})
-		o.record(slot, wasAbsent, row{key: key})
+		o.recordUndo(slot, wasAbsent, row{key: key})
 		o.bytes += int64(len(key)+len(value)) + rowOverhead
 	case 0:
-		o.record(slot, wasHeld, o.held[slot])
-		o.held[slot] = row{key, value}
+		o.recordUndo(slot, wasBuffered, o.buffered[slot])
+		o.buffered[slot] = row{key, value}
 	default:
 		o.setRow(slot, row{key, value})
 	}
@@ -98,25 +100,25 @@ func (o *overlay) put(slot int, key, value []byte) {
 func (o *overlay) setRow(slot int, r row) {
 	o.bytes += int64(len(r.value))
 	if old, replaced := asBTree(o.trees[slot]).SetHint(r, &o.hints[slot]); replaced {
-		o.record(slot, wasInTree, old)
+		o.recordUndo(slot, wasInTree, old)
 		o.bytes -= int64(len(old.value))
 	} else {
-		o.record(slot, wasAbsent, row{key: r.key})
+		o.recordUndo(slot, wasAbsent, row{key: r.key})
 		o.bytes += int64(len(r.key)) + rowOverhead
 	}
 }
 
-// tree gives all rows of a slot, nil where there are none.
+// tree moves the slot's buffered row into its tree and returns the tree, or nil if the table is unchanged.
 func (o *overlay) tree(slot int) *tree {
-	if held := &o.held[slot]; held.key != nil {
-		o.setRow(slot, *held)
-		o.record(slot, wasHeld, *held)
-		*held = row{}
+	if buffered := &o.buffered[slot]; buffered.key != nil {
+		o.setRow(slot, *buffered)
+		o.recordUndo(slot, wasBuffered, *buffered)
+		*buffered = row{}
 	}
 	return o.trees[slot]
 }
 
-// allTrees is tree for every slot.
+// allTrees returns the trees of all slots, including their buffered rows.
 func (o *overlay) allTrees() layer {
 	for slot := range o.trees {
 		o.tree(slot)
@@ -124,7 +126,7 @@ func (o *overlay) allTrees() layer {
 	return o.trees
 }
 
-// publish returns a layer of the present content.
+// publish returns an immutable copy of the overlay's current content.
 func (o *overlay) publish() layer {
 	if !o.anyDirty {
 		return o.published
@@ -144,5 +146,5 @@ func (o *overlay) publish() layer {
 	return next
 }
 
-// emptyLayer has no changes.
+// emptyLayer returns a layer without changes.
 func emptyLayer(tables int) layer { return make(layer, tables) }

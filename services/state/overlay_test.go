@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestWritesAfterAnUndoKeepAHeldRow(t *testing.T) {
+func TestWritesAfterAnUndoKeepABufferedRow(t *testing.T) {
 	for next, want := range map[string]map[string]string{
 		"a": {"a": "next"},
 		"b": {"a": "second", "b": "next"},

@@ -10,22 +10,24 @@ import (
 	"nekoq/services/record"
 )
 
-// TableID numbers a table (a bbolt bucket). Only ever appended:
-// 1-15 state, 16-31 peer and lease, 0x20- access, 0x38- audit, 0x40- numgen, 0x80- warehouse, 0xc0- naming,
-// 0x100- scheduling, 0x140- mq.
+// TableID identifies a table, which is stored as a bbolt bucket. IDs are only ever added. The ranges
+// start at 1 for state, 0x10 for peer, lease and maintenance, 0x20 for access, 0x38 for audit and reseal,
+// 0x40 for numgen, 0x80 for warehouse, 0xc0 for naming, 0x100 for scheduling, 0x140 for mq, 0x180 for
+// hosts, 0x1a0 for pipelines, 0x1c0 for traces and 0x1d0 for alerts.
 type TableID uint16
 
-// maxTableID bounds the dense table of slots.
+// maxTableID bounds the length of Registry.slots.
 const maxTableID = 0x0fff
 
 // maxIndexes is the number of bits in Tx.usedIndexes.
 const maxIndexes = 64
 
-// Applier carries out one kind of command. It is pure: it reads only tx and
-// cmd. It checks first and writes last: when it returns an *errs.Error it must
-// have written nothing. Any other error stops the node. The returned bytes are
-// the command's result and are kept for retries, so they are small. cmd is
-// valid until the applier returns; its Payload stays valid and is immutable.
+// Applier executes one kind of command. It must be deterministic and read only tx and cmd. To reject the
+// command it returns an *errs.Error, and must not have written anything. Any other error stops the node.
+// DESIGN.md lists all rules.
+//
+// The returned bytes are the command's result. They are cached for retries, so they should be small. cmd
+// is valid until the applier returns; its Payload stays valid and is immutable.
 type Applier func(tx *Tx, cmd *command.Command) ([]byte, error)
 
 // Registry holds the tables, appliers and indexes of all services. Every node
@@ -36,62 +38,62 @@ type Registry struct {
 	slots   []int16 // by TableID: 1 + index in tables; 0 for none
 	kinds   map[command.Kind]*kind
 	indexes []indexDef
-	current []int // of indexes: those of Current
+	current []int // positions in indexes of those declared with Current
 	auditor Auditor
 
-	restored []func(*Tx, *Restoration) error
+	restoreHooks []func(*Tx, *Restoration) error
 }
 
 type table struct {
 	id      TableID
 	name    string
 	bucket  []byte
-	indexes []int // those that follow this table
+	indexes []int // positions in Registry.indexes of the indexes over this table
 }
 
+// kind is the registration of one command kind.
 type kind struct {
-	kind  command.Kind
-	name  string
-	since uint32
-	apply Applier
-	guard bool // HandleGuard's
-	quiet bool // Quiet's
-	audit byte // unsaid, audited or unaudited
-	judge Judge
+	kind      command.Kind
+	name      string
+	since     uint32
+	apply     Applier
+	guard     bool // set by HandleGuard
+	quiet     bool // set by Quiet
+	audit     byte // auditUndeclared, audited or unaudited
+	checkStep Judge
 	// wraps replaces apply for a kind that carries another command and returns its result.
 	wraps func(m *Machine, cmd *command.Command) (Result, error)
-	// describe is that of AuditedAs.
+	// describe is set by AuditedAs.
 	describe func(tx *Tx, cmd *command.Command)
-	// feature is what version_too_old errors call the kind, if not its name.
+	// feature, if set, replaces name in version_too_old errors.
 	feature string
 	// fieldsSince returns the cluster version that the fields of a payload need. Payload sets it.
 	fieldsSince func(payload []byte) (uint32, error)
 }
 
 type indexDef struct {
-	name string
-	make func() Index
+	name     string
+	newIndex func() Index
 }
 
-// Index is an in-memory structure derived from tables, for questions that rows
-// in key order cannot answer quickly. It has one Rebuild; a test must show that
-// rebuilt equals incremental. All methods are called by the apply goroutine.
+// Index is an in-memory structure derived from tables, for queries that a scan in key order cannot serve
+// quickly. Each implementation needs a test that Rebuild and incremental changes produce the same index.
+// The machine never calls its methods concurrently.
 type Index interface {
-	// Rebuild starts anew from the rows that r reads. It must not keep their bytes: they lie in pages
-	// of the file, which are used again. FeedIndex copies them.
+	// Rebuild discards the content and rebuilds it from r. It must not retain slices from r, which point
+	// into file pages that will be reused. FeedIndex copies them.
 	Rebuild(r Reader)
-	// Change follows a row that was put, or deleted when value is nil. Key and
-	// value are immutable.
+	// Change updates the index after a row was put, or deleted if value is nil. Key and value are immutable.
 	Change(t TableID, key, value []byte)
-	// Freeze gives an immutable copy for views. It is called after every batch
-	// that changed the index, so it must be cheap (copy on write).
+	// Freeze returns an immutable copy for views. It may be called after every entry that changed the
+	// index, so it must be cheap (copy on write).
 	Freeze() any
-	// Save is asked before a command of several steps (Steps). What it gives takes back all
-	// changes since then, when a step was refused. It is called once at most.
+	// Save is called before a Steps command. The returned function reverts all changes since then. It is
+	// called at most once, when a step is rejected.
 	Save() (restore func())
 }
 
-// FeedIndex gives all rows of the tables to the Change of an index, which may keep them.
+// FeedIndex calls x.Change with a copy of every row of the tables. The index may retain the copies.
 func FeedIndex(x Index, r Reader, tables ...TableID) {
 	for _, t := range tables {
 		r.Scan(t, nil, nil, func(key, value []byte) bool {
@@ -101,9 +103,8 @@ func FeedIndex(x Index, r Reader, tables ...TableID) {
 	}
 }
 
-// RowIndex is an Index that reads the tables when it follows a row, which lets it
-// hold less than every row. ChangeRow is called in place of Change; r shows the
-// row as it is after the write.
+// RowIndex is an Index that reads the tables during an update, so that it need not keep every row in
+// memory. ChangeRow is called instead of Change, and r already includes the write.
 type RowIndex interface {
 	Index
 	ChangeRow(r Reader, t TableID, key, value []byte)
@@ -147,17 +148,17 @@ func (r *Registry) Handle(k command.Kind, name string, since uint32, a Applier) 
 	r.kinds[k] = &kind{kind: k, name: name, since: since, apply: a}
 }
 
-// Judge looks at the result of a command that is a step of several (Steps), and refuses all
-// of them with an *errs.Error. It is for commands whose results may say that they have not
-// done what was asked. It follows from cmd and result alone.
+// Judge checks the result of a command that ran as one of several Steps, and returns an *errs.Error to
+// reject them all. It is for commands that report failure in their result rather than by an error. It
+// must depend only on cmd and result.
 type Judge func(cmd *command.Command, result []byte) error
 
-// JudgeStep sets the judge of a kind that is handled already.
-func (r *Registry) JudgeStep(k command.Kind, judge Judge) { r.kinds[k].judge = judge }
+// JudgeStep sets the Judge of a registered kind.
+func (r *Registry) JudgeStep(k command.Kind, check Judge) { r.kinds[k].checkStep = check }
 
-// AddIndex declares an in-memory index over tables, which must be declared
-// before. Each Machine makes its own.
-func (r *Registry) AddIndex(name string, tables []TableID, mk func() Index) {
+// AddIndex declares an in-memory index over tables that are already declared. Each Machine creates its
+// own instance with newIndex.
+func (r *Registry) AddIndex(name string, tables []TableID, newIndex func() Index) {
 	for _, d := range r.indexes {
 		if d.name == name {
 			panic(fmt.Sprintf("state: index %q is already declared", name))
@@ -166,19 +167,19 @@ func (r *Registry) AddIndex(name string, tables []TableID, mk func() Index) {
 	if len(r.indexes) == maxIndexes {
 		panic(fmt.Sprintf("state: index %q exceeds the maximum of %d", name, maxIndexes))
 	}
-	r.indexes = append(r.indexes, indexDef{name: name, make: mk})
+	r.indexes = append(r.indexes, indexDef{name: name, newIndex: newIndex})
 	for _, id := range tables {
 		t := &r.tables[r.slot(id)]
 		t.indexes = append(t.indexes, len(r.indexes)-1)
 	}
 }
 
-// Current lets Machine.Current give the named index, which is declared already. It is
-// for what each request asks and few commands change: the index is frozen as soon as it
-// has changed, whether somebody takes a view or not.
+// Current makes a declared index available through Machine.Current. The index is then frozen after every
+// entry that changes it, even if no view is taken. It suits data that every request reads and few
+// commands change.
 func (r *Registry) Current(name string) { r.current = append(r.current, r.index(name)) }
 
-// KindName is the name of k for logs and metrics, its number when unknown.
+// KindName returns the name of k for logs and metrics, or its number if k is unknown.
 func (r *Registry) KindName(k command.Kind) string {
 	if h := r.kinds[k]; h != nil {
 		return h.name
@@ -186,11 +187,11 @@ func (r *Registry) KindName(k command.Kind) string {
 	return fmt.Sprintf("%#x", uint16(k))
 }
 
-// CommandName is the KindName of what cmd does, under a guard or an idempotency key if it has one.
+// CommandName returns the KindName of cmd, after unwrapping any idempotency key and guard.
 func (r *Registry) CommandName(cmd *command.Command) string {
 	kind, payload := cmd.Kind, cmd.Payload
 	if kind == KindIdempotent {
-		if k, err := record.Decode[keyed](payload); err == nil {
+		if k, err := record.Decode[keyedPayload](payload); err == nil {
 			kind, payload = k.Kind, k.Data
 		}
 	}
@@ -202,13 +203,13 @@ func (r *Registry) CommandName(cmd *command.Command) string {
 	return r.KindName(kind)
 }
 
-// Name is what a kind or a table is called in logs and golden files.
+// Name pairs the ID of a kind or a table with its name in logs and golden files.
 type Name[ID command.Kind | TableID] struct {
 	ID   ID
 	Name string
 }
 
-// Tables gives all tables in the order of their numbers.
+// Tables returns all tables, ordered by ID.
 func (r *Registry) Tables() []Name[TableID] {
 	var all []Name[TableID]
 	for _, slot := range r.slots {
@@ -220,7 +221,7 @@ func (r *Registry) Tables() []Name[TableID] {
 	return all
 }
 
-// Kinds gives all kinds in the order of their numbers.
+// Kinds returns all kinds in ascending order.
 func (r *Registry) Kinds() []Name[command.Kind] {
 	var all []Name[command.Kind]
 	for _, k := range slices.Sorted(maps.Keys(r.kinds)) {
@@ -229,6 +230,8 @@ func (r *Registry) Kinds() []Name[command.Kind] {
 	return all
 }
 
+// slot returns the table's position in r.tables, which indexes all per-table slices. It panics if the
+// table is not declared.
 func (r *Registry) slot(id TableID) int {
 	if id > maxTableID || r.slots[id] == 0 {
 		panic(fmt.Sprintf("state: table %#x is not declared", id))

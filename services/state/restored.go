@@ -26,7 +26,7 @@ func (r *Restoration) Gap() time.Duration { return max(r.Now.Sub(r.Taken), 0) }
 // OnRestored registers a hook that adjusts a service's tables after a restore, for example so that no ID
 // is issued twice. The hook must follow the rules for appliers. An error fails the restore.
 func (r *Registry) OnRestored(f func(tx *Tx, r *Restoration) error) {
-	r.restored = append(r.restored, f)
+	r.restoreHooks = append(r.restoreHooks, f)
 }
 
 // Restored returns the command that completes a restore, and must be applied before the state is used. It
@@ -46,7 +46,7 @@ func applyRestored(tx *Tx, cmd *command.Command) ([]byte, error) {
 	tx.Note(Note{Kind: "system", Name: []byte("state"), Action: "restore", Detail: "of " + time.Unix(0, int64(taken)).UTC().Format(time.RFC3339)})
 	r := &Restoration{Taken: time.Unix(0, int64(taken)).UTC(), Now: time.Unix(0, tx.Time()).UTC(), Revision: m.meta.revision}
 	m.meta.revision += skip
-	for _, f := range m.reg.restored {
+	for _, f := range m.reg.restoreHooks {
 		if err := f(tx, r); err != nil {
 			return nil, err
 		}

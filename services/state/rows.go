@@ -28,7 +28,7 @@ var largeKey = []byte{0}
 
 // rowChecksum returns the checksum of a row. Small values store only its lower 32 bits. Seeding the
 // value's hash with the key's hash would take twice as long.
-func rowChecksum(key, value []byte) uint64 { return xxh3.Hash(value) ^ xxh3.Hash(key)*oddSpread }
+func rowChecksum(key, value []byte) uint64 { return xxh3.Hash(value) ^ xxh3.Hash(key)*goldenRatio64 }
 
 // damagedRow returns the error for a row that fails its checksum.
 func damagedRow(table string, key []byte) error {
@@ -140,7 +140,7 @@ type headReader struct {
 
 // Scan is Reader.Scan without verifying large values.
 func (r headReader) Scan(t TableID, start, end []byte, fn func(k, v []byte) bool) {
-	m := merge{heads: true}
+	m := merge{skipLargeChecksum: true}
 	m.open(r.layers(t), start, end, false)
 	m.scan(fn)
 }

@@ -12,17 +12,17 @@ import (
 	"nekoq/services/record"
 )
 
-// The state's own tables.
+// The built-in tables.
 const (
-	tableSessions TableID = 1 // session id (8 bytes) → encoded session
+	tableSessions TableID = 1 // session ID (8 bytes) → encoded session
 	tableSystem   TableID = 2 // name → value; cluster_version
 
-	tableIdempotency      TableID = 3 // id of an idempotency key → IdempotentRequest
-	tableIdempotencyAge   TableID = 4 // time of its first use (8 bytes), id → nothing
-	tableIdempotencyUsage TableID = 5 // user → bytes; usageOfAll for all users
+	tableIdempotency      TableID = 3 // IdempotencyKey.Name → IdempotentRequest
+	tableIdempotencyAge   TableID = 4 // time of first use (8 bytes), IdempotencyKey.Name → empty
+	tableIdempotencyUsage TableID = 5 // user → bytes; totalUsageKey for all users
 )
 
-// The state's own kinds.
+// The built-in command kinds for sessions and the cluster version.
 const (
 	KindOpenSession    command.Kind = 0x0001
 	KindExpireSessions command.Kind = 0x0002
@@ -30,18 +30,17 @@ const (
 	KindClusterVersion command.Kind = 0x0004
 )
 
-// Limits of sessions. They change outcomes, so they are constants of cluster
-// version 1 and not configuration.
+// Limits of sessions. They affect results, so they are fixed by cluster version 1 and not configurable.
 const (
-	MaxSessions       = 65536 // when there are so many, the one idle longest goes
-	MaxSessionResults = 4096  // outstanding results of one session
+	MaxSessions       = 65536 // beyond this, the least recently used session is evicted
+	MaxSessionResults = 4096  // unacknowledged results of one session
 	firstVersion      = 1
 )
 
-// maxSessionBytes bounds the results that all sessions keep together, from cluster version 2 on.
+// maxSessionBytes bounds the cached results of all sessions together, from cluster version 2 on.
 const maxSessionBytes = 32 << 20
 
-// outcome is the kept result of one request.
+// outcome is the cached result of one request.
 type outcome struct {
 	seq      uint64
 	revision uint64
@@ -55,24 +54,24 @@ type outcome struct {
 func (o *outcome) size() int {
 	const overhead = 64
 	if o.err != nil {
-		return overhead + maxKeptErrorBytes
+		return overhead + maxCachedErrorBytes
 	}
 	return overhead + len(o.data)
 }
 
-// session is one client's window of results (Ongaro, Consensus, 6.3): those of
-// seq >= acked, in order of seq.
+// session caches one client's results, so that a retry gets the first result (Ongaro's dissertation,
+// section 6.3). results holds the outcomes with seq >= acked, sorted by seq.
 type session struct {
 	id      uint64
 	lastUse int64 // replicated clock, Unix nanoseconds
 	acked   uint64
 	results []outcome
-	bytes   int // of results
+	bytes   int // total size of results
 	dirty   bool
 }
 
-// find returns the place of seq in s.results and whether it is there. Requests
-// come nearly in order, so it looks at the end first.
+// find returns the position of seq in s.results, or its insertion point, and whether it was found.
+// Requests arrive nearly in order, so it checks the end first.
 func (s *session) find(seq uint64) (int, bool) {
 	n := len(s.results)
 	if n == 0 || s.results[n-1].seq < seq {
@@ -89,8 +88,8 @@ func (s *session) find(seq uint64) (int, bool) {
 	})
 }
 
-// forget drops the results of s below acked.
-func (t *sessionTable) forget(s *session, acked uint64) {
+// discardAcked drops the results of s with a sequence number below acked.
+func (t *sessionTable) discardAcked(s *session, acked uint64) {
 	if acked <= s.acked {
 		return
 	}
@@ -98,59 +97,60 @@ func (t *sessionTable) forget(s *session, acked uint64) {
 	n, _ := s.find(acked)
 	if n > 0 {
 		for i := range n {
-			t.count(s, -s.results[i].size())
+			t.addBytes(s, -s.results[i].size())
 		}
-		clear(s.results[:n]) // let go of the data
+		clear(s.results[:n]) // allow the data to be garbage collected
 		s.results = s.results[n:]
 	}
 }
 
-func (t *sessionTable) count(s *session, bytes int) {
+func (t *sessionTable) addBytes(s *session, bytes int) {
 	s.bytes += bytes
 	t.bytes += bytes
 }
 
-// sessionTable is all sessions, decoded, owned by the apply goroutine. They
-// become rows of tableSessions only when an overlay is handed to the committer
-// and before a content hash, so a request costs no row of its own.
+// sessionTable holds all sessions in decoded form. Machine.mu guards it. Sessions are written to
+// tableSessions only before a commit or a content hash, so that a request does not cost an extra row
+// write.
 type sessionTable struct {
 	byID  map[uint64]*session
 	dirty []*session
-	bytes int // of all results
+	bytes int // total size of all results
 
-	// idle is a queue of sessions for idleLongest, in its order, as they were at idleAt.
-	idle   []idleSession
-	idleAt int64
+	// lru caches the eviction order for leastRecentlyUsed, as of lruBuiltAt.
+	lru        []lruEntry
+	lruBuiltAt int64
 }
 
-// idleSession is a session as it was at some time.
-type idleSession struct {
+// lruEntry is a session's last use at the time when the lru queue was built.
+type lruEntry struct {
 	id      uint64
 	lastUse int64
 }
 
-// idleLongest gives the session that was used the longest time ago, the lowest id among
-// equals. It depends on the sessions alone, not on what the queue holds: a node that was
-// restarted must choose the same one. now is the replicated clock.
-func (t *sessionTable) idleLongest(now int64) uint64 {
-	// What was used since the queue was made stands behind all that is left of it.
-	for len(t.idle) > 0 && t.idle[0].lastUse < t.idleAt {
-		first := t.idle[0]
-		t.idle = t.idle[1:]
-		if s := t.byID[first.id]; s != nil && s.lastUse == first.lastUse {
-			return first.id
+// leastRecentlyUsed returns the ID of the session that has been idle longest, breaking ties by the lowest
+// ID. The result must not depend on the cached queue, because a restarted node has to choose the same
+// session. now is the replicated clock.
+func (t *sessionTable) leastRecentlyUsed(now int64) uint64 {
+	// Sessions used since the queue was built are newer than these entries, so the first unchanged entry
+	// is the oldest session.
+	for len(t.lru) > 0 && t.lru[0].lastUse < t.lruBuiltAt {
+		oldest := t.lru[0]
+		t.lru = t.lru[1:]
+		if s := t.byID[oldest.id]; s != nil && s.lastUse == oldest.lastUse {
+			return oldest.id
 		}
 	}
 
-	t.idle, t.idleAt = make([]idleSession, 0, len(t.byID)), now
+	t.lru, t.lruBuiltAt = make([]lruEntry, 0, len(t.byID)), now
 	for _, id := range slices.Sorted(maps.Keys(t.byID)) {
-		t.idle = append(t.idle, idleSession{id, t.byID[id].lastUse})
+		t.lru = append(t.lru, lruEntry{id, t.byID[id].lastUse})
 	}
-	slices.SortStableFunc(t.idle, func(a, b idleSession) int { return cmp.Compare(a.lastUse, b.lastUse) })
-	return t.idle[0].id
+	slices.SortStableFunc(t.lru, func(a, b lruEntry) int { return cmp.Compare(a.lastUse, b.lastUse) })
+	return t.lru[0].id
 }
 
-func (t *sessionTable) touch(s *session) {
+func (t *sessionTable) markDirty(s *session) {
 	if !s.dirty {
 		s.dirty = true
 		t.dirty = append(t.dirty, s)
@@ -168,15 +168,15 @@ func (t *sessionTable) load(r Reader) error {
 		}
 		t.byID[s.id] = s
 		for i := range s.results {
-			t.count(s, s.results[i].size())
+			t.addBytes(s, s.results[i].size())
 		}
 		return true
 	})
 	return err
 }
 
-// materialize turns the sessions that changed into rows of o. The result is a
-// function of the log, not of when it is called.
+// materialize writes the modified sessions to o. The resulting rows depend only on the log, not on when
+// materialize is called.
 func (t *sessionTable) materialize(o *overlay, slot int) {
 	for _, s := range t.dirty {
 		s.dirty = false
@@ -189,10 +189,9 @@ func (t *sessionTable) materialize(o *overlay, slot int) {
 
 func sessionKey(id uint64) []byte { return binary.BigEndian.AppendUint64(nil, id) }
 
-// beginRequest looks a request up. It returns the first answer of a request that was
-// carried out before, or a refusal, or neither: then the command is to be
-// carried out and finish called.
-func (m *Machine) beginRequest(cmd *command.Command) (s *session, first *outcome, refused *errs.Error) {
+// beginRequest looks up cmd in its session. It returns the cached outcome of a retry, or a rejection. If
+// it returns neither, the caller applies the command, and then calls finishRequest unless s is nil.
+func (m *Machine) beginRequest(cmd *command.Command) (s *session, cached *outcome, rejection *errs.Error) {
 	if cmd.Session == 0 {
 		return nil, nil, nil
 	}
@@ -204,10 +203,10 @@ func (m *Machine) beginRequest(cmd *command.Command) (s *session, first *outcome
 		return nil, nil, errs.Invalid("seq", cmd.Seq, "1 or more")
 	}
 
-	// The request keeps its session alive, and says which results its client has.
-	m.sessions.touch(s)
+	// Each request keeps its session alive and acknowledges the results that the client has received.
+	m.sessions.markDirty(s)
 	s.lastUse = m.meta.time
-	m.sessions.forget(s, cmd.Acked)
+	m.sessions.discardAcked(s, cmd.Acked)
 
 	if cmd.Seq < s.acked {
 		return nil, nil, errs.New(errs.SessionExpired,
@@ -224,7 +223,7 @@ func (m *Machine) beginRequest(cmd *command.Command) (s *session, first *outcome
 	return s, nil, nil
 }
 
-// finishRequest keeps the answer of a request for its retries.
+// finishRequest caches the result of a request for its retries.
 func (m *Machine) finishRequest(s *session, seq uint64, r *Result) {
 	if m.sessions.byID[s.id] != s {
 		return // the command closed its own session
@@ -234,12 +233,12 @@ func (m *Machine) finishRequest(s *session, seq uint64, r *Result) {
 	if r.Err != nil {
 		o.err = r.Err.(*errs.Error)
 		if m.version >= 2 {
-			o.err = clipError(o.err)
+			o.err = truncateError(o.err)
 		}
 	}
 	i, _ := s.find(seq)
 	s.results = slices.Insert(s.results, i, o)
-	if m.sessions.count(s, o.size()); m.sessions.bytes > maxSessionBytes && m.version >= 2 {
+	if m.sessions.addBytes(s, o.size()); m.sessions.bytes > maxSessionBytes && m.version >= 2 {
 		m.evictLargestSessions()
 	}
 }
@@ -335,7 +334,7 @@ func readOutcome(r *record.Reader) outcome {
 	flags := r.Flags(outcomeFlags)
 	o.changed, o.revision = flags&outcomeChanged != 0, r.Uint()
 	if flags&outcomeData != 0 {
-		o.data = append([]byte{}, r.Bytes()...) // not nil, as it was
+		o.data = append([]byte{}, r.Bytes()...) // an empty result must stay non-nil
 	}
 	if flags&outcomeError == 0 {
 		return o
@@ -349,5 +348,5 @@ func readOutcome(r *record.Reader) outcome {
 	return o
 }
 
-// Sessions is the number of client sessions.
+// Sessions returns the number of client sessions.
 func (m *Machine) Sessions() int { return int(m.sessionCount.Load()) }

@@ -11,28 +11,28 @@ import (
 // code is therefore part of the state that nodes compare.
 
 // maxKeptErrorBytes bounds the text of a stored error, from cluster version 2 on.
-const maxKeptErrorBytes = 4 << 10
+const maxCachedErrorBytes = 4 << 10
 
-// errWordingNotComparable keeps a node out of one content comparison. Releases of cluster version 1
-// hash the wording too, and would take a node with other wording for a damaged one.
+// errWordingNotComparable excludes a node from one content comparison. Releases of cluster version 1 hash
+// the wording too, and would treat a node with different wording as damaged.
 var errWordingNotComparable = errs.New(errs.Unavailable,
 	"the content cannot be compared while the cluster is being upgraded and a client session stores an error; try again after the upgrade")
 
 // clipError returns e with as much of its text as fits into maxKeptErrorBytes.
-func clipError(e *errs.Error) *errs.Error {
-	kept := &errs.Error{Code: e.Code, Message: e.Message}
-	if len(e.Message) > maxKeptErrorBytes {
-		kept.Message = strings.ToValidUTF8(e.Message[:maxKeptErrorBytes], "")
+func truncateError(e *errs.Error) *errs.Error {
+	truncated := &errs.Error{Code: e.Code, Message: e.Message}
+	if len(e.Message) > maxCachedErrorBytes {
+		truncated.Message = strings.ToValidUTF8(e.Message[:maxCachedErrorBytes], "")
 	}
 
-	left := maxKeptErrorBytes - len(kept.Message)
+	remaining := maxCachedErrorBytes - len(truncated.Message)
 	for _, d := range e.Details {
-		if left -= len(d.Field) + len(d.Value) + len(d.Limit) + len(d.Help); left < 0 {
+		if remaining -= len(d.Field) + len(d.Value) + len(d.Limit) + len(d.Help); remaining < 0 {
 			break
 		}
-		kept.Details = append(kept.Details, d)
+		truncated.Details = append(truncated.Details, d)
 	}
-	return kept
+	return truncated
 }
 
 // withoutWording returns a session's row with its errors reduced to their codes, and whether it has any.

@@ -53,10 +53,10 @@ func TestStoredErrorsAreNotComparedWithOlderReleases(t *testing.T) {
 }
 
 func TestStoredErrorsAreBounded(t *testing.T) {
-	detail := errs.Detail{Field: "key", Value: strings.Repeat("v", maxKeptErrorBytes/2)}
+	detail := errs.Detail{Field: "key", Value: strings.Repeat("v", maxCachedErrorBytes/2)}
 	f, request := rejectOnce(t, 2, errs.New(errs.InvalidArgument, "short").With(detail).With(detail))
 	require.Equal(t, errs.New(errs.InvalidArgument, "short").With(detail), f.apply(request)[0].Err)
 
-	f, request = rejectOnce(t, 2, errs.New(errs.InvalidArgument, "%s", strings.Repeat("€", maxKeptErrorBytes)))
-	require.Equal(t, strings.Repeat("€", maxKeptErrorBytes/3), errs.From(f.apply(request)[0].Err).Message)
+	f, request = rejectOnce(t, 2, errs.New(errs.InvalidArgument, "%s", strings.Repeat("€", maxCachedErrorBytes)))
+	require.Equal(t, strings.Repeat("€", maxCachedErrorBytes/3), errs.From(f.apply(request)[0].Err).Message)
 }

@@ -28,7 +28,7 @@ func with(c command.Command, session, seq, acked uint64) command.Command {
 	return c
 }
 
-func TestRetriesGetTheFirstAnswer(t *testing.T) {
+func TestRetriesGetTheFirstResult(t *testing.T) {
 	modes(t, func(t *testing.T, mode Mode) {
 		h := &hub{}
 		f := open(t, Options{Mode: mode, Events: h})
@@ -68,7 +68,7 @@ func TestRetriesGetTheFirstAnswer(t *testing.T) {
 		check()
 		f = own
 
-		// What the client has acknowledged is forgotten.
+		// Acknowledged results are discarded.
 		f.apply(with(put("a", "2"), s, 5, 4))
 		for i, c := range cmds {
 			c.Acked = 0
@@ -140,11 +140,9 @@ func TestSessionLimits(t *testing.T) {
 	require.Len(t, f.sessions.byID[s].results, MaxSessionResults)
 }
 
-// TestIdleLongestSessionMakesRoom fills the table of sessions and compares which ones go
-// with a plain search, on a machine that runs through and on one that was restarted
-// between: both must choose the same ones, and the retry of a request whose session is
-// gone must be refused and not carried out.
-func TestIdleLongestSessionMakesRoom(t *testing.T) {
+// Evictions from a full session table match a linear search, with and without a restart in between. A
+// retry in an evicted session is rejected and not applied.
+func TestLeastRecentlyUsedSessionIsEvicted(t *testing.T) {
 	at := func(c command.Command, sec int64) command.Command {
 		c.Time = sec
 		return c

@@ -24,8 +24,8 @@ func (s *skippedEntry) Fields(c *record.Codec) {
 	c.Bytes(&s.SHA256)
 }
 
-// Skipped returns the entry that replaces one that cannot be applied. It only writes a line into
-// the audit log. It depends on its arguments alone, so every node makes the same one.
+// Skipped returns a replacement for a log entry that cannot be applied. The replacement only writes an
+// audit record. It depends only on the arguments, so every node builds the same entry.
 func Skipped(index uint64, entry []byte) []byte {
 	sum := sha256.Sum256(entry)
 	cmd := command.Command{
@@ -33,7 +33,7 @@ func Skipped(index uint64, entry []byte) []byte {
 		Payload: record.Encode(&skippedEntry{Index: index, Bytes: uint64(len(entry)), SHA256: sum[:]}),
 	}
 
-	// A malformed entry has no time, and the replicated clock then stays.
+	// A malformed entry yields no time, which leaves the replicated clock unchanged.
 	_ = command.ParseBatch(entry, func(c *command.Command) error {
 		cmd.Time = max(cmd.Time, c.Time)
 		return nil

@@ -13,19 +13,19 @@ import (
 // KindSteps is the kind of Steps.
 const KindSteps command.Kind = 0x0006
 
-// Limits of a command of several steps. They decide outcomes, so they are the same on every node.
+// Limits of a Steps command. They affect results, so they are the same on every node.
 const (
 	MaxSteps      = 1000
-	MaxStepAnswer = 1 << 20 // bytes of all results together: a session keeps them
+	MaxStepAnswer = 1 << 20 // total bytes of the results, which a session must cache
 )
 
-// Step is one command of several.
+// Step is one command of a Steps transaction.
 type Step struct {
 	Kind    command.Kind
 	Payload []byte
 }
 
-// Fields is the stored form.
+// Fields implements record.Fields.
 func (s *Step) Fields(c *record.Codec) {
 	record.Uint(c, &s.Kind)
 	c.Bytes(&s.Payload)
@@ -35,14 +35,14 @@ type stepList []Step
 
 func (l *stepList) Fields(c *record.Codec) { record.List(c, (*[]Step)(l), record.Struct[Step]) }
 
-// StepResult is what one step has done.
+// StepResult is the result of one step.
 type StepResult struct {
 	Revision uint64
 	Changed  bool
 	Data     []byte
 }
 
-// Fields is the stored form.
+// Fields implements record.Fields.
 func (r *StepResult) Fields(c *record.Codec) {
 	c.Uint(&r.Revision)
 	c.Bool(&r.Changed)
@@ -55,23 +55,24 @@ func (l *stepResults) Fields(c *record.Codec) {
 	record.List(c, (*[]StepResult)(l), record.Struct[StepResult])
 }
 
-// Steps is the payload of one command that carries out several, one after the other: each
-// sees what those before it have done, and has a revision of its own. When one is refused,
-// none has happened. Nobody sees the state in between. The steps can be of any service, but
-// not guards, and not commands of the state itself.
+// Steps returns the payload of a KindSteps command, which applies several commands atomically and in
+// order. Each step sees the writes of the earlier steps, and gets its own revision. If a step is
+// rejected, all steps are undone. Readers never see an intermediate state. The steps may belong to
+// different services; see Registry.CanBeStep.
 func Steps(steps []Step) []byte { return record.Encode((*stepList)(&steps)) }
 
-// StepResults reads the result.
+// StepResults decodes the result of a KindSteps command.
 func StepResults(data []byte) ([]StepResult, error) {
 	l, err := record.Decode[stepResults](data)
 	return l, err
 }
 
-// StepRefused says in the refusal which step it is about, counted from 0.
-func StepRefused(step int, refusal *errs.Error) *errs.Error {
-	named := *refusal
-	named.Message = fmt.Sprintf("step %d: %s", step+1, refusal.Message)
-	return named.With(errs.Detail{Field: "steps", Value: strconv.Itoa(step + 1)})
+// StepRefused returns a copy of rejection that names the failed step. step counts from 0, and the message
+// counts from 1.
+func StepRefused(step int, rejection *errs.Error) *errs.Error {
+	annotated := *rejection
+	annotated.Message = fmt.Sprintf("step %d: %s", step+1, rejection.Message)
+	return annotated.With(errs.Detail{Field: "steps", Value: strconv.Itoa(step + 1)})
 }
 
 func applySteps(tx *Tx, cmd *command.Command) ([]byte, error) {
@@ -96,9 +97,9 @@ func applySteps(tx *Tx, cmd *command.Command) ([]byte, error) {
 		if size += len(results[i].Data); err == nil && size > MaxStepAnswer {
 			err = errs.New(errs.TooLarge, "the responses of the steps exceed %d bytes in total; read less in one transaction", MaxStepAnswer)
 		}
-		if refusal, ok := errors.AsType[*errs.Error](err); ok {
+		if rejection, ok := errors.AsType[*errs.Error](err); ok {
 			undo()
-			return nil, StepRefused(i, refusal)
+			return nil, StepRefused(i, rejection)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("step %d of kind %#x: %w", i+1, uint16(inner.Kind), err)
@@ -108,13 +109,14 @@ func applySteps(tx *Tx, cmd *command.Command) ([]byte, error) {
 	return record.Encode(&results), nil
 }
 
-// CanBeStep tells whether commands of a kind can be steps of another one.
+// CanBeStep reports whether k is allowed as a step. Guards, quiet kinds and the built-in kinds of this
+// package are not.
 func (r *Registry) CanBeStep(k command.Kind) bool {
 	h := r.kinds[k]
 	return h != nil && !h.guard && !h.quiet && k >= firstServiceKind
 }
 
-// runStep carries a step out as a command of its own.
+// runStep applies one step, and advances the store revision if the step wrote anything.
 func (tx *Tx) runStep(cmd *command.Command, result *StepResult) error {
 	m := tx.m
 	h := m.reg.kinds[cmd.Kind]
@@ -126,8 +128,8 @@ func (tx *Tx) runStep(cmd *command.Command, result *StepResult) error {
 	}
 
 	data, err := tx.applyAndAudit(h, cmd)
-	if err == nil && h.judge != nil {
-		err = h.judge(cmd, data)
+	if err == nil && h.checkStep != nil {
+		err = h.checkStep(cmd, data)
 	}
 	if err != nil {
 		return err
@@ -136,11 +138,11 @@ func (tx *Tx) runStep(cmd *command.Command, result *StepResult) error {
 	*result = StepResult{Changed: tx.wrote, Data: tx.base.base.h.copyIfMapped(data)}
 	if tx.wrote {
 		m.meta.revision++
-		tx.wrote, tx.stepped = false, true
+		tx.wrote, tx.stepsWrote = false, true
 	}
 	result.Revision = m.meta.revision
 	return nil
 }
 
-// firstServiceKind is above the commands of the state itself.
+// firstServiceKind is the first kind after the range of built-in commands.
 const firstServiceKind command.Kind = 0x0100

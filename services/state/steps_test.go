@@ -16,9 +16,9 @@ func stepsOf(cmds ...command.Command) command.Command {
 	return command.Command{Kind: KindSteps, Payload: Steps(steps)}
 }
 
-// Steps take effect together, each with a revision of its own. One that is refused, also after it
-// has written, leaves neither rows nor events of those before it. (TestModel mixes them with
-// everything else; replay.Check does the same with the commands of every service.)
+// Steps take effect atomically, each with its own revision. A rejected step, even one that has written,
+// undoes the rows and events of the earlier steps. TestModel mixes steps with all other operations, and
+// replay.Check covers the commands of every service.
 func TestSteps(t *testing.T) {
 	modes(t, func(t *testing.T, mode Mode) {
 		var events hub

@@ -13,15 +13,15 @@ import (
 // Tx is one command's transaction over the newest state. It is valid until the
 // applier returns and used by the applier's goroutine only.
 type Tx struct {
-	m       *Machine
-	base    stack // active unused: the overlay's own trees are newer
-	active  *overlay
-	wrote   bool
-	stepped bool // steps of this command have changed something, each under its own revision
-	events  []watch.Event
-	notes   []Note // for the audit, of the command that is carried out
-	changed []bool // by index: changed since its last Freeze
-	meter   meter
+	m            *Machine
+	base         stack // the lower layers; base.active is unused, since the field below is newer
+	active       *overlay
+	wrote        bool
+	stepsWrote   bool // a finished step of this command wrote, and has already advanced the revision
+	events       []watch.Event
+	notes        []Note // audit notes of the current command
+	dirtyIndexes []bool // by index: changed since its last Freeze
+	meter        meter
 
 	usedIndexes uint64 // a bit for each index that this command may have changed
 }
@@ -32,15 +32,15 @@ func (tx *Tx) Get(t TableID, key []byte) ([]byte, bool) {
 }
 
 func (tx *Tx) get(slot int, key []byte) ([]byte, bool) {
-	if held := &tx.active.held[slot]; held.key != nil && bytes.Equal(held.key, key) {
-		return held.value, held.value != nil
+	if buffered := &tx.active.buffered[slot]; buffered.key != nil && bytes.Equal(buffered.key, key) {
+		return buffered.value, buffered.value != nil
 	}
 	s := stack{active: tx.active.trees, flushing: tx.base.flushing, base: tx.base.base}
 	return s.get(slot, key)
 }
 
-// Scan calls fn for start <= key < end in key order until it returns false. fn
-// may write: it goes on over the rows as they were when Scan began.
+// Scan calls fn for start <= key < end in key order until it returns false. fn may write; the scan still
+// sees the rows as they were when it began.
 func (tx *Tx) Scan(t TableID, start, end []byte, fn func(k, v []byte) bool) {
 	tx.scan(t, start, end, false, fn)
 }
@@ -50,8 +50,7 @@ func (tx *Tx) ScanReverse(t TableID, start, end []byte, fn func(k, v []byte) boo
 	tx.scan(t, start, end, true, fn)
 }
 
-// Cursor is Scan that the caller steps through. It must be closed before the applier
-// returns.
+// Cursor returns an iterator over start <= key < end. It must be closed before the applier returns.
 func (tx *Tx) Cursor(t TableID, start, end []byte) *Cursor {
 	return newCursor(tx.layers(t), start, end)
 }
@@ -71,16 +70,16 @@ func (tx *Tx) layers(t TableID) tableLayers {
 	return tableLayers{active: active, flushing: tx.base.flushing[slot], base: tx.base.base, slot: slot}
 }
 
-// Revision is the store revision of the last finished command.
+// Revision returns the store revision after the last finished command.
 func (tx *Tx) Revision() uint64 { return tx.m.meta.revision }
 
-// Time is the command's time in Unix nanoseconds; it never goes back.
+// Time returns the command's time in Unix nanoseconds. It never decreases.
 func (tx *Tx) Time() int64 { return tx.m.meta.time }
 
-// ClusterVersion is the replicated cluster version.
+// ClusterVersion returns the replicated cluster version.
 func (tx *Tx) ClusterVersion() uint32 { return tx.m.version }
 
-// Next is the store revision that this command has if it changes something.
+// Next returns the store revision that this command gets if it changes something.
 func (tx *Tx) Next() uint64 { return tx.m.meta.revision + 1 }
 
 // Index returns the named in-memory index, up to date with this command's writes.
@@ -90,16 +89,17 @@ func (tx *Tx) Index(name string) Index {
 	return tx.m.indexes[i]
 }
 
-// bbolt's limits of a row.
+// Size limits of a row, so that bbolt can store it.
 const (
 	maxKeyBytes   = 32768
 	maxValueBytes = 1 << 30
 )
 
-// Put writes a row. Key and value are kept: the caller must not change them
-// afterwards (cmd.Payload may be sliced: it is immutable; slices from Get and
-// Scan may be put again). A key has 1 to 32,768 bytes and a value up to 1 GiB.
-// With another length Put does not return: the command is undone and rejected.
+// Put writes a row. It retains key and value, so the caller must not modify them afterwards. Slices of
+// cmd.Payload and slices returned by Get or Scan are safe to pass.
+//
+// A key must have 1 to 32,768 bytes, and a value at most 1 GiB. Otherwise Put does not return, and the
+// command is undone and rejected.
 func (tx *Tx) Put(t TableID, key, value []byte) {
 	if len(key) == 0 || len(key) > maxKeyBytes || len(value) > maxValueBytes {
 		panic(invalidRow{rejectRow(tx.m.reg.tables[tx.m.reg.slot(t)].name, len(key), len(value))})
@@ -110,6 +110,7 @@ func (tx *Tx) Put(t TableID, key, value []byte) {
 	tx.write(t, tx.m.reg.slot(t), key, value)
 }
 
+// rejectRow returns the error for a row whose key or value has an invalid size.
 func rejectRow(table string, keyBytes, valueBytes int) *errs.Error {
 	if keyBytes == 0 {
 		return errs.New(errs.InvalidArgument, "the request needs a record in %s with an empty name; nothing was changed", table)
@@ -123,7 +124,7 @@ func rejectRow(table string, keyBytes, valueBytes int) *errs.Error {
 		With(errs.Detail{Field: table, Value: strconv.Itoa(size), Limit: strconv.Itoa(limit), Help: help})
 }
 
-// Delete removes a row; a missing row is no change. key is kept.
+// Delete removes a row, and retains key. Deleting a missing row is not a change.
 func (tx *Tx) Delete(t TableID, key []byte) {
 	slot := tx.m.reg.slot(t)
 	if _, ok := tx.get(slot, key); ok {
@@ -131,10 +132,11 @@ func (tx *Tx) Delete(t TableID, key []byte) {
 	}
 }
 
-// DeleteFound is Delete of a row that this command has read and not deleted since,
-// which spares the look whether it is there. key is kept.
+// DeleteFound is Delete without the existence check. The command must have read the row and not deleted
+// it since. It retains key.
 func (tx *Tx) DeleteFound(t TableID, key []byte) { tx.write(t, tx.m.reg.slot(t), key, nil) }
 
+// write puts a row, or a tombstone if value is nil, and updates the budget, the chain hash and the table's indexes.
 func (tx *Tx) write(t TableID, slot int, key, value []byte) {
 	tx.wrote = true
 
@@ -142,23 +144,22 @@ func (tx *Tx) write(t TableID, slot int, key, value []byte) {
 	tx.active.put(slot, key, value)
 	tx.Spend(len(key) + len(value) + rowCost)
 	tx.m.dirtyTables[slot] = true
-	tx.m.chainChange(t, key, value)
+	tx.m.hashChange(t, key, value)
 
-	// Indexes follow each row.
 	for _, i := range tx.m.reg.tables[slot].indexes {
 		if x, ok := tx.m.indexes[i].(RowIndex); ok {
 			x.ChangeRow(tx, t, key, value)
 		} else {
 			tx.m.indexes[i].Change(t, key, value)
 		}
-		tx.changed[i] = true
+		tx.dirtyIndexes[i] = true
 		tx.usedIndexes |= 1 << i
 	}
 }
 
-// Emit publishes an event with this command's revision once the batch is
-// visible. Emitting counts as a change. key and data are kept and immutable;
-// data must not hold slices from Get or Scan.
+// Emit queues an event with this command's revision, to be published once the entry is visible. Emitting
+// counts as a change. key and data are retained and must not be modified; data must not contain slices
+// from Get or Scan.
 func (tx *Tx) Emit(topic watch.Topic, key []byte, data any) {
 	tx.wrote = true
 	tx.events = append(tx.events, watch.Event{
@@ -166,17 +167,18 @@ func (tx *Tx) Emit(topic watch.Topic, key []byte, data any) {
 	})
 }
 
-// chainChange mixes one change into the chain hash. It depends on the table,
-// the row and the command's revision only, so batch splits do not matter.
-func (m *Machine) chainChange(t TableID, key, value []byte) {
+// hashChange mixes one change into the chain hash. It uses only the table, the row and the command's
+// revision, so the hash does not depend on how commands are grouped into entries.
+func (m *Machine) hashChange(t TableID, key, value []byte) {
 	h := xxh3.HashSeed(key, m.meta.chain+uint64(t))
 	if value == nil {
 		h = ^h
 	} else {
 		h = xxh3.HashSeed(value, h)
 	}
-	m.meta.chain = h ^ (m.meta.revision+1)*oddSpread
+	m.meta.chain = h ^ (m.meta.revision+1)*goldenRatio64
 }
 
-// oddSpread is 2^64 / golden ratio: a product with it spreads neighbouring numbers.
-const oddSpread = 0x9e3779b97f4a7c15
+// goldenRatio64 is 2^64 divided by the golden ratio. Multiplying by it scatters consecutive numbers
+// (Fibonacci hashing).
+const goldenRatio64 = 0x9e3779b97f4a7c15

@@ -7,37 +7,38 @@ import (
 	"nekoq/services/errs"
 )
 
-// A command is undone when one of its steps is rejected, or when it writes a row that the file
-// cannot hold. Nobody knows the latter in advance, so every write leaves a record in a journal,
-// which is far cheaper than a copy of the trees for each command.
+// A command is undone when one of its steps is rejected, or when it writes a row that the file cannot
+// hold. The latter cannot be predicted, so every write is recorded in an undo journal. That is far
+// cheaper than copying the trees for each command.
 
-// undoRow is what one change of an overlay has replaced.
+// undoRow holds the row that one change to an overlay replaced.
 type undoRow struct {
 	row
 	slot  int32
 	place undoPlace
 }
 
+// undoPlace says where the replaced row was stored.
 type undoPlace uint8
 
 const (
 	wasAbsent undoPlace = iota // the tree lacked the key
 	wasInTree
-	wasHeld
+	wasBuffered
 )
 
-// keptJournalRows is the largest journal whose memory is reused by the next command. 1,000 acknowledgements
-// in a stream change just over 4,000 rows.
-const keptJournalRows = 8192
+// maxRetainedJournalRows is the largest journal capacity that is reused by the next command. It covers
+// 1,000 acknowledgements in a stream, which change just over 4,000 rows.
+const maxRetainedJournalRows = 8192
 
-func (o *overlay) record(slot int, place undoPlace, r row) {
+func (o *overlay) recordUndo(slot int, place undoPlace, r row) {
 	o.journal = append(o.journal, undoRow{r, int32(slot), place})
 }
 
 // resetJournal makes all changes so far final.
 func (o *overlay) resetJournal() {
 	clear(o.journal)
-	if o.journal = o.journal[:0]; cap(o.journal) > keptJournalRows {
+	if o.journal = o.journal[:0]; cap(o.journal) > maxRetainedJournalRows {
 		o.journal = nil
 	}
 }
@@ -50,10 +51,10 @@ func (o *overlay) rewind(n int) {
 			asBTree(o.trees[u.slot]).Delete(u.row)
 		case wasInTree:
 			asBTree(o.trees[u.slot]).Set(u.row)
-		case wasHeld:
-			o.held[u.slot] = u.row
-			if u.key != nil { // put takes a held row for that of the greatest key
-				o.greatest[u.slot] = u.key
+		case wasBuffered:
+			o.buffered[u.slot] = u.row
+			if u.key != nil { // put assumes that a buffered row has the greatest key
+				o.maxKey[u.slot] = u.key
 			}
 		}
 	}
@@ -61,7 +62,7 @@ func (o *overlay) rewind(n int) {
 	o.journal = o.journal[:n]
 }
 
-// txMark is a point within a command to which its transaction can return, apart from the indexes.
+// txMark is a savepoint within a command. It does not cover the indexes.
 type txMark struct {
 	rows, events    int
 	bytes           int64
@@ -80,7 +81,7 @@ func (tx *Tx) rewind(to txMark) {
 	clear(tx.events[to.events:])
 	clear(tx.notes)
 	tx.events, tx.notes = tx.events[:to.events], tx.notes[:0]
-	tx.wrote, tx.stepped = false, false
+	tx.wrote, tx.stepsWrote = false, false
 }
 
 // save returns a function that undoes what the command changes from now on.
@@ -95,20 +96,20 @@ func (tx *Tx) save() (undo func()) {
 		tx.rewind(start)
 		for i, restore := range indexes {
 			restore()
-			tx.changed[i] = true
+			tx.dirtyIndexes[i] = true
 		}
 	}
 }
 
-// invalidRow is the panic by which Put leaves an applier.
+// invalidRow is the panic value with which Put aborts an applier.
 type invalidRow struct{ rejection *errs.Error }
 
-// run applies one command. If it writes an invalid row, its writes are undone and it is rejected,
-// on every node alike. Services validate sizes before they propose, so this is rare, and it may
-// cost a rebuild of the indexes that the command has used.
+// run applies one command. If the command writes an invalid row, every node undoes and rejects it, and
+// rebuilds the indexes that it has used. That cost is acceptable because the case is rare: services
+// validate sizes before they propose.
 func (tx *Tx) run(h *kind, cmd *command.Command) (data []byte, err error) {
 	tx.active.resetJournal()
-	tx.wrote, tx.stepped, tx.usedIndexes = false, false, 0
+	tx.wrote, tx.stepsWrote, tx.usedIndexes = false, false, 0
 	start := tx.mark()
 
 	defer func() {
@@ -125,7 +126,7 @@ func (tx *Tx) run(h *kind, cmd *command.Command) (data []byte, err error) {
 		for i, x := range tx.m.indexes {
 			if tx.usedIndexes&(1<<i) != 0 {
 				x.Rebuild(tx)
-				tx.changed[i] = true
+				tx.dirtyIndexes[i] = true
 			}
 		}
 		data, err = nil, invalid.rejection

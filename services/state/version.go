@@ -8,7 +8,7 @@ import (
 	"nekoq/services/record"
 )
 
-// Payload declares T as the payload of kinds that are already handled. It is required if T has fields
+// Payload declares T as the payload type of the given registered kinds. It is required if T has fields
 // under record.Codec.Since, so that CheckVersion finds the commands that set them.
 func Payload[T any, P record.Pointer[T]](r *Registry, kinds ...command.Kind) {
 	for _, k := range kinds {
@@ -22,8 +22,8 @@ func (r *Registry) DeclaresPayload(k command.Kind) bool { return r.kinds[k].fiel
 // Since returns the first cluster version that has the kind k.
 func (r *Registry) Since(k command.Kind) uint32 { return r.kinds[k].since }
 
-// Feature sets what version_too_old errors call kinds that are already handled, such as "pipelines".
-// The default is the name of the kind.
+// Feature sets the name, such as "pipelines", that version_too_old errors use for the given registered
+// kinds. The default is the name of the kind.
 func (r *Registry) Feature(feature string, kinds ...command.Kind) {
 	for _, k := range kinds {
 		r.kinds[k].feature = feature
@@ -41,7 +41,7 @@ func (m *Machine) CheckVersion(cmd *command.Command) error {
 	return m.reg.checkVersion(version, cmd.Kind, cmd.Payload)
 }
 
-// checkVersion checks a command and those that it carries.
+// checkVersion checks a command and, recursively, the commands nested in it.
 func (r *Registry) checkVersion(version uint32, k command.Kind, payload []byte) error {
 	h := r.kinds[k]
 	if h == nil {
@@ -61,11 +61,11 @@ func (r *Registry) checkVersion(version uint32, k command.Kind, payload []byte) 
 		}
 	}
 
-	carried, err := h.carried(payload)
+	nested, err := h.nestedCommands(payload)
 	if err != nil {
 		return err
 	}
-	for _, step := range carried {
+	for _, step := range nested {
 		if err := r.checkVersion(version, step.Kind, step.Payload); err != nil {
 			return err
 		}
@@ -74,13 +74,13 @@ func (r *Registry) checkVersion(version uint32, k command.Kind, payload []byte) 
 }
 
 // carried returns the commands under a guard, under an idempotency key, or in a transaction.
-func (h *kind) carried(payload []byte) ([]Step, error) {
+func (h *kind) nestedCommands(payload []byte) ([]Step, error) {
 	switch {
 	case h.guard:
 		_, kind, inner, err := command.Guarded(payload)
 		return []Step{{kind, inner}}, err
 	case h.kind == KindIdempotent:
-		k, err := record.Decode[keyed](payload)
+		k, err := record.Decode[keyedPayload](payload)
 		return []Step{{k.Kind, k.Data}}, err
 	case h.kind == KindSteps:
 		return record.Decode[stepList](payload)

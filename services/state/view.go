@@ -5,9 +5,8 @@ import (
 	"sync/atomic"
 )
 
-// Reader is what a Tx and a View have in common. Returned slices belong to the
-// state: never modify them; from a Tx they are valid until the applier returns,
-// from a View until its Release.
+// Reader is the read interface of Tx and View. Returned slices must not be modified. Those from a Tx are
+// valid until the applier returns, and those from a View until it is released.
 type Reader interface {
 	Get(t TableID, key []byte) (value []byte, ok bool)
 	// Scan calls fn for start <= key < end in key order until it returns false.
@@ -15,31 +14,30 @@ type Reader interface {
 	Scan(t TableID, start, end []byte, fn func(key, value []byte) bool)
 	// ScanReverse is Scan from the greatest key down.
 	ScanReverse(t TableID, start, end []byte, fn func(key, value []byte) bool)
-	// Cursor is Scan that the caller steps through. A Tx's shows the rows as they
-	// were when it was made.
+	// Cursor returns an iterator over the same range as Scan. In a Tx it does not see later writes.
 	Cursor(t TableID, start, end []byte) *Cursor
-	// Revision is the store revision that the reader sees. In a Tx it is that
-	// of the last finished command; Next() is this command's.
+	// Revision returns the store revision that the reader sees. In a Tx that is the revision of the last
+	// finished command; see Tx.Next.
 	Revision() uint64
-	// Time is the replicated clock in Unix nanoseconds.
+	// Time returns the replicated clock in Unix nanoseconds.
 	Time() int64
-	// ClusterVersion is the replicated cluster version.
+	// ClusterVersion returns the replicated cluster version.
 	ClusterVersion() uint32
 }
 
-// generation is one published state. It is immutable but for its counter; the
-// machine holds one reference on the newest, each view one on its own.
+// generation is a published state. It is immutable except for its reference count. The machine holds a
+// reference to the newest generation, and each view to the generation that it reads.
 type generation struct {
 	stack
-	reg     *Registry
-	meta    meta
-	version uint32
-	indexes []any
-	refs    atomic.Int64
-	open    *atomic.Int64 // the machine's count of open views
+	reg       *Registry
+	meta      meta
+	version   uint32
+	indexes   []any
+	refs      atomic.Int64
+	openViews *atomic.Int64 // the machine's count of open views
 }
 
-// acquire takes a reference, unless the last one is gone already.
+// acquire takes a reference. It returns false if the last reference was already released.
 func (g *generation) acquire() bool {
 	for {
 		n := g.refs.Load()
@@ -62,35 +60,34 @@ func (g *generation) release() {
 // concurrent use, and must be released: an unreleased view keeps pages of the
 // file from being reused. Using it after Release panics.
 type View struct {
-	g     atomic.Pointer[generation]
-	until *ending
+	g      atomic.Pointer[generation]
+	cancel *scanCancel
 }
 
-// ending ends the scans of a view with a context.
-type ending struct {
-	ctx context.Context
-	cut atomic.Bool
+// scanCancel stops a view's scans when a context ends.
+type scanCancel struct {
+	ctx         context.Context
+	interrupted atomic.Bool
 }
 
-// Until makes the scans and cursors of the view end when ctx does, so that long work ends
-// with its caller. It is called before the view is used. What was read counts only if Cut
-// gives nil afterwards.
-func (v *View) Until(ctx context.Context) { v.until = &ending{ctx: ctx} }
+// Until makes the view's scans and cursors stop early when ctx ends. Call it before using the view. A
+// stopped scan looks like a complete one, so the results are valid only if Cut returns nil afterwards.
+func (v *View) Until(ctx context.Context) { v.cancel = &scanCancel{ctx: ctx} }
 
-// Cut gives the error of the context if that has ended a scan before its last row.
+// Cut returns the context's error if the context passed to Until has interrupted a scan, and nil otherwise.
 func (v *View) Cut() error {
-	if v.until == nil || !v.until.cut.Load() {
+	if v.cancel == nil || !v.cancel.interrupted.Load() {
 		return nil
 	}
-	return v.until.ctx.Err()
+	return v.cancel.ctx.Err()
 }
 
-// over tells whether a scan is to end here.
-func (e *ending) over() bool {
+// shouldStop reports whether the context has ended, and if so records the interruption for Cut.
+func (e *scanCancel) shouldStop() bool {
 	if e.ctx.Err() == nil {
 		return false
 	}
-	e.cut.Store(true)
+	e.interrupted.Store(true)
 	return true
 }
 
@@ -122,7 +119,7 @@ func (v *View) ScanReverse(t TableID, start, end []byte, fn func(k, v []byte) bo
 	m.scan(fn)
 }
 
-// Cursor is Scan that the caller steps through.
+// Cursor returns an iterator over start <= key < end. The caller must close it.
 func (v *View) Cursor(t TableID, start, end []byte) *Cursor {
 	return newCursor(v.layers(t), start, end)
 }
@@ -130,26 +127,25 @@ func (v *View) Cursor(t TableID, start, end []byte) *Cursor {
 func (v *View) layers(t TableID) tableLayers {
 	g := v.gen()
 	slot := g.reg.slot(t)
-	return tableLayers{active: g.active[slot], flushing: g.flushing[slot], base: g.base, slot: slot, until: v.until}
+	return tableLayers{active: g.active[slot], flushing: g.flushing[slot], base: g.base, slot: slot, cancel: v.cancel}
 }
 
-// Revision is the store revision that the view includes.
+// Revision returns the view's store revision.
 func (v *View) Revision() uint64 { return v.gen().meta.revision }
 
-// Time is the replicated clock in Unix nanoseconds.
+// Time returns the replicated clock in Unix nanoseconds.
 func (v *View) Time() int64 { return v.gen().meta.time }
 
-// ClusterVersion is the replicated cluster version.
+// ClusterVersion returns the replicated cluster version.
 func (v *View) ClusterVersion() uint32 { return v.gen().version }
 
-// Index is the applied log index that the view includes.
+// Index returns the last log index that the view includes.
 func (v *View) Index() uint64 { return v.gen().meta.index }
 
-// Term is the term of the entry at Index.
+// Term returns the term of the entry at Index.
 func (v *View) Term() uint64 { return v.gen().meta.term }
 
-// Frozen is the immutable copy that the named index gave for this view
-// (Index.Freeze).
+// Frozen returns the view's immutable copy of the named index, as made by Index.Freeze.
 func (v *View) Frozen(index string) any {
 	g := v.gen()
 	return g.indexes[g.reg.index(index)]
@@ -158,7 +154,7 @@ func (v *View) Frozen(index string) any {
 // Release ends the view. Further calls do nothing.
 func (v *View) Release() {
 	if g := v.g.Swap(nil); g != nil {
-		g.open.Add(-1)
+		g.openViews.Add(-1)
 		g.release()
 	}
 }

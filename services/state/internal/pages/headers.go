@@ -8,42 +8,42 @@ import (
 	"os"
 )
 
-// A file begins with two pages that each hold a header of 56 bytes, with the page size at
-// its byte 8, and a checksum of it (FNV-1a).
-const fileHeaderSize = 56
+// metaSize is the size of the record in each of the two meta pages at the start of a file. The record has
+// the page size at offset 8, and is followed by its FNV-1a checksum.
+const metaSize = 56
 
-// CheckHeaders wants both headers of a file whole. Each transaction writes one of them, in
-// turn and within one sector, so a crash leaves the old one or the new. When the new one
-// is damaged, bbolt takes the old one without a word, and the newest transaction is gone.
+// CheckHeaders returns an error if exactly one of the file's two meta pages is damaged. Transactions
+// write them alternately, within one sector, so a crash cannot tear them. If the newer page is damaged,
+// bbolt silently uses the older one and loses the newest transaction.
 //
-// Where neither is whole, the file is for bbolt to judge: it may have another format.
+// If neither page is valid, the file may have another format, and the decision is left to bbolt.
 func CheckHeaders(file io.ReaderAt) error {
-	pageSize, first, err := readHeader(file, 0)
+	pageSize, firstValid, err := readMeta(file, 0)
 	if err != nil {
 		return err
 	}
-	if !first {
+	if !firstValid {
 		pageSize = int64(os.Getpagesize())
 	}
 
-	_, second, err := readHeader(file, pageSize)
-	if err == nil && first != second {
+	_, secondValid, err := readMeta(file, pageSize)
+	if err == nil && firstValid != secondValid {
 		err = errors.New("one of its two headers does not match its checksum, so the newest writes may be missing")
 	}
 	return err
 }
 
-func readHeader(file io.ReaderAt, at int64) (pageSize int64, whole bool, err error) {
-	var b [headerSize + fileHeaderSize + 8]byte
-	if _, err := file.ReadAt(b[:], at); err != nil {
+func readMeta(file io.ReaderAt, offset int64) (pageSize int64, valid bool, err error) {
+	var b [headerSize + metaSize + 8]byte
+	if _, err := file.ReadAt(b[:], offset); err != nil {
 		if errors.Is(err, io.EOF) {
 			err = nil
 		}
 		return 0, false, err
 	}
 
-	header := b[headerSize : headerSize+fileHeaderSize]
+	meta := b[headerSize : headerSize+metaSize]
 	sum := fnv.New64a()
-	_, _ = sum.Write(header)
-	return int64(binary.NativeEndian.Uint32(header[8:])), sum.Sum64() == binary.NativeEndian.Uint64(b[headerSize+fileHeaderSize:]), nil
+	_, _ = sum.Write(meta)
+	return int64(binary.NativeEndian.Uint32(meta[8:])), sum.Sum64() == binary.NativeEndian.Uint64(b[headerSize+metaSize:]), nil
 }

@@ -1,12 +1,10 @@
-// Package pages reads the page format of bbolt's files, and is the only package that knows
-// it. It tells where leaves begin and end: an estimate of what a commit costs, on which no
-// data depends. And it notices a damaged header, which bbolt passes over.
-// state.no_page_reads turns both off for the state file.
+// Package pages is the only package that parses bbolt's page format. It finds the key ranges of leaf
+// pages, which serve only to estimate the cost of a commit, and it detects a damaged meta page, which
+// bbolt ignores. The setting state.no_page_reads disables both for the state file.
 //
-// The format is bbolt's, format version 2. A page has a header of 16 bytes (id 8, flags
-// 2, count 2, overflow 4), then an element of 16 bytes for each row. In a branch an
-// element is pos 4, key size 4, page id 8; pos counts from the start of the element.
-// Numbers are in the machine's byte order.
+// It reads version 2 of the format. A page has a 16-byte header (ID 8, flags 2, count 2, overflow 4),
+// followed by a 16-byte element for each row. A branch element has the key's offset from the start of the
+// element (4), the key's size (4) and the child's page ID (8). Numbers are in native byte order.
 package pages
 
 import (
@@ -21,7 +19,7 @@ const (
 	elementSize = 16
 	branchPage  = 0x01
 	leafPage    = 0x02
-	maxDepth    = 32 // of a tree; deeper is damage
+	maxDepth    = 32 // a deeper tree is treated as damaged
 )
 
 // Tree is one table of a file as a read transaction sees it.
@@ -31,9 +29,9 @@ type Tree struct {
 	Root     uint64 // page number
 }
 
-// Leaf gives the key that leads to key's leaf, and the one that leads to the leaf after
-// it: nil for the last leaf. A table of one leaf has neither. It reads branches, and of
-// the leaf the header only. Damage is a panic, as in bbolt.
+// Leaf returns the separator keys that bound the leaf page for key. end is nil for the last leaf, and
+// both are nil if the table has a single leaf. Leaf reads only branch pages and the leaf's header. Like
+// bbolt, it panics on a damaged page.
 func (t *Tree) Leaf(key []byte) (first, end []byte) {
 	id := t.Root
 	for range maxDepth {
@@ -50,8 +48,8 @@ func (t *Tree) Leaf(key []byte) (first, end []byte) {
 			panic(fmt.Errorf("page %d is an empty branch", id))
 		}
 
-		// The first child whose first key is greater. The one before it leads on, and so
-		// does the first child where a smaller key led to this branch.
+		// Find the first child with a greater key, and descend into its predecessor. A key below all
+		// separators belongs to the first child.
 		next := max(1, sort.Search(count, func(i int) bool {
 			k, _ := child(page, i)
 			return bytes.Compare(k, key) > 0
@@ -64,7 +62,7 @@ func (t *Tree) Leaf(key []byte) (first, end []byte) {
 	panic(fmt.Errorf("page %d is more than %d branches deep", id, maxDepth))
 }
 
-// child gives the first key and the page number of a branch's child.
+// child returns the first key and the page ID of child i of a branch page.
 func child(page []byte, i int) (key []byte, id uint64) {
 	e := page[headerSize+i*elementSize:]
 	pos, size := binary.NativeEndian.Uint32(e), binary.NativeEndian.Uint32(e[4:])

@@ -10,7 +10,7 @@ import (
 // releases, so the nodes of a cluster that is being upgraded store different bytes. Only an error's
 // code is therefore part of the state that nodes compare.
 
-// maxKeptErrorBytes bounds the text of a stored error, from cluster version 2 on.
+// maxCachedErrorBytes bounds the text of a stored error, from cluster version 2 on.
 const maxCachedErrorBytes = 4 << 10
 
 // errWordingNotComparable excludes a node from one content comparison. Releases of cluster version 1 hash
@@ -18,7 +18,7 @@ const maxCachedErrorBytes = 4 << 10
 var errWordingNotComparable = errs.New(errs.Unavailable,
 	"the content cannot be compared while the cluster is being upgraded and a client session stores an error; try again after the upgrade")
 
-// clipError returns e with as much of its text as fits into maxKeptErrorBytes.
+// truncateError returns e with as much of its text as fits into maxCachedErrorBytes.
 func truncateError(e *errs.Error) *errs.Error {
 	truncated := &errs.Error{Code: e.Code, Message: e.Message}
 	if len(e.Message) > maxCachedErrorBytes {

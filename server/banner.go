@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"text/tabwriter"
 
@@ -12,63 +14,90 @@ import (
 	"nekoq/services/telemetry"
 )
 
+// logStarting logs the version and the components, and warns of settings that are ignored.
+func logStarting(n *node) {
+	plan, err := n.graph.Plan()
+	if err != nil {
+		return // New has reported it
+	}
+
+	var on, off []string
+	for _, p := range plan {
+		if p.Off == "" {
+			on = append(on, p.Name)
+		} else {
+			off = append(off, p.Name+" ("+p.Off+")")
+		}
+	}
+
+	n.log.Info("starting", "version", version, "mode", n.cfg.Mode, "node", n.cfg.Node.ID)
+	n.log.Debug("components", "plan", on, "off", off)
+	for _, warning := range n.settings.loaded().Ignored() {
+		n.log.Warn(warning)
+	}
+}
+
+// banner summarises a started node for its operator.
+type banner struct{ *node }
+
 // bannerLine is one fact of the banner. key is its attribute in a JSON log.
 type bannerLine struct{ label, key, value string }
 
-// printBanner reports where the node listens, once everything has started. A JSON log, or a logger
+// print reports where the node listens, once everything has started. A JSON log, or a logger
 // of the embedding application, gets the same facts as one record.
-func (a *App) printBanner() {
-	if !a.log.Enabled(context.Background(), slog.LevelInfo) {
+func (b banner) print() {
+	if !b.log.Enabled(context.Background(), slog.LevelInfo) {
 		return
 	}
 
-	lines := a.bannerLines()
-	if !a.process || a.deps.Logger != nil || a.cfg.Telemetry.LogFormat == telemetry.FormatJSON {
-		attrs := []any{"version", version, "mode", a.cfg.Mode, "node", a.cfg.Node.ID}
+	lines := b.lines()
+	if !b.ownsProcess || b.deps.Logger != nil || b.cfg.Telemetry.LogFormat == telemetry.FormatJSON {
+		attrs := []any{"version", version, "mode", b.cfg.Mode, "node", b.cfg.Node.ID}
 		for _, l := range lines {
 			attrs = append(attrs, l.key, l.value)
 		}
-		a.log.Info("started", attrs...)
+		b.log.Info("started", attrs...)
 		return
 	}
 
 	mode := "LocalSwitch"
-	if a.cluster() {
-		mode = "cluster node " + a.cfg.Node.ID
+	if b.isCluster() {
+		mode = "cluster node " + b.cfg.Node.ID
 	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "\nNekoQ %s (%s)\n\n", version, mode)
-	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+	var out strings.Builder
+	fmt.Fprintf(&out, "\nNekoQ %s (%s)\n\n", version, mode)
+	w := tabwriter.NewWriter(&out, 0, 0, 2, ' ', 0)
 	for _, l := range lines {
 		fmt.Fprintf(w, "  %s\t%s\n", l.label, l.value)
 	}
 	_ = w.Flush() // a strings.Builder does not fail
-	a.tele.Print(b.String() + "\n")
+	b.telemetry.Print(out.String() + "\n")
 }
 
-func (a *App) bannerLines() []bannerLine {
-	dir := a.dataDir
+func (b banner) lines() []bannerLine {
+	dir := b.dir.Path
 	if abs, err := filepath.Abs(dir); err == nil {
 		dir = abs
 	}
-	if a.temporary {
+	if b.dir.Temporary {
 		dir += " (temporary)"
 	}
 
 	authentication := "enabled"
 	switch {
-	case a.access.IsOff():
+	case b.access.IsOff():
 		authentication = "disabled"
-	case a.cfg.Auth.Required:
+	case b.cfg.Auth.Required:
 		authentication = "required"
 	}
 
-	return append(a.listenerLines(), bannerLine{"Data directory", "data_dir", dir}, bannerLine{"Authentication", "authentication", authentication})
+	return append(b.listenerLines(),
+		bannerLine{"Data directory", "data_dir", dir}, bannerLine{"Authentication", "authentication", authentication})
 }
 
-// listenerLines has one line for each listener that is enabled.
-func (a *App) listenerLines() (lines []bannerLine) {
-	if a.deps.InProcess {
+// listenerLines returns one line for each listener that is enabled.
+func (b banner) listenerLines() (lines []bannerLine) {
+	if b.deps.InProcess {
 		return nil
 	}
 	add := func(label, key, address string, tls bool) {
@@ -80,46 +109,56 @@ func (a *App) listenerLines() (lines []bannerLine) {
 		}
 		lines = append(lines, bannerLine{label, key, address})
 	}
-	hasTLS := func(listener string) bool { return a.tls.Mode(listener) != tlsdoor.Off }
+	hasTLS := func(listener string) bool { return b.certs.TLS.Mode(listener) != tlsdoor.Off }
 
-	if a.cfg.Services.Portal {
-		add("Portal", "portal", a.portalAddress(), false)
+	if b.cfg.Services.Portal {
+		add("Portal", "portal", b.portalAddress(), false)
 	}
-	add("HTTP API", compHTTP, a.HTTPAddr().String(), hasTLS(compHTTP))
-	add("Client port", compNative, a.NativeAddr().String(), hasTLS(compNative))
-	add("etcd", "etcd", a.listenerAddress("etcd", a.cfg.Etcd.Listen), hasTLS("etcd"))
-	add("Consul", "consul", a.listenerAddress("consul", a.cfg.Consul.Listen), hasTLS("consul"))
-	add("gRPC", grpcDoor.name, a.listenerAddress(grpcDoor.name, a.cfg.GRPC.Listen), hasTLS(grpcDoor.name))
-	add("OTLP gRPC", "otlp_grpc", a.listenerAddress(otlpDoor.name, a.cfg.Traces.GRPCListen), hasTLS(grpcDoor.name))
-	add("DNS", "dns", a.listenerAddress("dns", a.cfg.DNS.Listen), false)
-	add("UDP push", "push", a.listenerAddress(pushDoor.name, a.cfg.Push.Listen), false)
+	add("HTTP API", compHTTP, b.http.Addr().String(), hasTLS(compHTTP))
+	add("Client port", compNative, b.clientPort.Addr().String(), hasTLS(compNative))
+	add("etcd", "etcd", b.listenerAddress(compEtcd, b.cfg.Etcd.Listen), hasTLS("etcd"))
+	add("Consul", "consul", b.listenerAddress(compConsul, b.cfg.Consul.Listen), hasTLS("consul"))
+	add("gRPC", compGRPC, b.listenerAddress(compGRPC, b.cfg.GRPC.Listen), hasTLS(compGRPC))
+	add("OTLP gRPC", "otlp_grpc", b.listenerAddress(compOTLP, b.cfg.Traces.GRPCListen), hasTLS(compGRPC))
+	add("DNS", "dns", b.listenerAddress(compDNS, b.cfg.DNS.Listen), false)
+	add("UDP push", "push", b.listenerAddress(compPush, b.cfg.Push.Listen), false)
 
-	nats := a.listenerAddress(natsDoor.name, a.cfg.NATS.Listen)
+	nats := b.listenerAddress(compNATS, b.cfg.NATS.Listen)
 	if nats != "" {
 		add("NATS", "nats", nats, hasTLS("nats"))
-		add("NATS WebSocket", "websocket", a.cfg.WebSocket.Listen, hasTLS("nats"))
-		add("MQTT", "mqtt", a.cfg.MQTT.Listen, hasTLS("nats"))
+		add("NATS WebSocket", "websocket", b.cfg.WebSocket.Listen, hasTLS("nats"))
+		add("MQTT", "mqtt", b.cfg.MQTT.Listen, hasTLS("nats"))
 	}
-	if a.cluster() {
-		add("Node-to-node", "cluster", a.cfg.Cluster.Peer.Listen, !a.insecure())
+	if b.isCluster() {
+		add("Node-to-node", "cluster", b.cfg.Cluster.Peer.Listen, !b.certs.Insecure())
 	}
-	if a.cluster() && nats != "" {
-		add("NATS routes", "nats_routes", a.cfg.NATS.Routes.Listen, !a.insecure())
+	if b.isCluster() && nats != "" {
+		add("NATS routes", "nats_routes", b.cfg.NATS.Routes.Listen, !b.certs.Insecure())
 	}
 	return lines
 }
 
-// listenerAddress is the bound address of a service's listener, or "" if it is disabled. It is the
+// listenerAddress returns the bound address of a service's listener, or "" if it is disabled. It returns the
 // configured address while the port is not open yet, as with NATS in a cluster.
-func (a *App) listenerAddress(name, configured string) string {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	bound, started := a.doorAddrs[name]
-	switch {
-	case !started:
+func (b banner) listenerAddress(name, configured string) string {
+	l := b.catalog.listener(name)
+	if l == nil {
 		return ""
-	case bound == nil:
-		return configured
 	}
-	return bound.String()
+	if bound := l.Addr(); bound != nil {
+		return bound.String()
+	}
+	return configured
+}
+
+// portalAddress returns the URL of the portal for a browser on this machine.
+func (b banner) portalAddress() string {
+	host := b.http.Addr().String()
+	if at, ok := b.http.Addr().(*net.TCPAddr); ok && at.IP.IsUnspecified() {
+		host = net.JoinHostPort("localhost", strconv.Itoa(at.Port))
+	}
+	if b.certs.TLS.Mode(compHTTP) == tlsdoor.Required {
+		return "https://" + host + "/portal/"
+	}
+	return "http://" + host + "/portal/"
 }

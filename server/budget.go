@@ -19,13 +19,13 @@ func requestMemory(cfg *configs.Config) int64 {
 	return max(memory.Detect().Usable()/4, memory.Copies*largest)
 }
 
-// newRequestBudget makes the budget and its metrics.
-func (a *App) newRequestBudget() *memory.Budget {
-	budget := memory.NewBudget(requestMemory(&a.cfg))
-	a.reloads = append(a.reloads, func(cfg *configs.Config) { budget.Resize(requestMemory(cfg)) })
+// newRequestBudget creates the budget and registers its metrics.
+func newRequestBudget(n *node) *memory.Budget {
+	budget := memory.NewBudget(requestMemory(&n.cfg))
 
 	gauge := func(name, help string, value func() int64) {
-		a.tele.Registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) }))
+		opts := prometheus.GaugeOpts{Name: name, Help: help}
+		n.metrics.MustRegister(prometheus.NewGaugeFunc(opts, func() float64 { return float64(value()) }))
 	}
 	gauge("nekoq_memory_limit_bytes", "Memory limit of the process, in bytes.", func() int64 { return memory.Detect().Bytes })
 	gauge("nekoq_request_memory_bytes", "Memory reserved for decoded requests and responses, in bytes.", func() int64 {
@@ -35,8 +35,8 @@ func (a *App) newRequestBudget() *memory.Budget {
 	return budget
 }
 
-// limitHeap sets the soft memory limit of the Go runtime, unless the user has.
-func (a *App) limitHeap() {
+// limitHeap sets the soft memory limit of the Go runtime, unless GOMEMLIMIT is set.
+func limitHeap(n *node) {
 	limit := memory.Detect()
 	if soft := limit.SoftLimit(); soft > 0 && os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(soft)
@@ -46,5 +46,5 @@ func (a *App) limitHeap() {
 	if limit.Source == memory.SourceMachine { // no limit was set
 		level = slog.LevelDebug
 	}
-	a.log.Log(context.Background(), level, "memory limit", "bytes", limit.Bytes, "source", limit.Source, "for_requests", requestMemory(&a.cfg))
+	n.log.Log(context.Background(), level, "memory limit", "bytes", limit.Bytes, "source", limit.Source, "for_requests", requestMemory(&n.cfg))
 }

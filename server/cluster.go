@@ -2,79 +2,105 @@ package server
 
 import (
 	"context"
+	"slices"
 	"strings"
 
-	"nekoq/pipelines"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/wire"
 )
 
-// nodes carries requests to the members that they name. A LocalSwitch has no member but
-// itself.
-type nodes struct{ *App }
+// cluster is the node's view of the membership, and routes requests to other members. It implements
+// operation.Nodes. In LocalSwitch, the node is the only member.
+type cluster struct{ *node }
 
-func (n nodes) Self() string { return n.cfg.Node.ID }
+func (c cluster) Self() string { return c.cfg.Node.ID }
 
 // Others returns the IDs of the other nodes of the cluster.
-func (n nodes) Others() (ids []string) {
-	if n.peers == nil {
+func (c cluster) Others() (ids []string) {
+	if c.peers == nil {
 		return nil
 	}
-	for _, m := range n.peers.Members() {
-		if m.ID != n.Self() {
+	for _, m := range c.peers.Members() {
+		if m.ID != c.Self() {
 			ids = append(ids, m.ID)
 		}
 	}
 	return ids
 }
 
-// Admit refuses new work while this node is in maintenance.
-func (n nodes) Admit(o *operation.Operation) error { return n.maintenance.Admit(o.Name) }
+// Admit rejects new work while this node is in maintenance.
+func (c cluster) Admit(o *operation.Operation) error { return c.maintenance.Admit(o.Name) }
 
-func (n nodes) Call(ctx context.Context, node string, m wire.Method, req []byte) ([]byte, error) {
-	if err := n.checkMember(node); err != nil {
+func (c cluster) Call(ctx context.Context, node string, m wire.Method, req []byte) ([]byte, error) {
+	if err := c.checkMember(node); err != nil {
 		return nil, err
 	}
-	return n.peers.Call(ctx, node, m, req)
+	return c.peers.Call(ctx, node, m, req)
 }
 
-func (n nodes) Stream(ctx context.Context, node string, m wire.Method, req []byte) (*wire.Stream, error) {
-	if err := n.checkMember(node); err != nil {
+func (c cluster) Stream(ctx context.Context, node string, m wire.Method, req []byte) (*wire.Stream, error) {
+	if err := c.checkMember(node); err != nil {
 		return nil, err
 	}
-	return n.peers.Stream(ctx, node, m, req)
+	return c.peers.Stream(ctx, node, m, req)
 }
 
-func (n nodes) checkMember(node string) error {
-	var ids []string
-	for _, m := range n.system.Cluster.Members() {
-		if m.ID == node {
-			return nil
-		}
-		ids = append(ids, m.ID)
+func (c cluster) checkMember(node string) error {
+	ids := c.memberIDs()
+	if slices.Contains(ids, node) {
+		return nil
 	}
 	return errs.New(errs.NotFound, "node: node %q not found; the cluster has %s", node, strings.Join(ids, ", ")).
 		With(errs.Detail{Field: "node", Value: node, Limit: "one of the nodes " + strings.Join(ids, ", ")})
 }
 
-// serveNodes answers the requests that came to another node and name this one, also while this one
-// is in maintenance.
-func (a *App) serveNodes() {
-	if a.peers != nil {
-		gate := operation.NewGate(a.auth, a.pages()).Reach(struct{ operation.Nodes }{nodes{a}})
-		operation.ServeNodes(a.peers.Mux(), gate, a.Operations())
-		if s := Find[*pipelines.Service](a); s != nil {
-			s.ServePeers(a.peers.Mux())
+func (c cluster) memberIDs() (ids []string) {
+	for _, m := range c.system.Cluster.Members() {
+		ids = append(ids, m.ID)
+	}
+	return ids
+}
+
+// id returns the ID of the cluster, or "" in LocalSwitch.
+func (c cluster) id() string {
+	if c.peers == nil {
+		return ""
+	}
+	return c.peers.ClusterID()
+}
+
+// displayID is like id, but returns "localswitch" in LocalSwitch.
+func (c cluster) displayID() string {
+	if c.peers == nil {
+		return "localswitch"
+	}
+	return c.id()
+}
+
+// quorum returns the size of a majority of the voters.
+func (c cluster) quorum() int {
+	if c.peers == nil {
+		return 1
+	}
+	voters := 0
+	for _, m := range c.peers.Members() {
+		if m.Role == "voter" {
+			voters++
 		}
 	}
+	return voters/2 + 1
 }
 
-func (a *App) pages() operation.Pages {
-	return operation.Pages{Default: a.cfg.HTTP.MaxPageSize, Max: a.cfg.HTTP.MaxPageSize}
-}
-
-// newGate makes the gate of a door that is not HTTP.
-func (a *App) newGate() *operation.Gate {
-	return operation.NewGate(a.auth, a.pages()).Reach(nodes{a})
+// rank returns the node's position among the cluster's members, in the order of their IDs.
+func (c cluster) rank() (rank int) {
+	if c.raft == nil {
+		return 0
+	}
+	for _, s := range c.raft.Servers() {
+		if s.ID < c.cfg.Node.ID {
+			rank++
+		}
+	}
+	return rank
 }

@@ -1,61 +1,121 @@
 package server
 
 import (
+	"cmp"
 	"context"
-	"net"
-	"strconv"
+	"strings"
+	"time"
 
-	"nekoq/services/doors/tlsdoor"
+	"nekoq/server/internal/apidoc"
 	"nekoq/services/errs"
-	"nekoq/services/operation"
+	"nekoq/services/httpapi"
+	"nekoq/services/lifecycle"
 )
 
-// startHTTP adds the routes of the services that are on and opens the port.
-func (a *App) startHTTP(ctx context.Context) error {
-	operations := a.Operations()
-	a.mu.Lock()
-	forms := a.forms
-	a.mu.Unlock()
-	a.http.Serve(operations, forms...)
-	a.mountOTLP()
-	a.answerOff()
-	if a.deps.InProcess {
-		return nil
+func newHTTP(n *node) (*httpapi.Server, error) {
+	s, err := httpapi.New(n.cfg.HTTP, httpapi.Deps{
+		Door: n.guard.Door(compHTTP), Auth: n.auth, Identify: n.authn.HTTP, Authorities: n.certs.TLS.Bundle,
+		Nodes: n.cluster, Tasks: n.tasks, Version: version,
+		Ready: n.graph.Ready, ReadyFor: readiness{n}.ofService, Report: readiness{n}.report,
+		Log: n.log, AccessLog: n.telemetry.AccessLog, Tracing: n.telemetry.Tracing, Metrics: n.metrics, Gatherer: n.gatherer,
+	})
+	if err != nil {
+		return nil, err
 	}
-	return a.http.Start(ctx)
+
+	s.UseIdempotency(&n.idempotency)
+	apidoc.Describe(s)
+	return s, nil
 }
 
-// portalAddress is what a browser on this machine opens.
-func (a *App) portalAddress() string {
-	host := a.http.Addr().String()
-	if at, ok := a.http.Addr().(*net.TCPAddr); ok && at.IP.IsUnspecified() {
-		host = net.JoinHostPort("localhost", strconv.Itoa(at.Port))
+func httpComponent(n *node, needs []string) lifecycle.Component {
+	return lifecycle.Component{
+		Name: compHTTP, Needs: needs, Drain: n.http.Drain, Stop: n.http.Stop,
+		Failed: n.http.Failed(), DrainTimeout: n.cfg.HTTP.DrainTimeout + time.Second,
+		Start: func(ctx context.Context) error {
+			addRoutes(n)
+			if n.deps.InProcess {
+				return nil
+			}
+			return n.http.Start(ctx)
+		},
 	}
-	if a.tls.Mode(compHTTP) == tlsdoor.Required {
-		return "https://" + host + "/portal/"
-	}
-	return "http://" + host + "/portal/"
 }
 
-// startNative adds the methods of the services that are on and opens the port.
-func (a *App) startNative(ctx context.Context) error {
-	operation.Serve(a.mux, a.newGate(), a.Operations())
-	return a.native.start(ctx)
-}
+// addRoutes adds the routes of the running services, and makes the paths of disabled ones return service_off.
+func addRoutes(n *node) {
+	n.http.Serve(n.catalog.operations(), n.catalog.forms()...)
+	for _, s := range n.catalog.all() {
+		if s.routes != nil {
+			s.routes(n.http)
+		}
+	}
 
-// answerOff answers for the services that this node does not serve.
-func (a *App) answerOff() {
-	answered := map[string]bool{}
-	for _, s := range a.services {
-		if a.offReason(s.toggle) == "" || answered[s.toggle] {
+	seen := map[string]bool{}
+	for _, s := range n.services {
+		if n.disabledBy(s.toggle) == "" || seen[s.toggle] {
 			continue
 		}
-		answered[s.toggle] = true
-		path := s.path
-		if path == "" {
-			path = "/v1/" + s.toggle
-		}
-		a.http.Off(path, errs.New(errs.ServiceOff, "service %s is disabled on node %s (services.%s = false); use another node, or enable it",
-			s.toggle, a.cfg.Node.ID, s.toggle))
+		seen[s.toggle] = true
+		n.http.Off(cmp.Or(s.path, "/v1/"+s.toggle), errs.New(errs.ServiceOff,
+			"service %s is disabled on node %s (services.%s = false); use another node, or enable it", s.toggle, n.cfg.Node.ID, s.toggle))
 	}
+}
+
+// readiness serves the variants of /readyz.
+type readiness struct{ *node }
+
+// ofService returns nil if the service with the given toggle can serve requests.
+func (r readiness) ofService(ctx context.Context, name string) error {
+	var names []string
+	for _, s := range r.services {
+		if s.toggle == "" || s.name != s.toggle {
+			continue
+		}
+		names = append(names, s.name)
+		if s.name != name {
+			continue
+		}
+
+		if off := r.disabledBy(s.toggle); off != "" {
+			return errs.New(errs.ServiceOff, "service %s is disabled: %s", name, off)
+		}
+		if s.ready == nil {
+			return r.graph.Ready(ctx)
+		}
+
+		for _, c := range r.graph.Snapshot() {
+			if (c.Name == compHTTP || c.Name == name) && c.State != lifecycle.StateReady && c.State != lifecycle.StateStarted {
+				return errs.New(errs.Unavailable, "%s is %s", c.Name, c.State)
+			}
+		}
+		return s.ready(ctx, r.node)
+	}
+
+	return errs.Invalid("service", name, "one of "+strings.Join(names, ", "))
+}
+
+// report returns the body of /readyz?verbose, with one line for each component.
+func (r readiness) report(ctx context.Context) string {
+	var b strings.Builder
+	ready := "ready"
+	if err := r.graph.Ready(ctx); err != nil {
+		ready = "not ready: " + errs.From(err).Message
+	}
+	b.WriteString(ready + "\n")
+
+	for _, s := range r.graph.Snapshot() {
+		b.WriteString(s.Name + ": " + string(s.State))
+		switch {
+		case s.OffReason != "":
+			b.WriteString(" (" + s.OffReason + ")")
+		case s.Error != "":
+			b.WriteString(" (" + s.Error + ")")
+		}
+		if len(s.Needs) > 0 {
+			b.WriteString(", needs " + strings.Join(s.Needs, ", "))
+		}
+		b.WriteByte('\n')
+	}
+	return b.String()
 }

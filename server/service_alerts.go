@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"slices"
 
 	mqapi "nekoq/mq/api"
 	"nekoq/scheduling"
@@ -14,27 +13,25 @@ import (
 
 var alertsService = service{
 	name: "alerts", toggle: "alerts",
-	register: func(reg *state.Registry, _ parts) { alerts.Register(reg) },
-	start: func(_ context.Context, a *App) (running, error) {
+	register: func(reg *state.Registry, _ byType) { alerts.Register(reg) },
+	start: func(_ context.Context, n *node) (running, error) {
 		s := alerts.New(alerts.Deps{
-			Replica: a.replica, Events: a.hub, Auth: a.auth, Owners: a.owners(), Keys: a.keys, Outgoing: a.outgoing,
-			Topics: topicsForAlerts{a}, Conditions: a.alertConditions,
-			Clock: a.clock, Logger: a.log, Metrics: a.onScrape,
-		}, a.cfg.Alerts)
-		return running{instance: s, operations: s.Operations(), finders: s.Finders(), subjects: s.Subjects(), rules: s.Rules(), reseal: s.Reseal}, nil
+			Replica: n.replica, Events: n.hub, Auth: n.auth, Owners: n.owners, Keys: n.keys, Outgoing: n.outgoing,
+			Topics: topicsForAlerts{n}, Conditions: n.catalog.conditions,
+			Clock: n.clock, Logger: n.log, Metrics: n.scrapeMetrics,
+		}, n.cfg.Alerts)
+		return running{
+			instance: s, operations: s.Operations(), finders: s.Finders(), subjects: s.Subjects(), rules: s.Rules(),
+			reseal: s.Reseal,
+		}, nil
 	},
 }
 
-func (a *App) alertConditions() []alerts.Condition {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return slices.Clone(a.conditions)
-}
-
-type topicsForAlerts struct{ app *App }
+// topicsForAlerts sends notifications to the topics of the mq service.
+type topicsForAlerts struct{ *node }
 
 func (t topicsForAlerts) Check(ctx context.Context, topic string) error {
-	s, err := t.app.messaging()
+	s, err := requireMQ(t.node)
 	if err == nil {
 		_, err = s.GetTopic(ctx, &mqapi.GetTopicRequest{Topic: topic})
 	}
@@ -45,5 +42,5 @@ func (t topicsForAlerts) Check(ctx context.Context, topic string) error {
 }
 
 func (t topicsForAlerts) Publish(ctx context.Context, topic string, n notify.Notification) error {
-	return t.app.publishForJobs(ctx, &scheduling.Message{Topic: topic, Key: n.RoutingKey, ID: n.ID, Content: n.Body})
+	return schedulingWiring(t).publish(ctx, &scheduling.Message{Topic: topic, Key: n.RoutingKey, ID: n.ID, Content: n.Body})
 }

@@ -11,16 +11,19 @@ import (
 
 var areasService = service{
 	name: "areas", toggle: "warehouse",
-	register: func(reg *state.Registry, shared parts) {
+	register: func(reg *state.Registry, shared byType) {
 		registered := areas.Register(reg)
-		registered.OnShape(access.AreasReshaped) // rules name areas
-		shared.provide(registered)
+		registered.OnShape(access.AreasReshaped) // permission rules refer to areas
+		shared.put(registered)
 	},
-	start: func(_ context.Context, a *App) (running, error) {
-		s, err := areas.New(areas.Deps{Replica: a.replica, Events: a.hub, Auth: a.auth, Logger: a.log}, a.cfg.Areas)
+	start: func(_ context.Context, n *node) (running, error) {
+		s, err := areas.New(areas.Deps{Replica: n.replica, Events: n.hub, Auth: n.auth, Logger: n.log}, n.cfg.Areas)
 		if err != nil {
 			return running{}, err
 		}
-		return running{instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Areas) }, operations: s.Operations(), subjects: s.Subjects(), finders: s.Finders()}, nil
+		return running{
+			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Areas) }, operations: s.Operations(),
+			subjects: s.Subjects(), finders: s.Finders(),
+		}, nil
 	},
 }

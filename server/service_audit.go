@@ -11,12 +11,12 @@ import (
 
 var auditService = service{
 	name:     "audit",
-	register: func(reg *state.Registry, _ parts) { audit.Register(reg) },
-	start: func(_ context.Context, a *App) (running, error) {
-		s := audit.New(audit.Deps{Replica: a.replica, Clock: a.clock, Logger: a.log}, a.cfg.Audit)
-		a.access.OnNoted(s.Note)
+	register: func(reg *state.Registry, _ byType) { audit.Register(reg) },
+	start: func(_ context.Context, n *node) (running, error) {
+		s := audit.New(audit.Deps{Replica: n.replica, Clock: n.clock, Logger: n.log}, n.cfg.Audit)
+		n.access.OnNoted(s.Note)
 
-		// It ends before the replica does, so that what was seen last is written.
+		// The loop ends in the drain, while the replica can still store the last records.
 		ctx, cancel := context.WithCancel(context.Background())
 		done := make(chan struct{})
 		go func() {

@@ -2,10 +2,9 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"io"
-	"log/slog"
-	"os"
-	"path/filepath"
+	"time"
 
 	"nekoq/configs"
 	"nekoq/hosts"
@@ -14,135 +13,115 @@ import (
 	"nekoq/services/backup/api"
 	"nekoq/services/backup/rest"
 	"nekoq/services/errs"
-	"nekoq/services/lease"
 	"nekoq/services/lifecycle"
-	"nekoq/services/peer"
-	"nekoq/services/peer/trust"
-	"nekoq/services/replica/raftnode"
-	"nekoq/services/seal"
-	"nekoq/services/state"
+	"nekoq/services/replica"
 )
 
-// backupService takes backups of this node. Checking and restoring them needs no server: see
-// VerifyBackup and RestoreBackup.
+// backupService takes backups of this node. VerifyBackup and RestoreBackup work without a running node.
 var backupService = service{
-	name:     "backup",
-	register: func(*state.Registry, parts) {},
-	start: func(_ context.Context, a *App) (running, error) {
-		sources := backupSources{a}
+	name: "backup",
+	start: func(_ context.Context, n *node) (running, error) {
+		sources := backupSources{n}
 		s := backup.New(backup.Deps{
-			Replica: a.replica, Machine: a.machine, Disk: a.disk, Clock: a.clock, Logger: a.log, Describe: a.describeBackup,
-			Streams: sources.streams, Packages: sources.packages, OutOfReach: sources.outOfReach, Nodes: nodes{a},
-		}, a.cfg.Backup)
-		a.onScrape.MustRegister(s.Collector())
+			Replica: n.replica, Machine: n.machine, Disk: n.disk, Clock: n.clock, Logger: n.log, Describe: sources.describe,
+			Streams: sources.streams, Packages: sources.packages, OutOfReach: sources.outOfReach, Nodes: n.cluster,
+		}, n.cfg.Backup)
+		n.scrapeMetrics.MustRegister(s.Collector())
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Backup) }, operations: s.Operations(), forms: rest.Forms(),
 			rules: s.Rules(), conditions: s.Conditions(), drain: s.Drain,
 		}, nil
 	},
+	// The schedule starts after the listeners, because an earlier backup would miss packages and streams.
+	late: func(n *node, after stages) lifecycle.Component {
+		return lifecycle.Component{
+			Name: "backup-schedule", Needs: append([]string{compNative}, after.listeners...),
+			Start: func(context.Context) error {
+				instance[*backup.Service](n).Start()
+				return nil
+			},
+		}
+	},
 }
 
-// addBackupSchedule starts the scheduled backups after the services and listeners in needs. An earlier
-// backup would miss their packages and streams.
-func (a *App) addBackupSchedule(needs []string) {
-	a.graph.Add(lifecycle.Component{Name: "backup-schedule", Needs: needs, Start: func(context.Context) error {
-		Find[*backup.Service](a).Start()
+// backupSources finds the data that a backup needs beside the state.
+type backupSources struct{ *node }
+
+func (s backupSources) describe(m *api.Manifest) {
+	m.ClusterID, m.NodeID, m.Software = s.cluster.displayID(), s.cfg.Node.ID, version
+	for _, k := range s.keys.Keys() {
+		m.ClusterKeys = append(m.ClusterKeys, k.ID())
+	}
+}
+
+// natsOff names the setting that disables the NATS listener, or returns "".
+func (s backupSources) natsOff() string {
+	if s.cfg.NATS.Listen == "" {
+		return `mq.nats.listen = ""`
+	}
+	return s.disabledBy("mq")
+}
+
+func (s backupSources) streams() backup.Streams {
+	if s.natsOff() != "" {
 		return nil
-	}})
+	}
+	return s
 }
 
-func (a *App) describeBackup(m *api.Manifest) {
-	m.ClusterID, m.NodeID, m.Software = "localswitch", a.cfg.Node.ID, version
-	if a.peers != nil {
-		m.ClusterID = a.peers.ClusterID()
+func (s backupSources) ListStreams(ctx context.Context) ([]api.Stream, []string, error) {
+	d := instance[*broker.Door](s.node)
+	if d == nil {
+		return nil, nil, errs.New(errs.Unavailable, "the NATS listener has not started yet")
 	}
-	keys := Find[*seal.Keyring](a)
-	if k := Find[*trust.Keeper](a); k != nil && keys == nil {
-		keys = k.Keys()
-	}
-	if keys != nil {
-		for _, k := range keys.Keys() {
-			m.ClusterKeys = append(m.ClusterKeys, k.ID())
-		}
-	}
+	return d.ListStreams(ctx)
 }
 
-// backupFiles is what works on backups without a server.
-func backupFiles(log io.Writer, report func(done, total int64)) *backup.Files {
-	if report == nil {
-		report = func(int64, int64) {}
-	}
-	of := tablesOfServices()
-	return &backup.Files{
-		Registry: newRegistry(services), Report: report, RestorePackage: hosts.RestorePackage,
-		ServiceOf: func(table string) string { return of[table] },
-		OpenStreams: func(dataDir string) (backup.StreamFolder, error) {
-			f, err := broker.OpenFolder(dataDir, slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelError})))
-			if err != nil {
-				return nil, err
-			}
-			return f, nil
-		},
-	}
+func (s backupSources) SaveStream(ctx context.Context, name string, begin func([]byte) error, content io.Writer) error {
+	return instance[*broker.Door](s.node).SaveStream(ctx, name, begin, content)
 }
 
-// tablesOfServices gives the service of each table.
-func tablesOfServices() map[string]string {
-	of, reg := map[string]string{}, state.NewRegistry()
-	note := func(service string) {
-		for _, t := range reg.Tables() {
-			if of[t.Name] == "" {
-				of[t.Name] = service
-			}
-		}
-	}
-
-	note("clients")
-	peer.Register(reg)
-	note("cluster")
-	shared := parts{}
-	shared.provide(lease.Register(reg))
-	note("leases")
-	for _, s := range services {
-		s.register(reg, shared)
-		note(s.name)
-	}
-	return of
-}
-
-// VerifyBackup checks a backup as a whole: each byte, and that its state can be opened, which is done
-// in a folder below scratch. log takes what the parts of the program say.
-func VerifyBackup(ctx context.Context, in io.Reader, scratch string, log io.Writer, report func(done, total int64)) (*api.Checked, error) {
-	return backupFiles(log, report).Verify(ctx, in, scratch)
-}
-
-// RestoreBackup puts a backup into an empty data folder.
-func RestoreBackup(ctx context.Context, in io.Reader, dataDir string, log io.Writer, report func(done, total int64)) (*api.Restored, error) {
-	return backupFiles(log, report).Restore(ctx, in, dataDir)
-}
-
-// checkFinished refuses a folder in which a restore or a recovery was cut off.
-func checkFinished(dataDir string) error {
-	if _, err := os.Stat(filepath.Join(dataDir, backup.Unfinished)); err == nil {
-		return errs.New(errs.Conflict, "%[1]s contains an unfinished restore: run `nekoq restore FILE --data-dir %[1]s` again, or remove %[2]s to start with an empty directory", dataDir, backup.Unfinished)
-	}
-	if _, err := os.Stat(filepath.Join(dataDir, recoveryFile)); err == nil {
-		return errs.New(errs.Conflict, "%s contains an unfinished recovery: run `nekoq cluster recover` again with the same settings", dataDir)
+func (s backupSources) packages() backup.Packages {
+	if service := instance[*hosts.Service](s.node); service != nil {
+		return service.Packages()
 	}
 	return nil
 }
 
-// checkNotOldCluster refuses a restored state beside the secrets of an old node. It would begin a second
-// cluster with the id and the authority of the old one.
-func checkNotOldCluster(dataDir string) error {
-	has := func(name string) bool {
-		_, err := os.Stat(filepath.Join(dataDir, name))
-		return err == nil
+// outOfReach describes the data that this node cannot back up because it does not serve it.
+func (s backupSources) outOfReach(ctx context.Context, withStreams bool) (all []string, _ error) {
+	node := s.cfg.Node.ID
+	if off := s.disabledBy("hosts"); off != "" {
+		view, _, err := s.replica.View(ctx, replica.Stale)
+		if err != nil {
+			return nil, err
+		}
+		if hosts.HasRecentPackages(view) {
+			all = append(all, fmt.Sprintf("the packages of apps, because node %s has %s", node, off))
+		}
+		view.Release()
+	}
+	if !withStreams {
+		return all, nil
 	}
 
-	old := trust.ClusterOf(dataDir)
-	if old == "" || !has("state.db") || has(peer.IdentityFile) || has(raftnode.FolderName) {
-		return nil
+	if off := s.natsOff(); off != "" && (broker.HasStreams(s.dir.Path) || s.othersServeNATS(ctx)) {
+		all = append(all, fmt.Sprintf("all JetStream streams, because node %s has %s", node, off))
 	}
-	return errs.New(errs.Conflict, "%[1]s contains restored data and the certificates of the old cluster %[2]s: move the old nekoq.toml away and create a new cluster with `nekoq cluster init --data-dir %[1]s`, which keeps the data and the cluster key", dataDir, old)
+	if d := instance[*broker.Door](s.node); d != nil && d.HasUnmovedStreams() {
+		all = append(all, fmt.Sprintf("the JetStream streams that node %s has yet to move into the cluster", node))
+	}
+	return all, nil
+}
+
+func (s backupSources) othersServeNATS(ctx context.Context) bool {
+	for _, node := range s.cluster.Others() {
+		ctx, cancel := context.WithTimeout(replica.AsNode(ctx, "backup"), 2*time.Second)
+		_, err := natsCluster(s).Ask(ctx, node)
+		cancel()
+		if err == nil {
+			return true
+		}
+	}
+	return false
 }

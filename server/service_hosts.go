@@ -8,6 +8,8 @@ import (
 	"nekoq/hosts/api"
 	"nekoq/hosts/rest"
 	"nekoq/hosts/uplink"
+	"nekoq/naming"
+	"nekoq/server/internal/endpoints"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/reseal"
@@ -20,38 +22,42 @@ import (
 
 var hostsService = service{
 	name: "hosts", toggle: "hosts", needs: []string{compSystem},
-	register: func(reg *state.Registry, shared parts) { hosts.Register(reg, find[*areas.Registered](shared)) },
+	register: func(reg *state.Registry, shared byType) { hosts.Register(reg, mustGet[*areas.Registered](shared)) },
 	start:    startHosts,
 }
 
-func startHosts(_ context.Context, a *App) (running, error) {
+func startHosts(_ context.Context, n *node) (running, error) {
+	w := hostsWiring{n}
+	resolver := &endpoints.Resolver{
+		Config: &n.cfg, Addr: n.clientPort.Addr, Peers: n.peers, TLS: n.certs.TLS, Auth: n.auth, InProcess: n.deps.InProcess,
+	}
 	s, err := hosts.New(hosts.Deps{
 		Platform: hosts.Platform{
-			Replica: a.replica, Events: a.hub, Nodes: nodes{a}, Areas: func() hosts.Areas { return areas.Present(a.replica) },
-			Auth: a.auth, Owners: a.owners(), Dir: hosts.Dir(a.dataDir), Disk: a.disk, Clock: a.clock, Logger: a.log, Metrics: a.tele.Registry,
+			Replica: n.replica, Events: n.hub, Nodes: n.cluster, Areas: func() hosts.Areas { return areas.Present(n.replica) },
+			Auth: n.auth, Owners: n.owners, Dir: hosts.Dir(n.dir.Path), Disk: n.disk, Clock: n.clock, Logger: n.log, Metrics: n.metrics,
 		},
 		Apps: hosts.AppDeps{
-			Keys: a.keys, IssueToken: a.access.IssueAppToken,
-			LookupConfig: a.lookupConfig, ConfigTopic: watch.TopicConfig, AreaTopic: areas.Topic,
+			Keys: n.keys, IssueToken: n.access.IssueAppToken,
+			LookupConfig: w.lookupConfig, ConfigTopic: watch.TopicConfig, AreaTopic: areas.Topic,
 		},
-		Room:       a.disk.Check,
-		Deregister: a.deregisterHost,
-		Endpoints:  a.agentEndpoints,
-		Disconnect: func(matches func(auth.Principal) bool) { a.native.server.Reconnect(matches) },
-	}, a.cfg.Hosts)
+		Room:       n.disk.Check,
+		Deregister: w.deregister,
+		Endpoints:  resolver.ForToken,
+		Disconnect: func(matches func(auth.Principal) bool) { n.clientPort.Reconnect(matches) },
+	}, n.cfg.Hosts)
 	if err != nil {
 		return running{}, err
 	}
 
 	link := uplink.New(uplink.Deps{
-		Deps: s.Platform(), Commands: s, Keys: a.keys, Version: version,
+		Deps: s.Platform(), Commands: s, Keys: n.keys, Version: version,
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
-			return a.outgoing.Dial(ctx, "tcp", address)
+			return n.outgoing.Dial(ctx, "tcp", address)
 		},
 	})
 
-	a.access.UseHosts(s)
-	operations := append(s.Operations(), api.GetEndpoints.Do(a.getAgentEndpoints))
+	n.access.UseHosts(s)
+	operations := append(s.Operations(), api.GetEndpoints.Do(resolver.Get))
 	return running{
 		instance: s, operations: append(operations, link.Operations()...), forms: rest.Forms(), drain: s.Drain,
 		finders: s.Finders(), rules: s.Rules(), conditions: s.Conditions(), subjects: s.Subjects(), reseal: resealBoth(s.Reseal, link.Reseal),
@@ -73,11 +79,35 @@ func resealBoth(first, second reseal.Source) reseal.Source {
 	}
 }
 
+type hostsWiring struct{ *node }
+
+// service returns the hosts service, or an error if it is disabled or has not started.
+func (w hostsWiring) service() (*hosts.Service, error) {
+	if off := w.disabledBy("hosts"); off != "" {
+		return nil, errs.New(errs.ServiceOff, "service hosts is disabled on this node (%s)", off)
+	}
+	if s := instance[*hosts.Service](w.node); s != nil {
+		return s, nil
+	}
+	return nil, errs.New(errs.Unavailable, "the node is starting")
+}
+
+func (w hostsWiring) authenticate(ctx context.Context, key api.HostKey, addr string) (auth.Principal, error) {
+	s, err := w.service()
+	if err != nil {
+		return auth.Principal{}, err
+	}
+	return s.Authenticate(ctx, key, addr)
+}
+
 // lookupConfig reads a configuration item for an app.
-func (a *App) lookupConfig(ctx context.Context, view *state.View, area, group, key string, allow func(auth.Demand) error) (hosts.ConfigValue, error) {
-	s := Find[*config.Service](a)
+func (w hostsWiring) lookupConfig(
+	ctx context.Context, view *state.View, area, group, key string, allow func(auth.Demand) error,
+) (hosts.ConfigValue, error) {
+	s := instance[*config.Service](w.node)
 	if s == nil {
-		return hosts.ConfigValue{}, errs.New(errs.ServiceOff, "env: ${%s/%s} needs the service warehouse, which is disabled on this node (services.warehouse)", group, key)
+		return hosts.ConfigValue{}, errs.New(errs.ServiceOff, "env: ${%s/%s} needs the service warehouse, "+
+			"which is disabled on this node (services.warehouse)", group, key)
 	}
 	v, err := s.Lookup(ctx, view, configapi.Address{Area: area, Group: group, Key: key}, allow)
 	if err != nil {
@@ -86,14 +116,9 @@ func (a *App) lookupConfig(ctx context.Context, view *state.View, area, group, k
 	return hosts.ConfigValue{Bytes: v.Bytes, Revision: v.Revision, Hash: v.Hash, Secret: v.Secret}, nil
 }
 
-// authenticateHost verifies a host key. Only the client port accepts one.
-func (a *App) authenticateHost(ctx context.Context, key api.HostKey, addr string) (auth.Principal, error) {
-	if off := a.offReason("hosts"); off != "" {
-		return auth.Principal{}, errs.New(errs.ServiceOff, "service hosts is disabled on this node (%s)", off)
+// deregister takes a removed host out of discovery.
+func (w hostsWiring) deregister(ctx context.Context, host string) {
+	if s := instance[*naming.Service](w.node); s != nil {
+		s.DeregisterHost(ctx, host)
 	}
-	s := Find[*hosts.Service](a)
-	if s == nil {
-		return auth.Principal{}, errs.New(errs.Unavailable, "the node is starting")
-	}
-	return s.Authenticate(ctx, key, addr)
 }

@@ -3,45 +3,54 @@ package server
 import (
 	"context"
 
-	"nekoq/scheduling"
 	"nekoq/server/system"
 	"nekoq/services/auth"
+	"nekoq/services/lifecycle"
 	"nekoq/services/maintenance"
 	peerapi "nekoq/services/peer/api"
 	"nekoq/services/state"
 )
 
+const compMaintenance = "maintenance"
+
 var maintenanceService = service{
-	name: "maintenance", needs: []string{compSystem},
-	register: func(reg *state.Registry, _ parts) { maintenance.Register(reg) },
-	start: func(ctx context.Context, a *App) (running, error) {
-		m := a.maintenance
-		m.Attach(ctx, maintenance.Deps{Replica: a.replica, Events: a.hub, Cluster: a.system.Cluster, Rest: a.rest, Log: a.log})
+	name: compMaintenance, needs: []string{compSystem},
+	register: func(reg *state.Registry, _ byType) { maintenance.Register(reg) },
+	start: func(ctx context.Context, n *node) (running, error) {
+		m := n.maintenance
+		m.Attach(ctx, maintenance.Deps{
+			Replica: n.replica, Events: n.hub, Cluster: n.system.Cluster, Rest: maintenanceWiring{n}.changed, Log: n.log,
+		})
 		return running{operations: m.Operations(), rules: m.Rules(), drain: m.Stop}, nil
+	},
+	late: func(n *node, _ stages) lifecycle.Component {
+		return lifecycle.Component{
+			Name: "admission", Needs: []string{compMaintenance, compConsensus}, Start: n.maintenance.Start, Ready: n.maintenance.Ready,
+		}
 	},
 }
 
-// rest is told when this node takes no new work any more, and when it does again.
-func (a *App) rest(on bool) {
-	if s := Find[*scheduling.Service](a); s != nil {
-		s.Rest(on)
+type maintenanceWiring struct{ *node }
+
+// changed is called when this node enters or leaves maintenance.
+func (w maintenanceWiring) changed(on bool) {
+	for _, s := range w.catalog.all() {
+		if s.onMaintenance != nil {
+			s.onMaintenance(on)
+		}
 	}
-	if on { // clients of the native door go elsewhere by themselves
-		a.native.server.Reconnect(func(auth.Principal) bool { return true })
-	}
-	select {
-	case a.rested <- struct{}{}:
-	default:
+	if on { // the clients choose another node when they reconnect
+		w.clientPort.Reconnect(func(auth.Principal) bool { return true })
 	}
 }
 
-// maintained is the membership with what is known of maintenance.
-type maintained struct {
+// withMaintenance marks the nodes that are in maintenance in the cluster's status.
+type withMaintenance struct {
 	system.Cluster
 	maintenance *maintenance.Service
 }
 
-func (m maintained) Status(ctx context.Context) (peerapi.Cluster, error) {
+func (m withMaintenance) Status(ctx context.Context) (peerapi.Cluster, error) {
 	status, err := m.Cluster.Status(ctx)
 	m.maintenance.Mark(ctx, &status)
 	return status, err

@@ -2,18 +2,36 @@ package server
 
 import (
 	"context"
+	"crypto/tls"
 
 	"nekoq/configs"
 	"nekoq/mq"
+	"nekoq/mq/api"
+	"nekoq/mq/broker"
+	"nekoq/mq/grpcapi"
 	"nekoq/mq/rest"
+	"nekoq/server/internal/clientlist"
+	"nekoq/server/system"
+	"nekoq/services/errs"
+	"nekoq/services/grpclistener"
+	"nekoq/services/operation"
+	peerapi "nekoq/services/peer/api"
 	"nekoq/services/state"
+)
+
+const (
+	compNATS = "nats"
+	compGRPC = grpclistener.Name
 )
 
 var mqService = service{
 	name: "mq", toggle: "mq", needs: []string{compLease},
-	register: func(reg *state.Registry, _ parts) { mq.Register(reg) },
-	start: func(_ context.Context, a *App) (running, error) {
-		s, err := mq.New(mq.Deps{Replica: a.replica, Events: a.hub, Leases: a.leases, Owners: a.owners(), Keys: a.keys, Outgoing: a.outgoing, Clock: a.clock, Logger: a.log, Metrics: a.onScrape, Peers: nodes{a}}, a.cfg.MQ)
+	register: func(reg *state.Registry, _ byType) { mq.Register(reg) },
+	start: func(_ context.Context, n *node) (running, error) {
+		s, err := mq.New(mq.Deps{
+			Replica: n.replica, Events: n.hub, Leases: n.leases, Owners: n.owners, Keys: n.keys, Outgoing: n.outgoing,
+			Clock: n.clock, Logger: n.log, Metrics: n.scrapeMetrics, Peers: n.cluster,
+		}, n.cfg.MQ)
 		if err != nil {
 			return running{}, err
 		}
@@ -23,5 +41,67 @@ var mqService = service{
 			finders: s.Finders(), subjects: s.Subjects(), rules: s.Rules(), conditions: s.Conditions(), reseal: s.Reseal,
 		}, nil
 	},
-	doors: []door{natsDoor, grpcDoor},
+	listeners: func(n *node) []listener {
+		w := mqWiring{n}
+		return []listener{{
+			name: compGRPC, setting: "mq.grpc.listen", address: n.cfg.GRPC.Listen,
+			start: w.startGRPC, needsPort: true, drainTimeout: grpclistener.DrainTimeout,
+			clients: func() system.Connections { return clientlist.Of(compGRPC, instance[*grpcapi.Listener](n)) },
+		}, {
+			name: compNATS, setting: "mq.nats.listen", address: n.cfg.NATS.Listen,
+			start: w.startNATS, needsSockets: true, drainTimeout: n.cfg.NATS.DrainTimeout,
+			ready:   func(ctx context.Context) error { return instance[*broker.Door](n).Ready(ctx) },
+			clients: func() system.Connections { return clientlist.OfNATS(instance[*broker.Door](n)) },
+		}}
+	},
+}
+
+// requireMQ returns the mq service for another service that needs topics or queues.
+func requireMQ(n *node) (*mq.Service, error) {
+	if s := instance[*mq.Service](n); s != nil {
+		return s, nil
+	}
+	return nil, errs.New(errs.ServiceOff, "topics and queues need the service mq, which is disabled on this node (services.mq)")
+}
+
+type mqWiring struct{ *node }
+
+func (w mqWiring) startGRPC(context.Context) (runningListener, error) {
+	deps := grpcapi.Deps{Deps: grpcDeps(w.node), Gate: w.newGate(), Operations: w.catalog.operations(), Metrics: w.metrics}
+	return grpcapi.Start(deps, w.cfg.GRPC)
+}
+
+func (w mqWiring) startNATS(ctx context.Context) (runningListener, error) {
+	deps := broker.Deps{
+		NodeID: w.cfg.Node.ID, Service: instance[*mq.Service](w.node), Events: w.hub, Auth: w.auth,
+		Identify: w.access.Identify, TLS: w.certs.TLS, ByCertificate: w.authn.ByCertificate,
+		Folder: w.dir.Join(broker.FolderName), Disk: w.disk, Temporary: w.dir.Temporary,
+		MQTT: w.cfg.MQTT, WebSocket: w.cfg.WebSocket, MaxPayload: w.cfg.MQ.MaxMessageBytes, InProcess: w.deps.InProcess,
+		Door: w.guard.Door("nats"), Clock: w.clock, Logger: w.log, Metrics: w.metrics,
+	}
+	if w.isCluster() {
+		deps.Cluster = natsCluster(w)
+	}
+	d, err := broker.New(deps, w.cfg.NATS)
+	if err != nil {
+		return nil, err
+	}
+
+	w.catalog.add(running{rules: d.Rules()})
+	return d, d.Start(ctx)
+}
+
+// natsCluster gives the NATS listener the membership, from which it builds its routes.
+type natsCluster struct{ *node }
+
+func (c natsCluster) ID() string                { return c.peers.ClusterID() }
+func (c natsCluster) Members() []peerapi.Member { return c.peers.Members() }
+func (c natsCluster) WasRemoved(id string) bool { return c.peers.WasRemoved(id) }
+
+// Secure returns the TLS configuration of the routes, or nil if they use none.
+func (c natsCluster) Secure() *tls.Config { return c.peers.RouteTLS() }
+
+// Ask returns the status of another node's NATS listener.
+func (c natsCluster) Ask(ctx context.Context, node string) (*api.NATS, error) {
+	return operation.CallNode(ctx, c.cluster, node, &api.GetNATS, &api.NATSRequest{OnNode: operation.OnNode{Node: node}})
 }

@@ -1,14 +1,34 @@
 package server
 
 import (
+	"cmp"
 	"context"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
 	"time"
 
 	"nekoq/configs"
+	"nekoq/hosts"
 	"nekoq/naming"
+	"nekoq/naming/api"
+	"nekoq/naming/dns"
+	"nekoq/naming/push"
 	"nekoq/naming/rest"
+	"nekoq/server/consul"
+	"nekoq/services/auth"
+	"nekoq/services/lifecycle"
+	"nekoq/services/operation"
 	"nekoq/services/state"
 	"nekoq/warehouse/areas"
+)
+
+const (
+	compDNS    = "dns"
+	compConsul = "consul"
+	compPush   = "push"
 )
 
 var namingService = service{
@@ -16,25 +36,251 @@ var namingService = service{
 	// Draining saves the instances, which may fill half of the memory.
 	drainTimeout: 2 * time.Minute,
 
-	register: func(reg *state.Registry, _ parts) { naming.Register(reg) },
-	ready:    func(ctx context.Context, a *App) error { return Find[*naming.Service](a).Ready(ctx) },
-	start: func(ctx context.Context, a *App) (running, error) {
+	register: func(reg *state.Registry, _ byType) { naming.Register(reg) },
+	ready:    func(ctx context.Context, n *node) error { return instance[*naming.Service](n).Ready(ctx) },
+	start: func(ctx context.Context, n *node) (running, error) {
 		deps := naming.Deps{
-			NodeID: a.cfg.Node.ID, Replica: a.replica, Events: a.hub, Clock: a.clock, Logger: a.log, Metrics: a.tele.Registry, Folder: a.dataDir, Disk: a.disk,
-			Levels: func(area string) []string { return areas.Present(a.replica).Levels(area) }, AreaTopic: areas.Topic, Outgoing: a.outgoing, Auth: a.auth,
-			Hosts: hostsForDiscovery{a},
+			NodeID: n.cfg.Node.ID, Replica: n.replica, Events: n.hub, Clock: n.clock, Logger: n.log, Metrics: n.metrics,
+			Folder: n.dir.Path, Disk: n.disk,
+			Levels: func(area string) []string { return areas.Present(n.replica).Levels(area) }, AreaTopic: areas.Topic,
+			Outgoing: n.outgoing, Auth: n.auth,
+			Hosts: hostsForDiscovery{n},
 		}
-		if a.peers != nil {
-			deps.Peers, deps.PeerCalls = a.peers, a.peers.Mux()
+		if n.peers != nil {
+			deps.Peers, deps.PeerCalls = n.peers, n.peers.Mux()
 		}
-		s, err := naming.New(deps, a.cfg.Naming)
+		s, err := naming.New(deps, n.cfg.Naming)
 		if err != nil {
 			return running{}, err
 		}
 		return running{
-			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Naming) }, operations: s.Operations(), forms: rest.Forms(), drain: s.Drain,
+			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Naming) }, operations: s.Operations(),
+			forms: rest.Forms(), drain: s.Drain,
 			finders: s.Finders(), subjects: s.Subjects(), rules: s.Rules(),
 		}, s.Start(ctx)
 	},
-	doors: []door{dnsDoor, consulDoor, pushDoor},
+	// These listeners serve discovery from this node's memory, so they need no leader.
+	listeners: func(n *node) []listener {
+		w := namingWiring{n}
+		return []listener{{
+			name: compDNS, setting: "naming.dns.listen", address: n.cfg.DNS.Listen,
+			start: w.startDNS, needsSockets: true, drainTimeout: 2 * time.Second,
+		}, {
+			name: compConsul, setting: "consul.listen", address: n.cfg.Consul.Listen,
+			start: w.startConsul, drainTimeout: n.cfg.Consul.DrainTimeout,
+		}, {
+			name: compPush, setting: "naming.push.listen", address: n.cfg.Push.Listen,
+			start: w.startPush, needsSockets: true, drainTimeout: time.Second,
+		}}
+	},
+	late: announceComponent,
+}
+
+type namingWiring struct{ *node }
+
+func (w namingWiring) startDNS(ctx context.Context) (runningListener, error) {
+	gate, all := w.newGate(), w.catalog.operations()
+	d, err := dns.New(dns.Deps{
+		Discovery: dnsDiscovery{
+			Service: instance[*naming.Service](w.node),
+			query:   operation.Typed(gate, &api.Query, operationOf(all, api.Query.Name)),
+			list:    operation.Typed(gate, &api.List, operationOf(all, api.List.Name)),
+		},
+		Datacenter: w.cfg.Consul.Datacenter, Areas: w.areaNames, Auth: w.auth, Door: w.guard.Door("dns"), Clock: w.clock,
+		Logger: w.log, Metrics: w.metrics,
+	}, w.cfg.DNS)
+	if err != nil || w.deps.InProcess {
+		return d, err
+	}
+	return d, d.Start(ctx)
+}
+
+// areaNames yields the areas that this node knows.
+func (w namingWiring) areaNames(yield func(string) bool) { areas.Present(w.replica).Names(yield) }
+
+func (w namingWiring) startConsul(ctx context.Context) (runningListener, error) {
+	discovery := instance[*naming.Service](w.node)
+	d, err := consul.New(consul.Deps{
+		Gate: w.newGate(), Operations: w.catalog.operations(), Clients: discovery.ClientInstances, HasArea: discovery.HasArea,
+		Members:  w.consulMembers,
+		Identify: w.access.Identify, ByCertificate: w.authn.ByCertificate, Auth: w.auth,
+		Version: version, Door: w.guard.Door("consul"), Clock: w.clock, Logger: w.log,
+	}, w.cfg.Consul)
+	if err != nil || w.deps.InProcess {
+		return d, err
+	}
+	return d, d.Start(ctx)
+}
+
+// consulMembers returns the nodes, which Consul's clients see as its servers.
+func (w namingWiring) consulMembers() []consul.Member {
+	if !w.isCluster() {
+		return []consul.Member{{ID: w.cfg.Node.ID, Address: "127.0.0.1", Leads: true}}
+	}
+	var out []consul.Member
+	leader, _ := w.raft.Leader()
+	for _, m := range w.peers.Members() {
+		host, _, _ := net.SplitHostPort(m.Address)
+		out = append(out, consul.Member{ID: m.ID, Address: host, Leads: m.ID == leader})
+	}
+	return out
+}
+
+func (w namingWiring) startPush(context.Context) (runningListener, error) {
+	return push.Start(push.Deps{Service: instance[*naming.Service](w.node), Auth: w.auth}, w.cfg.Push)
+}
+
+// dnsDiscovery sends the DNS listener's lookups through the gate, which checks limits and permissions.
+type dnsDiscovery struct {
+	*naming.Service
+	query func(context.Context, *api.QueryRequest) (*api.Instances, error)
+	list  func(context.Context, *api.ListRequest) (*api.ServiceList, error)
+}
+
+func (d dnsDiscovery) Query(ctx context.Context, r *api.QueryRequest) (*api.Instances, error) {
+	return d.query(ctx, r)
+}
+
+func (d dnsDiscovery) List(ctx context.Context, r *api.ListRequest) (*api.ServiceList, error) {
+	return d.list(ctx, r)
+}
+
+// operationOf returns the named operation, which must exist.
+func operationOf(all []*operation.Operation, name string) *operation.Operation {
+	for _, o := range all {
+		if o.Name == name {
+			return o
+		}
+	}
+	panic("server: unknown operation " + name)
+}
+
+// hostsForDiscovery implements naming.Hosts.
+type hostsForDiscovery struct{ *node }
+
+func (hostsForDiscovery) NameOf(p auth.Principal) string { return hosts.NameOf(p) }
+
+// CheckInstance is called only for a host, which the service hosts has authenticated.
+func (h hostsForDiscovery) CheckInstance(ctx context.Context, area, service string) error {
+	return instance[*hosts.Service](h.node).CheckInstance(ctx, area, service)
+}
+
+func (h hostsForDiscovery) WasRemoved(ctx context.Context, actor string, revision uint64) bool {
+	return hosts.WasRemoved(ctx, h.replica, actor, revision, h.access.HasUser)
+}
+
+// announceComponent registers a cluster node as an instance of the service nekoq. It starts after the HTTP listener
+// and the client port, and so drains before them: discovery sends no client to a node that is about to stop.
+func announceComponent(n *node, after stages) lifecycle.Component {
+	off := n.disabledBy("naming")
+	switch {
+	case off != "":
+	case !n.isCluster():
+		off = "LocalSwitch has no other nodes"
+	case !n.cfg.Naming.SelfRegister:
+		off = "naming.register_nodes = false"
+	}
+
+	r := &registrar{node: n, client: "node " + n.cfg.Node.ID, wake: make(chan struct{}, 1)}
+	return lifecycle.Component{
+		Name: "announce", Needs: append([]string{compHTTP, compNative}, after.core...),
+		Off: off, Setting: "naming.register_nodes", Start: r.start, Drain: r.drain,
+	}
+}
+
+// registrar keeps the node registered in discovery, except during maintenance.
+type registrar struct {
+	*node
+	client string        // the discovery client that owns the instance
+	wake   chan struct{} // signalled when maintenance begins or ends
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+}
+
+func (r *registrar) start(context.Context) error {
+	r.catalog.add(running{onMaintenance: func(bool) {
+		select {
+		case r.wake <- struct{}{}:
+		default:
+		}
+	}})
+
+	ctx := auth.NewContext(context.Background(), auth.Principal{Name: r.cfg.Node.ID, Door: "internal"})
+	ctx, r.cancel = context.WithCancel(ctx)
+	r.wg.Go(func() { r.run(ctx) })
+	return nil
+}
+
+func (r *registrar) drain(ctx context.Context) error {
+	r.cancel()
+	r.wg.Wait()
+	return r.deregister(ctx)
+}
+
+// run registers the node periodically. Repeating an unchanged registration acts as a heartbeat.
+func (r *registrar) run(ctx context.Context) {
+	ticker := r.clock.NewTicker(r.cfg.Naming.HeartbeatInterval)
+	defer ticker.Stop()
+
+	for {
+		if r.maintenance.Resting() {
+			if err := r.deregister(ctx); err != nil && ctx.Err() == nil {
+				r.log.Warn("failed to deregister this node from discovery for maintenance; retrying", "error", err)
+			}
+		} else if err := r.register(ctx); err != nil && ctx.Err() == nil {
+			r.log.Warn("failed to register this node in discovery; retrying", "error", err)
+		}
+
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C():
+		case <-r.wake:
+		}
+	}
+}
+
+func (r *registrar) register(ctx context.Context) error {
+	host, _, _ := net.SplitHostPort(r.cfg.HTTPAdvertise())
+	self := api.Registration{Service: "nekoq", InstanceSpec: api.InstanceSpec{
+		ID: r.cfg.Node.ID, Addresses: []string{host}, Ports: r.ports(), Version: version, Metadata: map[string]string{"mode": r.cfg.Mode},
+	}}
+	_, err := instance[*naming.Service](r.node).Register(ctx, &api.RegisterRequest{Client: r.client, Instances: []api.Registration{self}})
+	return err
+}
+
+func (r *registrar) deregister(ctx context.Context) error {
+	_, err := instance[*naming.Service](r.node).DeregisterClient(ctx, &api.DeregisterClientRequest{Client: r.client})
+	return err
+}
+
+// ports returns the ports of the listeners that are open.
+func (r *registrar) ports() (ports []api.Port) {
+	addPort := func(name, addr string) {
+		_, text, _ := net.SplitHostPort(addr)
+		if port, err := strconv.Atoi(text); err == nil && port > 0 {
+			ports = append(ports, api.Port{Name: strings.ReplaceAll(name, "_", "-"), Port: port})
+		}
+	}
+	add := func(name string, addr net.Addr) {
+		if addr != nil {
+			addPort(name, addr.String())
+		}
+	}
+
+	add(compHTTP, r.http.Addr())
+	add(compNative, r.clientPort.Addr())
+	if nats := r.catalog.addr(compNATS); nats != nil { // in a cluster, this port opens some time after the start
+		add(compNATS, nats)
+		addPort("mqtt", r.cfg.MQTT.Listen)
+		addPort("websocket", r.cfg.WebSocket.Listen)
+	}
+
+	byName := func(x, y listener) int { return cmp.Compare(x.name, y.name) }
+	for _, l := range slices.SortedFunc(slices.Values(r.listeners), byName) {
+		if l.name != compNATS {
+			add(l.name, r.catalog.addr(l.name))
+		}
+	}
+	return ports
 }

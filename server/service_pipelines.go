@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"nekoq/client"
-	"nekoq/mq"
 	"nekoq/pipelines"
 	"nekoq/pipelines/connect"
 	"nekoq/services/auth"
@@ -24,31 +23,34 @@ const compRuntime = "pipeline-runtime"
 
 var pipelinesService = service{
 	name: "pipelines", toggle: "pipelines",
-	register: func(reg *state.Registry, _ parts) { pipelines.Register(reg) },
-	start: func(_ context.Context, a *App) (running, error) {
+	register: func(reg *state.Registry, _ byType) { pipelines.Register(reg) },
+	start: func(_ context.Context, n *node) (running, error) {
+		w := pipelinesWiring{n}
 		s := pipelines.New(pipelines.Deps{
-			Replica: a.replica, Events: a.hub, Nodes: nodes{a}, Auth: a.auth, Owners: a.owners(), Keys: a.keys, BuiltIn: a.hasRuntime(),
-			Topics:       func() (pipelines.Topics, error) { return a.messaging() },
-			Queues:       func() (pipelines.Queues, error) { return a.messaging() },
-			LookupSecret: a.lookupSecret, SecretTopics: []watch.Topic{watch.TopicConfig, areas.Topic},
-			Clock: a.clock, Logger: a.log, Metrics: a.onScrape,
-		}, a.cfg.Pipelines)
-		return running{instance: s, operations: s.Operations(), finders: s.Finders(), subjects: s.Subjects(), rules: s.Rules(), conditions: s.Conditions(), reseal: s.Reseal}, nil
+			Replica: n.replica, Events: n.hub, Nodes: n.cluster, Auth: n.auth, Owners: n.owners, Keys: n.keys, BuiltIn: w.hasRuntime(),
+			Topics:       func() (pipelines.Topics, error) { return requireMQ(n) },
+			Queues:       func() (pipelines.Queues, error) { return requireMQ(n) },
+			LookupSecret: w.lookupSecret, SecretTopics: []watch.Topic{watch.TopicConfig, areas.Topic},
+			Clock: n.clock, Logger: n.log, Metrics: n.scrapeMetrics,
+		}, n.cfg.Pipelines)
+		return running{
+			instance: s, operations: s.Operations(), finders: s.Finders(), subjects: s.Subjects(), rules: s.Rules(),
+			conditions: s.Conditions(), reseal: s.Reseal, peerCalls: s.ServePeers,
+		}, nil
 	},
+	late: func(n *node, _ stages) lifecycle.Component { return pipelinesWiring{n}.runtimeComponent() },
 }
 
-func (a *App) messaging() (*mq.Service, error) {
-	if s := Find[*mq.Service](a); s != nil {
-		return s, nil
-	}
-	return nil, errs.New(errs.ServiceOff, "topics and queues need the service mq, which is disabled on this node (services.mq)")
-}
+type pipelinesWiring struct{ *node }
 
 // lookupSecret reads a configuration item for a pipeline.
-func (a *App) lookupSecret(ctx context.Context, view *state.View, area, group, key string, allow func(auth.Demand) error) (pipelines.Secret, error) {
-	s := Find[*config.Service](a)
+func (w pipelinesWiring) lookupSecret(
+	ctx context.Context, view *state.View, area, group, key string, allow func(auth.Demand) error,
+) (pipelines.Secret, error) {
+	s := instance[*config.Service](w.node)
 	if s == nil {
-		return pipelines.Secret{}, errs.New(errs.ServiceOff, "secrets need the service warehouse, which is disabled on this node (services.warehouse)")
+		return pipelines.Secret{}, errs.New(errs.ServiceOff, "secrets need the service warehouse, "+
+			"which is disabled on this node (services.warehouse)")
 	}
 	v, parts, err := s.LookupParts(ctx, view, configapi.Address{Area: area, Group: group, Key: key}, allow)
 	if err != nil {
@@ -60,55 +62,54 @@ func (a *App) lookupSecret(ctx context.Context, view *state.View, area, group, k
 	}, nil
 }
 
-func (a *App) hasRuntime() bool {
-	return a.cfg.Pipelines.Runtime == pipelines.RuntimeOn || a.cfg.Pipelines.Runtime == pipelines.RuntimeAuto && !a.cluster()
+func (w pipelinesWiring) hasRuntime() bool {
+	return w.cfg.Pipelines.Runtime == pipelines.RuntimeOn || w.cfg.Pipelines.Runtime == pipelines.RuntimeAuto && !w.isCluster()
 }
 
-// addPipelineRuntime adds the built-in runtime. It is drained before the listeners, which it needs to
+// runtimeComponent runs the built-in runtime. It is drained before the listeners, which it needs to
 // hand its tasks over, and which must not wait for the polls of other runtimes.
-func (a *App) addPipelineRuntime(needs []string) {
+func (w pipelinesWiring) runtimeComponent() lifecycle.Component {
 	ctx, stop := context.WithCancel(context.Background())
-	var running sync.WaitGroup
+	var wg sync.WaitGroup
 
-	a.graph.Add(lifecycle.Component{
-		Name: compRuntime, Needs: needs, Off: a.offReason(pipelinesService.toggle), Setting: settingOf(pipelinesService.toggle),
+	return lifecycle.Component{
+		Name: compRuntime, Needs: []string{"pipelines", compHTTP, compNative},
+		Off: w.disabledBy("pipelines"), Setting: settingOf("pipelines"),
 		Start: func(context.Context) error {
-			if !a.hasRuntime() {
+			if !w.hasRuntime() {
 				return nil
 			}
-			if dir := a.cfg.Pipelines.RuntimeDir; dir != "" {
+			if dir := w.cfg.Pipelines.RuntimeDir; dir != "" {
 				if info, err := os.Stat(dir); err != nil || !info.IsDir() {
 					return errs.Invalid("pipelines.runtime_dir", dir, "a directory that exists")
 				}
 			}
-			running.Go(func() {
-				if err := a.runPipelines(ctx); err != nil && ctx.Err() == nil {
-					a.log.Error("the built-in runtime of pipelines has stopped; fix the cause and restart the node", "error", err)
+			wg.Go(func() {
+				if err := w.runPipelines(ctx); err != nil && ctx.Err() == nil {
+					w.log.Error("the built-in runtime of pipelines has stopped; fix the cause and restart the node", "error", err)
 				}
 			})
 			return nil
 		},
 		Drain: func(context.Context) error {
 			stop()
-			running.Wait()
-			Find[*pipelines.Service](a).Drain()
+			wg.Wait()
+			instance[*pipelines.Service](w.node).Drain()
 			return nil
 		},
-	})
+	}
 }
 
-// runtimeConn is the server's end of a connection of the built-in runtime, which acts as the node.
-type runtimeConn struct{ net.Conn }
-
-func (a *App) runPipelines(ctx context.Context) error {
-	if err := Find[*pipelines.Service](a).AwaitUse(ctx); err != nil {
+// runPipelines waits until pipelines are in use, and then runs them as an in-process client that acts as the node.
+func (w pipelinesWiring) runPipelines(ctx context.Context) error {
+	if err := instance[*pipelines.Service](w.node).AwaitUse(ctx); err != nil {
 		return err
 	}
 
 	c, err := client.New(client.Config{
 		Endpoints: []string{"in-process"}, NoDiscovery: true, AnyNode: true, Name: compRuntime,
 		Dialer: func(context.Context, string) (net.Conn, error) {
-			return a.native.dialAs(func(server net.Conn) net.Conn { return runtimeConn{server} })
+			return w.clientPort.DialInternal(compRuntime)
 		},
 	})
 	if err != nil {
@@ -116,8 +117,9 @@ func (a *App) runPipelines(ctx context.Context) error {
 	}
 	defer c.Close()
 
-	cfg := &a.cfg.Pipelines
+	cfg := &w.cfg.Pipelines
 	return connect.Run(ctx, connect.Options{
-		Client: c, Name: a.cfg.Node.ID, Labels: cfg.Labels(), Plugins: cfg.Plugins(), Dir: cfg.RuntimeDir, Disk: a.disk, Dial: a.outgoing.Dial, Logger: a.log,
+		Client: c, Name: w.cfg.Node.ID, Labels: cfg.Labels(), Plugins: cfg.Plugins(), Dir: cfg.RuntimeDir, Disk: w.disk,
+		Dial: w.outgoing.Dial, Logger: w.log,
 	})
 }

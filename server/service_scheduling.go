@@ -7,11 +7,12 @@ import (
 
 	"nekoq/configs"
 	"nekoq/mq"
-	"nekoq/mq/api"
+	mqapi "nekoq/mq/api"
 	"nekoq/naming"
-	names "nekoq/naming/api"
+	namingapi "nekoq/naming/api"
 	"nekoq/scheduling"
 	jobs "nekoq/scheduling/api"
+	"nekoq/server/internal/hostjobs"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/lease/leasetable"
@@ -21,56 +22,56 @@ import (
 
 var schedulingService = service{
 	name: "scheduling", toggle: "scheduling", needs: []string{compLease, compSystem},
-	register: func(reg *state.Registry, shared parts) {
-		scheduling.Register(reg, find[*areas.Registered](shared), find[*leasetable.Owners](shared))
+	register: func(reg *state.Registry, shared byType) {
+		scheduling.Register(reg, mustGet[*areas.Registered](shared), mustGet[*leasetable.Owners](shared))
 	},
-	start: func(_ context.Context, a *App) (running, error) {
+	start: func(_ context.Context, n *node) (running, error) {
+		w := schedulingWiring{n}
+		hostRunner := hostjobs.Runner{Service: hostsWiring{n}.service, Replica: n.replica}
 		s, err := scheduling.New(scheduling.Deps{
-			Replica: a.replica, Events: a.hub, Leases: a.leases, Folder: a.dataDir, Disk: a.disk, Nodes: nodes{a}, Members: a.memberIDs, Outside: scheduling.Outside{Publish: a.publishForJobs, Resolve: a.resolveForJobs, Hosts: hostsForJobs{a}},
-			AreaExists: areas.Exists, Auth: a.auth, Owners: a.owners(), Keys: a.keys, Outgoing: a.outgoing, Clock: a.clock, Logger: a.log, Metrics: a.tele.Registry,
-		}, a.cfg.Scheduling)
+			Replica: n.replica, Events: n.hub, Leases: n.leases, Folder: n.dir.Path, Disk: n.disk, Nodes: n.cluster, Members: n.cluster.memberIDs,
+			Outside:    scheduling.Outside{Publish: w.publish, Resolve: w.resolve, Hosts: hostRunner},
+			AreaExists: areas.Exists, Auth: n.auth, Owners: n.owners, Keys: n.keys, Outgoing: n.outgoing, Clock: n.clock,
+			Logger: n.log, Metrics: n.metrics,
+		}, n.cfg.Scheduling)
 		if err != nil {
 			return running{}, err
 		}
-		a.access.UseOwner("scheduling", "run", func(run string) (auth.Resource, bool) {
+
+		n.access.UseOwner("scheduling", "run", func(run string) (auth.Resource, bool) {
 			area, job, ok := s.JobOf(context.Background(), run)
 			return jobs.JobResource(area, job), ok
 		})
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Scheduling) }, operations: s.Operations(), drain: s.Drain,
-			finders: s.Finders(), subjects: s.Subjects(), rules: s.Rules(), reseal: s.Reseal,
+			finders: s.Finders(), subjects: s.Subjects(), rules: s.Rules(), reseal: s.Reseal, onMaintenance: s.Rest,
 		}, nil
 	},
 }
 
-func (a *App) memberIDs() (ids []string) {
-	for _, m := range a.system.Cluster.Members() {
-		ids = append(ids, m.ID)
-	}
-	return ids
-}
+type schedulingWiring struct{ *node }
 
-// publishForJobs publishes what jobs and their alarms say.
-func (a *App) publishForJobs(ctx context.Context, m *scheduling.Message) error {
-	s := Find[*mq.Service](a)
+// publish publishes the message of a job or an alert to a topic.
+func (w schedulingWiring) publish(ctx context.Context, m *scheduling.Message) error {
+	s := instance[*mq.Service](w.node)
 	if s == nil {
 		return errs.New(errs.ServiceOff, "service mq is disabled on this node (services.mq)")
 	}
-	message := api.NewMessage{Key: m.Key, ID: m.ID, Content: api.ContentOf(m.Content)}
+	message := mqapi.NewMessage{Key: m.Key, ID: m.ID, Content: mqapi.ContentOf(m.Content)}
 	for name, value := range m.Headers {
-		message.Headers = append(message.Headers, api.Header{Name: name, Value: value})
+		message.Headers = append(message.Headers, mqapi.Header{Name: name, Value: value})
 	}
-	_, err := s.Publish(ctx, &api.PublishRequest{Topic: m.Topic, Messages: []api.NewMessage{message}})
+	_, err := s.Publish(ctx, &mqapi.PublishRequest{Topic: m.Topic, Messages: []mqapi.NewMessage{message}})
 	return err
 }
 
-// resolveForJobs gives the addresses of the healthy instances of a service.
-func (a *App) resolveForJobs(ctx context.Context, area, service string) (addresses []string, err error) {
-	s := Find[*naming.Service](a)
+// resolve returns the addresses of the healthy instances of a service.
+func (w schedulingWiring) resolve(ctx context.Context, area, service string) (addresses []string, err error) {
+	s := instance[*naming.Service](w.node)
 	if s == nil {
 		return nil, errs.New(errs.ServiceOff, "service naming is disabled on this node (services.naming)")
 	}
-	found, err := s.Query(ctx, &names.QueryRequest{Service: service, Filter: names.Filter{Area: area, Healthy: true}})
+	found, err := s.Query(ctx, &namingapi.QueryRequest{Service: service, Filter: namingapi.Filter{Area: area, Healthy: true}})
 	if err != nil {
 		return nil, err
 	}

@@ -2,67 +2,45 @@ package server
 
 import (
 	"context"
-	"net"
-	"time"
 
 	"nekoq/hosts"
+	"nekoq/server/internal/clientlist"
+	"nekoq/server/system"
 	"nekoq/services/grpclistener"
+	"nekoq/services/httpapi"
 	"nekoq/services/state"
 	"nekoq/traces"
 	"nekoq/traces/grpcapi"
 	"nekoq/traces/rest"
 )
 
+const compOTLP = "otlp-grpc"
+
 var tracesService = service{
 	name: "traces", toggle: "traces",
-	register: func(reg *state.Registry, _ parts) { traces.Register(reg) },
-	start: func(_ context.Context, a *App) (running, error) {
+	register: func(reg *state.Registry, _ byType) { traces.Register(reg) },
+	start: func(_ context.Context, n *node) (running, error) {
 		s, err := traces.Open(traces.Deps{
 			HostName: hosts.NameOf,
-			Replica:  a.replica, Nodes: nodes{a}, Auth: a.auth, Outgoing: a.outgoing, DataDir: a.dataDir, Disk: a.disk, ClusterID: a.clusterID,
-			Clock: a.clock, Logger: a.log, Metrics: a.onScrape,
-		}, a.cfg.Traces)
+			Replica:  n.replica, Nodes: n.cluster, Auth: n.auth, Outgoing: n.outgoing, DataDir: n.dir.Path, Disk: n.disk, ClusterID: n.cluster.id,
+			Clock: n.clock, Logger: n.log, Metrics: n.scrapeMetrics,
+		}, n.cfg.Traces)
 		if err != nil {
 			return running{}, err
 		}
-		return running{instance: s, operations: s.Operations(), rules: s.Rules(), conditions: s.Conditions(), drain: s.Drain, stop: s.Close}, nil
+		return running{
+			instance: s, operations: s.Operations(), rules: s.Rules(), conditions: s.Conditions(), drain: s.Drain, stop: s.Close,
+			routes: func(h *httpapi.Server) { rest.Mount(h, s) },
+		}, nil
 	},
-	doors: []door{otlpDoor},
-}
-
-var otlpDoor = door{
-	name: "otlp-grpc", key: "traces.grpc_listen",
-	listen: func(a *App) string {
-		if a.deps.InProcess {
-			return ""
-		}
-		return a.cfg.Traces.GRPCListen
+	listeners: func(n *node) []listener {
+		return []listener{{
+			name: compOTLP, setting: "traces.grpc_listen", address: n.cfg.Traces.GRPCListen,
+			needsPort: true, drainTimeout: grpclistener.DrainTimeout,
+			start: func(context.Context) (runningListener, error) {
+				return grpcapi.Start(grpcDeps(n), instance[*traces.Service](n), n.cfg.Traces.GRPCListen)
+			},
+			clients: func() system.Connections { return clientlist.Of(grpclistener.Name, instance[*grpcapi.Listener](n)) },
+		}}
 	},
-	start: func(_ context.Context, a *App) (opened, error) {
-		return grpcapi.Start(a.grpcDeps(), Find[*traces.Service](a), a.cfg.Traces.GRPCListen)
-	},
-	patience: func(*App) time.Duration { return grpclistener.DrainTimeout },
-}
-
-// OTLPAddr is the address of the listener for OTLP over gRPC, or nil if it is disabled.
-func (a *App) OTLPAddr() net.Addr {
-	if l := Find[*grpcapi.Listener](a); l != nil {
-		return l.Addr()
-	}
-	return nil
-}
-
-// mountOTLP adds the HTTP routes of traces that are not operations.
-func (a *App) mountOTLP() {
-	if s := Find[*traces.Service](a); s != nil {
-		rest.Mount(a.http, s)
-	}
-}
-
-// clusterID is empty in LocalSwitch.
-func (a *App) clusterID() string {
-	if a.peers == nil {
-		return ""
-	}
-	return a.peers.ClusterID()
 }

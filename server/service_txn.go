@@ -4,17 +4,17 @@ import (
 	"context"
 
 	"nekoq/services/operation"
-	"nekoq/services/state"
 	"nekoq/services/txn"
 	"nekoq/services/txn/api"
 )
 
-// txnService is transactions over all services. They join by their operations.
+// txnService runs transactions across services. An operation takes part by declaring Joins.
 var txnService = service{
-	name:     "txn",
-	register: func(*state.Registry, parts) {},
-	start: func(_ context.Context, a *App) (running, error) {
-		s, err := txn.New(txn.Deps{Replica: a.replica, Gate: a.newGate(), Operations: a.Operations, Members: a.membersOf}, a.cfg.Txn)
+	name: "txn",
+	start: func(_ context.Context, n *node) (running, error) {
+		s, err := txn.New(txn.Deps{
+			Replica: n.replica, Gate: n.newGate(), Operations: n.catalog.operations, Members: txnWiring{n}.stepOperation,
+		}, n.cfg.Txn)
 		if err != nil {
 			return running{}, err
 		}
@@ -22,13 +22,13 @@ var txnService = service{
 	},
 }
 
-// membersOf gives an operation the members that it has over HTTP.
-func (a *App) membersOf(g *operation.Gate, o *operation.Operation) *operation.Operation {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, f := range append(a.stepForms, a.forms...) {
-		if m, ok := f.Members(g, o); ok {
-			return m
+type txnWiring struct{ *node }
+
+// stepOperation returns the variant of o whose JSON fields are those of its HTTP form, or o if it has no form.
+func (w txnWiring) stepOperation(g *operation.Gate, o *operation.Operation) *operation.Operation {
+	for _, f := range append(w.catalog.stepForms(), w.catalog.forms()...) {
+		if step, ok := f.Members(g, o); ok {
+			return step
 		}
 	}
 	return o

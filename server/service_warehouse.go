@@ -1,10 +1,14 @@
 package server
 
 import (
+	"cmp"
 	"context"
-	"time"
+	"net/http"
 
 	"nekoq/configs"
+	"nekoq/server/internal/clientlist"
+	"nekoq/server/system"
+	"nekoq/services/auth"
 	"nekoq/services/doors/tlsdoor"
 	"nekoq/services/lease/leasetable"
 	"nekoq/services/state"
@@ -13,40 +17,85 @@ import (
 	"nekoq/warehouse/rest"
 )
 
+const compEtcd = "etcd"
+
 var warehouseService = service{
 	name: "warehouse", toggle: "warehouse", needs: []string{compLease},
-	register: func(reg *state.Registry, shared parts) {
-		warehouse.Register(reg, find[*leasetable.Owners](shared))
+	register: func(reg *state.Registry, shared byType) {
+		warehouse.Register(reg, mustGet[*leasetable.Owners](shared))
 		etcd.Register(reg)
 	},
-	start: func(_ context.Context, a *App) (running, error) {
+	start: func(_ context.Context, n *node) (running, error) {
 		s, err := warehouse.New(warehouse.Deps{
-			Replica: a.replica, Events: a.hub, Leases: a.leases, Storage: defragmenter{a.machine, a.defragNode()}, Clock: a.clock, Logger: a.log, Metrics: a.tele.Registry, Auth: a.auth,
-		}, a.cfg.Warehouse)
+			Replica: n.replica, Events: n.hub, Leases: n.leases, Storage: defragmenter{n.machine, defragNode(n)}, Clock: n.clock,
+			Logger: n.log, Metrics: n.metrics, Auth: n.auth,
+		}, n.cfg.Warehouse)
 		if err != nil {
 			return running{}, err
 		}
-		return running{instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Warehouse) }, operations: s.Operations(), subjects: s.Subjects(), rules: s.Rules(), finders: s.Finders(), forms: rest.Forms(s.Limits)}, nil
+		return running{
+			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Warehouse) }, operations: s.Operations(),
+			subjects: s.Subjects(), rules: s.Rules(), finders: s.Finders(), forms: rest.Forms(s.Limits),
+		}, nil
 	},
-	doors: []door{{
-		name: "etcd", key: "warehouse.etcd.listen", listen: func(a *App) string { return a.cfg.Etcd.Listen },
-		start: startEtcd, patience: func(a *App) time.Duration { return a.cfg.Etcd.DrainTimeout },
-	}},
+	listeners: func(n *node) []listener {
+		return []listener{{
+			name: compEtcd, setting: "warehouse.etcd.listen", address: n.cfg.Etcd.Listen,
+			start: etcdWiring{n}.start, drainTimeout: n.cfg.Etcd.DrainTimeout,
+			clients: func() system.Connections { return clientlist.Of(compEtcd, instance[*etcd.Door](n)) },
+		}}
+	},
 }
 
-// startEtcd makes the etcd door and opens its port.
-func startEtcd(ctx context.Context, a *App) (opened, error) {
-	clusterID := func() string { return "localswitch" }
-	if a.peers != nil {
-		clusterID = a.peers.ClusterID
-	}
+// defragmenter makes a defragmentation that a user requests respect the disk reserve.
+type defragmenter struct {
+	*state.Machine
+	node state.Node
+}
+
+func (f defragmenter) Defragment(ctx context.Context) error { return f.DefragmentOn(ctx, f.node) }
+
+type etcdWiring struct{ *node }
+
+func (w etcdWiring) start(ctx context.Context) (runningListener, error) {
 	d, err := etcd.New(etcd.Deps{
-		Store: Find[*warehouse.Service](a), Replica: a.replica, Machine: a.machine, Cluster: a.system.Cluster, Auth: a.etcdAuth(), Witness: a.access, CertificateUser: a.certificateUser, TLS: a.tls.Mode("etcd") == tlsdoor.Required, Passwords: a.access.Passwords(), ClusterID: clusterID,
-		Scratch: a.dataDir, Disk: a.disk, Advertise: a.cfg.EtcdAdvertise(), Alone: a.local != nil, Admit: func() error { return a.maintenance.Admit("warehouse.") }, InProcess: a.deps.InProcess, Door: a.doors.Door("etcd"), Clock: a.clock, Logger: a.log,
-		CheckKey: a.access.CheckKey, SessionKey: a.access.SessionKey, Metrics: a.tele.Registry, Gatherer: a.gatherAll(), AllowMetrics: a.allowEtcdMetrics,
-	}, a.cfg.Etcd)
+		Store: instance[*warehouse.Service](w.node), Replica: w.replica, Machine: w.machine, Scratch: w.dir.Path, Disk: w.disk,
+		Cluster: w.system.Cluster, ClusterID: w.cluster.displayID, Advertise: w.cfg.EtcdAdvertise(), Alone: !w.isCluster(),
+		Door: w.guard.Door(compEtcd), TLS: w.certs.TLS.Mode(compEtcd) == tlsdoor.Required, InProcess: w.deps.InProcess,
+		Auth: w.authorizer(), Witness: w.access, CertificateUser: w.authn.CertificateUser,
+		Passwords: w.access.Passwords(), CheckKey: w.access.CheckKey, SessionKey: w.access.SessionKey,
+		Clock: w.clock, Logger: w.log, Metrics: w.metrics, Gatherer: w.gatherer, AllowMetrics: w.allowMetrics,
+		Admit: func() error { return w.maintenance.Admit("warehouse.") },
+	}, w.cfg.Etcd)
 	if err != nil {
 		return nil, err
 	}
 	return d, d.Start(ctx)
+}
+
+// authorizer returns the checks that the etcd listener makes in addition to its own check of users and roles.
+// All listeners share the same users and roles, so those need not be checked twice.
+func (w etcdWiring) authorizer() auth.Authorizer {
+	if w.auth == auth.Authorizer(w.access) {
+		return w.access.BesideEtcd()
+	}
+	return w.auth
+}
+
+// allowMetrics requires the same permission for /metrics as the HTTP listener does.
+func (w etcdWiring) allowMetrics(r *http.Request) (err error) {
+	who := auth.Principal{Name: auth.Anonymous, Door: "etcd", Addr: r.RemoteAddr}
+	ctx := auth.NewContext(r.Context(), who)
+	if credentials := r.Header.Get("Authorization"); credentials != "" {
+		who, err = w.access.Identify(ctx, credentials, r.RemoteAddr)
+	} else if r.TLS != nil {
+		who, err = w.authn.ByCertificate(ctx, r.TLS, r.RemoteAddr)
+	}
+	if err != nil {
+		return err
+	}
+
+	who.Name, who.Door, who.Addr = cmp.Or(who.Name, auth.Anonymous), "etcd", r.RemoteAddr
+	metrics := auth.Demand{Action: auth.Read, Resource: auth.Resource{Service: "system", Kind: "metrics"}}
+	return auth.Ask(auth.NewContext(ctx, who), w.auth, []auth.Demand{metrics})
 }

@@ -4,18 +4,26 @@ import (
 	"context"
 	"time"
 
+	"nekoq/internal/idempotency"
+	"nekoq/services/lifecycle"
 	"nekoq/services/state"
 )
 
 // sessionSweep is how often the leader looks for idle client sessions.
 const sessionSweep = time.Minute
 
-// expireSessions runs on the leader: it removes the client sessions that nobody
-// has used for native.session_ttl. A client whose session is gone opens a new
-// one; only a retry that is older than the session can then not be told apart.
-// It also removes old idempotency keys.
-func (a *App) expireSessions(ctx context.Context, _ uint64) {
-	ticker := a.clock.NewTicker(sessionSweep)
+func sessionsComponent(n *node) lifecycle.Component {
+	return lifecycle.Component{Name: compSessions, Needs: []string{compReplica}, Start: func(context.Context) error {
+		n.idempotency = idempotency.Store{Replica: n.replica, Keys: n.keys, Clock: n.clock}
+		n.replica.OnLeader(compSessions, func(ctx context.Context, _ uint64) { expireSessions(ctx, n) })
+		return nil
+	}}
+}
+
+// expireSessions removes old idempotency keys, and the client sessions that have been idle for native.session_ttl.
+// A client whose session has expired opens a new one, so only retries from before that are no longer recognised.
+func expireSessions(ctx context.Context, n *node) {
+	ticker := n.clock.NewTicker(sessionSweep)
 	defer ticker.Stop()
 	for {
 		select {
@@ -23,14 +31,14 @@ func (a *App) expireSessions(ctx context.Context, _ uint64) {
 			return
 		case <-ticker.C():
 		}
-		if err := a.idempotency.Expire(ctx); err != nil && ctx.Err() == nil {
-			a.log.Warn("failed to remove expired idempotency keys; will retry", "error", err, "pause", sessionSweep)
+		if err := n.idempotency.Expire(ctx); err != nil && ctx.Err() == nil {
+			n.log.Warn("failed to remove expired idempotency keys; will retry", "error", err, "pause", sessionSweep)
 		}
-		if a.machine.Sessions() == 0 {
+		if n.machine.Sessions() == 0 {
 			continue
 		}
-		if _, err := a.replica.Propose(ctx, state.ExpireSessions(a.clock.Now().Add(-a.cfg.Native.SessionTTL))); err != nil && ctx.Err() == nil {
-			a.log.Warn("failed to expire idle client sessions; will retry", "error", err, "pause", sessionSweep)
+		if _, err := n.replica.Propose(ctx, state.ExpireSessions(n.clock.Now().Add(-n.cfg.Native.SessionTTL))); err != nil && ctx.Err() == nil {
+			n.log.Warn("failed to expire idle client sessions; will retry", "error", err, "pause", sessionSweep)
 		}
 	}
 }

@@ -1,24 +1,76 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"os"
 	"os/signal"
+	"sync"
 	"syscall"
 
 	"nekoq/configs"
 	"nekoq/services/errs"
 )
 
-// followHangups reads the settings again at each SIGHUP, until the function that it gives
-// is called. A terminal that is closed sends it too: the node goes on.
-func (a *App) followHangups() (stop func()) {
+// settings holds the configuration in effect, and applies changes to a running node.
+type settings struct {
+	node *node
+
+	mu          sync.Mutex
+	current     *configs.Loaded
+	subscribers []func(*configs.Config)
+}
+
+func (s *settings) loaded() *configs.Loaded {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.current
+}
+
+func (s *settings) list() []configs.Setting { return s.loaded().List() }
+
+// subscribe calls fn after every reload. It also calls fn now, in case of a reload while its service was starting.
+func (s *settings) subscribe(fn func(*configs.Config)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.subscribers = append(s.subscribers, fn)
+	fn(&s.current.Config)
+}
+
+// apply implements App.Reload.
+func (s *settings) apply(next *configs.Loaded) (applied, restart []string, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	// The new values must be valid together with the old values of the settings that need a restart.
+	merged, applied, restart := s.current.TakeOver(next)
+	if err := merged.Validate(); err != nil {
+		return nil, nil, err
+	}
+	if err := s.node.telemetry.SetLevel(merged.Telemetry.LogLevel); err != nil {
+		return nil, nil, err
+	}
+
+	s.current = merged
+	s.node.http.SetConfig(merged.HTTP)
+	s.node.outgoing.SetConfig(merged.Outgoing)
+	s.node.guard.Rates.SetConfig(merged.Limits)
+	s.node.guard.Requests.Resize(requestMemory(&merged.Config))
+	for _, fn := range s.subscribers {
+		fn(&merged.Config)
+	}
+	return applied, restart, nil
+}
+
+// reloadOnSIGHUP calls reload for each SIGHUP until stop is called. Closing the terminal therefore does not
+// stop the node.
+func (s *settings) reloadOnSIGHUP() (stop func()) {
 	signals, done := make(chan os.Signal, 1), make(chan struct{})
 	signal.Notify(signals, syscall.SIGHUP)
 	go func() {
 		defer close(done)
 		for range signals {
-			a.readSettings()
+			s.reload()
 		}
 	}()
 	return func() {
@@ -28,54 +80,41 @@ func (a *App) followHangups() (stop func()) {
 	}
 }
 
-// readSettings takes over what it can, and tells the log.
-func (a *App) readSettings() {
-	a.tls.Reload()
-	if a.deps.Settings == nil {
+// reload reads the server certificate, the settings and the cluster keys again, and logs the outcome.
+func (s *settings) reload() {
+	n := s.node
+	n.certs.TLS.Reload()
+	if n.deps.Settings == nil {
 		return
 	}
-	next, err := a.deps.Settings()
+
+	var applied, restart []string
+	next, err := n.deps.Settings()
 	if err == nil {
-		var taken, restart []string
-		if taken, restart, err = a.reload(next); err == nil {
-			a.refreshKeys(&next.Config)
-			a.log.Info("SIGHUP: settings reloaded", "taken_over", taken, "need_a_restart", restart)
-			return
-		}
+		applied, restart, err = s.apply(next)
 	}
-	a.log.Error("SIGHUP: invalid settings, nothing was changed: " + describe(err))
+	if err != nil {
+		n.log.Error("SIGHUP: invalid settings, nothing was changed: " + describeSettingsError(err))
+		return
+	}
+
+	refreshKeys(n, &next.Config)
+	n.log.Info("SIGHUP: settings reloaded", "taken_over", applied, "need_a_restart", restart)
 }
 
-func describe(err error) string {
+// refreshKeys loads the cluster keys that have been added to the setting, the key file or the key command.
+func refreshKeys(n *node, cfg *configs.Config) {
+	if n.keys == nil {
+		return // not started yet
+	}
+	if err := n.keys.Refresh(context.Background(), cfg.Secrets, n.dir.Secrets(), n.isCluster() && !n.certs.Insecure()); err != nil {
+		n.log.Error("failed to reload the cluster keys; keeping the loaded ones", "error", err)
+	}
+}
+
+func describeSettingsError(err error) string {
 	if problems, ok := errors.AsType[configs.Problems](err); ok {
 		return problems.Error()
 	}
 	return errs.From(err).Message
-}
-
-// Reload takes over the settings that need no restart, and names the others that differ
-// from those in force. On an error nothing has changed.
-func (a *App) Reload(next configs.Config) (taken, restart []string, err error) {
-	return a.reload(&configs.Loaded{Config: next})
-}
-
-func (a *App) reload(next *configs.Loaded) (taken, restart []string, err error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	settings, taken, restart := a.settings.TakeOver(next)
-	if err := settings.Validate(); err != nil { // together with what needs a restart
-		return nil, nil, err
-	}
-	if err := a.tele.SetLevel(settings.Telemetry.LogLevel); err != nil {
-		return nil, nil, err
-	}
-
-	a.settings = settings
-	a.http.SetConfig(settings.HTTP)
-	a.outgoing.SetConfig(settings.Outgoing)
-	a.doors.Rates.SetConfig(settings.Limits)
-	for _, reload := range a.reloads {
-		reload(&settings.Config)
-	}
-	return taken, restart, nil
 }

@@ -3,45 +3,94 @@ package server
 import (
 	"context"
 	"strings"
+	"time"
 
+	"nekoq/server/internal/clientlist"
 	"nekoq/server/system"
+	accessapi "nekoq/services/access/api"
+	"nekoq/services/auth"
 	"nekoq/services/console"
 	"nekoq/services/errs"
+	"nekoq/services/lifecycle"
 	"nekoq/services/operation"
 	"nekoq/services/peer/api"
 )
 
-// ownFinders gives to the search what belongs to no service: members, settings and documents.
-func (a *App) ownFinders(c system.Cluster) []console.Finder {
-	return []console.Finder{
-		{Kind: "members", Find: func(_ context.Context, q *console.Query) error {
-			for _, m := range c.Members() {
-				if rank := max(q.Match(m.ID), min(q.Match(m.Address), console.Word)); rank != console.None && q.Go([]byte(m.ID)) {
-					q.Found(console.Found{
-						Name: m.ID, Where: m.Address, Rank: rank, Link: console.Link("cluster", m.ID),
-						Needs: api.GetCluster.Needs(&operation.Empty{}),
-					})
-				}
-			}
-			return nil
-		}},
-		{Kind: "settings", Find: func(_ context.Context, q *console.Query) error {
-			for _, set := range a.listSettings() {
-				if rank := max(q.Match(set.Key), min(q.Match(set.Text), console.InContents)); rank != console.None && q.Go([]byte(set.Key)) {
-					q.Found(console.Found{
-						Name: set.Key, Snippet: set.Text, Rank: rank, Link: console.Link("cluster", a.cfg.Node.ID+"/settings") + "?filter=" + set.Key,
-						Needs: api.GetSettings.Needs(&api.NodeRequest{}),
-					})
-				}
-			}
-			return nil
-		}},
-		{Kind: "documents", Find: a.findDocuments},
+// systemComponent runs the operations on the node and the cluster themselves, such as status, members and logs.
+func systemComponent(n *node) lifecycle.Component {
+	return lifecycle.Component{
+		Name: compSystem, Needs: []string{compReplica}, Start: systemWiring{n}.start,
+		Stop: func(ctx context.Context) error { return n.system.Stop(ctx) },
 	}
 }
 
-// findDocuments looks through what the page /docs explains: operations and error codes.
-func (a *App) findDocuments(_ context.Context, q *console.Query) error {
+type systemWiring struct{ *node }
+
+func (w systemWiring) start(context.Context) error {
+	var members system.Cluster = w.peers
+	if !w.isCluster() {
+		members = &system.Alone{
+			ID: w.cfg.Node.ID, HTTP: w.cfg.HTTP.Listen, Native: w.cfg.Native.Listen, Software: version, Clock: w.clock, Machine: w.machine,
+		}
+	}
+	members = withMaintenance{members, w.maintenance}
+
+	w.system = system.New(system.Deps{
+		NodeID: w.cfg.Node.ID, Mode: w.cfg.Mode, Version: version, Insecure: w.certs.Insecure, Started: w.started, Clock: w.clock,
+		Graph: w.graph, Replica: w.replica, Cluster: members, State: w.machine, Nodes: w.cluster, Past: system.NewHistory(w.metrics, w.clock),
+		Log: w.telemetry.Tail, Settings: w.settings.list, Rules: w.catalog.rules, Disk: w.diskSpace, Doors: w.connections, Rates: w.guard.Rates,
+	})
+	w.system.Start()
+
+	w.catalog.add(running{
+		operations: append(w.system.Operations(handshake(w).serverInfo), accessapi.CreateCertificate.Do(w.certs.IssueUser)),
+		subjects:   []console.Subject{clusterSubject(members), attentionSubject(w.system)},
+		finders: []console.Finder{
+			{Kind: "members", Find: w.findMembers},
+			{Kind: "settings", Find: w.findSettings},
+			{Kind: "documents", Find: w.findDocuments},
+		},
+	})
+	return nil
+}
+
+// connections returns the running listeners whose clients stay connected.
+func (w systemWiring) connections() []system.Connections {
+	all := []system.Connections{clientlist.Of(compNative, w.clientPort)}
+	for _, l := range w.listeners {
+		if l.clients != nil && w.catalog.listener(l.name) != nil {
+			all = append(all, l.clients())
+		}
+	}
+	return all
+}
+
+func (w systemWiring) findMembers(_ context.Context, q *console.Query) error {
+	for _, m := range w.system.Cluster.Members() {
+		if rank := max(q.Match(m.ID), min(q.Match(m.Address), console.Word)); rank != console.None && q.Go([]byte(m.ID)) {
+			q.Found(console.Found{
+				Name: m.ID, Where: m.Address, Rank: rank, Link: console.Link("cluster", m.ID),
+				Needs: api.GetCluster.Needs(&operation.Empty{}),
+			})
+		}
+	}
+	return nil
+}
+
+func (w systemWiring) findSettings(_ context.Context, q *console.Query) error {
+	for _, set := range w.settings.list() {
+		if rank := max(q.Match(set.Key), min(q.Match(set.Text), console.InContents)); rank != console.None && q.Go([]byte(set.Key)) {
+			q.Found(console.Found{
+				Name: set.Key, Snippet: set.Text, Rank: rank, Link: console.Link("cluster", w.cfg.Node.ID+"/settings") + "?filter=" + set.Key,
+				Needs: api.GetSettings.Needs(&api.NodeRequest{}),
+			})
+		}
+	}
+	return nil
+}
+
+// findDocuments searches the operations and error codes that the page /docs describes.
+func (w systemWiring) findDocuments(_ context.Context, q *console.Query) error {
 	found := func(name, text, anchor string) {
 		rank := min(q.Match(name), console.Word)
 		snippet, ok := q.MatchContent([]byte(name + ": " + text))
@@ -49,7 +98,7 @@ func (a *App) findDocuments(_ context.Context, q *console.Query) error {
 			q.Found(console.Found{Name: name, Snippet: snippet, Rank: max(rank, console.InContents), Link: "/docs#" + anchor})
 		}
 	}
-	for _, o := range a.Operations() {
+	for _, o := range w.catalog.operations() {
 		if len(o.Routes) > 0 {
 			found(o.Summary, o.Routes[0].String()+" "+o.Text, strings.NewReplacer(".", "-", "_", "-").Replace(o.Name))
 		}
@@ -58,4 +107,31 @@ func (a *App) findDocuments(_ context.Context, q *console.Query) error {
 		found(string(e.Code), e.Doc, "code-"+string(e.Code))
 	}
 	return nil
+}
+
+// clusterSubject adds the members and their health to the change stream.
+func clusterSubject(c system.Cluster) console.Subject {
+	return console.Subject{
+		Kind:  "cluster",
+		Needs: func(string) []auth.Demand { return api.GetCluster.Needs(&operation.Empty{}) },
+		State: func(ctx context.Context) (any, error) {
+			status, err := c.Status(ctx)
+			for i := range status.Nodes {
+				if n := &status.Nodes[i]; n.Alive {
+					n.LastSeen = nil // it would make every poll look like a change
+				}
+			}
+			return status, err
+		},
+	}
+}
+
+// attentionSubject adds the list of what needs attention to the change stream.
+func attentionSubject(s *system.Service) console.Subject {
+	return console.Subject{
+		Kind:     "attention",
+		Needs:    func(string) []auth.Demand { return api.GetAttention.Needs(&api.NodeRequest{}) },
+		State:    func(ctx context.Context) (any, error) { return s.Attention(ctx, &api.NodeRequest{}) },
+		Interval: 5 * time.Second,
+	}
 }

@@ -21,7 +21,8 @@ var unaccounted = map[string]string{
 	"services/state":            "the reserve is kept for it",
 	"services/replica/raftnode": "the reserve is kept for it",
 	"server/internal/format3":   "it migrates the state before the node starts",
-	"server":                    "an empty marker, and the recovery of a stopped node",
+	"server/internal/datadir":   "the directory itself and an empty marker",
+	"server/internal/offline":   "the recovery of a stopped node",
 
 	"services/sandbox": "it writes to /proc",
 

@@ -38,7 +38,8 @@ func TestPlatformImportsNoProductService(t *testing.T) {
 func TestNothingImportsAFormerPath(t *testing.T) {
 	for _, p := range listAll(t) {
 		for _, to := range moduleImports(p) {
-			if isFormerPath(to) && Module+to != p.ImportPath {
+			testsAliases := p.ImportPath == Module+"server" && to == "services/app"
+			if isFormerPath(to) && !testsAliases {
 				t.Errorf("%s imports %s, which remains only for users' programs: import the package that it names", p.ImportPath, to)
 			}
 		}

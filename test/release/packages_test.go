@@ -178,7 +178,7 @@ func movedTo(was, is *types.Package) (target string) {
 		if !ok || !alias.IsAlias() || old.IsAlias() {
 			return ""
 		}
-		named, ok := types.Unalias(alias.Type()).(*types.Named)
+		named, ok := alias.Type().(*types.Alias).Rhs().(interface{ Obj() *types.TypeName })
 		if !ok || named.Obj().Name() != name || target != "" && target != named.Obj().Pkg().Path() {
 			return ""
 		}

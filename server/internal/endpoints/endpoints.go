@@ -1,4 +1,5 @@
-package server
+// Package endpoints tells agents where to connect, and which certificates to trust there.
+package endpoints
 
 import (
 	"context"
@@ -8,20 +9,32 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/configs"
 	hostsapi "nekoq/hosts/api"
 	"nekoq/services/auth"
 	"nekoq/services/doors/tlsdoor"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/peer"
 	"nekoq/services/pki"
 )
 
-// agentEndpoints returns what goes into an enrolment token: the given addresses or else those of
+// Resolver finds the endpoints of a running node. It is safe for concurrent use.
+type Resolver struct {
+	Config    *configs.Config
+	Addr      func() net.Addr // returns the address of the client port, or nil if it is not open
+	Peers     *peer.Service   // nil in LocalSwitch
+	TLS       *tlsdoor.Keeper
+	Auth      auth.Authorizer
+	InProcess bool
+}
+
+// ForToken returns what goes into an enrolment token: the given addresses or else those of
 // agentAddresses, and the pin of the certificate that verifies them. The pin is zero without TLS.
-func (a *App) agentEndpoints(addresses []string) ([]string, pki.Pin, error) {
-	leaf, trusted, err := a.clientPortCertificates()
+func (r *Resolver) ForToken(addresses []string) ([]string, pki.Pin, error) {
+	leaf, trusted, err := r.clientPortCertificates()
 	if err == nil && len(addresses) == 0 {
-		addresses, err = a.agentAddresses(leaf)
+		addresses, err = r.agentAddresses(leaf)
 	}
 	if err != nil {
 		return nil, pki.Pin{}, err
@@ -39,16 +52,16 @@ func (a *App) agentEndpoints(addresses []string) ([]string, pki.Pin, error) {
 }
 
 // agentAddresses returns the client ports of up to three nodes, this one first.
-func (a *App) agentAddresses(leaf *x509.Certificate) ([]string, error) {
-	own, err := a.ownAgentAddress(leaf)
+func (r *Resolver) agentAddresses(leaf *x509.Certificate) ([]string, error) {
+	own, err := r.ownAgentAddress(leaf)
 	if err != nil {
 		return nil, err
 	}
 
 	addresses := []string{own}
-	if a.peers != nil {
-		for _, address := range a.peers.NativeAddresses() {
-			if len(addresses) < pki.MaxTokenAddresses && address != own && address != a.cfg.NativeAdvertise() {
+	if r.Peers != nil {
+		for _, address := range r.Peers.NativeAddresses() {
+			if len(addresses) < pki.MaxTokenAddresses && address != own && address != r.Config.NativeAdvertise() {
 				addresses = append(addresses, address)
 			}
 		}
@@ -56,35 +69,35 @@ func (a *App) agentAddresses(leaf *x509.Certificate) ([]string, error) {
 	return addresses, nil
 }
 
-// getAgentEndpoints serves hostsapi.GetEndpoints.
-func (a *App) getAgentEndpoints(ctx context.Context, _ *operation.Empty) (*hostsapi.Endpoints, error) {
-	leaf, trusted, err := a.clientPortCertificates()
+// Get serves hostsapi.GetEndpoints.
+func (r *Resolver) Get(ctx context.Context, _ *operation.Empty) (*hostsapi.Endpoints, error) {
+	leaf, trusted, err := r.clientPortCertificates()
 	if err != nil {
 		return nil, err
 	}
 
 	var out hostsapi.Endpoints
 	if leaf != nil {
-		out.Trust = hostsapi.Trust{Certificates: string(pki.EncodeCertificates(trusted...)), SystemRoots: a.cfg.TLS.CertFile != ""}
+		out.Trust = hostsapi.Trust{Certificates: string(pki.EncodeCertificates(trusted...)), SystemRoots: r.Config.TLS.CertFile != ""}
 	}
-	if a.peers != nil && a.auth.Allow(ctx, auth.FromContext(ctx), auth.Write, hostsapi.AgentResource) == nil {
-		out.Addresses = a.peers.NativeAddresses()
+	if r.Peers != nil && r.Auth.Allow(ctx, auth.FromContext(ctx), auth.Write, hostsapi.AgentResource) == nil {
+		out.Addresses = r.Peers.NativeAddresses()
 	}
 	return &out, nil
 }
 
 // clientPortCertificates returns the certificate of the client port and those that verify it, or nil
 // without TLS. An operator's certificate that comes without its CA verifies itself.
-func (a *App) clientPortCertificates() (leaf *x509.Certificate, trusted pki.Bundle, err error) {
-	if a.deps.InProcess || a.tls.Mode("native") == tlsdoor.Off {
+func (r *Resolver) clientPortCertificates() (leaf *x509.Certificate, trusted pki.Bundle, err error) {
+	if r.InProcess || r.TLS.Mode("native") == tlsdoor.Off {
 		return nil, nil, nil
 	}
-	pair, err := a.tls.Config().GetCertificate(&tls.ClientHelloInfo{})
+	pair, err := r.TLS.Config().GetCertificate(&tls.ClientHelloInfo{})
 	if err != nil {
 		return nil, nil, err
 	}
 
-	bundle := a.tls.Bundle()
+	bundle := r.TLS.Bundle()
 	if len(bundle) == 0 {
 		return pair.Leaf, pki.Bundle{pair.Leaf}, nil
 	}
@@ -93,15 +106,15 @@ func (a *App) clientPortCertificates() (leaf *x509.Certificate, trusted pki.Bund
 }
 
 // ownAgentAddress returns the address under which agents reach this node and can verify leaf.
-func (a *App) ownAgentAddress(leaf *x509.Certificate) (string, error) {
-	listening := a.NativeAddr()
+func (r *Resolver) ownAgentAddress(leaf *x509.Certificate) (string, error) {
+	listening := r.Addr()
 	if listening == nil {
 		return "", errs.New(errs.FailedPrecond, "this node has no client port for agents to connect to; set native.listen")
 	}
 	_, port, _ := net.SplitHostPort(listening.String())
-	host, _, _ := net.SplitHostPort(a.cfg.NativeAdvertise())
+	host, _, _ := net.SplitHostPort(r.Config.NativeAdvertise())
 	if host == "" || net.ParseIP(host).IsUnspecified() {
-		host = a.reachableName()
+		host = r.reachableName()
 	}
 
 	if leaf != nil && leaf.VerifyHostname(host) != nil {
@@ -113,8 +126,8 @@ func (a *App) ownAgentAddress(leaf *x509.Certificate) (string, error) {
 }
 
 // reachableName picks an address of a node that listens on all interfaces and advertises none.
-func (a *App) reachableName() string {
-	for _, name := range a.cfg.OwnNames() {
+func (r *Resolver) reachableName() string {
+	for _, name := range r.Config.OwnNames() {
 		if net.ParseIP(name).IsGlobalUnicast() {
 			return name
 		}

@@ -1,4 +1,5 @@
-package server
+// Package hostjobs runs jobs with the target hosts as commands of the hosts service.
+package hostjobs
 
 import (
 	"context"
@@ -10,20 +11,15 @@ import (
 	"nekoq/scheduling"
 	jobs "nekoq/scheduling/api"
 	"nekoq/services/errs"
+	"nekoq/services/replica"
 	"nekoq/warehouse/areas"
 )
 
-// hostsForJobs implements scheduling.Hosts.
-type hostsForJobs struct{ app *App }
-
-func (h hostsForJobs) service() (*hosts.Service, error) {
-	if off := h.app.offReason("hosts"); off != "" {
-		return nil, errs.New(errs.ServiceOff, "service hosts is disabled on this node (%s)", off)
-	}
-	if s := Find[*hosts.Service](h.app); s != nil {
-		return s, nil
-	}
-	return nil, errs.New(errs.Unavailable, "the node is starting")
+// Runner implements scheduling.Hosts. It is safe for concurrent use.
+type Runner struct {
+	// Service returns the hosts service, or an error if it is disabled or has not started.
+	Service func() (*hosts.Service, error)
+	Replica replica.Replica
 }
 
 func dispatchRequest(key string, t *jobs.HostsTarget) *api.DispatchRequest {
@@ -35,14 +31,15 @@ func dispatchRequest(key string, t *jobs.HostsTarget) *api.DispatchRequest {
 	}
 }
 
-func (h hostsForJobs) Check(t *jobs.HostsTarget) error {
-	if _, err := h.service(); err != nil {
+func (h Runner) Check(t *jobs.HostsTarget) error {
+	if _, err := h.Service(); err != nil {
 		return err
 	}
 	if narrowed := len(t.Names) > 0 || len(t.Labels) > 0; t.All == narrowed {
-		return errs.New(errs.InvalidArgument, "target.hosts: select hosts either with all, or with names and labels").With(errs.Detail{Field: "target.hosts"})
+		return errs.New(errs.InvalidArgument, "target.hosts: select hosts either with all, or with names and labels").
+			With(errs.Detail{Field: "target.hosts"})
 	}
-	if t.Area != "" && areas.Present(h.app.replica).Levels(t.Area) == nil {
+	if t.Area != "" && areas.Present(h.Replica).Levels(t.Area) == nil {
 		return errs.Invalid("target.hosts.area", t.Area, "an existing area")
 	}
 
@@ -52,20 +49,22 @@ func (h hostsForJobs) Check(t *jobs.HostsTarget) error {
 	return nil
 }
 
-func (h hostsForJobs) AreasBelow(area string) []string {
-	return areas.Present(h.app.replica).Below(area)
+func (h Runner) AreasBelow(area string) []string {
+	return areas.Present(h.Replica).Below(area)
 }
 
-func (h hostsForJobs) Dispatch(ctx context.Context, key string, t *jobs.HostsTarget) (uint64, error) {
-	s, err := h.service()
+func (h Runner) Dispatch(ctx context.Context, key string, t *jobs.HostsTarget) (uint64, error) {
+	s, err := h.Service()
 	if err != nil {
 		return 0, err
 	}
 
 	// No listener has checked the sizes of rendered templates.
 	const maxArgBytes = 4 << 10
-	if size := len(t.Input) + len(strings.Join(t.Args, "")); size > api.MaxInputBytes || slices.ContainsFunc(t.Args, func(arg string) bool { return len(arg) > maxArgBytes }) {
-		return 0, errs.New(errs.TooLarge, "target.hosts: the rendered arguments or input have %d bytes; the limit is %d, and %d for one argument", size, api.MaxInputBytes, maxArgBytes)
+	size := len(t.Input) + len(strings.Join(t.Args, ""))
+	if size > api.MaxInputBytes || slices.ContainsFunc(t.Args, func(arg string) bool { return len(arg) > maxArgBytes }) {
+		return 0, errs.New(errs.TooLarge, "target.hosts: the rendered arguments or input have %d bytes; "+
+			"the limit is %d, and %d for one argument", size, api.MaxInputBytes, maxArgBytes)
 	}
 
 	command, err := s.Dispatch(ctx, dispatchRequest(key, t))
@@ -75,8 +74,8 @@ func (h hostsForJobs) Dispatch(ctx context.Context, key string, t *jobs.HostsTar
 	return command.ID, nil
 }
 
-func (h hostsForJobs) Follow(ctx context.Context, command uint64, fn func(scheduling.HostResult)) error {
-	s, err := h.service()
+func (h Runner) Follow(ctx context.Context, command uint64, fn func(scheduling.HostResult)) error {
+	s, err := h.Service()
 	if err != nil {
 		return err
 	}
@@ -103,7 +102,8 @@ func (h hostsForJobs) Follow(ctx context.Context, command uint64, fn func(schedu
 func eachHostResult(prefix string, results []api.Result, fn func(scheduling.HostResult)) {
 	for _, r := range results {
 		eachHostResult(prefix+r.Host+"/", r.Children, fn)
-		explained := len(r.Children) > 0 && (r.State == api.OK || slices.ContainsFunc(r.Children, func(c api.Result) bool { return c.State != api.OK }))
+		childFailed := slices.ContainsFunc(r.Children, func(c api.Result) bool { return c.State != api.OK })
+		explained := len(r.Children) > 0 && (r.State == api.OK || childFailed)
 		if explained || r.Code == api.CodeNoHosts && r.State == api.OK {
 			continue
 		}
@@ -116,8 +116,8 @@ func eachHostResult(prefix string, results []api.Result, fn func(scheduling.Host
 	}
 }
 
-func (h hostsForJobs) Cancel(ctx context.Context, command uint64) error {
-	s, err := h.service()
+func (h Runner) Cancel(ctx context.Context, command uint64) error {
+	s, err := h.Service()
 	if err == nil {
 		_, err = s.Cancel(ctx, &api.CommandRequest{Command: command})
 	}

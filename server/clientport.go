@@ -1,0 +1,65 @@
+package server
+
+import (
+	"context"
+
+	"nekoq/server/internal/clientport"
+	"nekoq/server/internal/format3"
+	"nekoq/services/auth"
+	"nekoq/services/errs"
+	"nekoq/services/lifecycle"
+	"nekoq/services/operation"
+	"nekoq/services/wire"
+	"nekoq/services/wire/wiremetrics"
+)
+
+func newClientPort(n *node) *clientport.Listener {
+	door, m := n.guard.Door(compNative), wiremetrics.New(n.metrics, compNative)
+	s := wire.NewServer(n.clientMux, wire.ServerOptions{
+		Door: compNative, Limits: n.cfg.Native.Limits, Room: door.Memory, Requests: door.Requests, Rates: door.Rates,
+		Screen: format3.ScreenClient, Authenticate: n.authn.ClientPort, Hello: handshake{n}.serverInfo, Restrict: handshake{n}.restrict,
+		After: m.After, Logger: n.log,
+	})
+	m.Connections(s.Conns)
+
+	// Clients that connected while authentication was disabled must present their credentials once it is enabled.
+	n.access.OnEnabled(func() { s.Reconnect(func(p auth.Principal) bool { return p.Shown.Unasked }) })
+	return clientport.New(s, door)
+}
+
+func clientPortComponent(n *node, needs []string) lifecycle.Component {
+	return lifecycle.Component{
+		Name: compNative, Needs: needs, Drain: n.clientPort.Drain, Stop: n.clientPort.Stop, Failed: n.clientPort.Failed(),
+		Start: func(context.Context) error {
+			operation.Serve(n.clientMux, n.newGate(), n.catalog.operations())
+			if n.deps.InProcess || n.cfg.Native.Listen == "" {
+				return nil
+			}
+			return n.clientPort.Listen(n.cfg.Native.Listen)
+		},
+	}
+}
+
+// handshake decides what a client learns about the node when it connects.
+type handshake struct{ *node }
+
+func (h handshake) serverInfo() wire.ServerInfo {
+	info := wire.ServerInfo{NodeID: h.cfg.Node.ID, Version: version}
+	if h.peers != nil {
+		info.ClusterID = h.peers.ClusterID()
+		info.Endpoints = h.peers.NativeAddresses()
+		info.Leader, info.LeaderEndpoint = h.peers.LeaderNative()
+	}
+	return info
+}
+
+// restrict hides the other nodes from a client that has not authenticated.
+func (h handshake) restrict(ctx context.Context, info *wire.ServerInfo) {
+	if h.peers == nil {
+		return
+	}
+	login := auth.LoggedIn()
+	if errs.Has(h.auth.Allow(ctx, auth.FromContext(ctx), login.Action, login.Resource), errs.Unauthenticated) {
+		info.Endpoints, info.Leader, info.LeaderEndpoint = nil, "", ""
+	}
+}

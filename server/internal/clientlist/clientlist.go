@@ -1,0 +1,78 @@
+// Package clientlist adapts listeners with long-lived connections to the operations that list and redirect clients.
+package clientlist
+
+import (
+	"context"
+	"time"
+
+	mqapi "nekoq/mq/api"
+	"nekoq/mq/broker"
+	"nekoq/server/system"
+	"nekoq/services/auth"
+	"nekoq/services/peer/api"
+)
+
+// maxClients limits how many clients of one Server are listed.
+const maxClients = 1000
+
+// Server is a listener whose protocol can ask a client to reconnect.
+type Server interface {
+	Clients(fn func(p auth.Principal, since time.Time))
+	Reconnect(match func(p auth.Principal) bool) int
+}
+
+// Of returns the connections of a server, listed under the given listener name.
+func Of(name string, s Server) system.Connections { return serverClients{name, s} }
+
+type serverClients struct {
+	name   string
+	server Server
+}
+
+func (l serverClients) client(p *auth.Principal, since time.Time) api.Client {
+	return api.Client{Door: l.name, Name: p.Name, Address: p.Addr, Since: since.UTC().Truncate(time.Second)}
+}
+
+func (l serverClients) Clients() (all []api.Client) {
+	l.server.Clients(func(p auth.Principal, since time.Time) {
+		if len(all) < maxClients {
+			all = append(all, l.client(&p, since))
+		}
+	})
+	return all
+}
+
+func (l serverClients) Redirect(match func(c *api.Client) bool) int {
+	return l.server.Reconnect(func(p auth.Principal) bool {
+		c := l.client(&p, time.Time{})
+		return match(&c)
+	})
+}
+
+// OfNATS returns the connections of the NATS listener. It redirects a client by closing the connection, since
+// NATS clients reconnect automatically.
+func OfNATS(b *broker.Door) system.Connections { return natsClients{b} }
+
+type natsClients struct{ broker *broker.Door }
+
+func natsClient(c *mqapi.NATSConnection) api.Client {
+	return api.Client{Door: "nats", Name: c.User, Address: c.Address, Since: c.Since.Truncate(time.Second)}
+}
+
+func (l natsClients) Clients() (all []api.Client) {
+	status, err := l.broker.Status(context.Background())
+	if err != nil {
+		return nil
+	}
+	for i := range status.Connections {
+		all = append(all, natsClient(&status.Connections[i]))
+	}
+	return all
+}
+
+func (l natsClients) Redirect(match func(c *api.Client) bool) int {
+	return l.broker.Disconnect(func(c *mqapi.NATSConnection) bool {
+		client := natsClient(c)
+		return match(&client)
+	})
+}

@@ -1,0 +1,98 @@
+// Package clientport is the listener for the Go client, the CLI and agents, which the settings call native.
+package clientport
+
+import (
+	"context"
+	"net"
+	"sync"
+	"sync/atomic"
+
+	"nekoq/services/doors"
+	"nekoq/services/errs"
+	"nekoq/services/wire"
+)
+
+// Listener serves a wire.Server on a TCP port, on in-process connections, or both. It is safe for concurrent use.
+type Listener struct {
+	*wire.Server
+	door   *doors.Door
+	failed chan error
+	ln     atomic.Pointer[net.Listener]
+
+	mu      sync.Mutex // orders Dial before Drain
+	stopped bool
+	wg      sync.WaitGroup
+}
+
+// New returns a listener that accepts only in-process connections until Listen is called.
+func New(server *wire.Server, door *doors.Door) *Listener {
+	return &Listener{Server: server, door: door, failed: make(chan error, 1)}
+}
+
+// Listen opens the TCP port and serves it in the background.
+func (l *Listener) Listen(address string) error {
+	ln, err := l.door.ListenToAll("native.listen", address)
+	if err != nil {
+		return err
+	}
+
+	l.ln.Store(&ln)
+	l.wg.Go(func() {
+		if err := l.Serve(ln); err != nil {
+			l.failed <- err
+		}
+	})
+	return nil
+}
+
+// Addr returns the address of the port, or nil if none is open.
+func (l *Listener) Addr() net.Addr {
+	if ln := l.ln.Load(); ln != nil {
+		return (*ln).Addr()
+	}
+	return nil
+}
+
+// Failed receives an error if the port can no longer accept connections.
+func (l *Listener) Failed() <-chan error { return l.failed }
+
+// InternalConn is the server's end of a connection from a component of the node, which needs no credentials.
+type InternalConn struct {
+	net.Conn
+	Component string
+}
+
+// Dial opens an in-process connection, which must authenticate like any other.
+func (l *Listener) Dial() (net.Conn, error) {
+	return l.dial(func(server net.Conn) net.Conn { return server })
+}
+
+// DialInternal opens an in-process connection that the server sees as an InternalConn.
+func (l *Listener) DialInternal(component string) (net.Conn, error) {
+	return l.dial(func(server net.Conn) net.Conn { return InternalConn{server, component} })
+}
+
+func (l *Listener) dial(wrap func(server net.Conn) net.Conn) (net.Conn, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.stopped {
+		return nil, errs.New(errs.ShuttingDown, "this node is stopping")
+	}
+	client, server := wire.Pipe()
+	l.wg.Go(func() { l.ServeConn(wrap(server)) })
+	return client, nil
+}
+
+// Drain rejects new connections and waits for the requests in progress.
+func (l *Listener) Drain(ctx context.Context) error {
+	l.mu.Lock()
+	l.stopped = true
+	l.mu.Unlock()
+	return l.Shutdown(ctx)
+}
+
+// Stop waits for the listener's goroutines. It must follow Drain.
+func (l *Listener) Stop(context.Context) error {
+	l.wg.Wait()
+	return nil
+}

@@ -1,0 +1,152 @@
+package offline
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"time"
+
+	"nekoq/mq/broker"
+	"nekoq/server/internal/datadir"
+	"nekoq/services/backup"
+	"nekoq/services/datafile"
+	"nekoq/services/errs"
+	"nekoq/services/peer"
+	"nekoq/services/peer/trust"
+	"nekoq/services/replica/raftnode"
+	"nekoq/services/state"
+)
+
+// Survivor describes a stopped node whose cluster may have lost its quorum.
+type Survivor struct {
+	DataDir   string    `json:"data_dir"`
+	NodeID    string    `json:"node_id"`
+	ClusterID string    `json:"cluster_id"`
+	Members   []string  `json:"members"`
+	Index     uint64    `json:"index"`    // the index of the node's last log entry
+	Revision  uint64    `json:"revision"` // the revision of the state file; the log may be ahead of it
+	Written   time.Time `json:"written"`  // when the state file last changed
+}
+
+// Inspect describes the node's data without changing it.
+func (n *Node) Inspect() (*Survivor, error) {
+	out := &Survivor{DataDir: n.dir.Path, NodeID: n.cfg.Node.ID}
+	err := n.withState(func(m *state.Machine) (err error) {
+		view := m.View()
+		defer view.Release()
+		out.Revision, out.Written, out.Index = view.Revision(), time.Unix(0, view.Time()).UTC(), view.Index()
+		if out.ClusterID, out.Members, err = peer.MembersIn(view); err != nil || out.ClusterID == "" {
+			return err
+		}
+		return n.withLog(m, func(r *raftnode.Node) error {
+			out.Index = r.Status().LastLog
+			return nil
+		})
+	})
+	return out, err
+}
+
+// Recover makes the node the only member of a new cluster, and moves its old Raft log and identity into a
+// subdirectory. A recovery that fails before it has replayed the log changes nothing. One that fails later is
+// completed by the next call.
+func (n *Node) Recover(ctx context.Context) (revision uint64, err error) {
+	if revision, err = n.recoverState(ctx); err != nil {
+		return 0, err
+	}
+
+	// The state now belongs to no cluster, as after a restore.
+	if err := n.moveAside(peer.IdentityFile, raftnode.FolderName); err != nil {
+		return 0, err
+	}
+	if err := broker.RecoverStreams(n.dir.Path); err != nil {
+		return 0, err
+	}
+	founder := trust.Founder{DataDir: n.dir.Path, NodeID: n.cfg.Node.ID, Now: time.Now()}
+	if err := founder.Refound(); err != nil {
+		return 0, err
+	}
+	if err := n.bootstrap(); err != nil {
+		return 0, err
+	}
+	return revision, os.Remove(n.dir.Join(datadir.RecoveryFile))
+}
+
+// recoverState replaces the state file with one that has the whole log and belongs to no cluster.
+func (n *Node) recoverState(ctx context.Context) (revision uint64, err error) {
+	err = n.withState(func(old *state.Machine) error {
+		applied, _ := old.Applied()
+		if members, _ := old.Configuration(); members == 0 && applied > 0 && n.dir.Has(datadir.RecoveryFile) {
+			view := old.View()
+			defer view.Release()
+			revision = view.Revision()
+			return nil // an earlier recovery completed this step
+		}
+		defer n.removeCopy()
+
+		// The log may hold entries that were never committed, which the node must not have
+		// applied if it goes back to its cluster after a failure here.
+		if revision, err = n.replayIntoCopy(ctx, old); err != nil {
+			return err
+		}
+		err := datafile.SaveJSON(n.dir.Join(datadir.RecoveryFile), map[string]any{"begun": time.Now().UTC()})
+		if err == nil {
+			err = os.Rename(n.dir.Join(copiedFile), n.dir.Join(datadir.StateFile))
+		}
+		if err == nil {
+			err = datafile.SyncDir(n.dir.Path)
+		}
+		if err != nil {
+			return errs.File("the data directory "+n.dir.Path, err, "")
+		}
+		return nil
+	})
+	return revision, err
+}
+
+func (n *Node) replayIntoCopy(ctx context.Context, old *state.Machine) (revision uint64, err error) {
+	// Opening the log completes a snapshot that the node was installing.
+	if err := n.withLog(old, func(*raftnode.Node) error { return nil }); err != nil {
+		return 0, err
+	}
+
+	err = n.withCopy(func(m *state.Machine) (err error) {
+		if err := n.withLog(m, (*raftnode.Node).ReplayLog); err != nil {
+			return err
+		}
+		revision, err = backup.MakeNew(ctx, m, time.Now())
+		return err
+	})
+	return revision, err
+}
+
+// moveAside moves files of the old cluster into a new subdirectory.
+func (n *Node) moveAside(names ...string) error {
+	aside := n.dir.Join("before-recovery-" + time.Now().UTC().Format("20060102T150405Z"))
+	err := os.MkdirAll(aside, 0o700)
+	for _, name := range names {
+		if err == nil {
+			err = os.Rename(n.dir.Join(name), filepath.Join(aside, name))
+		}
+		if errors.Is(err, os.ErrNotExist) {
+			err = nil
+		}
+	}
+	if err != nil {
+		return errs.File("the data directory "+n.dir.Path, err, "")
+	}
+	return nil
+}
+
+// bootstrap writes the Raft configuration of a single-node cluster, so that the node starts with unchanged settings.
+func (n *Node) bootstrap() error {
+	err := n.withState(func(m *state.Machine) error {
+		return n.withLog(m, func(r *raftnode.Node) error {
+			return r.Bootstrap([]raftnode.Server{{ID: n.cfg.Node.ID, Addr: n.cfg.Node.ID, Voter: true}})
+		})
+	})
+	if err != nil {
+		return err
+	}
+	return peer.BeginNew(n.dir.Path, n.cfg.Node.ID)
+}

@@ -1,0 +1,67 @@
+package server
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"nekoq/server/system"
+	"nekoq/services/grpclistener"
+	"nekoq/services/lifecycle"
+)
+
+// listener describes a port on which a service speaks a protocol of its own.
+type listener struct {
+	name    string // of its lifecycle component
+	setting string // the key that holds its address
+	address string // "" disables it
+	toggle  string // copied from its service
+
+	needsPort    bool          // it has no in-process mode, so Deps.InProcess disables it
+	needsSockets bool          // it cannot use Deps.Network
+	drainTimeout time.Duration // how long requests in progress may take at shutdown
+
+	start func(ctx context.Context) (runningListener, error)
+	// ready is set if the listener may not accept clients yet when start returns.
+	ready func(ctx context.Context) error
+	// clients is set if its clients stay connected. It is called only after start.
+	clients func() system.Connections
+}
+
+type runningListener interface {
+	Addr() net.Addr
+	Drain(ctx context.Context) error
+	Stop(ctx context.Context) error
+	Failed() <-chan error
+}
+
+func (l listener) component(n *node, needs []string) lifecycle.Component {
+	off := n.disabledBy(l.toggle)
+	if off == "" && (l.address == "" || l.needsPort && n.deps.InProcess) {
+		off = l.setting + ` = ""`
+	}
+
+	var run runningListener
+	failed := make(chan error, 1)
+	return lifecycle.Component{
+		Name: l.name, Needs: needs, Off: off, Setting: l.setting, Ready: l.ready, Failed: failed, DrainTimeout: l.drainTimeout + time.Second,
+		Start: func(ctx context.Context) (err error) {
+			if run, err = l.start(ctx); err != nil {
+				return err
+			}
+			n.catalog.addListener(l.name, run)
+			n.background.forward(failed, run.Failed())
+			return nil
+		},
+		Drain: func(ctx context.Context) error { return run.Drain(ctx) },
+		Stop:  func(ctx context.Context) error { return run.Stop(ctx) },
+	}
+}
+
+// grpcDeps returns the limits and authentication that the gRPC listeners share.
+func grpcDeps(n *node) grpclistener.Deps {
+	return grpclistener.Deps{
+		Door: n.guard.Door(grpclistener.Name), Identify: n.access.Identify, CertificateUser: n.authn.CertificateUser,
+		ByCertificate: n.access.ByCertificate, Logger: n.log,
+	}
+}

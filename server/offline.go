@@ -1,0 +1,95 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"log/slog"
+
+	"nekoq/configs"
+	"nekoq/hosts"
+	"nekoq/mq/broker"
+	"nekoq/server/internal/offline"
+	"nekoq/services/backup"
+	"nekoq/services/backup/api"
+	"nekoq/services/state"
+)
+
+// Survivor describes a stopped node whose cluster may have lost its quorum.
+type Survivor = offline.Survivor
+
+// LogEntry describes an entry of a stopped node's Raft log.
+type LogEntry = offline.LogEntry
+
+// LookAtSurvivor describes a stopped node's data without changing it.
+func LookAtSurvivor(cfg configs.Config, log io.Writer) (*Survivor, error) {
+	n, err := stoppedNode(cfg, log)
+	if err != nil {
+		return nil, err
+	}
+	return n.Inspect()
+}
+
+// Recover makes a stopped node the only member of a new cluster. The node keeps its whole log, including entries
+// that may never have been acknowledged. Entries that only other nodes had are lost. After a failure, call it again.
+func Recover(ctx context.Context, cfg configs.Config, log io.Writer) (revision uint64, err error) {
+	n, err := stoppedNode(cfg, log)
+	if err != nil {
+		return 0, err
+	}
+	return n.Recover(ctx)
+}
+
+// SkipEntry makes a stopped node skip an entry of its log, if confirm returns true. The node applies an audit
+// record in its place. The entry must be skipped on every node that has it.
+func SkipEntry(cfg configs.Config, log io.Writer, index uint64, confirm func(*LogEntry) bool) (*LogEntry, error) {
+	n, err := stoppedNode(cfg, log)
+	if err != nil {
+		return nil, err
+	}
+	return n.SkipEntry(index, confirm)
+}
+
+func stoppedNode(cfg configs.Config, log io.Writer) (*offline.Node, error) {
+	return offline.NewNode(cfg, func() *state.Registry { return newRegistry(services) }, errorLogger(log))
+}
+
+// VerifyBackup checks every byte of a backup, and opens its state in a directory below scratch. It logs errors to
+// log, and passes its progress to report, which may be nil.
+func VerifyBackup(ctx context.Context, in io.Reader, scratch string, log io.Writer, report func(done, total int64)) (*api.Checked, error) {
+	return backupFiles(log, report).Verify(ctx, in, scratch)
+}
+
+// RestoreBackup restores a backup into an empty data directory. log and report are as for VerifyBackup.
+func RestoreBackup(ctx context.Context, in io.Reader, dataDir string, log io.Writer, report func(done, total int64)) (*api.Restored, error) {
+	return backupFiles(log, report).Restore(ctx, in, dataDir)
+}
+
+func backupFiles(log io.Writer, report func(done, total int64)) *backup.Files {
+	if report == nil {
+		report = func(int64, int64) {}
+	}
+
+	reg, owners := state.NewRegistry(), map[string]string{}
+	registerAll(reg, services, func(owner string) {
+		for _, t := range reg.Tables() {
+			owners[t.Name] = cmp.Or(owners[t.Name], owner)
+		}
+	})
+
+	return &backup.Files{
+		Registry: reg, Report: report, RestorePackage: hosts.RestorePackage,
+		ServiceOf: func(table string) string { return owners[table] },
+		OpenStreams: func(dataDir string) (backup.StreamFolder, error) {
+			f, err := broker.OpenFolder(dataDir, errorLogger(log))
+			if err != nil {
+				return nil, err
+			}
+			return f, nil
+		},
+	}
+}
+
+func errorLogger(w io.Writer) *slog.Logger {
+	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelError}))
+}

@@ -1,0 +1,142 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"nekoq/services/errs"
+	"nekoq/services/lifecycle"
+	"nekoq/services/operation"
+	"nekoq/services/peer"
+	"nekoq/services/peer/trust"
+	"nekoq/services/replica/local"
+	"nekoq/services/replica/raftnode"
+)
+
+// replication wires the replica: a local one in LocalSwitch, or Raft and the node-to-node port in a cluster.
+// One component creates it and another runs it, so that the services can start in between.
+type replication struct {
+	*node
+	local  *local.Replica // nil in a cluster
+	failed chan error
+}
+
+func (r *replication) replicaComponent() lifecycle.Component {
+	return lifecycle.Component{Name: compReplica, Needs: []string{compState, compSecrets}, Start: r.create}
+}
+
+func (r *replication) consensusComponent(needs []string) lifecycle.Component {
+	return lifecycle.Component{
+		Name: compConsensus, Needs: needs, Start: r.start, Stop: r.stop, Ready: r.ready, Failed: r.failed, StopTimeout: 20 * time.Second,
+	}
+}
+
+func (r *replication) create(context.Context) error {
+	if err := r.dir.CheckMode(&r.cfg, r.machine); err != nil {
+		return err
+	}
+	if r.isCluster() {
+		return r.createRaft()
+	}
+	return r.createLocal()
+}
+
+func (r *replication) createLocal() error {
+	l, err := local.New(local.Options{
+		NodeID: r.cfg.Node.ID, Machine: r.machine, Clock: r.clock, Logger: r.log, Metrics: r.metrics, Config: r.cfg.LocalSwitch,
+	})
+	if err != nil {
+		return err
+	}
+
+	r.local, r.replica = l, l
+	r.access.Attach(l)
+	return nil
+}
+
+func (r *replication) createRaft() error {
+	keeper, err := r.certs.OpenTrust(r.dir.Path, r.keys)
+	if err != nil {
+		return err
+	}
+	r.catalog.add(running{instance: keeper, rules: r.certs.ClusterRules()})
+
+	p, err := peer.New(peer.Deps{
+		NodeID: r.cfg.Node.ID, DataDir: r.dir.Path, HTTP: r.cfg.HTTPAdvertise(), Native: r.cfg.NativeAdvertise(), Door: r.guard.Door("cluster"),
+		Software: version, Clock: r.clock, Logger: r.log, Metrics: r.metrics, Trust: keeper, FirstStart: r.firstStart, Dial: r.deps.DialPeer,
+	}, r.cfg.Cluster.Peer)
+	if err != nil {
+		return err
+	}
+
+	raft, err := raftnode.New(raftnode.Options{
+		NodeID: r.cfg.Node.ID, Addr: r.cfg.Node.ID, DataDir: r.dir.Path, Machine: r.machine, Peers: p, Clock: r.clock,
+		Logger: r.log, Metrics: r.metrics, Config: r.cfg.Cluster.Raft, BeforeLog: r.deps.BeforeSync, Reclaim: r.disk.Reclaim,
+	})
+	if err != nil {
+		return errors.Join(err, p.Stop(context.Background()))
+	}
+
+	raft.Register(p.Mux())
+	p.Attach(peer.Attached{Store: r.machine, Replica: raft, Raft: peer.Adapt[raftnode.Server](raft), Disk: raft.Disk})
+	r.peers, r.raft, r.replica = p, raft, raft
+	r.access.Attach(raft)
+	return nil
+}
+
+// firstStart stores the root credentials of a new cluster in its state.
+func (r *replication) firstStart(ctx context.Context, f *trust.FirstStart) error {
+	if f.RootToken == "" {
+		return nil // the state already has them after a recovery
+	}
+	return r.access.Begin(ctx, f.RootToken, f.RootHash)
+}
+
+func (r *replication) start(ctx context.Context) error {
+	r.background.run(func(context.Context) { r.machine.AutoDefragment(defragNode(r.node)) })
+	if r.local != nil {
+		r.background.forwardCause(r.failed, r.local.Failed(), r.local.Err)
+		r.local.Start()
+		return nil
+	}
+
+	r.servePeers()
+	r.background.forwardCause(r.failed, r.raft.Failed(), r.raft.Err)
+	r.background.forward(r.failed, r.peers.Failed())
+	return r.peers.Start(ctx)
+}
+
+// servePeers serves the requests that other nodes forward to this one.
+func (r *replication) servePeers() {
+	// The wrapper hides cluster.Admit from the gate, so these requests are served during maintenance too.
+	gate := r.newGateFor(struct{ operation.Nodes }{r.cluster})
+	operation.ServeNodes(r.peers.Mux(), gate, r.catalog.operations())
+
+	for _, s := range r.catalog.all() {
+		if s.peerCalls != nil {
+			s.peerCalls(r.peers.Mux())
+		}
+	}
+}
+
+func (r *replication) stop(ctx context.Context) error {
+	if r.local != nil {
+		return r.local.Shutdown(ctx)
+	}
+	// The port drains first, so that a cluster that is still forming cannot start Raft during the shutdown.
+	return errors.Join(r.peers.Drain(ctx), r.raft.Shutdown(ctx), r.peers.Stop(ctx))
+}
+
+func (r *replication) ready(ctx context.Context) error {
+	if r.local != nil {
+		return nil
+	}
+	if err := r.peers.Ready(ctx); err != nil {
+		return err
+	}
+	if leader, _ := r.raft.Leader(); leader == "" {
+		return errs.New(errs.NoLeader, "no leader: writes and linearizable reads wait for an election; stale reads still work")
+	}
+	return r.raft.Storage()
+}

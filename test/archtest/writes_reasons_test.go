@@ -129,7 +129,6 @@ var writesTwice = map[string]string{
 	"scheduling.settler.submit":                       background,
 	"services/access.Service.Begin":                   background,
 	"services/alerts.Service.adoptRules":              background,
-	"services/alerts/engine.Engine.send":              background,
 	"services/audit.Service.maintain":                 background,
 	"internal/idempotency.Store.Expire":               background,
 	"services/peer.driver.beginTrust":                 background,

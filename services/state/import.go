@@ -81,7 +81,7 @@ func (w *importer) put(table string, key, value []byte) error {
 		return w.wrap(err)
 	}
 
-	const rowOverhead = 128 // what bbolt keeps for each row until the commit
+	const rowOverhead = 128 // bbolt's memory per row until the commit
 	if w.bytes += len(key) + len(value) + rowOverhead; w.bytes < importStepBytes {
 		return nil
 	}

@@ -73,7 +73,7 @@ func (r *Registry) checkVersion(version uint32, k command.Kind, payload []byte) 
 	return nil
 }
 
-// carried returns the commands under a guard, under an idempotency key, or in a transaction.
+// nestedCommands returns the commands under a guard, under an idempotency key, or in a transaction.
 func (h *kind) nestedCommands(payload []byte) ([]Step, error) {
 	switch {
 	case h.guard:

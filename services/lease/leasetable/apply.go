@@ -22,40 +22,39 @@ const (
 	KindRevoke command.Kind = 0x0204
 )
 
-// End tells an owner that a lease has ended.
+// End notifies an owner that a lease has ended.
 type End struct {
 	Lease   uint64
-	Expired bool  // false: revoked
-	Time    int64 // of the command, Unix nanoseconds
+	Expired bool  // false if the lease was revoked
+	Time    int64 // the command's time, in Unix nanoseconds
 	Actor   string
-	Keys    [][]byte // this owner's attached keys in order; they belong to the state
+	Keys    [][]byte // this owner's attached keys, sorted; they must not be modified
 }
 
-// Hook takes away the keys of leases that ended in one command, in the order of
-// ends, none of which is without keys. It cannot refuse: an error stops the node.
-// The attachments are gone already. A lease with very many keys ends over several
-// commands, and its keys then come in parts.
+// Hook deletes an owner's keys for the leases that ended in one command, in the order of ends. Every End
+// has at least one key, and the keys are already detached. A Hook cannot reject the command: an error
+// stops the node. A lease with very many keys ends over several commands, each of which passes some of
+// the keys.
 type Hook func(tx *state.Tx, ends []End) error
 
 // Weight returns about how many bytes a Hook writes for a key.
 type Weight func(r state.Reader, key []byte) int
 
-// Ended is the event of watch.TopicLease (key: the id, 8 bytes big-endian).
+// Ended is the event of watch.TopicLease. The event's key is the lease ID in 8 big-endian bytes.
 type Ended struct {
 	Lease   uint64
 	Expired bool
 }
 
-// Owners holds the hooks. It is filled while the registry is set up and only read
-// afterwards.
+// Owners holds the hooks of the services that attach keys to leases. It is filled while the registry is
+// set up, and is read-only afterwards.
 type Owners struct {
 	hooks   map[Owner]Hook
 	weights map[Owner]Weight
-	order   []Owner // those with a hook, in the order of their numbers
+	order   []Owner // the owners that have a hook, in ascending order
 }
 
-// Register declares the tables and appliers. Services add their hooks to what it
-// returns before the machine opens.
+// Register declares the tables and appliers. Services must add their hooks to the result before the machine opens.
 func Register(reg *state.Registry) *Owners {
 	o := &Owners{hooks: make(map[Owner]Hook), weights: make(map[Owner]Weight)}
 	reg.Table(TableLeases, "lease_leases")
@@ -72,30 +71,32 @@ func Register(reg *state.Registry) *Owners {
 	return o
 }
 
-// OnRevoke sets the hook of one owner. A second one panics.
-func (o *Owners) OnRevoke(owner Owner, h Hook) {
+// OnRevoke sets the hook that runs when a lease with keys of owner is revoked or expires. It panics if
+// the owner already has a hook.
+func (o *Owners) OnRevoke(owner Owner, hook Hook) {
 	if _, dup := o.hooks[owner]; dup {
 		panic(fmt.Sprintf("leasetable: owner %d has a hook already", owner))
 	}
-	o.hooks[owner] = h
+	o.hooks[owner] = hook
 	o.order = append(o.order, owner)
 	slices.Sort(o.order)
 }
 
-// Weigh sets the weight of one owner's keys. Without one, a key weighs its length.
+// Weigh sets the Weight function for an owner's keys. The default weight is the key's length.
 func (o *Owners) Weigh(owner Owner, w Weight) { o.weights[owner] = w }
 
-func (o *Owners) weigh(r state.Reader, h hung) int {
-	if weight := o.weights[h.Owner]; weight != nil {
-		return weight(r, h.Key)
+func (o *Owners) weigh(r state.Reader, attached attachment) int {
+	if weight := o.weights[attached.Owner]; weight != nil {
+		return weight(r, attached.Key)
 	}
-	return len(h.Key)
+	return len(attached.Key)
 }
 
-// Revoke ends a lease, though its end may wait in line already, and takes its keys away. If they
-// weigh more than state.MaxAtomicBytes, the rest goes with the next revocation or expiry.
+// Revoke ends a lease and deletes its keys, even if its deadline has already passed. If the keys weigh
+// more than state.MaxAtomicBytes, it deletes only some of them, and the next revocation or expiry
+// continues.
 func (o *Owners) Revoke(tx *state.Tx, id uint64, cmd *command.Command) error {
-	l, ok := get(tx, id)
+	l, ok := getLease(tx, id)
 	if !ok {
 		return ErrNotFound(id)
 	}
@@ -103,28 +104,28 @@ func (o *Owners) Revoke(tx *state.Tx, id uint64, cmd *command.Command) error {
 }
 
 func (o *Owners) end(tx *state.Tx, l Lease, expired bool, cmd *command.Command) error {
-	e := ending{leases: []Lease{l}}
-	if e.takeKeys(tx, o, math.MaxInt); e.partial {
-		return o.endPart(tx, &e, expired, cmd)
+	e := expiryBatch{leases: []Lease{l}}
+	if e.collectKeys(tx, o, math.MaxInt); e.partial {
+		return o.endPartially(tx, &e, expired, cmd)
 	}
-	e.remove(tx)
-	index(tx).remove(deadline{l.Deadline, l.ID})
+	e.deleteRows(tx)
+	txDeadlines(tx).remove(deadline{l.Deadline, l.ID})
 	return o.notifyOwners(tx, &e, expired, cmd)
 }
 
-// EncodeStep gives the payload of KindStep: the number of the step before, and the
-// milliseconds that were measured since.
-func EncodeStep(after, elapsed uint64) []byte { return record.AppendUints(nil, after, elapsed) }
+// EncodeStep returns the payload of KindStep, which advances the lease clock. elapsed is the time in
+// milliseconds measured since the step numbered prevStep.
+func EncodeStep(prevStep, elapsed uint64) []byte { return record.AppendUints(nil, prevStep, elapsed) }
 
 func applyStep(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	var after, elapsed uint64
-	if err := record.DecodeUints("a lease clock step", cmd.Payload, &after, &elapsed); err != nil {
+	var prevStep, elapsed uint64
+	if err := record.DecodeUints("a lease clock step", cmd.Payload, &prevStep, &elapsed); err != nil {
 		return nil, err
 	}
 
 	c := readClock(tx)
-	if after != c.step {
-		return nil, errs.New(errs.Conflict, "lease clock: the current step is %d, expected %d", c.step, after)
+	if prevStep != c.step {
+		return nil, errs.New(errs.Conflict, "lease clock: the current step is %d, expected %d", c.step, prevStep)
 	}
 	c.step++
 	c.now += min(elapsed, MaxStep)
@@ -132,7 +133,7 @@ func applyStep(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, nil
 }
 
-// Encode gives the payload of KindGrant.
+// Encode returns the payload of KindGrant.
 func (g *Grant) Encode() []byte {
 	b := make([]byte, 0, 2+3*binary.MaxVarintLen64+len(g.Meta))
 	b = append(record.AppendUints(b, g.ID, g.TTL), byte(g.Owner))
@@ -158,12 +159,12 @@ func applyGrant(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return record.AppendUints(make([]byte, 0, 24), l.ID, l.TTL, l.Granted), nil
 }
 
-// DecodeGranted reads the result of KindGrant: ID, TTL and Granted.
+// DecodeGranted decodes the result of KindGrant. It sets only ID, TTL and Granted.
 func DecodeGranted(b []byte) (l Lease, err error) {
 	return l, record.DecodeUints("a granted lease", b, &l.ID, &l.TTL, &l.Granted)
 }
 
-// EncodeID gives the payload of KindRevoke.
+// EncodeID returns the payload of KindRevoke.
 func EncodeID(id uint64) []byte { return record.AppendUints(nil, id) }
 
 func (o *Owners) applyRevoke(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -175,26 +176,26 @@ func (o *Owners) applyRevoke(tx *state.Tx, cmd *command.Command) ([]byte, error)
 		return nil, err
 	}
 
-	if _, left := get(tx, id); left {
+	if _, exists := getLease(tx, id); exists {
 		return record.AppendBool(nil, true), nil
 	}
 	return nil, nil
 }
 
-// KeysLeft reads the result of KindRevoke: whether the lease still has keys.
+// KeysLeft decodes the result of KindRevoke, and reports whether the lease still has keys.
 func KeysLeft(result []byte) bool { return len(result) > 0 }
 
-// MaxRenew is the number of leases that one renewal should name, so that it takes no
+// MaxRenew is the maximum number of leases that a proposer should put in one renewal, so that it takes no
 // longer than other commands.
 const MaxRenew = 256
 
-// EncodeRenew gives the payload of KindRenew.
+// EncodeRenew returns the payload of KindRenew.
 func EncodeRenew(ids ...uint64) []byte {
 	return record.AppendUints(record.AppendUints(make([]byte, 0, 2+10*len(ids)), uint64(len(ids))), ids...)
 }
 
-// DecodeRenewed reads the result of KindRenew, which named n leases: TTL and Granted of
-// each, both 0 when it is unknown or has ended.
+// DecodeRenewed decodes the result of a KindRenew command for n leases. It sets TTL and Granted of each
+// lease; both are 0 if the lease is unknown or has ended.
 func DecodeRenewed(b []byte, n int) ([]Lease, error) {
 	renewed := make([]Lease, n)
 	r := record.NewReader(b)
@@ -204,10 +205,9 @@ func DecodeRenewed(b []byte, n int) ([]Lease, error) {
 	return renewed, r.Err("renewed leases")
 }
 
-// applyRenew renews the leases that it names. It refuses none: the result tells of
-// each what became of it. One that comes too late, while its end waits in line, ends
-// here: who is told that a lease is gone finds its keys gone too, as far as the
-// command's budget goes.
+// applyRenew renews the listed leases. It never rejects the command; the result has an outcome for each
+// lease. A lease whose deadline has passed is expired here, if the command's budget allows, so that a
+// client that learns of the expiry also finds the keys deleted.
 func (o *Owners) applyRenew(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	result := make([]byte, 0, len(cmd.Payload)+16)
 	r := record.NewReader(cmd.Payload)
@@ -219,8 +219,8 @@ func (o *Owners) applyRenew(tx *state.Tx, cmd *command.Command) ([]byte, error) 
 
 		l, ok := Renew(tx, id)
 		if !ok && !tx.OverBudget() {
-			if late, there := get(tx, id); there {
-				if err := o.end(tx, late, true, cmd); err != nil {
+			if overdue, exists := getLease(tx, id); exists {
+				if err := o.end(tx, overdue, true, cmd); err != nil {
 					return nil, err
 				}
 			}
@@ -230,7 +230,7 @@ func (o *Owners) applyRenew(tx *state.Tx, cmd *command.Command) ([]byte, error) 
 	return result, r.Err("a lease renewal")
 }
 
-func milliseconds(ms uint64) string {
+func formatMillis(ms uint64) string {
 	if ms > MaxTTL {
 		return fmt.Sprintf("%dms", ms)
 	}

@@ -64,11 +64,11 @@ func openTying(t *rapid.T, path string) (k *machine, told map[string]bool) {
 
 func hungName(id uint64, o Owner, key []byte) string { return fmt.Sprintf("%d/%d/%s", id, o, key) }
 
-// Keys that hang on leases, in a lease's row and beside it, are those of a model,
-// whatever ties, unties, renewals and ends come between; an Auto lease ends with its
-// last key, others at their time, and each key is told to its owner.
-func TestKeysThatHangOnLeases(t *testing.T) {
-	keys := []string{"", "a", "b", "c", strings.Repeat("d", maxHeld), strings.Repeat("e", maxHeld+1)}
+// Inline and overflow keys match a model under any sequence of attaches, detaches, renewals and ends. An
+// Auto lease ends with its last key, other leases at their deadline, and each key is passed to its
+// owner's hook.
+func TestAttachedKeysMatchAModel(t *testing.T) {
+	keys := []string{"", "a", "b", "c", strings.Repeat("d", maxInlineKeyBytes), strings.Repeat("e", maxInlineKeyBytes+1)}
 	rapid.Check(t, func(rt *rapid.T) {
 		k, told := openTying(rt, filepath.Join(t.TempDir(), "s.db"))
 		defer k.m.Close()
@@ -120,7 +120,7 @@ func TestKeysThatHangOnLeases(t *testing.T) {
 			"end": func(rt *rapid.T) {
 				v := k.m.View()
 				defer v.Release()
-				if len(model) > 1 { // one lease, so that what is told is its own
+				if len(model) > 1 { // a single lease, so that all reported keys belong to it
 					return
 				}
 				for range 8 {
@@ -146,12 +146,12 @@ func checkTied(rt *rapid.T, k *machine, model map[uint64]map[string]bool) {
 		if l, ok := Present(v, id); ok != (model[id] != nil) || ok && string(l.Meta) != "meta" {
 			rt.Fatalf("lease %d: %+v, wanted: %v", id, l, model[id] != nil)
 		}
-		got, last := map[string]bool{}, hung{}
+		got, last := map[string]bool{}, attachment{}
 		Keys(v, id, func(o Owner, key []byte) bool {
 			if last.Key != nil && last.compare(o, key) >= 0 {
 				rt.Fatalf("lease %d: %d %q after %d %q", id, o, key, last.Owner, last.Key)
 			}
-			last = hung{o, append([]byte{}, key...)}
+			last = attachment{o, append([]byte{}, key...)}
 			got[hungName(id, o, key)] = true
 			return true
 		})

@@ -10,23 +10,22 @@ import (
 	"nekoq/services/state"
 )
 
-// IndexDeadlines names the index of leases by the time of their end. It takes some 25
-// bytes a lease and is made anew at every start: as rows, deadlines would cost each
-// grant and each end one more.
+// IndexDeadlines names the in-memory index of leases by deadline. It takes about 25 bytes per lease and
+// is rebuilt at every start. Storing it would add a row write to every grant and every end of a lease.
 const IndexDeadlines = "lease_deadlines"
 
-// deadline is when a lease ends, in lease-clock milliseconds.
+// deadline is an index entry: a lease's deadline in lease-clock milliseconds, and its ID.
 type deadline struct{ at, id uint64 }
 
 func (d deadline) compare(e deadline) int {
 	return cmp.Or(cmp.Compare(d.at, e.at), cmp.Compare(d.id, e.id))
 }
 
-// deadlines holds all leases, in the order in which they end.
+// deadlines is the state.Index of all leases, ordered by deadline.
 type deadlines struct{ tree *btree.BTreeG[deadline] }
 
-// deadlineDegree makes nodes of 63 deadlines at most, 1 KiB, which is what a change
-// copies of each node that views share.
+// deadlineDegree limits a node to 63 entries (1 KiB). A change copies each node on its path that is
+// shared with a view.
 const deadlineDegree = 32
 
 func newDeadlines() state.Index {
@@ -34,11 +33,11 @@ func newDeadlines() state.Index {
 	return &deadlines{btree.NewBTreeGOptions(less, btree.Options{NoLocks: true, Degree: deadlineDegree})}
 }
 
-// Rebuild reads all leases. A damaged row panics, which fails the loading of a file.
+// Rebuild reads all leases. It panics on a damaged row, so that loading the state file fails.
 func (x *deadlines) Rebuild(r state.Reader) {
 	var all []deadline
 	r.Scan(TableLeases, nil, nil, func(k, v []byte) bool {
-		l, err := decode(binary.BigEndian.Uint64(k), v)
+		l, err := decodeLease(binary.BigEndian.Uint64(k), v)
 		if err != nil {
 			panic(err)
 		}
@@ -52,14 +51,14 @@ func (x *deadlines) Rebuild(r state.Reader) {
 	}
 }
 
-// Change does nothing: a row does not tell the deadline before, so who writes one moves
-// it here.
+// Change does nothing, because a new row does not contain the previous deadline. Code that changes a
+// deadline must update the index itself.
 func (x *deadlines) Change(state.TableID, []byte, []byte) {}
 
-// Freeze shares the nodes; the next change copies those that it touches.
+// Freeze returns a copy-on-write snapshot.
 func (x *deadlines) Freeze() any { return &deadlines{x.tree.Copy()} }
 
-// Save is for commands of several steps.
+// Save returns a function that restores the current content.
 func (x *deadlines) Save() func() {
 	before := x.tree.Copy()
 	return func() { x.tree = before }
@@ -68,11 +67,10 @@ func (x *deadlines) Save() func() {
 func (x *deadlines) add(d deadline)    { x.tree.Set(d) }
 func (x *deadlines) remove(d deadline) { x.tree.Delete(d) }
 
-// firstDue gives the first leases whose deadline is at or before now, at most so many, and
-// whether there are more.
-func (x *deadlines) firstDue(now, most uint64) (due []deadline, more bool) {
+// firstDue returns up to limit of the earliest deadlines at or before now, and whether more are due.
+func (x *deadlines) firstDue(now, limit uint64) (due []deadline, more bool) {
 	x.tree.Scan(func(d deadline) bool {
-		if more = d.at <= now && uint64(len(due)) == most; more || d.at > now {
+		if more = d.at <= now && uint64(len(due)) == limit; more || d.at > now {
 			return false
 		}
 		due = append(due, d)
@@ -81,25 +79,25 @@ func (x *deadlines) firstDue(now, most uint64) (due []deadline, more bool) {
 	return due, more
 }
 
-// drop takes the first n away.
-func (x *deadlines) drop(n int) {
+// removeFirst removes the n earliest deadlines.
+func (x *deadlines) removeFirst(n int) {
 	for range n {
 		x.tree.PopMin()
 	}
 }
 
-// index gives the deadlines that a command changes.
-func index(tx *state.Tx) *deadlines { return tx.Index(IndexDeadlines).(*deadlines) }
+// txDeadlines returns the mutable index for an applier.
+func txDeadlines(tx *state.Tx) *deadlines { return tx.Index(IndexDeadlines).(*deadlines) }
 
-// frozen gives those of a view.
-func frozen(v *state.View) *deadlines { return v.Frozen(IndexDeadlines).(*deadlines) }
+// viewDeadlines returns the view's immutable copy of the index.
+func viewDeadlines(v *state.View) *deadlines { return v.Frozen(IndexDeadlines).(*deadlines) }
 
-// Any tells whether a lease exists, so whether the clock must go on.
-func Any(v *state.View) bool { return frozen(v).tree.Len() > 0 }
+// Any reports whether any lease exists. The lease clock must advance only in that case.
+func Any(v *state.View) bool { return viewDeadlines(v).tree.Len() > 0 }
 
-// Due tells whether a lease has come up.
+// Due reports whether any lease has reached its deadline.
 func Due(v *state.View) bool {
-	d, ok := frozen(v).tree.Min()
+	d, ok := viewDeadlines(v).tree.Min()
 	_, now := Clock(v)
 	return ok && d.at <= now
 }

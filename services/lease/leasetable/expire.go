@@ -12,28 +12,28 @@ import (
 	"nekoq/services/watch"
 )
 
-// MaxExpire bounds the leases that one expire command looks at, and maxExpireKeys the
-// keys it takes away (the last lease it begins is finished, if one command can hold its
-// keys). They bound the time for which other writes wait behind it: some 10 ms.
+// MaxExpire limits the leases that one expire command ends, and maxExpireKeys the keys that it deletes.
+// The last lease may exceed maxExpireKeys, if its keys fit in one command. Together they limit the delay
+// for other writes to about 10 ms.
 const (
 	MaxExpire     = 1024
 	maxExpireKeys = 1024
 )
 
-// EncodeExpire gives the payload of KindExpire: the most leases to end.
-func EncodeExpire(most int) []byte { return record.AppendUints(nil, uint64(most)) }
+// EncodeExpire returns the payload of a KindExpire command that ends up to limit leases.
+func EncodeExpire(limit int) []byte { return record.AppendUints(nil, uint64(limit)) }
 
 // Expired is the result of KindExpire.
 type Expired struct {
 	Leases, Keys uint64
-	More         bool // leases that have come up are left
+	More         bool // more leases are due
 }
 
 func (e Expired) encode() []byte {
 	return record.AppendBool(record.AppendUints(make([]byte, 0, 16), e.Leases, e.Keys), e.More)
 }
 
-// DecodeExpired reads it.
+// DecodeExpired decodes the result of KindExpire.
 func DecodeExpired(b []byte) (e Expired, err error) {
 	r := record.NewReader(b)
 	r.Uints(&e.Leases, &e.Keys)
@@ -41,68 +41,68 @@ func DecodeExpired(b []byte) (e Expired, err error) {
 	return e, r.Err("the result of a lease expiry")
 }
 
-// ending is leases on their way out, and their keys. Slices belong to the state.
-type ending struct {
+// expiryBatch holds the leases that one command expires or revokes, and their keys. The byte slices point
+// into the state.
+type expiryBatch struct {
 	leases  []Lease
-	upTo    []int    // by lease: where its keys end
-	keys    [][]byte // of all leases, those of each by owner and key
-	owners  []Owner  // by key
-	rows    [][]byte // of TableAttached
-	partial bool     // there is one lease, and it has more keys than these
+	keyEnds []int    // by lease: the end offset of its part of keys
+	keys    [][]byte // grouped by lease, then sorted by owner and key
+	owners  []Owner  // parallel to keys
+	rows    [][]byte // row keys to delete from TableAttached
+	partial bool     // the batch has a single lease and only some of its keys
 }
 
-// applyExpire ends the leases that have come up. It reads everything before it writes,
-// since rows that are written beside an open scan are copied.
+// applyExpire ends the leases that are due. It reads everything before it writes, because writing during
+// a scan copies the overlay's tree nodes.
 func (o *Owners) applyExpire(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	var most uint64
-	if err := record.DecodeUints("a lease expiry", cmd.Payload, &most); err != nil {
+	var limit uint64
+	if err := record.DecodeUints("a lease expiry", cmd.Payload, &limit); err != nil {
 		return nil, err
 	}
 
-	x := index(tx)
-	due, more := x.firstDue(readClock(tx).now, min(most, MaxExpire))
+	x := txDeadlines(tx)
+	due, more := x.firstDue(readClock(tx).now, min(limit, MaxExpire))
 	if len(due) == 0 {
 		return Expired{}.encode(), nil
 	}
-	leases, err := readAll(tx, due)
+	leases, err := readLeases(tx, due)
 	if err != nil {
 		return nil, err
 	}
 
-	// A lease with many keys may be the last one for now.
-	e := ending{leases: leases}
-	if n := e.takeKeys(tx, o, maxExpireKeys); n < len(leases) {
+	// If the leases have too many keys, leave the later leases to the next command.
+	e := expiryBatch{leases: leases}
+	if n := e.collectKeys(tx, o, maxExpireKeys); n < len(leases) {
 		e.leases, more = leases[:n], true
 	}
 	if e.partial {
-		return Expired{Keys: uint64(len(e.keys)), More: true}.encode(), o.endPart(tx, &e, true, cmd)
+		return Expired{Keys: uint64(len(e.keys)), More: true}.encode(), o.endPartially(tx, &e, true, cmd)
 	}
 
-	done := Expired{Leases: uint64(len(e.leases)), Keys: uint64(len(e.keys)), More: more}
-	e.remove(tx)
-	x.drop(len(e.leases))
+	result := Expired{Leases: uint64(len(e.leases)), Keys: uint64(len(e.keys)), More: more}
+	e.deleteRows(tx)
+	x.removeFirst(len(e.leases))
 	if err := o.notifyOwners(tx, &e, true, cmd); err != nil {
 		return nil, err
 	}
-	return done.encode(), nil
+	return result.encode(), nil
 }
 
-// maxBetween is the number of other leases that a read passes over rather than seek
-// its next one, which costs about as much. They need not have rows any more: what
-// commands before this one took away is still there to be stepped over.
-const maxBetween = 16
+// maxSkippedLeases is the number of unrelated leases that a scan steps over before a seek is cheaper.
+// Recently deleted leases count too, because the scan must step over their tombstones.
+const maxSkippedLeases = 16
 
-// near tells whether at most maxBetween leases can have ids between a and b, a < b.
-func near(a, b uint64) bool {
+// idsAreClose estimates whether at most maxSkippedLeases leases have IDs between a and b, where a < b.
+func idsAreClose(a, b uint64) bool {
 	if a&autoBit != 0 {
-		return (b-a)>>autoShift <= maxBetween
+		return (b-a)>>autoShift <= maxSkippedLeases
 	}
-	return b-a <= maxBetween
+	return b-a <= maxSkippedLeases
 }
 
-// readAll gives the leases, in the order of due. It reads them in the order of their
-// ids, those that lie close to each other in one go.
-func readAll(r state.Reader, due []deadline) ([]Lease, error) {
+// readLeases returns the leases in the order of due. It reads them in ID order, with one scan for each
+// run of nearby IDs.
+func readLeases(r state.Reader, due []deadline) ([]Lease, error) {
 	leases := make([]Lease, len(due))
 	byID := make([]int, len(due))
 	for i := range byID {
@@ -116,34 +116,34 @@ func readAll(r state.Reader, due []deadline) ([]Lease, error) {
 	})
 
 	for len(byID) > 0 {
-		// A run of leases that lie close to each other.
+		// Take the next run of nearby IDs.
 		n := 1
-		for n < len(byID) && near(due[byID[n-1]].id, due[byID[n]].id) {
+		for n < len(byID) && idsAreClose(due[byID[n-1]].id, due[byID[n]].id) {
 			n++
 		}
 		run := byID[:n]
 		byID = byID[n:]
 		if n == 1 {
-			leases[run[0]], _ = get(r, due[run[0]].id)
+			leases[run[0]], _ = getLease(r, due[run[0]].id)
 			continue
 		}
 
-		others := 0 // in a row: users choose ids too, with no regard for near
+		skipped := 0 // consecutive; user-chosen IDs can be denser than idsAreClose assumes
 		r.Scan(TableLeases, idKey(due[run[0]].id), idKey(due[run[n-1]].id+1), func(k, v []byte) bool {
 			id := binary.BigEndian.Uint64(k)
 			for len(run) > 0 && due[run[0]].id < id {
 				run = run[1:]
 			}
 			if len(run) > 0 && due[run[0]].id == id {
-				leases[run[0]], _ = decode(id, v)
-				run, others = run[1:], 0
+				leases[run[0]], _ = decodeLease(id, v)
+				run, skipped = run[1:], 0
 				return len(run) > 0
 			}
-			others++
-			return others <= maxBetween
+			skipped++
+			return skipped <= maxSkippedLeases
 		})
 		for _, i := range run {
-			leases[i], _ = get(r, due[i].id)
+			leases[i], _ = getLease(r, due[i].id)
 		}
 	}
 
@@ -155,27 +155,28 @@ func readAll(r state.Reader, due []deadline) ([]Lease, error) {
 	return leases, nil
 }
 
-// takeKeys finds the keys of the leases, until there are at least maxKeys or they weigh
-// state.CommandBudget, and returns how many leases those are of. A lease whose keys weigh more than
-// state.MaxAtomicBytes is taken alone and in part.
-func (e *ending) takeKeys(tx *state.Tx, o *Owners, maxKeys int) (leases int) {
-	e.upTo = make([]int, 0, len(e.leases))
+// collectKeys gathers the keys of whole leases until it has at least maxKeys or they weigh
+// state.CommandBudget, and returns the number of leases covered. A lease whose keys weigh more than
+// state.MaxAtomicBytes gets a partial batch of its own.
+func (e *expiryBatch) collectKeys(tx *state.Tx, o *Owners, maxKeys int) (leases int) {
+	e.keyEnds = make([]int, 0, len(e.leases))
 	e.keys, e.owners = make([][]byte, 0, len(e.leases)), make([]Owner, 0, len(e.leases))
 
 	weight := 0
 	for i := range e.leases {
-		keys, rows, before := len(e.keys), len(e.rows), weight
+		keys, rows, startWeight := len(e.keys), len(e.rows), weight
 		if keys >= maxKeys || weight >= state.CommandBudget {
 			return i
 		}
 
-		// partKeys and partRows are where the lease has used up the budget of a command.
-		cut, partKeys, partRows := false, keys, rows
-		e.leases[i].keys(tx, func(row []byte, h hung) bool {
-			if cut = weight-before > state.MaxAtomicBytes; cut {
+		// If this lease is too heavy, truncate to partKeys and partRows. That keeps one command's budget
+		// of the first lease, and nothing of a later lease.
+		tooHeavy, partKeys, partRows := false, keys, rows
+		e.leases[i].forEachKey(tx, func(row []byte, attached attachment) bool {
+			if tooHeavy = weight-startWeight > state.MaxAtomicBytes; tooHeavy {
 				return false
 			}
-			e.keys, e.owners = append(e.keys, h.Key), append(e.owners, h.Owner)
+			e.keys, e.owners = append(e.keys, attached.Key), append(e.owners, attached.Owner)
 			if row != nil {
 				e.rows = append(e.rows, row)
 			}
@@ -183,33 +184,33 @@ func (e *ending) takeKeys(tx *state.Tx, o *Owners, maxKeys int) (leases int) {
 				partKeys, partRows = len(e.keys), len(e.rows)
 			}
 			if tx.Budgeted() {
-				weight += o.weigh(tx, h)
+				weight += o.weigh(tx, attached)
 			}
 			return true
 		})
-		if cut {
+		if tooHeavy {
 			e.keys, e.owners, e.rows = e.keys[:partKeys], e.owners[:partKeys], e.rows[:partRows]
 		}
-		if cut && i > 0 {
+		if tooHeavy && i > 0 {
 			return i
 		}
 
-		e.upTo = append(e.upTo, len(e.keys))
-		if e.partial = cut; cut {
+		e.keyEnds = append(e.keyEnds, len(e.keys))
+		if e.partial = tooHeavy; tooHeavy {
 			return 1
 		}
 	}
 	return len(e.leases)
 }
 
-// endPart takes the first keys of a lease away. Its row stays, with a deadline that has passed: it
-// counts as ended, and the leader's loop continues with it.
-func (o *Owners) endPart(tx *state.Tx, e *ending, expired bool, cmd *command.Command) error {
+// endPartially deletes the keys of a partial batch. The lease's row stays, with a deadline that has
+// passed, so the lease counts as ended and the leader's loop deletes the remaining keys.
+func (o *Owners) endPartially(tx *state.Tx, e *expiryBatch, expired bool, cmd *command.Command) error {
 	l := e.leases[0]
-	if len(e.rows) < len(e.keys) { // one of them is in the lease's row
-		l.held = hung{}
+	if len(e.rows) < len(e.keys) { // the batch includes the inline key
+		l.inline = attachment{}
 	}
-	l.move(tx, min(l.Deadline, readClock(tx).now))
+	l.setDeadline(tx, min(l.Deadline, readClock(tx).now))
 
 	for _, row := range e.rows {
 		tx.DeleteFound(TableAttached, row)
@@ -217,8 +218,8 @@ func (o *Owners) endPart(tx *state.Tx, e *ending, expired bool, cmd *command.Com
 	return o.notifyOwners(tx, e, expired, cmd)
 }
 
-// remove deletes the leases' rows.
-func (e *ending) remove(tx *state.Tx) {
+// deleteRows deletes the rows of the leases and of their attachments.
+func (e *expiryBatch) deleteRows(tx *state.Tx) {
 	b := make([]byte, 0, 8*len(e.leases))
 	for i := range e.leases {
 		b = binary.BigEndian.AppendUint64(b, e.leases[i].ID)
@@ -229,20 +230,20 @@ func (e *ending) remove(tx *state.Tx) {
 	}
 }
 
-// notifyOwners hands the keys of the ended leases to their owners, in the order of the
-// owners' numbers, and publishes the ends.
-func (o *Owners) notifyOwners(tx *state.Tx, e *ending, expired bool, cmd *command.Command) error {
+// notifyOwners calls each owner's hook with its keys, in ascending order of owners. Unless the batch is
+// partial, it then emits an Ended event for each lease.
+func (o *Owners) notifyOwners(tx *state.Tx, e *expiryBatch, expired bool, cmd *command.Command) error {
 	for _, owner := range o.order {
 		var ends []End
 		from := 0
-		for i, to := range e.upTo {
+		for i, to := range e.keyEnds {
 			keys := e.ownedBy(owner, from, to)
 			from = to
 			if len(keys) == 0 {
 				continue
 			}
 			if ends == nil {
-				ends = make([]End, 0, len(e.upTo)-i)
+				ends = make([]End, 0, len(e.keyEnds)-i)
 			}
 			ends = append(ends, End{Lease: e.leases[i].ID, Expired: expired, Time: cmd.Time, Actor: cmd.Actor, Keys: keys})
 		}
@@ -264,8 +265,8 @@ func (o *Owners) notifyOwners(tx *state.Tx, e *ending, expired bool, cmd *comman
 	return nil
 }
 
-// ownedBy gives the owner's part of the keys from from to to.
-func (e *ending) ownedBy(owner Owner, from, to int) [][]byte {
+// ownedBy returns the keys in e.keys[from:to] that belong to owner.
+func (e *expiryBatch) ownedBy(owner Owner, from, to int) [][]byte {
 	for from < to && e.owners[from] < owner {
 		from++
 	}

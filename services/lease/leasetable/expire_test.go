@@ -15,8 +15,8 @@ import (
 // kindHang grants a lease and hangs keys on it: payload id, owner, number of keys.
 const kindHang command.Kind = 0x3001
 
-// openHanging is a machine of two owners that count the keys they are told of.
-func openHanging(t *testing.T) (k *machine, told map[string]int) {
+// openWithOwners opens a machine with two owners that count the keys passed to their hooks.
+func openWithOwners(t *testing.T) (k *machine, told map[string]int) {
 	k = &machine{t: t}
 	told = map[string]int{}
 	reg := state.NewRegistry()
@@ -62,11 +62,10 @@ func openHanging(t *testing.T) (k *machine, told map[string]int) {
 	return k, told
 }
 
-// Leases whose ids lie close together and far apart, among others that stay, with no
-// key, few, and more than a command takes: each key goes to its owner once, and no
-// command takes away more than its bound and the rest of one lease.
-func TestExpiryTakesEveryKeyOnce(t *testing.T) {
-	k, told := openHanging(t)
+// Each key reaches its owner's hook once, and no command deletes more than its limit plus the rest of one
+// lease. The leases have dense and sparse IDs, lie among live leases, and have no, few or very many keys.
+func TestExpiryDeletesEveryKeyOnce(t *testing.T) {
+	k, told := openWithOwners(t)
 	rnd := rand.New(rand.NewPCG(1, 2))
 	want := map[string]bool{}
 	hang := func(id, ttl, keys uint64) {
@@ -133,9 +132,9 @@ func TestExpiryTakesEveryKeyOnce(t *testing.T) {
 	})
 }
 
-// A renewal that comes while the lease's end waits in line ends it with its keys.
+// A renewal after the deadline, but before the expiry command, ends the lease and deletes its keys.
 func TestLateRenewalEndsTheLease(t *testing.T) {
-	k, told := openHanging(t)
+	k, told := openWithOwners(t)
 	k.do(kindHang, []byte{7, 0xe8, 7, 2}) // lease 7, 1000 ms, 2 keys
 	for range 5 {
 		step, _ := k.clock()

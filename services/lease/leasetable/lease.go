@@ -10,30 +10,30 @@ import (
 	"nekoq/services/state"
 )
 
-// Tables. 25 was one.
+// The tables of leases. ID 25 is retired.
 const (
-	TableLeases   state.TableID = 24 // lease id -> row
-	TableAttached state.TableID = 26 // lease id, owner, key -> nothing: keys that do not stand in the lease's row
+	TableLeases   state.TableID = 24 // lease ID → Lease
+	TableAttached state.TableID = 26 // lease ID, owner, key → empty; for keys that are not inline
 	TableClock    state.TableID = 27 // one row: step number and lease clock
 )
 
-// The lease clock's constants, in milliseconds. They decide outcomes, so they are
-// the same on every node and not configurable.
+// Constants of the lease clock, in milliseconds; see the package comment. They affect results, so they
+// are the same on every node and not configurable.
 const (
 	MaxStep = 400
 	Slack   = 2 * MaxStep
 )
 
-// TTL bounds in milliseconds: 1 s to 9,000,000,000 s (etcd's greatest).
+// TTL bounds in milliseconds: 1 s to 9,000,000,000 s, which is etcd's maximum.
 const (
 	MinTTL = 1_000
 	MaxTTL = 9_000_000_000_000
 )
 
-// MaxMeta is the most metadata a lease carries, in bytes.
+// MaxMeta is the maximum size of a lease's metadata, in bytes.
 const MaxMeta = 4 << 10
 
-// Owner says whose keys are attached. Numbers are only ever appended.
+// Owner identifies the service that owns an attached key or a lease. Values are only ever added.
 type Owner uint8
 
 const (
@@ -44,40 +44,40 @@ const (
 	OwnerNumgen     Owner = 4
 )
 
-// Lease is one row.
+// Lease is a row of TableLeases.
 type Lease struct {
 	ID uint64
-	// TTL in milliseconds, as granted.
+	// TTL is the granted time to live, in milliseconds.
 	TTL uint64
-	// Deadline in lease-clock milliseconds.
+	// Deadline is the time of expiry, in lease-clock milliseconds.
 	Deadline uint64
-	// Owner is the service that granted it, OwnerNone for a user's own.
+	// Owner is the service that granted the lease, or OwnerNone if a user did.
 	Owner Owner
-	// Auto leases belong to their keys and go with the last of them.
+	// Auto marks a lease that exists only for its keys, and ends when the last key is detached.
 	Auto bool
 	// Granted is the store revision of the grant: a fencing token.
 	Granted uint64
-	// Meta is opaque to leases. It belongs to the state when read from it.
+	// Meta is opaque to this package. After a read it points into the state and must not be modified.
 	Meta []byte
 
-	// held is a key that hangs on it, its Key nil for none. Most leases have one, and
-	// then it costs no row of its own.
-	held hung
-	// more: there may be others, in TableAttached.
-	more bool
+	// inline is the attached key that is stored in the lease's row; its Key is nil if there is none. Most
+	// leases have a single key, which then needs no row of its own.
+	inline attachment
+	// hasOverflow is set if the lease may have keys in TableAttached.
+	hasOverflow bool
 }
 
-// hung is a key that hangs on a lease.
-type hung struct {
+// attachment is a key attached to a lease.
+type attachment struct {
 	Owner Owner
 	Key   []byte
 }
 
-func (h hung) compare(o Owner, key []byte) int {
-	return cmp.Or(cmp.Compare(h.Owner, o), bytes.Compare(h.Key, key))
+func (a attachment) compare(o Owner, key []byte) int {
+	return cmp.Or(cmp.Compare(a.Owner, o), bytes.Compare(a.Key, key))
 }
 
-// Remaining is the time left at lease-clock now, in milliseconds: at most TTL.
+// Remaining returns the milliseconds left at the lease-clock time now, excluding Slack and capped at TTL.
 func (l Lease) Remaining(now uint64) uint64 {
 	if l.Deadline <= now+Slack {
 		return 0
@@ -85,24 +85,24 @@ func (l Lease) Remaining(now uint64) uint64 {
 	return min(l.Deadline-now-Slack, l.TTL)
 }
 
-// Grant asks for a lease.
+// Grant is a request for a new lease.
 type Grant struct {
-	ID    uint64 // 0 lets the state choose
+	ID    uint64 // 0 generates an ID
 	TTL   uint64 // milliseconds
 	Owner Owner
 	Auto  bool
 	Meta  []byte
 }
 
-// CheckTTL tells whether ms is within the bounds.
+// CheckTTL returns an error unless ms is between MinTTL and MaxTTL.
 func CheckTTL(ms uint64) error {
 	if ms < MinTTL || ms > MaxTTL {
-		return errs.Invalid("ttl", milliseconds(ms), "1s to 9000000000s")
+		return errs.Invalid("ttl", formatMillis(ms), "1s to 9000000000s")
 	}
 	return nil
 }
 
-// CheckGrant tells whether Apply would refuse g. It writes nothing.
+// CheckGrant returns an error if g is invalid or its ID is in use. It writes nothing.
 func CheckGrant(r state.Reader, g Grant) error {
 	if err := CheckTTL(g.TTL); err != nil {
 		return err
@@ -123,30 +123,30 @@ func CheckGrant(r state.Reader, g Grant) error {
 	return nil
 }
 
-// Apply grants a lease that CheckGrant passed.
+// Apply creates the lease. The caller must have validated g with CheckGrant.
 func (g Grant) Apply(tx *state.Tx) Lease {
 	_, now := Clock(tx)
 	id := g.ID
 	if id == 0 {
-		id = freeID(tx)
+		id = unusedID(tx)
 	}
 	l := Lease{
 		ID: id, TTL: g.TTL, Deadline: now + Slack + g.TTL, Owner: g.Owner, Auto: g.Auto,
 		Granted: tx.Next(), Meta: g.Meta,
 	}
 	putLease(tx, l)
-	index(tx).add(deadline{l.Deadline, id})
+	txDeadlines(tx).add(deadline{l.Deadline, id})
 	return l
 }
 
-// autoBit keeps the ids that the state chooses away from small numbers that a
-// user would type. Their steps are 1<<autoShift a store revision.
+// A generated ID is the store revision shifted left by autoShift, with autoBit set to keep it apart from
+// the small IDs that users choose.
 const (
 	autoBit   = 1 << 62
 	autoShift = 10
 )
 
-func freeID(tx *state.Tx) uint64 {
+func unusedID(tx *state.Tx) uint64 {
 	id := autoBit | (tx.Next() << autoShift & (autoBit - 1))
 	for {
 		if _, taken := tx.Get(TableLeases, idKey(id)); !taken {
@@ -156,10 +156,10 @@ func freeID(tx *state.Tx) uint64 {
 	}
 }
 
-// Find gives a lease that has not ended. A lease whose deadline has passed but
-// whose expiry still waits in line counts as ended; Present gives it too.
+// Find returns a live lease. A lease whose deadline has passed counts as ended, even if its expiry has
+// not been applied yet.
 func Find(r state.Reader, id uint64) (Lease, bool) {
-	l, ok := get(r, id)
+	l, ok := getLease(r, id)
 	if !ok {
 		return Lease{}, false
 	}
@@ -169,23 +169,23 @@ func Find(r state.Reader, id uint64) (Lease, bool) {
 	return l, true
 }
 
-// Present gives a lease as long as its keys are there.
-func Present(r state.Reader, id uint64) (Lease, bool) { return get(r, id) }
+// Present is like Find, but also returns a lease whose deadline has passed and whose keys have not been deleted yet.
+func Present(r state.Reader, id uint64) (Lease, bool) { return getLease(r, id) }
 
-// ErrNotFound is the refusal for an unknown or ended lease.
+// ErrNotFound returns the error for an unknown or ended lease.
 func ErrNotFound(id uint64) error {
 	return errs.New(errs.LeaseNotFound, "lease %d is unknown or has expired", id)
 }
 
-// MaxHeadroom bounds what a renewal gives beyond the TTL, in milliseconds.
+// MaxHeadroom is the upper bound of Headroom, in milliseconds.
 const MaxHeadroom = 1_000
 
-// Headroom is what a renewal gives beyond the TTL, so that the next ones need not be
-// written: see Covered.
+// Headroom returns the extra time that a renewal adds to the TTL, so that the next keep-alives need no
+// write. See Covered.
 func Headroom(ttl uint64) uint64 { return min(ttl/4, MaxHeadroom) }
 
-// Renew gives a lease its full time again, and some headroom; it writes when less than
-// half of that is left.
+// Renew extends a lease to its full TTL plus Headroom. It skips the write if at least half of the
+// headroom is left. It returns false if the lease is unknown or has ended.
 func Renew(tx *state.Tx, id uint64) (Lease, bool) {
 	l, spare, covered := Covered(tx, id)
 	if l.ID == 0 {
@@ -195,14 +195,14 @@ func Renew(tx *state.Tx, id uint64) (Lease, bool) {
 		return l, true
 	}
 	_, now := Clock(tx)
-	l.move(tx, now+Slack+l.TTL+Headroom(l.TTL))
+	l.setDeadline(tx, now+Slack+l.TTL+Headroom(l.TTL))
 	return l, true
 }
 
-// Covered tells whether a lease has at least its full time left, and how many
-// milliseconds beside. The lease's ID is 0 when it is unknown or has ended.
+// Covered reports whether a lease has at least its full TTL left. spare is the excess in milliseconds.
+// l.ID is 0 if the lease is unknown or has ended.
 func Covered(r state.Reader, id uint64) (l Lease, spare uint64, covered bool) {
-	l, ok := get(r, id)
+	l, ok := getLease(r, id)
 	if !ok {
 		return Lease{}, 0, false
 	}
@@ -216,67 +216,65 @@ func Covered(r state.Reader, id uint64) (l Lease, spare uint64, covered bool) {
 	return l, 0, false
 }
 
-// Retime gives a lease another TTL from now on. The caller has checked the TTL
-// and found the lease.
+// Retime sets a new TTL, counted from now. The caller has validated ttl, and l must be the stored lease.
 func Retime(tx *state.Tx, l Lease, ttl uint64) Lease {
 	_, now := Clock(tx)
 	l.TTL = ttl
-	l.move(tx, now+Slack+ttl)
+	l.setDeadline(tx, now+Slack+ttl)
 	return l
 }
 
-// maxHeld is the longest key, in bytes, that stands in its lease's row, which every
-// renewal writes.
-const maxHeld = 256
+// maxInlineKeyBytes limits the key stored in a lease's row, because renewals rewrite that row.
+const maxInlineKeyBytes = 256
 
-// Attach ties a key to a lease that the caller has found. The key is not kept.
+// Attach attaches a key to a lease. The caller has checked that the lease exists. key is not retained.
 func Attach(tx *state.Tx, id uint64, o Owner, key []byte) {
-	l, ok := get(tx, id)
+	l, ok := getLease(tx, id)
 	switch {
-	case ok && l.held.Key == nil && !l.more && len(key) > 0 && len(key) <= maxHeld:
-		l.held = hung{o, key}
+	case ok && l.inline.Key == nil && !l.hasOverflow && len(key) > 0 && len(key) <= maxInlineKeyBytes:
+		l.inline = attachment{o, key}
 		putLease(tx, l)
 		return
-	case ok && l.held.Key != nil && l.held.compare(o, key) == 0:
+	case ok && l.inline.Key != nil && l.inline.compare(o, key) == 0:
 		return
-	case ok && !l.more:
-		l.more = true
+	case ok && !l.hasOverflow:
+		l.hasOverflow = true
 		putLease(tx, l)
 	}
-	tx.Put(TableAttached, attachKey(id, o, key), none)
+	tx.Put(TableAttached, attachKey(id, o, key), emptyValue)
 }
 
-// Detach unties a key. idle: that was the last one of an Auto lease, which CloseIdle
-// ends when the command has tied all that it ties.
+// Detach detaches a key, and reports whether that left an Auto lease without keys. If so, the caller
+// calls CloseIdle after the command's last Attach.
 func Detach(tx *state.Tx, id uint64, o Owner, key []byte) (idle bool) {
-	l, ok := get(tx, id)
+	l, ok := getLease(tx, id)
 	switch {
-	case ok && l.held.Key != nil && l.held.compare(o, key) == 0:
-		l.held = hung{}
+	case ok && l.inline.Key != nil && l.inline.compare(o, key) == 0:
+		l.inline = attachment{}
 		putLease(tx, l)
-	case !ok || l.more:
+	case !ok || l.hasOverflow:
 		tx.Delete(TableAttached, attachKey(id, o, key))
 	}
-	return ok && l.idle(tx)
+	return ok && l.isIdle(tx)
 }
 
-// CloseIdle ends an Auto lease that nothing hangs on.
+// CloseIdle deletes the lease if it is an Auto lease without keys.
 func CloseIdle(tx *state.Tx, id uint64) {
-	if l, ok := get(tx, id); ok && l.idle(tx) {
+	if l, ok := getLease(tx, id); ok && l.isIdle(tx) {
 		tx.DeleteFound(TableLeases, idKey(l.ID))
-		index(tx).remove(deadline{l.Deadline, l.ID})
+		txDeadlines(tx).remove(deadline{l.Deadline, l.ID})
 	}
 }
 
-func (l *Lease) idle(r state.Reader) bool {
-	return l.Auto && l.held.Key == nil && !(l.more && anyAttached(r, l.ID))
+func (l *Lease) isIdle(r state.Reader) bool {
+	return l.Auto && l.inline.Key == nil && !(l.hasOverflow && anyAttached(r, l.ID))
 }
 
-// HoldsOnly tells whether no other key than this one hangs on the lease.
+// HoldsOnly reports whether the lease has no attached key other than key.
 func (l *Lease) HoldsOnly(r state.Reader, o Owner, key []byte) bool {
 	only := true
-	l.keys(r, func(_ []byte, h hung) bool {
-		only = h.compare(o, key) == 0
+	l.forEachKey(r, func(_ []byte, a attachment) bool {
+		only = a.compare(o, key) == 0
 		return only
 	})
 	return only
@@ -290,42 +288,42 @@ func anyAttached(r state.Reader, id uint64) (found bool) {
 	return found
 }
 
-// Keys calls fn with each key attached to a lease, by owner and key, until it
-// returns false. The key belongs to the state.
+// Keys calls fn with each key attached to a lease, ordered by owner and key, until fn returns false. The
+// key points into the state and must not be modified.
 func Keys(r state.Reader, id uint64, fn func(o Owner, key []byte) bool) {
-	if l, ok := get(r, id); ok {
-		l.keys(r, func(_ []byte, h hung) bool { return fn(h.Owner, h.Key) })
+	if l, ok := getLease(r, id); ok {
+		l.forEachKey(r, func(_ []byte, a attachment) bool { return fn(a.Owner, a.Key) })
 	}
 }
 
-// keys calls fn with each key of the lease, in order, until it returns false. row is
-// that of TableAttached, nil for the key that stands in the lease's.
-func (l *Lease) keys(r state.Reader, fn func(row []byte, h hung) bool) {
-	waits, on := l.held.Key != nil, true
-	if l.more {
+// forEachKey calls fn with each attached key in order, until fn returns false. row is the row's key in
+// TableAttached, or nil for the inline key.
+func (l *Lease) forEachKey(r state.Reader, fn func(row []byte, a attachment) bool) {
+	inlinePending, proceed := l.inline.Key != nil, true
+	if l.hasOverflow {
 		r.Scan(TableAttached, idKey(l.ID), idKey(l.ID+1), func(k, _ []byte) bool {
-			h := hung{Owner(k[8]), k[9:]}
-			if waits && l.held.compare(h.Owner, h.Key) < 0 {
-				waits = false
-				if on = fn(nil, l.held); !on {
+			a := attachment{Owner(k[8]), k[9:]}
+			if inlinePending && l.inline.compare(a.Owner, a.Key) < 0 {
+				inlinePending = false
+				if proceed = fn(nil, l.inline); !proceed {
 					return false
 				}
 			}
-			on = fn(k, h)
-			return on
+			proceed = fn(k, a)
+			return proceed
 		})
 	}
 
-	if waits && on {
-		fn(nil, l.held)
+	if inlinePending && proceed {
+		fn(nil, l.inline)
 	}
 }
 
-// List calls fn with the leases from id on that are present, in id order, until it
-// returns false.
+// List calls fn with each stored lease whose ID is at least from, in ID order, until fn returns false.
+// Like Present, it includes leases past their deadline.
 func List(r state.Reader, from uint64, fn func(l Lease) bool) {
 	r.Scan(TableLeases, idKey(from), nil, func(k, v []byte) bool {
-		l, err := decode(binary.BigEndian.Uint64(k), v)
+		l, err := decodeLease(binary.BigEndian.Uint64(k), v)
 		if err != nil {
 			return true
 		}
@@ -333,7 +331,7 @@ func List(r state.Reader, from uint64, fn func(l Lease) bool) {
 	})
 }
 
-// Clock gives the number of the last step and the lease clock in milliseconds.
+// Clock returns the number of the last step and the lease clock in milliseconds.
 func Clock(r state.Reader) (step, now uint64) {
 	c := readClock(r)
 	return c.step, c.now
@@ -348,7 +346,7 @@ func readClock(r state.Reader) (c clockRow) {
 		return clockRow{}
 	}
 	if err := record.DecodeUints("the lease clock", row, &c.step, &c.now); err != nil {
-		stopApplying(r, err)
+		panicIfApplying(r, err)
 	}
 	return c
 }
@@ -357,9 +355,9 @@ func (c clockRow) write(tx *state.Tx) {
 	tx.Put(TableClock, clockKey, record.AppendUints(make([]byte, 0, 2*binary.MaxVarintLen64), c.step, c.now))
 }
 
-// stopApplying stops the node when an applier has met a row that can't be read: it must
-// not take it for none, which other nodes don't. A view's reader goes on without the row.
-func stopApplying(r state.Reader, err error) {
+// panicIfApplying handles a row that cannot be decoded. In an applier it halts the node, because treating
+// the row as missing would diverge from the other nodes. A reader of a view continues without the row.
+func panicIfApplying(r state.Reader, err error) {
 	if _, applying := r.(*state.Tx); applying {
 		panic(err)
 	}
@@ -367,26 +365,26 @@ func stopApplying(r state.Reader, err error) {
 
 var clockKey = []byte("clock")
 
-// none is the value of rows whose key says it all.
-var none = []byte{}
+// emptyValue is the value of rows whose key holds all their data.
+var emptyValue = []byte{}
 
-func get(r state.Reader, id uint64) (Lease, bool) {
+func getLease(r state.Reader, id uint64) (Lease, bool) {
 	v, ok := r.Get(TableLeases, idKey(id))
 	if !ok {
 		return Lease{}, false
 	}
-	l, err := decode(id, v)
+	l, err := decodeLease(id, v)
 	if err != nil {
-		stopApplying(r, err)
+		panicIfApplying(r, err)
 	}
 	return l, err == nil
 }
 
 func putLease(tx *state.Tx, l Lease) { tx.Put(TableLeases, idKey(l.ID), l.encode()) }
 
-// move gives a lease as it stands in the state another deadline.
-func (l *Lease) move(tx *state.Tx, to uint64) {
-	x := index(tx)
+// setDeadline changes the deadline in the index and writes the row. l.Deadline must be the stored deadline.
+func (l *Lease) setDeadline(tx *state.Tx, to uint64) {
+	x := txDeadlines(tx)
 	x.remove(deadline{l.Deadline, l.ID})
 	l.Deadline = to
 	x.add(deadline{l.Deadline, l.ID})
@@ -402,43 +400,43 @@ func attachKey(id uint64, o Owner, key []byte) []byte {
 
 const (
 	flagAuto = 1 << iota
-	flagHeld
-	flagMore
+	flagInline
+	flagOverflow
 
-	knownFlags = flagAuto | flagHeld | flagMore
+	knownFlags = flagAuto | flagInline | flagOverflow
 )
 
-// encode lays out a row: flags, owner, three numbers, with flagHeld the key's owner and
-// the key, then the metadata. Every lease of a key writes one, so it is done by hand.
+// encode returns the row: flags, owner, TTL, deadline, grant revision, the inline key's owner and bytes
+// if flagInline is set, and the metadata. It bypasses record.Codec because this is a hot path.
 func (l Lease) encode() []byte {
 	flags := byte(0)
 	if l.Auto {
 		flags |= flagAuto
 	}
-	if l.held.Key != nil {
-		flags |= flagHeld
+	if l.inline.Key != nil {
+		flags |= flagInline
 	}
-	if l.more {
-		flags |= flagMore
+	if l.hasOverflow {
+		flags |= flagOverflow
 	}
 
-	b := make([]byte, 0, 3+5*binary.MaxVarintLen64+len(l.held.Key)+len(l.Meta))
+	b := make([]byte, 0, 3+5*binary.MaxVarintLen64+len(l.inline.Key)+len(l.Meta))
 	b = record.AppendUints(append(b, flags, byte(l.Owner)), l.TTL, l.Deadline, l.Granted)
-	if l.held.Key != nil {
-		b = record.AppendBytes(append(b, byte(l.held.Owner)), l.held.Key)
+	if l.inline.Key != nil {
+		b = record.AppendBytes(append(b, byte(l.inline.Owner)), l.inline.Key)
 	}
 	return record.AppendBytes(b, l.Meta)
 }
 
-func decode(id uint64, b []byte) (Lease, error) {
+func decodeLease(id uint64, b []byte) (Lease, error) {
 	r := record.NewReader(b)
 	flags := r.Flags(knownFlags)
-	l := Lease{ID: id, Auto: flags&flagAuto != 0, Owner: Owner(r.Byte()), more: flags&flagMore != 0}
+	l := Lease{ID: id, Auto: flags&flagAuto != 0, Owner: Owner(r.Byte()), hasOverflow: flags&flagOverflow != 0}
 	r.Uints(&l.TTL, &l.Deadline, &l.Granted)
 
-	if flags&flagHeld != 0 {
-		l.held = hung{Owner(r.Byte()), r.Bytes()}
-		if l.held.Key == nil {
+	if flags&flagInline != 0 {
+		l.inline = attachment{Owner(r.Byte()), r.Bytes()}
+		if l.inline.Key == nil {
 			r.Fail("an attached key is empty")
 		}
 	}

@@ -64,8 +64,8 @@ func (k *machine) clock() (step, now uint64) {
 	return Clock(v)
 }
 
-// A lease never ends before its time and always at the first look after its
-// deadline, whatever renewals, steps and expiries do in between.
+// A lease never ends early, and always ends at the first expiry after its deadline, under any sequence of
+// renewals, clock steps and expiries.
 func TestLeasesNeverEndEarly(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		k := open(rt, t.TempDir())
@@ -120,7 +120,7 @@ func TestLeasesNeverEndEarly(t *testing.T) {
 					}
 				}
 			},
-			"keep alive": func(rt *rapid.T) { // answered from a view where that will do
+			"keep alive": func(rt *rapid.T) { // served from a view if possible
 				id := ids.Draw(rt, "id")
 				_, now := k.clock()
 				v := k.m.View()
@@ -214,7 +214,7 @@ func (k *machine) check(rt *rapid.T, deadlines, ttls map[uint64]uint64) {
 func checkIndex(t interface{ Fatalf(string, ...any) }, v *state.View) {
 	fresh := newDeadlines().(*deadlines)
 	fresh.Rebuild(v)
-	if got, want := frozen(v).tree.Items(), fresh.tree.Items(); !slices.Equal(got, want) {
+	if got, want := viewDeadlines(v).tree.Items(), fresh.tree.Items(); !slices.Equal(got, want) {
 		t.Fatalf("deadlines %v, rebuilt %v", got, want)
 	}
 }
@@ -248,13 +248,13 @@ func TestGrantIsChecked(t *testing.T) {
 }
 
 func FuzzRow(f *testing.F) {
-	f.Add(Lease{TTL: 5, Deadline: 900, held: hung{3, []byte("key")}, more: true, Owner: 1, Auto: true, Granted: 3, Meta: []byte("m")}.encode())
+	f.Add(Lease{TTL: 5, Deadline: 900, inline: attachment{3, []byte("key")}, hasOverflow: true, Owner: 1, Auto: true, Granted: 3, Meta: []byte("m")}.encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
-		l, err := decode(1, b)
+		l, err := decodeLease(1, b)
 		if err != nil {
 			return
 		}
-		if again, err := decode(1, l.encode()); err != nil || fmt.Sprint(again) != fmt.Sprint(l) {
+		if again, err := decodeLease(1, l.encode()); err != nil || fmt.Sprint(again) != fmt.Sprint(l) {
 			t.Fatalf("%+v became %+v: %v", l, again, err)
 		}
 	})
@@ -285,7 +285,7 @@ func TestFormats(t *testing.T) {
 	})
 }
 
-// An applier that takes a damaged row for a missing one answers other than the other nodes.
+// An applier that treated a damaged row as missing would diverge from the other nodes.
 func TestDamagedLeaseStopsTheNode(t *testing.T) {
 	for _, row := range [][]byte{{}, {0x80, 0, 1, 1, 1, 0}, append(Lease{TTL: 1}.encode(), 0)} {
 		reg := state.NewRegistry()

@@ -21,9 +21,8 @@ func (c counted) Scan(t state.TableID, start, end []byte, fn func(k, v []byte) b
 	})
 }
 
-// Leases that end are read without many of those between them, whoever chose the ids:
-// also ids of users in the half from which the state chooses.
-func TestReadsOfEndsPassOverFewOthers(t *testing.T) {
+// Reading the due leases scans few unrelated rows, even if users chose IDs in the range of generated IDs.
+func TestReadingDueLeasesSkipsFewRows(t *testing.T) {
 	const kindRead command.Kind = 0x3013
 	const stride, ends = 500, 40
 	for _, first := range []uint64{1, autoBit} {
@@ -37,7 +36,7 @@ func TestReadsOfEndsPassOverFewOthers(t *testing.T) {
 					due = append(due, deadline{l.Deadline, l.ID})
 				}
 			}
-			_, err := readAll(counted{tx, &rows}, due)
+			_, err := readLeases(counted{tx, &rows}, due)
 			return nil, err
 		})
 		m, err := state.Open(state.Options{Path: filepath.Join(t.TempDir(), "s.db"), Registry: reg, Mode: state.Volatile})
@@ -48,7 +47,7 @@ func TestReadsOfEndsPassOverFewOthers(t *testing.T) {
 		if err != nil || res[0].Err != nil {
 			t.Fatal(err, res)
 		}
-		if most := 2 * ends * (maxBetween + 2); rows > most {
+		if most := 2 * ends * (maxSkippedLeases + 2); rows > most {
 			t.Errorf("ids from %d: %d rows were read for %d leases, want %d at most", first, rows, 2*ends, most)
 		}
 		if err := m.Close(); err != nil {

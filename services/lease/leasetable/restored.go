@@ -2,8 +2,7 @@ package leasetable
 
 import "nekoq/services/state"
 
-// renewAll gives every lease its full time again after a restore: those who keep them alive have
-// to come back first.
+// renewAll resets every lease to its full TTL after a restore, because the holders need time to reconnect.
 func renewAll(tx *state.Tx, _ *state.Restoration) error {
 	var all []Lease
 	List(tx, 0, func(l Lease) bool {
@@ -13,7 +12,7 @@ func renewAll(tx *state.Tx, _ *state.Restoration) error {
 
 	_, now := Clock(tx)
 	for i := range all {
-		all[i].move(tx, now+Slack+all[i].TTL)
+		all[i].setDeadline(tx, now+Slack+all[i].TTL)
 	}
 	return nil
 }

@@ -30,29 +30,29 @@ import (
 const (
 	formatVersion = 1
 
-	flagRequest = 1 << 0
-	flagActor   = 1 << 1
-	flagFrom    = 1 << 2
-	flagName    = 1 << 3
-	knownFlags  = flagRequest | flagActor | flagFrom | flagName
+	flagRequestID   = 1 << 0
+	flagActor       = 1 << 1
+	flagFrom        = 1 << 2
+	flagRequestName = 1 << 3
+	knownFlags      = flagRequestID | flagActor | flagFrom | flagRequestName
 
-	// The most bytes of an actor, of an address and of the name of a request.
+	// Maximum lengths of Command.Actor, Command.From and Command.Request.
 	MaxActorBytes   = 255
 	MaxFromBytes    = 64
 	MaxRequestBytes = 128
 
-	// maxCount bounds what a decoder accepts. It is wider than
-	// MaxBatchCommands, which is the proposer's limit and may be raised.
+	// maxCount is the maximum number of commands that the decoder accepts. It exceeds MaxBatchCommands,
+	// so that the proposer's limit can be raised later.
 	maxCount = 1 << 16
 	// minCommandBytes is the smallest encoded command: kind, flags, delta, payload length.
 	minCommandBytes = 4
 )
 
-// ErrMalformed is wrapped by every error of ParseBatch that is about the bytes.
+// ErrMalformed is wrapped by every decoding error of ParseBatch and Count.
 var ErrMalformed = errors.New("malformed log entry")
 
-// Size bounds the bytes that cmd takes in an entry, from above and within a few
-// bytes. It lets a proposer close a batch before it exceeds MaxBatchBytes.
+// Size returns an upper bound on the encoded size of cmd, accurate to a few bytes. It lets a proposer
+// close a batch before it exceeds MaxBatchBytes.
 func Size(cmd *Command) int {
 	n := uvarintLen(uint64(cmd.Kind)) + 1 + binary.MaxVarintLen64 +
 		uvarintLen(uint64(len(cmd.Payload))) + len(cmd.Payload)
@@ -67,9 +67,8 @@ func Size(cmd *Command) int {
 	return n
 }
 
-// AppendBatch appends the encoding of cmds as one log entry to dst. cmds must
-// not be empty, no kind may be 0 and no text longer than its limit: these are
-// mistakes of the caller and panic, since such an entry could not be read.
+// AppendBatch encodes cmds as one log entry and appends it to dst. It panics if the entry could not be
+// decoded again: if cmds is empty or too long, a kind is 0, or a string exceeds its limit.
 func AppendBatch(dst []byte, cmds []Command) []byte {
 	if len(cmds) == 0 || len(cmds) > maxCount {
 		panic(fmt.Sprintf("command: a batch of %d commands; want 1 to %d", len(cmds), maxCount))
@@ -95,7 +94,7 @@ func appendCommand(dst []byte, base int64, c *Command) []byte {
 
 	var flags byte
 	if c.Numbered() {
-		flags |= flagRequest
+		flags |= flagRequestID
 	}
 	if c.Actor != "" {
 		flags |= flagActor
@@ -104,15 +103,15 @@ func appendCommand(dst []byte, base int64, c *Command) []byte {
 		flags |= flagFrom
 	}
 	if c.Request != "" {
-		flags |= flagName
+		flags |= flagRequestName
 	}
 
 	dst = binary.AppendUvarint(dst, uint64(c.Kind))
 	dst = append(dst, flags)
-	// The difference wraps around for times more than 292 years apart; adding
-	// it back wraps the same way, so every time survives.
+	// The difference overflows for times more than 292 years apart. The decoder's addition overflows in
+	// the same way, so every value round-trips.
 	dst = binary.AppendVarint(dst, c.Time-base)
-	if flags&flagRequest != 0 {
+	if flags&flagRequestID != 0 {
 		dst = binary.AppendUvarint(dst, c.Session)
 		dst = binary.AppendUvarint(dst, c.Seq)
 		dst = binary.AppendUvarint(dst, c.Acked)
@@ -127,18 +126,17 @@ func appendCommand(dst []byte, base int64, c *Command) []byte {
 	return append(dst, c.Payload...)
 }
 
-// Count returns the number of commands in entry by its header alone.
+// Count returns the number of commands in entry. It reads only the header.
 func Count(entry []byte) (int, error) {
 	r := reader{buf: entry}
 	n := r.header()
 	return n, r.err
 }
 
-// ParseBatch calls fn for each command of entry, in order. The command is
-// reused between calls; its Payload and Actor are slices of entry, which must
-// therefore never change. The whole entry is checked before fn is called for
-// the first time, so a malformed one has no effect. An error of fn ends the
-// walk and is returned as it is.
+// ParseBatch calls fn for each command of entry, in order. The Command is reused between calls. Its
+// payload and strings point into entry, which must therefore never be modified. The whole entry is
+// validated before the first call, so a malformed entry has no effect. If fn returns an error, ParseBatch
+// stops and returns it.
 func ParseBatch(entry []byte, fn func(*Command) error) error {
 	if err := walk(entry, nil); err != nil {
 		return err
@@ -146,6 +144,7 @@ func ParseBatch(entry []byte, fn func(*Command) error) error {
 	return walk(entry, fn)
 }
 
+// walk decodes entry and calls fn for each command. With a nil fn it only validates.
 func walk(entry []byte, fn func(*Command) error) error {
 	r := reader{buf: entry}
 	n := r.header()
@@ -174,7 +173,7 @@ func walk(entry []byte, fn func(*Command) error) error {
 	return nil
 }
 
-// reader takes fields off the front of buf; the first failure sticks.
+// reader consumes fields from buf, and keeps the first error.
 type reader struct {
 	buf []byte
 	err error
@@ -213,7 +212,7 @@ func (r *reader) command(base int64, c *Command) {
 	}
 
 	*c = Command{Kind: Kind(kind), Time: base + r.varint("time")}
-	if flags&flagRequest != 0 {
+	if flags&flagRequestID != 0 {
 		c.Session = r.uvarint("session")
 		c.Seq = r.uvarint("seq")
 		c.Acked = r.uvarint("acked")
@@ -227,7 +226,7 @@ func (r *reader) command(base int64, c *Command) {
 	if flags&flagFrom != 0 {
 		c.From = r.text("address", MaxFromBytes)
 	}
-	if flags&flagName != 0 {
+	if flags&flagRequestName != 0 {
 		c.Request = r.text("request name", MaxRequestBytes)
 	}
 
@@ -246,7 +245,7 @@ func (r *reader) byte(field string) byte {
 
 func (r *reader) uvarint(field string) uint64 {
 	v, n := binary.Uvarint(r.buf)
-	// A longer form than needed is refused, so that one batch has one encoding.
+	// Reject non-minimal varints, so that the encoding is canonical.
 	if n <= 0 || n != uvarintLen(v) {
 		r.fail("%s is not a varint", field)
 		return 0
@@ -260,11 +259,11 @@ func (r *reader) varint(field string) int64 {
 	return int64(u>>1) ^ -int64(u&1)
 }
 
-// text reads what is not empty. It is a part of the entry, which never changes.
-func (r *reader) text(field string, most int) string {
+// text reads a non-empty string. The string shares memory with the entry, which is immutable.
+func (r *reader) text(field string, maxBytes int) string {
 	b := r.bytes(field)
-	if r.err == nil && (len(b) == 0 || len(b) > most) {
-		r.fail("%s of %d bytes; want 1 to %d", field, len(b), most)
+	if r.err == nil && (len(b) == 0 || len(b) > maxBytes) {
+		r.fail("%s of %d bytes; want 1 to %d", field, len(b), maxBytes)
 	}
 	if r.err != nil {
 		return ""

@@ -66,7 +66,7 @@ func TestRoundTrip(t *testing.T) {
 	})
 }
 
-// TestTimeIsPerCommand: other batch splits give the same commands.
+// Commands decode identically however they are split into batches.
 func TestTimeIsPerCommand(t *testing.T) {
 	cmds := []Command{{Kind: 1, Time: 5}, {Kind: 2, Time: -7}, {Kind: 3, Time: math.MaxInt64}, {Kind: 4, Time: math.MinInt64}}
 	whole := parse(t, AppendBatch(nil, cmds))
@@ -124,7 +124,7 @@ func TestParseBatchReturnsTheCallersError(t *testing.T) {
 	require.Equal(t, 2, n)
 }
 
-func TestMistakesOfTheCallerPanic(t *testing.T) {
+func TestInvalidBatchesPanic(t *testing.T) {
 	require.Panics(t, func() { AppendBatch(nil, nil) })
 	require.Panics(t, func() { AppendBatch(nil, []Command{{}}) })
 	require.Panics(t, func() { AppendBatch(nil, []Command{{Kind: 1, Actor: strings.Repeat("a", 256)}}) })

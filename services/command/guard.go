@@ -7,15 +7,15 @@ import (
 	"nekoq/services/record"
 )
 
-// Guard is a condition that travels with a command: the applier of Kind judges it
-// when the command's turn comes, and refuses the command when it does not hold. So
-// what a door has looked at before is still true when the command takes effect.
+// Guard is a precondition of a command. The applier of Kind evaluates Condition when the command is
+// applied, and rejects the command if it does not hold. That ensures that an earlier check, such as a
+// listener's permission check, is still valid when the command takes effect.
 type Guard struct {
 	Kind      Kind
 	Condition []byte
 }
 
-// Over gives a command under the guard; without one, the command as it is.
+// Over returns c wrapped in the guard. A nil guard returns c unchanged.
 func (g *Guard) Over(c Command) Command {
 	if g == nil {
 		return c
@@ -26,7 +26,7 @@ func (g *Guard) Over(c Command) Command {
 	return c
 }
 
-// Guarded takes a payload that Over has made apart. The slices are the payload's.
+// Guarded decodes a payload built by Over. The returned slices point into payload.
 func Guarded(payload []byte) (condition []byte, kind Kind, inner []byte, err error) {
 	r := record.NewReader(payload)
 	condition = r.Bytes()

@@ -9,89 +9,88 @@ import (
 	"time"
 )
 
-// Fields is a struct that declares what of it is stored.
+// Fields is implemented by structs that can be stored as records.
 type Fields interface {
-	// Fields hands each field to c, always in the same order. It must do so alike when
-	// c writes and when it reads; it may look at a field only after having handed it over.
+	// Fields passes each stored field to c. It serves for both encoding and decoding, and must use the
+	// same order for both. It may inspect a field only after passing it to c.
 	Fields(c *Codec)
 }
 
-// Pointer is *T with Fields. It is there for type inference.
+// Pointer constrains *T to implement Fields, in a form that allows type inference.
 type Pointer[T any] interface {
 	*T
 	Fields
 }
 
-// Encode gives the bytes of a struct.
+// Encode returns the encoding of v.
 func Encode(v Fields) []byte { return Append(make([]byte, 0, 64), v) }
 
-// Append appends the bytes of a struct, for one whose size the caller knows.
+// Append appends the encoding of v to b. It lets a caller that knows the size preallocate.
 func Append(b []byte, v Fields) []byte {
 	c := Codec{out: b, writing: true}
 	v.Fields(&c)
 	return c.out
 }
 
-// Decode reads a struct. Its byte slices are slices of b.
+// Decode decodes b as a T. Byte slices in the result point into b.
 func Decode[T any, P Pointer[T]](b []byte) (T, error) {
 	var v T
 	c := Codec{in: Reader{b: b}}
 	P(&v).Fields(&c)
 
-	if c.in.why == "" && c.in.Len() == 0 {
+	if c.in.failure == "" && c.in.Len() == 0 {
 		return v, nil
 	}
 	return *new(T), c.decodeError((*T)(nil))
 }
 
-// decodeError returns why a record could not be read into the type that v points to.
+// decodeError returns the decoding error, if any, labelled with the type that v points to.
 func (c *Codec) decodeError(v any) error {
 	t := reflect.TypeOf(v).Elem()
 	module := strings.TrimSuffix(reflect.TypeFor[Codec]().PkgPath(), "services/record") // `make module` renames it
 	return c.in.Err(strings.TrimPrefix(t.PkgPath(), module) + "." + t.Name())
 }
 
-// Codec writes the fields that it is handed, or sets them from what it reads.
+// Codec either encodes or decodes the fields that are passed to it.
 type Codec struct {
 	writing bool
-	version uint32 // the highest that Since has seen in use
+	version uint32 // the highest version passed to Since for fields that are present
 	out     []byte
 	in      Reader
-	shared  string // the record as text, after ShareStrings
+	shared  string // a copy of the record, set by ShareStrings
 }
 
-// ShareStrings makes the strings that are read from here on parts of one copy of the record. That
-// is for messages with many short strings: one that is kept keeps the whole copy.
+// ShareStrings makes all strings decoded from now on substrings of one copy of the record. That saves
+// allocations in messages with many short strings, but retaining any of them retains the whole copy.
 func (c *Codec) ShareStrings() {
 	if !c.writing {
 		c.shared = string(c.in.b)
 	}
 }
 
-// Writing tells the direction. Fields needs it only where what is stored is not the field
-// itself.
+// Writing reports whether c is encoding. A Fields method needs it only if a field is stored in a converted form.
 func (c *Codec) Writing() bool { return c.writing }
 
-// Fail notes that what was read can't be.
-func (c *Codec) Fail(why string) { c.in.Fail(why) }
+// Fail marks the record being decoded as damaged.
+func (c *Codec) Fail(reason string) { c.in.Fail(reason) }
 
-// Within is Reader.Within for the list or map that is handed over next. Writing has no limits.
+// Within applies Reader.Within to the next list or map. It has no effect when encoding.
 func (c *Codec) Within(limit ListLimit) {
 	if !c.writing && limit != nil {
 		c.in.Within(limit)
 	}
 }
 
-// Reject is Reader.Reject.
+// Reject aborts decoding with err; see Reader.Reject.
 func (c *Codec) Reject(err error) { c.in.Reject(err) }
 
-// Uint is an unsigned number.
+// Uint encodes or decodes an unsigned integer.
 func (c *Codec) Uint(v *uint64) { Uint(c, v) }
 
-// Int is a signed number.
+// Int encodes or decodes a signed integer.
 func (c *Codec) Int(v *int64) { Int(c, v) }
 
-// Bool is true or false.
+// Bool encodes or decodes a bool.
 func (c *Codec) Bool(v *bool) {
 	if c.writing {
 		c.out = AppendBool(c.out, *v)
@@ -100,10 +99,10 @@ func (c *Codec) Bool(v *bool) {
 	}
 }
 
-// String is text.
+// String encodes or decodes a string.
 func (c *Codec) String(v *string) { String(c, v) }
 
-// Bytes are a slice of the record after reading.
+// Bytes encodes or decodes a byte slice. A decoded slice points into the record.
 func (c *Codec) Bytes(v *[]byte) {
 	if c.writing {
 		c.out = AppendBytes(c.out, *v)
@@ -112,7 +111,8 @@ func (c *Codec) Bytes(v *[]byte) {
 	}
 }
 
-// Time is a time in UTC, stored as Unix nanoseconds. 1970 began with the zero time.
+// Time encodes a time as Unix nanoseconds, or decodes it in UTC. The zero time is stored as 0, so the
+// Unix epoch also decodes as the zero time.
 func (c *Codec) Time(v *time.Time) {
 	unix := int64(0)
 	if !v.IsZero() {
@@ -127,21 +127,22 @@ func (c *Codec) Time(v *time.Time) {
 	}
 }
 
-// Float is a number with a fraction, stored as the bits of its IEEE 754 form.
+// Float encodes or decodes a float as its IEEE 754 bits.
 func (c *Codec) Float(v *float64) {
 	bits := math.Float64bits(*v)
 	c.Uint(&bits)
 	*v = math.Float64frombits(bits)
 }
 
-// More is for what was added to a row after a release. It stands at the end of Fields:
+// More reports whether optional trailing fields are present. Use it at the end of Fields, for fields
+// added to a row after a release:
 //
 //	if c.More(a.Owner != "") {
 //		c.String(&a.Owner)
 //	}
 //
-// The new fields are written only when they are set, which commands of a new kind alone
-// may do, and read only when they are there. So rows of older programs stay as they are.
+// The new fields are encoded only if set is true, and decoded only if bytes remain. Commands that older
+// releases know must never set them, so that all releases write identical rows.
 func (c *Codec) More(set bool) bool {
 	if c.writing {
 		return set
@@ -166,7 +167,7 @@ func Version[T any, P Pointer[T]](b []byte) (uint32, error) {
 	return c.version, c.decodeError((*T)(nil))
 }
 
-// Uint is an unsigned number of any type.
+// Uint encodes or decodes an unsigned integer of any size.
 func Uint[T ~uint8 | ~uint16 | ~uint32 | ~uint64](c *Codec, v *T) {
 	if c.writing {
 		c.out = binary.AppendUvarint(c.out, uint64(*v))
@@ -178,7 +179,7 @@ func Uint[T ~uint8 | ~uint16 | ~uint32 | ~uint64](c *Codec, v *T) {
 	}
 }
 
-// Int is a signed number of any type.
+// Int encodes or decodes a signed integer of type T.
 func Int[T ~int | ~int32 | ~int64](c *Codec, v *T) {
 	if c.writing {
 		c.out = binary.AppendVarint(c.out, int64(*v))
@@ -190,7 +191,7 @@ func Int[T ~int | ~int32 | ~int64](c *Codec, v *T) {
 	}
 }
 
-// String is text of any type.
+// String encodes or decodes a value of any string type.
 func String[T ~string](c *Codec, v *T) {
 	if c.writing {
 		c.out = AppendBytes(c.out, *v)
@@ -204,18 +205,18 @@ func (c *Codec) readString() string {
 	if c.shared == "" {
 		return string(b)
 	}
-	return c.shared[c.in.at-len(b) : c.in.at]
+	return c.shared[c.in.pos-len(b) : c.in.pos]
 }
 
-// Struct is a struct within another. It is also what List and Optional take for one.
+// Struct encodes or decodes a nested struct. It can be passed to List and Optional.
 func Struct[T any, P Pointer[T]](c *Codec, v *T) { P(v).Fields(c) }
 
-// firstElements is for how many elements of a list there is room at once. For more, room
-// is made as they are read: a damaged number asks for no memory.
-const firstElements = 1024
+// maxPreallocElements limits the initial capacity of a decoded list, so that a damaged length cannot
+// cause a large allocation.
+const maxPreallocElements = 1024
 
-// List is a slice; element hands one of its elements over, such as Struct or
-// (*Codec).String. An empty slice is nil after reading.
+// List encodes or decodes a slice. element handles one element; examples are Struct and (*Codec).String.
+// An empty slice decodes as nil.
 func List[T any](c *Codec, v *[]T, element func(c *Codec, v *T)) {
 	if c.writing {
 		c.out = binary.AppendUvarint(c.out, uint64(len(*v)))
@@ -228,7 +229,7 @@ func List[T any](c *Codec, v *[]T, element func(c *Codec, v *T)) {
 	*v = nil
 	n := c.in.Count()
 	if n > 0 {
-		*v = make([]T, 0, min(n, firstElements))
+		*v = make([]T, 0, min(n, maxPreallocElements))
 	}
 	for i := 0; i < n && !c.in.Failed(); i++ {
 		*v = append(*v, *new(T))
@@ -236,7 +237,7 @@ func List[T any](c *Codec, v *[]T, element func(c *Codec, v *T)) {
 	}
 }
 
-// Map is a map with text as keys, stored in their order. An empty one is nil after reading.
+// Map encodes or decodes a map as its sorted keys followed by their values. An empty map decodes as nil.
 func Map[V any](c *Codec, v *map[string]V, value func(c *Codec, v *V)) {
 	keys := SortedKeys(make([]string, 0, len(*v)), *v)
 	List(c, &keys, (*Codec).String)
@@ -250,7 +251,7 @@ func Map[V any](c *Codec, v *map[string]V, value func(c *Codec, v *V)) {
 		return
 	}
 
-	var x V // one for all, since it is on the heap
+	var x V // declared once, because it escapes to the heap
 	for i, k := range keys {
 		if i > 0 && k <= keys[i-1] {
 			c.Fail("the keys of a map are out of order")
@@ -263,7 +264,7 @@ func Map[V any](c *Codec, v *map[string]V, value func(c *Codec, v *V)) {
 	}
 }
 
-// StringMap is Map for values of text. It allocates nothing but the map.
+// StringMap is Map for string values, with fewer allocations.
 func (c *Codec) StringMap(v *map[string]string) {
 	keys := make([]string, 0, 16)
 	if c.writing {
@@ -294,7 +295,7 @@ func (c *Codec) StringMap(v *map[string]string) {
 	}
 }
 
-// SortedKeys gives the keys of m in order, in the memory of buf where they fit.
+// SortedKeys returns the sorted keys of m, reusing buf if it is large enough.
 func SortedKeys[V any](buf []string, m map[string]V) []string {
 	keys := buf[:0]
 	for k := range m {
@@ -304,7 +305,7 @@ func SortedKeys[V any](buf []string, m map[string]V) []string {
 	return keys
 }
 
-// Optional is a value that may be missing, which nil stands for.
+// Optional encodes or decodes a pointer that may be nil.
 func Optional[T any](c *Codec, v **T, value func(c *Codec, v *T)) {
 	set := *v != nil
 	c.Bool(&set)

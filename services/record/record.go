@@ -1,22 +1,20 @@
-// Package record is the one codec of what is stored: the payloads and results of
-// commands in the log, and the rows of the state file.
+// Package record encodes the payloads and results of commands, and the rows of the state file.
 //
-// A record is its fields one after the other, without names or types. Unsigned numbers
-// are varints in their shortest form, signed ones zig-zag before that, bytes and strings
-// have their length before them, a bool is 0 or 1. Nothing may follow the last field, so
-// a record has exactly one encoding, and a program refuses what it does not know.
+// A record is a sequence of fields without names or types. Unsigned integers are minimal varints, signed
+// integers are zig-zag varints, byte slices and strings are length-prefixed, and a bool is 0 or 1.
+// Trailing bytes are an error. A record therefore has exactly one encoding, and a binary rejects fields
+// that it does not know.
 //
-// A struct declares its fields once, for both directions:
+// A struct declares its fields once, for both encoding and decoding:
 //
 //	func (a *Area) Fields(c *record.Codec) {
 //		c.String(&a.Name)
 //		c.Uint(&a.Revision)
 //	}
 //
-// Hot payloads and rows use Reader and the Append functions themselves.
+// Hot paths use Reader and the Append functions directly.
 //
-// What can't be read is an *errs.Damage. The package has no state; every package of
-// floor 1 and above may import it.
+// A malformed record is reported as an *errs.Damage. The package is stateless.
 package record
 
 import (
@@ -25,7 +23,7 @@ import (
 	"nekoq/services/errs"
 )
 
-// AppendBytes appends v with its length before it.
+// AppendBytes appends v with a length prefix.
 func AppendBytes[T ~string | ~[]byte](b []byte, v T) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(v))), v...)
 }
@@ -46,21 +44,21 @@ func AppendBool(b []byte, v bool) []byte {
 	return append(b, 0)
 }
 
-// DecodeUints reads a record that is nothing but unsigned numbers.
-func DecodeUints(what string, b []byte, numbers ...*uint64) error {
+// DecodeUints decodes a record that consists only of unsigned integers. name describes the record in errors.
+func DecodeUints(name string, b []byte, numbers ...*uint64) error {
 	r := NewReader(b)
 	r.Uints(numbers...)
-	return r.Err(what)
+	return r.Err(name)
 }
 
-// Reader takes fields off the front of a record. Its first failure sticks: everything
-// read after it is zero, and Err tells it at the end.
+// Reader decodes the fields of a record in order. After the first failure all reads return zero values,
+// so the caller needs to check Err only at the end.
 type Reader struct {
-	b   []byte
-	at  int    // of the next byte
-	why string // of the first failure
+	b       []byte
+	pos     int    // offset of the next byte
+	failure string // the reason for the first failure
 
-	items    int   // of the lists that Within has counted
+	items    int   // total length of the lists checked by Within
 	rejected error // the first failure, if it is a limit and not damage
 }
 
@@ -68,17 +66,17 @@ type Reader struct {
 // limited lists of the record so far, these included.
 type ListLimit func(count, total int) error
 
-// Within rejects the record if the list that comes next exceeds limit. It reads nothing.
+// Within rejects the record if the next list exceeds limit. It does not consume any bytes.
 func (r *Reader) Within(limit ListLimit) {
-	count, _ := binary.Uvarint(r.b[r.at:])
+	count, _ := binary.Uvarint(r.b[r.pos:])
 	if count == 0 || count > uint64(r.Len()) {
-		return // Count finds the damage
+		return // Count reports an impossible length
 	}
 	r.items += int(count)
 	r.Reject(limit(int(count), r.items))
 }
 
-// Reject ends the reading with err, unless that is nil or the reading has failed before.
+// Reject aborts decoding with err. It does nothing if err is nil or decoding has already failed.
 func (r *Reader) Reject(err error) {
 	if err != nil && !r.Failed() {
 		r.rejected = err
@@ -86,34 +84,34 @@ func (r *Reader) Reject(err error) {
 	}
 }
 
-// Rejected returns the error of Within or Reject, nil for none.
+// Rejected returns the error from Within or Reject, or nil.
 func (r *Reader) Rejected() error { return r.rejected }
 
-// NewReader reads b, which must not change as long as what Bytes gave is in use.
+// NewReader returns a Reader for b. b must not be modified while slices returned by the Reader are in use.
 func NewReader(b []byte) Reader { return Reader{b: b} }
 
-// Fail notes why the record is damaged, unless it was found to be before.
-func (r *Reader) Fail(why string) {
-	if r.why == "" {
-		r.why = why
+// Fail marks the record as damaged and skips its remaining bytes. Only the first reason is kept.
+func (r *Reader) Fail(reason string) {
+	if r.failure == "" {
+		r.failure = reason
 	}
-	r.at = len(r.b)
+	r.pos = len(r.b)
 }
 
-// Failed tells whether something could not be read.
-func (r *Reader) Failed() bool { return r.why != "" }
+// Failed reports whether decoding has failed.
+func (r *Reader) Failed() bool { return r.failure != "" }
 
-// Len is the number of bytes that are left.
-func (r *Reader) Len() int { return len(r.b) - r.at }
+// Len returns the number of unread bytes.
+func (r *Reader) Len() int { return len(r.b) - r.pos }
 
 // Byte reads one byte.
 func (r *Reader) Byte() byte {
-	if r.at >= len(r.b) {
+	if r.pos >= len(r.b) {
 		r.Fail("it is truncated")
 		return 0
 	}
-	r.at++
-	return r.b[r.at-1]
+	r.pos++
+	return r.b[r.pos-1]
 }
 
 // Flags reads a byte in which only the bits of known may be set.
@@ -131,19 +129,19 @@ func (r *Reader) Bool() bool { return r.Flags(1) == 1 }
 
 // Uint reads an unsigned number.
 func (r *Reader) Uint() uint64 {
-	b, at := r.b, r.at
+	b, pos := r.b, r.pos
 	var v uint64
-	for shift := uint(0); at < len(b) && shift < 64; shift += 7 {
-		c := b[at]
-		at++
+	for shift := uint(0); pos < len(b) && shift < 64; shift += 7 {
+		c := b[pos]
+		pos++
 		v |= uint64(c&0x7f) << shift
 		if c >= 0x80 {
 			continue
 		}
 		if c == 0 && shift > 0 || c > 1 && shift == 63 {
-			break // longer than it needs to be, or beyond 64 bits
+			break // not minimal, or overflows 64 bits
 		}
-		r.at = at
+		r.pos = pos
 		return v
 	}
 	r.Fail("a number is truncated or not minimally encoded")
@@ -163,7 +161,7 @@ func (r *Reader) Int() int64 {
 	return int64(u>>1) ^ -int64(u&1)
 }
 
-// Bytes reads bytes, nil when there are none. They are a slice of the record.
+// Bytes reads a length-prefixed slice, which points into the record. An empty slice is returned as nil.
 func (r *Reader) Bytes() []byte {
 	n := r.Uint()
 	if n == 0 {
@@ -172,44 +170,45 @@ func (r *Reader) Bytes() []byte {
 	return r.Take(n)
 }
 
-// Take reads n bytes that have no length before them.
+// Take reads n bytes without a length prefix.
 func (r *Reader) Take(n uint64) []byte {
-	if n > uint64(len(r.b)-r.at) {
+	if n > uint64(len(r.b)-r.pos) {
 		r.Fail("it ends within a field")
 		return nil
 	}
-	from := r.at
-	r.at += int(n)
-	return r.b[from:r.at:r.at]
+	from := r.pos
+	r.pos += int(n)
+	return r.b[from:r.pos:r.pos]
 }
 
-// Rest reads all that is left.
-func (r *Reader) Rest() []byte { return r.Take(uint64(len(r.b) - r.at)) }
+// Rest reads all remaining bytes.
+func (r *Reader) Rest() []byte { return r.Take(uint64(len(r.b) - r.pos)) }
 
 // Count reads the number of elements of a list.
 func (r *Reader) Count() int { return r.CountOf(1) }
 
-// CountOf is Count of elements that take at least so many bytes each: a damaged number
-// can't ask for more memory than the record is worth.
-func (r *Reader) CountOf(least int) int {
+// CountOf is Count for elements of at least minBytes each. It fails if they cannot fit in the rest of the
+// record, so that a damaged count cannot cause a large allocation.
+func (r *Reader) CountOf(minBytes int) int {
 	n := r.Uint()
-	if n > uint64(r.Len()/least) {
+	if n > uint64(r.Len()/minBytes) {
 		r.Fail("a list is longer than the record")
 		return 0
 	}
 	return int(n)
 }
 
-// Err ends the reading: the first failure, or that bytes are left. what names the record.
-func (r *Reader) Err(what string) error {
+// Err finishes decoding. It returns the first failure, or an error if unread bytes remain. name describes
+// the record in the error.
+func (r *Reader) Err(name string) error {
 	if r.rejected != nil {
 		return r.rejected
 	}
-	if r.why == "" && r.at < len(r.b) {
-		r.why = "it has trailing bytes that this binary does not support"
+	if r.failure == "" && r.pos < len(r.b) {
+		r.failure = "it has trailing bytes that this binary does not support"
 	}
-	if r.why != "" {
-		return errs.Damaged(what, "%s", r.why)
+	if r.failure != "" {
+		return errs.Damaged(name, "%s", r.failure)
 	}
 	return nil
 }

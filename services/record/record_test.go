@@ -63,7 +63,7 @@ func draw(t *rapid.T) *outer {
 	return o
 }
 
-// What is read is what was written, and no shorter or longer record is taken for it.
+// Records round-trip, and truncated or extended records are rejected.
 func TestRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		in := draw(t)
@@ -134,8 +134,8 @@ func (m *sharedMap) Fields(c *record.Codec) {
 	c.StringMap((*map[string]string)(m))
 }
 
-// StringMap writes, reads and refuses what Map does, and shared strings outlive their record.
-func TestStringMapIsMap(t *testing.T) {
+// StringMap encodes, decodes and rejects exactly like Map, and shared strings outlive their record.
+func TestStringMapMatchesMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := rapid.StringN(0, 3, 20)
 		in := rapid.MapOfN(text, text, 0, 20).Draw(t, "map")

@@ -4,7 +4,7 @@ package errs
 // appended.
 type Code string
 
-// The codes. Their meaning, HTTP status and retry rule stand in Table.
+// The error codes. Table has the meaning, HTTP status and retry rule of each.
 const (
 	InvalidArgument   Code = "invalid_argument"
 	UnknownField      Code = "unknown_field"
@@ -62,7 +62,7 @@ type Info struct {
 	Doc       string
 }
 
-// Table is every code, in the order of the documentation.
+// Table lists all codes in the order of the documentation.
 var Table = []Info{
 	{InvalidArgument, 400, false, "Invalid field, parameter or body."},
 	{UnknownField, 400, false, "Unknown field or parameter."},
@@ -122,7 +122,7 @@ var byCode = func() map[Code]Info {
 	return m
 }()
 
-// InfoOf returns the row of code; an unknown code gets that of Internal.
+// InfoOf returns the Info for code, or the Info for Internal if code is unknown.
 func InfoOf(code Code) Info {
 	if i, ok := byCode[code]; ok {
 		return i

@@ -2,16 +2,15 @@ package errs
 
 import "fmt"
 
-// Damage says that stored bytes cannot be read: a command of the log, a row of the
-// state file, or a result that was kept. It is deliberately no *Error: an applier that
-// returns it stops its node, where an *Error refuses the command on every node. A
-// caller sees it as Corrupt (From).
+// Damage reports that stored bytes cannot be decoded: a command in the log, a row of the state file, or a
+// cached result. It is deliberately not an *Error. An applier that returns a Damage stops its own node,
+// whereas an *Error rejects the command on every node. From converts it to Corrupt for clients.
 type Damage struct {
-	What string // what was read, such as "table.Area"
+	What string // the damaged item, such as "table.Area"
 	Why  string
 }
 
-// Damaged makes a Damage.
+// Damaged returns a Damage with a formatted reason.
 func Damaged(what, format string, args ...any) *Damage {
 	return &Damage{What: what, Why: fmt.Sprintf(format, args...)}
 }

@@ -10,7 +10,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite docs/errors.md")
 
-// docs/errors.md is the table, rendered.
+// docs/errors.md matches Table.
 func TestDocumentIsTheTable(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("# Errors\n\n<!-- Generated from services/errs by \"make fix-golden\". Do not edit. -->\n\n" +

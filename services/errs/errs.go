@@ -1,10 +1,9 @@
-// Package errs is the one error type of NekoQ: a stable code, a message that
-// is safe to show to a user, optional details and the cause.
+// Package errs defines NekoQ's error type, which has a stable code, a message that is safe to show to
+// users, optional details and a cause.
 //
-// It owns the table of codes (codes.go). Every door turns an *Error into its
-// own protocol with one writer; nothing else in NekoQ matches on error text.
-// Errors are immutable after construction and safe to share. Every package may
-// import it; it imports nothing of NekoQ.
+// [Table] lists the codes. Each listener translates an *Error into its protocol in one place. Callers
+// match on codes, never on message text. Errors are immutable and safe to share. The package imports no
+// other NekoQ package.
 package errs
 
 import (
@@ -15,8 +14,8 @@ import (
 	"strings"
 )
 
-// Detail names one thing that was wrong: the field, the value that was given
-// and the limit it broke. Empty members are left out on the wire.
+// Detail describes one problem: the field, the given value and the violated limit. Empty fields are
+// omitted on the wire.
 type Detail struct {
 	Field string `json:"field,omitempty"`
 	Value string `json:"value,omitempty"`
@@ -24,10 +23,10 @@ type Detail struct {
 	Help  string `json:"help,omitempty"`
 }
 
-// RetryAfterField is the Field of a Detail whose Value is the seconds until a request may come again.
+// RetryAfterField is the Field of a Detail whose Value is the number of seconds to wait before retrying.
 const RetryAfterField = "retry_after"
 
-// Error carries a code of the table in codes.go.
+// Error is an error with a code from Table.
 type Error struct {
 	Code    Code
 	Message string
@@ -35,35 +34,33 @@ type Error struct {
 	cause   error
 }
 
-// New makes an error with a formatted message. The message names what was
-// wrong and what to do; it never holds a secret.
+// New returns an error with a formatted message. The message should say what was wrong and what to do,
+// and must not contain secrets.
 func New(code Code, format string, args ...any) *Error {
 	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
-// Invalid is the common case of a bad field: code invalid_argument with one
-// detail, and a message made of all three parts. A long value is shown by its
-// beginning and its length.
+// Invalid returns an invalid_argument error for one field. Both its message and its detail name the
+// field, the value and the limit. A long value is truncated, and its length is added.
 func Invalid(field string, value any, limit string) *Error {
-	shown := fmt.Sprint(value)
-	if n := len(shown); n > maxShown {
-		shown = fmt.Sprintf("%s… (%d bytes)", strings.ToValidUTF8(shown[:maxShown], ""), n)
+	text := fmt.Sprint(value)
+	if n := len(text); n > maxQuotedBytes {
+		text = fmt.Sprintf("%s… (%d bytes)", strings.ToValidUTF8(text[:maxQuotedBytes], ""), n)
 	}
-	return New(InvalidArgument, "%s: %q is not valid: want %s", field, shown, limit).
-		With(Detail{Field: field, Value: shown, Limit: limit})
+	return New(InvalidArgument, "%s: %q is not valid: want %s", field, text, limit).
+		With(Detail{Field: field, Value: text, Limit: limit})
 }
 
-// maxShown is how much of a bad value is shown, in bytes: more than any name may have.
-const maxShown = 512
+// maxQuotedBytes limits the value quoted by Invalid. It exceeds the maximum length of any name.
+const maxQuotedBytes = 512
 
-// MaxFindings is the number of mistakes in one input after which a validator stops.
+// MaxFindings is the number of problems in one input after which a validator stops.
 const MaxFindings = 20
 
-// maxDetails leaves room for what callers add to a validator's findings.
+// maxDetails limits Error.Details. It allows callers to add details to a validator's findings.
 const maxDetails = 2 * MaxFindings
 
-// With returns a copy of e with one more detail. An error keeps its first 40, so a call takes
-// constant time.
+// With returns a copy of e with d appended. Details after the first 40 are dropped, which bounds the cost of a call.
 func (e *Error) With(d Detail) *Error {
 	c := *e
 	if len(e.Details) < maxDetails {
@@ -72,15 +69,15 @@ func (e *Error) With(d Detail) *Error {
 	return &c
 }
 
-// Wrap returns a copy of e whose cause is err. The cause is for logs and for
-// errors.Is; doors do not show it.
+// Wrap returns a copy of e whose cause is err. The cause is for logs and errors.Is; listeners do not send
+// it to clients.
 func (e *Error) Wrap(err error) *Error {
 	c := *e
 	c.cause = err
 	return &c
 }
 
-// Error gives "code: message" and the cause, for logs.
+// Error returns "code: message" followed by the cause, for logs.
 func (e *Error) Error() string {
 	if e.cause != nil {
 		return fmt.Sprintf("%s: %s: %v", e.Code, e.Message, e.cause)
@@ -96,17 +93,17 @@ func (e *Error) Is(target error) bool {
 	return ok && t.Code == e.Code
 }
 
-// Retryable tells whether the same request may be sent again as it is.
+// Retryable reports whether the same request may be retried unchanged.
 func (e *Error) Retryable() bool { return InfoOf(e.Code).Retryable }
 
-// From returns the *Error in err's chain, or an internal error around err.
-// It returns nil for nil.
+// From returns the first *Error in err's chain. If there is none, it wraps err: a Damage as Corrupt, a
+// context error as DeadlineExceeded or Canceled, and anything else as Internal. It returns nil for nil.
 func From(err error) *Error {
 	if err == nil {
 		return nil
 	}
 	if e, ok := errors.AsType[*Error](err); ok {
-		if e == nil { // From(nil) was returned as an error; that must cost the request, not the process
+		if e == nil { // a typed nil, as from From(nil); fail the request instead of panicking
 			return New(Internal, "internal error")
 		}
 		return e
@@ -124,7 +121,7 @@ func From(err error) *Error {
 	return New(Internal, "internal error").Wrap(err)
 }
 
-// CodeOf returns the code of err, "" for nil.
+// CodeOf returns the code of From(err), or "" for nil.
 func CodeOf(err error) Code {
 	if err == nil {
 		return ""
@@ -132,5 +129,5 @@ func CodeOf(err error) Code {
 	return From(err).Code
 }
 
-// Has tells whether err carries code.
+// Has reports whether CodeOf(err) is code.
 func Has(err error, code Code) bool { return CodeOf(err) == code }

@@ -107,15 +107,14 @@ func TestWithDoesNotChangeTheOriginal(t *testing.T) {
 	}
 }
 
-// A bad value that is long is not given back whole.
-func TestInvalidShowsTheBeginningOfALongValue(t *testing.T) {
+func TestInvalidTruncatesALongValue(t *testing.T) {
 	for _, n := range []int{0, 512, 513, 1 << 20} {
 		value := strings.Repeat("é", n/2) + strings.Repeat("x", n%2)
 		e := Invalid("description", value, "up to 256 bytes")
-		if long := n > maxShown; long != strings.Contains(e.Message, fmt.Sprintf("… (%d bytes)", n)) || long == (e.Details[0].Value == value) {
+		if long := n > maxQuotedBytes; long != strings.Contains(e.Message, fmt.Sprintf("… (%d bytes)", n)) || long == (e.Details[0].Value == value) {
 			t.Fatalf("%d bytes: %.600s", n, e.Message)
 		}
-		if len(e.Message) > 2*maxShown || !utf8.ValidString(e.Message) {
+		if len(e.Message) > 2*maxQuotedBytes || !utf8.ValidString(e.Message) {
 			t.Fatalf("a value of %d bytes makes a message of %d", n, len(e.Message))
 		}
 	}

@@ -7,11 +7,11 @@ import (
 	"syscall"
 )
 
-// refusals are what the operating system may say when a file cannot be used, with
-// what to do about it. None of them tells anything about what the file holds.
-var refusals = []struct {
+// systemErrors classifies the operating system errors that make a file unusable, and has advice for each
+// class. None of them implies that the file's content is damaged. DiskFull relies on the first entry.
+var systemErrors = []struct {
 	code     Code
-	shortage bool // it ends without a restart
+	shortage bool // can clear without a restart
 	advice   string
 	causes   []syscall.Errno
 }{
@@ -22,21 +22,21 @@ var refusals = []struct {
 	{Unavailable, false, "check the disk and its connection", []syscall.Errno{syscall.EIO}},
 }
 
-// File is the error of a file or folder of the server that cannot be used. It calls
-// the content damaged (Corrupt) only when the cause is not the system's refusal, and
-// only then gives remedy, which may cost data. An *Error stays as it is.
+// File returns the error for a server file or directory that cannot be used. It reports Corrupt only if
+// cause is not an operating system error, and only then suggests remedy, which may lose data. If cause
+// contains an *Error, that error is returned unchanged.
 func File(name string, cause error, remedy string) *Error {
 	if e, ok := errors.AsType[*Error](cause); ok {
 		return e
 	}
 	reason := cause
-	if at, ok := errors.AsType[*fs.PathError](cause); ok && strings.Contains(name, at.Path) {
-		reason = at.Err // the path stands in the name
+	if pathErr, ok := errors.AsType[*fs.PathError](cause); ok && strings.Contains(name, pathErr.Path) {
+		reason = pathErr.Err // name already includes the path
 	}
 
-	for _, r := range refusals {
-		if saysOneOf(cause, r.causes) {
-			return New(r.code, "%s cannot be used: %v; %s", name, reason, r.advice).Wrap(cause)
+	for _, class := range systemErrors {
+		if matchesErrno(cause, class.causes) {
+			return New(class.code, "%s cannot be used: %v; %s", name, reason, class.advice).Wrap(cause)
 		}
 	}
 	if _, ok := errors.AsType[syscall.Errno](cause); ok {
@@ -45,25 +45,25 @@ func File(name string, cause error, remedy string) *Error {
 	return New(Corrupt, "%s is damaged: %v; %s", name, cause, remedy).Wrap(cause)
 }
 
-// DiskFull tells whether err means that the disk, the quota or the size that a file
-// may have is used up.
+// DiskFull reports whether err means that the disk, the quota or the maximum file size is exhausted.
 func DiskFull(err error) bool {
-	return saysOneOf(err, refusals[0].causes) || Has(err, StorageFull)
+	return matchesErrno(err, systemErrors[0].causes) || Has(err, StorageFull)
 }
 
-// IsShortage tells whether err means that the system has run out of space, descriptors
-// or memory: a file that could not be written for that reason can be later.
+// IsShortage reports whether err means that the system has run out of disk space, file descriptors or
+// memory. A write that failed for such a reason may succeed later.
 func IsShortage(err error) bool {
-	for _, r := range refusals {
-		if r.shortage && saysOneOf(err, r.causes) {
+	for _, class := range systemErrors {
+		if class.shortage && matchesErrno(err, class.causes) {
 			return true
 		}
 	}
 	return Has(err, StorageFull)
 }
 
-// saysOneOf also searches the text, since bbolt passes some errors on as text only.
-func saysOneOf(err error, causes []syscall.Errno) bool {
+// matchesErrno reports whether err is one of causes. It also searches the message, because bbolt does not
+// wrap all errors.
+func matchesErrno(err error, causes []syscall.Errno) bool {
 	for _, c := range causes {
 		if errors.Is(err, c) || err != nil && strings.Contains(err.Error(), c.Error()) {
 			return true

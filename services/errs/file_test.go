@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// Only proven damage is called damage and gets an advice that may cost data.
-func TestFileTellsDamageFromTheSystemsRefusals(t *testing.T) {
+// Only real damage is reported as corruption, with advice that may lose data.
+func TestFileDistinguishesDamageFromSystemErrors(t *testing.T) {
 	opening := func(cause error) error { return &fs.PathError{Op: "open", Path: "x", Err: cause} }
 	for _, c := range []struct {
 		cause  error

@@ -11,7 +11,7 @@ import (
 	"nekoq/services/errs"
 )
 
-// State of a component.
+// State is the lifecycle state of a component.
 type State string
 
 // The states, in the order in which a component passes through them.
@@ -19,7 +19,7 @@ const (
 	StateOff      State = "off"
 	StatePending  State = "pending"
 	StateStarting State = "starting"
-	StateStarted  State = "started" // Start is through; Ready is not
+	StateStarted  State = "started" // Start has succeeded, but the component is not ready
 	StateReady    State = "ready"
 	StateDraining State = "draining"
 	StateStopping State = "stopping"
@@ -27,28 +27,28 @@ const (
 	StateFailed   State = "failed"
 )
 
-// Status is one component as others may see it.
+// Status is a snapshot of one component.
 type Status struct {
 	Name  string    `json:"name"`
 	State State     `json:"state"`
 	Needs []string  `json:"needs"`
-	Since time.Time `json:"since"` // when it came into State
-	// Error says why it failed, or why it is not ready.
+	Since time.Time `json:"since"` // when the component entered State
+	// Error is the reason why the component failed or is not ready.
 	Error     string `json:"error,omitempty"`
 	OffReason string `json:"off_reason,omitempty"`
 	Setting   string `json:"setting,omitempty" doc:"Setting that enables or disables the component. Absent if it is always enabled."`
 }
 
-// Step is one hook that ran on the way down.
+// Step records one hook that ran during shutdown.
 type Step struct {
 	Component string        `json:"component"`
 	Hook      string        `json:"hook"` // "drain" or "stop"
 	Took      time.Duration `json:"took"`
-	Missed    bool          `json:"missed,omitempty"` // it did not keep its deadline
+	Missed    bool          `json:"missed,omitempty"` // the hook missed its deadline
 	Err       error         `json:"-"`
 }
 
-// Failure is what a component failed with.
+// Failure is a component's error, with the phase in which it occurred.
 type Failure struct {
 	Component string
 	During    string // "start", "run", "drain" or "stop"
@@ -60,82 +60,81 @@ func (f *Failure) Error() string {
 }
 func (f *Failure) Unwrap() error { return f.Err }
 
-// Options of a Graph. The zero value works.
+// Options configures a Graph. The zero value is valid.
 type Options struct {
 	Logger *slog.Logger
 	// OnStarted is called once when every component has started, before Start returns.
 	OnStarted func()
-	// The deadlines of components that name none: 60 s, 15 s and 15 s.
+	// These timeouts apply to components that set none. They default to 60 s, 15 s and 15 s.
 	StartTimeout, DrainTimeout, StopTimeout time.Duration
-	// ReadyInterval is the pause between two polls of what is not ready yet
-	// (50 ms). What is ready is polled every 20 intervals.
+	// ReadyInterval is the polling interval for components that are not ready. It defaults to 50 ms.
+	// Ready components are polled every 20 intervals.
 	ReadyInterval time.Duration
 }
 
-// Graph is the components of one process. It starts once and stops once.
+// Graph holds the components of one process and their dependencies. It can be started and stopped only once.
 type Graph struct {
 	opts       Options
 	components []Component
 
 	mu       sync.Mutex
-	units    []*unit // in the order of the plan; those that are off last
+	units    []*unit // in plan order, with disabled components last
 	cause    error   // the first failure
 	steps    []Step
-	started  chan struct{} // closed when Start is through; nil before Start
+	started  chan struct{} // closed when startup has succeeded or failed; nil before Start
 	stopping bool
 
 	cancelStart context.CancelFunc
-	background  context.Context // of the watchers of Ready and Failed
-	cancelBack  context.CancelFunc
+	watchCtx    context.Context // for the goroutines that poll Ready and watch Failed
+	cancelWatch context.CancelFunc
 	watchers    sync.WaitGroup
 	done        chan struct{} // closed when everything has stopped
 }
 
-// unit is a component in motion.
+// unit is a component with its runtime state.
 type unit struct {
 	Component
 	needs, dependents []*unit
 	state             State
 	since             time.Time
 	err               error
-	up                bool // Start is through, so Stop must run
+	up                bool // Start has succeeded, so Stop must run
 	startDone         chan struct{}
 	wasReady          bool // its Ready hook has succeeded at least once
 }
 
-// New makes an empty graph.
+// New returns an empty graph.
 func New(opts Options) *Graph {
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
-	def := func(d *time.Duration, v time.Duration) {
+	setDefault := func(d *time.Duration, v time.Duration) {
 		if *d <= 0 {
 			*d = v
 		}
 	}
-	def(&opts.StartTimeout, 60*time.Second)
-	def(&opts.DrainTimeout, 15*time.Second)
-	def(&opts.StopTimeout, 15*time.Second)
-	def(&opts.ReadyInterval, 50*time.Millisecond)
+	setDefault(&opts.StartTimeout, 60*time.Second)
+	setDefault(&opts.DrainTimeout, 15*time.Second)
+	setDefault(&opts.StopTimeout, 15*time.Second)
+	setDefault(&opts.ReadyInterval, 50*time.Millisecond)
 	return &Graph{opts: opts, done: make(chan struct{})}
 }
 
-// Add puts a component in. It is called before Start; Plan reports mistakes.
+// Add registers a component. It must be called before Start. Validation is left to Plan.
 func (g *Graph) Add(c Component) {
 	c.Needs = slices.Clone(c.Needs)
-	def := func(d *time.Duration, v time.Duration) {
+	setDefault := func(d *time.Duration, v time.Duration) {
 		if *d <= 0 {
 			*d = v
 		}
 	}
-	def(&c.StartTimeout, g.opts.StartTimeout)
-	def(&c.DrainTimeout, g.opts.DrainTimeout)
-	def(&c.StopTimeout, g.opts.StopTimeout)
+	setDefault(&c.StartTimeout, g.opts.StartTimeout)
+	setDefault(&c.DrainTimeout, g.opts.DrainTimeout)
+	setDefault(&c.StopTimeout, g.opts.StopTimeout)
 	g.components = append(g.components, c)
 }
 
-// Snapshot is the state of every component, in the order of the plan. Before
-// Start all are pending or off.
+// Snapshot returns the status of every component, in plan order. Before Start, all are pending or off.
 func (g *Graph) Snapshot() []Status {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -143,7 +142,7 @@ func (g *Graph) Snapshot() []Status {
 	units := g.units
 	if units == nil {
 		if plan, err := g.Plan(); err == nil {
-			units = g.link(plan)
+			units = g.buildUnits(plan)
 		}
 	}
 
@@ -161,8 +160,8 @@ func (g *Graph) Snapshot() []Status {
 	return out
 }
 
-// link makes units of the plan. All get the present time.
-func (g *Graph) link(plan []Planned) []*unit {
+// buildUnits creates a unit for each planned component, and links their dependencies.
+func (g *Graph) buildUnits(plan []Planned) []*unit {
 	byName := make(map[string]*unit, len(plan))
 	for i := range g.components {
 		c := g.components[i]
@@ -188,14 +187,14 @@ func (g *Graph) link(plan []Planned) []*unit {
 	return units
 }
 
-// set moves u to state. A failed component stays failed.
-func (g *Graph) set(u *unit, state State, err error) {
+// setState moves u to state. A failed component stays failed.
+func (g *Graph) setState(u *unit, state State, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.setLocked(u, state, err)
+	g.setStateLocked(u, state, err)
 }
 
-func (g *Graph) setLocked(u *unit, state State, err error) {
+func (g *Graph) setStateLocked(u *unit, state State, err error) {
 	if u.state == StateFailed {
 		return
 	}
@@ -212,13 +211,13 @@ func (g *Graph) stateOf(u *unit) State {
 	return u.state
 }
 
-// fail notes the failure of u, and whether it is the first.
-func (g *Graph) fail(u *unit, during string, err error) (first bool) {
+// recordFailure marks u as failed, and reports whether this is the graph's first failure.
+func (g *Graph) recordFailure(u *unit, during string, err error) (first bool) {
 	f := &Failure{Component: u.Name, During: during, Err: err}
 	g.opts.Logger.Error("component failed", "name", u.Name, "during", during, "error", err)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.setLocked(u, StateFailed, err)
+	g.setStateLocked(u, StateFailed, err)
 	if g.cause != nil {
 		return false
 	}
@@ -226,16 +225,16 @@ func (g *Graph) fail(u *unit, during string, err error) (first bool) {
 	return true
 }
 
-// Ready asks every running component now, and answers nil when all serve or an
-// error (code unavailable) that names those that do not, and why.
+// Ready polls every running component. It returns nil if all enabled components are ready, and otherwise
+// an unavailable error that lists the others with their reasons.
 func (g *Graph) Ready(ctx context.Context) error {
 	g.mu.Lock()
 	units := g.units
 	g.mu.Unlock()
 
-	var why []string
+	var reasons []string
 	if units == nil {
-		why = append(why, "nothing has been started")
+		reasons = append(reasons, "nothing has been started")
 	}
 	for _, u := range units {
 		if s, err := g.poll(ctx, u); s != StateReady && s != StateOff {
@@ -243,22 +242,21 @@ func (g *Graph) Ready(ctx context.Context) error {
 			if err != nil {
 				text += ": " + err.Error()
 			}
-			why = append(why, text)
+			reasons = append(reasons, text)
 		}
 	}
-	if len(why) == 0 {
+	if len(reasons) == 0 {
 		return nil
 	}
 
-	e := errs.New(errs.Unavailable, "not ready: %s", why[0])
-	for _, w := range why {
-		e = e.With(errs.Detail{Help: w})
+	e := errs.New(errs.Unavailable, "not ready: %s", reasons[0])
+	for _, reason := range reasons {
+		e = e.With(errs.Detail{Help: reason})
 	}
 	return e
 }
 
-// poll runs u's Ready hook where it has one and moves it between started and
-// ready.
+// poll runs u's Ready hook, if any, and moves u between the states started and ready.
 func (g *Graph) poll(ctx context.Context, u *unit) (State, error) {
 	g.mu.Lock()
 	state, err := u.state, u.err
@@ -267,8 +265,8 @@ func (g *Graph) poll(ctx context.Context, u *unit) (State, error) {
 		return state, err
 	}
 
-	err, missed := run(ctx, readyTimeout, u.Ready)
-	if missed {
+	err, timedOut := runHook(ctx, readyTimeout, u.Ready)
+	if timedOut {
 		err = errs.New(errs.DeadlineExceeded, "no response within %s", readyTimeout)
 	}
 	next := StateReady
@@ -278,7 +276,7 @@ func (g *Graph) poll(ctx context.Context, u *unit) (State, error) {
 
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if u.state != StateStarted && u.state != StateReady { // it moved on meanwhile
+	if u.state != StateStarted && u.state != StateReady { // it failed or began to stop during the hook
 		return u.state, u.err
 	}
 
@@ -288,7 +286,7 @@ func (g *Graph) poll(ctx context.Context, u *unit) (State, error) {
 			if err != nil {
 				args = append(args, "reason", err.Error())
 			}
-			// Becoming ready for the first time is part of every start. Later changes are news.
+			// Every startup includes the first transition to ready, so only later transitions are logged as Info.
 			level := slog.LevelDebug
 			if u.wasReady {
 				level = slog.LevelInfo
@@ -296,20 +294,19 @@ func (g *Graph) poll(ctx context.Context, u *unit) (State, error) {
 			g.opts.Logger.Log(ctx, level, "component", args...)
 			u.wasReady = true
 		}
-		g.setLocked(u, next, err)
+		g.setStateLocked(u, next, err)
 	}
 	return next, err
 }
 
-// Cause is the first failure, nil when there was none.
+// Cause returns the first failure, or nil if there was none.
 func (g *Graph) Cause() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.cause
 }
 
-// Steps is the report of the way down: what ran, how long, what missed its
-// deadline.
+// Steps returns the Drain and Stop hooks that have run, with their durations and outcomes.
 func (g *Graph) Steps() []Step {
 	g.mu.Lock()
 	defer g.mu.Unlock()

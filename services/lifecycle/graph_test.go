@@ -48,7 +48,7 @@ func (j *journal) hook(line string, took time.Duration, err error) func(context.
 	}
 }
 
-// at tells the place of a line, -1 when it is not there.
+// at returns the position of a line, or -1 if it is absent.
 func (j *journal) at(line string) int { return slices.Index(j.all(), line) }
 
 func (j *journal) all() []string {
@@ -102,7 +102,7 @@ func TestPlanOrder(t *testing.T) {
 	require.Equal(t, "auth=pending state=pending http=pending portal=pending naming=off", states(g))
 }
 
-func TestPlanMistakes(t *testing.T) {
+func TestPlanErrors(t *testing.T) {
 	for name, tc := range map[string]struct {
 		components []Component
 		want       []string
@@ -136,7 +136,7 @@ func TestPlanMistakes(t *testing.T) {
 	}
 }
 
-// wait waits until everything has stopped, and gives the first cause.
+// wait waits until everything has stopped, and returns the first cause.
 func wait(g *Graph) error {
 	<-g.done
 	return g.Cause()
@@ -260,7 +260,7 @@ func TestFailureWhileRunningStopsEverything(t *testing.T) {
 	})
 }
 
-func TestMissedDeadlinesAreNotedAndLeftBehind(t *testing.T) {
+func TestHooksThatMissDeadlinesAreAbandoned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var j journal
 		a := j.component("a")
@@ -285,7 +285,7 @@ func TestMissedDeadlinesAreNotedAndLeftBehind(t *testing.T) {
 	})
 }
 
-func TestStopBreaksTheStartOff(t *testing.T) {
+func TestStopCancelsStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var j journal
 		slow := j.component("slow", "a")
@@ -314,7 +314,7 @@ func TestRunDrainsOnTheFirstSignal(t *testing.T) {
 	})
 }
 
-// A supervisor that signals the process and then its group means one stop.
+// Signalling the process and then its group counts as one signal.
 func TestASignalDeliveredTwiceDrains(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var j journal
@@ -354,7 +354,7 @@ func TestASecondSignalStopsAtOnce(t *testing.T) {
 	})
 }
 
-func TestRunTellsWhy(t *testing.T) {
+func TestRunReturnsTheCause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cause := errors.New("disk gone")
 		failed := make(chan error, 1)
@@ -457,7 +457,7 @@ func TestRandomGraphs(t *testing.T) {
 	})
 }
 
-func TestFailureWhileOthersStartBreaksThemOff(t *testing.T) {
+func TestFailureCancelsStartingComponents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var j journal
 		failed := make(chan error, 1)

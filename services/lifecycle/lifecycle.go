@@ -1,16 +1,14 @@
-// Package lifecycle is the dependency graph of a process: what there is, what
-// it needs, in which order it starts and stops.
+// Package lifecycle starts and stops the components of a process in dependency order. It tracks their
+// states and enforces the deadlines of their hooks.
 //
-// It owns the states of the components and the deadlines of their hooks. A
-// component starts when everything it needs has started (not: is ready, since a
-// node of a cluster is ready only when the others are there too). Stopping has
-// two passes, both from the dependents down: all drain, then all stop. What is
-// independent goes in parallel in all three.
+// A component starts once all its dependencies have started. They need not be ready, since a cluster node
+// becomes ready only when other nodes are running too. Shutdown has two passes, each with dependents
+// first: all components drain, and then all stop. Independent components start, drain and stop in
+// parallel.
 //
-// A Graph is filled by one goroutine; after Start its methods are safe for
-// concurrent use. Hooks of different components run concurrently, hooks of one
-// never do, except for Ready, which may run beside Drain and Stop. Every package
-// may import it; it imports nothing of NekoQ but errs.
+// One goroutine fills a Graph; after Start its methods are safe for concurrent use. The hooks of
+// different components run concurrently. The hooks of one component run in sequence, except that Ready,
+// and any hook that was abandoned after its deadline, may overlap with Drain and Stop.
 package lifecycle
 
 import (
@@ -18,28 +16,31 @@ import (
 	"time"
 )
 
-// Component is one service or door. Every hook may be nil. Start returns when
-// the component is started, and cleans up after itself when it fails; Ready,
-// polled after Start, says whether it serves (nil) or why not yet; Drain stops
-// taking new work and waits for the running; Stop ends it. A hook's context ends
-// when the hook returns or its deadline passes: what outlives the hook needs its own.
+// Component is a service or a listener. Each of its hooks may be nil:
+//
+//   - Start returns once the component has started. If it fails, it must clean up itself.
+//   - Ready is polled after Start. It returns nil if the component is serving, or the reason why not.
+//   - Drain stops accepting new work and waits for running work.
+//   - Stop shuts the component down.
+//
+// A hook's context ends when the hook returns or its deadline passes, so background work needs its own context.
 type Component struct {
 	Name  string
 	Needs []string
-	// Off switches the component off, with the reason ("services.naming = false").
-	// A component that is on and needs one that is off is a configuration error
-	// that names the chain.
+	// Off, if not empty, disables the component and gives the reason, such as "services.naming = false".
+	// If an enabled component needs a disabled one, Plan returns an error that names the dependency
+	// chain.
 	Off string
-	// Setting is the key that switches the component on and off, "" for one that is always on.
+	// Setting is the configuration key that enables the component, or "" if it is always enabled.
 	Setting string
 
 	Start func(ctx context.Context) error
 	Ready func(ctx context.Context) error
 	Drain func(ctx context.Context) error
 	Stop  func(ctx context.Context) error
-	// Failed, when not nil, is watched while the component runs: an error from it
-	// is a failure of the component that stops the rest in reverse order.
+	// Failed, if not nil, is watched while the component runs. An error received from it fails the
+	// component and stops the whole graph in reverse order.
 	Failed <-chan error
-	// StartTimeout, DrainTimeout, StopTimeout: 0 for the graph's default.
+	// A zero timeout selects the graph's default.
 	StartTimeout, DrainTimeout, StopTimeout time.Duration
 }

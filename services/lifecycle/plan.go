@@ -9,25 +9,25 @@ import (
 	"nekoq/services/errs"
 )
 
-// Planned is one component's place in the plan.
+// Planned is one component's entry in the start order.
 type Planned struct {
 	Name  string   `json:"name"`
 	Needs []string `json:"needs"`
 	Off   string   `json:"off_reason,omitempty"`
 }
 
-// Plan is the order in which components start: everything after what it needs,
-// ties by name; those that are off come last, by name. It reports all mistakes
-// at once: a name given twice, a need that nobody has, a cycle, a need that is off.
+// Plan returns the start order. Each component follows its dependencies, and ties are broken by name.
+// Disabled components come last, sorted by name. The error joins all problems: empty or duplicate names,
+// unknown or disabled dependencies, and a cycle.
 func (g *Graph) Plan() ([]Planned, error) {
 	p := planner{byName: make(map[string]*Component, len(g.components))}
 	for i := range g.components {
 		c := &g.components[i]
 		switch {
 		case c.Name == "":
-			p.refuse("a component has no name")
+			p.addError("a component has no name")
 		case p.byName[c.Name] != nil:
-			p.refuse("duplicate component %s", c.Name)
+			p.addError("duplicate component %s", c.Name)
 		default:
 			p.byName[c.Name] = c
 		}
@@ -36,13 +36,13 @@ func (g *Graph) Plan() ([]Planned, error) {
 	for _, c := range p.sorted() {
 		for _, need := range c.Needs {
 			if p.byName[need] == nil {
-				p.refuse("%s needs %s, which does not exist", c.Name, need)
+				p.addError("%s needs %s, which does not exist", c.Name, need)
 			}
 		}
 	}
 
 	order := p.order()
-	p.refuseOffNeeds()
+	p.reportDisabledNeeds()
 	if len(p.errors) > 0 {
 		return nil, errors.Join(p.errors...)
 	}
@@ -67,12 +67,13 @@ func planned(c *Component) Planned {
 	return Planned{Name: c.Name, Needs: slices.Compact(needs), Off: c.Off}
 }
 
+// planner sorts and validates components, and collects the errors.
 type planner struct {
 	byName map[string]*Component
 	errors []error
 }
 
-func (p *planner) refuse(format string, args ...any) {
+func (p *planner) addError(format string, args ...any) {
 	p.errors = append(p.errors, errs.New(errs.InvalidArgument, format, args...))
 }
 
@@ -85,43 +86,42 @@ func (p *planner) sorted() []*Component {
 	return out
 }
 
-// order is the topological order with ties by name (Kahn's algorithm). What is
-// left over lies on a cycle or behind one.
+// order returns the topological order, with ties broken by name (Kahn's algorithm). Any components that
+// remain are on a cycle or depend on one, which it reports.
 func (p *planner) order() []*Component {
-	left := p.sorted()
-	done := make(map[string]bool, len(left))
+	remaining := p.sorted()
+	done := make(map[string]bool, len(remaining))
 	var order []*Component
-	for len(left) > 0 {
-		i := slices.IndexFunc(left, func(c *Component) bool {
+	for len(remaining) > 0 {
+		i := slices.IndexFunc(remaining, func(c *Component) bool {
 			return !slices.ContainsFunc(c.Needs, func(n string) bool { return p.byName[n] != nil && !done[n] })
 		})
 		if i < 0 {
-			p.refuseCycle(left[0])
+			p.reportCycle(remaining[0])
 			return order
 		}
-		done[left[i].Name] = true
-		order = append(order, left[i])
-		left = slices.Delete(left, i, i+1)
+		done[remaining[i].Name] = true
+		order = append(order, remaining[i])
+		remaining = slices.Delete(remaining, i, i+1)
 	}
 	return order
 }
 
-// refuseCycle follows needs from c, all of whose needs lead to a cycle or to a
-// component that is done, until a name comes again.
-func (p *planner) refuseCycle(c *Component) {
+// reportCycle finds a dependency cycle by depth-first search from c, and reports it starting with its smallest name.
+func (p *planner) reportCycle(c *Component) {
 	var path []string
 	onPath := make(map[string]int)
-	dead := make(map[string]bool)
+	acyclic := make(map[string]bool)
 	var walk func(c *Component) bool
 	walk = func(c *Component) bool {
-		if at, again := onPath[c.Name]; again {
+		if at, revisited := onPath[c.Name]; revisited {
 			cycle := path[at:]
 			first := slices.Index(cycle, slices.Min(cycle))
 			names := append(slices.Clone(cycle[first:]), cycle[:first]...)
-			p.refuse("dependency cycle: %s", strings.Join(append(names, names[0]), " needs "))
+			p.addError("dependency cycle: %s", strings.Join(append(names, names[0]), " needs "))
 			return true
 		}
-		if dead[c.Name] {
+		if acyclic[c.Name] {
 			return false
 		}
 
@@ -134,7 +134,7 @@ func (p *planner) refuseCycle(c *Component) {
 		}
 		path = path[:len(path)-1]
 		delete(onPath, c.Name)
-		dead[c.Name] = true
+		acyclic[c.Name] = true
 		return false
 	}
 
@@ -145,14 +145,13 @@ func (p *planner) refuseCycle(c *Component) {
 	}
 }
 
-// refuseOffNeeds names the chain from each component that is on to the one that
-// is off. A chain that is the tail of another's is not said again.
-func (p *planner) refuseOffNeeds() {
-	chains := make(map[string][]string) // component that is on: its shortest chain
-	sound := make(map[string]bool)      // components known to have no chain
+// reportDisabledNeeds reports the shortest dependency chain from each enabled component to a disabled one.
+func (p *planner) reportDisabledNeeds() {
+	chains := make(map[string][]string) // by enabled component
+	satisfied := make(map[string]bool)  // components that depend on no disabled component
 	var find func(c *Component, seen map[string]bool) []string
 	find = func(c *Component, seen map[string]bool) []string {
-		if seen[c.Name] || sound[c.Name] {
+		if seen[c.Name] || satisfied[c.Name] {
 			return nil
 		}
 		seen[c.Name] = true
@@ -183,23 +182,23 @@ func (p *planner) refuseOffNeeds() {
 			if chain := find(c, make(map[string]bool)); chain != nil {
 				chains[c.Name] = append([]string{c.Name}, chain...)
 			} else {
-				sound[c.Name] = true
+				satisfied[c.Name] = true
 			}
 		}
 	}
 
-	// Only the whole chains are told, not what is the tail of another.
+	// Omit a chain that is already reported as part of a longer one.
 	for _, c := range p.sorted() {
 		chain := chains[c.Name]
-		if chain == nil || tailOfAnother(chain, chains) {
+		if chain == nil || isSuffixOfAnother(chain, chains) {
 			continue
 		}
 		last := p.byName[chain[len(chain)-1]]
-		p.refuse("%s, which is disabled by %s", strings.Join(chain, " needs "), last.Off)
+		p.addError("%s, which is disabled by %s", strings.Join(chain, " needs "), last.Off)
 	}
 }
 
-func tailOfAnother(chain []string, chains map[string][]string) bool {
+func isSuffixOfAnother(chain []string, chains map[string][]string) bool {
 	for _, o := range chains {
 		if len(o) > len(chain) && slices.Equal(o[len(o)-len(chain):], chain) {
 			return true

@@ -16,26 +16,27 @@ import (
 const (
 	// readyTimeout bounds one Ready hook.
 	readyTimeout = time.Second
-	// abortGrace is what a Stop hook gets when the stop itself is cut short.
+	// abortGrace is how long a hook may take to return after its context has ended.
 	abortGrace = 100 * time.Millisecond
-	// readyEvery is how many polls pass over a component that is ready.
-	readyEvery = 20
+	// readyPollRounds is the number of polling intervals between two polls of a ready component.
+	readyPollRounds = 20
 )
 
-// run calls hook under a deadline. missed says that it did not return in time;
-// it then goes on by itself, since a goroutine cannot be ended from outside. A
-// panic is an error.
-func run(ctx context.Context, limit time.Duration, hook func(context.Context) error) (err error, missed bool) {
-	return runThen(ctx, limit, hook, nil)
+// runHook calls hook with a timeout, and converts a panic into an error. timedOut reports that the hook
+// did not finish in time. A hook that ignores its context is abandoned and keeps running, since a
+// goroutine cannot be killed.
+func runHook(ctx context.Context, timeout time.Duration, hook func(context.Context) error) (err error, timedOut bool) {
+	return runHookWithCleanup(ctx, timeout, hook, nil)
 }
 
-// runThen is run; late is called with the result of a hook that missed its deadline.
-func runThen(ctx context.Context, limit time.Duration, hook func(context.Context) error, late func(error)) (err error, missed bool) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+// runHookWithCleanup is like runHook. If an abandoned hook returns later, it also calls onLateResult,
+// which may be nil.
+func runHookWithCleanup(ctx context.Context, timeout time.Duration, hook func(context.Context) error, onLateResult func(error)) (err error, timedOut bool) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	var (
-		mu   sync.Mutex
-		left bool
-		res  = make(chan error, 1)
+		mu        sync.Mutex
+		abandoned bool
+		res       = make(chan error, 1)
 	)
 
 	go func() {
@@ -47,10 +48,10 @@ func runThen(ctx context.Context, limit time.Duration, hook func(context.Context
 			}
 			res <- err
 			mu.Lock()
-			tell := left && late != nil
+			notify := abandoned && onLateResult != nil
 			mu.Unlock()
-			if tell {
-				late(err)
+			if notify {
+				onLateResult(err)
 			}
 		}()
 		err = hook(ctx)
@@ -61,7 +62,7 @@ func runThen(ctx context.Context, limit time.Duration, hook func(context.Context
 		return err, false
 	case <-ctx.Done():
 	}
-	// A hook that heeds its context ends now; give it the chance to say so.
+	// Wait briefly, so that a hook that respects its context can return its own result.
 	grace := time.NewTimer(abortGrace)
 	defer grace.Stop()
 	select {
@@ -70,7 +71,7 @@ func runThen(ctx context.Context, limit time.Duration, hook func(context.Context
 	case <-grace.C:
 	}
 
-	// Whoever takes the lock first decides whether the hook was late.
+	// Check once more under mu, so that the result is either returned here or passed to onLateResult.
 	mu.Lock()
 	defer mu.Unlock()
 	select {
@@ -78,13 +79,12 @@ func runThen(ctx context.Context, limit time.Duration, hook func(context.Context
 		return err, false
 	default:
 	}
-	left = true
+	abandoned = true
 	return ctx.Err(), true
 }
 
-// Start starts everything, what is independent in parallel, and returns when
-// all has started. When one fails, or ctx ends, what runs is stopped in reverse
-// order and the first cause is returned.
+// Start starts all enabled components, independent ones in parallel, and waits for them. If a component
+// fails or ctx ends, Start stops the running components in reverse order and returns the first cause.
 func (g *Graph) Start(ctx context.Context) error {
 	plan, err := g.Plan()
 	if err != nil {
@@ -96,9 +96,9 @@ func (g *Graph) Start(ctx context.Context) error {
 		return errs.New(errs.Conflict, "a graph can be started only once")
 	}
 	g.started = make(chan struct{})
-	g.units = g.link(plan)
+	g.units = g.buildUnits(plan)
 	ctx, g.cancelStart = context.WithCancel(ctx)
-	g.background, g.cancelBack = context.WithCancel(context.WithoutCancel(ctx))
+	g.watchCtx, g.cancelWatch = context.WithCancel(context.WithoutCancel(ctx))
 	units := g.units
 	g.mu.Unlock()
 	g.logPlan(plan)
@@ -116,7 +116,7 @@ func (g *Graph) Start(ctx context.Context) error {
 	}
 	cause := g.cause
 	if cause == nil {
-		g.watchers.Go(g.pollReady) // before started closes, since Stop waits for the watchers after it
+		g.watchers.Go(g.pollReady) // must precede close(g.started), after which Stop waits for the watchers
 	}
 	close(g.started)
 	g.mu.Unlock()
@@ -132,7 +132,7 @@ func (g *Graph) Start(ctx context.Context) error {
 	return nil
 }
 
-// allUp is called with g.mu held.
+// allUp reports whether every enabled component has started. The caller holds g.mu.
 func (g *Graph) allUp() bool {
 	for _, u := range g.units {
 		if !u.up && u.state != StateOff {
@@ -157,12 +157,13 @@ func (g *Graph) logPlan(plan []Planned) {
 	g.opts.Logger.Debug("plan", "start", strings.Join(on, ", "), "off", strings.Join(off, ", "))
 }
 
+// startUnit waits for u's dependencies and runs its Start hook. A failure cancels the rest of the startup.
 func (g *Graph) startUnit(ctx context.Context, u *unit) {
 	defer close(u.startDone)
 	for _, n := range u.needs {
 		<-n.startDone
 		if !n.up {
-			return // the cause is noted already
+			return // a dependency failed or was cancelled; Start reports the cause
 		}
 	}
 
@@ -170,24 +171,24 @@ func (g *Graph) startUnit(ctx context.Context, u *unit) {
 		return
 	}
 
-	g.set(u, StateStarting, nil)
+	g.setState(u, StateStarting, nil)
 	begin := time.Now()
 	if u.Start != nil {
-		late := func(err error) {
-			if err == nil && u.Stop != nil { // it came up after it had been given up
-				_, _ = run(context.Background(), u.StopTimeout, u.Stop)
+		onLateResult := func(err error) {
+			if err == nil && u.Stop != nil { // it started after being abandoned, so Graph.Stop will skip it
+				_, _ = runHook(context.Background(), u.StopTimeout, u.Stop)
 			}
 		}
-		err, missed := runThen(ctx, u.StartTimeout, u.Start, late)
-		if missed && ctx.Err() == nil {
+		err, timedOut := runHookWithCleanup(ctx, u.StartTimeout, u.Start, onLateResult)
+		if timedOut && ctx.Err() == nil {
 			err = errs.New(errs.DeadlineExceeded, "not started within %s", u.StartTimeout).Wrap(err)
 		}
 		if err != nil {
 			if ctx.Err() != nil {
-				g.set(u, StateStopped, err) // broken off, by another's failure or from outside
+				g.setState(u, StateStopped, err) // cancelled by another component's failure or by the caller
 				return
 			}
-			g.fail(u, "start", err)
+			g.recordFailure(u, "start", err)
 			g.cancelStart()
 			return
 		}
@@ -199,7 +200,7 @@ func (g *Graph) startUnit(ctx context.Context, u *unit) {
 	}
 	g.mu.Lock()
 	u.up = true
-	g.setLocked(u, state, nil)
+	g.setStateLocked(u, state, nil)
 	g.mu.Unlock()
 	g.opts.Logger.Debug("component", "name", u.Name, "state", string(state), "took", time.Since(begin))
 
@@ -208,11 +209,11 @@ func (g *Graph) startUnit(ctx context.Context, u *unit) {
 	}
 }
 
-// watchFailed waits for u's failure; the first failure of all stops everything.
+// watchFailed waits for an error from u.Failed. The graph's first failure stops all components.
 func (g *Graph) watchFailed(u *unit) {
 	for {
 		select {
-		case <-g.background.Done():
+		case <-g.watchCtx.Done():
 			return
 		case err, open := <-u.Failed:
 			if err == nil && open {
@@ -222,8 +223,8 @@ func (g *Graph) watchFailed(u *unit) {
 				return
 			}
 
-			first := g.fail(u, "run", err)
-			g.cancelStart() // Start, if it still runs, does the stopping
+			first := g.recordFailure(u, "run", err)
+			g.cancelStart() // if Start is still running, it stops the graph itself
 			if first {
 				go func() {
 					<-g.started
@@ -235,32 +236,32 @@ func (g *Graph) watchFailed(u *unit) {
 	}
 }
 
-// pollReady keeps the states started and ready up to date. While all is ready, it sleeps through the
-// rounds in which there is nothing to ask.
+// pollReady polls the Ready hooks until shutdown. While all components are ready, it sleeps until their
+// next poll instead of waking at every interval.
 func (g *Graph) pollReady() {
 	for round := 0; ; {
-		rounds := readyEvery - round%readyEvery
+		rounds := readyPollRounds - round%readyPollRounds
 		for _, u := range g.units {
-			if g.stateOf(u) == StateStarted || round%readyEvery == 0 {
-				_, _ = g.poll(g.background, u)
+			if g.stateOf(u) == StateStarted || round%readyPollRounds == 0 {
+				_, _ = g.poll(g.watchCtx, u)
 			}
 			if g.stateOf(u) == StateStarted {
 				rounds = 1
 			}
 		}
 
-		if !sleep.For(g.background, time.Duration(rounds)*g.opts.ReadyInterval) {
+		if !sleep.For(g.watchCtx, time.Duration(rounds)*g.opts.ReadyInterval) {
 			return
 		}
 		round += rounds
 	}
 }
 
-// Stop drains everything, dependents first, then stops everything, dependents
-// first. A hook that misses its deadline is noted and left behind. When ctx ends
-// the drains are cut short and every Stop hook gets an ended context. The error
-// joins what the hooks failed with; Steps has the details. Stop during Start
-// breaks the start off. A second Stop waits for the first.
+// Stop drains all components and then stops them, dependents first in both passes. A hook that misses its
+// deadline is recorded and abandoned. If ctx ends, draining is cut short and the Stop hooks get a
+// cancelled context. The error joins the hooks' errors; Steps has the details.
+//
+// Calling Stop during Start cancels the startup. A second Stop waits for the first.
 func (g *Graph) Stop(ctx context.Context) error {
 	g.mu.Lock()
 	if g.stopping {
@@ -289,38 +290,39 @@ func (g *Graph) Stop(ctx context.Context) error {
 	}
 	g.stopping = true
 	g.mu.Unlock()
-	g.cancelBack()
+	g.cancelWatch()
 	g.watchers.Wait()
 
-	g.descend(func(u *unit) {
+	g.forEachDependentsFirst(func(u *unit) {
 		if u.Drain != nil && ctx.Err() == nil && g.stateOf(u) != StateFailed {
-			g.set(u, StateDraining, nil)
-			g.step(ctx, u, "drain", u.DrainTimeout, u.Drain)
+			g.setState(u, StateDraining, nil)
+			g.runShutdownHook(ctx, u, "drain", u.DrainTimeout, u.Drain)
 		}
 	})
-	g.descend(func(u *unit) {
-		g.set(u, StateStopping, nil)
+	g.forEachDependentsFirst(func(u *unit) {
+		g.setState(u, StateStopping, nil)
 		if u.Stop != nil {
-			g.step(ctx, u, "stop", u.StopTimeout, u.Stop)
+			g.runShutdownHook(ctx, u, "stop", u.StopTimeout, u.Stop)
 		}
-		g.set(u, StateStopped, nil)
+		g.setState(u, StateStopped, nil)
 	})
 	close(g.done)
 	return g.stopError()
 }
 
-// descend calls fn for every unit that is up, after its dependents are through.
-func (g *Graph) descend(fn func(*unit)) {
-	through := make(map[*unit]chan struct{}, len(g.units))
+// forEachDependentsFirst calls fn concurrently for all started units. The call for a unit waits until the
+// calls for its dependents have returned.
+func (g *Graph) forEachDependentsFirst(fn func(*unit)) {
+	finished := make(map[*unit]chan struct{}, len(g.units))
 	for _, u := range g.units {
-		through[u] = make(chan struct{})
+		finished[u] = make(chan struct{})
 	}
 	var wg sync.WaitGroup
 	for _, u := range g.units {
 		wg.Go(func() {
-			defer close(through[u])
+			defer close(finished[u])
 			for _, d := range u.dependents {
-				<-through[d]
+				<-finished[d]
 			}
 			if u.up {
 				fn(u)
@@ -330,18 +332,19 @@ func (g *Graph) descend(fn func(*unit)) {
 	wg.Wait()
 }
 
-func (g *Graph) step(ctx context.Context, u *unit, name string, limit time.Duration, hook func(context.Context) error) {
+// runShutdownHook runs a Drain or Stop hook, and logs and records its outcome.
+func (g *Graph) runShutdownHook(ctx context.Context, u *unit, name string, timeout time.Duration, hook func(context.Context) error) {
 	begin := time.Now()
-	err, missed := run(ctx, limit, hook)
-	s := Step{Component: u.Name, Hook: name, Took: time.Since(begin), Missed: missed, Err: err}
+	err, timedOut := runHook(ctx, timeout, hook)
+	s := Step{Component: u.Name, Hook: name, Took: time.Since(begin), Missed: timedOut, Err: err}
 	switch {
-	case missed && ctx.Err() != nil:
+	case timedOut && ctx.Err() != nil:
 		s.Err = errs.New(errs.Canceled, "cut short").Wrap(err)
-	case missed:
-		s.Err = errs.New(errs.DeadlineExceeded, "not finished within %s", limit).Wrap(err)
+	case timedOut:
+		s.Err = errs.New(errs.DeadlineExceeded, "not finished within %s", timeout).Wrap(err)
 	}
 	if s.Err != nil {
-		g.opts.Logger.Warn("component did not "+name+" cleanly", "name", u.Name, "took", s.Took, "missed_deadline", missed, "error", s.Err)
+		g.opts.Logger.Warn("component did not "+name+" cleanly", "name", u.Name, "took", s.Took, "missed_deadline", timedOut, "error", s.Err)
 	} else {
 		g.opts.Logger.Debug("component", "name", u.Name, "done", name, "took", s.Took)
 	}

@@ -11,8 +11,8 @@ import (
 	"nekoq/services/errs"
 )
 
-// ErrForced is what Run answers when a second signal cut the stop short. The
-// caller should end the process at once: components may still be running.
+// ErrForced is returned by Run if a second signal interrupted the shutdown. Components may still be
+// running, so the caller should exit immediately.
 var ErrForced = errs.New(errs.Canceled, "forced to stop by a second signal; components may not have shut down cleanly")
 
 // RunSignals is Run with SIGTERM and SIGINT.
@@ -23,16 +23,16 @@ func RunSignals(ctx context.Context, g *Graph) error {
 	return g.Run(ctx, signals)
 }
 
-// sameSignal is the time within which a second signal is the first one, delivered
-// twice: supervisors and shells signal a process and then its group.
-const sameSignal = 250 * time.Millisecond
+// duplicateSignalWindow is the time within which a second signal is ignored as a duplicate. Supervisors
+// and shells signal a process and then its group.
+const duplicateSignalWindow = 250 * time.Millisecond
 
-// Run starts the graph and runs until a signal, the end of ctx or a failure;
-// then it drains and stops. A second signal stops at once. The error is the
-// first cause, or what went wrong while stopping, or nil.
+// Run starts the graph, waits for a signal, the end of ctx or a failure, and then drains and stops it. A
+// second signal makes it return ErrForced immediately. Otherwise it returns the first failure or, if
+// there was none, the result of Stop.
 func (g *Graph) Run(ctx context.Context, signals <-chan os.Signal) error {
-	runCtx, ended := context.WithCancel(ctx)
-	defer ended()
+	runCtx, cancelRun := context.WithCancel(ctx)
+	defer cancelRun()
 	stopCtx, force := context.WithCancel(context.WithoutCancel(ctx))
 	defer force()
 	finished := make(chan error, 1)
@@ -42,44 +42,44 @@ func (g *Graph) Run(ctx context.Context, signals <-chan os.Signal) error {
 		if err == nil {
 			select {
 			case <-runCtx.Done():
-			case <-g.background.Done(): // something failed, and all is being stopped
+			case <-g.watchCtx.Done(): // a component failed, and shutdown has begun
 			}
 		}
 		stopErr := g.Stop(stopCtx)
 		switch {
 		case err != nil && !(errs.Has(err, errs.Canceled) && runCtx.Err() != nil):
 			finished <- err
-		case g.failure() != nil:
-			finished <- g.failure()
+		case g.componentFailure() != nil:
+			finished <- g.componentFailure()
 		default:
 			finished <- stopErr
 		}
 	}()
 
-	// The first signal drains, a second one ends it at once.
-	var first time.Time
+	// The first signal starts a graceful shutdown, and the second aborts it.
+	var firstSignalAt time.Time
 	for {
 		select {
 		case err := <-finished:
 			return err
 		case s := <-signals:
-			if !first.IsZero() && time.Since(first) < sameSignal {
+			if !firstSignalAt.IsZero() && time.Since(firstSignalAt) < duplicateSignalWindow {
 				continue
 			}
-			if !first.IsZero() {
+			if !firstSignalAt.IsZero() {
 				g.opts.Logger.Warn("second signal: stopping immediately", "signal", s.String())
 				force()
 				return ErrForced
 			}
-			first = time.Now()
+			firstSignalAt = time.Now()
 			g.opts.Logger.Info("shutting down; a second signal forces an immediate stop", "signal", s.String())
-			ended()
+			cancelRun()
 		}
 	}
 }
 
-// failure is the first cause when it is a component's.
-func (g *Graph) failure() error {
+// componentFailure returns Cause if it is a component's *Failure, and nil otherwise.
+func (g *Graph) componentFailure() error {
 	if f, ok := errors.AsType[*Failure](g.Cause()); ok {
 		return f
 	}

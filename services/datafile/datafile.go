@@ -1,8 +1,7 @@
-// Package datafile writes the small files of a data folder so that a crash leaves the
-// old content or the new, and reads them so that altered content is noticed.
+// Package datafile writes the small files of a data directory atomically, so that a crash leaves either
+// the old or the new content. Its JSON files have a checksum that detects modification.
 //
-// It keeps nothing; callers see to it that one goroutine writes a file at a time. What
-// keeps files of its own in the data folder may import it.
+// The package is stateless. Callers must not write the same file concurrently.
 package datafile
 
 import (
@@ -17,8 +16,8 @@ import (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Replace puts content in the place of the file, or makes it. When it returns nil the
-// content is on the disk, and so is the file's name.
+// Replace atomically creates or replaces the file at path. On success both the content and the directory
+// entry are synced.
 func Replace(path string, content []byte) error {
 	return ReplaceFunc(path, func(f *os.File) error {
 		_, err := f.Write(content)
@@ -46,7 +45,7 @@ func ReplaceFunc(path string, write func(*os.File) error) error {
 	return SyncDir(filepath.Dir(path))
 }
 
-// SyncDir makes the names in a folder durable.
+// SyncDir syncs a directory, which makes its entries durable.
 func SyncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
@@ -55,32 +54,32 @@ func SyncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// checksumMember stands before the checksum, which is the last member of the object and
-// covers every byte before this.
-const checksumMember = ",\n  \"checksum\": "
+// checksumField introduces the checksum, which is the last field of the JSON object and covers all bytes
+// before this string.
+const checksumField = ",\n  \"checksum\": "
 
-// SaveJSON replaces the file with the JSON object of v and its checksum.
+// SaveJSON atomically writes v as a JSON object with an added checksum field.
 func SaveJSON(path string, v any) error {
 	object, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
 		return err
 	}
 	object = bytes.TrimSuffix(object, []byte("\n}"))
-	return Replace(path, fmt.Appendf(object, "%s\"%08x\"\n}\n", checksumMember, crc32.Checksum(object, castagnoli)))
+	return Replace(path, fmt.Appendf(object, "%s\"%08x\"\n}\n", checksumField, crc32.Checksum(object, castagnoli)))
 }
 
-// LoadJSON reads what SaveJSON wrote.
+// LoadJSON verifies the checksum of a file written by SaveJSON, and decodes it into v.
 func LoadJSON(path string, v any) error {
 	content, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}
 
-	at := bytes.LastIndex(content, []byte(checksumMember))
-	if at < 0 {
+	offset := bytes.LastIndex(content, []byte(checksumField))
+	if offset < 0 {
 		return errors.New("it has no checksum")
 	}
-	if end := fmt.Sprintf("%s\"%08x\"\n}\n", checksumMember, crc32.Checksum(content[:at], castagnoli)); end != string(content[at:]) {
+	if trailer := fmt.Sprintf("%s\"%08x\"\n}\n", checksumField, crc32.Checksum(content[:offset], castagnoli)); trailer != string(content[offset:]) {
 		return errors.New("its content does not match its checksum")
 	}
 	return json.Unmarshal(content, v)

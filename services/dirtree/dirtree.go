@@ -15,7 +15,7 @@ import (
 	"strings"
 )
 
-// maxEntries ends a walk that links multiply.
+// maxEntries bounds a walk, since symbolic links can lead to the same directories many times.
 const maxEntries = 1_000_000
 
 // File is anything but a directory.
@@ -25,15 +25,16 @@ type File struct {
 	Regular bool   // not a pipe, socket or device
 }
 
-// Files returns the files below root in the order of their names. skip gets the base name of each
-// file and directory. A link to a directory that is being read is skipped: its files are listed anyway.
+// Files returns the files below root, sorted by name within each directory. It omits the files and
+// directories for whose base name skip returns true. It also skips a link to a directory that is being
+// walked, whose files are listed anyway.
 func Files(root string, skip func(name string) bool) ([]File, error) {
 	w := walker{skip: skip}
 	err := w.walk(root, "", nil)
 	return w.files, err
 }
 
-// RealPath returns the absolute path of a file without links.
+// RealPath returns the absolute path of a file, with all symbolic links resolved.
 func RealPath(name string) (string, error) {
 	name, err := filepath.EvalSymlinks(name)
 	if err != nil || filepath.IsAbs(name) {
@@ -54,7 +55,8 @@ type walker struct {
 
 const separator = string(filepath.Separator)
 
-// walk lists one directory. parents are the real paths of those that led to it.
+// walk lists dir recursively. parents holds the real paths of the directories that led to dir, starting
+// with the root.
 func (w *walker) walk(dir, name string, parents []string) error {
 	resolved, err := RealPath(dir)
 	switch {

@@ -10,7 +10,7 @@ import (
 	"nekoq/services/errs"
 )
 
-func TestWhereKeysComeFrom(t *testing.T) {
+func TestKeySources(t *testing.T) {
 	open := func(c Config, folder string, create bool) *Keyring {
 		t.Helper()
 		r, err := c.Open(t.Context(), folder, create)
@@ -30,7 +30,7 @@ func TestWhereKeysComeFrom(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, os.FileMode(0o700), info.Mode().Perm())
 
-	// The folder's key is found again, also by who would make one; without a folder it is in memory.
+	// The directory's key is reused, even with create. Without a directory the key is in memory.
 	first := ring.Keys()[0]
 	require.Equal(t, []Key{first}, open(Config{}, folder, true).Keys())
 	require.Len(t, open(Config{}, "", true).Keys(), 1)
@@ -42,7 +42,7 @@ func TestWhereKeysComeFrom(t *testing.T) {
 	require.NoError(t, ring.Refresh(t.Context(), printed, folder, false))
 	require.Equal(t, []Key{first, second}, ring.Keys())
 
-	// What can't be read is refused, and no other key is made in its place.
+	// An unreadable key is an error, and is not replaced by a new key.
 	damaged := filepath.Join(t.TempDir(), "damaged")
 	require.NoError(t, os.WriteFile(damaged, []byte(first.Format()[:30]), 0o600))
 	for want, c := range map[string]Config{

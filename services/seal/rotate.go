@@ -2,10 +2,11 @@ package seal
 
 import "slices"
 
-// A cluster changes its key in two steps, so that no node is given what it can't open: first all
-// nodes hold the new one, then it seals. Who keeps the ring in a file saves it after each.
+// A cluster rotates its key in two phases, so that no node receives a value that it cannot decrypt. First
+// every node calls Hold with the new key, and then Use. A caller that stores the keyring in a file saves
+// it after each phase.
 
-// Hold adds a key that opens, and does not seal before Use.
+// Hold adds a key for decryption. It does not replace the active key until Use is called.
 func (r *Keyring) Hold(k Key) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -14,16 +15,16 @@ func (r *Keyring) Hold(k Key) {
 	}
 }
 
-// Use makes the key with an id the one that seals. It gives ErrNoKey where the ring lacks it.
+// Use makes the key with the given ID the active key. It returns ErrNoKey if the keyring lacks that key.
 func (r *Keyring) Use(id string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	at := slices.IndexFunc(r.keys, func(k Key) bool { return k.ID() == id })
-	if at < 0 {
+	i := slices.IndexFunc(r.keys, func(k Key) bool { return k.ID() == id })
+	if i < 0 {
 		return ErrNoKey
 	}
-	k := r.keys[at]
-	r.keys = append(slices.Delete(slices.Clone(r.keys), at, at+1), k)
-	r.tellLocked()
+	k := r.keys[i]
+	r.keys = append(slices.Delete(slices.Clone(r.keys), i, i+1), k)
+	r.notifyLocked()
 	return nil
 }

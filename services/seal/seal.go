@@ -1,8 +1,7 @@
-// Package seal encrypts what must not lie readable in the log, the state file or a backup: secret
-// values of the configuration, keys of webhooks, the key of the cluster's authority.
+// Package seal encrypts values that must not appear as plaintext in the log, the state file or a backup,
+// such as configuration secrets, webhook keys and the private key of the cluster's CA.
 //
-// It owns the cluster keys of a node, which all nodes of a cluster have alike. A Keyring is safe
-// for concurrent use. Everything above floor 0 may import it.
+// A Keyring holds the cluster keys, which all nodes of a cluster share. It is safe for concurrent use.
 package seal
 
 import (
@@ -25,25 +24,26 @@ import (
 // KeyBytes is the size of a cluster key.
 const KeyBytes = 32
 
-// idBytes of a key's SHA-256 name it in what it sealed.
+// idBytes is the length of a key ID, a truncated SHA-256 hash that each ciphertext includes.
 const idBytes = 4
 
-// layout is the first byte of everything sealed.
-const layout = 1
+// formatVersion is the first byte of every ciphertext. The key ID, the nonce and the XChaCha20-Poly1305
+// output follow.
+const formatVersion = 1
 
-// ErrNoKey tells that what was sealed needs a key that this node does not have.
+// ErrNoKey means that this node lacks the required cluster key.
 var ErrNoKey = errors.New("the cluster key that encrypted this value is not on this node")
 
 // Key is a cluster key.
 type Key [KeyBytes]byte
 
-// NewKey makes a random key.
+// NewKey returns a random key.
 func NewKey() (k Key) {
 	_, _ = rand.Read(k[:]) // it never fails
 	return k
 }
 
-// ID names the key without telling it: 8 hexadecimal digits.
+// ID returns 8 hexadecimal digits that identify the key without revealing it.
 func (k Key) ID() string {
 	id := k.id()
 	return hex.EncodeToString(id[:])
@@ -55,16 +55,16 @@ func (k Key) id() (id [idBytes]byte) {
 	return id
 }
 
-// String keeps keys out of logs.
+// String returns only the key's ID, to keep the key out of logs.
 func (k Key) String() string { return "key " + k.ID() }
 
-// GoString keeps keys out of logs.
+// GoString is String for the %#v verb.
 func (k Key) GoString() string { return k.String() }
 
-// Format gives the line that ParseKey reads.
+// Format returns the secret key in the text form that ParseKey reads.
 func (k Key) Format() string { return "nqk_" + base64.RawURLEncoding.EncodeToString(k[:]) }
 
-// ParseKey reads a key as Format writes it.
+// ParseKey parses the output of Key.Format.
 func ParseKey(line string) (k Key, err error) {
 	text, ok := strings.CutPrefix(strings.TrimSpace(line), "nqk_")
 	raw, err := base64.RawURLEncoding.DecodeString(text)
@@ -74,20 +74,20 @@ func ParseKey(line string) (k Key, err error) {
 	return Key(raw), nil
 }
 
-// Keyring holds the keys of a node. The last one seals; all of them open.
+// Keyring holds the cluster keys of a node. The last key is the active key, which encrypts. All keys decrypt.
 type Keyring struct {
-	path string // of the file, "" for none
+	path string // the key file; "" if there is none
 
 	mu      sync.RWMutex
 	keys    []Key
-	changed chan struct{} // closed at the next new key; nil if nobody waits
+	changed chan struct{} // closed when the active key changes; created by Changed
 }
 
-// NewKeyring makes a ring of these keys, oldest first.
+// NewKeyring returns a keyring with the given keys, oldest first.
 func NewKeyring(keys ...Key) *Keyring { return &Keyring{keys: keys} }
 
-// Load reads a ring from a file with one key a line, oldest first. Empty lines and those that
-// begin with # don't count.
+// Load reads a keyring from a file with one key per line, oldest first. It ignores empty lines and lines
+// that start with #.
 func Load(path string) (*Keyring, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -96,7 +96,7 @@ func Load(path string) (*Keyring, error) {
 	return Parse(string(text))
 }
 
-// Parse reads a ring as Load does.
+// Parse parses a keyring in the format that Load reads.
 func Parse(text string) (*Keyring, error) {
 	r := &Keyring{}
 	for n, line := range strings.Split(text, "\n") {
@@ -115,7 +115,7 @@ func Parse(text string) (*Keyring, error) {
 	return r, nil
 }
 
-// Save replaces the file with the keys of the ring. Only its owner may read it.
+// Save atomically writes the keys to a file that only its owner can read.
 func (r *Keyring) Save(path string) error {
 	var text strings.Builder
 	for _, k := range r.Keys() {
@@ -124,14 +124,14 @@ func (r *Keyring) Save(path string) error {
 	return datafile.Replace(path, []byte(text.String()))
 }
 
-// Keys gives the keys, oldest first.
+// Keys returns a copy of the keys, with the active key last.
 func (r *Keyring) Keys() []Key {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return append([]Key(nil), r.keys...)
 }
 
-// Add makes a key the one that seals. One that is there already stays in its place.
+// Add adds k as the active key. It does nothing if the keyring already has k.
 func (r *Keyring) Add(k Key) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -141,18 +141,19 @@ func (r *Keyring) Add(k Key) {
 		}
 	}
 	r.keys = append(r.keys, k)
-	r.tellLocked()
+	r.notifyLocked()
 }
 
-// tellLocked tells those who wait that another key seals.
-func (r *Keyring) tellLocked() {
+// notifyLocked closes the channel returned by Changed. The caller holds mu.
+func (r *Keyring) notifyLocked() {
 	if r.changed != nil {
 		close(r.changed)
 		r.changed = nil
 	}
 }
 
-// Changed gives a channel that is closed when another key seals. It comes before the look at the keys.
+// Changed returns a channel that is closed when the active key changes. Call it before reading the keys,
+// so that no change is missed.
 func (r *Keyring) Changed() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -162,12 +163,12 @@ func (r *Keyring) Changed() <-chan struct{} {
 	return r.changed
 }
 
-// find gives the key with the id; for a nil id the one that seals.
+// find returns the key with the given ID, or the active key if id is nil.
 func (r *Keyring) find(id []byte) (Key, bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	for i := len(r.keys) - 1; i >= 0; i-- {
-		if have := r.keys[i].id(); id == nil || string(id) == string(have[:]) {
+		if keyID := r.keys[i].id(); id == nil || string(id) == string(keyID[:]) {
 			return r.keys[i], true
 		}
 	}
@@ -177,9 +178,9 @@ func (r *Keyring) find(id []byte) (Key, bool) {
 // Overhead is how many bytes Seal adds.
 const Overhead = 1 + idBytes + chacha20poly1305.NonceSizeX + chacha20poly1305.Overhead
 
-// Seal encrypts with the newest key. The purpose, such as "config/shop/db.password", must be the
-// same when it is opened: what was sealed for one place can't be put in another. The result differs
-// each time, so it is made before a command is proposed and never in an applier.
+// Seal encrypts plain with the active key. purpose, such as "config/shop/db.password", is authenticated
+// as associated data and must be the same in Open, so a ciphertext cannot be moved to another location.
+// The nonce is random, so call Seal before proposing a command and never in an applier.
 func (r *Keyring) Seal(purpose string, plain []byte) ([]byte, error) {
 	k, ok := r.find(nil)
 	if !ok {
@@ -189,7 +190,7 @@ func (r *Keyring) Seal(purpose string, plain []byte) ([]byte, error) {
 
 	id := k.id()
 	out := make([]byte, 0, len(plain)+Overhead)
-	out = append(append(out, layout), id[:]...)
+	out = append(append(out, formatVersion), id[:]...)
 	nonce := out[len(out) : len(out)+chacha20poly1305.NonceSizeX]
 	_, _ = rand.Read(nonce)
 
@@ -200,10 +201,10 @@ func (r *Keyring) Seal(purpose string, plain []byte) ([]byte, error) {
 	return aead.Seal(out[:len(out)+len(nonce)], nonce, plain, []byte(purpose)), nil
 }
 
-// Open decrypts what Seal gave for the same purpose. Without the key it gives ErrNoKey.
+// Open decrypts a value that Seal encrypted for the same purpose. If the key is missing, the error wraps ErrNoKey.
 func (r *Keyring) Open(purpose string, sealed []byte) ([]byte, error) {
-	const head = 1 + idBytes + chacha20poly1305.NonceSizeX
-	if len(sealed) < head+chacha20poly1305.Overhead || sealed[0] != layout {
+	const headerBytes = 1 + idBytes + chacha20poly1305.NonceSizeX
+	if len(sealed) < headerBytes+chacha20poly1305.Overhead || sealed[0] != formatVersion {
 		return nil, errs.New(errs.Corrupt, "this value was not encrypted with a cluster key")
 	}
 	k, ok := r.find(sealed[1 : 1+idBytes])
@@ -215,14 +216,14 @@ func (r *Keyring) Open(purpose string, sealed []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	plain, err := aead.Open(nil, sealed[1+idBytes:head], sealed[head:], []byte(purpose))
+	plain, err := aead.Open(nil, sealed[1+idBytes:headerBytes], sealed[headerBytes:], []byte(purpose))
 	if err != nil {
 		return nil, errs.New(errs.Corrupt, "the encrypted value was altered or copied from another location")
 	}
 	return plain, nil
 }
 
-// IsNewest tells whether the key that seals today sealed this.
+// IsNewest reports whether sealed was encrypted with the active key.
 func (r *Keyring) IsNewest(sealed []byte) bool {
 	k, ok := r.find(nil)
 	id := k.id()

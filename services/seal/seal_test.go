@@ -9,8 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// What was sealed opens with the key that sealed it, for the same purpose and unaltered only.
-func TestOnlyTheSameKeyPurposeAndBytesOpen(t *testing.T) {
+func TestOpenRequiresSameKeyPurposeAndCiphertext(t *testing.T) {
 	ring := NewKeyring(NewKey())
 	sealed, err := ring.Seal("config/shop/password", []byte("sesame"))
 	require.NoError(t, err)
@@ -34,7 +33,7 @@ func TestOnlyTheSameKeyPurposeAndBytesOpen(t *testing.T) {
 	require.ErrorIs(t, err, ErrNoKey)
 }
 
-// After a rotation the new key seals, and the old one still opens, also from the file.
+// After a rotation the new key encrypts and the old key still decrypts, also after reloading the file.
 func TestRotatedKeysAreKept(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "cluster.key")
 	ring := NewKeyring(NewKey())

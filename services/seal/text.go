@@ -8,32 +8,32 @@ import (
 	"nekoq/services/errs"
 )
 
-// textMark begins what SealText gives.
-const textMark = "sealed:"
+// textPrefix precedes the base64 ciphertext in the output of SealText.
+const textPrefix = "sealed:"
 
-// SealText is Seal for the texts of a row, such as the key of a webhook. An empty one stays
-// empty. old is what stands there now: when it holds the same text, it is given back, so that
-// nothing changes.
+// SealText is Seal for a string field of a row, such as a webhook key. An empty string stays empty. old
+// is the currently stored ciphertext. If it decrypts to plain, SealText returns it, so that the row does
+// not change.
 func (r *Keyring) SealText(purpose, plain, old string) (string, error) {
 	if plain == "" {
 		return "", nil
 	}
-	if was, err := r.OpenText(purpose, old); err == nil && was == plain {
+	if oldPlain, err := r.OpenText(purpose, old); err == nil && oldPlain == plain {
 		return old, nil
 	}
 	sealed, err := r.Seal(purpose, []byte(plain))
 	if err != nil {
 		return "", err
 	}
-	return textMark + base64.RawStdEncoding.EncodeToString(sealed), nil
+	return textPrefix + base64.RawStdEncoding.EncodeToString(sealed), nil
 }
 
-// OpenText gives the text that SealText sealed.
+// OpenText decrypts the output of SealText.
 func (r *Keyring) OpenText(purpose, sealed string) (string, error) {
 	if sealed == "" {
 		return "", nil
 	}
-	raw, err := readText(sealed)
+	raw, err := decodeText(sealed)
 	if err != nil {
 		return "", err
 	}
@@ -41,9 +41,10 @@ func (r *Keyring) OpenText(purpose, sealed string) (string, error) {
 	return string(plain), err
 }
 
-// RenewText seals a text anew when an older key sealed it, and else gives it back.
+// RenewText re-encrypts the output of SealText with the active key. It returns sealed unchanged if that
+// is empty or already uses the active key.
 func (r *Keyring) RenewText(purpose, sealed string) (string, error) {
-	if raw, err := readText(sealed); sealed == "" || err == nil && r.IsNewest(raw) {
+	if raw, err := decodeText(sealed); sealed == "" || err == nil && r.IsNewest(raw) {
 		return sealed, nil
 	}
 	plain, err := r.OpenText(purpose, sealed)
@@ -53,11 +54,11 @@ func (r *Keyring) RenewText(purpose, sealed string) (string, error) {
 	return r.SealText(purpose, plain, "")
 }
 
-// MayHoldText tells whether a text of SealText may stand in a document, without decoding that.
-func MayHoldText(document []byte) bool { return bytes.Contains(document, []byte(textMark)) }
+// MayHoldText reports whether document may contain output of SealText, without decoding the document.
+func MayHoldText(document []byte) bool { return bytes.Contains(document, []byte(textPrefix)) }
 
-func readText(sealed string) ([]byte, error) {
-	text, ok := strings.CutPrefix(sealed, textMark)
+func decodeText(sealed string) ([]byte, error) {
+	text, ok := strings.CutPrefix(sealed, textPrefix)
 	raw, err := base64.RawStdEncoding.DecodeString(text)
 	if !ok || err != nil {
 		return nil, errs.New(errs.Corrupt, "this text was not encrypted with a cluster key")

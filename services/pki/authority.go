@@ -18,7 +18,8 @@ import (
 	"time"
 )
 
-// How long certificates are valid, and how long before they are made that begins: clocks of other
+// Certificate lifetimes. AuthorityLife applies to the CA, and Life to leaf certificates, which are
+// renewed at the age of RenewAfter. Certificates are backdated by Before, because the clocks of other
 // machines may be behind.
 const (
 	AuthorityLife = 10 * 365 * 24 * time.Hour
@@ -27,35 +28,35 @@ const (
 	Before        = 24 * time.Hour
 )
 
-// Pin is the SHA-256 of a public key (its SubjectPublicKeyInfo). That of the authority stays the same
-// when its certificate is issued anew.
+// Pin is the SHA-256 hash of a public key's SubjectPublicKeyInfo. A CA keeps its pin when its certificate
+// is reissued.
 type Pin [sha256.Size]byte
 
-// IsZero tells whether the pin is not known.
+// IsZero reports whether the pin is unset.
 func (p Pin) IsZero() bool { return p == Pin{} }
 
-// String gives 64 hexadecimal digits.
+// String returns the pin as 64 hexadecimal digits.
 func (p Pin) String() string { return hex.EncodeToString(p[:]) }
 
-// PinOf gives the pin of a certificate's key.
+// PinOf returns the pin of a certificate's public key.
 func PinOf(c *x509.Certificate) Pin { return sha256.Sum256(c.RawSubjectPublicKeyInfo) }
 
-// PinOfKey gives the pin of a key.
+// PinOfKey returns the pin of a public key.
 func PinOfKey(key *ecdsa.PublicKey) (Pin, error) {
 	der, err := x509.MarshalPKIXPublicKey(key)
 	return sha256.Sum256(der), err
 }
 
-// NewKey makes a private key.
+// NewKey generates an ECDSA P-256 private key.
 func NewKey() (*ecdsa.PrivateKey, error) { return ecdsa.GenerateKey(elliptic.P256(), rand.Reader) }
 
-// EncodeKey gives a private key as PEM.
+// EncodeKey encodes a private key as PKCS #8 PEM.
 func EncodeKey(key crypto.Signer) ([]byte, error) {
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), err
 }
 
-// DecodeKey reads what EncodeKey gave.
+// DecodeKey parses an ECDSA P-256 key written by EncodeKey.
 func DecodeKey(text []byte) (*ecdsa.PrivateKey, error) {
 	block, _ := pem.Decode(text)
 	if block == nil {
@@ -72,7 +73,7 @@ func DecodeKey(text []byte) (*ecdsa.PrivateKey, error) {
 	return key, nil
 }
 
-// EncodeCertificates gives certificates as PEM, one after the other.
+// EncodeCertificates encodes certificates as concatenated PEM blocks.
 func EncodeCertificates(certs ...*x509.Certificate) (out []byte) {
 	for _, c := range certs {
 		out = append(out, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})...)
@@ -80,7 +81,7 @@ func EncodeCertificates(certs ...*x509.Certificate) (out []byte) {
 	return out
 }
 
-// DecodeCertificates reads what EncodeCertificates gave: at least one.
+// DecodeCertificates parses all certificates in PEM text. It returns an error if there are none.
 func DecodeCertificates(text []byte) (out []*x509.Certificate, err error) {
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != "CERTIFICATE" {
@@ -98,15 +99,15 @@ func DecodeCertificates(text []byte) (out []*x509.Certificate, err error) {
 	return out, nil
 }
 
-// Authority signs the certificates of one cluster. It is safe for concurrent use.
+// Authority is the certificate authority (CA) of one cluster. It is safe for concurrent use.
 type Authority struct {
 	Certificate *x509.Certificate
-	// Chain is Certificate and those above it where a company has issued it, else empty.
+	// Chain is Certificate followed by its issuers if the CA was issued externally. Otherwise it is empty.
 	Chain []*x509.Certificate
-	key   crypto.Signer // nil where it stays outside the cluster
+	key   crypto.Signer // nil if the private key is kept outside the cluster
 }
 
-// NewAuthority makes the authority of a cluster, with a new key.
+// NewAuthority creates a self-signed CA for a cluster, with a new key.
 func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 	key, err := NewKey()
 	if err != nil {
@@ -118,7 +119,7 @@ func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 	}
 
 	template := &x509.Certificate{
-		SerialNumber: serial(uint64(now.Unix()), number),
+		SerialNumber: serialNumber(uint64(now.Unix()), number),
 		Subject:      pkix.Name{CommonName: "NekoQ cluster " + cluster},
 		NotBefore:    now.Add(-Before), NotAfter: now.Add(AuthorityLife),
 		IsCA: true, MaxPathLenZero: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
@@ -130,7 +131,7 @@ func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 	return &Authority{Certificate: c, key: key}, nil
 }
 
-// OpenAuthority puts the certificate and the key of an authority together again.
+// OpenAuthority returns the CA for a certificate and its PEM private key, which must match.
 func OpenAuthority(c *x509.Certificate, key []byte) (*Authority, error) {
 	private, err := decodeSigner(key)
 	if err != nil {
@@ -142,27 +143,28 @@ func OpenAuthority(c *x509.Certificate, key []byte) (*Authority, error) {
 	return &Authority{Certificate: c, key: private}, nil
 }
 
-// HasKey tells whether the authority can sign here.
+// HasKey reports whether the private key is available for signing.
 func (a *Authority) HasKey() bool { return a.key != nil }
 
-// Key gives the private key as PEM. Nobody but the cluster's nodes may have it.
+// Key returns the private key as PEM. It must be given only to the cluster's nodes.
 func (a *Authority) Key() ([]byte, error) { return EncodeKey(a.key) }
 
-// Pin is that of the authority's key.
+// Pin returns the pin of the CA's public key.
 func (a *Authority) Pin() Pin { return PinOf(a.Certificate) }
 
-// Order is a certificate that is wanted.
+// Order describes a certificate to issue.
 type Order struct {
 	Holder Holder
-	// Number of a node's certificate: one more than that of the last. 0 takes the time.
+	// Number is the sequence number of a node's certificate, one more than that of its previous
+	// certificate. Zero selects the current Unix time.
 	Number uint64
-	// Names are the host names and IP addresses of a door.
+	// Names lists the host names and IP addresses of a listener certificate.
 	Names []string
-	// Life is how long it is valid; 0 is Life.
+	// Life is the validity period. Zero selects the constant Life.
 	Life time.Duration
 }
 
-// Sign makes a certificate for a public key.
+// Sign issues a certificate for a public key.
 func (a *Authority) Sign(key *ecdsa.PublicKey, o Order, now time.Time) (*x509.Certificate, error) {
 	random, err := randomNumber()
 	if err != nil {
@@ -176,7 +178,7 @@ func (a *Authority) Sign(key *ecdsa.PublicKey, o Order, now time.Time) (*x509.Ce
 	}
 
 	c := &x509.Certificate{
-		SerialNumber: serial(o.Number, random),
+		SerialNumber: serialNumber(o.Number, random),
 		Subject:      o.Holder.subject(),
 		NotBefore:    now.Add(-Before), NotAfter: now.Add(o.Life),
 		BasicConstraintsValid: true, KeyUsage: x509.KeyUsageDigitalSignature,
@@ -197,8 +199,8 @@ func (a *Authority) Sign(key *ecdsa.PublicKey, o Order, now time.Time) (*x509.Ce
 	return sign(c, a.Certificate, key, a.key)
 }
 
-// addNames puts each name once where clients look for it. A name in the other form, such as an empty
-// one, is left out.
+// addNames adds names to c as IP or DNS subject alternative names. It skips duplicates, unspecified
+// addresses, and invalid or empty host names.
 func addNames(c *x509.Certificate, names []string) {
 	for _, name := range names {
 		if ip := net.ParseIP(name); ip != nil {
@@ -211,39 +213,39 @@ func addNames(c *x509.Certificate, names []string) {
 	}
 }
 
-// NodeName is the host name by which nodes ask for each other in TLS. No name server knows it.
+// NodeName returns the TLS server name that other nodes use for a node. It does not resolve in DNS.
 func NodeName(id string) string {
 	if name := id + ".node.nekoq"; isHostName(name) {
 		return name
 	}
-	return "node.nekoq" // an id may have dots that a host name can't have
+	return "node.nekoq" // an ID may have dots in places where a host name cannot
 }
 
-// isHostName tells whether x509 reads the name back.
+// isHostName reports whether name is a DNS name that crypto/x509 can parse back from a certificate.
 func isHostName(name string) bool {
-	label := 0
+	labelLen := 0
 	for i := range len(name) {
 		switch c := name[i]; {
 		case c == '.':
-			if label == 0 {
+			if labelLen == 0 {
 				return false
 			}
-			label = 0
+			labelLen = 0
 		case c <= ' ' || c > '~':
 			return false
 		default:
-			label++
+			labelLen++
 		}
-		if label > 63 {
+		if labelLen > 63 {
 			return false
 		}
 	}
-	return label > 0 && len(name) <= 253
+	return labelLen > 0 && len(name) <= 253
 }
 
-// sign gives the certificate as everybody else will read it.
-func sign(template, parent *x509.Certificate, key crypto.PublicKey, by crypto.Signer) (*x509.Certificate, error) {
-	der, err := x509.CreateCertificate(rand.Reader, template, parent, key, by)
+// sign creates a certificate and returns it parsed, as peers will see it.
+func sign(template, parent *x509.Certificate, key crypto.PublicKey, signer crypto.Signer) (*x509.Certificate, error) {
+	der, err := x509.CreateCertificate(rand.Reader, template, parent, key, signer)
 	if err != nil {
 		return nil, err
 	}

@@ -5,10 +5,10 @@ import (
 	"fmt"
 )
 
-// Bundle is the authorities that a cluster trusts: one, or for the time of a change two.
+// Bundle holds the CA certificates that a cluster trusts: usually one, and two during a rotation.
 type Bundle []*x509.Certificate
 
-// Pool gives the bundle as crypto/tls takes it.
+// Pool returns the bundle as a certificate pool for crypto/tls.
 func (b Bundle) Pool() *x509.CertPool {
 	pool := x509.NewCertPool()
 	for _, c := range b {
@@ -17,7 +17,7 @@ func (b Bundle) Pool() *x509.CertPool {
 	return pool
 }
 
-// ByPin gives the authority with a pin, nil for none.
+// ByPin returns the CA certificate with the given pin, or nil.
 func (b Bundle) ByPin(pin Pin) *x509.Certificate {
 	for _, c := range b {
 		if PinOf(c) == pin {
@@ -27,8 +27,9 @@ func (b Bundle) ByPin(pin Pin) *x509.Certificate {
 	return nil
 }
 
-// CheckNode tells who shows a certificate as a node of the cluster. The dates are not looked at:
-// removal is what takes rights from a node, and a clock must not split a cluster.
+// CheckNode verifies that c is a node certificate of cluster, signed by a CA in b, and returns its
+// holder. It ignores the validity period: a node loses access by being removed, and a wrong clock must
+// not partition the cluster.
 func (b Bundle) CheckNode(cluster string, c *x509.Certificate) (Holder, error) {
 	h, err := HolderOf(c)
 	if err != nil {
@@ -47,7 +48,7 @@ func (b Bundle) CheckNode(cluster string, c *x509.Certificate) (Holder, error) {
 	return h, nil
 }
 
-// IssuerOf gives the pin of the authority that has signed a certificate, zero for none of these.
+// IssuerOf returns the pin of the CA in b that signed c, or the zero Pin if there is none.
 func (b Bundle) IssuerOf(c *x509.Certificate) Pin {
 	for _, authority := range b {
 		if c.CheckSignatureFrom(authority) == nil {

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// ReadAuthority reads an authority that a company has issued, without its key. certificates (PEM) has
-// its own first, then those above it; the root may be left out.
+// ReadAuthority parses an externally issued CA, without its private key. certificates is PEM with the
+// CA's certificate first, followed by its issuers. The root may be omitted.
 func ReadAuthority(certificates []byte, now time.Time) (*Authority, error) {
 	chain, err := DecodeCertificates(certificates)
 	if err != nil {
@@ -41,24 +41,24 @@ func ReadSigner(certificates, key []byte, now time.Time) (*Authority, error) {
 	return a, err
 }
 
-// ImportAuthority is ReadSigner for a cluster that is to sign by itself. It refuses an authority whose
-// certificates for doors and users would not be taken.
+// ImportAuthority is ReadSigner for a CA with which the cluster will issue its own certificates. It
+// rejects a CA whose listener or user certificates would fail verification.
 func ImportAuthority(certificates, key []byte, now time.Time) (*Authority, error) {
 	a, err := ReadSigner(certificates, key, now)
 	if err != nil {
 		return nil, err
 	}
 
-	for role, use := range map[Role]x509.ExtKeyUsage{Door: x509.ExtKeyUsageServerAuth, User: x509.ExtKeyUsageClientAuth} {
-		if err := a.verifySample(role, use, now); err != nil {
+	for role, usage := range map[Role]x509.ExtKeyUsage{Door: x509.ExtKeyUsageServerAuth, User: x509.ExtKeyUsageClientAuth} {
+		if err := a.verifySample(role, usage, now); err != nil {
 			return nil, fmt.Errorf("certificates signed by this CA would be rejected: %w", err)
 		}
 	}
 	return a, nil
 }
 
-// verifySample signs a certificate and checks it.
-func (a *Authority) verifySample(role Role, use x509.ExtKeyUsage, now time.Time) error {
+// verifySample issues a test certificate for role and verifies it against the CA's chain.
+func (a *Authority) verifySample(role Role, usage x509.ExtKeyUsage, now time.Time) error {
 	key, err := NewKey()
 	if err != nil {
 		return err
@@ -68,15 +68,15 @@ func (a *Authority) verifySample(role Role, use x509.ExtKeyUsage, now time.Time)
 	if err != nil {
 		return err
 	}
-	return VerifyChain(sample, a.Chain, use, now)
+	return VerifyChain(sample, a.Chain, usage, now)
 }
 
-// VerifyChain checks a certificate up to the end of chain, as a client will. That finds wrong dates, a
-// broken chain, and constraints of names, uses and depth.
-func VerifyChain(c *x509.Certificate, chain Bundle, use x509.ExtKeyUsage, now time.Time) error {
+// VerifyChain verifies c as a client would, with the last certificate of chain as the root. It detects
+// invalid dates, a broken chain, and violated constraints on names, key usage and path length.
+func VerifyChain(c *x509.Certificate, chain Bundle, usage x509.ExtKeyUsage, now time.Time) error {
 	last := len(chain) - 1
 	_, err := c.Verify(x509.VerifyOptions{
-		Roots: chain[last:].Pool(), Intermediates: chain[:last].Pool(), CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{use},
+		Roots: chain[last:].Pool(), Intermediates: chain[:last].Pool(), CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{usage},
 	})
 	return err
 }

@@ -1,11 +1,11 @@
-// Package pki makes and reads the certificates of a cluster: of its authority, its nodes, the doors
-// for its clients, and its users. It also has the join token, which lets a new node trust the cluster
-// before it has a certificate.
+// Package pki issues and parses the certificates of a cluster's certificate authority (CA), nodes, client
+// listeners and users. It also defines the join token, which lets a new node trust the cluster before it
+// has a certificate.
 //
-// A certificate says in one URI whom it was made for (Holder). That URI decides, not a host name: a
-// node keeps its certificate when its address changes, and what was made for a user is no node.
-// Keys are ECDSA P-256, which browsers and old clients know.
+// A certificate identifies its [Holder] by a URI rather than a host name. A node therefore keeps its
+// certificate when its address changes, and a user's certificate cannot pass as a node's. Generated keys
+// are ECDSA P-256, which browsers and old clients support.
 //
-// The functions are pure but for random numbers; callers give the time. Everything above floor 0 may
-// import the package. services/peer/trust keeps what it makes.
+// The functions are pure except for randomness; callers pass the time. services/peer/trust stores the
+// certificates and keys.
 package pki

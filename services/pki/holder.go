@@ -11,19 +11,19 @@ import (
 	"strings"
 )
 
-// Role is what the holder of a certificate is.
+// Role is the type of a certificate's holder.
 type Role string
 
 // The roles.
 const (
 	Node Role = "node" // a member of the cluster
-	Door Role = "door" // a port for clients
+	Door Role = "door" // a listener for clients
 	User Role = "user" // a person or a program
 )
 
 const scheme = "nekoq"
 
-// Holder is whom a certificate was made for. It is written as one URI:
+// Holder is the identity in a certificate. It is encoded as one URI:
 //
 //	nekoq://CLUSTER/node/ID/INCARNATION?joined=REVISION
 //	nekoq://CLUSTER/door/ID
@@ -31,16 +31,17 @@ const scheme = "nekoq"
 type Holder struct {
 	Cluster string
 	Role    Role
-	Name    string // id of the node, or name of the user
-	// Incarnation of a node, as 32 hexadecimal digits.
+	Name    string // node ID or user name
+	// Incarnation distinguishes successive nodes with the same ID. It has 32 hexadecimal digits.
 	Incarnation string
-	// Joined is the store revision at which a node entered the cluster, 0 for the first ones.
+	// Joined is the store revision at which a node joined the cluster, or 0 for the initial members.
 	Joined uint64
-	// Created is the auth revision that made a user: a later one of the same name is somebody else.
+	// Created is the auth revision at which a user was created. It distinguishes the user from a later
+	// one with the same name.
 	Created uint64
 }
 
-// URI is the holder as the certificate has it.
+// URI returns the holder as a URI subject alternative name.
 func (h Holder) URI() *url.URL {
 	path := "/" + string(h.Role) + "/" + h.Name
 	escaped := "/" + string(h.Role) + "/" + url.PathEscape(h.Name)
@@ -64,51 +65,50 @@ func (h Holder) subject() pkix.Name {
 
 func (h Holder) String() string { return h.URI().String() }
 
-// HolderOf reads whom a certificate was made for. Whether the cluster's authority signed it is
-// another question.
+// HolderOf parses the holder from a certificate. It does not verify the signature.
 func HolderOf(c *x509.Certificate) (h Holder, err error) {
 	if len(c.URIs) != 1 || c.URIs[0].Scheme != scheme {
 		return h, fmt.Errorf("the certificate of %q was not issued by a NekoQ cluster: it has no nekoq:// URI", c.Subject.CommonName)
 	}
 	u := c.URIs[0]
-	bad := fmt.Errorf("the certificate identifies its holder in an unknown format: %s", u)
+	errFormat := fmt.Errorf("the certificate identifies its holder in an unknown format: %s", u)
 
-	words := strings.Split(strings.TrimPrefix(u.EscapedPath(), "/"), "/")
-	if len(words) < 2 {
-		return h, bad
+	segments := strings.Split(strings.TrimPrefix(u.EscapedPath(), "/"), "/")
+	if len(segments) < 2 {
+		return h, errFormat
 	}
-	name, err := url.PathUnescape(words[1])
+	name, err := url.PathUnescape(segments[1])
 	if err != nil || name == "" || u.Host == "" {
-		return h, bad
+		return h, errFormat
 	}
-	h = Holder{Cluster: u.Host, Role: Role(words[0]), Name: name}
+	h = Holder{Cluster: u.Host, Role: Role(segments[0]), Name: name}
 
 	switch {
-	case h.Role == Node && len(words) == 3:
-		h.Incarnation = words[2]
+	case h.Role == Node && len(segments) == 3:
+		h.Incarnation = segments[2]
 		if joined := u.Query().Get("joined"); joined != "" {
 			if h.Joined, err = strconv.ParseUint(joined, 10, 64); err != nil {
-				return Holder{}, bad
+				return Holder{}, errFormat
 			}
 		}
-	case (h.Role == Door || h.Role == User) && len(words) == 2:
+	case (h.Role == Door || h.Role == User) && len(segments) == 2:
 		if created := u.Query().Get("created"); created != "" {
 			if h.Created, err = strconv.ParseUint(created, 10, 64); err != nil {
-				return Holder{}, bad
+				return Holder{}, errFormat
 			}
 		}
 	default:
-		return Holder{}, bad
+		return Holder{}, errFormat
 	}
 	return h, nil
 }
 
-// serial makes the serial number of a certificate. Its upper half is a number that a node raises with
-// each new certificate, the lower is random.
-func serial(number, random uint64) *big.Int {
+// serialNumber returns a 128-bit certificate serial number. Its upper half is number (see Order.Number),
+// and its lower half is random.
+func serialNumber(number, random uint64) *big.Int {
 	b := binary.BigEndian.AppendUint64(nil, number&(1<<63-1))
 	return new(big.Int).SetBytes(binary.BigEndian.AppendUint64(b, random))
 }
 
-// NumberOf gives the number that a node's certificate was made with.
+// NumberOf returns the Order.Number with which a node's certificate was issued.
 func NumberOf(c *x509.Certificate) uint64 { return new(big.Int).Rsh(c.SerialNumber, 64).Uint64() }

@@ -35,8 +35,8 @@ func (a *Authority) make(t *testing.T, o Order) *x509.Certificate {
 	return c
 }
 
-// Only a node's certificate of this cluster is one, whatever its dates.
-func TestNodesAreKnownByTheirCertificates(t *testing.T) {
+// CheckNode accepts only node certificates of this cluster, regardless of their dates.
+func TestCheckNode(t *testing.T) {
 	a, next, other := authority(t, "c1"), authority(t, "c1"), authority(t, "c1")
 	trusted := Bundle{a.Certificate, next.Certificate}
 	n1 := Holder{Cluster: "c1", Role: Node, Name: "n1", Incarnation: "0a", Joined: 7}
@@ -68,8 +68,8 @@ func TestNodesAreKnownByTheirCertificates(t *testing.T) {
 	require.ErrorContains(t, err, "it has no nekoq:// URI")
 }
 
-// What every TLS client checks holds for the doors: names, addresses, dates, the chain.
-func TestDoorsAreWhatClientsExpect(t *testing.T) {
+// Listener certificates pass a TLS client's checks of names, addresses, dates and the chain.
+func TestListenerCertificatesPassClientVerification(t *testing.T) {
 	a := authority(t, "c1")
 	names := []string{"db.example.com", "localhost", "127.0.0.1", "::1", "", "0.0.0.0", "a..b", "localhost", "127.0.0.1"}
 	c := a.make(t, Order{Holder: Holder{Cluster: "c1", Role: Door, Name: "n1"}, Names: names})
@@ -88,7 +88,7 @@ func TestDoorsAreWhatClientsExpect(t *testing.T) {
 	require.Error(t, check("localhost", now, x509.ExtKeyUsageClientAuth))
 }
 
-func TestAuthorityIsKeptAndOpened(t *testing.T) {
+func TestAuthorityRoundTrip(t *testing.T) {
 	a, other := authority(t, "c1"), authority(t, "c1")
 	key, err := a.Key()
 	require.NoError(t, err)
@@ -107,8 +107,8 @@ func TestAuthorityIsKeptAndOpened(t *testing.T) {
 	require.Error(t, err)
 }
 
-// Names that nodes and users may have come back as they are.
-func TestHoldersAreReadBack(t *testing.T) {
+// Valid node and user names survive encoding unchanged.
+func TestHolderRoundTrip(t *testing.T) {
 	a := authority(t, "c1")
 	key, err := NewKey()
 	require.NoError(t, err)

@@ -14,8 +14,8 @@ import (
 
 const requestBlock = "CERTIFICATE REQUEST"
 
-// EncodeRequest gives a certificate request (PKCS #10) as PEM, for an authority outside the cluster.
-// It names the holder and, for a door, the host names and addresses.
+// EncodeRequest returns a PEM certificate signing request (PKCS #10) for an external CA. It includes the
+// holder and, for a listener, the host names and IP addresses.
 func EncodeRequest(key *ecdsa.PrivateKey, o Order) ([]byte, error) {
 	var names x509.Certificate
 	addNames(&names, o.Names)
@@ -26,8 +26,8 @@ func EncodeRequest(key *ecdsa.PrivateKey, o Order) ([]byte, error) {
 	return pem.EncodeToMemory(&pem.Block{Type: requestBlock, Bytes: der}), err
 }
 
-// SignRequests signs what EncodeRequest gave, one or more of them, for nodes and doors alone. The
-// certificates last for life, or until the authority ends.
+// SignRequests signs one or more concatenated requests from EncodeRequest. It accepts only requests for
+// nodes and listeners. The certificates are valid for life, but not beyond the CA's expiry.
 func (a *Authority) SignRequests(text []byte, life time.Duration, now time.Time) ([]*x509.Certificate, error) {
 	var signed []*x509.Certificate
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
@@ -52,13 +52,13 @@ func (a *Authority) signRequest(der []byte, life time.Duration, now time.Time) (
 	if err != nil {
 		return nil, err
 	}
-	wanted := &x509.Certificate{URIs: request.URIs, DNSNames: request.DNSNames, IPAddresses: request.IPAddresses}
-	holder, err := HolderOf(wanted)
+	requested := &x509.Certificate{URIs: request.URIs, DNSNames: request.DNSNames, IPAddresses: request.IPAddresses}
+	holder, err := HolderOf(requested)
 	if err != nil || holder.Role == User {
 		return nil, fmt.Errorf("the request of %q is not for a node or its listeners; use the output of `nekoq cluster csr`", request.Subject.CommonName)
 	}
 
-	c, err := a.Sign(key, Order{Holder: holder, Names: NamesOf(wanted), Life: life}, now)
+	c, err := a.Sign(key, Order{Holder: holder, Names: NamesOf(requested), Life: life}, now)
 	if err != nil || holder.Role != Door {
 		return c, err
 	}
@@ -69,7 +69,7 @@ func (a *Authority) signRequest(der []byte, life time.Duration, now time.Time) (
 	return c, nil
 }
 
-// NamesOf gives the host names and IP addresses of a certificate.
+// NamesOf returns the host names and IP addresses of a certificate.
 func NamesOf(c *x509.Certificate) []string {
 	names := slices.Clone(c.DNSNames)
 	for _, ip := range c.IPAddresses {
@@ -78,12 +78,13 @@ func NamesOf(c *x509.Certificate) []string {
 	return names
 }
 
-// NewRequest asks the cluster for a certificate for a key, as DER. The cluster says what stands in it.
+// NewRequest returns a DER certificate signing request for the cluster's CA. It has only the public key;
+// the cluster chooses all other fields.
 func NewRequest(key *ecdsa.PrivateKey) ([]byte, error) {
 	return x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
 }
 
-// ReadRequest gives the key for which a certificate is asked; who asks has its private half.
+// ReadRequest returns the public key of a DER request, after verifying that the requester has the private key.
 func ReadRequest(der []byte) (*ecdsa.PublicKey, error) {
 	_, key, err := parseRequest(der)
 	return key, err

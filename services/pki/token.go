@@ -25,15 +25,17 @@ const HostTokenPrefix = "nqa1."
 // MaxTokenAddresses is how many members a join token may name.
 const MaxTokenAddresses = 3
 
-// JoinToken is what a new node needs to join a cluster: where that is, how to know it, and a secret
-// that works once. As text it has some 100 characters. Its bytes, before base64url:
+// JoinToken has everything that a new node needs to join a cluster: member addresses, the CA's pin to
+// authenticate the cluster, and a single-use secret. Its text form has about 100 characters, and is a
+// prefix followed by these bytes in base64url:
 //
-//	addresses  a byte that counts them, then each: 4 and 4 bytes, 6 and 16 bytes, or 0, a length and a
-//	           host name; and the port in 2 bytes
-//	pin        32 bytes, of the authority's key
-//	id         8 bytes
+//	count      1 byte, the number of addresses
+//	addresses  each is a type byte, a host and a 2-byte port; the host is 4 bytes (type 4),
+//	           16 bytes (type 6), or a length byte and a name (type 0)
+//	pin        32 bytes
+//	ID         8 bytes
 //	secret     16 bytes
-//	CRC-32     4 bytes, so that half a paste is called that
+//	CRC-32     4 bytes, to detect an incompletely pasted token
 type JoinToken struct {
 	Addresses []string // host:port of 1 to 3 members
 	Authority Pin
@@ -41,7 +43,7 @@ type JoinToken struct {
 	Secret    [16]byte
 }
 
-// NewJoinToken makes a token with a random id and secret.
+// NewJoinToken returns a token with a random ID and secret.
 func NewJoinToken(authority Pin, addresses ...string) JoinToken {
 	t := JoinToken{Addresses: addresses, Authority: authority}
 	_, _ = rand.Read(t.ID[:]) // it never fails
@@ -49,16 +51,16 @@ func NewJoinToken(authority Pin, addresses ...string) JoinToken {
 	return t
 }
 
-// SecretHash is what the cluster keeps of the secret.
+// SecretHash returns the hash that the cluster stores instead of the secret.
 func (t JoinToken) SecretHash() [sha256.Size]byte { return sha256.Sum256(t.Secret[:]) }
 
-// String keeps the secret out of logs.
+// String returns only the token's ID, to keep the secret out of logs.
 func (t JoinToken) String() string { return fmt.Sprintf("join token %x", t.ID) }
 
-// GoString keeps the secret out of logs.
+// GoString is String for the %#v verb.
 func (t JoinToken) GoString() string { return t.String() }
 
-// Format gives the text that ParseJoinToken reads. Addresses that can't be in a token are an error.
+// Format returns the text that ParseJoinToken reads. It fails if the addresses cannot be encoded.
 func (t JoinToken) Format() (string, error) { return t.format(TokenPrefix) }
 
 // FormatForHost returns the text that ParseHostToken reads.
@@ -98,7 +100,7 @@ func (t JoinToken) format(prefix string) (string, error) {
 	return prefix + base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b))), nil
 }
 
-// ParseJoinToken reads a token. Blanks and line ends, as terminals put them in, don't count.
+// ParseJoinToken parses a token. It ignores whitespace, which terminals insert when they wrap lines.
 func ParseJoinToken(text string) (JoinToken, error) {
 	return parseToken(text, TokenPrefix, "`nekoq cluster invite` on an existing node")
 }
@@ -115,12 +117,12 @@ func parseToken(text, prefix, source string) (t JoinToken, err error) {
 		}
 		return r
 	}, text)
-	code, ok := strings.CutPrefix(text, prefix)
+	encoded, ok := strings.CutPrefix(text, prefix)
 	if !ok {
 		return t, errors.New("a join token starts with " + prefix + "; create one with " + source)
 	}
 
-	b, err := base64.RawURLEncoding.DecodeString(code)
+	b, err := base64.RawURLEncoding.DecodeString(encoded)
 	if err != nil || len(b) < 4 || crc32.ChecksumIEEE(b[:len(b)-4]) != binary.BigEndian.Uint32(b[len(b)-4:]) {
 		return t, fmt.Errorf("the join token is incomplete or damaged (%d characters); copy it again, from %s to the end", len(text), prefix)
 	}
@@ -137,10 +139,10 @@ func parseToken(text, prefix, source string) (t JoinToken, err error) {
 	return t, nil
 }
 
-// tokenReader is what is left to read; nil after something was missing.
+// tokenReader holds the unread bytes of a token. It is nil after a failed read.
 type tokenReader []byte
 
-// take gives the next n bytes, or zeros.
+// take returns the next n bytes. If too few remain, it marks the reader as failed and returns zeros.
 func (r *tokenReader) take(n int) []byte {
 	if len(*r) < n {
 		*r = nil

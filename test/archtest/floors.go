@@ -93,7 +93,6 @@ var rooms = []room{
 	{"portal", 4, 1, "the console"},
 	{"server/internal/format3", 4, 1, "the migration of data directories of format 3"},
 	{"configs", 5, 1, "the one configuration"},
-	{"server/system", 4, 1, "the operations on the node itself"},
 	{"server", 5, 2, "composition"},
 	{"services/app", 5, 3, "deprecated aliases of server"},
 	{"services/gateway", 5, 3, "deprecated aliases of server/consul"},

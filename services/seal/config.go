@@ -114,7 +114,8 @@ func (c Config) runKeyCommand(ctx context.Context) (*Keyring, error) {
 		if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 			stderr = ": " + strings.TrimSpace(string(exit.Stderr))
 		}
-		return nil, errs.New(errs.Unavailable, "secrets.key_command: %s failed: %v%s", c.KeyCommand[0], err, stderr).With(errs.Detail{Field: "secrets.key_command"}).Wrap(err)
+		// err is not wrapped: for a missing program it is fs.ErrNotExist, which would mean "no key yet".
+		return nil, errs.New(errs.Unavailable, "secrets.key_command: %s failed: %v%s", c.KeyCommand[0], err, stderr).With(errs.Detail{Field: "secrets.key_command"})
 	}
 
 	r, err := Parse(string(out))

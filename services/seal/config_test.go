@@ -49,6 +49,7 @@ func TestKeySources(t *testing.T) {
 		"file not found":  {KeyFile: filepath.Join(folder, "none")},
 		"line 1":          {KeyFile: damaged},
 		"no key for you":  {KeyCommand: []string{"sh", "-c", "echo no key for you >&2; exit 1"}},
+		"no such file":    {KeyCommand: []string{filepath.Join(folder, "none")}},
 		"not a list":      {KeyCommand: []string{"echo", "sesame"}},
 		"secrets.key: li": {Key: "sesame"},
 	} {

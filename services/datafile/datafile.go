@@ -36,6 +36,7 @@ func ReplaceFunc(path string, write func(*os.File) error) error {
 		err = f.Sync()
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
+		_ = os.Remove(f.Name()) // the disk may be full
 		return err
 	}
 

@@ -67,7 +67,6 @@ func (m *Machine) ApplyEntry(index, term uint64, entry []byte) ([]Result, error)
 
 	// Wake the committer. It waits for Config.FlushInterval unless the overlay is already large.
 	m.activeBytes.Store(m.active.bytes)
-	m.changed = true
 	signal(m.dirty)
 	if m.active.bytes >= m.flushThreshold.Load() {
 		signal(m.flushNow)

@@ -19,11 +19,10 @@ import (
 // batch is an overlay that is ready to be committed, with the log position that the file will have
 // afterwards. It can span many log entries.
 type batch struct {
-	rows    layer
-	meta    meta
-	seq     uint64
-	bytes   int64
-	changed bool
+	rows  layer
+	meta  meta
+	seq   uint64
+	bytes int64
 }
 
 // commitLoop is the committer goroutine. It writes the active overlay to the file when the overlay is
@@ -154,9 +153,8 @@ func (m *Machine) rotateOverlay() *batch {
 func (m *Machine) detachOverlay() *batch {
 	m.sessions.materialize(m.active, m.reg.slot(tableSessions))
 	rows := m.active.allTrees()
-	b := &batch{rows: rows, meta: m.meta, seq: m.seq, bytes: m.active.bytes, changed: m.changed}
+	b := &batch{rows: rows, meta: m.meta, seq: m.seq, bytes: m.active.bytes}
 	m.active = newOverlay(len(m.reg.tables))
-	m.changed = false
 	return b
 }
 

@@ -115,7 +115,6 @@ type Machine struct {
 	seq              uint64        // counts changes of the apply state, for Flush
 	check            *contentCheck // the most recently started check
 	pendingCheck     *contentCheck // requested by a command of the current entry
-	changed          bool          // an entry was applied since the last rotation
 	partiallyApplied bool          // an entry failed halfway, so the apply state must not be published
 	dirtyTables      []bool        // by slot: has writes that Written does not report yet
 
@@ -219,15 +218,18 @@ func Open(opts Options) (*Machine, error) {
 // empty overlay and publishes a generation. On error the machine is unchanged. The caller holds commitMu
 // and mu, or is Open.
 func (m *Machine) adoptFile(h *handle, mt meta) (err error) {
+	var b *base
 	defer func() {
 		if p := recover(); p != nil {
 			err = corrupt(m.opts.Path, panicError(p))
 		}
+		if err != nil && b != nil {
+			b.release()
+		}
 	}()
 
 	readAhead(h)
-	b, err := newBase(h, m.reg)
-	if err != nil {
+	if b, err = newBase(h, m.reg); err != nil {
 		return corrupt(m.opts.Path, err)
 	}
 
@@ -242,11 +244,9 @@ func (m *Machine) adoptFile(h *handle, mt meta) (err error) {
 
 	var sessions sessionTable
 	if err := sessions.load(v); err != nil {
-		b.release()
 		return corrupt(m.opts.Path, err)
 	}
 	if g.version = clusterVersion(v); g.version > MaxClusterVersion {
-		b.release()
 		return errs.New(errs.VersionTooOld, "the state file %s is at cluster version %d, but this binary supports versions up to %d; use a newer binary, or restore a backup",
 			m.opts.Path, g.version, MaxClusterVersion)
 	}
@@ -265,7 +265,6 @@ func (m *Machine) adoptFile(h *handle, mt meta) (err error) {
 	m.active = newOverlay(tables)
 	m.tx = Tx{m: m, dirtyIndexes: make([]bool, len(indexes))}
 	m.ring.reset(mt.index, mt.chain)
-	m.changed = false
 	m.durable.Store(mt.index)
 	m.activeBytes.Store(0)
 	m.flushingBytes.Store(0)

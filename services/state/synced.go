@@ -27,7 +27,6 @@ func (m *Machine) applySynced(index, term uint64, entry []byte) ([]Result, error
 		return nil, m.halt(err)
 	}
 
-	m.changed = true
 	b := m.detachOverlay()
 	if err := m.writeBatch(b); err != nil {
 		if m.isHalted() {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 
+	"nekoq/internal/longpoll"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table"
 	"nekoq/services/operation"
@@ -64,32 +65,38 @@ func (s *Service) WatchPrepared(_ context.Context, r *api.PreparedRequest) (oper
 }
 
 type preparedWatch struct {
-	s      *Service
-	r      api.PreparedRequest
-	events *watch.Follower
-	begun  bool
+	s       *Service
+	r       api.PreparedRequest
+	events  *watch.Follower
+	current bool // no event has been received since the last read
 }
 
 // Next implements operation.Source: those that wait to be asked about come first, then each
 // time somebody is asked.
 func (w *preparedWatch) Next(ctx context.Context) (*api.MessageList, error) {
-	for {
-		if w.begun {
-			if _, _, err := w.events.Next(ctx); err != nil {
-				return nil, err
-			}
+	return longpoll.Until(ctx, func(ctx context.Context) (*api.MessageList, longpoll.Wait, error) {
+		if w.current {
+			return nil, w.awaitEvent, nil
 		}
-		w.begun = true
-		view, err := w.s.view(context.WithoutCancel(ctx), true) // ctx limits the wait, not the read
+		view, err := w.s.view(ctx, true)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
+		defer view.Release()
+
+		w.current = true
 		list, err := listPrepared(view, &w.r)
-		view.Release()
-		if err != nil || len(list.Messages) > 0 {
-			return list, err
+		if err == nil && len(list.Messages) == 0 {
+			return nil, w.awaitEvent, nil
 		}
-	}
+		return list, nil, err
+	})
+}
+
+func (w *preparedWatch) awaitEvent(ctx context.Context) error {
+	_, _, err := w.events.Next(ctx)
+	w.current = err != nil
+	return err
 }
 
 // Close implements operation.Source.

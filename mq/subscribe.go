@@ -5,8 +5,10 @@ import (
 	"context"
 	"time"
 
+	"nekoq/internal/longpoll"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
@@ -36,40 +38,69 @@ const settlePoll = 200 * time.Millisecond
 
 // Next implements operation.Source.
 func (b *subscription) Next(ctx context.Context) (*api.Taken, error) {
-	for {
-		settled := b.s.settled.next() // before the look, so none is missed
-		if err := b.forgetSettled(ctx); err != nil {
-			return nil, err
-		}
-		if len(b.held) < b.prefetch {
-			break
-		}
-		select {
-		case <-settled:
-		case <-time.After(settlePoll):
-		case <-ctx.Done():
-			return nil, ctx.Err()
+	room, err := longpoll.Until(ctx, b.room)
+	if err != nil {
+		return nil, err
+	}
+
+	// A take both reads and waits, so a long poll begins with one that its wait cannot cancel.
+	if request := longpoll.ReadContext(ctx); request != ctx && b.hasReady(request) {
+		if taken, err := b.take(request, room, 0); taken != nil || err != nil {
+			return taken, err
 		}
 	}
 
 	wait := min(time.Minute, b.s.cfg.Load().MaxWait)
 	for {
-		taken, err := b.s.Take(ctx, &api.TakeRequest{
-			Queue: b.r.Queue, Group: b.r.Group, Max: b.prefetch - len(b.held), Wait: operation.Duration(wait), AckWait: b.r.AckWait, Member: b.r.Member,
-		})
-		if err != nil {
-			return nil, err
+		if taken, err := b.take(ctx, room, wait); taken != nil || err != nil {
+			return taken, err
 		}
-		if len(taken.Messages) == 0 {
-			continue
-		}
-		for i := range taken.Messages {
-			if receipt, err := parseReceipt(taken.Messages[i].Receipt); err == nil {
-				b.held = append(b.held, receipt)
-			}
-		}
-		return taken, nil
 	}
+}
+
+// room returns how many more messages the reader may hold.
+func (b *subscription) room(ctx context.Context) (int, longpoll.Wait, error) {
+	settled := b.s.settled.next()
+	if err := b.forgetSettled(ctx); err != nil {
+		return 0, nil, err
+	}
+	if len(b.held) >= b.prefetch {
+		return 0, longpoll.SignalOrAfter(settled, clock.System(), settlePoll), nil
+	}
+	return b.prefetch - len(b.held), nil, nil
+}
+
+// hasReady reports whether this node knows of messages to take. It saves the poll of an empty queue a write.
+func (b *subscription) hasReady(ctx context.Context) bool {
+	view, err := b.s.view(ctx, true)
+	if err != nil {
+		return false // the take that waits reports it
+	}
+	defer view.Release()
+
+	group, found := table.ReadTopology(view).GetGroup(b.r.Queue, b.r.Group)
+	if !found || group.Paused {
+		return false
+	}
+	ready, _ := table.Waiting(view, group.Number, uint64(b.s.clock.Now().UnixMilli()))
+	return ready
+}
+
+// take receives up to n messages and remembers their receipts. It returns nil if none came in time.
+func (b *subscription) take(ctx context.Context, n int, wait time.Duration) (*api.Taken, error) {
+	taken, err := b.s.Take(ctx, &api.TakeRequest{
+		Queue: b.r.Queue, Group: b.r.Group, Max: n, Wait: operation.Duration(wait), AckWait: b.r.AckWait, Member: b.r.Member,
+	})
+	if err != nil || len(taken.Messages) == 0 {
+		return nil, err
+	}
+
+	for i := range taken.Messages {
+		if receipt, err := parseReceipt(taken.Messages[i].Receipt); err == nil {
+			b.held = append(b.held, receipt)
+		}
+	}
+	return taken, nil
 }
 
 // forgetSettled drops the receipts of messages that the reader has no more.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"nekoq/internal/longpoll"
 	"nekoq/naming/api"
 	"nekoq/naming/internal/table"
 	"nekoq/services/auth"
@@ -178,17 +179,16 @@ func (w *listWatcher) Next(ctx context.Context) (*api.ServiceList, error) {
 	if !w.open {
 		return nil, errs.New(errs.Canceled, "the watch is closed")
 	}
-	for {
-		wake := w.s.list.follow.next()
-		out := w.Present()
-		if out.Index != w.index {
-			w.index = out.Index
-			return out, nil
+	return longpoll.Until(ctx, func(context.Context) (*api.ServiceList, longpoll.Wait, error) {
+		changed := w.s.list.follow.next()
+		list := w.Present()
+		if list.Index == w.index {
+			wait, err := w.s.waitFor(changed)
+			return nil, wait, err
 		}
-		if err := w.s.await(ctx, wake); err != nil {
-			return nil, err
-		}
-	}
+		w.index = list.Index
+		return list, nil, nil
+	})
 }
 
 // Present is the list as it is.

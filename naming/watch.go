@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"nekoq/internal/longpoll"
 	"nekoq/naming/api"
 	"nekoq/naming/internal/registry"
 	"nekoq/services/errs"
@@ -51,32 +52,28 @@ func (s *Service) enterWatcher() error {
 
 // Next blocks until the list is another one than the reader has.
 func (w *watcher) Next(ctx context.Context) (*api.Instances, error) {
-	for {
-		wake := answersOf(w.name).follow.next()
+	return longpoll.Until(ctx, func(context.Context) (*api.Instances, longpoll.Wait, error) {
+		changed := answersOf(w.name).follow.next()
 		a, err := w.s.answer(w.name, &w.filter)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		if a.Index != w.index {
-			w.index = a.Index
-			return a, nil
+		if a.Index == w.index {
+			wait, err := w.s.waitFor(changed)
+			return nil, wait, err
 		}
-		if err := w.s.await(ctx, wake); err != nil {
-			return nil, err
-		}
-	}
+		w.index = a.Index
+		return a, nil, nil
+	})
 }
 
-// await waits for a notice. When the node stops, the stream ends.
-func (s *Service) await(ctx context.Context, wake <-chan struct{}) error {
-	select {
-	case <-wake:
-		return nil
-	case <-ctx.Done():
-		return errs.From(ctx.Err())
-	case <-s.ctx.Done():
-		return errs.New(errs.ShuttingDown, "the server is stopping; watch on another node")
+// waitFor returns the wait for a change, or an error once the node is stopping. It avoids
+// Wait.Unless, which would cost each of the many watches a context for every change.
+func (s *Service) waitFor(changed <-chan struct{}) (longpoll.Wait, error) {
+	if s.ctx.Err() != nil {
+		return nil, errs.New(errs.ShuttingDown, "the server is stopping; watch on another node")
 	}
+	return longpoll.Either(changed, s.ctx.Done()), nil
 }
 
 // Present is the list as it is, for a long poll that ends without news.

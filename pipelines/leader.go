@@ -12,6 +12,7 @@ import (
 
 	"nekoq/internal/heartbeat"
 	"nekoq/internal/leader"
+	"nekoq/internal/longpoll"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/internal/table"
 	"nekoq/services/errs"
@@ -174,25 +175,16 @@ func (l *coordinator) notify() {
 
 // await calls done under mu until it returns true or the time is up.
 func (l *coordinator) await(ctx context.Context, limit time.Duration, done func() bool) error {
-	timer := l.deps.Clock.NewTimer(limit)
-	defer timer.Stop()
-
-	for {
+	_, err := longpoll.For(ctx, l.deps.Clock, limit, func(context.Context) (any, longpoll.Wait, error) {
 		l.mu.Lock()
-		isDone, changed := done(), l.changed
-		l.mu.Unlock()
-		if isDone {
-			return nil
-		}
+		defer l.mu.Unlock()
 
-		select {
-		case <-changed:
-		case <-timer.C():
-			return nil
-		case <-ctx.Done():
-			return ctx.Err()
+		if done() {
+			return nil, nil, nil
 		}
-	}
+		return nil, longpoll.Signal(l.changed), nil
+	})
+	return err
 }
 
 func (l *coordinator) poll(ctx context.Context, q *api.PollRequest) (*api.Assignment, error) {

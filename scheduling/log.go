@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"nekoq/internal/longpoll"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/runlog"
 	"nekoq/services/errs"
@@ -100,21 +101,12 @@ type followedLog struct {
 
 // Next waits for the next line.
 func (f *followedLog) Next(ctx context.Context) (*api.LogLine, error) {
-	for len(f.lines) == 0 {
-		written, done := f.s.logs.Written(f.run)
-		log, err := f.s.GetLog(ctx, &f.next)
-		if err == nil && len(log.Lines) == 0 {
-			if log.Ended {
-				err = io.EOF
-			} else {
-				err = f.s.await(ctx, written, followPause)
-			}
-		}
-		done()
+	if len(f.lines) == 0 {
+		lines, err := f.awaitLines(ctx)
 		if err != nil {
 			return nil, err
 		}
-		f.lines, f.next.Tail = log.Lines, 0
+		f.lines, f.next.Tail = lines, 0
 	}
 
 	line := &f.lines[0]
@@ -125,17 +117,27 @@ func (f *followedLog) Next(ctx context.Context) (*api.LogLine, error) {
 // Close ends the reading.
 func (*followedLog) Close() {}
 
-// await waits for news, at most so long.
-func (s *Service) await(ctx context.Context, news <-chan struct{}, most time.Duration) error {
-	timer := s.clock.NewTimer(most)
-	defer timer.Stop()
-	select {
-	case <-news:
-	case <-timer.C():
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-s.ended.Done():
-		return errs.New(errs.ShuttingDown, "this node is shutting down; continue on another node")
-	}
-	return nil
+var errShuttingDown = errs.New(errs.ShuttingDown, "this node is shutting down; continue on another node")
+
+// awaitLines returns the next lines, or io.EOF if the run has ended without any.
+func (f *followedLog) awaitLines(ctx context.Context) ([]api.LogLine, error) {
+	var written <-chan struct{}
+	unsubscribe := func() {}
+	defer func() { unsubscribe() }()
+
+	return longpoll.Until(ctx, func(ctx context.Context) ([]api.LogLine, longpoll.Wait, error) {
+		unsubscribe()
+		written, unsubscribe = f.s.logs.Written(f.run)
+
+		log, err := f.s.GetLog(ctx, &f.next)
+		switch {
+		case err != nil:
+			return nil, nil, err
+		case len(log.Lines) > 0:
+			return log.Lines, nil, nil
+		case log.Ended:
+			return nil, nil, io.EOF
+		}
+		return nil, longpoll.SignalOrAfter(written, f.s.clock, followPause).Unless(f.s.ended, errShuttingDown), nil
+	})
 }

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"errors"
 	"strconv"
 	"sync"
 	"time"
 
+	"nekoq/internal/longpoll"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/errs"
@@ -158,38 +158,44 @@ func (s *Service) Poll(ctx context.Context, r *api.PollRequest) (*api.Polled, er
 		return answer, nil
 	}
 
+	return s.awaitRuns(ctx, id, r, news, answer)
+}
+
+// awaitRuns adds the worker's new and cancelled runs to answer, and waits up to r.Wait for the first.
+func (s *Service) awaitRuns(ctx context.Context, id uint64, r *api.PollRequest, news *watch.Follower, answer *api.Polled) (*api.Polled, error) {
 	has := map[string]uint64{}
 	for _, run := range r.Running {
 		has[run.Run] = run.Token
 	}
-	waiting, stop := context.WithTimeout(ctx, time.Duration(r.Wait))
+
+	waiting, stop := longpoll.WithWait(ctx, time.Duration(r.Wait))
 	defer stop()
-	end := context.AfterFunc(s.ended, stop)
-	defer end()
-	for {
+	defer context.AfterFunc(s.ended, stop)()
+
+	polled, err := longpoll.Until(waiting, func(ctx context.Context) (_ *api.Polled, _ longpoll.Wait, err error) {
 		out := &handout{Polled: answer, traced: r.TraceContext}
 		if err := s.newsOf(id, r.Worker, has, true, out); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		if err := s.failRuns(ctx, out); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		if answer.Runs, err = s.limitRedelivery(ctx, id, answer.Runs); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		if len(answer.Runs)+len(answer.Cancel)+len(answer.Refused) > 0 || r.Wait == 0 || waiting.Err() != nil {
-			return answer, nil
+
+		switch {
+		case len(answer.Runs)+len(answer.Cancel)+len(answer.Refused) > 0:
+			return answer, nil, nil
+		case len(out.later) > 0:
+			return answer, longpoll.Again, nil
 		}
-		if len(out.later) > 0 {
-			continue
-		}
-		if _, _, err := news.Next(waiting); err != nil {
-			if errors.Is(err, context.DeadlineExceeded) || s.ended.Err() != nil {
-				return answer, nil
-			}
-			return nil, err
-		}
+		return answer, longpoll.Event(news), nil
+	})
+	if polled != nil && (errs.Has(err, errs.DeadlineExceeded) || s.ended.Err() != nil) {
+		return polled, nil // the worker must learn that its report was accepted
 	}
+	return polled, err
 }
 
 // retire has a holder get no new runs.

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
+	"nekoq/internal/longpoll"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
 	"nekoq/warehouse/api"
@@ -192,7 +192,7 @@ func (l *line) claim(ctx context.Context, r *api.ClaimRequest, lease uint64, gra
 	}
 
 	// Wait until the claims before this one have ended, for as long as was asked.
-	wait, stop := context.WithTimeout(ctx, time.Duration(r.Wait))
+	wait, stop := longpoll.WithWait(ctx, time.Duration(r.Wait))
 	defer stop()
 	if granted {
 		defer l.keepAlive(wait, lease, claimTTL(r))()
@@ -376,6 +376,7 @@ type Observer struct {
 	w     *Watcher
 	last  api.Claim
 	first bool
+	stale bool    // an event has been received since last was read
 	seen  *uint64 // token of a holder that the reader knows already, until there is another
 }
 
@@ -391,7 +392,7 @@ func (s *Service) WatchClaim(ctx context.Context, r *api.WatchClaimRequest) (*Ob
 	if err != nil {
 		return nil, err
 	}
-	// Read here, so that a long poll has a state to answer with however short its wait is.
+	// A linearizable read can block, so it runs here, under the timeout of the request.
 	c, err := l.state(ctx, 0, false)
 	if err != nil {
 		w.Close()
@@ -402,26 +403,31 @@ func (s *Service) WatchClaim(ctx context.Context, r *api.WatchClaimRequest) (*Ob
 
 // Next blocks until the holder, its name or the line changes.
 func (o *Observer) Next(ctx context.Context) (api.Claim, error) {
-	for {
-		c := o.last
-		if !o.first {
-			_, err := o.w.NextEvents(ctx)
-			if err != nil {
-				return api.Claim{}, err
-			}
-			// The events are consumed, so the read must not be canceled. A stale read does not block.
-			if c, err = o.l.state(context.WithoutCancel(ctx), 0, true); err != nil {
-				return api.Claim{}, err
-			}
+	return longpoll.Until(ctx, o.read)
+}
+
+// read returns the state of the lock if the reader does not have it yet.
+func (o *Observer) read(ctx context.Context) (_ api.Claim, _ longpoll.Wait, err error) {
+	c := o.last
+	if o.stale {
+		if c, err = o.l.state(ctx, 0, true); err != nil {
+			return api.Claim{}, nil, err
 		}
-		same := !o.first && c.Token == o.last.Token && c.Holder == o.last.Holder && strings.Join(c.Waiting, "\x00") == strings.Join(o.last.Waiting, "\x00")
-		o.first, o.last = false, c
-		if same || o.seen != nil && *o.seen == c.Token {
-			continue
-		}
-		o.seen = nil
-		return c, nil
 	}
+
+	same := !o.first && c.Token == o.last.Token && c.Holder == o.last.Holder && slices.Equal(c.Waiting, o.last.Waiting)
+	o.first, o.stale, o.last = false, false, c
+	if same || o.seen != nil && *o.seen == c.Token {
+		return api.Claim{}, o.awaitEvent, nil
+	}
+	o.seen = nil
+	return c, nil, nil
+}
+
+func (o *Observer) awaitEvent(ctx context.Context) error {
+	_, err := o.w.NextEvents(ctx)
+	o.stale = err == nil
+	return err
 }
 
 // Close ends it.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"nekoq/internal/longpoll"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/replica"
@@ -443,11 +444,12 @@ func (s *Service) settled(ctx context.Context) (rev uint64, ok bool, err error) 
 // again.
 func (w *Watcher) catchUp(ctx context.Context) (api.WatchBatch, error) {
 	var b api.WatchBatch
-	if err := ctx.Err(); err != nil {
+	request := longpoll.ReadContext(ctx)
+	if err := request.Err(); err != nil {
 		return b, err
 	}
 
-	v, _, err := w.s.replica.View(ctx, replica.Stale)
+	v, _, err := w.s.replica.View(request, replica.Stale)
 	if err != nil {
 		return b, err
 	}
@@ -466,7 +468,7 @@ func (w *Watcher) catchUp(ctx context.Context) (api.WatchBatch, error) {
 		return b, w.overtaken(m.Compact)
 	}
 
-	last, err := w.stretch(ctx, v, m, &b)
+	last, err := w.stretch(request, v, m, &b)
 	if err != nil {
 		return b, err
 	}

@@ -45,29 +45,26 @@ func (s *Door) agentServices(r *request) error {
 // agentService returns one service. With the parameter hash it waits until the service has another one.
 func (s *Door) agentService(r *request) error {
 	_, limit := s.waiting(r)
-	ctx, cancel := s.limited(r, limit)
-	defer cancel()
-
-	for {
+	return s.repeat(r, limit, func(final bool) (bool, error) {
 		in, err := s.ownInstance(r, r.rest)
 		if err != nil {
-			return err
+			return false, err
 		}
 		e := s.toEntry(in)
 		v := agentView(&e)
 		v.CreateIndex, v.ModifyIndex = 0, 0 // they also change with the checks
 		b, err := encode(v, false)
 		if err != nil {
-			return err
+			return false, err
 		}
 
 		v.ContentHash = strconv.FormatUint(xxh3.Hash(b), 16)
-		if v.ContentHash != r.get("hash") || ctx.Err() != nil {
+		if v.ContentHash != r.get("hash") || final {
 			r.w.Header().Set("X-Consul-ContentHash", v.ContentHash)
-			return r.answer(1, v)
+			return true, r.answer(1, v)
 		}
-		_ = pause(ctx, s.clock, composePause)
-	}
+		return false, nil
+	})
 }
 
 func (s *Door) agentChecks(r *request) error {

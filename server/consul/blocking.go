@@ -14,8 +14,8 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"nekoq/internal/longpoll"
 	"nekoq/naming/api"
-	"nekoq/services/clock"
 	"nekoq/services/memory"
 )
 
@@ -82,7 +82,7 @@ func (s *Door) waiting(r *request) (index uint64, limit time.Duration) {
 
 // limited gives the context of a wait. It ends with the time, the request and the door.
 func (s *Door) limited(r *request, limit time.Duration) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithTimeout(r.Context(), limit)
+	ctx, cancel := longpoll.WithWait(r.Context(), limit)
 	stop := context.AfterFunc(s.ctx, cancel)
 	return ctx, func() {
 		stop()
@@ -112,44 +112,48 @@ func (s *Door) findInstances(r *request, q *api.QueryRequest) (*api.Instances, e
 // second.
 func (s *Door) compose(r *request, build func(ctx context.Context) (any, error)) error {
 	index, limit := s.waiting(r)
-	ctx, cancel := s.limited(r, limit)
-	defer cancel()
-
-	for {
+	return s.repeat(r, limit, func(final bool) (bool, error) {
 		v, err := build(r.Context())
 		if err != nil {
-			return err
+			return false, err
 		}
 		account := memory.FromContext(r.Context())
 		if err := account.Cover(memory.SizeOf(v)); err != nil {
-			return err
+			return false, err
 		}
 
 		b, err := encode(v, false)
 		if err != nil {
-			return err
+			return false, err
 		}
-		if now := s.indexes.of(questionOf(r.URL), b, s.clock.Now()); now != index || index == 0 || ctx.Err() != nil {
-			return r.answer(now, v)
+		if now := s.indexes.of(questionOf(r.URL), b, s.clock.Now()); now != index || index == 0 || final {
+			return true, r.answer(now, v)
 		}
 		account.Release()
-		_ = pause(ctx, s.clock, composePause)
+		return false, nil
+	})
+}
+
+// repeat calls respond at intervals until it has responded. When the wait ends, it makes a final
+// call, which must respond.
+func (s *Door) repeat(r *request, limit time.Duration, respond func(final bool) (responded bool, err error)) error {
+	ctx, cancel := s.limited(r, limit)
+	defer cancel()
+
+	done, err := longpoll.Until(ctx, func(context.Context) (bool, longpoll.Wait, error) {
+		if responded, err := respond(false); responded || err != nil {
+			return true, nil, err
+		}
+		return false, longpoll.After(s.clock, composePause), nil
+	})
+	if !done {
+		_, err = respond(true)
 	}
+	return err
 }
 
 // composePause is how often composed answers are made while somebody waits.
 const composePause = time.Second
-
-func pause(ctx context.Context, c clock.Clock, d time.Duration) error {
-	t := c.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C():
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
 
 // questionOf names what a request asks, whatever it waits for.
 func questionOf(u *url.URL) string {

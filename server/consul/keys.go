@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 
+	"nekoq/internal/longpoll"
 	"nekoq/services/errs"
 	keys "nekoq/warehouse/api"
 )
@@ -58,6 +59,7 @@ func (s *Door) awaitKeys(ctx context.Context, of []keys.Span, after uint64) (boo
 			first = &n
 			cancel() // the others end too
 		}
+		first.changed = first.changed || n.changed // a read can outlast the wait
 	}
 	if first.err != nil {
 		return false, first.err
@@ -67,7 +69,7 @@ func (s *Door) awaitKeys(ctx context.Context, of []keys.Span, after uint64) (boo
 
 func (s *Door) awaitSpan(ctx context.Context, sp keys.Span, after uint64) (bool, error) {
 	start, end := sp.Bounds()
-	src, err := s.calls.watchKeys(ctx, &keys.WatchRequest{Start: start, End: end, Exact: sp.Single(), From: after + 1, KeysOnly: true})
+	src, err := s.calls.watchKeys(longpoll.ReadContext(ctx), &keys.WatchRequest{Start: start, End: end, Exact: sp.Single(), From: after + 1, KeysOnly: true})
 	switch {
 	case errs.Has(err, errs.Compacted):
 		return true, nil
@@ -81,10 +83,10 @@ func (s *Door) awaitSpan(ctx context.Context, sp keys.Span, after uint64) (bool,
 	for {
 		batch, err := src.Next(ctx)
 		switch {
-		case ctx.Err() != nil:
-			return false, nil
 		case errs.Has(err, errs.Compacted) || errs.Has(err, errs.WatchReset) || errs.Has(err, errs.WatcherTooSlow):
 			return true, nil // whoever looks again sees all
+		case err != nil && ctx.Err() != nil:
+			return false, nil
 		case err != nil:
 			return false, err
 		case len(batch.Events) > 0:

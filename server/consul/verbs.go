@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/operation"
@@ -87,7 +88,7 @@ func (s *Door) changeKeys(ctx context.Context, area string, ops []keyOp) (result
 		}
 		results = nil
 		if try > 2 {
-			_ = pause(ctx, s.clock, time.Duration(try)*time.Millisecond)
+			sleep.On(ctx, s.clock, time.Duration(try)*time.Millisecond)
 		}
 	}
 	return nil, nil, 0, errs.New(errs.Unavailable, "the same keys were modified concurrently %d times in a row; try again", mostTries)

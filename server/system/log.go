@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"strings"
 
+	"nekoq/internal/longpoll"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/peer/api"
@@ -71,21 +72,18 @@ type follower struct {
 }
 
 func (f *follower) Next(ctx context.Context) (*api.LogLine, error) {
-	for len(f.lines) == 0 {
-		var news <-chan struct{}
-		if f.lines, f.filter.After, news = f.log.Read(f.filter); len(f.lines) > 0 {
-			break
+	return longpoll.Until(ctx, func(context.Context) (*api.LogLine, longpoll.Wait, error) {
+		if len(f.lines) == 0 {
+			var written <-chan struct{}
+			if f.lines, f.filter.After, written = f.log.Read(f.filter); len(f.lines) == 0 {
+				return nil, longpoll.Signal(written), nil
+			}
 		}
-		select {
-		case <-news:
-		case <-ctx.Done():
-			return nil, errs.From(ctx.Err())
-		}
-	}
 
-	line := lineOf(&f.lines[0])
-	f.lines = f.lines[1:]
-	return &line, nil
+		line := lineOf(&f.lines[0])
+		f.lines = f.lines[1:]
+		return &line, nil, nil
+	})
 }
 
 func (f *follower) Close() {}

@@ -9,6 +9,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/gin-gonic/gin"
 
+	"nekoq/internal/longpoll"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
@@ -71,7 +72,7 @@ func LongPoll(ctx context.Context, wait time.Duration, fn func(ctx context.Conte
 		return false, err
 	}
 	defer cancel()
-	bounded, stop := context.WithTimeout(ctx, wait)
+	bounded, stop := longpoll.WithWait(ctx, wait)
 	defer stop()
 	err = fn(bounded)
 	if err == nil || bounded.Err() == nil || !isContextEnd(err) {

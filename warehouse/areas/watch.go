@@ -4,6 +4,7 @@ import (
 	"context"
 	"strconv"
 
+	"nekoq/internal/longpoll"
 	"nekoq/services/errs"
 	"nekoq/services/watch"
 	"nekoq/warehouse/areas/api"
@@ -57,28 +58,30 @@ func (s *Service) Watch(ctx context.Context, r *api.WatchRequest) (*Watcher, err
 // Next blocks for the next update. It may be called again when its context ended;
 // any other error ends the watch.
 func (w *Watcher) Next(ctx context.Context) (*api.Change, error) {
-	for {
-		if !w.open {
-			return nil, errs.New(errs.Canceled, "the watch is closed")
-		}
-		if w.full {
-			return w.whole(ctx)
-		}
-
-		evs, missed, err := w.live.Next(ctx)
-		if err != nil {
-			return nil, err
-		}
-		w.full = missed
-		if u := w.changes(evs); u != nil {
-			return u, nil
-		}
+	if !w.open {
+		return nil, errs.New(errs.Canceled, "the watch is closed")
 	}
+
+	var events []watch.Event
+	receive := func(ctx context.Context) (err error) {
+		events, w.full, err = w.live.Next(ctx)
+		return err
+	}
+	return longpoll.Until(ctx, func(ctx context.Context) (*api.Change, longpoll.Wait, error) {
+		if w.full {
+			tree, err := w.whole(ctx)
+			return tree, nil, err
+		}
+		if change := w.changes(events); change != nil {
+			return change, nil, nil
+		}
+		return nil, receive, nil
+	})
 }
 
 // whole gives the tree as this node has it.
 func (w *Watcher) whole(ctx context.Context) (*api.Change, error) {
-	t, err := w.s.Tree(context.WithoutCancel(ctx), true) // ctx limits the wait, not the read
+	t, err := w.s.Tree(ctx, true)
 	if err != nil {
 		return nil, err
 	}

@@ -12,9 +12,10 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"nekoq/internal/longpoll"
 	"nekoq/services/auth"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
-	"nekoq/services/limits"
 	"nekoq/services/memory"
 	"nekoq/services/state"
 	areasapi "nekoq/warehouse/areas/api"
@@ -302,12 +303,8 @@ const freshWithin = 2 * time.Second
 // memoryPause is how long a listener waits before it asks for memory again.
 const memoryPause = 50 * time.Millisecond
 
-// look gives a view, and whether it may be older than what the client has. The end of ctx does
-// not cancel the first one, so that a long poll has an answer however short its wait is.
+// look gives a view, and whether it may be older than what the client has.
 func (l *Listening) look(ctx context.Context) (v *state.View, old bool, err error) {
-	if l.first {
-		ctx = context.WithoutCancel(ctx)
-	}
 	if l.first && !l.asked.Stale {
 		short, cancel := context.WithTimeout(ctx, freshWithin)
 		v, err := l.s.view(short, false)
@@ -328,44 +325,38 @@ func (l *Listening) Next(ctx context.Context) (*api.Effective, error) {
 		return nil, errs.New(errs.Canceled, "the configuration watch is closed")
 	}
 	l.asked.may = l.s.mayRead(ctx, l.who)
-	for {
-		rung := l.s.bell.next()
-		v, old, err := l.look(ctx)
-		if err != nil {
-			return nil, err
-		}
+	return longpoll.Until(ctx, l.read)
+}
 
-		e, err := l.s.effective(ctx, v, l.asked, l.hash)
-		v.Release()
-		if errors.Is(err, memory.ErrBusy) { // all listeners wake at once, and take turns
-			memory.FromContext(ctx).Release()
-			limits.Pause(ctx, memoryPause)
-			if ctx.Err() != nil {
-				return nil, errs.From(ctx.Err())
-			}
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-
-		l.seen = api.Effective{Area: e.Area, Group: e.Group, Hash: e.Hash, Revision: e.Revision}
-		behind := old && e.Revision < l.least // this node has yet to catch up with the one before
-		l.first = l.first && behind
-		l.entry.set(e.Area, l.hash)
-		if e.Changed && !behind {
-			l.hash = e.Hash
-			l.entry.set(e.Area, e.Hash)
-			l.s.metrics.wakes.Inc()
-			return e, nil
-		}
-
-		select {
-		case <-rung:
-		case <-ctx.Done():
-			return nil, errs.From(ctx.Err())
-		}
+// read returns the client's configuration if its hash has changed.
+func (l *Listening) read(ctx context.Context) (*api.Effective, longpoll.Wait, error) {
+	rung := l.s.bell.next()
+	v, old, err := l.look(ctx)
+	if err != nil {
+		return nil, nil, err
 	}
+
+	e, err := l.s.effective(ctx, v, l.asked, l.hash)
+	v.Release()
+	if errors.Is(err, memory.ErrBusy) { // all listeners wake at once, and take turns
+		memory.FromContext(ctx).Release()
+		return nil, longpoll.After(clock.System(), memoryPause), nil
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+
+	l.seen = api.Effective{Area: e.Area, Group: e.Group, Hash: e.Hash, Revision: e.Revision}
+	behind := old && e.Revision < l.least // this node has yet to catch up with the one before
+	l.first = l.first && behind
+	l.entry.set(e.Area, l.hash)
+	if e.Changed && !behind {
+		l.hash = e.Hash
+		l.entry.set(e.Area, e.Hash)
+		l.s.metrics.wakes.Inc()
+		return e, nil, nil
+	}
+	return nil, longpoll.Signal(rung), nil
 }
 
 // Unchanged is the answer to a client that has waited for nothing: what it has, as of the

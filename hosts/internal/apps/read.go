@@ -8,6 +8,7 @@ import (
 
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/table"
+	"nekoq/internal/longpoll"
 	"nekoq/services/auth"
 	"nekoq/services/operation"
 	"nekoq/services/owner"
@@ -226,28 +227,22 @@ func (w *appWatch) Next(ctx context.Context) (*api.App, error) {
 		return w.last, nil
 	}
 
-	// The state is read before each wait, because an earlier call may have ended between the two.
-	for {
+	return longpoll.Until(ctx, func(ctx context.Context) (*api.App, longpoll.Wait, error) {
 		permissions := w.service.Owners.Changed()
 		if err := w.changes.drain(); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		app, err := w.service.status(ctx, replica.Stale, w.key)
 		if err != nil {
-			return nil, err
-		}
-		if !reflect.DeepEqual(app, w.last) {
-			w.last = app
-			return app, nil
+			return nil, nil, err
 		}
 
-		select {
-		case <-w.changes.ready:
-		case <-permissions:
-		case <-ctx.Done():
-			return nil, ctx.Err()
+		if reflect.DeepEqual(app, w.last) {
+			return nil, longpoll.Either(w.changes.ready, permissions), nil
 		}
-	}
+		w.last = app
+		return app, nil, nil
+	})
 }
 
 func (w *appWatch) Close() { w.changes.close() }

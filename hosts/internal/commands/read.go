@@ -12,8 +12,8 @@ import (
 
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/table"
+	"nekoq/internal/longpoll"
 	"nekoq/services/auth"
-	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -170,20 +170,21 @@ type progress struct {
 
 // Next waits for further results.
 func (p *progress) Next(ctx context.Context) (*api.Progress, error) {
-	for !p.done {
+	if p.done {
+		return nil, io.EOF
+	}
+
+	return longpoll.Until(ctx, func(context.Context) (*api.Progress, longpoll.Wait, error) {
 		next, err := p.read()
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		if len(next.Results) > 0 || next.Done || !p.started {
-			p.started, p.done = true, next.Done
-			return next, nil
+		if len(next.Results) == 0 && !next.Done && p.started {
+			return nil, longpoll.Event(p.changes), nil
 		}
-		if _, _, err := p.changes.Next(ctx); err != nil {
-			return nil, errs.From(err)
-		}
-	}
-	return nil, io.EOF
+		p.started, p.done = true, next.Done
+		return next, nil, nil
+	})
 }
 
 func (p *progress) read() (*api.Progress, error) {

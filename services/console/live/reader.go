@@ -6,9 +6,10 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/longpoll"
 	"nekoq/services/auth"
+	"nekoq/services/clock"
 	"nekoq/services/console/api"
-	"nekoq/services/errs"
 	"nekoq/services/watch"
 )
 
@@ -91,22 +92,13 @@ func (r *Reader) wakeUp() {
 
 // Next blocks for the next message. It may be called again when its context ended.
 func (r *Reader) Next(ctx context.Context) (*api.Message, error) {
-	for {
-		m, wait, err := r.poll()
+	return longpoll.Until(ctx, func(context.Context) (*api.Message, longpoll.Wait, error) {
+		m, untilKeepAlive, err := r.poll()
 		if m != nil || err != nil {
-			return m, err
+			return m, nil, err
 		}
-
-		timer := time.NewTimer(wait)
-		select {
-		case <-r.wake:
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
-			return nil, errs.From(ctx.Err())
-		}
-		timer.Stop()
-	}
+		return nil, longpoll.SignalOrAfter(r.wake, clock.System(), untilKeepAlive), nil
+	})
 }
 
 // poll gives the next message, or the time until the next sign of life.

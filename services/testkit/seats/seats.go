@@ -9,6 +9,7 @@ import (
 	"context"
 	"strings"
 
+	"nekoq/internal/longpoll"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
@@ -91,22 +92,20 @@ type bookings struct {
 }
 
 // Next waits for the next booking.
-func (b *bookings) Next(ctx context.Context) (next *api.Seat, err error) {
-	for {
-		err = b.service.scan(ctx, replica.Stale, b.row, nil, func(seat table.Seat) bool {
+func (b *bookings) Next(ctx context.Context) (*api.Seat, error) {
+	return longpoll.Until(ctx, func(ctx context.Context) (*api.Seat, longpoll.Wait, error) {
+		var next *api.Seat
+		err := b.service.scan(ctx, replica.Stale, b.row, nil, func(seat table.Seat) bool {
 			if seat.Revision > b.last {
 				next, b.last = shown(seat), seat.Revision
 			}
 			return next == nil
 		})
 		if next != nil || err != nil {
-			return next, err
+			return next, nil, err
 		}
-
-		if _, _, err = b.news.Next(ctx); err != nil {
-			return nil, err
-		}
-	}
+		return nil, longpoll.Event(b.news), nil
+	})
 }
 
 // Close ends the watch.

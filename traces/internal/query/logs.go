@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/longpoll"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/traces/api"
@@ -62,23 +63,24 @@ func (s *Service) followLogs(ctx context.Context, r *api.LogsRequest) (*api.LogL
 	if err != nil {
 		return nil, err
 	}
-	waitCtx, cancel := context.WithTimeout(ctx, r.Waits())
+	waiting, cancel := longpoll.WithWait(ctx, r.Waits())
 	defer cancel()
-	defer context.AfterFunc(s.serving, cancel)()
 
-	for {
+	list, err := longpoll.Until(waiting, func(ctx context.Context) (*api.LogList, longpoll.Wait, error) {
 		list, err := s.pollLogs(ctx, *r, c)
-		if err != nil || len(list.Records) > 0 || waitCtx.Err() != nil {
-			return list, err
+		if err != nil || len(list.Records) > 0 {
+			return list, nil, err
 		}
-		s.awaitLogs(waitCtx, *r, c, list.MissingNodes)
-		if s.serving.Err() != nil {
-			return nil, errs.New(errs.ShuttingDown, "the node is shutting down")
-		}
-		if waitCtx.Err() != nil {
-			return list, nil
-		}
+		wait := longpoll.Wait(func(ctx context.Context) error {
+			s.awaitLogs(ctx, *r, c, list.MissingNodes)
+			return ctx.Err()
+		})
+		return list, wait.Unless(s.serving, errs.New(errs.ShuttingDown, "the node is shutting down")), nil
+	})
+	if list != nil && waiting.Err() != nil {
+		return list, nil
 	}
+	return list, err
 }
 
 // request returns the request that continues at a node's position.

@@ -10,6 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"nekoq/internal/longpoll"
 	"nekoq/services/errs"
 	"nekoq/traces/api"
 )
@@ -55,31 +56,27 @@ func (s *Store) Logs(ctx context.Context, req *api.LogsRequest, after *uint64, v
 
 // follow waits for records from cursor on, which is the sequence number of the first unseen record.
 func (s *Store) follow(ctx context.Context, f *logFilter, cursor uint64) ([]api.LogRecord, uint64, error) {
-	timer := s.cfg.Clock.NewTimer(time.Duration(f.Wait))
-	defer timer.Stop()
-
-	for {
+	records, err := longpoll.For(ctx, s.cfg.Clock, time.Duration(f.Wait), func(ctx context.Context) ([]api.LogRecord, longpoll.Wait, error) {
 		q := s.newScan(ctx, &s.logs)
+		defer q.close()
 		if cursor > q.head.next() { // the store was lost, and the clock set back
 			cursor = s.logs.opened
 		}
-		records, next := q.logsFrom(f, cursor)
-		q.close()
-		if len(records) > 0 || next < q.head.next() || q.err != nil || f.Wait <= 0 {
-			return records, next, q.err
+
+		var records []api.LogRecord
+		records, cursor = q.logsFrom(f, cursor)
+		if len(records) > 0 || cursor < q.head.next() || q.err != nil || f.Wait <= 0 {
+			return records, nil, q.err
 		}
-		cursor = next
 
 		select {
-		case <-q.grown:
-		case <-timer.C():
-			return nil, cursor, nil
 		case <-s.closing:
-			return nil, cursor, nil
-		case <-ctx.Done():
-			return nil, cursor, ctx.Err()
+			return nil, nil, nil
+		default:
+			return nil, longpoll.Either(q.grown, s.closing), nil
 		}
-	}
+	})
+	return records, cursor, err
 }
 
 // logsFrom returns the matches from cursor on, and the cursor at which it has stopped.

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/scheduling/internal/runlog"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/errs"
@@ -50,35 +51,26 @@ func (s *Service) serveNode(ctx context.Context) {
 
 	for ctx.Err() == nil && s.leaving.Err() == nil {
 		if s.isResting() {
-			s.sleep(s.leaving, retryPause)
+			sleep.On(s.leaving, s.clock, retryPause)
 			continue
 		}
 
 		any := false
 		if err := s.withView(ctx, func(v *state.View) error { any = table.AnyJob(v); return nil }); err != nil {
-			s.sleep(ctx, retryPause)
+			sleep.On(ctx, s.clock, retryPause)
 			continue
 		}
 		if !any {
 			if _, _, err := changes.Next(s.leaving); err != nil && ctx.Err() == nil {
-				s.sleep(ctx, retryPause)
+				sleep.On(ctx, s.clock, retryPause)
 			}
 			continue
 		}
 
 		if err := s.serveRuns(ctx); err != nil && ctx.Err() == nil {
 			s.log.Warn("jobs: failed to register this node for runs; will retry", "error", err)
-			s.sleep(ctx, retryPause)
+			sleep.On(ctx, s.clock, retryPause)
 		}
-	}
-}
-
-func (s *Service) sleep(ctx context.Context, d time.Duration) {
-	timer := s.clock.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C():
-	case <-ctx.Done():
 	}
 }
 
@@ -135,7 +127,7 @@ func (n *node) finishTasks() {
 		n.log.Info("jobs: this node is stopping; other nodes will repeat its unfinished runs", "error", err)
 		return
 	}
-	for ctx := n.ctx; ctx.Err() == nil; n.sleep(ctx, 10*time.Millisecond) {
+	for ctx := n.ctx; ctx.Err() == nil; sleep.On(ctx, n.clock, 10*time.Millisecond) {
 		n.mu.Lock()
 		left := len(n.active)
 		n.mu.Unlock()
@@ -179,7 +171,7 @@ func (n *node) renewLease() error {
 func (n *node) confirmLease() bool {
 	for n.clock.Now().Sub(*n.renewed.Load()) > n.ttl/2 && n.ctx.Err() == nil {
 		if n.renewLease() != nil {
-			n.sleep(n.ctx, retryPause) // keepLease ends the context when the lease is gone
+			sleep.On(n.ctx, n.clock, retryPause) // keepLease ends the context when the lease is gone
 		}
 	}
 	return n.ctx.Err() == nil
@@ -354,7 +346,7 @@ func (n *node) storeOutcomes(ends []table.Ending) {
 		if n.ctx.Err() == nil && !errs.From(err).Retryable() && !errs.Has(err, errs.OutcomeUnknown) && !errs.Has(err, errs.DeadlineExceeded) {
 			n.log.Error("jobs: cannot store the outcomes of runs", "runs", len(ends), "first", formatRun(ends[0].Key, false), "error", err)
 		}
-		n.sleep(n.ctx, retryPause)
+		sleep.On(n.ctx, n.clock, retryPause)
 	}
 }
 

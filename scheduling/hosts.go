@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/auth"
@@ -168,7 +169,7 @@ func (n *node) repeat(ctx context.Context, call func() error) error {
 		if err == nil || !isTransient(err) {
 			return err
 		}
-		if n.sleep(ctx, retryPause); ctx.Err() != nil {
+		if !sleep.On(ctx, n.clock, retryPause) {
 			return err
 		}
 	}

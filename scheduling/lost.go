@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/errs"
 )
@@ -21,7 +22,7 @@ const (
 func (d *definition) failsWhenLost() bool { return d.spec.OnLost == "fail" }
 
 func (n *node) pauseAfterLoss(ctx context.Context, losses uint64) {
-	n.sleep(ctx, time.Duration(losses)*lossPause)
+	sleep.On(ctx, n.clock, time.Duration(losses)*lossPause)
 }
 
 // failure returns the ending of an attempt that returned an error.
@@ -39,7 +40,7 @@ func (n *node) awaitCluster(ctx context.Context, call func() error) error {
 		if err == nil || !errs.From(err).Retryable() || waited >= clusterPatience {
 			return err
 		}
-		if n.sleep(ctx, retryPause); ctx.Err() != nil {
+		if !sleep.On(ctx, n.clock, retryPause) {
 			return err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 	"nekoq/services/lease"
 	"nekoq/services/lease/leasetable"
@@ -256,8 +257,8 @@ func (s *Service) CompactTo(ctx context.Context, rev uint64, physical bool) (api
 		if done {
 			break
 		}
-		if err := s.wait(ctx, sweepLook); err != nil {
-			return api.Header{}, err
+		if !sleep.On(ctx, s.clock, sweepLook) {
+			return api.Header{}, errs.From(ctx.Err())
 		}
 	}
 	return s.Head(ctx, true)
@@ -273,17 +274,6 @@ func (s *Service) swept(ctx context.Context, rev uint64) (bool, error) {
 	}
 	defer v.Release()
 	return v.meta.Swept > rev || v.meta.Swept == rev && v.meta.SweepDone(), nil
-}
-
-func (s *Service) wait(ctx context.Context, d time.Duration) error {
-	t := s.clock.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return errs.From(ctx.Err())
-	case <-t.C():
-		return nil
-	}
 }
 
 // GrantLease makes a lease; id 0 lets the server choose.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"nekoq/internal/longpoll"
+	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/replica"
@@ -474,7 +475,10 @@ func (w *Watcher) catchUp(ctx context.Context) (api.WatchBatch, error) {
 	}
 	if last < w.next { // there is no memory for the next revision now
 		memory.FromContext(ctx).Release()
-		return api.WatchBatch{}, w.s.wait(ctx, memoryPause)
+		if !sleep.On(ctx, w.s.clock, memoryPause) {
+			return api.WatchBatch{}, errs.From(ctx.Err())
+		}
+		return api.WatchBatch{}, nil
 	}
 	b.Revision, w.next = last, last+1
 	w.behind = last < m.Revision

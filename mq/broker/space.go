@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/disk"
 	"nekoq/services/errs"
 )
@@ -102,18 +103,9 @@ func jetStreamCounter(srv *server.Server, name string) *int64 {
 
 // followDisk measures the disk, which moves the server's limit, and sets the account's limit.
 func (d *Door) followDisk() {
-	timer := d.deps.Clock.NewTimer(tightPoll)
-	defer timer.Stop()
-
 	var used int64
 	var changed time.Time
-	for {
-		select {
-		case <-timer.C():
-		case <-d.ctx.Done():
-			return
-		}
-
+	for interval := tightPoll; sleep.On(d.ctx, d.deps.Clock, interval); {
 		d.deps.Disk.Reclaim()
 		room := d.deps.Disk.Room(disk.Durable)
 		d.setFull(room < minRoom)
@@ -122,9 +114,9 @@ func (d *Door) followDisk() {
 			used, changed = now, time.Now()
 		}
 		if room < tightRoom && time.Since(changed) < time.Second {
-			timer.Reset(tightPoll)
+			interval = tightPoll
 		} else {
-			timer.Reset(spacePoll)
+			interval = spacePoll
 		}
 	}
 }

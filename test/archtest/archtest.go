@@ -1,5 +1,5 @@
 // Package archtest keeps the architecture true by tests: which package may
-// import which (floors.go), what an applier may do (determinism.go), and that
+// import which (layers.go, imports.go), what an applier may do (determinism.go), and that
 // every package says what it is.
 //
 // It has no state. Only its own tests use it.
@@ -16,6 +16,9 @@ import (
 
 // Module is the path prefix of this module's packages.
 const Module = "nekoq/"
+
+// root is the root of the repository, relative to the directory in which the tests run.
+const root = "../.."
 
 // Package is what go list says of one package.
 type Package struct {

@@ -17,8 +17,6 @@ import (
 	"golang.org/x/tools/go/packages"
 )
 
-const root = "../.."
-
 func listAll(t *testing.T) []Package {
 	t.Helper()
 	pkgs, err := List(root, "./...")
@@ -34,6 +32,18 @@ func listAll(t *testing.T) []Package {
 func TestImports(t *testing.T) {
 	for _, msg := range CheckImports(listAll(t)) {
 		t.Error(msg)
+	}
+}
+
+func TestLayersListOnlyExistingDirectories(t *testing.T) {
+	ranks, err := readLayers()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for dir := range ranks {
+		if _, err := os.Stat(filepath.Join(root, dir)); err != nil {
+			t.Error(err)
+		}
 	}
 }
 
@@ -216,10 +226,10 @@ func checkSource(t *testing.T, imports, body string) []string {
 // TestImportCheckCatches gives the import check one violation of each kind.
 func TestImportCheckCatches(t *testing.T) {
 	for _, c := range []struct{ pkg, imp, want string }{
-		{"services/errs", "nekoq/services/state", "only from the floors below"},
-		{"services/state", "nekoq/services/replica", "only from the floors below"},
-		{"services/wire", "nekoq/services/peer", "only from the floors below"},
-		{"numgen", "nekoq/server", "only from the floors below"},
+		{"services/errs", "nekoq/services/state", "only from lower layers"},
+		{"services/state", "nekoq/services/replica", "only from lower layers"},
+		{"services/wire", "nekoq/services/peer", "only from lower layers"},
+		{"numgen", "nekoq/server", "only from lower layers"},
 		{"numgen/rest", "nekoq/warehouse/api", "never import each other"},
 		{"client", "nekoq/services/state", "carries wire types only"},
 		{"client", "nekoq/numgen", "carries wire types only"},
@@ -229,13 +239,13 @@ func TestImportCheckCatches(t *testing.T) {
 		{"services/peer", "github.com/hashicorp/raft-boltdb/v2", "only services/replica/raftnode knows Raft"},
 		{"warehouse", "go.etcd.io/bbolt", "only services/state touches the state file"},
 		{"services/replica/local", "go.etcd.io/bbolt", "only services/state touches the state file"},
-		{"numgen", "github.com/gin-gonic/gin", "only HTTP doors"},
-		{"numgen/native", "github.com/danielgtaylor/huma/v2", "only HTTP doors"},
+		{"numgen", "github.com/gin-gonic/gin", "only HTTP listeners"},
+		{"numgen/native", "github.com/danielgtaylor/huma/v2", "only HTTP listeners"},
 		{"numgen", "github.com/knadh/koanf/v2", "only configs reads"},
 		{"server", "github.com/spf13/cobra", "only cmd"},
 		{"numgen", "testing", "test libraries"},
 		{"numgen", "pgregory.net/rapid", "test libraries"},
-		{"misc", "fmt", "has no room"},
+		{"misc", "fmt", "has no layer"},
 	} {
 		got := CheckImports([]Package{{ImportPath: Module + c.pkg, Imports: []string{c.imp}}})
 		if len(got) != 1 || !strings.Contains(got[0], c.want) || !strings.Contains(got[0], c.pkg) {

@@ -16,6 +16,7 @@ import (
 var wholeNodeSuites = []string{
 	"cmd/nekoq/internal/cli", "mq/broker", "portal", "server", "warehouse/etcd",
 	"test/binary", "test/coordination", "test/simulation", "test/workloads",
+	"client", "services/localswitch", // An example must be in the package that it documents.
 }
 
 func TestFewSuitesLinkAWholeNode(t *testing.T) {

@@ -166,7 +166,7 @@ func TestWaitingWorkersHearNewBindings(t *testing.T) {
 	call(n, &api.Settle, &api.SettleRequest{Queue: "work", Action: api.Ack, Receipts: []string{m.Receipt}})
 }
 
-func TestCalls(t *testing.T) {
+func TestParallelCallsGetTheirOwnReplies(t *testing.T) {
 	t.Parallel()
 	nodes := startThree(t)
 	nodes[0].makeDirect("math", api.Binding{Queue: "squares", Key: "square"})
@@ -227,4 +227,80 @@ func TestCalls(t *testing.T) {
 	m, err := nodes[0].connect().Request("math.square", []byte("12"), wait.Timeout)
 	require.NoError(t, err)
 	require.Equal(t, "144", string(m.Data))
+}
+
+func TestCallTimesOutAndItsLateReplyIsDropped(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, server.Deps{}, nil)
+	n.makeDirect("echo", api.Binding{Queue: "work"})
+	mq := n.client.MQ()
+	echo := func(key string, timeout time.Duration) ([]api.Answer, error) {
+		return mq.Call(t.Context(), client.CallTopic{Topic: "echo", Key: key, Timeout: operation.Duration(timeout)})
+	}
+
+	// The consumer holds back its reply to the slow call until the next call waits.
+	var pending []client.Message
+	n.serve("work", "", func(m *client.Message) (err error) {
+		pending = append(pending, *m)
+		for ; m.Key != "slow" && len(pending) > 0 && err == nil; pending = pending[1:] {
+			err = mq.Reply(t.Context(), &pending[0], []byte(pending[0].Key))
+		}
+		return err
+	})
+	wait.NoError(t, "the consumer replies", func() error {
+		_, err := echo("first", time.Minute)
+		return err
+	})
+
+	_, err := echo("slow", 50*time.Millisecond)
+	require.Equal(t, errs.DeadlineExceeded, errs.CodeOf(err), "%v", err)
+
+	replies, err := echo("next", time.Minute)
+	require.NoError(t, err)
+	require.Len(t, replies, 1)
+	require.Equal(t, "next", string(replies[0].Bytes()))
+}
+
+// Settling a message that was never stored succeeds without an effect, so that one consumer can serve a queue
+// with topics of all levels.
+func TestAtMostOnceNeverRedelivers(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, server.Deps{}, nil)
+	n.makeQueue("stored", "work", api.QueueSpec{AckWait: operation.Duration(time.Second)})
+	n.makeDirect("ticks")
+	call(n, &api.Bind, &api.Binding{Topic: "ticks", Queue: "work"})
+
+	deliveries := map[string]int{}
+	take := func() []api.Message {
+		messages := call(n, &api.Take, &api.TakeRequest{Queue: "work", Max: 100, Wait: operation.Duration(50 * time.Millisecond)}).Messages
+		for _, m := range messages {
+			deliveries[m.Key]++
+		}
+		return messages
+	}
+
+	// Messages are lost until the consumer waits. The last one that arrives is never settled.
+	actions := []string{api.Ack, api.Retry, api.Return, api.Reject}
+	var received []api.Message
+	sent := 0
+	wait.For(t, "messages arrive", func() bool {
+		sent++
+		call(n, &api.Publish, publication("ticks", strconv.Itoa(sent)))
+		received = append(received, take()...)
+		return len(received) > len(actions)
+	})
+	for i, action := range actions {
+		call(n, &api.Settle, &api.SettleRequest{Queue: "work", Action: action, Receipts: []string{received[i].Receipt}})
+	}
+	require.Zero(t, call(n, &api.GetQueue, &api.GetQueueRequest{Queue: "work"}).Groups[0].Counts)
+
+	// The redelivery of a later, stored message shows that ack_wait has passed.
+	call(n, &api.Publish, publication("stored", "marker"))
+	wait.For(t, "the stored message is redelivered", func() bool {
+		take()
+		return deliveries["marker"] > 1
+	})
+	for _, m := range received {
+		require.Equal(t, 1, deliveries[m.Key], "message %s", m.Key)
+	}
 }

@@ -24,7 +24,11 @@ import (
 type queueSite struct{ *site }
 
 func startQueue(t testing.TB, topic api.TopicSpec, queue api.QueueSpec) *queueSite {
-	w := &queueSite{startSite(t)}
+	return setUpQueue(startSite(t), topic, queue)
+}
+
+func setUpQueue(s *site, topic api.TopicSpec, queue api.QueueSpec) *queueSite {
+	w := &queueSite{s}
 	call(w, &api.SetTopic, &api.SetTopicRequest{Topic: "orders", TopicSpec: topic})
 	call(w, &api.SetQueue, &api.SetQueueRequest{Queue: "work", QueueSpec: queue})
 	call(w, &api.Bind, &api.Binding{Topic: "orders", Queue: "work"})

@@ -24,6 +24,7 @@ func TestLocalSwitchServesEveryServiceInProcess(t *testing.T) {
 	ctx := wait.Context(t)
 	require.Nil(t, sw.App().HTTPAddr())
 	require.Nil(t, sw.App().NativeAddr())
+	require.Empty(t, failingServices(t, sw.Handler()))
 
 	w, err := sw.Client().KV().Put(ctx, "greeting", []byte("hello"))
 	require.NoError(t, err)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"nekoq/internal/idempotency"
+	"nekoq/internal/leader"
 	"nekoq/services/lifecycle"
 	"nekoq/services/state"
 )
@@ -23,22 +24,17 @@ func sessionsComponent(n *node) lifecycle.Component {
 // expireSessions removes old idempotency keys, and the client sessions that have been idle for native.session_ttl.
 // A client whose session has expired opens a new one, so only retries from before that are no longer recognised.
 func expireSessions(ctx context.Context, n *node) {
-	ticker := n.clock.NewTicker(sessionSweep)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C():
-		}
+	leader.Every(ctx, n.clock, sessionSweep, func() {
 		if err := n.idempotency.Expire(ctx); err != nil && ctx.Err() == nil {
 			n.log.Warn("failed to remove expired idempotency keys; will retry", "error", err, "pause", sessionSweep)
 		}
 		if n.machine.Sessions() == 0 {
-			continue
+			return
 		}
-		if _, err := n.replica.Propose(ctx, state.ExpireSessions(n.clock.Now().Add(-n.cfg.Native.SessionTTL))); err != nil && ctx.Err() == nil {
+
+		cutoff := n.clock.Now().Add(-n.cfg.Native.SessionTTL)
+		if _, err := n.replica.Propose(ctx, state.ExpireSessions(cutoff)); err != nil && ctx.Err() == nil {
 			n.log.Warn("failed to expire idle client sessions; will retry", "error", err, "pause", sessionSweep)
 		}
-	}
+	})
 }

@@ -1,7 +1,8 @@
-// Package replica is what services see of the replicated state: propose a
-// command, take a view, know who leads. Interfaces only; the implementations
-// are replica/local (LocalSwitch) and replica/raftnode (Cluster), and one
-// conformance suite runs over both.
+// Package replica is the interface through which services use the replicated state: they propose
+// commands, read views and run work on the leader.
+//
+// The implementations are replica/local (LocalSwitch) and replica/raftnode (Cluster), and one conformance
+// suite tests both. DESIGN.md describes how they work.
 package replica
 
 import (
@@ -12,93 +13,91 @@ import (
 	"nekoq/services/state"
 )
 
-// Consistency of a read.
+// Consistency selects how fresh a read must be.
 type Consistency int
 
 const (
-	// Linearizable sees every write acknowledged before the read began, on
-	// whatever node it is asked. The default.
+	// Linearizable sees every write that was acknowledged before the read began, on any node. It is the default.
 	Linearizable Consistency = iota
-	// Stale is answered at once from this node's own state.
+	// Stale is served immediately from this node's own state.
 	Stale
-	// Recent sees every write acknowledged RecentBound or more before the read began,
-	// on whatever node it is asked. It spares the leader a round to the followers for
-	// each read, for those who can make up for the difference.
+	// Recent sees every write that was acknowledged at least RecentBound before the read began, on any
+	// node. It saves the leader a round trip to the followers, and is for callers that can compensate for
+	// the bounded staleness.
 	Recent
 )
 
-// RecentBound is how old what a Recent read sees may be. It is measured on one node,
-// by its monotonic clock.
+// RecentBound is the maximum staleness of a Recent read. It is measured by the monotonic clock of a single node.
 const RecentBound = 500 * time.Millisecond
 
-// Result of a proposal.
+// Result is the outcome of an applied command.
 type Result struct {
-	Index    uint64 // log index of the entry that answered
+	Index    uint64 // index of the log entry that produced the result
 	Revision uint64 // store revision after the command
 	Changed  bool
 	Data     []byte
 }
 
-// Lag says how far behind a stale view may be.
+// Lag describes how far a stale view may be behind the leader.
 type Lag struct {
 	// Entries is the leader's last known commit index minus the view's index.
 	Entries uint64
-	// Age is the time since the leader was last heard of; 0 on the leader.
+	// Age is the time since the last contact with the leader, or 0 on the leader.
 	Age time.Duration
-	// Known is false when no leader has been heard of since start.
+	// Known is false if the node has had no contact with a leader since it started.
 	Known bool
 }
 
-// Proposer proposes commands. cmd.Time is ignored: the leader stamps it. An answer, a
-// refusal too, comes when this replica has applied the entry: every View that is taken
-// here afterwards, a Stale one too, shows what the answer tells.
+// Proposer proposes commands. cmd.Time is ignored, because the leader stamps it. Propose returns a result
+// or an applier's rejection after this replica has applied the entry, so every later View on this node
+// reflects it, even a Stale one.
 //
-// Errors: an *errs.Error of the applier (nothing was written); no_leader, version_too_old or
-// too_many_requests (nothing was sent); outcome_unknown (it may yet take
-// effect); deadline_exceeded (nothing was sent).
+// The error says whether the command may have taken effect:
+//   - an *errs.Error from the applier: nothing was written;
+//   - no_leader, version_too_old, too_many_requests or deadline_exceeded: nothing was sent;
+//   - outcome_unknown: the command may have taken effect, or may still do so.
 type Proposer interface {
 	Propose(ctx context.Context, cmd command.Command) (Result, error)
 }
 
 type essentialKey struct{}
 
-// Essential marks what the cluster needs to get out of trouble, such as the removal
-// of a member: it may use the disk space that is kept in reserve, where other
-// commands are refused with storage_full.
+// Essential returns a context for commands that the cluster needs in order to recover, such as the
+// removal of a member. They may use the disk reserve while other commands are rejected with storage_full.
 func Essential(ctx context.Context) context.Context {
 	return context.WithValue(ctx, essentialKey{}, true)
 }
 
-// IsEssential tells whether Essential marked ctx.
+// IsEssential reports whether ctx was marked by Essential.
 func IsEssential(ctx context.Context) bool { return ctx.Value(essentialKey{}) != nil }
 
-// Viewer gives read views. The caller releases the view.
+// Viewer provides read access to the state. The caller must release each view.
 type Viewer interface {
 	View(ctx context.Context, c Consistency) (*state.View, Lag, error)
-	// Current gives the frozen copy of an index of state.Registry.Current as this node
-	// has it: what a Stale view would give, and cheaper.
+	// Current returns this node's immutable copy of an index registered with state.Registry.Current. It
+	// is as fresh as a Stale view, and cheaper.
 	Current(index string) any
-	// Written tells whether a Stale view of some tables would show anything new; see
+	// Written lets a caller find out, without taking a view, whether the tables have changed. See
 	// state.Machine.Written.
 	Written(tables ...state.TableID) (at, revision uint64)
 }
 
-// Leadership tells who leads and runs work on the leader only.
+// Leadership identifies the leader and runs leader-only work.
 type Leadership interface {
-	// Leader is the leader's node id and term as this node knows them; id "" for none.
+	// Leader returns the leader's node ID and term as known to this node. id is empty if no leader is known.
 	Leader() (id string, term uint64)
 	IsLeader() bool
-	// OnLeader runs fn in its own goroutine whenever this node has become
-	// leader and its state is up to date; ctx ends with the leadership. fn is
-	// waited for before the node stops or leads again. Called before Start.
+	// OnLeader runs fn in its own goroutine each time this node has become the leader and its state is up
+	// to date. ctx is canceled when leadership is lost. The node waits for fn to return before it stops
+	// or leads again. OnLeader must be called before Start.
 	OnLeader(name string, fn func(ctx context.Context, term uint64))
 }
 
-// Replica is all of it.
+// Replica is one node's access to the replicated state.
 type Replica interface {
 	Proposer
 	Viewer
 	Leadership
-	// NodeID is this node's configured id.
+	// NodeID returns this node's configured ID.
 	NodeID() string
 }

@@ -11,13 +11,14 @@ import (
 	"nekoq/services/state"
 )
 
-// Submit proposes a command for the caller of ctx: under its name, with its request id,
-// and under the guard that its door demands. Within Together it is a part of one command.
+// Submit proposes a command on behalf of the caller in ctx, with the caller's identity, request ID and
+// authorization guard. Inside Together, the command becomes one step of a combined command.
 //
-// An operation with the effect Write changes the state once, so that a rejected request leaves
-// nothing behind. Submit rejects its second command: join the two with Atomically, or see Continued.
+// An operation with the effect Write changes the state only once, so that a rejected request leaves
+// nothing behind. Submit therefore rejects a request's second command. Join the two with Atomically, or
+// see Continued.
 func Submit(ctx context.Context, p Proposer, kind command.Kind, payload []byte) (Result, error) {
-	if s, _ := ctx.Value(partKey{}).(*part); s != nil {
+	if s, _ := ctx.Value(stepKey{}).(*runningStep); s != nil {
 		return s.submit(kind, payload)
 	}
 
@@ -42,28 +43,27 @@ func Submit(ctx context.Context, p Proposer, kind command.Kind, payload []byte) 
 	return res, err
 }
 
-// SubmitFor is Submit of a command whose payload and result are structs of a table
-// package.
+// SubmitFor is like Submit, but encodes the payload and decodes the result. Both are structs of a table package.
 func SubmitFor[A any, P record.Pointer[A]](ctx context.Context, p Proposer, kind command.Kind, payload record.Fields) (A, Result, error) {
 	res, err := Submit(ctx, p, kind, record.Encode(payload))
 	if err != nil {
 		return *new(A), res, err
 	}
-	answer, err := record.Decode[A, P](res.Data)
-	return answer, res, err
+	decoded, err := record.Decode[A, P](res.Data)
+	return decoded, res, err
 }
 
-// Continued is for the further commands of a request that takes several. They carry no request ID:
-// with it, each would be taken for a retry of the first.
+// Continued returns the context for the later commands of a request that needs several. They carry no
+// request ID, because each would otherwise be treated as a retry of the first.
 //
-// Such a request is not atomic. It must check everything before its first command, report a later
-// failure with Partial, and have its reason in the list of test/archtest.
+// Such a request is not atomic. It must validate everything before its first command, report a later
+// failure with Partial, and be listed with its reason in test/archtest.
 func Continued(ctx context.Context) context.Context {
 	return command.NewContext(ctx, command.RequestID{})
 }
 
-// Partial adds to the error of a request what its earlier commands have done, such as
-// "10 keys were deleted". The code and the details stay. It returns nil if err is nil.
+// Partial prefixes a request's error with what its earlier commands have done, such as "10 keys were
+// deleted". It keeps the code and the details, and returns nil if err is nil.
 func Partial(err error, done string, args ...any) error {
 	if err == nil {
 		return nil
@@ -73,17 +73,17 @@ func Partial(err error, done string, args ...any) error {
 	return &failure
 }
 
-// AsNode is for what a node does by itself, whoever's request made it do so: its commands
-// carry "internal:name" and none of the caller's request id, which belongs to the command
-// that carries the caller's outcome, or guard.
+// AsNode returns a context for commands that the node submits on its own behalf, even if a request
+// triggered them. Their actor is "internal:name". They carry neither the caller's guard nor its request
+// ID, which is reserved for the command that produces the caller's result.
 func AsNode(ctx context.Context, name string) context.Context {
 	if IsStep(ctx) {
-		ctx = context.WithValue(ctx, partKey{}, (*part)(nil))
+		ctx = context.WithValue(ctx, stepKey{}, (*runningStep)(nil))
 	}
 	return command.NewContext(auth.NewContext(ctx, auth.Principal{Name: name, Door: "internal"}), command.RequestID{})
 }
 
-// ConsistencyOf is Stale for a read that may be, and Linearizable otherwise.
+// ConsistencyOf returns Stale if stale is true, and Linearizable otherwise.
 func ConsistencyOf(stale bool) Consistency {
 	if stale {
 		return Stale

@@ -36,7 +36,7 @@ func TestSubmitCarriesTheCaller(t *testing.T) {
 		t.Errorf("%+v", p.Command)
 	}
 
-	// A node's own command must not use up the request id of whoever made it necessary.
+	// A node's own command must not consume the request ID of the request that triggered it.
 	if _, err := replica.Submit(replica.AsNode(ctx, "numgen"), &p, 7, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func TestSubmitCarriesTheCaller(t *testing.T) {
 	}
 }
 
-// scripted gives every command the same outcome, and keeps their kinds.
+// scripted returns the same outcome for every command, and records their kinds.
 type scripted struct {
 	changed bool
 	data    []byte

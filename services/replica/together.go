@@ -11,36 +11,37 @@ import (
 	"nekoq/services/state"
 )
 
-// Together runs several operations whose commands take effect as one: all of them, or none.
-// Each function is an operation as it always is, and submits one command with the context that
-// it is given. There it waits until all have, and the outcome of its part is its answer. The
-// functions take turns and never run side by side. One that submits nothing, such as a read,
-// has its answer before; its result has no revision.
+// Together runs several operations and applies their commands atomically.
 //
-// An error names the step that was refused; nothing has happened then, but for outcome_unknown.
+// Each step is an ordinary operation that submits one command with the context it is given. Its Submit
+// call blocks until all steps have submitted and the combined command is applied, and then returns that
+// step's result. The steps are coroutines and never run concurrently. A step that submits nothing, such
+// as a read, finishes before the command is proposed and gets no revision.
+//
+// A rejection names the step that caused it. Nothing was written in that case, unless the error is outcome_unknown.
 func Together(ctx context.Context, p Proposer, steps []func(ctx context.Context) error) (Result, error) {
-	if IsStep(ctx) { // the state cannot apply steps within steps
+	if IsStep(ctx) { // the state machine does not support nested steps
 		return Result{}, errs.New(errs.Internal, "internal error: a transaction step began another transaction")
 	}
 
-	all := make([]*part, 0, len(steps))
+	running := make([]*runningStep, 0, len(steps))
 	defer func() {
-		for _, s := range all {
+		for _, s := range running {
 			s.stop()
 		}
 	}()
 
-	// Each goes as far as its command.
+	// Run each step until it submits its command.
 	var commands []state.Step
 	for i, do := range steps {
-		s := newPart(ctx, do)
-		all = append(all, s)
+		s := newRunningStep(ctx, do)
+		running = append(running, s)
 		cmd, submitted := s.next()
 		if !submitted && s.err != nil {
 			return Result{}, state.StepRefused(i, errs.From(s.err))
 		}
 		if submitted {
-			s.place = len(commands)
+			s.position = len(commands)
 			commands = append(commands, state.Step{Kind: cmd.Kind, Payload: cmd.Payload})
 		}
 	}
@@ -59,13 +60,13 @@ func Together(ctx context.Context, p Proposer, steps []func(ctx context.Context)
 		return Result{}, errs.New(errs.Conflict, "an earlier attempt of this request has taken effect with other steps; read the current state").Wrap(err)
 	}
 
-	// Each makes its answer of its result.
-	for i, s := range all {
-		if s.place < 0 {
+	// Resume each step with its result, so that it can build its response.
+	for i, s := range running {
+		if s.position < 0 {
 			continue
 		}
-		r := results[s.place]
-		s.result, s.outcome = Result{Index: res.Index, Revision: r.Revision, Changed: r.Changed, Data: r.Data}, nil
+		r := results[s.position]
+		s.result, s.submitErr = Result{Index: res.Index, Revision: r.Revision, Changed: r.Changed, Data: r.Data}, nil
 		s.next()
 		if s.err != nil {
 			return Result{}, errs.New(errs.Internal, "the transaction was committed, but the response of step %d cannot be built", i+1).Wrap(s.err)
@@ -74,8 +75,8 @@ func Together(ctx context.Context, p Proposer, steps []func(ctx context.Context)
 	return res, nil
 }
 
-// Atomically is Together for the commands of one operation. Its caller knows of no steps, so an
-// error names none.
+// Atomically is Together for the commands of a single operation. The client is unaware of the steps, so
+// errors do not mention them.
 func Atomically(ctx context.Context, p Proposer, steps ...func(ctx context.Context) error) error {
 	if len(steps) == 1 {
 		return steps[0](ctx)
@@ -102,49 +103,49 @@ func Step(p Proposer, kind command.Kind, payload record.Fields) func(context.Con
 	}
 }
 
-// IsStep tells an operation that its command takes effect together with others. What it does
-// beside its command would not be taken back with them.
+// IsStep reports whether ctx belongs to a step of Together. If the transaction is rejected, side effects
+// other than the step's command are not rolled back.
 func IsStep(ctx context.Context) bool {
-	s, _ := ctx.Value(partKey{}).(*part)
+	s, _ := ctx.Value(stepKey{}).(*runningStep)
 	return s != nil
 }
 
-type partKey struct{}
+type stepKey struct{}
 
-// part is one operation under way.
-type part struct {
-	next func() (command.Command, bool) // runs it up to its command, or to its end
+// runningStep is the coroutine that executes one step of Together.
+type runningStep struct {
+	next func() (command.Command, bool) // resumes the step until it submits or returns
 	stop func()
 
-	hand      func(command.Command) bool
-	place     int // of its command among all; -1 for none
+	yield     func(command.Command) bool
+	position  int // index in the combined command; -1 if it submitted nothing
 	submitted bool
 	result    Result
-	outcome   error // of its command
-	err       error // of the operation
+	submitErr error // returned to the step by Submit
+	err       error // returned by the step
 }
 
-// errGivenUp ends operations that wait when a later one was refused.
-var errGivenUp = errs.New(errs.Canceled, "another step of the transaction was rejected")
+// errStepAborted is returned by Submit to the suspended steps when the transaction fails.
+var errStepAborted = errs.New(errs.Canceled, "another step of the transaction was rejected")
 
-func newPart(ctx context.Context, do func(ctx context.Context) error) *part {
-	s := &part{place: -1, outcome: errGivenUp}
+func newRunningStep(ctx context.Context, do func(ctx context.Context) error) *runningStep {
+	s := &runningStep{position: -1, submitErr: errStepAborted}
 	s.next, s.stop = iter.Pull(func(yield func(command.Command) bool) {
-		s.hand = yield
-		s.err = do(context.WithValue(ctx, partKey{}, s))
+		s.yield = yield
+		s.err = do(context.WithValue(ctx, stepKey{}, s))
 	})
 	return s
 }
 
-// submit hands the command over and waits for its outcome.
-func (s *part) submit(kind command.Kind, payload []byte) (Result, error) {
+// submit yields the command to Together and returns its outcome once the step is resumed.
+func (s *runningStep) submit(kind command.Kind, payload []byte) (Result, error) {
 	if !s.submitted {
 		s.submitted = true
-		s.hand(command.Command{Kind: kind, Payload: payload})
-		return s.result, s.outcome
+		s.yield(command.Command{Kind: kind, Payload: payload})
+		return s.result, s.submitErr
 	}
-	if s.outcome != nil {
-		return Result{}, s.outcome
+	if s.submitErr != nil {
+		return Result{}, s.submitErr
 	}
 	return Result{}, errs.New(errs.Internal, "internal error: a transaction step submitted two commands")
 }

@@ -1,11 +1,9 @@
-// Package local is the replica of LocalSwitch: one process that is always the
-// leader. One goroutine forms batches of all commands that wait and applies them
-// straight to the state machine, whose own synced commit (state.Synced) or
-// nothing at all (state.Volatile) is their durability.
+// Package local implements replica.Replica for LocalSwitch, a single process that is always the leader.
+// It has no log. One writer goroutine batches the waiting commands and applies them directly to the state
+// machine, which either syncs each batch (state.Synced) or provides no durability (state.Volatile).
 //
-// A Replica is safe for concurrent use. OnLeader comes before Start. The machine
-// belongs to the caller, who closes it after Shutdown. services/localswitch,
-// package server and tests import it.
+// A Replica is safe for concurrent use. OnLeader must be called before Start. The caller owns the machine
+// and closes it after Shutdown.
 package local
 
 import (
@@ -27,7 +25,7 @@ import (
 	"nekoq/services/state"
 )
 
-// Term is the only term there is.
+// Term is the constant term of a local replica, which holds no elections.
 const Term = 1
 
 // Config bounds the queue of waiting commands.
@@ -36,7 +34,7 @@ type Config struct {
 	MaxPendingBytes int64 `koanf:"max_pending_bytes" doc:"Maximum total size of commands waiting to be written, in bytes; more are rejected with too_many_requests."`
 }
 
-// DefaultConfig leaves room for some ten thousand clients.
+// DefaultConfig returns limits that suit about ten thousand concurrent clients.
 func DefaultConfig() Config { return Config{MaxPending: 16384, MaxPendingBytes: 64 << 20} }
 
 // Validate reports every field that is out of bounds.
@@ -47,37 +45,37 @@ func (c Config) Validate() []error {
 	return bad
 }
 
-// Options of New.
+// Options holds the arguments of New.
 type Options struct {
 	NodeID  string
 	Machine *state.Machine // Synced or Volatile
 	Clock   clock.Clock
 	Logger  *slog.Logger
-	Metrics prometheus.Registerer // nil for none
+	Metrics prometheus.Registerer // optional
 	Config  Config
 }
 
-// Replica is the one and only replica of its state.
+// Replica is the only replica of its state.
 type Replica struct {
-	id      string
-	machine *state.Machine
-	clock   clock.Clock
-	log     *slog.Logger
-	queue   *group.Queue
-	loops   onleader.Set
-	metrics *metrics
-	started atomic.Bool
-	stopped chan struct{} // the writer has ended
-	failed  chan struct{}
-	failing sync.Once
-	err     error // set before failed is closed
+	id       string
+	machine  *state.Machine
+	clock    clock.Clock
+	log      *slog.Logger
+	queue    *group.Queue
+	loops    onleader.Set
+	metrics  *metrics
+	started  atomic.Bool
+	stopped  chan struct{} // closed when the writer has exited
+	failed   chan struct{}
+	failOnce sync.Once
+	err      error // set before failed is closed
 
-	upgraded bool // the state is at the newest cluster version; the writer's own
+	upgraded bool // the state is at the newest cluster version; owned by the writer
 }
 
 var _ replica.Replica = (*Replica)(nil)
 
-// New makes a replica; Start runs it.
+// New creates a replica. Call Start to run it.
 func New(opts Options) (*Replica, error) {
 	m, err := newMetrics(opts.Metrics)
 	if err != nil {
@@ -97,13 +95,13 @@ func (r *Replica) Start() {
 		return
 	}
 	r.raiseVersion()
-	go r.write()
-	go r.watch()
+	go r.runWriter()
+	go r.watchMachine()
 	r.loops.Begin(Term)
 }
 
 // raiseVersion moves the state to the newest cluster version, since there is no other node to wait for.
-// On a full disk it stays where it is, and the writer tries again before each batch.
+// If the disk is full, the version is unchanged and the writer retries before each batch.
 func (r *Replica) raiseVersion() {
 	v := r.machine.View()
 	if v == nil {
@@ -119,11 +117,10 @@ func (r *Replica) raiseVersion() {
 	cmd.Time, cmd.Actor = r.clock.Now().UnixNano(), "internal:upgrade"
 	index, _ := r.machine.Applied()
 	results, err := r.machine.ApplyEntry(index+1, Term, command.AppendBatch(nil, []command.Command{cmd}))
-	r.upgraded = err == nil && results[0].Err == nil // watch reports a machine that has halted
+	r.upgraded = err == nil && results[0].Err == nil // watchMachine reports a halted machine
 }
 
-// Shutdown ends the leader loops, refuses new commands, writes those that wait
-// and stops.
+// Shutdown stops the leader loops, rejects new commands, and waits until the queued commands are written.
 func (r *Replica) Shutdown(ctx context.Context) error {
 	err := r.loops.End(ctx, r.log)
 	r.queue.Close(errs.New(errs.ShuttingDown, "the server is stopping"))
@@ -138,10 +135,10 @@ func (r *Replica) Shutdown(ctx context.Context) error {
 	}
 }
 
-// Failed is closed when nothing can be written any more; Err says why.
+// Failed returns a channel that is closed when the state machine has halted. Err returns the cause.
 func (r *Replica) Failed() <-chan struct{} { return r.failed }
 
-// Err is the reason of Failed, nil before.
+// Err returns the error that halted the replica, or nil.
 func (r *Replica) Err() error {
 	select {
 	case <-r.failed:
@@ -151,7 +148,8 @@ func (r *Replica) Err() error {
 	}
 }
 
-func (r *Replica) write() {
+// runWriter applies batches of queued commands until the queue is closed or the state machine halts.
+func (r *Replica) runWriter() {
 	defer close(r.stopped)
 	var (
 		taker group.Taker
@@ -179,7 +177,7 @@ func (r *Replica) write() {
 		}
 
 		if err != nil {
-			if !r.refused(batch, err) {
+			if !r.failBatch(batch, err) {
 				return
 			}
 			continue
@@ -193,24 +191,25 @@ func (r *Replica) write() {
 	}
 }
 
-// refused answers a batch that was not applied; false when the state has halted.
-func (r *Replica) refused(batch []*group.Proposal, err error) bool {
+// failBatch fails every proposal of a batch that could not be applied. It reports whether the state
+// machine is still usable.
+func (r *Replica) failBatch(batch []*group.Proposal, err error) bool {
 	alive := true
 	select {
 	case <-r.machine.Done():
 		alive = false
 	default:
-		// A full disk refuses the batch and nothing else: the machine goes on.
+		// A full disk fails only this batch.
 		alive = errs.Has(err, errs.StorageFull)
 	}
 
-	answer := err
+	batchErr := err
 	if !alive {
 		r.log.Error("the state machine has halted", "error", err)
-		answer = group.Unknown(err)
+		batchErr = group.Unknown(err)
 	}
 	for _, p := range batch {
-		p.Finish(replica.Result{}, answer)
+		p.Finish(replica.Result{}, batchErr)
 	}
 
 	if !alive {
@@ -219,8 +218,8 @@ func (r *Replica) refused(batch []*group.Proposal, err error) bool {
 	return alive
 }
 
-// watch notices a state machine that halts by itself, as when its file is lost.
-func (r *Replica) watch() {
+// watchMachine fails the replica if the state machine halts outside a write, for example because its file was lost.
+func (r *Replica) watchMachine() {
 	select {
 	case <-r.machine.Done():
 		if err := r.machine.Err(); !errs.Has(err, errs.ShuttingDown) {
@@ -231,7 +230,7 @@ func (r *Replica) watch() {
 }
 
 func (r *Replica) fail(err error) {
-	r.failing.Do(func() {
+	r.failOnce.Do(func() {
 		r.err = err
 		close(r.failed)
 		halted := errs.New(errs.Unavailable, "the state machine has halted; see the log").Wrap(err)
@@ -241,7 +240,7 @@ func (r *Replica) fail(err error) {
 	})
 }
 
-// ResultOf is the answer to a command of the entry at index.
+// ResultOf converts the state machine's result for a command of the entry at index.
 func ResultOf(index uint64, s *state.Result) (replica.Result, error) {
 	if s.Err != nil {
 		return replica.Result{}, s.Err
@@ -249,22 +248,22 @@ func ResultOf(index uint64, s *state.Result) (replica.Result, error) {
 	return replica.Result{Index: index, Revision: s.Revision, Changed: s.Changed, Data: s.Data}, nil
 }
 
-// Propose is replica.Proposer.
+// Propose implements replica.Proposer.
 func (r *Replica) Propose(ctx context.Context, cmd command.Command) (replica.Result, error) {
 	res, _, err := r.queue.Do(ctx, &cmd)
 	return res, err
 }
 
-// Current is replica.Viewer.
+// Current implements replica.Viewer.
 func (r *Replica) Current(index string) any { return r.machine.Current(index) }
 
-// Written is replica.Viewer.
+// Written implements replica.Viewer.
 func (r *Replica) Written(tables ...state.TableID) (at, revision uint64) {
 	return r.machine.Written(tables...)
 }
 
-// View is replica.Viewer: a batch is visible before it is acknowledged, so the
-// newest view is linearizable.
+// View implements replica.Viewer. A batch is visible before it is acknowledged, so the newest view is
+// always linearizable.
 func (r *Replica) View(ctx context.Context, _ replica.Consistency) (*state.View, replica.Lag, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, replica.Lag{}, errs.From(err)
@@ -280,7 +279,7 @@ func (r *Replica) View(ctx context.Context, _ replica.Consistency) (*state.View,
 	return v, replica.Lag{Known: true}, nil
 }
 
-// Leader, IsLeader, OnLeader and NodeID are the rest of replica.Replica.
+// Leader, IsLeader, OnLeader and NodeID implement replica.Replica.
 func (r *Replica) Leader() (string, uint64) { return r.id, Term }
 func (r *Replica) IsLeader() bool           { return true }
 func (r *Replica) NodeID() string           { return r.id }

@@ -92,7 +92,7 @@ func TestStartRaisesTheClusterVersion(t *testing.T) {
 	require.Zero(t, v.Revision())
 }
 
-func TestIndexGoesOnAfterRestart(t *testing.T) {
+func TestIndexContinuesAfterRestart(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
 	m := open(t, path, state.Synced, state.Faults{})
 	r := newLocal(t, m, nil)
@@ -107,7 +107,7 @@ func TestIndexGoesOnAfterRestart(t *testing.T) {
 	require.Equal(t, first.Revision+1, second.Revision)
 }
 
-func TestFullDiskPasses(t *testing.T) {
+func TestWritesResumeAfterFullDisk(t *testing.T) {
 	var full atomic.Bool
 	m := open(t, filepath.Join(t.TempDir(), "state.db"), state.Synced, state.Faults{BeforeCommit: func() error {
 		if full.Load() {
@@ -131,7 +131,7 @@ func TestFullDiskPasses(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func TestHaltIsLoud(t *testing.T) {
+func TestHaltIsReported(t *testing.T) {
 	m := open(t, filepath.Join(t.TempDir(), "state.db"), state.Synced, state.Faults{})
 	r := newLocal(t, m, nil)
 	_, err := r.Propose(context.Background(), register.Halt())
@@ -142,7 +142,7 @@ func TestHaltIsLoud(t *testing.T) {
 	require.Equal(t, errs.Unavailable, errs.CodeOf(err), "%v", err)
 }
 
-func TestViewOfAClosedStateIsRefused(t *testing.T) {
+func TestViewOfClosedStateFails(t *testing.T) {
 	m := open(t, filepath.Join(t.TempDir(), "state.db"), state.Volatile, state.Faults{})
 	r := newLocal(t, m, nil)
 	require.NoError(t, m.Close())
@@ -197,7 +197,7 @@ func TestQueueIsBounded(t *testing.T) {
 	require.NoError(t, r.Shutdown(context.Background()))
 }
 
-func TestDeadlineSaysWhetherItWasSent(t *testing.T) {
+func TestDeadlineErrorReportsWhetherCommandWasSent(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		gate := make(chan struct{})
 		entered := make(chan struct{}, 16)

@@ -1,10 +1,9 @@
-// Package group is the queue in which proposals wait for a log entry, so that
-// all that wait share the next one (group commit).
+// Package group implements group commit: proposals wait in a bounded queue, and those that are waiting
+// share the next log entry.
 //
-// It owns the bounds of the queue and the hand-over of a proposal between its
-// caller and the goroutine that forms entries: a caller whose deadline passes
-// learns for certain whether its command was still waiting or is on its way.
-// Safe for concurrent use. Only services/replica/local and raftnode import it.
+// A proposal passes atomically from its caller to the goroutine that builds entries. A caller whose
+// deadline expires therefore knows for certain whether its command was withdrawn or is in flight. A Queue
+// is safe for concurrent use.
 package group
 
 import (
@@ -18,19 +17,19 @@ import (
 	"nekoq/services/replica"
 )
 
-// MaxCommandBytes is the most bytes of one command. With what is around it, it
-// fits into one frame to the leader (16 MiB), so the limit is the same on every
-// node; the log stores would take 64 MiB.
+// MaxCommandBytes limits the payload of one command. Including its framing, a command must fit into one
+// frame to the leader (16 MiB), so that the limit is the same on every node. The log stores would accept
+// 64 MiB.
 const MaxCommandBytes = 15 << 20
 
-// The life of a proposal.
+// The states of a proposal.
 const (
-	waiting int32 = iota // may still be given up by its caller
-	taken                // is in an entry
-	givenUp              // its caller is gone
+	waiting   int32 = iota // queued; the caller may still withdraw it
+	taken                  // added to an entry
+	abandoned              // withdrawn by the caller
 )
 
-// Proposal is one command on its way.
+// Proposal is a command that is queued or in flight.
 type Proposal struct {
 	Cmd   command.Command
 	size  int
@@ -41,7 +40,7 @@ type Proposal struct {
 	err   error
 }
 
-// Finish answers the proposal. Called exactly once for each one that Take gave.
+// Finish delivers the outcome to the proposer. It must be called exactly once for each proposal that Take returned.
 func (p *Proposal) Finish(res replica.Result, err error) {
 	p.res, p.err = res, err
 	p.done <- struct{}{}
@@ -51,44 +50,43 @@ func (p *Proposal) Finish(res replica.Result, err error) {
 type Queue struct {
 	maxCount int
 	maxBytes int64
-	hold     time.Duration
+	maxDelay time.Duration
 	pool     sync.Pool // of *Proposal; not global, because a channel cannot leave its synctest bubble
 
-	mu     sync.Mutex
-	cond   sync.Cond
-	items  []*Proposal // ring
-	head   int
-	count  int
-	bytes  int64
-	closed error
-	out    int         // entries whose takers have not come back
-	last   int         // commands of the last entry
-	due    bool        // what waits has waited for hold
-	timer  *time.Timer // makes it so
-	armed  bool
+	mu           sync.Mutex
+	cond         sync.Cond
+	items        []*Proposal // ring buffer
+	head         int
+	count        int
+	bytes        int64
+	closeErr     error
+	inflight     int         // entries whose takers have not called Take again
+	lastBatchLen int         // number of commands in the last entry
+	delayExpired bool        // the queued commands have waited for maxDelay
+	timer        *time.Timer // sets delayExpired
+	armed        bool
 }
 
 const (
-	// A second entry goes while another is under way once so much waits for it,
-	enoughCommands = 64
-	enoughBytes    = 64 << 10
-	// or if the last entry had fewer commands: two clients in turn would only wait for
-	// each other.
-	severalCommands = 2
+	// While an entry is in flight, the next one is released early once this many commands or bytes are queued.
+	flushCommands = 64
+	flushBytes    = 64 << 10
+	// Commands are not delayed if the last entry had fewer than minBatchForDelay: two alternating clients
+	// would only wait for each other.
+	minBatchForDelay = 2
 )
 
-// New makes a queue of at most maxCount commands and maxBytes bytes. Few commands that
-// come while an entry is under way wait for its end, for at most hold: an entry costs
-// much more than a command, and clients that wait for answers bring more meanwhile.
-func New(maxCount int, maxBytes int64, hold time.Duration) *Queue {
-	q := &Queue{maxCount: maxCount, maxBytes: maxBytes, hold: hold, items: make([]*Proposal, 64)}
+// New returns a queue that holds at most maxCount commands and maxBytes bytes. While an entry is in
+// flight, a small batch waits up to maxDelay for it to complete. An entry costs much more than a command,
+// and more commands arrive during the wait.
+func New(maxCount int, maxBytes int64, maxDelay time.Duration) *Queue {
+	q := &Queue{maxCount: maxCount, maxBytes: maxBytes, maxDelay: maxDelay, items: make([]*Proposal, 64)}
 	q.cond.L = &q.mu
 	q.pool.New = func() any { return &Proposal{done: make(chan struct{}, 1)} }
 	return q
 }
 
-// wakeLocked wakes a taker if there is something for it, and sees to it that what has
-// to wait is not forgotten.
+// wakeLocked wakes a taker if a batch is ready. If commands are being delayed, it arms the timer that releases them.
 func (q *Queue) wakeLocked() {
 	switch {
 	case q.readyLocked():
@@ -96,35 +94,35 @@ func (q *Queue) wakeLocked() {
 	case q.count > 0 && !q.armed:
 		q.armed = true
 		if q.timer == nil {
-			q.timer = time.AfterFunc(q.hold, q.heldEnough)
+			q.timer = time.AfterFunc(q.maxDelay, q.onDelayExpired)
 		} else {
-			q.timer.Reset(q.hold)
+			q.timer.Reset(q.maxDelay)
 		}
 	}
 }
 
-// readyLocked says whether what waits is to go now.
+// readyLocked reports whether the queued commands should be taken now.
 func (q *Queue) readyLocked() bool {
-	return q.count > 0 && (q.out == 0 || q.last < severalCommands || q.due || q.hold <= 0 || q.closed != nil ||
-		q.count >= enoughCommands || q.bytes >= enoughBytes)
+	return q.count > 0 && (q.inflight == 0 || q.lastBatchLen < minBatchForDelay || q.delayExpired || q.maxDelay <= 0 || q.closeErr != nil ||
+		q.count >= flushCommands || q.bytes >= flushBytes)
 }
 
-func (q *Queue) heldEnough() {
+func (q *Queue) onDelayExpired() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.armed = false
-	q.due = q.count > 0
+	q.delayExpired = q.count > 0
 	q.wakeLocked()
 }
 
-// Len is the number of waiting commands.
+// Len returns the number of waiting commands.
 func (q *Queue) Len() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.count
 }
 
-// Check refuses a command that could not be encoded or stored.
+// Check rejects a command that cannot be encoded or stored.
 func Check(cmd *command.Command) error {
 	switch {
 	case cmd.Kind == 0:
@@ -140,10 +138,10 @@ func Check(cmd *command.Command) error {
 	return nil
 }
 
-// Do queues cmd and waits for its outcome. sent tells whether it may have been
-// put into an entry; when ctx ends before that, the error is deadline_exceeded or
-// canceled and sent is false, otherwise outcome_unknown. Do keeps nothing of cmd
-// once it has returned.
+// Do queues cmd and waits for its outcome. sent reports whether the command may have been put into an
+// entry. If ctx ends while the command is still queued, the error is deadline_exceeded or canceled and
+// sent is false; if it ends later, the error is outcome_unknown. Do does not use cmd's memory after it
+// returns.
 func (q *Queue) Do(ctx context.Context, cmd *command.Command) (res replica.Result, sent bool, err error) {
 	if err := Check(cmd); err != nil {
 		return res, false, err
@@ -162,30 +160,31 @@ func (q *Queue) Do(ctx context.Context, cmd *command.Command) (res replica.Resul
 
 	select {
 	case <-p.done:
-		return q.outcome(p)
+		return q.collectOutcome(p)
 	case <-ctx.Done():
 	}
 
-	if p.state.CompareAndSwap(waiting, givenUp) {
+	if p.state.CompareAndSwap(waiting, abandoned) {
 		return res, false, errs.From(ctx.Err())
 	}
-	// The entry may still be read from the caller's memory.
-	p.taker.wait()
+	// The taker may still be copying the payload from the caller's memory.
+	p.taker.waitEncoded()
 
 	select {
 	case <-p.done:
-		return q.outcome(p)
+		return q.collectOutcome(p)
 	default:
 		return res, true, Unknown(ctx.Err())
 	}
 }
 
-// Unknown is the error of a write whose fate is not known.
+// Unknown returns the outcome_unknown error, for a write that may or may not take effect.
 func Unknown(cause error) error {
 	return errs.New(errs.OutcomeUnknown, "the write was sent, but its outcome is unknown").Wrap(cause)
 }
 
-func (q *Queue) outcome(p *Proposal) (replica.Result, bool, error) {
+// collectOutcome returns the outcome of a finished proposal and recycles the proposal.
+func (q *Queue) collectOutcome(p *Proposal) (replica.Result, bool, error) {
 	res, err := p.res, p.err
 	q.recycle(p)
 	return res, true, err
@@ -207,8 +206,8 @@ func (q *Queue) push(p *Proposal) error {
 }
 
 func (q *Queue) addLocked(p *Proposal) error {
-	if q.closed != nil {
-		return q.closed
+	if q.closeErr != nil {
+		return q.closeErr
 	}
 	if q.count >= q.maxCount || (q.bytes+int64(p.size) > q.maxBytes && q.count > 0) {
 		return errs.New(errs.TooManyRequests, "%d commands (%d bytes) are already waiting to be written", q.count, q.bytes)
@@ -225,18 +224,17 @@ func (q *Queue) addLocked(p *Proposal) error {
 	return nil
 }
 
-// Close makes the queue refuse new commands with err. Take goes on to give what
-// waits and then reports the end.
+// Close makes the queue reject new commands with err. Take still returns the commands that are already queued.
 func (q *Queue) Close(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.closed == nil {
-		q.closed = err
+	if q.closeErr == nil {
+		q.closeErr = err
 	}
 	q.cond.Broadcast()
 }
 
-// FailWaiting answers everything that waits with err.
+// FailWaiting fails all queued proposals with err.
 func (q *Queue) FailWaiting(err error) {
 	var t Taker
 	for {
@@ -253,31 +251,30 @@ func (q *Queue) FailWaiting(err error) {
 	}
 }
 
-// Taker forms entries. Each goroutine that does so has its own.
+// Taker builds log entries from a queue. Each consuming goroutine needs its own.
 type Taker struct {
-	encode sync.Mutex // held while commands are read into an entry
-	cmds   []command.Command
-	out    bool // it has an entry under way; guarded by the queue's mutex
+	encodeMu sync.Mutex // held while commands are copied into an entry
+	cmds     []command.Command
+	inflight bool // its last entry is in flight; guarded by Queue.mu
 }
 
-// wait returns when no command is being read.
-func (t *Taker) wait() {
-	t.encode.Lock()
-	defer t.encode.Unlock()
+// waitEncoded blocks until the taker has finished encoding its current entry.
+func (t *Taker) waitEncoded() {
+	t.encodeMu.Lock()
+	defer t.encodeMu.Unlock()
 }
 
-// Take waits for commands, and returns what waits up to the limits of an entry,
-// encoded with the time that now gives. ok is false when the queue is closed and
-// empty. The entry is newly allocated; batch reuses buf. The entry is under way until
-// the next Take.
+// Take blocks until a batch is ready, dequeues as many commands as fit into one entry, and encodes them
+// with the timestamp from now. ok is false when the queue is closed and empty. entry is newly allocated,
+// and batch reuses buf. The entry counts as in flight until the next call of Take.
 func (t *Taker) Take(q *Queue, buf []*Proposal, now func() int64) (batch []*Proposal, entry []byte, ok bool) {
 	for {
 		q.mu.Lock()
-		if t.out {
-			t.out = false
-			q.out--
+		if t.inflight {
+			t.inflight = false
+			q.inflight--
 		}
-		for !q.readyLocked() && q.closed == nil {
+		for !q.readyLocked() && q.closeErr == nil {
 			q.cond.Wait()
 		}
 
@@ -286,22 +283,22 @@ func (t *Taker) Take(q *Queue, buf []*Proposal, now func() int64) (batch []*Prop
 			return nil, nil, false
 		}
 
-		t.encode.Lock()
-		batch, q.due = q.takeLocked(t, buf[:0]), false
-		if t.out = len(batch) > 0; t.out {
-			q.out++
-			q.last = len(batch)
+		t.encodeMu.Lock()
+		batch, q.delayExpired = q.takeLocked(t, buf[:0]), false
+		if t.inflight = len(batch) > 0; t.inflight {
+			q.inflight++
+			q.lastBatchLen = len(batch)
 		}
-		q.wakeLocked() // what did not fit is for another taker
+		q.wakeLocked() // another taker gets the commands that did not fit
 		q.mu.Unlock()
-		if t.out {
+		if t.inflight {
 			break
 		}
-		t.encode.Unlock()
+		t.encodeMu.Unlock()
 	}
 
-	// One stamp for the whole entry: the leader's time when it is formed.
-	defer t.encode.Unlock()
+	// All commands of an entry get the same timestamp.
+	defer t.encodeMu.Unlock()
 	stamp, size := now(), 32
 	t.cmds = t.cmds[:0]
 	for _, p := range batch {
@@ -319,6 +316,7 @@ func (t *Taker) Take(q *Queue, buf []*Proposal, now func() int64) (batch []*Prop
 	return batch, entry, true
 }
 
+// takeLocked moves proposals to batch up to the limits of one entry, and drops abandoned ones.
 func (q *Queue) takeLocked(t *Taker, batch []*Proposal) []*Proposal {
 	bytes := 0
 	for q.count > 0 && len(batch) < command.MaxBatchCommands {
@@ -339,9 +337,9 @@ func (q *Queue) takeLocked(t *Taker, batch []*Proposal) []*Proposal {
 	return batch
 }
 
-// DoAll queues cmds together, to share an entry, and calls answer with the outcome of
-// each, in order. The memory of cmds must never change. ctx ends the waiting as in Do.
-func (q *Queue) DoAll(ctx context.Context, cmds []command.Command, answer func(replica.Result, error)) {
+// DoAll queues cmds together, so that they can share an entry, and calls report with each outcome in
+// order. The caller must never modify the memory of cmds afterwards. Cancellation works as in Do.
+func (q *Queue) DoAll(ctx context.Context, cmds []command.Command, report func(replica.Result, error)) {
 	type queued struct {
 		p   *Proposal
 		err error
@@ -359,7 +357,7 @@ func (q *Queue) DoAll(ctx context.Context, cmds []command.Command, answer func(r
 		all[i].p = p
 	}
 
-	// All of them go into the queue in one step, so that they travel in one entry where they fit.
+	// Queue all commands in one critical section, so that no taker splits them needlessly.
 	q.mu.Lock()
 	for i := range all {
 		w := &all[i]
@@ -374,25 +372,25 @@ func (q *Queue) DoAll(ctx context.Context, cmds []command.Command, answer func(r
 
 	for _, w := range all {
 		if w.err != nil {
-			answer(replica.Result{}, w.err)
+			report(replica.Result{}, w.err)
 			continue
 		}
 		select {
 		case <-w.p.done:
 		case <-ctx.Done():
-			if w.p.state.CompareAndSwap(waiting, givenUp) {
-				answer(replica.Result{}, errs.From(ctx.Err()))
+			if w.p.state.CompareAndSwap(waiting, abandoned) {
+				report(replica.Result{}, errs.From(ctx.Err()))
 				continue
 			}
 			select {
 			case <-w.p.done:
 			default:
-				answer(replica.Result{}, Unknown(ctx.Err()))
+				report(replica.Result{}, Unknown(ctx.Err()))
 				continue
 			}
 		}
 
-		res, _, err := q.outcome(w.p)
-		answer(res, err)
+		res, _, err := q.collectOutcome(w.p)
+		report(res, err)
 	}
 }

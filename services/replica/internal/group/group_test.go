@@ -18,8 +18,7 @@ import (
 
 func TestMain(m *testing.M) { leaks.Main(m) }
 
-// takers form entries as a replica does, and answer each command with the number of
-// commands in its entry.
+// takers build entries as a replica does. Each command's result is the number of commands in its entry.
 func takers(t *testing.T, q *Queue, n int) {
 	var wg sync.WaitGroup
 	for range n {
@@ -54,7 +53,7 @@ func commands(n, size int) []command.Command {
 	return all
 }
 
-// Commands that come together stay together, however many takers wait.
+// Commands that are queued together share an entry, however many takers are waiting.
 func TestDoAllSharesAnEntry(t *testing.T) {
 	q := New(10_000, 1<<30, 0)
 	takers(t, q, 8)
@@ -68,8 +67,7 @@ func TestDoAllSharesAnEntry(t *testing.T) {
 	}
 }
 
-// What does not fit into one entry goes into the next ones, though there was only one
-// signal for all of it.
+// Commands that overflow one entry go into the next ones, although the takers were signaled only once.
 func TestDoAllFillsSeveralEntries(t *testing.T) {
 	q := New(10_000, 1<<30, 0)
 	takers(t, q, 2)
@@ -81,9 +79,9 @@ func TestDoAllFillsSeveralEntries(t *testing.T) {
 	require.Equal(t, 2*command.MaxBatchCommands+1, n)
 }
 
-// A queue that is full takes what fits and tells of the rest; a command that is wrong
-// by itself does not harm the others.
-func TestDoAllRefusesOneByOne(t *testing.T) {
+// A nearly full queue accepts the commands that fit and rejects the rest. An invalid command does not
+// affect the others.
+func TestDoAllRejectsCommandsIndividually(t *testing.T) {
 	q := New(2, 1<<30, 0)
 	cmds := commands(4, 10)
 	cmds[1].Kind = 0
@@ -153,7 +151,7 @@ func (e *entries) together(n int) {
 	synctest.Wait()
 }
 
-// sizes tells the entries that went since it was asked last.
+// sizes returns the sizes of the entries taken since the last call.
 func (e *entries) sizes() []int {
 	out := []int{}
 	for len(e.taken) > 0 {
@@ -173,7 +171,7 @@ func (e *entries) close() {
 	e.wg.Wait()
 }
 
-func TestFewCommandsWaitForTheEntryUnderWay(t *testing.T) {
+func TestSmallBatchWaitsForEntryInFlight(t *testing.T) {
 	const hold = 3 * time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
 		e := newEntries(hold, 4)
@@ -193,12 +191,12 @@ func TestFewCommandsWaitForTheEntryUnderWay(t *testing.T) {
 		synctest.Wait()
 		require.Equal(t, []int{3}, e.sizes(), "or the end of their patience")
 
-		e.put(enoughCommands - 1)
+		e.put(flushCommands - 1)
 		require.Empty(t, e.sizes())
 		e.put(1)
-		require.Equal(t, []int{enoughCommands}, e.sizes(), "or that they are many")
+		require.Equal(t, []int{flushCommands}, e.sizes(), "or that they are many")
 
-		e.wg.Go(func() { _, _, _ = e.q.Do(context.Background(), &commands(1, enoughBytes)[0]) })
+		e.wg.Go(func() { _, _, _ = e.q.Do(context.Background(), &commands(1, flushBytes)[0]) })
 		synctest.Wait()
 		require.Equal(t, []int{1}, e.sizes(), "or large")
 	})
@@ -219,7 +217,7 @@ func TestTwoClientsDoNotWaitForEachOther(t *testing.T) {
 	})
 }
 
-// A queue that is closed gives up what waits at once.
+// Closing the queue releases delayed commands immediately.
 func TestCloseEndsTheWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEntries(time.Hour, 4)

@@ -1,7 +1,6 @@
-// Package onleader runs the functions that work on the leader only.
+// Package onleader starts and stops the functions that run only while a node is the leader.
 //
-// Begin and End are called by one goroutine; Add before the first Begin. Only
-// services/replica/local and raftnode import it.
+// Begin and End must not be called concurrently, and Add must be called before the first Begin.
 package onleader
 
 import (
@@ -16,7 +15,7 @@ type loop struct {
 	fn   func(ctx context.Context, term uint64)
 }
 
-// Set is the registered functions.
+// Set holds the registered functions. The zero value is ready to use.
 type Set struct {
 	mu     sync.Mutex
 	loops  []loop
@@ -31,7 +30,8 @@ func (s *Set) Add(name string, fn func(ctx context.Context, term uint64)) {
 	s.loops = append(s.loops, loop{name, fn})
 }
 
-// Begin starts every function in its own goroutine, under term.
+// Begin starts every function in its own goroutine for the given term. It does nothing until End has
+// completed the previous run.
 func (s *Set) Begin(term uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -47,7 +47,7 @@ func (s *Set) Begin(term uint64) {
 	}
 }
 
-// Cancel ends the context of the running functions without waiting.
+// Cancel cancels the context of the running functions without waiting for them.
 func (s *Set) Cancel() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -56,8 +56,7 @@ func (s *Set) Cancel() {
 	}
 }
 
-// End ends the running functions and waits for them. When ctx ends first, it
-// says which set is late and returns its error.
+// End cancels the running functions and waits for them. If ctx ends first, it logs a warning and returns ctx.Err().
 func (s *Set) End(ctx context.Context, log *slog.Logger) error {
 	s.Cancel()
 	done := make(chan struct{})

@@ -9,45 +9,48 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// After each message that fails, raft pauses twice as long, up to ten seconds, and a follower that
-// comes back has to wait for the end of the pause. Heartbeats have short pauses. So raft is told of a
-// failure only when the follower answers a heartbeat again, and counts one for the whole absence.
+// hashicorp/raft doubles its backoff after each failed replication message, up to ten seconds, and a
+// follower that comes back must wait for the backoff to end. Heartbeats are retried much sooner. The
+// transport therefore withholds a failure from raft until the follower responds to a heartbeat again, so
+// that a whole outage counts as one failure.
 
-const absencePoll = 50 * time.Millisecond
+const reachabilityPoll = 50 * time.Millisecond
 
-// absences knows which followers answer heartbeats.
-type absences struct {
-	followers sync.Map // raft.ServerID → *presence
-	// isFollower tells whether this node still sends the log of a term to that one.
+// reachability tracks which followers respond to heartbeats.
+type reachability struct {
+	followers sync.Map // raft.ServerID → *followerStatus
+	// isFollower reports whether this node still replicates to id as the leader of term.
 	isFollower func(id raft.ServerID, term uint64) bool
 }
 
-type presence struct {
-	heartbeats atomic.Uint64 // that were answered
-	// successor: leadership is being handed to it. raft takes no writes until it has heard how that went.
-	successor atomic.Bool
+type followerStatus struct {
+	heartbeats atomic.Uint64 // number of heartbeat responses
+	// transferTarget is set when a leadership transfer to this follower begins. Its failures must not be
+	// withheld then, because raft accepts no writes until the transfer ends.
+	transferTarget atomic.Bool
 }
 
-func (a *absences) of(id raft.ServerID) *presence {
-	p, ok := a.followers.Load(id)
+func (r *reachability) status(id raft.ServerID) *followerStatus {
+	p, ok := r.followers.Load(id)
 	if !ok {
-		p, _ = a.followers.LoadOrStore(id, &presence{})
+		p, _ = r.followers.LoadOrStore(id, &followerStatus{})
 	}
-	return p.(*presence)
+	return p.(*followerStatus)
 }
 
-func (a *absences) noteHeartbeat(id raft.ServerID) {
-	p := a.of(id)
+func (r *reachability) noteHeartbeat(id raft.ServerID) {
+	p := r.status(id)
 	p.heartbeats.Add(1)
-	p.successor.Store(false)
+	p.transferTarget.Store(false)
 }
 
-// awaitReturn waits until a follower answers a heartbeat, or raft has to go on without it.
-func (a *absences) awaitReturn(id raft.ServerID, term uint64) {
-	p := a.of(id)
+// waitUntilReachable blocks until the follower responds to a heartbeat, becomes the target of a
+// leadership transfer, or is no longer this node's follower in term.
+func (r *reachability) waitUntilReachable(id raft.ServerID, term uint64) {
+	p := r.status(id)
 	seen := p.heartbeats.Load()
-	for p.heartbeats.Load() == seen && !p.successor.Load() && a.isFollower(id, term) {
-		<-time.After(absencePoll)
+	for p.heartbeats.Load() == seen && !p.transferTarget.Load() && r.isFollower(id, term) {
+		<-time.After(reachabilityPoll)
 	}
 }
 
@@ -56,8 +59,8 @@ func (n *Node) isFollower(id raft.ServerID, term uint64) bool {
 	return slices.ContainsFunc(n.Servers(), isMember) && n.leads(term)
 }
 
-// beginTransfer has raft hand leadership to a voter.
+// beginTransfer starts a leadership transfer to the given voter.
 func (n *Node) beginTransfer(r *raft.Raft, id, addr string) raft.Future {
-	n.absences.of(raft.ServerID(id)).successor.Store(true)
+	n.absences.status(raft.ServerID(id)).transferTarget.Store(true)
 	return r.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(addr))
 }

@@ -17,10 +17,10 @@ func (unreachablePeers) DialRaft(context.Context, string) (net.Conn, error) {
 
 // raft hears of a failed message only when there is a reason to try again, so its pauses don't grow.
 func TestFailureIsToldWhenTheFollowerIsBack(t *testing.T) {
-	for name, end := range map[string]func(a *absences) (isFollower bool){
-		"it answers a heartbeat": func(a *absences) bool { a.noteHeartbeat("b"); return true },
-		"it is to lead":          func(a *absences) bool { a.of("b").successor.Store(true); return true },
-		"it was removed":         func(*absences) bool { return false },
+	for name, end := range map[string]func(a *reachability) (isFollower bool){
+		"it answers a heartbeat": func(a *reachability) bool { a.noteHeartbeat("b"); return true },
+		"it is to lead":          func(a *reachability) bool { a.status("b").transferTarget.Store(true); return true },
+		"it was removed":         func(*reachability) bool { return false },
 	} {
 		t.Run(name, func(t *testing.T) {
 			ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -29,9 +29,9 @@ func TestFailureIsToldWhenTheFollowerIsBack(t *testing.T) {
 			defer leader.Close()
 
 			looks := 0
-			leader.absences.isFollower = func(raft.ServerID, uint64) bool {
+			leader.reachability.isFollower = func(raft.ServerID, uint64) bool {
 				looks++
-				return looks < 3 || end(leader.absences)
+				return looks < 3 || end(leader.reachability)
 			}
 
 			var resp raft.AppendEntriesResponse

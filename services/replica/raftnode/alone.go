@@ -6,14 +6,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A node that is the only voter of its cluster has nobody to wait for: it stands for
-// election as soon as it runs, in place of waiting for heartbeats that cannot come.
-// That is most of the time that one node takes from start to ready. raft has no call
-// for it, but obeys a message that an outgoing leader sends (TimeoutNow), and a node
-// may tell itself so.
+// The only voter of a cluster starts an election immediately. Waiting for the heartbeat timeout would be
+// most of a single node's startup time. hashicorp/raft has no API for this, so the node sends itself
+// TimeoutNow, the message that a leader uses to transfer leadership.
 
-// soleVoter tells whether id votes in c, and nobody else does.
-func soleVoter(c raft.Configuration, id raft.ServerID) bool {
+// isSoleVoter reports whether id is the only voter in c.
+func isSoleVoter(c raft.Configuration, id raft.ServerID) bool {
 	votes := false
 	for _, s := range c.Servers {
 		if s.Suffrage != raft.Voter {
@@ -28,28 +26,28 @@ func soleVoter(c raft.Configuration, id raft.ServerID) bool {
 	return votes
 }
 
-// mayBeSoleVoter tells before raft runs whether this node may be the only voter: the
-// state knows the last configuration but for what its log has not replayed yet.
+// mayBeSoleVoter estimates, before raft starts, whether this node is the only voter. It uses the
+// configuration in the state, which lacks any changes that are still to be replayed from the log.
 func (n *Node) mayBeSoleVoter() bool {
 	if n.alone {
-		return true // bootstrapped so a moment ago
+		return true
 	}
 
 	_, encoded := n.machine.Configuration()
-	return len(encoded) > 0 && soleVoter(raft.DecodeConfiguration(encoded), raft.ServerID(n.id))
+	return len(encoded) > 0 && isSoleVoter(raft.DecodeConfiguration(encoded), raft.ServerID(n.id))
 }
 
-// acceptOwnMessages lets this node send itself messages, beside those that come from
-// others. Each message from outside costs one more goroutine switch from then on.
-func (t *transport) acceptOwnMessages(ctx context.Context, start func(func())) {
-	t.own = make(chan raft.RPC)
+// enableLoopback routes incoming RPCs through t.inbox, so that the node can inject its own. This costs
+// one more goroutine switch for each incoming RPC.
+func (t *transport) enableLoopback(ctx context.Context, start func(func())) {
+	t.inbox = make(chan raft.RPC)
 	start(func() {
 		in := t.NetworkTransport.Consumer()
 		for {
 			select {
 			case rpc := <-in:
 				select {
-				case t.own <- rpc:
+				case t.inbox <- rpc:
 				case <-ctx.Done():
 					return
 				}
@@ -60,25 +58,25 @@ func (t *transport) acceptOwnMessages(ctx context.Context, start func(func())) {
 	})
 }
 
-// Consumer is where raft takes messages from.
+// Consumer implements raft.Transport. It returns the channel of incoming RPCs.
 func (t *transport) Consumer() <-chan raft.RPC {
-	if t.own != nil {
-		return t.own
+	if t.inbox != nil {
+		return t.inbox
 	}
 	return t.NetworkTransport.Consumer()
 }
 
-// standForElection makes raft stand for election. The configuration is the one of the log,
-// so a voter that was added in the last moment before a stop counts.
-func (n *Node) standForElection(r *raft.Raft, t *transport) {
+// campaignIfSoleVoter starts an election if this node is the only voter. It checks raft's configuration,
+// which comes from the log and so includes a voter that was added just before the last shutdown.
+func (n *Node) campaignIfSoleVoter(r *raft.Raft, t *transport) {
 	f := r.GetConfiguration()
-	if f.Error() != nil || r.State() != raft.Follower || !soleVoter(f.Configuration(), raft.ServerID(n.id)) {
+	if f.Error() != nil || r.State() != raft.Follower || !isSoleVoter(f.Configuration(), raft.ServerID(n.id)) {
 		return
 	}
 
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.id), Addr: []byte(n.addr)}
 	select {
-	case t.own <- raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: header}, RespChan: make(chan raft.RPCResponse, 1)}:
+	case t.inbox <- raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: header}, RespChan: make(chan raft.RPCResponse, 1)}:
 	case <-n.life.Done():
 	}
 }

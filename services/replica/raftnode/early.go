@@ -6,15 +6,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// earlySends lets the leader write an entry to its disk while the followers write it to theirs
-// (Ongaro's dissertation, section 10.2.1). raft replicates only after its own write, so the log store
-// starts the message that raft is about to send, and the transport gives raft that message's response.
+// earlySends lets the leader write an entry to its disk in parallel with the followers (Ongaro's
+// dissertation, section 10.2.1). hashicorp/raft replicates only after its own write. So the log store
+// sends the request that raft is about to make, and the transport later returns that request's response
+// to raft.
 //
-// raft still counts its own copy only after the sync, and asks for the response only then, so an
-// entry commits under the same condition as without this. If the leader's write fails, followers may
-// have the entry and the outcome is unknown, as it is for any write that failed halfway.
+// raft still counts its own copy, and asks for the response, only after its sync, so the condition for a
+// commit is unchanged. If the leader's write fails, followers may have the entry and the outcome is
+// unknown, as for any write that fails partway.
 type earlySends struct {
-	// Set before start is called.
+	// send and run must be set before start is called. run starts a goroutine.
 	send func(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error
 	run  func(func())
 
@@ -24,14 +25,15 @@ type earlySends struct {
 
 func newEarlySends() *earlySends { return &earlySends{followers: map[raft.ServerID]*follower{}} }
 
-// follower is one that has accepted raft's last message.
+// follower describes a follower that accepted raft's last request and has no other request from raft in flight.
 type follower struct {
 	raft.Server
 	header raft.RPCHeader
-	last   entryID    // the entry that the message ended with
-	early  *earlySend // nil for none
+	last   entryID    // the last entry that it accepted
+	early  *earlySend // nil if nothing was sent early
 }
 
+// earlySend is a request that was sent ahead of raft. resp and err are valid once done is closed.
 type earlySend struct {
 	req  raft.AppendEntriesRequest
 	resp raft.AppendEntriesResponse
@@ -39,21 +41,21 @@ type earlySend struct {
 	done chan struct{}
 }
 
-// start sends a new entry to the followers that accepted the one before from this node in the same
-// term, and have no message under way. The caller has seen that the one before is committed.
+// start sends a new entry to each idle follower that accepted the previous entry from this node in the
+// same term. The caller must have checked that the previous entry is committed.
 func (e *earlySends) start(entry *raft.Log) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 
-	before := entryID{entry.Index - 1, entry.Term}
+	prev := entryID{entry.Index - 1, entry.Term}
 	for _, f := range e.followers {
-		if f.last != before || f.early != nil {
+		if f.last != prev || f.early != nil {
 			continue
 		}
 
 		s := &earlySend{done: make(chan struct{}), req: raft.AppendEntriesRequest{
 			RPCHeader: f.header, Term: entry.Term, Entries: []*raft.Log{entry},
-			PrevLogEntry: before.index, PrevLogTerm: before.term, LeaderCommitIndex: before.index,
+			PrevLogEntry: prev.index, PrevLogTerm: prev.term, LeaderCommitIndex: prev.index,
 		}}
 		f.early = s
 		e.run(func() {
@@ -63,12 +65,13 @@ func (e *earlySends) start(entry *raft.Log) {
 	}
 }
 
-// answer reports whether the follower has accepted the first entry of raft's message already. It then
-// cuts the message to that entry, and raft sends the rest next.
-func (e *earlySends) answer(id raft.ServerID, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) bool {
+// takeResponse waits for an early send that matches the first entry of req, and reports whether the
+// follower accepted it. If so, it fills in resp and truncates req to that entry; raft sends the rest in
+// its next request.
+func (e *earlySends) takeResponse(id raft.ServerID, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) bool {
 	e.mu.Lock()
 	f := e.followers[id]
-	delete(e.followers, id) // until it has accepted this message
+	delete(e.followers, id) // noteAccepted adds it again
 	e.mu.Unlock()
 	if f == nil || f.early == nil {
 		return false
@@ -86,7 +89,7 @@ func (e *earlySends) answer(id raft.ServerID, req *raft.AppendEntriesRequest, re
 	return true
 }
 
-// noteAccepted records how far a follower has come with a message of raft.
+// noteAccepted records that a follower accepted req, which makes it eligible for the next early send.
 func (e *earlySends) noteAccepted(to raft.Server, req *raft.AppendEntriesRequest) {
 	last := entryID{req.PrevLogEntry, req.PrevLogTerm}
 	if n := len(req.Entries); n > 0 {

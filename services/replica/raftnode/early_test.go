@@ -44,12 +44,12 @@ func TestEarlySendAnswersOnlyTheSameMessage(t *testing.T) {
 				c.change(&req)
 			}
 			var resp raft.AppendEntriesResponse
-			require.Equal(t, c.answered, e.answer("current", &req, &resp))
+			require.Equal(t, c.answered, e.takeResponse("current", &req, &resp))
 			require.Equal(t, c.answered, resp.Success)
 			if c.answered {
 				require.Equal(t, []*raft.Log{entry}, req.Entries, "raft must count only the entry that was sent")
 			}
-			require.False(t, e.answer("current", &req, &resp), "a response is used once")
+			require.False(t, e.takeResponse("current", &req, &resp), "a response is used once")
 		})
 	}
 }

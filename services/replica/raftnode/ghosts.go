@@ -7,65 +7,65 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// raft 1.7.3 remembers in memory which entry is its last, and moves that only when
-// entries are stored. After the end of a follower's log was cut it believes in
-// entries that are gone: for a moment in the ordinary case, where the leader's
-// entries follow at once; but until the next start when they could not be stored
-// (a full disk), or when the log was cleared behind a snapshot from the leader that
-// ends before the log did. Reading one of them fails, raft answers the leader with a
-// refusal, and this goes on for ever.
+// hashicorp/raft 1.7.3 caches the index of its last entry and updates it only when entries are stored.
+// After the tail of a follower's log is truncated, the cached index points at deleted entries. Normally
+// the leader's entries follow at once and correct it. It stays wrong until a restart if they cannot be
+// stored (a full disk), or if the log was cleared by installing a snapshot that ends before the log did.
+// raft then fails to read a deleted entry and rejects the leader's requests forever.
 //
-// So the entries that raft still believes in are given to it as entries of no term,
-// which the leader's own replace, as they replace any other entry of a wrong term.
-// Their type is unknown to raft: applying one would end the process. The last entry
-// of the snapshot has its term, so that the leader can go on behind it.
+// The log store therefore returns placeholders for the deleted entries. They have term 0, so the leader's
+// entries replace them like any other conflicting entry. raft does not know their type, and would panic
+// rather than apply one. The placeholder at the snapshot's index has the snapshot's term, so that the
+// leader can append after it.
 
-const ghostType raft.LogType = 0xff
+const placeholderType raft.LogType = 0xff
 
-// errGhosts refuses entries that would leave a gap where raft believes in entries.
-// Raft then looks further back, or gives up leadership.
-var errGhosts = errors.New("the end of the log was truncated, and the replacement entries have not arrived yet")
+// errTruncatedTail rejects entries that depend on placeholders and so would leave a gap in the log. raft
+// reacts by retrying from an earlier index, or by stepping down.
+var errTruncatedTail = errors.New("the end of the log was truncated, and the replacement entries have not arrived yet")
 
-// restsOnGhosts tells whether a message has such entries in it or before it. A node that was
-// elected in spite of them may try to send one, until raft's first write as leader fails.
-func restsOnGhosts(req *raft.AppendEntriesRequest) bool {
+// refersToPlaceholder reports whether req contains a placeholder or names one as its previous entry. A
+// node that was elected with placeholders in its log may build such a request before its first write as
+// leader fails.
+func refersToPlaceholder(req *raft.AppendEntriesRequest) bool {
 	return req.PrevLogEntry > 0 && req.PrevLogTerm == 0 ||
-		slices.ContainsFunc(req.Entries, func(l *raft.Log) bool { return l.Type == ghostType })
+		slices.ContainsFunc(req.Entries, func(l *raft.Log) bool { return l.Type == placeholderType })
 }
 
-// noteGhosts is told the last entry from before a cut of the end.
-func (s *logStore) noteGhosts(last uint64) {
-	if covered, _ := s.snapshot(); last > covered && last > s.ghost.Load() {
+// noteTruncation records the index at which the log ended before its tail was truncated.
+func (s *logStore) noteTruncation(last uint64) {
+	if snapIndex, _ := s.snapshot(); last > snapIndex && last > s.ghost.Load() {
 		s.ghost.Store(last)
 	}
 }
 
-// readGhost reads an entry behind the end of the log.
-func (s *logStore) readGhost(index uint64, l *raft.Log) error {
+// readPlaceholder serves a read beyond the end of the log. It returns raft.ErrLogNotFound unless index
+// needs a placeholder.
+func (s *logStore) readPlaceholder(index uint64, l *raft.Log) error {
 	if index > s.ghost.Load() {
 		return raft.ErrLogNotFound
 	}
 
-	covered, term := s.snapshot()
+	snapIndex, term := s.snapshot()
 	switch {
-	case index < covered:
+	case index < snapIndex:
 		return raft.ErrLogNotFound
-	case index > covered:
+	case index > snapIndex:
 		term = 0
 	}
 
-	*l = raft.Log{Index: index, Term: term, Type: ghostType}
+	*l = raft.Log{Index: index, Term: term, Type: placeholderType}
 	return nil
 }
 
-// continuesBehind tells whether the log has this entry, or begins right behind it, and holds
-// more. What it holds then may have been acknowledged.
-func (s *logStore) continuesBehind(index, term uint64) bool {
+// hasEntriesAfter reports whether the given entry is in the log or ends the snapshot, and further entries
+// follow it. Those entries may have been acknowledged to the leader.
+func (s *logStore) hasEntriesAfter(index, term uint64) bool {
 	if s.last.Load() <= index {
 		return false
 	}
 
-	if covered, t := s.snapshot(); covered == index {
+	if snapIndex, t := s.snapshot(); snapIndex == index {
 		return t == term
 	}
 

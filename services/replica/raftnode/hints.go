@@ -12,128 +12,126 @@ import (
 	"nekoq/internal/sleep"
 )
 
-// hints tell followers at once that an entry has been committed, when no further entry
-// would tell them: raft tells them with its next message, which
-// on a quiet cluster is one commit timeout later, and until then watches on
-// followers are silent and linearizable reads wait.
+// hints notifies followers of a commit when no further entry will do so. hashicorp/raft sends the commit
+// index only with its next replication message, which in an idle cluster comes one commit timeout later.
+// Until then, watches and linearizable reads on followers would wait.
 //
-// A hint is a message of Raft without entries: it names the committed entry as the
-// one before, so a follower that does not have it refuses, and one that has it also
-// has everything before. The leader of that term could have sent it at that time,
-// so nothing new has to be proved.
+// A hint is an AppendEntries request without entries that names the committed entry as the previous one.
+// A follower that lacks the entry rejects it, and a follower that has it also has all earlier entries.
+// The Raft protocol allows the leader to send such a request, so its safety proof still applies.
 //
-// A hint costs nearly as much as an entry. So while entries follow each other closely, it is held
-// back for hintHold in case the next one makes it needless, unless a follower waits for it.
+// A hint costs nearly as much as an entry. While entries follow each other closely, a hint is held for
+// hintHold in case the next entry makes it unnecessary, unless a follower is waiting for it.
 type hints struct {
-	send    func(to raft.Server, h hint) (taken bool)
+	send    func(to raft.Server, h hint) (done bool)
 	servers func() []raft.Server
-	leads   func(term uint64) bool // whether this node does
+	leads   func(term uint64) bool // reports whether this node is the leader of term
 	self    raft.ServerID
-	life    context.Context
+	ctx     context.Context
 	run     func(func())
 
-	mu     sync.Mutex
-	latest hint
-	busy   map[raft.ServerID]bool
+	mu      sync.Mutex
+	latest  hint
+	sending map[raft.ServerID]bool
 
-	committed time.Time   // when announceCommit was last called
-	streaming bool        // the newest entry was proposed within hintHold of that
-	held      hint        // zero for none
-	timer     *time.Timer // releases held
-	awaited   uint64      // the highest index that a follower has waited for
+	lastCommitTime time.Time   // when announceCommit was last called
+	streaming      bool        // the newest entry was proposed within hintHold of a commit
+	held           hint        // the delayed hint; zero if there is none
+	timer          *time.Timer // releases held
+	awaited        uint64      // the highest index that a follower has waited for
 }
 
-// hint is a committed entry.
+// hint identifies a committed entry.
 type hint struct{ index, term uint64 }
 
-// A follower outside the majority may get the entry a moment later, so it is told
-// again, after pauses that double. One that lags keeps the long pause over newer
-// hints: each that it refuses is work and a line in its log, and raft repeats what it
-// needs to know anyway.
+// A follower outside the majority may receive the entry a moment later, so a rejected hint is retried
+// with exponential backoff. Newer hints do not reset the backoff of a lagging follower: each rejection
+// costs it work and a log line, and raft sends it the commit index anyway.
 const (
-	hintPause    = 500 * time.Microsecond
-	maxHintPause = time.Second
+	minHintBackoff = 500 * time.Microsecond
+	maxHintBackoff = time.Second
 )
 
 const hintHold = 2 * time.Millisecond
 
-func newHints(life context.Context, run func(func()), self string) *hints {
-	h := &hints{life: life, run: run, self: raft.ServerID(self), busy: map[raft.ServerID]bool{}}
+func newHints(ctx context.Context, run func(func()), self string) *hints {
+	h := &hints{ctx: ctx, run: run, self: raft.ServerID(self), sending: map[raft.ServerID]bool{}}
 	h.timer = time.AfterFunc(hintHold, func() { h.release(0) })
 	h.timer.Stop()
 	return h
 }
 
-// noteProposal drops the hint that is held: the new entry carries the commit index.
+// noteProposal drops the held hint, because the new entry carries the commit index.
 func (h *hints) noteProposal() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.streaming = time.Since(h.committed) < hintHold
+	h.streaming = time.Since(h.lastCommitTime) < hintHold
 	h.held = hint{}
 	h.timer.Stop()
 }
 
-// stop is called after life has ended. No goroutine is started once it has returned.
+// stop must be called after h.ctx is canceled. No goroutine is started once it has returned.
 func (h *hints) stop() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.timer.Stop()
 }
 
-// release sends the hint that is held, and keeps hints from being held until one covers the index
-// that a follower waits for.
+// release sends the held hint, if any. awaited is an index that a follower is waiting for, or 0. No hint
+// is held again until that index has been announced.
 func (h *hints) release(awaited uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.awaited = max(h.awaited, awaited)
 	if h.held != (hint{}) {
 		h.timer.Stop()
-		h.sendToAll(h.held)
+		h.broadcastLocked(h.held)
 	}
 }
 
-// announceCommit tells all followers of an entry that this node has committed as leader. It
-// does not wait for them.
+// announceCommit notifies all followers of an entry that this node has committed as leader. It does not
+// wait for them.
 func (h *hints) announceCommit(index, term uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 
-	h.committed = time.Now()
+	h.lastCommitTime = time.Now()
 	if h.streaming && h.awaited <= h.latest.index {
 		h.held = hint{index, term}
 		h.timer.Reset(hintHold)
 		return
 	}
-	h.sendToAll(hint{index, term})
+	h.broadcastLocked(hint{index, term})
 }
 
-// sendToAll is called with the lock held.
-func (h *hints) sendToAll(next hint) {
+// broadcastLocked makes next the latest hint and starts a sending goroutine for each follower that has
+// none. The caller holds h.mu.
+func (h *hints) broadcastLocked(next hint) {
 	h.latest, h.held = next, hint{}
-	if h.life.Err() != nil {
+	if h.ctx.Err() != nil {
 		return
 	}
 
 	for _, s := range h.servers() {
-		if s.ID == h.self || h.busy[s.ID] {
+		if s.ID == h.self || h.sending[s.ID] {
 			continue
 		}
-		h.busy[s.ID] = true
-		h.run(func() { h.sendUntilTaken(s) })
+		h.sending[s.ID] = true
+		h.run(func() { h.sendUntilAccepted(s) })
 	}
 }
 
-// sendUntilTaken sends the newest hint until there is no newer one. It ends with the
-// leadership: a follower that heard of a former leader again would refuse its vote to
-// others. It also ends when the follower leaves the configuration.
-func (h *hints) sendUntilTaken(to raft.Server) {
+// sendUntilAccepted sends hints to one follower until the latest needs no retry, or the follower leaves
+// the configuration. It also stops when leadership is lost, because a follower that kept hearing from a
+// former leader would deny its vote to candidates.
+func (h *hints) sendUntilAccepted(to raft.Server) {
 	var last hint
-	retry := backoff.Backoff{Min: hintPause, Max: maxHintPause}
+	retry := backoff.Backoff{Min: minHintBackoff, Max: maxHintBackoff}
 	for {
 		h.mu.Lock()
 		next := h.latest
-		if next == last || h.life.Err() != nil || !h.leads(next.term) || !h.isServer(to) {
-			delete(h.busy, to.ID)
+		if next == last || h.ctx.Err() != nil || !h.leads(next.term) || !h.isServer(to) {
+			delete(h.sending, to.ID)
 			h.mu.Unlock()
 			return
 		}
@@ -145,7 +143,7 @@ func (h *hints) sendUntilTaken(to raft.Server) {
 			continue
 		}
 
-		sleep.For(h.life, retry.Next())
+		sleep.For(h.ctx, retry.Next())
 	}
 }
 
@@ -153,25 +151,25 @@ func (h *hints) isServer(s raft.Server) bool {
 	return slices.ContainsFunc(h.servers(), func(o raft.Server) bool { return o.ID == s.ID && o.Address == s.Address })
 }
 
-// sender is how the leader of a term presents itself, taken from raft's own messages.
-type sender struct {
+// leaderHeader is the RPC header that raft uses as the leader of a term. Hints reuse it.
+type leaderHeader struct {
 	term   uint64
 	header raft.RPCHeader
 }
 
-// rememberHeader notes the sender of a message of raft.
+// rememberHeader saves the header of one of raft's requests in each term.
 func (t *transport) rememberHeader(req *raft.AppendEntriesRequest) {
-	if s := t.sender.Load(); s == nil || s.term != req.Term {
-		t.sender.Store(&sender{term: req.Term, header: req.RPCHeader})
+	if s := t.leaderHeader.Load(); s == nil || s.term != req.Term {
+		t.leaderHeader.Store(&leaderHeader{term: req.Term, header: req.RPCHeader})
 	}
 }
 
-// sendHint sends h to one follower. It tells whether that is done: the follower has taken it,
-// or is away, or another term has begun.
+// sendHint sends h to one follower. It returns true if no retry is needed: the follower accepted the hint
+// or is unreachable, or a new term has begun.
 func (t *transport) sendHint(to raft.Server, h hint) bool {
-	s := t.sender.Load()
+	s := t.leaderHeader.Load()
 	if s == nil || s.term != h.term {
-		return true // another term has begun: nothing more to say
+		return true // a new term has begun
 	}
 
 	req := raft.AppendEntriesRequest{
@@ -181,7 +179,7 @@ func (t *transport) sendHint(to raft.Server, h hint) bool {
 
 	var resp raft.AppendEntriesResponse
 	if err := t.NetworkTransport.AppendEntries(to.ID, to.Address, &req, &resp); err != nil {
-		return true // it is away; raft looks after it
+		return true // unreachable; raft will catch it up
 	}
 	return resp.Success || resp.Term > h.term
 }

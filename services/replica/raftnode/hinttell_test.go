@@ -47,7 +47,7 @@ func TestFollowersThatRefuseHintsAreToldSeldom(t *testing.T) {
 				require.Less(t, sent.Load(), int64(20))
 				require.Equal(t, int64(1), running.Load())
 				end(&leads, &members)
-				time.Sleep(2 * maxHintPause)
+				time.Sleep(2 * maxHintBackoff)
 				synctest.Wait()
 				require.Zero(t, running.Load(), "it goes on telling")
 				require.Less(t, sent.Load(), int64(22))

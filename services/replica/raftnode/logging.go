@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// hclogger writes what raft and raft-wal log to slog.
+// hclogger adapts slog to the logger interface of hashicorp/raft and raft-wal.
 type hclogger struct {
 	log  *slog.Logger
 	name string
@@ -31,12 +31,13 @@ func slogLevel(l hclog.Level) slog.Level {
 	}
 }
 
-// earlyHint is what raft says of a message that names an entry which the follower does not have
-// yet. A hint is often such a message (hints.go), so under load it would fill the log. When a
-// follower really lags, the leader says so.
-const earlyHint = "failed to get previous log"
+// missingPrevLogMessage is raft's warning about a request whose previous entry the follower does not have
+// yet. Hints (hints.go) often cause it, so it is demoted to avoid flooding the log under load. If a
+// follower really lags, the leader logs that.
+const missingPrevLogMessage = "failed to get previous log"
 
-// isFirstCatchUp reports whether raft has found a follower's log empty, as that of every new node is.
+// isFirstCatchUp reports whether the log message is about a follower with an empty log, which is normal
+// for a new node.
 func isFirstCatchUp(msg string, args []any) bool {
 	last := len(args) - 1
 	return msg == "appendEntries rejected, sending older logs" && last > 0 && args[last-1] == "next" && args[last] == uint64(1)
@@ -44,7 +45,7 @@ func isFirstCatchUp(msg string, args []any) bool {
 
 func (l *hclogger) Log(level hclog.Level, msg string, args ...any) {
 	lv := slogLevel(level)
-	if msg == earlyHint || isFirstCatchUp(msg, args) {
+	if msg == missingPrevLogMessage || isFirstCatchUp(msg, args) {
 		lv = slog.LevelDebug
 	}
 	if !l.log.Enabled(context.Background(), lv) {

@@ -11,9 +11,9 @@ import (
 func TestEarlyHintsAreNoWarning(t *testing.T) {
 	var out bytes.Buffer
 	log := &hclogger{log: slog.New(slog.NewTextHandler(&out, nil))}
-	log.Warn(earlyHint, "previous-index", 7, "last-index", 6)
+	log.Warn(missingPrevLogMessage, "previous-index", 7, "last-index", 6)
 	log.Warn("failed to contact", "server-id", "n2")
-	if got := out.String(); strings.Contains(got, earlyHint) || !strings.Contains(got, "failed to contact") {
+	if got := out.String(); strings.Contains(got, missingPrevLogMessage) || !strings.Contains(got, "failed to contact") {
 		t.Error(got)
 	}
 }

@@ -185,7 +185,7 @@ func (s *logStore) GetLog(index uint64, l *raft.Log) error {
 	}
 
 	if index > s.last.Load() {
-		return s.readGhost(index, l)
+		return s.readPlaceholder(index, l)
 	}
 
 	err := s.readLog(index, l)
@@ -219,7 +219,7 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	}
 
 	if g := s.ghost.Load(); g != 0 && logs[0].Index > g {
-		return errGhosts
+		return errTruncatedTail
 	}
 
 	for _, l := range logs {

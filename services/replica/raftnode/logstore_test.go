@@ -100,13 +100,13 @@ func TestHeartbeatsTakeTheNormalPath(t *testing.T) {
 	wg.Wait()
 
 	// While the main loop takes over a state nobody reads the consumer's channel.
-	b.answerHeartbeats(func() uint64 { return 9 })
+	b.interceptHeartbeats(func() uint64 { return 9 })
 	resp = raft.AppendEntriesResponse{}
 	require.NoError(t, a.AppendEntries("b", raft.ServerAddress(addr), req, &resp))
 	require.True(t, resp.Success)
 	req.Term = 10
 	require.ErrorContains(t, a.AppendEntries("b", raft.ServerAddress(addr), req, &resp), errInstalling.Error())
-	b.passHeartbeats()
+	b.stopInterceptingHeartbeats()
 	wg.Go(func() {
 		rpc := <-b.Consumer()
 		rpc.Respond(&raft.AppendEntriesResponse{Term: 10}, nil)

@@ -66,7 +66,7 @@ func (s *logStore) cutTail(lo, last uint64) error {
 		left = 0
 	}
 	s.last.Store(left)
-	s.noteGhosts(last)
+	s.noteTruncation(last)
 
 	s.marksMu.Lock()
 	for k := len(s.marks); k > 0 && s.marks[k-1].index >= lo; k-- {

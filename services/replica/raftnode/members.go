@@ -124,7 +124,7 @@ func (n *Node) TransferLeadership(ctx context.Context, id string) error {
 
 	var err error
 	if id == "" {
-		err = n.handOver(ctx, r)
+		err = n.transferToAnyVoter(ctx, r)
 	} else {
 		var addr string
 		for _, s := range n.Servers() {

@@ -83,7 +83,7 @@ type Node struct {
 	confirms    confirms
 	voterCache  atomic.Pointer[voterSet]
 	changes     changes
-	absences    absences
+	absences    reachability
 	progress    sync.Map // node id to the applied index that it last told
 
 	life     context.Context // ends with Shutdown
@@ -187,7 +187,7 @@ func (n *Node) Bootstrap(servers []Server) error {
 		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(s.ID), Address: raft.ServerAddress(s.Addr), Suffrage: suffrage})
 	}
 
-	n.alone = soleVoter(c, raft.ServerID(n.id))
+	n.alone = isSoleVoter(c, raft.ServerID(n.id))
 	if at, _ := n.machine.Applied(); at > 0 {
 		return n.adopt(c, at)
 	}
@@ -294,8 +294,8 @@ func (n *Node) Start() error {
 	n.helpers.Go(func() { n.disk.run(n.cfg.DiskCheckInterval, n.life.Done()) })
 	n.helpers.Go(n.watchMachine)
 
-	if trans.own != nil {
-		n.helpers.Go(func() { n.standForElection(r, trans) })
+	if trans.inbox != nil {
+		n.helpers.Go(func() { n.campaignIfSoleVoter(r, trans) })
 	}
 	return nil
 }
@@ -305,9 +305,9 @@ func (n *Node) Start() error {
 func (n *Node) connect() *transport {
 	trans := newTransport(n.peers, n.addr, n.cfg, n.hclog)
 	n.absences.isFollower = n.isFollower
-	trans.waitToRepeat, trans.absences = n.waitInTerm, &n.absences
+	trans.waitToResend, trans.reachability = n.waitToResend, &n.absences
 	if n.mayBeSoleVoter() {
-		trans.acceptOwnMessages(n.life, n.helpers.Go)
+		trans.enableLoopback(n.life, n.helpers.Go)
 	}
 
 	trans.early.send, trans.early.run = trans.NetworkTransport.AppendEntries, n.helpers.Go
@@ -330,12 +330,12 @@ func (n *Node) connect() *transport {
 	// While a state is taken over, raft's main loop answers no heartbeats.
 	n.snaps.install = func(begins bool) {
 		if r := n.raft.Load(); begins && r != nil {
-			trans.answerHeartbeats(r.CurrentTerm)
+			trans.interceptHeartbeats(r.CurrentTerm)
 		} else {
-			trans.passHeartbeats()
+			trans.stopInterceptingHeartbeats()
 		}
 	}
-	n.snaps.continuesBehind = n.logs.continuesBehind
+	n.snaps.continuesBehind = n.logs.hasEntriesAfter
 	n.snaps.commitIndex = func() uint64 {
 		if r := n.raft.Load(); r != nil {
 			return r.CommitIndex()

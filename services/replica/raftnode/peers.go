@@ -7,43 +7,43 @@ import (
 	"nekoq/services/wire"
 )
 
-// Peers is what a Node needs of the node-to-node port (services/peer).
+// Peers is the part of the cluster port (services/peer) that a Node uses.
 type Peers interface {
 	// RaftListener accepts the connections that other nodes opened with DialRaft.
 	// The node closes it when it stops.
 	RaftListener() net.Listener
 	// DialRaft opens a Raft connection to the node that serves addr.
 	DialRaft(ctx context.Context, addr string) (net.Conn, error)
-	// Call sends one peer call to a node. Errors are as those of wire.Conn.Call:
-	// unavailable when the request certainly was not sent, outcome_unknown when
-	// it may have been; an *errs.Error of the other side comes whole.
+	// Call makes one RPC to a node. Errors are as for wire.Conn.Call: unavailable if the request was
+	// certainly not sent, and outcome_unknown if it may have been. An *errs.Error from the remote handler
+	// is returned unchanged.
 	Call(ctx context.Context, nodeID string, m wire.Method, req []byte) ([]byte, error)
 }
 
-// The peer calls of this package, range 0x0f00-0x0f1f.
+// The RPC methods of this package, which owns the range 0x0f00-0x0f1f.
 const (
-	MethodForward          wire.Method = 0x0f00 // commands for the leader
-	MethodReadIndex        wire.Method = 0x0f01 // an index that a linearizable read may use
-	MethodConfirmTerm      wire.Method = 0x0f02 // the node's current term
-	MethodProgress         wire.Method = 0x0f03 // applied and durable index of the node
-	MethodForwardRest      wire.Method = 0x0f04 // the next part of an answer to MethodForward
-	MethodForwardEssential wire.Method = 0x0f05 // as MethodForward, for commands that may use the reserve of disk space
+	MethodForward          wire.Method = 0x0f00 // forwards commands to the leader
+	MethodReadIndex        wire.Method = 0x0f01 // returns the index that a linearizable read must wait for
+	MethodConfirmTerm      wire.Method = 0x0f02 // returns the node's current term and applied index
+	MethodProgress         wire.Method = 0x0f03 // returns the node's Progress
+	MethodForwardRest      wire.Method = 0x0f04 // fetches a chunk of a large response to forwarded commands
+	MethodForwardEssential wire.Method = 0x0f05 // like MethodForward, but may use the disk reserve
 )
 
 // Server is one member of the Raft configuration.
 type Server struct {
 	ID    string
-	Addr  string // of its cluster port, as other nodes dial it
+	Addr  string // advertised address of its cluster port
 	Voter bool
 }
 
-// Progress is how far a node has come, as it says itself.
+// Progress is a node's own report of its replication progress.
 type Progress struct {
 	Term     uint64
 	LastLog  uint64 // last index in its log
-	Applied  uint64 // last index that its readers see
+	Applied  uint64 // last index visible to reads
 	Durable  uint64 // last index in its state file
-	Chain    uint64 // hash over every change up to HashedAt
+	Chain    uint64 // running hash of all changes up to index HashedAt
 	HashedAt uint64
 }
 
@@ -52,7 +52,7 @@ type Status struct {
 	NodeID        string
 	State         string // follower, candidate, leader or stopped
 	Term          uint64
-	LeaderID      string // "" for none
+	LeaderID      string // empty if no leader is known
 	LeaderAddr    string
 	CommitIndex   uint64
 	LastLog       uint64
@@ -61,8 +61,8 @@ type Status struct {
 	Durable       uint64
 	SnapshotIndex uint64
 	LogBytes      int64 // written since the last snapshot
-	LastContact   int64 // nanoseconds since the leader was heard of; -1 for never
+	LastContact   int64 // nanoseconds since the last contact with a leader; -1 if never
 	DiskFull      bool
-	Ready         bool // leader: its state is up to date and it serves
+	Ready         bool // the node is the leader and its state is up to date
 	Servers       []Server
 }

@@ -6,56 +6,53 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A follower that could not store entries, since its disk is full, refuses the
-// message. raft then looks one entry further back each time, with pauses that grow to
-// ten seconds and that have to pass when space has returned. So the same message is
-// sent again, a few times a second, until it is taken or the term is over; raft
-// waits for its answer meanwhile. Heartbeats are messages of their own and go on.
+// A follower whose disk is full rejects entries. hashicorp/raft treats that as a log mismatch: it goes
+// back one entry at a time, with a backoff that grows to ten seconds and delays recovery once space is
+// freed. Instead, the transport resends the same request a few times a second until it is accepted or the
+// term ends, while raft waits for the response. Heartbeats are separate requests and continue.
 
-const storePause = 200 * time.Millisecond
+const resendInterval = 200 * time.Millisecond
 
-// notStored tells a follower that could not write from one whose log is another: of
-// that one raft asks for no pause.
-func notStored(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) bool {
+// isStoreFailure reports whether the follower rejected req because it could not store the entries. A log
+// mismatch sets NoRetryBackoff in the response.
+func isStoreFailure(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) bool {
 	return len(req.Entries) > 0 && !resp.Success && !resp.NoRetryBackoff && resp.Term == req.Term
 }
 
-// patientStores is how often the same message is sent, five seconds long, before raft
-// may look one entry further back, once in a term: a follower that believes in entries
-// that it has cut (see ghosts.go) refuses in the same way, and takes entries only
-// together with those that are missing.
-const patientStores = 25
+// maxResendsBeforeBacktrack is the number of resends (five seconds' worth) after which raft may go back
+// one entry, once per term. A follower with placeholders in its log (see placeholders.go) rejects
+// requests just as one with a full disk does, and accepts entries only together with the missing ones.
+const maxResendsBeforeBacktrack = 25
 
-// sendUntilStored sends entries until the follower has an answer other than that it could not
-// write.
+// sendUntilStored sends req, and resends it while the follower fails to store the entries.
 func (t *transport) sendUntilStored(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	for tries := 1; ; tries++ {
+	for attempts := 1; ; attempts++ {
 		err := t.NetworkTransport.AppendEntries(id, target, req, resp)
-		if err != nil || !notStored(req, resp) || t.waitToRepeat == nil {
+		if err != nil || !isStoreFailure(req, resp) || t.waitToResend == nil {
 			return err
 		}
 
-		if tries > patientStores && t.mayLookBack(id, req.Term) {
+		if attempts > maxResendsBeforeBacktrack && t.allowBacktrack(id, req.Term) {
 			resp.NoRetryBackoff = true
 			return nil
 		}
 
-		if !t.waitToRepeat(req.Term) {
+		if !t.waitToResend(req.Term) {
 			return nil
 		}
 		*resp = raft.AppendEntriesResponse{}
 	}
 }
 
-// mayLookBack tells whether raft may look one entry further back, which it may once in a term.
-func (t *transport) mayLookBack(id raft.ServerID, term uint64) bool {
-	last, _ := t.backs.Swap(id, term)
+// allowBacktrack reports whether raft may go back one entry for the follower. It returns true once per term.
+func (t *transport) allowBacktrack(id raft.ServerID, term uint64) bool {
+	last, _ := t.backtracked.Swap(id, term)
 	return last != term
 }
 
-// waitInTerm pauses; false when this node does not lead that term any more.
-func (n *Node) waitInTerm(term uint64) bool {
-	t := n.clock.NewTimer(storePause)
+// waitToResend sleeps for resendInterval and reports whether this node is still running and the leader of term.
+func (n *Node) waitToResend(term uint64) bool {
+	t := n.clock.NewTimer(resendInterval)
 	defer t.Stop()
 	select {
 	case <-t.C():

@@ -33,12 +33,12 @@ func TestEntriesThatCouldNotBeWrittenAreSentAgain(t *testing.T) {
 		"the term is over":    {[]raft.AppendEntriesResponse{full, full}, 1, false},
 		"another log":         {[]raft.AppendEntriesResponse{{Term: 9, LastLog: 2, NoRetryBackoff: true}}, 10, false},
 		"a newer term":        {[]raft.AppendEntriesResponse{{Term: 10}}, 10, false},
-		"not even after long": {slices.Repeat([]raft.AppendEntriesResponse{full}, patientStores+1), 1000, false},
+		"not even after long": {slices.Repeat([]raft.AppendEntriesResponse{full}, maxResendsBeforeBacktrack+1), 1000, false},
 		"stored right away":   {[]raft.AppendEntriesResponse{{Term: 9, Success: true}}, 10, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			tries := c.tries
-			a.waitToRepeat = func(term uint64) bool {
+			a.waitToResend = func(term uint64) bool {
 				require.Equal(t, uint64(9), term)
 				tries--
 				return tries >= 0

@@ -14,30 +14,30 @@ import (
 	"nekoq/services/clock"
 )
 
-// transport is raft's network transport with some changes; those beside the ones here
-// are in absent.go, alone.go (messages to oneself), early.go, ghosts.go, hints.go and resend.go.
+// transport wraps hashicorp/raft's network transport. Further changes to its behaviour are in early.go,
+// hints.go, placeholders.go, reachability.go, resend.go and solevoter.go.
 //
-// Heartbeats take the normal path: raft's fast path handles them on the
-// connection's goroutine, where one with a newer term races with the main loop
-// (hashicorp/raft issue 695) and two nodes may commit different entries. The
-// embedding keeps RequestPreVote visible, without which raft turns pre-vote off.
-// Messages are bounded by bytes, where raft counts entries only.
+// The heartbeat fast path is disabled. It handles heartbeats on the connection's goroutine, where one
+// with a newer term races with raft's main loop (hashicorp/raft issue 695), so that two nodes may commit
+// different entries.
 //
-// And replication is not pipelined: one message to a follower is under way, and the
-// next carries everything that came meanwhile. raft's pipeline can hang for the
-// rest of a term (and hang the shutdown): its sender waits for the decoder, which
-// waits for a reader that left when a follower refused an entry. Since entries are
-// batches already, no throughput is lost.
+// Replication is not pipelined: each follower has one request in flight, and the next carries the entries
+// that arrived meanwhile. raft's pipeline can hang for the rest of a term and block the shutdown, because
+// its sender waits for the decoder, which waits for a reader that exited when a follower rejected an
+// entry. Entries are batches already, so no throughput is lost.
+//
+// Requests are limited in bytes, whereas raft only counts entries. The concrete type is embedded to
+// expose RequestPreVote, without which raft disables pre-vote.
 type transport struct {
 	*raft.NetworkTransport
-	maxBytes     int64
-	maxHold      time.Duration // of a heartbeat, see holdHeartbeat
-	absences     *absences
-	early        *earlySends
-	own          chan raft.RPC // nil, or where all messages to raft go through
-	sender       atomic.Pointer[sender]
-	backs        sync.Map               // server id to the term in which raft last went back for it (see mayLookBack)
-	waitToRepeat func(term uint64) bool // waits before a message is repeated, and tells whether to; nil for never
+	maxBytes          int64
+	maxHeartbeatDelay time.Duration // see alignHeartbeat
+	reachability      *reachability
+	early             *earlySends
+	inbox             chan raft.RPC // all RPCs for raft; nil without enableLoopback
+	leaderHeader      atomic.Pointer[leaderHeader]
+	backtracked       sync.Map               // raft.ServerID → term; see allowBacktrack
+	waitToResend      func(term uint64) bool // Node.waitToResend; nil disables resending
 }
 
 var (
@@ -56,52 +56,52 @@ func newTransport(peers Peers, addr string, cfg Config, log hclog.Logger) *trans
 			Logger:                  log,
 			MsgpackUseNewTimeFormat: true,
 		}),
-		absences: &absences{isFollower: func(raft.ServerID, uint64) bool { return false }},
-		early:    newEarlySends(),
-		maxBytes: cfg.MaxAppendBytes,
-		maxHold:  cfg.LeaderLease / 7,
+		reachability:      &reachability{isFollower: func(raft.ServerID, uint64) bool { return false }},
+		early:             newEarlySends(),
+		maxBytes:          cfg.MaxAppendBytes,
+		maxHeartbeatDelay: cfg.LeaderLease / 7,
 	}
 }
 
-// SetHeartbeatHandler does nothing; see the type's comment.
+// SetHeartbeatHandler does nothing, which disables raft's heartbeat fast path.
 func (t *transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
 var errInstalling = errors.New("a snapshot from another term is being installed")
 
-// answerHeartbeats answers for raft while its main loop takes over a state, which
-// can last: a leader that needs this node's vote would step down meanwhile. The
-// loop stands still, so the term cannot change, and a heartbeat of the same term is
-// of the one leader of that term; all that the answer says is that this node lives.
-func (t *transport) answerHeartbeats(term func() uint64) {
+// interceptHeartbeats responds to heartbeats on raft's behalf while its main loop is blocked installing a
+// snapshot. That can take so long that a leader that needs this node for its quorum would step down.
+// Responding is safe: the term cannot change while the loop is blocked, a heartbeat of that term comes
+// from its only leader, and the response says only that this node is alive.
+func (t *transport) interceptHeartbeats(term func() uint64) {
 	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		req, ok := rpc.Command.(*raft.AppendEntriesRequest)
-		if at := term(); ok && req.Term == at {
-			rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, Term: at, Success: true}, nil)
+		if current := term(); ok && req.Term == current {
+			rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, Term: current, Success: true}, nil)
 			return
 		}
 		rpc.Respond(&raft.AppendEntriesResponse{}, errInstalling)
 	})
 }
 
-// passHeartbeats gives the heartbeats to raft again.
-func (t *transport) passHeartbeats() { t.NetworkTransport.SetHeartbeatHandler(nil) }
+// stopInterceptingHeartbeats routes heartbeats to raft's main loop again.
+func (t *transport) stopInterceptingHeartbeats() { t.NetworkTransport.SetHeartbeatHandler(nil) }
 
-// AppendEntries bounds the message. raft reads from the request afterwards how
-// far it came.
+// AppendEntries implements raft.Transport. It may shorten req.Entries, which works because raft derives
+// the follower's progress from req afterwards.
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if restsOnGhosts(req) {
-		return errGhosts
+	if refersToPlaceholder(req) {
+		return errTruncatedTail
 	}
 	t.limitBytes(req)
 	t.rememberHeader(req)
 
 	isHeartbeat := len(req.Entries) == 0 && req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0
 	if isHeartbeat {
-		t.holdHeartbeat()
+		t.alignHeartbeat()
 	}
 
 	var err error
-	if isHeartbeat || !t.early.answer(id, req, resp) {
+	if isHeartbeat || !t.early.takeResponse(id, req, resp) {
 		err = t.sendUntilStored(id, target, req, resp)
 	}
 	if !isHeartbeat && err == nil && resp.Success {
@@ -109,22 +109,23 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, r
 	}
 	switch {
 	case isHeartbeat && err == nil:
-		t.absences.noteHeartbeat(id)
+		t.reachability.noteHeartbeat(id)
 	case !isHeartbeat && err != nil:
-		t.absences.awaitReturn(id, req.Term)
+		t.reachability.waitUntilReachable(id, req.Term)
 	}
 	return err
 }
 
-// holdHeartbeat waits for the next beat of the clock if that is near. raft sends to each follower at
-// random times; on the beat they share one wake-up with each other and with the node's tickers.
-// For Raft this is a slower network.
-func (t *transport) holdHeartbeat() {
-	if wait := clock.UntilBeat(); wait <= t.maxHold {
+// alignHeartbeat delays a heartbeat until the next process-wide tick (clock.UntilBeat), if that is near.
+// raft sends to each follower at random times; aligned heartbeats share one wake-up with each other and
+// with the node's tickers. To raft this looks like network latency.
+func (t *transport) alignHeartbeat() {
+	if wait := clock.UntilBeat(); wait <= t.maxHeartbeatDelay {
 		<-time.After(wait)
 	}
 }
 
+// limitBytes shortens req to t.maxBytes, but keeps at least one entry.
 func (t *transport) limitBytes(req *raft.AppendEntriesRequest) {
 	var bytes int64
 	for i, e := range req.Entries {
@@ -136,14 +137,14 @@ func (t *transport) limitBytes(req *raft.AppendEntriesRequest) {
 	}
 }
 
-// raftAddr is an address by the name under which other nodes know it.
+// raftAddr is a node's advertised address as a net.Addr.
 type raftAddr string
 
 func (a raftAddr) Network() string { return "tcp" }
 func (a raftAddr) String() string  { return string(a) }
 
-// streamLayer hands raft its connections and remembers them: raft's transport
-// leaves accepted ones open when it closes.
+// streamLayer implements raft.StreamLayer over the cluster port. It tracks its connections in order to
+// close them, because raft's transport leaves accepted connections open when it closes.
 type streamLayer struct {
 	ln    net.Listener
 	peers Peers
@@ -185,9 +186,9 @@ func (s *streamLayer) track(c net.Conn) (net.Conn, error) {
 		return nil, net.ErrClosed
 	}
 
-	k := &keptConn{Conn: c, layer: s}
-	s.open[k] = struct{}{}
-	return k, nil
+	tracked := &trackedConn{Conn: c, layer: s}
+	s.open[tracked] = struct{}{}
+	return tracked, nil
 }
 
 func (s *streamLayer) Close() error {
@@ -206,12 +207,12 @@ func (s *streamLayer) Close() error {
 	return err
 }
 
-type keptConn struct {
+type trackedConn struct {
 	net.Conn
 	layer *streamLayer
 }
 
-func (c *keptConn) Close() error {
+func (c *trackedConn) Close() error {
 	c.layer.mu.Lock()
 	delete(c.layer.open, c)
 	c.layer.mu.Unlock()

@@ -13,146 +13,144 @@ import (
 	"nekoq/services/replica/internal/group"
 )
 
-// The answer to a forwarded batch can be larger than a frame: transactions answer
-// with what they read. The leader then sends its length and a number under which it
-// keeps it, and the asking node fetches it part by part from that same node:
+// outcomeChunked marks a response to a forwarded batch that is too large for one frame, which can happen
+// because transactions return what they read. The leader stores the response and sends only a header:
 //
-//	byte 3: number, length (uvarint)
+//	byte 3: response ID, length (uvarint)
 //
-// A call for a part has the number and the offset (uvarint); the answer is the part.
-const outcomeParts byte = 3
+// The follower then fetches the chunks from the same node with MethodForwardRest. Each request holds the
+// ID and an offset (uvarint), and each response is one chunk.
+const outcomeChunked byte = 3
 
 const (
-	// answerPart is what fits into a frame with room to spare (at least 16 MiB between
-	// nodes); answers up to it travel at once.
-	answerPart = 4 << 20
-	// maxAnswer bounds one answer: 1,024 results of 32 MiB would be more than the
-	// leader has memory for, so it refuses to keep them.
-	maxAnswer = 512 << 20
-	// keptAnswers bounds the memory of all answers that wait to be fetched. Beyond, the
-	// oldest are dropped, and their writes end as outcome_unknown.
-	keptAnswers = 512 << 20
-	// fetchTime is how long an answer waits to be fetched after its last part.
-	fetchTime = 10 * time.Second
+	// responseChunkBytes is the size of a chunk, and of the largest response that is sent directly. It is
+	// well below the frame limit between nodes, which is at least 16 MiB.
+	responseChunkBytes = 4 << 20
+	// maxResponseBytes limits one stored response. A batch of 1,024 results of 32 MiB each would exceed
+	// the leader's memory.
+	maxResponseBytes = 512 << 20
+	// maxStoredResponseBytes limits the total size of stored responses. Above it the oldest are evicted,
+	// and their writes fail with outcome_unknown.
+	maxStoredResponseBytes = 512 << 20
+	// fetchTimeout is how long a stored response is kept without a chunk being fetched.
+	fetchTimeout = 10 * time.Second
 )
 
-// answers are those that are being fetched from this node.
-type answers struct {
+// responseStore holds large responses until followers have fetched them.
+type responseStore struct {
 	mu    sync.Mutex
-	kept  map[uint64]*keptAnswer
-	order []uint64 // oldest first
+	byID  map[uint64]*storedResponse
+	order []uint64 // IDs, oldest first
 	bytes int
 }
 
-type keptAnswer struct {
-	data []byte
-	gone *time.Timer
+type storedResponse struct {
+	data   []byte
+	expiry *time.Timer
 }
 
-// keepForFetching keeps data and appends the announcement that is sent in its place.
-func (a *answers) keepForFetching(data, dst []byte) []byte {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.kept == nil {
-		a.kept = map[uint64]*keptAnswer{}
+// put stores data and appends to dst the header that is sent in its place.
+func (s *responseStore) put(data, dst []byte) []byte {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.byID == nil {
+		s.byID = map[uint64]*storedResponse{}
 	}
 
-	// The oldest answers go when the memory for all of them is used up.
-	for len(a.order) > 0 && a.bytes+len(data) > keptAnswers {
-		a.dropLocked(a.order[0])
+	// Evict the oldest responses until data fits.
+	for len(s.order) > 0 && s.bytes+len(data) > maxStoredResponseBytes {
+		s.dropLocked(s.order[0])
 	}
 
-	id := rand.Uint64() // not known to a node that asks after a restart
-	a.kept[id] = &keptAnswer{data: data, gone: time.AfterFunc(fetchTime, func() { a.drop(id) })}
-	a.order = append(a.order, id)
-	a.bytes += len(data)
+	id := rand.Uint64() // random, so that an ID from before a restart matches nothing
+	s.byID[id] = &storedResponse{data: data, expiry: time.AfterFunc(fetchTimeout, func() { s.drop(id) })}
+	s.order = append(s.order, id)
+	s.bytes += len(data)
 
-	dst = binary.AppendUvarint(append(dst, outcomeParts), id)
+	dst = binary.AppendUvarint(append(dst, outcomeChunked), id)
 	return binary.AppendUvarint(dst, uint64(len(data)))
 }
 
-// appendPart appends the part of an answer that begins at offset. The answer is dropped with
-// its last part.
-func (a *answers) appendPart(id, offset uint64, dst []byte) ([]byte, error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	k := a.kept[id]
-	if k == nil || offset >= uint64(len(k.data)) {
+// appendChunk appends the chunk at offset to dst. It deletes the response after its last chunk.
+func (s *responseStore) appendChunk(id, offset uint64, dst []byte) ([]byte, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	stored := s.byID[id]
+	if stored == nil || offset >= uint64(len(stored.data)) {
 		return nil, errs.New(errs.NotFound, "the rest of the response is no longer available")
 	}
 
-	rest := k.data[offset:]
-	if len(rest) <= answerPart {
-		a.dropLocked(id)
+	rest := stored.data[offset:]
+	if len(rest) <= responseChunkBytes {
+		s.dropLocked(id)
 	} else {
-		rest = rest[:answerPart]
-		k.gone.Reset(fetchTime)
+		rest = rest[:responseChunkBytes]
+		stored.expiry.Reset(fetchTimeout)
 	}
 
 	return append(dst, rest...), nil
 }
 
-func (a *answers) drop(id uint64) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.dropLocked(id)
+func (s *responseStore) drop(id uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.dropLocked(id)
 }
 
-func (a *answers) dropLocked(id uint64) {
-	k := a.kept[id]
-	if k == nil {
+func (s *responseStore) dropLocked(id uint64) {
+	stored := s.byID[id]
+	if stored == nil {
 		return
 	}
 
-	k.gone.Stop()
-	delete(a.kept, id)
-	a.bytes -= len(k.data)
-	for i, o := range a.order {
+	stored.expiry.Stop()
+	delete(s.byID, id)
+	s.bytes -= len(stored.data)
+	for i, o := range s.order {
 		if o == id {
-			a.order = append(a.order[:i], a.order[i+1:]...)
+			s.order = append(s.order[:i], s.order[i+1:]...)
 			break
 		}
 	}
 }
 
-// serveForwardRest is MethodForwardRest.
+// serveForwardRest handles MethodForwardRest.
 func (n *Node) serveForwardRest(_ context.Context, req, dst []byte) ([]byte, error) {
 	r := record.NewReader(req)
 	id, offset := r.Uint(), r.Uint()
 	if r.Failed() || r.Len() > 0 {
 		return nil, errs.New(errs.ProtocolViolation, "the request for the rest of a response cannot be decoded")
 	}
-	return n.answers.appendPart(id, offset, dst)
+	return n.responses.appendChunk(id, offset, dst)
 }
 
-// fetchWholeAnswer gives the answer of node to a batch, fetched in parts where it is too
-// large for one frame. The batch was carried out, so every error is outcome_unknown;
-// a new leader is no reason to stop, since the answer is with the old one.
-func (n *Node) fetchWholeAnswer(node string, answer []byte) ([]byte, error) {
-	if len(answer) == 0 || answer[0] != outcomeParts {
-		return answer, nil
+// fetchFullResponse returns resp, or fetches the real response from node if resp is an outcomeChunked
+// header. The batch has already been executed, so every error is outcome_unknown. A change of leader does
+// not cancel the fetch, because the old leader holds the response.
+func (n *Node) fetchFullResponse(node string, resp []byte) ([]byte, error) {
+	if len(resp) == 0 || resp[0] != outcomeChunked {
+		return resp, nil
 	}
 
-	r := record.NewReader(answer[1:])
+	r := record.NewReader(resp[1:])
 	id, size := r.Uint(), r.Uint()
-	if r.Failed() || r.Len() > 0 || size > maxAnswer {
+	if r.Failed() || r.Len() > 0 || size > maxResponseBytes {
 		return nil, group.Unknown(fmt.Errorf("the header of a response of %d bytes cannot be decoded", size))
 	}
 
-	// The rest comes part by part, from the node that keeps it.
-	ctx, cancel := context.WithTimeout(n.life, n.cfg.LeaderPatience)
+	ctx, cancel := context.WithTimeout(n.ctx, n.cfg.LeaderPatience)
 	defer cancel()
-	whole := make([]byte, 0, size)
-	for uint64(len(whole)) < size {
-		req := binary.AppendUvarint(binary.AppendUvarint(nil, id), uint64(len(whole)))
-		part, err := n.peers.Call(ctx, node, MethodForwardRest, req)
+	full := make([]byte, 0, size)
+	for uint64(len(full)) < size {
+		req := binary.AppendUvarint(binary.AppendUvarint(nil, id), uint64(len(full)))
+		chunk, err := n.peers.Call(ctx, node, MethodForwardRest, req)
 		if err != nil {
 			return nil, group.Unknown(err)
 		}
-		if len(part) == 0 || uint64(len(whole)+len(part)) > size {
-			return nil, group.Unknown(fmt.Errorf("invalid part of %d bytes in a response of %d bytes", len(part), size))
+		if len(chunk) == 0 || uint64(len(full)+len(chunk)) > size {
+			return nil, group.Unknown(fmt.Errorf("invalid part of %d bytes in a response of %d bytes", len(chunk), size))
 		}
-		whole = append(whole, part...)
+		full = append(full, chunk...)
 	}
-	return whole, nil
+	return full, nil
 }

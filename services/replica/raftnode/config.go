@@ -31,21 +31,20 @@ type Config struct {
 	ReadConfirmTimeout time.Duration `koanf:"read_confirm_timeout" doc:"Timeout for one round in which the leader confirms its leadership with a majority for linearizable reads."`
 }
 
-// The log stores.
+// The values of Config.LogStore.
 const (
 	LogStoreWAL  = "wal"
 	LogStoreBolt = "bolt"
 )
 
-// DefaultConfig is the configuration for nodes in one data centre. With pre-vote
-// both followers of a dead leader must have missed it (up to twice
-// heartbeat_timeout), and when the first to ask has the shorter log the other asks
-// up to twice election_timeout later: together under 2 s.
+// DefaultConfig returns the configuration for nodes in one data centre. Failover takes under 2 s. With
+// pre-vote, both followers of a dead leader must time out (up to twice heartbeat_timeout). If the first
+// candidate has the shorter log, the other one campaigns up to twice election_timeout later.
 //
-// raft-wal is the default log store because an append costs a third less CPU than a bbolt commit,
-// and its latency varies less. Four entries in flight measured best; eight gained nothing. An entry
-// costs each node some 20 thread switches whatever it holds, so EntryWait lets small entries fill:
-// it doubles their size at 64 clients, and the commands of one or two clients never wait.
+// raft-wal is the default log store because an append costs a third less CPU than a bbolt commit, and its
+// latency varies less. Four entries in flight measured best; eight gained nothing. An entry costs each
+// node about 20 thread switches regardless of its size, so EntryWait lets small entries fill. It doubles
+// their size at 64 clients, and never delays the commands of one or two clients.
 func DefaultConfig() Config {
 	return Config{
 		LogStore:           LogStoreWAL,
@@ -72,24 +71,23 @@ func DefaultConfig() Config {
 	}
 }
 
-// maxTime is the longest of the timeouts: Raft adds some of them up and doubles
-// them, which must not overflow.
-const maxTime = 24 * time.Hour
+// maxTimeout bounds the timeouts, so that they cannot overflow when raft adds and doubles them.
+const maxTimeout = 24 * time.Hour
 
 // Validate reports every field that is out of bounds.
 func (c Config) Validate() []error {
 	var bad errs.Limits
 	bad.Want(c.LogStore == LogStoreWAL || c.LogStore == LogStoreBolt, "log_store", c.LogStore, "wal or bolt")
-	bad.Time("heartbeat_timeout", c.HeartbeatTimeout, 20*time.Millisecond, maxTime)
-	bad.Time("election_timeout", c.ElectionTimeout, 20*time.Millisecond, maxTime)
-	bad.Time("leader_lease_timeout", c.LeaderLease, 10*time.Millisecond, maxTime)
+	bad.Time("heartbeat_timeout", c.HeartbeatTimeout, 20*time.Millisecond, maxTimeout)
+	bad.Time("election_timeout", c.ElectionTimeout, 20*time.Millisecond, maxTimeout)
+	bad.Time("leader_lease_timeout", c.LeaderLease, 10*time.Millisecond, maxTimeout)
 	bad.Want(c.ElectionTimeout >= c.HeartbeatTimeout, "election_timeout", c.ElectionTimeout, "at least heartbeat_timeout = "+c.HeartbeatTimeout.String())
 	bad.Want(c.LeaderLease <= c.HeartbeatTimeout, "leader_lease_timeout", c.LeaderLease, "at most heartbeat_timeout = "+c.HeartbeatTimeout.String())
-	bad.Time("commit_timeout", c.CommitTimeout, time.Millisecond, maxTime)
-	bad.Time("leader_patience", c.LeaderPatience, 10*time.Millisecond, maxTime)
-	bad.Time("transport_timeout", c.TransportTimeout, 100*time.Millisecond, maxTime)
-	bad.Time("disk_check_interval", c.DiskCheckInterval, 10*time.Millisecond, maxTime)
-	bad.Time("read_confirm_timeout", c.ReadConfirmTimeout, 10*time.Millisecond, maxTime)
+	bad.Time("commit_timeout", c.CommitTimeout, time.Millisecond, maxTimeout)
+	bad.Time("leader_patience", c.LeaderPatience, 10*time.Millisecond, maxTimeout)
+	bad.Time("transport_timeout", c.TransportTimeout, 100*time.Millisecond, maxTimeout)
+	bad.Time("disk_check_interval", c.DiskCheckInterval, 10*time.Millisecond, maxTimeout)
+	bad.Time("read_confirm_timeout", c.ReadConfirmTimeout, 10*time.Millisecond, maxTimeout)
 
 	bad.Number("max_append_entries", int64(c.MaxAppendEntries), 1, 1024, "")
 	bad.Number("max_append_bytes", c.MaxAppendBytes, 64<<10, 256<<20, "")

@@ -12,16 +12,17 @@ import (
 	"nekoq/services/errs"
 )
 
-// confirmation is a round in which a majority said that term is current.
+// confirmation records a round in which a majority confirmed that term is current.
 type confirmation struct {
 	term  uint64
-	began time.Time // before anybody was asked
+	began time.Time // taken before any request was sent
 }
 
-// confirmLeadership is one round on the leader. The index is taken after the batch was
-// closed and before the others are asked. It is the commit index and not what
-// the leader has applied: a follower may have applied, and shown to a reader,
-// what the leader has committed and not yet applied (Ongaro's dissertation, 6.4).
+// confirmLeadership runs one read round on the leader and returns the index that its reads must wait for.
+// The index is taken after the batch of reads was closed and before the other voters are asked.
+//
+// It is the commit index, not the applied index: a follower may already have applied and served an entry
+// that the leader has committed but not yet applied (Ongaro's dissertation, section 6.4).
 func (n *Node) confirmLeadership() (uint64, error) {
 	index, term, err := n.readIndex()
 	if err != nil {
@@ -37,22 +38,22 @@ func (n *Node) confirmLeadership() (uint64, error) {
 		need--
 	}
 	if need > 0 {
-		if err := n.askTerms(term, set.ids, need); err != nil {
+		if err := n.confirmWithQuorum(term, set.ids, need); err != nil {
 			return 0, err
 		}
 	}
 
 	if !n.leads(term) {
-		return 0, errNotTaken
+		return 0, errNotAccepted
 	}
 	n.confirmed.Store(&confirmation{term: term, began: start})
 	n.m.roundTime.Observe(time.Since(start).Seconds())
 	return index, nil
 }
 
-// confirmAlone is confirmLeadership for a node that is the only voter: without its own vote
-// nobody can take its place, so there is nobody to ask. ok is false on any other node.
-func (n *Node) confirmAlone() (index uint64, ok bool) {
+// confirmAsSoleVoter is the fast path of confirmLeadership for the only voter. No other leader can be
+// elected without its vote, so no round is needed. ok is false on any other node.
+func (n *Node) confirmAsSoleVoter() (index uint64, ok bool) {
 	index, term, err := n.readIndex()
 	if err != nil {
 		return 0, false
@@ -60,34 +61,35 @@ func (n *Node) confirmAlone() (index uint64, ok bool) {
 	return index, n.voterSet(term).sole() && n.leads(term)
 }
 
+// leads reports whether this node is currently the leader of term.
 func (n *Node) leads(term uint64) bool {
 	r := n.raft.Load()
 	return r.State() == raft.Leader && r.CurrentTerm() == term
 }
 
-// voterSet is the voters of a configuration.
+// voterSet is a cached list of the voters.
 type voterSet struct {
-	term, changes uint64 // when it held
-	ids           []string
-	self          bool // this node is one
+	term, configChanges uint64 // the term and change count for which it is valid
+	ids                 []string
+	self                bool // this node is a voter
 }
 
 func (v *voterSet) sole() bool { return v.self && len(v.ids) == 1 }
 
-// changes counts the changes of the configuration that this node was asked for.
-type changes struct {
+// configChanges counts the membership changes requested on this node.
+type configChanges struct {
 	begun, ended atomic.Uint64
 
-	mu   sync.Mutex
-	over bool // no further change begins
+	mu      sync.Mutex
+	stopped bool // no further change may begin
 }
 
-// begin counts a change and calls start, unless the node is stopping: whoever waits
-// for the node's goroutines then waits for that of the change too.
-func (c *changes) begin(start func()) bool {
+// begin counts a change and calls start, or returns false if the node is stopping. start runs under the
+// lock, so that Shutdown cannot miss the goroutine that it starts.
+func (c *configChanges) begin(start func()) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.over {
+	if c.stopped {
 		return false
 	}
 
@@ -96,39 +98,38 @@ func (c *changes) begin(start func()) bool {
 	return true
 }
 
-func (c *changes) stop() {
+func (c *configChanges) stop() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.over = true
+	c.stopped = true
 }
 
-// settled gives the number of changes, if none is under way.
-func (c *changes) settled() (uint64, bool) {
+// settled returns the number of finished changes, and whether none is in progress.
+func (c *configChanges) settled() (uint64, bool) {
 	n := c.ended.Load()
 	return n, c.begun.Load() == n
 }
 
-// voterSet gives the voters of the newest configuration while this node leads in
-// term. To ask raft costs more than the rest of a read. But while a node leads, the
-// configuration changes through changeConfiguration alone, so it is kept until that is called.
+// voterSet returns the voters of the latest configuration while this node is the leader of term. The
+// result is cached, because asking raft costs more than the rest of a read. A leader's configuration
+// changes only through changeConfiguration, which invalidates the cache.
 func (n *Node) voterSet(term uint64) *voterSet {
-	count, settled := n.changes.settled()
-	if v := n.voterCache.Load(); settled && v != nil && v.term == term && v.changes == count {
+	count, settled := n.configChanges.settled()
+	if v := n.voterCache.Load(); settled && v != nil && v.term == term && v.configChanges == count {
 		return v
 	}
 
-	v := &voterSet{term: term, changes: count}
+	v := &voterSet{term: term, configChanges: count}
 	v.ids, v.self = n.voters()
 
-	// Keep it only if no change was under way while raft was asked.
-	if again, still := n.changes.settled(); settled && still && again == count && n.leads(term) {
+	// Cache the result only if no change overlapped with reading it.
+	if countAfter, settledAfter := n.configChanges.settled(); settled && settledAfter && countAfter == count && n.leads(term) {
 		n.voterCache.Store(v)
 	}
 	return v
 }
 
-// voters lists the voters of the newest configuration, and whether this node is
-// one.
+// voters returns the voters of the latest configuration, and whether this node is among them.
 func (n *Node) voters() (ids []string, self bool) {
 	for _, s := range n.Servers() {
 		if s.Voter {
@@ -139,50 +140,50 @@ func (n *Node) voters() (ids []string, self bool) {
 	return ids, self
 }
 
-// askTerms returns nil when need other voters have said that term is current.
-func (n *Node) askTerms(term uint64, voters []string, need int) error {
-	n.confirms.mu.Lock()
-	n.confirms.round++
-	round := n.confirms.round
+// confirmWithQuorum asks the other voters for their terms, and returns nil once need of them have confirmed term.
+func (n *Node) confirmWithQuorum(term uint64, voters []string, need int) error {
+	n.confirmers.mu.Lock()
+	n.confirmers.round++
+	round := n.confirmers.round
 
 	votes := make(chan bool, len(voters))
-	asked := 0
+	outstanding := 0
 	for _, id := range voters {
 		if id == n.id {
 			continue
 		}
-		asked++
+		outstanding++
 
-		c := n.confirms.peers[id]
+		c := n.confirmers.peers[id]
 		if c == nil {
-			c = &confirmer{kick: make(chan struct{}, 1)}
-			n.confirms.peers[id] = c
-			n.helpers.Go(func() { n.runConfirm(id, c) })
+			c = &confirmer{wake: make(chan struct{}, 1)}
+			n.confirmers.peers[id] = c
+			n.helpers.Go(func() { n.runConfirmer(id, c) })
 		}
 
-		c.want = &confirmWant{round: round, term: term, votes: votes}
+		c.pending = &confirmRequest{round: round, term: term, votes: votes}
 		select {
-		case c.kick <- struct{}{}:
+		case c.wake <- struct{}{}:
 		default:
 		}
 	}
 
-	n.confirms.mu.Unlock()
-	limit := time.NewTimer(n.cfg.ReadConfirmTimeout)
-	defer limit.Stop()
+	n.confirmers.mu.Unlock()
+	timeout := time.NewTimer(n.cfg.ReadConfirmTimeout)
+	defer timeout.Stop()
 
 	for need > 0 {
-		if asked < need {
+		if outstanding < need {
 			return errs.New(errs.NoLeader, "a majority did not confirm that node %s is the leader", n.id)
 		}
 
 		select {
-		case yes := <-votes:
-			asked--
-			if yes {
+		case confirmed := <-votes:
+			outstanding--
+			if confirmed {
 				need--
 			}
-		case <-limit.C:
+		case <-timeout.C:
 			return errs.New(errs.NoLeader, "a majority did not confirm within %s that node %s is the leader", n.cfg.ReadConfirmTimeout, n.id)
 		case <-n.stopping:
 			return errStopping()
@@ -191,60 +192,58 @@ func (n *Node) askTerms(term uint64, voters []string, need int) error {
 	return nil
 }
 
-// confirms is the calls of the rounds: one at a time to each node, so that a node
-// that hangs collects no calls. A node that is late for a round takes part in
-// the newest one when it is back.
-type confirms struct {
+// confirmers holds one confirmer for each peer. A peer has at most one call in flight, so calls do not
+// pile up on a node that hangs. A slow peer skips to the newest round when its call returns.
+type confirmers struct {
 	mu    sync.Mutex
 	round uint64
 	peers map[string]*confirmer
 }
 
-// confirmer asks one node; its goroutine stays.
+// confirmer is the mailbox of the goroutine that calls one peer. The goroutine runs until the node stops.
 type confirmer struct {
-	kick chan struct{} // cap 1
-	want *confirmWant  // nil when done
+	wake    chan struct{}   // capacity 1
+	pending *confirmRequest // nil if there is none; guarded by confirmers.mu
 }
 
-type confirmWant struct {
+type confirmRequest struct {
 	round, term uint64
 	votes       chan<- bool
 }
 
-func (n *Node) runConfirm(id string, c *confirmer) {
+func (n *Node) runConfirmer(id string, c *confirmer) {
 	for {
 		select {
-		case <-c.kick:
-		case <-n.life.Done():
+		case <-c.wake:
+		case <-n.ctx.Done():
 			return
 		}
 
-		n.confirms.mu.Lock()
-		w := c.want
-		c.want = nil
-		n.confirms.mu.Unlock()
+		n.confirmers.mu.Lock()
+		req := c.pending
+		c.pending = nil
+		n.confirmers.mu.Unlock()
 
-		if w != nil {
-			w.votes <- n.askTerm(id, w.term) // buffered
+		if req != nil {
+			req.votes <- n.confirmWithPeer(id, req.term) // buffered
 		}
 	}
 }
 
-func (n *Node) askTerm(id string, term uint64) bool {
-	ctx, cancel := context.WithTimeout(n.life, n.cfg.ReadConfirmTimeout)
+func (n *Node) confirmWithPeer(id string, term uint64) bool {
+	ctx, cancel := context.WithTimeout(n.ctx, n.cfg.ReadConfirmTimeout)
 	defer cancel()
 
-	answer, err := n.peers.Call(ctx, id, MethodConfirmTerm, nil)
-	if err != nil || len(answer) != 16 {
+	resp, err := n.peers.Call(ctx, id, MethodConfirmTerm, nil)
+	if err != nil || len(resp) != 16 {
 		return false
 	}
 
-	n.progress.Store(id, binary.BigEndian.Uint64(answer[8:]))
-	return binary.BigEndian.Uint64(answer) == term
+	n.progress.Store(id, binary.BigEndian.Uint64(resp[8:]))
+	return binary.BigEndian.Uint64(resp) == term
 }
 
-// serveConfirmTerm is MethodConfirmTerm: the term that this node is in, on disk,
-// and its applied index.
+// serveConfirmTerm handles MethodConfirmTerm. It returns this node's persisted term and its applied index.
 func (n *Node) serveConfirmTerm(_ context.Context, _, dst []byte) ([]byte, error) {
 	r := n.raft.Load()
 	if r == nil {

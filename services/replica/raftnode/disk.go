@@ -82,7 +82,7 @@ func (n *Node) Storage() error {
 // Disk gives the free bytes of the data folder when they were last measured, the reserve, and
 // why this node would refuse writes for want of space.
 func (n *Node) Disk() (free, reserve int64, full error) {
-	return n.disk.last.Load(), n.disk.reserve, n.writable()
+	return n.disk.last.Load(), n.disk.reserve, n.checkWritable()
 }
 
 // followWait is how long a read, or an answer from the leader, waits for a node that

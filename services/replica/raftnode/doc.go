@@ -1,13 +1,12 @@
-// Package raftnode is the replica of Cluster mode: one member of a Raft group
-// whose state machine is services/state. It is the only importer of
-// hashicorp/raft.
+// Package raftnode implements replica.Replica for Cluster mode. A Node is one member of a Raft group
+// whose state machine is services/state. This is the only package that imports hashicorp/raft, which its
+// comments call "raft".
 //
-// It owns the log stores (raft-wal or raft-boltdb behind cluster.log_store), the
-// stable store, the virtual snapshots, group commit, forwarding to the leader,
-// linearizable reads on every node and the leader-only loops. It knows nodes by
-// id; how to reach one is the business of services/peer, which it sees as Peers.
+// The package provides the log stores (raft-wal or raft-boltdb, selected by cluster.log_store), the
+// stable store, metadata-only snapshots, group commit, forwarding to the leader, linearizable reads on
+// every node and leader-only loops. It addresses other nodes by ID through [Peers], which services/peer
+// implements. See ../DESIGN.md for an overview.
 //
-// A Node is safe for concurrent use. New opens and checks the files, Bootstrap
-// (first start only) writes the first configuration, Start runs the node,
-// Shutdown stops it. services/peer, package server and tests import it.
+// A Node is safe for concurrent use. New opens and checks the files, Bootstrap writes the initial
+// configuration (at the first start only), Start runs the node, and Shutdown stops it.
 package raftnode

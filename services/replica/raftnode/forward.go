@@ -15,27 +15,25 @@ import (
 	"nekoq/services/wire"
 )
 
-// A forwarded frame is a batch of commands as in a log entry (their times are
-// ignored). The answer has one outcome a command, in order:
+// A forwarded request is a batch of commands, encoded like a log entry; their timestamps are ignored. The
+// response has one outcome for each command, in order, and each outcome begins with a tag:
 //
-//	byte 0: index, revision (uvarint), changed (byte), length, data
-//	byte 1: an error: index (uvarint, 0 for none), code, message, number of details, each of four strings
-//	byte 2: not taken; nothing was sent
+//	0 (success): index, revision (uvarint), changed (byte), data
+//	1 (error): index (uvarint, 0 if none), code, message, number of details, four strings per detail
+//	2 (not accepted): no fields; the command did not reach the log
 //
-// An answer that is too large for a frame is announced in its place; see answers.
-//
-// Strings and data have a uvarint length.
+// Strings and data are prefixed with a uvarint length. See outcomeChunked for responses that exceed one frame.
 const (
 	outcomeOK byte = iota
 	outcomeError
-	outcomeNotTaken
+	outcomeNotAccepted
 )
 
-// forwardSlots is how many frames of commands are on their way to the leader at
-// the same time; while all are, the next ones fill up.
-const forwardSlots = 4
+// maxForwardsInFlight limits the concurrent batches to the leader. At the limit, commands accumulate for
+// the next batch.
+const maxForwardsInFlight = 4
 
-// runForward sends what waits to the leader, many commands in one call.
+// runForward sends queued commands to the leader in batches until the queue is closed.
 func (n *Node) runForward() {
 	var (
 		taker group.Taker
@@ -51,16 +49,16 @@ func (n *Node) runForward() {
 
 		n.m.forwarded.Add(float64(len(batch)))
 
-		leader, answer, err := n.callLeader(MethodForward, frame)
+		leader, resp, err := n.callLeader(MethodForward, frame)
 		switch {
 		case err == nil:
-			if answer, err = n.fetchWholeAnswer(leader, answer); err == nil {
-				err = finishAll(batch, answer, n.awaitAnswered)
+			if resp, err = n.fetchFullResponse(leader, resp); err == nil {
+				err = finishAll(batch, resp, n.awaitLocalApply)
 			}
 		case len(batch) == 1 && len(frame) > command.MaxBatchBytes && errs.Has(err, errs.TooLarge):
-			// A command too large for a call; answers are small.
+			// The command itself exceeds the frame limit, since large responses are chunked. Keep the error.
 		default:
-			err = callError(err)
+			err = classifyCallError(err)
 		}
 
 		if err != nil {
@@ -71,65 +69,65 @@ func (n *Node) runForward() {
 	}
 }
 
-// awaitAnswered waits until this node has applied the entry of an answer that the leader
-// gave. Who gets the answer from this node then finds what it tells in every later read
-// here, a stale one too. The entry is committed, so only the way to this node can fail;
-// that ends as outcome_unknown, and a caller with a session is sent on by itself.
-func (n *Node) awaitAnswered(index uint64) error {
-	if err := n.waitForState(n.life, index); err != nil {
+// awaitLocalApply waits until this node has applied the entry that produced the leader's response, so
+// that the client can read its write here, even with a stale read. The entry is committed, so only its
+// replication to this node can fail. That yields outcome_unknown, and a command with a session is then
+// retried automatically.
+func (n *Node) awaitLocalApply(index uint64) error {
+	if err := n.waitForState(n.ctx, index); err != nil {
 		return group.Unknown(fmt.Errorf("node %s has not applied entry %d, on which the leader's response is based: %w", n.id, index, err))
 	}
 	return nil
 }
 
-// callLeader calls the leader as this node knows it. The call ends when another
-// node becomes leader: the old one may be frozen.
-func (n *Node) callLeader(m wire.Method, req []byte) (id string, answer []byte, err error) {
+// callLeader calls the node that this node believes to be the leader. The call is canceled when a new
+// leader is known, because the old one may be frozen.
+func (n *Node) callLeader(m wire.Method, req []byte) (id string, resp []byte, err error) {
 	id, epoch := n.leader.epoch()
 	if id == "" || id == n.id {
-		return "", nil, errNotTaken
+		return "", nil, errNotAccepted
 	}
 
 	ctx, cancel := context.WithTimeout(epoch, n.cfg.LeaderPatience)
 	defer cancel()
-	answer, err = n.peers.Call(ctx, id, m, req)
-	return id, answer, err
+	resp, err = n.peers.Call(ctx, id, m, req)
+	return id, resp, err
 }
 
-// callError sorts the failures of a call into those that sent nothing and those
-// that may have.
-func callError(err error) error {
+// classifyCallError returns errNotAccepted if the failed call certainly proposed nothing, and
+// outcome_unknown otherwise.
+func classifyCallError(err error) error {
 	switch errs.CodeOf(err) {
 	case errs.Unavailable, errs.NoLeader, errs.ShuttingDown, errs.TooManyRequests, errs.Unimplemented, errs.NotFound:
-		return errNotTaken
+		return errNotAccepted
 	}
-	if errors.Is(err, errNotTaken) {
-		return errNotTaken
+	if errors.Is(err, errNotAccepted) {
+		return errNotAccepted
 	}
 	return group.Unknown(err)
 }
 
-// forwardEssential sends a command alone, past the leader's reserve of disk space. Its
-// answer does not wait until this node, which may have no space itself, has applied it.
+// forwardEssential forwards a single command that may use the leader's disk reserve. It does not wait for
+// this node to apply the command, because this node's disk may be full too.
 func (n *Node) forwardEssential(ctx context.Context, cmd *command.Command) (replica.Result, error) {
 	id, epoch := n.leader.epoch()
 	if id == "" || id == n.id {
-		return replica.Result{}, errNotTaken
+		return replica.Result{}, errNotAccepted
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.LeaderPatience)
 	defer cancel()
 	defer context.AfterFunc(epoch, cancel)() // as in callLeader
 
-	answer, err := n.peers.Call(ctx, id, MethodForwardEssential, command.AppendBatch(nil, []command.Command{*cmd}))
+	resp, err := n.peers.Call(ctx, id, MethodForwardEssential, command.AppendBatch(nil, []command.Command{*cmd}))
 	if err != nil {
-		return replica.Result{}, callError(err)
+		return replica.Result{}, classifyCallError(err)
 	}
-	if answer, err = n.fetchWholeAnswer(id, answer); err != nil {
+	if resp, err = n.fetchFullResponse(id, resp); err != nil {
 		return replica.Result{}, err
 	}
 
-	r := outcomeReader{record.NewReader(answer)}
+	r := outcomeReader{record.NewReader(resp)}
 	res, err := r.next()
 	if r.Failed() || r.Len() > 0 {
 		return replica.Result{}, group.Unknown(errors.New("the leader's response to an essential command cannot be decoded"))
@@ -137,19 +135,20 @@ func (n *Node) forwardEssential(ctx context.Context, cmd *command.Command) (repl
 	return res, err
 }
 
-// serveForward is MethodForward on the leader. It never forwards further.
+// serveForward handles MethodForward on the leader. It never forwards commands again.
 func (n *Node) serveForward(ctx context.Context, req, dst []byte) ([]byte, error) {
-	return n.serveCommands(ctx, req, dst, n.writable)
+	return n.serveCommands(ctx, req, dst, n.checkWritable)
 }
 
-// serveForwardEssential is MethodForwardEssential on the leader.
+// serveForwardEssential handles MethodForwardEssential on the leader.
 func (n *Node) serveForwardEssential(ctx context.Context, req, dst []byte) ([]byte, error) {
 	return n.serveCommands(ctx, req, dst, n.machine.Storage)
 }
 
-// serveCommands carries a forwarded batch out; full says why nothing may be written.
-func (n *Node) serveCommands(ctx context.Context, req, dst []byte, full func() error) ([]byte, error) {
-	if err := n.usable(); err != nil {
+// serveCommands proposes a forwarded batch and appends the outcomes to dst. If checkSpace returns an
+// error, every command fails with it.
+func (n *Node) serveCommands(ctx context.Context, req, dst []byte, checkSpace func() error) ([]byte, error) {
+	if err := n.checkRunning(); err != nil {
 		return nil, err
 	}
 
@@ -165,26 +164,26 @@ func (n *Node) serveCommands(ctx context.Context, req, dst []byte, full func() e
 	if n.leader.current() != n.id {
 		return nil, errs.New(errs.NoLeader, "node %s is not the leader", n.id)
 	}
-	if err := full(); err != nil {
+	if err := checkSpace(); err != nil {
 		for range cmds {
 			dst = appendOutcome(dst, replica.Result{}, err)
 		}
 		return dst, nil
 	}
 
-	before := len(dst)
+	start := len(dst)
 	n.proposeForwarded(ctx, cmds, func(res replica.Result, err error) {
 		dst = appendOutcome(dst, res, err)
 	})
-	n.fsm.hints.release(0) // the follower responds once it has applied them
+	n.fsm.hints.release(0) // the follower must learn of the commit before it can respond
 
-	// What is too large for a frame stays here to be fetched.
-	if size := len(dst) - before; size <= answerPart {
+	// Store a large response for the follower to fetch in chunks.
+	if size := len(dst) - start; size <= responseChunkBytes {
 		return dst, nil
-	} else if size > maxAnswer {
+	} else if size > maxResponseBytes {
 		return nil, group.Unknown(fmt.Errorf("the responses are too large: %d bytes in total", size))
 	}
-	return n.answers.keepForFetching(bytes.Clone(dst[before:]), dst[:before]), nil
+	return n.responses.put(bytes.Clone(dst[start:]), dst[:start]), nil
 }
 
 func appendOutcome(dst []byte, res replica.Result, err error) []byte {
@@ -198,8 +197,8 @@ func appendOutcome(dst []byte, res replica.Result, err error) []byte {
 			changed = 1
 		}
 		return appendBytes(append(dst, changed), res.Data)
-	case errors.Is(err, errNotTaken):
-		return append(dst, outcomeNotTaken)
+	case errors.Is(err, errNotAccepted):
+		return append(dst, outcomeNotAccepted)
 	}
 
 	e := errs.From(err)
@@ -220,17 +219,17 @@ func appendBytes[T ~string | ~[]byte](dst []byte, s T) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(s))), s...)
 }
 
-// finishAll answers the batch from the leader's answer, once await has returned for the
-// last entry of it. A refusal is final whether await fails or not. On an error nothing
-// has been answered.
-func finishAll(batch []*group.Proposal, answer []byte, await func(index uint64) error) error {
+// finishAll decodes the leader's response, calls await with the highest index in it, and finishes each
+// proposal. An error from await replaces successful outcomes only; rejections are final. If finishAll
+// returns an error, it has finished no proposal.
+func finishAll(batch []*group.Proposal, resp []byte, await func(index uint64) error) error {
 	type outcome struct {
 		res replica.Result
 		err error
 	}
 
 	outs := make([]outcome, len(batch))
-	r := outcomeReader{record.NewReader(answer)}
+	r := outcomeReader{record.NewReader(resp)}
 	last := uint64(0)
 	for i := range outs {
 		outs[i].res, outs[i].err = r.next()
@@ -240,17 +239,18 @@ func finishAll(batch []*group.Proposal, answer []byte, await func(index uint64) 
 		return group.Unknown(fmt.Errorf("the leader's response to %d commands cannot be decoded", len(batch)))
 	}
 
-	late := await(last)
+	awaitErr := await(last)
 
 	for i, p := range batch {
-		if late != nil && outs[i].err == nil {
-			outs[i] = outcome{err: late}
+		if awaitErr != nil && outs[i].err == nil {
+			outs[i] = outcome{err: awaitErr}
 		}
 		p.Finish(outs[i].res, outs[i].err)
 	}
 	return nil
 }
 
+// outcomeReader decodes the outcomes that appendOutcome wrote.
 type outcomeReader struct{ record.Reader }
 
 func (r *outcomeReader) next() (replica.Result, error) {
@@ -261,8 +261,8 @@ func (r *outcomeReader) next() (replica.Result, error) {
 			res.Data = bytes.Clone(data)
 		}
 		return res, nil
-	case outcomeNotTaken:
-		return replica.Result{}, errNotTaken
+	case outcomeNotAccepted:
+		return replica.Result{}, errNotAccepted
 	case outcomeError:
 		res := replica.Result{Index: r.Uint()}
 		e := &errs.Error{Code: errs.Code(r.Bytes()), Message: string(r.Bytes())}

@@ -18,7 +18,7 @@ func TestOutcomesTravelWhole(t *testing.T) {
 	var b []byte
 	b = appendOutcome(b, res, nil)
 	b = appendOutcome(b, replica.Result{Index: 9}, refused)
-	b = appendOutcome(b, replica.Result{}, errNotTaken)
+	b = appendOutcome(b, replica.Result{}, errNotAccepted)
 	b = appendOutcome(b, replica.Result{}, errors.New("plain"))
 	r := outcomeReader{record.NewReader(b)}
 	got, err := r.next()
@@ -28,7 +28,7 @@ func TestOutcomesTravelWhole(t *testing.T) {
 	require.Equal(t, refused, errs.From(err))
 	require.Equal(t, replica.Result{Index: 9}, got)
 	_, err = r.next()
-	require.ErrorIs(t, err, errNotTaken)
+	require.ErrorIs(t, err, errNotAccepted)
 	_, err = r.next()
 	require.Equal(t, errs.Internal, errs.CodeOf(err))
 	require.Zero(t, r.Len())
@@ -40,8 +40,8 @@ func TestCallErrorsSayWhetherSomethingWasSent(t *testing.T) {
 		errs.Unavailable: false, errs.NoLeader: false, errs.ShuttingDown: false, errs.TooManyRequests: false,
 		errs.OutcomeUnknown: true, errs.Canceled: true, errs.DeadlineExceeded: true, errs.Internal: true,
 	} {
-		err := callError(errs.New(code, "x"))
-		require.Equal(t, !taken, errors.Is(err, errNotTaken), code)
+		err := classifyCallError(errs.New(code, "x"))
+		require.Equal(t, !taken, errors.Is(err, errNotAccepted), code)
 		if taken {
 			require.Equal(t, errs.OutcomeUnknown, errs.CodeOf(err))
 		}
@@ -59,8 +59,8 @@ func TestErrorsAfterAnUnknownOutcome(t *testing.T) {
 		again, nowSent bool
 		code           errs.Code
 	}{
-		{errNotTaken, false, false, true, false, ""},
-		{errNotTaken, true, true, true, true, ""},
+		{errNotAccepted, false, false, true, false, ""},
+		{errNotAccepted, true, true, true, true, ""},
 		{group.Unknown(nil), false, false, false, true, errs.OutcomeUnknown},
 		{group.Unknown(nil), false, true, true, true, ""},
 		{errs.New(errs.TooManyRequests, "full"), false, true, false, false, errs.TooManyRequests},
@@ -71,7 +71,7 @@ func TestErrorsAfterAnUnknownOutcome(t *testing.T) {
 		{refused, true, true, false, true, errs.RevisionMismatch},
 	} {
 		sent := c.sent
-		again, err := afterAttempt(c.err, &sent, c.session)
+		again, err := shouldRetryWrite(c.err, &sent, c.session)
 		require.Equal(t, c.again, again, "%v, sent %v", c.err, c.sent)
 		require.Equal(t, c.nowSent, sent, "%v, sent %v", c.err, c.sent)
 		if !again {
@@ -96,42 +96,42 @@ func FuzzOutcomes(f *testing.F) {
 // An answer is fetched part by part, once, and is forgotten then; an asking node that
 // never comes does not hold more memory than is allowed.
 func TestAnswersAreKeptUntilFetched(t *testing.T) {
-	var a answers
-	data := make([]byte, 2*answerPart+1)
+	var a responseStore
+	data := make([]byte, 2*responseChunkBytes+1)
 	for i := range data {
 		data[i] = byte(i * 7)
 	}
 	announced := func(b []byte) (id, size uint64) {
-		require.Equal(t, outcomeParts, b[0])
+		require.Equal(t, outcomeChunked, b[0])
 		r := outcomeReader{record.NewReader(b[1:])}
 		id, size = r.Uint(), r.Uint()
 		require.False(t, r.Failed())
 		require.Zero(t, r.Len())
 		return id, size
 	}
-	id, size := announced(a.keepForFetching(data, nil))
+	id, size := announced(a.put(data, nil))
 	require.Equal(t, uint64(len(data)), size)
 	var got []byte
 	for uint64(len(got)) < size {
-		part, err := a.appendPart(id, uint64(len(got)), nil)
+		part, err := a.appendChunk(id, uint64(len(got)), nil)
 		require.NoError(t, err)
-		require.LessOrEqual(t, len(part), answerPart)
+		require.LessOrEqual(t, len(part), responseChunkBytes)
 		got = append(got, part...)
 	}
 	require.Equal(t, data, got)
-	_, err := a.appendPart(id, 0, nil)
+	_, err := a.appendChunk(id, 0, nil)
 	require.Equal(t, errs.NotFound, errs.CodeOf(err))
 	require.Zero(t, a.bytes)
 
-	first, _ := announced(a.keepForFetching(data, nil))
-	_, err = a.appendPart(first, size, nil)
+	first, _ := announced(a.put(data, nil))
+	_, err = a.appendChunk(first, size, nil)
 	require.Error(t, err, "behind the end")
-	a.bytes += keptAnswers - len(data) // as if others were kept
-	second, _ := announced(a.keepForFetching(data, nil))
-	_, err = a.appendPart(first, 0, nil)
+	a.bytes += maxStoredResponseBytes - len(data) // as if others were kept
+	second, _ := announced(a.put(data, nil))
+	_, err = a.appendChunk(first, 0, nil)
 	require.Equal(t, errs.NotFound, errs.CodeOf(err), "the oldest went")
 	a.drop(second)
 	a.drop(second)
-	require.Empty(t, a.kept)
+	require.Empty(t, a.byID)
 	require.Empty(t, a.order)
 }

@@ -16,26 +16,26 @@ import (
 	"nekoq/services/state"
 )
 
-// fsm hands committed entries to the state machine. It decodes nothing. Results
-// of entries that this node proposed go from here straight to their callers,
-// which spares them two goroutine switches.
+// fsm passes committed entries to the state machine without decoding them. It delivers the results of
+// entries proposed by this node directly to the waiting callers, which saves two goroutine switches.
 type fsm struct {
 	machine *state.Machine
 	snaps   *snapshots
 	m       *metrics
 	fail    func(error)
 	hints   *hints
-	halted  atomic.Bool // nothing is applied or answered any more
+	halted  atomic.Bool // no further entries are applied
 	replay  replayMarker
 
 	mu       sync.Mutex
-	inflight map[*byte]*flight // by the first byte of the entry
+	inflight map[*byte]*inflightEntry // keyed by the address of the entry's first byte
 }
 
-// flight is an entry on its way through the log.
-type flight struct {
+// inflightEntry is an entry that this node has proposed but not yet applied. The goroutine that sets
+// finished must finish its proposals.
+type inflightEntry struct {
 	batch    []*group.Proposal
-	answered atomic.Bool
+	finished atomic.Bool
 }
 
 var (
@@ -45,9 +45,9 @@ var (
 
 var errHalted = errors.New("the state machine has halted")
 
-func (f *fsm) track(entry []byte, fl *flight) {
+func (f *fsm) track(entry []byte, pending *inflightEntry) {
 	f.mu.Lock()
-	f.inflight[&entry[0]] = fl
+	f.inflight[&entry[0]] = pending
 	f.mu.Unlock()
 }
 
@@ -57,22 +57,22 @@ func (f *fsm) untrack(entry []byte) {
 	f.mu.Unlock()
 }
 
-// abandon answers what is on its way after raft has stopped.
-func (f *fsm) abandon() {
+// failInflight fails all in-flight proposals with outcome_unknown. It is called after raft has stopped.
+func (f *fsm) failInflight() {
 	f.halted.Store(true)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, fl := range f.inflight {
-		if fl.answered.Swap(true) {
+	for _, pending := range f.inflight {
+		if pending.finished.Swap(true) {
 			continue
 		}
-		for _, p := range fl.batch {
+		for _, p := range pending.batch {
 			p.Finish(replica.Result{}, group.Unknown(raft.ErrRaftShutdown))
 		}
 	}
 }
 
-// ApplyBatch is raft.BatchingFSM.
+// ApplyBatch implements raft.BatchingFSM.
 func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	out := make([]any, len(logs))
 	for i, l := range logs {
@@ -97,41 +97,42 @@ func (f *fsm) Apply(l *raft.Log) any {
 			f.fail(err)
 			return WithSkipAdvice(err)
 		}
-		f.answerProposers(l, results)
+		f.finishProposals(l, results)
 	case raft.LogConfiguration:
-		f.keepConfiguration(l.Index, l.Data)
+		f.saveConfiguration(l.Index, l.Data)
 		f.machine.Advance(l.Index, l.Term)
 	}
 	return nil
 }
 
-func (f *fsm) keepConfiguration(index uint64, encoded []byte) {
-	if have, _ := f.machine.Configuration(); index > have {
+func (f *fsm) saveConfiguration(index uint64, encoded []byte) {
+	if stored, _ := f.machine.Configuration(); index > stored {
 		f.machine.SetConfiguration(index, encoded)
 	}
 }
 
-func (f *fsm) answerProposers(l *raft.Log, results []state.Result) {
+// finishProposals delivers the results of an applied entry, if this node proposed it.
+func (f *fsm) finishProposals(l *raft.Log, results []state.Result) {
 	if len(l.Data) == 0 {
 		return
 	}
 
 	f.mu.Lock()
-	fl := f.inflight[&l.Data[0]]
-	delete(f.inflight, &l.Data[0]) // now: entries of one batch are untracked after all of it
+	pending := f.inflight[&l.Data[0]]
+	delete(f.inflight, &l.Data[0]) // untrack runs only after the whole ApplyBatch, too late for the check below
 	last := len(f.inflight) == 0
 	f.mu.Unlock()
 
-	// Followers learn of a commit with the next entry. If none is on its way, they get a hint.
-	if fl != nil && last && f.hints != nil {
+	// Followers learn of a commit with the next entry. If none is in flight, send them a hint.
+	if pending != nil && last && f.hints != nil {
 		f.hints.announceCommit(l.Index, l.Term)
 	}
 
-	if fl == nil || len(results) != len(fl.batch) || fl.answered.Swap(true) {
+	if pending == nil || len(results) != len(pending.batch) || pending.finished.Swap(true) {
 		return
 	}
 
-	for i, p := range fl.batch {
+	for i, p := range pending.batch {
 		if r := &results[i]; r.Err != nil {
 			p.Finish(replica.Result{Index: l.Index}, r.Err)
 		} else {
@@ -140,14 +141,14 @@ func (f *fsm) answerProposers(l *raft.Log, results []state.Result) {
 	}
 }
 
-// StoreConfiguration is raft.ConfigurationStore; with ApplyBatch raft sends
-// configurations there.
+// StoreConfiguration implements raft.ConfigurationStore. Because fsm is a BatchingFSM, raft normally
+// delivers configurations to ApplyBatch instead.
 func (f *fsm) StoreConfiguration(index uint64, c raft.Configuration) {
-	f.keepConfiguration(index, raft.EncodeConfiguration(c))
+	f.saveConfiguration(index, raft.EncodeConfiguration(c))
 }
 
-// Snapshot makes everything applied so far durable. It is quick: the node has
-// flushed just before it asked for the snapshot.
+// Snapshot makes everything applied so far durable. It is quick, because Node.snapshot flushes just
+// before it requests a snapshot.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.halted.Load() {
 		return nil, errHalted
@@ -159,21 +160,22 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	return virtualSnapshot(f.machine.Durable()), nil
 }
 
+// virtualSnapshot is a snapshot without data. Its value is the durable index of the state file.
 type virtualSnapshot uint64
 
 func (v virtualSnapshot) Persist(to raft.SnapshotSink) error {
-	k, ok := to.(*sink)
+	s, ok := to.(*sink)
 	if !ok {
 		return errs.New(errs.Internal, "snapshot sink belongs to another store: %T", to)
 	}
-	k.setStateIndex(uint64(v))
-	return k.Close()
+	s.setStateIndex(uint64(v))
+	return s.Close()
 }
 
 func (v virtualSnapshot) Release() {}
 
-// Restore takes over the state that another node sent. When this node's state
-// covers it already, there is nothing to do: both are states of the same log.
+// Restore installs a snapshot received from the leader. It keeps the local state if that has already
+// reached the snapshot's index, since both derive from the same log.
 func (f *fsm) Restore(r io.ReadCloser) error {
 	defer f.snaps.setInstalling(false)
 	f.snaps.mu.Lock()
@@ -184,7 +186,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	}
 
 	start := time.Now()
-	if at, _ := f.machine.Applied(); at < m.Index {
+	if applied, _ := f.machine.Applied(); applied < m.Index {
 		if err := f.machine.Restore(r); err != nil {
 			return err
 		}

@@ -13,44 +13,43 @@ import (
 	"nekoq/services/clock"
 )
 
-// leaderView is who leads, as this node knows it, and whether this node serves as
-// leader.
+// leaderView tracks the leader as known to this node, and whether this node is ready to serve as the leader.
 type leaderView struct {
-	mu      sync.Mutex
-	id      string
-	term    uint64
-	changed chan struct{} // closed and replaced on every change
-	ctx     context.Context
-	cancel  context.CancelFunc // ends calls to a leader that was superseded
-	life    context.Context
-	now     atomic.Pointer[string]
-	served  atomic.Uint64 // term in which this node serves; 0 for none
-	barrier atomic.Uint64 // index of that term's barrier; all before it is applied
+	mu          sync.Mutex
+	lastKnownID string
+	term        uint64
+	changed     chan struct{} // closed and replaced on every change
+	ctx         context.Context
+	cancel      context.CancelFunc // cancels calls to a superseded leader
+	nodeCtx     context.Context
+	currentID   atomic.Pointer[string]
+	servingTerm atomic.Uint64 // term in which this node serves as leader, or 0
+	barrier     atomic.Uint64 // index of that term's barrier; all earlier entries are applied
 }
 
-func newLeaderView(life context.Context) *leaderView {
-	v := &leaderView{changed: make(chan struct{}), life: life}
-	v.ctx, v.cancel = context.WithCancel(life)
-	v.now.Store(new(string))
+func newLeaderView(nodeCtx context.Context) *leaderView {
+	v := &leaderView{changed: make(chan struct{}), nodeCtx: nodeCtx}
+	v.ctx, v.cancel = context.WithCancel(nodeCtx)
+	v.currentID.Store(new(string))
 	return v
 }
 
-// setLeader notes the leader of term. Calls under way to the former leader end only
-// when another one is known: losing sight of a leader is no proof.
+// setLeader records the leader of term; id is empty if none is known. Calls to the previous leader are
+// canceled only once a new one is known, because losing contact does not prove that it was replaced.
 func (v *leaderView) setLeader(id string, term uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if *v.now.Load() == id && v.term == term {
+	if *v.currentID.Load() == id && v.term == term {
 		return
 	}
 
-	if id != "" && (id != v.id || term != v.term) {
+	if id != "" && (id != v.lastKnownID || term != v.term) {
 		v.cancel()
-		v.ctx, v.cancel = context.WithCancel(v.life)
-		v.id, v.term = id, term
+		v.ctx, v.cancel = context.WithCancel(v.nodeCtx)
+		v.lastKnownID, v.term = id, term
 	}
 
-	v.now.Store(&id)
+	v.currentID.Store(&id)
 	v.notifyWatchers()
 }
 
@@ -59,42 +58,42 @@ func (v *leaderView) notifyWatchers() {
 	v.changed = make(chan struct{})
 }
 
-// current is the leader's id, "" for none.
-func (v *leaderView) current() string { return *v.now.Load() }
+// current returns the leader's ID, or "" if none is known.
+func (v *leaderView) current() string { return *v.currentID.Load() }
 
-// epoch is the leader and a context that ends when it is superseded.
+// epoch returns the leader's ID and a context that is canceled when that leader is superseded.
 func (v *leaderView) epoch() (string, context.Context) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return *v.now.Load(), v.ctx
+	return *v.currentID.Load(), v.ctx
 }
 
-// watch gives a channel that is closed at the next change.
+// watch returns a channel that is closed at the next change.
 func (v *leaderView) watch() <-chan struct{} {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.changed
 }
 
-// serving is the term in which this node leads with its state up to date.
+// serving reports whether this node is the leader with an up-to-date state, and in which term.
 func (v *leaderView) serving() (uint64, bool) {
-	t := v.served.Load()
+	t := v.servingTerm.Load()
 	return t, t != 0
 }
 
 func (v *leaderView) setServing(term uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.served.Store(term)
+	v.servingTerm.Store(term)
 	v.notifyWatchers()
 }
 
-// leaderPoll is how often the leader is read from raft beside its observations,
-// which it drops when nobody takes them at once.
+// leaderPoll is how often raft is polled for the leader. Its observations are not enough, because raft
+// drops those that it cannot deliver immediately.
 const leaderPoll = 200 * time.Millisecond
 
-// runObserve keeps leaderView up to date.
-func (n *Node) runObserve(r *raft.Raft, seen <-chan raft.Observation) {
+// runLeaderObserver keeps n.leader up to date.
+func (n *Node) runLeaderObserver(r *raft.Raft, observations <-chan raft.Observation) {
 	t := clock.System().NewTicker(leaderPoll)
 	defer t.Stop()
 	for {
@@ -102,17 +101,17 @@ func (n *Node) runObserve(r *raft.Raft, seen <-chan raft.Observation) {
 		n.leader.setLeader(string(id), r.CurrentTerm())
 
 		select {
-		case <-seen:
+		case <-observations:
 		case <-t.C():
-		case <-n.life.Done():
+		case <-n.ctx.Done():
 			n.leader.setLeader("", r.CurrentTerm())
 			return
 		}
 	}
 }
 
-// runLeadership follows raft's notices of leadership gained and lost. It never
-// makes raft wait.
+// runLeadership starts and cancels lead as this node gains and loses leadership. It never blocks raft's
+// notifications.
 func (n *Node) runLeadership(r *raft.Raft, notify <-chan bool) {
 	var (
 		stop func()
@@ -127,34 +126,34 @@ func (n *Node) runLeadership(r *raft.Raft, notify <-chan bool) {
 
 	defer wg.Wait()
 	defer end()
-	var turn clock.Mutex // one leadership at a time
+	var leadMu clock.Mutex // serializes calls of lead
 
 	for {
 		select {
-		case up := <-notify:
+		case isLeader := <-notify:
 			n.m.transitions.Inc()
 			n.leader.setServing(0)
 			end()
 			n.loops.Cancel()
-			if !up {
+			if !isLeader {
 				continue
 			}
 
-			ctx, cancel := context.WithCancel(n.life)
+			ctx, cancel := context.WithCancel(n.ctx)
 			stop = cancel
 			wg.Go(func() {
-				turn.Lock()
-				defer turn.Unlock()
+				leadMu.Lock()
+				defer leadMu.Unlock()
 				n.lead(ctx, r)
 			})
-		case <-n.life.Done():
+		case <-n.ctx.Done():
 			return
 		}
 	}
 }
 
-// lead brings the state up to date, serves, and runs the leader loops until ctx
-// ends.
+// lead commits a barrier to bring the state up to date, marks the node as serving, and runs the leader
+// loops until ctx ends.
 func (n *Node) lead(ctx context.Context, r *raft.Raft) {
 	term := r.CurrentTerm()
 	for ctx.Err() == nil {
@@ -179,8 +178,8 @@ func (n *Node) lead(ctx context.Context, r *raft.Raft) {
 	n.log.Info("leading", "term", term)
 	n.leader.setServing(term)
 	if ctx.Err() != nil {
-		// Lost meanwhile: take back what may have come after the notice of it.
-		n.leader.served.CompareAndSwap(term, 0)
+		// Leadership was lost meanwhile, and setServing above may have overwritten the reset by runLeadership.
+		n.leader.servingTerm.CompareAndSwap(term, 0)
 		return
 	}
 
@@ -188,6 +187,6 @@ func (n *Node) lead(ctx context.Context, r *raft.Raft) {
 	<-ctx.Done()
 	n.loops.Cancel()
 
-	// The next leadership of this node waits for its loops, however long they take.
+	// The node must not lead again until these loops have returned, however long that takes.
 	_ = n.loops.End(context.Background(), n.log)
 }

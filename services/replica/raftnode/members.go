@@ -11,7 +11,7 @@ import (
 	"nekoq/services/errs"
 )
 
-// Servers is the newest configuration that this node knows.
+// Servers returns the latest Raft configuration known to this node.
 func (n *Node) Servers() []Server {
 	r := n.raft.Load()
 	if r == nil {
@@ -31,36 +31,37 @@ func (n *Node) Servers() []Server {
 	return out
 }
 
-// AddNonvoter adds a node that gets the log and has no vote, or changes its
-// address. On the leader only (no_leader elsewhere). Like Promote and Remove it
-// returns when the change is committed.
+// AddNonvoter adds a node that replicates the log without voting, or changes a member's address. Like
+// Promote and Remove, it returns when the change is committed, and fails with no_leader on a follower.
 func (n *Node) AddNonvoter(ctx context.Context, id, addr string) error {
-	return n.changeConfiguration(ctx, func(r *raft.Raft, limit time.Duration) raft.Future {
-		return r.AddNonvoter(raft.ServerID(id), raft.ServerAddress(addr), 0, limit)
+	return n.changeConfiguration(ctx, func(r *raft.Raft, timeout time.Duration) raft.Future {
+		return r.AddNonvoter(raft.ServerID(id), raft.ServerAddress(addr), 0, timeout)
 	})
 }
 
-// Promote gives a node of the configuration its vote.
+// Promote makes a member a voter.
 func (n *Node) Promote(ctx context.Context, id string) error {
 	for _, s := range n.Servers() {
 		if s.ID == id {
-			return n.changeConfiguration(ctx, func(r *raft.Raft, limit time.Duration) raft.Future {
-				return r.AddVoter(raft.ServerID(id), raft.ServerAddress(s.Addr), 0, limit)
+			return n.changeConfiguration(ctx, func(r *raft.Raft, timeout time.Duration) raft.Future {
+				return r.AddVoter(raft.ServerID(id), raft.ServerAddress(s.Addr), 0, timeout)
 			})
 		}
 	}
 	return errs.New(errs.NotFound, "node %s is not in the Raft configuration", id)
 }
 
-// Remove takes a node out of the configuration; one that is not in it is no error.
+// Remove removes a node from the configuration. Removing an unknown node is not an error.
 func (n *Node) Remove(ctx context.Context, id string) error {
-	return n.changeConfiguration(ctx, func(r *raft.Raft, limit time.Duration) raft.Future {
-		return r.RemoveServer(raft.ServerID(id), 0, limit)
+	return n.changeConfiguration(ctx, func(r *raft.Raft, timeout time.Duration) raft.Future {
+		return r.RemoveServer(raft.ServerID(id), 0, timeout)
 	})
 }
 
+// changeConfiguration runs a membership change and waits for it to commit. Every change must go through
+// it, so that the cache of voterSet is invalidated.
 func (n *Node) changeConfiguration(ctx context.Context, do func(*raft.Raft, time.Duration) raft.Future) error {
-	if err := n.usable(); err != nil {
+	if err := n.checkRunning(); err != nil {
 		return err
 	}
 
@@ -69,16 +70,16 @@ func (n *Node) changeConfiguration(ctx context.Context, do func(*raft.Raft, time
 		return errs.New(errs.Unavailable, "the node has not been started").Wrap(errNoRaft)
 	}
 
-	limit := n.cfg.LeaderPatience
+	timeout := n.cfg.LeaderPatience
 	if at, ok := ctx.Deadline(); ok {
-		limit = max(time.Until(at), time.Millisecond)
+		timeout = max(time.Until(at), time.Millisecond)
 	}
 
 	done := make(chan error, 1)
-	begun := n.changes.begin(func() {
+	begun := n.configChanges.begin(func() {
 		n.helpers.Go(func() {
-			defer n.changes.ended.Add(1)
-			done <- do(r, limit).Error()
+			defer n.configChanges.ended.Add(1)
+			done <- do(r, timeout).Error()
 		})
 	})
 	if !begun {
@@ -110,8 +111,8 @@ func (n *Node) changeError(err error) error {
 	}
 }
 
-// TransferLeadership hands leadership to id, or for "" to a voter that answers, the
-// most advanced one if it takes it. On the leader only. Proposals wait meanwhile.
+// TransferLeadership transfers leadership to id. If id is empty, it tries the responsive voters, most
+// up-to-date first. It must be called on the leader. Proposals wait during the transfer.
 func (n *Node) TransferLeadership(ctx context.Context, id string) error {
 	r := n.raft.Load()
 	if r == nil || r.State() != raft.Leader {
@@ -144,31 +145,31 @@ func (n *Node) TransferLeadership(ctx context.Context, id string) error {
 	return nil
 }
 
-// Progress asks a node how far it has come.
+// Progress asks a node for its replication progress.
 func (n *Node) Progress(ctx context.Context, id string) (Progress, error) {
 	if id == n.id {
-		return n.ownProgress(), nil
+		return n.localProgress(), nil
 	}
 
-	answer, err := n.peers.Call(ctx, id, MethodProgress, nil)
+	resp, err := n.peers.Call(ctx, id, MethodProgress, nil)
 	if err != nil {
 		return Progress{}, err
 	}
 
 	var p Progress
 	fields := []*uint64{&p.Term, &p.LastLog, &p.Applied, &p.Durable, &p.Chain, &p.HashedAt}
-	if len(answer) < 8*len(fields) {
-		return Progress{}, errs.New(errs.ProtocolViolation, "invalid response of %d bytes to a progress request", len(answer))
+	if len(resp) < 8*len(fields) {
+		return Progress{}, errs.New(errs.ProtocolViolation, "invalid response of %d bytes to a progress request", len(resp))
 	}
 	for i, f := range fields {
-		*f = binary.BigEndian.Uint64(answer[8*i:])
+		*f = binary.BigEndian.Uint64(resp[8*i:])
 	}
 
 	n.progress.Store(id, p.Applied)
 	return p, nil
 }
 
-func (n *Node) ownProgress() Progress {
+func (n *Node) localProgress() Progress {
 	p := Progress{LastLog: n.logs.last.Load(), Durable: n.machine.Durable()}
 	if r := n.raft.Load(); r != nil {
 		p.Term = r.CurrentTerm()
@@ -181,21 +182,21 @@ func (n *Node) ownProgress() Progress {
 }
 
 func (n *Node) serveProgress(_ context.Context, _, dst []byte) ([]byte, error) {
-	p := n.ownProgress()
+	p := n.localProgress()
 	for _, v := range []uint64{p.Term, p.LastLog, p.Applied, p.Durable, p.Chain, p.HashedAt} {
 		dst = binary.BigEndian.AppendUint64(dst, v)
 	}
 	return dst, nil
 }
 
-// Status is this node's view of the group.
+// Status returns this node's view of the Raft group.
 func (n *Node) Status() Status {
 	s := Status{NodeID: n.id, State: "stopped", LastContact: -1, LastLog: n.logs.last.Load(), LogBytes: n.logs.sinceSnapshot()}
 
 	s.FirstLog, _ = n.logs.FirstIndex()
 	s.Applied, _ = n.machine.Applied()
 	s.Durable = n.machine.Durable()
-	s.DiskFull = n.writable() != nil
+	s.DiskFull = n.checkWritable() != nil
 	if m := n.snaps.newestMeta(); m != nil {
 		s.SnapshotIndex = m.Index
 	}

@@ -15,12 +15,12 @@ import (
 func TestNoChangeBeginsWhileTheNodeStops(t *testing.T) {
 	n := &Node{stopping: make(chan struct{}), failed: make(chan struct{})}
 	n.raft.Store(new(raft.Raft))
-	n.changes.stop()
+	n.configChanges.stop()
 	err := n.changeConfiguration(t.Context(), func(*raft.Raft, time.Duration) raft.Future {
 		t.Error("it was begun")
 		return nil
 	})
 	require.Equal(t, errs.ShuttingDown, errs.CodeOf(err))
-	_, settled := n.changes.settled()
+	_, settled := n.configChanges.settled()
 	require.True(t, settled)
 }

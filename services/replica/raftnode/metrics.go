@@ -7,21 +7,21 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// metrics of one node. Gauges are read from the node when they are scraped.
+// metrics holds a node's counters and histograms. Gauges are read from the node at scrape time.
 type metrics struct {
-	logSync     prometheus.Histogram
-	commit      prometheus.Histogram
-	perEntry    prometheus.Histogram
-	entries     prometheus.Counter
-	forwarded   prometheus.Counter
-	rounds      prometheus.Counter
-	roundReads  prometheus.Histogram
-	roundTime   prometheus.Histogram
-	snapshots   prometheus.Histogram
-	sent        prometheus.Histogram
-	installs    prometheus.Histogram
-	trimmed     prometheus.Histogram
-	transitions prometheus.Counter
+	logSync       prometheus.Histogram
+	commit        prometheus.Histogram
+	perEntry      prometheus.Histogram
+	entries       prometheus.Counter
+	forwarded     prometheus.Counter
+	rounds        prometheus.Counter
+	roundReads    prometheus.Histogram
+	roundTime     prometheus.Histogram
+	snapshots     prometheus.Histogram
+	snapshotSends prometheus.Histogram
+	installs      prometheus.Histogram
+	trimmed       prometheus.Histogram
+	transitions   prometheus.Counter
 }
 
 func newMetrics() *metrics {
@@ -37,26 +37,26 @@ func newMetrics() *metrics {
 	sizes := prometheus.ExponentialBuckets(1, 2, 11)     // 1 to 1,024
 
 	return &metrics{
-		logSync:     hist("log_sync_seconds", "Time to write and sync entries to the Raft log.", short),
-		commit:      hist("commit_seconds", "Time on the leader from creating a log entry until it is committed and applied.", short),
-		perEntry:    hist("commands_per_entry", "Commands per log entry.", sizes),
-		entries:     count("entries_proposed_total", "Log entries proposed by this node as leader."),
-		forwarded:   count("commands_forwarded_total", "Commands forwarded to the leader."),
-		rounds:      count("read_rounds_total", "Rounds in which this node confirmed its leadership with the other nodes."),
-		roundReads:  hist("reads_per_round", "Linearizable reads per leadership confirmation round.", sizes),
-		roundTime:   hist("read_round_seconds", "Duration of a leadership confirmation round.", short),
-		snapshots:   hist("snapshot_seconds", "Time to take a snapshot.", long),
-		sent:        hist("snapshot_send_seconds", "Time to send a snapshot to another node.", long),
-		installs:    hist("snapshot_install_seconds", "Time to install a snapshot from another node.", long),
-		trimmed:     hist("log_trim_seconds", "Duration of one log compaction step.", short),
-		transitions: count("leadership_changes_total", "Times that this node gained or lost leadership."),
+		logSync:       hist("log_sync_seconds", "Time to write and sync entries to the Raft log.", short),
+		commit:        hist("commit_seconds", "Time on the leader from creating a log entry until it is committed and applied.", short),
+		perEntry:      hist("commands_per_entry", "Commands per log entry.", sizes),
+		entries:       count("entries_proposed_total", "Log entries proposed by this node as leader."),
+		forwarded:     count("commands_forwarded_total", "Commands forwarded to the leader."),
+		rounds:        count("read_rounds_total", "Rounds in which this node confirmed its leadership with the other nodes."),
+		roundReads:    hist("reads_per_round", "Linearizable reads per leadership confirmation round.", sizes),
+		roundTime:     hist("read_round_seconds", "Duration of a leadership confirmation round.", short),
+		snapshots:     hist("snapshot_seconds", "Time to take a snapshot.", long),
+		snapshotSends: hist("snapshot_send_seconds", "Time to send a snapshot to another node.", long),
+		installs:      hist("snapshot_install_seconds", "Time to install a snapshot from another node.", long),
+		trimmed:       hist("log_trim_seconds", "Duration of one log compaction step.", short),
+		transitions:   count("leadership_changes_total", "Times that this node gained or lost leadership."),
 	}
 }
 
 func (m *metrics) collectors() []prometheus.Collector {
 	return []prometheus.Collector{
 		m.logSync, m.commit, m.perEntry, m.entries, m.forwarded, m.rounds, m.roundReads, m.roundTime,
-		m.snapshots, m.sent, m.installs, m.trimmed, m.transitions,
+		m.snapshots, m.snapshotSends, m.installs, m.trimmed, m.transitions,
 	}
 }
 
@@ -115,8 +115,8 @@ func (n *Node) register(reg prometheus.Registerer) error {
 	return nil
 }
 
-// lagCollector tells how far the followers were behind at the last read round or
-// progress call, on the leader.
+// lagCollector exports, on the leader, each follower's lag based on the applied index from its last read
+// round or progress call.
 type lagCollector struct {
 	n    *Node
 	desc *prometheus.Desc

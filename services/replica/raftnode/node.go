@@ -23,27 +23,26 @@ import (
 	"nekoq/services/wire"
 )
 
-// FolderName is the folder of the Raft files in a node's data folder.
+// FolderName is the subdirectory of the data directory that holds the Raft files.
 const FolderName = "raft"
 
-// Options of New.
+// Options holds the arguments of New.
 type Options struct {
 	NodeID  string
-	Addr    string         // of this node's cluster port, as other nodes dial it
+	Addr    string         // advertised address of this node's cluster port
 	DataDir string         // the Raft files live in DataDir/FolderName
 	Machine *state.Machine // in Logged mode; the caller opens and closes it
 	Peers   Peers
 	Clock   clock.Clock
 	Logger  *slog.Logger
-	Metrics prometheus.Registerer // nil for none
+	Metrics prometheus.Registerer // optional
 	Config  Config
 	// Reclaim deletes expendable data before writes are rejected for lack of space, and reports
 	// whether any space is free. It may be nil.
 	Reclaim func() bool
-	// FreeBytes replaces the measurement of free space, for tests; nil otherwise.
+	// FreeBytes, if set, replaces the measurement of free space. It is for tests.
 	FreeBytes func(dir string) (int64, error)
-	// BeforeLog runs before each write of the log, for tests with a slow disk; nil
-	// otherwise.
+	// BeforeLog, if set, runs before each write to the log. Tests use it to simulate a slow disk.
 	BeforeLog func()
 }
 
@@ -70,43 +69,43 @@ type Node struct {
 	fsm    *fsm
 	raft   atomic.Pointer[raft.Raft]
 
-	queue   *group.Queue // commands for the next entry, on the leader
-	forward *group.Queue // commands for the leader
-	answers answers
-	leader  *leaderView
-	loops   onleader.Set
+	queue     *group.Queue // commands for the next entry, on the leader
+	forward   *group.Queue // commands to forward, on a follower
+	responses responseStore
+	leader    *leaderView
+	loops     onleader.Set
 
-	ownReads    reads
-	leaderReads reads
-	recentReads reads
-	confirmed   atomic.Pointer[confirmation]
-	confirms    confirms
-	voterCache  atomic.Pointer[voterSet]
-	changes     changes
-	absences    reachability
-	progress    sync.Map // node id to the applied index that it last told
+	readsAsLeader         readBatcher
+	readsAsFollower       readBatcher
+	recentReadsAsFollower readBatcher
+	confirmed             atomic.Pointer[confirmation]
+	confirmers            confirmers
+	voterCache            atomic.Pointer[voterSet]
+	configChanges         configChanges
+	reachability          reachability
+	progress              sync.Map // node ID → the applied index that it last reported
 
-	life     context.Context // ends with Shutdown
-	end      context.CancelFunc
-	workers  sync.WaitGroup // that end when the queues close
-	helpers  sync.WaitGroup // that end with life
-	started  atomic.Bool
-	alone    bool // it was bootstrapped as the only voter in this process
-	stopOnce sync.Once
-	stopping chan struct{} // closed when Shutdown begins
-	failed   chan struct{}
-	failOnce sync.Once
-	err      error // set before failed is closed
-	closed   chan struct{}
+	ctx               context.Context // canceled during Shutdown
+	cancel            context.CancelFunc
+	workers           sync.WaitGroup // goroutines that exit when the queues close
+	helpers           sync.WaitGroup // goroutines that exit when ctx is canceled
+	started           atomic.Bool
+	bootstrappedAlone bool // this process bootstrapped the node as the only voter
+	stopOnce          sync.Once
+	stopping          chan struct{} // closed when Shutdown begins
+	failed            chan struct{}
+	failOnce          sync.Once
+	err               error // set before failed is closed
+	closed            chan struct{}
 }
 
 var _ replica.Replica = (*Node)(nil)
 
-// New opens the log and checks it against the state; nothing runs yet. Its
-// errors are *errs.Error: corrupt names the file and the way out.
+// New opens the log and checks it against the state, without starting the node. Its errors are
+// *errs.Error; one with the code corrupt names the file and explains how to recover.
 func New(opts Options) (*Node, error) {
-	if found := opts.Config.Validate(); len(found) > 0 {
-		return nil, errors.Join(found...)
+	if problems := opts.Config.Validate(); len(problems) > 0 {
+		return nil, errors.Join(problems...)
 	}
 
 	dir := filepath.Join(opts.DataDir, FolderName)
@@ -124,12 +123,12 @@ func New(opts Options) (*Node, error) {
 		unregister: func() {},
 	}
 
-	n.life, n.end = context.WithCancel(context.Background())
-	n.leader = newLeaderView(n.life)
-	n.confirms.peers = map[string]*confirmer{}
-	n.ownReads = reads{fetch: n.confirmLeadership, size: func(k int) { n.m.roundReads.Observe(float64(k)) }, kick: make(chan struct{}, 1)}
-	n.recentReads = reads{fetch: n.askLeaderRecent, size: func(int) {}, kick: make(chan struct{}, 1)}
-	n.leaderReads = reads{fetch: n.askLeader, size: func(int) {}, kick: make(chan struct{}, 1)}
+	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.leader = newLeaderView(n.ctx)
+	n.confirmers.peers = map[string]*confirmer{}
+	n.readsAsLeader = readBatcher{fetch: n.confirmLeadership, observeSize: func(k int) { n.m.roundReads.Observe(float64(k)) }, wake: make(chan struct{}, 1)}
+	n.recentReadsAsFollower = readBatcher{fetch: n.fetchRecentIndex, observeSize: func(int) {}, wake: make(chan struct{}, 1)}
+	n.readsAsFollower = readBatcher{fetch: n.fetchLinearizableIndex, observeSize: func(int) {}, wake: make(chan struct{}, 1)}
 
 	n.disk = newDiskGuard(dir, opts.Config.DiskReserveBytes, opts.Logger)
 	if opts.Reclaim != nil {
@@ -141,21 +140,21 @@ func New(opts Options) (*Node, error) {
 
 	if err := n.openFiles(); err != nil {
 		n.closeFiles()
-		n.end()
+		n.cancel()
 		return nil, err
 	}
 
 	n.logs.beforeWrite = opts.BeforeLog
 	if err := n.register(opts.Metrics); err != nil {
 		n.closeFiles()
-		n.end()
+		n.cancel()
 		return nil, err
 	}
 
 	return n, nil
 }
 
-// Register adds the peer calls of this package to the cluster port's table.
+// Register adds this package's RPC handlers to the mux of the cluster port.
 func (n *Node) Register(mux *wire.Mux) {
 	mux.Unary(MethodForward, "raft.forward", n.serveForward)
 	mux.Unary(MethodForwardEssential, "raft.forward_essential", n.serveForwardEssential)
@@ -165,14 +164,14 @@ func (n *Node) Register(mux *wire.Mux) {
 	mux.Unary(MethodProgress, "raft.progress", n.serveProgress)
 }
 
-// HasState tells whether this node has ever been part of a cluster.
+// HasState reports whether this node has ever been part of a cluster.
 func (n *Node) HasState() bool {
 	term, _ := n.stable.GetUint64([]byte("CurrentTerm"))
 	return term > 0 || n.logs.last.Load() > 0 || n.snaps.newestMeta() != nil
 }
 
-// Bootstrap writes the first configuration. Only for the first start of a
-// cluster, between New and Start, with the same servers on every node.
+// Bootstrap writes the initial configuration. Call it only at a cluster's first start, between New and
+// Start, with the same servers on every node.
 func (n *Node) Bootstrap(servers []Server) error {
 	if n.HasState() {
 		return errs.New(errs.Conflict, "the node is already part of a cluster")
@@ -187,9 +186,9 @@ func (n *Node) Bootstrap(servers []Server) error {
 		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(s.ID), Address: raft.ServerAddress(s.Addr), Suffrage: suffrage})
 	}
 
-	n.alone = isSoleVoter(c, raft.ServerID(n.id))
-	if at, _ := n.machine.Applied(); at > 0 {
-		return n.adopt(c, at)
+	n.bootstrappedAlone = isSoleVoter(c, raft.ServerID(n.id))
+	if applied, _ := n.machine.Applied(); applied > 0 {
+		return n.adoptLocalState(c, applied)
 	}
 	if err := raft.BootstrapCluster(n.raftConfig(nil), n.logs, n.stable, n.snaps, nil, c); err != nil {
 		return errs.New(errs.Internal, "the initial Raft configuration cannot be written: %v", err).Wrap(err)
@@ -197,34 +196,33 @@ func (n *Node) Bootstrap(servers []Server) error {
 	return nil
 }
 
-// adopt begins the log behind a state that has none: that of a LocalSwitch. For Raft it is a
-// snapshot, which other nodes get when they join. It needs the node to be alone at first: others
-// with empty logs could elect each other.
-func (n *Node) adopt(c raft.Configuration, at uint64) error {
-	if members, _ := n.machine.Configuration(); members > 0 {
+// adoptLocalState starts a cluster from the state of a LocalSwitch, which has no log. The state is
+// recorded as a snapshot, which other nodes receive when they join. This node must be the only voter at
+// first, because other voters with empty logs could elect one of themselves.
+func (n *Node) adoptLocalState(c raft.Configuration, applied uint64) error {
+	if configIndex, _ := n.machine.Configuration(); configIndex > 0 {
 		return errs.New(errs.Corrupt, "the state file belongs to a cluster node, but its Raft log in %s is missing; %s", n.dir, wayOut)
 	}
-	if !n.alone {
+	if !n.bootstrappedAlone {
 		return errs.New(errs.FailedPrecond, "LocalSwitch data can only start a single-node cluster; list only this node in cluster.peers, and let the others join with cluster.join")
 	}
 
 	const term = 1
 	encoded := raft.EncodeConfiguration(c)
 	err := n.snaps.save(&snapshotMeta{
-		ID: fmt.Sprintf("%d-%d-localswitch", term, at), Index: at, Term: term, Version: int(raft.SnapshotVersionMax),
-		Configuration: encoded, ConfigurationIndex: at, StateIndex: at,
+		ID: fmt.Sprintf("%d-%d-localswitch", term, applied), Index: applied, Term: term, Version: int(raft.SnapshotVersionMax),
+		Configuration: encoded, ConfigurationIndex: applied, StateIndex: applied,
 	})
 	if err != nil {
 		return errs.File("the first snapshot in "+n.dir, err, "")
 	}
-	n.logs.snapshotTaken(at)
-	n.machine.SetConfiguration(at, encoded)
-	n.log.Info("converted the LocalSwitch state into that of a cluster's first node", "index", at)
+	n.logs.snapshotTaken(applied)
+	n.machine.SetConfiguration(applied, encoded)
+	n.log.Info("converted the LocalSwitch state into that of a cluster's first node", "index", applied)
 	return nil
 }
 
-// noSnapshots is a threshold that raft never reaches: the node takes snapshots by
-// bytes.
+// noSnapshots is an entry count that raft never reaches. runSnapshots triggers snapshots by log size instead.
 const noSnapshots = 1 << 62
 
 func (n *Node) raftConfig(notify chan bool) *raft.Config {
@@ -249,14 +247,14 @@ func (n *Node) raftConfig(notify chan bool) *raft.Config {
 	return c
 }
 
-// Start joins the group. It returns at once; WaitReady waits for a leader.
+// Start starts Raft and the background goroutines. It does not wait for a leader; see WaitReady.
 func (n *Node) Start() error {
 	if n.started.Swap(true) {
 		return errs.New(errs.Internal, "the node was already started")
 	}
 
 	n.disk.measure()
-	trans := n.connect()
+	trans := n.setUpTransport()
 	notify := make(chan bool, 64)
 	r, err := raft.NewRaft(n.raftConfig(notify), n.fsm, n.logs, n.stable, n.snaps, trans)
 	if err != nil {
@@ -265,8 +263,8 @@ func (n *Node) Start() error {
 	}
 	n.raft.Store(r)
 
-	seen := make(chan raft.Observation, 64)
-	r.RegisterObserver(raft.NewObserver(seen, false, func(o *raft.Observation) bool {
+	observations := make(chan raft.Observation, 64)
+	r.RegisterObserver(raft.NewObserver(observations, false, func(o *raft.Observation) bool {
 		switch o.Data.(type) {
 		case raft.LeaderObservation, raft.RaftState:
 			return true
@@ -274,24 +272,24 @@ func (n *Node) Start() error {
 		return false
 	}))
 
-	// Commands on their way to the log, here or on the leader.
+	// Writes: proposers are used on the leader, and forwarders on followers.
 	for range n.cfg.MaxInflight {
-		n.workers.Go(n.runEntries)
+		n.workers.Go(n.runProposer)
 	}
-	for range forwardSlots {
+	for range maxForwardsInFlight {
 		n.workers.Go(n.runForward)
 	}
 
 	// Linearizable reads.
-	for _, r := range []*reads{&n.ownReads, &n.leaderReads, &n.recentReads} {
-		n.helpers.Go(func() { r.runRounds(n.life.Done()) })
+	for _, r := range []*readBatcher{&n.readsAsLeader, &n.readsAsFollower, &n.recentReadsAsFollower} {
+		n.helpers.Go(func() { r.runRounds(n.ctx.Done()) })
 	}
 
 	n.helpers.Go(func() { n.runLeadership(r, notify) })
-	n.helpers.Go(func() { n.runObserve(r, seen) })
+	n.helpers.Go(func() { n.runLeaderObserver(r, observations) })
 	n.helpers.Go(func() { n.runSnapshots(r) })
-	n.helpers.Go(func() { n.logs.runTrim(n.holdLog, n.life.Done()) })
-	n.helpers.Go(func() { n.disk.run(n.cfg.DiskCheckInterval, n.life.Done()) })
+	n.helpers.Go(func() { n.logs.runTrim(n.holdLog, n.ctx.Done()) })
+	n.helpers.Go(func() { n.disk.run(n.cfg.DiskCheckInterval, n.ctx.Done()) })
 	n.helpers.Go(n.watchMachine)
 
 	if trans.inbox != nil {
@@ -300,25 +298,25 @@ func (n *Node) Start() error {
 	return nil
 }
 
-// connect makes the transport, and gives log, snapshots and state machine what they need
-// of it and of the Raft that will run over it.
-func (n *Node) connect() *transport {
+// setUpTransport creates the transport and sets the callbacks through which the log store, the snapshot
+// store and fsm reach it and raft.
+func (n *Node) setUpTransport() *transport {
 	trans := newTransport(n.peers, n.addr, n.cfg, n.hclog)
-	n.absences.isFollower = n.isFollower
-	trans.waitToResend, trans.reachability = n.waitToResend, &n.absences
+	n.reachability.isFollower = n.isFollower
+	trans.waitToResend, trans.reachability = n.waitToResend, &n.reachability
 	if n.mayBeSoleVoter() {
-		trans.enableLoopback(n.life, n.helpers.Go)
+		trans.enableLoopback(n.ctx, n.helpers.Go)
 	}
 
 	trans.early.send, trans.early.run = trans.NetworkTransport.AppendEntries, n.helpers.Go
 	n.logs.onWrite = func(first *raft.Log) {
-		// Behind other entries, it is better sent together with them.
+		// If earlier entries are still uncommitted, it is better to let raft send them all together.
 		if r := n.raft.Load(); r != nil && first.Type == raft.LogCommand && r.CommitIndex() == first.Index-1 {
 			trans.early.start(first)
 		}
 	}
 
-	n.fsm.hints = newHints(n.life, n.helpers.Go, n.id)
+	n.fsm.hints = newHints(n.ctx, n.helpers.Go, n.id)
 	n.fsm.hints.send, n.fsm.hints.leads = trans.sendHint, n.leads
 	n.fsm.hints.servers = func() []raft.Server {
 		if r := n.raft.Load(); r != nil {
@@ -327,9 +325,9 @@ func (n *Node) connect() *transport {
 		return nil
 	}
 
-	// While a state is taken over, raft's main loop answers no heartbeats.
-	n.snaps.install = func(begins bool) {
-		if r := n.raft.Load(); begins && r != nil {
+	// raft's main loop does not respond to heartbeats while it installs a snapshot.
+	n.snaps.install = func(installing bool) {
+		if r := n.raft.Load(); installing && r != nil {
 			trans.interceptHeartbeats(r.CurrentTerm)
 		} else {
 			trans.stopInterceptingHeartbeats()
@@ -345,18 +343,18 @@ func (n *Node) connect() *transport {
 	return trans
 }
 
-// watchMachine stops the node loudly when its state machine has halted.
+// watchMachine fails the node when its state machine halts.
 func (n *Node) watchMachine() {
 	select {
 	case <-n.machine.Done():
 		if err := n.machine.Err(); !errs.Has(err, errs.ShuttingDown) {
 			n.fail(err)
 		}
-	case <-n.life.Done():
+	case <-n.ctx.Done():
 	}
 }
 
-// fail makes the node useless for good: it answers no one any more.
+// fail permanently stops the node from applying entries and accepting requests.
 func (n *Node) fail(err error) {
 	n.failOnce.Do(func() {
 		err = WithSkipAdvice(err)
@@ -368,10 +366,10 @@ func (n *Node) fail(err error) {
 	})
 }
 
-// Failed is closed when the node cannot go on; Err says why.
+// Failed returns a channel that is closed after a fatal error. Err returns the cause.
 func (n *Node) Failed() <-chan struct{} { return n.failed }
 
-// Err is the reason of Failed, nil before.
+// Err returns the node's fatal error, or nil.
 func (n *Node) Err() error {
 	select {
 	case <-n.failed:
@@ -389,13 +387,13 @@ func (n *Node) WaitReady(ctx context.Context) error {
 			v.Release()
 			return nil
 		}
-		if ctx.Err() != nil || n.usable() != nil {
+		if ctx.Err() != nil || n.checkRunning() != nil {
 			return err
 		}
 	}
 }
 
-// Leader, IsLeader, OnLeader and NodeID are the rest of replica.Replica.
+// Leader, IsLeader, OnLeader and NodeID implement replica.Replica.
 func (n *Node) Leader() (string, uint64) {
 	r := n.raft.Load()
 	if r == nil {

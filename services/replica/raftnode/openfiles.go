@@ -27,7 +27,7 @@ func (n *Node) openFiles() (err error) {
 		return err
 	}
 
-	n.fsm = &fsm{machine: n.machine, snaps: n.snaps, m: n.m, fail: n.fail, inflight: map[*byte]*flight{}}
+	n.fsm = &fsm{machine: n.machine, snaps: n.snaps, m: n.m, fail: n.fail, inflight: map[*byte]*inflightEntry{}}
 	engine, err := n.findLog()
 	if err != nil {
 		return err

@@ -14,22 +14,22 @@ import (
 	"nekoq/services/replica/internal/group"
 )
 
-// errNotTaken is the outcome of a command that certainly was not sent, because
-// the node asked was not the leader or is handing leadership over.
-var errNotTaken = errors.New("not accepted by a leader")
+// errNotAccepted means that a request had no effect and can be retried: there was no leader, or the node
+// that received it was not the leader or was transferring leadership.
+var errNotAccepted = errors.New("not accepted by a leader")
 
-// Propose is replica.Proposer. On the leader the command joins the next entry;
-// elsewhere it travels to the leader together with what else waits.
+// Propose implements replica.Proposer. On the leader the command joins the next entry. A follower
+// forwards it to the leader in a batch.
 //
-// What certainly was not sent is tried again until ctx ends. So is what may have
-// been sent, if the command has a session: the state then answers the second
-// attempt with the result of the first.
+// A command that no leader accepted is retried until ctx ends or Config.LeaderPatience expires. A command
+// with an unknown outcome is retried only if it has a session, because the state machine then returns the
+// first attempt's result instead of applying it twice.
 func (n *Node) Propose(ctx context.Context, cmd command.Command) (replica.Result, error) {
 	if err := group.Check(&cmd); err != nil {
 		return replica.Result{}, err
 	}
 	if err := ctx.Err(); err != nil {
-		return replica.Result{}, errs.From(err) // whoever leads, and if nobody does
+		return replica.Result{}, errs.From(err) // the same error with or without a leader
 	}
 	if err := n.checkVersion(ctx, &cmd); err != nil {
 		return replica.Result{}, err
@@ -37,50 +37,51 @@ func (n *Node) Propose(ctx context.Context, cmd command.Command) (replica.Result
 
 	var (
 		maybeSent bool
-		patience  = n.patienceOfFirstTry(ctx)
+		timeout   = n.initialWriteTimeout(ctx)
 		retry     = leaderBackoff
 	)
-	defer func() { patience.stop() }()
+	defer func() { timeout.stop() }()
 	for {
-		res, err := n.proposeOnce(patience.ctx, &cmd)
+		res, err := n.proposeOnce(timeout.ctx, &cmd)
 		if err == nil {
 			return res, nil
 		}
 
-		n.startPatience(ctx, &patience)
-		again, err := afterAttempt(err, &maybeSent, cmd.Session != 0)
+		n.startDeferredTimeout(ctx, &timeout)
+		again, err := shouldRetryWrite(err, &maybeSent, cmd.Session != 0)
 		if !again {
-			return replica.Result{}, n.explainRefusal(ctx, err)
+			return replica.Result{}, n.proposeError(ctx, err)
 		}
 
-		if err := n.pause(patience.ctx, retry.Next()); err != nil {
+		if err := n.waitToRetry(timeout.ctx, retry.Next()); err != nil {
 			if maybeSent {
 				return replica.Result{}, group.Unknown(err)
 			}
-			return replica.Result{}, n.explainNotSent(ctx, err)
+			return replica.Result{}, n.notSentError(ctx, err)
 		}
 	}
 }
 
-// afterAttempt says whether another attempt is right after err, or which error the
-// caller gets. maybeSent is whether an attempt may have been carried out.
-func afterAttempt(err error, maybeSent *bool, session bool) (again bool, _ error) {
+// shouldRetryWrite reports whether to retry after err, and otherwise returns the error for the caller. It
+// sets *maybeSent once any attempt may have been applied.
+func shouldRetryWrite(err error, maybeSent *bool, hasSession bool) (again bool, _ error) {
 	switch {
-	case errors.Is(err, errNotTaken):
+	case errors.Is(err, errNotAccepted):
 		return true, err
 	case errs.Has(err, errs.OutcomeUnknown):
 		*maybeSent = true
-		return session, err
+		return hasSession, err
 	case *maybeSent && isTransient(err):
 		return true, err
 	case *maybeSent && errs.Has(err, errs.SessionExpired):
-		// The first attempt may have been carried out before the session went.
+		// An earlier attempt may have been applied before the session expired.
 		return false, group.Unknown(err)
 	}
 	return false, err
 }
 
-// isTransient tells errors of the way to the state from answers of the state.
+// isTransient reports whether err came from the network, an election or a lack of resources, and not from
+// applying the command.
 func isTransient(err error) bool {
 	switch errs.CodeOf(err) {
 	case errs.TooManyRequests, errs.NoLeader, errs.DeadlineExceeded, errs.Canceled, errs.Unavailable,
@@ -90,16 +91,16 @@ func isTransient(err error) bool {
 	return false
 }
 
-// explainRefusal gives no_leader when this node's own limit passed, and not the caller's.
-func (n *Node) explainRefusal(ctx context.Context, err error) error {
+// proposeError converts deadline_exceeded to no_leader if the node's own timeout expired and not the caller's.
+func (n *Node) proposeError(ctx context.Context, err error) error {
 	if errs.Has(err, errs.DeadlineExceeded) && ctx.Err() == nil {
-		return n.explainNotSent(ctx, err)
+		return n.notSentError(ctx, err)
 	}
 	return err
 }
 
-// explainNotSent is the error of a request that was never sent.
-func (n *Node) explainNotSent(ctx context.Context, err error) error {
+// notSentError returns the error for a command that never reached the log.
+func (n *Node) notSentError(ctx context.Context, err error) error {
 	if e := ctx.Err(); e != nil && !errors.Is(e, context.DeadlineExceeded) {
 		return errs.From(e)
 	}
@@ -110,46 +111,46 @@ func (n *Node) explainNotSent(ctx context.Context, err error) error {
 	return errs.New(errs.NoLeader, "no leader was found in time; nothing was changed").Wrap(err)
 }
 
-// patience bounds a request without an earlier deadline of its own.
-type patience struct {
-	ctx  context.Context
-	stop context.CancelFunc
-	lazy bool // ctx is the caller's as yet
+// leaderTimeout limits a request to Config.LeaderPatience, unless the request has an earlier deadline.
+type leaderTimeout struct {
+	ctx      context.Context
+	stop     context.CancelFunc
+	deferred bool // the timeout has not started; ctx is still the caller's
 }
 
 func noStop() {}
 
-func (n *Node) patience(ctx context.Context) patience {
-	if at, ok := ctx.Deadline(); ok && time.Until(at) <= n.cfg.LeaderPatience {
-		return patience{ctx, noStop, false}
+func (n *Node) newLeaderTimeout(ctx context.Context) leaderTimeout {
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) <= n.cfg.LeaderPatience {
+		return leaderTimeout{ctx, noStop, false}
 	}
 
 	c, cancel := context.WithTimeout(ctx, n.cfg.LeaderPatience)
-	return patience{c, cancel, false}
+	return leaderTimeout{c, cancel, false}
 }
 
-// patienceOfFirstTry bounds the first attempt of a write. While a leader is known, the
-// deadline of the caller is enough, which spares a timer for each request.
-func (n *Node) patienceOfFirstTry(ctx context.Context) patience {
+// initialWriteTimeout returns the timeout for a write's first attempt. If a leader is known and the
+// caller has a deadline, the timeout is deferred, which saves a timer per request.
+func (n *Node) initialWriteTimeout(ctx context.Context) leaderTimeout {
 	if _, ok := ctx.Deadline(); ok && n.leader.current() != "" {
-		return patience{ctx, noStop, true}
+		return leaderTimeout{ctx, noStop, true}
 	}
-	return n.patience(ctx)
+	return n.newLeaderTimeout(ctx)
 }
 
-// startPatience begins the time limit after a first attempt without one has failed.
-func (n *Node) startPatience(ctx context.Context, p *patience) {
-	if p.lazy {
-		*p = n.patience(ctx)
+// startDeferredTimeout starts a deferred timeout after the first attempt has failed.
+func (n *Node) startDeferredTimeout(ctx context.Context, p *leaderTimeout) {
+	if p.deferred {
+		*p = n.newLeaderTimeout(ctx)
 	}
 }
 
 // leaderBackoff spaces the attempts to reach the leader. Each request uses its own copy.
 var leaderBackoff = backoff.Backoff{Min: time.Millisecond, Max: 100 * time.Millisecond}
 
-// pause waits before the next attempt, for d or until the leader changes.
-func (n *Node) pause(ctx context.Context, d time.Duration) error {
-	if err := n.usable(); err != nil {
+// waitToRetry waits for d or until the leader changes. It returns an error if ctx ends or the node stops.
+func (n *Node) waitToRetry(ctx context.Context, d time.Duration) error {
+	if err := n.checkRunning(); err != nil {
 		return err
 	}
 
@@ -164,13 +165,13 @@ func (n *Node) pause(ctx context.Context, d time.Duration) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	return n.usable()
+	return n.checkRunning()
 }
 
 func errStopping() error { return errs.New(errs.ShuttingDown, "the node is stopping") }
 
-// usable refuses requests to a node that stops or cannot go on.
-func (n *Node) usable() error {
+// checkRunning returns an error if the node is stopping or has failed.
+func (n *Node) checkRunning() error {
 	select {
 	case <-n.stopping:
 		return errStopping()
@@ -182,43 +183,43 @@ func (n *Node) usable() error {
 }
 
 func (n *Node) proposeOnce(ctx context.Context, cmd *command.Command) (replica.Result, error) {
-	if err := n.usable(); err != nil {
+	if err := n.checkRunning(); err != nil {
 		return replica.Result{}, err
 	}
 
 	leader := n.leader.current()
 	if leader == n.id {
-		return n.proposeHere(ctx, cmd)
+		return n.proposeAsLeader(ctx, cmd)
 	}
 
 	if leader == "" {
-		return replica.Result{}, errNotTaken
+		return replica.Result{}, errNotAccepted
 	}
 
-	// A node without space falls behind and could not show what was written through it.
-	if full := n.Storage(); full != nil {
+	// A follower with a full disk falls behind, so clients could not read their own writes on it.
+	if storageErr := n.Storage(); storageErr != nil {
 		if replica.IsEssential(ctx) {
 			return n.forwardEssential(ctx, cmd)
 		}
 		return replica.Result{}, errs.New(errs.Unavailable,
-			"node %s is out of disk space and lags behind the others; nothing was written: try another node", n.id).Wrap(full)
+			"node %s is out of disk space and lags behind the others; nothing was written: try another node", n.id).Wrap(storageErr)
 	}
 
 	res, _, err := n.forward.Do(ctx, cmd)
-	if errs.Has(err, errs.StorageFull) && replica.IsEssential(ctx) { // not written as yet
+	if errs.Has(err, errs.StorageFull) && replica.IsEssential(ctx) { // the rejected attempt wrote nothing
 		return n.forwardEssential(ctx, cmd)
 	}
 	return res, err
 }
 
-// proposeHere queues cmd on the leader.
-func (n *Node) proposeHere(ctx context.Context, cmd *command.Command) (replica.Result, error) {
-	full := n.writable
+// proposeAsLeader queues cmd for the next log entry and waits for its outcome.
+func (n *Node) proposeAsLeader(ctx context.Context, cmd *command.Command) (replica.Result, error) {
+	checkSpace := n.checkWritable
 	if n.disk.low.Load() && replica.IsEssential(ctx) {
-		full = n.machine.Storage // what the reserve is kept for
+		checkSpace = n.machine.Storage // essential commands may use the reserve
 	}
 
-	if err := full(); err != nil {
+	if err := checkSpace(); err != nil {
 		return replica.Result{}, err
 	}
 
@@ -226,18 +227,18 @@ func (n *Node) proposeHere(ctx context.Context, cmd *command.Command) (replica.R
 	return res, err
 }
 
-// writable refuses writes while the disk is full.
-func (n *Node) writable() error {
+// checkWritable returns an error if free space is below the reserve or the state cannot be written.
+func (n *Node) checkWritable() error {
 	if n.disk.low.Load() {
 		return errStorageFull(nil)
 	}
 	return n.machine.Storage()
 }
 
-// runEntries forms log entries of what waits. Some of these goroutines run at the
-// same time, which is how many entries are in flight; while all wait for the log,
-// the next entries fill up.
-func (n *Node) runEntries() {
+// runProposer builds log entries from queued commands and passes them to raft, one at a time.
+// Config.MaxInflight of these goroutines run concurrently. While all of them are waiting for raft,
+// commands accumulate for the next entry.
+func (n *Node) runProposer() {
 	var (
 		taker group.Taker
 		batch []*group.Proposal
@@ -255,8 +256,8 @@ func (n *Node) runEntries() {
 		n.m.perEntry.Observe(float64(len(batch)))
 		n.m.entries.Inc()
 
-		fl := &flight{batch: batch}
-		n.fsm.track(entry, fl)
+		pending := &inflightEntry{batch: batch}
+		n.fsm.track(entry, pending)
 		n.fsm.hints.noteProposal()
 		start := time.Now()
 		err := n.raft.Load().Apply(entry, 0).Error()
@@ -265,8 +266,8 @@ func (n *Node) runEntries() {
 		}
 		n.fsm.untrack(entry)
 
-		if fl.answered.Swap(true) {
-			// The state machine may still be answering: it has the slice.
+		if pending.finished.Swap(true) {
+			// fsm finishes the proposals and may still be reading the slice, so do not reuse it.
 			batch = nil
 			continue
 		}
@@ -278,17 +279,17 @@ func (n *Node) runEntries() {
 	}
 }
 
-// entryError says whether an entry that failed may yet take effect.
+// entryError converts raft's error for an entry into one that says whether the entry may still take effect.
 func entryError(err error) error {
 	switch {
 	case err == nil:
-		return group.Unknown(errHalted) // committed, but the state did not answer
+		return group.Unknown(errHalted) // committed, but the state machine produced no results
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
-		return errNotTaken
+		return errNotAccepted
 	case errors.Is(err, errHalfWritten):
 		return group.Unknown(err)
 	case errs.Has(err, errs.StorageFull), errs.Has(err, errs.Unavailable):
-		// Refused before anything was written, and so before anything was sent (early.go).
+		// Rejected before anything was written, and therefore before anything was sent (early.go).
 		return errs.From(err)
 	default:
 		// ErrLeadershipLost, errors of the log store, shutdown.

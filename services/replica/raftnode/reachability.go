@@ -61,6 +61,6 @@ func (n *Node) isFollower(id raft.ServerID, term uint64) bool {
 
 // beginTransfer starts a leadership transfer to the given voter.
 func (n *Node) beginTransfer(r *raft.Raft, id, addr string) raft.Future {
-	n.absences.status(raft.ServerID(id)).transferTarget.Store(true)
+	n.reachability.status(raft.ServerID(id)).transferTarget.Store(true)
 	return r.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(addr))
 }

@@ -15,22 +15,22 @@ import (
 	"nekoq/services/wire"
 )
 
-// Current is replica.Viewer.
+// Current implements replica.Viewer.
 func (n *Node) Current(index string) any { return n.machine.Current(index) }
 
-// Written is replica.Viewer.
+// Written implements replica.Viewer.
 func (n *Node) Written(tables ...state.TableID) (at, revision uint64) {
 	return n.machine.Written(tables...)
 }
 
-// View is replica.Viewer.
+// View implements replica.Viewer.
 //
-// A linearizable read on the leader waits until a majority has confirmed, in
-// answer to calls that were sent after the read began, that the leader's term is
-// still theirs. All reads that wait share one round. (raft's VerifyLeader accepts
-// answers to messages sent before it was called, so a leader that was frozen
-// while a successor was elected could pass it.) A follower asks the leader for
-// an index found in this way and waits until its own state has reached it.
+// A linearizable read on the leader waits until a majority has confirmed the leader's term, in response
+// to calls sent after the read began. Concurrent reads share one round of calls. A follower asks the
+// leader for an index confirmed in this way, and waits until its own state has reached it.
+//
+// raft's VerifyLeader is not used. It accepts responses to messages sent before it was called, so a
+// leader that was frozen while its successor was elected could pass it.
 func (n *Node) View(ctx context.Context, c replica.Consistency) (*state.View, replica.Lag, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, replica.Lag{}, errs.From(err)
@@ -47,11 +47,11 @@ func (n *Node) View(ctx context.Context, c replica.Consistency) (*state.View, re
 		return v, n.lag(v.Index()), nil
 	}
 
-	patience := n.patienceOfFirstRead(ctx)
-	defer func() { patience.stop() }()
+	timeout := n.initialReadTimeout(ctx)
+	defer func() { timeout.stop() }()
 	retry := leaderBackoff
 	for {
-		err := n.waitUntilCurrent(patience.ctx, c)
+		err := n.waitUntilCurrent(timeout.ctx, c)
 		if err == nil {
 			v := n.machine.View()
 			if v == nil {
@@ -64,31 +64,31 @@ func (n *Node) View(ctx context.Context, c replica.Consistency) (*state.View, re
 			return v, replica.Lag{Known: true}, nil
 		}
 
-		n.startPatience(ctx, &patience)
-		if !retryRead(err) || patience.ctx.Err() != nil {
+		n.startDeferredTimeout(ctx, &timeout)
+		if !shouldRetryRead(err) || timeout.ctx.Err() != nil {
 			return nil, replica.Lag{}, n.readError(ctx, err)
 		}
-		if err := n.pause(patience.ctx, retry.Next()); err != nil {
+		if err := n.waitToRetry(timeout.ctx, retry.Next()); err != nil {
 			return nil, replica.Lag{}, n.readError(ctx, err)
 		}
 	}
 }
 
-// errClosed is the answer of a node whose state is closed already.
+// errClosed returns the error for a read after the state machine was closed.
 func errClosed() error { return errs.New(errs.ShuttingDown, "the node has stopped") }
 
-// patienceOfFirstRead bounds the first attempt of a read. While a leader is known, every
-// step of it has a limit of its own, which spares a timer for each read.
-func (n *Node) patienceOfFirstRead(ctx context.Context) patience {
+// initialReadTimeout returns the timeout for a read's first attempt. If a leader is known, every step has
+// its own time limit, so the timeout is deferred, which saves a timer per read.
+func (n *Node) initialReadTimeout(ctx context.Context) leaderTimeout {
 	if n.leader.current() != "" {
-		return patience{ctx, noStop, true}
+		return leaderTimeout{ctx, noStop, true}
 	}
-	return n.patience(ctx)
+	return n.newLeaderTimeout(ctx)
 }
 
-// waitUntilCurrent returns when this node's view is linearizable, or recent.
+// waitUntilCurrent blocks until this node's state is fresh enough for a read with consistency c.
 func (n *Node) waitUntilCurrent(ctx context.Context, c replica.Consistency) error {
-	if err := n.usable(); err != nil {
+	if err := n.checkRunning(); err != nil {
 		return err
 	}
 
@@ -100,9 +100,9 @@ func (n *Node) waitUntilCurrent(ctx context.Context, c replica.Consistency) erro
 	case leads:
 		index, err = n.leaderIndex(ctx, c)
 	case c == replica.Recent:
-		index, err = n.recentReads.waitForRound(ctx)
+		index, err = n.recentReadsAsFollower.waitForRound(ctx)
 	default:
-		index, err = n.leaderReads.waitForRound(ctx)
+		index, err = n.readsAsFollower.waitForRound(ctx)
 	}
 	if err != nil {
 		return err
@@ -111,9 +111,9 @@ func (n *Node) waitUntilCurrent(ctx context.Context, c replica.Consistency) erro
 	return n.waitForState(ctx, index)
 }
 
-// leaderIndex gives the index that a read on the leader waits for.
+// leaderIndex returns the index that a read must wait for. It is called on the leader.
 func (n *Node) leaderIndex(ctx context.Context, c replica.Consistency) (uint64, error) {
-	if index, ok := n.confirmAlone(); ok {
+	if index, ok := n.confirmAsSoleVoter(); ok {
 		return index, nil
 	}
 
@@ -123,12 +123,12 @@ func (n *Node) leaderIndex(ctx context.Context, c replica.Consistency) (uint64, 
 		}
 	}
 
-	return n.ownReads.waitForRound(ctx)
+	return n.readsAsLeader.waitForRound(ctx)
 }
 
-// recentIndex spares the round when one that began less than RecentBound ago was
-// confirmed: whatever another leader has committed since is younger than that. The
-// next round begins before the last one is too old, and nobody waits for it.
+// recentIndex returns the index for a Recent read without a new round, if a successful round began within
+// RecentBound. Anything that another leader has committed is newer than that round. At half the bound it
+// starts the next round in the background.
 func (n *Node) recentIndex() (uint64, bool) {
 	last := n.confirmed.Load()
 	if last == nil {
@@ -142,30 +142,31 @@ func (n *Node) recentIndex() (uint64, bool) {
 	}
 
 	if age > replica.RecentBound/2 {
-		n.ownReads.joinNextRound()
+		n.readsAsLeader.joinNextRound()
 	}
 	return index, true
 }
 
-// retryRead tells whether to read again after err. A read changes nothing, so every error
-// that may pass is a reason.
-func retryRead(err error) bool {
+// shouldRetryRead reports whether to retry a read after err. Reads change nothing, so every temporary
+// error qualifies.
+func shouldRetryRead(err error) bool {
 	switch errs.CodeOf(err) {
 	case errs.Unavailable, errs.NoLeader, errs.ShuttingDown, errs.OutcomeUnknown, errs.TooManyRequests, errs.DeadlineExceeded:
 		return true
 	}
-	return errors.Is(err, errNotTaken)
+	return errors.Is(err, errNotAccepted)
 }
 
+// readError converts the error of a read's last attempt into the error for the caller.
 func (n *Node) readError(ctx context.Context, err error) error {
-	if e := n.usable(); e != nil {
+	if e := n.checkRunning(); e != nil {
 		return e
 	}
 	if e := ctx.Err(); e != nil && errors.Is(e, context.Canceled) {
 		return errs.From(e)
 	}
 
-	if !retryRead(err) && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled) {
+	if !shouldRetryRead(err) && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled) {
 		return err
 	}
 
@@ -175,7 +176,7 @@ func (n *Node) readError(ctx context.Context, err error) error {
 	return errs.New(errs.NoLeader, "no leader confirmed the read in time").Wrap(err)
 }
 
-// lag says how far a stale view at index may be behind.
+// lag returns how far a stale view at index may be behind.
 func (n *Node) lag(index uint64) replica.Lag {
 	r := n.raft.Load()
 	if r == nil {
@@ -202,47 +203,49 @@ func (n *Node) lag(index uint64) replica.Lag {
 	return l
 }
 
-// readIndex gives the commit index of the leader, and the term in which it serves.
+// readIndex returns the leader's commit index and term, without confirming the term. It fails unless this
+// node is serving as the leader.
 func (n *Node) readIndex() (index, term uint64, err error) {
 	term, ok := n.leader.serving()
 	r := n.raft.Load()
 	if !ok || r == nil {
-		return 0, 0, errNotTaken
+		return 0, 0, errNotAccepted
 	}
 
 	if index = r.CommitIndex(); index <= n.leader.barrier.Load() {
-		// Entries up to the barrier are applied, and the barrier itself, like a
-		// no-op, never reaches the state.
+		// The barrier, like a no-op, never reaches the state machine, so a read cannot wait for its
+		// index. All earlier entries are applied.
 		index, _ = n.machine.Applied()
 	}
 	return index, term, nil
 }
 
-// askRecent in the body of MethodReadIndex asks for what a Recent read needs.
-var askRecent = []byte{1}
+// recentIndexRequest is the body of MethodReadIndex for a Recent read.
+var recentIndexRequest = []byte{1}
 
-// askLeader is one round on a follower.
-func (n *Node) askLeader() (uint64, error) { return n.askIndex(nil) }
+// fetchLinearizableIndex runs one read round on a follower.
+func (n *Node) fetchLinearizableIndex() (uint64, error) { return n.fetchReadIndex(nil) }
 
-func (n *Node) askLeaderRecent() (uint64, error) { return n.askIndex(askRecent) }
+func (n *Node) fetchRecentIndex() (uint64, error) { return n.fetchReadIndex(recentIndexRequest) }
 
-func (n *Node) askIndex(req []byte) (uint64, error) {
-	_, answer, err := n.callLeader(MethodReadIndex, req)
+func (n *Node) fetchReadIndex(req []byte) (uint64, error) {
+	_, resp, err := n.callLeader(MethodReadIndex, req)
 	if err != nil {
 		return 0, err
 	}
 
-	if len(answer) != 8 {
-		return 0, errs.New(errs.ProtocolViolation, "invalid response of %d bytes to a read index request", len(answer))
+	if len(resp) != 8 {
+		return 0, errs.New(errs.ProtocolViolation, "invalid response of %d bytes to a read index request", len(resp))
 	}
 
-	// After Seed all states are at index 0, whatever they hold. Only an applied entry shows that this one is the leader's.
-	return max(binary.BigEndian.Uint64(answer), 1), nil
+	// After Seed, every node's state is at index 0 regardless of its content. Only an applied entry
+	// proves that this node's state matches the leader's.
+	return max(binary.BigEndian.Uint64(resp), 1), nil
 }
 
-// serveReadIndex is MethodReadIndex on the leader.
+// serveReadIndex handles MethodReadIndex on the leader.
 func (n *Node) serveReadIndex(ctx context.Context, req, dst []byte) ([]byte, error) {
-	if err := n.usable(); err != nil {
+	if err := n.checkRunning(); err != nil {
 		return nil, err
 	}
 
@@ -251,12 +254,12 @@ func (n *Node) serveReadIndex(ctx context.Context, req, dst []byte) ([]byte, err
 	}
 
 	c := replica.Linearizable
-	if bytes.Equal(req, askRecent) {
+	if bytes.Equal(req, recentIndexRequest) {
 		c = replica.Recent
 	}
 
 	index, err := n.leaderIndex(ctx, c)
-	if errors.Is(err, errNotTaken) {
+	if errors.Is(err, errNotAccepted) {
 		return nil, errs.New(errs.NoLeader, "node %s is not ready to serve as the leader yet", n.id)
 	}
 	if err != nil {

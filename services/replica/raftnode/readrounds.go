@@ -7,17 +7,17 @@ import (
 	"nekoq/services/errs"
 )
 
-// reads collects reads that wait for the same thing. While one round runs, the
-// next fills; it closes before its own round begins. The rounds run in one goroutine,
-// which stays.
-type reads struct {
-	fetch func() (uint64, error) // one round
-	size  func(int)              // called with the number of reads that shared a round
-	kick  chan struct{}          // cap 1: next was made
+// readBatcher lets concurrent reads share one round, a call of fetch that obtains a read index. Reads
+// that arrive during a round join the next batch. A batch is closed before its round begins, so no read
+// gets an index that was obtained before it arrived. One long-lived goroutine runs all rounds.
+type readBatcher struct {
+	fetch       func() (uint64, error) // runs one round
+	observeSize func(int)              // called with the number of reads that shared a round
+	wake        chan struct{}          // capacity 1; signaled when next is created
 
-	mu    sync.Mutex
-	next  *readBatch
-	ended bool
+	mu      sync.Mutex
+	next    *readBatch
+	stopped bool
 }
 
 type readBatch struct {
@@ -27,8 +27,8 @@ type readBatch struct {
 	err   error
 }
 
-// waitForRound joins the next round and returns the index that it found.
-func (r *reads) waitForRound(ctx context.Context) (uint64, error) {
+// waitForRound joins the next round and returns its read index.
+func (r *readBatcher) waitForRound(ctx context.Context) (uint64, error) {
 	b := r.joinNextRound()
 	if b == nil {
 		return 0, errStopping()
@@ -42,10 +42,10 @@ func (r *reads) waitForRound(ctx context.Context) (uint64, error) {
 	}
 }
 
-// joinNextRound joins the next round; nil when there will be none.
-func (r *reads) joinNextRound() *readBatch {
+// joinNextRound adds a read to the next batch without waiting. It returns nil if the batcher has stopped.
+func (r *readBatcher) joinNextRound() *readBatch {
 	r.mu.Lock()
-	if r.ended {
+	if r.stopped {
 		r.mu.Unlock()
 		return nil
 	}
@@ -61,20 +61,20 @@ func (r *reads) joinNextRound() *readBatch {
 	r.mu.Unlock()
 
 	if first {
-		r.kick <- struct{}{} // has room: the one before was taken with its batch
+		r.wake <- struct{}{} // never blocks: the previous signal was consumed with its batch
 	}
 	return b
 }
 
 // runRounds runs until stop is closed.
-func (r *reads) runRounds(stop <-chan struct{}) {
+func (r *readBatcher) runRounds(stop <-chan struct{}) {
 	for {
 		select {
-		case <-r.kick:
+		case <-r.wake:
 		case <-stop:
 			r.mu.Lock()
 			b := r.next
-			r.next, r.ended = nil, true
+			r.next, r.stopped = nil, true
 			r.mu.Unlock()
 			if b != nil {
 				b.err = errStopping()
@@ -88,7 +88,7 @@ func (r *reads) runRounds(stop <-chan struct{}) {
 		r.next = nil
 		r.mu.Unlock()
 
-		r.size(b.n)
+		r.observeSize(b.n)
 		b.index, b.err = r.fetch()
 		close(b.done)
 	}

@@ -56,7 +56,7 @@ func (n *Node) waitToResend(term uint64) bool {
 	defer t.Stop()
 	select {
 	case <-t.C():
-	case <-n.life.Done():
+	case <-n.ctx.Done():
 		return false
 	case <-n.stopping:
 		return false

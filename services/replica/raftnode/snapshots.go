@@ -277,7 +277,7 @@ func (r *stateStream) Close() error {
 		<-r.written
 		_ = r.snap.Close()
 		r.store.sending.Add(-1)
-		r.store.m.sent.Observe(time.Since(r.start).Seconds())
+		r.store.m.snapshotSends.Observe(time.Since(r.start).Seconds())
 	})
 	return nil
 }

@@ -19,7 +19,7 @@ func (n *Node) runSnapshots(r *raft.Raft) {
 		select {
 		case <-n.logs.grown:
 		case <-retry.C():
-		case <-n.life.Done():
+		case <-n.ctx.Done():
 			return
 		}
 
@@ -39,7 +39,7 @@ func (n *Node) snapshot(r *raft.Raft) error {
 	start := time.Now()
 
 	// Outside of raft's apply goroutine first, so that the flush inside it is short.
-	if err := n.machine.Flush(n.life); err != nil {
+	if err := n.machine.Flush(n.ctx); err != nil {
 		return err
 	}
 

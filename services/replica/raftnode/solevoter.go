@@ -29,7 +29,7 @@ func isSoleVoter(c raft.Configuration, id raft.ServerID) bool {
 // mayBeSoleVoter estimates, before raft starts, whether this node is the only voter. It uses the
 // configuration in the state, which lacks any changes that are still to be replayed from the log.
 func (n *Node) mayBeSoleVoter() bool {
-	if n.alone {
+	if n.bootstrappedAlone {
 		return true
 	}
 
@@ -77,6 +77,6 @@ func (n *Node) campaignIfSoleVoter(r *raft.Raft, t *transport) {
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.id), Addr: []byte(n.addr)}
 	select {
 	case t.inbox <- raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: header}, RespChan: make(chan raft.RPCResponse, 1)}:
-	case <-n.life.Done():
+	case <-n.ctx.Done():
 	}
 }

@@ -10,12 +10,11 @@ import (
 	"nekoq/services/errs"
 )
 
-// stopGrace is how long the node's goroutines get after Raft has stopped.
+// stopGrace is how long Shutdown waits for the node's goroutines after Raft has stopped.
 const stopGrace = 3 * time.Second
 
-// Shutdown hands leadership over, waits for the leader loops and for what is on
-// its way, and stops. What waits and was not sent gets shutting_down. The machine
-// is the caller's to close.
+// Shutdown transfers leadership, waits for the leader loops and in-flight commands, and stops the node.
+// Commands that were not sent fail with shutting_down. The caller closes the machine afterwards.
 func (n *Node) Shutdown(ctx context.Context) error {
 	n.stopOnce.Do(func() {
 		r := n.raft.Load()
@@ -25,22 +24,22 @@ func (n *Node) Shutdown(ctx context.Context) error {
 			}
 		}
 
-		// New requests are refused from here on.
+		// Reject new requests from here on.
 		n.loops.Cancel()
 		close(n.stopping)
-		n.changes.stop()
+		n.configChanges.stop()
 		stopped := errStopping()
 		n.queue.Close(stopped)
 		n.forward.Close(stopped)
 
 		if r != nil {
-			// What is in the log already gets a moment to be answered.
-			drained, cancel := context.WithTimeout(ctx, n.cfg.ElectionTimeout)
-			_ = waitGroup(drained, &n.workers)
+			// Give in-flight commands a moment to complete.
+			drainCtx, cancel := context.WithTimeout(ctx, n.cfg.ElectionTimeout)
+			_ = waitGroup(drainCtx, &n.workers)
 			cancel()
 		}
 
-		n.end()
+		n.cancel()
 		n.unregister()
 
 		go func() {
@@ -50,13 +49,13 @@ func (n *Node) Shutdown(ctx context.Context) error {
 				}
 				n.fsm.hints.stop()
 			}
-			// raft may forget an entry or a barrier that was between its loops when it
-			// stopped; whoever waits for one is answered here.
-			n.fsm.abandon()
+			// raft may never resolve an entry or barrier that was passing between its goroutines when it
+			// stopped, so fail the remaining proposals here.
+			n.fsm.failInflight()
 
-			late, cancel := context.WithTimeout(context.Background(), stopGrace)
+			graceCtx, cancel := context.WithTimeout(context.Background(), stopGrace)
 			defer cancel()
-			if waitGroup(late, &n.workers) != nil || waitGroup(late, &n.helpers) != nil {
+			if waitGroup(graceCtx, &n.workers) != nil || waitGroup(graceCtx, &n.helpers) != nil {
 				n.log.Warn("a goroutine is still waiting for Raft, which has stopped")
 			}
 
@@ -73,8 +72,8 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	}
 }
 
-// Abort stops without handing anything over or waiting for what is on its way, as
-// a test does that makes a node die. Files are closed; nothing more is written.
+// Abort stops the node without transferring leadership or applying further entries, and closes its files.
+// Tests use it to simulate a crash.
 func (n *Node) Abort() {
 	n.cfg.ShutdownTransfer = false
 	n.fsm.halted.Store(true)
@@ -91,7 +90,7 @@ func (n *Node) otherVoters() int {
 	return len(ids)
 }
 
-// waitForFuture waits for a future, which knows no context.
+// waitForFuture waits until f is resolved or ctx ends.
 func waitForFuture(ctx context.Context, f raft.Future) error {
 	done := make(chan error, 1)
 	go func() { done <- f.Error() }()

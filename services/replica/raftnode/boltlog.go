@@ -14,7 +14,7 @@ import (
 	"nekoq/services/state"
 )
 
-// boltEngine is raft-boltdb: one bbolt file.
+// boltEngine stores the log in one bbolt file, using raft-boltdb.
 type boltEngine struct{ path string }
 
 func (e *boltEngine) files() string { return e.path }
@@ -25,20 +25,20 @@ func (e *boltEngine) open() (rawLog, error) {
 		BoltOptions: &bbolt.Options{
 			Timeout:      5 * time.Second,
 			FreelistType: bbolt.FreelistMapType,
-			// The list of free pages stays in the file: without it bbolt looks for them
-			// in a goroutine of its own, where a damaged page ends the process.
+			// Do not set NoFreelistSync. bbolt would rebuild the freelist in a goroutine of its own,
+			// where a damaged page causes an unrecoverable panic.
 		},
 		MsgpackUseNewTimeFormat: true,
 	})
 }
 
-// boltTrimStep keeps one deletion's transaction to about a millisecond.
+// boltTrimStep is the number of entries deleted per transaction, which then takes about a millisecond.
 const boltTrimStep = 512
 
 func (e *boltEngine) trimStep(first, upto uint64) uint64 { return min(upto, first+boltTrimStep-1) }
 
-// check looks at the file's two headers and lets bbolt open it, which may panic or
-// fault on damage. The entries have checksums of their own.
+// check verifies the file's two meta pages and opens it, recovering from the panics and faults that
+// damage can cause in bbolt. Entries are verified separately, by their checksums.
 func (e *boltEngine) check() (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {

@@ -11,29 +11,28 @@ import (
 	"nekoq/services/errs"
 )
 
-// diskGuard watches the free space of the data folder, so that writes are
-// refused while every file can still be written: neither raft nor a log store
-// takes half a failure well.
+// diskGuard monitors the free space of the data directory, so that writes are rejected before the disk is
+// really full. Neither raft nor the log stores cope well with a partly failed write.
 //
-// Proposals stop below the reserve. The log itself stops only below a quarter of
-// it, so that elections and membership changes go on.
+// Proposals are rejected below the reserve. The log store itself rejects commands only below a quarter of
+// the reserve, so that elections and membership changes still work.
 type diskGuard struct {
-	dir     string
-	reserve int64
-	log     *slog.Logger
-	free    func(dir string) (int64, error) // replaced in tests
-	reclaim func() bool                     // see Options.Reclaim
-	low     atomic.Bool                     // below the reserve
-	out     atomic.Bool                     // below a quarter of it
-	last    atomic.Int64                    // free bytes at the last measurement
+	dir      string
+	reserve  int64
+	log      *slog.Logger
+	free     func(dir string) (int64, error) // replaced in tests
+	reclaim  func() bool                     // see Options.Reclaim
+	low      atomic.Bool                     // below the reserve
+	critical atomic.Bool                     // below a quarter of the reserve
+	lastFree atomic.Int64                    // free bytes at the last measurement
 }
 
 func newDiskGuard(dir string, reserve int64, log *slog.Logger) *diskGuard {
 	return &diskGuard{dir: dir, reserve: reserve, log: log, free: disk.Free, reclaim: func() bool { return false }}
 }
 
-// measure reads the free space and decides what it still allows. When the system does not
-// tell it, nothing changes.
+// measure reads the free space, reclaims space if it is below the reserve, and updates the flags. If the
+// free space cannot be read, the flags are unchanged.
 func (d *diskGuard) measure() {
 	free, err := d.free(d.dir)
 	if err == nil && free < d.reserve && d.reclaim() {
@@ -44,7 +43,7 @@ func (d *diskGuard) measure() {
 		return
 	}
 
-	d.last.Store(free)
+	d.lastFree.Store(free)
 	low := free < d.reserve
 	if d.low.Swap(low) != low {
 		if low {
@@ -54,7 +53,7 @@ func (d *diskGuard) measure() {
 		}
 	}
 
-	d.out.Store(free < d.reserve/4)
+	d.critical.Store(free < d.reserve/4)
 }
 
 func (d *diskGuard) run(interval time.Duration, stop <-chan struct{}) {
@@ -70,44 +69,43 @@ func (d *diskGuard) run(interval time.Duration, stop <-chan struct{}) {
 	}
 }
 
-// Storage is nil, or says why this node cannot write its log or its state at present,
-// with the code storage_full for want of space. A follower then falls behind the others.
+// Storage returns the reason why this node currently cannot write its log or state, or nil. The code is
+// storage_full if the disk is full. A follower in this condition falls behind.
 func (n *Node) Storage() error {
-	if why := n.logs.refused.Load(); why != nil {
-		return why
+	if err := n.logs.writeErr.Load(); err != nil {
+		return err
 	}
 	return n.machine.Storage()
 }
 
-// Disk gives the free bytes of the data folder when they were last measured, the reserve, and
-// why this node would refuse writes for want of space.
+// Disk returns the last measured free bytes of the data directory, the reserve, and the error with which
+// this node rejects writes for lack of space, if any.
 func (n *Node) Disk() (free, reserve int64, full error) {
-	return n.disk.last.Load(), n.disk.reserve, n.checkWritable()
+	return n.disk.lastFree.Load(), n.disk.reserve, n.checkWritable()
 }
 
-// followWait is how long a read, or an answer from the leader, waits for a node that
-// has no space for what it must show.
-const followWait = 500 * time.Millisecond
+// storageRecheckInterval is how long waitForState waits before each check for a full disk.
+const storageRecheckInterval = 500 * time.Millisecond
 
-// waitForState waits until this node's state has reached index, for cluster.leader_patience
-// at most. A node without space may not get there before space returns: the caller is
-// told soon, since another node can answer.
+// waitForState waits up to cluster.leader_patience for this node to apply index. It fails early if the
+// disk is full, because this node may not catch up until space is freed and another node can serve the
+// request.
 func (n *Node) waitForState(ctx context.Context, index uint64) error {
-	if at, _ := n.machine.Applied(); at >= index {
+	if applied, _ := n.machine.Applied(); applied >= index {
 		return nil
 	}
 
-	for end := time.Now().Add(n.cfg.LeaderPatience); ; {
-		short, cancel := context.WithTimeout(ctx, min(followWait, n.cfg.LeaderPatience))
-		err := n.machine.WaitApplied(short, index)
-		expired := short.Err() != nil
+	for deadline := time.Now().Add(n.cfg.LeaderPatience); ; {
+		stepCtx, cancel := context.WithTimeout(ctx, min(storageRecheckInterval, n.cfg.LeaderPatience))
+		err := n.machine.WaitApplied(stepCtx, index)
+		expired := stepCtx.Err() != nil
 		cancel()
 
-		if err == nil || !expired || ctx.Err() != nil || time.Now().After(end) {
+		if err == nil || !expired || ctx.Err() != nil || time.Now().After(deadline) {
 			return err
 		}
-		if full := n.Storage(); full != nil {
-			return errs.New(errs.StorageFull, "node %s is out of disk space and lags behind the others; try another node, or use a stale read", n.id).Wrap(full)
+		if storageErr := n.Storage(); storageErr != nil {
+			return errs.New(errs.StorageFull, "node %s is out of disk space and lags behind the others; try another node, or use a stale read", n.id).Wrap(storageErr)
 		}
 	}
 }

@@ -6,9 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// entryCache is the newest entries of the log without a gap, bounded by bytes.
+// entryCache is a ring buffer of the newest consecutive log entries, bounded in bytes.
 type entryCache struct {
-	limit int64
+	maxBytes int64
 
 	mu    sync.RWMutex
 	ring  []*raft.Log
@@ -28,6 +28,8 @@ func (c *entryCache) get(index uint64, l *raft.Log) bool {
 	return true
 }
 
+// put appends l and evicts the oldest entries above the limit. An entry that is not consecutive clears
+// the cache first.
 func (c *entryCache) put(l *raft.Log) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -50,7 +52,7 @@ func (c *entryCache) put(l *raft.Log) {
 	c.count++
 	c.bytes += int64(len(l.Data)) + entryOverhead
 
-	for c.bytes > c.limit && c.count > 0 {
+	for c.bytes > c.maxBytes && c.count > 0 {
 		c.bytes -= int64(len(c.ring[c.head].Data)) + entryOverhead
 		c.ring[c.head] = nil
 		c.head = (c.head + 1) % len(c.ring)
@@ -59,8 +61,8 @@ func (c *entryCache) put(l *raft.Log) {
 	}
 }
 
-// cut forgets the entries from index on.
-func (c *entryCache) cut(index uint64) {
+// truncateFrom removes the entries at and after index.
+func (c *entryCache) truncateFrom(index uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 

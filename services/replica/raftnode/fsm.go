@@ -20,7 +20,7 @@ import (
 // entries proposed by this node directly to the waiting callers, which saves two goroutine switches.
 type fsm struct {
 	machine *state.Machine
-	snaps   *snapshots
+	snaps   *snapshotStore
 	m       *metrics
 	fail    func(error)
 	hints   *hints
@@ -164,7 +164,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 type virtualSnapshot uint64
 
 func (v virtualSnapshot) Persist(to raft.SnapshotSink) error {
-	s, ok := to.(*sink)
+	s, ok := to.(*snapshotSink)
 	if !ok {
 		return errs.New(errs.Internal, "snapshot sink belongs to another store: %T", to)
 	}

@@ -8,30 +8,28 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// rawLog is a log store of a library.
+// rawLog is a library's log store, without the additions of logStore.
 type rawLog interface {
 	raft.LogStore
 	io.Closer
 }
 
-// logEngine opens and knows one kind of log store (cluster.log_store).
+// logEngine manages the files of one kind of log store (cluster.log_store).
 type logEngine interface {
-	// check reads the files before the first open of a process and reports damage:
-	// whatever an interrupted last write cannot explain.
+	// check runs before the process first opens the log. It reports any damage that an interrupted last
+	// write cannot explain.
 	check() error
-	// open opens the files. It drops what an interrupted write left behind the last
-	// whole one; no such write was ever acknowledged.
+	// open opens the files and discards the remains of an interrupted write, which was never acknowledged.
 	open() (rawLog, error)
-	// trimStep gives the last index to delete in one step that frees some files
-	// or pages without holding up a writer for long, at most upto; 0 for nothing
-	// worth doing.
+	// trimStep returns the last index, at most upto, to delete in one compaction step. A step frees some
+	// files or pages without blocking writes for long. It returns 0 if no step is worthwhile.
 	trimStep(first, upto uint64) uint64
-	files() string // what an error message names
+	files() string // the path of the log's file or directory
 }
 
 func newEngine(cfg Config, dir string, log hclog.Logger) logEngine {
 	if cfg.LogStore == LogStoreBolt {
 		return &boltEngine{path: filepath.Join(dir, "log.db")}
 	}
-	return &walEngine{dir: filepath.Join(dir, "wal"), segment: cfg.SegmentBytes, log: log}
+	return &walEngine{dir: filepath.Join(dir, "wal"), segmentBytes: cfg.SegmentBytes, log: log}
 }

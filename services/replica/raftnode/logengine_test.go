@@ -229,7 +229,7 @@ func TestFullDiskWhileTheEndIsCut(t *testing.T) {
 				engine.before, engine.after, engine.openErr = nil, nil, nil
 				require.NoError(t, s.DeleteRange(from, 10))
 				require.NoError(t, s.StoreLogs(entries(from, 12, 2)))
-				s.cache.cut(1)
+				s.cache.truncateFrom(1)
 				requireLog(t, s, from, 12, 2)
 				require.NoError(t, s.Close())
 			}

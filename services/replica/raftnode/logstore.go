@@ -17,22 +17,19 @@ import (
 	"nekoq/services/errs"
 )
 
-// logStore is what raft sees of a log store. Around the library's it
+// logStore is the raft.LogStore that raft uses. It wraps a library's store and
+//   - adds a checksum to every entry and verifies it on reads;
+//   - caches recent entries up to a limit in bytes (raft's own cache counts entries);
+//   - compacts the log incrementally in the background, keeping some trailing bytes after a snapshot;
+//   - rejects commands when the disk is nearly full, and reopens the files if a write fails anyway,
+//     because raft-wal cannot append after a failure.
 //
-//   - puts a checksum into every entry and verifies what it reads;
-//   - keeps recent entries in memory, bounded by bytes (raft's own cache counts
-//     entries);
-//   - drops the head a little at a time in the background, and keeps some bytes of
-//     log behind a snapshot;
-//   - never starts a write that the disk may not hold, and reopens the files after
-//     a write that failed all the same: raft-wal cannot append after one.
-//
-// raft's main loop writes; any goroutine reads.
+// Only raft's main loop appends. Any goroutine may read.
 type logStore struct {
-	beforeWrite  func()                      // runs before each write; nil but in tests
-	onFirstEntry func() error                // called when the empty log got entries, before they count
-	onWrite      func(first *raft.Log)       // called when a write can no longer be refused without a trace; may be nil
-	snapshot     func() (index, term uint64) // the newest one's; 0 for none
+	beforeWrite  func()                      // test hook that runs before each write
+	onFirstEntry func() error                // called after a write to an empty log, before it is acknowledged
+	onWrite      func(first *raft.Log)       // optional; called when a write has passed all checks and is about to start
+	snapshot     func() (index, term uint64) // returns the newest snapshot's position, or zeros
 
 	skipped map[entryID]bool // see skip.go; fixed once the node is open
 
@@ -42,40 +39,40 @@ type logStore struct {
 	m      *metrics
 	fail   func(error) // stops the node
 
-	mu     sync.RWMutex // held to reopen raw
+	mu     sync.RWMutex // read-locked to use raw, write-locked to replace it
 	raw    rawLog
 	broken error // why raw must be reopened before the next write
-	// refused is why the last write could not be made, for want of space or descriptors;
-	// nil once one succeeds.
-	refused atomic.Pointer[errs.Error]
+	// writeErr is the error of the last write, if it failed for lack of space or file descriptors. A
+	// successful write clears it.
+	writeErr atomic.Pointer[errs.Error]
 
-	last    atomic.Uint64 // last index that is certainly there
-	ghost   atomic.Uint64 // raft may believe in entries up to here; 0 for none (see ghosts.go)
-	written atomic.Int64  // bytes of entries since New
-	cache   entryCache
+	last            atomic.Uint64 // last index known to be stored
+	lastPlaceholder atomic.Uint64 // 0 if there is none; see placeholders.go
+	written         atomic.Int64  // bytes of the entries found at open and written since
+	cache           entryCache
 
-	marksMu  sync.Mutex
-	marks    []mark // every markBytes, ascending
-	tailFree uint64 // entries at the end that never reach the state (no-ops, barriers)
+	marksMu       sync.Mutex
+	marks         []sizeMark // one per markBytes of log, ascending
+	statelessTail uint64     // number of no-ops and barriers at the end of the log
 
-	trailing int64
-	trimMu   sync.Mutex    // one deletion at a time
-	trimTo   atomic.Uint64 // the head may go up to here
-	trimWake chan struct{}
-	grown    chan struct{} // poked when limit bytes were written since the last snapshot
-	limit    int64
-	snapAt   atomic.Int64 // written when the last snapshot was taken
+	trailingBytes     int64
+	trimMu            sync.Mutex    // one deletion at a time
+	trimTo            atomic.Uint64 // entries up to this index may be compacted
+	trimWake          chan struct{}
+	snapshotDue       chan struct{} // signaled when sinceSnapshot reaches snapshotThreshold
+	snapshotThreshold int64
+	writtenAtSnapshot atomic.Int64 // the value of written at the last snapshot
 }
 
-// mark says how many bytes had been written when index was.
-type mark struct {
+// sizeMark records the value of logStore.written at an index. Marks translate sizes in bytes to indexes.
+type sizeMark struct {
 	index uint64
 	bytes int64
 }
 
 const (
 	markBytes     = 256 << 10
-	entryOverhead = 64 // bytes an entry takes in a log beside its data, about
+	entryOverhead = 64 // approximate bytes per entry in addition to its data
 )
 
 var (
@@ -95,9 +92,9 @@ func openLog(engine logEngine, cfg Config, disk *diskGuard, log *slog.Logger, m 
 
 	s := &logStore{
 		engine: engine, disk: disk, log: log, m: m, fail: fail, raw: raw,
-		cache:    entryCache{limit: cfg.CacheBytes},
-		trailing: cfg.TrailingLogBytes, limit: cfg.SnapshotLogBytes,
-		trimWake: make(chan struct{}, 1), grown: make(chan struct{}, 1),
+		cache:         entryCache{maxBytes: cfg.CacheBytes},
+		trailingBytes: cfg.TrailingLogBytes, snapshotThreshold: cfg.SnapshotLogBytes,
+		trimWake: make(chan struct{}, 1), snapshotDue: make(chan struct{}, 1),
 		snapshot: func() (index, term uint64) { return 0, 0 },
 	}
 
@@ -108,15 +105,15 @@ func openLog(engine logEngine, cfg Config, disk *diskGuard, log *slog.Logger, m 
 	return s, nil
 }
 
-// corruptLog is the error of a log that cannot be read: damaged, unless the cause is
-// the system's refusal.
+// corruptLog returns the error for an unreadable log. It reports corruption unless the operating system
+// denied the operation.
 func corruptLog(files string, cause error) *errs.Error {
-	return errs.File("the Raft log in "+files, cause, wayOut)
+	return errs.File("the Raft log in "+files, cause, recoveryAdvice)
 }
 
 // verifyEntries reads every entry once: it verifies the checksums and counts the bytes.
 func (s *logStore) verifyEntries() (err error) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // a file that ends too early
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // a truncated memory-mapped file faults
 	defer func() {
 		if r := recover(); r != nil {
 			err = corruptLog(s.engine.files(), fmt.Errorf("%v", r))
@@ -161,8 +158,8 @@ func (s *logStore) FirstIndex() (first uint64, err error) {
 	return first, err
 }
 
-// read tries again to open files that a shortage has left closed. Raft reads before it writes, so no
-// write might ever come to do it.
+// read calls f with the underlying store. If a lack of space or descriptors left the files closed, it
+// tries to reopen them. That cannot be left to the next write, because raft reads before it writes.
 func (s *logStore) read(f func(rawLog) error) error {
 	locked := func() error {
 		s.mu.RLock()
@@ -211,20 +208,20 @@ func (s *logStore) readLog(index uint64, l *raft.Log) error {
 
 func (s *logStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs returns when the entries are on the disk.
+// StoreLogs implements raft.LogStore. It returns after the entries are synced.
 func (s *logStore) StoreLogs(logs []*raft.Log) error {
-	// The entries of an election usually fit into allocated space, and reads need a leader.
-	if s.disk.out.Load() && slices.ContainsFunc(logs, func(l *raft.Log) bool { return l.Type == raft.LogCommand }) {
-		return s.refuse(errStorageFull(nil))
+	// Reject only commands. The entries of an election usually fit into allocated space, and reads need a leader.
+	if s.disk.critical.Load() && slices.ContainsFunc(logs, func(l *raft.Log) bool { return l.Type == raft.LogCommand }) {
+		return s.rejectWrite(errStorageFull(nil))
 	}
 
-	if g := s.ghost.Load(); g != 0 && logs[0].Index > g {
+	if placeholder := s.lastPlaceholder.Load(); placeholder != 0 && logs[0].Index > placeholder {
 		return errTruncatedTail
 	}
 
 	for _, l := range logs {
 		if len(l.Extensions) == 0 {
-			l.Extensions = checksum(l) // the leader's; followers store what they were sent
+			l.Extensions = checksum(l) // set by the leader and replicated with the entry
 		} else if err := verifyEntry(l.Index, l); err != nil {
 			return err
 		}
@@ -235,9 +232,9 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 		return err
 	}
 
-	// The entries are on the disk; now they count.
+	// The entries are durable, so make them visible.
 	s.m.logSync.Observe(time.Since(start).Seconds())
-	if s.refused.Swap(nil) != nil {
+	if s.writeErr.Swap(nil) != nil {
 		s.log.Info("the Raft log is writable again", "index", logs[0].Index)
 	}
 
@@ -248,18 +245,19 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	}
 
 	s.last.Store(logs[len(logs)-1].Index)
-	s.ghost.Store(0)
+	s.lastPlaceholder.Store(0)
 	for _, l := range logs {
 		s.cache.put(l)
 		s.countEntry(l)
 	}
 
-	if s.written.Load()-s.snapAt.Load() >= s.limit {
-		wake(s.grown)
+	if s.written.Load()-s.writtenAtSnapshot.Load() >= s.snapshotThreshold {
+		wake(s.snapshotDue)
 	}
 	return nil
 }
 
+// append writes entries. If the disk is full, it reclaims space and retries once.
 func (s *logStore) append(logs []*raft.Log) error {
 	if err := s.reopenAfterFailure(); err != nil {
 		return err
@@ -290,23 +288,23 @@ func (s *logStore) write(logs []*raft.Log) error {
 	return s.handleFailedWrite(err)
 }
 
-// errHalfWritten marks a write that failed on the way: after a crash some of it may
-// be found whole in the log.
-var errHalfWritten = errors.New("the write may be in the log")
+// errPartialWrite marks a write that failed after it began. After a crash, some of its entries may be
+// found intact in the log.
+var errPartialWrite = errors.New("the write may be in the log")
 
-// refuse notes why nothing can be written at present, and returns that.
-func (s *logStore) refuse(cause error) error {
-	why := corruptLog(s.engine.files(), cause)
+// rejectWrite records and returns the reason why the log is currently unwritable.
+func (s *logStore) rejectWrite(cause error) error {
+	err := corruptLog(s.engine.files(), cause)
 	if errs.DiskFull(cause) {
-		why = errStorageFull(cause)
+		err = errStorageFull(cause)
 	}
-	s.refused.Store(why)
-	return why
+	s.writeErr.Store(err)
+	return err
 }
 
-// handleFailedWrite decides what a failed write means. A full disk passes, and so does a want of
-// descriptors: the files are reopened before the next write. After any other failure
-// nobody knows what the disk holds, so the node stops.
+// handleFailedWrite classifies a failed write. A lack of space or file descriptors is temporary, and the
+// files are reopened before the next write. Any other failure leaves the content of the disk unknown, so
+// it stops the node.
 func (s *logStore) handleFailedWrite(err error) error {
 	s.mu.Lock()
 	s.broken = err
@@ -314,7 +312,7 @@ func (s *logStore) handleFailedWrite(err error) error {
 
 	if errs.IsShortage(err) {
 		s.disk.measure()
-		return errors.Join(errHalfWritten, s.refuse(err))
+		return errors.Join(errPartialWrite, s.rejectWrite(err))
 	}
 
 	err = fmt.Errorf("the Raft log in %s cannot be written: %w", s.engine.files(), err)
@@ -322,8 +320,7 @@ func (s *logStore) handleFailedWrite(err error) error {
 	return err
 }
 
-// reopenAfterFailure reopens the files after a failed write and cuts what that write left
-// behind its last acknowledged entry.
+// reopenAfterFailure reopens the files if a write has failed, and truncates the log to the last acknowledged entry.
 func (s *logStore) reopenAfterFailure() error {
 	s.mu.RLock()
 	broken := s.broken
@@ -347,7 +344,7 @@ func (s *logStore) reopenAfterFailure() error {
 			s.fail(corruptLog(s.engine.files(), err))
 		}
 		s.raw = closedLog{}
-		return s.refuse(err)
+		return s.rejectWrite(err)
 	}
 
 	s.raw = raw
@@ -358,19 +355,19 @@ func (s *logStore) reopenAfterFailure() error {
 		s.fail(err)
 	}
 
-	// What the failed write left was never acknowledged.
+	// The entries of the failed write were never acknowledged.
 	if err == nil && have > want {
 		err = raw.DeleteRange(want+1, have)
 	}
 	if err != nil {
-		return s.refuse(err)
+		return s.rejectWrite(err)
 	}
 
 	s.broken = nil
 	return nil
 }
 
-// closedLog stands in while the files cannot be opened.
+// closedLog replaces the underlying store while the files are closed.
 type closedLog struct{}
 
 var errLogClosed = errors.New("the Raft log is not open")
@@ -391,26 +388,27 @@ func (s *logStore) Close() error {
 	return err
 }
 
+// countEntry updates the byte count, the size marks and statelessTail for a stored entry.
 func (s *logStore) countEntry(l *raft.Log) {
 	n := s.written.Add(int64(len(l.Data)) + entryOverhead)
 
 	s.marksMu.Lock()
 	defer s.marksMu.Unlock()
 	if l.Type == raft.LogNoop || l.Type == raft.LogBarrier {
-		s.tailFree++
+		s.statelessTail++
 	} else {
-		s.tailFree = 0
+		s.statelessTail = 0
 	}
 
 	if k := len(s.marks); k == 0 || n-s.marks[k-1].bytes >= markBytes {
-		s.marks = append(s.marks, mark{l.Index, n})
+		s.marks = append(s.marks, sizeMark{l.Index, n})
 	}
 }
 
-// sinceSnapshot is the bytes of log written since the last snapshot.
-func (s *logStore) sinceSnapshot() int64 { return s.written.Load() - s.snapAt.Load() }
+// sinceSnapshot returns the bytes of log written since the last snapshot.
+func (s *logStore) sinceSnapshot() int64 { return s.written.Load() - s.writtenAtSnapshot.Load() }
 
-// snapshotTaken starts the count anew, from index.
+// snapshotTaken makes sinceSnapshot count from index, rounded up to the next size mark.
 func (s *logStore) snapshotTaken(index uint64) {
 	s.marksMu.Lock()
 	defer s.marksMu.Unlock()
@@ -422,14 +420,14 @@ func (s *logStore) snapshotTaken(index uint64) {
 			break
 		}
 	}
-	s.snapAt.Store(at)
+	s.writtenAtSnapshot.Store(at)
 }
 
-// countStatelessTail is how many entries at the end of the log never reach the state.
+// countStatelessTail returns the number of entries at the end of the log that never reach the state machine.
 func (s *logStore) countStatelessTail() uint64 {
 	s.marksMu.Lock()
 	defer s.marksMu.Unlock()
-	return s.tailFree
+	return s.statelessTail
 }
 
 func wake(ch chan struct{}) {
@@ -439,8 +437,8 @@ func wake(ch chan struct{}) {
 	}
 }
 
-// The checksum covers everything of an entry that decides what it does. It goes
-// into raft's Extensions, so it travels to the followers and is verified there.
+// checksum returns the CRC of an entry's index, term, type and data. It is stored in the entry's
+// Extensions, so followers receive and verify it too.
 func checksum(l *raft.Log) []byte {
 	var head [17]byte
 	binary.BigEndian.PutUint64(head[:], l.Index)

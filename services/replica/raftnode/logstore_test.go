@@ -14,17 +14,17 @@ import (
 )
 
 func TestEntryCacheIsBounded(t *testing.T) {
-	c := entryCache{limit: 10 << 10}
+	c := entryCache{maxBytes: 10 << 10}
 	for i := uint64(1); i <= 1000; i++ {
 		c.put(entry(i, 1))
-		require.LessOrEqual(t, c.bytes, c.limit)
+		require.LessOrEqual(t, c.bytes, c.maxBytes)
 	}
 	var l raft.Log
 	require.True(t, c.get(1000, &l))
 	require.Equal(t, uint64(1000), l.Index)
 	require.False(t, c.get(1001, &l))
 	require.False(t, c.get(1, &l))
-	c.cut(1000)
+	c.truncateFrom(1000)
 	require.False(t, c.get(1000, &l))
 	require.True(t, c.get(999, &l))
 	c.put(entry(2000, 1))
@@ -54,7 +54,7 @@ func TestLowDiskStopsTheLogBeforeItWrites(t *testing.T) {
 	look := func(v int64) (low, out bool) {
 		free = v
 		d.measure()
-		return d.low.Load(), d.out.Load()
+		return d.low.Load(), d.critical.Load()
 	}
 	low, out := look(999)
 	require.True(t, low)

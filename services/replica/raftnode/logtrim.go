@@ -10,12 +10,12 @@ import (
 	"nekoq/services/errs"
 )
 
-// trimPause lets writers pass between two steps of deletion.
+// trimPause is the pause between compaction steps, which lets writes proceed.
 const trimPause = 20 * time.Millisecond
 
-// DeleteRange is raft.LogStore. The end of the log goes at once. Its head goes in
-// the background and never within trailing bytes of the end, since raft asks for
-// everything that a snapshot covers.
+// DeleteRange implements raft.LogStore. A suffix of the log is deleted immediately. A prefix is deleted
+// in the background, and never within trailingBytes of the end, although raft asks to delete everything
+// that a snapshot covers.
 func (s *logStore) DeleteRange(lo, hi uint64) error {
 	if lo > hi {
 		return nil
@@ -31,7 +31,7 @@ func (s *logStore) DeleteRange(lo, hi uint64) error {
 	case first == 0 || hi < first || max(lo, first) > last:
 		return nil
 	case hi >= last:
-		return s.cutTail(max(lo, first), last)
+		return s.truncateTail(max(lo, first), last)
 	case lo <= first:
 		if upto := min(hi, s.trailingIndex()); upto > s.trimTo.Load() {
 			s.trimTo.Store(upto)
@@ -43,9 +43,10 @@ func (s *logStore) DeleteRange(lo, hi uint64) error {
 	}
 }
 
-// cutTail deletes from lo to the end, which may be everything. A deletion that fails may have reached the
-// disk, so the entries count as gone in any case, and reopening the files completes it.
-func (s *logStore) cutTail(lo, last uint64) error {
+// truncateTail deletes the entries from lo to the end, which may be the whole log. A failed deletion may
+// still have reached the disk, so the entries always count as deleted, and reopening the files completes
+// the deletion.
+func (s *logStore) truncateTail(lo, last uint64) error {
 	if err := s.reopenAfterFailure(); err != nil {
 		return err
 	}
@@ -53,7 +54,7 @@ func (s *logStore) cutTail(lo, last uint64) error {
 	s.trimMu.Lock()
 	defer s.trimMu.Unlock()
 
-	s.cache.cut(lo)
+	s.cache.truncateFrom(lo)
 	s.mu.RLock()
 	first, err := s.raw.FirstIndex()
 	if err == nil {
@@ -61,18 +62,18 @@ func (s *logStore) cutTail(lo, last uint64) error {
 	}
 	s.mu.RUnlock()
 
-	left := lo - 1
+	newLast := lo - 1
 	if lo <= first {
-		left = 0
+		newLast = 0
 	}
-	s.last.Store(left)
+	s.last.Store(newLast)
 	s.noteTruncation(last)
 
 	s.marksMu.Lock()
 	for k := len(s.marks); k > 0 && s.marks[k-1].index >= lo; k-- {
 		s.marks = s.marks[:k-1]
 	}
-	s.tailFree = 0
+	s.statelessTail = 0
 	s.marksMu.Unlock()
 
 	if err != nil {
@@ -81,28 +82,28 @@ func (s *logStore) cutTail(lo, last uint64) error {
 	return nil
 }
 
-// trailingIndex is the last index that lies trailing bytes or more behind the end.
+// trailingIndex returns the last marked index that is at least trailingBytes before the end of the log.
 func (s *logStore) trailingIndex() uint64 {
 	s.marksMu.Lock()
 	defer s.marksMu.Unlock()
 
 	var index uint64
-	keep := s.written.Load() - s.trailing
+	cutoff := s.written.Load() - s.trailingBytes
 	n := 0
-	for ; n < len(s.marks) && s.marks[n].bytes <= keep; n++ {
+	for ; n < len(s.marks) && s.marks[n].bytes <= cutoff; n++ {
 		index = s.marks[n].index
 	}
 
-	// Marks before that one are of no more use.
+	// Earlier marks are no longer needed.
 	if n > 1 {
 		s.marks = append(s.marks[:0], s.marks[n-1:]...)
 	}
 	return index
 }
 
-// runTrim deletes the head of the log step by step. hold keeps it from doing so
-// while a follower that is being sent the state will need it.
-func (s *logStore) runTrim(hold func() bool, stop <-chan struct{}) {
+// runTrim deletes the oldest entries in steps, up to trimTo. It waits while paused returns true, because
+// a follower that is receiving a snapshot will need the entries.
+func (s *logStore) runTrim(paused func() bool, stop <-chan struct{}) {
 	for {
 		select {
 		case <-s.trimWake:
@@ -115,7 +116,7 @@ func (s *logStore) runTrim(hold func() bool, stop <-chan struct{}) {
 				return
 			}
 
-			if hold() {
+			if paused() {
 				continue
 			}
 			more = s.trimOnce()
@@ -123,6 +124,7 @@ func (s *logStore) runTrim(hold func() bool, stop <-chan struct{}) {
 	}
 }
 
+// trimOnce runs one compaction step and reports whether it deleted anything.
 func (s *logStore) trimOnce() bool {
 	s.trimMu.Lock()
 	defer s.trimMu.Unlock()

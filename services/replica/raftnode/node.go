@@ -65,7 +65,7 @@ type Node struct {
 	disk   *diskGuard
 	stable *stableStore
 	logs   *logStore
-	snaps  *snapshots
+	snaps  *snapshotStore
 	fsm    *fsm
 	raft   atomic.Pointer[raft.Raft]
 
@@ -201,7 +201,7 @@ func (n *Node) Bootstrap(servers []Server) error {
 // first, because other voters with empty logs could elect one of themselves.
 func (n *Node) adoptLocalState(c raft.Configuration, applied uint64) error {
 	if configIndex, _ := n.machine.Configuration(); configIndex > 0 {
-		return errs.New(errs.Corrupt, "the state file belongs to a cluster node, but its Raft log in %s is missing; %s", n.dir, wayOut)
+		return errs.New(errs.Corrupt, "the state file belongs to a cluster node, but its Raft log in %s is missing; %s", n.dir, recoveryAdvice)
 	}
 	if !n.bootstrappedAlone {
 		return errs.New(errs.FailedPrecond, "LocalSwitch data can only start a single-node cluster; list only this node in cluster.peers, and let the others join with cluster.join")
@@ -288,7 +288,7 @@ func (n *Node) Start() error {
 	n.helpers.Go(func() { n.runLeadership(r, notify) })
 	n.helpers.Go(func() { n.runLeaderObserver(r, observations) })
 	n.helpers.Go(func() { n.runSnapshots(r) })
-	n.helpers.Go(func() { n.logs.runTrim(n.holdLog, n.ctx.Done()) })
+	n.helpers.Go(func() { n.logs.runTrim(n.shouldRetainLog, n.ctx.Done()) })
 	n.helpers.Go(func() { n.disk.run(n.cfg.DiskCheckInterval, n.ctx.Done()) })
 	n.helpers.Go(n.watchMachine)
 
@@ -326,14 +326,14 @@ func (n *Node) setUpTransport() *transport {
 	}
 
 	// raft's main loop does not respond to heartbeats while it installs a snapshot.
-	n.snaps.install = func(installing bool) {
+	n.snaps.onInstall = func(installing bool) {
 		if r := n.raft.Load(); installing && r != nil {
 			trans.interceptHeartbeats(r.CurrentTerm)
 		} else {
 			trans.stopInterceptingHeartbeats()
 		}
 	}
-	n.snaps.continuesBehind = n.logs.hasEntriesAfter
+	n.snaps.hasEntriesAfter = n.logs.hasEntriesAfter
 	n.snaps.commitIndex = func() uint64 {
 		if r := n.raft.Load(); r != nil {
 			return r.CommitIndex()

@@ -13,14 +13,14 @@ import (
 	"nekoq/services/errs"
 )
 
-// openFiles opens the vote, the snapshot and the log, and wants them to fit together.
+// openFiles opens the vote file, the snapshot record and the log, and checks that they are consistent.
 func (n *Node) openFiles() (err error) {
 	if n.stable, err = openStable(n.dir); err != nil {
-		return errs.File("the Raft directory "+n.dir, err, wayOut)
+		return errs.File("the Raft directory "+n.dir, err, recoveryAdvice)
 	}
 
 	if n.snaps, err = openSnapshots(n.dir, n.machine, n.m); err != nil {
-		return errs.File("the Raft directory "+n.dir, err, wayOut)
+		return errs.File("the Raft directory "+n.dir, err, recoveryAdvice)
 	}
 
 	if err = n.snaps.finishRestore(); err != nil {
@@ -44,37 +44,37 @@ func (n *Node) openFiles() (err error) {
 		n.log.Error("the previous process exited while applying a log entry, possibly out of memory. "+skipAdvice(index), "entry", index)
 	}
 
-	n.logs.snapshot = n.snaps.covered
+	n.logs.snapshot = n.snaps.newestPosition
 	if err := errors.Join(datafile.SyncDir(n.dir), datafile.SyncDir(filepath.Dir(n.dir))); err != nil {
 		return errs.File("the Raft directory "+n.dir, err, "")
 	}
 	return n.reconcile()
 }
 
-// findLog gives the engine of the node's log. A node that has written a log does not
-// begin an empty one: the snapshot would hide what was acknowledged after it.
+// findLog returns the engine for the node's log. It fails if the node has written a log that is now
+// missing. Starting with an empty log would silently lose the entries acknowledged after the snapshot.
 func (n *Node) findLog() (logEngine, error) {
 	engine := newEngine(n.cfg, n.dir, n.hclog)
-	begun, err := n.stable.GetUint64(logBegun)
-	if err != nil || begun == 0 || holdsData(engine.files()) {
+	begun, err := n.stable.GetUint64(logBegunKey)
+	if err != nil || begun == 0 || hasContent(engine.files()) {
 		return engine, err
 	}
 
-	// The log may be whole, and the setting another than before.
+	// The log may be intact in the other engine's files, if cluster.log_store was changed.
 	other := n.cfg
 	other.LogStore = LogStoreWAL
 	if n.cfg.LogStore == LogStoreWAL {
 		other.LogStore = LogStoreBolt
 	}
-	if path := newEngine(other, n.dir, n.hclog).files(); holdsData(path) {
+	if path := newEngine(other, n.dir, n.hclog).files(); hasContent(path) {
 		return nil, errs.New(errs.Conflict, "cluster.log_store = %q, but this node's log is in %s: set cluster.log_store = %q", n.cfg.LogStore, path, other.LogStore)
 	}
 	return nil, corruptLog(engine.files(), errors.New("it is missing or empty, but this node has written to it"))
 }
 
-// holdsData tells whether a file or folder has any content. One that cannot be looked
-// at counts: opening it tells why.
-func holdsData(path string) bool {
+// hasContent reports whether a file or directory exists and is not empty. It returns true for an
+// unreadable path, so that opening the path reports the real error.
+func hasContent(path string) bool {
 	info, err := os.Stat(path)
 	if err != nil {
 		return !errors.Is(err, fs.ErrNotExist)
@@ -86,7 +86,8 @@ func holdsData(path string) bool {
 	return err != nil || len(files) > 0
 }
 
-// reconcile makes sure that snapshot, log, vote and state fit together.
+// reconcile checks that the snapshot, log, vote and state are consistent, and removes a log that the
+// snapshot has superseded.
 func (n *Node) reconcile() error {
 	var snapIndex, stateIndex uint64
 	if m := n.snaps.newestMeta(); m != nil {
@@ -99,8 +100,7 @@ func (n *Node) reconcile() error {
 	}
 	last := n.logs.last.Load()
 
-	// A crash between taking over a state and clearing the log leaves entries that
-	// the state covers, with a gap behind them.
+	// A crash between installing a snapshot and clearing the log leaves obsolete entries, followed by a gap.
 	if last > 0 && last < snapIndex {
 		if err := n.logs.DeleteRange(first, last); err != nil {
 			return err
@@ -117,17 +117,17 @@ func (n *Node) reconcile() error {
 		return err
 	}
 
-	at, _ := n.machine.Applied()
-	members, _ := n.machine.Configuration()
-	ofLocalSwitch := members == 0 && !n.HasState() // Bootstrap adopts it
-	if ends := max(last, snapIndex, stateIndex); at > ends && !ofLocalSwitch {
-		return corruptLog(n.logs.engine.files(), fmt.Errorf("it ends at %d, but the state file holds %d: acknowledged entries are missing", ends, at))
+	applied, _ := n.machine.Applied()
+	configIndex, _ := n.machine.Configuration()
+	fromLocalSwitch := configIndex == 0 && !n.HasState() // Bootstrap adopts it
+	if logEnd := max(last, snapIndex, stateIndex); applied > logEnd && !fromLocalSwitch {
+		return corruptLog(n.logs.engine.files(), fmt.Errorf("it ends at %d, but the state file holds %d: acknowledged entries are missing", logEnd, applied))
 	}
 	return n.checkVote(last)
 }
 
-// checkVote refuses a vote that is older than the end of the log: the node would have
-// forgotten for whom it has voted. Raft keeps each term before it stores an entry of it.
+// checkVote rejects a vote file whose term is older than the last log entry, because the node may have
+// forgotten a vote. raft always persists a term before it stores an entry of that term.
 func (n *Node) checkVote(last uint64) error {
 	if last == 0 {
 		return nil
@@ -142,28 +142,28 @@ func (n *Node) checkVote(last uint64) error {
 		err = fmt.Errorf("it is from term %d, but the log has entries from term %d", term, l.Term)
 	}
 	if err != nil {
-		return errs.File("the node's vote in "+n.stable.file.path, err, wayOut)
+		return errs.File("the node's vote in "+n.stable.file.path, err, recoveryAdvice)
 	}
 	return nil
 }
 
-// logBegun is set in the vote file once the log has held an entry: a log whose
-// only segment is damaged from its beginning looks like one that was never written.
-var logBegun = []byte("LogBegun")
+// logBegunKey is set in the vote file once the log has held an entry. Without it, a log whose only
+// segment is damaged from the start would look like a new log.
+var logBegunKey = []byte("LogBegun")
 
-// checkLogBegun refuses a log that has lost all its entries, and sees to it that the mark is
-// set with the first one.
-func (n *Node) checkLogBegun(holds, empty bool) error {
-	mark, err := n.stable.GetUint64(logBegun)
+// checkLogBegun rejects a log that has lost all its entries, and arranges for logBegunKey to be set with
+// the first entry. empty means that there are neither entries nor a snapshot.
+func (n *Node) checkLogBegun(hasEntries, empty bool) error {
+	begun, err := n.stable.GetUint64(logBegunKey)
 	if err != nil {
 		return corruptLog(n.stable.file.path, err)
 	}
-	if mark != 0 && empty {
+	if begun != 0 && empty {
 		return corruptLog(n.logs.engine.files(), errors.New("it is empty, but this node has written to it"))
 	}
 
-	n.logs.onFirstEntry = func() error { return n.stable.SetUint64(logBegun, 1) }
-	if holds {
+	n.logs.onFirstEntry = func() error { return n.stable.SetUint64(logBegunKey, 1) }
+	if hasEntries {
 		return n.logs.onFirstEntry()
 	}
 	return nil

@@ -34,15 +34,15 @@ func refersToPlaceholder(req *raft.AppendEntriesRequest) bool {
 
 // noteTruncation records the index at which the log ended before its tail was truncated.
 func (s *logStore) noteTruncation(last uint64) {
-	if snapIndex, _ := s.snapshot(); last > snapIndex && last > s.ghost.Load() {
-		s.ghost.Store(last)
+	if snapIndex, _ := s.snapshot(); last > snapIndex && last > s.lastPlaceholder.Load() {
+		s.lastPlaceholder.Store(last)
 	}
 }
 
 // readPlaceholder serves a read beyond the end of the log. It returns raft.ErrLogNotFound unless index
 // needs a placeholder.
 func (s *logStore) readPlaceholder(index uint64, l *raft.Log) error {
-	if index > s.ghost.Load() {
+	if index > s.lastPlaceholder.Load() {
 		return raft.ErrLogNotFound
 	}
 

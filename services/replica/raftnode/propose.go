@@ -286,7 +286,7 @@ func entryError(err error) error {
 		return group.Unknown(errHalted) // committed, but the state machine produced no results
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return errNotAccepted
-	case errors.Is(err, errHalfWritten):
+	case errors.Is(err, errPartialWrite):
 		return group.Unknown(err)
 	case errs.Has(err, errs.StorageFull), errs.Has(err, errs.Unavailable):
 		// Rejected before anything was written, and therefore before anything was sent (early.go).

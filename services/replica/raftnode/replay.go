@@ -6,8 +6,8 @@ import (
 	"nekoq/services/errs"
 )
 
-// ReplayLog applies all that this node's log has and the state lacks, whether a majority has it or not.
-// It is for a node whose cluster is lost, between New and Shutdown.
+// ReplayLog applies all unapplied entries in this node's log, whether or not they were committed. It is
+// for recovery after the cluster is lost, and must be called on a node that was not started.
 func (n *Node) ReplayLog() error { return n.ReplayTo(n.logs.last.Load()) }
 
 // ReplayTo is ReplayLog up to and including the entry at last.
@@ -15,9 +15,9 @@ func (n *Node) ReplayTo(last uint64) error {
 	if n.started.Load() {
 		return errs.New(errs.Internal, "the node is running and applies its own log")
 	}
-	at, _ := n.machine.Applied()
-	covered, _ := n.snaps.covered()
-	for index := max(at, covered) + 1; index <= last; index++ {
+	applied, _ := n.machine.Applied()
+	snapIndex, _ := n.snaps.newestPosition()
+	for index := max(applied, snapIndex) + 1; index <= last; index++ {
 		entry := &raft.Log{}
 		if err := n.logs.GetLog(index, entry); err != nil {
 			return corruptLog(n.logs.engine.files(), err)

@@ -13,11 +13,11 @@ import (
 	"nekoq/services/state"
 )
 
-// Seed writes the Raft directory of a member whose log was given up in a migration: an empty log
-// behind a snapshot at the checkpoint, and currentTerm without a vote.
+// Seed creates the Raft directory for a member whose log was discarded in a migration. It writes a
+// snapshot record at the checkpoint and currentTerm without a vote, and leaves the log empty.
 //
-// The state file beside it must be at index 0. Members may be seeded at different checkpoints.
-// One that does not match the leader's is replaced by the leader's state, even if it is further ahead.
+// The member's state file must be at index 0. Members may be seeded at different checkpoints. A member
+// whose checkpoint differs from the leader's receives the leader's state, even if it is further ahead.
 func Seed(dataDir string, currentTerm uint64, at state.Checkpoint) error {
 	dir := filepath.Join(dataDir, FolderName)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -38,5 +38,5 @@ func Seed(dataDir string, currentTerm uint64, at state.Checkpoint) error {
 	})
 }
 
-// isSeed tells whether m covers a state that has applied no entry since Seed.
+// isSeed reports whether m describes a state that has applied no entry since Seed.
 func (m *snapshotMeta) isSeed() bool { return m.StateIndex == 0 && m.Data == "" }

@@ -15,20 +15,20 @@ import (
 	"nekoq/services/state"
 )
 
-// An operator can skip a log entry that no node can apply. The log's files stay as they are: the
-// entry is saved in skippedFolder, and whoever reads an entry that has a file there gets
-// state.Skipped in its place. So does a follower that is sent the entry by this node.
+// An operator can skip a log entry that no node can apply. The log files are not modified. Instead the
+// entry is saved in skippedDir, and the log store returns state.Skipped in place of any entry that has a
+// file there. Followers that replicate the entry from this node also get the replacement.
 
 const (
-	skippedFolder = "skipped"
-	skippedName   = "entry-%d-term-%d.bin"
+	skippedDir        = "skipped"
+	skippedFileFormat = "entry-%d-term-%d.bin"
 )
 
 // entryID identifies an entry in the logs of all nodes.
 type entryID struct{ index, term uint64 }
 
 func readSkipped(dir string) (map[entryID]bool, error) {
-	files, err := os.ReadDir(filepath.Join(dir, skippedFolder))
+	files, err := os.ReadDir(filepath.Join(dir, skippedDir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, errs.File("the skipped log entries in "+dir, err, "")
 	}
@@ -36,16 +36,16 @@ func readSkipped(dir string) (map[entryID]bool, error) {
 	skipped := map[entryID]bool{}
 	for _, f := range files {
 		var id entryID
-		if _, err := fmt.Sscanf(f.Name(), skippedName, &id.index, &id.term); err == nil && id.fileName() == f.Name() {
+		if _, err := fmt.Sscanf(f.Name(), skippedFileFormat, &id.index, &id.term); err == nil && id.fileName() == f.Name() {
 			skipped[id] = true
 		}
 	}
 	return skipped, nil
 }
 
-func (id entryID) fileName() string { return fmt.Sprintf(skippedName, id.index, id.term) }
+func (id entryID) fileName() string { return fmt.Sprintf(skippedFileFormat, id.index, id.term) }
 
-// replaceSkipped changes an entry that was read from the files, if it is skipped.
+// replaceSkipped substitutes the replacement for l's data if l is a skipped entry.
 func (s *logStore) replaceSkipped(l *raft.Log) {
 	if s.skipped[entryID{l.Index, l.Term}] {
 		l.Data = state.Skipped(l.Index, l.Data)
@@ -56,10 +56,10 @@ func (s *logStore) replaceSkipped(l *raft.Log) {
 // PendingEntry is a log entry that the state file does not have yet.
 type PendingEntry struct {
 	Index, Term uint64
-	Data        []byte // command.AppendBatch
+	Data        []byte // encoded by command.AppendBatch
 	File        string // where Skip saves it
 	Skipped     bool   // Skip was called for it; Data is still the original
-	Fatal       bool   // the last process ended while it applied the entry
+	Fatal       bool   // the previous process exited while applying the entry
 }
 
 // Pending returns the entry at index, if it can be skipped. It is called between New and Shutdown.
@@ -82,7 +82,7 @@ func (n *Node) Pending(index uint64) (*PendingEntry, error) {
 	}
 	id := entryID{index, l.Term}
 	return &PendingEntry{
-		Index: index, Term: l.Term, Data: l.Data, File: filepath.Join(n.dir, skippedFolder, id.fileName()),
+		Index: index, Term: l.Term, Data: l.Data, File: filepath.Join(n.dir, skippedDir, id.fileName()),
 		Skipped: n.logs.skipped[id], Fatal: n.fsm.replay.interrupted() == index,
 	}, nil
 }
@@ -99,7 +99,8 @@ func (n *Node) Skip(e *PendingEntry) error {
 	return nil
 }
 
-// WithSkipAdvice adds to the failure of an entry what an operator can do about it.
+// WithSkipAdvice adds instructions for the operator to an error from applying an entry. It returns other
+// errors unchanged.
 func WithSkipAdvice(err error) error {
 	failed, ok := errors.AsType[*state.EntryError](err)
 	if !ok {
@@ -112,18 +113,18 @@ func skipAdvice(index uint64) string {
 	return fmt.Sprintf("If every node stops at this entry and no newer version applies it, run on each: nekoq cluster skip-entry %d", index)
 }
 
-// replayMarker names the entry that is being applied while a node replays its log after a start. A
-// process that is killed for its memory cannot say where it was, so the next one says it. New entries
-// cost nothing: one that ends the process is replayed at the next start.
+// replayMarker is a file that records which entry is being applied during the replay at startup. A
+// process that is killed for lack of memory cannot log the entry, so the next process does. New entries
+// are not recorded and cost nothing: an entry that kills the process is replayed at the next start.
 type replayMarker struct {
 	path string
-	last uint64   // the end of the log at the start; 0 when the replay is over
+	last uint64   // last log index at startup; 0 after the replay
 	file *os.File // nil until the first entry
 }
 
 const replayMarkerFile = "applying"
 
-// interrupted returns the entry during which the last process ended, 0 for none.
+// interrupted returns the index that the previous process was applying when it exited, or 0.
 func (m *replayMarker) interrupted() uint64 {
 	if b, err := os.ReadFile(m.path); err == nil && len(b) == 8 {
 		return binary.BigEndian.Uint64(b)
@@ -131,7 +132,8 @@ func (m *replayMarker) interrupted() uint64 {
 	return 0
 }
 
-// set notes the entry; 0 is none. Errors are ignored: the marker is a hint, and a node starts on a full disk.
+// set records the index being applied, or 0 between entries. Errors are ignored, because the marker is
+// only diagnostic and a node must be able to start on a full disk.
 func (m *replayMarker) set(index uint64) {
 	if m.last == 0 {
 		return

@@ -12,34 +12,33 @@ import (
 	"nekoq/services/datafile"
 )
 
-// slotFile keeps one small value in a file of two equal slots. Every change writes both
-// in full, one after the other, each synced: a torn write leaves one good slot, and so
-// does a damaged sector. The blocks are there from the beginning, so a full disk does
-// not stop a change as long as the value fits.
+// slotFile stores one small value in two identical slots of a file. Each update writes and syncs one slot
+// and then the other, so a torn write or a damaged sector leaves one intact copy. The blocks are
+// allocated up front, so an update succeeds on a full disk as long as the value fits.
 type slotFile struct {
 	path string
 
-	mu   sync.Mutex
-	f    *os.File
-	slot int    // bytes of one slot
-	seq  uint64 // counts the changes
+	mu       sync.Mutex
+	f        *os.File
+	slotSize int    // in bytes
+	seq      uint64 // incremented by each update
 }
 
 const (
-	minSlot   = 4096
-	slotMagic = 0x4e51534c // "NQSL"
-	slotHead  = 4 + 4 + 8  // magic, length, seq; the checksum follows the value
+	minSlotSize    = 4096
+	slotMagic      = 0x4e51534c // "NQSL"
+	slotHeaderSize = 4 + 4 + 8  // magic, length, seq; the checksum follows the value
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// createSlots makes the file, or replaces it by one with room for a larger value.
+// createSlots atomically creates or replaces the file, with slots large enough for value.
 func createSlots(path string, seq uint64, value []byte) error {
-	slot := minSlot
-	for slot < slotHead+len(value)+4 {
-		slot *= 2
+	size := minSlotSize
+	for size < slotHeaderSize+len(value)+4 {
+		size *= 2
 	}
-	return datafile.Replace(path, bytes.Repeat(encodeSlot(slot, seq, value), 2))
+	return datafile.Replace(path, bytes.Repeat(encodeSlot(size, seq, value), 2))
 }
 
 // openSlots opens the file and reads its value.
@@ -48,11 +47,11 @@ func openSlots(path string) (*slotFile, []byte, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	s := &slotFile{path: path, slot: len(content) / 2}
-	first, second := content[:s.slot], content[s.slot:]
-	value, ok := s.takeNewer(nil, first)
-	value, also := s.takeNewer(value, second)
-	if !ok && !also {
+	s := &slotFile{path: path, slotSize: len(content) / 2}
+	first, second := content[:s.slotSize], content[s.slotSize:]
+	value, firstOK := s.pickNewer(nil, first)
+	value, secondOK := s.pickNewer(value, second)
+	if !firstOK && !secondOK {
 		return nil, nil, fmt.Errorf("both of its copies are damaged (it has %d bytes)", len(content))
 	}
 
@@ -60,33 +59,34 @@ func openSlots(path string) (*slotFile, []byte, error) {
 		return nil, nil, err
 	}
 	if !bytes.Equal(first, second) {
-		// A crash between the two, or damage. The older value must not come back when
-		// the newer copy is damaged later.
+		// The slots differ after a crash between the two writes, or after damage. Rewrite both, so that
+		// the older value cannot return if the newer copy is damaged later.
 		err = s.save(value)
 	}
 	return s, value, err
 }
 
-// takeNewer gives the value of the slot if it is whole and newer, else the one before.
-func (s *slotFile) takeNewer(before, slot []byte) (value []byte, whole bool) {
-	if len(slot) < minSlot || binary.BigEndian.Uint32(slot) != slotMagic {
-		return before, false
+// pickNewer returns the slot's value and advances s.seq if the slot is intact and newer than s.seq.
+// Otherwise it returns prev.
+func (s *slotFile) pickNewer(prev, slot []byte) (value []byte, intact bool) {
+	if len(slot) < minSlotSize || binary.BigEndian.Uint32(slot) != slotMagic {
+		return prev, false
 	}
-	end := slotHead + int(binary.BigEndian.Uint32(slot[4:]))
+	end := slotHeaderSize + int(binary.BigEndian.Uint32(slot[4:]))
 	if end > len(slot)-4 || crc32.Checksum(slot[:end], castagnoli) != binary.BigEndian.Uint32(slot[end:]) {
-		return before, false
+		return prev, false
 	}
 
 	seq := binary.BigEndian.Uint64(slot[8:])
 	if seq <= s.seq {
-		return before, true
+		return prev, true
 	}
 	s.seq = seq
-	return slot[slotHead:end:end], true
+	return slot[slotHeaderSize:end:end], true
 }
 
 func encodeSlot(size int, seq uint64, value []byte) []byte {
-	slot := make([]byte, slotHead, size)
+	slot := make([]byte, slotHeaderSize, size)
 	binary.BigEndian.PutUint32(slot, slotMagic)
 	binary.BigEndian.PutUint32(slot[4:], uint32(len(value)))
 	binary.BigEndian.PutUint64(slot[8:], seq)
@@ -95,17 +95,17 @@ func encodeSlot(size int, seq uint64, value []byte) []byte {
 	return slot[:size]
 }
 
-// save returns when both copies are on the disk.
+// save writes and syncs both copies of value.
 func (s *slotFile) save(value []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if slotHead+len(value)+4 > s.slot {
+	if slotHeaderSize+len(value)+4 > s.slotSize {
 		return s.grow(value)
 	}
 
-	slot := encodeSlot(s.slot, s.seq+1, value)
+	slot := encodeSlot(s.slotSize, s.seq+1, value)
 	for i := range int64(2) {
-		if _, err := s.f.WriteAt(slot, i*int64(s.slot)); err != nil {
+		if _, err := s.f.WriteAt(slot, i*int64(s.slotSize)); err != nil {
 			return err
 		}
 		if err := s.f.Sync(); err != nil {
@@ -126,11 +126,11 @@ func (s *slotFile) grow(value []byte) error {
 		return err
 	}
 	err = s.f.Close()
-	s.f, s.slot, s.seq = next.f, next.slot, next.seq
+	s.f, s.slotSize, s.seq = next.f, next.slotSize, next.seq
 	return err
 }
 
-// Close closes the file, also when it is closed already.
+// Close closes the file. It is idempotent.
 func (s *slotFile) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

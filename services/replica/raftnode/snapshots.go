@@ -18,33 +18,32 @@ import (
 	"nekoq/services/state"
 )
 
-// snapshots is raft's snapshot store. A snapshot is virtual: a small file says up
-// to which index the state file certainly covers the log, and the data are
-// streamed from the state file itself when a follower needs them. They may then
-// be newer than the snapshot; the entries between are skipped when they come.
+// snapshotStore implements raft.SnapshotStore. Snapshots are virtual: a small file records the index up
+// to which the state file durably covers the log, and the data is streamed from the state file when a
+// follower needs it. The data may then be newer than the snapshot's index, in which case the follower
+// skips the entries that it already has.
 //
-// Only a state that is being taken over from another node is a file of its own,
-// from the moment it is complete until the state machine has it.
-type snapshots struct {
+// Only a snapshot received from the leader has a data file, until it is restored into the state machine.
+type snapshotStore struct {
 	dir     string
 	machine *state.Machine
 	m       *metrics
-	sending atomic.Int64 // streams to followers that are open
-	// install is called when another node begins to send its state, and when that has
-	// ended, well or not. In between, raft's main loop stands still.
-	install    func(begins bool)
+	sending atomic.Int64 // number of open streams to followers
+	// onInstall is called with true when a snapshot starts to arrive, and with false when its
+	// installation has succeeded or failed. raft's main loop is blocked in between.
+	onInstall  func(installing bool)
 	installing atomic.Bool
-	// commitIndex is the last index that is known to be committed.
+	// commitIndex returns the last index known to be committed.
 	commitIndex func() uint64
-	// continuesBehind is logStore.continuesBehind.
-	continuesBehind func(index, term uint64) bool
+	// hasEntriesAfter is logStore.hasEntriesAfter.
+	hasEntriesAfter func(index, term uint64) bool
 
 	mu     sync.Mutex
 	newest *snapshotMeta
-	opened *snapshotMeta // by the last Open, for the Restore that follows it
+	opened *snapshotMeta // set by Open for the fsm.Restore that follows
 }
 
-// snapshotMeta is snapshot.json.
+// snapshotMeta is the content of snapshot.json.
 type snapshotMeta struct {
 	ID                 string `json:"id"`
 	Index              uint64 `json:"index"`
@@ -52,36 +51,36 @@ type snapshotMeta struct {
 	Configuration      []byte `json:"configuration"`
 	ConfigurationIndex uint64 `json:"configuration_index"`
 	Version            int    `json:"version"`
-	// StateIndex is the index that the state had; no-ops and barriers never reach
-	// it, so it may be below Index. 0 while Data is not taken over yet.
+	// StateIndex is the state machine's index at the snapshot. It may be below Index, because no-ops and
+	// barriers never reach the state machine. It is 0 until Data is restored.
 	StateIndex uint64 `json:"state_index"`
-	// Data is the file with the state, "" for a virtual snapshot.
+	// Data names the file of a received snapshot. It is empty for a virtual snapshot.
 	Data string `json:"data,omitempty"`
 }
 
 const snapshotFile = "snapshot.json"
 
-func openSnapshots(dir string, machine *state.Machine, m *metrics) (*snapshots, error) {
-	s := &snapshots{dir: dir, machine: machine, m: m}
+func openSnapshots(dir string, machine *state.Machine, m *metrics) (*snapshotStore, error) {
+	s := &snapshotStore{dir: dir, machine: machine, m: m}
 	path := filepath.Join(dir, snapshotFile)
 	meta := &snapshotMeta{}
 	if err := datafile.LoadJSON(path, meta); err == nil {
 		s.newest = meta
 	} else if !errors.Is(err, fs.ErrNotExist) {
-		return nil, errs.File("the snapshot record in "+path, err, wayOut)
+		return nil, errs.File("the snapshot record in "+path, err, recoveryAdvice)
 	}
 
 	return s, s.removeLeftovers()
 }
 
-// removeLeftovers removes what an install that did not finish left.
-func (s *snapshots) removeLeftovers() error {
-	left, err := filepath.Glob(filepath.Join(s.dir, "install-*"))
+// removeLeftovers deletes the files of abandoned snapshot installations.
+func (s *snapshotStore) removeLeftovers() error {
+	paths, err := filepath.Glob(filepath.Join(s.dir, "install-*"))
 	if err != nil {
 		return err
 	}
 
-	for _, f := range left {
+	for _, f := range paths {
 		if s.newest != nil && filepath.Base(f) == s.newest.Data {
 			continue
 		}
@@ -92,9 +91,9 @@ func (s *snapshots) removeLeftovers() error {
 	return nil
 }
 
-// finishRestore takes over a state that had been received when the node went down, and
-// checks that the state file holds what the snapshot covers.
-func (s *snapshots) finishRestore() error {
+// finishRestore restores a snapshot that was received but not restored before the node stopped. It then
+// checks that the state file has reached the snapshot's index.
+func (s *snapshotStore) finishRestore() error {
 	m := s.newest
 	if m == nil {
 		return nil
@@ -106,23 +105,23 @@ func (s *snapshots) finishRestore() error {
 		}
 	}
 
-	if at, _ := s.machine.Applied(); at < m.StateIndex {
-		return errs.New(errs.Corrupt, "the state file ends at index %d, but the Raft log in %s was compacted at state index %d; %s", at, s.dir, m.StateIndex, wayOut)
+	if applied, _ := s.machine.Applied(); applied < m.StateIndex {
+		return errs.New(errs.Corrupt, "the state file ends at index %d, but the Raft log in %s was compacted at state index %d; %s", applied, s.dir, m.StateIndex, recoveryAdvice)
 	}
 	return nil
 }
 
-// restoreFrom restores the state from the file of m unless the state machine is
-// that far already, and makes the snapshot virtual.
-func (s *snapshots) restoreFrom(m *snapshotMeta) error {
+// restoreFrom restores the state from m's data file, unless the state machine has already reached
+// m.Index, and makes the snapshot virtual.
+func (s *snapshotStore) restoreFrom(m *snapshotMeta) error {
 	path := filepath.Join(s.dir, m.Data)
-	if at, _ := s.machine.Applied(); at < m.Index {
+	if applied, _ := s.machine.Applied(); applied < m.Index {
 		f, err := os.Open(path)
 		if errors.Is(err, fs.ErrNotExist) {
 			err = errors.New("it is missing, but was due to be installed")
 		}
 		if err != nil {
-			return errs.File("the state in "+path, err, wayOut)
+			return errs.File("the state in "+path, err, recoveryAdvice)
 		}
 		err = s.machine.Restore(f)
 		_ = f.Close()
@@ -134,8 +133,8 @@ func (s *snapshots) restoreFrom(m *snapshotMeta) error {
 	return s.markRestored(m)
 }
 
-// markRestored records that the state machine holds what m covers.
-func (s *snapshots) markRestored(m *snapshotMeta) error {
+// markRestored makes m a virtual snapshot and deletes its data file.
+func (s *snapshotStore) markRestored(m *snapshotMeta) error {
 	done := *m
 	done.StateIndex, _ = s.machine.Applied()
 	done.Data = ""
@@ -144,12 +143,12 @@ func (s *snapshots) markRestored(m *snapshotMeta) error {
 		return err
 	}
 
-	_ = os.Remove(filepath.Join(s.dir, m.Data)) // or the next start does it
+	_ = os.Remove(filepath.Join(s.dir, m.Data)) // on failure, the next start removes it
 	return nil
 }
 
-// save makes m the newest snapshot, on the disk before in memory.
-func (s *snapshots) save(m *snapshotMeta) error {
+// save persists m and then makes it the newest snapshot.
+func (s *snapshotStore) save(m *snapshotMeta) error {
 	if err := datafile.SaveJSON(filepath.Join(s.dir, snapshotFile), m); err != nil {
 		return err
 	}
@@ -160,45 +159,45 @@ func (s *snapshots) save(m *snapshotMeta) error {
 	return nil
 }
 
-func (s *snapshots) newestMeta() *snapshotMeta {
+func (s *snapshotStore) newestMeta() *snapshotMeta {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.newest
 }
 
-// covered is the index and term of the newest snapshot, 0 for none.
-func (s *snapshots) covered() (index, term uint64) {
+// newestPosition returns the index and term of the newest snapshot, or zeros if there is none.
+func (s *snapshotStore) newestPosition() (index, term uint64) {
 	if m := s.newestMeta(); m != nil {
 		return m.Index, m.Term
 	}
 	return 0, 0
 }
 
-func (s *snapshots) setInstalling(on bool) {
-	if s.installing.Swap(on) != on && s.install != nil {
-		s.install(on)
+func (s *snapshotStore) setInstalling(on bool) {
+	if s.installing.Swap(on) != on && s.onInstall != nil {
+		s.onInstall(on)
 	}
 }
 
-// Create is raft.SnapshotStore.
-func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
-	return &sink{store: s, meta: &snapshotMeta{
+// Create implements raft.SnapshotStore.
+func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
+	return &snapshotSink{store: s, meta: &snapshotMeta{
 		ID:    fmt.Sprintf("%d-%d-%d", term, index, time.Now().UnixNano()),
 		Index: index, Term: term, Version: int(version),
 		Configuration: raft.EncodeConfiguration(conf), ConfigurationIndex: confIndex,
 	}}, nil
 }
 
-// List is raft.SnapshotStore: the newest one is all there is.
-func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
+// List implements raft.SnapshotStore. Only the newest snapshot is kept.
+func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	m := s.newestMeta()
 	if m == nil {
 		return nil, nil
 	}
-	return []*raft.SnapshotMeta{m.raft(0)}, nil
+	return []*raft.SnapshotMeta{m.toRaft(0)}, nil
 }
 
-func (m *snapshotMeta) raft(size int64) *raft.SnapshotMeta {
+func (m *snapshotMeta) toRaft(size int64) *raft.SnapshotMeta {
 	return &raft.SnapshotMeta{
 		Version: raft.SnapshotVersion(m.Version), ID: m.ID, Index: m.Index, Term: m.Term,
 		Configuration: raft.DecodeConfiguration(m.Configuration), ConfigurationIndex: m.ConfigurationIndex,
@@ -206,9 +205,9 @@ func (m *snapshotMeta) raft(size int64) *raft.SnapshotMeta {
 	}
 }
 
-// Open is raft.SnapshotStore: to send the state to a follower, or to restore one
-// that was received.
-func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+// Open implements raft.SnapshotStore. raft calls it to send a snapshot to a follower, and to restore one
+// that it received.
+func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	m := s.newestMeta()
 	if m == nil || m.ID != id {
 		s.setInstalling(false)
@@ -235,11 +234,11 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 		_ = f.Close()
 		return nil, nil, err
 	}
-	return m.raft(st.Size()), f, nil
+	return m.toRaft(st.Size()), f, nil
 }
 
-// stream sends the state as it is now, which includes everything that m covers.
-func (s *snapshots) stream(m *snapshotMeta) (*raft.SnapshotMeta, io.ReadCloser, error) {
+// stream returns a reader of the current state, which includes everything that m covers.
+func (s *snapshotStore) stream(m *snapshotMeta) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	snap, err := s.machine.Snapshot()
 	if err != nil {
 		return nil, nil, err
@@ -259,12 +258,13 @@ func (s *snapshots) stream(m *snapshotMeta) (*raft.SnapshotMeta, io.ReadCloser, 
 		w.CloseWithError(err)
 	}()
 
-	return m.raft(snap.Size()), &stateStream{PipeReader: r, store: s, snap: snap, written: done, start: time.Now()}, nil
+	return m.toRaft(snap.Size()), &stateStream{PipeReader: r, store: s, snap: snap, written: done, start: time.Now()}, nil
 }
 
+// stateStream reads a state snapshot. Closing it stops the writing goroutine and releases the snapshot.
 type stateStream struct {
 	*io.PipeReader
-	store   *snapshots
+	store   *snapshotStore
 	snap    *state.Snapshot
 	written chan struct{}
 	start   time.Time
@@ -282,109 +282,109 @@ func (r *stateStream) Close() error {
 	return nil
 }
 
-// sink takes a snapshot: a virtual one, for which covers is called, or the data
-// of one from another node.
-type sink struct {
-	store *snapshots
-	meta  *snapshotMeta
-	f     *os.File
-	ended bool
+// snapshotSink implements raft.SnapshotSink. A local, virtual snapshot only calls setStateIndex. A
+// snapshot from the leader is written to a file.
+type snapshotSink struct {
+	store  *snapshotStore
+	meta   *snapshotMeta
+	f      *os.File
+	closed bool
 }
 
-func (k *sink) ID() string { return k.meta.ID }
+func (s *snapshotSink) ID() string { return s.meta.ID }
 
-// setStateIndex makes the snapshot virtual: the state file holds everything up to at.
-func (k *sink) setStateIndex(at uint64) { k.meta.StateIndex = at }
+// setStateIndex records the durable index of the state file in a virtual snapshot.
+func (s *snapshotSink) setStateIndex(index uint64) { s.meta.StateIndex = index }
 
-func (k *sink) Write(p []byte) (int, error) {
-	if k.f == nil {
-		// raft clears the whole log behind a state that it took over. One that ends
-		// before what is committed comes late, from a message that its sender had
-		// given up, and this node may have acknowledged entries since.
-		if at := k.store.commitIndex(); at > k.meta.Index {
-			return 0, fmt.Errorf("the snapshot ends at %d, but %d is already committed on this node", k.meta.Index, at)
+func (s *snapshotSink) Write(p []byte) (int, error) {
+	if s.f == nil {
+		// raft clears the whole log after installing a snapshot. A snapshot that this node has already
+		// passed comes from a delayed request that the leader abandoned. Installing it could drop entries
+		// that this node has acknowledged since.
+		if committed := s.store.commitIndex(); committed > s.meta.Index {
+			return 0, fmt.Errorf("the snapshot ends at %d, but %d is already committed on this node", s.meta.Index, committed)
 		}
-		if k.store.continuesBehind(k.meta.Index, k.meta.Term) {
-			return 0, fmt.Errorf("the snapshot ends at %d, and this node's log already continues from there", k.meta.Index)
+		if s.store.hasEntriesAfter(s.meta.Index, s.meta.Term) {
+			return 0, fmt.Errorf("the snapshot ends at %d, and this node's log already continues from there", s.meta.Index)
 		}
 
-		f, err := os.OpenFile(filepath.Join(k.store.dir, "install-"+k.meta.ID+".part"), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+		f, err := os.OpenFile(filepath.Join(s.store.dir, "install-"+s.meta.ID+".part"), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 		if err != nil {
 			return 0, err
 		}
-		k.f = f
-		k.store.setInstalling(true)
+		s.f = f
+		s.store.setInstalling(true)
 	}
 
-	return k.f.Write(p)
+	return s.f.Write(p)
 }
 
-func (k *sink) Close() (err error) {
-	if k.ended {
+func (s *snapshotSink) Close() (err error) {
+	if s.closed {
 		return nil
 	}
 
-	k.ended = true
+	s.closed = true
 
-	if k.f != nil {
+	if s.f != nil {
 		defer func() {
 			if err != nil {
-				k.store.setInstalling(false)
+				s.store.setInstalling(false)
 			}
 		}()
 
-		err := k.f.Sync()
-		if cerr := k.f.Close(); err == nil {
+		err := s.f.Sync()
+		if cerr := s.f.Close(); err == nil {
 			err = cerr
 		}
 
-		k.meta.Data = "install-" + k.meta.ID
+		s.meta.Data = "install-" + s.meta.ID
 		if err == nil {
-			err = os.Rename(k.f.Name(), filepath.Join(k.store.dir, k.meta.Data))
+			err = os.Rename(s.f.Name(), filepath.Join(s.store.dir, s.meta.Data))
 		}
 		if err == nil {
-			err = datafile.SyncDir(k.store.dir)
+			err = datafile.SyncDir(s.store.dir)
 		}
 
 		if err != nil {
-			_ = os.Remove(k.f.Name())
+			_ = os.Remove(s.f.Name())
 			return err
 		}
 	}
 
-	old := k.store.newestMeta()
-	if old != nil && old.Index > k.meta.Index && !old.isSeed() {
-		return k.discard(fmt.Errorf("snapshot %s is older than %s", k.meta.ID, old.ID))
+	old := s.store.newestMeta()
+	if old != nil && old.Index > s.meta.Index && !old.isSeed() {
+		return s.discard(fmt.Errorf("snapshot %s is older than %s", s.meta.ID, old.ID))
 	}
 
-	if err := k.store.save(k.meta); err != nil {
+	if err := s.store.save(s.meta); err != nil {
 		return err
 	}
 
 	if old != nil && old.Data != "" {
-		// It could not be taken over, perhaps because it filled the disk.
-		_ = os.Remove(filepath.Join(k.store.dir, old.Data))
+		// The previous snapshot was never restored, perhaps because it filled the disk.
+		_ = os.Remove(filepath.Join(s.store.dir, old.Data))
 	}
 	return nil
 }
 
-func (k *sink) discard(err error) error {
-	if k.meta.Data != "" {
-		_ = os.Remove(filepath.Join(k.store.dir, k.meta.Data))
+func (s *snapshotSink) discard(err error) error {
+	if s.meta.Data != "" {
+		_ = os.Remove(filepath.Join(s.store.dir, s.meta.Data))
 	}
 	return err
 }
 
-func (k *sink) Cancel() error {
-	if k.ended {
+func (s *snapshotSink) Cancel() error {
+	if s.closed {
 		return nil
 	}
-	k.ended = true
-	if k.f == nil {
+	s.closed = true
+	if s.f == nil {
 		return nil
 	}
 
-	k.store.setInstalling(false)
-	_ = k.f.Close()
-	return os.Remove(k.f.Name())
+	s.store.setInstalling(false)
+	_ = s.f.Close()
+	return os.Remove(s.f.Name())
 }

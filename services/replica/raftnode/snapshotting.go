@@ -7,23 +7,23 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxHold bounds, in snapshot thresholds, how much log is kept for a follower
-// that is being sent the state.
-const maxHold = 8
+// maxRetainFactor limits the log retained for a follower that is receiving a snapshot, as a multiple of
+// the snapshot threshold.
+const maxRetainFactor = 8
 
-// runSnapshots records a snapshot whenever enough log was written.
+// runSnapshots takes a snapshot whenever the log has grown by Config.SnapshotLogBytes.
 func (n *Node) runSnapshots(r *raft.Raft) {
 	retry := n.clock.NewTimer(time.Hour)
 	defer retry.Stop()
 	for {
 		select {
-		case <-n.logs.grown:
+		case <-n.logs.snapshotDue:
 		case <-retry.C():
 		case <-n.ctx.Done():
 			return
 		}
 
-		if n.logs.sinceSnapshot() < n.logs.limit || n.fsm.halted.Load() {
+		if n.logs.sinceSnapshot() < n.logs.snapshotThreshold || n.fsm.halted.Load() {
 			continue
 		}
 
@@ -34,11 +34,11 @@ func (n *Node) runSnapshots(r *raft.Raft) {
 	}
 }
 
-// snapshot makes the state durable and lets raft shorten the log.
+// snapshot makes the state durable and lets raft compact the log.
 func (n *Node) snapshot(r *raft.Raft) error {
 	start := time.Now()
 
-	// Outside of raft's apply goroutine first, so that the flush inside it is short.
+	// Flush here first, so that the flush in fsm.Snapshot blocks raft's apply goroutine only briefly.
 	if err := n.machine.Flush(n.ctx); err != nil {
 		return err
 	}
@@ -63,8 +63,8 @@ func (n *Node) Snapshot() error {
 	return n.snapshot(r)
 }
 
-// holdLog tells whether the log must not be shortened: a follower that is being
-// sent the state goes on from the log.
-func (n *Node) holdLog() bool {
-	return n.snaps.sending.Load() > 0 && n.logs.sinceSnapshot() < maxHold*n.logs.limit
+// shouldRetainLog reports whether compaction must pause, because a follower is receiving a snapshot and
+// will need the entries after it.
+func (n *Node) shouldRetainLog() bool {
+	return n.snaps.sending.Load() > 0 && n.logs.sinceSnapshot() < maxRetainFactor*n.logs.snapshotThreshold
 }

@@ -15,8 +15,8 @@ import (
 	"nekoq/services/errs"
 )
 
-// stableStore keeps the term and the vote. hashicorp/raft panics when it cannot save
-// its term, which is why the file never needs space for a change.
+// stableStore persists the term and the vote. hashicorp/raft panics if it cannot save its term, so the
+// store uses a slotFile, which needs no free space for an update.
 type stableStore struct {
 	file *slotFile
 
@@ -24,13 +24,13 @@ type stableStore struct {
 	values map[string][]byte
 }
 
-// voteFile is its name in the Raft folder.
+// voteFile is the stable store's file in the Raft directory.
 const voteFile = "vote"
 
-// wayOut is what an operator does about a damaged Raft file.
-const wayOut = "if the cluster has a healthy majority, remove this node from it, move its data directory away and let it rejoin; otherwise restore a backup"
+// recoveryAdvice tells an operator what to do about a damaged Raft file.
+const recoveryAdvice = "if the cluster has a healthy majority, remove this node from it, move its data directory away and let it rejoin; otherwise restore a backup"
 
-// openStable opens the vote, or makes it in a folder that holds nothing yet.
+// openStable opens the vote file, or creates it if the directory is empty.
 func openStable(dir string) (*stableStore, error) {
 	path := filepath.Join(dir, voteFile)
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
@@ -41,19 +41,19 @@ func openStable(dir string) (*stableStore, error) {
 
 	file, value, err := openSlots(path)
 	if err != nil {
-		return nil, errs.File("the node's vote in "+path, err, wayOut)
+		return nil, errs.File("the node's vote in "+path, err, recoveryAdvice)
 	}
 
 	s := &stableStore{file: file}
 	if err := json.Unmarshal(value, &s.values); err != nil {
-		return nil, errors.Join(errs.File("the node's vote in "+path, err, wayOut), file.Close())
+		return nil, errors.Join(errs.File("the node's vote in "+path, err, recoveryAdvice), file.Close())
 	}
 	return s, nil
 }
 
-// createStable makes the first vote. It is the first file of the folder, so beside
-// others it was lost: without it the node could vote twice in one term, and two leaders
-// would arise.
+// createStable creates the vote file. It is always the first file in the directory, so if other files
+// exist, it was lost. That is an error: the node could vote twice in one term, and two leaders could be
+// elected.
 func createStable(dir, path string) error {
 	others, err := os.ReadDir(dir)
 	if err != nil {
@@ -61,13 +61,13 @@ func createStable(dir, path string) error {
 	}
 	for _, other := range others {
 		if other.Name() != voteFile+".new" {
-			return errs.File("the node's vote in "+path, fmt.Errorf("it is missing although %s exists", other.Name()), wayOut)
+			return errs.File("the node's vote in "+path, fmt.Errorf("it is missing although %s exists", other.Name()), recoveryAdvice)
 		}
 	}
 	return createSlots(path, 1, []byte("{}"))
 }
 
-// Set is raft.StableStore. It returns when the value is on the disk.
+// Set implements raft.StableStore. It returns after the value is synced.
 func (s *stableStore) Set(key, val []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -87,14 +87,14 @@ func (s *stableStore) Set(key, val []byte) error {
 	return nil
 }
 
-// Get is raft.StableStore; nil for a key that was never set.
+// Get implements raft.StableStore. It returns nil for a key that was never set.
 func (s *stableStore) Get(key []byte) ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.values[string(key)]), nil
 }
 
-// SetUint64 is raft.StableStore. Setting what is there already costs nothing.
+// SetUint64 implements raft.StableStore. It skips the write if the value is unchanged.
 func (s *stableStore) SetUint64(key []byte, val uint64) error {
 	if old, _ := s.GetUint64(key); old == val && old != 0 {
 		return nil
@@ -102,7 +102,7 @@ func (s *stableStore) SetUint64(key []byte, val uint64) error {
 	return s.Set(key, binary.BigEndian.AppendUint64(nil, val))
 }
 
-// GetUint64 is raft.StableStore; 0 for a key that was never set.
+// GetUint64 implements raft.StableStore. It returns 0 for a key that was never set.
 func (s *stableStore) GetUint64(key []byte) (uint64, error) {
 	v, _ := s.Get(key)
 	if len(v) == 0 {

@@ -21,7 +21,7 @@ func TestVoteSurvivesTornAndDamagedSlots(t *testing.T) {
 	require.NoError(t, s.Set([]byte("LastVoteCand"), []byte("n2")))
 	require.NoError(t, s.Close())
 	path := filepath.Join(dir, "vote")
-	for _, at := range []int{20, minSlot + 20} {
+	for _, at := range []int{20, minSlotSize + 20} {
 		good, err := os.ReadFile(path)
 		require.NoError(t, err)
 		damage(t, path, at)
@@ -37,7 +37,7 @@ func TestVoteSurvivesTornAndDamagedSlots(t *testing.T) {
 		require.NoError(t, os.WriteFile(path, good, 0o600))
 	}
 	damage(t, path, 20)
-	damage(t, path, minSlot+20)
+	damage(t, path, minSlotSize+20)
 	_, err = openStable(dir)
 	require.Equal(t, errs.Corrupt, errs.CodeOf(err))
 	require.ErrorContains(t, err, path)

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// syncData syncs what is needed to read the file's data again: not its times.
+// syncData syncs the file's data and the metadata needed to read it, but not its timestamps.
 func syncData(f descriptor) error {
 	for {
 		err := unix.Fdatasync(int(f.Fd()))

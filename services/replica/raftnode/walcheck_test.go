@@ -79,15 +79,15 @@ func TestTornLastWrite(t *testing.T) {
 	whole, err := os.ReadFile(path)
 	require.NoError(t, err)
 	begin, end := len(bytes.TrimRight(before, "\x00")), len(bytes.TrimRight(whole, "\x00"))
-	first, sectors := begin/sector, end/sector-begin/sector+1
+	first, sectors := begin/sectorSize, end/sectorSize-begin/sectorSize+1
 	require.Greater(t, sectors, 4)
 
 	for written := range 1<<sectors - 1 { // each bit is a sector that was written
 		torn := slices.Clone(before)
 		for i := range sectors {
 			if written&(1<<i) != 0 {
-				at := (first + i) * sector
-				copy(torn[at:at+sector], whole[at:])
+				at := (first + i) * sectorSize
+				copy(torn[at:at+sectorSize], whole[at:])
 			}
 		}
 		require.NoError(t, os.WriteFile(path, torn, 0o600))

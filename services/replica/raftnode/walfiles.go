@@ -7,18 +7,17 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// walFiles opens the segments of raft-wal so that a sync of one writes data only.
-// Space that is merely reserved becomes data with its first write, and the file
-// system has to log that before a sync is over, together with what all other files
-// wait to have logged. So a write that goes beyond what has been written of the
-// segment writes zeros behind it, which the next ones overwrite in place.
+// walFiles opens raft-wal's segments so that most syncs write no metadata. The first write to
+// preallocated space changes the file's metadata, so its sync waits for the file system's journal,
+// including the pending changes of all other files. To avoid that, a write that reaches unwritten space
+// also writes zeros after itself, and the following writes overwrite those in place.
 type walFiles struct{ *walfs.FS }
 
-// zeroStep is how far ahead zeros are written, in bytes: a sync that is a
-// millisecond longer every hundred entries or so.
+// zeroStep is how many bytes of zeros are written ahead. It makes a sync about a millisecond longer once
+// in about a hundred entries.
 const zeroStep = 512 << 10
 
-// largeWrite is the mean size of writes from which zeros cost more than they save: all is written twice.
+// largeWrite is the write size from which zeroing costs more than it saves, since every byte is written twice.
 const largeWrite = 48 << 10
 
 var zeros [zeroStep]byte
@@ -56,26 +55,26 @@ func withZerosAhead(f types.WritableFile, size int64) types.WritableFile {
 
 type descriptor interface{ Fd() uintptr }
 
-// walFile is a segment that takes writes, of one goroutine.
+// walFile is the active segment. It supports one writing goroutine.
 type walFile struct {
 	types.WritableFile
-	file    descriptor
-	size    int64
-	written int64 // everything before has been written once, as far as is known
-	mean    int   // bytes of the last writes
-	synced  bool
+	file          descriptor
+	size          int64
+	written       int64 // all bytes before this offset are known to have been written
+	meanWriteSize int   // moving average, in bytes
+	synced        bool
 }
 
 // WriteAt implements io.WriterAt.
-func (f *walFile) WriteAt(p []byte, at int64) (int, error) {
-	n, err := f.WritableFile.WriteAt(p, at)
-	f.mean += (n - f.mean) / 8
+func (f *walFile) WriteAt(p []byte, offset int64) (int, error) {
+	n, err := f.WritableFile.WriteAt(p, offset)
+	f.meanWriteSize += (n - f.meanWriteSize) / 8
 
-	if end := at + int64(n); err == nil && end > f.written {
+	if end := offset + int64(n); err == nil && end > f.written {
 		f.written = end
 		to := min((end/zeroStep+1)*zeroStep, f.size)
-		if to > end && max(n, f.mean) < largeWrite {
-			// Only a help: if it fails, the next write tries again.
+		if to > end && max(n, f.meanWriteSize) < largeWrite {
+			// Zeroing is only an optimization. If it fails, the next write tries again.
 			if _, err := f.WritableFile.WriteAt(zeros[:to-end], end); err == nil {
 				f.written = to
 			}
@@ -84,8 +83,8 @@ func (f *walFile) WriteAt(p []byte, at int64) (int, error) {
 	return n, err
 }
 
-// Sync implements types.WritableFile. The first one makes the file itself known too,
-// name and all.
+// Sync implements types.WritableFile. The first call is a full sync, which also persists a new file's
+// directory entry.
 func (f *walFile) Sync() error {
 	if f.synced {
 		return syncData(f.file)

@@ -19,12 +19,12 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// walEngine is raft-wal: append-only segments, and a small file that lists them. What
-// it needs to live with faults of the library stands in walrepair.go.
+// walEngine stores the log with raft-wal, as append-only segments and a small file that lists them.
+// walrepair.go has the workarounds for the library's bugs.
 type walEngine struct {
-	dir     string
-	segment int64
-	log     hclog.Logger
+	dir          string
+	segmentBytes int64
+	log          hclog.Logger
 }
 
 func (e *walEngine) files() string { return e.dir }
@@ -40,15 +40,15 @@ func (e *walEngine) open() (rawLog, error) {
 	}
 
 	w, err := wal.Open(e.dir, wal.WithLogger(e.log), wal.WithMetaStore(list),
-		wal.WithSegmentSize(int(e.segment)), wal.WithSegmentFiler(filer))
+		wal.WithSegmentSize(int(e.segmentBytes)), wal.WithSegmentFiler(filer))
 	if err != nil {
 		return nil, errors.Join(err, list.Close())
 	}
 	return &walLog{WAL: w, list: list}, nil
 }
 
-// trimStep is one whole segment: removing less would write the list of segments
-// for nothing.
+// trimStep returns the end of the oldest segment, if that is at most upto. Deleting less would rewrite
+// the segment list without freeing space.
 func (e *walEngine) trimStep(first, upto uint64) uint64 {
 	bases, err := segmentBases(e.dir)
 	if err != nil {
@@ -90,7 +90,7 @@ type walLog struct {
 	list *segmentList
 }
 
-// StoreLogs is raft.LogStore.
+// StoreLogs implements raft.LogStore.
 func (w *walLog) StoreLogs(logs []*raft.Log) error {
 	if err := w.WAL.StoreLogs(logs); err != nil {
 		return explainSealed(err)
@@ -101,24 +101,24 @@ func (w *walLog) StoreLogs(logs []*raft.Log) error {
 // Close closes the list too, which raft-wal leaves open.
 func (w *walLog) Close() error { return errors.Join(w.WAL.Close(), w.list.Close()) }
 
-// segmentList is the list of segments as raft-wal wants it kept. The library's own
-// store has no checksum, and raft-wal deletes the segments that are not in its list.
+// segmentList implements raft-wal's types.MetaStore on a slotFile. The library's own store has no
+// checksum, which is dangerous because raft-wal deletes segments that are missing from the list.
 type segmentList struct {
 	file *slotFile
 
 	mu sync.Mutex
-	listed
+	segmentListData
 }
 
-// listed is the content of the file.
-type listed struct {
+// segmentListData is the JSON content of the segment list's file.
+type segmentListData struct {
 	types.PersistentState
-	// Written is the id of the newest segment that has held an entry: if it is empty or
-	// gone, it was not always so.
+	// Written is the ID of the newest segment that has held an entry. If that segment is empty or
+	// missing, data was lost.
 	Written *uint64
 }
 
-// openSegmentList opens the list, or makes it in a folder without segments.
+// openSegmentList opens the list, or creates it if the directory has no segments.
 func openSegmentList(dir string) (*segmentList, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -138,51 +138,51 @@ func openSegmentList(dir string) (*segmentList, error) {
 		return nil, fmt.Errorf("%s: %w", metadb.FileName, err)
 	}
 	list := &segmentList{file: file}
-	if err := json.Unmarshal(value, &list.listed); err != nil {
+	if err := json.Unmarshal(value, &list.segmentListData); err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", metadb.FileName, err), file.Close())
 	}
 	return list, nil
 }
 
-// Load is types.MetaStore.
+// Load implements types.MetaStore.
 func (l *segmentList) Load(string) (types.PersistentState, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.PersistentState, nil
 }
 
-// CommitState is types.MetaStore.
+// CommitState implements types.MetaStore.
 func (l *segmentList) CommitState(state types.PersistentState) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.save(listed{state, l.Written})
+	return l.save(segmentListData{state, l.Written})
 }
 
-// noteWritten notes, once for each segment, that the one with this entry holds some.
-// The entry counts only when that is on the disk.
+// noteWritten records, once per segment, that the segment containing index has entries. The entry must
+// not be acknowledged until this record is durable.
 func (l *segmentList) noteWritten(index uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range slices.Backward(l.Segments) {
 		if s.BaseIndex > index {
-			continue // begun in the meantime
+			continue // created after the entry was written
 		}
-		if l.hasWritten(s) {
+		if l.isLastWritten(s) {
 			return nil
 		}
 		id := s.ID // a copy, so that only this path allocates
-		return l.save(listed{l.PersistentState, &id})
+		return l.save(segmentListData{l.PersistentState, &id})
 	}
 
 	return fmt.Errorf("entry %d is not in any segment of %s", index, l.file.path)
 }
 
-// hasWritten tells whether the segment is the newest one that has held an entry.
-func (l *segmentList) hasWritten(s types.SegmentInfo) bool {
+// isLastWritten reports whether s is the newest segment that has held an entry.
+func (l *segmentList) isLastWritten(s types.SegmentInfo) bool {
 	return l.Written != nil && *l.Written == s.ID
 }
 
-func (l *segmentList) save(next listed) error {
+func (l *segmentList) save(next segmentListData) error {
 	value, err := json.Marshal(next)
 	if err != nil {
 		return err
@@ -190,13 +190,13 @@ func (l *segmentList) save(next listed) error {
 	if err := l.file.save(value); err != nil {
 		return err
 	}
-	l.listed = next
+	l.segmentListData = next
 	return nil
 }
 
-// GetStable and SetStable are types.MetaStore. The vote has a file of its own.
+// GetStable and SetStable are required by types.MetaStore but unused, because stableStore holds the vote.
 func (l *segmentList) GetStable([]byte) ([]byte, error) { return nil, errors.ErrUnsupported }
 func (l *segmentList) SetStable(_, _ []byte) error      { return errors.ErrUnsupported }
 
-// Close is types.MetaStore.
+// Close implements types.MetaStore.
 func (l *segmentList) Close() error { return l.file.Close() }

@@ -16,11 +16,11 @@ import (
 	"nekoq/services/errs"
 )
 
-// This file only repairs faults of raft-wal 0.4.0. Each part says which, so that it can
-// go with a version that does not need it.
+// This file works around bugs in raft-wal 0.4.0. Each workaround describes its bug, so that it can be
+// removed once the library is fixed.
 
-// explainSealed names a failure that raft-wal has only logged: it could not begin a
-// segment, and the write after that finds the old one sealed.
+// explainSealed converts wal.ErrSealed to storage_full. When raft-wal fails to create a segment it only
+// logs the error, and the next write finds the old segment sealed.
 func explainSealed(err error) error {
 	if errors.Is(err, wal.ErrSealed) {
 		return errs.New(errs.StorageFull, "the next log segment could not be created").Wrap(err)
@@ -28,9 +28,9 @@ func explainSealed(err error) error {
 	return err
 }
 
-// resealFiler opens a segment without an index by reading through it. Cutting the end of
-// the log seals the last segment without writing its index, and after a restart raft-wal
-// could read none of its entries.
+// resealFiler opens a sealed segment that has no index by scanning it. When raft-wal truncates the log's
+// tail, it seals the last segment without writing an index, and could not read that segment after a
+// restart.
 type resealFiler struct{ *segment.Filer }
 
 func (f *resealFiler) Open(info types.SegmentInfo) (types.SegmentReader, error) {
@@ -40,7 +40,7 @@ func (f *resealFiler) Open(info types.SegmentInfo) (types.SegmentReader, error) 
 	return f.Filer.Open(info)
 }
 
-// repair mends the segment that takes writes, if there is one, before raft-wal opens it.
+// repair fixes the active segment, if there is one, before raft-wal opens it.
 func (e *walEngine) repair(list *segmentList, filer *resealFiler) error {
 	n := len(list.Segments)
 	if n == 0 || !list.Segments[n-1].SealTime.IsZero() {
@@ -53,14 +53,13 @@ func (e *walEngine) repair(list *segmentList, filer *resealFiler) error {
 		err = e.finishSeal(list, filer)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // the list is written first; raft-wal makes the file
+		return nil // a segment is listed before raft-wal creates its file
 	}
 	return err
 }
 
-// clearTornWrite overwrites what stands behind the last whole write with zeros. raft-wal
-// leaves it there, and what is left of it behind the next, shorter write would look like
-// damage.
+// clearTornWrite zeroes everything after the last complete write. raft-wal leaves a torn write in place,
+// and its remains after a later, shorter write would look like damage.
 func clearTornWrite(path string) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -79,12 +78,11 @@ func clearTornWrite(path string) error {
 	return errors.Join(err, f.Close())
 }
 
-// finishSeal goes on from a segment that is full and still listed as the one to write
-// to. The write that fills a segment seals it, and the list learns of that afterwards,
-// together with the next segment. After a crash or a full disk in between raft-wal would
-// refuse every write for ever, since it begins the next segment only after a write.
+// finishSeal completes an interrupted segment rotation. The write that fills a segment seals it, and the
+// list is updated afterwards with the seal and the next segment. After a crash or a full disk in between,
+// raft-wal would reject all writes forever, because it rotates only after a successful write.
 //
-// The full segment is listed as one without an index (see resealFiler).
+// The full segment is listed as having no index (see resealFiler).
 func (e *walEngine) finishSeal(list *segmentList, filer *resealFiler) error {
 	state := list.PersistentState
 	state.Segments = slices.Clone(state.Segments)
@@ -102,7 +100,7 @@ func (e *walEngine) finishSeal(list *segmentList, filer *resealFiler) error {
 	tail.SealTime, tail.MaxIndex, tail.IndexStart = time.Now(), last, 0
 	state.Segments = append(state.Segments, types.SegmentInfo{
 		ID: state.NextSegmentID, BaseIndex: last + 1, MinIndex: last + 1,
-		SizeLimit: uint32(e.segment), Codec: wal.CodecBinaryV1, CreateTime: time.Now(),
+		SizeLimit: uint32(e.segmentBytes), Codec: wal.CodecBinaryV1, CreateTime: time.Now(),
 	})
 	state.NextSegmentID++
 	return list.CommitState(state)

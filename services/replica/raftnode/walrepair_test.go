@@ -58,7 +58,7 @@ func TestSegmentSealedBeforeTheListKnows(t *testing.T) {
 				data, err := os.ReadFile(path)
 				require.NoError(t, err)
 				good, _ := walkCommits(data, 0, walHeader)
-				clear(data[(good-1)/sector*sector : good]) // the sector with the commit
+				clear(data[(good-1)/sectorSize*sectorSize : good]) // the sector with the commit
 				require.NoError(t, os.WriteFile(path, data, 0o600))
 				last = before
 			}

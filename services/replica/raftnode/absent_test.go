@@ -15,8 +15,8 @@ func (unreachablePeers) DialRaft(context.Context, string) (net.Conn, error) {
 	return nil, net.ErrClosed
 }
 
-// raft hears of a failed message only when there is a reason to try again, so its pauses don't grow.
-func TestFailureIsToldWhenTheFollowerIsBack(t *testing.T) {
+// raft sees a failed request only when a retry makes sense, so its backoff does not grow.
+func TestFailureIsWithheldUntilFollowerIsReachable(t *testing.T) {
 	for name, end := range map[string]func(a *reachability) (isFollower bool){
 		"it answers a heartbeat": func(a *reachability) bool { a.noteHeartbeat("b"); return true },
 		"it is to lead":          func(a *reachability) bool { a.status("b").transferTarget.Store(true); return true },

@@ -13,9 +13,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// A node that is the only voter leads without waiting for anybody, at its first
-// start and later: with a heartbeat timeout of hours it would not lead in this test.
-// Others can join it, and then it is one of three.
+// The only voter elects itself immediately, at its first start and after a restart; the heartbeat timeout
+// here is hours. Other nodes can still join it.
 func TestTheOnlyVoterLeadsAtOnce(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		patient := true

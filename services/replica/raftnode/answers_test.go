@@ -15,7 +15,7 @@ import (
 
 // Results that together, or alone, are larger than a frame reach the follower that
 // forwarded the commands.
-func TestLargeAnswersReachAFollower(t *testing.T) {
+func TestLargeResponsesReachAFollower(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.New(t, cluster.Options{})
 		ctx := wait.Context(t)
@@ -32,7 +32,7 @@ func TestLargeAnswersReachAFollower(t *testing.T) {
 		}
 		var wg sync.WaitGroup
 		for key, old := range want {
-			wg.Go(func() { // a put answers with the value before
+			wg.Go(func() { // a put returns the previous value
 				res, err := f.Replica.Propose(ctx, register.Put(key, "small"))
 				if err != nil {
 					t.Errorf("%s: %v", key, err)

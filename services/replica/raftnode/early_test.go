@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestEarlySendAnswersOnlyTheSameMessage(t *testing.T) {
+func TestEarlyResponseIsUsedOnlyForMatchingRequest(t *testing.T) {
 	entry := &raft.Log{Index: 8, Term: 2}
 	for name, c := range map[string]struct {
 		change   func(req *raft.AppendEntriesRequest)

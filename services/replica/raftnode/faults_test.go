@@ -236,9 +236,8 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// A leader whose network stands still must not answer from its own state once
-// another one may have been elected.
-func TestIsolatedLeaderGivesNoOldValue(t *testing.T) {
+// A partitioned leader must not serve reads from its own state once another leader may have been elected.
+func TestIsolatedLeaderServesNoStaleRead(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.New(t, cluster.Options{})
 		ctx := wait.Context(t)
@@ -310,7 +309,7 @@ func small(_ string, cfg *raftnode.Config) {
 	cfg.CacheBytes = 64 << 10
 }
 
-func TestFollowerGetsTheStateUnderLoad(t *testing.T) {
+func TestFollowerInstallsSnapshotUnderLoad(t *testing.T) {
 	for _, store := range []string{raftnode.LogStoreWAL, raftnode.LogStoreBolt} {
 		virtual.Run(t, store, func(t *testing.T) {
 			c := cluster.New(t, cluster.Options{Config: func(id string, cfg *raftnode.Config) {
@@ -438,7 +437,7 @@ func TestMembership(t *testing.T) {
 	})
 }
 
-func TestHaltedNodeStopsLoudly(t *testing.T) {
+func TestHaltedNodeReportsFailure(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.New(t, cluster.Options{Nodes: 1})
 		node := c.Members[0].Replica

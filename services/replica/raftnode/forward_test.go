@@ -12,7 +12,7 @@ import (
 	"nekoq/services/replica/internal/group"
 )
 
-func TestOutcomesTravelWhole(t *testing.T) {
+func TestOutcomeEncodingRoundTrip(t *testing.T) {
 	res := replica.Result{Index: 1 << 40, Revision: 7, Changed: true, Data: []byte("data")}
 	refused := errs.Invalid("name", "x", "at least 3").With(errs.Detail{Help: "ask"})
 	var b []byte
@@ -49,8 +49,7 @@ func TestCallErrorsSayWhetherSomethingWasSent(t *testing.T) {
 	require.Equal(t, errs.OutcomeUnknown, errs.CodeOf(finishAll(make([]*group.Proposal, 1), []byte{9}, nil)))
 }
 
-// What a later attempt is told never hides that an earlier one may have been
-// carried out.
+// The error of a retry never hides that an earlier attempt may have been applied.
 func TestErrorsAfterAnUnknownOutcome(t *testing.T) {
 	refused := errs.New(errs.RevisionMismatch, "the answer of the state, first or repeated")
 	for _, c := range []struct {
@@ -93,9 +92,9 @@ func FuzzOutcomes(f *testing.F) {
 	})
 }
 
-// An answer is fetched part by part, once, and is forgotten then; an asking node that
-// never comes does not hold more memory than is allowed.
-func TestAnswersAreKeptUntilFetched(t *testing.T) {
+// A response is fetched once, in chunks, and then deleted. Responses that are never fetched stay within
+// the memory limit.
+func TestLargeResponsesAreStoredUntilFetched(t *testing.T) {
 	var a responseStore
 	data := make([]byte, 2*responseChunkBytes+1)
 	for i := range data {

@@ -28,7 +28,7 @@ type byHand struct {
 	tr      *transport
 	addr    raft.ServerAddress
 	free    atomic.Int64          // bytes on the follower's disk
-	restore atomic.Pointer[error] // what taking a state over fails with
+	restore atomic.Pointer[error] // the error that restoring a snapshot returns
 }
 
 func newByHand(t *testing.T, store string) *byHand {
@@ -130,9 +130,9 @@ func (h *byHand) requireTerms(index uint64, want string) {
 	require.Equal(h.t, want, register.Get(v, "terms"))
 }
 
-// A follower has to give up entries of a leader that was superseded, and its disk
-// is full at that moment. When space is back it goes on by itself.
-func TestFullDiskAfterTheEndOfTheLogWasCut(t *testing.T) {
+// A follower truncates a superseded leader's entries while its disk is full. It recovers automatically
+// when space is freed.
+func TestFullDiskAfterTailTruncation(t *testing.T) {
 	for _, store := range bothStores {
 		t.Run(store, func(t *testing.T) {
 			h := newByHand(t, store)
@@ -147,8 +147,8 @@ func TestFullDiskAfterTheEndOfTheLogWasCut(t *testing.T) {
 	}
 }
 
-// As above, and then a leader comes whose log ends like the part that was cut.
-func TestLeaderBelievesInEntriesThatWereCut(t *testing.T) {
+// As above, but the next leader's log ends with the entries that were truncated.
+func TestNewLeaderAppendsAfterTruncatedEntries(t *testing.T) {
 	for _, store := range bothStores {
 		t.Run(store, func(t *testing.T) {
 			h := newByHand(t, store)
@@ -166,9 +166,9 @@ func TestLeaderBelievesInEntriesThatWereCut(t *testing.T) {
 	}
 }
 
-// A follower whose log is longer than the leader's, with entries that were never
-// committed, is sent the state. The leader's entries follow behind it.
-func TestStateEndsBeforeTheLogThatItReplaces(t *testing.T) {
+// A follower whose uncommitted entries extend past the leader's log installs a snapshot, and then accepts
+// the leader's next entries.
+func TestSnapshotEndsBeforeTheLogThatItReplaces(t *testing.T) {
 	for _, store := range bothStores {
 		t.Run(store, func(t *testing.T) {
 			h := newByHand(t, store)
@@ -182,10 +182,9 @@ func TestStateEndsBeforeTheLogThatItReplaces(t *testing.T) {
 	}
 }
 
-// A leader gives up sending the state to a frozen follower and tries again. When
-// the first message is handled after the second, entries have come since, and the
-// follower's word for them stands.
-func TestStateThatComesLateClearsNoLog(t *testing.T) {
+// A leader abandons a snapshot to a frozen follower and retries. If the first request is handled after
+// the second, the entries acknowledged in between must survive.
+func TestDelayedSnapshotKeepsCommittedEntries(t *testing.T) {
 	h := newByHand(t, LogStoreWAL)
 	require.NoError(t, h.install(6, 5))
 	require.True(t, h.send(5, 6, 5, commands(7, 10, 5), 9))
@@ -195,8 +194,8 @@ func TestStateThatComesLateClearsNoLog(t *testing.T) {
 	h.requireTerms(11, "5555555555")
 }
 
-// As above, before the follower knows that what it has acknowledged is committed.
-func TestStateThatComesLateClearsNothingAcknowledged(t *testing.T) {
+// As above, but before the follower knows that the acknowledged entries are committed.
+func TestDelayedSnapshotKeepsAcknowledgedEntries(t *testing.T) {
 	for _, store := range bothStores {
 		t.Run(store, func(t *testing.T) {
 			h := newByHand(t, store)
@@ -235,9 +234,9 @@ func (h *byHand) install(index, term uint64) error {
 	return err
 }
 
-// A state that was received and could not be taken over leaves nothing behind once
-// the next one is there: it may be what fills the disk.
-func TestStatesThatCannotBeTakenOverAreRemoved(t *testing.T) {
+// A received snapshot that could not be restored is deleted when the next one arrives, since it may be
+// what fills the disk.
+func TestUnrestoredSnapshotsAreRemoved(t *testing.T) {
 	h := newByHand(t, LogStoreWAL)
 	full := error(errs.New(errs.StorageFull, "no space"))
 	h.restore.Store(&full)

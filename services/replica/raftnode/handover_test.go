@@ -34,7 +34,7 @@ func patientCluster(t *testing.T, nodes ...string) *cluster.Cluster {
 	return c
 }
 
-func TestStopHandsLeadershipOver(t *testing.T) {
+func TestShutdownTransfersLeadership(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := patientCluster(t, "n2", "n3")
 		n1 := c.Member("n1")
@@ -48,9 +48,8 @@ func TestStopHandsLeadershipOver(t *testing.T) {
 	})
 }
 
-// A voter that is gone has as long a log as the others when nothing was written
-// since, and is not the one that is chosen.
-func TestLeadershipIsHandedToAVoterThatAnswers(t *testing.T) {
+// In an idle cluster, a voter that is down has as long a log as the others. It must not be chosen.
+func TestLeadershipIsTransferredToResponsiveVoter(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := patientCluster(t, "n2", "n3", "n4", "n5")
 		n1, n2 := c.Member("n1"), c.Member("n2")
@@ -66,8 +65,8 @@ func TestLeadershipIsHandedToAVoterThatAnswers(t *testing.T) {
 	})
 }
 
-// With nobody there to take it, a stop goes on.
-func TestStopWithNobodyToHandOverTo(t *testing.T) {
+// Shutdown proceeds if no voter can take over.
+func TestShutdownWithoutTransferTarget(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := patientCluster(t, "n2", "n3")
 		n1 := c.Member("n1")

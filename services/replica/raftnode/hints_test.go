@@ -44,8 +44,8 @@ func TestFollowersLearnOfACommitAtOnce(t *testing.T) {
 	})
 }
 
-// Of entries that are applied together, the last one is told.
-func TestFollowersLearnOfCommitsOfManyAtOnce(t *testing.T) {
+// When entries are applied together, the last one is announced.
+func TestFollowersLearnOfBatchedCommitsAtOnce(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := silentCluster(t)
 		ctx := wait.Context(t)

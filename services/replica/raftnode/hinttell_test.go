@@ -10,10 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A follower that lags refuses each hint. However many commits there are meanwhile, it
-// is asked now and then only; and not at all once this node does not lead any more, or
-// the follower is no member.
-func TestFollowersThatRefuseHintsAreToldSeldom(t *testing.T) {
+// A lagging follower rejects every hint. Retries back off regardless of new commits, and stop when this
+// node loses leadership or the follower is removed.
+func TestRejectedHintsBackOff(t *testing.T) {
 	for name, end := range map[string]func(leads *atomic.Bool, members *atomic.Pointer[[]raft.Server]){
 		"leadership lost": func(leads *atomic.Bool, _ *atomic.Pointer[[]raft.Server]) { leads.Store(false) },
 		"removed": func(_ *atomic.Bool, members *atomic.Pointer[[]raft.Server]) {

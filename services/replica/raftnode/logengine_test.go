@@ -98,8 +98,8 @@ func TestLogKeepsWhatWasStored(t *testing.T) {
 	})
 }
 
-// A follower cuts entries of a leader that was superseded, and is restarted.
-func TestLogTailIsCutAndRead(t *testing.T) {
+// A follower truncates a superseded leader's entries and restarts.
+func TestLogIsReadableAfterTailTruncation(t *testing.T) {
 	eachStore(t, func(t *testing.T, cfg Config) {
 		dir := t.TempDir()
 		s := mustOpen(t, dir, cfg)
@@ -124,7 +124,7 @@ func TestLogTailIsCutAndRead(t *testing.T) {
 	})
 }
 
-func TestLogHeadGoesStepByStep(t *testing.T) {
+func TestLogIsCompactedInSteps(t *testing.T) {
 	eachStore(t, func(t *testing.T, cfg Config) {
 		cfg.TrailingLogBytes = 100 << 10
 		dir := t.TempDir()
@@ -157,7 +157,7 @@ func TestLogHeadGoesStepByStep(t *testing.T) {
 	})
 }
 
-func TestLogRefusesDamagedEntries(t *testing.T) {
+func TestLogRejectsDamagedEntries(t *testing.T) {
 	eachStore(t, func(t *testing.T, cfg Config) {
 		s := mustOpen(t, t.TempDir(), cfg)
 		l := entry(1, 1)
@@ -210,8 +210,8 @@ func (l *faultyLog) DeleteRange(lo, hi uint64) error {
 	return errors.Join(l.rawLog.DeleteRange(lo, hi), l.e.after)
 }
 
-// raft-wal commits a cut of the end, and then fails to create the next segment.
-func TestFullDiskWhileTheEndIsCut(t *testing.T) {
+// raft-wal commits a tail truncation, and then fails to create the next segment.
+func TestFullDiskDuringTailTruncation(t *testing.T) {
 	full := &fs.PathError{Op: "write", Path: "log", Err: syscall.ENOSPC}
 	eachStore(t, func(t *testing.T, cfg Config) {
 		for _, f := range []faultyEngine{{before: full}, {after: full}} {
@@ -237,8 +237,8 @@ func TestFullDiskWhileTheEndIsCut(t *testing.T) {
 	})
 }
 
-// A want of space or of descriptors passes, and then the log is written again.
-func TestFullDiskUnderTheLog(t *testing.T) {
+// The log is writable again after a temporary lack of space or file descriptors.
+func TestLogRecoversFromFullDisk(t *testing.T) {
 	eachStore(t, func(t *testing.T, cfg Config) {
 		for _, c := range []struct {
 			cause   error
@@ -279,7 +279,7 @@ func TestFullDiskUnderTheLog(t *testing.T) {
 	})
 }
 
-// TestCrash kills a process that writes to a log and looks at what it left.
+// TestCrash kills a process that is writing a log, and checks the files that it leaves.
 func TestCrash(t *testing.T) {
 	if dir := os.Getenv("RAFTNODE_CRASH_DIR"); dir != "" {
 		crashWriter(t, dir, os.Getenv("RAFTNODE_CRASH_STORE"))
@@ -363,8 +363,7 @@ func restore(t *testing.T, dir string, files map[string][]byte) {
 	}
 }
 
-// One wrong bit in what the newest write put on the disk is refused in words, unless the
-// log still has every entry.
+// A flipped bit in the newest write causes a descriptive error, unless every entry is still intact.
 func TestFlippedBitInTheNewestWrite(t *testing.T) {
 	eachStore(t, func(t *testing.T, cfg Config) {
 		dir := filepath.Join(t.TempDir(), "raft")
@@ -407,7 +406,7 @@ func TestFlippedBitInTheNewestWrite(t *testing.T) {
 	})
 }
 
-// A file that is empty or gone is refused in words too.
+// An empty or missing file also causes a descriptive error.
 func TestEmptiedAndMissingFiles(t *testing.T) {
 	eachStore(t, func(t *testing.T, cfg Config) {
 		dir := filepath.Join(t.TempDir(), "raft")

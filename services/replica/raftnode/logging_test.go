@@ -8,7 +8,7 @@ import (
 )
 
 // Hints often come before the entry that they name, and raft warns of each.
-func TestEarlyHintsAreNoWarning(t *testing.T) {
+func TestEarlyHintsLogNoWarning(t *testing.T) {
 	var out bytes.Buffer
 	log := &hclogger{log: slog.New(slog.NewTextHandler(&out, nil))}
 	log.Warn(missingPrevLogMessage, "previous-index", 7, "last-index", 6)

@@ -99,7 +99,7 @@ func TestHeartbeatsTakeTheNormalPath(t *testing.T) {
 	require.True(t, resp.Success)
 	wg.Wait()
 
-	// While the main loop takes over a state nobody reads the consumer's channel.
+	// While the main loop installs a snapshot, nothing reads the consumer channel.
 	b.interceptHeartbeats(func() uint64 { return 9 })
 	resp = raft.AppendEntriesResponse{}
 	require.NoError(t, a.AppendEntries("b", raft.ServerAddress(addr), req, &resp))

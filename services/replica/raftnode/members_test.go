@@ -10,8 +10,7 @@ import (
 	"nekoq/services/errs"
 )
 
-// A change that was let in a moment before the node stopped starts no goroutine behind
-// the back of those who wait for all of them.
+// A membership change that races with Shutdown must not start a goroutine that Shutdown does not wait for.
 func TestNoChangeBeginsWhileTheNodeStops(t *testing.T) {
 	n := &Node{stopping: make(chan struct{}), failed: make(chan struct{})}
 	n.raft.Store(new(raft.Raft))

@@ -15,8 +15,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// A recent read sees on every node what was acknowledged a bound before.
-func TestRecentReadsSeeWhatIsOlder(t *testing.T) {
+// On every node, a Recent read sees the writes acknowledged at least RecentBound earlier.
+func TestRecentReadsSeeWritesOlderThanTheBound(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.New(t, cluster.Options{})
 		ctx := wait.Context(t)
@@ -45,7 +45,7 @@ func TestRecentReadsSeeWhatIsOlder(t *testing.T) {
 
 // A leader that is cut off, and so may have been replaced, serves no recent reads once
 // its last confirmed round is older than the bound, though it has not stepped down yet.
-func TestALeaderThatIsCutOffIsNotRecentForLong(t *testing.T) {
+func TestIsolatedLeaderStopsServingRecentReads(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.New(t, cluster.Options{Config: func(_ string, c *raftnode.Config) {
 			c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLease = 3*time.Second, 3*time.Second, 3*time.Second

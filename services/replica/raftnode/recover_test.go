@@ -22,7 +22,7 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-func TestFullDiskRefusesWritesAndPasses(t *testing.T) {
+func TestFullDiskRejectsWritesUntilSpaceIsFreed(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		var free atomic.Int64
 		free.Store(1 << 40)
@@ -76,7 +76,7 @@ func TestFullDiskRefusesWritesAndPasses(t *testing.T) {
 	})
 }
 
-// raftDir is a stopped node's folder, and its snapshot.json to be changed.
+// raftDir is a stopped node's Raft directory, with its snapshot.json for a test to modify.
 func snapshotJSON(t *testing.T, m *cluster.Member, change func(meta map[string]any)) {
 	path := filepath.Join(m.Dir, "raft", "snapshot.json")
 	raw, err := os.ReadFile(path)
@@ -88,9 +88,9 @@ func snapshotJSON(t *testing.T, m *cluster.Member, change func(meta map[string]a
 	require.NoError(t, datafile.SaveJSON(path, meta))
 }
 
-// A node that goes down between receiving a state and taking it over does so when
-// it starts, and clears the log that the state has overtaken.
-func TestReceivedStateIsTakenOverAtStart(t *testing.T) {
+// A node that stops between receiving and restoring a snapshot restores it at the next start, and clears
+// the superseded log.
+func TestReceivedSnapshotIsRestoredAtStart(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.New(t, cluster.Options{Config: small})
 		ctx := wait.Context(t)
@@ -129,7 +129,7 @@ func TestReceivedStateIsTakenOverAtStart(t *testing.T) {
 	})
 }
 
-func TestFilesThatDoNotFitAreRefused(t *testing.T) {
+func TestInconsistentFilesAreRejected(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.New(t, cluster.Options{Nodes: 1, Config: small})
 		ctx := wait.Context(t)
@@ -187,9 +187,9 @@ func TestFilesThatDoNotFitAreRefused(t *testing.T) {
 	})
 }
 
-// A node without its log, or with the setting for the other kind of log, would forget
-// what was acknowledged since the snapshot. Here nothing was, and only the log shows it.
-func TestLogThatIsNotThereIsRefused(t *testing.T) {
+// A node whose log is missing, or that is configured for the other log store, would lose the entries
+// acknowledged since the snapshot. Here there are none, but only the log could prove that.
+func TestMissingLogIsRejected(t *testing.T) {
 	for store, file := range map[string]string{raftnode.LogStoreWAL: "wal", raftnode.LogStoreBolt: "log.db"} {
 		virtual.Run(t, store, func(t *testing.T) {
 			kind := store
@@ -218,7 +218,7 @@ func TestLogThatIsNotThereIsRefused(t *testing.T) {
 	}
 }
 
-// A retry by session survives a leader that dies with the command on its way.
+// A command with a session is retried if the leader dies while it is in flight.
 func TestSessionsRetryAcrossLeaders(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.New(t, cluster.Options{})
@@ -236,10 +236,9 @@ func TestSessionsRetryAcrossLeaders(t *testing.T) {
 	})
 }
 
-// A follower whose disk is full falls behind. It refuses writes, since it could not show
-// them to those who were answered, and the others go on; what gets the cluster out of
-// trouble goes through it all the same.
-func TestAFollowerWithoutSpaceRefusesWrites(t *testing.T) {
+// A follower with a full disk falls behind. It rejects writes, since clients could not read them back
+// from it, but still forwards essential commands. The other nodes continue.
+func TestFollowerWithFullDiskRejectsWrites(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		var full atomic.Pointer[string] // the node whose disk is
 		full.Store(new(string))

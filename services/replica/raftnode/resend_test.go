@@ -11,9 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Entries that a follower could not write are sent again, the same ones, until it has
-// written them or the leader's term is over; a follower with another log is answered
-// to at once.
+// Entries that a follower could not store are resent until it stores them or the term ends. A log
+// mismatch is returned to raft immediately.
 func TestEntriesThatCouldNotBeWrittenAreSentAgain(t *testing.T) {
 	end := func() (*transport, string) {
 		ln, err := net.Listen("tcp", "127.0.0.1:0")

@@ -17,10 +17,9 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// A follower may apply, and show, what the leader has committed and not yet
-// applied. A read on the leader that begins after such a reading must see it too,
-// so it waits for the commit index and not just for what is applied.
-func TestALeaderSlowToApplyShowsNothingOlderThanItsFollowers(t *testing.T) {
+// A follower may serve an entry that the leader has committed but not yet applied. A later read on the
+// leader must see that entry too, so it waits for the commit index.
+func TestReadOnSlowLeaderWaitsForCommitIndex(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		const kindHold = command.Kind(0x7ff8)
 		// Nodes register in the order of their ids; gates holds what blocks each.
@@ -82,9 +81,9 @@ func TestALeaderSlowToApplyShowsNothingOlderThanItsFollowers(t *testing.T) {
 	})
 }
 
-// The leader answers long before a follower that is slow has applied the entry. What is
-// proposed through that follower is answered when its own state has it, a refusal too.
-func TestASlowFollowerAnswersWithWhatItShows(t *testing.T) {
+// The leader responds long before a slow follower has applied the entry. The follower returns a result or
+// a rejection only after it has applied the entry itself.
+func TestSlowFollowerRespondsAfterApplying(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		const kindSlow = command.Kind(0x7ff8)
 		var slow [3]atomic.Bool // nodes register in the order of their ids
@@ -116,7 +115,7 @@ func TestASlowFollowerAnswersWithWhatItShows(t *testing.T) {
 			require.Equal(t, value, shown)
 		}
 
-		// Another client writes through the leader, and the follower is told that it was late.
+		// Another client writes through the leader first, so the follower's write is rejected.
 		_, err := leader.Replica.Propose(ctx, command.Command{Kind: kindSlow, Payload: []byte("four")})
 		require.NoError(t, err)
 		_, err = follower.Replica.Propose(ctx, command.Command{Kind: kindSlow, Payload: []byte("four")})

@@ -12,7 +12,7 @@ import (
 	"nekoq/services/errs"
 )
 
-func TestDamagedSegmentsAreRefused(t *testing.T) {
+func TestDamagedSegmentsAreRejected(t *testing.T) {
 	cfg := DefaultConfig()
 	cfg.SegmentBytes = 64 << 10
 	fill := func(t *testing.T) (dir string, segments []string) {

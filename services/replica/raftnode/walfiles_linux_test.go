@@ -9,9 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The writes after the first of a step go where data is already: the file system has
-// nothing to log for them.
-func TestTheLogOverwritesWhatIsWritten(t *testing.T) {
+// After the first write of a zeroStep, writes overwrite existing data, so the file system has nothing to journal.
+func TestLogWritesOverwriteZeroedSpace(t *testing.T) {
 	f, err := walFiles{walfs.New()}.Create(t.TempDir(), "a.wal", 4*zeroStep)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, f.Close()) }()

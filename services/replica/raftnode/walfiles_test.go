@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// What is written stays as it was written, over the steps of the zeros and the end of
-// the file, and what was not is zero: in a new file and in one that is opened again.
-func TestZerosAheadOfTheLogHarmNothing(t *testing.T) {
+// Written data is preserved across zeroStep boundaries and the end of the file, and all other bytes are
+// zero, in both a new and a reopened file.
+func TestZeroingAheadPreservesData(t *testing.T) {
 	dir := t.TempDir()
 	const size = 3*zeroStep + 100
 	files := walFiles{walfs.New()}

@@ -13,9 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// sealTail appends entries from index on straight to the last segment until it
-// is sealed, as raft-wal does before the list of segments learns of it. It gives
-// the file and the last index, and the index before the write that sealed it.
+// sealTail appends entries from index directly to the last segment until it is sealed, without updating
+// the segment list. It returns the file, the last index, and the index before the sealing write.
 func sealTail(t *testing.T, dir string, index uint64) (path string, before, last uint64) {
 	t.Helper()
 	list, err := openSegmentList(dir)
@@ -42,9 +41,8 @@ func sealTail(t *testing.T, dir string, index uint64) (path string, before, last
 	return filepath.Join(dir, segment.FileName(info)), before, last
 }
 
-// A node that died, or whose disk was full, after the write that filled a
-// segment and before the next one was listed goes on writing.
-func TestSegmentSealedBeforeTheListKnows(t *testing.T) {
+// The log stays writable after a crash or a full disk between sealing a segment and listing the next one.
+func TestInterruptedSegmentRotation(t *testing.T) {
 	for name, tear := range map[string]bool{"whole": false, "the last write torn": true} {
 		t.Run(name, func(t *testing.T) {
 			cfg := DefaultConfig()
@@ -74,8 +72,7 @@ func TestSegmentSealedBeforeTheListKnows(t *testing.T) {
 	}
 }
 
-// The only write of a segment is torn behind its mark of the seal: nothing of it
-// was acknowledged, and the segment is begun anew.
+// A segment's only write is torn after its seal marker. Nothing was acknowledged, so the segment starts empty again.
 func TestOnlyWriteOfASealedSegmentTorn(t *testing.T) {
 	cfg := DefaultConfig()
 	cfg.SegmentBytes = 64 << 10

@@ -38,7 +38,7 @@ type Consumer struct {
 	Created   time.Time
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (k *Consumer) Fields(c *record.Codec) {
 	c.String(&k.Stream)
 	c.Uint(&k.Topic)
@@ -224,7 +224,7 @@ type SetConsumer struct {
 	IfRevision uint64 // the later one of the queue and the group, 0 if there is neither
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *SetConsumer) Fields(c *record.Codec) {
 	s.Consumer.Fields(c)
 	c.String(&s.Queue)

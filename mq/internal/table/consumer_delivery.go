@@ -18,7 +18,7 @@ type Position struct {
 	FillUntil uint64 // store revision from which on publishes reach the group themselves; 0 when done
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (p *Position) Fields(c *record.Codec) {
 	p.Next.Fields(c)
 	c.Uint(&p.StartTime)
@@ -155,7 +155,7 @@ func (t *taking) pick() (at slot, row []byte, ok bool) {
 	t.tx.Scan(Held, c.resume, after(prefix), func(k, v []byte) bool {
 		hold, err := record.Decode[Hold](v)
 		if err != nil {
-			panic(err) // a damaged row; the state stops the node
+			panic(err) // corrupt row: the state machine stops the node
 		}
 		at, ok = readSlot(k), !hold.Acked && hold.left(t.now) == 0
 		return !ok

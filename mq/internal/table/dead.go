@@ -19,7 +19,7 @@ type DeadLetter struct {
 	Body     uint64 // as in Entry; the body has the ID of the dead letter
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (d *DeadLetter) Fields(c *record.Codec) {
 	c.String(&d.Reason)
 	c.Uint(&d.Time)
@@ -165,7 +165,7 @@ type Redrive struct {
 	Drop         bool   // delete them instead
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (p *Redrive) Fields(c *record.Codec) {
 	c.String(&p.Queue)
 	c.String(&p.Group)
@@ -181,7 +181,7 @@ type Moved struct {
 	More  bool // the same command again does the rest
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (m *Moved) Fields(c *record.Codec) {
 	c.Uint(&m.Count)
 	c.Bool(&m.More)

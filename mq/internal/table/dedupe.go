@@ -89,7 +89,7 @@ type Alias struct {
 	Expires  uint64 // Unix milliseconds
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (a *Alias) Fields(c *record.Codec) {
 	a.As.Fields(c)
 	c.String(&a.Producer)

@@ -52,7 +52,7 @@ func NextDue(r state.Reader) (at uint64, ok bool) {
 // Come is the payload of KindCome: what is due at a moment of the leader's clock.
 type Come struct{ Now uint64 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (c *Come) Fields(codec *record.Codec) { codec.Uint(&c.Now) }
 
 func applyCome(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -184,7 +184,7 @@ type Delay struct {
 	Listed   bool // DelayedFor says which of the groups still wait for it
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (d *Delay) Fields(c *record.Codec) {
 	c.Uint(&d.At)
 	c.String(&d.Topic)
@@ -296,7 +296,7 @@ type Cancel struct {
 	IDs   []ID
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (p *Cancel) Fields(c *record.Codec) {
 	c.String(&p.Topic)
 	record.List(c, &p.IDs, record.Struct[ID])
@@ -352,7 +352,7 @@ func applyCancel(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 // Sweep is the payload of KindSweep.
 type Sweep struct{ Group uint64 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *Sweep) Fields(c *record.Codec) { c.Uint(&s.Group) }
 
 func applySweep(tx *state.Tx, cmd *command.Command) ([]byte, error) {

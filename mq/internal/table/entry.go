@@ -353,7 +353,7 @@ type Ref struct {
 // keptSince returns when the topic began to keep the message.
 func (r *Ref) keptSince() uint64 { return max(r.Time, r.Due) }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (r *Ref) Fields(c *record.Codec) {
 	c.Uint(&r.Rows)
 	c.Bool(&r.Kept)
@@ -392,7 +392,7 @@ func releaseBody(tx *state.Tx, topic uint64, id ID, kept bool) (deleted bool) {
 	key := bodyKey(topic, id)
 	ref, there, err := readRow[Ref](tx, Refs, key)
 	if err != nil {
-		panic(err) // a damaged row; the state stops the node
+		panic(err) // corrupt row: the state machine stops the node
 	}
 	if !there {
 		return false

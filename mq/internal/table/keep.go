@@ -18,7 +18,7 @@ type Log struct {
 	Bytes    uint64
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (l *Log) Fields(c *record.Codec) {
 	l.First.Fields(c)
 	c.Uint(&l.Messages)
@@ -45,7 +45,7 @@ func NewestKept(r state.Reader, topic uint64) (id ID) {
 func (p *publishing) log(m *routed) {
 	l, _, err := readRow[Log](p.tx, Logs, topicKey(p.topic.Number))
 	if err != nil {
-		panic(err) // a damaged row; the state stops the node
+		panic(err) // corrupt row: the state machine stops the node
 	}
 	if l.Messages == 0 || m.id.less(l.First) { // a delayed message has an older ID
 		l.First = m.id
@@ -85,7 +85,7 @@ func chunkFull(tx *state.Tx) func(dropped int) bool {
 func trim(tx *state.Tx, topic uint64, full func(dropped int) bool, drop func(l *Log, sent uint64) bool) (all bool) {
 	l, there, err := readRow[Log](tx, Logs, topicKey(topic))
 	if err != nil {
-		panic(err) // a damaged row; the state stops the node
+		panic(err) // corrupt row: the state machine stops the node
 	}
 	if !there {
 		return true
@@ -146,7 +146,7 @@ type Seek struct {
 	Until        uint64 // store revision up to which messages come again; 0 begins
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *Seek) Fields(c *record.Codec) {
 	c.String(&s.Queue)
 	c.String(&s.Group)
@@ -165,7 +165,7 @@ type Sought struct {
 	More  bool
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *Sought) Fields(c *record.Codec) {
 	c.Uint(&s.Count)
 	s.From.Fields(c)

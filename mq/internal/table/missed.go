@@ -12,7 +12,7 @@ type Missed struct {
 	Key      string
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (m *Missed) Fields(c *record.Codec) {
 	c.Uint(&m.Messages)
 	c.Uint(&m.Time)
@@ -32,7 +32,7 @@ func (p *publishing) noteMissed() {
 	}
 	missed, err := ReadMissed(p.tx, p.topic.Number)
 	if err != nil {
-		panic(err) // a damaged row; the state stops the node
+		panic(err) // corrupt row: the state machine stops the node
 	}
 
 	missed.Messages += uint64(len(p.result.Unrouted))

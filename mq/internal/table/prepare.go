@@ -18,7 +18,7 @@ type Preparation struct {
 	Owners   []uint64 // the groups that have reserved room for it, or else the topic
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (p *Preparation) Fields(c *record.Codec) {
 	c.String(&p.Topic)
 	c.String(&p.Producer)
@@ -165,7 +165,7 @@ type Finish struct {
 	IDs    []ID
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (f *Finish) Fields(c *record.Codec) {
 	c.String(&f.Topic)
 	c.Bool(&f.Commit)

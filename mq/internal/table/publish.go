@@ -62,7 +62,7 @@ type Repeat struct {
 	As    ID
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (p *Published) Fields(c *record.Codec) {
 	c.Uint(&p.Revision)
 	record.List(c, &p.Unrouted, (*record.Codec).Uint)
@@ -367,7 +367,7 @@ func (p *publishing) dropOldest() {
 			if to.queue.DropOldest && !done[to.group] {
 				done[to.group] = true
 				if err := room.dropOldest(to.queue, to.group); err != nil {
-					panic(err) // a damaged row; the state stops the node
+					panic(err) // corrupt row: the state machine stops the node
 				}
 			}
 		}

@@ -17,7 +17,7 @@ type Purge struct {
 	Time         uint64 // Unix milliseconds
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (p *Purge) Fields(c *record.Codec) {
 	c.String(&p.Queue)
 	c.String(&p.Group)
@@ -102,7 +102,7 @@ func inFlight(tx *state.Tx, held *state.Lookup, key []byte) bool {
 
 	hold, err := record.Decode[Hold](row)
 	if err != nil {
-		panic(err) // a damaged row; the state stops the node
+		panic(err) // corrupt row: the state machine stops the node
 	}
 	return !hold.Resting && hold.left(instantOf(tx)) > 0
 }

@@ -33,7 +33,7 @@ type Receipt struct {
 	Token    uint64
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (r *Receipt) Fields(c *record.Codec) {
 	c.Uint(&r.Group)
 	c.Uint(&r.Priority)
@@ -53,7 +53,7 @@ type Settle struct {
 	Receipts []Receipt
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *Settle) Fields(c *record.Codec) {
 	c.String(&s.Queue)
 	record.Uint(c, &s.Action)
@@ -79,7 +79,7 @@ const (
 	Passed            // another worker has it by now
 )
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *Settled) Fields(c *record.Codec) {
 	record.List(c, &s.Refused, func(c *record.Codec, r *Refusal) {
 		c.Uint(&r.Place)

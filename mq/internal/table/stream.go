@@ -36,7 +36,7 @@ type Stream struct {
 	Created        time.Time
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *Stream) Fields(c *record.Codec) {
 	c.String(&s.Name)
 	record.List(c, &s.Subjects, (*record.Codec).String)
@@ -59,7 +59,7 @@ type SetStream struct {
 	IfRevision uint64 // of the topic, 0 if there is none
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *SetStream) Fields(c *record.Codec) {
 	s.Spec.fields(c)
 	s.Stream.Fields(c)

@@ -21,7 +21,7 @@ type StreamState struct {
 	CheckAt  uint64 // Unix milliseconds of the next row dueStream, 0 for none
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *StreamState) Fields(c *record.Codec) {
 	s.Last.Fields(c)
 	c.Uint(&s.LastTime)
@@ -230,7 +230,7 @@ func (s *streamTx) read(id ID) (m Message, ref Ref, kept bool) {
 	body, _ := s.tx.Get(Bodies, key)
 	m, err := DecodeMessage(body)
 	if err != nil {
-		panic(err) // a damaged row; the state stops the node
+		panic(err) // corrupt row: the state machine stops the node
 	}
 	return m, ref, true
 }
@@ -255,7 +255,7 @@ func (s *streamTx) next(from ID) (id ID, found bool) {
 	s.tx.Scan(Refs, bodyKey(s.topic.Number, from), after(s.key), func(k, v []byte) bool {
 		ref, err := record.Decode[Ref](v)
 		if err != nil {
-			panic(err) // a damaged row; the state stops the node
+			panic(err) // corrupt row: the state machine stops the node
 		}
 		id, found = readID(k[prefixBytes:]), ref.Kept
 		return !found
@@ -292,7 +292,7 @@ func withdraw(tx *state.Tx, group uint64, at slot) {
 	}
 	entry, err := decodeEntry(row)
 	if err != nil {
-		panic(err) // a damaged row; the state stops the node
+		panic(err) // corrupt row: the state machine stops the node
 	}
 
 	_, held := tx.Get(Held, key)
@@ -405,7 +405,7 @@ type PurgeStream struct {
 	From, Before ID
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (p *PurgeStream) Fields(c *record.Codec) {
 	c.String(&p.Name)
 	c.String(&p.Filter)

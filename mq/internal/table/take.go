@@ -35,14 +35,14 @@ type Attempt struct {
 	Reason string
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (a *Attempt) Fields(c *record.Codec) {
 	c.Uint(&a.Time)
 	c.String(&a.Member)
 	c.String(&a.Reason)
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (h *Hold) Fields(c *record.Codec) {
 	c.Uint(&h.Token)
 	c.Uint(&h.Until)
@@ -85,7 +85,7 @@ type Worker struct {
 	HeldFor   uint64 // milliseconds; 0 is the queue's
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (t *Take) Fields(c *record.Codec) {
 	c.String(&t.Queue)
 	c.String(&t.Group)
@@ -115,7 +115,7 @@ type Slot struct {
 	HeldFor  uint64 // milliseconds
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (t *Taken) Fields(c *record.Codec) {
 	c.Uint(&t.Group)
 	c.Uint(&t.Token)
@@ -130,7 +130,7 @@ func (t *Taken) Fields(c *record.Codec) {
 	})
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (i *ID) Fields(c *record.Codec) {
 	c.Uint(&i.Revision)
 	record.Uint(c, &i.Place)

@@ -71,7 +71,7 @@ func (s *TopicSpec) fields(c *record.Codec) {
 	c.String(&s.Description)
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (t *Topic) Fields(c *record.Codec) {
 	c.Uint(&t.Number)
 	t.TopicSpec.fields(c)
@@ -126,7 +126,7 @@ func (s *QueueSpec) fields(c *record.Codec) {
 	c.String(&s.Description)
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (q *Queue) Fields(c *record.Codec) {
 	q.QueueSpec.fields(c)
 	q.Stamp.fields(c)
@@ -146,7 +146,7 @@ type Group struct {
 	Consumer *Consumer // nil unless a JetStream client has defined it
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (g *Group) Fields(c *record.Codec) {
 	c.Uint(&g.Number)
 	c.Bool(&g.Paused)
@@ -210,7 +210,7 @@ type Set[Spec any] struct {
 // SetTopic is the payload of KindSetTopic.
 type SetTopic Set[TopicSpec]
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *SetTopic) Fields(c *record.Codec) {
 	c.String(&s.Name)
 	s.Spec.fields(c)
@@ -221,7 +221,7 @@ func (s *SetTopic) Fields(c *record.Codec) {
 // SetQueue is the payload of KindSetQueue.
 type SetQueue Set[QueueSpec]
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *SetQueue) Fields(c *record.Codec) {
 	c.String(&s.Name)
 	s.Spec.fields(c)
@@ -232,7 +232,7 @@ func (s *SetQueue) Fields(c *record.Codec) {
 // SetQueueV2 is the payload of KindSetQueueV2.
 type SetQueueV2 struct{ SetQueue }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *SetQueueV2) Fields(c *record.Codec) {
 	s.SetQueue.Fields(c)
 	s.Spec.QueueOptions.fields(c)
@@ -244,7 +244,7 @@ type SetGroup struct {
 	Paused      *bool // nil leaves it as it is
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *SetGroup) Fields(c *record.Codec) {
 	c.String(&s.Queue)
 	c.String(&s.Name)
@@ -257,7 +257,7 @@ type Named struct {
 	IfRevision  *uint64
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (n *Named) Fields(c *record.Codec) {
 	c.String(&n.Name)
 	c.String(&n.Group)

@@ -49,7 +49,7 @@ func (w *Webhook) HasOptions() bool {
 	return w.PreviousSecret != "" || len(w.Headers) > 0 || w.Origin != "" || w.Rate > 0 || w.Status != WebhookStatus{} || !w.Owner.IsZero()
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (w *Webhook) Fields(c *record.Codec) {
 	c.String(&w.URL)
 	c.String(&w.Secret)
@@ -75,7 +75,7 @@ type SetWebhook struct {
 	Webhook      Webhook
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *SetWebhook) Fields(c *record.Codec) {
 	c.String(&s.Queue)
 	c.String(&s.Group)
@@ -111,7 +111,7 @@ type SetWebhookStatus struct {
 	Status       WebhookStatus
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *SetWebhookStatus) Fields(c *record.Codec) {
 	c.String(&s.Queue)
 	c.String(&s.Group)

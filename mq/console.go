@@ -193,7 +193,7 @@ func (s *Service) eachFilledGroup(ctx context.Context, fn func(g table.NamedGrou
 	}
 	defer view.Release()
 	topology := table.ReadTopology(view)
-	for _, number := range table.ListFilledGroups(view) {
+	for _, number := range table.ListNonEmptyGroups(view) {
 		if g, ok := topology.GetGroupByNumber(number); ok {
 			queue, _ := topology.GetQueue(g.Queue)
 			fn(g, queue, table.ReadCount(view, number))

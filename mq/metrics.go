@@ -107,7 +107,7 @@ func (c collector) collectGroups(ch chan<- prometheus.Metric, view *state.View, 
 func collectTopics(ch chan<- prometheus.Metric, view *state.View, most int) {
 	told, rest := 0, uint64(0)
 	table.ReadTopology(view).AscendTopics("", func(name string, topic table.Topic) bool {
-		missed, err := table.ReadMissed(view, topic.Number)
+		missed, err := table.ReadUnrouted(view, topic.Number)
 		if err != nil || missed.Messages == 0 {
 			return true
 		}

@@ -163,7 +163,7 @@ func topicOf(view *state.View, name string, stored table.Topic) (*api.Topic, err
 		topic.Pending = &api.Pending{Delayed: count.Delayed, Prepared: count.Prepared, Bytes: count.Bytes + count.PreparedBytes}
 	}
 
-	missed, err := table.ReadMissed(view, stored.Number)
+	missed, err := table.ReadUnrouted(view, stored.Number)
 	if missed.Messages > 0 {
 		topic.Unrouted = &api.Unrouted{Messages: missed.Messages, Last: moment(missed.Time), Key: missed.Key}
 	}

@@ -5,7 +5,7 @@ import (
 	"nekoq/services/state"
 )
 
-// Totals are the counters of a group that only grow.
+// Totals holds the cumulative counters of a group.
 type Totals struct{ Published, Delivered, Acked uint64 }
 
 // ReadTotals returns the totals of all groups, by group number.
@@ -24,12 +24,12 @@ func ReadTotals(r state.Reader) map[uint64]Totals {
 // reports whether the consumer still has the message.
 func ScanHolds(r state.Reader, group uint64, fn func(consumer string, unacknowledged bool) bool) (err error) {
 	prefix, now := groupPrefix(group), instantOf(r)
-	r.Scan(Held, prefix, after(prefix), func(_, row []byte) bool {
+	r.Scan(Held, prefix, prefixEnd(prefix), func(_, row []byte) bool {
 		var hold Hold
 		if hold, err = record.Decode[Hold](row); err != nil {
 			return false
 		}
-		return fn(hold.Member, !hold.Acked && !hold.Resting && hold.left(now) > 0)
+		return fn(hold.Member, !hold.Acked && !hold.Resting && hold.timeLeft(now) > 0)
 	})
 	return err
 }

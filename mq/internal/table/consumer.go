@@ -16,24 +16,24 @@ import (
 	"nekoq/services/state"
 )
 
-// Consumer is what a group has in addition when a JetStream client has defined it. Any other group of
-// a queue that is bound to a topic is a consumer of that topic too, under the name of its queue.
+// Consumer holds the settings of a group that a JetStream client has defined. JetStream clients also see
+// every other group of a queue that is bound to the topic as a consumer, named after its queue.
 type Consumer struct {
 	Stream string
-	Topic  uint64 // number of the stream: one that was deleted has no consumers
+	Topic  uint64 // the stream's topic number, which changes if the stream is recreated
 	Name   string
-	// Filters are subjects. The queue's bindings let through at least what they match. Without filters
-	// the bindings alone decide.
+	// Filters are subject patterns. The queue's bindings match at least the same messages. Without
+	// filters, the bindings alone select the messages.
 	Filters       []string
-	Start         ID // of the first message that it may get
+	Start         ID // the lowest message ID that the consumer may receive
 	MaxAckPending uint64
 
-	// These replace the queue's values for this group, unless they are zero.
+	// Non-zero values override the queue's settings for this group.
 	HeldFor       uint64
 	BackOff       []uint64
 	MaxDeliveries uint64
 
-	OwnsQueue bool   // the queue was made for a consumer, and is deleted with the last one
+	OwnsQueue bool   // the queue was created for a consumer, and is deleted with its last consumer
 	Config    string // the whole configuration as JSON, which appliers do not read
 	Created   time.Time
 }
@@ -59,7 +59,7 @@ func (k *Consumer) accepts(topic string, m *Message) bool {
 	return k == nil || k.Stream != topic || len(k.Filters) == 0 || overlapsAny(k.Filters, m.Subject(topic))
 }
 
-// Tune returns the definition of a queue as it applies to the consumer's group. k may be nil.
+// Tune returns queue with the consumer's overrides applied. k may be nil.
 func (k *Consumer) Tune(queue Queue) Queue {
 	if k == nil {
 		return queue
@@ -71,8 +71,9 @@ func (k *Consumer) Tune(queue Queue) Queue {
 	return queue
 }
 
-// accepting returns the targets whose consumers want a message of a topic.
-func accepting(targets []target, topic string, m *routed) []target {
+// filterTargets returns targets without the consumers whose start position or filters exclude m. It does
+// not modify targets.
+func filterTargets(targets []target, topic string, m *routed) []target {
 	rejects := func(to target) bool {
 		return to.consumer != nil && (m.id.less(to.consumer.Start) || !to.consumer.accepts(topic, &m.message))
 	}
@@ -82,8 +83,9 @@ func accepting(targets []target, topic string, m *routed) []target {
 	return slices.DeleteFunc(slices.Clone(targets), rejects)
 }
 
-// ConsumerName is what JetStream clients call a group: its queue, and unless it is the queue's own
-// group, a colon and its name. The queue of a Consumer may have another name.
+// ConsumerName returns the name under which JetStream clients of a stream see the group: the name of its
+// Consumer if it has one for that stream, the queue's name for a default group, and "queue:group"
+// otherwise.
 func (g *NamedGroup) ConsumerName(stream string) string {
 	switch {
 	case g.Consumer != nil && g.Consumer.Stream == stream:
@@ -94,7 +96,7 @@ func (g *NamedGroup) ConsumerName(stream string) string {
 	return g.Queue + ":" + g.Name
 }
 
-// queuesBoundTo returns the queues of a topic in the order of their names.
+// queuesBoundTo returns the sorted names of the queues that are bound to a topic.
 func (t *Topology) queuesBoundTo(topic string) (queues []string) {
 	if bound, ok := t.topics.Get(topic); ok {
 		bound.bindings.Scan(func(_ string, b *Binding) bool {
@@ -105,7 +107,7 @@ func (t *Topology) queuesBoundTo(topic string) (queues []string) {
 	return slices.Compact(queues)
 }
 
-// GroupsBoundTo returns the consumers of a topic.
+// GroupsBoundTo returns the groups of all queues that are bound to a topic. They are the topic's JetStream consumers.
 func (t *Topology) GroupsBoundTo(topic string) (groups []NamedGroup) {
 	for _, queue := range t.queuesBoundTo(topic) {
 		groups = append(groups, t.groupsOf(queue)...)
@@ -136,7 +138,7 @@ func (t *Topology) IsBoundElsewhere(queue, topic string) bool {
 	return false
 }
 
-// FindConsumer returns the group that is a stream's consumer of that name.
+// FindConsumer returns the group that backs the named consumer of a stream.
 func (t *Topology) FindConsumer(stream, name string) (NamedGroup, bool) {
 	base, group, _ := strings.Cut(name, ":")
 	for _, queue := range queueNamesFor(stream, base) {
@@ -148,8 +150,8 @@ func (t *Topology) FindConsumer(stream, name string) (NamedGroup, bool) {
 	return NamedGroup{}, false
 }
 
-// queueNamesFor lists the names that the queue of a consumer can have. The first is its own. The
-// others start with it, so that a permission for a prefix covers them.
+// queueNamesFor returns the candidate names for a consumer's queue, in order of preference. The first is
+// the consumer's name. The others start with that name, so that a permission for a prefix covers them.
 func queueNamesFor(stream, consumer string) []string {
 	const maxName, hashDigits = 128, 13
 	hashed := consumer[:min(len(consumer), maxName-1-hashDigits)] + "_" + strconv.FormatUint(xxh3.HashString(stream+"."+consumer), 36)
@@ -159,8 +161,8 @@ func queueNamesFor(stream, consumer string) []string {
 	return []string{consumer, hashed}
 }
 
-// QueueFor returns the queue that a stream's consumer has or would get, "" if all its names are taken.
-// A queue that is bound to nothing becomes that of the consumer with its name.
+// QueueFor returns the queue that a stream's consumer uses or would use, or "" if all candidate names are
+// taken. A consumer adopts an existing queue of the same name if that queue has no bindings.
 func (t *Topology) QueueFor(stream, name string) string {
 	if g, ok := t.FindConsumer(stream, name); ok {
 		return g.Queue
@@ -182,7 +184,7 @@ func (t *Topology) QueueFor(stream, name string) string {
 	return ""
 }
 
-// PatternOf returns the key pattern of a binding that lets through what a filter subject matches.
+// PatternOf converts a filter subject to a binding pattern that matches at least the same messages.
 func PatternOf(topic, filter string) string {
 	root, rest, _ := strings.Cut(filter, ".")
 	switch {
@@ -194,7 +196,8 @@ func PatternOf(topic, filter string) string {
 	return filter
 }
 
-// FiltersOf returns the subjects that a consumer of a topic gets.
+// FiltersOf returns the subjects that group g receives from the named topic: its consumer's filters, or
+// else subjects derived from its queue's bindings.
 func (t *Topology) FiltersOf(name string, g *NamedGroup) (filters []string) {
 	if k := g.Consumer; k != nil && k.Stream == name && len(k.Filters) > 0 {
 		return k.Filters
@@ -221,7 +224,7 @@ type SetConsumer struct {
 	Queue      string
 	Spec       QueueSpec
 	StartTime  uint64 // Unix milliseconds: a new consumer gets no older messages
-	IfRevision uint64 // the later one of the queue and the group, 0 if there is neither
+	IfRevision uint64 // the higher of the queue's and the group's revision; 0 if neither exists
 }
 
 // Fields defines the stored encoding.
@@ -239,24 +242,24 @@ func applySetConsumer(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, k := topology(tx), &p.Consumer
+	topo, k := topology(tx), &p.Consumer
 	_, groupName, _ := strings.Cut(k.Name, ":")
-	queue, queueExists := all.GetQueue(p.Queue)
-	group, groupExists := all.GetGroup(p.Queue, groupName)
-	before, exists := all.FindConsumer(k.Stream, k.Name)
+	queue, queueExists := topo.GetQueue(p.Queue)
+	group, groupExists := topo.GetGroup(p.Queue, groupName)
+	prev, exists := topo.FindConsumer(k.Stream, k.Name)
 
-	topic, _ := all.GetTopic(k.Stream)
-	if topic.Number != k.Topic || all.QueueFor(k.Stream, k.Name) != p.Queue || max(queue.Revision, group.Revision) != p.IfRevision {
+	topic, _ := topo.GetTopic(k.Stream)
+	if topic.Number != k.Topic || topo.QueueFor(k.Stream, k.Name) != p.Queue || max(queue.Revision, group.Revision) != p.IfRevision {
 		return nil, errs.New(errs.RevisionMismatch, "consumer %q or its stream was changed concurrently; try again", k.Name)
 	}
-	if err := all.checkConsumer(&topic, &p, exists); err != nil {
+	if err := topo.checkConsumer(&topic, &p, exists); err != nil {
 		return nil, err
 	}
-	patterns, err := all.patternsFor(tx, &p, groupName, exists)
+	patterns, err := topo.patternsFor(tx, &p, groupName, exists)
 	if err != nil {
 		return nil, err
 	}
-	refill := exists && len(k.Filters) > 0 && !slices.Equal(all.FiltersOf(k.Stream, &before), k.Filters)
+	refill := exists && len(k.Filters) > 0 && !slices.Equal(topo.FiltersOf(k.Stream, &prev), k.Filters)
 
 	if !queueExists || !reflect.DeepEqual(queue.QueueSpec, p.Spec) {
 		queue.QueueSpec = p.Spec
@@ -266,7 +269,7 @@ func applySetConsumer(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	emitTopology(tx, "queue", p.Queue, state.SetAction(queueExists), p.Queue)
 
 	if !groupExists {
-		if own, unused := all.unusedOwnGroup(tx, p.Queue); unused {
+		if own, unused := topo.unusedDefaultGroup(tx, p.Queue); unused {
 			dropGroup(tx, p.Queue, OwnGroup, own)
 		}
 		group = putGroup(tx, cmd, p.Queue, groupName)
@@ -284,7 +287,7 @@ func applySetConsumer(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return record.Encode(&group), nil
 }
 
-// checkConsumer applies the rules that involve the other consumers of the stream.
+// checkConsumer enforces the stream's consumer limit, and rejects overlapping filters on a work-queue stream.
 func (t *Topology) checkConsumer(topic *Topic, p *SetConsumer, exists bool) error {
 	s, k := topic.Stream, &p.Consumer
 	if s == nil || s.MaxConsumers == 0 && s.Retention != RetainWorkQueue {
@@ -308,34 +311,35 @@ func (t *Topology) checkConsumer(topic *Topic, p *SetConsumer, exists bool) erro
 	return nil
 }
 
-// unusedOwnGroup returns the own group of a queue if the first named group is to replace it.
-func (t *Topology) unusedOwnGroup(tx *state.Tx, queue string) (number uint64, unused bool) {
+// unusedDefaultGroup returns the number of a queue's default group, and reports whether that group exists
+// and is unused, so that a new named group may replace it.
+func (t *Topology) unusedDefaultGroup(tx *state.Tx, queue string) (number uint64, unused bool) {
 	own, there := t.GetGroup(queue, OwnGroup)
 	count := readCount(tx, own.Number)
 	return own.Number, there && own.Consumer == nil && count.Taken == 0 && count.Messages == 0 && count.Delayed == 0
 }
 
-// patternsFor returns the sorted key patterns by which the queue of a consumer is to be bound: those of
-// the filters of all its groups.
+// patternsFor returns the sorted binding patterns that a consumer's queue needs to cover the filters of
+// all its groups.
 func (t *Topology) patternsFor(tx *state.Tx, p *SetConsumer, group string, exists bool) ([]string, error) {
 	k := &p.Consumer
-	var present, wanted []string
+	var current, wanted []string
 	for _, b := range t.BindingsOf(k.Stream, p.Queue) {
-		present = append(present, b.Pattern)
+		current = append(current, b.Pattern)
 	}
-	if present = slices.Compact(present); len(k.Filters) == 0 {
-		return present, nil
+	if current = slices.Compact(current); len(k.Filters) == 0 {
+		return current, nil
 	}
 
-	filters, follower := slices.Clone(k.Filters), ""
-	_, replacesOwn := t.unusedOwnGroup(tx, p.Queue)
+	filters, unfiltered := slices.Clone(k.Filters), ""
+	_, replacesOwn := t.unusedDefaultGroup(tx, p.Queue)
 	for _, g := range t.groupsOf(p.Queue) {
 		switch {
 		case g.Name == group || g.Name == OwnGroup && replacesOwn:
 		case g.Consumer != nil && g.Consumer.Stream == k.Stream && len(g.Consumer.Filters) > 0:
 			filters = append(filters, g.Consumer.Filters...)
 		default:
-			follower = g.ConsumerName(k.Stream)
+			unfiltered = g.ConsumerName(k.Stream)
 		}
 	}
 	for _, filter := range filters {
@@ -344,21 +348,21 @@ func (t *Topology) patternsFor(tx *state.Tx, p *SetConsumer, group string, exist
 	slices.Sort(wanted)
 	wanted = slices.Compact(wanted)
 
-	// A new group must not change what a group without filters of its own gets.
-	if exists || follower == "" || len(present) == 0 {
+	// A group without filters receives whatever the bindings match, so a new group must not change the bindings.
+	if exists || unfiltered == "" || len(current) == 0 {
 		return wanted, nil
 	}
-	isNew := func(pattern string) bool { return !slices.Contains(present, pattern) }
-	if present[0] != "" && slices.ContainsFunc(wanted, isNew) {
-		return nil, errs.New(errs.InvalidArgument, "filter_subject: %q shares the bindings of the queue %q with %q, and they do not cover this filter; use a consumer name without a colon", k.Name, p.Queue, follower)
+	isNew := func(pattern string) bool { return !slices.Contains(current, pattern) }
+	if current[0] != "" && slices.ContainsFunc(wanted, isNew) {
+		return nil, errs.New(errs.InvalidArgument, "filter_subject: %q shares the bindings of the queue %q with %q, and they do not cover this filter; use a consumer name without a colon", k.Name, p.Queue, unfiltered)
 	}
-	return present, nil
+	return current, nil
 }
 
-// setBindings makes the key patterns by which a queue is bound to a topic the given ones.
+// setBindings adds and deletes bindings until the queue is bound to the topic with exactly the given patterns.
 func setBindings(tx *state.Tx, cmd *command.Command, topic, queue string, patterns []string) {
-	present := topology(tx).BindingsOf(topic, queue)
-	for _, b := range present {
+	current := topology(tx).BindingsOf(topic, queue)
+	for _, b := range current {
 		if !slices.Contains(patterns, b.Pattern) {
 			tx.DeleteFound(Bindings, b.key())
 			emitTopology(tx, "binding", topic+" → "+queue, state.Deleted, queue)
@@ -366,7 +370,7 @@ func setBindings(tx *state.Tx, cmd *command.Command, topic, queue string, patter
 	}
 
 	for _, pattern := range patterns {
-		if !slices.ContainsFunc(present, func(b Binding) bool { return b.Pattern == pattern }) {
+		if !slices.ContainsFunc(current, func(b Binding) bool { return b.Pattern == pattern }) {
 			b := Binding{Topic: topic, Queue: queue, Pattern: pattern}
 			b.stamp(tx, cmd)
 			tx.Put(Bindings, b.key(), record.Encode(&b))
@@ -375,9 +379,9 @@ func setBindings(tx *state.Tx, cmd *command.Command, topic, queue string, patter
 	}
 }
 
-// followBindings removes the filters of a queue's consumers when its bindings to their stream are
-// changed directly, so that the change has its effect.
-func followBindings(tx *state.Tx, cmd *command.Command, b *Binding) {
+// clearConsumerFilters removes the filters of a queue's consumers after a user has changed the queue's
+// bindings to their stream. The filters would otherwise mask the change.
+func clearConsumerFilters(tx *state.Tx, cmd *command.Command, b *Binding) {
 	for _, g := range topology(tx).groupsOf(b.Queue) {
 		if g.Consumer == nil || g.Consumer.Stream != b.Topic || len(g.Consumer.Filters) == 0 {
 			continue

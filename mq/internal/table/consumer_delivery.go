@@ -7,15 +7,16 @@ import (
 	"nekoq/services/state"
 )
 
-// Position is a row of Positions: where a Consumer is in its stream.
+// Position is a row of Positions. It records a Consumer's progress in its stream.
 type Position struct {
-	Next      ID     // the messages before it were delivered, or are before the consumer's start
+	Next      ID     // earlier messages were delivered, or precede the consumer's start
 	StartTime uint64 // Unix milliseconds
 
-	// A new consumer, or one with new filters, gets the kept messages in several commands. It delivers
-	// no new message until it has them all, so that they keep their order.
+	// A consumer that is new or has new filters is backfilled with the retained messages, which may take
+	// several commands. To preserve their order, no new message is delivered until the backfill ends.
+	// FillFrom is the next ID to examine.
 	FillFrom  ID
-	FillUntil uint64 // store revision from which on publishes reach the group themselves; 0 when done
+	FillUntil uint64 // publishes from this store revision on reach the group directly; 0 when done
 }
 
 // Fields defines the stored encoding.
@@ -28,56 +29,57 @@ func (p *Position) Fields(c *record.Codec) {
 
 func (p *Position) isFilling() bool { return p.FillUntil > 0 }
 
-// position places a consumer that was just set in its stream, and begins to fill its group. A group
-// that was a consumer before it got a Consumer goes on where it is.
+// initPosition stores the Position of a consumer that was just created or updated, and starts a backfill
+// if the consumer is new or refill is set. An existing group that had no Position continues with the
+// messages it already has.
 func position(tx *state.Tx, p *SetConsumer, group uint64, exists, refill bool) {
 	key := groupPrefix(group)
-	at := Position{Next: p.Consumer.Start, StartTime: p.StartTime}
-	if _, placed := tx.Get(Positions, key); exists && placed {
-		at = mustRead[Position](tx, Positions, key)
+	pos := Position{Next: p.Consumer.Start, StartTime: p.StartTime}
+	if _, hasPosition := tx.Get(Positions, key); exists && hasPosition {
+		pos = mustRead[Position](tx, Positions, key)
 	} else if exists {
-		at = Position{Next: ID{Revision: tx.Next()}}
+		pos = Position{Next: ID{Revision: tx.Next()}}
 	}
 
 	if !exists || refill {
-		at.FillFrom, at.FillUntil = at.Next, tx.Next()
+		pos.FillFrom, pos.FillUntil = pos.Next, tx.Next()
 	}
-	tx.Put(Positions, key, record.Encode(&at))
-	if !fill(tx, group) {
+	tx.Put(Positions, key, record.Encode(&pos))
+	if !backfill(tx, group) {
 		tx.Put(Due, dueKey(uint64(tx.Time())/1e6, dueFill, key), nil)
 	}
 }
 
-// fill brings the next part of a group in line with the kept messages and the consumer's filters, and
-// reports whether that was all.
-func fill(tx *state.Tx, group uint64) (done bool) {
-	at := mustRead[Position](tx, Positions, groupPrefix(group))
+// backfill reconciles a group with the next batch of retained messages, according to its consumer's
+// filters. It reports whether the backfill is complete.
+func backfill(tx *state.Tx, group uint64) (done bool) {
+	pos := mustRead[Position](tx, Positions, groupPrefix(group))
 	g, exists := topology(tx).GetGroupByNumber(group)
-	if !exists || !at.isFilling() {
+	if !exists || !pos.isFilling() {
 		return true
 	}
 
 	topic, _ := topology(tx).GetTopic(g.Consumer.Stream)
 	s, queue := openStream(tx, &topic), queueOf(tx, group)
-	for looked := 0; !done && looked < chunk && !tx.OverBudget(); looked++ {
-		id, found := s.next(at.FillFrom)
-		if done = !found || id.Revision >= at.FillUntil || topic.Number != g.Consumer.Topic; !done {
-			s.offer(&g, &queue, id, at.StartTime)
-			at.FillFrom = id.Next()
+	for scanned := 0; !done && scanned < chunk && !tx.OverBudget(); scanned++ {
+		id, found := s.next(pos.FillFrom)
+		if done = !found || id.Revision >= pos.FillUntil || topic.Number != g.Consumer.Topic; !done {
+			s.syncMessage(&g, &queue, id, pos.StartTime)
+			pos.FillFrom = id.Next()
 		}
 	}
 
 	if done {
-		at.FillFrom, at.FillUntil = ID{}, 0
+		pos.FillFrom, pos.FillUntil = ID{}, 0
 		emitReady(tx, group)
 	}
-	tx.Put(Positions, groupPrefix(group), record.Encode(&at))
+	tx.Put(Positions, groupPrefix(group), record.Encode(&pos))
 	return done
 }
 
-// offer puts a kept message into a group if its consumer wants it. Otherwise it takes the message
-// out, unless it was delivered.
-func (s *streamTx) offer(g *NamedGroup, queue *Queue, id ID, startTime uint64) {
+// syncMessage adds a retained message to a group if it matches the group's consumer, and removes it
+// otherwise. A message that was already delivered is left alone.
+func (s *streamTx) syncMessage(g *NamedGroup, queue *Queue, id ID, startTime uint64) {
 	tx, name := s.tx, g.Consumer.Stream
 	m, ref, _ := s.read(id)
 	tx.Spend(m.headerBytes())
@@ -93,7 +95,7 @@ func (s *streamTx) offer(g *NamedGroup, queue *Queue, id ID, startTime uint64) {
 		return
 	}
 
-	entry := Entry{Time: ref.Time, Order: m.orderOf(s.topic.OrderBy), Topic: name, Body: s.topic.Number, ID: id, Bytes: sizeOf(tx, s.topic.Number, id)}
+	entry := Entry{Time: ref.Time, Order: m.orderingHash(s.topic.OrderBy), Topic: name, Body: s.topic.Number, ID: id, Bytes: bodySize(tx, s.topic.Number, id)}
 	putEntry(tx, target{group: g.Number, ttl: queue.TTL, queue: queue}, at, &entry, &m, ref.Time)
 	ref.Rows++
 	tx.Put(Refs, bodyKey(s.topic.Number, id), record.Encode(&ref))
@@ -105,8 +107,8 @@ func (s *streamTx) offer(g *NamedGroup, queue *Queue, id ID, startTime uint64) {
 	count.write(tx, g.Number)
 }
 
-// expireBeforeTake removes the messages of a consumer's stream that are too old, which the leader's
-// loop may not have reached. It reports whether none is left. k may be nil.
+// expireBeforeTake enforces the maximum age of the consumer's stream, because the leader's loop may not
+// have done so yet. It reports whether all expired messages were removed. k may be nil.
 func (k *Consumer) expireBeforeTake(tx *state.Tx, now uint64) (done bool) {
 	if k == nil {
 		return true
@@ -115,26 +117,26 @@ func (k *Consumer) expireBeforeTake(tx *state.Tx, now uint64) (done bool) {
 	return s == nil || s.topic.KeepAge == 0 || s.enforceLimits(now)
 }
 
-// consuming is the part of a take that only the group of a Consumer has.
-type consuming struct {
+// consumerTake is the additional state of a take from a group that has a Consumer.
+type consumerTake struct {
 	*Consumer
-	position Position
-	moved    bool
-	resume   []byte // key in Held from which to look for a redelivery, nil for the start
+	pos    Position
+	moved  bool
+	resume []byte // key in Held at which the search for a redelivery resumes; nil for the start
 }
 
-func beginConsuming(tx *state.Tx, g *Group) *consuming {
+func beginConsumerTake(tx *state.Tx, g *Group) *consumerTake {
 	if g.Consumer == nil {
 		return nil
 	}
-	return &consuming{Consumer: g.Consumer, position: mustRead[Position](tx, Positions, groupPrefix(g.Number))}
+	return &consumerTake{Consumer: g.Consumer, pos: mustRead[Position](tx, Positions, groupPrefix(g.Number))}
 }
 
-// pick returns the next message for the worker. A consumer at its limit of unacknowledged messages
-// gets only those again.
+// pick returns the next candidate message for the current worker. A consumer that is being backfilled, or
+// has reached MaxAckPending, gets only redeliveries.
 func (t *taking) pick() (at slot, row []byte, ok bool) {
 	c := t.consumer
-	if c == nil || !c.position.isFilling() && !c.limitsDeliveries(&t.count) {
+	if c == nil || !c.pos.isFilling() && !c.atMaxAckPending(&t.count) {
 		return t.first()
 	}
 
@@ -147,17 +149,17 @@ func (t *taking) pick() (at slot, row []byte, ok bool) {
 		return at, nil, false
 	}
 
-	t.closeScan() // it would still show a message that expires here
+	t.closeScan() // an open scan would still return a message that expires here
 	prefix := groupPrefix(t.group)
 	if c.resume == nil {
 		c.resume = prefix
 	}
-	t.tx.Scan(Held, c.resume, after(prefix), func(k, v []byte) bool {
+	t.tx.Scan(Held, c.resume, prefixEnd(prefix), func(k, v []byte) bool {
 		hold, err := record.Decode[Hold](v)
 		if err != nil {
 			panic(err) // corrupt row: the state machine stops the node
 		}
-		at, ok = readSlot(k), !hold.Acked && hold.left(t.now) == 0
+		at, ok = readSlot(k), !hold.Acked && hold.timeLeft(t.now) == 0
 		return !ok
 	})
 	if !ok {
@@ -170,8 +172,8 @@ func (t *taking) pick() (at slot, row []byte, ok bool) {
 	return at, row, ok
 }
 
-// noteDelivery numbers a delivery of a consumer, and moves its position.
-func (t *taking) noteDelivery(at slot, hold *Hold) {
+// recordDelivery assigns the consumer's next delivery number to hold, and advances the consumer's position.
+func (t *taking) recordDelivery(at slot, hold *Hold) {
 	c := t.consumer
 	if c == nil {
 		return
@@ -179,19 +181,20 @@ func (t *taking) noteDelivery(at slot, hold *Hold) {
 	if hold.Delivery = t.count.Taken + 1; hold.Attempts == 1 {
 		hold.FirstDelivery = hold.Delivery
 	}
-	if !at.ID.less(c.position.Next) {
-		c.position.Next, c.moved = at.ID.Next(), true
+	if !at.ID.less(c.pos.Next) {
+		c.pos.Next, c.moved = at.ID.Next(), true
 	}
 }
 
-// storePosition ends a take. c may be nil.
-func (c *consuming) storePosition(tx *state.Tx, group uint64) {
+// storePosition writes the position at the end of a take, if it has moved. c may be nil.
+func (c *consumerTake) storePosition(tx *state.Tx, group uint64) {
 	if c != nil && c.moved {
-		tx.Put(Positions, groupPrefix(group), record.Encode(&c.position))
+		tx.Put(Positions, groupPrefix(group), record.Encode(&c.pos))
 	}
 }
 
-// limitsDeliveries reports whether the consumer delivers no new message until one is settled.
-func (k *Consumer) limitsDeliveries(count *Count) bool {
+// atMaxAckPending reports whether the consumer has reached its limit of unacknowledged messages, and so
+// gets no new ones.
+func (k *Consumer) atMaxAckPending(count *Count) bool {
 	return k.MaxAckPending > 0 && count.Held >= k.MaxAckPending
 }

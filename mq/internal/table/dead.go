@@ -14,7 +14,7 @@ type DeadLetter struct {
 	Past     []Attempt
 	Priority uint64
 	Topic    string
-	Message  []byte // as EncodeMessage made it; not stored here if Body is set
+	Message  []byte // encoded by EncodeMessage; not stored here if Body is set
 	Sent     uint64 // Unix milliseconds of the publish
 	Body     uint64 // as in Entry; the body has the ID of the dead letter
 }
@@ -41,7 +41,7 @@ func (d *DeadLetter) load(r state.Reader, id ID) (err error) {
 	return err
 }
 
-// release gives up the body of a dead letter that is deleted or replaced.
+// release drops the dead letter's reference to its body, if it has one.
 func (d *DeadLetter) release(tx *state.Tx, id ID) {
 	if d.Body != 0 {
 		releaseBody(tx, d.Body, id, false)
@@ -50,9 +50,9 @@ func (d *DeadLetter) release(tx *state.Tx, id ID) {
 
 func deadKey(group uint64, id ID) []byte { return id.append(groupPrefix(group)) }
 
-// ScanDead calls fn with the dead letters of a group from an id on, until it returns false.
+// ScanDead calls fn for each dead letter of a group, starting at from, until fn returns false.
 func ScanDead(r state.Reader, group uint64, from ID, fn func(id ID, d DeadLetter) bool) (err error) {
-	r.Scan(Dead, deadKey(group, from), after(groupPrefix(group)), func(k, v []byte) bool {
+	r.Scan(Dead, deadKey(group, from), prefixEnd(groupPrefix(group)), func(k, v []byte) bool {
 		var letter DeadLetter
 		id := readID(k[prefixBytes:])
 		if letter, err = record.Decode[DeadLetter](v); err == nil {
@@ -63,7 +63,7 @@ func ScanDead(r state.Reader, group uint64, from ID, fn func(id ID, d DeadLetter
 	return err
 }
 
-// GetDead gives one dead letter.
+// GetDead returns a dead letter with its message loaded, and reports whether it exists.
 func GetDead(r state.Reader, group uint64, id ID) (DeadLetter, bool, error) {
 	letter, there, err := readRow[DeadLetter](r, Dead, deadKey(group, id))
 	if err == nil && there {
@@ -72,9 +72,9 @@ func GetDead(r state.Reader, group uint64, id ID) (DeadLetter, bool, error) {
 	return letter, there, err
 }
 
-// buryMessage takes a message out of its group, and keeps it as a dead letter if the queue
-// wants that. The index has no hold of it any more.
-func buryMessage(tx *state.Tx, queue *Queue, group uint64, count *Count, at slot, entry *Entry, reason string, wall uint64) error {
+// deadLetterMessage removes a message from its group and stores it as a dead letter, unless the queue
+// drops dead letters. The caller must already have removed the message's timer from the work index.
+func deadLetterMessage(tx *state.Tx, queue *Queue, group uint64, count *Count, at slot, entry *Entry, reason string, wall uint64) error {
 	key := at.key(group)
 	hold, held, err := readRow[Hold](tx, Held, key)
 	if err != nil {
@@ -99,8 +99,8 @@ func buryMessage(tx *state.Tx, queue *Queue, group uint64, count *Count, at slot
 	return nil
 }
 
-// putDead stores a dead letter with the message of an entry. Before cluster version 2 it has a copy
-// of the body.
+// putDead stores a dead letter for the message of entry. From cluster version 2 on, it shares a body that
+// is in Bodies instead of copying it.
 func putDead(tx *state.Tx, group uint64, count *Count, id ID, letter *DeadLetter, entry *Entry) (err error) {
 	if entry.Body != 0 && tx.Budgeted() {
 		letter.Body = entry.Body
@@ -112,14 +112,14 @@ func putDead(tx *state.Tx, group uint64, count *Count, id ID, letter *DeadLetter
 		return err
 	}
 
-	// A replay can bring the message of a dead letter again.
-	before, replaces, err := readRow[DeadLetter](tx, Dead, deadKey(group, id))
+	// A replayed message may already have a dead letter, which this one replaces.
+	prev, replaces, err := readRow[DeadLetter](tx, Dead, deadKey(group, id))
 	if err != nil {
 		return err
 	}
 	if replaces {
-		before.release(tx, id)
-		unlistDead(tx, group, count, id, before.Time)
+		prev.release(tx, id)
+		unindexDead(tx, group, count, id, prev.Time)
 	} else {
 		count.Dead++
 	}
@@ -129,17 +129,17 @@ func putDead(tx *state.Tx, group uint64, count *Count, id ID, letter *DeadLetter
 		if replaces {
 			count.Dropped++
 		}
-		listDead(tx, group, count, id, letter.Time, entry.Bytes)
+		indexDead(tx, group, count, id, letter.Time, entry.Bytes)
 	}
 	return nil
 }
 
-// dropDead deletes the first dead letters of a deleted group, and reports whether those were all.
-func dropDead(tx *state.Tx, group uint64) (all bool, err error) {
+// dropDead deletes a batch of a deleted group's dead letters, and reports whether none are left.
+func dropDead(tx *state.Tx, group uint64) (done bool, err error) {
 	prefix, dropped := groupPrefix(group), 0
-	all = true
-	tx.Scan(Dead, prefix, after(prefix), func(k, v []byte) bool {
-		if all = dropped < chunk && !tx.OverBudget(); !all {
+	done = true
+	tx.Scan(Dead, prefix, prefixEnd(prefix), func(k, v []byte) bool {
+		if done = dropped < chunk && !tx.OverBudget(); !done {
 			return false
 		}
 		var letter DeadLetter
@@ -148,21 +148,21 @@ func dropDead(tx *state.Tx, group uint64) (all bool, err error) {
 		}
 
 		tx.DeleteFound(Dead, k)
-		tx.Spend(len(v) + int(sizeOf(tx, letter.Body, readID(k[prefixBytes:]))))
+		tx.Spend(len(v) + int(bodySize(tx, letter.Body, readID(k[prefixBytes:]))))
 		letter.release(tx, readID(k[prefixBytes:]))
 		dropped++
 		return true
 	})
-	return all, err
+	return done, err
 }
 
-// Redrive is the payload of KindRedrive: dead letters go back into their group.
+// Redrive is the payload of KindRedrive, which moves dead letters back into their group.
 type Redrive struct {
 	Queue, Group string
-	IDs          []ID   // none: the oldest ones
-	Most         uint64 // of the oldest ones
-	Message      []byte // in place of what it was, for a single one; nil keeps it
-	Drop         bool   // delete them instead
+	IDs          []ID   // if empty, the dead letters with the lowest IDs are selected
+	Most         uint64 // maximum number of dead letters if IDs is empty
+	Message      []byte // replaces the message of a single dead letter; nil keeps it
+	Drop         bool   // delete the dead letters instead
 }
 
 // Fields defines the stored encoding.
@@ -178,7 +178,7 @@ func (p *Redrive) Fields(c *record.Codec) {
 // Moved is the result of commands that move or delete many messages.
 type Moved struct {
 	Count uint64
-	More  bool // the same command again does the rest
+	More  bool // work remains; repeat the command
 }
 
 // Fields defines the stored encoding.
@@ -218,15 +218,15 @@ func applyRedrive(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		if !there {
 			continue
 		}
-		if err := p.checkRoom(tx, target{group: group.Number, queue: &queue}, &count, id, &letter); err != nil {
+		if err := p.checkCapacity(tx, target{group: group.Number, queue: &queue}, &count, id, &letter); err != nil {
 			if moved.Count == 0 {
 				return nil, err
 			}
-			moved.More = true // a rejected command changes nothing, so the next one reports it
+			moved.More = true // a rejected command must write nothing, so the next one returns the error
 			break
 		}
 
-		unlistDead(tx, group.Number, &count, id, letter.Time)
+		unindexDead(tx, group.Number, &count, id, letter.Time)
 		tx.DeleteFound(Dead, deadKey(group.Number, id))
 		tx.Spend(len(letter.Message))
 		count.Dead--
@@ -235,7 +235,7 @@ func applyRedrive(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			letter.Body, letter.Message = 0, p.Message
 		}
 		if !p.Drop {
-			if err := revive(tx, cmd, &queue, group.Number, &count, id, &letter); err != nil {
+			if err := requeueDead(tx, cmd, &queue, group.Number, &count, id, &letter); err != nil {
 				return nil, err
 			}
 		} else if tx.Budgeted() {
@@ -256,9 +256,9 @@ func applyRedrive(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return record.Encode(&moved), nil
 }
 
-// checkRoom rejects a dead letter that does not fit into its group. That holds for drop_oldest too,
-// which would drop the very message that is redriven.
-func (p *Redrive) checkRoom(tx *state.Tx, to target, count *Count, id ID, letter *DeadLetter) error {
+// checkCapacity rejects a redrive that would exceed the group's limits. This also applies to a
+// drop_oldest queue, which would evict the very message that is redriven.
+func (p *Redrive) checkCapacity(tx *state.Tx, to target, count *Count, id ID, letter *DeadLetter) error {
 	if p.Drop || !tx.Budgeted() {
 		return nil
 	}
@@ -274,9 +274,9 @@ func (p *Redrive) checkRoom(tx *state.Tx, to target, count *Count, id ID, letter
 	return checkFits(tx, to, messages+1, bytes+uint64(len(message)))
 }
 
-func oldestDead(tx *state.Tx, group, most uint64) (ids []ID, more bool, err error) {
+func oldestDead(tx *state.Tx, group, limit uint64) (ids []ID, more bool, err error) {
 	err = ScanDead(tx, group, ID{}, func(id ID, _ DeadLetter) bool {
-		if more = uint64(len(ids)) == most; !more {
+		if more = uint64(len(ids)) == limit; !more {
 			ids = append(ids, id)
 		}
 		return !more
@@ -284,16 +284,16 @@ func oldestDead(tx *state.Tx, group, most uint64) (ids []ID, more bool, err erro
 	return ids, more, err
 }
 
-// revive puts a dead letter back into its group alone, with all deliveries before it. The entry
-// takes over its reference to the body.
-func revive(tx *state.Tx, cmd *command.Command, queue *Queue, group uint64, count *Count, id ID, letter *DeadLetter) error {
+// requeueDead puts a dead letter back into its group with a fresh delivery count. Other groups are not
+// affected. The new entry takes over the dead letter's reference to the body.
+func requeueDead(tx *state.Tx, cmd *command.Command, queue *Queue, group uint64, count *Count, id ID, letter *DeadLetter) error {
 	m, err := DecodeMessage(letter.Message)
 	if err != nil {
 		return err
 	}
 	topic, _ := topology(tx).GetTopic(letter.Topic)
 	entry := Entry{
-		Time: letter.Sent, Order: m.orderOf(topic.OrderBy), Topic: letter.Topic, Bytes: uint64(len(letter.Message)), Message: letter.Message,
+		Time: letter.Sent, Order: m.orderingHash(topic.OrderBy), Topic: letter.Topic, Bytes: uint64(len(letter.Message)), Message: letter.Message,
 	}
 	at := slot{order: orderOfPriority(letter.Priority), ID: id}
 	if _, there := tx.Get(Messages, at.key(group)); there {
@@ -301,10 +301,10 @@ func revive(tx *state.Tx, cmd *command.Command, queue *Queue, group uint64, coun
 		if tx.Budgeted() {
 			count.Dropped++
 		}
-		return nil // a replay has brought it already
+		return nil // a replay has already restored the message
 	}
 	if tx.Budgeted() {
-		tx.Delete(Held, at.key(group)) // of a replay that was acknowledged and not released
+		tx.Delete(Held, at.key(group)) // left by a replayed copy that was acknowledged but not released
 	}
 
 	if letter.Body == 0 && len(letter.Message) > inlineBytes && tx.Budgeted() {

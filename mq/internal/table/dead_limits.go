@@ -8,50 +8,51 @@ import (
 	"nekoq/services/state"
 )
 
-// The limits and the retention of dead letters apply to those in DeadOrder, which lists them by the
-// time of their death. Dead letters from before cluster version 2 are not listed: they were stored
-// without limits, and stay until somebody redrives or deletes them.
+// Limits and retention apply only to the dead letters in DeadOrder, which indexes them by the time at
+// which they were dead-lettered. Dead letters from before cluster version 2 are not indexed: they were
+// stored without limits, and stay until a user redrives or deletes them.
 
 const (
-	// DefaultDeadMessages limits the dead letters of a queue that has no limit of messages.
+	// DefaultDeadMessages limits the dead letters of each group if the queue sets no message limit.
 	DefaultDeadMessages = 1_000_000
-	// DefaultDeadRetention is in milliseconds.
+	// DefaultDeadRetention is how long dead letters are kept by default, in milliseconds.
 	DefaultDeadRetention = 14 * 24 * 3600 * 1000
-	// Forever as a retention keeps dead letters of any age.
+	// Forever is the retention that keeps dead letters of any age. As a time it means never.
 	Forever = math.MaxUint64
 )
 
-// deadOverLimit reports whether a group has more dead letters than its queue allows. By default they
-// may take as much again as its other messages.
+// deadOverLimit reports whether a group's dead letters exceed the queue's limits. These default to the
+// limits for live messages, but are counted separately.
 func (s *QueueSpec) deadOverLimit(count *Count) bool {
 	maxBytes := cmp.Or(s.DeadMaxBytes, s.MaxBytes)
 	return count.DeadListed > cmp.Or(s.DeadMaxMessages, s.MaxMessages, DefaultDeadMessages) || maxBytes > 0 && count.DeadBytes > maxBytes
 }
 
 // deadExpires returns when a dead letter is deleted, or Forever.
-func (s *QueueSpec) deadExpires(died uint64) uint64 {
+func (s *QueueSpec) deadExpires(deadSince uint64) uint64 {
 	if s.DeadRetention == Forever {
 		return Forever
 	}
-	return died + cmp.Or(s.DeadRetention, DefaultDeadRetention)
+	return deadSince + cmp.Or(s.DeadRetention, DefaultDeadRetention)
 }
 
-func deadOrderKey(group, died uint64, id ID) []byte {
-	return id.append(binary.BigEndian.AppendUint64(groupPrefix(group), died))
+func deadOrderKey(group, deadSince uint64, id ID) []byte {
+	return id.append(binary.BigEndian.AppendUint64(groupPrefix(group), deadSince))
 }
 
-func listDead(tx *state.Tx, group uint64, count *Count, id ID, died, size uint64) {
-	tx.Put(DeadOrder, deadOrderKey(group, died, id), binary.AppendUvarint(nil, size))
+// indexDead adds a dead letter to DeadOrder and schedules its expiry.
+func indexDead(tx *state.Tx, group uint64, count *Count, id ID, deadSince, size uint64) {
+	tx.Put(DeadOrder, deadOrderKey(group, deadSince, id), binary.AppendUvarint(nil, size))
 	count.DeadListed++
 	count.DeadBytes += size
 
 	queue := queueOf(tx, group)
-	count.scheduleDead(tx, group, queue.deadExpires(died))
+	count.scheduleDead(tx, group, queue.deadExpires(deadSince))
 }
 
-// unlistDead takes a dead letter out of DeadOrder, if it is there, and returns its size.
-func unlistDead(tx *state.Tx, group uint64, count *Count, id ID, died uint64) (size uint64) {
-	key := deadOrderKey(group, died, id)
+// unindexDead removes a dead letter from DeadOrder and returns its size, or 0 if it was not indexed.
+func unindexDead(tx *state.Tx, group uint64, count *Count, id ID, deadSince uint64) (size uint64) {
+	key := deadOrderKey(group, deadSince, id)
 	row, listed := tx.Get(DeadOrder, key)
 	if !listed {
 		return 0
@@ -64,7 +65,7 @@ func unlistDead(tx *state.Tx, group uint64, count *Count, id ID, died uint64) (s
 	return size
 }
 
-// scheduleDead has the leader's loop look at a group's dead letters no later than at. A group has one such row.
+// scheduleDead schedules a check of the group's dead letters no later than at. A group has at most one dueDead row.
 func (c *Count) scheduleDead(tx *state.Tx, group, at uint64) {
 	if at == Forever || c.DeadDue != 0 && c.DeadDue <= at {
 		return
@@ -81,14 +82,14 @@ func (c *Count) unscheduleDead(tx *state.Tx, group uint64) {
 	}
 }
 
-// trimDead drops the oldest dead letters while they are over a limit or their retention. It returns
-// when to go on: now if the command is full, Forever if never.
+// trimDead drops the oldest dead letters while they exceed a limit or the retention. It returns the time
+// of the next check: now if the command ran out of budget, and Forever if none is needed.
 func trimDead(tx *state.Tx, queue *Queue, group uint64, count *Count, now uint64) (next uint64, err error) {
 	prefix, dropped := groupPrefix(group), 0
 	next = Forever
-	tx.Scan(DeadOrder, prefix, after(prefix), func(k, _ []byte) bool {
-		died, id := binary.BigEndian.Uint64(k[prefixBytes:]), readID(k[prefixBytes+8:])
-		if expires := queue.deadExpires(died); expires > now && !queue.deadOverLimit(count) {
+	tx.Scan(DeadOrder, prefix, prefixEnd(prefix), func(k, _ []byte) bool {
+		deadSince, id := binary.BigEndian.Uint64(k[prefixBytes:]), readID(k[prefixBytes+8:])
+		if expires := queue.deadExpires(deadSince); expires > now && !queue.deadOverLimit(count) {
 			next = expires
 			return false
 		}
@@ -103,7 +104,7 @@ func trimDead(tx *state.Tx, queue *Queue, group uint64, count *Count, now uint64
 		}
 		tx.DeleteFound(Dead, deadKey(group, id))
 		letter.release(tx, id)
-		tx.Spend(int(unlistDead(tx, group, count, id, died)))
+		tx.Spend(int(unindexDead(tx, group, count, id, deadSince)))
 		count.Dead--
 		count.DeadDropped++
 		count.Dropped++
@@ -113,7 +114,8 @@ func trimDead(tx *state.Tx, queue *Queue, group uint64, count *Count, now uint64
 	return next, err
 }
 
-// limitDead ends a command that may have added dead letters to a group.
+// limitDead enforces a group's dead-letter limits. A command that may have added dead letters calls it
+// before writing count.
 func limitDead(tx *state.Tx, group uint64, count *Count) error {
 	if count.DeadListed == 0 {
 		return nil
@@ -128,7 +130,7 @@ func limitDead(tx *state.Tx, group uint64, count *Count) error {
 	return err
 }
 
-func (c counts) limitDead(tx *state.Tx) error {
+func (c countCache) limitDead(tx *state.Tx) error {
 	for _, g := range c {
 		if err := limitDead(tx, g.group, g.count); err != nil {
 			return err
@@ -139,11 +141,11 @@ func (c counts) limitDead(tx *state.Tx) error {
 
 // expireDead handles a dueDead row.
 func (c *coming) expireDead(group uint64) (done bool, err error) {
-	if !exists(c.tx, group) {
+	if !groupExists(c.tx, group) {
 		return true, nil
 	}
 
-	queue, count := queueOf(c.tx, group), c.counts.of(c.tx, group)
+	queue, count := queueOf(c.tx, group), c.counts.get(c.tx, group)
 	next, err := trimDead(c.tx, &queue, group, count, c.now)
 	if err != nil || next <= c.now {
 		return false, err
@@ -153,7 +155,7 @@ func (c *coming) expireDead(group uint64) (done bool, err error) {
 	return true, nil
 }
 
-// recheckDead has the leader's loop apply a queue's new definition to its dead letters.
+// recheckDead schedules an immediate check of a queue's dead letters, so that changed limits take effect.
 func recheckDead(tx *state.Tx, queue string) {
 	for _, g := range topology(tx).groupsOf(queue) {
 		if count := readCount(tx, g.Number); count.DeadListed > 0 {

@@ -9,9 +9,10 @@ import (
 	"nekoq/services/state"
 )
 
-// seenBuckets returns the buckets of Seen that may have an id within the topic's window. A bucket's
-// number is a time divided by the window. So for one window after a change of the topic, ids may be
-// in any of its buckets.
+// seenBuckets returns the buckets of Seen that may hold a unique ID from the topic's deduplication
+// window. A bucket number is the publish time divided by the window, so these are normally the current
+// and the previous bucket. An update of the topic may have changed the window, so all buckets are
+// searched for one window after it.
 func seenBuckets(tx *state.Tx, topic *Topic, wall uint64) []uint64 {
 	window := topic.DedupeWindow
 	changed := topic.Revision != topic.Created && uint64(topic.Updated.UnixMilli())+window > wall
@@ -21,10 +22,10 @@ func seenBuckets(tx *state.Tx, topic *Topic, wall uint64) []uint64 {
 	return []uint64{wall / window, wall/window - 1}
 }
 
-// storedBuckets returns the few buckets that a topic has, never nil.
+// storedBuckets returns the topic's non-empty buckets, of which there are few. The result is never nil.
 func storedBuckets(tx *state.Tx, topic uint64) []uint64 {
 	prefix, buckets := topicKey(topic), []uint64{}
-	rows := tx.Cursor(Seen, prefix, after(prefix))
+	rows := tx.Cursor(Seen, prefix, prefixEnd(prefix))
 	defer rows.Close()
 
 	for key, _, ok := rows.Next(); ok; key, _, ok = rows.Next() {
@@ -35,8 +36,8 @@ func storedBuckets(tx *state.Tx, topic uint64) []uint64 {
 	return buckets
 }
 
-// expireSeen deletes the ids of a bucket. If the window has grown, it comes back to those that are
-// still within it.
+// expireSeen deletes a batch of unique IDs from a bucket, and reports whether the timer is finished. If
+// the window has grown and still covers an ID, it schedules a new timer for the bucket.
 func (c *coming) expireSeen(bucket []byte) (done bool) {
 	var window uint64
 	if topic, ok := topology(c.tx).topicByNumber(readGroup(bucket)); ok && c.tx.Budgeted() {
@@ -45,7 +46,7 @@ func (c *coming) expireSeen(bucket []byte) (done bool) {
 
 	deleted := 0
 	done = true
-	c.tx.Scan(Seen, bucket, after(bucket), func(k, row []byte) bool {
+	c.tx.Scan(Seen, bucket, prefixEnd(bucket), func(k, row []byte) bool {
 		if until := binary.BigEndian.Uint64(row[idBytes:]) + window; window > 0 && until > c.now {
 			c.tx.Put(Due, dueKey(until, dueSeen, bucket), nil)
 			return false
@@ -59,8 +60,8 @@ func (c *coming) expireSeen(bucket []byte) (done bool) {
 	return done
 }
 
-// forgetID frees the id of a cancelled message: its next publish repeats nothing.
-func forgetID(tx *state.Tx, topic *Topic, id ID, message []byte) error {
+// forgetUniqueID removes the unique ID of a cancelled message, so that publishing it again is not a duplicate.
+func forgetUniqueID(tx *state.Tx, topic *Topic, id ID, message []byte) error {
 	m, err := DecodeMessage(message)
 	if err != nil || m.UniqueID == "" {
 		return err
@@ -81,10 +82,11 @@ func preparedIDKey(topic uint64, id string) []byte {
 	return append(topicKey(topic), hash[:]...)
 }
 
-// Alias is a row of Aliases. A prepare that is a duplicate returns the ID of the first message, and its
-// producer commits that ID like any other. The alias lets that succeed once the first one is published.
+// Alias is a row of Aliases. Preparing a duplicate returns the ID of the original message, and the
+// producer then commits that ID like any other. The alias lets this commit succeed when the original has
+// already been published.
 type Alias struct {
-	As       ID // the published message; zero while the first one is prepared, and after its rollback
+	As       ID // the published message; zero while the original is prepared, and after its rollback
 	Producer string
 	Expires  uint64 // Unix milliseconds
 }
@@ -96,14 +98,15 @@ func (a *Alias) Fields(c *record.Codec) {
 	c.Uint(&a.Expires)
 }
 
+// putAlias creates or renews the alias of id, and schedules its expiry.
 func putAlias(tx *state.Tx, topic uint64, id ID, producer string) error {
 	key := bodyKey(topic, id)
-	before, renewed, err := readRow[Alias](tx, Aliases, key)
+	prev, renewed, err := readRow[Alias](tx, Aliases, key)
 	if err != nil {
 		return err
 	}
 	if renewed {
-		tx.Delete(Due, dueKey(before.Expires, dueAlias, key))
+		tx.Delete(Due, dueKey(prev.Expires, dueAlias, key))
 	}
 
 	alias := Alias{Producer: producer, Expires: wallOf(tx) + PreparedFor}
@@ -115,21 +118,21 @@ func putAlias(tx *state.Tx, topic uint64, id ID, producer string) error {
 	return nil
 }
 
-// resolveAliases points the aliases of committed messages to what they were published as.
+// resolveAliases points the aliases of committed messages to the IDs under which they were published.
 func resolveAliases(tx *state.Tx, topic uint64, committed []ID, result *Published) error {
-	repeats := result.Twice
+	duplicates := result.Twice
 	for i, id := range committed {
-		as := ID{result.Revision, uint32(i)}
-		if len(repeats) > 0 && repeats[0].Place == uint64(i) {
-			as, repeats = repeats[0].As, repeats[1:]
+		publishedID := ID{result.Revision, uint32(i)}
+		if len(duplicates) > 0 && duplicates[0].Place == uint64(i) {
+			publishedID, duplicates = duplicates[0].As, duplicates[1:]
 		}
 
 		alias, there, err := readRow[Alias](tx, Aliases, bodyKey(topic, id))
 		if err != nil {
 			return err
 		}
-		if there && alias.As != as {
-			alias.As = as
+		if there && alias.As != publishedID {
+			alias.As = publishedID
 			tx.Put(Aliases, bodyKey(topic, id), record.Encode(&alias))
 		}
 	}

@@ -7,22 +7,23 @@ import (
 	"nekoq/services/state"
 )
 
-// DelayedFor lists the delayed messages of each group in the order of their publishing, so that a full
-// group can drop its oldest one without changing the row that it shares with other groups.
+// DelayedFor indexes the delayed messages of each group in publish order. A full group can thus drop its
+// oldest delayed message without changing the row of Delayed that it shares with other groups. An owner
+// is the number of a group, or of the topic if no group waits for the message.
 
 func delayedKey(owner uint64, id ID) []byte { return id.append(groupPrefix(owner)) }
 
-func listDelayed(tx *state.Tx, owner uint64, count *Count, id ID) {
+func indexDelayed(tx *state.Tx, owner uint64, count *Count, id ID) {
 	tx.Put(DelayedFor, delayedKey(owner, id), nil)
 	count.DelayedListed++
 }
 
-func isListed(tx *state.Tx, owner uint64, id ID) bool {
+func isDelayedFor(tx *state.Tx, owner uint64, id ID) bool {
 	_, listed := tx.Get(DelayedFor, delayedKey(owner, id))
 	return listed
 }
 
-func (d *Delay) uncount(count *Count) {
+func (d *Delay) subtractFrom(count *Count) {
 	count.Delayed--
 	count.Bytes -= uint64(len(d.Message))
 	if d.Listed {
@@ -30,9 +31,9 @@ func (d *Delay) uncount(count *Count) {
 	}
 }
 
-// release takes a message that is due or cancelled out of all counts. It returns the groups that
-// have still waited for it.
-func (d *Delay) release(tx *state.Tx, changed *counts, id ID) (groups []uint64) {
+// release removes a due or cancelled message from DelayedFor and from its owners' counters. It returns
+// the groups that were still waiting for it.
+func (d *Delay) release(tx *state.Tx, changed *countCache, id ID) (groups []uint64) {
 	owners := d.Groups
 	if d.Listed {
 		owners = append(slices.Clip(owners), d.Number)
@@ -40,7 +41,7 @@ func (d *Delay) release(tx *state.Tx, changed *counts, id ID) (groups []uint64) 
 
 	for _, owner := range owners {
 		if d.Listed {
-			if !isListed(tx, owner, id) {
+			if !isDelayedFor(tx, owner, id) {
 				continue
 			}
 			tx.DeleteFound(DelayedFor, delayedKey(owner, id))
@@ -49,7 +50,7 @@ func (d *Delay) release(tx *state.Tx, changed *counts, id ID) (groups []uint64) 
 			continue
 		}
 
-		d.uncount(changed.of(tx, owner))
+		d.subtractFrom(changed.get(tx, owner))
 		if owner != d.Number {
 			groups = append(groups, owner)
 		}
@@ -57,8 +58,8 @@ func (d *Delay) release(tx *state.Tx, changed *counts, id ID) (groups []uint64) 
 	return groups
 }
 
-// dropDelayed drops a delayed message from one group. After the last one it is deleted, unless its
-// topic is to keep it for replays.
+// dropDelayed drops a delayed message from one group. If no other group waits for it, the message is
+// deleted, unless its topic retains messages for replay and is within the limits for unrouted messages.
 func dropDelayed(tx *state.Tx, group uint64, count *Count, id ID) error {
 	d, there, err := readRow[Delay](tx, Delayed, id.append(nil))
 	if err != nil {
@@ -69,18 +70,18 @@ func dropDelayed(tx *state.Tx, group uint64, count *Count, id ID) error {
 	}
 
 	tx.DeleteFound(DelayedFor, delayedKey(group, id))
-	d.uncount(count)
+	d.subtractFrom(count)
 	count.Dropped++
-	for _, other := range slices.Backward(d.Groups) { // groups drop in their order, so the last one is the likeliest
-		if isListed(tx, other, id) {
+	for _, other := range slices.Backward(d.Groups) { // groups evict in order, so the last is most likely to still have it
+		if isDelayedFor(tx, other, id) {
 			return nil
 		}
 	}
 
 	size := uint64(len(d.Message))
 	topic, _ := topology(tx).topicByNumber(d.Number)
-	if unrouted := readCount(tx, d.Number); topic.Keeps() && unrouted.hasUnroutedRoom(size) {
-		listDelayed(tx, d.Number, &unrouted, id)
+	if unrouted := readCount(tx, d.Number); topic.Keeps() && unrouted.fitsUnrouted(size) {
+		indexDelayed(tx, d.Number, &unrouted, id)
 		unrouted.Delayed++
 		unrouted.Bytes += size
 		unrouted.write(tx, d.Number)

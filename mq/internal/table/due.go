@@ -10,37 +10,37 @@ import (
 	"nekoq/services/state"
 )
 
-// What a row of Due is about. Its key holds the key of the thing.
+// The kinds of timer in Due. A row's key is the time, the kind, and the key of the object that the timer is for.
 const (
-	dueDelivery byte = iota // a delayed message: revision, place
-	dueAsk                  // a prepared message: revision, place
-	dueExpiry               // messages of a group
-	dueSeen                 // ids of a topic's window
-	dueForget               // a message that was acknowledged and never released
-	dueLog                  // what a topic keeps by age
-	dueOverflow             // a group that drops its oldest messages and is still over its limit
-	dueMessage              // the TTL of one message: its key
-	dueDead                 // dead letters of a group
-	dueAlias                // a row of Aliases
+	dueDelivery  byte = iota // deliver a delayed message; key: its ID
+	dueCheckBack             // ask the producer about a prepared message; key: its ID
+	dueExpiry                // sweep a group's expired messages (cluster version 1)
+	dueSeen                  // delete a bucket of Seen
+	dueAckedHold             // delete a hold that was acknowledged but never released
+	dueLog                   // trim a topic's retained messages by age
+	dueOverflow              // continue evicting from a drop_oldest group that is over its limit
+	dueMessage               // expire a message; key: its key in Messages
+	dueDead                  // trim a group's dead letters
+	dueAlias                 // delete a row of Aliases
 )
 
-// The same for streams.
+// The kinds of timer for streams.
 const (
-	dueStream        byte = 0x40 + iota // the limits of a stream: its name
-	dueStreamMessage                    // the TTL of a stream's message: revision, place, the stream's name
-	dueFill                             // a consumer's group that lacks kept messages
+	dueStream        byte = 0x40 + iota // enforce a stream's limits; key: its name
+	dueStreamMessage                    // expire a stream's message; key: its ID and the stream's name
+	dueFill                             // continue a consumer's backfill
 )
 
-func dueKey(at uint64, what byte, key []byte) []byte {
+func dueKey(at uint64, kind byte, key []byte) []byte {
 	b := make([]byte, 0, 9+len(key))
-	return append(append(binary.BigEndian.AppendUint64(b, at), what), key...)
+	return append(append(binary.BigEndian.AppendUint64(b, at), kind), key...)
 }
 
-// dueSoon is the delay in milliseconds below which a publish wakes the leader's loop. Its ticks find
-// the others in time.
+// dueSoon is the delay in milliseconds below which a publish wakes the leader's loop. The loop's regular
+// ticks find longer delays in time.
 const dueSoon = 1_000
 
-// NextDue gives the first moment, in Unix milliseconds, at which something comes up.
+// NextDue returns the time of the earliest timer in Unix milliseconds.
 func NextDue(r state.Reader) (at uint64, ok bool) {
 	r.Scan(Due, nil, nil, func(k, _ []byte) bool {
 		at, ok = binary.BigEndian.Uint64(k), true
@@ -49,13 +49,14 @@ func NextDue(r state.Reader) (at uint64, ok bool) {
 	return at, ok
 }
 
-// Come is the payload of KindCome: what is due at a moment of the leader's clock.
+// Come is the payload of KindCome, which fires the timers that are due at Now, the leader's time in Unix
+// milliseconds.
 type Come struct{ Now uint64 }
 
 // Fields defines the stored encoding.
 func (c *Come) Fields(codec *record.Codec) { codec.Uint(&c.Now) }
 
-func applyCome(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+func applyDue(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	p, err := record.Decode[Come](cmd.Payload)
 	if err != nil {
 		return nil, err
@@ -80,7 +81,7 @@ func applyCome(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			return nil, err
 		}
 		if done {
-			tx.Delete(Due, row) // its handler may have done that
+			tx.Delete(Due, row) // the handler may have deleted the row already
 		}
 		moved.More = moved.More || !done
 		moved.Count++
@@ -88,100 +89,101 @@ func applyCome(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err := due.flush(); err != nil {
 		return nil, err
 	}
-	room := eviction{tx: tx, now: p.Now}
-	for _, group := range due.crowded {
+	evictor := eviction{tx: tx, now: p.Now}
+	for _, group := range due.evictGroups {
 		queue := queueOf(tx, group)
-		if err := room.dropOldest(&queue, group); err != nil {
+		if err := evictor.dropOldest(&queue, group); err != nil {
 			return nil, err
 		}
 	}
 	return record.Encode(&moved), nil
 }
 
-// coming handles what has come up.
+// dueRunner fires the due timers of one KindCome command.
 type coming struct {
 	tx     *state.Tx
 	cmd    *command.Command
 	now    uint64
-	counts counts
-	// crowded are the groups with new messages whose queue drops old ones at a limit.
-	crowded []uint64
+	counts countCache
+	// evictGroups lists the groups of drop_oldest queues whose limits are enforced at the end of the command.
+	evictGroups []uint64
 }
 
-// flush stores the counts.
-func (c *coming) flush() error {
-	if err := c.counts.limitDead(c.tx); err != nil {
+// flush enforces the dead-letter limits, and writes and clears the cached counters.
+func (r *coming) flush() error {
+	if err := r.counts.limitDead(r.tx); err != nil {
 		return err
 	}
-	c.counts.write(c.tx, true)
-	c.counts = nil
+	r.counts.write(r.tx, true)
+	r.counts = nil
 	return nil
 }
 
-func (c *coming) handle(what byte, key []byte) (done bool, err error) {
-	switch what {
+// handle fires one timer. If done is false, the timer stays and the next command continues its work.
+func (r *coming) handle(kind byte, key []byte) (done bool, err error) {
+	switch kind {
 	case dueDelivery:
-		return true, c.deliver(readID(key))
-	case dueAsk:
-		return true, c.ask(readID(key))
+		return true, r.deliverDelayed(readID(key))
+	case dueCheckBack:
+		return true, r.ask(readID(key))
 	case dueExpiry:
-		if err := c.flush(); err != nil { // the sweep has figures of its own
+		if err := r.flush(); err != nil { // sweep reads and writes the counters itself
 			return false, err
 		}
-		return sweep(c.tx, c.cmd, readGroup(key))
+		return sweep(r.tx, r.cmd, readGroup(key))
 	case dueMessage:
-		return true, c.expire(key)
+		return true, r.expire(key)
 	case dueDead:
-		return c.expireDead(readGroup(key))
+		return r.expireDead(readGroup(key))
 	case dueAlias:
-		return true, c.expireAlias(key)
+		return true, r.expireAlias(key)
 	case dueSeen:
-		return c.expireSeen(key), nil
-	case dueForget:
-		if hold, there, err := readRow[Hold](c.tx, Held, key); err != nil || there && hold.Acked {
-			c.tx.Delete(Held, key)
+		return r.expireSeen(key), nil
+	case dueAckedHold:
+		if hold, there, err := readRow[Hold](r.tx, Held, key); err != nil || there && hold.Acked {
+			r.tx.Delete(Held, key)
 			return true, err
 		}
 		return true, nil
 	case dueLog:
-		return trimAge(c.tx, readGroup(key), c.now), nil
+		return trimAge(r.tx, readGroup(key), r.now), nil
 	case dueStream, dueStreamMessage, dueFill:
-		return c.handleStream(what, key)
+		return r.handleStream(kind, key)
 	case dueOverflow:
-		queue := queueOf(c.tx, readGroup(key))
-		c.noteCrowded(&queue, readGroup(key))
+		queue := queueOf(r.tx, readGroup(key))
+		r.markForEviction(&queue, readGroup(key))
 		return true, nil
 	}
-	return false, errs.Damaged("a timer record", "unknown kind %d", what)
+	return false, errs.Damaged("a timer record", "unknown kind %d", kind)
 }
 
-// deleteSome deletes the first rows of a range and tells whether that were all.
-func deleteSome(tx *state.Tx, t state.TableID, start, end []byte) (all bool) {
+// deleteBatch deletes up to maxRowsPerCommand rows of a range, and reports whether none are left.
+func deleteBatch(tx *state.Tx, t state.TableID, start, end []byte) (done bool) {
 	var keys [][]byte
-	all = true
+	done = true
 	tx.Scan(t, start, end, func(k, _ []byte) bool {
-		if all = len(keys) < chunk; all {
+		if done = len(keys) < chunk; done {
 			keys = append(keys, k)
 		}
-		return all
+		return done
 	})
 	for _, key := range keys {
 		tx.DeleteFound(t, key)
 	}
-	return all
+	return done
 }
 
 // Delay is a row of Delayed: a message that was routed and is not due yet.
 type Delay struct {
 	At       uint64 // Unix milliseconds
 	Topic    string
-	Number   uint64 // of the topic
-	Time     uint64 // of the publish
+	Number   uint64 // topic number
+	Time     uint64 // publish time in Unix milliseconds
 	Order    uint64
 	Priority uint64
 	Groups   []uint64
 	Message  []byte
-	Listed   bool // DelayedFor says which of the groups still wait for it
+	Listed   bool // DelayedFor records which of Groups still wait for the message
 }
 
 // Fields defines the stored encoding.
@@ -199,7 +201,7 @@ func (d *Delay) Fields(c *record.Codec) {
 	}
 }
 
-// ScanDelayed calls fn with the delayed messages from an id on, until it returns false.
+// ScanDelayed calls fn for each delayed message, starting at from, until fn returns false.
 func ScanDelayed(r state.Reader, from ID, fn func(id ID, d Delay) bool) (err error) {
 	r.Scan(Delayed, from.append(nil), nil, func(k, v []byte) bool {
 		var delay Delay
@@ -209,15 +211,15 @@ func ScanDelayed(r state.Reader, from ID, fn func(id ID, d Delay) bool) (err err
 	return err
 }
 
-// delay keeps a message for later. Its groups are those of now, as of any other message.
-func (p *publishing) delay(m *routed) {
+// storeDelayed stores a message for later delivery. Like any other message, it is routed when it is published.
+func (p *publishing) storeDelayed(m *routed) {
 	listed := p.tx.Budgeted()
 	if len(m.targets) == 0 && !(listed && p.topic.Keeps()) {
 		return
 	}
 
 	d := Delay{
-		At: p.due, Topic: m.topic, Number: p.topic.Number, Time: p.wall, Order: m.message.orderOf(p.topic.OrderBy),
+		At: p.due, Topic: m.topic, Number: p.topic.Number, Time: p.wall, Order: m.message.orderingHash(p.topic.OrderBy),
 		Priority: uint64(m.message.Priority), Message: m.bytes, Listed: listed,
 	}
 	for _, to := range m.targets {
@@ -225,7 +227,7 @@ func (p *publishing) delay(m *routed) {
 	}
 	if listed {
 		for _, owner := range p.owners(m) {
-			listDelayed(p.tx, owner, p.counts.of(p.tx, owner), m.id)
+			indexDelayed(p.tx, owner, p.counts.get(p.tx, owner), m.id)
 		}
 	}
 
@@ -234,14 +236,15 @@ func (p *publishing) delay(m *routed) {
 	p.tx.Put(Due, dueKey(d.At, dueDelivery, key), nil)
 }
 
-// deliver puts a delayed message into its groups.
-func (c *coming) deliver(id ID) error {
-	d, there, err := readRow[Delay](c.tx, Delayed, id.append(nil))
+// deliverDelayed moves a delayed message into the groups that still wait for it, and adds it to the
+// retained messages if its topic retains any.
+func (r *coming) deliverDelayed(id ID) error {
+	d, there, err := readRow[Delay](r.tx, Delayed, id.append(nil))
 	if err != nil || !there {
 		return err
 	}
-	c.tx.DeleteFound(Delayed, id.append(nil))
-	c.tx.Spend(len(d.Message))
+	r.tx.DeleteFound(Delayed, id.append(nil))
+	r.tx.Spend(len(d.Message))
 	m, err := DecodeMessage(d.Message)
 	if err != nil {
 		return err
@@ -249,48 +252,47 @@ func (c *coming) deliver(id ID) error {
 
 	at := slot{order: orderOfPriority(d.Priority), ID: id}
 	entry := Entry{Time: d.Time, Order: d.Order, Topic: d.Topic, Bytes: uint64(len(d.Message)), Message: d.Message}
-	groups := d.release(c.tx, &c.counts, id)
-	topic, _ := topology(c.tx).topicByNumber(d.Number)
+	groups := d.release(r.tx, &r.counts, id)
+	topic, _ := topology(r.tx).topicByNumber(d.Number)
 	if topic.Stream != nil && topic.Stream.retains(len(groups) > 0 && d.Topic == topic.Stream.Name) {
 		entry.Body, entry.ID, entry.Message = d.Number, at.ID, nil
-		putBody(c.tx, d.Number, at.ID, d.Message, Ref{Rows: uint64(len(groups)), Kept: true, Time: d.Time, Due: c.now})
-		stream := openStream(c.tx, &topic)
-		stream.add(c.now, arrival{id, &m, true})
-		stream.checkAt(c.now+1, c.now)
-	} else if topic.Stream == nil && topic.Keeps() && c.tx.Budgeted() {
+		putBody(r.tx, d.Number, at.ID, d.Message, Ref{Rows: uint64(len(groups)), Kept: true, Time: d.Time, Due: r.now})
+		stream := openStream(r.tx, &topic)
+		stream.add(r.now, arrival{id, &m, true})
+		stream.checkAt(r.now+1, r.now)
+	} else if topic.Stream == nil && topic.Keeps() && r.tx.Budgeted() {
 		entry.Body, entry.ID, entry.Message = d.Number, at.ID, nil
-		putBody(c.tx, d.Number, at.ID, d.Message, Ref{Rows: uint64(len(groups)), Kept: true, Time: d.Time, Due: c.now})
-		keep := publishing{tx: c.tx, topic: topic, wall: c.now, messages: []routed{{id: id, bytes: d.Message}}}
-		keep.log(&keep.messages[0])
-		keep.trimLog()
-	} else if len(groups) > 1 || len(groups) == 1 && len(d.Message) > inlineBytes && c.tx.Budgeted() {
+		putBody(r.tx, d.Number, at.ID, d.Message, Ref{Rows: uint64(len(groups)), Kept: true, Time: d.Time, Due: r.now})
+		plan := publishing{tx: r.tx, topic: topic, wall: r.now, messages: []routed{{id: id, bytes: d.Message}}}
+		plan.appendToLog(&plan.messages[0])
+		plan.trimLog()
+	} else if len(groups) > 1 || len(groups) == 1 && len(d.Message) > inlineBytes && r.tx.Budgeted() {
 		entry.Body, entry.ID, entry.Message = d.Number, at.ID, nil
-		putBody(c.tx, d.Number, at.ID, d.Message, Ref{Rows: uint64(len(groups)), Time: d.Time})
+		putBody(r.tx, d.Number, at.ID, d.Message, Ref{Rows: uint64(len(groups)), Time: d.Time})
 	}
 	for _, group := range groups {
-		count := c.counts.of(c.tx, group)
+		count := r.counts.get(r.tx, group)
 		count.Messages++
 		count.Bytes += entry.Bytes
-		queue := queueOf(c.tx, group)
-		putEntry(c.tx, target{group: group, ttl: queue.TTL, queue: &queue}, at, &entry, &m, c.now)
-		c.noteCrowded(&queue, group)
+		queue := queueOf(r.tx, group)
+		putEntry(r.tx, target{group: group, ttl: queue.TTL, queue: &queue}, at, &entry, &m, r.now)
+		r.markForEviction(&queue, group)
 	}
 	return nil
 }
 
-func (c *coming) noteCrowded(queue *Queue, group uint64) {
-	if queue.DropOldest && !slices.Contains(c.crowded, group) {
-		c.crowded = append(c.crowded, group)
+func (r *coming) markForEviction(queue *Queue, group uint64) {
+	if queue.DropOldest && !slices.Contains(r.evictGroups, group) {
+		r.evictGroups = append(r.evictGroups, group)
 	}
 }
 
-// exists tells whether a group has not been deleted.
-func exists(tx *state.Tx, group uint64) bool {
+func groupExists(tx *state.Tx, group uint64) bool {
 	_, ok := topology(tx).GetGroupByNumber(group)
 	return ok
 }
 
-// Cancel is the payload of KindCancel.
+// Cancel is the payload of KindCancel, which deletes delayed messages before they are due.
 type Cancel struct {
 	Topic string
 	IDs   []ID
@@ -302,8 +304,8 @@ func (p *Cancel) Fields(c *record.Codec) {
 	record.List(c, &p.IDs, record.Struct[ID])
 }
 
-// judgeCancel refuses a transaction over services in which a message is no longer delayed.
-func judgeCancel(cmd *command.Command, result []byte) error {
+// checkCancelStep fails a cross-service transaction whose cancel step found no delayed message.
+func checkCancelStep(cmd *command.Command, result []byte) error {
 	moved, err := record.Decode[Moved](result)
 	if err == nil && moved.Count == 0 {
 		err = errs.New(errs.NotFound, "id: no such delayed message; it was already delivered or cancelled").With(errs.Detail{Field: "id"})
@@ -333,13 +335,13 @@ func applyCancel(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 		tx.DeleteFound(Delayed, id.append(nil))
 		tx.Delete(Due, dueKey(d.At, dueDelivery, id.append(nil)))
-		var changed counts
+		var changed countCache
 		groups := d.release(tx, &changed, id)
 		if tx.Budgeted() {
 			for _, group := range groups {
-				changed.of(tx, group).Dropped++
+				changed.get(tx, group).Dropped++
 			}
-			if err := forgetID(tx, &topic, id, d.Message); err != nil {
+			if err := forgetUniqueID(tx, &topic, id, d.Message); err != nil {
 				return nil, err
 			}
 		}
@@ -360,14 +362,15 @@ func applySweep(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := sweep(tx, cmd, p.Group)
-	return record.Encode(&Moved{More: !all}), err
+	done, err := sweep(tx, cmd, p.Group)
+	return record.Encode(&Moved{More: !done}), err
 }
 
-// sweep ends the messages of a group whose last delivery has failed, and the expired ones
-// that stand first. It is a take of nothing.
-func sweep(tx *state.Tx, cmd *command.Command, group uint64) (all bool, err error) {
-	if !exists(tx, group) {
+// sweep dead-letters the messages of a group whose last delivery has timed out, and the expired messages
+// at the head of the group. It runs as a take without workers, and reports whether it finished within the
+// budget.
+func sweep(tx *state.Tx, cmd *command.Command, group uint64) (done bool, err error) {
+	if !groupExists(tx, group) {
 		return true, nil
 	}
 	t := taking{tx: tx, cmd: cmd, work: workOf(tx), queue: queueOf(tx, group), group: group, count: readCount(tx, group)}

@@ -10,16 +10,16 @@ import (
 	"nekoq/services/state"
 )
 
-// ID names a message: the store revision of its publish and its place in it.
+// ID identifies a message by the store revision of its publish and its index (Place) in that publish.
 type ID struct {
 	Revision uint64
 	Place    uint32
 }
 
-// slot is where a message stands in the order of a group: priority, revision and place, as
-// they are in the key.
+// slot is a message's position in the delivery order of a group. It is the part of the row key after the
+// group number.
 type slot struct {
-	order byte // 255 - priority, so that urgent ones come first
+	order byte // 255 - priority, so that higher priorities sort first
 	ID
 }
 
@@ -43,18 +43,18 @@ func readID(b []byte) ID {
 }
 
 const (
-	prefixBytes = 4
-	idBytes     = 12
-	entryBytes  = prefixBytes + 1 + idBytes
+	prefixBytes   = 4
+	idBytes       = 12
+	entryKeyBytes = prefixBytes + 1 + idBytes
 )
 
-// groupPrefix begins the keys of what belongs to a group. topicKey is the same for a topic:
-// both have numbers of one row.
+// groupPrefix returns the key prefix of a group's rows, and topicKey that of a topic's rows. They cannot
+// collide, because groups and topics are numbered from one sequence.
 func groupPrefix(group uint64) []byte { return binary.BigEndian.AppendUint32(nil, uint32(group)) }
 func topicKey(topic uint64) []byte    { return groupPrefix(topic) }
 
-// after is the end of the keys that begin with prefix.
-func after(prefix []byte) []byte {
+// prefixEnd returns an exclusive upper bound for the keys that start with prefix, or nil if there is none.
+func prefixEnd(prefix []byte) []byte {
 	end := append([]byte(nil), prefix...)
 	for i := len(end) - 1; i >= 0; i-- {
 		if end[i]++; end[i] != 0 {
@@ -64,7 +64,7 @@ func after(prefix []byte) []byte {
 	return nil
 }
 
-func (s slot) key(group uint64) []byte { return s.appendKey(make([]byte, 0, entryBytes), group) }
+func (s slot) key(group uint64) []byte { return s.appendKey(make([]byte, 0, entryKeyBytes), group) }
 
 func (s slot) appendKey(b []byte, group uint64) []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(group))
@@ -77,26 +77,26 @@ func bodyKey(topic uint64, id ID) []byte {
 	return id.append(binary.BigEndian.AppendUint32(make([]byte, 0, prefixBytes+idBytes), uint32(topic)))
 }
 
-// Entry is a row of Messages. The message follows it, if it does not stand in Bodies.
+// Entry is a row of Messages: one message in one group. The message is stored either inline or in Bodies.
 type Entry struct {
-	Time    uint64 // of the publish, Unix milliseconds
+	Time    uint64 // publish time in Unix milliseconds
 	Expires uint64 // Unix milliseconds, 0 for never
 	Order   uint64 // hash of the ordering key, 0 for none
 	Topic   string
-	Body    uint64 // number of the topic or group under which Bodies has the message, 0 for here
-	ID      ID     // of the message there
-	Bytes   uint64 // of the message
-	Message []byte // as EncodeMessage made it, if it stands here
+	Body    uint64 // number of the topic or group that owns the message in Bodies; 0 if inline
+	ID      ID     // the message's ID in Bodies
+	Bytes   uint64 // size of the encoded message
+	Message []byte // the inline message, encoded by EncodeMessage
 }
 
 const (
 	entryExpires = 1 << iota
 	entryOrdered
-	entryElsewhere
+	entryExternalBody
 )
 
-// mostBytes is the room that append needs.
-func (e *Entry) mostBytes() int { return 28 + len(e.Topic) + max(len(e.Message), 20) }
+// maxEncodedSize returns the buffer capacity to reserve for append.
+func (e *Entry) maxEncodedSize() int { return 28 + len(e.Topic) + max(len(e.Message), 20) }
 
 func (e *Entry) append(b []byte) []byte {
 	flags := byte(0)
@@ -107,7 +107,7 @@ func (e *Entry) append(b []byte) []byte {
 		flags |= entryOrdered
 	}
 	if e.Body != 0 {
-		flags |= entryElsewhere
+		flags |= entryExternalBody
 	}
 
 	b = record.AppendUints(append(b, flags), e.Time)
@@ -126,7 +126,7 @@ func (e *Entry) append(b []byte) []byte {
 
 func decodeEntry(b []byte) (e Entry, err error) {
 	r := record.NewReader(b)
-	flags := r.Flags(entryExpires | entryOrdered | entryElsewhere)
+	flags := r.Flags(entryExpires | entryOrdered | entryExternalBody)
 	e.Time = r.Uint()
 	if flags&entryExpires != 0 {
 		e.Expires = r.Uint()
@@ -138,7 +138,7 @@ func decodeEntry(b []byte) (e Entry, err error) {
 	}
 
 	e.Topic = string(r.Bytes())
-	if flags&entryElsewhere != 0 {
+	if flags&entryExternalBody != 0 {
 		var place uint64
 		r.Uints(&e.Body, &e.ID.Revision, &place, &e.Bytes)
 		e.ID.Place = uint32(place)
@@ -150,21 +150,21 @@ func decodeEntry(b []byte) (e Entry, err error) {
 	return e, r.Err("a queue entry")
 }
 
-// Message is what a producer sent.
+// Message is a message as its producer sent it.
 type Message struct {
-	Key      string // what bindings are matched with
-	UniqueID string // within the topic's window for duplicates
-	Reply    string // where an answer is wanted
+	Key      string // routing key, which bindings match
+	UniqueID string // deduplicates publishes within the topic's window
+	Reply    string // address for a reply
 	Priority uint8
-	TTL      uint64 // milliseconds, 0 for the queue's
+	TTL      uint64 // milliseconds; 0 selects the queue's TTL
 	Headers  []Header
 	Data     []byte
 }
 
-// Header is one line; a name may come several times.
+// Header is a message header. A name may occur several times.
 type Header struct{ Name, Value string }
 
-// EncodeMessage gives the bytes of a message, which stand alike in the log and in the state.
+// EncodeMessage encodes a message. The Raft log and the state use the same encoding.
 func EncodeMessage(m *Message) []byte {
 	size := 24 + len(m.Key) + len(m.UniqueID) + len(m.Reply) + len(m.Data)
 	for _, h := range m.Headers {
@@ -181,7 +181,7 @@ func EncodeMessage(m *Message) []byte {
 	return append(b, m.Data...)
 }
 
-// DecodeMessage reads one. Its data are a slice of b.
+// DecodeMessage is the inverse of EncodeMessage. The message's Data aliases b.
 func DecodeMessage(b []byte) (m Message, err error) {
 	r := record.NewReader(b)
 	m.Key, m.UniqueID, m.Reply = string(r.Bytes()), string(r.Bytes()), string(r.Bytes())
@@ -205,8 +205,8 @@ func (m *Message) header(name string) (values []string) {
 	return values
 }
 
-// orderOf gives the hash of what a topic keeps its messages in order by.
-func (m *Message) orderOf(by string) uint64 {
+// orderingHash returns the hash of the message's ordering key, or 0 if it has none. by is the topic's OrderBy.
+func (m *Message) orderingHash(by string) uint64 {
 	text := ""
 	if by == "key" {
 		text = m.Key
@@ -216,18 +216,18 @@ func (m *Message) orderOf(by string) uint64 {
 	if text == "" {
 		return 0
 	}
-	return xxh3.HashString(text) | 1 // 0 is no order
+	return xxh3.HashString(text) | 1 // never 0, which means unordered
 }
 
-// Count is a row of Counts. That of a topic has the delayed and prepared messages that no group
-// waits for.
+// Count is a row of Counts: the counters of a group. A topic's row counts the delayed and prepared
+// messages that no group waits for.
 type Count struct {
-	Messages  uint64 // waiting or held
-	Bytes     uint64 // waiting, held or delayed
+	Messages  uint64 // ready or held
+	Bytes     uint64 // size of the ready, held and delayed messages
 	Held      uint64
 	Delayed   uint64 // not due yet
 	Dead      uint64
-	Published uint64 // ever, as are the next ones
+	Published uint64 // this and the following counters are cumulative
 	Taken     uint64
 	Acked     uint64
 	Expired   uint64
@@ -235,13 +235,13 @@ type Count struct {
 	CountV2
 }
 
-// CountV2 is the part of a Count that only cluster version 2 writes. It leaves out the messages that
-// entered their state before.
+// CountV2 holds the counters added in cluster version 2. They omit messages that were prepared, delayed
+// or dead-lettered before the upgrade.
 type CountV2 struct {
 	Prepared, PreparedBytes uint64
 	DelayedListed           uint64 // rows of DelayedFor
 	DeadListed, DeadBytes   uint64 // rows of DeadOrder
-	DeadDropped             uint64 // ever, by limits or retention; part of Dropped
+	DeadDropped             uint64 // total dropped by limits or retention; included in Dropped
 	DeadDue                 uint64 // time of the group's dueDead row, 0 for none
 }
 
@@ -254,8 +254,8 @@ func (c *Count) decode(row []byte) error {
 	return r.Err("the counters of a consumer group")
 }
 
-// ReadCount gives the figures of a group. Held has those messages that somebody has, or that rest,
-// at this moment. The stored figure also has those whose time is over, until somebody takes them.
+// ReadCount returns a group's counters. Held counts only the messages that are in flight or in a retry
+// delay now, whereas the stored counter also includes expired holds.
 func ReadCount(v *state.View, group uint64) Count {
 	count := readCount(v, group)
 	if count.Held > 0 {
@@ -264,8 +264,8 @@ func ReadCount(v *state.View, group uint64) Count {
 	return count
 }
 
-// ListFilledGroups gives the numbers of the groups that have messages or dead letters.
-func ListFilledGroups(r state.Reader) (groups []uint64) {
+// ListNonEmptyGroups returns the numbers of the groups that have messages or dead letters.
+func ListNonEmptyGroups(r state.Reader) (groups []uint64) {
 	r.Scan(Counts, nil, nil, func(key, row []byte) bool {
 		if c := (Count{}); c.decode(row) == nil && c.Messages+c.Delayed+c.Prepared+c.Dead > 0 {
 			groups = append(groups, readGroup(key))
@@ -282,7 +282,7 @@ func readCount(r state.Reader, group uint64) (c Count) {
 	}
 	if err := c.decode(row); err != nil {
 		if _, applying := r.(*state.Tx); applying {
-			panic(err) // the state stops the node
+			panic(err) // corrupt row: the state machine stops the node
 		}
 	}
 	return c
@@ -296,16 +296,16 @@ func (c *Count) write(tx *state.Tx, group uint64) {
 	tx.Put(Counts, groupPrefix(group), row)
 }
 
-// counts are the figures of the groups that a command touches, in the order in which it met
-// them. Most touch one; searching a few is quicker than a map.
-type counts []groupCount
+// countCache holds the counters of the groups that a command changes, in order of first use. Most
+// commands touch one group, and a short linear search is faster than a map.
+type countCache []groupCount
 
 type groupCount struct {
 	group uint64
 	count *Count
 }
 
-func (c *counts) of(tx *state.Tx, group uint64) *Count {
+func (c *countCache) get(tx *state.Tx, group uint64) *Count {
 	for i := len(*c) - 1; i >= 0; i-- {
 		if (*c)[i].group == group {
 			return (*c)[i].count
@@ -316,8 +316,8 @@ func (c *counts) of(tx *state.Tx, group uint64) *Count {
 	return &count
 }
 
-// write stores them, and tells who waits for messages of these groups if there may be some.
-func (c counts) write(tx *state.Tx, ready bool) {
+// write stores the counters. If ready is set, it also wakes the consumers that wait on these groups.
+func (c countCache) write(tx *state.Tx, ready bool) {
 	for _, g := range c {
 		g.count.write(tx, g.group)
 		if ready {
@@ -326,7 +326,7 @@ func (c counts) write(tx *state.Tx, ready bool) {
 	}
 }
 
-// readMessage gives the bytes of an entry's message.
+// readMessage returns the entry's encoded message, from Bodies if it is not inline.
 func (e *Entry) readMessage(r state.Reader) ([]byte, error) {
 	if e.Body == 0 {
 		return e.Message, nil
@@ -342,12 +342,12 @@ func missingBody(topic uint64, id ID) error {
 	return errs.Damaged("a message", "the body %d of topic %d is missing", id.Revision, topic)
 }
 
-// Ref is a row of Refs: what keeps a message in Bodies.
+// Ref is a row of Refs: the reference count of a message in Bodies.
 type Ref struct {
-	Rows uint64 // entries and dead letters
-	Kept bool   // by its topic, for replays
-	Time uint64 // of the publish, Unix milliseconds
-	Due  uint64 // when a kept message that was delayed became due; else 0
+	Rows uint64 // references from entries and dead letters
+	Kept bool   // the topic retains the message for replay
+	Time uint64 // publish time in Unix milliseconds
+	Due  uint64 // when a retained message's delay ended; 0 if it had none
 }
 
 // keptSince returns when the topic began to keep the message.
@@ -363,7 +363,7 @@ func (r *Ref) Fields(c *record.Codec) {
 	}
 }
 
-// putBody keeps a message apart from the rows that refer to it.
+// putBody stores a message in Bodies with its initial references.
 func putBody(tx *state.Tx, topic uint64, id ID, message []byte, ref Ref) {
 	key := bodyKey(topic, id)
 	tx.Put(Bodies, key, message)
@@ -386,9 +386,9 @@ func retainBody(tx *state.Tx, topic uint64, id ID) error {
 	return nil
 }
 
-// releaseBody takes one reference away, the topic's own with kept, and the message with the
-// last of them.
-func releaseBody(tx *state.Tx, topic uint64, id ID, kept bool) (deleted bool) {
+// releaseBody drops one reference to a message: the topic's if topicRef is set, and a row's otherwise. It
+// deletes the message with the last reference.
+func releaseBody(tx *state.Tx, topic uint64, id ID, topicRef bool) (deleted bool) {
 	key := bodyKey(topic, id)
 	ref, there, err := readRow[Ref](tx, Refs, key)
 	if err != nil {
@@ -398,7 +398,7 @@ func releaseBody(tx *state.Tx, topic uint64, id ID, kept bool) (deleted bool) {
 		return false
 	}
 
-	if kept {
+	if topicRef {
 		ref.Kept = false
 	} else {
 		ref.Rows--
@@ -406,7 +406,7 @@ func releaseBody(tx *state.Tx, topic uint64, id ID, kept bool) (deleted bool) {
 	return storeRef(tx, key, ref)
 }
 
-// storeRef writes a row of Refs that was read, or deletes it with its message if no reference is left.
+// storeRef updates an existing row of Refs, or deletes the row and its message if no reference is left.
 func storeRef(tx *state.Tx, key []byte, ref Ref) (deleted bool) {
 	if ref.Rows > 0 || ref.Kept {
 		tx.Put(Refs, key, record.Encode(new(ref)))

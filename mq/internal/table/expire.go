@@ -1,42 +1,43 @@
 package table
 
-// expiryStep is the multiple of milliseconds to which expiry is rounded up, so that one command
-// expires many messages of a stream. No message is delivered after its exact time.
+// expiryStep is the granularity of expiry timers in milliseconds. Times are rounded up, so that one
+// command expires many messages. A take checks the exact time, so no expired message is delivered.
 const expiryStep = 20
 
-// expiryKey returns the row of Due for a message with a TTL.
+// expiryKey returns the key in Due for the expiry of a message.
 func expiryKey(expires uint64, key []byte) []byte {
 	return dueKey((expires+expiryStep-1)/expiryStep*expiryStep, dueMessage, key)
 }
 
-// expire ends a message whose TTL is over, wherever it is in its group. A consumer that has it may finish.
-func (c *coming) expire(key []byte) error {
+// expire dead-letters a message whose TTL has passed, wherever it is in its group. For a message in
+// flight, expiry is postponed until the hold ends, so that the consumer can finish.
+func (r *coming) expire(key []byte) error {
 	at := place{readGroup(key), readSlot(key)}
-	row, there := c.tx.Get(Messages, key)
-	if !there || !exists(c.tx, at.group) {
+	row, there := r.tx.Get(Messages, key)
+	if !there || !groupExists(r.tx, at.group) {
 		return nil
 	}
 	entry, err := decodeEntry(row)
-	if err != nil || entry.Expires == 0 || entry.Expires > c.now { // a redrive has renewed it
+	if err != nil || entry.Expires == 0 || entry.Expires > r.now { // a redrive has renewed the TTL
 		return err
 	}
 
-	hold, held, err := readRow[Hold](c.tx, Held, key)
+	hold, held, err := readRow[Hold](r.tx, Held, key)
 	if err != nil {
 		return err
 	}
 	if held {
-		if left := hold.left(instantOf(c.tx)); left > 0 && !hold.Resting {
-			c.tx.Put(Due, expiryKey(c.now+left, key), nil)
+		if left := hold.timeLeft(instantOf(r.tx)); left > 0 && !hold.Resting {
+			r.tx.Put(Due, expiryKey(r.now+left, key), nil)
 			return nil
 		}
 		if hold.Final {
-			return nil // the sweep ends it, for that reason
+			return nil // the sweep dead-letters it for having used up its deliveries
 		}
-		workOf(c.tx).dropTimer(at, &hold)
+		workOf(r.tx).dropTimer(at, &hold)
 	}
 
-	queue, count := queueOf(c.tx, at.group), c.counts.of(c.tx, at.group)
+	queue, count := queueOf(r.tx, at.group), r.counts.get(r.tx, at.group)
 	count.Expired++
-	return buryMessage(c.tx, &queue, at.group, count, at.slot, &entry, "expired", c.now)
+	return deadLetterMessage(r.tx, &queue, at.group, count, at.slot, &entry, "expired", r.now)
 }

@@ -10,8 +10,8 @@ import (
 	"nekoq/services/state"
 )
 
-// Log is a row of Logs: what a topic keeps for replays. Its messages stand in Bodies from
-// First on; Refs says which of them are kept, and since when.
+// Log is a row of Logs. It summarizes the messages that a topic retains for replay. They are in Bodies,
+// starting at First; Refs records which bodies are retained, and since when.
 type Log struct {
 	First    ID
 	Messages uint64
@@ -25,24 +25,25 @@ func (l *Log) Fields(c *record.Codec) {
 	c.Uint(&l.Bytes)
 }
 
-// ReadLog gives what a topic keeps.
+// ReadLog returns the summary of a topic's retained messages.
 func ReadLog(r state.Reader, topic uint64) (Log, error) {
 	l, _, err := readRow[Log](r, Logs, topicKey(topic))
 	return l, err
 }
 
-// NewestKept gives the newest message that a topic keeps; there is one.
+// NewestKept returns the ID of a topic's newest message in Bodies. The topic must retain at least one message.
 func NewestKept(r state.Reader, topic uint64) (id ID) {
 	prefix := topicKey(topic)
-	r.ScanReverse(Bodies, prefix, after(prefix), func(k, _ []byte) bool {
+	r.ScanReverse(Bodies, prefix, prefixEnd(prefix), func(k, _ []byte) bool {
 		id = readID(k[prefixBytes:])
 		return false
 	})
 	return id
 }
 
-// log counts a message as kept.
-func (p *publishing) log(m *routed) {
+// appendToLog counts a message as retained. If the topic has a maximum age, it schedules a trim for the
+// first full minute after the message reaches that age.
+func (p *publishing) appendToLog(m *routed) {
 	l, _, err := readRow[Log](p.tx, Logs, topicKey(p.topic.Number))
 	if err != nil {
 		panic(err) // corrupt row: the state machine stops the node
@@ -58,8 +59,9 @@ func (p *publishing) log(m *routed) {
 	}
 }
 
-// trimLog drops what a topic keeps beyond its limits. It drops at most twice as many as were
-// published, so that a publish after a change of the limits is no slower.
+// trimLog drops the retained messages that exceed the topic's limits. Unless the topic is a stream, it
+// drops at most twice as many as were published, so that lowering a limit does not slow down the next
+// publish.
 func (p *publishing) trimLog() {
 	if p.topic.Stream != nil {
 		openStream(p.tx, &p.topic).enforceLimits(p.wall)
@@ -68,21 +70,21 @@ func (p *publishing) trimLog() {
 	if !p.topic.Keeps() {
 		return
 	}
-	over := func(l *Log) bool {
+	overLimit := func(l *Log) bool {
 		return p.topic.KeepMessages > 0 && l.Messages > p.topic.KeepMessages || p.topic.KeepBytes > 0 && l.Bytes > p.topic.KeepBytes
 	}
 	full := func(dropped int) bool { return dropped == 2*len(p.messages) }
-	trim(p.tx, p.topic.Number, full, func(l *Log, _ uint64) bool { return over(l) })
+	trimRetained(p.tx, p.topic.Number, full, func(l *Log, _ uint64) bool { return overLimit(l) })
 }
 
-// chunkFull is the limit of trim for a command of the leader's loop.
-func chunkFull(tx *state.Tx) func(dropped int) bool {
+// batchLimit returns the stop condition of trimRetained for a command of the leader's loop.
+func batchLimit(tx *state.Tx) func(dropped int) bool {
 	return func(dropped int) bool { return dropped == chunk || tx.OverBudget() }
 }
 
-// trim drops the oldest kept messages while drop says so and the command is not full, and reports
-// whether it came to one that stays.
-func trim(tx *state.Tx, topic uint64, full func(dropped int) bool, drop func(l *Log, sent uint64) bool) (all bool) {
+// trimRetained drops a topic's oldest retained messages while drop returns true and full returns false.
+// It reports whether nothing is left to drop.
+func trimRetained(tx *state.Tx, topic uint64, full func(dropped int) bool, drop func(l *Log, keptSince uint64) bool) (done bool) {
 	l, there, err := readRow[Log](tx, Logs, topicKey(topic))
 	if err != nil {
 		panic(err) // corrupt row: the state machine stops the node
@@ -93,12 +95,12 @@ func trim(tx *state.Tx, topic uint64, full func(dropped int) bool, drop func(l *
 
 	next, stays := l.First, false
 	var dropped []ID
-	tx.Scan(Refs, bodyKey(topic, l.First), after(topicKey(topic)), func(k, v []byte) bool {
+	tx.Scan(Refs, bodyKey(topic, l.First), prefixEnd(topicKey(topic)), func(k, v []byte) bool {
 		ref, err := record.Decode[Ref](v)
 		if err != nil {
 			panic(err)
 		}
-		if !ref.Kept { // it came while the topic kept nothing
+		if !ref.Kept { // published while the topic had no retention
 			return true
 		}
 		next = readID(k[prefixBytes:])
@@ -107,7 +109,7 @@ func trim(tx *state.Tx, topic uint64, full func(dropped int) bool, drop func(l *
 		}
 		dropped = append(dropped, next)
 		l.Messages--
-		size := sizeOf(tx, topic, next)
+		size := bodySize(tx, topic, next)
 		l.Bytes -= size
 		tx.Spend(int(size))
 		return true
@@ -124,26 +126,27 @@ func trim(tx *state.Tx, topic uint64, full func(dropped int) bool, drop func(l *
 	return stays
 }
 
-func sizeOf(r state.Reader, topic uint64, id ID) uint64 {
+func bodySize(r state.Reader, topic uint64, id ID) uint64 {
 	body, _ := r.Get(Bodies, bodyKey(topic, id))
 	return uint64(len(body))
 }
 
-// trimAge drops what a topic has kept for long enough.
+// trimAge drops a batch of retained messages older than the topic's KeepAge, and reports whether it finished.
 func trimAge(tx *state.Tx, number, now uint64) (done bool) {
 	topic, _ := topology(tx).topicByNumber(number)
 	age := topic.KeepAge
-	return age == 0 || topic.Stream != nil || trim(tx, number, chunkFull(tx), func(_ *Log, sent uint64) bool { return sent+age <= now })
+	return age == 0 || topic.Stream != nil || trimRetained(tx, number, batchLimit(tx), func(_ *Log, keptSince uint64) bool { return keptSince+age <= now })
 }
 
-// Seek is the payload of KindSeek: a group gets again what a topic keeps from some place
-// on, but for messages that it has already. What lies before that place is purged apart.
+// Seek is the payload of KindSeek, which replays a topic's retained messages into a group, starting at an
+// ID or a time. It skips messages that the group already has. A separate command purges the messages
+// before the start.
 type Seek struct {
 	Queue, Group string
 	Topic        string
-	From         ID     // where to begin; or
-	Time         uint64 // Unix milliseconds
-	Until        uint64 // store revision up to which messages come again; 0 begins
+	From         ID     // first ID to replay
+	Time         uint64 // earliest time to replay, in Unix milliseconds
+	Until        uint64 // store revision at which the replay ends; 0 in the first command
 }
 
 // Fields defines the stored encoding.
@@ -156,8 +159,7 @@ func (s *Seek) Fields(c *record.Codec) {
 	c.Uint(&s.Until)
 }
 
-// Sought is the result of KindSeek. While More is set, the same command with From and Until as
-// they are here goes on.
+// Sought is the result of KindSeek. If More is set, the caller repeats the command with this From and Until.
 type Sought struct {
 	Count uint64
 	From  ID
@@ -187,7 +189,7 @@ func applySeek(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	s := seeking{tx: tx, p: &p, topic: topic, to: target{group: group.Number, ttl: queue.TTL, queue: &queue, consumer: group.Consumer}, wall: uint64(cmd.Time) / 1e6, count: readCount(tx, group.Number)}
+	s := seekOp{tx: tx, p: &p, topic: topic, to: target{group: group.Number, ttl: queue.TTL, queue: &queue, consumer: group.Consumer}, wall: uint64(cmd.Time) / 1e6, count: readCount(tx, group.Number)}
 	if s.result.Until = p.Until; p.Until == 0 {
 		s.result.Until = tx.Next()
 	}
@@ -196,15 +198,15 @@ func applySeek(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 	s.count.write(tx, group.Number)
 	if queue.DropOldest && tx.Budgeted() {
-		room := eviction{tx: tx, now: s.wall}
-		if err := room.dropOldest(&queue, group.Number); err != nil {
+		evictor := eviction{tx: tx, now: s.wall}
+		if err := evictor.dropOldest(&queue, group.Number); err != nil {
 			return nil, err
 		}
 	}
 	workOf(tx).restart(tx, group.Number)
 	emitReady(tx, group.Number)
 
-	var n state.Note // of the first part only
+	var n state.Note // only the first command of a replay is audited
 	if p.Until == 0 {
 		n = state.Note{Kind: "queue", Name: []byte(strings.TrimSuffix(p.Queue+"/"+p.Group, "/")), Action: "replay", Detail: "from the topic " + p.Topic}
 	}
@@ -225,8 +227,8 @@ func (t *Topology) Replayable(name string) (Topic, error) {
 	return topic, nil
 }
 
-// seeking is one step of a replay.
-type seeking struct {
+// seekOp is the state of one KindSeek command.
+type seekOp struct {
 	tx     *state.Tx
 	p      *Seek
 	topic  Topic
@@ -236,15 +238,15 @@ type seeking struct {
 	result Sought
 }
 
-func (s *seeking) run() error {
-	var failure error
-	looked := 0
-	s.tx.Scan(Refs, bodyKey(s.topic.Number, s.p.From), after(topicKey(s.topic.Number)), func(k, v []byte) bool {
+func (s *seekOp) run() error {
+	var scanErr error
+	scanned := 0
+	s.tx.Scan(Refs, bodyKey(s.topic.Number, s.p.From), prefixEnd(topicKey(s.topic.Number)), func(k, v []byte) bool {
 		s.result.From = readID(k[prefixBytes:])
 		if s.result.From.Revision >= s.result.Until {
 			return false
 		}
-		if looked++; looked > chunk || s.tx.OverBudget() {
+		if scanned++; scanned > chunk || s.tx.OverBudget() {
 			s.result.More = true
 			return false
 		}
@@ -253,14 +255,15 @@ func (s *seeking) run() error {
 		if err == nil && ref.Kept && ref.keptSince() >= s.p.Time {
 			err = s.replay(s.result.From, ref)
 		}
-		failure = err
+		scanErr = err
 		return err == nil && !s.result.More
 	})
-	return failure
+	return scanErr
 }
 
-// replay gives the group a message again, if its queue is bound to it now.
-func (s *seeking) replay(id ID, ref Ref) error {
+// replay adds a retained message to the group, if it matches the current bindings and filters and the
+// group does not have it.
+func (s *seekOp) replay(id ID, ref Ref) error {
 	body, ok := s.tx.Get(Bodies, bodyKey(s.topic.Number, id))
 	if !ok {
 		return missingBody(s.topic.Number, id)
@@ -280,17 +283,17 @@ func (s *seeking) replay(id ID, ref Ref) error {
 	}
 
 	if s.tx.Budgeted() {
-		if err := checkRoom(s.tx, s.to, &s.count, uint64(len(body))); err != nil {
+		if err := checkCapacity(s.tx, s.to, &s.count, uint64(len(body))); err != nil {
 			if s.result.More = s.result.Count > 0; s.result.More {
-				return nil // a rejected command changes nothing, so the next one reports it
+				return nil // a rejected command must write nothing, so the next one returns the error
 			}
 			return err
 		}
 		s.count.Published++
 	}
 
-	s.tx.Delete(Held, at.key(s.to.group)) // of a message that was acknowledged and not released
-	entry := Entry{Time: ref.Time, Order: m.orderOf(s.topic.OrderBy), Topic: s.p.Topic, Body: s.topic.Number, ID: id, Bytes: uint64(len(body))}
+	s.tx.Delete(Held, at.key(s.to.group)) // left if the message was acknowledged but not released
+	entry := Entry{Time: ref.Time, Order: m.orderingHash(s.topic.OrderBy), Topic: s.p.Topic, Body: s.topic.Number, ID: id, Bytes: uint64(len(body))}
 	putEntry(s.tx, s.to, at, &entry, &m, s.wall)
 	ref.Rows++
 	s.tx.Put(Refs, bodyKey(s.topic.Number, id), record.Encode(&ref))

@@ -13,19 +13,19 @@ const (
 	MaxUnroutedBytes    = 1 << 30
 )
 
-// Used returns what counts toward the limits of a queue: ready, unacknowledged, delayed and prepared messages.
+// Used returns the usage that counts toward a queue's limits: ready, unacknowledged, delayed and prepared messages.
 func (c *Count) Used() (messages, bytes uint64) {
 	return c.Messages + c.Delayed + c.Prepared, c.Bytes + c.PreparedBytes
 }
 
-// checkRoom rejects a message for which a group neither has room nor can make it.
-func checkRoom(tx *state.Tx, to target, count *Count, size uint64) error {
+// checkCapacity rejects a message that does not fit into a group, unless eviction can make space for it.
+func checkCapacity(tx *state.Tx, to target, count *Count, size uint64) error {
 	if !to.queue.DropOldest {
 		messages, bytes := count.Used()
 		return checkFits(tx, to, messages+1, bytes+size)
 	}
 
-	// It would push out all others, and then itself.
+	// A message above MaxBytes would evict all others, and then itself.
 	if limit := to.queue.MaxBytes; limit > 0 && size > limit && tx.Budgeted() {
 		g, _ := topology(tx).GetGroupByNumber(to.group)
 		return errs.New(errs.QuotaExceeded, "a message of %d bytes does not fit into queue %q, whose max_bytes is %d; raise that limit", size, g.Queue, limit).
@@ -34,14 +34,14 @@ func checkRoom(tx *state.Tx, to target, count *Count, size uint64) error {
 	return nil
 }
 
-// checkRoom also limits the prepared messages of a queue that drops its oldest ones. They cannot be
-// dropped, since their commit must succeed, and push nothing out, since they may be rolled back. So
-// they have the queue's limits to themselves.
-func (p *publishing) checkRoom(to target, count *Count, size uint64) error {
+// checkCapacity is like the function of the same name, but also limits the prepared messages of a
+// drop_oldest queue. They cannot be evicted, since their commit must succeed, and must not evict others,
+// since they may be rolled back. The queue's limits therefore apply to them separately.
+func (p *publishing) checkCapacity(to target, count *Count, size uint64) error {
 	if p.phase.prepare && to.queue.DropOldest && p.tx.Budgeted() {
 		return checkFits(p.tx, to, count.Prepared+1, count.PreparedBytes+size)
 	}
-	return checkRoom(p.tx, to, count, size)
+	return checkCapacity(p.tx, to, count, size)
 }
 
 // checkFits rejects totals above the limits of a queue.
@@ -55,25 +55,27 @@ func checkFits(tx *state.Tx, to target, messages, bytes uint64) error {
 	return nil
 }
 
-// queueFull keeps its text: sessions store it, so it is the same in every version.
-func queueFull(tx *state.Tx, to target, what string, limit uint64) error {
+// queueFull returns the error for a queue at its limit. Sessions store the text, so it must be the same
+// in every version.
+func queueFull(tx *state.Tx, to target, unit string, limit uint64) error {
 	g, _ := topology(tx).GetGroupByNumber(to.group)
-	who := "it"
+	subject := "it"
 	if g.Name != OwnGroup {
-		who = "its consumer group " + strconv.Quote(g.Name)
+		subject = "its consumer group " + strconv.Quote(g.Name)
 	}
-	return errs.New(errs.QuotaExceeded, "queue %q is full: %s has reached the limit on %s (%d); consume or purge messages, or raise max_%s", g.Queue, who, what, limit, what).
-		With(errs.Detail{Field: "max_" + what, Value: g.Queue, Limit: strconv.FormatUint(limit, 10)})
+	return errs.New(errs.QuotaExceeded, "queue %q is full: %s has reached the limit on %s (%d); consume or purge messages, or raise max_%s", g.Queue, subject, unit, limit, unit).
+		With(errs.Detail{Field: "max_" + unit, Value: g.Queue, Limit: strconv.FormatUint(limit, 10)})
 }
 
-// admitUnrouted counts a message that no queue gets toward its topic, if it is stored for later.
+// admitUnrouted counts a delayed or prepared message that matches no binding toward its topic's limits,
+// if the message will be stored.
 func (p *publishing) admitUnrouted(size uint64) error {
 	if stored := p.phase.prepare || p.due > 0 && p.topic.Keeps(); !stored || !p.tx.Budgeted() {
 		return nil
 	}
 
-	count := p.counts.of(p.tx, p.topic.Number)
-	if !count.hasUnroutedRoom(size) {
+	count := p.counts.get(p.tx, p.topic.Number)
+	if !count.fitsUnrouted(size) {
 		return errs.New(errs.QuotaExceeded, "topic %q has reached the limit of %d delayed and prepared messages, or %d bytes, that match no binding; bind a queue, or cancel, commit or roll back some",
 			p.name, MaxUnroutedMessages, MaxUnroutedBytes).With(errs.Detail{Field: "topic", Value: p.name, Limit: strconv.Itoa(MaxUnroutedMessages)})
 	}
@@ -81,13 +83,13 @@ func (p *publishing) admitUnrouted(size uint64) error {
 	return nil
 }
 
-func (c *Count) hasUnroutedRoom(size uint64) bool {
+func (c *Count) fitsUnrouted(size uint64) bool {
 	messages, bytes := c.Used()
 	return messages < MaxUnroutedMessages && bytes+size <= MaxUnroutedBytes
 }
 
-// owners returns the numbers under which a delayed or prepared message is counted: those of its
-// groups, or else that of its topic.
+// owners returns the numbers under which a delayed or prepared message is counted: its groups, or its
+// topic if it has no group.
 func (p *publishing) owners(m *routed) []uint64 {
 	if len(m.targets) == 0 {
 		return []uint64{p.topic.Number}

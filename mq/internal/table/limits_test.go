@@ -79,8 +79,8 @@ func TestTopicLimitsWhatNoQueueCounts(t *testing.T) {
 	count, _ := unrouted()
 	messages, bytes := count.Used()
 	require.EqualValues(t, 3, messages)
-	require.True(t, count.hasUnroutedRoom(MaxUnroutedBytes-bytes))
-	require.False(t, count.hasUnroutedRoom(MaxUnroutedBytes-bytes+1))
+	require.True(t, count.fitsUnrouted(MaxUnroutedBytes-bytes))
+	require.False(t, count.fitsUnrouted(MaxUnroutedBytes-bytes+1))
 
 	twice := Finish{Topic: "t", Commit: true, IDs: []ID{prepared[0], prepared[0]}}
 	result, _ := b.Try(KindFinish, record.Encode(&twice))

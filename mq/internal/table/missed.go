@@ -5,7 +5,8 @@ import (
 	"nekoq/services/state"
 )
 
-// Missed is a row of Unrouted: how many messages of a topic no queue got, and the last of them.
+// Missed is a row of Unrouted. It counts a topic's messages that reached no queue, and has the time and
+// key of the latest one.
 type Missed struct {
 	Messages uint64
 	Time     uint64 // Unix milliseconds
@@ -19,18 +20,18 @@ func (m *Missed) Fields(c *record.Codec) {
 	c.String(&m.Key)
 }
 
-// ReadMissed gives what no queue got of a topic's messages.
-func ReadMissed(r state.Reader, topic uint64) (Missed, error) {
+// ReadUnrouted returns the statistics of a topic's unrouted messages.
+func ReadUnrouted(r state.Reader, topic uint64) (Missed, error) {
 	m, _, err := readRow[Missed](r, Unrouted, topicKey(topic))
 	return m, err
 }
 
-// noteMissed counts the messages that no queue gets: they leave no other trace.
-func (p *publishing) noteMissed() {
+// recordUnrouted counts the messages that reached no queue, which would otherwise leave no trace.
+func (p *publishing) recordUnrouted() {
 	if len(p.result.Unrouted) == 0 {
 		return
 	}
-	missed, err := ReadMissed(p.tx, p.topic.Number)
+	missed, err := ReadUnrouted(p.tx, p.topic.Number)
 	if err != nil {
 		panic(err) // corrupt row: the state machine stops the node
 	}

@@ -6,19 +6,19 @@ import (
 	"nekoq/services/state"
 )
 
-// While a worker holds a message, the others of its ordering key are blocked, and a take must get
-// past them. A scan would read each of them once, which for a long backlog stalls all writes. So once
-// a key has a backlog, its further messages enter the index when they are stored, and the scan
-// skips the spans of rows that they fill.
+// While a worker holds a message, the other messages with its ordering key are blocked, and a take must
+// skip them. A scan would read each of them once, which for a long backlog stalls all writes. So once a
+// key has a backlog, its further messages are indexed as blocked when they are stored, and the scan skips
+// the spans of rows that they occupy.
 //
-// A blocked message always has a predecessor with its key that is held, free or not yet scanned.
-// Whatever holds, releases or removes a message frees the first blocked one of its key.
+// Invariant: a blocked message has a predecessor with the same key that is held, free or not yet scanned.
+// Code that holds, releases or removes a message must free the first blocked message of its key.
 
 const (
 	// shortBacklog is how many messages of a key are left to the scan. Most keys never have more, and
 	// their messages cost no memory.
 	shortBacklog = 8
-	// maxBacklogs bounds the keys whose messages are counted. Beyond it the counting starts over.
+	// maxBacklogs limits the number of keys whose messages are counted. At the limit, all counts are reset.
 	maxBacklogs = 1 << 16
 )
 
@@ -29,17 +29,19 @@ func (k orderingKey) compare(l orderingKey) int {
 	return cmp.Or(cmp.Compare(k.group, l.group), cmp.Compare(k.hash, l.hash))
 }
 
+// busyKey counts the messages of an ordering key that are in flight or in a retry delay.
 type busyKey struct {
 	orderingKey
 	count int
 }
 
-type blockedPlace struct {
+// blockedMessage is a message that waits for its ordering key. It sorts by group, key hash and slot.
+type blockedMessage struct {
 	hash uint64
 	place
 }
 
-func (b blockedPlace) less(c blockedPlace) bool {
+func (b blockedMessage) less(c blockedMessage) bool {
 	if b.group == c.group && b.hash != c.hash {
 		return b.hash < c.hash
 	}
@@ -48,11 +50,12 @@ func (b blockedPlace) less(c blockedPlace) bool {
 
 // backlog counts the messages of a key that were left to the scan.
 type backlog struct {
-	last  slot // it still exists
+	last  slot // the message counted last, which still exists
 	count int
 }
 
-// span is a range of one priority, at or after its cursor, all of whose rows the index has.
+// span is a range of rows that the scan can skip, because the index already tracks all of them. It lies
+// within one priority, at or after that priority's cursor.
 type span struct {
 	place // the first row
 	last  ID
@@ -70,7 +73,7 @@ func (w *work) holdKey(key orderingKey) {
 	w.busy.Set(busyKey{key, busy.count + 1})
 }
 
-// releaseKey lets the next message of an ordering key pass once none of it is held.
+// releaseKey undoes holdKey. When no message of the key is held any more, it unblocks the next message.
 func (w *work) releaseKey(key orderingKey) {
 	if key.hash == 0 {
 		return
@@ -92,8 +95,8 @@ func (w *work) unblockNext(key orderingKey) {
 }
 
 // firstBlocked returns the first blocked message of a key, or else of the group's next key.
-func (w *work) firstBlocked(key orderingKey) (first blockedPlace, ok bool) {
-	w.blocked.Ascend(blockedPlace{key.hash, place{group: key.group}}, func(b blockedPlace) bool {
+func (w *work) firstBlocked(key orderingKey) (first blockedMessage, ok bool) {
+	w.blocked.Ascend(blockedMessage{key.hash, place{group: key.group}}, func(b blockedMessage) bool {
 		first, ok = b, b.group == key.group
 		return false
 	})
@@ -109,8 +112,8 @@ func (w *work) joinBacklog(at place, hash uint64) bool {
 	key := orderingKey{at.group, hash}
 	first, anyBlocked := w.firstBlocked(key)
 	known := w.backlogs[key]
-	if anyBlocked && first.hash == hash && first.less(blockedPlace{hash, at}) || known.count >= shortBacklog && known.last.less(at.slot) {
-		w.blocked.Set(blockedPlace{hash, at})
+	if anyBlocked && first.hash == hash && first.less(blockedMessage{hash, at}) || known.count >= shortBacklog && known.last.less(at.slot) {
+		w.blocked.Set(blockedMessage{hash, at})
 		return true
 	}
 
@@ -121,8 +124,8 @@ func (w *work) joinBacklog(at place, hash uint64) bool {
 	return false
 }
 
-// spanBefore returns the last span of a priority that begins at or before a place, and whether it
-// covers that place.
+// spanBefore returns the last span of the same group and priority that starts at or before at, and
+// reports whether it covers at.
 func (w *work) spanBefore(at place) (s span, covers bool) {
 	w.spans.Descend(span{place: at}, func(found span) bool {
 		if found.group == at.group && found.order == at.order {
@@ -150,11 +153,12 @@ func (s *span) extend(r state.Reader, at place) {
 	s.rows++
 }
 
-// findBacklogs fills the index of a node that starts. It reads only the groups that an ordered topic reaches.
-func (w *work) findBacklogs(r state.Reader) {
+// rebuildBacklogs indexes the blocked messages during Rebuild. It reads only the groups that an ordered
+// topic can reach.
+func (w *work) rebuildBacklogs(r state.Reader) {
 	for _, group := range orderedGroups(r) {
 		prefix := groupPrefix(group)
-		r.Scan(Messages, prefix, after(prefix), func(k, v []byte) bool {
+		r.Scan(Messages, prefix, prefixEnd(prefix), func(k, v []byte) bool {
 			entry, err := decodeEntry(v)
 			if err != nil {
 				panic(err)
@@ -171,21 +175,21 @@ func (w *work) findBacklogs(r state.Reader) {
 
 // orderedGroups returns the groups that get messages with an ordering key, each once.
 func orderedGroups(r state.Reader) (groups []uint64) {
-	all := newTopology().(*topologyIndex)
-	all.Rebuild(r)
+	topo := newTopology().(*topologyIndex)
+	topo.Rebuild(r)
 
 	reached := map[string]bool{}
-	all.AscendTopics("", func(name string, topic Topic) bool {
+	topo.AscendTopics("", func(name string, topic Topic) bool {
 		for ordered := topic.OrderBy != ""; ordered && name != ""; name = topic.Alternate {
-			for _, b := range all.Bindings(name) {
+			for _, b := range topo.Bindings(name) {
 				reached[b.Queue] = true
 			}
-			topic, _ = all.GetTopic(name)
+			topic, _ = topo.GetTopic(name)
 		}
 		return true
 	})
 
-	all.AscendGroups(func(g NamedGroup) bool {
+	topo.AscendGroups(func(g NamedGroup) bool {
 		if reached[g.Queue] {
 			groups = append(groups, g.Number)
 		}

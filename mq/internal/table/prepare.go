@@ -32,10 +32,10 @@ func (p *Preparation) Fields(c *record.Codec) {
 }
 
 // unreserve gives back the room that the message has reserved.
-func (p *Preparation) unreserve(tx *state.Tx, changed *counts) {
+func (p *Preparation) unreserve(tx *state.Tx, changed *countCache) {
 	for _, owner := range p.Owners {
 		if ownerExists(tx, owner) {
-			count := changed.of(tx, owner)
+			count := changed.get(tx, owner)
 			count.Prepared--
 			count.PreparedBytes -= uint64(len(p.Message))
 		}
@@ -64,7 +64,7 @@ func (p *Preparation) remove(tx *state.Tx, id ID) error {
 type phase struct {
 	prepare  bool
 	commit   []finishing // one for each message
-	released counts      // without the reservations of those
+	released countCache  // without the reservations of those
 }
 
 // finishing is an ID of a commit or rollback.
@@ -120,7 +120,7 @@ func applyPrepare(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			}
 		}
 		tx.Put(Prepared, key, record.Encode(&row))
-		tx.Put(Due, dueKey(plan.wall+AskAfter, dueAsk, key), nil)
+		tx.Put(Due, dueKey(plan.wall+AskAfter, dueCheckBack, key), nil)
 	}
 
 	if tx.Budgeted() {
@@ -154,7 +154,7 @@ func (c *coming) ask(id ID) error {
 		c.tx.Put(Prepared, key, record.Encode(&p))
 		c.tx.Emit(TopicAsked, []byte(p.Producer), nil)
 	}
-	c.tx.Put(Due, dueKey(next, dueAsk, key), nil)
+	c.tx.Put(Due, dueKey(next, dueCheckBack, key), nil)
 	return nil
 }
 

@@ -93,7 +93,7 @@ type publishing struct {
 	name     string
 	messages []routed
 	ids      map[string]ID // of messages that have one; nil while none has
-	counts   counts
+	counts   countCache
 	result   Published
 	phase    phase
 	buckets  []uint64 // of Seen, in which ids are looked up; nil until the first one
@@ -204,7 +204,7 @@ func (p *publishing) route(m *routed) {
 	}
 
 	for topic := p.name; topic != ""; {
-		m.topic, m.targets = topic, accepting(p.findTargets(p.all.Route(topic, m.message.Key, m.message.header)), topic, m)
+		m.topic, m.targets = topic, filterTargets(p.findTargets(p.all.Route(topic, m.message.Key, m.message.header)), topic, m)
 		if len(m.targets) > 0 {
 			return
 		}
@@ -242,9 +242,9 @@ func (p *publishing) admit(m *routed) error {
 
 	reserved := p.phase.reserved(int(m.id.Place))
 	for _, to := range m.targets {
-		count := p.counts.of(p.tx, to.group)
+		count := p.counts.get(p.tx, to.group)
 		if !slices.Contains(reserved, to.group) {
-			if err := p.checkRoom(to, count, size); err != nil {
+			if err := p.checkCapacity(to, count, size); err != nil {
 				return err
 			}
 		}
@@ -276,7 +276,7 @@ func (p *publishing) carryOut() *Published {
 		m := &p.messages[i]
 		p.noteSeen(m)
 		if p.due > 0 {
-			p.delay(m)
+			p.storeDelayed(m)
 		} else {
 			p.write(m)
 		}
@@ -285,7 +285,7 @@ func (p *publishing) carryOut() *Published {
 		p.addToStream()
 	}
 	p.counts.write(p.tx, p.due == 0)
-	p.noteMissed()
+	p.recordUnrouted()
 	p.dropOldest()
 	if p.due == 0 {
 		p.trimLog()
@@ -322,12 +322,12 @@ func (p *publishing) write(m *routed) {
 		return
 	}
 
-	entry := Entry{Time: p.wall, Order: m.message.orderOf(p.topic.OrderBy), Topic: m.topic, Bytes: uint64(len(m.bytes)), Message: m.bytes}
+	entry := Entry{Time: p.wall, Order: m.message.orderingHash(p.topic.OrderBy), Topic: m.topic, Bytes: uint64(len(m.bytes)), Message: m.bytes}
 	if len(m.targets) != 1 || keeps || len(m.bytes) > inlineBytes {
 		entry.Body, entry.ID, entry.Message = p.topic.Number, m.id, nil
 		putBody(p.tx, entry.Body, m.id, m.bytes, Ref{Rows: uint64(len(m.targets)), Kept: keeps, Time: p.wall})
 		if keeps && p.topic.Stream == nil {
-			p.log(m)
+			p.appendToLog(m)
 		}
 	}
 
@@ -352,8 +352,8 @@ func putEntry(tx *state.Tx, to target, at slot, entry *Entry, m *Message, wall u
 		}
 	}
 
-	row := at.appendKey(make([]byte, 0, entryBytes+entry.mostBytes()), to.group) // one allocation for both
-	tx.Put(Messages, row[:entryBytes:entryBytes], entry.append(row[entryBytes:]))
+	row := at.appendKey(make([]byte, 0, entryKeyBytes+entry.maxEncodedSize()), to.group) // one allocation for both
+	tx.Put(Messages, row[:entryKeyBytes:entryKeyBytes], entry.append(row[entryKeyBytes:]))
 	workOf(tx).addEntry(tx, place{to.group, at}, entry.Order)
 }
 

@@ -58,7 +58,7 @@ func applyPurge(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 // held, while drop says so, at most so many.
 func dropFirst(tx *state.Tx, group uint64, count *Count, most int, drop func(id ID, e *Entry) bool) (more bool, err error) {
 	prefix := groupPrefix(group)
-	rows := tx.Cursor(Messages, prefix, after(prefix))
+	rows := tx.Cursor(Messages, prefix, prefixEnd(prefix))
 	defer rows.Close()
 	held := tx.Lookup(Held)
 	defer held.Close()
@@ -104,7 +104,7 @@ func inFlight(tx *state.Tx, held *state.Lookup, key []byte) bool {
 	if err != nil {
 		panic(err) // corrupt row: the state machine stops the node
 	}
-	return !hold.Resting && hold.left(instantOf(tx)) > 0
+	return !hold.Resting && hold.timeLeft(instantOf(tx)) > 0
 }
 
 // dropMessage deletes a message with its hold, which it returns, and counts it as dropped.
@@ -190,7 +190,7 @@ func (e *eviction) drop(group uint64, count *Count, v *victim) error {
 	if err == nil && v.inFlight { // its consumer may finish
 		hold.Acked, hold.Past = true, nil
 		e.tx.Put(Held, v.key, record.Encode(&hold))
-		e.tx.Put(Due, dueKey(e.now+hold.left(instantOf(e.tx))+lateAckFor, dueForget, v.key), nil)
+		e.tx.Put(Due, dueKey(e.now+hold.timeLeft(instantOf(e.tx))+lateAckFor, dueAckedHold, v.key), nil)
 	}
 	return err
 }
@@ -198,7 +198,7 @@ func (e *eviction) drop(group uint64, count *Count, v *victim) error {
 // prioritiesOf gives the priorities of which a group has messages, the most urgent first.
 func prioritiesOf(tx *state.Tx, group uint64) (orders []byte) {
 	prefix := groupPrefix(group)
-	rows := tx.Cursor(Messages, prefix, after(prefix))
+	rows := tx.Cursor(Messages, prefix, prefixEnd(prefix))
 	defer rows.Close()
 	for key, _, ok := rows.Next(); ok; key, _, ok = rows.Next() {
 		order := key[prefixBytes]
@@ -232,8 +232,8 @@ func applyTrim(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	end := after(leaving)
-	trim(tx, number, chunkFull(tx), func(*Log, uint64) bool { return true })
+	end := prefixEnd(leaving)
+	trimRetained(tx, number, batchLimit(tx), func(*Log, uint64) bool { return true })
 	_, logLeft := tx.Get(Logs, leaving)
 	done := !more && !logLeft
 	if done {
@@ -241,7 +241,7 @@ func applyTrim(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			return nil, err
 		}
 	}
-	if !done || !deleteSome(tx, Seen, leaving, end) || !deleteSome(tx, DeadOrder, leaving, end) || !deleteSome(tx, SubjectCounts, leaving, end) {
+	if !done || !deleteBatch(tx, Seen, leaving, end) || !deleteBatch(tx, DeadOrder, leaving, end) || !deleteBatch(tx, SubjectCounts, leaving, end) {
 		count.write(tx, number)
 		return record.Encode(&Moved{More: true}), nil
 	}
@@ -258,7 +258,7 @@ func dropAll(tx *state.Tx, group uint64, count *Count) (more bool, err error) {
 	prefix := groupPrefix(group)
 	type row struct{ key, value []byte }
 	var rows []row
-	tx.Scan(Messages, prefix, after(prefix), func(k, v []byte) bool {
+	tx.Scan(Messages, prefix, prefixEnd(prefix), func(k, v []byte) bool {
 		if more = len(rows) == chunk; !more {
 			rows = append(rows, row{k, v})
 		}

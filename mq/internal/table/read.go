@@ -28,7 +28,7 @@ func ScanMessages(r state.Reader, group uint64, from []byte, fn func(key []byte,
 	}
 
 	now := instantOf(r)
-	r.Scan(Messages, from, after(prefix), func(k, v []byte) bool {
+	r.Scan(Messages, from, prefixEnd(prefix), func(k, v []byte) bool {
 		w := Waiter{ID: readSlot(k).ID}
 		if w.Entry, err = decodeEntry(v); err != nil {
 			return false
@@ -43,7 +43,7 @@ func ScanMessages(r state.Reader, group uint64, from []byte, fn func(key []byte,
 			return false
 		}
 		if held {
-			w.Hold, w.Held, w.Left = &hold, hold.left(now) > 0, hold.promised(now)
+			w.Hold, w.Held, w.Left = &hold, hold.timeLeft(now) > 0, hold.guaranteedTimeLeft(now)
 		}
 		return fn(k, w)
 	})
@@ -53,7 +53,7 @@ func ScanMessages(r state.Reader, group uint64, from []byte, fn func(key []byte,
 // OldestTime gives when the first message of a group was published, in Unix milliseconds.
 func OldestTime(r state.Reader, group uint64) (sent uint64, ok bool) {
 	prefix := groupPrefix(group)
-	r.Scan(Messages, prefix, after(prefix), func(_, v []byte) bool {
+	r.Scan(Messages, prefix, prefixEnd(prefix), func(_, v []byte) bool {
 		entry, err := decodeEntry(v)
 		sent, ok = entry.Time, err == nil
 		return false

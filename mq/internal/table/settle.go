@@ -154,7 +154,7 @@ type settling struct {
 	p      *Settle
 	now    instant
 	wall   uint64 // Unix milliseconds
-	counts counts
+	counts countCache
 	freed  bool // somebody may have something to take now
 
 	held, messages *state.Lookup
@@ -219,7 +219,7 @@ func (s *settling) settle(r Receipt) (why Why, counts bool, err error) {
 		return 0, false, err
 	}
 	wasHeld := s.work.dropTimer(at, hold)
-	s.freed = s.freed || hold.Order != 0 || g.Consumer != nil && g.Consumer.limitsDeliveries(s.count(r.Group))
+	s.freed = s.freed || hold.Order != 0 || g.Consumer != nil && g.Consumer.atMaxAckPending(s.count(r.Group))
 	switch s.p.Action {
 	case Ack:
 		return 0, true, s.ack(at, key, hold, entry)
@@ -279,7 +279,7 @@ func (s *settling) readEntry(key []byte) (*Entry, error) {
 	return &s.entry, err
 }
 
-func (s *settling) count(group uint64) *Count { return s.counts.of(s.tx, group) }
+func (s *settling) count(group uint64) *Count { return s.counts.get(s.tx, group) }
 
 func (s *settling) ack(at place, key []byte, hold *Hold, entry *Entry) error {
 	count, topic := s.count(at.group), s.topic
@@ -301,7 +301,7 @@ func (s *settling) ack(at place, key []byte, hold *Hold, entry *Entry) error {
 	if topic != nil && topic.Level == ExactlyOnce {
 		hold.Acked, hold.Past = true, nil
 		s.tx.Put(Held, key, record.Encode(hold))
-		s.tx.Put(Due, dueKey(s.wall+PreparedFor, dueForget, key), nil)
+		s.tx.Put(Due, dueKey(s.wall+PreparedFor, dueAckedHold, key), nil)
 	}
 	return nil
 }
@@ -318,7 +318,7 @@ func (s *settling) reject(at place, key []byte, hold *Hold, entry *Entry) error 
 
 func (s *settling) bury(at place, entry *Entry, reason string) error {
 	queue := queueOf(s.tx, at.group)
-	return buryMessage(s.tx, &queue, at.group, s.count(at.group), at.slot, entry, reason, s.wall)
+	return deadLetterMessage(s.tx, &queue, at.group, s.count(at.group), at.slot, entry, reason, s.wall)
 }
 
 func (s *settling) extend(at place, key []byte, hold *Hold, wasHeld bool) {
@@ -419,11 +419,11 @@ func AppendReceipt(b []byte, r Receipt) []byte {
 
 // ReadReceipt reads them.
 func ReadReceipt(b []byte) (r Receipt, ok bool) {
-	if len(b) <= entryBytes {
+	if len(b) <= entryKeyBytes {
 		return r, false
 	}
 	r.Group, r.Priority, r.ID = readGroup(b), uint64(b[prefixBytes]), readID(b[prefixBytes+1:])
-	token, n := binary.Uvarint(b[entryBytes:])
+	token, n := binary.Uvarint(b[entryKeyBytes:])
 	r.Token = token
-	return r, n == len(b)-entryBytes
+	return r, n == len(b)-entryKeyBytes
 }

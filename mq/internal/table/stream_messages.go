@@ -252,7 +252,7 @@ func (s *streamTx) release(id ID, m *Message) {
 
 // next returns the first kept message from an ID on.
 func (s *streamTx) next(from ID) (id ID, found bool) {
-	s.tx.Scan(Refs, bodyKey(s.topic.Number, from), after(s.key), func(k, v []byte) bool {
+	s.tx.Scan(Refs, bodyKey(s.topic.Number, from), prefixEnd(s.key), func(k, v []byte) bool {
 		ref, err := record.Decode[Ref](v)
 		if err != nil {
 			panic(err) // corrupt row: the state machine stops the node
@@ -354,7 +354,7 @@ func (c *coming) handleStream(what byte, key []byte) (done bool, err error) {
 
 	switch what {
 	case dueFill:
-		return fill(c.tx, readGroup(key)), nil
+		return backfill(c.tx, readGroup(key)), nil
 	case dueStream:
 		if s := findStream(c.tx, string(key)); s != nil {
 			s.enforceLimits(c.now)

@@ -19,7 +19,7 @@ func ScanKept(r state.Reader, topic uint64, from ID, newestFirst bool, fn func(m
 	if newestFirst {
 		scan = r.ScanReverse
 	}
-	scan(Refs, bodyKey(topic, from), after(topicKey(topic)), func(k, v []byte) bool {
+	scan(Refs, bodyKey(topic, from), prefixEnd(topicKey(topic)), func(k, v []byte) bool {
 		var ref Ref
 		if ref, err = record.Decode[Ref](v); err != nil || !ref.Kept {
 			return err == nil
@@ -42,7 +42,7 @@ func ReadStreamState(r state.Reader, topic uint64) (StreamState, error) {
 // ScanSubjects calls fn with the subjects of a stream's messages in order, and how many each has.
 func ScanSubjects(r state.Reader, topic uint64, fn func(subject string, messages uint64)) (err error) {
 	prefix := topicKey(topic)
-	r.Scan(SubjectCounts, prefix, after(prefix), func(k, v []byte) bool {
+	r.Scan(SubjectCounts, prefix, prefixEnd(prefix), func(k, v []byte) bool {
 		var count subjectCount
 		if count, err = record.Decode[subjectCount](v); err == nil {
 			fn(string(k[prefixBytes:]), count.messages)
@@ -73,7 +73,7 @@ func ReadProgress(r state.Reader, group uint64) (p Progress, err error) {
 		return p, err
 	}
 
-	r.Scan(Held, prefix, after(prefix), func(k, v []byte) bool {
+	r.Scan(Held, prefix, prefixEnd(prefix), func(k, v []byte) bool {
 		var hold Hold
 		if hold, err = record.Decode[Hold](v); err != nil || hold.Acked || hold.Attempts == 0 {
 			return err == nil
@@ -150,9 +150,9 @@ func ReadQueued(v *state.View, topic string) (l Log, last ID, err error) {
 	}
 	for i := 0; i < len(groups) && err == nil; i++ {
 		prefix := groupPrefix(groups[i].Number)
-		v.Scan(Messages, prefix, after(prefix), add)
+		v.Scan(Messages, prefix, prefixEnd(prefix), add)
 		if rows > maxCounted && err == nil {
-			v.ScanReverse(Messages, prefix, after(prefix), add)
+			v.ScanReverse(Messages, prefix, prefixEnd(prefix), add)
 		}
 	}
 

@@ -211,7 +211,7 @@ func Register(reg *state.Registry) {
 		{KindRedrive, "mq_redrive", applyRedrive},
 		{KindPurge, "mq_purge", applyPurge},
 		{KindSeek, "mq_seek", applySeek},
-		{KindCome, "mq_come", applyCome},
+		{KindCome, "mq_come", applyDue},
 		{KindSweep, "mq_sweep", applySweep},
 		{KindTrim, "mq_trim", applyTrim},
 	} {
@@ -223,7 +223,7 @@ func Register(reg *state.Registry) {
 	reg.Unaudited("single messages", KindPublish, KindTake, KindSettle, KindPrepare, KindFinish, KindCancel)
 	reg.Unaudited("the leader's loop moves what is due", KindCome, KindSweep, KindTrim)
 	reg.JudgeStep(KindSettle, judgeSettle)
-	reg.JudgeStep(KindCancel, judgeCancel)
+	reg.JudgeStep(KindCancel, checkCancelStep)
 
 	reg.Handle(KindSetStream, "mq_set_stream", 2, applySetStream)
 	reg.Handle(KindSetConsumer, "mq_set_consumer", 2, applySetConsumer)

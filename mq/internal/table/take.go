@@ -156,7 +156,7 @@ func applyTake(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	t := taking{tx: tx, cmd: cmd, work: workOf(tx), queue: queue, group: group.Number, count: readCount(tx, group.Number)}
 	t.begin()
-	t.consumer = beginConsuming(tx, &group)
+	t.consumer = beginConsumerTake(tx, &group)
 	if err := t.run(p.Workers); err != nil {
 		return nil, err
 	}
@@ -189,7 +189,7 @@ type taking struct {
 	group uint64
 	count Count
 
-	consumer *consuming // nil for a group without a Consumer, and in a sweep
+	consumer *consumerTake // nil for a group without a Consumer, and in a sweep
 
 	now    instant
 	wall   uint64 // Unix milliseconds
@@ -326,7 +326,7 @@ func (t *taking) isBlocked(at slot, hash uint64) bool {
 		return false
 	}
 	if t.work.isBusy(orderingKey{t.group, hash}) {
-		t.work.blocked.Set(blockedPlace{hash, place{t.group, at}})
+		t.work.blocked.Set(blockedMessage{hash, place{t.group, at}})
 		return true
 	}
 	return false
@@ -347,7 +347,7 @@ func (t *taking) hold(at slot, entry *Entry, worker uint64) error {
 	}
 
 	hold.Attempts++
-	t.noteDelivery(at, hold)
+	t.recordDelivery(at, hold)
 	hold.Token, hold.Member, hold.Since, hold.Resting, hold.Order = t.taken.Token, t.worker.Name, t.wall, false, entry.Order
 	heldFor := t.heldFor(hold.Attempts)
 	hold.endAfter(t.tx, t.now, heldFor)
@@ -356,7 +356,7 @@ func (t *taking) hold(at slot, entry *Entry, worker uint64) error {
 	t.addTimer(timerOf(place{t.group, at}, hold))
 	if entry.Order != 0 {
 		t.mine[entry.Order] = true
-		t.work.blocked.Delete(blockedPlace{entry.Order, place{t.group, at}})
+		t.work.blocked.Delete(blockedMessage{entry.Order, place{t.group, at}})
 		t.work.unblockNext(orderingKey{t.group, entry.Order}) // the same worker may have the next one too
 	}
 
@@ -427,7 +427,7 @@ func (t *taking) scan() found {
 		order := &t.orders[t.at]
 		if t.rows == nil {
 			start := slot{order.order, order.next}.key(t.group)
-			end := after(start[:prefixBytes+1])
+			end := prefixEnd(start[:prefixBytes+1])
 			t.rows, t.unheld = t.tx.Cursor(Messages, start, end), slot{order.order, order.next}
 			t.tx.Scan(Held, start, end, func(_, _ []byte) bool {
 				t.unheld = slot{}
@@ -516,5 +516,5 @@ func (t *taking) buryHeld(at place) error {
 // that. Its hold is no longer in the index.
 func (t *taking) bury(at slot, entry *Entry, reason string) error {
 	t.buried++
-	return buryMessage(t.tx, &t.queue, t.group, &t.count, at, entry, reason, t.wall)
+	return deadLetterMessage(t.tx, &t.queue, t.group, &t.count, at, entry, reason, t.wall)
 }

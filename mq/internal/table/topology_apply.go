@@ -218,7 +218,7 @@ func applySetGroup(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	// A queue's own group is for those who name none. It goes when the first other one comes,
 	// unless somebody has used it: nobody would read what it gets.
-	if own, unused := topology(tx).unusedOwnGroup(tx, p.Queue); unused {
+	if own, unused := topology(tx).unusedDefaultGroup(tx, p.Queue); unused {
 		dropGroup(tx, p.Queue, OwnGroup, own)
 	}
 	group = putGroup(tx, cmd, p.Queue, p.Name)
@@ -289,7 +289,7 @@ func applyBind(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	b.stamp(tx, cmd)
 	row := record.Encode(&b)
 	tx.Put(Bindings, b.key(), row)
-	followBindings(tx, cmd, &b)
+	clearConsumerFilters(tx, cmd, &b)
 	emitTopology(tx, "binding", b.Topic+" → "+b.Queue, state.Created, b.Queue)
 	return row, nil
 }
@@ -306,7 +306,7 @@ func applyUnbind(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 
 	tx.Delete(Bindings, b.key())
-	followBindings(tx, cmd, &b)
+	clearConsumerFilters(tx, cmd, &b)
 	emitTopology(tx, "binding", b.Topic+" → "+b.Queue, state.Deleted, b.Queue)
 	return row, nil
 }

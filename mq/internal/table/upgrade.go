@@ -35,7 +35,7 @@ func NextCome(v *state.View, now uint64) (command.Kind, record.Fields) {
 		case dueDelivery:
 			row, _ := v.Get(Delayed, key)
 			size += len(row)
-		case dueAsk:
+		case dueCheckBack:
 			row, _ := v.Get(Prepared, key)
 			size += len(row)
 		case dueExpiry:
@@ -87,7 +87,7 @@ func sweepBytes(v *state.View, group, now uint64) (size int, sure bool) {
 	_, clock := leasetable.Clock(v)
 	busy, ended := map[uint64]bool{}, 0
 	prefix := groupPrefix(group)
-	v.Scan(Messages, prefix, after(prefix), func(k, row []byte) bool {
+	v.Scan(Messages, prefix, prefixEnd(prefix), func(k, row []byte) bool {
 		entry, _ := decodeEntry(row) // the applier reports a damaged row
 		hold, held, _ := readRow[Hold](v, Held, k)
 		switch {

@@ -40,11 +40,11 @@ func openVictims(tx *state.Tx, group uint64) *victims {
 	v := &victims{tx: tx, held: tx.Lookup(Held)}
 	for _, order := range prioritiesOf(tx, group) {
 		start := slot{order: order}.key(group)
-		v.add(&head{rows: tx.Cursor(Messages, start, after(start[:prefixBytes+1]))})
+		v.add(&head{rows: tx.Cursor(Messages, start, prefixEnd(start[:prefixBytes+1]))})
 	}
 
 	prefix := groupPrefix(group)
-	v.add(&head{rows: tx.Cursor(DelayedFor, prefix, after(prefix)), victim: victim{delayed: true}})
+	v.add(&head{rows: tx.Cursor(DelayedFor, prefix, prefixEnd(prefix)), victim: victim{delayed: true}})
 	return v
 }
 

@@ -27,7 +27,7 @@ type work struct {
 	// busy ordering keys, with the number of their messages that are held or rest.
 	busy *btree.BTreeG[busyKey]
 	// blocked messages wait for their ordering key. The first of a key may be free too.
-	blocked *btree.BTreeG[blockedPlace]
+	blocked *btree.BTreeG[blockedMessage]
 	// spans of rows that the scan skips.
 	spans *btree.BTreeG[span]
 	// backlogs of the keys that were last seen. It may lose entries at any time.
@@ -124,7 +124,7 @@ func (w *work) clear() {
 	})
 	w.finals = newTree(func(a, b timer) bool { return a.at < b.at || a.at == b.at && a.less(b.place) })
 	w.busy = newTree(func(a, b busyKey) bool { return a.compare(b.orderingKey) < 0 })
-	w.blocked = newTree(blockedPlace.less)
+	w.blocked = newTree(blockedMessage.less)
 	w.spans = newTree(func(a, b span) bool { return a.less(b.place) })
 	w.cursors = newTree(func(a, b cursor) bool { return a.group < b.group || a.group == b.group && a.order < b.order })
 	w.backlogs = nil
@@ -150,7 +150,7 @@ func (w *work) Rebuild(r state.Reader) {
 		w.cursors.Set(known)
 		return true
 	})
-	w.findBacklogs(r)
+	w.rebuildBacklogs(r)
 }
 
 // Change does nothing: a row does not tell what was there before, so who writes one keeps the
@@ -232,7 +232,7 @@ func (w *work) drop(at place, hash uint64) {
 	if hash == 0 {
 		return
 	}
-	w.blocked.Delete(blockedPlace{hash, at})
+	w.blocked.Delete(blockedMessage{hash, at})
 	if key := (orderingKey{at.group, hash}); !w.isBusy(key) {
 		w.unblockNext(key)
 	}
@@ -244,7 +244,7 @@ func (w *work) endHolds(group uint64, now instant) (at place, final bool) {
 	for from := (timer{place: place{group: group}}); ; {
 		t, ok := w.firstTimer(group)
 		if !ok || t.at > now.lease {
-			if t, ok = w.nextEnded(from, now); !ok {
+			if t, ok = w.nextExpiredByWall(from, now); !ok {
 				return place{}, false
 			}
 			from = t
@@ -354,7 +354,7 @@ func (w *work) forget(group uint64) {
 	}
 	w.cursors.Delete(cursor{group: group})
 	deleteFrom(w.free, place{group: group}, func(p place) bool { return p.group == group })
-	deleteFrom(w.blocked, blockedPlace{place: place{group: group}}, func(b blockedPlace) bool { return b.group == group })
+	deleteFrom(w.blocked, blockedMessage{place: place{group: group}}, func(b blockedMessage) bool { return b.group == group })
 	deleteFrom(w.spans, span{place: place{group: group}}, func(s span) bool { return s.group == group })
 }
 
@@ -435,7 +435,7 @@ func AnyHeld(v *state.View) bool {
 func countTimers(v *state.View, group uint64) (running uint64) {
 	now := instantOf(v)
 	v.Frozen(IndexWork).(*work).timers.Ascend(timer{place: place{group: group}, at: now.lease + 1}, func(t timer) bool {
-		if t.group == group && t.left(now) > 0 {
+		if t.group == group && t.timeLeft(now) > 0 {
 			running += uint64(t.more) + 1
 		}
 		return t.group == group
@@ -448,7 +448,7 @@ func countTimers(v *state.View, group uint64) (running uint64) {
 func NextFinal(v *state.View, wall uint64) (group, left uint64, ok bool) {
 	now := instantOf(v).atLeast(wall)
 	v.Frozen(IndexWork).(*work).finals.Scan(func(t timer) bool {
-		if l := t.left(now); !ok || l < left {
+		if l := t.timeLeft(now); !ok || l < left {
 			group, left, ok = t.group, l, true
 		}
 		return left > 0 && t.at <= now.lease+wallWindow

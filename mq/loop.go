@@ -79,7 +79,7 @@ func nextDuty(view *state.View, now uint64) (command.Kind, record.Fields) {
 			return kind, payload
 		}
 	}
-	if table.AnyLeaving(view) {
+	if table.HasPendingCleanup(view) {
 		return table.KindTrim, &table.Named{}
 	}
 	if group, left, final := table.NextFinal(view, now); final && left == 0 && table.CanSweep(view, group, now) {

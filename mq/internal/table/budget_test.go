@@ -85,7 +85,7 @@ func (b *broker) duty() (command.Kind, record.Fields) {
 	if due, ok := NextDue(view); ok && due <= b.Now {
 		return NextCome(view, b.Now)
 	}
-	if AnyLeaving(view) {
+	if HasPendingCleanup(view) {
 		return KindTrim, &Named{}
 	}
 	return 0, nil

@@ -73,7 +73,7 @@ func (k *Consumer) Tune(queue Queue) Queue {
 
 // filterTargets returns targets without the consumers whose start position or filters exclude m. It does
 // not modify targets.
-func filterTargets(targets []target, topic string, m *routed) []target {
+func filterTargets(targets []target, topic string, m *routedMessage) []target {
 	rejects := func(to target) bool {
 		return to.consumer != nil && (m.id.less(to.consumer.Start) || !to.consumer.accepts(topic, &m.message))
 	}
@@ -282,7 +282,7 @@ func applySetConsumer(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	tx.Put(Groups, GroupKey(p.Queue, groupName), record.Encode(&group))
 
 	setBindings(tx, cmd, k.Stream, p.Queue, patterns)
-	position(tx, &p, group.Number, exists, refill)
+	initPosition(tx, &p, group.Number, exists, refill)
 	emitReady(tx, group.Number)
 	return record.Encode(&group), nil
 }
@@ -295,7 +295,7 @@ func (t *Topology) checkConsumer(topic *Topic, p *SetConsumer, exists bool) erro
 	}
 	others := slices.DeleteFunc(t.GroupsBoundTo(s.Name), func(g NamedGroup) bool { return g.ConsumerName(s.Name) == k.Name })
 	if !exists && s.MaxConsumers > 0 && uint64(len(others)) >= s.MaxConsumers {
-		return s.exceeded(errs.QuotaExceeded, "maximum consumers limit reached", "max_consumers", s.MaxConsumers)
+		return s.limitError(errs.QuotaExceeded, "maximum consumers limit reached", "max_consumers", s.MaxConsumers)
 	}
 	if s.Retention != RetainWorkQueue {
 		return nil

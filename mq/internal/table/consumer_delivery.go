@@ -32,7 +32,7 @@ func (p *Position) isFilling() bool { return p.FillUntil > 0 }
 // initPosition stores the Position of a consumer that was just created or updated, and starts a backfill
 // if the consumer is new or refill is set. An existing group that had no Position continues with the
 // messages it already has.
-func position(tx *state.Tx, p *SetConsumer, group uint64, exists, refill bool) {
+func initPosition(tx *state.Tx, p *SetConsumer, group uint64, exists, refill bool) {
 	key := groupPrefix(group)
 	pos := Position{Next: p.Consumer.Start, StartTime: p.StartTime}
 	if _, hasPosition := tx.Get(Positions, key); exists && hasPosition {
@@ -88,7 +88,7 @@ func (s *streamTx) syncMessage(g *NamedGroup, queue *Queue, id ID, startTime uin
 		return
 	}
 	if ref.Time < startTime || !g.Consumer.accepts(name, &m) || !slices.Contains(topology(tx).Route(name, m.Key, m.header), g.Queue) {
-		withdraw(tx, g.Number, at)
+		removeFromGroup(tx, g.Number, at)
 		return
 	}
 	if _, there := tx.Get(Messages, at.key(g.Number)); there {

@@ -307,7 +307,7 @@ func requeueDead(tx *state.Tx, cmd *command.Command, queue *Queue, group uint64,
 		tx.Delete(Held, at.key(group)) // left by a replayed copy that was acknowledged but not released
 	}
 
-	if letter.Body == 0 && len(letter.Message) > inlineBytes && tx.Budgeted() {
+	if letter.Body == 0 && len(letter.Message) > maxInlineBytes && tx.Budgeted() {
 		// The message may differ from the one that the topic has under this ID, so the group owns it.
 		letter.Body = group
 		putBody(tx, group, id, letter.Message, Ref{Rows: 1, Time: letter.Sent})

@@ -140,18 +140,18 @@ func (c countCache) limitDead(tx *state.Tx) error {
 }
 
 // expireDead handles a dueDead row.
-func (c *coming) expireDead(group uint64) (done bool, err error) {
-	if !groupExists(c.tx, group) {
+func (r *coming) expireDead(group uint64) (done bool, err error) {
+	if !groupExists(r.tx, group) {
 		return true, nil
 	}
 
-	queue, count := queueOf(c.tx, group), c.counts.get(c.tx, group)
-	next, err := trimDead(c.tx, &queue, group, count, c.now)
-	if err != nil || next <= c.now {
+	queue, count := queueOf(r.tx, group), r.counts.get(r.tx, group)
+	next, err := trimDead(r.tx, &queue, group, count, r.now)
+	if err != nil || next <= r.now {
 		return false, err
 	}
-	count.unscheduleDead(c.tx, group)
-	count.scheduleDead(c.tx, group, next)
+	count.unscheduleDead(r.tx, group)
+	count.scheduleDead(r.tx, group, next)
 	return true, nil
 }
 

@@ -38,21 +38,21 @@ func storedBuckets(tx *state.Tx, topic uint64) []uint64 {
 
 // expireSeen deletes a batch of unique IDs from a bucket, and reports whether the timer is finished. If
 // the window has grown and still covers an ID, it schedules a new timer for the bucket.
-func (c *coming) expireSeen(bucket []byte) (done bool) {
+func (r *coming) expireSeen(bucket []byte) (done bool) {
 	var window uint64
-	if topic, ok := topology(c.tx).topicByNumber(readGroup(bucket)); ok && c.tx.Budgeted() {
+	if topic, ok := topology(r.tx).topicByNumber(readGroup(bucket)); ok && r.tx.Budgeted() {
 		window = topic.DedupeWindow
 	}
 
 	deleted := 0
 	done = true
-	c.tx.Scan(Seen, bucket, prefixEnd(bucket), func(k, row []byte) bool {
-		if until := binary.BigEndian.Uint64(row[idBytes:]) + window; window > 0 && until > c.now {
-			c.tx.Put(Due, dueKey(until, dueSeen, bucket), nil)
+	r.tx.Scan(Seen, bucket, prefixEnd(bucket), func(k, row []byte) bool {
+		if until := binary.BigEndian.Uint64(row[idBytes:]) + window; window > 0 && until > r.now {
+			r.tx.Put(Due, dueKey(until, dueSeen, bucket), nil)
 			return false
 		}
 		if done = deleted < chunk; done {
-			c.tx.DeleteFound(Seen, k)
+			r.tx.DeleteFound(Seen, k)
 			deleted++
 		}
 		return done
@@ -139,10 +139,10 @@ func resolveAliases(tx *state.Tx, topic uint64, committed []ID, result *Publishe
 	return nil
 }
 
-func (c *coming) expireAlias(key []byte) error {
-	alias, there, err := readRow[Alias](c.tx, Aliases, key)
-	if there && err == nil && alias.Expires <= c.now {
-		c.tx.DeleteFound(Aliases, key)
+func (r *coming) expireAlias(key []byte) error {
+	alias, there, err := readRow[Alias](r.tx, Aliases, key)
+	if there && err == nil && alias.Expires <= r.now {
+		r.tx.DeleteFound(Aliases, key)
 	}
 	return err
 }

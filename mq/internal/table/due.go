@@ -125,7 +125,7 @@ func (r *coming) handle(kind byte, key []byte) (done bool, err error) {
 	case dueDelivery:
 		return true, r.deliverDelayed(readID(key))
 	case dueCheckBack:
-		return true, r.ask(readID(key))
+		return true, r.checkBack(readID(key))
 	case dueExpiry:
 		if err := r.flush(); err != nil { // sweep reads and writes the counters itself
 			return false, err
@@ -212,7 +212,7 @@ func ScanDelayed(r state.Reader, from ID, fn func(id ID, d Delay) bool) (err err
 }
 
 // storeDelayed stores a message for later delivery. Like any other message, it is routed when it is published.
-func (p *publishing) storeDelayed(m *routed) {
+func (p *publishing) storeDelayed(m *routedMessage) {
 	listed := p.tx.Budgeted()
 	if len(m.targets) == 0 && !(listed && p.topic.Keeps()) {
 		return
@@ -259,14 +259,14 @@ func (r *coming) deliverDelayed(id ID) error {
 		putBody(r.tx, d.Number, at.ID, d.Message, Ref{Rows: uint64(len(groups)), Kept: true, Time: d.Time, Due: r.now})
 		stream := openStream(r.tx, &topic)
 		stream.add(r.now, arrival{id, &m, true})
-		stream.checkAt(r.now+1, r.now)
+		stream.scheduleCheck(r.now+1, r.now)
 	} else if topic.Stream == nil && topic.Keeps() && r.tx.Budgeted() {
 		entry.Body, entry.ID, entry.Message = d.Number, at.ID, nil
 		putBody(r.tx, d.Number, at.ID, d.Message, Ref{Rows: uint64(len(groups)), Kept: true, Time: d.Time, Due: r.now})
-		plan := publishing{tx: r.tx, topic: topic, wall: r.now, messages: []routed{{id: id, bytes: d.Message}}}
+		plan := publishing{tx: r.tx, topic: topic, wall: r.now, messages: []routedMessage{{id: id, bytes: d.Message}}}
 		plan.appendToLog(&plan.messages[0])
 		plan.trimLog()
-	} else if len(groups) > 1 || len(groups) == 1 && len(d.Message) > inlineBytes && r.tx.Budgeted() {
+	} else if len(groups) > 1 || len(groups) == 1 && len(d.Message) > maxInlineBytes && r.tx.Budgeted() {
 		entry.Body, entry.ID, entry.Message = d.Number, at.ID, nil
 		putBody(r.tx, d.Number, at.ID, d.Message, Ref{Rows: uint64(len(groups)), Time: d.Time})
 	}

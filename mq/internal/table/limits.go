@@ -79,7 +79,7 @@ func (p *publishing) admitUnrouted(size uint64) error {
 		return errs.New(errs.QuotaExceeded, "topic %q has reached the limit of %d delayed and prepared messages, or %d bytes, that match no binding; bind a queue, or cancel, commit or roll back some",
 			p.name, MaxUnroutedMessages, MaxUnroutedBytes).With(errs.Detail{Field: "topic", Value: p.name, Limit: strconv.Itoa(MaxUnroutedMessages)})
 	}
-	p.count(count, size)
+	p.addToCount(count, size)
 	return nil
 }
 
@@ -90,7 +90,7 @@ func (c *Count) fitsUnrouted(size uint64) bool {
 
 // owners returns the numbers under which a delayed or prepared message is counted: its groups, or its
 // topic if it has no group.
-func (p *publishing) owners(m *routed) []uint64 {
+func (p *publishing) owners(m *routedMessage) []uint64 {
 	if len(m.targets) == 0 {
 		return []uint64{p.topic.Number}
 	}
@@ -104,6 +104,6 @@ func (p *publishing) owners(m *routed) []uint64 {
 
 // ownerExists reports whether a group or topic has not been deleted.
 func ownerExists(tx *state.Tx, number uint64) bool {
-	_, ok := topology(tx).keys.Get(number)
+	_, ok := topology(tx).byNumber.Get(number)
 	return ok
 }

@@ -7,15 +7,15 @@ import (
 	"nekoq/services/state"
 )
 
-// Preparation is a row of Prepared: a message that nobody sees until its producer commits it.
+// Preparation is a row of Prepared: a message that is invisible to consumers until its producer commits it.
 type Preparation struct {
 	Topic    string
-	Producer string // publish group, which is asked what became of it
+	Producer string // the producer group, which is asked whether to commit or roll back
 	Time     uint64 // Unix milliseconds
-	Asked    uint64 // how often
+	Asked    uint64 // number of check-backs so far
 	Message  []byte
-	Number   uint64   // of the topic; 0 before cluster version 2
-	Owners   []uint64 // the groups that have reserved room for it, or else the topic
+	Number   uint64   // topic number; 0 before cluster version 2
+	Owners   []uint64 // the groups in which capacity is reserved, or else the topic
 }
 
 // Fields defines the stored encoding.
@@ -31,7 +31,7 @@ func (p *Preparation) Fields(c *record.Codec) {
 	}
 }
 
-// unreserve gives back the room that the message has reserved.
+// unreserve releases the capacity that the message has reserved.
 func (p *Preparation) unreserve(tx *state.Tx, changed *countCache) {
 	for _, owner := range p.Owners {
 		if ownerExists(tx, owner) {
@@ -60,35 +60,37 @@ func (p *Preparation) remove(tx *state.Tx, id ID) error {
 	return nil
 }
 
-// phase is the part that a publish has in a transaction. The zero value is a plain publish.
+// phase says whether a publish is the prepare or the commit of a two-phase publish. The zero value is a
+// plain publish.
 type phase struct {
 	prepare  bool
-	commit   []finishing // one for each message
-	released countCache  // without the reservations of those
+	commit   []finishItem // one for each message
+	released countCache   // the counters after the reservations of these messages were released
 }
 
-// finishing is an ID of a commit or rollback.
-type finishing struct {
+// finishItem is the prepared message or alias that one ID of a commit or rollback refers to.
+type finishItem struct {
 	Preparation
-	as ID // if it is no prepared message, but an alias of this published one
+	aliasOf ID // for an alias, the published message; otherwise zero
 }
 
-func (p *phase) aliased(place int) (ID, bool) {
+// aliased reports whether the item at index of a commit is an alias, and returns the ID of the published message.
+func (p *phase) aliased(index int) (ID, bool) {
 	if p.commit == nil {
 		return ID{}, false
 	}
-	return p.commit[place].as, p.commit[place].as != ID{}
+	return p.commit[index].aliasOf, p.commit[index].aliasOf != ID{}
 }
 
-// reserved returns the groups in which a message has its room already.
-func (p *phase) reserved(place int) []uint64 {
+// reserved returns the groups in which the message at index of a commit had reserved capacity.
+func (p *phase) reserved(index int) []uint64 {
 	if p.commit == nil {
 		return nil
 	}
-	return p.commit[place].Owners
+	return p.commit[index].Owners
 }
 
-// ScanPrepared calls fn with the prepared messages from an id on, until it returns false.
+// ScanPrepared calls fn for each prepared message, starting at from, until fn returns false.
 func ScanPrepared(r state.Reader, from ID, fn func(id ID, p Preparation) bool) (err error) {
 	r.Scan(Prepared, from.append(nil), nil, func(k, v []byte) bool {
 		var prepared Preparation
@@ -98,7 +100,8 @@ func ScanPrepared(r state.Reader, from ID, fn func(id ID, p Preparation) bool) (
 	return err
 }
 
-// applyPrepare takes messages in and shows them to nobody. What would refuse them is told now.
+// applyPrepare stores messages without delivering them. It runs all checks of a publish, so that the
+// producer learns of a rejection before it commits.
 func applyPrepare(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	p, err := decodePublish(cmd.Payload)
 	if err != nil {
@@ -125,8 +128,8 @@ func applyPrepare(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	if tx.Budgeted() {
 		plan.counts.write(tx, false)
-		for _, repeat := range plan.result.Twice {
-			if err := putAlias(tx, plan.topic.Number, repeat.As, p.Producer); err != nil {
+		for _, duplicate := range plan.result.Twice {
+			if err := putAlias(tx, plan.topic.Number, duplicate.As, p.Producer); err != nil {
 				return nil, err
 			}
 		}
@@ -134,34 +137,35 @@ func applyPrepare(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return record.Encode(&plan.result), nil
 }
 
-// ask has the producers of a prepared message asked what became of it, as long as that makes
-// sense. Later the message waits for them, and goes after PreparedFor.
-func (c *coming) ask(id ID) error {
+// checkBack emits an event that asks the producer group to commit or roll back a prepared message, and
+// schedules the next timer. After MaxAsked check-backs it stops asking, and after PreparedFor it deletes
+// the message.
+func (r *coming) checkBack(id ID) error {
 	key := id.append(nil)
-	p, there, err := readRow[Preparation](c.tx, Prepared, key)
+	p, there, err := readRow[Preparation](r.tx, Prepared, key)
 	if err != nil || !there {
 		return err
 	}
-	if c.now >= p.Time+PreparedFor {
-		p.unreserve(c.tx, &c.counts)
-		return p.remove(c.tx, id)
+	if r.now >= p.Time+PreparedFor {
+		p.unreserve(r.tx, &r.counts)
+		return p.remove(r.tx, id)
 	}
 
 	next := p.Time + PreparedFor
 	if p.Asked < MaxAsked {
 		p.Asked++
-		next = c.now + AskAfter
-		c.tx.Put(Prepared, key, record.Encode(&p))
-		c.tx.Emit(TopicAsked, []byte(p.Producer), nil)
+		next = r.now + AskAfter
+		r.tx.Put(Prepared, key, record.Encode(&p))
+		r.tx.Emit(TopicAsked, []byte(p.Producer), nil)
 	}
-	c.tx.Put(Due, dueKey(next, dueCheckBack, key), nil)
+	r.tx.Put(Due, dueKey(next, dueCheckBack, key), nil)
 	return nil
 }
 
-// Finish is the payload of KindFinish.
+// Finish is the payload of KindFinish, which commits or rolls back prepared messages.
 type Finish struct {
 	Topic  string
-	Commit bool // else they are rolled back
+	Commit bool // false rolls back
 	IDs    []ID
 }
 
@@ -172,16 +176,16 @@ func (f *Finish) Fields(c *record.Codec) {
 	record.List(c, &f.IDs, record.Struct[ID])
 }
 
-// MaxCommitBytes limits the messages of one commit, which copies them.
+// MaxCommitBytes limits the total size of the messages in one commit, because the commit copies them.
 const MaxCommitBytes = 32 << 20
 
-// SplitCommit splits a commit above MaxCommitBytes into parts of about state.CommandBudget. Any other
-// commit stays whole, also one with an ID that is not prepared: its applier reports that.
+// SplitCommit splits a commit above MaxCommitBytes into parts of about state.CommandBudget. A smaller
+// commit stays whole, and so does a commit with an unknown ID, which the applier will reject.
 func SplitCommit(r *state.View, f *Finish) (parts [][]ID) {
 	topic, _ := ReadTopology(r).GetTopic(f.Topic)
 	total, size, start := 0, 0, 0
 	for i, id := range f.IDs {
-		p, err := readFinishing(r, topic.Number, f.Topic, id)
+		p, err := readFinishItem(r, topic.Number, f.Topic, id)
 		if err != nil {
 			return [][]ID{f.IDs}
 		}
@@ -199,11 +203,12 @@ func SplitCommit(r *state.View, f *Finish) (parts [][]ID) {
 	return parts
 }
 
-// readFinishing returns what an ID of a commit or rollback stands for.
-func readFinishing(r state.Reader, number uint64, topic string, id ID) (finishing, error) {
+// readFinishItem resolves an ID of a commit or rollback to a prepared message or an alias. number is the
+// topic's number.
+func readFinishItem(r state.Reader, number uint64, topic string, id ID) (finishItem, error) {
 	p, there, err := readRow[Preparation](r, Prepared, id.append(nil))
 	if err != nil || there && p.Topic == topic {
-		return finishing{Preparation: p}, err
+		return finishItem{Preparation: p}, err
 	}
 
 	alias, _, err := readRow[Alias](r, Aliases, bodyKey(number, id))
@@ -211,11 +216,11 @@ func readFinishing(r state.Reader, number uint64, topic string, id ID) (finishin
 		err = errs.New(errs.NotFound, "ids: prepared message %d-%d not found in topic %q; it was already committed or rolled back, or is older than 7 days", id.Revision, id.Place, topic).
 			With(errs.Detail{Field: "ids"})
 	}
-	return finishing{Preparation: Preparation{Producer: alias.Producer}, as: alias.As}, err
+	return finishItem{Preparation: Preparation{Producer: alias.Producer}, aliasOf: alias.As}, err
 }
 
-// applyFinish commits prepared messages of a topic, or rolls them back. One that is
-// not there refuses the command: it was finished before, maybe otherwise.
+// applyFinish commits or rolls back prepared messages of a topic. It rejects the whole command if a
+// message is missing, because that message was already finished, possibly with the opposite outcome.
 func applyFinish(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	f, err := record.Decode[Finish](cmd.Payload)
 	if err != nil {
@@ -229,7 +234,7 @@ func applyFinish(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	publish, size := Publish{Topic: f.Topic}, 0
 	var finish phase
 	for _, id := range f.IDs {
-		p, err := readFinishing(tx, topic.Number, f.Topic, id)
+		p, err := readFinishItem(tx, topic.Number, f.Topic, id)
 		if err != nil {
 			return nil, err
 		}
@@ -261,11 +266,11 @@ func applyFinish(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		finish.released.write(tx, false)
 		return record.Encode(&Published{Revision: tx.Next()}), nil
 	}
-	result := plan.carryOut()
+	result := plan.execute()
 	return record.Encode(result), resolveAliases(tx, topic.Number, f.IDs, result)
 }
 
-// Distinct returns ids without repetitions, and for each of ids its index among those.
+// Distinct returns ids without duplicates, and for each element of ids its index in that result.
 func Distinct(ids []ID) (distinct []ID, index []int) {
 	seen := make(map[ID]int, len(ids))
 	for _, id := range ids {

@@ -16,13 +16,13 @@ import (
 // Publish is the payload of KindPublish and KindPrepare.
 type Publish struct {
 	Topic    string
-	Producer string // publish group
+	Producer string // producer group
 	At       uint64 // Unix milliseconds at which the messages are delivered, 0 for now
-	After    uint64 // the same as milliseconds from now
+	After    uint64 // delivery delay in milliseconds; the later of At and After applies
 	Messages [][]byte
 }
 
-// Encode gives the payload.
+// Encode returns the command payload.
 func (p *Publish) Encode() []byte {
 	size := 40 + len(p.Topic) + len(p.Producer)
 	for _, m := range p.Messages {
@@ -47,16 +47,16 @@ func decodePublish(b []byte) (p Publish, err error) {
 	return p, r.Err("a publish")
 }
 
-// Published is the result of KindPublish and of a commit: the messages have the places 0, 1, …
-// at the revision.
+// Published is the result of KindPublish and of a commit. Message i has the ID {Revision, i}, unless it
+// is a duplicate.
 type Published struct {
 	Revision uint64
-	Unrouted []uint64 // places of the messages that no queue got
-	// Twice has what was published before under the same id, by its place here.
+	Unrouted []uint64 // indexes of the messages that reached no queue
+	// Twice lists the duplicates: messages whose unique ID was published before.
 	Twice []Repeat
 }
 
-// Repeat is a message that was there already.
+// Repeat records that the message at index Place is a duplicate of the message As.
 type Repeat struct {
 	Place uint64
 	As    ID
@@ -81,52 +81,53 @@ func applyPublish(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return record.Encode(plan.carryOut()), nil
+	return record.Encode(plan.execute()), nil
 }
 
-// publishing is a publish that was checked and has written nothing yet.
+// publishPlan is a publish that has been routed and checked. Nothing is written until execute.
 type publishing struct {
 	tx       *state.Tx
 	wall     uint64
-	due      uint64 // Unix milliseconds, 0 for now
+	due      uint64 // delivery time in Unix milliseconds, 0 for now
 	topic    Topic
 	name     string
-	messages []routed
-	ids      map[string]ID // of messages that have one; nil while none has
+	messages []routedMessage
+	ids      map[string]ID // unique ID → message of this publish; allocated on first use
 	counts   countCache
 	result   Published
 	phase    phase
-	buckets  []uint64 // of Seen, in which ids are looked up; nil until the first one
+	buckets  []uint64 // the buckets of Seen to search; nil until needed
 
-	all         *Topology
+	topo        *Topology
 	lastQueues  []string
 	lastTargets []target
 
-	streamLog *Log // what the stream would have with the messages so far; nil until needed
+	streamLog *Log // the stream's totals including the messages planned so far; nil until needed
 }
 
-// routed is a message with the groups that get it.
-type routed struct {
+// routedMessage is a message with the groups that receive it.
+type routedMessage struct {
 	bytes   []byte
-	topic   string // where it was routed: that of the publish, or an alternate
+	topic   string // the topic whose bindings matched: the published topic or an alternate
 	message Message
 	id      ID
 	targets []target
 }
 
+// target is a group that receives a message.
 type target struct {
 	group uint64
-	ttl   uint64 // of the queue
+	ttl   uint64 // the queue's TTL
 	queue *Queue
 
-	consumer *Consumer // of the group, or nil
+	consumer *Consumer // nil unless the group has a Consumer
 }
 
-// planPublish judges the bindings of all messages and the limits of the queues that they
-// reach.
+// planPublish deduplicates and routes the messages, and checks the limits of the stream and the queues
+// that they reach. It writes nothing.
 func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*publishing, error) {
-	all := topology(tx)
-	t, ok := all.GetTopic(p.Topic)
+	topo := topology(tx)
+	t, ok := topo.GetTopic(p.Topic)
 	if !ok {
 		return nil, missing("topic", p.Topic)
 	}
@@ -139,31 +140,31 @@ func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*
 	}
 
 	plan := &publishing{
-		tx: tx, all: all, wall: uint64(cmd.Time) / 1e6, topic: t, name: p.Topic, phase: phase, counts: phase.released,
-		messages: make([]routed, 0, len(p.Messages)), result: Published{Revision: tx.Next()},
+		tx: tx, topo: topo, wall: uint64(cmd.Time) / 1e6, topic: t, name: p.Topic, phase: phase, counts: phase.released,
+		messages: make([]routedMessage, 0, len(p.Messages)), result: Published{Revision: tx.Next()},
 	}
 	if due := max(p.At, plan.wall+p.After); p.At+p.After > 0 && due > plan.wall {
 		plan.due = due
 	}
-	reached := 0
+	targetCount := 0
 	for i, bytes := range p.Messages {
-		if as, aliased := phase.aliased(i); aliased {
-			plan.result.Twice = append(plan.result.Twice, Repeat{uint64(i), as})
+		if original, aliased := phase.aliased(i); aliased {
+			plan.result.Twice = append(plan.result.Twice, Repeat{uint64(i), original})
 			continue
 		}
 
-		m := routed{bytes: bytes, id: ID{plan.result.Revision, uint32(i)}}
+		m := routedMessage{bytes: bytes, id: ID{plan.result.Revision, uint32(i)}}
 		var err error
 		if m.message, err = DecodeMessage(bytes); err != nil {
 			return nil, err
 		}
-		if as, twice := plan.findTwice(&m.message); twice {
-			plan.result.Twice = append(plan.result.Twice, Repeat{uint64(i), as})
+		if original, duplicate := plan.findDuplicate(&m.message); duplicate {
+			plan.result.Twice = append(plan.result.Twice, Repeat{uint64(i), original})
 			continue
 		}
 
 		plan.route(&m)
-		if reached += len(m.targets); reached > MaxTargets {
+		if targetCount += len(m.targets); targetCount > MaxTargets {
 			return nil, errs.New(errs.TooLarge, "messages: they are routed to more than %d consumer groups in total; publish fewer per request", MaxTargets).
 				With(errs.Detail{Field: "messages", Limit: strconv.Itoa(MaxTargets)})
 		}
@@ -184,7 +185,7 @@ func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*
 	return plan, nil
 }
 
-// CheckProducer refuses a publish group that may not publish to the topic.
+// CheckProducer rejects a producer group that may not publish to the topic.
 func (t *Topic) CheckProducer(name, producer string) error {
 	if len(t.Producers) == 0 || slices.Contains(t.Producers, producer) {
 		return nil
@@ -193,8 +194,8 @@ func (t *Topic) CheckProducer(name, producer string) error {
 		With(errs.Detail{Field: "producer", Value: producer})
 }
 
-// route finds the groups that get a message, over the alternates of its topic if nobody does.
-func (p *publishing) route(m *routed) {
+// route sets the groups that receive m. While there are none, it follows the chain of alternate topics.
+func (p *publishing) route(m *routedMessage) {
 	if n := len(p.messages); n > 0 {
 		last := &p.messages[n-1]
 		if len(last.targets) > 0 && last.message.Key == m.message.Key && slices.Equal(last.message.Headers, m.message.Headers) {
@@ -204,11 +205,11 @@ func (p *publishing) route(m *routed) {
 	}
 
 	for topic := p.name; topic != ""; {
-		m.topic, m.targets = topic, filterTargets(p.findTargets(p.all.Route(topic, m.message.Key, m.message.header)), topic, m)
+		m.topic, m.targets = topic, filterTargets(p.findTargets(p.topo.Route(topic, m.message.Key, m.message.header)), topic, m)
 		if len(m.targets) > 0 {
 			return
 		}
-		next, _ := p.all.GetTopic(topic)
+		next, _ := p.topo.GetTopic(topic)
 		topic = next.Alternate
 	}
 
@@ -216,7 +217,8 @@ func (p *publishing) route(m *routed) {
 	p.result.Unrouted = append(p.result.Unrouted, uint64(m.id.Place))
 }
 
-// findTargets gives the groups of queues. Most messages reach the same ones as the message before.
+// findTargets returns the groups of the given queues. It caches the last result, because consecutive
+// messages usually reach the same queues.
 func (p *publishing) findTargets(queues []string) []target {
 	if slices.Equal(queues, p.lastQueues) {
 		return p.lastTargets
@@ -224,8 +226,8 @@ func (p *publishing) findTargets(queues []string) []target {
 
 	var targets []target
 	for _, name := range queues {
-		queue, _ := p.all.GetQueue(name)
-		for _, g := range p.all.groupsOf(name) {
+		queue, _ := p.topo.GetQueue(name)
+		for _, g := range p.topo.groupsOf(name) {
 			targets = append(targets, target{group: g.Number, ttl: queue.TTL, queue: &queue, consumer: g.Consumer})
 		}
 	}
@@ -233,8 +235,8 @@ func (p *publishing) findTargets(queues []string) []target {
 	return targets
 }
 
-// admit counts a message toward the limits of its queues.
-func (p *publishing) admit(m *routed) error {
+// admit checks a message against the limits of its groups and adds it to their counters.
+func (p *publishing) admit(m *routedMessage) error {
 	size := uint64(len(m.bytes))
 	if len(m.targets) == 0 {
 		return p.admitUnrouted(size)
@@ -248,13 +250,13 @@ func (p *publishing) admit(m *routed) error {
 				return err
 			}
 		}
-		p.count(count, size)
+		p.addToCount(count, size)
 	}
 	return nil
 }
 
-// count adds a message in the state that it gets.
-func (p *publishing) count(count *Count, size uint64) {
+// addToCount counts a message as prepared, delayed or ready.
+func (p *publishing) addToCount(count *Count, size uint64) {
 	if p.phase.prepare {
 		count.Prepared++
 		count.PreparedBytes += size
@@ -270,11 +272,12 @@ func (p *publishing) count(count *Count, size uint64) {
 	}
 }
 
-// carryOut writes what was planned.
-func (p *publishing) carryOut() *Published {
+// execute writes the planned messages, and then enforces the limits of drop_oldest queues and of the
+// topic's retention.
+func (p *publishing) execute() *Published {
 	for i := range p.messages {
 		m := &p.messages[i]
-		p.noteSeen(m)
+		p.recordUniqueID(m)
 		if p.due > 0 {
 			p.storeDelayed(m)
 		} else {
@@ -295,8 +298,8 @@ func (p *publishing) carryOut() *Published {
 	return &p.result
 }
 
-// keeps reports whether the topic retains a message, beside the queues that get it.
-func (p *publishing) keeps(m *routed) bool {
+// keeps reports whether the topic retains m independently of its queues.
+func (p *publishing) keeps(m *routedMessage) bool {
 	if p.topic.Stream != nil {
 		return p.topic.Stream.retains(len(m.targets) > 0 && m.topic == p.name)
 	}
@@ -304,26 +307,26 @@ func (p *publishing) keeps(m *routed) bool {
 }
 
 func (p *publishing) addToStream() {
-	all := make([]arrival, len(p.messages))
+	arrivals := make([]arrival, len(p.messages))
 	for i := range p.messages {
 		m := &p.messages[i]
-		all[i] = arrival{m.id, &m.message, p.keeps(m)}
+		arrivals[i] = arrival{m.id, &m.message, p.keeps(m)}
 	}
-	openStream(p.tx, &p.topic).add(p.wall, all...)
+	openStream(p.tx, &p.topic).add(p.wall, arrivals...)
 }
 
-// inlineBytes is the longest message that stands in the row of its only group.
-const inlineBytes = 3 << 10
+// maxInlineBytes is the size up to which a message for a single group is stored in its Entry.
+const maxInlineBytes = 3 << 10
 
 // write puts a message into its groups.
-func (p *publishing) write(m *routed) {
+func (p *publishing) write(m *routedMessage) {
 	keeps := p.keeps(m)
 	if len(m.targets) == 0 && !keeps {
 		return
 	}
 
 	entry := Entry{Time: p.wall, Order: m.message.orderingHash(p.topic.OrderBy), Topic: m.topic, Bytes: uint64(len(m.bytes)), Message: m.bytes}
-	if len(m.targets) != 1 || keeps || len(m.bytes) > inlineBytes {
+	if len(m.targets) != 1 || keeps || len(m.bytes) > maxInlineBytes {
 		entry.Body, entry.ID, entry.Message = p.topic.Number, m.id, nil
 		putBody(p.tx, entry.Body, m.id, m.bytes, Ref{Rows: uint64(len(m.targets)), Kept: keeps, Time: p.wall})
 		if keeps && p.topic.Stream == nil {
@@ -337,7 +340,8 @@ func (p *publishing) write(m *routed) {
 	}
 }
 
-// putEntry writes the row of a message in one group.
+// putEntry writes and indexes the row of a message in one group. It sets entry.Expires from the shorter
+// of the message's and the queue's TTL, and schedules the expiry.
 func putEntry(tx *state.Tx, to target, at slot, entry *Entry, m *Message, wall uint64) {
 	entry.Expires = 0
 	if ttl := m.TTL; ttl > 0 || to.ttl > 0 {
@@ -347,26 +351,27 @@ func putEntry(tx *state.Tx, to target, at slot, entry *Entry, m *Message, wall u
 		entry.Expires = wall + ttl
 		if tx.Budgeted() {
 			tx.Put(Due, expiryKey(entry.Expires, at.key(to.group)), nil)
-		} else { // a sweep each second, which finds the expired messages that stand first
+		} else { // cluster version 1 sweeps the head of the group at the next full second
 			tx.Put(Due, dueKey((entry.Expires/1000+1)*1000, dueExpiry, groupPrefix(to.group)), nil)
 		}
 	}
 
-	row := at.appendKey(make([]byte, 0, entryKeyBytes+entry.maxEncodedSize()), to.group) // one allocation for both
+	row := at.appendKey(make([]byte, 0, entryKeyBytes+entry.maxEncodedSize()), to.group) // one allocation for key and value
 	tx.Put(Messages, row[:entryKeyBytes:entryKeyBytes], entry.append(row[entryKeyBytes:]))
 	workOf(tx).addEntry(tx, place{to.group, at}, entry.Order)
 }
 
+// emitReady wakes the consumers that wait for messages of a group.
 func emitReady(tx *state.Tx, group uint64) { tx.Emit(TopicReady, groupPrefix(group), nil) }
 
-// dropOldest makes room in the queues that want that.
+// dropOldest enforces the limits of the drop_oldest queues that the publish has reached.
 func (p *publishing) dropOldest() {
-	done, room := map[uint64]bool{}, eviction{tx: p.tx, now: p.wall}
+	done, evictor := map[uint64]bool{}, eviction{tx: p.tx, now: p.wall}
 	for i := range p.messages {
 		for _, to := range p.messages[i].targets {
 			if to.queue.DropOldest && !done[to.group] {
 				done[to.group] = true
-				if err := room.dropOldest(to.queue, to.group); err != nil {
+				if err := evictor.dropOldest(to.queue, to.group); err != nil {
 					panic(err) // corrupt row: the state machine stops the node
 				}
 			}
@@ -374,9 +379,9 @@ func (p *publishing) dropOldest() {
 	}
 }
 
-// findTwice looks for a message with the same id within the topic's window. Ids are kept by
-// the window in which they came, so that old ones can be dropped together.
-func (p *publishing) findTwice(m *Message) (ID, bool) {
+// findDuplicate returns the earlier message with m's unique ID within the topic's deduplication window,
+// if any. Unique IDs are stored in one bucket per window, so that old ones can be deleted together.
+func (p *publishing) findDuplicate(m *Message) (ID, bool) {
 	window := p.topic.DedupeWindow
 	if m.UniqueID == "" || window == 0 {
 		return ID{}, false
@@ -384,8 +389,8 @@ func (p *publishing) findTwice(m *Message) (ID, bool) {
 	if p.buckets == nil {
 		p.buckets = seenBuckets(p.tx, &p.topic, p.wall)
 	}
-	for _, at := range p.buckets {
-		row, ok := p.tx.Get(Seen, seenKey(p.topic.Number, at, m.UniqueID))
+	for _, bucket := range p.buckets {
+		row, ok := p.tx.Get(Seen, seenKey(p.topic.Number, bucket, m.UniqueID))
 		if !ok {
 			continue
 		}
@@ -398,11 +403,12 @@ func (p *publishing) findTwice(m *Message) (ID, bool) {
 			return readID(row), true
 		}
 	}
-	earlier, twice := p.ids[m.UniqueID] // in the same publish
-	return earlier, twice
+	earlier, duplicate := p.ids[m.UniqueID] // in the same publish
+	return earlier, duplicate
 }
 
-func (p *publishing) noteSeen(m *routed) {
+// recordUniqueID adds m's unique ID to Seen, and schedules the deletion of its bucket.
+func (p *publishing) recordUniqueID(m *routedMessage) {
 	window := p.topic.DedupeWindow
 	if m.message.UniqueID == "" || window == 0 {
 		return
@@ -413,9 +419,11 @@ func (p *publishing) noteSeen(m *routed) {
 	p.tx.Put(Due, dueKey(end, dueSeen, seenPrefix(p.topic.Number, p.wall/window)), nil)
 }
 
-func seenPrefix(topic, at uint64) []byte { return binary.BigEndian.AppendUint64(topicKey(topic), at) }
+func seenPrefix(topic, bucket uint64) []byte {
+	return binary.BigEndian.AppendUint64(topicKey(topic), bucket)
+}
 
-func seenKey(topic, at uint64, id string) []byte {
+func seenKey(topic, bucket uint64, id string) []byte {
 	hash := xxh3.HashString128(id).Bytes()
-	return append(seenPrefix(topic, at), hash[:]...)
+	return append(seenPrefix(topic, bucket), hash[:]...)
 }

@@ -8,8 +8,9 @@ import (
 	"nekoq/services/state"
 )
 
-// Purge is the payload of KindPurge: the messages of a group that nobody holds are deleted.
-// Topic, Before and Time say which of them; the zero values are all.
+// Purge is the payload of KindPurge, which deletes the messages of a group that are not in flight. Topic,
+// Before and Time restrict it to one topic, to lower IDs and to earlier publishes. Zero values match all
+// messages.
 type Purge struct {
 	Queue, Group string
 	Topic        string
@@ -26,8 +27,8 @@ func (p *Purge) Fields(c *record.Codec) {
 	c.Uint(&p.Time)
 }
 
-// covers tells whether a message is among those that are to go.
-func (p *Purge) covers(id ID, e *Entry) bool {
+// matches reports whether the purge selects a message.
+func (p *Purge) matches(id ID, e *Entry) bool {
 	return (p.Topic == "" || e.Topic == p.Topic) && (p.Before == ID{} || id.less(p.Before)) && (p.Time == 0 || e.Time < p.Time)
 }
 
@@ -43,7 +44,7 @@ func applyPurge(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	count := readCount(tx, group.Number)
 	before := count
-	more, err := dropFirst(tx, group.Number, &count, chunk, p.covers)
+	more, err := dropFirst(tx, group.Number, &count, chunk, p.matches)
 	if err != nil {
 		return nil, err
 	}
@@ -54,9 +55,9 @@ func applyPurge(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return record.Encode(&Moved{Count: before.Messages - count.Messages, More: more}), nil
 }
 
-// dropFirst deletes the messages that stand first in each priority of a group and are not
-// held, while drop says so, at most so many.
-func dropFirst(tx *state.Tx, group uint64, count *Count, most int, drop func(id ID, e *Entry) bool) (more bool, err error) {
+// dropFirst deletes messages from the head of each priority of a group while drop returns true, and skips
+// those in flight. It reports whether it stopped early, after limit messages or at the command's budget.
+func dropFirst(tx *state.Tx, group uint64, count *Count, limit int, drop func(id ID, e *Entry) bool) (more bool, err error) {
 	prefix := groupPrefix(group)
 	rows := tx.Cursor(Messages, prefix, prefixEnd(prefix))
 	defer rows.Close()
@@ -71,7 +72,7 @@ func dropFirst(tx *state.Tx, group uint64, count *Count, most int, drop func(id 
 		if inFlight(tx, held, key) {
 			continue
 		}
-		if dropped == most || tx.OverBudget() {
+		if dropped == limit || tx.OverBudget() {
 			return true, nil
 		}
 		entry, err := decodeEntry(value)
@@ -107,7 +108,7 @@ func inFlight(tx *state.Tx, held *state.Lookup, key []byte) bool {
 	return !hold.Resting && hold.timeLeft(instantOf(tx)) > 0
 }
 
-// dropMessage deletes a message with its hold, which it returns, and counts it as dropped.
+// dropMessage deletes a message and its hold, and counts the message as dropped. It returns the hold.
 func dropMessage(tx *state.Tx, count *Count, key []byte, entry *Entry) (Hold, error) {
 	hold, held, err := readRow[Hold](tx, Held, key)
 	if err != nil {
@@ -117,7 +118,7 @@ func dropMessage(tx *state.Tx, count *Count, key []byte, entry *Entry) (Hold, er
 	if held {
 		workOf(tx).dropTimer(place{readGroup(key), readSlot(key)}, &hold)
 		if entry.Order != 0 {
-			emitReady(tx, readGroup(key)) // the next message of its ordering key
+			emitReady(tx, readGroup(key)) // the next message of its ordering key may be deliverable now
 		}
 	}
 	removeMessage(tx, count, key, entry, held)
@@ -125,40 +126,41 @@ func dropMessage(tx *state.Tx, count *Count, key []byte, entry *Entry) (Hold, er
 	return hold, nil
 }
 
-// Limits of the messages that one command drops to make room. The leader's loop drops the rest.
+// Limits on the number of messages that one command evicts. The leader's loop evicts the rest.
 const (
-	maxEvictedOfGroup = 2 * MaxPublish
-	maxEvicted        = 2 * MaxTargets
+	maxEvictedPerGroup = 2 * MaxPublish
+	maxEvicted         = 2 * MaxTargets
 )
 
-// eviction makes room in the groups that one command has filled.
+// eviction enforces the limits of drop_oldest queues within one command.
 type eviction struct {
 	tx      *state.Tx
 	now     uint64 // Unix milliseconds
 	dropped int    // in all groups
 }
 
-// dropOldest makes room in a queue that is over one of its limits: what was published first goes,
-// whatever its priority, and also if it is delayed. A message that a consumer has goes only in place
-// of the last one that none has: else consumers that hold a whole queue would lose every new message.
+// dropOldest evicts messages while a group exceeds a limit of its queue. It evicts in publish order
+// regardless of priority, and includes delayed messages. Messages in flight are evicted only when just
+// one other message is left. Without that exception, every new message would be lost while consumers hold
+// a full queue.
 func (e *eviction) dropOldest(queue *Queue, group uint64) error {
 	tx := e.tx
 	count := readCount(tx, group)
-	isOver := func() bool {
+	overLimit := func() bool {
 		return queue.MaxMessages > 0 && count.Messages+count.DelayedListed > queue.MaxMessages || queue.MaxBytes > 0 && count.Bytes > queue.MaxBytes
 	}
-	if !isOver() {
+	if !overLimit() {
 		return nil
 	}
 
 	victims := openVictims(tx, group)
 	defer victims.close()
-	for dropped := 0; isOver(); dropped++ {
+	for dropped := 0; overLimit(); dropped++ {
 		oldest, ok := victims.next()
 		if !ok {
 			break
 		}
-		if dropped == maxEvictedOfGroup || e.dropped >= maxEvicted && tx.Budgeted() {
+		if dropped == maxEvictedPerGroup || e.dropped >= maxEvicted && tx.Budgeted() {
 			if tx.Budgeted() {
 				tx.Put(Due, dueKey(e.now, dueOverflow, groupPrefix(group)), nil)
 			}
@@ -174,8 +176,8 @@ func (e *eviction) dropOldest(queue *Queue, group uint64) error {
 	return nil
 }
 
-// lateAckFor is how long after the end of its hold a dropped message can be acknowledged, in milliseconds.
-const lateAckFor = 60_000
+// lateAckWindow is how long after the end of its hold an evicted message can still be acknowledged, in milliseconds.
+const lateAckWindow = 60_000
 
 func (e *eviction) drop(group uint64, count *Count, v *victim) error {
 	if v.delayed {
@@ -187,74 +189,76 @@ func (e *eviction) drop(group uint64, count *Count, v *victim) error {
 		return err
 	}
 	hold, err := dropMessage(e.tx, count, v.key, &entry)
-	if err == nil && v.inFlight { // its consumer may finish
+	if err == nil && v.inFlight { // keep the hold, so that the consumer's acknowledgement succeeds
 		hold.Acked, hold.Past = true, nil
 		e.tx.Put(Held, v.key, record.Encode(&hold))
-		e.tx.Put(Due, dueKey(e.now+hold.timeLeft(instantOf(e.tx))+lateAckFor, dueAckedHold, v.key), nil)
+		e.tx.Put(Due, dueKey(e.now+hold.timeLeft(instantOf(e.tx))+lateAckWindow, dueAckedHold, v.key), nil)
 	}
 	return err
 }
 
-// prioritiesOf gives the priorities of which a group has messages, the most urgent first.
-func prioritiesOf(tx *state.Tx, group uint64) (orders []byte) {
+// ranksOf returns the ranks (see slot) at which a group has messages, highest priority first.
+func ranksOf(tx *state.Tx, group uint64) (ranks []byte) {
 	prefix := groupPrefix(group)
 	rows := tx.Cursor(Messages, prefix, prefixEnd(prefix))
 	defer rows.Close()
 	for key, _, ok := rows.Next(); ok; key, _, ok = rows.Next() {
-		order := key[prefixBytes]
-		orders = append(orders, order)
-		if order == 255 {
+		rank := key[prefixBytes]
+		ranks = append(ranks, rank)
+		if rank == 255 {
 			break
 		}
-		rows.Seek(append(slices.Clone(prefix), order+1))
+		rows.Seek(append(slices.Clone(prefix), rank+1))
 	}
-	return orders
+	return ranks
 }
 
-// applyTrim deletes some rows of a group or topic that was deleted.
+// applyTrim deletes a batch of the rows that a deleted group or topic has left behind.
 func applyTrim(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if _, err := record.Decode[Named](cmd.Payload); err != nil {
 		return nil, err
 	}
-	var leaving []byte
+	var prefix []byte
 	tx.Scan(Leaving, nil, nil, func(k, _ []byte) bool {
-		leaving = k
+		prefix = k
 		return false
 	})
-	if leaving == nil {
+	if prefix == nil {
 		return record.Encode(&Moved{}), nil
 	}
 
-	// Groups and topics have numbers of one row, so what one has not is empty for it.
-	number := readGroup(leaving)
+	// Groups and topics are numbered from one sequence, so the same steps serve both: the ranges that do
+	// not apply are empty.
+	number := readGroup(prefix)
 	count := readCount(tx, number)
-	more, err := dropAll(tx, number, &count)
+	more, err := dropDeletedGroupMessages(tx, number, &count)
 	if err != nil {
 		return nil, err
 	}
-	end := prefixEnd(leaving)
+	end := prefixEnd(prefix)
 	trimRetained(tx, number, batchLimit(tx), func(*Log, uint64) bool { return true })
-	_, logLeft := tx.Get(Logs, leaving)
+	_, logLeft := tx.Get(Logs, prefix)
 	done := !more && !logLeft
 	if done {
 		if done, err = dropDead(tx, number); err != nil {
 			return nil, err
 		}
 	}
-	if !done || !deleteBatch(tx, Seen, leaving, end) || !deleteBatch(tx, DeadOrder, leaving, end) || !deleteBatch(tx, SubjectCounts, leaving, end) {
+	if !done || !deleteBatch(tx, Seen, prefix, end) || !deleteBatch(tx, DeadOrder, prefix, end) || !deleteBatch(tx, SubjectCounts, prefix, end) {
 		count.write(tx, number)
 		return record.Encode(&Moved{More: true}), nil
 	}
 
 	count.unscheduleDead(tx, number)
-	tx.Delete(Counts, leaving)
-	tx.DeleteFound(Leaving, leaving)
+	tx.Delete(Counts, prefix)
+	tx.DeleteFound(Leaving, prefix)
 	workOf(tx).forget(number)
-	return record.Encode(&Moved{More: true}), nil // there may be another one
+	return record.Encode(&Moved{More: true}), nil // Leaving may have more rows
 }
 
-// dropAll deletes the first messages of a group that is gone, held ones too.
-func dropAll(tx *state.Tx, group uint64, count *Count) (more bool, err error) {
+// dropDeletedGroupMessages deletes a batch of a deleted group's messages, including held ones, and
+// reports whether more are left.
+func dropDeletedGroupMessages(tx *state.Tx, group uint64, count *Count) (more bool, err error) {
 	prefix := groupPrefix(group)
 	type row struct{ key, value []byte }
 	var rows []row

@@ -6,22 +6,22 @@ import (
 	"nekoq/services/state"
 )
 
-// GroupPrefix begins the keys of what belongs to a group. It is the key of its events.
+// GroupPrefix returns the key prefix of a group's rows, which is also the key of its TopicReady events.
 func GroupPrefix(group uint64) []byte { return groupPrefix(group) }
 
-// Waiter is a message of a group, for who looks at it.
+// Waiter is a queued message with its delivery state, as ScanMessages returns it.
 type Waiter struct {
 	ID
 	Entry
 	Message []byte
-	Hold    *Hold  // the last one; nil if nobody has taken it yet
-	Held    bool   // it has not ended
-	Left    uint64 // milliseconds until it ends
+	Hold    *Hold  // the latest hold; nil if the message was never delivered
+	Held    bool   // the hold has not expired
+	Left    uint64 // milliseconds until the hold expires
 }
 
-// ScanMessages calls fn with the messages of a group in their order, from a key on (nil for
-// all), until it returns false.
-func ScanMessages(r state.Reader, group uint64, from []byte, fn func(key []byte, w Waiter) bool) (err error) {
+// ScanMessages calls fn for each message of a group in delivery order, until fn returns false. It starts
+// at the key from, or at the first message if from is nil.
+func ScanMessages(r state.Reader, group uint64, from []byte, fn func(key []byte, msg Waiter) bool) (err error) {
 	prefix := groupPrefix(group)
 	if from == nil {
 		from = prefix
@@ -29,58 +29,58 @@ func ScanMessages(r state.Reader, group uint64, from []byte, fn func(key []byte,
 
 	now := instantOf(r)
 	r.Scan(Messages, from, prefixEnd(prefix), func(k, v []byte) bool {
-		w := Waiter{ID: readSlot(k).ID}
-		if w.Entry, err = decodeEntry(v); err != nil {
+		msg := Waiter{ID: readSlot(k).ID}
+		if msg.Entry, err = decodeEntry(v); err != nil {
 			return false
 		}
-		if w.Message, err = w.Entry.readMessage(r); err != nil {
+		if msg.Message, err = msg.Entry.readMessage(r); err != nil {
 			return false
 		}
 
-		hold, held, failure := readRow[Hold](r, Held, k)
-		if failure != nil {
-			err = failure
+		hold, held, holdErr := readRow[Hold](r, Held, k)
+		if holdErr != nil {
+			err = holdErr
 			return false
 		}
 		if held {
-			w.Hold, w.Held, w.Left = &hold, hold.timeLeft(now) > 0, hold.guaranteedTimeLeft(now)
+			msg.Hold, msg.Held, msg.Left = &hold, hold.timeLeft(now) > 0, hold.guaranteedTimeLeft(now)
 		}
-		return fn(k, w)
+		return fn(k, msg)
 	})
 	return err
 }
 
-// OldestTime gives when the first message of a group was published, in Unix milliseconds.
-func OldestTime(r state.Reader, group uint64) (sent uint64, ok bool) {
+// OldestTime returns the publish time, in Unix milliseconds, of the group's first message in delivery order.
+func OldestTime(r state.Reader, group uint64) (published uint64, ok bool) {
 	prefix := groupPrefix(group)
 	r.Scan(Messages, prefix, prefixEnd(prefix), func(_, v []byte) bool {
 		entry, err := decodeEntry(v)
-		sent, ok = entry.Time, err == nil
+		published, ok = entry.Time, err == nil
 		return false
 	})
-	return sent, ok
+	return published, ok
 }
 
-// IsHeld tells whether a receipt still counts.
+// IsHeld reports whether a receipt belongs to the latest delivery of a message that has not been settled.
 func IsHeld(r state.Reader, receipt Receipt) bool {
 	at := slot{orderOfPriority(receipt.Priority), receipt.ID}
 	hold, held, err := readRow[Hold](r, Held, at.key(receipt.Group))
 	return err == nil && held && hold.Token == receipt.Token && !hold.Resting && !hold.Acked
 }
 
-// AnyLeaving tells whether rows of deleted groups and topics are left.
-func AnyLeaving(r state.Reader) (left bool) {
+// HasPendingCleanup reports whether rows of deleted groups or topics remain for KindTrim to delete.
+func HasPendingCleanup(r state.Reader) (pending bool) {
 	r.Scan(Leaving, nil, nil, func(_, _ []byte) bool {
-		left = true
+		pending = true
 		return false
 	})
-	return left
+	return pending
 }
 
-// ScanTaken calls fn with the message of each slot, except those that are gone already. The entry is
-// valid until fn returns.
+// ScanTaken calls fn with the message of each slot, and skips messages that have since been removed. The
+// entry is valid until fn returns.
 func ScanTaken(r state.Reader, group uint64, slots []Slot, fn func(s Slot, e *Entry, message []byte) error) (err error) {
-	messages, bodies := walk{r: r, table: Messages}, walk{r: r, table: Bodies}
+	messages, bodies := sequentialReader{r: r, table: Messages}, sequentialReader{r: r, table: Bodies}
 	defer messages.close()
 	defer bodies.close()
 
@@ -107,26 +107,26 @@ func ScanTaken(r state.Reader, group uint64, slots []Slot, fn func(s Slot, e *En
 	return nil
 }
 
-// walk reads rows of a table by key. While they are neighbours, it needs no search.
-type walk struct {
+// sequentialReader reads rows of a table by key. It keeps a cursor open, so that adjacent keys need no search.
+type sequentialReader struct {
 	r     state.Reader
 	table state.TableID
 	rows  *state.Cursor
 }
 
-func (w *walk) get(key []byte) (value []byte, ok bool) {
-	if w.rows == nil {
-		w.rows = w.r.Cursor(w.table, key, nil)
+func (s *sequentialReader) get(key []byte) (value []byte, ok bool) {
+	if s.rows == nil {
+		s.rows = s.r.Cursor(s.table, key, nil)
 	}
-	w.rows.Seek(key)
-	if found, value, _ := w.rows.Next(); bytes.Equal(found, key) {
+	s.rows.Seek(key)
+	if found, value, _ := s.rows.Next(); bytes.Equal(found, key) {
 		return value, true
 	}
-	return w.r.Get(w.table, key)
+	return s.r.Get(s.table, key)
 }
 
-func (w *walk) close() {
-	if w.rows != nil {
-		w.rows.Close()
+func (s *sequentialReader) close() {
+	if s.rows != nil {
+		s.rows.Close()
 	}
 }

@@ -78,7 +78,7 @@ func checkFigures(t require.TestingT, m *state.Machine) {
 		return true
 	})
 
-	ReadTopology(view).keys.Scan(func(owner uint64, name string) bool {
+	ReadTopology(view).byNumber.Scan(func(owner uint64, name string) bool {
 		got := readCount(view, owner)
 		got.Published, got.Taken, got.Acked, got.Expired, got.Dropped, got.DeadDropped, got.DeadDue = 0, 0, 0, 0, 0, 0, 0
 		require.Equal(t, *of(owner), got, "counts of %q", name)

@@ -43,7 +43,7 @@ func NewestKept(r state.Reader, topic uint64) (id ID) {
 
 // appendToLog counts a message as retained. If the topic has a maximum age, it schedules a trim for the
 // first full minute after the message reaches that age.
-func (p *publishing) appendToLog(m *routed) {
+func (p *publishing) appendToLog(m *routedMessage) {
 	l, _, err := readRow[Log](p.tx, Logs, topicKey(p.topic.Number))
 	if err != nil {
 		panic(err) // corrupt row: the state machine stops the node

@@ -12,40 +12,40 @@ import (
 	"nekoq/services/state"
 )
 
-// IndexTopology is the whole topology in memory; a view's frozen copy of it is a *Topology.
+// IndexTopology names the index that holds the whole topology in memory. Its frozen copy in a view is a *Topology.
 const IndexTopology = "mq_topology"
 
 // Topology is all topics, queues, groups and bindings at one revision. It is immutable once
 // frozen and may outlive the view that it came from.
 type Topology struct {
-	topics *btree.Map[string, *boundTopic]
-	queues *btree.Map[string, Queue]
-	groups *btree.Map[string, NamedGroup] // queue, 0, name
-	keys   *btree.Map[uint64, string]     // number → key of a group, or name of a topic
-	roots  *btree.Map[string, *Stream]    // literalPrefix of a subject, 0, name of its stream
+	topics          *btree.Map[string, *boundTopic]
+	queues          *btree.Map[string, Queue]
+	groups          *btree.Map[string, NamedGroup] // queue, 0, name
+	byNumber        *btree.Map[uint64, string]     // number → key of a group, or name of a topic
+	streamsByPrefix *btree.Map[string, *Stream]    // literalPrefix of a subject, 0, name of its stream
 
 	byQueue    *btree.Map[string, *Binding] // queue, 0, row key
-	direct     *btree.Map[string, *Binding] // those of byQueue whose topic is at_most_once
+	direct     *btree.Map[string, *Binding] // the subset of byQueue whose topic is at_most_once
 	alternates *btree.Map[string, string]   // alternate, 0, topic → topic
 }
 
-// NamedGroup is a group with its names.
+// NamedGroup is a group with its own name and that of its queue.
 type NamedGroup struct {
 	Queue, Name string
 	Group
 }
 
-// boundTopic is a topic with its bindings. It is immutable: a change makes another one, which shares
-// most nodes of the trees.
+// boundTopic is a topic with its bindings. It is copy-on-write: a change creates a new boundTopic that
+// shares most tree nodes.
 type boundTopic struct {
 	Topic
-	exists   bool                         // false while only its bindings are read
+	exists   bool                         // false while the index has bindings but no row for the topic
 	bindings *btree.Map[string, *Binding] // by row key
-	patterns *btree.Map[string, *Binding] // those with wildcards, or judged by headers
-	exact    *btree.Map[string, []string] // the others: message key → sorted queues
+	patterns *btree.Map[string, *Binding] // the bindings for which isExact is false
+	exact    *btree.Map[string, []string] // the exact bindings: routing key → sorted queues
 }
 
-// GetTopic gives a topic.
+// GetTopic returns the named topic and reports whether it exists.
 func (t *Topology) GetTopic(name string) (Topic, bool) {
 	topic, ok := t.topics.Get(name)
 	if !ok || !topic.exists {
@@ -54,18 +54,18 @@ func (t *Topology) GetTopic(name string) (Topic, bool) {
 	return topic.Topic, true
 }
 
-// GetQueue gives a queue.
+// GetQueue returns the named queue and reports whether it exists.
 func (t *Topology) GetQueue(name string) (Queue, bool) { return t.queues.Get(name) }
 
-// GetGroup gives a group of a queue.
+// GetGroup returns the named group of a queue and reports whether it exists.
 func (t *Topology) GetGroup(queue, name string) (Group, bool) {
 	g, ok := t.groups.Get(string(GroupKey(queue, name)))
 	return g.Group, ok
 }
 
-// GetGroupByNumber gives a group that has not been deleted.
+// GetGroupByNumber returns the group with the given number and reports whether it still exists.
 func (t *Topology) GetGroupByNumber(number uint64) (NamedGroup, bool) {
-	key, ok := t.keys.Get(number)
+	key, ok := t.byNumber.Get(number)
 	if !ok {
 		return NamedGroup{}, false
 	}
@@ -74,33 +74,33 @@ func (t *Topology) GetGroupByNumber(number uint64) (NamedGroup, bool) {
 
 // topicByNumber returns a topic that has not been deleted.
 func (t *Topology) topicByNumber(number uint64) (Topic, bool) {
-	name, _ := t.keys.Get(number)
+	name, _ := t.byNumber.Get(number)
 	return t.GetTopic(name)
 }
 
-// AscendTopics calls fn with the topics from a name on until it returns false.
+// AscendTopics calls fn for each topic in name order, starting at from, until fn returns false.
 func (t *Topology) AscendTopics(from string, fn func(name string, topic Topic) bool) {
 	t.topics.Ascend(from, func(name string, topic *boundTopic) bool { return !topic.exists || fn(name, topic.Topic) })
 }
 
-// AscendQueues calls fn with the queues from a name on until it returns false.
+// AscendQueues calls fn for each queue in name order, starting at from, until fn returns false.
 func (t *Topology) AscendQueues(from string, fn func(name string, queue Queue) bool) {
 	t.queues.Ascend(from, fn)
 }
 
-// AscendGroups calls fn with all groups in the order of queues and names.
+// AscendGroups calls fn for each group, ordered by queue and name, until fn returns false.
 func (t *Topology) AscendGroups(fn func(g NamedGroup) bool) {
 	t.groups.Scan(func(_ string, g NamedGroup) bool { return fn(g) })
 }
 
-// GroupsOf gives the groups of a queue in the order of their names.
+// GroupsOf returns the groups of a queue, sorted by name.
 func (t *Topology) GroupsOf(queue string) []NamedGroup { return t.groupsOf(queue) }
 
 func (t *Topology) groupsOf(queue string) []NamedGroup {
 	return slices.Collect(withPrefix(t.groups, queue+"\x00"))
 }
 
-// Bindings gives the bindings of a topic, of all topics for "".
+// Bindings returns the bindings of a topic, or of all topics if topic is "".
 func (t *Topology) Bindings(topic string) (all []Binding) {
 	t.topics.Ascend(topic, func(name string, bound *boundTopic) bool {
 		if topic != "" && name != topic {
@@ -125,8 +125,8 @@ func (t *Topology) DirectBindings(queue string) iter.Seq[*Binding] {
 	return withPrefix(t.direct, queue+"\x00")
 }
 
-// alternateOf returns the first topic that has this one as its alternate, "" for none.
-func (t *Topology) alternateOf(name string) string {
+// topicWithAlternate returns the first topic whose alternate is name, or "" if there is none.
+func (t *Topology) topicWithAlternate(name string) string {
 	for topic := range withPrefix(t.alternates, name+"\x00") {
 		return topic
 	}
@@ -140,8 +140,8 @@ func withPrefix[V any](tree *btree.Map[string, V], prefix string) iter.Seq[V] {
 	}
 }
 
-// Route gives the queues that a message of a topic reaches, each once, in the order of their
-// names.
+// Route returns the sorted, distinct names of the queues whose bindings to topic match a message. header
+// returns the message's values for a header name.
 func (t *Topology) Route(topic, key string, header func(name string) []string) []string {
 	bound, ok := t.topics.Get(topic)
 	if !ok {
@@ -152,7 +152,7 @@ func (t *Topology) Route(topic, key string, header func(name string) []string) [
 		return exact
 	}
 
-	// The bindings of one queue are neighbours.
+	// A queue's bindings are adjacent, so the rest of them can be skipped after a match.
 	queues, matched := slices.Clone(exact), ""
 	bound.patterns.Scan(func(_ string, b *Binding) bool {
 		if b.Queue != matched && matchesPattern(b.Pattern, key) && b.matchesHeaders(header) {
@@ -164,8 +164,8 @@ func (t *Topology) Route(topic, key string, header func(name string) []string) [
 	return slices.Compact(queues)
 }
 
-// matchesPattern compares word by word: * is one word, > one or more at the end. "" and ">"
-// match every key, one without words too.
+// matchesPattern reports whether a routing key matches a pattern of dot-separated words. "*" matches one
+// word, and a final ">" one or more. The patterns "" and ">" match every key, including the empty key.
 func matchesPattern(pattern, key string) bool {
 	if pattern == "" || pattern == ">" {
 		return true
@@ -192,18 +192,18 @@ func (b *Binding) matchesHeaders(header func(name string) []string) bool {
 	}
 	for _, name := range slices.Sorted(maps.Keys(b.Headers)) {
 		if slices.Contains(header(name), b.Headers[name]) == b.AnyHeader {
-			return b.AnyHeader // any: one that matches; all: one that does not
+			return b.AnyHeader // one match decides "any", and one mismatch decides "all"
 		}
 	}
 	return !b.AnyHeader
 }
 
-// isExact tells whether a binding is judged by the key alone, without wildcards.
+// isExact reports whether the binding matches one literal key and ignores headers.
 func (b *Binding) isExact() bool {
 	return len(b.Headers) == 0 && b.Pattern != "" && !strings.ContainsAny(b.Pattern, "*>")
 }
 
-// topologyIndex is the Topology that follows the tables.
+// topologyIndex is the state.Index that keeps a Topology in sync with the tables.
 type topologyIndex struct{ Topology }
 
 func newTopology() state.Index {
@@ -215,19 +215,19 @@ func newTopology() state.Index {
 func (x *topologyIndex) clear() {
 	x.Topology = Topology{
 		topics: btree.NewMap[string, *boundTopic](0), queues: btree.NewMap[string, Queue](0), groups: btree.NewMap[string, NamedGroup](0),
-		keys: btree.NewMap[uint64, string](0), roots: btree.NewMap[string, *Stream](0),
+		byNumber: btree.NewMap[uint64, string](0), streamsByPrefix: btree.NewMap[string, *Stream](0),
 		byQueue: btree.NewMap[string, *Binding](0), direct: btree.NewMap[string, *Binding](0), alternates: btree.NewMap[string, string](0),
 	}
 }
 
-// Rebuild starts anew from the tables.
+// Rebuild reloads the index from the tables.
 func (x *topologyIndex) Rebuild(r state.Reader) {
 	x.clear()
 	state.FeedIndex(x, r, Topics, Queues, Groups, Bindings)
 }
 
-// Change follows one row. A row that can't be read is a defect that the next command on it
-// reports; the topology leaves it as it was.
+// Change applies the write of one row; a nil value is a deletion. A row that cannot be decoded is not
+// indexed, and the next command that reads it reports the corruption.
 func (x *topologyIndex) Change(t state.TableID, key, value []byte) {
 	name := string(key)
 	switch t {
@@ -243,10 +243,10 @@ func (x *topologyIndex) Change(t state.TableID, key, value []byte) {
 		if group, err := record.Decode[Group](value); value != nil && err == nil {
 			queue, groupName, _ := strings.Cut(name, "\x00")
 			x.groups.Set(name, NamedGroup{Queue: queue, Name: groupName, Group: group})
-			x.keys.Set(group.Number, name)
+			x.byNumber.Set(group.Number, name)
 		} else if value == nil {
 			old, _ := x.groups.Delete(name)
-			x.keys.Delete(old.Number)
+			x.byNumber.Delete(old.Number)
 		}
 	case Bindings:
 		x.changeBinding(name, value)
@@ -255,22 +255,22 @@ func (x *topologyIndex) Change(t state.TableID, key, value []byte) {
 
 func (x *topologyIndex) changeTopic(name string, value []byte) {
 	bound := x.copyTopic(name)
-	before := bound.Topic
+	prev := bound.Topic
 	if value == nil {
-		x.keys.Delete(bound.Number)
+		x.byNumber.Delete(bound.Number)
 		bound.Topic, bound.exists = Topic{}, false
 	} else if topic, err := record.Decode[Topic](value); err == nil {
-		x.keys.Set(topic.Number, name)
+		x.byNumber.Set(topic.Number, name)
 		bound.Topic, bound.exists = topic, true
 	}
-	x.keepTopic(name, bound)
+	x.storeTopic(name, bound)
 
-	x.changeRoots(before.Stream, bound.Stream)
-	x.alternates.Delete(before.Alternate + "\x00" + name)
+	x.reindexStream(prev.Stream, bound.Stream)
+	x.alternates.Delete(prev.Alternate + "\x00" + name)
 	if bound.Alternate != "" {
 		x.alternates.Set(bound.Alternate+"\x00"+name, name)
 	}
-	if before.Level != bound.Level {
+	if prev.Level != bound.Level {
 		bound.bindings.Scan(func(key string, b *Binding) bool {
 			x.indexBinding(key, b, bound.Level)
 			return true
@@ -290,7 +290,7 @@ func (x *topologyIndex) changeBinding(key string, value []byte) {
 		bound.add(key, &b)
 		x.indexBinding(key, &b, bound.Level)
 	}
-	x.keepTopic(topic, bound)
+	x.storeTopic(topic, bound)
 }
 
 // indexBinding lists a binding under its queue. level is that of its topic.
@@ -332,7 +332,7 @@ func (t *boundTopic) remove(key string, b *Binding) {
 	t.exact.Set(b.Pattern, slices.Concat(queues[:at], queues[at+1:]))
 }
 
-// copyTopic gives a copy that may be changed: views hold the old one.
+// copyTopic returns a mutable copy of a topic, because views may share the original.
 func (x *topologyIndex) copyTopic(name string) *boundTopic {
 	old, ok := x.topics.Get(name)
 	if !ok {
@@ -341,7 +341,7 @@ func (x *topologyIndex) copyTopic(name string) *boundTopic {
 	return &boundTopic{Topic: old.Topic, exists: old.exists, bindings: old.bindings.Copy(), patterns: old.patterns.Copy(), exact: old.exact.Copy()}
 }
 
-func (x *topologyIndex) keepTopic(name string, bound *boundTopic) {
+func (x *topologyIndex) storeTopic(name string, bound *boundTopic) {
 	if !bound.exists && bound.bindings.Len() == 0 {
 		x.topics.Delete(name)
 		return
@@ -349,22 +349,22 @@ func (x *topologyIndex) keepTopic(name string, bound *boundTopic) {
 	x.topics.Set(name, bound)
 }
 
-// Save is for commands of several steps.
+// Save returns a function that restores the index, to roll back a command of several steps.
 func (x *topologyIndex) Save() func() {
-	before := x.Freeze().(*Topology)
-	return func() { x.Topology = *before }
+	prev := x.Freeze().(*Topology)
+	return func() { x.Topology = *prev }
 }
 
-// Freeze shares the nodes until one side writes.
+// Freeze returns a copy-on-write snapshot for a view.
 func (x *topologyIndex) Freeze() any {
 	return &Topology{
-		topics: x.topics.Copy(), queues: x.queues.Copy(), groups: x.groups.Copy(), keys: x.keys.Copy(), roots: x.roots.Copy(),
+		topics: x.topics.Copy(), queues: x.queues.Copy(), groups: x.groups.Copy(), byNumber: x.byNumber.Copy(), streamsByPrefix: x.streamsByPrefix.Copy(),
 		byQueue: x.byQueue.Copy(), direct: x.direct.Copy(), alternates: x.alternates.Copy(),
 	}
 }
 
-// topology gives the topology that a command sees, its own changes included.
+// topology returns the topology that a command sees, including its own changes.
 func topology(tx *state.Tx) *Topology { return &tx.Index(IndexTopology).(*topologyIndex).Topology }
 
-// ReadTopology gives that of a view.
+// ReadTopology returns the topology of a view.
 func ReadTopology(v *state.View) *Topology { return v.Frozen(IndexTopology).(*Topology) }

@@ -110,7 +110,7 @@ func TestIndexesAgreeWithAScan(t *testing.T) {
 			}
 			return true
 		})
-		require.Equal(t, user, all.alternateOf(name))
+		require.Equal(t, user, all.topicWithAlternate(name))
 		if found, ok := all.TopicOf(asked, name); ok || len(receivers) > 0 {
 			require.Contains(t, receivers, found, asked)
 		}
@@ -128,7 +128,7 @@ func tenantStreams(count int) *topologyIndex {
 func TestASubjectIsComparedOnlyWithItsOwnStream(t *testing.T) {
 	x := tenantStreams(1000)
 	for subject, want := range map[string]int{"app.99.order": 1, "app.99.>": 1, "app.new.>": 0, "_INBOX.a.b": 0, "app.*.order": 1000} {
-		require.Len(t, slices.Collect(x.streamsNear(subject)), want, subject)
+		require.Len(t, slices.Collect(x.candidateStreams(subject)), want, subject)
 	}
 }
 

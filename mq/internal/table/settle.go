@@ -13,19 +13,19 @@ import (
 	"nekoq/services/state"
 )
 
-// Action is what a worker does with a message that it holds.
+// Action says how a consumer settles a message that it holds.
 type Action uint8
 
 const (
-	Ack     Action = iota // it is done
-	Retry                 // somebody is to have it again, after a delay
-	Extend                // the worker goes on, and needs more time
-	Reject                // it can't be handled: a dead letter
-	Release               // of a message of an exactly_once topic, after its acknowledgement
-	Return                // the worker has not begun it: as if it had not been taken
+	Ack     Action = iota // the message was processed
+	Retry                 // redeliver the message after a delay
+	Extend                // the consumer needs more time
+	Reject                // dead-letter the message
+	Release               // forget an acknowledged message of an exactly_once topic
+	Return                // requeue an unprocessed message without counting the delivery
 )
 
-// Receipt proves a delivery.
+// Receipt identifies one delivery of a message. Token must match the token of the message's Hold.
 type Receipt struct {
 	Group    uint64
 	Priority uint64
@@ -41,14 +41,14 @@ func (r *Receipt) Fields(c *record.Codec) {
 	c.Uint(&r.Token)
 }
 
-// ByQueue as the delay of a retry is the time for which the queue lets a worker hold the message.
+// ByQueue, as the delay of a retry, selects the queue's acknowledgement timeout for the failed delivery.
 const ByQueue = math.MaxUint64
 
 // Settle is the payload of KindSettle.
 type Settle struct {
-	Queue    string // of the receipts; "" for any
+	Queue    string // the queue that the receipts must belong to; "" for any
 	Action   Action
-	Delay    uint64 // milliseconds: of a retry, or how much longer a worker needs (0: as long as before)
+	Delay    uint64 // milliseconds: the delay of Retry, or the new timeout of Extend (0 selects the queue's)
 	Reason   string
 	Receipts []Receipt
 }
@@ -62,21 +62,21 @@ func (s *Settle) Fields(c *record.Codec) {
 	record.List(c, &s.Receipts, record.Struct[Receipt])
 }
 
-// Settled is the result of KindSettle: what did not count, by its place in the request.
+// Settled is the result of KindSettle. It lists the receipts that were rejected.
 type Settled struct{ Refused []Refusal }
 
-// Refusal says why a receipt did not count.
+// Refusal is a rejected receipt. Place is its index in the request.
 type Refusal struct {
 	Place uint64
 	Why   Why
 }
 
-// Why a receipt does not count.
+// Why is the reason for rejecting a receipt.
 type Why uint8
 
 const (
 	Gone   Why = iota // the message was acknowledged, expired or purged
-	Passed            // another worker has it by now
+	Passed            // the message has since been requeued or redelivered
 )
 
 // Fields defines the stored encoding.
@@ -87,9 +87,9 @@ func (s *Settled) Fields(c *record.Codec) {
 	})
 }
 
-// judgeSettle refuses a transaction over services in which a receipt does not count: who works on
-// a message and changes something else with its acknowledgement must still have it.
-func judgeSettle(_ *command.Command, result []byte) error {
+// checkSettleStep fails a cross-service transaction if a receipt was rejected. A consumer that changes
+// other data together with its acknowledgement must still hold the message.
+func checkSettleStep(_ *command.Command, result []byte) error {
 	settled, err := record.Decode[Settled](result)
 	if err != nil || len(settled.Refused) == 0 {
 		return err
@@ -107,11 +107,11 @@ func applySettle(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	if err := checkSettle(tx, &p); err != nil {
+	if err := checkSettleSize(tx, &p); err != nil {
 		return nil, err
 	}
 
-	s := settling{tx: tx, work: workOf(tx), p: &p, now: instantOf(tx), wall: uint64(cmd.Time) / 1e6}
+	s := settleOp{tx: tx, work: workOf(tx), p: &p, now: instantOf(tx), wall: uint64(cmd.Time) / 1e6}
 	result, err := s.run()
 	if err != nil {
 		return nil, err
@@ -119,13 +119,13 @@ func applySettle(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err := s.counts.limitDead(tx); err != nil {
 		return nil, err
 	}
-	s.counts.write(tx, s.freed)
+	s.counts.write(tx, s.wakeConsumers)
 	return record.Encode(&result), nil
 }
 
-// checkSettle rejects a settlement that could copy too much into dead letters. Only entries that were
-// written before cluster version 2 hold large messages themselves.
-func checkSettle(tx *state.Tx, p *Settle) error {
+// checkSettleSize rejects a command that could copy more than state.MaxAtomicBytes into dead letters.
+// Only entries written before cluster version 2 have large messages inline.
+func checkSettleSize(tx *state.Tx, p *Settle) error {
 	if p.Action != Reject && p.Action != Retry || !tx.Budgeted() {
 		return nil
 	}
@@ -141,53 +141,54 @@ func checkSettle(tx *state.Tx, p *Settle) error {
 	return nil
 }
 
-// tooLarge rejects a command whose messages have too many bytes together.
+// tooLarge returns the error for a command whose messages exceed a limit on their total size.
 func tooLarge(field string, size, limit int, verb string) error {
 	return errs.New(errs.TooLarge, "%s: the messages total %d bytes, over the limit of %d; %s fewer per request", field, size, limit, verb).
 		With(errs.Detail{Field: field, Value: strconv.Itoa(size), Limit: strconv.Itoa(limit)})
 }
 
-// settling is one command that settles messages.
-type settling struct {
-	tx     *state.Tx
-	work   *work
-	p      *Settle
-	now    instant
-	wall   uint64 // Unix milliseconds
-	counts countCache
-	freed  bool // somebody may have something to take now
+// settleOp is the state of one KindSettle command.
+type settleOp struct {
+	tx            *state.Tx
+	work          *work
+	p             *Settle
+	now           instant
+	wall          uint64 // Unix milliseconds
+	counts        countCache
+	wakeConsumers bool // a message may have become deliverable
 
 	held, messages *state.Lookup
 
-	// Most receipts have these in common with the one before.
+	// These are cached, because consecutive receipts usually share them.
 	group  NamedGroup
-	holds  memo[Hold, *Hold]
-	topic  *boundTopic // of entry; nil if it was deleted
-	stream *streamAcks // of topic, or nil
+	holds  decodeCache[Hold, *Hold]
+	topic  *boundTopic // the topic of entry; nil if it was deleted
+	stream *streamAcks // pending changes to the topic's stream, or nil
 
 	hold  Hold
 	entry Entry
 }
 
-func (s *settling) run() (result Settled, _ error) {
+func (s *settleOp) run() (result Settled, _ error) {
 	s.held, s.messages = s.tx.Lookup(Held), s.tx.Lookup(Messages)
 	defer s.held.Close()
 	defer s.messages.Close()
 
 	for i, receipt := range s.p.Receipts {
-		why, counts, err := s.settle(receipt)
+		reason, accepted, err := s.settle(receipt)
 		if err != nil {
 			return result, err
 		}
-		if !counts {
-			result.Refused = append(result.Refused, Refusal{uint64(i), why})
+		if !accepted {
+			result.Refused = append(result.Refused, Refusal{uint64(i), reason})
 		}
 	}
 	s.stream.finish()
 	return result, nil
 }
 
-func (s *settling) settle(r Receipt) (why Why, counts bool, err error) {
+// settle applies the command's action to one receipt. reason is meaningful only if accepted is false.
+func (s *settleOp) settle(r Receipt) (reason Why, accepted bool, err error) {
 	g := &s.group
 	if g.Number != r.Group {
 		*g, _ = topology(s.tx).GetGroupByNumber(r.Group)
@@ -219,7 +220,7 @@ func (s *settling) settle(r Receipt) (why Why, counts bool, err error) {
 		return 0, false, err
 	}
 	wasHeld := s.work.dropTimer(at, hold)
-	s.freed = s.freed || hold.Order != 0 || g.Consumer != nil && g.Consumer.atMaxAckPending(s.count(r.Group))
+	s.wakeConsumers = s.wakeConsumers || hold.Order != 0 || g.Consumer != nil && g.Consumer.atMaxAckPending(s.count(r.Group))
 	switch s.p.Action {
 	case Ack:
 		return 0, true, s.ack(at, key, hold, entry)
@@ -232,13 +233,13 @@ func (s *settling) settle(r Receipt) (why Why, counts bool, err error) {
 	case Return:
 		hold.Attempts--
 		hold.Final = false
-		s.rest(at, key, hold, entry, 0)
+		s.requeueAfter(at, key, hold, entry, 0)
 	}
 	return 0, true, nil
 }
 
-// readHold returns nil if there is none. Like readEntry, it overwrites its last result.
-func (s *settling) readHold(key []byte) (_ *Hold, err error) {
+// readHold returns the hold stored under key, or nil. As with readEntry, the result is valid until the next call.
+func (s *settleOp) readHold(key []byte) (_ *Hold, err error) {
 	row, ok := s.held.Get(key)
 	if !ok {
 		return nil, nil
@@ -249,14 +250,14 @@ func (s *settling) readHold(key []byte) (_ *Hold, err error) {
 	return &s.hold, nil
 }
 
-// memo decodes rows that are often equal to the one before.
-type memo[T any, P record.Pointer[T]] struct {
+// decodeCache decodes rows, and reuses the last result when a row equals the previous row.
+type decodeCache[T any, P record.Pointer[T]] struct {
 	row   []byte
 	value T
 	err   error
 }
 
-func (m *memo[T, P]) decode(row []byte) (T, error) {
+func (m *decodeCache[T, P]) decode(row []byte) (T, error) {
 	if m.row == nil || !bytes.Equal(row, m.row) {
 		m.row = row
 		m.value, m.err = record.Decode[T, P](row)
@@ -264,7 +265,7 @@ func (m *memo[T, P]) decode(row []byte) (T, error) {
 	return m.value, m.err
 }
 
-func (s *settling) readEntry(key []byte) (*Entry, error) {
+func (s *settleOp) readEntry(key []byte) (*Entry, error) {
 	row, ok := s.messages.Get(key)
 	if !ok {
 		return nil, errs.Damaged("an unacknowledged message", "it is missing from its consumer group")
@@ -279,9 +280,9 @@ func (s *settling) readEntry(key []byte) (*Entry, error) {
 	return &s.entry, err
 }
 
-func (s *settling) count(group uint64) *Count { return s.counts.get(s.tx, group) }
+func (s *settleOp) count(group uint64) *Count { return s.counts.get(s.tx, group) }
 
-func (s *settling) ack(at place, key []byte, hold *Hold, entry *Entry) error {
+func (s *settleOp) ack(at place, key []byte, hold *Hold, entry *Entry) error {
 	count, topic := s.count(at.group), s.topic
 	count.Acked++
 	if topic == nil || topic.Stream == nil || topic.Number != entry.Body {
@@ -296,8 +297,8 @@ func (s *settling) ack(at place, key []byte, hold *Hold, entry *Entry) error {
 		}
 	}
 
-	// The worker can't know whether its acknowledgement has arrived when its connection broke. It
-	// asks again until it has released the message, and then forgets it too.
+	// After a broken connection, a consumer cannot know whether its acknowledgement arrived. Keep the
+	// hold until the consumer releases it, so that a repeated acknowledgement succeeds.
 	if topic != nil && topic.Level == ExactlyOnce {
 		hold.Acked, hold.Past = true, nil
 		s.tx.Put(Held, key, record.Encode(hold))
@@ -306,44 +307,44 @@ func (s *settling) ack(at place, key []byte, hold *Hold, entry *Entry) error {
 	return nil
 }
 
-func (s *settling) reject(at place, key []byte, hold *Hold, entry *Entry) error {
+func (s *settleOp) reject(at place, key []byte, hold *Hold, entry *Entry) error {
 	reason := s.p.Reason
 	if reason == "" {
 		reason = "rejected"
 	}
-	err := s.bury(at, entry, reason)
+	err := s.deadLetter(at, entry, reason)
 	applyRetention(s.tx, entry, RetainWorkQueue)
 	return err
 }
 
-func (s *settling) bury(at place, entry *Entry, reason string) error {
+func (s *settleOp) deadLetter(at place, entry *Entry, reason string) error {
 	queue := queueOf(s.tx, at.group)
 	return deadLetterMessage(s.tx, &queue, at.group, s.count(at.group), at.slot, entry, reason, s.wall)
 }
 
-func (s *settling) extend(at place, key []byte, hold *Hold, wasHeld bool) {
-	longer := s.p.Delay
-	if longer == 0 {
-		longer = s.heldByQueue(at, hold)
+func (s *settleOp) extend(at place, key []byte, hold *Hold, wasHeld bool) {
+	timeout := s.p.Delay
+	if timeout == 0 {
+		timeout = s.queueAckTimeout(at, hold)
 	}
 
 	// An extended hold ends by the lease clock alone, whose slack covers a slow next extension.
-	before := hold.Until
-	hold.Until, hold.Ends = s.now.lease+leasetable.Slack+longer, 0
-	if hold.Until < before && s.tx.Budgeted() { // consumers that wait have planned for the later time
+	prevUntil := hold.Until
+	hold.Until, hold.Ends = s.now.lease+leasetable.Slack+timeout, 0
+	if hold.Until < prevUntil && s.tx.Budgeted() { // waiting consumers would sleep until the old deadline
 		emitReady(s.tx, at.group)
 	}
 	s.tx.Put(Held, key, record.Encode(hold))
 	s.work.addTimer(timerOf(at, hold))
 }
 
-// heldByQueue is how long the queue lets a worker hold this delivery.
-func (s *settling) heldByQueue(at place, hold *Hold) uint64 {
+// queueAckTimeout returns the queue's acknowledgement timeout for this delivery, in milliseconds.
+func (s *settleOp) queueAckTimeout(at place, hold *Hold) uint64 {
 	t := taking{queue: queueOf(s.tx, at.group)}
 	return t.heldFor(hold.Attempts)
 }
 
-func (s *settling) retry(at place, key []byte, hold *Hold, entry *Entry) error {
+func (s *settleOp) retry(at place, key []byte, hold *Hold, entry *Entry) error {
 	reason := s.p.Reason
 	if reason == "" {
 		reason = "given back"
@@ -351,33 +352,34 @@ func (s *settling) retry(at place, key []byte, hold *Hold, entry *Entry) error {
 	hold.remember(reason)
 	if hold.Final {
 		s.tx.Put(Held, key, record.Encode(hold)) // its history goes into the dead letter
-		return s.bury(at, entry, reason)
+		return s.deadLetter(at, entry, reason)
 	}
 
 	delay := s.p.Delay
 	if delay == ByQueue {
-		delay = s.heldByQueue(at, hold)
+		delay = s.queueAckTimeout(at, hold)
 	}
-	s.rest(at, key, hold, entry, delay)
+	s.requeueAfter(at, key, hold, entry, delay)
 	return nil
 }
 
-// rest lets others have the message after a delay.
-func (s *settling) rest(at place, key []byte, hold *Hold, entry *Entry, delay uint64) {
+// requeueAfter makes a held message deliverable again after delay milliseconds.
+func (s *settleOp) requeueAfter(at place, key []byte, hold *Hold, entry *Entry, delay uint64) {
 	hold.Resting, hold.Until, hold.Ends = true, s.now.lease, 0
 	if delay > 0 {
 		hold.endAfter(s.tx, s.now, delay)
 	}
-	if entry.Expires != 0 && entry.Expires <= s.wall && s.tx.Budgeted() { // its expiry has waited for the consumer
+	if entry.Expires != 0 && entry.Expires <= s.wall && s.tx.Budgeted() { // expiry was postponed while the message was in flight
 		s.tx.Put(Due, expiryKey(entry.Expires, key), nil)
 	}
 	s.tx.Put(Held, key, record.Encode(hold))
 	s.work.addTimer(timerOf(at, hold))
-	s.freed = true
+	s.wakeConsumers = true
 	s.count(at.group)
 }
 
-// removeMessage takes a message out of its group.
+// removeMessage removes a message from its group, releases its body, and applies its stream's interest
+// retention. held says whether the message has a row in Held.
 func removeMessage(tx *state.Tx, count *Count, key []byte, entry *Entry, held bool) {
 	removeRow(tx, count, key, entry, held)
 	if entry.Body == 0 || releaseBody(tx, entry.Body, entry.ID, false) {
@@ -401,23 +403,23 @@ func removeRow(tx *state.Tx, count *Count, key []byte, entry *Entry, held bool) 
 	count.Bytes -= entry.Bytes
 }
 
-// queueOf gives the queue of a group; one that was deleted is empty.
+// queueOf returns a group's queue with its consumer's overrides applied, or the zero Queue if the group was deleted.
 func queueOf(tx *state.Tx, group uint64) (queue Queue) {
 	g, _ := topology(tx).GetGroupByNumber(group)
 	queue, _ = topology(tx).GetQueue(g.Queue)
 	return g.Consumer.Tune(queue)
 }
 
-// Receipts are given to workers as text. The form may change: only the server reads it.
+// Clients get receipts as opaque text. The format may change, because only the server parses it.
 
-// AppendReceipt gives the bytes of a receipt.
+// AppendReceipt appends the binary encoding of r to b.
 func AppendReceipt(b []byte, r Receipt) []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(r.Group))
 	b = r.ID.append(append(b, byte(r.Priority)))
 	return binary.AppendUvarint(b, r.Token)
 }
 
-// ReadReceipt reads them.
+// ReadReceipt decodes the output of AppendReceipt, and reports whether b is well-formed.
 func ReadReceipt(b []byte) (r Receipt, ok bool) {
 	if len(b) <= entryKeyBytes {
 		return r, false

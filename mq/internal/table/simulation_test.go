@@ -139,7 +139,7 @@ func (s *simulation) nextRevision() uint64 {
 func drawBatch(t *rapid.T) (batch []sample, encoded [][]byte) {
 	for range rapid.IntRange(1, 3).Draw(t, "messages") {
 		m := sample{name: oneOf(t, "id", "", "", "x", "y", "z"), priority: oneOf[uint8](t, "priority", 0, 0, 5), ttl: oneOf[uint64](t, "ttl", 0, 0, 3*tick)}
-		m.bytes = EncodeMessage(&Message{UniqueID: m.name, Priority: m.priority, TTL: m.ttl, Data: make([]byte, oneOf(t, "size", 10, 10, 120, 120, inlineBytes))})
+		m.bytes = EncodeMessage(&Message{UniqueID: m.name, Priority: m.priority, TTL: m.ttl, Data: make([]byte, oneOf(t, "size", 10, 10, 120, 120, maxInlineBytes))})
 		batch, encoded = append(batch, m), append(encoded, m.bytes)
 	}
 	return batch, encoded
@@ -368,7 +368,7 @@ func (s *simulation) lead(t *rapid.T) {
 		view := s.View()
 		due, anyDue := NextDue(view)
 		group, left, anyFinal := NextFinal(view, s.Now)
-		leaving := AnyLeaving(view)
+		leaving := HasPendingCleanup(view)
 		view.Release()
 
 		switch {

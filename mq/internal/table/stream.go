@@ -21,15 +21,16 @@ const (
 	RetainWorkQueue                  // when one consumer acknowledges it
 )
 
-// Stream is what a topic has in addition when a JetStream client has defined it. A stream keeps its
-// messages whether or not it has consumers. Its limits are the topic's KeepAge, KeepBytes and
-// KeepMessages, and a message that they remove also leaves every queue that is bound to the topic.
+// Stream holds the settings of a topic that a JetStream client has defined. A stream retains messages
+// independently of its queues, as Retention says. Its limits are the topic's KeepAge, KeepBytes and
+// KeepMessages. A message that a limit removes is also removed from every queue that is bound to the
+// topic.
 type Stream struct {
 	Name           string
 	Subjects       []string
 	Retention      Retention
-	DiscardNew     bool   // reject a publish at a limit; else the oldest messages go
-	MaxMessageSize uint64 // of headers and data as NATS carries them, 0 for none
+	DiscardNew     bool   // at a limit, reject publishes instead of removing the oldest messages
+	MaxMessageSize uint64 // bytes of headers and data in the NATS wire format; 0 for no limit
 	MaxConsumers   uint64
 	Config         string // the whole configuration as JSON, which appliers do not read
 	Since          uint64 // store revision at which the topic became a stream
@@ -49,14 +50,14 @@ func (s *Stream) Fields(c *record.Codec) {
 	c.Time(&s.Created)
 }
 
-// Keeps reports whether the topic keeps messages apart from its queues.
+// Keeps reports whether the topic retains messages independently of its queues.
 func (t *Topic) Keeps() bool { return t.Stream != nil || t.TopicSpec.Keeps() }
 
 // SetStream is the payload of KindSetStream.
 type SetStream struct {
 	Spec       TopicSpec
 	Stream     Stream
-	IfRevision uint64 // of the topic, 0 if there is none
+	IfRevision uint64 // the topic's expected revision; 0 if it must not exist
 }
 
 // Fields defines the stored encoding.
@@ -97,7 +98,8 @@ func applySetStream(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return row, nil
 }
 
-// checkAgainstStreams rejects a definition of a topic that a stream contradicts.
+// checkAgainstStreams rejects a topic whose subjects overlap with a stream's, and a change of a stream to
+// at_most_once.
 func checkAgainstStreams(tx *state.Tx, p *SetTopic, old *Topic) error {
 	if old.Stream == nil {
 		return topology(tx).checkSubjects(p.Name, old.Subjects(p.Name))
@@ -108,8 +110,8 @@ func checkAgainstStreams(tx *state.Tx, p *SetTopic, old *Topic) error {
 	return nil
 }
 
-// SubjectHeader marks a message whose key is its whole subject: one of a stream with subjects that do
-// not start with its name. The value is that subject.
+// SubjectHeader marks a message whose key is its whole subject, and has that subject as its value. It is
+// needed for stream subjects that do not start with the stream's name.
 const SubjectHeader = "Nekoq-Subject"
 
 // Subject returns the NATS subject of a message of a topic.
@@ -155,20 +157,20 @@ func Overlap(a, b string) bool {
 	}
 }
 
-// FirstToken returns the start of a subject up to its first dot. In the subjects of a stream it is no wildcard.
+// FirstToken returns a subject up to its first dot. The first token of a stream's subject is never a wildcard.
 func FirstToken(subject string) string {
 	token, _, _ := strings.Cut(subject, ".")
 	return token
 }
 
-// TopicOf returns the topic that receives a subject, or some subject of a pattern. It ignores the topic except.
+// TopicOf returns a topic other than except that receives subject. If subject is a pattern, any overlap is enough.
 func (t *Topology) TopicOf(subject, except string) (name string, ok bool) {
 	root := FirstToken(subject)
 	if topic, exists := t.topics.Get(root); exists && topic.exists && root != except && (topic.Stream == nil || topic.Stream.Captures(subject)) {
 		return root, true
 	}
 
-	for stream := range t.streamsNear(subject) {
+	for stream := range t.candidateStreams(subject) {
 		if stream.Name != except && stream.Captures(subject) {
 			return stream.Name, true
 		}
@@ -176,9 +178,9 @@ func (t *Topology) TopicOf(subject, except string) (name string, ok bool) {
 	return "", false
 }
 
-// streamsNear returns the streams that may overlap with a subject or a pattern: those with a subject
-// that has the same tokens up to the first wildcard of either. The first token must be literal.
-func (t *Topology) streamsNear(subject string) iter.Seq[*Stream] {
+// candidateStreams returns the streams that may overlap with a subject or pattern, because one of their
+// subjects has the same tokens up to the first wildcard of either. The first token must be literal.
+func (t *Topology) candidateStreams(subject string) iter.Seq[*Stream] {
 	return func(yield func(*Stream) bool) {
 		prefix, rest := "", subject
 		for more, deeper := true, true; more && deeper; {
@@ -186,14 +188,14 @@ func (t *Topology) streamsNear(subject string) iter.Seq[*Stream] {
 			token, rest, more = strings.Cut(rest, ".")
 			if token == "*" || token == ">" {
 				if prefix != "" {
-					withPrefix(t.roots, prefix)(yield)
+					withPrefix(t.streamsByPrefix, prefix)(yield)
 				}
 				return
 			}
 
 			// The keys that end with this token sort before those that have further tokens.
 			prefix, deeper = prefix+token+".", false
-			t.roots.Ascend(prefix, func(key string, stream *Stream) bool {
+			t.streamsByPrefix.Ascend(prefix, func(key string, stream *Stream) bool {
 				tail, found := strings.CutPrefix(key, prefix)
 				deeper = found && tail[0] != 0
 				return found && !deeper && yield(stream)
@@ -224,16 +226,16 @@ func (t *Topology) checkSubjects(topic string, subjects []string) error {
 	return nil
 }
 
-// changeRoots follows the change of a topic's stream. Either may be nil.
-func (x *topologyIndex) changeRoots(before, now *Stream) {
-	if before != nil {
-		for _, subject := range before.Subjects {
-			x.roots.Delete(literalPrefix(subject) + "\x00" + before.Name)
+// reindexStream replaces the subjects of prev with those of next in streamsByPrefix. Either may be nil.
+func (x *topologyIndex) reindexStream(prev, next *Stream) {
+	if prev != nil {
+		for _, subject := range prev.Subjects {
+			x.streamsByPrefix.Delete(literalPrefix(subject) + "\x00" + prev.Name)
 		}
 	}
-	if now != nil {
-		for _, subject := range now.Subjects {
-			x.roots.Set(literalPrefix(subject)+"\x00"+now.Name, now)
+	if next != nil {
+		for _, subject := range next.Subjects {
+			x.streamsByPrefix.Set(literalPrefix(subject)+"\x00"+next.Name, next)
 		}
 	}
 }

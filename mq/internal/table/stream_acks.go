@@ -5,18 +5,18 @@ import (
 	"nekoq/services/state"
 )
 
-// streamAcks applies a stream's retention to the messages that one command acknowledges. They share
-// the writes of the stream's counts, which nothing else may change until finish.
+// streamAcks applies a stream's retention to the messages that one command acknowledges. It batches the
+// updates of the stream's counters, so no other code may change them until finish.
 type streamAcks struct {
 	*streamTx
 	refs, bodies *state.Lookup
-	lastRef      memo[Ref, *Ref]
+	lastRef      decodeCache[Ref, *Ref]
 
-	log       Log
-	released  bool
-	lostFirst bool
-	subject   string // of the last run messages, which are still counted
-	run       int
+	log          Log
+	released     bool
+	firstRemoved bool
+	subject      string // its counter has yet to be reduced by pending
+	pending      int
 }
 
 func beginStreamAcks(tx *state.Tx, topic *Topic) *streamAcks {
@@ -24,7 +24,8 @@ func beginStreamAcks(tx *state.Tx, topic *Topic) *streamAcks {
 	return &streamAcks{streamTx: s, refs: tx.Lookup(Refs), bodies: tx.Lookup(Bodies), log: mustRead[Log](tx, Logs, s.key)}
 }
 
-// ack drops the reference of a row that was removed, and that of the stream if it lets the message go.
+// ack drops an acknowledged entry's reference to its body. It also drops the stream's reference if the
+// retention policy allows that.
 func (a *streamAcks) ack(entry *Entry) error {
 	key := bodyKey(entry.Body, entry.ID)
 	row, there := a.refs.Get(key)
@@ -44,7 +45,7 @@ func (a *streamAcks) ack(entry *Entry) error {
 			return err
 		}
 		if ref.Kept = retention == RetainInterest && a.hasInterest(entry.ID, &m); !ref.Kept {
-			a.uncount(entry.ID, &m)
+			a.countRemoval(entry.ID, &m)
 		}
 	}
 
@@ -54,19 +55,19 @@ func (a *streamAcks) ack(entry *Entry) error {
 	return nil
 }
 
-func (a *streamAcks) uncount(id ID, m *Message) {
+func (a *streamAcks) countRemoval(id ID, m *Message) {
 	a.log.Messages--
 	a.log.Bytes -= a.sizeOf(id, m)
-	a.released, a.lostFirst = true, a.lostFirst || id == a.log.First
+	a.released, a.firstRemoved = true, a.firstRemoved || id == a.log.First
 	if a.predates(id) {
 		return
 	}
 
 	if subject := m.Subject(a.topic.Stream.Name); subject != a.subject {
-		a.countSubject(a.subject, -a.run)
-		a.subject, a.run = subject, 0
+		a.countSubject(a.subject, -a.pending)
+		a.subject, a.pending = subject, 0
 	}
-	a.run++
+	a.pending++
 }
 
 // finish writes the counts. a may be nil.
@@ -78,18 +79,18 @@ func (a *streamAcks) finish() {
 	a.bodies.Close()
 
 	if a.released {
-		a.countSubject(a.subject, -a.run)
-		a.storeLog(a.log, a.lostFirst)
+		a.countSubject(a.subject, -a.pending)
+		a.storeLog(a.log, a.firstRemoved)
 	}
 }
 
-// storeLog writes the counts of a stream that messages have left.
-func (s *streamTx) storeLog(l Log, lostFirst bool) {
+// storeLog writes a stream's Log after messages were removed, and advances First if firstRemoved is set.
+func (s *streamTx) storeLog(l Log, firstRemoved bool) {
 	if l.Messages == 0 {
 		s.tx.DeleteFound(Logs, s.key)
 		return
 	}
-	if lostFirst {
+	if firstRemoved {
 		l.First, _ = s.next(l.First)
 	}
 	s.tx.Put(Logs, s.key, record.Encode(&l))

@@ -10,15 +10,15 @@ import (
 	"nekoq/services/state"
 )
 
-// The messages of a stream are those that its topic keeps (keep.go). Unlike those of another topic
-// they can leave in any order.
+// A stream's messages are the messages that its topic retains (retention.go). A plain topic removes only
+// its oldest messages, but a stream can remove them in any order.
 
 // StreamState is a row of StreamStates.
 type StreamState struct {
-	Last     ID     // of the last publish, kept or not
+	Last     ID     // the last published message, retained or not
 	LastTime uint64 // Unix milliseconds
 	Subjects uint64 // rows in SubjectCounts
-	CheckAt  uint64 // Unix milliseconds of the next row dueStream, 0 for none
+	CheckAt  uint64 // time of the next dueStream timer in Unix milliseconds, 0 for none
 }
 
 // Fields defines the stored encoding.
@@ -34,8 +34,8 @@ type subjectCount struct{ messages uint64 }
 
 func (s *subjectCount) Fields(c *record.Codec) { c.Uint(&s.messages) }
 
-// wireSizes returns the bytes of the headers as NATS carries them, and what JetStream counts for the
-// whole message toward max_bytes.
+// wireSizes returns the size of the headers in the NATS wire format, and the size with which JetStream
+// counts the whole message toward max_bytes.
 func (m *Message) wireSizes(topic string) (headers, stored uint64) {
 	for _, h := range m.Headers {
 		if h.Name != SubjectHeader {
@@ -52,14 +52,14 @@ func (m *Message) wireSizes(topic string) (headers, stored uint64) {
 }
 
 // admitToStream counts a message toward the limits of its stream.
-func (p *publishing) admitToStream(m *routed) error {
+func (p *publishing) admitToStream(m *routedMessage) error {
 	s := p.topic.Stream
 	if s == nil {
 		return nil
 	}
 	headers, size := m.message.wireSizes(s.Name)
-	if carried := headers + uint64(len(m.message.Data)); s.MaxMessageSize > 0 && carried > s.MaxMessageSize {
-		return s.exceeded(errs.TooLarge, "message size exceeds maximum allowed", "max_msg_size", s.MaxMessageSize)
+	if wireSize := headers + uint64(len(m.message.Data)); s.MaxMessageSize > 0 && wireSize > s.MaxMessageSize {
+		return s.limitError(errs.TooLarge, "message size exceeds maximum allowed", "max_msg_size", s.MaxMessageSize)
 	}
 	if p.due > 0 && s.DiscardNew && p.topic.KeepMessages+p.topic.KeepBytes > 0 {
 		return errs.New(errs.FailedPrecond, "delay, at: stream %q rejects messages at its limits and cannot reserve space for later; publish without a delay", s.Name).With(errs.Detail{Field: "delay"})
@@ -74,24 +74,26 @@ func (p *publishing) admitToStream(m *routed) error {
 	p.streamLog.Messages++
 	p.streamLog.Bytes += size
 	if limit := p.topic.KeepMessages; limit > 0 && s.DiscardNew && p.streamLog.Messages > limit {
-		return s.exceeded(errs.QuotaExceeded, "maximum messages exceeded", "max_msgs", limit)
+		return s.limitError(errs.QuotaExceeded, "maximum messages exceeded", "max_msgs", limit)
 	}
 	if limit := p.topic.KeepBytes; limit > 0 && (size > limit || s.DiscardNew && p.streamLog.Bytes > limit) {
-		return s.exceeded(errs.QuotaExceeded, "maximum bytes exceeded", "max_bytes", limit)
+		return s.limitError(errs.QuotaExceeded, "maximum bytes exceeded", "max_bytes", limit)
 	}
 	return nil
 }
 
-// exceeded starts with JetStream's words, which programs look for.
-func (s *Stream) exceeded(code errs.Code, what, field string, limit uint64) error {
-	return errs.New(code, "%s: the stream %q has %s = %d", what, s.Name, field, limit).
+// limitError returns the error for an exceeded stream limit. It starts with text, which is JetStream's
+// wording, because clients match on it.
+func (s *Stream) limitError(code errs.Code, text, field string, limit uint64) error {
+	return errs.New(code, "%s: the stream %q has %s = %d", text, s.Name, field, limit).
 		With(errs.Detail{Field: field, Value: s.Name, Limit: strconv.FormatUint(limit, 10)})
 }
 
-// retains reports whether the stream keeps a new message, which one of its consumers gets or none.
+// retains reports whether the stream keeps a new message. consumed says whether any of its consumers
+// receives the message.
 func (s *Stream) retains(consumed bool) bool { return s.Retention != RetainInterest || consumed }
 
-// mustRead returns the zero value for a missing row. A damaged row stops the node.
+// mustRead returns a row, or the zero value if it is missing. It panics on a corrupt row, which stops the node.
 func mustRead[T any, P record.Pointer[T]](tx *state.Tx, t state.TableID, key []byte) T {
 	row, _, err := readRow[T, P](tx, t, key)
 	if err != nil {
@@ -100,17 +102,17 @@ func mustRead[T any, P record.Pointer[T]](tx *state.Tx, t state.TableID, key []b
 	return row
 }
 
-// streamTx changes the messages of one stream within a command. It writes the counts of groups
-// itself, so a caller that has some in memory writes those first.
+// streamTx changes the messages of one stream within a command. It reads and writes group counters
+// directly, so a caller must first write any counters that it has cached.
 type streamTx struct {
 	tx      *state.Tx
 	topic   *Topic
 	key     []byte
-	groups  []NamedGroup // that are bound to it; nil until needed
+	groups  []NamedGroup // the stream's consumers; nil until needed
 	removed int
 }
 
-// maxRemoved is how many messages one command removes from a stream.
+// maxRemoved limits how many messages one command removes from a stream.
 const maxRemoved = 2 * MaxPublish
 
 func openStream(tx *state.Tx, topic *Topic) *streamTx {
@@ -133,7 +135,7 @@ func (s *streamTx) consumers() []NamedGroup {
 	return s.groups
 }
 
-func (s *streamTx) isFull() bool { return s.removed >= maxRemoved || s.tx.OverBudget() }
+func (s *streamTx) overBudget() bool { return s.removed >= maxRemoved || s.tx.OverBudget() }
 
 // arrival is a message that is published to a stream.
 type arrival struct {
@@ -142,22 +144,22 @@ type arrival struct {
 	kept    bool
 }
 
-// add records publishes at a time in Unix milliseconds, in ascending order of their IDs. Messages that
-// arrive together share the writes of the stream's counts. The caller stores the bodies of those that are kept.
-func (s *streamTx) add(now uint64, all ...arrival) {
-	if len(all) == 0 {
+// add records messages published at now, in Unix milliseconds, and batches the updates of the stream's
+// counters. arrivals must be sorted by ID. The caller stores the bodies of the retained messages.
+func (s *streamTx) add(now uint64, arrivals ...arrival) {
+	if len(arrivals) == 0 {
 		return
 	}
-	if st, last := mustRead[StreamState](s.tx, StreamStates, s.key), all[len(all)-1].id; st.Last.less(last) {
+	if st, last := mustRead[StreamState](s.tx, StreamStates, s.key), arrivals[len(arrivals)-1].id; st.Last.less(last) {
 		st.Last, st.LastTime = last, now
 		s.tx.Put(StreamStates, s.key, record.Encode(&st))
 	}
 
 	l := mustRead[Log](s.tx, Logs, s.key)
 	before := l.Messages
-	var subject string // of the last run messages, which are not counted yet
-	var run int
-	for _, a := range all {
+	var subject string // its counter has yet to be raised by pending
+	var pending int
+	for _, a := range arrivals {
 		if !a.kept {
 			continue
 		}
@@ -174,23 +176,23 @@ func (s *streamTx) add(now uint64, all ...arrival) {
 			continue
 		}
 		if next := a.message.Subject(s.topic.Stream.Name); next != subject {
-			s.countSubject(subject, run)
-			subject, run = next, 0
+			s.countSubject(subject, pending)
+			subject, pending = next, 0
 		}
-		run++
+		pending++
 	}
 
-	s.countSubject(subject, run)
+	s.countSubject(subject, pending)
 	if l.Messages > before {
 		s.tx.Put(Logs, s.key, record.Encode(&l))
 	}
 }
 
-// predates reports whether a message is from before the topic became a stream. It counts as it did
-// then: with its stored size, and toward no subject.
+// predates reports whether a message was published before the topic became a stream. Such a message is
+// still counted with its encoded size, and toward no subject.
 func (s *streamTx) predates(id ID) bool { return id.Revision < s.topic.Stream.Since }
 
-// sizeOf returns what a message counts toward max_bytes.
+// sizeOf returns the size with which a message counts toward max_bytes.
 func (s *streamTx) sizeOf(id ID, m *Message) uint64 {
 	if s.predates(id) {
 		return uint64(len(EncodeMessage(m)))
@@ -206,15 +208,15 @@ func (s *streamTx) countSubject(subject string, delta int) {
 	}
 
 	key := append(topicKey(s.topic.Number), subject...)
-	before := mustRead[subjectCount](s.tx, SubjectCounts, key)
-	now := subjectCount{before.messages + uint64(delta)}
-	if now.messages == 0 {
+	prev := mustRead[subjectCount](s.tx, SubjectCounts, key)
+	updated := subjectCount{prev.messages + uint64(delta)}
+	if updated.messages == 0 {
 		s.tx.DeleteFound(SubjectCounts, key)
 	} else {
-		s.tx.Put(SubjectCounts, key, record.Encode(&now))
+		s.tx.Put(SubjectCounts, key, record.Encode(&updated))
 	}
 
-	if before.messages == 0 || now.messages == 0 {
+	if prev.messages == 0 || updated.messages == 0 {
 		st := mustRead[StreamState](s.tx, StreamStates, s.key)
 		st.Subjects += uint64(cmp.Compare(delta, 0))
 		s.tx.Put(StreamStates, s.key, record.Encode(&st))
@@ -235,7 +237,7 @@ func (s *streamTx) read(id ID) (m Message, ref Ref, kept bool) {
 	return m, ref, true
 }
 
-// release takes a kept message out of the stream, and leaves it in the queues.
+// release removes a retained message from the stream but leaves it in the queues.
 func (s *streamTx) release(id ID, m *Message) {
 	size := s.sizeOf(id, m)
 	if !s.predates(id) {
@@ -250,7 +252,7 @@ func (s *streamTx) release(id ID, m *Message) {
 	s.storeLog(l, l.First == id)
 }
 
-// next returns the first kept message from an ID on.
+// next returns the ID of the first retained message at or after from.
 func (s *streamTx) next(from ID) (id ID, found bool) {
 	s.tx.Scan(Refs, bodyKey(s.topic.Number, from), prefixEnd(s.key), func(k, v []byte) bool {
 		ref, err := record.Decode[Ref](v)
@@ -263,7 +265,7 @@ func (s *streamTx) next(from ID) (id ID, found bool) {
 	return id, found
 }
 
-// remove takes a message out of the stream and all its consumers, and reports whether it was there.
+// remove removes a message from the stream and all its consumers, and reports whether the stream had it.
 func (s *streamTx) remove(id ID) bool {
 	m, ref, kept := s.read(id)
 	if !kept {
@@ -274,7 +276,7 @@ func (s *streamTx) remove(id ID) bool {
 
 	if ref.Rows > 0 {
 		for _, g := range s.consumers() {
-			withdraw(s.tx, g.Number, m.slot(id))
+			removeFromGroup(s.tx, g.Number, m.slot(id))
 		}
 	}
 	return true
@@ -282,8 +284,8 @@ func (s *streamTx) remove(id ID) bool {
 
 func (m *Message) slot(id ID) slot { return slot{orderOfPriority(uint64(m.Priority)), id} }
 
-// withdraw removes a message from a group, also if a worker holds it.
-func withdraw(tx *state.Tx, group uint64, at slot) {
+// removeFromGroup removes a message from a group, even if it is in flight, and counts it as dropped.
+func removeFromGroup(tx *state.Tx, group uint64, at slot) {
 	key := at.key(group)
 	tx.Spend(len(key))
 	row, there := tx.Get(Messages, key)
@@ -306,8 +308,8 @@ func withdraw(tx *state.Tx, group uint64, at slot) {
 	count.write(tx, group)
 }
 
-// enforceLimits removes the oldest messages while the stream is over a limit at a time in Unix
-// milliseconds. It reports whether it finished, and has the leader's loop do the rest.
+// enforceLimits removes the oldest messages while the stream exceeds a limit at now, in Unix
+// milliseconds. It reports whether it finished, and otherwise schedules the rest for the leader's loop.
 func (s *streamTx) enforceLimits(now uint64) (done bool) {
 	for t := s.topic; ; {
 		l := mustRead[Log](s.tx, Logs, s.key)
@@ -315,18 +317,18 @@ func (s *streamTx) enforceLimits(now uint64) (done bool) {
 			return true
 		}
 
-		// A stream that rejects new messages keeps those it has, also when a limit is lowered.
+		// With DiscardNew, only age removes messages, even after a size limit was lowered.
 		if t.Stream.DiscardNew || (t.KeepMessages == 0 || l.Messages <= t.KeepMessages) && (t.KeepBytes == 0 || l.Bytes <= t.KeepBytes) {
 			if t.KeepAge == 0 {
 				return true
 			}
 			if expires := mustRead[Ref](s.tx, Refs, bodyKey(t.Number, l.First)).Time + t.KeepAge; expires > now {
-				s.checkAt(expires, now)
+				s.scheduleCheck(expires, now)
 				return true
 			}
 		}
-		if s.isFull() {
-			s.checkAt(now+1, now)
+		if s.overBudget() {
+			s.scheduleCheck(now+1, now)
 			return false
 		}
 		if !s.remove(l.First) {
@@ -335,8 +337,8 @@ func (s *streamTx) enforceLimits(now uint64) (done bool) {
 	}
 }
 
-// checkAt has the leader's loop enforce the limits at a time, unless it will do so before.
-func (s *streamTx) checkAt(at, now uint64) {
+// scheduleCheck schedules enforceLimits for the time at, unless an earlier check is pending.
+func (s *streamTx) scheduleCheck(at, now uint64) {
 	st := mustRead[StreamState](s.tx, StreamStates, s.key)
 	if now < st.CheckAt && st.CheckAt <= at {
 		return
@@ -346,29 +348,29 @@ func (s *streamTx) checkAt(at, now uint64) {
 	s.tx.Put(Due, dueKey(at, dueStream, []byte(s.topic.Stream.Name)), nil)
 }
 
-// handleStream handles the due rows of streams and their consumers.
-func (c *coming) handleStream(what byte, key []byte) (done bool, err error) {
-	if err := c.flush(); err != nil {
+// handleStream fires a timer of a stream or a consumer.
+func (r *coming) handleStream(kind byte, key []byte) (done bool, err error) {
+	if err := r.flush(); err != nil {
 		return false, err
 	}
 
-	switch what {
+	switch kind {
 	case dueFill:
-		return backfill(c.tx, readGroup(key)), nil
+		return backfill(r.tx, readGroup(key)), nil
 	case dueStream:
-		if s := findStream(c.tx, string(key)); s != nil {
-			s.enforceLimits(c.now)
+		if s := findStream(r.tx, string(key)); s != nil {
+			s.enforceLimits(r.now)
 		}
 	case dueStreamMessage:
-		if s := findStream(c.tx, string(key[idBytes:])); s != nil {
+		if s := findStream(r.tx, string(key[idBytes:])); s != nil {
 			s.remove(readID(key))
 		}
 	}
 	return true, nil
 }
 
-// applyRetention releases a message that has left a group from its stream, if the stream's retention
-// is the given one and lets it go.
+// applyRetention is called after a message was removed from a group. If the message's stream has the
+// given retention policy and no longer needs the message, the stream releases it.
 func applyRetention(tx *state.Tx, entry *Entry, retention Retention) {
 	if entry.Body == 0 {
 		return
@@ -384,7 +386,7 @@ func applyRetention(tx *state.Tx, entry *Entry, retention Retention) {
 	}
 }
 
-// hasInterest reports whether a consumer has a message, or is about to get it.
+// hasInterest reports whether any consumer has the message, or will get it from a running backfill.
 func (s *streamTx) hasInterest(id ID, m *Message) bool {
 	for _, g := range s.consumers() {
 		if _, there := s.tx.Get(Messages, m.slot(id).key(g.Number)); there {
@@ -397,8 +399,8 @@ func (s *streamTx) hasInterest(id ID, m *Message) bool {
 	return false
 }
 
-// PurgeStream is the payload of KindPurgeStream: the messages in a range of IDs that match a filter
-// leave a stream and its consumers. The result is a Sought.
+// PurgeStream is the payload of KindPurgeStream, which removes the messages in [From, Before) that match
+// Filter from a stream and its consumers. The result is a Sought.
 type PurgeStream struct {
 	Name         string
 	Filter       string
@@ -424,12 +426,12 @@ func applyPurgeStream(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 
 	result := Sought{From: p.From}
-	for looked := 0; ; looked++ {
+	for scanned := 0; ; scanned++ {
 		id, found := s.next(result.From)
 		if !found || !id.less(p.Before) {
 			break
 		}
-		if result.More = looked == chunk || s.isFull(); result.More {
+		if result.More = scanned == chunk || s.overBudget(); result.More {
 			break
 		}
 
@@ -448,7 +450,7 @@ func applyPurgeStream(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return record.Encode(&result), nil
 }
 
-// headerBytes is about what decoding the message has copied.
+// headerBytes returns the size of the headers, which approximates the bytes that DecodeMessage copies.
 func (m *Message) headerBytes() (n int) {
 	for _, h := range m.Headers {
 		n += len(h.Name) + len(h.Value)

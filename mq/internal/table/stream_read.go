@@ -5,15 +5,14 @@ import (
 	"nekoq/services/state"
 )
 
-// KeptMessage is a message that a topic keeps.
+// KeptMessage is a message that a topic retains.
 type KeptMessage struct {
 	ID   ID
-	Time uint64 // of the publish, Unix milliseconds
+	Time uint64 // publish time in Unix milliseconds
 	Message
 }
 
-// ScanKept calls fn with the kept messages of a topic from an ID on, oldest or newest first, until it
-// returns false.
+// ScanKept calls fn for each retained message of a topic whose ID is at least from, until fn returns false.
 func ScanKept(r state.Reader, topic uint64, from ID, newestFirst bool, fn func(m *KeptMessage) bool) (err error) {
 	scan := r.Scan
 	if newestFirst {
@@ -39,7 +38,7 @@ func ReadStreamState(r state.Reader, topic uint64) (StreamState, error) {
 	return s, err
 }
 
-// ScanSubjects calls fn with the subjects of a stream's messages in order, and how many each has.
+// ScanSubjects calls fn for each subject of a stream, in order, with its number of messages.
 func ScanSubjects(r state.Reader, topic uint64, fn func(subject string, messages uint64)) (err error) {
 	prefix := topicKey(topic)
 	r.Scan(SubjectCounts, prefix, prefixEnd(prefix), func(k, v []byte) bool {
@@ -52,14 +51,14 @@ func ScanSubjects(r state.Reader, topic uint64, fn func(subject string, messages
 	return err
 }
 
-// Progress is how far a group is with its messages, in JetStream's terms.
+// Progress is the delivery state of a group in JetStream's terms.
 type Progress struct {
 	Position
 	Filling     bool
-	Deliveries  uint64 // ever
+	Deliveries  uint64 // cumulative
 	Pending     uint64 // messages that were not delivered yet
 	AckPending  uint64 // delivered and not acknowledged
-	Redelivered uint64 // of these, delivered more than once
+	Redelivered uint64 // the part of AckPending that was delivered more than once
 
 	// The unacknowledged message that was published first, and the number of its first delivery.
 	Oldest         ID
@@ -98,10 +97,10 @@ func ReadProgress(r state.Reader, group uint64) (p Progress, err error) {
 	return p, err
 }
 
-// ReadDeliveries returns the numbers of a consumer's deliveries of some messages, 0 where there is none,
-// and how many of its messages were not delivered yet.
+// ReadDeliveries returns the consumer's delivery number for each receipt, or 0 where the message has no
+// hold. It also returns the number of messages not yet delivered.
 func ReadDeliveries(r state.Reader, group uint64, receipts []Receipt) (numbers []uint64, pending uint64) {
-	holds := walk{r: r, table: Held}
+	holds := sequentialReader{r: r, table: Held}
 	defer holds.close()
 
 	numbers = make([]uint64, len(receipts))
@@ -115,11 +114,12 @@ func ReadDeliveries(r state.Reader, group uint64, receipts []Receipt) (numbers [
 	return numbers, count.Messages - count.Held
 }
 
-// maxCounted bounds the rows that ReadQueued looks at.
+// maxCounted limits the rows that ReadQueued scans.
 const maxCounted = 100_000
 
-// ReadQueued returns the messages of a topic that its queues have, each counted once, and the newest of
-// them. Of a long backlog it returns that of the group with the most messages.
+// ReadQueued summarizes the distinct messages of a topic that are in its queues, and returns the newest
+// ID. Above maxCounted rows it estimates: the totals are those of the largest group, and the IDs come
+// from the first and last row of each group.
 func ReadQueued(v *state.View, topic string) (l Log, last ID, err error) {
 	groups, rows := ReadTopology(v).GroupsBoundTo(topic), uint64(0)
 	var longest Count

@@ -222,7 +222,7 @@ func Register(reg *state.Registry) {
 	reg.Audited(KindSetTopic, KindDeleteTopic, KindSetQueue, KindSetQueueV2, KindDeleteQueue, KindSetGroup, KindDeleteGroup, KindBind, KindUnbind, KindSetWebhook, KindDeleteWebhook, KindRedrive, KindPurge, KindSeek)
 	reg.Unaudited("single messages", KindPublish, KindTake, KindSettle, KindPrepare, KindFinish, KindCancel)
 	reg.Unaudited("the leader's loop moves what is due", KindCome, KindSweep, KindTrim)
-	reg.JudgeStep(KindSettle, judgeSettle)
+	reg.JudgeStep(KindSettle, checkSettleStep)
 	reg.JudgeStep(KindCancel, checkCancelStep)
 
 	reg.Handle(KindSetStream, "mq_set_stream", 2, applySetStream)

@@ -461,7 +461,7 @@ func (t *taking) scan() found {
 // there are.
 func (t *taking) findOrders() []cursor {
 	if _, complete := t.work.cursors.Get(cursor{group: t.group}); !complete {
-		for _, order := range prioritiesOf(t.tx, t.group) {
+		for _, order := range ranksOf(t.tx, t.group) {
 			if _, there := t.work.cursors.Get(cursor{group: t.group, order: order}); !there {
 				t.work.cursors.Set(cursor{group: t.group, order: order})
 			}

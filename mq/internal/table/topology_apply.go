@@ -117,7 +117,7 @@ func (t *Topology) CheckDeletion(p *Named, topic *Topic) error {
 	if err := checkChange("topic", p.Name, topic.Revision, true, false, p.IfRevision); err != nil {
 		return err
 	}
-	if user := t.alternateOf(p.Name); user != "" {
+	if user := t.topicWithAlternate(p.Name); user != "" {
 		return errs.New(errs.Conflict, "topic %q is the alternate of %q; change that topic first", p.Name, user).With(errs.Detail{Field: "name", Value: p.Name})
 	}
 	return nil

@@ -38,7 +38,7 @@ type head struct {
 
 func openVictims(tx *state.Tx, group uint64) *victims {
 	v := &victims{tx: tx, held: tx.Lookup(Held)}
-	for _, order := range prioritiesOf(tx, group) {
+	for _, order := range ranksOf(tx, group) {
 		start := slot{order: order}.key(group)
 		v.add(&head{rows: tx.Cursor(Messages, start, prefixEnd(start[:prefixBytes+1]))})
 	}

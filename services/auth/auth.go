@@ -1,7 +1,8 @@
-// Package auth says who asks, and how doors ask whether they may. Every door asks an
-// Authorizer before it acts; that of the program is services/access.
+// Package auth defines the caller of a request ([Principal]) and the interfaces for checking its
+// permissions. Every listener consults an [Authorizer] before it acts; services/access has the server's
+// implementation.
 //
-// It holds no state. Everything above floor 1 may import it, and so may the Go client.
+// The package holds no state, and the Go SDK may import it.
 package auth
 
 import (
@@ -10,33 +11,35 @@ import (
 	"nekoq/services/command"
 )
 
-// Principal is who asks: a name and the door it came through ("http", "native",
-// "etcd", "cli", "internal"), with the peer's address.
+// Principal is the caller of a request: its user name, the listener on which the request arrived (Door,
+// such as "http", "native", "etcd", "cli" or "internal"), its remote address, and the credential that it
+// sent (Shown).
 type Principal struct {
 	Name string
 	Door string
 	Addr string
-	// Request is what the door calls the request, such as the X-Request-Id over HTTP.
+	// Request is the listener's ID for the request, such as the X-Request-Id over HTTP.
 	Request string
 	Shown   Shown
-	// Guard is the condition under which its writes are carried out; nil is none.
+	// Guard, if not nil, is a condition that must hold when the caller's writes are applied.
 	Guard *command.Guard
-	// Granted collects what the authorizer allows it; nil collects nothing.
+	// Granted, if not nil, collects the permissions that the authorizer grants to the request.
 	Granted *Grants
 }
 
-// Anonymous is the name of who has shown nothing.
+// Anonymous is the user name of an unauthenticated caller.
 const Anonymous = "anonymous"
 
-// Shown is how a caller proved who it is, so that it can be judged again later.
+// Shown describes the credential with which a caller authenticated. It holds no secret, only the data
+// needed to check later that the credential is still valid.
 type Shown struct {
-	Token    string // id of a token; "" for a log-in
-	Revision uint64 // auth revision of the log-in
-	Until    int64  // end of the log-in in Unix nanoseconds, 0 for none
-	// By is what the log-in rests on, which can be taken away alone: "session/ID", or "key/ID" of a
-	// service account, or "user/REVISION" of a certificate. "" for nothing.
+	Token    string // ID of an API token; "" for a login
+	Revision uint64 // auth revision at the time of the login
+	Until    int64  // expiry of the login in Unix nanoseconds; 0 for never
+	// By names the login's source, whose revocation ends the login: "session/ID", "token/ID", "key/ID"
+	// for a service account, or "user/REVISION" for a certificate. It may be empty.
 	By string
-	// Unasked: identities were off, so nobody looked at what it showed.
+	// Unasked means that the credential was not checked, because authentication was disabled.
 	Unasked bool
 	// SessionKey identifies the key that signed a session, and SigningKey the one that signed an
 	// access token. The login ends with its key. Both are zero for other credentials.
@@ -47,7 +50,7 @@ type Shown struct {
 // IsSigned reports whether the caller sent a session or an access token.
 func (s Shown) IsSigned() bool { return s.SessionKey != 0 || s.SigningKey != "" }
 
-// Actor is the form that goes into commands for the audit: "door:name".
+// Actor returns "listener:name", which commands carry for the audit log.
 func (p Principal) Actor() string { return p.Door + ":" + p.Name }
 
 // Action is a verb on a resource.
@@ -70,15 +73,14 @@ type Resource struct {
 	End     string
 }
 
-// Authorizer answers nil or an *errs.Error (unauthenticated, forbidden).
+// Authorizer checks permissions. Allow returns nil, or an *errs.Error such as unauthenticated or forbidden.
 type Authorizer interface {
 	Allow(ctx context.Context, p Principal, a Action, r Resource) error
 }
 
 // Authenticator is an Authorizer that can reject a caller before its request is known.
 type Authenticator interface {
-	// Authenticate returns the error that every demand would get from the principal of ctx because it
-	// has not logged in, and nil if it may have any permission.
+	// Authenticate returns an error if the principal of ctx would be denied everything because it has not logged in.
 	Authenticate(ctx context.Context) error
 }
 
@@ -91,29 +93,29 @@ type Restricter interface {
 // Policy is an Authorizer whose rules can change at any time.
 type Policy interface {
 	Authorizer
-	// IsOff tells that everybody may do everything, so that nobody needs to ask.
+	// IsOff reports whether all requests are allowed, so that permission checks can be skipped.
 	IsOff() bool
-	// Guard is the condition that the rules are still those of now, nil when they can't have
-	// changed. Outdated tells whether a write was refused since it does not hold.
+	// Guard returns the condition that the current rules still hold when a write is applied, or nil if no
+	// guard is needed. Outdated reports whether a write was rejected by that guard.
 	Guard() *command.Guard
 	Outdated(err error) bool
-	// Version changes whenever somebody may have got or lost rights. It can be compared.
+	// Version returns a comparable value that changes whenever permissions may have changed.
 	Version() any
-	// Follow gives a context for what goes on, such as a watch: it ends, with the refusal as its
-	// cause, when the caller may no longer do what it demanded; without demands, when its login
-	// ends. stop ends the following.
+	// Follow returns a context for a long-lived request, such as a watch. The context is canceled, with
+	// the denial as its cause, when the caller loses one of the permissions in demands. Without demands,
+	// it is canceled when the caller's login ends. stop cancels it and frees its resources.
 	Follow(ctx context.Context, demands []Demand) (followed context.Context, stop func())
-	// See gives the allowed part of a demand that was refused as a whole.
+	// See returns the ranges of names that p may access within a demand that was denied as a whole.
 	See(p Principal, d Demand) []Names
 }
 
-// AllowsAll reports that nobody needs to ask an authorizer: it is nil, or authentication is off.
+// AllowsAll reports whether permission checks can be skipped: a is nil, or authentication is disabled.
 func AllowsAll(a Authorizer) bool {
 	p, ok := a.(Policy)
 	return a == nil || ok && p.IsOff()
 }
 
-// Demand is one thing that a request needs to be allowed.
+// Demand is one permission that a request requires.
 type Demand struct {
 	Action   Action
 	Resource Resource
@@ -125,8 +127,8 @@ func LoggedIn() Demand {
 	return Demand{Action: Read, Resource: Resource{Service: "system", Kind: "login"}}
 }
 
-// Ask asks for each demand in turn, as the principal of ctx. The first refusal is the answer, and
-// the authorizer is told of it if it is a Witness.
+// Ask checks that the principal of ctx has every permission in demands. It returns the first denial, and
+// records it in the audit log if a is a Witness.
 func Ask(ctx context.Context, a Authorizer, demands []Demand) error {
 	p := FromContext(ctx)
 	for _, d := range demands {
@@ -143,7 +145,7 @@ type AllowAll struct{}
 
 func (AllowAll) Allow(context.Context, Principal, Action, Resource) error { return nil }
 
-// String gives the "service/kind/name" form, with "..end" for a range.
+// String returns "service/kind/name", followed by "..end" for a range.
 func (r Resource) String() string {
 	s := r.Service + "/" + r.Kind
 	if r.Name != "" || r.End != "" {

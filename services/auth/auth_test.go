@@ -40,7 +40,7 @@ func TestResourceString(t *testing.T) {
 	}
 }
 
-func TestAuthTest(t *testing.T) {
+func TestRecordingAuthorizer(t *testing.T) {
 	r := &authtest.Recorder{}
 	ask := func(a auth.Authorizer) error {
 		return a.Allow(t.Context(), auth.Principal{Name: "x"}, auth.Write, auth.Resource{Service: "s", Kind: "k"})

@@ -4,29 +4,30 @@ import "context"
 
 type principalKey struct{}
 
-// ContextKey is the key under which a context answers a *Principal. A door that
-// has a context type of its own answers it from there, at no allocation.
+// ContextKey is the context key of the *Principal. It is exported so that a listener with its own context
+// type can supply the principal without an allocation.
 var ContextKey any = principalKey{}
 
-// NewContext and FromContext carry the principal from the door to the service.
+// NewContext returns a context that carries p from the listener to the service.
 func NewContext(ctx context.Context, p Principal) context.Context {
 	return &principalContext{ctx, p}
 }
 
-// principalContext is context.WithValue in one allocation, which every write has.
+// principalContext does the job of context.WithValue in a single allocation, because every write creates
+// such a context.
 type principalContext struct {
 	context.Context
 	principal Principal
 }
 
 func (c *principalContext) Value(key any) any {
-	if _, ours := key.(principalKey); ours {
+	if _, ok := key.(principalKey); ok {
 		return &c.principal
 	}
 	return c.Context.Value(key)
 }
 
-// FromContext gives the principal, or one named "anonymous" of door "internal".
+// FromContext returns the principal of ctx. The default is the user "anonymous" on the listener "internal".
 func FromContext(ctx context.Context) Principal {
 	if p, ok := ctx.Value(ContextKey).(*Principal); ok {
 		return *p

@@ -6,17 +6,17 @@ import (
 	"strings"
 )
 
-// Names are those from From up to To, which is not one of them. To "" has no end.
+// Names is the range of names [From, To). An empty To means no upper bound.
 type Names struct{ From, To string }
 
-// Sight is what the reader of a list may see of one kind of resources, where that is less than it
-// asked for. A nil Sight shows everything.
+// Sight is a filter for list results: the names of one resource kind that the caller may see, if it lacks
+// permission for part of the requested list. A nil Sight allows all names.
 type Sight struct {
 	Service, Kind string
-	Names         []Names // in their order, without overlap
+	Names         []Names // sorted and disjoint
 }
 
-// Shows tells whether the reader may see what has this name.
+// Shows reports whether the caller may see the resource with the given name.
 func (s *Sight) Shows(name string) bool {
 	if s == nil {
 		return true
@@ -30,12 +30,12 @@ func (s *Sight) Shows(name string) bool {
 
 type sightKey struct{}
 
-// WithSight gives a context in which lists show no more than this.
+// WithSight returns a context that carries filters for list handlers.
 func WithSight(ctx context.Context, sights []*Sight) context.Context {
 	return context.WithValue(ctx, sightKey{}, sights)
 }
 
-// SightOf gives what a list may show of a kind of resources, nil for everything.
+// SightOf returns the filter of ctx for a resource kind, or nil if all names are visible.
 func SightOf(ctx context.Context, service, kind string) *Sight {
 	sights, _ := ctx.Value(sightKey{}).([]*Sight)
 	for _, s := range sights {
@@ -46,7 +46,7 @@ func SightOf(ctx context.Context, service, kind string) *Sight {
 	return nil
 }
 
-// StartingWith gives the resources of the same kind whose names begin so.
+// StartingWith returns the range of resources of r's kind whose names have the given prefix.
 func (r Resource) StartingWith(prefix string) Resource {
 	r.Name, r.End = prefix, ""
 	for i := len(prefix) - 1; i >= 0; i-- {

@@ -7,7 +7,8 @@ import (
 	"nekoq/services/command"
 )
 
-// Sign says in a command who wants it, from where, and by which request.
+// Sign stamps cmd with the actor, client address and request ID for the audit log, truncated to their
+// limits. No cryptography is involved.
 func (p Principal) Sign(cmd *command.Command) {
 	actor, from := p.Actor(), p.Host()
 	cmd.Actor = actor[:min(len(actor), command.MaxActorBytes)]
@@ -15,7 +16,7 @@ func (p Principal) Sign(cmd *command.Command) {
 	cmd.Request = p.Request[:min(len(p.Request), command.MaxRequestBytes)]
 }
 
-// Host is the principal's address without its port, "" for who is in the same process.
+// Host returns the principal's address without the port, or "" for an in-process caller.
 func (p Principal) Host() string {
 	colon := strings.LastIndexByte(p.Addr, ':')
 	if colon < 0 {
@@ -24,22 +25,21 @@ func (p Principal) Host() string {
 	return strings.TrimSuffix(strings.TrimPrefix(p.Addr[:colon], "["), "]")
 }
 
-// Witness is an Authorizer that keeps what leaves no command in the log: what was refused, and
-// reads that somebody may ask about later. Noting costs next to nothing and never fails.
+// Witness is an Authorizer that audits events which leave no command in the Raft log: denials and
+// sensitive reads. Recording is cheap and never fails.
 type Witness interface {
-	// Note keeps that the principal asked for something. err says why it was refused, nil that it
-	// was done.
+	// Note records that p requested d. err is the denial, or nil if the request was served.
 	Note(p Principal, d Demand, err error)
 }
 
-// Note tells the authorizer, if it is a Witness.
+// Note records an audit event if a is a Witness.
 func Note(a Authorizer, p Principal, d Demand, err error) {
 	if w, ok := a.(Witness); ok {
 		w.Note(p, d, err)
 	}
 }
 
-// May is Ask for who only wants to know: nobody is told of a refusal.
+// May reports whether the principal of ctx has every permission in demands. Unlike Ask, it does not audit a denial.
 func May(ctx context.Context, a Authorizer, demands []Demand) bool {
 	p := FromContext(ctx)
 	for _, d := range demands {
@@ -50,13 +50,13 @@ func May(ctx context.Context, a Authorizer, demands []Demand) bool {
 	return true
 }
 
-// AskAny is Ask for demands of which one is enough. Without demands it allows.
+// AskAny is like Ask, but any one of the permissions suffices. It returns nil if demands is empty.
 func AskAny(ctx context.Context, a Authorizer, demands []Demand) error {
 	if len(demands) < 2 {
 		return Ask(ctx, a, demands)
 	}
 
-	// The node's own rules come first: confirming a rejection costs a round to the leader.
+	// Try this node's copy of the rules first: confirming a denial costs a round trip to the leader.
 	for _, ctx := range []context.Context{Unconfirmed(ctx), ctx} {
 		for i := range demands {
 			if May(ctx, a, demands[i:i+1]) {
@@ -69,11 +69,12 @@ func AskAny(ctx context.Context, a Authorizer, demands []Demand) error {
 
 type unconfirmedKey struct{}
 
-// Unconfirmed marks questions that the node's own copy of the rules answers. Before other refusals a
-// node asks the cluster whether it is behind, which is too slow for a question about each of many names.
+// Unconfirmed returns a context whose permission checks use only this node's copy of the rules. Normally
+// a node confirms that its copy is current before it denies a request, which is too slow for checking
+// many names.
 func Unconfirmed(ctx context.Context) context.Context {
 	return context.WithValue(ctx, unconfirmedKey{}, true)
 }
 
-// IsUnconfirmed tells whether ctx comes from Unconfirmed.
+// IsUnconfirmed reports whether ctx is derived from Unconfirmed.
 func IsUnconfirmed(ctx context.Context) bool { return ctx.Value(unconfirmedKey{}) != nil }

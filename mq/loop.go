@@ -75,7 +75,7 @@ func (s *Service) leadOnce(ctx context.Context) (more bool, next time.Duration) 
 // last deliveries are ended: a deleted group has none to end.
 func nextDuty(view *state.View, now uint64) (command.Kind, record.Fields) {
 	if due, any := table.NextDue(view); any && due <= now {
-		if kind, payload := table.NextCome(view, now); payload != nil {
+		if kind, payload := table.NextDueCommand(view, now); payload != nil {
 			return kind, payload
 		}
 	}

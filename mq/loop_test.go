@@ -63,7 +63,7 @@ func TestDutiesEnd(t *testing.T) {
 		if payload == nil {
 			view := m.View()
 			defer view.Release()
-			group, ok := table.ReadTopology(view).GetGroup("kept", table.OwnGroup)
+			group, ok := table.ReadTopology(view).GetGroup("kept", table.DefaultGroup)
 			require.True(t, ok)
 			require.EqualValues(t, 1, table.ReadCount(view, group.Number).Dead)
 			return

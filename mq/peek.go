@@ -42,7 +42,7 @@ func groupIn(view *state.View, queue, group string) (table.Group, error) {
 		return table.Group{}, notFound("queue", queue)
 	}
 	g, ok := topology.GetGroup(queue, group)
-	if !ok && group == table.OwnGroup {
+	if !ok && group == table.DefaultGroup {
 		return g, errs.New(errs.InvalidArgument, "group: queue %q has named consumer groups; specify one of them", queue).With(errs.Detail{Field: "group"})
 	}
 	if !ok {

@@ -283,7 +283,7 @@ func (p *pool) look(group uint64) (ready bool, until time.Duration, err error) {
 	}
 	defer view.Release()
 
-	ready, held := table.Waiting(view, group, uint64(p.s.clock.Now().UnixMilli()))
+	ready, held := table.Deliverable(view, group, uint64(p.s.clock.Now().UnixMilli()))
 	if g, _ := table.ReadTopology(view).GetGroupByNumber(group); held == 0 || g.Paused { // resuming has an event
 		return ready, time.Minute, nil
 	}

@@ -82,7 +82,7 @@ func (b *subscription) hasReady(ctx context.Context) bool {
 	if !found || group.Paused {
 		return false
 	}
-	ready, _ := table.Waiting(view, group.Number, uint64(b.s.clock.Now().UnixMilli()))
+	ready, _ := table.Deliverable(view, group.Number, uint64(b.s.clock.Now().UnixMilli()))
 	return ready
 }
 

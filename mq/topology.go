@@ -374,7 +374,7 @@ func (s *Service) DeleteQueue(ctx context.Context, r *api.DeleteQueueRequest) (*
 
 // SetGroup creates a subscribe group, pauses or resumes it.
 func (s *Service) SetGroup(ctx context.Context, r *api.SetGroupRequest) (*api.Group, error) {
-	if r.Group != table.OwnGroup {
+	if r.Group != table.DefaultGroup {
 		if err := api.CheckName("group", r.Group); err != nil {
 			return nil, err
 		}

@@ -83,7 +83,7 @@ func (b *broker) duty() (command.Kind, record.Fields) {
 	view := b.View()
 	defer view.Release()
 	if due, ok := NextDue(view); ok && due <= b.Now {
-		return NextCome(view, b.Now)
+		return NextDueCommand(view, b.Now)
 	}
 	if HasPendingCleanup(view) {
 		return KindTrim, &Named{}
@@ -170,7 +170,7 @@ func TestDeadLettersShareBodies(t *testing.T) {
 			require.Equal(t, 2*groups, b.Rows(Dead))
 			require.Equal(t, [][]byte{body(large), body(large)}, b.deadLetters("7"))
 
-			count, _, written := b.repeat(KindRedrive, &Redrive{Queue: "q", Group: "7", Most: chunk})
+			count, _, written := b.repeat(KindRedrive, &Redrive{Queue: "q", Group: "7", Most: maxRowsPerCommand})
 			require.EqualValues(t, 2, count)
 			require.Less(t, written, large)
 			require.Equal(t, 2, b.Rows(Bodies))
@@ -251,7 +251,7 @@ func TestRowsOfVersion1StayWithinBudgets(t *testing.T) {
 	require.Less(t, b.drain(), state.CommandBudget+overshoot)
 	require.Equal(t, 72, b.Rows(Dead))
 
-	count, _, written := b.repeat(KindRedrive, &Redrive{Queue: "q", Group: "0", Most: chunk})
+	count, _, written := b.repeat(KindRedrive, &Redrive{Queue: "q", Group: "0", Most: maxRowsPerCommand})
 	require.EqualValues(t, 72, count)
 	require.Less(t, written, state.CommandBudget+overshoot)
 	b.deleteAll()

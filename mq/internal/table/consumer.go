@@ -90,7 +90,7 @@ func (g *NamedGroup) ConsumerName(stream string) string {
 	switch {
 	case g.Consumer != nil && g.Consumer.Stream == stream:
 		return g.Consumer.Name
-	case g.Name == OwnGroup:
+	case g.Name == DefaultGroup:
 		return g.Queue
 	}
 	return g.Queue + ":" + g.Name
@@ -270,7 +270,7 @@ func applySetConsumer(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	if !groupExists {
 		if own, unused := topo.unusedDefaultGroup(tx, p.Queue); unused {
-			dropGroup(tx, p.Queue, OwnGroup, own)
+			dropGroup(tx, p.Queue, DefaultGroup, own)
 		}
 		group = putGroup(tx, cmd, p.Queue, groupName)
 	}
@@ -314,7 +314,7 @@ func (t *Topology) checkConsumer(topic *Topic, p *SetConsumer, exists bool) erro
 // unusedDefaultGroup returns the number of a queue's default group, and reports whether that group exists
 // and is unused, so that a new named group may replace it.
 func (t *Topology) unusedDefaultGroup(tx *state.Tx, queue string) (number uint64, unused bool) {
-	own, there := t.GetGroup(queue, OwnGroup)
+	own, there := t.GetGroup(queue, DefaultGroup)
 	count := readCount(tx, own.Number)
 	return own.Number, there && own.Consumer == nil && count.Taken == 0 && count.Messages == 0 && count.Delayed == 0
 }
@@ -335,7 +335,7 @@ func (t *Topology) patternsFor(tx *state.Tx, p *SetConsumer, group string, exist
 	_, replacesOwn := t.unusedDefaultGroup(tx, p.Queue)
 	for _, g := range t.groupsOf(p.Queue) {
 		switch {
-		case g.Name == group || g.Name == OwnGroup && replacesOwn:
+		case g.Name == group || g.Name == DefaultGroup && replacesOwn:
 		case g.Consumer != nil && g.Consumer.Stream == k.Stream && len(g.Consumer.Filters) > 0:
 			filters = append(filters, g.Consumer.Filters...)
 		default:

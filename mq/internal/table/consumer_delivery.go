@@ -61,7 +61,7 @@ func backfill(tx *state.Tx, group uint64) (done bool) {
 
 	topic, _ := topology(tx).GetTopic(g.Consumer.Stream)
 	s, queue := openStream(tx, &topic), queueOf(tx, group)
-	for scanned := 0; !done && scanned < chunk && !tx.OverBudget(); scanned++ {
+	for scanned := 0; !done && scanned < maxRowsPerCommand && !tx.OverBudget(); scanned++ {
 		id, found := s.next(pos.FillFrom)
 		if done = !found || id.Revision >= pos.FillUntil || topic.Number != g.Consumer.Topic; !done {
 			s.syncMessage(&g, &queue, id, pos.StartTime)
@@ -134,14 +134,14 @@ func beginConsumerTake(tx *state.Tx, g *Group) *consumerTake {
 
 // pick returns the next candidate message for the current worker. A consumer that is being backfilled, or
 // has reached MaxAckPending, gets only redeliveries.
-func (t *taking) pick() (at slot, row []byte, ok bool) {
+func (t *takeOp) pick() (at slot, row []byte, ok bool) {
 	c := t.consumer
 	if c == nil || !c.pos.isFilling() && !c.atMaxAckPending(&t.count) {
-		return t.first()
+		return t.popFirstFree()
 	}
 
 	anyFree := false
-	t.work.free.Ascend(place{group: t.group}, func(p place) bool {
+	t.work.free.Ascend(location{group: t.group}, func(p location) bool {
 		anyFree = p.group == t.group
 		return false
 	})
@@ -167,13 +167,13 @@ func (t *taking) pick() (at slot, row []byte, ok bool) {
 	}
 
 	c.resume = append(at.key(t.group), 0)
-	t.work.free.Delete(place{t.group, at})
+	t.work.free.Delete(location{t.group, at})
 	row, ok = t.tx.Get(Messages, at.key(t.group))
 	return at, row, ok
 }
 
 // recordDelivery assigns the consumer's next delivery number to hold, and advances the consumer's position.
-func (t *taking) recordDelivery(at slot, hold *Hold) {
+func (t *takeOp) recordDelivery(at slot, hold *Hold) {
 	c := t.consumer
 	if c == nil {
 		return

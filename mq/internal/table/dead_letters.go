@@ -85,7 +85,7 @@ func deadLetterMessage(tx *state.Tx, queue *Queue, group uint64, count *Count, a
 		count.Dropped++
 	} else {
 		letter := DeadLetter{
-			Reason: reason, Time: wall, Attempts: hold.Attempts, Past: hold.Past, Priority: uint64(255 - at.order), Topic: entry.Topic,
+			Reason: reason, Time: wall, Attempts: hold.Attempts, Past: hold.Past, Priority: uint64(255 - at.rank), Topic: entry.Topic,
 			Sent: entry.Time,
 		}
 		if held && !hold.Resting && (len(hold.Past) == 0 || hold.Past[len(hold.Past)-1].Time != hold.Since) {
@@ -139,7 +139,7 @@ func dropDead(tx *state.Tx, group uint64) (done bool, err error) {
 	prefix, dropped := groupPrefix(group), 0
 	done = true
 	tx.Scan(Dead, prefix, prefixEnd(prefix), func(k, v []byte) bool {
-		if done = dropped < chunk && !tx.OverBudget(); !done {
+		if done = dropped < maxRowsPerCommand && !tx.OverBudget(); !done {
 			return false
 		}
 		var letter DeadLetter
@@ -199,7 +199,7 @@ func applyRedrive(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	ids, more := p.IDs, false
 	if len(ids) == 0 {
-		ids, more, err = oldestDead(tx, group.Number, min(p.Most, chunk))
+		ids, more, err = oldestDead(tx, group.Number, min(p.Most, maxRowsPerCommand))
 		if err != nil {
 			return nil, err
 		}
@@ -252,7 +252,7 @@ func applyRedrive(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if p.Drop {
 		action = "drop"
 	}
-	noteMessages(tx, p.Queue, p.Group, action, moved.Count)
+	auditBulkAction(tx, p.Queue, p.Group, action, moved.Count)
 	return record.Encode(&moved), nil
 }
 
@@ -262,7 +262,7 @@ func (p *Redrive) checkCapacity(tx *state.Tx, to target, count *Count, id ID, le
 	if p.Drop || !tx.Budgeted() {
 		return nil
 	}
-	if _, replayed := tx.Get(Messages, slot{orderOfPriority(letter.Priority), id}.key(to.group)); replayed {
+	if _, replayed := tx.Get(Messages, slot{rankOfPriority(letter.Priority), id}.key(to.group)); replayed {
 		return nil
 	}
 
@@ -295,7 +295,7 @@ func requeueDead(tx *state.Tx, cmd *command.Command, queue *Queue, group uint64,
 	entry := Entry{
 		Time: letter.Sent, Order: m.orderingHash(topic.OrderBy), Topic: letter.Topic, Bytes: uint64(len(letter.Message)), Message: letter.Message,
 	}
-	at := slot{order: orderOfPriority(letter.Priority), ID: id}
+	at := slot{rank: rankOfPriority(letter.Priority), ID: id}
 	if _, there := tx.Get(Messages, at.key(group)); there {
 		letter.release(tx, id)
 		if tx.Budgeted() {

@@ -93,7 +93,7 @@ func trimDead(tx *state.Tx, queue *Queue, group uint64, count *Count, now uint64
 			next = expires
 			return false
 		}
-		if dropped == chunk || tx.OverBudget() {
+		if dropped == maxRowsPerCommand || tx.OverBudget() {
 			next = now
 			return false
 		}
@@ -140,7 +140,7 @@ func (c countCache) limitDead(tx *state.Tx) error {
 }
 
 // expireDead handles a dueDead row.
-func (r *coming) expireDead(group uint64) (done bool, err error) {
+func (r *dueRunner) expireDead(group uint64) (done bool, err error) {
 	if !groupExists(r.tx, group) {
 		return true, nil
 	}

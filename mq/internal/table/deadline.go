@@ -49,7 +49,9 @@ func (h *Hold) endAfter(tx *state.Tx, now instant, duration uint64) {
 }
 
 // timeLeft returns the milliseconds until the hold expires, or 0 if it has expired.
-func (h *Hold) timeLeft(now instant) uint64 { return timer{at: h.Until, ends: h.Ends}.timeLeft(now) }
+func (h *Hold) timeLeft(now instant) uint64 {
+	return timer{leaseDeadline: h.Until, wallDeadline: h.Ends}.timeLeft(now)
+}
 
 // guaranteedTimeLeft is timeLeft without the safety margins: the time on which a consumer can rely.
 func (h *Hold) guaranteedTimeLeft(now instant) uint64 {
@@ -60,17 +62,17 @@ func (h *Hold) guaranteedTimeLeft(now instant) uint64 {
 }
 
 func (t timer) timeLeft(now instant) uint64 {
-	byLease := remaining(t.at, now.lease)
-	if t.ends == 0 {
+	byLease := remaining(t.leaseDeadline, now.lease)
+	if t.wallDeadline == 0 {
 		return byLease
 	}
-	return min(byLease, max(remaining(t.ends, now.wall), remaining(byLease, wallWindow)))
+	return min(byLease, max(remaining(t.wallDeadline, now.wall), remaining(byLease, wallWindow)))
 }
 
 // nextExpiredByWall returns the first timer at or after from, in the same group, that has expired by the wall clock.
-func (w *work) nextExpiredByWall(from timer, now instant) (ended timer, ok bool) {
-	w.ends.Ascend(from, func(t timer) bool {
-		if t.group != from.group || t.ends > now.wall {
+func (w *workIndex) nextExpiredByWall(from timer, now instant) (ended timer, ok bool) {
+	w.wallTimers.Ascend(from, func(t timer) bool {
+		if t.group != from.group || t.wallDeadline > now.wall {
 			return false
 		}
 		ended, ok = t, t.timeLeft(now) == 0
@@ -80,15 +82,15 @@ func (w *work) nextExpiredByWall(from timer, now instant) (ended timer, ok bool)
 }
 
 // untilFirstEnd returns the time until the first hold of a group ends.
-func (w *work) untilFirstEnd(group uint64, now instant) (left uint64, held bool) {
+func (w *workIndex) untilFirstEnd(group uint64, now instant) (left uint64, held bool) {
 	first, held := w.firstTimer(group)
 	if !held {
 		return 0, false
 	}
 
 	left = first.timeLeft(now)
-	w.ends.Ascend(timer{place: place{group: group}}, func(t timer) bool {
-		if t.group != group || left == 0 || t.ends >= now.wall+left {
+	w.wallTimers.Ascend(timer{location: location{group: group}}, func(t timer) bool {
+		if t.group != group || left == 0 || t.wallDeadline >= now.wall+left {
 			return false
 		}
 		left = min(left, t.timeLeft(now))

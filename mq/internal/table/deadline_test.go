@@ -26,7 +26,8 @@ func (b *broker) count(group string) Count {
 	return ReadCount(view, g.Number)
 }
 
-// A message comes again on time, also while the lease clock is a step behind, and consumers that wait know when.
+// A message is redelivered on time even while the lease clock is a step behind, and waiting consumers
+// know when to check.
 func TestRedeliveryIsOnTime(t *testing.T) {
 	const delay, step = 3000, 200
 	for name, settle := range map[string]*Settle{
@@ -47,7 +48,7 @@ func TestRedeliveryIsOnTime(t *testing.T) {
 			require.Empty(t, b.take("0"))
 
 			view := b.View()
-			ready, until := Waiting(view, receipts[0].Group, b.Now)
+			ready, until := Deliverable(view, receipts[0].Group, b.Now)
 			view.Release()
 			require.False(t, ready)
 			require.Less(t, until, uint64(50))
@@ -58,7 +59,7 @@ func TestRedeliveryIsOnTime(t *testing.T) {
 	}
 }
 
-// The wall clock jumps, or there was no leader: the consumer keeps its message.
+// A consumer keeps its message if the wall clock jumps or there was no leader.
 func TestWallClockAloneEndsNoHold(t *testing.T) {
 	b := newBroker(t, TopicSpec{}, QueueSpec{HeldFor: 3000}, 1)
 	b.Upgrade()

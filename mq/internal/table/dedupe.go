@@ -38,7 +38,7 @@ func storedBuckets(tx *state.Tx, topic uint64) []uint64 {
 
 // expireSeen deletes a batch of unique IDs from a bucket, and reports whether the timer is finished. If
 // the window has grown and still covers an ID, it schedules a new timer for the bucket.
-func (r *coming) expireSeen(bucket []byte) (done bool) {
+func (r *dueRunner) expireSeen(bucket []byte) (done bool) {
 	var window uint64
 	if topic, ok := topology(r.tx).topicByNumber(readGroup(bucket)); ok && r.tx.Budgeted() {
 		window = topic.DedupeWindow
@@ -51,7 +51,7 @@ func (r *coming) expireSeen(bucket []byte) (done bool) {
 			r.tx.Put(Due, dueKey(until, dueSeen, bucket), nil)
 			return false
 		}
-		if done = deleted < chunk; done {
+		if done = deleted < maxRowsPerCommand; done {
 			r.tx.DeleteFound(Seen, k)
 			deleted++
 		}
@@ -139,7 +139,7 @@ func resolveAliases(tx *state.Tx, topic uint64, committed []ID, result *Publishe
 	return nil
 }
 
-func (r *coming) expireAlias(key []byte) error {
+func (r *dueRunner) expireAlias(key []byte) error {
 	alias, there, err := readRow[Alias](r.tx, Aliases, key)
 	if there && err == nil && alias.Expires <= r.now {
 		r.tx.DeleteFound(Aliases, key)

@@ -62,11 +62,11 @@ func applyDue(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	due := coming{tx: tx, cmd: cmd, now: p.Now}
+	due := dueRunner{tx: tx, cmd: cmd, now: p.Now}
 	var rows [][]byte
 	var moved Moved
 	tx.Scan(Due, nil, dueKey(p.Now+1, 0, nil), func(k, _ []byte) bool {
-		if moved.More = len(rows) == chunk; !moved.More {
+		if moved.More = len(rows) == maxRowsPerCommand; !moved.More {
 			rows = append(rows, k)
 		}
 		return !moved.More
@@ -100,7 +100,7 @@ func applyDue(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 }
 
 // dueRunner fires the due timers of one KindCome command.
-type coming struct {
+type dueRunner struct {
 	tx     *state.Tx
 	cmd    *command.Command
 	now    uint64
@@ -110,7 +110,7 @@ type coming struct {
 }
 
 // flush enforces the dead-letter limits, and writes and clears the cached counters.
-func (r *coming) flush() error {
+func (r *dueRunner) flush() error {
 	if err := r.counts.limitDead(r.tx); err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func (r *coming) flush() error {
 }
 
 // handle fires one timer. If done is false, the timer stays and the next command continues its work.
-func (r *coming) handle(kind byte, key []byte) (done bool, err error) {
+func (r *dueRunner) handle(kind byte, key []byte) (done bool, err error) {
 	switch kind {
 	case dueDelivery:
 		return true, r.deliverDelayed(readID(key))
@@ -162,7 +162,7 @@ func deleteBatch(tx *state.Tx, t state.TableID, start, end []byte) (done bool) {
 	var keys [][]byte
 	done = true
 	tx.Scan(t, start, end, func(k, _ []byte) bool {
-		if done = len(keys) < chunk; done {
+		if done = len(keys) < maxRowsPerCommand; done {
 			keys = append(keys, k)
 		}
 		return done
@@ -212,7 +212,7 @@ func ScanDelayed(r state.Reader, from ID, fn func(id ID, d Delay) bool) (err err
 }
 
 // storeDelayed stores a message for later delivery. Like any other message, it is routed when it is published.
-func (p *publishing) storeDelayed(m *routedMessage) {
+func (p *publishPlan) storeDelayed(m *routedMessage) {
 	listed := p.tx.Budgeted()
 	if len(m.targets) == 0 && !(listed && p.topic.Keeps()) {
 		return
@@ -238,7 +238,7 @@ func (p *publishing) storeDelayed(m *routedMessage) {
 
 // deliverDelayed moves a delayed message into the groups that still wait for it, and adds it to the
 // retained messages if its topic retains any.
-func (r *coming) deliverDelayed(id ID) error {
+func (r *dueRunner) deliverDelayed(id ID) error {
 	d, there, err := readRow[Delay](r.tx, Delayed, id.append(nil))
 	if err != nil || !there {
 		return err
@@ -250,7 +250,7 @@ func (r *coming) deliverDelayed(id ID) error {
 		return err
 	}
 
-	at := slot{order: orderOfPriority(d.Priority), ID: id}
+	at := slot{rank: rankOfPriority(d.Priority), ID: id}
 	entry := Entry{Time: d.Time, Order: d.Order, Topic: d.Topic, Bytes: uint64(len(d.Message)), Message: d.Message}
 	groups := d.release(r.tx, &r.counts, id)
 	topic, _ := topology(r.tx).topicByNumber(d.Number)
@@ -263,7 +263,7 @@ func (r *coming) deliverDelayed(id ID) error {
 	} else if topic.Stream == nil && topic.Keeps() && r.tx.Budgeted() {
 		entry.Body, entry.ID, entry.Message = d.Number, at.ID, nil
 		putBody(r.tx, d.Number, at.ID, d.Message, Ref{Rows: uint64(len(groups)), Kept: true, Time: d.Time, Due: r.now})
-		plan := publishing{tx: r.tx, topic: topic, wall: r.now, messages: []routedMessage{{id: id, bytes: d.Message}}}
+		plan := publishPlan{tx: r.tx, topic: topic, wall: r.now, messages: []routedMessage{{id: id, bytes: d.Message}}}
 		plan.appendToLog(&plan.messages[0])
 		plan.trimLog()
 	} else if len(groups) > 1 || len(groups) == 1 && len(d.Message) > maxInlineBytes && r.tx.Budgeted() {
@@ -281,7 +281,7 @@ func (r *coming) deliverDelayed(id ID) error {
 	return nil
 }
 
-func (r *coming) markForEviction(queue *Queue, group uint64) {
+func (r *dueRunner) markForEviction(queue *Queue, group uint64) {
 	if queue.DropOldest && !slices.Contains(r.evictGroups, group) {
 		r.evictGroups = append(r.evictGroups, group)
 	}
@@ -320,7 +320,7 @@ func applyCancel(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 	topic, ok := topology(tx).GetTopic(p.Topic)
 	if !ok {
-		return nil, missing("topic", p.Topic)
+		return nil, notFound("topic", p.Topic)
 	}
 
 	var moved Moved
@@ -373,10 +373,10 @@ func sweep(tx *state.Tx, cmd *command.Command, group uint64) (done bool, err err
 	if !groupExists(tx, group) {
 		return true, nil
 	}
-	t := taking{tx: tx, cmd: cmd, work: workOf(tx), queue: queueOf(tx, group), group: group, count: readCount(tx, group)}
+	t := takeOp{tx: tx, cmd: cmd, work: workIndexOf(tx), queue: queueOf(tx, group), group: group, count: readCount(tx, group)}
 	t.begin()
 	if err := t.run(nil); err != nil {
 		return false, err
 	}
-	return !t.exhausted(), nil
+	return !t.overBudget(), nil
 }

@@ -19,13 +19,13 @@ type ID struct {
 // slot is a message's position in the delivery order of a group. It is the part of the row key after the
 // group number.
 type slot struct {
-	order byte // 255 - priority, so that higher priorities sort first
+	rank byte // 255 - priority, so that higher priorities sort first
 	ID
 }
 
 func (s slot) less(t slot) bool {
-	if s.order != t.order {
-		return s.order < t.order
+	if s.rank != t.rank {
+		return s.rank < t.rank
 	}
 	return s.ID.less(t.ID)
 }
@@ -68,10 +68,10 @@ func (s slot) key(group uint64) []byte { return s.appendKey(make([]byte, 0, entr
 
 func (s slot) appendKey(b []byte, group uint64) []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(group))
-	return s.append(append(b, s.order))
+	return s.append(append(b, s.rank))
 }
 
-func readSlot(key []byte) slot { return slot{order: key[prefixBytes], ID: readID(key[prefixBytes+1:])} }
+func readSlot(key []byte) slot { return slot{rank: key[prefixBytes], ID: readID(key[prefixBytes+1:])} }
 
 func bodyKey(topic uint64, id ID) []byte {
 	return id.append(binary.BigEndian.AppendUint32(make([]byte, 0, prefixBytes+idBytes), uint32(topic)))

@@ -11,8 +11,8 @@ func expiryKey(expires uint64, key []byte) []byte {
 
 // expire dead-letters a message whose TTL has passed, wherever it is in its group. For a message in
 // flight, expiry is postponed until the hold ends, so that the consumer can finish.
-func (r *coming) expire(key []byte) error {
-	at := place{readGroup(key), readSlot(key)}
+func (r *dueRunner) expire(key []byte) error {
+	at := location{readGroup(key), readSlot(key)}
 	row, there := r.tx.Get(Messages, key)
 	if !there || !groupExists(r.tx, at.group) {
 		return nil
@@ -34,7 +34,7 @@ func (r *coming) expire(key []byte) error {
 		if hold.Final {
 			return nil // the sweep dead-letters it for having used up its deliveries
 		}
-		workOf(r.tx).dropTimer(at, &hold)
+		workIndexOf(r.tx).dropTimer(at, &hold)
 	}
 
 	queue, count := queueOf(r.tx, at.group), r.counts.get(r.tx, at.group)

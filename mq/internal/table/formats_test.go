@@ -10,7 +10,7 @@ import (
 	"nekoq/services/testkit/formats"
 )
 
-// The bytes of every command and row. Samples are only ever appended.
+// TestFormats pins the encoding of every command and row. Samples are only ever appended.
 func TestFormats(t *testing.T) {
 	revision, paused, yes := uint64(1), true, true
 	message := EncodeMessage(&Message{

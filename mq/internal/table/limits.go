@@ -37,7 +37,7 @@ func checkCapacity(tx *state.Tx, to target, count *Count, size uint64) error {
 // checkCapacity is like the function of the same name, but also limits the prepared messages of a
 // drop_oldest queue. They cannot be evicted, since their commit must succeed, and must not evict others,
 // since they may be rolled back. The queue's limits therefore apply to them separately.
-func (p *publishing) checkCapacity(to target, count *Count, size uint64) error {
+func (p *publishPlan) checkCapacity(to target, count *Count, size uint64) error {
 	if p.phase.prepare && to.queue.DropOldest && p.tx.Budgeted() {
 		return checkFits(p.tx, to, count.Prepared+1, count.PreparedBytes+size)
 	}
@@ -60,7 +60,7 @@ func checkFits(tx *state.Tx, to target, messages, bytes uint64) error {
 func queueFull(tx *state.Tx, to target, unit string, limit uint64) error {
 	g, _ := topology(tx).GetGroupByNumber(to.group)
 	subject := "it"
-	if g.Name != OwnGroup {
+	if g.Name != DefaultGroup {
 		subject = "its consumer group " + strconv.Quote(g.Name)
 	}
 	return errs.New(errs.QuotaExceeded, "queue %q is full: %s has reached the limit on %s (%d); consume or purge messages, or raise max_%s", g.Queue, subject, unit, limit, unit).
@@ -69,7 +69,7 @@ func queueFull(tx *state.Tx, to target, unit string, limit uint64) error {
 
 // admitUnrouted counts a delayed or prepared message that matches no binding toward its topic's limits,
 // if the message will be stored.
-func (p *publishing) admitUnrouted(size uint64) error {
+func (p *publishPlan) admitUnrouted(size uint64) error {
 	if stored := p.phase.prepare || p.due > 0 && p.topic.Keeps(); !stored || !p.tx.Budgeted() {
 		return nil
 	}
@@ -90,7 +90,7 @@ func (c *Count) fitsUnrouted(size uint64) bool {
 
 // owners returns the numbers under which a delayed or prepared message is counted: its groups, or its
 // topic if it has no group.
-func (p *publishing) owners(m *routedMessage) []uint64 {
+func (p *publishPlan) owners(m *routedMessage) []uint64 {
 	if len(m.targets) == 0 {
 		return []uint64{p.topic.Number}
 	}

@@ -37,11 +37,11 @@ func TestLowerLimitTrimsDeadLettersInSteps(t *testing.T) {
 	b := newBroker(t, TopicSpec{}, QueueSpec{TTL: 1}, 1)
 	b.Upgrade()
 	for range 3 {
-		b.send(KindPublish, chunk, 1, 0)
+		b.send(KindPublish, maxRowsPerCommand, 1, 0)
 	}
 	b.Now += expiryStep
 	b.drain()
-	require.Equal(t, 3*chunk, b.Rows(Dead))
+	require.Equal(t, 3*maxRowsPerCommand, b.Rows(Dead))
 
 	b.do(KindSetQueueV2, &SetQueueV2{SetQueue{Name: "q", Change: true, Spec: QueueSpec{QueueOptions: QueueOptions{DeadMaxMessages: 1}}}})
 	b.do(b.duty())
@@ -51,7 +51,7 @@ func TestLowerLimitTrimsDeadLettersInSteps(t *testing.T) {
 	b.deleteAll()
 }
 
-// Delayed messages of cluster version 1 cannot be dropped, so they push no others out.
+// Delayed messages of cluster version 1 cannot be evicted, so they must not cause the eviction of other messages.
 func TestUpgradeKeepsQueueWithManyDelayedMessagesUsable(t *testing.T) {
 	b := newBroker(t, TopicSpec{}, QueueSpec{MaxMessages: 2, DropOldest: true}, 1)
 	b.send(KindPublish, 5, 1, 60_000)
@@ -61,7 +61,7 @@ func TestUpgradeKeepsQueueWithManyDelayedMessagesUsable(t *testing.T) {
 	require.EqualValues(t, 5, b.count("0").Delayed)
 }
 
-func TestTopicLimitsWhatNoQueueCounts(t *testing.T) {
+func TestTopicLimitsUnroutedMessages(t *testing.T) {
 	b := newBroker(t, TopicSpec{KeepMessages: 10}, QueueSpec{}, 1)
 	b.Upgrade()
 	b.do(KindUnbind, &Binding{Topic: "t", Queue: "q"})

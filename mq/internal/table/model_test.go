@@ -101,7 +101,7 @@ func (q *modelQueue) within(messages, bytes uint64) bool {
 }
 
 // hasRoom reports whether more messages fit without dropping any.
-func (q *modelQueue) hasRoom(more ...sample) bool {
+func (q *modelQueue) hasCapacity(more ...sample) bool {
 	c := q.count()
 	return q.within(c.Messages+c.Delayed+c.Prepared+uint64(len(more)), c.Bytes+c.PreparedBytes+sizeOfAll(more))
 }
@@ -119,7 +119,7 @@ func (q *modelQueue) accepts(prepare bool, more ...sample) bool {
 	case len(more) == 0:
 		return true
 	case !q.DropOldest:
-		return q.hasRoom(more...)
+		return q.hasCapacity(more...)
 	case prepare:
 		return q.within(c.Prepared+uint64(len(more)), c.PreparedBytes+sizeOfAll(more))
 	}
@@ -256,7 +256,7 @@ func (q *modelQueue) redrive(drop bool) (moved uint64, full bool) {
 		switch letter := q.dead[id]; {
 		case drop || q.messages[id] != nil:
 			q.totals.Dropped++
-		case q.hasRoom(letter.sample):
+		case q.hasCapacity(letter.sample):
 			q.add(letter.sample, 0)
 		default:
 			return moved, true

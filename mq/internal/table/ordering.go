@@ -38,14 +38,14 @@ type busyKey struct {
 // blockedMessage is a message that waits for its ordering key. It sorts by group, key hash and slot.
 type blockedMessage struct {
 	hash uint64
-	place
+	location
 }
 
 func (b blockedMessage) less(c blockedMessage) bool {
 	if b.group == c.group && b.hash != c.hash {
 		return b.hash < c.hash
 	}
-	return b.place.less(c.place)
+	return b.location.less(c.location)
 }
 
 // backlog counts the messages of a key that were left to the scan.
@@ -57,24 +57,24 @@ type backlog struct {
 // span is a range of rows that the scan can skip, because the index already tracks all of them. It lies
 // within one priority, at or after that priority's cursor.
 type span struct {
-	place // the first row
-	last  ID
-	rows  int
+	location // the first row
+	last     ID
+	rows     int
 }
 
-func (w *work) isBusy(key orderingKey) bool {
+func (w *workIndex) isBusy(key orderingKey) bool {
 	_, busy := w.busy.Get(busyKey{orderingKey: key})
 	return busy
 }
 
 // holdKey counts a held message of an ordering key.
-func (w *work) holdKey(key orderingKey) {
+func (w *workIndex) holdKey(key orderingKey) {
 	busy, _ := w.busy.Get(busyKey{orderingKey: key})
 	w.busy.Set(busyKey{key, busy.count + 1})
 }
 
 // releaseKey undoes holdKey. When no message of the key is held any more, it unblocks the next message.
-func (w *work) releaseKey(key orderingKey) {
+func (w *workIndex) releaseKey(key orderingKey) {
 	if key.hash == 0 {
 		return
 	}
@@ -88,15 +88,15 @@ func (w *work) releaseKey(key orderingKey) {
 
 // unblockNext frees the first blocked message of an ordering key. It is idempotent: the message
 // stays in blocked until it is held or removed.
-func (w *work) unblockNext(key orderingKey) {
+func (w *workIndex) unblockNext(key orderingKey) {
 	if first, ok := w.firstBlocked(key); ok && first.hash == key.hash {
-		w.free.Set(first.place)
+		w.free.Set(first.location)
 	}
 }
 
 // firstBlocked returns the first blocked message of a key, or else of the group's next key.
-func (w *work) firstBlocked(key orderingKey) (first blockedMessage, ok bool) {
-	w.blocked.Ascend(blockedMessage{key.hash, place{group: key.group}}, func(b blockedMessage) bool {
+func (w *workIndex) firstBlocked(key orderingKey) (first blockedMessage, ok bool) {
+	w.blocked.Ascend(blockedMessage{key.hash, location{group: key.group}}, func(b blockedMessage) bool {
 		first, ok = b, b.group == key.group
 		return false
 	})
@@ -104,7 +104,7 @@ func (w *work) firstBlocked(key orderingKey) (first blockedMessage, ok bool) {
 }
 
 // joinBacklog blocks a new message if it follows a long backlog of its key, and reports whether it did.
-func (w *work) joinBacklog(at place, hash uint64) bool {
+func (w *workIndex) joinBacklog(at location, hash uint64) bool {
 	if hash == 0 {
 		return false
 	}
@@ -126,9 +126,9 @@ func (w *work) joinBacklog(at place, hash uint64) bool {
 
 // spanBefore returns the last span of the same group and priority that starts at or before at, and
 // reports whether it covers at.
-func (w *work) spanBefore(at place) (s span, covers bool) {
-	w.spans.Descend(span{place: at}, func(found span) bool {
-		if found.group == at.group && found.order == at.order {
+func (w *workIndex) spanBefore(at location) (s span, covers bool) {
+	w.spans.Descend(span{location: at}, func(found span) bool {
+		if found.group == at.group && found.rank == at.rank {
 			s, covers = found, !found.last.less(at.ID)
 		}
 		return false
@@ -137,17 +137,17 @@ func (w *work) spanBefore(at place) (s span, covers bool) {
 }
 
 // extend adds a row after the end of a span. It begins a new span if other rows lie between.
-func (s *span) extend(r state.Reader, at place) {
+func (s *span) extend(r state.Reader, at location) {
 	joins := s.rows > 0
 	if next := s.last.Next(); joins && next != at.ID {
-		r.Scan(Messages, slot{at.order, next}.key(at.group), at.key(at.group), func(_, _ []byte) bool {
+		r.Scan(Messages, slot{at.rank, next}.key(at.group), at.key(at.group), func(_, _ []byte) bool {
 			joins = false
 			return false
 		})
 	}
 
 	if !joins {
-		*s = span{place: at}
+		*s = span{location: at}
 	}
 	s.last = at.ID
 	s.rows++
@@ -155,7 +155,7 @@ func (s *span) extend(r state.Reader, at place) {
 
 // rebuildBacklogs indexes the blocked messages during Rebuild. It reads only the groups that an ordered
 // topic can reach.
-func (w *work) rebuildBacklogs(r state.Reader) {
+func (w *workIndex) rebuildBacklogs(r state.Reader) {
 	for _, group := range orderedGroups(r) {
 		prefix := groupPrefix(group)
 		r.Scan(Messages, prefix, prefixEnd(prefix), func(k, v []byte) bool {
@@ -164,8 +164,8 @@ func (w *work) rebuildBacklogs(r state.Reader) {
 				panic(err)
 			}
 
-			at := place{group, readSlot(k)}
-			if from, _ := w.cursors.Get(cursor{group: group, order: at.order}); !from.isHeld(r, at) {
+			at := location{group, readSlot(k)}
+			if from, _ := w.cursors.Get(cursor{group: group, rank: at.rank}); !from.isHeld(r, at) {
 				w.addEntry(r, at, entry.Order)
 			}
 			return true

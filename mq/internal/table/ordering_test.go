@@ -20,7 +20,7 @@ import (
 type orderedQueue struct {
 	*meter.Machine
 	tb   testing.TB
-	work *work
+	work *workIndex
 }
 
 const kindRebuild command.Kind = 0x50ff
@@ -30,7 +30,7 @@ func newOrderedQueue(tb testing.TB, queue QueueSpec) *orderedQueue {
 	q.Machine = meter.Open(tb, func(reg *state.Registry) {
 		register(reg)
 		reg.Handle(kindRebuild, "rebuild", 1, func(tx *state.Tx, _ *command.Command) ([]byte, error) {
-			q.work = workOf(tx)
+			q.work = workIndexOf(tx)
 			q.work.Rebuild(tx)
 			return nil, nil
 		})
@@ -144,7 +144,7 @@ func TestTakeSkipsBlockedMessages(t *testing.T) {
 	}
 }
 
-func TestTakePassesHeldMessagesOnce(t *testing.T) {
+func TestTakeScansHeldMessagesOnce(t *testing.T) {
 	q := newOrderedQueue(t, QueueSpec{})
 	q.fill(500, 500, 100, 0)
 	q.take(500)
@@ -172,7 +172,7 @@ func TestIndexKeepsOnlyLongBacklogs(t *testing.T) {
 func (q *orderedQueue) expectTake(limits []uint64) (slots []Slot) {
 	view := q.View()
 	defer view.Release()
-	group, _ := ReadTopology(view).GetGroup("q", OwnGroup)
+	group, _ := ReadTopology(view).GetGroup("q", DefaultGroup)
 
 	var ready []Slot
 	hashes, owners := map[ID]uint64{}, map[uint64]int{}
@@ -180,7 +180,7 @@ func (q *orderedQueue) expectTake(limits []uint64) (slots []Slot) {
 		if hashes[w.ID] = w.Order; w.Held {
 			owners[w.Order] = -1
 		} else if w.Expires == 0 || w.Expires > q.Now {
-			ready = append(ready, Slot{Priority: uint64(255 - readSlot(key).order), ID: w.ID})
+			ready = append(ready, Slot{Priority: uint64(255 - readSlot(key).rank), ID: w.ID})
 		}
 		return true
 	}))
@@ -200,8 +200,8 @@ func (q *orderedQueue) expectTake(limits []uint64) (slots []Slot) {
 	return slots
 }
 
-// Whatever the index knows, each worker gets the first messages whose key no other worker has.
-func TestOrderedTakesFollowTheRows(t *testing.T) {
+// Regardless of the state of the index, each worker gets the first messages whose key no other worker holds.
+func TestOrderedTakesDependOnlyOnRows(t *testing.T) {
 	for seed := range uint64(12) {
 		r := rand.New(rand.NewPCG(seed, 3))
 		q := newOrderedQueue(t, QueueSpec{HeldFor: 3000, MaxDeliveries: 3, MaxMessages: 300, DropOldest: true})

@@ -140,7 +140,7 @@ func applyPrepare(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 // checkBack emits an event that asks the producer group to commit or roll back a prepared message, and
 // schedules the next timer. After MaxAsked check-backs it stops asking, and after PreparedFor it deletes
 // the message.
-func (r *coming) checkBack(id ID) error {
+func (r *dueRunner) checkBack(id ID) error {
 	key := id.append(nil)
 	p, there, err := readRow[Preparation](r.tx, Prepared, key)
 	if err != nil || !there {
@@ -247,7 +247,7 @@ func applyFinish(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, tooLarge("ids", size, MaxCommitBytes, "commit")
 	}
 
-	var plan *publishing
+	var plan *publishPlan
 	if f.Commit {
 		if plan, err = planPublish(tx, cmd, &publish, finish); err != nil {
 			return nil, err

@@ -85,7 +85,7 @@ func applyPublish(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 }
 
 // publishPlan is a publish that has been routed and checked. Nothing is written until execute.
-type publishing struct {
+type publishPlan struct {
 	tx       *state.Tx
 	wall     uint64
 	due      uint64 // delivery time in Unix milliseconds, 0 for now
@@ -125,11 +125,11 @@ type target struct {
 
 // planPublish deduplicates and routes the messages, and checks the limits of the stream and the queues
 // that they reach. It writes nothing.
-func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*publishing, error) {
+func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*publishPlan, error) {
 	topo := topology(tx)
 	t, ok := topo.GetTopic(p.Topic)
 	if !ok {
-		return nil, missing("topic", p.Topic)
+		return nil, notFound("topic", p.Topic)
 	}
 	if t.Level == AtMostOnce || t.Log {
 		return nil, errs.New(errs.FailedPrecond, "topic: %q is at_most_once or an event log, so its messages cannot be prepared or stored in queues; if the topic was just changed, publish them again", p.Topic).
@@ -139,7 +139,7 @@ func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*
 		return nil, err
 	}
 
-	plan := &publishing{
+	plan := &publishPlan{
 		tx: tx, topo: topo, wall: uint64(cmd.Time) / 1e6, topic: t, name: p.Topic, phase: phase, counts: phase.released,
 		messages: make([]routedMessage, 0, len(p.Messages)), result: Published{Revision: tx.Next()},
 	}
@@ -195,7 +195,7 @@ func (t *Topic) CheckProducer(name, producer string) error {
 }
 
 // route sets the groups that receive m. While there are none, it follows the chain of alternate topics.
-func (p *publishing) route(m *routedMessage) {
+func (p *publishPlan) route(m *routedMessage) {
 	if n := len(p.messages); n > 0 {
 		last := &p.messages[n-1]
 		if len(last.targets) > 0 && last.message.Key == m.message.Key && slices.Equal(last.message.Headers, m.message.Headers) {
@@ -219,7 +219,7 @@ func (p *publishing) route(m *routedMessage) {
 
 // findTargets returns the groups of the given queues. It caches the last result, because consecutive
 // messages usually reach the same queues.
-func (p *publishing) findTargets(queues []string) []target {
+func (p *publishPlan) findTargets(queues []string) []target {
 	if slices.Equal(queues, p.lastQueues) {
 		return p.lastTargets
 	}
@@ -236,7 +236,7 @@ func (p *publishing) findTargets(queues []string) []target {
 }
 
 // admit checks a message against the limits of its groups and adds it to their counters.
-func (p *publishing) admit(m *routedMessage) error {
+func (p *publishPlan) admit(m *routedMessage) error {
 	size := uint64(len(m.bytes))
 	if len(m.targets) == 0 {
 		return p.admitUnrouted(size)
@@ -256,7 +256,7 @@ func (p *publishing) admit(m *routedMessage) error {
 }
 
 // addToCount counts a message as prepared, delayed or ready.
-func (p *publishing) addToCount(count *Count, size uint64) {
+func (p *publishPlan) addToCount(count *Count, size uint64) {
 	if p.phase.prepare {
 		count.Prepared++
 		count.PreparedBytes += size
@@ -274,7 +274,7 @@ func (p *publishing) addToCount(count *Count, size uint64) {
 
 // execute writes the planned messages, and then enforces the limits of drop_oldest queues and of the
 // topic's retention.
-func (p *publishing) execute() *Published {
+func (p *publishPlan) execute() *Published {
 	for i := range p.messages {
 		m := &p.messages[i]
 		p.recordUniqueID(m)
@@ -299,14 +299,14 @@ func (p *publishing) execute() *Published {
 }
 
 // keeps reports whether the topic retains m independently of its queues.
-func (p *publishing) keeps(m *routedMessage) bool {
+func (p *publishPlan) keeps(m *routedMessage) bool {
 	if p.topic.Stream != nil {
 		return p.topic.Stream.retains(len(m.targets) > 0 && m.topic == p.name)
 	}
 	return p.topic.Keeps()
 }
 
-func (p *publishing) addToStream() {
+func (p *publishPlan) addToStream() {
 	arrivals := make([]arrival, len(p.messages))
 	for i := range p.messages {
 		m := &p.messages[i]
@@ -319,7 +319,7 @@ func (p *publishing) addToStream() {
 const maxInlineBytes = 3 << 10
 
 // write puts a message into its groups.
-func (p *publishing) write(m *routedMessage) {
+func (p *publishPlan) write(m *routedMessage) {
 	keeps := p.keeps(m)
 	if len(m.targets) == 0 && !keeps {
 		return
@@ -334,7 +334,7 @@ func (p *publishing) write(m *routedMessage) {
 		}
 	}
 
-	at := slot{order: orderOfPriority(uint64(m.message.Priority)), ID: m.id}
+	at := slot{rank: rankOfPriority(uint64(m.message.Priority)), ID: m.id}
 	for _, to := range m.targets {
 		putEntry(p.tx, to, at, &entry, &m.message, p.wall)
 	}
@@ -358,14 +358,14 @@ func putEntry(tx *state.Tx, to target, at slot, entry *Entry, m *Message, wall u
 
 	row := at.appendKey(make([]byte, 0, entryKeyBytes+entry.maxEncodedSize()), to.group) // one allocation for key and value
 	tx.Put(Messages, row[:entryKeyBytes:entryKeyBytes], entry.append(row[entryKeyBytes:]))
-	workOf(tx).addEntry(tx, place{to.group, at}, entry.Order)
+	workIndexOf(tx).addEntry(tx, location{to.group, at}, entry.Order)
 }
 
 // emitReady wakes the consumers that wait for messages of a group.
 func emitReady(tx *state.Tx, group uint64) { tx.Emit(TopicReady, groupPrefix(group), nil) }
 
 // dropOldest enforces the limits of the drop_oldest queues that the publish has reached.
-func (p *publishing) dropOldest() {
+func (p *publishPlan) dropOldest() {
 	done, evictor := map[uint64]bool{}, eviction{tx: p.tx, now: p.wall}
 	for i := range p.messages {
 		for _, to := range p.messages[i].targets {
@@ -381,7 +381,7 @@ func (p *publishing) dropOldest() {
 
 // findDuplicate returns the earlier message with m's unique ID within the topic's deduplication window,
 // if any. Unique IDs are stored in one bucket per window, so that old ones can be deleted together.
-func (p *publishing) findDuplicate(m *Message) (ID, bool) {
+func (p *publishPlan) findDuplicate(m *Message) (ID, bool) {
 	window := p.topic.DedupeWindow
 	if m.UniqueID == "" || window == 0 {
 		return ID{}, false
@@ -408,7 +408,7 @@ func (p *publishing) findDuplicate(m *Message) (ID, bool) {
 }
 
 // recordUniqueID adds m's unique ID to Seen, and schedules the deletion of its bucket.
-func (p *publishing) recordUniqueID(m *routedMessage) {
+func (p *publishPlan) recordUniqueID(m *routedMessage) {
 	window := p.topic.DedupeWindow
 	if m.message.UniqueID == "" || window == 0 {
 		return

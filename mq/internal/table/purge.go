@@ -44,13 +44,13 @@ func applyPurge(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	count := readCount(tx, group.Number)
 	before := count
-	more, err := dropFirst(tx, group.Number, &count, chunk, p.matches)
+	more, err := dropFirst(tx, group.Number, &count, maxRowsPerCommand, p.matches)
 	if err != nil {
 		return nil, err
 	}
 	if count != before {
 		count.write(tx, group.Number)
-		noteMessages(tx, p.Queue, p.Group, "purge", before.Messages-count.Messages)
+		auditBulkAction(tx, p.Queue, p.Group, "purge", before.Messages-count.Messages)
 	}
 	return record.Encode(&Moved{Count: before.Messages - count.Messages, More: more}), nil
 }
@@ -80,10 +80,10 @@ func dropFirst(tx *state.Tx, group uint64, count *Count, limit int, drop func(id
 			return false, err
 		}
 		if at := readSlot(key); !drop(at.ID, &entry) {
-			if at.order == 255 {
+			if at.rank == 255 {
 				return false, nil
 			}
-			rows.Seek(append(slices.Clone(prefix), at.order+1)) // the rest of this priority is newer
+			rows.Seek(append(slices.Clone(prefix), at.rank+1)) // the rest of this priority is newer
 			continue
 		}
 		if _, err := dropMessage(tx, count, key, &entry); err != nil {
@@ -116,7 +116,7 @@ func dropMessage(tx *state.Tx, count *Count, key []byte, entry *Entry) (Hold, er
 	}
 
 	if held {
-		workOf(tx).dropTimer(place{readGroup(key), readSlot(key)}, &hold)
+		workIndexOf(tx).dropTimer(location{readGroup(key), readSlot(key)}, &hold)
 		if entry.Order != 0 {
 			emitReady(tx, readGroup(key)) // the next message of its ordering key may be deliverable now
 		}
@@ -252,7 +252,7 @@ func applyTrim(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	count.unscheduleDead(tx, number)
 	tx.Delete(Counts, prefix)
 	tx.DeleteFound(Leaving, prefix)
-	workOf(tx).forget(number)
+	workIndexOf(tx).dropGroup(number)
 	return record.Encode(&Moved{More: true}), nil // Leaving may have more rows
 }
 
@@ -263,7 +263,7 @@ func dropDeletedGroupMessages(tx *state.Tx, group uint64, count *Count) (more bo
 	type row struct{ key, value []byte }
 	var rows []row
 	tx.Scan(Messages, prefix, prefixEnd(prefix), func(k, v []byte) bool {
-		if more = len(rows) == chunk; !more {
+		if more = len(rows) == maxRowsPerCommand; !more {
 			rows = append(rows, row{k, v})
 		}
 		return !more
@@ -283,7 +283,7 @@ func dropDeletedGroupMessages(tx *state.Tx, group uint64, count *Count) (more bo
 		}
 
 		if held {
-			workOf(tx).dropTimer(place{group, readSlot(r.key)}, &hold)
+			workIndexOf(tx).dropTimer(location{group, readSlot(r.key)}, &hold)
 		}
 		removeMessage(tx, count, r.key, &entry, held)
 	}

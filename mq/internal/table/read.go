@@ -63,7 +63,7 @@ func OldestTime(r state.Reader, group uint64) (published uint64, ok bool) {
 
 // IsHeld reports whether a receipt belongs to the latest delivery of a message that has not been settled.
 func IsHeld(r state.Reader, receipt Receipt) bool {
-	at := slot{orderOfPriority(receipt.Priority), receipt.ID}
+	at := slot{rankOfPriority(receipt.Priority), receipt.ID}
 	hold, held, err := readRow[Hold](r, Held, at.key(receipt.Group))
 	return err == nil && held && hold.Token == receipt.Token && !hold.Resting && !hold.Acked
 }
@@ -86,7 +86,7 @@ func ScanTaken(r state.Reader, group uint64, slots []Slot, fn func(s Slot, e *En
 
 	var entry Entry
 	for _, s := range slots {
-		row, there := messages.get(slot{orderOfPriority(s.Priority), s.ID}.key(group))
+		row, there := messages.get(slot{rankOfPriority(s.Priority), s.ID}.key(group))
 		if !there {
 			continue
 		}

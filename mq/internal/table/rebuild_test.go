@@ -92,9 +92,9 @@ func checkFigures(t require.TestingT, m *state.Machine) {
 	})
 }
 
-// A node that has built its index anew takes the same messages as one that has followed all
-// the time. It is started again every few commands here.
-func TestRebuiltIndexTakesTheSame(t *testing.T) {
+// A node that restarts every few commands, and so rebuilds its index, delivers the same messages as a
+// node that keeps running.
+func TestRebuiltIndexDeliversSameMessages(t *testing.T) {
 	reg := state.NewRegistry()
 	register(reg)
 	open := func(path string) *state.Machine {

@@ -43,7 +43,7 @@ func NewestKept(r state.Reader, topic uint64) (id ID) {
 
 // appendToLog counts a message as retained. If the topic has a maximum age, it schedules a trim for the
 // first full minute after the message reaches that age.
-func (p *publishing) appendToLog(m *routedMessage) {
+func (p *publishPlan) appendToLog(m *routedMessage) {
 	l, _, err := readRow[Log](p.tx, Logs, topicKey(p.topic.Number))
 	if err != nil {
 		panic(err) // corrupt row: the state machine stops the node
@@ -62,7 +62,7 @@ func (p *publishing) appendToLog(m *routedMessage) {
 // trimLog drops the retained messages that exceed the topic's limits. Unless the topic is a stream, it
 // drops at most twice as many as were published, so that lowering a limit does not slow down the next
 // publish.
-func (p *publishing) trimLog() {
+func (p *publishPlan) trimLog() {
 	if p.topic.Stream != nil {
 		openStream(p.tx, &p.topic).enforceLimits(p.wall)
 		return
@@ -79,7 +79,7 @@ func (p *publishing) trimLog() {
 
 // batchLimit returns the stop condition of trimRetained for a command of the leader's loop.
 func batchLimit(tx *state.Tx) func(dropped int) bool {
-	return func(dropped int) bool { return dropped == chunk || tx.OverBudget() }
+	return func(dropped int) bool { return dropped == maxRowsPerCommand || tx.OverBudget() }
 }
 
 // trimRetained drops a topic's oldest retained messages while drop returns true and full returns false.
@@ -203,7 +203,7 @@ func applySeek(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			return nil, err
 		}
 	}
-	workOf(tx).restart(tx, group.Number)
+	workIndexOf(tx).resetScan(tx, group.Number)
 	emitReady(tx, group.Number)
 
 	var n state.Note // only the first command of a replay is audited
@@ -218,7 +218,7 @@ func applySeek(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 func (t *Topology) Replayable(name string) (Topic, error) {
 	topic, ok := t.GetTopic(name)
 	if !ok {
-		return topic, missing("topic", name)
+		return topic, notFound("topic", name)
 	}
 	if !topic.Keeps() {
 		return topic, errs.New(errs.FailedPrecond, "topic: %q retains no messages for replay; set keep_age, keep_bytes or keep_messages to retain future messages", name).
@@ -246,7 +246,7 @@ func (s *seekOp) run() error {
 		if s.result.From.Revision >= s.result.Until {
 			return false
 		}
-		if scanned++; scanned > chunk || s.tx.OverBudget() {
+		if scanned++; scanned > maxRowsPerCommand || s.tx.OverBudget() {
 			s.result.More = true
 			return false
 		}
@@ -274,7 +274,7 @@ func (s *seekOp) replay(id ID, ref Ref) error {
 	}
 	s.tx.Spend(len(body) - len(m.Data)) // decoding has copied the headers
 
-	at := slot{order: orderOfPriority(uint64(m.Priority)), ID: id}
+	at := slot{rank: rankOfPriority(uint64(m.Priority)), ID: id}
 	if !s.to.consumer.accepts(s.p.Topic, &m) {
 		return nil
 	}

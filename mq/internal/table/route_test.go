@@ -37,7 +37,8 @@ func TestFrozenTopologyKeepsItsRoutes(t *testing.T) {
 	}
 }
 
-// A start adds every binding to the index, and deleting a queue removes all of its own.
+// Changing a binding must be cheap: startup adds every binding to the index, and deleting a queue removes
+// all of its bindings.
 func TestChangingABindingDoesNotCopyTheOthers(t *testing.T) {
 	const count = 5000
 	x := newTopology().(*topologyIndex)

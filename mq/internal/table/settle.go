@@ -111,7 +111,7 @@ func applySettle(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	s := settleOp{tx: tx, work: workOf(tx), p: &p, now: instantOf(tx), wall: uint64(cmd.Time) / 1e6}
+	s := settleOp{tx: tx, work: workIndexOf(tx), p: &p, now: instantOf(tx), wall: uint64(cmd.Time) / 1e6}
 	result, err := s.run()
 	if err != nil {
 		return nil, err
@@ -132,7 +132,7 @@ func checkSettleSize(tx *state.Tx, p *Settle) error {
 
 	size := 0
 	for _, r := range p.Receipts {
-		row, _ := tx.Get(Messages, slot{orderOfPriority(r.Priority), r.ID}.key(r.Group))
+		row, _ := tx.Get(Messages, slot{rankOfPriority(r.Priority), r.ID}.key(r.Group))
 		size += len(row)
 	}
 	if size > state.MaxAtomicBytes {
@@ -150,7 +150,7 @@ func tooLarge(field string, size, limit int, verb string) error {
 // settleOp is the state of one KindSettle command.
 type settleOp struct {
 	tx            *state.Tx
-	work          *work
+	work          *workIndex
 	p             *Settle
 	now           instant
 	wall          uint64 // Unix milliseconds
@@ -196,7 +196,7 @@ func (s *settleOp) settle(r Receipt) (reason Why, accepted bool, err error) {
 	if g.Number == 0 || s.p.Queue != "" && g.Queue != s.p.Queue {
 		return Gone, false, nil
 	}
-	at := place{r.Group, slot{orderOfPriority(r.Priority), r.ID}}
+	at := location{r.Group, slot{rankOfPriority(r.Priority), r.ID}}
 	key := at.key(r.Group)
 	hold, err := s.readHold(key)
 	if hold == nil {
@@ -282,7 +282,7 @@ func (s *settleOp) readEntry(key []byte) (*Entry, error) {
 
 func (s *settleOp) count(group uint64) *Count { return s.counts.get(s.tx, group) }
 
-func (s *settleOp) ack(at place, key []byte, hold *Hold, entry *Entry) error {
+func (s *settleOp) ack(at location, key []byte, hold *Hold, entry *Entry) error {
 	count, topic := s.count(at.group), s.topic
 	count.Acked++
 	if topic == nil || topic.Stream == nil || topic.Number != entry.Body {
@@ -307,7 +307,7 @@ func (s *settleOp) ack(at place, key []byte, hold *Hold, entry *Entry) error {
 	return nil
 }
 
-func (s *settleOp) reject(at place, key []byte, hold *Hold, entry *Entry) error {
+func (s *settleOp) reject(at location, key []byte, hold *Hold, entry *Entry) error {
 	reason := s.p.Reason
 	if reason == "" {
 		reason = "rejected"
@@ -317,12 +317,12 @@ func (s *settleOp) reject(at place, key []byte, hold *Hold, entry *Entry) error 
 	return err
 }
 
-func (s *settleOp) deadLetter(at place, entry *Entry, reason string) error {
+func (s *settleOp) deadLetter(at location, entry *Entry, reason string) error {
 	queue := queueOf(s.tx, at.group)
 	return deadLetterMessage(s.tx, &queue, at.group, s.count(at.group), at.slot, entry, reason, s.wall)
 }
 
-func (s *settleOp) extend(at place, key []byte, hold *Hold, wasHeld bool) {
+func (s *settleOp) extend(at location, key []byte, hold *Hold, wasHeld bool) {
 	timeout := s.p.Delay
 	if timeout == 0 {
 		timeout = s.queueAckTimeout(at, hold)
@@ -339,17 +339,17 @@ func (s *settleOp) extend(at place, key []byte, hold *Hold, wasHeld bool) {
 }
 
 // queueAckTimeout returns the queue's acknowledgement timeout for this delivery, in milliseconds.
-func (s *settleOp) queueAckTimeout(at place, hold *Hold) uint64 {
-	t := taking{queue: queueOf(s.tx, at.group)}
-	return t.heldFor(hold.Attempts)
+func (s *settleOp) queueAckTimeout(at location, hold *Hold) uint64 {
+	t := takeOp{queue: queueOf(s.tx, at.group)}
+	return t.ackTimeout(hold.Attempts)
 }
 
-func (s *settleOp) retry(at place, key []byte, hold *Hold, entry *Entry) error {
+func (s *settleOp) retry(at location, key []byte, hold *Hold, entry *Entry) error {
 	reason := s.p.Reason
 	if reason == "" {
 		reason = "given back"
 	}
-	hold.remember(reason)
+	hold.recordFailure(reason)
 	if hold.Final {
 		s.tx.Put(Held, key, record.Encode(hold)) // its history goes into the dead letter
 		return s.deadLetter(at, entry, reason)
@@ -364,7 +364,7 @@ func (s *settleOp) retry(at place, key []byte, hold *Hold, entry *Entry) error {
 }
 
 // requeueAfter makes a held message deliverable again after delay milliseconds.
-func (s *settleOp) requeueAfter(at place, key []byte, hold *Hold, entry *Entry, delay uint64) {
+func (s *settleOp) requeueAfter(at location, key []byte, hold *Hold, entry *Entry, delay uint64) {
 	hold.Resting, hold.Until, hold.Ends = true, s.now.lease, 0
 	if delay > 0 {
 		hold.endAfter(s.tx, s.now, delay)
@@ -390,7 +390,7 @@ func removeMessage(tx *state.Tx, count *Count, key []byte, entry *Entry, held bo
 
 // removeRow is removeMessage for a caller that releases the body itself.
 func removeRow(tx *state.Tx, count *Count, key []byte, entry *Entry, held bool) {
-	workOf(tx).removeEntry(place{readGroup(key), readSlot(key)}, entry.Order)
+	workIndexOf(tx).removeEntry(location{readGroup(key), readSlot(key)}, entry.Order)
 	tx.DeleteFound(Messages, key)
 	if held {
 		tx.DeleteFound(Held, key)

@@ -145,8 +145,9 @@ func drawBatch(t *rapid.T) (batch []sample, encoded [][]byte) {
 	return batch, encoded
 }
 
-// deduplicate gives the messages of the next command their IDs, and sorts out the duplicates. known are
-// further messages that count as the first of their name. A message without bytes is an alias of its ID.
+// deduplicate assigns IDs to the messages of the next command and separates the duplicates. known lists
+// further messages that count as the original for their name. A message without bytes is an alias of its
+// ID.
 func (s *simulation) deduplicate(batch, known []sample) (fresh []sample, want Published) {
 	want.Revision = s.nextRevision()
 	for i, m := range batch {
@@ -261,7 +262,7 @@ func (s *simulation) finish(t *rapid.T) {
 		batch = append(batch, m)
 	}
 
-	// A commit has its room: it is never rejected.
+	// A commit has reserved its capacity, so it is never rejected.
 	fresh, want := s.deduplicate(batch, nil)
 	got := expect[Published](t, s, KindFinish, payload, "")
 	for i, id := range ids {
@@ -326,7 +327,7 @@ func (s *simulation) seek(t *rapid.T) {
 func (s *simulation) redrive(t *rapid.T) {
 	q, drop := s.queue(t), oneOf(t, "delete", false, false, true)
 	moved, full := q.redrive(drop)
-	got := expect[Moved](t, s, KindRedrive, record.Encode(&Redrive{Queue: q.name, Most: chunk, Drop: drop}), rejection(moved, full))
+	got := expect[Moved](t, s, KindRedrive, record.Encode(&Redrive{Queue: q.name, Most: maxRowsPerCommand, Drop: drop}), rejection(moved, full))
 	require.Equal(t, Moved{moved, full && moved > 0}, got)
 }
 
@@ -399,7 +400,7 @@ func (s *simulation) check(t *rapid.T) {
 	defer view.Release()
 	for _, q := range s.queues {
 		q.catchUp()
-		group, _ := ReadTopology(view).GetGroup(q.name, OwnGroup)
+		group, _ := ReadTopology(view).GetGroup(q.name, DefaultGroup)
 		require.Equal(t, q.states(), storedStates(t, view, group.Number), "queue %s", q.name)
 
 		got := ReadCount(view, group.Number)

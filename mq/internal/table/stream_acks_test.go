@@ -47,7 +47,7 @@ func TestABatchWritesTheCountsOfItsStreamOnce(t *testing.T) {
 	require.Equal(t, written(1), written(50))
 }
 
-// Acknowledgements in one command leave what removing the messages one by one leaves.
+// A batch of acknowledgements leaves the same state as removing the messages one by one.
 func TestAcksApplyTheRetentionOfStreams(t *testing.T) {
 	for retention := range RetainWorkQueue + 1 {
 		acked, rejected := filledStream(t, retention), filledStream(t, retention)

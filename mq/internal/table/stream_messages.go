@@ -52,7 +52,7 @@ func (m *Message) wireSizes(topic string) (headers, stored uint64) {
 }
 
 // admitToStream counts a message toward the limits of its stream.
-func (p *publishing) admitToStream(m *routedMessage) error {
+func (p *publishPlan) admitToStream(m *routedMessage) error {
 	s := p.topic.Stream
 	if s == nil {
 		return nil
@@ -282,7 +282,7 @@ func (s *streamTx) remove(id ID) bool {
 	return true
 }
 
-func (m *Message) slot(id ID) slot { return slot{orderOfPriority(uint64(m.Priority)), id} }
+func (m *Message) slot(id ID) slot { return slot{rankOfPriority(uint64(m.Priority)), id} }
 
 // removeFromGroup removes a message from a group, even if it is in flight, and counts it as dropped.
 func removeFromGroup(tx *state.Tx, group uint64, at slot) {
@@ -299,7 +299,7 @@ func removeFromGroup(tx *state.Tx, group uint64, at slot) {
 
 	_, held := tx.Get(Held, key)
 	if held {
-		workOf(tx).dropTimer(place{group, at}, new(mustRead[Hold](tx, Held, key)))
+		workIndexOf(tx).dropTimer(location{group, at}, new(mustRead[Hold](tx, Held, key)))
 		emitReady(tx, group)
 	}
 	count := readCount(tx, group)
@@ -349,7 +349,7 @@ func (s *streamTx) scheduleCheck(at, now uint64) {
 }
 
 // handleStream fires a timer of a stream or a consumer.
-func (r *coming) handleStream(kind byte, key []byte) (done bool, err error) {
+func (r *dueRunner) handleStream(kind byte, key []byte) (done bool, err error) {
 	if err := r.flush(); err != nil {
 		return false, err
 	}
@@ -422,7 +422,7 @@ func applyPurgeStream(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 	s := findStream(tx, p.Name)
 	if s == nil {
-		return nil, missing("stream", p.Name)
+		return nil, notFound("stream", p.Name)
 	}
 
 	result := Sought{From: p.From}
@@ -431,7 +431,7 @@ func applyPurgeStream(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		if !found || !id.less(p.Before) {
 			break
 		}
-		if result.More = scanned == chunk || s.overBudget(); result.More {
+		if result.More = scanned == maxRowsPerCommand || s.overBudget(); result.More {
 			break
 		}
 

@@ -105,7 +105,7 @@ func ReadDeliveries(r state.Reader, group uint64, receipts []Receipt) (numbers [
 
 	numbers = make([]uint64, len(receipts))
 	for i, m := range receipts {
-		if row, held := holds.get(slot{orderOfPriority(m.Priority), m.ID}.key(group)); held {
+		if row, held := holds.get(slot{rankOfPriority(m.Priority), m.ID}.key(group)); held {
 			hold, _ := record.Decode[Hold](row) // the next command reports a damaged row
 			numbers[i] = hold.Delivery
 		}

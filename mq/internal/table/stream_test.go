@@ -28,7 +28,7 @@ func (s *script) addConsumer(name, filter string, maxAckPending uint64) {
 	})
 }
 
-// What a consumer at its limit gets must follow from the rows, with ordering keys and priorities too.
+// Deliveries to a consumer at its limit must depend only on the rows, even with ordering keys and priorities.
 func TestReplayOfStreams(t *testing.T) {
 	for retention := range RetainWorkQueue + 1 {
 		r := rand.New(rand.NewPCG(uint64(retention), 2))
@@ -46,7 +46,7 @@ func TestReplayOfStreams(t *testing.T) {
 				p.Topic = "orders"
 				s.addBytes(KindPublish, p.Encode())
 			case 3, 4, 5, 6:
-				s.add(KindTake, randomTake(r, []string{"a", "b", "c"}[r.IntN(3)], OwnGroup))
+				s.add(KindTake, randomTake(r, []string{"a", "b", "c"}[r.IntN(3)], DefaultGroup))
 			case 7:
 				s.add(KindSettle, randomSettle(r, uint64(len(s.cmds))))
 			case 8, 9:

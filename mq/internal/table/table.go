@@ -1,19 +1,27 @@
-// Package table is the replicated part of messages: topics, queues, groups and bindings,
-// the messages themselves, and the appliers that move them.
+// Package table holds the replicated state of the messaging service (topics, queues, consumer groups,
+// bindings and messages) and the appliers that change it.
 //
-// # Where a message lies
+// # Terms
 //
-// A publish is one command. It matches the bindings of its topic once, and writes a small
-// row for each subscribe group that is to have the message (Messages). The message itself
-// stands in that row when one group gets it and it is short; else it stands once in Bodies
-// and the rows count as references. A row stays where it is until its message is done with:
-// to take a message writes a Held row beside it, with the store revision as fencing token,
-// and to acknowledge it deletes both. A dead letter takes over the reference of its row.
+// A take is the command that delivers messages of a group to workers, which are waiting consumers. Each
+// delivery creates a hold, which hides the message from other consumers until the acknowledgement
+// timeout. A consumer settles a message by acknowledging, retrying or rejecting it. A message is free if
+// it has no hold or its hold has expired.
+//
+// # Storage
+//
+// A publish is one command. It matches the topic's bindings once, and writes a small row to Messages for
+// each group that receives the message. A short message for a single group is stored in that row. Any
+// other message is stored once in Bodies, with a reference count. Delivery does not move the row: a take
+// adds a row to Held, with the store revision as its fencing token, and an acknowledgement deletes both.
+// A dead letter takes over the row's reference.
 //
 // # Budgets
 //
-// A command that handles many messages stops after chunk rows or state.CommandBudget bytes, and
-// reports that there is more. A commit or a settlement is atomic, and is rejected if it is too large.
+// A command that handles many messages stops after maxRowsPerCommand rows or state.CommandBudget bytes,
+// and reports that work remains. A commit or a settlement is atomic, and is rejected if it is too large.
+// Budgets came with cluster version 2, so appliers also use tx.Budgeted to enable the other behaviour of
+// that version.
 //
 // # Limits
 //
@@ -22,32 +30,31 @@
 //
 // # Order
 //
-// A row's key is the group, the priority, the store revision of the publish and the place in
-// it, so a scan gives the messages in the order in which they are to be taken. Messages with
-// the same ordering key are held by one worker at a time.
+// A row's key is the group, the inverted priority, the store revision of the publish and the message's
+// index in that publish, so a scan returns messages in delivery order. Messages with the same ordering
+// key are held by one worker at a time.
 //
 // # Time
 //
-// How long a worker may hold a message is measured by the lease clock (leasetable): it does
-// not jump, and goes on where it was under another leader. The wall clock refines the end of a
-// hold to the millisecond (deadline.go). Delays, expiry and the questions
-// to producers of prepared messages are moments of the calendar. They stand in Due, and the
-// leader's loop proposes what has come up.
+// Holds are timed by the lease clock (leasetable), which does not jump and continues from the same value
+// under a new leader. The wall clock refines the end of a hold to the millisecond (deadline.go). Delays,
+// expiry and the check-backs for prepared messages use wall-clock time. Their timers are rows of Due, and
+// the leader's loop proposes a command when one is due.
 //
 // # Streams
 //
-// A topic that a JetStream client has defined has a Stream, and such a group has a Consumer. Only
-// commands of cluster version 2 set them, and all their rules are off without them.
+// A topic that a JetStream client has defined has a Stream, and such a group has a Consumer. Both need
+// cluster version 2. The JetStream rules do not apply to other topics and groups.
 //
-// # In memory
+// # The work index
 //
-// The index Work knows where the free messages of each group begin, which are held until when, and
-// which wait for their ordering key (ordering.go). It only saves work: what a command takes follows
-// from the rows alone, so a node that has just built it takes the same messages as one that has
-// followed for weeks.
+// The in-memory index IndexWork tracks where each group's free messages start, when holds expire, and
+// which messages wait for their ordering key (ordering.go). It is only an optimization. The result of a
+// take must depend on the rows alone, so that a node that has just rebuilt the index delivers the same
+// messages as a node that has run for weeks.
 //
-// Appliers are pure: they read the transaction, the command and constants, check first and
-// write last. Only package mq and those below it import it.
+// Appliers are deterministic: they read only the transaction, the command and constants, and they check
+// first and write last. Only package mq and its subpackages import this package.
 package table
 
 import (
@@ -56,8 +63,8 @@ import (
 	"nekoq/services/watch"
 )
 
-// The tables. Numbers are big-endian: group and topic 4 bytes, times (Unix milliseconds) and
-// revisions 8, a place in a command 4.
+// The tables, each with its key and value. Numbers in keys are big-endian. Groups and topics take 4
+// bytes, times (Unix milliseconds) and revisions 8, and a place (a message's index in its publish) 4.
 const (
 	Topics   state.TableID = 0x140 // name → Topic
 	Queues   state.TableID = 0x141 // name → Queue
@@ -67,22 +74,22 @@ const (
 	Messages state.TableID = 0x145 // group, 255 - priority, revision, place → Entry
 	Held     state.TableID = 0x146 // the same key → Hold
 	Bodies   state.TableID = 0x147 // topic, revision, place → the message
-	Refs     state.TableID = 0x148 // the same key → how many entries and dead letters refer to it
+	Refs     state.TableID = 0x148 // the same key → Ref
 	Counts   state.TableID = 0x149 // group → Count
-	Due      state.TableID = 0x14a // time, what, its key → nothing
+	Due      state.TableID = 0x14a // time, timer kind, object key → nothing
 	Delayed  state.TableID = 0x14b // revision, place → Delay
 	Prepared state.TableID = 0x14c // revision, place → Preparation
 	Dead     state.TableID = 0x14d // group, revision, place → DeadLetter
-	Seen     state.TableID = 0x14e // topic, time / window, hash of the id → revision, place, time
-	Logs     state.TableID = 0x14f // topic → Log: what a topic keeps for replays
-	Leaving  state.TableID = 0x150 // group or topic → nothing: deleted, and its rows go bit by bit
+	Seen     state.TableID = 0x14e // topic, time / window, hash of the unique ID → revision, place, time
+	Logs     state.TableID = 0x14f // topic → Log of its retained messages
+	Leaving  state.TableID = 0x150 // deleted group or topic whose rows await cleanup → nothing
 	Webhooks state.TableID = 0x151 // queue, 0, group → Webhook
-	Unrouted state.TableID = 0x152 // topic → Missed: what no queue got
+	Unrouted state.TableID = 0x152 // topic → Missed
 
 	// Since cluster version 2.
-	DeadOrder   state.TableID = 0x153 // group, time of death, revision, place → bytes of the dead letter
-	DelayedFor  state.TableID = 0x154 // group or topic, revision, place → nothing: who waits for a delayed message
-	PreparedIDs state.TableID = 0x155 // topic, hash of the id → revision, place of the prepared message
+	DeadOrder   state.TableID = 0x153 // group, dead-letter time, revision, place → size of the dead letter
+	DelayedFor  state.TableID = 0x154 // waiting group or topic, revision, place of a delayed message → nothing
+	PreparedIDs state.TableID = 0x155 // topic, hash of the unique ID → revision, place of the prepared message
 	Aliases     state.TableID = 0x156 // topic, revision, place → Alias
 
 	StreamStates  state.TableID = 0x15a // topic → StreamState
@@ -107,48 +114,48 @@ const (
 	KindTake          command.Kind = 0x5011
 	KindSettle        command.Kind = 0x5012
 	KindPrepare       command.Kind = 0x5013
-	KindFinish        command.Kind = 0x5014 // commits or rolls back what was prepared
-	KindCancel        command.Kind = 0x5015 // of delayed messages
+	KindFinish        command.Kind = 0x5014 // commits or rolls back prepared messages
+	KindCancel        command.Kind = 0x5015 // cancels delayed messages
 	KindRedrive       command.Kind = 0x5016
 	KindPurge         command.Kind = 0x5017
 	KindSeek          command.Kind = 0x5018
-	KindCome          command.Kind = 0x5020 // what has come up: the leader's loop
-	KindSweep         command.Kind = 0x5021 // holds that ended for the last time, and what is expired
-	KindTrim          command.Kind = 0x5022 // what topics keep no longer, and rows of what was deleted
+	KindCome          command.Kind = 0x5020 // fires the timers that are due
+	KindSweep         command.Kind = 0x5021 // dead-letters messages that have expired or used up their deliveries
+	KindTrim          command.Kind = 0x5022 // deletes the rows of deleted groups and topics
 
 	KindSetStream   command.Kind = 0x5030
 	KindSetConsumer command.Kind = 0x5031
 	KindPurgeStream command.Kind = 0x5032
 )
 
-// The commands of webhooks since cluster version 2.
+// The webhook commands added in cluster version 2.
 const (
 	KindSetWebhookWithOptions command.Kind = 0x500e
 	KindSetWebhookStatus      command.Kind = 0x500f
 )
 
-// The topics of events.
+// The watch topics on which appliers emit events.
 const (
-	TopicTopology watch.Topic = watch.Topic(Topics)   // key: the name of what changed; data: TopologyEvent
-	TopicReady    watch.Topic = watch.Topic(Messages) // key: the group's number; there is something to take
-	TopicAsked    watch.Topic = watch.Topic(Prepared) // key: the producer group; it is asked what became of a message
+	TopicTopology watch.Topic = watch.Topic(Topics)   // key: name of the changed object; data: TopologyEvent
+	TopicReady    watch.Topic = watch.Topic(Messages) // key: group number; messages may be deliverable
+	TopicAsked    watch.Topic = watch.Topic(Prepared) // key: producer group; a prepared message needs a decision
 	TopicDue      watch.Topic = watch.Topic(Due)      // no key; a delayed message is due soon
 )
 
-// Limits that decide outcomes, so they are the same on every node and not configurable.
+// These limits affect the results of appliers, so they must be the same on every node and are not configurable.
 const (
-	MaxPublish     = 1_000 // messages of one publish
-	MaxTake        = 1_000 // messages of one take
-	MaxSettle      = 1_000 // messages of one acknowledgement
-	MaxHistory     = 16    // former deliveries that a message remembers
-	MaxPriority    = 9
-	MaxTargets     = 4_000 // groups that one publish may reach, over all of its messages
-	chunk          = 1_000 // rows that one command of the leader's loop handles
-	defaultHeldFor = 5_000 // milliseconds
-	MaxDeliveries  = 16    // unless a queue says otherwise
-	AskAfter       = 6_000 // milliseconds until a producer is asked what became of a prepared message
-	MaxAsked       = 15
-	PreparedFor    = 7 * 24 * 3600 * 1000 // milliseconds that a prepared message is kept
+	MaxPublish        = 1_000 // messages of one publish
+	MaxTake           = 1_000 // messages of one take
+	MaxSettle         = 1_000 // messages of one acknowledgement
+	MaxHistory        = 16    // failed deliveries recorded per message
+	MaxPriority       = 9
+	MaxTargets        = 4_000 // groups that one publish may reach, over all of its messages
+	maxRowsPerCommand = 1_000 // batch size of commands that can continue later
+	defaultAckTimeout = 5_000 // milliseconds
+	MaxDeliveries     = 16    // default for queues that set no limit
+	AskAfter          = 6_000 // milliseconds before each check-back for a prepared message
+	MaxAsked          = 15
+	PreparedFor       = 7 * 24 * 3600 * 1000 // milliseconds that a prepared message is kept
 )
 
 // Register declares the tables, the indexes and the appliers.
@@ -185,7 +192,7 @@ func Register(reg *state.Registry) {
 	}
 	reg.AddIndex(IndexTopology, []state.TableID{Topics, Queues, Groups, Bindings}, newTopology)
 	reg.Current(IndexTopology)
-	reg.AddIndex(IndexWork, []state.TableID{Held}, newWork)
+	reg.AddIndex(IndexWork, []state.TableID{Held}, newWorkIndex)
 
 	for _, k := range []struct {
 		kind  command.Kind

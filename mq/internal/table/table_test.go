@@ -45,16 +45,16 @@ func (s *script) publish(topic, key string, headers ...Header) {
 	s.addBytes(KindPublish, p.Encode())
 }
 
-// A long life of many queues gives the same answers on machines that differ in all that must
-// not matter: restarts among them, after which the index is built anew.
+// A long random log on many queues has the same results on machines that differ in ways that must not
+// matter, including restarts that rebuild the index.
 func TestReplay(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { replay.Check(t, register, live(seed)) })
 	}
 }
 
-// live makes a random log. Receipts are guessed: the applier refuses most of the wrong ones,
-// and enough are right, since revisions are small and follow each other.
+// live generates a random log. Receipts are guessed: the applier rejects most wrong guesses, and enough
+// are correct because revisions are small and consecutive.
 func live(seed uint64) []command.Command {
 	r := rand.New(rand.NewPCG(seed, 1))
 	s := &script{wall: 1_800_000_000_000}
@@ -76,7 +76,7 @@ func live(seed uint64) []command.Command {
 			s.addBytes(upgrade.Kind, upgrade.Payload)
 		}
 		queue := queues[r.IntN(3)]
-		group := OwnGroup
+		group := DefaultGroup
 		if queue == "b" {
 			group = "second"
 		}
@@ -149,8 +149,8 @@ func randomSettle(r *rand.Rand, about uint64) *Settle {
 	return p
 }
 
-// world applies commands one by one, for tests that look at what comes back.
-func TestLifeOfAMessage(t *testing.T) {
+// world applies commands one by one, for tests that check their results.
+func TestMessageLifecycle(t *testing.T) {
 	s := &script{wall: 1_800_000_000_000}
 	s.add(KindSetTopic, &SetTopic{Name: "orders"})
 	s.add(KindSetQueue, &SetQueue{Name: "mail", Spec: QueueSpec{HeldFor: 1000}})

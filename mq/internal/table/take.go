@@ -10,25 +10,26 @@ import (
 	"nekoq/services/state"
 )
 
-// Hold is a row of Held: a message that was taken and is not done with.
+// Hold is a row of Held: the delivery state of a message that was delivered and is not yet finished.
 type Hold struct {
-	Token    uint64 // store revision at which it was taken
-	Until    uint64 // lease-clock milliseconds
+	Token    uint64 // fencing token: the store revision of the take
+	Until    uint64 // deadline in lease-clock milliseconds
 	Attempts uint64
-	Member   string // who took it
-	Resting  bool   // given back; it comes again at Until
-	Final    bool   // no delivery is left
+	Member   string // name of the consumer
+	Resting  bool   // requeued by the consumer; deliverable again at the deadline
+	Final    bool   // this is the last allowed delivery
 	Order    uint64 // hash of the ordering key
-	Since    uint64 // Unix milliseconds
-	Acked    bool   // done with, and remembered until its worker releases it: exactly once
+	Since    uint64 // delivery time in Unix milliseconds
+	Acked    bool   // acknowledged (exactly_once) or evicted; kept so that acknowledgements succeed
 	Past     []Attempt
-	Ends     uint64 // Unix milliseconds at which it ends if the lease clock agrees; 0 for at Until
+	Ends     uint64 // wall-clock deadline in Unix milliseconds (deadline.go); 0 if only Until applies
 
-	// In the group of a Consumer, the numbers of the last and the first delivery among all of the group.
+	// In a group with a Consumer, these are the group-wide sequence numbers of the message's latest and
+	// first delivery.
 	Delivery, FirstDelivery uint64
 }
 
-// Attempt is a delivery that came to nothing.
+// Attempt records a failed delivery.
 type Attempt struct {
 	Time   uint64 // Unix milliseconds
 	Member string
@@ -63,26 +64,26 @@ func (h *Hold) Fields(c *record.Codec) {
 	}
 }
 
-// remember notes how the last delivery ended.
-func (h *Hold) remember(reason string) {
+// recordFailure adds the latest delivery to the history, which keeps the last MaxHistory attempts.
+func (h *Hold) recordFailure(reason string) {
 	h.Past = append(slices.Clone(h.Past), Attempt{Time: h.Since, Member: h.Member, Reason: reason})
 	h.Past = h.Past[max(0, len(h.Past)-MaxHistory):]
 }
 
 func readGroup(key []byte) uint64 { return uint64(binary.BigEndian.Uint32(key)) }
 
-// Take is the payload of KindTake: the workers of one node that wait for messages of a group.
+// Take is the payload of KindTake, which delivers messages of a group to the consumers that wait on one node.
 type Take struct {
 	Queue, Group string
 	Workers      []Worker
 }
 
-// Worker takes messages.
+// Worker is one consumer's request within a Take.
 type Worker struct {
 	Name      string
-	Most      uint64 // messages
-	MostBytes uint64 // the first message may be larger
-	HeldFor   uint64 // milliseconds; 0 is the queue's
+	Most      uint64 // maximum number of messages
+	MostBytes uint64 // maximum total size; the first message may exceed it
+	HeldFor   uint64 // acknowledgement timeout in milliseconds; 0 selects the queue's
 }
 
 // Fields defines the stored encoding.
@@ -102,17 +103,17 @@ type Taken struct {
 	Group  uint64
 	Token  uint64
 	Paused bool
-	More   bool // it stopped at a bound: there may be messages for workers that got none
+	More   bool // the command hit a limit, so messages may remain for workers that got none
 	Slots  []Slot
 }
 
-// Slot names a taken message.
+// Slot describes one delivery of a take.
 type Slot struct {
 	Priority uint64
 	ID       ID
 	Attempt  uint64 // 1 for the first delivery
-	Worker   uint64 // who gets it, by its place in the request
-	HeldFor  uint64 // milliseconds
+	Worker   uint64 // the receiver's index in Take.Workers
+	HeldFor  uint64 // acknowledgement timeout in milliseconds
 }
 
 // Fields defines the stored encoding.
@@ -136,7 +137,7 @@ func (i *ID) Fields(c *record.Codec) {
 	record.Uint(c, &i.Place)
 }
 
-func orderOfPriority(p uint64) byte { return byte(255 - p) }
+func rankOfPriority(p uint64) byte { return byte(255 - p) }
 
 func applyTake(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	p, err := record.Decode[Take](cmd.Payload)
@@ -154,7 +155,7 @@ func applyTake(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return record.Encode(&Taken{Group: group.Number, More: true}), nil
 	}
 
-	t := taking{tx: tx, cmd: cmd, work: workOf(tx), queue: queue, group: group.Number, count: readCount(tx, group.Number)}
+	t := takeOp{tx: tx, cmd: cmd, work: workIndexOf(tx), queue: queue, group: group.Number, count: readCount(tx, group.Number)}
 	t.begin()
 	t.consumer = beginConsumerTake(tx, &group)
 	if err := t.run(p.Workers); err != nil {
@@ -163,64 +164,66 @@ func applyTake(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return record.Encode(&t.taken), nil
 }
 
+// findGroup returns a group and its queue, with the consumer's overrides applied.
 func findGroup(tx *state.Tx, queue, group string) (Queue, Group, error) {
 	q, ok := topology(tx).GetQueue(queue)
 	if !ok {
-		return Queue{}, Group{}, missing("queue", queue)
+		return Queue{}, Group{}, notFound("queue", queue)
 	}
 	g, ok := topology(tx).GetGroup(queue, group)
 	if ok {
 		return g.Consumer.Tune(q), g, nil
 	}
-	if group == OwnGroup {
+	if group == DefaultGroup {
 		return q, g, errs.New(errs.InvalidArgument, "group: queue %q has named consumer groups; specify one of them", queue).
 			With(errs.Detail{Field: "group", Limit: "a group listed by GET /v1/mq/queues/" + queue + "/groups"})
 	}
-	return q, g, missing("group", queue+"/"+group)
+	return q, g, notFound("group", queue+"/"+group)
 }
 
-// taking is one take under way. What it gives out follows from the rows: the free message
-// that stands first comes first, whether the index or the scan finds it.
-type taking struct {
+// takeOp is the state of one take or sweep. It merges two sources: the free set of the work index, and a
+// scan of Messages from the group's cursors. It always picks the first free message in key order,
+// whichever source has it, so the result depends only on the rows.
+type takeOp struct {
 	tx    *state.Tx
 	cmd   *command.Command
-	work  *work
+	work  *workIndex
 	queue Queue
 	group uint64
 	count Count
 
 	consumer *consumerTake // nil for a group without a Consumer, and in a sweep
 
-	now    instant
-	wall   uint64 // Unix milliseconds
-	taken  Taken
-	worker *Worker         // who gets the next message; nil for a sweep, which takes nothing
-	mine   map[uint64]bool // ordering keys that it has in this take
-	bytes  uint64          // of what it got
-	buried int
-	orders []cursor
-	at     int // of orders
-	rows   *state.Cursor
-	next   found // the scan's next one; its row is nil for none
-	unheld slot  // from here to the end of its priority, no message had a hold when the scan began
+	now          instant
+	wall         uint64 // Unix milliseconds
+	taken        Taken
+	worker       *Worker         // the worker being served; nil in a sweep, which delivers nothing
+	workerKeys   map[uint64]bool // ordering keys delivered to worker in this take
+	bytes        uint64          // size of the messages picked for worker
+	deadLettered int
+	cursors      []cursor
+	cursorIndex  int // the element of cursors that is being scanned
+	rows         *state.Cursor
+	next         scannedRow // the scan's lookahead; its row is nil if there is none
+	unheldFrom   slot       // from here to the end of its priority, no message had a hold when the scan began
 
-	holding Hold  // of the message at hand; here, so that it is allocated once
-	shared  timer // not in the index yet
+	scratchHold  Hold  // reused for each delivery to avoid allocations
+	pendingTimer timer // not in the index yet
 }
 
-type found struct {
+type scannedRow struct {
 	slot
 	row []byte
 }
 
-func (t *taking) begin() {
+func (t *takeOp) begin() {
 	t.now = instantOf(t.tx)
 	t.wall = uint64(t.cmd.Time) / 1e6
 	t.taken = Taken{Group: t.group, Token: t.tx.Next()}
 }
 
-// heldFor gives the time for which a delivery may hold the message.
-func (t *taking) heldFor(attempt uint64) uint64 {
+// ackTimeout returns the duration of the hold for a delivery attempt, in milliseconds. Attempts count from 1.
+func (t *takeOp) ackTimeout(attempt uint64) uint64 {
 	if t.worker != nil && t.worker.HeldFor > 0 {
 		return t.worker.HeldFor
 	}
@@ -230,21 +233,21 @@ func (t *taking) heldFor(attempt uint64) uint64 {
 	if t.queue.HeldFor > 0 {
 		return t.queue.HeldFor
 	}
-	return defaultHeldFor
+	return defaultAckTimeout
 }
 
-// run serves the workers one after the other. Without any it is a sweep.
-func (t *taking) run(workers []Worker) error {
+// run serves the workers in order. With nil workers it is a sweep.
+func (t *takeOp) run(workers []Worker) error {
 	before := t.count
 	defer t.end()
 
-	// Deliveries that came to nothing free their messages, or end them.
-	for !t.exhausted() {
-		at, final := t.work.endHolds(t.group, t.now)
+	// Free the messages whose holds have expired, and dead-letter those with no delivery left.
+	for !t.overBudget() {
+		at, final := t.work.expireHolds(t.group, t.now)
 		if !final {
 			break
 		}
-		if err := t.buryHeld(at); err != nil {
+		if err := t.deadLetterExhausted(at); err != nil {
 			return err
 		}
 	}
@@ -255,7 +258,7 @@ func (t *taking) run(workers []Worker) error {
 		}
 	}
 	for i := range workers {
-		t.worker, t.mine, t.bytes = &workers[i], map[uint64]bool{}, 0
+		t.worker, t.workerKeys, t.bytes = &workers[i], map[uint64]bool{}, 0
 		t.taken.Slots = slices.Grow(t.taken.Slots, int(min(t.worker.Most, t.count.Messages-t.count.Held, MaxTake)))
 		if t.consumer != nil {
 			t.consumer.resume = nil
@@ -267,7 +270,7 @@ func (t *taking) run(workers []Worker) error {
 		}
 	}
 	t.consumer.storePosition(t.tx, t.group)
-	t.taken.More = t.exhausted() || len(t.taken.Slots) == MaxTake
+	t.taken.More = t.overBudget() || len(t.taken.Slots) == MaxTake
 	if t.count != before {
 		if err := limitDead(t.tx, t.group, &t.count); err != nil {
 			return err
@@ -277,13 +280,13 @@ func (t *taking) run(workers []Worker) error {
 	return nil
 }
 
-// exhausted reports whether the command has used up its rows or its bytes.
-func (t *taking) exhausted() bool { return t.buried >= chunk || t.tx.OverBudget() }
+// overBudget reports whether the command has used up its budget of rows or bytes.
+func (t *takeOp) overBudget() bool { return t.deadLettered >= maxRowsPerCommand || t.tx.OverBudget() }
 
-// serve gives messages to one worker, and tells whether there may be some for the next.
-func (t *taking) serve(worker uint64) (more bool, err error) {
-	for got := uint64(0); !t.exhausted(); {
-		if t.worker != nil && (got == t.worker.Most || len(t.taken.Slots) == MaxTake) {
+// serve delivers messages to the current worker, and reports whether any may remain for the next worker.
+func (t *takeOp) serve(worker uint64) (more bool, err error) {
+	for delivered := uint64(0); !t.overBudget(); {
+		if t.worker != nil && (delivered == t.worker.Most || len(t.taken.Slots) == MaxTake) {
 			return len(t.taken.Slots) < MaxTake, nil
 		}
 		at, row, ok := t.pick()
@@ -295,7 +298,7 @@ func (t *taking) serve(worker uint64) (more bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		if t.isBlocked(at, entry.Order) { // before all else: the index doesn't show them
+		if t.blockIfKeyBusy(at, entry.Order) { // before the expiry check, because another node's index may skip this message
 			continue
 		}
 
@@ -307,98 +310,102 @@ func (t *taking) serve(worker uint64) (more bool, err error) {
 		}
 
 		t.bytes += entry.Bytes
-		if t.worker == nil || got > 0 && t.bytes > t.worker.MostBytes {
-			t.work.free.Set(place{t.group, at}) // it was passed, so it stands before the cursor now
+		if t.worker == nil || delivered > 0 && t.bytes > t.worker.MostBytes {
+			t.work.free.Set(location{t.group, at}) // the cursor has moved past it, so the index must track it
 			return t.worker != nil, nil
 		}
 
-		if err := t.hold(at, &entry, worker); err != nil {
+		if err := t.deliver(at, &entry, worker); err != nil {
 			return false, err
 		}
-		got++
+		delivered++
 	}
 	return false, nil
 }
 
-// isBlocked leaves a message whose ordering key another worker is at.
-func (t *taking) isBlocked(at slot, hash uint64) bool {
-	if hash == 0 || t.mine[hash] {
+// blockIfKeyBusy marks a message as blocked if its ordering key is busy, and reports whether it did. Keys
+// that the current worker got in this take do not block.
+func (t *takeOp) blockIfKeyBusy(at slot, hash uint64) bool {
+	if hash == 0 || t.workerKeys[hash] {
 		return false
 	}
 	if t.work.isBusy(orderingKey{t.group, hash}) {
-		t.work.blocked.Set(blockedMessage{hash, place{t.group, at}})
+		t.work.blocked.Set(blockedMessage{hash, location{t.group, at}})
 		return true
 	}
 	return false
 }
 
-func (t *taking) hold(at slot, entry *Entry, worker uint64) error {
+// deliver writes the hold that assigns a message to the current worker, and adds the delivery to the result.
+func (t *takeOp) deliver(at slot, entry *Entry, worker uint64) error {
 	key := at.key(t.group)
-	hold, again := &t.holding, false
+	hold, redelivery := &t.scratchHold, false
 	*hold = Hold{}
-	if at.order != t.unheld.order || at.less(t.unheld) {
+	if at.rank != t.unheldFrom.rank || at.less(t.unheldFrom) {
 		var err error
-		if *hold, again, err = readRow[Hold](t.tx, Held, key); err != nil {
+		if *hold, redelivery, err = readRow[Hold](t.tx, Held, key); err != nil {
 			return err
 		}
 	}
-	if again && !hold.Resting {
-		hold.remember("not acknowledged in time")
+	if redelivery && !hold.Resting {
+		hold.recordFailure("not acknowledged in time")
 	}
 
 	hold.Attempts++
 	t.recordDelivery(at, hold)
 	hold.Token, hold.Member, hold.Since, hold.Resting, hold.Order = t.taken.Token, t.worker.Name, t.wall, false, entry.Order
-	heldFor := t.heldFor(hold.Attempts)
-	hold.endAfter(t.tx, t.now, heldFor)
-	hold.Final = hold.Attempts >= t.mostDeliveries()
+	timeout := t.ackTimeout(hold.Attempts)
+	hold.endAfter(t.tx, t.now, timeout)
+	hold.Final = hold.Attempts >= t.maxDeliveries()
 	t.tx.Put(Held, key, record.Encode(hold))
-	t.addTimer(timerOf(place{t.group, at}, hold))
+	t.addTimer(timerOf(location{t.group, at}, hold))
 	if entry.Order != 0 {
-		t.mine[entry.Order] = true
-		t.work.blocked.Delete(blockedMessage{entry.Order, place{t.group, at}})
+		t.workerKeys[entry.Order] = true
+		t.work.blocked.Delete(blockedMessage{entry.Order, location{t.group, at}})
 		t.work.unblockNext(orderingKey{t.group, entry.Order}) // the same worker may have the next one too
 	}
 
-	if !again {
+	if !redelivery {
 		t.count.Held++
 	}
 	t.count.Taken++
-	t.taken.Slots = append(t.taken.Slots, Slot{Priority: uint64(255 - at.order), ID: at.ID, Attempt: hold.Attempts, Worker: worker, HeldFor: heldFor})
+	t.taken.Slots = append(t.taken.Slots, Slot{Priority: uint64(255 - at.rank), ID: at.ID, Attempt: hold.Attempts, Worker: worker, HeldFor: timeout})
 	return nil
 }
 
-// addTimer keeps a timer back while the next messages may share it.
-func (t *taking) addTimer(next timer) {
+// addTimer adds a timer to the index. It buffers the timer of an unordered message, so that the following
+// messages can share it.
+func (t *takeOp) addTimer(next timer) {
 	switch {
 	case next.hash != 0: // its key is busy from now on
 		t.work.addTimer(next)
-	case !t.shared.absorb(next):
+	case !t.pendingTimer.merge(next):
 		t.flushTimer()
-		t.shared = next
+		t.pendingTimer = next
 	}
 }
 
-func (t *taking) flushTimer() {
-	if t.shared != (timer{}) {
-		t.work.addTimer(t.shared)
+func (t *takeOp) flushTimer() {
+	if t.pendingTimer != (timer{}) {
+		t.work.addTimer(t.pendingTimer)
 	}
 }
 
-func (t *taking) mostDeliveries() uint64 {
+func (t *takeOp) maxDeliveries() uint64 {
 	if t.queue.MaxDeliveries > 0 {
 		return t.queue.MaxDeliveries
 	}
 	return MaxDeliveries
 }
 
-// first gives the free message that stands first, and passes over it.
-func (t *taking) first() (at slot, row []byte, ok bool) {
+// popFirstFree returns the first free message in delivery order, and removes it from the free set or
+// advances the cursor past it.
+func (t *takeOp) popFirstFree() (at slot, row []byte, ok bool) {
 	if t.next.row == nil {
 		t.next = t.scan()
 	}
-	var free place
-	t.work.free.Ascend(place{group: t.group}, func(p place) bool {
+	var free location
+	t.work.free.Ascend(location{group: t.group}, func(p location) bool {
 		free, ok = p, p.group == t.group
 		return false
 	})
@@ -413,24 +420,25 @@ func (t *taking) first() (at slot, row []byte, ok bool) {
 	}
 
 	at, row = t.next.slot, t.next.row
-	t.orders[t.at].next = ID{at.Revision, at.Place + 1}
-	t.next = found{}
+	t.cursors[t.cursorIndex].next = ID{at.Revision, at.Place + 1}
+	t.next = scannedRow{}
 	return at, row, true
 }
 
-// scan finds the next message behind the cursors.
-func (t *taking) scan() found {
-	if t.orders == nil {
-		t.orders = t.findOrders()
+// scan returns the next row at or after the cursors that the index does not already track, or the zero
+// value at the end.
+func (t *takeOp) scan() scannedRow {
+	if t.cursors == nil {
+		t.cursors = t.loadCursors()
 	}
-	for t.at < len(t.orders) {
-		order := &t.orders[t.at]
+	for t.cursorIndex < len(t.cursors) {
+		cur := &t.cursors[t.cursorIndex]
 		if t.rows == nil {
-			start := slot{order.order, order.next}.key(t.group)
+			start := slot{cur.rank, cur.next}.key(t.group)
 			end := prefixEnd(start[:prefixBytes+1])
-			t.rows, t.unheld = t.tx.Cursor(Messages, start, end), slot{order.order, order.next}
+			t.rows, t.unheldFrom = t.tx.Cursor(Messages, start, end), slot{cur.rank, cur.next}
 			t.tx.Scan(Held, start, end, func(_, _ []byte) bool {
-				t.unheld = slot{}
+				t.unheldFrom = slot{}
 				return false
 			})
 		}
@@ -438,69 +446,70 @@ func (t *taking) scan() found {
 		key, row, ok := t.rows.Next()
 		if !ok {
 			t.closeScan()
-			t.at++
+			t.cursorIndex++
 			continue
 		}
 
 		t.work.visited++
-		at := place{t.group, readSlot(key)}
+		at := location{t.group, readSlot(key)}
 		if s, covers := t.work.spanBefore(at); covers {
 			t.work.spans.Delete(s)
-			order.next = s.last.Next()
-			t.rows.Seek(slot{at.order, order.next}.key(t.group))
-		} else if order.isHeld(t.tx, at) {
-			order.next = at.Next()
+			cur.next = s.last.Next()
+			t.rows.Seek(slot{at.rank, cur.next}.key(t.group))
+		} else if cur.isHeld(t.tx, at) {
+			cur.next = at.Next()
 		} else {
-			return found{at.slot, row}
+			return scannedRow{at.slot, row}
 		}
 	}
-	return found{}
+	return scannedRow{}
 }
 
-// findOrders gives the cursors of a group. After a rebuild it looks once which priorities
-// there are.
-func (t *taking) findOrders() []cursor {
+// loadCursors returns the group's cursors. On the first call after a rebuild, it creates a cursor for
+// each priority that has messages.
+func (t *takeOp) loadCursors() []cursor {
 	if _, complete := t.work.cursors.Get(cursor{group: t.group}); !complete {
-		for _, order := range ranksOf(t.tx, t.group) {
-			if _, there := t.work.cursors.Get(cursor{group: t.group, order: order}); !there {
-				t.work.cursors.Set(cursor{group: t.group, order: order})
+		for _, rank := range ranksOf(t.tx, t.group) {
+			if _, there := t.work.cursors.Get(cursor{group: t.group, rank: rank}); !there {
+				t.work.cursors.Set(cursor{group: t.group, rank: rank})
 			}
 		}
 		t.work.cursors.Set(cursor{group: t.group})
 	}
-	return t.work.ordersOf(t.group)
+	return t.work.cursorsOf(t.group)
 }
 
 // closeScan makes the next scan begin at the cursor.
-func (t *taking) closeScan() {
+func (t *takeOp) closeScan() {
 	if t.rows != nil {
 		t.rows.Close()
 	}
-	t.rows, t.next = nil, found{}
+	t.rows, t.next = nil, scannedRow{}
 }
 
-// end keeps the last timer, and how far the cursors have come.
-func (t *taking) end() {
+// end stores the buffered timer and the advanced cursors in the index.
+func (t *takeOp) end() {
 	t.flushTimer()
 	t.closeScan()
-	for _, order := range t.orders {
-		t.work.cursors.Set(order)
+	for _, cur := range t.cursors {
+		t.work.cursors.Set(cur)
 	}
 }
 
-// expire ends a message whose time is over.
-func (t *taking) expire(at slot, entry *Entry) error {
+// expire dead-letters a message whose TTL has passed.
+func (t *takeOp) expire(at slot, entry *Entry) error {
 	t.count.Expired++
-	if err := t.bury(at, entry, "expired"); err != nil {
+	if err := t.deadLetter(at, entry, "expired"); err != nil {
 		return err
 	}
-	if t.mine[entry.Order] {
+	if t.workerKeys[entry.Order] {
 		t.work.unblockNext(orderingKey{t.group, entry.Order})
 	}
 	return nil
 }
 
-func (t *taking) buryHeld(at place) error {
+// deadLetterExhausted dead-letters a message whose last allowed delivery has timed out.
+func (t *takeOp) deadLetterExhausted(at location) error {
 	row, ok := t.tx.Get(Messages, at.key(t.group))
 	if !ok {
 		return nil
@@ -509,12 +518,12 @@ func (t *taking) buryHeld(at place) error {
 	if err != nil {
 		return err
 	}
-	return t.bury(at.slot, &entry, "delivered too often")
+	return t.deadLetter(at.slot, &entry, "delivered too often")
 }
 
-// bury takes a message out of its group, and keeps it as a dead letter if the queue wants
-// that. Its hold is no longer in the index.
-func (t *taking) bury(at slot, entry *Entry, reason string) error {
-	t.buried++
+// deadLetter calls deadLetterMessage and counts the row toward the command's budget. The message's timer
+// must already be out of the index.
+func (t *takeOp) deadLetter(at slot, entry *Entry, reason string) error {
+	t.deadLettered++
 	return deadLetterMessage(t.tx, &t.queue, t.group, &t.count, at, entry, reason, t.wall)
 }

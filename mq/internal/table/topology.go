@@ -7,10 +7,10 @@ import (
 	"nekoq/services/record"
 )
 
-// Stamp is what each row of the topology has of its last change.
+// Stamp records the creation and the last change of a topology row.
 type Stamp struct {
 	Created  uint64 // store revision
-	Revision uint64 // of the last change
+	Revision uint64 // store revision of the last change
 	Updated  time.Time
 	Actor    string
 }
@@ -22,7 +22,7 @@ func (s *Stamp) fields(c *record.Codec) {
 	c.String(&s.Actor)
 }
 
-// Level is how surely a topic delivers.
+// Level is a topic's delivery guarantee.
 type Level uint8
 
 const (
@@ -39,22 +39,22 @@ type Topic struct {
 	Stream *Stream // nil unless a JetStream client has defined it
 }
 
-// TopicSpec is what a user says of a topic. Times are milliseconds, 0 is none.
+// TopicSpec is the user's definition of a topic. Durations are in milliseconds, and 0 means none.
 type TopicSpec struct {
 	Level           Level
-	Log             bool   // an event log, which lies outside the state
-	MaxMessageBytes uint64 // of one message with its headers
-	DedupeWindow    uint64 // for which a message id counts
-	OrderBy         string // what messages are kept in order by: "" nothing, "key", "header:NAME"
-	Alternate       string // the topic of what no binding matches
-	KeepAge         uint64 // what is kept for replays, whoever has read it
+	Log             bool   // an event log, whose messages are stored outside the state
+	MaxMessageBytes uint64 // includes the headers
+	DedupeWindow    uint64 // how long a unique ID is remembered
+	OrderBy         string // source of the ordering key: "" (none), "key" or "header:NAME"
+	Alternate       string // the topic that gets messages that match no binding
+	KeepAge         uint64 // the Keep fields limit the messages retained for replay, consumed or not
 	KeepBytes       uint64
 	KeepMessages    uint64
-	Producers       []string // the publish groups that may publish; none is everybody
+	Producers       []string // the producer groups that may publish; empty allows all
 	Description     string
 }
 
-// Keeps tells whether the topic keeps messages for replays.
+// Keeps reports whether the topic retains messages for replay.
 func (s *TopicSpec) Keeps() bool { return s.KeepAge > 0 || s.KeepBytes > 0 || s.KeepMessages > 0 }
 
 func (s *TopicSpec) fields(c *record.Codec) {
@@ -87,24 +87,24 @@ type Queue struct {
 	Stamp
 }
 
-// QueueSpec is what a user says of a queue. Times are milliseconds, 0 is none.
+// QueueSpec is the user's definition of a queue. Durations are in milliseconds, and 0 means none.
 type QueueSpec struct {
-	MaxMessages   uint64 // of each group
-	MaxBytes      uint64 // of each group
-	DropOldest    bool   // make room at a limit; else publishes are refused
+	MaxMessages   uint64 // per group
+	MaxBytes      uint64 // per group
+	DropOldest    bool   // at a limit, evict the oldest messages instead of rejecting publishes
 	TTL           uint64
-	HeldFor       uint64   // how long a worker may hold a message
-	BackOff       []uint64 // the same for the first, second, … delivery; the last counts for all further ones
+	HeldFor       uint64   // acknowledgement timeout
+	BackOff       []uint64 // overrides HeldFor per delivery attempt; the last value repeats
 	MaxDeliveries uint64
-	DropDead      bool // what can't be delivered is dropped; else it is kept as a dead letter
+	DropDead      bool // drop undeliverable messages instead of keeping dead letters
 	Description   string
 	QueueOptions
 }
 
 // QueueOptions are the parts of a QueueSpec that need cluster version 2.
 type QueueOptions struct {
-	DeadMaxMessages uint64 // of each group; 0 is the default
-	DeadMaxBytes    uint64 // of each group; 0 is the default
+	DeadMaxMessages uint64 // per group; 0 selects the default
+	DeadMaxBytes    uint64 // per group; 0 selects the default
 	DeadRetention   uint64 // 0 is the default; see also Forever
 }
 
@@ -135,10 +135,11 @@ func (q *Queue) Fields(c *record.Codec) {
 	}
 }
 
-// OwnGroup is the name of the group that a queue has by itself.
-const OwnGroup = ""
+// DefaultGroup is the name of the consumer group that is created with a queue.
+const DefaultGroup = ""
 
-// Group is a row of Groups: those who share the messages of a queue.
+// Group is a row of Groups: a consumer group. Each group of a queue gets the queue's messages, and its
+// consumers share them.
 type Group struct {
 	Number uint64
 	Paused bool
@@ -159,13 +160,13 @@ func (g *Group) Fields(c *record.Codec) {
 // Binding is a row of Bindings: which messages of a topic a queue gets.
 type Binding struct {
 	Topic, Queue string
-	Pattern      string // words parted by dots; * is one word, > at the end is one or more
+	Pattern      string // dot-separated words; * matches one word, and a final > one or more
 	Headers      map[string]string
 	AnyHeader    bool // one of Headers is enough
 	Stamp
 }
 
-// Fields is the stored form. Topic, queue and pattern stand in the key too.
+// Fields defines the stored encoding. Topic, Queue and Pattern are also part of the row key.
 func (b *Binding) Fields(c *record.Codec) {
 	c.String(&b.Topic)
 	c.String(&b.Queue)
@@ -175,7 +176,7 @@ func (b *Binding) Fields(c *record.Codec) {
 	b.Stamp.fields(c)
 }
 
-// key makes one row of each binding that says the same.
+// key returns the binding's row key. Equal bindings have the same key, so binding is idempotent.
 func (b *Binding) key() []byte {
 	match := ""
 	if len(b.Headers) > 0 {
@@ -194,15 +195,15 @@ func (m *headerMatch) Fields(c *record.Codec) {
 	c.Bool(&m.any)
 }
 
-// GroupKey is the key of a group's row.
+// GroupKey returns the key of a group's row.
 func GroupKey(queue, group string) []byte { return []byte(queue + "\x00" + group) }
 
-// Set is the payload of KindSetTopic, KindSetQueue and KindSetGroup.
+// Set is the common form of SetTopic and SetQueue.
 type Set[Spec any] struct {
 	Name string
 	Spec Spec
-	// Change says what becomes of one that exists: with it, it gets the new definition; without,
-	// another definition is refused.
+	// Change allows updating an existing object. Without it, a definition that differs from the stored
+	// one is rejected.
 	Change     bool
 	IfRevision *uint64
 }
@@ -251,7 +252,7 @@ func (s *SetGroup) Fields(c *record.Codec) {
 	record.Optional(c, &s.Paused, (*record.Codec).Bool)
 }
 
-// Named is the payload of deletions: a topic, a queue, or a group of a queue.
+// Named is the payload of the commands that delete a topic, queue, group or webhook.
 type Named struct {
 	Name, Group string
 	IfRevision  *uint64
@@ -269,7 +270,7 @@ type TopologyEvent struct {
 	Kind    string // topic, queue, group, binding, webhook
 	Name    string
 	Deleted bool
-	// Queues are the queues that the change affects: that of a queue, group or binding, and those
-	// that are bound to a topic, or were before its deletion.
+	// Queues lists the affected queues. For a topic, these are the queues that are bound to it, or were
+	// before its deletion.
 	Queues []string
 }

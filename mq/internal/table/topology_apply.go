@@ -34,7 +34,7 @@ func applySetTopic(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			return nil, errs.New(errs.FailedPrecond, "kind: topic %q cannot be changed to or from an event log; create another topic", p.Name).With(errs.Detail{Field: "kind", Value: p.Name})
 		}
 	} else if p.IfRevision != nil && *p.IfRevision != 0 {
-		return nil, missing("topic", p.Name)
+		return nil, notFound("topic", p.Name)
 	}
 	if err := checkAlternates(tx, p.Name, p.Spec.Alternate); err != nil {
 		return nil, err
@@ -57,7 +57,8 @@ func applySetTopic(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return row, nil
 }
 
-// checkChange judges a definition for something that exists.
+// checkChange rejects a change to an existing object if ifRevision does not match, or if the definition
+// is not equal and change is not set.
 func checkChange(kind, name string, revision uint64, equal, change bool, ifRevision *uint64) error {
 	if ifRevision != nil && *ifRevision != revision {
 		return errs.New(errs.RevisionMismatch, "if_revision: %s %q is at revision %d, not %d", kind, name, revision, *ifRevision).
@@ -70,21 +71,21 @@ func checkChange(kind, name string, revision uint64, equal, change bool, ifRevis
 	return nil
 }
 
-// checkAlternates refuses a chain of alternate topics that leads back to where it began.
+// checkAlternates rejects a chain of alternate topics that has a missing topic or leads back to name.
 func checkAlternates(r state.Reader, name, alternate string) error {
-	for at := alternate; at != ""; {
-		if at == name {
+	for next := alternate; next != ""; {
+		if next == name {
 			return errs.New(errs.Conflict, "alternate: the alternate topics of %q form a cycle", name).
 				With(errs.Detail{Field: "alternate", Value: alternate})
 		}
-		topic, exists, err := readRow[Topic](r, Topics, []byte(at))
+		topic, exists, err := readRow[Topic](r, Topics, []byte(next))
 		if err != nil {
 			return err
 		}
 		if !exists {
-			return errs.New(errs.NotFound, "alternate: topic %q not found; create it first", at).With(errs.Detail{Field: "alternate", Value: at})
+			return errs.New(errs.NotFound, "alternate: topic %q not found; create it first", next).With(errs.Detail{Field: "alternate", Value: next})
 		}
-		at = topic.Alternate
+		next = topic.Alternate
 	}
 	return nil
 }
@@ -94,7 +95,7 @@ func applyDeleteTopic(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	topic, err := existing[Topic](tx, Topics, []byte(p.Name), "topic", p.Name)
+	topic, err := readExisting[Topic](tx, Topics, []byte(p.Name), "topic", p.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +108,7 @@ func applyDeleteTopic(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	tx.Delete(Topics, []byte(p.Name))
 	tx.Delete(Unrouted, topicKey(topic.Number))
 	tx.Delete(StreamStates, topicKey(topic.Number))
-	tx.Put(Leaving, topicKey(topic.Number), nil) // what it kept for replays
+	tx.Put(Leaving, topicKey(topic.Number), nil) // the leader's loop deletes its retained messages
 	emitTopology(tx, "topic", p.Name, state.Deleted, queues...)
 	return record.Encode(&topic), nil
 }
@@ -117,8 +118,8 @@ func (t *Topology) CheckDeletion(p *Named, topic *Topic) error {
 	if err := checkChange("topic", p.Name, topic.Revision, true, false, p.IfRevision); err != nil {
 		return err
 	}
-	if user := t.topicWithAlternate(p.Name); user != "" {
-		return errs.New(errs.Conflict, "topic %q is the alternate of %q; change that topic first", p.Name, user).With(errs.Detail{Field: "name", Value: p.Name})
+	if referrer := t.topicWithAlternate(p.Name); referrer != "" {
+		return errs.New(errs.Conflict, "topic %q is the alternate of %q; change that topic first", p.Name, referrer).With(errs.Detail{Field: "name", Value: p.Name})
 	}
 	return nil
 }
@@ -152,7 +153,7 @@ func setQueue(tx *state.Tx, cmd *command.Command, p *SetQueue) ([]byte, error) {
 			return record.Encode(&queue), nil
 		}
 	} else if p.IfRevision != nil && *p.IfRevision != 0 {
-		return nil, missing("queue", p.Name)
+		return nil, notFound("queue", p.Name)
 	}
 
 	queue.QueueSpec = p.Spec
@@ -160,7 +161,7 @@ func setQueue(tx *state.Tx, cmd *command.Command, p *SetQueue) ([]byte, error) {
 	row := record.Encode(&queue)
 	tx.Put(Queues, []byte(p.Name), row)
 	if !exists {
-		putGroup(tx, cmd, p.Name, OwnGroup)
+		putGroup(tx, cmd, p.Name, DefaultGroup)
 	}
 	recheckDead(tx, p.Name)
 	emitTopology(tx, "queue", p.Name, state.SetAction(exists), p.Name)
@@ -172,7 +173,7 @@ func applyDeleteQueue(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	queue, err := existing[Queue](tx, Queues, []byte(p.Name), "queue", p.Name)
+	queue, err := readExisting[Queue](tx, Queues, []byte(p.Name), "queue", p.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -196,7 +197,7 @@ func applySetGroup(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := existing[Queue](tx, Queues, []byte(p.Queue), "queue", p.Queue); err != nil {
+	if _, err := readExisting[Queue](tx, Queues, []byte(p.Queue), "queue", p.Queue); err != nil {
 		return nil, err
 	}
 	group, exists, err := readRow[Group](tx, Groups, GroupKey(p.Queue, p.Name))
@@ -211,15 +212,15 @@ func applySetGroup(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		group.stamp(tx, cmd)
 		row := record.Encode(&group)
 		tx.Put(Groups, GroupKey(p.Queue, p.Name), row)
-		emitTopology(tx, "group", p.Queue+"/"+p.Name, pausing(group.Paused), p.Queue)
+		emitTopology(tx, "group", p.Queue+"/"+p.Name, pauseAction(group.Paused), p.Queue)
 		emitReady(tx, group.Number)
 		return row, nil
 	}
 
-	// A queue's own group is for those who name none. It goes when the first other one comes,
-	// unless somebody has used it: nobody would read what it gets.
-	if own, unused := topology(tx).unusedDefaultGroup(tx, p.Queue); unused {
-		dropGroup(tx, p.Queue, OwnGroup, own)
+	// The default group serves consumers that name no group. If it is unused, a named group replaces it,
+	// because it would otherwise collect messages that are never consumed.
+	if defaultGroup, unused := topology(tx).unusedDefaultGroup(tx, p.Queue); unused {
+		dropGroup(tx, p.Queue, DefaultGroup, defaultGroup)
 	}
 	group = putGroup(tx, cmd, p.Queue, p.Name)
 	if p.Paused != nil && *p.Paused {
@@ -234,14 +235,14 @@ func applyDeleteGroup(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	group, err := existing[Group](tx, Groups, GroupKey(p.Name, p.Group), "group", p.Name+"/"+p.Group)
+	group, err := readExisting[Group](tx, Groups, GroupKey(p.Name, p.Group), "group", p.Name+"/"+p.Group)
 	if err != nil {
 		return nil, err
 	}
 
 	dropGroup(tx, p.Name, p.Group, group.Number)
 	if len(topology(tx).groupsOf(p.Name)) == 0 {
-		putGroup(tx, cmd, p.Name, OwnGroup)
+		putGroup(tx, cmd, p.Name, DefaultGroup)
 	}
 	return record.Encode(&group), nil
 }
@@ -254,8 +255,7 @@ func putGroup(tx *state.Tx, cmd *command.Command, queue, name string) Group {
 	return group
 }
 
-// dropGroup takes a group away at once and leaves its messages to the leader's loop: there
-// may be millions.
+// dropGroup deletes a group. The leader's loop deletes its messages later, because there may be millions.
 func dropGroup(tx *state.Tx, queue, name string, number uint64) {
 	tx.Delete(Groups, GroupKey(queue, name))
 	tx.Delete(Webhooks, GroupKey(queue, name))
@@ -263,7 +263,7 @@ func dropGroup(tx *state.Tx, queue, name string, number uint64) {
 	if _, isConsumer := tx.Get(Positions, groupPrefix(number)); isConsumer {
 		tx.DeleteFound(Positions, groupPrefix(number))
 	}
-	emitReady(tx, number) // consumers that wait learn of it
+	emitReady(tx, number) // wake waiting consumers, so that they notice the deletion
 	emitTopology(tx, "group", queue+"/"+name, state.Deleted, queue)
 }
 
@@ -272,11 +272,11 @@ func applyBind(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	topic, err := existing[Topic](tx, Topics, []byte(b.Topic), "topic", b.Topic)
+	topic, err := readExisting[Topic](tx, Topics, []byte(b.Topic), "topic", b.Topic)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := existing[Queue](tx, Queues, []byte(b.Queue), "queue", b.Queue); err != nil {
+	if _, err := readExisting[Queue](tx, Queues, []byte(b.Queue), "queue", b.Queue); err != nil {
 		return nil, err
 	}
 	if topic.Log {
@@ -311,7 +311,7 @@ func applyUnbind(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return row, nil
 }
 
-// stamp notes the change that cmd is.
+// stamp records cmd as the last change.
 func (s *Stamp) stamp(tx *state.Tx, cmd *command.Command) {
 	s.Revision, s.Updated, s.Actor = tx.Next(), time.Unix(0, tx.Time()).UTC(), cmd.Actor
 	if s.Created == 0 {
@@ -319,7 +319,7 @@ func (s *Stamp) stamp(tx *state.Tx, cmd *command.Command) {
 	}
 }
 
-// emitTopology tells watches and the audit what was done to a part of the topology.
+// emitTopology reports a topology change to watchers and to the audit log.
 func emitTopology(tx *state.Tx, kind, name, action string, queues ...string) {
 	tx.Emit(TopicTopology, []byte(name), TopologyEvent{Kind: kind, Name: name, Deleted: action == state.Deleted, Queues: queues})
 
@@ -328,7 +328,7 @@ func emitTopology(tx *state.Tx, kind, name, action string, queues ...string) {
 	case kind == "topic" || kind == "binding":
 		n.Kind = "topic"
 	case kind == "group" && strings.HasSuffix(name, "/"):
-		return // a queue has a group of its own by itself
+		return // the default group is implicit, so it is not audited
 	}
 	if n.Kind == n.Detail {
 		n.Detail = ""
@@ -336,22 +336,22 @@ func emitTopology(tx *state.Tx, kind, name, action string, queues ...string) {
 	tx.Note(n)
 }
 
-func pausing(paused bool) string {
+func pauseAction(paused bool) string {
 	if paused {
 		return "pause"
 	}
 	return "resume"
 }
 
-// noteMessages tells the audit what was done to many messages of a queue at once.
-func noteMessages(tx *state.Tx, queue, group, action string, count uint64) {
+// auditBulkAction records an action on count messages of a group in the audit log.
+func auditBulkAction(tx *state.Tx, queue, group, action string, count uint64) {
 	if count > 0 {
 		tx.Note(state.Note{Kind: "queue", Name: []byte(strings.TrimSuffix(queue+"/"+group, "/")), Action: action, Detail: fmt.Sprintf("%d messages", count)})
 	}
 }
 
-// nextNumber gives a new group or topic its number. None is used twice, since rows of what
-// was deleted may still be there.
+// nextNumber allocates the number of a new group or topic. Numbers are never reused, because rows of a
+// deleted group or topic may still exist.
 func nextNumber(tx *state.Tx) uint64 {
 	key := []byte("next")
 	number := uint64(1)
@@ -372,16 +372,16 @@ func readRow[T any, P record.Pointer[T]](r state.Reader, t state.TableID, key []
 	return row, true, err
 }
 
-// existing reads a row that must be there.
-func existing[T any, P record.Pointer[T]](r state.Reader, t state.TableID, key []byte, kind, name string) (T, error) {
+// readExisting reads a row, and returns a NotFound error if it is missing.
+func readExisting[T any, P record.Pointer[T]](r state.Reader, t state.TableID, key []byte, kind, name string) (T, error) {
 	row, exists, err := readRow[T, P](r, t, key)
 	if err == nil && !exists {
-		err = missing(kind, name)
+		err = notFound(kind, name)
 	}
 	return row, err
 }
 
-func missing(kind, name string) error {
+func notFound(kind, name string) error {
 	return errs.New(errs.NotFound, "%s %q not found", kind, name).With(errs.Detail{Field: kind, Value: name})
 }
 

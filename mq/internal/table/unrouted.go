@@ -27,7 +27,7 @@ func ReadUnrouted(r state.Reader, topic uint64) (Missed, error) {
 }
 
 // recordUnrouted counts the messages that reached no queue, which would otherwise leave no trace.
-func (p *publishing) recordUnrouted() {
+func (p *publishPlan) recordUnrouted() {
 	if len(p.result.Unrouted) == 0 {
 		return
 	}

@@ -16,9 +16,9 @@ import (
 // expiryMargin covers the messages that expire between the estimate and the command, in milliseconds.
 const expiryMargin = 1_000
 
-// NextCome returns the command that handles the due rows at now, or the first part of them. The payload
-// is nil if even that part has to wait for cluster version 2.
-func NextCome(v *state.View, now uint64) (command.Kind, record.Fields) {
+// NextDueCommand returns the command that fires the timers due at now, or as many of them as fit. The
+// payload is nil if even the first timers have to wait for cluster version 2.
+func NextDueCommand(v *state.View, now uint64) (command.Kind, record.Fields) {
 	if v.ClusterVersion() >= 2 {
 		return KindCome, &Come{Now: now}
 	}
@@ -27,11 +27,11 @@ func NextCome(v *state.View, now uint64) (command.Kind, record.Fields) {
 	var (
 		rows, size int
 		overAt     uint64 // time of the row at which size exceeds the limit
-		sweep      uint64 // a group whose expiry fits into a command of its own
+		sweepGroup uint64 // a group whose expiry fits into a command of its own
 		swept      = map[uint64]bool{}
 	)
 	v.Scan(Due, nil, dueKey(now+1, 0, nil), func(k, _ []byte) bool {
-		switch what, key := k[8], k[9:]; what {
+		switch kind, key := k[8], k[9:]; kind {
 		case dueDelivery:
 			row, _ := v.Get(Delayed, key)
 			size += len(row)
@@ -40,11 +40,11 @@ func NextCome(v *state.View, now uint64) (command.Kind, record.Fields) {
 			size += len(row)
 		case dueExpiry:
 			if group := readGroup(key); !swept[group] {
-				all, sure := sweepBytes(v, group, now)
-				if sweep == 0 && sure && all <= state.MaxAtomicBytes {
-					sweep = group
+				groupBytes, progresses := sweepBytes(v, group, now)
+				if sweepGroup == 0 && progresses && groupBytes <= state.MaxAtomicBytes {
+					sweepGroup = group
 				}
-				swept[group], size = true, size+all
+				swept[group], size = true, size+groupBytes
 			}
 		}
 
@@ -52,7 +52,7 @@ func NextCome(v *state.View, now uint64) (command.Kind, record.Fields) {
 			overAt = binary.BigEndian.Uint64(k)
 		}
 		rows++
-		return rows < chunk && overAt == 0
+		return rows < maxRowsPerCommand && overAt == 0
 	})
 
 	switch {
@@ -60,8 +60,8 @@ func NextCome(v *state.View, now uint64) (command.Kind, record.Fields) {
 		return KindCome, &Come{Now: now}
 	case overAt > first:
 		return KindCome, &Come{Now: overAt - 1}
-	case sweep != 0:
-		return KindSweep, &Sweep{Group: sweep}
+	case sweepGroup != 0:
+		return KindSweep, &Sweep{Group: sweepGroup}
 	}
 	return 0, nil
 }
@@ -75,9 +75,9 @@ func CanSweep(v *state.View, group, now uint64) bool {
 	return size <= state.MaxAtomicBytes
 }
 
-// sweepBytes estimates the bytes that a sweep of a group copies into dead letters. sure reports that
-// the sweep would end at least one message.
-func sweepBytes(v *state.View, group, now uint64) (size int, sure bool) {
+// sweepBytes estimates the bytes that a sweep of a group copies into dead letters. progresses reports
+// whether the sweep is certain to remove at least one message.
+func sweepBytes(v *state.View, group, now uint64) (size int, progresses bool) {
 	topology := ReadTopology(v)
 	g, exists := topology.GetGroupByNumber(group)
 	if queue, _ := topology.GetQueue(g.Queue); !exists || queue.DropDead {
@@ -85,7 +85,7 @@ func sweepBytes(v *state.View, group, now uint64) (size int, sure bool) {
 	}
 
 	_, clock := leasetable.Clock(v)
-	busy, ended := map[uint64]bool{}, 0
+	busy, deadLettered := map[uint64]bool{}, 0
 	prefix := groupPrefix(group)
 	v.Scan(Messages, prefix, prefixEnd(prefix), func(k, row []byte) bool {
 		entry, _ := decodeEntry(row) // the applier reports a damaged row
@@ -95,18 +95,18 @@ func sweepBytes(v *state.View, group, now uint64) (size int, sure bool) {
 			busy[entry.Order] = entry.Order != 0
 			return true
 		case held && hold.Final:
-			sure = true
+			progresses = true
 		case busy[entry.Order]:
 			return true
 		case entry.Expires == 0 || entry.Expires > now+expiryMargin:
-			return held // a sweep stops here, but it ends the last deliveries behind a free one too
+			return held // a sweep's scan stops here, but expired final holds may follow an expired hold
 		default:
-			sure = sure || entry.Expires <= now
+			progresses = progresses || entry.Expires <= now
 		}
 
 		size += int(entry.Bytes)
-		ended++
-		return ended < chunk
+		deadLettered++
+		return deadLettered < maxRowsPerCommand
 	})
-	return size, sure
+	return size, progresses
 }

@@ -19,27 +19,27 @@ func (v victim) compare(w victim) int {
 	return cmp.Or(cmp.Compare(v.id.Revision, w.id.Revision), cmp.Compare(v.id.Place, w.id.Place))
 }
 
-// victims yields the messages of a group in the order in which drop_oldest drops them. Each priority,
-// and the list of delayed messages, has its oldest message first, so it merges those.
-type victims struct {
+// victimIterator yields the messages of a group in the order in which drop_oldest evicts them. The rows
+// of each priority and of DelayedFor are in publish order, so it merges one cursor for each.
+type victimIterator struct {
 	tx       *state.Tx
 	held     *state.Lookup
 	cursors  []*state.Cursor
-	heads    []*head  // of the cursors that have not ended
-	inFlight []victim // which the cursors have passed
-	rest     []victim // what is left once they have all ended
+	heads    []*head  // one for each cursor that has rows left
+	inFlight []victim // in-flight messages that the cursors have skipped
+	rest     []victim // the remaining victims once all cursors are exhausted
 }
 
-// head is the first message of a cursor that no consumer has.
+// head is a cursor with its first message that is not in flight.
 type head struct {
 	rows *state.Cursor
 	victim
 }
 
-func openVictims(tx *state.Tx, group uint64) *victims {
-	v := &victims{tx: tx, held: tx.Lookup(Held)}
+func openVictims(tx *state.Tx, group uint64) *victimIterator {
+	v := &victimIterator{tx: tx, held: tx.Lookup(Held)}
 	for _, order := range ranksOf(tx, group) {
-		start := slot{order: order}.key(group)
+		start := slot{rank: order}.key(group)
 		v.add(&head{rows: tx.Cursor(Messages, start, prefixEnd(start[:prefixBytes+1]))})
 	}
 
@@ -48,21 +48,22 @@ func openVictims(tx *state.Tx, group uint64) *victims {
 	return v
 }
 
-func (v *victims) add(h *head) {
+func (v *victimIterator) add(h *head) {
 	v.cursors = append(v.cursors, h.rows)
 	if v.advance(h) {
 		v.heads = append(v.heads, h)
 	}
 }
 
-func (v *victims) close() {
+func (v *victimIterator) close() {
 	for _, rows := range v.cursors {
 		rows.Close()
 	}
 	v.held.Close()
 }
 
-func (v *victims) advance(h *head) bool {
+// advance moves h to its next message that is not in flight, and reports whether there is one.
+func (v *victimIterator) advance(h *head) bool {
 	for {
 		key, value, ok := h.rows.Next()
 		if !ok {
@@ -80,7 +81,7 @@ func (v *victims) advance(h *head) bool {
 	}
 }
 
-func (v *victims) next() (oldest victim, ok bool) {
+func (v *victimIterator) next() (oldest victim, ok bool) {
 	if len(v.heads) > 0 {
 		first := slices.MinFunc(v.heads, func(a, b *head) int { return a.compare(b.victim) })
 		if oldest = first.victim; !v.advance(first) {
@@ -90,7 +91,7 @@ func (v *victims) next() (oldest victim, ok bool) {
 			return oldest, true
 		}
 
-		// The last one competes with those in flight.
+		// This is the last message that is not in flight. Older in-flight messages are evicted before it.
 		v.rest = append(v.inFlight, oldest)
 		slices.SortFunc(v.rest, victim.compare)
 	}

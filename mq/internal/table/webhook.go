@@ -9,19 +9,19 @@ import (
 	"nekoq/services/state"
 )
 
-// Webhook is a row of Webhooks: where the messages of a group are sent.
+// Webhook is a row of Webhooks: the HTTP endpoint to which a group's messages are pushed.
 type Webhook struct {
 	URL      string
-	Secret   string // of the signature, "" for none
-	Parallel uint64 // requests at a time
-	Timeout  uint64 // milliseconds, of one request
-	Events   bool   // as CloudEvents in the JSON format; else as they are
+	Secret   string // signing secret, "" for none
+	Parallel uint64 // maximum concurrent requests
+	Timeout  uint64 // milliseconds per request
+	Events   bool   // send CloudEvents in JSON instead of the raw messages
 	Stamp
 
 	// Options, since cluster version 2.
 	PreviousSecret string
 	Headers        map[string]string // with encrypted values
-	Origin         string            // of the validation handshake, "" for none
+	Origin         string            // sent in the validation handshake, "" for none
 	Rate           uint64            // requests per minute, 0 for no limit
 	Status         WebhookStatus
 
@@ -31,7 +31,7 @@ type Webhook struct {
 // EffectiveOwner returns the recorded owner, or else the actor of a row from before cluster version 3.
 func (w *Webhook) EffectiveOwner() owner.Owner { return w.Owner.OrActor(w.Actor) }
 
-// WebhookStatus is what the sender has learned from the endpoint.
+// WebhookStatus is the state that the sender derives from the endpoint's responses.
 type WebhookStatus struct {
 	Disabled    bool
 	PausedUntil uint64 // Unix milliseconds
@@ -90,24 +90,24 @@ func applySetWebhook(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if _, _, err := findGroup(tx, p.Queue, p.Group); err != nil {
 		return nil, err
 	}
-	before, _, err := readRow[Webhook](tx, Webhooks, GroupKey(p.Queue, p.Group))
+	prev, _, err := readRow[Webhook](tx, Webhooks, GroupKey(p.Queue, p.Group))
 	if err != nil {
 		return nil, err
 	}
 
 	hook := p.Webhook
-	hook.Stamp = before.Stamp
+	hook.Stamp = prev.Stamp
 	hook.stamp(tx, cmd)
 	row := record.Encode(&hook)
 	tx.Put(Webhooks, GroupKey(p.Queue, p.Group), row)
-	emitTopology(tx, "webhook", p.Queue+"/"+p.Group, state.SetAction(before.Revision > 0))
+	emitTopology(tx, "webhook", p.Queue+"/"+p.Group, state.SetAction(prev.Revision > 0))
 	return row, nil
 }
 
 // SetWebhookStatus is the payload of KindSetWebhookStatus.
 type SetWebhookStatus struct {
 	Queue, Group string
-	Revision     uint64 // of the definition that the status belongs to
+	Revision     uint64 // the webhook revision that the status belongs to
 	Status       WebhookStatus
 }
 
@@ -140,7 +140,7 @@ func applyDeleteWebhook(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	hook, err := existing[Webhook](tx, Webhooks, GroupKey(p.Name, p.Group), "webhook", p.Name+"/"+p.Group)
+	hook, err := readExisting[Webhook](tx, Webhooks, GroupKey(p.Name, p.Group), "webhook", p.Name+"/"+p.Group)
 	if err != nil {
 		return nil, err
 	}
@@ -157,11 +157,11 @@ func ReadWebhook(r state.Reader, queue, group string) (Webhook, error) {
 
 // RetryDelay returns the milliseconds between a failed attempt and the next one.
 func (q Queue) RetryDelay(attempt uint64) uint64 {
-	t := taking{queue: q}
-	return t.heldFor(attempt)
+	t := takeOp{queue: q}
+	return t.ackTimeout(attempt)
 }
 
-// ScanWebhooks gives all webhooks, in the order of their queues.
+// ScanWebhooks calls yield for each webhook, ordered by queue and group.
 func ScanWebhooks(r state.Reader, yield func(queue, group string, w Webhook)) (err error) {
 	r.Scan(Webhooks, nil, nil, func(k, v []byte) bool {
 		var hook Webhook

@@ -8,98 +8,100 @@ import (
 	"nekoq/services/state"
 )
 
-// IndexWork says where the free messages of each group begin, and which are held until when.
+// IndexWork names the index that tracks where each group's free messages start and when holds expire.
 const IndexWork = "mq_work"
 
-// work is made from the rows of Held and of ordered messages. What commands make of it follows from the rows:
-// see the package's comment.
-type work struct {
-	// free messages that the scan does not find: given back, or their holder's time is over,
-	// or their ordering key is free again.
-	free *btree.BTreeG[place]
-	// timers of what is held, or rests after a failure, by group and time.
+// workIndex lets a take find deliverable messages without scanning a whole group. It is built from Held
+// and from the rows of ordered messages. It must never affect a command's result; see the package
+// comment.
+type workIndex struct {
+	// free holds the deliverable messages that the scan will not find, such as those that were requeued,
+	// timed out or unblocked.
+	free *btree.BTreeG[location]
+	// timers holds the deadlines of holds and retry delays, by group and lease-clock time.
 	timers *btree.BTreeG[timer]
-	// ends are the timers that have a wall-clock time, by group and that time.
-	ends *btree.BTreeG[timer]
-	// finals are the timers at whose end no delivery is left, by time: nobody may be taking
-	// messages then, so the leader's loop looks after them.
-	finals *btree.BTreeG[timer]
-	// busy ordering keys, with the number of their messages that are held or rest.
+	// wallTimers holds the timers that also have a wall-clock deadline, by group and that deadline.
+	wallTimers *btree.BTreeG[timer]
+	// finalTimers holds the timers of last allowed deliveries, by time. The leader's loop watches them,
+	// because there may be no take to dead-letter their messages.
+	finalTimers *btree.BTreeG[timer]
+	// busy holds the ordering keys that have messages in flight or in a retry delay.
 	busy *btree.BTreeG[busyKey]
-	// blocked messages wait for their ordering key. The first of a key may be free too.
+	// blocked holds the messages that wait for their ordering key. The first message of a key may also be in free.
 	blocked *btree.BTreeG[blockedMessage]
-	// spans of rows that the scan skips.
+	// spans holds the ranges of rows that the scan skips.
 	spans *btree.BTreeG[span]
-	// backlogs of the keys that were last seen. It may lose entries at any time.
+	// backlogs counts the messages of recently seen ordering keys. It may lose entries at any time.
 	backlogs map[orderingKey]backlog
-	// cursors of the priorities that a group has. Before them nothing is left to take but
-	// what free and blocked have.
+	// cursors holds the scan position for each priority of each group. Every message before a cursor has
+	// a timer, or is in free or blocked.
 	cursors *btree.BTreeG[cursor]
 
-	// Neighbouring timers are added and dropped together.
-	timersHint, endsHint btree.PathHint
+	// Path hints help because adjacent timers are usually added and removed together.
+	timersHint, wallTimersHint btree.PathHint
 
 	// visited counts the rows that takes have read. Only tests look at it.
 	visited int
 }
 
-// place is where a message stands in a group.
-type place struct {
+// location identifies a row of Messages: a group and a slot in it.
+type location struct {
 	group uint64
 	slot
 }
 
-func (p place) less(q place) bool {
+func (p location) less(q location) bool {
 	if p.group != q.group {
 		return p.group < q.group
 	}
 	return p.slot.less(q.slot)
 }
 
-// timer is the end of a hold or a rest, in lease-clock milliseconds. Neighbouring messages of one
-// publish that are taken together share a timer, which has the place of the last.
+// timer is the deadline of a hold or a retry delay, in milliseconds. Consecutive messages of one publish
+// that are taken together share a timer, which has the location of the last message.
 type timer struct {
-	place
-	at    uint64
-	ends  uint64 // see Hold.Ends
-	hash  uint64 // of the ordering key, 0 for none
-	final bool
-	more  uint32 // how many places before its own it covers; 0 if it has a hash or is final
+	location
+	leaseDeadline uint64
+	wallDeadline  uint64 // see Hold.Ends
+	hash          uint64 // hash of the ordering key, 0 for none
+	final         bool
+	preceding     uint32 // number of preceding messages that share the timer; 0 if it has a hash or is final
 }
 
-func timerOf(at place, h *Hold) timer {
-	return timer{place: at, at: h.Until, ends: h.Ends, hash: h.Order, final: h.Final}
+func timerOf(at location, h *Hold) timer {
+	return timer{location: at, leaseDeadline: h.Until, wallDeadline: h.Ends, hash: h.Order, final: h.Final}
 }
 
-// absorb extends t by the next timer if they can be one, and reports whether it did. Neither has a hash.
-func (t *timer) absorb(next timer) bool {
+// merge extends t to cover next, if next belongs to the following message and has the same deadlines, and
+// reports whether it did. Neither timer may have a hash.
+func (t *timer) merge(next timer) bool {
 	joined := *t
-	joined.Place, joined.more = t.Place+1, 0
+	joined.Place, joined.preceding = t.Place+1, 0
 	if joined != next || t.final {
 		return false
 	}
-	t.Place, t.more = next.Place, t.more+1
+	t.Place, t.preceding = next.Place, t.preceding+1
 	return true
 }
 
-// cursor is where to go on in one priority of a group. Up to known, messages may be held that
-// it has not passed: the index was built anew since they were taken.
+// cursor is the scan position in one priority of a group. After a rebuild or reset, rows from next to
+// heldUpTo may already have holds, so the scan must check Held for them.
 type cursor struct {
-	group       uint64
-	order       byte // 0: the group's cursors are complete
-	next, known ID
+	group          uint64
+	rank           byte // as in slot; 0 is a marker that every priority of the group has a cursor
+	next, heldUpTo ID
 }
 
 // isHeld reports whether a row at or after the cursor has a hold.
-func (c *cursor) isHeld(r state.Reader, at place) (held bool) {
-	if !c.known.less(at.ID) {
+func (c *cursor) isHeld(r state.Reader, at location) (held bool) {
+	if !c.heldUpTo.less(at.ID) {
 		_, held = r.Get(Held, at.key(at.group))
 	}
 	return held
 }
 
-func newWork() state.Index {
-	w := &work{}
+func newWorkIndex() state.Index {
+	w := &workIndex{}
 	w.clear()
 	return w
 }
@@ -108,31 +110,33 @@ func newTree[T any](less func(a, b T) bool) *btree.BTreeG[T] {
 	return btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})
 }
 
-func (w *work) clear() {
-	w.free = newTree(place.less)
+func (w *workIndex) clear() {
+	w.free = newTree(location.less)
 	w.timers = newTree(func(a, b timer) bool {
-		if a.group == b.group && a.at != b.at {
-			return a.at < b.at
+		if a.group == b.group && a.leaseDeadline != b.leaseDeadline {
+			return a.leaseDeadline < b.leaseDeadline
 		}
-		return a.less(b.place)
+		return a.less(b.location)
 	})
-	w.ends = newTree(func(a, b timer) bool {
-		if a.group == b.group && a.ends != b.ends {
-			return a.ends < b.ends
+	w.wallTimers = newTree(func(a, b timer) bool {
+		if a.group == b.group && a.wallDeadline != b.wallDeadline {
+			return a.wallDeadline < b.wallDeadline
 		}
-		return a.less(b.place)
+		return a.less(b.location)
 	})
-	w.finals = newTree(func(a, b timer) bool { return a.at < b.at || a.at == b.at && a.less(b.place) })
+	w.finalTimers = newTree(func(a, b timer) bool {
+		return a.leaseDeadline < b.leaseDeadline || a.leaseDeadline == b.leaseDeadline && a.less(b.location)
+	})
 	w.busy = newTree(func(a, b busyKey) bool { return a.compare(b.orderingKey) < 0 })
 	w.blocked = newTree(blockedMessage.less)
-	w.spans = newTree(func(a, b span) bool { return a.less(b.place) })
-	w.cursors = newTree(func(a, b cursor) bool { return a.group < b.group || a.group == b.group && a.order < b.order })
+	w.spans = newTree(func(a, b span) bool { return a.less(b.location) })
+	w.cursors = newTree(func(a, b cursor) bool { return a.group < b.group || a.group == b.group && a.rank < b.rank })
 	w.backlogs = nil
 }
 
-// Rebuild reads all holds and ordered messages. Cursors are found when a group is first taken from;
-// then they pass over the held messages. A damaged row panics, which fails the loading.
-func (w *work) Rebuild(r state.Reader) {
+// Rebuild reads all holds and ordered messages. A group's first take completes its cursors, which then
+// skip the held messages. Rebuild panics on a corrupt row, so loading the state fails.
+func (w *workIndex) Rebuild(r state.Reader) {
 	w.clear()
 	r.Scan(Held, nil, nil, func(k, v []byte) bool {
 		hold, err := record.Decode[Hold](v)
@@ -142,61 +146,60 @@ func (w *work) Rebuild(r state.Reader) {
 		if hold.Acked {
 			return true
 		}
-		at := place{group: readGroup(k), slot: readSlot(k)}
+		at := location{group: readGroup(k), slot: readSlot(k)}
 		w.addTimer(timerOf(at, &hold))
 
-		known, _ := w.cursors.Get(cursor{group: at.group, order: at.order})
-		known.group, known.order, known.known = at.group, at.order, at.ID // rows come in order
-		w.cursors.Set(known)
+		cur, _ := w.cursors.Get(cursor{group: at.group, rank: at.rank})
+		cur.group, cur.rank, cur.heldUpTo = at.group, at.rank, at.ID // rows come in order
+		w.cursors.Set(cur)
 		return true
 	})
 	w.rebuildBacklogs(r)
 }
 
-// Change does nothing: a row does not tell what was there before, so who writes one keeps the
-// index too.
-func (w *work) Change(state.TableID, []byte, []byte) {}
+// Change does nothing, because it does not get a row's previous value. Appliers update the index themselves.
+func (w *workIndex) Change(state.TableID, []byte, []byte) {}
 
-// Freeze shares what views ask for; the next change copies the nodes that it touches.
-func (w *work) Freeze() any {
-	return &work{free: w.free.Copy(), timers: w.timers.Copy(), ends: w.ends.Copy(), finals: w.finals.Copy()}
+// Freeze returns a copy-on-write snapshot of the trees that views read.
+func (w *workIndex) Freeze() any {
+	return &workIndex{free: w.free.Copy(), timers: w.timers.Copy(), wallTimers: w.wallTimers.Copy(), finalTimers: w.finalTimers.Copy()}
 }
 
-// Save is for commands of several steps.
-func (w *work) Save() func() {
-	before := work{
-		free: w.free.Copy(), timers: w.timers.Copy(), ends: w.ends.Copy(), finals: w.finals.Copy(),
+// Save returns a function that restores the index, to roll back a command of several steps.
+func (w *workIndex) Save() func() {
+	saved := workIndex{
+		free: w.free.Copy(), timers: w.timers.Copy(), wallTimers: w.wallTimers.Copy(), finalTimers: w.finalTimers.Copy(),
 		busy: w.busy.Copy(), blocked: w.blocked.Copy(), spans: w.spans.Copy(), cursors: w.cursors.Copy(),
 	}
-	return func() { *w = before }
+	return func() { *w = saved }
 }
 
-func workOf(tx *state.Tx) *work { return tx.Index(IndexWork).(*work) }
+func workIndexOf(tx *state.Tx) *workIndex { return tx.Index(IndexWork).(*workIndex) }
 
-func (w *work) addTimer(t timer) {
+func (w *workIndex) addTimer(t timer) {
 	w.setTimer(t)
 	if t.final {
-		w.finals.Set(t)
+		w.finalTimers.Set(t)
 	}
 	if t.hash != 0 {
 		w.holdKey(orderingKey{t.group, t.hash})
 	}
 }
 
-func (w *work) setTimer(t timer) {
+func (w *workIndex) setTimer(t timer) {
 	w.timers.SetHint(t, &w.timersHint)
-	if t.ends != 0 {
-		w.ends.SetHint(t, &w.endsHint)
+	if t.wallDeadline != 0 {
+		w.wallTimers.SetHint(t, &w.wallTimersHint)
 	}
 }
 
-// dropTimer forgets a hold. It gives false when its time was over already: then the message
-// is free.
-func (w *work) dropTimer(at place, h *Hold) (wasHeld bool) {
+// dropTimer removes a held message from the index. If its timer has already fired, it removes the message
+// from free and blocked instead, and returns false.
+func (w *workIndex) dropTimer(at location, h *Hold) (wasHeld bool) {
 	var t timer
 	w.timers.AscendHint(timerOf(at, h), func(found timer) bool {
 		t = found
-		wasHeld = t.group == at.group && t.at == h.Until && t.order == at.order && t.Revision == at.Revision && t.Place-at.Place <= t.more
+		wasHeld = t.group == at.group && t.leaseDeadline == h.Until && t.rank == at.rank && t.Revision == at.Revision && t.Place-at.Place <= t.preceding
 		return false
 	}, &w.timersHint)
 	if !wasHeld {
@@ -204,30 +207,31 @@ func (w *work) dropTimer(at place, h *Hold) (wasHeld bool) {
 		return false
 	}
 
-	// The messages after and before it keep their time.
+	// Split a shared timer, so that the messages before and after this one keep their deadline.
 	after := t.Place - at.Place
-	before := t.more - after
+	before := t.preceding - after
 	if after > 0 {
-		t.more = after - 1
+		t.preceding = after - 1
 		w.setTimer(t)
 	} else {
 		w.timers.DeleteHint(t, &w.timersHint)
-		w.ends.DeleteHint(t, &w.endsHint)
+		w.wallTimers.DeleteHint(t, &w.wallTimersHint)
 	}
 	if before > 0 {
-		t.Place, t.more = at.Place-1, before-1
+		t.Place, t.preceding = at.Place-1, before-1
 		w.setTimer(t)
 	}
 
 	if h.Final {
-		w.finals.Delete(t)
+		w.finalTimers.Delete(t)
 	}
 	w.releaseKey(orderingKey{at.group, h.Order})
 	return true
 }
 
-// drop forgets a message that nobody holds. The next one of its ordering key takes its place.
-func (w *work) drop(at place, hash uint64) {
+// drop removes a message without a timer from free and blocked. It unblocks the next message of the
+// ordering key, unless the key is busy.
+func (w *workIndex) drop(at location, hash uint64) {
 	w.free.Delete(at)
 	if hash == 0 {
 		return
@@ -238,49 +242,49 @@ func (w *work) drop(at place, hash uint64) {
 	}
 }
 
-// endHolds frees what has come up in a group. It stops at the first message for which no delivery
-// is left, and returns it.
-func (w *work) endHolds(group uint64, now instant) (at place, final bool) {
-	for from := (timer{place: place{group: group}}); ; {
+// expireHolds frees the messages of a group whose timers have expired. It stops at the first message that
+// has no delivery left, and returns it for the caller to dead-letter.
+func (w *workIndex) expireHolds(group uint64, now instant) (at location, final bool) {
+	for from := (timer{location: location{group: group}}); ; {
 		t, ok := w.firstTimer(group)
-		if !ok || t.at > now.lease {
+		if !ok || t.leaseDeadline > now.lease {
 			if t, ok = w.nextExpiredByWall(from, now); !ok {
-				return place{}, false
+				return location{}, false
 			}
 			from = t
 		}
 
 		w.timers.Delete(t)
-		w.ends.Delete(t)
+		w.wallTimers.Delete(t)
 		if t.final {
-			w.finals.Delete(t)
+			w.finalTimers.Delete(t)
 		} else {
-			for i := range t.more + 1 {
-				w.free.Set(place{group, slot{t.order, ID{t.Revision, t.Place - i}}})
+			for i := range t.preceding + 1 {
+				w.free.Set(location{group, slot{t.rank, ID{t.Revision, t.Place - i}}})
 			}
 		}
 		w.releaseKey(orderingKey{group, t.hash})
 		if t.final {
-			return t.place, true
+			return t.location, true
 		}
 	}
 }
 
-func (w *work) firstTimer(group uint64) (first timer, ok bool) {
-	w.timers.Ascend(timer{place: place{group: group}}, func(t timer) bool {
+func (w *workIndex) firstTimer(group uint64) (first timer, ok bool) {
+	w.timers.Ascend(timer{location: location{group: group}}, func(t timer) bool {
 		first, ok = t, t.group == group
 		return false
 	})
 	return first, ok
 }
 
-// addEntry tells the index of a new row. Most stand behind the cursor, where the scan finds
-// them; a delayed message or a dead letter comes back to its old place.
-func (w *work) addEntry(r state.Reader, at place, hash uint64) {
-	from, ok := w.cursors.Get(cursor{group: at.group, order: at.order})
+// addEntry indexes a new row of Messages. Most rows sort after the cursor, where the scan finds them. A
+// delayed or redriven message keeps its old ID, so the scan may miss it, and it is then added to free.
+func (w *workIndex) addEntry(r state.Reader, at location, hash uint64) {
+	from, ok := w.cursors.Get(cursor{group: at.group, rank: at.rank})
 	if !ok {
 		if _, complete := w.cursors.Get(cursor{group: at.group}); complete {
-			w.cursors.Set(cursor{group: at.group, order: at.order, next: at.ID})
+			w.cursors.Set(cursor{group: at.group, rank: at.rank, next: at.ID})
 		}
 	}
 
@@ -298,8 +302,8 @@ func (w *work) addEntry(r state.Reader, at place, hash uint64) {
 	}
 }
 
-// removeEntry tells the index that a row is deleted. Nobody holds its message.
-func (w *work) removeEntry(at place, hash uint64) {
+// removeEntry removes a deleted row from the index. The message must not have a timer.
+func (w *workIndex) removeEntry(at location, hash uint64) {
 	w.drop(at, hash)
 	if key := (orderingKey{at.group, hash}); hash != 0 && w.backlogs[key].last == at.slot {
 		delete(w.backlogs, key)
@@ -313,51 +317,52 @@ func (w *work) removeEntry(at place, hash uint64) {
 	}
 }
 
-// restart makes the next take look at all messages of a group again, so that the index need not
-// keep those that were put back among the older ones. It finds those that were never held; the
-// others stay free here. A group with blocked messages keeps its index, which spares that scan.
-func (w *work) restart(tx *state.Tx, group uint64) {
+// resetScan makes the next take scan a group from the start, so that replayed messages need not stay in
+// free. The scan finds only messages without a row in Held, so the others remain in free. A group with
+// blocked messages is not reset, to avoid scanning them.
+func (w *workIndex) resetScan(tx *state.Tx, group uint64) {
 	if _, anyBlocked := w.firstBlocked(orderingKey{group: group}); anyBlocked {
 		return
 	}
 
-	var seen []place
-	w.free.Ascend(place{group: group}, func(p place) bool {
+	var seen []location
+	w.free.Ascend(location{group: group}, func(p location) bool {
 		if p.group == group {
 			seen = append(seen, p)
 		}
 		return p.group == group
 	})
-	w.forget(group)
+	w.dropGroup(group)
 	for _, p := range seen {
 		if _, held := tx.Get(Held, p.key(group)); held {
 			w.free.Set(p)
 		}
 	}
 
-	// Those that are held now are passed over too.
-	w.timers.Ascend(timer{place: place{group: group}}, func(t timer) bool {
+	// The scan must also skip the messages that are held now.
+	w.timers.Ascend(timer{location: location{group: group}}, func(t timer) bool {
 		if t.group == group {
-			seen = append(seen, t.place)
+			seen = append(seen, t.location)
 		}
 		return t.group == group
 	})
 	for _, p := range seen {
-		w.cursors.Set(cursor{group: group, order: p.order, known: ID{^uint64(0), ^uint32(0)}})
+		w.cursors.Set(cursor{group: group, rank: p.rank, heldUpTo: ID{^uint64(0), ^uint32(0)}})
 	}
 }
 
-// forget drops all that the index has of a group.
-func (w *work) forget(group uint64) {
-	for _, order := range w.ordersOf(group) {
-		w.cursors.Delete(order)
+// dropGroup removes a group's cursors, spans, and free and blocked messages from the index. Its timers stay.
+func (w *workIndex) dropGroup(group uint64) {
+	for _, cur := range w.cursorsOf(group) {
+		w.cursors.Delete(cur)
 	}
 	w.cursors.Delete(cursor{group: group})
-	deleteFrom(w.free, place{group: group}, func(p place) bool { return p.group == group })
-	deleteFrom(w.blocked, blockedMessage{place: place{group: group}}, func(b blockedMessage) bool { return b.group == group })
-	deleteFrom(w.spans, span{place: place{group: group}}, func(s span) bool { return s.group == group })
+	deleteFrom(w.free, location{group: group}, func(p location) bool { return p.group == group })
+	deleteFrom(w.blocked, blockedMessage{location: location{group: group}}, func(b blockedMessage) bool { return b.group == group })
+	deleteFrom(w.spans, span{location: location{group: group}}, func(s span) bool { return s.group == group })
 }
 
+// deleteFrom deletes consecutive items, starting at first, while belongs returns true.
 func deleteFrom[T any](tree *btree.BTreeG[T], first T, belongs func(T) bool) {
 	for {
 		var found T
@@ -373,26 +378,26 @@ func deleteFrom[T any](tree *btree.BTreeG[T], first T, belongs func(T) bool) {
 	}
 }
 
-// ordersOf gives the cursors of a group, the most urgent priority first.
-func (w *work) ordersOf(group uint64) (orders []cursor) {
-	w.cursors.Ascend(cursor{group: group, order: 1}, func(c cursor) bool {
+// cursorsOf returns the cursors of a group, highest priority first.
+func (w *workIndex) cursorsOf(group uint64) (cursors []cursor) {
+	w.cursors.Ascend(cursor{group: group, rank: 1}, func(c cursor) bool {
 		if c.group != group {
 			return false
 		}
-		orders = append(orders, c)
+		cursors = append(cursors, c)
 		return true
 	})
-	return orders
+	return cursors
 }
 
-// Waiting tells of a group whether messages may be there to be taken now. All of them can
-// still be waiting for their ordering key. until is the time in milliseconds from wall
-// after which to look again for a held one that comes free, 0 for none.
-func Waiting(v *state.View, group, wall uint64) (ready bool, until uint64) {
-	w := v.Frozen(IndexWork).(*work)
+// Deliverable reports whether a take from the group may find messages now, although all of them may turn
+// out to be blocked by their ordering keys. recheckIn is the number of milliseconds after wall at which
+// to check again for an expired hold, or 0 if there are no holds.
+func Deliverable(v *state.View, group, wall uint64) (ready bool, recheckIn uint64) {
+	w := v.Frozen(IndexWork).(*workIndex)
 	count := readCount(v, group)
 	ready = count.Messages > count.Held
-	w.free.Ascend(place{group: group}, func(p place) bool {
+	w.free.Ascend(location{group: group}, func(p location) bool {
 		ready = ready || p.group == group
 		return false
 	})
@@ -407,21 +412,21 @@ func Waiting(v *state.View, group, wall uint64) (ready bool, until uint64) {
 	return ready, left
 }
 
-// AnyHeld tells whether a message is held or rests, so whether the lease clock must go on. It need
-// not for those whose time is over, however long nobody takes them.
+// AnyHeld reports whether any hold or retry delay is running, in which case the lease clock must keep
+// advancing. Expired holds do not need the clock, however long their messages wait for a take.
 func AnyHeld(v *state.View) bool {
-	w := v.Frozen(IndexWork).(*work)
+	w := v.Frozen(IndexWork).(*workIndex)
 	_, now := leasetable.Clock(v)
 	for group, more := uint64(0), true; more; {
 		more = false
-		w.timers.Ascend(timer{place: place{group: group}}, func(t timer) bool {
+		w.timers.Ascend(timer{location: location{group: group}}, func(t timer) bool {
 			group, more = t.group+1, true
 			return false
 		})
 
-		held := false // the group's last timer tells
-		w.timers.Descend(timer{place: place{group: group}}, func(t timer) bool {
-			held = more && t.at > now
+		held := false // the group's latest timer decides
+		w.timers.Descend(timer{location: location{group: group}}, func(t timer) bool {
+			held = more && t.leaseDeadline > now
 			return false
 		})
 		if held {
@@ -431,27 +436,27 @@ func AnyHeld(v *state.View) bool {
 	return false
 }
 
-// countTimers gives how many messages of a group are held or rest.
+// countTimers returns how many messages of a group are in flight or in a retry delay.
 func countTimers(v *state.View, group uint64) (running uint64) {
 	now := instantOf(v)
-	v.Frozen(IndexWork).(*work).timers.Ascend(timer{place: place{group: group}, at: now.lease + 1}, func(t timer) bool {
+	v.Frozen(IndexWork).(*workIndex).timers.Ascend(timer{location: location{group: group}, leaseDeadline: now.lease + 1}, func(t timer) bool {
 		if t.group == group && t.timeLeft(now) > 0 {
-			running += uint64(t.more) + 1
+			running += uint64(t.preceding) + 1
 		}
 		return t.group == group
 	})
 	return running
 }
 
-// NextFinal returns the group in which the last delivery of a message ends first, and the
-// milliseconds from wall until then.
+// NextFinal returns the group in which a last allowed delivery times out next, and the milliseconds from
+// wall until then.
 func NextFinal(v *state.View, wall uint64) (group, left uint64, ok bool) {
 	now := instantOf(v).atLeast(wall)
-	v.Frozen(IndexWork).(*work).finals.Scan(func(t timer) bool {
+	v.Frozen(IndexWork).(*workIndex).finalTimers.Scan(func(t timer) bool {
 		if l := t.timeLeft(now); !ok || l < left {
 			group, left, ok = t.group, l, true
 		}
-		return left > 0 && t.at <= now.lease+wallWindow
+		return left > 0 && t.leaseDeadline <= now.lease+wallWindow
 	})
 	return group, left, ok
 }

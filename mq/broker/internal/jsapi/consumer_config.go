@@ -216,7 +216,7 @@ func (s *stream) consumerConfig(g *table.NamedGroup) server.ConsumerConfig {
 	if g.Consumer != nil {
 		c.MaxAckPending = unlimited(int(g.Consumer.MaxAckPending))
 	}
-	if g.Name == table.OwnGroup || k == nil {
+	if g.Name == table.DefaultGroup || k == nil {
 		c.Description = queue.Description
 	}
 
@@ -257,7 +257,7 @@ func (a *API) consumerCommand(s *stream, q *consumerRequest, name string) (*tabl
 	queue, queueExists := s.all.GetQueue(name)
 	group, _ := s.all.GetGroup(name, groupName)
 	owns := !queueExists || slices.ContainsFunc(s.all.GroupsOf(name), func(g table.NamedGroup) bool { return g.Consumer != nil && g.Consumer.OwnsQueue })
-	alone := owns && groupName == table.OwnGroup
+	alone := owns && groupName == table.DefaultGroup
 
 	set := &table.SetConsumer{Queue: name, Spec: queue.QueueSpec, IfRevision: max(queue.Revision, group.Revision), Consumer: table.Consumer{
 		Stream: s.name, Topic: s.Number, Name: c.Durable, Filters: filtersOf(c), OwnsQueue: owns, Config: encode(c),
@@ -276,7 +276,7 @@ func (a *API) consumerCommand(s *stream, q *consumerRequest, name string) (*tabl
 	}
 
 	heldFor, backOff, maxDeliveries := &spec.HeldFor, &spec.BackOff, &spec.MaxDeliveries
-	if groupName != table.OwnGroup {
+	if groupName != table.DefaultGroup {
 		heldFor, backOff, maxDeliveries = &k.HeldFor, &k.BackOff, &k.MaxDeliveries
 	} else if alone || c.Description != "" {
 		spec.Description = c.Description

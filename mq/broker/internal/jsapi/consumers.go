@@ -239,7 +239,7 @@ func (a *API) deleteConsumer(ctx context.Context, r *request) (any, error) {
 }
 
 func (a *API) planDeletion(s *stream, g *table.NamedGroup) func(context.Context) error {
-	ownsQueue := g.Name == table.OwnGroup || g.Consumer != nil && g.Consumer.OwnsQueue
+	ownsQueue := g.Name == table.DefaultGroup || g.Consumer != nil && g.Consumer.OwnsQueue
 	switch {
 	case len(s.all.GroupsOf(g.Queue)) > 1 || !ownsQueue:
 		return func(ctx context.Context) error {

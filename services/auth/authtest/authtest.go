@@ -1,6 +1,5 @@
-// Package authtest has authorizers for tests: one that records what it was
-// asked, one that refuses. It owns nothing; both are safe for concurrent use.
-// Only tests import it.
+// Package authtest provides authorizers for tests, which record or deny permission checks. They are safe
+// for concurrent use.
 package authtest
 
 import (
@@ -12,16 +11,16 @@ import (
 	"nekoq/services/errs"
 )
 
-// Ask is one question that an authorizer was asked.
+// Ask holds the arguments of one call of Allow.
 type Ask struct {
 	Principal auth.Principal
 	Action    auth.Action
 	Resource  auth.Resource
 }
 
-// Recorder notes every question and answers with Answer, nil for allowed.
+// Recorder is an authorizer that records every permission check.
 type Recorder struct {
-	// Answer decides; nil allows everything. Set it before use.
+	// Answer returns the result of a check. If it is nil, everything is allowed. Set it before use.
 	Answer func(Ask) error
 
 	mu   sync.Mutex
@@ -40,7 +39,7 @@ func (r *Recorder) Allow(_ context.Context, p auth.Principal, a auth.Action, res
 	return nil
 }
 
-// Take gives the questions asked since the last Take.
+// Take returns the checks recorded since the last Take.
 func (r *Recorder) Take() []Ask {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -49,7 +48,7 @@ func (r *Recorder) Take() []Ask {
 	return out
 }
 
-// DenyAll is a Recorder that refuses everything.
+// DenyAll returns a Recorder that denies everything.
 func DenyAll() *Recorder {
 	return &Recorder{Answer: func(a Ask) error {
 		return errs.New(errs.Forbidden, "%s may not %s %s", a.Principal.Name, a.Action, a.Resource)

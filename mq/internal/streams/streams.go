@@ -1,5 +1,5 @@
-// Package streams is what the JetStream API of the NATS listener needs of the messages service beyond
-// its operations: the state, the defaults, and how IDs and keys appear as sequences and subjects.
+// Package streams gives the NATS listener's JetStream API access to the messaging service's state and
+// defaults. It also maps message IDs to sequence numbers, and routing keys to subjects.
 package streams
 
 import (
@@ -17,43 +17,46 @@ import (
 type Store struct {
 	replica.Replica
 
-	// TopicSpec and QueueSpec check a definition as the operations do, and fill in their defaults.
+	// TopicSpec and QueueSpec validate a definition as the service's operations do, and fill in the defaults.
 	TopicSpec func(*api.SetTopicRequest) (table.TopicSpec, error)
 	QueueSpec func(*api.SetQueueRequest) (table.QueueSpec, error)
 
 	ParseReceipt func(string) (table.Receipt, error)
 }
 
-// Topology returns the topology as this node knows it.
+// Topology returns this node's current topology, which may be stale.
 func (s *Store) Topology() *table.Topology {
 	topology, _ := s.Current(table.IndexTopology).(*table.Topology)
 	return topology
 }
 
-// placeBits is how many bits the place in a publish has in a sequence. What remains for the
-// revision fits the exact whole numbers of JavaScript, 2^53, for 8 * 10^12 of them.
-const placeBits = 10
+// indexBits is the number of low bits of a sequence number that hold a message's index in its publish.
+// The other bits hold the revision. Sequence numbers stay below 2^53, the limit of JavaScript's exact
+// integers, for 8 * 10^12 revisions.
+const indexBits = 10
 
-// Sequence returns the number by which JetStream clients know a message.
-func Sequence(id table.ID) uint64 { return id.Revision<<placeBits + uint64(id.Place) }
+// Sequence returns the JetStream sequence number of a message.
+func Sequence(id table.ID) uint64 { return id.Revision<<indexBits + uint64(id.Place) }
 
 // ID is the inverse of Sequence.
 func ID(sequence uint64) table.ID {
-	return table.ID{Revision: sequence >> placeBits, Place: uint32(sequence % (1 << placeBits))}
+	return table.ID{Revision: sequence >> indexBits, Place: uint32(sequence % (1 << indexBits))}
 }
 
 // ParseSequence returns the sequence of an ID such as 1234-0, and 0 for any other text.
 func ParseSequence(id string) uint64 {
 	before, after, _ := strings.Cut(id, "-")
 	revision, err := strconv.ParseUint(before, 10, 64)
-	place, err2 := strconv.ParseUint(after, 10, placeBits)
+	place, err2 := strconv.ParseUint(after, 10, indexBits)
 	if errors.Join(err, err2) != nil {
 		return 0
 	}
 	return Sequence(table.ID{Revision: revision, Place: uint32(place)})
 }
 
-// Address sets the key of a message that was published to a subject of a topic.
+// Address sets the key of a message that was published to subject. If the subject's first token is the
+// topic's name, the key is the rest. Otherwise the key is the whole subject, which table.SubjectHeader
+// marks.
 func Address(m *api.NewMessage, topic, subject string) {
 	root, key, _ := strings.Cut(subject, ".")
 	if m.Key = key; root != topic {
@@ -61,8 +64,8 @@ func Address(m *api.NewMessage, topic, subject string) {
 	}
 }
 
-// Resolve returns a message as a stream is to store it: a key that is one of the stream's subjects is
-// the whole subject. s may be nil.
+// Resolve returns m as stream s should store it. If the stream captures m's key only as a whole subject,
+// the result is a copy marked with table.SubjectHeader. s may be nil.
 func Resolve(s *table.Stream, m *api.NewMessage) *api.NewMessage {
 	if s == nil || m.Key == "" || table.FirstToken(m.Key) == s.Name || m.Headers.Get(table.SubjectHeader) == m.Key {
 		return m

@@ -5,37 +5,38 @@ import (
 	"strings"
 )
 
-// Areas is the tree of areas at one moment. It can be compared: an equal one is the same tree.
+// Areas is a snapshot of the area tree. Implementations must be comparable, and equal values must
+// describe the same tree.
 type Areas interface {
-	// Below gives all areas below one, however deep.
+	// Below returns all descendants of an area.
 	Below(area string) []string
 }
 
-// inAreas are the kinds whose names begin with an area, and with what it ends there. The names of the
-// others are areas themselves.
-var inAreas = map[string]string{"config": "/", "secret": "/", "service": "/", "job": "/", "host": "/", "app": "/", "package": "/", "area": "", "worker": ""}
+// areaSeparators maps each resource kind whose names begin with an area to the separator that follows the
+// area. An empty separator means that the whole name is an area.
+var areaSeparators = map[string]string{"config": "/", "secret": "/", "service": "/", "job": "/", "host": "/", "app": "/", "package": "/", "area": "", "worker": ""}
 
-// HasAreas tells whether the names of a kind say in which area something is.
+// HasAreas reports whether the names of a resource kind begin with an area.
 func HasAreas(kind string) bool {
-	_, ok := inAreas[kind]
+	_, ok := areaSeparators[kind]
 	return ok
 }
 
-// InAreas gives the rules, and those that name an area again for each area below it. Each keeps the
-// text of the rule that it comes from.
+// InAreas implements inheritance: it returns the rules plus, for each rule that names an area, a copy for
+// every descendant of that area. Copies keep the text of the original.
 func InAreas(rules []Rule, areas Areas) []Rule {
 	out := slices.Clone(rules)
 	for i := range rules {
 		r := &rules[i]
-		area, end, ok := r.area()
+		area, separator, ok := r.area()
 		if !ok {
 			continue
 		}
-		for _, below := range areas.Below(area) {
-			same := *r
-			same.Names = Span{From: below + end + r.Names.From[len(area)+len(end):]}
-			same.Names.To = below + r.Names.To[len(area):]
-			out = append(out, same)
+		for _, descendant := range areas.Below(area) {
+			inherited := *r
+			inherited.Names = Span{From: descendant + separator + r.Names.From[len(area)+len(separator):]}
+			inherited.Names.To = descendant + r.Names.To[len(area):]
+			out = append(out, inherited)
 		}
 	}
 	return out
@@ -47,16 +48,16 @@ func (r *Rule) NamesArea(name string) bool {
 	return ok && area == name
 }
 
-// area gives the area that all names of a rule are in, if the rule names one.
-func (r *Rule) area() (area, end string, ok bool) {
-	end, ok = inAreas[r.Kind]
+// area returns the area that contains all of the rule's names, if there is one, and the separator that follows it.
+func (r *Rule) area() (area, separator string, ok bool) {
+	separator, ok = areaSeparators[r.Kind]
 	switch {
 	case !ok:
 		return "", "", false
-	case end == "":
+	case separator == "":
 		return r.Names.From, "", r.Names.From != "" && r.Names == NameSpan(r.Names.From)
 	}
 
-	area, _, ok = strings.Cut(r.Names.From, end)
-	return area, end, ok && area != "" && PrefixSpan(area+end).has(r.Names)
+	area, _, ok = strings.Cut(r.Names.From, separator)
+	return area, separator, ok && area != "" && PrefixSpan(area+separator).contains(r.Names)
 }

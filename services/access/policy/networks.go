@@ -9,28 +9,28 @@ import (
 	"nekoq/services/errs"
 )
 
-// MaxNetworks is how many somebody may have.
+// MaxNetworks limits the length of a user's network list.
 const MaxNetworks = 100
 
-// Networks are where somebody may come from.
+// Networks lists the networks from which a user may or may not connect.
 type Networks struct {
-	allowed, refused []netip.Prefix
+	allowed, denied []netip.Prefix
 }
 
-// ParseNetworks reads networks and addresses; one with ! in front is refused. No allowed one is
-// everywhere.
+// ParseNetworks parses a list of networks and addresses. A leading ! denies an entry. A list without
+// allowed entries allows every address that is not denied.
 func ParseNetworks(field string, list []string) (n Networks, err error) {
 	if len(list) > MaxNetworks {
 		return n, errs.Invalid(field, len(list), "up to "+strconv.Itoa(MaxNetworks)+" networks")
 	}
 	for _, text := range list {
-		plain, refused := strings.CutPrefix(text, "!")
-		prefix, ok := parseNetwork(plain)
+		network, denied := strings.CutPrefix(text, "!")
+		prefix, ok := parseNetwork(network)
 		switch {
 		case !ok:
 			return n, errs.Invalid(field, text, "a network such as 10.0.0.0/8 or an address, with a leading ! to deny it")
-		case refused:
-			n.refused = append(n.refused, prefix)
+		case denied:
+			n.denied = append(n.denied, prefix)
 		default:
 			n.allowed = append(n.allowed, prefix)
 		}
@@ -38,17 +38,17 @@ func ParseNetworks(field string, list []string) (n Networks, err error) {
 	return n, nil
 }
 
-// AddressOf reads the address of a caller, as host:port or alone; the zero one if there is none.
+// AddressOf parses an IP address with or without a port. It returns the zero Addr on failure.
 func AddressOf(hostPort string) netip.Addr {
-	if at, err := netip.ParseAddrPort(hostPort); err == nil {
-		return at.Addr().Unmap()
+	if addrPort, err := netip.ParseAddrPort(hostPort); err == nil {
+		return addrPort.Addr().Unmap()
 	}
 	addr, _ := netip.ParseAddr(strings.Trim(hostPort, "[]"))
 	return addr.Unmap()
 }
 
-// Has tells whether somebody may come from an address. One that is not known is in no network.
+// Has reports whether connections from addr are allowed. The zero Addr matches no entry.
 func (n *Networks) Has(addr netip.Addr) bool {
-	in := func(p netip.Prefix) bool { return addr.IsValid() && p.Contains(addr) }
-	return !slices.ContainsFunc(n.refused, in) && (len(n.allowed) == 0 || slices.ContainsFunc(n.allowed, in))
+	containsAddr := func(p netip.Prefix) bool { return addr.IsValid() && p.Contains(addr) }
+	return !slices.ContainsFunc(n.denied, containsAddr) && (len(n.allowed) == 0 || slices.ContainsFunc(n.allowed, containsAddr))
 }

@@ -83,7 +83,7 @@ type tree struct{ below map[string][]string }
 
 func (t *tree) Below(area string) []string { return t.below[area] }
 
-// A rule that names an area counts for those below it, and for no others.
+// A rule that names an area also applies to its descendants, and to no other area.
 func TestAreas(t *testing.T) {
 	rules, err := ParseAll("rules", []string{
 		"allow read,write config/eu/*", "deny read config/eu/app/secret*", "allow read service/eu/web", "allow read area/eu", "allow read job/e*", "allow read key/eu/*",
@@ -114,7 +114,7 @@ func TestNetworks(t *testing.T) {
 	require.True(t, errs.Has(err, errs.InvalidArgument))
 }
 
-func TestMistakes(t *testing.T) {
+func TestSyntaxErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                            "allow or deny",
 		"permit read key/a":           "allow or deny",
@@ -138,7 +138,7 @@ func TestMistakes(t *testing.T) {
 	}
 }
 
-func TestDeciding(t *testing.T) {
+func TestDecidingRule(t *testing.T) {
 	s := setOf(t, "allow read key/*", "allow read key/app/db", "deny read key/app/secret*")
 	decides := func(name string) string {
 		r := s.Deciding(auth.Read, "key", NameSpan(name), "http", netip.Addr{})
@@ -171,14 +171,14 @@ func TestResources(t *testing.T) {
 		require.Equal(t, c.s, s, "%v", c.r)
 	}
 
-	// What may be seen of it comes back in the door's words.
+	// Back converts the visible spans to names of the original resource.
 	users := auth.Resource{Service: "auth", Kind: "users"}
 	require.Equal(t, []auth.Names{{From: "shop-", To: "shop."}}, Back(users, []Span{PrefixSpan("roles/a"), PrefixSpan("users/shop-")}))
 	require.Equal(t, []auth.Names{{}}, Back(users, []Span{{}}))
 	require.Equal(t, []auth.Names{{From: "a", To: "b"}}, Back(auth.Resource{Service: "mq", Kind: "topic"}, []Span{{"a", "b"}}))
 }
 
-// TestSpans compares merged and subtracted spans with a look at each name.
+// TestSpans compares merged and subtracted spans with a name-by-name check.
 func TestSpans(t *testing.T) {
 	name := rapid.StringMatching(`[ab]{1,3}`)
 	rapid.Check(t, func(t *rapid.T) {
@@ -194,7 +194,7 @@ func TestSpans(t *testing.T) {
 		allowed := func(name string) bool {
 			ok := false
 			for i := range s.rules {
-				if r := &s.rules[i]; r.Names.has(NameSpan(name)) {
+				if r := &s.rules[i]; r.Names.contains(NameSpan(name)) {
 					if r.Deny {
 						return false
 					}
@@ -209,11 +209,11 @@ func TestSpans(t *testing.T) {
 		for _, n := range everyName(3) {
 			require.Equal(t, allowed(n), s.Allows(auth.Read, "key", NameSpan(n), "", netip.Addr{}), "%s of %v", n, lines)
 			require.Equal(t, allowed(n), s.AlwaysAllows(auth.Read, "key", n), "%s of %v", n, lines)
-			if whole.has(NameSpan(n)) {
+			if whole.contains(NameSpan(n)) {
 				all = all && allowed(n)
 			}
 			seen := covers(s.Within(auth.Read, "key", whole, "", netip.Addr{}), NameSpan(n))
-			require.Equal(t, allowed(n) && whole.has(NameSpan(n)), seen, "%s within %v of %v", n, whole, lines)
+			require.Equal(t, allowed(n) && whole.contains(NameSpan(n)), seen, "%s within %v of %v", n, whole, lines)
 		}
 		if !all { // a range may hold names that everyName does not have
 			require.False(t, s.Allows(auth.Read, "key", whole, "", netip.Addr{}), "%v of %v", whole, lines)

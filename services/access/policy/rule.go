@@ -16,33 +16,33 @@ const (
 	MaxRule  = 4096 // bytes
 )
 
-// Rule is one line.
+// Rule is a parsed permission rule.
 type Rule struct {
 	Deny    bool
 	Actions Actions
-	Kind    string // of the resource, such as key; "*" is every kind
+	Kind    string // resource kind, such as "key"; "*" matches all
 	Names   Span
-	Doors   []string       // "via"; none is every door
-	From    []netip.Prefix // none is everywhere
-	Text    string         // as it was written
-	Role    string         // that has it, where that is known
+	Doors   []string       // listeners after "via"; empty matches all
+	From    []netip.Prefix // client networks; empty matches all
+	Text    string         // source text
+	Role    string         // the role that contains the rule, if known
 }
 
 // Actions is a set of actions.
 type Actions byte
 
-// The actions of auth, as bits.
+// One bit for each auth.Action.
 const (
 	canRead Actions = 1 << iota
 	canWatch
 	canWrite
 	canDelete
 	canAdmin
-	every = canRead | canWatch | canWrite | canDelete | canAdmin
+	allActions = canRead | canWatch | canWrite | canDelete | canAdmin
 )
 
-// actionWords are the words of rules. Who may read may watch, and who may write may delete:
-// that is what people mean. The narrower words are there for denials.
+// actionWords maps the action keywords of rules to actions. As users expect, read includes watch and
+// write includes delete. The narrower keywords exist for deny rules.
 var actionWords = []struct {
 	word string
 	set  Actions
@@ -52,11 +52,11 @@ var actionWords = []struct {
 	{"write", canWrite | canDelete},
 	{"delete", canDelete},
 	{"admin", canAdmin},
-	{"*", every},
+	{"*", allActions},
 }
 
-// bitOf gives the bit of an action that a door asks for, 0 for an unknown one.
-func bitOf(a auth.Action) Actions {
+// actionBit returns the bit of an action, or 0 if the action is unknown.
+func actionBit(a auth.Action) Actions {
 	switch a {
 	case auth.Read:
 		return canRead
@@ -72,14 +72,14 @@ func bitOf(a auth.Action) Actions {
 	return 0
 }
 
-// Doors are the names that a rule may have behind "via".
+// Doors lists the listener names that may follow "via" in a rule.
 var Doors = []string{"http", "native", "etcd", "nats", "dns", "consul", "grpc"}
 
-// Parse reads a rule. field names it in the error, which says at which word the mistake is.
+// Parse parses a rule. An error names the given request field and the offending word.
 func Parse(field, text string) (Rule, error) {
 	r := Rule{Text: strings.Join(strings.Fields(text), " ")}
 	words, err := splitWords(text)
-	refuse := func(at int, want string) error {
+	syntaxError := func(at int, want string) error {
 		word := "the end of the rule"
 		if at < len(words) {
 			word = strconv.Quote(words[at])
@@ -92,11 +92,11 @@ func Parse(field, text string) (Rule, error) {
 	case len(text) > MaxRule:
 		return r, errs.Invalid(field, text[:40]+"…", "up to "+strconv.Itoa(MaxRule)+" bytes")
 	case len(words) == 0 || words[0] != "allow" && words[0] != "deny":
-		return r, refuse(0, "allow or deny")
+		return r, syntaxError(0, "allow or deny")
 	case len(words) < 2:
-		return r, refuse(1, "actions")
+		return r, syntaxError(1, "actions")
 	case len(words) < 3:
-		return r, refuse(2, "a resource")
+		return r, syntaxError(2, "a resource")
 	}
 
 	r.Deny = words[0] == "deny"
@@ -109,25 +109,25 @@ func Parse(field, text string) (Rule, error) {
 			return a.word == word
 		})
 		if i < 0 {
-			return r, refuse(1, "read, watch, write, delete, admin or *, separated by commas")
+			return r, syntaxError(1, "read, watch, write, delete, admin or *, separated by commas")
 		}
 		r.Actions |= actionWords[i].set
 	}
-	if why := r.readResource(words[2]); why != "" {
-		return r, refuse(2, why)
+	if expected := r.parseResource(words[2]); expected != "" {
+		return r, syntaxError(2, expected)
 	}
 
-	// What follows narrows where the rule counts.
+	// The remaining words are "via" and "from" conditions.
 	for at := 3; at < len(words); at += 2 {
 		if at+1 == len(words) {
-			return r, refuse(at+1, "a list after "+words[at])
+			return r, syntaxError(at+1, "a list after "+words[at])
 		}
 		list := strings.Split(words[at+1], ",")
 		switch words[at] {
 		case "via":
-			for _, door := range list {
-				if !slices.Contains(Doors, door) {
-					return r, refuse(at+1, "one or more of the listeners "+strings.Join(Doors, ", "))
+			for _, listener := range list {
+				if !slices.Contains(Doors, listener) {
+					return r, syntaxError(at+1, "one or more of the listeners "+strings.Join(Doors, ", "))
 				}
 			}
 			r.Doors = append(r.Doors, list...)
@@ -135,18 +135,18 @@ func Parse(field, text string) (Rule, error) {
 			for _, network := range list {
 				prefix, ok := parseNetwork(network)
 				if !ok {
-					return r, refuse(at+1, "networks such as 10.0.0.0/8, or addresses")
+					return r, syntaxError(at+1, "networks such as 10.0.0.0/8, or addresses")
 				}
 				r.From = append(r.From, prefix)
 			}
 		default:
-			return r, refuse(at, "via LISTENERS or from NETWORKS")
+			return r, syntaxError(at, "via LISTENERS or from NETWORKS")
 		}
 	}
 	return r, nil
 }
 
-// ParseAll reads the rules of one role or token.
+// ParseAll parses the rules of one role or token.
 func ParseAll(field string, lines []string) ([]Rule, error) {
 	if len(lines) > MaxRules {
 		return nil, errs.Invalid(field, len(lines), "up to "+strconv.Itoa(MaxRules)+" rules")
@@ -162,22 +162,22 @@ func ParseAll(field string, lines []string) ([]Rule, error) {
 	return out, nil
 }
 
-// readResource reads KIND/NAMES, where NAMES is a name, a beginning with * behind it, or a
-// range FROM..TO; it gives what was wanted instead, "" for none.
-func (r *Rule) readResource(word string) string {
-	kind, names, named := strings.Cut(word, "/")
+// parseResource parses KIND/NAMES into r. NAMES is a name, a prefix followed by *, or a range FROM..TO.
+// It returns a description of the expected input on failure, and "" on success.
+func (r *Rule) parseResource(word string) string {
+	kind, names, hasNames := strings.Cut(word, "/")
 	r.Kind = kind
 	switch {
 	case kind != "*" && !slices.Contains(Kinds(), kind):
 		return "a resource of kind " + strings.Join(Kinds(), ", ") + " or *"
-	case kind == "*" && named:
+	case kind == "*" && hasNames:
 		return "* alone, or a kind before the names"
-	case !named:
-		r.Names = Span{} // all
+	case !hasNames:
+		r.Names = Span{} // all names
 		return ""
 	}
 
-	if kind == "service" { // their names differ in more than capital letters
+	if kind == "service" { // service names are case-insensitive
 		area, service, inArea := strings.Cut(names, "/")
 		if inArea {
 			names = area + "/" + strings.ToLower(service)
@@ -216,8 +216,7 @@ func parseNetwork(text string) (netip.Prefix, bool) {
 	return netip.PrefixFrom(addr, addr.BitLen()), true
 }
 
-// splitWords parts a rule at blanks. A word that has some stands in double quotes, with the
-// escapes of Go.
+// splitWords splits a rule at spaces and tabs, except within double quotes, where Go's escapes apply.
 func splitWords(text string) (words []string, err error) {
 	for rest := strings.TrimSpace(text); rest != ""; rest = strings.TrimSpace(rest) {
 		end := strings.IndexAny(rest, " \t")
@@ -226,8 +225,8 @@ func splitWords(text string) (words []string, err error) {
 			if err != nil {
 				return nil, errs.New(errs.InvalidArgument, "a closing quote")
 			}
-			plain, _ := strconv.Unquote(quoted)
-			words = append(words, rest[:quote]+plain)
+			unquoted, _ := strconv.Unquote(quoted)
+			words = append(words, rest[:quote]+unquoted)
 			rest = rest[quote+len(quoted):]
 			continue
 		}
@@ -241,10 +240,10 @@ func splitWords(text string) (words []string, err error) {
 	return words, nil
 }
 
-// countsFor tells whether the rule counts for a request that came through a door from an
-// address. An address that is not known is in no network.
-func (r *Rule) countsFor(door string, from netip.Addr) bool {
-	if len(r.Doors) > 0 && !slices.Contains(r.Doors, door) {
+// appliesTo reports whether a request's listener and client address meet the rule's conditions. The zero
+// Addr is in no network.
+func (r *Rule) appliesTo(listener string, from netip.Addr) bool {
+	if len(r.Doors) > 0 && !slices.Contains(r.Doors, listener) {
 		return false
 	}
 	return len(r.From) == 0 || from.IsValid() && slices.ContainsFunc(r.From, func(p netip.Prefix) bool { return p.Contains(from) })
@@ -252,7 +251,7 @@ func (r *Rule) countsFor(door string, from netip.Addr) bool {
 
 func (r *Rule) isConditional() bool { return len(r.Doors)+len(r.From) > 0 }
 
-// Allow makes a rule of its parts: words are those of actions.
+// Allow builds an allow rule. words are action keywords, such as "read".
 func Allow(words []string, kind string, names Span) Rule {
 	r := Rule{Kind: kind, Names: names, Text: "allow " + strings.Join(words, ",") + " " + kind + "/" + names.String()}
 	for _, a := range actionWords {

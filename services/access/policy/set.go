@@ -11,7 +11,7 @@ import (
 	"nekoq/services/auth"
 )
 
-// kinds are the words for resources in rules, and what doors call them.
+// kinds maps each resource keyword of rules to the Service and Kind of an auth.Resource.
 var kinds = []struct{ word, service, kind string }{
 	{"key", "warehouse", "kv"},
 	{"lock", "warehouse", "lock"},
@@ -39,7 +39,7 @@ var kinds = []struct{ word, service, kind string }{
 	{"system", "system", ""},
 }
 
-// Kinds are the words for resources.
+// Kinds returns the resource keywords that rules can use.
 func Kinds() []string {
 	out := make([]string, len(kinds))
 	for i, k := range kinds {
@@ -48,18 +48,18 @@ func Kinds() []string {
 	return out
 }
 
-// Of gives the kind and the names of a resource as rules have them. Kinds that have no word
-// of their own belong to system, under the name SERVICE/KIND/NAME.
+// Of converts a resource to the kind and names by which rules refer to it. A kind without its own keyword
+// falls under system, with the name SERVICE/KIND/NAME.
 func Of(r auth.Resource) (kind string, names Span) {
 	names = Span{r.Name, r.End}
 	switch {
 	case r.End == "\xff":
 		names.To = ""
-	case r.End == "" && r.Name != "", r.End != "" && r.End <= r.Name: // an empty range is judged by its beginning
+	case r.End == "" && r.Name != "", r.End != "" && r.End <= r.Name: // an empty range is checked as its start name
 		names = NameSpan(r.Name)
 	}
 
-	kind, prefix := place(r)
+	kind, prefix := kindAndPrefix(r)
 	if prefix == "" {
 		return kind, names
 	}
@@ -81,8 +81,8 @@ func isSingle(r auth.Resource) bool {
 	return r.Service == "system" && r.Kind != "member" || r.Service == "auth" && (r.Kind == "enabled" || r.Kind == "audit" || r.Kind == "signing_keys")
 }
 
-// place gives the kind of a resource, and what stands before its names in rules.
-func place(r auth.Resource) (kind, prefix string) {
+// kindAndPrefix returns the rule keyword for a resource, and the prefix that its names have in rules.
+func kindAndPrefix(r auth.Resource) (kind, prefix string) {
 	for i := range kinds {
 		if k := &kinds[i]; k.service == r.Service && k.kind == r.Kind {
 			return k.word, ""
@@ -94,11 +94,11 @@ func place(r auth.Resource) (kind, prefix string) {
 	return "system", r.Service + "/" + r.Kind + "/"
 }
 
-// Back gives spans of rules as names of the resource that Of was asked about.
-func Back(r auth.Resource, spans []Span) []auth.Names {
-	_, prefix := place(r)
-	out := make([]auth.Names, 0, len(spans))
-	for _, s := range Intersect(spans, []Span{PrefixSpan(prefix)}) {
+// Back is the inverse of Of: it converts spans of rule names to ranges of names of r's kind.
+func Back(r auth.Resource, ruleSpans []Span) []auth.Names {
+	_, prefix := kindAndPrefix(r)
+	out := make([]auth.Names, 0, len(ruleSpans))
+	for _, s := range Intersect(ruleSpans, []Span{PrefixSpan(prefix)}) {
 		n := auth.Names{From: strings.TrimPrefix(s.From, prefix), To: strings.TrimPrefix(s.To, prefix)}
 		if prefix != "" && s.To == PrefixSpan(prefix).To {
 			n.To = ""
@@ -108,16 +108,16 @@ func Back(r auth.Resource, spans []Span) []auth.Names {
 	return out
 }
 
-// Set is what one principal may do.
+// Set evaluates the rules of one principal.
 type Set struct {
 	rules       []Rule
-	conditional []int // places of the rules that count for some requests only
+	conditional []int // indexes of the rules with "via" or "from"
 
-	plain func() *spans // without conditional rules
-	some  sync.Map      // which conditional rules count, a byte for each → *spans
+	unconditional func() *spanTable // built lazily from the other rules
+	byConditions  sync.Map          // cache: which conditional rules apply (one byte each) → *spanTable
 }
 
-// NewSet makes a set of rules. What it needs to answer is worked out at the first question.
+// NewSet returns a set of rules. Its lookup tables are built on first use.
 func NewSet(rules []Rule) *Set {
 	s := &Set{rules: rules}
 	for i := range rules {
@@ -125,133 +125,134 @@ func NewSet(rules []Rule) *Set {
 			s.conditional = append(s.conditional, i)
 		}
 	}
-	s.plain = sync.OnceValue(func() *spans { return newSpans(rules, func(i int) bool { return !rules[i].isConditional() }) })
+	s.unconditional = sync.OnceValue(func() *spanTable { return newSpanTable(rules, func(i int) bool { return !rules[i].isConditional() }) })
 	return s
 }
 
-// Allows tells whether an action is allowed on all names of a span. door and from say where
-// the request comes from.
-func (s *Set) Allows(a auth.Action, kind string, names Span, door string, from netip.Addr) bool {
-	return s.spansFor(door, from).allow(a, kind, names)
+// Allows reports whether an action is allowed on all names of a span, for a request on the given listener
+// and from the given address.
+func (s *Set) Allows(a auth.Action, kind string, names Span, listener string, from netip.Addr) bool {
+	return s.tableFor(listener, from).allow(a, kind, names)
 }
 
-// AlwaysAllows is Allows for one name, whatever the request comes from, without an allocation. It
-// says no for a set with conditions: ask Allows then.
+// AlwaysAllows is an allocation-free fast path of Allows for a single name. It returns false if the set
+// has conditional rules, so the caller must fall back to Allows.
 func (s *Set) AlwaysAllows(a auth.Action, kind, name string) bool {
 	if len(s.conditional) > 0 {
 		return false
 	}
 
-	spans := s.plain().of(a, kind)
-	after := sort.Search(len(spans), func(i int) bool { return spans[i].From > name })
-	return after > 0 && (spans[after-1].To == "" || name < spans[after-1].To)
+	allowed := s.unconditional().lookup(a, kind)
+	after := sort.Search(len(allowed), func(i int) bool { return allowed[i].From > name })
+	return after > 0 && (allowed[after-1].To == "" || name < allowed[after-1].To)
 }
 
-// Within gives the part of a span on which an action is allowed.
-func (s *Set) Within(a auth.Action, kind string, names Span, door string, from netip.Addr) []Span {
-	return Intersect(s.spansFor(door, from).of(a, kind), []Span{names})
+// Within returns the parts of a span on which an action is allowed.
+func (s *Set) Within(a auth.Action, kind string, names Span, listener string, from netip.Addr) []Span {
+	return Intersect(s.tableFor(listener, from).lookup(a, kind), []Span{names})
 }
 
-// Spans gives the names of a kind on which an action is allowed through a door, from any
-// address that no rule speaks of.
-func (s *Set) Spans(a auth.Action, kind, door string) []Span {
-	return s.spansFor(door, netip.Addr{}).of(a, kind)
+// Spans returns the names of a kind on which an action is allowed through a listener. It ignores rules with "from".
+func (s *Set) Spans(a auth.Action, kind, listener string) []Span {
+	return s.tableFor(listener, netip.Addr{}).lookup(a, kind)
 }
 
-// Deciding gives the rule that refuses the request or allows it; nil when no rule speaks of it.
-func (s *Set) Deciding(a auth.Action, kind string, names Span, door string, from netip.Addr) *Rule {
+// Deciding returns the rule that decides a request: the first matching deny rule, or else an allow rule,
+// which may cover only part of names. It returns nil if no rule matches.
+func (s *Set) Deciding(a auth.Action, kind string, names Span, listener string, from netip.Addr) *Rule {
 	var allowing *Rule
 	for i := range s.rules {
 		r := &s.rules[i]
-		if r.Actions&bitOf(a) == 0 || r.Kind != "*" && r.Kind != kind || !r.Names.meets(names) || !r.countsFor(door, from) {
+		if r.Actions&actionBit(a) == 0 || r.Kind != "*" && r.Kind != kind || !r.Names.overlaps(names) || !r.appliesTo(listener, from) {
 			continue
 		}
 		if r.Deny {
 			return r
 		}
-		if allowing == nil || !allowing.Names.has(names) {
+		if allowing == nil || !allowing.Names.contains(names) {
 			allowing = r
 		}
 	}
 	return allowing
 }
 
-func (s *Set) spansFor(door string, from netip.Addr) *spans {
+// tableFor returns the cached table of the rules that apply to a listener and client address.
+func (s *Set) tableFor(listener string, from netip.Addr) *spanTable {
 	if len(s.conditional) == 0 {
-		return s.plain()
+		return s.unconditional()
 	}
 
-	counting := make([]byte, len(s.conditional))
+	matching := make([]byte, len(s.conditional))
 	for i, at := range s.conditional {
-		if s.rules[at].countsFor(door, from) {
-			counting[i] = 1
+		if s.rules[at].appliesTo(listener, from) {
+			matching[i] = 1
 		}
 	}
-	if made, ok := s.some.Load(string(counting)); ok {
-		return made.(*spans)
+	if table, ok := s.byConditions.Load(string(matching)); ok {
+		return table.(*spanTable)
 	}
-	made := newSpans(s.rules, func(i int) bool {
+	table := newSpanTable(s.rules, func(i int) bool {
 		at, conditional := slices.BinarySearch(s.conditional, i)
-		return !conditional || counting[at] == 1
+		return !conditional || matching[at] == 1
 	})
-	s.some.Store(string(counting), made)
-	return made
+	s.byConditions.Store(string(matching), table)
+	return table
 }
 
-// spans are the allowed names by kind and action, denials taken out: merged, so that one look
-// tells whether a range is allowed.
-type spans struct {
-	named map[string]*[actions][]Span
-	other [actions][]Span // of kinds that no rule names
+// spanTable holds the allowed names by kind and action, with denied names subtracted. The spans are
+// merged, so one binary search decides whether a range is allowed.
+type spanTable struct {
+	byKind     map[string]*[numActions][]Span
+	otherKinds [numActions][]Span // for kinds that no rule names
 }
 
-const actions = 5
+const numActions = 5
 
-func newSpans(rules []Rule, counts func(i int) bool) *spans {
-	out := &spans{named: map[string]*[actions][]Span{}}
+func newSpanTable(rules []Rule, applies func(i int) bool) *spanTable {
+	out := &spanTable{byKind: map[string]*[numActions][]Span{}}
 	for i := range rules {
-		if kind := rules[i].Kind; kind != "*" && counts(i) && out.named[kind] == nil {
-			out.named[kind] = new([actions][]Span)
+		if kind := rules[i].Kind; kind != "*" && applies(i) && out.byKind[kind] == nil {
+			out.byKind[kind] = new([numActions][]Span)
 		}
 	}
 
-	fill := func(kind string, into *[actions][]Span) {
-		for bit := range into {
+	fill := func(kind string, dst *[numActions][]Span) {
+		for bit := range dst {
 			var allowed, denied []Span
 			for i := range rules {
 				r := &rules[i]
 				switch {
-				case r.Actions&(1<<bit) == 0 || r.Kind != "*" && r.Kind != kind || !counts(i):
+				case r.Actions&(1<<bit) == 0 || r.Kind != "*" && r.Kind != kind || !applies(i):
 				case r.Deny:
 					denied = append(denied, r.Names)
 				default:
 					allowed = append(allowed, r.Names)
 				}
 			}
-			into[bit] = subtract(merge(allowed), merge(denied))
+			dst[bit] = subtract(merge(allowed), merge(denied))
 		}
 	}
-	for kind, into := range out.named {
-		fill(kind, into)
+	for kind, dst := range out.byKind {
+		fill(kind, dst)
 	}
-	fill("", &out.other)
+	fill("", &out.otherKinds)
 	return out
 }
 
-func (s *spans) of(a auth.Action, kind string) []Span {
-	bit := bits.TrailingZeros8(uint8(bitOf(a)))
-	if bit >= actions {
+func (s *spanTable) lookup(a auth.Action, kind string) []Span {
+	bit := bits.TrailingZeros8(uint8(actionBit(a)))
+	if bit >= numActions {
 		return nil
 	}
-	if named := s.named[kind]; named != nil {
-		return named[bit]
+	if byKind := s.byKind[kind]; byKind != nil {
+		return byKind[bit]
 	}
-	return s.other[bit]
+	return s.otherKinds[bit]
 }
 
-func (s *spans) allow(a auth.Action, kind string, names Span) bool {
-	return covers(s.of(a, kind), names)
+func (s *spanTable) allow(a auth.Action, kind string, names Span) bool {
+	return covers(s.lookup(a, kind), names)
 }
 
-// HasConditions tells whether a rule names doors or networks.
+// HasConditions reports whether any rule is restricted to listeners or networks.
 func (s *Set) HasConditions() bool { return len(s.conditional) > 0 }

@@ -5,14 +5,13 @@ import (
 	"slices"
 )
 
-// Span is the names from From up to To, which is not in it. To "" has no end, so the zero
-// Span is every name.
+// Span is the range of names [From, To). An empty To means no upper bound, so the zero Span contains every name.
 type Span struct{ From, To string }
 
-// NameSpan is one name.
+// NameSpan returns the span that contains only name.
 func NameSpan(name string) Span { return Span{name, name + "\x00"} }
 
-// PrefixSpan is the names that begin so.
+// PrefixSpan returns the span of all names with the given prefix.
 func PrefixSpan(prefix string) Span {
 	for i := len(prefix) - 1; i >= 0; i-- {
 		if prefix[i] != 0xff {
@@ -22,20 +21,18 @@ func PrefixSpan(prefix string) Span {
 	return Span{From: prefix}
 }
 
-// endsBefore compares ends: "" comes last.
+// endsBefore reports whether the upper bound a is less than b, where "" is infinity.
 func endsBefore(a, b string) bool { return a != "" && (b == "" || a < b) }
 
 func (s Span) isEmpty() bool { return s.To != "" && s.From >= s.To }
 
-// has tells whether all of other is in s.
-func (s Span) has(other Span) bool { return s.From <= other.From && !endsBefore(s.To, other.To) }
+func (s Span) contains(other Span) bool { return s.From <= other.From && !endsBefore(s.To, other.To) }
 
-// meets tells whether the two have a name in common.
-func (s Span) meets(other Span) bool {
+func (s Span) overlaps(other Span) bool {
 	return (s.To == "" || other.From < s.To) && (other.To == "" || s.From < other.To)
 }
 
-// merge gives the same names as sorted spans that neither touch nor overlap.
+// merge returns the same names as sorted spans that neither touch nor overlap. It reorders its argument.
 func merge(in []Span) (out []Span) {
 	slices.SortFunc(in, func(a, b Span) int { return cmp.Compare(a.From, b.From) })
 	for _, s := range in {
@@ -53,58 +50,58 @@ func merge(in []Span) (out []Span) {
 	return out
 }
 
-// subtract takes the names of denied out of allowed; both are merged.
+// subtract returns the names that are in allowed but not in denied. Both lists must be merged.
 func subtract(allowed, denied []Span) (out []Span) {
 	for _, s := range allowed {
-		open := true // something of s is left
+		hasRemainder := true
 		for _, d := range denied {
-			if !d.meets(s) {
+			if !d.overlaps(s) {
 				continue
 			}
 			if s.From < d.From {
 				out = append(out, Span{s.From, d.From})
 			}
 			if d.To == "" || !endsBefore(d.To, s.To) {
-				open = false
+				hasRemainder = false
 				break
 			}
 			s.From = d.To
 		}
 
-		if open {
+		if hasRemainder {
 			out = append(out, s)
 		}
 	}
 	return out
 }
 
-// Intersect gives the names that both have; both are merged.
+// Intersect returns the names that are in both lists. Each list must be sorted and disjoint.
 func Intersect(a, b []Span) (out []Span) {
 	for _, x := range a {
 		for _, y := range b {
-			if !x.meets(y) {
+			if !x.overlaps(y) {
 				continue
 			}
-			both := Span{From: max(x.From, y.From), To: x.To}
+			overlap := Span{From: max(x.From, y.From), To: x.To}
 			if endsBefore(y.To, x.To) {
-				both.To = y.To
+				overlap.To = y.To
 			}
-			out = append(out, both)
+			out = append(out, overlap)
 		}
 	}
 	return out
 }
 
-// covers tells whether one of the merged spans has all of s.
+// covers reports whether one of the merged spans contains s.
 func covers(spans []Span, s Span) bool {
 	at, exact := slices.BinarySearchFunc(spans, s.From, func(x Span, from string) int { return cmp.Compare(x.From, from) })
 	if !exact {
 		at--
 	}
-	return at >= 0 && spans[at].has(s)
+	return at >= 0 && spans[at].contains(s)
 }
 
-// String gives the span as a rule has it.
+// String formats the span in rule syntax.
 func (s Span) String() string {
 	switch s {
 	case Span{}:

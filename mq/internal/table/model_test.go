@@ -100,7 +100,7 @@ func (q *modelQueue) within(messages, bytes uint64) bool {
 	return (q.MaxMessages == 0 || messages <= q.MaxMessages) && bytes <= q.MaxBytes
 }
 
-// hasRoom reports whether more messages fit without dropping any.
+// hasCapacity reports whether more messages fit without dropping any.
 func (q *modelQueue) hasCapacity(more ...sample) bool {
 	c := q.count()
 	return q.within(c.Messages+c.Delayed+c.Prepared+uint64(len(more)), c.Bytes+c.PreparedBytes+sizeOfAll(more))

@@ -76,7 +76,7 @@ func TestTokens(t *testing.T) {
 	require.False(t, ok)
 }
 
-// Who proves that it has a secret does not tell it, and nobody can use the proof again.
+// A proof does not reveal the secret and cannot be replayed.
 func TestProofs(t *testing.T) {
 	now, window := time.Unix(1_800_000_000, 0), 10*time.Minute
 	p := NewProof("nqs_a", "secret", "", now)

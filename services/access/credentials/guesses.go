@@ -17,17 +17,17 @@ import (
 // nobody can lock a user out. Once a user's password has been guessed from many addresses, each of
 // them is paused for that user from its first failure on.
 type Guesses struct {
-	seed  maphash.Seed
-	mu    sync.Mutex
-	wrong map[counter]attempts
+	seed     maphash.Seed
+	mu       sync.Mutex
+	failures map[counterKey]attempts
 }
 
-// counter names what is counted:
+// counterKey identifies a failure counter. There are four kinds:
 //   - an address alone: its failures for all users
-//   - a user and an address: the failures for that user from there
-//   - a user and a network: the same, while the user is guessed at from many addresses
-//   - a user alone: the addresses that have failed for it
-type counter struct {
+//   - a user and an address: the failures for that user from that address
+//   - a user and a network: the same, but only during a distributed attack on the user
+//   - a user alone: the number of addresses that have failed for the user
+type counterKey struct {
 	user    uint64 // a hash, since the caller chooses the length of the name
 	addr    netip.Addr
 	network bool
@@ -35,28 +35,31 @@ type counter struct {
 
 type attempts struct {
 	count int
-	until time.Time // rejected until then
+	until time.Time // end of the pause
 	last  time.Time
 }
 
 const (
-	freeAttempts     = 10 // of an address, before it is paused
-	freeAddresses    = 10 // that may fail for one user, before they have no free attempts
+	freeAttempts     = 10 // failures at which an address is paused
+	freeAddresses    = 10 // more failing addresses for one user mean a distributed attack
 	firstPause       = 5 * time.Second
-	distributedPause = time.Minute // the first pause where there are no free attempts
-	longestPause     = 15 * time.Minute
-	forgetAfter      = time.Hour
+	distributedPause = time.Minute // the first pause during a distributed attack
+	maxPause         = 15 * time.Minute
+	counterTTL       = time.Hour
 	maxCounters      = 100_000
 )
 
-// NewGuesses has seen none.
-func NewGuesses() *Guesses { return &Guesses{seed: maphash.MakeSeed(), wrong: map[counter]attempts{}} }
+// NewGuesses returns a throttle with no recorded failures.
+func NewGuesses() *Guesses {
+	return &Guesses{seed: maphash.MakeSeed(), failures: map[counterKey]attempts{}}
+}
 
-// counters are those of one attempt.
-type counters struct{ address, pair, network, user counter }
+// counterKeys identifies the counters that one login attempt affects.
+type counterKeys struct{ address, pair, network, user counterKey }
 
-// countersOf treats "Alice", "alice " and "ALICE" as one user, and callers without an IP address as one address.
-func (t *Guesses) countersOf(user, addr string) counters {
+// keysOf returns the counter keys of an attempt. It treats "Alice", "alice " and "ALICE" as one user, and
+// all callers without an IP address as one address.
+func (g *Guesses) keysOf(user, addr string) counterKeys {
 	if host, _, err := net.SplitHostPort(addr); err == nil {
 		addr = host
 	}
@@ -71,19 +74,19 @@ func (t *Guesses) countersOf(user, addr string) counters {
 		network = netip.PrefixFrom(ip, 64).Masked().Addr()
 	}
 
-	name := maphash.String(t.seed, strings.ToLower(strings.TrimSpace(user)))
-	return counters{
-		address: counter{addr: ip}, pair: counter{user: name, addr: ip},
-		network: counter{user: name, addr: network, network: true}, user: counter{user: name},
+	name := maphash.String(g.seed, strings.ToLower(strings.TrimSpace(user)))
+	return counterKeys{
+		address: counterKey{addr: ip}, pair: counterKey{user: name, addr: ip},
+		network: counterKey{user: name, addr: network, network: true}, user: counterKey{user: name},
 	}
 }
 
 // Check rejects an attempt during a pause.
-func (t *Guesses) Check(user, addr string, now time.Time) error {
-	c := t.countersOf(user, addr)
-	t.mu.Lock()
-	pause := max(t.wrong[c.address].until.Sub(now), t.wrong[c.network].until.Sub(now))
-	t.mu.Unlock()
+func (g *Guesses) Check(user, addr string, now time.Time) error {
+	c := g.keysOf(user, addr)
+	g.mu.Lock()
+	pause := max(g.failures[c.address].until.Sub(now), g.failures[c.network].until.Sub(now))
+	g.mu.Unlock()
 	if pause <= 0 {
 		return nil
 	}
@@ -94,64 +97,64 @@ func (t *Guesses) Check(user, addr string, now time.Time) error {
 }
 
 // Failed counts a wrong password or secret.
-func (t *Guesses) Failed(user, addr string, now time.Time) {
-	c := t.countersOf(user, addr)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if len(t.wrong) >= maxCounters {
-		t.evict(now)
+func (g *Guesses) Failed(user, addr string, now time.Time) {
+	c := g.keysOf(user, addr)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if len(g.failures) >= maxCounters {
+		g.evict(now)
 	}
 
-	if n := t.count(c.address, now); n >= freeAttempts {
-		t.pause(c.address, firstPause, n-freeAttempts, now)
+	if n := g.count(c.address, now); n >= freeAttempts {
+		g.pause(c.address, firstPause, n-freeAttempts, now)
 	}
 
-	if t.count(c.pair, now) == 1 {
-		t.count(c.user, now)
+	if g.count(c.pair, now) == 1 {
+		g.count(c.user, now)
 	}
-	if addresses := t.wrong[c.user]; addresses.count > freeAddresses && now.Sub(addresses.last) <= forgetAfter {
-		t.pause(c.network, distributedPause, t.count(c.network, now)-1, now)
+	if addresses := g.failures[c.user]; addresses.count > freeAddresses && now.Sub(addresses.last) <= counterTTL {
+		g.pause(c.network, distributedPause, g.count(c.network, now)-1, now)
 	}
 }
 
-// count adds one to a counter and returns it.
-func (t *Guesses) count(c counter, now time.Time) int {
-	a := t.wrong[c]
-	if now.Sub(a.last) > forgetAfter {
+// count increments a counter and returns its new value.
+func (g *Guesses) count(c counterKey, now time.Time) int {
+	a := g.failures[c]
+	if now.Sub(a.last) > counterTTL {
 		a = attempts{}
 	}
 
 	a.count++
 	a.last = now
-	t.wrong[c] = a
+	g.failures[c] = a
 	return a.count
 }
 
-func (t *Guesses) pause(c counter, first time.Duration, doublings int, now time.Time) {
-	a := t.wrong[c]
-	a.until = now.Add(backoff.Delay(first, longestPause, doublings))
-	t.wrong[c] = a
+func (g *Guesses) pause(c counterKey, first time.Duration, doublings int, now time.Time) {
+	a := g.failures[c]
+	a.until = now.Add(backoff.Delay(first, maxPause, doublings))
+	g.failures[c] = a
 }
 
 // evict frees a quarter of the counters: first those without a pause, then any.
-func (t *Guesses) evict(now time.Time) {
-	for _, paused := range []bool{false, true} {
-		for c, a := range t.wrong {
-			if len(t.wrong) <= maxCounters*3/4 {
+func (g *Guesses) evict(now time.Time) {
+	for _, includePaused := range []bool{false, true} {
+		for c, a := range g.failures {
+			if len(g.failures) <= maxCounters*3/4 {
 				return
 			}
-			if paused || !a.until.After(now) {
-				delete(t.wrong, c)
+			if includePaused || !a.until.After(now) {
+				delete(g.failures, c)
 			}
 		}
 	}
 }
 
-// Succeeded forgets the failures for a user in a network. Those of the address remain: it may be
-// guessing at other users.
-func (t *Guesses) Succeeded(user, addr string) {
-	c := t.countersOf(user, addr)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	delete(t.wrong, c.network)
+// Succeeded resets the failures for a user from the caller's network. The address's own counter remains,
+// because the address may be guessing other users' passwords.
+func (g *Guesses) Succeeded(user, addr string) {
+	c := g.keysOf(user, addr)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.failures, c.network)
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestOneAddressLocksNobodyElseOut(t *testing.T) {
+func TestThrottledAddressDoesNotLockOutOthers(t *testing.T) {
 	for _, hosts := range [][2]string{{"10.0.0.1", "10.0.0.2"}, {"[2001:db8::1]", "[2001:db8::2]"}} {
 		g, now := NewGuesses(), time.Now()
 		guesser, alice := hosts[0], hosts[1]+":1"
@@ -23,7 +23,7 @@ func TestOneAddressLocksNobodyElseOut(t *testing.T) {
 		require.NoError(t, g.Check("alice", alice, now))
 		g.Succeeded("alice", alice)
 		require.Error(t, g.Check("alice", guesser+":1", now))
-		require.NoError(t, g.Check("alice", guesser+":1", now.Add(longestPause)))
+		require.NoError(t, g.Check("alice", guesser+":1", now.Add(maxPause)))
 	}
 }
 
@@ -49,6 +49,6 @@ func TestGuessesStayBoundedAndKeepPauses(t *testing.T) {
 		g.Failed(fmt.Sprint("user", i), fmt.Sprintf("[2001:db8::%x:%x]:1", i>>16, i&0xffff), now)
 	}
 
-	require.Less(t, len(g.wrong), maxCounters+4)
+	require.Less(t, len(g.failures), maxCounters+4)
 	require.Error(t, g.Check("alice", "10.0.0.1:1", now))
 }

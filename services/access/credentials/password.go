@@ -1,9 +1,7 @@
-// Package credentials makes and checks what people and programs show of themselves: passwords,
-// sessions and tokens.
+// Package credentials creates and verifies passwords, sessions, tokens and key proofs.
 //
-// It keeps passwords as argon2id in the PHC form ($argon2id$v=19$m=…), and also checks bcrypt, which
-// etcd's clients make themselves. Its functions are safe for concurrent use. services/access and the
-// etcd door import it.
+// Passwords are hashed with argon2id and stored in the PHC format ($argon2id$v=19$m=…). bcrypt hashes,
+// which etcd clients compute themselves, are verified too. All functions are safe for concurrent use.
 package credentials
 
 import (
@@ -24,7 +22,7 @@ import (
 	"nekoq/services/errs"
 )
 
-// The cost of one password: 19 MiB and some 75 ms of a processor (OWASP's least for argon2id).
+// The argon2id parameters are OWASP's minimum. One hash costs 19 MiB and about 75 ms of CPU time.
 const (
 	memoryKiB = 19 << 10
 	passes    = 2
@@ -32,25 +30,25 @@ const (
 	hashBytes = 32
 )
 
-// MaxPassword is the longest password in bytes.
+// MaxPassword is the maximum length of a password in bytes.
 const MaxPassword = 1024
 
-// Passwords hashes passwords, one at a time: they cost so much that a few log-ins a second would
-// else take all processors.
+// Passwords hashes and verifies passwords one at a time, because a few logins per second would otherwise
+// use all CPUs.
 type Passwords struct {
-	turn    chan struct{} // held by who hashes
-	waiting chan struct{} // places for those who wait
-	Guesses *Guesses      // at passwords, and at what else people and programs log in with
+	hashing chan struct{} // semaphore held while hashing
+	waiting chan struct{} // semaphore that limits the number of waiters
+	Guesses *Guesses      // throttles wrong passwords and other secrets
 
-	checking singleflight.Group // log-ins under way
+	inFlight singleflight.Group // logins in progress
 }
 
-// NewPasswords lets so many callers wait for their turn; further ones are refused.
-func NewPasswords(waiting int) *Passwords {
-	return &Passwords{turn: make(chan struct{}, 1), waiting: make(chan struct{}, waiting), Guesses: NewGuesses()}
+// NewPasswords returns a hasher that queues up to maxWaiting callers and rejects any more.
+func NewPasswords(maxWaiting int) *Passwords {
+	return &Passwords{hashing: make(chan struct{}, 1), waiting: make(chan struct{}, maxWaiting), Guesses: NewGuesses()}
 }
 
-func (p *Passwords) take(ctx context.Context) (giveBack func(), err error) {
+func (p *Passwords) acquire(ctx context.Context) (release func(), err error) {
 	select {
 	case p.waiting <- struct{}{}:
 	default:
@@ -59,23 +57,23 @@ func (p *Passwords) take(ctx context.Context) (giveBack func(), err error) {
 	defer func() { <-p.waiting }()
 
 	select {
-	case p.turn <- struct{}{}:
-		return func() { <-p.turn }, nil
+	case p.hashing <- struct{}{}:
+		return func() { <-p.hashing }, nil
 	case <-ctx.Done():
 		return nil, errs.From(ctx.Err())
 	}
 }
 
-// Hash gives the form of a password that is stored.
+// Hash returns the salted argon2id hash of a password.
 func (p *Passwords) Hash(ctx context.Context, password string) ([]byte, error) {
 	if password == "" || len(password) > MaxPassword {
 		return nil, errs.Invalid("password", "", "1 to 1,024 bytes")
 	}
-	giveBack, err := p.take(ctx)
+	release, err := p.acquire(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer giveBack()
+	defer release()
 
 	salt := make([]byte, saltBytes)
 	_, _ = rand.Read(salt) // never fails (crypto/rand)
@@ -84,74 +82,74 @@ func (p *Passwords) Hash(ctx context.Context, password string) ([]byte, error) {
 		base64.RawStdEncoding.EncodeToString(salt), base64.RawStdEncoding.EncodeToString(key)), nil
 }
 
-// HashForEtcd is Hash with bcrypt, which an etcd understands that a snapshot is restored into. It
-// refuses passwords of more than 72 bytes in bcrypt's words, as etcd does.
+// HashForEtcd is like Hash but uses bcrypt, so that the password still works when a snapshot is restored
+// into etcd. Like etcd, it returns bcrypt's error for a password of more than 72 bytes.
 func (p *Passwords) HashForEtcd(ctx context.Context, password string) ([]byte, error) {
 	return p.HashBcrypt(ctx, password, bcrypt.DefaultCost)
 }
 
 // HashBcrypt is HashForEtcd with a work factor; 0 is the default.
 func (p *Passwords) HashBcrypt(ctx context.Context, password string, cost int) ([]byte, error) {
-	giveBack, err := p.take(ctx)
+	release, err := p.acquire(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer giveBack()
+	defer release()
 	return bcrypt.GenerateFromPassword([]byte(password), cost)
 }
 
-// IsForEtcd tells whether etcd understands a hash.
+// IsForEtcd reports whether hash is a bcrypt hash, which etcd can verify.
 func IsForEtcd(hash []byte) bool {
 	_, err := bcrypt.Cost(hash)
 	return err == nil
 }
 
-// unknown is the hash of a password that nobody knows, so that an unknown user costs as much as a
-// wrong password.
-var unknown = sync.OnceValue(func() []byte {
+// dummyHash is the hash of a random password. Verifying against it makes an unknown user take as long as
+// a wrong password.
+var dummyHash = sync.OnceValue(func() []byte {
 	password := rand.Text()
-	hash, _ := NewPasswords(1).Hash(context.Background(), password) // it is neither empty nor long
+	hash, _ := NewPasswords(1).Hash(context.Background(), password) // the length is valid
 	return hash
 })
 
-// Verify tells whether a password is the one of a hash; an empty hash has none. renew says that the
-// hash is of an older kind and is to be replaced.
+// Verify reports whether password matches hash. No password matches an empty hash. renew means that the
+// hash is not argon2id and should be replaced.
 func (p *Passwords) Verify(ctx context.Context, hash []byte, password string) (ok, renew bool, err error) {
-	known := len(hash) > 0
-	if !known {
-		hash = unknown()
+	hasHash := len(hash) > 0
+	if !hasHash {
+		hash = dummyHash()
 	}
 	if len(password) > MaxPassword {
 		return false, false, nil
 	}
-	giveBack, err := p.take(ctx)
+	release, err := p.acquire(ctx)
 	if err != nil {
 		return false, false, err
 	}
-	defer giveBack()
+	defer release()
 
 	if !bytes.HasPrefix(hash, []byte("$argon2id$")) {
 		ok = bcrypt.CompareHashAndPassword(hash, []byte(password)) == nil
 		return ok, ok, nil
 	}
-	return matches(string(hash), password) && known, false, nil
+	return verifyArgon2(string(hash), password) && hasHash, false, nil
 }
 
-// Attempt is somebody who wants to log in with a password.
+// Attempt is one attempt to log in with a password.
 type Attempt struct {
 	User, Addr string
-	Hash       []byte // of the right password; empty for a user that can't log in, or that is not there
+	Hash       []byte // the stored hash; empty if the user does not exist or cannot log in
 	Password   string
 }
 
-// LogIn is Verify with pauses for those who guess. A wrong password is unauthenticated, one that
-// comes too soon too_many_requests. Equal attempts from one host at the same time share one check.
+// LogIn is Verify with throttling. It fails with unauthenticated for a wrong password, and with
+// too_many_requests during a pause. Identical concurrent attempts from one host share a check.
 func (p *Passwords) LogIn(ctx context.Context, a Attempt, now time.Time) (renew bool, err error) {
-	key := fmt.Sprintf("%q %v %q %q", a.User, p.Guesses.countersOf(a.User, a.Addr).address.addr, a.Hash, a.Password)
+	key := fmt.Sprintf("%q %v %q %q", a.User, p.Guesses.keysOf(a.User, a.Addr).address.addr, a.Hash, a.Password)
 	for {
-		renewed, err, _ := p.checking.Do(key, func() (any, error) { return p.checkAttempt(ctx, a, now) })
-		firstLeft := ctx.Err() == nil && (errs.Has(err, errs.Canceled) || errs.Has(err, errs.DeadlineExceeded))
-		if !firstLeft {
+		renewed, err, _ := p.inFlight.Do(key, func() (any, error) { return p.checkAttempt(ctx, a, now) })
+		sharedCheckCanceled := ctx.Err() == nil && (errs.Has(err, errs.Canceled) || errs.Has(err, errs.DeadlineExceeded))
+		if !sharedCheckCanceled {
 			return renewed.(bool), err
 		}
 	}
@@ -161,11 +159,11 @@ func (p *Passwords) checkAttempt(ctx context.Context, a Attempt, now time.Time) 
 	if err := p.Guesses.Check(a.User, a.Addr, now); err != nil {
 		return false, err
 	}
-	right, renew, err := p.Verify(ctx, a.Hash, a.Password)
+	valid, renew, err := p.Verify(ctx, a.Hash, a.Password)
 	switch {
 	case err != nil:
 		return false, err
-	case !right:
+	case !valid:
 		p.Guesses.Failed(a.User, a.Addr, now)
 		return false, errs.New(errs.Unauthenticated, "wrong user name or password")
 	}
@@ -173,9 +171,9 @@ func (p *Passwords) checkAttempt(ctx context.Context, a Attempt, now time.Time) 
 	return renew, nil
 }
 
-// matches checks a hash of our own making. Costs beyond what we would ever set are not paid: an
-// etcd client may have sent the hash.
-func matches(hash, password string) bool {
+// verifyArgon2 reports whether password matches an argon2id hash. It rejects excessive cost parameters,
+// because an etcd client may have supplied the hash.
+func verifyArgon2(hash, password string) bool {
 	parts := strings.Split(hash, "$")
 	if len(parts) != 6 {
 		return false
@@ -196,7 +194,7 @@ func matches(hash, password string) bool {
 	return subtle.ConstantTimeCompare(argon2.IDKey([]byte(password), salt, time, memory, threads, uint32(len(want))), want) == 1
 }
 
-// CheckHash refuses a hash that an etcd client made and that can't be checked later.
+// CheckHash rejects a hash from an etcd client unless Verify supports its algorithm.
 func CheckHash(hash []byte) error {
 	if _, err := bcrypt.Cost(hash); err != nil && !bytes.HasPrefix(hash, []byte("$argon2id$")) {
 		return errs.Invalid("hashed_password", "", "a bcrypt hash")

@@ -11,27 +11,28 @@ import (
 	"time"
 )
 
-// Session is what a log-in gives: every node takes it, and none has to remember it. It is void when
-// the user was deleted, made anew or given another password, and when identities were switched off
-// and on.
+// Session is the content of a signed session token. Any node can verify the token without storing it. It
+// becomes invalid when the user is deleted or recreated, the password changes, or authentication is
+// disabled and enabled again.
 type Session struct {
 	User     string
-	Revision uint64 // auth revision of the log-in
+	Revision uint64 // auth revision at the time of the login
 	Until    time.Time
-	By       string // what it rests on, up to 255 bytes; see auth.Shown
+	By       string // the login's source, up to 255 bytes; see auth.Shown
 }
 
-// Use is what something sealed is for. One thing can't be shown in place of another.
+// Use is the purpose of a signed value. The signature covers it, so a value cannot be reused for another purpose.
 type Use string
 
-// The uses.
+// The purposes of signed values.
 const (
-	ForDoors   Use = "session" // shown on every door
-	ForRefresh Use = "refresh" // gets new access tokens
-	ForOIDC    Use = "oidc"    // a log-in at a provider that is under way
+	ForDoors   Use = "session" // a session token, valid on all listeners
+	ForRefresh Use = "refresh" // a refresh token, which obtains access tokens
+	ForOIDC    Use = "oidc"    // the state of an OpenID Connect login in progress
 )
 
-// Seal signs a session with the secret that all nodes have.
+// Seal encodes the session and signs it with the secret that all nodes share. The layout is the revision
+// (8 bytes), the expiry (8), the length of By (1), By and User.
 func (s *Session) Seal(secret []byte, use Use) string {
 	b := binary.BigEndian.AppendUint64(nil, s.Revision)
 	b = binary.BigEndian.AppendUint64(b, uint64(s.Until.UnixMilli()))
@@ -45,14 +46,15 @@ func SessionKeyID(secret []byte) uint64 {
 	return binary.BigEndian.Uint64(sum[:]) | 1
 }
 
-// SealBytes signs anything. Whoever has it can read it, and nobody can change it.
+// SealBytes signs b with HMAC-SHA256. The result is tamper-proof but not encrypted.
 func SealBytes(secret []byte, use Use, b []byte) string {
 	return base64.RawURLEncoding.EncodeToString(append(sign(secret, use, b), b...))
 }
 
-// OpenBytes reads what SealBytes made; false for what the secret has not signed for this use.
-func OpenBytes(secret []byte, use Use, sealed string) ([]byte, bool) {
-	b, err := base64.RawURLEncoding.DecodeString(sealed)
+// OpenBytes verifies the output of SealBytes and returns its content. It returns false unless secret
+// signed the value for this use.
+func OpenBytes(secret []byte, use Use, signed string) ([]byte, bool) {
+	b, err := base64.RawURLEncoding.DecodeString(signed)
 	if err != nil || len(secret) == 0 || len(b) < sha256.Size || !hmac.Equal(b[:sha256.Size], sign(secret, use, b[sha256.Size:])) {
 		return nil, false
 	}
@@ -67,64 +69,65 @@ func sign(secret []byte, use Use, b []byte) []byte {
 	return m.Sum(nil)
 }
 
-// Open reads a sealed session; false for one that the secret has not signed for this use, or that has
-// ended.
-func Open(secret []byte, use Use, sealed string, now time.Time) (Session, bool) {
-	b, ok := OpenBytes(secret, use, sealed)
+// Open verifies and decodes the output of Session.Seal. It returns false if secret did not sign it for
+// this use, or if it has expired.
+func Open(secret []byte, use Use, signed string, now time.Time) (Session, bool) {
+	b, ok := OpenBytes(secret, use, signed)
 	if !ok || len(b) < 17 || len(b) < 17+int(b[16]) {
 		return Session{}, false
 	}
-	user := 17 + int(b[16])
+	userOffset := 17 + int(b[16])
 	s := Session{
-		User: string(b[user:]), Revision: binary.BigEndian.Uint64(b), Until: time.UnixMilli(int64(binary.BigEndian.Uint64(b[8:]))),
-		By: string(b[17:user]),
+		User: string(b[userOffset:]), Revision: binary.BigEndian.Uint64(b), Until: time.UnixMilli(int64(binary.BigEndian.Uint64(b[8:]))),
+		By: string(b[17:userOffset]),
 	}
 	return s, s.User != "" && now.Before(s.Until)
 }
 
-// What a log-in may rest on: a session that is listed, the key of a service account, or a token.
+// The kinds of login source in auth.Shown.By: a session, a service account key, an API token or a certificate.
 const (
 	BySession = "session"
 	ByKey     = "key"
 	ByToken   = "token"
-	// ByUser is for a certificate: its id is the auth revision that made the user for whom it was signed.
+	// ByUser marks a client certificate. The ID is the auth revision that created the certificate's user.
 	ByUser = "user"
 )
 
-// SplitBy parts what a log-in rests on into its kind and its id.
+// SplitBy splits a login source into its kind and ID.
 func SplitBy(by string) (kind, id string) {
 	kind, id, _ = strings.Cut(by, "/")
 	return kind, id
 }
 
-// The beginnings of what programs show, so that people and scanners of leaked secrets know them.
+// These prefixes make credentials recognizable to people and to secret scanners.
 const (
-	TokenPrefix = "nqt_" // tokens
-	KeyPrefix   = "nqs_" // keys of service accounts
+	TokenPrefix = "nqt_" // API tokens
+	KeyPrefix   = "nqs_" // service account keys
 )
 
-// newID is 60 random bits.
+// newID returns an ID with 60 random bits.
 func newID() string { return strings.ToLower(rand.Text()[:12]) }
 
-// NewToken makes a token: its text is shown once, its id and the hash of its secret are kept.
+// NewToken generates an API token. text is returned to the user once; only the ID and the hash of the
+// secret are stored.
 func NewToken() (text, id string, hash []byte) {
 	id, secret := newID(), rand.Text() // 128 bits
 	return TokenPrefix + id + "_" + secret, id, HashSecret(secret)
 }
 
-// NewAccountKey makes a key of a service account with its secret.
+// NewAccountKey generates the ID and secret of a service account key.
 func NewAccountKey() (id, secret string) { return KeyPrefix + newID(), rand.Text() }
 
-// NewSessionID is the random part of a session's id.
+// NewSessionID generates the random part of a session ID.
 func NewSessionID() string { return newID() }
 
-// HashSecret is the hash of a token's secret. That is random, so it needs no slow one.
+// HashSecret hashes a token's secret. The secret is random, so a fast hash suffices.
 func HashSecret(secret string) []byte {
 	sum := sha256.Sum256([]byte(secret))
 	return sum[:]
 }
 
-// SplitToken parts the text of a token; false for what is none.
+// SplitToken splits an API token into its ID and secret. ok is false if text has another format.
 func SplitToken(text string) (id, secret string, ok bool) {
 	rest, ok := strings.CutPrefix(text, TokenPrefix)
 	if !ok {
@@ -133,7 +136,7 @@ func SplitToken(text string) (id, secret string, ok bool) {
 	return strings.Cut(rest, "_")
 }
 
-// IsSecret tells in constant time whether a secret is that of a hash.
+// IsSecret reports, in constant time, whether secret matches hash.
 func IsSecret(hash []byte, secret string) bool {
 	return subtle.ConstantTimeCompare(hash, HashSecret(secret)) == 1
 }

@@ -1,9 +1,8 @@
-// Package accesstoken makes and checks access tokens: JWTs (RFC 9068) that say who shows them.
+// Package accesstoken signs and verifies access tokens, which are JWTs (RFC 9068) that identify their bearer.
 //
-// Whoever has the public keys checks them alone, so one program accepts another while no server
-// answers. A token is for one audience: the program that takes it can't use it elsewhere. The package
-// owns the form of the tokens, not the keys. Its types are safe for concurrent use. services/access
-// and the Go client import it.
+// Verification needs only the public keys, so applications can authenticate each other while no server is
+// reachable. A token has one audience, so its recipient cannot reuse it elsewhere. The package defines
+// the token format but stores no keys. Its types are safe for concurrent use.
 package accesstoken
 
 import (
@@ -23,62 +22,62 @@ import (
 	"nekoq/services/errs"
 )
 
-// Here is the audience of tokens that the servers take, and the name by which they sign.
+// Here is the issuer of all tokens, and the audience of the tokens that NekoQ itself accepts.
 const Here = "nekoq"
 
-// Claims are what a token says.
+// Claims is the payload of an access token.
 type Claims struct {
 	jwt.RegisteredClaims
 	Roles []string `json:"roles,omitempty"`
-	// Revision and By let a server see whether the log-in still counts.
+	// Revision and By let a server check that the login has not been revoked. See auth.Shown.
 	Revision uint64 `json:"rev,omitempty"`
 	By       string `json:"by,omitempty"`
 
 	keyID string
 }
 
-// people begins the subject of a user whose name says nothing of its kind.
-const people = "user/"
+// userPrefix starts the subject of a user whose name has no prefix of its own.
+const userPrefix = "user/"
 
-// SubjectOf is what tokens call a user: user/alice, service/orders, oidc/alice@example.com.
+// SubjectOf returns the token subject for a user name, such as user/alice, service/orders or oidc/alice@example.com.
 func SubjectOf(user string) string {
 	if strings.Contains(user, "/") {
 		return user
 	}
-	return people + user
+	return userPrefix + user
 }
 
-// User is the name that the server knows the subject by.
-func (c *Claims) User() string { return strings.TrimPrefix(c.Subject, people) }
+// User returns the subject's user name on the server.
+func (c *Claims) User() string { return strings.TrimPrefix(c.Subject, userPrefix) }
 
-// KeyID returns the id of the key by which Verify has checked the token.
+// KeyID returns the ID of the key that verified the token.
 func (c *Claims) KeyID() string { return c.keyID }
 
-// Expires is the end of the token.
+// Expires returns the token's expiry time.
 func (c *Claims) Expires() time.Time { return c.ExpiresAt.Time }
 
-// New makes the claims of a token for a user.
-func New(user, audience string, now time.Time, life time.Duration) *Claims {
+// New returns the claims of a new token for a user.
+func New(user, audience string, now time.Time, ttl time.Duration) *Claims {
 	return &Claims{RegisteredClaims: jwt.RegisteredClaims{
 		Issuer: Here, Subject: SubjectOf(user), Audience: jwt.ClaimStrings{audience}, ID: rand.Text(),
-		IssuedAt: jwt.NewNumericDate(now), ExpiresAt: jwt.NewNumericDate(now.Add(life)),
+		IssuedAt: jwt.NewNumericDate(now), ExpiresAt: jwt.NewNumericDate(now.Add(ttl)),
 	}}
 }
 
-// Sign makes the token with the key of an id.
+// Sign returns the signed token. id identifies key in the token's header.
 func (c *Claims) Sign(id string, key ed25519.PrivateKey) (string, error) {
 	t := jwt.NewWithClaims(jwt.SigningMethodEdDSA, c)
 	t.Header["kid"], t.Header["typ"] = id, "at+jwt"
 	return t.SignedString(key)
 }
 
-// IsOne tells an access token from other things that people show.
+// IsOne reports whether text looks like a JWT rather than another credential. It verifies nothing.
 func IsOne(text string) bool { return strings.HasPrefix(text, "eyJ") && strings.Count(text, ".") == 2 }
 
-// KeySet is public keys by their ids: immutable.
+// KeySet is an immutable set of public keys, indexed by ID.
 type KeySet struct{ keys map[string]ed25519.PublicKey }
 
-// NewKeySet takes Ed25519 keys of 32 bytes. Others are left out.
+// NewKeySet returns a set of Ed25519 public keys. It skips keys that are not 32 bytes long.
 func NewKeySet(public map[string][]byte) *KeySet {
 	s := &KeySet{keys: map[string]ed25519.PublicKey{}}
 	for id, key := range public {
@@ -89,7 +88,7 @@ func NewKeySet(public map[string][]byte) *KeySet {
 	return s
 }
 
-// Key is a public key as a JWKS has it (RFC 8037).
+// Key is a public key in JWK format (RFC 8037).
 type Key struct {
 	Kind      string `json:"kty" doc:"Key type; always OKP."`
 	Curve     string `json:"crv" doc:"Curve; always Ed25519."`
@@ -99,7 +98,7 @@ type Key struct {
 	X         string `json:"x" doc:"Public key, base64url-encoded."`
 }
 
-// List gives the keys in the order of their ids.
+// List returns the keys, sorted by ID.
 func (s *KeySet) List() []Key {
 	out := make([]Key, 0, len(s.keys))
 	for _, id := range slices.Sorted(maps.Keys(s.keys)) {
@@ -108,7 +107,7 @@ func (s *KeySet) List() []Key {
 	return out
 }
 
-// FromList reads keys as List gives them. Those of another kind are left out.
+// FromList is the inverse of KeySet.List. It skips keys that are not Ed25519.
 func FromList(list []Key) *KeySet {
 	public := map[string][]byte{}
 	for _, k := range list {
@@ -119,7 +118,7 @@ func FromList(list []Key) *KeySet {
 	return NewKeySet(public)
 }
 
-// Parse reads a JWKS document.
+// Parse parses a JWKS document.
 func Parse(document []byte) (*KeySet, error) {
 	var d struct {
 		Keys []Key `json:"keys"`
@@ -130,10 +129,10 @@ func Parse(document []byte) (*KeySet, error) {
 	return FromList(d.Keys), nil
 }
 
-// Has tells whether there is a key of this id.
+// Has reports whether the set contains a key with the given ID.
 func (s *KeySet) Has(id string) bool { return s.keys[id] != nil }
 
-// KeyID gives the id of the key that a token says it was signed with, unchecked.
+// KeyID returns the key ID from a token's header, without verifying the token.
 func KeyID(token string) string {
 	t, _, err := jwt.NewParser().ParseUnverified(token, &Claims{})
 	if err != nil {
@@ -143,7 +142,8 @@ func KeyID(token string) string {
 	return id
 }
 
-// Verify checks signature, audience and dates: some 0.3 ms. The error is unauthenticated.
+// Verify checks a token's signature, issuer, audience and validity period, which takes about 0.3 ms.
+// Errors have the code unauthenticated.
 func (s *KeySet) Verify(token, audience string, now time.Time) (*Claims, error) {
 	c := &Claims{}
 	_, err := jwt.ParseWithClaims(token, c, func(t *jwt.Token) (any, error) {
@@ -166,32 +166,31 @@ func (s *KeySet) Verify(token, audience string, now time.Time) (*Claims, error) 
 	return c, nil
 }
 
-// Cache remembers the tokens that were right by their SHA-256 until they end: a signature costs as
+// Cache holds verified tokens by their SHA-256 until they expire, because checking a signature costs as
 // much as fifteen reads.
 type Cache struct {
-	mu    sync.Mutex
-	known map[[sha256.Size]byte]verified
+	mu      sync.Mutex
+	entries map[[sha256.Size]byte]cacheEntry
 }
 
-type verified struct {
+type cacheEntry struct {
 	claims   *Claims
-	key      string
+	keyID    string
 	audience string
 }
 
-// mostKnown bounds the tokens that are remembered.
-const mostKnown = 10_000
+const maxCacheEntries = 10_000
 
-// NewCache makes an empty one.
-func NewCache() *Cache { return &Cache{known: map[[sha256.Size]byte]verified{}} }
+// NewCache returns an empty cache.
+func NewCache() *Cache { return &Cache{entries: map[[sha256.Size]byte]cacheEntry{}} }
 
-// Verify is KeySet.Verify, once for each token. The claims are shared: don't change them.
+// Verify is KeySet.Verify with caching. The returned claims are shared and must not be modified.
 func (c *Cache) Verify(keys *KeySet, token, audience string, now time.Time) (*Claims, error) {
 	sum := sha256.Sum256([]byte(token))
 	c.mu.Lock()
-	v, ok := c.known[sum]
+	v, ok := c.entries[sum]
 	c.mu.Unlock()
-	if ok && v.audience == audience && keys.Has(v.key) && now.Before(v.claims.Expires()) {
+	if ok && v.audience == audience && keys.Has(v.keyID) && now.Before(v.claims.Expires()) {
 		return v.claims, nil
 	}
 
@@ -201,12 +200,12 @@ func (c *Cache) Verify(keys *KeySet, token, audience string, now time.Time) (*Cl
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.known) >= mostKnown {
-		maps.DeleteFunc(c.known, func(_ [sha256.Size]byte, v verified) bool { return !now.Before(v.claims.Expires()) })
+	if len(c.entries) >= maxCacheEntries {
+		maps.DeleteFunc(c.entries, func(_ [sha256.Size]byte, v cacheEntry) bool { return !now.Before(v.claims.Expires()) })
 	}
-	if len(c.known) >= mostKnown {
-		clear(c.known)
+	if len(c.entries) >= maxCacheEntries {
+		clear(c.entries)
 	}
-	c.known[sum] = verified{claims, KeyID(token), audience}
+	c.entries[sum] = cacheEntry{claims, KeyID(token), audience}
 	return claims, nil
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // Nacos had a well-known signing key, with which anybody could make tokens.
-func TestForgedTokensAreRefused(t *testing.T) {
+func TestForgedTokensAreRejected(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	public, private, err := ed25519.GenerateKey(nil)
 	require.NoError(t, err)
@@ -59,7 +59,7 @@ func TestForgedTokensAreRefused(t *testing.T) {
 	}
 }
 
-// The keys travel as a JWKS, and what was verified is remembered for as long as it counts.
+// Keys survive a JWKS round trip, and a verified token is cached only while it is valid.
 func TestKeySetsAndCache(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	public, private, err := ed25519.GenerateKey(nil)

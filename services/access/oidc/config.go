@@ -22,12 +22,12 @@ type Config struct {
 	CAFile       string   `koanf:"ca_file" doc:"PEM file with the CA certificates that verify the provider. Empty uses the system's CAs."`
 }
 
-// DefaultConfig gives the values that are used where nothing is set.
+// DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{Name: "single sign-on", Scopes: []string{"openid", "profile", "email"}, UserClaim: "email", RolesClaim: "groups", Roles: []string{}, Users: []string{}}
 }
 
-// Validate gives every mistake, each with the path of the field relative to the section.
+// Validate returns an error for each invalid setting, with a field path relative to the section.
 func (c Config) Validate() []error {
 	var bad errs.Limits
 	if c.Issuer == "" {
@@ -35,9 +35,9 @@ func (c Config) Validate() []error {
 		return bad
 	}
 
-	bad.Want(isAddress(c.Issuer), "issuer", c.Issuer, "a URL such as https://login.example.com")
+	bad.Want(isBaseURL(c.Issuer), "issuer", c.Issuer, "a URL such as https://login.example.com")
 	bad.Want(c.ClientID != "", "client_id", "", "the client ID registered with the provider")
-	bad.Want(c.Address == "" || isAddress(c.Address) && !strings.HasSuffix(c.Address, "/"), "address", c.Address, "a URL such as https://nekoq.example.com, without a trailing /")
+	bad.Want(c.Address == "" || isBaseURL(c.Address) && !strings.HasSuffix(c.Address, "/"), "address", c.Address, "a URL such as https://nekoq.example.com, without a trailing /")
 	bad.Want(c.UserClaim != "", "user_claim", "", "a claim, such as email or sub")
 
 	for _, list := range []struct {
@@ -52,18 +52,18 @@ func (c Config) Validate() []error {
 	return bad
 }
 
-func isAddress(text string) bool {
+func isBaseURL(text string) bool {
 	u, err := url.Parse(text)
 	return err == nil && (u.Scheme == "https" || u.Scheme == "http") && u.Host != "" && u.RawQuery == "" && u.Fragment == ""
 }
 
-// mapped gives what a name stands for in a list of pairs, and whether there is something.
-func mapped(pairs []string, name string) (to []string) {
+// lookupMapping returns all values for name in a list of NAME=VALUE pairs.
+func lookupMapping(pairs []string, name string) (values []string) {
 	for _, pair := range pairs {
-		// A name may have = in it; what it stands for here has none.
+		// Split at the last "=", because only the name may contain one.
 		if i := strings.LastIndexByte(pair, '='); i >= 0 && pair[:i] == name {
-			to = append(to, pair[i+1:])
+			values = append(values, pair[i+1:])
 		}
 	}
-	return to
+	return values
 }

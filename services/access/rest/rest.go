@@ -1,7 +1,5 @@
-// Package rest is the form over HTTP of those operations of identities that set a browser's cookie,
-// send it elsewhere, or speak as OAuth does.
-//
-// Only the composition and tests import it.
+// Package rest has the HTTP handlers of the authentication operations that set a cookie, redirect the
+// browser or accept OAuth forms.
 package rest
 
 import (
@@ -18,7 +16,7 @@ import (
 	"nekoq/services/operation"
 )
 
-// Forms gives them.
+// Forms returns the custom handlers with their OpenAPI documentation.
 func Forms() []httpapi.Form {
 	return []httpapi.Form{
 		httpapi.FormOf(&api.LogIn, documentLogIn, logIn), httpapi.FormOf(&api.LogOut, documentLogOut, logOut),
@@ -32,13 +30,13 @@ func documentLogIn(s *httpapi.Server, doc *huma.Operation) {
 	doc.Responses["200"] = httpapi.JSON[api.Session](s, "The session; the cookie "+access.CookieName+" is also set")
 }
 
-func logIn(c *gin.Context, do func(ctx context.Context, q *api.LogInRequest) (*api.Session, error)) {
-	var q api.LogInRequest
-	if err := httpapi.ReadJSON(c, &q); err != nil {
+func logIn(c *gin.Context, do func(ctx context.Context, req *api.LogInRequest) (*api.Session, error)) {
+	var req api.LogInRequest
+	if err := httpapi.ReadJSON(c, &req); err != nil {
 		httpapi.Fail(c, err)
 		return
 	}
-	session, err := do(c.Request.Context(), &q)
+	session, err := do(c.Request.Context(), &req)
 	if err != nil {
 		httpapi.Fail(c, err)
 		return
@@ -51,7 +49,7 @@ func documentLogOut(_ *httpapi.Server, doc *huma.Operation) {
 	doc.Responses["204"] = &huma.Response{Description: "Forgotten"}
 }
 
-func logOut(c *gin.Context, do func(ctx context.Context, q *operation.Empty) (*operation.Empty, error)) {
+func logOut(c *gin.Context, do func(ctx context.Context, req *operation.Empty) (*operation.Empty, error)) {
 	if _, err := do(c.Request.Context(), &operation.Empty{}); err != nil {
 		httpapi.Fail(c, err)
 		return
@@ -60,15 +58,15 @@ func logOut(c *gin.Context, do func(ctx context.Context, q *operation.Empty) (*o
 	c.Status(http.StatusNoContent)
 }
 
-// setCookie keeps the session from scripts and from requests that other sites make.
-func setCookie(c *gin.Context, value string, until time.Time) {
+// setCookie sets the session cookie, which is hidden from scripts and not sent with cross-site requests.
+func setCookie(c *gin.Context, value string, expires time.Time) {
 	http.SetCookie(c.Writer, &http.Cookie{
-		Name: access.CookieName, Value: value, Path: "/", Expires: until, HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: c.Request.TLS != nil,
+		Name: access.CookieName, Value: value, Path: "/", Expires: expires, HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: c.Request.TLS != nil,
 	})
 }
 
-// flowCookie keeps a log-in elsewhere until the browser comes back. The provider sends it there, so the
-// cookie must come along with a link from another site.
+// flowCookie holds the state of an OpenID Connect login until the callback. It is SameSite=Lax, because
+// the browser arrives at the callback from the provider's site.
 const flowCookie = "nekoq_oidc"
 
 func documentBegin(_ *httpapi.Server, doc *huma.Operation) {
@@ -76,20 +74,20 @@ func documentBegin(_ *httpapi.Server, doc *huma.Operation) {
 	doc.Responses["303"] = &huma.Response{Description: "Redirect to the provider"}
 }
 
-func beginOIDC(c *gin.Context, do func(ctx context.Context, q *api.OIDCRequest) (*api.OIDCBegin, error)) {
+func beginOIDC(c *gin.Context, do func(ctx context.Context, req *api.OIDCRequest) (*api.OIDCBegin, error)) {
 	scheme := "http://"
 	if c.Request.TLS != nil {
 		scheme = "https://"
 	}
-	begun, err := do(c.Request.Context(), &api.OIDCRequest{Return: c.Query("return"), At: scheme + c.Request.Host})
+	resp, err := do(c.Request.Context(), &api.OIDCRequest{Return: c.Query("return"), At: scheme + c.Request.Host})
 	if err != nil {
 		httpapi.Fail(c, err)
 		return
 	}
 	http.SetCookie(c.Writer, &http.Cookie{
-		Name: flowCookie, Value: begun.Flow, Path: access.CallbackPath, MaxAge: int(time.Hour / time.Second), HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: c.Request.TLS != nil,
+		Name: flowCookie, Value: resp.Flow, Path: access.CallbackPath, MaxAge: int(time.Hour / time.Second), HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: c.Request.TLS != nil,
 	})
-	c.Redirect(http.StatusSeeOther, begun.URL)
+	c.Redirect(http.StatusSeeOther, resp.URL)
 }
 
 func documentFinish(_ *httpapi.Server, doc *huma.Operation) {
@@ -99,14 +97,14 @@ func documentFinish(_ *httpapi.Server, doc *huma.Operation) {
 	doc.Responses["303"] = &huma.Response{Description: "Redirect to the original page, with the cookie " + access.CookieName}
 }
 
-func finishOIDC(c *gin.Context, do func(ctx context.Context, q *api.OIDCAnswer) (*api.Session, error)) {
-	q := api.OIDCAnswer{Code: c.Query("code"), State: c.Query("state"), Error: c.Query("error"), Description: c.Query("error_description")}
-	if kept, err := c.Request.Cookie(flowCookie); err == nil {
-		q.Flow = kept.Value
+func finishOIDC(c *gin.Context, do func(ctx context.Context, req *api.OIDCAnswer) (*api.Session, error)) {
+	req := api.OIDCAnswer{Code: c.Query("code"), State: c.Query("state"), Error: c.Query("error"), Description: c.Query("error_description")}
+	if cookie, err := c.Request.Cookie(flowCookie); err == nil {
+		req.Flow = cookie.Value
 	}
-	http.SetCookie(c.Writer, &http.Cookie{Name: flowCookie, Path: access.CallbackPath, MaxAge: -1, HttpOnly: true}) // it counts once
+	http.SetCookie(c.Writer, &http.Cookie{Name: flowCookie, Path: access.CallbackPath, MaxAge: -1, HttpOnly: true}) // single use
 
-	session, err := do(c.Request.Context(), &q)
+	session, err := do(c.Request.Context(), &req)
 	if err != nil {
 		httpapi.Fail(c, err)
 		return
@@ -124,21 +122,21 @@ func documentToken(s *httpapi.Server, doc *huma.Operation) {
 
 const formType = "application/x-www-form-urlencoded"
 
-// getToken takes JSON, and the form of RFC 6749 that libraries for OAuth send.
-func getToken(c *gin.Context, do func(ctx context.Context, q *api.AccessTokenRequest) (*api.AccessToken, error)) {
-	var q api.AccessTokenRequest
+// getToken accepts JSON, or the RFC 6749 form that OAuth libraries send.
+func getToken(c *gin.Context, do func(ctx context.Context, req *api.AccessTokenRequest) (*api.AccessToken, error)) {
+	var req api.AccessTokenRequest
 	switch {
 	case c.ContentType() == formType:
 		form := func(name string) string { return c.PostForm(name) }
-		q = api.AccessTokenRequest{Key: form("client_id"), Secret: form("client_secret"), RefreshToken: form("refresh_token"), Audience: form("audience")}
+		req = api.AccessTokenRequest{Key: form("client_id"), Secret: form("client_secret"), RefreshToken: form("refresh_token"), Audience: form("audience")}
 	case c.Request.ContentLength != 0:
-		if err := httpapi.ReadJSON(c, &q); err != nil {
+		if err := httpapi.ReadJSON(c, &req); err != nil {
 			httpapi.Fail(c, err)
 			return
 		}
 	}
 
-	token, err := do(c.Request.Context(), &q)
+	token, err := do(c.Request.Context(), &req)
 	if err != nil {
 		httpapi.Fail(c, err)
 		return

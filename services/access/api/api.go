@@ -1,5 +1,5 @@
-// Package api declares the operations on identities and what travels with them. Server and Go
-// client share it. It holds no state.
+// Package api declares the operations for authentication, users, roles and tokens, with their request and
+// response types. The server and the Go SDK share it.
 package api
 
 import (
@@ -11,7 +11,7 @@ import (
 
 const route = "/v1/auth"
 
-// The operations of who asks.
+// Operations on the caller's own identity.
 var (
 	GetSelf = operation.Call[operation.Empty, Self]{
 		Name: "auth.self", Method: 0x0600, Route: "GET " + route, Summary: "Get the caller's identity and the authentication status",
@@ -42,47 +42,47 @@ var (
 			if r.User == "" {
 				return nil
 			}
-			return on(auth.Read, "users", r.User)
+			return permission(auth.Read, "users", r.User)
 		},
 		Credentials: operation.CredentialsOptional,
 	}
 )
 
-// The operations of who looks after identities.
+// Operations that manage authentication, users, roles and API tokens.
 var (
 	Enable = operation.Call[EnableRequest, Self]{
 		Name: "auth.enable", Method: 0x0610, Effect: operation.Write, Route: "POST " + route + "/enable", Summary: "Enable authentication",
 		Text:  "Applies to all listeners. Without credentials, only health checks and login work. User root has all permissions; a password is required if root does not exist yet.",
-		Needs: func(*EnableRequest) []auth.Demand { return on(auth.Admin, "enabled", "") },
+		Needs: func(*EnableRequest) []auth.Demand { return permission(auth.Admin, "enabled", "") },
 	}
 	Disable = operation.Call[operation.Empty, Self]{
 		Name: "auth.disable", Method: 0x0611, Effect: operation.Write, Route: "POST " + route + "/disable", Summary: "Disable authentication",
-		Text: "All requests are then allowed. Users and roles are kept; sessions end.", Needs: func(*operation.Empty) []auth.Demand { return on(auth.Admin, "enabled", "") },
+		Text: "All requests are then allowed. Users and roles are kept; sessions end.", Needs: func(*operation.Empty) []auth.Demand { return permission(auth.Admin, "enabled", "") },
 	}
 	ListUsers = operation.Call[operation.Empty, UserList]{
 		Name: "auth.user_list", Method: 0x0612, Noted: "read", Partial: true, Route: "GET " + route + "/users", Summary: "List users",
-		Needs: func(*operation.Empty) []auth.Demand { return on(auth.Read, "users", "") },
+		Needs: func(*operation.Empty) []auth.Demand { return permission(auth.Read, "users", "") },
 	}
 	SetUser = operation.Call[SetUserRequest, User]{
 		Name: "auth.user_set", Method: 0x0613, Effect: operation.Write, Route: "PUT " + route + "/users/{user}", Summary: "Create or update a user",
-		Text: "Omitted fields are unchanged. The etcd API uses the same users.", Needs: func(r *SetUserRequest) []auth.Demand { return on(auth.Admin, "users", r.User) },
+		Text: "Omitted fields are unchanged. The etcd API uses the same users.", Needs: func(r *SetUserRequest) []auth.Demand { return permission(auth.Admin, "users", r.User) },
 	}
 	DeleteUser = operation.Call[UserRequest, operation.Empty]{
 		Name: "auth.user_delete", Method: 0x0614, Effect: operation.Write, Route: "DELETE " + route + "/users/{user}", Summary: "Delete a user",
-		Text: "Also revokes the user's tokens and ends their sessions.", Needs: func(r *UserRequest) []auth.Demand { return on(auth.Admin, "users", r.User) },
+		Text: "Also revokes the user's tokens and ends their sessions.", Needs: func(r *UserRequest) []auth.Demand { return permission(auth.Admin, "users", r.User) },
 	}
 	ListRoles = operation.Call[operation.Empty, RoleList]{
 		Name: "auth.role_list", Method: 0x0615, Noted: "read", Partial: true, Route: "GET " + route + "/roles", Summary: "List roles with their rules",
-		Needs: func(*operation.Empty) []auth.Demand { return on(auth.Read, "roles", "") },
+		Needs: func(*operation.Empty) []auth.Demand { return permission(auth.Read, "roles", "") },
 	}
 	SetRole = operation.Call[SetRoleRequest, Role]{
 		Name: "auth.role_set", Method: 0x0616, Effect: operation.Write, Route: "PUT " + route + "/roles/{role}", Summary: "Create or update a role",
 		Text:  "A rule is one line, such as allow read,write key/app/*. Deny overrides allow, and anything that no rule allows is denied. Permissions granted through the etcd API are kept in addition to the rules.",
-		Needs: func(r *SetRoleRequest) []auth.Demand { return on(auth.Admin, "roles", r.Role) },
+		Needs: func(r *SetRoleRequest) []auth.Demand { return permission(auth.Admin, "roles", r.Role) },
 	}
 	DeleteRole = operation.Call[RoleRequest, operation.Empty]{
 		Name: "auth.role_delete", Method: 0x0617, Effect: operation.Write, Route: "DELETE " + route + "/roles/{role}", Summary: "Delete a role",
-		Text: "The role is removed from everyone who has it.", Needs: func(r *RoleRequest) []auth.Demand { return on(auth.Admin, "roles", r.Role) },
+		Text: "The role is removed from everyone who has it.", Needs: func(r *RoleRequest) []auth.Demand { return permission(auth.Admin, "roles", r.Role) },
 	}
 	ListTokens = operation.Call[operation.Empty, TokenList]{
 		Name: "auth.token_list", Method: 0x0618, Route: "GET " + route + "/tokens", Summary: "List API tokens",
@@ -96,7 +96,7 @@ var (
 			if r.User == "" {
 				return nil
 			}
-			return on(auth.Admin, "users", r.User)
+			return permission(auth.Admin, "users", r.User)
 		},
 		Credentials: operation.CredentialsRequired,
 	}
@@ -106,11 +106,11 @@ var (
 	}
 )
 
-func on(a auth.Action, kind, name string) []auth.Demand {
+func permission(a auth.Action, kind, name string) []auth.Demand {
 	return []auth.Demand{{Action: a, Resource: auth.Resource{Service: "auth", Kind: kind, Name: name}}}
 }
 
-// Self says who asks.
+// Self describes the caller and whether authentication is enabled.
 type Self struct {
 	Enabled bool     `json:"enabled" doc:"Whether authentication is enabled. If it is not, all requests are allowed."`
 	User    string   `json:"user,omitempty" doc:"Name of the caller; empty for an unauthenticated client."`
@@ -122,20 +122,20 @@ type Self struct {
 	OIDC    string   `json:"oidc,omitempty" doc:"Display name of the OpenID Connect provider, if one is configured; log in with GET /v1/auth/oidc."`
 }
 
-// LogInRequest has a user's name and password.
+// LogInRequest holds a user name and password, or a token.
 type LogInRequest struct {
 	User     string `json:"user,omitempty" maxBytes:"1024" doc:"User name."`
 	Password string `json:"password,omitempty" maxBytes:"1024" doc:"The user's password."`
 	Token    string `json:"token,omitempty" maxBytes:"16384" doc:"A token to use instead of user and password. The token itself becomes the session, with its rules and expiry."`
 }
 
-// Session is a log-in.
+// Session is the result of a login.
 type Session struct {
 	Token string    `json:"token" doc:"Session token. Send it as Authorization: Bearer TOKEN."`
 	Until time.Time `json:"until" doc:"When the session expires."`
 	User  string    `json:"user" doc:"User name."`
 	Roles []string  `json:"roles,omitempty" doc:"The user's roles."`
-	// Return is where a browser goes on that has logged in elsewhere.
+	// Return is set after an OpenID Connect login in a browser.
 	Return string `json:"return,omitempty" doc:"Path on this server to which the browser is redirected."`
 }
 
@@ -145,7 +145,7 @@ type PasswordRequest struct {
 	New string `json:"new" maxBytes:"1024" doc:"New password, up to 1,024 bytes."`
 }
 
-// CanRequest asks what somebody may do.
+// CanRequest asks whether a user may perform an action on a resource.
 type CanRequest struct {
 	User     string `json:"user,omitempty" maxBytes:"1024" doc:"User to check. Default: the caller."`
 	Action   string `json:"action" enum:"read,watch,write,delete,admin" doc:"Action to check."`
@@ -154,7 +154,7 @@ type CanRequest struct {
 	From     string `json:"from,omitempty" maxBytes:"256" doc:"Client address from which the request would come."`
 }
 
-// Verdict is the answer.
+// Verdict is the response to a CanRequest.
 type Verdict struct {
 	Allowed bool   `json:"allowed" doc:"Whether the action is allowed."`
 	Rule    string `json:"rule,omitempty" doc:"The deciding rule. Empty if no rule matches, in which case the action is denied."`
@@ -163,12 +163,12 @@ type Verdict struct {
 	Reason  string `json:"reason" doc:"The decision as a sentence."`
 }
 
-// EnableRequest has identities count.
+// EnableRequest enables authentication.
 type EnableRequest struct {
 	Password string `json:"password,omitempty" maxBytes:"1024" doc:"Password for user root, if that user does not exist yet."`
 }
 
-// User is a person or a program.
+// User is the account of a person or an application.
 type User struct {
 	Name        string   `json:"name" doc:"User name."`
 	Roles       []string `json:"roles" doc:"The user's roles."`
@@ -179,7 +179,7 @@ type User struct {
 	Networks    []string `json:"networks,omitempty" doc:"Networks from which the user may connect; a leading ! denies a network."`
 }
 
-// UserList has all users.
+// UserList is the response of ListUsers.
 type UserList struct {
 	Users []User `json:"users" doc:"Users, sorted by name."`
 	operation.Part
@@ -201,7 +201,7 @@ type UserRequest struct {
 	User string `json:"user" maxBytes:"1024" doc:"User name."`
 }
 
-// Role has rules.
+// Role is a named list of permission rules.
 type Role struct {
 	Name        string   `json:"name" doc:"Role name."`
 	Rules       []string `json:"rules" doc:"The role's rules, including permissions granted through the etcd API."`
@@ -209,7 +209,7 @@ type Role struct {
 	Description string   `json:"description,omitempty" doc:"Description of the role."`
 }
 
-// RoleList has all roles.
+// RoleList is the response of ListRoles.
 type RoleList struct {
 	Roles []Role `json:"roles" doc:"Roles, sorted by name."`
 	operation.Part
@@ -227,7 +227,7 @@ type RoleRequest struct {
 	Role string `json:"role" maxBytes:"1024" doc:"Role name."`
 }
 
-// Token is what a program shows, without its secret.
+// Token describes an API token, without its secret.
 type Token struct {
 	ID      string    `json:"id" doc:"Token ID: the part after nqt_."`
 	User    string    `json:"user" doc:"User whose permissions the token has."`
@@ -238,12 +238,12 @@ type Token struct {
 	Actor   string    `json:"actor,omitempty" doc:"Who created the token."`
 }
 
-// TokenList has tokens.
+// TokenList is the response of ListTokens.
 type TokenList struct {
 	Tokens []Token `json:"tokens" doc:"API tokens, sorted by ID."`
 }
 
-// CreateTokenRequest makes a token.
+// CreateTokenRequest creates an API token.
 type CreateTokenRequest struct {
 	User  string             `json:"user,omitempty" maxBytes:"1024" doc:"User whose permissions the token has. Default: the caller."`
 	Name  string             `json:"name,omitempty" maxBytes:"256" doc:"Label that describes the token's purpose."`
@@ -251,7 +251,7 @@ type CreateTokenRequest struct {
 	Rules []string           `json:"rules,omitempty" maxCount:"1000" maxBytes:"4096" doc:"Rules that restrict the token. Default: all permissions of its user."`
 }
 
-// NewToken is a token with its secret.
+// NewToken is a newly created API token. Its secret is returned only once.
 type NewToken struct {
 	Text string `json:"token" doc:"The API token. Send it as Authorization: Bearer TOKEN. It cannot be retrieved again."`
 	Token

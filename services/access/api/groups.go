@@ -9,21 +9,21 @@ import (
 var (
 	ListGroups = operation.Call[operation.Empty, UserGroupList]{
 		Name: "auth.group_list", Method: 0x061b, Noted: "read", Partial: true, Route: "GET " + route + "/groups", Summary: "List groups with their members and roles",
-		Needs: func(*operation.Empty) []auth.Demand { return on(auth.Read, "groups", "") },
+		Needs: func(*operation.Empty) []auth.Demand { return permission(auth.Read, "groups", "") },
 	}
 	SetGroup = operation.Call[SetUserGroupRequest, UserGroup]{
 		Name: "auth.group_set", Method: 0x061c, Effect: operation.Write, Route: "PUT " + route + "/groups/{group}", Summary: "Create or update a user group",
 		Text:  "Members have the group's roles in addition to their own, on all listeners. Omitted fields are unchanged.",
-		Needs: func(r *SetUserGroupRequest) []auth.Demand { return on(auth.Admin, "groups", r.Group) },
+		Needs: func(r *SetUserGroupRequest) []auth.Demand { return permission(auth.Admin, "groups", r.Group) },
 	}
 	DeleteGroup = operation.Call[UserGroupRequest, operation.Empty]{
 		Name: "auth.group_delete", Method: 0x061d, Effect: operation.Write, Route: "DELETE " + route + "/groups/{group}", Summary: "Delete a user group",
 		Text:  "The members are kept, but lose the roles inherited from the group.",
-		Needs: func(r *UserGroupRequest) []auth.Demand { return on(auth.Admin, "groups", r.Group) },
+		Needs: func(r *UserGroupRequest) []auth.Demand { return permission(auth.Admin, "groups", r.Group) },
 	}
 )
 
-// UserGroup gives roles to its members.
+// UserGroup grants roles to its members.
 type UserGroup struct {
 	Name        string   `json:"name" doc:"Group name."`
 	Members     []string `json:"members" doc:"Members of the group: users, and service accounts as service/NAME."`
@@ -31,7 +31,7 @@ type UserGroup struct {
 	Description string   `json:"description,omitempty" doc:"Description of the group."`
 }
 
-// UserGroupList has all groups.
+// UserGroupList is the response of ListGroups.
 type UserGroupList struct {
 	Groups []UserGroup `json:"groups" doc:"Groups, sorted by name."`
 	operation.Part

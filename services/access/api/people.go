@@ -21,11 +21,11 @@ var (
 	}
 	EndSessions = operation.Call[UserRequest, operation.Empty]{
 		Name: "auth.user_sessions_end", Method: 0x0632, Effect: operation.Write, Route: "DELETE " + route + "/users/{user}/sessions", Summary: "End all sessions of a user",
-		Text: "Also invalidates the user's access tokens. API tokens and keys stay valid.", Needs: func(r *UserRequest) []auth.Demand { return on(auth.Admin, "users", r.User) },
+		Text: "Also invalidates the user's access tokens. API tokens and keys stay valid.", Needs: func(r *UserRequest) []auth.Demand { return permission(auth.Admin, "users", r.User) },
 	}
 )
 
-// The operations of who logs in at a provider elsewhere (OpenID Connect).
+// The operations for logging in at an OpenID Connect provider.
 var (
 	BeginOIDC = operation.Call[OIDCRequest, OIDCBegin]{
 		Name: "auth.oidc", Method: 0x0633, Effect: operation.Repeat, Route: "GET " + route + "/oidc", Summary: "Start an OpenID Connect login",
@@ -45,19 +45,19 @@ var (
 	}
 )
 
-// SessionsRequest asks for sessions.
+// SessionsRequest selects the sessions to list.
 type SessionsRequest struct {
 	operation.Page
 	User string `json:"user,omitempty" maxBytes:"1024" doc:"Return only this user's sessions."`
 }
 
-// SessionList is one page.
+// SessionList is one page of sessions.
 type SessionList struct {
 	Sessions []SessionEntry `json:"sessions" doc:"Sessions, sorted by expiry, earliest first."`
 	operation.Next
 }
 
-// SessionEntry is a log-in of somebody.
+// SessionEntry describes an active login session.
 type SessionEntry struct {
 	ID      string    `json:"id" doc:"Session ID."`
 	User    string    `json:"user" doc:"User who logged in."`
@@ -73,21 +73,20 @@ type SessionRequest struct {
 	ID string `json:"id" maxBytes:"256" doc:"Session ID."`
 }
 
-// OIDCRequest begins a log-in.
+// OIDCRequest starts an OpenID Connect login.
 type OIDCRequest struct {
 	Return string `json:"return,omitempty" maxBytes:"8192" doc:"Path on this server to which the browser is redirected after login. Default: /portal/."`
-	// At is where this server is for the browser, such as https://nekoq.example.
+	// At is this server's base URL as the browser sees it, such as https://nekoq.example.
 	At string `json:"-"`
 }
 
-// OIDCBegin says where the log-in goes on.
+// OIDCBegin holds the provider URL at which the login continues.
 type OIDCBegin struct {
-	URL string `json:"url" doc:"The provider's authorisation URL."`
-	// Flow is kept by the browser until it comes back.
+	URL  string `json:"url" doc:"The provider's authorisation URL."`
 	Flow string `json:"flow" doc:"Login state to send with the callback; a browser keeps it in a cookie."`
 }
 
-// OIDCAnswer is what the provider sends the browser back with.
+// OIDCAnswer holds the callback parameters with which the provider redirects the browser back.
 type OIDCAnswer struct {
 	Code        string `json:"code,omitempty" maxBytes:"8192" doc:"Authorisation code that is exchanged for a session."`
 	State       string `json:"state,omitempty" maxBytes:"8192" doc:"The state value with which the login started."`
@@ -96,7 +95,7 @@ type OIDCAnswer struct {
 	Flow        string `json:"flow,omitempty" maxBytes:"16384" doc:"Login state from the cookie that was set when the login started."`
 }
 
-// Device is a log-in that somebody completes on another device.
+// Device is a pending login that the user completes on another device (RFC 8628).
 type Device struct {
 	Code     string    `json:"device_code" doc:"Code to send when waiting for the login to complete."`
 	UserCode string    `json:"user_code" doc:"Code that the user enters."`
@@ -106,20 +105,20 @@ type Device struct {
 	Interval int64     `json:"interval" doc:"Interval at which the provider is polled, in seconds."`
 }
 
-// DeviceRequest waits for it.
+// DeviceRequest waits for a device login to complete.
 type DeviceRequest struct {
 	Code     string `json:"device_code" maxBytes:"8192" doc:"The device_code returned when the login started."`
 	Interval int64  `json:"interval,omitempty" doc:"The interval returned when the login started."`
 }
 
-// DeviceSession is the answer.
+// DeviceSession is the response to a DeviceRequest. Session is set unless Pending is true.
 type DeviceSession struct {
 	Pending bool `json:"pending,omitempty" doc:"Whether the code has yet to be entered."`
 	Session
 }
 
-// DeviceWait is how long one request waits.
+// DeviceWait is how long a DeviceRequest waits before it returns Pending.
 const DeviceWait = 20 * time.Second
 
-// Waits has doors leave it that time.
+// Waits returns how long the request may block, so that listeners allow for it in their timeout.
 func (*DeviceRequest) Waits() time.Duration { return DeviceWait }

@@ -9,39 +9,39 @@ import (
 )
 
 const (
-	services = route + "/services"
-	account  = services + "/{service}"
+	accountsRoute = route + "/services"
+	accountRoute  = accountsRoute + "/{service}"
 )
 
-func onAccount(a auth.Action, service string) []auth.Demand {
-	return on(a, "users", "service/"+service)
+func accountPermission(a auth.Action, service string) []auth.Demand {
+	return permission(a, "users", "service/"+service)
 }
 
-// The operations on service accounts, which programs log in with.
+// The operations on service accounts.
 var (
 	ListAccounts = operation.Call[operation.Empty, AccountList]{
-		Name: "auth.account_list", Method: 0x0620, Route: "GET " + services, Summary: "List service accounts with their keys", Partial: true,
-		Needs: func(*operation.Empty) []auth.Demand { return on(auth.Read, "users", "") },
+		Name: "auth.account_list", Method: 0x0620, Route: "GET " + accountsRoute, Summary: "List service accounts with their keys", Partial: true,
+		Needs: func(*operation.Empty) []auth.Demand { return permission(auth.Read, "users", "") },
 	}
 	SetAccount = operation.Call[SetAccountRequest, Account]{
-		Name: "auth.account_set", Method: 0x0621, Effect: operation.Write, Route: "PUT " + account, Summary: "Create or update a service account",
-		Text: "Omitted fields are unchanged. In rules, tokens and the user list, the account appears as service/NAME.", Needs: func(r *SetAccountRequest) []auth.Demand { return onAccount(auth.Admin, r.Service) },
+		Name: "auth.account_set", Method: 0x0621, Effect: operation.Write, Route: "PUT " + accountRoute, Summary: "Create or update a service account",
+		Text: "Omitted fields are unchanged. In rules, tokens and the user list, the account appears as service/NAME.", Needs: func(r *SetAccountRequest) []auth.Demand { return accountPermission(auth.Admin, r.Service) },
 	}
 	DeleteAccount = operation.Call[AccountRequest, operation.Empty]{
-		Name: "auth.account_delete", Method: 0x0622, Effect: operation.Write, Route: "DELETE " + account, Summary: "Delete a service account",
-		Text: "Also deletes its keys and tokens.", Needs: func(r *AccountRequest) []auth.Demand { return onAccount(auth.Admin, r.Service) },
+		Name: "auth.account_delete", Method: 0x0622, Effect: operation.Write, Route: "DELETE " + accountRoute, Summary: "Delete a service account",
+		Text: "Also deletes its keys and tokens.", Needs: func(r *AccountRequest) []auth.Demand { return accountPermission(auth.Admin, r.Service) },
 	}
 	RegisterAccount = operation.Call[AccountRequest, NewKey]{
-		Name: "auth.account_register", Method: 0x0623, Effect: operation.Write, Status: 201, Route: "POST " + account + "/register", Summary: "Self-register a service account",
+		Name: "auth.account_register", Method: 0x0623, Effect: operation.Write, Status: 201, Route: "POST " + accountRoute + "/register", Summary: "Self-register a service account",
 		Text: "For applications that have no credentials yet; requires auth.self_registration. The secret is returned only once.", Needs: operation.Public[AccountRequest],
 	}
 	CreateKey = operation.Call[CreateKeyRequest, NewKey]{
-		Name: "auth.key_create", Method: 0x0624, Effect: operation.Write, Status: 201, Route: "POST " + account + "/keys", Summary: "Create a service account key",
-		Text: "An account can have two keys, so that the old one stays valid until all applications use the new one. The secret is returned only once.", Needs: func(r *CreateKeyRequest) []auth.Demand { return onAccount(auth.Admin, r.Service) },
+		Name: "auth.key_create", Method: 0x0624, Effect: operation.Write, Status: 201, Route: "POST " + accountRoute + "/keys", Summary: "Create a service account key",
+		Text: "An account can have two keys, so that the old one stays valid until all applications use the new one. The secret is returned only once.", Needs: func(r *CreateKeyRequest) []auth.Demand { return accountPermission(auth.Admin, r.Service) },
 	}
 	DeleteKey = operation.Call[KeyRequest, operation.Empty]{
-		Name: "auth.key_delete", Method: 0x0625, Effect: operation.Write, Route: "DELETE " + account + "/keys/{key}", Summary: "Delete a service account key",
-		Text: "Tokens issued for the key become invalid on all listeners. Other applications, which verify access tokens themselves, accept them until they expire.", Needs: func(r *KeyRequest) []auth.Demand { return onAccount(auth.Admin, r.Service) },
+		Name: "auth.key_delete", Method: 0x0625, Effect: operation.Write, Route: "DELETE " + accountRoute + "/keys/{key}", Summary: "Delete a service account key",
+		Text: "Tokens issued for the key become invalid on all listeners. Other applications, which verify access tokens themselves, accept them until they expire.", Needs: func(r *KeyRequest) []auth.Demand { return accountPermission(auth.Admin, r.Service) },
 	}
 )
 
@@ -59,11 +59,11 @@ var (
 	}
 	RotateSigningKey = operation.Call[RotateRequest, PublicKeys]{
 		Name: "auth.rotate", Method: 0x0628, Effect: operation.Write, Route: "POST " + route + "/rotate", Summary: "Rotate the signing key for access tokens",
-		Text: "The new key takes over after one day, so that verifiers can fetch it first. If a key was stolen, set now: the new key takes over immediately, and the old keys, all sessions and all refresh tokens become invalid.", Needs: func(*RotateRequest) []auth.Demand { return on(auth.Admin, "signing_keys", "") },
+		Text: "The new key takes over after one day, so that verifiers can fetch it first. If a key was stolen, set now: the new key takes over immediately, and the old keys, all sessions and all refresh tokens become invalid.", Needs: func(*RotateRequest) []auth.Demand { return permission(auth.Admin, "signing_keys", "") },
 	}
 )
 
-// Account is what a program logs in with.
+// Account is a service account: the identity of an application, which authenticates with a key.
 type Account struct {
 	Service     string   `json:"service" doc:"Service account name."`
 	Roles       []string `json:"roles" doc:"The account's roles."`
@@ -73,7 +73,7 @@ type Account struct {
 	Keys        []Key    `json:"keys" doc:"The account's keys, oldest first."`
 }
 
-// AccountList has all of them.
+// AccountList is the response of ListAccounts.
 type AccountList struct {
 	Accounts []Account `json:"accounts" doc:"Service accounts, sorted by name."`
 	operation.Part
@@ -94,7 +94,7 @@ type AccountRequest struct {
 	Service string `json:"service" maxBytes:"1024" doc:"Service account name."`
 }
 
-// Key is a key of an account, without its secret.
+// Key describes a service account key, without its secret.
 type Key struct {
 	ID      string    `json:"key" doc:"Key ID. It is not secret."`
 	Created time.Time `json:"created" doc:"When the key was created."`
@@ -102,7 +102,7 @@ type Key struct {
 	Actor   string    `json:"actor,omitempty" doc:"Who created the key."`
 }
 
-// CreateKeyRequest makes a key.
+// CreateKeyRequest creates a service account key.
 type CreateKeyRequest struct {
 	Service string             `json:"service" maxBytes:"1024" doc:"Service account name."`
 	TTL     operation.Duration `json:"ttl,omitempty" doc:"Lifetime of the key. Default: no expiry."`
@@ -114,15 +114,15 @@ type KeyRequest struct {
 	Key     string `json:"key" maxBytes:"256" doc:"Key ID."`
 }
 
-// NewKey is a key with its secret.
+// NewKey is a newly created key. Its secret is returned only once.
 type NewKey struct {
 	Service string `json:"service" doc:"Service account name."`
 	Secret  string `json:"secret" doc:"The key's secret. It cannot be retrieved again."`
 	Key
 }
 
-// AccessTokenRequest says who wants a token: by a key with its secret, by a key with a proof, by a
-// refresh token, or by nothing, for who the caller is already.
+// AccessTokenRequest requests an access token. Set Key and Secret; or Key, Time and Proof; or
+// RefreshToken. With none of these, the token is issued for the authenticated caller.
 type AccessTokenRequest struct {
 	Key    string `json:"key,omitempty" maxBytes:"256" doc:"ID of a service account key."`
 	Secret string `json:"secret,omitempty" maxBytes:"1024" doc:"The key's secret. Alternatively, send time and proof."`
@@ -134,7 +134,7 @@ type AccessTokenRequest struct {
 	Audience     string `json:"audience,omitempty" maxBytes:"256" doc:"Intended recipient of the token, such as the service you will call. Only that recipient accepts it. Default: nekoq, the servers."`
 }
 
-// AccessToken is the answer, with the members of RFC 6749.
+// AccessToken is a token response with the fields of RFC 6749.
 type AccessToken struct {
 	Text         string `json:"access_token" doc:"The access token. Send it as Authorization: Bearer TOKEN."`
 	Type         string `json:"token_type" doc:"Token type; always Bearer."`
@@ -148,7 +148,7 @@ type PublicKeys struct {
 	Keys []accesstoken.Key `json:"keys" doc:"The current and upcoming signing keys, and earlier keys whose tokens are still valid."`
 }
 
-// RotateRequest has another key sign.
+// RotateRequest replaces the key that signs access tokens.
 type RotateRequest struct {
 	Now bool `json:"now,omitempty" doc:"Rotate immediately and invalidate all access tokens."`
 }

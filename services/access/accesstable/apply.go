@@ -14,12 +14,11 @@ import (
 	"nekoq/services/state"
 )
 
-// applier carries a command out.
-type applier func(tx *state.Tx, payload []byte) (Outcome, error)
+// outcomeApplier applies an etcd-compatible command, whose result is an Outcome.
+type outcomeApplier func(tx *state.Tx, payload []byte) (Outcome, error)
 
-// authApplier makes the applier of a command of etcd's: apply gets its payload and the state of
-// identities as it is.
-func authApplier[P any, F record.Pointer[P]](apply func(tx *state.Tx, m AuthMeta, p *P) (Outcome, error)) applier {
+// authApplier returns an applier that decodes the payload, reads the current AuthMeta and passes both to apply.
+func authApplier[P any, F record.Pointer[P]](apply func(tx *state.Tx, m AuthMeta, p *P) (Outcome, error)) outcomeApplier {
 	return func(tx *state.Tx, payload []byte) (Outcome, error) {
 		p, err := record.Decode[P, F](payload)
 		if err != nil {
@@ -33,7 +32,7 @@ func authApplier[P any, F record.Pointer[P]](apply func(tx *state.Tx, m AuthMeta
 	}
 }
 
-// raiseRevision writes the meta row with the next auth revision, and gives it.
+// raiseRevision stores m with the next auth revision, and returns that revision.
 func raiseRevision(tx *state.Tx, m AuthMeta) uint64 {
 	m.Revision++
 	if m.OwnersSince == 0 && tx.ClusterVersion() >= 3 {
@@ -43,7 +42,8 @@ func raiseRevision(tx *state.Tx, m AuthMeta) uint64 {
 	return m.Revision
 }
 
-// RaiseRevision has what was judged before judged again, if identities are on.
+// RaiseRevision increments the auth revision if authentication is enabled, so that writes in flight fail
+// their guard and are authorized again.
 func RaiseRevision(tx *state.Tx) error {
 	m, err := ReadMeta(tx)
 	if err == nil && m.Enabled {
@@ -69,11 +69,11 @@ func getRole(tx *state.Tx, name string) (r Role, ok bool, err error) {
 func putUser(tx *state.Tx, u User) { tx.Put(Users, []byte(u.Name), record.Encode(&u)) }
 func putRole(tx *state.Tx, r Role) { tx.Put(Roles, []byte(r.Name), record.Encode(&r)) }
 
-// MaxName is the most bytes of a user's or a role's name. It changes outcomes, so it
-// is a constant.
+// MaxName is the maximum length of a user or role name in bytes. It affects the results of appliers, so
+// it cannot be a setting.
 const MaxName = 1024
 
-// ValidName tells whether a user, a role or a member may have a name.
+// ValidName reports whether n is a valid name for a user, role or member.
 func ValidName(n string) bool { return n != "" && len(n) <= MaxName }
 
 func applyEnable(tx *state.Tx, m AuthMeta, p *Enable) (Outcome, error) {
@@ -116,8 +116,7 @@ func applyUserAdd(tx *state.Tx, m AuthMeta, p *User) (Outcome, error) {
 		return UserExists, err
 	}
 
-	// Roles are granted by commands of their own. Tokens of an earlier user of this name
-	// are void.
+	// Roles are granted by separate commands. TokensFrom invalidates the logins of an earlier user with this name.
 	p.Roles = nil
 	p.TokensFrom = raiseRevision(tx, m)
 	p.Created = p.TokensFrom
@@ -156,20 +155,19 @@ func applyUserPassword(tx *state.Tx, m AuthMeta, p *User) (Outcome, error) {
 	})
 }
 
-// editUser changes a user that must be there. edit says how it ended, and whether it
-// changed anything.
+// editUser calls edit on an existing user. edit returns the outcome and whether the user changed and must be stored.
 func editUser(tx *state.Tx, m AuthMeta, name string, edit func(u *User) (Outcome, bool, error)) (Outcome, error) {
 	u, ok, err := getUser(tx, name)
 	if err != nil || !ok {
 		return UserNotFound, err
 	}
 
-	out, changed, err := edit(&u)
+	outcome, changed, err := edit(&u)
 	if changed && err == nil {
 		raiseRevision(tx, m)
 		putUser(tx, u)
 	}
-	return out, err
+	return outcome, err
 }
 
 func applyUserGrant(tx *state.Tx, m AuthMeta, p *Grant) (Outcome, error) {
@@ -177,11 +175,11 @@ func applyUserGrant(tx *state.Tx, m AuthMeta, p *Grant) (Outcome, error) {
 		if ok, err := roleExists(tx, p.Role); err != nil || !ok {
 			return RoleNotFound, false, err
 		}
-		at, has := slices.BinarySearch(u.Roles, p.Role)
-		if !has {
+		at, found := slices.BinarySearch(u.Roles, p.Role)
+		if !found {
 			u.Roles = slices.Insert(u.Roles, at, p.Role)
 		}
-		return OK, !has, nil
+		return OK, !found, nil
 	})
 }
 
@@ -190,8 +188,8 @@ func applyUserRevoke(tx *state.Tx, m AuthMeta, p *Grant) (Outcome, error) {
 		return InvalidManagement, nil
 	}
 	return editUser(tx, m, p.User, func(u *User) (Outcome, bool, error) {
-		at, has := slices.BinarySearch(u.Roles, p.Role)
-		if !has {
+		at, found := slices.BinarySearch(u.Roles, p.Role)
+		if !found {
 			return RoleNotGranted, false, nil
 		}
 		u.Roles = slices.Delete(u.Roles, at, at+1)
@@ -219,7 +217,7 @@ func applyRoleDelete(tx *state.Tx, m AuthMeta, p *Name) (Outcome, error) {
 		return RoleNotFound, err
 	}
 
-	// Who has the role loses it.
+	// Find the users that have the role, to remove it from them.
 	var holders []User
 	var err error
 	tx.Scan(Users, nil, nil, func(_, v []byte) bool {
@@ -247,8 +245,8 @@ func applyRoleDelete(tx *state.Tx, m AuthMeta, p *Name) (Outcome, error) {
 }
 
 func applyPermissionGrant(tx *state.Tx, m AuthMeta, p *Permit) (Outcome, error) {
-	return editPermission(tx, m, p, func(r *Role, at int, has bool) Outcome {
-		if has {
+	return editPermission(tx, m, p, func(r *Role, at int, found bool) Outcome {
+		if found {
 			r.Permissions[at].Right = p.Permission.Right
 		} else {
 			r.Permissions = slices.Insert(r.Permissions, at, p.Permission)
@@ -258,8 +256,8 @@ func applyPermissionGrant(tx *state.Tx, m AuthMeta, p *Permit) (Outcome, error) 
 }
 
 func applyPermissionRevoke(tx *state.Tx, m AuthMeta, p *Permit) (Outcome, error) {
-	return editPermission(tx, m, p, func(r *Role, at int, has bool) Outcome {
-		if !has {
+	return editPermission(tx, m, p, func(r *Role, at int, found bool) Outcome {
+		if !found {
 			return PermissionNotGranted
 		}
 		r.Permissions = slices.Delete(r.Permissions, at, at+1)
@@ -267,21 +265,21 @@ func applyPermissionRevoke(tx *state.Tx, m AuthMeta, p *Permit) (Outcome, error)
 	})
 }
 
-// editPermission changes a permission of a role that must be there: at is where it
-// stands, or would.
-func editPermission(tx *state.Tx, m AuthMeta, p *Permit, edit func(r *Role, at int, has bool) Outcome) (Outcome, error) {
+// editPermission calls edit on an existing role, and stores the role if the outcome is OK. at is the
+// index of p's permission, or its insertion point if it was not found.
+func editPermission(tx *state.Tx, m AuthMeta, p *Permit, edit func(r *Role, at int, found bool) Outcome) (Outcome, error) {
 	r, ok, err := getRole(tx, p.Role)
 	if err != nil || !ok {
 		return RoleNotFound, err
 	}
 
-	at, has := slices.BinarySearchFunc(r.Permissions, p.Permission, comparePermissions)
-	out := edit(&r, at, has)
-	if out == OK {
+	at, found := slices.BinarySearchFunc(r.Permissions, p.Permission, comparePermissions)
+	outcome := edit(&r, at, found)
+	if outcome == OK {
 		raiseRevision(tx, m)
 		putRole(tx, r)
 	}
-	return out, nil
+	return outcome, nil
 }
 
 func comparePermissions(a, b Permission) int {
@@ -291,9 +289,9 @@ func comparePermissions(a, b Permission) int {
 	return bytes.Compare(a.End, b.End)
 }
 
-// builtIn are the roles that exist without a row. What they may do stands here, so that it is the
-// same on each node.
-var builtIn = map[string][]string{
+// builtInRules holds the rules of the roles that exist without a row. They are compiled in, so that all
+// nodes agree on them.
+var builtInRules = map[string][]string{
 	Root:              {"allow * *"},
 	"system:operator": operatorRules(),
 	"system:reader":   {"allow read *", "deny read auth", "deny * secret"},
@@ -304,7 +302,7 @@ var builtIn = map[string][]string{
 const runtimeRole = "system:runtime"
 
 func isBuiltIn(tx *state.Tx, role string) bool {
-	return builtIn[role] != nil && (role != runtimeRole || tx.ClusterVersion() >= 2)
+	return builtInRules[role] != nil && (role != runtimeRole || tx.ClusterVersion() >= 2)
 }
 
 // kindsOfVersion1 are the kinds of resources that every release can parse.
@@ -328,8 +326,8 @@ func checkRules(tx *state.Tx, lines []string) error {
 	return nil
 }
 
-// operatorRules allow everything but changing users and running code on hosts. The latter is left
-// out instead of denied, so that a second role can grant it.
+// operatorRules returns rules that allow everything except changing users and running code on hosts. The
+// latter is omitted instead of denied, so that a second role can grant it.
 func operatorRules() (rules []string) {
 	limited := map[string]string{"host": "read,admin", "command": "read", "app": "read"}
 	for _, kind := range policy.Kinds() {
@@ -338,8 +336,8 @@ func operatorRules() (rules []string) {
 	return append(rules, "deny write,admin auth")
 }
 
-// BuiltInRoles gives the rules of the roles that are always there.
-func BuiltInRoles() map[string][]string { return maps.Clone(builtIn) }
+// BuiltInRoles returns the rules of the built-in roles by role name.
+func BuiltInRoles() map[string][]string { return maps.Clone(builtInRules) }
 
 func roleExists(tx *state.Tx, name string) (bool, error) {
 	if isBuiltIn(tx, name) {
@@ -362,10 +360,10 @@ func checkRolesExist(tx *state.Tx, roles []string) error {
 	return nil
 }
 
-// Limits of names and texts. They change outcomes, so they are constants.
+// These limits affect the results of appliers, so they cannot be settings.
 const (
 	maxDescription = 256
-	maxTokens      = 10_000 // of all users
+	maxTokens      = 10_000 // across all users
 )
 
 func applyUserSet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -399,7 +397,7 @@ func applyUserSet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			return nil, err
 		}
 	}
-	isRoot := m.Enabled && p.Name == Root // who may mend everything else
+	isRoot := m.Enabled && p.Name == Root // root must stay able to repair everything else
 	if isRoot && (p.Changes&SetRoles != 0 && !slices.Contains(p.Roles, Root) || p.Changes&SetDisabled != 0 && p.Disabled || len(p.Networks) > 0) {
 		return nil, errs.New(errs.Conflict, "name: while authentication is enabled, user root must keep its role, stay enabled and have no network restrictions")
 	}
@@ -430,7 +428,8 @@ func applyUserSet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return record.Encode(&u), nil
 }
 
-// applyHashRenew leaves the auth revision as it is: the password is the same, and sessions go on.
+// applyHashRenew upgrades a password hash. It keeps the auth revision, because the password is unchanged
+// and sessions stay valid.
 func applyHashRenew(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	p, err := record.Decode[NewHash](cmd.Payload)
 	if err != nil {
@@ -475,8 +474,8 @@ func applyRoleSet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return record.Encode(&r), nil
 }
 
-// applyTokenAdd leaves the auth revision as it is: a new token changes nobody's rights, and writes
-// under way must not be judged anew for it.
+// applyTokenAdd stores an API token. It keeps the auth revision: no existing permission changes, so
+// writes in flight need not be authorized again.
 func applyTokenAdd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	t, err := record.Decode[Token](cmd.Payload)
 	if err != nil {
@@ -495,7 +494,7 @@ func applyTokenAdd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	// Those that have ended make room.
+	// Delete expired tokens before checking the limit.
 	deleteTokens(tx, func(old *Token) bool { return old.Expires != 0 && old.Expires <= cmd.Time })
 	count := 0
 	tx.Scan(Tokens, nil, nil, func(_, _ []byte) bool { count++; return true })
@@ -521,10 +520,10 @@ func applyTokenDelete(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, nil
 }
 
-func deleteTokens(tx *state.Tx, gone func(t *Token) bool) {
+func deleteTokens(tx *state.Tx, match func(t *Token) bool) {
 	var ids [][]byte
 	tx.Scan(Tokens, nil, nil, func(key, row []byte) bool {
-		if t, err := record.Decode[Token](row); err == nil && gone(&t) {
+		if t, err := record.Decode[Token](row); err == nil && match(&t) {
 			ids = append(ids, bytes.Clone(key))
 		}
 		return true

@@ -8,93 +8,95 @@ import (
 	"nekoq/services/state"
 )
 
-// noteChange tells the audit what a command is about to change. No hash, password or secret is in it.
-func noteChange(tx *state.Tx, cmd *command.Command) {
+// auditChange describes for the audit log the change that cmd is about to make. The record contains no
+// hash, password or secret.
+func auditChange(tx *state.Tx, cmd *command.Command) {
 	switch cmd.Kind {
 	case KindEnable:
-		note(tx, "enabled", "enable", "")
+		audit(tx, "enabled", "enable", "")
 	case KindDisable:
-		note(tx, "enabled", "disable", "")
+		audit(tx, "enabled", "disable", "")
 
 	case KindUserAdd, KindUserPassword:
 		if u, err := record.Decode[User](cmd.Payload); err == nil && cmd.Kind == KindUserAdd {
-			note(tx, "users/"+u.Name, state.Created, "")
+			audit(tx, "users/"+u.Name, state.Created, "")
 		} else if err == nil {
-			note(tx, "users/"+u.Name, state.Changed, "password")
+			audit(tx, "users/"+u.Name, state.Changed, "password")
 		}
 	case KindUserGrant, KindUserRevoke:
 		if g, err := record.Decode[Grant](cmd.Payload); err == nil {
-			note(tx, "users/"+g.User, granting(cmd.Kind == KindUserGrant), "role "+g.Role)
+			audit(tx, "users/"+g.User, grantAction(cmd.Kind == KindUserGrant), "role "+g.Role)
 		}
 	case KindUserSet:
 		if u, err := record.Decode[UserSettings](cmd.Payload); err == nil {
 			_, existed := tx.Get(Users, []byte(u.Name))
-			note(tx, "users/"+u.Name, state.SetAction(existed), u.describe())
+			audit(tx, "users/"+u.Name, state.SetAction(existed), u.describe())
 		}
 
 	case KindPermissionGrant, KindPermissionRevoke:
 		if p, err := record.Decode[Permit](cmd.Payload); err == nil {
-			note(tx, "roles/"+p.Role, granting(cmd.Kind == KindPermissionGrant), "key "+string(p.Permission.Key))
+			audit(tx, "roles/"+p.Role, grantAction(cmd.Kind == KindPermissionGrant), "key "+string(p.Permission.Key))
 		}
 	case KindRoleSet:
 		if r, err := record.Decode[RoleRules](cmd.Payload); err == nil {
 			_, existed := tx.Get(Roles, []byte(r.Name))
-			note(tx, "roles/"+r.Name, state.SetAction(existed), strings.Join(r.Rules, "; "))
+			audit(tx, "roles/"+r.Name, state.SetAction(existed), strings.Join(r.Rules, "; "))
 		}
 
 	case KindGroupSet:
 		if g, err := record.Decode[GroupSettings](cmd.Payload); err == nil {
 			_, existed := tx.Get(Groups, []byte(g.Name))
-			note(tx, "groups/"+g.Name, state.SetAction(existed), g.describe())
+			audit(tx, "groups/"+g.Name, state.SetAction(existed), g.describe())
 		}
 
 	case KindTokenAdd:
 		if t, err := record.Decode[Token](cmd.Payload); err == nil {
-			note(tx, "tokens/"+t.ID, state.Created, "for "+t.User)
+			audit(tx, "tokens/"+t.ID, state.Created, "for "+t.User)
 		}
 	case KindAccountKeyAdd:
 		if k, err := record.Decode[AccountKey](cmd.Payload); err == nil {
-			note(tx, "users/"+k.Account, state.Changed, "new key "+k.ID)
+			audit(tx, "users/"+k.Account, state.Changed, "new key "+k.ID)
 		}
 	case KindSessionAdd:
 		if s, err := record.Decode[Session](cmd.Payload); err == nil {
-			note(tx, "users/"+s.User, "log-in", s.How)
+			audit(tx, "users/"+s.User, "log-in", s.How)
 		}
 	case KindSigningKeyAdd:
-		note(tx, "signing-key", state.Changed, "")
+		audit(tx, "signing-key", state.Changed, "")
 	case KindRecover:
 		if r, err := record.Decode[Recovery](cmd.Payload); err == nil {
-			note(tx, "users/root", "recover", "said by "+r.Node)
+			audit(tx, "users/root", "recover", "said by "+r.Node)
 		}
 	case KindUserDelete, KindGroupDelete, KindRoleAdd, KindRoleDelete, KindTokenDelete, KindAccountKeyDelete, KindSessionEnd, KindUserSessionsEnd:
 		if n, err := record.Decode[Name](cmd.Payload); err == nil {
-			describeName(tx, cmd.Kind, n.Name)
+			auditNamedChange(tx, cmd.Kind, n.Name)
 		}
 	}
 }
 
-func describeName(tx *state.Tx, k command.Kind, name string) {
+// auditNamedChange audits the commands whose payload is a Name.
+func auditNamedChange(tx *state.Tx, k command.Kind, name string) {
 	switch k {
 	case KindUserDelete:
-		note(tx, "users/"+name, state.Deleted, "")
+		audit(tx, "users/"+name, state.Deleted, "")
 	case KindGroupDelete:
-		note(tx, "groups/"+name, state.Deleted, "")
+		audit(tx, "groups/"+name, state.Deleted, "")
 	case KindRoleAdd:
-		note(tx, "roles/"+name, state.Created, "")
+		audit(tx, "roles/"+name, state.Created, "")
 	case KindRoleDelete:
-		note(tx, "roles/"+name, state.Deleted, "")
+		audit(tx, "roles/"+name, state.Deleted, "")
 	case KindTokenDelete:
-		note(tx, "tokens/"+name, state.Deleted, "")
+		audit(tx, "tokens/"+name, state.Deleted, "")
 	case KindAccountKeyDelete:
-		note(tx, "keys/"+name, state.Deleted, "")
+		audit(tx, "keys/"+name, state.Deleted, "")
 	case KindSessionEnd:
-		note(tx, "sessions/"+name, state.Deleted, "")
+		audit(tx, "sessions/"+name, state.Deleted, "")
 	case KindUserSessionsEnd:
-		note(tx, "users/"+name, "end-sessions", "")
+		audit(tx, "users/"+name, "end-sessions", "")
 	}
 }
 
-// describe names what changes, and the roles.
+// describe summarizes changes of the password, the roles and the disabled flag.
 func (u *UserSettings) describe() string {
 	var parts []string
 	if u.Changes&SetPassword != 0 {
@@ -131,13 +133,13 @@ func (p *GroupSettings) describe() string {
 	return strings.Join(parts, "; ")
 }
 
-func granting(granted bool) string {
+func grantAction(granted bool) string {
 	if granted {
 		return "grant"
 	}
 	return "revoke"
 }
 
-func note(tx *state.Tx, name, action, detail string) {
+func audit(tx *state.Tx, name, action, detail string) {
 	tx.Note(state.Note{Kind: "auth", Name: []byte(name), Action: action, Detail: detail})
 }

@@ -2,7 +2,7 @@ package accesstable
 
 import "nekoq/services/record"
 
-// The stored forms of payloads and rows.
+// The Fields methods define the stored encoding of payloads and rows.
 
 func (u *User) Fields(c *record.Codec) {
 	c.String(&u.Name)

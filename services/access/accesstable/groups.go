@@ -9,8 +9,8 @@ import (
 	"nekoq/services/state"
 )
 
-// Group gives its roles to its members, who are users and service accounts. All of them exist: a user
-// or role that is deleted leaves its groups.
+// Group grants its roles to its members, which are users and service accounts. All members and roles
+// exist, because deleting a user or role removes it from its groups.
 type Group struct {
 	Name        string
 	Members     []string // sorted
@@ -18,14 +18,16 @@ type Group struct {
 	Description string
 }
 
-// GroupSettings makes a group or changes what Changes names. Then Add and Remove change single members.
+// GroupSettings creates a group or updates the fields selected by Changes. Add and Remove are then
+// applied to the members.
 type GroupSettings struct {
 	Group
 	Changes     uint64 // SetMembers, SetRoles, SetDescription and MustBeNew
 	Add, Remove []string
 }
 
-// maxMembers bounds one group, which is one row. It changes outcomes, so it is a constant.
+// maxMembers limits the size of a group, which is stored in one row. It affects the results of appliers,
+// so it cannot be a setting.
 const maxMembers = 10_000
 
 func applyGroupSet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -37,7 +39,7 @@ func applyGroupSet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := p.check(tx); err != nil {
+	if err := p.validate(tx); err != nil {
 		return nil, err
 	}
 
@@ -52,7 +54,7 @@ func applyGroupSet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, errs.New(errs.NotFound, "group: group %q not found; no members were removed", p.Name).With(errs.Detail{Field: "group", Value: p.Name})
 	}
 
-	p.change(&g)
+	p.applyTo(&g)
 	if len(g.Members) > maxMembers {
 		return nil, errs.Invalid("members", len(g.Members), "up to 10,000 members")
 	}
@@ -63,9 +65,9 @@ func applyGroupSet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return row, nil
 }
 
-// check refuses users and roles that don't exist. That goes for Remove too: a mistyped name must not
-// look as if somebody had lost its rights.
-func (p *GroupSettings) check(tx *state.Tx) error {
+// validate checks the limits, and rejects unknown users and roles. That includes Remove, so that a
+// mistyped name does not look like a successful revocation.
+func (p *GroupSettings) validate(tx *state.Tx) error {
 	if !ValidName(p.Name) {
 		return errs.Invalid("group", p.Name, "1 to 1,024 bytes")
 	}
@@ -85,7 +87,7 @@ func (p *GroupSettings) check(tx *state.Tx) error {
 	return checkRolesExist(tx, p.Roles)
 }
 
-func (p *GroupSettings) change(g *Group) {
+func (p *GroupSettings) applyTo(g *Group) {
 	g.Name = p.Name
 	if p.Changes&SetMembers != 0 {
 		g.Members = p.Members
@@ -122,8 +124,8 @@ func applyGroupDelete(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, nil
 }
 
-// removeFromGroups takes a name out of one list of every group, so that a later user or role of that
-// name is in none.
+// removeFromGroups removes name from the member or role list of every group, so that a later user or role
+// with the same name does not take its place.
 func removeFromGroups(tx *state.Tx, name string, listOf func(g *Group) *[]string) error {
 	var changed []*Group
 	err := eachRow(tx, Groups, func(g *Group) error {
@@ -144,7 +146,7 @@ func removeFromGroups(tx *state.Tx, name string, listOf func(g *Group) *[]string
 	return nil
 }
 
-// sortedSet gives the names of all lists in order, each once.
+// sortedSet returns the sorted union of the lists.
 func sortedSet(lists ...[]string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(lists...))))
 }

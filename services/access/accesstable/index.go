@@ -14,10 +14,10 @@ import (
 	"nekoq/services/state"
 )
 
-// IndexName is under what views have the Directory.
+// IndexName is the name under which a state view holds the Directory.
 const IndexName = "access"
 
-// Directory is users, roles, tokens and keys at one revision: immutable.
+// Directory is an immutable in-memory snapshot of users, groups, roles, tokens and keys.
 type Directory struct {
 	AuthMeta
 	users  map[string]*Rights
@@ -25,42 +25,42 @@ type Directory struct {
 	groups []*Group
 	tokens map[string]*Rights
 
-	keys     map[string]*AccountKey
-	signing  []SigningKey
-	ended    map[string]bool
-	public   *accesstoken.KeySet
-	verified *accesstoken.Cache // of all directories of this node
-	guard    *command.Guard
+	keys            map[string]*AccountKey
+	signingKeys     []SigningKey
+	revokedSessions map[string]bool
+	publicKeys      *accesstoken.KeySet
+	tokenCache      *accesstoken.Cache // shared between snapshots
+	guard           *command.Guard
 }
 
-// User gives a user's rights.
+// User returns a user's permissions, even if the user is disabled.
 func (d *Directory) User(name string) (*Rights, bool) {
 	u, ok := d.users[name]
 	return u, ok
 }
 
-// Role gives a role that was made.
+// Role returns a stored role. It does not look up built-in roles.
 func (d *Directory) Role(name string) (Role, bool) {
 	r, ok := d.roles[name]
 	return r, ok
 }
 
-// Groups are in the order of their names.
+// Groups returns all groups, sorted by name.
 func (d *Directory) Groups() []*Group { return d.groups }
 
-// Token gives what who shows a token may do, by the token's id.
+// Token returns the permissions of the API token with the given ID, even if it has expired.
 func (d *Directory) Token(id string) (*Rights, bool) {
 	t, ok := d.tokens[id]
 	return t, ok
 }
 
-// AccountKey gives a key of a service account that has not ended.
+// AccountKey returns a service account key, and whether it exists and is unexpired.
 func (d *Directory) AccountKey(id string, now time.Time) (*AccountKey, bool) {
 	k, ok := d.keys[id]
 	return k, ok && (k.Expires == 0 || now.UnixNano() < k.Expires)
 }
 
-// AccountKeys gives the keys of a service account in the order of their making.
+// AccountKeys returns the keys of a service account, oldest first.
 func (d *Directory) AccountKeys(account string) (keys []*AccountKey) {
 	for _, k := range d.keys {
 		if k.Account == account {
@@ -71,17 +71,17 @@ func (d *Directory) AccountKeys(account string) (keys []*AccountKey) {
 	return keys
 }
 
-// SigningKeys are those of access tokens in the order in which they sign.
-func (d *Directory) SigningKeys() []SigningKey { return d.signing }
+// SigningKeys returns the signing keys for access tokens, sorted by activation time.
+func (d *Directory) SigningKeys() []SigningKey { return d.signingKeys }
 
-// PublicKeys verify access tokens.
-func (d *Directory) PublicKeys() *accesstoken.KeySet { return d.public }
+// PublicKeys returns the keys that verify access tokens.
+func (d *Directory) PublicKeys() *accesstoken.KeySet { return d.publicKeys }
 
-// Guard is that of the directory's revision; see the function Guard.
+// Guard returns the guard for the directory's auth revision. See the function Guard.
 func (d *Directory) Guard() *command.Guard { return d.guard }
 
-// ByToken gives the rights of a user, or of one of its tokens whether that has ended or not: appliers
-// know no clock.
+// ByToken returns the permissions of a user, or of the user's API token if token is not empty. It ignores
+// expiry, because appliers must not read the clock.
 func (d *Directory) ByToken(user, token string) (*Rights, bool) {
 	if token == "" {
 		return d.User(user)
@@ -90,8 +90,8 @@ func (d *Directory) ByToken(user, token string) (*Rights, bool) {
 	return r, ok && r.Name == user
 }
 
-// Who gives the rights of a user, by one of its tokens if token is not "". Not ok: the user or the
-// token is gone or has ended, or the user is disabled.
+// Who returns the permissions of a user, or of the user's API token if token is not empty. ok is false if
+// either does not exist, the token has expired, or the user is disabled.
 func (d *Directory) Who(user, token string, now time.Time) (r *Rights, ok bool) {
 	if token == "" {
 		r, ok = d.users[user]
@@ -101,24 +101,26 @@ func (d *Directory) Who(user, token string, now time.Time) (r *Rights, ok bool) 
 	return r, ok && !r.Disabled
 }
 
-// Again gives the rights of who has shown something before, as they are now. Not ok: what it showed
-// counts no more. The caller checks s.SessionKey, since the directory may hold that key encrypted.
+// Again revalidates a credential that was verified earlier. It returns the current permissions and
+// whether the credential is still valid. The caller must check s.SessionKey, because the directory may
+// hold that key encrypted.
 func (d *Directory) Again(user string, s auth.Shown, now time.Time) (*Rights, bool) {
 	r, ok := d.Who(user, s.Token, now)
 	if !ok || s.Token != "" {
 		return r, ok
 	}
-	if s.SigningKey != "" && !d.public.Has(s.SigningKey) {
+	if s.SigningKey != "" && !d.publicKeys.Has(s.SigningKey) {
 		return r, false
 	}
-	return r, s.Revision >= r.TokensFrom && (s.Until == 0 || now.UnixNano() < s.Until) && d.stands(r, s.By, now)
+	return r, s.Revision >= r.TokensFrom && (s.Until == 0 || now.UnixNano() < s.Until) && d.isSourceValid(r, s.By, now)
 }
 
-// stands tells whether what a log-in rests on is still there; see auth.Shown.
-func (d *Directory) stands(r *Rights, by string, now time.Time) bool {
+// isSourceValid reports whether the session, user, key or token from which a login derives is still
+// valid. See auth.Shown.By.
+func (d *Directory) isSourceValid(r *Rights, by string, now time.Time) bool {
 	switch kind, id := credentials.SplitBy(by); kind {
 	case credentials.BySession:
-		return !d.ended[id]
+		return !d.revokedSessions[id]
 	case credentials.ByUser:
 		return id == strconv.FormatUint(r.Created, 10)
 	case credentials.ByKey:
@@ -131,10 +133,10 @@ func (d *Directory) stands(r *Rights, by string, now time.Time) bool {
 	return true
 }
 
-// Identify gives the rights of who shows a session, a token or an access token, and how it can be
-// judged again. sessionKey is Secret, opened.
-func (d *Directory) Identify(shown string, sessionKey []byte, now time.Time) (r *Rights, s auth.Shown, ok bool) {
-	if id, secret, isToken := credentials.SplitToken(shown); isToken {
+// Identify verifies a session token, API token or access token. It returns the bearer's permissions and a
+// description of the credential for Again. sessionKey is the decrypted d.Secret.
+func (d *Directory) Identify(credential string, sessionKey []byte, now time.Time) (r *Rights, s auth.Shown, ok bool) {
+	if id, secret, isToken := credentials.SplitToken(credential); isToken {
 		t, ok := d.tokens[id]
 		if !ok || !credentials.IsSecret(t.Token.Hash, secret) {
 			return nil, s, false
@@ -144,14 +146,14 @@ func (d *Directory) Identify(shown string, sessionKey []byte, now time.Time) (r 
 	}
 
 	user := ""
-	if accesstoken.IsOne(shown) {
-		claims, err := d.verified.Verify(d.public, shown, accesstoken.Here, now)
+	if accesstoken.IsOne(credential) {
+		claims, err := d.tokenCache.Verify(d.publicKeys, credential, accesstoken.Here, now)
 		if err != nil {
 			return nil, s, false
 		}
 		user, s = claims.User(), auth.Shown{Revision: claims.Revision, Until: claims.Expires().UnixNano(), By: claims.By, SigningKey: claims.KeyID()}
 	} else {
-		session, ok := credentials.Open(sessionKey, credentials.ForDoors, shown, now)
+		session, ok := credentials.Open(sessionKey, credentials.ForDoors, credential, now)
 		if !ok {
 			return nil, s, false
 		}
@@ -162,71 +164,73 @@ func (d *Directory) Identify(shown string, sessionKey []byte, now time.Time) (r 
 	return r, s, ok
 }
 
-// UserNames and RoleNames are sorted.
+// UserNames returns the sorted names of all users.
 func (d *Directory) UserNames() []string { return slices.Sorted(maps.Keys(d.users)) }
 
-// RoleNames are sorted; those that are always there are not among them.
+// RoleNames returns the sorted names of the stored roles.
 func (d *Directory) RoleNames() []string { return slices.Sorted(maps.Keys(d.roles)) }
 
-// TokenIDs are sorted.
+// TokenIDs returns the sorted IDs of all API tokens.
 func (d *Directory) TokenIDs() []string { return slices.Sorted(maps.Keys(d.tokens)) }
 
-// indexed are the tables that the Directory is made of. Sessions are not: a log-in changes nobody's
-// rights.
-var indexed = []state.TableID{Users, Roles, Groups, Meta, Tokens, AccountKeys, SigningKeys, Ended}
+// indexedTables lists the tables from which the Directory is built. Sessions is excluded, because a login
+// changes no permissions.
+var indexedTables = []state.TableID{Users, Roles, Groups, Meta, Tokens, AccountKeys, SigningKeys, Ended}
 
-// index keeps the rows; what views see is made anew after a change, which is rare.
+// index implements state.Index. It holds the decoded rows and builds a whole new Directory after a
+// change, which is rare.
 type index struct {
-	users   map[string]User
-	roles   map[string]Role
-	groups  map[string]Group
-	tokens  map[string]Token
-	keys    map[string]AccountKey
-	signing map[string]SigningKey
-	ended   map[string]bool
-	meta    AuthMeta
+	users           map[string]User
+	roles           map[string]Role
+	groups          map[string]Group
+	tokens          map[string]Token
+	keys            map[string]AccountKey
+	signingKeys     map[string]SigningKey
+	revokedSessions map[string]bool
+	meta            AuthMeta
 
-	rights   map[string]*Rights // of users that are as they were at the last Freeze
-	verified *accesstoken.Cache
-	frozen   *Directory // nil after a change
-	saved    bool       // the maps belong to what Save keeps too
+	rights     map[string]*Rights // cache for users unchanged since the last Freeze
+	tokenCache *accesstoken.Cache
+	frozen     *Directory // nil after a change
+	shared     bool       // a savepoint shares the maps; clone them before writing
 }
 
 // Rebuild reads all rows.
 func (x *index) Rebuild(r state.Reader) {
 	*x = index{
-		users: map[string]User{}, roles: map[string]Role{}, tokens: map[string]Token{}, keys: map[string]AccountKey{}, signing: map[string]SigningKey{}, ended: map[string]bool{},
-		groups: map[string]Group{}, rights: map[string]*Rights{}, verified: accesstoken.NewCache(), meta: AuthMeta{Revision: FirstRevision},
+		users: map[string]User{}, roles: map[string]Role{}, tokens: map[string]Token{}, keys: map[string]AccountKey{}, signingKeys: map[string]SigningKey{}, revokedSessions: map[string]bool{},
+		groups: map[string]Group{}, rights: map[string]*Rights{}, tokenCache: accesstoken.NewCache(), meta: AuthMeta{Revision: FirstRevision},
 	}
-	state.FeedIndex(x, r, indexed...)
+	state.FeedIndex(x, r, indexedTables...)
 }
 
-// Change follows one row. A row that cannot be read was refused when it was applied.
+// Change updates the index for one written or deleted row. Decoding errors are ignored, because appliers
+// store only valid rows.
 func (x *index) Change(t state.TableID, key, value []byte) {
-	if x.saved {
+	if x.shared {
 		x.cloneMaps()
 	}
 	x.frozen = nil
 
 	switch t {
 	case Users:
-		follow(x.users, key, value)
+		updateRow(x.users, key, value)
 		delete(x.rights, string(key))
 	case Roles:
-		follow(x.roles, key, value)
+		updateRow(x.roles, key, value)
 		x.rights = map[string]*Rights{}
 	case Groups:
-		follow(x.groups, key, value)
+		updateRow(x.groups, key, value)
 		x.rights = map[string]*Rights{}
 	case Tokens:
-		follow(x.tokens, key, value)
+		updateRow(x.tokens, key, value)
 	case AccountKeys:
-		follow(x.keys, key, value)
+		updateRow(x.keys, key, value)
 	case SigningKeys:
-		follow(x.signing, key, value)
+		updateRow(x.signingKeys, key, value)
 	case Ended:
-		if delete(x.ended, string(key)); value != nil {
-			x.ended[string(key)] = true
+		if delete(x.revokedSessions, string(key)); value != nil {
+			x.revokedSessions[string(key)] = true
 		}
 	case Meta:
 		x.meta = AuthMeta{Revision: FirstRevision}
@@ -236,27 +240,28 @@ func (x *index) Change(t state.TableID, key, value []byte) {
 	}
 }
 
-func follow[V any, F record.Pointer[V]](m map[string]V, key, value []byte) {
+func updateRow[V any, F record.Pointer[V]](m map[string]V, key, value []byte) {
 	delete(m, string(key))
-	if v, err := record.Decode[V, F](value); err == nil { // nil, of a deletion, is no record
+	if v, err := record.Decode[V, F](value); err == nil { // the nil value of a deletion does not decode
 		m[string(key)] = v
 	}
 }
 
-// Save is for commands of several steps. The next change copies the rows; most transactions make none.
+// Save creates a savepoint for a multi-step command, and returns the function that rolls back to it. The
+// maps are copied on write, because most transactions do not change them.
 func (x *index) Save() func() {
 	before := *x
-	x.saved = true
+	x.shared = true
 	return func() { *x = before }
 }
 
 func (x *index) cloneMaps() {
 	x.users, x.roles, x.groups, x.tokens = maps.Clone(x.users), maps.Clone(x.roles), maps.Clone(x.groups), maps.Clone(x.tokens)
-	x.keys, x.signing, x.ended, x.rights = maps.Clone(x.keys), maps.Clone(x.signing), maps.Clone(x.ended), maps.Clone(x.rights)
-	x.saved = false
+	x.keys, x.signingKeys, x.revokedSessions, x.rights = maps.Clone(x.keys), maps.Clone(x.signingKeys), maps.Clone(x.revokedSessions), maps.Clone(x.rights)
+	x.shared = false
 }
 
-// Freeze gives a *Directory. Users that have not changed keep what was worked out for them.
+// Freeze returns the current *Directory. Unchanged users keep their compiled rules.
 func (x *index) Freeze() any {
 	if x.frozen != nil {
 		return x.frozen
@@ -264,7 +269,7 @@ func (x *index) Freeze() any {
 
 	d := &Directory{
 		AuthMeta: x.meta, users: make(map[string]*Rights, len(x.users)), roles: maps.Clone(x.roles), tokens: make(map[string]*Rights, len(x.tokens)),
-		keys: make(map[string]*AccountKey, len(x.keys)), signing: slices.Collect(maps.Values(x.signing)), ended: maps.Clone(x.ended), verified: x.verified, guard: Guard(x.meta.Revision),
+		keys: make(map[string]*AccountKey, len(x.keys)), signingKeys: slices.Collect(maps.Values(x.signingKeys)), revokedSessions: maps.Clone(x.revokedSessions), tokenCache: x.tokenCache, guard: Guard(x.meta.Revision),
 	}
 
 	groupsOf := map[string][]*Group{}
@@ -285,20 +290,20 @@ func (x *index) Freeze() any {
 		d.users[name] = r
 	}
 	for id, t := range x.tokens {
-		if of, ok := d.users[t.User]; ok { // else its user is deleted with its tokens
-			d.tokens[id] = of.by(&t)
+		if userRights, ok := d.users[t.User]; ok { // otherwise the token is being deleted with its user
+			d.tokens[id] = userRights.withToken(&t)
 		}
 	}
 	for id, k := range x.keys {
 		d.keys[id] = &k
 	}
 
-	sortSigningKeys(d.signing)
-	public := make(map[string][]byte, len(d.signing))
-	for i := range d.signing {
-		public[d.signing[i].ID] = d.signing[i].Public
+	sortSigningKeys(d.signingKeys)
+	publicKeys := make(map[string][]byte, len(d.signingKeys))
+	for i := range d.signingKeys {
+		publicKeys[d.signingKeys[i].ID] = d.signingKeys[i].Public
 	}
-	d.public = accesstoken.NewKeySet(public)
+	d.publicKeys = accesstoken.NewKeySet(publicKeys)
 	x.frozen = d
 	return d
 }

@@ -11,30 +11,30 @@ import (
 	"nekoq/services/state"
 )
 
-// What begins the names of users that have no password, and never meet one by chance: programs with
-// keys, and people who are known by a provider elsewhere.
+// Name prefixes of service accounts and of OpenID Connect users. Neither can have a password, and the
+// prefixes keep their names apart from those of local users.
 const (
 	ServicePrefix = "service/"
 	OIDCPrefix    = "oidc/"
 )
 
-// HasNoPassword tells whether users of such a name can't have a password.
+// HasNoPassword reports whether name has a prefix that rules out a password.
 func HasNoPassword(name string) bool {
 	return strings.HasPrefix(name, ServicePrefix) || strings.HasPrefix(name, OIDCPrefix)
 }
 
-// AccountKey is a key of a service account. Its secret is sealed with the cluster key and not hashed:
-// a program may prove that it has it without sending it.
+// AccountKey is a service account key. Sealed is its secret, encrypted with the cluster key. A hash would
+// not do, because verifying a credentials.Proof needs the secret itself.
 type AccountKey struct {
 	ID      string
-	Account string // name of the user
+	Account string // user name, including ServicePrefix
 	Sealed  []byte
 	Expires int64 // Unix nanoseconds, 0 for never
 	Created int64
-	Actor   string // who made it
+	Actor   string // creator
 }
 
-// MaxAccountKeys is how many an account has at once: the old one, and the new one that replaces it.
+// MaxAccountKeys limits the keys of one account. Two allow the old and the new key to overlap during rotation.
 const MaxAccountKeys = 2
 
 func applyAccountKeyAdd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -47,26 +47,26 @@ func applyAccountKeyAdd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	case err != nil:
 		return nil, err
 	case !exists || !strings.HasPrefix(k.Account, ServicePrefix):
-		return nil, noAccount(k.Account)
+		return nil, errAccountNotFound(k.Account)
 	case k.Expires != 0 && k.Expires <= cmd.Time:
 		return nil, errs.Invalid("expires", k.Expires, "a time in the future")
 	}
 
-	var ended, held []string
+	var expired, active []string
 	eachKey(tx, func(old *AccountKey) {
 		switch {
 		case old.Expires != 0 && old.Expires <= cmd.Time:
-			ended = append(ended, old.ID)
+			expired = append(expired, old.ID)
 		case old.Account == k.Account:
-			held = append(held, old.ID)
+			active = append(active, old.ID)
 		}
 	})
-	if len(held) >= MaxAccountKeys {
+	if len(active) >= MaxAccountKeys {
 		return nil, errs.New(errs.Exhausted, "service: %s already has the maximum of %d keys (%s); delete the unused one",
-			strings.TrimPrefix(k.Account, ServicePrefix), len(held), strings.Join(held, ", ")).With(errs.Detail{Field: "service", Value: k.Account})
+			strings.TrimPrefix(k.Account, ServicePrefix), len(active), strings.Join(active, ", ")).With(errs.Detail{Field: "service", Value: k.Account})
 	}
 
-	for _, id := range ended {
+	for _, id := range expired {
 		tx.Delete(AccountKeys, []byte(id))
 	}
 	k.Created, k.Actor = cmd.Time, cmd.Actor
@@ -75,7 +75,7 @@ func applyAccountKeyAdd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return row, nil
 }
 
-func noAccount(name string) error {
+func errAccountNotFound(name string) error {
 	short := strings.TrimPrefix(name, ServicePrefix)
 	return errs.New(errs.NotFound, "service: service account %q not found", short).With(errs.Detail{Field: "service", Value: short})
 }
@@ -113,23 +113,24 @@ func deleteAccountKeys(tx *state.Tx, account string) {
 	}
 }
 
-// SigningKey signs access tokens from a time on, until the next one does.
+// SigningKey signs access tokens from the time From until the next key becomes active.
 type SigningKey struct {
 	ID     string
 	Public []byte // Ed25519
-	Sealed []byte // the private key, sealed with the cluster key
+	Sealed []byte // the private key, encrypted with the cluster key
 	From   int64  // Unix nanoseconds
 }
 
-// NewSigningKey adds a key if After is still the newest, "" for none. Alone takes the others away, so
-// that what they signed counts no more.
+// NewSigningKey adds Key if the newest stored key still has the ID After, or if there is no key yet.
+// Alone deletes all other keys, which invalidates the tokens that they signed.
 type NewSigningKey struct {
 	Key   SigningKey
 	After string
 	Alone bool
 }
 
-// LongestToken is how long an access token may live. So long a key is known after its successor began.
+// LongestToken is the maximum lifetime of an access token. A signing key is kept for at least this long
+// after its successor becomes active.
 const LongestToken = 24 * time.Hour
 
 func applySigningKeyAdd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -144,7 +145,7 @@ func applySigningKeyAdd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	newest := ""
 	if n := len(keys); n > 0 {
 		newest = keys[n-1].ID
-		if newest != p.After { // somebody else was faster
+		if newest != p.After { // a concurrent request added a key first
 			return record.Encode(&keys[n-1]), nil
 		}
 	}
@@ -160,7 +161,7 @@ func applySigningKeyAdd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return row, nil
 }
 
-// readSigningKeys gives them in the order in which they sign.
+// readSigningKeys returns the signing keys, sorted by activation time.
 func readSigningKeys(r state.Reader) (keys []SigningKey, err error) {
 	err = eachRow(r, SigningKeys, func(k *SigningKey) error {
 		keys = append(keys, *k)

@@ -10,47 +10,48 @@ import (
 	"nekoq/services/state"
 )
 
-// Recovery is what one node says who found the wish for a new token of root in its data folder.
-// Somebody who can write there on a majority of the nodes could change everything anyway.
+// Recovery is one node's vote to create a new API token for root. A node votes when it finds a recovery
+// file in its data directory. This is safe, because anyone who can write there on a majority of the nodes
+// could change everything anyway.
 type Recovery struct {
 	Node  string
-	Token string // its id
-	Hash  []byte // SHA-256 of its secret
-	Need  uint64 // how many nodes must say the same
+	Token string // token ID
+	Hash  []byte // SHA-256 of the token's secret
+	Need  uint64 // number of matching votes required
 	Time  int64
 }
 
-// Recovered tells how many nodes have said the same, and whether the token was made.
+// Recovered is the result of a vote: the matching and required votes, and whether the token was created.
 type Recovered struct {
 	Have, Need uint64
 	Made       bool
 }
 
-// recoveryTime is how long what a node said counts.
-const recoveryTime = time.Hour
+// recoveryVoteTTL is how long a vote is valid.
+const recoveryVoteTTL = time.Hour
 
-// recoveredFor is how long the token lives that is made in the end: to set a password.
-const recoveredFor = 24 * time.Hour
+// recoveryTokenTTL is the lifetime of the recovered token, which is meant only for setting a new password.
+const recoveryTokenTTL = 24 * time.Hour
 
 func applyRecover(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	r, err := record.Decode[Recovery](cmd.Payload)
 	if err != nil {
 		return nil, err
 	}
-	if _, made := tx.Get(Tokens, []byte(r.Token)); made {
+	if _, created := tx.Get(Tokens, []byte(r.Token)); created {
 		return record.Encode(&Recovered{Have: r.Need, Need: r.Need, Made: true}), nil
 	}
 
 	r.Time = cmd.Time
-	out, same, old := Recovered{Have: 1, Need: max(r.Need, 1)}, [][]byte{[]byte(r.Node)}, [][]byte(nil)
-	err = eachRow(tx, Recoveries, func(x *Recovery) error {
+	out, voters, expired := Recovered{Have: 1, Need: max(r.Need, 1)}, [][]byte{[]byte(r.Node)}, [][]byte(nil)
+	err = eachRow(tx, Recoveries, func(vote *Recovery) error {
 		switch {
-		case x.Node == r.Node:
-		case x.Time+int64(recoveryTime) <= cmd.Time:
-			old = append(old, []byte(x.Node))
-		case x.Token == r.Token && bytes.Equal(x.Hash, r.Hash):
-			same = append(same, []byte(x.Node))
-			out.Have, out.Need = out.Have+1, max(out.Need, x.Need)
+		case vote.Node == r.Node:
+		case vote.Time+int64(recoveryVoteTTL) <= cmd.Time:
+			expired = append(expired, []byte(vote.Node))
+		case vote.Token == r.Token && bytes.Equal(vote.Hash, r.Hash):
+			voters = append(voters, []byte(vote.Node))
+			out.Have, out.Need = out.Have+1, max(out.Need, vote.Need)
 		}
 		return nil
 	})
@@ -58,7 +59,7 @@ func applyRecover(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	for _, node := range old {
+	for _, node := range expired {
 		tx.Delete(Recoveries, node)
 	}
 	if out.Have < out.Need {
@@ -66,7 +67,7 @@ func applyRecover(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return record.Encode(&out), nil
 	}
 
-	// Root may have been deleted or disabled while identities were off.
+	// Restore root, which may have been deleted or disabled while authentication was disabled.
 	m, err := ReadMeta(tx)
 	if err != nil {
 		return nil, err
@@ -75,22 +76,22 @@ func applyRecover(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if has := slices.Contains(u.Roles, Root); !exists || u.Disabled || !has || len(u.Networks) > 0 {
+	if hasRootRole := slices.Contains(u.Roles, Root); !exists || u.Disabled || !hasRootRole || len(u.Networks) > 0 {
 		revision := raiseRevision(tx, m)
 		if !exists {
 			u = User{Name: Root, NoPassword: true, TokensFrom: revision, Created: revision}
 		}
-		if !has {
+		if !hasRootRole {
 			u.Roles = slices.Sorted(slices.Values(append(slices.Clone(u.Roles), Root)))
 		}
 		u.Disabled, u.Networks = false, nil
 		putUser(tx, u)
 	}
 
-	for _, node := range same {
+	for _, node := range voters {
 		tx.Delete(Recoveries, node)
 	}
-	token := Token{ID: r.Token, Hash: r.Hash, User: Root, Name: "recovered", Expires: cmd.Time + int64(recoveredFor), Created: cmd.Time, Actor: cmd.Actor}
+	token := Token{ID: r.Token, Hash: r.Hash, User: Root, Name: "recovered", Expires: cmd.Time + int64(recoveryTokenTTL), Created: cmd.Time, Actor: cmd.Actor}
 	tx.Put(Tokens, []byte(token.ID), record.Encode(&token))
 	out.Made = true
 	return record.Encode(&out), nil

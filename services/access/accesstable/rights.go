@@ -11,31 +11,32 @@ import (
 	"nekoq/services/auth"
 )
 
-// Rights are what a user may do, or who shows one of its tokens.
+// Rights holds the effective permissions of a user, or of one of the user's API tokens.
 type Rights struct {
 	User
-	Root     bool     // with the role root, and by no token with rules of its own
-	Token    *Token   // nil for the user itself
-	groups   []*Group // of which it is a member
-	allRoles []string
-	rules    *ruleSet
-	limit    *ruleSet // of the token's rules; nil is none
-	networks func() policy.Networks
+	Root       bool     // has the role root and is not restricted by token rules
+	Token      *Token   // nil for the user itself
+	groups     []*Group // the user's groups
+	allRoles   []string
+	rules      *ruleSet
+	tokenRules *ruleSet // further restricts rules; nil if there are no token rules
+	networks   func() policy.Networks
 }
 
-// Question is something that somebody wants to do.
+// Question is a permission check in the terms of rules: an action on a span of names, requested on the
+// listener Door from the address From.
 type Question struct {
 	Action auth.Action
 	Kind   string
 	Names  policy.Span
 	Door   string
 	From   netip.Addr
-	// Areas has the rules that name an area count for those below it too. Nil is for kinds without
-	// areas.
+	// Areas makes rules that name an area apply to its descendants. It may be nil for kinds without areas.
 	Areas policy.Areas
 }
 
-// newRights works nothing out yet. roles are those that there are, and don't change.
+// newRights returns a user's permissions. roles holds all stored roles and must not change afterwards,
+// because rules are parsed lazily.
 func newRights(u User, groups []*Group, roles map[string]Role) *Rights {
 	all := sortedSet(u.Roles, u.Given)
 	for _, g := range groups {
@@ -46,16 +47,16 @@ func newRights(u User, groups []*Group, roles map[string]Role) *Rights {
 		User: u, Root: slices.Contains(all, Root), groups: groups, allRoles: all,
 		rules: newRuleSet(func() []policy.Rule { return rulesOf(all, roles) }),
 		networks: sync.OnceValue(func() policy.Networks {
-			n, _ := policy.ParseNetworks("", u.Networks) // they were checked when they were set
+			n, _ := policy.ParseNetworks("", u.Networks) // validated when they were stored
 			return n
 		}),
 	}
 }
 
-// AllRoles are the user's own, those of its log-in elsewhere, and those of its groups, sorted.
+// AllRoles returns the sorted roles that the user has directly, from single sign-on and from groups.
 func (r *Rights) AllRoles() []string { return r.allRoles }
 
-// GroupNames are those of the user's groups, sorted.
+// GroupNames returns the sorted names of the user's groups.
 func (r *Rights) GroupNames() (names []string) {
 	for _, g := range r.groups {
 		names = append(names, g.Name)
@@ -63,7 +64,8 @@ func (r *Rights) GroupNames() (names []string) {
 	return names
 }
 
-// GroupGiving names the first group from which the user has a role, "" if it has the role itself.
+// GroupGiving returns the first group from which the user inherits a role, or "" if the user has the role
+// directly or not at all.
 func (r *Rights) GroupGiving(role string) string {
 	if slices.Contains(r.Roles, role) || slices.Contains(r.Given, role) {
 		return ""
@@ -76,25 +78,25 @@ func (r *Rights) GroupGiving(role string) string {
 	return ""
 }
 
-// by gives the rights of who shows a token of the user.
-func (r *Rights) by(t *Token) *Rights {
+// withToken returns the permissions of one of the user's API tokens.
+func (r *Rights) withToken(t *Token) *Rights {
 	out := *r
 	out.Token = t
 	if len(t.Rules) > 0 {
 		out.Root = false
-		out.limit = newRuleSet(func() []policy.Rule {
-			rules, _ := policy.ParseAll("rules", t.Rules) // they were checked when it was made
+		out.tokenRules = newRuleSet(func() []policy.Rule {
+			rules, _ := policy.ParseAll("rules", t.Rules) // validated when the token was created
 			return rules
 		})
 	}
 	return &out
 }
 
-// NarrowedBy returns the rights that a token with these rules would have.
-func (r *Rights) NarrowedBy(rules []string) *Rights { return r.by(&Token{Rules: rules}) }
+// NarrowedBy returns the permissions that a token with these rules would have.
+func (r *Rights) NarrowedBy(rules []string) *Rights { return r.withToken(&Token{Rules: rules}) }
 
-// FromUnknownAddress returns the rights for an earlier request that was allowed, but whose address was
-// not recorded. Of the rules that name networks, those that allow apply, and those that deny do not.
+// FromUnknownAddress returns the permissions for an earlier request that was allowed, but whose address
+// was not recorded. Allow rules with "from" apply, and deny rules with "from" do not.
 func (r *Rights) FromUnknownAddress() *Rights {
 	if !r.HasConditions() {
 		return r
@@ -102,7 +104,7 @@ func (r *Rights) FromUnknownAddress() *Rights {
 
 	out := *r
 	out.rules = newRuleSet(func() (rules []policy.Rule) {
-		for _, rule := range r.rules.lines() {
+		for _, rule := range r.rules.parsed() {
 			if !rule.Deny || len(rule.From) == 0 {
 				rule.From = nil
 				rules = append(rules, rule)
@@ -113,33 +115,34 @@ func (r *Rights) FromUnknownAddress() *Rights {
 	return &out
 }
 
-// Allows tells whether the user may do something to all names that it asks for.
+// Allows reports whether the action is allowed on all names of q.
 func (r *Rights) Allows(q *Question) bool {
-	return r.Root || r.rules.in(q).Allows(q.Action, q.Kind, q.Names, q.Door, q.From) && (r.limit == nil || r.limit.in(q).Allows(q.Action, q.Kind, q.Names, q.Door, q.From))
+	return r.Root || r.rules.setFor(q).Allows(q.Action, q.Kind, q.Names, q.Door, q.From) && (r.tokenRules == nil || r.tokenRules.setFor(q).Allows(q.Action, q.Kind, q.Names, q.Door, q.From))
 }
 
-// AlwaysAllowsKey is a quick yes to the most common question. After a no, ask Allows.
+// AlwaysAllowsKey is a fast path for the most common check, that of a single key. If it returns false,
+// the caller must fall back to Allows.
 func (r *Rights) AlwaysAllowsKey(a auth.Action, key string) bool {
-	return r.Root || r.rules.plain().AlwaysAllows(a, "key", key) && (r.limit == nil || r.limit.plain().AlwaysAllows(a, "key", key))
+	return r.Root || r.rules.base().AlwaysAllows(a, "key", key) && (r.tokenRules == nil || r.tokenRules.base().AlwaysAllows(a, "key", key))
 }
 
-// Within gives the names of a question that are allowed.
+// Within returns the parts of q.Names on which the action is allowed.
 func (r *Rights) Within(q *Question) []policy.Span {
 	if r.Root {
 		return []policy.Span{q.Names}
 	}
-	spans := r.rules.in(q).Within(q.Action, q.Kind, q.Names, q.Door, q.From)
-	if r.limit != nil {
-		spans = policy.Intersect(spans, r.limit.in(q).Within(q.Action, q.Kind, q.Names, q.Door, q.From))
+	spans := r.rules.setFor(q).Within(q.Action, q.Kind, q.Names, q.Door, q.From)
+	if r.tokenRules != nil {
+		spans = policy.Intersect(spans, r.tokenRules.setFor(q).Within(q.Action, q.Kind, q.Names, q.Door, q.From))
 	}
 	return spans
 }
 
 // AllowsAnything reports whether any request through a listener from an address is allowed.
-func (r *Rights) AllowsAnything(door string, from netip.Addr) bool {
+func (r *Rights) AllowsAnything(listener string, from netip.Addr) bool {
 	for _, kind := range policy.Kinds() {
 		for _, action := range []auth.Action{auth.Read, auth.Watch, auth.Write, auth.Delete, auth.Admin} {
-			if len(r.Within(&Question{Action: action, Kind: kind, Door: door, From: from})) > 0 {
+			if len(r.Within(&Question{Action: action, Kind: kind, Door: listener, From: from})) > 0 {
 				return true
 			}
 		}
@@ -147,16 +150,16 @@ func (r *Rights) AllowsAnything(door string, from netip.Addr) bool {
 	return false
 }
 
-// DenyRuleOn returns a deny rule of the user or its token that names an area, "" if there is none.
-// Its listeners and networks don't matter: the user can come another way later.
+// DenyRuleOn returns a deny rule of the user or token that names an area, or "" if there is none. It
+// ignores "via" and "from", because the user may connect differently later.
 func (r *Rights) DenyRuleOn(area string) string {
 	if r.Root {
 		return ""
 	}
 
-	rules := r.rules.lines()
-	if r.limit != nil {
-		rules = slices.Concat(rules, r.limit.lines())
+	rules := r.rules.parsed()
+	if r.tokenRules != nil {
+		rules = slices.Concat(rules, r.tokenRules.parsed())
 	}
 	for i := range rules {
 		if rules[i].Deny && rules[i].NamesArea(area) {
@@ -166,23 +169,23 @@ func (r *Rights) DenyRuleOn(area string) string {
 	return ""
 }
 
-// TokenRefuses tells whether the token's own rules refuse something, whatever its user may.
+// TokenRefuses reports whether the token's own rules deny q, regardless of the user's permissions.
 func (r *Rights) TokenRefuses(q *Question) bool {
-	return r.limit != nil && !r.limit.in(q).Allows(q.Action, q.Kind, q.Names, q.Door, q.From)
+	return r.tokenRules != nil && !r.tokenRules.setFor(q).Allows(q.Action, q.Kind, q.Names, q.Door, q.From)
 }
 
-// Deciding gives the rule that decides; nil when no rule speaks of it.
+// Deciding returns the rule that decides q, or nil if no rule matches.
 func (r *Rights) Deciding(q *Question) *policy.Rule {
-	if r.Root { // no denial of another role counts
+	if r.Root { // root overrides the deny rules of other roles
 		return &rulesOf([]string{Root}, nil)[0]
 	}
 	if r.TokenRefuses(q) {
-		return r.limit.in(q).Deciding(q.Action, q.Kind, q.Names, q.Door, q.From)
+		return r.tokenRules.setFor(q).Deciding(q.Action, q.Kind, q.Names, q.Door, q.From)
 	}
-	return r.rules.in(q).Deciding(q.Action, q.Kind, q.Names, q.Door, q.From)
+	return r.rules.setFor(q).Deciding(q.Action, q.Kind, q.Names, q.Door, q.From)
 }
 
-// MayComeFrom tells whether the user may come from an address, given as host:port.
+// MayComeFrom reports whether the user may connect from addr, given as host:port.
 func (r *Rights) MayComeFrom(addr string) bool {
 	if len(r.Networks) == 0 {
 		return true
@@ -191,8 +194,8 @@ func (r *Rights) MayComeFrom(addr string) bool {
 	return n.Has(policy.AddressOf(addr))
 }
 
-// MayRead and MayWrite tell the etcd door whether the whole range [key, end) is allowed: end empty
-// is the key alone, "\x00" every key from key on. from is the client's address.
+// MayRead reports whether an etcd client at the address from may read the whole range [key, end). An
+// empty end selects key alone, and "\x00" selects all keys from key on.
 func (r *Rights) MayRead(key, end []byte, from netip.Addr) bool {
 	return r.MayOnKeys(auth.Read, key, end, from)
 }
@@ -202,7 +205,7 @@ func (r *Rights) MayWrite(key, end []byte, from netip.Addr) bool {
 	return r.MayOnKeys(auth.Write, key, end, from)
 }
 
-// MayDeleteWhatItWrites tells the etcd door that no key is allowed to be written but not deleted.
+// MayDeleteWhatItWrites reports whether an etcd client may delete every key that it may write.
 func (r *Rights) MayDeleteWhatItWrites(from netip.Addr) bool {
 	q := Question{Action: auth.Write, Kind: "key", Door: "etcd", From: from}
 	for _, names := range r.Within(&q) {
@@ -218,56 +221,57 @@ func (r *Rights) MayOnKeys(a auth.Action, key, end []byte, from netip.Addr) bool
 	if r.Root {
 		return true
 	}
-	names := policy.Span{From: unsafe.String(unsafe.SliceData(key), len(key))} // for the time of the call
+	names := policy.Span{From: unsafe.String(unsafe.SliceData(key), len(key))} // not retained after the call
 	switch {
 	case len(end) == 0:
 		names = policy.NameSpan(names.From)
 	case len(end) > 1 || end[0] != 0:
 		names.To = unsafe.String(unsafe.SliceData(end), len(end))
 		if names.To <= names.From {
-			names = policy.NameSpan(names.From) // an empty range is judged by its beginning
+			names = policy.NameSpan(names.From) // an empty range is checked as its start key
 		}
 	}
 	return r.Allows(&Question{Action: a, Kind: "key", Names: names, Door: "etcd", From: from})
 }
 
-// ruleSet is rules that are worked out at the first question.
+// ruleSet parses and compiles rules on first use.
 type ruleSet struct {
-	lines  func() []policy.Rule
-	plain  func() *policy.Set
-	placed atomic.Pointer[placedSet] // for the areas of the last question
+	parsed   func() []policy.Rule
+	base     func() *policy.Set
+	expanded atomic.Pointer[expandedSet] // cached for the most recent area tree
 }
 
-type placedSet struct {
+// expandedSet is a rule set with the inherited rules for one version of the area tree.
+type expandedSet struct {
 	areas policy.Areas
 	set   *policy.Set
 }
 
-func newRuleSet(read func() []policy.Rule) *ruleSet {
-	lines := sync.OnceValue(read)
-	return &ruleSet{lines: lines, plain: sync.OnceValue(func() *policy.Set { return policy.NewSet(lines()) })}
+func newRuleSet(parse func() []policy.Rule) *ruleSet {
+	parsed := sync.OnceValue(parse)
+	return &ruleSet{parsed: parsed, base: sync.OnceValue(func() *policy.Set { return policy.NewSet(parsed()) })}
 }
 
-// in gives the rules as they count for a question.
-func (s *ruleSet) in(q *Question) *policy.Set {
+// setFor returns the rules for evaluating q, including those inherited from parent areas if q's kind has areas.
+func (s *ruleSet) setFor(q *Question) *policy.Set {
 	if q.Areas == nil || !policy.HasAreas(q.Kind) {
-		return s.plain()
+		return s.base()
 	}
-	if p := s.placed.Load(); p != nil && p.areas == q.Areas {
+	if p := s.expanded.Load(); p != nil && p.areas == q.Areas {
 		return p.set
 	}
-	set := policy.NewSet(policy.InAreas(s.lines(), q.Areas))
-	s.placed.Store(&placedSet{q.Areas, set})
+	set := policy.NewSet(policy.InAreas(s.parsed(), q.Areas))
+	s.expanded.Store(&expandedSet{q.Areas, set})
 	return set
 }
 
-// rulesOf gathers the rules of roles.
+// rulesOf returns the parsed rules and etcd permissions of the named roles.
 func rulesOf(names []string, roles map[string]Role) (rules []policy.Rule) {
 	for _, name := range names {
 		role := roles[name]
-		parsed, err := policy.ParseAll("rules", slices.Concat(builtIn[name], role.Rules))
+		parsed, err := policy.ParseAll("rules", slices.Concat(builtInRules[name], role.Rules))
 		if err != nil {
-			continue // it was refused when it was applied
+			continue // the applier stores only valid rules
 		}
 		for i := range role.Permissions {
 			parsed = append(parsed, role.Permissions[i].rules()...)
@@ -281,7 +285,7 @@ func rulesOf(names []string, roles map[string]Role) (rules []policy.Rule) {
 	return rules
 }
 
-// PermissionRules gives the permissions of etcd clients as rules.
+// PermissionRules returns the role's etcd permissions in rule syntax.
 func (r *Role) PermissionRules() (out []string) {
 	for i := range r.Permissions {
 		for _, rule := range r.Permissions[i].rules() {
@@ -291,8 +295,7 @@ func (r *Role) PermissionRules() (out []string) {
 	return out
 }
 
-// rules says the same as the permission of an etcd client. One that ends before it begins allows
-// nothing.
+// rules converts an etcd permission to rules. A range that ends before it starts allows nothing.
 func (p *Permission) rules() []policy.Rule {
 	names := policy.Span{From: string(p.Key), To: string(p.End)}
 	switch {
@@ -312,7 +315,7 @@ func (p *Permission) rules() []policy.Rule {
 	return []policy.Rule{policy.Allow(words, "key", names)}
 }
 
-// HasConditions tells whether the door or the address of a question can matter.
+// HasConditions reports whether the listener or client address can affect a permission check.
 func (r *Rights) HasConditions() bool {
-	return !r.Root && (r.rules.plain().HasConditions() || r.limit != nil && r.limit.plain().HasConditions())
+	return !r.Root && (r.rules.base().HasConditions() || r.tokenRules != nil && r.tokenRules.base().HasConditions())
 }

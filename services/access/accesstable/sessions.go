@@ -10,27 +10,28 @@ import (
 	"nekoq/services/state"
 )
 
-// Session is a log-in that is listed and can be ended. It counts without this row too, since a log-in
-// needs no leader; only what is in Ended counts no more.
+// Session is the row that lets a login be listed and revoked. A session token is valid without this row,
+// because logging in must work without a leader. Revoked sessions are therefore recorded in the table
+// Ended.
 type Session struct {
-	ID      string // SessionID
+	ID      string // see SessionID
 	User    string
 	How     string // "password", "oidc" or "device"
-	Addr    string // where it came from
+	Addr    string // client address
 	Created int64
-	Until   int64 // Unix nanoseconds
+	Until   int64 // expiry in Unix nanoseconds
 }
 
-// SessionID makes the id of a session. It begins with its end, so that those which end first stand
-// first.
-func SessionID(until int64, random string) string {
-	return fmt.Sprintf("%010x", until/1e9) + random
+// SessionID builds a session ID. The ID starts with the expiry time, so that sessions sort by expiry.
+func SessionID(expires int64, random string) string {
+	return fmt.Sprintf("%010x", expires/1e9) + random
 }
 
-// maxSessions is how many are listed. More push out those that end first, which still count.
+// maxSessions limits the number of rows. Beyond it, the session that expires first is evicted from the
+// list, but stays valid.
 const maxSessions = 100_000
 
-// countKey stands before all ids.
+// countKey holds the number of sessions. It sorts before all IDs, so scans start at the key {1} to skip it.
 var countKey = []byte{0}
 
 func applySessionAdd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -43,21 +44,21 @@ func applySessionAdd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	// Those that have ended by themselves make room.
-	gone := sessionsBefore(tx, Sessions, SessionID(cmd.Time, ""))
-	if len(gone) == 0 && count >= maxSessions {
+	// Evict expired sessions. If there are none and the table is full, evict the next to expire.
+	evicted := sessionsBefore(tx, Sessions, SessionID(cmd.Time, ""))
+	if len(evicted) == 0 && count >= maxSessions {
 		tx.Scan(Sessions, []byte{1}, nil, func(key, _ []byte) bool {
-			gone = append(gone, bytes.Clone(key))
+			evicted = append(evicted, bytes.Clone(key))
 			return false
 		})
 	}
-	for _, id := range gone {
+	for _, id := range evicted {
 		tx.Delete(Sessions, id)
 	}
 
 	s.Created = cmd.Time
 	tx.Put(Sessions, []byte(s.ID), record.Encode(&s))
-	tx.Put(Sessions, countKey, record.AppendUints(nil, count+1-uint64(len(gone))))
+	tx.Put(Sessions, countKey, record.AppendUints(nil, count+1-uint64(len(evicted))))
 	return nil, nil
 }
 
@@ -68,7 +69,7 @@ func countSessions(r state.Reader) (count uint64, err error) {
 	return count, err
 }
 
-// sessionsBefore gives the ids in a table that come before one.
+// sessionsBefore returns the session IDs in table t that sort before end.
 func sessionsBefore(tx *state.Tx, t state.TableID, end string) (ids [][]byte) {
 	tx.Scan(t, []byte{1}, []byte(end), func(key, _ []byte) bool {
 		ids = append(ids, bytes.Clone(key))
@@ -77,7 +78,7 @@ func sessionsBefore(tx *state.Tx, t state.TableID, end string) (ids [][]byte) {
 	return ids
 }
 
-// applySessionEnd has a session count no more, on any door.
+// applySessionEnd revokes a session on all listeners, and prunes the revocations of sessions that have expired.
 func applySessionEnd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	p, err := record.Decode[Name](cmd.Payload)
 	if err != nil {
@@ -105,8 +106,8 @@ func applySessionEnd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return record.Encode(&s), nil
 }
 
-// applyUserSessionsEnd ends all sessions of a user, those too that are not listed, and what a program
-// was given for a log-in.
+// applyUserSessionsEnd revokes all sessions of a user, including unlisted ones, and the user's access and
+// refresh tokens.
 func applyUserSessionsEnd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	p, err := record.Decode[Name](cmd.Payload)
 	if err != nil {
@@ -153,7 +154,7 @@ func deleteSessionsOf(tx *state.Tx, user string) error {
 	return nil
 }
 
-// EachSession calls fn with the sessions that are listed, those that end first first.
+// EachSession calls fn for each listed session in order of expiry, until fn returns false.
 func EachSession(r state.Reader, fn func(s *Session) bool) (err error) {
 	r.Scan(Sessions, []byte{1}, nil, func(_, row []byte) bool {
 		var s Session

@@ -1,10 +1,9 @@
-// Package accesstable is the replicated part of identities: users, groups, roles with their rules,
-// tokens, and whether they count.
+// Package accesstable holds the replicated authentication state: users, groups, roles, tokens, keys, and
+// whether authentication is enabled. services/access and the etcd listener share it.
 //
-// It owns the bytes of rows and payloads (docs/architecture.md, Formats). Appliers are pure: they
-// read the transaction, the command and constants, check first and write last. The index answers
-// what somebody may do from memory, as part of each read view. services/access and the etcd door,
-// whose users and roles these are too, import it.
+// It defines the stored rows, the commands and their appliers (see "Rules for appliers" in
+// docs/architecture.md). Each state view includes a [Directory], which serves permission checks from
+// memory.
 package accesstable
 
 import (
@@ -22,18 +21,19 @@ const (
 	Users  state.TableID = 0x20 // name → User
 	Roles  state.TableID = 0x21 // name → Role
 	Meta   state.TableID = 0x22 // "auth" → AuthMeta
-	Tokens state.TableID = 0x23 // id → Token
+	Tokens state.TableID = 0x23 // ID → Token
 
-	AccountKeys state.TableID = 0x24 // id → AccountKey
-	SigningKeys state.TableID = 0x25 // id → SigningKey
-	Sessions    state.TableID = 0x26 // id → Session; countKey → how many
-	Ended       state.TableID = 0x27 // id of a session that was ended → its own end
+	AccountKeys state.TableID = 0x24 // ID → AccountKey
+	SigningKeys state.TableID = 0x25 // ID → SigningKey
+	Sessions    state.TableID = 0x26 // ID → Session; countKey → number of sessions
+	Ended       state.TableID = 0x27 // set of the IDs of revoked sessions
 	Recoveries  state.TableID = 0x28 // node → Recovery
 	Groups      state.TableID = 0x29 // name → Group
 )
 
-// The commands. The result of the first ones, which are etcd's, is an Outcome and the auth
-// revision; the others answer as their comments say, and refuse with an *errs.Error.
+// The command kinds, each with its payload and, after an arrow, its result. The kinds before KindGuard
+// mirror etcd's auth API and return an Outcome and the auth revision. The others reject with an
+// *errs.Error.
 const (
 	KindEnable           command.Kind = 0x0300 // Enable
 	KindDisable          command.Kind = 0x0301 // Disable
@@ -50,14 +50,14 @@ const (
 	KindUserSet          command.Kind = 0x030c // UserSettings → User
 	KindRoleSet          command.Kind = 0x030d // RoleRules → Role
 	KindTokenAdd         command.Kind = 0x030e // Token → Token
-	KindTokenDelete      command.Kind = 0x030f // Name: the token's id
+	KindTokenDelete      command.Kind = 0x030f // Name: token ID
 	KindHashRenew        command.Kind = 0x0310 // NewHash
 	KindAccountKeyAdd    command.Kind = 0x0311 // AccountKey → AccountKey
-	KindAccountKeyDelete command.Kind = 0x0312 // Name: the key's id
+	KindAccountKeyDelete command.Kind = 0x0312 // Name: key ID
 	KindSigningKeyAdd    command.Kind = 0x0313 // NewSigningKey → SigningKey, the newest
 	KindSessionAdd       command.Kind = 0x0314 // Session
-	KindSessionEnd       command.Kind = 0x0315 // Name: the session's id → Session
-	KindUserSessionsEnd  command.Kind = 0x0316 // Name: the user's
+	KindSessionEnd       command.Kind = 0x0315 // Name: session ID → Session
+	KindUserSessionsEnd  command.Kind = 0x0316 // Name: user name
 	KindRecover          command.Kind = 0x0317 // Recovery → Recovered
 	KindGroupSet         command.Kind = 0x0318 // GroupSettings → Group
 	KindGroupDelete      command.Kind = 0x0319 // Name
@@ -66,26 +66,26 @@ const (
 // Root is the name of the user and of the role that may do everything.
 const Root = "root"
 
-// User is a person or a program.
+// User is the account of a person or an application.
 type User struct {
 	Name string
-	// Hash is of the password: argon2id, or bcrypt where an etcd client has made it.
+	// Hash is the password hash: argon2id, or bcrypt if it was set through the etcd API.
 	Hash       []byte
 	NoPassword bool
 	Roles      []string // sorted
-	// TokensFrom is the auth revision below which sessions of this user are void.
+	// TokensFrom is an auth revision. The user's logins from earlier revisions are invalid.
 	TokensFrom  uint64
 	Disabled    bool
 	Description string
-	// Given are roles that its log-in elsewhere brought the last time, beside Roles.
+	// Given lists the roles granted by the last single sign-on login, in addition to Roles.
 	Given []string
-	// Networks are where it may come from, none everywhere. One with ! in front is refused.
+	// Networks restricts the user's client addresses. A leading ! denies a network, and an empty list allows all.
 	Networks []string
-	// Created is the auth revision that made it, which tells it from earlier users of its name.
+	// Created is the auth revision that created the user. It distinguishes users of the same name.
 	Created uint64
 }
 
-// Role is a named list of rules, and of the permissions that etcd clients gave it, sorted by key.
+// Role is a named list of rules. Permissions holds the grants made through the etcd API, sorted by key.
 type Role struct {
 	Name        string
 	Permissions []Permission
@@ -93,71 +93,72 @@ type Role struct {
 	Description string
 }
 
-// The rights of a permission.
+// The values of Permission.Right.
 const (
 	Read      byte = 0
 	Write     byte = 1
 	ReadWrite byte = 2
 )
 
-// Permission gives a right on a key (End empty), on every key from Key on
-// (End = "\x00"), or on Key <= k < End.
+// Permission is an etcd permission on one key (End is empty), on all keys from Key on (End is "\x00"), or
+// on the range [Key, End).
 type Permission struct {
 	Right byte
 	Key   []byte
 	End   []byte
 }
 
-// AuthMeta is the state of identities as a whole.
+// AuthMeta is the cluster-wide authentication state. Revision is the auth revision, which increases when
+// users, groups or roles change.
 type AuthMeta struct {
 	Enabled  bool
 	Revision uint64
-	Secret   []byte // signs sessions; new with each enabling, and sealed in a secure cluster
-	Stays    bool   // identities can't be switched off, as in a secure cluster
+	Secret   []byte // signs sessions; replaced on each enable, and encrypted in a secure cluster
+	Stays    bool   // authentication cannot be disabled, as in a secure cluster
 	// OwnersSince is the first revision at cluster version 3, or 0. A user who was created from then on
 	// is not the actor of a definition that was stored without an owner.
 	OwnersSince uint64
 }
 
-// Token is what a program shows in place of a password.
+// Token is an API token, which an application sends instead of a password.
 type Token struct {
 	ID      string // random
 	Hash    []byte // SHA-256 of its secret
 	User    string
-	Name    string   // for people
-	Rules   []string // it may do no more than these allow, and its user; none is all of its user's
+	Name    string   // descriptive label
+	Rules   []string // if not empty, restricts the user's permissions
 	Expires int64    // Unix nanoseconds, 0 for never
 	Created int64
-	Actor   string // who made it
+	Actor   string // creator
 }
 
 // The payloads.
 type (
-	// Enable carries the secret that signs sessions from now on, and whether identities stay on for good.
+	// Enable enables authentication. Secret is the new key that signs sessions, and Stays makes the change permanent.
 	Enable struct {
 		Secret []byte
 		Stays  bool
 	}
-	// Disable switches identities off.
+	// Disable disables authentication.
 	Disable struct{}
 	// Name names a user, a group, a role or a token.
 	Name struct {
 		Name string
 	}
-	// Grant gives a role to a user, or takes it.
+	// Grant grants a role to a user, or revokes it.
 	Grant struct {
 		User string
 		Role string
 	}
-	// Permit gives a permission to a role, or takes it.
+	// Permit grants a permission to a role, or revokes it.
 	Permit struct {
 		Role       string
 		Permission Permission
 	}
-	// UserSettings makes a user or changes what Changes names.
+	// UserSettings creates a user or updates the fields selected by Changes.
 	UserSettings struct {
 		Name        string
-		Changes     uint64 // which of the fields below, and MustBeNew
+		Changes     uint64 // Set… flags and MustBeNew
 		Hash        []byte // empty: no password
 		Roles       []string
 		Disabled    bool
@@ -165,12 +166,12 @@ type (
 		Given       []string
 		Networks    []string
 	}
-	// NewHash keeps the same password in another form, if it is still the old one.
+	// NewHash replaces a password hash with another hash of the same password, if the stored hash is still Old.
 	NewHash struct {
 		Name     string
 		Old, New []byte
 	}
-	// RoleRules makes a role or changes its rules and description; its permissions stay.
+	// RoleRules creates a role or replaces its rules and description. Its etcd permissions are kept.
 	RoleRules struct {
 		Name        string
 		Rules       []string
@@ -178,7 +179,7 @@ type (
 	}
 )
 
-// The fields that UserSettings and GroupSettings change.
+// Flags for the Changes field of UserSettings and GroupSettings.
 const (
 	SetPassword uint64 = 1 << iota
 	SetRoles
@@ -186,14 +187,14 @@ const (
 	SetDescription
 	SetGiven
 	SetNetworks
-	MustBeNew // refuse a user or group that is there
+	MustBeNew // fail if the user or group exists
 	SetMembers
 )
 
-// Outcome is how a command of etcd's ended. Whatever is not OK wrote nothing.
+// Outcome is the result code of an etcd-compatible command. Unless it is OK, the command wrote nothing.
 type Outcome byte
 
-// The outcomes. From 16 on they are those of the etcd door's own commands.
+// The outcomes. Values from 16 on are reserved for the etcd listener's own commands.
 const (
 	OK Outcome = iota
 	UserExists
@@ -207,8 +208,8 @@ const (
 	RootRoleMissing
 )
 
-// outcomes says what the outcomes mean to those who are no etcd clients.
-var outcomes = map[Outcome]*errs.Error{
+// outcomeErrors holds the errors for clients of APIs other than etcd's.
+var outcomeErrors = map[Outcome]*errs.Error{
 	UserExists:        errs.New(errs.AlreadyExists, "user already exists"),
 	UserNotFound:      errs.New(errs.NotFound, "user not found"),
 	RoleExists:        errs.New(errs.AlreadyExists, "role already exists"),
@@ -218,12 +219,12 @@ var outcomes = map[Outcome]*errs.Error{
 	RootRoleMissing:   errs.New(errs.FailedPrecond, "user root does not have the role root; grant it first"),
 }
 
-// Err gives the outcome as an error, nil for OK.
+// Err returns the outcome as an error, or nil for OK.
 func (o Outcome) Err() error {
 	if o == OK {
 		return nil
 	}
-	if err := outcomes[o]; err != nil {
+	if err := outcomeErrors[o]; err != nil {
 		return err
 	}
 	return errs.New(errs.Conflict, "the change to users or roles was rejected (%d)", o)
@@ -245,7 +246,7 @@ func Register(reg *state.Registry) {
 	for _, k := range []struct {
 		kind  command.Kind
 		name  string
-		apply applier
+		apply outcomeApplier
 	}{
 		{KindEnable, "auth_enable", authApplier(applyEnable)},
 		{KindDisable, "auth_disable", authApplier(applyDisable)},
@@ -260,11 +261,11 @@ func Register(reg *state.Registry) {
 		{KindPermissionRevoke, "auth_permission_revoke", authApplier(applyPermissionRevoke)},
 	} {
 		reg.Handle(k.kind, k.name, 1, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-			out, err := k.apply(tx, cmd.Payload)
+			outcome, err := k.apply(tx, cmd.Payload)
 			if err != nil {
 				return nil, err
 			}
-			return EncodeResult(tx, out)
+			return EncodeResult(tx, outcome)
 		})
 	}
 
@@ -284,75 +285,75 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindGroupDelete, "auth_group_delete", 1, applyGroupDelete)
 	reg.HandleGuard(KindGuard, "auth_guarded", 1, CheckUnchanged)
 	reg.AuditedAs(
-		noteChange, KindEnable, KindDisable, KindUserAdd, KindUserDelete, KindUserPassword, KindUserGrant, KindUserRevoke,
+		auditChange, KindEnable, KindDisable, KindUserAdd, KindUserDelete, KindUserPassword, KindUserGrant, KindUserRevoke,
 		KindRoleAdd, KindRoleDelete, KindPermissionGrant, KindPermissionRevoke, KindUserSet, KindRoleSet, KindTokenAdd, KindTokenDelete,
 		KindAccountKeyAdd, KindAccountKeyDelete, KindSigningKeyAdd, KindSessionAdd, KindSessionEnd, KindUserSessionsEnd, KindRecover,
 		KindGroupSet, KindGroupDelete,
 	)
 	reg.Unaudited("the password is the same", KindHashRenew)
-	reg.AddIndex(IndexName, indexed, func() state.Index { return &index{} })
+	reg.AddIndex(IndexName, indexedTables, func() state.Index { return &index{} })
 	reg.Current(IndexName)
 }
 
-// EncodeResult makes the result of a command with an Outcome.
-func EncodeResult(tx *state.Tx, out Outcome) ([]byte, error) {
+// EncodeResult encodes an Outcome and the current auth revision as a command's result.
+func EncodeResult(tx *state.Tx, outcome Outcome) ([]byte, error) {
 	m, err := ReadMeta(tx)
 	if err != nil {
 		return nil, err
 	}
-	return record.AppendUints([]byte{byte(out)}, m.Revision), nil
+	return record.AppendUints([]byte{byte(outcome)}, m.Revision), nil
 }
 
-// DecodeResult reads it.
-func DecodeResult(b []byte) (out Outcome, authRevision uint64, err error) {
+// DecodeResult is the inverse of EncodeResult.
+func DecodeResult(b []byte) (outcome Outcome, authRevision uint64, err error) {
 	r := record.NewReader(b)
-	out, authRevision = Outcome(r.Byte()), r.Uint()
-	return out, authRevision, r.Err("the result of a user or role change")
+	outcome, authRevision = Outcome(r.Byte()), r.Uint()
+	return outcome, authRevision, r.Err("the result of a user or role change")
 }
 
-// Guard is the condition that identities are on and that no user, role or rule has changed
-// since a revision.
+// Guard returns the condition that authentication is enabled and that no user, role or rule has changed
+// since the given auth revision.
 func Guard(revision uint64) *command.Guard {
 	return &command.Guard{Kind: KindGuard, Condition: record.AppendUints(nil, revision)}
 }
 
-// off stands for the revision in a guard that demands that identities are off.
-const off = ^uint64(0)
+// disabledRevision is the sentinel revision of GuardOff.
+const disabledRevision = ^uint64(0)
 
-// GuardOff is the condition that identities are off.
-func GuardOff() *command.Guard { return Guard(off) }
+// GuardOff returns the condition that authentication is disabled.
+func GuardOff() *command.Guard { return Guard(disabledRevision) }
 
-// changedField names the error of a guard that does not hold.
+// changedField marks the error of a failed guard.
 const changedField = "auth_revision"
 
-// CheckUnchanged is the condition of Guard and GuardOff.
+// CheckUnchanged evaluates the condition of Guard or GuardOff.
 func CheckUnchanged(tx *state.Tx, condition []byte) error {
 	var want uint64
 	if err := record.DecodeUints("a guard on users and roles", condition, &want); err != nil {
 		return err
 	}
 
-	m := &tx.Index(IndexName).(*index).meta // each write asks, so the row is not read anew
-	if holds := m.Enabled && m.Revision == want || !m.Enabled && want == off; !holds {
+	m := &tx.Index(IndexName).(*index).meta // runs for every write, so avoid decoding the row
+	if holds := m.Enabled && m.Revision == want || !m.Enabled && want == disabledRevision; !holds {
 		return errs.New(errs.Conflict, "users, roles or permissions changed while the request was in progress").
 			With(errs.Detail{Field: changedField, Value: strconv.FormatUint(want, 10), Limit: strconv.FormatUint(m.Revision, 10)})
 	}
 	return nil
 }
 
-// Changed tells whether an error is that of a guard that does not hold.
+// Changed reports whether err means that Guard or GuardOff failed.
 func Changed(err error) bool {
 	e, ok := errors.AsType[*errs.Error](err)
 	return ok && e.Code == errs.Conflict && len(e.Details) > 0 && e.Details[0].Field == changedField
 }
 
-// MetaKey is that of AuthMeta in the table Meta.
+// MetaKey is the key of the AuthMeta row in the table Meta.
 var MetaKey = []byte("auth")
 
-// FirstRevision is the auth revision of a store in which nothing was changed yet.
+// FirstRevision is the auth revision of a new store.
 const FirstRevision = 1
 
-// ReadMeta reads the state of identities.
+// ReadMeta reads the AuthMeta row, or returns the initial state if there is none.
 func ReadMeta(r state.Reader) (AuthMeta, error) {
 	m, ok, err := readRow[AuthMeta](r, Meta, MetaKey)
 	if !ok && err == nil {
@@ -361,7 +362,6 @@ func ReadMeta(r state.Reader) (AuthMeta, error) {
 	return m, err
 }
 
-// readRow reads the row of a key.
 func readRow[R any, F record.Pointer[R]](r state.Reader, t state.TableID, key []byte) (row R, ok bool, err error) {
 	b, ok := r.Get(t, key)
 	if !ok {
@@ -371,8 +371,7 @@ func readRow[R any, F record.Pointer[R]](r state.Reader, t state.TableID, key []
 	return row, true, err
 }
 
-// EachUser calls fn with the users, in the order of their names, until it returns an
-// error.
+// EachUser calls fn for each user in name order, until fn returns an error.
 func EachUser(r state.Reader, fn func(u *User) error) error { return eachRow(r, Users, fn) }
 
 // EachRole is EachUser for roles.

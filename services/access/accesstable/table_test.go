@@ -90,7 +90,7 @@ func beginning() []command.Command {
 	}
 }
 
-// The same log gives the same state, and what is refused writes nothing.
+// The same log produces the same state, and a rejected command writes nothing.
 func TestReplay(t *testing.T) {
 	withoutRoot := []command.Command{
 		{Kind: KindDisable}, {Kind: KindUserDelete, Payload: record.Encode(&Name{Root})}, {Kind: KindEnable, Payload: record.Encode(&Enable{})},
@@ -148,7 +148,6 @@ func TestNewRulesWaitForClusterVersion2(t *testing.T) {
 	}
 }
 
-// The index that followed every change is the one that is made anew.
 func TestIndexRebuiltEqualsIncremental(t *testing.T) {
 	reg := state.NewRegistry()
 	Register(reg)
@@ -173,13 +172,13 @@ func TestIndexRebuiltEqualsIncremental(t *testing.T) {
 }
 
 func describe(a *Directory) string {
-	s := fmt.Sprintf("%+v %v %v %v %v %v %v", a.AuthMeta, a.UserNames(), a.RoleNames(), a.TokenIDs(), a.SigningKeys(), a.ended, a.PublicKeys().List())
+	s := fmt.Sprintf("%+v %v %v %v %v %v %v", a.AuthMeta, a.UserNames(), a.RoleNames(), a.TokenIDs(), a.SigningKeys(), a.revokedSessions, a.PublicKeys().List())
 	for _, k := range slices.Sorted(maps.Keys(a.keys)) {
 		s += fmt.Sprintf(" %+v", *a.keys[k])
 	}
 	for _, n := range a.UserNames() {
 		u, _ := a.User(n)
-		s += fmt.Sprintf(" %s:%+v:%v:%v", n, u.User, u.GroupNames(), u.rules.plain().Spans(auth.Read, "key", "etcd"))
+		s += fmt.Sprintf(" %s:%+v:%v:%v", n, u.User, u.GroupNames(), u.rules.base().Spans(auth.Read, "key", "etcd"))
 	}
 	for _, n := range a.RoleNames() {
 		r, _ := a.Role(n)
@@ -188,8 +187,7 @@ func describe(a *Directory) string {
 	return s
 }
 
-// Rights over spans agree with asking key by key.
-func TestRights(t *testing.T) {
+func TestRangePermissionsMatchSingleKeys(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	letters := "abcdefgh"
 	for range 300 {

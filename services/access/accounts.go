@@ -16,24 +16,24 @@ import (
 	"nekoq/services/replica"
 )
 
-// keyPurpose binds a sealed secret to its key.
+// keyPurpose returns the encryption context that binds a secret to its key ID.
 func keyPurpose(id string) string { return "auth/key/" + id }
 
-// sealer gives the cluster keys, or says what is missing.
-func (s *Service) sealer() (Sealer, error) {
-	if s.seal == nil {
+// requireKeyring returns the cluster keys, or an error if this node has none.
+func (s *Service) requireKeyring() (Sealer, error) {
+	if s.keyring == nil {
 		return nil, errs.New(errs.FailedPrecond, "this node has no cluster key, which is needed to encrypt secrets")
 	}
-	return s.seal, nil
+	return s.keyring, nil
 }
 
-// noKey says why something can't be sealed or opened.
-func noKey(err error) error {
+// errNoClusterKey wraps a failure to encrypt or decrypt.
+func errNoClusterKey(err error) error {
 	return errs.New(errs.FailedPrecond, "secrets are stored encrypted, and this node does not have the cluster key: %v", err).Wrap(err)
 }
 
-// checkKey gives the key of a service account for its secret, or for a proof of it. What is wrong is
-// not told apart, and leads to pauses as wrong passwords do.
+// checkKey authenticates a service account key by proof, or by secret if proof is nil. An unknown key and
+// a wrong secret return the same error, and are throttled like wrong passwords.
 func (s *Service) checkKey(ctx context.Context, id, secret string, proof *credentials.Proof, addr string) (*accesstable.AccountKey, error) {
 	now := s.clock.Now()
 	if err := s.passwords.Guesses.Check(id, addr, now); err != nil {
@@ -44,8 +44,8 @@ func (s *Service) checkKey(ctx context.Context, id, secret string, proof *creden
 		return nil, errs.New(errs.Unavailable, "the node is starting")
 	}
 	key, known := d.AccountKey(id, now)
-	if !known { // it may have been made a moment ago, on another node
-		newest, err := s.newestForLogIn(ctx)
+	if !known { // the key may be too new for this node's copy
+		newest, err := s.directoryForLogin(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -53,23 +53,23 @@ func (s *Service) checkKey(ctx context.Context, id, secret string, proof *creden
 		key, known = d.AccountKey(id, now)
 	}
 
-	right := false
+	valid := false
 	if known {
-		ring, err := s.sealer()
+		keyring, err := s.requireKeyring()
 		if err != nil {
 			return nil, err
 		}
-		plain, err := ring.Open(keyPurpose(id), key.Sealed)
+		plain, err := keyring.Open(keyPurpose(id), key.Sealed)
 		if err != nil {
-			return nil, noKey(err)
+			return nil, errNoClusterKey(err)
 		}
 		if proof != nil {
-			right = proof.IsOf(string(plain))
+			valid = proof.IsOf(string(plain))
 		} else {
-			right = subtle.ConstantTimeCompare(plain, []byte(secret)) == 1
+			valid = subtle.ConstantTimeCompare(plain, []byte(secret)) == 1
 		}
 	}
-	if !right {
+	if !valid {
 		s.passwords.Guesses.Failed(id, addr, now)
 		s.log.Info("service account key authentication failed", "key", id, "from", addr)
 		account := ""
@@ -77,7 +77,7 @@ func (s *Service) checkKey(ctx context.Context, id, secret string, proof *creden
 			account = key.Account
 		}
 		err := errs.New(errs.Unauthenticated, "wrong key or secret, or the key was deleted or has expired")
-		s.noteLogIn(ctx, account, addr, err)
+		s.auditFailedLogin(ctx, account, addr, err)
 		return nil, err
 	}
 	s.passwords.Guesses.Succeeded(id, addr)
@@ -92,19 +92,19 @@ func (s *Service) checkKey(ctx context.Context, id, secret string, proof *creden
 	return key, nil
 }
 
-// shownAccount gives an account with its keys, without their secrets.
-func shownAccount(d *accesstable.Directory, u *accesstable.User) *api.Account {
+// toAPIAccount describes an account and its keys, without their secrets.
+func toAPIAccount(d *accesstable.Directory, u *accesstable.User) *api.Account {
 	out := &api.Account{
 		Service: strings.TrimPrefix(u.Name, accesstable.ServicePrefix), Roles: append([]string{}, u.Roles...), Disabled: u.Disabled, Description: u.Description,
 		Networks: u.Networks, Keys: []api.Key{},
 	}
 	for _, k := range d.AccountKeys(u.Name) {
-		out.Keys = append(out.Keys, shownKey(k))
+		out.Keys = append(out.Keys, toAPIKey(k))
 	}
 	return out
 }
 
-func shownKey(k *accesstable.AccountKey) api.Key {
+func toAPIKey(k *accesstable.AccountKey) api.Key {
 	out := api.Key{ID: k.ID, Created: time.Unix(0, k.Created).UTC(), Actor: k.Actor}
 	if k.Expires != 0 {
 		out.Expires = time.Unix(0, k.Expires).UTC()
@@ -113,99 +113,100 @@ func shownKey(k *accesstable.AccountKey) api.Key {
 }
 
 func (s *Service) listAccounts(ctx context.Context, _ *operation.Empty) (*api.AccountList, error) {
-	d, err := s.newest(ctx)
+	d, err := s.linearizableDirectory(ctx)
 	if err != nil {
 		return nil, err
 	}
-	out, sight := &api.AccountList{Accounts: []api.Account{}}, auth.SightOf(ctx, "auth", "users")
+	out, visible := &api.AccountList{Accounts: []api.Account{}}, auth.SightOf(ctx, "auth", "users")
 	for _, name := range d.UserNames() {
-		if u, _ := d.User(name); strings.HasPrefix(name, accesstable.ServicePrefix) && sight.Shows(name) {
-			out.Accounts = append(out.Accounts, *shownAccount(d, &u.User))
+		if u, _ := d.User(name); strings.HasPrefix(name, accesstable.ServicePrefix) && visible.Shows(name) {
+			out.Accounts = append(out.Accounts, *toAPIAccount(d, &u.User))
 		}
 	}
 	return out, nil
 }
 
-// checkService refuses names that could be taken for something else.
-func checkService(name string) error {
+// validateAccountName rejects names that would be ambiguous in a path or a rule.
+func validateAccountName(name string) error {
 	if name == "" || len(name) > 200 || strings.ContainsAny(name, "/* \t\"") {
 		return errs.Invalid("service", name, "1 to 200 bytes without spaces, / or *")
 	}
 	return nil
 }
 
-func (s *Service) setAccount(ctx context.Context, r *api.SetAccountRequest) (*api.Account, error) {
-	if err := checkService(r.Service); err != nil {
+func (s *Service) setAccount(ctx context.Context, req *api.SetAccountRequest) (*api.Account, error) {
+	if err := validateAccountName(req.Service); err != nil {
 		return nil, err
 	}
 	return s.writeAccount(ctx, &api.SetUserRequest{
-		User: accesstable.ServicePrefix + r.Service, Roles: r.Roles, Disabled: r.Disabled, Description: r.Description, Networks: r.Networks, New: r.New,
+		User: accesstable.ServicePrefix + req.Service, Roles: req.Roles, Disabled: req.Disabled, Description: req.Description, Networks: req.Networks, New: req.New,
 	})
 }
 
-func (s *Service) writeAccount(ctx context.Context, r *api.SetUserRequest) (*api.Account, error) {
-	u, err := s.writeUser(ctx, r)
+func (s *Service) writeAccount(ctx context.Context, req *api.SetUserRequest) (*api.Account, error) {
+	u, err := s.writeUser(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return shownAccount(s.directory(), u), nil
+	return toAPIAccount(s.directory(), u), nil
 }
 
-func (s *Service) deleteAccount(ctx context.Context, r *api.AccountRequest) (*operation.Empty, error) {
-	return s.deleteUser(ctx, &api.UserRequest{User: accesstable.ServicePrefix + r.Service})
+func (s *Service) deleteAccount(ctx context.Context, req *api.AccountRequest) (*operation.Empty, error) {
+	return s.deleteUser(ctx, &api.UserRequest{User: accesstable.ServicePrefix + req.Service})
 }
 
-func (s *Service) createKey(ctx context.Context, r *api.CreateKeyRequest) (*api.NewKey, error) {
-	if r.TTL < 0 {
-		return nil, errs.Invalid("ttl", time.Duration(r.TTL), "a positive duration, or none for no expiry")
+func (s *Service) createKey(ctx context.Context, req *api.CreateKeyRequest) (*api.NewKey, error) {
+	if req.TTL < 0 {
+		return nil, errs.Invalid("ttl", time.Duration(req.TTL), "a positive duration, or none for no expiry")
 	}
-	return s.addKey(ctx, accesstable.ServicePrefix+r.Service, time.Duration(r.TTL))
+	return s.addKey(ctx, accesstable.ServicePrefix+req.Service, time.Duration(req.TTL))
 }
 
 func (s *Service) addKey(ctx context.Context, account string, ttl time.Duration) (*api.NewKey, error) {
-	ring, err := s.sealer()
+	keyring, err := s.requireKeyring()
 	if err != nil {
 		return nil, err
 	}
 	id, secret := credentials.NewAccountKey()
-	sealed, err := ring.Seal(keyPurpose(id), []byte(secret))
+	encrypted, err := keyring.Seal(keyPurpose(id), []byte(secret))
 	if err != nil {
-		return nil, noKey(err)
+		return nil, errNoClusterKey(err)
 	}
 
-	k := accesstable.AccountKey{ID: id, Account: account, Sealed: sealed}
+	k := accesstable.AccountKey{ID: id, Account: account, Sealed: encrypted}
 	if ttl > 0 {
 		k.Expires = s.clock.Now().Add(ttl).UnixNano()
 	}
-	made, _, err := replica.SubmitFor[accesstable.AccountKey](ctx, *s.replica.Load(), accesstable.KindAccountKeyAdd, &k)
+	created, _, err := replica.SubmitFor[accesstable.AccountKey](ctx, *s.replica.Load(), accesstable.KindAccountKeyAdd, &k)
 	if err != nil {
 		return nil, err
 	}
-	if made.ID != id {
-		return nil, errLostSecret(made.ID)
+	if created.ID != id {
+		return nil, errLostSecret(created.ID)
 	}
-	return &api.NewKey{Secret: secret, Service: strings.TrimPrefix(account, accesstable.ServicePrefix), Key: shownKey(&made)}, nil
+	return &api.NewKey{Secret: secret, Service: strings.TrimPrefix(account, accesstable.ServicePrefix), Key: toAPIKey(&created)}, nil
 }
 
-// errLostSecret is for a repeated request, whose first answer had a secret that nobody knows any more.
+// errLostSecret is the error for a retried request whose first attempt succeeded. The secret was only in
+// the lost response.
 func errLostSecret(id string) error {
 	return errs.New(errs.OutcomeUnknown, "%s was created, but the response with its secret was lost; delete it and create another", id)
 }
 
-func (s *Service) deleteKey(ctx context.Context, r *api.KeyRequest) (*operation.Empty, error) {
-	d, err := s.newest(ctx)
+func (s *Service) deleteKey(ctx context.Context, req *api.KeyRequest) (*operation.Empty, error) {
+	d, err := s.linearizableDirectory(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if k, ok := d.AccountKey(r.Key, time.Unix(0, 0)); !ok || k.Account != accesstable.ServicePrefix+r.Service {
-		return nil, errs.New(errs.NotFound, "key: %s has no key %q", r.Service, r.Key).With(errs.Detail{Field: "key", Value: r.Key})
+	if k, ok := d.AccountKey(req.Key, time.Unix(0, 0)); !ok || k.Account != accesstable.ServicePrefix+req.Service {
+		return nil, errs.New(errs.NotFound, "key: %s has no key %q", req.Service, req.Key).With(errs.Detail{Field: "key", Value: req.Key})
 	}
-	_, err = replica.Submit(ctx, *s.replica.Load(), accesstable.KindAccountKeyDelete, record.Encode(&accesstable.Name{Name: r.Key}))
+	_, err = replica.Submit(ctx, *s.replica.Load(), accesstable.KindAccountKeyDelete, record.Encode(&accesstable.Name{Name: req.Key}))
 	return &operation.Empty{}, err
 }
 
-// registerAccount is for programs that have no identity yet.
-func (s *Service) registerAccount(ctx context.Context, r *api.AccountRequest) (*api.NewKey, error) {
+// registerAccount lets an application without credentials create its own service account and first key.
+func (s *Service) registerAccount(ctx context.Context, req *api.AccountRequest) (*api.NewKey, error) {
 	d := s.directory()
 	switch {
 	case !d.Enabled:
@@ -213,11 +214,11 @@ func (s *Service) registerAccount(ctx context.Context, r *api.AccountRequest) (*
 	case !s.cfg.SelfRegistration:
 		return nil, errs.New(errs.Forbidden, "self-registration of service accounts is disabled (auth.self_registration = false); ask an administrator for a key")
 	}
-	if err := checkService(r.Service); err != nil {
+	if err := validateAccountName(req.Service); err != nil {
 		return nil, err
 	}
 
-	name := accesstable.ServicePrefix + r.Service
+	name := accesstable.ServicePrefix + req.Service
 	addAccount := s.userStep(&api.SetUserRequest{User: name, Roles: &s.cfg.RegisteredRoles, New: true})
 	var key *api.NewKey
 	addKey := func(ctx context.Context) (err error) {
@@ -225,7 +226,7 @@ func (s *Service) registerAccount(ctx context.Context, r *api.AccountRequest) (*
 		return err
 	}
 
-	// The node writes, because the caller may do nothing yet.
+	// Write as the node, because the caller has no permissions yet.
 	err := replica.Atomically(replica.AsNode(ctx, "registration"), *s.replica.Load(), addAccount, addKey)
 	return key, err
 }

@@ -10,7 +10,7 @@ import (
 // caller, so only a caller without any is left to reject.
 func (s *Service) Authenticate(ctx context.Context) error {
 	d := s.directory()
-	if d == nil || !d.Enabled && !s.requires() {
+	if d == nil || !d.Enabled && !s.isAuthRequired() {
 		return nil
 	}
 	p := auth.FromContext(ctx)
@@ -18,11 +18,11 @@ func (s *Service) Authenticate(ctx context.Context) error {
 	case isInternal(p.Door):
 		return nil
 	case !d.Enabled:
-		return s.allowWhileOff(p)
+		return s.authorizeWhileDisabled(p)
 	case p.Name != "" && p.Name != auth.Anonymous:
 		return nil
 	}
-	anonymous := p // on the heap only from here on
-	_, err := s.rightsOf(d, &anonymous)
+	anonymous := p // copy, so that p does not escape to the heap on the paths above
+	_, err := s.permissionsOf(d, &anonymous)
 	return err
 }

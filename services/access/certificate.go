@@ -12,9 +12,9 @@ import (
 	"nekoq/services/pki"
 )
 
-// UserCreated gives the auth revision that made a user, which its certificates carry.
+// UserCreated returns the auth revision that created a user, which is embedded in the user's client certificates.
 func (s *Service) UserCreated(ctx context.Context, user string) (uint64, error) {
-	d, err := s.newest(ctx)
+	d, err := s.linearizableDirectory(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -25,20 +25,21 @@ func (s *Service) UserCreated(ctx context.Context, user string) (uint64, error) 
 	return u.Created, nil
 }
 
-// ShownCertificate says how who shows a client certificate is judged. One that the cluster has signed
-// counts for the user of then alone; others know nothing but a name.
+// ShownCertificate describes a client certificate as a credential. A certificate from the cluster's CA is
+// not valid for a later user of the same name; other certificates carry only the name. The maximum
+// revision makes the credential survive password changes.
 func ShownCertificate(c *x509.Certificate) auth.Shown {
-	shown := auth.Shown{Revision: math.MaxUint64}
+	credential := auth.Shown{Revision: math.MaxUint64}
 	if holder, err := pki.HolderOf(c); err == nil {
-		shown.By = credentials.ByUser + "/" + strconv.FormatUint(holder.Created, 10)
+		credential.By = credentials.ByUser + "/" + strconv.FormatUint(holder.Created, 10)
 	}
-	return shown
+	return credential
 }
 
-// ByCertificate is Identify for who has shown nothing but a client certificate that stands for a
-// user. The user must be there, and is judged at each request: one that is disabled or deleted is
-// refused at once. Another password does not end it.
-func (s *Service) ByCertificate(ctx context.Context, user string, shown auth.Shown, addr string) (auth.Principal, error) {
+// ByCertificate is Identify for a caller whose only credential is a client certificate that names user.
+// The user must exist and is checked on each request, so disabling or deleting it takes effect at once. A
+// password change has no effect.
+func (s *Service) ByCertificate(ctx context.Context, user string, credential auth.Shown, addr string) (auth.Principal, error) {
 	p := auth.Principal{Name: auth.Anonymous, Addr: addr}
 	d := s.directory()
 	if d == nil {
@@ -48,17 +49,17 @@ func (s *Service) ByCertificate(ctx context.Context, user string, shown auth.Sho
 		return s.admitUnchecked(p), nil
 	}
 
-	_, known := d.Again(user, shown, s.clock.Now())
-	if !known { // it may have been made a moment ago, on another node
-		newest, err := s.newestForLogIn(ctx)
+	_, known := d.Again(user, credential, s.clock.Now())
+	if !known { // the user may be too new for this node's copy
+		newest, err := s.directoryForLogin(ctx)
 		if err != nil {
 			return p, err
 		}
-		_, known = newest.Again(user, shown, s.clock.Now())
+		_, known = newest.Again(user, credential, s.clock.Now())
 	}
 	if !known {
 		return p, errs.New(errs.Unauthenticated, "the client certificate is for user %q, who is disabled, was deleted or does not exist", user)
 	}
-	p.Name, p.Shown = user, shown
+	p.Name, p.Shown = user, credential
 	return p, nil
 }

@@ -9,18 +9,19 @@ import (
 	"nekoq/services/replica"
 )
 
-// Insist has nobody served while identities are off, not even programs on this machine. A secure
-// cluster has them on from its first start: where they are off, this node has not heard of them yet.
-func (s *Service) Insist() { s.insists.Store(true) }
+// Insist rejects all clients, even local ones, while authentication is disabled. It is for secure
+// clusters, where authentication is enabled from the first start and appears disabled only until this
+// node has caught up.
+func (s *Service) Insist() { s.rejectWhileDisabled.Store(true) }
 
-// Begin switches the identities of a new cluster on, with the user root and a token of his that is shown
-// to who made the cluster: its id, and the hash of its secret. A cluster that was made of a backup with
-// identities keeps those, and root gets the token. It may be called again.
+// Begin permanently enables authentication in a new cluster. It creates the user root and an API token
+// for the cluster's creator, given as its ID and the hash of its secret. A cluster restored from a backup
+// keeps its users, and root gets the token. Begin may be retried.
 func (s *Service) Begin(ctx context.Context, tokenID string, tokenHash []byte) error {
 	ctx = replica.AsNode(ctx, "auth")
 	user := accesstable.UserSettings{Name: accesstable.Root, Changes: accesstable.SetRoles, Roles: []string{accesstable.Root}}
 	token := accesstable.Token{ID: tokenID, Hash: tokenHash, User: accesstable.Root, Name: "first start of the cluster"}
-	d, err := s.newest(ctx)
+	d, err := s.linearizableDirectory(ctx)
 	if err != nil {
 		return err
 	}
@@ -32,24 +33,24 @@ func (s *Service) Begin(ctx context.Context, tokenID string, tokenHash []byte) e
 		return err
 	}
 
-	if d.Enabled { // log-ins of the cluster that the backup is from don't count here, nor the other way round
+	if d.Enabled { // use a new session key, so that sessions are not shared with the backup's cluster
 		return s.changeMeta(ctx, func(meta *accesstable.AuthMeta) { meta.Secret, meta.Stays = newSecret(), true })
 	}
-	sealed, err := s.sealSessionKey(newSecret())
+	encrypted, err := s.encryptSessionKey(newSecret())
 	if err != nil {
 		return err
 	}
-	if err := s.carryOut(ctx, accesstable.KindEnable, &accesstable.Enable{Secret: sealed, Stays: true}); err != nil {
+	if err := s.submitWithOutcome(ctx, accesstable.KindEnable, &accesstable.Enable{Secret: encrypted, Stays: true}); err != nil {
 		return err
 	}
-	s.enabled()
+	s.onEnabled()
 	return nil
 }
 
-// notYet refuses who asks a node that has not heard of identities yet.
-func notYet() error {
+// errAuthNotLoaded is the error for clients of a node that has not replicated the authentication state yet.
+func errAuthNotLoaded() error {
 	return errs.New(errs.Unavailable, "this node has not loaded the cluster's users and roles yet because it is starting or catching up; try again shortly")
 }
 
-// requires tells whether anybody is refused while identities are off.
-func (s *Service) requires() bool { return s.cfg.Required || s.insists.Load() }
+// isAuthRequired reports whether some clients are rejected even while authentication is disabled.
+func (s *Service) isAuthRequired() bool { return s.cfg.Required || s.rejectWhileDisabled.Load() }

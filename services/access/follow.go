@@ -10,130 +10,132 @@ import (
 	"nekoq/services/errs"
 )
 
-// followers are what goes on, such as watches, with what its reader must be allowed.
-type followers struct {
+// streamSet holds the requests that are registered with Follow.
+type streamSet struct {
 	mu   sync.Mutex
-	open map[*follower]struct{}
+	open map[*trackedStream]struct{}
 }
 
-// follower is one thing that goes on.
-type follower struct {
+// trackedStream is a long-lived request, such as a watch, with the permissions that it requires.
+type trackedStream struct {
 	principal auth.Principal
 	demands   []auth.Demand
-	until     int64 // end of what its reader has shown in Unix nanoseconds, 0 for none
-	end       context.CancelCauseFunc
+	expires   int64 // expiry of the credential in Unix nanoseconds; 0 for never
+	cancel    context.CancelCauseFunc
 }
 
-// judgeEvery is how long what goes on may outlive its reader's rights.
-const judgeEvery = 400 * time.Millisecond
+// reauthorizeInterval limits how long a stream may outlive its caller's permissions.
+const reauthorizeInterval = 400 * time.Millisecond
 
 // Follow implements auth.Policy.
 func (s *Service) Follow(ctx context.Context, demands []auth.Demand) (context.Context, func()) {
-	f := &follower{principal: auth.FromContext(ctx), demands: demands}
-	ctx, f.end = context.WithCancelCause(ctx)
-	if isInternal(f.principal.Door) {
-		return ctx, func() { f.end(nil) }
+	stream := &trackedStream{principal: auth.FromContext(ctx), demands: demands}
+	ctx, stream.cancel = context.WithCancelCause(ctx)
+	if isInternal(stream.principal.Door) {
+		return ctx, func() { stream.cancel(nil) }
 	}
 
-	f.until = f.principal.Shown.Until
-	if d := s.directory(); d != nil && f.principal.Shown.Token != "" {
-		if t, ok := d.Token(f.principal.Shown.Token); ok {
-			f.until = t.Token.Expires
+	stream.expires = stream.principal.Shown.Until
+	if d := s.directory(); d != nil && stream.principal.Shown.Token != "" {
+		if t, ok := d.Token(stream.principal.Shown.Token); ok {
+			stream.expires = t.Token.Expires
 		}
 	}
-	s.followers.mu.Lock()
-	if s.followers.open == nil {
-		s.followers.open = map[*follower]struct{}{}
+	s.streams.mu.Lock()
+	if s.streams.open == nil {
+		s.streams.open = map[*trackedStream]struct{}{}
 	}
-	s.followers.open[f] = struct{}{}
-	s.followers.mu.Unlock()
+	s.streams.open[stream] = struct{}{}
+	s.streams.mu.Unlock()
 
 	return ctx, sync.OnceFunc(func() {
-		s.followers.mu.Lock()
-		delete(s.followers.open, f)
-		s.followers.mu.Unlock()
-		f.end(nil)
+		s.streams.mu.Lock()
+		delete(s.streams.open, stream)
+		s.streams.mu.Unlock()
+		stream.cancel(nil)
 	})
 }
 
-// Run judges what goes on anew when users, roles or tokens have changed, and ends it with the tokens
-// and sessions of its readers, until ctx ends.
+// Run does the service's periodic work until ctx ends. It cancels streams whose permissions were revoked
+// or whose credentials expired, makes clients reconnect once authentication is enabled, polls for a
+// recovery file, and signals OwnersChanged.
 func (s *Service) Run(ctx context.Context) {
-	tick := s.clock.NewTicker(judgeEvery)
+	tick := s.clock.NewTicker(reauthorizeInterval)
 	defer tick.Stop()
-	var judged *accesstable.Directory
-	var areas Areas
-	renew := 0 // looks at which connections from before are to be made anew
+	var prevDirectory *accesstable.Directory
+	var prevAreas Areas
+	reconnectTicks := 0 // remaining ticks on which unchecked clients are asked to reconnect
 	for {
 		select {
 		case <-tick.C():
 		case <-ctx.Done():
 			return
 		}
-		s.hearLeader()
-		if s.watch != nil {
-			s.watch(ctx)
+		s.recordLeaderContact()
+		if s.pollRecovery != nil {
+			s.pollRecovery(ctx)
 		}
 
 		d := s.directory()
 		s.announceOwnerChanges(ctx, d)
 		if d == nil || !d.Enabled {
-			judged = d
+			prevDirectory = d
 			continue
 		}
 
 		if s.admittedUnchecked.Swap(false) {
-			renew = 10 // some were just being opened
+			reconnectTicks = 10 // repeat, because some connections may still be opening
 		}
-		if renew > 0 {
-			renew--
-			s.enabled()
+		if reconnectTicks > 0 {
+			reconnectTicks--
+			s.onEnabled()
 		}
 
-		now := Areas(nil)
+		areas := Areas(nil)
 		if s.areas != nil {
-			now = s.areas()
+			areas = s.areas()
 		}
-		s.endLost(d, d != judged || now != areas)
-		judged, areas = d, now
-		s.followSecurity(ctx, d)
+		s.cancelUnauthorized(d, d != prevDirectory || areas != prevAreas)
+		prevDirectory, prevAreas = d, areas
+		s.makeAuthPermanentIfSecure(ctx, d)
 	}
 }
 
-// hearLeader notes that this node knows a leader, and so what is new in users and roles.
-func (s *Service) hearLeader() {
+// recordLeaderContact records the time for checkPolicyAge if this node knows a leader, and so receives
+// changes of users and roles.
+func (s *Service) recordLeaderContact() {
 	if r := s.replica.Load(); r != nil {
 		if leader, _ := (*r).Leader(); leader != "" {
-			s.heard.Store(s.clock.Now().UnixNano())
+			s.lastLeaderContact.Store(s.clock.Now().UnixNano())
 		}
 	}
 }
 
-// endLost ends what its reader may not go on with: all that is judged by other rules than before if
-// changed, else what has come to its time.
-func (s *Service) endLost(d *accesstable.Directory, changed bool) {
+// cancelUnauthorized cancels the streams that are no longer authorized. It checks all streams if the
+// policy changed, and otherwise only those whose credential has expired.
+func (s *Service) cancelUnauthorized(d *accesstable.Directory, changed bool) {
 	now := s.clock.Now().UnixNano()
-	s.followers.mu.Lock()
-	var open []*follower
-	for f := range s.followers.open {
-		if changed || f.until != 0 && now >= f.until {
-			open = append(open, f)
+	s.streams.mu.Lock()
+	var due []*trackedStream
+	for stream := range s.streams.open {
+		if changed || stream.expires != 0 && now >= stream.expires {
+			due = append(due, stream)
 		}
 	}
-	s.followers.mu.Unlock()
+	s.streams.mu.Unlock()
 
-	for _, f := range open {
-		if len(f.demands) == 0 && f.until != 0 && now >= f.until {
-			f.end(errs.New(errs.Unauthenticated, "the token or session of %s has expired", f.principal.Name))
+	for _, stream := range due {
+		if len(stream.demands) == 0 && stream.expires != 0 && now >= stream.expires {
+			stream.cancel(errs.New(errs.Unauthenticated, "the token or session of %s has expired", stream.principal.Name))
 		}
-		if len(f.demands) == 0 && f.principal.Shown.IsSigned() {
-			if _, err := s.rightsOf(d, &f.principal); err != nil {
-				f.end(err)
+		if len(stream.demands) == 0 && stream.principal.Shown.IsSigned() {
+			if _, err := s.permissionsOf(d, &stream.principal); err != nil {
+				stream.cancel(err)
 			}
 		}
-		for _, demand := range f.demands {
-			if err := s.judge(d, &f.principal, demand.Action, demand.Resource); err != nil {
-				f.end(err)
+		for _, demand := range stream.demands {
+			if err := s.authorize(d, &stream.principal, demand.Action, demand.Resource); err != nil {
+				stream.cancel(err)
 				break
 			}
 		}

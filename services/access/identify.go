@@ -21,27 +21,28 @@ import (
 	"nekoq/services/errs"
 )
 
-// CookieName is where browsers keep their session.
+// CookieName is the name of the session cookie.
 const CookieName = "nekoq_session"
 
-// Identify says who shows something: "Bearer TOKEN", "Basic …" with user and password, or a token
-// alone, as in the header Authorization. A token is a session, a token of a user or an access token; a
-// service account may show key and secret in place of user and password. Nothing shown is anonymous.
-// While identities are off, everybody is.
-func (s *Service) Identify(ctx context.Context, shown, addr string) (auth.Principal, error) {
+// Identify authenticates the value of an Authorization header: "Bearer TOKEN", "Basic …", or a bare
+// token. The token may be a session token, an API token or an access token. With Basic, a service account
+// sends its key and secret as user and password.
+//
+// The caller is anonymous if credential is empty or authentication is disabled.
+func (s *Service) Identify(ctx context.Context, credential, addr string) (auth.Principal, error) {
 	p := auth.Principal{Name: auth.Anonymous, Addr: addr}
 	d := s.directory()
 	if d != nil && !d.Enabled {
 		return s.admitUnchecked(p), nil
 	}
-	if shown == "" {
+	if credential == "" {
 		return p, nil
 	}
 	if d == nil {
 		return p, errs.New(errs.Unavailable, "the node is starting")
 	}
 
-	scheme, rest, _ := strings.Cut(shown, " ")
+	scheme, rest, _ := strings.Cut(credential, " ")
 	if strings.EqualFold(scheme, "Basic") {
 		plain, err := base64.StdEncoding.DecodeString(strings.TrimSpace(rest))
 		user, password, ok := strings.Cut(string(plain), ":")
@@ -49,45 +50,45 @@ func (s *Service) Identify(ctx context.Context, shown, addr string) (auth.Princi
 			return p, errs.New(errs.Unauthenticated, "Authorization: Basic requires base64-encoded user:password")
 		}
 		if _, _, isToken := credentials.SplitToken(password); isToken {
-			return s.Identify(ctx, password, addr) // MQTT and some other clients have no other place for it
+			return s.Identify(ctx, password, addr) // MQTT and some other clients can send a token only as the password
 		}
 		return s.identifyByPassword(ctx, user, password, addr)
 	}
 	if strings.EqualFold(scheme, "Bearer") {
-		shown = strings.TrimSpace(rest)
+		credential = strings.TrimSpace(rest)
 	}
 
-	rights, by, ok := d.Identify(shown, s.SessionKey(d), s.clock.Now())
-	if !ok { // it may have been made a moment ago, on another node
-		newest, err := s.newestForLogIn(ctx)
+	perms, verified, ok := d.Identify(credential, s.SessionKey(d), s.clock.Now())
+	if !ok { // the token may be too new for this node's copy
+		newest, err := s.directoryForLogin(ctx)
 		if err != nil {
 			return p, err
 		}
 		if newest.Enabled {
-			rights, by, ok = newest.Identify(shown, s.SessionKey(newest), s.clock.Now())
+			perms, verified, ok = newest.Identify(credential, s.SessionKey(newest), s.clock.Now())
 		}
 	}
 	if !ok {
 		err := errs.New(errs.Unauthenticated, "the token or session is not valid: it was revoked, has expired or belongs to another cluster")
-		s.noteLogIn(ctx, "", addr, err)
+		s.auditFailedLogin(ctx, "", addr, err)
 		return p, err
 	}
-	p.Name, p.Shown = rights.Name, by
+	p.Name, p.Shown = perms.Name, verified
 	return p, nil
 }
 
-// IdentifyRequest is Identify for an HTTP request. The session of a browser that has ended counts as
-// nothing shown, so that it can log in.
+// IdentifyRequest is Identify for an HTTP request. An invalid session cookie is ignored, so that the
+// browser can log in again.
 func (s *Service) IdentifyRequest(r *http.Request) (auth.Principal, error) {
-	shown := r.Header.Get("Authorization")
-	if shown == "" {
-		shown = r.Header.Get("X-Token")
+	credential := r.Header.Get("Authorization")
+	if credential == "" {
+		credential = r.Header.Get("X-Token")
 	}
-	if shown == "" {
-		shown = TokenInQuery(r.URL)
+	if credential == "" {
+		credential = TokenInQuery(r.URL)
 	}
-	if shown != "" {
-		return s.Identify(r.Context(), shown, r.RemoteAddr)
+	if credential != "" {
+		return s.Identify(r.Context(), credential, r.RemoteAddr)
 	}
 
 	cookie, err := r.Cookie(CookieName)
@@ -101,11 +102,12 @@ func (s *Service) IdentifyRequest(r *http.Request) (auth.Principal, error) {
 	return p, err
 }
 
-// QueryToken is the query parameter that has a token, for who can set no header (RFC 6750, 2.3).
+// QueryToken is the query parameter that carries the token of a client that cannot set headers (RFC 6750,
+// section 2.3).
 const QueryToken = "access_token"
 
-// TokenInQuery takes the token out of a request's query, so that nothing behind it sees one or logs
-// it; "" where there is none.
+// TokenInQuery returns the token in u's query, or "". It removes the token from u, so that later handlers
+// cannot see or log it.
 func TokenInQuery(u *url.URL) string {
 	if !strings.Contains(u.RawQuery, QueryToken+"=") {
 		return ""
@@ -122,17 +124,17 @@ func TokenInQuery(u *url.URL) string {
 	return token
 }
 
-// basicLogins remembers for a minute whose password was right: programs send it with each request,
-// and a check costs 75 ms.
-type basicLogins struct {
+// basicAuthCache caches successful password checks for basicAuthTTL. Applications send their password
+// with each request, and a check costs 75 ms.
+type basicAuthCache struct {
 	mu       sync.Mutex
-	known    map[[sha256.Size]byte]time.Time
-	checking singleflight.Group
+	entries  map[[sha256.Size]byte]time.Time
+	inFlight singleflight.Group
 }
 
 const (
-	rememberBasic = time.Minute
-	maxBasic      = 10_000
+	basicAuthTTL        = time.Minute
+	maxBasicAuthEntries = 10_000
 )
 
 func (s *Service) identifyByPassword(ctx context.Context, user, password, addr string) (auth.Principal, error) {
@@ -148,12 +150,12 @@ func (s *Service) identifyByPassword(ctx context.Context, user, password, addr s
 	d, now := s.directory(), s.clock.Now()
 	u, known := d.Who(user, "", now)
 	if known {
-		// The hash is part of it: another password ends what is remembered.
+		// The cache key includes the stored hash, so a password change invalidates the entry.
 		key := sha256.Sum256([]byte(user + "\x00" + string(u.Hash) + "\x00" + password))
 		s.basic.mu.Lock()
-		until, right := s.basic.known[key]
+		expires, cached := s.basic.entries[key]
 		s.basic.mu.Unlock()
-		if right && now.Before(until) && u.MayComeFrom(addr) {
+		if cached && now.Before(expires) && u.MayComeFrom(addr) {
 			p.Name, p.Shown = user, auth.Shown{Revision: d.Revision}
 			return p, nil
 		}
@@ -163,10 +165,10 @@ func (s *Service) identifyByPassword(ctx context.Context, user, password, addr s
 			}
 			s.basic.mu.Lock()
 			defer s.basic.mu.Unlock()
-			if s.basic.known == nil || len(s.basic.known) >= maxBasic {
-				s.basic.known = map[[sha256.Size]byte]time.Time{}
+			if s.basic.entries == nil || len(s.basic.entries) >= maxBasicAuthEntries {
+				s.basic.entries = map[[sha256.Size]byte]time.Time{}
 			}
-			s.basic.known[key] = now.Add(rememberBasic)
+			s.basic.entries[key] = now.Add(basicAuthTTL)
 		}()
 	}
 
@@ -178,7 +180,8 @@ func (s *Service) identifyByPassword(ctx context.Context, user, password, addr s
 	return p, nil
 }
 
-// CheckKey gives the service account of a key whose secret is right, for a door with log-ins of its own.
+// CheckKey verifies a key's secret and returns the name of its service account. It is for listeners with
+// their own login protocol.
 func (s *Service) CheckKey(ctx context.Context, id, secret, addr string) (account string, err error) {
 	key, err := s.checkKey(ctx, id, secret, nil, addr)
 	if err != nil {
@@ -187,10 +190,10 @@ func (s *Service) CheckKey(ctx context.Context, id, secret, addr string) (accoun
 	return key.Account, nil
 }
 
-// checkPasswordOnce has equal log-ins from one host share a check, as when a program opens many
-// connections. Who has seen a later auth revision does not share it: the password may have changed.
-// It gives the revision at which the password was right.
-func (s *Service) checkPasswordOnce(ctx context.Context, seen uint64, user, password, addr string) (uint64, error) {
+// checkPasswordOnce shares one check among identical concurrent logins from one host, as when an
+// application opens many connections. Callers that saw different auth revisions do not share, because the
+// password may have changed. It returns the auth revision at which the password was valid.
+func (s *Service) checkPasswordOnce(ctx context.Context, seenRevision uint64, user, password, addr string) (uint64, error) {
 	check := func() (any, error) {
 		d, _, err := s.checkPassword(ctx, user, password, addr)
 		if err != nil {
@@ -199,19 +202,19 @@ func (s *Service) checkPasswordOnce(ctx context.Context, seen uint64, user, pass
 		return d.Revision, nil
 	}
 
-	revision, err, shared := s.basic.checking.Do(fmt.Sprintf("%d %q %q %s", seen, user, password, policy.AddressOf(addr)), check)
+	revision, err, shared := s.basic.inFlight.Do(fmt.Sprintf("%d %q %q %s", seenRevision, user, password, policy.AddressOf(addr)), check)
 	if shared && ctx.Err() == nil && (errs.Has(err, errs.Canceled) || errs.Has(err, errs.DeadlineExceeded)) {
-		revision, err = check() // the first one has left
+		revision, err = check() // the caller that ran the shared check was canceled
 	}
 	return revision.(uint64), err
 }
 
-// electionWait is how long a log-in waits for a leader. Clients give a server 2 s to greet them, and
-// take it for dead after that.
+// electionWait is how long a login waits for a leader. Clients consider a server dead if its handshake
+// takes more than 2 s.
 const electionWait = time.Second
 
-// newestForLogIn is newest, but gives up early while this node knows no leader.
-func (s *Service) newestForLogIn(ctx context.Context) (*accesstable.Directory, error) {
+// directoryForLogin is linearizableDirectory, but gives up after electionWait if this node knows no leader.
+func (s *Service) directoryForLogin(ctx context.Context) (*accesstable.Directory, error) {
 	if r := s.replica.Load(); r != nil {
 		if leader, _ := (*r).Leader(); leader == "" {
 			var cancel context.CancelFunc
@@ -219,15 +222,16 @@ func (s *Service) newestForLogIn(ctx context.Context) (*accesstable.Directory, e
 			defer cancel()
 		}
 	}
-	return s.newest(ctx)
+	return s.linearizableDirectory(ctx)
 }
 
-// checkPassword refuses a wrong password, and one that comes too often.
+// checkPassword verifies a password, with throttling, and returns the directory that it used and the
+// user. If the leader is unreachable, it falls back to this node's copy.
 func (s *Service) checkPassword(ctx context.Context, user, password, addr string) (*accesstable.Directory, *accesstable.Rights, error) {
 	if err := s.passwords.Guesses.Check(user, addr, s.clock.Now()); err != nil {
-		return nil, nil, err // before a read that costs a round
+		return nil, nil, err // avoid the round trip to the leader
 	}
-	d, err := s.newestForLogIn(ctx)
+	d, err := s.directoryForLogin(ctx)
 	if err != nil {
 		if d = s.directory(); d == nil || !errs.From(err).Retryable() {
 			return nil, nil, err
@@ -242,16 +246,16 @@ func (s *Service) checkPassword(ctx context.Context, user, password, addr string
 	renew, err := s.passwords.LogIn(ctx, attempt, s.clock.Now())
 	if err != nil {
 		if !ok {
-			user = "" // people mistake the fields, and no password is to be kept
+			user = "" // do not log an unknown name: it may be a password typed into the wrong field
 		}
 		s.log.Info("login failed", "user", user, "from", addr, "error", err)
 		if errs.Has(err, errs.Unauthenticated) {
-			s.noteLogIn(ctx, user, addr, err)
+			s.auditFailedLogin(ctx, user, addr, err)
 		}
 		return nil, nil, err
 	}
 	if renew {
-		s.renewHash(ctx, u, password)
+		s.upgradeHash(ctx, u, password)
 	}
 	return d, u, nil
 }

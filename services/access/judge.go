@@ -12,20 +12,21 @@ import (
 	"nekoq/services/errs"
 )
 
-// Doors whose requests are the program's own.
-func isInternal(door string) bool { return door == "internal" || door == "peer" }
+// isInternal reports whether a listener name marks the cluster's own requests, which need no permissions.
+func isInternal(listener string) bool { return listener == "internal" || listener == "peer" }
 
 // IsOff implements auth.Policy.
 func (s *Service) IsOff() bool {
 	d := s.directory()
-	return d != nil && !d.Enabled && !s.requires()
+	return d != nil && !d.Enabled && !s.isAuthRequired()
 }
 
-// guardOff is made once: while identities are off, each write has it.
+// guardOff is allocated once and shared by the writes made while authentication is disabled.
 var guardOff = accesstable.GuardOff()
 
-// Guard implements auth.Policy: a write that was allowed while identities were off must not take
-// effect when they are on. Before the first user was made they can't be.
+// Guard implements auth.Policy. A write that was allowed while authentication was disabled must not be
+// applied after it is enabled. No guard is used before the first user is created, because authentication
+// cannot be enabled without one.
 func (s *Service) Guard() *command.Guard {
 	d := s.directory()
 	switch {
@@ -43,8 +44,8 @@ func (s *Service) Version() any { return s.directory() }
 // Outdated implements auth.Policy.
 func (s *Service) Outdated(err error) bool { return accesstable.Changed(err) }
 
-// Allow implements auth.Authorizer. Who is not known here is looked for once more after a
-// confirmed read: this node may be behind.
+// Allow implements auth.Authorizer. Before it denies an authenticated caller, it checks again after a
+// linearizable read, because this node may be behind.
 func (s *Service) Allow(ctx context.Context, p auth.Principal, a auth.Action, r auth.Resource) error {
 	d := s.directory()
 	switch {
@@ -53,14 +54,14 @@ func (s *Service) Allow(ctx context.Context, p auth.Principal, a auth.Action, r 
 	case d == nil:
 		return errs.New(errs.Unavailable, "the node is starting")
 	case !d.Enabled:
-		return s.allowWhileOff(p)
+		return s.authorizeWhileDisabled(p)
 	}
 
-	err := s.judge(d, &p, a, r)
+	err := s.authorize(d, &p, a, r)
 	if err != nil && p.Name != auth.Anonymous && p.Name != "" && !auth.IsUnconfirmed(ctx) {
-		// Without a majority the node's own copy decides.
-		if newest, e := s.newest(ctx); e == nil && newest != d {
-			err = s.judge(newest, &p, a, r)
+		// If the read fails, as it does without a quorum, the local decision stands.
+		if newest, e := s.linearizableDirectory(ctx); e == nil && newest != d {
+			err = s.authorize(newest, &p, a, r)
 		}
 	}
 	if err == nil {
@@ -75,30 +76,32 @@ func (s *Service) Restriction(p auth.Principal) string {
 	if p.Shown.Token == "" || d == nil {
 		return p.Shown.Token
 	}
-	if rights, err := s.rightsOf(d, &p); err == nil && (rights.Token == nil || len(rights.Token.Rules) == 0) {
+	if perms, err := s.permissionsOf(d, &p); err == nil && (perms.Token == nil || len(perms.Token.Rules) == 0) {
 		return ""
 	}
 	return p.Shown.Token
 }
 
-// See implements auth.Policy. The node's own copy is as new as the refusal before it.
+// See implements auth.Policy. The local directory suffices, because it is at least as new as the one that
+// denied the request.
 func (s *Service) See(p auth.Principal, demand auth.Demand) []auth.Names {
 	d := s.directory()
 	if d == nil || !d.Enabled {
 		return nil
 	}
-	rights, err := s.rightsOf(d, &p)
+	perms, err := s.permissionsOf(d, &p)
 	if err != nil {
 		return nil
 	}
-	q := s.questionOf(rights, &p, demand.Action, demand.Resource)
-	return policy.Back(demand.Resource, rights.Within(&q))
+	q := s.buildQuestion(perms, &p, demand.Action, demand.Resource)
+	return policy.Back(demand.Resource, perms.Within(&q))
 }
 
-// allowWhileOff refuses who is on another machine, if identities are required and not on yet.
-func (s *Service) allowWhileOff(p auth.Principal) error {
-	if s.insists.Load() {
-		return notYet()
+// authorizeWhileDisabled decides a request while authentication is disabled. It rejects all clients after
+// Insist, and remote clients if auth.required is set.
+func (s *Service) authorizeWhileDisabled(p auth.Principal) error {
+	if s.rejectWhileDisabled.Load() {
+		return errAuthNotLoaded()
 	}
 	if !s.cfg.Required || p.Addr == "" || policy.AddressOf(p.Addr).IsLoopback() {
 		return nil
@@ -106,48 +109,50 @@ func (s *Service) allowWhileOff(p auth.Principal) error {
 	return errs.New(errs.Unauthenticated, "authentication is disabled, so auth.required allows only clients on the server's own machine; run `nekoq auth enable` there")
 }
 
-// BesideEtcd is what the etcd door asks beside users and roles, which are the same ones: nothing but
-// whether identities are required.
+// BesideEtcd returns the authorizer for the etcd listener. That listener checks users and roles itself,
+// so the authorizer only enforces auth.required and Insist.
 func (s *Service) BesideEtcd() auth.Authorizer {
-	if !s.requires() {
+	if !s.isAuthRequired() {
 		return auth.AllowAll{}
 	}
-	return besideEtcd{s}
+	return etcdAuthorizer{s}
 }
 
-type besideEtcd struct{ s *Service }
+type etcdAuthorizer struct{ s *Service }
 
-func (b besideEtcd) Allow(_ context.Context, p auth.Principal, _ auth.Action, _ auth.Resource) error {
-	if d := b.s.directory(); d != nil && d.Enabled {
+func (a etcdAuthorizer) Allow(_ context.Context, p auth.Principal, _ auth.Action, _ auth.Resource) error {
+	if d := a.s.directory(); d != nil && d.Enabled {
 		return nil
 	}
-	return b.s.allowWhileOff(p)
+	return a.s.authorizeWhileDisabled(p)
 }
 
-// UseDoorNames says what a door's own resources are judged as. It is called before any door opens.
-func (s *Service) UseDoorNames(door string, rename func(auth.Resource) auth.Resource) {
-	if s.doorNames == nil {
-		s.doorNames = map[string]func(auth.Resource) auth.Resource{}
+// UseDoorNames registers a function that maps a listener's own resources to those that rules name. It
+// must be called before any listener opens.
+func (s *Service) UseDoorNames(listener string, mapResource func(auth.Resource) auth.Resource) {
+	if s.resourceMappers == nil {
+		s.resourceMappers = map[string]func(auth.Resource) auth.Resource{}
 	}
-	s.doorNames[door] = rename
+	s.resourceMappers[listener] = mapResource
 }
 
-// questionOf puts what a door asks into the words of rules.
-func (s *Service) questionOf(rights *accesstable.Rights, p *auth.Principal, a auth.Action, r auth.Resource) accesstable.Question {
-	if rename := s.doorNames[p.Door]; rename != nil {
-		r = rename(r)
+// buildQuestion translates an action on a resource into the terms of rules, applying the mappings of
+// UseDoorNames and UseOwner.
+func (s *Service) buildQuestion(perms *accesstable.Rights, p *auth.Principal, a auth.Action, r auth.Resource) accesstable.Question {
+	if mapResource := s.resourceMappers[p.Door]; mapResource != nil {
+		r = mapResource(r)
 	}
-	for _, owner := range s.owners {
-		if owner.kind != r.Kind || owner.service != r.Service || r.Name == "" {
+	for _, resolver := range s.parentResolvers {
+		if resolver.kind != r.Kind || resolver.service != r.Service || r.Name == "" {
 			continue
 		}
-		if of, known := owner.find(r.Name); known {
-			r = of
+		if parent, known := resolver.resolve(r.Name); known {
+			r = parent
 		}
 	}
 
 	q := accesstable.Question{Action: a, Door: p.Door}
-	if rights.HasConditions() {
+	if perms.HasConditions() {
 		q.From = policy.AddressOf(p.Addr)
 	}
 	q.Kind, q.Names = policy.Of(r)
@@ -157,56 +162,57 @@ func (s *Service) questionOf(rights *accesstable.Rights, p *auth.Principal, a au
 	return q
 }
 
-func (s *Service) judge(d *accesstable.Directory, p *auth.Principal, a auth.Action, r auth.Resource) error {
+// authorize checks one permission against d. The error of a denial names the deciding rule.
+func (s *Service) authorize(d *accesstable.Directory, p *auth.Principal, a auth.Action, r auth.Resource) error {
 	if !d.Enabled {
-		return s.allowWhileOff(*p)
+		return s.authorizeWhileDisabled(*p)
 	}
 	if s.isHost(p) {
 		return s.hosts.AllowHost(*p, a, r)
 	}
-	rights, err := s.rightsOf(d, p)
+	perms, err := s.permissionsOf(d, p)
 	if err != nil {
 		return err
 	}
-	if err := s.checkAge(r.Service); err != nil {
+	if err := s.checkPolicyAge(r.Service); err != nil {
 		return err
 	}
 
 	if r == auth.LoggedIn().Resource {
-		return requireLogin(rights, p)
+		return requireLogin(perms, p)
 	}
 
 	isOneKey := r.Service == "warehouse" && r.Kind == "kv" && r.Name != "" && r.End == ""
-	if isOneKey && s.doorNames[p.Door] == nil && rights.AlwaysAllowsKey(a, r.Name) {
+	if isOneKey && s.resourceMappers[p.Door] == nil && perms.AlwaysAllowsKey(a, r.Name) {
 		return nil
 	}
-	q := s.questionOf(rights, p, a, r)
-	if rights.Allows(&q) {
+	q := s.buildQuestion(perms, p, a, r)
+	if perms.Allows(&q) {
 		return nil
 	}
 
-	rule := rights.Deciding(&q)
+	rule := perms.Deciding(&q)
 	if rule == nil && r.Service == "system" && r.Kind == "session" && p.Name != auth.Anonymous {
-		return nil // the Go client numbers its writes by one, whatever it may write
+		return nil // the Go SDK needs a retry session for any write
 	}
-	why := "no rule allows it"
+	reason := "no rule allows it"
 	if rule != nil && rule.Deny {
-		why = "denied by " + rule.Text
+		reason = "denied by " + rule.Text
 	} else if rule != nil {
-		why = rule.Text + " covers only part of it"
+		reason = rule.Text + " covers only part of it"
 	}
 
-	// Browsers, and many other clients of HTTP, show who they are only after a 401.
+	// Browsers and many other HTTP clients send credentials only after a 401.
 	code := errs.Forbidden
 	if p.Name == auth.Anonymous && p.Door == "http" {
-		code, why = errs.Unauthenticated, why+"; log in, or send a token"
+		code, reason = errs.Unauthenticated, reason+"; log in, or send a token"
 	}
-	return errs.New(code, "%s may not %s %s/%s: %s", nameRefused(p, rights, &q), a, q.Kind, q.Names, why)
+	return errs.New(code, "%s may not %s %s/%s: %s", deniedSubject(p, perms, &q), a, q.Kind, q.Names, reason)
 }
 
 // requireLogin checks auth.LoggedIn. A rule for anonymous DNS lookups does not open other listeners.
-func requireLogin(rights *accesstable.Rights, p *auth.Principal) error {
-	if p.Name != "" && p.Name != auth.Anonymous || rights.AllowsAnything(p.Door, policy.AddressOf(p.Addr)) {
+func requireLogin(perms *accesstable.Rights, p *auth.Principal) error {
+	if p.Name != "" && p.Name != auth.Anonymous || perms.AllowsAnything(p.Door, policy.AddressOf(p.Addr)) {
 		return nil
 	}
 	return errs.New(errs.Unauthenticated, "authentication is required: log in, or send a token")
@@ -219,38 +225,40 @@ func (s *Service) DenyRuleOn(p auth.Principal, area string) string {
 	if d == nil || !d.Enabled || isInternal(p.Door) {
 		return ""
 	}
-	rights, err := s.rightsOf(d, &p)
+	perms, err := s.permissionsOf(d, &p)
 	if err != nil {
 		return "" // the caller has no permissions at all
 	}
-	return rights.DenyRuleOn(area)
+	return perms.DenyRuleOn(area)
 }
 
-// nameRefused says whose rules have refused: the user's, or those of the token that it showed.
-func nameRefused(p *auth.Principal, rights *accesstable.Rights, q *accesstable.Question) string {
-	if !rights.TokenRefuses(q) {
+// deniedSubject returns the subject of a denial message: the API token if its own rules denied q, and
+// otherwise the user.
+func deniedSubject(p *auth.Principal, perms *accesstable.Rights, q *accesstable.Question) string {
+	if !perms.TokenRefuses(q) {
 		return p.Name
 	}
-	token := rights.Token.ID
-	if rights.Token.Name != "" {
-		token += " (" + rights.Token.Name + ")"
+	token := perms.Token.ID
+	if perms.Token.Name != "" {
+		token += " (" + perms.Token.Name + ")"
 	}
 	return "the token " + token + " of " + p.Name
 }
 
-// withoutLeader are the services that answer from a node's memory, whatever the others do.
-func withoutLeader(service string) bool {
+// servesWithoutLeader reports whether a service responds from the node's memory even while the node is
+// cut off from the cluster.
+func servesWithoutLeader(service string) bool {
 	return service == "naming" || service == "numgen" || service == "mq"
 }
 
-// checkAge refuses what does not come from the log when this node has heard nothing of users and
-// roles for too long: whoever lost its rights meanwhile would keep them for ever. What comes from the
-// log is as old as the rules are.
-func (s *Service) checkAge(service string) error {
-	if s.cfg.MaxPolicyAge == 0 || !withoutLeader(service) {
+// checkPolicyAge rejects requests to such services once this node has had no leader for
+// auth.max_policy_age. Otherwise a revoked permission would stay usable here indefinitely. Other services
+// need no check: their data comes from the Raft log, and so is no newer than the rules.
+func (s *Service) checkPolicyAge(service string) error {
+	if s.cfg.MaxPolicyAge == 0 || !servesWithoutLeader(service) {
 		return nil
 	}
-	age := time.Duration(s.clock.Now().UnixNano() - s.heard.Load())
+	age := time.Duration(s.clock.Now().UnixNano() - s.lastLeaderContact.Load())
 	if age <= s.cfg.MaxPolicyAge {
 		return nil
 	}
@@ -258,17 +266,17 @@ func (s *Service) checkAge(service string) error {
 		age.Round(time.Second), s.cfg.MaxPolicyAge)
 }
 
-// rightsOf gives what the caller may do now, by what it showed.
-func (s *Service) rightsOf(d *accesstable.Directory, p *auth.Principal) (*accesstable.Rights, error) {
+// permissionsOf revalidates the caller's credential and address against d, and returns the caller's permissions.
+func (s *Service) permissionsOf(d *accesstable.Directory, p *auth.Principal) (*accesstable.Rights, error) {
 	if s.isHost(p) {
 		return nil, errs.New(errs.Forbidden, "%s is a host, and this operation is for users", p.Name)
 	}
 
 	now := s.clock.Now()
 	if p.Name == "" || p.Name == auth.Anonymous {
-		// A user of that name says what everybody may do, such as find services by DNS.
-		if rights, ok := d.Who(auth.Anonymous, "", now); ok && rights.MayComeFrom(p.Addr) {
-			return rights, nil
+		// A user named "anonymous" defines the permissions of unauthenticated clients, such as DNS lookups.
+		if perms, ok := d.Who(auth.Anonymous, "", now); ok && perms.MayComeFrom(p.Addr) {
+			return perms, nil
 		}
 		if p.Shown.Unasked && d.Enabled {
 			return nil, errs.New(errs.Unavailable, "authentication was enabled; reconnect")
@@ -276,14 +284,14 @@ func (s *Service) rightsOf(d *accesstable.Directory, p *auth.Principal) (*access
 		return nil, errs.New(errs.Unauthenticated, "authentication is required: log in, or send a token as Authorization: Bearer TOKEN")
 	}
 
-	rights, ok := d.Again(p.Name, p.Shown, now)
+	perms, ok := d.Again(p.Name, p.Shown, now)
 	ok = ok && (p.Shown.SessionKey == 0 || p.Shown.SessionKey == credentials.SessionKeyID(s.SessionKey(d)))
 	switch {
-	case ok && rights.MayComeFrom(p.Addr):
-		return rights, nil
+	case ok && perms.MayComeFrom(p.Addr):
+		return perms, nil
 	case ok:
 		return nil, errs.New(errs.Unauthenticated, "%s is not allowed to connect from %s", p.Name, p.Addr)
-	case rights != nil && !rights.Disabled && p.Shown.Token == "":
+	case perms != nil && !perms.Disabled && p.Shown.Token == "":
 		return nil, errs.New(errs.Unauthenticated, "the session of %s has ended; log in again", p.Name)
 	}
 	return nil, errs.New(errs.Unauthenticated, "%s is disabled or deleted, or its token was revoked or has expired", p.Name)

@@ -21,7 +21,7 @@ func (s *Service) OwnerOf(ctx context.Context) (owner.Owner, error) {
 	if !s.directory().Enabled {
 		return owner.Owner{}, nil
 	}
-	if upgraded, err := s.hasOwners(ctx, replica.Linearizable); !upgraded {
+	if upgraded, err := s.supportsOwners(ctx, replica.Linearizable); !upgraded {
 		return owner.Owner{}, err
 	}
 
@@ -29,13 +29,13 @@ func (s *Service) OwnerOf(ctx context.Context) (owner.Owner, error) {
 	if isInternal(p.Door) {
 		return owner.FromContext(ctx), nil
 	}
-	rights, err := s.rightsOf(s.directory(), &p)
+	perms, err := s.permissionsOf(s.directory(), &p)
 	if err != nil {
 		return owner.Owner{}, err
 	}
-	o := owner.Owner{User: rights.Name, Created: rights.Created, Listener: p.Door, Address: p.Host()}
-	if rights.Token != nil {
-		o.Rules = rights.Token.Rules
+	o := owner.Owner{User: perms.Name, Created: perms.Created, Listener: p.Door, Address: p.Host()}
+	if perms.Token != nil {
+		o.Rules = perms.Token.Rules
 	}
 
 	size := 0
@@ -49,9 +49,9 @@ func (s *Service) OwnerOf(ctx context.Context) (owner.Owner, error) {
 	return o, nil
 }
 
-// hasOwners reports whether the cluster version has owners. It reads the state only until it has.
-func (s *Service) hasOwners(ctx context.Context, c replica.Consistency) (bool, error) {
-	if s.ownersOn.Load() {
+// supportsOwners reports whether the cluster version supports owners. A positive result is cached.
+func (s *Service) supportsOwners(ctx context.Context, c replica.Consistency) (bool, error) {
+	if s.ownersSupported.Load() {
 		return true, nil
 	}
 	view, _, err := (*s.replica.Load()).View(ctx, c)
@@ -61,9 +61,9 @@ func (s *Service) hasOwners(ctx context.Context, c replica.Consistency) (bool, e
 	defer view.Release()
 
 	if view.ClusterVersion() >= owner.Since {
-		s.ownersOn.Store(true)
+		s.ownersSupported.Store(true)
 	}
-	return s.ownersOn.Load(), nil
+	return s.ownersSupported.Load(), nil
 }
 
 // DenyOwner implements owner.Authority. It denies nothing during the upgrade to cluster version 3,
@@ -73,31 +73,31 @@ func (s *Service) DenyOwner(o owner.Owner, demands []auth.Demand) string {
 	if !d.Enabled {
 		return ""
 	}
-	if upgraded, err := s.hasOwners(context.Background(), replica.Stale); err == nil && !upgraded {
+	if upgraded, err := s.supportsOwners(context.Background(), replica.Stale); err == nil && !upgraded {
 		return ""
 	}
 
-	rights, exists := d.User(o.User)
+	perms, exists := d.User(o.User)
 	switch {
-	case !exists || !isOwner(d, rights, o):
+	case !exists || !isOwner(d, perms, o):
 		return "was deleted"
-	case rights.Disabled:
+	case perms.Disabled:
 		return "is disabled"
 	case o.Inferred:
-		rights = rights.FromUnknownAddress()
-	case !rights.MayComeFrom(o.Address):
+		perms = perms.FromUnknownAddress()
+	case !perms.MayComeFrom(o.Address):
 		return "may not connect from " + o.Address
 	case len(o.Rules) > 0:
-		rights = rights.NarrowedBy(o.Rules)
+		perms = perms.NarrowedBy(o.Rules)
 	}
 
 	p := auth.Principal{Name: o.User, Door: o.Listener, Addr: o.Address}
 	for _, demand := range demands {
-		q := s.questionOf(rights, &p, demand.Action, demand.Resource)
+		q := s.buildQuestion(perms, &p, demand.Action, demand.Resource)
 		switch {
-		case rights.TokenRefuses(&q):
+		case perms.TokenRefuses(&q):
 			return fmt.Sprintf("used a token that may not %s %s/%s", q.Action, q.Kind, q.Names)
-		case !rights.Allows(&q):
+		case !perms.Allows(&q):
 			return fmt.Sprintf("may not %s %s/%s", q.Action, q.Kind, q.Names)
 		}
 	}
@@ -107,15 +107,15 @@ func (s *Service) DenyOwner(o owner.Owner, demands []auth.Demand) string {
 // DenyOwnerByRule implements owner.Authority.
 func (s *Service) DenyOwnerByRule(o owner.Owner, demands []auth.Demand) string {
 	d := s.directory()
-	rights, exists := d.User(o.User)
-	if !exists || !isOwner(d, rights, o) {
+	perms, exists := d.User(o.User)
+	if !exists || !isOwner(d, perms, o) {
 		return ""
 	}
 
-	rights = rights.FromUnknownAddress()
+	perms = perms.FromUnknownAddress()
 	for i, demand := range demands {
-		q := s.questionOf(rights, &auth.Principal{Name: o.User, Door: o.Listener}, demand.Action, demand.Resource)
-		if rule := rights.Deciding(&q); rule != nil && rule.Deny {
+		q := s.buildQuestion(perms, &auth.Principal{Name: o.User, Door: o.Listener}, demand.Action, demand.Resource)
+		if rule := perms.Deciding(&q); rule != nil && rule.Deny {
 			return s.DenyOwner(o, demands[i:i+1])
 		}
 	}
@@ -130,7 +130,7 @@ func isOwner(d *accesstable.Directory, user *accesstable.Rights, o owner.Owner) 
 	return user.Created == o.Created
 }
 
-// ownerInputs are all that DenyOwner depends on.
+// ownerInputs holds all state that DenyOwner depends on.
 type ownerInputs struct {
 	directory *accesstable.Directory
 	areas     Areas
@@ -157,20 +157,20 @@ func (s *Service) OwnersChanged() <-chan struct{} {
 
 // announceOwnerChanges closes the channel of OwnersChanged if an input has changed since the last call.
 func (s *Service) announceOwnerChanges(ctx context.Context, d *accesstable.Directory) {
-	now := ownerInputs{directory: d}
+	current := ownerInputs{directory: d}
 	if d != nil && d.Enabled {
-		now.upgraded, _ = s.hasOwners(ctx, replica.Stale) // after an error, the next call sees the change
+		current.upgraded, _ = s.supportsOwners(ctx, replica.Stale) // after an error, the next call sees the change
 		if s.areas != nil {
-			now.areas = s.areas()
+			current.areas = s.areas()
 		}
 	}
 
 	c := &s.ownerChanges
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if now != c.seen && c.changed != nil {
+	if current != c.seen && c.changed != nil {
 		close(c.changed)
 		c.changed = nil
 	}
-	c.seen = now
+	c.seen = current
 }

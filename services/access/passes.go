@@ -18,123 +18,124 @@ import (
 	"nekoq/services/replica"
 )
 
-// bearer is who gets an access token, and how long it may count.
-type bearer struct {
-	user    string
-	shown   auth.Shown
-	until   time.Time // of what it is got for; zero is without end
-	refresh bool      // it gets a refresh token too
+// tokenGrant describes an access token that is about to be issued.
+type tokenGrant struct {
+	user       string
+	credential auth.Shown
+	expires    time.Time // upper bound set by the caller's credential; zero for none
+	refresh    bool      // also issue a refresh token
 }
 
-// getAccessToken gives a token for a key, a refresh token, or for what the caller is already.
-func (s *Service) getAccessToken(ctx context.Context, r *api.AccessTokenRequest) (*api.AccessToken, error) {
+// getAccessToken issues an access token for a service account key, a refresh token or the request's own credential.
+func (s *Service) getAccessToken(ctx context.Context, req *api.AccessTokenRequest) (*api.AccessToken, error) {
 	if d := s.directory(); !d.Enabled {
 		return nil, errs.New(errs.FailedPrecond, "authentication is disabled: all requests are allowed and no token is needed")
 	}
-	if len(r.Audience) > 256 {
-		return nil, errs.Invalid("audience", len(r.Audience), "up to 256 bytes")
+	if len(req.Audience) > 256 {
+		return nil, errs.Invalid("audience", len(req.Audience), "up to 256 bytes")
 	}
 
-	var who bearer
+	var grant tokenGrant
 	var err error
 	switch {
-	case r.Key != "":
-		who, err = s.bearerByKey(ctx, r)
-	case r.RefreshToken != "":
-		who, err = s.bearerByRefresh(ctx, r.RefreshToken)
+	case req.Key != "":
+		grant, err = s.grantByKey(ctx, req)
+	case req.RefreshToken != "":
+		grant, err = s.grantByRefreshToken(ctx, req.RefreshToken)
 	default:
-		who, err = s.bearerByCaller(ctx)
+		grant, err = s.grantByCaller(ctx)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return s.issue(ctx, &who, r.Audience)
+	return s.issueAccessToken(ctx, &grant, req.Audience)
 }
 
-func (s *Service) bearerByKey(ctx context.Context, r *api.AccessTokenRequest) (who bearer, err error) {
+func (s *Service) grantByKey(ctx context.Context, req *api.AccessTokenRequest) (grant tokenGrant, err error) {
 	now := s.clock.Now()
 	var proof *credentials.Proof
-	if r.Secret == "" {
-		proof = &credentials.Proof{Key: r.Key, Time: r.Time, Nonce: r.Nonce, Sum: strings.ToLower(r.Proof)}
+	if req.Secret == "" {
+		proof = &credentials.Proof{Key: req.Key, Time: req.Time, Nonce: req.Nonce, Sum: strings.ToLower(req.Proof)}
 		if err := proof.CheckTime(s.cfg.ProofWindow, now); err != nil {
-			return who, err
+			return grant, err
 		}
 	}
-	key, err := s.checkKey(ctx, r.Key, r.Secret, proof, auth.FromContext(ctx).Addr)
+	key, err := s.checkKey(ctx, req.Key, req.Secret, proof, auth.FromContext(ctx).Addr)
 	if err != nil {
-		return who, err
+		return grant, err
 	}
 	if proof != nil {
 		if err := s.proofs.Use(proof, s.cfg.ProofWindow, now); err != nil {
-			return who, err
+			return grant, err
 		}
 	}
 
-	who = bearer{user: key.Account, refresh: true, shown: auth.Shown{Revision: s.directory().Revision, By: credentials.ByKey + "/" + key.ID}}
+	grant = tokenGrant{user: key.Account, refresh: true, credential: auth.Shown{Revision: s.directory().Revision, By: credentials.ByKey + "/" + key.ID}}
 	if key.Expires != 0 {
-		who.until = time.Unix(0, key.Expires)
+		grant.expires = time.Unix(0, key.Expires)
 	}
-	return who, nil
+	return grant, nil
 }
 
-func (s *Service) bearerByRefresh(ctx context.Context, token string) (who bearer, err error) {
+func (s *Service) grantByRefreshToken(ctx context.Context, token string) (grant tokenGrant, err error) {
 	now := s.clock.Now()
-	d, err := s.newest(ctx)
+	d, err := s.linearizableDirectory(ctx)
 	if err != nil {
 		if d = s.directory(); !errs.From(err).Retryable() {
-			return who, err
+			return grant, err
 		}
 	}
 	session, ok := credentials.Open(s.SessionKey(d), credentials.ForRefresh, token, now)
-	shown := auth.Shown{Revision: session.Revision, By: session.By}
+	credential := auth.Shown{Revision: session.Revision, By: session.By}
 	if ok {
-		_, ok = d.Again(session.User, shown, now)
+		_, ok = d.Again(session.User, credential, now)
 	}
 	if !ok {
-		return who, errs.New(errs.Unauthenticated, "refresh_token: expired, or its key or user is no longer valid; log in again").
+		return grant, errs.New(errs.Unauthenticated, "refresh_token: expired, or its key or user is no longer valid; log in again").
 			With(errs.Detail{Field: "refresh_token"})
 	}
-	return bearer{user: session.User, shown: shown, until: session.Until}, nil
+	return tokenGrant{user: session.User, credential: credential, expires: session.Until}, nil
 }
 
-// renewWithin is how long before its end an access token of a key is good for a new one.
-const renewWithin = 10 * time.Minute
+// renewalWindow is the time before expiry in which an access token of a service account key can be
+// exchanged for one with a full lifetime.
+const renewalWindow = 10 * time.Minute
 
-func (s *Service) bearerByCaller(ctx context.Context) (who bearer, err error) {
+func (s *Service) grantByCaller(ctx context.Context) (grant tokenGrant, err error) {
 	p := auth.FromContext(ctx)
-	rights, err := s.rightsOf(s.directory(), &p)
+	perms, err := s.permissionsOf(s.directory(), &p)
 	switch {
 	case err != nil:
-		return who, err
-	case rights.Name == auth.Anonymous:
-		return who, errs.New(errs.Unauthenticated, "key: send a key with its secret, or authenticate the request")
-	case rights.Token != nil && len(rights.Token.Rules) > 0:
-		return who, errs.New(errs.Forbidden, "a token that is restricted by rules cannot obtain access tokens, because they carry no rules")
+		return grant, err
+	case perms.Name == auth.Anonymous:
+		return grant, errs.New(errs.Unauthenticated, "key: send a key with its secret, or authenticate the request")
+	case perms.Token != nil && len(perms.Token.Rules) > 0:
+		return grant, errs.New(errs.Forbidden, "a token that is restricted by rules cannot obtain access tokens, because they carry no rules")
 	}
 
-	who = bearer{user: rights.Name, shown: p.Shown}
-	who.shown.Revision = min(who.shown.Revision, s.directory().Revision) // that of a key has no end
+	grant = tokenGrant{user: perms.Name, credential: p.Shown}
+	grant.credential.Revision = min(grant.credential.Revision, s.directory().Revision) // keys and certificates carry the maximum revision
 	now, byKey := s.clock.Now(), strings.HasPrefix(p.Shown.By, credentials.ByKey+"/")
 	switch {
-	case rights.Token != nil:
-		who.shown = auth.Shown{Revision: s.directory().Revision, By: credentials.ByToken + "/" + rights.Token.ID}
-		if rights.Token.Expires != 0 {
-			who.until = time.Unix(0, rights.Token.Expires)
+	case perms.Token != nil:
+		grant.credential = auth.Shown{Revision: s.directory().Revision, By: credentials.ByToken + "/" + perms.Token.ID}
+		if perms.Token.Expires != 0 {
+			grant.expires = time.Unix(0, perms.Token.Expires)
 		}
-	case p.Shown.Until != 0 && !(byKey && p.Shown.Until-now.UnixNano() <= int64(renewWithin)):
-		who.until = time.Unix(0, p.Shown.Until)
+	case p.Shown.Until != 0 && !(byKey && p.Shown.Until-now.UnixNano() <= int64(renewalWindow)):
+		grant.expires = time.Unix(0, p.Shown.Until)
 	}
-	return who, nil
+	return grant, nil
 }
 
-// issue signs the token.
-func (s *Service) issue(ctx context.Context, who *bearer, audience string) (*api.AccessToken, error) {
+// issueAccessToken signs the access token and, if the grant includes one, the refresh token.
+func (s *Service) issueAccessToken(ctx context.Context, grant *tokenGrant, audience string) (*api.AccessToken, error) {
 	if audience == "" {
 		audience = accesstoken.Here
 	}
-	now, life := s.clock.Now(), s.cfg.TokenTTL
-	if !who.until.IsZero() {
-		life = min(life, who.until.Sub(now))
+	now, ttl := s.clock.Now(), s.cfg.TokenTTL
+	if !grant.expires.IsZero() {
+		ttl = min(ttl, grant.expires.Sub(now))
 	}
 	id, key, err := s.signingKey(ctx)
 	if err != nil {
@@ -142,9 +143,9 @@ func (s *Service) issue(ctx context.Context, who *bearer, audience string) (*api
 	}
 
 	d := s.directory()
-	claims := accesstoken.New(who.user, audience, now, life)
-	claims.Revision, claims.By = who.shown.Revision, who.shown.By
-	if u, ok := d.User(who.user); ok {
+	claims := accesstoken.New(grant.user, audience, now, ttl)
+	claims.Revision, claims.By = grant.credential.Revision, grant.credential.By
+	if u, ok := d.User(grant.user); ok {
 		claims.Roles = u.AllRoles()
 	}
 	text, err := claims.Sign(id, key)
@@ -152,47 +153,47 @@ func (s *Service) issue(ctx context.Context, who *bearer, audience string) (*api
 		return nil, errs.New(errs.Internal, "the access token could not be signed").Wrap(err)
 	}
 
-	out := &api.AccessToken{Text: text, Type: "Bearer", ExpiresIn: int64(math.Ceil(life.Seconds())), Subject: claims.Subject}
-	if who.refresh {
-		until := now.Add(s.cfg.RefreshTTL)
-		if !who.until.IsZero() && who.until.Before(until) {
-			until = who.until
+	out := &api.AccessToken{Text: text, Type: "Bearer", ExpiresIn: int64(math.Ceil(ttl.Seconds())), Subject: claims.Subject}
+	if grant.refresh {
+		expires := now.Add(s.cfg.RefreshTTL)
+		if !grant.expires.IsZero() && grant.expires.Before(expires) {
+			expires = grant.expires
 		}
-		again := credentials.Session{User: who.user, Revision: who.shown.Revision, Until: until, By: who.shown.By}
-		out.RefreshToken = again.Seal(s.SessionKey(d), credentials.ForRefresh)
+		refresh := credentials.Session{User: grant.user, Revision: grant.credential.Revision, Until: expires, By: grant.credential.By}
+		out.RefreshToken = refresh.Seal(s.SessionKey(d), credentials.ForRefresh)
 	}
 	return out, nil
 }
 
-// keyAnnounced is how long a key is known before it signs, so that whoever checks tokens has it by
-// then, even if no server answers.
-const keyAnnounced = 24 * time.Hour
+// keyActivationDelay is how long a signing key is published before it is used, so that verifiers already
+// have it if no server is reachable then.
+const keyActivationDelay = 24 * time.Hour
 
 func signingPurpose(id string) string { return "auth/signing/" + id }
 
-// signingKey gives the key that signs now. The first token has one made, and later ones the next in
-// time.
+// signingKey returns the ID and private key of the active signing key. It creates the first key on
+// demand, and the successor when rotation is due.
 func (s *Service) signingKey(ctx context.Context) (string, ed25519.PrivateKey, error) {
-	ring, err := s.sealer()
+	keyring, err := s.requireKeyring()
 	if err != nil {
 		return "", nil, err
 	}
 	now := s.clock.Now()
-	current, newest := signingAt(s.directory(), now)
+	current, newest := signingKeysAt(s.directory(), now)
 	switch {
 	case current == nil:
 		if current, err = s.addSigningKey(replica.AsNode(ctx, "auth"), now, false); err != nil {
 			return "", nil, err
 		}
-	case newest == current && now.Sub(time.Unix(0, current.From)) >= s.cfg.SigningKeyLife-keyAnnounced:
-		if _, err := s.addSigningKey(replica.AsNode(ctx, "auth"), now.Add(keyAnnounced), false); err != nil {
+	case newest == current && now.Sub(time.Unix(0, current.From)) >= s.cfg.SigningKeyLife-keyActivationDelay:
+		if _, err := s.addSigningKey(replica.AsNode(ctx, "auth"), now.Add(keyActivationDelay), false); err != nil {
 			s.log.Warn("cannot create the next signing key for access tokens yet", "error", err)
 		}
 	}
 
-	plain, err := ring.Open(signingPurpose(current.ID), current.Sealed)
+	plain, err := keyring.Open(signingPurpose(current.ID), current.Sealed)
 	if err != nil {
-		return "", nil, noKey(err)
+		return "", nil, errNoClusterKey(err)
 	}
 	if len(plain) != ed25519.SeedSize {
 		return "", nil, errs.New(errs.Corrupt, "signing key %s for access tokens has an invalid length of %d bytes", current.ID, len(plain))
@@ -200,8 +201,9 @@ func (s *Service) signingKey(ctx context.Context) (string, ed25519.PrivateKey, e
 	return current.ID, ed25519.NewKeyFromSeed(plain), nil
 }
 
-// signingAt gives the key that signs at a time, nil for none, and the newest.
-func signingAt(d *accesstable.Directory, now time.Time) (current, newest *accesstable.SigningKey) {
+// signingKeysAt returns the key that is active at now, or the first key if none is active yet, and the
+// newest key. Both are nil if there are no keys.
+func signingKeysAt(d *accesstable.Directory, now time.Time) (current, newest *accesstable.SigningKey) {
 	keys := d.SigningKeys()
 	for i := range keys {
 		newest = &keys[i]
@@ -212,40 +214,41 @@ func signingAt(d *accesstable.Directory, now time.Time) (current, newest *access
 	return current, newest
 }
 
-// addSigningKey makes the next key. If another node was faster, that one's counts.
-func (s *Service) addSigningKey(ctx context.Context, from time.Time, alone bool) (*accesstable.SigningKey, error) {
-	ring, err := s.sealer()
+// addSigningKey generates and stores the next signing key. If another node added a key first, it returns
+// that key instead.
+func (s *Service) addSigningKey(ctx context.Context, activeFrom time.Time, revokeOthers bool) (*accesstable.SigningKey, error) {
+	keyring, err := s.requireKeyring()
 	if err != nil {
 		return nil, err
 	}
 	seed := make([]byte, ed25519.SeedSize)
 	_, _ = rand.Read(seed) // never fails (crypto/rand)
 	id := strings.ToLower(rand.Text()[:12])
-	sealed, err := ring.Seal(signingPurpose(id), seed)
+	encrypted, err := keyring.Seal(signingPurpose(id), seed)
 	if err != nil {
-		return nil, noKey(err)
+		return nil, errNoClusterKey(err)
 	}
 
-	p := accesstable.NewSigningKey{Alone: alone, Key: accesstable.SigningKey{ID: id, Sealed: sealed, From: from.UnixNano()}}
+	p := accesstable.NewSigningKey{Alone: revokeOthers, Key: accesstable.SigningKey{ID: id, Sealed: encrypted, From: activeFrom.UnixNano()}}
 	p.Key.Public = ed25519.NewKeyFromSeed(seed).Public().(ed25519.PublicKey)
-	if _, newest := signingAt(s.directory(), from); newest != nil {
+	if _, newest := signingKeysAt(s.directory(), activeFrom); newest != nil {
 		p.After = newest.ID
 	}
-	made, _, err := replica.SubmitFor[accesstable.SigningKey](ctx, *s.replica.Load(), accesstable.KindSigningKeyAdd, &p)
-	return &made, err
+	created, _, err := replica.SubmitFor[accesstable.SigningKey](ctx, *s.replica.Load(), accesstable.KindSigningKeyAdd, &p)
+	return &created, err
 }
 
 func (s *Service) getPublicKeys(context.Context, *operation.Empty) (*api.PublicKeys, error) {
 	return &api.PublicKeys{Keys: s.directory().PublicKeys().List()}, nil
 }
 
-func (s *Service) rotateSigningKey(ctx context.Context, r *api.RotateRequest) (*api.PublicKeys, error) {
-	if !r.Now {
-		return s.replaceSigningKey(ctx, s.clock.Now().Add(keyAnnounced), false)
+func (s *Service) rotateSigningKey(ctx context.Context, req *api.RotateRequest) (*api.PublicKeys, error) {
+	if !req.Now {
+		return s.replaceSigningKey(ctx, s.clock.Now().Add(keyActivationDelay), false)
 	}
 
 	// Sessions end first, so that none of them can get a token under the new key.
-	if _, err := s.sealer(); err != nil {
+	if _, err := s.requireKeyring(); err != nil {
 		return nil, err
 	}
 	if err := s.replaceSessionKey(ctx); err != nil {
@@ -255,26 +258,26 @@ func (s *Service) rotateSigningKey(ctx context.Context, r *api.RotateRequest) (*
 	return keys, replica.Partial(err, "all sessions were ended (log in and rotate again)")
 }
 
-func (s *Service) replaceSigningKey(ctx context.Context, from time.Time, now bool) (*api.PublicKeys, error) {
-	for { // until no other node is faster
-		if _, err := s.newest(ctx); err != nil { // so that the newest key is known here
+func (s *Service) replaceSigningKey(ctx context.Context, activeFrom time.Time, revokeOthers bool) (*api.PublicKeys, error) {
+	for { // retry if another node adds a key first
+		if _, err := s.linearizableDirectory(ctx); err != nil { // catch up with the newest key
 			return nil, err
 		}
-		made, err := s.addSigningKey(replica.Continued(ctx), from, now)
+		created, err := s.addSigningKey(replica.Continued(ctx), activeFrom, revokeOthers)
 		if err != nil {
 			return nil, err
 		}
-		if made.From == from.UnixNano() {
+		if created.From == activeFrom.UnixNano() {
 			break
 		}
 	}
 
-	// A new auth revision has the writes that are under way or waiting checked again.
-	if now {
+	// Raise the auth revision, so that writes in flight or waiting are authorized again.
+	if revokeOthers {
 		if err := s.changeMeta(ctx, func(meta *accesstable.AuthMeta) { meta.Revision++ }); err != nil {
 			return nil, err
 		}
-		s.endLost(s.directory(), true) // other nodes follow within judgeEvery
+		s.cancelUnauthorized(s.directory(), true) // other nodes do this within reauthorizeInterval
 	}
 	return s.getPublicKeys(ctx, nil)
 }

@@ -16,98 +16,98 @@ import (
 	"nekoq/services/replica"
 )
 
-// People is a provider elsewhere that knows people (OpenID Connect). That of the program is an
-// oidc.Provider.
+// People is an external identity provider for single sign-on. oidc.Provider implements it.
 type People interface {
-	// Name is what the portal calls it.
+	// Name returns the provider's display name for the portal.
 	Name() string
-	// Begin gives the address at which a log-in goes on, and what is needed when the browser comes
-	// back to callback.
-	Begin(ctx context.Context, callback string) (address string, flow []byte, err error)
-	// Finish says who has logged in, by the code and the state that the browser brought.
+	// Begin starts a browser login. It returns the URL to redirect to, and the state that Finish needs
+	// when the browser returns to callback.
+	Begin(ctx context.Context, callback string) (authURL string, flow []byte, err error)
+	// Finish exchanges the callback's code and state for the user's identity.
 	Finish(ctx context.Context, flow []byte, code, state string) (Person, error)
-	// BeginDevice and FinishDevice are for who has no browser here. FinishDevice waits until ctx ends
-	// or somebody has entered the code.
+	// BeginDevice starts a login for a client without a browser. FinishDevice waits until the user has
+	// entered the code or ctx ends.
 	BeginDevice(ctx context.Context) (*api.Device, error)
 	FinishDevice(ctx context.Context, code string, interval time.Duration) (Person, error)
 }
 
-// Person is who has logged in elsewhere.
+// Person is a user that the identity provider has authenticated.
 type Person struct {
-	// User is the name here: of a local user where the settings say so, else oidc/NAME.
+	// User is the local user name: the one mapped in auth.oidc.users, or else oidc/NAME.
 	User  string
-	Roles []string // by the settings, of what the provider said
+	Roles []string // mapped from the provider's claims
 }
 
-// flowTime is how long somebody may take to log in elsewhere.
-const flowTime = 15 * time.Minute
+// loginFlowTTL is how long a user may take to log in at the provider.
+const loginFlowTTL = 15 * time.Minute
 
-// flow is what a browser keeps while it is away. It is signed, so any node takes it.
+// flow is the state of a login in progress, which the browser keeps in a cookie. It is signed, so any
+// node can handle the callback.
 type flow struct {
-	Until  int64  `json:"until"` // Unix seconds
+	Until  int64  `json:"until"` // expiry in Unix seconds
 	Return string `json:"return"`
-	Of     []byte `json:"of"` // the provider's
+	Of     []byte `json:"of"` // opaque state from People.Begin
 }
 
-func (s *Service) provider() (People, error) {
+func (s *Service) requireProvider() (People, error) {
 	switch {
-	case s.people == nil:
+	case s.provider == nil:
 		return nil, errs.New(errs.FailedPrecond, "no OpenID Connect provider is configured; set auth.oidc.issuer")
 	case !s.directory().Enabled:
 		return nil, errs.New(errs.FailedPrecond, "authentication is disabled: all requests are allowed and no login is needed")
 	}
-	return s.people, nil
+	return s.provider, nil
 }
 
-// CallbackPath is where browsers come back.
+// CallbackPath is the path to which the provider redirects the browser.
 const CallbackPath = "/v1/auth/oidc/callback"
 
-func (s *Service) beginOIDC(ctx context.Context, r *api.OIDCRequest) (*api.OIDCBegin, error) {
-	people, err := s.provider()
+func (s *Service) beginOIDC(ctx context.Context, req *api.OIDCRequest) (*api.OIDCBegin, error) {
+	provider, err := s.requireProvider()
 	if err != nil {
 		return nil, err
 	}
-	back := r.Return
-	if back == "" {
-		back = "/portal/"
+	returnPath := req.Return
+	if returnPath == "" {
+		returnPath = "/portal/"
 	}
-	// Another host would get whoever follows a link that somebody sent.
-	if to, err := url.Parse(back); err != nil || to.IsAbs() || to.Host != "" || !strings.HasPrefix(back, "/") || strings.HasPrefix(back, "//") || strings.Contains(back, `\`) {
-		return nil, errs.Invalid("return", back, "a path on this server, such as /portal/")
+	// Accept only local paths, to prevent an open redirect.
+	if to, err := url.Parse(returnPath); err != nil || to.IsAbs() || to.Host != "" || !strings.HasPrefix(returnPath, "/") || strings.HasPrefix(returnPath, "//") || strings.Contains(returnPath, `\`) {
+		return nil, errs.Invalid("return", returnPath, "a path on this server, such as /portal/")
 	}
 
-	address, of, err := people.Begin(ctx, r.At+CallbackPath)
+	authURL, providerState, err := provider.Begin(ctx, req.At+CallbackPath)
 	if err != nil {
 		return nil, err
 	}
-	b, err := json.Marshal(flow{Until: s.clock.Now().Add(flowTime).Unix(), Return: back, Of: of})
+	b, err := json.Marshal(flow{Until: s.clock.Now().Add(loginFlowTTL).Unix(), Return: returnPath, Of: providerState})
 	if err != nil {
 		return nil, err
 	}
-	return &api.OIDCBegin{URL: address, Flow: credentials.SealBytes(s.SessionKey(s.directory()), credentials.ForOIDC, b)}, nil
+	return &api.OIDCBegin{URL: authURL, Flow: credentials.SealBytes(s.SessionKey(s.directory()), credentials.ForOIDC, b)}, nil
 }
 
-func (s *Service) finishOIDC(ctx context.Context, r *api.OIDCAnswer) (*api.Session, error) {
-	people, err := s.provider()
+func (s *Service) finishOIDC(ctx context.Context, req *api.OIDCAnswer) (*api.Session, error) {
+	provider, err := s.requireProvider()
 	if err != nil {
 		return nil, err
 	}
 
 	var f flow
-	b, ok := credentials.OpenBytes(s.SessionKey(s.directory()), credentials.ForOIDC, r.Flow)
+	b, ok := credentials.OpenBytes(s.SessionKey(s.directory()), credentials.ForOIDC, req.Flow)
 	if !ok || json.Unmarshal(b, &f) != nil || s.clock.Now().Unix() >= f.Until {
-		return nil, errs.New(errs.Unauthenticated, "this login was not started in this browser, or took longer than %s; start again", flowTime)
+		return nil, errs.New(errs.Unauthenticated, "this login was not started in this browser, or took longer than %s; start again", loginFlowTTL)
 	}
-	if r.Error != "" || r.Code == "" {
-		return nil, errs.New(errs.Unauthenticated, "%s did not log you in: %.200s %.500s", people.Name(), r.Error, r.Description)
+	if req.Error != "" || req.Code == "" {
+		return nil, errs.New(errs.Unauthenticated, "%s did not log you in: %.200s %.500s", provider.Name(), req.Error, req.Description)
 	}
 
-	who, err := people.Finish(ctx, f.Of, r.Code, r.State)
+	person, err := provider.Finish(ctx, f.Of, req.Code, req.State)
 	if err != nil {
 		return nil, err
 	}
 
-	session, err := s.enter(ctx, who, "oidc")
+	session, err := s.logInExternal(ctx, person, "oidc")
 	if err == nil {
 		session.Return = f.Return
 	}
@@ -115,58 +115,58 @@ func (s *Service) finishOIDC(ctx context.Context, r *api.OIDCAnswer) (*api.Sessi
 }
 
 func (s *Service) beginDevice(ctx context.Context, _ *operation.Empty) (*api.Device, error) {
-	people, err := s.provider()
+	provider, err := s.requireProvider()
 	if err != nil {
 		return nil, err
 	}
-	return people.BeginDevice(ctx)
+	return provider.BeginDevice(ctx)
 }
 
-func (s *Service) finishDevice(ctx context.Context, r *api.DeviceRequest) (*api.DeviceSession, error) {
-	people, err := s.provider()
+func (s *Service) finishDevice(ctx context.Context, req *api.DeviceRequest) (*api.DeviceSession, error) {
+	provider, err := s.requireProvider()
 	if err != nil {
 		return nil, err
 	}
-	waiting, cancel := context.WithTimeout(ctx, api.DeviceWait)
+	waitCtx, cancel := context.WithTimeout(ctx, api.DeviceWait)
 	defer cancel()
-	who, err := people.FinishDevice(waiting, r.Code, time.Duration(r.Interval)*time.Second)
+	person, err := provider.FinishDevice(waitCtx, req.Code, time.Duration(req.Interval)*time.Second)
 	if err != nil {
-		if waiting.Err() != nil && ctx.Err() == nil {
+		if waitCtx.Err() != nil && ctx.Err() == nil {
 			return &api.DeviceSession{Pending: true}, nil
 		}
 		return nil, err
 	}
-	session, err := s.enter(ctx, who, "device")
+	session, err := s.logInExternal(ctx, person, "device")
 	if err != nil {
 		return nil, err
 	}
 	return &api.DeviceSession{Session: *session}, nil
 }
 
-// enter gives a session to somebody who has logged in elsewhere. Its user is made at its first log-in,
-// and has the roles that the provider's word brings now.
-func (s *Service) enter(ctx context.Context, who Person, how string) (*api.Session, error) {
-	d, err := s.newest(ctx)
+// logInExternal creates a session for a user that the provider has authenticated. An oidc/ user is
+// created on its first login, and each login updates the roles that it has from the provider.
+func (s *Service) logInExternal(ctx context.Context, person Person, method string) (*api.Session, error) {
+	d, err := s.linearizableDirectory(ctx)
 	if err != nil {
 		return nil, err
 	}
-	roles := slices.Compact(slices.Sorted(slices.Values(who.Roles)))
-	u, known := d.User(who.User)
-	own := strings.HasPrefix(who.User, accesstable.OIDCPrefix)
-	if !known && !own {
-		return nil, errs.New(errs.Unauthenticated, "auth.oidc.users: user %q not found", who.User)
+	roles := slices.Compact(slices.Sorted(slices.Values(person.Roles)))
+	u, known := d.User(person.User)
+	isOIDCUser := strings.HasPrefix(person.User, accesstable.OIDCPrefix)
+	if !known && !isOIDCUser {
+		return nil, errs.New(errs.Unauthenticated, "auth.oidc.users: user %q not found", person.User)
 	}
 
-	if !known || own && !slices.Equal(u.Given, roles) {
-		p := accesstable.UserSettings{Name: who.User, Changes: accesstable.SetGiven, Given: roles}
+	if !known || isOIDCUser && !slices.Equal(u.Given, roles) {
+		p := accesstable.UserSettings{Name: person.User, Changes: accesstable.SetGiven, Given: roles}
 		if _, _, err := replica.SubmitFor[accesstable.User](replica.AsNode(ctx, "oidc"), *s.replica.Load(), accesstable.KindUserSet, &p); err != nil {
 			return nil, err
 		}
 		d = s.directory()
 	}
-	rights, ok := d.Who(who.User, "", s.clock.Now())
+	perms, ok := d.Who(person.User, "", s.clock.Now())
 	if !ok {
-		return nil, errs.New(errs.Unauthenticated, "%s is disabled", who.User)
+		return nil, errs.New(errs.Unauthenticated, "%s is disabled", person.User)
 	}
-	return s.newSession(ctx, d, rights, how), nil
+	return s.newSession(ctx, d, perms, method), nil
 }

@@ -17,29 +17,29 @@ import (
 	"nekoq/services/replica"
 )
 
-// RecoveryFile is where a node looks in its data folder for the wish for a new token of root.
+// RecoveryFile is the file in a node's data directory that requests a new API token for root.
 const RecoveryFile = "auth-recovery"
 
-// NewRecovery makes a token of root, which counts once a majority of the nodes has the wish for it in
-// its data folder. wish is what stands in the file.
-func NewRecovery() (token, wish string) {
+// NewRecovery generates an API token for root, and the content of the RecoveryFile for it. The token
+// becomes valid once a majority of the nodes has that file.
+func NewRecovery() (token, request string) {
 	token, id, hash := credentials.NewToken()
 	return token, id + "." + hex.EncodeToString(hash)
 }
 
-// WriteRecovery leaves a wish in a node's data folder.
-func WriteRecovery(folder, wish string) error {
-	if _, _, err := parseRecovery(wish); err != nil {
+// WriteRecovery writes a request from NewRecovery to a node's data directory.
+func WriteRecovery(dir, request string) error {
+	if _, _, err := parseRecovery(request); err != nil {
 		return err
 	}
-	if info, err := os.Stat(folder); err != nil || !info.IsDir() {
-		return errs.New(errs.NotFound, "%s is not a node's data directory", folder).Wrap(err)
+	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
+		return errs.New(errs.NotFound, "%s is not a node's data directory", dir).Wrap(err)
 	}
-	return datafile.Replace(filepath.Join(folder, RecoveryFile), []byte(wish+"\n"))
+	return datafile.Replace(filepath.Join(dir, RecoveryFile), []byte(request+"\n"))
 }
 
-func parseRecovery(wish string) (id string, hash []byte, err error) {
-	id, digits, _ := strings.Cut(strings.TrimSpace(wish), ".")
+func parseRecovery(request string) (id string, hash []byte, err error) {
+	id, digits, _ := strings.Cut(strings.TrimSpace(request), ".")
 	hash, err = hex.DecodeString(digits)
 	if err != nil || id == "" || len(hash) != len(credentials.HashSecret("")) {
 		return "", nil, errs.New(errs.InvalidArgument, "this is not the value that `nekoq auth recover` printed on the first node; copy the whole line")
@@ -47,43 +47,43 @@ func parseRecovery(wish string) (id string, hash []byte, err error) {
 	return id, hash, nil
 }
 
-// repeatRecovery is how often a node asks whether the others have the same file by now.
-const repeatRecovery = 5 * time.Second
+// recoveryVoteInterval is how often a node repeats its vote to learn whether enough nodes have the same file.
+const recoveryVoteInterval = 5 * time.Second
 
-// UseFolder has the node look for a recovery in its data folder. need tells how many nodes are a
-// majority.
-func (s *Service) UseFolder(folder string, need func() int) {
-	path, told, again := filepath.Join(folder, RecoveryFile), "", time.Time{}
-	s.watch = func(ctx context.Context) {
+// UseFolder makes Run poll the data directory dir for a RecoveryFile and submit a vote for it. quorum
+// returns the number of nodes in a majority.
+func (s *Service) UseFolder(dir string, quorum func() int) {
+	path, lastLogged, nextAttempt := filepath.Join(dir, RecoveryFile), "", time.Time{}
+	s.pollRecovery = func(ctx context.Context) {
 		text, err := os.ReadFile(path)
 		now := s.clock.Now()
-		if errors.Is(err, fs.ErrNotExist) || string(text) == told && now.Before(again) {
+		if errors.Is(err, fs.ErrNotExist) || string(text) == lastLogged && now.Before(nextAttempt) {
 			return
 		}
-		again = now.Add(repeatRecovery)
+		nextAttempt = now.Add(recoveryVoteInterval)
 		var id string
 		var hash []byte
 		if err == nil {
 			id, hash, err = parseRecovery(string(text))
 		}
 		if err != nil {
-			if string(text) != told {
+			if string(text) != lastLogged {
 				s.log.Error("cannot read the root recovery file", "file", path, "error", err)
 			}
-			told = string(text)
+			lastLogged = string(text)
 			return
 		}
 
-		vote := accesstable.Recovery{Node: (*s.replica.Load()).NodeID(), Token: id, Hash: hash, Need: uint64(need())}
+		vote := accesstable.Recovery{Node: (*s.replica.Load()).NodeID(), Token: id, Hash: hash, Need: uint64(quorum())}
 		out, _, err := replica.SubmitFor[accesstable.Recovered](replica.AsNode(ctx, "recovery"), *s.replica.Load(), accesstable.KindRecover, &vote)
 		if err != nil {
-			return // without a leader it goes on trying
+			return // Run retries, for example until there is a leader
 		}
 		if !out.Made {
-			if string(text) != told {
+			if string(text) != lastLogged {
 				s.log.Warn("ROOT RECOVERY IN PROGRESS: a new token becomes valid once enough nodes have the same file", "file", path, "have", out.Have, "need", out.Need)
 			}
-			told = string(text)
+			lastLogged = string(text)
 			return
 		}
 		s.log.Warn("ROOT HAS A NEW TOKEN: a majority of the nodes has the recovery file in its data directory", "token", id)

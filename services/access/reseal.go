@@ -6,57 +6,57 @@ import (
 	"nekoq/services/state"
 )
 
-// Reseal gives the keys of sessions, service accounts and access tokens that an older cluster key has sealed,
-// sealed anew.
-func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, renewed []byte) bool) error {
-	ring, err := s.sealer()
+// Reseal re-encrypts the session key, service account keys and signing keys that were encrypted with an
+// older cluster key. It passes each new row to yield, and stops if yield returns false.
+func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, newRow []byte) bool) error {
+	keyring, err := s.requireKeyring()
 	if err != nil {
 		return err
 	}
 
-	row, err := s.resealSessionKey(ring, v.Frozen(accesstable.IndexName).(*accesstable.Directory))
+	row, err := s.resealSessionKey(keyring, v.Frozen(accesstable.IndexName).(*accesstable.Directory))
 	if err != nil || row != nil && !yield(accesstable.Meta, accesstable.MetaKey, row) {
 		return err
 	}
 
-	goOn, err := resealRows(v, ring, accesstable.AccountKeys, yield, func(k *accesstable.AccountKey) (string, *[]byte) {
+	more, err := resealRows(v, keyring, accesstable.AccountKeys, yield, func(k *accesstable.AccountKey) (string, *[]byte) {
 		return keyPurpose(k.ID), &k.Sealed
 	})
-	if err != nil || !goOn {
+	if err != nil || !more {
 		return err
 	}
-	_, err = resealRows(v, ring, accesstable.SigningKeys, yield, func(k *accesstable.SigningKey) (string, *[]byte) {
+	_, err = resealRows(v, keyring, accesstable.SigningKeys, yield, func(k *accesstable.SigningKey) (string, *[]byte) {
 		return signingPurpose(k.ID), &k.Sealed
 	})
 	return err
 }
 
-// resealRows goes over one table, and tells whether yield wants more.
+// resealRows is Reseal for one table. more is false if yield returned false.
 func resealRows[V any, P record.Pointer[V]](
-	v *state.View, ring Sealer, t state.TableID, yield func(state.TableID, []byte, []byte) bool, secretOf func(P) (purpose string, sealed *[]byte),
-) (goOn bool, err error) {
-	renew := func(stored []byte) ([]byte, error) {
+	v *state.View, keyring Sealer, t state.TableID, yield func(state.TableID, []byte, []byte) bool, secretOf func(P) (purpose string, encrypted *[]byte),
+) (more bool, err error) {
+	reencrypt := func(stored []byte) ([]byte, error) {
 		row, err := record.Decode[V, P](stored)
-		purpose, sealed := secretOf(&row)
-		if err != nil || ring.IsNewest(*sealed) {
+		purpose, encrypted := secretOf(&row)
+		if err != nil || keyring.IsNewest(*encrypted) {
 			return nil, err
 		}
 
-		plain, err := ring.Open(purpose, *sealed)
+		plain, err := keyring.Open(purpose, *encrypted)
 		if err != nil {
-			return nil, noKey(err)
+			return nil, errNoClusterKey(err)
 		}
-		*sealed, err = ring.Seal(purpose, plain)
+		*encrypted, err = keyring.Seal(purpose, plain)
 		return record.Encode(P(&row)), err
 	}
 
-	goOn = true
+	more = true
 	v.Scan(t, nil, nil, func(key, stored []byte) bool {
-		var renewed []byte
-		if renewed, err = renew(stored); err == nil && renewed != nil {
-			goOn = yield(t, key, renewed)
+		var newRow []byte
+		if newRow, err = reencrypt(stored); err == nil && newRow != nil {
+			more = yield(t, key, newRow)
 		}
-		return goOn && err == nil
+		return more && err == nil
 	})
-	return goOn, err
+	return more, err
 }

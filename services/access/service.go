@@ -1,10 +1,9 @@
-// Package access is who people and programs are and what they may do: users, roles with rules,
-// tokens and log-ins, for every door.
+// Package access authenticates and authorizes the requests of all listeners, and manages users, roles,
+// tokens and sessions.
 //
-// It owns the checks of its operations and the judging of requests; what is stored stands in
-// accesstable, the language of rules in policy, and what callers show in credentials. Service is the
-// auth.Policy of the program and judges from this node's own copy, so that it works without a
-// majority. It is safe for concurrent use. The composition imports it.
+// [Service] implements auth.Policy. It decides from this node's copy of the rules, so it works without a
+// quorum. The stored state is in package accesstable, the rule language in policy, and password hashing
+// and token formats in credentials.
 package access
 
 import (
@@ -42,7 +41,7 @@ type Config struct {
 	RegisteredRoles  []string `koanf:"registered_roles" doc:"Roles given to self-registered service accounts. Without any, such an account has no permissions until it is granted a role."`
 }
 
-// DefaultConfig gives the values that are used where nothing is set.
+// DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{
 		SessionTTL: 12 * time.Hour, LoginsWaiting: 32, MaxPolicyAge: time.Hour, RegisteredRoles: []string{},
@@ -50,7 +49,7 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate gives every mistake, each with the path of the field relative to the section.
+// Validate returns an error for each invalid setting, with a field path relative to the section.
 func (c Config) Validate() []error {
 	var bad errs.Limits
 	bad.Time("session_ttl", c.SessionTTL, time.Minute, 365*24*time.Hour)
@@ -59,7 +58,7 @@ func (c Config) Validate() []error {
 	bad.Time("token_ttl", c.TokenTTL, time.Minute, accesstable.LongestToken)
 	bad.Time("refresh_ttl", c.RefreshTTL, c.TokenTTL, 365*24*time.Hour)
 	bad.Time("proof_window", c.ProofWindow, time.Second, time.Hour)
-	bad.Time("signing_key_life", c.SigningKeyLife, 2*keyAnnounced, 10*365*24*time.Hour)
+	bad.Time("signing_key_life", c.SigningKeyLife, 2*keyActivationDelay, 10*365*24*time.Hour)
 	bad.Want(c.SelfRegistration || len(c.RegisteredRoles) == 0, "registered_roles", c.RegisteredRoles, "no roles unless auth.self_registration is enabled")
 	return bad
 }
@@ -67,80 +66,84 @@ func (c Config) Validate() []error {
 // Register declares the tables and commands.
 func Register(reg *state.Registry) { accesstable.Register(reg) }
 
-// AreasReshaped is called by the appliers of areas when one was made, moved or deleted, which may
-// change rights: writes under way are judged again.
+// AreasReshaped is called by the appliers that create, move or delete an area. That can change inherited
+// permissions, so writes in flight must be authorized again.
 func AreasReshaped(tx *state.Tx) error { return accesstable.RaiseRevision(tx) }
 
-// Service is identities on one node.
+// Service provides authentication and authorization on one node. It is safe for concurrent use.
 type Service struct {
-	cfg       Config
-	clock     clock.Clock
-	log       *slog.Logger
-	replica   atomic.Pointer[replica.Replica] // nil before Attach: nobody is served yet
-	passwords *credentials.Passwords
-	proofs    credentials.Proofs
-	basic     basicLogins
-	followers followers
-	enabled   func()
-	noted     notedPointer
-	insists   atomic.Bool // see Insist
+	cfg                 Config
+	clock               clock.Clock
+	log                 *slog.Logger
+	replica             atomic.Pointer[replica.Replica] // nil before Attach; no client is served until then
+	passwords           *credentials.Passwords
+	proofs              credentials.Proofs
+	basic               basicAuthCache
+	streams             streamSet
+	onEnabled           func()
+	onAudit             atomicAuditFunc
+	rejectWhileDisabled atomic.Bool // see Insist
 
-	seal   Sealer                    // nil: there is no cluster key, so nothing can be kept sealed
-	areas  func() Areas              // nil: rules count for the areas alone that they name
-	people People                    // nil: nobody logs in elsewhere
-	hosts  Hosts                     // nil: the service is off
-	owners []ownerOf                 // few, and asked for each request: a map would cost more
-	heard  atomic.Int64              // when a leader was known last, in Unix nanoseconds
-	watch  func(ctx context.Context) // looks for a recovery in the data folder, nil for none
+	keyring           Sealer                    // nil without a cluster key
+	areas             func() Areas              // if nil, areas do not inherit rules
+	provider          People                    // nil without single sign-on
+	hosts             Hosts                     // nil if the hosts service is disabled
+	parentResolvers   []parentResolver          // so few that a scan per request beats a map
+	lastLeaderContact atomic.Int64              // Unix nanoseconds
+	pollRecovery      func(ctx context.Context) // see UseFolder; may be nil
 
 	admittedUnchecked atomic.Bool // see admitUnchecked
 
-	ownersOn     atomic.Bool // see hasOwners
-	ownerChanges ownerChanges
+	ownersSupported atomic.Bool // see supportsOwners
+	ownerChanges    ownerChanges
 
-	opened        atomic.Pointer[openedKey]
-	ownSessionKey []byte // see SessionKey
-	isSecure      func() bool
+	sessionKeyCache    atomic.Pointer[decryptedKey]
+	fallbackSessionKey []byte // see SessionKey
+	isSecure           func() bool
 
-	doorNames map[string]func(auth.Resource) auth.Resource
+	resourceMappers map[string]func(auth.Resource) auth.Resource
 }
 
-// Sealer keeps secrets with the cluster key. That of the program is a seal.Keyring.
+// Sealer encrypts (Seal) and decrypts (Open) secrets with the cluster key. IsNewest reports whether a
+// value was encrypted with the newest key. seal.Keyring implements it.
 type Sealer interface {
 	Seal(purpose string, plain []byte) ([]byte, error)
-	Open(purpose string, sealed []byte) ([]byte, error)
-	IsNewest(sealed []byte) bool
+	Open(purpose string, encrypted []byte) ([]byte, error)
+	IsNewest(encrypted []byte) bool
 }
 
-// Areas is the tree of areas as this node has it.
+// Areas is a snapshot of this node's area tree.
 type Areas = policy.Areas
 
-// New makes the service. The doors get it as their authorizer before there is a replica.
+// New returns a service without state, because listeners need their authorizer before the replica exists.
+// Attach supplies the replica.
 func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	return &Service{ownSessionKey: newSecret(), isSecure: func() bool { return false }, cfg: cfg, clock: c, log: log, passwords: credentials.NewPasswords(cfg.LoginsWaiting), enabled: func() {}}
+	return &Service{fallbackSessionKey: newSecret(), isSecure: func() bool { return false }, cfg: cfg, clock: c, log: log, passwords: credentials.NewPasswords(cfg.LoginsWaiting), onEnabled: func() {}}
 }
 
-// UseKeys gives the service the cluster keys. Like all Use functions it is called before Run.
-func (s *Service) UseKeys(keys Sealer) { s.seal = keys }
+// UseKeys sets the cluster keys. Like all Use methods, it must be called before Run.
+func (s *Service) UseKeys(keys Sealer) { s.keyring = keys }
 
-// UseAreas has rules that name an area count for those below it too. present must be cheap.
-func (s *Service) UseAreas(present func() Areas) { s.areas = present }
+// UseAreas makes rules that name an area apply to its descendants. current returns the area tree and must be cheap.
+func (s *Service) UseAreas(current func() Areas) { s.areas = current }
 
-// UseOwner has what is known by a number judged by what it belongs to, such as a run by its job,
-// whatever area its caller names. owner answers false for a number that this node doesn't know.
-func (s *Service) UseOwner(service, kind string, owner func(name string) (auth.Resource, bool)) {
-	s.owners = append(s.owners, ownerOf{service, kind, owner})
+// UseOwner authorizes resources that are addressed by ID as their parent resource, such as a run as its
+// job, regardless of the area that the caller names. resolve returns false for an ID that this node does
+// not know.
+func (s *Service) UseOwner(service, kind string, resolve func(name string) (auth.Resource, bool)) {
+	s.parentResolvers = append(s.parentResolvers, parentResolver{service, kind, resolve})
 }
 
-type ownerOf struct {
+// parentResolver is a function registered with UseOwner.
+type parentResolver struct {
 	service, kind string
-	find          func(name string) (auth.Resource, bool)
+	resolve       func(name string) (auth.Resource, bool)
 }
 
-// Hosts decides for callers that authenticated with a host key. They are not users and have no roles.
+// Hosts authorizes callers that authenticated with a host key. They are not users and have no roles.
 type Hosts interface {
 	IsHost(p auth.Principal) bool
 	AllowHost(p auth.Principal, a auth.Action, r auth.Resource) error
@@ -152,30 +155,30 @@ func (s *Service) HasUser(name string) bool {
 	return ok
 }
 
-// UseHosts sets who decides for hosts.
+// UseHosts sets the authorizer for hosts.
 func (s *Service) UseHosts(h Hosts) { s.hosts = h }
 
 func (s *Service) isHost(p *auth.Principal) bool {
 	return p.Shown.By != "" && s.hosts != nil && s.hosts.IsHost(*p)
 }
 
-// UsePeople lets people log in at a provider elsewhere.
-func (s *Service) UsePeople(p People) { s.people = p }
+// UsePeople sets the identity provider for single sign-on.
+func (s *Service) UsePeople(p People) { s.provider = p }
 
-// OnEnabled has f called when identities were switched on: connections from before don't know who is
-// at their other end. Called before Attach.
-func (s *Service) OnEnabled(f func()) { s.enabled = f }
+// OnEnabled registers f to be called, possibly several times, after authentication is enabled.
+// Connections opened earlier were never authenticated and must reconnect. Call it before Attach.
+func (s *Service) OnEnabled(f func()) { s.onEnabled = f }
 
-// Attach gives the service its state.
+// Attach connects the service to the replicated state.
 func (s *Service) Attach(r replica.Replica) {
-	s.heard.Store(s.clock.Now().UnixNano())
+	s.lastLeaderContact.Store(s.clock.Now().UnixNano())
 	s.replica.Store(&r)
 }
 
-// Passwords hashes passwords one at a time; the etcd door shares it.
+// Passwords returns the password hasher, which the etcd listener shares.
 func (s *Service) Passwords() *credentials.Passwords { return s.passwords }
 
-// directory gives users, roles and tokens as this node has them, nil before Attach.
+// directory returns this node's possibly stale copy of users, roles and tokens, or nil before Attach.
 func (s *Service) directory() *accesstable.Directory {
 	r := s.replica.Load()
 	if r == nil {
@@ -184,8 +187,8 @@ func (s *Service) directory() *accesstable.Directory {
 	return (*r).Current(accesstable.IndexName).(*accesstable.Directory)
 }
 
-// newest gives them after every change that ended before the call.
-func (s *Service) newest(ctx context.Context) (*accesstable.Directory, error) {
+// linearizableDirectory returns a directory that includes every change completed before the call.
+func (s *Service) linearizableDirectory(ctx context.Context) (*accesstable.Directory, error) {
 	r := s.replica.Load()
 	if r == nil {
 		return nil, errs.New(errs.Unavailable, "the node is starting")
@@ -198,7 +201,7 @@ func (s *Service) newest(ctx context.Context) (*accesstable.Directory, error) {
 	return view.Frozen(accesstable.IndexName).(*accesstable.Directory), nil
 }
 
-// Operations are what the service can do.
+// Operations returns the service's operations, bound to their handlers.
 func (s *Service) Operations() []*operation.Operation {
 	return []*operation.Operation{
 		api.GetSelf.Do(s.self), api.LogIn.Do(s.LogIn), api.ChangePassword.Do(s.changePassword), api.Can.Do(s.can),

@@ -12,54 +12,56 @@ import (
 	"nekoq/services/reseal"
 )
 
-// Whoever has the key that signs sessions can log in as anybody. A secure cluster keeps it sealed, so
-// that a backup does not give it away. Elsewhere it is stored as it is, and told by its length.
+// The session key signs sessions, so its holder can log in as any user. A secure cluster stores it
+// encrypted, so that a backup does not reveal it. Other clusters store it in plaintext. The two forms
+// differ in length.
 const (
 	sessionKeyBytes   = 32
 	sessionKeyPurpose = "auth/sessions"
 )
 
-func isSealed(stored []byte) bool { return len(stored) > sessionKeyBytes }
+func isEncrypted(stored []byte) bool { return len(stored) > sessionKeyBytes }
 
-// openedKey is the last session key that was opened.
-type openedKey struct{ stored, key []byte }
+// decryptedKey pairs the stored form of a session key with its plaintext.
+type decryptedKey struct{ stored, key []byte }
 
-// SessionKey gives the key that signs sessions, nil while identities are off. A node that lacks the cluster
-// key, as after a restore, signs with one of its own: its log-ins count there alone, until it stops.
+// SessionKey returns the key that signs sessions, or nil while authentication is disabled. A node that
+// lacks the cluster key, as after a restore, uses a random key instead. Its sessions are then valid only
+// on that node, until it stops.
 func (s *Service) SessionKey(d *accesstable.Directory) []byte {
-	if !isSealed(d.Secret) {
+	if !isEncrypted(d.Secret) {
 		return d.Secret
 	}
-	if last := s.opened.Load(); last != nil && bytes.Equal(last.stored, d.Secret) {
+	if last := s.sessionKeyCache.Load(); last != nil && bytes.Equal(last.stored, d.Secret) {
 		return last.key
 	}
 
-	ring, err := s.sealer()
+	keyring, err := s.requireKeyring()
 	if err != nil {
-		return s.ownSessionKey
+		return s.fallbackSessionKey
 	}
-	key, err := ring.Open(sessionKeyPurpose, d.Secret)
+	key, err := keyring.Open(sessionKeyPurpose, d.Secret)
 	if err != nil {
-		return s.ownSessionKey
+		return s.fallbackSessionKey
 	}
-	s.opened.Store(&openedKey{d.Secret, key})
+	s.sessionKeyCache.Store(&decryptedKey{d.Secret, key})
 	return key
 }
 
-func (s *Service) sealSessionKey(key []byte) ([]byte, error) {
-	ring, err := s.sealer()
+func (s *Service) encryptSessionKey(key []byte) ([]byte, error) {
+	keyring, err := s.requireKeyring()
 	if err != nil {
 		return nil, err
 	}
-	return ring.Seal(sessionKeyPurpose, key)
+	return keyring.Seal(sessionKeyPurpose, key)
 }
 
-// UseSecurity says how to tell that this is a secure cluster, before Run.
+// UseSecurity sets the function that reports whether this is a secure cluster. Call it before Run.
 func (s *Service) UseSecurity(isSecure func() bool) { s.isSecure = isSecure }
 
-// followSecurity gives a cluster that was secured later what one has that began so: identities that stay
-// on, and a sealed session key.
-func (s *Service) followSecurity(ctx context.Context, d *accesstable.Directory) {
+// makeAuthPermanentIfSecure upgrades a cluster that was secured after its first start: authentication can
+// no longer be disabled, and the session key is encrypted.
+func (s *Service) makeAuthPermanentIfSecure(ctx context.Context, d *accesstable.Directory) {
 	if d.Stays || !s.isSecure() {
 		return
 	}
@@ -76,8 +78,8 @@ func (s *Service) replaceSessionKey(ctx context.Context) error {
 	return s.changeMeta(ctx, func(meta *accesstable.AuthMeta) { meta.Secret = newSecret() })
 }
 
-// changeMeta changes the row that has the session key, and seals that where identities stay on. While they
-// are off it does nothing.
+// changeMeta updates the AuthMeta row, and encrypts its session key if authentication is permanent. It
+// does nothing while authentication is disabled.
 func (s *Service) changeMeta(ctx context.Context, change func(*accesstable.AuthMeta)) error {
 	ctx = replica.AsNode(command.NewContext(ctx, command.RequestID{}), "auth")
 	return reseal.ChangeRow(ctx, *s.replica.Load(), accesstable.Meta, accesstable.MetaKey, func(row []byte) ([]byte, error) {
@@ -87,20 +89,21 @@ func (s *Service) changeMeta(ctx context.Context, change func(*accesstable.AuthM
 		}
 
 		change(&meta)
-		if meta.Stays && !isSealed(meta.Secret) {
-			meta.Secret, err = s.sealSessionKey(meta.Secret)
+		if meta.Stays && !isEncrypted(meta.Secret) {
+			meta.Secret, err = s.encryptSessionKey(meta.Secret)
 		}
 		return record.Encode(&meta), err
 	})
 }
 
-// resealSessionKey gives the row that has the session key, sealed anew; nil where that is not needed.
-// One that can't be opened is replaced: unlike other secrets, its loss costs no more than a log-in.
-func (s *Service) resealSessionKey(ring Sealer, d *accesstable.Directory) (row []byte, err error) {
-	if !isSealed(d.Secret) || ring.IsNewest(d.Secret) {
+// resealSessionKey returns the AuthMeta row with its session key re-encrypted, or nil if that is
+// unnecessary. A key that cannot be decrypted is replaced: unlike with other secrets, its loss only
+// forces users to log in again.
+func (s *Service) resealSessionKey(keyring Sealer, d *accesstable.Directory) (row []byte, err error) {
+	if !isEncrypted(d.Secret) || keyring.IsNewest(d.Secret) {
 		return nil, nil
 	}
 	meta := d.AuthMeta
-	meta.Secret, err = s.sealSessionKey(s.SessionKey(d))
+	meta.Secret, err = s.encryptSessionKey(s.SessionKey(d))
 	return record.Encode(&meta), err
 }

@@ -15,29 +15,29 @@ import (
 	"nekoq/services/replica"
 )
 
-// listPatience is how long a log-in waits for its place in the list of sessions.
-const listPatience = 2 * time.Second
+// sessionWriteTimeout is how long a login waits for its session row to be stored.
+const sessionWriteTimeout = 2 * time.Second
 
-// newSession gives somebody a session who has shown who it is, and enters it into the list. Without a
-// leader it counts all the same, and can't be ended alone.
-func (s *Service) newSession(ctx context.Context, d *accesstable.Directory, u *accesstable.Rights, how string) *api.Session {
-	until := s.clock.Now().Add(s.cfg.SessionTTL).Truncate(time.Second)
-	id := accesstable.SessionID(until.UnixNano(), credentials.NewSessionID())
-	session := credentials.Session{User: u.Name, Revision: d.Revision, Until: until, By: credentials.BySession + "/" + id}
+// newSession issues a session for an authenticated user and adds it to the session list. If that write
+// fails, as it does without a leader, the session is still valid but cannot be revoked individually.
+func (s *Service) newSession(ctx context.Context, d *accesstable.Directory, u *accesstable.Rights, method string) *api.Session {
+	expires := s.clock.Now().Add(s.cfg.SessionTTL).Truncate(time.Second)
+	id := accesstable.SessionID(expires.UnixNano(), credentials.NewSessionID())
+	session := credentials.Session{User: u.Name, Revision: d.Revision, Until: expires, By: credentials.BySession + "/" + id}
 
 	p := auth.FromContext(ctx)
-	row := accesstable.Session{ID: id, User: u.Name, How: how, Addr: p.Addr, Until: until.UnixNano()}
+	row := accesstable.Session{ID: id, User: u.Name, How: method, Addr: p.Addr, Until: expires.UnixNano()}
 	p.Name, p.Guard = u.Name, nil
-	listed, cancel := context.WithTimeout(auth.NewContext(ctx, p), listPatience)
+	writeCtx, cancel := context.WithTimeout(auth.NewContext(ctx, p), sessionWriteTimeout)
 	defer cancel()
-	if _, err := replica.Submit(listed, *s.replica.Load(), accesstable.KindSessionAdd, record.Encode(&row)); err != nil {
+	if _, err := replica.Submit(writeCtx, *s.replica.Load(), accesstable.KindSessionAdd, record.Encode(&row)); err != nil {
 		s.log.Info("cannot add a login to the session list", "user", u.Name, "error", err)
 	}
-	return &api.Session{Token: session.Seal(s.SessionKey(d), credentials.ForDoors), Until: until, User: u.Name, Roles: u.AllRoles()}
+	return &api.Session{Token: session.Seal(s.SessionKey(d), credentials.ForDoors), Until: expires, User: u.Name, Roles: u.AllRoles()}
 }
 
-// sessionOf gives the id of the session that a caller shows, "" for none.
-func sessionOf(p *auth.Principal) string {
+// sessionIDOf returns the ID of the caller's session, or "" if it has none.
+func sessionIDOf(p *auth.Principal) string {
 	id, _ := strings.CutPrefix(p.Shown.By, credentials.BySession+"/")
 	if id == p.Shown.By {
 		return ""
@@ -45,11 +45,11 @@ func sessionOf(p *auth.Principal) string {
 	return id
 }
 
-func (s *Service) listSessions(ctx context.Context, r *api.SessionsRequest) (*api.SessionList, error) {
+func (s *Service) listSessions(ctx context.Context, req *api.SessionsRequest) (*api.SessionList, error) {
 	p := auth.FromContext(ctx)
-	user := r.User
-	if !s.mayOthers(ctx, auth.Read) {
-		if _, err := s.rightsOf(s.directory(), &p); err != nil {
+	user := req.User
+	if !s.allowedOnAllUsers(ctx, auth.Read) {
+		if _, err := s.permissionsOf(s.directory(), &p); err != nil {
 			return nil, err
 		}
 		if user != "" && user != p.Name {
@@ -63,55 +63,55 @@ func (s *Service) listSessions(ctx context.Context, r *api.SessionsRequest) (*ap
 		return nil, err
 	}
 	defer view.Release()
-	out, now, after := &api.SessionList{Sessions: []api.SessionEntry{}}, s.clock.Now().UnixNano(), string(r.Cursor())
-	err = accesstable.EachSession(view, func(x *accesstable.Session) bool {
-		if x.Until <= now || user != "" && x.User != user || x.ID <= after {
+	out, now, after := &api.SessionList{Sessions: []api.SessionEntry{}}, s.clock.Now().UnixNano(), string(req.Cursor())
+	err = accesstable.EachSession(view, func(row *accesstable.Session) bool {
+		if row.Until <= now || user != "" && row.User != user || row.ID <= after {
 			return true
 		}
-		if operation.IsPageFull(&r.Page, out.Sessions) {
+		if operation.IsPageFull(&req.Page, out.Sessions) {
 			out.GoOnAt([]byte(out.Sessions[len(out.Sessions)-1].ID))
 			return false
 		}
 		out.Sessions = append(out.Sessions, api.SessionEntry{
-			ID: x.ID, User: x.User, How: x.How, Address: x.Addr, Created: time.Unix(0, x.Created).UTC(), Until: time.Unix(0, x.Until).UTC(), Own: x.ID == sessionOf(&p),
+			ID: row.ID, User: row.User, How: row.How, Address: row.Addr, Created: time.Unix(0, row.Created).UTC(), Until: time.Unix(0, row.Until).UTC(), Own: row.ID == sessionIDOf(&p),
 		})
 		return true
 	})
 	return out, err
 }
 
-func (s *Service) endSession(ctx context.Context, r *api.SessionRequest) (*operation.Empty, error) {
-	if !s.mayOthers(ctx, auth.Admin) {
+func (s *Service) endSession(ctx context.Context, req *api.SessionRequest) (*operation.Empty, error) {
+	if !s.allowedOnAllUsers(ctx, auth.Admin) {
 		p := auth.FromContext(ctx)
-		if err := s.mayManageOwn(&p); err != nil {
+		if err := s.authorizeSelfService(&p); err != nil {
 			return nil, err
 		}
 
-		mine, err := s.listSessions(ctx, &api.SessionsRequest{User: p.Name})
+		ownSessions, err := s.listSessions(ctx, &api.SessionsRequest{User: p.Name})
 		if err != nil {
 			return nil, err
 		}
-		own := false
-		for i := range mine.Sessions {
-			own = own || mine.Sessions[i].ID == r.ID
+		isOwn := false
+		for i := range ownSessions.Sessions {
+			isOwn = isOwn || ownSessions.Sessions[i].ID == req.ID
 		}
-		if !own {
-			return nil, errs.New(errs.NotFound, "id: you have no session %q", r.ID).With(errs.Detail{Field: "id", Value: r.ID})
+		if !isOwn {
+			return nil, errs.New(errs.NotFound, "id: you have no session %q", req.ID).With(errs.Detail{Field: "id", Value: req.ID})
 		}
 	}
-	_, err := replica.Submit(ctx, *s.replica.Load(), accesstable.KindSessionEnd, record.Encode(&accesstable.Name{Name: r.ID}))
+	_, err := replica.Submit(ctx, *s.replica.Load(), accesstable.KindSessionEnd, record.Encode(&accesstable.Name{Name: req.ID}))
 	return &operation.Empty{}, err
 }
 
-func (s *Service) endSessions(ctx context.Context, r *api.UserRequest) (*operation.Empty, error) {
-	_, err := replica.Submit(ctx, *s.replica.Load(), accesstable.KindUserSessionsEnd, record.Encode(&accesstable.Name{Name: r.User}))
+func (s *Service) endSessions(ctx context.Context, req *api.UserRequest) (*operation.Empty, error) {
+	_, err := replica.Submit(ctx, *s.replica.Load(), accesstable.KindUserSessionsEnd, record.Encode(&accesstable.Name{Name: req.User}))
 	return &operation.Empty{}, err
 }
 
-// logOut ends the session that the caller shows. A browser forgets it whatever comes of that.
+// logOut revokes the caller's session. It never fails, so that a browser's cookie is always cleared.
 func (s *Service) logOut(ctx context.Context, _ *operation.Empty) (*operation.Empty, error) {
 	p := auth.FromContext(ctx)
-	if id := sessionOf(&p); id != "" {
+	if id := sessionIDOf(&p); id != "" {
 		_, err := replica.Submit(withoutGuard(ctx), *s.replica.Load(), accesstable.KindSessionEnd, record.Encode(&accesstable.Name{Name: id}))
 		if err != nil && !errs.Has(err, errs.NotFound) {
 			s.log.Info("cannot end a session", "user", p.Name, "error", err)

@@ -21,43 +21,44 @@ import (
 func (s *Service) self(ctx context.Context, _ *operation.Empty) (*api.Self, error) {
 	d := s.directory()
 	out := &api.Self{Enabled: d.Enabled}
-	if s.people != nil {
-		out.OIDC = s.people.Name()
+	if s.provider != nil {
+		out.OIDC = s.provider.Name()
 	}
 	p := auth.FromContext(ctx)
-	if r, err := s.rightsOf(d, &p); d.Enabled && err == nil {
-		out.User, out.Roles, out.Groups, out.Token = r.Name, r.AllRoles(), r.GroupNames(), p.Shown.Token
-		out.Changes = allowedKinds(r, &p, auth.Write, auth.Delete, auth.Admin)
-		out.Reads = allowedKinds(r, &p, auth.Read)
+	if perms, err := s.permissionsOf(d, &p); d.Enabled && err == nil {
+		out.User, out.Roles, out.Groups, out.Token = perms.Name, perms.AllRoles(), perms.GroupNames(), p.Shown.Token
+		out.Changes = allowedKinds(perms, &p, auth.Write, auth.Delete, auth.Admin)
+		out.Reads = allowedKinds(perms, &p, auth.Read)
 	} else if !d.Enabled {
 		out.Changes, out.Reads = policy.Kinds(), policy.Kinds()
 	}
 	return out, nil
 }
 
-// allowedKinds gives the kinds of things to at least one of which the caller may do one of the actions.
-func allowedKinds(r *accesstable.Rights, p *auth.Principal, actions ...auth.Action) []string {
+// allowedKinds returns the resource kinds in which the caller may perform one of the actions on at least one name.
+func allowedKinds(perms *accesstable.Rights, p *auth.Principal, actions ...auth.Action) []string {
 	out := []string{}
 	for _, kind := range append(policy.Kinds(), "system") {
-		may := func(a auth.Action) bool {
+		allowed := func(a auth.Action) bool {
 			q := accesstable.Question{Action: a, Kind: kind, Names: policy.PrefixSpan(""), Door: p.Door, From: policy.AddressOf(p.Addr)}
-			return len(r.Within(&q)) > 0
+			return len(perms.Within(&q)) > 0
 		}
-		if !slices.Contains(out, kind) && slices.ContainsFunc(actions, may) {
+		if !slices.Contains(out, kind) && slices.ContainsFunc(actions, allowed) {
 			out = append(out, kind)
 		}
 	}
 	return out
 }
 
-// LogIn gives a session for a password.
-func (s *Service) LogIn(ctx context.Context, r *api.LogInRequest) (*api.Session, error) {
+// LogIn verifies a password and creates a session. If the request has a token instead, it verifies the
+// token and returns it as the session.
+func (s *Service) LogIn(ctx context.Context, req *api.LogInRequest) (*api.Session, error) {
 	if d := s.directory(); !d.Enabled {
 		return nil, errs.New(errs.FailedPrecond, "authentication is disabled: all requests are allowed and no login is needed")
 	}
 
 	addr := auth.FromContext(ctx).Addr
-	if token := strings.TrimSpace(r.Token); token != "" {
+	if token := strings.TrimSpace(req.Token); token != "" {
 		p, err := s.Identify(ctx, "Bearer "+token, addr)
 		if err != nil {
 			return nil, err
@@ -65,16 +66,16 @@ func (s *Service) LogIn(ctx context.Context, r *api.LogInRequest) (*api.Session,
 		return &api.Session{Token: token, Until: s.clock.Now().Add(s.cfg.SessionTTL).Truncate(time.Second), User: p.Name}, nil
 	}
 
-	d, u, err := s.checkPassword(ctx, r.User, r.Password, addr)
+	d, u, err := s.checkPassword(ctx, req.User, req.Password, addr)
 	if err != nil {
 		return nil, err
 	}
 	return s.newSession(ctx, d, u, "password"), nil
 }
 
-// renewHash keeps the password of a user in today's form; it fails in silence, and the next log-in
+// upgradeHash rehashes a password with the current algorithm. It ignores failures, because the next login
 // tries again.
-func (s *Service) renewHash(ctx context.Context, u *accesstable.Rights, password string) {
+func (s *Service) upgradeHash(ctx context.Context, u *accesstable.Rights, password string) {
 	hash, err := s.passwords.Hash(ctx, password)
 	if err != nil {
 		return
@@ -85,37 +86,37 @@ func (s *Service) renewHash(ctx context.Context, u *accesstable.Rights, password
 	}
 }
 
-func (s *Service) changePassword(ctx context.Context, r *api.PasswordRequest) (*operation.Empty, error) {
+func (s *Service) changePassword(ctx context.Context, req *api.PasswordRequest) (*operation.Empty, error) {
 	p := auth.FromContext(ctx)
-	if _, err := s.rightsOf(s.directory(), &p); err != nil {
+	if _, err := s.permissionsOf(s.directory(), &p); err != nil {
 		return nil, err
 	}
-	if _, _, err := s.checkPassword(ctx, p.Name, r.Old, p.Addr); err != nil {
+	if _, _, err := s.checkPassword(ctx, p.Name, req.Old, p.Addr); err != nil {
 		return nil, err
 	}
-	_, err := s.setUser(ctx, &api.SetUserRequest{User: p.Name, Password: &r.New})
+	_, err := s.setUser(ctx, &api.SetUserRequest{User: p.Name, Password: &req.New})
 	return &operation.Empty{}, err
 }
 
-func (s *Service) can(ctx context.Context, r *api.CanRequest) (*api.Verdict, error) {
-	asked, err := policy.Parse("resource", "allow "+r.Action+" "+quoteResource(r.Resource))
+func (s *Service) can(ctx context.Context, req *api.CanRequest) (*api.Verdict, error) {
+	parsed, err := policy.Parse("resource", "allow "+req.Action+" "+quoteResource(req.Resource))
 	if err != nil {
 		return nil, err
 	}
-	d, err := s.newest(ctx)
+	d, err := s.linearizableDirectory(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	p := auth.FromContext(ctx)
-	user := r.User
+	user := req.User
 	if user == "" {
 		user = p.Name
 	}
 	if !d.Enabled {
 		return &api.Verdict{Allowed: true, Reason: "authentication is disabled: all requests are allowed"}, nil
 	}
-	rights, ok := d.Who(user, "", s.clock.Now())
+	perms, ok := d.Who(user, "", s.clock.Now())
 	if !ok && user == auth.Anonymous {
 		return &api.Verdict{Reason: "without credentials, only health checks and login work: no user named anonymous grants more"}, nil
 	}
@@ -126,24 +127,24 @@ func (s *Service) can(ctx context.Context, r *api.CanRequest) (*api.Verdict, err
 		return nil, errs.New(errs.NotFound, "user: user %q not found or disabled", user)
 	}
 
-	q := accesstable.Question{Action: auth.Action(r.Action), Kind: asked.Kind, Names: asked.Names, Door: cmp.Or(r.Door, "http"), From: policy.AddressOf(r.From)}
+	q := accesstable.Question{Action: auth.Action(req.Action), Kind: parsed.Kind, Names: parsed.Names, Door: cmp.Or(req.Door, "http"), From: policy.AddressOf(req.From)}
 	if s.areas != nil {
 		q.Areas = s.areas()
 	}
-	v := &api.Verdict{Allowed: rights.Allows(&q)}
-	if rule := rights.Deciding(&q); rule != nil {
-		v.Rule, v.Role, v.Group = rule.Text, rule.Role, rights.GroupGiving(rule.Role)
+	v := &api.Verdict{Allowed: perms.Allows(&q)}
+	if rule := perms.Deciding(&q); rule != nil {
+		v.Rule, v.Role, v.Group = rule.Text, rule.Role, perms.GroupGiving(rule.Role)
 	}
-	v.Reason = explainVerdict(v, user, r.Action+" "+r.Resource)
+	v.Reason = explainVerdict(v, user, req.Action+" "+req.Resource)
 	return v, nil
 }
 
-// explainVerdict says in a sentence whether a user may do something, and where the rule comes from.
-func explainVerdict(v *api.Verdict, user, what string) string {
+// explainVerdict returns a sentence with the decision, the deciding rule and that rule's origin.
+func explainVerdict(v *api.Verdict, user, action string) string {
 	if !v.Allowed {
-		what = "not " + what
+		action = "not " + action
 	}
-	text := user + " may " + what + ": "
+	text := user + " may " + action + ": "
 
 	switch {
 	case v.Rule == "":
@@ -154,7 +155,7 @@ func explainVerdict(v *api.Verdict, user, what string) string {
 	return text + v.Rule + " (role " + v.Role + " of group " + v.Group + ")"
 }
 
-// quoteResource keeps the blanks of names in one word.
+// quoteResource quotes a name that contains whitespace, so that the rule parser reads it as one word.
 func quoteResource(r string) string {
 	if strings.ContainsAny(r, " \t") && !strings.Contains(r, `"`) {
 		kind, names, _ := strings.Cut(r, "/")
@@ -163,8 +164,8 @@ func quoteResource(r string) string {
 	return r
 }
 
-func (s *Service) enable(ctx context.Context, r *api.EnableRequest) (*api.Self, error) {
-	d, err := s.newest(ctx)
+func (s *Service) enable(ctx context.Context, req *api.EnableRequest) (*api.Self, error) {
+	d, err := s.linearizableDirectory(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -172,12 +173,12 @@ func (s *Service) enable(ctx context.Context, r *api.EnableRequest) (*api.Self, 
 	var steps []func(context.Context) error
 	if !d.Enabled {
 		root, exists := d.User(accesstable.Root)
-		if !exists && r.Password == "" {
+		if !exists && req.Password == "" {
 			return nil, errs.Invalid("password", "", "a password for user root, who has all permissions")
 		}
 		change := &api.SetUserRequest{User: accesstable.Root}
-		if !exists || r.Password != "" {
-			change.Password = &r.Password
+		if !exists || req.Password != "" {
+			change.Password = &req.Password
 		}
 		if !exists || !slices.Contains(root.Roles, accesstable.Root) {
 			change.Roles = &[]string{accesstable.Root}
@@ -187,14 +188,14 @@ func (s *Service) enable(ctx context.Context, r *api.EnableRequest) (*api.Self, 
 		}
 	}
 	steps = append(steps, func(ctx context.Context) error {
-		return s.carryOut(ctx, accesstable.KindEnable, &accesstable.Enable{Secret: newSecret()})
+		return s.submitWithOutcome(ctx, accesstable.KindEnable, &accesstable.Enable{Secret: newSecret()})
 	})
 
 	// A retry has fewer steps, so it could not read the first result. It changes nothing anyway.
 	if err := replica.Atomically(replica.Continued(ctx), *s.replica.Load(), steps...); err != nil {
 		return nil, err
 	}
-	s.enabled() // at once here; other nodes see it within half a second
+	s.onEnabled() // other nodes do this in Run, within half a second
 	return s.self(ctx, nil)
 }
 
@@ -202,15 +203,15 @@ func (s *Service) disable(ctx context.Context, _ *operation.Empty) (*api.Self, e
 	if s.directory().Stays || s.isSecure() {
 		return nil, errs.New(errs.Conflict, "authentication cannot be disabled in a secure cluster: that would open every listener to everyone")
 	}
-	if err := s.carryOut(ctx, accesstable.KindDisable, &accesstable.Disable{}); err != nil {
+	if err := s.submitWithOutcome(ctx, accesstable.KindDisable, &accesstable.Disable{}); err != nil {
 		return nil, err
 	}
 	return s.self(ctx, nil)
 }
 
-// carryOut is for the commands that have an Outcome, as the etcd door needs it.
-func (s *Service) carryOut(ctx context.Context, kind command.Kind, payload record.Fields) error {
-	// The guard of one that changes the rules would not hold for the next command.
+// submitWithOutcome submits an etcd-compatible command and converts its Outcome to an error.
+func (s *Service) submitWithOutcome(ctx context.Context, kind command.Kind, payload record.Fields) error {
+	// Drop the guard, which would fail if an earlier command of this request changed the rules.
 	res, err := replica.Submit(withoutGuard(ctx), *s.replica.Load(), kind, record.Encode(payload))
 	if err != nil {
 		return err
@@ -222,8 +223,8 @@ func (s *Service) carryOut(ctx context.Context, kind command.Kind, payload recor
 	return out.Err()
 }
 
-// withoutGuard is for requests of several commands, the first of which changes what the guard is
-// about.
+// withoutGuard removes the auth guard from ctx. It is for requests whose first command changes the auth
+// revision, which would fail the guard of the next.
 func withoutGuard(ctx context.Context) context.Context {
 	p := auth.FromContext(ctx)
 	if p.Guard == nil {
@@ -233,7 +234,7 @@ func withoutGuard(ctx context.Context) context.Context {
 	return auth.NewContext(ctx, p)
 }
 
-func shownUser(u *accesstable.User) *api.User {
+func toAPIUser(u *accesstable.User) *api.User {
 	return &api.User{
 		Name: u.Name, Roles: append([]string{}, u.Roles...), Password: len(u.Hash) > 0 && !u.NoPassword, Disabled: u.Disabled, Description: u.Description,
 		Given: u.Given, Networks: u.Networks,
@@ -241,66 +242,66 @@ func shownUser(u *accesstable.User) *api.User {
 }
 
 func (s *Service) listUsers(ctx context.Context, _ *operation.Empty) (*api.UserList, error) {
-	d, err := s.newest(ctx)
+	d, err := s.linearizableDirectory(ctx)
 	if err != nil {
 		return nil, err
 	}
-	out, sight := &api.UserList{Users: []api.User{}}, auth.SightOf(ctx, "auth", "users")
+	out, visible := &api.UserList{Users: []api.User{}}, auth.SightOf(ctx, "auth", "users")
 	for _, name := range d.UserNames() {
-		if u, _ := d.User(name); sight.Shows(name) {
-			out.Users = append(out.Users, *shownUser(&u.User))
+		if u, _ := d.User(name); visible.Shows(name) {
+			out.Users = append(out.Users, *toAPIUser(&u.User))
 		}
 	}
 	return out, nil
 }
 
-func (s *Service) setUser(ctx context.Context, r *api.SetUserRequest) (*api.User, error) {
-	u, err := s.writeUser(ctx, r)
+func (s *Service) setUser(ctx context.Context, req *api.SetUserRequest) (*api.User, error) {
+	u, err := s.writeUser(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return shownUser(u), nil
+	return toAPIUser(u), nil
 }
 
 // userStep returns writeUser as a step for replica.Atomically.
-func (s *Service) userStep(r *api.SetUserRequest) func(context.Context) error {
+func (s *Service) userStep(req *api.SetUserRequest) func(context.Context) error {
 	return func(ctx context.Context) error {
-		_, err := s.writeUser(ctx, r)
+		_, err := s.writeUser(ctx, req)
 		return err
 	}
 }
 
-func (s *Service) writeUser(ctx context.Context, r *api.SetUserRequest) (*accesstable.User, error) {
-	p := accesstable.UserSettings{Name: r.User}
-	if r.New {
+func (s *Service) writeUser(ctx context.Context, req *api.SetUserRequest) (*accesstable.User, error) {
+	p := accesstable.UserSettings{Name: req.User}
+	if req.New {
 		p.Changes |= accesstable.MustBeNew
 	}
-	if r.Password != nil {
+	if req.Password != nil {
 		p.Changes |= accesstable.SetPassword
-		if *r.Password != "" {
-			hash, err := s.passwords.Hash(ctx, *r.Password)
+		if *req.Password != "" {
+			hash, err := s.passwords.Hash(ctx, *req.Password)
 			if err != nil {
 				return nil, err
 			}
 			p.Hash = hash
 		}
 	}
-	if r.Roles != nil {
+	if req.Roles != nil {
 		p.Changes |= accesstable.SetRoles
-		p.Roles = *r.Roles
+		p.Roles = *req.Roles
 	}
-	if r.Disabled != nil {
+	if req.Disabled != nil {
 		p.Changes |= accesstable.SetDisabled
-		p.Disabled = *r.Disabled
+		p.Disabled = *req.Disabled
 	}
-	if r.Description != nil {
+	if req.Description != nil {
 		p.Changes |= accesstable.SetDescription
-		p.Description = *r.Description
+		p.Description = *req.Description
 	}
 
-	if r.Networks != nil {
+	if req.Networks != nil {
 		p.Changes |= accesstable.SetNetworks
-		p.Networks = *r.Networks
+		p.Networks = *req.Networks
 	}
 
 	u, _, err := replica.SubmitFor[accesstable.User](ctx, *s.replica.Load(), accesstable.KindUserSet, &p)
@@ -310,41 +311,41 @@ func (s *Service) writeUser(ctx context.Context, r *api.SetUserRequest) (*access
 	return &u, nil
 }
 
-func (s *Service) deleteUser(ctx context.Context, r *api.UserRequest) (*operation.Empty, error) {
-	return &operation.Empty{}, s.carryOut(ctx, accesstable.KindUserDelete, &accesstable.Name{Name: r.User})
+func (s *Service) deleteUser(ctx context.Context, req *api.UserRequest) (*operation.Empty, error) {
+	return &operation.Empty{}, s.submitWithOutcome(ctx, accesstable.KindUserDelete, &accesstable.Name{Name: req.User})
 }
 
 func (s *Service) listRoles(ctx context.Context, _ *operation.Empty) (*api.RoleList, error) {
-	d, err := s.newest(ctx)
+	d, err := s.linearizableDirectory(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	out, sight := &api.RoleList{Roles: []api.Role{}}, auth.SightOf(ctx, "auth", "roles")
+	out, visible := &api.RoleList{Roles: []api.Role{}}, auth.SightOf(ctx, "auth", "roles")
 	for name, rules := range accesstable.BuiltInRoles() {
-		if sight.Shows(name) {
+		if visible.Shows(name) {
 			out.Roles = append(out.Roles, api.Role{Name: name, Rules: rules, BuiltIn: true})
 		}
 	}
 
 	for _, name := range d.RoleNames() {
-		if _, builtIn := accesstable.BuiltInRoles()[name]; builtIn || !sight.Shows(name) {
-			continue // etcd's clients make the role root, which changes nothing
+		if _, builtIn := accesstable.BuiltInRoles()[name]; builtIn || !visible.Shows(name) {
+			continue // etcd clients create a role root, which duplicates the built-in one
 		}
 		r, _ := d.Role(name)
-		out.Roles = append(out.Roles, *shownRole(&r))
+		out.Roles = append(out.Roles, *toAPIRole(&r))
 	}
 
 	slices.SortFunc(out.Roles, func(a, b api.Role) int { return strings.Compare(a.Name, b.Name) })
 	return out, nil
 }
 
-func shownRole(r *accesstable.Role) *api.Role {
+func toAPIRole(r *accesstable.Role) *api.Role {
 	return &api.Role{Name: r.Name, Rules: slices.Concat([]string{}, r.Rules, r.PermissionRules()), Description: r.Description}
 }
 
-func (s *Service) setRole(ctx context.Context, r *api.SetRoleRequest) (*api.Role, error) {
-	rules, err := policy.ParseAll("rules", r.Rules)
+func (s *Service) setRole(ctx context.Context, req *api.SetRoleRequest) (*api.Role, error) {
+	rules, err := policy.ParseAll("rules", req.Rules)
 	if err != nil {
 		return nil, err
 	}
@@ -353,14 +354,14 @@ func (s *Service) setRole(ctx context.Context, r *api.SetRoleRequest) (*api.Role
 		texts[i] = rules[i].Text
 	}
 	role, _, err := replica.SubmitFor[accesstable.Role](ctx, *s.replica.Load(), accesstable.KindRoleSet, &accesstable.RoleRules{
-		Name: r.Role, Rules: texts, Description: r.Description,
+		Name: req.Role, Rules: texts, Description: req.Description,
 	})
 	if err != nil {
 		return nil, err
 	}
-	return shownRole(&role), nil
+	return toAPIRole(&role), nil
 }
 
-func (s *Service) deleteRole(ctx context.Context, r *api.RoleRequest) (*operation.Empty, error) {
-	return &operation.Empty{}, s.carryOut(ctx, accesstable.KindRoleDelete, &accesstable.Name{Name: r.Role})
+func (s *Service) deleteRole(ctx context.Context, req *api.RoleRequest) (*operation.Empty, error) {
+	return &operation.Empty{}, s.submitWithOutcome(ctx, accesstable.KindRoleDelete, &accesstable.Name{Name: req.Role})
 }

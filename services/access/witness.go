@@ -8,18 +8,18 @@ import (
 	"nekoq/services/auth"
 )
 
-// noted is told of what was refused, and of reads that somebody may ask about later.
-type noted = func(p auth.Principal, kind, name, action string, err error)
+// auditFunc is the callback of OnNoted.
+type auditFunc = func(p auth.Principal, kind, name, action string, err error)
 
-// OnNoted has f told of what was refused, and of reads that somebody may ask about later. kind and
-// name are those of rules; err is nil for what was done.
+// OnNoted registers f to audit denials and sensitive reads. kind and name identify the resource as rules
+// do. err is nil if the request was served.
 func (s *Service) OnNoted(f func(p auth.Principal, kind, name, action string, err error)) {
-	s.noted.Store((*noted)(&f))
+	s.onAudit.Store((*auditFunc)(&f))
 }
 
 // Note implements auth.Witness.
 func (s *Service) Note(p auth.Principal, d auth.Demand, err error) {
-	f := s.noted.Load()
+	f := s.onAudit.Load()
 	if f == nil {
 		return
 	}
@@ -31,14 +31,13 @@ func (s *Service) Note(p auth.Principal, d auth.Demand, err error) {
 	(*f)(p, kind, name, string(d.Action), err)
 }
 
-// noteLogIn tells of a log-in that failed, or of something shown that does not count. user is ""
-// unless there is such a user.
-func (s *Service) noteLogIn(ctx context.Context, user, addr string, err error) {
+// auditFailedLogin records a failed login or an invalid credential. user must be "" unless that user exists.
+func (s *Service) auditFailedLogin(ctx context.Context, user, addr string, err error) {
 	p := auth.Principal{Name: auth.Anonymous, Addr: addr}
-	if asks := auth.FromContext(ctx); asks.Door != "internal" {
-		p.Door, p.Request = asks.Door, asks.Request
+	if caller := auth.FromContext(ctx); caller.Door != "internal" {
+		p.Door, p.Request = caller.Door, caller.Request
 	}
 	s.Note(p, auth.Demand{Action: "log-in", Resource: auth.Resource{Service: "auth", Kind: "users", Name: user}}, err)
 }
 
-type notedPointer = atomic.Pointer[noted]
+type atomicAuditFunc = atomic.Pointer[auditFunc]

@@ -13,21 +13,21 @@ import (
 func reserveBodies(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ContentLength < 0 || r.ContentLength > memory.Small {
-			r = r.WithContext(r.Context()) // net/http looks at the type of the original body
+			r = r.WithContext(r.Context()) // copy, because net/http inspects the type of the original request's body
 			r.Body = &reservedBody{ReadCloser: r.Body, ctx: r.Context(), length: r.ContentLength}
 		}
 		next.ServeHTTP(w, r)
 	})
 }
 
-// streamedBytes is the most that a body counts for after StreamBody.
-const streamedBytes = 256 << 10
+// maxStreamedCharge is the maximum memory, in bytes, that a body is charged after StreamBody.
+const maxStreamedCharge = 256 << 10
 
 // StreamBody tells the listener that the handler passes the body on in small parts, so that its size
 // does not count as memory. The handler calls it before it reads or wraps the body.
 func StreamBody(r *http.Request) {
 	b, ok := r.Body.(*reservedBody)
-	if !ok { // it is small
+	if !ok { // small bodies are not wrapped
 		return
 	}
 	b.complete = true
@@ -39,32 +39,33 @@ func StreamBody(r *http.Request) {
 	}
 }
 
-// heldBytes returns how much of what a request has sent may be in memory.
-func heldBytes(received int64, streamed bool) int64 {
+// chargedBytes returns how many of a request's received bytes may still be in memory.
+func chargedBytes(received int64, streamed bool) int64 {
 	if streamed {
-		return min(received, streamedBytes)
+		return min(received, maxStreamedCharge)
 	}
 	return received
 }
 
+// reservedBody is a request body that reserves memory for decoding when its last byte is read.
 type reservedBody struct {
 	io.ReadCloser
 	ctx          context.Context
 	length, read int64
 	complete     bool
-	rejected     error
+	reserveErr   error
 }
 
 func (b *reservedBody) Read(p []byte) (int, error) {
-	if b.rejected != nil {
-		return 0, b.rejected
+	if b.reserveErr != nil {
+		return 0, b.reserveErr
 	}
 
 	n, err := b.ReadCloser.Read(p)
 	if b.read += int64(n); !b.complete && (err == io.EOF || b.read == b.length) {
 		b.complete = true
-		if b.rejected = memory.Reserve(b.ctx, int(b.read)); b.rejected != nil {
-			return 0, b.rejected
+		if b.reserveErr = memory.Reserve(b.ctx, int(b.read)); b.reserveErr != nil {
+			return 0, b.reserveErr
 		}
 	}
 	return n, err

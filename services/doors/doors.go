@@ -1,7 +1,8 @@
-// Package doors holds what all doors of a node share, whatever protocol they speak.
+// Package doors provides the parts that a node's listeners share, whatever their protocol: TLS, and
+// limits on memory, file descriptors and request rates. A "door" is a listener.
 //
-// Package server makes one Guard and hands it to every door. A nil Guard, as in tests
-// of one door, has the values of DefaultConfig.
+// Package server creates one [Guard], from which each listener gets its [Door]. A nil Guard, as in tests
+// of a single listener, uses DefaultConfig and has no limits.
 package doors
 
 import (
@@ -24,66 +25,65 @@ type Config struct {
 	SpareFiles  int64    `koanf:"spare_files" doc:"File descriptors reserved for the node's own files and outgoing connections. Listeners accept no connection that would use them. If the system limit is less than twice this value, half of the limit is reserved."`
 }
 
-// DefaultConfig gives the values that are used where nothing is set.
+// DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{Names: []string{}, MemoryBytes: 128 << 20, SpareFiles: 256}
 }
 
-// Validate gives every mistake, each with the path of the field relative to the section.
+// Validate returns an error for each invalid setting, with a field path relative to the section.
 func (c Config) Validate() []error {
 	var bad errs.Limits
 	for _, name := range c.Names {
-		plain := name != "" && !strings.ContainsAny(name, ":/*@ ")
-		bad.Want(plain, "names", name, "host names without scheme or port, such as nekoq.test")
+		valid := name != "" && !strings.ContainsAny(name, ":/*@ ")
+		bad.Want(valid, "names", name, "host names without scheme or port, such as nekoq.test")
 	}
 	bad.Number("memory_bytes", c.MemoryBytes, 16<<20, 16<<30, "bytes")
 	bad.Number("spare_files", c.SpareFiles, 64, 1<<16, "files")
 	return bad
 }
 
-// LargestRequest is what one request may have at most, so that a door always has room for
-// one of them.
+// LargestRequest returns the maximum request size for which a listener's memory share is always large enough.
 func (c Config) LargestRequest() int64 { return c.MemoryBytes / 2 }
 
-// Guard is what the doors of one node have in common. It is safe for concurrent use.
+// Guard holds the budgets and TLS state that a node's listeners share. It is safe for concurrent use.
 type Guard struct {
 	cfg           Config
 	log           *slog.Logger
 	memory, files *link.Budget
-	tls           *tlsdoor.Keeper // nil has no TLS
-	// Rates bound the requests of each caller. They are set before the first door is given.
+	tls           *tlsdoor.Keeper // nil disables TLS
+	// Rates limits each caller's request rate. It must be set before the first call of Door.
 	Rates *limits.Limiter
-	// Requests is the memory for decoded bodies and responses. It is set like Rates.
+	// Requests is the memory budget for decoded bodies and responses. It must be set before the first call of Door.
 	Requests *memory.Budget
-	// Listen replaces TCP listeners, for tests. It is set like Rates.
+	// Listen replaces TCP listeners in tests. It must be set before the first call of Door.
 	Listen func(addr string) (net.Listener, error)
 
 	mu    sync.Mutex
 	doors map[string]*Door
 }
 
-// New makes the Guard of a node.
+// New returns the Guard of a node.
 func New(cfg Config, log *slog.Logger) *Guard {
 	return &Guard{
 		cfg: cfg, log: log, doors: map[string]*Door{},
-		memory: link.NewBudget(cfg.MemoryBytes), files: link.NewBudget(connections(cfg.SpareFiles)),
+		memory: link.NewBudget(cfg.MemoryBytes), files: link.NewBudget(maxConnections(cfg.SpareFiles)),
 	}
 }
 
-// Door is one door of the node, with its shares of what there is for all.
+// Door is one listener's share of the node's budgets. The listener opens its ports through it.
 type Door struct {
 	name  string
 	guard *Guard
-	// Memory is for what is unfinished, in bytes.
+	// Memory is the share, in bytes, for partly received requests and unread responses.
 	Memory *link.Share
-	// Rates bound the requests of each caller; nil has no limits.
+	// Rates limits each caller's request rate; nil has no limits.
 	Rates *limits.Limiter
 	// Requests is the memory for decoded bodies and responses of all listeners; nil has no limit.
 	Requests *memory.Budget
 	conns    *link.Share
 }
 
-// Door gives the door of that name, such as "http". Of a nil Guard its shares have no end.
+// Door returns the Door of the named listener, such as "http". If g is nil, its shares are unlimited.
 func (g *Guard) Door(name string) *Door {
 	if g == nil {
 		return &Door{name: name, guard: &Guard{cfg: DefaultConfig(), log: slog.New(slog.DiscardHandler)}}

@@ -18,34 +18,31 @@ import (
 	"nekoq/services/memory"
 )
 
-// ServeHTTP serves an HTTP door on ln until srv is closed. Every HTTP door is served by
-// this call, which adds to srv what all of them need:
+// ServeHTTP runs srv on ln until srv is closed. All HTTP listeners use it, and it adds these protections:
+//   - Cross-origin writes and DNS rebinding are rejected (see ProtectPages).
+//   - If TLS is required, plaintext clients get an error, and browsers a redirect to https://.
+//   - A client that is rejected while it is still sending receives the response (see httpConn).
+//   - Partly received requests and unread responses are charged to the listener's memory share.
 //
-//   - writes of foreign web pages are refused, and so are foreign names (see refuseForeignPages);
-//   - clients that must speak TLS and don't are told, and browsers are led to https://;
-//   - whoever is refused while it still sends gets the answer (see httpConn);
-//   - requests that have not come whole, and answers that are not read, share the memory
-//     that the door has for them.
-//
-// HTTP/2 is spoken to those who agree on it over TLS. refuse answers a request that does
-// not reach srv's handler with the reason.
-func (d *Door) ServeHTTP(srv *http.Server, ln net.Listener, refuse Refuse) error {
-	srv.Handler = d.boundStreams(reserveBodies(d.ProtectPages(ln.Addr(), srv.Handler, refuse)))
-	srv.HTTP2 = &http.HTTP2Config{MaxReceiveBufferPerConnection: streamBuffer, MaxReceiveBufferPerStream: streamBuffer, WriteByteTimeout: writeTime}
+// HTTP/2 is served to clients that negotiate it over TLS. reject writes the response for a request that
+// does not reach srv's handler.
+func (d *Door) ServeHTTP(srv *http.Server, ln net.Listener, reject Refuse) error {
+	srv.Handler = d.boundStreams(reserveBodies(d.ProtectPages(ln.Addr(), srv.Handler, reject)))
+	srv.HTTP2 = &http.HTTP2Config{MaxReceiveBufferPerConnection: streamBuffer, MaxReceiveBufferPerStream: streamBuffer, WriteByteTimeout: writeTimeout}
 	srv.ConnState = func(c net.Conn, state http.ConnState) {
-		if h, ok := c.(interface{ enter(state http.ConnState) }); ok { // those of HTTP/1
+		if h, ok := c.(interface{ enter(state http.ConnState) }); ok { // HTTP/1 only
 			h.enter(state)
 		}
 	}
 
 	if d.guard.tls.Mode(d.name) == tlsdoor.Required {
-		srv.Handler = refusePlain(srv.Handler, refuse)
+		srv.Handler = rejectPlaintext(srv.Handler, reject)
 	}
 	srv.Handler = boundUnreadBodies(srv.Handler)
-	srv.DisableGeneralOptionsHandler = true // it would wait for the body of OPTIONS * for ever
+	srv.DisableGeneralOptionsHandler = true // that handler would wait forever for the body of OPTIONS *
 
 	srv.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
-		if h, ok := c.(interface{ account() *memory.Account }); ok { // those of HTTP/1
+		if h, ok := c.(interface{ account() *memory.Account }); ok { // HTTP/1 only
 			ctx = memory.NewContext(ctx, h.account())
 		}
 		return context.WithValue(ctx, connKey{}, c)
@@ -53,30 +50,32 @@ func (d *Door) ServeHTTP(srv *http.Server, ln net.Listener, refuse Refuse) error
 	return srv.Serve(&httpListener{Listener: ln, door: d, lingering: map[*httpConn]struct{}{}})
 }
 
-// Refuse answers a request with the reason why it is not served.
-type Refuse = func(w http.ResponseWriter, r *http.Request, why error)
+// Refuse writes the error response for a rejected request.
+type Refuse = func(w http.ResponseWriter, r *http.Request, reason error)
 
-// connKey finds the net.Conn in a request's context.
+// connKey is the context key of a request's net.Conn.
 type connKey struct{}
 
 // unreadBodyTime is how long net/http may wait for the rest of a body that its handler has left unread.
-const unreadBodyTime = 30 * time.Second
+const unreadBodyTimeout = 30 * time.Second
 
-// boundUnreadBodies sets that limit where the handler has set none, as in refusals and redirects.
+// boundUnreadBodies applies unreadBodyTimeout if the handler has set no read deadline, as with rejections
+// and redirects.
 func boundUnreadBodies(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		next.ServeHTTP(w, r)
 		if r.ContentLength == 0 {
 			return
 		}
-		if c, ok := r.Context().Value(connKey{}).(interface{ limitNextReads() }); ok { // those of HTTP/1
+		if c, ok := r.Context().Value(connKey{}).(interface{ limitNextReads() }); ok { // HTTP/1 only
 			c.limitNextReads()
 		}
 	})
 }
 
-// refusePlain answers clients that should have spoken TLS. The pages that a browser asks for are under https:// too.
-func refusePlain(next http.Handler, refuse Refuse) http.Handler {
+// rejectPlaintext rejects requests without TLS on a port that requires it. A browser's page request is
+// redirected to https:// instead.
+func rejectPlaintext(next http.Handler, reject Refuse) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case r.TLS != nil || CheckTLS(r.Context().Value(connKey{}).(net.Conn)) == nil:
@@ -84,19 +83,18 @@ func refusePlain(next http.Handler, refuse Refuse) http.Handler {
 		case (r.Method == http.MethodGet || r.Method == http.MethodHead) && strings.Contains(r.Header.Get("Accept"), "text/html"):
 			http.Redirect(w, r, "https://"+r.Host+r.URL.RequestURI(), http.StatusTemporaryRedirect)
 		default:
-			refuse(w, r, errNeedsTLS)
+			reject(w, r, errNeedsTLS)
 		}
 	})
 }
 
-// How long a connection that the server has closed is read on: in all, and without a byte.
+// Limits on draining a connection that the server has closed: the total time, and the time without data.
 const (
-	lingerTime = 30 * time.Second
-	lingerIdle = 5 * time.Second
+	lingerTimeout     = 30 * time.Second
+	lingerIdleTimeout = 5 * time.Second
 )
 
-// httpListener knows the connections that are read on after their end, to cut them when
-// it closes itself.
+// httpListener wraps HTTP/1 connections in httpConn. It tracks the lingering ones, so that Close can close them.
 type httpListener struct {
 	net.Listener
 	door *Door
@@ -112,26 +110,26 @@ func (l *httpListener) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	state := TLSState(c)
-	if _, whole := c.(*tls.Conn); whole && state.NegotiatedProtocol == "h2" {
-		return c, nil // net/http wants it as it is, and boundStreams looks after its requests
+	if _, isTLS := c.(*tls.Conn); isTLS && state.NegotiatedProtocol == "h2" {
+		return c, nil // net/http needs the bare *tls.Conn; boundStreams limits its requests
 	}
 
-	h := &httpConn{Conn: c, from: l}
+	h := &httpConn{Conn: c, listener: l}
 	h.memory.Share, h.request.Budget = l.door.Memory, l.door.Requests
 	if state != nil {
-		return &securedConn{h, *state}, nil
+		return &httpsConn{h, *state}, nil
 	}
 	return h, nil
 }
 
-// securedConn tells net/http that a connection has TLS.
-type securedConn struct {
+// httpsConn exposes the TLS state of a wrapped connection.
+type httpsConn struct {
 	*httpConn
 	state tls.ConnectionState
 }
 
-// ConnectionState is what net/http looks for.
-func (c *securedConn) ConnectionState() tls.ConnectionState { return c.state }
+// ConnectionState lets net/http fill in Request.TLS.
+func (c *httpsConn) ConnectionState() tls.ConnectionState { return c.state }
 
 func (l *httpListener) Close() error {
 	l.mu.Lock()
@@ -143,8 +141,8 @@ func (l *httpListener) Close() error {
 	return l.Listener.Close()
 }
 
-// keep takes a connection to read on, and tells false when the door is closed too.
-func (l *httpListener) keep(c *httpConn) bool {
+// addLingering tracks a lingering connection. It returns false if the listener is closed.
+func (l *httpListener) addLingering(c *httpConn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.closed {
@@ -153,42 +151,43 @@ func (l *httpListener) keep(c *httpConn) bool {
 	return !l.closed
 }
 
-func (l *httpListener) forget(c *httpConn) {
+func (l *httpListener) removeLingering(c *httpConn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.lingering, c)
 }
 
-// httpConn is a connection that lingers when the server closes it first. To close over
-// unread bytes would make the system reset the connection and destroy the answer that is
-// on its way (RFC 9112, 9.6). So our side alone is closed, and what the client still
-// sends is read and discarded, within the bounds above.
+// httpConn is an HTTP/1 connection that accounts for its memory, and lingers when the server closes it
+// first. Closing a socket with unread data makes the kernel reset the connection, which destroys the
+// response in transit (RFC 9112, section 9.6). So httpConn closes only its write side, and discards
+// further input for up to lingerTimeout.
 type httpConn struct {
 	net.Conn
-	from  *httpListener
-	state atomic.Int32
-	// request is the account of the request that is being served, one after the other.
+	listener *httpListener
+	state    atomic.Int32
+	// request is the memory account of the current request. It is reused for the next.
 	request memory.Account
 
-	// The request that is being read or served. net/http may still read on when it closes.
-	mu       sync.Mutex
-	came     int64 // bytes of it
-	served   bool  // its header was whole
-	streamed bool  // see StreamBody
-	refused  bool  // there was no memory for it, so the connection ends with it
-	hijacked bool  // it became another protocol, such as WebSocket
-	memory   link.Loan
-	writeBy  time.Time // the deadline that the handler has set for its writes
+	// mu guards the state of the current request, because net/http may still be reading while it closes
+	// the connection.
+	mu            sync.Mutex
+	received      int64 // bytes of the current request
+	headerRead    bool  // the request header is complete
+	streamed      bool  // see StreamBody
+	rejected      bool  // the request exceeded the memory share; the connection ends with it
+	hijacked      bool  // upgraded to another protocol, such as WebSocket
+	memory        link.Loan
+	writeDeadline time.Time // set by the handler
 
-	// net/http sets seven read deadlines for a request, and reads under two of them.
-	readBy, armedReadBy time.Time // as it was asked for, and as Conn has it
+	// Read deadlines are applied lazily: net/http sets seven per request, but reads under only two.
+	readDeadline, armedReadDeadline time.Time // as requested, and as set on Conn
 }
 
 const (
-	connIdle      = iota // nobody reads
-	connReading          // a Read is under way
-	connLeft             // the client has closed its side, or is gone
-	connLingering        // we have closed ours, and read on
+	connIdle       = iota // no Read is in progress
+	connReading           // a Read is in progress
+	connPeerClosed        // the client closed its side or disconnected
+	connLingering         // our side is closed, and input is being discarded
 )
 
 func (c *httpConn) Read(b []byte) (int, error) {
@@ -197,28 +196,28 @@ func (c *httpConn) Read(b []byte) (int, error) {
 	}
 
 	c.mu.Lock()
-	_ = c.armReadDeadline() // it fails on a closed connection, and so does the read
+	_ = c.armReadDeadline() // fails only on a closed connection, where the read fails too
 	c.mu.Unlock()
 
 	n, err := c.Conn.Read(b)
 	next := int32(connIdle)
 	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
-		next = connLeft
+		next = connPeerClosed
 	}
-	if c.isCrowded(n) {
-		n, err = 0, c.refuse()
+	if c.chargeExceedsBudget(n) {
+		n, err = 0, c.reject()
 	}
 	c.state.Store(next)
 	return n, err
 }
 
-// SetReadDeadline moves the timer of the connection only for a Read that is under way. The next
-// one does so itself.
+// SetReadDeadline records t. It updates the connection's timer only if a Read is in progress; otherwise
+// the next Read does.
 func (c *httpConn) SetReadDeadline(t time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	c.readBy = t
+	c.readDeadline = t
 	if c.state.Load() != connReading {
 		return nil
 	}
@@ -228,8 +227,8 @@ func (c *httpConn) SetReadDeadline(t time.Time) error {
 func (c *httpConn) limitNextReads() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.readBy.IsZero() && !c.hijacked {
-		c.readBy = time.Now().Add(unreadBodyTime)
+	if c.readDeadline.IsZero() && !c.hijacked {
+		c.readDeadline = time.Now().Add(unreadBodyTimeout)
 	}
 }
 
@@ -238,21 +237,22 @@ func (c *httpConn) SetDeadline(t time.Time) error {
 	return errors.Join(c.SetReadDeadline(t), c.Conn.SetWriteDeadline(t))
 }
 
-// armReadDeadline is called with the mutex held.
+// armReadDeadline applies the requested read deadline to Conn. c.mu must be held.
 func (c *httpConn) armReadDeadline() error {
-	if c.armedReadBy.Equal(c.readBy) {
+	if c.armedReadDeadline.Equal(c.readDeadline) {
 		return nil
 	}
-	c.armedReadBy = c.readBy
-	return c.Conn.SetReadDeadline(c.readBy)
+	c.armedReadDeadline = c.readDeadline
+	return c.Conn.SetReadDeadline(c.readDeadline)
 }
 
-// isCrowded counts what came, and tells whether the door has no memory for it.
-func (c *httpConn) isCrowded(n int) bool {
+// chargeExceedsBudget charges n received bytes to the listener's memory share, and reports whether the
+// request must be rejected.
+func (c *httpConn) chargeExceedsBudget(n int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.came += int64(n)
-	return !c.hijacked && (c.refused || !c.memory.Set(heldBytes(c.came, c.streamed)))
+	c.received += int64(n)
+	return !c.hijacked && (c.rejected || !c.memory.Set(chargedBytes(c.received, c.streamed)))
 }
 
 func (c *httpConn) streamBody() {
@@ -261,15 +261,15 @@ func (c *httpConn) streamBody() {
 	c.streamed = true
 }
 
-// enter follows the state that net/http sees.
+// enter is the http.Server.ConnState hook. It releases a request's memory when the request ends.
 func (c *httpConn) enter(state http.ConnState) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch state {
 	case http.StateActive:
-		c.served = true
+		c.headerRead = true
 	case http.StateIdle, http.StateClosed, http.StateHijacked:
-		c.came, c.served, c.streamed, c.hijacked = 0, false, false, state == http.StateHijacked
+		c.received, c.headerRead, c.streamed, c.hijacked = 0, false, false, state == http.StateHijacked
 		c.memory.Set(0)
 		if state == http.StateIdle {
 			c.request.Release()
@@ -281,74 +281,75 @@ func (c *httpConn) enter(state http.ConnState) {
 
 func (c *httpConn) account() *memory.Account { return &c.request }
 
-// refuse gives the error for the rest of a request for which the door has no memory. The
-// handler answers with it; before there is one, we do.
-func (c *httpConn) refuse() error {
+// reject returns the read error for a request that exceeds the memory share. If a handler is running, the
+// handler responds with that error. If the header is still incomplete, reject writes a 503 itself.
+func (c *httpConn) reject() error {
 	c.mu.Lock()
-	served, again := c.served, c.refused
-	c.refused = true
+	headerRead, alreadyRejected := c.headerRead, c.rejected
+	c.rejected = true
 	c.mu.Unlock()
 
-	if served {
+	if headerRead {
 		return link.ErrCrowded
 	}
-	silent := &net.OpError{Op: "read", Err: link.ErrCrowded} // to which net/http adds nothing
-	if again {
-		return silent
+	readErr := &net.OpError{Op: "read", Err: link.ErrCrowded} // net/http sends no response of its own for this error
+	if alreadyRejected {
+		return readErr
 	}
 	_ = c.Conn.SetWriteDeadline(time.Now().Add(link.FinalWrite))
 	_, _ = io.WriteString(c.Conn, "HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\nContent-Type: text/plain\r\n\r\n"+
 		link.ErrCrowded.Message+"\n")
-	return silent
+	return readErr
 }
 
-// Bounds of one write: what is handed to the system at once, and how long a client may
-// take none of it. A client is given less time when the door has no memory for it.
+// A write above largeWriteBytes is sent in chunks, and the client must accept each chunk within
+// writeTimeout. It gets less time if the listener's memory share is exhausted.
 const (
-	largeWrite   = 16 << 10
-	writePiece   = 256 << 10
-	writeTime    = 30 * time.Second
-	crowdedWrite = 100 * time.Millisecond
+	largeWriteBytes        = 16 << 10
+	writeChunkBytes        = 256 << 10
+	writeTimeout           = 30 * time.Second
+	overBudgetWriteTimeout = 100 * time.Millisecond
 )
 
-// Write sends large parts of an answer, which stay in memory until the client takes them,
-// in pieces that each have a deadline.
+// Write charges a large write to the memory share, because b stays in memory until the client reads it,
+// and sends it in chunks that each have a deadline.
 func (c *httpConn) Write(b []byte) (n int, err error) {
-	if len(b) <= largeWrite || c.hijacked {
+	if len(b) <= largeWriteBytes || c.hijacked {
 		return c.Conn.Write(b)
 	}
-	limit, size := writeTime, int64(len(b))
-	if c.from.door.Memory.Take(size) {
-		defer c.from.door.Memory.Return(size)
+	timeout, size := writeTimeout, int64(len(b))
+	if c.listener.door.Memory.Take(size) {
+		defer c.listener.door.Memory.Return(size)
 	} else {
-		limit = crowdedWrite
+		timeout = overBudgetWriteTimeout
 	}
 
 	for n < len(b) && err == nil {
-		by := time.Now().Add(limit)
-		if !c.writeBy.IsZero() && c.writeBy.Before(by) {
-			by = c.writeBy
+		deadline := time.Now().Add(timeout)
+		if !c.writeDeadline.IsZero() && c.writeDeadline.Before(deadline) {
+			deadline = c.writeDeadline
 		}
-		_ = c.Conn.SetWriteDeadline(by)
+		_ = c.Conn.SetWriteDeadline(deadline)
 		var k int
-		k, err = c.Conn.Write(b[n:min(len(b), n+writePiece)])
+		k, err = c.Conn.Write(b[n:min(len(b), n+writeChunkBytes)])
 		n += k
 	}
-	_ = c.Conn.SetWriteDeadline(c.writeBy)
+	_ = c.Conn.SetWriteDeadline(c.writeDeadline)
 	return n, err
 }
 
-// Unwrap gives what is below, for CheckTLS.
+// Unwrap returns the underlying connection, for CheckTLS.
 func (c *httpConn) Unwrap() net.Conn { return c.Conn }
 
-// SetWriteDeadline is what handlers of streams and net/http call between their writes.
+// SetWriteDeadline records t, so that Write can honor and restore it. Streaming handlers and net/http
+// call it between writes.
 func (c *httpConn) SetWriteDeadline(t time.Time) error {
-	c.writeBy = t
+	c.writeDeadline = t
 	return c.Conn.SetWriteDeadline(t)
 }
 
-// Close lingers, unless the client has left or somebody waits for its bytes and wants to
-// be told that the connection is closed. It may be called again.
+// Close starts a lingering close. It closes at once if the client has disconnected, or if a blocked Read
+// must be woken. It may be called more than once.
 func (c *httpConn) Close() error {
 	if !c.state.CompareAndSwap(connIdle, connLingering) {
 		if c.state.Load() == connLingering {
@@ -357,13 +358,13 @@ func (c *httpConn) Close() error {
 		return c.Conn.Close()
 	}
 
-	half, ok := c.Conn.(interface{ CloseWrite() error })
-	if !ok || !c.from.keep(c) {
+	halfCloser, ok := c.Conn.(interface{ CloseWrite() error })
+	if !ok || !c.listener.addLingering(c) {
 		return c.Conn.Close()
 	}
 	go func() {
-		defer c.from.forget(c)
-		if half.CloseWrite() == nil { // with TLS it waits for a write that is under way
+		defer c.listener.removeLingering(c)
+		if halfCloser.CloseWrite() == nil { // with TLS, this waits for a write in progress
 			c.discard()
 		}
 		_ = c.Conn.Close()
@@ -371,16 +372,16 @@ func (c *httpConn) Close() error {
 	return nil
 }
 
-// CloseWrite is what net/http calls when it gives up a body, half a second before Close.
+// CloseWrite starts the lingering close early. net/http calls it when it abandons a body, half a second before Close.
 func (c *httpConn) CloseWrite() error { return c.Close() }
 
-// discard reads what the client still sends.
+// discard drains the connection until the client closes it or a linger timeout expires.
 func (c *httpConn) discard() {
-	end := time.Now().Add(lingerTime)
-	trash := make([]byte, 32<<10)
-	for now := time.Now(); now.Before(end); now = time.Now() {
-		_ = c.Conn.SetReadDeadline(now.Add(min(lingerIdle, end.Sub(now))))
-		if _, err := c.Conn.Read(trash); err != nil {
+	deadline := time.Now().Add(lingerTimeout)
+	buf := make([]byte, 32<<10)
+	for now := time.Now(); now.Before(deadline); now = time.Now() {
+		_ = c.Conn.SetReadDeadline(now.Add(min(lingerIdleTimeout, deadline.Sub(now))))
+		if _, err := c.Conn.Read(buf); err != nil {
 			return
 		}
 	}

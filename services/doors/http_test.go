@@ -39,7 +39,7 @@ func serveAt(t *testing.T, door *Door, srv *http.Server) net.Addr {
 	return ln.Addr()
 }
 
-// serve opens an HTTP door that reads no bodies.
+// serve starts an HTTP listener that reads no bodies.
 func serve(t *testing.T) net.Addr {
 	t.Helper()
 	return serveAt(t, (*Guard)(nil).Door("http"), &http.Server{
@@ -47,9 +47,9 @@ func serve(t *testing.T) net.Addr {
 	})
 }
 
-// A client that sends all of its request before it reads must find the answer, whoever
-// gives it: the handler or net/http itself.
-func TestRefusalArrivesAfterTheWholeUpload(t *testing.T) {
+// A client that sends its whole request before reading must receive the response, whether the handler or
+// net/http wrote it.
+func TestRejectionIsReadableAfterFullUpload(t *testing.T) {
 	addr := serve(t)
 	const size = 24 << 20 // more than the buffers of both sides hold
 	for name, c := range map[string]struct {
@@ -98,8 +98,8 @@ func (zeros) Read(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// The goroutines that read on must not outlive the door: TestMain would find them.
-func TestLingeringEndsWithTheDoor(t *testing.T) {
+// Lingering goroutines must not outlive the listener. TestMain detects leaks.
+func TestClosingListenerEndsLingering(t *testing.T) {
 	addr := serve(t)
 	conn, err := net.Dial("tcp", addr.String())
 	if err != nil {
@@ -128,8 +128,8 @@ func (l pipeListener) Accept() (net.Conn, error) {
 	return nil, net.ErrClosed
 }
 
-// Who announces a body and sends none loses its connection, whoever answers the request.
-func TestBodyThatNeverComes(t *testing.T) {
+// A client that announces a body but sends none is disconnected, whichever handler responds.
+func TestMissingBodyTimesOut(t *testing.T) {
 	for _, head := range []string{"OPTIONS * HTTP/1.1\r\nHost: localhost", "PUT / HTTP/1.1\r\nHost: localhost", "PUT / HTTP/1.1\r\nHost: foreign.example"} {
 		synctest.Test(t, func(t *testing.T) {
 			srv, ln := &http.Server{Handler: http.NotFoundHandler()}, make(pipeListener)

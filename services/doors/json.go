@@ -15,11 +15,11 @@ type JSONCounter struct {
 	MaxElements int // in one array or object
 
 	values            int
-	elements          []int // of each open array and object
+	elements          []int // element count of each open array and object
 	inString, escaped bool
 }
 
-// Write takes the next part of the input. It fails with too_large.
+// Write scans the next part of the input. It fails with too_large if a limit is exceeded.
 func (c *JSONCounter) Write(p []byte) (int, error) {
 	for i, b := range p {
 		switch {
@@ -65,6 +65,6 @@ func (c *JSONCounter) count(delimiter byte) error {
 	return nil
 }
 
-func errJSONTooLarge(limit int, what string) error {
-	return errs.New(errs.TooLarge, "body: exceeds the limit of %d %s; send less in one request", limit, what).With(errs.Detail{Field: "body"})
+func errJSONTooLarge(limit int, unit string) error {
+	return errs.New(errs.TooLarge, "body: exceeds the limit of %d %s; send less in one request", limit, unit).With(errs.Detail{Field: "body"})
 }

@@ -13,43 +13,42 @@ import (
 	"nekoq/services/errs"
 )
 
-// connections gives how many connections all doors may have open at once, of the file
-// descriptors that the system allows this process.
-func connections(spare int64) int64 {
+// maxConnections returns the number of file descriptors available to all listeners: the process limit
+// minus spare, but at least half of the limit.
+func maxConnections(spare int64) int64 {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
 		return math.MaxInt64
 	}
-	all := int64(min(limit.Cur, math.MaxInt64))
-	return max(all-spare, all/2)
+	total := int64(min(limit.Cur, math.MaxInt64))
+	return max(total-spare, total/2)
 }
 
-// Listen opens a port; setting is the key that says where, for the error. Where the door
-// speaks TLS, connections come after their handshake (see TLSState).
+// Listen opens a TCP port. setting is the configuration key of addr, for error messages. With TLS, Accept
+// returns connections after their handshake (see TLSState).
 //
-// The listener takes no connection for which the door has no file descriptor: it waits
-// until one is closed. Without this, idle clients could use up those that the node needs
-// for its log.
+// When the listener has used its share of file descriptors, Accept waits until a connection closes.
+// Otherwise idle clients could use up the descriptors that the node needs for its log.
 func (d *Door) Listen(setting, addr string) (net.Listener, error) {
 	return d.listen(setting, addr, false)
 }
 
-// ListenToAll is Listen that also gives the connections of clients who don't speak TLS where they
-// must. The server has to refuse each of them with the error of CheckTLS, which ServeHTTP does.
+// ListenToAll is like Listen, but also accepts plaintext connections on a port that requires TLS. The
+// server must reject them with the error from CheckTLS, as ServeHTTP does.
 func (d *Door) ListenToAll(setting, addr string) (net.Listener, error) {
 	return d.listen(setting, addr, true)
 }
 
-func (d *Door) listen(setting, addr string, plain bool) (net.Listener, error) {
+func (d *Door) listen(setting, addr string, acceptPlaintext bool) (net.Listener, error) {
 	ln, err := d.ListenToForward(setting, addr, 1)
 	if err != nil || d.guard.tls.Mode(d.name) == tlsdoor.Off {
 		return ln, err
 	}
-	return d.guard.tls.Listener(ln, d.name, plain), nil
+	return d.guard.tls.Listener(ln, d.name, acceptPlaintext), nil
 }
 
-// ListenToForward is Listen for a port whose bytes are passed on as they are, so without TLS. Each
-// connection takes so many file descriptors; with 0 the caller has reserved them and keeps count itself.
+// ListenToForward is Listen without TLS, for a port whose bytes are proxied unchanged. Each connection is
+// charged files descriptors. If files is 0, the caller must reserve and count descriptors itself.
 func (d *Door) ListenToForward(setting, addr string, files int64) (net.Listener, error) {
 	if d.guard.Listen != nil {
 		return d.guard.Listen(addr) // its connections use no file descriptors
@@ -57,33 +56,32 @@ func (d *Door) ListenToForward(setting, addr string, files int64) (net.Listener,
 
 	ln, err := net.Listen("tcp", addr)
 	if err != nil {
-		return nil, refusedAddress(setting, addr, err)
+		return nil, listenError(setting, addr, err)
 	}
 	if files == 0 {
 		return ln, nil
 	}
-	return &listener{Listener: ln, door: d, files: files, done: make(chan struct{})}, nil
+	return &limitedListener{Listener: ln, door: d, files: files, done: make(chan struct{})}, nil
 }
 
-// Reserve takes file descriptors for a server that accepts connections without Listen: as many as
-// it may have connections, but no more than half of what all doors have, or of what is left. It
-// gives how many they are; Return gives them back.
-func (d *Door) Reserve(most int) int {
-	n := min(int64(most), connections(d.guard.cfg.SpareFiles)/2)
+// Reserve reserves file descriptors for a server that accepts connections without Listen, and returns
+// their number. It takes up to want, but at most half of the total for all listeners, and halves the
+// amount until it is available.
+func (d *Door) Reserve(want int) int {
+	n := min(int64(want), maxConnections(d.guard.cfg.SpareFiles)/2)
 	for n > 0 && !d.conns.Take(n) {
 		n /= 2
 	}
 	return int(n)
 }
 
-// Return gives back what Reserve gave.
+// Return releases descriptors obtained from Reserve.
 func (d *Door) Return(reserved int) { d.conns.Return(int64(reserved)) }
 
-// ListenBoth opens a port for TCP, as Listen does, and the same one for UDP. Port 0 is one that
-// is free for both.
+// ListenBoth opens the same port for TCP, as Listen does, and for UDP. Port 0 selects a port that is free for both.
 func (d *Door) ListenBoth(setting, addr string) (net.Listener, *net.UDPConn, error) {
 	_, port, _ := net.SplitHostPort(addr)
-	for try := 0; ; try++ {
+	for attempt := 0; ; attempt++ {
 		ln, err := d.Listen(setting, addr)
 		if err != nil {
 			return nil, nil, err
@@ -94,37 +92,37 @@ func (d *Door) ListenBoth(setting, addr string) (net.Listener, *net.UDPConn, err
 			return ln, udp, nil
 		}
 		_ = ln.Close()
-		if port != "0" || try == 100 || !errors.Is(err, syscall.EADDRINUSE) {
-			return nil, nil, refusedAddress(setting, addr, err)
+		if port != "0" || attempt == 100 || !errors.Is(err, syscall.EADDRINUSE) {
+			return nil, nil, listenError(setting, addr, err)
 		}
 	}
 }
 
-// refusedAddress says why an address cannot be listened on, and what to do.
-func refusedAddress(setting, addr string, err error) error {
-	why := "the address cannot be used"
+// listenError explains why an address cannot be bound, and how to fix that.
+func listenError(setting, addr string, err error) error {
+	reason := "the address cannot be used"
 	help := "set it to a free address on this machine, such as --set " + setting + "=127.0.0.1:0"
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
-		why = "address already in use"
+		reason = "address already in use"
 	case errors.Is(err, syscall.EACCES):
-		why = "ports below 1024 require privileges"
+		reason = "ports below 1024 require privileges"
 	}
-	return errs.New(errs.Unavailable, "%s = %q: %s; %s", setting, addr, why, help).
+	return errs.New(errs.Unavailable, "%s = %q: %s; %s", setting, addr, reason, help).
 		With(errs.Detail{Field: setting, Value: addr, Help: help}).Wrap(err)
 }
 
-// listener has one slot of the door's at hand for the connection that it waits for.
-type listener struct {
+// limitedListener takes descriptors from the Door's share before it accepts each connection.
+type limitedListener struct {
 	net.Listener
-	door   *Door
-	files  int64 // descriptors of one slot
-	once   sync.Once
-	done   chan struct{}
-	warned time.Time // of the goroutine that accepts
+	door        *Door
+	files       int64 // descriptors per connection
+	once        sync.Once
+	done        chan struct{}
+	lastWarning time.Time // used only by the accepting goroutine
 }
 
-func (l *listener) Accept() (net.Conn, error) {
+func (l *limitedListener) Accept() (net.Conn, error) {
 	for {
 		freed := l.door.conns.TakeOrWait(l.files)
 		if freed == nil {
@@ -142,32 +140,32 @@ func (l *listener) Accept() (net.Conn, error) {
 		l.door.conns.Return(l.files)
 		return nil, err
 	}
-	return &conn{TCPConn: c.(*net.TCPConn), door: l.door, files: l.files}, nil
+	return &limitedConn{TCPConn: c.(*net.TCPConn), door: l.door, files: l.files}, nil
 }
 
-// warn says that clients wait, at most every 10 s.
-func (l *listener) warn() {
-	if now := time.Now(); now.Sub(l.warned) > 10*time.Second {
-		l.warned = now
+// warn logs that the listener is out of descriptors, at most every 10 s.
+func (l *limitedListener) warn() {
+	if now := time.Now(); now.Sub(l.lastWarning) > 10*time.Second {
+		l.lastWarning = now
 		l.door.guard.log.Warn("listener is out of file descriptors and accepts no new connections until others close",
 			"door", l.door.name, "addr", l.Addr().String(), "help", "if the load is legitimate, raise the process limit (ulimit -n, LimitNOFILE)")
 	}
 }
 
-func (l *listener) Close() error {
+func (l *limitedListener) Close() error {
 	l.once.Do(func() { close(l.done) })
 	return l.Listener.Close()
 }
 
-// conn gives its slot back when it is closed.
-type conn struct {
+// limitedConn returns its descriptors to the Door's share when it is closed.
+type limitedConn struct {
 	*net.TCPConn
 	door   *Door
-	files  int64 // descriptors of one slot
+	files  int64 // descriptors charged
 	closed atomic.Bool
 }
 
-func (c *conn) Close() error {
+func (c *limitedConn) Close() error {
 	err := c.TCPConn.Close()
 	if !c.closed.Swap(true) {
 		c.door.conns.Return(c.files)

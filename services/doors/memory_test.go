@@ -25,8 +25,8 @@ func dial(t *testing.T, addr net.Addr) net.Conn {
 	return c
 }
 
-// One client holds nearly all that the door may have. Others are refused what has no room
-// beside it, and served what is small; the other doors go on.
+// While one client holds nearly all of a listener's memory, large requests are rejected, small ones are
+// served, and other listeners are unaffected.
 func TestUnfinishedRequestsShareMemory(t *testing.T) {
 	cfg := DefaultConfig()
 	cfg.MemoryBytes = 4 << 20
@@ -42,7 +42,7 @@ func TestUnfinishedRequestsShareMemory(t *testing.T) {
 			addr := serveAt(t, door, &http.Server{MaxHeaderBytes: 8 << 20, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if r.URL.Path == "/large" {
 					// With a small buffer the write blocks, and keeps its memory.
-					_ = r.Context().Value(connKey{}).(*httpConn).Conn.(*conn).SetWriteBuffer(16 << 10)
+					_ = r.Context().Value(connKey{}).(*httpConn).Conn.(*limitedConn).SetWriteBuffer(16 << 10)
 					_, _ = w.Write(make([]byte, 3<<20))
 					return
 				}
@@ -65,7 +65,8 @@ func TestUnfinishedRequestsShareMemory(t *testing.T) {
 			if _, err := io.WriteString(greedy, hold); err != nil {
 				t.Fatal(err)
 			}
-			// All of it: a request beside its last bytes could have the greedy one refused instead.
+			// Wait for all bytes: a request that races with the last ones could get the greedy client
+			// rejected instead.
 			wait.For(t, "the share is used up", func() bool { return door.Memory.Used() >= int64(max(len(hold), 5<<19)) })
 
 			wait.For(t, "a large request is refused", func() bool { return put(1<<20) == "429" })
@@ -81,8 +82,8 @@ func TestUnfinishedRequestsShareMemory(t *testing.T) {
 	}
 }
 
-// A door that has no descriptor left takes no connection, and goes on when one is closed.
-func TestListenerKeepsDescriptorsBack(t *testing.T) {
+// A listener without free descriptors stops accepting until a connection closes.
+func TestAcceptWaitsForFreeDescriptor(t *testing.T) {
 	guard := New(DefaultConfig(), slog.New(slog.DiscardHandler))
 	door := guard.Door("http")
 	ln, err := door.Listen("http.listen", "127.0.0.1:0")
@@ -142,10 +143,9 @@ func ignoreClosed(err error) error {
 	return err
 }
 
-// A server that accepts by itself leaves descriptors to the other doors, however many it wants.
-func TestReservedDescriptorsLeaveSome(t *testing.T) {
+func TestReserveLeavesDescriptorsForOtherListeners(t *testing.T) {
 	g := New(DefaultConfig(), slog.New(slog.DiscardHandler))
-	all := int(min(connections(g.cfg.SpareFiles), 1<<40))
+	all := int(min(maxConnections(g.cfg.SpareFiles), 1<<40))
 	greedy, other := g.Door("greedy"), g.Door("other")
 	reserved := greedy.Reserve(2 * all)
 	if reserved == 0 || reserved > all/2 {
@@ -166,10 +166,10 @@ func TestConnectionsLeaveDescriptorsForTheNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	all := int64(limit.Cur)
-	if n := connections(1); n != all-1 {
+	if n := maxConnections(1); n != all-1 {
 		t.Errorf("%d of %d", n, all)
 	}
-	if n := connections(all); n != all/2 {
+	if n := maxConnections(all); n != all/2 {
 		t.Errorf("%d of %d", n, all)
 	}
 }

@@ -10,38 +10,36 @@ import (
 	"nekoq/services/errs"
 )
 
-// ProtectPages keeps the web pages that somebody visits away from an HTTP door
-// that his machine reaches.
+// ProtectPages protects an HTTP listener from malicious web pages in a browser that can reach it.
 //
-// Browsers send simple requests, such as a POST of text/plain, to any address without
-// asking; http.CrossOriginProtection refuses those that write. And a page whose own
-// name was made to lead to 127.0.0.1 (DNS rebinding) counts as being of the same origin;
-// so a door that listens on a loopback address takes no names but localhost and those
-// of the setting doors.names.
+// Browsers send simple requests, such as a POST of text/plain, to any address without a preflight;
+// http.CrossOriginProtection rejects those that write. A page whose host name was made to resolve to
+// 127.0.0.1 (DNS rebinding) passes as same-origin, so a listener on a loopback address accepts no host
+// names except localhost and those in the setting doors.names.
 //
-// addr is what the door listens on. ServeHTTP does this itself; it is for handlers that are served
-// otherwise.
-func (d *Door) ProtectPages(addr net.Addr, next http.Handler, refuse Refuse) http.Handler {
+// addr is the listen address. ServeHTTP already applies ProtectPages, so only handlers that are served in
+// another way need it.
+func (d *Door) ProtectPages(addr net.Addr, next http.Handler, reject Refuse) http.Handler {
 	names := d.guard.cfg.Names
 	loopback := isLoopback(addr)
 
 	origins := http.NewCrossOriginProtection()
 	for _, name := range names {
 		for _, scheme := range []string{"http://", "https://"} {
-			_ = origins.AddTrustedOrigin(scheme + name) // Validate has looked at the name
+			_ = origins.AddTrustedOrigin(scheme + name) // Config.Validate has checked the name
 		}
 	}
 
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if loopback && !isLocalHost(r.Host, names) {
-			refuse(w, r, errs.New(errs.Forbidden, "Host: %q is neither an IP address nor localhost, and this port listens only on loopback; "+
+			reject(w, r, errs.New(errs.Forbidden, "Host: %q is neither an IP address nor localhost, and this port listens only on loopback; "+
 				"if the name is yours, add it to the setting doors.names", r.Host).
 				With(errs.Detail{Field: "Host", Value: r.Host, Limit: "an IP address, localhost or a name in doors.names", Help: "set doors.names"}))
 			return
 		}
 		if origins.Check(r) != nil {
 			origin := r.Header.Get("Origin")
-			refuse(w, r, errs.New(errs.Forbidden, "Origin: a web page from %q may not write to %q; "+
+			reject(w, r, errs.New(errs.Forbidden, "Origin: a web page from %q may not write to %q; "+
 				"a reverse proxy must forward the Host header, or its name must be in the setting doors.names", origin, r.Host).
 				With(errs.Detail{Field: "Origin", Value: origin, Limit: "the origin of this server, or a name in doors.names", Help: "set doors.names"}))
 			return
@@ -55,8 +53,8 @@ func isLoopback(addr net.Addr) bool {
 	return ok && tcp.IP.IsLoopback()
 }
 
-// isLocalHost tells whether a Host header is one that no foreign page can have. An
-// empty one comes from programs alone.
+// isLocalHost reports whether a Host header cannot result from DNS rebinding: it is an IP address,
+// localhost, one of names, or empty, which browsers never send.
 func isLocalHost(host string, names []string) bool {
 	if _, err := netip.ParseAddrPort(host); err == nil || host == "" {
 		return true

@@ -10,7 +10,7 @@ import (
 	"nekoq/services/errs"
 )
 
-func TestForeignPagesAreRefused(t *testing.T) {
+func TestCrossOriginRequestsAreRejected(t *testing.T) {
 	guard := New(Config{Names: []string{"nekoq.test"}}, slog.New(slog.DiscardHandler)).Door("http")
 	local, open := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9310}, &net.TCPAddr{IP: net.IPv4zero, Port: 9310}
 
@@ -63,7 +63,7 @@ func TestForeignPagesAreRefused(t *testing.T) {
 	}
 }
 
-func TestNamesAreChecked(t *testing.T) {
+func TestHostNamesAreValidated(t *testing.T) {
 	cfg := DefaultConfig()
 	for name, good := range map[string]bool{"nekoq.test": true, "": false, "http://a": false, "a:80": false, "*.a": false} {
 		cfg.Names = []string{name}

@@ -9,11 +9,11 @@ import (
 	"nekoq/services/memory"
 )
 
-// streamBuffer is what a client of HTTP/2 may send ahead of its handlers, in bytes.
+// streamBuffer is how many bytes an HTTP/2 client may send before handlers read them.
 const streamBuffer = 256 << 10
 
-// boundStreams does for the requests of HTTP/2, many of which share a connection, what httpConn
-// does for those of HTTP/1: what they bring and what their clients don't take is counted.
+// boundStreams charges the request bodies and unread responses of HTTP/2 to the listener's memory share.
+// httpConn does that per connection for HTTP/1, but HTTP/2 requests share a connection.
 func (d *Door) boundStreams(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ProtoMajor < 2 {
@@ -30,7 +30,7 @@ func (d *Door) boundStreams(next http.Handler) http.Handler {
 		r = r.WithContext(memory.NewContext(r.Context(), account))
 
 		if r.ContentLength == 0 {
-			r.Body = http.NoBody // as HTTP/1 has it
+			r.Body = http.NoBody // as in HTTP/1
 		} else {
 			r.Body = &streamBody{r.Body, s}
 		}
@@ -38,14 +38,14 @@ func (d *Door) boundStreams(next http.Handler) http.Handler {
 	})
 }
 
-// stream is one request of HTTP/2, and the writer of its answer.
+// stream is the response writer and memory accounting of one HTTP/2 request.
 type stream struct {
 	http.ResponseWriter
-	door     *Door
-	came     int64 // bytes of the body
-	streamed bool  // see StreamBody
-	memory   link.Loan
-	writeBy  time.Time // the deadline that the handler has set for its writes
+	door          *Door
+	received      int64 // bytes of the body
+	streamed      bool  // see StreamBody
+	memory        link.Loan
+	writeDeadline time.Time // set by the handler
 }
 
 type streamBody struct {
@@ -55,50 +55,50 @@ type streamBody struct {
 
 func (b *streamBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	if b.s.came += int64(n); !b.s.memory.Set(heldBytes(b.s.came, b.s.streamed)) {
+	if b.s.received += int64(n); !b.s.memory.Set(chargedBytes(b.s.received, b.s.streamed)) {
 		return 0, link.ErrCrowded
 	}
 	return n, err
 }
 
-// Write is that of httpConn: a large part of an answer goes out in pieces with deadlines.
+// Write sends a large write in chunks with deadlines, like httpConn.Write.
 func (s *stream) Write(b []byte) (n int, err error) {
-	if len(b) <= largeWrite {
+	if len(b) <= largeWriteBytes {
 		return s.ResponseWriter.Write(b)
 	}
-	limit, size := writeTime, int64(len(b))
+	timeout, size := writeTimeout, int64(len(b))
 	if s.door.Memory.Take(size) {
 		defer s.door.Memory.Return(size)
 	} else {
-		limit = crowdedWrite
+		timeout = overBudgetWriteTimeout
 	}
 
-	control := http.NewResponseController(s.ResponseWriter)
+	controller := http.NewResponseController(s.ResponseWriter)
 	for n < len(b) && err == nil {
-		by := time.Now().Add(limit)
-		if !s.writeBy.IsZero() && s.writeBy.Before(by) {
-			by = s.writeBy
+		deadline := time.Now().Add(timeout)
+		if !s.writeDeadline.IsZero() && s.writeDeadline.Before(deadline) {
+			deadline = s.writeDeadline
 		}
-		_ = control.SetWriteDeadline(by)
+		_ = controller.SetWriteDeadline(deadline)
 		var k int
-		k, err = s.ResponseWriter.Write(b[n:min(len(b), n+writePiece)])
+		k, err = s.ResponseWriter.Write(b[n:min(len(b), n+writeChunkBytes)])
 		n += k
 	}
-	_ = control.SetWriteDeadline(s.writeBy)
+	_ = controller.SetWriteDeadline(s.writeDeadline)
 	return n, err
 }
 
-// SetWriteDeadline is what http.ResponseController looks for.
+// SetWriteDeadline records t for Write. http.ResponseController calls it.
 func (s *stream) SetWriteDeadline(t time.Time) error {
-	s.writeBy = t
+	s.writeDeadline = t
 	return http.NewResponseController(s.ResponseWriter).SetWriteDeadline(t)
 }
 
 // Flush implements http.Flusher.
 func (s *stream) Flush() { _ = s.FlushError() }
 
-// FlushError is what http.ResponseController looks for.
+// FlushError flushes the response. http.ResponseController calls it.
 func (s *stream) FlushError() error { return http.NewResponseController(s.ResponseWriter).Flush() }
 
-// Unwrap gives http.ResponseController the rest.
+// Unwrap exposes the underlying writer's other methods to http.ResponseController.
 func (s *stream) Unwrap() http.ResponseWriter { return s.ResponseWriter }

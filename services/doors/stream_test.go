@@ -12,7 +12,7 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// What the requests of HTTP/2 hold counts as that of HTTP/1, though they share a connection.
+// HTTP/2 requests are charged like HTTP/1 requests, although they share a connection.
 func TestStreamsShareMemory(t *testing.T) {
 	cfg := DefaultConfig()
 	cfg.MemoryBytes = 4 << 20
@@ -30,7 +30,7 @@ func TestStreamsShareMemory(t *testing.T) {
 	srv.StartTLS()
 	defer srv.Close()
 
-	// With its usual buffer the client would take the whole of an answer that nobody reads.
+	// With its default buffer, the client would accept the whole unread response.
 	srv.Client().Transport.(*http.Transport).HTTP2 = &http.HTTP2Config{MaxReceiveBufferPerStream: 64 << 10}
 	put := func(size int) int {
 		res, err := srv.Client().Post(srv.URL, "text/plain", strings.NewReader(strings.Repeat("x", size)))

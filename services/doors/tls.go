@@ -8,11 +8,11 @@ import (
 	"nekoq/services/errs"
 )
 
-// UseTLS has the doors speak TLS as k's settings say. It comes before the first Listen.
+// UseTLS enables TLS according to k's settings. It must be called before the first Listen.
 func (g *Guard) UseTLS(k *tlsdoor.Keeper) { g.tls = k }
 
-// innermost takes the wrappers off a connection that say so by a method Unwrap.
-func innermost(c net.Conn) net.Conn {
+// unwrapConn removes all wrappers that have an Unwrap method.
+func unwrapConn(c net.Conn) net.Conn {
 	for {
 		w, ok := c.(interface{ Unwrap() net.Conn })
 		if !ok {
@@ -22,19 +22,19 @@ func innermost(c net.Conn) net.Conn {
 	}
 }
 
-// TLSState gives what was agreed on with the client of a connection from Listen; nil without TLS.
+// TLSState returns the TLS state of a connection from Listen, or nil if it is plaintext.
 func TLSState(c net.Conn) *tls.ConnectionState {
-	secured, ok := innermost(c).(*tls.Conn)
+	tlsConn, ok := unwrapConn(c).(*tls.Conn)
 	if !ok {
 		return nil
 	}
-	state := secured.ConnectionState()
+	state := tlsConn.ConnectionState()
 	return &state
 }
 
-// CheckTLS refuses a connection from ListenToAll whose client does not speak TLS where it must.
+// CheckTLS returns an error if a connection from ListenToAll is plaintext although its port requires TLS.
 func CheckTLS(c net.Conn) error {
-	if _, plain := innermost(c).(*tlsdoor.Plain); plain {
+	if _, plain := unwrapConn(c).(*tlsdoor.Plain); plain {
 		return errNeedsTLS
 	}
 	return nil

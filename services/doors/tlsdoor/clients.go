@@ -11,70 +11,69 @@ import (
 	"nekoq/services/errs"
 )
 
-// clientRules say which certificates of clients count.
-type clientRules struct {
+// clientTrust holds the CAs and revocations against which client certificates are verified.
+type clientTrust struct {
 	roots   *x509.CertPool
 	revoked map[string]bool // by revocationKey
 }
 
-// revocationKey names a certificate as lists of revoked ones do.
+// revocationKey identifies a certificate by issuer and serial number, as CRLs do.
 func revocationKey(issuer []byte, serial string) string { return string(issuer) + "\x00" + serial }
 
-// readClients reads who signs certificates of clients, and which of them are revoked.
-func (k *Keeper) readClients() error {
+// loadClientTrust loads the client CAs and revocation lists. On error, the previous ones stay in use.
+func (k *Keeper) loadClientTrust() error {
 	if k.cfg.ClientName == "" {
 		return nil
 	}
-	k.theirs.stamp()
-	rules := &clientRules{revoked: map[string]bool{}}
+	k.clientFiles.recordStats()
+	trust := &clientTrust{revoked: map[string]bool{}}
 	if k.cfg.ClientCAFile == "" {
-		rules.roots = poolOf(k.authority.Bundle())
-		k.clients.Store(rules)
+		trust.roots = newCertPool(k.authority.Bundle())
+		k.clients.Store(trust)
 		return nil
 	}
 
-	text, err := k.theirs.read(0, "tls.client_ca_file")
+	text, err := k.clientFiles.read(0, "tls.client_ca_file")
 	if err != nil {
 		return err
 	}
-	var authorities []*x509.Certificate
-	for _, der := range blocksOf(text, "CERTIFICATE") {
+	var cas []*x509.Certificate
+	for _, der := range pemBlocks(text, "CERTIFICATE") {
 		ca, err := x509.ParseCertificate(der)
 		if err != nil {
 			return errs.New(errs.InvalidArgument, "tls.client_ca_file = %q: %v", k.cfg.ClientCAFile, err).Wrap(err)
 		}
-		authorities = append(authorities, ca)
+		cas = append(cas, ca)
 	}
-	rules.roots = poolOf(authorities)
-	if len(authorities) == 0 {
+	trust.roots = newCertPool(cas)
+	if len(cas) == 0 {
 		return errs.New(errs.InvalidArgument, "tls.client_ca_file = %q contains no PEM certificate", k.cfg.ClientCAFile)
 	}
 
 	if k.cfg.ClientCRLFile != "" {
-		if err := k.readRevoked(rules, authorities); err != nil {
+		if err := k.loadCRLs(trust, cas); err != nil {
 			return err
 		}
 	}
-	k.clients.Store(rules)
+	k.clients.Store(trust)
 	return nil
 }
 
-func poolOf(authorities []*x509.Certificate) *x509.CertPool {
+func newCertPool(cas []*x509.Certificate) *x509.CertPool {
 	pool := x509.NewCertPool()
-	for _, ca := range authorities {
+	for _, ca := range cas {
 		pool.AddCert(ca)
 	}
 	return pool
 }
 
-// readRevoked takes the lists of revoked certificates, each of which must be signed by one of the
-// authorities.
-func (k *Keeper) readRevoked(rules *clientRules, authorities []*x509.Certificate) error {
-	text, err := k.theirs.read(1, "tls.client_crl_file")
+// loadCRLs adds the revocation lists to trust. Each list must be signed by one of cas.
+func (k *Keeper) loadCRLs(trust *clientTrust, cas []*x509.Certificate) error {
+	text, err := k.clientFiles.read(1, "tls.client_crl_file")
 	if err != nil {
 		return err
 	}
-	lists := blocksOf(text, "X509 CRL")
+	lists := pemBlocks(text, "X509 CRL")
 	if len(lists) == 0 {
 		return errs.New(errs.InvalidArgument, "tls.client_crl_file = %q contains no PEM certificate revocation list (X509 CRL)", k.cfg.ClientCRLFile)
 	}
@@ -85,21 +84,21 @@ func (k *Keeper) readRevoked(rules *clientRules, authorities []*x509.Certificate
 			return errs.New(errs.InvalidArgument, "tls.client_crl_file = %q: %v", k.cfg.ClientCRLFile, err).Wrap(err)
 		}
 		signed := false
-		for _, ca := range authorities {
+		for _, ca := range cas {
 			signed = signed || list.CheckSignatureFrom(ca) == nil
 		}
 		if !signed {
 			return errs.New(errs.InvalidArgument, "tls.client_crl_file = %q: the list from %s is not signed by a CA in tls.client_ca_file", k.cfg.ClientCRLFile, list.Issuer)
 		}
 		for _, entry := range list.RevokedCertificateEntries {
-			rules.revoked[revocationKey(list.RawIssuer, entry.SerialNumber.String())] = true
+			trust.revoked[revocationKey(list.RawIssuer, entry.SerialNumber.String())] = true
 		}
 	}
 	return nil
 }
 
-// blocksOf gives the PEM blocks of a type.
-func blocksOf(text []byte, kind string) (out [][]byte) {
+// pemBlocks returns the contents of the PEM blocks of the given type.
+func pemBlocks(text []byte, kind string) (out [][]byte) {
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type == kind {
 			out = append(out, block.Bytes)
@@ -108,39 +107,39 @@ func blocksOf(text []byte, kind string) (out [][]byte) {
 	return out
 }
 
-// checkClient refuses a client whose certificate does not count. Who shows none is let through.
-func (k *Keeper) checkClient(state tls.ConnectionState) error {
+// verifyClient rejects a client whose certificate is invalid. It accepts a client without a certificate.
+func (k *Keeper) verifyClient(state tls.ConnectionState) error {
 	if len(state.PeerCertificates) == 0 {
 		return nil
 	}
-	return k.clients.Load().check(state.PeerCertificates, k.deps.Clock.Now())
+	return k.clients.Load().verify(state.PeerCertificates, k.deps.Clock.Now())
 }
 
-// check judges a client's certificate, which comes with those between it and its authority.
-func (r *clientRules) check(chain []*x509.Certificate, now time.Time) error {
-	leaf, between := chain[0], x509.NewCertPool()
+// verify checks a client's chain: the leaf certificate, followed by any intermediates.
+func (t *clientTrust) verify(chain []*x509.Certificate, now time.Time) error {
+	leaf, intermediates := chain[0], x509.NewCertPool()
 	for _, c := range chain[1:] {
-		between.AddCert(c)
+		intermediates.AddCert(c)
 	}
 	if _, err := leaf.Verify(x509.VerifyOptions{
-		Roots: r.roots, Intermediates: between, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		Roots: t.roots, Intermediates: intermediates, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}); err != nil {
 		return err
 	}
 
-	if r.revoked[revocationKey(leaf.RawIssuer, leaf.SerialNumber.String())] {
+	if t.revoked[revocationKey(leaf.RawIssuer, leaf.SerialNumber.String())] {
 		return errors.New("the certificate is revoked")
 	}
 	for _, uri := range leaf.URIs {
-		if uri.Scheme == "nekoq" && !strings.HasPrefix(uri.Path, "/user/") { // as package pki writes it
+		if uri.Scheme == "nekoq" && !strings.HasPrefix(uri.Path, "/user/") { // package pki defines these URIs
 			return errors.New("the certificate belongs to a node, not a user")
 		}
 	}
 	return nil
 }
 
-// User gives the user for whom the certificate of a client stands; "" where the client has shown
-// none, or names are not taken from certificates.
+// User returns the user that a client's certificate names. It returns "" if the client sent no
+// certificate or tls.client_name is not set.
 func (k *Keeper) User(state *tls.ConnectionState) string {
 	if k == nil || k.cfg.ClientName == "" || state == nil || len(state.PeerCertificates) == 0 {
 		return ""
@@ -148,54 +147,54 @@ func (k *Keeper) User(state *tls.ConnectionState) string {
 	return strings.TrimSpace(state.PeerCertificates[0].Subject.CommonName)
 }
 
-// follower is a connection whose client has shown a certificate.
-type follower struct {
-	chain  []*x509.Certificate
-	cut    func()
-	judged *clientRules // nil at first: the rules may have changed since its handshake
+// trackedConn is an open connection with a client certificate.
+type trackedConn struct {
+	chain        []*x509.Certificate
+	disconnect   func()
+	verifiedWith *clientTrust // initially nil, because the trust may have changed since the handshake
 }
 
-// Follow has cut called when the certificate that a client has shown is revoked or ends, unless stop
-// was called before. Without one it does nothing.
-func (k *Keeper) Follow(state *tls.ConnectionState, cut func()) (stop func()) {
+// Follow arranges for disconnect to be called when the client's certificate is revoked or expires, unless
+// stop is called first. It does nothing if the client sent no certificate.
+func (k *Keeper) Follow(state *tls.ConnectionState, disconnect func()) (stop func()) {
 	if k == nil || state == nil || len(state.PeerCertificates) == 0 {
 		return func() {}
 	}
-	f := &follower{chain: state.PeerCertificates, cut: cut}
+	conn := &trackedConn{chain: state.PeerCertificates, disconnect: disconnect}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.followed[f] = struct{}{}
+	k.tracked[conn] = struct{}{}
 	return func() {
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		delete(k.followed, f)
+		delete(k.tracked, conn)
 	}
 }
 
-// cutRevoked ends the connections whose certificates don't count any more.
-func (k *Keeper) cutRevoked() {
-	rules, now := k.clients.Load(), k.deps.Clock.Now()
-	if rules == nil {
+// disconnectInvalidClients closes the connections whose client certificates are no longer valid.
+func (k *Keeper) disconnectInvalidClients() {
+	trust, now := k.clients.Load(), k.deps.Clock.Now()
+	if trust == nil {
 		return
 	}
 
-	var bad []*follower
+	var invalid []*trackedConn
 	k.mu.Lock()
-	for f := range k.followed {
-		if f.judged == rules && now.Before(f.chain[0].NotAfter) {
+	for conn := range k.tracked {
+		if conn.verifiedWith == trust && now.Before(conn.chain[0].NotAfter) {
 			continue
 		}
-		if f.judged = rules; rules.check(f.chain, now) != nil {
-			bad = append(bad, f)
-			delete(k.followed, f)
+		if conn.verifiedWith = trust; trust.verify(conn.chain, now) != nil {
+			invalid = append(invalid, conn)
+			delete(k.tracked, conn)
 		}
 	}
 	k.mu.Unlock()
 
-	for _, f := range bad {
-		f.cut()
+	for _, conn := range invalid {
+		conn.disconnect()
 	}
-	if len(bad) > 0 {
-		k.log.Info("TLS: closed connections whose client certificates are revoked or expired", "connections", len(bad))
+	if len(invalid) > 0 {
+		k.log.Info("TLS: closed connections whose client certificates are revoked or expired", "connections", len(invalid))
 	}
 }

@@ -8,11 +8,11 @@ import (
 	"nekoq/services/errs"
 )
 
-// What a door does with TLS.
+// The TLS modes of a listener.
 const (
 	Auto     = "auto" // Required in a secure cluster, else Off
 	Off      = "off"
-	Optional = "optional" // the first byte of a connection tells
+	Optional = "optional" // detected from the connection's first byte
 	Required = "required"
 )
 
@@ -41,7 +41,7 @@ type Config struct {
 	Handshakes       int           `koanf:"handshakes" doc:"Maximum number of concurrent TLS handshakes. Others wait, so that a mass reconnect leaves CPU time for connected clients. 0 means half the number of CPUs."`
 }
 
-// DefaultConfig gives the values that are used where nothing is set.
+// DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{
 		HTTP: Auto, Native: Auto, Etcd: Auto, NATS: Auto, Consul: Auto, GRPC: Auto,
@@ -52,12 +52,12 @@ func DefaultConfig() Config {
 // versions are the values of Config.MinVersion.
 var versions = map[string]uint16{"1.2": tls.VersionTLS12, "1.3": tls.VersionTLS13}
 
-// Validate gives every mistake, each with the path of the field relative to the section.
+// Validate returns an error for each invalid setting, with a field path relative to the section.
 func (c Config) Validate() []error {
 	var bad errs.Limits
 	for field, mode := range map[string]string{"http": c.HTTP, "native": c.Native, "etcd": c.Etcd, "nats": c.NATS, "consul": c.Consul, "grpc": c.GRPC} {
-		good := mode == "" || mode == Auto || mode == Off || mode == Optional || mode == Required
-		bad.Want(good, field, mode, "off, optional, required or auto")
+		valid := mode == "" || mode == Auto || mode == Off || mode == Optional || mode == Required
+		bad.Want(valid, field, mode, "off, optional, required or auto")
 	}
 	bad.Want(versions[c.MinVersion] != 0, "min_version", c.MinVersion, "1.2 or 1.3")
 	for _, name := range c.Names {
@@ -76,11 +76,11 @@ func (c Config) Validate() []error {
 	return bad
 }
 
-// ModeOf gives what a door does, by its name such as "http": Off, Optional or Required. secure says
-// that the node is one of a secure cluster. Doors that are not named in the settings have no TLS.
-func (c Config) ModeOf(door string, secure bool) string {
+// ModeOf returns the TLS mode of a listener, such as "http": Off, Optional or Required. secure says
+// whether the node belongs to a secure cluster. A listener without a setting has no TLS.
+func (c Config) ModeOf(listenerName string, secure bool) string {
 	mode := Off
-	switch door {
+	switch listenerName {
 	case "http":
 		mode = c.HTTP
 	case "native":

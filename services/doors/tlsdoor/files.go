@@ -8,54 +8,53 @@ import (
 	"nekoq/services/errs"
 )
 
-// watchedFiles belong together: when one of them has changed, all are read again. An empty name is
-// no file.
+// watchedFiles is a group of files that are reloaded together when any of them changes. Empty names are ignored.
 type watchedFiles struct {
-	names  []string
-	stamps []os.FileInfo // as they were before the last read, nil for one that was not there; none before the first
+	names []string
+	stats []os.FileInfo // from the last recordStats; an entry is nil for a missing file
 }
 
-func (w *watchedFiles) look() []os.FileInfo {
+func (w *watchedFiles) stat() []os.FileInfo {
 	out := make([]os.FileInfo, len(w.names))
 	for i, name := range w.names {
 		if name != "" {
-			out[i], _ = os.Stat(name) // a missing file is told by read
+			out[i], _ = os.Stat(name) // read reports a missing file
 		}
 	}
 	return out
 }
 
-// stamp notes how the files are. It comes before they are read, so that a change meanwhile is seen.
-func (w *watchedFiles) stamp() { w.stamps = w.look() }
+// recordStats saves the files' metadata. Call it before reading them, so that a concurrent change is detected.
+func (w *watchedFiles) recordStats() { w.stats = w.stat() }
 
-// forget makes files that were read seem changed.
-func (w *watchedFiles) forget() { clear(w.stamps) }
+// invalidate makes the files that were read appear changed.
+func (w *watchedFiles) invalidate() { clear(w.stats) }
 
-// haveChanged tells whether a file is another one than at the last stamp. Files that are links, as
-// Kubernetes mounts them, are followed.
+// haveChanged reports whether a file was modified or replaced since the last recordStats. It follows
+// symbolic links, which Kubernetes uses for mounted files.
 func (w *watchedFiles) haveChanged() bool {
-	if w.stamps == nil {
+	if w.stats == nil {
 		return false
 	}
-	for i, now := range w.look() {
-		old := w.stamps[i]
-		if (now == nil) != (old == nil) {
+	for i, current := range w.stat() {
+		prev := w.stats[i]
+		if (current == nil) != (prev == nil) {
 			return true
 		}
-		if now != nil && (!os.SameFile(now, old) || !now.ModTime().Equal(old.ModTime()) || now.Size() != old.Size()) {
+		if current != nil && (!os.SameFile(current, prev) || !current.ModTime().Equal(prev.ModTime()) || current.Size() != prev.Size()) {
 			return true
 		}
 	}
 	return false
 }
 
-// read gives the content of a file that the setting names.
+// read returns the content of the i-th file. An error names the given setting.
 func (w *watchedFiles) read(i int, setting string) ([]byte, error) {
 	content, err := os.ReadFile(w.names[i])
 	if err != nil {
 		reason := err
-		if at, ok := errors.AsType[*fs.PathError](err); ok {
-			reason = at.Err
+		if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
+			reason = pathErr.Err
 		}
 		return nil, errs.New(errs.InvalidArgument, "%s = %q cannot be read: %v", setting, w.names[i], reason).With(errs.Detail{Field: setting, Value: w.names[i]}).Wrap(err)
 	}

@@ -1,9 +1,9 @@
-// Package tlsdoor is TLS on the doors for clients: which certificate they show, how handshakes are
-// taken, and whom the certificate of a client stands for.
+// Package tlsdoor provides TLS for the client-facing listeners: the server certificate, handshakes, and
+// the mapping of client certificates to users.
 //
-// A Keeper has the certificate of a node's doors: of files, which it follows, or signed by an
-// Authority and renewed in time. It is safe for concurrent use. services/doors makes listeners with
-// it; the composition makes and runs it.
+// A [Keeper] either loads the certificate from files and reloads it when they change, or obtains it from
+// an [Authority] and renews it before it expires. Package server creates and runs the Keeper, and
+// services/doors uses it to wrap listeners.
 package tlsdoor
 
 import (
@@ -24,20 +24,19 @@ import (
 	"nekoq/services/pki"
 )
 
-// Authority signs the certificate of the doors where no file has one.
+// Authority is the CA that issues the listeners' certificate if tls.cert_file is not set.
 type Authority interface {
-	// IssueDoor signs a certificate for these host names and IP addresses.
+	// IssueDoor issues a server certificate for the given host names and IP addresses.
 	IssueDoor(ctx context.Context, names []string) (*tls.Certificate, error)
-	// Bundle has the authorities that clients are to trust.
+	// Bundle returns the CA certificates that clients should trust.
 	Bundle() []*x509.Certificate
-	// Changed gives a channel that is closed when there is another authority.
+	// Changed returns a channel that is closed when the CA changes.
 	Changed() <-chan struct{}
 }
 
-// Deps are what a Keeper is wired to.
+// Deps holds the dependencies of a Keeper.
 type Deps struct {
-	// Secure tells whether the node is one of a secure cluster, whose doors need TLS unless the
-	// settings say otherwise.
+	// Secure reports whether the node belongs to a secure cluster, whose listeners require TLS by default.
 	Secure func() bool
 	// Names are the host names and addresses under which clients reach the node.
 	Names  []string
@@ -45,150 +44,151 @@ type Deps struct {
 	Logger *slog.Logger
 }
 
-// Keeper has the certificate of a node's doors.
+// Keeper manages the certificate of a node's listeners and verifies client certificates. It is safe for
+// concurrent use.
 type Keeper struct {
-	cfg   Config
-	deps  Deps
-	log   *slog.Logger
-	turns chan struct{} // one for each handshake that is being worked out
+	cfg            Config
+	deps           Deps
+	log            *slog.Logger
+	handshakeSlots chan struct{} // semaphore that limits concurrent handshakes
 
-	authority   Authority // nil where files have the certificate
+	authority   Authority // nil unless NeedsAuthority
 	certificate atomic.Pointer[tls.Certificate]
-	clients     atomic.Pointer[clientRules]
-	again       chan struct{} // see Reload
+	clients     atomic.Pointer[clientTrust]
+	reload      chan struct{} // see Reload
 
-	// Of the goroutine that runs Start, and then Run.
-	own, theirs watchedFiles      // of the certificate, and of the clients' authorities
-	problems    map[string]string // the last reason by what it was about
-	changed     <-chan struct{}
-	tryAgain    time.Time
+	// Only Start and then Run use these fields, so they need no lock.
+	certFiles, clientFiles watchedFiles      // certificate and key; client CAs and CRLs
+	lastErrors             map[string]string // by topic, to avoid repeating log messages
+	caChanged              <-chan struct{}
+	nextRenewal            time.Time
 
-	mu       sync.Mutex
-	followed map[*follower]struct{}
+	mu      sync.Mutex
+	tracked map[*trackedConn]struct{}
 }
 
-// New makes a Keeper. Start gives it its certificate.
+// New returns a Keeper, which has no certificate until Start.
 func New(cfg Config, d Deps) *Keeper {
-	turns := cfg.Handshakes
-	if turns == 0 {
-		turns = max(runtime.GOMAXPROCS(0)/2, 1)
+	slots := cfg.Handshakes
+	if slots == 0 {
+		slots = max(runtime.GOMAXPROCS(0)/2, 1)
 	}
 	return &Keeper{
-		cfg: cfg, deps: d, log: d.Logger, turns: make(chan struct{}, turns), again: make(chan struct{}, 1), problems: map[string]string{}, followed: map[*follower]struct{}{},
-		own: watchedFiles{names: []string{cfg.CertFile, cfg.KeyFile}}, theirs: watchedFiles{names: []string{cfg.ClientCAFile, cfg.ClientCRLFile}},
+		cfg: cfg, deps: d, log: d.Logger, handshakeSlots: make(chan struct{}, slots), reload: make(chan struct{}, 1), lastErrors: map[string]string{}, tracked: map[*trackedConn]struct{}{},
+		certFiles: watchedFiles{names: []string{cfg.CertFile, cfg.KeyFile}}, clientFiles: watchedFiles{names: []string{cfg.ClientCAFile, cfg.ClientCRLFile}},
 	}
 }
 
-// Mode gives what a door does: Off, Optional or Required. A nil Keeper has no TLS.
-func (k *Keeper) Mode(door string) string {
+// Mode returns a listener's TLS mode: Off, Optional or Required. A nil Keeper returns Off.
+func (k *Keeper) Mode(listenerName string) string {
 	if k == nil {
 		return Off
 	}
-	return k.cfg.ModeOf(door, k.deps.Secure())
+	return k.cfg.ModeOf(listenerName, k.deps.Secure())
 }
 
-// IsOn tells whether any door speaks TLS.
+// IsOn reports whether any listener uses TLS.
 func (k *Keeper) IsOn() bool {
-	for _, door := range []string{"http", "native", "etcd", "nats", "consul", "grpc"} {
-		if k.Mode(door) != Off {
+	for _, listenerName := range []string{"http", "native", "etcd", "nats", "consul", "grpc"} {
+		if k.Mode(listenerName) != Off {
 			return true
 		}
 	}
 	return false
 }
 
-// NeedsAuthority tells whether Start wants an Authority.
+// NeedsAuthority reports whether Start requires an Authority.
 func (k *Keeper) NeedsAuthority() bool {
 	return k.cfg.CertFile == "" || k.cfg.ClientName != "" && k.cfg.ClientCAFile == ""
 }
 
-// Start gets the certificate. Files that can't be used are an error. An authority that can't sign
-// yet, as while a node waits for its cluster, is asked again by Run; until then handshakes fail.
+// Start loads or requests the certificate, and fails if a configured file is unusable. If the CA cannot
+// sign yet, as while a node waits for its cluster, Run retries; handshakes fail until then.
 func (k *Keeper) Start(ctx context.Context, a Authority) error {
 	if k.NeedsAuthority() {
 		k.authority = a
-		k.changed = a.Changed()
+		k.caChanged = a.Changed()
 	}
-	if err := k.readClients(); err != nil {
+	if err := k.loadClientTrust(); err != nil {
 		return err
 	}
 	if k.cfg.CertFile != "" {
-		return k.readCertificate()
+		return k.loadCertificate()
 	}
 	k.renew(ctx)
 	return nil
 }
 
-// lookEvery is how often the files and the end of the certificate are looked at.
-const lookEvery = time.Second
+// refreshInterval is how often Run checks the files and the certificate's expiry.
+const refreshInterval = time.Second
 
-// Run follows the files and renews the certificate until ctx ends.
+// Run reloads changed files and renews the certificate until ctx ends.
 func (k *Keeper) Run(ctx context.Context) {
-	tick := k.deps.Clock.NewTicker(lookEvery)
+	tick := k.deps.Clock.NewTicker(refreshInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-k.again:
-			k.own.forget()
-			k.theirs.forget()
-			clear(k.problems)
+		case <-k.reload:
+			k.certFiles.invalidate()
+			k.clientFiles.invalidate()
+			clear(k.lastErrors)
 		case <-tick.C():
 		}
-		k.look(ctx)
+		k.refresh(ctx)
 	}
 }
 
-// Reload has all files read again, whether they seem to have changed or not.
+// Reload makes Run reread all files, even if they appear unchanged.
 func (k *Keeper) Reload() {
 	select {
-	case k.again <- struct{}{}:
+	case k.reload <- struct{}{}:
 	default:
 	}
 }
 
-func (k *Keeper) look(ctx context.Context) {
-	if k.own.haveChanged() {
-		k.report("certificate", k.readCertificate())
+func (k *Keeper) refresh(ctx context.Context) {
+	if k.certFiles.haveChanged() {
+		k.logLoadError("certificate", k.loadCertificate())
 	}
 
-	// An authority that changed signs anew, and what it signed for clients may not count any more.
-	other := false
+	// A new CA must reissue our certificate, and may invalidate client certificates.
+	newCA := false
 	select {
-	case <-k.changed:
-		k.changed, other = k.authority.Changed(), true
+	case <-k.caChanged:
+		k.caChanged, newCA = k.authority.Changed(), true
 	default:
 	}
-	if other || k.theirs.haveChanged() {
-		k.report("clients", k.readClients())
+	if newCA || k.clientFiles.haveChanged() {
+		k.logLoadError("clients", k.loadClientTrust())
 	}
-	if k.cfg.CertFile == "" && (other || k.isDue()) {
+	if k.cfg.CertFile == "" && (newCA || k.isRenewalDue()) {
 		k.renew(ctx)
 	}
-	k.cutRevoked()
+	k.disconnectInvalidClients()
 }
 
-// report tells the log of a file that can't be used, once for each reason.
-func (k *Keeper) report(what string, err error) {
+// logLoadError logs err, unless it is nil or repeats the topic's previous error.
+func (k *Keeper) logLoadError(topic string, err error) {
 	reason := ""
 	if err != nil {
 		reason = errs.From(err).Message
 	}
-	if reason != "" && reason != k.problems[what] {
+	if reason != "" && reason != k.lastErrors[topic] {
 		k.log.Error("TLS: cannot load a changed file; keeping the previous contents", "reason", reason)
 	}
-	k.problems[what] = reason
+	k.lastErrors[topic] = reason
 }
 
-// readCertificate takes the certificate of the files. One that has ended does not replace one that has not.
-func (k *Keeper) readCertificate() error {
-	k.own.stamp()
-	certPEM, err := k.own.read(0, "tls.cert_file")
+// loadCertificate loads the certificate and key files. An expired certificate does not replace an unexpired one.
+func (k *Keeper) loadCertificate() error {
+	k.certFiles.recordStats()
+	certPEM, err := k.certFiles.read(0, "tls.cert_file")
 	if err != nil {
 		return err
 	}
-	keyPEM, err := k.own.read(1, "tls.key_file")
+	keyPEM, err := k.certFiles.read(1, "tls.key_file")
 	if err != nil {
 		return err
 	}
@@ -199,65 +199,66 @@ func (k *Keeper) readCertificate() error {
 	}
 
 	old, now := k.certificate.Load(), k.deps.Clock.Now()
-	if ended := now.After(pair.Leaf.NotAfter); ended && old != nil && now.Before(old.Leaf.NotAfter) {
+	if expired := now.After(pair.Leaf.NotAfter); expired && old != nil && now.Before(old.Leaf.NotAfter) {
 		return errs.New(errs.InvalidArgument, "tls.cert_file = %q: the certificate expired on %s", k.cfg.CertFile, pair.Leaf.NotAfter.Format(time.DateTime))
-	} else if ended {
+	} else if expired {
 		k.log.Error("TLS: the certificate has expired; clients will reject it", "file", k.cfg.CertFile, "ended", pair.Leaf.NotAfter)
 	}
-	k.use(&pair, k.cfg.CertFile)
+	k.setCertificate(&pair, k.cfg.CertFile)
 	return nil
 }
 
-func (k *Keeper) use(c *tls.Certificate, from string) {
+func (k *Keeper) setCertificate(c *tls.Certificate, source string) {
 	k.certificate.Store(c)
-	k.log.Info("TLS: listener certificate loaded", "from", from, "names", pki.NamesOf(c.Leaf), "until", c.Leaf.NotAfter)
+	k.log.Info("TLS: listener certificate loaded", "from", source, "names", pki.NamesOf(c.Leaf), "until", c.Leaf.NotAfter)
 }
 
-// isDue tells whether two thirds of the certificate's time have passed.
-func (k *Keeper) isDue() bool {
+// isRenewalDue reports whether the certificate is missing or past two thirds of its lifetime. It returns
+// false during the retry delay.
+func (k *Keeper) isRenewalDue() bool {
 	now := k.deps.Clock.Now()
-	if now.Before(k.tryAgain) {
+	if now.Before(k.nextRenewal) {
 		return false
 	}
 	c := k.certificate.Load()
 	return c == nil || now.After(c.Leaf.NotBefore.Add(c.Leaf.NotAfter.Sub(c.Leaf.NotBefore)*2/3))
 }
 
-// renewPause is between attempts to have a certificate renewed that still counts.
-const renewPause = time.Minute
+// renewRetryDelay is the wait after a failed renewal of an existing certificate.
+const renewRetryDelay = time.Minute
 
-// renew has the authority sign a certificate.
+// renew requests a new certificate from the CA.
 func (k *Keeper) renew(ctx context.Context) {
 	c, err := k.authority.IssueDoor(ctx, k.cfg.AllNames(k.deps.Names))
 	if err == nil && c.Leaf == nil {
 		c.Leaf, err = x509.ParseCertificate(c.Certificate[0])
 	}
 
-	if err == nil && c == k.certificate.Load() { // it was signed by hand, and nobody has renewed it
+	if err == nil && c == k.certificate.Load() { // a manually signed certificate that has not been replaced
 		return
 	}
 	if err == nil {
-		delete(k.problems, "authority")
-		k.use(c, "the node's CA")
+		delete(k.lastErrors, "authority")
+		k.setCertificate(c, "the node's CA")
 		return
 	}
 
-	if reason := errs.From(err).Message; ctx.Err() == nil && k.problems["authority"] != reason {
-		k.problems["authority"] = reason
+	if reason := errs.From(err).Message; ctx.Err() == nil && k.lastErrors["authority"] != reason {
+		k.lastErrors["authority"] = reason
 		k.log.Warn("TLS: no listener certificate yet; retrying", "reason", reason, "error", err)
 	}
 	if k.certificate.Load() != nil {
-		k.tryAgain = k.deps.Clock.Now().Add(renewPause)
+		k.nextRenewal = k.deps.Clock.Now().Add(renewRetryDelay)
 	}
 }
 
-// AllNames are the names for the certificate, each once. own are those that the node knows of itself.
-func (c Config) AllNames(own []string) (out []string) {
-	known := map[string]bool{"": true}
-	for _, list := range [][]string{{"localhost", "127.0.0.1", "::1"}, own, c.Names} {
+// AllNames returns the names for the certificate, without duplicates: the loopback names, nodeNames and tls.names.
+func (c Config) AllNames(nodeNames []string) (out []string) {
+	seen := map[string]bool{"": true}
+	for _, list := range [][]string{{"localhost", "127.0.0.1", "::1"}, nodeNames, c.Names} {
 		for _, name := range list {
-			if name = strings.Trim(name, "[]"); !known[name] {
-				known[name] = true
+			if name = strings.Trim(name, "[]"); !seen[name] {
+				seen[name] = true
 				out = append(out, name)
 			}
 		}
@@ -265,51 +266,51 @@ func (c Config) AllNames(own []string) (out []string) {
 	return out
 }
 
-// Ends tells when the certificate ends, or before it a company's authority by which the cluster has
-// signed it; zero before there is one.
+// Ends returns when the certificate expires, or zero if there is none yet. If the cluster issued it under
+// an intermediate CA that expires earlier, Ends returns that time.
 func (k *Keeper) Ends() time.Time {
 	c := k.certificate.Load()
 	if c == nil {
 		return time.Time{}
 	}
-	ends := c.Leaf.NotAfter
+	expires := c.Leaf.NotAfter
 	if k.cfg.CertFile != "" {
-		return ends
+		return expires
 	}
 
 	for _, der := range c.Certificate[1:] {
-		if above, err := x509.ParseCertificate(der); err == nil && above.NotAfter.Before(ends) {
-			ends = above.NotAfter
+		if issuer, err := x509.ParseCertificate(der); err == nil && issuer.NotAfter.Before(expires) {
+			expires = issuer.NotAfter
 		}
 	}
-	return ends
+	return expires
 }
 
-// Bundle gives the authorities that clients are to trust, as PEM; empty where only the owner of the
-// files knows them.
+// Bundle returns the CA certificates that clients should trust, as PEM. It is empty if there is no
+// certificate yet, or if tls.cert_file includes no CA.
 func (k *Keeper) Bundle() []byte {
-	var all []*x509.Certificate
+	var cas []*x509.Certificate
 	switch c := k.certificate.Load(); {
 	case c == nil:
 	case k.cfg.CertFile == "":
-		all = k.authority.Bundle()
+		cas = k.authority.Bundle()
 	default:
 		for _, der := range c.Certificate[1:] {
 			if ca, err := x509.ParseCertificate(der); err == nil && ca.IsCA {
-				all = append(all, ca)
+				cas = append(cas, ca)
 			}
 		}
 	}
 
 	var out bytes.Buffer
-	for _, ca := range all {
-		_ = pem.Encode(&out, &pem.Block{Type: "CERTIFICATE", Bytes: ca.Raw}) // a Buffer takes all
+	for _, ca := range cas {
+		_ = pem.Encode(&out, &pem.Block{Type: "CERTIFICATE", Bytes: ca.Raw}) // writing to a Buffer cannot fail
 	}
 	return out.Bytes()
 }
 
-// Config gives the settings of a server that shakes hands itself, such as an embedded one. They
-// follow the files. protocols are those of ALPN, the best first.
+// Config returns a TLS configuration for a server that performs its own handshakes, such as an embedded
+// one. It picks up reloaded certificates. protocols lists the ALPN protocols in order of preference.
 func (k *Keeper) Config(protocols ...string) *tls.Config {
 	c := &tls.Config{
 		MinVersion: versions[k.cfg.MinVersion], NextProtos: protocols,
@@ -319,12 +320,13 @@ func (k *Keeper) Config(protocols ...string) *tls.Config {
 			}
 			return nil, errs.New(errs.Unavailable, "this node has no listener certificate yet")
 		},
-		// Whoever sends frames of many requests at once gains nothing by small records.
+		// Small records do not help connections that batch the frames of many requests.
 		DynamicRecordSizingDisabled: true,
 	}
 	if k.cfg.ClientName != "" {
-		// checkClient verifies them, by the authorities of the moment, and also when a session is resumed.
-		c.ClientAuth, c.VerifyConnection = tls.RequestClientCert, k.checkClient
+		// verifyClient replaces the built-in verification, because it uses the current CAs and also runs
+		// for resumed sessions.
+		c.ClientAuth, c.VerifyConnection = tls.RequestClientCert, k.verifyClient
 		c.ClientCAs = k.clients.Load().roots
 	}
 	return c

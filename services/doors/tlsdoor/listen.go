@@ -14,28 +14,29 @@ import (
 	"time"
 )
 
-// Listener gives the connections of a port after their handshake, as *tls.Conn. Where TLS is
-// optional, those of clients that begin otherwise come as they are.
+// Listener wraps ln so that Accept returns each connection as a *tls.Conn, after its handshake. If TLS is
+// optional, plaintext connections are returned unwrapped.
 //
-// With plain set a port that requires TLS gives those too, each as a *Plain, so that its server can
-// say what is wrong. Without it they are closed.
+// If TLS is required, plaintext connections are closed. With acceptPlaintext they are returned as *Plain
+// instead, so that the server can send an explanatory error.
 //
 // The connections of ln must implement syscall.Conn, or have the method Peek() (byte, error).
-func (k *Keeper) Listener(ln net.Listener, door string, plain bool) net.Listener {
+func (k *Keeper) Listener(ln net.Listener, listenerName string, acceptPlaintext bool) net.Listener {
 	l := &listener{
-		Listener: ln, keeper: k, door: door, required: k.Mode(door) == Required, plain: plain,
-		accepted: make(chan accepted), done: make(chan struct{}), fresh: map[net.Conn]struct{}{},
+		Listener: ln, keeper: k, listenerName: listenerName, required: k.Mode(listenerName) == Required, acceptPlaintext: acceptPlaintext,
+		accepted: make(chan accepted), done: make(chan struct{}), pending: map[net.Conn]struct{}{},
 	}
-	l.config = k.Config(protocolsOf(door)...)
-	l.config.GetConfigForClient = l.begin
+	l.config = k.Config(alpnProtocols(listenerName)...)
+	l.config.GetConfigForClient = l.configForClient
 	l.current.Store(l.config)
 	return l
 }
 
-// protocolsOf gives the protocols of ALPN, the best first. At the etcd door HTTP/1.1 comes first until
-// PreferHTTP2, so that curl and probes are answered from the start, before HTTP/2 is served.
-func protocolsOf(door string) []string {
-	switch door {
+// alpnProtocols returns a listener's ALPN protocols in order of preference. The etcd listener prefers
+// HTTP/1.1 until PreferHTTP2 is called, so that curl and probes get responses during startup, before
+// HTTP/2 is served.
+func alpnProtocols(listenerName string) []string {
+	switch listenerName {
 	case "http", "consul":
 		return []string{"h2", "http/1.1"}
 	case "grpc":
@@ -46,20 +47,20 @@ func protocolsOf(door string) []string {
 	return nil
 }
 
-// PreferHTTP2 has clients that offer both protocols get HTTP/2 from now on.
+// PreferHTTP2 selects HTTP/2 from now on for clients that offer both protocols.
 func (l *listener) PreferHTTP2() {
 	c := l.config.Clone()
-	c.NextProtos = protocolsOf("http")
+	c.NextProtos = alpnProtocols("http")
 	l.current.Store(c)
 }
 
-// Plain is a connection without TLS at a port that requires it. It gets a refusal and nothing else.
+// Plain is a plaintext connection on a port that requires TLS. The server must send it only an error.
 type Plain struct{ net.Conn }
 
-// CloseWrite ends our side alone, so that the refusal arrives.
+// CloseWrite half-closes the connection, so that the error reaches the client.
 func (c *Plain) CloseWrite() error {
-	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
-		return half.CloseWrite()
+	if halfCloser, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		return halfCloser.CloseWrite()
 	}
 	return errors.ErrUnsupported
 }
@@ -71,25 +72,25 @@ type accepted struct {
 
 type listener struct {
 	net.Listener
-	keeper          *Keeper
-	door            string
-	config          *tls.Config
-	current         atomic.Pointer[tls.Config] // config, with the protocols of the moment
-	required, plain bool
+	keeper                    *Keeper
+	listenerName              string
+	config                    *tls.Config
+	current                   atomic.Pointer[tls.Config] // config with the current ALPN protocols
+	required, acceptPlaintext bool
 
 	start    sync.Once
 	accepted chan accepted
 	done     chan struct{}
 
-	mu     sync.Mutex
-	closed bool
-	fresh  map[net.Conn]struct{} // whose handshake is not done
-	told   time.Time             // when the log last heard of a handshake that failed
+	mu         sync.Mutex
+	closed     bool
+	pending    map[net.Conn]struct{} // connections still in their handshake
+	lastLogged time.Time             // when a failed handshake was last logged at info level
 }
 
 // Accept implements net.Listener.
 func (l *listener) Accept() (net.Conn, error) {
-	l.start.Do(func() { go l.take() })
+	l.start.Do(func() { go l.acceptLoop() })
 	select {
 	case a := <-l.accepted:
 		return a.conn, a.err
@@ -98,51 +99,50 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close closes the port and the connections that are still shaking hands.
+// Close closes the port and the connections whose handshake is incomplete.
 func (l *listener) Close() error {
 	l.mu.Lock()
 	first := !l.closed
 	l.closed = true
-	fresh := l.fresh
-	l.fresh = nil
+	pending := l.pending
+	l.pending = nil
 	l.mu.Unlock()
 	if first {
 		close(l.done)
 	}
-	for c := range fresh {
+	for c := range pending {
 		_ = c.Close()
 	}
 	return l.Listener.Close()
 }
 
-// take accepts connections. Each shakes hands in a goroutine of its own, so that a silent one keeps
-// nobody waiting.
-func (l *listener) take() {
+// acceptLoop accepts connections. Each handshake has its own goroutine, so that a silent client blocks no others.
+func (l *listener) acceptLoop() {
 	for {
 		c, err := l.Listener.Accept()
 		switch {
-		case err != nil && !l.give(nil, err):
+		case err != nil && !l.deliver(nil, err):
 			return
 		case err != nil:
-		case l.keep(c):
-			go l.greet(c)
+		case l.addPending(c):
+			go l.handleConn(c)
 		default:
 			_ = c.Close()
 		}
 	}
 }
 
-func (l *listener) keep(c net.Conn) bool {
+func (l *listener) addPending(c net.Conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.closed {
-		l.fresh[c] = struct{}{}
+		l.pending[c] = struct{}{}
 	}
 	return !l.closed
 }
 
-// give hands a connection or an error to Accept, and tells false when the port is closed.
-func (l *listener) give(c net.Conn, err error) bool {
+// deliver passes a connection or an error to Accept. It returns false if the listener is closed.
+func (l *listener) deliver(c net.Conn, err error) bool {
 	select {
 	case l.accepted <- accepted{c, err}:
 		return true
@@ -151,37 +151,40 @@ func (l *listener) give(c net.Conn, err error) bool {
 	}
 }
 
-// greet shakes hands with one client. All of it has handshake_timeout, from the accept on.
-func (l *listener) greet(c net.Conn) {
-	by := time.Now().Add(l.keeper.cfg.HandshakeTimeout)
-	_ = c.SetDeadline(by)
-	ready, err := l.secure(c, by)
+// handleConn performs the handshake and delivers the connection. tls.handshake_timeout covers the whole
+// handshake, including the wait for a slot.
+func (l *listener) handleConn(c net.Conn) {
+	deadline := time.Now().Add(l.keeper.cfg.HandshakeTimeout)
+	_ = c.SetDeadline(deadline)
+	ready, err := l.handshake(c, deadline)
 	if err == nil {
 		err = c.SetDeadline(time.Time{})
 	}
 
 	l.mu.Lock()
-	delete(l.fresh, c)
+	delete(l.pending, c)
 	l.mu.Unlock()
 	if err != nil {
-		l.tell(c, err)
+		l.logFailure(c, err)
 		if ready == nil {
 			ready = c
 		}
 		_ = ready.Close()
 		return
 	}
-	if !l.give(ready, nil) {
+	if !l.deliver(ready, nil) {
 		_ = ready.Close()
 	}
 }
 
-// recordHandshake is the first byte of every connection with TLS (RFC 8446, 5.1). No other protocol
-// of our doors begins with it.
+// recordHandshake is the first byte of every TLS connection (RFC 8446, section 5.1). None of our
+// plaintext protocols starts with it.
 const recordHandshake = 0x16
 
-func (l *listener) secure(c net.Conn, by time.Time) (net.Conn, error) {
-	if !l.required || l.plain {
+// handshake returns c wrapped in TLS. If the port accepts plaintext, it first peeks at one byte to detect
+// a plaintext client.
+func (l *listener) handshake(c net.Conn, deadline time.Time) (net.Conn, error) {
+	if !l.required || l.acceptPlaintext {
 		first, err := peek(c)
 		if err != nil {
 			return nil, err
@@ -194,103 +197,104 @@ func (l *listener) secure(c net.Conn, by time.Time) (net.Conn, error) {
 		}
 	}
 
-	under := &handshaking{Conn: c, turns: l.keeper.turns, by: by, done: l.done}
-	secured := tls.Server(under, l.config)
-	err := secured.Handshake()
-	under.endTurn()
+	raw := &throttledConn{Conn: c, slots: l.keeper.handshakeSlots, deadline: deadline, done: l.done}
+	tlsConn := tls.Server(raw, l.config)
+	err := tlsConn.Handshake()
+	raw.releaseSlot()
 	if err != nil {
 		return nil, err
 	}
 	if l.keeper.cfg.ClientName != "" {
-		state := secured.ConnectionState()
-		under.unfollow = l.keeper.Follow(&state, func() { _ = c.Close() })
+		state := tlsConn.ConnectionState()
+		raw.untrack = l.keeper.Follow(&state, func() { _ = c.Close() })
 	}
-	return secured, nil
+	return tlsConn, nil
 }
 
-// tellEvery is how often the log hears of a client that did not agree, such as one that does not
-// trust the certificate. The others are told at the level debug.
-const tellEvery = 10 * time.Second
+// failureLogInterval limits how often a failed handshake, such as one with a client that does not trust
+// the certificate, is logged at info level. Other failures are logged at debug level.
+const failureLogInterval = 10 * time.Second
 
-func (l *listener) tell(c net.Conn, err error) {
+func (l *listener) logFailure(c net.Conn, err error) {
 	level := slog.LevelDebug
-	left := errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, syscall.ECONNRESET)
+	disconnected := errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, syscall.ECONNRESET)
 	l.mu.Lock()
-	if now := time.Now(); !left && now.Sub(l.told) > tellEvery {
-		l.told, level = now, slog.LevelInfo
+	if now := time.Now(); !disconnected && now.Sub(l.lastLogged) > failureLogInterval {
+		l.lastLogged, level = now, slog.LevelInfo
 	}
 	l.mu.Unlock()
-	l.keeper.log.Log(context.Background(), level, "TLS: handshake with a client failed", "door", l.door, "from", c.RemoteAddr().String(), "reason", err)
+	l.keeper.log.Log(context.Background(), level, "TLS: handshake with a client failed", "door", l.listenerName, "from", c.RemoteAddr().String(), "reason", err)
 }
 
-// begin is called when a client's first message has come whole.
-func (l *listener) begin(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-	if err := hello.Conn.(*handshaking).takeTurn(); err != nil {
+// configForClient is called once the ClientHello has arrived. It waits for a handshake slot and returns
+// the current configuration.
+func (l *listener) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	if err := hello.Conn.(*throttledConn).acquireSlot(); err != nil {
 		return nil, err
 	}
 	if l.config.ClientAuth == tls.NoClientCert {
 		return l.current.Load(), nil
 	}
-	// Browsers offer the certificates of these authorities.
+	// Browsers use this list to choose a client certificate.
 	c := l.current.Load().Clone()
 	c.ClientCAs = l.keeper.clients.Load().roots
 	return c, nil
 }
 
-// handshaking is a connection below TLS. From the client's first message until our answer to it is
-// written, which is what costs processor time, it has a turn.
-type handshaking struct {
+// throttledConn is the connection underneath TLS. It holds a handshake slot only during the CPU-intensive
+// part: from the ClientHello until the server's first write.
+type throttledConn struct {
 	net.Conn
-	turns    chan struct{}
-	by       time.Time
-	done     <-chan struct{} // of the listener
-	hasTurn  bool            // of the goroutine that shakes hands
-	unfollow func()          // nil where the client has shown no certificate
+	slots    chan struct{}
+	deadline time.Time
+	done     <-chan struct{} // closed with the listener
+	hasSlot  bool            // changed only by the handshake's goroutine
+	untrack  func()          // stops Keeper.Follow; nil if client certificates are not requested
 }
 
-func (c *handshaking) takeTurn() error {
+func (c *throttledConn) acquireSlot() error {
 	select {
-	case c.turns <- struct{}{}:
-		c.hasTurn = true
+	case c.slots <- struct{}{}:
+		c.hasSlot = true
 		return nil
 	default:
 	}
 
-	late := time.NewTimer(time.Until(c.by))
-	defer late.Stop()
+	timer := time.NewTimer(time.Until(c.deadline))
+	defer timer.Stop()
 	select {
-	case c.turns <- struct{}{}:
-		c.hasTurn = true
+	case c.slots <- struct{}{}:
+		c.hasSlot = true
 		return nil
-	case <-late.C:
+	case <-timer.C:
 		return os.ErrDeadlineExceeded
 	case <-c.done:
 		return net.ErrClosed
 	}
 }
 
-func (c *handshaking) endTurn() {
-	if c.hasTurn {
-		c.hasTurn = false
-		<-c.turns
+func (c *throttledConn) releaseSlot() {
+	if c.hasSlot {
+		c.hasSlot = false
+		<-c.slots
 	}
 }
 
-func (c *handshaking) Write(b []byte) (int, error) {
-	if c.hasTurn {
-		c.endTurn()
+func (c *throttledConn) Write(b []byte) (int, error) {
+	if c.hasSlot {
+		c.releaseSlot()
 	}
 	return c.Conn.Write(b)
 }
 
-func (c *handshaking) Close() error {
-	if c.unfollow != nil {
-		c.unfollow()
+func (c *throttledConn) Close() error {
+	if c.untrack != nil {
+		c.untrack()
 	}
 	return c.Conn.Close()
 }
 
-// peek gives the first byte that a client sends, and leaves it there.
+// peek returns the first byte that a client sends, without consuming it.
 func peek(c net.Conn) (first byte, err error) {
 	if buffered, ok := c.(interface{ Peek() (byte, error) }); ok {
 		return buffered.Peek()
@@ -307,16 +311,16 @@ func peek(c net.Conn) (first byte, err error) {
 
 	var b [1]byte
 	var n int
-	var failed error
+	var recvErr error
 	err = raw.Read(func(fd uintptr) bool {
-		n, _, failed = syscall.Recvfrom(int(fd), b[:], syscall.MSG_PEEK)
-		return !errors.Is(failed, syscall.EAGAIN) && !errors.Is(failed, syscall.EINTR)
+		n, _, recvErr = syscall.Recvfrom(int(fd), b[:], syscall.MSG_PEEK)
+		return !errors.Is(recvErr, syscall.EAGAIN) && !errors.Is(recvErr, syscall.EINTR)
 	})
 	switch {
 	case err != nil:
 		return 0, err
-	case failed != nil:
-		return 0, failed
+	case recvErr != nil:
+		return 0, recvErr
 	case n == 0:
 		return 0, io.EOF
 	}

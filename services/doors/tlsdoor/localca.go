@@ -22,31 +22,31 @@ import (
 	"nekoq/services/errs"
 )
 
-// OwnAuthority is that of a LocalSwitch: it signs nothing but the certificate of its doors. Its key
-// stays in the data folder, so that clients need to trust it only once.
+// OwnAuthority is the self-signed CA of a LocalSwitch. It signs only the listeners' certificate. Its key
+// is kept in the data directory, so that clients need to trust it only once.
 type OwnAuthority struct {
 	clock clock.Clock
 	cert  *x509.Certificate
 	key   *ecdsa.PrivateKey
 }
 
-// The files of an OwnAuthority in its folder. The first is for clients, the second for nobody.
+// The files of an OwnAuthority: the certificate for clients, and the private key.
 const (
-	OwnFile    = "ca.pem"
-	ownKeyFile = "ca.key"
+	OwnFile   = "ca.pem"
+	caKeyFile = "ca.key"
 )
 
-// How long what is signed here counts. All of it begins a day before it is made, for clocks that are behind.
+// Certificate lifetimes. All certificates are backdated, to tolerate clocks that are behind.
 const (
-	ownAuthorityLife = 10 * 365 * 24 * time.Hour
-	ownLife          = 90 * 24 * time.Hour
-	beforehand       = 24 * time.Hour
+	caLifetime   = 10 * 365 * 24 * time.Hour
+	certLifetime = 90 * 24 * time.Hour
+	backdate     = 24 * time.Hour
 )
 
-// OpenOwn opens the authority of a folder, or makes it there, which isNew tells.
-func OpenOwn(folder string, c clock.Clock) (a *OwnAuthority, isNew bool, err error) {
+// OpenOwn loads the CA from dir, or creates it there and sets isNew.
+func OpenOwn(dir string, c clock.Clock) (a *OwnAuthority, isNew bool, err error) {
 	a = &OwnAuthority{clock: c}
-	certPath, keyPath := filepath.Join(folder, OwnFile), filepath.Join(folder, ownKeyFile)
+	certPath, keyPath := filepath.Join(dir, OwnFile), filepath.Join(dir, caKeyFile)
 	pair, err := tls.LoadX509KeyPair(certPath, keyPath)
 	if err == nil {
 		key, ok := pair.PrivateKey.(*ecdsa.PrivateKey)
@@ -56,8 +56,8 @@ func OpenOwn(folder string, c clock.Clock) (a *OwnAuthority, isNew bool, err err
 		err = errors.New("not a currently valid CA certificate")
 	}
 
-	// The certificate is written last: without it the authority was never used.
-	if _, missing := os.Stat(certPath); errors.Is(missing, fs.ErrNotExist) {
+	// The certificate is written last, so a key without it was never used and can be replaced.
+	if _, statErr := os.Stat(certPath); errors.Is(statErr, fs.ErrNotExist) {
 		return a, true, a.create(certPath, keyPath)
 	}
 	return nil, false, errs.File(certPath+" with its key", err, "remove both files to generate a new CA, then distribute it to clients")
@@ -67,10 +67,10 @@ func (a *OwnAuthority) create(certPath, keyPath string) (err error) {
 	if a.key, err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader); err != nil {
 		return err
 	}
-	host, _ := os.Hostname() // it is only for people who read the certificate
+	host, _ := os.Hostname() // informational only
 	now := a.clock.Now()
 	template := x509.Certificate{
-		SerialNumber: newSerial(), Subject: pkix.Name{CommonName: "NekoQ on " + host}, NotBefore: now.Add(-beforehand), NotAfter: now.Add(ownAuthorityLife),
+		SerialNumber: newSerial(), Subject: pkix.Name{CommonName: "NekoQ on " + host}, NotBefore: now.Add(-backdate), NotAfter: now.Add(caLifetime),
 		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 	}
 	der, err := x509.CreateCertificate(rand.Reader, &template, &template, a.key.Public(), a.key)
@@ -93,7 +93,7 @@ func (a *OwnAuthority) create(certPath, keyPath string) (err error) {
 		err = datafile.Replace(certPath, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 	}
 	if err == nil {
-		err = os.Chmod(certPath, 0o644) // clients are to read it
+		err = os.Chmod(certPath, 0o644) // clients must be able to read it
 	}
 	if err != nil {
 		return errs.File(certPath, err, "make the directory writable")
@@ -101,10 +101,10 @@ func (a *OwnAuthority) create(certPath, keyPath string) (err error) {
 	return nil
 }
 
-// newSerial gives a random serial number of 127 bits.
+// newSerial returns a random 127-bit serial number.
 func newSerial() *big.Int {
 	b := make([]byte, 16)
-	_, _ = rand.Read(b) // it never fails
+	_, _ = rand.Read(b) // never fails
 	b[0] &= 0x7f
 	return new(big.Int).SetBytes(b)
 }
@@ -117,7 +117,7 @@ func (a *OwnAuthority) IssueDoor(_ context.Context, names []string) (*tls.Certif
 	}
 	now := a.clock.Now()
 	template := x509.Certificate{
-		SerialNumber: newSerial(), Subject: pkix.Name{CommonName: "NekoQ"}, NotBefore: now.Add(-beforehand), NotAfter: now.Add(ownLife),
+		SerialNumber: newSerial(), Subject: pkix.Name{CommonName: "NekoQ"}, NotBefore: now.Add(-backdate), NotAfter: now.Add(certLifetime),
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}
 	for _, name := range names {
@@ -139,5 +139,5 @@ func (a *OwnAuthority) IssueDoor(_ context.Context, names []string) (*tls.Certif
 // Bundle implements Authority.
 func (a *OwnAuthority) Bundle() []*x509.Certificate { return []*x509.Certificate{a.cert} }
 
-// Changed implements Authority: it never does.
+// Changed implements Authority. This CA never changes.
 func (*OwnAuthority) Changed() <-chan struct{} { return nil }

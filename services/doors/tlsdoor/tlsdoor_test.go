@@ -44,7 +44,7 @@ func (l *log) String() string {
 	return l.text.String()
 }
 
-// fixture is a Keeper with a port that says hello to everybody, and then what it hears.
+// fixture is a Keeper with a port that sends a greeting and then echoes its input.
 type fixture struct {
 	t     *testing.T
 	dir   string
@@ -61,7 +61,7 @@ func (f *fixture) write(name string, content []byte) string {
 	return path
 }
 
-// serve starts the Keeper, and a port for a door.
+// serve starts the Keeper and opens a listener's port.
 func (f *fixture) serve(cfg Config, a Authority) {
 	t := f.t
 	f.k = New(cfg, Deps{Secure: func() bool { return false }, Clock: f.clock, Logger: slog.New(slog.NewTextHandler(f.log, nil))})
@@ -104,7 +104,7 @@ func newFixture(t *testing.T) *fixture {
 	return &fixture{t: t, dir: t.TempDir(), clock: fakeclock.New(time.Now()), log: &log{}}
 }
 
-// dial shakes hands, reads the greeting, and gives the connection, which ends with the test.
+// dial performs the handshake, reads the greeting and returns the connection, which is closed when the test ends.
 func (f *fixture) dial(conf *tls.Config) (*tls.Conn, error) {
 	conf.ServerName = "door.test"
 	conf.Time = f.clock.Now
@@ -122,13 +122,13 @@ func (f *fixture) dial(conf *tls.Config) (*tls.Conn, error) {
 func (f *fixture) advanceUntil(what string, ok func() bool) {
 	f.t.Helper()
 	wait.For(f.t, what, func() bool {
-		f.clock.Advance(lookEvery)
+		f.clock.Advance(refreshInterval)
 		return ok()
 	})
 }
 
-// Certificates are followed without a restart, and a broken file changes nothing.
-func TestFilesAreFollowed(t *testing.T) {
+// Certificates are reloaded without a restart, and a broken file changes nothing.
+func TestChangedFilesAreReloaded(t *testing.T) {
 	f := newFixture(t)
 	first, second := tlstest.New(t, f.clock.Now()), tlstest.New(t, f.clock.Now())
 	cert, key := first.Sign("door.test", x509.ExtKeyUsageServerAuth)
@@ -155,7 +155,7 @@ func TestFilesAreFollowed(t *testing.T) {
 	f.advanceUntil("the log names the broken file", func() bool { return strings.Count(f.log.String(), "cannot load a changed file") == 2 })
 	require.True(t, trusts(second))
 
-	// A client without TLS is served where it may choose, and told where it may not.
+	// A plaintext client is served if TLS is optional, and gets an error if it is required.
 	for mode, word := range map[string]string{Optional: "hello", Required: "TLS!!"} {
 		t.Run(mode, func(t *testing.T) {
 			g := newFixture(t)
@@ -175,8 +175,8 @@ func TestFilesAreFollowed(t *testing.T) {
 	}
 }
 
-// Certificates of clients are judged by their authority, their time, their use, and the list of
-// revoked ones; that ends old connections too.
+// Client certificates are checked for issuer, validity period, key usage and revocation. Revocation also
+// closes open connections.
 func TestClientCertificates(t *testing.T) {
 	f := newFixture(t)
 	ca, foreign := tlstest.New(t, f.clock.Now()), tlstest.New(t, f.clock.Now())
@@ -239,7 +239,7 @@ func TestClientCertificates(t *testing.T) {
 	}
 }
 
-// A LocalSwitch keeps its authority, and has its certificate renewed in time.
+// A LocalSwitch keeps its CA, and renews its certificate before it expires.
 func TestOwnAuthority(t *testing.T) {
 	f := newFixture(t)
 	own, isNew, err := OpenOwn(filepath.Join(f.dir, "tls"), f.clock)
@@ -256,22 +256,22 @@ func TestOwnAuthority(t *testing.T) {
 	file, err := os.ReadFile(filepath.Join(f.dir, "tls", OwnFile))
 	require.NoError(t, err)
 	require.Equal(t, string(file), string(f.k.Bundle()))
-	_, err = f.dial(&tls.Config{RootCAs: poolOf(own.Bundle())})
+	_, err = f.dial(&tls.Config{RootCAs: newCertPool(own.Bundle())})
 	require.NoError(t, err)
 
 	ends := f.k.Ends()
 	f.clock.Advance(61 * 24 * time.Hour)
 	f.advanceUntil("a new certificate", func() bool { return f.k.Ends().After(ends) })
-	_, err = f.dial(&tls.Config{RootCAs: poolOf(own.Bundle())})
+	_, err = f.dial(&tls.Config{RootCAs: newCertPool(own.Bundle())})
 	require.NoError(t, err)
 
-	require.NoError(t, os.Remove(filepath.Join(f.dir, "tls", ownKeyFile)))
+	require.NoError(t, os.Remove(filepath.Join(f.dir, "tls", caKeyFile)))
 	_, _, err = OpenOwn(filepath.Join(f.dir, "tls"), f.clock)
 	require.ErrorContains(t, err, OwnFile)
 }
 
-// Who stops in the middle of a handshake keeps nobody waiting: turns are for work alone.
-func TestSilentClientsHoldNoTurn(t *testing.T) {
+// A client that stalls during its handshake blocks no others, because slots are held only for CPU work.
+func TestStalledClientsHoldNoHandshakeSlot(t *testing.T) {
 	f := newFixture(t)
 	own, _, err := OpenOwn(f.dir, f.clock)
 	require.NoError(t, err)
@@ -289,7 +289,7 @@ func TestSilentClientsHoldNoTurn(t *testing.T) {
 	done := make(chan error)
 	for range 20 {
 		go func() {
-			_, err := f.dial(&tls.Config{RootCAs: poolOf(own.Bundle())})
+			_, err := f.dial(&tls.Config{RootCAs: newCertPool(own.Bundle())})
 			done <- err
 		}()
 	}

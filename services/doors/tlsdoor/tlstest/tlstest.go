@@ -1,5 +1,4 @@
-// Package tlstest is an authority for tests: it signs certificates of servers and of clients, and
-// revokes them. It keeps nothing but the files that a test asks for.
+// Package tlstest provides a CA for tests, which issues and revokes server and client certificates.
 package tlstest
 
 import (
@@ -19,14 +18,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Authority signs what a test needs. What it signs counts for 1,000 hours from an hour before it was made.
+// Authority is a test CA. Its certificates are valid from one hour before its creation until 1,000 hours after.
 type Authority struct {
 	t    testing.TB
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 }
 
-// New makes an authority.
+// New creates a self-signed CA.
 func New(t testing.TB, now time.Time) *Authority {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -42,30 +41,30 @@ func New(t testing.TB, now time.Time) *Authority {
 	return &Authority{t, cert, key}
 }
 
-// NewSerial gives a random serial number.
+// NewSerial returns a random serial number.
 func NewSerial() *big.Int {
-	n, _ := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 120)) // it never fails
+	n, _ := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 120)) // never fails
 	return n
 }
 
-// PEM is the authority's own certificate, and Pool what trusts it.
-func (a *Authority) PEM() []byte { return block("CERTIFICATE", a.cert.Raw) }
+// PEM returns the CA's certificate.
+func (a *Authority) PEM() []byte { return encodePEM("CERTIFICATE", a.cert.Raw) }
 
-// Pool trusts the authority and nobody else.
+// Pool returns a pool that contains only this CA.
 func (a *Authority) Pool() *x509.CertPool {
 	pool := x509.NewCertPool()
 	pool.AddCert(a.cert)
 	return pool
 }
 
-func block(kind string, der []byte) []byte {
+func encodePEM(kind string, der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})
 }
 
-// Sign gives a certificate with its key, as PEM. The name is the common name, and that of a host.
+// Sign returns a new certificate and its key, as PEM. name is both the common name and the DNS name.
 func (a *Authority) Sign(name string, use x509.ExtKeyUsage, change ...func(*x509.Certificate)) (cert, key []byte) {
 	a.t.Helper()
-	own, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	leafKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	require.NoError(a.t, err)
 	template := &x509.Certificate{
 		SerialNumber: NewSerial(), Subject: pkix.Name{CommonName: name}, DNSNames: []string{name}, NotBefore: a.cert.NotBefore, NotAfter: a.cert.NotAfter,
@@ -74,14 +73,14 @@ func (a *Authority) Sign(name string, use x509.ExtKeyUsage, change ...func(*x509
 	for _, f := range change {
 		f(template)
 	}
-	der, err := x509.CreateCertificate(rand.Reader, template, a.cert, own.Public(), a.key)
+	der, err := x509.CreateCertificate(rand.Reader, template, a.cert, leafKey.Public(), a.key)
 	require.NoError(a.t, err)
-	pkcs8, err := x509.MarshalPKCS8PrivateKey(own)
+	pkcs8, err := x509.MarshalPKCS8PrivateKey(leafKey)
 	require.NoError(a.t, err)
-	return block("CERTIFICATE", der), block("PRIVATE KEY", pkcs8)
+	return encodePEM("CERTIFICATE", der), encodePEM("PRIVATE KEY", pkcs8)
 }
 
-// Intermediate gives an authority below this one that may sign no further authorities, with its key, as PEM.
+// Intermediate returns the certificate and key, as PEM, of an intermediate CA that may not sign further CAs.
 func (a *Authority) Intermediate(change ...func(*x509.Certificate)) (cert, key []byte) {
 	a.t.Helper()
 	return a.Sign("intermediate "+rand.Text(), x509.ExtKeyUsageAny, func(c *x509.Certificate) {
@@ -93,7 +92,7 @@ func (a *Authority) Intermediate(change ...func(*x509.Certificate)) (cert, key [
 	})
 }
 
-// User gives the certificate of a client, and a file that has it with its key.
+// User returns a client certificate, and the path of a file that holds it with its key.
 func (a *Authority) User(name string) (cert tls.Certificate, file string) {
 	a.t.Helper()
 	certPEM, keyPEM := a.Sign(name, x509.ExtKeyUsageClientAuth)
@@ -102,7 +101,7 @@ func (a *Authority) User(name string) (cert tls.Certificate, file string) {
 	return cert, File(a.t, append(certPEM, keyPEM...))
 }
 
-// Revoke gives the list of revoked certificates, as PEM.
+// Revoke returns a revocation list for the serial numbers, as PEM.
 func (a *Authority) Revoke(serials ...*big.Int) []byte {
 	a.t.Helper()
 	list := &x509.RevocationList{Number: NewSerial(), ThisUpdate: a.cert.NotBefore, NextUpdate: a.cert.NotAfter}
@@ -111,10 +110,10 @@ func (a *Authority) Revoke(serials ...*big.Int) []byte {
 	}
 	der, err := x509.CreateRevocationList(rand.Reader, list, a.cert, a.key)
 	require.NoError(a.t, err)
-	return block("X509 CRL", der)
+	return encodePEM("X509 CRL", der)
 }
 
-// File keeps a content until the test ends.
+// File writes content to a temporary file and returns its path. The file is removed when the test ends.
 func File(t testing.TB, content []byte) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "test.pem")

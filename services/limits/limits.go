@@ -1,13 +1,11 @@
-// Package limits keeps one caller from taking the time of all others: it bounds how many requests a
-// second each may make.
+// Package limits limits each caller's request rate, so that one caller cannot starve the others.
 //
-// A refusal costs a server as much as a cheap read. So a door does not only refuse: it reads nothing
-// from a connection whose caller is over its rate, for as long as Take says. The caller then waits
-// for its own answers, and others are served meanwhile.
+// Rejecting a request costs as much as serving a cheap read, so listeners also apply backpressure: they
+// stop reading from a connection for the pause that [Caller.Take] returns. Only that caller waits.
 //
-// Doors import it, and ask where a request comes in: what is handed on to another node is counted
-// once. Health, and what nodes ask each other, is not counted. Everything here is safe for concurrent
-// use, and a nil Limiter or Caller has no limits.
+// A request is counted on the node where it arrives, and not again if it is forwarded. Health checks and
+// requests between nodes are not counted. All types are safe for concurrent use, and a nil Limiter or
+// Caller has no limits.
 package limits
 
 import (
@@ -24,110 +22,109 @@ import (
 	"nekoq/services/errs"
 )
 
-// MaxPause bounds how long a connection is not read at a time, so that both ends know that the
-// other one lives.
+// MaxPause limits how long a listener stops reading a connection, so that neither end considers the other dead.
 const MaxPause = 500 * time.Millisecond
 
-// Limiter knows the rules and who has used up what.
+// Limiter holds the rate rules and each caller's usage.
 type Limiter struct {
-	now func() time.Duration // since some moment
+	now func() time.Duration // monotonic clock
 
 	state atomic.Pointer[state] // nil while there are no rules
 
-	mu       sync.Mutex
-	cfg      Config
-	refusals []Refusal
+	mu   sync.Mutex
+	cfg  Config
+	bans []Refusal
 }
 
-// Refusal says whose requests are refused for a time. Of an empty name or network any fits.
+// Refusal is a temporary ban of the callers that match Name and Network. An empty field matches all.
 type Refusal struct {
 	Name, Network string
 	Until         time.Time
 }
 
-// state is the rules with the buckets of their callers. New rules begin with full buckets.
+// state is one version of the rules, with its callers' buckets. Changing the rules resets all buckets to full.
 type state struct {
 	rules []rule
 
-	mu      sync.Mutex
-	buckets map[account]*bucket
-	swept   time.Duration
+	mu        sync.Mutex
+	buckets   map[bucketKey]*bucket
+	lastSweep time.Duration
 }
 
-// account is who shares one rate: a user, or else an address, and the rule that counts for it.
-type account struct {
-	rule int
-	who  string
+// bucketKey identifies a bucket by the index of its rule and the result of callerKey.
+type bucketKey struct {
+	rule   int
+	caller string
 }
 
-// bucket is a rate of its own, by the generic cell rate algorithm: one number says when the next
-// request would be due if all came evenly.
+// bucket implements the generic cell rate algorithm (GCRA). Its only state is due, the time at which the
+// next request would arrive if all were evenly spaced.
 type bucket struct {
-	each, ahead int64 // nanoseconds a request takes, and by how much requests may come too early
-	due         atomic.Int64
+	interval, tolerance int64 // nanoseconds per request, and how early a request may be (the burst)
+	due                 atomic.Int64
 }
 
-// New makes a limiter with the rules of the settings.
+// New returns a limiter with the rules of cfg.
 func New(cfg Config) *Limiter {
-	l := &Limiter{now: func() time.Duration { return time.Since(began) }}
+	l := &Limiter{now: func() time.Duration { return time.Since(processStart) }}
 	l.SetConfig(cfg)
 	return l
 }
 
-// SetConfig takes other rules over, for connections that are open too.
+// SetConfig replaces the rules, also for open connections.
 func (l *Limiter) SetConfig(cfg Config) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.cfg = cfg
-	l.applyLocked()
+	l.rebuildLocked()
 }
 
-// Refuse has all requests of somebody refused from now on. A refusal of the same one before it ends,
-// and one whose time is over does nothing else.
+// Refuse bans the matching callers until r.Until. It replaces any ban with the same name and network, so
+// a time in the past lifts that ban.
 func (l *Limiter) Refuse(r Refusal) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.refusals = slices.DeleteFunc(l.refusals, func(old Refusal) bool { return old.Name == r.Name && old.Network == r.Network })
-	if left := time.Until(r.Until); left > 0 {
-		l.refusals = append(l.refusals, r)
-		time.AfterFunc(left, l.forget)
+	l.bans = slices.DeleteFunc(l.bans, func(old Refusal) bool { return old.Name == r.Name && old.Network == r.Network })
+	if remaining := time.Until(r.Until); remaining > 0 {
+		l.bans = append(l.bans, r)
+		time.AfterFunc(remaining, l.expireBans)
 	}
-	l.applyLocked()
+	l.rebuildLocked()
 }
 
-// forget ends the refusals whose time is over.
-func (l *Limiter) forget() {
+func (l *Limiter) expireBans() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.refusals = slices.DeleteFunc(l.refusals, func(r Refusal) bool { return !time.Now().Before(r.Until) })
-	l.applyLocked()
+	l.bans = slices.DeleteFunc(l.bans, func(r Refusal) bool { return !time.Now().Before(r.Until) })
+	l.rebuildLocked()
 }
 
-// Refusals gives those that are in force.
+// Refusals returns the active bans.
 func (l *Limiter) Refusals() []Refusal {
 	if l == nil {
 		return nil
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Clone(l.refusals)
+	return slices.Clone(l.bans)
 }
 
-// applyLocked makes the rules: who is refused comes before those of the settings.
-func (l *Limiter) applyLocked() {
-	s := &state{buckets: map[account]*bucket{}}
-	for _, refused := range l.refusals {
+// rebuildLocked publishes a new state. Bans become rules with the rate 0, ahead of the configured rules.
+// l.mu must be held.
+func (l *Limiter) rebuildLocked() {
+	s := &state{buckets: map[bucketKey]*bucket{}}
+	for _, ban := range l.bans {
 		var r rule
-		if refused.Name != "" {
-			r.names = []string{refused.Name}
+		if ban.Name != "" {
+			r.names = []string{ban.Name}
 		}
-		if network, err := ParseNetwork(refused.Network); err == nil {
+		if network, err := ParseNetwork(ban.Network); err == nil {
 			r.from = []netip.Prefix{network}
 		}
 		s.rules = append(s.rules, r)
 	}
 	for _, text := range l.cfg.Rules {
-		if r, wanted := parseRule(text); wanted == "" { // Validate has refused the others
+		if r, expected := parseRule(text); expected == "" { // Validate has rejected invalid rules
 			s.rules = append(s.rules, r)
 		}
 	}
@@ -138,67 +135,68 @@ func (l *Limiter) applyLocked() {
 	l.state.Store(s)
 }
 
-// Refuses tells whether a caller may ask nothing at all, for doors that have no rates.
+// Refuses reports whether a caller is banned or has the rate 0. It is for listeners that do not count requests.
 func (l *Limiter) Refuses(p *auth.Principal) bool {
 	if l == nil {
 		return false
 	}
 	s := l.state.Load()
-	return s != nil && s.resolve(p, l.now()).refuse
+	return s != nil && s.resolve(p, l.now()).blocked
 }
 
-// Caller is somebody at a door. A door that knows who is at the other end of a connection keeps it
-// as long as that.
+// Caller caches the rate limit of one principal. A listener that authenticates whole connections keeps
+// one Caller per connection.
 type Caller struct {
-	limiter *Limiter
-	who     auth.Principal
-	known   atomic.Pointer[resolved]
+	limiter   *Limiter
+	principal auth.Principal
+	cached    atomic.Pointer[callerLimit]
 }
 
-// resolved is the bucket of a caller by the rules of one time; nil has no end.
-type resolved struct {
-	under  *state
-	bucket *bucket
-	refuse bool
+// callerLimit is a caller's limit under one version of the rules. Unless blocked is set, a nil bucket means no limit.
+type callerLimit struct {
+	state   *state
+	bucket  *bucket
+	blocked bool
 }
 
-// Of gives the caller at a door.
+// Of returns a Caller for p.
 func (l *Limiter) Of(p auth.Principal) *Caller {
 	if l == nil {
 		return nil
 	}
-	return &Caller{limiter: l, who: p}
+	return &Caller{limiter: l, principal: p}
 }
 
-// Early is for doors that refuse what comes too early, such as HTTP: it counts a request, or tells
-// after which time the next one may come. Then Refused is the answer, and HoldBack follows it.
+// Early is for listeners, such as HTTP, that reject excess requests instead of delaying them. It counts a
+// request within the rate and returns 0. Otherwise it returns a pause, and the listener must respond with
+// Refused and then call HoldBack.
 func (l *Limiter) Early(p *auth.Principal) time.Duration {
 	if l == nil || l.state.Load() == nil {
 		return 0
 	}
-	c := Caller{limiter: l, who: *p}
+	c := Caller{limiter: l, principal: *p}
 	pause, _ := c.take(0)
 	return pause
 }
 
-// HoldBack sends what was answered and returns after the pause, so that net/http reads nothing from
-// the connection before.
+// HoldBack flushes the response and waits for the pause, so that net/http does not read the connection's
+// next request earlier.
 func HoldBack(w http.ResponseWriter, r *http.Request, pause time.Duration) {
 	_ = http.NewResponseController(w).Flush()
 	Pause(r.Context(), pause)
 }
 
-// Pause waits, MaxPause at most.
+// Pause waits for pause, but at most for MaxPause or until ctx ends.
 func Pause(ctx context.Context, pause time.Duration) {
 	sleep.For(ctx, min(pause, MaxPause))
 }
 
-// Take counts a request. The connection that it came by is not read for the pause, and the request
-// begins after it; without ok it is refused then, and was not counted.
+// Take counts a request. The listener must stop reading the connection for pause, and then serve the
+// request. If ok is false, the request was not counted and must be rejected after the pause.
 func (c *Caller) Take() (pause time.Duration, ok bool) { return c.take(int64(MaxPause)) }
 
-// take counts a request that need not wait for longer than most, in nanoseconds.
-func (c *Caller) take(most int64) (pause time.Duration, ok bool) {
+// take counts a request, unless it would have to wait for more than maxWait nanoseconds.
+func (c *Caller) take(maxWait int64) (pause time.Duration, ok bool) {
 	if c == nil {
 		return 0, true
 	}
@@ -207,72 +205,73 @@ func (c *Caller) take(most int64) (pause time.Duration, ok bool) {
 		return 0, true
 	}
 
-	r := c.known.Load()
-	if r == nil || r.under != s {
-		r = s.resolve(&c.who, c.limiter.now())
-		c.known.Store(r)
+	r := c.cached.Load()
+	if r == nil || r.state != s {
+		r = s.resolve(&c.principal, c.limiter.now())
+		c.cached.Store(r)
 	}
 	switch {
-	case r.refuse:
+	case r.blocked:
 		return MaxPause, false
 	case r.bucket == nil:
 		return 0, true
 	}
-	return r.bucket.take(int64(c.limiter.now()), most)
+	return r.bucket.take(int64(c.limiter.now()), maxWait)
 }
 
-func (b *bucket) take(now, most int64) (pause time.Duration, ok bool) {
-	early, ok := advance(&b.due, now, b.each, b.ahead, most)
-	return min(early, MaxPause), ok
+func (b *bucket) take(now, maxWait int64) (pause time.Duration, ok bool) {
+	wait, ok := advance(&b.due, now, b.interval, b.tolerance, maxWait)
+	return min(wait, MaxPause), ok
 }
 
-// advance takes cost of a bucket, unless it comes earlier than most before its time.
-func advance(bucket *atomic.Int64, now, cost, ahead, most int64) (early time.Duration, ok bool) {
+// advance is one lock-free GCRA step. It adds cost to the bucket's due time and returns how long the
+// request must wait. If that exceeds maxWait, it leaves the bucket unchanged and returns false.
+func advance(bucket *atomic.Int64, now, cost, tolerance, maxWait int64) (wait time.Duration, ok bool) {
 	for {
 		due := bucket.Load()
 		next := max(due, now) + cost
-		early := next - now - ahead
-		if early > most {
-			return time.Duration(early), false
+		wait := next - now - tolerance
+		if wait > maxWait {
+			return time.Duration(wait), false
 		}
 		if bucket.CompareAndSwap(due, next) {
-			return time.Duration(max(early, 0)), true
+			return time.Duration(max(wait, 0)), true
 		}
 	}
 }
 
-// Rate bounds something that all callers do together, such as bytes a second. The zero Rate is ready.
+// Rate is a limit that all callers share, such as bytes per second. The zero value is ready to use.
 type Rate struct{ bucket atomic.Int64 }
 
-var began = time.Now()
+var processStart = time.Now()
 
-// Take asks for n of what there is perSecond of. The caller waits before it goes on; without ok it
-// may ask again after that time, and nothing was taken. After a rest there is a second's worth at once,
-// and n may be more than that.
+// Take reserves n units at the rate perSecond, and returns how long the caller must wait before using
+// them. If ok is false, nothing was reserved, and the caller may retry after wait. An idle Rate allows a
+// burst of one second's worth, or of n if that is more.
 func (r *Rate) Take(n, perSecond int64) (wait time.Duration, ok bool) {
 	cost := int64(float64(n) / float64(perSecond) * float64(time.Second))
-	return advance(&r.bucket, int64(time.Since(began)), cost, max(cost, int64(time.Second)), int64(MaxPause))
+	return advance(&r.bucket, int64(time.Since(processStart)), cost, max(cost, int64(time.Second)), int64(MaxPause))
 }
 
-// resolve finds the rule for a caller and the bucket that it has there.
-func (s *state) resolve(p *auth.Principal, now time.Duration) *resolved {
+// resolve returns the caller's limit under the first matching rule.
+func (s *state) resolve(p *auth.Principal, now time.Duration) *callerLimit {
 	from := addressOf(p.Addr)
 	for i := range s.rules {
 		r := &s.rules[i]
-		if !r.fits(p.Name, from, p.Door) {
+		if !r.matches(p.Name, from, p.Door) {
 			continue
 		}
 		if r.rate <= 0 {
-			return &resolved{under: s, refuse: r.rate == 0}
+			return &callerLimit{state: s, blocked: r.rate == 0}
 		}
-		return &resolved{under: s, bucket: s.bucketOf(account{i, accountName(p, from)}, r, now)}
+		return &callerLimit{state: s, bucket: s.bucketOf(bucketKey{i, callerKey(p, from)}, r, now)}
 	}
-	return &resolved{under: s}
+	return &callerLimit{state: s}
 }
 
-// accountName is who shares a rate. Who shows nothing is known by the address; of IPv6 by the
-// network, since one machine has any number of addresses there.
-func accountName(p *auth.Principal, from netip.Addr) string {
+// callerKey returns the identity whose requests share a bucket: the user, or the address of an
+// unauthenticated client. IPv6 clients are grouped by /64, because one machine can use any address in it.
+func callerKey(p *auth.Principal, from netip.Addr) string {
 	switch {
 	case p.Name != auth.Anonymous && p.Name != "":
 		return "user " + p.Name
@@ -291,32 +290,32 @@ func addressOf(text string) netip.Addr {
 	return a.Unmap().WithZone("")
 }
 
-// Buckets that are full again are forgotten now and then: who comes back gets a full one anyway.
+// Buckets that have refilled are evicted periodically, because a returning caller gets a full bucket anyway.
 const (
-	sweepEach  = 10 * time.Second
-	sweepAbove = 1000
+	sweepInterval  = 10 * time.Second
+	sweepThreshold = 1000
 )
 
-func (s *state) bucketOf(who account, r *rule, now time.Duration) *bucket {
+func (s *state) bucketOf(key bucketKey, r *rule, now time.Duration) *bucket {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if b := s.buckets[who]; b != nil {
+	if b := s.buckets[key]; b != nil {
 		return b
 	}
-	if len(s.buckets) >= sweepAbove && now-s.swept > sweepEach {
-		s.swept = now
+	if len(s.buckets) >= sweepThreshold && now-s.lastSweep > sweepInterval {
+		s.lastSweep = now
 		for old, b := range s.buckets {
-			if b.due.Load() < int64(now-sweepEach) {
+			if b.due.Load() < int64(now-sweepInterval) {
 				delete(s.buckets, old)
 			}
 		}
 	}
-	each := int64(time.Second) / r.rate
-	b := &bucket{each: each, ahead: each * r.burst}
-	s.buckets[who] = b
+	interval := int64(time.Second) / r.rate
+	b := &bucket{interval: interval, tolerance: interval * r.burst}
+	s.buckets[key] = b
 	return b
 }
 
-// Refused is the answer to a request that came too early.
+// Refused is the error for a request that exceeds its rate limit.
 var Refused = errs.New(errs.TooManyRequests, "rate limit exceeded (limits.rules); send fewer requests, or try again in a second").
 	With(errs.Detail{Field: "limits.rules", Help: "send fewer requests"})

@@ -23,7 +23,7 @@ func user(name, addr, door string) auth.Principal {
 	return auth.Principal{Name: name, Addr: addr, Door: door}
 }
 
-// taken makes n requests at once and gives how many of them begin without a pause.
+// taken makes n requests at once and returns how many start without a pause.
 func taken(c *Caller, n int) (atOnce int) {
 	for range n {
 		if pause, ok := c.Take(); ok && pause == 0 {
@@ -33,12 +33,12 @@ func taken(c *Caller, n int) (atOnce int) {
 	return atOnce
 }
 
-func TestARateIsPacedAndNotExceeded(t *testing.T) {
+func TestRequestsArePacedToTheRate(t *testing.T) {
 	l, now := still(t, "100/s burst 10")
 	c := l.Of(user("alice", "10.0.0.1:5", "native"))
 	require.Equal(t, 10, taken(c, 10))
 
-	// What comes above it begins later, each 10 ms after the one before; what would wait too long is refused.
+	// Requests beyond the burst start 10 ms apart, and those that would wait too long are rejected.
 	for i := range 50 {
 		pause, ok := c.Take()
 		require.True(t, ok)
@@ -52,7 +52,7 @@ func TestARateIsPacedAndNotExceeded(t *testing.T) {
 	*now += time.Hour
 	require.Equal(t, 10, taken(c, 20))
 
-	// Who is refused at once is told when to come again, and was not counted.
+	// A request that is rejected at once gets a retry delay, and is not counted.
 	bob := user("bob", "", "http")
 	for range 10 {
 		require.Zero(t, l.Early(&bob))
@@ -63,7 +63,7 @@ func TestARateIsPacedAndNotExceeded(t *testing.T) {
 	require.Zero(t, l.Early(&bob))
 }
 
-func TestWhoSharesARate(t *testing.T) {
+func TestBucketsArePerUserOrAddress(t *testing.T) {
 	l, _ := still(t, "any/s for root", "0/s from 10.9.0.0/16", "5/s for ci,team-* via http,native", "2/s from 10.0.0.0/8,fd00::/8", "3/s via http")
 	for _, c := range []struct {
 		who  auth.Principal
@@ -72,7 +72,7 @@ func TestWhoSharesARate(t *testing.T) {
 		{user("root", "10.9.1.1:1", "http"), 10},
 		{user("mallory", "10.9.1.1:1", "http"), 0},
 		{user("ci", "10.0.0.1:1", "http"), 5},
-		{user("ci", "10.0.0.2:1", "native"), 0},  // the same user at another door
+		{user("ci", "10.0.0.2:1", "native"), 0},  // the same user on another listener
 		{user("team-b", "1.1.1.1:1", "http"), 5}, // another one
 		{user("ci", "1.1.1.1:1", "etcd"), 10},    // no rule
 		{user(auth.Anonymous, "10.0.0.1:7", "http"), 2},
@@ -96,16 +96,16 @@ func TestWhoSharesARate(t *testing.T) {
 	require.Equal(t, 3, taken((*Limiter)(nil).Of(auth.Principal{}), 3))
 }
 
-func TestIdleCallersAreForgotten(t *testing.T) {
+func TestIdleBucketsAreEvicted(t *testing.T) {
 	l, now := still(t, "5/s")
-	for i := range 3 * sweepAbove {
+	for i := range 3 * sweepThreshold {
 		*now += 100 * time.Millisecond
 		taken(l.Of(user(fmt.Sprint(i), "", "http")), 1)
 	}
-	require.Less(t, len(l.state.Load().buckets), 2*sweepAbove)
+	require.Less(t, len(l.state.Load().buckets), 2*sweepThreshold)
 }
 
-func TestRulesAreChecked(t *testing.T) {
+func TestRuleValidation(t *testing.T) {
 	for text, want := range map[string]string{
 		"": "a rate", "100": "a leading rate", "-1/s": "a leading rate", "x/s": "a leading rate", "5/s for": "a value after for", "5/s burst 0": "a burst",
 		"5/s from here": "networks", "5/s via nats": "one or more of the listeners", "5/s until noon": "burst, for, from or via",

@@ -15,33 +15,33 @@ type Config struct {
 	Rules []string `koanf:"rules" live:"true" doc:"Rate limits per caller, such as \"500/s burst 1000 for alice,ci via http\", \"50/s from 10.2.0.0/16\" or \"2000/s\". The first matching rule applies. Each user has one allowance across all listeners; unauthenticated clients have one per address. any/s means no limit, and 0/s rejects every request."`
 }
 
-// DefaultConfig gives the values that are used where nothing is set.
+// DefaultConfig returns the default settings.
 func DefaultConfig() Config { return Config{Rules: []string{}} }
 
-// Validate gives every mistake, each with the path of the field relative to the section.
+// Validate returns an error for each invalid setting, with a field path relative to the section.
 func (c Config) Validate() []error {
 	var bad errs.Limits
 	for _, text := range c.Rules {
-		_, wanted := parseRule(text)
-		bad.Want(wanted == "", "rules", text, wanted)
+		_, expected := parseRule(text)
+		bad.Want(expected == "", "rules", text, expected)
 	}
 	return bad
 }
 
-// maxRate is the greatest number of requests a second that can be meant.
+// maxRate is the highest rate, in requests per second, that a rule may set.
 const maxRate = 10_000_000
 
-// rule is one line of the settings.
+// rule is a parsed entry of limits.rules.
 type rule struct {
-	rate, burst int64 // rate is -1 for no end
+	rate, burst int64 // rate is -1 for unlimited, and 0 rejects all requests
 	names       []string
 	from        []netip.Prefix
-	doors       []string
+	listeners   []string
 }
 
-// parseRule reads RATE/s [burst N] [for NAMES] [from NETWORKS] [via DOORS]. wanted says what was
-// expected instead, "" for nothing.
-func parseRule(text string) (r rule, wanted string) {
+// parseRule parses RATE/s [burst N] [for NAMES] [from NETWORKS] [via LISTENERS]. expected describes the
+// valid input on failure, and is "" on success.
+func parseRule(text string) (r rule, expected string) {
 	words := strings.Fields(text)
 	if len(words) == 0 {
 		return r, "a rate such as 100/s"
@@ -78,12 +78,12 @@ func parseRule(text string) (r rule, wanted string) {
 				r.from = append(r.from, prefix)
 			}
 		case "via":
-			for _, door := range list {
-				if !slices.Contains(doors, door) {
-					return r, "one or more of the listeners " + strings.Join(doors, ", ") + " after the word via"
+			for _, listener := range list {
+				if !slices.Contains(listeners, listener) {
+					return r, "one or more of the listeners " + strings.Join(listeners, ", ") + " after the word via"
 				}
 			}
-			r.doors = append(r.doors, list...)
+			r.listeners = append(r.listeners, list...)
 		default:
 			return r, "burst, for, from or via, but found " + rest[0]
 		}
@@ -91,10 +91,10 @@ func parseRule(text string) (r rule, wanted string) {
 	return r, ""
 }
 
-// doors are those that heed the rules.
-var doors = []string{"http", "native", "etcd", "consul", "grpc"}
+// listeners names the listeners that enforce rate limits.
+var listeners = []string{"http", "native", "etcd", "consul", "grpc"}
 
-// ParseNetwork reads a network such as 10.2.0.0/16, or an address.
+// ParseNetwork parses a network, such as 10.2.0.0/16, or a single address.
 func ParseNetwork(text string) (netip.Prefix, error) {
 	if a, err := netip.ParseAddr(text); err == nil {
 		a = a.Unmap()
@@ -104,13 +104,13 @@ func ParseNetwork(text string) (netip.Prefix, error) {
 	return p.Masked(), err
 }
 
-// fits tells whether a rule is for a caller. One that names users is not for who shows nothing.
-func (r *rule) fits(name string, from netip.Addr, door string) bool {
-	named := func(pattern string) bool {
-		prefix, open := strings.CutSuffix(pattern, "*")
-		return pattern == name || open && name != auth.Anonymous && strings.HasPrefix(name, prefix)
+// matches reports whether the rule applies to a caller. A wildcard name does not match unauthenticated clients.
+func (r *rule) matches(name string, from netip.Addr, listener string) bool {
+	matchesName := func(pattern string) bool {
+		prefix, wildcard := strings.CutSuffix(pattern, "*")
+		return pattern == name || wildcard && name != auth.Anonymous && strings.HasPrefix(name, prefix)
 	}
-	return (len(r.names) == 0 || slices.ContainsFunc(r.names, named)) &&
-		(len(r.doors) == 0 || slices.Contains(r.doors, door)) &&
+	return (len(r.names) == 0 || slices.ContainsFunc(r.names, matchesName)) &&
+		(len(r.listeners) == 0 || slices.Contains(r.listeners, listener)) &&
 		(len(r.from) == 0 || slices.ContainsFunc(r.from, func(p netip.Prefix) bool { return p.Contains(from) }))
 }

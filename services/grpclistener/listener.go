@@ -1,7 +1,7 @@
-// Package grpclistener is what the gRPC listeners of services share: the port, authentication, rate
-// limits and shutdown.
+// Package grpclistener provides the common parts of the services' gRPC listeners: the port,
+// authentication, rate limits and shutdown.
 //
-// A Listener is safe for concurrent use once it listens. The gRPC packages of services import it.
+// A Listener is safe for concurrent use after Listen.
 package grpclistener
 
 import (
@@ -32,7 +32,7 @@ const (
 	requestTimeout = 30 * time.Second
 )
 
-// Deps are what a Listener is wired to. All of them are required.
+// Deps holds the dependencies of a Listener. All are required.
 type Deps struct {
 	Door *doors.Door
 
@@ -55,7 +55,7 @@ type Listener struct {
 	serving sync.WaitGroup
 }
 
-// New makes a listener. It sets the options for timeouts, memory, logging and the principal.
+// New returns a listener. It overrides the options for timeouts, memory, logging and the principal.
 func New(d Deps, opts grpcserver.Options) *Listener {
 	l := &Listener{deps: d, failed: make(chan error, 1)}
 	opts.Limits = func(string) time.Duration { return requestTimeout }
@@ -83,7 +83,7 @@ func (l *Listener) Listen(setting, address string) (err error) {
 	return nil
 }
 
-// peerOf describes the client of a connection, as far as its certificate does.
+// peerOf returns a connection's principal, which is anonymous unless a client certificate names a user.
 func (l *Listener) peerOf(c net.Conn) auth.Principal {
 	user, certificate := l.deps.CertificateUser(doors.TLSState(c))
 	return auth.Principal{Name: cmp.Or(user, auth.Anonymous), Shown: certificate, Door: Name, Addr: c.RemoteAddr().String()}
@@ -91,26 +91,26 @@ func (l *Listener) peerOf(c net.Conn) auth.Principal {
 
 // authenticate identifies the caller by its metadata, or else by its certificate. With an error it
 // returns an anonymous caller.
-func (l *Listener) authenticate(ctx context.Context) (who auth.Principal, err error) {
+func (l *Listener) authenticate(ctx context.Context) (caller auth.Principal, err error) {
 	peer := auth.FromContext(ctx)
 	if credentials, _ := grpcserver.Header(ctx, "authorization"); credentials != "" || peer.Name == auth.Anonymous {
-		who, err = l.deps.Identify(ctx, credentials, peer.Addr)
+		caller, err = l.deps.Identify(ctx, credentials, peer.Addr)
 	} else {
-		who, err = l.deps.ByCertificate(ctx, peer.Name, peer.Shown, peer.Addr)
+		caller, err = l.deps.ByCertificate(ctx, peer.Name, peer.Shown, peer.Addr)
 	}
 
 	if err != nil {
-		who = auth.Principal{}
+		caller = auth.Principal{}
 	}
-	who.Name, who.Door, who.Addr = cmp.Or(who.Name, auth.Anonymous), Name, peer.Addr
-	return who, err
+	caller.Name, caller.Door, caller.Addr = cmp.Or(caller.Name, auth.Anonymous), Name, peer.Addr
+	return caller, err
 }
 
 // Begin authenticates a call and applies the rate limits. It returns the context for the operation.
 func (l *Listener) Begin(ctx context.Context) (context.Context, error) {
-	who, err := l.authenticate(ctx)
+	caller, err := l.authenticate(ctx)
 
-	pause, allowed := l.deps.Door.Rates.Of(who).Take()
+	pause, allowed := l.deps.Door.Rates.Of(caller).Take()
 	if pause > 0 {
 		limits.Pause(ctx, pause)
 	}
@@ -121,26 +121,26 @@ func (l *Listener) Begin(ctx context.Context) (context.Context, error) {
 		return nil, err
 	}
 
-	grpcserver.SetClient(ctx, who)
-	return auth.NewContext(ctx, who), nil
+	grpcserver.SetClient(ctx, caller)
+	return auth.NewContext(ctx, caller), nil
 }
 
-// Authenticate returns a context with the caller. Unlike Begin it does not count the call.
+// Authenticate returns a context with the caller. Unlike Begin, it applies no rate limit.
 func (l *Listener) Authenticate(ctx context.Context) (context.Context, error) {
-	who, err := l.authenticate(ctx)
-	return auth.NewContext(ctx, who), err
+	caller, err := l.authenticate(ctx)
+	return auth.NewContext(ctx, caller), err
 }
 
-// Addr is the address that is listened on.
+// Addr returns the listen address.
 func (l *Listener) Addr() net.Addr { return l.ln.Addr() }
 
 // Clients calls fn for each connection, with the caller of its latest request.
 func (l *Listener) Clients(fn func(p auth.Principal, since time.Time)) { l.server.Clients(fn) }
 
-// Reconnect makes the selected clients connect again, ends their subscriptions, and counts them.
-func (l *Listener) Reconnect(which func(p auth.Principal) bool) int { return l.server.Reconnect(which) }
+// Reconnect makes the matching clients reconnect, ends their subscriptions, and returns the number of clients.
+func (l *Listener) Reconnect(match func(p auth.Principal) bool) int { return l.server.Reconnect(match) }
 
-// Failed carries the reason why the listener cannot go on.
+// Failed returns a channel that receives the error if serving stops unexpectedly.
 func (l *Listener) Failed() <-chan error { return l.failed }
 
 // Drain closes the port, ends subscriptions and lets other calls finish.
@@ -154,10 +154,10 @@ func (l *Listener) Drain(ctx context.Context) error {
 	return nil
 }
 
-// Stop closes what is left.
+// Stop closes the port and all remaining connections.
 func (l *Listener) Stop(context.Context) error {
 	l.server.Stop()
-	_ = l.ln.Close() // the server has, unless it never began to serve
+	_ = l.ln.Close() // already closed, unless Serve never started
 	l.serving.Wait()
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 	"nekoq/services/peer/api"
 )
 
-// Authority knows the users and their permissions. That of the program is services/access.
+// Authority looks up users and their permissions. services/access implements it.
 type Authority interface {
 	// OwnerOf returns the caller of ctx as an owner.
 	OwnerOf(ctx context.Context) (Owner, error)
@@ -17,15 +17,15 @@ type Authority interface {
 	DenyOwner(o Owner, demands []auth.Demand) string
 	// DenyOwnerByRule is DenyOwner for deny rules alone.
 	DenyOwnerByRule(o Owner, demands []auth.Demand) string
-	// OwnersChanged returns a channel that is closed when DenyOwner may answer differently.
+	// OwnersChanged returns a channel that is closed when the result of DenyOwner may have changed.
 	OwnersChanged() <-chan struct{}
 }
 
-// Checker is what a service holds to record and check owners. The zero value records none and allows everything.
+// Checker lets a service record and check owners. The zero value records none and allows everything.
 type Checker struct{ Authority Authority }
 
-// Caller returns the owner of what the caller of ctx stores. It is zero while authentication is disabled,
-// and below cluster version 3, so that the command stays one that older nodes can read.
+// Caller returns the caller of ctx as the owner to store. The owner is zero while authentication is
+// disabled. It is also zero below cluster version 3, so that older nodes can read the command.
 func (c Checker) Caller(ctx context.Context) (Owner, error) {
 	if c.Authority == nil {
 		return Owner{}, nil
@@ -35,13 +35,13 @@ func (c Checker) Caller(ctx context.Context) (Owner, error) {
 
 type contextKey struct{}
 
-// NewContext is for work that stores more work, such as a job that dispatches a command. What the node
-// stores under the returned context belongs to o.
+// NewContext returns a context in which work that the node stores belongs to o. It is for work that
+// creates more work, such as a job that dispatches a command.
 func NewContext(ctx context.Context, o Owner) context.Context {
 	return context.WithValue(ctx, contextKey{}, o)
 }
 
-// FromContext returns the owner of NewContext, or zero.
+// FromContext returns the owner set by NewContext, or the zero Owner.
 func FromContext(ctx context.Context) Owner {
 	o, _ := ctx.Value(contextKey{}).(Owner)
 	return o
@@ -56,8 +56,9 @@ func (c Checker) Check(o Owner, demands ...auth.Demand) error {
 	return forbidden(o, c.Authority.DenyOwner(o, demands))
 }
 
-// CheckDenyRules is Check for demands that were not made yet when the work of an inferred owner was
-// stored. Only a deny rule rejects them, so that an upgrade stops nothing for want of a new rule.
+// CheckDenyRules is Check for permissions that were not yet required when the work of an inferred owner
+// was stored. Only an explicit deny rule rejects them, so that an upgrade does not stop work that lacks a
+// new allow rule.
 func (c Checker) CheckDenyRules(o Owner, demands ...auth.Demand) error {
 	if c.Authority == nil || o.IsZero() {
 		return nil
@@ -65,11 +66,11 @@ func (c Checker) CheckDenyRules(o Owner, demands ...auth.Demand) error {
 	return forbidden(o, c.Authority.DenyOwnerByRule(o, demands))
 }
 
-func forbidden(o Owner, why string) error {
-	if why == "" {
+func forbidden(o Owner, reason string) error {
+	if reason == "" {
 		return nil
 	}
-	return errs.New(errs.Forbidden, "its owner %s %s; %s", o.User, why, remedy)
+	return errs.New(errs.Forbidden, "its owner %s %s; %s", o.User, reason, remedy)
 }
 
 // Changed returns a channel that is closed within half a second of the next change of users, roles or areas.

@@ -42,7 +42,7 @@ type Owner struct {
 	Inferred bool
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (o *Owner) Fields(c *record.Codec) {
 	c.String(&o.User)
 	c.Uint(&o.Created)

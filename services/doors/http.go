@@ -56,7 +56,7 @@ type Refuse = func(w http.ResponseWriter, r *http.Request, reason error)
 // connKey is the context key of a request's net.Conn.
 type connKey struct{}
 
-// unreadBodyTime is how long net/http may wait for the rest of a body that its handler has left unread.
+// unreadBodyTimeout is how long net/http may wait for the rest of a body that its handler has left unread.
 const unreadBodyTimeout = 30 * time.Second
 
 // boundUnreadBodies applies unreadBodyTimeout if the handler has set no read deadline, as with rejections

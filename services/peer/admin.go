@@ -17,18 +17,19 @@ import (
 	"nekoq/services/replica"
 )
 
-// removeOrder and promoteOrder carry to the leader who asked, for the log entry.
-type removeOrder struct {
+// removeRequest and promoteRequest add the caller to a request that is forwarded to the leader, which
+// records it in the log entry.
+type removeRequest struct {
 	api.RemoveRequest
 	By caller `json:"by"`
 }
 
-type promoteOrder struct {
+type promoteRequest struct {
 	api.PromoteRequest
 	By caller `json:"by"`
 }
 
-// caller is who asks, as log entries keep it.
+// caller identifies the origin of a request, as log entries record it.
 type caller struct {
 	Actor   string `json:"actor"`
 	From    string `json:"from,omitempty"`
@@ -41,26 +42,28 @@ func callerOf(ctx context.Context) caller {
 	return caller{cmd.Actor, cmd.From, cmd.Request}
 }
 
-func (c *caller) sign(cmd *command.Command) {
+// attribute records the caller in cmd.
+func (c *caller) attribute(cmd *command.Command) {
 	cmd.Actor, cmd.From, cmd.Request = c.Actor, c.From, c.Request
 }
 
-// Remove takes a node out of the cluster and returns when that is done. It is
-// refused when the nodes that stay have no quorum alive, unless force is set. A
-// member that was removed before is no error: the call may be repeated. A node that
-// is asked to remove itself learns that it was done when the others turn it away.
+// Remove removes a node from the cluster and waits until that is complete. Unless req.Force is set, it
+// fails if the remaining voters have no live quorum. It is idempotent: removing a node again succeeds. A
+// node that is asked to remove itself learns of the success when the other nodes reject its connections.
 func (s *Service) Remove(ctx context.Context, req api.RemoveRequest) (api.Done, error) {
 	if err := table.CheckID("id", req.ID); err != nil {
 		return api.Done{}, err
 	}
-	out, _, err := onLeader(ctx, s, methodRemove, removeOrder{req, callerOf(ctx)}, s.removeHere)
+	out, _, err := onLeader(ctx, s, methodRemove, removeRequest{req, callerOf(ctx)}, s.removeAsLeader)
 	if err != nil && req.ID == s.nodeID && s.removed.Load() != nil {
-		return api.Done{}, nil // who leads now is not this node's to know
+		return api.Done{}, nil // a removed node does not know the current leader
 	}
 	return out, err
 }
 
-func (s *Service) removeHere(ctx context.Context, req removeOrder) (api.Done, error) {
+// removeAsLeader marks a member as leaving and waits until it is removed. To remove itself, the leader
+// transfers leadership and returns NoLeader, so that onLeader retries on its successor.
+func (s *Service) removeAsLeader(ctx context.Context, req removeRequest) (api.Done, error) {
 	out := api.Done{LeaderID: s.nodeID}
 	if err := s.leads(); err != nil {
 		return out, err
@@ -69,7 +72,7 @@ func (s *Service) removeHere(ctx context.Context, req removeOrder) (api.Done, er
 	snap := s.refresh()
 	m, ok := snap.Members[req.ID]
 	if !ok && snap.RemovedID(req.ID) {
-		return out, nil // as asked, by this caller or another; a retry is answered like the first try
+		return out, nil // already removed; a retry succeeds like the first attempt
 	}
 	if !ok {
 		return out, errs.New(errs.NotFound, "node %q not found; the cluster's nodes are %s", req.ID, strings.Join(snap.Order, ", "))
@@ -86,15 +89,15 @@ func (s *Service) removeHere(ctx context.Context, req removeOrder) (api.Done, er
 	}
 
 	cmd := table.SetState(m.ID, m.Incarnation, table.Leaving)
-	req.By.sign(&cmd)
+	req.By.attribute(&cmd)
 	if _, err := s.at.Replica.Propose(replica.Essential(ctx), cmd); err != nil {
 		return out, err
 	}
-	s.wake()
+	s.wakeReconciler()
 
-	// The loops of the leader take the member out of Raft, then out of the table.
+	// Wait for the reconciler, which removes the member from Raft and then from the member table.
 	for {
-		if now, ok := s.refresh().Members[m.ID]; !ok || now.Incarnation != m.Incarnation {
+		if current, ok := s.refresh().Members[m.ID]; !ok || current.Incarnation != m.Incarnation {
 			return out, nil
 		}
 		if !sleep.On(ctx, s.clock, s.cfg.RedialMin) {
@@ -103,15 +106,16 @@ func (s *Service) removeHere(ctx context.Context, req removeOrder) (api.Done, er
 	}
 }
 
-// checkRemoval: what stays must be able to commit the removal, and everything after.
+// checkRemoval returns an error unless the remaining voters can commit the removal of m and later
+// entries. force skips the quorum check, but the last voter is never removed.
 func (s *Service) checkRemoval(m table.Member, force bool) error {
-	stay, alive := 0, 0
+	remaining, alive := 0, 0
 	var dead []string
 	for _, srv := range s.at.Raft.Servers() {
 		if !srv.Voter || srv.ID == m.ID || s.members().Members[srv.ID].State == table.Leaving {
 			continue
 		}
-		stay++
+		remaining++
 		if s.alive(srv.ID) {
 			alive++
 		} else {
@@ -119,28 +123,28 @@ func (s *Service) checkRemoval(m table.Member, force bool) error {
 		}
 	}
 
-	if stay == 0 && m.State != table.Joining {
+	if remaining == 0 && m.State != table.Joining {
 		return errs.New(errs.Conflict, "node %s is the last voter and cannot be removed", m.ID)
 	}
-	if needed := stay/2 + 1; alive < needed && !force {
+	if needed := remaining/2 + 1; alive < needed && !force {
 		return errs.New(errs.Conflict,
 			"removing node %s would leave %d voters, of which %d are alive (down: %s), but a quorum needs %d; bring them back first, or use force",
-			m.ID, stay, alive, strings.Join(dead, ", "), needed)
+			m.ID, remaining, alive, strings.Join(dead, ", "), needed)
 	}
 	return nil
 }
 
-// Transfer hands leadership to a voter, to the most advanced one for "". It
-// returns when another node leads.
+// Transfer transfers leadership to the voter req.To or, if that is empty, to the most up-to-date voter.
+// It returns when the new leader is known.
 func (s *Service) Transfer(ctx context.Context, req api.TransferRequest) (api.Done, error) {
-	out, again, err := onLeader(ctx, s, methodTransfer, req, s.transferHere)
-	if leader, _ := s.at.Replica.Leader(); again && err != nil && req.To != "" && leader == req.To {
+	out, maybeApplied, err := onLeader(ctx, s, methodTransfer, req, s.transferAsLeader)
+	if leader, _ := s.at.Replica.Leader(); maybeApplied && err != nil && req.To != "" && leader == req.To {
 		return api.Done{LeaderID: leader}, nil
 	}
 	return out, err
 }
 
-func (s *Service) transferHere(ctx context.Context, req api.TransferRequest) (api.Done, error) {
+func (s *Service) transferAsLeader(ctx context.Context, req api.TransferRequest) (api.Done, error) {
 	out := api.Done{LeaderID: s.nodeID}
 	if err := s.leads(); err != nil {
 		return out, err
@@ -179,16 +183,16 @@ func (s *Service) transferHere(ctx context.Context, req api.TransferRequest) (ap
 	}
 }
 
-// Promote makes a joining node a voter now, caught up or not.
+// Promote makes a joining node a voter immediately. It checks the node's lag only if req.CaughtUp is set.
 func (s *Service) Promote(ctx context.Context, req api.PromoteRequest) (api.Done, error) {
 	if err := table.CheckID("id", req.ID); err != nil {
 		return api.Done{}, err
 	}
-	out, _, err := onLeader(ctx, s, methodPromote, promoteOrder{req, callerOf(ctx)}, s.promoteHere)
+	out, _, err := onLeader(ctx, s, methodPromote, promoteRequest{req, callerOf(ctx)}, s.promoteAsLeader)
 	return out, err
 }
 
-func (s *Service) promoteHere(ctx context.Context, req promoteOrder) (api.Done, error) {
+func (s *Service) promoteAsLeader(ctx context.Context, req promoteRequest) (api.Done, error) {
 	out := api.Done{LeaderID: s.nodeID}
 	if err := s.leads(); err != nil {
 		return out, err
@@ -209,28 +213,27 @@ func (s *Service) promoteHere(ctx context.Context, req promoteOrder) (api.Done, 
 		return out, errs.New(errs.Conflict, "node %s is not receiving the Raft log yet; try again shortly", req.ID)
 	}
 	if req.CaughtUp {
-		if err := s.caughtUp(ctx, req.ID); err != nil {
+		if err := s.checkCaughtUp(ctx, req.ID); err != nil {
 			return out, err
 		}
 	}
 
-	if err := s.giveVote(ctx, req.ID); err != nil {
+	if err := s.promoteToVoter(ctx, req.ID); err != nil {
 		return out, err
 	}
 	cmd := table.SetState(m.ID, m.Incarnation, table.Voter)
-	req.By.sign(&cmd)
+	req.By.attribute(&cmd)
 	_, err := s.at.Replica.Propose(replica.Essential(ctx), cmd)
 	return out, err
 }
 
-// Status is the whole cluster as seen from this node. It asks every member, and
-// answers also when most of them are dead.
+// Status returns the status of the cluster as this node sees it. It pings every member, and works without a quorum.
 func (s *Service) Status(ctx context.Context) (api.Cluster, error) {
 	if s.at.Store == nil {
 		return api.Cluster{}, errs.New(errs.Unavailable, "the node is starting")
 	}
 	snap := s.refresh()
-	reports := s.gather(ctx, snap)
+	reports := s.collectReports(ctx, snap)
 
 	out := api.Cluster{ClusterID: snap.ClusterID, SeenFrom: s.nodeID, Version: snap.ClusterVersion}
 	out.LeaderID, out.Term = s.at.Replica.Leader()
@@ -239,15 +242,15 @@ func (s *Service) Status(ctx context.Context) (api.Cluster, error) {
 		out.Hashes = r.Hashes
 	}
 
-	var newest uint64
+	var maxApplied uint64
 	for _, r := range reports {
-		newest = max(newest, r.AppliedIndex)
+		maxApplied = max(maxApplied, r.AppliedIndex)
 	}
 
-	for _, m := range s.rows(snap) {
-		n := s.node(m, reports[m.ID], out)
-		if n.AppliedIndex < newest {
-			n.Lag = newest - n.AppliedIndex
+	for _, m := range s.listMembers(snap) {
+		n := s.nodeStatus(m, reports[m.ID], out)
+		if n.AppliedIndex < maxApplied {
+			n.Lag = maxApplied - n.AppliedIndex
 		}
 		out.Nodes = append(out.Nodes, n)
 		if n.Role != table.Joining.String() {
@@ -261,20 +264,19 @@ func (s *Service) Status(ctx context.Context) (api.Cluster, error) {
 	return out, nil
 }
 
-// Members are the nodes as this node's own state has them, not older than any view of
-// it that was taken before; nobody is asked.
+// Members returns the members from the local state, without contacting other nodes. The result is at
+// least as recent as any view that was taken before the call.
 func (s *Service) Members() []api.Member {
-	rows := s.rows(s.refresh())
-	out := make([]api.Member, len(rows))
-	for i, m := range rows {
+	members := s.listMembers(s.refresh())
+	out := make([]api.Member, len(members))
+	for i, m := range members {
 		out[i] = api.Member{ID: m.ID, Address: m.Address, Role: m.State.String(), Joined: m.Joined}
 	}
 	return out
 }
 
-// rows are the members; before the cluster has its table, the nodes of the
-// first-start list.
-func (s *Service) rows(snap *table.Snapshot) []table.Member {
+// listMembers returns the members, or the nodes of cluster.peers until the member table is initialized.
+func (s *Service) listMembers(snap *table.Snapshot) []table.Member {
 	var out []table.Member
 	for _, id := range snap.Order {
 		out = append(out, snap.Members[id])
@@ -287,10 +289,10 @@ func (s *Service) rows(snap *table.Snapshot) []table.Member {
 	return out
 }
 
-// gather asks all members at once how they are, with a short deadline: a dead
-// node must not make the status slow.
-func (s *Service) gather(ctx context.Context, snap *table.Snapshot) map[string]api.Report {
-	type answer struct {
+// collectReports pings all members in parallel and returns their reports by node ID. The timeout is
+// short, so that a dead node does not delay the status.
+func (s *Service) collectReports(ctx context.Context, snap *table.Snapshot) map[string]api.Report {
+	type result struct {
 		id string
 		r  api.Report
 		ok bool
@@ -298,31 +300,32 @@ func (s *Service) gather(ctx context.Context, snap *table.Snapshot) map[string]a
 
 	ctx, cancel := context.WithTimeout(ctx, min(s.cfg.CallTimeout, s.cfg.DialTimeout))
 	defer cancel()
-	rows := s.rows(snap)
-	answers := make(chan answer, len(rows))
-	for _, m := range rows {
+	members := s.listMembers(snap)
+	results := make(chan result, len(members))
+	for _, m := range members {
 		if m.ID == s.nodeID {
-			answers <- answer{m.ID, s.report(), true}
+			results <- result{m.ID, s.report(), true}
 			continue
 		}
 		if !s.goes(func() {
 			r, err := s.ping(ctx, m.ID)
-			answers <- answer{m.ID, r, err == nil}
+			results <- result{m.ID, r, err == nil}
 		}) {
-			answers <- answer{id: m.ID}
+			results <- result{id: m.ID}
 		}
 	}
 
 	out := map[string]api.Report{}
-	for range rows {
-		if a := <-answers; a.ok {
-			out[a.id] = a.r
+	for range members {
+		if res := <-results; res.ok {
+			out[res.id] = res.r
 		}
 	}
 	return out
 }
 
-func (s *Service) node(m table.Member, r api.Report, c api.Cluster) api.Node {
+// nodeStatus returns the status of member m. r is its report, which is zero if it did not respond.
+func (s *Service) nodeStatus(m table.Member, r api.Report, c api.Cluster) api.Node {
 	n := api.Node{
 		ID: m.ID, Address: m.Address, HTTPAddress: m.HTTP, NativeAddress: m.Native, Role: m.State.String(),
 		Leader: m.ID == c.LeaderID, Version: m.Version, Software: m.Software, State: api.HashUnknown,
@@ -347,15 +350,15 @@ func (s *Service) node(m table.Member, r api.Report, c api.Cluster) api.Node {
 	switch {
 	case n.Alive:
 		n.Ready, n.Reason, n.AppliedIndex, n.Disk = r.Ready, r.Reason, r.AppliedIndex, r.Disk
-		n.ClockAhead = operation.Duration(s.health.get(m.ID).ahead.Round(100 * time.Millisecond))
+		n.ClockAhead = operation.Duration(s.health.get(m.ID).clockAhead.Round(100 * time.Millisecond))
 		if n.Reason == "" && n.Disk != nil && n.Disk.Full {
 			n.Reason = n.Disk.Reason
 		}
 		if n.Reason == "" {
-			n.Reason = s.waitsForOthers(n)
+			n.Reason = s.promotionDelayReason(n)
 		}
 	default:
-		n.Reason = s.silence(m, n)
+		n.Reason = s.unreachableReason(m, n)
 		if last := s.health.get(m.ID).report; last != nil {
 			n.AppliedIndex = last.AppliedIndex
 		}
@@ -363,17 +366,18 @@ func (s *Service) node(m table.Member, r api.Report, c api.Cluster) api.Node {
 	return n
 }
 
-// waitsForOthers says why a node that has caught up has no vote yet, in a cluster that is new.
-func (s *Service) waitsForOthers(n api.Node) string {
-	if first := s.members().Trust.First; first > 0 && n.Ready && n.Role == table.Joining.String() {
-		return fmt.Sprintf("becomes a voter together with the next node while the cluster grows to its first %d, because two voters are less available than one", first)
+// promotionDelayReason explains why a ready node of a new cluster is not a voter yet (see mayPromote). It
+// returns "" for other nodes.
+func (s *Service) promotionDelayReason(n api.Node) string {
+	if initialVoters := s.members().Trust.First; initialVoters > 0 && n.Ready && n.Role == table.Joining.String() {
+		return fmt.Sprintf("becomes a voter together with the next node while the cluster grows to its first %d, because two voters are less available than one", initialVoters)
 	}
 	return ""
 }
 
-// silence says why a node gives no answer.
-func (s *Service) silence(m table.Member, n api.Node) string {
-	if v := s.health.get(m.ID).refused; v != nil {
+// unreachableReason explains why a node does not respond.
+func (s *Service) unreachableReason(m table.Member, n api.Node) string {
+	if v := s.health.get(m.ID).rejection; v != nil {
 		return v.Message
 	}
 	if n.LastSeen == nil {

@@ -12,7 +12,7 @@ import (
 	"nekoq/services/peer/internal/table"
 )
 
-// Config is the node-to-node part of the section [cluster].
+// Config holds the node-to-node settings of the [cluster] section.
 type Config struct {
 	Listen           string        `koanf:"listen" doc:"Listen address (host:port) of the node-to-node port."`
 	Advertise        string        `koanf:"advertise" doc:"Address (host:port) at which other nodes reach this node. Empty uses the listen address or, if that is all interfaces, this node's entry in peers."`
@@ -34,7 +34,7 @@ type Config struct {
 	MaxStrangers     int           `koanf:"max_peer_strangers" doc:"Maximum number of connections to the node-to-node port that have not yet identified themselves as nodes. Beyond it, the oldest is closed."`
 }
 
-// DefaultConfig is the configuration for nodes in one data centre.
+// DefaultConfig returns the defaults, which suit nodes in one data centre.
 func DefaultConfig() Config {
 	return Config{
 		Listen:           "127.0.0.1:9311",
@@ -56,24 +56,24 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate reports every field that is out of bounds, whether the node is one of
-// a cluster or not; ValidateFor checks what a cluster demands.
+// Validate returns an error for each invalid field. It applies in every mode; ValidateFor adds the checks
+// for cluster mode.
 func (c Config) Validate() []error {
 	var out errs.Limits
-	fail := func(err error) {
+	report := func(err error) {
 		if err != nil {
 			out = append(out, err)
 		}
 	}
 
-	fail(checkAddress("listen", c.Listen, true))
+	report(checkAddress("listen", c.Listen, true))
 	if c.Advertise != "" {
-		fail(checkAddress("advertise", c.Advertise, false))
+		report(checkAddress("advertise", c.Advertise, false))
 	}
-	_, bad := ParsePeers(c.Peers)
-	out = append(out, bad...)
+	_, problems := ParsePeers(c.Peers)
+	out = append(out, problems...)
 	for i, a := range c.Join {
-		fail(checkAddress(fmt.Sprintf("join[%d]", i), a, false))
+		report(checkAddress(fmt.Sprintf("join[%d]", i), a, false))
 	}
 
 	out.Time("bootstrap_wait", c.BootstrapWait, 0, time.Hour)
@@ -92,15 +92,14 @@ func (c Config) Validate() []error {
 	return out
 }
 
-// CheckID tells whether id can be the id of a node; field is named in the error.
+// CheckID returns an error that names field if id is not a valid node ID.
 func CheckID(field, id string) error { return table.CheckID(field, id) }
 
-// ValidateFor reports what keeps the node of that id out of a cluster, beyond
-// Validate: there must be an address for others, and the list of the first start
-// must have the node.
+// ValidateFor runs the additional checks for cluster mode: the node needs an address that other nodes can
+// reach, and Peers, if set, must include nodeID.
 func (c Config) ValidateFor(nodeID string) (out []error) {
-	peers, bad := ParsePeers(c.Peers)
-	if len(bad) > 0 {
+	peers, problems := ParsePeers(c.Peers)
+	if len(problems) > 0 {
 		return nil // Validate reports them
 	}
 	if host, _, err := net.SplitHostPort(c.Listen); err == nil && c.Advertise == "" && len(peers) == 0 {
@@ -118,41 +117,41 @@ func (c Config) ValidateFor(nodeID string) (out []error) {
 	return out
 }
 
-// Peer is one entry of the first-start list.
+// Peer is one entry of cluster.peers, the list of initial nodes.
 type Peer struct {
 	ID      string
 	Address string
 }
 
-// ParsePeers reads a first-start list. The peers come back in order of their id.
+// ParsePeers parses id=host:port entries and returns them sorted by ID.
 func ParsePeers(list []string) ([]Peer, []error) {
 	var out []Peer
-	var bad []error
+	var problems []error
 	byID, byAddr := map[string]int{}, map[string]int{}
 	for i, entry := range list {
 		field := fmt.Sprintf("peers[%d]", i)
 		id, addr, ok := strings.Cut(entry, "=")
 		if !ok {
-			bad = append(bad, errs.Invalid(field, entry, "id=host:port"))
+			problems = append(problems, errs.Invalid(field, entry, "id=host:port"))
 			continue
 		}
 
 		id, addr = strings.TrimSpace(id), strings.TrimSpace(addr)
 		if err := table.CheckID(field, id); err != nil {
-			bad = append(bad, err)
+			problems = append(problems, err)
 			continue
 		}
 		if err := checkAddress(field, addr, false); err != nil {
-			bad = append(bad, err)
+			problems = append(problems, err)
 			continue
 		}
 
 		if j, dup := byID[id]; dup {
-			bad = append(bad, errs.Invalid(field, entry, fmt.Sprintf("each node only once; %q is also in peers[%d]", id, j)))
+			problems = append(problems, errs.Invalid(field, entry, fmt.Sprintf("each node only once; %q is also in peers[%d]", id, j)))
 			continue
 		}
 		if j, dup := byAddr[addr]; dup {
-			bad = append(bad, errs.Invalid(field, entry, fmt.Sprintf("each address only once; %q is also in peers[%d]", addr, j)))
+			problems = append(problems, errs.Invalid(field, entry, fmt.Sprintf("each address only once; %q is also in peers[%d]", addr, j)))
 			continue
 		}
 		byID[id], byAddr[addr] = i, i
@@ -160,14 +159,14 @@ func ParsePeers(list []string) ([]Peer, []error) {
 	}
 
 	if len(list) > table.MaxMembers {
-		bad = append(bad, errs.Invalid("peers", len(list), fmt.Sprintf("at most %d nodes", table.MaxMembers)))
+		problems = append(problems, errs.Invalid("peers", len(list), fmt.Sprintf("at most %d nodes", table.MaxMembers)))
 	}
 	slices.SortFunc(out, func(a, b Peer) int { return strings.Compare(a.ID, b.ID) })
-	return out, bad
+	return out, problems
 }
 
-// checkAddress wants host:port. Only an address to listen on may leave out the
-// host or take port 0.
+// checkAddress validates a host:port address. Only a listen address may omit the host, cover all
+// interfaces or use port 0.
 func checkAddress(field, addr string, listen bool) error {
 	const want = "host:port with a port from 1 to 65535"
 	host, port, err := net.SplitHostPort(addr)

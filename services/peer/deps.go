@@ -17,56 +17,56 @@ import (
 // SupportedVersion is the newest cluster version that this binary supports.
 const SupportedVersion = state.MaxClusterVersion
 
-// Deps is what a Service is made of. Clock, Logger, Metrics, Listener, Dial, Trust and
-// FirstStart may be left out.
+// Deps holds the dependencies of a Service. Clock, Logger, Metrics, Listener, Dial, Trust and FirstStart
+// are optional.
 type Deps struct {
 	NodeID  string
 	DataDir string
-	// HTTP and Native are the addresses at which clients reach this node.
+	// HTTP and Native are the advertised addresses of the HTTP listener and the client port.
 	HTTP, Native string
-	// Software is the version of the binary, for people.
+	// Software is the version of the binary, for display.
 	Software string
 	Clock    clock.Clock
 	Logger   *slog.Logger
 	Metrics  prometheus.Registerer
-	// Door has the port's shares of what all doors have; nil has no end.
+	// Door holds this listener's share of the node's connection and memory limits. Nil means unlimited.
 	Door *doors.Door
-	// Listener replaces the listening on Config.Listen, and Dial the dialling over TCP.
+	// Listener, if set, is used instead of listening on Config.Listen. Dial, if set, replaces TCP dialling.
 	Listener net.Listener
 	Dial     func(ctx context.Context, addr string) (net.Conn, error)
-	// Trust has this node's certificates. Nil is an insecure cluster that stays one.
+	// Trust holds this node's certificates. Nil means an insecure cluster that cannot be secured.
 	Trust *trust.Keeper
-	// FirstStart brings the identities of a new cluster into its state. It may be called again.
+	// FirstStart stores the root user of a new cluster in the state. It must be idempotent.
 	FirstStart func(ctx context.Context, f *trust.FirstStart) error
-	// Version is SupportedVersion unless a test says otherwise.
+	// Version overrides SupportedVersion in tests.
 	Version uint32
 }
 
-// Server is one entry of the Raft configuration. Addr is the node's id: it is
-// resolved at every dial.
+// Server is one entry of the Raft configuration. Addr holds the node ID, which is resolved to a network
+// address at every dial.
 type Server struct {
 	ID    string
 	Addr  string
 	Voter bool
 }
 
-// Starter is the Raft node before it runs.
+// Starter bootstraps and starts the Raft node.
 type Starter interface {
-	// HasState tells whether the data folder has ever been part of a cluster.
+	// HasState reports whether the data directory holds Raft state, that is, has ever been part of a cluster.
 	HasState() bool
-	// Bootstrap writes the first configuration, before Start.
+	// Bootstrap writes the initial configuration. Call it before Start.
 	Bootstrap(servers []Server) error
 	Start() error
 }
 
-// Group is the configuration of the running Raft group. What changes it works
-// on the leader only and returns when the change is committed.
+// Group reads and changes the configuration of the running Raft group. Changes work only on the leader,
+// and return once they are committed.
 type Group interface {
 	Servers() []Server
 	Changer
 }
 
-// Raft is both.
+// Raft is the Raft node as a Service uses it.
 type Raft interface {
 	Starter
 	Group
@@ -80,7 +80,7 @@ func Adapt[S ~struct {
 	Addr  string
 	Voter bool
 }](n RaftOf[S]) Raft {
-	return adapted[S]{n}
+	return raftAdapter[S]{n}
 }
 
 // RaftOf is Raft with another server type.
@@ -100,13 +100,13 @@ type Changer interface {
 	TransferLeadership(ctx context.Context, id string) error
 }
 
-type adapted[S ~struct {
+type raftAdapter[S ~struct {
 	ID    string
 	Addr  string
 	Voter bool
 }] struct{ RaftOf[S] }
 
-func (a adapted[S]) Bootstrap(servers []Server) error {
+func (a raftAdapter[S]) Bootstrap(servers []Server) error {
 	out := make([]S, len(servers))
 	for i, s := range servers {
 		out[i] = S(s)
@@ -114,7 +114,7 @@ func (a adapted[S]) Bootstrap(servers []Server) error {
 	return a.RaftOf.Bootstrap(out)
 }
 
-func (a adapted[S]) Servers() []Server {
+func (a raftAdapter[S]) Servers() []Server {
 	in := a.RaftOf.Servers()
 	out := make([]Server, len(in))
 	for i, s := range in {
@@ -123,30 +123,30 @@ func (a adapted[S]) Servers() []Server {
 	return out
 }
 
-// Store is what a Service reads of this node's state machine.
+// Store is the part of the local state machine that a Service uses.
 type Store interface {
 	View() *state.View
 	Written(tables ...state.TableID) (at, revision uint64)
 	Applied() (index, term uint64)
 	WaitApplied(ctx context.Context, index uint64) error
-	// Flush brings all that is applied into the state file.
+	// Flush commits all applied entries to the state file.
 	Flush(ctx context.Context) error
-	// CheckedContent gives the hash that the state.CheckContent at index has asked for.
+	// CheckedContent returns the hash requested by the state.CheckContent command at index.
 	CheckedContent(ctx context.Context, index uint64) (state.ContentHash, error)
-	// Distrust makes reads of services fail with why, until it is nil.
+	// Distrust makes the services' reads fail with the given error. Nil allows reads again.
 	Distrust(why error)
 	Sizes() (file, inUse int64)
-	// ChainAt gives the chain hash at a recent index; false when the index is
-	// too old, or ahead.
+	// ChainAt returns the running hash of all changes up to index. ok is false if the index is too old or
+	// not applied yet.
 	ChainAt(index uint64) (chain uint64, ok bool)
 }
 
-// Attached is what is made after the Service, with it as its way to other nodes.
+// Attached holds the dependencies that are created after the Service, because they use it as their transport.
 type Attached struct {
 	Store   Store
 	Replica replica.Replica
 	Raft    Raft
-	// Disk gives the free bytes of this node's data folder, how many of them are kept
-	// in reserve, and why it would refuse writes for want of space. Nil for none.
+	// Disk returns the free and the reserved bytes on the data directory's disk, and an error if the node
+	// would reject writes for lack of space. It may be nil.
 	Disk func() (free, reserve int64, full error)
 }

@@ -1,23 +1,26 @@
-// Package peer is the node-to-node port and the membership of a cluster.
+// Package peer implements the node-to-node port and cluster membership. It owns:
 //
-// It owns one TCP listener (cluster.listen) on which Raft streams and peer calls
-// arrive; the handshake by which every connection is judged in both directions;
-// one multiplexed connection to each peer; who the node is (DataDir/node.json);
-// the replicated member table; first start, join, removal and transfer of
-// leadership; and the comparison of state hashes between nodes.
+//   - the TCP listener (cluster.listen) for Raft streams and peer calls;
+//   - the handshake, in which each side of a connection checks the other;
+//   - a multiplexed connection to each peer;
+//   - the node's identity (DataDir/node.json) and the replicated member table;
+//   - bootstrap, join, removal and leadership transfer;
+//   - the comparison of state hashes between nodes.
 //
-// How it fits together. New opens the identity. Attach hands in the state and
-// the Raft node, which were made with the Service as their way to other nodes.
-// Start listens, and in the background forms the cluster: a node with an empty
-// disk asks its peers whether there is a cluster, bootstraps or joins, and only
-// then is Raft started. A leader-only loop moves the member table and the Raft
-// configuration towards each other, so a join or a removal goes on whoever leads.
+// New opens the identity. Attach supplies the state machine and the Raft node, which use the Service as
+// their transport. Start listens, and forms the cluster in the background: a node with an empty disk asks
+// its peers whether a cluster exists, bootstraps or joins, and only then starts Raft. A loop on the
+// leader reconciles the member table with the Raft configuration, so a join or removal survives a leader
+// change.
 //
-// Raft's server addresses are node ids: they are resolved to network addresses
-// at every dial, so a node may move to another address without a change of the
-// Raft configuration.
+// A node is identified by its ID and its incarnation, a random value that is created with its data
+// directory. A node that loses its disk gets a new incarnation and is rejected, because it could vote
+// twice.
 //
-// A Service is safe for concurrent use. Lock order: a link's mutex is taken
-// alone; links.mu, conns.mu and health.mu are never held while calling out.
-// Package server and tests import it; it must not import raftnode.
+// Raft's server addresses are node IDs. They are resolved to network addresses at every dial, so a node
+// can change its address without a change of the Raft configuration.
+//
+// A Service is safe for concurrent use. A link's mutex is never held together with another lock;
+// linkSet.mu, connSet.mu and health.mu are never held while calling out. Package server and tests import
+// this package; it must not import raftnode.
 package peer

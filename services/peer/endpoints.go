@@ -2,8 +2,7 @@ package peer
 
 import "slices"
 
-// NativeAddresses are the native doors of the members as the member table has
-// them, in order, for clients that look for other nodes.
+// NativeAddresses returns the sorted client-port addresses of all members, with which clients discover other nodes.
 func (s *Service) NativeAddresses() []string {
 	var out []string
 	for _, m := range s.members().Members {
@@ -15,8 +14,8 @@ func (s *Service) NativeAddresses() []string {
 	return out
 }
 
-// LeaderNative is the leader as this node knows it, and its native door; both may
-// be empty.
+// LeaderNative returns the ID and the client-port address of the leader, as far as this node knows. Both
+// may be empty.
 func (s *Service) LeaderNative() (id, native string) {
 	if s.at.Replica == nil {
 		return "", ""

@@ -19,20 +19,20 @@ import (
 	"nekoq/services/wire"
 )
 
-// checkFolder compares the identity with the Raft state beside it. A folder that
-// has lost one of the two must not vote: it may have voted before.
-func (s *Service) checkFolder() error {
-	id, has := s.id.Get(), s.at.Raft.HasState()
+// checkDataDir checks that the identity file is consistent with the Raft state. A node that has lost
+// either must not vote, because it may have voted before.
+func (s *Service) checkDataDir() error {
+	id, hasState := s.id.Get(), s.at.Raft.HasState()
 	switch {
-	case has && s.id.Created():
+	case hasState && s.id.Created():
 		return errs.New(errs.Corrupt,
 			"data directory %s has a Raft log but no %s; restore that file, or run `nekoq cluster remove %s` on a live node and rejoin with an empty data directory (`nekoq cluster invite`)",
 			s.deps.DataDir, identity.FileName, s.nodeID)
-	case !has && id.Phase == identity.Member:
+	case !hasState && id.Phase == identity.Member:
 		return errs.New(errs.Corrupt,
 			"node %[1]s belonged to cluster %[2]s, but its Raft log is missing from %[3]s; restore the directory, or run `nekoq cluster remove %[1]s` on a live node and rejoin with an empty data directory (`nekoq cluster invite`)",
 			s.nodeID, id.ClusterID, s.deps.DataDir)
-	case !has && id.Phase == identity.New && len(s.cfg.Join) == 0 && len(s.peers) == 0:
+	case !hasState && id.Phase == identity.New && len(s.cfg.Join) == 0 && len(s.peers) == 0:
 		return errs.New(errs.InvalidArgument,
 			"cluster.peers and cluster.join are both empty: the first start of an insecure node needs the list of initial nodes (peers = [\"%s=%s\", ...]) or the address of an existing node (join)",
 			s.nodeID, s.Address())
@@ -40,8 +40,8 @@ func (s *Service) checkFolder() error {
 	return nil
 }
 
-// form brings this node into a cluster and then starts Raft.
-func (s *Service) form() {
+// formCluster bootstraps or joins a cluster if necessary, and then starts Raft.
+func (s *Service) formCluster() {
 	defer close(s.formEnded)
 	id := s.id.Get()
 	var err error
@@ -52,7 +52,7 @@ func (s *Service) form() {
 	case len(s.cfg.Join) > 0 && !s.trust.Secured():
 		err = s.join()
 	case id.Phase == identity.Joining:
-		// Admitted before, by a join token or as a guest; the leader knows and will come.
+		// The node was already admitted, with a join token or through cluster.join. The leader will contact it.
 		s.goes(s.knock)
 	default:
 		err = s.firstStart()
@@ -65,8 +65,8 @@ func (s *Service) form() {
 		err = s.at.Raft.Start()
 	}
 	if err != nil {
-		why := err.Error()
-		s.waiting.Store(&why) // before the failure is told: whoever hears of it asks Ready
+		reason := err.Error()
+		s.waiting.Store(&reason) // before fail, because the receiver of Failed may call Ready
 		s.fail(err)
 		return
 	}
@@ -74,28 +74,28 @@ func (s *Service) form() {
 	s.formed.Store(true)
 }
 
-func (s *Service) waitsFor(format string, args ...any) {
-	why := fmt.Sprintf(format, args...)
-	if old := s.waiting.Swap(&why); old == nil || *old != why {
-		s.log.Info(why)
+// setWaitReason sets the reason that Ready reports while the cluster forms, and logs it if it changed.
+func (s *Service) setWaitReason(format string, args ...any) {
+	reason := fmt.Sprintf(format, args...)
+	if old := s.waiting.Swap(&reason); old == nil || *old != reason {
+		s.log.Info(reason)
 	}
 }
 
-// probed is the outcome of asking the peers of a first start.
-type probed struct {
-	answers int
-	silent  []string
-	cluster string // id of a cluster that exists already
+// probeResult summarizes the responses of the initial peers. This node counts as having responded.
+type probeResult struct {
+	responded   int
+	unreachable []string
+	cluster     string // ID of the cluster, if it already exists
 }
 
-// firstStart decides with the peers on the list whether there is a cluster yet.
-// Every peer must answer, or a majority of the list once bootstrap_wait is over:
-// a node that has lost its disk is then told so by anyone who remembers it, and
-// one that reaches nobody waits.
+// firstStart bootstraps the cluster, unless a node of cluster.peers reports that it already exists. It
+// waits for all peers to respond or, after bootstrap_wait, for a majority. Thus a node that has lost its
+// disk is rejected by any peer that remembers it, and an isolated node keeps waiting.
 func (s *Service) firstStart() error {
 	start := s.clock.Now()
 	for {
-		p, err := s.probe()
+		p, err := s.probePeers()
 		if err != nil {
 			return err
 		}
@@ -105,21 +105,21 @@ func (s *Service) firstStart() error {
 		}
 
 		waited := s.clock.Now().Sub(start)
-		if len(p.silent) == 0 || waited >= s.cfg.BootstrapWait && p.answers >= len(s.peers)/2+1 {
+		if len(p.unreachable) == 0 || waited >= s.cfg.BootstrapWait && p.responded >= len(s.peers)/2+1 {
 			return s.bootstrap()
 		}
 
-		s.waitsFor("first start: waiting for %s (have %d of %d nodes; a majority is enough after %s)",
-			strings.Join(p.silent, ", "), p.answers, len(s.peers), s.cfg.BootstrapWait)
+		s.setWaitReason("first start: waiting for %s (have %d of %d nodes; a majority is enough after %s)",
+			strings.Join(p.unreachable, ", "), p.responded, len(s.peers), s.cfg.BootstrapWait)
 		if !sleep.On(s.forming, s.clock, min(s.cfg.RedialMax, 200*time.Millisecond)) {
 			return s.forming.Err()
 		}
 	}
 }
 
-// probe asks every peer. A refusal that time does not heal ends the start.
-func (s *Service) probe() (probed, error) {
-	p := probed{answers: 1}
+// probePeers pings all initial peers. It returns an error if a handshake is rejected permanently.
+func (s *Service) probePeers() (probeResult, error) {
+	p := probeResult{responded: 1}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	var fatal error
@@ -132,19 +132,19 @@ func (s *Service) probe() (probed, error) {
 			r, err := s.ping(s.forming, peer.ID)
 			mu.Lock()
 			defer mu.Unlock()
-			refused, final := lasting(err)
+			rejection, permanent := asRejection(err)
 			switch {
 			case err == nil:
-				p.answers++
+				p.responded++
 				if r.ClusterID != "" {
 					p.cluster = r.ClusterID
 				}
-			case final:
-				if fatal == nil || refused.Error() < fatal.Error() {
-					fatal = refused
+			case permanent:
+				if fatal == nil || rejection.Error() < fatal.Error() {
+					fatal = rejection
 				}
 			default:
-				p.silent = append(p.silent, peer.ID)
+				p.unreachable = append(p.unreachable, peer.ID)
 			}
 		})
 	}
@@ -156,8 +156,8 @@ func (s *Service) probe() (probed, error) {
 	return p, fatal
 }
 
-// lasting tells whether an error is a refusal that a new try does not heal.
-func lasting(err error) (*handshake.Refused, bool) {
+// asRejection returns the handshake rejection in err, if any, and reports whether it is permanent.
+func asRejection(err error) (*handshake.Refused, bool) {
 	r, ok := errors.AsType[*handshake.Refused](err)
 	return r, ok && r.Verdict.Reason != handshake.Busy
 }
@@ -174,7 +174,7 @@ func (s *Service) bootstrap() error {
 	return s.id.Update(func(i *identity.Identity) { i.Phase = identity.Member })
 }
 
-// joinRequest is what a node that wants to join says.
+// joinRequest describes a node that asks to join an insecure cluster.
 type joinRequest struct {
 	ID          string `json:"id"`
 	Incarnation string `json:"incarnation"`
@@ -198,33 +198,33 @@ type joinMember struct {
 	Address     string `json:"address"`
 }
 
-// join asks the addresses of cluster.join in turn until one takes this node in
-// or says that none ever will.
+// join tries the addresses of cluster.join in turn until this node is admitted or rejected permanently.
 func (s *Service) join() error {
 	retry := backoff.Backoff{Min: s.cfg.RedialMin, Max: s.cfg.RedialMax}
 	for {
-		var last error
+		var lastErr error
 		for _, addr := range s.cfg.Join {
 			resp, err := s.joinAt(addr)
 			if err == nil {
-				return s.admitted(resp)
+				return s.saveAdmission(resp)
 			}
 			if s.forming.Err() != nil {
 				return s.forming.Err()
 			}
-			if _, final := lasting(err); final || !errs.From(err).Retryable() && !errs.Has(err, errs.OutcomeUnknown) && !errs.Has(err, errs.FailedPrecond) {
+			if _, permanent := asRejection(err); permanent || !errs.From(err).Retryable() && !errs.Has(err, errs.OutcomeUnknown) && !errs.Has(err, errs.FailedPrecond) {
 				return errs.New(errs.CodeOf(err), "node %s cannot join through %s: %s", s.nodeID, addr, errs.From(err).Message).Wrap(err)
 			}
-			last = fmt.Errorf("%s: %w", addr, err)
+			lastErr = fmt.Errorf("%s: %w", addr, err)
 		}
 
-		s.waitsFor("joining: no node in cluster.join has admitted this node yet: %v", last)
+		s.setWaitReason("joining: no node in cluster.join has admitted this node yet: %v", lastErr)
 		if !sleep.On(s.forming, s.clock, retry.Next()) {
 			return s.forming.Err()
 		}
 	}
 }
 
+// joinAt sends a join request to the member at addr.
 func (s *Service) joinAt(addr string) (joinResponse, error) {
 	// The member may have to find the leader first, which takes an election at worst.
 	ctx, cancel := context.WithTimeout(s.forming, s.cfg.DialTimeout+s.cfg.HandshakeTimeout+4*s.cfg.CallTimeout)
@@ -260,8 +260,8 @@ func (s *Service) joinAt(addr string) (joinResponse, error) {
 	return out, nil
 }
 
-// admitted keeps what the member said, before Raft starts and others come.
-func (s *Service) admitted(resp joinResponse) error {
+// saveAdmission records the cluster ID and the members. It must run before Raft starts and other nodes connect.
+func (s *Service) saveAdmission(resp joinResponse) error {
 	s.log.Info("this node has joined the cluster", "cluster", resp.ClusterID, "revision", resp.Joined)
 	for _, m := range resp.Members {
 		if m.ID != s.nodeID {
@@ -278,20 +278,21 @@ func (s *Service) admitted(resp joinResponse) error {
 	})
 }
 
-// joinByGuest is a join to an insecure cluster as it arrives at any member, which takes it to the
-// leader.
-func (s *Service) joinByGuest(ctx context.Context, req joinRequest) (joinResponse, error) {
+// forwardJoin serves a new node's request to join an insecure cluster. Any member can receive the
+// request, and forwards it to the leader.
+func (s *Service) forwardJoin(ctx context.Context, req joinRequest) (joinResponse, error) {
 	if s.at.Replica == nil || !s.formed.Load() {
 		return joinResponse{}, errs.New(errs.Unavailable, "node %s is not part of a cluster yet", s.nodeID)
 	}
 	if err := s.checkJoinToken(req.Token); err != nil {
 		return joinResponse{}, err
 	}
-	out, _, err := onLeader(ctx, s, methodJoin, req, s.admit)
+	out, _, err := onLeader(ctx, s, methodJoin, req, s.joinAsLeader)
 	return out, err
 }
 
-// checkJoinToken is run by the member that is asked and by the leader.
+// checkJoinToken compares token with cluster.join_token, if that is set. Both the contacted member and
+// the leader check it.
 func (s *Service) checkJoinToken(token string) error {
 	if s.cfg.JoinToken == "" || subtle.ConstantTimeCompare([]byte(token), []byte(s.cfg.JoinToken)) == 1 {
 		return nil
@@ -299,9 +300,8 @@ func (s *Service) checkJoinToken(token string) error {
 	return errs.New(errs.Unauthenticated, "wrong join token; set cluster.join_token to the same value as on the existing nodes")
 }
 
-// admit takes a node into the member table, on the leader; the leader's loop
-// does the rest.
-func (s *Service) admit(ctx context.Context, req joinRequest) (joinResponse, error) {
+// joinAsLeader adds a node to the member table. The reconciler then adds it to Raft and promotes it.
+func (s *Service) joinAsLeader(ctx context.Context, req joinRequest) (joinResponse, error) {
 	var out joinResponse
 	if err := s.leads(); err != nil {
 		return out, err
@@ -322,8 +322,8 @@ func (s *Service) admit(ctx context.Context, req joinRequest) (joinResponse, err
 		ID: req.ID, Incarnation: inc, Address: req.Address, HTTP: req.HTTP, Native: req.Native,
 		Version: req.Version, Software: req.Software, State: table.Joining,
 	}
-	if have, ok := s.refresh().Members[m.ID]; !ok || have.Incarnation == inc {
-		// A member that cannot be reached would cost the quorum a vote.
+	if existing, ok := s.refresh().Members[m.ID]; !ok || existing.Incarnation == inc {
+		// Dial the node first: an unreachable member would cost the quorum a vote.
 		c, h, err := s.dialAddress(ctx, m.Address, m.ID, handshake.Guest)
 		if err != nil {
 			return out, errs.New(errs.FailedPrecond, "the leader %s cannot reach node %s at its cluster.advertise address %s: %v",
@@ -331,21 +331,21 @@ func (s *Service) admit(ctx context.Context, req joinRequest) (joinResponse, err
 		}
 		c.Close()
 		s.learned.Store(h.NodeID, h.Address)
-		s.health.hello(h)
+		s.health.recordHello(h)
 	}
 
 	cmd := table.Join(m)
 	cmd.Actor = "peer:" + m.ID
 	res, err := s.at.Replica.Propose(ctx, cmd)
 	if err != nil {
-		return out, s.explainJoin(err, m)
+		return out, s.explainJoinError(err, m)
 	}
 	joined, err := table.DecodeJoined(res.Data)
 	if err != nil {
 		return out, err
 	}
 
-	s.wake()
+	s.wakeReconciler()
 	snap := s.refresh()
 	out = joinResponse{ClusterID: snap.ClusterID, Joined: joined}
 	for _, id := range snap.Order {
@@ -355,12 +355,12 @@ func (s *Service) admit(ctx context.Context, req joinRequest) (joinResponse, err
 	return out, nil
 }
 
-// explainJoin adds the way out to a refusal because of another life of the node.
-func (s *Service) explainJoin(err error, m table.Member) error {
-	have, ok := s.members().Members[m.ID]
-	if errs.Has(err, errs.IdentityRefused) && ok && have.Incarnation != m.Incarnation {
-		k := s.knowledge()
-		v := k.otherLife(handshake.Hello{NodeID: m.ID, Incarnation: m.Incarnation}, have.Incarnation)
+// explainJoinError adds the remedy to an error caused by an incarnation mismatch.
+func (s *Service) explainJoinError(err error, m table.Member) error {
+	existing, ok := s.members().Members[m.ID]
+	if errs.Has(err, errs.IdentityRefused) && ok && existing.Incarnation != m.Incarnation {
+		checker := s.knowledge()
+		v := checker.rejectIncarnation(handshake.Hello{NodeID: m.ID, Incarnation: m.Incarnation}, existing.Incarnation)
 		return errs.New(v.Code, "%s", v.Message).Wrap(err)
 	}
 	return err

@@ -14,11 +14,11 @@ import (
 	"nekoq/services/state"
 )
 
-// hashState is the last comparison of state hashes that this node knows.
+// hashState holds the latest comparison of state hashes known to this node.
 type hashState struct {
 	mu      sync.Mutex
 	report  *api.HashReport
-	content *api.HashReport // the last one that compared content
+	content *api.HashReport // the latest report that compared content
 }
 
 func (h *hashState) last() *api.HashReport {
@@ -27,9 +27,10 @@ func (h *hashState) last() *api.HashReport {
 	return h.report
 }
 
-// keepReport keeps a new report. A node that had diverged stays so until it is found
-// equal again: not knowing clears nothing, nor does comparing less.
-func (h *hashState) keepReport(r api.HashReport) api.HashReport {
+// store merges r with the previous report, and stores and returns the result. A node stays marked as
+// diverged until it is found equal again. An unknown verdict does not clear the mark, and a comparison
+// without content does not clear the mark of one with content.
+func (h *hashState) store(r api.HashReport) api.HashReport {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 
@@ -39,8 +40,8 @@ func (h *hashState) keepReport(r api.HashReport) api.HashReport {
 			if j < 0 || h.report.Nodes[j].Verdict != api.HashDiverged {
 				continue
 			}
-			less := n.Content == "" && h.report.Nodes[j].Content != ""
-			if n.Verdict == api.HashUnknown || n.Verdict == api.HashEqual && less {
+			skippedContent := n.Content == "" && h.report.Nodes[j].Content != ""
+			if n.Verdict == api.HashUnknown || n.Verdict == api.HashEqual && skippedContent {
 				r.Nodes[i] = h.report.Nodes[j]
 				r.Equal = false
 			}
@@ -54,8 +55,8 @@ func (h *hashState) keepReport(r api.HashReport) api.HashReport {
 	return r
 }
 
-// nextPart is the part of the content that comes after the last one, or the same once
-// more when nodes differed in it. All nodes know it, so a new leader goes on there.
+// nextPart returns the range of content to compare next: the one after the previous range, or the same
+// again if nodes differed. All nodes store the reports, so a new leader resumes at the same position.
 func (h *hashState) nextPart(bytes int64) api.ContentPart {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -69,7 +70,8 @@ func (h *hashState) nextPart(bytes int64) api.ContentPart {
 	}
 }
 
-func (h *hashState) ownReason(id string) string {
+// divergenceReason returns a message with the remedy if node id has diverged, and "" otherwise.
+func (h *hashState) divergenceReason(id string) string {
 	r := h.last()
 	if r == nil {
 		return ""
@@ -83,55 +85,55 @@ func (h *hashState) ownReason(id string) string {
 	return ""
 }
 
-// hashQuestion asks a node for its hash. It waits until it has applied Index. With
-// Content the state.CheckContent at Index has asked for a hash of content, too.
-type hashQuestion struct {
+// hashRequest asks a node for its running hash at Index; the node waits until it has applied that index.
+// Content also asks for the content hash of the state.CheckContent command at Index.
+type hashRequest struct {
 	Index   uint64 `json:"index"`
 	Content bool   `json:"content"`
 }
 
-type hashAnswer struct {
+type hashResponse struct {
 	Index   uint64 `json:"index"`
 	Chain   string `json:"chain"`
 	Content string `json:"content,omitempty"`
 	Next    []byte `json:"next,omitempty"` // where the content after the hashed part begins
 }
 
-func (s *Service) hashOwnState(ctx context.Context, q hashQuestion) (hashAnswer, error) {
-	a := hashAnswer{Index: q.Index}
+func (s *Service) hashOwnState(ctx context.Context, req hashRequest) (hashResponse, error) {
+	resp := hashResponse{Index: req.Index}
 	if s.at.Store == nil {
-		return a, errs.New(errs.Unavailable, "the node is starting")
+		return resp, errs.New(errs.Unavailable, "the node is starting")
 	}
-	if err := s.at.Store.WaitApplied(ctx, q.Index); err != nil {
-		return a, err
+	if err := s.at.Store.WaitApplied(ctx, req.Index); err != nil {
+		return resp, err
 	}
 
-	chain, ok := s.at.Store.ChainAt(q.Index)
+	chain, ok := s.at.Store.ChainAt(req.Index)
 	if !ok {
-		return a, errs.New(errs.Compacted, "node %s no longer has its hash at index %d", s.nodeID, q.Index)
+		return resp, errs.New(errs.Compacted, "node %s no longer has its hash at index %d", s.nodeID, req.Index)
 	}
-	a.Chain = hexHash(chain)
+	resp.Chain = hexHash(chain)
 
-	if q.Content {
-		h, err := s.at.Store.CheckedContent(ctx, q.Index)
+	if req.Content {
+		h, err := s.at.Store.CheckedContent(ctx, req.Index)
 		if err != nil {
-			return a, err
+			return resp, err
 		}
-		a.Content, a.Next = hexHash(h.Hash), h.Next
+		resp.Content, resp.Next = hexHash(h.Hash), h.Next
 	}
-	return a, nil
+	return resp, nil
 }
 
 func hexHash(h uint64) string { return fmt.Sprintf("%016x", h) }
 
-// CompareHashes compares the nodes' states now. Without content it costs next to
-// nothing; with it every node reads its whole state, while writes go on.
+// CompareHashes compares the nodes' states immediately. It is cheap unless req.Content is set, which
+// makes every node read its whole state while writes continue.
 func (s *Service) CompareHashes(ctx context.Context, req api.HashRequest) (api.HashReport, error) {
-	out, _, err := onLeader(ctx, s, methodCompare, req, s.compareAsked)
+	out, _, err := onLeader(ctx, s, methodCompare, req, s.handleCompare)
 	return out, err
 }
 
-func (s *Service) compareAsked(ctx context.Context, req api.HashRequest) (api.HashReport, error) {
+func (s *Service) handleCompare(ctx context.Context, req api.HashRequest) (api.HashReport, error) {
 	var part *api.ContentPart
 	if req.Content {
 		part = &api.ContentPart{}
@@ -139,8 +141,8 @@ func (s *Service) compareAsked(ctx context.Context, req api.HashRequest) (api.Ha
 	return s.compareAsLeader(ctx, part)
 }
 
-// compareAsLeader compares the hashes of all changes, and a part of the content unless
-// it is nil, and tells every node.
+// compareAsLeader compares the running hashes and, unless part is nil, that range of the content. It
+// sends the report to every node.
 func (s *Service) compareAsLeader(ctx context.Context, part *api.ContentPart) (api.HashReport, error) {
 	if err := s.leads(); err != nil {
 		return api.HashReport{}, err
@@ -152,21 +154,22 @@ func (s *Service) compareAsLeader(ctx context.Context, part *api.ContentPart) (a
 	if err != nil {
 		return r, err
 	}
-	return s.publish(ctx, r), nil
+	return s.broadcastHashReport(ctx, r), nil
 }
 
-// leastPart is how many bytes of content are compared each time at least: a small state
-// as a whole. Of a large one it is so much that all was compared after allContentIn.
+// Each periodic comparison covers at least minPartBytes, which is all of a small state. For a large
+// state, parts are sized so that all content is compared once per fullScanPeriod.
 const (
-	leastPart    = 16 << 20
-	allContentIn = 24 * time.Hour
+	minPartBytes   = 16 << 20
+	fullScanPeriod = 24 * time.Hour
 )
 
+// hashLoop runs the periodic comparison on the leader. A leader whose own state has diverged transfers leadership.
 func (s *Service) hashLoop(ctx context.Context) {
 	for sleep.On(ctx, s.clock, s.cfg.HashInterval) {
 		_, inUse := s.at.Store.Sizes()
-		share := float64(s.cfg.HashInterval) / float64(allContentIn)
-		part := s.hashes.nextPart(max(leastPart, int64(float64(inUse)*share)))
+		share := float64(s.cfg.HashInterval) / float64(fullScanPeriod)
+		part := s.hashes.nextPart(max(minPartBytes, int64(float64(inUse)*share)))
 
 		r, err := s.compareAsLeader(ctx, &part)
 		if err != nil {
@@ -175,7 +178,7 @@ func (s *Service) hashLoop(ctx context.Context) {
 			}
 			continue
 		}
-		if !r.Equal && s.hashes.ownReason(s.nodeID) != "" {
+		if !r.Equal && s.hashes.divergenceReason(s.nodeID) != "" {
 			if err := s.at.Raft.TransferLeadership(ctx, ""); err != nil {
 				s.log.Error("this node is the leader although its state has diverged, and no other node can take over", "error", err)
 			}
@@ -183,8 +186,8 @@ func (s *Service) hashLoop(ctx context.Context) {
 	}
 }
 
-// compare asks every member for its hash at one index: the leader's applied one, or
-// where the log says which content to compare.
+// compare fetches and compares the hashes of all members at one index: the leader's applied index or, if
+// part is set, the index of the command that requests the content hash.
 func (s *Service) compare(ctx context.Context, part *api.ContentPart) (api.HashReport, error) {
 	index, _ := s.at.Store.Applied()
 	if part != nil {
@@ -199,71 +202,73 @@ func (s *Service) compare(ctx context.Context, part *api.ContentPart) (api.HashR
 
 	rep := api.HashReport{At: s.clock.Now(), LeaderID: s.nodeID, Index: index, Content: part}
 	ids := s.refresh().Order
-	answers := make([]hashAnswer, len(ids))
-	failed := make([]error, len(ids))
+	responses := make([]hashResponse, len(ids))
+	failures := make([]error, len(ids))
 	var wg sync.WaitGroup
 	for i, id := range ids {
-		wg.Go(func() { answers[i], failed[i] = s.askHash(ctx, id, hashQuestion{Index: index, Content: part != nil}) })
+		wg.Go(func() {
+			responses[i], failures[i] = s.fetchHash(ctx, id, hashRequest{Index: index, Content: part != nil})
+		})
 	}
 	wg.Wait()
 
 	for i, id := range ids {
 		n := api.NodeHash{ID: id, Verdict: api.HashUnknown}
-		if failed[i] != nil {
-			n.Reason = errs.From(failed[i]).Message
+		if failures[i] != nil {
+			n.Reason = errs.From(failures[i]).Message
 		} else {
-			n.Index, n.Chain, n.Content = answers[i].Index, answers[i].Chain, answers[i].Content
+			n.Index, n.Chain, n.Content = responses[i].Index, responses[i].Chain, responses[i].Content
 		}
 		rep.Nodes = append(rep.Nodes, n)
 	}
-	judgeHashes(&rep, func(n api.NodeHash) string { return n.Chain })
+	markDiverged(&rep, func(n api.NodeHash) string { return n.Chain })
 	if part != nil {
-		judgeHashes(&rep, func(n api.NodeHash) string { return n.Content })
+		markDiverged(&rep, func(n api.NodeHash) string { return n.Content })
 		i := slices.IndexFunc(rep.Nodes, func(n api.NodeHash) bool { return n.Verdict == api.HashEqual })
 		if i >= 0 {
-			part.Next = answers[i].Next
+			part.Next = responses[i].Next
 		}
 	}
 	return rep, nil
 }
 
-// askHash asks a node for its hash. To read the whole content may take longer than a
-// call, so a node that is at it is asked again as long as there is time to tell of it.
-func (s *Service) askHash(ctx context.Context, id string, q hashQuestion) (a hashAnswer, err error) {
-	left := 4 * s.cfg.CallTimeout
-	if end, ok := ctx.Deadline(); ok {
-		left = time.Until(end)
+// fetchHash returns a node's hashes. Hashing all content may outlast a call, so calls that time out are
+// retried. A quarter of the time is left for reporting the result.
+func (s *Service) fetchHash(ctx context.Context, id string, req hashRequest) (resp hashResponse, err error) {
+	remaining := 4 * s.cfg.CallTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		remaining = time.Until(deadline)
 	}
-	ctx, cancel := context.WithTimeout(ctx, left*3/4)
+	ctx, cancel := context.WithTimeout(ctx, remaining*3/4)
 	defer cancel()
 	for {
 		if id == s.nodeID {
-			return s.hashOwnState(ctx, q)
+			return s.hashOwnState(ctx, req)
 		}
-		a, err = ask[hashQuestion, hashAnswer](ctx, s, id, methodHash, q)
+		resp, err = ask[hashRequest, hashResponse](ctx, s, id, methodHash, req)
 		if !errs.Has(err, errs.DeadlineExceeded) || ctx.Err() != nil {
-			return a, err
+			return resp, err
 		}
 	}
 }
 
-// judgeHashes finds who differs: the largest group of equal hashes is right, and
-// of equally large ones the leader's.
-func judgeHashes(rep *api.HashReport, hash func(api.NodeHash) string) {
-	groups := map[string]int{}
+// markDiverged marks the nodes whose hash differs from the most common one. The leader's hash wins a tie.
+// A node that is already marked stays marked.
+func markDiverged(rep *api.HashReport, hash func(api.NodeHash) string) {
+	scores := map[string]int{}
 	for _, n := range rep.Nodes {
 		if h := hash(n); h != "" {
-			groups[h] += 2
+			scores[h] += 2
 			if n.ID == rep.LeaderID {
-				groups[h]++ // breaks a tie, and nothing more
+				scores[h]++ // half a vote, which only breaks ties
 			}
 		}
 	}
 
-	var right string
-	for h, n := range groups {
-		if n > groups[right] || n == groups[right] && h < right {
-			right = h
+	var majority string
+	for h, n := range scores {
+		if n > scores[majority] || n == scores[majority] && h < majority {
+			majority = h
 		}
 	}
 
@@ -274,7 +279,7 @@ func judgeHashes(rep *api.HashReport, hash func(api.NodeHash) string) {
 			if n.Verdict != api.HashDiverged {
 				continue
 			}
-		case h != right:
+		case h != majority:
 			rep.Nodes[i].Verdict = api.HashDiverged
 		case n.Verdict != api.HashDiverged:
 			rep.Nodes[i].Verdict = api.HashEqual
@@ -285,9 +290,9 @@ func judgeHashes(rep *api.HashReport, hash func(api.NodeHash) string) {
 	}
 }
 
-// publish makes a comparison known on every node, and a divergence loud.
-func (s *Service) publish(ctx context.Context, rep api.HashReport) api.HashReport {
-	rep = s.noteReport(rep)
+// broadcastHashReport applies a report locally and sends it to all other nodes.
+func (s *Service) broadcastHashReport(ctx context.Context, rep api.HashReport) api.HashReport {
+	rep = s.applyHashReport(rep)
 	var wg sync.WaitGroup
 	for _, n := range rep.Nodes {
 		if n.ID != s.nodeID {
@@ -302,40 +307,39 @@ func (s *Service) publish(ctx context.Context, rep api.HashReport) api.HashRepor
 	return rep
 }
 
-// noteReport keeps a comparison. A node whose state is wrong serves no reads from then on.
-func (s *Service) noteReport(rep api.HashReport) api.HashReport {
-	rep = s.hashes.keepReport(rep)
+// applyHashReport stores a report and logs any divergence. While this node is marked as diverged, it serves no reads.
+func (s *Service) applyHashReport(rep api.HashReport) api.HashReport {
+	rep = s.hashes.store(rep)
 	s.metrics.compared(rep)
 	s.logDiverged(rep)
-	var why error
-	if r := s.hashes.ownReason(s.nodeID); r != "" {
-		why = errs.New(errs.Unavailable, "%s", r)
+	var readErr error
+	if r := s.hashes.divergenceReason(s.nodeID); r != "" {
+		readErr = errs.New(errs.Unavailable, "%s", r)
 	}
 	if s.at.Store != nil {
-		s.at.Store.Distrust(why)
+		s.at.Store.Distrust(readErr)
 	}
 	return rep
 }
 
-// takeVerdict keeps the leader's comparison; a node that has diverged is not
-// ready from then on.
-func (s *Service) takeVerdict(_ context.Context, rep api.HashReport) (api.Done, error) {
+// handleHashReport applies a report from the leader. A node that has diverged stops being ready.
+func (s *Service) handleHashReport(_ context.Context, rep api.HashReport) (api.Done, error) {
 	if len(rep.Nodes) == 0 {
 		return api.Done{}, errs.New(errs.ProtocolViolation, "a hash comparison lists no nodes")
 	}
-	rep = s.noteReport(rep)
+	rep = s.applyHashReport(rep)
 	return api.Done{LeaderID: rep.LeaderID}, nil
 }
 
 func (s *Service) logDiverged(rep api.HashReport) {
-	var bad []string
+	var diverged []string
 	for _, n := range rep.Nodes {
 		if n.Verdict == api.HashDiverged {
-			bad = append(bad, n.ID)
+			diverged = append(diverged, n.ID)
 		}
 	}
-	if len(bad) > 0 {
+	if len(diverged) > 0 {
 		s.log.Error("the replicated state has diverged: nodes hold different data at the same log index",
-			"nodes", strings.Join(bad, ", "), "index", rep.Index, "leader", rep.LeaderID)
+			"nodes", strings.Join(diverged, ", "), "index", rep.Index, "leader", rep.LeaderID)
 	}
 }

@@ -11,63 +11,66 @@ import (
 	"nekoq/services/peer/internal/handshake"
 )
 
-// seen is what this node knows of another one first-hand.
-type seen struct {
-	hello    *handshake.Hello
-	report   *api.Report
-	reported time.Time
-	ahead    time.Duration      // its clock before ours
-	refused  *handshake.Verdict // the node refused this one
-	alive    bool               // as logged last
-	known    bool               // alive was set once
-	pinging  bool
-	awaited  time.Time // since when its first start is expected
+// peerHealth holds this node's own observations of another node.
+type peerHealth struct {
+	hello        *handshake.Hello
+	report       *api.Report
+	reportedAt   time.Time
+	clockAhead   time.Duration      // how far the node's clock is ahead of ours
+	rejection    *handshake.Verdict // set while the node rejects our connections
+	alive        bool               // as of the last ping, for logging changes
+	aliveKnown   bool               // alive has been set
+	pinging      bool
+	awaitedSince time.Time // when the wait for the node's first start began
 }
 
+// health tracks the other nodes, and rate-limits log messages.
 type health struct {
 	mu     sync.Mutex
-	nodes  map[string]*seen
-	logged map[string]time.Time // what was logged lately, so that a refusal does not fill the log
+	nodes  map[string]*peerHealth
+	logged map[string]time.Time // when each key of shouldLog was last logged
 }
 
-func (h *health) with(id string, f func(*seen)) {
+// update calls f with the entry of node id, creating it if necessary. f runs under h.mu.
+func (h *health) update(id string, f func(*peerHealth)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.nodes == nil {
-		h.nodes = map[string]*seen{}
+		h.nodes = map[string]*peerHealth{}
 	}
 	n := h.nodes[id]
 	if n == nil {
-		n = &seen{}
+		n = &peerHealth{}
 		h.nodes[id] = n
 	}
 	f(n)
 }
 
-func (h *health) hello(m handshake.Hello) {
-	h.with(m.NodeID, func(n *seen) { n.hello, n.refused = &m, nil })
+func (h *health) recordHello(m handshake.Hello) {
+	h.update(m.NodeID, func(n *peerHealth) { n.hello, n.rejection = &m, nil })
 }
 
-func (h *health) get(id string) (out seen) {
-	h.with(id, func(n *seen) { out = *n })
+func (h *health) get(id string) (out peerHealth) {
+	h.update(id, func(n *peerHealth) { out = *n })
 	return out
 }
 
-// refusal is one of the refusals by other nodes that still stand, "" for none.
-func (h *health) refusal() string {
+// rejectionMessage returns the reason for which another node currently rejects this one, or "". Of
+// several, it returns the first in sort order.
+func (h *health) rejectionMessage() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	best := ""
 	for _, n := range h.nodes {
-		if n.refused != nil && (best == "" || n.refused.Message < best) {
-			best = n.refused.Message
+		if n.rejection != nil && (best == "" || n.rejection.Message < best) {
+			best = n.rejection.Message
 		}
 	}
 	return best
 }
 
-// once tells whether key has not come up in the last minute.
-func (h *health) once(key string, now time.Time) bool {
+// shouldLog returns true about once a minute for each key, so that a recurring error does not flood the log.
+func (h *health) shouldLog(key string, now time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.logged == nil || len(h.logged) > 1024 {
@@ -80,12 +83,12 @@ func (h *health) once(key string, now time.Time) bool {
 	return true
 }
 
-// noteRefused makes a refusal known: at once in the log, and for the readiness
-// when it was this node that was refused.
-func (s *Service) noteRefused(r *handshake.Refused) {
+// handleRejection counts and logs a rejected handshake. If this node is the rejected side, it also
+// records the reason for Ready, and acts on a removal or a stale data directory.
+func (s *Service) handleRejection(r *handshake.Refused) {
 	v := r.Verdict
-	s.metrics.refused(reasonName(v.Reason))
-	key := reasonName(v.Reason) + " " + r.Peer.NodeID
+	s.metrics.refused(reasonLabel(v.Reason))
+	key := reasonLabel(v.Reason) + " " + r.Peer.NodeID
 
 	if v.Reason == handshake.Busy {
 		s.log.Debug("a node is not ready for connections yet", "node", r.Peer.NodeID, "reason", v.Message)
@@ -93,34 +96,35 @@ func (s *Service) noteRefused(r *handshake.Refused) {
 	}
 
 	if !r.ByPeer {
-		if s.health.once("we "+key, s.clock.Now()) {
+		if s.health.shouldLog("we "+key, s.clock.Now()) {
 			s.log.Warn("rejected a connection with a node", "node", r.Peer.NodeID, "address", r.Peer.Address, "reason", v.Message)
 		}
 		return
 	}
 
-	s.health.with(r.Peer.NodeID, func(n *seen) { n.refused = &v })
-	if s.health.once("they "+key, s.clock.Now()) {
+	s.health.update(r.Peer.NodeID, func(n *peerHealth) { n.rejection = &v })
+	if s.health.shouldLog("they "+key, s.clock.Now()) {
 		s.log.Error("another node rejected this node", "node", r.Peer.NodeID, "address", r.Peer.Address, "reason", v.Message)
 	}
 
 	switch v.Reason {
 	case handshake.Removed:
-		s.setRemoved(v.Message)
+		s.markRemoved(v.Message)
 	case handshake.OlderFolder:
 		s.noteOlderFolder(r)
 	}
 }
 
-func (s *Service) noteRemoved(rev uint64) {
-	s.setRemoved(removedText(s.nodeID, s.ClusterID(), rev))
+func (s *Service) markRemovedAt(rev uint64) {
+	s.markRemoved(removedMessage(s.nodeID, s.ClusterID(), rev))
 }
 
-func (s *Service) setRemoved(why string) {
-	if s.removed.CompareAndSwap(nil, &why) {
-		s.log.Error("this node was removed from the cluster and has stopped serving", "reason", why)
-		// Nodes that were removed together may be a majority of the configuration
-		// that they remember: they must not go on among themselves.
+// markRemoved records that this node was removed, and closes its connections to all nodes.
+func (s *Service) markRemoved(reason string) {
+	if s.removed.CompareAndSwap(nil, &reason) {
+		s.log.Error("this node was removed from the cluster and has stopped serving", "reason", reason)
+		// Nodes that were removed together may be a majority of their last known configuration. They must
+		// not continue as a cluster of their own.
 		s.conns.cut(func(remote) bool { return true })
 		s.routes.cut(func(remote) bool { return true })
 		s.links.drop(func(string) bool { return false })
@@ -128,12 +132,13 @@ func (s *Service) setRemoved(why string) {
 	}
 }
 
-func removedText(id, cluster string, rev uint64) string {
+func removedMessage(id, cluster string, rev uint64) string {
 	return errs.New(errs.IdentityRefused,
 		"node %s was removed from cluster %s at revision %d; stop it, or rejoin with an empty data directory (`nekoq cluster invite`)", id, cluster, rev).Message
 }
 
-func reasonName(r handshake.Reason) string {
+// reasonLabel returns the metric label of a rejection reason.
+func reasonLabel(r handshake.Reason) string {
 	switch r {
 	case handshake.Removed:
 		return "removed"
@@ -157,7 +162,7 @@ func reasonName(r handshake.Reason) string {
 	return "other"
 }
 
-// others are the nodes that this one keeps in touch with.
+// others implements Others.
 func (s *Service) others() []string {
 	if s.removed.Load() != nil {
 		return nil
@@ -175,7 +180,7 @@ func (s *Service) others() []string {
 		for id := range s.static {
 			out = append(out, id)
 		}
-		s.learned.Range(func(id, _ any) bool { // by a join, or by their coming here
+		s.learned.Range(func(id, _ any) bool { // from a join response or a handshake
 			if _, ok := s.static[id.(string)]; !ok {
 				out = append(out, id.(string))
 			}
@@ -185,9 +190,9 @@ func (s *Service) others() []string {
 	return out
 }
 
-// tick keeps in touch: it asks every other node how it is, and follows the
-// member table.
-func (s *Service) tick() {
+// pingLoop periodically refreshes the member table and the certificates, and pings every other node that
+// has no ping of this loop in flight.
+func (s *Service) pingLoop() {
 	t := s.clock.NewTicker(s.cfg.PingInterval)
 	defer t.Stop()
 	for {
@@ -195,7 +200,7 @@ func (s *Service) tick() {
 		s.keepTrust()
 		for _, id := range s.others() {
 			start := false
-			s.health.with(id, func(n *seen) { start, n.pinging = !n.pinging, true })
+			s.health.update(id, func(n *peerHealth) { start, n.pinging = !n.pinging, true })
 			if start && !s.goes(func() { s.pingOnce(id) }) {
 				return
 			}
@@ -208,28 +213,29 @@ func (s *Service) tick() {
 	}
 }
 
+// pingOnce pings a node and logs a change of its liveness.
 func (s *Service) pingOnce(id string) {
 	ctx, cancel := context.WithTimeout(s.ctx, max(s.cfg.PingInterval, s.cfg.DialTimeout))
 	defer cancel()
 	_, err := s.ping(ctx, id)
 	alive := s.alive(id)
 	if !alive && s.awaitsFirstStart(id) {
-		s.health.with(id, func(n *seen) { n.pinging = false })
+		s.health.update(id, func(n *peerHealth) { n.pinging = false })
 		return
 	}
 
-	var was, known bool
-	s.health.with(id, func(n *seen) {
+	var wasAlive, known bool
+	s.health.update(id, func(n *peerHealth) {
 		n.pinging = false
-		was, known = n.alive, n.known
-		n.alive, n.known = alive, true
+		wasAlive, known = n.alive, n.aliveKnown
+		n.alive, n.aliveKnown = alive, true
 	})
-	refused, _ := lasting(err)
+	rejection, _ := asRejection(err)
 	switch {
-	case alive && !was && known:
+	case alive && !wasAlive && known:
 		s.log.Info("a node is reachable again", "node", id)
-	case refused != nil: // logged as such
-	case !alive && (was || !known) && s.ctx.Err() == nil:
+	case rejection != nil: // logged by handleRejection
+	case !alive && (wasAlive || !known) && s.ctx.Err() == nil:
 		s.log.Warn("a node is not responding", "node", id, "error", err)
 	}
 }
@@ -238,70 +244,70 @@ func (s *Service) pingOnce(id string) {
 // the other nodes warn.
 const firstStartGrace = 5 * time.Minute
 
-// awaitsFirstStart reports whether an unreachable node has never run and is still within its grace.
+// awaitsFirstStart reports whether an unreachable node has never run and is still within firstStartGrace.
 func (s *Service) awaitsFirstStart(id string) bool {
 	now, n := s.clock.Now(), s.health.get(id)
-	if n.known {
+	if n.aliveKnown {
 		return false
 	}
-	if !n.awaited.IsZero() {
-		return now.Sub(n.awaited) < firstStartGrace
+	if !n.awaitedSince.IsZero() {
+		return now.Sub(n.awaitedSince) < firstStartGrace
 	}
 
 	// A node writes its stamp to the member table when it first runs.
 	if m, member := s.members().Members[id]; !member || m.Stamp != 0 {
 		return false
 	}
-	s.health.with(id, func(n *seen) { n.awaited = now })
+	s.health.update(id, func(n *peerHealth) { n.awaitedSince = now })
 	s.log.Info("waiting for a new node to start", "node", id)
 	return true
 }
 
-// ping asks a node how it is.
+// ping fetches and records a node's report, and estimates its clock offset.
 func (s *Service) ping(ctx context.Context, id string) (api.Report, error) {
-	asked := s.clock.Now()
+	sentAt := s.clock.Now()
 	r, err := ask[api.Done, api.Report](ctx, s, id, methodPing, api.Done{})
 	if err != nil {
 		return r, err
 	}
 
 	now := s.clock.Now()
-	var ahead time.Duration
-	if !r.Now.IsZero() { // an older version does not say it
-		ahead = r.Now.Sub(asked.Add(now.Sub(asked) / 2))
+	var clockAhead time.Duration
+	if !r.Now.IsZero() { // older versions do not send their time
+		clockAhead = r.Now.Sub(sentAt.Add(now.Sub(sentAt) / 2))
 	}
-	s.health.with(id, func(n *seen) { n.report, n.reported, n.refused, n.ahead = &r, now, nil, ahead })
+	s.health.update(id, func(n *peerHealth) { n.report, n.reportedAt, n.rejection, n.clockAhead = &r, now, nil, clockAhead })
 	return r, nil
 }
 
-// Others are the ids of the nodes that this one keeps in touch with: the other members, and
-// before the cluster is formed those that it was told of.
+// Others returns the IDs of the nodes that this node monitors: the other members or, until the cluster is
+// formed, the configured and discovered nodes.
 func (s *Service) Others() []string { return s.others() }
 
-// NeverHeard is the silence of a node that nobody has heard.
+// NeverHeard is the result of Silence for a node from which no node has heard.
 const NeverHeard = time.Duration(math.MaxInt64)
 
-// Silence gives for how long nobody has heard a node: neither this one nor those that it hears.
-// So a node that only this one cannot reach is not taken for dead.
+// Silence returns the time since this node, or any node that it can reach, last heard from node id. Thus
+// a node is not considered dead merely because this node cannot reach it.
 func (s *Service) Silence(id string) time.Duration {
 	now := s.clock.Now()
-	least := NeverHeard
+	shortest := NeverHeard
 	if at, ok := s.lastSeen(id); ok {
-		least = now.Sub(at)
+		shortest = now.Sub(at)
 	}
 	for _, other := range s.others() {
 		n := s.health.get(other)
-		if n.report == nil || now.Sub(n.reported) > s.cfg.DeadAfter {
+		if n.report == nil || now.Sub(n.reportedAt) > s.cfg.DeadAfter {
 			continue
 		}
 		if ms, ok := n.report.Silence[id]; ok {
-			least = min(least, time.Duration(ms)*time.Millisecond+now.Sub(n.reported))
+			shortest = min(shortest, time.Duration(ms)*time.Millisecond+now.Sub(n.reportedAt))
 		}
 	}
-	return max(least, 0)
+	return max(shortest, 0)
 }
 
-// silences are what this node has heard of others itself, in milliseconds.
+// silences returns the milliseconds since this node itself last heard from each other node.
 func (s *Service) silences() map[string]int64 {
 	out := map[string]int64{}
 	for _, id := range s.others() {
@@ -312,7 +318,7 @@ func (s *Service) silences() map[string]int64 {
 	return out
 }
 
-// alive: heard of within dead_after. A node is alive for itself.
+// alive reports whether node id was heard from within dead_after. This node is always alive.
 func (s *Service) alive(id string) bool {
 	at, ok := s.lastSeen(id)
 	return ok && s.clock.Now().Sub(at) < s.cfg.DeadAfter

@@ -13,14 +13,14 @@ import (
 func life(n byte) table.Incarnation { return table.Incarnation{n} }
 
 // established is what a member of a three-node cluster knows at revision 100.
-func established() *knowledge {
+func established() *peerChecker {
 	snap := tableWith(map[string]table.Member{
 		"n1": {ID: "n1", Incarnation: life(1), State: table.Voter},
 		"n2": {ID: "n2", Incarnation: life(2), State: table.Voter},
 		"n3": {ID: "n3", State: table.Voter}, // not seen yet
 	})
 	snap.ClusterID, snap.Revision, snap.ClusterVersion = "c1", 100, 1
-	return &knowledge{
+	return &peerChecker{
 		self:   handshake.Hello{NodeID: "n1", Incarnation: life(1), ClusterID: "c1", Address: "10.0.0.1:9311", Peers: "n1,n2,n3"},
 		table:  snap,
 		pinned: func(string) (table.Incarnation, bool) { return table.Incarnation{}, false },
@@ -31,7 +31,7 @@ func established() *knowledge {
 func tableWith(m map[string]table.Member) *table.Snapshot { return &table.Snapshot{Members: m} }
 
 // fresh is what a node of the first start knows.
-func fresh() *knowledge {
+func fresh() *peerChecker {
 	k := established()
 	k.table = &table.Snapshot{}
 	k.self.ClusterID = ""
@@ -45,7 +45,7 @@ func from(id string, n byte) handshake.Hello {
 }
 
 // stamped is established where the table has a stamp of n2's folder.
-func stamped(s table.Stamp) *knowledge {
+func stamped(s table.Stamp) *peerChecker {
 	k := established()
 	m := k.table.Members["n2"]
 	m.Stamp = s
@@ -58,13 +58,13 @@ func stamps(present, before table.Stamp) func(*handshake.Hello) {
 }
 
 func TestJudge(t *testing.T) {
-	pin := func(k *knowledge, id string, n byte) *knowledge {
+	pin := func(k *peerChecker, id string, n byte) *peerChecker {
 		k.pinned = func(asked string) (table.Incarnation, bool) { return life(n), asked == id }
 		return k
 	}
 	for _, tc := range []struct {
 		name   string
-		k      *knowledge
+		k      *peerChecker
 		kind   handshake.Kind
 		hello  func(*handshake.Hello)
 		from   handshake.Hello
@@ -174,7 +174,7 @@ func TestJudge(t *testing.T) {
 			if kind == 0 {
 				kind = handshake.Raft
 			}
-			v := k.judge(kind, h)
+			v := k.check(kind, h)
 			require.Equal(t, tc.reason, v.Reason, v.Message)
 			require.Equal(t, tc.code, v.Code)
 			require.Contains(t, v.Message, tc.text)
@@ -186,19 +186,19 @@ func TestJoinedNodeBeforeItsFirstEntryKnowsItsCluster(t *testing.T) {
 	k := fresh()
 	k.static = nil
 	k.self.ClusterID, k.self.Peers = "c1", ""
-	require.True(t, k.judge(handshake.Raft, from("n2", 2)).OK(), "the leader of the cluster that took it in")
+	require.True(t, k.check(handshake.Raft, from("n2", 2)).OK(), "the leader of the cluster that took it in")
 	h := from("n2", 2)
 	h.ClusterID = "c2"
-	require.Equal(t, handshake.OtherCluster, k.judge(handshake.Raft, h).Reason)
+	require.Equal(t, handshake.OtherCluster, k.check(handshake.Raft, h).Reason)
 	h.ClusterID = ""
-	require.Equal(t, handshake.Stranger, k.judge(handshake.Raft, h).Reason)
+	require.Equal(t, handshake.Stranger, k.check(handshake.Raft, h).Reason)
 }
 
 func TestNodeThatIsStillJoiningPutsOthersOff(t *testing.T) {
 	k := fresh()
 	k.static, k.self.Peers, k.joining = nil, "", true
-	v := k.judge(handshake.Raft, from("n2", 2))
+	v := k.check(handshake.Raft, from("n2", 2))
 	require.Equal(t, handshake.Busy, v.Reason)
 	require.Equal(t, errs.Unavailable, v.Code)
-	require.True(t, k.judge(handshake.Guest, from("n2", 2)).OK(), "the leader looks whether it can reach the node")
+	require.True(t, k.check(handshake.Guest, from("n2", 2)).OK(), "the leader looks whether it can reach the node")
 }

@@ -20,10 +20,10 @@ import (
 	"nekoq/services/state"
 )
 
-// lead runs while this node leads: it moves the member table and the Raft
-// configuration towards each other. What a leader leaves half done the next one
-// takes up, because all of it is read from the two anew in each round.
-func (s *Service) lead(ctx context.Context, term uint64) {
+// runLeader runs while this node is the leader. It reconciles the member table with the Raft
+// configuration, compares state hashes and monitors disk space. Each round rereads the table and the
+// configuration, so the next leader completes any unfinished change.
+func (s *Service) runLeader(ctx context.Context, term uint64) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := context.AfterFunc(s.ctx, cancel)
@@ -36,27 +36,28 @@ func (s *Service) lead(ctx context.Context, term uint64) {
 	}
 	wg.Go(func() { s.watchRoom(ctx) })
 
-	d := driver{Service: s, term: term, caught: map[string]time.Time{}}
+	r := reconciler{Service: s, term: term, caughtUpSince: map[string]time.Time{}}
 	loop := leader.Loop{Clock: s.clock, Interval: min(s.cfg.PingInterval, 200*time.Millisecond), Signal: s.kick}
 	loop.Run(ctx, func(leader.Wakeup) leader.Next {
-		if err := d.round(ctx); err != nil && ctx.Err() == nil && s.health.once("round "+err.Error(), s.clock.Now()) {
+		if err := r.reconcile(ctx); err != nil && ctx.Err() == nil && s.health.shouldLog("round "+err.Error(), s.clock.Now()) {
 			s.log.Warn("cannot reconcile the cluster membership yet", "error", err)
 		}
 		return leader.Wait()
 	})
 }
 
-// wake makes the leader reconcile the membership at once.
-func (s *Service) wake() { s.kick.Notify() }
+// wakeReconciler makes the leader reconcile the membership at once.
+func (s *Service) wakeReconciler() { s.kick.Notify() }
 
-// driver is the state of one leadership.
-type driver struct {
+// reconciler holds the state of the membership loop for one term of leadership.
+type reconciler struct {
 	*Service
-	term   uint64
-	caught map[string]time.Time // joining node -> since when it has kept up
-	begun  bool                 // the state has what the founder of the cluster wrote
+	term             uint64
+	caughtUpSince    map[string]time.Time // by ID of the joining node
+	trustInitialized bool                 // initTrust has succeeded
 }
 
+// propose submits cmd as an essential command, with this node as the actor.
 func (s *Service) propose(ctx context.Context, cmd command.Command) error {
 	cmd.Actor = "peer:" + s.nodeID
 	ctx, cancel := context.WithTimeout(replica.Essential(ctx), s.cfg.CallTimeout)
@@ -65,44 +66,44 @@ func (s *Service) propose(ctx context.Context, cmd command.Command) error {
 	return err
 }
 
-// round does what can be done now, for one member after the other; an error with
-// one member does not hold up the rest.
-func (d *driver) round(ctx context.Context) error {
-	snap := d.look()
+// reconcile runs one round, which advances each member in turn. An error with one member does not block the others.
+func (r *reconciler) reconcile(ctx context.Context) error {
+	snap := r.look()
 	if snap.ClusterID == "" {
-		if err := d.initCluster(ctx); err != nil {
+		if err := r.initCluster(ctx); err != nil {
 			return err
 		}
-		snap = d.refresh()
+		snap = r.refresh()
 	}
 
-	if err := d.leadTrust(ctx, snap); err != nil {
+	if err := r.leadTrust(ctx, snap); err != nil {
 		return err
 	}
 
 	servers := map[string]Server{}
-	for _, srv := range d.at.Raft.Servers() {
+	for _, srv := range r.at.Raft.Servers() {
 		servers[srv.ID] = srv
 	}
 
-	var all []error
+	var failures []error
 	for _, id := range snap.Order {
 		m := snap.Members[id]
-		if err := d.observe(ctx, m); err != nil {
-			all = append(all, err)
+		if err := r.updateMember(ctx, m); err != nil {
+			failures = append(failures, err)
 		}
-		srv, in := servers[id]
-		if err := d.move(ctx, m, srv, in); err != nil {
-			all = append(all, err)
+		srv, inRaft := servers[id]
+		if err := r.advanceMember(ctx, m, srv, inRaft); err != nil {
+			failures = append(failures, err)
 		}
 	}
 
-	return errors.Join(append(all, d.raiseVersion(ctx, slices.Collect(maps.Values(d.look().Members))))...)
+	return errors.Join(append(failures, r.raiseVersion(ctx, slices.Collect(maps.Values(r.look().Members))))...)
 }
 
-// initCluster names the cluster, once in its life.
-func (d *driver) initCluster(ctx context.Context) error {
-	cluster := d.trust.ClusterID() // it stands in the certificates of a secure cluster
+// initCluster assigns the cluster ID and fills the member table from the Raft configuration. This happens
+// once per cluster.
+func (r *reconciler) initCluster(ctx context.Context) error {
+	cluster := r.trust.ClusterID() // a secure cluster already has its ID in its certificates
 	if cluster == "" {
 		var id [16]byte
 		rand.Read(id[:]) // never fails (crypto/rand)
@@ -110,12 +111,12 @@ func (d *driver) initCluster(ctx context.Context) error {
 	}
 
 	var members []table.Member
-	for _, srv := range d.at.Raft.Servers() {
-		m := table.Member{ID: srv.ID, Address: d.static[srv.ID], State: table.Voter}
-		if got, ok := d.known(srv.ID); ok {
-			m = got
+	for _, srv := range r.at.Raft.Servers() {
+		m := table.Member{ID: srv.ID, Address: r.static[srv.ID], State: table.Voter}
+		if observed, ok := r.observedMember(srv.ID); ok {
+			m = observed
 			m.State = table.Voter
-		} else if inc, ok := d.id.Pinned(srv.ID); ok {
+		} else if inc, ok := r.id.Pinned(srv.ID); ok {
 			m.Incarnation = inc
 		}
 		if !srv.Voter {
@@ -126,12 +127,12 @@ func (d *driver) initCluster(ctx context.Context) error {
 
 	slices.SortFunc(members, func(a, b table.Member) int { return cmp.Compare(a.ID, b.ID) })
 	// The version comes first, so that a new cluster has all features as soon as it is ready.
-	if err := d.raiseVersion(ctx, members); err != nil {
+	if err := r.raiseVersion(ctx, members); err != nil {
 		return err
 	}
-	err := d.propose(ctx, table.Init(cluster, members))
+	err := r.propose(ctx, table.Init(cluster, members))
 	if err == nil {
-		d.log.Info("cluster ID assigned", "cluster", cluster, "members", len(members))
+		r.log.Info("cluster ID assigned", "cluster", cluster, "members", len(members))
 	}
 	if errs.Has(err, errs.AlreadyExists) {
 		return nil
@@ -139,93 +140,95 @@ func (d *driver) initCluster(ctx context.Context) error {
 	return err
 }
 
-// known is what this node knows first-hand of a member, itself included. What a
-// node says of itself is the same for the whole life of its process, and a new
-// process has to shake hands anew.
-func (d *driver) known(id string) (table.Member, bool) {
-	if id == d.nodeID {
-		return fromHello(d.hello("")), true
+// observedMember returns a member, or this node, as its latest hello describes it. The description is
+// constant for the lifetime of a process, and a new process must repeat the handshake.
+func (r *reconciler) observedMember(id string) (table.Member, bool) {
+	if id == r.nodeID {
+		return memberFromHello(r.hello("")), true
 	}
-	if h := d.health.get(id).hello; h != nil {
-		return fromHello(*h), true
+	if h := r.health.get(id).hello; h != nil {
+		return memberFromHello(*h), true
 	}
 	return table.Member{}, false
 }
 
-func fromHello(h handshake.Hello) table.Member {
+func memberFromHello(h handshake.Hello) table.Member {
 	return table.Member{
 		ID: h.NodeID, Incarnation: h.Incarnation, Address: h.Address, HTTP: h.HTTP, Native: h.Native,
 		Version: h.Version, Software: h.Software, Stamp: h.Stamps.Present, Key: h.Key,
 	}
 }
 
-// observe writes what has changed about a member.
-func (d *driver) observe(ctx context.Context, m table.Member) error {
-	got, ok := d.known(m.ID)
-	if !ok || !d.alive(m.ID) || !m.Incarnation.IsZero() && got.Incarnation != m.Incarnation {
+// updateMember proposes an update of m's row if the node's hello differs from it.
+func (r *reconciler) updateMember(ctx context.Context, m table.Member) error {
+	observed, ok := r.observedMember(m.ID)
+	if !ok || !r.alive(m.ID) || !m.Incarnation.IsZero() && observed.Incarnation != m.Incarnation {
 		return nil
 	}
-	got.State, got.Joined, got.Stamp = m.State, m.Joined, m.Stamp // a node brings its stamp in itself
+	observed.State, observed.Joined, observed.Stamp = m.State, m.Joined, m.Stamp // each node proposes its own stamp
 	if !m.Key.IsZero() {
-		got.Key = m.Key // a connection without TLS does not tell it
+		observed.Key = m.Key // a plaintext connection does not reveal the key
 	}
-	if got == m {
+	if observed == m {
 		return nil
 	}
-	return d.propose(ctx, table.Observe(got))
+	return r.propose(ctx, table.Observe(observed))
 }
 
-// move takes one member a step further.
-func (d *driver) move(ctx context.Context, m table.Member, srv Server, in bool) error {
+// advanceMember performs the next step of a member's join or removal. If inRaft is set, srv is its entry
+// in the Raft configuration.
+func (r *reconciler) advanceMember(ctx context.Context, m table.Member, srv Server, inRaft bool) error {
 	switch {
-	case m.State == table.Leaving && m.ID == d.nodeID:
-		d.log.Info("this node is being removed; transferring leadership first")
-		return d.at.Raft.TransferLeadership(ctx, "")
+	case m.State == table.Leaving && m.ID == r.nodeID:
+		r.log.Info("this node is being removed; transferring leadership first")
+		return r.at.Raft.TransferLeadership(ctx, "")
 	case m.State == table.Leaving:
-		if in {
-			if err := d.at.Raft.Remove(ctx, m.ID); err != nil {
+		if inRaft {
+			if err := r.at.Raft.Remove(ctx, m.ID); err != nil {
 				return err
 			}
 		}
-		if err := d.propose(ctx, table.Remove(m.ID, m.Incarnation)); err != nil {
+		if err := r.propose(ctx, table.Remove(m.ID, m.Incarnation)); err != nil {
 			return err
 		}
-		d.log.Info("a node was removed from the cluster", "node", m.ID)
-		d.refresh()
-	case m.State == table.Joining && !in && !d.alive(m.ID):
-		// It was let in by a token and has not started yet.
-	case m.State == table.Joining && !in:
-		d.log.Info("a node is joining the cluster and catching up", "node", m.ID, "address", m.Address)
-		return d.at.Raft.AddNonvoter(ctx, m.ID, m.ID)
+		r.log.Info("a node was removed from the cluster", "node", m.ID)
+		r.refresh()
+	case m.State == table.Joining && !inRaft && !r.alive(m.ID):
+		// The node was admitted with a join token and has not started yet.
+	case m.State == table.Joining && !inRaft:
+		r.log.Info("a node is joining the cluster and catching up", "node", m.ID, "address", m.Address)
+		return r.at.Raft.AddNonvoter(ctx, m.ID, m.ID)
 	case m.State == table.Joining && !srv.Voter:
-		if !d.keepsUp(ctx, m.ID) || !d.hasTurn(ctx) {
+		if !r.staysCaughtUp(ctx, m.ID) || !r.hasTurn(ctx) {
 			return nil
 		}
-		if err := d.giveVote(ctx, m.ID); err != nil {
+		if err := r.promoteToVoter(ctx, m.ID); err != nil {
 			return err
 		}
 		fallthrough
 	case m.State == table.Joining:
-		if err := d.propose(ctx, table.SetState(m.ID, m.Incarnation, table.Voter)); err != nil {
+		if err := r.propose(ctx, table.SetState(m.ID, m.Incarnation, table.Voter)); err != nil {
 			return err
 		}
-		d.log.Info("a node has caught up and is now a voter", "node", m.ID)
+		r.log.Info("a node has caught up and is now a voter", "node", m.ID)
 	}
 	return nil
 }
 
-// giveVote makes a node a voter. After a crash Raft knows its voters from the log at once, but their
-// addresses are applied again only after an election, which needs them. So they go into the state file
-// first. A full disk does not stop it: another voter may be the way out.
-func (s *Service) giveVote(ctx context.Context, id string) error {
+// promoteToVoter makes a node a voter. It first flushes the member table to the state file: after a
+// crash, Raft knows its voters from the log at once, but their addresses would be replayed only after an
+// election, which needs them. A full disk does not block the promotion, because another voter may be the
+// remedy.
+func (s *Service) promoteToVoter(ctx context.Context, id string) error {
 	if err := s.at.Store.Flush(ctx); err != nil && !errs.Has(err, errs.StorageFull) {
 		return err
 	}
 	return s.at.Raft.Promote(ctx, id)
 }
 
-// flushWhileJoining is giveVote's care on the side of the new node, for a leader that does not come back.
-// It comes before the answer to a ping, by which the leader learns that the node has caught up.
+// flushWhileJoining is the joining node's counterpart of the flush in promoteToVoter, in case the leader
+// never comes back. It runs before the ping response from which the leader learns that the node has
+// caught up.
 func (s *Service) flushWhileJoining(ctx context.Context) {
 	if m, ok := s.members().Members[s.nodeID]; ok && m.State != table.Joining {
 		return
@@ -235,45 +238,45 @@ func (s *Service) flushWhileJoining(ctx context.Context) {
 	}
 }
 
-// caughtUp fails unless a joining node is close to this one. This node's index is taken
-// before the other is asked, so a busy log does not look like a lag.
-func (s *Service) caughtUp(ctx context.Context, id string) error {
-	mine, _ := s.at.Store.Applied()
-	r, err := s.ping(ctx, id)
+// checkCaughtUp returns an error if a joining node lags by more than catch_up_entries. The local index is
+// read before the ping, so that concurrent writes do not count as lag.
+func (s *Service) checkCaughtUp(ctx context.Context, id string) error {
+	applied, _ := s.at.Store.Applied()
+	report, err := s.ping(ctx, id)
 	if err != nil {
 		return errs.New(errs.FailedPrecond, "the lag of node %s is unknown (%v); it becomes a voter automatically once it has caught up", id, err).Wrap(err)
 	}
-	if most := uint64(s.cfg.CatchUpEntries); r.AppliedIndex == 0 || mine > r.AppliedIndex+most {
+	if maxLag := uint64(s.cfg.CatchUpEntries); report.AppliedIndex == 0 || applied > report.AppliedIndex+maxLag {
 		return errs.New(errs.FailedPrecond, "node %s has applied %d of %d log entries, and the maximum lag is %d (cluster.catch_up_entries); it becomes a voter automatically once it has caught up",
-			id, r.AppliedIndex, mine, most)
+			id, report.AppliedIndex, applied, maxLag)
 	}
 	return nil
 }
 
-// keepsUp tells whether a joining node has been close to the leader for long enough.
-func (d *driver) keepsUp(ctx context.Context, id string) bool {
-	if d.caughtUp(ctx, id) != nil {
-		delete(d.caught, id)
+// staysCaughtUp reports whether a joining node has been caught up for catch_up_hold.
+func (r *reconciler) staysCaughtUp(ctx context.Context, id string) bool {
+	if r.checkCaughtUp(ctx, id) != nil {
+		delete(r.caughtUpSince, id)
 		return false
 	}
-	now := d.clock.Now()
-	since, ok := d.caught[id]
+	now := r.clock.Now()
+	since, ok := r.caughtUpSince[id]
 	if !ok {
-		d.caught[id] = now
+		r.caughtUpSince[id] = now
 		since = now
 	}
-	return now.Sub(since) >= d.cfg.CatchUpHold
+	return now.Sub(since) >= r.cfg.CatchUpHold
 }
 
 // raiseVersion proposes the newest cluster version that every member supports.
-func (d *driver) raiseVersion(ctx context.Context, members []table.Member) error {
-	lowest := d.deps.Version
+func (r *reconciler) raiseVersion(ctx context.Context, members []table.Member) error {
+	lowest := r.deps.Version
 	for _, m := range members {
-		lowest = min(lowest, m.Version) // 0: not seen yet, so not known
+		lowest = min(lowest, m.Version) // 0 for a member that has not been seen yet
 	}
-	if len(members) == 0 || lowest <= d.look().ClusterVersion {
+	if len(members) == 0 || lowest <= r.look().ClusterVersion {
 		return nil
 	}
-	d.log.Info("upgrading the cluster version", "version", lowest)
-	return d.propose(ctx, state.SetClusterVersion(lowest))
+	r.log.Info("upgrading the cluster version", "version", lowest)
+	return r.propose(ctx, state.SetClusterVersion(lowest))
 }

@@ -383,7 +383,7 @@ func (s *Service) dialAddress(ctx context.Context, addr, id string, kind handsha
 
 	c.Close()
 	if r, ok := errors.AsType[*handshake.Refused](err); ok {
-		s.noteRefused(r)
+		s.handleRejection(r)
 		return nil, h, err
 	}
 	return fail(err)

@@ -40,20 +40,20 @@ func (s *Service) registerMethods() {
 		return report, nil
 	}))
 
-	s.mux.Unary(methodJoin, "peer.join", unary(s.admit))
-	s.mux.Unary(methodRemove, "peer.remove", unary(s.removeHere))
-	s.mux.Unary(methodTransfer, "peer.transfer", unary(s.transferHere))
-	s.mux.Unary(methodPromote, "peer.promote", unary(s.promoteHere))
-	s.mux.Unary(methodCompare, "peer.compare_hashes", unary(s.compareAsked))
+	s.mux.Unary(methodJoin, "peer.join", unary(s.joinAsLeader))
+	s.mux.Unary(methodRemove, "peer.remove", unary(s.removeAsLeader))
+	s.mux.Unary(methodTransfer, "peer.transfer", unary(s.transferAsLeader))
+	s.mux.Unary(methodPromote, "peer.promote", unary(s.promoteAsLeader))
+	s.mux.Unary(methodCompare, "peer.compare_hashes", unary(s.handleCompare))
 	s.mux.Unary(methodHash, "peer.hash", unary(s.hashOwnState))
-	s.mux.Unary(methodVerdict, "peer.hash_verdict", unary(s.takeVerdict))
+	s.mux.Unary(methodVerdict, "peer.hash_verdict", unary(s.handleHashReport))
 	s.mux.Unary(methodKeys, "peer.keys", unary(s.giveKeys))
 	s.mux.Unary(methodAdmit, "peer.admit", unary(s.admitInvited))
 	s.mux.Unary(methodInvite, "peer.invite", unary(s.inviteHere))
 	s.mux.Unary(methodTrust, "peer.trust", unary(s.changeTrustHere))
 	s.mux.Unary(methodTrustStatus, "peer.trust_status", unary(s.securityHere))
 
-	s.guestMux.Unary(methodJoin, "peer.join", unary(s.joinByGuest))
+	s.guestMux.Unary(methodJoin, "peer.join", unary(s.forwardJoin))
 }
 
 // unary makes a wire.Unary of a function over JSON types.
@@ -114,7 +114,7 @@ func onLeader[In, Out any](ctx context.Context, s *Service, m wire.Method, in In
 			out, err = ask[In, Out](ctx, s, leader, m, in)
 		}
 
-		if _, final := lasting(err); final {
+		if _, final := asRejection(err); final {
 			return out, again, err
 		}
 		switch errs.CodeOf(err) {

@@ -182,7 +182,7 @@ func (s *Service) acceptLoop() {
 		}
 
 		leave, crowded := s.strangers.enter(c)
-		if crowded && s.health.once("strangers", s.clock.Now()) {
+		if crowded && s.health.shouldLog("strangers", s.clock.Now()) {
 			s.metrics.refused("busy")
 			s.log.Warn("too many unidentified connections to the node-to-node port; closed the oldest",
 				"limit", s.cfg.MaxStrangers, "setting", "cluster.max_peer_strangers", "from", c.RemoteAddr().String())
@@ -266,7 +266,7 @@ func (s *Service) serve(c net.Conn, leave func(), members chan struct{}) {
 // but people look here too.
 func (s *Service) refusedAccept(c net.Conn, kind handshake.Kind, h handshake.Hello, err error) {
 	if r, ok := errors.AsType[*handshake.Refused](err); ok {
-		s.noteRefused(r)
+		s.handleRejection(r)
 		return
 	}
 	if s.ctx.Err() != nil {

@@ -120,7 +120,7 @@ func (s *Service) giveRoom(ctx context.Context, d *api.Disk) bool {
 		}
 		s.noRoom.Store(&note)
 		s.metrics.handover("nobody")
-		if s.health.once("no room", s.clock.Now()) { // the numbers in the note change all the time
+		if s.health.shouldLog("no room", s.clock.Now()) { // the numbers in the note change all the time
 			s.log.Error("the leader is out of disk space and rejects writes"+note, "free_bytes", d.FreeBytes, "reserve_bytes", d.ReserveBytes)
 		}
 		return false

@@ -143,7 +143,7 @@ func TestNobodyWithRoomIsLoggedSeldom(t *testing.T) {
 	s.metrics = newMetrics(nil, s)
 	for i := range int64(20) {
 		s.links.get("n2").heard.Store(clk.Now().UnixNano())
-		s.health.with("n2", func(n *seen) {
+		s.health.update("n2", func(n *peerHealth) {
 			n.report = &api.Report{ID: "n2", AppliedIndex: 50, Disk: &api.Disk{FreeBytes: 100 + i, ReserveBytes: 100}}
 		})
 		require.False(t, s.giveRoom(t.Context(), &api.Disk{FreeBytes: 1, ReserveBytes: 100, Full: true}))

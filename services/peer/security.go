@@ -125,7 +125,7 @@ func (s *Service) refusedStranger(c net.Conn, err error) {
 	}
 	s.metrics.refused("certificate")
 	from, _, _ := net.SplitHostPort(c.RemoteAddr().String())
-	if s.health.once("stranger "+from, s.clock.Now()) {
+	if s.health.shouldLog("stranger "+from, s.clock.Now()) {
 		s.log.Warn("rejected a connection to the node-to-node port: it presented no node certificate of this cluster", "from", c.RemoteAddr().String(), "reason", err)
 	}
 }
@@ -143,7 +143,7 @@ func (s *Service) serveJoin(c net.Conn) {
 		_ = c.SetDeadline(time.Now().Add(limit))
 		return s.admitByToken(ctx, a)
 	})
-	if err != nil && s.health.once("join "+err.Error(), s.clock.Now()) {
+	if err != nil && s.health.shouldLog("join "+err.Error(), s.clock.Now()) {
 		s.log.Warn("a node could not join", "from", c.RemoteAddr().String(), "error", err)
 	}
 }
@@ -181,7 +181,7 @@ func (s *Service) keepTrust() {
 	if err == nil {
 		err = s.trust.Renew()
 	}
-	if err != nil && s.ctx.Err() == nil && s.health.once("trust "+err.Error(), s.clock.Now()) {
+	if err != nil && s.ctx.Err() == nil && s.health.shouldLog("trust "+err.Error(), s.clock.Now()) {
 		s.log.Warn("this node does not have the cluster's latest certificates and keys yet; retrying", "error", err)
 	}
 	if s.trust.Trust().Phase >= table.Dialling {

@@ -22,12 +22,12 @@ import (
 
 // leadTrust takes what concerns certificates and keys a step further: the first start of a secure
 // cluster, and changes that go on.
-func (d *driver) leadTrust(ctx context.Context, snap *table.Snapshot) error {
-	if !d.begun {
+func (d *reconciler) leadTrust(ctx context.Context, snap *table.Snapshot) error {
+	if !d.trustInitialized {
 		if err := d.beginTrust(ctx, snap); err != nil {
 			return err
 		}
-		d.begun = true
+		d.trustInitialized = true
 		snap = d.refresh()
 	}
 
@@ -56,7 +56,7 @@ func (d *driver) leadTrust(ctx context.Context, snap *table.Snapshot) error {
 
 // beginTrust brings what the founder of the cluster has written into the state. Each part may be there
 // from an attempt before.
-func (d *driver) beginTrust(ctx context.Context, snap *table.Snapshot) error {
+func (d *reconciler) beginTrust(ctx context.Context, snap *table.Snapshot) error {
 	first, err := d.trust.FirstStart()
 	if first == nil || err != nil {
 		return err
@@ -99,7 +99,7 @@ func (s *Service) standings(snap *table.Snapshot) map[string]*api.Standing {
 		switch {
 		case id == s.nodeID:
 			out[id] = s.trust.Standing(s.plainConnections())
-		case n.report != nil && s.clock.Now().Sub(n.reported) < s.cfg.DeadAfter:
+		case n.report != nil && s.clock.Now().Sub(n.reportedAt) < s.cfg.DeadAfter:
 			out[id] = n.report.Trust
 		default:
 			out[id] = nil
@@ -118,14 +118,14 @@ func (s *Service) voters() (n int) {
 }
 
 // hasTurn tells whether a node that has caught up gets its vote now.
-func (d *driver) hasTurn(ctx context.Context) bool {
+func (d *reconciler) hasTurn(ctx context.Context) bool {
 	first := int(d.look().Trust.First)
 	if first == 0 {
 		return true
 	}
 	ready := 0
 	for _, srv := range d.at.Raft.Servers() {
-		if !srv.Voter && d.keepsUp(ctx, srv.ID) {
+		if !srv.Voter && d.staysCaughtUp(ctx, srv.ID) {
 			ready++
 		}
 	}
@@ -186,13 +186,13 @@ func (s *Service) admitInvited(ctx context.Context, a trust.Ask) (out trust.Gran
 	cmd.Actor = "peer:" + m.ID
 	res, err := s.at.Replica.Propose(ctx, cmd)
 	if err != nil {
-		return out, s.explainJoin(err, m)
+		return out, s.explainJoinError(err, m)
 	}
 	if out.Joined, err = table.DecodeJoined(res.Data); err != nil {
 		return out, err
 	}
 
-	s.wake()
+	s.wakeReconciler()
 	snap = s.refresh()
 	out.ClusterID, out.Node, out.Trust, out.Keys = snap.ClusterID, m.ID, record.Encode(&snap.Trust), s.trust.KeyLines()
 	for _, id := range snap.Order {
@@ -273,7 +273,7 @@ func (s *Service) inviteHere(ctx context.Context, r inviteOrder) (out api.Invita
 		return out, errs.New(errs.FailedPrecond, "%s", err)
 	}
 	cmd := table.Invite(i)
-	r.By.sign(&cmd)
+	r.By.attribute(&cmd)
 	if _, err := s.at.Replica.Propose(replica.Essential(ctx), cmd); err != nil {
 		return out, err
 	}
@@ -376,11 +376,11 @@ func (s *Service) tryChange(ctx context.Context, o securityOrder) (out api.Secur
 	}
 
 	cmd := table.SetTrust(next)
-	o.By.sign(&cmd)
+	o.By.attribute(&cmd)
 	if _, err := s.at.Replica.Propose(replica.Essential(ctx), cmd); err != nil {
 		return out, err
 	}
-	s.wake()
+	s.wakeReconciler()
 	return s.security(s.refresh()), nil
 }
 

@@ -161,7 +161,7 @@ func (s *Service) ClusterID() string {
 // Before Start, and before the replica runs.
 func (s *Service) Attach(at Attached) {
 	s.at = at
-	at.Replica.OnLeader("peer.membership", s.lead)
+	at.Replica.OnLeader("peer.membership", s.runLeader)
 }
 
 // Start listens and begins to form the cluster; Ready says how far that is, and
@@ -172,7 +172,7 @@ func (s *Service) Start(context.Context) error {
 		return errs.New(errs.VersionTooOld,
 			"the data directory belongs to a cluster at version %d, but this binary supports up to %d; use a newer binary", v, s.deps.Version)
 	}
-	if err := s.checkFolder(); err != nil {
+	if err := s.checkDataDir(); err != nil {
 		return err
 	}
 
@@ -188,8 +188,8 @@ func (s *Service) Start(context.Context) error {
 
 	s.newServers()
 	s.goes(s.acceptLoop)
-	s.started.Store(s.goes(s.form))
-	s.goes(s.tick)
+	s.started.Store(s.goes(s.formCluster))
+	s.goes(s.pingLoop)
 	s.goes(func() { s.keepStamp(renewed) })
 
 	s.log.Info("node-to-node port is listening", "address", s.Address(), "node", s.nodeID,
@@ -376,7 +376,7 @@ func (s *Service) refresh() *table.Snapshot {
 	s.links.drop(stays)
 	s.bulk.drop(stays)
 	if rev, gone := snap.Removed(s.nodeID, s.id.Incarnation()); gone {
-		s.noteRemoved(rev)
+		s.markRemovedAt(rev)
 	}
 	return snap
 }
@@ -415,30 +415,30 @@ func (s *Service) keepIdentity(snap *table.Snapshot) {
 // judge judges another node by what is known now.
 func (s *Service) judge(kind handshake.Kind, h handshake.Hello) handshake.Verdict {
 	k := s.knowledge()
-	v := k.judge(kind, h)
+	v := k.check(kind, h)
 	if v.OK() && !h.Key.IsZero() && k.table.ClusterID != "" && !k.isMember(h) && s.confirmMembers() {
 		k = s.knowledge()
-		k.current = true
-		v = k.judge(kind, h)
+		k.upToDate = true
+		v = k.check(kind, h)
 	}
 	switch {
 	case !v.OK():
 	case s.removed.Load() != nil && kind != handshake.Guest:
-		return refuse(handshake.Other, errs.IdentityRefused, "node %s was itself removed from the cluster", s.nodeID)
+		return reject(handshake.Other, errs.IdentityRefused, "node %s was itself removed from the cluster", s.nodeID)
 	case kind == handshake.Guest && s.trust.Secured():
-		return refuse(handshake.Other, errs.IdentityRefused, "this cluster requires a join token: run `nekoq cluster invite` on an existing node, then `nekoq cluster join` on the new node")
+		return reject(handshake.Other, errs.IdentityRefused, "this cluster requires a join token: run `nekoq cluster invite` on an existing node, then `nekoq cluster join` on the new node")
 	case !s.numbers.note(h, s.clock.Now()):
 		return handshake.Refuse(handshake.OlderFolder, olderFolder(h.NodeID))
 	}
 	return v
 }
 
-func (s *Service) knowledge() *knowledge {
+func (s *Service) knowledge() *peerChecker {
 	static := make(map[string]bool, len(s.static))
 	for id := range s.static {
 		static[id] = true
 	}
-	return &knowledge{self: s.hello(""), table: s.refresh(), pinned: s.id.Pinned, static: static, joining: len(s.cfg.Join) > 0 && !s.trust.Secured() && !s.formed.Load()}
+	return &peerChecker{self: s.hello(""), table: s.refresh(), pinned: s.id.Pinned, static: static, joining: len(s.cfg.Join) > 0 && !s.trust.Secured() && !s.formed.Load()}
 }
 
 // met remembers a node that was accepted: its address for dialling, and, as long
@@ -448,7 +448,7 @@ func (s *Service) met(kind handshake.Kind, h handshake.Hello) error {
 		return nil
 	}
 	s.learned.Store(h.NodeID, h.Address)
-	s.health.hello(h)
+	s.health.recordHello(h)
 	if kind != handshake.Raft && !s.formed.Load() && !h.Formed {
 		return nil // nothing has been voted on yet: its folder may still be replaced
 	}
@@ -486,7 +486,7 @@ func (s *Service) reason() string {
 	if p := s.removed.Load(); p != nil {
 		return *p
 	}
-	if r := s.hashes.ownReason(s.nodeID); r != "" {
+	if r := s.hashes.divergenceReason(s.nodeID); r != "" {
 		return r
 	}
 	if !s.formed.Load() {
@@ -496,7 +496,7 @@ func (s *Service) reason() string {
 		return "the cluster is being formed"
 	}
 	if leader, _ := s.at.Replica.Leader(); leader == "" {
-		if r := s.health.refusal(); r != "" {
+		if r := s.health.rejectionMessage(); r != "" {
 			return r
 		}
 	}

@@ -41,13 +41,13 @@ func (s *Service) keepStamp(renewed time.Time) {
 			s.fail(olderFolder(s.nodeID))
 			return
 		case stamps.Present != m.Stamp:
-			err = s.propose(s.ctx, table.Observe(fromHello(s.hello(""))))
+			err = s.propose(s.ctx, table.Observe(memberFromHello(s.hello(""))))
 		case s.clock.Now().Sub(renewed) >= renewStampAfter:
 			renewed, err = s.renewStamp(renewed)
 		default:
 			wait = s.cfg.PingInterval
 		}
-		if err != nil && s.health.once("stamp "+err.Error(), s.clock.Now()) {
+		if err != nil && s.health.shouldLog("stamp "+err.Error(), s.clock.Now()) {
 			s.log.Warn("cannot record the stamp of this node's data directory in the membership table yet", "error", err)
 		}
 	}

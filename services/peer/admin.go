@@ -55,7 +55,7 @@ func (s *Service) Remove(ctx context.Context, req api.RemoveRequest) (api.Done, 
 		return api.Done{}, err
 	}
 	out, _, err := onLeader(ctx, s, methodRemove, removeRequest{req, callerOf(ctx)}, s.removeAsLeader)
-	if err != nil && req.ID == s.nodeID && s.removed.Load() != nil {
+	if err != nil && req.ID == s.nodeID && s.removedReason.Load() != nil {
 		return api.Done{}, nil // a removed node does not know the current leader
 	}
 	return out, err
@@ -65,7 +65,7 @@ func (s *Service) Remove(ctx context.Context, req api.RemoveRequest) (api.Done, 
 // transfers leadership and returns NoLeader, so that onLeader retries on its successor.
 func (s *Service) removeAsLeader(ctx context.Context, req removeRequest) (api.Done, error) {
 	out := api.Done{LeaderID: s.nodeID}
-	if err := s.leads(); err != nil {
+	if err := s.checkLeader(); err != nil {
 		return out, err
 	}
 
@@ -82,7 +82,7 @@ func (s *Service) removeAsLeader(ctx context.Context, req removeRequest) (api.Do
 		return out, err
 	}
 	if req.ID == s.nodeID {
-		if err := s.at.Raft.TransferLeadership(ctx, ""); err != nil {
+		if err := s.attached.Raft.TransferLeadership(ctx, ""); err != nil {
 			return out, err
 		}
 		return out, errs.New(errs.NoLeader, "node %s transferred leadership so that the next leader can remove it", s.nodeID)
@@ -90,7 +90,7 @@ func (s *Service) removeAsLeader(ctx context.Context, req removeRequest) (api.Do
 
 	cmd := table.SetState(m.ID, m.Incarnation, table.Leaving)
 	req.By.attribute(&cmd)
-	if _, err := s.at.Replica.Propose(replica.Essential(ctx), cmd); err != nil {
+	if _, err := s.attached.Replica.Propose(replica.Essential(ctx), cmd); err != nil {
 		return out, err
 	}
 	s.wakeReconciler()
@@ -111,7 +111,7 @@ func (s *Service) removeAsLeader(ctx context.Context, req removeRequest) (api.Do
 func (s *Service) checkRemoval(m table.Member, force bool) error {
 	remaining, alive := 0, 0
 	var dead []string
-	for _, srv := range s.at.Raft.Servers() {
+	for _, srv := range s.attached.Raft.Servers() {
 		if !srv.Voter || srv.ID == m.ID || s.members().Members[srv.ID].State == table.Leaving {
 			continue
 		}
@@ -138,7 +138,7 @@ func (s *Service) checkRemoval(m table.Member, force bool) error {
 // It returns when the new leader is known.
 func (s *Service) Transfer(ctx context.Context, req api.TransferRequest) (api.Done, error) {
 	out, maybeApplied, err := onLeader(ctx, s, methodTransfer, req, s.transferAsLeader)
-	if leader, _ := s.at.Replica.Leader(); maybeApplied && err != nil && req.To != "" && leader == req.To {
+	if leader, _ := s.attached.Replica.Leader(); maybeApplied && err != nil && req.To != "" && leader == req.To {
 		return api.Done{LeaderID: leader}, nil
 	}
 	return out, err
@@ -146,7 +146,7 @@ func (s *Service) Transfer(ctx context.Context, req api.TransferRequest) (api.Do
 
 func (s *Service) transferAsLeader(ctx context.Context, req api.TransferRequest) (api.Done, error) {
 	out := api.Done{LeaderID: s.nodeID}
-	if err := s.leads(); err != nil {
+	if err := s.checkLeader(); err != nil {
 		return out, err
 	}
 	if req.To == s.nodeID {
@@ -154,7 +154,7 @@ func (s *Service) transferAsLeader(ctx context.Context, req api.TransferRequest)
 	}
 
 	var voters []string
-	for _, srv := range s.at.Raft.Servers() {
+	for _, srv := range s.attached.Raft.Servers() {
 		if srv.Voter {
 			voters = append(voters, srv.ID)
 		}
@@ -168,12 +168,12 @@ func (s *Service) transferAsLeader(ctx context.Context, req api.TransferRequest)
 	case req.To != "" && !s.alive(req.To):
 		return out, errs.New(errs.Conflict, "cannot transfer leadership to node %s: it is not responding", req.To)
 	}
-	if err := s.at.Raft.TransferLeadership(ctx, req.To); err != nil {
+	if err := s.attached.Raft.TransferLeadership(ctx, req.To); err != nil {
 		return out, err
 	}
 
 	for {
-		if leader, _ := s.at.Replica.Leader(); leader != "" && leader != s.nodeID {
+		if leader, _ := s.attached.Replica.Leader(); leader != "" && leader != s.nodeID {
 			out.LeaderID = leader
 			return out, nil
 		}
@@ -194,7 +194,7 @@ func (s *Service) Promote(ctx context.Context, req api.PromoteRequest) (api.Done
 
 func (s *Service) promoteAsLeader(ctx context.Context, req promoteRequest) (api.Done, error) {
 	out := api.Done{LeaderID: s.nodeID}
-	if err := s.leads(); err != nil {
+	if err := s.checkLeader(); err != nil {
 		return out, err
 	}
 
@@ -208,7 +208,7 @@ func (s *Service) promoteAsLeader(ctx context.Context, req promoteRequest) (api.
 		return out, errs.New(errs.Conflict, "node %s is being removed", req.ID)
 	}
 
-	i := slices.IndexFunc(s.at.Raft.Servers(), func(srv Server) bool { return srv.ID == req.ID })
+	i := slices.IndexFunc(s.attached.Raft.Servers(), func(srv Server) bool { return srv.ID == req.ID })
 	if i < 0 {
 		return out, errs.New(errs.Conflict, "node %s is not receiving the Raft log yet; try again shortly", req.ID)
 	}
@@ -223,20 +223,20 @@ func (s *Service) promoteAsLeader(ctx context.Context, req promoteRequest) (api.
 	}
 	cmd := table.SetState(m.ID, m.Incarnation, table.Voter)
 	req.By.attribute(&cmd)
-	_, err := s.at.Replica.Propose(replica.Essential(ctx), cmd)
+	_, err := s.attached.Replica.Propose(replica.Essential(ctx), cmd)
 	return out, err
 }
 
 // Status returns the status of the cluster as this node sees it. It pings every member, and works without a quorum.
 func (s *Service) Status(ctx context.Context) (api.Cluster, error) {
-	if s.at.Store == nil {
+	if s.attached.Store == nil {
 		return api.Cluster{}, errs.New(errs.Unavailable, "the node is starting")
 	}
 	snap := s.refresh()
 	reports := s.collectReports(ctx, snap)
 
 	out := api.Cluster{ClusterID: snap.ClusterID, SeenFrom: s.nodeID, Version: snap.ClusterVersion}
-	out.LeaderID, out.Term = s.at.Replica.Leader()
+	out.LeaderID, out.Term = s.attached.Replica.Leader()
 	out.Hashes = s.hashes.last()
 	if r, ok := reports[out.LeaderID]; ok && r.Hashes != nil && (out.Hashes == nil || r.Hashes.At.After(out.Hashes.At)) {
 		out.Hashes = r.Hashes
@@ -307,7 +307,7 @@ func (s *Service) collectReports(ctx context.Context, snap *table.Snapshot) map[
 			results <- result{m.ID, s.report(), true}
 			continue
 		}
-		if !s.goes(func() {
+		if !s.spawn(func() {
 			r, err := s.ping(ctx, m.ID)
 			results <- result{m.ID, r, err == nil}
 		}) {

@@ -22,9 +22,9 @@ import (
 // checkDataDir checks that the identity file is consistent with the Raft state. A node that has lost
 // either must not vote, because it may have voted before.
 func (s *Service) checkDataDir() error {
-	id, hasState := s.id.Get(), s.at.Raft.HasState()
+	id, hasState := s.identity.Get(), s.attached.Raft.HasState()
 	switch {
-	case hasState && s.id.Created():
+	case hasState && s.identity.Created():
 		return errs.New(errs.Corrupt,
 			"data directory %s has a Raft log but no %s; restore that file, or run `nekoq cluster remove %s` on a live node and rejoin with an empty data directory (`nekoq cluster invite`)",
 			s.deps.DataDir, identity.FileName, s.nodeID)
@@ -42,31 +42,31 @@ func (s *Service) checkDataDir() error {
 
 // formCluster bootstraps or joins a cluster if necessary, and then starts Raft.
 func (s *Service) formCluster() {
-	defer close(s.formEnded)
-	id := s.id.Get()
+	defer close(s.formDone)
+	id := s.identity.Get()
 	var err error
 
 	switch {
-	case s.at.Raft.HasState():
-		err = s.id.Update(func(i *identity.Identity) { i.Phase = identity.Member })
+	case s.attached.Raft.HasState():
+		err = s.identity.Update(func(i *identity.Identity) { i.Phase = identity.Member })
 	case len(s.cfg.Join) > 0 && !s.trust.Secured():
 		err = s.join()
 	case id.Phase == identity.Joining:
 		// The node was already admitted, with a join token or through cluster.join. The leader will contact it.
-		s.goes(s.knock)
+		s.spawn(s.announce)
 	default:
 		err = s.firstStart()
 	}
 
-	if s.forming.Err() != nil {
+	if s.formCtx.Err() != nil {
 		return
 	}
 	if err == nil {
-		err = s.at.Raft.Start()
+		err = s.attached.Raft.Start()
 	}
 	if err != nil {
 		reason := err.Error()
-		s.waiting.Store(&reason) // before fail, because the receiver of Failed may call Ready
+		s.waitReason.Store(&reason) // before fail, because the receiver of Failed may call Ready
 		s.fail(err)
 		return
 	}
@@ -77,7 +77,7 @@ func (s *Service) formCluster() {
 // setWaitReason sets the reason that Ready reports while the cluster forms, and logs it if it changed.
 func (s *Service) setWaitReason(format string, args ...any) {
 	reason := fmt.Sprintf(format, args...)
-	if old := s.waiting.Swap(&reason); old == nil || *old != reason {
+	if old := s.waitReason.Swap(&reason); old == nil || *old != reason {
 		s.log.Info(reason)
 	}
 }
@@ -111,8 +111,8 @@ func (s *Service) firstStart() error {
 
 		s.setWaitReason("first start: waiting for %s (have %d of %d nodes; a majority is enough after %s)",
 			strings.Join(p.unreachable, ", "), p.responded, len(s.peers), s.cfg.BootstrapWait)
-		if !sleep.On(s.forming, s.clock, min(s.cfg.RedialMax, 200*time.Millisecond)) {
-			return s.forming.Err()
+		if !sleep.On(s.formCtx, s.clock, min(s.cfg.RedialMax, 200*time.Millisecond)) {
+			return s.formCtx.Err()
 		}
 	}
 }
@@ -129,7 +129,7 @@ func (s *Service) probePeers() (probeResult, error) {
 			continue
 		}
 		wg.Go(func() {
-			r, err := s.ping(s.forming, peer.ID)
+			r, err := s.ping(s.formCtx, peer.ID)
 			mu.Lock()
 			defer mu.Unlock()
 			rejection, permanent := asRejection(err)
@@ -150,8 +150,8 @@ func (s *Service) probePeers() (probeResult, error) {
 	}
 
 	wg.Wait()
-	if s.forming.Err() != nil {
-		return p, s.forming.Err()
+	if s.formCtx.Err() != nil {
+		return p, s.formCtx.Err()
 	}
 	return p, fatal
 }
@@ -167,11 +167,11 @@ func (s *Service) bootstrap() error {
 	for i, p := range s.peers {
 		servers[i] = Server{ID: p.ID, Addr: p.ID, Voter: true}
 	}
-	if err := s.at.Raft.Bootstrap(servers); err != nil {
+	if err := s.attached.Raft.Bootstrap(servers); err != nil {
 		return err
 	}
 	s.log.Info("bootstrapping the cluster", "nodes", peerIDs(s.peers))
-	return s.id.Update(func(i *identity.Identity) { i.Phase = identity.Member })
+	return s.identity.Update(func(i *identity.Identity) { i.Phase = identity.Member })
 }
 
 // joinRequest describes a node that asks to join an insecure cluster.
@@ -208,8 +208,8 @@ func (s *Service) join() error {
 			if err == nil {
 				return s.saveAdmission(resp)
 			}
-			if s.forming.Err() != nil {
-				return s.forming.Err()
+			if s.formCtx.Err() != nil {
+				return s.formCtx.Err()
 			}
 			if _, permanent := asRejection(err); permanent || !errs.From(err).Retryable() && !errs.Has(err, errs.OutcomeUnknown) && !errs.Has(err, errs.FailedPrecond) {
 				return errs.New(errs.CodeOf(err), "node %s cannot join through %s: %s", s.nodeID, addr, errs.From(err).Message).Wrap(err)
@@ -218,8 +218,8 @@ func (s *Service) join() error {
 		}
 
 		s.setWaitReason("joining: no node in cluster.join has admitted this node yet: %v", lastErr)
-		if !sleep.On(s.forming, s.clock, retry.Next()) {
-			return s.forming.Err()
+		if !sleep.On(s.formCtx, s.clock, retry.Next()) {
+			return s.formCtx.Err()
 		}
 	}
 }
@@ -227,7 +227,7 @@ func (s *Service) join() error {
 // joinAt sends a join request to the member at addr.
 func (s *Service) joinAt(addr string) (joinResponse, error) {
 	// The member may have to find the leader first, which takes an election at worst.
-	ctx, cancel := context.WithTimeout(s.forming, s.cfg.DialTimeout+s.cfg.HandshakeTimeout+4*s.cfg.CallTimeout)
+	ctx, cancel := context.WithTimeout(s.formCtx, s.cfg.DialTimeout+s.cfg.HandshakeTimeout+4*s.cfg.CallTimeout)
 	defer cancel()
 	var out joinResponse
 
@@ -265,10 +265,10 @@ func (s *Service) saveAdmission(resp joinResponse) error {
 	s.log.Info("this node has joined the cluster", "cluster", resp.ClusterID, "revision", resp.Joined)
 	for _, m := range resp.Members {
 		if m.ID != s.nodeID {
-			s.learned.Store(m.ID, m.Address)
+			s.learnedAddrs.Store(m.ID, m.Address)
 		}
 	}
-	return s.id.Update(func(i *identity.Identity) {
+	return s.identity.Update(func(i *identity.Identity) {
 		i.ClusterID, i.Joined, i.Phase = resp.ClusterID, resp.Joined, identity.Joining
 		for _, m := range resp.Members {
 			if inc, err := table.ParseIncarnation(m.Incarnation); err == nil && !inc.IsZero() && m.ID != s.nodeID {
@@ -281,7 +281,7 @@ func (s *Service) saveAdmission(resp joinResponse) error {
 // forwardJoin serves a new node's request to join an insecure cluster. Any member can receive the
 // request, and forwards it to the leader.
 func (s *Service) forwardJoin(ctx context.Context, req joinRequest) (joinResponse, error) {
-	if s.at.Replica == nil || !s.formed.Load() {
+	if s.attached.Replica == nil || !s.formed.Load() {
 		return joinResponse{}, errs.New(errs.Unavailable, "node %s is not part of a cluster yet", s.nodeID)
 	}
 	if err := s.checkJoinToken(req.Token); err != nil {
@@ -303,7 +303,7 @@ func (s *Service) checkJoinToken(token string) error {
 // joinAsLeader adds a node to the member table. The reconciler then adds it to Raft and promotes it.
 func (s *Service) joinAsLeader(ctx context.Context, req joinRequest) (joinResponse, error) {
 	var out joinResponse
-	if err := s.leads(); err != nil {
+	if err := s.checkLeader(); err != nil {
 		return out, err
 	}
 	if err := s.checkJoinToken(req.Token); err != nil {
@@ -330,13 +330,13 @@ func (s *Service) joinAsLeader(ctx context.Context, req joinRequest) (joinRespon
 				s.nodeID, m.ID, m.Address, err).Wrap(err)
 		}
 		c.Close()
-		s.learned.Store(h.NodeID, h.Address)
+		s.learnedAddrs.Store(h.NodeID, h.Address)
 		s.health.recordHello(h)
 	}
 
 	cmd := table.Join(m)
 	cmd.Actor = "peer:" + m.ID
-	res, err := s.at.Replica.Propose(ctx, cmd)
+	res, err := s.attached.Replica.Propose(ctx, cmd)
 	if err != nil {
 		return out, s.explainJoinError(err, m)
 	}
@@ -359,7 +359,7 @@ func (s *Service) joinAsLeader(ctx context.Context, req joinRequest) (joinRespon
 func (s *Service) explainJoinError(err error, m table.Member) error {
 	existing, ok := s.members().Members[m.ID]
 	if errs.Has(err, errs.IdentityRefused) && ok && existing.Incarnation != m.Incarnation {
-		checker := s.knowledge()
+		checker := s.newPeerChecker()
 		v := checker.rejectIncarnation(handshake.Hello{NodeID: m.ID, Incarnation: m.Incarnation}, existing.Incarnation)
 		return errs.New(v.Code, "%s", v.Message).Wrap(err)
 	}

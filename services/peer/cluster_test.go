@@ -70,7 +70,7 @@ func TestFirstStart(t *testing.T) {
 				return ""
 			})
 			eventually(t, func() string {
-				if id := n.svc.id.Get(); id.ClusterID != cluster || id.Phase != identity.Member || len(id.Peers) != 0 {
+				if id := n.svc.identity.Get(); id.ClusterID != cluster || id.Phase != identity.Member || len(id.Peers) != 0 {
 					return fmt.Sprintf("%+v", id)
 				}
 				return ""
@@ -141,7 +141,7 @@ func TestRestartKeepsIdentity(t *testing.T) {
 		g := newGroup(t)
 		nodes, peers := g.three()
 		n3 := nodes[2]
-		inc := n3.svc.id.Incarnation()
+		inc := n3.svc.identity.Incarnation()
 		addr := n3.addr
 		n3.stop()
 		ln, err := loopback.For(t).Listen(addr)
@@ -150,7 +150,7 @@ func TestRestartKeepsIdentity(t *testing.T) {
 		cfg.Peers = peers
 		again := g.start(setup{id: "n3", dir: n3.dir, ln: ln, cfg: cfg})
 		again.waitMembers(3)
-		require.Equal(t, inc, again.svc.id.Incarnation())
+		require.Equal(t, inc, again.svc.identity.Incarnation())
 
 		// It may also come back at another address: the others learn it.
 		again.stop()
@@ -170,8 +170,7 @@ func TestRestartKeepsIdentity(t *testing.T) {
 	})
 }
 
-// A node that lost its disk must not be let in under its old id: not at its
-// start, and not by nodes that it reaches later.
+// A node that lost its disk is rejected under its old ID, both at its start and by nodes that it reaches later.
 func TestEmptyDiskUnderAnOldID(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := newGroup(t)
@@ -192,7 +191,7 @@ func TestEmptyDiskUnderAnOldID(t *testing.T) {
 		require.ErrorContains(t, lost.svc.Ready(t.Context()), "nekoq cluster remove n3")
 		require.False(t, lost.HasState())
 
-		// Raft streams are refused in both directions, before a message counts.
+		// Raft streams are rejected in both directions, before any message is processed.
 		_, err = lost.svc.DialRaft(t.Context(), "n1")
 		require.Equal(t, errs.IdentityRefused, errs.CodeOf(err))
 		r, ok := errors.AsType[*handshake.Refused](err)
@@ -225,9 +224,9 @@ func notYet(n api.Node, role string) string {
 	return ""
 }
 
-// A lost node that finds only another empty one starts a cluster with it; the
-// member that remembers refuses it later.
-func TestMemberRefusesAnotherClusterOfTheSameNames(t *testing.T) {
+// A wiped node that finds only another empty node bootstraps a cluster with it. The surviving member
+// rejects it later.
+func TestMemberRejectsOtherClusterWithSameNodeIDs(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := newGroup(t)
 		nodes, peers := g.three()
@@ -261,7 +260,7 @@ func TestMemberRefusesAnotherClusterOfTheSameNames(t *testing.T) {
 	})
 }
 
-func TestLostLogIsRefusedLocally(t *testing.T) {
+func TestStartFailsWithLostLog(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := newGroup(t)
 		nodes, peers := g.three()
@@ -373,7 +372,7 @@ func TestJoinCatchUpPromoteRemove(t *testing.T) {
 		require.Equal(t, errs.NotFound, errs.CodeOf(err))
 		require.ErrorContains(t, err, "the cluster's nodes are")
 
-		// Its folder does not come back, either.
+		// It cannot return with its old data directory either.
 		dir := gone.dir
 		gone.stop()
 		cfg.Join = []string{rest[0].addr}
@@ -388,8 +387,8 @@ func TestJoinCatchUpPromoteRemove(t *testing.T) {
 	})
 }
 
-// Nodes that are asked to remove themselves, a follower and then the leader, say that
-// it was done, also when they are asked again; of other nodes they know nothing more.
+// A follower and then the leader are asked to remove themselves. Both report success, also on a retry,
+// but can no longer act on other nodes.
 func TestNodesThatRemoveThemselves(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := newGroup(t)
@@ -423,8 +422,7 @@ func TestNodesThatRemoveThemselves(t *testing.T) {
 	})
 }
 
-// A node that was admitted and stopped before anything reached it goes on where
-// it was.
+// A node that was admitted and stopped before it received anything resumes its join.
 func TestInterruptedJoin(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := newGroup(t)
@@ -434,7 +432,7 @@ func TestInterruptedJoin(t *testing.T) {
 		g.heldAtStart = true
 		n4 := g.start(setup{id: "n4", ln: listener(t), cfg: cfg})
 		eventually(t, func() string {
-			if p := n4.svc.id.Get().Phase; p != identity.Joining || !n4.svc.formed.Load() {
+			if p := n4.svc.identity.Get().Phase; p != identity.Joining || !n4.svc.formed.Load() {
 				return string(p)
 			}
 			return ""
@@ -461,26 +459,26 @@ func TestInterruptedJoin(t *testing.T) {
 			return ""
 		})
 		last.stop()
-		cfg.Join = nil // the leader comes by itself
+		cfg.Join = nil // the leader contacts the node
 		ln, err := loopback.For(t).Listen(last.addr)
 		require.NoError(t, err)
 		g.heldAtStart = false
 		back := g.start(setup{id: "n4", dir: n4.dir, ln: ln, cfg: cfg})
 		back.waitMembers(4)
-		require.Equal(t, n4.svc.id.Incarnation(), back.svc.id.Incarnation())
+		require.Equal(t, n4.svc.identity.Incarnation(), back.svc.identity.Incarnation())
 		eventually(t, func() string { return notYet(find(t, nodes[0].status(t), "n4"), "voter") })
 	})
 }
 
-// Two of three are removed while they are down. When they come back they are a
-// majority of what they remember, and yet must not go on.
-func TestRemovedMajorityDoesNotGoOn(t *testing.T) {
+// Two of three nodes are removed while they are down. After a restart they are a majority of their last
+// known configuration, but must not serve.
+func TestRemovedMajorityStopsServing(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := newGroup(t)
 		nodes, peers := g.three()
 		leader, _ := nodes[0].Leader()
 		l := g.nodes[leader]
-		old := newGroup(t) // what the removed nodes remember
+		old := newGroup(t) // the removed nodes' last known configuration
 		old.servers = l.Servers()
 		for i, n := range nodes {
 			if n == l {
@@ -515,7 +513,7 @@ func TestRemovedMajorityDoesNotGoOn(t *testing.T) {
 	})
 }
 
-func TestJoinRefusals(t *testing.T) {
+func TestJoinRejections(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := newGroup(t)
 		nodes, _ := g.three()
@@ -592,7 +590,7 @@ func TestRemovalThatLosesTheQuorum(t *testing.T) {
 	})
 }
 
-func TestTransferRefusals(t *testing.T) {
+func TestTransferRejections(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := newGroup(t)
 		nodes, _ := g.three()
@@ -608,8 +606,8 @@ func TestTransferRefusals(t *testing.T) {
 	})
 }
 
-// A folder may be emptied as long as no cluster has been started with it.
-func TestFolderMayBeReplacedBeforeTheFirstStart(t *testing.T) {
+// A data directory may be emptied until a cluster has been bootstrapped with it.
+func TestDataDirMayBeReplacedBeforeBootstrap(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := newGroup(t)
 		lns := []net.Listener{listener(t), listener(t), listener(t)}
@@ -639,9 +637,9 @@ func TestFolderMayBeReplacedBeforeTheFirstStart(t *testing.T) {
 	})
 }
 
-// A node that cannot write its identity for a while, as without descriptors, does not
-// take its folder for a mixture of two clusters.
-func TestIdentityThatCannotBeWrittenIsNoMixUp(t *testing.T) {
+// A node that temporarily cannot write its identity, for example for lack of file descriptors, does not
+// conclude that its data directory mixes two clusters.
+func TestIdentityWriteFailureIsNotFatal(t *testing.T) {
 	dir := t.TempDir()
 	s, err := New(Deps{NodeID: "n1", DataDir: dir}, testConfig())
 	require.NoError(t, err)
@@ -650,17 +648,17 @@ func TestIdentityThatCannotBeWrittenIsNoMixUp(t *testing.T) {
 	require.NoError(t, os.Mkdir(inTheWay, 0o700))
 
 	snap := &table.Snapshot{ClusterID: "c1"}
-	s.keepIdentity(snap)
+	s.syncIdentity(snap)
 	select {
 	case err := <-s.Failed():
 		t.Fatalf("the node gave up: %v", err)
 	default:
 	}
-	require.Empty(t, s.id.Get().ClusterID)
+	require.Empty(t, s.identity.Get().ClusterID)
 
 	require.NoError(t, os.Remove(inTheWay))
-	s.keepIdentity(snap)
-	require.Equal(t, "c1", s.id.Get().ClusterID)
-	s.keepIdentity(&table.Snapshot{ClusterID: "c2"})
+	s.syncIdentity(snap)
+	require.Equal(t, "c1", s.identity.Get().ClusterID)
+	s.syncIdentity(&table.Snapshot{ClusterID: "c2"})
 	require.ErrorContains(t, <-s.Failed(), "files from two clusters")
 }

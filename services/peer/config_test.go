@@ -66,7 +66,7 @@ func TestEveryFieldIsDocumented(t *testing.T) {
 	}
 }
 
-func TestListeningEverywhereNeedsAnAddressForOthers(t *testing.T) {
+func TestWildcardListenRequiresAdvertise(t *testing.T) {
 	for _, listen := range []string{"0.0.0.0:9311", ":9311", "[::]:9311"} {
 		c := DefaultConfig()
 		c.Listen, c.Join = listen, []string{"a:1"}

@@ -17,10 +17,10 @@ func (s *Service) NativeAddresses() []string {
 // LeaderNative returns the ID and the client-port address of the leader, as far as this node knows. Both
 // may be empty.
 func (s *Service) LeaderNative() (id, native string) {
-	if s.at.Replica == nil {
+	if s.attached.Replica == nil {
 		return "", ""
 	}
-	id, _ = s.at.Replica.Leader()
+	id, _ = s.attached.Replica.Leader()
 	for _, m := range s.members().Members {
 		if m.ID == id {
 			native = m.Native

@@ -47,7 +47,7 @@ type group struct {
 	store   func(id string, m *state.Machine) Store
 	// heldAtStart: new nodes are held from the beginning.
 	heldAtStart bool
-	ending      sync.WaitGroup // leader loops that have been told to end
+	ending      sync.WaitGroup // leader loops that were cancelled
 }
 
 func newGroup(t testing.TB) *group { return &group{t: t, nodes: map[string]*fakeNode{}} }
@@ -154,7 +154,7 @@ func (g *group) start(o setup) *fakeNode {
 	return n
 }
 
-// stop ends the node; its folder stays.
+// stop stops the node and keeps its data directory.
 func (n *fakeNode) stop() {
 	n.g.mu.Lock()
 	if n.stopped {
@@ -306,7 +306,7 @@ func (n *fakeNode) Propose(_ context.Context, cmd command.Command) (replica.Resu
 	if err != nil {
 		return replica.Result{}, err
 	}
-	if len(res) == 0 { // its folder is of another group, whose log was longer
+	if len(res) == 0 { // its data directory is from another group, whose log was longer
 		return replica.Result{}, errs.New(errs.NoLeader, "the leader has applied more than this log has")
 	}
 	for _, o := range g.nodes {

@@ -101,21 +101,21 @@ type hashResponse struct {
 
 func (s *Service) hashOwnState(ctx context.Context, req hashRequest) (hashResponse, error) {
 	resp := hashResponse{Index: req.Index}
-	if s.at.Store == nil {
+	if s.attached.Store == nil {
 		return resp, errs.New(errs.Unavailable, "the node is starting")
 	}
-	if err := s.at.Store.WaitApplied(ctx, req.Index); err != nil {
+	if err := s.attached.Store.WaitApplied(ctx, req.Index); err != nil {
 		return resp, err
 	}
 
-	chain, ok := s.at.Store.ChainAt(req.Index)
+	chain, ok := s.attached.Store.ChainAt(req.Index)
 	if !ok {
 		return resp, errs.New(errs.Compacted, "node %s no longer has its hash at index %d", s.nodeID, req.Index)
 	}
 	resp.Chain = hexHash(chain)
 
 	if req.Content {
-		h, err := s.at.Store.CheckedContent(ctx, req.Index)
+		h, err := s.attached.Store.CheckedContent(ctx, req.Index)
 		if err != nil {
 			return resp, err
 		}
@@ -144,12 +144,12 @@ func (s *Service) handleCompare(ctx context.Context, req api.HashRequest) (api.H
 // compareAsLeader compares the running hashes and, unless part is nil, that range of the content. It
 // sends the report to every node.
 func (s *Service) compareAsLeader(ctx context.Context, part *api.ContentPart) (api.HashReport, error) {
-	if err := s.leads(); err != nil {
+	if err := s.checkLeader(); err != nil {
 		return api.HashReport{}, err
 	}
 	r, err := s.compare(ctx, part)
 	if err == nil {
-		err = s.leads()
+		err = s.checkLeader()
 	}
 	if err != nil {
 		return r, err
@@ -167,7 +167,7 @@ const (
 // hashLoop runs the periodic comparison on the leader. A leader whose own state has diverged transfers leadership.
 func (s *Service) hashLoop(ctx context.Context) {
 	for sleep.On(ctx, s.clock, s.cfg.HashInterval) {
-		_, inUse := s.at.Store.Sizes()
+		_, inUse := s.attached.Store.Sizes()
 		share := float64(s.cfg.HashInterval) / float64(fullScanPeriod)
 		part := s.hashes.nextPart(max(minPartBytes, int64(float64(inUse)*share)))
 
@@ -179,7 +179,7 @@ func (s *Service) hashLoop(ctx context.Context) {
 			continue
 		}
 		if !r.Equal && s.hashes.divergenceReason(s.nodeID) != "" {
-			if err := s.at.Raft.TransferLeadership(ctx, ""); err != nil {
+			if err := s.attached.Raft.TransferLeadership(ctx, ""); err != nil {
 				s.log.Error("this node is the leader although its state has diverged, and no other node can take over", "error", err)
 			}
 		}
@@ -189,11 +189,11 @@ func (s *Service) hashLoop(ctx context.Context) {
 // compare fetches and compares the hashes of all members at one index: the leader's applied index or, if
 // part is set, the index of the command that requests the content hash.
 func (s *Service) compare(ctx context.Context, part *api.ContentPart) (api.HashReport, error) {
-	index, _ := s.at.Store.Applied()
+	index, _ := s.attached.Store.Applied()
 	if part != nil {
 		cmd := state.CheckContent(part.From, uint64(part.Bytes))
 		cmd.Actor = "peer:" + s.nodeID
-		res, err := s.at.Replica.Propose(ctx, cmd)
+		res, err := s.attached.Replica.Propose(ctx, cmd)
 		if err != nil {
 			return api.HashReport{}, err
 		}
@@ -245,7 +245,7 @@ func (s *Service) fetchHash(ctx context.Context, id string, req hashRequest) (re
 		if id == s.nodeID {
 			return s.hashOwnState(ctx, req)
 		}
-		resp, err = ask[hashRequest, hashResponse](ctx, s, id, methodHash, req)
+		resp, err = callJSON[hashRequest, hashResponse](ctx, s, id, methodHash, req)
 		if !errs.Has(err, errs.DeadlineExceeded) || ctx.Err() != nil {
 			return resp, err
 		}
@@ -297,7 +297,7 @@ func (s *Service) broadcastHashReport(ctx context.Context, rep api.HashReport) a
 	for _, n := range rep.Nodes {
 		if n.ID != s.nodeID {
 			wg.Go(func() {
-				if _, err := ask[api.HashReport, api.Done](ctx, s, n.ID, methodVerdict, rep); err != nil && n.Verdict == api.HashDiverged {
+				if _, err := callJSON[api.HashReport, api.Done](ctx, s, n.ID, methodHashReport, rep); err != nil && n.Verdict == api.HashDiverged {
 					s.log.Error("cannot notify a node that its state has diverged", "node", n.ID, "error", err)
 				}
 			})
@@ -310,14 +310,14 @@ func (s *Service) broadcastHashReport(ctx context.Context, rep api.HashReport) a
 // applyHashReport stores a report and logs any divergence. While this node is marked as diverged, it serves no reads.
 func (s *Service) applyHashReport(rep api.HashReport) api.HashReport {
 	rep = s.hashes.store(rep)
-	s.metrics.compared(rep)
+	s.metrics.observeComparison(rep)
 	s.logDiverged(rep)
 	var readErr error
 	if r := s.hashes.divergenceReason(s.nodeID); r != "" {
 		readErr = errs.New(errs.Unavailable, "%s", r)
 	}
-	if s.at.Store != nil {
-		s.at.Store.Distrust(readErr)
+	if s.attached.Store != nil {
+		s.attached.Store.Distrust(readErr)
 	}
 	return rep
 }

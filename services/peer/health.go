@@ -87,7 +87,7 @@ func (h *health) shouldLog(key string, now time.Time) bool {
 // records the reason for Ready, and acts on a removal or a stale data directory.
 func (s *Service) handleRejection(r *handshake.Refused) {
 	v := r.Verdict
-	s.metrics.refused(reasonLabel(v.Reason))
+	s.metrics.countRejection(reasonLabel(v.Reason))
 	key := reasonLabel(v.Reason) + " " + r.Peer.NodeID
 
 	if v.Reason == handshake.Busy {
@@ -111,7 +111,7 @@ func (s *Service) handleRejection(r *handshake.Refused) {
 	case handshake.Removed:
 		s.markRemoved(v.Message)
 	case handshake.OlderFolder:
-		s.noteOlderFolder(r)
+		s.handleStaleDataDir(r)
 	}
 }
 
@@ -121,14 +121,14 @@ func (s *Service) markRemovedAt(rev uint64) {
 
 // markRemoved records that this node was removed, and closes its connections to all nodes.
 func (s *Service) markRemoved(reason string) {
-	if s.removed.CompareAndSwap(nil, &reason) {
+	if s.removedReason.CompareAndSwap(nil, &reason) {
 		s.log.Error("this node was removed from the cluster and has stopped serving", "reason", reason)
 		// Nodes that were removed together may be a majority of their last known configuration. They must
 		// not continue as a cluster of their own.
-		s.conns.cut(func(remote) bool { return true })
-		s.routes.cut(func(remote) bool { return true })
-		s.links.drop(func(string) bool { return false })
-		s.bulk.drop(func(string) bool { return false })
+		s.conns.closeIf(func(connInfo) bool { return true })
+		s.routes.closeIf(func(connInfo) bool { return true })
+		s.links.retain(func(string) bool { return false })
+		s.bulk.retain(func(string) bool { return false })
 	}
 }
 
@@ -164,7 +164,7 @@ func reasonLabel(r handshake.Reason) string {
 
 // others implements Others.
 func (s *Service) others() []string {
-	if s.removed.Load() != nil {
+	if s.removedReason.Load() != nil {
 		return nil
 	}
 
@@ -177,11 +177,11 @@ func (s *Service) others() []string {
 	}
 
 	if snap.ClusterID == "" {
-		for id := range s.static {
+		for id := range s.staticPeers {
 			out = append(out, id)
 		}
-		s.learned.Range(func(id, _ any) bool { // from a join response or a handshake
-			if _, ok := s.static[id.(string)]; !ok {
+		s.learnedAddrs.Range(func(id, _ any) bool { // from a join response or a handshake
+			if _, ok := s.staticPeers[id.(string)]; !ok {
 				out = append(out, id.(string))
 			}
 			return true
@@ -196,12 +196,12 @@ func (s *Service) pingLoop() {
 	t := s.clock.NewTicker(s.cfg.PingInterval)
 	defer t.Stop()
 	for {
-		s.look()
-		s.keepTrust()
+		s.refreshIfChanged()
+		s.syncTrust()
 		for _, id := range s.others() {
 			start := false
 			s.health.update(id, func(n *peerHealth) { start, n.pinging = !n.pinging, true })
-			if start && !s.goes(func() { s.pingOnce(id) }) {
+			if start && !s.spawn(func() { s.pingOnce(id) }) {
 				return
 			}
 		}
@@ -266,7 +266,7 @@ func (s *Service) awaitsFirstStart(id string) bool {
 // ping fetches and records a node's report, and estimates its clock offset.
 func (s *Service) ping(ctx context.Context, id string) (api.Report, error) {
 	sentAt := s.clock.Now()
-	r, err := ask[api.Done, api.Report](ctx, s, id, methodPing, api.Done{})
+	r, err := callJSON[api.Done, api.Report](ctx, s, id, methodPing, api.Done{})
 	if err != nil {
 		return r, err
 	}
@@ -328,6 +328,6 @@ func (s *Service) lastSeen(id string) (time.Time, bool) {
 	if id == s.nodeID {
 		return s.clock.Now(), true
 	}
-	ns := s.links.get(id).heard.Load()
+	ns := s.links.get(id).lastHeard.Load()
 	return time.Unix(0, ns), ns != 0
 }

@@ -44,7 +44,7 @@ func from(id string, n byte) handshake.Hello {
 	}
 }
 
-// stamped is established where the table has a stamp of n2's folder.
+// stamped is like established, with a stamp of n2's data directory in the table.
 func stamped(s table.Stamp) *peerChecker {
 	k := established()
 	m := k.table.Members["n2"]
@@ -57,7 +57,7 @@ func stamps(present, before table.Stamp) func(*handshake.Hello) {
 	return func(h *handshake.Hello) { h.Stamps = table.Stamps{Present: present, Before: before} }
 }
 
-func TestJudge(t *testing.T) {
+func TestPeerChecker(t *testing.T) {
 	pin := func(k *peerChecker, id string, n byte) *peerChecker {
 		k.pinned = func(asked string) (table.Incarnation, bool) { return life(n), asked == id }
 		return k
@@ -194,7 +194,7 @@ func TestJoinedNodeBeforeItsFirstEntryKnowsItsCluster(t *testing.T) {
 	require.Equal(t, handshake.Stranger, k.check(handshake.Raft, h).Reason)
 }
 
-func TestNodeThatIsStillJoiningPutsOthersOff(t *testing.T) {
+func TestJoiningNodeRespondsBusy(t *testing.T) {
 	k := fresh()
 	k.static, k.self.Peers, k.joining = nil, "", true
 	v := k.check(handshake.Raft, from("n2", 2))

@@ -16,30 +16,30 @@ import (
 	"nekoq/services/wire"
 )
 
-// link is the one connection of its kind to a peer. The connection is dialled by the
-// first caller that needs it; callers that come meanwhile wait for the same dial.
+// link manages the outgoing connection of one kind to one peer. The first caller that needs the
+// connection dials it, and concurrent callers wait for that dial.
 type link struct {
-	id    string
-	kind  handshake.Kind
-	heard atomic.Int64 // Unix nanoseconds of the last answer or knock; 0 for never
-	plain atomic.Bool  // conn has no TLS
-	conn  atomic.Pointer[wire.Conn]
+	id        string
+	kind      handshake.Kind
+	lastHeard atomic.Int64 // Unix nanoseconds of the last response or new connection; 0 for never
+	plain     atomic.Bool  // conn has no TLS
+	conn      atomic.Pointer[wire.Conn]
 
-	mu      sync.Mutex
-	dialing chan struct{} // closed when the dial under way has ended
-	fails   int
-	retryAt time.Time
-	lastErr error
+	mu       sync.Mutex
+	dialing  chan struct{} // closed when the dial in progress ends
+	failures int
+	retryAt  time.Time
+	lastErr  error
 }
 
-// links are all of one kind, by node id.
-type links struct {
+// linkSet holds the links of one kind, by node ID.
+type linkSet struct {
 	kind handshake.Kind
 	mu   sync.RWMutex
 	m    map[string]*link
 }
 
-func (ls *links) get(id string) *link {
+func (ls *linkSet) get(id string) *link {
 	ls.mu.RLock()
 	l := ls.m[id]
 	ls.mu.RUnlock()
@@ -58,74 +58,73 @@ func (ls *links) get(id string) *link {
 	return l
 }
 
-// drop forgets the links to nodes that keep does not want, and closes them.
-func (ls *links) drop(keep func(id string) bool) {
+// retain closes and removes the links for which keep returns false.
+func (ls *linkSet) retain(keep func(id string) bool) {
 	ls.mu.Lock()
-	var out []*link
+	var dropped []*link
 	for id, l := range ls.m {
 		if !keep(id) {
 			delete(ls.m, id)
-			out = append(out, l)
+			dropped = append(dropped, l)
 		}
 	}
 	ls.mu.Unlock()
-	for _, l := range out {
+	for _, l := range dropped {
 		if c := l.conn.Swap(nil); c != nil {
 			c.Close()
 		}
 	}
 }
 
-// Call sends one peer call. Errors are as those of wire.Conn.Call: unavailable
-// when the request certainly was not sent, so also when the node cannot be
-// reached or one of the two refuses the other, which the message then explains.
+// Call sends a unary request to another node. Errors are those of wire.Conn.Call: Unavailable means that
+// the request was certainly not sent. That includes an unreachable node and a rejected handshake, which
+// the message explains.
 func (s *Service) Call(ctx context.Context, nodeID string, m wire.Method, req []byte) ([]byte, error) {
 	l := s.links.get(nodeID)
 	start := s.clock.Now()
 	var out []byte
-	err := s.onLink(ctx, l, func(c *wire.Conn) (err error) {
+	err := s.withConn(ctx, l, func(c *wire.Conn) (err error) {
 		out, err = c.Call(ctx, m, req)
 		return err
 	})
 
 	now := s.clock.Now()
 	if err == nil {
-		l.heard.Store(now.UnixNano())
+		l.lastHeard.Store(now.UnixNano())
 	}
-	s.metrics.called(err, now.Sub(start))
+	s.metrics.observeCall(err, now.Sub(start))
 	return out, err
 }
 
-// Stream opens a stream from another node. ctx bounds the opening alone: the stream goes on
-// until its Close. What the node refuses comes from Recv.
+// Stream opens a stream from another node. ctx applies only to opening it; the stream lasts until Close.
+// Errors of the remote handler are returned by Recv.
 func (s *Service) Stream(ctx context.Context, nodeID string, m wire.Method, req []byte) (*wire.Stream, error) {
 	return s.stream(ctx, s.links.get(nodeID), m, req)
 }
 
-// StreamBulk is Stream for much data. It has a connection of its own, so that calls do not wait
-// behind it.
+// StreamBulk is Stream for large transfers. It uses a separate connection, so that it does not delay calls.
 func (s *Service) StreamBulk(ctx context.Context, nodeID string, m wire.Method, req []byte) (*wire.Stream, error) {
 	return s.stream(ctx, s.bulk.get(nodeID), m, req)
 }
 
 func (s *Service) stream(ctx context.Context, l *link, m wire.Method, req []byte) (out *wire.Stream, err error) {
-	err = s.onLink(ctx, l, func(c *wire.Conn) (err error) {
+	err = s.withConn(ctx, l, func(c *wire.Conn) (err error) {
 		out, err = c.Stream(context.WithoutCancel(ctx), m, req)
 		return err
 	})
 	return out, err
 }
 
-// onLink sends a request over the connection to a node, and once more only if that was gone
-// before the request went out.
-func (s *Service) onLink(ctx context.Context, l *link, send func(c *wire.Conn) error) error {
-	for again := false; ; again = true {
+// withConn calls send with the link's connection. It retries once, and only if the connection ended
+// before the request was sent.
+func (s *Service) withConn(ctx context.Context, l *link, send func(c *wire.Conn) error) error {
+	for retried := false; ; retried = true {
 		c, err := s.connect(ctx, l)
 		if err != nil {
 			return err
 		}
 		err = send(c)
-		if err == nil || again || !connEnded(c) || !errs.Has(err, errs.Unavailable) {
+		if err == nil || retried || !connEnded(c) || !errs.Has(err, errs.Unavailable) {
 			return err
 		}
 		l.conn.CompareAndSwap(c, nil)
@@ -141,21 +140,21 @@ func connEnded(c *wire.Conn) bool {
 	}
 }
 
-// connect gives the live connection, or dials. Within the pause after a failure
-// it fails at once with the reason of that failure.
+// connect returns the link's connection, dialling if necessary. During the backoff after a failed dial,
+// it returns that dial's error at once.
 func (s *Service) connect(ctx context.Context, l *link) (*wire.Conn, error) {
-	if !s.listening.Load() { // it could not say yet where it is reached itself
+	if !s.listening.Load() { // the hello needs this node's own address
 		return nil, errs.New(errs.Unavailable, "this node is starting")
 	}
 
 	for {
-		seen := l.conn.Load()
-		if seen != nil && !connEnded(seen) && !seen.Draining() {
-			return seen, nil
+		current := l.conn.Load()
+		if current != nil && !connEnded(current) && !current.Draining() {
+			return current, nil
 		}
 
 		l.mu.Lock()
-		if l.conn.Load() != seen { // a dial has just ended; another would close its connection
+		if l.conn.Load() != current { // a dial has just ended; another would close its connection
 			l.mu.Unlock()
 			continue
 		}
@@ -167,7 +166,7 @@ func (s *Service) connect(ctx context.Context, l *link) (*wire.Conn, error) {
 			}
 			done := make(chan struct{})
 			l.dialing = done
-			if !s.goes(func() { s.dialLink(l, done) }) {
+			if !s.spawn(func() { s.dialLink(l, done) }) {
 				l.dialing = nil
 				l.mu.Unlock()
 				return nil, errs.New(errs.ShuttingDown, "this node is stopping")
@@ -191,44 +190,45 @@ func (s *Service) connect(ctx context.Context, l *link) (*wire.Conn, error) {
 	}
 }
 
+// dialLink dials the link's connection, records the result and the backoff, and closes done.
 func (s *Service) dialLink(l *link, done chan struct{}) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.cfg.DialTimeout+s.cfg.HandshakeTimeout)
 	defer cancel()
-	conn, plain, err := s.openCalls(ctx, l.id, l.kind)
+	conn, plain, err := s.dialWireConn(ctx, l.id, l.kind)
 	if r, ok := errors.AsType[*handshake.Refused](err); ok {
 		err = errs.New(errs.Unavailable, "%s", r.Error()).Wrap(r)
 	}
 
-	// Before the dial counts as ended, so that no caller starts another.
+	// Publish the connection before clearing l.dialing, so that no caller starts another dial.
 	if err == nil {
-		l.heard.Store(s.clock.Now().UnixNano())
+		l.lastHeard.Store(s.clock.Now().UnixNano())
 		l.plain.Store(plain)
 		if old := l.conn.Swap(conn); old != nil {
 			old.Close()
 		}
 		s.watchConn(l, conn)
 	} else {
-		s.metrics.dialFailed(l.id)
+		s.metrics.countDialFailure(l.id)
 	}
 
 	l.mu.Lock()
 	l.dialing = nil
 	l.lastErr = err
 	if err != nil {
-		delay := backoff.Delay(s.cfg.RedialMin, s.cfg.RedialMax, l.fails)
-		l.fails++
+		delay := backoff.Delay(s.cfg.RedialMin, s.cfg.RedialMax, l.failures)
+		l.failures++
 		// Jitter, so that two nodes do not keep missing each other.
 		l.retryAt = s.clock.Now().Add(backoff.Jitter(delay))
 	} else {
-		l.fails, l.retryAt = 0, time.Time{}
+		l.failures, l.retryAt = 0, time.Time{}
 	}
 	l.mu.Unlock()
 	close(done)
 }
 
-// watchConn closes the connection with the service, and lets go of it when it ends.
+// watchConn detaches c from the link and closes it when the connection ends or the service stops.
 func (s *Service) watchConn(l *link, c *wire.Conn) {
-	if !s.goes(func() {
+	if !s.spawn(func() {
 		select {
 		case <-c.Done():
 		case <-s.ctx.Done():
@@ -240,11 +240,11 @@ func (s *Service) watchConn(l *link, c *wire.Conn) {
 	}
 }
 
-// bulkWindow is how many bytes of a bulk stream may be under way.
+// bulkWindow is the flow-control window of a bulk stream, in bytes.
 const bulkWindow = 4 << 20
 
-// openCalls tells beside the connection whether it has no TLS.
-func (s *Service) openCalls(ctx context.Context, id string, kind handshake.Kind) (conn *wire.Conn, plain bool, err error) {
+// dialWireConn opens a connection for calls and streams. plain is true if it has no TLS.
+func (s *Service) dialWireConn(ctx context.Context, id string, kind handshake.Kind) (conn *wire.Conn, plain bool, err error) {
 	c, h, err := s.dialNode(ctx, id, kind)
 	if err != nil {
 		return nil, false, err
@@ -260,18 +260,16 @@ func (s *Service) openCalls(ctx context.Context, id string, kind handshake.Kind)
 	return conn, h.Key.IsZero(), nil
 }
 
-// peerKnocked: the peer lives and could dial this node, so do not wait out the
-// pause before calling it.
-func (s *Service) peerKnocked(h handshake.Hello) {
+// markReachable records that a peer has connected to this node, and resets the backoff for dialling it.
+func (s *Service) markReachable(h handshake.Hello) {
 	l := s.links.get(h.NodeID)
-	l.heard.Store(s.clock.Now().UnixNano())
+	l.lastHeard.Store(s.clock.Now().UnixNano())
 	l.mu.Lock()
-	l.fails, l.retryAt = 0, time.Time{}
+	l.failures, l.retryAt = 0, time.Time{}
 	l.mu.Unlock()
 }
 
-// DialRaft opens a Raft stream to a node, given its id (its address in the Raft
-// configuration) or a network address.
+// DialRaft opens a Raft stream to a node. addr is a node ID, as in the Raft configuration, or a network address.
 func (s *Service) DialRaft(ctx context.Context, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.DialTimeout+s.cfg.HandshakeTimeout)
 	defer cancel()
@@ -286,15 +284,15 @@ func (s *Service) DialRaft(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !s.conns.add(c, remote{h, handshake.Raft}) {
+	if !s.conns.add(c, connInfo{h, handshake.Raft}) {
 		c.Close()
 		return nil, errs.New(errs.ShuttingDown, "this node is stopping")
 	}
 	return &raftConn{Conn: c, set: &s.conns}, nil
 }
 
-// addresses are where the node may be, best first: as it said itself last, as
-// the member table has it, as cluster.peers has it.
+// addresses returns the known addresses of a node in order of preference: from its latest hello, from the
+// member table, and from cluster.peers.
 func (s *Service) addresses(id string) []string {
 	var out []string
 	add := func(a string) {
@@ -302,13 +300,13 @@ func (s *Service) addresses(id string) []string {
 			out = append(out, a)
 		}
 	}
-	if h, ok := s.learned.Load(id); ok {
+	if h, ok := s.learnedAddrs.Load(id); ok {
 		add(h.(string))
 	}
 	if m, ok := s.members().Members[id]; ok {
 		add(m.Address)
 	}
-	add(s.static[id])
+	add(s.staticPeers[id])
 	return out
 }
 
@@ -318,35 +316,35 @@ func (s *Service) dialNode(ctx context.Context, id string, kind handshake.Kind) 
 	if len(addrs) == 0 {
 		return nil, handshake.Hello{}, errs.New(errs.Unavailable, "node %s cannot be reached: its address is unknown", id)
 	}
-	var first error
+	var firstErr error
 	for _, a := range addrs {
 		c, h, err := s.dialAddress(ctx, a, id, kind)
 		if err == nil {
 			return c, h, nil
 		}
-		if first == nil {
-			first = err
+		if firstErr == nil {
+			firstErr = err
 		}
 		if r, ok := errors.AsType[*handshake.Refused](err); ok && r.Verdict.Reason != handshake.WrongNode {
-			return nil, h, err // it is the right node, and it said no
+			return nil, h, err // the right node was reached, so other addresses will not help
 		}
 	}
-	return nil, handshake.Hello{}, first
+	return nil, handshake.Hello{}, firstErr
 }
 
-// dialAddress dials, secures and shakes hands. id is the node that is meant, ""
-// for whoever answers.
+// dialAddress connects to addr, sets up TLS if the cluster uses it, and runs the handshake. id is the
+// expected node, or "" for any.
 func (s *Service) dialAddress(ctx context.Context, addr, id string, kind handshake.Kind) (net.Conn, handshake.Hello, error) {
 	fail := func(err error) (net.Conn, handshake.Hello, error) {
 		name := id
 		if name == "" {
 			name = addr
 		}
-		why := ""
-		if e, ours := errors.AsType[*errs.Error](err); ours {
-			why = ": " + e.Message
+		detail := ""
+		if e, ok := errors.AsType[*errs.Error](err); ok {
+			detail = ": " + e.Message
 		}
-		return nil, handshake.Hello{}, errs.New(errs.Unavailable, "node %s cannot be reached at %s%s", name, addr, why).Wrap(err)
+		return nil, handshake.Hello{}, errs.New(errs.Unavailable, "node %s cannot be reached at %s%s", name, addr, detail).Wrap(err)
 	}
 
 	dctx, cancel := context.WithTimeout(ctx, s.cfg.DialTimeout)
@@ -356,26 +354,26 @@ func (s *Service) dialAddress(ctx context.Context, addr, id string, kind handsha
 		return fail(err)
 	}
 
-	secured, who, err := s.trust.Client(dctx, c, id)
+	secured, certPeer, err := s.trust.Client(dctx, c, id)
 	if err != nil {
 		c.Close()
 		return fail(err)
 	}
 	c = secured
 
-	h, err := handshake.Dial(ctx, c, kind, s.hello(id), s.judgeAs(who), s.cfg.HandshakeTimeout)
-	h = certified(h, who)
-	if err != nil && who != nil {
+	h, err := handshake.Dial(ctx, c, kind, s.hello(id), s.handshakeCheck(certPeer), s.cfg.HandshakeTimeout)
+	h = withCertIdentity(h, certPeer)
+	if err != nil && certPeer != nil {
 		err = s.trust.Explain(err)
 	}
-	if errors.Is(err, io.EOF) && who == nil && kind == handshake.Guest {
+	if errors.Is(err, io.EOF) && certPeer == nil && kind == handshake.Guest {
 		err = errs.New(errs.Unavailable, "it closed the connection without a response, as a secure cluster does for nodes without a certificate; join with `nekoq cluster join TOKEN`").Wrap(err)
 	}
 	if err == nil && id != "" && h.NodeID != id {
 		err = errs.New(errs.IdentityRefused, "the node at %s is %s, not %s", addr, h.NodeID, id)
 	}
 	if err == nil {
-		err = s.met(kind, h)
+		err = s.recordPeer(kind, h)
 	}
 	if err == nil {
 		return c, h, nil

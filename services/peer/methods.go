@@ -10,29 +10,28 @@ import (
 	"nekoq/services/wire"
 )
 
-// The peer calls of this package, range 0x0f20-0x0f5f. They speak JSON and
-// ignore members that they do not know, so that nodes of two versions understand
-// each other.
+// The peer calls of this package, in the range 0x0f20-0x0f5f. They use JSON and ignore unknown fields, so
+// that nodes of different versions interoperate.
 const (
-	methodPing     wire.Method = 0x0f20 // api.Report of the node
-	methodJoin     wire.Method = 0x0f21 // guest and member port: take a node in
-	methodRemove   wire.Method = 0x0f22
-	methodTransfer wire.Method = 0x0f23
-	methodPromote  wire.Method = 0x0f24
-	methodCompare  wire.Method = 0x0f25 // leader: compare the hashes now
-	methodHash     wire.Method = 0x0f26 // this node's hash at an index
-	methodVerdict  wire.Method = 0x0f27 // the leader's comparison, for every node to know
+	methodPing       wire.Method = 0x0f20 // returns the node's api.Report
+	methodJoin       wire.Method = 0x0f21 // join an insecure cluster; also served to non-members
+	methodRemove     wire.Method = 0x0f22
+	methodTransfer   wire.Method = 0x0f23
+	methodPromote    wire.Method = 0x0f24
+	methodCompare    wire.Method = 0x0f25 // leader: compare the hashes now
+	methodHash       wire.Method = 0x0f26 // this node's hash at an index
+	methodHashReport wire.Method = 0x0f27 // distributes the result of the leader's comparison
 
-	methodKeys        wire.Method = 0x0f28 // the cluster keys, sealed for who asks
-	methodAdmit       wire.Method = 0x0f29 // leader: take in a node that shows a join token
-	methodInvite      wire.Method = 0x0f2a // leader: make a join token
+	methodKeys        wire.Method = 0x0f28 // returns the cluster keys, encrypted for the caller
+	methodAdmit       wire.Method = 0x0f29 // leader: admit a node that sent a join token
+	methodInvite      wire.Method = 0x0f2a // leader: create a join token
 	methodTrust       wire.Method = 0x0f2b // leader: begin a change of certificates or keys
-	methodTrustStatus wire.Method = 0x0f2c // leader: how far that is
+	methodTrustStatus wire.Method = 0x0f2c // leader: report the progress of that change
 )
 
 func (s *Service) registerMethods() {
-	s.mux.Unary(methodPing, "peer.ping", unary(func(ctx context.Context, _ api.Done) (api.Report, error) {
-		if s.at.Store == nil {
+	s.mux.Unary(methodPing, "peer.ping", jsonHandler(func(ctx context.Context, _ api.Done) (api.Report, error) {
+		if s.attached.Store == nil {
 			return api.Report{}, errs.New(errs.Unavailable, "the node is starting")
 		}
 		report := s.report()
@@ -40,24 +39,24 @@ func (s *Service) registerMethods() {
 		return report, nil
 	}))
 
-	s.mux.Unary(methodJoin, "peer.join", unary(s.joinAsLeader))
-	s.mux.Unary(methodRemove, "peer.remove", unary(s.removeAsLeader))
-	s.mux.Unary(methodTransfer, "peer.transfer", unary(s.transferAsLeader))
-	s.mux.Unary(methodPromote, "peer.promote", unary(s.promoteAsLeader))
-	s.mux.Unary(methodCompare, "peer.compare_hashes", unary(s.handleCompare))
-	s.mux.Unary(methodHash, "peer.hash", unary(s.hashOwnState))
-	s.mux.Unary(methodVerdict, "peer.hash_verdict", unary(s.handleHashReport))
-	s.mux.Unary(methodKeys, "peer.keys", unary(s.giveKeys))
-	s.mux.Unary(methodAdmit, "peer.admit", unary(s.admitInvited))
-	s.mux.Unary(methodInvite, "peer.invite", unary(s.inviteHere))
-	s.mux.Unary(methodTrust, "peer.trust", unary(s.changeTrustHere))
-	s.mux.Unary(methodTrustStatus, "peer.trust_status", unary(s.securityHere))
+	s.mux.Unary(methodJoin, "peer.join", jsonHandler(s.joinAsLeader))
+	s.mux.Unary(methodRemove, "peer.remove", jsonHandler(s.removeAsLeader))
+	s.mux.Unary(methodTransfer, "peer.transfer", jsonHandler(s.transferAsLeader))
+	s.mux.Unary(methodPromote, "peer.promote", jsonHandler(s.promoteAsLeader))
+	s.mux.Unary(methodCompare, "peer.compare_hashes", jsonHandler(s.handleCompare))
+	s.mux.Unary(methodHash, "peer.hash", jsonHandler(s.hashOwnState))
+	s.mux.Unary(methodHashReport, "peer.hash_verdict", jsonHandler(s.handleHashReport))
+	s.mux.Unary(methodKeys, "peer.keys", jsonHandler(s.handleKeys))
+	s.mux.Unary(methodAdmit, "peer.admit", jsonHandler(s.admitAsLeader))
+	s.mux.Unary(methodInvite, "peer.invite", jsonHandler(s.inviteAsLeader))
+	s.mux.Unary(methodTrust, "peer.trust", jsonHandler(s.changeSecurityAsLeader))
+	s.mux.Unary(methodTrustStatus, "peer.trust_status", jsonHandler(s.securityAsLeader))
 
-	s.guestMux.Unary(methodJoin, "peer.join", unary(s.forwardJoin))
+	s.guestMux.Unary(methodJoin, "peer.join", jsonHandler(s.forwardJoin))
 }
 
-// unary makes a wire.Unary of a function over JSON types.
-func unary[In, Out any](f func(context.Context, In) (Out, error)) wire.Unary {
+// jsonHandler adapts f to a wire.Unary with a JSON request and response.
+func jsonHandler[In, Out any](f func(context.Context, In) (Out, error)) wire.Unary {
 	return func(ctx context.Context, req, dst []byte) ([]byte, error) {
 		var in In
 		if err := json.Unmarshal(req, &in); err != nil {
@@ -75,8 +74,8 @@ func unary[In, Out any](f func(context.Context, In) (Out, error)) wire.Unary {
 	}
 }
 
-// ask is the calling side of unary.
-func ask[In, Out any](ctx context.Context, s *Service, node string, m wire.Method, in In) (out Out, err error) {
+// callJSON calls a jsonHandler on another node, with call_timeout as the timeout.
+func callJSON[In, Out any](ctx context.Context, s *Service, node string, m wire.Method, in In) (out Out, err error) {
 	req, err := json.Marshal(in)
 	if err != nil {
 		return out, errs.New(errs.Internal, "the peer call cannot be encoded").Wrap(err)
@@ -93,53 +92,53 @@ func ask[In, Out any](ctx context.Context, s *Service, node string, m wire.Metho
 	return out, nil
 }
 
-// onLeader runs a verb on the leader, wherever that is, and follows it over
-// leader changes until ctx ends. again tells a repeated try that an earlier one
-// may have taken effect.
-func onLeader[In, Out any](ctx context.Context, s *Service, m wire.Method, in In, here func(context.Context, In) (Out, error)) (out Out, again bool, err error) {
-	if _, has := ctx.Deadline(); !has {
+// onLeader runs a request on the leader: it calls local if this node is the leader, and method m on the
+// leader otherwise. It retries across leader changes until ctx ends. maybeApplied is true if an attempt
+// had an unknown outcome.
+func onLeader[In, Out any](ctx context.Context, s *Service, m wire.Method, in In, local func(context.Context, In) (Out, error)) (out Out, maybeApplied bool, err error) {
+	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, 4*s.cfg.CallTimeout)
 		defer cancel()
 	}
 
 	for {
-		leader, _ := s.at.Replica.Leader()
+		leader, _ := s.attached.Replica.Leader()
 		switch leader {
 		case "":
 			err = errs.New(errs.NoLeader, "the cluster has no leader")
 		case s.nodeID:
-			out, err = here(ctx, in)
+			out, err = local(ctx, in)
 		default:
-			out, err = ask[In, Out](ctx, s, leader, m, in)
+			out, err = callJSON[In, Out](ctx, s, leader, m, in)
 		}
 
-		if _, final := asRejection(err); final {
-			return out, again, err
+		if _, permanent := asRejection(err); permanent {
+			return out, maybeApplied, err
 		}
 		switch errs.CodeOf(err) {
 		case errs.NoLeader, errs.Unavailable, errs.ShuttingDown:
 		case errs.OutcomeUnknown:
-			again = true
+			maybeApplied = true
 		default:
-			return out, again, err
+			return out, maybeApplied, err
 		}
 
-		if why := s.removed.Load(); why != nil { // nobody hears this node any more
-			if !again {
-				err = errs.New(errs.Unavailable, "%s", *why)
+		if reason := s.removedReason.Load(); reason != nil { // no node accepts this node's calls any more
+			if !maybeApplied {
+				err = errs.New(errs.Unavailable, "%s", *reason)
 			}
-			return out, again, err
+			return out, maybeApplied, err
 		}
 		if !sleep.On(ctx, s.clock, s.cfg.RedialMin) {
-			return out, again, err
+			return out, maybeApplied, err
 		}
 	}
 }
 
-// leads is the check of every verb that only the leader carries out.
-func (s *Service) leads() error {
-	if s.at.Replica == nil || !s.at.Replica.IsLeader() {
+// checkLeader returns NoLeader unless this node is the leader. Every leader-only handler calls it.
+func (s *Service) checkLeader() error {
+	if s.attached.Replica == nil || !s.attached.Replica.IsLeader() {
 		return errs.New(errs.NoLeader, "node %s is not the leader", s.nodeID)
 	}
 	return nil

@@ -9,19 +9,18 @@ import (
 	"nekoq/services/peer/api"
 )
 
-// metrics of the node-to-node port. Without a registerer they are counted and
-// shown to nobody.
+// metrics holds the metrics of the node-to-node port. Without a registerer they are collected but not exported.
 type metrics struct {
-	reg      prometheus.Registerer
-	all      []prometheus.Collector
-	calls    prometheus.Counter
-	failures *prometheus.CounterVec
-	latency  prometheus.Histogram
-	dials    *prometheus.CounterVec
-	refusals *prometheus.CounterVec
-	rooms    *prometheus.CounterVec
-	compares prometheus.Counter
-	diverged prometheus.Gauge
+	reg           prometheus.Registerer
+	all           []prometheus.Collector
+	calls         prometheus.Counter
+	failures      *prometheus.CounterVec
+	latency       prometheus.Histogram
+	dialFailures  *prometheus.CounterVec
+	rejections    *prometheus.CounterVec
+	diskHandovers *prometheus.CounterVec
+	comparisons   prometheus.Counter
+	diverged      prometheus.Gauge
 }
 
 func newMetrics(reg prometheus.Registerer, s *Service) *metrics {
@@ -36,21 +35,21 @@ func newMetrics(reg prometheus.Registerer, s *Service) *metrics {
 			Namespace: ns, Subsystem: sub, Name: "call_seconds", Help: "Duration of calls to other nodes, in seconds.",
 			Buckets: []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, 1, 5},
 		}),
-		dials: prometheus.NewCounterVec(prometheus.CounterOpts{
+		dialFailures: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: ns, Subsystem: sub, Name: "dial_failures_total", Help: "Failed attempts to open a call connection, by node.",
 		}, []string{"node"}),
-		refusals: prometheus.NewCounterVec(prometheus.CounterOpts{
+		rejections: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: ns, Subsystem: sub, Name: "refusals_total", Help: "Handshakes that either side rejected, by reason.",
 		}, []string{"reason"}),
-		rooms: prometheus.NewCounterVec(prometheus.CounterOpts{
+		diskHandovers: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: ns, Subsystem: sub, Name: "disk_handovers_total", Help: "Attempts by this node to transfer leadership because its disk was full, by outcome: done, failed, nobody.",
 		}, []string{"outcome"}),
-		compares: prometheus.NewCounter(prometheus.CounterOpts{Namespace: ns, Subsystem: sub, Name: "hash_comparisons_total", Help: "State hash comparisons known to this node."}),
-		diverged: prometheus.NewGauge(prometheus.GaugeOpts{Namespace: ns, Subsystem: sub, Name: "diverged_nodes", Help: "Nodes whose state differed in the last comparison; any value above 0 is critical."}),
+		comparisons: prometheus.NewCounter(prometheus.CounterOpts{Namespace: ns, Subsystem: sub, Name: "hash_comparisons_total", Help: "State hash comparisons known to this node."}),
+		diverged:    prometheus.NewGauge(prometheus.GaugeOpts{Namespace: ns, Subsystem: sub, Name: "diverged_nodes", Help: "Nodes whose state differed in the last comparison; any value above 0 is critical."}),
 	}
 
 	m.all = []prometheus.Collector{
-		m.calls, m.failures, m.latency, m.dials, m.refusals, m.rooms, m.compares, m.diverged,
+		m.calls, m.failures, m.latency, m.dialFailures, m.rejections, m.diskHandovers, m.comparisons, m.diverged,
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Namespace: ns, Subsystem: sub, Name: "nodes", Help: "Other nodes that this node monitors."},
 			func() float64 { return float64(len(s.others())) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Namespace: ns, Subsystem: sub, Name: "nodes_alive", Help: "Other nodes that have responded recently."},
@@ -79,21 +78,21 @@ func (m *metrics) unregister() {
 	}
 }
 
-func (m *metrics) called(err error, took time.Duration) {
+func (m *metrics) observeCall(err error, elapsed time.Duration) {
 	m.calls.Inc()
-	m.latency.Observe(took.Seconds())
+	m.latency.Observe(elapsed.Seconds())
 	if err != nil {
 		m.failures.WithLabelValues(string(errs.CodeOf(err))).Inc()
 	}
 }
 
-func (m *metrics) dialFailed(node string) { m.dials.WithLabelValues(node).Inc() }
-func (m *metrics) refused(reason string)  { m.refusals.WithLabelValues(reason).Inc() }
+func (m *metrics) countDialFailure(node string) { m.dialFailures.WithLabelValues(node).Inc() }
+func (m *metrics) countRejection(reason string) { m.rejections.WithLabelValues(reason).Inc() }
 
-func (m *metrics) handover(outcome string) { m.rooms.WithLabelValues(outcome).Inc() }
+func (m *metrics) countHandover(outcome string) { m.diskHandovers.WithLabelValues(outcome).Inc() }
 
-func (m *metrics) compared(rep api.HashReport) {
-	m.compares.Inc()
+func (m *metrics) observeComparison(rep api.HashReport) {
+	m.comparisons.Inc()
 	n := 0
 	for _, h := range rep.Nodes {
 		if h.Verdict == api.HashDiverged {

@@ -62,7 +62,7 @@ func (c *peerChecker) check(kind handshake.Kind, h handshake.Hello) handshake.Ve
 			h.NodeID)
 	}
 	if m := c.table.Members[h.NodeID]; m.Incarnation == h.Incarnation && h.Stamps.Lack(m.Stamp) {
-		return handshake.Refuse(handshake.OlderFolder, olderFolder(h.NodeID))
+		return handshake.Refuse(handshake.OlderFolder, staleDataDirError(h.NodeID))
 	}
 
 	joinedLater := cluster != "" && h.ClusterID == cluster && h.Joined > c.table.Revision && !c.upToDate

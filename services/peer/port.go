@@ -13,21 +13,21 @@ import (
 	"nekoq/services/wire"
 )
 
-// raftListener hands the accepted Raft streams to the Raft transport.
+// raftListener is a net.Listener that passes accepted Raft streams to the Raft transport.
 type raftListener struct {
-	id     string
-	conns  chan net.Conn
-	once   sync.Once
-	closed chan struct{}
+	id       string
+	accepted chan net.Conn
+	once     sync.Once
+	closed   chan struct{}
 }
 
 func newRaftListener(id string) *raftListener {
-	return &raftListener{id: id, conns: make(chan net.Conn), closed: make(chan struct{})}
+	return &raftListener{id: id, accepted: make(chan net.Conn), closed: make(chan struct{})}
 }
 
 func (l *raftListener) Accept() (net.Conn, error) {
 	select {
-	case c := <-l.conns:
+	case c := <-l.accepted:
 		return c, nil
 	case <-l.closed:
 		return nil, net.ErrClosed
@@ -39,13 +39,13 @@ func (l *raftListener) Close() error {
 	return nil
 }
 
-// Addr is the node's id, which is also its address in the Raft configuration.
+// Addr returns the node ID, which is also the node's address in the Raft configuration.
 func (l *raftListener) Addr() net.Addr { return nodeAddr(l.id) }
 
-// hand waits until the transport takes the connection.
-func (l *raftListener) hand(ctx context.Context, c net.Conn) bool {
+// deliver blocks until the transport accepts c. It returns false if the listener is closed or ctx ends first.
+func (l *raftListener) deliver(ctx context.Context, c net.Conn) bool {
 	select {
-	case l.conns <- c:
+	case l.accepted <- c:
 		return true
 	case <-l.closed:
 	case <-ctx.Done():
@@ -58,97 +58,96 @@ type nodeAddr string
 func (nodeAddr) Network() string  { return "nekoq" }
 func (a nodeAddr) String() string { return string(a) }
 
-// remote is the node at the other end of a connection, and what that is for.
-type remote struct {
+// connInfo describes the remote node and the purpose of a connection.
+type connInfo struct {
 	handshake.Hello
 	kind handshake.Kind
 }
 
-// conns is the set of open connections, so that those of a removed node can be
-// cut and all of them closed at the end.
-type conns struct {
+// connSet tracks open connections, so that they can be closed when a node is removed or the service stops.
+type connSet struct {
 	mu     sync.Mutex
-	all    map[net.Conn]remote
+	all    map[net.Conn]connInfo
 	closed bool
 }
 
-// add returns false when the set is closed.
-func (s *conns) add(c net.Conn, r remote) bool {
+// add tracks c. It returns false if the set is closed.
+func (s *connSet) add(c net.Conn, r connInfo) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return false
 	}
 	if s.all == nil {
-		s.all = map[net.Conn]remote{}
+		s.all = map[net.Conn]connInfo{}
 	}
 	s.all[c] = r
 	return true
 }
 
-// count gives the number of connections of which is says so.
-func (s *conns) count(is func(remote) bool) (n int) {
+// count returns the number of matching connections.
+func (s *connSet) count(match func(connInfo) bool) (n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range s.all {
-		if is(r) {
+		if match(r) {
 			n++
 		}
 	}
 	return n
 }
 
-// node gives the id of the node at the other end.
-func (s *conns) node(c net.Conn) string {
+// nodeID returns the ID of the node at the other end of c.
+func (s *connSet) nodeID(c net.Conn) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.all[c].NodeID
 }
 
-func (s *conns) remove(c net.Conn) {
+func (s *connSet) remove(c net.Conn) {
 	s.mu.Lock()
 	delete(s.all, c)
 	s.mu.Unlock()
 }
 
-// forget leaves out connections that need no cut any more.
-func (s *conns) forget(done func(net.Conn) bool) {
+// removeIf stops tracking the matching connections without closing them.
+func (s *connSet) removeIf(match func(net.Conn) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.all {
-		if done(c) {
+		if match(c) {
 			delete(s.all, c)
 		}
 	}
 }
 
-// cut closes the connections to peers of which bad says so.
-func (s *conns) cut(bad func(remote) bool) {
+// closeIf closes and removes the matching connections.
+func (s *connSet) closeIf(match func(connInfo) bool) {
 	s.mu.Lock()
-	var out []net.Conn
+	var matched []net.Conn
 	for c, r := range s.all {
-		if bad(r) {
-			delete(s.all, c) // its owner may keep it in a pool, and not notice for long
-			out = append(out, c)
+		if match(r) {
+			delete(s.all, c) // a pooled connection's owner may not notice the close for a long time
+			matched = append(matched, c)
 		}
 	}
 	s.mu.Unlock()
-	for _, c := range out {
+	for _, c := range matched {
 		c.Close()
 	}
 }
 
-func (s *conns) close() {
+func (s *connSet) close() {
 	s.mu.Lock()
 	s.closed = true
 	s.mu.Unlock()
-	s.cut(func(remote) bool { return true })
+	s.closeIf(func(connInfo) bool { return true })
 }
 
-// raftConn leaves the set when it is closed.
+// raftConn is a connection that removes itself from its set when it is closed.
 type raftConn struct {
 	net.Conn
-	set *conns
+	set *connSet
 }
 
 func (c *raftConn) Close() error {
@@ -167,7 +166,7 @@ func (s *Service) listen() error {
 
 // acceptLoop runs until the listener is closed.
 func (s *Service) acceptLoop() {
-	members := make(chan struct{}, s.cfg.MaxConnections)
+	memberSlots := make(chan struct{}, s.cfg.MaxConnections)
 	for {
 		c, err := s.ln.Accept()
 		if err != nil {
@@ -181,90 +180,89 @@ func (s *Service) acceptLoop() {
 			continue
 		}
 
-		leave, crowded := s.strangers.enter(c)
-		if crowded && s.health.shouldLog("strangers", s.clock.Now()) {
-			s.metrics.refused("busy")
+		release, evicted := s.unidentified.add(c)
+		if evicted && s.health.shouldLog("strangers", s.clock.Now()) {
+			s.metrics.countRejection("busy")
 			s.log.Warn("too many unidentified connections to the node-to-node port; closed the oldest",
 				"limit", s.cfg.MaxStrangers, "setting", "cluster.max_peer_strangers", "from", c.RemoteAddr().String())
 		}
-		if !s.goes(func() {
-			defer leave()
-			s.serve(c, leave, members)
+		if !s.spawn(func() {
+			defer release()
+			s.serveConn(c, release, memberSlots)
 		}) {
-			leave()
+			release()
 			c.Close()
 		}
 	}
 }
 
-// serve judges one accepted connection and hands it to whom it is for. leave gives up its place among
-// the strangers; members are the places of those who were recognized.
-func (s *Service) serve(c net.Conn, leave func(), members chan struct{}) {
-	// The time of the handshake begins now: who says nothing must not stay.
-	until := time.Now().Add(s.cfg.HandshakeTimeout)
-	_ = c.SetDeadline(until)
-	secured, who, err := s.trust.Server(s.ctx, c)
+// serveConn authenticates an accepted connection and dispatches it by kind. release frees its slot among
+// the unidentified connections. memberSlots is a semaphore that limits the connections of members.
+func (s *Service) serveConn(c net.Conn, release func(), memberSlots chan struct{}) {
+	// The handshake timeout starts before TLS, so that a silent client cannot hold the connection.
+	deadline := time.Now().Add(s.cfg.HandshakeTimeout)
+	_ = c.SetDeadline(deadline)
+	secured, certPeer, err := s.trust.Server(s.ctx, c)
 	if err != nil {
-		s.refusedStranger(c, err)
+		s.logTLSRejection(c, err)
 		c.Close()
 		return
 	}
 	c = secured
-	if who != nil && who.Joins {
+	if certPeer != nil && certPeer.Joins {
 		s.serveJoin(c)
 		return
 	}
 
 	// Close the connection when the service stops in the middle of the handshake.
-	kind, h, err := handshake.Accept(s.ctx, c, func() handshake.Hello { return s.hello("") }, s.judgeAs(who), time.Until(until))
-	h = certified(h, who)
+	kind, h, err := handshake.Accept(s.ctx, c, func() handshake.Hello { return s.hello("") }, s.handshakeCheck(certPeer), time.Until(deadline))
+	h = withCertIdentity(h, certPeer)
 	if err == nil {
-		err = s.met(kind, h)
+		err = s.recordPeer(kind, h)
 	}
 	if err != nil {
-		s.refusedAccept(c, kind, h, err)
+		s.handleHandshakeError(c, kind, h, err)
 		c.Close()
 		return
 	}
 
 	if kind != handshake.Guest {
-		leave()
+		release()
 		select {
-		case members <- struct{}{}:
-			defer func() { <-members }()
+		case memberSlots <- struct{}{}:
+			defer func() { <-memberSlots }()
 		default:
-			s.metrics.refused("busy")
+			s.metrics.countRejection("busy")
 			s.log.Warn("too many node-to-node connections; closed one",
 				"limit", s.cfg.MaxConnections, "setting", "cluster.max_peer_connections", "node", h.NodeID, "from", c.RemoteAddr().String())
 			c.Close()
 			return
 		}
 	}
-	if !s.conns.add(c, remote{h, kind}) {
+	if !s.conns.add(c, connInfo{h, kind}) {
 		c.Close()
 		return
 	}
 
 	switch kind {
 	case handshake.Raft:
-		if !s.raftLn.hand(s.ctx, &raftConn{Conn: c, set: &s.conns}) {
+		if !s.raftLn.deliver(s.ctx, &raftConn{Conn: c, set: &s.conns}) {
 			s.conns.remove(c)
 			c.Close()
 		}
 	case handshake.Calls, handshake.Bulk:
-		s.peerKnocked(h)
-		s.calls.ServeConn(c)
+		s.markReachable(h)
+		s.memberServer.ServeConn(c)
 		s.conns.remove(c)
 	default:
-		s.guests.ServeConn(c)
+		s.guestServer.ServeConn(c)
 		s.conns.remove(c)
 	}
 }
 
-// refusedAccept logs why an accepted connection was given up. What the other
-// side refused concerns this node; what this node refused is the other's matter,
-// but people look here too.
-func (s *Service) refusedAccept(c net.Conn, kind handshake.Kind, h handshake.Hello, err error) {
+// handleHandshakeError logs why the handshake of an accepted connection failed. Rejections in both
+// directions are logged, because operators may read either node's log.
+func (s *Service) handleHandshakeError(c net.Conn, kind handshake.Kind, h handshake.Hello, err error) {
 	if r, ok := errors.AsType[*handshake.Refused](err); ok {
 		s.handleRejection(r)
 		return
@@ -276,24 +274,23 @@ func (s *Service) refusedAccept(c net.Conn, kind handshake.Kind, h handshake.Hel
 		"from", c.RemoteAddr().String(), "kind", kind.String(), "node", h.NodeID, "error", err)
 }
 
-// wireLimits: a connection to a node that is gone without a word must not
-// outlive the verdict that it is dead.
+// wireLimits returns the timeouts of call connections. A connection to an unresponsive node must close by
+// the time the node is reported as dead.
 func (s *Service) wireLimits() wire.Limits {
 	return wire.Limits{PingInterval: s.cfg.PingInterval, PingTimeout: s.cfg.DeadAfter, Handshake: s.cfg.HandshakeTimeout}
 }
 
-// newServers makes the two call servers of the port: for members, and for nodes
-// that want to become one.
-func (s *Service) newServers() {
+// initServers creates the two call servers: one for members, and one for guests, which are nodes that ask to join.
+func (s *Service) initServers() {
 	opts := wire.ServerOptions{
 		Door:   "peer",
 		Logger: s.log,
 		Limits: s.wireLimits(),
 		Room:   s.deps.Door.Memory,
 		Authenticate: func(_ context.Context, c net.Conn, _ []byte) (auth.Principal, error) {
-			return auth.Principal{Name: s.conns.node(c), Door: "peer"}, nil
+			return auth.Principal{Name: s.conns.nodeID(c), Door: "peer"}, nil
 		},
 	}
-	s.calls = wire.NewServer(s.mux, opts)
-	s.guests = wire.NewServer(s.guestMux, opts)
+	s.memberServer = wire.NewServer(s.mux, opts)
+	s.guestServer = wire.NewServer(s.guestMux, opts)
 }

@@ -21,7 +21,7 @@ import (
 	"nekoq/services/wire"
 )
 
-func TestHashesAreComparedAndDivergenceIsLoud(t *testing.T) {
+func TestHashComparisonReportsDivergence(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := newGroup(t)
 		nodes, _ := g.three()
@@ -93,8 +93,8 @@ func (l *lostWrite) CheckedContent(ctx context.Context, index uint64) (state.Con
 	return h, err
 }
 
-// The content is compared part after part. A node that differs in one stays found, and
-// serves no reads, until that very part is equal again.
+// A node that differs in one part of the content stays marked as diverged, and serves no reads, until
+// that same part is equal again.
 func TestContentIsComparedPartByPart(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := newGroup(t)
@@ -148,7 +148,7 @@ func TestContentIsComparedPartByPart(t *testing.T) {
 	})
 }
 
-func TestCallsGoOnAfterThePeerRestarts(t *testing.T) {
+func TestCallsResumeAfterPeerRestart(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := newGroup(t)
 		nodes, peers := g.three()
@@ -231,7 +231,7 @@ func TestPortInUseNamesTheSetting(t *testing.T) {
 	require.ErrorContains(t, err, "address already in use")
 }
 
-func TestOneNodeAlone(t *testing.T) {
+func TestSingleNodeCluster(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := newGroup(t)
 		ln := listener(t)
@@ -246,7 +246,7 @@ func TestOneNodeAlone(t *testing.T) {
 	})
 }
 
-func TestLeaderComparesHashesByItself(t *testing.T) {
+func TestLeaderComparesHashesPeriodically(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := newGroup(t)
 		ln := listener(t)

@@ -55,7 +55,7 @@ func listenAt(t *testing.T, addr string) net.Listener {
 	return ln
 }
 
-// run starts a node on its folder; ln decides its address.
+// run starts a node on its data directory; ln determines its address.
 func run(t *testing.T, id, dir string, ln net.Listener, cfg peer.Config) *realNode {
 	t.Helper()
 	reg := state.NewRegistry()
@@ -221,7 +221,7 @@ func TestRealClusterGrowsAndLosesItsFirstNode(t *testing.T) {
 	})
 }
 
-func TestRealClusterOverADeadNode(t *testing.T) {
+func TestRealClusterSurvivesDeadNode(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		nodes, peers := startThree(t)
 		leader := byID(nodes, nodes[0].status().LeaderID)
@@ -250,7 +250,7 @@ func TestRealClusterOverADeadNode(t *testing.T) {
 			return nil
 		})
 
-		// It comes back on its folder and takes part.
+		// The node restarts on its data directory and participates.
 		cfg := quick()
 		cfg.Peers = peers
 		back := run(t, leader.id, leader.dir, listenAt(t, leader.addr), cfg)
@@ -260,7 +260,7 @@ func TestRealClusterOverADeadNode(t *testing.T) {
 		require.Equal(t, "2", got)
 		back.stop(true)
 
-		// With an empty folder it is refused, and its votes do not count.
+		// With an empty data directory the node is rejected, and its votes are ignored.
 		lost := run(t, leader.id, t.TempDir(), listenAt(t, leader.addr), cfg)
 		err = wait.Receive(t, "the lost node is refused", lost.svc.Failed())
 		require.Equal(t, errs.IdentityRefused, errs.CodeOf(err))
@@ -281,9 +281,9 @@ func TestRealClusterOverADeadNode(t *testing.T) {
 	})
 }
 
-// All nodes start again together: with the folders that they left, and with copies that
-// were put back of all folders of one stop.
-func TestRealClusterRestartsWhole(t *testing.T) {
+// All nodes restart together, with their own data directories and with restored copies that were all
+// taken during the same stop.
+func TestRealClusterFullRestart(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		nodes, peers := startThree(t)
 		require.NoError(t, nodes[0].put("a", "1"))

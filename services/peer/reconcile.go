@@ -34,10 +34,10 @@ func (s *Service) runLeader(ctx context.Context, term uint64) {
 	if s.cfg.HashInterval > 0 {
 		wg.Go(func() { s.hashLoop(ctx) })
 	}
-	wg.Go(func() { s.watchRoom(ctx) })
+	wg.Go(func() { s.monitorDisk(ctx) })
 
 	r := reconciler{Service: s, term: term, caughtUpSince: map[string]time.Time{}}
-	loop := leader.Loop{Clock: s.clock, Interval: min(s.cfg.PingInterval, 200*time.Millisecond), Signal: s.kick}
+	loop := leader.Loop{Clock: s.clock, Interval: min(s.cfg.PingInterval, 200*time.Millisecond), Signal: s.reconcileSignal}
 	loop.Run(ctx, func(leader.Wakeup) leader.Next {
 		if err := r.reconcile(ctx); err != nil && ctx.Err() == nil && s.health.shouldLog("round "+err.Error(), s.clock.Now()) {
 			s.log.Warn("cannot reconcile the cluster membership yet", "error", err)
@@ -47,7 +47,7 @@ func (s *Service) runLeader(ctx context.Context, term uint64) {
 }
 
 // wakeReconciler makes the leader reconcile the membership at once.
-func (s *Service) wakeReconciler() { s.kick.Notify() }
+func (s *Service) wakeReconciler() { s.reconcileSignal.Notify() }
 
 // reconciler holds the state of the membership loop for one term of leadership.
 type reconciler struct {
@@ -62,13 +62,13 @@ func (s *Service) propose(ctx context.Context, cmd command.Command) error {
 	cmd.Actor = "peer:" + s.nodeID
 	ctx, cancel := context.WithTimeout(replica.Essential(ctx), s.cfg.CallTimeout)
 	defer cancel()
-	_, err := s.at.Replica.Propose(ctx, cmd)
+	_, err := s.attached.Replica.Propose(ctx, cmd)
 	return err
 }
 
 // reconcile runs one round, which advances each member in turn. An error with one member does not block the others.
 func (r *reconciler) reconcile(ctx context.Context) error {
-	snap := r.look()
+	snap := r.refreshIfChanged()
 	if snap.ClusterID == "" {
 		if err := r.initCluster(ctx); err != nil {
 			return err
@@ -76,12 +76,12 @@ func (r *reconciler) reconcile(ctx context.Context) error {
 		snap = r.refresh()
 	}
 
-	if err := r.leadTrust(ctx, snap); err != nil {
+	if err := r.advanceTrust(ctx, snap); err != nil {
 		return err
 	}
 
 	servers := map[string]Server{}
-	for _, srv := range r.at.Raft.Servers() {
+	for _, srv := range r.attached.Raft.Servers() {
 		servers[srv.ID] = srv
 	}
 
@@ -97,7 +97,7 @@ func (r *reconciler) reconcile(ctx context.Context) error {
 		}
 	}
 
-	return errors.Join(append(failures, r.raiseVersion(ctx, slices.Collect(maps.Values(r.look().Members))))...)
+	return errors.Join(append(failures, r.raiseVersion(ctx, slices.Collect(maps.Values(r.refreshIfChanged().Members))))...)
 }
 
 // initCluster assigns the cluster ID and fills the member table from the Raft configuration. This happens
@@ -111,12 +111,12 @@ func (r *reconciler) initCluster(ctx context.Context) error {
 	}
 
 	var members []table.Member
-	for _, srv := range r.at.Raft.Servers() {
-		m := table.Member{ID: srv.ID, Address: r.static[srv.ID], State: table.Voter}
+	for _, srv := range r.attached.Raft.Servers() {
+		m := table.Member{ID: srv.ID, Address: r.staticPeers[srv.ID], State: table.Voter}
 		if observed, ok := r.observedMember(srv.ID); ok {
 			m = observed
 			m.State = table.Voter
-		} else if inc, ok := r.id.Pinned(srv.ID); ok {
+		} else if inc, ok := r.identity.Pinned(srv.ID); ok {
 			m.Incarnation = inc
 		}
 		if !srv.Voter {
@@ -181,10 +181,10 @@ func (r *reconciler) advanceMember(ctx context.Context, m table.Member, srv Serv
 	switch {
 	case m.State == table.Leaving && m.ID == r.nodeID:
 		r.log.Info("this node is being removed; transferring leadership first")
-		return r.at.Raft.TransferLeadership(ctx, "")
+		return r.attached.Raft.TransferLeadership(ctx, "")
 	case m.State == table.Leaving:
 		if inRaft {
-			if err := r.at.Raft.Remove(ctx, m.ID); err != nil {
+			if err := r.attached.Raft.Remove(ctx, m.ID); err != nil {
 				return err
 			}
 		}
@@ -197,9 +197,9 @@ func (r *reconciler) advanceMember(ctx context.Context, m table.Member, srv Serv
 		// The node was admitted with a join token and has not started yet.
 	case m.State == table.Joining && !inRaft:
 		r.log.Info("a node is joining the cluster and catching up", "node", m.ID, "address", m.Address)
-		return r.at.Raft.AddNonvoter(ctx, m.ID, m.ID)
+		return r.attached.Raft.AddNonvoter(ctx, m.ID, m.ID)
 	case m.State == table.Joining && !srv.Voter:
-		if !r.staysCaughtUp(ctx, m.ID) || !r.hasTurn(ctx) {
+		if !r.staysCaughtUp(ctx, m.ID) || !r.mayPromoteNow(ctx) {
 			return nil
 		}
 		if err := r.promoteToVoter(ctx, m.ID); err != nil {
@@ -220,10 +220,10 @@ func (r *reconciler) advanceMember(ctx context.Context, m table.Member, srv Serv
 // election, which needs them. A full disk does not block the promotion, because another voter may be the
 // remedy.
 func (s *Service) promoteToVoter(ctx context.Context, id string) error {
-	if err := s.at.Store.Flush(ctx); err != nil && !errs.Has(err, errs.StorageFull) {
+	if err := s.attached.Store.Flush(ctx); err != nil && !errs.Has(err, errs.StorageFull) {
 		return err
 	}
-	return s.at.Raft.Promote(ctx, id)
+	return s.attached.Raft.Promote(ctx, id)
 }
 
 // flushWhileJoining is the joining node's counterpart of the flush in promoteToVoter, in case the leader
@@ -233,7 +233,7 @@ func (s *Service) flushWhileJoining(ctx context.Context) {
 	if m, ok := s.members().Members[s.nodeID]; ok && m.State != table.Joining {
 		return
 	}
-	if at, _ := s.at.Store.Written(peerTables...); at != s.flushedAt.Load() && s.at.Store.Flush(ctx) == nil {
+	if at, _ := s.attached.Store.Written(peerTables...); at != s.flushedAt.Load() && s.attached.Store.Flush(ctx) == nil {
 		s.flushedAt.Store(at)
 	}
 }
@@ -241,7 +241,7 @@ func (s *Service) flushWhileJoining(ctx context.Context) {
 // checkCaughtUp returns an error if a joining node lags by more than catch_up_entries. The local index is
 // read before the ping, so that concurrent writes do not count as lag.
 func (s *Service) checkCaughtUp(ctx context.Context, id string) error {
-	applied, _ := s.at.Store.Applied()
+	applied, _ := s.attached.Store.Applied()
 	report, err := s.ping(ctx, id)
 	if err != nil {
 		return errs.New(errs.FailedPrecond, "the lag of node %s is unknown (%v); it becomes a voter automatically once it has caught up", id, err).Wrap(err)
@@ -274,7 +274,7 @@ func (r *reconciler) raiseVersion(ctx context.Context, members []table.Member) e
 	for _, m := range members {
 		lowest = min(lowest, m.Version) // 0 for a member that has not been seen yet
 	}
-	if len(members) == 0 || lowest <= r.look().ClusterVersion {
+	if len(members) == 0 || lowest <= r.refreshIfChanged().ClusterVersion {
 		return nil
 	}
 	r.log.Info("upgrading the cluster version", "version", lowest)

@@ -6,12 +6,12 @@ import (
 	"nekoq/services/state"
 )
 
-// What is done with the folder of a node that doesn't run.
+// This file supports offline recovery, which works on the data directory of a stopped node.
 
-// IdentityFile is the name of the file in the data folder that says who a node is.
+// IdentityFile is the name of the file in the data directory that identifies the node.
 const IdentityFile = identity.FileName
 
-// MembersIn gives the cluster that a state belongs to, "" for none, and its members.
+// MembersIn returns the ID of the cluster to which a state belongs ("" for none), and the IDs of its members.
 func MembersIn(r state.Reader) (clusterID string, ids []string, err error) {
 	snap, err := table.Read(r)
 	if err != nil {
@@ -20,7 +20,7 @@ func MembersIn(r state.Reader) (clusterID string, ids []string, err error) {
 	return snap.ClusterID, snap.Order, nil
 }
 
-// BeginNew gives the folder of a node that was made the first of a new cluster a new identity.
+// BeginNew creates the identity file of a node that recovery has made the first member of a new cluster.
 func BeginNew(dataDir, nodeID string) error {
 	id, err := identity.Open(dataDir, nodeID)
 	if err != nil {

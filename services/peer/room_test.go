@@ -16,21 +16,21 @@ import (
 	"nekoq/services/testkit/virtual"
 )
 
-func TestRoomiest(t *testing.T) {
-	with := func(id string, applied uint64, d *api.Disk) voter {
-		return voter{id, true, &api.Report{ID: id, AppliedIndex: applied, Disk: d}}
+func TestPickSuccessor(t *testing.T) {
+	with := func(id string, applied uint64, d *api.Disk) candidate {
+		return candidate{id, true, &api.Report{ID: id, AppliedIndex: applied, Disk: d}}
 	}
 	room := func(free int64) *api.Disk { return &api.Disk{FreeBytes: free, ReserveBytes: 100} }
 	for name, c := range map[string]struct {
-		voters []voter
+		voters []candidate
 		want   string
 		why    string
 	}{
-		"the one with the most": {[]voter{with("n2", 50, room(500)), with("n3", 50, room(600))}, "n3", ""},
-		"caught up":             {[]voter{with("n2", 45, room(500)), with("n3", 44, room(600))}, "n2", "n3 lags by 6 entries"},
-		"nothing kept back":     {[]voter{with("n2", 50, &api.Disk{FreeBytes: 1})}, "n2", ""},
+		"the one with the most": {[]candidate{with("n2", 50, room(500)), with("n3", 50, room(600))}, "n3", ""},
+		"caught up":             {[]candidate{with("n2", 45, room(500)), with("n3", 44, room(600))}, "n2", "n3 lags by 6 entries"},
+		"nothing kept back":     {[]candidate{with("n2", 50, &api.Disk{FreeBytes: 1})}, "n2", ""},
 		"nobody": {
-			[]voter{
+			[]candidate{
 				{"n2", false, &api.Report{Disk: room(900), AppliedIndex: 50}},
 				{"n3", true, nil},
 				with("n4", 50, nil),
@@ -42,16 +42,16 @@ func TestRoomiest(t *testing.T) {
 		"alone": {nil, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			id, why := roomiest(c.voters, 50, 5)
+			id, why := pickSuccessor(c.voters, 50, 5)
 			require.Equal(t, c.want, id)
 			require.Equal(t, c.why, strings.Join(why, ", "))
 		})
 	}
 }
 
-// A leader without disk space hands leadership over by itself; one that finds nobody
-// with room goes on leading and says why, until there is.
-func TestALeaderWithoutRoomHandsOver(t *testing.T) {
+// A leader with a full disk transfers leadership automatically. Until some voter has space, it stays
+// leader and reports why.
+func TestLeaderWithFullDiskTransfersLeadership(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := newGroup(t)
 		reg := prometheus.NewRegistry()
@@ -103,7 +103,7 @@ func TestALeaderWithoutRoomHandsOver(t *testing.T) {
 		leads("n2")
 		byID["n1"].fill(false)
 		leads("n1")
-		eventually(t, func() string { // a node that does not lead needs nobody
+		eventually(t, func() string { // a follower needs no successor
 			if st := find(t, byID["n3"].status(t), "n2"); strings.Contains(st.Reason, "no other voter") {
 				return st.Reason
 			}
@@ -123,31 +123,31 @@ func TestALeaderWithoutRoomHandsOver(t *testing.T) {
 	})
 }
 
-// lonely is a leader that nobody with room can take over from.
-type lonely struct {
+// stuckLeader is a leader that has no successor with free space.
+type stuckLeader struct {
 	Raft
 	Store
 	servers []Server
 }
 
-func (l lonely) Servers() []Server             { return l.servers }
-func (l lonely) Applied() (index, term uint64) { return 50, 1 }
+func (l stuckLeader) Servers() []Server             { return l.servers }
+func (l stuckLeader) Applied() (index, term uint64) { return 50, 1 }
 
-// A leader that finds nobody with room looks every few seconds, and says so once a
-// minute, however the numbers of the others change.
-func TestNobodyWithRoomIsLoggedSeldom(t *testing.T) {
+// A leader without a successor retries every few seconds but logs once a minute, even if the other nodes'
+// free space changes.
+func TestNoSuccessorLogIsRateLimited(t *testing.T) {
 	var log bytes.Buffer
-	l := lonely{servers: []Server{{ID: "n1", Voter: true}, {ID: "n2", Voter: true}}}
+	l := stuckLeader{servers: []Server{{ID: "n1", Voter: true}, {ID: "n2", Voter: true}}}
 	clk := fakeclock.New(time.Unix(1e9, 0))
-	s := &Service{nodeID: "n1", clock: clk, cfg: testConfig(), log: slog.New(slog.NewTextHandler(&log, nil)), at: Attached{Raft: l, Store: l}}
+	s := &Service{nodeID: "n1", clock: clk, cfg: testConfig(), log: slog.New(slog.NewTextHandler(&log, nil)), attached: Attached{Raft: l, Store: l}}
 	s.metrics = newMetrics(nil, s)
 	for i := range int64(20) {
-		s.links.get("n2").heard.Store(clk.Now().UnixNano())
+		s.links.get("n2").lastHeard.Store(clk.Now().UnixNano())
 		s.health.update("n2", func(n *peerHealth) {
 			n.report = &api.Report{ID: "n2", AppliedIndex: 50, Disk: &api.Disk{FreeBytes: 100 + i, ReserveBytes: 100}}
 		})
-		require.False(t, s.giveRoom(t.Context(), &api.Disk{FreeBytes: 1, ReserveBytes: 100, Full: true}))
-		require.Contains(t, *s.noRoom.Load(), fmt.Sprintf("(%d bytes free, 100 reserved)", 100+i))
+		require.False(t, s.transferOnFullDisk(t.Context(), &api.Disk{FreeBytes: 1, ReserveBytes: 100, Full: true}))
+		require.Contains(t, *s.noSuccessorReason.Load(), fmt.Sprintf("(%d bytes free, 100 reserved)", 100+i))
 		clk.Advance(5 * time.Second)
 	}
 	require.Equal(t, 2, strings.Count(log.String(), "level=ERROR"), log.String())

@@ -11,35 +11,35 @@ import (
 	"nekoq/services/peer/trust"
 )
 
-// RouteTLS is the configuration for what else connects the nodes, such as the routes of NATS; nil while
-// the cluster is not secure. It lets in whom the node-to-node port lets in, and the connections that a
-// node has made end when it is removed.
+// RouteTLS returns the TLS configuration for other connections between nodes, such as NATS routes, or nil
+// while the cluster is not secure. It accepts the same nodes as the node-to-node port, and the
+// connections that a node has opened are closed when it is removed.
 func (s *Service) RouteTLS() *tls.Config { return s.trust.Routes(s.admitRoute) }
 
-// admitRoute says why the node that has shown its certificate is not to be talked to. c is nil where
-// this node has dialled.
-func (s *Service) admitRoute(c net.Conn, who *trust.Peer) error {
-	h := certified(s.hello(""), who) // what else a hello says is asked at the node-to-node port
-	if h.NodeID == s.nodeID && h.Incarnation == s.id.Incarnation() {
-		return nil // nats-server dials itself once, and notices
+// admitRoute returns an error if the node that presented the certificate must be rejected. c is nil for
+// an outgoing connection.
+func (s *Service) admitRoute(c net.Conn, certPeer *trust.Peer) error {
+	h := withCertIdentity(s.hello(""), certPeer) // the hello's other fields are checked on the node-to-node port
+	if h.NodeID == s.nodeID && h.Incarnation == s.identity.Incarnation() {
+		return nil // nats-server dials itself once, and detects that
 	}
 	h.Stamps = table.UnknownStamps
-	if v := s.judge(handshake.Calls, h); !v.OK() {
+	if v := s.checkPeer(handshake.Calls, h); !v.OK() {
 		return errors.New(v.Message)
 	}
 	if c == nil {
 		return nil
 	}
 
-	s.routes.forget(isClosed)
-	s.routes.add(c, remote{Hello: h})
-	if _, gone := s.refresh().Removed(h.NodeID, h.Incarnation); gone { // in this very moment
+	s.routes.removeIf(isClosed)
+	s.routes.add(c, connInfo{Hello: h})
+	if _, removed := s.refresh().Removed(h.NodeID, h.Incarnation); removed { // removed since the check above
 		return errors.New("the node was removed")
 	}
 	return nil
 }
 
-// isClosed tells whether the owner of c has closed it.
+// isClosed reports whether c has been closed locally.
 func isClosed(c net.Conn) bool {
 	socket, ok := c.(syscall.Conn)
 	if !ok {
@@ -49,10 +49,10 @@ func isClosed(c net.Conn) bool {
 	return err != nil || raw.Control(func(uintptr) {}) != nil
 }
 
-// WasRemoved tells whether a node was a member and is none any more, as far as this node knows.
+// WasRemoved reports whether a node was removed and has not rejoined, as far as this node knows.
 func (s *Service) WasRemoved(id string) bool {
 	if id == s.nodeID {
-		return s.removed.Load() != nil
+		return s.removedReason.Load() != nil
 	}
 	snap := s.members()
 	_, member := snap.Members[id]

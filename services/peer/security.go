@@ -20,37 +20,39 @@ import (
 	"nekoq/services/wire"
 )
 
-// What a node says of itself counts only where no certificate says it: in an insecure cluster, and
-// while one is being secured.
+// The identity in a node's hello is trusted only if there is no certificate: in an insecure cluster, and
+// while a cluster is being secured.
 
-// certified puts what the certificate of the peer says in the place of its own words.
-func certified(h handshake.Hello, who *trust.Peer) handshake.Hello {
-	if who == nil {
+// withCertIdentity replaces the identity that h claims with the one in the peer's certificate, if there is one.
+func withCertIdentity(h handshake.Hello, certPeer *trust.Peer) handshake.Hello {
+	if certPeer == nil {
 		return h
 	}
-	h.ClusterID, h.NodeID, h.Joined = who.Cluster, who.Name, who.Joined
-	h.Incarnation, _ = table.ParseIncarnation(who.Incarnation) // the zero one is refused
-	h.Key, h.Number = who.Key, who.Number
+	h.ClusterID, h.NodeID, h.Joined = certPeer.Cluster, certPeer.Name, certPeer.Joined
+	h.Incarnation, _ = table.ParseIncarnation(certPeer.Incarnation) // zero on error, which is rejected later
+	h.Key, h.Number = certPeer.Key, certPeer.Number
 	return h
 }
 
-// judgeAs is judge for who has shown a certificate; nil is nobody.
-func (s *Service) judgeAs(who *trust.Peer) handshake.Judge {
+// handshakeCheck returns checkPeer with the identity in the peer's certificate applied. certPeer is nil
+// on a plaintext connection.
+func (s *Service) handshakeCheck(certPeer *trust.Peer) handshake.Judge {
 	return func(kind handshake.Kind, h handshake.Hello) handshake.Verdict {
-		return s.judge(kind, certified(h, who))
+		return s.checkPeer(kind, withCertIdentity(h, certPeer))
 	}
 }
 
-// confirmMembers brings the member table up to date. Who has stolen a node's folder can make certificates
-// for a member that this node has not heard of yet, so the cluster is asked. It gives false where nobody
-// answers: the new member may be the only one to catch up from.
+// confirmMembers brings the local member table up to date with a linearizable read. An attacker with a
+// stolen data directory can issue a certificate for a supposedly new member, so an unknown member must be
+// confirmed. It returns false if the read fails; the caller then accepts the new member, which may be the
+// only node to catch up from.
 func (s *Service) confirmMembers() bool {
-	if s.at.Replica == nil || !s.formed.Load() {
+	if s.attached.Replica == nil || !s.formed.Load() {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, min(s.cfg.CallTimeout, time.Second))
 	defer cancel()
-	view, _, err := s.at.Replica.View(ctx, replica.Linearizable)
+	view, _, err := s.attached.Replica.View(ctx, replica.Linearizable)
 	if err != nil {
 		return false
 	}
@@ -58,119 +60,120 @@ func (s *Service) confirmMembers() bool {
 	return true
 }
 
-// numbers are the highest ones of certificates that each key was seen with. A node raises its number
-// at each start, so one that comes with a lower number has an older copy of its folder.
-type numbers struct {
+// certNumbers tracks the highest certificate number seen for each node key. A node increments its number
+// at each start, so a lower number reveals a stale copy of its data directory.
+type certNumbers struct {
 	mu   sync.Mutex
-	seen map[pki.Pin]numberSeen
+	seen map[pki.Pin]certNumber
 }
 
-type numberSeen struct {
+type certNumber struct {
 	number uint64
 	since  time.Time
 }
 
-// inFlight is how long a connection with the certificate before may still be on its way.
-const inFlight = time.Minute
+// oldCertGrace is how long an earlier certificate is still accepted, for connections that were in flight.
+const oldCertGrace = time.Minute
 
-// note returns false for a number that went back.
-func (n *numbers) note(h handshake.Hello, now time.Time) bool {
+// observe records the certificate number of h. It returns false if the number has decreased and
+// oldCertGrace has passed.
+func (n *certNumbers) observe(h handshake.Hello, now time.Time) bool {
 	if h.Key.IsZero() || h.Number == 0 {
 		return true
 	}
 
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	have := n.seen[h.Key]
-	if h.Number > have.number {
+	highest := n.seen[h.Key]
+	if h.Number > highest.number {
 		if n.seen == nil {
-			n.seen = map[pki.Pin]numberSeen{}
+			n.seen = map[pki.Pin]certNumber{}
 		}
-		n.seen[h.Key] = numberSeen{h.Number, now}
+		n.seen[h.Key] = certNumber{h.Number, now}
 		return true
 	}
-	return h.Number == have.number || now.Sub(have.since) < inFlight
+	return h.Number == highest.number || now.Sub(highest.since) < oldCertGrace
 }
 
-// strangers are callers that have not shown yet that they are nodes, in the order in which they came.
-// They have places of their own. When those are full, the one that came first is closed: a node shows
-// itself within milliseconds, so callers who say nothing keep none out.
-type strangers struct {
-	most int
+// unidentifiedConns holds the connections that have not yet proved to be from nodes, oldest first. They
+// have their own limit, beyond which the oldest is closed. A node identifies itself within milliseconds,
+// so idle connections cannot lock it out.
+type unidentifiedConns struct {
+	limit int
 
 	mu      sync.Mutex
-	waiting list.List // of net.Conn
+	waiting list.List // elements are net.Conn
 }
 
-// enter gives c a place until leave is called. crowded tells that another caller lost its own.
-func (w *strangers) enter(c net.Conn) (leave func(), crowded bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	place := w.waiting.PushBack(c)
-	if crowded = w.waiting.Len() > w.most; crowded {
-		_ = w.waiting.Remove(w.waiting.Front()).(net.Conn).Close()
+// add tracks c until release is called. evicted is true if the oldest connection was closed to make space.
+func (u *unidentifiedConns) add(c net.Conn) (release func(), evicted bool) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	elem := u.waiting.PushBack(c)
+	if evicted = u.waiting.Len() > u.limit; evicted {
+		_ = u.waiting.Remove(u.waiting.Front()).(net.Conn).Close()
 	}
 	return func() {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.waiting.Remove(place) // nothing, if it lost its place
-	}, crowded
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		u.waiting.Remove(elem) // a no-op after eviction
+	}, evicted
 }
 
-// refusedStranger notes who could not show a certificate of the cluster. The wire tells strangers
-// nothing, so the reason stands here.
-func (s *Service) refusedStranger(c net.Conn, err error) {
+// logTLSRejection counts and logs a connection that presented no certificate of this cluster. The client
+// is told nothing, so only the log has the reason.
+func (s *Service) logTLSRejection(c net.Conn, err error) {
 	if s.ctx.Err() != nil {
 		return
 	}
-	s.metrics.refused("certificate")
+	s.metrics.countRejection("certificate")
 	from, _, _ := net.SplitHostPort(c.RemoteAddr().String())
 	if s.health.shouldLog("stranger "+from, s.clock.Now()) {
 		s.log.Warn("rejected a connection to the node-to-node port: it presented no node certificate of this cluster", "from", c.RemoteAddr().String(), "reason", err)
 	}
 }
 
-// serveJoin answers a new node that shows a join token.
+// serveJoin serves a new node that sends a join token.
 func (s *Service) serveJoin(c net.Conn) {
 	defer c.Close()
 	// The leader may have to be found first, which takes an election at worst.
-	limit := s.cfg.HandshakeTimeout + 4*s.cfg.CallTimeout
-	ctx, cancel := context.WithTimeout(s.ctx, limit)
+	timeout := s.cfg.HandshakeTimeout + 4*s.cfg.CallTimeout
+	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })()
 
-	err := trust.Serve(c, func(a *trust.Ask) (*trust.Grant, error) {
-		_ = c.SetDeadline(time.Now().Add(limit))
-		return s.admitByToken(ctx, a)
+	err := trust.Serve(c, func(req *trust.Ask) (*trust.Grant, error) {
+		_ = c.SetDeadline(time.Now().Add(timeout))
+		return s.admitByToken(ctx, req)
 	})
 	if err != nil && s.health.shouldLog("join "+err.Error(), s.clock.Now()) {
 		s.log.Warn("a node could not join", "from", c.RemoteAddr().String(), "error", err)
 	}
 }
 
-// retire closes a connection when the calls on it have ended.
-func (s *Service) retire(c *wire.Conn) {
-	late := s.clock.Now().Add(s.cfg.CallTimeout)
-	for c.Pending() > 0 && s.clock.Now().Before(late) && sleep.On(s.ctx, s.clock, s.cfg.RedialMin) {
+// drainAndClose closes c once its pending calls have ended, or after call_timeout.
+func (s *Service) drainAndClose(c *wire.Conn) {
+	deadline := s.clock.Now().Add(s.cfg.CallTimeout)
+	for c.Pending() > 0 && s.clock.Now().Before(deadline) && sleep.On(s.ctx, s.clock, s.cfg.RedialMin) {
 	}
 	c.Close()
 }
 
-// knock tells the members that this new node is there now, so that they don't wait out the pause after
-// they have not reached it.
-func (s *Service) knock() {
+// announce connects once to each address of cluster.join, so that those members reset their backoff for
+// dialling this new node.
+func (s *Service) announce() {
 	for _, address := range s.cfg.Join {
-		if c, _, err := s.dialAddress(s.forming, address, "", handshake.Calls); err == nil {
+		if c, _, err := s.dialAddress(s.formCtx, address, "", handshake.Calls); err == nil {
 			c.Close()
 		}
 	}
 }
 
-// keepTrust takes over what the cluster has decided about certificates and keys, and renews this node's
-// own. What fails is tried again with the next tick.
-func (s *Service) keepTrust() {
+// syncTrust applies the replicated trust configuration, fetches missing cluster keys and renews this
+// node's certificate. Failures are retried on the next tick of pingLoop.
+func (s *Service) syncTrust() {
 	snap := s.members()
-	if len(snap.Trust.Authorities) == 0 || s.removed.Load() != nil {
+	if len(snap.Trust.Authorities) == 0 || s.removedReason.Load() != nil {
 		return
 	}
 
@@ -185,21 +188,22 @@ func (s *Service) keepTrust() {
 		s.log.Warn("this node does not have the cluster's latest certificates and keys yet; retrying", "error", err)
 	}
 	if s.trust.Trust().Phase >= table.Dialling {
-		s.leavePlain()
+		s.closePlainConns()
 	}
 }
 
 // keysRequest asks another node for the cluster keys.
 type keysRequest struct {
-	// Request is a certificate request of the node that asks. The answer is sealed for its key, since a
-	// cluster that is being secured has connections without TLS.
+	// Request is a certificate request for the caller's key. The response is encrypted to that key,
+	// because a cluster that is being secured still has plaintext connections.
 	Request []byte `json:"request"`
 }
 
-type keysAnswer struct {
+type keysResponse struct {
 	Sealed []byte `json:"sealed"`
 }
 
+// fetchKeys asks the other nodes in turn for the cluster keys, and then applies the trust configuration.
 func (s *Service) fetchKeys() error {
 	request, err := s.trust.Request()
 	if err != nil {
@@ -207,9 +211,9 @@ func (s *Service) fetchKeys() error {
 	}
 	err = errs.New(errs.Unavailable, "no other node has the cluster key yet")
 	for _, id := range s.others() {
-		got, cerr := ask[keysRequest, keysAnswer](s.ctx, s, id, methodKeys, keysRequest{request})
+		resp, cerr := callJSON[keysRequest, keysResponse](s.ctx, s, id, methodKeys, keysRequest{request})
 		if cerr == nil {
-			cerr = s.trust.TakeKeys(got.Sealed)
+			cerr = s.trust.TakeKeys(resp.Sealed)
 		}
 		if snap := s.members(); cerr == nil && s.trust.HasKeys(snap.Trust) {
 			return s.trust.Follow(snap.ClusterID, snap.Trust)
@@ -221,30 +225,31 @@ func (s *Service) fetchKeys() error {
 	return err
 }
 
-// giveKeys gives them to members alone, each for the key that the cluster knows of it.
-func (s *Service) giveKeys(ctx context.Context, r keysRequest) (keysAnswer, error) {
-	who := auth.FromContext(ctx).Name
-	m, ok := s.refresh().Members[who]
+// handleKeys returns the cluster keys, to members only. They are encrypted to the caller's key, which
+// must match the member table if that has one.
+func (s *Service) handleKeys(ctx context.Context, req keysRequest) (keysResponse, error) {
+	nodeID := auth.FromContext(ctx).Name
+	m, ok := s.refresh().Members[nodeID]
 	if !ok {
-		return keysAnswer{}, errs.New(errs.Forbidden, "node %s is not in the cluster", who)
+		return keysResponse{}, errs.New(errs.Forbidden, "node %s is not in the cluster", nodeID)
 	}
-	sealed, err := s.trust.GiveKeys(r.Request, m.Key)
-	return keysAnswer{sealed}, err
+	sealed, err := s.trust.GiveKeys(req.Request, m.Key)
+	return keysResponse{sealed}, err
 }
 
-// plainConnections counts those without TLS to other nodes.
+// plainConnections returns the number of plaintext connections with other nodes.
 func (s *Service) plainConnections() int {
 	n := s.conns.count(isPlain)
-	for _, ls := range []*links{&s.links, &s.bulk} {
+	for _, ls := range []*linkSet{&s.links, &s.bulk} {
 		n += len(ls.plain())
 	}
 	return n
 }
 
-func isPlain(r remote) bool { return r.Key.IsZero() && r.kind != handshake.Guest }
+func isPlain(r connInfo) bool { return r.Key.IsZero() && r.kind != handshake.Guest }
 
-// plain are the links whose connection has no TLS.
-func (ls *links) plain() (out []*link) {
+// plain returns the links whose connection has no TLS.
+func (ls *linkSet) plain() (out []*link) {
 	ls.mu.RLock()
 	defer ls.mu.RUnlock()
 	for _, l := range ls.m {
@@ -255,25 +260,25 @@ func (ls *links) plain() (out []*link) {
 	return out
 }
 
-// leavePlain gives up the connections without TLS, so that they are made anew. Calls under way end on
-// the old ones. Raft repeats what was lost with a stream; the nodes do this one after the other, the
-// leader last, since those of the others are gone by then.
-func (s *Service) leavePlain() {
-	for _, ls := range []*links{&s.links, &s.bulk} {
+// closePlainConns closes plaintext connections, so that they are redialled with TLS. Calls in progress
+// finish on the old connections, and Raft retransmits what a closed stream loses. The nodes close their
+// Raft streams in turn; the leader goes last, when the other nodes have already closed theirs.
+func (s *Service) closePlainConns() {
+	for _, ls := range []*linkSet{&s.links, &s.bulk} {
 		for _, l := range ls.plain() {
-			if old := l.conn.Swap(nil); old != nil && !s.goes(func() { s.retire(old) }) {
+			if old := l.conn.Swap(nil); old != nil && !s.spawn(func() { s.drainAndClose(old) }) {
 				old.Close()
 			}
 		}
 	}
 
-	final := s.trust.Trust().Phase == table.Secure
-	raft := func(r remote) bool { return isPlain(r) && (final || r.kind == handshake.Raft) }
-	if s.conns.count(raft) == 0 {
+	tlsOnly := s.trust.Trust().Phase == table.Secure
+	shouldClose := func(r connInfo) bool { return isPlain(r) && (tlsOnly || r.kind == handshake.Raft) }
+	if s.conns.count(shouldClose) == 0 {
 		return
 	}
 	turn := 0
-	if leader, _ := s.at.Replica.Leader(); leader == s.nodeID {
+	if leader, _ := s.attached.Replica.Leader(); leader == s.nodeID {
 		turn = len(s.members().Order)
 	} else {
 		for i, id := range s.members().Order {
@@ -283,6 +288,6 @@ func (s *Service) leavePlain() {
 		}
 	}
 	if sleep.On(s.ctx, s.clock, time.Duration(turn)*100*time.Millisecond) {
-		s.conns.cut(raft)
+		s.conns.closeIf(shouldClose)
 	}
 }

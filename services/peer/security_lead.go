@@ -20,25 +20,26 @@ import (
 	"nekoq/services/replica"
 )
 
-// leadTrust takes what concerns certificates and keys a step further: the first start of a secure
-// cluster, and changes that go on.
-func (d *reconciler) leadTrust(ctx context.Context, snap *table.Snapshot) error {
-	if !d.trustInitialized {
-		if err := d.beginTrust(ctx, snap); err != nil {
+// advanceTrust proposes the next change of the trust configuration, if one is due: its initialization,
+// the next step of securing the cluster or of a rotation, the re-encryption of the CA keys, or the end of
+// the initial growth.
+func (r *reconciler) advanceTrust(ctx context.Context, snap *table.Snapshot) error {
+	if !r.trustInitialized {
+		if err := r.initTrust(ctx, snap); err != nil {
 			return err
 		}
-		d.trustInitialized = true
-		snap = d.refresh()
+		r.trustInitialized = true
+		snap = r.refresh()
 	}
 
-	next, changed, _ := trust.Next(snap.Trust, d.standings(snap), d.clock.Now())
-	if t := snap.Trust; !changed && len(t.Authorities) > 0 && t.NextKey == "" && trust.SealingKey(d.trust.Keys()) == t.Key {
+	next, changed, _ := trust.Next(snap.Trust, r.trustStatuses(snap), r.clock.Now())
+	if t := snap.Trust; !changed && len(t.Authorities) > 0 && t.NextKey == "" && trust.SealingKey(r.trust.Keys()) == t.Key {
 		var err error
-		if next, changed, err = d.trust.Reseal(snap.ClusterID, t); err != nil {
+		if next, changed, err = r.trust.Reseal(snap.ClusterID, t); err != nil {
 			return err
 		}
 	}
-	if first := snap.Trust.First; !changed && first > 0 && d.voters() >= int(first) {
+	if initialVoters := snap.Trust.First; !changed && initialVoters > 0 && r.countVoters() >= int(initialVoters) {
 		next, changed = snap.Trust, true
 		next.First = 0
 	}
@@ -46,18 +47,19 @@ func (d *reconciler) leadTrust(ctx context.Context, snap *table.Snapshot) error 
 		return nil
 	}
 
-	d.log.Info("the change of certificates or keys advanced to its next step", "phase", next.Phase.String(), "authorities", len(next.Authorities), "signer", next.Signer.String()[:16])
-	if err := d.propose(ctx, table.SetTrust(next)); err != nil {
+	r.log.Info("the change of certificates or keys advanced to its next step", "phase", next.Phase.String(), "authorities", len(next.Authorities), "signer", next.Signer.String()[:16])
+	if err := r.propose(ctx, table.SetTrust(next)); err != nil {
 		return err
 	}
-	d.refresh()
+	r.refresh()
 	return nil
 }
 
-// beginTrust brings what the founder of the cluster has written into the state. Each part may be there
-// from an attempt before.
-func (d *reconciler) beginTrust(ctx context.Context, snap *table.Snapshot) error {
-	first, err := d.trust.FirstStart()
+// initTrust stores what `nekoq cluster init` wrote to the data directory in the replicated state:
+// invitations, the trust configuration and the root user. It is idempotent, because an earlier attempt
+// may have stored some of them.
+func (r *reconciler) initTrust(ctx context.Context, snap *table.Snapshot) error {
+	first, err := r.trust.FirstStart()
 	if first == nil || err != nil {
 		return err
 	}
@@ -67,32 +69,33 @@ func (d *reconciler) beginTrust(ctx context.Context, snap *table.Snapshot) error
 		if err != nil {
 			return err
 		}
-		if _, known := snap.Invitations[i.ID]; known || i.Expires <= d.clock.Now().UnixNano() {
+		if _, known := snap.Invitations[i.ID]; known || i.Expires <= r.clock.Now().UnixNano() {
 			continue
 		}
-		if err := d.propose(ctx, table.Invite(i)); err != nil {
+		if err := r.propose(ctx, table.Invite(i)); err != nil {
 			return err
 		}
 	}
 
 	// This opens the cluster to joining nodes, so their invitations must be there by now.
 	if len(snap.Trust.Authorities) == 0 {
-		if err := d.propose(ctx, table.SetTrust(d.trust.Trust())); err != nil {
+		if err := r.propose(ctx, table.SetTrust(r.trust.Trust())); err != nil {
 			return err
 		}
 	}
 
-	if d.deps.FirstStart != nil {
-		if err := d.deps.FirstStart(ctx, first); err != nil {
+	if r.deps.FirstStart != nil {
+		if err := r.deps.FirstStart(ctx, first); err != nil {
 			return fmt.Errorf("creating user root for the new cluster: %w", err)
 		}
 	}
 
-	return d.trust.EndFirstStart()
+	return r.trust.EndFirstStart()
 }
 
-// standings are what the members say of themselves; nil for who has said nothing lately.
-func (s *Service) standings(snap *table.Snapshot) map[string]*api.Standing {
+// trustStatuses returns the certificate and key status of each member. An entry is nil if the member has
+// not reported within dead_after.
+func (s *Service) trustStatuses(snap *table.Snapshot) map[string]*api.Standing {
 	out := map[string]*api.Standing{}
 	for _, id := range snap.Order {
 		n := s.health.get(id)
@@ -108,8 +111,8 @@ func (s *Service) standings(snap *table.Snapshot) map[string]*api.Standing {
 	return out
 }
 
-func (s *Service) voters() (n int) {
-	for _, srv := range s.at.Raft.Servers() {
+func (s *Service) countVoters() (n int) {
+	for _, srv := range s.attached.Raft.Servers() {
 		if srv.Voter {
 			n++
 		}
@@ -117,48 +120,50 @@ func (s *Service) voters() (n int) {
 	return n
 }
 
-// hasTurn tells whether a node that has caught up gets its vote now.
-func (d *reconciler) hasTurn(ctx context.Context) bool {
-	first := int(d.look().Trust.First)
-	if first == 0 {
+// mayPromoteNow applies mayPromote to the current Raft configuration.
+func (r *reconciler) mayPromoteNow(ctx context.Context) bool {
+	initialVoters := int(r.refreshIfChanged().Trust.First)
+	if initialVoters == 0 {
 		return true
 	}
 	ready := 0
-	for _, srv := range d.at.Raft.Servers() {
-		if !srv.Voter && d.staysCaughtUp(ctx, srv.ID) {
+	for _, srv := range r.attached.Raft.Servers() {
+		if !srv.Voter && r.staysCaughtUp(ctx, srv.ID) {
 			ready++
 		}
 	}
-	return mayVote(first, d.voters(), ready)
+	return mayPromote(initialVoters, r.countVoters(), ready)
 }
 
-// mayVote: two voters are worse than one, and four than three. So until a new cluster has as many as it
-// is to begin with, nodes that are ready get their votes in pairs. It is pure.
-func mayVote(first, voters, ready int) bool {
-	if voters+ready >= first {
+// mayPromote reports whether one of the ready (caught-up) nodes may become a voter. Two voters are less
+// available than one, and four less than three. So until a new cluster reaches initialVoters, nodes are
+// promoted in pairs.
+func mayPromote(initialVoters, voters, ready int) bool {
+	if voters+ready >= initialVoters {
 		return true
 	}
-	most := voters + ready
-	if most%2 == 0 {
-		most--
+	target := voters + ready
+	if target%2 == 0 {
+		target--
 	}
-	return voters < most
+	return voters < target
 }
 
-// admitByToken takes in a node that shows a join token, through the leader.
-func (s *Service) admitByToken(ctx context.Context, a *trust.Ask) (*trust.Grant, error) {
-	if s.at.Replica == nil || !s.formed.Load() {
+// admitByToken forwards the request of a node with a join token to the leader.
+func (s *Service) admitByToken(ctx context.Context, req *trust.Ask) (*trust.Grant, error) {
+	if s.attached.Replica == nil || !s.formed.Load() {
 		return nil, errs.New(errs.Unavailable, "node %s is not part of a cluster yet", s.nodeID)
 	}
-	out, _, err := onLeader(ctx, s, methodAdmit, *a, s.admitInvited)
+	out, _, err := onLeader(ctx, s, methodAdmit, *req, s.admitAsLeader)
 	if err != nil {
 		return nil, err
 	}
 	return &out, nil
 }
 
-func (s *Service) admitInvited(ctx context.Context, a trust.Ask) (out trust.Grant, err error) {
-	snap, err := s.newestMembers(ctx)
+// admitAsLeader redeems an invitation, adds the node to the member table, and returns what the node needs to start.
+func (s *Service) admitAsLeader(ctx context.Context, req trust.Ask) (out trust.Grant, err error) {
+	snap, err := s.linearizableMembers(ctx)
 	if err != nil {
 		return out, err
 	}
@@ -166,25 +171,25 @@ func (s *Service) admitInvited(ctx context.Context, a trust.Ask) (out trust.Gran
 		return out, errs.New(errs.Unavailable, "the cluster is still being secured and admits no nodes until that is complete")
 	}
 
-	// What strangers say must not get into the log, so the leader judges it before.
+	// Check the token before proposing, so that unauthenticated input never reaches the Raft log.
 	var id [8]byte
-	copy(id[:], a.Invitation)
+	copy(id[:], req.Invitation)
 	invitation := snap.Invitations[id]
-	m, err := a.Member(invitation.Node)
+	m, err := req.Member(invitation.Node)
 	if err != nil {
 		return out, err
 	}
-	secret := pki.Pin(sha256.Sum256(a.Secret))
+	secret := pki.Pin(sha256.Sum256(req.Secret))
 	if err := invitation.Check(secret, m.Key, s.clock.Now().UnixNano()); err != nil {
 		return out, err
 	}
-	if err := checkAddress("cluster.advertise", a.Address, false); err != nil {
+	if err := checkAddress("cluster.advertise", req.Address, false); err != nil {
 		return out, err
 	}
 
 	cmd := table.Admit(id, secret, m)
 	cmd.Actor = "peer:" + m.ID
-	res, err := s.at.Replica.Propose(ctx, cmd)
+	res, err := s.attached.Replica.Propose(ctx, cmd)
 	if err != nil {
 		return out, s.explainJoinError(err, m)
 	}
@@ -203,12 +208,13 @@ func (s *Service) admitInvited(ctx context.Context, a trust.Ask) (out trust.Gran
 	return out, nil
 }
 
-// newestMembers is the member table after every change that ended before the call; on the leader only.
-func (s *Service) newestMembers(ctx context.Context) (*table.Snapshot, error) {
-	if err := s.leads(); err != nil {
+// linearizableMembers returns the member table with every change that completed before the call. It works
+// only on the leader.
+func (s *Service) linearizableMembers(ctx context.Context) (*table.Snapshot, error) {
+	if err := s.checkLeader(); err != nil {
 		return nil, err
 	}
-	view, _, err := s.at.Replica.View(ctx, replica.Linearizable)
+	view, _, err := s.attached.Replica.View(ctx, replica.Linearizable)
 	if err != nil {
 		return nil, err
 	}
@@ -216,37 +222,38 @@ func (s *Service) newestMembers(ctx context.Context) (*table.Snapshot, error) {
 	return s.refresh(), nil
 }
 
-// inviteOrder and securityOrder carry to the leader who asked, for the log entry.
-type inviteOrder struct {
+// inviteRequest and securityRequest add the caller to a request that is forwarded to the leader, which
+// records it in the log entry.
+type inviteRequest struct {
 	api.InviteRequest
 	By caller `json:"by"`
 }
 
-type securityOrder struct {
+type securityRequest struct {
 	api.SecurityRequest
 	By caller `json:"by"`
 }
 
-// The changes of a SecurityRequest.
+// Values of api.SecurityRequest.Change.
 const (
-	secureCluster = "secure"
-	newAuthority  = "authority"
-	newKey        = "key"
+	changeSecure = "secure"
+	changeCA     = "authority"
+	changeKey    = "key"
 )
 
-// keepOldAuthority is for how long clients have time to learn of another authority.
-const keepOldAuthority = 30 * 24 * time.Hour
+// defaultOldCARetention is how long a replaced CA stays trusted by default, so that clients can learn of the new one.
+const defaultOldCARetention = 30 * 24 * time.Hour
 
-// Invite makes a join token for a new node, which works once. An earlier one for the same node ends.
-func (s *Service) Invite(ctx context.Context, r api.InviteRequest) (api.Invitation, error) {
-	out, _, err := onLeader(ctx, s, methodInvite, inviteOrder{r, callerOf(ctx)}, s.inviteHere)
+// Invite creates a single-use join token for a new node, and revokes any earlier token for that node.
+func (s *Service) Invite(ctx context.Context, req api.InviteRequest) (api.Invitation, error) {
+	out, _, err := onLeader(ctx, s, methodInvite, inviteRequest{req, callerOf(ctx)}, s.inviteAsLeader)
 	return out, err
 }
 
-func (s *Service) inviteHere(ctx context.Context, r inviteOrder) (out api.Invitation, err error) {
-	s.inviting.Lock()
-	defer s.inviting.Unlock()
-	snap, err := s.newestMembers(ctx)
+func (s *Service) inviteAsLeader(ctx context.Context, req inviteRequest) (out api.Invitation, err error) {
+	s.securityMu.Lock()
+	defer s.securityMu.Unlock()
+	snap, err := s.linearizableMembers(ctx)
 	if err != nil {
 		return out, err
 	}
@@ -257,31 +264,31 @@ func (s *Service) inviteHere(ctx context.Context, r inviteOrder) (out api.Invita
 		return out, errs.New(errs.Conflict, "not all nodes have a certificate from the new CA, so a new node would not trust them; install those certificates first (`nekoq cluster ca show`)")
 	}
 
-	life := time.Duration(r.TTL)
-	if life == 0 {
-		life = trust.InvitationLife
+	ttl := time.Duration(req.TTL)
+	if ttl == 0 {
+		ttl = trust.InvitationLife
 	}
-	if life < time.Minute || life > 30*24*time.Hour {
-		return out, errs.Invalid("ttl", life, "1m to 720h")
+	if ttl < time.Minute || ttl > 30*24*time.Hour {
+		return out, errs.Invalid("ttl", ttl, "1m to 720h")
 	}
-	if r.ID == "" {
-		r.ID = freeID(snap)
+	if req.ID == "" {
+		req.ID = nextFreeID(snap)
 	}
 
-	token, i, err := trust.NewInvitation(trust.TokenPin(snap.ClusterID, snap.Trust), r.ID, s.clock.Now().Add(life), s.reachable(snap)...)
+	token, i, err := trust.NewInvitation(trust.TokenPin(snap.ClusterID, snap.Trust), req.ID, s.clock.Now().Add(ttl), s.tokenAddresses(snap)...)
 	if err != nil {
 		return out, errs.New(errs.FailedPrecond, "%s", err)
 	}
 	cmd := table.Invite(i)
-	r.By.attribute(&cmd)
-	if _, err := s.at.Replica.Propose(replica.Essential(ctx), cmd); err != nil {
+	req.By.attribute(&cmd)
+	if _, err := s.attached.Replica.Propose(replica.Essential(ctx), cmd); err != nil {
 		return out, err
 	}
-	return api.Invitation{ID: r.ID, Token: token, Expires: time.Unix(0, i.Expires).UTC()}, nil
+	return api.Invitation{ID: req.ID, Token: token, Expires: time.Unix(0, i.Expires).UTC()}, nil
 }
 
-// freeID is the next of n1, n2, … that no node has, had, or is invited by.
-func freeID(snap *table.Snapshot) string {
+// nextFreeID returns the first of n1, n2, … that no current, removed or invited node uses.
+func nextFreeID(snap *table.Snapshot) string {
 	invited := map[string]bool{}
 	for _, i := range snap.Invitations {
 		invited[i.Node] = true
@@ -294,8 +301,8 @@ func freeID(snap *table.Snapshot) string {
 	}
 }
 
-// reachable are the addresses of up to three members, those that live first.
-func (s *Service) reachable(snap *table.Snapshot) (out []string) {
+// tokenAddresses returns the addresses for a join token: those of up to three members, live members first.
+func (s *Service) tokenAddresses(snap *table.Snapshot) (out []string) {
 	for _, alive := range []bool{true, false} {
 		for _, id := range snap.Order {
 			if a := snap.Members[id].Address; s.alive(id) == alive && a != "" && len(out) < pki.MaxTokenAddresses {
@@ -306,53 +313,54 @@ func (s *Service) reachable(snap *table.Snapshot) (out []string) {
 	return out
 }
 
-// ChangeSecurity begins to give an insecure cluster certificates, or the cluster another authority or
-// key. It goes on step by step and without a stop; Security tells how far it is.
-func (s *Service) ChangeSecurity(ctx context.Context, r api.SecurityRequest) (api.Security, error) {
-	out, _, err := onLeader(ctx, s, methodTrust, securityOrder{r, callerOf(ctx)}, s.changeTrustHere)
+// ChangeSecurity starts securing an insecure cluster, or rotating the CA or the cluster key. The change
+// proceeds in steps without downtime, and Security reports its progress.
+func (s *Service) ChangeSecurity(ctx context.Context, req api.SecurityRequest) (api.Security, error) {
+	out, _, err := onLeader(ctx, s, methodTrust, securityRequest{req, callerOf(ctx)}, s.changeSecurityAsLeader)
 	return out, err
 }
 
-func (s *Service) changeTrustHere(ctx context.Context, o securityOrder) (out api.Security, err error) {
-	s.inviting.Lock()
-	defer s.inviting.Unlock()
+func (s *Service) changeSecurityAsLeader(ctx context.Context, req securityRequest) (out api.Security, err error) {
+	s.securityMu.Lock()
+	defer s.securityMu.Unlock()
 	for {
-		// The leader's own loop may have taken a step of an earlier change in the same moment.
-		if out, err = s.tryChange(ctx, o); !errs.Has(err, errs.RevisionMismatch) || !sleep.On(ctx, s.clock, s.cfg.RedialMin) {
+		// Retry on a mismatch: the reconciler may have advanced an earlier change concurrently.
+		if out, err = s.tryChangeSecurity(ctx, req); !errs.Has(err, errs.RevisionMismatch) || !sleep.On(ctx, s.clock, s.cfg.RedialMin) {
 			return out, err
 		}
 	}
 }
 
-func (s *Service) tryChange(ctx context.Context, o securityOrder) (out api.Security, err error) {
-	snap, err := s.newestMembers(ctx)
+// tryChangeSecurity validates a change and proposes its first step.
+func (s *Service) tryChangeSecurity(ctx context.Context, req securityRequest) (out api.Security, err error) {
+	snap, err := s.linearizableMembers(ctx)
 	if err != nil {
 		return out, err
 	}
 	next, secured := snap.Trust, len(snap.Trust.Authorities) > 0
-	_, _, waits := trust.Next(snap.Trust, s.standings(snap), s.clock.Now())
+	_, _, waitingFor := trust.Next(snap.Trust, s.trustStatuses(snap), s.clock.Now())
 
 	switch {
-	case o.Change != secureCluster && o.Change != newAuthority && o.Change != newKey:
-		return out, errs.Invalid("change", o.Change, "secure, authority or key")
-	case o.HasAuthority() && (o.Change != newAuthority || o.SelfSigned):
+	case req.Change != changeSecure && req.Change != changeCA && req.Change != changeKey:
+		return out, errs.Invalid("change", req.Change, "secure, authority or key")
+	case req.HasAuthority() && (req.Change != changeCA || req.SelfSigned):
 		return out, errs.New(errs.InvalidArgument, "certificate and key are valid only for change authority, without self_signed")
-	case o.KeepOld < 0:
-		return out, errs.Invalid("keep_old", time.Duration(o.KeepOld), "0s or more")
-	case o.Change == secureCluster && secured:
-		return s.security(snap), nil // as asked; a retry is answered like the first try
-	case o.Change != secureCluster && !secured:
+	case req.KeepOld < 0:
+		return out, errs.Invalid("keep_old", time.Duration(req.KeepOld), "0s or more")
+	case req.Change == changeSecure && secured:
+		return s.securityStatus(snap), nil // already started; a retry succeeds like the first attempt
+	case req.Change != changeSecure && !secured:
 		return out, errs.New(errs.FailedPrecond, "this cluster has no certificates yet; secure it with `nekoq cluster secure`")
-	case waits != "" && !trust.AwaitsSigning(next) || next.Phase != table.Secure && secured || next.NextKey != "":
-		return out, errs.New(errs.Conflict, "another change of certificates or keys is in progress; it is waiting for %s", waits)
-	case o.ByHand && len(s.security(snap).Nodes) < len(snap.Order):
+	case waitingFor != "" && !trust.AwaitsSigning(next) || next.Phase != table.Secure && secured || next.NextKey != "":
+		return out, errs.New(errs.Conflict, "another change of certificates or keys is in progress; it is waiting for %s", waitingFor)
+	case req.ByHand && len(s.securityStatus(snap).Nodes) < len(snap.Order):
 		return out, errs.New(errs.FailedPrecond, "a node is down, or runs a version that does not support manual signing; start, upgrade or remove it (`nekoq cluster status`)")
-	case o.Change == newKey:
+	case req.Change == changeKey:
 		if next.NextKey, err = s.trust.NewKey(); err != nil {
 			return out, err
 		}
 	default:
-		if secured { // the cluster key that seals today must seal the new one, not one from before
+		if secured { // encrypt the new CA's key with the current cluster key, not an earlier one
 			err = s.trust.Follow(snap.ClusterID, snap.Trust)
 		} else if next.Key = trust.SealingKey(s.trust.Keys()); next.Key == "" {
 			next.Key, err = s.trust.NewKey()
@@ -360,57 +368,58 @@ func (s *Service) tryChange(ctx context.Context, o securityOrder) (out api.Secur
 		if err != nil {
 			return out, err
 		}
-		authority, pin, err := s.trust.NextAuthority(snap.ClusterID, snap.Trust, &o.SecurityRequest)
+		authority, pin, err := s.trust.NextAuthority(snap.ClusterID, snap.Trust, &req.SecurityRequest)
 		if err != nil {
 			return out, err
 		}
-		if next.Authorities, err = trust.MakeRoom(snap.Trust, &o.SecurityRequest); err != nil {
+		if next.Authorities, err = trust.MakeRoom(snap.Trust, &req.SecurityRequest); err != nil {
 			return out, err
 		}
 
 		next.Authorities = append(next.Authorities, authority)
-		next.KeepOld = cmp.Or(time.Duration(o.KeepOld), keepOldAuthority)
+		next.KeepOld = cmp.Or(time.Duration(req.KeepOld), defaultOldCARetention)
 		if !secured {
 			next.Signer, next.Phase = pin, table.Both
 		}
 	}
 
 	cmd := table.SetTrust(next)
-	o.By.attribute(&cmd)
-	if _, err := s.at.Replica.Propose(replica.Essential(ctx), cmd); err != nil {
+	req.By.attribute(&cmd)
+	if _, err := s.attached.Replica.Propose(replica.Essential(ctx), cmd); err != nil {
 		return out, err
 	}
 	s.wakeReconciler()
-	return s.security(s.refresh()), nil
+	return s.securityStatus(s.refresh()), nil
 }
 
-// Security tells how the nodes know each other, and what a change under way waits for.
+// Security returns the cluster's CAs, certificates and invitations, and what a change in progress is waiting for.
 func (s *Service) Security(ctx context.Context) (api.Security, error) {
-	out, _, err := onLeader(ctx, s, methodTrustStatus, api.Done{}, s.securityHere)
+	out, _, err := onLeader(ctx, s, methodTrustStatus, api.Done{}, s.securityAsLeader)
 	return out, err
 }
 
-func (s *Service) securityHere(ctx context.Context, _ api.Done) (out api.Security, err error) {
-	snap, err := s.newestMembers(ctx)
+func (s *Service) securityAsLeader(ctx context.Context, _ api.Done) (out api.Security, err error) {
+	snap, err := s.linearizableMembers(ctx)
 	if err != nil {
 		return out, err
 	}
-	return s.security(snap), nil
+	return s.securityStatus(snap), nil
 }
 
-// security is what people are told; on the leader only, who knows how far the others are.
-func (s *Service) security(snap *table.Snapshot) api.Security {
+// securityStatus builds the response of Security. It runs only on the leader, which knows the progress of
+// the other nodes.
+func (s *Service) securityStatus(snap *table.Snapshot) api.Security {
 	t := snap.Trust
 	out := api.Security{ClusterID: snap.ClusterID, Phase: t.Phase.String(), Key: t.Key, Authorities: []api.Authority{}, Invitations: []api.Invitation{}}
 	for _, a := range t.Authorities {
 		out.Authorities = append(out.Authorities, trust.Shown(a, t.Signer))
 	}
 
-	standings := s.standings(snap)
-	_, _, out.WaitsFor = trust.Next(t, standings, s.clock.Now())
+	trustStatuses := s.trustStatuses(snap)
+	_, _, out.WaitsFor = trust.Next(t, trustStatuses, s.clock.Now())
 	for _, id := range snap.Order {
-		if said := standings[id]; said != nil && !said.Until.IsZero() {
-			out.Nodes = append(out.Nodes, api.NodeCertificate{ID: id, Authority: said.Signer, Until: said.Until, Behind: said.Revision < t.Revision})
+		if status := trustStatuses[id]; status != nil && !status.Until.IsZero() {
+			out.Nodes = append(out.Nodes, api.NodeCertificate{ID: id, Authority: status.Signer, Until: status.Until, Behind: status.Revision < t.Revision})
 		}
 	}
 

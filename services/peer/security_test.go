@@ -83,7 +83,7 @@ func (f *founded) invite(t *testing.T, id string) string {
 	return i.Token
 }
 
-// authority opens that of the cluster, as whoever has a node's folder can.
+// authority decrypts the cluster's CA, as anyone with a node's data directory can.
 func (n *fakeNode) authority(t *testing.T) *pki.Authority {
 	k := n.svc.trust
 	a := k.Trust().Authorities[0]
@@ -94,7 +94,7 @@ func (n *fakeNode) authority(t *testing.T) *pki.Authority {
 	return out
 }
 
-// A secure cluster from nothing to three voters, and everybody who must not get in. It uses TCP.
+// A secure cluster grows to three voters over TCP, and rejects all unauthorized connections.
 func TestSecureCluster(t *testing.T) {
 	f := found(t, func(c *Config) { c.MaxStrangers = 8 }, "n2", "n3")
 	n1 := f.n1
@@ -119,10 +119,10 @@ func TestSecureCluster(t *testing.T) {
 	require.NoError(t, err)
 	eventually(t, func() string { return map[bool]string{true: "still begins"}[n1.svc.refresh().Trust.First > 0] })
 
-	t.Run("strangers", func(t *testing.T) { strangersAreRefused(t, n1) })
+	t.Run("strangers", func(t *testing.T) { nonMembersAreRejected(t, n1) })
 	t.Run("tokens", func(t *testing.T) { tokensWorkOnce(t, f) })
-	t.Run("silent callers", func(t *testing.T) { silentCallersKeepNobodyOut(t, n1, n2) })
-	t.Run("older folder", func(t *testing.T) { olderFolderIsRefused(t, f, n3) })
+	t.Run("silent callers", func(t *testing.T) { idleConnsDoNotBlockNodes(t, n1, n2) })
+	t.Run("older folder", func(t *testing.T) { staleDataDirIsRejected(t, f, n3) })
 	t.Run("removed", func(t *testing.T) {
 		route, err := dialRoute(t, n2, n1)
 		require.NoError(t, err)
@@ -138,14 +138,14 @@ func TestSecureCluster(t *testing.T) {
 			if err := back.svc.Ready(t.Context()); err == nil || !errs.Has(err, errs.Unavailable) {
 				return fmt.Sprint(err)
 			}
-			return map[bool]string{true: "not told yet"}[back.svc.removed.Load() == nil]
+			return map[bool]string{true: "not told yet"}[back.svc.removedReason.Load() == nil]
 		})
 		_, err = back.svc.DialRaft(t.Context(), "n1")
 		require.Error(t, err)
 	})
 }
 
-// dialRoute connects two nodes as their NATS doors do, and says what the one that is dialled thinks of it.
+// dialRoute connects two nodes as their NATS listeners do, and returns the result on the accepting side.
 func dialRoute(t *testing.T, from, to *fakeNode) (net.Conn, error) {
 	ln := listener(t)
 	defer ln.Close()
@@ -162,14 +162,14 @@ func dialRoute(t *testing.T, from, to *fakeNode) (net.Conn, error) {
 	refusal := make(chan error, 1)
 	go func() { refusal <- tls.Server(there, to.svc.RouteTLS()).Handshake() }()
 	cfg := from.svc.RouteTLS()
-	cfg.VerifyConnection = nil // what a node that was removed thinks of the others protects nobody
+	cfg.VerifyConnection = nil // a removed node's own checks protect nothing
 	dialled := tls.Client(c, cfg)
 	_ = dialled.Handshake()
 	return dialled, <-refusal
 }
 
-// strangersAreRefused: who is not a node of this cluster hears nothing, whatever it says of itself.
-func strangersAreRefused(t *testing.T, n *fakeNode) {
+// nonMembersAreRejected checks that a client that is not a node of this cluster gets no response, whatever it claims.
+func nonMembersAreRejected(t *testing.T, n *fakeNode) {
 	own, err := pki.NewAuthority(n.svc.ClusterID(), time.Now())
 	require.NoError(t, err)
 	node := pki.Holder{Cluster: n.svc.ClusterID(), Role: pki.Node, Name: "n2", Incarnation: n.svc.members().Members["n2"].Incarnation.String()}
@@ -198,7 +198,7 @@ func strangersAreRefused(t *testing.T, n *fakeNode) {
 	_, err = handshake.Dial(t.Context(), c, handshake.Calls, hello, func(handshake.Kind, handshake.Hello) handshake.Verdict { return handshake.Verdict{} }, wait.Timeout)
 	require.Error(t, err)
 
-	// Who has stolen a node's folder makes a certificate for a member that nobody has heard of yet.
+	// An attacker with a stolen data directory issues a certificate for an unknown member.
 	key, err := pki.NewKey()
 	require.NoError(t, err)
 	newer := node
@@ -206,19 +206,19 @@ func strangersAreRefused(t *testing.T, n *fakeNode) {
 	cert, err := n.authority(t).Sign(&key.PublicKey, pki.Order{Holder: newer}, time.Now())
 	require.NoError(t, err)
 	made := &trust.Peer{Holder: newer, Key: pki.PinOf(cert), Number: 1}
-	verdict := n.svc.judgeAs(made)(handshake.Calls, handshake.Hello{Protocol: handshake.Protocol, Version: SupportedVersion})
+	verdict := n.svc.handshakeCheck(made)(handshake.Calls, handshake.Hello{Protocol: handshake.Protocol, Version: SupportedVersion})
 	require.Contains(t, verdict.Message, "node n9 is not a member")
 
 	// A certificate of the right authority for another key than the member has.
 	who := &trust.Peer{Holder: node}
 	who.Key, err = pki.PinOfKey(&key.PublicKey)
 	require.NoError(t, err)
-	verdict = n.svc.judgeAs(who)(handshake.Calls, handshake.Hello{Protocol: handshake.Protocol, Version: SupportedVersion})
+	verdict = n.svc.handshakeCheck(who)(handshake.Calls, handshake.Hello{Protocol: handshake.Protocol, Version: SupportedVersion})
 	require.Contains(t, verdict.Message, "a key that the cluster does not know")
 }
 
 func hearsNothing(t *testing.T, n *fakeNode, name string, cert *tls.Certificate) {
-	cfg := &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS13} // a stranger does not care
+	cfg := &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS13} // an attacker does not verify the server
 	if cert != nil {
 		cfg.Certificates = []tls.Certificate{*cert}
 	}
@@ -227,12 +227,13 @@ func hearsNothing(t *testing.T, n *fakeNode, name string, cert *tls.Certificate)
 	c := tls.Client(raw, cfg)
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(wait.Timeout))
-	got, err := io.ReadAll(c) // with TLS 1.3 the refusal comes now
+	got, err := io.ReadAll(c) // with TLS 1.3 the rejection arrives here
 	require.Error(t, err, name)
 	require.Empty(t, got, name)
 }
 
-// tokensWorkOnce, but for the same node, which may have lost the answer; and not for ever.
+// tokensWorkOnce checks that a token expires, and can be reused only by the same node, which may have
+// lost the response.
 func tokensWorkOnce(t *testing.T, f *founded) {
 	ln := listener(t)
 	token := f.invite(t, "")
@@ -283,7 +284,7 @@ func tokensWorkOnce(t *testing.T, f *founded) {
 }
 
 // silentCallersKeepNobodyOut: they have places of their own, and lose them to who comes after.
-func silentCallersKeepNobodyOut(t *testing.T, n, other *fakeNode) {
+func idleConnsDoNotBlockNodes(t *testing.T, n, other *fakeNode) {
 	for range 100 {
 		c, err := net.Dial("tcp", n.addr)
 		require.NoError(t, err)
@@ -299,7 +300,7 @@ func silentCallersKeepNobodyOut(t *testing.T, n, other *fakeNode) {
 }
 
 // olderFolderIsRefused: a copy of the secrets from before a restart has a certificate with a lower number.
-func olderFolderIsRefused(t *testing.T, f *founded, n *fakeNode) {
+func staleDataDirIsRejected(t *testing.T, f *founded, n *fakeNode) {
 	path := filepath.Join(n.dir, trust.Folder, "node.pem")
 	old, err := os.ReadFile(path)
 	require.NoError(t, err)
@@ -319,14 +320,14 @@ func olderFolderIsRefused(t *testing.T, f *founded, n *fakeNode) {
 	require.Equal(t, pki.PinOf(was[0]), pki.PinOf(is[0]))
 
 	h := handshake.Hello{Key: pki.PinOf(was[0]), Number: pki.NumberOf(was[0])}
-	var seen numbers
+	var seen certNumbers
 	at := time.Now()
-	require.True(t, seen.note(handshake.Hello{Key: h.Key, Number: h.Number + 1}, at))
-	require.True(t, seen.note(h, at.Add(time.Second)), "it may have been on its way")
-	require.False(t, seen.note(h, at.Add(time.Hour)))
+	require.True(t, seen.observe(handshake.Hello{Key: h.Key, Number: h.Number + 1}, at))
+	require.True(t, seen.observe(h, at.Add(time.Second)), "it may have been on its way")
+	require.False(t, seen.observe(h, at.Add(time.Hour)))
 }
 
-// An insecure cluster gets certificates while calls go on, then another authority and another cluster key.
+// An insecure cluster is secured while calls continue, and then rotates its CA and its cluster key.
 func TestInsecureClusterIsSecured(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := newGroup(t)
@@ -396,8 +397,8 @@ func TestInsecureClusterIsSecured(t *testing.T) {
 	})
 }
 
-// Votes are given in pairs until a new cluster has its first nodes.
-func TestVotesInPairs(t *testing.T) {
+// Nodes are promoted in pairs until a new cluster has its initial size.
+func TestInitialNodesArePromotedInPairs(t *testing.T) {
 	for _, c := range []struct {
 		first, voters, ready int
 		want                 bool
@@ -415,6 +416,6 @@ func TestVotesInPairs(t *testing.T) {
 		{2, 1, 1, true},
 		{4, 3, 1, true},
 	} {
-		require.Equal(t, c.want, mayVote(c.first, c.voters, c.ready), "%+v", c)
+		require.Equal(t, c.want, mayPromote(c.first, c.voters, c.ready), "%+v", c)
 	}
 }

@@ -27,67 +27,67 @@ import (
 // Register declares the tables and commands of the membership.
 func Register(reg *state.Registry) { table.Register(reg) }
 
-// Service is the node-to-node port and the membership of one node.
+// Service runs a node's node-to-node port and manages its cluster membership.
 type Service struct {
-	cfg     Config
-	deps    Deps
-	nodeID  string
-	clock   clock.Clock
-	log     *slog.Logger
-	metrics *metrics
-	id      *identity.Store
-	peers   []Peer
-	static  map[string]string // cluster.peers without this node
+	cfg         Config
+	deps        Deps
+	nodeID      string
+	clock       clock.Clock
+	log         *slog.Logger
+	metrics     *metrics
+	identity    *identity.Store
+	peers       []Peer
+	staticPeers map[string]string // node ID -> address, from cluster.peers without this node
 
-	mux, guestMux *wire.Mux
-	calls, guests *wire.Server
-	raftLn        *raftListener
-	ln            net.Listener
+	mux, guestMux             *wire.Mux
+	memberServer, guestServer *wire.Server
+	raftLn                    *raftListener
+	ln                        net.Listener
 
-	trust     *trust.Keeper
-	numbers   numbers
-	strangers strangers
-	flushedAt atomic.Uint64 // the change of the member table that flushWhileJoining has seen to
-	conns     conns
-	routes    conns // of other services, with RouteTLS
-	links     links
-	bulk      links
-	learned   sync.Map // node id -> address, as the node said itself in this process's life
-	health    health
-	hashes    hashState
+	trust        *trust.Keeper
+	certNumbers  certNumbers
+	unidentified unidentifiedConns
+	flushedAt    atomic.Uint64 // Store.Written at the last flush by flushWhileJoining
+	conns        connSet
+	routes       connSet // connections of other services that use RouteTLS
+	links        linkSet
+	bulk         linkSet
+	learnedAddrs sync.Map // node ID -> address, from handshakes and the join response; not persisted
+	health       health
+	hashes       hashState
 
-	at        Attached
-	listening atomic.Bool // ln is there
-	started   atomic.Bool // form runs or has run
-	formed    atomic.Bool
-	forming   context.Context // ends with ctx, or before with Drain
-	endForm   context.CancelFunc
-	formEnded chan struct{}
-	inviting  clock.Mutex            // one invitation or change of certificates at a time, on the leader
-	noRoom    atomic.Pointer[string] // why leadership cannot go to a node with room, while this leader has none
-	waiting   atomic.Pointer[string] // what the formation waits for
-	removed   atomic.Pointer[string] // why this node is out of the cluster
-	reading   sync.Mutex             // one refresh at a time, so that an older view never replaces a newer one
-	readAt    uint64                 // Store.Written of the last refresh; guarded by reading
-	snapshot  atomic.Pointer[table.Snapshot]
+	attached          Attached
+	listening         atomic.Bool // ln is set
+	started           atomic.Bool // formCluster was started
+	formed            atomic.Bool
+	formCtx           context.Context // ends with ctx, or earlier on Drain
+	cancelForm        context.CancelFunc
+	formDone          chan struct{}
+	securityMu        clock.Mutex            // serializes invitations and security changes on the leader
+	noSuccessorReason atomic.Pointer[string] // why no voter can take over while this leader's disk is full
+	waitReason        atomic.Pointer[string] // what formCluster is waiting for
+	removedReason     atomic.Pointer[string] // set once this node was removed from the cluster
+	refreshMu         sync.Mutex             // serializes refreshes, so that an older view never replaces a newer one
+	refreshedAt       uint64                 // Store.Written at the last refresh; guarded by refreshMu
+	snapshot          atomic.Pointer[table.Snapshot]
 
-	ctx    context.Context
-	cancel context.CancelFunc
-	failed chan error
-	kick   leader.Signal
+	ctx             context.Context
+	cancel          context.CancelFunc
+	failed          chan error
+	reconcileSignal leader.Signal
 
-	mu      sync.Mutex // guards stopped, with wg.Add
+	mu      sync.Mutex // guards stopped and additions to wg
 	stopped bool
 	wg      sync.WaitGroup
 }
 
-// New opens the node's identity; nothing runs yet.
+// New opens or creates the node's identity and returns a Service that is not started yet.
 func New(deps Deps, cfg Config) (*Service, error) {
 	if err := CheckID("node_id", deps.NodeID); err != nil {
 		return nil, err
 	}
-	if bad := append(cfg.Validate(), cfg.ValidateFor(deps.NodeID)...); len(bad) > 0 {
-		return nil, bad[0]
+	if problems := append(cfg.Validate(), cfg.ValidateFor(deps.NodeID)...); len(problems) > 0 {
+		return nil, problems[0]
 	}
 
 	if deps.Clock == nil {
@@ -119,53 +119,53 @@ func New(deps Deps, cfg Config) (*Service, error) {
 
 	s := &Service{
 		cfg: cfg, deps: deps, nodeID: deps.NodeID, clock: deps.Clock,
-		log: deps.Logger.With("component", "peer"), id: id, peers: peers, static: map[string]string{},
+		log: deps.Logger.With("component", "peer"), identity: id, peers: peers, staticPeers: map[string]string{},
 		mux: wire.NewMux(), guestMux: wire.NewMux(), raftLn: newRaftListener(deps.NodeID), ln: deps.Listener,
-		failed: make(chan error, 1), kick: leader.NewSignal(),
-		links: links{kind: handshake.Calls}, bulk: links{kind: handshake.Bulk},
-		trust: deps.Trust, strangers: strangers{most: cfg.MaxStrangers},
+		failed: make(chan error, 1), reconcileSignal: leader.NewSignal(),
+		links: linkSet{kind: handshake.Calls}, bulk: linkSet{kind: handshake.Bulk},
+		trust: deps.Trust, unidentified: unidentifiedConns{limit: cfg.MaxStrangers},
 	}
 	for _, p := range peers {
 		if p.ID != s.nodeID {
-			s.static[p.ID] = p.Address
+			s.staticPeers[p.ID] = p.Address
 		}
 	}
 
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.forming, s.endForm = context.WithCancel(s.ctx)
-	s.formEnded = make(chan struct{})
+	s.formCtx, s.cancelForm = context.WithCancel(s.ctx)
+	s.formDone = make(chan struct{})
 	s.snapshot.Store(&table.Snapshot{})
 	s.metrics = newMetrics(deps.Metrics, s)
 	s.registerMethods()
 	return s, nil
 }
 
-// Mux is the table of peer calls; fill it before Start.
+// Mux returns the router for peer calls. Register handlers before Start.
 func (s *Service) Mux() *wire.Mux { return s.mux }
 
-// RaftListener accepts the Raft streams of other nodes.
+// RaftListener returns the listener for the Raft streams of other nodes.
 func (s *Service) RaftListener() net.Listener { return s.raftLn }
 
-// NodeID is this node's id.
+// NodeID returns this node's ID.
 func (s *Service) NodeID() string { return s.nodeID }
 
-// ClusterID is the cluster's id, "" before it is known.
+// ClusterID returns the cluster ID, or "" if it is not known yet.
 func (s *Service) ClusterID() string {
 	if id := s.members().ClusterID; id != "" {
 		return id
 	}
-	return s.id.Get().ClusterID
+	return s.identity.Get().ClusterID
 }
 
-// Attach hands in what was made with the Service as its way to other nodes.
-// Before Start, and before the replica runs.
-func (s *Service) Attach(at Attached) {
-	s.at = at
-	at.Replica.OnLeader("peer.membership", s.runLeader)
+// Attach supplies the components that use the Service as their transport. Call it before Start, and
+// before the replica runs.
+func (s *Service) Attach(attached Attached) {
+	s.attached = attached
+	attached.Replica.OnLeader("peer.membership", s.runLeader)
 }
 
-// Start listens and begins to form the cluster; Ready says how far that is, and
-// Failed carries what makes going on impossible.
+// Start opens the port and forms the cluster in the background. Ready reports the progress, and Failed
+// any fatal error.
 func (s *Service) Start(context.Context) error {
 	s.refresh()
 	if v := s.members().ClusterVersion; v > s.deps.Version {
@@ -177,7 +177,7 @@ func (s *Service) Start(context.Context) error {
 	}
 
 	renewed, err := s.renewStamp(time.Time{})
-	if err != nil && !errs.DiskFull(err) { // keepStamp renews it when space returns
+	if err != nil && !errs.DiskFull(err) { // stampLoop renews the stamp when there is space again
 		return err
 	}
 
@@ -186,18 +186,18 @@ func (s *Service) Start(context.Context) error {
 	}
 	s.listening.Store(true)
 
-	s.newServers()
-	s.goes(s.acceptLoop)
-	s.started.Store(s.goes(s.formCluster))
-	s.goes(s.pingLoop)
-	s.goes(func() { s.keepStamp(renewed) })
+	s.initServers()
+	s.spawn(s.acceptLoop)
+	s.started.Store(s.spawn(s.formCluster))
+	s.spawn(s.pingLoop)
+	s.spawn(func() { s.stampLoop(renewed) })
 
 	s.log.Info("node-to-node port is listening", "address", s.Address(), "node", s.nodeID,
-		"incarnation", s.id.Incarnation().String(), "cluster", s.ClusterID())
+		"incarnation", s.identity.Incarnation().String(), "cluster", s.ClusterID())
 	return nil
 }
 
-// Failed carries the reason why this node cannot go on.
+// Failed returns a channel that receives a fatal error of this node.
 func (s *Service) Failed() <-chan error { return s.failed }
 
 func (s *Service) fail(err error) {
@@ -208,23 +208,23 @@ func (s *Service) fail(err error) {
 	}
 }
 
-// Drain gives up forming, so that Raft is not started any more: call it before
-// the Raft node is stopped, and Stop after.
+// Drain cancels cluster formation and waits for it to end, so that it cannot start Raft any more. Call
+// Drain before stopping the Raft node, and Stop afterwards.
 func (s *Service) Drain(ctx context.Context) error {
-	s.endForm()
+	s.cancelForm()
 	if !s.started.Load() {
 		return nil
 	}
 	select {
-	case <-s.formEnded:
+	case <-s.formDone:
 		return nil
 	case <-ctx.Done():
 		return errs.From(ctx.Err())
 	}
 }
 
-// Stop closes the port and every connection, and waits for what runs. Calls that
-// run get until ctx ends.
+// Stop closes the port and all connections, and waits for the background goroutines. Calls in progress
+// may run until ctx ends.
 func (s *Service) Stop(ctx context.Context) error {
 	s.mu.Lock()
 	first := !s.stopped
@@ -238,9 +238,9 @@ func (s *Service) Stop(ctx context.Context) error {
 		s.ln.Close()
 	}
 	var err error
-	if s.calls != nil {
-		err = s.calls.Shutdown(ctx)
-		if gerr := s.guests.Shutdown(ctx); err == nil {
+	if s.memberServer != nil {
+		err = s.memberServer.Shutdown(ctx)
+		if gerr := s.guestServer.Shutdown(ctx); err == nil {
 			err = gerr
 		}
 	}
@@ -253,8 +253,8 @@ func (s *Service) Stop(ctx context.Context) error {
 	return err
 }
 
-// goes runs f and is waited for by Stop; false when the service has stopped.
-func (s *Service) goes(f func()) bool {
+// spawn runs f in a goroutine for which Stop waits. If the service has stopped, it returns false without running f.
+func (s *Service) spawn(f func()) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stopped {
@@ -264,7 +264,7 @@ func (s *Service) goes(f func()) bool {
 	return true
 }
 
-// Address is where other nodes reach this one.
+// Address returns the address at which other nodes reach this node.
 func (s *Service) Address() string {
 	switch {
 	case s.cfg.Advertise != "":
@@ -288,15 +288,15 @@ func (s *Service) Address() string {
 	return s.cfg.Listen
 }
 
-// hello is what this node says of itself. target is whom it means to reach.
+// hello returns this node's handshake message. target is the ID of the node being dialled, if known.
 func (s *Service) hello(target string) handshake.Hello {
-	id := s.id.Get()
+	id := s.identity.Get()
 	cluster := s.members().ClusterID
 	if cluster == "" {
 		cluster = id.ClusterID
 	}
 	return handshake.Hello{
-		Protocol: handshake.Protocol, ClusterID: cluster, NodeID: s.nodeID, Incarnation: s.id.Incarnation(),
+		Protocol: handshake.Protocol, ClusterID: cluster, NodeID: s.nodeID, Incarnation: s.identity.Incarnation(),
 		Address: s.Address(), HTTP: s.deps.HTTP, Native: s.deps.Native, Version: s.deps.Version, Software: s.deps.Software,
 		Joined: id.Joined, Stamps: id.Stamps, Formed: s.formed.Load(), Peers: peerIDs(s.peers), Target: target,
 		Key: s.trust.Key(),
@@ -312,42 +312,42 @@ func peerIDs(peers []Peer) string {
 	return strings.Join(ids, ",")
 }
 
-// members is the newest member table that this node has looked at.
+// members returns the member table as of the last refresh.
 func (s *Service) members() *table.Snapshot { return s.snapshot.Load() }
 
-// peerTables are what a snapshot is read from.
+// peerTables lists the tables from which a table.Snapshot is read.
 var peerTables = []state.TableID{table.Cluster, table.Members, table.Removed, table.Security, table.Invitations}
 
-// look is refresh for who looks often: it reads the member table only if that was
-// written since.
-func (s *Service) look() *table.Snapshot {
-	if s.at.Store == nil {
+// refreshIfChanged is a cheaper refresh for loops. Unless the tables were written since the last refresh,
+// it only advances the snapshot's revision.
+func (s *Service) refreshIfChanged() *table.Snapshot {
+	if s.attached.Store == nil {
 		return s.members()
 	}
-	s.reading.Lock()
-	at, revision := s.at.Store.Written(peerTables...)
-	if at != s.readAt {
-		s.reading.Unlock()
+	s.refreshMu.Lock()
+	writtenAt, revision := s.attached.Store.Written(peerTables...)
+	if writtenAt != s.refreshedAt {
+		s.refreshMu.Unlock()
 		return s.refresh()
 	}
-	defer s.reading.Unlock()
-	same := *s.members()
-	same.Revision = max(same.Revision, revision) // a refresh may have seen a later batch than it was told of
-	s.snapshot.Store(&same)
-	return &same
+	defer s.refreshMu.Unlock()
+	snap := *s.members()
+	snap.Revision = max(snap.Revision, revision) // a refresh may have seen a later batch than Written reports
+	s.snapshot.Store(&snap)
+	return &snap
 }
 
-// refresh reads the member table and acts on what changed: it keeps the cluster
-// id, cuts connections of removed nodes, and notices its own removal.
+// refresh rereads the member table and acts on changes: it persists the cluster ID, closes the
+// connections of removed nodes, and detects this node's own removal.
 func (s *Service) refresh() *table.Snapshot {
-	if s.at.Store == nil {
+	if s.attached.Store == nil {
 		return s.members()
 	}
 
-	s.reading.Lock()
-	defer s.reading.Unlock()
-	at, _ := s.at.Store.Written(peerTables...)
-	v := s.at.Store.View()
+	s.refreshMu.Lock()
+	defer s.refreshMu.Unlock()
+	writtenAt, _ := s.attached.Store.Written(peerTables...)
+	v := s.attached.Store.View()
 	snap, err := table.Read(v)
 	v.Release()
 	if err != nil {
@@ -355,43 +355,43 @@ func (s *Service) refresh() *table.Snapshot {
 		return s.members()
 	}
 
-	s.readAt = at
+	s.refreshedAt = writtenAt
 	old := s.snapshot.Swap(snap)
-	if old.Revision == snap.Revision && old.ClusterID == snap.ClusterID && s.id.Get().ClusterID == snap.ClusterID {
+	if old.Revision == snap.Revision && old.ClusterID == snap.ClusterID && s.identity.Get().ClusterID == snap.ClusterID {
 		return snap
 	}
 
-	s.keepIdentity(snap)
-	gone := func(r remote) bool {
-		_, gone := snap.Removed(r.NodeID, r.Incarnation)
-		return gone
+	s.syncIdentity(snap)
+	removed := func(r connInfo) bool {
+		_, removed := snap.Removed(r.NodeID, r.Incarnation)
+		return removed
 	}
-	s.conns.cut(gone)
-	s.routes.cut(gone)
-	stays := func(id string) bool {
-		_, was := old.Members[id]
-		_, is := snap.Members[id]
-		return is || !was
+	s.conns.closeIf(removed)
+	s.routes.closeIf(removed)
+	keepLink := func(id string) bool {
+		_, wasMember := old.Members[id]
+		_, isMember := snap.Members[id]
+		return isMember || !wasMember
 	}
-	s.links.drop(stays)
-	s.bulk.drop(stays)
-	if rev, gone := snap.Removed(s.nodeID, s.id.Incarnation()); gone {
+	s.links.retain(keepLink)
+	s.bulk.retain(keepLink)
+	if rev, removed := snap.Removed(s.nodeID, s.identity.Incarnation()); removed {
 		s.markRemovedAt(rev)
 	}
 	return snap
 }
 
-// keepIdentity writes what the table has made known: the cluster id, and that
-// pins of members are no longer needed.
-func (s *Service) keepIdentity(snap *table.Snapshot) {
+// syncIdentity writes the cluster ID to the identity file, and drops the pinned incarnations that the
+// member table now holds. A file with another cluster's ID is a fatal error.
+func (s *Service) syncIdentity(snap *table.Snapshot) {
 	if snap.ClusterID == "" {
 		return
 	}
-	err := s.id.Update(func(i *identity.Identity) {
+	err := s.identity.Update(func(i *identity.Identity) {
 		if i.ClusterID == "" {
 			i.ClusterID = snap.ClusterID
 		}
-		i.Phase = identity.Member // the table came through this node's own log
+		i.Phase = identity.Member // the table was applied from this node's own Raft log
 		for id := range i.Peers {
 			if m, ok := snap.Members[id]; ok && !m.Incarnation.IsZero() {
 				delete(i.Peers, id)
@@ -399,58 +399,60 @@ func (s *Service) keepIdentity(snap *table.Snapshot) {
 		}
 	})
 	if err != nil {
-		// The file lacks the cluster's id and says nothing else, so this is no mix-up.
+		// Skip the check below: the file merely lacks the cluster ID, and does not name another cluster.
 		s.log.Error("cannot write the node's identity; retrying at the next membership check", "error", err)
-		s.readAt = 0
+		s.refreshedAt = 0
 		return
 	}
 
-	if have := s.id.Get().ClusterID; have != snap.ClusterID {
+	if stored := s.identity.Get().ClusterID; stored != snap.ClusterID {
 		s.fail(errs.New(errs.Corrupt,
 			"data directory %s contains files from two clusters: %s has cluster %s and the state has %s; restore all of its files from the same point in time",
-			s.deps.DataDir, identity.FileName, have, snap.ClusterID))
+			s.deps.DataDir, identity.FileName, stored, snap.ClusterID))
 	}
 }
 
-// judge judges another node by what is known now.
-func (s *Service) judge(kind handshake.Kind, h handshake.Hello) handshake.Verdict {
-	k := s.knowledge()
-	v := k.check(kind, h)
-	if v.OK() && !h.Key.IsZero() && k.table.ClusterID != "" && !k.isMember(h) && s.confirmMembers() {
-		k = s.knowledge()
-		k.upToDate = true
-		v = k.check(kind, h)
+// checkPeer decides whether to accept another node, based on the latest local state. A certificate for an
+// unknown member is checked again after confirmMembers.
+func (s *Service) checkPeer(kind handshake.Kind, h handshake.Hello) handshake.Verdict {
+	checker := s.newPeerChecker()
+	v := checker.check(kind, h)
+	if v.OK() && !h.Key.IsZero() && checker.table.ClusterID != "" && !checker.isMember(h) && s.confirmMembers() {
+		checker = s.newPeerChecker()
+		checker.upToDate = true
+		v = checker.check(kind, h)
 	}
 	switch {
 	case !v.OK():
-	case s.removed.Load() != nil && kind != handshake.Guest:
+	case s.removedReason.Load() != nil && kind != handshake.Guest:
 		return reject(handshake.Other, errs.IdentityRefused, "node %s was itself removed from the cluster", s.nodeID)
 	case kind == handshake.Guest && s.trust.Secured():
 		return reject(handshake.Other, errs.IdentityRefused, "this cluster requires a join token: run `nekoq cluster invite` on an existing node, then `nekoq cluster join` on the new node")
-	case !s.numbers.note(h, s.clock.Now()):
-		return handshake.Refuse(handshake.OlderFolder, olderFolder(h.NodeID))
+	case !s.certNumbers.observe(h, s.clock.Now()):
+		return handshake.Refuse(handshake.OlderFolder, staleDataDirError(h.NodeID))
 	}
 	return v
 }
 
-func (s *Service) knowledge() *peerChecker {
-	static := make(map[string]bool, len(s.static))
-	for id := range s.static {
+func (s *Service) newPeerChecker() *peerChecker {
+	static := make(map[string]bool, len(s.staticPeers))
+	for id := range s.staticPeers {
 		static[id] = true
 	}
-	return &peerChecker{self: s.hello(""), table: s.refresh(), pinned: s.id.Pinned, static: static, joining: len(s.cfg.Join) > 0 && !s.trust.Secured() && !s.formed.Load()}
+	return &peerChecker{self: s.hello(""), table: s.refresh(), pinned: s.identity.Pinned, static: static, joining: len(s.cfg.Join) > 0 && !s.trust.Secured() && !s.formed.Load()}
 }
 
-// met remembers a node that was accepted: its address for dialling, and, as long
-// as the table does not have it, its incarnation, synced before a message of it counts.
-func (s *Service) met(kind handshake.Kind, h handshake.Hello) error {
+// recordPeer records an accepted node's address for dialling. Until the member table has the node's
+// incarnation, it also pins that in the identity file, which is synced before any message of the node is
+// processed.
+func (s *Service) recordPeer(kind handshake.Kind, h handshake.Hello) error {
 	if kind == handshake.Guest {
 		return nil
 	}
-	s.learned.Store(h.NodeID, h.Address)
+	s.learnedAddrs.Store(h.NodeID, h.Address)
 	s.health.recordHello(h)
 	if kind != handshake.Raft && !s.formed.Load() && !h.Formed {
-		return nil // nothing has been voted on yet: its folder may still be replaced
+		return nil // no votes were cast yet, so its data directory may still be replaced
 	}
 
 	snap := s.members()
@@ -458,44 +460,44 @@ func (s *Service) met(kind handshake.Kind, h handshake.Hello) error {
 		return nil
 	}
 
-	var clash bool
-	err := s.id.Update(func(i *identity.Identity) {
-		have, ok := i.Peers[h.NodeID]
-		if ok && have != h.Incarnation.String() && h.Joined <= snap.Revision {
-			clash = true // another life of it came in at the same moment
+	var conflict bool
+	err := s.identity.Update(func(i *identity.Identity) {
+		stored, ok := i.Peers[h.NodeID]
+		if ok && stored != h.Incarnation.String() && h.Joined <= snap.Revision {
+			conflict = true // another incarnation connected concurrently
 			return
 		}
 		i.Peers[h.NodeID] = h.Incarnation.String()
 	})
-	if err == nil && clash {
+	if err == nil && conflict {
 		return errs.New(errs.IdentityRefused, "node %s connected with two incarnations at the same time", h.NodeID)
 	}
 	return err
 }
 
-// Ready says whether this node is a working member, or why not.
+// Ready returns nil if this node is a working member, and the reason otherwise.
 func (s *Service) Ready(context.Context) error {
-	if r := s.reason(); r != "" {
+	if r := s.notReadyReason(); r != "" {
 		return errs.New(errs.Unavailable, "%s", r)
 	}
 	return nil
 }
 
-// reason is why this node does not serve, "" when it does.
-func (s *Service) reason() string {
-	if p := s.removed.Load(); p != nil {
+// notReadyReason returns why this node is not ready, or "" if it is.
+func (s *Service) notReadyReason() string {
+	if p := s.removedReason.Load(); p != nil {
 		return *p
 	}
 	if r := s.hashes.divergenceReason(s.nodeID); r != "" {
 		return r
 	}
 	if !s.formed.Load() {
-		if p := s.waiting.Load(); p != nil {
+		if p := s.waitReason.Load(); p != nil {
 			return *p
 		}
 		return "the cluster is being formed"
 	}
-	if leader, _ := s.at.Replica.Leader(); leader == "" {
+	if leader, _ := s.attached.Replica.Leader(); leader == "" {
 		if r := s.health.rejectionMessage(); r != "" {
 			return r
 		}
@@ -503,17 +505,17 @@ func (s *Service) reason() string {
 	return ""
 }
 
-// report is what this node says of itself.
+// report returns this node's status, as sent in ping responses.
 func (s *Service) report() api.Report {
 	h := s.hello("")
 	r := api.Report{
 		ID: h.NodeID, Incarnation: h.Incarnation.String(), ClusterID: h.ClusterID, Address: h.Address,
 		HTTPAddress: h.HTTP, NativeAddress: h.Native, Version: h.Version, Software: h.Software,
-		Reason: s.reason(), Hashes: s.hashes.last(), Disk: s.disk(), Now: s.clock.Now(),
+		Reason: s.notReadyReason(), Hashes: s.hashes.last(), Disk: s.diskStatus(), Now: s.clock.Now(),
 	}
 	r.Ready = r.Reason == ""
-	r.AppliedIndex, _ = s.at.Store.Applied()
-	r.LeaderID, r.Term = s.at.Replica.Leader()
+	r.AppliedIndex, _ = s.attached.Store.Applied()
+	r.LeaderID, r.Term = s.attached.Replica.Leader()
 	r.Silence = s.silences()
 	if s.trust.Founded() || len(s.members().Trust.Authorities) > 0 {
 		r.Trust = s.trust.Standing(s.plainConnections())

@@ -9,36 +9,37 @@ import (
 	"nekoq/services/peer/internal/table"
 )
 
-// renewStampAfter is how long a running node keeps its stamp (see table.Stamp). A copy that
-// was taken of a folder in use, as by a snapshot of the machine, shows after that time.
+// renewStampAfter is how often a running node renews its stamp (see table.Stamp). A copy of a live data
+// directory, such as a VM snapshot, is detected as stale after this time.
 const renewStampAfter = time.Hour
 
-// renewStamp writes the next stamp to the folder if that is safe. It gives the time when it
-// did, or last.
+// renewStamp writes the next stamp to the data directory if that is safe. It returns the current time if
+// it did, and last otherwise.
 func (s *Service) renewStamp(last time.Time) (time.Time, error) {
-	if !s.id.Get().Stamps.MayRenew(s.members().Members[s.nodeID].Stamp) {
+	if !s.identity.Get().Stamps.MayRenew(s.members().Members[s.nodeID].Stamp) {
 		return last, nil
 	}
-	if err := s.id.RenewStamps(); err != nil {
+	if err := s.identity.RenewStamps(); err != nil {
 		return last, err
 	}
 	return s.clock.Now(), nil
 }
 
-// keepStamp brings this node's stamp into the member table, and renews it when renewed, the
-// time of the last renewal, is long past.
-func (s *Service) keepStamp(renewed time.Time) {
+// stampLoop records this node's stamp in the member table, and renews it every renewStampAfter. renewed
+// is the time of the last renewal. It fails the node if the table shows that the data directory is a
+// stale copy.
+func (s *Service) stampLoop(renewed time.Time) {
 	wait := s.cfg.RedialMin
-	for s.removed.Load() == nil && sleep.On(s.ctx, s.clock, wait) {
-		m, member := s.look().Members[s.nodeID]
-		stamps := s.id.Get().Stamps
+	for s.removedReason.Load() == nil && sleep.On(s.ctx, s.clock, wait) {
+		m, member := s.refreshIfChanged().Members[s.nodeID]
+		stamps := s.identity.Get().Stamps
 
 		var err error
 		switch {
-		case !member || !m.Incarnation.IsZero() && m.Incarnation != s.id.Incarnation():
+		case !member || !m.Incarnation.IsZero() && m.Incarnation != s.identity.Incarnation():
 			continue
 		case stamps.Lack(m.Stamp):
-			s.fail(olderFolder(s.nodeID))
+			s.fail(staleDataDirError(s.nodeID))
 			return
 		case stamps.Present != m.Stamp:
 			err = s.propose(s.ctx, table.Observe(memberFromHello(s.hello(""))))
@@ -53,16 +54,16 @@ func (s *Service) keepStamp(renewed time.Time) {
 	}
 }
 
-func olderFolder(id string) *errs.Error {
+func staleDataDirError(id string) *errs.Error {
 	return errs.New(errs.IdentityRefused,
 		"the data directory of node %[1]s is an older copy: the node has run since, and the data and votes from that time are missing. "+
 			"Restore its latest data directory, or run `nekoq cluster remove %[1]s` on a live node and rejoin with an empty data directory (`nekoq cluster invite %[1]s`)", id)
 }
 
-// noteOlderFolder ends this node when another one has found its folder to be an older copy.
-// When the stamp was renewed while the two shook hands, the next handshake says more.
-func (s *Service) noteOlderFolder(r *handshake.Refused) {
-	if r.Own.Stamps == s.id.Get().Stamps {
+// handleStaleDataDir fails this node after a peer has rejected its data directory as a stale copy. If the
+// stamp was renewed during the handshake, the next handshake decides instead.
+func (s *Service) handleStaleDataDir(r *handshake.Refused) {
+	if r.Own.Stamps == s.identity.Get().Stamps {
 		s.fail(errs.New(r.Verdict.Code, "%s", r.Error()))
 	}
 }

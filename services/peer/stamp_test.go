@@ -12,7 +12,7 @@ import (
 	"nekoq/services/testkit/virtual"
 )
 
-// restart starts the node again, in its folder and at its address.
+// restart starts the node again, with the same data directory and address.
 func (n *fakeNode) restart(peers []string) *fakeNode {
 	n.g.t.Helper()
 	ln, err := loopback.For(n.g.t).Listen(n.addr)
@@ -22,20 +22,20 @@ func (n *fakeNode) restart(peers []string) *fakeNode {
 	return n.g.start(setup{id: n.id, dir: n.dir, ln: ln, cfg: cfg})
 }
 
-// waitStamped waits until the others know the stamp that the folder has.
+// waitStamped waits until the other nodes know the data directory's stamp.
 func (n *fakeNode) waitStamped(of *fakeNode) {
 	n.g.t.Helper()
 	eventually(n.g.t, func() string {
-		if n.svc.refresh().Members[of.id].Stamp != of.svc.id.Get().Stamps.Present {
+		if n.svc.refresh().Members[of.id].Stamp != of.svc.identity.Get().Stamps.Present {
 			return "the table lacks the stamp of " + of.id
 		}
 		return ""
 	})
 }
 
-// A node whose folder was put back from an older copy ends with the way out, and stays
-// refused however often it is started.
-func TestOlderFolderIsRefused(t *testing.T) {
+// A node whose data directory was restored from an older copy fails with a remedy, and stays rejected
+// across restarts.
+func TestStaleDataDirIsRejected(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := newGroup(t)
 		nodes, peers := g.three()
@@ -61,8 +61,9 @@ func TestOlderFolderIsRefused(t *testing.T) {
 	})
 }
 
-// A crash between the two places of a stamp never makes a good folder look old.
-func TestStampThatTheTableLacks(t *testing.T) {
+// A crash between writing a stamp to the data directory and to the member table never makes a valid
+// directory look stale.
+func TestUnreplicatedStampIsAccepted(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := newGroup(t)
 		nodes, peers := g.three()
@@ -70,7 +71,7 @@ func TestStampThatTheTableLacks(t *testing.T) {
 		for range 3 {
 			nodes[0].waitStamped(n3)
 			n3.stop()
-			require.NoError(t, n3.svc.id.RenewStamps())
+			require.NoError(t, n3.svc.identity.RenewStamps())
 			n3 = n3.restart(peers)
 			n3.waitMembers(3)
 		}
@@ -83,8 +84,7 @@ func TestStampThatTheTableLacks(t *testing.T) {
 	})
 }
 
-// A running node renews its stamp from time to time, so that a copy of the folder in use
-// grows old too.
+// A running node renews its stamp periodically, so that a copy of a live data directory becomes stale too.
 func TestStampIsRenewedWhileTheNodeRuns(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := newGroup(t)
@@ -93,10 +93,10 @@ func TestStampIsRenewedWhileTheNodeRuns(t *testing.T) {
 			nodes[0].waitStamped(n)
 		}
 		s := nodes[1].svc
-		before := s.id.Get().Stamps
-		s.goes(func() { s.keepStamp(s.clock.Now().Add(-renewStampAfter + time.Millisecond)) })
+		before := s.identity.Get().Stamps
+		s.spawn(func() { s.stampLoop(s.clock.Now().Add(-renewStampAfter + time.Millisecond)) })
 		eventually(t, func() string {
-			if s.id.Get().Stamps.Before != before.Present {
+			if s.identity.Get().Stamps.Before != before.Present {
 				return "the stamp is the old one"
 			}
 			return ""

@@ -10,15 +10,16 @@ import (
 	"nekoq/services/pki"
 )
 
-// maxChainBytes bounds the PEM text of a company's certificates: each handshake carries them.
+// maxChainBytes limits the PEM text of an externally issued CA and its chain, which every handshake carries.
 const maxChainBytes = 32 << 10
 
-// ImportAuthority is pki.ImportAuthority with errors for who gave the files.
+// ImportAuthority parses an externally issued CA and its key. It wraps pki.ImportAuthority with a size
+// limit and errors for users.
 func ImportAuthority(certificates, key string, now time.Time) (*pki.Authority, error) {
 	return readAuthority(certificates, func(text []byte) (*pki.Authority, error) { return pki.ImportAuthority(text, []byte(key), now) })
 }
 
-// OutsideAuthority is the same for an authority whose key stays outside the cluster.
+// OutsideAuthority is ImportAuthority for an offline CA, whose key stays outside the cluster.
 func OutsideAuthority(certificates string, now time.Time) (*pki.Authority, error) {
 	return readAuthority(certificates, func(text []byte) (*pki.Authority, error) { return pki.ReadAuthority(text, now) })
 }
@@ -34,55 +35,55 @@ func readAuthority(certificates string, read func([]byte) (*pki.Authority, error
 	return a, nil
 }
 
-// NextAuthority gives the authority that is to follow those of t: the one in the request, or a new one.
-func (k *Keeper) NextAuthority(cluster string, t table.Trust, r *api.SecurityRequest) (a table.Authority, pin pki.Pin, err error) {
+// NextAuthority returns the CA to rotate to: the one in the request, or a new self-signed one.
+func (k *Keeper) NextAuthority(cluster string, t table.Trust, req *api.SecurityRequest) (a table.Authority, pin pki.Pin, err error) {
 	now := k.deps.Clock.Now()
-	if !r.HasAuthority() {
-		if n := len(t.Authorities); n > 0 && len(t.Authorities[n-1].Chain) > 0 && !r.SelfSigned {
+	if !req.HasAuthority() {
+		if n := len(t.Authorities); n > 0 && len(t.Authorities[n-1].Chain) > 0 && !req.SelfSigned {
 			return a, pin, errs.New(errs.FailedPrecond, "this cluster's CA was issued externally, and clients that trust its root would reject a self-signed CA; "+
 				"pass the next CA with --ca-cert, or confirm with --self-signed")
 		}
 		return NewAuthority(cluster, nil, k.deps.Keys, now)
 	}
 
-	var given *pki.Authority
+	var external *pki.Authority
 	switch {
-	case !r.ByHand:
-		given, err = ImportAuthority(r.Certificate, r.Key, now)
-	case r.Key != "":
+	case !req.ByHand:
+		external, err = ImportAuthority(req.Certificate, req.Key, now)
+	case req.Key != "":
 		err = errs.New(errs.InvalidArgument, "key: with manual signing, the CA key stays outside the cluster; omit it")
 	default:
-		given, err = OutsideAuthority(r.Certificate, now)
+		external, err = OutsideAuthority(req.Certificate, now)
 	}
 	if err != nil {
 		return a, pin, err
 	}
 
-	if slices.ContainsFunc(t.Authorities, func(old table.Authority) bool { return pinOf(old) == given.Pin() }) {
+	if slices.ContainsFunc(t.Authorities, func(old table.Authority) bool { return pinOf(old) == external.Pin() }) {
 		return a, pin, errs.New(errs.AlreadyExists, "the cluster already has a CA with this key; the next CA needs a new key")
 	}
-	return NewAuthority(cluster, given, k.deps.Keys, now)
+	return NewAuthority(cluster, external, k.deps.Keys, now)
 }
 
-// MakeRoom gives the authorities that stay when the request adds one. Where they are too many, a request
-// that says how long old ones stay drops those between the oldest, which clients know, and the newest.
-func MakeRoom(t table.Trust, r *api.SecurityRequest) ([]table.Authority, error) {
-	most := table.MaxAuthorities - 1
-	if r.ByHand {
-		most-- // the last place is the way back from one that nobody can sign with
+// MakeRoom returns the CAs that remain trusted when the request adds one. If there are too many and the
+// request sets KeepOld, it drops CAs between the oldest, which clients know, and the newest.
+func MakeRoom(t table.Trust, req *api.SecurityRequest) ([]table.Authority, error) {
+	maxKept := table.MaxAuthorities - 1
+	if req.ByHand {
+		maxKept-- // reserve a slot for reverting from an offline CA that proves unusable
 	}
 
-	stay := slices.Clone(t.Authorities)
-	switch extra := len(stay) - most; {
+	kept := slices.Clone(t.Authorities)
+	switch extra := len(kept) - maxKept; {
 	case extra <= 0:
-		return stay, nil
-	case pinOf(stay[len(stay)-1]) != t.Signer:
+		return kept, nil
+	case pinOf(kept[len(kept)-1]) != t.Signer:
 		return nil, errs.New(errs.Conflict, "another CA rotation is in progress; try again shortly")
-	case AwaitsSigning(t): // nodes may have certificates of any of them
-		return nil, errs.New(errs.Conflict, "the cluster already trusts %d CAs; install the certificates from the newest, or revert with --self-signed", len(stay))
-	case r.KeepOld == 0:
-		return nil, errs.New(errs.Conflict, "the cluster already trusts %d CAs; wait until old ones are retired, or pass --after, which keeps the oldest and immediately drops the next %d", len(stay), extra)
+	case AwaitsSigning(t): // nodes may hold certificates from any of the CAs
+		return nil, errs.New(errs.Conflict, "the cluster already trusts %d CAs; install the certificates from the newest, or revert with --self-signed", len(kept))
+	case req.KeepOld == 0:
+		return nil, errs.New(errs.Conflict, "the cluster already trusts %d CAs; wait until old ones are retired, or pass --after, which keeps the oldest and immediately drops the next %d", len(kept), extra)
 	default:
-		return slices.Delete(stay, 1, 1+extra), nil
+		return slices.Delete(kept, 1, 1+extra), nil
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"nekoq/services/pki"
 )
 
-func TestUselessAuthoritiesAreRefused(t *testing.T) {
+func TestUnusableCAsAreRejected(t *testing.T) {
 	now := time.Now()
 	root := tlstest.New(t, now)
 	refusal := func(certificates, key []byte) error {
@@ -42,7 +42,7 @@ func TestUselessAuthoritiesAreRefused(t *testing.T) {
 	require.ErrorContains(t, refusal(cert, pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY"})), "password-protected")
 }
 
-func TestAnAuthorityMayHaveAnRSAKey(t *testing.T) {
+func TestCAWithRSAKey(t *testing.T) {
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	require.NoError(t, err)
 	template := &x509.Certificate{SerialNumber: tlstest.NewSerial(), NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true}
@@ -61,8 +61,8 @@ func TestAnAuthorityMayHaveAnRSAKey(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// After a theft there is room for another authority, however many the cluster has.
-func TestRoomForAnotherAuthority(t *testing.T) {
+// After a key theft, the CA can be rotated however many CAs the cluster already has.
+func TestRotationAtCALimit(t *testing.T) {
 	var full table.Trust
 	for _, key := range []string{"a", "b", "c", "d"} {
 		full.Authorities = append(full.Authorities, table.Authority{Key: []byte(key)})

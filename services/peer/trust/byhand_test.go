@@ -47,7 +47,7 @@ func foundByHand(t *testing.T, signer *pki.Authority) *handNode {
 	return n
 }
 
-// sign gives the certificates of the node and its doors, as PEM.
+// sign returns the node and listener certificates as PEM.
 func (n *handNode) sign(signer *pki.Authority, life time.Duration) (node, doors []byte) {
 	forNode, err := n.RequestNode()
 	require.NoError(n.t, err)
@@ -70,7 +70,7 @@ func (n *handNode) start(now time.Time) (*Keeper, error) {
 	return k, k.Begin(n.keeper.holder.Incarnation, 0)
 }
 
-func TestUselessCertificatesAreNotInstalled(t *testing.T) {
+func TestUnusableCertificatesAreNotInstalled(t *testing.T) {
 	signer := newSigner(t)
 	n := foundByHand(t, signer)
 	node, doors := n.sign(signer, time.Hour)
@@ -89,7 +89,7 @@ func TestUselessCertificatesAreNotInstalled(t *testing.T) {
 	require.ErrorContains(t, err, "nekoq cluster csr")
 }
 
-func TestCertificatesAreRenewedByHand(t *testing.T) {
+func TestManualCertificateRenewal(t *testing.T) {
 	signer := newSigner(t, func(c *x509.Certificate) { c.PermittedDNSDomains = []string{"example.com"} })
 	n := foundByHand(t, signer)
 	require.NoError(t, n.install(n.sign(signer, time.Hour)))
@@ -110,14 +110,14 @@ func TestCertificatesAreRenewedByHand(t *testing.T) {
 	require.ErrorContains(t, k.Renew(), signedFile)
 	require.Equal(t, signer.Certificate.NotAfter, k.Ends())
 
-	// Serial numbers of other tools go up and down, which must not look like an older copy of the folder.
-	h := k.now.Load()
-	peer, err := h.check(tls.ConnectionState{PeerCertificates: []*x509.Certificate{h.own.Leaf}}, "n1")
+	// Other tools use unordered serial numbers, which must not look like a stale data directory.
+	h := k.current.Load()
+	peer, err := h.verifyPeer(tls.ConnectionState{PeerCertificates: []*x509.Certificate{h.nodeCert.Leaf}}, "n1")
 	require.NoError(t, err)
 	require.Zero(t, peer.Number)
 }
 
-func TestOnlyNodesAndDoorsAreSignedByHand(t *testing.T) {
+func TestManualSigningIsOnlyForNodesAndListeners(t *testing.T) {
 	signer := newSigner(t, func(c *x509.Certificate) { c.PermittedDNSDomains = []string{"example.com"} })
 	key, err := pki.NewKey()
 	require.NoError(t, err)
@@ -130,8 +130,8 @@ func TestOnlyNodesAndDoorsAreSignedByHand(t *testing.T) {
 	}
 }
 
-// A new node does not show its token to another cluster of the same authority.
-func TestATokenKnowsItsClusterAmongThoseOfAnAuthority(t *testing.T) {
+// A new node does not send its token to another cluster with the same CA.
+func TestJoinTokenIsBoundToItsCluster(t *testing.T) {
 	signer := newSigner(t)
 	ours, theirs := foundByHand(t, signer), foundByHand(t, signer)
 	joiner := Joiner{Token: ours.token, Now: time.Now}
@@ -139,7 +139,7 @@ func TestATokenKnowsItsClusterAmongThoseOfAnAuthority(t *testing.T) {
 		node, _ := member.sign(signer, time.Hour)
 		shown, err := pki.DecodeCertificates(node)
 		require.NoError(t, err)
-		return joiner.checkMember(tls.ConnectionState{PeerCertificates: append(shown, signer.Certificate)})
+		return joiner.verifyMember(tls.ConnectionState{PeerCertificates: append(shown, signer.Certificate)})
 	}
 
 	require.NoError(t, check(ours))

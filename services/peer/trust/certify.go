@@ -17,37 +17,38 @@ import (
 	"nekoq/services/seal"
 )
 
-// certify puts the certificate of this node into h: a new one where the node can sign. Elsewhere the
-// one from before goes on, since for members dates are no more than a warning.
-func (k *Keeper) certify(h *holding) error {
-	key, err := loadKey(k.deps.Folder, keyFile)
+// ensureCertificate sets the node certificate in snap. It issues a new one if the CA key is available.
+// Otherwise it uses the installed or the previous certificate, even an expired one: between members,
+// expiry causes only a warning.
+func (k *Keeper) ensureCertificate(snap *snapshot) error {
+	key, err := loadOrCreateKey(k.deps.Folder, keyFile)
 	if err != nil {
 		return err
 	}
-	before := k.readOwnCertificate()
-	isTrusted := before != nil && !h.bundle.IssuerOf(before).IsZero()
+	prev := k.readOwnCertificate()
+	isTrusted := prev != nil && !snap.bundle.IssuerOf(prev).IsZero()
 
 	switch {
-	case h.signer != nil:
-		err := k.signOwnCertificate(h, key, before)
-		if err == nil || h.own != nil || !isTrusted {
+	case snap.signer != nil:
+		err := k.signOwnCertificate(snap, key, prev)
+		if err == nil || snap.nodeCert != nil || !isTrusted {
 			return err
 		}
-		// A node starts on a full disk too.
-		k.deps.Logger.Warn("cannot renew this node's certificate", "error", err, "valid_until", before.NotAfter)
-		h.setOwn(newPair(before, key))
-	case h.signed.node != nil:
-		h.setOwn(h.signed.node)
+		// Keep the previous certificate, so that the node can start on a full disk.
+		k.deps.Logger.Warn("cannot renew this node's certificate", "error", err, "valid_until", prev.NotAfter)
+		snap.setNodeCert(newPair(prev, key))
+	case snap.installed.node != nil:
+		snap.setNodeCert(snap.installed.node)
 	case isTrusted:
-		k.deps.Logger.Warn("cannot renew this node's certificate", "reason", k.whyNoSigner(h), "valid_until", before.NotAfter)
-		h.setOwn(newPair(before, key))
+		k.deps.Logger.Warn("cannot renew this node's certificate", "reason", k.noSignerReason(snap), "valid_until", prev.NotAfter)
+		snap.setNodeCert(newPair(prev, key))
 	default:
-		return errs.New(errs.FailedPrecond, "node %s has no certificate and cannot issue one: %s", k.deps.NodeID, k.whyNoSigner(h))
+		return errs.New(errs.FailedPrecond, "node %s has no certificate and cannot issue one: %s", k.deps.NodeID, k.noSignerReason(snap))
 	}
 	return nil
 }
 
-// readOwnCertificate gives the last certificate that this node has made for itself, nil for none.
+// readOwnCertificate returns the last certificate that this node issued to itself, or nil.
 func (k *Keeper) readOwnCertificate() *x509.Certificate {
 	path := filepath.Join(k.deps.Folder, certificateFile)
 	text, err := os.ReadFile(path)
@@ -66,12 +67,13 @@ func (k *Keeper) readOwnCertificate() *x509.Certificate {
 	return found[0]
 }
 
-func (k *Keeper) signOwnCertificate(h *holding, key *ecdsa.PrivateKey, before *x509.Certificate) error {
-	order := pki.Order{Holder: k.holderIn(h)}
-	if before != nil {
-		order.Number = pki.NumberOf(before) + 1
+// signOwnCertificate issues and stores a node certificate whose number is one higher than that of prev.
+func (k *Keeper) signOwnCertificate(snap *snapshot, key *ecdsa.PrivateKey, prev *x509.Certificate) error {
+	order := pki.Order{Holder: k.nodeHolder(snap)}
+	if prev != nil {
+		order.Number = pki.NumberOf(prev) + 1
 	}
-	c, err := h.signer.Sign(&key.PublicKey, order, k.deps.Clock.Now())
+	c, err := snap.signer.Sign(&key.PublicKey, order, k.deps.Clock.Now())
 	if err != nil {
 		return err
 	}
@@ -80,100 +82,103 @@ func (k *Keeper) signOwnCertificate(h *holding, key *ecdsa.PrivateKey, before *x
 	if err := datafile.Replace(path, pki.EncodeCertificates(c)); err != nil {
 		return errs.File(path, err, "")
 	}
-	h.setOwn(newPair(c, key))
+	snap.setNodeCert(newPair(c, key))
 	return nil
 }
 
-// whyNoSigner says why this node can't sign, and what to do.
-func (k *Keeper) whyNoSigner(h *holding) string {
+// noSignerReason explains why this node cannot sign certificates, and gives the remedy.
+func (k *Keeper) noSignerReason(snap *snapshot) string {
 	switch {
-	case len(h.bundle) == 0:
+	case len(snap.bundle) == 0:
 		return "this cluster has no certificates: it was neither created by nekoq cluster init nor secured by nekoq cluster secure"
-	case h.signsByHand():
+	case snap.signerIsOffline():
 		return "the CA key is kept outside the cluster. To give the node its certificates, " + HowToSign
 	}
-	return filepath.Join(k.deps.Folder, seal.FileName) + " lacks the cluster key " + h.trust.Key +
+	return filepath.Join(k.deps.Folder, seal.FileName) + " lacks the cluster key " + snap.trust.Key +
 		", which decrypts the CA key. Add it to the keys in that file, one per line, or copy the file from another node"
 }
 
-// holderIn is this node as a member of h's cluster.
-func (k *Keeper) holderIn(h *holding) pki.Holder {
-	who := k.holder
-	who.Cluster = h.ClusterID
-	return who
+// nodeHolder returns this node's certificate identity in the cluster of snap.
+func (k *Keeper) nodeHolder(snap *snapshot) pki.Holder {
+	holder := k.holder
+	holder.Cluster = snap.ClusterID
+	return holder
 }
 
-func (h *holding) setOwn(c *tls.Certificate) { h.own, h.by = c, h.bundle.IssuerOf(c.Leaf) }
+func (snap *snapshot) setNodeCert(c *tls.Certificate) {
+	snap.nodeCert, snap.issuer = c, snap.bundle.IssuerOf(c.Leaf)
+}
 
 func newPair(c *x509.Certificate, key *ecdsa.PrivateKey) *tls.Certificate {
 	return &tls.Certificate{Certificate: [][]byte{c.Raw}, PrivateKey: key, Leaf: c}
 }
 
-// appendChain has a door show the authorities above it: clients may know nothing but a company's root.
+// appendChain adds the CA chain to a listener certificate, because clients may trust only their organisation's root.
 func appendChain(c *tls.Certificate, chain []*x509.Certificate) {
-	for _, above := range chain {
-		c.Certificate = append(c.Certificate, above.Raw)
+	for _, ca := range chain {
+		c.Certificate = append(c.Certificate, ca.Raw)
 	}
 }
 
-// Renew makes a certificate anew that is past two thirds of its life, or takes over one that was installed.
+// Renew reissues the node certificate after two thirds of its lifetime, or picks up a newly installed one.
 func (k *Keeper) Renew() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
-	h := *k.now.Load()
-	if h.own == nil || h.signer == nil || k.deps.Clock.Now().Sub(h.own.Leaf.NotBefore) < pki.Before+pki.RenewAfter {
-		return k.followSigned()
+	snap := *k.current.Load()
+	if snap.nodeCert == nil || snap.signer == nil || k.deps.Clock.Now().Sub(snap.nodeCert.Leaf.NotBefore) < pki.Before+pki.RenewAfter {
+		return k.reloadInstalled()
 	}
 
-	if err := k.certify(&h); err != nil {
+	if err := k.ensureCertificate(&snap); err != nil {
 		return err
 	}
-	k.replace(&h)
+	k.publish(&snap)
 	return nil
 }
 
-// IssueDoor makes a certificate for the doors of this node, with a new key. names are the host names and
-// IP addresses by which clients reach it. It is valid for 90 days: ask again after 60, when an address
-// has changed, and after Changed. Where the authority signs by hand, it is the one that was installed.
+// IssueDoor issues a certificate with a new key for this node's client listeners. names are the host
+// names and IP addresses by which clients reach the node. The certificate is valid for 90 days: call
+// again after 60, when an address changes, and after Changed fires. With an offline CA, it returns the
+// installed certificate.
 func (k *Keeper) IssueDoor(_ context.Context, names []string) (*tls.Certificate, error) {
-	h, now := k.now.Load(), k.deps.Clock.Now()
-	if c := h.signed.doors; c != nil && (h.forDoors == nil || h.clientsKnowCompany() && now.Before(c.Leaf.NotAfter)) {
+	snap, now := k.current.Load(), k.deps.Clock.Now()
+	if c := snap.installed.listener; c != nil && (snap.listenerSigner == nil || snap.oldestCAIsExternal() && now.Before(c.Leaf.NotAfter)) {
 		return c, nil
 	}
-	if h.forDoors == nil {
-		return nil, errs.New(errs.FailedPrecond, "%s", k.whyNoSigner(h))
+	if snap.listenerSigner == nil {
+		return nil, errs.New(errs.FailedPrecond, "%s", k.noSignerReason(snap))
 	}
 
 	key, err := pki.NewKey()
 	if err != nil {
 		return nil, err
 	}
-	who := pki.Holder{Cluster: h.ClusterID, Role: pki.Door, Name: k.deps.NodeID}
-	c, err := h.forDoors.Sign(&key.PublicKey, pki.Order{Holder: who, Names: names}, now)
+	holder := pki.Holder{Cluster: snap.ClusterID, Role: pki.Door, Name: k.deps.NodeID}
+	c, err := snap.listenerSigner.Sign(&key.PublicKey, pki.Order{Holder: holder, Names: names}, now)
 	if err != nil {
 		return nil, err
 	}
 
 	pair := newPair(c, key)
-	appendChain(pair, h.forDoors.Chain)
+	appendChain(pair, snap.listenerSigner.Chain)
 	return pair, nil
 }
 
-// clientsKnowCompany tells whether the oldest authority, which all clients know, is a company's.
-func (h *holding) clientsKnowCompany() bool { return len(h.trust.Authorities[0].Chain) > 0 }
+// oldestCAIsExternal reports whether the oldest CA, which all clients trust, was issued externally.
+func (snap *snapshot) oldestCAIsExternal() bool { return len(snap.trust.Authorities[0].Chain) > 0 }
 
-// IssueUser makes a certificate by which a user is known at the doors, for a key that stays with the
-// user. created is that of pki.Holder; life is how long it counts, 0 for 90 days.
-func (k *Keeper) IssueUser(name string, created uint64, key *ecdsa.PublicKey, life time.Duration) (*x509.Certificate, error) {
-	h := k.now.Load()
-	if h.signsByHand() {
+// IssueUser issues a client certificate for a user's public key. created is pki.Holder.Created. A
+// lifetime of 0 means 90 days.
+func (k *Keeper) IssueUser(name string, created uint64, key *ecdsa.PublicKey, lifetime time.Duration) (*x509.Certificate, error) {
+	snap := k.current.Load()
+	if snap.signerIsOffline() {
 		return nil, errs.New(errs.FailedPrecond, "the CA key is kept outside the cluster; have that CA issue a client certificate with CN=%s", name)
 	}
-	if h.signer == nil {
-		return nil, errs.New(errs.FailedPrecond, "%s", k.whyNoSigner(h))
+	if snap.signer == nil {
+		return nil, errs.New(errs.FailedPrecond, "%s", k.noSignerReason(snap))
 	}
 
-	who := pki.Holder{Cluster: h.ClusterID, Role: pki.User, Name: name, Created: created}
-	return h.signer.Sign(key, pki.Order{Holder: who, Life: life}, k.deps.Clock.Now())
+	holder := pki.Holder{Cluster: snap.ClusterID, Role: pki.User, Name: name, Created: created}
+	return snap.signer.Sign(key, pki.Order{Holder: holder, Life: lifetime}, k.deps.Clock.Now())
 }

@@ -18,57 +18,57 @@ import (
 	"nekoq/services/pki"
 )
 
-// The protocols on the node-to-node port (ALPN). Only who joins shows a token in place of a
-// certificate.
+// The ALPN protocols of the node-to-node port. Only a joining node sends a token instead of a certificate.
 const (
 	peerProtocol = "nekoq-peer/1"
 	joinProtocol = "nekoq-join/1"
 )
 
-// tlsRecord is the first byte of a connection with TLS. The handshake of nodes begins with N.
+// tlsRecord is the first byte of a TLS connection. The plaintext node handshake begins with 'N'.
 const tlsRecord = 0x16
 
-// Peer is who is at the other end of a connection with TLS.
+// Peer identifies the other end of a TLS connection.
 type Peer struct {
 	pki.Holder
-	Key    pki.Pin // of its certificate
-	Number uint64  // of its certificate; 0 for one signed by hand, whose serial number may be random
-	// Joins: it is no member, and may do nothing but show a join token.
+	Key    pki.Pin // hash of the certificate's public key
+	Number uint64  // certificate number; 0 if signed manually, as the serial number may be random
+	// Joins is set for a non-member, which may only send a join token.
 	Joins bool
 }
 
-// Client secures a connection that this node has dialled, if the cluster is that far. nodeID is the
-// node that is meant, "" for any member. Without TLS the peer is nil. On an error the caller closes c.
+// Client runs the TLS handshake on an outgoing connection. nodeID is the expected node, or "" for any
+// member. If the cluster does not dial with TLS yet, it returns c and a nil peer. On an error the caller
+// must close c.
 func (k *Keeper) Client(ctx context.Context, c net.Conn, nodeID string) (net.Conn, *Peer, error) {
-	h := k.now.Load()
-	if h.own == nil || h.trust.Phase < table.Dialling {
+	snap := k.current.Load()
+	if snap.nodeCert == nil || snap.trust.Phase < table.Dialling {
 		return c, nil, nil
 	}
 
-	var who *Peer
-	cfg := h.config(&who, nodeID)
-	cfg.InsecureSkipVerify = true // VerifyConnection checks more: who it is, whatever its address
+	var peer *Peer
+	cfg := snap.tlsConfig(&peer, nodeID)
+	cfg.InsecureSkipVerify = true // VerifyConnection checks the CA and the node's identity instead of its address
 	cfg.ServerName, cfg.NextProtos = pki.NodeName(nodeID), []string{peerProtocol}
-	t := tls.Client(c, cfg)
-	err := t.HandshakeContext(ctx)
+	tlsConn := tls.Client(c, cfg)
+	err := tlsConn.HandshakeContext(ctx)
 	if _, plain := errors.AsType[tls.RecordHeaderError](err); plain || errors.Is(err, io.EOF) {
 		return nil, nil, errs.New(errs.Unavailable, "the remote end does not speak TLS like a node of this cluster").Wrap(err)
 	}
 	if err != nil {
 		return nil, nil, k.Explain(err)
 	}
-	return t, who, nil
+	return tlsConn, peer, nil
 }
 
-// Server secures a connection that came to this node's port. Before the cluster is secure it takes
-// those without TLS too, and their peer is nil. The deadline of c counts. On an error the caller closes c.
+// Server runs the TLS handshake on an incoming connection, within c's deadline. Until the cluster is
+// secure it also accepts plaintext connections, with a nil peer. On an error the caller must close c.
 func (k *Keeper) Server(ctx context.Context, c net.Conn) (net.Conn, *Peer, error) {
-	h := k.now.Load()
-	if h.own == nil {
+	snap := k.current.Load()
+	if snap.nodeCert == nil {
 		return c, nil, nil
 	}
-	if h.trust.Phase < table.Secure {
-		p := &peeked{Conn: c, r: bufio.NewReaderSize(c, 16)}
+	if snap.trust.Phase < table.Secure {
+		p := &peekedConn{Conn: c, r: bufio.NewReaderSize(c, 16)}
 		stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })
 		first, err := p.r.Peek(1)
 		if stop(); err != nil {
@@ -79,94 +79,97 @@ func (k *Keeper) Server(ctx context.Context, c net.Conn) (net.Conn, *Peer, error
 		}
 	}
 
-	var who *Peer
-	cfg := h.config(&who, "")
+	var peer *Peer
+	cfg := snap.tlsConfig(&peer, "")
 	cfg.ClientAuth, cfg.NextProtos = tls.RequireAnyClientCert, []string{peerProtocol}
 	cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		if !slices.Contains(hello.SupportedProtos, joinProtocol) {
 			return nil, nil
 		}
-		who = &Peer{Joins: true}
-		return h.joinConfig(), nil
+		peer = &Peer{Joins: true}
+		return snap.joinConfig(), nil
 	}
-	t := tls.Server(c, cfg)
-	if err := t.HandshakeContext(ctx); err != nil {
+	tlsConn := tls.Server(c, cfg)
+	if err := tlsConn.HandshakeContext(ctx); err != nil {
 		return nil, nil, err
 	}
-	return t, who, nil
+	return tlsConn, peer, nil
 }
 
-// config is what both sides have in common: TLS 1.3, and a check of the other's certificate, which
-// sets who. A resumed session would skip the check of a node that was removed, so there is none.
-func (h *holding) config(who **Peer, nodeID string) *tls.Config {
+// tlsConfig returns the configuration common to both sides: TLS 1.3, and a certificate check that sets
+// *peer. Session resumption is disabled, because it would let a removed node skip the check.
+func (snap *snapshot) tlsConfig(peer **Peer, nodeID string) *tls.Config {
 	return &tls.Config{
-		MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true, Certificates: []tls.Certificate{*h.own},
+		MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true, Certificates: []tls.Certificate{*snap.nodeCert},
 		VerifyConnection: func(cs tls.ConnectionState) (err error) {
-			*who, err = h.check(cs, nodeID)
+			*peer, err = snap.verifyPeer(cs, nodeID)
 			return err
 		},
 	}
 }
 
-func (h *holding) check(cs tls.ConnectionState, nodeID string) (*Peer, error) {
+// verifyPeer checks that the peer has a node certificate of this cluster, for nodeID unless that is empty.
+func (snap *snapshot) verifyPeer(cs tls.ConnectionState, nodeID string) (*Peer, error) {
 	if len(cs.PeerCertificates) == 0 {
 		return nil, errors.New("the peer presented no certificate")
 	}
 	c := cs.PeerCertificates[0]
-	who, err := h.bundle.CheckNode(h.ClusterID, c)
+	holder, err := snap.bundle.CheckNode(snap.ClusterID, c)
 	if err != nil {
 		return nil, err
 	}
-	if nodeID != "" && who.Name != nodeID {
-		return nil, fmt.Errorf("it is node %s, not %s", who.Name, nodeID)
+	if nodeID != "" && holder.Name != nodeID {
+		return nil, fmt.Errorf("it is node %s, not %s", holder.Name, nodeID)
 	}
 
-	peer := &Peer{Holder: who, Key: pki.PinOf(c)}
-	if len(h.outside) == 0 || h.outside[h.bundle.IssuerOf(c)] == nil {
+	peer := &Peer{Holder: holder, Key: pki.PinOf(c)}
+	if len(snap.offlineChains) == 0 || snap.offlineChains[snap.bundle.IssuerOf(c)] == nil {
 		peer.Number = pki.NumberOf(c)
 	}
 	return peer, nil
 }
 
-// joinConfig is for who has no certificate. It shows the authorities too: a joiner knows one by its pin.
-func (h *holding) joinConfig() *tls.Config {
-	own := *h.own
-	for _, c := range h.bundle {
-		own.Certificate = append(slices.Clip(own.Certificate), c.Raw)
+// joinConfig returns the server configuration for joining nodes, which have no certificate. It sends the
+// CAs too, because the join token holds only the pin of one.
+func (snap *snapshot) joinConfig() *tls.Config {
+	cert := *snap.nodeCert
+	for _, c := range snap.bundle {
+		cert.Certificate = append(slices.Clip(cert.Certificate), c.Raw)
 	}
-	return &tls.Config{MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true, Certificates: []tls.Certificate{own}, NextProtos: []string{joinProtocol}}
+	return &tls.Config{MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true, Certificates: []tls.Certificate{cert}, NextProtos: []string{joinProtocol}}
 }
 
-// Routes is the configuration for what else connects the nodes, such as the routes of NATS; nil while
-// the cluster is not secure. It follows changes of certificates by itself. A certificate outlives the
-// membership, so admit is asked too. It gets the connection that came, or nil where this node has dialled.
+// Routes returns the TLS configuration for other connections between nodes, such as NATS routes, or nil
+// while the cluster is not secure. The configuration follows certificate changes. A certificate outlives
+// membership, so admit must approve each peer too. It receives the incoming connection, or nil for an
+// outgoing one.
 func (k *Keeper) Routes(admit func(net.Conn, *Peer) error) *tls.Config {
-	if h := k.now.Load(); h.own == nil || h.trust.Phase < table.Secure {
+	if snap := k.current.Load(); snap.nodeCert == nil || snap.trust.Phase < table.Secure {
 		return nil
 	}
-	cfg := k.route(nil, admit)
-	cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) { return k.route(hello.Conn, admit), nil }
+	cfg := k.routeConfig(nil, admit)
+	cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) { return k.routeConfig(hello.Conn, admit), nil }
 	return cfg
 }
 
-func (k *Keeper) route(c net.Conn, admit func(net.Conn, *Peer) error) *tls.Config {
+func (k *Keeper) routeConfig(c net.Conn, admit func(net.Conn, *Peer) error) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true,
-		ClientAuth: tls.RequireAnyClientCert, InsecureSkipVerify: true, // VerifyConnection checks more
-		GetCertificate:       func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return k.now.Load().own, nil },
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return k.now.Load().own, nil },
+		ClientAuth: tls.RequireAnyClientCert, InsecureSkipVerify: true, // VerifyConnection does the checks
+		GetCertificate:       func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return k.current.Load().nodeCert, nil },
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return k.current.Load().nodeCert, nil },
 		VerifyConnection: func(cs tls.ConnectionState) error {
-			who, err := k.now.Load().check(cs, "")
+			peer, err := k.current.Load().verifyPeer(cs, "")
 			if err != nil {
 				return err
 			}
-			return admit(c, who)
+			return admit(c, peer)
 		},
 	}
 }
 
-// Explain says what a refusal in TLS means. With TLS 1.3 it comes with the first read, after a
-// handshake that seemed to succeed; the side that refused has the reason in its log.
+// Explain adds advice to a TLS alert from the other node, whose log has the reason. With TLS 1.3 the
+// alert arrives on the first read, after a handshake that seemed to succeed.
 func (k *Keeper) Explain(err error) error {
 	text := err.Error()
 	if !strings.Contains(text, "remote error: tls: ") {
@@ -176,13 +179,13 @@ func (k *Keeper) Explain(err error) error {
 		text, k.deps.Clock.Now().UTC().Format(time.RFC3339)).Wrap(err)
 }
 
-// peeked is a connection whose first byte was looked at.
-type peeked struct {
+// peekedConn returns the bytes buffered by a peek before it reads from the connection again.
+type peekedConn struct {
 	net.Conn
 	r *bufio.Reader
 }
 
-func (p *peeked) Read(b []byte) (int, error) {
+func (p *peekedConn) Read(b []byte) (int, error) {
 	if p.r == nil {
 		return p.Conn.Read(b)
 	}
@@ -193,8 +196,8 @@ func (p *peeked) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// dateError says that a certificate's dates and this machine's clock don't fit; nil when they do.
-func dateError(c *x509.Certificate, now time.Time) error {
+// checkValidity returns an error if now is outside the certificate's validity period.
+func checkValidity(c *x509.Certificate, now time.Time) error {
 	if now.Before(c.NotBefore) || now.After(c.NotAfter) {
 		return errs.New(errs.FailedPrecond, "the other node's certificate is valid from %s to %s, but this machine's clock shows %s; correct the clock, or renew the certificate",
 			c.NotBefore.Format(time.RFC3339), c.NotAfter.Format(time.RFC3339), now.UTC().Format(time.RFC3339))

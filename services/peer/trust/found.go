@@ -20,75 +20,75 @@ import (
 	"nekoq/services/seal"
 )
 
-// firstStartFile is there until the cluster's state has what stands in it.
+// firstStartFile holds a FirstStart until the replicated state has its content.
 const firstStartFile = "first-start.json"
 
-// InvitationLife is how long a join token lasts unless somebody says otherwise.
+// InvitationLife is the default lifetime of a join token.
 const InvitationLife = 24 * time.Hour
 
-// FirstStart is what the first leader of a cluster brings into its state.
+// FirstStart holds the data that a new cluster's first leader stores in the replicated state.
 type FirstStart struct {
-	// Invitations are stored as in the state.
+	// Invitations holds encoded invitation rows.
 	Invitations [][]byte `json:"invitations"`
-	// RootToken is the id of the token of the user root, and RootHash the hash of its secret.
+	// RootToken is the ID of the root user's token, and RootHash the hash of its secret.
 	RootToken string `json:"root_token"`
 	RootHash  []byte `json:"root_hash"`
 }
 
-// Founder makes a new cluster in the data folder of its first node.
+// Founder initializes a new cluster in the data directory of its first node.
 type Founder struct {
 	DataDir string
 	NodeID  string
-	// Address is where the others reach this node, as host:port.
+	// Address is the host:port at which other nodes reach this node.
 	Address string
-	// Others are the ids of the nodes that it is to begin with beside this one.
+	// Others lists the IDs of the other initial nodes.
 	Others []string
-	// RootToken and RootHash are those of FirstStart.
+	// RootToken and RootHash are copied to FirstStart.
 	RootToken string
 	RootHash  []byte
 	Now       time.Time
-	// Authority is a company's, which signs for the cluster; nil makes one.
+	// Authority is an externally issued CA for the cluster. If nil, a CA is generated.
 	Authority *pki.Authority
 
-	identities bool // are on without a first start
+	authEnabled bool // keeps authentication on without a RootToken; set by Refound
 }
 
-// Invited is a node with the token by which it joins.
+// Invited is an invited node and its join token.
 type Invited struct {
 	Node  string `json:"node"`
 	Token string `json:"token"`
 }
 
-// Check refuses a folder that is a node's already.
+// Check returns an error if the data directory already belongs to a node.
 func (f *Founder) Check() error { return checkUnused(f.DataDir) }
 
-// Found writes the cluster's authority, its key, and invitations for the other nodes. The node starts then.
-// The folder of a LocalSwitch keeps its data and its cluster keys.
+// Found initializes the cluster: it writes the CA, the cluster key and invitations for the other nodes.
+// The node can then be started. A LocalSwitch directory keeps its data and its cluster keys.
 func (f *Founder) Found() (cluster string, invited []Invited, err error) {
 	if err := f.Check(); err != nil {
 		return "", nil, err
 	}
-	folder := filepath.Join(f.DataDir, Folder)
-	if err := os.MkdirAll(folder, 0o700); err != nil {
-		return "", nil, errs.File(folder, err, "")
+	dir := filepath.Join(f.DataDir, Folder)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return "", nil, errs.File(dir, err, "")
 	}
-	keys, err := seal.Load(filepath.Join(folder, seal.FileName))
+	keys, err := seal.Load(filepath.Join(dir, seal.FileName))
 	if errors.Is(err, fs.ErrNotExist) {
 		keys = seal.NewKeyring(seal.NewKey())
-		err = keys.Save(filepath.Join(folder, seal.FileName))
+		err = keys.Save(filepath.Join(dir, seal.FileName))
 	}
 	if err != nil {
-		return "", nil, errs.File(filepath.Join(folder, seal.FileName), err, "")
+		return "", nil, errs.File(filepath.Join(dir, seal.FileName), err, "")
 	}
 
 	var id [16]byte
-	_, _ = rand.Read(id[:]) // it never fails
+	_, _ = rand.Read(id[:]) // never fails
 	cluster = hex.EncodeToString(id[:])
 	authority, pin, err := NewAuthority(cluster, f.Authority, keys, f.Now)
 	if err != nil {
 		return "", nil, err
 	}
-	t := table.Trust{Phase: table.Secure, Authorities: []table.Authority{authority}, Signer: pin, Key: SealingKey(keys), Identities: f.RootToken != "" || f.identities}
+	t := table.Trust{Phase: table.Secure, Authorities: []table.Authority{authority}, Signer: pin, Key: SealingKey(keys), Identities: f.RootToken != "" || f.authEnabled}
 	if len(f.Others) > 0 {
 		t.First = uint64(len(f.Others) + 1)
 	}
@@ -103,39 +103,39 @@ func (f *Founder) Found() (cluster string, invited []Invited, err error) {
 		first.Invitations = append(first.Invitations, record.Encode(&i))
 	}
 
-	k := &Keeper{deps: Deps{NodeID: f.NodeID, Folder: folder, Keys: keys}}
-	h, err := k.hold(cluster, t)
+	k := &Keeper{deps: Deps{NodeID: f.NodeID, Folder: dir, Keys: keys}}
+	snap, err := k.newSnapshot(cluster, t)
 	if err == nil {
-		err = errors.Join(save(folder, h), os.RemoveAll(filepath.Join(folder, signedFile)), datafile.SaveJSON(filepath.Join(folder, firstStartFile), first))
+		err = errors.Join(saveTrust(dir, snap), os.RemoveAll(filepath.Join(dir, signedFile)), datafile.SaveJSON(filepath.Join(dir, firstStartFile), first))
 	}
 	if err != nil {
 		return "", nil, err
 	}
-	_, err = identity.Open(f.DataDir, f.NodeID) // the last file makes this the folder of a node
+	_, err = identity.Open(f.DataDir, f.NodeID) // written last, since it marks the directory as a node's
 	return cluster, invited, err
 }
 
-// Refound makes the folder of a secure cluster's node, without its log and identity, that of the first
-// node of a new one: with an authority of its own, so that nodes of the old cluster can't come in. The
-// folder of an insecure node stays as it is.
+// Refound turns a node of a secure cluster into the first node of a new cluster. Its Raft log and
+// identity must already be removed. The new cluster gets its own CA, so that nodes of the old one cannot
+// connect. For an insecure node it does nothing.
 func (f *Founder) Refound() error {
-	var had kept
+	var stored storedTrust
 	path := filepath.Join(f.DataDir, Folder, trustFile)
-	err := datafile.LoadJSON(path, &had)
+	err := datafile.LoadJSON(path, &stored)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	t, derr := record.Decode[table.Trust](had.Trust)
+	t, derr := record.Decode[table.Trust](stored.Trust)
 	if err = errors.Join(err, derr); err != nil {
 		return errs.File(path, err, "copy it from another node; it is the same on all nodes")
 	}
-	f.identities = t.Identities
+	f.authEnabled = t.Identities
 	_, _, err = f.Found()
 	return err
 }
 
-// NewAuthority gives an authority as a cluster keeps it, its key sealed with the newest cluster key.
-// signer is a company's; nil makes one.
+// NewAuthority returns a CA in its stored form, with its private key encrypted by the newest cluster key.
+// signer is an externally issued CA, or nil to generate one.
 func NewAuthority(cluster string, signer *pki.Authority, keys *seal.Keyring, now time.Time) (a table.Authority, pin pki.Pin, err error) {
 	if signer == nil {
 		if signer, err = pki.NewAuthority(cluster, now); err != nil {
@@ -153,13 +153,13 @@ func NewAuthority(cluster string, signer *pki.Authority, keys *seal.Keyring, now
 
 	key, err := signer.Key()
 	if err == nil {
-		a.Key, err = keys.Seal(sealedFor(cluster), key)
+		a.Key, err = keys.Seal(caKeyPurpose(cluster), key)
 	}
 	return a, signer.Pin(), err
 }
 
-// TokenPin is the pin by which a new node knows the cluster. An authority outside may sign for other
-// clusters too, so its pin is bound to this one.
+// TokenPin returns the pin by which a joining node recognizes the cluster. An offline CA may also sign
+// for other clusters, so its pin is bound to the cluster ID.
 func TokenPin(cluster string, t table.Trust) pki.Pin {
 	if SignsByHand(t) {
 		return bindPin(t.Signer, cluster)
@@ -171,7 +171,7 @@ func bindPin(authority pki.Pin, cluster string) pki.Pin {
 	return sha256.Sum256(append(authority[:], cluster...))
 }
 
-// NewInvitation makes an invitation for a node, and the text of its token, which names members.
+// NewInvitation creates an invitation for a node, and its join token. members are the addresses to put in the token.
 func NewInvitation(authority pki.Pin, node string, expires time.Time, members ...string) (token string, i table.Invitation, err error) {
 	t := pki.NewJoinToken(authority, members...)
 	if token, err = t.Format(); err != nil {
@@ -180,7 +180,7 @@ func NewInvitation(authority pki.Pin, node string, expires time.Time, members ..
 	return token, table.Invitation{ID: t.ID, Secret: t.SecretHash(), Node: node, Expires: expires.UnixNano()}, nil
 }
 
-// FirstStart gives what the cluster's state does not have yet, nil when nothing is left.
+// FirstStart returns the initial data that has yet to be stored in the replicated state, or nil if there is none.
 func (k *Keeper) FirstStart() (*FirstStart, error) {
 	path := filepath.Join(k.deps.Folder, firstStartFile)
 	var f FirstStart
@@ -194,7 +194,7 @@ func (k *Keeper) FirstStart() (*FirstStart, error) {
 	return &f, nil
 }
 
-// EndFirstStart is for when the state has it.
+// EndFirstStart deletes the initial data. Call it once the replicated state has that data.
 func (k *Keeper) EndFirstStart() error {
 	if err := os.Remove(filepath.Join(k.deps.Folder, firstStartFile)); err != nil {
 		return err

@@ -26,54 +26,54 @@ import (
 	"nekoq/services/seal"
 )
 
-// maxAsk and maxAnswer bound the two messages of a join, in bytes.
+// Size limits of the two messages of a join.
 const (
-	maxAsk    = 8 << 10
-	maxAnswer = 256 << 10
+	maxRequestBytes  = 8 << 10
+	maxResponseBytes = 256 << 10
 )
 
-// Ask is what a new node says, over TLS with the cluster and without a certificate of its own.
+// Ask is the join request of a new node. It is sent over TLS without a client certificate.
 type Ask struct {
 	Invitation []byte `json:"invitation"`
 	Secret     []byte `json:"secret"`
-	// Request is a certificate request: the node has the key that it names.
+	// Request is a certificate request, which proves that the node holds its key.
 	Request  []byte `json:"request"`
 	Address  string `json:"address"`
 	Version  uint32 `json:"supported_version"`
 	Software string `json:"software"`
 }
 
-// Grant is what the cluster answers to a node that it takes in.
+// Grant is the response to a successful join request.
 type Grant struct {
 	ClusterID string  `json:"cluster_id"`
 	Node      string  `json:"node"`
 	Joined    uint64  `json:"joined"`
-	Trust     []byte  `json:"trust"` // as it is stored
-	Keys      string  `json:"keys"`  // the cluster keys, one a line
+	Trust     []byte  `json:"trust"` // the encoded table.Trust
+	Keys      string  `json:"keys"`  // the cluster keys, one per line
 	Members   []Known `json:"members"`
 }
 
-// SignsByHand tells whether the new node needs certificates from outside before it can start.
+// SignsByHand reports whether the new node needs manually signed certificates before it can start.
 func (g *Grant) SignsByHand() bool {
 	t, err := record.Decode[table.Trust](g.Trust)
 	return err == nil && SignsByHand(t)
 }
 
-// Known is a member that a new node can reach.
+// Known describes an existing member to a new node.
 type Known struct {
 	ID          string `json:"id"`
 	Incarnation string `json:"incarnation"`
 	Address     string `json:"address"`
 }
 
-// answer is a Grant or the reason for which there is none.
-type answer struct {
+// joinResponse holds a Grant or an error.
+type joinResponse struct {
 	*Grant
 	Code    errs.Code `json:"code,omitempty"`
 	Message string    `json:"message,omitempty"`
 }
 
-// Member is the node that asks, as the member table will have it.
+// Member returns the member table's row for the requesting node.
 func (a *Ask) Member(node string) (m table.Member, err error) {
 	key, err := pki.ReadRequest(a.Request)
 	if err != nil {
@@ -86,28 +86,29 @@ func (a *Ask) Member(node string) (m table.Member, err error) {
 	return m, err
 }
 
-// incarnationOf is the life of a node that begins with a key. A node that asks again, because it lost
-// the answer, is the same one.
+// incarnationOf derives a joining node's incarnation from its key, so that it stays the same when the
+// node retries after a lost response.
 func incarnationOf(key pki.Pin) (i table.Incarnation) {
 	copy(i[:], key[:])
 	return i
 }
 
-// Serve answers one node that joins. admit judges it. The deadline of c counts.
+// Serve reads one join request, passes it to admit and writes the response, all within c's deadline.
 func Serve(c net.Conn, admit func(*Ask) (*Grant, error)) error {
-	var ask Ask
-	if err := receive(c, maxAsk, &ask); err != nil {
+	var req Ask
+	if err := receive(c, maxRequestBytes, &req); err != nil {
 		return err
 	}
-	grant, err := admit(&ask)
-	out := answer{Grant: grant}
+	grant, err := admit(&req)
+	resp := joinResponse{Grant: grant}
 	if err != nil {
 		e := errs.From(err)
-		out = answer{Code: e.Code, Message: e.Message}
+		resp = joinResponse{Code: e.Code, Message: e.Message}
 	}
-	return errors.Join(err, send(c, out))
+	return errors.Join(err, send(c, resp))
 }
 
+// send writes v as JSON with a 4-byte length prefix.
 func send(c net.Conn, v any) error {
 	text, err := json.Marshal(v)
 	if err != nil {
@@ -117,14 +118,14 @@ func send(c net.Conn, v any) error {
 	return err
 }
 
-func receive(c net.Conn, most uint32, v any) error {
+func receive(c net.Conn, maxBytes uint32, v any) error {
 	var head [4]byte
 	if _, err := io.ReadFull(c, head[:]); err != nil {
 		return err
 	}
 	n := binary.BigEndian.Uint32(head[:])
-	if n > most {
-		return errs.New(errs.TooLarge, "a message of %d bytes exceeds the limit of %d", n, most)
+	if n > maxBytes {
+		return errs.New(errs.TooLarge, "a message of %d bytes exceeds the limit of %d", n, maxBytes)
 	}
 	text := make([]byte, n)
 	if _, err := io.ReadFull(c, text); err != nil {
@@ -133,27 +134,27 @@ func receive(c net.Conn, most uint32, v any) error {
 	return json.Unmarshal(text, v)
 }
 
-// Joiner brings a new node into a cluster: Join asks for it, and Keep writes what it was given into
-// the data folder. Whoever lost the answer asks again with the same folder.
+// Joiner adds a new node to a cluster: Join requests admission, and Keep writes the result to the data
+// directory. After a lost response, retry with the same directory.
 type Joiner struct {
 	DataDir string
 	Token   pki.JoinToken
-	// Host and Port are where the others are to reach this node. Without Host it is the address
-	// from which it reached the member.
+	// Host and Port are the address to advertise to other nodes. Host defaults to the local address of
+	// the connection to the member.
 	Host, Port string
 	Software   string
 	Now        func() time.Time
-	// Waits is told why it has to ask again, each reason once.
-	Waits func(why string)
+	// Waits, if set, is called with the reason for retrying whenever that reason changes.
+	Waits func(reason string)
 	// Dial replaces TCP, for tests.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 }
 
-// askAgain is the pause after no member could answer.
-const askAgain = 200 * time.Millisecond
+// joinRetryDelay is the delay after all members have failed.
+const joinRetryDelay = 200 * time.Millisecond
 
-// Join asks the members that the token names, one after the other, until one answers or ctx ends. It
-// gives what the cluster said, and the host at which this node is reached.
+// Join tries the members in the token in turn, until one admits or rejects the node or ctx ends. It
+// returns the grant and this node's advertised host.
 func (j *Joiner) Join(ctx context.Context) (*Grant, string, error) {
 	if err := checkUnused(j.DataDir); err != nil {
 		return nil, "", err
@@ -162,8 +163,8 @@ func (j *Joiner) Join(ctx context.Context) (*Grant, string, error) {
 		return nil, "", errs.New(errs.Conflict, "%s contains LocalSwitch data, but a joining node gets its data from the cluster; choose another directory with --data-dir", j.DataDir)
 	}
 
-	for told := ""; ; {
-		var tried []string
+	for reported := ""; ; {
+		var failures []string
 		for _, address := range j.Token.Addresses {
 			grant, host, err := j.joinAt(ctx, address)
 			if err == nil {
@@ -173,16 +174,16 @@ func (j *Joiner) Join(ctx context.Context) (*Grant, string, error) {
 			if !e.Retryable() && e.Code != errs.OutcomeUnknown {
 				return nil, "", errs.New(e.Code, "the cluster at %s rejected this node: %s", address, e.Message).Wrap(err)
 			}
-			tried = append(tried, address+": "+e.Message)
+			failures = append(failures, address+": "+e.Message)
 		}
 
-		why := strings.Join(tried, "; ")
-		if why != told && ctx.Err() == nil && j.Waits != nil {
-			j.Waits(why)
-			told = why
+		reason := strings.Join(failures, "; ")
+		if reason != reported && ctx.Err() == nil && j.Waits != nil {
+			j.Waits(reason)
+			reported = reason
 		}
-		if !sleep.For(ctx, askAgain) {
-			return nil, "", errs.New(errs.Unavailable, "no node of the cluster could admit this node: %s. Retry with the same token", cmp.Or(told, why))
+		if !sleep.For(ctx, joinRetryDelay) {
+			return nil, "", errs.New(errs.Unavailable, "no node of the cluster could admit this node: %s. Retry with the same token", cmp.Or(reported, reason))
 		}
 	}
 }
@@ -210,37 +211,37 @@ func (j *Joiner) joinAt(ctx context.Context, address string) (*Grant, string, er
 	if host == "" {
 		host, _, _ = net.SplitHostPort(c.LocalAddr().String())
 	}
-	ask, err := j.ask(net.JoinHostPort(host, j.Port))
+	req, err := j.newRequest(net.JoinHostPort(host, j.Port))
 	if err != nil {
 		return nil, "", err
 	}
 
-	// Nothing is said before the other side has shown that it is the cluster of the token.
-	t := tls.Client(c, &tls.Config{
+	// Send nothing until the server has proved that it belongs to the token's cluster.
+	tlsConn := tls.Client(c, &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: []string{joinProtocol}, ServerName: pki.NodeName(""),
-		InsecureSkipVerify: true, VerifyConnection: j.checkMember,
+		InsecureSkipVerify: true, VerifyConnection: j.verifyMember,
 	})
-	if err := t.HandshakeContext(ctx); err != nil {
-		if _, ours := errors.AsType[*errs.Error](err); ours {
+	if err := tlsConn.HandshakeContext(ctx); err != nil {
+		if _, ok := errors.AsType[*errs.Error](err); ok {
 			return nil, "", err
 		}
 		return nil, "", unreachable(err)
 	}
-	if err := send(t, ask); err != nil {
+	if err := send(tlsConn, req); err != nil {
 		return nil, "", unreachable(err)
 	}
-	var got answer
-	if err := receive(t, maxAnswer, &got); err != nil {
+	var resp joinResponse
+	if err := receive(tlsConn, maxResponseBytes, &resp); err != nil {
 		return nil, "", unreachable(err)
 	}
-	if got.Grant == nil {
-		return nil, "", errs.New(got.Code, "%s", got.Message)
+	if resp.Grant == nil {
+		return nil, "", errs.New(resp.Code, "%s", resp.Message)
 	}
-	return got.Grant, host, nil
+	return resp.Grant, host, nil
 }
 
-func (j *Joiner) ask(address string) (*Ask, error) {
-	key, err := loadKey(filepath.Join(j.DataDir, Folder), keyFile)
+func (j *Joiner) newRequest(address string) (*Ask, error) {
+	key, err := loadOrCreateKey(filepath.Join(j.DataDir, Folder), keyFile)
 	if err != nil {
 		return nil, err
 	}
@@ -250,27 +251,27 @@ func (j *Joiner) ask(address string) (*Ask, error) {
 	}, err
 }
 
-// checkMember knows the cluster by the pin of its authority's key.
-func (j *Joiner) checkMember(cs tls.ConnectionState) error {
-	c, shown := cs.PeerCertificates[0], pki.Bundle(cs.PeerCertificates[1:])
-	who, err := pki.HolderOf(c)
-	at := slices.IndexFunc(shown, func(a *x509.Certificate) bool {
-		return j.Token.Authority == pki.PinOf(a) || j.Token.Authority == bindPin(pki.PinOf(a), who.Cluster)
+// verifyMember checks that the server has a valid node certificate from the CA that the token pins.
+func (j *Joiner) verifyMember(cs tls.ConnectionState) error {
+	c, presentedCAs := cs.PeerCertificates[0], pki.Bundle(cs.PeerCertificates[1:])
+	holder, err := pki.HolderOf(c)
+	i := slices.IndexFunc(presentedCAs, func(a *x509.Certificate) bool {
+		return j.Token.Authority == pki.PinOf(a) || j.Token.Authority == bindPin(pki.PinOf(a), holder.Cluster)
 	})
-	if at < 0 {
+	if i < 0 {
 		return errs.New(errs.IdentityRefused, "the remote end is not the cluster that issued the token: its CA or ID differs")
 	}
 
 	if err == nil {
-		_, err = shown[at:at+1].CheckNode(who.Cluster, c)
+		_, err = presentedCAs[i:i+1].CheckNode(holder.Cluster, c)
 	}
 	if err != nil {
 		return errs.New(errs.IdentityRefused, "the remote end is not a node of the cluster: %v", err)
 	}
-	return dateError(c, j.Now())
+	return checkValidity(c, j.Now())
 }
 
-// Keep writes what the cluster gave into the data folder. The node starts then.
+// Keep writes a grant to the data directory. The node can then be started.
 func (j *Joiner) Keep(g *Grant) error {
 	t, err := record.Decode[table.Trust](g.Trust)
 	if err != nil {
@@ -280,8 +281,8 @@ func (j *Joiner) Keep(g *Grant) error {
 	if err != nil {
 		return errs.New(errs.ProtocolViolation, "the cluster keys received from the other node cannot be read: %v", err)
 	}
-	folder := filepath.Join(j.DataDir, Folder)
-	key, err := loadKey(folder, keyFile)
+	dir := filepath.Join(j.DataDir, Folder)
+	key, err := loadOrCreateKey(dir, keyFile)
 	if err != nil {
 		return err
 	}
@@ -289,23 +290,23 @@ func (j *Joiner) Keep(g *Grant) error {
 	if err != nil {
 		return err
 	}
-	if err := keys.Save(filepath.Join(folder, seal.FileName)); err != nil {
-		return errs.File(filepath.Join(folder, seal.FileName), err, "")
+	if err := keys.Save(filepath.Join(dir, seal.FileName)); err != nil {
+		return errs.File(filepath.Join(dir, seal.FileName), err, "")
 	}
 
-	h := &holding{kept: kept{ClusterID: g.ClusterID, Trust: g.Trust}}
+	snap := &snapshot{storedTrust: storedTrust{ClusterID: g.ClusterID, Trust: g.Trust}}
 	for _, a := range t.Authorities {
 		c, err := x509.ParseCertificate(a.Certificate)
 		if err != nil {
 			return err
 		}
-		h.bundle = append(h.bundle, c)
+		snap.bundle = append(snap.bundle, c)
 	}
-	if err := save(folder, h); err != nil {
+	if err := saveTrust(dir, snap); err != nil {
 		return err
 	}
 
-	// The last file makes this the folder of a node.
+	// Write the identity last, since it marks the directory as a node's.
 	i := identity.Identity{
 		NodeID: g.Node, Incarnation: incarnationOf(pin).String(), ClusterID: g.ClusterID, Phase: identity.Joining, Joined: g.Joined, Peers: map[string]string{},
 	}
@@ -320,7 +321,7 @@ func (j *Joiner) Keep(g *Grant) error {
 	return nil
 }
 
-// checkUnused refuses a folder that is a node's already.
+// checkUnused returns an error if dir already belongs to a node.
 func checkUnused(dir string) error {
 	for _, name := range []string{identity.FileName, "raft"} {
 		if holdsData(filepath.Join(dir, name)) {
@@ -330,7 +331,8 @@ func checkUnused(dir string) error {
 	return nil
 }
 
-// holdsData tells whether there is more at a path than an empty folder, such as a new disk for the log.
+// holdsData reports whether path exists and is not an empty directory, such as the mount point of a new
+// disk for the log.
 func holdsData(path string) bool {
 	entries, err := os.ReadDir(path)
 	if err != nil {

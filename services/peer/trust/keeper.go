@@ -1,14 +1,14 @@
-// Package trust is what makes a node of a secure cluster known to the others, and them to it: its key
-// and certificate, the authorities that the cluster trusts, and TLS on the connections between nodes.
+// Package trust authenticates the nodes of a secure cluster to each other. It manages a node's key and
+// certificate, the trusted certificate authorities (CAs), and TLS between nodes.
 //
-// A Keeper owns the folder DATA/secrets but for the cluster keys, which are those of package seal. It
-// keeps a copy of the cluster's Trust there, so that a node can make its own certificate anew at each
-// start without asking anybody: a cluster that was switched off for a year comes back. Founder and
-// Joiner write that folder for the first time (`nekoq cluster init` and `join`). Where the authority's
-// key stays outside the cluster, an Applicant brings the certificates.
+// A Keeper owns the directory DATA/secrets, except for the cluster keys, which belong to package seal. It
+// stores a copy of the replicated trust configuration there, so that a node can reissue its own
+// certificate at each start without contacting others: a cluster that was off for a year still starts.
+// Founder and Joiner initialize the directory (`nekoq cluster init` and `join`). With an offline CA,
+// whose key stays outside the cluster, an Applicant installs the certificates.
 //
-// A Keeper is safe for concurrent use. services/peer decides by it whom to talk to, the doors for
-// clients get their certificates from it, and the command line makes clusters with it.
+// A Keeper is safe for concurrent use. services/peer authenticates nodes with it, the client listeners
+// get their certificates from it, and the CLI uses it to create clusters.
 package trust
 
 import (
@@ -35,105 +35,105 @@ import (
 	"nekoq/services/seal"
 )
 
-// The files of a node in its folder of secrets, beside the cluster keys.
+// The secrets directory and its files, apart from the cluster keys.
 const (
-	Folder          = "secrets" // in the data folder
-	AuthorityFile   = "ca.pem"  // the authorities that the cluster trusts, for clients
+	Folder          = "secrets" // relative to the data directory
+	AuthorityFile   = "ca.pem"  // the trusted CAs, for clients
 	trustFile       = "trust.json"
 	keyFile         = "node.key"
 	certificateFile = "node.pem"
 )
 
-// Deps are what a Keeper is made of.
+// Deps holds the dependencies of a Keeper.
 type Deps struct {
 	NodeID string
-	// Folder is DATA/secrets; "" keeps nothing.
+	// Folder is the directory DATA/secrets. If it is empty, the Keeper has no files.
 	Folder string
-	// Keys are the cluster keys, which seal the keys of authorities.
+	// Keys holds the cluster keys, which encrypt the CAs' private keys.
 	Keys   *seal.Keyring
 	Clock  clock.Clock
 	Logger *slog.Logger
 }
 
-// Keeper is the trust of one node. Without certificates, in an insecure cluster, it has nothing until
-// the cluster is secured.
+// Keeper manages one node's certificates and trusted CAs. In an insecure cluster it is empty until the
+// cluster is secured.
 type Keeper struct {
-	deps   Deps
-	mu     sync.Mutex // one change at a time
-	holder pki.Holder // of this node's certificates; set by Begin
-	now    atomic.Pointer[holding]
+	deps    Deps
+	mu      sync.Mutex // serializes changes
+	holder  pki.Holder // the identity in this node's certificates; set by Begin
+	current atomic.Pointer[snapshot]
 }
 
-// holding is what a Keeper has at one time. It is not changed.
-type holding struct {
-	forDoors *pki.Authority         // signs what clients see; nil where no authority's key is here
-	outside  map[pki.Pin]pki.Bundle // the chains of the authorities that sign by hand
-	signed   handSigned             // by one of those
+// snapshot is the state of a Keeper at one time. It is immutable once published.
+type snapshot struct {
+	listenerSigner *pki.Authority         // signs listener certificates; nil if no CA key is available
+	offlineChains  map[pki.Pin]pki.Bundle // the chain of each offline CA
+	installed      installedCerts         // certificates signed by an offline CA
 
-	kept
-	trust   table.Trust
-	bundle  pki.Bundle
-	roots   *x509.CertPool
-	signer  *pki.Authority   // nil where it signs by hand, or the cluster key that opens it is not here
-	own     *tls.Certificate // of this node; nil before Begin, and without certificates
-	by      pki.Pin          // of the authority that signed own
-	changed chan struct{}    // closed when another holding takes its place
+	storedTrust
+	trust    table.Trust
+	bundle   pki.Bundle
+	roots    *x509.CertPool
+	signer   *pki.Authority   // nil if the CA is offline, or the cluster key that decrypts it is missing
+	nodeCert *tls.Certificate // nil before Begin, and in an insecure cluster
+	issuer   pki.Pin          // the CA that signed nodeCert
+	changed  chan struct{}    // closed when this snapshot is replaced
 }
 
-// kept is the content of trust.json.
-type kept struct {
+// storedTrust is the content of trust.json.
+type storedTrust struct {
 	ClusterID string `json:"cluster_id"`
-	// Trust is the row of the state as it is stored there.
+	// Trust is the encoded table.Trust row.
 	Trust []byte `json:"trust"`
 }
 
-// Open reads the folder. Where it holds no trust, the Keeper is empty.
+// Open reads the secrets directory. Without a trust.json, the Keeper is empty.
 func Open(d Deps) (*Keeper, error) {
 	k := &Keeper{deps: d}
-	k.now.Store(&holding{changed: make(chan struct{})})
+	k.current.Store(&snapshot{changed: make(chan struct{})})
 	if d.Folder == "" {
 		return k, nil
 	}
 
-	var had kept
+	var stored storedTrust
 	path := filepath.Join(d.Folder, trustFile)
-	err := datafile.LoadJSON(path, &had)
+	err := datafile.LoadJSON(path, &stored)
 	if errors.Is(err, fs.ErrNotExist) {
 		return k, nil
 	}
-	t, derr := record.Decode[table.Trust](had.Trust)
+	t, derr := record.Decode[table.Trust](stored.Trust)
 	if err = errors.Join(err, derr); err != nil {
 		return nil, errs.File(path, err, "copy it from another node; it is the same on all nodes")
 	}
-	next, err := k.hold(had.ClusterID, t)
+	next, err := k.newSnapshot(stored.ClusterID, t)
 	if err != nil {
 		return nil, errs.File(path, err, "copy it from another node; it is the same on all nodes")
 	}
-	k.now.Store(next)
+	k.current.Store(next)
 	return k, nil
 }
 
-// ClusterOf is the id of the cluster whose node has a data folder, "" where that can't be read.
+// ClusterOf returns the cluster ID in a data directory's trust.json, or "" if it cannot be read.
 func ClusterOf(dataDir string) string {
-	var k kept
-	if datafile.LoadJSON(filepath.Join(dataDir, Folder, trustFile), &k) != nil {
+	var stored storedTrust
+	if datafile.LoadJSON(filepath.Join(dataDir, Folder, trustFile), &stored) != nil {
 		return ""
 	}
-	return k.ClusterID
+	return stored.ClusterID
 }
 
-// hold makes what follows from the cluster's trust, but for this node's certificate.
-func (k *Keeper) hold(cluster string, t table.Trust) (*holding, error) {
-	h := &holding{kept: kept{ClusterID: cluster, Trust: record.Encode(&t)}, trust: t, outside: map[pki.Pin]pki.Bundle{}, changed: make(chan struct{})}
+// newSnapshot parses and decrypts the CAs of t. It does not set the node certificate.
+func (k *Keeper) newSnapshot(cluster string, t table.Trust) (*snapshot, error) {
+	snap := &snapshot{storedTrust: storedTrust{ClusterID: cluster, Trust: record.Encode(&t)}, trust: t, offlineChains: map[pki.Pin]pki.Bundle{}, changed: make(chan struct{})}
 	for _, a := range t.Authorities {
 		c, err := x509.ParseCertificate(a.Certificate)
 		if err != nil {
 			return nil, err
 		}
-		h.bundle = append(h.bundle, c)
+		snap.bundle = append(snap.bundle, c)
 
 		if a.IsOutside() {
-			if h.outside[pki.PinOf(c)], err = x509.ParseCertificates(a.Chain); err != nil {
+			if snap.offlineChains[pki.PinOf(c)], err = x509.ParseCertificates(a.Chain); err != nil {
 				return nil, err
 			}
 			continue
@@ -146,50 +146,52 @@ func (k *Keeper) hold(cluster string, t table.Trust) (*holding, error) {
 			return nil, err
 		}
 
-		// Clients may know the oldest one alone, so it signs for the doors until it leaves. Between
-		// two of a company there is nothing to wait for: clients know its root.
+		// Clients may trust only the oldest CA, so it signs listener certificates until it is retired or
+		// expires. Between two externally issued CAs the switch is immediate, because clients trust the
+		// organisation's root.
 		signs := pki.PinOf(c) == t.Signer
 		if signs {
-			h.signer = authority
+			snap.signer = authority
 		}
-		if old := h.forDoors; old == nil || signs && (len(old.Chain) > 0 && len(a.Chain) > 0 || k.deps.Clock.Now().After(old.Certificate.NotAfter)) {
-			h.forDoors = authority
+		if old := snap.listenerSigner; old == nil || signs && (len(old.Chain) > 0 && len(a.Chain) > 0 || k.deps.Clock.Now().After(old.Certificate.NotAfter)) {
+			snap.listenerSigner = authority
 		}
 	}
-	h.roots = h.bundle.Pool()
-	return h, nil
+	snap.roots = snap.bundle.Pool()
+	return snap, nil
 }
 
-// sealedFor is the purpose for which keys of a cluster's authorities are sealed.
-func sealedFor(cluster string) string { return "authority/" + cluster }
+// caKeyPurpose returns the purpose string under which a cluster's CA keys are encrypted.
+func caKeyPurpose(cluster string) string { return "authority/" + cluster }
 
-// Begin gives the node a new certificate, as each start does. incarnation and joined are those of
-// its data folder. An empty Keeper remembers them for the time when the cluster is secured.
+// Begin issues a new node certificate, and is called at each start. incarnation and joined come from the
+// node's identity. An empty Keeper saves them until the cluster is secured.
 func (k *Keeper) Begin(incarnation string, joined uint64) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
 	k.holder = pki.Holder{Role: pki.Node, Name: k.deps.NodeID, Incarnation: incarnation, Joined: joined}
-	h := *k.now.Load()
-	if len(h.bundle) == 0 {
+	snap := *k.current.Load()
+	if len(snap.bundle) == 0 {
 		return nil
 	}
-	if err := k.sealWith(h.trust.Key); err != nil && !errors.Is(err, seal.ErrNoKey) {
+	if err := k.activateKey(snap.trust.Key); err != nil && !errors.Is(err, seal.ErrNoKey) {
 		return err
 	}
 
-	// A damaged file of installed certificates stops only a node that has no others. Renew tells of it.
-	var unusable error
-	h.signed, unusable = k.readSigned(&h)
-	if err := k.certify(&h); err != nil {
-		return cmp.Or(unusable, err)
+	// A damaged file of installed certificates is fatal only if the node has no other certificate.
+	// Otherwise Renew reports it.
+	var installedErr error
+	snap.installed, installedErr = k.readInstalled(&snap)
+	if err := k.ensureCertificate(&snap); err != nil {
+		return cmp.Or(installedErr, err)
 	}
-	k.replace(&h)
+	k.publish(&snap)
 	return nil
 }
 
-// sealWith makes the cluster key with an id the one that seals.
-func (k *Keeper) sealWith(id string) error {
+// activateKey selects the cluster key with the given ID for encryption.
+func (k *Keeper) activateKey(id string) error {
 	if id == "" || id == SealingKey(k.deps.Keys) {
 		return nil
 	}
@@ -199,8 +201,7 @@ func (k *Keeper) sealWith(id string) error {
 	return k.saveKeys()
 }
 
-// saveKeys writes the cluster keys to their file, where the next start finds them. Those that come from
-// the settings have none.
+// saveKeys writes the cluster keys to their file. Keys that come from the settings have no file.
 func (k *Keeper) saveKeys() error {
 	path := k.deps.Keys.Path()
 	if path == "" {
@@ -212,14 +213,14 @@ func (k *Keeper) saveKeys() error {
 	return nil
 }
 
-// replace shows another holding to everybody. k.mu is held.
-func (k *Keeper) replace(next *holding) {
+// publish makes next the current snapshot and signals Changed. The caller must hold k.mu.
+func (k *Keeper) publish(next *snapshot) {
 	next.changed = make(chan struct{})
-	close(k.now.Swap(next).changed)
+	close(k.current.Swap(next).changed)
 }
 
 func (k *Keeper) openAuthority(cluster string, c *x509.Certificate, stored *table.Authority) (*pki.Authority, error) {
-	key, err := k.deps.Keys.Open(sealedFor(cluster), stored.Key)
+	key, err := k.deps.Keys.Open(caKeyPurpose(cluster), stored.Key)
 	if err != nil {
 		return nil, err
 	}
@@ -230,9 +231,9 @@ func (k *Keeper) openAuthority(cluster string, c *x509.Certificate, stored *tabl
 	return authority, err
 }
 
-// loadKey reads the key of the node or its doors, or makes it.
-func loadKey(folder, file string) (*ecdsa.PrivateKey, error) {
-	path := filepath.Join(folder, file)
+// loadOrCreateKey reads a private key, generating it if the file does not exist.
+func loadOrCreateKey(dir, file string) (*ecdsa.PrivateKey, error) {
+	path := filepath.Join(dir, file)
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		key, err := pki.NewKey()
@@ -240,7 +241,7 @@ func loadKey(folder, file string) (*ecdsa.PrivateKey, error) {
 			return nil, err
 		}
 		if text, err = pki.EncodeKey(key); err == nil {
-			err = errors.Join(os.MkdirAll(folder, 0o700), datafile.Replace(path, text))
+			err = errors.Join(os.MkdirAll(dir, 0o700), datafile.Replace(path, text))
 		}
 		if err != nil {
 			return nil, errs.File(path, err, "")
@@ -252,7 +253,7 @@ func loadKey(folder, file string) (*ecdsa.PrivateKey, error) {
 	if err == nil {
 		key, err = pki.DecodeKey(text)
 	}
-	if err != nil && file == doorKeyFile {
+	if err != nil && file == listenerKeyFile {
 		return nil, errs.File(path, err, "restore it, or delete it and request new certificates")
 	}
 	if err != nil {
@@ -261,101 +262,102 @@ func loadKey(folder, file string) (*ecdsa.PrivateKey, error) {
 	return key, nil
 }
 
-// Follow takes over what the cluster's state says: other authorities, another one that signs, a
-// further phase. It keeps a copy for the next start.
+// Follow applies the replicated trust configuration (CAs, signer, phase and active cluster key), and
+// stores a copy for the next start. It reissues the node certificate if the signer changed and its key is
+// available.
 func (k *Keeper) Follow(cluster string, t table.Trust) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	old := k.now.Load()
-	if t.Revision <= old.trust.Revision && old.own != nil {
+	old := k.current.Load()
+	if t.Revision <= old.trust.Revision && old.nodeCert != nil {
 		return nil
 	}
-	next, err := k.hold(cluster, t)
+	next, err := k.newSnapshot(cluster, t)
 	if err != nil {
 		return err
 	}
 
-	next.own, next.by = old.own, old.by
-	if c := old.signed.node; c != nil && !next.bundle.IssuerOf(c.Leaf).IsZero() {
-		next.signed = old.signed
+	next.nodeCert, next.issuer = old.nodeCert, old.issuer
+	if c := old.installed.node; c != nil && !next.bundle.IssuerOf(c.Leaf).IsZero() {
+		next.installed = old.installed
 	}
-	if next.own == nil || next.signer != nil && next.by != t.Signer {
+	if next.nodeCert == nil || next.signer != nil && next.issuer != t.Signer {
 		if next.signer == nil {
 			return errs.New(errs.Unavailable, "the cluster key is not on this node yet").Wrap(seal.ErrNoKey)
 		}
-		if err := k.certify(next); err != nil {
+		if err := k.ensureCertificate(next); err != nil {
 			return err
 		}
 	}
 
-	if err := save(k.deps.Folder, next); err != nil {
+	if err := saveTrust(k.deps.Folder, next); err != nil {
 		return err
 	}
-	if err := k.sealWith(t.Key); err != nil {
+	if err := k.activateKey(t.Key); err != nil {
 		return err
 	}
-	k.replace(next)
+	k.publish(next)
 	return nil
 }
 
-// save writes what stands in the folder beside the node's own key and certificate.
-func save(folder string, h *holding) error {
-	if err := os.MkdirAll(folder, 0o700); err != nil {
-		return errs.File(folder, err, "")
+// saveTrust writes ca.pem and trust.json.
+func saveTrust(dir string, snap *snapshot) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return errs.File(dir, err, "")
 	}
-	if err := datafile.Replace(filepath.Join(folder, AuthorityFile), pki.EncodeCertificates(h.bundle...)); err != nil {
-		return errs.File(filepath.Join(folder, AuthorityFile), err, "")
+	if err := datafile.Replace(filepath.Join(dir, AuthorityFile), pki.EncodeCertificates(snap.bundle...)); err != nil {
+		return errs.File(filepath.Join(dir, AuthorityFile), err, "")
 	}
-	if err := datafile.SaveJSON(filepath.Join(folder, trustFile), h.kept); err != nil {
-		return errs.File(filepath.Join(folder, trustFile), err, "")
+	if err := datafile.SaveJSON(filepath.Join(dir, trustFile), snap.storedTrust); err != nil {
+		return errs.File(filepath.Join(dir, trustFile), err, "")
 	}
 	return nil
 }
 
-// Secured tells whether this node has certificates.
-func (k *Keeper) Secured() bool { return k.now.Load().own != nil }
+// Secured reports whether this node has a certificate.
+func (k *Keeper) Secured() bool { return k.current.Load().nodeCert != nil }
 
-// IsSecure tells whether all nodes have certificates and the cluster key.
-func (k *Keeper) IsSecure() bool { return k.now.Load().trust.Phase >= table.Dialling }
+// IsSecure reports whether all nodes have certificates and the cluster key.
+func (k *Keeper) IsSecure() bool { return k.current.Load().trust.Phase >= table.Dialling }
 
-// HasNodeKey tells whether the folder has the key of a node.
+// HasNodeKey reports whether the secrets directory has a node key.
 func (k *Keeper) HasNodeKey() bool { return holdsData(filepath.Join(k.deps.Folder, keyFile)) }
 
-// Founded tells whether the folder has the trust of a cluster, also before Begin.
-func (k *Keeper) Founded() bool { return len(k.now.Load().bundle) > 0 }
+// Founded reports whether the node has a cluster's trust configuration. It works before Begin.
+func (k *Keeper) Founded() bool { return len(k.current.Load().bundle) > 0 }
 
-// ClusterID is that of the cluster whose certificates these are, "" for none.
-func (k *Keeper) ClusterID() string { return k.now.Load().ClusterID }
+// ClusterID returns the ID of the cluster to which the certificates belong, or "".
+func (k *Keeper) ClusterID() string { return k.current.Load().ClusterID }
 
-// Key is the pin of this node's key, zero without certificates.
+// Key returns the pin (hash) of this node's public key, or zero without a certificate.
 func (k *Keeper) Key() pki.Pin {
-	if h := k.now.Load(); h.own != nil {
-		return pki.PinOf(h.own.Leaf)
+	if snap := k.current.Load(); snap.nodeCert != nil {
+		return pki.PinOf(snap.nodeCert.Leaf)
 	}
 	return pki.Pin{}
 }
 
-// Ends tells when this node's certificate ends, zero without one.
+// Ends returns when this node's certificate expires, or zero without a certificate.
 func (k *Keeper) Ends() time.Time {
-	if h := k.now.Load(); h.own != nil {
-		return h.own.Leaf.NotAfter
+	if snap := k.current.Load(); snap.nodeCert != nil {
+		return snap.nodeCert.Leaf.NotAfter
 	}
 	return time.Time{}
 }
 
-// Keys are the cluster keys of this node.
+// Keys returns this node's cluster keys.
 func (k *Keeper) Keys() *seal.Keyring { return k.deps.Keys }
 
-// Trust is what this node acts by.
-func (k *Keeper) Trust() table.Trust { return k.now.Load().trust }
+// Trust returns the trust configuration that this node has applied.
+func (k *Keeper) Trust() table.Trust { return k.current.Load().trust }
 
-// Roots are the authorities that the cluster trusts, nil for none. Certificates of clients are checked
-// against them; pki.HolderOf tells who shows one, and nodes have theirs from the same authorities.
-func (k *Keeper) Roots() *x509.CertPool { return k.now.Load().roots }
+// Roots returns the trusted CAs for verifying client certificates, or nil if there are none. The same CAs
+// sign node certificates, so use pki.HolderOf to identify the holder.
+func (k *Keeper) Roots() *x509.CertPool { return k.current.Load().roots }
 
-// Bundle is the same as certificates, oldest first.
-func (k *Keeper) Bundle() []*x509.Certificate { return slices.Clone(k.now.Load().bundle) }
+// Bundle returns the certificates of the trusted CAs, oldest first.
+func (k *Keeper) Bundle() []*x509.Certificate { return slices.Clone(k.current.Load().bundle) }
 
-// Changed gives a channel that is closed when Roots, or what signs, has changed. Take it before
-// Roots, and a new one after.
-func (k *Keeper) Changed() <-chan struct{} { return k.now.Load().changed }
+// Changed returns a channel that is closed when Roots or the signing CA changes. Get it before calling
+// Roots, and again after it was closed.
+func (k *Keeper) Changed() <-chan struct{} { return k.current.Load().changed }

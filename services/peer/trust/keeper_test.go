@@ -14,8 +14,8 @@ import (
 	"nekoq/services/testkit/fakeclock"
 )
 
-// A node that was off for a year comes back alone, even when the key of the authority is lost.
-func TestANodeComesBackAfterAYear(t *testing.T) {
+// A node that was off for a year starts without other nodes, even if the CA key is lost.
+func TestNodeRestartsAfterAYear(t *testing.T) {
 	clock := fakeclock.New(time.Now())
 	founder := Founder{DataDir: t.TempDir(), NodeID: "n1", Now: clock.Now()}
 	cluster, _, err := founder.Found()
@@ -28,11 +28,11 @@ func TestANodeComesBackAfterAYear(t *testing.T) {
 		k, err := Open(Deps{NodeID: "n1", Folder: folder, Keys: keys, Clock: clock, Logger: slog.New(slog.DiscardHandler)})
 		require.NoError(t, err)
 		require.NoError(t, k.Begin("00", 0))
-		_, err = pki.Bundle(k.Bundle()).CheckNode(cluster, k.now.Load().own.Leaf)
+		_, err = pki.Bundle(k.Bundle()).CheckNode(cluster, k.current.Load().nodeCert.Leaf)
 		require.NoError(t, err)
 		return k
 	}
-	datesOf := func(k *Keeper) error { return dateError(k.now.Load().own.Leaf, clock.Now()) }
+	datesOf := func(k *Keeper) error { return checkValidity(k.current.Load().nodeCert.Leaf, clock.Now()) }
 
 	start(keys)
 	clock.Advance(365 * 24 * time.Hour)

@@ -11,10 +11,10 @@ import (
 	"nekoq/services/seal"
 )
 
-// keysPurpose binds what is sealed to what it is for.
+// keysPurpose is the HPKE info string, which binds the ciphertext to this use.
 const keysPurpose = "nekoq cluster keys"
 
-// HasKeys tells whether this node has the cluster keys that t names.
+// HasKeys reports whether this node has the cluster keys that t names.
 func (k *Keeper) HasKeys(t table.Trust) bool {
 	ids := k.keyIDs()
 	return (t.Key == "" || slices.Contains(ids, t.Key)) && (t.NextKey == "" || slices.Contains(ids, t.NextKey))
@@ -27,7 +27,7 @@ func (k *Keeper) keyIDs() (ids []string) {
 	return ids
 }
 
-// KeyLines are the cluster keys as their file has them.
+// KeyLines returns the cluster keys in their file format, one per line.
 func (k *Keeper) KeyLines() string {
 	var lines strings.Builder
 	for _, key := range k.deps.Keys.Keys() {
@@ -36,18 +36,18 @@ func (k *Keeper) KeyLines() string {
 	return lines.String()
 }
 
-// Request asks for something in the name of this node's key, which only this node has.
+// Request returns a certificate request, which proves possession of this node's key.
 func (k *Keeper) Request() ([]byte, error) {
-	key, err := loadKey(k.deps.Folder, keyFile)
+	key, err := loadOrCreateKey(k.deps.Folder, keyFile)
 	if err != nil {
 		return nil, err
 	}
 	return pki.NewRequest(key)
 }
 
-// GiveKeys seals the cluster keys for the node that made the request (RFC 9180), so that nobody else can
-// read them on a connection without TLS. known is the pin of that node's key; zero where the cluster is
-// just being secured and has not heard of it.
+// GiveKeys encrypts the cluster keys to the key in request with HPKE (RFC 9180), so that they can cross a
+// plaintext connection. known is the expected pin of that key, or zero if the cluster is being secured
+// and does not know it yet.
 func (k *Keeper) GiveKeys(request []byte, known pki.Pin) ([]byte, error) {
 	key, err := pki.ReadRequest(request)
 	if err != nil {
@@ -64,17 +64,17 @@ func (k *Keeper) GiveKeys(request []byte, known pki.Pin) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	to, err := hpke.NewDHKEMPublicKey(public)
+	recipient, err := hpke.NewDHKEMPublicKey(public)
 	if err != nil {
 		return nil, err
 	}
-	return hpke.Seal(to, hpke.HKDFSHA256(), hpke.ChaCha20Poly1305(), []byte(keysPurpose), []byte(k.KeyLines()))
+	return hpke.Seal(recipient, hpke.HKDFSHA256(), hpke.ChaCha20Poly1305(), []byte(keysPurpose), []byte(k.KeyLines()))
 }
 
-// TakeKeys adds what another node's GiveKeys has sealed for this one. The keys open, and seal when the
-// cluster says so.
+// TakeKeys decrypts and stores the result of another node's GiveKeys. The keys are used for decryption at
+// once, and for encryption when the cluster activates them.
 func (k *Keeper) TakeKeys(sealed []byte) error {
-	key, err := loadKey(k.deps.Folder, keyFile)
+	key, err := loadOrCreateKey(k.deps.Folder, keyFile)
 	if err != nil {
 		return err
 	}
@@ -82,12 +82,12 @@ func (k *Keeper) TakeKeys(sealed []byte) error {
 	if err != nil {
 		return err
 	}
-	own, err := hpke.NewDHKEMPrivateKey(private)
+	recipient, err := hpke.NewDHKEMPrivateKey(private)
 	if err != nil {
 		return err
 	}
 
-	lines, err := hpke.Open(own, hpke.HKDFSHA256(), hpke.ChaCha20Poly1305(), []byte(keysPurpose), sealed)
+	lines, err := hpke.Open(recipient, hpke.HKDFSHA256(), hpke.ChaCha20Poly1305(), []byte(keysPurpose), sealed)
 	if err != nil {
 		return errs.New(errs.ProtocolViolation, "the cluster keys received from another node cannot be decrypted").Wrap(err)
 	}
@@ -101,7 +101,7 @@ func (k *Keeper) TakeKeys(sealed []byte) error {
 	return k.saveKeys()
 }
 
-// NewKey makes a cluster key that opens, and seals when all nodes have it. It gives the key's id.
+// NewKey generates a cluster key and returns its ID. The key is used for encryption only once all nodes have it.
 func (k *Keeper) NewKey() (string, error) {
 	if k.deps.Keys.Path() == "" {
 		return "", errs.New(errs.FailedPrecond, "node %s gets its cluster keys from the settings (secrets.key, secrets.key_command); add the new key there on all nodes", k.deps.NodeID)
@@ -111,7 +111,7 @@ func (k *Keeper) NewKey() (string, error) {
 	return key.ID(), k.saveKeys()
 }
 
-// Reseal seals the authorities' keys with the cluster key of today. It gives false when they are.
+// Reseal re-encrypts the CAs' private keys with the current cluster key, and reports whether any changed.
 func (k *Keeper) Reseal(cluster string, t table.Trust) (table.Trust, bool, error) {
 	next, changed := t, false
 	next.Authorities = slices.Clone(t.Authorities)
@@ -119,11 +119,11 @@ func (k *Keeper) Reseal(cluster string, t table.Trust) (table.Trust, bool, error
 		if a.IsOutside() || k.deps.Keys.IsNewest(a.Key) {
 			continue
 		}
-		plain, err := k.deps.Keys.Open(sealedFor(cluster), a.Key)
+		plain, err := k.deps.Keys.Open(caKeyPurpose(cluster), a.Key)
 		if err != nil {
 			return t, false, err
 		}
-		if next.Authorities[i].Key, err = k.deps.Keys.Seal(sealedFor(cluster), plain); err != nil {
+		if next.Authorities[i].Key, err = k.deps.Keys.Seal(caKeyPurpose(cluster), plain); err != nil {
 			return t, false, err
 		}
 		changed = true

@@ -12,17 +12,17 @@ import (
 	"nekoq/services/seal"
 )
 
-// Standing is how far this node is. plain is the number of its connections without TLS.
+// Standing returns this node's certificate and key status. plain is the number of its plaintext connections.
 func (k *Keeper) Standing(plain int) *api.Standing {
-	h := k.now.Load()
-	out := &api.Standing{Revision: h.trust.Revision, Plain: plain, Keys: k.keyIDs(), Until: k.Ends()}
-	if !h.by.IsZero() {
-		out.Signer = h.by.String()
+	snap := k.current.Load()
+	out := &api.Standing{Revision: snap.trust.Revision, Plain: plain, Keys: k.keyIDs(), Until: k.Ends()}
+	if !snap.issuer.IsZero() {
+		out.Signer = snap.issuer.String()
 	}
 	return out
 }
 
-// SealingKey is the id of the cluster key that seals, "" for none.
+// SealingKey returns the ID of the cluster key used for encryption, or "" if there is none.
 func SealingKey(keys *seal.Keyring) string {
 	all := keys.Keys()
 	if len(all) == 0 {
@@ -31,17 +31,17 @@ func SealingKey(keys *seal.Keyring) string {
 	return all[len(all)-1].ID()
 }
 
-// Next is the next step of a change that goes on: securing a cluster, another authority, another
-// cluster key. Each step waits until all members are through with the one before; waits says for
-// whom, and "" that nothing is under way. It is pure.
-func Next(t table.Trust, members map[string]*api.Standing, now time.Time) (next table.Trust, changed bool, waits string) {
+// Next computes the next step of securing a cluster, or of rotating its CA or cluster key. Each step
+// waits until all members have completed the previous one. waitingFor names the pending step and nodes,
+// and is empty if there are none. Next has no side effects.
+func Next(t table.Trust, members map[string]*api.Standing, now time.Time) (next table.Trust, changed bool, waitingFor string) {
 	if len(t.Authorities) == 0 {
 		return t, false, ""
 	}
 	next = t
 	next.Authorities = slices.Clone(t.Authorities)
 	newest := pinOf(t.Authorities[len(t.Authorities)-1])
-	behind := func(ready func(*api.Standing) bool) string {
+	pendingNodes := func(ready func(*api.Standing) bool) string {
 		var ids []string
 		for id, s := range members {
 			if s == nil || s.Revision < t.Revision || !ready(s) {
@@ -54,47 +54,47 @@ func Next(t table.Trust, members map[string]*api.Standing, now time.Time) (next 
 
 	switch {
 	case t.Phase == table.Both:
-		if waits = behind(func(s *api.Standing) bool { return s.Signer != "" }); waits == "" {
+		if waitingFor = pendingNodes(func(s *api.Standing) bool { return s.Signer != "" }); waitingFor == "" {
 			next.Phase = table.Dialling
 			return next, true, ""
 		}
-		return t, false, "certificates for " + waits
+		return t, false, "certificates for " + waitingFor
 	case t.Phase == table.Dialling:
-		if waits = behind(func(s *api.Standing) bool { return s.Plain == 0 }); waits == "" {
+		if waitingFor = pendingNodes(func(s *api.Standing) bool { return s.Plain == 0 }); waitingFor == "" {
 			next.Phase = table.Secure
 			return next, true, ""
 		}
-		return t, false, "TLS connections from " + waits
+		return t, false, "TLS connections from " + waitingFor
 
 	case t.NextKey != "":
-		if waits = behind(func(s *api.Standing) bool { return slices.Contains(s.Keys, t.NextKey) }); waits == "" {
+		if waitingFor = pendingNodes(func(s *api.Standing) bool { return slices.Contains(s.Keys, t.NextKey) }); waitingFor == "" {
 			next.Key, next.NextKey = t.NextKey, ""
 			return next, true, ""
 		}
-		return t, false, "the new cluster key on " + waits
+		return t, false, "the new cluster key on " + waitingFor
 
 	case t.Signer != newest:
-		if waits = behind(func(*api.Standing) bool { return true }); waits == "" {
+		if waitingFor = pendingNodes(func(*api.Standing) bool { return true }); waitingFor == "" {
 			next.Signer = newest
 			return next, true, ""
 		}
-		return t, false, "the new CA on " + waits
+		return t, false, "the new CA on " + waitingFor
 	case len(t.Authorities) == 1:
 		return t, false, ""
 	}
 
-	// All trust the newest authority, and it signs. The others leave some time after the last node
-	// has a certificate of the new one: clients need that time to learn of it.
-	if waits = behind(func(s *api.Standing) bool { return s.Signer == newest.String() }); waits != "" {
-		return t, false, "certificates from the new CA for " + waits
+	// All nodes trust the newest CA, and it is the signer. The older CAs are retired KeepOld after the
+	// last node has a new certificate, which gives clients time to learn of the new CA.
+	if waitingFor = pendingNodes(func(s *api.Standing) bool { return s.Signer == newest.String() }); waitingFor != "" {
+		return t, false, "certificates from the new CA for " + waitingFor
 	}
 
 	kept := next.Authorities[:0]
-	latest := now.Add(t.KeepOld).UnixNano() // also for those of earlier changes: a thief has their keys too
+	retireAt := now.Add(t.KeepOld).UnixNano() // also caps CAs of earlier rotations: a thief has their keys too
 	for _, a := range next.Authorities {
 		switch {
-		case pinOf(a) != newest && (a.Leaves == 0 || a.Leaves > latest):
-			a.Leaves, changed = latest, true
+		case pinOf(a) != newest && (a.Leaves == 0 || a.Leaves > retireAt):
+			a.Leaves, changed = retireAt, true
 		case a.Leaves != 0 && a.Leaves <= now.UnixNano():
 			changed = true
 			continue
@@ -105,8 +105,8 @@ func Next(t table.Trust, members map[string]*api.Standing, now time.Time) (next 
 	return next, changed, ""
 }
 
-// pinOf is that of an authority's key; zero for a certificate that can't be read, which was refused
-// when it was brought in.
+// pinOf returns the pin of a CA's key. It returns zero for an unparsable certificate, which an import
+// would have rejected.
 func pinOf(a table.Authority) pki.Pin {
 	c, err := x509.ParseCertificate(a.Certificate)
 	if err != nil {
@@ -115,7 +115,7 @@ func pinOf(a table.Authority) pki.Pin {
 	return pki.PinOf(c)
 }
 
-// Shown is an authority as people see it. signer is the pin of the one that signs.
+// Shown converts a stored CA to its API form. signer is the pin of the signing CA.
 func Shown(a table.Authority, signer pki.Pin) api.Authority {
 	out := api.Authority{Pin: pinOf(a).String(), Signs: pinOf(a) == signer, ByHand: a.IsOutside()}
 	if c, err := x509.ParseCertificate(a.Certificate); err == nil {
@@ -128,8 +128,8 @@ func Shown(a table.Authority, signer pki.Pin) api.Authority {
 	return out
 }
 
-// AwaitsSigning tells whether a change has come to the step at which operators install certificates.
-// That may take days or never end, so other changes don't wait for it.
+// AwaitsSigning reports whether a rotation is waiting for operators to install manually signed
+// certificates. That may take days or never finish, so it does not block other changes.
 func AwaitsSigning(t table.Trust) bool {
 	last := len(t.Authorities) - 1
 	return last > 0 && t.Authorities[last].IsOutside() && pinOf(t.Authorities[last]) == t.Signer && t.Authorities[last-1].Leaves == 0

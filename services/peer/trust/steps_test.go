@@ -11,7 +11,7 @@ import (
 	"nekoq/services/seal"
 )
 
-// Each step waits until all members are through with the one before, and a dead one is named.
+// Each step waits until all members have completed the previous one, and names a dead member.
 func TestStepsWaitForAllMembers(t *testing.T) {
 	now := time.Date(2026, 12, 22, 12, 0, 0, 0, time.UTC)
 	keys := seal.NewKeyring(seal.NewKey())

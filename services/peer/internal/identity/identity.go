@@ -1,9 +1,8 @@
-// Package identity keeps who a node is in DataDir/node.json: its id, its
-// incarnation (the random identity of this data folder), the cluster it belongs
-// to, and the incarnations of the peers that it has accepted.
+// Package identity stores a node's identity in DataDir/node.json: its ID, its incarnation (the random ID
+// of this data directory), its cluster, and the incarnations of the peers that it has accepted.
 //
-// The file is replaced whole: written beside, synced, renamed, folder synced. A
-// Store is safe for concurrent use. Only services/peer imports it.
+// The file is replaced atomically: write a temporary file, sync, rename, sync the directory. A Store is
+// safe for concurrent use. Only services/peer imports this package.
 package identity
 
 import (
@@ -21,18 +20,18 @@ import (
 	"nekoq/services/peer/internal/table"
 )
 
-// FileName is the file's name in the data folder.
+// FileName is the name of the identity file in the data directory.
 const FileName = "node.json"
 
-// Phase is how far the node's membership has come.
+// Phase is the stage of a node's membership.
 type Phase string
 
 const (
-	// New has never been part of a cluster.
+	// New means that the node has never been part of a cluster.
 	New Phase = "new"
-	// Joining was admitted and may not have received anything yet.
+	// Joining means that the node was admitted, but may not have received any log entries yet.
 	Joining Phase = "joining"
-	// Member has a Raft state in its data folder; without it, the folder is damaged.
+	// Member means that the node has Raft state. If that is missing, the data directory is damaged.
 	Member Phase = "member"
 )
 
@@ -42,18 +41,16 @@ type Identity struct {
 	Incarnation string `json:"incarnation"`
 	ClusterID   string `json:"cluster_id"`
 	Phase       Phase  `json:"phase"`
-	// Joined is the store revision at which the node entered the member table,
-	// 0 for a node of the first start.
+	// Joined is the store revision at which the node entered the member table, or 0 for an initial node.
 	Joined uint64 `json:"joined"`
-	// Stamps show an older copy of the folder.
+	// Stamps detect a stale copy of the data directory.
 	Stamps table.Stamps `json:"stamps"`
-	// Peers are the incarnations of peers that this node has accepted, kept so
-	// that a peer which comes back with an empty folder is refused even before
-	// the member table says so.
+	// Peers maps the IDs of accepted peers to their incarnations, so that a peer that returns with an
+	// empty data directory is rejected even before the member table has its incarnation.
 	Peers map[string]string `json:"peers,omitempty"`
 }
 
-// Store is the file and its content.
+// Store caches and updates the identity file.
 type Store struct {
 	path    string
 	inc     table.Incarnation
@@ -63,7 +60,7 @@ type Store struct {
 	cur Identity
 }
 
-// Open reads the file, or makes it, with a new incarnation, when there is none.
+// Open reads the identity file, or creates it with a new incarnation.
 func Open(dir, nodeID string) (*Store, error) {
 	s := &Store{path: filepath.Join(dir, FileName)}
 	err := datafile.LoadJSON(s.path, &s.cur)
@@ -71,11 +68,11 @@ func Open(dir, nodeID string) (*Store, error) {
 		return s, s.create(nodeID)
 	}
 	if err != nil {
-		return nil, s.corrupt(err)
+		return nil, s.corruptError(err)
 	}
 
 	if s.inc, err = table.ParseIncarnation(s.cur.Incarnation); err != nil || s.inc.IsZero() {
-		return nil, s.corrupt(errors.New("its incarnation is not valid"))
+		return nil, s.corruptError(errors.New("its incarnation is not valid"))
 	}
 	if s.cur.NodeID != nodeID {
 		return nil, errs.New(errs.IdentityRefused,
@@ -84,20 +81,20 @@ func Open(dir, nodeID string) (*Store, error) {
 	switch s.cur.Phase {
 	case New, Joining, Member:
 	default:
-		return nil, s.corrupt(errors.New("its phase is unknown"))
+		return nil, s.corruptError(errors.New("its phase is unknown"))
 	}
 	return s, nil
 }
 
-// Create writes the file of a node that was taken into a cluster before its first start.
+// Create writes the identity file of a node that was admitted to a cluster before its first start.
 func Create(dir string, i Identity) error {
 	i.Stamps = table.Stamps{}.Renew(mathrand.Uint32())
 	s := &Store{path: filepath.Join(dir, FileName), cur: i}
 	return s.save()
 }
 
-func (s *Store) corrupt(why error) error {
-	return errs.File(s.path, why,
+func (s *Store) corruptError(cause error) error {
+	return errs.File(s.path, cause,
 		"restore it from a backup, or remove this node from the cluster and rejoin with an empty data directory")
 }
 
@@ -111,7 +108,7 @@ func (s *Store) create(nodeID string) error {
 	return s.save()
 }
 
-// Get gives a copy of the content.
+// Get returns a copy of the identity.
 func (s *Store) Get() Identity {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -120,13 +117,13 @@ func (s *Store) Get() Identity {
 	return c
 }
 
-// Created tells whether Open made the file.
+// Created reports whether Open created the file.
 func (s *Store) Created() bool { return s.created }
 
-// Incarnation is this node's own.
+// Incarnation returns this node's incarnation.
 func (s *Store) Incarnation() table.Incarnation { return s.inc }
 
-// Pinned gives the incarnation under which the peer was accepted.
+// Pinned returns the incarnation with which a peer was accepted.
 func (s *Store) Pinned(id string) (table.Incarnation, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -134,13 +131,13 @@ func (s *Store) Pinned(id string) (table.Incarnation, bool) {
 	return inc, err == nil
 }
 
-// RenewStamps gives the folder its next stamp.
+// RenewStamps generates and stores the next stamp.
 func (s *Store) RenewStamps() error {
 	return s.Update(func(i *Identity) { i.Stamps = i.Stamps.Renew(mathrand.Uint32()) })
 }
 
-// Update changes the content and, when it changed, syncs it to the disk before
-// it returns.
+// Update applies change to the identity, and syncs any difference to disk before it returns. On an error
+// the cached identity is unchanged.
 func (s *Store) Update(change func(*Identity)) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

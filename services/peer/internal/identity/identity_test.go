@@ -12,7 +12,7 @@ import (
 	"nekoq/services/errs"
 )
 
-func TestIdentityIsMadeOnceAndKept(t *testing.T) {
+func TestIdentityIsCreatedOnceAndPersisted(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	s, err := Open(dir, "n1")
 	require.NoError(t, err)
@@ -40,7 +40,7 @@ func TestIdentityIsMadeOnceAndKept(t *testing.T) {
 	require.NotEqual(t, s.Incarnation(), other.Incarnation(), "an empty folder is another life")
 }
 
-func TestWrongOrDamagedFileIsRefusedByName(t *testing.T) {
+func TestErrorNamesWrongOrDamagedFile(t *testing.T) {
 	dir := t.TempDir()
 	_, err := Open(dir, "n1")
 	require.NoError(t, err)

@@ -197,12 +197,12 @@ func TestEmptyDiskUnderAnOldID(t *testing.T) {
 		r, ok := errors.AsType[*handshake.Refused](err)
 		require.True(t, ok)
 		require.True(t, r.ByPeer)
-		require.Equal(t, handshake.OtherLife, r.Verdict.Reason)
+		require.Equal(t, handshake.IncarnationMismatch, r.Verdict.Reason)
 		_, err = nodes[0].svc.DialRaft(t.Context(), "n3")
 		r, ok = errors.AsType[*handshake.Refused](err)
 		require.True(t, ok, "%v", err)
 		require.False(t, r.ByPeer)
-		require.Equal(t, handshake.OtherLife, r.Verdict.Reason)
+		require.Equal(t, handshake.IncarnationMismatch, r.Verdict.Reason)
 		require.NoError(t, nodes[0].svc.Ready(t.Context()), "the node that refuses is well")
 		lost.stop()
 
@@ -256,7 +256,7 @@ func TestMemberRejectsOtherClusterWithSameNodeIDs(t *testing.T) {
 		r, ok := errors.AsType[*handshake.Refused](err)
 		require.True(t, ok, "%v", err)
 		require.True(t, r.ByPeer)
-		require.Equal(t, handshake.OtherCluster, r.Verdict.Reason)
+		require.Equal(t, handshake.ClusterMismatch, r.Verdict.Reason)
 	})
 }
 

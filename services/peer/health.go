@@ -110,7 +110,7 @@ func (s *Service) handleRejection(r *handshake.Refused) {
 	switch v.Reason {
 	case handshake.Removed:
 		s.markRemoved(v.Message)
-	case handshake.OlderFolder:
+	case handshake.StaleDataDir:
 		s.handleStaleDataDir(r)
 	}
 }
@@ -142,19 +142,19 @@ func reasonLabel(r handshake.Reason) string {
 	switch r {
 	case handshake.Removed:
 		return "removed"
-	case handshake.OtherLife:
+	case handshake.IncarnationMismatch:
 		return "incarnation"
-	case handshake.OtherCluster:
+	case handshake.ClusterMismatch:
 		return "cluster_id"
 	case handshake.TooOld:
 		return "version"
-	case handshake.Stranger:
+	case handshake.NotMember:
 		return "not_a_member"
 	case handshake.WrongNode:
 		return "wrong_node"
 	case handshake.PeersDiffer:
 		return "peers_differ"
-	case handshake.OlderFolder:
+	case handshake.StaleDataDir:
 		return "older_folder"
 	case handshake.Busy:
 		return "busy"

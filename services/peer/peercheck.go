@@ -31,7 +31,7 @@ func (c *peerChecker) isMember(h handshake.Hello) bool {
 }
 
 func reject(reason handshake.Reason, code errs.Code, format string, args ...any) handshake.Verdict {
-	return handshake.Refuse(reason, errs.New(code, format, args...))
+	return handshake.Reject(reason, errs.New(code, format, args...))
 }
 
 // check decides whether to accept the node that sent h. It has no side effects.
@@ -46,7 +46,7 @@ func (c *peerChecker) check(kind handshake.Kind, h handshake.Hello) handshake.Ve
 
 	cluster := c.clusterID()
 	if cluster != "" && h.ClusterID != "" && h.ClusterID != cluster {
-		return reject(handshake.OtherCluster, errs.IdentityRefused,
+		return reject(handshake.ClusterMismatch, errs.IdentityRefused,
 			"node %s belongs to cluster %s, but node %s to cluster %s: one of them has the wrong peers or an old data directory",
 			h.NodeID, h.ClusterID, c.self.NodeID, cluster)
 	}
@@ -57,12 +57,12 @@ func (c *peerChecker) check(kind handshake.Kind, h handshake.Hello) handshake.Ve
 	}
 
 	if m := c.table.Members[h.NodeID]; m.Incarnation == h.Incarnation && !m.Key.IsZero() && !h.Key.IsZero() && m.Key != h.Key {
-		return reject(handshake.OtherLife, errs.IdentityRefused,
+		return reject(handshake.IncarnationMismatch, errs.IdentityRefused,
 			"node %[1]s presented a certificate for a key that the cluster does not know: its secrets directory was replaced. Restore it, or run `nekoq cluster remove %[1]s` on a live node and rejoin with an empty data directory",
 			h.NodeID)
 	}
 	if m := c.table.Members[h.NodeID]; m.Incarnation == h.Incarnation && h.Stamps.Lack(m.Stamp) {
-		return handshake.Refuse(handshake.OlderFolder, staleDataDirError(h.NodeID))
+		return handshake.Reject(handshake.StaleDataDir, staleDataDirError(h.NodeID))
 	}
 
 	joinedLater := cluster != "" && h.ClusterID == cluster && h.Joined > c.table.Revision && !c.upToDate
@@ -101,7 +101,7 @@ func (c *peerChecker) checkHello(h handshake.Hello) handshake.Verdict {
 		return reject(handshake.WrongNode, errs.IdentityRefused,
 			"node %s connected to itself: an address in cluster.peers, cluster.join or another node's cluster.advertise points back to it", h.NodeID)
 	case h.NodeID == c.self.NodeID:
-		return reject(handshake.OtherLife, errs.IdentityRefused,
+		return reject(handshake.IncarnationMismatch, errs.IdentityRefused,
 			"two nodes use the ID %s (incarnations %s and %s); give each a unique node.id", h.NodeID, h.Incarnation, c.self.Incarnation)
 	case h.Target != "" && h.Target != c.self.NodeID:
 		return reject(handshake.WrongNode, errs.IdentityRefused,
@@ -147,7 +147,7 @@ func (c *peerChecker) checkPeerLists(h handshake.Hello) handshake.Verdict {
 }
 
 func (c *peerChecker) rejectIncarnation(h handshake.Hello, known table.Incarnation) handshake.Verdict {
-	return reject(handshake.OtherLife, errs.IdentityRefused,
+	return reject(handshake.IncarnationMismatch, errs.IdentityRefused,
 		"the cluster knows node %[1]s by incarnation %[2]s, but this one has incarnation %[3]s: its data directory was lost or replaced, or two nodes use the ID %[1]s. "+
 			"An empty node with an old ID could vote twice, so it is rejected. Restore the data directory, or run `nekoq cluster remove %[1]s` on a live node and let this one rejoin (`nekoq cluster invite %[1]s`)",
 		h.NodeID, known, h.Incarnation)
@@ -158,6 +158,6 @@ func (c *peerChecker) rejectNonMember(h handshake.Hello) handshake.Verdict {
 	if c.clusterID() == "" {
 		where = fmt.Sprintf("the cluster that node %s is about to start", c.self.NodeID)
 	}
-	return reject(handshake.Stranger, errs.IdentityRefused,
+	return reject(handshake.NotMember, errs.IdentityRefused,
 		"node %s is not a member of %s; join it with an empty data directory (`nekoq cluster invite`)", h.NodeID, where)
 }

@@ -77,30 +77,30 @@ func TestPeerChecker(t *testing.T) {
 		{name: "listed member seen for the first time", from: from("n3", 3), hello: func(h *handshake.Hello) { h.ClusterID = "" }},
 		{
 			name: "empty disk under an old id", from: from("n2", 9), hello: func(h *handshake.Hello) { h.ClusterID = "" },
-			reason: handshake.OtherLife, code: errs.IdentityRefused, text: "run `nekoq cluster remove n2` on a live node and let this one rejoin (`nekoq cluster invite n2`)",
+			reason: handshake.IncarnationMismatch, code: errs.IdentityRefused, text: "run `nekoq cluster remove n2` on a live node and let this one rejoin (`nekoq cluster invite n2`)",
 		},
 		{
 			name: "empty disk, as a guest", kind: handshake.Guest, from: from("n2", 9),
-			reason: handshake.OtherLife, code: errs.IdentityRefused, text: "could vote twice",
+			reason: handshake.IncarnationMismatch, code: errs.IdentityRefused, text: "could vote twice",
 		},
 		{name: "a newer life than this node has seen", from: from("n2", 9), hello: func(h *handshake.Hello) { h.Joined = 101 }},
 		{
 			name: "empty disk of a node met before the table had it", k: pin(established(), "n3", 3), from: from("n3", 9),
-			reason: handshake.OtherLife, code: errs.IdentityRefused, text: "incarnation 03000000000000000000000000000000",
+			reason: handshake.IncarnationMismatch, code: errs.IdentityRefused, text: "incarnation 03000000000000000000000000000000",
 		},
 		{
 			name: "other cluster", from: from("n2", 2), hello: func(h *handshake.Hello) { h.ClusterID = "c2" },
-			reason: handshake.OtherCluster, code: errs.IdentityRefused, text: "belongs to cluster c2, but node n1 to cluster c1",
+			reason: handshake.ClusterMismatch, code: errs.IdentityRefused, text: "belongs to cluster c2, but node n1 to cluster c1",
 		},
 		{
 			name: "stranger", from: from("n7", 7),
-			reason: handshake.Stranger, code: errs.IdentityRefused, text: "join it with an empty data directory",
+			reason: handshake.NotMember, code: errs.IdentityRefused, text: "join it with an empty data directory",
 		},
 		{name: "stranger that asks to join", kind: handshake.Guest, from: from("n7", 7), hello: func(h *handshake.Hello) { h.ClusterID = "" }},
 		{name: "member that joined after what this node has seen", from: from("n7", 7), hello: func(h *handshake.Hello) { h.Joined = 101 }},
 		{
 			name: "stranger with an old joined revision", from: from("n7", 7), hello: func(h *handshake.Hello) { h.Joined = 99 },
-			reason: handshake.Stranger, code: errs.IdentityRefused, text: "node n7 is not a member of cluster c1",
+			reason: handshake.NotMember, code: errs.IdentityRefused, text: "node n7 is not a member of cluster c1",
 		},
 		{
 			name: "wrong address", from: from("n2", 2), hello: func(h *handshake.Hello) { h.Target = "n3" },
@@ -112,7 +112,7 @@ func TestPeerChecker(t *testing.T) {
 		},
 		{
 			name: "two nodes under one id", from: from("n1", 5),
-			reason: handshake.OtherLife, code: errs.IdentityRefused, text: "give each a unique node.id",
+			reason: handshake.IncarnationMismatch, code: errs.IdentityRefused, text: "give each a unique node.id",
 		},
 		{
 			name: "old protocol", from: from("n2", 2), hello: func(h *handshake.Hello) { h.Protocol = 0 },
@@ -136,15 +136,15 @@ func TestPeerChecker(t *testing.T) {
 		{name: "no stamp in the table yet", k: stamped(0), from: from("n2", 2), hello: stamps(1<<32|5, 0)},
 		{
 			name: "older folder", k: stamped(3<<32 | 1), from: from("n2", 2), hello: stamps(2<<32|7, 1<<32|5),
-			reason: handshake.OlderFolder, code: errs.IdentityRefused, text: "run `nekoq cluster remove n2` on a live node",
+			reason: handshake.StaleDataDir, code: errs.IdentityRefused, text: "run `nekoq cluster remove n2` on a live node",
 		},
 		{
 			name: "older folder that has been started", k: stamped(2<<32 | 7), from: from("n2", 2), hello: stamps(2<<32|8, 1<<32|5),
-			reason: handshake.OlderFolder, code: errs.IdentityRefused, text: "an older copy",
+			reason: handshake.StaleDataDir, code: errs.IdentityRefused, text: "an older copy",
 		},
 		{
 			name: "older folder that went on by itself", k: stamped(2<<32 | 7), from: from("n2", 2), hello: stamps(3<<32|1, 2<<32|8),
-			reason: handshake.OlderFolder, code: errs.IdentityRefused, text: "an older copy",
+			reason: handshake.StaleDataDir, code: errs.IdentityRefused, text: "an older copy",
 		},
 		{name: "first start", k: fresh(), from: from("n2", 2), hello: func(h *handshake.Hello) { h.ClusterID = "" }},
 		{
@@ -154,13 +154,13 @@ func TestPeerChecker(t *testing.T) {
 		},
 		{
 			name: "first start, not on the list", k: fresh(), from: from("n7", 7), hello: func(h *handshake.Hello) { h.ClusterID, h.Peers = "", "" },
-			reason: handshake.Stranger, code: errs.IdentityRefused, text: "is about to start",
+			reason: handshake.NotMember, code: errs.IdentityRefused, text: "is about to start",
 		},
 		{name: "first start, the others are ahead", k: fresh(), from: from("n2", 2)},
 		{
 			name: "first start, another life of a node that was met", k: pin(fresh(), "n2", 2), from: from("n2", 9),
 			hello:  func(h *handshake.Hello) { h.ClusterID = "" },
-			reason: handshake.OtherLife, code: errs.IdentityRefused, text: "its data directory was lost",
+			reason: handshake.IncarnationMismatch, code: errs.IdentityRefused, text: "its data directory was lost",
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -189,9 +189,9 @@ func TestJoinedNodeBeforeItsFirstEntryKnowsItsCluster(t *testing.T) {
 	require.True(t, k.check(handshake.Raft, from("n2", 2)).OK(), "the leader of the cluster that took it in")
 	h := from("n2", 2)
 	h.ClusterID = "c2"
-	require.Equal(t, handshake.OtherCluster, k.check(handshake.Raft, h).Reason)
+	require.Equal(t, handshake.ClusterMismatch, k.check(handshake.Raft, h).Reason)
 	h.ClusterID = ""
-	require.Equal(t, handshake.Stranger, k.check(handshake.Raft, h).Reason)
+	require.Equal(t, handshake.NotMember, k.check(handshake.Raft, h).Reason)
 }
 
 func TestJoiningNodeRespondsBusy(t *testing.T) {

@@ -429,7 +429,7 @@ func (s *Service) checkPeer(kind handshake.Kind, h handshake.Hello) handshake.Ve
 	case kind == handshake.Guest && s.trust.Secured():
 		return reject(handshake.Other, errs.IdentityRefused, "this cluster requires a join token: run `nekoq cluster invite` on an existing node, then `nekoq cluster join` on the new node")
 	case !s.certNumbers.observe(h, s.clock.Now()):
-		return handshake.Refuse(handshake.OlderFolder, staleDataDirError(h.NodeID))
+		return handshake.Reject(handshake.StaleDataDir, staleDataDirError(h.NodeID))
 	}
 	return v
 }

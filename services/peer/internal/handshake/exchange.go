@@ -12,24 +12,24 @@ import (
 	"nekoq/services/record"
 )
 
-// Refused is the error of a handshake that ended with a refusal.
+// Refused is the error of a handshake that either side rejected.
 type Refused struct {
-	// Peer is the other side, and Own what this one said of itself.
+	// Peer and Own are the hellos of the other side and of this node.
 	Peer, Own Hello
-	// ByPeer tells who refused whom: true when the other side refused this node.
+	// ByPeer is true if the other side rejected this node, and false if this node rejected the other side.
 	ByPeer  bool
 	Verdict Verdict
 }
 
 func (r *Refused) Error() string {
-	who := "this node rejected " + r.Peer.NodeID
+	prefix := "this node rejected " + r.Peer.NodeID
 	if r.ByPeer {
-		who = "node " + r.Peer.NodeID + " rejected this node"
+		prefix = "node " + r.Peer.NodeID + " rejected this node"
 	}
-	return who + ": " + r.Verdict.Message
+	return prefix + ": " + r.Verdict.Message
 }
 
-// Unwrap gives the refusal as an *errs.Error with a message for users.
+// Unwrap returns the rejection as an *errs.Error with a message for users.
 func (r *Refused) Unwrap() error {
 	code := r.Verdict.Code
 	if code == "" {
@@ -38,30 +38,31 @@ func (r *Refused) Unwrap() error {
 	return errs.New(code, "%s", r.Error())
 }
 
-// Judge decides on the other side.
+// Judge decides whether to accept the other side.
 type Judge func(Kind, Hello) Verdict
 
-// The third byte of the preamble: dialler's hello, acceptor's answer, dialler's verdict.
+// Message types, the third byte of the header: the dialler's hello, the acceptor's response and the
+// dialler's verdict.
 const (
-	msgHello   = 'P'
-	msgAnswer  = 'A'
-	msgVerdict = 'V'
+	msgHello    = 'P'
+	msgResponse = 'A'
+	msgVerdict  = 'V'
 )
 
-// Dial runs the dialler's side. It fails with *Refused when either side refuses.
-// The deadline is the earlier of ctx's and timeout from now.
-func Dial(ctx context.Context, c net.Conn, kind Kind, self Hello, judge Judge, timeout time.Duration) (Hello, error) {
-	release := guard(ctx, c, timeout)
-	peer, err := dial(c, kind, self, judge)
+// Dial runs the dialler's side of the handshake and returns the peer's hello. It fails with *Refused if
+// either side rejects the other. It gives up after timeout or when ctx ends.
+func Dial(ctx context.Context, c net.Conn, kind Kind, self Hello, check Judge, timeout time.Duration) (Hello, error) {
+	release := setDeadline(ctx, c, timeout)
+	peer, err := dial(c, kind, self, check)
 	return peer, release(err)
 }
 
-func dial(c net.Conn, kind Kind, self Hello, judge Judge) (Hello, error) {
+func dial(c net.Conn, kind Kind, self Hello, check Judge) (Hello, error) {
 	if err := send(c, msgHello, byte(kind), self.append(nil)); err != nil {
 		return Hello{}, err
 	}
 
-	status, body, err := receive(c, msgAnswer)
+	status, body, err := receive(c, msgResponse)
 	if err != nil {
 		return Hello{}, err
 	}
@@ -76,7 +77,7 @@ func dial(c net.Conn, kind Kind, self Hello, judge Judge) (Hello, error) {
 		return peer, &Refused{Peer: peer, Own: self, ByPeer: true, Verdict: theirs}
 	}
 
-	ours := judge(kind, peer)
+	ours := check(kind, peer)
 	if err := send(c, msgVerdict, statusOf(ours), ours.append(nil)); err != nil {
 		return peer, err
 	}
@@ -86,14 +87,14 @@ func dial(c net.Conn, kind Kind, self Hello, judge Judge) (Hello, error) {
 	return peer, nil
 }
 
-// Accept runs the acceptor's side.
-func Accept(ctx context.Context, c net.Conn, self func() Hello, judge Judge, timeout time.Duration) (Kind, Hello, error) {
-	release := guard(ctx, c, timeout)
-	kind, peer, err := accept(c, self, judge)
+// Accept is the acceptor's counterpart of Dial.
+func Accept(ctx context.Context, c net.Conn, self func() Hello, check Judge, timeout time.Duration) (Kind, Hello, error) {
+	release := setDeadline(ctx, c, timeout)
+	kind, peer, err := accept(c, self, check)
 	return kind, peer, release(err)
 }
 
-func accept(c net.Conn, self func() Hello, judge Judge) (Kind, Hello, error) {
+func accept(c net.Conn, self func() Hello, check Judge) (Kind, Hello, error) {
 	k, body, err := receive(c, msgHello)
 	if err != nil {
 		return 0, Hello{}, err
@@ -108,8 +109,8 @@ func accept(c net.Conn, self func() Hello, judge Judge) (Kind, Hello, error) {
 		return kind, peer, errs.New(errs.ProtocolViolation, "node %s opened a connection of unknown kind %d", peer.NodeID, k)
 	}
 
-	ours, own := judge(kind, peer), self()
-	if err := send(c, msgAnswer, statusOf(ours), ours.append(own.append(nil))); err != nil {
+	ours, own := check(kind, peer), self()
+	if err := send(c, msgResponse, statusOf(ours), ours.append(own.append(nil))); err != nil {
 		return kind, peer, err
 	}
 	if !ours.OK() {
@@ -131,14 +132,14 @@ func accept(c net.Conn, self func() Hello, judge Judge) (Kind, Hello, error) {
 	return kind, peer, nil
 }
 
-// guard bounds the handshake by timeout and ctx. The returned func lifts both,
-// and names the context's end as the cause when that was it.
-func guard(ctx context.Context, c net.Conn, timeout time.Duration) func(error) error {
+// setDeadline makes I/O on c fail after timeout or when ctx ends. The returned function takes the
+// handshake's result. On success it clears the deadline, or returns ctx's error if ctx has already ended.
+func setDeadline(ctx context.Context, c net.Conn, timeout time.Duration) func(error) error {
 	c.SetDeadline(time.Now().Add(timeout))
 	stop := context.AfterFunc(ctx, func() { c.SetDeadline(time.Unix(1, 0)) })
 	return func(err error) error {
 		if !stop() && err == nil {
-			return ctx.Err() // the deadline in the past stays: the connection is of no use
+			return ctx.Err() // the expired deadline stays, so the connection is unusable
 		}
 		if err == nil {
 			c.SetDeadline(time.Time{})

@@ -31,8 +31,8 @@ func sample(id string) Hello {
 
 func anyone(Kind, Hello) Verdict { return Verdict{} }
 
-func refuseWith(reason Reason, text string) Judge {
-	return func(Kind, Hello) Verdict { return Refuse(reason, errs.New(errs.IdentityRefused, "%s", text)) }
+func rejectWith(reason Reason, text string) Judge {
+	return func(Kind, Hello) Verdict { return Reject(reason, errs.New(errs.IdentityRefused, "%s", text)) }
 }
 
 type side struct {
@@ -57,7 +57,7 @@ func shake(t *testing.T, kind Kind, dialJudge, acceptJudge Judge) (dialler, acce
 	return dialler, <-done
 }
 
-func TestBothSidesLearnEachOther(t *testing.T) {
+func TestHellosAreExchanged(t *testing.T) {
 	for _, kind := range []Kind{Raft, Calls, Guest, Bulk} {
 		d, a := shake(t, kind, anyone, anyone)
 		require.NoError(t, d.err)
@@ -68,13 +68,13 @@ func TestBothSidesLearnEachOther(t *testing.T) {
 	}
 }
 
-func TestRefusalReachesTheOtherSideWithItsReason(t *testing.T) {
+func TestRejectionReasonReachesPeer(t *testing.T) {
 	t.Run("by the acceptor", func(t *testing.T) {
-		d, a := shake(t, Raft, anyone, refuseWith(OtherLife, "lost its disk"))
+		d, a := shake(t, Raft, anyone, rejectWith(IncarnationMismatch, "lost its disk"))
 		r, ok := errors.AsType[*Refused](d.err)
 		require.True(t, ok, "%v", d.err)
 		require.True(t, r.ByPeer)
-		require.Equal(t, OtherLife, r.Verdict.Reason)
+		require.Equal(t, IncarnationMismatch, r.Verdict.Reason)
 		require.Equal(t, errs.IdentityRefused, errs.CodeOf(d.err))
 		require.Equal(t, "node n2 rejected this node: lost its disk", d.err.Error())
 		r, ok = errors.AsType[*Refused](a.err)
@@ -83,7 +83,7 @@ func TestRefusalReachesTheOtherSideWithItsReason(t *testing.T) {
 		require.Equal(t, "n1", r.Peer.NodeID)
 	})
 	t.Run("by the dialler", func(t *testing.T) {
-		d, a := shake(t, Calls, refuseWith(Removed, "was removed"), anyone)
+		d, a := shake(t, Calls, rejectWith(Removed, "was removed"), anyone)
 		r, ok := errors.AsType[*Refused](a.err)
 		require.True(t, ok, "%v", a.err)
 		require.True(t, r.ByPeer)
@@ -95,7 +95,7 @@ func TestRefusalReachesTheOtherSideWithItsReason(t *testing.T) {
 	})
 }
 
-// What follows the handshake must still be in the connection.
+// Bytes after the handshake must remain unread.
 func TestHandshakeReadsNoFurther(t *testing.T) {
 	a, b := net.Pipe()
 	defer a.Close()
@@ -146,7 +146,7 @@ func TestOtherProtocolsAndSilence(t *testing.T) {
 	})
 }
 
-func TestUnknownKindIsRefused(t *testing.T) {
+func TestUnknownKindIsRejected(t *testing.T) {
 	a, b := net.Pipe()
 	defer a.Close()
 	defer b.Close()
@@ -168,7 +168,7 @@ func FuzzHello(f *testing.F) {
 	f.Add(sample("n1").append(nil))
 	f.Add([]byte{})
 	f.Add(bytes.Repeat([]byte{0xff}, 64))
-	f.Add(Refuse(Removed, errs.New(errs.IdentityRefused, "gone")).append(nil))
+	f.Add(Reject(Removed, errs.New(errs.IdentityRefused, "gone")).append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		h, err := decodeHello(b)
 		if err == nil {
@@ -184,8 +184,8 @@ func FuzzHello(f *testing.F) {
 	})
 }
 
-// FuzzAccept: whatever a stranger sends, the acceptor ends within its deadline
-// and lets nobody in that has not finished the handshake.
+// FuzzAccept checks that for any input, the acceptor returns within its deadline and accepts only a
+// complete handshake.
 func FuzzAccept(f *testing.F) {
 	var whole bytes.Buffer
 	for _, part := range []struct {

@@ -1,19 +1,16 @@
-// Package handshake is the first exchange on every node-to-node connection:
-// each side says who it is, and each judges the other before a byte of Raft or
-// of a call flows.
+// Package handshake implements the first exchange on every node-to-node connection. Each side identifies
+// itself and checks the other before any Raft message or call is sent.
 //
-// The dialler sends its hello, the acceptor answers with its own and its
-// verdict, the dialler ends with its verdict. So a refusal reaches the refused
-// side with its reason, whichever side that is, and it costs one round trip.
-// The package is pure but for the connection that it is given, which belongs to
-// the caller before and after; it reads not one byte beyond the handshake. Only
-// services/peer imports it.
+// The dialler sends its hello, the acceptor responds with its own hello and its verdict, and the dialler
+// ends with its verdict. Thus either side learns why it was rejected, at the cost of one round trip. The
+// package does I/O only on the given connection, which the caller owns, and reads no byte beyond the
+// handshake. Only services/peer imports it.
 //
-// Format (integers big endian):
+// Format (integers are big endian):
 //
-//	dialler    "NQP" kind   u16 length  hello
-//	acceptor  "NQA" status u16 length  hello, verdict
-//	dialler   "NQV" status u16 length  verdict
+//	dialler   "NQP"  kind    u16 length  hello
+//	acceptor  "NQA"  status  u16 length  hello, verdict
+//	dialler   "NQV"  status  u16 length  verdict
 package handshake
 
 import (
@@ -36,7 +33,7 @@ const (
 // maxBody bounds one message of the handshake, in bytes.
 const maxBody = 8 << 10
 
-// Kind says what the connection is for.
+// Kind is the purpose of a connection.
 type Kind byte
 
 const (
@@ -44,11 +41,9 @@ const (
 	Raft Kind = 1
 	// Calls is a wire connection between members.
 	Calls Kind = 2
-	// Guest is a wire connection of a node that is not a member yet: it can ask
-	// to join, and nothing else.
+	// Guest is a wire connection from a node that is not a member yet. It may only ask to join.
 	Guest Kind = 3
-	// Bulk is Calls for what is long, such as a copy of a whole table: it does not stand in the
-	// way of calls that somebody waits for.
+	// Bulk is like Calls, but for large transfers such as a whole table, so that they do not delay calls.
 	Bulk Kind = 4
 )
 
@@ -66,25 +61,25 @@ func (k Kind) String() string {
 	return "unknown"
 }
 
-// Hello is who a node says it is.
+// Hello is a node's description of itself.
 type Hello struct {
 	Protocol    uint64
 	ClusterID   string // "" before it is known
 	NodeID      string
 	Incarnation table.Incarnation
 	Address     string // advertised peer address
-	HTTP        string // where clients go
+	HTTP        string // HTTP and Native (the client port) are the addresses for clients
 	Native      string
 	Version     uint32 // newest cluster version that the node supports
 	Software    string
-	Joined      uint64 // store revision at which it entered the cluster, 0 for the first nodes
-	Formed      bool   // it has a Raft state
-	Peers       string // ids of cluster.peers, sorted, comma-separated; "" for none
-	Target      string // whom the dialler meant to reach; "" for anyone
+	Joined      uint64 // store revision at which the node joined; 0 for initial nodes
+	Formed      bool   // the node has started Raft
+	Peers       string // IDs of cluster.peers, sorted, comma-separated; "" for none
+	Target      string // ID of the node that the dialler expects; "" for any
 	Stamps      table.Stamps
 
-	// Key and Number are of the node's certificate. They do not travel: TLS has checked them, as it has
-	// the cluster, the id, the incarnation and Joined. The key is zero on a connection without TLS.
+	// Key and Number are not sent, but taken from the certificate that TLS has verified, which also
+	// overrides ClusterID, NodeID, Incarnation and Joined. Key is zero on a plaintext connection.
 	Key    pki.Pin
 	Number uint64
 }
@@ -126,47 +121,47 @@ func (d *decoder) hello() (h Hello) {
 	return h
 }
 
-// Reason sorts refusals for the refused side.
+// Reason classifies a rejection, so that the rejected side can act on it.
 type Reason byte
 
 const (
-	// None is no refusal.
+	// None means that the node is accepted.
 	None Reason = iota
-	// Other needs no special treatment.
+	// Other is a rejection that needs no special handling.
 	Other
-	// Removed: this life of the node was removed from the cluster.
+	// Removed means that this incarnation of the node was removed from the cluster.
 	Removed
-	// OtherLife: the id is known under another incarnation.
-	OtherLife
-	// OtherCluster: the two belong to different clusters.
-	OtherCluster
-	// TooOld: protocol or cluster version.
+	// IncarnationMismatch means that the node ID is known with another incarnation or key.
+	IncarnationMismatch
+	// ClusterMismatch means that the nodes belong to different clusters.
+	ClusterMismatch
+	// TooOld means that the node's protocol or supported cluster version is too old.
 	TooOld
-	// Stranger: the node is no member.
-	Stranger
-	// WrongNode: the address leads to another node than was meant.
+	// NotMember means that the node is not a member of the cluster.
+	NotMember
+	// WrongNode means that the address leads to a node other than the expected one.
 	WrongNode
-	// PeersDiffer: the two first-start lists name different nodes.
+	// PeersDiffer means that the nodes have different lists in cluster.peers.
 	PeersDiffer
-	// OlderFolder: the node's data folder is an older copy of itself.
-	OlderFolder
-	// Busy: the node cannot judge now; nothing is wrong with the other.
+	// StaleDataDir means that the node runs on an older copy of its data directory.
+	StaleDataDir
+	// Busy means that the rejecting node cannot decide yet. The other node should retry.
 	Busy
 )
 
-// Verdict is the judgement of one side on the other. The zero Verdict accepts.
+// Verdict is one side's decision about the other. The zero Verdict accepts.
 type Verdict struct {
 	Reason  Reason
 	Code    errs.Code
 	Message string
 }
 
-// Refuse makes a verdict from an error.
-func Refuse(reason Reason, err *errs.Error) Verdict {
+// Reject returns a rejection with the code and message of err.
+func Reject(reason Reason, err *errs.Error) Verdict {
 	return Verdict{Reason: reason, Code: err.Code, Message: err.Message}
 }
 
-// OK tells whether the verdict accepts.
+// OK reports whether the verdict accepts.
 func (v Verdict) OK() bool { return v.Reason == None }
 
 func (v Verdict) append(b []byte) []byte {
@@ -189,8 +184,7 @@ func appendString(b []byte, s string) []byte {
 	return record.AppendBytes(b, s[:min(len(s), maxString)])
 }
 
-// decoder reads what a peer says of itself. Bytes after the fields it knows are of a newer
-// protocol, and it leaves them alone.
+// decoder reads handshake messages. It ignores trailing bytes, which belong to a newer protocol version.
 type decoder struct{ record.Reader }
 
 func (d *decoder) str() string {
@@ -199,7 +193,7 @@ func (d *decoder) str() string {
 		d.Fail("a string is too long")
 		return ""
 	}
-	// What a stranger sends ends up in logs.
+	// Sanitize untrusted input, because it ends up in logs.
 	return strings.ToValidUTF8(string(s), "?")
 }
 

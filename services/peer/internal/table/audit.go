@@ -8,13 +8,13 @@ import (
 	"nekoq/services/state"
 )
 
-// describe tells the audit what a command is about to change.
+// describe records in the audit log what a command is about to change.
 func describe(tx *state.Tx, cmd *command.Command) {
 	note := func(name, action, detail string) {
 		tx.Note(state.Note{Kind: "system", Name: []byte(name), Action: action, Detail: detail})
 	}
 
-	// What can't be read is for the applier, which comes next.
+	// Decoding errors are left to the applier, which runs next.
 	switch cmd.Kind {
 	case KindInit:
 		if p, err := record.Decode[initCluster](cmd.Payload); err == nil {

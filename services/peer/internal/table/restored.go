@@ -2,9 +2,9 @@ package table
 
 import "nekoq/services/state"
 
-// forgetCluster makes a state that was restored that of no cluster: the members of the old one may
-// still run, and must not meet the new one.
-func forgetCluster(tx *state.Tx, _ *state.Restoration) error {
+// clearMembership detaches a restored state from its cluster. The old cluster's members may still be
+// running, and must not connect to the new cluster.
+func clearMembership(tx *state.Tx, _ *state.Restoration) error {
 	for _, t := range []state.TableID{Cluster, Members, Removed, Security, Invitations} {
 		var keys [][]byte
 		tx.Scan(t, nil, nil, func(k, _ []byte) bool {

@@ -10,17 +10,17 @@ import (
 	"nekoq/services/state"
 )
 
-// Incarnation is the random identity of one life of a node: made when its data
-// folder is, gone with it. The zero value means "not seen yet".
+// Incarnation is the random ID of a node's data directory. It distinguishes a node from an earlier one
+// with the same node ID. The zero value means "not seen yet".
 type Incarnation [16]byte
 
-// IsZero tells whether the incarnation is not known.
+// IsZero reports whether the incarnation is unknown.
 func (i Incarnation) IsZero() bool { return i == Incarnation{} }
 
-// String gives 32 lower-case hex digits.
+// String returns 32 lower-case hex digits.
 func (i Incarnation) String() string { return hex.EncodeToString(i[:]) }
 
-// ParseIncarnation reads what String gives.
+// ParseIncarnation parses the output of String.
 func ParseIncarnation(s string) (Incarnation, error) {
 	var i Incarnation
 	b, err := hex.DecodeString(s)
@@ -31,7 +31,7 @@ func ParseIncarnation(s string) (Incarnation, error) {
 	return i, nil
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (i *Incarnation) Fields(c *record.Codec) {
 	b := i[:]
 	c.Bytes(&b)
@@ -40,11 +40,11 @@ func (i *Incarnation) Fields(c *record.Codec) {
 	}
 }
 
-// State is where a member stands on its way in or out.
+// State is the stage of a member's join or removal.
 type State uint8
 
 const (
-	// Voter counts for the quorum.
+	// Voter counts towards the quorum.
 	Voter State = 1
 	// Joining receives the log and does not vote until it has caught up.
 	Joining State = 2
@@ -68,22 +68,23 @@ func (s State) String() string {
 type Member struct {
 	ID          string
 	Incarnation Incarnation
-	// Address is the advertised peer address; HTTP and Native are where clients go.
+	// Address is the advertised node-to-node address. HTTP and Native (the client port) are the addresses
+	// for clients.
 	Address, HTTP, Native string
-	// Version is the newest cluster version that the node supports; 0 is not known yet.
+	// Version is the newest cluster version that the node supports, or 0 if unknown.
 	Version  uint32
 	Software string
 	State    State
 	// Joined is the store revision at which the member entered the table.
 	Joined uint64
-	// Stamp is the newest one of the member's data folder, which brings it in itself.
+	// Stamp is the latest stamp of the member's data directory. The member proposes it itself.
 	Stamp Stamp
-	// Key is the hash of the key that the node's certificates are for; zero without TLS. It never
-	// changes in one life of the node.
+	// Key is the hash of the public key in the node's certificates, or zero without TLS. Once set, it
+	// never changes for an incarnation.
 	Key pki.Pin
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (m *Member) Fields(c *record.Codec) {
 	c.String(&m.ID)
 	m.Incarnation.Fields(c)
@@ -95,33 +96,33 @@ func (m *Member) Fields(c *record.Codec) {
 	record.Uint(c, &m.State)
 	c.Uint(&m.Joined)
 	record.Uint(c, &m.Stamp)
-	fixed(c, m.Key[:])
+	fixedBytes(c, m.Key[:])
 }
 
-// Snapshot is the whole of the peer tables, decoded. It is immutable.
+// Snapshot is an immutable, decoded copy of all membership tables.
 type Snapshot struct {
 	ClusterID string
-	// Members by id. Order holds the ids, ascending.
+	// Members is keyed by node ID. Order lists the IDs in ascending order.
 	Members map[string]Member
 	Order   []string
 	removed map[string]uint64
-	// removedIDs are the nodes of which any life was removed.
+	// removedIDs holds the node IDs of all removed incarnations.
 	removedIDs map[string]bool
-	// Trust has no authorities in a cluster without certificates.
+	// Trust has no CAs in an insecure cluster.
 	Trust       Trust
 	Invitations map[[8]byte]Invitation
-	// Revision and ClusterVersion of the view it was read from.
+	// Revision and ClusterVersion come from the view from which the snapshot was read.
 	Revision       uint64
 	ClusterVersion uint32
 }
 
-// Removed tells whether that life of the node was removed, and at which revision.
+// Removed reports whether that incarnation of the node was removed, and at which revision.
 func (s *Snapshot) Removed(id string, inc Incarnation) (uint64, bool) {
-	rev, ok := s.removed[string(tombKey(id, inc))]
+	rev, ok := s.removed[string(tombstoneKey(id, inc))]
 	return rev, ok
 }
 
-// RemovedID tells whether any life of the node was removed.
+// RemovedID reports whether any incarnation of the node was removed.
 func (s *Snapshot) RemovedID(id string) bool {
 	return s.removedIDs[id]
 }
@@ -163,8 +164,8 @@ func Read(r state.Reader) (*Snapshot, error) {
 
 var clusterIDKey = []byte("cluster_id")
 
-// tombKey: ids hold no zero byte, so it separates.
-func tombKey(id string, inc Incarnation) []byte {
+// tombstoneKey returns a key of the Removed table. The separator is a zero byte, which IDs cannot contain.
+func tombstoneKey(id string, inc Incarnation) []byte {
 	k := append(make([]byte, 0, len(id)+1+len(inc)), id...)
 	k = append(k, 0)
 	return append(k, inc[:]...)

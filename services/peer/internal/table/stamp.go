@@ -2,38 +2,38 @@ package table
 
 import "math"
 
-// Stamp shows an older copy of a data folder for what it is. A node renews its stamp at
-// each start and every hour after, in the folder first and then in the member table. So
-// the folder knows the stamp of the table, unless somebody has put an older copy in its
-// place.
+// Stamp detects a stale copy of a data directory. A node renews its stamp at each start and then hourly,
+// first in the directory and then in the member table. So the directory knows the table's stamp, unless
+// it was replaced by an older copy.
 //
-// The upper half counts, the lower is random: two copies of one folder go on with the same
-// count and with different stamps.
+// The upper 32 bits are a counter and the lower 32 are random, so two copies of a directory continue with
+// the same count but different stamps.
 type Stamp uint64
 
-// Stamps are what a folder keeps: the present one, and the one before, which the table had.
+// Stamps holds a data directory's current and previous stamp. The table has the previous one until the
+// current one is replicated.
 type Stamps struct {
 	Present Stamp `json:"present"`
 	Before  Stamp `json:"before"`
 }
 
-// UnknownStamps stands for a node that has not sent its stamps. They lack no stamp of any table.
+// UnknownStamps stands for a node that has not sent its stamps. It is never considered stale.
 var UnknownStamps = Stamps{Before: math.MaxUint64}
 
-// Renew gives the stamps after these, made with a new random number.
+// Renew returns the stamps after a renewal with the given random number.
 func (s Stamps) Renew(random uint32) Stamps {
 	return Stamps{Present: (s.Present>>32+1)<<32 | Stamp(random), Before: s.Present}
 }
 
-// MayRenew tells whether the folder may have its next stamp: when the table has the present
-// one. The first may not have come into the table before the node was stopped; it is
-// renewed once all the same, and stays known as the one before.
+// MayRenew reports whether the stamp may be renewed, which requires that the table has the current one.
+// The first stamp is an exception, since the node may have stopped before replicating it: it is renewed
+// once anyway, and remains known as the previous stamp.
 func (s Stamps) MayRenew(inTable Stamp) bool {
 	return inTable == s.Present || inTable == 0 && s.Before == 0
 }
 
-// Lack tells whether the folder never had the stamp of the table. A table that lags may
-// have one from before both.
+// Lack reports whether the data directory never had the table's stamp, and is therefore stale. A stamp
+// older than both only means that the table lags.
 func (s Stamps) Lack(inTable Stamp) bool {
 	return inTable != s.Present && inTable != s.Before && inTable>>32 >= s.Before>>32
 }

@@ -2,9 +2,9 @@ package table
 
 import "testing"
 
-// A node that was stopped before the table had its first stamp gets another one at the next
-// start, so that a copy of its folder from then shows as an older one. Whatever of both
-// comes into the table later, the folder is good.
+// A node that stopped before replicating its first stamp renews it at the next start, so that an earlier
+// copy of its data directory is detected as stale. The directory is valid whichever of the two stamps
+// reaches the table.
 func TestFirstStampIsRenewedOnce(t *testing.T) {
 	first := Stamps{}.Renew(1)
 	if !first.MayRenew(0) {

@@ -1,10 +1,8 @@
-// Package table holds the replicated tables of the cluster's membership and
-// their pure appliers: the cluster's id, its members, the lives of nodes
-// that were removed, and how nodes know each other.
+// Package table holds the replicated membership tables and their appliers: the cluster ID, the members,
+// tombstones of removed nodes, the trust configuration and invitations.
 //
-// It obeys the determinism rules of the state machine: an applier reads only
-// the transaction and the command, checks first and writes last. Only
-// services/peer imports it.
+// It follows the determinism rules of the state machine: an applier reads only the transaction and the
+// command, checks first and writes last. Only services/peer imports it.
 package table
 
 import (
@@ -16,30 +14,30 @@ import (
 
 // The tables.
 const (
-	Cluster state.TableID = 16 // "cluster_id" -> id
-	Members state.TableID = 17 // node id -> Member
-	Removed state.TableID = 18 // node id, 0, incarnation -> revision of the removal
+	Cluster state.TableID = 16 // "cluster_id" -> ID
+	Members state.TableID = 17 // node ID -> Member
+	Removed state.TableID = 18 // node ID, 0, incarnation -> revision of the removal
 
 	Security    state.TableID = 19 // "trust" -> Trust
-	Invitations state.TableID = 20 // id -> Invitation
+	Invitations state.TableID = 20 // invitation ID -> Invitation
 )
 
 // The commands.
 const (
-	KindInit     command.Kind = 0x0101 // names the cluster and its first members, once
-	KindJoin     command.Kind = 0x0102 // enters a member as joining
-	KindObserve  command.Kind = 0x0103 // updates what is known of a member
+	KindInit     command.Kind = 0x0101 // sets the cluster ID and the initial members, once
+	KindJoin     command.Kind = 0x0102 // adds a member as joining
+	KindObserve  command.Kind = 0x0103 // updates a member's addresses, versions and stamp
 	KindSetState command.Kind = 0x0104 // joining -> voter, any -> leaving
-	KindRemove   command.Kind = 0x0105 // takes a member out and keeps its tombstone
-	KindSetTrust command.Kind = 0x0106 // replaces how nodes know each other
-	KindInvite   command.Kind = 0x0107 // lets a new node in by a token
-	KindAdmit    command.Kind = 0x0108 // uses the token and enters the member as joining
+	KindRemove   command.Kind = 0x0105 // replaces a member with a tombstone
+	KindSetTrust command.Kind = 0x0106 // replaces the trust configuration
+	KindInvite   command.Kind = 0x0107 // stores the invitation for a join token
+	KindAdmit    command.Kind = 0x0108 // redeems an invitation and adds the member as joining
 )
 
-// Limits. They change outcomes, so they are constants of cluster version 1.
+// These limits affect the results of appliers, so they are fixed as part of cluster version 1.
 const (
 	MaxMembers = 64
-	MaxID      = 63  // bytes of a node id
+	MaxID      = 63  // bytes of a node ID
 	MaxAddress = 262 // bytes of an address: a host name of 255, a colon, a port, a spare
 )
 
@@ -62,7 +60,7 @@ func Register(reg *state.Registry) {
 
 	reg.AuditedAs(describe, KindInit, KindJoin, KindSetState, KindRemove, KindSetTrust, KindInvite, KindAdmit)
 	reg.Unaudited("nodes say it of themselves", KindObserve)
-	reg.OnRestored(forgetCluster)
+	reg.OnRestored(clearMembership)
 }
 
 // initCluster is the payload of KindInit.
@@ -71,7 +69,7 @@ type initCluster struct {
 	members   []Member
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (p *initCluster) Fields(c *record.Codec) {
 	c.String(&p.clusterID)
 	record.List(c, &p.members, record.Struct)
@@ -84,7 +82,7 @@ type setState struct {
 	to          State
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (p *setState) Fields(c *record.Codec) {
 	c.String(&p.id)
 	p.incarnation.Fields(c)
@@ -97,35 +95,35 @@ type remove struct {
 	incarnation Incarnation
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (p *remove) Fields(c *record.Codec) {
 	c.String(&p.id)
 	p.incarnation.Fields(c)
 }
 
-// Init builds the command that names the cluster and enters its first members.
+// Init builds the command that sets the cluster ID and the initial members.
 func Init(clusterID string, members []Member) command.Command {
 	return command.Command{Kind: KindInit, Payload: record.Encode(&initCluster{clusterID, members})}
 }
 
-// Join builds the command that enters m as joining. Its result is the revision
-// at which m entered (DecodeJoined), the first one when it is repeated.
+// Join builds the command that adds m as joining. Its result is the revision at which m was added (see
+// DecodeJoined); a retry returns the same revision.
 func Join(m Member) command.Command {
 	return command.Command{Kind: KindJoin, Payload: record.Encode(&m)}
 }
 
-// Observe builds the command that updates addresses, versions and, if not known
-// yet, the incarnation.
+// Observe builds the command that updates a member's addresses, versions and stamp and, if not known yet,
+// its incarnation and key.
 func Observe(m Member) command.Command {
 	return command.Command{Kind: KindObserve, Payload: record.Encode(&m)}
 }
 
-// SetState builds the command that moves a member on.
+// SetState builds the command that changes a member's state.
 func SetState(id string, inc Incarnation, to State) command.Command {
 	return command.Command{Kind: KindSetState, Payload: record.Encode(&setState{id, inc, to})}
 }
 
-// Remove builds the command that takes a member out.
+// Remove builds the command that removes a member.
 func Remove(id string, inc Incarnation) command.Command {
 	return command.Command{Kind: KindRemove, Payload: record.Encode(&remove{id, inc})}
 }
@@ -135,7 +133,7 @@ func DecodeJoined(data []byte) (revision uint64, err error) {
 	return revision, record.DecodeUints("the result of a join", data, &revision)
 }
 
-func joined(revision uint64) []byte { return record.AppendUints(nil, revision) }
+func encodeJoined(revision uint64) []byte { return record.AppendUints(nil, revision) }
 
 func applyInit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	p, err := record.Decode[initCluster](cmd.Payload)
@@ -154,11 +152,11 @@ func applyInit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if p.clusterID == "" || len(p.clusterID) > MaxID {
 		return nil, errs.Invalid("cluster_id", p.clusterID, "1 to 63 bytes")
 	}
-	if have, ok := tx.Get(Cluster, clusterIDKey); ok {
-		if string(have) == p.clusterID {
+	if existing, ok := tx.Get(Cluster, clusterIDKey); ok {
+		if string(existing) == p.clusterID {
 			return nil, nil
 		}
-		return nil, errs.New(errs.AlreadyExists, "the cluster already has the ID %s", have)
+		return nil, errs.New(errs.AlreadyExists, "the cluster already has the ID %s", existing)
 	}
 
 	tx.Put(Cluster, clusterIDKey, []byte(p.clusterID))
@@ -177,11 +175,11 @@ func applyJoin(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return enterMember(tx, m)
+	return addMember(tx, m)
 }
 
-// enterMember puts a node into the table as joining. The result is that of Join.
-func enterMember(tx *state.Tx, m Member) ([]byte, error) {
+// addMember adds a node as joining and returns the result of Join.
+func addMember(tx *state.Tx, m Member) ([]byte, error) {
 	if err := checkMember(m); err != nil {
 		return nil, err
 	}
@@ -195,27 +193,27 @@ func enterMember(tx *state.Tx, m Member) ([]byte, error) {
 		return nil, err
 	}
 
-	// The id may be there already, or the address be another member's.
+	// Look for a member with the same ID or address.
 	var count int
-	var clash string
-	var have *Member
-	err := eachMember(tx, func(o Member) {
+	var addressOwner string
+	var existing *Member
+	err := eachMember(tx, func(other Member) {
 		count++
 		switch {
-		case o.ID == m.ID:
-			have = &o
-		case o.Address == m.Address:
-			clash = o.ID
+		case other.ID == m.ID:
+			existing = &other
+		case other.Address == m.Address:
+			addressOwner = other.ID
 		}
 	})
 	if err != nil {
 		return nil, err
 	}
-	if have != nil {
-		return rejoin(tx, *have, m)
+	if existing != nil {
+		return rejoin(tx, *existing, m)
 	}
-	if clash != "" {
-		return nil, errs.New(errs.Conflict, "node %s cannot join at %s: node %s already has that address; choose another (--advertise)", m.ID, m.Address, clash)
+	if addressOwner != "" {
+		return nil, errs.New(errs.Conflict, "node %s cannot join at %s: node %s already has that address; choose another (--advertise)", m.ID, m.Address, addressOwner)
 	}
 	if count >= MaxMembers {
 		return nil, errs.New(errs.Exhausted, "the cluster already has the maximum of %d nodes", MaxMembers)
@@ -223,20 +221,20 @@ func enterMember(tx *state.Tx, m Member) ([]byte, error) {
 
 	m.State, m.Joined = Joining, tx.Next()
 	putMember(tx, m)
-	return joined(m.Joined), nil
+	return encodeJoined(m.Joined), nil
 }
 
-// rejoin answers a join of an id that is in the table: again for the same life
-// of the node, refused for another.
-func rejoin(tx *state.Tx, have, m Member) ([]byte, error) {
-	if err := checkSame(have, m.Incarnation); err != nil {
+// rejoin handles a join with the ID of an existing member. It treats the same incarnation as a retry, and
+// rejects any other.
+func rejoin(tx *state.Tx, existing, m Member) ([]byte, error) {
+	if err := checkIncarnation(existing, m.Incarnation); err != nil {
 		return nil, err
 	}
-	if have.State == Leaving {
+	if existing.State == Leaving {
 		return nil, errs.New(errs.Conflict, "node %s is being removed; wait until the removal is complete", m.ID)
 	}
-	writeChanged(tx, have, merge(have, m))
-	return joined(have.Joined), nil
+	putIfChanged(tx, existing, merge(existing, m))
+	return encodeJoined(existing.Joined), nil
 }
 
 func applyObserve(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -247,11 +245,11 @@ func applyObserve(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err := checkMember(m); err != nil {
 		return nil, err
 	}
-	have, err := getMember(tx, m.ID, m.Incarnation)
+	existing, err := getMember(tx, m.ID, m.Incarnation)
 	if err != nil {
 		return nil, err
 	}
-	writeChanged(tx, have, merge(have, m))
+	putIfChanged(tx, existing, merge(existing, m))
 	return nil, nil
 }
 
@@ -260,19 +258,19 @@ func applySetState(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	have, err := getMember(tx, p.id, p.incarnation)
+	existing, err := getMember(tx, p.id, p.incarnation)
 	if err != nil {
 		return nil, err
 	}
 
-	next := have
+	next := existing
 	switch {
-	case p.to == have.State:
+	case p.to == existing.State:
 		return nil, nil
-	case p.to == Leaving, p.to == Voter && have.State == Joining:
+	case p.to == Leaving, p.to == Voter && existing.State == Joining:
 		next.State = p.to
 	default:
-		return nil, errs.New(errs.Conflict, "node %s is %s and cannot become %s", p.id, have.State, p.to)
+		return nil, errs.New(errs.Conflict, "node %s is %s and cannot become %s", p.id, existing.State, p.to)
 	}
 	putMember(tx, next)
 	return nil, nil
@@ -283,16 +281,16 @@ func applyRemove(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, done := tx.Get(Removed, tombKey(p.id, p.incarnation)); done {
+	if _, done := tx.Get(Removed, tombstoneKey(p.id, p.incarnation)); done {
 		return nil, nil
 	}
-	have, err := getMember(tx, p.id, p.incarnation)
+	existing, err := getMember(tx, p.id, p.incarnation)
 	if err != nil {
 		return nil, err
 	}
 
 	tx.Delete(Members, []byte(p.id))
-	tx.Put(Removed, tombKey(p.id, have.Incarnation), record.AppendUints(nil, tx.Next()))
+	tx.Put(Removed, tombstoneKey(p.id, existing.Incarnation), record.AppendUints(nil, tx.Next()))
 	return nil, nil
 }
 
@@ -310,8 +308,8 @@ func checkMember(m Member) error {
 	return nil
 }
 
-// CheckID tells whether id can be a node id: 1 to 63 bytes of a-z, 0-9, "-",
-// "_" and ".", beginning with a letter or a digit.
+// CheckID returns an error unless id is a valid node ID: 1 to 63 bytes of a-z, 0-9, "-", "_" and ".",
+// beginning with a letter or a digit.
 func CheckID(field, id string) error {
 	const want = `1 to 63 characters from a-z, 0-9, "-", "_" and ".", starting with a letter or digit`
 	if id == "" || len(id) > MaxID {
@@ -328,24 +326,24 @@ func CheckID(field, id string) error {
 }
 
 func checkNotRemoved(tx *state.Tx, m Member) error {
-	if _, ok := tx.Get(Removed, tombKey(m.ID, m.Incarnation)); ok {
+	if _, ok := tx.Get(Removed, tombstoneKey(m.ID, m.Incarnation)); ok {
 		return errs.New(errs.IdentityRefused,
 			"node %s with incarnation %s was removed from the cluster; it can rejoin only with an empty data directory", m.ID, m.Incarnation)
 	}
 	return nil
 }
 
-// checkSame refuses another life of a known node. An incarnation that the table
-// does not have yet matches any.
-func checkSame(have Member, inc Incarnation) error {
-	if have.Incarnation.IsZero() || have.Incarnation == inc {
+// checkIncarnation returns an error if the member has another incarnation. An unknown (zero) incarnation
+// in the table matches any.
+func checkIncarnation(existing Member, inc Incarnation) error {
+	if existing.Incarnation.IsZero() || existing.Incarnation == inc {
 		return nil
 	}
 	return errs.New(errs.IdentityRefused,
-		"the cluster knows node %s by incarnation %s, not %s", have.ID, have.Incarnation, inc)
+		"the cluster knows node %s by incarnation %s, not %s", existing.ID, existing.Incarnation, inc)
 }
 
-// getMember reads the row of a member that must be there, in the life that is asked for.
+// getMember returns a member's row. It fails if the member is missing or has another incarnation.
 func getMember(tx *state.Tx, id string, inc Incarnation) (Member, error) {
 	row, ok := tx.Get(Members, []byte(id))
 	if !ok {
@@ -355,7 +353,7 @@ func getMember(tx *state.Tx, id string, inc Incarnation) (Member, error) {
 	if err != nil {
 		return m, err
 	}
-	return m, checkSame(m, inc)
+	return m, checkIncarnation(m, inc)
 }
 
 func putMember(tx *state.Tx, m Member) { tx.Put(Members, []byte(m.ID), record.Encode(&m)) }
@@ -372,9 +370,10 @@ func eachMember(r state.Reader, fn func(Member)) (err error) {
 	return err
 }
 
-// merge takes over what a node says of itself; an empty value keeps what is known.
-func merge(have, m Member) Member {
-	next := have
+// merge returns existing updated with the non-empty fields of m. The incarnation and the key are set only
+// once, and the stamp only advances.
+func merge(existing, m Member) Member {
+	next := existing
 	if next.Incarnation.IsZero() {
 		next.Incarnation = m.Incarnation
 	}
@@ -399,9 +398,8 @@ func merge(have, m Member) Member {
 	return next
 }
 
-// writeChanged puts the row of a member if it changed.
-func writeChanged(tx *state.Tx, have, next Member) {
-	if next != have {
+func putIfChanged(tx *state.Tx, existing, next Member) {
+	if next != existing {
 		putMember(tx, next)
 	}
 }

@@ -40,7 +40,7 @@ func (m *machine) do(cmd command.Command) state.Result {
 	return res[0]
 }
 
-func (m *machine) refused(cmd command.Command, code errs.Code, text string) {
+func (m *machine) rejected(cmd command.Command, code errs.Code, text string) {
 	m.t.Helper()
 	before := m.read()
 	res := m.do(cmd)
@@ -65,7 +65,7 @@ func member(n int) Member {
 	}
 }
 
-func TestInitNamesTheClusterOnce(t *testing.T) {
+func TestInitSetsClusterIDOnce(t *testing.T) {
 	m := newMachine(t)
 	unseen := Member{ID: "n3", Address: "10.0.0.3:9311"}
 	require.NoError(t, m.do(Init("c1", []Member{member(1), member(2), unseen})).Err)
@@ -80,13 +80,13 @@ func TestInitNamesTheClusterOnce(t *testing.T) {
 	again := m.do(Init("c1", []Member{member(1)}))
 	require.NoError(t, again.Err)
 	require.False(t, again.Changed)
-	m.refused(Init("c2", nil), errs.AlreadyExists, "c1")
+	m.rejected(Init("c2", nil), errs.AlreadyExists, "c1")
 }
 
 func TestObserveFillsInAndKeepsIdentity(t *testing.T) {
 	m := newMachine(t)
 	m.do(Init("c1", []Member{member(1), {ID: "n3", Address: "old:1"}}))
-	m.refused(Observe(member(2)), errs.NotFound, "n2")
+	m.rejected(Observe(member(2)), errs.NotFound, "n2")
 	require.True(t, m.do(Observe(member(3))).Changed)
 	got := m.read().Members["n3"]
 	require.Equal(t, Incarnation{3}, got.Incarnation)
@@ -95,12 +95,12 @@ func TestObserveFillsInAndKeepsIdentity(t *testing.T) {
 	require.False(t, m.do(Observe(member(3))).Changed, "nothing new is no change")
 	other := member(3)
 	other.Incarnation = Incarnation{99}
-	m.refused(Observe(other), errs.IdentityRefused, "the cluster knows node n3")
+	m.rejected(Observe(other), errs.IdentityRefused, "the cluster knows node n3")
 }
 
 func TestJoinPromoteRemove(t *testing.T) {
 	m := newMachine(t)
-	m.refused(Join(member(4)), errs.FailedPrecond, "no ID yet")
+	m.rejected(Join(member(4)), errs.FailedPrecond, "no ID yet")
 	m.do(Init("c1", []Member{member(1), member(2)}))
 
 	res := m.do(Join(member(4)))
@@ -118,19 +118,19 @@ func TestJoinPromoteRemove(t *testing.T) {
 
 	other := member(4)
 	other.Incarnation = Incarnation{44}
-	m.refused(Join(other), errs.IdentityRefused, "n4")
+	m.rejected(Join(other), errs.IdentityRefused, "n4")
 	thief := member(5)
 	thief.Address = member(1).Address
-	m.refused(Join(thief), errs.Conflict, "node n1 already has that address")
+	m.rejected(Join(thief), errs.Conflict, "node n1 already has that address")
 	bad := member(5)
 	bad.ID = "N 5"
-	m.refused(Join(bad), errs.InvalidArgument, "node_id")
+	m.rejected(Join(bad), errs.InvalidArgument, "node_id")
 
 	require.NoError(t, m.do(SetState("n4", member(4).Incarnation, Voter)).Err)
-	m.refused(SetState("n4", member(4).Incarnation, Joining), errs.Conflict, "cannot become joining")
-	m.refused(SetState("n9", Incarnation{}, Voter), errs.NotFound, "n9")
+	m.rejected(SetState("n4", member(4).Incarnation, Joining), errs.Conflict, "cannot become joining")
+	m.rejected(SetState("n9", Incarnation{}, Voter), errs.NotFound, "n9")
 	require.NoError(t, m.do(SetState("n4", member(4).Incarnation, Leaving)).Err)
-	m.refused(Join(member(4)), errs.Conflict, "is being removed")
+	m.rejected(Join(member(4)), errs.Conflict, "is being removed")
 	removed := m.do(Remove("n4", member(4).Incarnation))
 	require.NoError(t, removed.Err)
 	require.NoError(t, m.do(Remove("n4", member(4).Incarnation)).Err, "removing again is no change")
@@ -140,7 +140,7 @@ func TestJoinPromoteRemove(t *testing.T) {
 	at, gone := s.Removed("n4", member(4).Incarnation)
 	require.True(t, gone)
 	require.Equal(t, removed.Revision, at)
-	m.refused(Join(member(4)), errs.IdentityRefused, "was removed")
+	m.rejected(Join(member(4)), errs.IdentityRefused, "was removed")
 	require.NoError(t, m.do(Join(other)).Err, "another life of the node may come")
 	_, gone = m.read().Removed("n4", other.Incarnation)
 	require.False(t, gone)
@@ -152,7 +152,7 @@ func TestMembersAreBounded(t *testing.T) {
 	for n := 2; n <= MaxMembers; n++ {
 		require.NoError(t, m.do(Join(member(n))).Err)
 	}
-	m.refused(Join(member(MaxMembers+1)), errs.Exhausted, "64")
+	m.rejected(Join(member(MaxMembers+1)), errs.Exhausted, "64")
 }
 
 func TestReplayGivesTheSameState(t *testing.T) {
@@ -196,15 +196,15 @@ func keyed(n int) Member {
 	return m
 }
 
-// A token, the member and the hash of its key are one command, so two nodes can't use one token.
+// One command redeems the token and stores the member with its key hash, so two nodes cannot use the same token.
 func TestInvitations(t *testing.T) {
 	m := newMachine(t)
 	m.do(Init("c1", []Member{keyed(1)}))
-	m.refused(Admit([8]byte{2}, pki.Pin{2}, keyed(2)), errs.Unauthenticated, "unknown join token")
+	m.rejected(Admit([8]byte{2}, pki.Pin{2}, keyed(2)), errs.Unauthenticated, "unknown join token")
 	require.NoError(t, m.do(Invite(invitation(2))).Err)
-	m.refused(Invite(invitation(1)), errs.AlreadyExists, "node n1 is already in the cluster")
-	m.refused(Admit([8]byte{2}, pki.Pin{3}, keyed(2)), errs.Unauthenticated, "unknown join token")
-	m.refused(Admit([8]byte{2}, pki.Pin{2}, keyed(3)), errs.Conflict, "for node n2")
+	m.rejected(Invite(invitation(1)), errs.AlreadyExists, "node n1 is already in the cluster")
+	m.rejected(Admit([8]byte{2}, pki.Pin{3}, keyed(2)), errs.Unauthenticated, "unknown join token")
+	m.rejected(Admit([8]byte{2}, pki.Pin{2}, keyed(3)), errs.Conflict, "for node n2")
 
 	first := m.do(Admit([8]byte{2}, pki.Pin{2}, keyed(2)))
 	require.NoError(t, first.Err)
@@ -214,22 +214,22 @@ func TestInvitations(t *testing.T) {
 	require.Equal(t, first.Data, again.Data)
 	thief := keyed(2)
 	thief.Key, thief.Incarnation = pki.Pin{9}, Incarnation{9}
-	m.refused(Admit([8]byte{2}, pki.Pin{2}, thief), errs.Unauthenticated, "was already used")
+	m.rejected(Admit([8]byte{2}, pki.Pin{2}, thief), errs.Unauthenticated, "was already used")
 
 	ends := invitation(3)
 	ends.Expires = int64(m.index) + 3
 	require.NoError(t, m.do(Invite(ends)).Err)
 	m.do(Observe(keyed(2)))
-	m.refused(Admit([8]byte{3}, pki.Pin{3}, keyed(3)), errs.Unauthenticated, "expired")
+	m.rejected(Admit([8]byte{3}, pki.Pin{3}, keyed(3)), errs.Unauthenticated, "expired")
 }
 
-func TestTrustIsReplacedByWhoHasSeenIt(t *testing.T) {
+func TestSetTrustRequiresCurrentRevision(t *testing.T) {
 	m := newMachine(t)
 	require.NoError(t, m.do(SetTrust(trusted)).Err)
-	m.refused(SetTrust(trusted), errs.RevisionMismatch, "changed concurrently")
+	m.rejected(SetTrust(trusted), errs.RevisionMismatch, "changed concurrently")
 	next := m.read().Trust
 	next.Phase = Both
-	m.refused(SetTrust(next), errs.Conflict, "cannot return to plaintext")
+	m.rejected(SetTrust(next), errs.Conflict, "cannot return to plaintext")
 	next = m.read().Trust
 	next.First = 0
 	require.NoError(t, m.do(SetTrust(next)).Err)

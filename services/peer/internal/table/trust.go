@@ -13,18 +13,18 @@ import (
 	"nekoq/services/state"
 )
 
-// Phase is how far a cluster is with speaking TLS between its nodes. Each begins when all members are
-// through with the one before, so that nobody is cut off.
+// Phase is the stage of a cluster's migration to TLS between nodes. Each phase begins when all members
+// have completed the previous one, so that no node is cut off.
 type Phase uint8
 
 const (
-	// Plain is a cluster without certificates.
+	// Plain means that the cluster has no certificates.
 	Plain Phase = iota
-	// Both: nodes get certificates, and take connections with and without TLS.
+	// Both means that nodes get certificates, and accept both TLS and plaintext connections.
 	Both
-	// Dialling: nodes open connections with TLS, and leave those without.
+	// Dialling means that nodes dial with TLS and close their plaintext connections.
 	Dialling
-	// Secure: nothing else is taken.
+	// Secure means that nodes accept only TLS.
 	Secure
 )
 
@@ -42,43 +42,45 @@ func (p Phase) String() string {
 	return "unknown"
 }
 
-// Trust is how the nodes of a cluster know each other. There is one row of it; a cluster without
-// certificates has none.
+// Trust is the trust configuration, by which nodes authenticate each other. It is a single row, which an
+// insecure cluster lacks.
 type Trust struct {
 	Revision uint64 // store revision of the last change
 	Phase    Phase
-	// Authorities that the cluster trusts, oldest first, and which of them signs.
+	// Authorities lists the trusted CAs, oldest first. Signer is the pin of the CA that signs.
 	Authorities []Authority
 	Signer      pki.Pin
-	// KeepOld is for how long an authority stays trusted after the nodes have left it.
+	// KeepOld is how long a CA stays trusted after all nodes have stopped using it.
 	KeepOld time.Duration
-	// Key is the id of the cluster key that seals, and NextKey of one that all nodes are to have
-	// before it does; "" for none.
+	// Key is the ID of the cluster key used for encryption. NextKey, if set, replaces it once all nodes
+	// have that key.
 	Key, NextKey string
-	// First is how many voters the cluster is to begin with; 0 once it has them.
+	// First is the planned initial number of voters, or 0 once the cluster has reached it.
 	First uint64
-	// Identities: users and roles count from the first start on.
+	// Identities is set if authentication is enabled from the first start.
 	Identities bool
 }
 
-// Authority is one that the cluster trusts.
+// Authority is a trusted certificate authority (CA).
 type Authority struct {
 	Certificate []byte // DER
-	Key         []byte // its private key, sealed with the cluster key; empty where it stays outside
-	Leaves      int64  // Unix nanoseconds at which it is trusted no more; 0 while it is needed
-	// Chain is Certificate and those above it where a company has issued it, else empty: DER, one after the other.
+	Key         []byte // private key, encrypted with the cluster key; empty for an offline CA
+	Leaves      int64  // Unix nanoseconds at which the CA is retired; 0 while it is needed
+	// Chain holds Certificate and its issuers as concatenated DER if the CA was issued externally, and is
+	// empty otherwise.
 	Chain []byte
 }
 
-// IsOutside tells whether the authority's key stays outside the cluster, so that it signs by hand.
+// IsOutside reports whether the CA is offline: its key stays outside the cluster, and certificates are
+// signed manually.
 func (a Authority) IsOutside() bool { return len(a.Key) == 0 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (t *Trust) Fields(c *record.Codec) {
 	c.Uint(&t.Revision)
 	record.Uint(c, &t.Phase)
 	record.List(c, &t.Authorities, record.Struct)
-	fixed(c, t.Signer[:])
+	fixedBytes(c, t.Signer[:])
 	record.Int(c, &t.KeepOld)
 	c.String(&t.Key)
 	c.String(&t.NextKey)
@@ -86,7 +88,7 @@ func (t *Trust) Fields(c *record.Codec) {
 	c.Bool(&t.Identities)
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (a *Authority) Fields(c *record.Codec) {
 	c.Bytes(&a.Certificate)
 	c.Bytes(&a.Key)
@@ -94,32 +96,32 @@ func (a *Authority) Fields(c *record.Codec) {
 	c.Bytes(&a.Chain)
 }
 
-// Invitation lets one new node in. The token that its operator has says id and secret.
+// Invitation allows one new node to join. The join token carries the ID and the secret.
 type Invitation struct {
 	ID      [8]byte
 	Secret  pki.Pin // SHA-256 of the secret
-	Node    string  // id that the node gets
+	Node    string  // ID assigned to the node
 	Expires int64   // Unix nanoseconds
-	Used    pki.Pin // of the key of the node that came; zero while nobody has
-	Actor   string  // who invited
+	Used    pki.Pin // key pin of the node that joined; zero while unused
+	Actor   string  // the user who created the invitation
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (i *Invitation) Fields(c *record.Codec) {
-	fixed(c, i.ID[:])
-	fixed(c, i.Secret[:])
+	fixedBytes(c, i.ID[:])
+	fixedBytes(c, i.Secret[:])
 	c.String(&i.Node)
 	c.Int(&i.Expires)
-	fixed(c, i.Used[:])
+	fixedBytes(c, i.Used[:])
 	c.String(&i.Actor)
 }
 
-// fixed is bytes whose number never changes.
-func fixed(c *record.Codec, b []byte) {
+// fixedBytes encodes or decodes a byte string of fixed length.
+func fixedBytes(c *record.Codec, b []byte) {
 	got := b
 	c.Bytes(&got)
 	switch {
-	case c.Writing(): // b may be read by others
+	case c.Writing(): // do not write to b, which may have concurrent readers
 	case len(got) != len(b):
 		c.Fail("a hash or ID has the wrong length")
 	default:
@@ -127,7 +129,7 @@ func fixed(c *record.Codec, b []byte) {
 	}
 }
 
-// Limits. They change outcomes, so they are constants.
+// These limits affect the results of appliers, so they are not configurable.
 const (
 	MaxAuthorities = 4
 	maxInvitations = 64
@@ -135,11 +137,11 @@ const (
 
 // setTrust is the payload of KindSetTrust.
 type setTrust struct {
-	from  uint64 // revision of the row that trust was made from, 0 for none
+	from  uint64 // expected revision of the stored row; 0 for none
 	trust Trust
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (p *setTrust) Fields(c *record.Codec) {
 	c.Uint(&p.from)
 	p.trust.Fields(c)
@@ -152,32 +154,32 @@ type admission struct {
 	member     Member
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (p *admission) Fields(c *record.Codec) {
-	fixed(c, p.invitation[:])
-	fixed(c, p.secret[:])
+	fixedBytes(c, p.invitation[:])
+	fixedBytes(c, p.secret[:])
 	p.member.Fields(c)
 }
 
-// SetTrust builds the command that replaces the row if nobody has changed it since t was read.
+// SetTrust builds the command that replaces the trust configuration if its revision is still t.Revision.
 func SetTrust(t Trust) command.Command {
 	return command.Command{Kind: KindSetTrust, Payload: record.Encode(&setTrust{t.Revision, t})}
 }
 
-// Invite builds the command that lets a node in by a token. Earlier invitations of that node end.
+// Invite builds the command that stores an invitation, and revokes earlier ones for the same node.
 func Invite(i Invitation) command.Command {
 	return command.Command{Kind: KindInvite, Payload: record.Encode(&i)}
 }
 
-// Admit builds the command that uses an invitation and enters m as joining, with the hash of its
-// key. Its result is that of Join. The same node may ask again as long as the invitation lasts.
+// Admit builds the command that redeems an invitation and adds m as joining, with the hash of its key.
+// Its result is that of Join. The same node may retry until the invitation expires.
 func Admit(id [8]byte, secret pki.Pin, m Member) command.Command {
 	return command.Command{Kind: KindAdmit, Payload: record.Encode(&admission{id, secret, m})}
 }
 
 var trustKey = []byte("trust")
 
-// readTrust gives a copy, which outlives r.
+// readTrust returns a copy of the trust configuration, which may outlive r.
 func readTrust(r state.Reader) (t Trust, err error) {
 	if row, ok := r.Get(Security, trustKey); ok {
 		t, err = record.Decode[Trust](bytes.Clone(row))
@@ -190,15 +192,15 @@ func applySetTrust(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	have, err := readTrust(tx)
+	existing, err := readTrust(tx)
 	if err != nil {
 		return nil, err
 	}
 
 	switch next := p.trust; {
-	case have.Revision != p.from:
-		return nil, errs.New(errs.RevisionMismatch, "the cluster's certificates were changed concurrently at revision %d; try again", have.Revision)
-	case next.Phase < have.Phase:
+	case existing.Revision != p.from:
+		return nil, errs.New(errs.RevisionMismatch, "the cluster's certificates were changed concurrently at revision %d; try again", existing.Revision)
+	case next.Phase < existing.Phase:
 		return nil, errs.New(errs.Conflict, "a cluster that uses TLS cannot return to plaintext")
 	case len(next.Authorities) == 0 || len(next.Authorities) > MaxAuthorities:
 		return nil, errs.New(errs.Conflict, "a cluster must trust 1 to %d CAs, but this change would make it %d; wait until old CAs are retired", MaxAuthorities, len(next.Authorities))
@@ -223,11 +225,11 @@ func applyInvite(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, errs.Invalid("ttl", time.Unix(0, i.Expires).UTC(), "a time in the future")
 	}
 
-	var gone [][]byte
+	var obsolete [][]byte
 	open := 0
-	err = eachInvitation(tx, func(o Invitation) {
-		if o.Expires <= tx.Time() || o.Node == i.Node {
-			gone = append(gone, o.ID[:])
+	err = eachInvitation(tx, func(other Invitation) {
+		if other.Expires <= tx.Time() || other.Node == i.Node {
+			obsolete = append(obsolete, other.ID[:])
 		} else {
 			open++
 		}
@@ -239,7 +241,7 @@ func applyInvite(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, errs.New(errs.Exhausted, "the limit of %d open invitations is reached; wait for some to expire", open)
 	}
 
-	for _, id := range gone {
+	for _, id := range obsolete {
 		tx.Delete(Invitations, id)
 	}
 	i.Used, i.Actor = pki.Pin{}, cmd.Actor
@@ -265,7 +267,7 @@ func applyAdmit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, errs.New(errs.Conflict, "the invitation is for node %s, which must present its own key", i.Node)
 	}
 
-	out, err := enterMember(tx, p.member)
+	out, err := addMember(tx, p.member)
 	if err == nil && i.Used.IsZero() {
 		i.Used = p.member.Key
 		tx.Put(Invitations, i.ID[:], record.Encode(&i))
@@ -273,22 +275,22 @@ func applyAdmit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return out, err
 }
 
-// Check refuses who may not use the invitation: at now, in Unix nanoseconds, with the hash of a
-// secret and of a node's key. An invitation that is not known is the zero one.
+// Check returns an error unless the invitation may be redeemed with the given hashes of the secret and
+// the node's key. now is in Unix nanoseconds. The zero Invitation stands for an unknown one.
 func (i *Invitation) Check(secret, key pki.Pin, now int64) error {
-	again := "create a new one with `nekoq cluster invite` on an existing node"
+	remedy := "create a new one with `nekoq cluster invite` on an existing node"
 	switch {
 	case i.Node == "" || subtle.ConstantTimeCompare(i.Secret[:], secret[:]) != 1:
-		return errs.New(errs.Unauthenticated, "unknown join token: it was replaced, has expired or belongs to another cluster; %s", again)
+		return errs.New(errs.Unauthenticated, "unknown join token: it was replaced, has expired or belongs to another cluster; %s", remedy)
 	case i.Expires <= now:
-		return errs.New(errs.Unauthenticated, "the join token for node %s expired at %s; %s", i.Node, time.Unix(0, i.Expires).UTC().Format(time.RFC3339), again)
+		return errs.New(errs.Unauthenticated, "the join token for node %s expired at %s; %s", i.Node, time.Unix(0, i.Expires).UTC().Format(time.RFC3339), remedy)
 	case !i.Used.IsZero() && i.Used != key:
-		return errs.New(errs.Unauthenticated, "the join token for node %s was already used and is valid only once; %s", i.Node, again)
+		return errs.New(errs.Unauthenticated, "the join token for node %s was already used and is valid only once; %s", i.Node, remedy)
 	}
 	return nil
 }
 
-// Name is the invitation's id as people see it.
+// Name returns the invitation's ID in hex, for display.
 func (i *Invitation) Name() string { return hex.EncodeToString(i.ID[:]) }
 
 func eachInvitation(r state.Reader, fn func(Invitation)) (err error) {

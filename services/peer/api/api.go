@@ -1,6 +1,8 @@
-// Package api holds the types in which the cluster speaks of itself: to other
-// nodes, to REST and to the command line. Plain data with JSON names; durations
-// are Go-style strings, 64-bit hashes hex strings, times RFC 3339. Everyone may import it.
+// Package api declares the system operations and their types: node and cluster status, membership,
+// certificates, clients, logs and settings. Nodes, the REST API and the CLI share the types, and any
+// package may import them.
+//
+// In JSON, durations are Go duration strings, 64-bit hashes are hex strings, and times are RFC 3339.
 package api
 
 import (
@@ -9,10 +11,10 @@ import (
 	"nekoq/services/operation"
 )
 
-// Cluster is the answer of the cluster status.
+// Cluster is the status of a cluster, as returned by [GetCluster].
 type Cluster struct {
 	ClusterID string `json:"cluster_id"`
-	// SeenFrom is the node that made this answer: alive and last_seen are its own.
+	// SeenFrom is the ID of the responding node. Each node's Alive and LastSeen are from its point of view.
 	SeenFrom string `json:"seen_from"`
 	LeaderID string `json:"leader_id"`
 	Term     uint64 `json:"term"`
@@ -23,18 +25,18 @@ type Cluster struct {
 	Hashes *HashReport `json:"hashes,omitempty"`
 }
 
-// Quorum says whether writes are possible, and how many more nodes may fail.
+// Quorum reports whether writes are possible, and how many more nodes may fail.
 type Quorum struct {
 	Voters int `json:"voters"`
 	Needed int `json:"needed"`
 	Alive  int `json:"alive"`
-	// State is "healthy", "degraded" (a voter is dead, writes go on) or "lost".
+	// State is "healthy", "degraded" (a voter is down, but writes continue) or "lost".
 	State string `json:"state"`
 	// MayFail is how many more voters may fail before writes stop.
 	MayFail int `json:"may_fail"`
 }
 
-// Node is one member.
+// Node is the status of one member.
 type Node struct {
 	ID            string `json:"id"`
 	Incarnation   string `json:"incarnation,omitempty"`
@@ -45,57 +47,55 @@ type Node struct {
 	Role   string `json:"role"`
 	Leader bool   `json:"leader"`
 	Alive  bool   `json:"alive"`
-	// LastSeen is when SeenFrom last heard of it; nil for never.
+	// LastSeen is when the responding node last heard from this node, or nil if it never has.
 	LastSeen     *time.Time `json:"last_seen,omitempty"`
 	AppliedIndex uint64     `json:"applied_index"`
-	// Lag is how many log entries it is behind the most advanced node.
+	// Lag is the number of log entries by which the node trails the most up-to-date node.
 	Lag uint64 `json:"lag"`
-	// State is "equal", "diverged" or "unknown": the last comparison of its state hash.
+	// State is the result of the last state hash comparison: "equal", "diverged" or "unknown".
 	State    string `json:"state_hash"`
 	Version  uint32 `json:"supported_version"`
 	Software string `json:"software,omitempty"`
 	Ready    bool   `json:"ready"`
-	// Reason says why it is not alive or not ready, or would refuse writes.
+	// Reason explains why the node is not alive, is not ready, or would reject writes.
 	Reason string `json:"reason,omitempty"`
-	// Maintenance says since when and why it takes no new work; nil for a node that does.
+	// Maintenance is set while the node is in maintenance and accepts no new work.
 	Maintenance *Maintenance `json:"maintenance,omitempty"`
-	// Disk is its room, nil when it is not known.
+	// Disk is the node's disk space, or nil if unknown.
 	Disk *Disk `json:"disk,omitempty"`
-	// ClockAhead is by how much its clock is ahead of that of SeenFrom, to the time that a
-	// call takes.
+	// ClockAhead is how far the node's clock is ahead of the responding node's, accurate to one round trip.
 	ClockAhead operation.Duration `json:"clock_ahead,omitzero"`
 }
 
-// Maintenance tells of a node that was put into it.
+// Maintenance records when, by whom and why a node was put into maintenance.
 type Maintenance struct {
 	Since  time.Time `json:"since"`
 	Actor  string    `json:"actor"`
 	Reason string    `json:"reason,omitempty"`
 }
 
-// Member is what the replicated member table says of a node.
+// Member is a node's entry in the replicated member table.
 type Member struct {
 	ID string `json:"id"`
-	// Address is where the other nodes reach it; "" in LocalSwitch.
+	// Address is the node-to-node address. It is empty in LocalSwitch mode.
 	Address string `json:"address"`
-	// Role is that of Node.
+	// Role is "voter", "joining" or "leaving".
 	Role string `json:"role"`
-	// Joined is the store revision at which it entered the table. A node that was
-	// removed and joins again has another one.
+	// Joined is the store revision at which the node joined. It changes if the node is removed and rejoins.
 	Joined uint64 `json:"joined"`
 }
 
-// Disk is the room on the disk of a node's data folder.
+// Disk describes the space on the disk of a node's data directory.
 type Disk struct {
 	FreeBytes int64 `json:"free_bytes"`
-	// ReserveBytes is the free space below which it refuses writes while it leads; 0 is none.
+	// ReserveBytes is the free space below which the node rejects writes as leader. Zero means no reserve.
 	ReserveBytes int64 `json:"reserve_bytes"`
-	// Full: it would refuse writes, for the reason given.
+	// Full is true if the node would reject writes. Reason explains why.
 	Full   bool   `json:"full"`
 	Reason string `json:"reason,omitempty"`
 }
 
-// Report is what a node says of itself.
+// Report is a node's own status, which it sends in response to another node's ping.
 type Report struct {
 	ID            string      `json:"id"`
 	Incarnation   string      `json:"incarnation"`
@@ -113,27 +113,27 @@ type Report struct {
 	Hashes        *HashReport `json:"hashes,omitempty"`
 	Disk          *Disk       `json:"disk,omitempty"`
 	Now           time.Time   `json:"now"`
-	// Silence is for how long this node has not heard others, in milliseconds by their ids.
+	// Silence maps node IDs to the milliseconds since this node last heard from them.
 	Silence map[string]int64 `json:"silence,omitempty"`
-	// Trust is how far it is with certificates; nil in a cluster without.
+	// Trust is the node's certificate and key status, or nil in an insecure cluster.
 	Trust *Standing `json:"trust,omitempty"`
 }
 
-// Standing is how far a node is with what the cluster has decided about its certificates.
+// Standing is a node's progress in applying the cluster's configuration of CAs and keys.
 type Standing struct {
-	// Revision of the decision that the node acts by, 0 for none.
+	// Revision is the revision of the configuration that the node has applied, or 0 for none.
 	Revision uint64 `json:"revision"`
-	// Signer is the pin of the authority that signed the node's certificate, "" without one.
+	// Signer is the pin of the CA that signed the node's certificate, or "" without a certificate.
 	Signer string `json:"signer"`
-	// Until is the end of that certificate. Versions that know no signing by hand don't tell it.
+	// Until is when the certificate expires. Versions without manual signing do not report it.
 	Until time.Time `json:"until,omitzero"`
-	// Plain is how many connections without TLS to other nodes it still has.
+	// Plain is the number of remaining plaintext connections with other nodes.
 	Plain int `json:"plain"`
-	// Keys are the ids of the cluster keys that it has, oldest first.
+	// Keys lists the IDs of the node's cluster keys, oldest first.
 	Keys []string `json:"keys"`
 }
 
-// HashReport is one comparison of state hashes.
+// HashReport is the result of comparing the nodes' state hashes.
 type HashReport struct {
 	At       time.Time `json:"at"`
 	LeaderID string    `json:"leader_id"`
@@ -141,28 +141,29 @@ type HashReport struct {
 	Index uint64     `json:"index"`
 	Equal bool       `json:"equal"`
 	Nodes []NodeHash `json:"nodes"`
-	// Content is the part of the content that was compared; without one only the hash
-	// over all changes was.
+	// Content is the range of rows that was compared. If nil, only the running hash of all changes was compared.
 	Content *ContentPart `json:"content,omitempty"`
 }
 
-// ContentPart is some rows of the state, in order of table and key. Positions are the
-// number of a table (2 bytes) and a key; none is the beginning, and as Next the end.
+// ContentPart is a range of the state's rows, ordered by table and key. From and Next are positions: a
+// 2-byte table number followed by a key. An empty From is the start of the state, and an empty Next its
+// end.
 type ContentPart struct {
 	From []byte `json:"from,omitempty"`
-	// Bytes is how much was compared, at least; 0 is all.
+	// Bytes is the minimum amount to compare. Zero means everything.
 	Bytes int64  `json:"bytes"`
 	Next  []byte `json:"next,omitempty"`
 }
 
-// The verdicts of NodeHash.
+// Values of NodeHash.Verdict.
 const (
 	HashEqual    = "equal"
 	HashDiverged = "diverged"
 	HashUnknown  = "unknown"
 )
 
-// NodeHash is one node's part of a comparison.
+// NodeHash is one node's result in a [HashReport]. Chain is the running hash of all changes, and Content
+// the hash of the compared rows.
 type NodeHash struct {
 	ID      string `json:"id"`
 	Verdict string `json:"verdict"`
@@ -173,14 +174,13 @@ type NodeHash struct {
 	Reason string `json:"reason,omitempty"`
 }
 
-// RemoveRequest removes a node. Force removes it even when the rest has no
-// quorum of live nodes.
+// RemoveRequest removes a node. Force removes it even if the remaining voters have no live quorum.
 type RemoveRequest struct {
 	ID    string `json:"id" maxBytes:"256"`
 	Force bool   `json:"force,omitempty"`
 }
 
-// TransferRequest hands leadership to a voter, to the most advanced one for "".
+// TransferRequest transfers leadership to the voter To or, if To is empty, to the most up-to-date voter.
 type TransferRequest struct {
 	To string `json:"to,omitempty" maxBytes:"256"`
 }
@@ -188,7 +188,7 @@ type TransferRequest struct {
 // PromoteRequest makes a joining node a voter now.
 type PromoteRequest struct {
 	ID string `json:"id" maxBytes:"256"`
-	// CaughtUp refuses a member that lags by more than cluster.catch_up_entries.
+	// CaughtUp makes the request fail if the node lags by more than cluster.catch_up_entries.
 	CaughtUp bool `json:"caught_up,omitempty"`
 }
 
@@ -198,19 +198,19 @@ type HashRequest struct {
 	Content bool `json:"content,omitempty"`
 }
 
-// Done is the answer of what has nothing else to say.
+// Done is the response of an operation that returns only the leader's ID.
 type Done struct {
 	LeaderID string `json:"leader_id"`
 }
 
-// The states of a Quorum.
+// Values of Quorum.State.
 const (
 	QuorumHealthy  = "healthy"
 	QuorumDegraded = "degraded"
 	QuorumLost     = "lost"
 )
 
-// Judge fills in what follows from the counts of voters.
+// Judge computes Needed, MayFail and State from Voters and Alive.
 func (q *Quorum) Judge() {
 	q.Needed = q.Voters/2 + 1
 	q.MayFail = max(q.Alive-q.Needed, 0)

@@ -12,15 +12,15 @@ import (
 var GetAttention = operation.Call[NodeRequest, Attention]{
 	Name: "system.attention", Method: wire.MethodAttention, Route: "GET /v1/system/attention",
 	Summary: "List active alerts with their remedies, most severe first",
-	Text:    "Covers the whole cluster. With node, returns only that node's own alerts.", Needs: demand[NodeRequest](auth.Read, "attention"),
+	Text:    "Covers the whole cluster. With node, returns only that node's own alerts.", Needs: needsSystem[NodeRequest](auth.Read, "attention"),
 }
 
-// Attention is what needs it.
+// Attention lists the active alerts.
 type Attention struct {
 	Notices []Notice `json:"notices" doc:"Active alerts, most severe first."`
 }
 
-// Notice is something that needs attention, with the way out.
+// Notice is an active alert with its remedy.
 type Notice struct {
 	Code     string    `json:"code" doc:"Name of the rule that raised the alert."`
 	Severity Severity  `json:"severity" enum:"bad,warn" doc:"Severity. bad: something is not working. warn: something may soon stop working."`
@@ -31,10 +31,10 @@ type Notice struct {
 	Link     string    `json:"link,omitempty" doc:"Portal page on which the problem can be fixed."`
 }
 
-// Severity of a notice.
+// Severity is the severity of an alert.
 type Severity string
 
-// The severities.
+// Bad means that something is not working, and Warn that something may soon stop working.
 const (
 	Bad  Severity = "bad"
 	Warn Severity = "warn"

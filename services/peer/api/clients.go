@@ -8,32 +8,32 @@ import (
 	"nekoq/services/wire"
 )
 
-// Who is connected to the nodes, and how to send somebody away.
+// Operations that list, redirect and block clients.
 var (
 	GetClients = operation.Call[ClientsRequest, ClientList]{
 		Name: "system.clients", Method: wire.MethodClients, Route: "GET /v1/system/clients",
 		Summary: "List connected and blocked clients",
 		Text:    "Lists Go client, etcd, gRPC and NATS connections to all nodes, or to the one given as node. HTTP clients are not listed, because they have no lasting connection.",
-		Needs:   demand[ClientsRequest](auth.Read, "clients"),
+		Needs:   needsSystem[ClientsRequest](auth.Read, "clients"),
 	}
 	RedirectClients = operation.Call[RedirectRequest, Redirected]{
 		Name: "system.clients_redirect", Method: wire.MethodClientsRedirect, Effect: operation.Repeat, Route: "POST /v1/system/clients/redirect", Noted: "redirect",
 		Summary: "Make clients reconnect, to another node if they know one",
 		Text:    "Requests in progress complete first, except over NATS. Without name and address it applies to all clients, for example before a node is stopped.",
-		Needs:   demand[RedirectRequest](auth.Admin, "clients"),
+		Needs:   needsSystem[RedirectRequest](auth.Admin, "clients"),
 	}
 	RefuseClients = operation.Call[RefuseRequest, ClientList]{
 		Name: "system.clients_refuse", Method: wire.MethodClientsRefuse, Effect: operation.Repeat, Route: "POST /v1/system/clients/refuse", Noted: "refuse",
 		Summary: "Block a client temporarily",
 		Text:    "Rejects the client's requests on all nodes, or on the one given as node. The block does not survive a restart; for a permanent one, disable the user or set limits.rules.",
-		Needs:   demand[RefuseRequest](auth.Admin, "clients"),
+		Needs:   needsSystem[RefuseRequest](auth.Admin, "clients"),
 	}
 )
 
-// ClientsRequest asks one node, or without a name all of them.
+// ClientsRequest selects one node, or all nodes if Node is empty.
 type ClientsRequest struct{ operation.OnNode }
 
-// Client is a connection.
+// Client describes a client connection.
 type Client struct {
 	Node    string    `json:"node" doc:"Node to which the client is connected."`
 	Door    string    `json:"door" doc:"Listener of the connection: native, etcd, grpc or nats."`
@@ -42,7 +42,7 @@ type Client struct {
 	Since   time.Time `json:"since" doc:"When the client connected."`
 }
 
-// RefusedClient is somebody whose requests are refused.
+// RefusedClient is a temporarily blocked user or address.
 type RefusedClient struct {
 	Node    string    `json:"node" doc:"Node that blocks the client."`
 	Name    string    `json:"name,omitempty" doc:"Blocked user."`
@@ -50,25 +50,25 @@ type RefusedClient struct {
 	Until   time.Time `json:"until" doc:"When the block expires."`
 }
 
-// ClientList is who is connected, and who is refused.
+// ClientList lists the connected and the blocked clients.
 type ClientList struct {
 	Clients []Client        `json:"clients" doc:"Client connections, up to 1,000 per node and listener."`
 	Refused []RefusedClient `json:"refused" doc:"Temporarily blocked clients."`
 }
 
-// RedirectRequest chooses clients of a node, or of all.
+// RedirectRequest selects the clients that must reconnect, on one node or on all.
 type RedirectRequest struct {
 	operation.OnNode
 	Name    string `json:"name,omitempty" maxBytes:"1024" doc:"Redirect only this user's connections."`
 	Address string `json:"address,omitempty" maxBytes:"256" doc:"Redirect only connections from this address or network, such as 10.2.0.0/16."`
 }
 
-// Redirected tells how many there were.
+// Redirected is the response of [RedirectClients].
 type Redirected struct {
 	Clients int `json:"clients" doc:"Number of connections that were told to reconnect."`
 }
 
-// RefuseRequest says whom to refuse.
+// RefuseRequest blocks a user or an address temporarily.
 type RefuseRequest struct {
 	operation.OnNode
 	Name    string             `json:"name,omitempty" maxBytes:"1024" doc:"User to block."`

@@ -13,16 +13,16 @@ var (
 	GetLog = operation.Call[LogRequest, Log]{
 		Name: "system.log", Method: wire.MethodLog, Route: "GET /v1/system/log",
 		Summary: "Get a node's recent log lines", Text: "A node keeps half a megabyte of log lines in memory.",
-		Needs: demand[LogRequest](auth.Read, "log"),
+		Needs: needsSystem[LogRequest](auth.Read, "log"),
 	}
 	FollowLog = operation.Stream[LogRequest, LogLine]{
 		Name: "system.log_follow", Method: wire.MethodLogFollow, Route: "GET /v1/system/log",
 		Summary: "Follow a node's log", Text: "The event stream starts with the last limit lines, or after line number after, and continues with each new line.",
-		Needs: demand[LogRequest](auth.Read, "log"),
+		Needs: needsSystem[LogRequest](auth.Read, "log"),
 	}
 )
 
-// LogRequest chooses lines of a log.
+// LogRequest selects lines of a node's log.
 type LogRequest struct {
 	operation.OnNode
 	Level string `json:"level,omitempty" enum:"debug,info,warn,error" doc:"Minimum log level."`
@@ -40,7 +40,7 @@ type LogLine struct {
 	Attributes []LogAttribute `json:"attributes,omitempty" doc:"Attributes of the line as names and values, in order."`
 }
 
-// Event gives the number, with which a browser that lost the stream goes on.
+// Event returns the line number as the event ID, from which a browser resumes an interrupted stream.
 func (l *LogLine) Event() (number uint64, kind string) { return l.Number, "" }
 
 // LogAttribute is one name and value of a line.
@@ -49,7 +49,7 @@ type LogAttribute struct {
 	Value string `json:"value"`
 }
 
-// Log is a part of a log.
+// Log is the response of [GetLog].
 type Log struct {
 	Lines []LogLine `json:"lines" doc:"Log lines, oldest first."`
 	Last  uint64    `json:"last" doc:"Number of the last line scanned; pass it as after in the next request."`

@@ -10,17 +10,17 @@ import (
 	"nekoq/services/wire"
 )
 
-// The operations of the system: sessions of clients, the node, the cluster.
+// Operations on client sessions, the node and the cluster.
 var (
 	OpenSession = operation.Call[operation.Empty, Session]{
 		Name: "system.session_open", Method: wire.MethodSessionOpen, Effect: operation.Repeat,
 		NativeOnly: "a session numbers one client's writes, and HTTP has no lasting client",
-		Summary:    "Open a client session", Needs: demand[operation.Empty](auth.Write, "session"),
+		Summary:    "Open a client session", Needs: needsSystem[operation.Empty](auth.Write, "session"),
 	}
 	CloseSession = operation.Call[Session, operation.Empty]{
 		Name: "system.session_close", Method: wire.MethodSessionClose, Effect: operation.Repeat,
 		NativeOnly: "it closes a session opened by system.session_open",
-		Summary:    "Close a client session", Needs: demand[Session](auth.Write, "session"),
+		Summary:    "Close a client session", Needs: needsSystem[Session](auth.Write, "session"),
 	}
 	Ping = operation.Call[Payload, Payload]{
 		Name: "system.ping", Method: wire.MethodPing, NativeOnly: "the HTTP equivalent is /healthz",
@@ -33,65 +33,64 @@ var (
 
 	GetNode = operation.Call[NodeRequest, Self]{
 		Name: "system.node", Method: wire.MethodNode, Route: "GET /v1/system/node",
-		Summary: "Get a node's status", Needs: demand[NodeRequest](auth.Read, "node"),
+		Summary: "Get a node's status", Needs: needsSystem[NodeRequest](auth.Read, "node"),
 	}
 	GetServices = operation.Call[NodeRequest, Services]{
 		Name: "system.services", Method: wire.MethodServices, Route: "GET /v1/system/services",
-		Summary: "List a node's components with their dependencies and states", Needs: demand[NodeRequest](auth.Read, "services"),
+		Summary: "List a node's components with their dependencies and states", Needs: needsSystem[NodeRequest](auth.Read, "services"),
 	}
 	GetCluster = operation.Call[operation.Empty, Cluster]{
 		Name: "system.cluster", Method: wire.MethodClusterStatus, Route: "GET /v1/system/cluster",
-		Summary: "Get the cluster's nodes, leader, quorum and lag as this node sees them", Needs: demand[operation.Empty](auth.Read, "cluster"),
+		Summary: "Get the cluster's nodes, leader, quorum and lag as this node sees them", Needs: needsSystem[operation.Empty](auth.Read, "cluster"),
 	}
 
-	// Changes of the membership have no request id: a session would have to be opened in the
-	// log, which a leader without disk space refuses, and that leader may be the one to be
-	// rid of. They may be repeated.
+	// Membership changes are idempotent and have no request ID. That would need a session, which a leader
+	// without disk space cannot open, and that leader may be the node to remove.
 
 	RemoveMember = operation.Call[RemoveRequest, Done]{
 		Name: "system.member_remove", Method: wire.MethodMemberRemove, Effect: operation.Repeat, Route: "DELETE /v1/system/cluster/members/{id}",
-		Summary: "Remove a node permanently", Needs: func(r *RemoveRequest) []auth.Demand { return onMember(r.ID) },
+		Summary: "Remove a node permanently", Needs: func(r *RemoveRequest) []auth.Demand { return needsMemberAdmin(r.ID) },
 	}
 	PromoteMember = operation.Call[PromoteRequest, Done]{
 		Name: "system.member_promote", Method: wire.MethodMemberPromote, Effect: operation.Repeat, Route: "POST /v1/system/cluster/members/{id}/promote",
 		Summary: "Promote a joining node to voter without waiting for cluster.catch_up_hold",
-		Needs:   func(r *PromoteRequest) []auth.Demand { return onMember(r.ID) },
+		Needs:   func(r *PromoteRequest) []auth.Demand { return needsMemberAdmin(r.ID) },
 	}
 	TransferLeadership = operation.Call[TransferRequest, Done]{
 		Name: "system.leader_transfer", Method: wire.MethodLeaderTransfer, Effect: operation.Repeat, Noted: "transfer", Route: "POST /v1/system/cluster/leader",
-		Summary: "Transfer leadership to a given node or the most up-to-date one", Needs: demand[TransferRequest](auth.Admin, "leader"),
+		Summary: "Transfer leadership to a given node or the most up-to-date one", Needs: needsSystem[TransferRequest](auth.Admin, "leader"),
 	}
 	CompareHashes = operation.Call[HashRequest, HashReport]{
 		Name: "system.compare_hashes", Long: true, Method: wire.MethodCompareHashes, Effect: operation.Repeat, Route: "POST /v1/system/cluster/hashes",
-		Summary: "Compare the state hashes of all nodes", Needs: demand[HashRequest](auth.Admin, "hashes"),
+		Summary: "Compare the state hashes of all nodes", Needs: needsSystem[HashRequest](auth.Admin, "hashes"),
 	}
 )
 
-func demand[Q any](a auth.Action, kind string) func(*Q) []auth.Demand {
+func needsSystem[Q any](a auth.Action, kind string) func(*Q) []auth.Demand {
 	return func(*Q) []auth.Demand {
 		return []auth.Demand{{Action: a, Resource: auth.Resource{Service: "system", Kind: kind}}}
 	}
 }
 
-func onMember(id string) []auth.Demand {
+func needsMemberAdmin(id string) []auth.Demand {
 	return []auth.Demand{{Action: auth.Admin, Resource: auth.Resource{Service: "system", Kind: "member", Name: id}}}
 }
 
-// NodeRequest asks one node of itself.
+// NodeRequest selects the node that an operation reports on.
 type NodeRequest struct{ operation.OnNode }
 
-// On asks the node of that id.
+// On returns a request for the node with the given ID.
 func On(node string) *NodeRequest { return &NodeRequest{operation.OnNode{Node: node}} }
 
-// Session is the id of a client session, never 0. It travels as 8 bytes, big endian.
+// Session identifies a client session. The ID is never 0, and is encoded as 8 bytes, big endian.
 type Session struct {
 	ID uint64 `json:"id,string"`
 }
 
-// Append encodes the id.
+// Append appends the encoded ID to b.
 func (s *Session) Append(b []byte) []byte { return binary.BigEndian.AppendUint64(b, s.ID) }
 
-// Decode reads what Append wrote.
+// Decode parses the output of Append.
 func (s *Session) Decode(b []byte) error {
 	if len(b) != 8 {
 		return errs.Invalid("session", len(b), "an 8-byte ID")
@@ -100,21 +99,21 @@ func (s *Session) Decode(b []byte) error {
 	return nil
 }
 
-// Payload is any bytes.
+// Payload holds the bytes that [Ping] echoes.
 type Payload struct {
 	Bytes []byte `json:"bytes" maxBytes:"67108864" setting:"native.max_frame_bytes"`
 }
 
-// Append gives the bytes as they are.
+// Append appends the payload to b unchanged.
 func (p *Payload) Append(b []byte) []byte { return append(b, p.Bytes...) }
 
-// Decode keeps b.
+// Decode sets the payload to b without copying it.
 func (p *Payload) Decode(b []byte) error {
 	p.Bytes = b
 	return nil
 }
 
-// Self is what one node says of itself.
+// Self is a node's own status, as returned by [GetNode].
 type Self struct {
 	ID           string `json:"id" doc:"Configured ID of the responding node."`
 	Mode         string `json:"mode" doc:"Server mode: localswitch or cluster."`
@@ -131,7 +130,7 @@ type Self struct {
 	Storage      string `json:"storage,omitempty" doc:"Problem with the state file's disk; absent if there is none."`
 }
 
-// Services is the dependency graph with its states.
+// Services lists a node's components with their dependencies and states.
 type Services struct {
 	Ready    bool               `json:"ready" doc:"Whether every enabled component is serving."`
 	Reason   string             `json:"reason,omitempty" doc:"Why the node is not ready; absent if it is."`

@@ -8,19 +8,19 @@ import (
 	"nekoq/services/wire"
 )
 
-// How nodes come in, and how they know each other.
+// Operations that invite nodes and manage the cluster's CAs and keys.
 var (
 	Invite = operation.Call[InviteRequest, Invitation]{
 		Name: "system.invite", Method: wire.MethodInvite, Effect: operation.Repeat, Status: 201, Route: "POST /v1/system/cluster/invitations",
 		Summary: "Invite a new node and get its join command",
 		Text: "In a secure cluster, the command contains a single-use join token that is returned only once. Any earlier invitation for the same node is revoked. " +
 			"An insecure cluster has no join tokens: the command starts a node that asks to join.",
-		Needs: func(r *InviteRequest) []auth.Demand { return onMember(r.ID) },
+		Needs: func(r *InviteRequest) []auth.Demand { return needsMemberAdmin(r.ID) },
 	}
 	GetSecurity = operation.Call[operation.Empty, Security]{
 		Name: "system.security", Method: wire.MethodSecurity, Route: "GET /v1/system/cluster/security",
 		Summary: "Get the cluster's CAs, keys, invitations and rotation progress",
-		Needs:   demand[operation.Empty](auth.Read, "cluster"),
+		Needs:   needsSystem[operation.Empty](auth.Read, "cluster"),
 	}
 	ChangeSecurity = operation.Call[SecurityRequest, Security]{
 		Name: "system.security_change", Method: wire.MethodSecurityChange, Effect: operation.Repeat, Route: "POST /v1/system/cluster/security",
@@ -30,14 +30,14 @@ var (
 	}
 )
 
-// InviteRequest is for a node that is to join.
+// InviteRequest describes the node to invite.
 type InviteRequest struct {
 	ID   string             `json:"id,omitempty" maxBytes:"256" doc:"ID of the new node. Default: the next free one of n1, n2, …"`
 	TTL  operation.Duration `json:"ttl,omitzero" doc:"Lifetime of the join token, from 1m to 720h. Default: 24h."`
 	Host string             `json:"host,omitempty" maxBytes:"256" doc:"Host name or IP address of the new node, if it cannot determine this itself."`
 }
 
-// Invitation is how a node joins.
+// Invitation holds the token and the command with which a new node joins.
 type Invitation struct {
 	ID      string    `json:"id" doc:"ID assigned to the new node."`
 	Expires time.Time `json:"expires,omitzero" doc:"When the join token expires."`
@@ -47,10 +47,10 @@ type Invitation struct {
 	Line    string    `json:"line,omitempty" doc:"The join command as a shell command line."`
 }
 
-// Security is how the nodes of a cluster know each other.
+// Security describes a cluster's CAs, key, invitations and node certificates.
 type Security struct {
 	ClusterID string `json:"cluster_id" doc:"Cluster ID."`
-	// Phase is that of the change from an insecure cluster to a secure one.
+	// Phase is the stage of the migration from an insecure cluster to a secure one.
 	Phase       string            `json:"phase" enum:"plain,certificates,connections,secure" doc:"Security phase. plain: nodes have no certificates. certificates: nodes are getting them. connections: nodes are replacing plaintext connections. secure: nodes accept only TLS from each other."`
 	WaitsFor    string            `json:"waits_for,omitempty" doc:"What a change in progress is waiting for; absent if no change is in progress."`
 	Authorities []Authority       `json:"authorities" doc:"Certificate authorities (CAs) that the cluster trusts, oldest first."`
@@ -59,7 +59,7 @@ type Security struct {
 	Nodes       []NodeCertificate `json:"nodes,omitempty" doc:"Certificates of the nodes that are alive."`
 }
 
-// NodeCertificate is the certificate by which other nodes know a member.
+// NodeCertificate describes the certificate with which a member authenticates to other nodes.
 type NodeCertificate struct {
 	ID        string    `json:"id" doc:"Node ID."`
 	Authority string    `json:"authority" doc:"Pin of the CA that signed the certificate."`
@@ -67,7 +67,7 @@ type NodeCertificate struct {
 	Behind    bool      `json:"behind,omitempty" doc:"Whether the node has yet to apply the latest step of a change."`
 }
 
-// Authority signs the certificates of nodes and doors.
+// Authority describes a certificate authority (CA) that signs node and listener certificates.
 type Authority struct {
 	Pin         string    `json:"pin" doc:"SHA-256 hash of the CA's public key."`
 	Subject     string    `json:"subject" doc:"Subject name of the CA."`
@@ -79,7 +79,7 @@ type Authority struct {
 	Certificate string    `json:"certificate" doc:"The CA certificate as PEM, for clients."`
 }
 
-// SecurityRequest is what is to change.
+// SecurityRequest starts securing a cluster, or rotating its CA or cluster key.
 type SecurityRequest struct {
 	Change  string             `json:"change" required:"true" enum:"secure,authority,key" doc:"Change to start. secure: issue certificates to an insecure cluster. authority: rotate the CA. key: rotate the cluster key."`
 	KeepOld operation.Duration `json:"keep_old,omitzero" doc:"How long the old CA stays trusted after the last node has stopped using it. Default: 720h."`
@@ -90,12 +90,13 @@ type SecurityRequest struct {
 	SelfSigned  bool   `json:"self_signed,omitempty" doc:"For change authority: generate a self-signed CA even though the current one was issued externally."`
 }
 
-// HasAuthority tells whether the request brings a company's authority, or a part of one.
+// HasAuthority reports whether the request sets any field of an externally issued CA.
 func (r *SecurityRequest) HasAuthority() bool { return r.Certificate != "" || r.Key != "" || r.ByHand }
 
-// needs: who brings an authority can sign a client certificate for any user, which is to give rights.
+// needs returns the required permissions. Supplying a CA also requires permission to administer users,
+// because the CA's owner can sign a client certificate for any user.
 func (r *SecurityRequest) needs() []auth.Demand {
-	demands := demand[SecurityRequest](auth.Admin, "security")(r)
+	demands := needsSystem[SecurityRequest](auth.Admin, "security")(r)
 	if r.HasAuthority() {
 		demands = append(demands, auth.Demand{Action: auth.Admin, Resource: auth.Resource{Service: "auth", Kind: "users"}})
 	}

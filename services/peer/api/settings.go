@@ -10,7 +10,7 @@ import (
 var GetSettings = operation.Call[NodeRequest, Settings]{
 	Name: "system.settings", Method: wire.MethodSettings, Route: "GET /v1/system/settings",
 	Summary: "List a node's effective settings and their origins", Text: "Secrets are hidden.",
-	Needs: demand[NodeRequest](auth.Read, "settings"),
+	Needs: needsSystem[NodeRequest](auth.Read, "settings"),
 }
 
 // Setting is one key of the configuration.
@@ -24,7 +24,7 @@ type Setting struct {
 	Text    string `json:"text" doc:"Description of the setting."`
 }
 
-// Settings are all of them, in the order of the documentation.
+// Settings lists all settings, in the order of the documentation.
 type Settings struct {
 	Settings []Setting `json:"settings" doc:"All settings."`
 }

@@ -1,17 +1,17 @@
-// Package runlog keeps what runs write, in files of one node. It is no part of the replicated
-// state: at a thousand runs a second their texts would be most of its log.
+// Package runlog stores the logs of job runs in local files. They are not part of the replicated state:
+// at a thousand runs a second they would make up most of the Raft log.
 //
 // # Files
 //
-// A file holds records one after the other, of all runs that wrote at that time. A record names
-// the one before it of the same run in the same file, so a reader walks back from the last one.
-// Where that is stands in memory for the file that is written to, and in a small index beside
-// each other file. Files are dropped whole, the oldest first, by age and by their size together.
+// Records of all runs are appended to one segment file until it is full. Each record points to the
+// previous record of the same run in the same segment, so a reader walks backward from the run's last
+// record. The offset of that record is kept in memory for the active segment, and in a small index file
+// beside each other segment. Whole segments are deleted, oldest first, when they exceed the limits on age
+// or total size.
 //
-// Nothing is synced: what was written shortly before a power cut may be gone. A record that was
-// cut short ends its file.
+// Nothing is synced, so a power failure may lose recent lines. A truncated record marks the end of its segment.
 //
-// A Store is safe for concurrent use. Only package scheduling imports it.
+// A Store is safe for concurrent use. Only package scheduling imports this package.
 package runlog
 
 import (
@@ -35,21 +35,21 @@ import (
 	"nekoq/services/errs"
 )
 
-// Run names a run.
+// Run identifies a run of a job.
 type Run struct {
 	Job uint32
 	Run uint64
 }
 
-// Line is a piece of text.
+// Line is one chunk of a run's log. Its text may span several lines.
 type Line struct {
-	Number  uint64 // Unix microseconds, and greater than that of every line before on this node
+	Number  uint64 // Unix microseconds; strictly increasing on this node
 	Part    uint16
 	Attempt uint32
 	Text    string
 }
 
-// Config bounds what is kept.
+// Config holds the retention limits and the dependencies of a Store.
 type Config struct {
 	MaxBytes int64
 	MaxAge   time.Duration
@@ -58,121 +58,123 @@ type Config struct {
 	Logger   *slog.Logger
 }
 
-// Store is the logs of one node.
+// Store holds the run logs of one node.
 type Store struct {
-	folder string
-	cfg    Config
+	dir string
+	cfg Config
 
-	mu      sync.RWMutex
-	files   []*file // the oldest first; the last one is written to when out is not nil
-	out     *os.File
-	last    uint64
-	waiting map[Run][]chan struct{}
+	mu       sync.RWMutex
+	segments []*segment // oldest first; active, if not nil, is the file of the last one
+	active   *os.File
+	last     uint64
+	waiters  map[Run][]chan struct{}
 }
 
-// file is one of them.
-type file struct {
+// segment describes one log file.
+type segment struct {
 	number      uint64
-	first, last uint64         // numbers of lines
-	size        int64          // of what is whole
-	tails       map[Run]uint32 // where the last record of a run begins; nil: the index tells
-	runs        int64          // entries of the index
+	first, last uint64         // the range of Line.Number
+	size        int64          // bytes of complete records
+	tails       map[Run]uint32 // offset of each run's last record; nil once the index file is written
+	runs        int64          // entries in the index file
 }
 
 const (
-	writerName = "job logs" // in the disk account
+	writerName = "job logs" // identifies the store to the disk account
 
-	fileBytes   = 16 << 20
-	headerBytes = 4 + 8 + 8 + 4 + 8 + 2 + 4 + 4 // length of the text, hash, number, job, run, part, attempt, the record before + 1
-	maxText     = 1 << 20
-	entryBytes  = 4 + 8 + 4 // job, run, where its last record begins
+	segmentBytes    = 16 << 20
+	headerBytes     = 4 + 8 + 8 + 4 + 8 + 2 + 4 + 4 // text length, hash, number, job, run, part, attempt, previous offset + 1
+	maxTextBytes    = 1 << 20
+	indexEntryBytes = 4 + 8 + 4 // job, run, offset of its last record
 )
 
-func (s *Store) path(number uint64, kind string) string {
-	return filepath.Join(s.folder, fmt.Sprintf("%012d.%s", number, kind))
+func (s *Store) path(number uint64, ext string) string {
+	return filepath.Join(s.dir, fmt.Sprintf("%012d.%s", number, ext))
 }
 
-// Open opens the logs of a folder, which is made with the first line.
-func Open(folder string, cfg Config) (*Store, error) {
-	s := &Store{folder: folder, cfg: cfg, waiting: map[Run][]chan struct{}{}}
-	names, err := os.ReadDir(folder)
+// Open opens the store in dir. The directory is created by the first Append.
+func Open(dir string, cfg Config) (*Store, error) {
+	s := &Store{dir: dir, cfg: cfg, waiters: map[Run][]chan struct{}{}}
+	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
 
-	for _, entry := range names {
+	for _, entry := range entries {
 		name, ok := strings.CutSuffix(entry.Name(), ".log")
 		number, err := strconv.ParseUint(name, 10, 64)
 		if !ok || err != nil {
 			continue
 		}
 
-		f, err := s.load(number)
+		seg, err := s.loadSegment(number)
 		if err != nil {
 			return nil, err
 		}
-		s.files = append(s.files, f)
-		s.last = max(s.last, f.last)
+		s.segments = append(s.segments, seg)
+		s.last = max(s.last, seg.last)
 	}
 	cfg.Disk.Register(writerName, s)
 	return s, nil
 }
 
-// load learns of a file from its index, or if a stop has left none, from its records.
-func (s *Store) load(number uint64) (*file, error) {
-	f := &file{number: number}
-	if index, err := os.ReadFile(s.path(number, "index")); err == nil && len(index) >= 24 && (len(index)-24)%entryBytes == 0 {
-		f.first, f.last, f.size = binary.BigEndian.Uint64(index), binary.BigEndian.Uint64(index[8:]), int64(binary.BigEndian.Uint64(index[16:]))
-		f.runs = int64(len(index)-24) / entryBytes
-		return f, nil
+// loadSegment reads a segment's metadata from its index. If the index is missing or malformed, as after a
+// crash, it is rebuilt from the records.
+func (s *Store) loadSegment(number uint64) (*segment, error) {
+	seg := &segment{number: number}
+	if index, err := os.ReadFile(s.path(number, "index")); err == nil && len(index) >= 24 && (len(index)-24)%indexEntryBytes == 0 {
+		seg.first, seg.last, seg.size = binary.BigEndian.Uint64(index), binary.BigEndian.Uint64(index[8:]), int64(binary.BigEndian.Uint64(index[16:]))
+		seg.runs = int64(len(index)-24) / indexEntryBytes
+		return seg, nil
 	}
 
 	records, err := os.ReadFile(s.path(number, "log"))
 	if err != nil {
 		return nil, err
 	}
-	f.tails = map[Run]uint32{}
-	for at := 0; ; {
-		run, line, _, size, ok := readRecord(records[at:])
+	seg.tails = map[Run]uint32{}
+	for offset := 0; ; {
+		run, line, _, size, ok := decodeRecord(records[offset:])
 		if !ok {
-			f.size = int64(at)
+			seg.size = int64(offset)
 			break
 		}
-		f.note(run, line.Number, uint32(at))
-		at += size
+		seg.trackRecord(run, line.Number, uint32(offset))
+		offset += size
 	}
-	return f, s.closeFile(f)
+	return seg, s.writeIndex(seg)
 }
 
-func (f *file) note(run Run, number uint64, at uint32) {
-	f.tails[run] = at
-	if f.first == 0 {
-		f.first = number
+func (seg *segment) trackRecord(run Run, number uint64, offset uint32) {
+	seg.tails[run] = offset
+	if seg.first == 0 {
+		seg.first = number
 	}
-	f.last = number
+	seg.last = number
 }
 
-// closeFile writes the index of a file that is full. On a full disk the index stays in memory.
-func (s *Store) closeFile(f *file) error {
-	runs := make([]Run, 0, len(f.tails))
-	for run := range f.tails {
+// writeIndex writes the index file of a finished segment: a 24-byte header with first, last and size,
+// followed by entries sorted by run. If the disk is full, the index stays in memory.
+func (s *Store) writeIndex(seg *segment) error {
+	runs := make([]Run, 0, len(seg.tails))
+	for run := range seg.tails {
 		runs = append(runs, run)
 	}
 	slices.SortFunc(runs, compareRuns)
-	b := binary.BigEndian.AppendUint64(nil, f.first)
-	b = binary.BigEndian.AppendUint64(b, f.last)
-	b = binary.BigEndian.AppendUint64(b, uint64(f.size))
+	b := binary.BigEndian.AppendUint64(nil, seg.first)
+	b = binary.BigEndian.AppendUint64(b, seg.last)
+	b = binary.BigEndian.AppendUint64(b, uint64(seg.size))
 	for _, run := range runs {
 		b = binary.BigEndian.AppendUint32(b, run.Job)
 		b = binary.BigEndian.AppendUint64(b, run.Run)
-		b = binary.BigEndian.AppendUint32(b, f.tails[run])
+		b = binary.BigEndian.AppendUint32(b, seg.tails[run])
 	}
-	if err := os.WriteFile(s.path(f.number, "index"), b, 0o600); errs.DiskFull(err) {
-		return os.RemoveAll(s.path(f.number, "index"))
+	if err := os.WriteFile(s.path(seg.number, "index"), b, 0o600); errs.DiskFull(err) {
+		return os.RemoveAll(s.path(seg.number, "index"))
 	} else if err != nil {
 		return err
 	}
-	f.tails, f.runs = nil, int64(len(runs))
+	seg.tails, seg.runs = nil, int64(len(runs))
 	return nil
 }
 
@@ -189,13 +191,14 @@ func compareRuns(a, b Run) int {
 	return 0
 }
 
-// readRecord reads a record. before is where the one before it of the same run begins, plus 1.
-func readRecord(b []byte) (run Run, l Line, before uint32, size int, ok bool) {
+// decodeRecord decodes the record at the start of b. prev is the offset of the run's previous record plus
+// 1, or 0 if there is none. ok is false for a truncated or corrupt record.
+func decodeRecord(b []byte) (run Run, l Line, prev uint32, size int, ok bool) {
 	if len(b) < headerBytes {
 		return run, l, 0, 0, false
 	}
 	length := int(binary.BigEndian.Uint32(b))
-	if size = headerBytes + length; length > maxText || len(b) < size || binary.BigEndian.Uint64(b[4:]) != xxh3.Hash(b[12:size]) {
+	if size = headerBytes + length; length > maxTextBytes || len(b) < size || binary.BigEndian.Uint64(b[4:]) != xxh3.Hash(b[12:size]) {
 		return run, l, 0, 0, false
 	}
 	run = Run{binary.BigEndian.Uint32(b[20:]), binary.BigEndian.Uint64(b[24:])}
@@ -203,9 +206,9 @@ func readRecord(b []byte) (run Run, l Line, before uint32, size int, ok bool) {
 	return run, l, binary.BigEndian.Uint32(b[38:]), size, true
 }
 
-// Append writes a piece of text of a run, up to 1 MiB of it.
+// Append adds a line to the log of a run. It assigns the line's number, and truncates its text to 1 MiB.
 func (s *Store) Append(run Run, l Line) error {
-	l.Text = l.Text[:min(len(l.Text), maxText)]
+	l.Text = l.Text[:min(len(l.Text), maxTextBytes)]
 	release, err := s.cfg.Disk.Claim(writerName, disk.Expendable, int64(headerBytes+len(l.Text)))
 	if err != nil {
 		return err
@@ -214,15 +217,15 @@ func (s *Store) Append(run Run, l Line) error {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.openFile(); err != nil {
+	if err := s.rotateIfNeeded(); err != nil {
 		return err
 	}
-	f := s.files[len(s.files)-1]
+	seg := s.segments[len(s.segments)-1]
 	l.Number = max(uint64(max(s.cfg.Clock.Now().UnixMicro(), 0)), s.last+1)
 
-	before := uint32(0)
-	if at, ok := f.tails[run]; ok {
-		before = at + 1
+	prev := uint32(0)
+	if offset, ok := seg.tails[run]; ok {
+		prev = offset + 1
 	}
 	b := make([]byte, 12, headerBytes+len(l.Text))
 	binary.BigEndian.PutUint32(b, uint32(len(l.Text)))
@@ -231,71 +234,73 @@ func (s *Store) Append(run Run, l Line) error {
 	b = binary.BigEndian.AppendUint64(b, run.Run)
 	b = binary.BigEndian.AppendUint16(b, l.Part)
 	b = binary.BigEndian.AppendUint32(b, l.Attempt)
-	b = binary.BigEndian.AppendUint32(b, before)
+	b = binary.BigEndian.AppendUint32(b, prev)
 	b = append(b, l.Text...)
 	binary.BigEndian.PutUint64(b[4:], xxh3.Hash(b[12:]))
-	if _, err := s.out.WriteAt(b, f.size); err != nil { // the next record takes its place
+	if _, err := s.active.WriteAt(b, seg.size); err != nil { // the next record overwrites a partial write
 		return err
 	}
 
-	f.note(run, l.Number, uint32(f.size))
-	f.size += int64(len(b))
+	seg.trackRecord(run, l.Number, uint32(seg.size))
+	seg.size += int64(len(b))
 	s.last = l.Number
-	for _, c := range s.waiting[run] {
+	for _, c := range s.waiters[run] {
 		close(c)
 	}
-	delete(s.waiting, run)
+	delete(s.waiters, run)
 	return nil
 }
 
-// openFile sees to it that there is a file with room, and that not too much is kept.
-func (s *Store) openFile() error {
-	if s.out != nil && s.files[len(s.files)-1].size < fileBytes {
+// rotateIfNeeded starts a new segment if none is active or the active one is full. It enforces the
+// retention limits first. The caller holds s.mu.
+func (s *Store) rotateIfNeeded() error {
+	if s.active != nil && s.segments[len(s.segments)-1].size < segmentBytes {
 		return nil
 	}
 
-	if err := s.closeOut(); err != nil {
+	if err := s.closeActive(); err != nil {
 		return err
 	}
 	if err := s.trim(); err != nil {
 		return err
 	}
 
-	if err := os.MkdirAll(s.folder, 0o700); err != nil {
+	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return err
 	}
 	number := uint64(1)
-	if len(s.files) > 0 {
-		number = s.files[len(s.files)-1].number + 1
+	if len(s.segments) > 0 {
+		number = s.segments[len(s.segments)-1].number + 1
 	}
-	out, err := os.OpenFile(s.path(number, "log"), os.O_CREATE|os.O_RDWR|os.O_TRUNC, 0o600)
+	active, err := os.OpenFile(s.path(number, "log"), os.O_CREATE|os.O_RDWR|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
 
-	s.out = out
-	s.files = append(s.files, &file{number: number, tails: map[Run]uint32{}})
+	s.active = active
+	s.segments = append(s.segments, &segment{number: number, tails: map[Run]uint32{}})
 	return nil
 }
 
-func (s *Store) closeOut() error {
-	if s.out == nil {
+func (s *Store) closeActive() error {
+	if s.active == nil {
 		return nil
 	}
-	err := s.out.Close()
-	s.out = nil
-	return errors.Join(err, s.closeFile(s.files[len(s.files)-1]))
+	err := s.active.Close()
+	s.active = nil
+	return errors.Join(err, s.writeIndex(s.segments[len(s.segments)-1]))
 }
 
-// trim deletes the oldest files while they are too old or all are too large.
+// trim deletes the oldest segments while they are older than MaxAge, or while another full segment would
+// exceed MaxBytes.
 func (s *Store) trim() error {
-	total := int64(fileBytes)
-	for _, f := range s.files {
-		total += f.size
+	total := int64(segmentBytes)
+	for _, seg := range s.segments {
+		total += seg.size
 	}
-	oldest := uint64(max(s.cfg.Clock.Now().Add(-s.cfg.MaxAge).UnixMicro(), 0))
-	for len(s.files) > 0 && (total > s.cfg.MaxBytes || s.files[0].last < oldest) {
-		total -= s.files[0].size
+	cutoff := uint64(max(s.cfg.Clock.Now().Add(-s.cfg.MaxAge).UnixMicro(), 0))
+	for len(s.segments) > 0 && (total > s.cfg.MaxBytes || s.segments[0].last < cutoff) {
+		total -= s.segments[0].size
 		if err := s.removeOldest(); err != nil {
 			return err
 		}
@@ -304,14 +309,14 @@ func (s *Store) trim() error {
 }
 
 func (s *Store) removeOldest() error {
-	number := s.files[0].number
+	number := s.segments[0].number
 	if err := errors.Join(os.RemoveAll(s.path(number, "log")), os.RemoveAll(s.path(number, "index"))); err != nil {
 		return err
 	}
 
-	if s.files = s.files[1:]; len(s.files) == 0 && s.out != nil {
-		_ = s.out.Close() // its content is gone
-		s.out = nil
+	if s.segments = s.segments[1:]; len(s.segments) == 0 && s.active != nil {
+		_ = s.active.Close() // the file is already deleted
+		s.active = nil
 	}
 	return nil
 }
@@ -320,8 +325,8 @@ func (s *Store) removeOldest() error {
 func (s *Store) Bytes() (bytes int64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	for _, f := range s.files {
-		bytes += f.size
+	for _, seg := range s.segments {
+		bytes += seg.size
 	}
 	return bytes
 }
@@ -330,23 +335,23 @@ func (s *Store) Bytes() (bytes int64) {
 func (s *Store) Shrink() (freed int64, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.files) == 0 {
+	if len(s.segments) == 0 {
 		return 0, false
 	}
-	freed = s.files[0].size
+	freed = s.segments[0].size
 	return freed, s.removeOldest() == nil
 }
 
-// MaxReadBytes is the size of texts at which Read leaves older lines out.
+// MaxReadBytes is the total text size at which Read omits older lines.
 const MaxReadBytes = 8 << 20
 
-// Read gives the last lines of a run after a number, the oldest first.
-func (s *Store) Read(run Run, after uint64, most int) (lines []Line, err error) {
+// Read returns the last maxLines lines of a run whose numbers are greater than after, oldest first.
+func (s *Store) Read(run Run, after uint64, maxLines int) (lines []Line, err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	room := MaxReadBytes
-	for i := len(s.files) - 1; i >= 0 && len(lines) < most && room > 0 && s.files[i].last > after; i-- {
-		if lines, err = s.readFile(s.files[i], run, after, most, &room, lines); err != nil {
+	bytesLeft := MaxReadBytes
+	for i := len(s.segments) - 1; i >= 0 && len(lines) < maxLines && bytesLeft > 0 && s.segments[i].last > after; i-- {
+		if lines, err = s.readSegment(s.segments[i], run, after, maxLines, &bytesLeft, lines); err != nil {
 			return nil, err
 		}
 	}
@@ -354,60 +359,60 @@ func (s *Store) Read(run Run, after uint64, most int) (lines []Line, err error) 
 	return lines, nil
 }
 
-// readFile adds the lines of one file, the newest first.
-func (s *Store) readFile(f *file, run Run, after uint64, most int, room *int, lines []Line) ([]Line, error) {
-	at, ok, err := s.findTail(f, run)
+// readSegment appends a run's lines from one segment, newest first, and subtracts their size from bytesLeft.
+func (s *Store) readSegment(seg *segment, run Run, after uint64, maxLines int, bytesLeft *int, lines []Line) ([]Line, error) {
+	offset, ok, err := s.findTail(seg, run)
 	if err != nil || !ok {
 		return lines, err
 	}
-	in, err := os.Open(s.path(f.number, "log"))
+	in, err := os.Open(s.path(seg.number, "log"))
 	if err != nil {
 		return lines, err
 	}
 	defer in.Close()
 
-	for len(lines) < most && *room > 0 {
+	for len(lines) < maxLines && *bytesLeft > 0 {
 		b := make([]byte, headerBytes, 4<<10)
-		if _, err := in.ReadAt(b, int64(at)); err != nil {
+		if _, err := in.ReadAt(b, int64(offset)); err != nil {
 			return lines, err
 		}
-		size := headerBytes + int(min(binary.BigEndian.Uint32(b), maxText))
+		size := headerBytes + int(min(binary.BigEndian.Uint32(b), maxTextBytes))
 		b = slices.Grow(b, size)[:size]
-		if _, err := in.ReadAt(b[headerBytes:], int64(at)+headerBytes); err != nil && !errors.Is(err, io.EOF) {
+		if _, err := in.ReadAt(b[headerBytes:], int64(offset)+headerBytes); err != nil && !errors.Is(err, io.EOF) {
 			return lines, err
 		}
 
-		_, line, before, _, ok := readRecord(b)
+		_, line, prev, _, ok := decodeRecord(b)
 		if !ok || line.Number <= after {
-			break // a damaged one hides those before it
+			break // a corrupt record makes the earlier ones unreachable
 		}
 		lines = append(lines, line)
-		*room -= len(line.Text)
-		if before == 0 {
+		*bytesLeft -= len(line.Text)
+		if prev == 0 {
 			break
 		}
-		at = before - 1
+		offset = prev - 1
 	}
 	return lines, nil
 }
 
-// findTail finds the last record of a run in a file.
-func (s *Store) findTail(f *file, run Run) (at uint32, ok bool, err error) {
-	if f.tails != nil {
-		at, ok = f.tails[run]
-		return at, ok, nil
+// findTail returns the offset of a run's last record in a segment.
+func (s *Store) findTail(seg *segment, run Run) (offset uint32, ok bool, err error) {
+	if seg.tails != nil {
+		offset, ok = seg.tails[run]
+		return offset, ok, nil
 	}
 
-	index, err := os.Open(s.path(f.number, "index"))
+	index, err := os.Open(s.path(seg.number, "index"))
 	if err != nil {
 		return 0, false, err
 	}
 	defer index.Close()
 
-	entry := make([]byte, entryBytes)
-	for low, high := int64(0), f.runs; low < high; {
+	entry := make([]byte, indexEntryBytes)
+	for low, high := int64(0), seg.runs; low < high; {
 		middle := (low + high) / 2
-		if _, err := index.ReadAt(entry, 24+middle*entryBytes); err != nil {
+		if _, err := index.ReadAt(entry, 24+middle*indexEntryBytes); err != nil {
 			return 0, false, err
 		}
 		switch c := compareRuns(Run{binary.BigEndian.Uint32(entry), binary.BigEndian.Uint64(entry[4:])}, run); {
@@ -422,25 +427,26 @@ func (s *Store) findTail(f *file, run Run) (at uint32, ok bool, err error) {
 	return 0, false, nil
 }
 
-// Written gives a channel that is closed when a run writes here. done is called afterwards.
+// Written returns a channel that is closed by the next Append for run. The caller must call done when it
+// stops waiting.
 func (s *Store) Written(run Run) (written <-chan struct{}, done func()) {
 	c := make(chan struct{})
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.waiting[run] = append(s.waiting[run], c)
+	s.waiters[run] = append(s.waiters[run], c)
 	return c, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.waiting[run] = slices.DeleteFunc(s.waiting[run], func(o chan struct{}) bool { return o == c })
-		if len(s.waiting[run]) == 0 {
-			delete(s.waiting, run)
+		s.waiters[run] = slices.DeleteFunc(s.waiters[run], func(o chan struct{}) bool { return o == c })
+		if len(s.waiters[run]) == 0 {
+			delete(s.waiters, run)
 		}
 	}
 }
 
-// Close ends the writing.
+// Close closes the active segment and writes its index.
 func (s *Store) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.closeOut()
+	return s.closeActive()
 }

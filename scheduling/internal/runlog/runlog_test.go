@@ -12,17 +12,17 @@ import (
 	"nekoq/services/testkit/fakeclock"
 )
 
-// Lines come back in their order from files that are full, cut short or closed; the oldest files
-// go when all are too large.
-func TestLinesStay(t *testing.T) {
+// Lines are read in order from full, truncated and closed segments. The oldest segments are deleted when
+// the size limit is exceeded.
+func TestLinesSurviveRotationAndReopen(t *testing.T) {
 	clock := fakeclock.New(time.Time{})
-	cfg := Config{MaxBytes: 4 * fileBytes, MaxAge: time.Hour, Clock: clock}
+	cfg := Config{MaxBytes: 4 * segmentBytes, MaxAge: time.Hour, Clock: clock}
 	folder := t.TempDir() + "/jobs"
 	s, err := Open(folder, cfg)
 	require.NoError(t, err)
 	require.NoDirExists(t, folder, "nothing was written")
 
-	big := strings.Repeat("x", maxText)
+	big := strings.Repeat("x", maxTextBytes)
 	write := func(run uint64, text string) {
 		t.Helper()
 		require.NoError(t, s.Append(Run{1, run}, Line{Part: 2, Attempt: 3, Text: text}))

@@ -56,7 +56,7 @@ func (s *Service) serveNode(ctx context.Context) {
 		}
 
 		any := false
-		if err := s.withView(ctx, func(v *state.View) error { any = table.AnyJob(v); return nil }); err != nil {
+		if err := s.withView(ctx, func(v *state.View) error { any = table.HasJobs(v); return nil }); err != nil {
 			sleep.On(ctx, s.clock, retryPause)
 			continue
 		}

@@ -72,7 +72,7 @@ func (g *grapher) connected(jobs []uint32) []uint32 {
 		}
 
 		found[job] = true
-		table.EachEdge(g.view, job, func(after uint32) { jobs = append(jobs, after) })
+		table.EachDependent(g.view, job, func(after uint32) { jobs = append(jobs, after) })
 		if err == nil && ok {
 			for _, n := range head.Rules.After {
 				jobs = append(jobs, n.Job)

@@ -398,7 +398,7 @@ func (s *Service) Pause(ctx context.Context, r *api.PauseRequest) (*api.Paused, 
 func below(v *state.View, job uint32) []uint32 {
 	all := []uint32{job}
 	for i := 0; i < len(all); i++ {
-		table.EachEdge(v, all[i], func(after uint32) {
+		table.EachDependent(v, all[i], func(after uint32) {
 			if !slices.Contains(all, after) {
 				all = append(all, after)
 			}

@@ -290,7 +290,7 @@ func (s *Service) Backfill(ctx context.Context, r *api.BackfillRequest) (*api.Ba
 		}
 		answer.Times = timesFrom(parsed, &said, r.From.Add(-time.Millisecond), r.Until, api.MaxBackfill+1)
 		if r.DryRun && len(answer.Times) <= api.MaxBackfill {
-			return table.CheckRoom(head, plan, len(answer.Times))
+			return table.CheckOpenLimit(head, plan, len(answer.Times))
 		}
 		return nil
 	})
@@ -417,7 +417,7 @@ func (f *filter) fits(r *api.Run) bool {
 
 // ledger calls fn for the rows of a job that fit, from the newest back, until it returns false.
 func (f *filter) ledger(v *state.View, job uint32, head *table.Head, below uint64, fn func(run uint64, shown *api.Run) bool) error {
-	return table.ScanLedger(v, job, below, func(number uint64, open *table.Run, closed *table.Entry) bool {
+	return table.ScanHistory(v, job, below, func(number uint64, open *table.Run, closed *table.Entry) bool {
 		var shown api.Run
 		if open != nil {
 			shown = shownOpen(head, table.RunKey{Job: job, Run: number}, open, false)

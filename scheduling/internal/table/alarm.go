@@ -10,14 +10,15 @@ import (
 	"nekoq/services/state"
 )
 
-// Alarm is a row of Alarms.
+// Alarm is a row of Alarms: an alert rule. It selects jobs by Area and Labels, and sends their notices to
+// URL or Topic. Failures is the number of consecutive failed runs that triggers it.
 type Alarm struct {
 	Name     string
 	Area     string
 	Labels   map[string]string
-	On       uint8 // such as TroubleFailed; 0 for all
+	On       uint8 // bit set of conditions such as TroubleFailed; 0 for all
 	Failures uint64
-	Silence  uint64 // milliseconds
+	Silence  uint64 // milliseconds without a successful run until TroubleMissing
 	URL      string
 	Secret   string
 	Topic    string
@@ -25,7 +26,7 @@ type Alarm struct {
 	Owner    owner.Owner
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (a *Alarm) Fields(c *record.Codec) {
 	c.String(&a.Name)
 	c.String(&a.Area)
@@ -52,7 +53,7 @@ func applySetAlarm(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 	p.Stamp = stampOf(tx, cmd)
 	row := record.Encode(&p)
-	noteSet(tx, Alarms, "alarm", p.Name)
+	auditSet(tx, Alarms, "alarm", p.Name)
 	tx.Put(Alarms, []byte(p.Name), row)
 	return row, nil
 }
@@ -65,9 +66,10 @@ func applyDeleteAlarm(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return deleteNamed(tx, Alarms, "alarm", p.Name)
 }
 
-// Notice is a row of Notices: something that alarms may tell of.
+// Notice is a row of Notices: a problem of a job, or its recovery if Well is set. The leader sends it to
+// the matching alarms and then deletes it.
 type Notice struct {
-	Trouble  uint8 // what is the matter; of one that all is well, what was
+	Trouble  uint8 // the condition; for a recovery, all conditions that have cleared
 	Well     bool
 	Area     string
 	Name     string
@@ -76,11 +78,11 @@ type Notice struct {
 	Run      uint64
 	Due      uint64
 	Time     uint64
-	Failures uint64 // runs that have failed one after the other
+	Failures uint64 // consecutive failed runs
 	Text     string
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (n *Notice) Fields(c *record.Codec) {
 	record.Uint(c, &n.Trouble)
 	c.Bool(&n.Well)
@@ -95,44 +97,45 @@ func (n *Notice) Fields(c *record.Codec) {
 	c.String(&n.Text)
 }
 
-// notice leaves word for the alarms, if there are any. Of each trouble but failures they hear
-// once until the job is well again.
-func (w *work) notice(head *Head, plan *Plan, trouble uint8, job uint32, run, due uint64, text string) {
+// reportTrouble records a condition in plan and queues a notice. Every failure is queued; any other
+// condition is queued only once until the job recovers.
+func (rt *runTx) reportTrouble(head *Head, plan *Plan, trouble uint8, job uint32, run, due uint64, text string) {
 	if plan.Trouble&trouble != 0 && trouble != TroubleFailed {
 		return
 	}
 	plan.Trouble |= trouble
-	w.putNotice(head, &Notice{Trouble: trouble, Job: job, Run: run, Due: due, Failures: plan.Failures, Text: text})
+	rt.putNotice(head, &Notice{Trouble: trouble, Job: job, Run: run, Due: due, Failures: plan.Failures, Text: text})
 }
 
-// noticeWell tells that a job is well again.
-func (w *work) noticeWell(head *Head, plan *Plan, job uint32, run, due uint64) {
+// reportRecovery queues a recovery notice if the job had a problem.
+func (rt *runTx) reportRecovery(head *Head, plan *Plan, job uint32, run, due uint64) {
 	if plan.Trouble != 0 {
-		w.putNotice(head, &Notice{Trouble: plan.Trouble, Well: true, Job: job, Run: run, Due: due, Failures: plan.Failures, Text: "a run has succeeded"})
+		rt.putNotice(head, &Notice{Trouble: plan.Trouble, Well: true, Job: job, Run: run, Due: due, Failures: plan.Failures, Text: "a run has succeeded"})
 	}
 }
 
-func (w *work) putNotice(head *Head, n *Notice) {
-	if w.alarms == nil {
-		any := false
-		w.tx.Scan(Alarms, nil, nil, func(_, _ []byte) bool {
-			any = true
+// putNotice stores a notice for the leader to send, unless no alarm is defined.
+func (rt *runTx) putNotice(head *Head, n *Notice) {
+	if rt.hasAlarms == nil {
+		found := false
+		rt.tx.Scan(Alarms, nil, nil, func(_, _ []byte) bool {
+			found = true
 			return false
 		})
-		w.alarms = &any
+		rt.hasAlarms = &found
 	}
-	if !*w.alarms {
+	if !*rt.hasAlarms {
 		return
 	}
-	n.Area, n.Name, n.Labels, n.Time = head.Area, head.Name, head.Rules.Labels, w.now
-	w.tx.Put(Notices, number64(nextNumber(w.tx, "notice")), record.Encode(n))
-	w.wake = true
+	n.Area, n.Name, n.Labels, n.Time = head.Area, head.Name, head.Rules.Labels, rt.now
+	rt.tx.Put(Notices, key64(nextNumber(rt.tx, "notice")), record.Encode(n))
+	rt.wakeLeader = true
 }
 
-// Sent is the payload of KindSent: notices that are done with.
+// Sent is the payload of KindSent. It deletes notices that were delivered or abandoned.
 type Sent struct{ Numbers []uint64 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *Sent) Fields(c *record.Codec) { record.List(c, &s.Numbers, record.Uint) }
 
 func applySent(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -141,20 +144,20 @@ func applySent(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 	for _, n := range p.Numbers {
-		tx.Delete(Notices, number64(n))
+		tx.Delete(Notices, key64(n))
 	}
 	return nil, nil
 }
 
-// ReadNotices gives the first notices.
-func ReadNotices(r state.Reader, after uint64, most int) (numbers []uint64, notices []Notice, err error) {
-	r.Scan(Notices, number64(after+1), nil, func(k, v []byte) bool {
+// ReadNotices returns up to limit notices with numbers greater than after, oldest first.
+func ReadNotices(r state.Reader, after uint64, limit int) (numbers []uint64, notices []Notice, err error) {
+	r.Scan(Notices, key64(after+1), nil, func(k, v []byte) bool {
 		var n Notice
 		if n, err = record.Decode[Notice](v); err != nil {
 			return false
 		}
 		numbers, notices = append(numbers, binary.BigEndian.Uint64(k)), append(notices, n)
-		return len(notices) < most
+		return len(notices) < limit
 	})
 	return numbers, notices, err
 }
@@ -162,7 +165,7 @@ func ReadNotices(r state.Reader, after uint64, most int) (numbers []uint64, noti
 // Missing is the payload of KindMissing: jobs that have not succeeded for too long.
 type Missing struct{ Jobs []uint32 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (m *Missing) Fields(c *record.Codec) { record.List(c, &m.Jobs, record.Uint) }
 
 func applyMissing(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -170,18 +173,18 @@ func applyMissing(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := begin(tx)
+	rt := newRunTx(tx)
 	for _, job := range p.Jobs {
-		if _, there := tx.Get(Plans, number(job)); !there {
+		if _, exists := tx.Get(Plans, key32(job)); !exists {
 			continue
 		}
-		head, plan, err := readJob(tx, job)
+		head, plan, err := readExistingJob(tx, job)
 		if err != nil {
 			return nil, err
 		}
-		w.notice(head, plan, TroubleMissing, job, plan.LastRun, 0, fmt.Sprintf("no run has succeeded since %s", clockText(max(plan.LastSuccess, head.Created))))
+		rt.reportTrouble(head, plan, TroubleMissing, job, plan.LastRun, 0, fmt.Sprintf("no run has succeeded since %s", formatMillis(max(plan.LastSuccess, head.Created))))
 		putPlan(tx, job, plan)
 	}
-	w.finish()
+	rt.flush()
 	return nil, nil
 }

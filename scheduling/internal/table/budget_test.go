@@ -38,7 +38,7 @@ func TestShardsShareParametersAndStayWithinTheBudget(t *testing.T) {
 	require.Equal(t, params, part.Params)
 }
 
-// Each result starts a run of every job that runs after its own.
+// Each result starts a run of every dependent job.
 func TestResultsContinueInTheNextCommand(t *testing.T) {
 	const runs, followers = 50, 500
 	m := meter.Open(t, register, Runs)

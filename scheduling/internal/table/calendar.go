@@ -15,7 +15,7 @@ type Calendar struct {
 	Stamp       Stamp
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (a *Calendar) Fields(c *record.Codec) {
 	c.String(&a.Name)
 	record.List(c, &a.Days, (*record.Codec).String)
@@ -23,7 +23,7 @@ func (a *Calendar) Fields(c *record.Codec) {
 	a.Stamp.Fields(c)
 }
 
-// applySetCalendar has the jobs that use the calendar follow it.
+// applySetCalendar stores a calendar and reschedules the jobs that use it.
 func applySetCalendar(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	p, err := record.Decode[Calendar](cmd.Payload)
 	if err != nil {
@@ -31,11 +31,11 @@ func applySetCalendar(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 	p.Stamp = stampOf(tx, cmd)
 	row := record.Encode(&p)
-	noteSet(tx, Calendars, "calendar", p.Name)
+	auditSet(tx, Calendars, "calendar", p.Name)
 	tx.Put(Calendars, []byte(p.Name), row)
 
-	for _, job := range usersOf(tx, p.Name) {
-		_, plan, err := readJob(tx, job)
+	for _, job := range jobsUsingCalendar(tx, p.Name) {
+		_, plan, err := readExistingJob(tx, job)
 		if err != nil {
 			return nil, err
 		}
@@ -45,9 +45,9 @@ func applySetCalendar(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return row, nil
 }
 
-func usersOf(tx *state.Tx, calendar string) (jobs []uint32) {
-	tx.Scan(Uses, areaStart(calendar), areaEnd(calendar), func(k, _ []byte) bool {
-		jobs = append(jobs, readNumber(k[len(k)-4:]))
+func jobsUsingCalendar(tx *state.Tx, calendar string) (jobs []uint32) {
+	tx.Scan(Uses, prefixStart(calendar), prefixEnd(calendar), func(k, _ []byte) bool {
+		jobs = append(jobs, decodeKey32(k[len(k)-4:]))
 		return true
 	})
 	return jobs
@@ -58,12 +58,12 @@ func applyDeleteCalendar(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if users := usersOf(tx, p.Name); len(users) > 0 {
-		head, _, err := readJob(tx, users[0])
+	if jobs := jobsUsingCalendar(tx, p.Name); len(jobs) > 0 {
+		head, _, err := readExistingJob(tx, jobs[0])
 		if err != nil {
 			return nil, err
 		}
-		return nil, errs.New(errs.Conflict, "calendar: %d jobs use %q, including %s/%s; change them first", len(users), p.Name, head.Area, head.Name).
+		return nil, errs.New(errs.Conflict, "calendar: %d jobs use %q, including %s/%s; change them first", len(jobs), p.Name, head.Area, head.Name).
 			With(errs.Detail{Field: "calendar", Value: p.Name})
 	}
 	return deleteNamed(tx, Calendars, "calendar", p.Name)

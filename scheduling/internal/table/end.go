@@ -10,14 +10,15 @@ import (
 	"nekoq/services/tracecontext"
 )
 
-// End is the payload of KindEnd. The result has a byte for each item, such as Accepted. It is
-// shorter if the budget was used up; the other items are then sent again.
+// End is the payload of KindEnd, which records the results of attempts. The command's result has one
+// status byte per item, such as Accepted. It is shorter if the budget was used up; the remaining items
+// must then be submitted again.
 type End struct{ Items []Ending }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (e *End) Fields(c *record.Codec) { record.List(c, &e.Items, record.Struct) }
 
-// Ending is how a try has ended, or with Running as its outcome how far it is.
+// Ending is the result of an attempt. With the outcome Running it is a progress report.
 type Ending struct {
 	Key     RunKey
 	Token   uint64
@@ -28,7 +29,7 @@ type Ending struct {
 	Reason  string
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (e *Ending) Fields(c *record.Codec) {
 	e.Key.Fields(c)
 	c.Uint(&e.Token)
@@ -39,11 +40,11 @@ func (e *Ending) Fields(c *record.Codec) {
 	c.String(&e.Reason)
 }
 
-// What becomes of a result.
+// The statuses that KindEnd returns for its items.
 const (
 	Accepted byte = iota
-	Repeated      // it was accepted before
-	Stale         // somebody else has the run by now, or another result stands
+	Repeated      // the result was already accepted
+	Stale         // the token is outdated: the run was reassigned or ended otherwise
 	Unknown
 )
 
@@ -52,35 +53,35 @@ func applyEnd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := begin(tx)
-	answers := make([]byte, len(p.Items))
+	rt := newRunTx(tx)
+	statuses := make([]byte, len(p.Items))
 	for i := range p.Items {
 		if tx.OverBudget() {
-			answers = answers[:i]
+			statuses = statuses[:i]
 			break
 		}
-		if answers[i], err = w.settle(&p.Items[i]); err != nil {
+		if statuses[i], err = rt.recordResult(&p.Items[i]); err != nil {
 			return nil, err
 		}
 	}
-	w.finish()
-	return answers, nil
+	rt.flush()
+	return statuses, nil
 }
 
-// settle takes one result.
-func (w *work) settle(e *Ending) (byte, error) {
-	run, ok, err := readRow[Run](w.tx, Runs, e.Key.bytes())
+// recordResult checks the fencing token of a result, applies the result and returns its status.
+func (rt *runTx) recordResult(e *Ending) (byte, error) {
+	run, ok, err := readRow[Run](rt.tx, Runs, e.Key.bytes())
 	if err != nil {
 		return 0, err
 	}
 	if !ok {
-		closed, ok, err := FindEntry(w.tx, e.Key.Job, e.Key.Run)
+		entry, ok, err := FindEntry(rt.tx, e.Key.Job, e.Key.Run)
 		switch {
 		case err != nil:
 			return 0, err
 		case !ok:
 			return Unknown, nil
-		case closed.Token == e.Token || closed.Shards > 0 && w.partHad(e):
+		case entry.Token == e.Token || entry.Shards > 0 && rt.partHadToken(e):
 			return Repeated, nil
 		}
 		return Stale, nil
@@ -94,10 +95,10 @@ func (w *work) settle(e *Ending) (byte, error) {
 
 	if e.Outcome == Running {
 		run.Percent = e.Percent
-		w.tx.Put(Runs, e.Key.bytes(), record.Encode(&run))
+		rt.tx.Put(Runs, e.Key.bytes(), record.Encode(&run))
 		return Accepted, nil
 	}
-	head, plan, err := readJob(w.tx, e.Key.Job)
+	head, plan, err := readExistingJob(rt.tx, e.Key.Job)
 	if err != nil {
 		return 0, err
 	}
@@ -105,57 +106,61 @@ func (w *work) settle(e *Ending) (byte, error) {
 	if e.Outcome == Killed && run.Cancelled > 0 {
 		result.Outcome, result.Reason = run.Why, run.Reason
 	}
-	if err := w.end(head, plan, e.Key, &run, result, false); err != nil {
+	if err := rt.endAttempt(head, plan, e.Key, &run, result, false); err != nil {
 		return 0, err
 	}
-	putPlan(w.tx, e.Key.Job, plan)
+	putPlan(rt.tx, e.Key.Job, plan)
 	return Accepted, nil
 }
 
-// partHad tells whether a part of a closed run had this token.
-func (w *work) partHad(e *Ending) bool {
-	list, ok, err := readRow[PartList](w.tx, Parts, partsKey(e.Key.Job, e.Key.Run))
+// partHadToken reports whether e carries the last token of its part in a finished run.
+func (rt *runTx) partHadToken(e *Ending) bool {
+	list, ok, err := readRow[PartList](rt.tx, Parts, partsKey(e.Key.Job, e.Key.Run))
 	return err == nil && ok && int(e.Key.Part) < len(list.Parts) && list.Parts[e.Key.Part].Token == e.Token
 }
 
-// end notes how a try has ended. The run goes on with another try, or its row is closed and what
-// waited for it begins. The caller writes the plan.
-func (w *work) end(head *Head, plan *Plan, k RunKey, run *Run, result Result, silent bool) error {
-	was := run.State
-	if was == Running && (silent || result.Outcome == Lost) {
-		run.Token = w.tx.Next() // what its holder says later does not count
+// endAttempt ends the current attempt of a run or part, or ends a run that is still waiting. It either
+// schedules a retry or, once all parts have ended, moves the run to the history and starts its
+// successors. unresponsive means that the holder did not confirm a cancellation. The caller must store
+// plan.
+func (rt *runTx) endAttempt(head *Head, plan *Plan, k RunKey, run *Run, result Result, unresponsive bool) error {
+	prevState := run.State
+	if prevState == Running && (unresponsive || result.Outcome == Lost) {
+		run.Token = rt.tx.Next() // fences off late results from the holder
 	}
-	w.release(head.Rules.Lane, k, run, silent)
-	if was == Running && w.tryAgain(&head.Rules, k, run, &result) {
-		w.offer(head, k, run, 0)
+	rt.release(head.Rules.Lane, k, run, unresponsive)
+	if prevState == Running && rt.scheduleRetry(&head.Rules, k, run, &result) {
+		rt.assignOrQueue(head, k, run, 0)
 		return nil
 	}
 
-	result.Ended = w.now
+	result.Ended = rt.now
 	if run.Shards > 0 {
 		run.State, run.Result = result.Outcome, &result
-		w.tx.Put(Runs, k.bytes(), record.Encode(run))
-		whole, err := w.gather(k)
+		rt.tx.Put(Runs, k.bytes(), record.Encode(run))
+		whole, err := rt.mergeParts(k)
 		if err != nil || whole == nil {
 			return err
 		}
 		run, result = whole, *whole.Result
 	} else {
-		w.tx.DeleteFound(Runs, k.bytes())
+		rt.tx.DeleteFound(Runs, k.bytes())
 	}
 
-	if was == Blocked {
+	if prevState == Blocked {
 		plan.Blocked--
 	} else {
 		plan.Active--
 	}
-	w.close(head, plan, k, run, &result)
-	return w.follow(head, plan, k.Job, result.Outcome, run.Trace)
+	rt.moveToHistory(head, plan, k, run, &result)
+	return rt.startSuccessors(head, plan, k.Job, result.Outcome, run.Trace)
 }
 
-// tryAgain tells whether a run gets another try, and sets when.
-func (w *work) tryAgain(rules *Rules, k RunKey, run *Run, result *Result) bool {
-	pause := uint64(0)
+// scheduleRetry reports whether a run gets another attempt, and if so sets run.NotBefore. A lost attempt
+// is retried at once, and a failed one after an exponential backoff with up to 25% of deterministic
+// jitter.
+func (rt *runTx) scheduleRetry(rules *Rules, k RunKey, run *Run, result *Result) bool {
+	delay := uint64(0)
 	switch result.Outcome {
 	case Lost:
 		run.Losses++
@@ -167,114 +172,116 @@ func (w *work) tryAgain(rules *Rules, k RunKey, run *Run, result *Result) bool {
 		if failures > rules.Retries || run.Cancelled > 0 && run.Why == Killed {
 			return false
 		}
-		pause = min(rules.Wait<<min(failures-1, 20), max(rules.MaxWait, rules.Wait))
-		pause += (k.Run + run.Attempt) * 0x9e3779b97f4a7c15 >> 32 % (pause/4 + 1)
+		delay = min(rules.Wait<<min(failures-1, 20), max(rules.MaxWait, rules.Wait))
+		delay += (k.Run + run.Attempt) * 0x9e3779b97f4a7c15 >> 32 % (delay/4 + 1)
 	default:
 		return false
 	}
 
-	run.NotBefore = w.now + pause
+	run.NotBefore = rt.now + delay
 	run.Reason = fmt.Sprintf("try %d: %s", run.Attempt, result.Reason)
 	run.Cancelled, run.Why = 0, 0
 	return true
 }
 
-// gather gives a run as a whole when all of its parts have ended, else nil.
-func (w *work) gather(k RunKey) (*Run, error) {
+// mergeParts counts one part of a run as ended, and returns nil if others remain. After the last part it
+// moves all parts to the Parts table, and returns the run with their combined result.
+func (rt *runTx) mergeParts(k RunKey) (*Run, error) {
 	first := RunKey{Job: k.Job, Run: k.Run}
-	whole, _, err := readRow[Run](w.tx, Runs, first.bytes())
+	whole, _, err := readRow[Run](rt.tx, Runs, first.bytes())
 	if err != nil {
 		return nil, err
 	}
 	if whole.Left--; whole.Left > 0 {
-		w.tx.Put(Runs, first.bytes(), record.Encode(&whole))
+		rt.tx.Put(Runs, first.bytes(), record.Encode(&whole))
 		return nil, nil
 	}
 
-	keys, err := allParts(w.tx, first, false)
+	keys, err := partKeys(rt.tx, first, false)
 	if err != nil {
 		return nil, err
 	}
-	list, bad := PartList{}, 0
-	result := Result{Outcome: Succeeded, Ended: w.now}
+	list, failed := PartList{}, 0
+	result := Result{Outcome: Succeeded, Ended: rt.now}
 	for _, key := range keys {
-		part, _, err := readRow[Run](w.tx, Runs, key.bytes())
+		part, _, err := readRow[Run](rt.tx, Runs, key.bytes())
 		if err != nil {
 			return nil, err
 		}
 		list.Parts = append(list.Parts, Part{Worker: part.Worker, Attempt: part.Attempt, Token: part.Token, Started: part.Started, Result: *part.Result})
 		if part.Result.Outcome != Succeeded {
-			if bad++; bad == 1 {
+			if failed++; failed == 1 {
 				result = *part.Result
 				result.Reason = fmt.Sprintf("part %d: %s", key.Part, part.Result.Reason)
 			}
 		}
-		w.tx.DeleteFound(Runs, key.bytes())
+		rt.tx.DeleteFound(Runs, key.bytes())
 	}
-	if bad > 0 {
-		result.Output = fmt.Sprintf("%d of %d parts did not succeed", bad, len(keys))
+	if failed > 0 {
+		result.Output = fmt.Sprintf("%d of %d parts did not succeed", failed, len(keys))
 	}
-	w.tx.Put(Parts, partsKey(k.Job, k.Run), record.Encode(&list))
+	rt.tx.Put(Parts, partsKey(k.Job, k.Run), record.Encode(&list))
 	whole.Result, whole.Worker = &result, ""
 	return &whole, nil
 }
 
-// close moves a run that has ended into the history.
-func (w *work) close(head *Head, plan *Plan, k RunKey, run *Run, result *Result) {
-	given := run.Given
-	if given == 0 {
-		given = w.now
+// moveToHistory writes the history entry of a finished run, records its outcome in plan and queues alert notices.
+func (rt *runTx) moveToHistory(head *Head, plan *Plan, k RunKey, run *Run, result *Result) {
+	dispatched := run.Given
+	if dispatched == 0 {
+		dispatched = rt.now
 	}
 	e := Entry{
-		Run: k.Run, Outcome: result.Outcome, Cause: run.Cause, Moved: run.Moved, Due: run.Due, Late: given - min(run.Due, given), Took: w.now - min(given, w.now),
+		Run: k.Run, Outcome: result.Outcome, Cause: run.Cause, Moved: run.Moved, Due: run.Due, Late: dispatched - min(run.Due, dispatched), Took: rt.now - min(dispatched, rt.now),
 		Attempt: run.Attempt, Token: run.Token, Version: run.Version, Worker: run.Worker, Status: result.Status, Output: result.Output, Reason: result.Reason, Shards: run.Shards,
 	}
 	if len(run.Params) <= MaxOutput {
 		e.Params = run.Params
 	}
-	putEntry(w.tx, k.Job, head.Rules.KeepRuns, &e)
-	w.tx.Emit(TopicRuns, []byte(head.Area+"/"+head.Name), nil)
+	putEntry(rt.tx, k.Job, head.Rules.KeepRuns, &e)
+	rt.tx.Emit(TopicRuns, []byte(head.Area+"/"+head.Name), nil)
 
-	plan.LastRun, plan.LastOutcome, plan.LastEnded = k.Run, result.Outcome, w.now
+	plan.LastRun, plan.LastOutcome, plan.LastEnded = k.Run, result.Outcome, rt.now
 	switch result.Outcome {
 	case Succeeded:
-		plan.LastSuccess = w.now
-		w.noticeWell(head, plan, k.Job, k.Run, run.Due)
+		plan.LastSuccess = rt.now
+		rt.reportRecovery(head, plan, k.Job, k.Run, run.Due)
 		plan.Failures, plan.Trouble = 0, 0
 	case Failed, TimedOut, Lost:
 		plan.Failures++
-		w.notice(head, plan, TroubleFailed, k.Job, k.Run, run.Due, result.Reason+"\n"+result.Output)
+		rt.reportTrouble(head, plan, TroubleFailed, k.Job, k.Run, run.Due, result.Reason+"\n"+result.Output)
 	}
 }
 
-// follow begins what waited for the end of a run.
-func (w *work) follow(head *Head, plan *Plan, job uint32, outcome uint8, trace tracecontext.Trace) error {
+// startSuccessors continues after the end of a run: it starts the job's next blocked run, reschedules an
+// after_end job, and updates the jobs that depend on this one.
+func (rt *runTx) startSuccessors(head *Head, plan *Plan, job uint32, outcome uint8, trace tracecontext.Trace) error {
 	if plan.Blocked > 0 && plan.Active == 0 {
-		if err := w.unblock(head, plan, job); err != nil {
+		if err := rt.unblockNext(head, plan, job); err != nil {
 			return err
 		}
 	}
 	if head.Rules.AfterEnd && plan.Active+plan.Blocked == 0 {
-		plan.Cursor = max(plan.Cursor, w.now)
-		replan(w.tx, job, plan)
+		plan.Cursor = max(plan.Cursor, rt.now)
+		replan(rt.tx, job, plan)
 	}
 
-	var after []uint32
-	w.tx.Scan(Edges, number(job), above(job), func(k, _ []byte) bool {
-		after = append(after, readNumber(k[4:]))
+	var dependents []uint32
+	rt.tx.Scan(Edges, key32(job), keyAfter(job), func(k, _ []byte) bool {
+		dependents = append(dependents, decodeKey32(k[4:]))
 		return true
 	})
-	for _, next := range after {
-		if err := w.meet(next, job, outcome, trace); err != nil {
+	for _, next := range dependents {
+		if err := rt.satisfyDependency(next, job, outcome, trace); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// unblock has the first run that waited for others begin.
-func (w *work) unblock(head *Head, plan *Plan, job uint32) error {
-	open, err := openRuns(w.tx, job, 1<<63)
+// unblockNext starts the oldest blocked run of a job.
+func (rt *runTx) unblockNext(head *Head, plan *Plan, job uint32) error {
+	open, err := openRuns(rt.tx, job, 1<<63)
 	if err != nil {
 		return err
 	}
@@ -284,39 +291,39 @@ func (w *work) unblock(head *Head, plan *Plan, job uint32) error {
 	}
 	plan.Blocked--
 	plan.Active++
-	w.place(head, open[i].Key, &open[i].Run, nil)
+	rt.dispatch(head, open[i].Key, &open[i].Run, nil)
 	return nil
 }
 
-// meet notes that a job which another runs after has ended, and begins that one when it was
-// the last.
-func (w *work) meet(job, ended uint32, outcome uint8, trace tracecontext.Trace) error {
-	head, plan, err := readJob(w.tx, job)
+// satisfyDependency marks job's dependency on upstream as met if the outcome matches, and starts job if
+// that was its last unmet dependency.
+func (rt *runTx) satisfyDependency(job, upstream uint32, outcome uint8, trace tracecontext.Trace) error {
+	head, plan, err := readExistingJob(rt.tx, job)
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(head.Rules.After, func(n Need) bool { return n.Job == ended })
-	if i < 0 || slices.Contains(plan.Met, ended) || !meets(head.Rules.After[i].On, outcome) {
+	i := slices.IndexFunc(head.Rules.After, func(n Need) bool { return n.Job == upstream })
+	if i < 0 || slices.Contains(plan.Met, upstream) || !outcomeMatches(head.Rules.After[i].On, outcome) {
 		return nil
 	}
-	plan.Met = append(plan.Met, ended)
-	if err := w.startMet(head, plan, job, trace); err != nil {
+	plan.Met = append(plan.Met, upstream)
+	if err := rt.startIfDependenciesMet(head, plan, job, trace); err != nil {
 		return err
 	}
-	putPlan(w.tx, job, plan)
+	putPlan(rt.tx, job, plan)
 	return nil
 }
 
-// startMet begins a job if all that it runs after have ended. A paused one does so later.
-func (w *work) startMet(head *Head, plan *Plan, job uint32, trace tracecontext.Trace) error {
+// startIfDependenciesMet starts a run if all dependencies of the job are met. A paused job starts when it is resumed.
+func (rt *runTx) startIfDependenciesMet(head *Head, plan *Plan, job uint32, trace tracecontext.Trace) error {
 	if len(head.Rules.After) == 0 || len(plan.Met) < len(head.Rules.After) || plan.Paused {
 		return nil
 	}
 	plan.Met = nil
-	return w.start(head, plan, job, Run{Due: w.now, Cause: ByDependency, Version: head.Version, Trace: trace}, nil, false)
+	return rt.startRun(head, plan, job, Run{Due: rt.now, Cause: ByDependency, Version: head.Version, Trace: trace}, nil, false)
 }
 
-func meets(on, outcome uint8) bool {
+func outcomeMatches(on, outcome uint8) bool {
 	switch on {
 	case OnSuccess:
 		return outcome == Succeeded

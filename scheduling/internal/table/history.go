@@ -7,36 +7,35 @@ import (
 	"nekoq/services/state"
 )
 
-// putEntry closes a row of the ledger. When it begins a new block, those that the job need not
-// keep go.
+// putEntry inserts an entry into a job's history. When it starts a new block, it deletes the old blocks
+// that are not needed to retain keepRuns entries.
 func putEntry(tx *state.Tx, job uint32, keepRuns uint64, e *Entry) {
 	key := blockKey(job, e.Run)
 	block, exists := tx.Get(History, key)
 
-	// Entries stand in the order of their runs, which may end in another one.
-	at := len(block)
+	// Entries are sorted by run number, but runs may end out of order.
+	offset := len(block)
 	rest := record.NewReader(block)
 	for rest.Len() > 0 {
 		start := len(block) - rest.Len()
 		entry := record.NewReader(rest.Bytes())
 		if entry.Uint() > e.Run {
-			at = start
+			offset = start
 			break
 		}
 	}
 	entry := record.AppendBytes(nil, record.Encode(e))
 	grown := make([]byte, 0, len(block)+len(entry))
-	grown = append(append(append(grown, block[:at]...), entry...), block[at:]...)
+	grown = append(append(append(grown, block[:offset]...), entry...), block[offset:]...)
 	tx.Put(History, key, grown)
 
-	present, keep := e.Run/blockRuns, keepRuns/blockRuns+1
-	if !exists && present > keep {
-		deleteRange(tx, History, pair(job, 0), pair(job, uint32(present-keep)))
-		deleteRange(tx, Parts, partsKey(job, 0), partsKey(job, (present-keep)*blockRuns))
+	current, keep := e.Run/runsPerBlock, keepRuns/runsPerBlock+1
+	if !exists && current > keep {
+		deleteRange(tx, History, pairKey(job, 0), pairKey(job, uint32(current-keep)))
+		deleteRange(tx, Parts, partsKey(job, 0), partsKey(job, (current-keep)*runsPerBlock))
 	}
 }
 
-// decodeBlock reads the entries of a block.
 func decodeBlock(block []byte) (entries []Entry, err error) {
 	rest := record.NewReader(block)
 	for rest.Len() > 0 {
@@ -49,7 +48,7 @@ func decodeBlock(block []byte) (entries []Entry, err error) {
 	return entries, rest.Err("a block of the run history")
 }
 
-// FindEntry gives a closed row of a job's ledger.
+// FindEntry returns the history entry of a finished or skipped run.
 func FindEntry(r state.Reader, job uint32, run uint64) (e Entry, ok bool, err error) {
 	block, ok := r.Get(History, blockKey(job, run))
 	if !ok {
@@ -76,10 +75,9 @@ func FindEntry(r state.Reader, job uint32, run uint64) (e Entry, ok bool, err er
 	return e, ok, nil
 }
 
-// ScanLedger calls fn for the rows of a job's ledger from the newest back, until it returns
-// false: those below a number, 0 for all. One that is open comes as a Run, one that is closed
-// as an Entry.
-func ScanLedger(r state.Reader, job uint32, below uint64, fn func(run uint64, open *Run, closed *Entry) bool) error {
+// ScanHistory calls fn for a job's runs, newest first, until fn returns false. If below is not 0, only
+// lower run numbers are visited. fn gets a Run for an open run and an Entry otherwise.
+func ScanHistory(r state.Reader, job uint32, below uint64, fn func(run uint64, open *Run, closed *Entry) bool) error {
 	if below == 0 {
 		below = 1 << 62
 	}
@@ -88,29 +86,29 @@ func ScanLedger(r state.Reader, job uint32, below uint64, fn func(run uint64, op
 		return err
 	}
 
-	goOn := true
-	emitOpen := func(above uint64) { // those that are newer than a closed one
-		for goOn && len(open) > 0 && open[len(open)-1].Key.Run > above {
+	more := true
+	emitOpen := func(newerThan uint64) { // merges the open runs into the sequence
+		for more && len(open) > 0 && open[len(open)-1].Key.Run > newerThan {
 			last := open[len(open)-1]
 			open = open[:len(open)-1]
-			goOn = fn(last.Key.Run, &last.Run, nil)
+			more = fn(last.Key.Run, &last.Run, nil)
 		}
 	}
-	r.ScanReverse(History, pair(job, 0), append(blockKey(job, below), 0), func(_, block []byte) bool {
+	r.ScanReverse(History, pairKey(job, 0), append(blockKey(job, below), 0), func(_, block []byte) bool {
 		var entries []Entry
 		if entries, err = decodeBlock(block); err != nil {
 			return false
 		}
-		for i := len(entries) - 1; i >= 0 && goOn; i-- {
+		for i := len(entries) - 1; i >= 0 && more; i-- {
 			if entries[i].Run >= below {
 				continue
 			}
 			emitOpen(entries[i].Run)
-			if goOn {
-				goOn = fn(entries[i].Run, nil, &entries[i])
+			if more {
+				more = fn(entries[i].Run, nil, &entries[i])
 			}
 		}
-		return goOn
+		return more
 	})
 	if err == nil {
 		emitOpen(0)
@@ -124,9 +122,10 @@ type OpenRun struct {
 	Run Run
 }
 
-// openRuns gives the first parts of a job's open runs.
+// openRuns returns a job's open runs with numbers less than below, oldest first. A split run is
+// represented by its first part.
 func openRuns(r state.Reader, job uint32, below uint64) (open []OpenRun, err error) {
-	r.Scan(Runs, number(job), above(job), func(k, stored []byte) bool {
+	r.Scan(Runs, key32(job), keyAfter(job), func(k, stored []byte) bool {
 		key := readRunKey(k)
 		if key.Part > 0 {
 			return true

@@ -11,16 +11,16 @@ import (
 	"nekoq/services/state"
 )
 
-// The ledger of a job is read from its newest row back, over as many blocks as it has.
-func TestLongLedger(t *testing.T) {
+// A job's history is read newest first, across any number of blocks.
+func TestScanHistoryAcrossBlocks(t *testing.T) {
 	reg := state.NewRegistry()
 	register(reg)
 	m, err := state.Open(state.Options{Path: t.TempDir() + "/state", Registry: reg, Mode: state.Volatile})
 	require.NoError(t, err)
 	defer m.Close()
 
-	const rows = 5 * blockRuns / 2
-	fire := Fire{Now: start + rows, Items: []Firing{{Job: 1, Cursor: start, Edit: 1, To: start + rows, Next: start + hour}}}
+	const rows = 5 * runsPerBlock / 2
+	fire := Fire{Now: start + rows, Items: []Firing{{Job: 1, Cursor: start, Edit: 1, To: start + rows, Next: start + millisPerHour}}}
 	for i := range uint64(rows) {
 		fire.Items[0].Missed = append(fire.Items[0].Missed, Missed{From: start + i, Until: start + i, Count: 1, Version: 1})
 	}
@@ -36,12 +36,12 @@ func TestLongLedger(t *testing.T) {
 
 	view := m.View()
 	defer view.Release()
-	for _, below := range []uint64{0, rows, blockRuns, 1} {
+	for _, below := range []uint64{0, rows, runsPerBlock, 1} {
 		next := below
 		if below == 0 {
 			next = rows + 1
 		}
-		require.NoError(t, ScanLedger(view, 1, below, func(run uint64, _ *Run, closed *Entry) bool {
+		require.NoError(t, ScanHistory(view, 1, below, func(run uint64, _ *Run, closed *Entry) bool {
 			next--
 			require.Equal(t, next, run, "below %d", below)
 			require.Equal(t, start+run-1, closed.Due)

@@ -12,21 +12,22 @@ import (
 	"nekoq/services/state"
 )
 
-// Holder is a row of Holders: a process that does runs.
+// Holder is a row of Holders: a process that executes runs, either a NekoQ node or an external worker. It
+// takes runs from its Lanes, and Busy of its Slots are in use.
 type Holder struct {
-	Node   string // of NekoQ; "" for a worker
+	Node   string // the node ID; "" for a worker
 	Name   string
 	Area   string
 	Lanes  []string
 	Slots  uint64
 	Weight uint64
 	Labels map[string]string
-	Since  uint64 // Unix milliseconds
+	Since  uint64 // registration time, in Unix milliseconds
 	Busy   uint64
 	Gone   bool // its lease has ended, and its runs are lost
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (h *Holder) Fields(c *record.Codec) {
 	c.String(&h.Node)
 	c.String(&h.Name)
@@ -40,86 +41,86 @@ func (h *Holder) Fields(c *record.Codec) {
 	c.Bool(&h.Gone)
 }
 
-// IndexHolders has the holders in memory: whoever gives out runs looks at all of them.
+// IndexHolders names the in-memory index of holders. It exists because every dispatch considers all holders.
 const IndexHolders = "jobs_holders"
 
-type namedHolder struct {
+type holderItem struct {
 	id uint64
 	*Holder
 }
 
-type holders struct{ tree *btree.BTreeG[namedHolder] }
+type holderIndex struct{ tree *btree.BTreeG[holderItem] }
 
-func newHolders() state.Index {
-	return &holders{btree.NewBTreeGOptions(func(a, b namedHolder) bool { return a.id < b.id }, btree.Options{NoLocks: true})}
+func newHolderIndex() state.Index {
+	return &holderIndex{btree.NewBTreeGOptions(func(a, b holderItem) bool { return a.id < b.id }, btree.Options{NoLocks: true})}
 }
 
-// Rebuild reads all rows. A damaged one panics, which fails the loading.
-func (h *holders) Rebuild(r state.Reader) {
+// Rebuild implements state.Index. It panics on a corrupt row, which makes loading the state fail.
+func (h *holderIndex) Rebuild(r state.Reader) {
 	h.tree.Clear()
 	state.FeedIndex(h, r, Holders)
 }
 
-// Change follows a row.
-func (h *holders) Change(_ state.TableID, key, value []byte) {
+// Change implements state.Index.
+func (h *holderIndex) Change(_ state.TableID, key, value []byte) {
 	id := binary.BigEndian.Uint64(key)
 	if value == nil {
-		h.tree.Delete(namedHolder{id: id})
+		h.tree.Delete(holderItem{id: id})
 		return
 	}
 	row, err := record.Decode[Holder](value)
 	if err != nil {
 		panic(err)
 	}
-	h.tree.Set(namedHolder{id, &row})
+	h.tree.Set(holderItem{id, &row})
 }
 
-// Freeze shares the holders; the next change copies what it touches.
-func (h *holders) Freeze() any { return &holders{h.tree.Copy()} }
+// Freeze returns a copy-on-write snapshot for a view.
+func (h *holderIndex) Freeze() any { return &holderIndex{h.tree.Copy()} }
 
-// Save is for commands of several steps.
-func (h *holders) Save() func() {
+// Save returns a function that restores the current content, to roll back a command with several steps.
+func (h *holderIndex) Save() func() {
 	before := h.tree.Copy()
 	return func() { h.tree = before }
 }
 
-func (h *holders) get(id uint64) *Holder {
-	found, _ := h.tree.Get(namedHolder{id: id})
+func (h *holderIndex) get(id uint64) *Holder {
+	found, _ := h.tree.Get(holderItem{id: id})
 	return found.Holder
 }
 
-func indexOf(tx *state.Tx) *holders { return tx.Index(IndexHolders).(*holders) }
+func holderIndexOf(tx *state.Tx) *holderIndex { return tx.Index(IndexHolders).(*holderIndex) }
 
-// EachHolder calls fn for the holders after an id, in the order in which they came, until it
-// returns false. They are immutable.
+// EachHolder calls fn for the holders with IDs greater than after, in registration order, until fn
+// returns false. fn must not modify them.
 func EachHolder(v *state.View, after uint64, fn func(id uint64, h *Holder) bool) {
-	v.Frozen(IndexHolders).(*holders).tree.Ascend(namedHolder{id: after + 1}, func(h namedHolder) bool { return fn(h.id, h.Holder) })
+	v.Frozen(IndexHolders).(*holderIndex).tree.Ascend(holderItem{id: after + 1}, func(h holderItem) bool { return fn(h.id, h.Holder) })
 }
 
-// GetHolder gives one, nil for none.
+// GetHolder returns a holder, or nil if it does not exist.
 func GetHolder(v *state.View, id uint64) *Holder {
-	return v.Frozen(IndexHolders).(*holders).get(id)
+	return v.Frozen(IndexHolders).(*holderIndex).get(id)
 }
 
-// Join is the payload of KindJoin: a process offers to do runs. The result is Joined.
+// Join is the payload of KindJoin, which registers a holder and grants its lease. The result is Joined.
 type Join struct {
 	Holder Holder
-	TTL    uint64 // of its lease, in milliseconds
+	TTL    uint64 // lease TTL in milliseconds
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (j *Join) Fields(c *record.Codec) {
 	j.Holder.Fields(c)
 	c.Uint(&j.TTL)
 }
 
-// Joined names the holder, which is its lease too.
+// Joined is the result of KindJoin: the holder's ID, which is also its lease ID.
 type Joined struct{ Holder uint64 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (j *Joined) Fields(c *record.Codec) { c.Uint(&j.Holder) }
 
-func (t *tables) applyJoin(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+func (t *appliers) applyJoin(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	p, err := record.Decode[Join](cmd.Payload)
 	if err != nil {
 		return nil, err
@@ -132,9 +133,9 @@ func (t *tables) applyJoin(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	// A node has started again, so its former process does nothing any more.
+	// A node that registers again, as after a restart, no longer executes the runs of its previous registration.
 	if p.Holder.Node != "" {
-		indexOf(tx).tree.Copy().Scan(func(h namedHolder) bool {
+		holderIndexOf(tx).tree.Copy().Scan(func(h holderItem) bool {
 			if h.Node == p.Holder.Node {
 				markGone(tx, h.id)
 			}
@@ -143,27 +144,28 @@ func (t *tables) applyJoin(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 
 	lease := grant.Apply(tx)
-	leasetable.Attach(tx, lease.ID, leasetable.OwnerScheduling, number64(lease.ID))
-	p.Holder.Since, p.Holder.Busy, p.Holder.Gone = millis(tx), 0, false
-	tx.Put(Holders, number64(lease.ID), record.Encode(&p.Holder))
+	leasetable.Attach(tx, lease.ID, leasetable.OwnerScheduling, key64(lease.ID))
+	p.Holder.Since, p.Holder.Busy, p.Holder.Gone = nowMillis(tx), 0, false
+	tx.Put(Holders, key64(lease.ID), record.Encode(&p.Holder))
 	tx.Emit(TopicWork, []byte{0}, nil)
 	return record.Encode(&Joined{lease.ID}), nil
 }
 
+// markGone flags a holder as dead and wakes the leader, which ends its attempts with KindLose.
 func markGone(tx *state.Tx, id uint64) {
-	h := indexOf(tx).get(id)
+	h := holderIndexOf(tx).get(id)
 	if h == nil || h.Gone {
 		return
 	}
 	gone := *h
 	gone.Gone = true
-	tx.Put(Holders, number64(id), record.Encode(&gone))
+	tx.Put(Holders, key64(id), record.Encode(&gone))
 	tx.Emit(TopicWork, []byte{0}, nil)
-	tx.Emit(TopicHeld, number64(id), &Given{}) // who waits there learns that it is gone
+	tx.Emit(TopicHeld, key64(id), &Given{}) // wakes the holder's pending polls
 }
 
-// loseHolders is told of leases that have ended. The leader's loop sees to the runs.
-func loseHolders(tx *state.Tx, ends []leasetable.End) error {
+// onLeasesEnded marks the holders of expired or revoked leases as gone.
+func onLeasesEnded(tx *state.Tx, ends []leasetable.End) error {
 	for _, end := range ends {
 		for _, key := range end.Keys {
 			markGone(tx, binary.BigEndian.Uint64(key))
@@ -172,10 +174,11 @@ func loseHolders(tx *state.Tx, ends []leasetable.End) error {
 	return nil
 }
 
-// Lose is the payload of KindLose: a part of the runs of a holder that is gone are lost.
+// Lose is the payload of KindLose, which ends a batch of a dead holder's attempts as lost. The last batch
+// deletes the holder.
 type Lose struct{ Holder uint64 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (l *Lose) Fields(c *record.Codec) { c.Uint(&l.Holder) }
 
 func applyLose(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -183,17 +186,17 @@ func applyLose(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	holder := indexOf(tx).get(p.Holder)
+	holder := holderIndexOf(tx).get(p.Holder)
 	if holder == nil || !holder.Gone {
 		return nil, nil
 	}
 
-	lost := heldBy(tx, p.Holder, chunk)
-	all := len(lost) < chunk
-	w := begin(tx)
+	lost := runsHeldBy(tx, p.Holder, maxLoseBatch)
+	complete := len(lost) < maxLoseBatch
+	rt := newRunTx(tx)
 	for _, k := range lost {
 		if tx.OverBudget() {
-			all = false
+			complete = false
 			break
 		}
 		run, ok, err := readRow[Run](tx, Runs, k.bytes())
@@ -204,19 +207,19 @@ func applyLose(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			return nil, errs.Damaged("the job tables", "run %d of job %d is assigned but not open", k.Run, k.Job)
 		}
 
-		head, plan, err := readJob(tx, k.Job)
+		head, plan, err := readExistingJob(tx, k.Job)
 		if err != nil {
 			return nil, err
 		}
-		if err := w.end(head, plan, k, &run, Result{Outcome: Lost, Reason: holder.Name + " is gone"}, false); err != nil {
+		if err := rt.endAttempt(head, plan, k, &run, Result{Outcome: Lost, Reason: holder.Name + " is gone"}, false); err != nil {
 			return nil, err
 		}
 		putPlan(tx, k.Job, plan)
 	}
-	w.finish()
+	rt.flush()
 
-	if all {
-		tx.Delete(Holders, number64(p.Holder))
+	if complete {
+		tx.Delete(Holders, key64(p.Holder))
 	}
 	return nil, nil
 }
@@ -224,7 +227,7 @@ func applyLose(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 // Retire is the payload of KindRetire: a holder keeps its runs and gets no new ones.
 type Retire struct{ Holder uint64 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (r *Retire) Fields(c *record.Codec) { c.Uint(&r.Holder) }
 
 func applyRetire(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -232,19 +235,19 @@ func applyRetire(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if h := indexOf(tx).get(p.Holder); h != nil && h.Slots > 0 {
+	if h := holderIndexOf(tx).get(p.Holder); h != nil && h.Slots > 0 {
 		retired := *h
 		retired.Slots = 0
-		tx.Put(Holders, number64(p.Holder), record.Encode(&retired))
+		tx.Put(Holders, key64(p.Holder), record.Encode(&retired))
 	}
 	return nil, nil
 }
 
-// heldBy gives runs that a holder has.
-func heldBy(r state.Reader, holder uint64, most int) (keys []RunKey) {
-	r.Scan(Held, number64(holder), number64(holder+1), func(k, _ []byte) bool {
+// runsHeldBy returns up to limit runs that are assigned to a holder.
+func runsHeldBy(r state.Reader, holder uint64, limit int) (keys []RunKey) {
+	r.Scan(Held, key64(holder), key64(holder+1), func(k, _ []byte) bool {
 		keys = append(keys, readRunKey(k))
-		return len(keys) < most
+		return len(keys) < limit
 	})
 	return keys
 }

@@ -8,14 +8,14 @@ import (
 	"nekoq/services/state"
 )
 
-// RunKey names a run, or a part of one.
+// RunKey identifies a run, or one part of a split run.
 type RunKey struct {
 	Job  uint32
 	Run  uint64
 	Part uint16
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (k *RunKey) Fields(c *record.Codec) {
 	record.Uint(c, &k.Job)
 	c.Uint(&k.Run)
@@ -32,7 +32,7 @@ func (k RunKey) appendTo(b []byte) []byte {
 
 func (k RunKey) bytes() []byte { return k.appendTo(make([]byte, 0, runKeyBytes)) }
 
-// readRunKey reads the key at the end of a row's key.
+// readRunKey decodes the RunKey at the end of a row's key.
 func readRunKey(key []byte) RunKey {
 	b := key[len(key)-runKeyBytes:]
 	return RunKey{binary.BigEndian.Uint32(b), binary.BigEndian.Uint64(b[4:]), binary.BigEndian.Uint16(b[12:])}
@@ -40,33 +40,34 @@ func readRunKey(key []byte) RunKey {
 
 func nameKey(area, name string) []byte { return append(append([]byte(area), 0), name...) }
 
-func areaStart(area string) []byte { return append([]byte(area), 0) }
+// prefixStart and prefixEnd bound the keys whose first component is name, an area or a calendar.
+func prefixStart(name string) []byte { return append([]byte(name), 0) }
 
-func areaEnd(area string) []byte { return append([]byte(area), 1) }
+func prefixEnd(name string) []byte { return append([]byte(name), 1) }
 
-func number(n uint32) []byte { return binary.BigEndian.AppendUint32(nil, n) }
+func key32(n uint32) []byte { return binary.BigEndian.AppendUint32(nil, n) }
 
-func number64(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
+func key64(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
-// short gives a number the four bytes that it has in a key. What is greater than all that there
-// can be stays behind all: callers ask for what is below it.
-func short(n uint64) uint32 { return uint32(min(n, math.MaxUint32)) }
+// clamp32 fits n into the four bytes of a key. It saturates, so that a very large n still works as the
+// upper bound of a scan.
+func clamp32(n uint64) uint32 { return uint32(min(n, math.MaxUint32)) }
 
-func pair(a, b uint32) []byte { return binary.BigEndian.AppendUint32(number(a), b) }
+func pairKey(a, b uint32) []byte { return binary.BigEndian.AppendUint32(key32(a), b) }
 
-// above gives the first key after those that begin with a number.
-func above(n uint32) []byte {
+// keyAfter returns the first key after all keys with the prefix n, or nil (unbounded) if there is none.
+func keyAfter(n uint32) []byte {
 	if n == 1<<32-1 {
 		return nil
 	}
-	return number(n + 1)
+	return key32(n + 1)
 }
 
-func hourOf(ms uint64) uint32 { return uint32(ms / hour) }
+func hourOf(ms uint64) uint32 { return uint32(ms / millisPerHour) }
 
-func waitingKey(lane string, from uint64, k RunKey) []byte {
+func waitingKey(lane string, notBefore uint64, k RunKey) []byte {
 	b := make([]byte, 0, len(lane)+1+8+runKeyBytes)
-	b = binary.BigEndian.AppendUint64(append(append(b, lane...), 0), from)
+	b = binary.BigEndian.AppendUint64(append(append(b, lane...), 0), notBefore)
 	return k.appendTo(b)
 }
 
@@ -74,13 +75,13 @@ func heldKey(holder uint64, k RunKey) []byte {
 	return k.appendTo(binary.BigEndian.AppendUint64(make([]byte, 0, 8+runKeyBytes), holder))
 }
 
-func blockKey(job uint32, run uint64) []byte { return pair(job, short(run/blockRuns)) }
+func blockKey(job uint32, run uint64) []byte { return pairKey(job, clamp32(run/runsPerBlock)) }
 
 func partsKey(job uint32, run uint64) []byte {
-	return binary.BigEndian.AppendUint64(number(job), run)
+	return binary.BigEndian.AppendUint64(key32(job), run)
 }
 
-// readRow reads the row of a key into a struct.
+// readRow reads and decodes a row. ok is false if the row is missing or corrupt.
 func readRow[T any, P record.Pointer[T]](r state.Reader, t state.TableID, key []byte) (row T, ok bool, err error) {
 	stored, ok := r.Get(t, key)
 	if !ok {
@@ -90,17 +91,17 @@ func readRow[T any, P record.Pointer[T]](r state.Reader, t state.TableID, key []
 	return row, err == nil, err
 }
 
-// nextNumber takes the next number of a kind, from 1.
-func nextNumber(tx *state.Tx, of string) uint64 {
+// nextNumber increments a named counter and returns its value, starting at 1.
+func nextNumber(tx *state.Tx, counter string) uint64 {
 	last := uint64(0)
-	if stored, ok := tx.Get(Numbers, []byte(of)); ok {
+	if stored, ok := tx.Get(Numbers, []byte(counter)); ok {
 		last = binary.BigEndian.Uint64(stored)
 	}
-	tx.Put(Numbers, []byte(of), number64(last+1))
+	tx.Put(Numbers, []byte(counter), key64(last+1))
 	return last + 1
 }
 
-// deleteRange deletes the rows from start up to end.
+// deleteRange deletes the rows in [start, end).
 func deleteRange(tx *state.Tx, t state.TableID, start, end []byte) {
 	var keys [][]byte
 	tx.Scan(t, start, end, func(k, _ []byte) bool {

@@ -6,7 +6,8 @@ import (
 	"nekoq/services/state"
 )
 
-// Limit is a row of Limits.
+// Limit is a row of Limits: a named concurrency limit. Most is the maximum number of concurrent runs, and
+// Running the current number.
 type Limit struct {
 	Name        string
 	Most        uint64
@@ -14,10 +15,10 @@ type Limit struct {
 	Description string
 	Stamp       Stamp
 
-	changed bool
+	dirty bool
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (l *Limit) Fields(c *record.Codec) {
 	c.String(&l.Name)
 	c.Uint(&l.Most)
@@ -26,8 +27,8 @@ func (l *Limit) Fields(c *record.Codec) {
 	l.Stamp.Fields(c)
 }
 
-// applySetLimit keeps the count of a limit that is there. A new one counts the runs that are
-// given out from now on.
+// applySetLimit creates or updates a limit. An existing limit keeps its count; a new one counts only runs
+// that are dispatched from now on.
 func applySetLimit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	p, err := record.Decode[Limit](cmd.Payload)
 	if err != nil {
@@ -39,7 +40,7 @@ func applySetLimit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 	p.Running, p.Stamp = old.Running, stampOf(tx, cmd)
 	row := record.Encode(&p)
-	noteSet(tx, Limits, "limit", p.Name)
+	auditSet(tx, Limits, "limit", p.Name)
 	tx.Put(Limits, []byte(p.Name), row)
 	tx.Emit(TopicWork, []byte{0}, nil)
 	return row, nil

@@ -10,8 +10,8 @@ import (
 	"nekoq/services/state"
 )
 
-// After an outage, a job whose missed due times all run does them one after the other, although
-// it allows no two runs at a time.
+// After an outage, a job with the misfire policy "all" runs its missed due times in sequence, even though
+// it forbids concurrent runs.
 func TestMissedRunsWaitForEachOther(t *testing.T) {
 	reg := state.NewRegistry()
 	register(reg)

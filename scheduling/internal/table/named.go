@@ -6,10 +6,10 @@ import (
 	"nekoq/services/state"
 )
 
-// Named is the payload of commands that delete something by its name.
+// Named is the payload of the commands that delete a calendar, limit or alarm.
 type Named struct{ Name string }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (n *Named) Fields(c *record.Codec) { c.String(&n.Name) }
 
 func deleteNamed(tx *state.Tx, t state.TableID, kind, name string) ([]byte, error) {
@@ -21,8 +21,9 @@ func deleteNamed(tx *state.Tx, t state.TableID, kind, name string) ([]byte, erro
 	return nil, nil
 }
 
-// noteSet tells the audit of a calendar, limit or alarm that is about to be written.
-func noteSet(tx *state.Tx, t state.TableID, kind, name string) {
+// auditSet records the creation or update of a calendar, limit or alarm in the audit log. Call it before
+// writing the row.
+func auditSet(tx *state.Tx, t state.TableID, kind, name string) {
 	_, existed := tx.Get(t, []byte(name))
 	tx.Note(state.Note{Kind: "system", Name: []byte("scheduling/" + kind + "/" + name), Action: state.SetAction(existed)})
 }

@@ -12,109 +12,114 @@ import (
 	"nekoq/services/tracecontext"
 )
 
-func readNumber(b []byte) uint32 { return binary.BigEndian.Uint32(b) }
+func decodeKey32(b []byte) uint32 { return binary.BigEndian.Uint32(b) }
 
-// readJob reads what appliers need of a job that is there.
-func readJob(r state.Reader, job uint32) (*Head, *Plan, error) {
-	head, ok, err := readRow[Head](r, Heads, number(job))
+// readExistingJob returns the head and plan of a job that must exist. A missing job is reported as corruption.
+func readExistingJob(r state.Reader, job uint32) (*Head, *Plan, error) {
+	head, ok, err := readRow[Head](r, Heads, key32(job))
 	if err == nil && !ok {
 		err = errs.Damaged("the job tables", "job %d has runs but no definition", job)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	plan, _, err := readRow[Plan](r, Plans, number(job))
+	plan, _, err := readRow[Plan](r, Plans, key32(job))
 	return &head, &plan, err
 }
 
-func putPlan(tx *state.Tx, job uint32, plan *Plan) { tx.Put(Plans, number(job), record.Encode(plan)) }
+func putPlan(tx *state.Tx, job uint32, plan *Plan) { tx.Put(Plans, key32(job), record.Encode(plan)) }
 
-// setNext moves the next due time of a job. Its row in Due changes only with the hour.
-func setNext(tx *state.Tx, job uint32, plan *Plan, next uint64) {
+// setNextDue sets a job's next due time, or clears it if next is 0. The Due table is keyed by hour, so it
+// is written only when the hour changes.
+func setNextDue(tx *state.Tx, job uint32, plan *Plan, next uint64) {
 	from, to := plan.Next, next
 	plan.Next = next
 	if from != 0 && to != 0 && hourOf(from) == hourOf(to) {
 		return
 	}
 	if from != 0 {
-		tx.Delete(Due, pair(hourOf(from), job))
+		tx.Delete(Due, pairKey(hourOf(from), job))
 	}
 	if to != 0 {
-		tx.Put(Due, pair(hourOf(to), job), nil)
+		tx.Put(Due, pairKey(hourOf(to), job), nil)
 	}
 }
 
-// replan has the leader's loop work out the next due time, and decide those before it.
+// replan asks the leader to recompute the job's next due time and to decide the earlier ones. It
+// invalidates any Firing that is in flight.
 func replan(tx *state.Tx, job uint32, plan *Plan) {
 	plan.Edit++
 	plan.Replan = true
-	now := millis(tx)
-	setNext(tx, job, plan, now)
-	tx.Emit(TopicDue, number(job), now)
+	now := nowMillis(tx)
+	setNextDue(tx, job, plan, now)
+	tx.Emit(TopicDue, key32(job), now)
 }
 
-// changePlan notes what was in force up to now, and has the leader's loop go on from there.
-func changePlan(tx *state.Tx, job uint32, plan *Plan, version uint64) {
-	if len(plan.Past) == MaxPast { // the last of them stands for what came after
+// endSpan appends the version and pause state that applied until now to plan.Past, and calls replan. Call
+// it before changing plan.Paused.
+func endSpan(tx *state.Tx, job uint32, plan *Plan, version uint64) {
+	if len(plan.Past) == MaxPast { // the new span absorbs the last one
 		plan.Past = plan.Past[:MaxPast-1]
 	}
-	plan.Past = append(plan.Past, Span{Until: millis(tx), Version: version, Paused: plan.Paused})
+	plan.Past = append(plan.Past, Span{Until: nowMillis(tx), Version: version, Paused: plan.Paused})
 	replan(tx, job, plan)
 }
 
-// Fire is the payload of KindFire. The result has the places of items that were left out,
-// because their jobs are not as the leader saw them or the command's budget is used up.
+// Fire is the payload of KindFire, with which the leader decides which due times run and which are
+// skipped. The result is a Places with the items that were not applied, because their jobs changed after
+// the leader read them or because the budget was used up.
 type Fire struct {
-	Now     uint64 // of the leader, for short numbers in the items
+	Now     uint64 // the leader's time; the items' times are encoded relative to it
 	Holders []uint64
 	Items   []Firing
 }
 
-// Firing decides the due times of a job up to one.
+// Firing decides the due times of one job in (Cursor, To], and sets the next due time in its Plan.
 type Firing struct {
 	Job    uint32
-	Cursor uint64 // both must be the job's
+	Cursor uint64 // Cursor and Edit must match the job's Plan
 	Edit   uint64
 
 	To     uint64 // the new cursor
 	Next   uint64
 	Moved  bool
-	Replan bool // Next is no due time: there is more to decide. Only earlier releases set it.
+	Replan bool // more due times are undecided, and Next is not a due time; set only by earlier releases
 	Missed []Missed
 	Runs   []DueRun
 }
 
-// Missed is due times that don't run: one row of the ledger.
+// Missed is a range of skipped due times. It becomes a single history entry.
 type Missed struct {
 	From, Until, Count uint64
 	Paused             bool
 	Version            uint64
 }
 
-// DueRun is a due time that runs.
+// DueRun is a due time for which a run is started.
 type DueRun struct {
 	Due     uint64
 	Moved   bool
 	Version uint64
-	Picks   []uint64 // places in Holders, from 1; 0 for none
+	Picks   []uint64 // the holder of each part, as a 1-based index into the payload's Holders; 0 for none
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (f *Fire) Fields(c *record.Codec) {
 	c.Uint(&f.Now)
 	record.List(c, &f.Holders, record.Uint)
 	record.List(c, &f.Items, func(c *record.Codec, i *Firing) { i.fields(c, f.Now) })
 }
 
-// distance stores a time as its distance from another, which is short. 0 stays 0.
-func distance(c *record.Codec, from uint64, to *uint64) {
+// deltaTime encodes or decodes a time as its difference from base, which takes fewer bytes. The low bit
+// distinguishes a set time from 0.
+func deltaTime(c *record.Codec, base uint64, t *uint64) {
 	d := int64(0)
-	if *to != 0 {
-		d = int64(from-*to)<<1 | 1
+	if *t != 0 {
+		d = int64(base-*t)<<1 | 1
 	}
 	c.Int(&d)
-	if *to = 0; d != 0 {
-		*to = from - uint64(d>>1)
+	if *t = 0; d != 0 {
+		*t = base - uint64(d>>1)
 	}
 	if d != 0 && d&1 == 0 {
 		c.Fail("invalid interval")
@@ -123,35 +128,35 @@ func distance(c *record.Codec, from uint64, to *uint64) {
 
 func (f *Firing) fields(c *record.Codec, now uint64) {
 	record.Uint(c, &f.Job)
-	distance(c, now, &f.Cursor)
+	deltaTime(c, now, &f.Cursor)
 	c.Uint(&f.Edit)
-	distance(c, now, &f.To)
-	distance(c, now, &f.Next)
+	deltaTime(c, now, &f.To)
+	deltaTime(c, now, &f.Next)
 
-	flags := bits(f.Moved, f.Replan)
+	flags := packBits(f.Moved, f.Replan)
 	record.Uint(c, &flags)
 	f.Moved, f.Replan = flags&1 != 0, flags&2 != 0
 
 	record.List(c, &f.Missed, func(c *record.Codec, m *Missed) {
-		distance(c, now, &m.From)
-		distance(c, now, &m.Until)
+		deltaTime(c, now, &m.From)
+		deltaTime(c, now, &m.Until)
 		c.Uint(&m.Count)
 		c.Bool(&m.Paused)
 		c.Uint(&m.Version)
 	})
 
 	record.List(c, &f.Runs, func(c *record.Codec, r *DueRun) {
-		distance(c, now, &r.Due)
+		deltaTime(c, now, &r.Due)
 		c.Bool(&r.Moved)
 		c.Uint(&r.Version)
 		record.List(c, &r.Picks, record.Uint)
 	})
 }
 
-// Places is a result that lists places in a payload.
+// Places is a command result that lists indexes of items in the payload.
 type Places struct{ At []uint64 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (p *Places) Fields(c *record.Codec) { record.List(c, &p.At, record.Uint) }
 
 func applyFire(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -159,56 +164,57 @@ func applyFire(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := begin(tx)
-	var left Places
+	rt := newRunTx(tx)
+	var skipped Places
 	for i := range p.Items {
-		done, err := w.fire(&p.Items[i], p.Holders)
+		applied, err := rt.fire(&p.Items[i], p.Holders)
 		if err != nil {
 			return nil, err
 		}
-		if !done {
-			left.At = append(left.At, uint64(i))
+		if !applied {
+			skipped.At = append(skipped.At, uint64(i))
 		}
 	}
-	w.finish()
-	return record.Encode(&left), nil
+	rt.flush()
+	return record.Encode(&skipped), nil
 }
 
-// fire decides the due times of a job, unless its cursor is another one by now.
-func (w *work) fire(f *Firing, holders []uint64) (done bool, err error) {
-	stored, ok := w.tx.Get(Plans, number(f.Job))
-	if !ok || w.tx.OverBudget() {
+// fire applies one Firing, unless the job has changed since the leader read it or the budget is used up.
+func (rt *runTx) fire(f *Firing, holders []uint64) (applied bool, err error) {
+	stored, ok := rt.tx.Get(Plans, key32(f.Job))
+	if !ok || rt.tx.OverBudget() {
 		return false, nil
 	}
 	plan, err := record.Decode[Plan](stored)
 	if err != nil || plan.Cursor != f.Cursor || plan.Edit != f.Edit {
 		return false, err
 	}
-	head, _, err := readRow[Head](w.tx, Heads, number(f.Job))
+	head, _, err := readRow[Head](rt.tx, Heads, key32(f.Job))
 	if err != nil {
 		return false, err
 	}
 
 	plan.Cursor = f.To
 	plan.Past = slices.DeleteFunc(plan.Past, func(s Span) bool { return s.Until <= f.To })
-	setNext(w.tx, f.Job, &plan, f.Next)
+	setNextDue(rt.tx, f.Job, &plan, f.Next)
 	plan.Moved, plan.Replan = f.Moved, f.Replan
 	for _, m := range f.Missed {
-		w.miss(&head, &plan, f.Job, m)
+		rt.recordMissed(&head, &plan, f.Job, m)
 	}
 	for _, r := range f.Runs {
 		run := Run{Due: r.Due, Moved: r.Moved, Cause: BySchedule, Version: r.Version}
-		// Where all missed ones run, they do so one after the other: else the first would have the rest skipped.
-		wait := head.Rules.Missed == MissedAll && len(f.Runs) > 1
-		if err := w.start(&head, &plan, f.Job, run, picked(r.Picks, holders), wait); err != nil {
+		// With MissedAll, the runs queue behind each other. Otherwise the concurrency policy would skip
+		// all but the first.
+		alwaysQueue := head.Rules.Missed == MissedAll && len(f.Runs) > 1
+		if err := rt.startRun(&head, &plan, f.Job, run, resolvePicks(r.Picks, holders), alwaysQueue); err != nil {
 			return false, err
 		}
 	}
-	putPlan(w.tx, f.Job, &plan)
+	putPlan(rt.tx, f.Job, &plan)
 	return true, nil
 }
 
-func (w *work) miss(head *Head, plan *Plan, job uint32, m Missed) {
+func (rt *runTx) recordMissed(head *Head, plan *Plan, job uint32, m Missed) {
 	e := Entry{Due: m.From, Version: m.Version, Reason: "nobody could decide it in time"}
 	if m.Paused {
 		e.Reason = "the job was paused"
@@ -216,33 +222,33 @@ func (w *work) miss(head *Head, plan *Plan, job uint32, m Missed) {
 	if m.Count > 1 {
 		e.Until, e.Count = m.Until, m.Count
 	}
-	w.skip(head, plan, job, e)
+	rt.recordSkipped(head, plan, job, e)
 	if !m.Paused {
-		w.notice(head, plan, TroubleSkipped, job, plan.Seq, e.Due, e.Reason)
+		rt.reportTrouble(head, plan, TroubleSkipped, job, plan.Seq, e.Due, e.Reason)
 	}
 }
 
-// picked gives the holders that places stand for.
-func picked(places, holders []uint64) (picks []uint64) {
-	for _, at := range places {
+// resolvePicks converts 1-based indexes into holder IDs. An index out of range yields 0, which means no holder.
+func resolvePicks(indexes, holders []uint64) (picks []uint64) {
+	for _, index := range indexes {
 		pick := uint64(0)
-		if at > 0 && at <= uint64(len(holders)) {
-			pick = holders[at-1]
+		if index > 0 && index <= uint64(len(holders)) {
+			pick = holders[index-1]
 		}
 		picks = append(picks, pick)
 	}
 	return picks
 }
 
-// Start is the payload of KindStart: runs that somebody asks for. The result is Started.
+// Start is the payload of KindStart, which starts a manual run or a backfill. The result is Started.
 type Start struct {
 	Area, Name string
 	Cause      uint8
 	Params     []byte
-	Runs       []DueRun // without picks; none is one that is due now
+	Runs       []DueRun // without Picks; empty starts one run that is due now
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *Start) Fields(c *record.Codec) {
 	c.String(&s.Area)
 	c.String(&s.Name)
@@ -263,20 +269,20 @@ type StartTraced struct {
 	Trace tracecontext.Trace
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *StartTraced) Fields(c *record.Codec) {
 	s.Start.Fields(c)
 	c.String(&s.Trace.Parent)
 	c.String(&s.Trace.State)
 }
 
-// Started names the runs.
+// Started identifies the new runs, which have consecutive numbers.
 type Started struct {
 	Job          uint32
 	First, Count uint64
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *Started) Fields(c *record.Codec) {
 	record.Uint(c, &s.Job)
 	c.Uint(&s.First)
@@ -284,7 +290,7 @@ func (s *Started) Fields(c *record.Codec) {
 }
 
 // CheckRoom rejects new runs that would take a job over MaxOpen.
-func CheckRoom(head *Head, plan *Plan, runs int) error {
+func CheckOpenLimit(head *Head, plan *Plan, runs int) error {
 	if open := plan.Active + plan.Blocked; open+uint64(runs) > MaxOpen {
 		return errs.New(errs.Exhausted, "job: %s/%s has %d unfinished runs, and the limit is %d; wait for some to finish, or cancel them", head.Area, head.Name, open, MaxOpen).
 			With(errs.Detail{Field: "job", Value: head.Name, Limit: "1000 unfinished runs"})
@@ -311,48 +317,48 @@ func applyStartTraced(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 func startRuns(tx *state.Tx, p *Start, trace tracecontext.Trace) ([]byte, error) {
 	job, ok := FindJob(tx, p.Area, p.Name)
 	if !ok {
-		return nil, noJob(p.Area, p.Name)
+		return nil, errJobNotFound(p.Area, p.Name)
 	}
-	head, plan, err := readJob(tx, job)
+	head, plan, err := readExistingJob(tx, job)
 	if err != nil {
 		return nil, err
 	}
-	w := begin(tx)
+	rt := newRunTx(tx)
 	if p.Cause == ByHand && head.Rules.Concurrency == Forbid && plan.Active > 0 {
-		return nil, errs.New(errs.Conflict, "job: %s/%s does not allow concurrent runs: %s; cancel that run first, or change the job's concurrency policy", p.Area, p.Name, DisplayReason(w.describeActive(job))).
+		return nil, errs.New(errs.Conflict, "job: %s/%s does not allow concurrent runs: %s; cancel that run first, or change the job's concurrency policy", p.Area, p.Name, DisplayReason(rt.describeActive(job))).
 			With(errs.Detail{Field: "job", Value: p.Name})
 	}
 	if len(p.Runs) == 0 {
-		p.Runs = []DueRun{{Due: w.now}}
+		p.Runs = []DueRun{{Due: rt.now}}
 	}
-	if err := CheckRoom(head, plan, len(p.Runs)); err != nil {
+	if err := CheckOpenLimit(head, plan, len(p.Runs)); err != nil {
 		return nil, err
 	}
 
 	started := Started{Job: job, First: plan.Seq + 1, Count: uint64(len(p.Runs))}
 	for _, r := range p.Runs {
 		run := Run{Due: r.Due, Moved: r.Moved, Cause: p.Cause, Version: head.Version, Params: p.Params, Trace: trace}
-		if err := w.start(head, plan, job, run, nil, p.Cause == ByBackfill); err != nil {
+		if err := rt.startRun(head, plan, job, run, nil, p.Cause == ByBackfill); err != nil {
 			return nil, err
 		}
 	}
 	putPlan(tx, job, plan)
-	w.finish()
+	rt.flush()
 	if p.Cause == ByBackfill {
-		head.note(tx, "backfill", fmt.Sprintf("%d runs", started.Count))
+		head.audit(tx, "backfill", fmt.Sprintf("%d runs", started.Count))
 	} else {
-		head.note(tx, "run", fmt.Sprintf("run %d", started.First))
+		head.audit(tx, "run", fmt.Sprintf("run %d", started.First))
 	}
 	return record.Encode(&started), nil
 }
 
-// Pause is the payload of KindPause. The result has the places of jobs that changed.
+// Pause is the payload of KindPause, which pauses or resumes jobs. The result is a Places with the jobs that changed.
 type Pause struct {
 	Jobs   []uint32
 	Paused bool
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (p *Pause) Fields(c *record.Codec) {
 	record.List(c, &p.Jobs, record.Uint)
 	c.Bool(&p.Paused)
@@ -363,13 +369,13 @@ func applyPause(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := begin(tx)
+	rt := newRunTx(tx)
 	var changed Places
 	for i, job := range p.Jobs {
-		if _, there := tx.Get(Plans, number(job)); !there {
+		if _, exists := tx.Get(Plans, key32(job)); !exists {
 			continue
 		}
-		head, plan, err := readJob(tx, job)
+		head, plan, err := readExistingJob(tx, job)
 		if err != nil {
 			return nil, err
 		}
@@ -377,37 +383,37 @@ func applyPause(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			continue
 		}
 
-		changePlan(tx, job, plan, head.Version)
+		endSpan(tx, job, plan, head.Version)
 		plan.Paused = p.Paused
-		if err := w.startMet(head, plan, job, tracecontext.Trace{}); err != nil {
+		if err := rt.startIfDependenciesMet(head, plan, job, tracecontext.Trace{}); err != nil {
 			return nil, err
 		}
 		putPlan(tx, job, plan)
 		tx.Emit(TopicJobs, []byte(head.Area+"/"+head.Name), JobEvent{})
 		if p.Paused {
-			head.note(tx, "pause", "")
+			head.audit(tx, "pause", "")
 		} else {
-			head.note(tx, "resume", "")
+			head.audit(tx, "resume", "")
 		}
 		changed.At = append(changed.At, uint64(i))
 	}
-	w.finish()
+	rt.flush()
 	return record.Encode(&changed), nil
 }
 
-// Give is the payload of KindGive: runs that waited are given out.
+// Give is the payload of KindGive, which dispatches waiting runs to holders.
 type Give struct {
 	Holders []uint64
 	Items   []Giving
 }
 
-// Giving names who gets a run.
+// Giving assigns one run to the holders that the leader picked.
 type Giving struct {
 	Key   RunKey
 	Picks []uint64 // as in DueRun
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (g *Give) Fields(c *record.Codec) {
 	record.List(c, &g.Holders, record.Uint)
 	record.List(c, &g.Items, func(c *record.Codec, i *Giving) {
@@ -422,45 +428,45 @@ func applyGive(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	w := begin(tx)
+	rt := newRunTx(tx)
 	for _, g := range p.Items {
 		if tx.OverBudget() {
-			break // the others still wait, and the leader looks again
+			break // the remaining runs keep waiting, and the leader finds them again
 		}
 		run, ok, err := readRow[Run](tx, Runs, g.Key.bytes())
 		if err != nil {
 			return nil, err
 		}
-		if !ok || run.State != Ready || run.NotBefore > w.now {
+		if !ok || run.State != Ready || run.NotBefore > rt.now {
 			continue
 		}
 
-		head, _, err := readJob(tx, g.Key.Job)
+		head, _, err := readExistingJob(tx, g.Key.Job)
 		if err != nil {
 			return nil, err
 		}
-		w.release(head.Rules.Lane, g.Key, &run, false)
-		w.place(head, g.Key, &run, picked(g.Picks, p.Holders))
+		rt.release(head.Rules.Lane, g.Key, &run, false)
+		rt.dispatch(head, g.Key, &run, resolvePicks(g.Picks, p.Holders))
 	}
 
-	w.finish()
+	rt.flush()
 	return nil, nil
 }
 
-// Cancel is the payload of KindCancel. The result is the number of runs that it ended or whose
-// holders it told, as Places.
+// Cancel is the payload of KindCancel. The result is a Places that has an item's index once for each open
+// run or part that the item matched.
 type Cancel struct{ Items []Cancelling }
 
-// Cancelling names a run or a part to be ended.
+// Cancelling identifies a run or part to cancel. Why is the outcome to record.
 type Cancelling struct {
 	Key    RunKey
-	Whole  bool // with all parts
+	Whole  bool // cancel all parts of the run
 	Why    uint8
 	Reason string
-	Force  bool // its holder was told and did not answer
+	Force  bool // end it now: the holder did not confirm an earlier cancellation
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (p *Cancel) Fields(c *record.Codec) {
 	record.List(c, &p.Items, func(c *record.Codec, i *Cancelling) {
 		i.Key.Fields(c)
@@ -477,7 +483,7 @@ func applyCancel(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	w := begin(tx)
+	rt := newRunTx(tx)
 	var found Places
 	for i := range p.Items {
 		if tx.OverBudget() {
@@ -486,32 +492,32 @@ func applyCancel(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		item := &p.Items[i]
 		keys := []RunKey{item.Key}
 		if item.Whole {
-			if keys, err = allParts(tx, item.Key, false); err != nil {
+			if keys, err = partKeys(tx, item.Key, false); err != nil {
 				return nil, err
 			}
 		}
 
 		for _, k := range keys {
-			if _, there := tx.Get(Runs, k.bytes()); !there {
+			if _, exists := tx.Get(Runs, k.bytes()); !exists {
 				continue
 			}
-			head, plan, err := readJob(tx, k.Job)
+			head, plan, err := readExistingJob(tx, k.Job)
 			if err != nil {
 				return nil, err
 			}
-			if err := w.cancel(head, plan, k, item.Why, item.Reason, item.Force); err != nil {
+			if err := rt.cancel(head, plan, k, item.Why, item.Reason, item.Force); err != nil {
 				return nil, err
 			}
 			putPlan(tx, k.Job, plan)
 			if item.Why == Killed {
-				head.note(tx, "kill", fmt.Sprintf("run %d", k.Run))
+				head.audit(tx, "kill", fmt.Sprintf("run %d", k.Run))
 			} else {
-				tx.Note(state.Note{}) // the leader has ended it
+				tx.Note(state.Note{}) // a cancellation by the leader is not audited
 			}
 			found.At = append(found.At, uint64(i))
 		}
 	}
 
-	w.finish()
+	rt.flush()
 	return record.Encode(&found), nil
 }

@@ -8,71 +8,71 @@ import (
 	"nekoq/services/state"
 )
 
-// ReadJob gives a job by its number.
+// ReadJob returns the head and plan of a job. ok is false if the job does not exist.
 func ReadJob(r state.Reader, job uint32) (head *Head, plan *Plan, ok bool, err error) {
 	if head, ok, err = ReadHead(r, job); !ok {
 		return nil, nil, false, err
 	}
-	stored, _, err := readRow[Plan](r, Plans, number(job))
+	stored, _, err := readRow[Plan](r, Plans, key32(job))
 	return head, &stored, err == nil, err
 }
 
-// ReadArea gives the area of a job, which is the first field of its head.
+// ReadArea returns the area of a job. It decodes only the first field of the Head.
 func ReadArea(r state.Reader, job uint32) (string, bool) {
-	stored, ok := r.Get(Heads, number(job))
+	stored, ok := r.Get(Heads, key32(job))
 	head := record.NewReader(stored)
 	return string(head.Bytes()), ok
 }
 
 // ReadHead is ReadJob without the plan.
 func ReadHead(r state.Reader, job uint32) (*Head, bool, error) {
-	head, ok, err := readRow[Head](r, Heads, number(job))
+	head, ok, err := readRow[Head](r, Heads, key32(job))
 	return &head, ok, err
 }
 
-// ReadPlan gives how a job stands.
+// ReadPlan returns the scheduling state of a job.
 func ReadPlan(r state.Reader, job uint32) (Plan, bool, error) {
-	return readRow[Plan](r, Plans, number(job))
+	return readRow[Plan](r, Plans, key32(job))
 }
 
-// ReadVersion gives a definition of a job. Of one that is not kept any more, it gives the
-// present one.
+// ReadVersion returns a version of a job, or the newest one if that version is not stored. found is the
+// number of the version returned.
 func ReadVersion(r state.Reader, job uint32, version uint64) (v Version, found uint64, err error) {
-	v, ok, err := readRow[Version](r, Versions, pair(job, short(version)))
+	v, ok, err := readRow[Version](r, Versions, pairKey(job, clamp32(version)))
 	if ok || err != nil {
 		return v, version, err
 	}
-	r.ScanReverse(Versions, number(job), above(job), func(k, stored []byte) bool {
-		found = uint64(readNumber(k[4:]))
+	r.ScanReverse(Versions, key32(job), keyAfter(job), func(k, stored []byte) bool {
+		found = uint64(decodeKey32(k[4:]))
 		v, err = record.Decode[Version](stored)
 		return false
 	})
 	return v, found, err
 }
 
-// EachVersion calls fn for the definitions of a job below a version, 0 for all, from the newest
-// back.
+// EachVersion calls fn for a job's versions, newest first, until fn returns false. If below is not 0,
+// only lower versions are visited.
 func EachVersion(r state.Reader, job uint32, below uint64, fn func(version uint64, v *Version) bool) (err error) {
-	end := above(job)
+	end := keyAfter(job)
 	if below > 0 {
-		end = pair(job, short(below))
+		end = pairKey(job, clamp32(below))
 	}
-	r.ScanReverse(Versions, number(job), end, func(k, stored []byte) bool {
+	r.ScanReverse(Versions, key32(job), end, func(k, stored []byte) bool {
 		var v Version
 		if v, err = record.Decode[Version](stored); err != nil {
 			return false
 		}
-		return fn(uint64(readNumber(k[4:])), &v)
+		return fn(uint64(decodeKey32(k[4:])), &v)
 	})
 	return err
 }
 
-// EachJob calls fn for the jobs of an area, "" for all, whose names begin so, until it returns
-// false. after is the key of the last one before.
+// EachJob calls fn for the jobs in an area whose names start with prefix, until fn returns false. An
+// empty area selects all areas. If after is not nil, the scan resumes after that key.
 func EachJob(r state.Reader, area, prefix string, after []byte, fn func(key []byte, job uint32) bool) {
 	var start, end []byte
 	if area != "" {
-		start, end = nameKey(area, prefix), areaEnd(area)
+		start, end = nameKey(area, prefix), prefixEnd(area)
 	}
 	if after != nil {
 		start = append(bytes.Clone(after), 0)
@@ -82,26 +82,26 @@ func EachJob(r state.Reader, area, prefix string, after []byte, fn func(key []by
 		if prefix != "" && !bytes.HasPrefix(name, []byte(prefix)) {
 			return area == ""
 		}
-		return fn(k, readNumber(v))
+		return fn(k, decodeKey32(v))
 	})
 }
 
-// EachDue calls fn for the jobs with a due time in an hour, or with all before it too.
-func EachDue(r state.Reader, hour uint32, before bool, fn func(job uint32)) {
-	start := number(hour)
-	if before {
+// EachDue calls fn for the jobs whose next due time is in the given hour or, with includeEarlier, before it.
+func EachDue(r state.Reader, hour uint32, includeEarlier bool, fn func(job uint32)) {
+	start := key32(hour)
+	if includeEarlier {
 		start = nil
 	}
-	r.Scan(Due, start, above(hour), func(k, _ []byte) bool {
-		fn(readNumber(k[4:]))
+	r.Scan(Due, start, keyAfter(hour), func(k, _ []byte) bool {
+		fn(decodeKey32(k[4:]))
 		return true
 	})
 }
 
-// HourOf gives the hour of a time in milliseconds, as EachDue counts them.
+// HourOf converts Unix milliseconds to the hour number that EachDue takes.
 func HourOf(ms uint64) uint32 { return hourOf(ms) }
 
-// ReadRun gives an open run or a part of it.
+// ReadRun returns an open run or part.
 func ReadRun(r state.Reader, k RunKey) (Run, bool, error) {
 	run, ok, err := readRow[Run](r, Runs, k.bytes())
 	if err != nil || !ok || k.Part == 0 || len(run.Params) > 0 {
@@ -120,14 +120,14 @@ func CountParts(r state.Reader, job uint32, limit int) int {
 }
 
 func countRows(r state.Reader, t state.TableID, job uint32, limit int) (rows int) {
-	state.ReadHeads(r, true).Scan(t, number(job), above(job), func(_, _ []byte) bool {
+	state.ReadHeads(r, true).Scan(t, key32(job), keyAfter(job), func(_, _ []byte) bool {
 		rows++
 		return rows < limit
 	})
 	return rows
 }
 
-// EachPart calls fn for the open parts of a run.
+// EachPart calls fn for each part of an open run. A run that is not split has one part.
 func EachPart(r state.Reader, job uint32, run uint64, fn func(k RunKey, run *Run)) (err error) {
 	r.Scan(Runs, RunKey{job, run, 0}.bytes(), RunKey{job, run + 1, 0}.bytes(), func(k, v []byte) bool {
 		var part Run
@@ -139,7 +139,7 @@ func EachPart(r state.Reader, job uint32, run uint64, fn func(k RunKey, run *Run
 	return err
 }
 
-// ReadParts gives the parts of a run that has ended.
+// ReadParts returns the parts of a finished run.
 func ReadParts(r state.Reader, job uint32, run uint64) ([]Part, error) {
 	list, _, err := readRow[PartList](r, Parts, partsKey(job, run))
 	return list.Parts, err
@@ -161,11 +161,12 @@ func EachOpen(r state.Reader, after *RunKey, fn func(k RunKey, run *Run) bool) (
 	return err
 }
 
-// EachHeld calls fn for the runs of a holder, or with 0 for all that are given out.
+// EachHeld calls fn for the runs that are assigned to a holder, or to any holder if holder is 0, until fn
+// returns false.
 func EachHeld(r state.Reader, holder uint64, fn func(k RunKey, run *Run) bool) (err error) {
 	var start, end []byte
 	if holder != 0 {
-		start, end = number64(holder), number64(holder+1)
+		start, end = key64(holder), key64(holder+1)
 	}
 	r.Scan(Held, start, end, func(k, _ []byte) bool {
 		key := readRunKey(k)
@@ -178,10 +179,9 @@ func EachHeld(r state.Reader, holder uint64, fn func(k RunKey, run *Run) bool) (
 	return err
 }
 
-// EachLane calls fn for each lane in which runs wait. fn gives how it goes on there: wait is
-// called for the runs that may be given out at a time, until it returns false; nil passes the
-// lane over.
-func EachLane(r state.Reader, now uint64, fn func(lane string) (wait func(k RunKey) bool)) {
+// EachLane calls fn for each lane that has waiting runs. fn returns nil to skip the lane, or a visitor.
+// The visitor is called for the lane's runs that can be dispatched at now, until it returns false.
+func EachLane(r state.Reader, now uint64, fn func(lane string) (visit func(k RunKey) bool)) {
 	for start := []byte(nil); ; {
 		var lane []byte
 		r.Scan(Waiting, start, nil, func(k, _ []byte) bool {
@@ -191,35 +191,35 @@ func EachLane(r state.Reader, now uint64, fn func(lane string) (wait func(k RunK
 		if lane == nil {
 			return
 		}
-		if wait := fn(string(lane)); wait != nil {
+		if visit := fn(string(lane)); visit != nil {
 			end := binary.BigEndian.AppendUint64(append(bytes.Clone(lane), 0), now+1)
-			r.Scan(Waiting, append(bytes.Clone(lane), 0), end, func(k, _ []byte) bool { return wait(readRunKey(k)) })
+			r.Scan(Waiting, append(bytes.Clone(lane), 0), end, func(k, _ []byte) bool { return visit(readRunKey(k)) })
 		}
 		start = append(lane, 1)
 	}
 }
 
-// CountWaiting tells how many runs wait in each lane, up to a bound for each.
-func CountWaiting(r state.Reader, most int) map[string]int {
+// CountWaiting returns the number of waiting runs in each lane, capped at limit per lane.
+func CountWaiting(r state.Reader, limit int) map[string]int {
 	counts := map[string]int{}
 	EachLane(r, 1<<62, func(lane string) func(RunKey) bool {
 		return func(RunKey) bool {
 			counts[lane]++
-			return counts[lane] < most
+			return counts[lane] < limit
 		}
 	})
 	return counts
 }
 
-// EachEdge calls fn for the jobs that run after one.
-func EachEdge(r state.Reader, job uint32, fn func(after uint32)) {
-	r.Scan(Edges, number(job), above(job), func(k, _ []byte) bool {
-		fn(readNumber(k[4:]))
+// EachDependent calls fn for the jobs that depend directly on job.
+func EachDependent(r state.Reader, job uint32, fn func(dependent uint32)) {
+	r.Scan(Edges, key32(job), keyAfter(job), func(k, _ []byte) bool {
+		fn(decodeKey32(k[4:]))
 		return true
 	})
 }
 
-// ReadNamed gives the row of a calendar, a limit or an alarm.
+// ReadNamed returns the row of a calendar, limit or alarm.
 func ReadNamed[T any, P record.Pointer[T]](r state.Reader, t state.TableID, name string) (T, bool, error) {
 	return readRow[T, P](r, t, []byte(name))
 }
@@ -236,10 +236,10 @@ func EachNamed[T any, P record.Pointer[T]](r state.Reader, t state.TableID, fn f
 	return err
 }
 
-// ScanVersions calls fn with the definitions of all jobs, until it returns false.
+// ScanVersions calls fn for every stored version of every job, until fn returns false.
 func ScanVersions(r state.Reader, fn func(key []byte, head *Head, v *Version) bool) (err error) {
 	var head Head
-	var job []byte // whose it is
+	var job []byte // the key of head
 	r.Scan(Versions, nil, nil, func(k, stored []byte) bool {
 		if !bytes.Equal(job, k[:4]) {
 			job = bytes.Clone(k[:4])
@@ -254,8 +254,8 @@ func ScanVersions(r state.Reader, fn func(key []byte, head *Head, v *Version) bo
 	return err
 }
 
-// AnyJob tells whether there is one.
-func AnyJob(r state.Reader) (found bool) {
+// HasJobs reports whether any job exists.
+func HasJobs(r state.Reader) (found bool) {
 	r.Scan(Jobs, nil, nil, func(_, _ []byte) bool {
 		found = true
 		return false

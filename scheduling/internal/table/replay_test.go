@@ -33,8 +33,8 @@ func (w *writer) do(kind command.Kind, payload []byte) {
 	require.NoError(w.t, results[0].Err)
 }
 
-// The same log gives the same state, however it is replayed, and nothing is left over: a run is
-// either open or closed, and what holders, limits and jobs count is what there is.
+// Every way of replaying a log yields the same state, and that state is consistent: each run is either
+// open or finished, and the counts in holders, limits and jobs match the rows.
 func TestReplay(t *testing.T) {
 	reg := state.NewRegistry()
 	register(reg)
@@ -156,7 +156,7 @@ func (w *writer) checkCounts() {
 		require.NoError(w.t, err)
 		require.Equal(w.t, []uint64{active[job], blocked[job]}, []uint64{plan.Active, plan.Blocked}, "job %d", job)
 		rows := uint64(0)
-		require.NoError(w.t, ScanLedger(view, job, 0, func(run uint64, _ *Run, _ *Entry) bool {
+		require.NoError(w.t, ScanHistory(view, job, 0, func(run uint64, _ *Run, _ *Entry) bool {
 			rows++
 			require.Equal(w.t, plan.Seq+1-rows, run, "the ledger of job %d has a gap", job)
 			return rows < 64

@@ -8,14 +8,14 @@ import (
 	"nekoq/services/tracecontext"
 )
 
-// Stamp tells of the last change of a row.
+// Stamp records the last change of a row.
 type Stamp struct {
 	Revision uint64
 	Time     int64 // Unix nanoseconds
 	Actor    string
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *Stamp) Fields(c *record.Codec) {
 	c.Uint(&s.Revision)
 	c.Int(&s.Time)
@@ -26,36 +26,36 @@ func stampOf(tx *state.Tx, cmd *command.Command) Stamp {
 	return Stamp{Revision: tx.Next(), Time: tx.Time(), Actor: cmd.Actor}
 }
 
-// What happens when a job is due while it runs.
+// Concurrency policies, which apply when a job is due while one of its runs is open.
 const (
 	Forbid  uint8 = 0 // the new run is skipped
 	Allow   uint8 = 1
-	Replace uint8 = 2 // the old one is ended
-	Queue   uint8 = 3 // the new one waits
+	Replace uint8 = 2 // the open runs are cancelled
+	Queue   uint8 = 3 // the new run waits
 )
 
-// How another job must have ended.
+// Dependency conditions: the outcome that the upstream job's run must have.
 const (
 	OnSuccess uint8 = 0
 	OnFailure uint8 = 1
 	OnEnd     uint8 = 2
 )
 
-// What becomes of missed due times.
+// Misfire policies, which apply to due times that were missed by more than Rules.Grace.
 const (
-	MissedOnce uint8 = 0 // the last one runs
+	MissedOnce uint8 = 0 // only the latest due time runs
 	MissedSkip uint8 = 1
 	MissedAll  uint8 = 2
 )
 
-// Need is a job that another runs after.
+// Need is a dependency on another job. On is a condition such as OnSuccess.
 type Need struct {
 	Area, Name string
-	Job        uint32 // its number, which the applier sets
+	Job        uint32 // the upstream job's ID, set by the applier
 	On         uint8
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (n *Need) Fields(c *record.Codec) {
 	c.String(&n.Area)
 	c.String(&n.Name)
@@ -63,20 +63,20 @@ func (n *Need) Fields(c *record.Codec) {
 	record.Uint(c, &n.On)
 }
 
-// Rules are what appliers and the leader's loop need of a definition. Times are milliseconds.
+// Rules is the part of a job's definition that the appliers and the leader need. Durations are in milliseconds.
 type Rules struct {
-	Schedule  []byte // as package scheduling writes it; none for a job without one
-	AfterEnd  bool   // the schedule counts from the end of a run
+	Schedule  []byte // JSON from package scheduling; empty if the job has no schedule
+	AfterEnd  bool   // the job is due a fixed delay after each run ends
 	Calendars []string
 	After     []Need
 	Labels    map[string]string
 
-	Lane    string // who can do it
-	Mode    uint8  // how one of those is chosen, for the leader's loop
-	HashKey string // a template
-	Split   bool   // the run has a part for each of several holders
-	Shards  uint64 // how many; 0 for each that there is
-	Pinned  bool   // a part is for one holder and nobody else
+	Lane    string // the group of holders that can execute the job
+	Mode    uint8  // the routing mode by which the leader picks a holder
+	HashKey string // template of the key for hash routing
+	Split   bool   // a run is split into parts that are dispatched separately
+	Shards  uint64 // the number of parts; 0 for one per holder
+	Pinned  bool   // a part cannot move to another holder (broadcast)
 
 	Concurrency uint8
 	QueueMost   uint64
@@ -85,7 +85,7 @@ type Rules struct {
 	Wait        uint64
 	MaxWait     uint64
 	FailLost    bool
-	Limits      []string // all that count for it
+	Limits      []string // names of all concurrency limits that apply
 	LateAfter   uint64
 	KeepRuns    uint64
 
@@ -95,7 +95,7 @@ type Rules struct {
 	MissedMost   uint64
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (r *Rules) Fields(c *record.Codec) {
 	c.Bytes(&r.Schedule)
 	c.Bool(&r.AfterEnd)
@@ -125,7 +125,7 @@ func (r *Rules) Fields(c *record.Codec) {
 	c.Uint(&r.MissedMost)
 }
 
-// Head is a row of Heads: a job but for its full definition, which is in Versions.
+// Head is a row of Heads: a job's identity and current rules. The full definition is in Versions.
 type Head struct {
 	Area, Name string
 	Version    uint64
@@ -134,7 +134,7 @@ type Head struct {
 	Rules      Rules
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (h *Head) Fields(c *record.Codec) {
 	c.String(&h.Area)
 	c.String(&h.Name)
@@ -144,15 +144,15 @@ func (h *Head) Fields(c *record.Codec) {
 	h.Rules.Fields(c)
 }
 
-// Version is a row of Versions.
+// Version is a row of Versions: one version of a job's definition.
 type Version struct {
-	Definition []byte // as package scheduling writes it
-	Schedule   []byte // as Rules has it
+	Definition []byte // JSON from package scheduling
+	Schedule   []byte // Rules.Schedule of this version
 	Stamp      Stamp
 	Owner      owner.Owner
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (v *Version) Fields(c *record.Codec) {
 	c.Bytes(&v.Definition)
 	c.Bytes(&v.Schedule)
@@ -165,21 +165,22 @@ func (v *Version) Fields(c *record.Codec) {
 // EffectiveOwner returns the recorded owner, or else the actor of a row from before cluster version 3.
 func (v *Version) EffectiveOwner() owner.Owner { return v.Owner.OrActor(v.Stamp.Actor) }
 
-// Span says what was in force for a job up to a time.
+// Span records the version and pause state that a job had until a time.
 type Span struct {
 	Until   uint64
 	Version uint64
 	Paused  bool
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *Span) Fields(c *record.Codec) {
 	c.Uint(&s.Until)
 	c.Uint(&s.Version)
 	c.Bool(&s.Paused)
 }
 
-// What is the matter with a job. An alarm tells of each once, until the job is well again.
+// Alert conditions of a job, as bits. An alarm reports each once until the job recovers. TroubleMissing
+// means that no run has succeeded for too long.
 const (
 	TroubleFailed uint8 = 1 << iota
 	TroubleLate
@@ -187,34 +188,34 @@ const (
 	TroubleMissing
 )
 
-// Plan is a row of Plans: how a job stands. Times are Unix milliseconds.
+// Plan is a row of Plans: the scheduling state of a job. Times are Unix milliseconds.
 type Plan struct {
-	Cursor uint64 // all due times up to here are decided
+	Cursor uint64 // all due times up to and including Cursor are decided
 	Next   uint64 // the next due time, 0 for none
-	Moved  bool   // by a clock change
-	Replan bool   // Next is no due time: it is to be worked out anew
+	Moved  bool   // Next was shifted by a daylight saving change
+	Replan bool   // Next is not a due time; the leader must recompute it
 	Paused bool
-	Edit   uint64 // grows with each change that a decision must know of
-	Past   []Span // what was in force before
+	Edit   uint64 // incremented by each change that invalidates a Firing in flight
+	Past   []Span // earlier versions and pauses, for undecided due times
 
-	Seq      uint64 // the last row of the ledger
-	Active   uint64 // runs that have not ended
-	Blocked  uint64 // runs that wait for those
-	Failures uint64 // runs that failed one after the other
+	Seq      uint64 // the last run number assigned
+	Active   uint64 // open runs that are not blocked
+	Blocked  uint64 // runs that are queued behind the active ones
+	Failures uint64 // consecutive failed runs
 	Trouble  uint8
 
 	LastRun     uint64
 	LastOutcome uint8
 	LastEnded   uint64
 	LastSuccess uint64
-	Met         []uint32 // of the jobs that it runs after: those that have ended since it ran last
+	Met         []uint32 // upstream jobs whose condition was met since dependencies last started a run
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (p *Plan) Fields(c *record.Codec) {
 	c.Uint(&p.Cursor)
 	c.Uint(&p.Next)
-	flags := bits(p.Moved, p.Replan, p.Paused)
+	flags := packBits(p.Moved, p.Replan, p.Paused)
 	record.Uint(c, &flags)
 	p.Moved, p.Replan, p.Paused = flags&1 != 0, flags&2 != 0, flags&4 != 0
 	c.Uint(&p.Edit)
@@ -230,7 +231,7 @@ func (p *Plan) Fields(c *record.Codec) {
 	record.List(c, &p.Met, record.Uint)
 }
 
-func bits(flags ...bool) (b uint8) {
+func packBits(flags ...bool) (b uint8) {
 	for i, set := range flags {
 		if set {
 			b |= 1 << i
@@ -239,7 +240,7 @@ func bits(flags ...bool) (b uint8) {
 	return b
 }
 
-// Why there is a run.
+// The causes of a run. ByHand is a manual start.
 const (
 	BySchedule uint8 = iota
 	ByHand
@@ -249,8 +250,8 @@ const (
 
 // The states of a run and the outcomes with which it ends.
 const (
-	Blocked uint8 = iota // it waits for the runs before it
-	Ready                // it waits to be given out
+	Blocked uint8 = iota // waiting for earlier runs of the job
+	Ready                // waiting to be dispatched
 	Running
 	Succeeded
 	Failed
@@ -260,38 +261,40 @@ const (
 	Skipped
 )
 
-// Run is a row of Runs: one that has not ended, or a part of it. Times are Unix milliseconds.
+// Run is a row of Runs: an open (unfinished) run, or one part of it. Times are Unix milliseconds. Token
+// is the fencing token of the current attempt, and Counted names the limits that the attempt counts
+// toward. Result is set on a part that ended before the others.
 type Run struct {
 	Due     uint64
 	Moved   bool
 	Cause   uint8
 	State   uint8
-	Version uint64 // of the job
-	Params  []byte // as package scheduling writes them
+	Version uint64 // the job's version
+	Params  []byte // JSON from package scheduling
 
-	Attempt   uint64 // tries so far
-	Losses    uint64 // of these, how many were lost
+	Attempt   uint64 // attempts so far
+	Losses    uint64 // lost attempts so far
 	NotBefore uint64
 	Token     uint64
 	Holder    uint64
 	Worker    string // the holder's name
-	Given     uint64 // when it was given out first
-	Started   uint64 // when its last try was given out
+	Given     uint64 // when the first attempt was dispatched
+	Started   uint64 // when the latest attempt was dispatched
 	Counted   []string
 	Percent   uint8
-	Cancelled uint64 // when its holder was told to end it
-	Why       uint8  // the outcome that it has then: TimedOut or Killed
+	Cancelled uint64 // when the holder was asked to stop; 0 if it was not
+	Why       uint8  // the outcome to record after the cancellation, such as TimedOut or Killed
 	Reason    string
 
-	Shards uint64 // of a run with parts: how many
-	Left   uint64 // and in part 0: how many have not ended
-	Pin    uint64 // the one holder that may do this part
+	Shards uint64 // the number of parts; 0 if the run is not split
+	Left   uint64 // the number of unfinished parts; set only in part 0
+	Pin    uint64 // the only holder that may execute this part; 0 for any
 	Result *Result
 
-	Trace tracecontext.Trace // from KindStartTraced, also through the runs that depend on that one
+	Trace tracecontext.Trace // set by KindStartTraced, and inherited by dependent runs
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (r *Run) Fields(c *record.Codec) {
 	c.Uint(&r.Due)
 	c.Bool(&r.Moved)
@@ -324,7 +327,7 @@ func (r *Run) Fields(c *record.Codec) {
 	}
 }
 
-// Result is how a run or a part has ended.
+// Result describes how a run or part ended.
 type Result struct {
 	Outcome uint8
 	Status  int64
@@ -333,7 +336,7 @@ type Result struct {
 	Ended   uint64
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (r *Result) Fields(c *record.Codec) {
 	record.Uint(c, &r.Outcome)
 	c.Int(&r.Status)
@@ -342,17 +345,17 @@ func (r *Result) Fields(c *record.Codec) {
 	c.Uint(&r.Ended)
 }
 
-// Entry is a row of the ledger that is closed. Its block has it.
+// Entry records a finished run, or skipped due times, in a block of History. Times are in milliseconds.
 type Entry struct {
 	Run     uint64
 	Outcome uint8
 	Cause   uint8
 	Moved   bool
 	Due     uint64
-	Until   uint64 // the last due time of a row for several
-	Count   uint64 // how many these are
-	Late    uint64 // from the due time to when it was given out, or decided
-	Took    uint64 // from then to its end
+	Until   uint64 // the last due time, if the entry covers several
+	Count   uint64 // the number of due times, if there are several
+	Late    uint64 // delay from the due time until the first dispatch or the skip
+	Took    uint64 // time from the first dispatch until the end
 	Attempt uint64
 	Token   uint64
 	Version uint64
@@ -364,12 +367,12 @@ type Entry struct {
 	Shards  uint64
 }
 
-// Fields is the stored form. Most entries are of plain runs that went well, and as short as
-// can be: there may be thousands a second.
+// Fields defines the stored encoding. There may be thousands of entries a second, so the common case has
+// a compact form: a scheduled run with one attempt and nothing else to report.
 func (e *Entry) Fields(c *record.Codec) {
-	short := e.Cause == BySchedule && !e.Moved && e.Until == 0 && e.Count == 0 && e.Attempt == 1 && e.Status == 0 && e.Reason == "" && len(e.Params) == 0 && e.Shards == 0
+	compact := e.Cause == BySchedule && !e.Moved && e.Until == 0 && e.Count == 0 && e.Attempt == 1 && e.Status == 0 && e.Reason == "" && len(e.Params) == 0 && e.Shards == 0
 	c.Uint(&e.Run)
-	kind := e.Outcome<<1 | bits(!short)
+	kind := e.Outcome<<1 | packBits(!compact)
 	record.Uint(c, &kind)
 	e.Outcome = kind >> 1
 	for _, n := range []*uint64{&e.Due, &e.Late, &e.Took, &e.Token, &e.Version} {
@@ -393,7 +396,7 @@ func (e *Entry) Fields(c *record.Codec) {
 	c.Uint(&e.Shards)
 }
 
-// Part is a part of a run that has ended.
+// Part records one part of a finished run.
 type Part struct {
 	Worker  string
 	Attempt uint64
@@ -402,7 +405,7 @@ type Part struct {
 	Result  Result
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (p *Part) Fields(c *record.Codec) {
 	c.String(&p.Worker)
 	c.Uint(&p.Attempt)
@@ -414,5 +417,5 @@ func (p *Part) Fields(c *record.Codec) {
 // PartList is a row of Parts.
 type PartList struct{ Parts []Part }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (p *PartList) Fields(c *record.Codec) { record.List(c, &p.Parts, record.Struct) }

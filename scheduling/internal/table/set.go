@@ -12,28 +12,28 @@ import (
 	"nekoq/services/state"
 )
 
-// Set is the payload of KindSet: jobs that are created, changed and deleted together, or none.
+// Set is the payload of KindSet, which creates, updates and deletes jobs atomically. The result is Outcome.
 type Set struct {
 	Jobs   []Definition
 	Delete []Deletion
-	Owner  owner.Owner // of all Jobs
+	Owner  owner.Owner // becomes the owner of all Jobs
 }
 
-// Definition is a job as it is to be.
+// Definition is a job to create or update.
 type Definition struct {
 	Area, Name string
 	Definition []byte
 	Rules      Rules
-	IfRevision *uint64 // that the job must be at; 0: there must be none
+	IfRevision *uint64 // the required revision; 0 means that the job must not exist
 }
 
-// Deletion names a job that is to go.
+// Deletion identifies a job to delete.
 type Deletion struct {
 	Area, Name string
 	IfRevision *uint64
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *Set) Fields(c *record.Codec) {
 	record.List(c, &s.Jobs, func(c *record.Codec, d *Definition) {
 		c.String(&d.Area)
@@ -52,23 +52,23 @@ func (s *Set) Fields(c *record.Codec) {
 	}
 }
 
-// What became of a job.
+// The values of Became.Action.
 const (
 	Unchanged uint8 = iota
 	Created
 	Changed
 )
 
-// Outcome tells what became of each job that was set.
+// Outcome is the result of KindSet, with one item for each of Set.Jobs.
 type Outcome struct{ Jobs []Became }
 
-// Became is one of them.
+// Became reports what a Set did to one job, and the job's resulting version.
 type Became struct {
 	Action  uint8
 	Version uint64
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (o *Outcome) Fields(c *record.Codec) {
 	record.List(c, &o.Jobs, func(c *record.Codec, b *Became) {
 		record.Uint(c, &b.Action)
@@ -81,20 +81,20 @@ type JobEvent struct{ Deleted bool }
 
 type jobName struct{ area, name string }
 
-func noJob(area, name string) error {
+func errJobNotFound(area, name string) error {
 	return errs.New(errs.NotFound, "job \"%s/%s\" not found", area, name).With(errs.Detail{Field: "job", Value: name})
 }
 
-// FindJob gives the number of a job.
+// FindJob returns the ID of the job with this area and name.
 func FindJob(r state.Reader, area, name string) (job uint32, ok bool) {
 	stored, ok := r.Get(Jobs, nameKey(area, name))
 	if !ok {
 		return 0, false
 	}
-	return readNumber(stored), true
+	return decodeKey32(stored), true
 }
 
-func (t *tables) applySet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+func (t *appliers) applySet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	p, err := record.Decode[Set](cmd.Payload)
 	if err != nil {
 		return nil, err
@@ -103,76 +103,76 @@ func (t *tables) applySet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	// New jobs get their numbers first: others may name them.
+	// Assign the IDs of new jobs first, because jobs in the same command may depend on them.
 	for i := range p.Jobs {
 		d := &p.Jobs[i]
 		if _, exists := FindJob(tx, d.Area, d.Name); !exists {
-			tx.Put(Jobs, nameKey(d.Area, d.Name), number(uint32(nextNumber(tx, "job"))))
+			tx.Put(Jobs, nameKey(d.Area, d.Name), key32(uint32(nextNumber(tx, "job"))))
 		}
 	}
-	w := begin(tx)
+	rt := newRunTx(tx)
 	var out Outcome
 	for i := range p.Jobs {
-		became, err := w.set(cmd, &p.Jobs[i], p.Owner)
+		result, err := rt.setJob(cmd, &p.Jobs[i], p.Owner)
 		if err != nil {
 			return nil, err
 		}
-		out.Jobs = append(out.Jobs, became)
+		out.Jobs = append(out.Jobs, result)
 	}
 	for _, d := range p.Delete {
-		if err := w.deleteJob(d.Area, d.Name); err != nil {
+		if err := rt.deleteJob(d.Area, d.Name); err != nil {
 			return nil, err
 		}
 	}
-	w.finish()
+	rt.flush()
 	return record.Encode(&out), nil
 }
 
-// Check returns the error with which the applier rejects p, and the index in p.Jobs of the job at
-// fault, or -1. budgeted is that of state.Tx. Without hasArea, every area exists.
+// Check returns the error with which the applier rejects p, and the index in p.Jobs of the job at fault,
+// or -1. budgeted enables the limits on work (see state.Tx.Budgeted). A nil hasArea accepts every area.
 func (p *Set) Check(r state.Reader, hasArea func(state.Reader, string) bool, budgeted bool) (job int, err error) {
-	c := checker{rows: r, hasArea: hasArea, budgeted: budgeted, set: map[jobName]*Definition{}, gone: map[jobName]bool{}}
+	c := setChecker{reader: r, hasArea: hasArea, budgeted: budgeted, defined: map[jobName]*Definition{}, deleted: map[jobName]bool{}}
 	for i := range p.Jobs {
 		d := &p.Jobs[i]
 		name := jobName{d.Area, d.Name}
-		if c.set[name] != nil {
+		if c.defined[name] != nil {
 			return i, errs.New(errs.InvalidArgument, "jobs: %s/%s is listed twice", d.Area, d.Name).With(errs.Detail{Field: "jobs", Value: d.Name})
 		}
-		c.set[name] = d
+		c.defined[name] = d
 	}
 	for _, d := range p.Delete {
-		c.gone[jobName{d.Area, d.Name}] = true
+		c.deleted[jobName{d.Area, d.Name}] = true
 	}
 
 	for i := range p.Jobs {
-		if err := c.definition(&p.Jobs[i]); err != nil {
+		if err := c.checkDefinition(&p.Jobs[i]); err != nil {
 			return i, err
 		}
 	}
 	for _, d := range p.Delete {
-		if err := c.deletion(&d); err != nil {
+		if err := c.checkDeletion(&d); err != nil {
 			return -1, err
 		}
 	}
-	if err := c.deletedRows(p.Delete); err != nil {
+	if err := c.checkDeletionSize(p.Delete); err != nil {
 		return -1, err
 	}
 	for i := range p.Jobs {
-		if err := c.cycle(&p.Jobs[i]); err != nil {
+		if err := c.checkCycle(&p.Jobs[i]); err != nil {
 			return i, err
 		}
 	}
 	return -1, nil
 }
 
-// checker judges a Set before anything is written.
-type checker struct {
-	rows     state.Reader
+// setChecker validates a Set before anything is written.
+type setChecker struct {
+	reader   state.Reader
 	hasArea  func(state.Reader, string) bool
 	budgeted bool
-	set      map[jobName]*Definition
-	gone     map[jobName]bool
-	edges    int // followed in search of cycles
+	defined  map[jobName]*Definition
+	deleted  map[jobName]bool
+	edges    int // dependencies visited by all cycle checks
 }
 
 func checkRevision(area, name string, head *Head, want *uint64) error {
@@ -183,13 +183,14 @@ func checkRevision(area, name string, head *Head, want *uint64) error {
 		With(errs.Detail{Field: "if_revision", Value: fmt.Sprint(*want), Limit: fmt.Sprint(head.Stamp.Revision)})
 }
 
-func (c *checker) definition(d *Definition) error {
-	if c.hasArea != nil && !c.hasArea(c.rows, d.Area) {
+// checkDefinition checks the required revision, and that the job's area, calendars and dependencies exist.
+func (c *setChecker) checkDefinition(d *Definition) error {
+	if c.hasArea != nil && !c.hasArea(c.reader, d.Area) {
 		return errs.New(errs.NotFound, "area %q not found; create it first", d.Area).With(errs.Detail{Field: "area", Value: d.Area})
 	}
 	head := &Head{}
-	if job, exists := FindJob(c.rows, d.Area, d.Name); exists {
-		old, _, err := readRow[Head](c.rows, Heads, number(job))
+	if job, exists := FindJob(c.reader, d.Area, d.Name); exists {
+		old, _, err := readRow[Head](c.reader, Heads, key32(job))
 		if err != nil {
 			return err
 		}
@@ -200,27 +201,27 @@ func (c *checker) definition(d *Definition) error {
 	}
 
 	for _, name := range d.Rules.Calendars {
-		if _, ok := c.rows.Get(Calendars, []byte(name)); !ok {
+		if _, ok := c.reader.Get(Calendars, []byte(name)); !ok {
 			return errs.New(errs.NotFound, "schedule: job %s/%s uses calendar %q, which does not exist", d.Area, d.Name, name).With(errs.Detail{Field: "schedule", Value: name})
 		}
 	}
 	for _, n := range d.Rules.After {
 		name := jobName{n.Area, n.Name}
-		_, exists := FindJob(c.rows, n.Area, n.Name)
-		if c.set[name] == nil && (!exists || c.gone[name]) {
+		_, exists := FindJob(c.reader, n.Area, n.Name)
+		if c.defined[name] == nil && (!exists || c.deleted[name]) {
 			return errs.New(errs.NotFound, "after: job %s/%s depends on %s/%s, which does not exist", d.Area, d.Name, n.Area, n.Name).With(errs.Detail{Field: "after", Value: n.Name})
 		}
 	}
 	return nil
 }
 
-// deletion refuses to delete what another job runs after.
-func (c *checker) deletion(d *Deletion) error {
-	job, exists := FindJob(c.rows, d.Area, d.Name)
-	if !exists || c.set[jobName{d.Area, d.Name}] != nil {
-		return noJob(d.Area, d.Name)
+// checkDeletion rejects the deletion of a job that is missing, is at another revision or still has dependents.
+func (c *setChecker) checkDeletion(d *Deletion) error {
+	job, exists := FindJob(c.reader, d.Area, d.Name)
+	if !exists || c.defined[jobName{d.Area, d.Name}] != nil {
+		return errJobNotFound(d.Area, d.Name)
 	}
-	head, _, err := readRow[Head](c.rows, Heads, number(job))
+	head, _, err := readRow[Head](c.reader, Heads, key32(job))
 	if err != nil {
 		return err
 	}
@@ -228,30 +229,30 @@ func (c *checker) deletion(d *Deletion) error {
 		return err
 	}
 
-	c.rows.Scan(Edges, number(job), above(job), func(k, _ []byte) bool {
-		after, _, readErr := readRow[Head](c.rows, Heads, k[4:])
-		name := jobName{after.Area, after.Name}
-		if readErr != nil || c.gone[name] || c.set[name] != nil { // a new definition was checked
+	c.reader.Scan(Edges, key32(job), keyAfter(job), func(k, _ []byte) bool {
+		dependent, _, readErr := readRow[Head](c.reader, Heads, k[4:])
+		name := jobName{dependent.Area, dependent.Name}
+		if readErr != nil || c.deleted[name] || c.defined[name] != nil { // checkDefinition covers a redefined dependent
 			err = readErr
 			return err == nil
 		}
-		err = errs.New(errs.Conflict, "job: %s/%s depends on %s/%s; change or delete the dependent job first", after.Area, after.Name, d.Area, d.Name).With(errs.Detail{Field: "job", Value: d.Name})
+		err = errs.New(errs.Conflict, "job: %s/%s depends on %s/%s; change or delete the dependent job first", dependent.Area, dependent.Name, d.Area, d.Name).With(errs.Detail{Field: "job", Value: d.Name})
 		return false
 	})
 	return err
 }
 
-// deletedRows rejects the deletion of several jobs whose runs and history are too much for one command.
-func (c *checker) deletedRows(deletions []Deletion) error {
+// checkDeletionSize rejects the deletion of several jobs if they have too many run and history rows for one command.
+func (c *setChecker) checkDeletionSize(deletions []Deletion) error {
 	if len(deletions) < 2 || !c.budgeted {
 		return nil
 	}
 
 	rows := 0
 	for _, d := range deletions {
-		job, _ := FindJob(c.rows, d.Area, d.Name)
+		job, _ := FindJob(c.reader, d.Area, d.Name)
 		for _, t := range []state.TableID{Runs, History, Parts} {
-			rows += countRows(c.rows, t, job, maxSetRows)
+			rows += countRows(c.reader, t, job, maxSetRows)
 		}
 		if rows > maxSetRows {
 			return errs.New(errs.TooLarge, "prune: the jobs have more than %d run and history records in total; delete some of them first, such as %s/%s", maxSetRows, d.Area, d.Name).
@@ -261,29 +262,29 @@ func (c *checker) deletedRows(deletions []Deletion) error {
 	return nil
 }
 
-// cycle refuses a job that would run after itself. It walks from the job to those before it.
-func (c *checker) cycle(d *Definition) error {
+// checkCycle rejects a job that would depend on itself. It searches the job's dependencies depth first.
+func (c *setChecker) checkCycle(d *Definition) error {
 	start := jobName{d.Area, d.Name}
 	seen := map[jobName]bool{}
-	from := map[jobName]jobName{} // by which a job was reached
-	left := []jobName{start}
+	parent := map[jobName]jobName{} // the job from which each job was reached
+	stack := []jobName{start}
 
-	for len(left) > 0 {
-		at := left[len(left)-1]
-		left = left[:len(left)-1]
-		needs, err := c.needs(at)
+	for len(stack) > 0 {
+		current := stack[len(stack)-1]
+		stack = stack[:len(stack)-1]
+		deps, err := c.dependenciesOf(current)
 		if err != nil {
 			return err
 		}
-		if c.edges += len(needs); c.edges > maxSetEdges && c.budgeted {
+		if c.edges += len(deps); c.edges > maxSetEdges && c.budgeted {
 			return errs.New(errs.TooLarge, "after: the jobs have more than %d direct and indirect dependencies in total; apply them in batches", maxSetEdges).
 				With(errs.Detail{Field: "after", Limit: fmt.Sprint(maxSetEdges)})
 		}
 
-		for _, n := range needs {
+		for _, n := range deps {
 			next := jobName{n.Area, n.Name}
 			if next == start {
-				return errs.New(errs.InvalidArgument, "after: the dependencies form a cycle: %s", circle(from, start, at)).With(errs.Detail{Field: "after", Value: d.Name})
+				return errs.New(errs.InvalidArgument, "after: the dependencies form a cycle: %s", formatCycle(parent, start, current)).With(errs.Detail{Field: "after", Value: d.Name})
 			}
 			if seen[next] {
 				continue
@@ -291,63 +292,63 @@ func (c *checker) cycle(d *Definition) error {
 			if seen[next] = true; len(seen) > MaxGraph {
 				return errs.New(errs.TooLarge, "after: job %s/%s depends on more than %d jobs", d.Area, d.Name, MaxGraph).With(errs.Detail{Field: "after", Limit: fmt.Sprint(MaxGraph)})
 			}
-			from[next] = at
-			left = append(left, next)
+			parent[next] = current
+			stack = append(stack, next)
 		}
 	}
 	return nil
 }
 
-func circle(from map[jobName]jobName, start, last jobName) string {
+func formatCycle(parent map[jobName]jobName, start, last jobName) string {
 	text := start.area + "/" + start.name
-	for at := last; at != start; at = from[at] {
-		text += " → " + at.area + "/" + at.name
+	for current := last; current != start; current = parent[current] {
+		text += " → " + current.area + "/" + current.name
 	}
 	return text + " → " + start.area + "/" + start.name
 }
 
-// needs gives what a job will run after.
-func (c *checker) needs(name jobName) ([]Need, error) {
-	if d := c.set[name]; d != nil {
+// dependenciesOf returns the dependencies that a job will have once the Set is applied.
+func (c *setChecker) dependenciesOf(name jobName) ([]Need, error) {
+	if d := c.defined[name]; d != nil {
 		return d.Rules.After, nil
 	}
-	job, ok := FindJob(c.rows, name.area, name.name)
+	job, ok := FindJob(c.reader, name.area, name.name)
 	if !ok {
 		return nil, nil
 	}
-	head, _, err := readRow[Head](c.rows, Heads, number(job))
+	head, _, err := readRow[Head](c.reader, Heads, key32(job))
 	return head.Rules.After, err
 }
 
-// set creates or changes a job.
-func (w *work) set(cmd *command.Command, d *Definition, caller owner.Owner) (Became, error) {
-	tx := w.tx
+// setJob creates a job or stores a new version of it. An identical definition can change only the owner.
+func (rt *runTx) setJob(cmd *command.Command, d *Definition, caller owner.Owner) (Became, error) {
+	tx := rt.tx
 	job, _ := FindJob(tx, d.Area, d.Name)
-	old, exists, err := readRow[Head](tx, Heads, number(job))
+	old, exists, err := readRow[Head](tx, Heads, key32(job))
 	if err != nil {
 		return Became{}, err
 	}
-	plan, _, err := readRow[Plan](tx, Plans, number(job))
+	plan, _, err := readRow[Plan](tx, Plans, key32(job))
 	if err != nil {
 		return Became{}, err
 	}
 	var before Version
 	if exists {
-		before, _, err = readRow[Version](tx, Versions, pair(job, uint32(old.Version)))
+		before, _, err = readRow[Version](tx, Versions, pairKey(job, uint32(old.Version)))
 		if err != nil {
 			return Became{}, err
 		}
 		if bytes.Equal(before.Definition, d.Definition) {
-			w.takeOver(job, &old, &before, caller)
+			rt.takeOwnership(job, &old, &before, caller)
 			return Became{Unchanged, old.Version}, nil
 		}
 	}
 
 	head := Head{Area: d.Area, Name: d.Name, Version: old.Version + 1, Created: old.Created, Stamp: stampOf(tx, cmd), Rules: d.Rules}
 	if !exists {
-		head.Created, plan.Cursor = w.now, w.now
+		head.Created, plan.Cursor = rt.now, rt.now
 	}
-	w.tie(job, &old.Rules, &head.Rules)
+	rt.updateReferences(job, &old.Rules, &head.Rules)
 	met := plan.Met
 	plan.Met = nil
 	for _, before := range met {
@@ -355,18 +356,18 @@ func (w *work) set(cmd *command.Command, d *Definition, caller owner.Owner) (Bec
 			plan.Met = append(plan.Met, before)
 		}
 	}
-	if err := w.moveLane(job, old.Rules.Lane, head.Rules.Lane); err != nil {
+	if err := rt.moveLane(job, old.Rules.Lane, head.Rules.Lane); err != nil {
 		return Became{}, err
 	}
 
-	tx.Put(Heads, number(job), record.Encode(&head))
-	tx.Put(Versions, pair(job, uint32(head.Version)), record.Encode(&Version{Definition: d.Definition, Schedule: d.Rules.Schedule, Stamp: head.Stamp, Owner: caller}))
+	tx.Put(Heads, key32(job), record.Encode(&head))
+	tx.Put(Versions, pairKey(job, uint32(head.Version)), record.Encode(&Version{Definition: d.Definition, Schedule: d.Rules.Schedule, Stamp: head.Stamp, Owner: caller}))
 	if head.Version > MaxVersions {
-		tx.Delete(Versions, pair(job, uint32(head.Version-MaxVersions)))
+		tx.Delete(Versions, pairKey(job, uint32(head.Version-MaxVersions)))
 	}
 	if !bytes.Equal(old.Rules.Schedule, head.Rules.Schedule) {
 		if exists {
-			changePlan(tx, job, &plan, old.Version)
+			endSpan(tx, job, &plan, old.Version)
 		} else {
 			replan(tx, job, &plan)
 		}
@@ -380,72 +381,73 @@ func (w *work) set(cmd *command.Command, d *Definition, caller owner.Owner) (Bec
 	return Became{Created, head.Version}, nil
 }
 
-// takeOver makes the caller the owner of a job's current version.
-func (w *work) takeOver(job uint32, head *Head, version *Version, caller owner.Owner) {
+// takeOwnership makes the caller the owner of a job's current version.
+func (rt *runTx) takeOwnership(job uint32, head *Head, version *Version, caller owner.Owner) {
 	name := head.Area + "/" + head.Name
-	if version.Owner.TakeOver(w.tx, caller, "job", name) {
-		w.tx.Put(Versions, pair(job, uint32(head.Version)), record.Encode(version))
-		w.tx.Emit(TopicJobs, []byte(name), JobEvent{})
+	if version.Owner.TakeOver(rt.tx, caller, "job", name) {
+		rt.tx.Put(Versions, pairKey(job, uint32(head.Version)), record.Encode(version))
+		rt.tx.Emit(TopicJobs, []byte(name), JobEvent{})
 	}
 }
 
-// note tells the audit what was done to the job.
-func (h *Head) note(tx *state.Tx, action, detail string) {
+// audit records an action on the job in the audit log.
+func (h *Head) audit(tx *state.Tx, action, detail string) {
 	tx.Note(state.Note{Kind: "job", Name: []byte(h.Area + "/" + h.Name), Action: action, Detail: detail})
 }
 
-// tie keeps the rows that lead from jobs and calendars to those that use them.
-func (w *work) tie(job uint32, old, rules *Rules) {
+// updateReferences updates the reverse indexes Edges and Uses for a job's new rules, and fills in the job
+// IDs of rules.After.
+func (rt *runTx) updateReferences(job uint32, old, rules *Rules) {
 	for _, n := range old.After {
-		w.tx.Delete(Edges, pair(n.Job, job))
+		rt.tx.Delete(Edges, pairKey(n.Job, job))
 	}
 	for i := range rules.After {
 		n := &rules.After[i]
-		n.Job, _ = FindJob(w.tx, n.Area, n.Name)
-		w.tx.Put(Edges, pair(n.Job, job), nil)
+		n.Job, _ = FindJob(rt.tx, n.Area, n.Name)
+		rt.tx.Put(Edges, pairKey(n.Job, job), nil)
 	}
 	for _, name := range old.Calendars {
-		w.tx.Delete(Uses, append(areaStart(name), number(job)...))
+		rt.tx.Delete(Uses, append(prefixStart(name), key32(job)...))
 	}
 	for _, name := range rules.Calendars {
-		w.tx.Put(Uses, append(areaStart(name), number(job)...), nil)
+		rt.tx.Put(Uses, append(prefixStart(name), key32(job)...), nil)
 	}
 }
 
-// moveLane has the waiting runs of a job wait for others, when its target is another one.
-func (w *work) moveLane(job uint32, from, to string) error {
+// moveLane moves a job's waiting runs to another lane after its target has changed.
+func (rt *runTx) moveLane(job uint32, from, to string) error {
 	if from == to || from == "" {
 		return nil
 	}
 
-	keys, err := allParts(w.tx, RunKey{Job: job}, true)
+	keys, err := partKeys(rt.tx, RunKey{Job: job}, true)
 	if err != nil {
 		return err
 	}
 
 	for _, k := range keys {
-		run, _, err := readRow[Run](w.tx, Runs, k.bytes())
+		run, _, err := readRow[Run](rt.tx, Runs, k.bytes())
 		if err != nil {
 			return err
 		}
 		if run.State == Ready {
-			w.tx.Delete(Waiting, waitingKey(from, run.NotBefore, k))
-			w.tx.Put(Waiting, waitingKey(to, run.NotBefore, k), nil)
-			w.wake = true
+			rt.tx.Delete(Waiting, waitingKey(from, run.NotBefore, k))
+			rt.tx.Put(Waiting, waitingKey(to, run.NotBefore, k), nil)
+			rt.wakeLeader = true
 		}
 	}
 	return nil
 }
 
-// deleteJob deletes a job with all that is known of it. Who does a run of it is told.
-func (w *work) deleteJob(area, name string) error {
-	tx := w.tx
+// deleteJob deletes a job with its versions, runs and history, and asks the holders of its runs to stop them.
+func (rt *runTx) deleteJob(area, name string) error {
+	tx := rt.tx
 	job, _ := FindJob(tx, area, name)
-	head, plan, err := readJob(tx, job)
+	head, plan, err := readExistingJob(tx, job)
 	if err != nil {
 		return err
 	}
-	keys, err := allParts(tx, RunKey{Job: job}, true)
+	keys, err := partKeys(tx, RunKey{Job: job}, true)
 	if err != nil {
 		return err
 	}
@@ -455,22 +457,22 @@ func (w *work) deleteJob(area, name string) error {
 			return err
 		}
 		if run.State == Running {
-			event := w.tell(run.Holder)
+			event := rt.eventFor(run.Holder)
 			event.Cancel = append(event.Cancel, Withdrawn{k, run.Shards > 0})
 		}
-		w.release(head.Rules.Lane, k, &run, false)
+		rt.release(head.Rules.Lane, k, &run, false)
 		tx.DeleteFound(Runs, k.bytes())
 	}
 
-	w.tie(job, &head.Rules, &Rules{})
-	setNext(tx, job, plan, 0)
+	rt.updateReferences(job, &head.Rules, &Rules{})
+	setNextDue(tx, job, plan, 0)
 	for _, t := range []state.TableID{Versions, History, Parts} {
-		deleteRange(tx, t, number(job), above(job))
+		deleteRange(tx, t, key32(job), keyAfter(job))
 	}
-	tx.DeleteFound(Heads, number(job))
-	tx.Delete(Plans, number(job))
+	tx.DeleteFound(Heads, key32(job))
+	tx.Delete(Plans, key32(job))
 	tx.DeleteFound(Jobs, nameKey(area, name))
 	tx.Emit(TopicJobs, []byte(area+"/"+name), JobEvent{Deleted: true})
-	head.note(tx, state.Deleted, "")
+	head.audit(tx, state.Deleted, "")
 	return nil
 }

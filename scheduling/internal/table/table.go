@@ -1,31 +1,33 @@
-// Package table is the replicated part of jobs: their definitions, the ledger of their due
-// times, the runs that are open, and who does them.
+// Package table is the replicated state of the job scheduler: definitions, run history, open runs and the
+// processes that execute them.
 //
-// # The ledger
+// # Due times and history
 //
-// A job's Plan has a cursor: all due times up to it are decided. Only KindFire moves it. It says
-// which cursor it goes on from, and what is not the job's cursor any more is left out. So no due
-// time is lost or decided twice, however many leaders there were, and an outage is one command
-// more. What a due time became is a row with a number of its own (Seq), which grows with each
-// decision: an open run in Runs, and at its end an entry of a block in History.
+// A due time is a time at which a job's schedule fires. The leader decides each one: it either starts a
+// run or is skipped. A job's Plan has a cursor, up to which all due times are decided. KindFire advances
+// it with a compare-and-swap: an item with an outdated cursor is ignored. So no due time is lost or
+// decided twice across leader changes, and catching up after an outage takes one command. Each run or
+// skip gets the job's next run number (Plan.Seq). A run is stored in Runs while it is open (unfinished),
+// and then as an entry in a block of History.
 //
-// When a definition changes or a job is paused, due times before that may be undecided. Plan.Past
-// keeps what was in force until when, so they are decided as they would have been.
+// When a definition changes or a job is paused, earlier due times may still be undecided. Plan.Past
+// records which version and pause state applied until when, so the change does not affect them.
 //
-// # Who does a run
+// # Holders
 //
-// A holder is a process that does runs: a node, which sends requests, or a worker. It has one
-// lease. The leader's loop chooses holders and carries the choice in its commands. The store
-// revision of the command that gives a run out is its fencing token, and a result counts only
-// with the present token.
+// A holder is a process that executes runs: a node, which sends requests, or an external worker. Each
+// holder has one lease. The leader picks holders and puts its picks into its commands. The store revision
+// of the command that dispatches a run is the attempt's fencing token, and a result is accepted only with
+// the current token. A sharded or broadcast run is split into parts, which are dispatched separately.
 //
-// # Where a run waits
+// # Lanes
 //
-// Waiting has a row for each run that can be given out from some time on, grouped by lane: who
-// could take it. A run that waits for the one before it (concurrency queue) has none.
+// A lane is a queue of runs that the same holders can execute. Waiting has a row for each run that is
+// ready, ordered by lane and earliest dispatch time. A run that is blocked behind an earlier run of its
+// job has no such row.
 //
-// Appliers are pure: they read the transaction, the command and constants, check first and write
-// last. Only package scheduling imports it.
+// Appliers are pure: they read only the transaction, the command and constants, check first and write
+// last. Only package scheduling imports this package.
 package table
 
 import (
@@ -35,49 +37,49 @@ import (
 	"nekoq/services/watch"
 )
 
-// The tables. Numbers are big-endian: a job and an hour 4 bytes, times (Unix milliseconds),
-// runs and holders 8, a part of a run 2.
+// The tables, each described as key → value. Numbers in keys are big-endian: jobs and hours take 4
+// bytes; times (Unix milliseconds), runs and holders 8; parts 2.
 const (
 	Jobs      state.TableID = 0x100 // area, 0, name → job
 	Heads     state.TableID = 0x101 // job → Head
 	Versions  state.TableID = 0x102 // job, version → Version
 	Plans     state.TableID = 0x103 // job → Plan
 	Due       state.TableID = 0x104 // hour of the next due time, job → nothing
-	Runs      state.TableID = 0x105 // job, run, part → Run: those that have not ended
+	Runs      state.TableID = 0x105 // job, run, part → Run, while the run is open
 	Waiting   state.TableID = 0x106 // lane, 0, time, job, run, part → nothing
 	Held      state.TableID = 0x107 // holder, job, run, part → nothing
 	Holders   state.TableID = 0x108 // holder → Holder
-	History   state.TableID = 0x109 // job, run / 64 → entries one after the other
-	Parts     state.TableID = 0x10a // job, run → the parts of a run that has ended
-	Edges     state.TableID = 0x10b // job, job that runs after it → nothing
+	History   state.TableID = 0x109 // job, run / 64 → a block of length-prefixed Entry records
+	Parts     state.TableID = 0x10a // job, run → PartList of a finished run
+	Edges     state.TableID = 0x10b // job, dependent job → nothing
 	Calendars state.TableID = 0x10c // name → Calendar
 	Uses      state.TableID = 0x10d // calendar, 0, job → nothing
 	Limits    state.TableID = 0x10e // name → Limit
 	Alarms    state.TableID = 0x10f // name → Alarm
-	Notices   state.TableID = 0x110 // number → Notice: what alarms have to send
+	Notices   state.TableID = 0x110 // number → Notice that is yet to be sent
 	Numbers   state.TableID = 0x111 // "job", "notice" → the last number
 )
 
 // The commands.
 const (
-	KindSet            command.Kind = 0x4000 // jobs are created, changed and deleted
+	KindSet            command.Kind = 0x4000 // creates, updates and deletes jobs
 	KindPause          command.Kind = 0x4001
-	KindFire           command.Kind = 0x4002 // the leader decides due times
-	KindStart          command.Kind = 0x4003 // runs that somebody asks for
-	KindGive           command.Kind = 0x4004 // runs that waited are given out
-	KindEnd            command.Kind = 0x4005 // results
+	KindFire           command.Kind = 0x4002 // decides due times
+	KindStart          command.Kind = 0x4003 // starts a manual run or a backfill
+	KindGive           command.Kind = 0x4004 // dispatches waiting runs
+	KindEnd            command.Kind = 0x4005 // records the results of attempts
 	KindCancel         command.Kind = 0x4006
-	KindJoin           command.Kind = 0x4007 // a holder is there
-	KindLose           command.Kind = 0x4008 // runs whose holder is gone
-	KindRetire         command.Kind = 0x4009 // a holder gets no new runs
+	KindJoin           command.Kind = 0x4007 // registers a holder
+	KindLose           command.Kind = 0x4008 // ends the attempts of a dead holder
+	KindRetire         command.Kind = 0x4009 // stops dispatching to a holder
 	KindSetCalendar    command.Kind = 0x4010
 	KindDeleteCalendar command.Kind = 0x4011
 	KindSetLimit       command.Kind = 0x4012
 	KindDeleteLimit    command.Kind = 0x4013
 	KindSetAlarm       command.Kind = 0x4014
 	KindDeleteAlarm    command.Kind = 0x4015
-	KindSent           command.Kind = 0x4016 // notices that were sent
-	KindMissing        command.Kind = 0x4017 // jobs without success for too long
+	KindSent           command.Kind = 0x4016 // deletes notices that were sent
+	KindMissing        command.Kind = 0x4017 // reports jobs without a recent success
 	KindStartTraced    command.Kind = 0x4018 // KindStart with a trace
 )
 
@@ -85,41 +87,41 @@ const (
 const (
 	TopicJobs watch.Topic = watch.Topic(Jobs)    // key: area/name; data: JobEvent
 	TopicDue  watch.Topic = watch.Topic(Due)     // key: job; data: its next due time, uint64
-	TopicWork watch.Topic = watch.Topic(Waiting) // something may be given out
+	TopicWork watch.Topic = watch.Topic(Waiting) // the leader may have runs to dispatch or notices to send
 	TopicHeld watch.Topic = watch.Topic(Held)    // key: holder; data: *Given
 	TopicRuns watch.Topic = watch.Topic(Runs)    // key: area/name; a run of the job has ended
 )
 
-// Limits that decide outcomes, so they are the same on every node and not configurable.
+// These limits affect the results of commands, so they are the same on every node and not configurable.
 const (
-	MaxFire     = 2_000     // due times of one command
-	MaxGive     = 2_000     // runs of one command
-	MaxEnd      = 2_000     // results of one command
-	MaxSet      = 1_000     // jobs of one command
-	MaxOpen     = 1_000     // runs of one job that have not ended
-	MaxShards   = 1_000     // parts of one run
-	MaxLost     = 10        // tries of a run that may get lost
-	MaxVersions = 20        // of a job that are kept
-	MaxPast     = 32        // changes of a job between two decisions
-	MaxOutput   = 256       // bytes of output in a row
-	MaxGraph    = 10_000    // jobs that one may depend on, over all steps
-	maxSetRows  = 400_000   // rows of runs and history that one command deletes with several jobs
-	maxSetEdges = 2_000_000 // dependencies that one command follows in search of cycles
-	chunk       = 1_000     // rows that one command of the leader's loop handles
-	blockRuns   = 64        // rows of the ledger in one block of History
-	hour        = 3_600_000
+	MaxFire       = 2_000     // due times per command
+	MaxGive       = 2_000     // dispatched runs per command
+	MaxEnd        = 2_000     // results per command
+	MaxSet        = 1_000     // jobs per command
+	MaxOpen       = 1_000     // open runs per job
+	MaxShards     = 1_000     // parts per run
+	MaxLost       = 10        // lost attempts per run
+	MaxVersions   = 20        // retained versions per job
+	MaxPast       = 32        // spans in Plan.Past
+	MaxOutput     = 256       // bytes of output in a row
+	MaxGraph      = 10_000    // direct and indirect dependencies per job
+	maxSetRows    = 400_000   // run and history rows in a deletion of several jobs
+	maxSetEdges   = 2_000_000 // dependencies visited by the cycle checks of one command
+	maxLoseBatch  = 1_000     // runs per KindLose command
+	runsPerBlock  = 64        // entries per block of History
+	millisPerHour = 3_600_000
 )
 
-// Areas is what jobs need to know of areas.
+// Areas gives the appliers access to the areas in which jobs are defined.
 type Areas interface {
-	// Exists tells whether there is such an area.
+	// Exists reports whether an area exists.
 	Exists(r state.Reader, area string) bool
-	// AddUser keeps areas from being deleted while uses says that something stands in them.
+	// AddUser prevents the deletion of an area for which uses returns true.
 	AddUser(name string, uses func(r state.Reader, area string) bool)
 }
 
-// tables holds what the appliers of jobs need beside the transaction.
-type tables struct{ areas Areas }
+// appliers holds the dependencies of the appliers that need more than the transaction.
+type appliers struct{ areas Areas }
 
 // Register declares the tables, the index and the appliers.
 func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
@@ -145,9 +147,9 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 	} {
 		reg.Table(t.ID, t.Name)
 	}
-	reg.AddIndex(IndexHolders, []state.TableID{Holders}, newHolders)
+	reg.AddIndex(IndexHolders, []state.TableID{Holders}, newHolderIndex)
 
-	t := &tables{areas}
+	t := &appliers{areas}
 	for _, k := range []struct {
 		kind  command.Kind
 		name  string
@@ -182,10 +184,10 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 	reg.Unaudited("runs are recorded in the history of their job", KindFire, KindGive, KindEnd, KindLose, KindSent, KindMissing)
 	reg.Unaudited("workers come and go", KindJoin, KindRetire)
 
-	leases.OnRevoke(leasetable.OwnerScheduling, loseHolders)
-	reg.OnRestored(closePast)
+	leases.OnRevoke(leasetable.OwnerScheduling, onLeasesEnded)
+	reg.OnRestored(resetAfterRestore)
 	areas.AddUser("jobs", func(r state.Reader, area string) (used bool) {
-		r.Scan(Jobs, areaStart(area), areaEnd(area), func(_, _ []byte) bool {
+		r.Scan(Jobs, prefixStart(area), prefixEnd(area), func(_, _ []byte) bool {
 			used = true
 			return false
 		})

@@ -10,134 +10,139 @@ import (
 	"nekoq/services/state"
 )
 
-// Given is the event of a holder: what is new for it. Its runs are read from the state.
+// Given is the data of TopicHeld: the runs that a command assigned to a holder, and those that the holder
+// must stop. The holder reads their details from the state.
 type Given struct {
 	Runs   []RunKey
 	Cancel []Withdrawn
 }
 
-// Withdrawn is a run that its holder shall end.
+// Withdrawn identifies a run that its holder must stop.
 type Withdrawn struct {
 	RunKey
-	IsPart bool // of a run with shards
+	IsPart bool // the run is split into parts
 }
 
-// work is what one command does with runs. It counts what holders and limits have together,
-// and writes that once.
-type work struct {
-	tx     *state.Tx
-	now    uint64
-	busy   map[uint64]int64
-	limits map[string]*Limit // nil for a name without one
-	given  map[uint64]*Given
-	wake   bool // something may be given out now
-	alarms *bool
+// runTx wraps the transaction of a command that changes runs. It accumulates events and the counts of
+// holders and limits, so that flush writes each of them once. Methods that take a Plan update it in
+// place, and the caller stores it.
+type runTx struct {
+	tx         *state.Tx
+	now        uint64
+	busyDelta  map[uint64]int64
+	limits     map[string]*Limit // cached rows; nil for an undefined limit
+	events     map[uint64]*Given
+	wakeLeader bool // flush must emit TopicWork
+	hasAlarms  *bool
 }
 
-func begin(tx *state.Tx) *work {
-	return &work{tx: tx, now: millis(tx), busy: map[uint64]int64{}, limits: map[string]*Limit{}, given: map[uint64]*Given{}}
+func newRunTx(tx *state.Tx) *runTx {
+	return &runTx{tx: tx, now: nowMillis(tx), busyDelta: map[uint64]int64{}, limits: map[string]*Limit{}, events: map[uint64]*Given{}}
 }
 
-func millis(tx *state.Tx) uint64 { return uint64(tx.Time() / 1_000_000) }
+func nowMillis(tx *state.Tx) uint64 { return uint64(tx.Time() / 1_000_000) }
 
-// finish writes what was counted and tells the holders.
-func (w *work) finish() {
-	for _, id := range slices.Sorted(maps.Keys(w.busy)) {
-		if h := indexOf(w.tx).get(id); h != nil && w.busy[id] != 0 {
+// flush writes the accumulated counts, and notifies the holders and the leader.
+func (rt *runTx) flush() {
+	for _, id := range slices.Sorted(maps.Keys(rt.busyDelta)) {
+		if h := holderIndexOf(rt.tx).get(id); h != nil && rt.busyDelta[id] != 0 {
 			changed := *h
-			changed.Busy = uint64(max(int64(h.Busy)+w.busy[id], 0))
-			w.tx.Put(Holders, number64(id), record.Encode(&changed))
+			changed.Busy = uint64(max(int64(h.Busy)+rt.busyDelta[id], 0))
+			rt.tx.Put(Holders, key64(id), record.Encode(&changed))
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(w.limits)) {
-		if l := w.limits[name]; l != nil && l.changed {
-			w.tx.Put(Limits, []byte(name), record.Encode(l))
+	for _, name := range slices.Sorted(maps.Keys(rt.limits)) {
+		if l := rt.limits[name]; l != nil && l.dirty {
+			rt.tx.Put(Limits, []byte(name), record.Encode(l))
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(w.given)) {
-		w.tx.Emit(TopicHeld, number64(id), w.given[id])
+	for _, id := range slices.Sorted(maps.Keys(rt.events)) {
+		rt.tx.Emit(TopicHeld, key64(id), rt.events[id])
 	}
-	if w.wake {
-		w.tx.Emit(TopicWork, []byte{0}, nil)
+	if rt.wakeLeader {
+		rt.tx.Emit(TopicWork, []byte{0}, nil)
 	}
 }
 
-// tell gives the event of a holder.
-func (w *work) tell(holder uint64) *Given {
-	g := w.given[holder]
+// eventFor returns the pending event for a holder, creating it if necessary.
+func (rt *runTx) eventFor(holder uint64) *Given {
+	g := rt.events[holder]
 	if g == nil {
 		g = &Given{}
-		w.given[holder] = g
+		rt.events[holder] = g
 	}
 	return g
 }
 
-// place gives a run out to those whom the leader has picked, or has it wait.
-func (w *work) place(head *Head, k RunKey, run *Run, picks []uint64) {
+// dispatch assigns a run to the holders that the leader picked, splitting it if the job requires that.
+// Without picks, the run waits in its lane.
+func (rt *runTx) dispatch(head *Head, k RunKey, run *Run, picks []uint64) {
 	if !head.Rules.Split || run.Shards > 0 || len(picks) == 0 {
 		pick := uint64(0)
 		if len(picks) > 0 {
 			pick = picks[0]
 		}
-		w.offer(head, k, run, pick)
+		rt.assignOrQueue(head, k, run, pick)
 		return
 	}
 
-	// The number of parts is that of the picks, and stays so.
+	// Create one part per pick. The number of parts never changes afterwards.
 	parts := picks[:min(len(picks), MaxShards)]
 	for i, pick := range parts {
 		part := *run
 		part.Shards = uint64(len(parts))
 		if i == 0 {
 			part.Left = part.Shards
-		} else if len(run.Params) > MaxOutput && w.tx.Budgeted() {
+		} else if len(run.Params) > MaxOutput && rt.tx.Budgeted() {
 			part.Params = nil // ReadRun takes them from the first part
 		}
 		if head.Rules.Pinned {
 			part.Pin = pick
 		}
-		w.offer(head, RunKey{k.Job, k.Run, uint16(i)}, &part, pick)
+		rt.assignOrQueue(head, RunKey{k.Job, k.Run, uint16(i)}, &part, pick)
 	}
 }
 
-// offer gives a run or a part to a holder, 0 for none. If that is gone or a limit is full, it
-// waits.
-func (w *work) offer(head *Head, k RunKey, run *Run, holder uint64) {
-	if !w.give(head, k, run, holder) {
-		run.State, run.NotBefore = Ready, max(run.NotBefore, w.now)
-		w.tx.Put(Waiting, waitingKey(head.Rules.Lane, run.NotBefore, k), nil)
-		w.wake = true
+// assignOrQueue assigns a run or part to a holder and stores it. If tryAssign fails, the run waits in its lane.
+func (rt *runTx) assignOrQueue(head *Head, k RunKey, run *Run, holder uint64) {
+	if !rt.tryAssign(head, k, run, holder) {
+		run.State, run.NotBefore = Ready, max(run.NotBefore, rt.now)
+		rt.tx.Put(Waiting, waitingKey(head.Rules.Lane, run.NotBefore, k), nil)
+		rt.wakeLeader = true
 	}
-	w.tx.Put(Runs, k.bytes(), record.Encode(run))
+	rt.tx.Put(Runs, k.bytes(), record.Encode(run))
 }
 
-func (w *work) give(head *Head, k RunKey, run *Run, holder uint64) bool {
-	if holder == 0 || run.NotBefore > w.now {
+// tryAssign starts an attempt on a holder with a new fencing token. It returns false if the holder is 0
+// or gone, the retry delay has not passed, or a concurrency limit is reached.
+func (rt *runTx) tryAssign(head *Head, k RunKey, run *Run, holder uint64) bool {
+	if holder == 0 || run.NotBefore > rt.now {
 		return false
 	}
-	h := indexOf(w.tx).get(holder)
-	if h == nil || h.Gone || !w.count(head.Rules.Limits, run) {
+	h := holderIndexOf(rt.tx).get(holder)
+	if h == nil || h.Gone || !rt.acquireLimits(head.Rules.Limits, run) {
 		return false
 	}
 
-	run.State, run.Token, run.Holder, run.Worker = Running, w.tx.Next(), holder, h.Name
+	run.State, run.Token, run.Holder, run.Worker = Running, rt.tx.Next(), holder, h.Name
 	run.Attempt++
-	run.Started, run.NotBefore, run.Percent = w.now, 0, 0
+	run.Started, run.NotBefore, run.Percent = rt.now, 0, 0
 	if run.Given == 0 {
-		run.Given = w.now
+		run.Given = rt.now
 	}
-	w.busy[holder]++
-	w.tx.Put(Held, heldKey(holder, k), nil)
-	event := w.tell(holder)
+	rt.busyDelta[holder]++
+	rt.tx.Put(Held, heldKey(holder, k), nil)
+	event := rt.eventFor(holder)
 	event.Runs = append(event.Runs, k)
 	return true
 }
 
-// count takes a place in every limit that there is, or none.
-func (w *work) count(names []string, run *Run) bool {
+// acquireLimits counts a run toward each of the named limits that exists. If one is full, it takes none
+// and returns false.
+func (rt *runTx) acquireLimits(names []string, run *Run) bool {
 	run.Counted = nil
 	for _, name := range names {
-		l := w.limit(name)
+		l := rt.loadLimit(name)
 		if l == nil {
 			continue
 		}
@@ -148,75 +153,75 @@ func (w *work) count(names []string, run *Run) bool {
 		run.Counted = append(run.Counted, name)
 	}
 	for _, name := range run.Counted {
-		w.limits[name].Running++
-		w.limits[name].changed = true
+		rt.limits[name].Running++
+		rt.limits[name].dirty = true
 	}
 	return true
 }
 
-func (w *work) limit(name string) *Limit {
-	l, known := w.limits[name]
-	if !known {
-		if row, ok, err := readRow[Limit](w.tx, Limits, []byte(name)); ok && err == nil {
+func (rt *runTx) loadLimit(name string) *Limit {
+	l, cached := rt.limits[name]
+	if !cached {
+		if row, ok, err := readRow[Limit](rt.tx, Limits, []byte(name)); ok && err == nil {
 			l = &row
 		}
-		w.limits[name] = l
+		rt.limits[name] = l
 	}
 	return l
 }
 
-// release takes a run from who has it, or from where it waits. A silent holder, which was told
-// to end the run and did not answer, keeps its place taken.
-func (w *work) release(lane string, k RunKey, run *Run, silent bool) {
+// release removes a run from its lane, or from its holder and limits. An unresponsive holder has not
+// confirmed that it stopped the run, so its slot stays occupied.
+func (rt *runTx) release(lane string, k RunKey, run *Run, unresponsive bool) {
 	switch run.State {
 	case Ready:
-		w.tx.Delete(Waiting, waitingKey(lane, run.NotBefore, k))
+		rt.tx.Delete(Waiting, waitingKey(lane, run.NotBefore, k))
 	case Running:
-		w.tx.Delete(Held, heldKey(run.Holder, k))
-		if !silent {
-			w.busy[run.Holder]--
+		rt.tx.Delete(Held, heldKey(run.Holder, k))
+		if !unresponsive {
+			rt.busyDelta[run.Holder]--
 		}
 		for _, name := range run.Counted {
-			if l := w.limit(name); l != nil && l.Running > 0 {
+			if l := rt.loadLimit(name); l != nil && l.Running > 0 {
 				l.Running--
-				l.changed = true
+				l.dirty = true
 			}
 		}
 		run.Counted, run.Holder = nil, 0
-		w.wake = true
+		rt.wakeLeader = true
 	}
 }
 
-// skip writes a row for due times that do not run.
-func (w *work) skip(head *Head, plan *Plan, job uint32, e Entry) {
+// recordSkipped writes a history entry for due times that do not run.
+func (rt *runTx) recordSkipped(head *Head, plan *Plan, job uint32, e Entry) {
 	plan.Seq++
 	e.Run, e.Outcome = plan.Seq, Skipped
-	e.Late = w.now - min(w.now, max(e.Due, e.Until))
-	putEntry(w.tx, job, head.Rules.KeepRuns, &e)
+	e.Late = rt.now - min(rt.now, max(e.Due, e.Until))
+	putEntry(rt.tx, job, head.Rules.KeepRuns, &e)
 }
 
-// start begins a run, or skips it, as the job's concurrency says. wait has it wait where it
-// would be skipped.
-func (w *work) start(head *Head, plan *Plan, job uint32, run Run, picks []uint64, wait bool) error {
+// startRun dispatches, blocks or skips a new run according to the job's concurrency policy. With
+// alwaysQueue, the run is blocked where the policy would skip it or replace other runs.
+func (rt *runTx) startRun(head *Head, plan *Plan, job uint32, run Run, picks []uint64, alwaysQueue bool) error {
 	skip := func(reason string) {
-		w.skip(head, plan, job, Entry{Due: run.Due, Moved: run.Moved, Cause: run.Cause, Version: run.Version, Params: run.Params, Reason: reason})
-		w.notice(head, plan, TroubleSkipped, job, plan.Seq, run.Due, reason)
+		rt.recordSkipped(head, plan, job, Entry{Due: run.Due, Moved: run.Moved, Cause: run.Cause, Version: run.Version, Params: run.Params, Reason: reason})
+		rt.reportTrouble(head, plan, TroubleSkipped, job, plan.Seq, run.Due, reason)
 	}
 	if plan.Active+plan.Blocked >= MaxOpen {
 		skip(fmt.Sprintf("%d runs of the job have not ended", MaxOpen))
 		return nil
 	}
-	if head.Rules.Concurrency == Replace && !wait {
-		if err := w.replace(head, plan, job); err != nil {
+	if head.Rules.Concurrency == Replace && !alwaysQueue {
+		if err := rt.cancelOpenRuns(head, plan, job); err != nil {
 			return err
 		}
 	}
 
 	blocked := head.Rules.Concurrency != Allow && plan.Active+plan.Blocked > 0
-	if blocked && !wait {
+	if blocked && !alwaysQueue {
 		switch {
 		case head.Rules.Concurrency == Forbid:
-			skip(w.describeActive(job))
+			skip(rt.describeActive(job))
 			return nil
 		case head.Rules.Concurrency == Queue && plan.Blocked >= head.Rules.QueueMost:
 			skip(fmt.Sprintf("as many wait already as queue_most lets: %d", plan.Blocked))
@@ -229,57 +234,57 @@ func (w *work) start(head *Head, plan *Plan, job uint32, run Run, picks []uint64
 	if blocked {
 		run.State = Blocked
 		plan.Blocked++
-		w.tx.Put(Runs, k.bytes(), record.Encode(&run))
+		rt.tx.Put(Runs, k.bytes(), record.Encode(&run))
 		return nil
 	}
 	plan.Active++
-	w.place(head, k, &run, picks)
-	if late := w.now - min(run.Due, w.now); head.Rules.LateAfter > 0 && late >= head.Rules.LateAfter && run.Cause == BySchedule {
-		w.notice(head, plan, TroubleLate, job, k.Run, run.Due, "late by "+(time.Duration(late)*time.Millisecond).String())
+	rt.dispatch(head, k, &run, picks)
+	if late := rt.now - min(run.Due, rt.now); head.Rules.LateAfter > 0 && late >= head.Rules.LateAfter && run.Cause == BySchedule {
+		rt.reportTrouble(head, plan, TroubleLate, job, k.Run, run.Due, "late by "+(time.Duration(late)*time.Millisecond).String())
 	}
 	return nil
 }
 
-// describeActive says what keeps a job from running again.
-func (w *work) describeActive(job uint32) (reason string) {
+// describeActive describes a job's oldest open run, as the reason why another run cannot start.
+func (rt *runTx) describeActive(job uint32) (reason string) {
 	reason = "the run before has not ended"
-	w.tx.Scan(Runs, number(job), above(job), func(k, stored []byte) bool {
+	rt.tx.Scan(Runs, key32(job), keyAfter(job), func(k, stored []byte) bool {
 		run, err := record.Decode[Run](stored)
 		switch {
 		case err != nil:
 		case run.State == Running:
-			reason = fmt.Sprintf("running on %s since %s", run.Worker, clockText(run.Started))
+			reason = fmt.Sprintf("running on %s since %s", run.Worker, formatMillis(run.Started))
 		case run.State == Ready:
-			reason = "the run of " + clockText(run.Due) + " waits to be given out"
+			reason = "the run of " + formatMillis(run.Due) + " waits to be given out"
 		}
 		return false
 	})
 	return reason
 }
 
-func clockText(ms uint64) string {
+func formatMillis(ms uint64) string {
 	return time.UnixMilli(int64(ms)).UTC().Format(time.RFC3339)
 }
 
-// replace ends the open runs of a job for a newer one.
-func (w *work) replace(head *Head, plan *Plan, job uint32) error {
-	open, err := allParts(w.tx, RunKey{Job: job}, true)
+// cancelOpenRuns cancels all open runs of a job, for the policy Replace.
+func (rt *runTx) cancelOpenRuns(head *Head, plan *Plan, job uint32) error {
+	open, err := partKeys(rt.tx, RunKey{Job: job}, true)
 	if err != nil {
 		return err
 	}
 	for _, k := range open {
-		if err := w.cancel(head, plan, k, Killed, "a newer run replaced it", false); err != nil {
+		if err := rt.cancel(head, plan, k, Killed, "a newer run replaced it", false); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// allParts gives the parts of a run, or of all runs of its job.
-func allParts(tx *state.Tx, k RunKey, all bool) (keys []RunKey, err error) {
+// partKeys returns the keys of all parts of an open run or, with wholeJob, of all open runs of its job.
+func partKeys(tx *state.Tx, k RunKey, wholeJob bool) (keys []RunKey, err error) {
 	start, end := k.bytes(), RunKey{k.Job, k.Run + 1, 0}.bytes()
-	if all {
-		start, end = number(k.Job), above(k.Job)
+	if wholeJob {
+		start, end = key32(k.Job), keyAfter(k.Job)
 	}
 	tx.Scan(Runs, start, end, func(k, _ []byte) bool {
 		keys = append(keys, readRunKey(k))
@@ -288,28 +293,28 @@ func allParts(tx *state.Tx, k RunKey, all bool) (keys []RunKey, err error) {
 	return keys, nil
 }
 
-// cancel ends a run that nobody does at once, and tells the holder of another one to end it.
-// With force that one has not answered in time.
-func (w *work) cancel(head *Head, plan *Plan, k RunKey, why uint8, reason string, force bool) error {
-	run, ok, err := readRow[Run](w.tx, Runs, k.bytes())
+// cancel ends a waiting run at once. For a running one it only asks the holder to stop, unless force is
+// set because the holder did not confirm in time.
+func (rt *runTx) cancel(head *Head, plan *Plan, k RunKey, outcome uint8, reason string, force bool) error {
+	run, ok, err := readRow[Run](rt.tx, Runs, k.bytes())
 	if err != nil || !ok || run.Result != nil {
 		return err
 	}
 	if run.State == Running && !force {
 		if run.Cancelled == 0 {
-			run.Cancelled, run.Why, run.Reason = w.now, why, reason
-			w.tx.Put(Runs, k.bytes(), record.Encode(&run))
-			event := w.tell(run.Holder)
+			run.Cancelled, run.Why, run.Reason = rt.now, outcome, reason
+			rt.tx.Put(Runs, k.bytes(), record.Encode(&run))
+			event := rt.eventFor(run.Holder)
 			event.Cancel = append(event.Cancel, Withdrawn{k, run.Shards > 0})
 		}
 		return nil
 	}
 
-	result := Result{Outcome: why, Reason: reason}
+	result := Result{Outcome: outcome, Reason: reason}
 	if force {
 		result.Reason = reason + "; " + run.Worker + " did not answer"
-		event := w.tell(run.Holder)
+		event := rt.eventFor(run.Holder)
 		event.Cancel = append(event.Cancel, Withdrawn{k, run.Shards > 0})
 	}
-	return w.end(head, plan, k, &run, result, force)
+	return rt.endAttempt(head, plan, k, &run, result, force)
 }

@@ -24,7 +24,7 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-func TestTooLarge(t *testing.T) {
+func TestFrameSizeLimits(t *testing.T) {
 	const limit = 64 << 10
 	small := Limits{MaxFrameBytes: limit}
 	big := make([]byte, limit+1)
@@ -67,7 +67,7 @@ func TestTooLarge(t *testing.T) {
 	})
 }
 
-func TestTooMany(t *testing.T) {
+func TestConcurrencyLimits(t *testing.T) {
 	r := startRig(t, ServerOptions{Limits: Limits{MaxRequests: 3, MaxStreams: 1}}, Options{})
 	ctx, cancel := context.WithCancel(t.Context())
 	s, err := r.conn.Stream(ctx, mEndless, nil)
@@ -94,7 +94,7 @@ func TestTooMany(t *testing.T) {
 	wait.For(t, "eight rejections", func() bool { return refused.Load() == 8 })
 	cancel()
 	wg.Wait()
-	// What was cancelled makes room again.
+	// Canceled requests no longer count towards the limit.
 	wait.For(t, "an accepted call", func() bool {
 		_, err := r.conn.Call(t.Context(), mEcho, nil)
 		return err == nil
@@ -127,7 +127,7 @@ func rawCaller(t *testing.T, so ServerOptions) net.Conn {
 		<-done
 	})
 	require.NoError(t, a.SetDeadline(time.Now().Add(wait.Timeout)))
-	hello, err := appendHello(appendPreamble(nil), callerHello{MaxFrame: 1 << 20, Window: 100})
+	hello, err := appendHello(appendPreamble(nil), clientHello{MaxFrame: 1 << 20, Window: 100})
 	require.NoError(t, err)
 	_, err = a.Write(hello)
 	require.NoError(t, err)
@@ -183,7 +183,7 @@ func inBubble(t *testing.T, name string, f func(t *testing.T)) {
 	t.Run(name, func(t *testing.T) { synctest.Test(t, f) })
 }
 
-func TestHandshakeRefusals(t *testing.T) {
+func TestHandshakeRejections(t *testing.T) {
 	t.Run("token", func(t *testing.T) {
 		so := ServerOptions{Authenticate: func(_ context.Context, _ net.Conn, token []byte) (auth.Principal, error) {
 			if string(token) != "right" {
@@ -289,8 +289,8 @@ func TestHooks(t *testing.T) {
 	}, results)
 }
 
-// TestContextEnds: a handler sees its context end when the caller cancels, at
-// the deadline and when the connection is lost, and so do contexts made of it.
+// A handler's context, and contexts derived from it, end when the client cancels, at the deadline, and
+// when the connection is lost.
 func TestContextEnds(t *testing.T) {
 	type end struct {
 		err, derived error
@@ -353,7 +353,7 @@ func TestContextEnds(t *testing.T) {
 				defer close(done)
 				NewServer(mux, ServerOptions{}).ServeConn(b)
 			}()
-			hello, err := appendHello(appendPreamble(nil), callerHello{MaxFrame: 1 << 20, Window: 100})
+			hello, err := appendHello(appendPreamble(nil), clientHello{MaxFrame: 1 << 20, Window: 100})
 			require.NoError(t, err)
 			start := time.Now()
 			_, err = a.Write(appendRequest(hello, frameRequest, 1, requestHead{method: 1, timeout: 3 * time.Second}, nil))
@@ -429,7 +429,7 @@ func TestUnsentIsUnavailable(t *testing.T) {
 // peer does, and lets them through afterwards.
 type pausedConn struct {
 	net.Conn
-	turn chan struct{} // who writes or pauses holds its one element
+	turn chan struct{} // a semaphore, held while writing or paused
 }
 
 func (c *pausedConn) Write(b []byte) (int, error) {
@@ -438,9 +438,8 @@ func (c *pausedConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// A request that waits in the connection's buffer at its deadline may still go
-// out: nobody may be told that it was not sent.
-func TestUnsentAtTheDeadlineMayGoOutLater(t *testing.T) {
+// A request that is still buffered at its deadline may be sent later, so it must not be reported as unsent.
+func TestRequestBufferedAtDeadlineHasUnknownOutcome(t *testing.T) {
 	synctest.Test(t, unsentAtTheDeadlineMayGoOutLater)
 }
 
@@ -470,8 +469,7 @@ func unsentAtTheDeadlineMayGoOutLater(t *testing.T) {
 	require.ElementsMatch(t, []string{"first", "second"}, []string{<-noted, <-noted}) // handlers run side by side
 }
 
-// TestFullPipeHonoursDeadlines: a caller that waits for room in a stuck
-// connection still ends in time.
+// A call that waits for buffer space on a stalled connection still ends at its deadline.
 func TestFullPipeHonoursDeadlines(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		a, b := Pipe()
@@ -587,7 +585,7 @@ func TestTLS(t *testing.T) {
 	require.NoError(t, <-done)
 }
 
-func TestMuxRefusesDuplicates(t *testing.T) {
+func TestMuxRejectsDuplicates(t *testing.T) {
 	h := func(context.Context, []byte, []byte) ([]byte, error) { return nil, nil }
 	for name, f := range map[string]func(m *Mux){
 		"number": func(m *Mux) { m.Unary(1, "b", h) },

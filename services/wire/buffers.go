@@ -8,17 +8,17 @@ type buffer struct{ b []byte }
 
 var buffers = sync.Pool{New: func() any { return &buffer{b: make([]byte, 0, 1024)} }}
 
-// keepPooled is the largest buffer that goes back to the pool.
-const keepPooled = 64 << 10
+// maxPooledBytes is the capacity of the largest buffer that is returned to the buffers pool.
+const maxPooledBytes = 64 << 10
 
 func getBuffer() *buffer { return buffers.Get().(*buffer) }
 
-// largeBufferSize holds a frame with 1 MiB of content, the size in which files are sent.
+// largeBufferSize fits a frame with a 1 MiB payload, the chunk size of file transfers.
 const largeBufferSize = 1<<20 + 8<<10
 
 var largeBuffers = sync.Pool{New: func() any { return new([largeBufferSize]byte) }}
 
-// getBufferFor is getBuffer for n bytes. It wastes no more than half of a large buffer.
+// getBufferFor returns a buffer for n bytes. It uses a large buffer only if more than half of it will be filled.
 func getBufferFor(n int) *buffer {
 	if n > largeBufferSize/2 && n <= largeBufferSize {
 		return &buffer{b: largeBuffers.Get().(*[largeBufferSize]byte)[:0]}
@@ -28,7 +28,7 @@ func getBufferFor(n int) *buffer {
 
 func putBuffer(b *buffer) {
 	switch {
-	case cap(b.b) <= keepPooled:
+	case cap(b.b) <= maxPooledBytes:
 		b.b = b.b[:0]
 		buffers.Put(b)
 	case cap(b.b) == largeBufferSize:

@@ -11,26 +11,25 @@ import (
 	"nekoq/services/memory"
 )
 
-// call is one request under way on the server, and the context of its handler:
-// deadline, cancellation and the two values that handlers ask for, in one
-// allocation and without a timer of its own (the connection sweeps deadlines).
-// It is never reused, since a handler may have given its context away.
+// call is a request in progress on the server, and also its handler's context. It provides the deadline,
+// cancellation and context values in one allocation. It has no timer, because the connection sweeps all
+// deadlines. Calls are not pooled, since a handler may retain its context.
 type call struct {
 	link.Context
-	sc      *servConn
-	method  *method
-	id      uint32
-	start   int64 // link.Nano()
-	rid     command.RequestID
-	req     *buffer
-	account memory.Account
+	sc        *serverConn
+	method    *method
+	id        uint32
+	start     int64 // link.Nano()
+	requestID command.RequestID
+	req       *buffer
+	account   memory.Account
 
-	mu     sync.Mutex
-	credit int64         // stream: bytes that may still be sent
-	more   chan struct{} // stream: credit came, cap 1
+	mu          sync.Mutex
+	credit      int64         // bytes that a stream may still send
+	creditAdded chan struct{} // capacity 1; nil unless the call is a stream
 }
 
-// requestIDKey is the key under which command keeps its value in a context.
+// requestIDKey is package command's unexported context key for the request ID.
 var requestIDKey = link.KeyOf(func(ctx context.Context) { command.RequestIDFrom(ctx) })
 
 func (c *call) Value(key any) any {
@@ -40,22 +39,22 @@ func (c *call) Value(key any) any {
 	case memory.ContextKey:
 		return &c.account
 	case requestIDKey:
-		if c.rid == (command.RequestID{}) {
+		if c.requestID == (command.RequestID{}) {
 			return nil
 		}
-		return c.rid
+		return c.requestID
 	}
 	return nil
 }
 
-// endCause gives what end was told.
+// endCause returns the cause that was passed to end, or nil.
 func (c *call) endCause() *errs.Error {
 	e, _ := c.Cause().(*errs.Error)
 	return e
 }
 
-// end cancels the context; only the first call counts. cause is what the caller
-// is told if the handler ends with a mere context error, nil for nothing.
+// end cancels the context; later calls do nothing. A non-nil cause is sent to the client if the handler
+// returns only a context error.
 func (c *call) end(err error, cause *errs.Error) {
 	if cause == nil {
 		c.End(err, nil)
@@ -64,24 +63,24 @@ func (c *call) end(err error, cause *errs.Error) {
 	c.End(err, cause)
 }
 
-// addCredit lets a stream send n more bytes. It refuses an overflow.
+// addCredit lets a stream send n more bytes. It returns false if the credit would exceed its maximum.
 func (c *call) addCredit(n uint64) bool {
-	const most = 1 << 40
+	const maxCredit = 1 << 40
 	c.mu.Lock()
-	ok := n <= most && c.credit+int64(n) <= most
+	ok := n <= maxCredit && c.credit+int64(n) <= maxCredit
 	if ok {
 		c.credit += int64(n)
 	}
 	c.mu.Unlock()
 	select {
-	case c.more <- struct{}{}:
+	case c.creditAdded <- struct{}{}:
 	default:
 	}
 	return ok
 }
 
-// takeCredit waits until credit is positive and takes n bytes of it. One message
-// larger than what is left may pass, so a message of any size can be sent.
+// takeCredit waits until the credit is positive and subtracts n. The credit may become negative, so that
+// a message larger than the window can still be sent.
 func (c *call) takeCredit(n int) error {
 	for {
 		if err := c.Err(); err != nil {
@@ -95,7 +94,7 @@ func (c *call) takeCredit(n int) error {
 		}
 		c.mu.Unlock()
 		select {
-		case <-c.more:
+		case <-c.creditAdded:
 		case <-c.Done():
 		}
 	}

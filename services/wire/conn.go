@@ -13,23 +13,22 @@ import (
 	"nekoq/services/internal/link"
 )
 
-// Conn is the calling side of one connection. Any number of goroutines may call
-// at once; their requests are pipelined.
+// Conn is the client side of a connection. It is safe for concurrent use, and pipelines concurrent requests.
 type Conn struct {
-	conn   net.Conn
-	opts   Options
-	w      *link.Writer
-	fr     *frameReader
-	keep   *keeper
-	hello  serverHello
-	maxOut int // longest frame that both sides accept
+	conn      net.Conn
+	opts      Options
+	w         *link.Writer
+	fr        *frameReader
+	keepalive *keepalive
+	hello     serverHello
+	maxOut    int // longest frame that both sides accept
 
-	// spare is of this connection, not of the package, so that no channel gets
-	// from one test bubble (testing/synctest) into another.
-	spare sync.Pool
+	// callPool holds *pendingCall values. It is not global, because a channel cannot move between
+	// testing/synctest bubbles.
+	callPool sync.Pool
 
 	mu       sync.Mutex
-	calls    map[uint32]*pending
+	calls    map[uint32]*pendingCall
 	streams  map[uint32]*Stream
 	lastID   uint32
 	sweep    link.Sweeper
@@ -38,34 +37,32 @@ type Conn struct {
 	done     chan struct{}
 }
 
-// Request is one call in full. Conn.Call takes the usual parts from its
-// context.
+// Request holds the arguments of Conn.Do.
 type Request struct {
 	Method  Method
 	Payload []byte
 	// RequestID makes a retry of a write safe.
 	RequestID command.RequestID
-	// Deadline counts beside the context's; it costs no timer. Zero is none.
+	// Deadline, if not zero, applies in addition to the context's deadline. It needs no timer per call.
 	Deadline time.Time
-	// Dst is what the answer is appended to; nil allocates.
+	// Dst is the buffer to which the response is appended. It may be nil.
 	Dst []byte
 }
 
-// pending is a call that waits for its answer. They are pooled: the channel
-// carries exactly one token a use.
-type pending struct {
+// pendingCall is a call that is waiting for its response. It is pooled, so ready must be empty after each
+// use. A goroutine that removes another's call from Conn.calls sends on ready exactly once.
+type pendingCall struct {
 	ready    chan struct{}
 	deadline int64 // link.Nano(), 0 for none
 	out      []byte
 	err      error
-	lost     bool // the connection ended first
+	lost     bool // the connection ended before the response
 }
 
-func newPending() any { return &pending{ready: make(chan struct{}, 1)} }
+func newPendingCall() any { return &pendingCall{ready: make(chan struct{}, 1)} }
 
-// dialReason is the part of a connection's error that says what happened; the address
-// is named by the caller.
-func dialReason(err error) string {
+// underlyingReason returns the text of a network error without the operation and address, which the caller reports.
+func underlyingReason(err error) string {
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Err != nil {
 		err = op.Err
 	}
@@ -75,24 +72,24 @@ func dialReason(err error) string {
 	return err.Error()
 }
 
-// NewConn says hello over nc, which it owns from now on, even if it fails.
+// NewConn performs the handshake over nc. It takes ownership of nc, and closes it on failure.
 func NewConn(ctx context.Context, nc net.Conn, opts Options) (*Conn, error) {
 	opts.Limits = opts.Limits.withDefaults()
 	c := &Conn{
 		conn: nc, opts: opts,
-		calls: make(map[uint32]*pending), streams: make(map[uint32]*Stream), done: make(chan struct{}),
+		calls: make(map[uint32]*pendingCall), streams: make(map[uint32]*Stream), done: make(chan struct{}),
 	}
-	c.spare.New = newPending
+	c.callPool.New = newPendingCall
 
 	c.w = link.NewWriter(nc, c.fail)
-	c.fr = newFrameReader(nc, maxHello)
-	c.keep = &keeper{
+	c.fr = newFrameReader(nc, maxHelloBytes)
+	c.keepalive = &keepalive{
 		w: c.w, fail: c.fail,
-		interval: opts.Limits.PingInterval, timeout: opts.Limits.PingTimeout, stall: opts.Limits.WriteTimeout,
-		busy: c.waiting, busyInterval: time.Second, busyTimeout: 2 * time.Second,
+		interval: opts.Limits.PingInterval, timeout: opts.Limits.PingTimeout, writeTimeout: opts.Limits.WriteTimeout,
+		busy: c.hasPendingCalls, busyInterval: time.Second, busyTimeout: 2 * time.Second,
 	}
-	c.fr.onRead = c.keep.noteHeard
-	c.sweep.Run = c.expire
+	c.fr.onRead = c.keepalive.noteRead
+	c.sweep.Run = c.expireCalls
 
 	if err := c.handshake(ctx); err != nil {
 		_ = nc.Close()
@@ -102,16 +99,16 @@ func NewConn(ctx context.Context, nc net.Conn, opts Options) (*Conn, error) {
 		if e, ok := errors.AsType[*errs.Error](err); ok {
 			return nil, e
 		}
-		return nil, errs.New(errs.Unavailable, "%s: no handshake from the server: %s", nc.RemoteAddr(), plainReason(err)).Wrap(err)
+		return nil, errs.New(errs.Unavailable, "%s: no handshake from the server: %s", nc.RemoteAddr(), describeNetError(err)).Wrap(err)
 	}
 
 	go c.w.Run()
-	c.keep.start()
-	go c.read()
+	c.keepalive.start()
+	go c.readLoop()
 	return c, nil
 }
 
-func plainReason(err error) string {
+func describeNetError(err error) string {
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return "the connection was closed"
@@ -121,7 +118,7 @@ func plainReason(err error) string {
 	if ne, ok := errors.AsType[net.Error](err); ok && ne.Timeout() {
 		return "timed out"
 	}
-	return dialReason(err)
+	return underlyingReason(err)
 }
 
 func (c *Conn) handshake(ctx context.Context) error {
@@ -129,11 +126,11 @@ func (c *Conn) handshake(ctx context.Context) error {
 	defer cancel()
 	deadline, _ := ctx.Deadline()
 	_ = c.conn.SetDeadline(deadline)
-	// A cancelled dial must not wait for the deadline.
+	// Interrupt blocked I/O as soon as ctx is canceled.
 	stop := context.AfterFunc(ctx, func() { _ = c.conn.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
 
-	out, err := appendHello(appendPreamble(nil), callerHello{
+	out, err := appendHello(appendPreamble(nil), clientHello{
 		Token: c.opts.Token, Agent: c.opts.Agent, MaxFrame: int(c.opts.Limits.MaxFrameBytes), Window: c.opts.Limits.WindowBytes,
 		Messages: messagesVersion,
 	})
@@ -158,7 +155,7 @@ func (c *Conn) handshake(ctx context.Context) error {
 			return err
 		}
 		return e
-	case fr.typ != frameHello || fr.over > 0:
+	case fr.typ != frameHello || fr.skippedBytes > 0:
 		return violation("the server's first frame has type %d, not hello", fr.typ)
 	}
 
@@ -166,129 +163,129 @@ func (c *Conn) handshake(ctx context.Context) error {
 		return err
 	}
 	c.fr.limit = int(c.opts.Limits.MaxFrameBytes)
-	c.maxOut = min(c.fr.limit, max(c.hello.MaxFrame, maxHello))
+	c.maxOut = min(c.fr.limit, max(c.hello.MaxFrame, maxHelloBytes))
 
-	// A cancelled dial has set the deadline already.
+	// If ctx has ended, the callback above has expired the connection's deadline.
 	if !stop() {
 		return ctx.Err()
 	}
 	return c.conn.SetDeadline(time.Time{})
 }
 
-// ServerInfo gives what the server said of itself.
+// ServerInfo returns the information that the server sent in the handshake.
 func (c *Conn) ServerInfo() ServerInfo { return c.hello.Info }
 
-// RemoteAddr gives the server's address.
+// RemoteAddr returns the server's address.
 func (c *Conn) RemoteAddr() net.Addr { return c.conn.RemoteAddr() }
 
-// Draining tells whether the server asked to be left: new calls fail with
-// shutting_down, those under way go on.
+// Draining reports whether the server has sent a goaway frame. New calls then fail with shutting_down,
+// and calls in progress continue.
 func (c *Conn) Draining() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.draining
 }
 
-// Pending gives the number of calls and streams under way.
+// Pending returns the number of calls and streams in progress.
 func (c *Conn) Pending() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.calls) + len(c.streams)
 }
 
-// waiting tells whether a caller waits for an answer.
-func (c *Conn) waiting() bool {
+// hasPendingCalls reports whether a unary call is waiting for its response.
+func (c *Conn) hasPendingCalls() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.calls) > 0
 }
 
-// Close ends the connection. Calls under way get an error as from a lost
-// connection.
+// Close closes the connection. Calls in progress fail as if the connection was lost.
 func (c *Conn) Close() error {
 	c.fail(net.ErrClosed)
 	return nil
 }
 
-// Done is closed when the connection has ended.
+// Done returns a channel that is closed when the connection has ended.
 func (c *Conn) Done() <-chan struct{} { return c.done }
 
-// Err tells why the connection ended, nil while it lives.
+// Err returns the reason why the connection ended, or nil while it is open.
 func (c *Conn) Err() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.err
 }
 
-// Call sends req and waits; ctx's deadline and command.RequestID travel along.
-// Transport failures are *errs.Error: unavailable when the request certainly was
-// not acted on, outcome_unknown when it may have been. When ctx ends first, the
-// error is canceled, or by its deadline: deadline_exceeded if the request can not
-// go out any more, else outcome_unknown; errors.Is finds ctx's own error in all of
-// them.
+// Call sends req, along with ctx's deadline and command.RequestID, and waits for the response.
+//
+// A transport failure is an *errs.Error: unavailable if the request was certainly not executed, and
+// outcome_unknown if it may have been. If ctx is canceled, the error is canceled. If its deadline
+// expires, the error is deadline_exceeded if the request can no longer be sent, and outcome_unknown
+// otherwise. In these three cases the error wraps ctx.Err().
 func (c *Conn) Call(ctx context.Context, m Method, req []byte) ([]byte, error) {
 	return c.Do(ctx, Request{Method: m, Payload: req, RequestID: command.RequestIDFrom(ctx)})
 }
 
-// Do is Call with everything said in r and nothing but the end taken from ctx.
+// Do is like Call, but takes the request ID from r. It uses ctx only for its cancellation and deadline.
 func (c *Conn) Do(ctx context.Context, r Request) ([]byte, error) {
-	head, deadline, err := c.head(ctx, r)
+	head, deadline, err := c.buildHead(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 
-	p := c.spare.Get().(*pending)
+	p := c.callPool.Get().(*pendingCall)
 	p.deadline, p.out, p.err, p.lost = deadline, r.Dst, nil, false
-	id, lone, err := c.enter(p, nil)
+	id, onlyCall, err := c.register(p, nil)
 	if err != nil {
-		c.spare.Put(p)
+		c.callPool.Put(p)
 		return nil, err
 	}
 
-	var offset int64 // of the end of the request; 0 for not even begun
+	var offset int64 // end of the request in the outgoing stream; 0 if not queued
 	if err = c.w.Begin(ctx.Done(), p.ready, false); err == nil {
 		c.w.Buf = appendRequest(c.w.Buf, frameRequest, id, head, r.Payload)
-		offset = c.w.End(lone)
+		offset = c.w.End(onlyCall)
 		err = c.await(ctx, id, p, offset)
-	} else if err != link.ErrLate && c.take(id) == nil {
+	} else if err != link.ErrLate && c.removeCall(id) == nil {
 		<-p.ready
 	}
 
 	out := p.out
 	if err != nil {
 		if offset == 0 {
-			err = c.notSent(ctx, err)
+			err = c.notSentError(ctx, err)
 		}
 		out = nil
 	}
 	p.out, p.err = nil, nil
-	c.spare.Put(p)
+	c.callPool.Put(p)
 	return out, err
 }
 
-// await waits for the answer to the request that ends at offset.
-func (c *Conn) await(ctx context.Context, id uint32, p *pending, offset int64) error {
+// await waits for the response to the request that ends at offset in the outgoing stream.
+func (c *Conn) await(ctx context.Context, id uint32, p *pendingCall, offset int64) error {
 	select {
 	case <-p.ready:
 	case <-ctx.Done():
-		if c.take(id) != nil {
+		if c.removeCall(id) != nil {
 			sendControl(c.w, frameCancel, id, nil)
-			return c.gaveUp(ctx.Err(), offset)
+			return c.abandonedError(ctx.Err(), offset)
 		}
-		<-p.ready // the answer is just being put down
+		<-p.ready // another goroutine is completing the call
 	}
 	switch {
 	case p.lost:
-		return c.lost(offset)
+		return c.connLostError(offset)
 	case p.err == link.ErrLate:
 		sendControl(c.w, frameCancel, id, nil)
-		return c.gaveUp(context.DeadlineExceeded, offset)
+		return c.abandonedError(context.DeadlineExceeded, offset)
 	}
 	return p.err
 }
 
-// head builds what travels before the payload and finds the nearest deadline.
-func (c *Conn) head(ctx context.Context, r Request) (requestHead, int64, error) {
+// buildHead checks the size of r and builds its header. It also returns the deadline (link.Nano) that the
+// sweeper must enforce, or 0 if there is none.
+func (c *Conn) buildHead(ctx context.Context, r Request) (requestHead, int64, error) {
 	h := requestHead{method: r.Method, id: r.RequestID}
 	if size := minLength + maxRequestHead + len(r.Payload); size > c.maxOut {
 		return h, 0, tooLarge("request", size, c.maxOut)
@@ -297,40 +294,39 @@ func (c *Conn) head(ctx context.Context, r Request) (requestHead, int64, error) 
 		return h, 0, errs.From(err)
 	}
 
-	at, ok := ctx.Deadline()
-	// The context's own timer ends the call at its deadline; only an earlier one
-	// has to be watched here.
-	watch := !r.Deadline.IsZero() && (!ok || r.Deadline.Before(at))
-	if watch {
-		at = r.Deadline
+	deadline, ok := ctx.Deadline()
+	// The context enforces its own deadline, so the sweeper is needed only if r.Deadline is earlier.
+	needsSweep := !r.Deadline.IsZero() && (!ok || r.Deadline.Before(deadline))
+	if needsSweep {
+		deadline = r.Deadline
 	} else if !ok {
 		return h, 0, nil
 	}
 
-	left := min(time.Until(at), maxTimeout)
-	if left <= 0 {
+	remaining := min(time.Until(deadline), maxTimeout)
+	if remaining <= 0 {
 		return h, 0, errs.From(context.DeadlineExceeded)
 	}
 
-	// The server is to end a little earlier, so that its answer, which knows the
-	// reason, arrives before the wait is over.
-	h.timeout = left - min(left/20, maxHeadStart)
-	if !watch {
+	// Give the server a slightly earlier deadline, so that its more specific error arrives before the
+	// client stops waiting.
+	h.timeout = remaining - min(remaining/20, maxDeadlineMargin)
+	if !needsSweep {
 		return h, 0, nil
 	}
-	return h, link.Nano() + int64(left), nil
+	return h, link.Nano() + int64(remaining), nil
 }
 
-// maxHeadStart bounds how much earlier than the caller the server's deadline is.
-const maxHeadStart = 100 * time.Millisecond
+// maxDeadlineMargin limits how much earlier the server's deadline is than the client's.
+const maxDeadlineMargin = 100 * time.Millisecond
 
-// enter gives a free id to p or st, whichever is set. lone tells that nothing
-// else is under way.
-func (c *Conn) enter(p *pending, st *Stream) (id uint32, lone bool, err error) {
+// register assigns an unused stream ID to p or st, whichever is not nil. onlyCall reports whether p is
+// the only unary call in progress.
+func (c *Conn) register(p *pendingCall, st *Stream) (id uint32, onlyCall bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err != nil {
-		return 0, false, errs.New(errs.Unavailable, "%s: the connection was lost: %s", c.conn.RemoteAddr(), plainReason(c.err)).Wrap(c.err)
+		return 0, false, errs.New(errs.Unavailable, "%s: the connection was lost: %s", c.conn.RemoteAddr(), describeNetError(c.err)).Wrap(c.err)
 	}
 	if c.draining {
 		return 0, false, errs.New(errs.ShuttingDown, "%s: the server is stopping", c.conn.RemoteAddr())
@@ -361,27 +357,27 @@ func (c *Conn) enter(p *pending, st *Stream) (id uint32, lone bool, err error) {
 	return c.lastID, len(c.calls) == 1, nil
 }
 
-// take removes the call from the table; nil when it is gone already.
-func (c *Conn) take(id uint32) *pending {
+// removeCall unregisters and returns a call. It returns nil if the call was already removed.
+func (c *Conn) removeCall(id uint32) *pendingCall {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.calls[id]
 	if p != nil {
 		delete(c.calls, id)
-		c.leaveLocked()
+		c.closeIfDrainedLocked()
 	}
 	return p
 }
 
-// leaveLocked closes a connection that was to be left, after its last call.
-func (c *Conn) leaveLocked() {
+// closeIfDrainedLocked closes a draining connection once its last call or stream has ended.
+func (c *Conn) closeIfDrainedLocked() {
 	if c.draining && len(c.calls)+len(c.streams) == 0 {
 		c.w.Finish(net.ErrClosed)
 	}
 }
 
-// notSent is the error of a request of which nothing went out.
-func (c *Conn) notSent(ctx context.Context, err error) error {
+// notSentError returns the error for a request that could not be queued for writing.
+func (c *Conn) notSentError(ctx context.Context, err error) error {
 	switch {
 	case err == link.ErrGaveUp:
 		return errs.From(ctx.Err())
@@ -390,35 +386,35 @@ func (c *Conn) notSent(ctx context.Context, err error) error {
 	case err == link.ErrLate:
 		err = c.Err()
 	}
-	return errs.New(errs.Unavailable, "%s: the connection was lost: %s", c.conn.RemoteAddr(), plainReason(err)).Wrap(err)
+	return errs.New(errs.Unavailable, "%s: the connection was lost: %s", c.conn.RemoteAddr(), describeNetError(err)).Wrap(err)
 }
 
-// lost is the error of a request whose connection ended before its answer.
-func (c *Conn) lost(offset int64) error {
+// connLostError returns the error for a request whose connection ended before the response.
+func (c *Conn) connLostError(offset int64) error {
 	cause := c.Err()
 	if c.w.Sent(offset) {
 		return errs.New(errs.OutcomeUnknown, "%s: the connection was lost before the response arrived: %s",
-			c.conn.RemoteAddr(), plainReason(cause)).Wrap(cause)
+			c.conn.RemoteAddr(), describeNetError(cause)).Wrap(cause)
 	}
 	return errs.New(errs.Unavailable, "%s: the connection was lost before the request was sent: %s",
-		c.conn.RemoteAddr(), plainReason(cause)).Wrap(cause)
+		c.conn.RemoteAddr(), describeNetError(cause)).Wrap(cause)
 }
 
-// gaveUp is the error of a request whose caller stopped waiting. A request that
-// still waits to be written goes out later, when a frozen peer reads again.
-func (c *Conn) gaveUp(cause error, offset int64) error {
+// abandonedError returns the error for a request whose caller stopped waiting. A request that is still
+// buffered has an unknown outcome too, because it is sent if a frozen peer resumes reading.
+func (c *Conn) abandonedError(cause error, offset int64) error {
 	if errors.Is(cause, context.DeadlineExceeded) && !c.w.NeverSent(offset) {
 		return errs.New(errs.OutcomeUnknown, "%s: no response before the deadline", c.conn.RemoteAddr()).Wrap(cause)
 	}
 	return errs.From(cause)
 }
 
-// read takes frames until the connection ends.
-func (c *Conn) read() {
+// readLoop handles frames until the connection ends.
+func (c *Conn) readLoop() {
 	for {
 		fr, err := c.fr.next()
 		if err == nil {
-			err = c.handle(fr)
+			err = c.handleFrame(fr)
 		}
 		if err != nil {
 			c.fail(err)
@@ -427,20 +423,20 @@ func (c *Conn) read() {
 	}
 }
 
-func (c *Conn) handle(fr frame) error {
+func (c *Conn) handleFrame(fr frame) error {
 	switch fr.typ {
 	case frameResponse:
-		c.answer(fr, nil)
+		c.completeCall(fr, nil)
 	case frameError:
 		e, err := parseError(fr.body)
 		if err != nil {
 			return err
 		}
-		if !c.answer(frame{id: fr.id}, e) {
+		if !c.completeCall(frame{id: fr.id}, e) {
 			c.endStream(fr.id, e)
 		}
 	case frameMessage:
-		return c.message(fr)
+		return c.handleMessage(fr)
 	case frameEnd:
 		c.endStream(fr.id, io.EOF)
 	case framePing:
@@ -457,24 +453,24 @@ func (c *Conn) handle(fr frame) error {
 		if e.Code != errs.ShuttingDown {
 			return e
 		}
-		c.goaway()
+		c.handleGoaway()
 	default:
 		return violation("unexpected frame of type %d from a server", fr.typ)
 	}
 	return nil
 }
 
-// answer hands a call its result; false if there is no such call.
-func (c *Conn) answer(fr frame, e error) bool {
-	p := c.take(fr.id)
+// completeCall delivers a response or an error to a call. It returns false if no call has the frame's ID.
+func (c *Conn) completeCall(fr frame, e error) bool {
+	p := c.removeCall(fr.id)
 	if p == nil {
 		return false
 	}
 	switch {
 	case e != nil:
 		p.err = e
-	case fr.over > 0:
-		p.err = tooLarge("response", fr.over+minLength, c.fr.limit)
+	case fr.skippedBytes > 0:
+		p.err = tooLarge("response", fr.skippedBytes+minLength, c.fr.limit)
 	default:
 		p.out = append(p.out, fr.body...)
 	}
@@ -482,36 +478,35 @@ func (c *Conn) answer(fr frame, e error) bool {
 	return true
 }
 
-func (c *Conn) goaway() {
+func (c *Conn) handleGoaway() {
 	c.mu.Lock()
 	c.draining = true
-	c.leaveLocked()
+	c.closeIfDrainedLocked()
 	c.mu.Unlock()
 	if f := c.opts.OnGoaway; f != nil {
 		f()
 	}
 }
 
-// expire ends the calls whose deadline has passed.
-func (c *Conn) expire() {
+// expireCalls fails the calls whose Request.Deadline has passed.
+func (c *Conn) expireCalls() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err != nil {
 		return
 	}
-	link.Expire(&c.sweep, c.calls, func(p *pending) int64 { return p.deadline }, func(id uint32, p *pending) {
+	link.Expire(&c.sweep, c.calls, func(p *pendingCall) int64 { return p.deadline }, func(id uint32, p *pendingCall) {
 		delete(c.calls, id)
 		p.err = link.ErrLate
 		p.ready <- struct{}{}
 	})
-	c.leaveLocked()
+	c.closeIfDrainedLocked()
 }
 
-// fail ends the connection and everything under way on it; only the first call
-// counts.
+// fail closes the connection and fails all its calls and streams. Only the first call has an effect.
 func (c *Conn) fail(err error) {
 	if err == io.EOF {
-		err = io.ErrUnexpectedEOF // io.EOF is the orderly end of a stream
+		err = io.ErrUnexpectedEOF // a stream's reader would mistake io.EOF for a normal end
 	}
 
 	c.mu.Lock()
@@ -525,7 +520,7 @@ func (c *Conn) fail(err error) {
 	c.calls, c.streams = nil, nil
 	c.mu.Unlock()
 
-	c.keep.stop()
+	c.keepalive.stop()
 	c.w.Stop(err)
 	_ = c.conn.Close()
 
@@ -534,7 +529,7 @@ func (c *Conn) fail(err error) {
 		p.ready <- struct{}{}
 	}
 	for _, s := range streams {
-		s.end(c.lost(s.offset.Load()))
+		s.end(c.connLostError(s.offset.Load()))
 	}
 	close(c.done)
 }

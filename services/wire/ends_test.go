@@ -20,7 +20,7 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// TestDeadPeers: a peer that freezes is found, on both sides.
+// Both sides detect a frozen peer.
 func TestDeadPeers(t *testing.T) {
 	t.Run("the server freezes", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
@@ -90,7 +90,7 @@ func mustHello(t *testing.T) []byte {
 }
 
 func mustCallerHello(t *testing.T) []byte {
-	b, err := appendHello(appendPreamble(nil), callerHello{MaxFrame: 1 << 20, Window: 100})
+	b, err := appendHello(appendPreamble(nil), clientHello{MaxFrame: 1 << 20, Window: 100})
 	require.NoError(t, err)
 	return b
 }
@@ -165,7 +165,7 @@ func TestShutdownDrains(t *testing.T) {
 	require.ErrorContains(t, err, "connection refused")
 }
 
-func TestShutdownGivesUp(t *testing.T) {
+func TestShutdownTimeout(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		srv := NewServer(testMux(), ServerOptions{})
 		a, b := Pipe()
@@ -181,7 +181,7 @@ func TestShutdownGivesUp(t *testing.T) {
 		require.ErrorIs(t, srv.Shutdown(ctx), context.DeadlineExceeded)
 		require.Equal(t, errs.OutcomeUnknown, errs.CodeOf(<-answer))
 		r.wait()
-		// A connection that comes late is told.
+		// A connection that arrives after the shutdown gets an error.
 		a, b = Pipe()
 		go srv.ServeConn(b)
 		_, err := NewConn(t.Context(), a, Options{})
@@ -202,8 +202,8 @@ func (s *Server) running() int {
 	return n
 }
 
-// TestCrowd: many goroutines, methods, cancels and streams on few connections.
-func TestCrowd(t *testing.T) {
+// Many goroutines mix methods, cancellations and streams on a few connections.
+func TestConcurrentCallsAndStreams(t *testing.T) {
 	srv := NewServer(testMux(), ServerOptions{})
 	addr := serveTCP(t, srv)
 	var conns []*Conn
@@ -269,9 +269,8 @@ func TestCrowd(t *testing.T) {
 	}
 }
 
-// TestCutAnywhere: a connection that breaks while many call gives each caller an
-// answer or one of the two transport codes.
-func TestCutAnywhere(t *testing.T) {
+// When a busy connection breaks, each call gets its response, unavailable or outcome_unknown.
+func TestConnectionBreaksDuringCalls(t *testing.T) {
 	for range 20 {
 		a, b := Pipe()
 		r := startRigOn(t, NewServer(testMux(), ServerOptions{}), Options{}, a, b)

@@ -12,28 +12,28 @@ import (
 	"nekoq/services/record"
 )
 
-// A connection starts with a preamble from each side, the caller's first:
+// A connection starts with a preamble from each side, the client's first:
 //
 //	magic "NKQW" | version u16 | flags u16 (0)
 //
-// and goes on with frames, all integers big endian:
+// Frames follow. Fixed-size integers are big-endian:
 //
-//	length u32 (of what follows) | type u8 | stream id u32 | body
+//	length u32 (of what follows) | type u8 | stream ID u32 | body
 //
-// The caller's first frame is its hello and the server's first is its own hello
-// or an error. Stream ids are chosen by the caller, never 0 and never one that
-// is in use; 0 is for frames about the connection.
+// The client's first frame is a hello, and the server responds with a hello or an error. The client
+// chooses stream IDs, which must not be in use. ID 0 is reserved for frames about the connection. The
+// bodies are:
 //
-//	request, open   flags u8 | method u16 | [timeout uvarint, µs] |
-//	                [session u64 | seq uvarint | acked uvarint] | payload
-//	response        payload
-//	error           code u8-string | message uvarint-string | count uvarint |
-//	                count * (field, value, limit, help: uvarint-string)
-//	message         payload
-//	credit          uvarint, bytes of messages the caller has consumed
-//	end, cancel     empty
-//	ping, pong      8 bytes, returned unchanged
-//	goaway          as error: why no new request is taken
+//	request, open  flags u8 | method u16 | [timeout uvarint, µs] |
+//	               [session u64 | seq uvarint | acked uvarint] | payload
+//	response       payload
+//	error          code u8-string | message uvarint-string | count uvarint |
+//	               count * (field, value, limit, help: uvarint-string)
+//	message        payload
+//	credit         uvarint, bytes of messages that the client has consumed
+//	end, cancel    empty
+//	ping, pong     8 bytes, echoed unchanged
+//	goaway         like error: the reason why no new request is accepted
 const (
 	frameHello    byte = 1
 	frameRequest  byte = 2
@@ -55,28 +55,28 @@ const (
 	preambleSize = 8
 	headerSize   = 9
 	lengthSize   = 4
-	minLength    = headerSize - lengthSize // type and id
+	minLength    = headerSize - lengthSize // type and stream ID
 
-	// maxHello bounds what is read before the peer is known.
-	maxHello = 64 << 10
-	// maxRequestHead is the most that flags, method, timeout and request id take.
+	// maxHelloBytes is the frame limit until the handshake is complete.
+	maxHelloBytes = 64 << 10
+	// maxRequestHead is the maximum encoded size of a requestHead.
 	maxRequestHead = 1 + 2 + 3*binary.MaxVarintLen64 + 8
-	// skipFactor: a frame of up to this many times the limit is skipped and its
-	// request answered with too_large; a longer one ends the connection.
+	// An oversized frame of up to skipFactor times the limit is skipped, and its request fails with
+	// too_large. A longer frame closes the connection.
 	skipFactor = 4
 
 	flagTimeout   = 1 << 0
 	flagRequestID = 1 << 1
 )
 
-// violation says that the peer broke the protocol; the connection ends.
+// violation returns a protocol_violation error, which closes the connection.
 func violation(format string, args ...any) *errs.Error {
 	return errs.New(errs.ProtocolViolation, format, args...)
 }
 
-func tooLarge(what string, size, limit int) *errs.Error {
-	return errs.New(errs.TooLarge, "%s: %d bytes are over the limit of %d bytes per frame", what, size, limit).
-		With(errs.Detail{Field: what, Value: fmt.Sprint(size), Limit: fmt.Sprint(limit)})
+func tooLarge(kind string, size, limit int) *errs.Error {
+	return errs.New(errs.TooLarge, "%s: %d bytes are over the limit of %d bytes per frame", kind, size, limit).
+		With(errs.Detail{Field: kind, Value: fmt.Sprint(size), Limit: fmt.Sprint(limit)})
 }
 
 func appendPreamble(b []byte) []byte {
@@ -85,7 +85,7 @@ func appendPreamble(b []byte) []byte {
 	return binary.BigEndian.AppendUint16(b, 0)
 }
 
-// readPreamble reads exactly the preamble.
+// readPreamble reads and checks the preamble, without reading beyond it.
 func readPreamble(r io.Reader) error {
 	var p [preambleSize]byte
 	if _, err := io.ReadFull(r, p[:]); err != nil {
@@ -116,7 +116,7 @@ func setLength(b []byte, start int) {
 	binary.BigEndian.PutUint32(b[start:], uint32(len(b)-start-lengthSize))
 }
 
-// requestHead is what stands before the payload of a request.
+// requestHead is the header that precedes a request's payload.
 type requestHead struct {
 	method  Method
 	timeout time.Duration // 0 is none; rounded to µs
@@ -152,7 +152,7 @@ func appendRequest(b []byte, typ byte, id uint32, h requestHead, payload []byte)
 	return b
 }
 
-// maxTimeout is the longest deadline that travels; a longer one is cut.
+// maxTimeout caps the timeout in a request.
 const maxTimeout = 365 * 24 * time.Hour
 
 func parseRequest(body []byte) (h requestHead, payload []byte, err error) {
@@ -191,16 +191,16 @@ func parseRequest(body []byte) (h requestHead, payload []byte, err error) {
 	return h, p.Rest(), nil
 }
 
-// Bounds of an error on the wire; a longer one is cut, so that an error always
-// fits into a frame of the smallest limit (maxHello).
+// An encoded error is truncated to these limits, so that it fits into a frame under the smallest frame
+// limit (maxHelloBytes).
 const (
 	maxErrorText    = 4 << 10
 	maxErrorDetails = 64
-	maxDetailBytes  = 32 << 10 // then no further detail is added
+	maxDetailBytes  = 32 << 10 // no further detail is added once this is reached
 )
 
 func appendErrorBody(b []byte, e *errs.Error) []byte {
-	code := cut(string(e.Code), 255)
+	code := truncateUTF8(string(e.Code), 255)
 	b = append(b, byte(len(code)))
 	b = append(b, code...)
 	b = appendString(b, e.Message)
@@ -252,13 +252,13 @@ func parseError(body []byte) (*errs.Error, error) {
 }
 
 func appendString(b []byte, s string) []byte {
-	s = cut(s, maxErrorText)
+	s = truncateUTF8(s, maxErrorText)
 	b = binary.AppendUvarint(b, uint64(len(s)))
 	return append(b, s...)
 }
 
-// cut shortens s to at most n bytes of whole runes.
-func cut(s string, n int) string {
+// truncateUTF8 shortens s to at most n bytes without splitting a rune.
+func truncateUTF8(s string, n int) string {
 	if len(s) <= n {
 		return s
 	}

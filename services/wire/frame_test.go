@@ -30,7 +30,7 @@ func genError(t *rapid.T) *errs.Error {
 	return e
 }
 
-func TestErrorsTravelWhole(t *testing.T) {
+func TestErrorEncodingRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		e := genError(t)
 		back, err := parseError(appendErrorBody(nil, e))
@@ -41,13 +41,13 @@ func TestErrorsTravelWhole(t *testing.T) {
 	})
 }
 
-func TestHugeErrorIsCut(t *testing.T) {
+func TestHugeErrorIsTruncated(t *testing.T) {
 	e := errs.New(errs.Internal, "%s", bytes.Repeat([]byte("x"), 1<<20))
 	for range 200 {
 		e.Details = append(e.Details, errs.Detail{Field: "f"})
 	}
 	body := appendErrorBody(nil, e)
-	require.Less(t, len(body), maxHello)
+	require.Less(t, len(body), maxHelloBytes)
 	back, err := parseError(body)
 	require.NoError(t, err)
 	require.Len(t, back.Message, maxErrorText)
@@ -59,7 +59,7 @@ func TestHugeErrorIsCut(t *testing.T) {
 		e = e.With(errs.Detail{Field: huge, Value: huge, Limit: huge, Help: huge})
 	}
 	body = appendErrorBody(nil, e)
-	require.Less(t, len(body), maxHello-minLength)
+	require.Less(t, len(body), maxHelloBytes-minLength)
 	back, err = parseError(body)
 	require.NoError(t, err)
 	require.True(t, utf8.ValidString(back.Message))
@@ -97,7 +97,7 @@ func TestTimeoutsAreRoundedUp(t *testing.T) {
 	require.Equal(t, time.Microsecond, h.timeout)
 }
 
-// TestReaderSplits: however the bytes come in, the same frames come out.
+// The reader returns the same frames however the input is split into reads.
 func TestReaderSplits(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const limit = 100 << 10
@@ -111,7 +111,7 @@ func TestReaderSplits(t *testing.T) {
 			}
 			stream = appendFrame(stream, f.typ, f.id, f.body)
 			if size+minLength > limit {
-				f.body, f.over = nil, size
+				f.body, f.skippedBytes = nil, size
 			}
 			want = append(want, f)
 		}
@@ -128,7 +128,7 @@ func TestReaderSplits(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, f.typ, got.typ)
 			require.Equal(t, f.id, got.id)
-			require.Equal(t, f.over, got.over)
+			require.Equal(t, f.skippedBytes, got.skippedBytes)
 			require.True(t, bytes.Equal(f.body, got.body))
 		}
 		_, err := r.next()
@@ -136,7 +136,7 @@ func TestReaderSplits(t *testing.T) {
 	})
 }
 
-func TestReaderRefuses(t *testing.T) {
+func TestReaderRejectsInvalidFrames(t *testing.T) {
 	head := func(length uint32, typ byte) []byte {
 		b := binary.BigEndian.AppendUint32(nil, length)
 		return append(b, typ, 0, 0, 0, 1)
@@ -168,8 +168,7 @@ func TestReaderRefuses(t *testing.T) {
 	}
 }
 
-// TestReaderTrustsNoHeader: a header alone must not make a peer's buffer large.
-func TestReaderTrustsNoHeader(t *testing.T) {
+func TestHeaderAloneDoesNotGrowBuffer(t *testing.T) {
 	b := binary.BigEndian.AppendUint32(nil, 16<<20)
 	b = append(b, frameRequest, 0, 0, 0, 1)
 	r := newFrameReader(bytes.NewReader(b), 16<<20)
@@ -225,9 +224,9 @@ func FuzzServer(f *testing.F) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			NewServer(testMux(), ServerOptions{Limits: Limits{MaxFrameBytes: maxHello}}).ServeConn(b)
+			NewServer(testMux(), ServerOptions{Limits: Limits{MaxFrameBytes: maxHelloBytes}}).ServeConn(b)
 		}()
-		hello, err := appendHello(appendPreamble(nil), callerHello{MaxFrame: maxHello, Window: 1000})
+		hello, err := appendHello(appendPreamble(nil), clientHello{MaxFrame: maxHelloBytes, Window: 1000})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -238,7 +237,7 @@ func FuzzServer(f *testing.F) {
 }
 
 func FuzzHandshake(f *testing.F) {
-	hello, err := appendHello(appendPreamble(nil), callerHello{Token: []byte("t"), MaxFrame: 1, Window: 1})
+	hello, err := appendHello(appendPreamble(nil), clientHello{Token: []byte("t"), MaxFrame: 1, Window: 1})
 	if err != nil {
 		f.Fatal(err)
 	}

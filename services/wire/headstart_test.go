@@ -11,9 +11,9 @@ import (
 	"nekoq/services/errs"
 )
 
-// A server that waits for something until its deadline answers before the caller
-// gives up, so that the caller learns what it waited for.
-func TestServerEndsBeforeItsCaller(t *testing.T) {
+// A handler that waits until its deadline responds before the client times out, so the client gets the
+// specific error.
+func TestServerDeadlinePrecedesClientDeadline(t *testing.T) {
 	synctest.Test(t, serverEndsBeforeItsCaller)
 }
 

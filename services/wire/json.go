@@ -13,9 +13,9 @@ import (
 	"nekoq/services/internal/shape"
 )
 
-// DecodeJSON reads one JSON value into in, a pointer to a struct, for management calls. A field
-// that it does not have is refused by name, and so is a value of the wrong type or over its declared limit.
-// An empty request leaves in as it is.
+// DecodeJSON decodes one JSON value into in, a pointer to a struct. It rejects unknown fields, values of
+// the wrong type and values over their declared limits, and names the field in the error. An empty
+// request leaves in unchanged.
 func DecodeJSON(req []byte, in any) error {
 	if len(bytes.TrimSpace(req)) == 0 {
 		return nil
@@ -44,7 +44,7 @@ func jsonError(err error, t reflect.Type) error {
 		return errs.New(errs.InvalidArgument, "%s: a JSON %s is not valid: want %s", field, te.Value, jsonKind(te.Type)).
 			With(errs.Detail{Field: field, Value: te.Value, Limit: jsonKind(te.Type)}).Wrap(err)
 	}
-	// encoding/json has no type for an unknown field; its text is pinned by a test.
+	// encoding/json has no error type for an unknown field. A test pins the text.
 	if name, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
 		name = strings.Trim(name, `"`)
 		d := errs.Detail{Field: name, Help: "known fields: " + strings.Join(jsonFields(t), ", ")}
@@ -76,11 +76,10 @@ func jsonKind(t reflect.Type) string {
 	return "an object"
 }
 
-// jsonFields lists the field names of a struct in its order, those of structs
-// within it with their path.
+// jsonFields returns the JSON field names of a struct in declaration order. Nested fields have dotted paths.
 func jsonFields(t reflect.Type) []string {
-	const deepest = 4
-	return appendJSONFields(nil, "", t, deepest)
+	const maxDepth = 4
+	return appendJSONFields(nil, "", t, maxDepth)
 }
 
 func appendJSONFields(names []string, path string, t reflect.Type, depth int) []string {
@@ -101,12 +100,12 @@ func appendJSONFields(names []string, path string, t reflect.Type, depth int) []
 		}
 
 		names = append(names, path+name)
-		if !f.Type.Implements(unmarshaler) && !reflect.PointerTo(f.Type).Implements(unmarshaler) {
+		if !f.Type.Implements(unmarshalerType) && !reflect.PointerTo(f.Type).Implements(unmarshalerType) {
 			names = appendJSONFields(names, path+name+".", f.Type, depth-1)
 		}
 	}
 	return names
 }
 
-// A type with a JSON form of its own, such as time.Time, has no fields to name.
-var unmarshaler = reflect.TypeFor[json.Unmarshaler]()
+// unmarshalerType identifies types with custom decoding, such as time.Time, whose fields are not listed.
+var unmarshalerType = reflect.TypeFor[json.Unmarshaler]()

@@ -9,43 +9,43 @@ import (
 	"nekoq/services/internal/link"
 )
 
-// keeper finds dead peers: it pings one that has been silent, and reports one
-// that doesn't answer or doesn't take what is written to it. It costs one timer
-// a connection and one atomic store a read.
-type keeper struct {
-	w        *link.Writer
-	interval time.Duration // silence before a ping
-	timeout  time.Duration // for the answer
-	stall    time.Duration // for one write
-	fail     func(error)
-	// While busy reports true, the shorter pair holds: a caller that waits wants
-	// to know sooner. busy may be nil.
+// keepalive detects dead peers. It pings a silent peer, and fails the connection if the peer does not
+// respond or stops reading. It costs one timer per connection and at most one atomic store per read.
+type keepalive struct {
+	w            *link.Writer
+	interval     time.Duration // idle time before a ping
+	timeout      time.Duration // limit for the response to a ping
+	writeTimeout time.Duration // limit for one write
+	fail         func(error)
+	// While busy returns true, the shorter busyInterval and busyTimeout apply, so that a waiting caller
+	// learns of a dead peer sooner. busy may be nil.
 	busy                      func() bool
 	busyInterval, busyTimeout time.Duration
 
-	onTick func() // runs now and then while the connection lives; may be nil
+	onTick func() // optional; called on every tick
 
-	heard      atomic.Bool // since the last tick
+	received   atomic.Bool // data arrived since the last tick
 	mu         sync.Mutex
 	timer      *time.Timer
 	closed     bool
-	silent     time.Duration // since anything was heard, counted in ticks
-	pinged     bool          // and unanswered for so long:
-	unanswered time.Duration
-	pingAt     int64 // where the ping stands in the outgoing stream
+	idleTime   time.Duration // time since data last arrived, counted in ticks
+	pinged     bool          // a ping is outstanding, and has been for pongWait
+	pongWait   time.Duration
+	pingOffset int64 // end of the ping in the outgoing stream
 }
 
-func (k *keeper) period() time.Duration {
-	p := min(k.interval, k.timeout, k.stall)
+func (k *keepalive) period() time.Duration {
+	p := min(k.interval, k.timeout, k.writeTimeout)
 	if k.busy != nil {
 		p = min(p, k.busyInterval, k.busyTimeout)
 	}
 	return max(p/2, time.Millisecond)
 }
 
-// untilTick aligns ticks to the clock, so that idle connections share one wake-up of the process.
-// A tick is never much shorter than the period that it counts for.
-func (k *keeper) untilTick() time.Duration {
+// untilTick returns the time until the next tick. Ticks are aligned to the clock, so that idle
+// connections share one wake-up of the process. Each tick counts as a full period, so the wait is at
+// least three quarters of that.
+func (k *keepalive) untilTick() time.Duration {
 	period := k.period()
 	wait := period - time.Duration(time.Now().UnixNano())%period
 	if wait < period*3/4 {
@@ -54,7 +54,7 @@ func (k *keeper) untilTick() time.Duration {
 	return wait
 }
 
-func (k *keeper) start() {
+func (k *keepalive) start() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !k.closed {
@@ -62,7 +62,7 @@ func (k *keeper) start() {
 	}
 }
 
-func (k *keeper) stop() {
+func (k *keepalive) stop() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.closed = true
@@ -71,21 +71,21 @@ func (k *keeper) stop() {
 	}
 }
 
-// noteHeard runs on every read.
-func (k *keeper) noteHeard() {
-	if !k.heard.Load() {
-		k.heard.Store(true)
+// noteRead records that data arrived from the peer.
+func (k *keepalive) noteRead() {
+	if !k.received.Load() {
+		k.received.Store(true)
 	}
 	k.w.Heard()
 }
 
-func (k *keeper) tick() {
+func (k *keepalive) tick() {
 	if k.onTick != nil {
 		k.onTick()
 	}
 
-	if k.w.Stalled(k.stall) {
-		k.fail(errs.New(errs.Unavailable, "the peer has read nothing for %s", k.stall))
+	if k.w.Stalled(k.writeTimeout) {
+		k.fail(errs.New(errs.Unavailable, "the peer has read nothing for %s", k.writeTimeout))
 		return
 	}
 
@@ -99,19 +99,19 @@ func (k *keeper) tick() {
 	case k.closed:
 		k.mu.Unlock()
 		return
-	case k.heard.Swap(false):
-		k.silent, k.pinged, k.unanswered = 0, false, 0
+	case k.received.Swap(false):
+		k.idleTime, k.pinged, k.pongWait = 0, false, 0
 	case k.pinged:
-		// Not before the ping is out: it may wait behind a large frame.
-		if k.w.Sent(k.pingAt) {
-			k.unanswered += k.period()
+		// Count only once the ping is sent, since it may be queued behind a large frame.
+		if k.w.Sent(k.pingOffset) {
+			k.pongWait += k.period()
 		}
 	default:
-		k.silent += k.period()
+		k.idleTime += k.period()
 	}
 
-	dead := k.pinged && k.unanswered >= timeout
-	if !k.pinged && k.silent >= interval {
+	dead := k.pinged && k.pongWait >= timeout
+	if !k.pinged && k.idleTime >= interval {
 		k.pinged, ping = true, true
 	}
 	k.timer.Reset(k.untilTick())
@@ -123,15 +123,15 @@ func (k *keeper) tick() {
 	}
 	if ping {
 		var body [8]byte
-		at := sendControl(k.w, framePing, 0, body[:])
+		offset := sendControl(k.w, framePing, 0, body[:])
 		k.mu.Lock()
-		k.pingAt = at
+		k.pingOffset = offset
 		k.mu.Unlock()
 	}
 }
 
-// sendControl sends a small frame without waiting for room. A failure shows in
-// the connection's own end. It gives the offset as Writer.End does.
+// sendControl queues a small frame without waiting for buffer space. It returns the offset from
+// Writer.End, or 0 if the connection has failed, which is reported separately.
 func sendControl(w *link.Writer, typ byte, id uint32, body []byte) int64 {
 	if w.Begin(nil, nil, true) != nil {
 		return 0

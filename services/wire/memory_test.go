@@ -15,8 +15,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// What one door may hold of a budget of 8 MiB is 6.25 MiB.
-func crowdedDoor(t *testing.T) (room *link.Share, addr string) {
+// One listener may use 6.25 MiB of an 8 MiB budget.
+func memoryLimitedServer(t *testing.T) (room *link.Share, addr string) {
 	t.Helper()
 	room = link.NewBudget(8 << 20).Share()
 	return room, serveTCP(t, NewServer(testMux(), ServerOptions{Room: room}))
@@ -30,10 +30,10 @@ func dialTCP(t *testing.T, addr string) net.Conn {
 	return c
 }
 
-// One caller stops in the middle of a large request. Others are refused what has no room
-// beside it, each for that request alone, and served as soon as it has left.
-func TestHalfRequestsShareMemory(t *testing.T) {
-	room, addr := crowdedDoor(t)
+// One client stalls in the middle of a large request. Other clients' requests that exceed the remaining
+// memory are rejected individually, and succeed once it has disconnected.
+func TestPartialRequestsShareMemory(t *testing.T) {
+	room, addr := memoryLimitedServer(t)
 	large := make([]byte, 4<<20)
 	half := dialTCP(t, addr)
 	frame := appendRequest(mustCallerHello(t), frameRequest, 1, requestHead{method: mEcho}, large)
@@ -54,12 +54,12 @@ func TestHalfRequestsShareMemory(t *testing.T) {
 	require.NoError(t, other.Close())
 }
 
-// A caller that reads no answers fills its door's share, and then gets no further ones.
-func TestUnreadAnswersShareMemory(t *testing.T) {
-	synctest.Test(t, unreadAnswersShareMemory)
+// A client that reads no responses fills the listener's share, and its further requests are rejected.
+func TestUnreadResponsesShareMemory(t *testing.T) {
+	synctest.Test(t, unreadResponsesShareMemory)
 }
 
-func unreadAnswersShareMemory(t *testing.T) {
+func unreadResponsesShareMemory(t *testing.T) {
 	const requests = 1000
 	out := mustCallerHello(t)
 	for i := range requests {
@@ -81,7 +81,7 @@ func unreadAnswersShareMemory(t *testing.T) {
 	time.Sleep(100 * time.Millisecond)
 	require.False(t, room.Take(1<<20))
 
-	// It reads after all: what was refused is told, and the rest is there.
+	// The client now reads. It gets errors for the rejected requests and responses for the rest.
 	r := newFrameReader(deaf, 1<<20)
 	_, err := io.ReadFull(deaf, make([]byte, preambleSize))
 	require.NoError(t, err)

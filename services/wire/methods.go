@@ -1,14 +1,13 @@
 package wire
 
-// The system methods of the native door. Each product service numbers its own
-// from the range that Method names.
+// The system methods of the client port. Each service numbers its own methods within its range; see Method.
 const (
-	// MethodSessionOpen opens a client session. Empty request; the answer is the
-	// session as 8 bytes, big endian, never 0.
+	// MethodSessionOpen opens a client session. The request is empty, and the response is the non-zero
+	// session ID as 8 big-endian bytes.
 	MethodSessionOpen Method = 0x0001
-	// MethodPing answers its request unchanged.
+	// MethodPing echoes its request.
 	MethodPing Method = 0x0002
-	// The management calls speak JSON (see JSON).
+	// The management methods use JSON (see DecodeJSON).
 	MethodClusterStatus  Method = 0x0003
 	MethodServices       Method = 0x0004
 	MethodMemberAdd      Method = 0x0005
@@ -17,15 +16,15 @@ const (
 	MethodLeaderTransfer Method = 0x0008
 )
 
-// More system methods, JSON too.
+// Further system methods, which use JSON unless noted.
 const (
-	// MethodNode is what one node says of itself.
+	// MethodNode returns a node's own status.
 	MethodNode          Method = 0x0009
 	MethodCompareHashes Method = 0x000a
-	// MethodHello is ServerInfo as it is now: clients ask who leads.
+	// MethodHello returns the current ServerInfo. Clients use it to find the leader.
 	MethodHello Method = 0x000b
-	// MethodSessionClose ends a client session, which is named as MethodSessionOpen gave
-	// it. The answer is empty.
+	// MethodSessionClose closes a client session. The request is the session ID as returned by
+	// MethodSessionOpen, and the response is empty.
 	MethodSessionClose   Method = 0x000c
 	MethodHistory        Method = 0x000d
 	MethodSettings       Method = 0x000e

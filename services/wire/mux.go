@@ -7,35 +7,35 @@ import (
 	"sync/atomic"
 )
 
-// method is one row of a Mux: exactly one of the two handlers is set.
+// method is an entry of a Mux. Exactly one of its two handlers is set.
 type method struct {
 	id     Method
 	name   string
 	unary  Unary
 	stream Streaming
-	// size is how large the answers of a unary method get, so that its buffer
-	// need not grow each time; at most keepPooled.
-	size atomic.Int64
+	// responseSizeHint is the size of the largest unary response so far, up to maxPooledBytes. Response
+	// buffers start with this capacity, so that they need not grow.
+	responseSizeHint atomic.Int64
 }
 
-// Mux is the table of methods. Duplicates panic. It is filled before it is
-// served and not changed afterwards.
+// Mux maps method numbers to handlers. Registering a number or name twice panics. A Mux must not be
+// modified once it is served.
 type Mux struct {
 	methods map[Method]*method
 	names   map[string]Method
 }
 
-// NewMux makes an empty table.
+// NewMux returns an empty Mux.
 func NewMux() *Mux {
 	return &Mux{methods: make(map[Method]*method), names: make(map[string]Method)}
 }
 
-// Unary registers a method that answers once.
+// Unary registers a method with a single response.
 func (m *Mux) Unary(id Method, name string, h Unary) {
 	m.add(&method{id: id, name: name, unary: h})
 }
 
-// Streaming registers a method that answers with a stream of messages.
+// Streaming registers a method that responds with a stream of messages.
 func (m *Mux) Streaming(id Method, name string, h Streaming) {
 	m.add(&method{id: id, name: name, stream: h})
 }
@@ -54,5 +54,5 @@ func (m *Mux) add(e *method) {
 	m.names[e.name] = e.id
 }
 
-// Names gives the names of all methods in their order.
+// Names returns the sorted names of all methods.
 func (m *Mux) Names() []string { return slices.Sorted(maps.Keys(m.names)) }

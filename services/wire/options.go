@@ -14,7 +14,7 @@ import (
 	"nekoq/services/memory"
 )
 
-// Limits bound what one connection may ask for. Zero values take the default.
+// Limits holds the limits and timeouts of connections. Zero values select the defaults.
 type Limits struct {
 	MaxFrameBytes int64         `koanf:"max_frame_bytes" doc:"Maximum frame size in bytes, which limits one request, response or stream message."`
 	MaxRequests   int           `koanf:"max_requests" doc:"Maximum number of concurrent requests and streams on one connection."`
@@ -27,7 +27,7 @@ type Limits struct {
 	PingTimeout   time.Duration `koanf:"ping_timeout" doc:"How long to wait for a ping response before closing the connection."`
 }
 
-// DefaultLimits gives the defaults.
+// DefaultLimits returns the default limits.
 func DefaultLimits() Limits {
 	return Limits{
 		MaxFrameBytes: 16 << 20, MaxRequests: 16384, MaxStreams: 8192, MaxConns: 16384,
@@ -38,26 +38,26 @@ func DefaultLimits() Limits {
 
 func (l Limits) withDefaults() Limits {
 	d := DefaultLimits()
-	fill(&l.MaxFrameBytes, d.MaxFrameBytes)
-	fill(&l.MaxRequests, d.MaxRequests)
-	fill(&l.MaxStreams, d.MaxStreams)
-	fill(&l.MaxConns, d.MaxConns)
-	fill(&l.WindowBytes, d.WindowBytes)
-	fill(&l.WriteTimeout, d.WriteTimeout)
-	fill(&l.Handshake, d.Handshake)
-	fill(&l.PingInterval, d.PingInterval)
-	fill(&l.PingTimeout, d.PingTimeout)
+	setDefault(&l.MaxFrameBytes, d.MaxFrameBytes)
+	setDefault(&l.MaxRequests, d.MaxRequests)
+	setDefault(&l.MaxStreams, d.MaxStreams)
+	setDefault(&l.MaxConns, d.MaxConns)
+	setDefault(&l.WindowBytes, d.WindowBytes)
+	setDefault(&l.WriteTimeout, d.WriteTimeout)
+	setDefault(&l.Handshake, d.Handshake)
+	setDefault(&l.PingInterval, d.PingInterval)
+	setDefault(&l.PingTimeout, d.PingTimeout)
 	return l
 }
 
-func fill[T comparable](v *T, def T) {
+func setDefault[T comparable](v *T, def T) {
 	var zero T
 	if *v == zero {
 		*v = def
 	}
 }
 
-// Validate gives every mistake, by field.
+// Validate returns an error for each invalid field.
 func (l Limits) Validate() []error {
 	var bad errs.Limits
 	bad.Number("max_frame_bytes", l.MaxFrameBytes, 64<<10, 256<<20, "bytes")
@@ -72,14 +72,14 @@ func (l Limits) Validate() []error {
 	return bad
 }
 
-// ServerInfo is what a server tells of itself when a connection opens.
+// ServerInfo describes a server. It is sent to the client in the handshake.
 type ServerInfo struct {
 	NodeID    string   `json:"node_id,omitempty"`
 	ClusterID string   `json:"cluster_id,omitempty"`
 	Version   string   `json:"version,omitempty"`
-	Endpoints []string `json:"endpoints,omitempty"` // the cluster's native doors
-	// Leader is the id of the leader as this node knows it, LeaderEndpoint its
-	// native door; both may be unknown.
+	Endpoints []string `json:"endpoints,omitempty"` // addresses of the cluster's client ports
+	// Leader is the leader's node ID as known to this node, and LeaderEndpoint is the address of its
+	// client port. Each is empty if unknown.
 	Leader         string `json:"leader,omitempty"`
 	LeaderEndpoint string `json:"leader_endpoint,omitempty"`
 }
@@ -97,78 +97,75 @@ type Info struct {
 type Result struct {
 	Name          string
 	Stream        bool
-	Code          errs.Code // "" when it went well
+	Code          errs.Code // empty on success
 	Duration      time.Duration
 	RequestBytes  int
-	ResponseBytes int // all messages of a stream
+	ResponseBytes int // for a stream, the total of all messages
 }
 
-// Unversioned is a request of a caller whose hello does not say which forms of messages it uses.
+// Unversioned describes a request from a client whose hello has no message format version. See ServerOptions.Screen.
 type Unversioned struct {
 	Agent     string
 	Method    Method
 	Stream    bool
-	InSession bool   // it has a request id
+	InSession bool   // the request has a request ID
 	Payload   []byte // valid until the hook returns
 }
 
-// ServerOptions say how a Server behaves. The zero value serves everyone.
+// ServerOptions configures a Server. The zero value accepts all clients.
 type ServerOptions struct {
-	// Door is the name that principals carry, such as "native".
+	// Door is the listener's name in principals and logs. The default is "native".
 	Door   string
 	Limits Limits
-	// Hello gives what the server says of itself, asked once a connection.
+	// Hello returns the ServerInfo for the handshake. It is called once per connection.
 	Hello func() ServerInfo
-	// Restrict removes from the result of Hello what the principal of ctx may not see. It may be nil.
+	// Restrict, if set, clears the fields of Hello's result that the principal in ctx may not see.
 	Restrict func(ctx context.Context, info *ServerInfo)
-	// Authenticate turns the token of a connection (empty for none) into a
-	// principal, or refuses it. conn is the raw connection, for its TLS state.
-	// Without it everyone is "anonymous".
+	// Authenticate returns the principal for a connection's token, which may be empty, or rejects the
+	// connection. conn provides the TLS state. If Authenticate is nil, every client is "anonymous".
 	Authenticate func(ctx context.Context, conn net.Conn, token []byte) (auth.Principal, error)
-	// Room is the door's share of the memory for requests and answers that are under
-	// way; nil has no end.
+	// Room is this listener's share of the memory for buffered requests and unsent responses. Nil means no limit.
 	Room *link.Share
 	// Requests is the memory for decoded requests and for responses; nil has no limit.
 	Requests *memory.Budget
-	// Rates bound the requests of each caller: nothing is read from the connection of one that
-	// is over its rate. Nil has no limits.
+	// Rates limits each client's request rate. The server pauses reading from a client that exceeds its
+	// rate. Nil means no limit.
 	Rates *limits.Limiter
-	// Screen may find that a caller is too old. Its error is the response to this request and
-	// to all later ones of the connection.
+	// Screen inspects each request of an unversioned client, and returns an error if the client is too
+	// old. That error is the response to this request and all later ones on the connection.
 	Screen func(r Unversioned) error
-	// Before runs before each handler, on its goroutine; an error refuses.
+	// Before runs before each handler, on the handler's goroutine. An error rejects the request.
 	Before func(ctx context.Context, in Info) error
-	// After runs when a request has been answered.
+	// After runs once a request has completed.
 	After  func(Result)
 	Logger *slog.Logger
 }
 
-// Options say how a Conn behaves.
+// Options configures a Conn.
 type Options struct {
-	// Token goes to the server's Authenticate.
+	// Token is passed to the server's Authenticate.
 	Token []byte
-	// Agent names the program, for the server's log.
+	// Agent identifies the client program to the server.
 	Agent string
-	// Limits: MaxFrameBytes bounds what this side sends and accepts,
-	// WindowBytes is the credit of its streams; MaxRequests, MaxStreams and
-	// MaxConns are the server's to set.
+	// Limits.MaxFrameBytes limits the frames that the client sends and accepts, and WindowBytes is the
+	// initial credit of each stream. MaxRequests, MaxStreams and MaxConns apply only to servers.
 	Limits Limits
-	// OnGoaway runs when the server asks to be left. It must not block.
+	// OnGoaway is called when the server starts to drain the connection. It must not block.
 	OnGoaway func()
 }
 
-// callerHello and serverHello travel as JSON, once a connection: unknown members
-// are ignored, so both can grow.
-type callerHello struct {
+// clientHello and serverHello are exchanged as JSON in the handshake. Unknown fields are ignored, so
+// fields can be added.
+type clientHello struct {
 	Token    []byte `json:"token,omitempty"`
 	Agent    string `json:"agent,omitempty"`
 	MaxFrame int    `json:"max_frame"`
 	Window   int64  `json:"window"`
-	// Messages is messagesVersion; 0 from callers that are older than this field.
+	// Messages is the client's messagesVersion, or 0 if the client predates this field.
 	Messages int `json:"messages,omitempty"`
 }
 
-// messagesVersion numbers the forms of the methods' messages, so that a server can tell callers apart.
+// messagesVersion is the version of the methods' payload formats. It lets a server recognize older clients.
 const messagesVersion = 1
 
 type serverHello struct {
@@ -183,8 +180,8 @@ func appendHello(b []byte, v any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(body) > maxHello-minLength {
-		return nil, tooLarge("hello", len(body), maxHello)
+	if len(body) > maxHelloBytes-minLength {
+		return nil, tooLarge("hello", len(body), maxHelloBytes)
 	}
 	return appendFrame(b, frameHello, 0, body), nil
 }

@@ -8,15 +8,14 @@ import (
 	"time"
 )
 
-// pipeBuffer is how many bytes wait in one direction of a Pipe before a write
-// blocks: as a socket, and above inlineWindow, so a lone request never blocks.
-const pipeBuffer = 256 << 10
+// pipeBufferBytes is the buffer size of each direction of a Pipe, similar to a socket's. It must exceed
+// package link's inlineWindow, so that an inline write never blocks.
+const pipeBufferBytes = 256 << 10
 
-// Pipe is an in-process connection pair, buffered, with deadlines. Like TCP, and
-// unlike net.Pipe, a write returns before it is read, and what was written
-// before a Close can still be read.
+// Pipe returns a buffered in-process connection pair that supports deadlines. As with TCP, and unlike
+// net.Pipe, a write returns before the data is read, and data written before Close can still be read.
 func Pipe() (client, server net.Conn) {
-	up, down := newHalf(), newHalf()
+	up, down := newHalfPipe(), newHalfPipe()
 	return &pipeEnd{in: down, out: up}, &pipeEnd{in: up, out: down}
 }
 
@@ -25,7 +24,7 @@ type pipeAddr struct{}
 func (pipeAddr) Network() string { return "pipe" }
 func (pipeAddr) String() string  { return "in-process" }
 
-type pipeEnd struct{ in, out *half }
+type pipeEnd struct{ in, out *halfPipe }
 
 func (p *pipeEnd) Read(b []byte) (int, error)  { return p.in.read(b) }
 func (p *pipeEnd) Write(b []byte) (int, error) { return p.out.write(b) }
@@ -39,84 +38,84 @@ func (p *pipeEnd) Close() error {
 }
 
 func (p *pipeEnd) SetDeadline(t time.Time) error {
-	p.in.readBy.set(p.in, t)
-	p.out.writeBy.set(p.out, t)
+	p.in.readDeadline.set(p.in, t)
+	p.out.writeDeadline.set(p.out, t)
 	return nil
 }
 
 func (p *pipeEnd) SetReadDeadline(t time.Time) error {
-	p.in.readBy.set(p.in, t)
+	p.in.readDeadline.set(p.in, t)
 	return nil
 }
 
 func (p *pipeEnd) SetWriteDeadline(t time.Time) error {
-	p.out.writeBy.set(p.out, t)
+	p.out.writeDeadline.set(p.out, t)
 	return nil
 }
 
-// half is one direction: bytes between r and the end of buf are unread.
-type half struct {
-	mu              sync.Mutex
-	readers         sync.Cond
-	writers         sync.Cond
-	buf             []byte
-	r               int
-	readBy, writeBy limit
-	noReader        bool // the reading end closed
-	noWriter        bool // the writing end closed
+// halfPipe is one direction of a Pipe. buf[r:] is the unread data.
+type halfPipe struct {
+	mu                          sync.Mutex
+	readers                     sync.Cond
+	writers                     sync.Cond
+	buf                         []byte
+	r                           int
+	readDeadline, writeDeadline pipeDeadline
+	readerClosed                bool
+	writerClosed                bool
 }
 
-func newHalf() *half {
-	h := &half{}
+func newHalfPipe() *halfPipe {
+	h := &halfPipe{}
 	h.readers.L, h.writers.L = &h.mu, &h.mu
 	return h
 }
 
-// limit is a deadline under half.mu.
-type limit struct {
+// pipeDeadline is a read or write deadline. It is guarded by halfPipe.mu.
+type pipeDeadline struct {
 	at    time.Time
 	timer *time.Timer
 }
 
-func (l *limit) passed() bool { return !l.at.IsZero() && !time.Now().Before(l.at) }
+func (d *pipeDeadline) expired() bool { return !d.at.IsZero() && !time.Now().Before(d.at) }
 
-func (l *limit) set(h *half, t time.Time) {
+func (d *pipeDeadline) set(h *halfPipe, t time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	l.at = t
-	if l.timer != nil {
-		l.timer.Stop()
-		l.timer = nil
+	d.at = t
+	if d.timer != nil {
+		d.timer.Stop()
+		d.timer = nil
 	}
 	if !t.IsZero() && time.Until(t) > 0 {
-		l.timer = time.AfterFunc(time.Until(t), h.wakeAll)
+		d.timer = time.AfterFunc(time.Until(t), h.wakeAll)
 	}
 	h.readers.Broadcast()
 	h.writers.Broadcast()
 }
 
-func (l *limit) stop() {
-	if l.timer != nil {
-		l.timer.Stop()
-		l.timer = nil
+func (d *pipeDeadline) stop() {
+	if d.timer != nil {
+		d.timer.Stop()
+		d.timer = nil
 	}
 }
 
-func (h *half) wakeAll() {
+func (h *halfPipe) wakeAll() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.readers.Broadcast()
 	h.writers.Broadcast()
 }
 
-func (h *half) read(b []byte) (int, error) {
+func (h *halfPipe) read(b []byte) (int, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for {
 		switch {
-		case h.noReader:
+		case h.readerClosed:
 			return 0, net.ErrClosed
-		case h.readBy.passed():
+		case h.readDeadline.expired():
 			return 0, os.ErrDeadlineExceeded
 		case len(b) == 0:
 			return 0, nil
@@ -127,29 +126,29 @@ func (h *half) read(b []byte) (int, error) {
 			}
 			h.writers.Broadcast()
 			return n, nil
-		case h.noWriter:
+		case h.writerClosed:
 			return 0, io.EOF
 		}
 		h.readers.Wait()
 	}
 }
 
-func (h *half) write(b []byte) (int, error) {
+func (h *halfPipe) write(b []byte) (int, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	written := 0
 	for {
 		switch {
-		case h.noWriter:
+		case h.writerClosed:
 			return written, net.ErrClosed
-		case h.writeBy.passed():
+		case h.writeDeadline.expired():
 			return written, os.ErrDeadlineExceeded
-		case h.noReader:
+		case h.readerClosed:
 			return written, io.ErrClosedPipe
 		}
 
-		if room := pipeBuffer - (len(h.buf) - h.r); room > 0 && len(b) > 0 {
-			n := min(room, len(b))
+		if free := pipeBufferBytes - (len(h.buf) - h.r); free > 0 && len(b) > 0 {
+			n := min(free, len(b))
 			if h.r > 0 && len(h.buf)+n > cap(h.buf) {
 				h.buf, h.r = h.buf[:copy(h.buf, h.buf[h.r:])], 0
 			}
@@ -166,21 +165,21 @@ func (h *half) write(b []byte) (int, error) {
 	}
 }
 
-func (h *half) closeReader() {
+func (h *halfPipe) closeReader() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.noReader = true
+	h.readerClosed = true
 	h.buf, h.r = nil, 0
-	h.readBy.stop()
+	h.readDeadline.stop()
 	h.readers.Broadcast()
 	h.writers.Broadcast()
 }
 
-func (h *half) closeWriter() {
+func (h *halfPipe) closeWriter() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.noWriter = true
-	h.writeBy.stop()
+	h.writerClosed = true
+	h.writeDeadline.stop()
 	h.readers.Broadcast()
 	h.writers.Broadcast()
 }

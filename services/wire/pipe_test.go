@@ -14,8 +14,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestPipeCarriesBytes: whatever the sizes of reads and writes, both directions
-// give what was written, in order.
+// Both directions deliver the written bytes in order, whatever the sizes of reads and writes.
 func TestPipeCarriesBytes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a, b := Pipe()
@@ -53,8 +52,8 @@ func TestPipeCarriesBytes(t *testing.T) {
 				}
 			})
 		}
-		sizes := rapid.SliceOfN(rapid.IntRange(0, pipeBuffer), 0, 6)
-		piece := rapid.IntRange(1000, 2*pipeBuffer)
+		sizes := rapid.SliceOfN(rapid.IntRange(0, pipeBufferBytes), 0, 6)
+		piece := rapid.IntRange(1000, 2*pipeBufferBytes)
 		up := send(a, sizes.Draw(t, "up"), 1)
 		down := send(b, sizes.Draw(t, "down"), 100)
 		receive(b, up, piece.Draw(t, "up piece"))
@@ -97,12 +96,12 @@ func TestPipeDeadlines(t *testing.T) {
 		n, err := a.Read(make([]byte, 1))
 		require.NoError(t, err)
 		require.Equal(t, 1, n)
-		// A writer waits for room until its deadline, and says how far it came.
+		// A write waits for buffer space until its deadline, and returns the number of bytes written.
 		start = time.Now()
 		require.NoError(t, a.SetWriteDeadline(start.Add(time.Minute)))
-		n, err = a.Write(make([]byte, pipeBuffer+1))
+		n, err = a.Write(make([]byte, pipeBufferBytes+1))
 		require.Equal(t, os.ErrDeadlineExceeded, err)
-		require.Equal(t, pipeBuffer, n)
+		require.Equal(t, pipeBufferBytes, n)
 		require.Equal(t, time.Minute, time.Since(start))
 		// A deadline set meanwhile wakes the reader.
 		time.AfterFunc(time.Second, func() { _ = a.SetReadDeadline(time.Unix(1, 0)) })

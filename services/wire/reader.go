@@ -10,14 +10,15 @@ import (
 )
 
 const (
-	// A connection starts with a small buffer, since many are idle, and gets the
-	// full one when a read fills it.
-	firstReadBuffer = 4 << 10
-	readBufferSize  = 64 << 10
-	// A frame that it cannot hold gets a buffer that all connections share, as does
-	// one of about 1 MiB. Others get a buffer of their own, growth times as large each time that it is full.
+	// A connection starts with a small buffer, since many are idle, and switches to readBufferSize once a
+	// read fills it.
+	initialReadBufferSize = 4 << 10
+	readBufferSize        = 64 << 10
+	// For a larger frame the buffer grows by growthFactor each time it fills. Buffers up to
+	// sharedBufferSize and those of about 1 MiB come from pools shared by all connections; other sizes
+	// are allocated.
 	sharedBufferSize = 256 << 10
-	growth           = 4
+	growthFactor     = 4
 )
 
 var sharedBuffers = sync.Pool{New: func() any { return new([sharedBufferSize]byte) }}
@@ -27,36 +28,36 @@ type frame struct {
 	typ  byte
 	id   uint32
 	body []byte
-	// over is the size of a body beyond the limit, which is being skipped; body
-	// is then empty.
-	over int
-	// crowded: it is skipped because the door has no room for it.
-	crowded bool
+	// skippedBytes is the size of a body that is being discarded, normally because it exceeds the frame
+	// limit. body is empty in that case.
+	skippedBytes int
+	// overBudget means that the body is discarded because the listener has reached its memory limit.
+	overBudget bool
 }
 
-// frameReader decodes frames in place from a large buffer: one system call may
-// bring hundreds of small frames.
+// frameReader decodes frames in place from a large buffer, so that one system call can deliver hundreds
+// of small frames. buf[r:w] is the unread data.
 type frameReader struct {
-	src    io.Reader
-	limit  int // bytes of type, id and body
-	buf    []byte
-	own    []byte // the full buffer, while a larger one is used
-	r, w   int
-	skip   int       // bytes of an oversized frame still to be dropped
-	full   bool      // the last read filled the buffer
-	room   link.Loan // for what has come of a frame that is not whole
-	onRead func()    // runs after each read that brought something; may be nil
+	src      io.Reader
+	limit    int // maximum bytes of type, stream ID and body
+	buf      []byte
+	savedBuf []byte // the regular buffer, while a larger one is in use
+	r, w     int
+	skip     int       // bytes of a skipped frame still to be discarded
+	full     bool      // the last read filled the buffer
+	loan     link.Loan // memory reserved for a partly received frame
+	onRead   func()    // optional; called after each read that returned data
 }
 
 func newFrameReader(src io.Reader, limit int) *frameReader {
-	return &frameReader{src: src, limit: limit, buf: make([]byte, firstReadBuffer)}
+	return &frameReader{src: src, limit: limit, buf: make([]byte, initialReadBufferSize)}
 }
 
 // next returns the next frame, io.EOF at a clean end between frames, or a
 // protocol_violation.
 func (f *frameReader) next() (frame, error) {
-	f.room.Set(0)
-	if err := f.drop(); err != nil {
+	f.loan.Set(0)
+	if err := f.discardSkipped(); err != nil {
 		return frame{}, err
 	}
 	if err := f.fill(headerSize); err != nil {
@@ -73,23 +74,23 @@ func (f *frameReader) next() (frame, error) {
 		return frame{}, violation("unknown frame type %d", fr.typ)
 	}
 
-	// What is too large is passed over, and its request refused: the connection goes on.
+	// Skip an oversized frame, so that only its request fails and the connection survives.
 	if length > f.limit {
 		if length > skipFactor*f.limit {
 			return frame{}, violation("a frame declares %d bytes; the limit is %d bytes", length, f.limit)
 		}
 		f.r += headerSize
 		f.skip = length - minLength
-		fr.over = f.skip
+		fr.skippedBytes = f.skip
 		return fr, nil
 	}
 
 	total := lengthSize + length
-	if err := f.fill(total); err == errCrowded {
-		f.room.Set(0)
+	if err := f.fill(total); err == errOverBudget {
+		f.loan.Set(0)
 		f.r += headerSize
 		f.skip = length - minLength
-		fr.over, fr.crowded = f.skip, true
+		fr.skippedBytes, fr.overBudget = f.skip, true
 		return fr, nil
 	} else if err != nil {
 		return frame{}, err
@@ -100,18 +101,18 @@ func (f *frameReader) next() (frame, error) {
 	return fr, nil
 }
 
-// buffered tells whether a whole frame is at hand without a read.
-func (f *frameReader) buffered() bool {
+// hasBufferedFrame reports whether a complete frame is available without reading.
+func (f *frameReader) hasBufferedFrame() bool {
 	n := f.w - f.r
 	return n >= headerSize && n >= lengthSize+int(binary.BigEndian.Uint32(f.buf[f.r:]))
 }
 
-// drop discards what is left of an oversized frame.
-func (f *frameReader) drop() error {
+// discardSkipped discards the rest of a skipped frame.
+func (f *frameReader) discardSkipped() error {
 	for f.skip > 0 {
 		if f.r == f.w {
 			if err := f.read(); err != nil {
-				return eofInside(err)
+				return unexpectedEOF(err)
 			}
 		}
 		n := min(f.skip, f.w-f.r)
@@ -121,11 +122,11 @@ func (f *frameReader) drop() error {
 	return nil
 }
 
-// errCrowded: the door has no room for the rest of a frame.
-var errCrowded = errors.New("wire: no memory for a frame")
+// errOverBudget means that the listener's memory limit does not allow the rest of a frame.
+var errOverBudget = errors.New("wire: no memory for a frame")
 
-// fill makes sure that n bytes stand at buf[r:]. The buffer grows with the bytes that
-// have come, so a peer cannot make it large with a header.
+// fill reads until buf[r:] holds n bytes. The buffer grows only as data arrives, so a peer cannot force a
+// large allocation with a header alone.
 func (f *frameReader) fill(n int) error {
 	for f.w-f.r < n {
 		if f.r == f.w {
@@ -143,18 +144,18 @@ func (f *frameReader) fill(n int) error {
 
 		size := len(f.buf)
 		if f.w == size {
-			size = max(min(growth*size, n), f.w+1)
+			size = max(min(growthFactor*size, n), f.w+1)
 		}
-		if !f.room.Set(int64(min(n, size))) {
-			return errCrowded
+		if !f.loan.Set(int64(min(n, size))) {
+			return errOverBudget
 		}
 		if size > len(f.buf) {
 			f.grow(size)
 		}
-		had := f.w > f.r
+		midFrame := f.w > f.r
 		if err := f.read(); err != nil {
-			if had {
-				return eofInside(err)
+			if midFrame {
+				return unexpectedEOF(err)
 			}
 			return err
 		}
@@ -164,7 +165,7 @@ func (f *frameReader) fill(n int) error {
 
 func (f *frameReader) grow(size int) {
 	if len(f.buf) == readBufferSize {
-		f.own = f.buf
+		f.savedBuf = f.buf
 	}
 	var grown []byte
 	switch {
@@ -190,10 +191,10 @@ func (f *frameReader) recycle() {
 	}
 }
 
-// shrink goes back to the connection's own buffer, when nothing stands in the other.
+// shrink returns to a buffer of readBufferSize. The current buffer must hold no unread data.
 func (f *frameReader) shrink() {
 	f.recycle()
-	if f.buf, f.own, f.full = f.own, nil, false; f.buf == nil {
+	if f.buf, f.savedBuf, f.full = f.savedBuf, nil, false; f.buf == nil {
 		f.buf = make([]byte, readBufferSize)
 	}
 }
@@ -217,7 +218,7 @@ func (f *frameReader) read() error {
 	return err
 }
 
-func eofInside(err error) error {
+func unexpectedEOF(err error) error {
 	if err == io.EOF {
 		return io.ErrUnexpectedEOF
 	}

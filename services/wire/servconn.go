@@ -17,36 +17,35 @@ import (
 	"nekoq/services/record"
 )
 
-// lingerTime is how long a drained connection waits for its caller to leave, so
-// that a request that crossed the goaway is answered and not cut off.
+// lingerTime is how long a drained connection waits for the client to close it. A request that crossed
+// the goaway frame then gets a response instead of a broken connection.
 const lingerTime = 250 * time.Millisecond
 
-// servConn is the serving side of one connection: one goroutine reads and hands
-// each request to a worker.
-type servConn struct {
-	srv       *Server
-	conn      net.Conn
-	limits    Limits
-	w         *link.Writer
-	fr        *frameReader
-	keep      *keeper
-	principal auth.Principal
-	known     atomic.Bool // principal is there
-	since     time.Time
-	caller    *limits.Caller
-	window    int64 // credit a stream starts with, as the caller asked
-	maxOut    int   // longest frame that the caller accepts
+// serverConn is the server side of a connection. One goroutine reads frames and passes each request to a worker.
+type serverConn struct {
+	srv           *Server
+	conn          net.Conn
+	limits        Limits
+	w             *link.Writer
+	fr            *frameReader
+	keepalive     *keepalive
+	principal     auth.Principal
+	authenticated atomic.Bool // principal has been set
+	connectedAt   time.Time
+	rateLimit     *limits.Caller
+	window        int64 // initial credit of each stream, chosen by the client
+	maxOut        int   // longest frame that the client accepts
 
 	// For ServerOptions.Screen; only the reading goroutine uses them.
-	agent    string
-	screened bool
-	tooOld   error
+	agent       string
+	unversioned bool
+	versionErr  error
 
 	mu       sync.Mutex
 	calls    map[uint32]*call
 	streams  int
 	reqBytes int
-	room     link.Loan // for reqBytes
+	loan     link.Loan // memory reserved for reqBytes
 	sweep    link.Sweeper
 	draining bool
 	linger   *time.Timer
@@ -54,49 +53,48 @@ type servConn struct {
 	pool     link.Pool[*call]
 }
 
-func newServConn(s *Server, c net.Conn) *servConn {
-	sc := &servConn{srv: s, conn: c, limits: s.opts.Limits, since: time.Now(), calls: make(map[uint32]*call)}
+func newServerConn(s *Server, c net.Conn) *serverConn {
+	sc := &serverConn{srv: s, conn: c, limits: s.opts.Limits, connectedAt: time.Now(), calls: make(map[uint32]*call)}
 	sc.w = link.NewWriter(c, sc.fail)
-	sc.fr = newFrameReader(c, maxHello)
-	sc.w.Room.Share, sc.fr.room.Share, sc.room.Share = s.opts.Room, s.opts.Room, s.opts.Room
-	sc.keep = &keeper{
+	sc.fr = newFrameReader(c, maxHelloBytes)
+	sc.w.Room.Share, sc.fr.loan.Share, sc.loan.Share = s.opts.Room, s.opts.Room, s.opts.Room
+	sc.keepalive = &keepalive{
 		w: sc.w, fail: sc.fail,
-		interval: sc.limits.PingInterval, timeout: sc.limits.PingTimeout, stall: sc.limits.WriteTimeout,
+		interval: sc.limits.PingInterval, timeout: sc.limits.PingTimeout, writeTimeout: sc.limits.WriteTimeout,
 	}
-	sc.fr.onRead = sc.keep.noteHeard
-	sc.keep.onTick = sc.trim
-	sc.sweep.Run = sc.expire
+	sc.fr.onRead = sc.keepalive.noteRead
+	sc.keepalive.onTick = sc.trim
+	sc.sweep.Run = sc.expireCalls
 	sc.pool.Mu, sc.pool.Serve = &sc.mu, (*call).run
 	return sc
 }
 
-// refuse answers a connection that is not taken with the reason and closes it.
-func (sc *servConn) refuse(e *errs.Error) {
+// reject sends e in place of the server's hello and closes the connection.
+func (sc *serverConn) reject(e *errs.Error) {
 	_ = sc.conn.SetDeadline(time.Now().Add(link.FinalWrite))
 	if _, err := sc.conn.Write(appendErrorFrame(appendPreamble(nil), frameError, 0, e)); err == nil {
 		if cw, ok := sc.conn.(interface{ CloseWrite() error }); ok {
 			_ = cw.CloseWrite()
 		}
-		sc.discard()
+		sc.discardInput()
 	}
 	_ = sc.conn.Close()
 }
 
-// discard reads what the peer still sends until it leaves or link.FinalWrite passes:
-// closing over unread bytes resets the connection, and the reason that was just
-// written would be lost.
-func (sc *servConn) discard() {
+// discardInput reads until the peer closes the connection or link.FinalWrite has passed. Closing with
+// unread data would reset the connection, and the peer could lose the error that was just written.
+func (sc *serverConn) discardInput() {
 	_ = sc.conn.SetReadDeadline(time.Now().Add(link.FinalWrite))
 	_, _ = io.Copy(io.Discard, sc.conn)
 }
 
-func (sc *servConn) serve() {
-	defer sc.fr.room.Set(0)
+func (sc *serverConn) serve() {
+	defer sc.fr.loan.Set(0)
 	if err := sc.handshake(); err != nil {
 		sc.srv.log.Debug("connection refused", "door", sc.srv.opts.Door, "peer", sc.conn.RemoteAddr().String(), "error", err)
-		// An error that did not come from the peer's going away is told to it.
+		// Send the error to the client, unless it is an I/O error.
 		if _, ok := errors.AsType[*errs.Error](err); ok {
-			sc.refuse(errs.From(err))
+			sc.reject(errs.From(err))
 		}
 		_ = sc.conn.Close()
 		return
@@ -108,10 +106,10 @@ func (sc *servConn) serve() {
 		sc.w.Run()
 	}()
 
-	sc.keep.start()
-	err := sc.read()
-	if _, ours := errors.AsType[*errs.Error](err); ours {
-		sc.violate(errs.From(err))
+	sc.keepalive.start()
+	err := sc.readLoop()
+	if _, isViolation := errors.AsType[*errs.Error](err); isViolation {
+		sc.closeWithViolation(errs.From(err))
 	}
 
 	sc.fail(err)
@@ -119,8 +117,8 @@ func (sc *servConn) serve() {
 	<-flushed
 }
 
-// handshake reads the preamble and the caller's hello, and answers with ours.
-func (sc *servConn) handshake() error {
+// handshake reads the client's preamble and hello, authenticates the client, and sends the server's.
+func (sc *serverConn) handshake() error {
 	ctx, cancel := context.WithTimeout(context.Background(), sc.limits.Handshake)
 	defer cancel()
 	deadline, _ := ctx.Deadline()
@@ -132,39 +130,39 @@ func (sc *servConn) handshake() error {
 	if err != nil {
 		return err
 	}
-	if fr.typ != frameHello || fr.over > 0 {
-		return violation("the first frame has type %d; want a hello of at most %d bytes", fr.typ, maxHello)
+	if fr.typ != frameHello || fr.skippedBytes > 0 {
+		return violation("the first frame has type %d; want a hello of at most %d bytes", fr.typ, maxHelloBytes)
 	}
-	var h callerHello
+	var h clientHello
 	if err := parseHello(fr.body, &h); err != nil {
 		return err
 	}
-	who := auth.Principal{Name: "anonymous"}
+	principal := auth.Principal{Name: "anonymous"}
 	opts := &sc.srv.opts
 	if opts.Authenticate != nil {
-		if who, err = opts.Authenticate(ctx, sc.conn, h.Token); err != nil {
+		if principal, err = opts.Authenticate(ctx, sc.conn, h.Token); err != nil {
 			return errs.From(err)
 		}
 	}
-	fill(&who.Door, opts.Door)
-	fill(&who.Addr, sc.conn.RemoteAddr().String())
-	sc.principal = who
-	sc.known.Store(true)
-	sc.caller = opts.Rates.Of(who)
+	setDefault(&principal.Door, opts.Door)
+	setDefault(&principal.Addr, sc.conn.RemoteAddr().String())
+	sc.principal = principal
+	sc.authenticated.Store(true)
+	sc.rateLimit = opts.Rates.Of(principal)
 	sc.window = min(max(h.Window, 1), 1<<30)
-	sc.maxOut = max(h.MaxFrame, maxHello)
-	sc.agent, sc.screened = h.Agent, h.Messages == 0 && opts.Screen != nil
+	sc.maxOut = max(h.MaxFrame, maxHelloBytes)
+	sc.agent, sc.unversioned = h.Agent, h.Messages == 0 && opts.Screen != nil
 
-	ours := serverHello{
+	hello := serverHello{
 		MaxFrame: int(sc.limits.MaxFrameBytes), MaxRequests: sc.limits.MaxRequests, MaxStreams: sc.limits.MaxStreams,
 	}
 	if opts.Hello != nil {
-		ours.Info = opts.Hello()
+		hello.Info = opts.Hello()
 	}
 	if opts.Restrict != nil {
-		opts.Restrict(auth.NewContext(ctx, who), &ours.Info)
+		opts.Restrict(auth.NewContext(ctx, principal), &hello.Info)
 	}
-	out, err := appendHello(appendPreamble(nil), ours)
+	out, err := appendHello(appendPreamble(nil), hello)
 	if err != nil {
 		return err
 	}
@@ -175,41 +173,40 @@ func (sc *servConn) handshake() error {
 	return sc.conn.SetDeadline(time.Time{})
 }
 
-// read takes frames until the connection ends. An *errs.Error is a violation by
-// the peer.
-func (sc *servConn) read() error {
+// readLoop handles frames until the connection ends. It returns an *errs.Error if the client violated the protocol.
+func (sc *serverConn) readLoop() error {
 	var now int64
-	fresh := false // now belongs to the batch that one read brought
+	sameRead := false // frames from the same read share one clock reading
 	for {
 		fr, err := sc.fr.next()
 		if err != nil {
 			return err
 		}
-		if !fresh {
+		if !sameRead {
 			now = link.Nano()
 		}
-		fresh = sc.fr.buffered()
-		if err := sc.take(fr, now); err != nil {
+		sameRead = sc.fr.hasBufferedFrame()
+		if err := sc.handleFrame(fr, now); err != nil {
 			return err
 		}
 	}
 }
 
-func (sc *servConn) take(fr frame, now int64) error {
+func (sc *serverConn) handleFrame(fr frame, now int64) error {
 	switch fr.typ {
 	case frameRequest, frameOpen:
-		return sc.request(fr, now)
+		return sc.handleRequest(fr, now)
 	case frameCredit:
 		p := record.NewReader(fr.body)
 		n := p.Uint()
 		if p.Failed() {
 			return violation("a credit frame is malformed")
 		}
-		if c := sc.find(fr.id); c != nil && c.more != nil && !c.addCredit(n) {
+		if c := sc.findCall(fr.id); c != nil && c.creditAdded != nil && !c.addCredit(n) {
 			return violation("a stream was given more than 2^40 bytes of credit")
 		}
 	case frameCancel:
-		if c := sc.find(fr.id); c != nil {
+		if c := sc.findCall(fr.id); c != nil {
 			c.end(context.Canceled, nil)
 		}
 	case framePing:
@@ -224,23 +221,24 @@ func (sc *servConn) take(fr frame, now int64) error {
 	return nil
 }
 
-func (sc *servConn) find(id uint32) *call {
+func (sc *serverConn) findCall(id uint32) *call {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
 	return sc.calls[id]
 }
 
-// request starts a handler, or refuses.
-func (sc *servConn) request(fr frame, now int64) error {
+// handleRequest starts the handler for a request or open frame, or rejects the request. A returned error
+// closes the connection.
+func (sc *serverConn) handleRequest(fr frame, now int64) error {
 	if fr.id == 0 {
 		return violation("a request has stream ID 0")
 	}
-	if fr.crowded {
-		sc.answerError(fr.id, link.ErrCrowded)
+	if fr.overBudget {
+		sc.sendError(fr.id, link.ErrCrowded)
 		return nil
 	}
-	if fr.over > 0 {
-		sc.answerError(fr.id, tooLarge("request", fr.over+minLength, sc.fr.limit))
+	if fr.skippedBytes > 0 {
+		sc.sendError(fr.id, tooLarge("request", fr.skippedBytes+minLength, sc.fr.limit))
 		return nil
 	}
 
@@ -249,71 +247,71 @@ func (sc *servConn) request(fr frame, now int64) error {
 		return err
 	}
 
-	if sc.screened && sc.tooOld == nil {
-		sc.tooOld = sc.srv.opts.Screen(Unversioned{
+	if sc.unversioned && sc.versionErr == nil {
+		sc.versionErr = sc.srv.opts.Screen(Unversioned{
 			Agent: sc.agent, Method: head.method, Stream: fr.typ == frameOpen, InSession: head.id.Session != 0, Payload: payload,
 		})
 	}
-	if sc.tooOld != nil {
-		sc.answerError(fr.id, errs.From(sc.tooOld))
+	if sc.versionErr != nil {
+		sc.sendError(fr.id, errs.From(sc.versionErr))
 		return nil
 	}
 
 	m := sc.srv.mux.methods[head.method]
 	if m == nil {
-		sc.answerError(fr.id, errs.New(errs.Unimplemented, "this server has no method 0x%04x: its service is disabled on this node, or the server is older than the client", uint16(head.method)))
+		sc.sendError(fr.id, errs.New(errs.Unimplemented, "this server has no method 0x%04x: its service is disabled on this node, or the server is older than the client", uint16(head.method)))
 		return nil
 	}
 	if (fr.typ == frameOpen) != (m.stream != nil) {
-		sc.answerError(fr.id, errs.New(errs.Unimplemented, "method %s: a streaming method was called as a single request, or the reverse", m.name))
+		sc.sendError(fr.id, errs.New(errs.Unimplemented, "method %s: a streaming method was called as a single request, or the reverse", m.name))
 		return nil
 	}
 
-	if head.method != MethodPing && !sc.awaitTurn() {
-		sc.answerError(fr.id, limits.Refused)
+	if head.method != MethodPing && !sc.throttle() {
+		sc.sendError(fr.id, limits.Refused)
 		return nil
 	}
 
-	c := &call{sc: sc, method: m, id: fr.id, rid: head.id, start: now}
+	c := &call{sc: sc, method: m, id: fr.id, requestID: head.id, start: now}
 	if head.timeout > 0 {
 		c.DeadlineAt = now + int64(head.timeout)
 	}
 	if m.stream != nil {
-		c.credit, c.more = sc.window, make(chan struct{}, 1)
+		c.credit, c.creditAdded = sc.window, make(chan struct{}, 1)
 	}
 
 	c.req = getBufferFor(len(payload))
 	c.req.b = append(c.req.b, payload...)
 
-	w, refusal, err := sc.enter(c)
-	if refusal == nil && err == nil {
+	w, rejection, err := sc.register(c)
+	if rejection == nil && err == nil {
 		sc.pool.Start(w, c)
 		return nil
 	}
 	putBuffer(c.req)
-	if refusal != nil {
-		sc.answerError(fr.id, refusal)
+	if rejection != nil {
+		sc.sendError(fr.id, rejection)
 	}
 	return err
 }
 
-// awaitTurn holds the reading of the connection up while its caller is over its rate, and tells
-// whether the request that was read last may begin then.
-func (sc *servConn) awaitTurn() bool {
-	pause, ok := sc.caller.Take()
+// throttle blocks the read loop while the client exceeds its rate limit, and reports whether the current
+// request may proceed.
+func (sc *serverConn) throttle() bool {
+	pause, ok := sc.rateLimit.Take()
 	if pause > 0 {
 		limits.Pause(context.Background(), pause)
-		sc.keep.noteHeard() // that nothing was heard is our doing
+		sc.keepalive.noteRead() // the pause must not count as the client's silence
 	}
 	return ok
 }
 
-// maxBytes bounds the payloads of all requests under way on the connection.
-func (sc *servConn) maxBytes() int { return max(4*int(sc.limits.MaxFrameBytes), 64<<20) }
+// maxInflightBytes returns the limit for the total payload of the connection's requests in progress.
+func (sc *serverConn) maxInflightBytes() int { return max(4*int(sc.limits.MaxFrameBytes), 64<<20) }
 
-// enter puts c into the table and gives an idle worker, nil for none. refusal is
-// for this request only; err ends the connection.
-func (sc *servConn) enter(c *call) (w *link.Worker[*call], refusal *errs.Error, err error) {
+// register checks the connection's limits, adds c to sc.calls, and returns an idle worker or nil.
+// rejection fails only this request, whereas err closes the connection.
+func (sc *serverConn) register(c *call) (w *link.Worker[*call], rejection *errs.Error, err error) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
 	switch {
@@ -324,10 +322,10 @@ func (sc *servConn) enter(c *call) (w *link.Worker[*call], refusal *errs.Error, 
 	case len(sc.calls) >= sc.limits.MaxRequests:
 		return nil, errs.New(errs.TooManyRequests, "this connection has reached its limit of %d concurrent requests", sc.limits.MaxRequests).
 			With(errs.Detail{Field: "max_requests"}), nil
-	case sc.reqBytes+len(c.req.b) > sc.maxBytes():
-		return nil, errs.New(errs.TooManyRequests, "this connection has %d bytes of requests in progress; the limit is %d bytes", sc.reqBytes, sc.maxBytes()).
+	case sc.reqBytes+len(c.req.b) > sc.maxInflightBytes():
+		return nil, errs.New(errs.TooManyRequests, "this connection has %d bytes of requests in progress; the limit is %d bytes", sc.reqBytes, sc.maxInflightBytes()).
 			With(errs.Detail{Field: "max_frame_bytes"}), nil
-	case c.more != nil && sc.streams >= sc.limits.MaxStreams:
+	case c.creditAdded != nil && sc.streams >= sc.limits.MaxStreams:
 		return nil, errs.New(errs.TooManyRequests, "this connection has reached its limit of %d open streams", sc.limits.MaxStreams).
 			With(errs.Detail{Field: "max_streams"}), nil
 	}
@@ -335,13 +333,13 @@ func (sc *servConn) enter(c *call) (w *link.Worker[*call], refusal *errs.Error, 
 	if _, dup := sc.calls[c.id]; dup {
 		return nil, nil, violation("stream ID %d is in use", c.id)
 	}
-	if sc.w.Crowded() || !sc.room.Set(int64(sc.reqBytes+len(c.req.b))) {
+	if sc.w.Crowded() || !sc.loan.Set(int64(sc.reqBytes+len(c.req.b))) {
 		return nil, link.ErrCrowded, nil
 	}
 
 	sc.calls[c.id] = c
 	sc.reqBytes += len(c.req.b)
-	if c.more != nil {
+	if c.creditAdded != nil {
 		sc.streams++
 	}
 	if c.DeadlineAt != 0 {
@@ -350,19 +348,18 @@ func (sc *servConn) enter(c *call) (w *link.Worker[*call], refusal *errs.Error, 
 	return sc.pool.Take(), nil, nil
 }
 
-// leave takes c out of the table and tells whether the connection is now
-// without another request.
-func (sc *servConn) leave(c *call) (lone bool) {
+// unregister removes c and reports whether no other request is in progress.
+func (sc *serverConn) unregister(c *call) (idle bool) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
 	delete(sc.calls, c.id)
 	sc.reqBytes -= len(c.req.b)
-	sc.room.Set(int64(sc.reqBytes))
-	if c.more != nil {
+	sc.loan.Set(int64(sc.reqBytes))
+	if c.creditAdded != nil {
 		sc.streams--
 	}
 	if sc.draining {
-		sc.lingerLocked()
+		sc.startLingerLocked()
 	}
 	return len(sc.calls) == 0
 }
@@ -384,7 +381,7 @@ func (c *call) run() {
 	}
 	if after := sc.srv.opts.After; after != nil {
 		after(Result{
-			Name: c.method.name, Stream: c.more != nil, Code: code, Duration: time.Duration(link.Nano() - c.start),
+			Name: c.method.name, Stream: c.creditAdded != nil, Code: code, Duration: time.Duration(link.Nano() - c.start),
 			RequestBytes: len(c.req.b), ResponseBytes: size,
 		})
 	}
@@ -395,12 +392,12 @@ func (c *call) runUnary() (errs.Code, int) {
 	sc := c.sc
 	dst := getBuffer()
 	defer putBuffer(dst)
-	if size := int(c.method.size.Load()); cap(dst.b) < size {
+	if size := int(c.method.responseSizeHint.Load()); cap(dst.b) < size {
 		dst.b = make([]byte, 0, size)
 	}
 
 	var out []byte
-	err := c.guard(func() (err error) {
+	err := c.invoke(func() (err error) {
 		out, err = c.method.unary(c, c.req.b, dst.b)
 		return err
 	})
@@ -411,18 +408,18 @@ func (c *call) runUnary() (errs.Code, int) {
 	if err != nil {
 		return c.fail(err), 0
 	}
-	if n := int64(len(out)); n > c.method.size.Load() && n <= keepPooled {
-		c.method.size.Store(n)
+	if n := int64(len(out)); n > c.method.responseSizeHint.Load() && n <= maxPooledBytes {
+		c.method.responseSizeHint.Store(n)
 	}
 
-	lone := sc.leave(c)
+	idle := sc.unregister(c)
 	c.end(context.Canceled, nil)
 	switch err := sc.w.BeginAnswer(nil, len(out)); err {
 	case nil:
 		sc.w.Buf = appendFrame(sc.w.Buf, frameResponse, c.id, out)
-		sc.w.End(lone)
+		sc.w.End(idle)
 	case link.ErrCrowded:
-		sc.answerError(c.id, errs.New(errs.OutcomeUnknown, "%s was executed, but its response of %d bytes cannot be buffered: %s",
+		sc.sendError(c.id, errs.New(errs.OutcomeUnknown, "%s was executed, but its response of %d bytes cannot be buffered: %s",
 			c.method.name, len(out), link.ErrCrowded.Message))
 		return errs.OutcomeUnknown, 0
 	}
@@ -432,7 +429,7 @@ func (c *call) runUnary() (errs.Code, int) {
 func (c *call) runStream() (errs.Code, int) {
 	sc := c.sc
 	total := 0
-	err := c.guard(func() error {
+	err := c.invoke(func() error {
 		return c.method.stream(c, c.req.b, func(msg []byte) error {
 			total += len(msg)
 			return c.send(msg)
@@ -441,7 +438,7 @@ func (c *call) runStream() (errs.Code, int) {
 	if err != nil {
 		return c.fail(err), total
 	}
-	sc.leave(c)
+	sc.unregister(c)
 	c.end(context.Canceled, nil)
 	if sc.w.Begin(nil, nil, false) == nil {
 		sc.w.Buf = appendFrame(sc.w.Buf, frameEnd, c.id, nil)
@@ -450,7 +447,7 @@ func (c *call) runStream() (errs.Code, int) {
 	return "", total
 }
 
-// send is a stream's message on its way out.
+// send queues one stream message, after waiting for credit and buffer space.
 func (c *call) send(msg []byte) error {
 	if len(msg)+minLength > c.sc.maxOut {
 		return tooLarge("message", len(msg)+minLength, c.sc.maxOut)
@@ -467,9 +464,8 @@ func (c *call) send(msg []byte) error {
 	return nil
 }
 
-// guard runs the hook and the handler; a panic ends the request and not the
-// server.
-func (c *call) guard(handler func() error) (err error) {
+// invoke runs the Before hook and the handler, and converts a panic into an internal error.
+func (c *call) invoke(handler func() error) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			c.sc.srv.log.Error("a handler panicked", "method", c.method.name, "panic", p, "stack", string(debug.Stack()))
@@ -477,7 +473,7 @@ func (c *call) guard(handler func() error) (err error) {
 		}
 	}()
 	if before := c.sc.srv.opts.Before; before != nil {
-		in := Info{Method: c.method.id, Name: c.method.name, Stream: c.more != nil, Principal: c.sc.principal, Request: c.req.b}
+		in := Info{Method: c.method.id, Name: c.method.name, Stream: c.creditAdded != nil, Principal: c.sc.principal, Request: c.req.b}
 		if err := before(c, in); err != nil {
 			return err
 		}
@@ -485,8 +481,8 @@ func (c *call) guard(handler func() error) (err error) {
 	return handler()
 }
 
-// fail answers with an error. When the handler only reports that its context
-// ended, the caller gets the reason why.
+// fail ends the call with an error response. If the handler only reported that its context ended, the
+// client gets the cause of the cancellation instead.
 func (c *call) fail(err error) errs.Code {
 	var e *errs.Error
 	if _, ok := errors.AsType[*errs.Error](err); !ok || errs.Has(err, errs.Canceled) {
@@ -498,43 +494,43 @@ func (c *call) fail(err error) errs.Code {
 	if e.Code == errs.Internal {
 		c.sc.srv.log.Error("a request failed", "method", c.method.name, "error", err)
 	}
-	c.sc.leave(c)
+	c.sc.unregister(c)
 	c.end(context.Canceled, nil)
-	c.sc.answerError(c.id, e)
+	c.sc.sendError(c.id, e)
 	return e.Code
 }
 
-func (sc *servConn) answerError(id uint32, e *errs.Error) {
+func (sc *serverConn) sendError(id uint32, e *errs.Error) {
 	if sc.w.Begin(nil, nil, false) == nil {
 		sc.w.Buf = appendErrorFrame(sc.w.Buf, frameError, id, e)
 		sc.w.End(false)
 	}
 }
 
-// trim lets go what an idle connection does not need.
-func (sc *servConn) trim() {
+// trim releases idle buffers and workers.
+func (sc *serverConn) trim() {
 	sc.w.Trim()
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
 	sc.pool.Trim()
 }
 
-// expire ends the calls whose deadline has passed.
-func (sc *servConn) expire() {
-	var late []*call
+// expireCalls cancels the calls whose deadline has passed.
+func (sc *serverConn) expireCalls() {
+	var expired []*call
 	sc.mu.Lock()
 	if !sc.closed {
 		link.Expire(&sc.sweep, sc.calls, func(c *call) int64 { return c.DeadlineAt },
-			func(_ uint32, c *call) { late = append(late, c) })
+			func(_ uint32, c *call) { expired = append(expired, c) })
 	}
 	sc.mu.Unlock()
-	for _, c := range late {
+	for _, c := range expired {
 		c.end(context.DeadlineExceeded, nil)
 	}
 }
 
-// drain tells the caller to go elsewhere and ends its streams.
-func (sc *servConn) drain() {
+// drain sends a goaway frame, rejects new requests and cancels open streams. Unary calls run to completion.
+func (sc *serverConn) drain() {
 	e := errs.New(errs.ShuttingDown, "the server is stopping; use another one")
 	if sc.w.Begin(nil, nil, true) == nil {
 		sc.w.Buf = appendErrorFrame(sc.w.Buf, frameGoaway, 0, e)
@@ -544,29 +540,29 @@ func (sc *servConn) drain() {
 	sc.mu.Lock()
 	sc.draining = true
 	for _, c := range sc.calls {
-		if c.more != nil {
+		if c.creditAdded != nil {
 			open = append(open, c)
 		}
 	}
-	sc.lingerLocked()
+	sc.startLingerLocked()
 	sc.mu.Unlock()
 	for _, c := range open {
 		c.end(context.Canceled, e)
 	}
 }
 
-// lingerLocked starts the last wait when no request is left.
-func (sc *servConn) lingerLocked() {
+// startLingerLocked schedules closeDrained if no request is in progress.
+func (sc *serverConn) startLingerLocked() {
 	if len(sc.calls) > 0 || sc.closed {
 		return
 	}
 	if sc.linger == nil {
-		sc.linger = time.AfterFunc(lingerTime, sc.depart)
+		sc.linger = time.AfterFunc(lingerTime, sc.closeDrained)
 	}
 }
 
-// depart closes a drained connection once no worker has a response left to write.
-func (sc *servConn) depart() {
+// closeDrained closes a drained connection once no worker has a response left to write.
+func (sc *serverConn) closeDrained() {
 	sc.mu.Lock()
 	busy := !sc.closed && sc.pool.Busy() > 0
 	if busy {
@@ -577,12 +573,12 @@ func (sc *servConn) depart() {
 		return
 	}
 	sc.w.Finish(net.ErrClosed)
-	// Ends a handshake that is still waited for.
+	// Interrupt a handshake that is still in progress.
 	_ = sc.conn.SetReadDeadline(time.Now().Add(link.FinalWrite))
 }
 
-// violate tells the peer what it did wrong and closes once that is written.
-func (sc *servConn) violate(e *errs.Error) {
+// closeWithViolation sends e in a goaway frame and closes the connection once that is written.
+func (sc *serverConn) closeWithViolation(e *errs.Error) {
 	sc.srv.log.Warn("connection closed", "door", sc.srv.opts.Door, "peer", sc.principal.Addr, "error", e)
 	if sc.w.Begin(nil, nil, true) != nil {
 		return
@@ -590,11 +586,11 @@ func (sc *servConn) violate(e *errs.Error) {
 	sc.w.Buf = appendErrorFrame(sc.w.Buf, frameGoaway, 0, e)
 	sc.w.End(false)
 	sc.w.Finish(e)
-	sc.discard()
+	sc.discardInput()
 }
 
-// fail closes the connection and ends every handler's context.
-func (sc *servConn) fail(err error) {
+// fail closes the connection and cancels all handlers' contexts.
+func (sc *serverConn) fail(err error) {
 	if err == nil {
 		err = net.ErrClosed
 	}
@@ -617,7 +613,7 @@ func (sc *servConn) fail(err error) {
 	}
 
 	sc.mu.Unlock()
-	sc.keep.stop()
+	sc.keepalive.stop()
 	sc.w.Stop(err)
 	_ = sc.conn.Close()
 	for _, c := range calls {

@@ -21,13 +21,13 @@ type Server struct {
 	log  *slog.Logger
 
 	mu        sync.Mutex
-	conns     map[*servConn]struct{}
+	conns     map[*serverConn]struct{}
 	listeners map[net.Listener]struct{}
 	draining  bool
 	idle      chan struct{} // closed when draining and no connection is left
 }
 
-// NewServer makes a server of mux, which is not changed afterwards.
+// NewServer returns a server for mux, which must not be modified afterwards.
 func NewServer(mux *Mux, opts ServerOptions) *Server {
 	opts.Limits = opts.Limits.withDefaults()
 	if opts.Door == "" {
@@ -39,14 +39,13 @@ func NewServer(mux *Mux, opts ServerOptions) *Server {
 	}
 	return &Server{
 		mux: mux, opts: opts, log: log,
-		conns:     make(map[*servConn]struct{}),
+		conns:     make(map[*serverConn]struct{}),
 		listeners: make(map[net.Listener]struct{}),
 		idle:      make(chan struct{}),
 	}
 }
 
-// Serve accepts until the listener closes or the server shuts down, which it
-// reports as nil.
+// Serve accepts connections on ln. It returns nil when ln is closed or the server shuts down.
 func (s *Server) Serve(ln net.Listener) error {
 	if !s.track(ln) {
 		_ = ln.Close()
@@ -66,7 +65,7 @@ func (s *Server) Serve(ln net.Listener) error {
 			return nil
 		}
 
-		// Such as "too many open files": it passes, so the door stays.
+		// Retry temporary errors such as "too many open files".
 		var te interface{ Temporary() bool }
 		if !errors.As(err, &te) || !te.Temporary() {
 			return err
@@ -80,16 +79,16 @@ func (s *Server) Serve(ln net.Listener) error {
 
 // ServeConn serves one connection until it ends.
 func (s *Server) ServeConn(c net.Conn) {
-	sc := newServConn(s, c)
+	sc := newServerConn(s, c)
 	if err := s.admit(sc); err != nil {
-		sc.refuse(err)
+		sc.reject(err)
 		return
 	}
 	defer s.release(sc)
 	sc.serve()
 }
 
-func (s *Server) admit(sc *servConn) *errs.Error {
+func (s *Server) admit(sc *serverConn) *errs.Error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.draining {
@@ -102,7 +101,7 @@ func (s *Server) admit(sc *servConn) *errs.Error {
 	return nil
 }
 
-func (s *Server) release(sc *servConn) {
+func (s *Server) release(sc *serverConn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, sc)
@@ -141,20 +140,20 @@ func (s *Server) isDraining() bool {
 	return s.draining
 }
 
-// Conns gives the number of open connections.
+// Conns returns the number of open connections.
 func (s *Server) Conns() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.conns)
 }
 
-// Reconnect has the callers for which which is true connect again, as at a stop: they are told to
-// send nothing more here, what they ask is answered, and their streams end.
-func (s *Server) Reconnect(which func(p auth.Principal) bool) (told int) {
+// Reconnect drains the connections whose principal matches, so that their clients connect again, and
+// returns their number. As in Shutdown, requests in progress complete and streams end.
+func (s *Server) Reconnect(match func(p auth.Principal) bool) (drained int) {
 	s.mu.Lock()
-	var conns []*servConn
+	var conns []*serverConn
 	for sc := range s.conns {
-		if sc.known.Load() && which(sc.principal) {
+		if sc.authenticated.Load() && match(sc.principal) {
 			conns = append(conns, sc)
 		}
 	}
@@ -166,25 +165,26 @@ func (s *Server) Reconnect(which func(p auth.Principal) bool) (told int) {
 	return len(conns)
 }
 
-// Clients calls fn for each connection with who is at its other end, and since when.
+// Clients calls fn with the principal and connection time of each authenticated connection. fn runs under
+// the server's lock.
 func (s *Server) Clients(fn func(p auth.Principal, since time.Time)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for sc := range s.conns {
-		if sc.known.Load() {
-			fn(sc.principal, sc.since)
+		if sc.authenticated.Load() {
+			fn(sc.principal, sc.connectedAt)
 		}
 	}
 }
 
-// Shutdown closes the listeners, tells every caller to go elsewhere, answers new
-// requests with shutting_down, ends streams with it, and waits for the running
-// requests. When ctx ends first, it closes what is left and gives ctx's error.
+// Shutdown closes the listeners, drains all connections and waits for requests in progress. New requests
+// and open streams fail with shutting_down. If ctx ends first, Shutdown closes the remaining connections
+// and returns ctx.Err().
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.mu.Lock()
 	first := !s.draining
 	s.draining = true
-	conns := make([]*servConn, 0, len(s.conns))
+	conns := make([]*serverConn, 0, len(s.conns))
 	for sc := range s.conns {
 		conns = append(conns, sc)
 	}
@@ -212,7 +212,6 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	for _, sc := range conns {
 		sc.fail(errs.New(errs.ShuttingDown, "the server stopped before the request completed"))
 	}
-	// The handlers see their contexts end; a handler that doesn't look is not
-	// waited for.
+	// The handlers' contexts are canceled. Do not wait for handlers that ignore that.
 	return ctx.Err()
 }

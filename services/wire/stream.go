@@ -10,74 +10,73 @@ import (
 	"nekoq/services/errs"
 )
 
-// Stream is read by one goroutine; Close may come from any. Recv gives io.EOF at
-// the orderly end.
+// Stream is the client side of a streaming call. Only one goroutine may call Recv, but any goroutine may call Close.
 type Stream struct {
 	c      *Conn
 	id     uint32
 	offset atomic.Int64 // end of the opening frame in the outgoing stream
 	window int64
 
-	mu    sync.Mutex
-	queue []byte        // messages not yet taken: uvarint length, bytes
-	held  int64         // bytes of credit that queue holds
-	guess int           // how large queue will get: as the last one
-	err   error         // how it ended; given after the queue is empty
-	stop  func() bool   // leaves the context of Conn.Stream alone
-	wake  chan struct{} // something changed, cap 1
+	mu           sync.Mutex
+	queue        []byte        // received messages, each prefixed with a uvarint length
+	creditUsed   int64         // bytes received whose credit has not been returned
+	sizeHint     int           // size of the last batch, for allocating queue
+	err          error         // why the stream ended; returned once queue is empty
+	stopWatching func() bool   // undoes watchContext
+	wake         chan struct{} // capacity 1; signals a change of queue or err
 
-	// Of the reading goroutine:
-	batch []byte // a queue that was taken whole
-	eaten int64  // bytes consumed and not yet given back as credit
+	// The remaining fields belong to the goroutine that calls Recv.
+	batch    []byte // unread messages, moved here from queue all at once
+	consumed int64  // bytes read but not yet returned as credit
 
-	reuse bool
-	taken []byte // all of the last batch, if reuse is set
+	reuse     bool
+	prevBatch []byte // the last batch's buffer, if reuse is set
 }
 
-// Stream opens a stream. Errors of the server, even a refusal, come from Recv.
-// ctx ends the stream when it ends. Call Close when done, however it ended.
+// Stream opens a stream, which is canceled when ctx ends. It does not wait for the server, so even a
+// rejection is returned by Recv. The caller must always call Close.
 func (c *Conn) Stream(ctx context.Context, m Method, req []byte) (*Stream, error) {
 	r := Request{Method: m, Payload: req, RequestID: command.RequestIDFrom(ctx)}
-	head, _, err := c.head(ctx, r)
+	head, _, err := c.buildHead(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	s := &Stream{c: c, window: c.opts.Limits.WindowBytes, wake: make(chan struct{}, 1)}
-	if s.id, _, err = c.enter(nil, s); err != nil {
+	if s.id, _, err = c.register(nil, s); err != nil {
 		return nil, err
 	}
 	if err := c.w.Begin(ctx.Done(), nil, false); err != nil {
-		c.forget(s)
-		return nil, c.notSent(ctx, err)
+		c.removeStream(s)
+		return nil, c.notSentError(ctx, err)
 	}
 	c.w.Buf = appendRequest(c.w.Buf, frameOpen, s.id, head, req)
 	s.offset.Store(c.w.End(false))
-	s.follow(ctx)
+	s.watchContext(ctx)
 	return s, nil
 }
 
-// follow ends the stream when ctx ends.
-func (s *Stream) follow(ctx context.Context) {
+// watchContext cancels the stream when ctx ends.
+func (s *Stream) watchContext(ctx context.Context) {
 	if ctx.Done() == nil {
 		return
 	}
-	stop := context.AfterFunc(ctx, func() { s.abandon(errs.From(ctx.Err())) })
+	stop := context.AfterFunc(ctx, func() { s.cancel(errs.From(ctx.Err())) })
 	s.mu.Lock()
-	over := s.err != nil
-	s.stop = stop
+	ended := s.err != nil
+	s.stopWatching = stop
 	s.mu.Unlock()
-	if over {
+	if ended {
 		stop()
 	}
 }
 
-// ReuseBuffers makes each message valid only until the next Recv, so that a long stream leaves
-// no garbage. The reading goroutine calls it.
+// ReuseBuffers makes each message valid only until the next Recv, so that a long stream produces no
+// garbage. It must be called by the goroutine that calls Recv.
 func (s *Stream) ReuseBuffers() { s.reuse = true }
 
-// Recv gives the next message, which stays valid. When the stream is over it
-// gives io.EOF or the error that ended it, again and again. ctx ends the wait
-// and not the stream.
+// Recv returns the next message, which the caller may retain unless ReuseBuffers was called. After the
+// last message, every call returns io.EOF or the error that ended the stream. Canceling ctx interrupts
+// only this call, not the stream.
 func (s *Stream) Recv(ctx context.Context) ([]byte, error) {
 	for {
 		if len(s.batch) > 0 {
@@ -86,11 +85,11 @@ func (s *Stream) Recv(ctx context.Context) ([]byte, error) {
 
 		s.mu.Lock()
 		if len(s.queue) > 0 {
-			s.batch, s.queue = s.queue, s.taken[:0]
+			s.batch, s.queue = s.queue, s.prevBatch[:0]
 			if s.reuse {
-				s.taken = s.batch
+				s.prevBatch = s.batch
 			}
-			s.guess = len(s.batch)
+			s.sizeHint = len(s.batch)
 			s.mu.Unlock()
 			continue
 		}
@@ -108,48 +107,48 @@ func (s *Stream) Recv(ctx context.Context) ([]byte, error) {
 	}
 }
 
-// pop takes a message off the batch and returns credit by the half window, so
-// that the sender never runs dry while the reader keeps up.
+// pop removes the next message from the batch. It returns credit after each half window, so that the
+// server never stalls while the reader keeps up.
 func (s *Stream) pop() []byte {
 	n, k := binary.Uvarint(s.batch)
 	end := k + int(n)
 	msg := s.batch[k:end:end]
 	s.batch = s.batch[end:]
-	s.eaten += headerSize + int64(n)
-	if s.eaten >= s.window/2 {
+	s.consumed += headerSize + int64(n)
+	if s.consumed >= s.window/2 {
 		s.mu.Lock()
-		s.held -= s.eaten
-		over := s.err != nil
+		s.creditUsed -= s.consumed
+		ended := s.err != nil
 		s.mu.Unlock()
-		if !over {
+		if !ended {
 			var b [binary.MaxVarintLen64]byte
-			sendControl(s.c.w, frameCredit, s.id, b[:binary.PutUvarint(b[:], uint64(s.eaten))])
+			sendControl(s.c.w, frameCredit, s.id, b[:binary.PutUvarint(b[:], uint64(s.consumed))])
 		}
-		s.eaten = 0
+		s.consumed = 0
 	}
 	return msg
 }
 
-// Close ends the stream; the server's handler sees its context end. Messages
-// that were not read are dropped.
-func (s *Stream) Close() { s.abandon(errStreamClosed) }
+// Close ends the stream and cancels the context of the server's handler. Messages that are still in
+// transit are dropped.
+func (s *Stream) Close() { s.cancel(errStreamClosed) }
 
 var errStreamClosed = errs.New(errs.Canceled, "the stream was closed")
 
-func (s *Stream) abandon(err error) {
-	if s.c.forget(s) {
+func (s *Stream) cancel(err error) {
+	if s.c.removeStream(s) {
 		sendControl(s.c.w, frameCancel, s.id, nil)
 	}
 	s.end(err)
 }
 
-// end notes how the stream ended and wakes the reader; the first call counts.
+// end records why the stream ended and wakes the reader. The first error wins.
 func (s *Stream) end(err error) {
 	s.mu.Lock()
 	if s.err == nil {
 		s.err = err
 	}
-	stop := s.stop
+	stop := s.stopWatching
 	s.mu.Unlock()
 	if stop != nil {
 		stop()
@@ -164,15 +163,15 @@ func (s *Stream) signal() {
 	}
 }
 
-// forget takes s out of the table; false if it is gone already.
-func (c *Conn) forget(s *Stream) bool {
+// removeStream unregisters s. It returns false if s was already removed.
+func (c *Conn) removeStream(s *Stream) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.streams[s.id] != s {
 		return false
 	}
 	delete(c.streams, s.id)
-	c.leaveLocked()
+	c.closeIfDrainedLocked()
 	return true
 }
 
@@ -182,30 +181,30 @@ func (c *Conn) findStream(id uint32) *Stream {
 	return c.streams[id]
 }
 
-// message queues a message of the server. Credit bounds the queue.
-func (c *Conn) message(fr frame) error {
+// handleMessage queues a message frame for its stream. Flow control bounds the queue.
+func (c *Conn) handleMessage(fr frame) error {
 	s := c.findStream(fr.id)
 	if s == nil {
-		return nil // given up meanwhile
+		return nil // the stream was closed meanwhile
 	}
 
-	if fr.over > 0 {
-		if c.forget(s) {
+	if fr.skippedBytes > 0 {
+		if c.removeStream(s) {
 			sendControl(c.w, frameCancel, s.id, nil)
 		}
-		s.end(tooLarge("message", fr.over+minLength, c.fr.limit))
+		s.end(tooLarge("message", fr.skippedBytes+minLength, c.fr.limit))
 		return nil
 	}
 
 	s.mu.Lock()
-	if s.held >= s.window {
+	if s.creditUsed >= s.window {
 		s.mu.Unlock()
 		return violation("the server exceeded a stream's credit of %d bytes", s.window)
 	}
 
-	s.held += int64(headerSize + len(fr.body))
+	s.creditUsed += int64(headerSize + len(fr.body))
 	if s.queue == nil {
-		s.queue = make([]byte, 0, max(s.guess, binary.MaxVarintLen32+len(fr.body)))
+		s.queue = make([]byte, 0, max(s.sizeHint, binary.MaxVarintLen32+len(fr.body)))
 	}
 	s.queue = binary.AppendUvarint(s.queue, uint64(len(fr.body)))
 	s.queue = append(s.queue, fr.body...)
@@ -216,7 +215,7 @@ func (c *Conn) message(fr frame) error {
 }
 
 func (c *Conn) endStream(id uint32, err error) {
-	if s := c.findStream(id); s != nil && c.forget(s) {
+	if s := c.findStream(id); s != nil && c.removeStream(s) {
 		s.end(err)
 	}
 }

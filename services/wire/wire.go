@@ -1,31 +1,30 @@
-// Package wire is the framing of the native door and of peer calls: many
-// requests and streams multiplexed and pipelined over one connection.
+// Package wire implements the RPC protocol of the client port and of calls between nodes. It multiplexes
+// and pipelines requests and streams over one connection.
 //
-// It owns the byte format, flow control, keepalive and limits; it knows nothing
-// of what the methods do. The format stands in frame.go. A Server, a Conn
-// and a Mux that is being served are safe for concurrent use; a Stream is read
-// by one goroutine. Everything above floor 1 may import it, and so may the Go
-// client, so it pulls in nothing but errs, command and auth.
+// The package provides framing (described in frame.go), flow control, keepalive and limits, and does not
+// interpret payloads. The Go SDK imports it, so it must have few dependencies.
 //
-// Lock order: servConn.mu or Conn.mu, then one of call.mu, Stream.mu, keeper.mu,
-// then the mutex of its link.Writer. No lock is held over a read, a write or a
-// handler.
+// A Server, a Conn and a Mux that is being served are safe for concurrent use. A Stream is read by one goroutine.
+//
+// Lock order: serverConn.mu or Conn.mu; then one of call.mu, Stream.mu and keepalive.mu; then the mutex
+// of the link.Writer. No lock is held during network I/O or while a handler runs.
 package wire
 
 import "context"
 
-// Method numbers a call. Only ever appended. Ranges: 0x0001- system, 0x0100-
-// numgen, 0x0200- warehouse, 0x0300- naming, 0x0400- scheduling, 0x0500- mq,
-// 0x0600- access, 0x0700- audit, 0x0f00- peer calls (cluster port only).
+// Method identifies an RPC. Numbers are only ever added. The ranges begin at 0x0001 (system), 0x0100
+// (numgen), 0x0200 (warehouse), 0x0300 (naming), 0x0400 (scheduling), 0x0500 (mq), 0x0600 (access),
+// 0x0700 (audit) and 0x0f00 (calls between nodes, on the cluster port only).
 type Method uint16
 
-// Unary answers one request. req is valid until it returns; the answer may be
-// appended to dst, a reusable buffer. The context carries the caller's deadline,
-// its auth.Principal and its command.RequestID, and ends when the caller cancels
-// or goes away and when the handler returns. An *errs.Error travels whole; any
-// other error becomes "internal".
+// Unary handles a request with a single response. req is valid until the handler returns. The response
+// may be appended to dst, a pooled buffer.
+//
+// ctx carries the client's deadline, auth.Principal and command.RequestID. It is canceled when the client
+// cancels or disconnects, and when the handler returns. An *errs.Error reaches the client with its code,
+// message and details. Other errors are converted by errs.From, usually to "internal".
 type Unary func(ctx context.Context, req, dst []byte) ([]byte, error)
 
-// Streaming answers with any number of messages; send blocks for flow control
-// and keeps nothing of msg. send is for one goroutine at a time.
+// Streaming handles a request by sending any number of messages. send blocks for flow control, does not
+// retain msg, and must not be called concurrently.
 type Streaming func(ctx context.Context, req []byte, send func(msg []byte) error) error

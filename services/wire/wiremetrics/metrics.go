@@ -1,8 +1,5 @@
-// Package wiremetrics counts what a wire.Server does, for Prometheus.
-//
-// It is apart from wire so that the Go client does not pull Prometheus in. It
-// owns the nekoq_wire_* metrics; everything in it is safe for concurrent use.
-// services/peer, package server and doors may import it.
+// Package wiremetrics exports the nekoq_wire_* Prometheus metrics of a wire.Server. It is separate from
+// wire so that the Go SDK does not depend on Prometheus.
 package wiremetrics
 
 import (
@@ -16,15 +13,15 @@ import (
 	"nekoq/services/wire"
 )
 
-// Metrics is the counters of one door.
+// Metrics holds the metrics of one listener. It is safe for concurrent use.
 type Metrics struct {
 	reg      prometheus.Registerer
 	requests *prometheus.CounterVec
 	seconds  *prometheus.HistogramVec
 	in, out  *prometheus.CounterVec
 
-	// byMethod is replaced whole when a method is seen for the first time, so a
-	// request finds its counters without a lock or an allocation.
+	// byMethod is copied on write when a method is first seen, so a request finds its counters without a
+	// lock or an allocation.
 	byMethod atomic.Pointer[map[string]*counters]
 	mu       sync.Mutex
 }
@@ -34,15 +31,15 @@ type counters struct {
 	seconds     prometheus.Observer
 }
 
-// New registers the metrics of one door; each door has its own label value. A
-// nil reg counts nothing.
-func New(reg prometheus.Registerer, door string) *Metrics {
+// New registers the metrics of one listener, whose name becomes the value of the "door" label. If reg is
+// nil, nothing is recorded.
+func New(reg prometheus.Registerer, listener string) *Metrics {
 	m := &Metrics{}
 	if reg == nil {
 		return m
 	}
 
-	m.reg = prometheus.WrapRegistererWith(prometheus.Labels{"door": door}, reg)
+	m.reg = prometheus.WrapRegistererWith(prometheus.Labels{"door": listener}, reg)
 	m.requests = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "nekoq_wire_requests_total", Help: "Completed requests and streams, by method and code (ok or the error code).",
 	}, []string{"method", "code"})
@@ -62,7 +59,7 @@ func New(reg prometheus.Registerer, door string) *Metrics {
 	return m
 }
 
-// Connections shows the number of open connections of a server.
+// Connections registers a gauge of open connections, whose value comes from count.
 func (m *Metrics) Connections(count func() int) {
 	if m.reg == nil {
 		return
@@ -72,7 +69,7 @@ func (m *Metrics) Connections(count func() int) {
 	}, func() float64 { return float64(count()) }))
 }
 
-// After is for wire.ServerOptions.After.
+// After records a completed request. Use it as wire.ServerOptions.After.
 func (m *Metrics) After(r wire.Result) {
 	if m.reg == nil {
 		return

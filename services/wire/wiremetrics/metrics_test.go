@@ -16,7 +16,7 @@ import (
 func TestCounts(t *testing.T) {
 	reg := prometheus.NewPedanticRegistry()
 	m := New(reg, "native")
-	New(reg, "peer") // another door beside it
+	New(reg, "peer") // a second listener in the same registry
 	mux := wire.NewMux()
 	mux.Unary(1, "echo", func(_ context.Context, req, dst []byte) ([]byte, error) { return append(dst, req...), nil })
 	mux.Unary(2, "fail", func(context.Context, []byte, []byte) ([]byte, error) { return nil, errs.New(errs.NotFound, "no") })
@@ -46,8 +46,8 @@ func TestCounts(t *testing.T) {
 	require.Equal(t, 0.0, gather(t, reg, "nekoq_wire_sent_bytes_total", "native fail"))
 }
 
-// gather gives the value of the metric whose label values, in the order of the
-// label names, are labels; "" is the only one.
+// gather returns the value of the series with the given label values, in the order of the label names.
+// Empty labels select the only series.
 func gather(t *testing.T, reg *prometheus.Registry, name, labels string) float64 {
 	t.Helper()
 	families, err := reg.Gather()

@@ -290,15 +290,15 @@ func (c *httpConn) reject() error {
 	c.mu.Unlock()
 
 	if headerRead {
-		return link.ErrCrowded
+		return link.ErrMemoryLimit
 	}
-	readErr := &net.OpError{Op: "read", Err: link.ErrCrowded} // net/http sends no response of its own for this error
+	readErr := &net.OpError{Op: "read", Err: link.ErrMemoryLimit} // net/http sends no response of its own for this error
 	if alreadyRejected {
 		return readErr
 	}
 	_ = c.Conn.SetWriteDeadline(time.Now().Add(link.FinalWrite))
 	_, _ = io.WriteString(c.Conn, "HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\nContent-Type: text/plain\r\n\r\n"+
-		link.ErrCrowded.Message+"\n")
+		link.ErrMemoryLimit.Message+"\n")
 	return readErr
 }
 

@@ -56,7 +56,7 @@ type streamBody struct {
 func (b *streamBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	if b.s.received += int64(n); !b.s.memory.Set(chargedBytes(b.s.received, b.s.streamed)) {
-		return 0, link.ErrCrowded
+		return 0, link.ErrMemoryLimit
 	}
 	return n, err
 }

@@ -17,7 +17,7 @@ import (
 	"nekoq/services/limits"
 )
 
-var errPending = status.Newf(codes.ResourceExhausted, "pending requests on this connection exceed %d bytes, or %s", maxPending, link.ErrCrowded.Message)
+var errPending = status.Newf(codes.ResourceExhausted, "pending requests on this connection exceed %d bytes, or %s", maxPending, link.ErrMemoryLimit.Message)
 
 // headers begins a request.
 func (c *conn) headers(f *http2.HeadersFrame, now int64) error {

@@ -485,7 +485,7 @@ func (u *unread) release() {
 }
 
 // errUnread has the code after which clients resume a watch and repeat a read, and no write.
-var errUnread = status.New(codes.Unavailable, "the client is not reading, and the response cannot be buffered: "+link.ErrCrowded.Message)
+var errUnread = status.New(codes.Unavailable, "the client is not reading, and the response cannot be buffered: "+link.ErrMemoryLimit.Message)
 
 // send sends one message with its prefix, in pieces if it must. hold leaves it to
 // the next message to have it written.

@@ -246,7 +246,7 @@ func (c *Conn) Do(ctx context.Context, r Request) ([]byte, error) {
 		c.w.Buf = appendRequest(c.w.Buf, frameRequest, id, head, r.Payload)
 		offset = c.w.End(onlyCall)
 		err = c.await(ctx, id, p, offset)
-	} else if err != link.ErrLate && c.removeCall(id) == nil {
+	} else if err != link.ErrExpired && c.removeCall(id) == nil {
 		<-p.ready
 	}
 
@@ -276,7 +276,7 @@ func (c *Conn) await(ctx context.Context, id uint32, p *pendingCall, offset int6
 	switch {
 	case p.lost:
 		return c.connLostError(offset)
-	case p.err == link.ErrLate:
+	case p.err == link.ErrExpired:
 		sendControl(c.w, frameCancel, id, nil)
 		return c.abandonedError(context.DeadlineExceeded, offset)
 	}
@@ -379,11 +379,11 @@ func (c *Conn) closeIfDrainedLocked() {
 // notSentError returns the error for a request that could not be queued for writing.
 func (c *Conn) notSentError(ctx context.Context, err error) error {
 	switch {
-	case err == link.ErrGaveUp:
+	case err == link.ErrCanceled:
 		return errs.From(ctx.Err())
-	case err == link.ErrLate && c.Err() == nil:
+	case err == link.ErrExpired && c.Err() == nil:
 		return errs.From(context.DeadlineExceeded)
-	case err == link.ErrLate:
+	case err == link.ErrExpired:
 		err = c.Err()
 	}
 	return errs.New(errs.Unavailable, "%s: the connection was lost: %s", c.conn.RemoteAddr(), describeNetError(err)).Wrap(err)
@@ -497,7 +497,7 @@ func (c *Conn) expireCalls() {
 	}
 	link.Expire(&c.sweep, c.calls, func(p *pendingCall) int64 { return p.deadline }, func(id uint32, p *pendingCall) {
 		delete(c.calls, id)
-		p.err = link.ErrLate
+		p.err = link.ErrExpired
 		p.ready <- struct{}{}
 	})
 	c.closeIfDrainedLocked()

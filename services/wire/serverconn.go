@@ -234,7 +234,7 @@ func (sc *serverConn) handleRequest(fr frame, now int64) error {
 		return violation("a request has stream ID 0")
 	}
 	if fr.overBudget {
-		sc.sendError(fr.id, link.ErrCrowded)
+		sc.sendError(fr.id, link.ErrMemoryLimit)
 		return nil
 	}
 	if fr.skippedBytes > 0 {
@@ -334,7 +334,7 @@ func (sc *serverConn) register(c *call) (w *link.Worker[*call], rejection *errs.
 		return nil, nil, violation("stream ID %d is in use", c.id)
 	}
 	if sc.w.Crowded() || !sc.loan.Set(int64(sc.reqBytes+len(c.req.b))) {
-		return nil, link.ErrCrowded, nil
+		return nil, link.ErrMemoryLimit, nil
 	}
 
 	sc.calls[c.id] = c
@@ -418,9 +418,9 @@ func (c *call) runUnary() (errs.Code, int) {
 	case nil:
 		sc.w.Buf = appendFrame(sc.w.Buf, frameResponse, c.id, out)
 		sc.w.End(idle)
-	case link.ErrCrowded:
+	case link.ErrMemoryLimit:
 		sc.sendError(c.id, errs.New(errs.OutcomeUnknown, "%s was executed, but its response of %d bytes cannot be buffered: %s",
-			c.method.name, len(out), link.ErrCrowded.Message))
+			c.method.name, len(out), link.ErrMemoryLimit.Message))
 		return errs.OutcomeUnknown, 0
 	}
 	return "", len(out)

@@ -2,36 +2,37 @@ package link
 
 import "sync"
 
-// Budget is an amount that Shares divide among them, such as the memory of unfinished
-// requests. Each share has a small part of its own; the rest goes to whoever asks first. So
-// a share that is used up refuses, and the others go on.
+// Budget is a limited resource that Shares draw from, such as the memory for requests in progress. Each
+// share has a small reserved part, and the rest is first come, first served. A share that exhausts the
+// common part therefore cannot starve the others.
 type Budget struct {
-	own int64
+	reserved int64
 
-	mu     sync.Mutex
-	common int64
-	freed  chan struct{} // closed when something is given back; nil if nobody waits
+	mu         sync.Mutex
+	commonFree int64
+	freed      chan struct{} // closed by Return; nil if there are no waiters
 }
 
-// maxShares is how many shares a Budget has room for. Their own parts are a quarter of it.
+// maxShares is the number of shares for which a Budget reserves a part. Together these parts are a
+// quarter of the total.
 const maxShares = 8
 
-// NewBudget makes a budget.
+// NewBudget returns a budget of the given size.
 func NewBudget(total int64) *Budget {
-	own := total / (4 * maxShares)
-	return &Budget{own: own, common: total - maxShares*own}
+	reserved := total / (4 * maxShares)
+	return &Budget{reserved: reserved, commonFree: total - maxShares*reserved}
 }
 
-// Share gives out a new share.
+// Share returns a new share of the budget.
 func (b *Budget) Share() *Share { return &Share{budget: b} }
 
-// Share is the part of one door. A nil Share has no end.
+// Share is one listener's use of a Budget. A nil Share is unlimited.
 type Share struct {
 	budget *Budget
-	used   int64 // under budget.mu
+	used   int64 // guarded by budget.mu
 }
 
-// Take takes n of the share, and tells false if it does not have them.
+// Take acquires n units, or returns false if they are not available.
 func (s *Share) Take(n int64) bool {
 	if s == nil {
 		return true
@@ -42,16 +43,17 @@ func (s *Share) Take(n int64) bool {
 }
 
 func (s *Share) takeLocked(n int64) bool {
-	beyond := max(s.used+n-s.budget.own, 0) - max(s.used-s.budget.own, 0)
-	if beyond > s.budget.common {
+	fromCommon := max(s.used+n-s.budget.reserved, 0) - max(s.used-s.budget.reserved, 0)
+	if fromCommon > s.budget.commonFree {
 		return false
 	}
-	s.budget.common -= beyond
+	s.budget.commonFree -= fromCommon
 	s.used += n
 	return true
 }
 
-// TakeOrWait takes n, or gives a channel that is closed when it is worth another try.
+// TakeOrWait acquires n units and returns nil. If they are not available, it returns a channel that is
+// closed when the caller should retry.
 func (s *Share) TakeOrWait(n int64) <-chan struct{} {
 	if s == nil {
 		return nil
@@ -68,7 +70,7 @@ func (s *Share) TakeOrWait(n int64) <-chan struct{} {
 	return b.freed
 }
 
-// Used gives what is taken of the share.
+// Used returns the number of units that the share holds.
 func (s *Share) Used() int64 {
 	if s == nil {
 		return 0
@@ -78,7 +80,7 @@ func (s *Share) Used() int64 {
 	return s.used
 }
 
-// Return gives n back.
+// Return releases n units.
 func (s *Share) Return(n int64) {
 	if s == nil {
 		return
@@ -93,8 +95,9 @@ func (s *Share) Return(n int64) {
 	}
 }
 
-// Loan is what one connection has of a share. Who embeds it guards it. The first bytes
-// are free, and the rest is taken in steps, so that small requests cost nothing.
+// Loan is the memory that one connection has reserved from a Share. Up to loanFree bytes are not counted,
+// and larger amounts are rounded up to loanStep, so small requests never touch the budget. The Loan's
+// owner must synchronize access.
 type Loan struct {
 	Share *Share
 	held  int64
@@ -105,8 +108,8 @@ const (
 	loanStep = 16 << 10
 )
 
-// Set says how much is needed in all from now on, and tells false if there is no room for
-// it; then the loan is as before. Less always goes.
+// Set changes the reservation to a total of n bytes. If the share cannot provide them, it returns false
+// and changes nothing. Shrinking always succeeds.
 func (l *Loan) Set(n int64) bool {
 	need := int64(0)
 	if n > loanFree {

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestSharesLeaveOthersTheirPart(t *testing.T) {
+func TestEachShareKeepsItsReservedPart(t *testing.T) {
 	b := NewBudget(1600)
 	greedy, modest := b.Share(), b.Share()
 	taken := int64(0)
@@ -29,7 +29,7 @@ func TestSharesLeaveOthersTheirPart(t *testing.T) {
 	require.True(t, greedy.Take(1250), "all of it came back")
 }
 
-func TestLoanIsFreeForSmallThings(t *testing.T) {
+func TestSmallLoansAreNotCounted(t *testing.T) {
 	b := NewBudget(16 * loanStep)
 	l := Loan{Share: b.Share()}
 	require.True(t, l.Set(loanFree))

@@ -5,18 +5,17 @@ import (
 	"time"
 )
 
-// Context is the part of a request's context that protocols share: deadline and
-// cancellation, without a timer of its own (the connection sweeps deadlines). Who
-// embeds it adds Value. It is never reused, since a handler may have given its
-// context away.
+// Context implements the deadline and cancellation of a request's context.Context; the embedding type
+// adds Value. It has no timer, because the connection's Sweeper enforces the deadline. It must not be
+// reused, since a handler may retain its context.
 type Context struct {
-	// DeadlineAt is of Nano, 0 for none; it is set before the context is used.
+	// DeadlineAt is the deadline as a Nano reading, or 0 for none. It must be set before the context is used.
 	DeadlineAt int64
 
 	mu    sync.Mutex
-	done  chan struct{} // made when first asked for
+	done  chan struct{} // created on first use
 	err   error         // context.Canceled or DeadlineExceeded; set once
-	cause error         // what End was told, nil for nothing in particular
+	cause error         // passed to End; may be nil
 	after []*afterFunc
 }
 
@@ -50,8 +49,8 @@ func (c *Context) Err() error {
 	return c.err
 }
 
-// AfterFunc is what the context package looks for in a parent that is not its
-// own, so that a derived context needs no goroutine to follow this one.
+// AfterFunc runs f when the context ends. Package context uses this method of a custom parent, so that a
+// derived context needs no goroutine to watch it.
 func (c *Context) AfterFunc(f func()) (stop func() bool) {
 	a := &afterFunc{f: f}
 	c.mu.Lock()
@@ -78,7 +77,7 @@ func (c *Context) removeAfter(a *afterFunc) bool {
 	return false
 }
 
-// End cancels the context; only the first call counts. cause is kept for Cause.
+// End cancels the context with err, and records cause. Only the first call has an effect.
 func (c *Context) End(err, cause error) {
 	c.mu.Lock()
 	if c.err != nil {
@@ -97,7 +96,7 @@ func (c *Context) End(err, cause error) {
 	}
 }
 
-// Cause gives what End was told.
+// Cause returns the cause that was passed to End.
 func (c *Context) Cause() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -1,7 +1,5 @@
-// Package link is what the servers of framed protocols do alike on a connection,
-// whatever the frames are: it combines the frames of many senders into few system
-// calls, keeps goroutines warm for the next request, and gives each request a
-// context that costs one allocation and no timer.
-//
-// It knows no protocol. services/wire and services/grpcserver import it.
+// Package link holds the protocol-independent connection handling that services/wire and
+// services/grpcserver share. [Writer] combines the frames of many senders into few system calls, [Pool]
+// reuses goroutines across requests, [Context] and [Sweeper] provide deadlines without a timer per
+// request, and [Budget] limits buffered memory.
 package link

@@ -2,15 +2,15 @@ package link
 
 import "context"
 
-// KeyOf gives the key under which a package keeps a value in a context, when the type
-// of that key is the package's own: ask reads the value, and so tells what it looks for.
-func KeyOf(ask func(context.Context)) any {
+// KeyOf discovers another package's unexported context key. It calls lookup, which must read that
+// package's value from the context, and returns the key that lookup used.
+func KeyOf(lookup func(context.Context)) any {
 	p := &keyProbe{Context: context.Background()}
-	ask(p)
+	lookup(p)
 	return p.key
 }
 
-// keyProbe notes the key it is asked for.
+// keyProbe records the key passed to Value.
 type keyProbe struct {
 	context.Context
 	key any

@@ -6,16 +6,15 @@ import "sync"
 // requests.
 const maxIdleWorkers = 1024
 
-// A Worker is a goroutine that serves requests of one connection, one after the
-// other. It is kept for the next request because its stack has grown: handlers
-// go deep, and growing a fresh stack for each request doubles the cost of a
-// small one. Requests never wait for a worker: with none idle another starts.
+// A Worker is a goroutine that serves one connection's requests in sequence. It is reused because its
+// stack has already grown: handlers have deep call stacks, and growing a new stack doubles the cost of a
+// small request. Requests never wait for a worker; if none is idle, a new one starts.
 type Worker[T any] struct {
-	next chan T // cap 1: only the one who took the worker sends
+	next chan T // capacity 1; only the caller that took the worker sends
 }
 
-// Pool is the idle workers of a connection. The last to come is the first to go,
-// so the stacks in use stay few and warm.
+// Pool holds a connection's idle workers. It reuses them in LIFO order, so that few stacks are in use and
+// they stay in the CPU cache.
 type Pool[T any] struct {
 	// Mu is the connection's mutex, which guards the pool.
 	Mu *sync.Mutex
@@ -23,29 +22,29 @@ type Pool[T any] struct {
 	Serve func(T)
 
 	idle    []*Worker[T]
-	busy    int // workers that serve
-	low     int // the fewest that were idle since the last trim
+	busy    int // workers that are serving a request
+	minIdle int // minimum of len(idle) since the last Trim
 	closed  bool
-	running sync.WaitGroup // workers
+	running sync.WaitGroup // all worker goroutines
 }
 
-// Take gives an idle worker, nil for none; Start is to be called with it, whatever
-// it is. Mu is held.
+// Take returns an idle worker, or nil if there is none. The caller must hold Mu, and must pass the result
+// to Start even if it is nil.
 func (p *Pool[T]) Take() *Worker[T] {
 	p.busy++
 	n := len(p.idle) - 1
 	if n < 0 {
-		p.running.Add(1) // the one to be started
+		p.running.Add(1) // for the worker that Start creates
 		return nil
 	}
 	w := p.idle[n]
 	p.idle[n] = nil
 	p.idle = p.idle[:n]
-	p.low = min(p.low, n)
+	p.minIdle = min(p.minIdle, n)
 	return w
 }
 
-// Start serves t, on w if there is one. Mu is not held.
+// Start serves t on w, or on a new worker if w is nil. The caller must not hold Mu.
 func (p *Pool[T]) Start(w *Worker[T], t T) {
 	if w != nil {
 		w.next <- t
@@ -65,7 +64,7 @@ func (p *Pool[T]) work(w *Worker[T], t T) {
 	}
 }
 
-// park makes w idle; false if it is to end.
+// park returns w to the pool. It returns false if w should exit instead.
 func (p *Pool[T]) park(w *Worker[T]) bool {
 	p.Mu.Lock()
 	defer p.Mu.Unlock()
@@ -77,33 +76,31 @@ func (p *Pool[T]) park(w *Worker[T]) bool {
 	return true
 }
 
-// release ends the n workers that have been idle longest.
-func (p *Pool[T]) release(n int) {
+// stopIdle stops the n workers that have been idle longest.
+func (p *Pool[T]) stopIdle(n int) {
 	for _, w := range p.idle[:n] {
 		close(w.next)
 	}
 	kept := copy(p.idle, p.idle[n:])
 	clear(p.idle[kept:])
 	p.idle = p.idle[:kept]
-	p.low = min(p.low, kept) // a trim may still come after the end
+	p.minIdle = min(p.minIdle, kept) // Trim may still be called after End
 }
 
-// Trim ends half of the workers that were not needed since the last trim. Mu is
-// held.
+// Trim stops half of the workers that were unused since the last Trim. The caller must hold Mu.
 func (p *Pool[T]) Trim() {
-	p.release((p.low + 1) / 2)
-	p.low = len(p.idle)
+	p.stopIdle((p.minIdle + 1) / 2)
+	p.minIdle = len(p.idle)
 }
 
-// End ends the idle workers; the others end with what they serve. Mu is held.
+// End stops the idle workers. Busy workers exit after their current request. The caller must hold Mu.
 func (p *Pool[T]) End() {
 	p.closed = true
-	p.release(len(p.idle))
+	p.stopIdle(len(p.idle))
 }
 
-// Busy gives the number of workers that serve, those included that were taken and not
-// started yet. Mu is held.
+// Busy returns the number of busy workers, including those taken but not yet started. The caller must hold Mu.
 func (p *Pool[T]) Busy() int { return p.busy }
 
-// Wait waits until no worker is left, after End. Mu is not held.
+// Wait blocks until all workers have exited. Call it after End, without holding Mu.
 func (p *Pool[T]) Wait() { p.running.Wait() }

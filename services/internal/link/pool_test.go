@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A connection's keeper may tick once more after the connection has closed.
-func TestTrimAfterTheEnd(t *testing.T) {
+// A connection's keepalive timer may fire once more after the connection has closed.
+func TestTrimAfterEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		served := 0
@@ -32,7 +32,7 @@ func TestTrimAfterTheEnd(t *testing.T) {
 	})
 }
 
-func TestWorkersAreTakenAgain(t *testing.T) {
+func TestWorkersAreReused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		p := &Pool[chan struct{}]{Mu: &mu, Serve: func(c chan struct{}) { <-c }}

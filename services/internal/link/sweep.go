@@ -2,34 +2,32 @@ package link
 
 import "time"
 
-// Epoch is the zero of Nano.
+// Epoch is the time at which Nano is zero.
 var Epoch = time.Now()
 
-// Nano reads the monotonic clock, in nanoseconds: steps of the wall clock do not
-// move deadlines, and it costs half of time.Now.
+// Nano returns the monotonic nanoseconds since Epoch. It is unaffected by steps of the wall clock, and
+// costs half as much as time.Now.
 func Nano() int64 { return int64(time.Since(Epoch)) }
 
-// SweepGrain is how much later than asked a deadline may fire, so that the
-// deadlines of many calls share one timer.
+// SweepGrain is how late a deadline may fire, so that nearby deadlines share one sweep.
 const SweepGrain = 2 * time.Millisecond
 
-// Sweeper fires Run no later than SweepGrain after the earliest noted deadline.
-// One timer serves a whole connection, and it is touched only when a deadline
-// comes that is earlier than all before. It is guarded by its owner's mutex; Run
-// is called without it.
+// Sweeper enforces all deadlines of a connection with one timer. It calls Run at most SweepGrain after
+// the earliest noted deadline, and resets the timer only for a new earliest deadline. It is guarded by
+// its owner's mutex, but Run is called without that mutex.
 type Sweeper struct {
-	Run   func()
-	timer *time.Timer
-	armed int64 // Nano() of the next firing, 0 for none
+	Run       func()
+	timer     *time.Timer
+	nextSweep int64 // Nano() of the next firing, 0 for none
 }
 
-// Note makes sure that a sweep follows deadline (of Nano).
+// Note ensures that a sweep is scheduled in time for deadline, a Nano reading.
 func (s *Sweeper) Note(deadline int64) {
-	if s.armed != 0 && s.armed <= deadline+int64(SweepGrain) {
+	if s.nextSweep != 0 && s.nextSweep <= deadline+int64(SweepGrain) {
 		return
 	}
-	s.armed = deadline + int64(SweepGrain)/2
-	wait := time.Duration(max(s.armed-Nano(), 0))
+	s.nextSweep = deadline + int64(SweepGrain)/2
+	wait := time.Duration(max(s.nextSweep-Nano(), 0))
 	if s.timer == nil {
 		s.timer = time.AfterFunc(wait, s.Run)
 		return
@@ -37,28 +35,28 @@ func (s *Sweeper) Note(deadline int64) {
 	s.timer.Reset(wait)
 }
 
-// Armed tells whether a sweep is to come.
-func (s *Sweeper) Armed() bool { return s.armed != 0 }
+// Armed reports whether a sweep is scheduled.
+func (s *Sweeper) Armed() bool { return s.nextSweep != 0 }
 
-// Stop ends the timer.
+// Stop stops the timer.
 func (s *Sweeper) Stop() {
 	if s.timer != nil {
 		s.timer.Stop()
 	}
 }
 
-// Expire is what Run does: it hands late those of all whose deadline (of Nano, 0 for
-// none) has passed, and sees to it that a sweep follows the next. The owner's mutex is
-// held; late may delete from all, or give what it is handed another deadline.
-func Expire[K comparable, T any](s *Sweeper, all map[K]T, deadline func(T) int64, late func(K, T)) {
-	s.armed = 0
+// Expire performs a sweep, and is called from s.Run with the owner's mutex held. It calls onExpired for
+// each item whose deadline (a Nano reading, 0 for none) has passed, and schedules the next sweep.
+// onExpired may delete from items or change the item's deadline.
+func Expire[K comparable, T any](s *Sweeper, items map[K]T, deadline func(T) int64, onExpired func(K, T)) {
+	s.nextSweep = 0
 	now, next := Nano(), int64(0)
-	for k, t := range all {
+	for k, t := range items {
 		at := deadline(t)
 		if at != 0 && at <= now {
-			late(k, t)
-			if _, stays := all[k]; !stays {
-				continue // it may be another goroutine's by now
+			onExpired(k, t)
+			if _, present := items[k]; !present {
+				continue // another goroutine may own the item by now
 			}
 			at = deadline(t)
 		}

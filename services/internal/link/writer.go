@@ -12,111 +12,113 @@ import (
 )
 
 const (
-	// HighWater is how many bytes wait for a write before senders wait too.
+	// HighWater is the number of buffered bytes at which senders block.
 	HighWater = 1 << 20
-	// hardWater ends a connection whose peer makes us answer and doesn't read.
-	hardWater = 16 << 20
-	// inlineBytes bounds what a sender writes itself, and inlineWindow how much
-	// may have been written since the peer was last heard: within both, the
-	// socket's buffer has room, so the write does not block.
+	// maxBufferedBytes is the limit for urgent frames, which never block. It disconnects a peer that
+	// keeps triggering them without reading.
+	maxBufferedBytes = 16 << 20
+	// A sender writes inline only if at most inlineBytes are buffered, and at most inlineWindow bytes
+	// were written since data last arrived from the peer. Within both limits the socket's buffer has
+	// space, so the write does not block.
 	inlineBytes  = 16 << 10
 	inlineWindow = 64 << 10
-	// writePiece bounds one system call, so that a large frame on a slow link
-	// shows progress (see Stalled).
-	writePiece = 256 << 10
-	// keepSmall is the size of a buffer that is always kept for reuse, and
-	// keepBurst the largest that is kept while it is used.
-	keepSmall = 64 << 10
-	keepBurst = 1 << 20
+	// maxWriteBytes limits one system call, so that a large frame on a slow link shows progress (see Stalled).
+	maxWriteBytes = 256 << 10
+	// A buffer of up to smallBufferBytes is always reused. A buffer of up to maxRetainedBytes is reused
+	// only while writes fill more than an eighth of it.
+	smallBufferBytes = 64 << 10
+	maxRetainedBytes = 1 << 20
 )
 
-// Writer combines the frames of many senders into few system calls. A sender
-// appends its frame to Buf under mu. A lone one then writes it at once, with no
-// hop to another goroutine; otherwise the flusher takes all that has come
-// together. Writes never overlap: writing is the baton.
+// Writer combines the frames of many senders into few system calls. A sender calls Begin, appends its
+// frame to Buf, and calls End. A lone sender then writes inline, which saves a goroutine switch.
+// Otherwise the flusher (Run) writes everything that has accumulated. Writes never overlap: the sender
+// that sets writing either writes or wakes the flusher.
 type Writer struct {
 	conn net.Conn
-	// Room is for answers that the peer has not taken; its Share is set before the first.
+	// Room reserves memory for unsent responses. Its Share must be set before the first response.
 	Room Loan
 
-	mu      sync.Mutex
-	Buf     []byte // not yet handed to a write
-	flying  int    // bytes of the write under way
-	waiting int    // bytes of answers whose senders wait
-	spare   []byte // the other buffer, nil while it is being written
-	handed  int64  // bytes handed to writes since the start
-	trimmed int64  // handed at the last Trim
-	short   int64  // of those, not written by a failed write
-	writing bool
-	err     error         // why Begin refuses
-	broken  bool          // a write failed; nothing more is written
-	closing bool          // write what is pending, then close the connection
-	parting time.Duration // how long the peer may take to close it instead, 0 for not
-	space   chan struct{} // closed when Buf falls below HighWater; nil if none waits
+	mu              sync.Mutex
+	Buf             []byte // frames waiting to be written
+	inflight        int    // size of the write in progress
+	waiting         int    // bytes of responses whose senders are blocked
+	spare           []byte // the other buffer, nil while it is being written
+	submitted       int64  // total bytes passed to writes
+	submittedAtTrim int64
+	unwritten       int64 // submitted bytes that a failed write did not send
+	writing         bool
+	err             error         // once set, Begin returns it
+	broken          bool          // a write failed; nothing more is written
+	closing         bool          // write what is pending, then close the connection
+	linger          time.Duration // how long the peer gets to close first; see Part
+	space           chan struct{} // closed when Buf falls below HighWater; nil without waiters
 
 	wake    chan struct{}
 	stopped chan struct{}
 
-	crowded    atomic.Bool  // see Crowded
-	unheard    atomic.Int64 // bytes written since the peer was last heard
-	writeStart atomic.Int64 // Nano() of the write under way, 0 for none
-	onError    func(error)
+	overBudget     atomic.Bool  // see Crowded
+	bytesSinceRead atomic.Int64 // bytes written since data last arrived from the peer
+	writeStart     atomic.Int64 // Nano() when the current write began, or 0
+	onError        func(error)
 }
 
-// NewWriter makes a writer to conn. onError is told of a write that failed, and of a
-// peer that does not read; it is called without the writer's mutex.
+// NewWriter returns a writer to conn. onError is called, without the writer's mutex, when a write fails
+// or the peer does not read.
 func NewWriter(conn net.Conn, onError func(error)) *Writer {
 	return &Writer{conn: conn, onError: onError, wake: make(chan struct{}, 1), stopped: make(chan struct{})}
 }
 
-// Begin locks the writer for one frame; the caller appends to w.Buf and calls
-// End. It waits while too much is pending, unless it is urgent (control frames
-// of a reader, which must not wait for its own peer). done is the caller's
-// context, late its other reason to give up; both may be nil.
-func (w *Writer) Begin(done, late <-chan struct{}, urgent bool) error {
+// Begin locks the writer. If it returns nil, the caller must append its frame to w.Buf and call End.
+//
+// Begin blocks while the buffer is above HighWater, unless urgent is set. Control frames from the read
+// loop are urgent, because the read loop must never wait for the peer. A receive from done aborts the
+// wait with ErrCanceled, and one from expired with ErrExpired. Both may be nil.
+func (w *Writer) Begin(done, expired <-chan struct{}, urgent bool) error {
 	w.mu.Lock()
-	return w.begin(done, late, urgent, 0)
+	return w.beginLocked(done, expired, urgent, 0)
 }
 
-// largeAnswer is the size from which an answer may be refused.
-const largeAnswer = 64 << 10
+// largeResponseBytes is the size above which a response may be rejected for lack of memory.
+const largeResponseBytes = 64 << 10
 
-// BeginAnswer is Begin for an answer of n bytes, which stays in memory until the peer
-// takes it. When the door has no room for more of them, a large one gets ErrCrowded; the
-// request of a small one may have written something, so it goes out, and Crowded keeps
-// further requests away.
+// BeginAnswer is Begin for a response of n bytes, and reserves memory until the response is written. At
+// the listener's memory limit, a large response fails with ErrMemoryLimit. A small one is still sent,
+// because it may be the result of a write; the server then uses Crowded to reject further requests.
 func (w *Writer) BeginAnswer(done <-chan struct{}, n int) error {
 	w.mu.Lock()
-	if w.err == nil && !w.Room.Set(int64(w.untaken()+n)) {
-		w.crowded.Store(true)
-		if n > largeAnswer {
+	if w.err == nil && !w.Room.Set(int64(w.pendingBytes()+n)) {
+		w.overBudget.Store(true)
+		if n > largeResponseBytes {
 			w.mu.Unlock()
-			return ErrCrowded
+			return ErrMemoryLimit
 		}
 	}
-	return w.begin(done, nil, false, n)
+	return w.beginLocked(done, nil, false, n)
 }
 
-// Crowded tells whether the peer leaves answers unread for which the door has no room. It
-// gets no further ones until it has read.
-func (w *Writer) Crowded() bool { return w.crowded.Load() }
+// Crowded reports whether this connection's unsent responses have hit the listener's memory limit. The
+// server rejects its requests until the peer has read enough.
+func (w *Writer) Crowded() bool { return w.overBudget.Load() }
 
-// untaken gives the bytes that wait for the peer.
-func (w *Writer) untaken() int { return len(w.Buf) + w.flying + w.waiting }
+// pendingBytes returns the bytes that are buffered, being written, or held by blocked senders.
+func (w *Writer) pendingBytes() int { return len(w.Buf) + w.inflight + w.waiting }
 
-func (w *Writer) begin(done, late <-chan struct{}, urgent bool, n int) error {
+// beginLocked is Begin with w.mu held, for a frame that has reserved n bytes. It releases w.mu if it
+// returns an error.
+func (w *Writer) beginLocked(done, expired <-chan struct{}, urgent bool, n int) error {
 	for {
 		if w.err != nil {
 			err := w.err
 			w.mu.Unlock()
 			return err
 		}
-		if urgent && len(w.Buf) < hardWater {
+		if urgent && len(w.Buf) < maxBufferedBytes {
 			return nil
 		}
 		if urgent {
 			w.mu.Unlock()
-			err := errs.New(errs.ProtocolViolation, "the peer is not reading: %d bytes are queued for it", hardWater)
+			err := errs.New(errs.ProtocolViolation, "the peer is not reading: %d bytes are queued for it", maxBufferedBytes)
 			w.onError(err)
 			return err
 		}
@@ -137,9 +139,9 @@ func (w *Writer) begin(done, late <-chan struct{}, urgent bool, n int) error {
 		case <-space:
 		case <-w.stopped:
 		case <-done:
-			err = ErrGaveUp
-		case <-late:
-			err = ErrLate
+			err = ErrCanceled
+		case <-expired:
+			err = ErrExpired
 		}
 
 		w.mu.Lock()
@@ -151,30 +153,30 @@ func (w *Writer) begin(done, late <-chan struct{}, urgent bool, n int) error {
 	}
 }
 
-// ErrCrowded is what a caller is told for whose request or answer a door has no memory.
-var ErrCrowded = errs.New(errs.TooManyRequests, "this listener has reached its memory limit for incomplete requests and unread responses; "+
+// ErrMemoryLimit rejects a request or response for which the listener has no memory.
+var ErrMemoryLimit = errs.New(errs.TooManyRequests, "this listener has reached its memory limit for incomplete requests and unread responses; "+
 	"try again shortly, or raise doors.memory_bytes").With(errs.Detail{Field: "doors.memory_bytes"})
 
-// ErrLate: the sender's other reason to give up came first.
-var ErrLate = errors.New("link: deadline exceeded")
+// ErrExpired is returned by Begin when it receives from the expired channel.
+var ErrExpired = errors.New("link: deadline exceeded")
 
-// ErrGaveUp: the sender's context ended first.
-var ErrGaveUp = errs.New(errs.Canceled, "the caller cancelled the request before it was sent")
+// ErrCanceled is returned by Begin when it receives from the done channel.
+var ErrCanceled = errs.New(errs.Canceled, "the caller cancelled the request before it was sent")
 
-// End unlocks, and sees to it that what was appended gets written. lone says
-// that no other sender is likely to follow at once. It gives the offset of the
-// end of the appended bytes in the outgoing stream (see Sent).
+// End unlocks the writer and ensures that the buffer is written. lone means that no other sender is
+// likely to follow immediately, which allows an inline write. End returns the offset in the outgoing
+// stream at which the appended bytes end (see Sent).
 func (w *Writer) End(lone bool) int64 {
-	offset := w.handed + int64(len(w.Buf))
+	offset := w.submitted + int64(len(w.Buf))
 	if w.writing {
 		w.mu.Unlock()
 		return offset
 	}
 
 	w.writing = true
-	if !lone || len(w.Buf) > inlineBytes || w.unheard.Load() > inlineWindow {
+	if !lone || len(w.Buf) > inlineBytes || w.bytesSinceRead.Load() > inlineWindow {
 		w.mu.Unlock()
-		w.wake <- struct{}{} // has room: only the holder of the baton sends
+		w.wake <- struct{}{} // never blocks: only the goroutine that set writing sends
 		return offset
 	}
 
@@ -188,8 +190,8 @@ func (w *Writer) End(lone bool) int64 {
 	return offset
 }
 
-// Hold unlocks as End does, and leaves it to a later End to have written what was
-// appended, unless so much waits that it is worth a system call.
+// Hold unlocks the writer like End, but leaves the data for a later End or Flush, unless enough is
+// buffered to justify a system call.
 func (w *Writer) Hold() {
 	if len(w.Buf) >= inlineBytes {
 		w.End(false)
@@ -198,7 +200,7 @@ func (w *Writer) Hold() {
 	w.mu.Unlock()
 }
 
-// Flush writes what Hold has left; lone is as for End.
+// Flush writes the data that Hold left in the buffer. lone is as for End.
 func (w *Writer) Flush(lone bool) {
 	w.mu.Lock()
 	if len(w.Buf) == 0 || w.err != nil {
@@ -208,40 +210,39 @@ func (w *Writer) Flush(lone bool) {
 	w.End(lone)
 }
 
-// writeOnce writes what is pending. mu is held on entry and on return, and
-// released meanwhile.
+// writeOnce writes the buffer. The caller holds w.mu, which is released during the write.
 func (w *Writer) writeOnce() {
 	out := w.Buf
 	w.Buf, w.spare = w.spare[:0], nil
-	w.handed += int64(len(out))
-	w.flying = len(out)
+	w.submitted += int64(len(out))
+	w.inflight = len(out)
 	if w.space != nil && len(w.Buf) < HighWater {
 		close(w.space)
 		w.space = nil
 	}
 
 	w.mu.Unlock()
-	w.unheard.Add(int64(len(out)))
+	w.bytesSinceRead.Add(int64(len(out)))
 	n, err := w.writeAll(out)
 	if err != nil {
 		w.onError(err)
 	}
 
 	w.mu.Lock()
-	w.flying = 0
-	if w.Room.Set(int64(w.untaken())) && w.crowded.Load() {
-		w.crowded.Store(false)
+	w.inflight = 0
+	if w.Room.Set(int64(w.pendingBytes())) && w.overBudget.Load() {
+		w.overBudget.Store(false)
 	}
 	if err != nil {
-		w.short += int64(len(out) - n)
+		w.unwritten += int64(len(out) - n)
 		w.broken = true
 		if w.err == nil {
 			w.err = err
 		}
 	}
 
-	// A buffer that a burst made large is let go once little is written.
-	if cap(out) <= keepSmall || cap(out) <= keepBurst && len(out) > cap(out)/8 {
+	// Drop a buffer that grew during a burst once it is mostly unused.
+	if cap(out) <= smallBufferBytes || cap(out) <= maxRetainedBytes && len(out) > cap(out)/8 {
 		w.spare = out
 	}
 }
@@ -250,14 +251,14 @@ func (w *Writer) writeAll(out []byte) (n int, err error) {
 	for n < len(out) && err == nil {
 		w.writeStart.Store(Nano())
 		var k int
-		k, err = w.conn.Write(out[n:min(len(out), n+writePiece)])
+		k, err = w.conn.Write(out[n:min(len(out), n+maxWriteBytes)])
 		n += k
 	}
 	w.writeStart.Store(0)
 	return n, err
 }
 
-// Run is the flusher. It ends with Stop.
+// Run is the flusher. It returns after Stop, or when it has completed Finish or Part.
 func (w *Writer) Run() {
 	for {
 		select {
@@ -266,37 +267,36 @@ func (w *Writer) Run() {
 			return
 		}
 
-		// Let the senders that are ready to run append first: one system call
-		// for all of them. With none ready this costs some 100 ns.
+		// Let runnable senders append first, so that they share one system call. If there are none, this
+		// costs about 100 ns.
 		runtime.Gosched()
 		w.mu.Lock()
 		for len(w.Buf) > 0 && !w.broken {
 			w.writeOnce()
 		}
 		w.writing = false
-		closing, parting := w.closing, w.parting
+		closing, linger := w.closing, w.linger
 		w.mu.Unlock()
 
 		if closing {
-			w.close(parting) // the reader sees it and ends the rest
+			w.close(linger) // the read loop notices and cleans up
 			return
 		}
 	}
 }
 
-// FinalWrite bounds the last write of a connection that is being closed.
+// FinalWrite is the timeout for the last write to a connection that is being closed.
 const FinalWrite = time.Second
 
-// Finish writes what is pending and then closes the connection. err is what
-// later senders get.
+// Finish makes the flusher write the buffered data and then close the connection. Later calls of Begin return err.
 func (w *Writer) Finish(err error) {
 	_ = w.conn.SetWriteDeadline(time.Now().Add(FinalWrite))
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.finish(err)
+	w.finishLocked(err)
 }
 
-func (w *Writer) finish(err error) {
+func (w *Writer) finishLocked(err error) {
 	if w.closing {
 		return
 	}
@@ -310,45 +310,43 @@ func (w *Writer) finish(err error) {
 	}
 }
 
-// Part is Finish for a connection that somebody goes on reading: the peer sees the end
-// of what it is sent and has the limit to close. To close before what it sent meanwhile
-// is read would make the kernel take back what the peer has not read yet. How long the
-// last write may take is the caller's affair.
-func (w *Writer) Part(err error, limit time.Duration) {
+// Part is like Finish, but closes only the write side and gives the peer linger to close the connection.
+// The caller must keep reading: closing with unread input resets the connection, which discards data that
+// the peer has not read yet. Part sets no deadline for the last write.
+func (w *Writer) Part(err error, linger time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.parting = limit
-	w.finish(err)
+	w.linger = linger
+	w.finishLocked(err)
 }
 
-func (w *Writer) close(parting time.Duration) {
-	if parting == 0 {
+func (w *Writer) close(linger time.Duration) {
+	if linger == 0 {
 		_ = w.conn.Close()
 		return
 	}
-	_ = w.conn.SetReadDeadline(time.Now().Add(parting))
+	_ = w.conn.SetReadDeadline(time.Now().Add(linger))
 	if half, ok := w.conn.(interface{ CloseWrite() error }); ok {
 		_ = half.CloseWrite()
 	}
 }
 
-// Sent tells whether the peer may have got the whole frame that ends at offset.
-// A frame that was cut short is never acted on.
+// Sent reports whether the peer may have received the complete frame that ends at offset. A peer never
+// acts on a partial frame.
 func (w *Writer) Sent(offset int64) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return offset != 0 && offset <= w.handed-w.short
+	return offset != 0 && offset <= w.submitted-w.unwritten
 }
 
-// NeverSent tells whether the frame that ends at offset certainly does not reach
-// the peer, neither now nor later.
+// NeverSent reports whether the frame that ends at offset is certain never to reach the peer.
 func (w *Writer) NeverSent(offset int64) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return offset == 0 || w.broken && offset > w.handed-w.short
+	return offset == 0 || w.broken && offset > w.submitted-w.unwritten
 }
 
-// Stop makes Begin fail with err and ends the flusher. It may be called again.
+// Stop makes Begin fail with err and stops the flusher. It is idempotent.
 func (w *Writer) Stop(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -356,7 +354,7 @@ func (w *Writer) Stop(err error) {
 		w.err = err
 	}
 	w.Room.Set(0)
-	w.Room.Share = nil // what is still being written ends with the connection
+	w.Room.Share = nil // a write still in progress must not reserve memory again
 	select {
 	case <-w.stopped:
 	default:
@@ -364,25 +362,24 @@ func (w *Writer) Stop(err error) {
 	}
 }
 
-// Trim lets the buffers go when nothing was written since the last Trim: most
-// connections are idle most of the time.
+// Trim releases the buffers if nothing was written since the last Trim, because most connections are usually idle.
 func (w *Writer) Trim() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.handed == w.trimmed && !w.writing && len(w.Buf) == 0 {
+	if w.submitted == w.submittedAtTrim && !w.writing && len(w.Buf) == 0 {
 		w.Buf, w.spare = nil, nil
 	}
-	w.trimmed = w.handed
+	w.submittedAtTrim = w.submitted
 }
 
-// Heard notes that the peer reads and answers.
+// Heard records that data arrived from the peer, which resets the window for inline writes.
 func (w *Writer) Heard() {
-	if w.unheard.Load() != 0 {
-		w.unheard.Store(0)
+	if w.bytesSinceRead.Load() != 0 {
+		w.bytesSinceRead.Store(0)
 	}
 }
 
-// Stalled tells whether a write has been under way for longer than limit.
+// Stalled reports whether the current write has been blocked for longer than limit.
 func (w *Writer) Stalled(limit time.Duration) bool {
 	start := w.writeStart.Load()
 	return start != 0 && Nano()-start > int64(limit)

@@ -10,7 +10,8 @@ import (
 	"nekoq/services/replica"
 )
 
-// KeepAlive gives a lease its whole TTL again. It fails with lease_not_found.
+// KeepAlive ensures that a lease lasts for its full TTL from now. It returns lease_not_found if the lease
+// is unknown or has expired.
 func (s *Service) KeepAlive(ctx context.Context, id uint64) (Info, error) {
 	var one [1]Info
 	out, err := s.KeepAliveAll(ctx, []uint64{id}, one[:0])
@@ -23,105 +24,108 @@ func (s *Service) KeepAlive(ctx context.Context, id uint64) (Info, error) {
 	return out[0], nil
 }
 
-// KeepAliveAll is KeepAlive of many leases. It appends to dst what became of each, in
-// order; one that is unknown or has ended has a TTL of 0. Those whose deadline already
-// covers a whole TTL from now on cost a read together, and the others a command for
-// each 256: see leasetable. An error may leave some renewed.
+// KeepAliveAll is KeepAlive for many leases. It appends one Info per ID to dst, in order; an unknown or
+// expired lease has a TTL of 0. After an error, some leases may have been renewed.
+//
+// A renewal adds headroom beyond the TTL (see leasetable). A lease is "covered" while its deadline is
+// still a full TTL away, and then needs no write. All covered leases share one read, and the others cost
+// one command per 256.
 func (s *Service) KeepAliveAll(ctx context.Context, ids []uint64, dst []Info) ([]Info, error) {
-	from := len(dst)
+	start := len(dst)
 	for _, id := range ids {
 		dst = append(dst, Info{ID: id})
 	}
-	out := dst[from:]
+	out := dst[start:]
 
-	// What a stale view says of a lease that is not covered is good enough to go to the
-	// log at once. Where there is one that seems to be, the next view decides.
-	left, recent, err := s.cover(ctx, replica.Stale, out)
-	if err == nil && left < len(out) {
+	// A stale view is enough to decide that a lease needs renewal. If any lease appears to be covered, a
+	// fresher view must confirm that.
+	uncovered, recentOK, err := s.fillCovered(ctx, replica.Stale, out)
+	if err == nil && uncovered < len(out) {
 		c := replica.Linearizable
-		if recent {
+		if recentOK {
 			c = replica.Recent
 		}
-		left, _, err = s.cover(ctx, c, out)
+		uncovered, _, err = s.fillCovered(ctx, c, out)
 	}
 	if err != nil {
-		return dst[:from], err
+		return dst[:start], err
 	}
 
-	s.metrics.covered.Add(float64(len(out) - left))
-	if left > 0 {
-		s.metrics.renewed.Add(float64(left))
-		if err := s.renew(ctx, out, left); err != nil {
-			return dst[:from], err
+	s.metrics.covered.Add(float64(len(out) - uncovered))
+	if uncovered > 0 {
+		s.metrics.renewed.Add(float64(uncovered))
+		if err := s.renew(ctx, out, uncovered); err != nil {
+			return dst[:start], err
 		}
 	}
 	return dst, nil
 }
 
-// recentSpare is the time beside its full one, in milliseconds, that a lease must have
-// for a recent view to be enough. A renewal of a lease with the most headroom gives
-// that much for as long again.
-const recentSpare = uint64(replica.RecentBound / time.Millisecond)
+// recentMarginMillis is the time beyond its TTL that a lease must have left to be confirmed by a Recent
+// view, which may be that stale. The maximum headroom is twice as long, so such a lease stays covered for
+// this long after a renewal.
+const recentMarginMillis = uint64(replica.RecentBound / time.Millisecond)
 
-// cover fills in the leases that a view shows to be covered, clears the others, and
-// tells how many those are. recent: a recent view would do for the covered ones.
-func (s *Service) cover(ctx context.Context, c replica.Consistency, out []Info) (left int, recent bool, err error) {
+// fillCovered fills in the elements of out whose leases are covered in a view with consistency c. It
+// resets the others and returns their number. recentOK reports whether a Recent view is enough to confirm
+// all covered leases.
+func (s *Service) fillCovered(ctx context.Context, c replica.Consistency, out []Info) (uncovered int, recentOK bool, err error) {
 	v, _, err := s.replica.View(ctx, c)
 	if err != nil {
 		return 0, false, err
 	}
 	defer v.Release()
 
-	recent = true
+	recentOK = true
 	for i := range out {
-		o := &out[i]
-		l, spare, covered := leasetable.Covered(v, o.ID)
-		roomy := leasetable.Headroom(l.TTL) >= 2*recentSpare
-		if roomy && spare < recentSpare {
-			covered = false // the log gives it its headroom again
+		info := &out[i]
+		l, spare, covered := leasetable.Covered(v, info.ID)
+		largeHeadroom := leasetable.Headroom(l.TTL) >= 2*recentMarginMillis
+		if largeHeadroom && spare < recentMarginMillis {
+			covered = false // renew it to restore its headroom
 		}
-		if !covered || c == replica.Recent && !roomy {
-			*o = Info{ID: o.ID}
-			left++
+		if !covered || c == replica.Recent && !largeHeadroom {
+			*info = Info{ID: info.ID}
+			uncovered++
 			continue
 		}
 
-		recent = recent && roomy
-		o.TTL = time.Duration(l.TTL) * time.Millisecond
-		o.Remaining, o.Revision = o.TTL, l.Granted
+		recentOK = recentOK && largeHeadroom
+		info.TTL = time.Duration(l.TTL) * time.Millisecond
+		info.Remaining, info.Revision = info.TTL, l.Granted
 	}
-	return left, recent, nil
+	return uncovered, recentOK, nil
 }
 
-// renew proposes the renewal of the leases that cover left, left of them.
-func (s *Service) renew(ctx context.Context, out []Info, left int) error {
-	if left > 1 { // perhaps several commands: none may be answered with the first one's result
+// renew renews the leases in out whose TTL is 0, and fills in the results. uncovered is their number.
+func (s *Service) renew(ctx context.Context, out []Info, uncovered int) error {
+	if uncovered > 1 { // may take several commands, which must not look like retries of the first
 		ctx = command.NewContext(ctx, command.RequestID{})
 	}
-	late := make([]*Info, 0, left)
+	toRenew := make([]*Info, 0, uncovered)
 	for i := range out {
 		if out[i].TTL == 0 {
-			late = append(late, &out[i])
+			toRenew = append(toRenew, &out[i])
 		}
 	}
 
-	for part := range slices.Chunk(late, leasetable.MaxRenew) {
-		ids := make([]uint64, len(part))
-		for i, o := range part {
-			ids[i] = o.ID
+	for batch := range slices.Chunk(toRenew, leasetable.MaxRenew) {
+		ids := make([]uint64, len(batch))
+		for i, info := range batch {
+			ids[i] = info.ID
 		}
 		res, err := replica.Submit(ctx, s.replica, leasetable.KindRenew, leasetable.EncodeRenew(ids...))
 		if err != nil {
 			return err
 		}
 
-		renewed, err := leasetable.DecodeRenewed(res.Data, len(part))
+		renewed, err := leasetable.DecodeRenewed(res.Data, len(batch))
 		if err != nil {
 			return err
 		}
-		for i, o := range part {
-			o.TTL = time.Duration(renewed[i].TTL) * time.Millisecond
-			o.Remaining, o.Revision = o.TTL, renewed[i].Granted
+		for i, info := range batch {
+			info.TTL = time.Duration(renewed[i].TTL) * time.Millisecond
+			info.Remaining, info.Revision = info.TTL, renewed[i].Granted
 		}
 	}
 	return nil

@@ -29,9 +29,8 @@ func (m *member) counted(kind command.Kind) func() int {
 	return func() int { mu.Lock(); defer mu.Unlock(); return n }
 }
 
-// A renewal covers the keep-alives that follow it for a while: they are answered
-// without a command. What was acknowledged without one holds over a change of the
-// leader, and never is more than the TTL left.
+// Keep-alives shortly after a renewal need no command. Their guarantee survives a leader change, and the
+// reported remaining time never exceeds the TTL.
 func TestCoveredKeepAlives(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		const ttl = 8 * time.Second
@@ -62,7 +61,7 @@ func TestCoveredKeepAlives(t *testing.T) {
 		}
 		a.depose()
 		b.elect()
-		b.pass(t, 200*time.Millisecond) // nobody's time until its first step
+		b.pass(t, 200*time.Millisecond) // not counted until the new leader's first step
 		b.pass(t, ttl-200*time.Millisecond)
 		if !b.alive(l.ID) {
 			t.Fatal("the lease ended before the TTL that the last keep-alive was promised")
@@ -77,8 +76,7 @@ func TestCoveredKeepAlives(t *testing.T) {
 	})
 }
 
-// A node whose own state is old keeps nothing alive by it.
-func TestStaleNodeCoversNothing(t *testing.T) {
+func TestKeepAliveIsNotConfirmedByStaleState(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s, old := newShared(t), newShared(t)
 		ctx := context.Background()
@@ -109,7 +107,7 @@ func TestStaleNodeCoversNothing(t *testing.T) {
 	})
 }
 
-// Keep-alives of many leases, some covered, some not, some gone, some named twice.
+// The batch mixes covered, uncovered, missing and duplicate leases.
 func TestKeepAliveAll(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := newShared(t)
@@ -156,8 +154,8 @@ func TestKeepAliveAll(t *testing.T) {
 	})
 }
 
-// The lease clock goes on while what has come up ends, however long that takes.
-func TestClockGoesOnDuringExpiry(t *testing.T) {
+// The lease clock keeps advancing however long expiry takes.
+func TestClockAdvancesDuringExpiry(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := newShared(t)
 		ctx := context.Background()

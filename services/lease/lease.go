@@ -1,13 +1,12 @@
-// Package lease gives TTLs that survive changes of the leader, shared by all
-// services: warehouse keys, locks, registrations, job runs, worker numbers.
+// Package lease provides TTLs that survive leader changes. All services share them, for keys, locks,
+// registrations, job runs and worker numbers.
 //
-// It owns the leader's loop, which advances the replicated lease clock and
-// proposes the expiry of what has come up; the replicated part, and the proof that
-// no lease ends early, is package leasetable. The loop measures monotonic time
-// only, so a step of the wall clock moves no deadline.
+// Deadlines refer to a replicated lease clock. This package runs the leader's loops, which advance that
+// clock and expire the leases that are due. They measure only monotonic time, so a step of the wall clock
+// moves no deadline. Package leasetable has the replicated state and the proof that no lease expires
+// early; appliers import it instead of this package.
 //
-// A Service is safe for concurrent use. Product services that hand leases to their
-// users, and the composition, import it; appliers import leasetable.
+// A Service is safe for concurrent use.
 package lease
 
 import (
@@ -29,8 +28,8 @@ import (
 	"nekoq/services/state"
 )
 
-// Register declares the tables and appliers of leases. The services whose keys hang
-// on leases take what it returns in their own Register.
+// Register declares the tables and appliers of leases. Services that attach keys to leases take the
+// result as an argument of their own Register.
 func Register(reg *state.Registry) *leasetable.Owners { return leasetable.Register(reg) }
 
 // Config is the [lease] section.
@@ -47,8 +46,7 @@ func DefaultConfig() Config {
 	return Config{Tick: 200 * time.Millisecond, ExpireBatch: 256, ExpireParallel: 2, ProposalTimeout: 5 * time.Second}
 }
 
-// Validate gives every mistake, each with the path of the field relative to the
-// section.
+// Validate returns an error for each invalid field, named relative to the section.
 func (c Config) Validate() []error {
 	var bad errs.Limits
 	bad.Time("tick", c.Tick, 10*time.Millisecond, leasetable.MaxStep*time.Millisecond)
@@ -58,33 +56,32 @@ func (c Config) Validate() []error {
 	return bad
 }
 
-// Deps are what a Service is wired to.
+// Deps holds the dependencies of a Service.
 type Deps struct {
 	Replica replica.Replica
-	Clock   clock.Clock           // nil is the system's
+	Clock   clock.Clock           // nil selects the system clock
 	Logger  *slog.Logger          // nil discards
-	Metrics prometheus.Registerer // nil is none
+	Metrics prometheus.Registerer // optional
 }
 
-// Service grants and ends leases.
+// Service grants, renews, revokes and expires leases.
 type Service struct {
-	replica replica.Replica
-	clock   clock.Clock
-	log     *slog.Logger
-	cfg     Config
-	metrics metrics
-	ids     atomic.Uint64 // the last id that was chosen here
-	needs   []need        // filled before the replica starts
+	replica    replica.Replica
+	clock      clock.Clock
+	log        *slog.Logger
+	cfg        Config
+	metrics    metrics
+	lastID     atomic.Uint64 // counter for newID
+	clockUsers []clockUser   // filled before the replica starts
 }
 
-// need is another service that measures times by the lease clock.
-type need struct {
-	any    func(v *state.View) bool
+// clockUser is another service that measures time with the lease clock. See TickWhile.
+type clockUser struct {
+	needed func(v *state.View) bool
 	tables []state.TableID
 }
 
-// New makes the service and hangs its loop on the leadership. It is called before
-// the replica starts.
+// New creates the service and registers its leader loop. It must be called before the replica starts.
 func New(d Deps, cfg Config) (*Service, error) {
 	if bad := cfg.Validate(); len(bad) > 0 {
 		return nil, errors.Join(bad...)
@@ -96,22 +93,22 @@ func New(d Deps, cfg Config) (*Service, error) {
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}
-	s.ids.Store(rand.Uint64())
-	s.replica.OnLeader("lease clock", s.lead)
+	s.lastID.Store(rand.Uint64())
+	s.replica.OnLeader("lease clock", s.runClock)
 	return s, nil
 }
 
-// TickWhile keeps the lease clock going while any says so, though there are no leases. any is
-// asked when one of the tables was written. It is called before the replica starts.
-func (s *Service) TickWhile(any func(v *state.View) bool, tables ...state.TableID) {
-	s.needs = append(s.needs, need{any, tables})
+// TickWhile keeps the lease clock running while needed returns true, even if no leases exist. While the
+// clock is idle, needed is called again after one of the tables is written. TickWhile must be called
+// before the replica starts.
+func (s *Service) TickWhile(needed func(v *state.View) bool, tables ...state.TableID) {
+	s.clockUsers = append(s.clockUsers, clockUser{needed, tables})
 }
 
-// newID chooses a lease's id: the next one after a random start, so that no two nodes
-// come upon the same. Leases that one node granted one after the other are neighbours
-// in the tables then, and those that end together touch few pages. The upper half of
-// the ids is for those that the state chooses.
-func (s *Service) newID() uint64 { return s.ids.Add(1)%(1<<62-1) + 1 }
+// newID returns the next lease ID. IDs count up from a random start, so that nodes are very unlikely to
+// collide. Leases granted in sequence are then adjacent in the tables, and expiring them together touches
+// few pages. The upper half of the ID space is reserved for IDs that appliers choose.
+func (s *Service) newID() uint64 { return s.lastID.Add(1)%(1<<62-1) + 1 }
 
 // Info describes a lease.
 type Info struct {
@@ -120,18 +117,18 @@ type Info struct {
 	Remaining time.Duration
 	Revision  uint64 // store revision of the grant: a fencing token
 	Meta      []byte
-	Keys      []Key // when asked for
+	Keys      []Key // set only if requested
 }
 
-// Key is one attached key.
+// Key is a key that is attached to a lease.
 type Key struct {
 	Owner leasetable.Owner
 	Key   []byte
 }
 
-// Grant makes a lease. id 0 lets the server choose one.
+// Grant creates a lease. If id is 0, the server chooses the ID.
 func (s *Service) Grant(ctx context.Context, id uint64, ttl time.Duration, meta []byte) (Info, error) {
-	ms, err := millis(ttl)
+	ms, err := ttlMillis(ttl)
 	if err != nil {
 		return Info{}, err
 	}
@@ -145,11 +142,11 @@ func (s *Service) Grant(ctx context.Context, id uint64, ttl time.Duration, meta 
 	}
 
 	l, err := leasetable.DecodeGranted(res.Data)
-	full := time.Duration(l.TTL) * time.Millisecond
-	return Info{ID: l.ID, TTL: full, Remaining: full, Revision: l.Granted}, err
+	granted := time.Duration(l.TTL) * time.Millisecond
+	return Info{ID: l.ID, TTL: granted, Remaining: granted, Revision: l.Granted}, err
 }
 
-// Revoke ends a lease and deletes what hangs on it.
+// Revoke ends a lease and deletes its attached keys, which may take several commands.
 func (s *Service) Revoke(ctx context.Context, id uint64) (revision uint64, err error) {
 	res, err := replica.Submit(ctx, s.replica, leasetable.KindRevoke, leasetable.EncodeID(id))
 	for err == nil && leasetable.KeysLeft(res.Data) {
@@ -162,8 +159,8 @@ func (s *Service) Revoke(ctx context.Context, id uint64) (revision uint64, err e
 	return res.Revision, err
 }
 
-// millis gives a TTL in whole milliseconds, rounded up: a lease never ends early.
-func millis(ttl time.Duration) (uint64, error) {
+// ttlMillis validates a TTL and converts it to milliseconds. It rounds up, so that a lease never expires early.
+func ttlMillis(ttl time.Duration) (uint64, error) {
 	if ttl < 0 {
 		return 0, errs.Invalid("ttl", ttl, "1s to 9000000000s")
 	}
@@ -171,78 +168,77 @@ func millis(ttl time.Duration) (uint64, error) {
 	return ms, leasetable.CheckTTL(ms)
 }
 
-// lead is the leader's loop. It knows the step of the clock that it saw last and
-// when it looked: the time since belongs to the next step. When another node's step
-// came between, the measurement is thrown away and starts anew from now. What has come
-// up ends beside it: however long that takes, the clock loses no time.
-func (s *Service) lead(ctx context.Context, term uint64) {
+// runClock is the leader loop that advances the lease clock in numbered steps. Each step adds the time
+// that has elapsed since this node saw the previous step. If another node's step was applied in between,
+// the measurement is discarded and restarts from now. Expiry runs in a separate goroutine, so that the
+// clock loses no time however long expiry takes.
+func (s *Service) runClock(ctx context.Context, term uint64) {
 	stepped := leader.NewSignal()
 	var wg sync.WaitGroup
-	wg.Go(func() { s.expire(ctx, stepped) })
+	wg.Go(func() { s.runExpiry(ctx, stepped) })
 	defer wg.Wait()
 
 	var (
-		idle   bool   // there are no leases
-		looked uint64 // Written then
+		idle        bool   // nothing needed the clock at the last check
+		lastWritten uint64 // the result of Written at that check
 	)
 	tables := []state.TableID{leasetable.TableLeases, leasetable.TableClock}
-	for _, n := range s.needs {
-		tables = append(tables, n.tables...)
+	for _, user := range s.clockUsers {
+		tables = append(tables, user.tables...)
 	}
 
-	// The leader's clock counts steps of its own time. It goes on only while there are leases.
 	step, _, _ := s.readClock(ctx)
-	since := s.clock.Now() // before the ticker, so that its first tick is measured whole
+	since := s.clock.Now() // before the ticker starts, so that the first tick is counted in full
 	leader.Every(ctx, s.clock, s.cfg.Tick, func() {
 		now := s.clock.Now()
-		at, _ := s.replica.Written(tables...)
-		if idle && at == looked {
-			since = now // there were no leases, and none came
+		written, _ := s.replica.Written(tables...)
+		if idle && written == lastWritten {
+			since = now // still idle, since the tables are unchanged
 			return
 		}
 
-		seen, leases, err := s.readClock(ctx)
+		appliedStep, needed, err := s.readClock(ctx)
 		if err != nil {
 			return
 		}
-		idle, looked = !leases, at
-		if idle || seen != step {
-			step, since = seen, now
+		idle, lastWritten = !needed, written
+		if idle || appliedStep != step {
+			step, since = appliedStep, now
 			return
 		}
 
-		stepTo, err := s.advance(ctx, step, since, now)
+		stepEnd, err := s.advance(ctx, step, since, now)
 		if err != nil {
-			s.failed(ctx, "advancing the lease clock", err)
+			s.logFailure(ctx, "advancing the lease clock", err)
 			step, _, _ = s.readClock(ctx)
 			since = s.clock.Now()
 			return
 		}
-		step, since = step+1, stepTo
+		step, since = step+1, stepEnd
 		stepped.Notify()
 	})
 }
 
-// readClock gives the last step that this node has applied, and whether leases exist or somebody
-// else needs the clock.
-func (s *Service) readClock(ctx context.Context) (step uint64, leases bool, err error) {
+// readClock returns the last step that this node has applied, and whether any lease or clockUser needs the clock.
+func (s *Service) readClock(ctx context.Context) (step uint64, needed bool, err error) {
 	v, _, err := s.replica.View(ctx, replica.Stale)
 	if err != nil {
 		return 0, false, err
 	}
 	defer v.Release()
 	step, _ = leasetable.Clock(v)
-	leases = leasetable.Any(v)
-	for _, n := range s.needs {
-		leases = leases || n.any(v)
+	needed = leasetable.Any(v)
+	for _, user := range s.clockUsers {
+		needed = needed || user.needed(v)
 	}
-	return step, leases, nil
+	return step, needed, nil
 }
 
-// advance makes a step from since to now, and gives the moment at which the next one
-// begins: what is less than a millisecond belongs to that, or long leases would end late
-// by half a millisecond a step.
-func (s *Service) advance(ctx context.Context, after uint64, since, now time.Time) (time.Time, error) {
+// advance proposes the step after prevStep, which covers the time from since to now up to
+// leasetable.MaxStep. It returns the time at which the next step begins. The remainder below a
+// millisecond is carried over; otherwise leases would expire late by half a millisecond per step on
+// average.
+func (s *Service) advance(ctx context.Context, prevStep uint64, since, now time.Time) (time.Time, error) {
 	ctx, stop := context.WithTimeout(ctx, s.cfg.ProposalTimeout)
 	defer stop()
 	ms := now.Sub(since).Milliseconds()
@@ -253,25 +249,26 @@ func (s *Service) advance(ctx context.Context, after uint64, since, now time.Tim
 	} else if ms < 0 {
 		ms, to = 0, now
 	}
-	_, err := replica.Submit(replica.AsNode(ctx, "lease"), s.replica, leasetable.KindStep, leasetable.EncodeStep(after, uint64(ms)))
+	_, err := replica.Submit(replica.AsNode(ctx, "lease"), s.replica, leasetable.KindStep, leasetable.EncodeStep(prevStep, uint64(ms)))
 	if err == nil {
 		s.metrics.steps.Inc()
 	}
 	return to, err
 }
 
-// manyLeases is the number of leases in one command from which several commands go at once.
-const manyLeases = 64
+// parallelExpiryThreshold is the number of leases that one command must expire before commands are
+// proposed concurrently.
+const parallelExpiryThreshold = 64
 
-// expire revokes the leases that are due after each step of the lease clock.
-func (s *Service) expire(ctx context.Context, stepped leader.Signal) {
+// runExpiry expires the leases that are due after each step of the lease clock.
+func (s *Service) runExpiry(ctx context.Context, stepped leader.Signal) {
 	loop := leader.Loop{Signal: stepped, First: leader.Wait()}
 	loop.Run(ctx, func(leader.Wakeup) leader.Next {
-		for more := s.due(ctx); more && ctx.Err() == nil; {
+		for more := s.anyDue(ctx); more && ctx.Err() == nil; {
 			// If a few leases fill a command, their keys are large, and commands are proposed one at a time.
-			done := s.expireOnce(ctx)
-			if more = done.More; more && done.Leases >= uint64(min(s.cfg.ExpireBatch, manyLeases)) {
-				s.expireMany(ctx)
+			expired := s.expireOnce(ctx)
+			if more = expired.More; more && expired.Leases >= uint64(min(s.cfg.ExpireBatch, parallelExpiryThreshold)) {
+				s.expireInParallel(ctx)
 				break
 			}
 		}
@@ -279,9 +276,9 @@ func (s *Service) expire(ctx context.Context, stepped leader.Signal) {
 	})
 }
 
-// expireMany keeps several commands under way, so that one is written to the log while
-// another is applied. Each is small: other writes pass between them.
-func (s *Service) expireMany(ctx context.Context) {
+// expireInParallel keeps several expiry commands in flight, so that one is written to the log while
+// another is applied. Each command is small, so other writes can interleave.
+func (s *Service) expireInParallel(ctx context.Context) {
 	var wg sync.WaitGroup
 	for range s.cfg.ExpireParallel {
 		wg.Go(func() {
@@ -292,7 +289,7 @@ func (s *Service) expireMany(ctx context.Context) {
 	wg.Wait()
 }
 
-func (s *Service) due(ctx context.Context) bool {
+func (s *Service) anyDue(ctx context.Context) bool {
 	v, _, err := s.replica.View(ctx, replica.Stale)
 	if err != nil {
 		return false
@@ -306,21 +303,21 @@ func (s *Service) expireOnce(ctx context.Context) leasetable.Expired {
 	defer stop()
 	res, err := replica.Submit(replica.AsNode(ctx, "lease"), s.replica, leasetable.KindExpire, leasetable.EncodeExpire(s.cfg.ExpireBatch))
 	if err != nil {
-		s.failed(ctx, "expiring leases", err)
+		s.logFailure(ctx, "expiring leases", err)
 		return leasetable.Expired{}
 	}
 	e, err := leasetable.DecodeExpired(res.Data)
 	if err != nil {
-		s.failed(ctx, "expiring leases", err)
+		s.logFailure(ctx, "expiring leases", err)
 		return leasetable.Expired{}
 	}
 	s.metrics.expired.Add(float64(e.Leases))
 	return e
 }
 
-func (s *Service) failed(ctx context.Context, doing string, err error) {
+func (s *Service) logFailure(ctx context.Context, action string, err error) {
 	if ctx.Err() == nil && !errs.Has(err, errs.Conflict) {
-		s.log.Warn("lease: "+doing+" failed; retrying", "error", err)
+		s.log.Warn("lease: "+action+" failed; retrying", "error", err)
 	}
 }
 
@@ -330,18 +327,18 @@ type metrics struct {
 }
 
 func newMetrics(reg prometheus.Registerer) metrics {
-	beats := prometheus.NewCounterVec(prometheus.CounterOpts{
+	keepAlives := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "nekoq_lease_keepalives_total", Help: "Lease keep-alives on this node, either served from local state or written to the Raft log.",
 	}, []string{"by"})
 	m := metrics{
 		steps:   prometheus.NewCounter(prometheus.CounterOpts{Name: "nekoq_lease_clock_steps_total", Help: "Lease clock steps that this node made as leader."}),
 		expired: prometheus.NewCounter(prometheus.CounterOpts{Name: "nekoq_lease_expired_total", Help: "Leases that this node expired as leader."}),
 		lost:    prometheus.NewCounter(prometheus.CounterOpts{Name: "nekoq_lease_clock_lost_seconds_total", Help: "Time that the lease clock skipped because a step took too long; leases expire that much later."}),
-		covered: beats.WithLabelValues("view"),
-		renewed: beats.WithLabelValues("log"),
+		covered: keepAlives.WithLabelValues("view"),
+		renewed: keepAlives.WithLabelValues("log"),
 	}
 	if reg != nil {
-		reg.MustRegister(m.steps, m.expired, m.lost, beats)
+		reg.MustRegister(m.steps, m.expired, m.lost, keepAlives)
 	}
 	return m
 }

@@ -23,8 +23,7 @@ import (
 
 func TestMain(m *testing.M) { leaks.Main(m) }
 
-// shared is one replicated state that several nodes lead in turn: what consensus
-// gives, without its time.
+// shared is one state that several nodes lead in turn. It stands in for consensus, without the latency.
 type shared struct {
 	mu    sync.Mutex
 	m     *state.Machine
@@ -53,7 +52,7 @@ type node struct {
 	id     string
 	lead   func(ctx context.Context, term uint64)
 	hold   func(kind command.Kind) // called before a command is proposed
-	behind *shared                 // what stale views show; nil: the newest state
+	behind *shared                 // returned for stale reads; nil means the newest state
 }
 
 var _ replica.Replica = (*node)(nil)
@@ -162,8 +161,7 @@ func (m *member) alive(id uint64) bool {
 	return ok
 }
 
-// The remaining time survives changes of the leader: no full time again, no early
-// end, whatever the wall clocks of the nodes say.
+// A leader change neither resets a lease's TTL nor expires it early, regardless of the nodes' wall clocks.
 func TestLeaderChanges(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := newShared(t)
@@ -237,7 +235,7 @@ func TestWallClockSteps(t *testing.T) {
 	})
 }
 
-// Two that both think they lead do not run the clock at double speed.
+// Two nodes that both believe they are the leader do not run the clock at double speed.
 func TestTwoLeaders(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := newShared(t)
@@ -281,9 +279,8 @@ func TestKeepAlive(t *testing.T) {
 	})
 }
 
-// Many leases that end in the same second end soon after it, and other writes go on
-// meanwhile.
-func TestManyEndTogether(t *testing.T) {
+// Many leases that are due in the same second expire soon afterwards, without blocking other writes.
+func TestManyLeasesExpireTogether(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		const n = 30_000
 		s := newShared(t)
@@ -333,9 +330,9 @@ func TestConfig(t *testing.T) {
 	}
 }
 
-// The ticks of a busy machine are not whole milliseconds apart. What is left of each
-// counts with the next: a lease of a day would else end minutes late.
-func TestClockKeepsPartsOfMilliseconds(t *testing.T) {
+// Ticks are not whole milliseconds apart. Without carrying the remainder over, a one-day lease would
+// expire minutes late.
+func TestClockCarriesOverFractionalMilliseconds(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := newShared(t)
 		m := newMember(t, s, "a", time.Time{})
@@ -360,7 +357,7 @@ func TestClockKeepsPartsOfMilliseconds(t *testing.T) {
 	})
 }
 
-// Ids that a node chooses follow each other, and those of two nodes do not meet.
+// One node's IDs are consecutive, and two nodes' IDs do not collide.
 func TestChosenIDs(t *testing.T) {
 	s := newShared(t)
 	ctx := context.Background()
@@ -381,7 +378,7 @@ func TestChosenIDs(t *testing.T) {
 	}
 	m := newMember(t, s, "c", time.Time{})
 	for _, last := range []uint64{1<<62 - 4, 1<<62 - 3, 1<<62 - 2, 1<<63 - 1, 1<<64 - 1} {
-		m.ids.Store(last)
+		m.lastID.Store(last)
 		if id := m.newID(); id == 0 || id >= 1<<62 {
 			t.Errorf("id %d after %d", id, last)
 		}

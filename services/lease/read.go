@@ -13,26 +13,26 @@ import (
 	"nekoq/services/state"
 )
 
-// TimeToLive tells how long a lease has left, with its keys if asked for. One whose
-// time is over is there, with nothing left, until its keys are gone.
-func (s *Service) TimeToLive(ctx context.Context, id uint64, c replica.Consistency, keys bool) (Info, error) {
+// TimeToLive returns a lease's remaining time, and its keys if withKeys is set. An expired lease is still
+// returned, with no time remaining, until its keys are deleted.
+func (s *Service) TimeToLive(ctx context.Context, id uint64, c replica.Consistency, withKeys bool) (Info, error) {
 	v, _, err := s.replica.View(ctx, c)
 	if err != nil {
 		return Info{}, err
 	}
 	defer v.Release()
-	return Describe(v, id, keys)
+	return Describe(v, id, withKeys)
 }
 
-// Describe is TimeToLive in a view that the caller has.
-func Describe(v *state.View, id uint64, keys bool) (Info, error) {
+// Describe is like TimeToLive, but reads from the given view.
+func Describe(v *state.View, id uint64, withKeys bool) (Info, error) {
 	l, ok := leasetable.Present(v, id)
 	if !ok {
 		return Info{}, leasetable.ErrNotFound(id)
 	}
 	_, now := leasetable.Clock(v)
 	info := describe(l, now)
-	if keys {
+	if withKeys {
 		leasetable.Keys(v, id, func(o leasetable.Owner, key []byte) bool {
 			info.Keys = append(info.Keys, Key{Owner: o, Key: append([]byte(nil), key...)})
 			return true
@@ -41,8 +41,8 @@ func Describe(v *state.View, id uint64, keys bool) (Info, error) {
 	return info, nil
 }
 
-// List gives up to limit leases with ids from from on, in id order, without those
-// that belong to single keys.
+// List returns up to limit leases in ID order, starting at the ID from. It omits automatic leases, which
+// implement the TTL of a single key.
 func (s *Service) List(ctx context.Context, from uint64, limit int, c replica.Consistency) (leases []Info, more bool, err error) {
 	if limit < 1 || limit > 10_000 {
 		return nil, false, errs.Invalid("limit", limit, "1 to 10000")
@@ -69,8 +69,8 @@ func (s *Service) List(ctx context.Context, from uint64, limit int, c replica.Co
 	return leases, more, nil
 }
 
-// Page gives the ids of up to limit leases of a view after an id, in their order,
-// without those that belong to single keys, and whether there are more.
+// Page returns up to limit lease IDs greater than after, in order, and whether there are more. It omits
+// automatic leases.
 func Page(v *state.View, after uint64, limit int) (ids []uint64, more bool) {
 	if after == math.MaxUint64 {
 		return nil, false
@@ -89,15 +89,13 @@ func Page(v *state.View, after uint64, limit int) (ids []uint64, more bool) {
 	return ids, more
 }
 
-// Each calls fn with the leases of a view, those of single keys too, in id order, until
-// it returns false.
+// Each calls fn for every lease in ID order, including automatic leases, until fn returns false.
 func Each(v *state.View, fn func(l Info) bool) {
 	_, now := leasetable.Clock(v)
 	leasetable.List(v, 0, func(l leasetable.Lease) bool { return fn(describe(l, now)) })
 }
 
-// IDs gives the ids of all leases in a view, without those that belong to single keys:
-// the lease that ends first comes first, and of two that end together the older one.
+// IDs returns the IDs of all leases except automatic ones, ordered by deadline and then by grant revision.
 func IDs(v *state.View) []uint64 {
 	var all []leasetable.Lease
 	leasetable.List(v, 0, func(l leasetable.Lease) bool {

@@ -428,7 +428,7 @@ func TestEmptiedAndMissingFiles(t *testing.T) {
 				require.NoError(t, harm())
 				s, err := openTestLog(dir, cfg, nil)
 				if err == nil {
-					// Only a log without a single entry is left to the vote, which knows better (logBegun).
+					// Only a log without a single entry is left to the vote, which knows better (logBegunKey).
 					require.Zero(t, s.last.Load(), "%s was %s", path, what)
 					require.NoError(t, s.Close())
 					continue

@@ -6,7 +6,7 @@ import (
 	"nekoq/services/errs"
 )
 
-// Config is the section [backup].
+// Config holds the settings of the [backup] section.
 type Config struct {
 	Dir            string        `koanf:"dir" doc:"Directory for scheduled backups. Empty disables them. In a cluster only one node writes backups; set the same path on every node."`
 	Every          time.Duration `koanf:"every" live:"true" doc:"Interval between backups, counted from midnight UTC: 6h means 00:00, 06:00, 12:00 and 18:00."`
@@ -18,17 +18,17 @@ type Config struct {
 	AllowIncomplete bool `koanf:"allow_incomplete" live:"true" doc:"Count a scheduled backup that lacks streams or packages as a success. By default it is reported as failed, and retried."`
 }
 
-// DefaultConfig gives the values that are used where nothing is set.
+// DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{Every: 24 * time.Hour, Keep: 7, BytesPerSecond: 32 << 20}
 }
 
-// Validate gives every mistake, each with the path of the field relative to the section.
+// Validate returns an error for each invalid field, named relative to the section.
 func (c Config) Validate() []error {
-	var bad errs.Limits
-	bad.Time("every", c.Every, time.Minute, 31*24*time.Hour)
-	bad.Want(c.Offset >= 0 && (c.Offset < c.Every || c.Every < time.Minute), "offset", c.Offset, "at least 0s and less than every = "+c.Every.String())
-	bad.Number("keep", int64(c.Keep), 1, 100_000, "backups")
-	bad.Want(c.BytesPerSecond == 0 || c.BytesPerSecond >= 1<<20, "bytes_per_second", c.BytesPerSecond, "0, or at least 1048576 bytes")
-	return bad
+	var problems errs.Limits
+	problems.Time("every", c.Every, time.Minute, 31*24*time.Hour)
+	problems.Want(c.Offset >= 0 && (c.Offset < c.Every || c.Every < time.Minute), "offset", c.Offset, "at least 0s and less than every = "+c.Every.String())
+	problems.Number("keep", int64(c.Keep), 1, 100_000, "backups")
+	problems.Want(c.BytesPerSecond == 0 || c.BytesPerSecond >= 1<<20, "bytes_per_second", c.BytesPerSecond, "0, or at least 1048576 bytes")
+	return problems
 }

@@ -19,30 +19,28 @@ import (
 	"nekoq/services/state"
 )
 
-// What works on files, without a server.
-
-// Files is what Verify and Restore are wired to.
+// Files verifies and restores backup files without a running server.
 type Files struct {
 	Registry *state.Registry
-	// ServiceOf gives the service that a table belongs to.
+	// ServiceOf returns the service that a table belongs to.
 	ServiceOf func(table string) string
-	// OpenStreams opens the folder of a node's JetStream streams, which may not be there yet.
+	// OpenStreams opens the JetStream store in a data directory. The store may not exist yet.
 	OpenStreams func(dataDir string) (StreamFolder, error)
 	// RestorePackage adds the package of an app to a data directory.
 	RestorePackage func(dataDir, hash string, size int64, content io.Reader) error
-	// Report hears how far the work is, in bytes.
+	// Report receives the progress in bytes.
 	Report func(done, total int64)
 }
 
-// StreamFolder takes streams back in.
+// StreamFolder is a JetStream store into which streams are restored.
 type StreamFolder interface {
-	// RestoreStream takes what Streams.SaveStream gave.
+	// RestoreStream restores a stream from the output of Streams.SaveStream.
 	RestoreStream(ctx context.Context, head []byte, content io.Reader) error
 	Close()
 }
 
-// Verify reads a whole backup, opens its state in a folder of its own below scratch, and tells what
-// is in it. Nothing stays of that.
+// Verify reads a whole backup and summarizes its contents. It loads the state into a temporary directory
+// under scratch, which it removes afterwards.
 func (f *Files) Verify(ctx context.Context, in io.Reader, scratch string) (*api.Checked, error) {
 	dir, err := os.MkdirTemp(scratch, "nekoq-verify-")
 	if err != nil {
@@ -51,13 +49,13 @@ func (f *Files) Verify(ctx context.Context, in io.Reader, scratch string) (*api.
 	defer func() { _ = os.RemoveAll(dir) }()
 
 	out := &api.Checked{}
-	out.Manifest, out.Streams, err = f.read(in, func(content io.Reader) error {
+	out.Manifest, out.Streams, err = f.readSections(in, func(content io.Reader) error {
 		m, err := f.openState(filepath.Join(dir, stateFile), state.Volatile, content)
 		if err != nil {
 			return err
 		}
 		tables, err := m.Contents(ctx)
-		out.Services = f.group(tables)
+		out.Services = f.groupByService(tables)
 		return errors.Join(err, m.Close())
 	}, func([]byte, io.Reader) error { return ctx.Err() }, verifyPackage)
 	if err != nil {
@@ -67,7 +65,7 @@ func (f *Files) Verify(ctx context.Context, in io.Reader, scratch string) (*api.
 	return out, nil
 }
 
-func (f *Files) group(tables []state.TableContents) (all []api.Service) {
+func (f *Files) groupByService(tables []state.TableContents) (all []api.Service) {
 	for _, t := range tables {
 		name := f.ServiceOf(t.Name)
 		i := slices.IndexFunc(all, func(s api.Service) bool { return s.Name == name })
@@ -83,9 +81,10 @@ func (f *Files) group(tables []state.TableContents) (all []api.Service) {
 	return all
 }
 
-// read goes through the sections of a backup and gives the streams that are in it.
-func (f *Files) read(in io.Reader, takeState func(content io.Reader) error, takeStream func(head []byte, content io.Reader) error,
-	takePackage func(p api.PackageFile, content io.Reader) error,
+// readSections passes each section of a backup to the callback for its kind. It returns the manifest and
+// the streams that it found.
+func (f *Files) readSections(in io.Reader, onState func(content io.Reader) error, onStream func(head []byte, content io.Reader) error,
+	onPackage func(p api.PackageFile, content io.Reader) error,
 ) (m api.Manifest, streams []api.Stream, err error) {
 	r, err := archive.NewReader(in)
 	if err != nil {
@@ -97,7 +96,7 @@ func (f *Files) read(in io.Reader, takeState func(content io.Reader) error, take
 		return m, nil, errs.New(errs.VersionTooOld, "the backup has cluster version %d, but this binary supports versions up to %d; use a newer one, such as %s", m.ClusterVersion, state.MaxClusterVersion, m.Software)
 	}
 
-	content := &reported{r, func() { f.Report(r.Done(), max(m.Bytes(), r.Done())) }}
+	content := &progressReader{r, func() { f.Report(r.Done(), max(m.Bytes(), r.Done())) }}
 	hasState := false
 	for {
 		section, err := r.Next()
@@ -110,17 +109,17 @@ func (f *Files) read(in io.Reader, takeState func(content io.Reader) error, take
 		switch section.Name {
 		case archive.State:
 			hasState = true
-			err = takeState(content)
+			err = onState(content)
 		case archive.Stream:
 			var s api.Stream
-			if s, err = describeStream(section.Head); err == nil {
+			if s, err = parseStreamHeader(section.Head); err == nil {
 				streams = append(streams, s)
-				err = takeStream(section.Head, content)
+				err = onStream(section.Head, content)
 			}
 		case archive.Package:
 			var p api.PackageFile
-			if p, err = describePackage(section.Head); err == nil {
-				err = takePackage(p, content)
+			if p, err = parsePackageHeader(section.Head); err == nil {
+				err = onPackage(p, content)
 			}
 		default:
 			err = errs.New(errs.VersionTooOld, "the backup has a section %q that this binary does not support; use the version that created it, %s", section.Name, m.Software)
@@ -135,39 +134,40 @@ func (f *Files) read(in io.Reader, takeState func(content io.Reader) error, take
 	return m, streams, nil
 }
 
-// describeStream reads what NATS tells of a stream in the request that restores it.
-func describeStream(head []byte) (api.Stream, error) {
-	var of struct {
+// parseStreamHeader decodes the header of a stream section, which is the NATS request that restores the stream.
+func parseStreamHeader(head []byte) (api.Stream, error) {
+	var header struct {
 		Config struct{ Name string }
 		State  struct {
 			Messages uint64
 			Bytes    int64
 		}
 	}
-	if err := json.Unmarshal(head, &of); err != nil {
+	if err := json.Unmarshal(head, &header); err != nil {
 		return api.Stream{}, errs.New(errs.Corrupt, "a stream description cannot be read: %v", err)
 	}
-	return api.Stream{Name: of.Config.Name, Messages: of.State.Messages, Bytes: of.State.Bytes}, nil
+	return api.Stream{Name: header.Config.Name, Messages: header.State.Messages, Bytes: header.State.Bytes}, nil
 }
 
-type reported struct {
+// progressReader calls onRead after every Read.
+type progressReader struct {
 	io.Reader
-	tell func()
+	onRead func()
 }
 
-func (r *reported) Read(p []byte) (int, error) {
+func (r *progressReader) Read(p []byte) (int, error) {
 	n, err := r.Reader.Read(p)
-	r.tell()
+	r.onRead()
 	return n, err
 }
 
-// openState makes a state file of a snapshot.
-func (f *Files) openState(path string, mode state.Mode, from io.Reader) (*state.Machine, error) {
+// openState creates a state file at path from a snapshot.
+func (f *Files) openState(path string, mode state.Mode, snapshot io.Reader) (*state.Machine, error) {
 	m, err := state.Open(state.Options{Path: path, Registry: f.Registry, Mode: mode})
 	if err != nil {
 		return nil, err
 	}
-	if err := m.Restore(from); err != nil {
+	if err := m.Restore(snapshot); err != nil {
 		return nil, errors.Join(err, m.Close())
 	}
 	return m, nil
@@ -175,30 +175,30 @@ func (f *Files) openState(path string, mode state.Mode, from io.Reader) (*state.
 
 const (
 	stateFile = "state.db"
-	// Unfinished is the folder in which a restore works. A data folder that has it is none yet.
+	// Unfinished is the staging directory of a restore. A data directory that contains it is not usable yet.
 	Unfinished = "restore.part"
 )
 
-// mayStand are names that an empty data folder may have: they are no data.
-var mayStand = []string{"secrets", "nekoq.toml", "lost+found", Unfinished}
+// allowedEntries lists the entries that a data directory may contain and still count as empty.
+var allowedEntries = []string{"secrets", "nekoq.toml", "lost+found", Unfinished}
 
-// Restore puts a backup into an empty data folder. The state goes on with higher revisions and numbers
-// than the backed up one can have reached by now, and belongs to no cluster. A restore that was cut off
-// is begun anew by the next one.
+// Restore restores a backup into an empty data directory. The restored state belongs to no cluster, and
+// its revisions and IDs continue above any that the original can have reached by now. The staging
+// directory of an interrupted restore is discarded.
 func (f *Files) Restore(ctx context.Context, in io.Reader, dir string) (*api.Restored, error) {
 	if err := checkEmpty(dir); err != nil {
 		return nil, err
 	}
-	part := filepath.Join(dir, Unfinished)
-	if err := errors.Join(os.RemoveAll(part), os.MkdirAll(part, 0o700)); err != nil {
+	stagingDir := filepath.Join(dir, Unfinished)
+	if err := errors.Join(os.RemoveAll(stagingDir), os.MkdirAll(stagingDir, 0o700)); err != nil {
 		return nil, errs.File("the data directory "+dir, err, "")
 	}
 
 	out := &api.Restored{Dir: dir}
 	var streams StreamFolder
 	var err error
-	out.Manifest, out.Streams, err = f.read(in, func(content io.Reader) error {
-		m, err := f.openState(filepath.Join(part, stateFile), state.Synced, content)
+	out.Manifest, out.Streams, err = f.readSections(in, func(content io.Reader) error {
+		m, err := f.openState(filepath.Join(stagingDir, stateFile), state.Synced, content)
 		if err != nil {
 			return err
 		}
@@ -206,7 +206,7 @@ func (f *Files) Restore(ctx context.Context, in io.Reader, dir string) (*api.Res
 		return errors.Join(err, m.Close())
 	}, func(head []byte, content io.Reader) (err error) {
 		if streams == nil {
-			if streams, err = f.OpenStreams(part); err != nil {
+			if streams, err = f.OpenStreams(stagingDir); err != nil {
 				return err
 			}
 		}
@@ -215,16 +215,16 @@ func (f *Files) Restore(ctx context.Context, in io.Reader, dir string) (*api.Res
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		return f.RestorePackage(part, p.Hash, p.Size, content)
+		return f.RestorePackage(stagingDir, p.Hash, p.Size, content)
 	})
 	if streams != nil {
 		streams.Close()
 	}
 	if err == nil {
-		err = finish(dir, part)
+		err = moveIntoPlace(dir, stagingDir)
 	}
 	if err != nil {
-		_ = os.RemoveAll(part)
+		_ = os.RemoveAll(stagingDir)
 		return nil, errs.From(err)
 	}
 	out.Incomplete = out.Manifest.Omissions()
@@ -237,20 +237,21 @@ func checkEmpty(dir string) error {
 		return errs.File("the data directory "+dir, err, "")
 	}
 	for _, e := range entries {
-		if !slices.Contains(mayStand, e.Name()) {
+		if !slices.Contains(allowedEntries, e.Name()) {
 			return errs.New(errs.Conflict, "directory %s is not empty (it contains %s); restore into an empty directory; nothing was changed", dir, e.Name())
 		}
 	}
 	return nil
 }
 
-// finish moves what was restored into its place, the state last: without it the folder is empty.
-func finish(dir, part string) error {
-	if err := datafile.SyncDir(part); err != nil {
+// moveIntoPlace moves the restored files from stagingDir to dir. The state file goes last, so that its
+// presence implies that of all other files.
+func moveIntoPlace(dir, stagingDir string) error {
+	if err := datafile.SyncDir(stagingDir); err != nil {
 		return err
 	}
 
-	entries, err := os.ReadDir(part)
+	entries, err := os.ReadDir(stagingDir)
 	if err != nil {
 		return err
 	}
@@ -262,34 +263,34 @@ func finish(dir, part string) error {
 	}
 
 	for _, name := range append(names, stateFile) {
-		if err := os.Rename(filepath.Join(part, name), filepath.Join(dir, name)); err != nil {
+		if err := os.Rename(filepath.Join(stagingDir, name), filepath.Join(dir, name)); err != nil {
 			return err
 		}
 	}
-	return errors.Join(os.Remove(part), datafile.SyncDir(dir))
+	return errors.Join(os.Remove(stagingDir), datafile.SyncDir(dir))
 }
 
-// How far the revisions of a restored state lie above those of its backup: further than a cluster can
-// have come since.
+// A restored state skips more revisions than the original cluster can have used since the backup:
+// revisionSkipPerSecond for each second of the backup's age, and at least minRevisionSkip.
 const (
-	leastSkipped     = 1_000_000_000
-	skippedPerSecond = 1_000_000
+	minRevisionSkip       = 1_000_000_000
+	revisionSkipPerSecond = 1_000_000
 )
 
-// MakeNew ends a restore: it has all services see to it that nothing is given out twice, and makes the
-// state that of a LocalSwitch, with which a new cluster can begin. It gives the revision from which on
-// the state goes on.
+// MakeNew completes a restore. It runs the services' restore hooks, so that no ID or revision is issued
+// twice, and converts the state to a LocalSwitch state, from which a new cluster can start. It returns
+// the new store revision.
 func MakeNew(ctx context.Context, m *state.Machine, now time.Time) (revision uint64, err error) {
 	view := m.View()
 	taken := time.Unix(0, view.Time())
 	view.Release()
-	gap := max(now.Sub(taken), 0)
-	end := state.Restored(taken, max(leastSkipped, uint64(gap/time.Second)*skippedPerSecond))
-	end.Time, end.Actor = now.UnixNano(), "internal:restore"
+	age := max(now.Sub(taken), 0)
+	cmd := state.Restored(taken, max(minRevisionSkip, uint64(age/time.Second)*revisionSkipPerSecond))
+	cmd.Time, cmd.Actor = now.UnixNano(), "internal:restore"
 
-	m.SetConfiguration(0, nil) // goes to the disk with the entry
+	m.SetConfiguration(0, nil) // clears the Raft configuration; persisted with the next entry
 	index, _ := m.Applied()
-	results, err := m.ApplyEntry(index+1, 1, command.AppendBatch(nil, []command.Command{end}))
+	results, err := m.ApplyEntry(index+1, 1, command.AppendBatch(nil, []command.Command{cmd}))
 	if err != nil {
 		return 0, err
 	}

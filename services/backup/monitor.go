@@ -16,13 +16,13 @@ import (
 	"nekoq/services/operation"
 )
 
-// failure is why the directory has no newer complete backup.
+// failure records why, and since when, backups to the backup directory have failed or been incomplete.
 type failure struct {
 	err   error
 	since time.Time
 }
 
-func (s *Service) noteOutcome(err error) {
+func (s *Service) recordOutcome(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -45,7 +45,7 @@ func (s *Service) lastFailure() *failure {
 	return &f
 }
 
-// Rules give what needs attention.
+// Rules returns the console rule that reports a failed backup.
 func (s *Service) Rules() []console.Rule {
 	return []console.Rule{{Code: "backup_failed", Judge: func(context.Context) []console.Notice {
 		f := s.lastFailure()
@@ -65,19 +65,20 @@ func (s *Service) Rules() []console.Rule {
 	}}}
 }
 
-// Conditions returns what alert rules can watch.
+// Conditions returns the conditions that alert rules can watch.
 func (s *Service) Conditions() []alerts.Condition {
 	needs := func(*alertsapi.Rule) []auth.Demand { return api.List.Needs(&api.ListRequest{}) }
 	return []alerts.Condition{{On: alertsapi.BackupFailed, Needs: needs, Measure: s.measure}}
 }
 
-// measure asks the node that writes the scheduled backups. Only a current backup resolves the alert,
-// because a node that has just restarted or taken over knows of no failure yet.
+// measure evaluates the backup alert by querying the node that writes the scheduled backups. Only a
+// current backup resolves the alert, because a node that has just restarted or taken over knows of no
+// failure yet.
 func (s *Service) measure(ctx context.Context, _ *alertsapi.Rule) (alerts.Reading, error) {
 	cfg := s.cfg.Load()
 	m := alerts.Measurement{Target: "backups", Text: "The last backup succeeded"}
 
-	switch list, err := s.listOfWriter(ctx, cfg); {
+	switch list, err := s.listOnBackupNode(ctx, cfg); {
 	case err != nil:
 		m.Holds, m.Text = true, "The backups cannot be listed: "+errs.From(err).Message
 	case list.Dir == "":
@@ -85,20 +86,21 @@ func (s *Service) measure(ctx context.Context, _ *alertsapi.Rule) (alerts.Readin
 	case list.Error != "":
 		m.Holds, m.Text = true, "The backup failed on node "+list.Node+": "+list.Error
 	default:
-		m.Unknown = len(list.Files) == 0 || !cfg.accepts(&list.Files[0]) || list.Files[0].Manifest.Taken.Before(dueAt(cfg, s.Clock.Now()))
+		m.Unknown = len(list.Files) == 0 || !cfg.accepts(&list.Files[0]) || list.Files[0].Manifest.Taken.Before(lastDueTime(cfg, s.Clock.Now()))
 	}
 	return alerts.Reading{Targets: []alerts.Measurement{m}, Complete: true}, nil
 }
 
-func (s *Service) listOfWriter(ctx context.Context, cfg *Config) (*api.Backups, error) {
-	q := &api.ListRequest{OnNode: operation.OnNode{Node: cfg.Node}}
-	if q.Node == "" || q.Node == s.Replica.NodeID() {
-		return s.List(ctx, q)
+// listOnBackupNode lists the backups on the node that backup.node names, or else on this node.
+func (s *Service) listOnBackupNode(ctx context.Context, cfg *Config) (*api.Backups, error) {
+	req := &api.ListRequest{OnNode: operation.OnNode{Node: cfg.Node}}
+	if req.Node == "" || req.Node == s.Replica.NodeID() {
+		return s.List(ctx, req)
 	}
-	return operation.CallNode(ctx, s.Nodes, q.Node, &api.List, q)
+	return operation.CallNode(ctx, s.Nodes, req.Node, &api.List, req)
 }
 
-// Collector returns the metric of the backup directory.
+// Collector returns the nekoq_backup_failed gauge.
 func (s *Service) Collector() prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "nekoq_backup_failed", Help: "1 if this node's last backup to backup.dir failed or is incomplete.",

@@ -15,16 +15,16 @@ import (
 	"nekoq/services/errs"
 )
 
-// Packages are the packages of apps on a node.
+// Packages provides access to the app packages on a node.
 type Packages interface {
 	// Recent returns the sizes, by hash, of the packages that belong in a backup.
 	Recent(ctx context.Context) (map[string]int64, error)
-	// Verify returns when the node has an intact copy of a package.
+	// Verify returns nil once the node has an intact copy of a package.
 	Verify(ctx context.Context, hash string, size int64) error
 	Open(hash string) (io.ReadCloser, error)
 }
 
-// packageSet is the packages of one backup.
+// packageSet collects the packages of one backup.
 type packageSet struct {
 	source Packages // nil if the node has none
 	sizes  map[string]int64
@@ -47,8 +47,8 @@ func (s *packageSet) addRecent(ctx context.Context) error {
 	return err
 }
 
-// describe lists the packages in the manifest, and names those that are lost.
-func (s *packageSet) describe(ctx context.Context, m *api.Manifest, log *slog.Logger) error {
+// addToManifest lists the intact packages in the manifest, and records the others as missing.
+func (s *packageSet) addToManifest(ctx context.Context, m *api.Manifest, log *slog.Logger) error {
 	for _, hash := range slices.Sorted(maps.Keys(s.sizes)) {
 		switch err := s.source.Verify(ctx, hash, s.sizes[hash]); {
 		case ctx.Err() != nil:
@@ -63,13 +63,13 @@ func (s *packageSet) describe(ctx context.Context, m *api.Manifest, log *slog.Lo
 	return nil
 }
 
-// save adds the section of a package. content writes to file.
+// save writes a package's section. content must be a writer that wraps file.
 func (s *packageSet) save(p api.PackageFile, file *archive.Writer, content io.Writer) error {
-	from, err := s.source.Open(p.Hash)
+	src, err := s.source.Open(p.Hash)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = from.Close() }()
+	defer func() { _ = src.Close() }()
 
 	head, err := json.Marshal(p)
 	if err != nil {
@@ -78,13 +78,13 @@ func (s *packageSet) save(p api.PackageFile, file *archive.Writer, content io.Wr
 	if err := file.Begin(archive.Section{Name: archive.Package, Head: head}); err != nil {
 		return err
 	}
-	if _, err := io.Copy(content, from); err != nil {
+	if _, err := io.Copy(content, src); err != nil {
 		return err
 	}
 	return file.End()
 }
 
-func describePackage(head []byte) (p api.PackageFile, err error) {
+func parsePackageHeader(head []byte) (p api.PackageFile, err error) {
 	if err := json.Unmarshal(head, &p); err != nil {
 		return p, errs.New(errs.Corrupt, "a package description cannot be read: %v", err)
 	}

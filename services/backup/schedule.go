@@ -17,34 +17,34 @@ import (
 	"nekoq/services/errs"
 )
 
-// The names of backups in a folder say when they were due and of which cluster they are, so nothing
-// else has to be remembered: who looks into the folder knows what is missing.
+// A backup's file name contains its time and its cluster, so the schedule needs no other state: the
+// directory listing shows whether a backup is due.
 const (
-	nameStart = "nekoq-"
-	nameEnd   = ".nqb"
-	nameTime  = "20060102T150405.000Z"
-	partEnd   = ".part" // while it is written
+	namePrefix     = "nekoq-"
+	nameSuffix     = ".nqb"
+	nameTimeLayout = "20060102T150405.000Z"
+	partialSuffix  = ".part" // while the file is being written
 )
 
 const (
-	folderPoll = 10 * time.Second
-	retryAfter = 5 * time.Minute
+	pollInterval = 10 * time.Second
+	retryAfter   = 5 * time.Minute
 )
 
-// keepFolder writes a backup whenever one is due and this node is the one to do it.
-func (s *Service) keepFolder() {
-	var tried time.Time
-	loop := leader.Loop{Clock: s.Clock, Interval: folderPoll}
+// runSchedule writes a backup whenever one is due and this node is responsible for it.
+func (s *Service) runSchedule() {
+	var failedAt time.Time
+	loop := leader.Loop{Clock: s.Clock, Interval: pollInterval}
 	loop.Run(s.ctx, func(leader.Wakeup) leader.Next {
 		now := s.Clock.Now().UTC()
 		cfg := s.cfg.Load()
 		switch {
-		case !s.writes(cfg):
-			s.noteOutcome(nil) // the node that has taken over reports its own failures
-			tried = time.Time{}
-		case s.cluster() != "" && now.Sub(tried).Abs() >= retryAfter: // a cluster without its ID has not formed yet
+		case !s.isBackupNode(cfg):
+			s.recordOutcome(nil) // the node that has taken over reports its own failures
+			failedAt = time.Time{}
+		case s.clusterTag() != "" && now.Sub(failedAt).Abs() >= retryAfter: // a cluster without its ID has not formed yet
 			if err := s.saveIfDue(cfg, now); err != nil && s.ctx.Err() == nil {
-				tried = now
+				failedAt = now
 				s.Logger.Error("backup failed; retrying", "folder", cfg.Dir, "error", err, "pause", retryAfter)
 			}
 		}
@@ -52,34 +52,35 @@ func (s *Service) keepFolder() {
 	})
 }
 
-// writes tells whether this node is the one that writes into the folder.
-func (s *Service) writes(cfg *Config) bool {
+// isBackupNode reports whether this node writes the scheduled backups.
+func (s *Service) isBackupNode(cfg *Config) bool {
 	if cfg.Node != "" {
 		return cfg.Node == s.Replica.NodeID()
 	}
 	return s.Replica.IsLeader()
 }
 
-// dueAt gives the last time at which a backup was due.
-func dueAt(cfg *Config, now time.Time) time.Time {
+// lastDueTime returns the most recent time at which a backup was due.
+func lastDueTime(cfg *Config, now time.Time) time.Time {
 	return now.Add(-cfg.Offset).Truncate(cfg.Every).Add(cfg.Offset)
 }
 
-// saveIfDue writes a backup if the current period has no good one, or the last attempt failed. The
-// first of a period may be incomplete, since it is better than none. Retries write only a complete one.
+// saveIfDue writes a backup if the current period has no acceptable one, or the last attempt failed. The
+// first backup of a period may be incomplete, since that is better than none. Retries write only a
+// complete backup, unless allow_incomplete is set.
 func (s *Service) saveIfDue(cfg *Config, now time.Time) error {
-	own, err := s.own(cfg.Dir)
-	first := err != nil || len(own) == 0 || own[0].at.Before(dueAt(cfg, now))
-	if !first && s.lastFailure() == nil && cfg.accepts(describe(cfg.Dir, own[0].name)) {
+	files, err := s.listFiles(cfg.Dir)
+	firstOfPeriod := err != nil || len(files) == 0 || files[0].takenAt.Before(lastDueTime(cfg, now))
+	if !firstOfPeriod && s.lastFailure() == nil && cfg.accepts(readFileInfo(cfg.Dir, files[0].name)) {
 		return nil
 	}
 
-	file, err := s.save(s.ctx, cfg, first || cfg.AllowIncomplete, func(int64, int64) {})
+	file, err := s.save(s.ctx, cfg, firstOfPeriod || cfg.AllowIncomplete, func(int64, int64) {})
 	if err == nil {
 		s.Logger.Info("backup written", "file", filepath.Join(cfg.Dir, file.Name), "bytes", file.Bytes, "revision", file.Manifest.Revision)
 	}
 	err = cfg.outcome(file, err)
-	s.noteOutcome(err)
+	s.recordOutcome(err)
 	return err
 }
 
@@ -98,54 +99,54 @@ func (c *Config) outcome(file *api.File, err error) error {
 
 func (c *Config) accepts(file *api.File) bool { return c.outcome(file, nil) == nil }
 
-// saved is a file of this cluster in the folder.
-type saved struct {
-	name string
-	at   time.Time
+// backupFile is one of this cluster's files in the backup directory.
+type backupFile struct {
+	name    string
+	takenAt time.Time
 }
 
-// cluster names the cluster in file names: by the beginning of its id, "" while that is not known.
-func (s *Service) cluster() string {
+// clusterTag returns the prefix of the cluster ID that is used in file names, or "" while the ID is unknown.
+func (s *Service) clusterTag() string {
 	var m api.Manifest
 	s.Describe(&m)
 	return m.ClusterID[:min(len(m.ClusterID), 11)]
 }
 
-// own gives the backups of this cluster in the folder, the newest first.
-func (s *Service) own(dir string) (list []saved, err error) {
+// listFiles returns this cluster's backups in dir, newest first.
+func (s *Service) listFiles(dir string) (list []backupFile, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err
 	}
-	end := "-" + s.cluster() + nameEnd
+	suffix := "-" + s.clusterTag() + nameSuffix
 	for _, e := range entries {
-		text, begins := strings.CutPrefix(e.Name(), nameStart)
-		text, ends := strings.CutSuffix(text, end)
-		if !begins || !ends {
+		text, hasPrefix := strings.CutPrefix(e.Name(), namePrefix)
+		text, hasSuffix := strings.CutSuffix(text, suffix)
+		if !hasPrefix || !hasSuffix {
 			continue
 		}
-		if at, err := time.Parse(nameTime, text); err == nil {
-			list = append(list, saved{e.Name(), at})
+		if takenAt, err := time.Parse(nameTimeLayout, text); err == nil {
+			list = append(list, backupFile{e.Name(), takenAt})
 		}
 	}
-	slices.SortFunc(list, func(a, b saved) int { return b.at.Compare(a.at) })
+	slices.SortFunc(list, func(a, b backupFile) int { return b.takenAt.Compare(a.takenAt) })
 	return list, nil
 }
 
-// save writes a backup into the folder and removes what is too old. A file has its name only when
-// it is whole and on the disk.
+// save writes a backup to the backup directory and removes old ones. The file gets its final name only
+// after it is fully written and synced.
 func (s *Service) save(ctx context.Context, cfg *Config, allowIncomplete bool, report func(done, total int64)) (*api.File, error) {
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
-		return nil, folderError(cfg.Dir, err)
+		return nil, dirError(cfg.Dir, err)
 	}
-	name := nameStart + s.Clock.Now().UTC().Format(nameTime) + "-" + s.cluster() + nameEnd
+	name := namePrefix + s.Clock.Now().UTC().Format(nameTimeLayout) + "-" + s.clusterTag() + nameSuffix
 	path := filepath.Join(cfg.Dir, name)
-	out, err := os.OpenFile(path+partEnd, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	out, err := os.OpenFile(path+partialSuffix, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
-		return nil, folderError(cfg.Dir, err)
+		return nil, dirError(cfg.Dir, err)
 	}
 
-	err = s.write(ctx, s.Disk.Writer("backups", disk.Durable, out), &api.TakeRequest{AllowIncomplete: allowIncomplete}, report)
+	err = s.writeBackup(ctx, s.Disk.Writer("backups", disk.Durable, out), &api.TakeRequest{AllowIncomplete: allowIncomplete}, report)
 	if err == nil {
 		err = out.Sync()
 	}
@@ -158,29 +159,29 @@ func (s *Service) save(ctx context.Context, cfg *Config, allowIncomplete bool, r
 	}
 	if err != nil {
 		_ = os.Remove(out.Name())
-		return nil, folderError(cfg.Dir, err)
+		return nil, dirError(cfg.Dir, err)
 	}
 
 	s.removeOld(cfg)
-	return describe(cfg.Dir, name), nil
+	return readFileInfo(cfg.Dir, name), nil
 }
 
-func folderError(dir string, err error) error {
+func dirError(dir string, err error) error {
 	if e, ok := errors.AsType[*errs.Error](err); ok {
 		return e
 	}
 	return errs.File("the backup directory "+dir, err, "")
 }
 
-// removeOld removes the backups beyond those that are kept, and what an end of this node cut off.
-// The newest complete backup always stays.
+// removeOld removes all but the newest cfg.Keep backups, and partial files left by a crash. It always
+// keeps the newest complete backup.
 func (s *Service) removeOld(cfg *Config) {
-	list, err := s.own(cfg.Dir)
+	list, err := s.listFiles(cfg.Dir)
 	if err != nil {
 		return
 	}
-	lastComplete := slices.IndexFunc(list, func(one saved) bool {
-		file := describe(cfg.Dir, one.name)
+	lastComplete := slices.IndexFunc(list, func(entry backupFile) bool {
+		file := readFileInfo(cfg.Dir, entry.name)
 		return file.Error == "" && file.Manifest.CheckComplete() == nil
 	})
 	for i, old := range list {
@@ -192,7 +193,7 @@ func (s *Service) removeOld(cfg *Config) {
 		}
 	}
 
-	parts, _ := filepath.Glob(filepath.Join(cfg.Dir, nameStart+"*-"+s.cluster()+nameEnd+partEnd))
+	parts, _ := filepath.Glob(filepath.Join(cfg.Dir, namePrefix+"*-"+s.clusterTag()+nameSuffix+partialSuffix))
 	for _, part := range parts {
 		if info, err := os.Stat(part); err == nil && s.Clock.Now().Sub(info.ModTime()) > time.Hour {
 			_ = os.Remove(part)
@@ -200,7 +201,7 @@ func (s *Service) removeOld(cfg *Config) {
 	}
 }
 
-// List tells of the folder.
+// List returns this node's backups, its last error and the time of its next backup.
 func (s *Service) List(context.Context, *api.ListRequest) (*api.Backups, error) {
 	cfg := s.cfg.Load()
 	out := &api.Backups{Node: s.Replica.NodeID(), Dir: cfg.Dir, Files: []api.File{}}
@@ -210,23 +211,23 @@ func (s *Service) List(context.Context, *api.ListRequest) (*api.Backups, error) 
 	if f := s.lastFailure(); f != nil {
 		out.Error = errs.From(f.err).Message
 	}
-	if s.writes(cfg) {
-		next := dueAt(cfg, s.Clock.Now().UTC()).Add(cfg.Every)
+	if s.isBackupNode(cfg) {
+		next := lastDueTime(cfg, s.Clock.Now().UTC()).Add(cfg.Every)
 		out.Next = &next
 	}
 
-	list, err := s.own(cfg.Dir)
+	list, err := s.listFiles(cfg.Dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, folderError(cfg.Dir, err)
+		return nil, dirError(cfg.Dir, err)
 	}
-	for _, one := range list {
-		out.Files = append(out.Files, *describe(cfg.Dir, one.name))
+	for _, entry := range list {
+		out.Files = append(out.Files, *readFileInfo(cfg.Dir, entry.name))
 	}
 	return out, nil
 }
 
-// describe reads the beginning of a backup.
-func describe(dir, name string) *api.File {
+// readFileInfo returns the size and manifest of a backup file. Failures are reported in the Error field.
+func readFileInfo(dir, name string) *api.File {
 	f := &api.File{Name: name}
 	in, err := os.Open(filepath.Join(dir, name))
 	if err != nil {

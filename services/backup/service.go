@@ -1,13 +1,11 @@
-// Package backup takes backups of a running node, checks them, and puts them back.
+// Package backup takes backups of a running node, and verifies and restores them.
 //
-// A backup has the whole state at one revision, read from the state file as a snapshot for another
-// node is (state.Snapshot), and behind it each JetStream stream as it was right after, and the
-// packages of recent releases. The format is package archive's.
+// A backup holds the whole state at one revision, read from the state file like a Raft snapshot
+// (state.Snapshot). That is followed by each JetStream stream as it was immediately afterwards, and the
+// packages of recent releases. Package archive defines the file format.
 //
-// A Service makes backups for who asks (take.go) and by itself into a folder
-// (schedule.go). Verify and Restore work on files, where no server runs.
-//
-// A Service is safe for concurrent use. Package server makes it.
+// A [Service] takes backups on request (take.go) and on a schedule (schedule.go). It is safe for
+// concurrent use, and package server creates it. [Files] verifies and restores backups offline.
 package backup
 
 import (
@@ -25,58 +23,58 @@ import (
 	"nekoq/services/state"
 )
 
-// Streams are the JetStream streams of a node or its cluster.
+// Streams provides access to the JetStream streams of a node or its cluster.
 type Streams interface {
-	// ListStreams gives the streams, and the names of those for which no node answers.
+	// ListStreams returns the available streams, and the names of streams for which no node responds.
 	ListStreams(ctx context.Context) (all []api.Stream, missing []string, err error)
-	// SaveStream gives what RestoreStream needs of a stream: head first, then the content. A
-	// stream that is gone gives not_found, before begin.
+	// SaveStream exports a stream for RestoreStream: it calls begin with the header, and then writes the
+	// content. For a deleted stream it returns not_found without calling begin.
 	SaveStream(ctx context.Context, name string, begin func(head []byte) error, content io.Writer) error
 }
 
-// Source is the state machine.
+// Source provides snapshots of the state machine.
 type Source interface {
 	Snapshot() (*state.Snapshot, error)
 }
 
-// Deps are what a Service is wired to.
+// Deps holds the dependencies of a Service.
 type Deps struct {
 	Replica replica.Replica
 	Machine Source
-	Disk    *disk.Account // nil has no limit
-	// Streams gives those of the node, nil while it has none.
+	Disk    *disk.Account // nil means unlimited
+	// Streams returns the node's JetStream streams, or nil while it has none.
 	Streams func() Streams
-	// Packages returns those of the node, nil while it has none. The field may be nil too.
+	// Packages returns the node's app packages, or nil while it has none. The field itself may be nil.
 	Packages func() Packages
 	// OutOfReach describes data that exists, but that Streams and Packages do not list. It may be nil.
 	OutOfReach func(ctx context.Context, withStreams bool) ([]string, error)
 	// Nodes reaches the node that backup.node names.
 	Nodes operation.Nodes
-	// Describe fills in what the node knows: its cluster, id and version, and the cluster keys.
+	// Describe fills in the manifest's cluster ID, node ID, software version and cluster key IDs.
 	Describe func(m *api.Manifest)
-	Clock    clock.Clock  // nil is the system's
+	Clock    clock.Clock  // nil means the system clock
 	Logger   *slog.Logger // nil discards
 }
 
 // Service takes the backups of one node.
 type Service struct {
 	Deps
-	cfg  atomic.Pointer[Config]
-	busy chan struct{} // one for each backup that is being taken
+	cfg   atomic.Pointer[Config]
+	slots chan struct{} // semaphore for backups in progress
 
-	ctx    context.Context // ends with Stop
+	ctx    context.Context // cancelled by Drain
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	mu     sync.Mutex // guards how the last one of the folder went
+	mu     sync.Mutex // guards failed
 	failed *failure
 }
 
-// mostTaken is how many backups a node takes at the same time. Each keeps pages of the state file
-// from being used again.
-const mostTaken = 2
+// maxConcurrentBackups limits the backups in progress on a node. Each one prevents the reuse of pages of
+// the state file.
+const maxConcurrentBackups = 2
 
-// New makes a Service.
+// New returns a Service that is not started yet.
 func New(d Deps, cfg Config) *Service {
 	if d.Clock == nil {
 		d.Clock = clock.System()
@@ -84,31 +82,30 @@ func New(d Deps, cfg Config) *Service {
 	if d.Logger == nil {
 		d.Logger = slog.New(slog.DiscardHandler)
 	}
-	s := &Service{Deps: d, busy: make(chan struct{}, mostTaken)}
+	s := &Service{Deps: d, slots: make(chan struct{}, maxConcurrentBackups)}
 	s.cfg.Store(&cfg)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
 
-// SetConfig takes other settings over while the service runs. Only those with the tag live may
-// differ from the present ones.
+// SetConfig replaces the settings at run time. Only fields with the "live" tag may change.
 func (s *Service) SetConfig(cfg Config) { s.cfg.Store(&cfg) }
 
-// Start begins to write backups into the folder, if there is one.
+// Start starts the scheduled backups if a directory is configured.
 func (s *Service) Start() {
 	if s.cfg.Load().Dir != "" {
-		s.wg.Go(s.keepFolder)
+		s.wg.Go(s.runSchedule)
 	}
 }
 
-// Drain ends what runs.
+// Drain cancels downloads and scheduled backups, and waits for the schedule to stop.
 func (s *Service) Drain(context.Context) error {
 	s.cancel()
 	s.wg.Wait()
 	return nil
 }
 
-// Operations gives what can be asked for, for the doors.
+// Operations returns the operations that the listeners serve.
 func (s *Service) Operations() []*operation.Operation {
 	return []*operation.Operation{api.Take.Open(s.Take), api.List.Do(s.List), api.Save.Do(s.Save)}
 }

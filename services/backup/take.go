@@ -15,18 +15,18 @@ import (
 	"nekoq/services/replica"
 )
 
-// write takes a backup. report hears of each part that was read.
-func (s *Service) write(ctx context.Context, out io.Writer, q *api.TakeRequest, report func(done, total int64)) error {
+// writeBackup writes a backup to out, and calls report with the progress in bytes.
+func (s *Service) writeBackup(ctx context.Context, out io.Writer, req *api.TakeRequest, report func(done, total int64)) error {
 	select {
-	case s.busy <- struct{}{}:
-		defer func() { <-s.busy }()
+	case s.slots <- struct{}{}:
+		defer func() { <-s.slots }()
 	default:
-		return errs.New(errs.TooManyRequests, "this node is already taking %d backups; wait for one to finish", mostTaken)
+		return errs.New(errs.TooManyRequests, "this node is already taking %d backups; wait for one to finish", maxConcurrentBackups)
 	}
 
-	// The file has what this node has applied: after a confirmed read that is all that was
-	// acknowledged.
-	view, _, err := s.Replica.View(ctx, replica.ConsistencyOf(q.Stale))
+	// The snapshot holds what this node has applied. After a linearizable read, that includes every
+	// acknowledged write.
+	view, _, err := s.Replica.View(ctx, replica.ConsistencyOf(req.Stale))
 	if err != nil {
 		return err
 	}
@@ -49,10 +49,10 @@ func (s *Service) write(ctx context.Context, out io.Writer, q *api.TakeRequest, 
 	m := &api.Manifest{ClusterVersion: version, Revision: snapshot.Revision(), Taken: s.Clock.Now().UTC().Truncate(time.Millisecond), StateBytes: snapshot.Size(), Streams: []api.Stream{}}
 	s.Describe(m)
 	var streams Streams
-	if !q.NoStreams {
+	if !req.NoStreams {
 		streams = s.Streams()
 	}
-	if err := s.listContents(ctx, m, q, streams, packages); err != nil {
+	if err := s.listContents(ctx, m, req, streams, packages); err != nil {
 		return err
 	}
 
@@ -61,7 +61,7 @@ func (s *Service) write(ctx context.Context, out io.Writer, q *api.TakeRequest, 
 	if err != nil {
 		return err
 	}
-	paced := &pacer{ctx: ctx, to: file, perSecond: s.cfg.Load().BytesPerSecond, total: m.Bytes(), report: report, began: time.Now()}
+	paced := &pacer{ctx: ctx, dst: file, perSecond: s.cfg.Load().BytesPerSecond, total: m.Bytes(), report: report, start: time.Now()}
 	if err := file.Begin(archive.Section{Name: archive.State, Packed: true}); err != nil {
 		return err
 	}
@@ -72,11 +72,11 @@ func (s *Service) write(ctx context.Context, out io.Writer, q *api.TakeRequest, 
 		return err
 	}
 
-	// The state is read, so the file's pages may be used again.
+	// Close the snapshot early, so that the state file's pages can be reused.
 	_ = snapshot.Close()
 	for _, stream := range m.Streams {
 		if err := saveStream(ctx, streams, stream.Name, file, paced); err != nil {
-			return withoutStreams(err)
+			return streamsError(err)
 		}
 	}
 	for _, p := range m.Packages {
@@ -90,25 +90,25 @@ func (s *Service) write(ctx context.Context, out io.Writer, q *api.TakeRequest, 
 
 // listContents adds the streams and packages to the manifest. It rejects an incomplete backup before
 // the first byte is written, so that every protocol can report the error.
-func (s *Service) listContents(ctx context.Context, m *api.Manifest, q *api.TakeRequest, streams Streams, packages *packageSet) (err error) {
+func (s *Service) listContents(ctx context.Context, m *api.Manifest, req *api.TakeRequest, streams Streams, packages *packageSet) (err error) {
 	if streams != nil {
-		if m.Streams, m.LeftOut, err = s.awaitStreams(ctx, streams, q.Stale); err != nil {
-			if !q.AllowIncomplete || ctx.Err() != nil {
-				return withoutStreams(err)
+		if m.Streams, m.LeftOut, err = s.awaitStreams(ctx, streams, req.Stale); err != nil {
+			if !req.AllowIncomplete || ctx.Err() != nil {
+				return streamsError(err)
 			}
 			m.Streams, m.LeftOut = []api.Stream{}, nil
 			m.LeftOutOther = []string{"all JetStream streams: " + errs.From(err).Message}
 		}
 	}
 	if s.OutOfReach != nil {
-		others, err := s.OutOfReach(ctx, !q.NoStreams)
+		others, err := s.OutOfReach(ctx, !req.NoStreams)
 		if err != nil {
 			return err
 		}
 		m.LeftOutOther = append(m.LeftOutOther, others...)
 	}
 
-	if err := packages.describe(ctx, m, s.Logger); err != nil || q.AllowIncomplete {
+	if err := packages.addToManifest(ctx, m, s.Logger); err != nil || req.AllowIncomplete {
 		return err
 	}
 	return m.CheckComplete()
@@ -116,38 +116,38 @@ func (s *Service) listContents(ctx context.Context, m *api.Manifest, q *api.Take
 
 // JetStream elects leaders of its own, some seconds after the cluster has one.
 const (
-	streamsPatience = 20 * time.Second
-	streamsPause    = 100 * time.Millisecond
+	streamsTimeout      = 20 * time.Second
+	streamsPollInterval = 100 * time.Millisecond
 )
 
-// awaitStreams lists the streams when JetStream answers for all of them. A stale backup asks once, since
-// there may be no majority to wait for.
-func (s *Service) awaitStreams(ctx context.Context, from Streams, stale bool) (_ []api.Stream, missing []string, _ error) {
-	for began := time.Now(); ; {
-		all, missing, err := from.ListStreams(ctx)
-		mayCome := len(missing) > 0 || errs.Has(err, errs.Unavailable)
-		if !mayCome || stale || time.Since(began) >= streamsPatience {
+// awaitStreams lists the streams, waiting up to streamsTimeout for all of them to respond. A stale backup
+// tries only once, since there may be no majority to wait for.
+func (s *Service) awaitStreams(ctx context.Context, streams Streams, stale bool) (_ []api.Stream, missing []string, _ error) {
+	for start := time.Now(); ; {
+		all, missing, err := streams.ListStreams(ctx)
+		transient := len(missing) > 0 || errs.Has(err, errs.Unavailable)
+		if !transient || stale || time.Since(start) >= streamsTimeout {
 			if err == nil && len(missing) > 0 {
 				s.Logger.Warn("streams cannot be backed up, because none of their nodes responded", "streams", missing)
 			}
 			return all, missing, err
 		}
 
-		if !sleep.For(ctx, streamsPause) {
+		if !sleep.For(ctx, streamsPollInterval) {
 			return nil, nil, errs.From(ctx.Err())
 		}
 	}
 }
 
-func withoutStreams(err error) error {
+func streamsError(err error) error {
 	e := errs.From(err)
 	return errs.New(e.Code, "the JetStream streams cannot be backed up: %s; use --no-streams to exclude them", e.Message).Wrap(err)
 }
 
-// saveStream adds a stream, unless somebody has deleted it meanwhile.
-func saveStream(ctx context.Context, from Streams, name string, file *archive.Writer, content io.Writer) error {
+// saveStream writes a stream's section. It skips a stream that was deleted since it was listed.
+func saveStream(ctx context.Context, streams Streams, name string, file *archive.Writer, content io.Writer) error {
 	begun := false
-	err := from.SaveStream(ctx, name, func(head []byte) error {
+	err := streams.SaveStream(ctx, name, func(head []byte) error {
 		begun = true
 		return file.Begin(archive.Section{Name: archive.Stream, Head: head})
 	}, content)
@@ -160,31 +160,31 @@ func saveStream(ctx context.Context, from Streams, name string, file *archive.Wr
 	return file.End()
 }
 
-// pacer passes content on at a limited rate, and tells how far it is.
+// pacer is a rate-limited writer that reports its progress after every MiB.
 type pacer struct {
 	ctx         context.Context
-	to          io.Writer
+	dst         io.Writer
 	perSecond   int64
 	done, total int64
-	told        int64
+	reported    int64
 	report      func(done, total int64)
-	began       time.Time
+	start       time.Time
 }
 
-// paceStep is the shortest rest: shorter ones cost more than they spare.
-const paceStep = 5 * time.Millisecond
+// minSleep is the pacer's shortest sleep. Shorter ones cost more than they save.
+const minSleep = 5 * time.Millisecond
 
-// catchUp is for how long a backup that was held up may be faster afterwards.
-const catchUp = 50 * time.Millisecond
+// maxCatchUp limits how much lost time a stalled backup may make up by exceeding the rate.
+const maxCatchUp = 50 * time.Millisecond
 
 func (p *pacer) Write(b []byte) (int, error) {
 	if err := p.ctx.Err(); err != nil {
 		return 0, errs.From(err)
 	}
-	n, err := p.to.Write(b)
+	n, err := p.dst.Write(b)
 	p.done += int64(n)
-	if p.done-p.told >= 1<<20 {
-		p.told = p.done
+	if p.done-p.reported >= 1<<20 {
+		p.reported = p.done
 		p.report(p.done, max(p.total, p.done))
 	}
 	if err != nil || p.perSecond == 0 {
@@ -192,67 +192,67 @@ func (p *pacer) Write(b []byte) (int, error) {
 	}
 
 	due := time.Duration(float64(p.done) / float64(p.perSecond) * float64(time.Second))
-	ahead := due - time.Since(p.began)
-	if ahead < -catchUp {
-		p.began = p.began.Add(-ahead - catchUp)
+	ahead := due - time.Since(p.start)
+	if ahead < -maxCatchUp {
+		p.start = p.start.Add(-ahead - maxCatchUp)
 	}
-	if ahead > paceStep && !sleep.For(p.ctx, ahead) {
+	if ahead > minSleep && !sleep.For(p.ctx, ahead) {
 		return n, errs.From(p.ctx.Err())
 	}
 	return n, nil
 }
 
-// chunkBytes is the size of the parts in which a backup travels.
+// chunkBytes is the size of the chunks in which a backup is streamed.
 const chunkBytes = 128 << 10
 
-// readerPatience is how long a backup waits for a reader that takes nothing: it keeps pages of the
-// state file from being used again.
-const readerPatience = time.Minute
+// readerIdleTimeout is how long a backup waits for a stalled client. An open backup prevents the reuse of
+// pages of the state file.
+const readerIdleTimeout = time.Minute
 
-// Take gives a backup, part by part.
-func (s *Service) Take(ctx context.Context, q *api.TakeRequest) (operation.Source[api.Chunk], error) {
+// Take starts a backup and returns it as a stream of chunks.
+func (s *Service) Take(ctx context.Context, req *api.TakeRequest) (operation.Source[api.Chunk], error) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	t := &taking{ctx: ctx, cancel: cancel, chunks: make(chan *api.Chunk), ended: make(chan struct{})}
+	d := &download{ctx: ctx, cancel: cancel, chunks: make(chan *api.Chunk), done: make(chan struct{})}
 	go func() {
-		defer close(t.ended)
+		defer close(d.done)
 		defer context.AfterFunc(s.ctx, cancel)()
-		err := s.write(ctx, t, q, func(done, total int64) { t.next.Done, t.next.Total = done, total })
+		err := s.writeBackup(ctx, d, req, func(done, total int64) { d.next.Done, d.next.Total = done, total })
 		if err == nil {
-			err = t.send()
+			err = d.send()
 		}
 
 		if err != nil && ctx.Err() == nil {
 			s.Logger.Warn("a backup requested by a client failed", "error", err)
 		}
-		if t.err = err; err == nil {
-			t.err = io.EOF
+		if d.err = err; err == nil {
+			d.err = io.EOF
 		}
 	}()
-	return t, nil
+	return d, nil
 }
 
-// taking is a backup on its way to a reader.
-type taking struct {
+// download pipes a backup from the goroutine that writes it to the client's stream.
+type download struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	chunks chan *api.Chunk
-	ended  chan struct{}
-	err    error // valid when ended
+	done   chan struct{}
+	err    error // valid once done is closed
 
-	next api.Chunk // the writer's own
+	next api.Chunk // the chunk being filled; owned by the writing goroutine
 }
 
 // Write implements io.Writer for the goroutine that takes the backup.
-func (t *taking) Write(p []byte) (n int, err error) {
+func (d *download) Write(p []byte) (n int, err error) {
 	for n < len(p) {
-		if t.next.Bytes == nil {
-			t.next.Bytes = make([]byte, 0, chunkBytes)
+		if d.next.Bytes == nil {
+			d.next.Bytes = make([]byte, 0, chunkBytes)
 		}
-		take := min(len(p)-n, chunkBytes-len(t.next.Bytes))
-		t.next.Bytes = append(t.next.Bytes, p[n:n+take]...)
-		n += take
-		if len(t.next.Bytes) == chunkBytes {
-			if err := t.send(); err != nil {
+		size := min(len(p)-n, chunkBytes-len(d.next.Bytes))
+		d.next.Bytes = append(d.next.Bytes, p[n:n+size]...)
+		n += size
+		if len(d.next.Bytes) == chunkBytes {
+			if err := d.send(); err != nil {
 				return n, err
 			}
 		}
@@ -260,47 +260,47 @@ func (t *taking) Write(p []byte) (n int, err error) {
 	return n, nil
 }
 
-func (t *taking) send() error {
-	chunk := t.next
-	t.next.Bytes = nil // the reader has it
-	patience := time.NewTimer(readerPatience)
-	defer patience.Stop()
+func (d *download) send() error {
+	chunk := d.next
+	d.next.Bytes = nil // the reader owns the buffer from now on
+	timeout := time.NewTimer(readerIdleTimeout)
+	defer timeout.Stop()
 	select {
-	case t.chunks <- &chunk:
+	case d.chunks <- &chunk:
 		return nil
-	case <-t.ctx.Done():
-		return errs.From(t.ctx.Err())
-	case <-patience.C:
-		return errs.New(errs.DeadlineExceeded, "the backup was aborted: the client read nothing for %s", readerPatience)
+	case <-d.ctx.Done():
+		return errs.From(d.ctx.Err())
+	case <-timeout.C:
+		return errs.New(errs.DeadlineExceeded, "the backup was aborted: the client read nothing for %s", readerIdleTimeout)
 	}
 }
 
 // Next implements operation.Source.
-func (t *taking) Next(ctx context.Context) (*api.Chunk, error) {
+func (d *download) Next(ctx context.Context) (*api.Chunk, error) {
 	select {
-	case chunk := <-t.chunks:
+	case chunk := <-d.chunks:
 		return chunk, nil
-	case <-t.ended:
-		return nil, t.err
+	case <-d.done:
+		return nil, d.err
 	case <-ctx.Done():
 		return nil, errs.From(ctx.Err())
 	}
 }
 
 // Close implements operation.Source.
-func (t *taking) Close() {
-	t.cancel()
-	<-t.ended
+func (d *download) Close() {
+	d.cancel()
+	<-d.done
 }
 
-// Save writes a backup into the folder now.
-func (s *Service) Save(ctx context.Context, q *api.SaveRequest) (*api.File, error) {
+// Save writes a backup to the backup directory immediately.
+func (s *Service) Save(ctx context.Context, req *api.SaveRequest) (*api.File, error) {
 	cfg := s.cfg.Load()
 	if cfg.Dir == "" {
 		return nil, errs.New(errs.FailedPrecond, "this node has no backup directory; set backup.dir, or download a backup with `nekoq backup FILE`")
 	}
-	file, err := s.save(ctx, cfg, q.AllowIncomplete, func(done, total int64) { console.Report(ctx, done, total) })
-	s.noteOutcome(cfg.outcome(file, err))
+	file, err := s.save(ctx, cfg, req.AllowIncomplete, func(done, total int64) { console.Report(ctx, done, total) })
+	s.recordOutcome(cfg.outcome(file, err))
 	if errors.Is(err, context.Canceled) {
 		err = errs.From(err)
 	}

@@ -1,6 +1,6 @@
-// Package rest is how a backup looks over HTTP: a file.
+// Package rest serves a backup over HTTP as a file download.
 //
-// Package server hands its forms to the HTTP door.
+// Package server registers its forms with the HTTP listener.
 package rest
 
 import (
@@ -20,12 +20,12 @@ import (
 	"nekoq/services/operation"
 )
 
-// SizeHeader tells how many bytes are backed up. The file is smaller, as it is compressed.
+// SizeHeader is the response header with the uncompressed size of the backup. The file itself is smaller.
 const SizeHeader = "Nekoq-Backup-Bytes"
 
-const fileType = "application/octet-stream"
+const contentType = "application/octet-stream"
 
-// Forms gives those of operations that have their own.
+// Forms returns the custom HTTP formats of the backup operations.
 func Forms() []httpapi.Form {
 	return []httpapi.Form{httpapi.FormOfStream(&api.Take, document, serve, httpapi.Timeout(0))}
 }
@@ -42,45 +42,44 @@ func document(_ *httpapi.Server, doc *huma.Operation) {
 	}
 	doc.Responses["200"] = &huma.Response{
 		Description: "The backup file. An interrupted response leaves a truncated file, which `nekoq backup verify` detects.",
-		Content:     map[string]*huma.MediaType{fileType: {Schema: &huma.Schema{Type: "string", Format: "binary"}}},
+		Content:     map[string]*huma.MediaType{contentType: {Schema: &huma.Schema{Type: "string", Format: "binary"}}},
 		Headers:     map[string]*huma.Param{SizeHeader: {Description: "Uncompressed size of the backup in bytes; the file is smaller.", Schema: &huma.Schema{Type: "integer"}}},
 	}
 }
 
-// writeTimeout is the longest time that one write may take: a slow reader keeps pages of the state
-// file from being used again.
+// writeTimeout limits each write, because a slow client prevents the reuse of pages of the state file.
 const writeTimeout = 30 * time.Second
 
-func readRequest(c *gin.Context) (q *api.TakeRequest, err error) {
-	q = &api.TakeRequest{OnNode: operation.OnNode{Node: c.Query("node")}}
-	for name, flag := range map[string]*bool{"no_streams": &q.NoStreams, "allow_incomplete": &q.AllowIncomplete} {
+func readRequest(c *gin.Context) (req *api.TakeRequest, err error) {
+	req = &api.TakeRequest{OnNode: operation.OnNode{Node: c.Query("node")}}
+	for name, flag := range map[string]*bool{"no_streams": &req.NoStreams, "allow_incomplete": &req.AllowIncomplete} {
 		if v, given := c.GetQuery(name); given {
 			if *flag, err = strconv.ParseBool(v); err != nil {
 				return nil, errs.Invalid(name, v, "true or false")
 			}
 		}
 	}
-	q.Stale, err = httpapi.StaleOf(c)
-	return q, err
+	req.Stale, err = httpapi.StaleOf(c)
+	return req, err
 }
 
 func serve(c *gin.Context, open func(context.Context, *api.TakeRequest) (operation.Source[api.Chunk], error)) {
-	q, err := readRequest(c)
+	req, err := readRequest(c)
 	if err != nil {
 		httpapi.Fail(c, err)
 		return
 	}
 	ctx := c.Request.Context()
-	chunks, err := open(ctx, q)
+	chunks, err := open(ctx, req)
 	if err != nil {
 		httpapi.Fail(c, err)
 		return
 	}
 	defer chunks.Close()
 
-	// What is refused before the first bytes is a problem document.
-	out := http.NewResponseController(c.Writer)
-	defer func() { _ = out.SetWriteDeadline(time.Time{}) }()
+	// An error before the first chunk is sent as a problem document. A later one aborts the connection.
+	controller := http.NewResponseController(c.Writer)
+	defer func() { _ = controller.SetWriteDeadline(time.Time{}) }()
 	for begun := false; ; {
 		chunk, err := chunks.Next(ctx)
 		switch {
@@ -91,20 +90,20 @@ func serve(c *gin.Context, open func(context.Context, *api.TakeRequest) (operati
 			return
 		case err != nil:
 			_ = c.Error(err)
-			panic(http.ErrAbortHandler) // half a file must not look whole
+			panic(http.ErrAbortHandler) // a truncated file must not look complete
 		}
 
 		if !begun {
 			begun = true
 			h := c.Writer.Header()
-			h.Set("Content-Type", fileType)
+			h.Set("Content-Type", contentType)
 			h.Set("Content-Disposition", `attachment; filename="nekoq-`+time.Now().UTC().Format("20060102T150405Z")+`.nqb"`)
 			h.Set(SizeHeader, strconv.FormatInt(chunk.Total, 10))
 			c.Writer.WriteHeader(http.StatusOK)
 		}
-		_ = out.SetWriteDeadline(time.Now().Add(writeTimeout))
+		_ = controller.SetWriteDeadline(time.Now().Add(writeTimeout))
 		if _, err := c.Writer.Write(chunk.Bytes); err != nil {
-			return // the reader is gone
+			return // the client has disconnected
 		}
 	}
 }

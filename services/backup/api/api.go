@@ -1,5 +1,5 @@
-// Package api holds the operations and messages of backups, shared by server and clients, and what
-// stands at the beginning of a backup file.
+// Package api declares the backup operations, their messages, and the [Manifest] of a backup file. The
+// server and its clients share it.
 package api
 
 import (
@@ -10,32 +10,32 @@ import (
 	"nekoq/services/record"
 )
 
-// The operations.
+// Take downloads a backup. List and Save work on a node's backup directory.
 var (
 	Take = operation.Stream[TakeRequest, Chunk]{
 		Name: "backup.take", Method: 0x0d00, Noted: "backup", Route: "GET /v1/system/backup",
 		Summary: "Download an online backup",
 		Text: "The response is a single file with the whole state at one store revision, and the JetStream streams as they were immediately afterwards. " +
 			"`nekoq backup verify` checks the file and detects truncation.",
-		Needs: demand[TakeRequest](auth.Admin),
+		Needs: needsBackup[TakeRequest](auth.Admin),
 	}
 	List = operation.Call[ListRequest, Backups]{
 		Name: "backup.list", Method: 0x0d01, Route: "GET /v1/system/backups",
-		Summary: "List a node's backups and the result of the last one", Needs: demand[ListRequest](auth.Read),
+		Summary: "List a node's backups and the result of the last one", Needs: needsBackup[ListRequest](auth.Read),
 	}
 	Save = operation.Call[SaveRequest, File]{
 		Name: "backup.save", Method: 0x0d02, Noted: "backup", Effect: operation.Repeat, Long: true, Route: "POST /v1/system/backups", Status: 201,
-		Summary: "Write a backup to a node's backup directory", Needs: demand[SaveRequest](auth.Admin),
+		Summary: "Write a backup to a node's backup directory", Needs: needsBackup[SaveRequest](auth.Admin),
 	}
 )
 
-func demand[Q any](a auth.Action) func(*Q) []auth.Demand {
+func needsBackup[Q any](a auth.Action) func(*Q) []auth.Demand {
 	return func(*Q) []auth.Demand {
 		return []auth.Demand{{Action: a, Resource: auth.Resource{Service: "system", Kind: "backup"}}}
 	}
 }
 
-// TakeRequest says what a backup is to have.
+// TakeRequest holds the options of a backup download.
 type TakeRequest struct {
 	operation.OnNode
 	Stale     bool `json:"stale,omitempty" doc:"Back up this node's local state, which works without a quorum. The latest writes may be missing."`
@@ -44,20 +44,20 @@ type TakeRequest struct {
 	AllowIncomplete bool `json:"allow_incomplete,omitempty" doc:"Accept a backup that lacks streams or packages which cannot be reached. By default it is rejected."`
 }
 
-// Chunk is the next bytes of a backup file.
+// Chunk holds the next bytes of a backup file.
 type Chunk struct {
-	// Done and Total are bytes of what is backed up. There may turn out to be more.
+	// Done and Total report the progress in uncompressed bytes. Total is an estimate and may grow.
 	Done  int64  `json:"done"`
 	Total int64  `json:"total"`
 	Bytes []byte `json:"bytes"`
 }
 
-// Append encodes the chunk.
+// Append appends the encoded chunk to b.
 func (c *Chunk) Append(b []byte) []byte {
 	return append(record.AppendUints(b, uint64(c.Done), uint64(c.Total)), c.Bytes...)
 }
 
-// Decode reads what Append wrote, and keeps b.
+// Decode parses the output of Append. The chunk retains b.
 func (c *Chunk) Decode(b []byte) error {
 	r := record.NewReader(b)
 	c.Done, c.Total = int64(r.Uint()), int64(r.Uint())
@@ -65,7 +65,7 @@ func (c *Chunk) Decode(b []byte) error {
 	return r.Err("a backup chunk")
 }
 
-// Manifest stands at the beginning of a backup file.
+// Manifest describes a backup. It is stored at the start of the file.
 type Manifest struct {
 	ClusterID      string    `json:"cluster_id" doc:"ID of the cluster that was backed up; localswitch for a LocalSwitch."`
 	NodeID         string    `json:"node_id" doc:"Node that created the backup."`
@@ -83,7 +83,7 @@ type Manifest struct {
 	LeftOutOther    []string      `json:"left_out_other,omitempty" doc:"Descriptions of other missing data, such as that of a service that is disabled on the node."`
 }
 
-// Bytes is how much is backed up, as far as it was known at the beginning.
+// Bytes returns the uncompressed size of the backup, as estimated when it started.
 func (m *Manifest) Bytes() int64 {
 	sum := m.StateBytes
 	for _, s := range m.Streams {
@@ -95,29 +95,29 @@ func (m *Manifest) Bytes() int64 {
 	return sum
 }
 
-// PackageFile is the package of an app.
+// PackageFile identifies an app package in a backup.
 type PackageFile struct {
 	Hash string `json:"hash" doc:"SHA-256 of the file, in lowercase hexadecimal."`
 	Size int64  `json:"size" doc:"Size in bytes."`
 }
 
-// Stream is a JetStream stream.
+// Stream summarizes a JetStream stream in a backup.
 type Stream struct {
 	Name     string `json:"name"`
 	Messages uint64 `json:"messages"`
 	Bytes    int64  `json:"bytes"`
 }
 
-// ListRequest names the node whose folder is looked at.
+// ListRequest selects the node whose backups are listed.
 type ListRequest struct{ operation.OnNode }
 
-// SaveRequest names the node that writes.
+// SaveRequest asks a node to write a backup to its backup directory.
 type SaveRequest struct {
 	operation.OnNode
 	AllowIncomplete bool `json:"allow_incomplete,omitempty" doc:"Accept a backup that lacks streams or packages which cannot be reached. By default it is rejected."`
 }
 
-// File is a backup in the folder of a node.
+// File describes a file in a node's backup directory.
 type File struct {
 	Name     string   `json:"name" doc:"File name."`
 	Bytes    int64    `json:"bytes" doc:"File size in bytes."`
@@ -125,7 +125,7 @@ type File struct {
 	Error    string   `json:"error,omitempty" doc:"Why the file cannot be read."`
 }
 
-// Backups tells of the folder of a node.
+// Backups describes a node's backup directory and schedule.
 type Backups struct {
 	Node  string     `json:"node" doc:"ID of the responding node."`
 	Dir   string     `json:"dir" doc:"The node's backup directory (backup.dir); empty if none is configured."`
@@ -134,16 +134,16 @@ type Backups struct {
 	Error string     `json:"error,omitempty" doc:"Why the last backup failed or is incomplete; absent if it succeeded."`
 }
 
-// Checked is what `nekoq backup verify` has found in a file that is whole.
+// Checked is the result of `nekoq backup verify` for an intact file.
 type Checked struct {
 	Manifest Manifest  `json:"manifest"`
 	Services []Service `json:"services"` // in the order of their names
 	Streams  []Stream  `json:"streams"`
-	// Incomplete has the omissions of the manifest.
+	// Incomplete lists what the backup lacks; see [Manifest.Omissions].
 	Incomplete []string `json:"incomplete,omitempty"`
 }
 
-// Service is what a backup has of one service.
+// Service summarizes one service's data in a backup.
 type Service struct {
 	Name   string  `json:"name"`
 	Rows   uint64  `json:"rows"`
@@ -151,7 +151,7 @@ type Service struct {
 	Tables []Table `json:"tables"`
 }
 
-// Table is one table of the state. Equal contents have the same hash.
+// Table summarizes one table of the state. Equal contents have the same hash.
 type Table struct {
 	Name  string `json:"name"`
 	Rows  uint64 `json:"rows"`
@@ -159,13 +159,13 @@ type Table struct {
 	Hash  string `json:"hash"`
 }
 
-// Restored tells of a folder that a backup was restored to.
+// Restored is the result of restoring a backup to the data directory Dir.
 type Restored struct {
 	Dir      string   `json:"dir"`
 	Manifest Manifest `json:"manifest"`
 	// Revision is the store revision with which the new state begins.
 	Revision uint64   `json:"revision"`
 	Streams  []Stream `json:"streams"`
-	// Incomplete has the omissions of the manifest.
+	// Incomplete lists what the backup lacks; see [Manifest.Omissions].
 	Incomplete []string `json:"incomplete,omitempty"`
 }

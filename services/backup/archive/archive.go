@@ -1,17 +1,16 @@
-// Package archive is the format of a backup file: what it has, in sections, each byte under a
-// checksum.
+// Package archive reads and writes backup files. A file consists of sections, and all its data is checksummed.
 //
 // # Layout
 //
 //	"NQBACKUP"
 //	frames: kind (1 byte), length of the body (4 bytes), body, checksum (8 bytes)
 //
-// Numbers are big-endian. A checksum is the xxh3 of kind, length and body, seeded with the checksum
-// before it, so frames can't be left out or change places either. The first frame is the manifest,
-// the last one says that the file ends here: one without it is half a backup. In between stand the
-// sections: a frame with the name, frames with content, a frame with the length of all of it.
+// Numbers are big-endian. A checksum is the xxh3 of kind, length and body, seeded with the previous
+// checksum, so missing or reordered frames are detected too. The first frame is the manifest. The last is
+// a trailer, without which the file is truncated. Each section between them has a header frame, content
+// frames, and an end frame with the total length.
 //
-// A Writer and a Reader belong to one goroutine. services/backup and the command line import it.
+// A Writer or Reader is not safe for concurrent use. services/backup and the CLI import this package.
 package archive
 
 import (
@@ -29,21 +28,21 @@ import (
 	"nekoq/services/errs"
 )
 
-// magic begins a file. Another format has another one.
+// magic starts every file. An incompatible format must use another value.
 const magic = "NQBACKUP"
 
 // The kinds of frames.
 const (
-	kindManifest byte = 'm' // JSON of api.Manifest
-	kindSection  byte = 's' // JSON of Section
-	kindPacked   byte = 'z' // length of the content (4 bytes), and the content by zstd
-	kindPlain    byte = 'p' // content that is compressed already
-	kindEnd      byte = 'e' // length of the section's content (8 bytes)
-	kindClose    byte = 'c' // number of sections (4 bytes)
+	kindManifest   byte = 'm' // JSON of api.Manifest
+	kindSection    byte = 's' // JSON of Section
+	kindCompressed byte = 'z' // length of the content (4 bytes), then the zstd-compressed content
+	kindPlain      byte = 'p' // content stored as is, because it is already compressed
+	kindEnd        byte = 'e' // length of the section's content (8 bytes)
+	kindClose      byte = 'c' // the trailer: number of sections (4 bytes)
 )
 
 const (
-	blockBytes = 1 << 20 // of content in a frame
+	blockBytes = 1 << 20 // maximum content per frame
 	maxBody    = 4 << 20
 	headBytes  = 1 + 4
 	sumBytes   = 8
@@ -51,48 +50,48 @@ const (
 
 // The names of sections.
 const (
-	State   = "state"   // one: what state.Snapshot writes
-	Stream  = "stream"  // one for each JetStream stream; Head is the broker's
-	Package = "package" // one for each package of an app; Head is an api.PackageFile
+	State   = "state"   // exactly one: the output of state.Snapshot
+	Stream  = "stream"  // one per JetStream stream; the broker defines Head
+	Package = "package" // one per app package; Head is an api.PackageFile
 )
 
-// Section is what begins one.
+// Section is the header of a section.
 type Section struct {
 	Name string          `json:"name"`
 	Head json.RawMessage `json:"head,omitempty"`
-	// Packed content is compressed here.
+	// Packed makes the Writer compress the content.
 	Packed bool `json:"packed"`
 }
 
 // Writer writes a backup file. After an error it writes no more.
 type Writer struct {
-	out      io.Writer
-	sum      uint64
-	packer   *zstd.Encoder
-	open     *Section
-	block    []byte // content of the next frame
-	frame    []byte
-	bytes    uint64 // of the open section
-	sections uint32
-	err      error
+	out          io.Writer
+	sum          uint64
+	encoder      *zstd.Encoder
+	section      *Section
+	block        []byte // content of the next frame
+	frame        []byte
+	sectionBytes uint64 // content written to the open section
+	sections     uint32
+	err          error
 }
 
-// NewWriter begins a file with its manifest.
+// NewWriter starts a file by writing the magic string and the manifest.
 func NewWriter(out io.Writer, m *api.Manifest) (*Writer, error) {
-	packer, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false), zstd.WithLowerEncoderMem(true))
+	encoder, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false), zstd.WithLowerEncoderMem(true))
 	if err != nil {
 		return nil, err
 	}
-	w := &Writer{out: out, packer: packer, block: make([]byte, 0, blockBytes)}
+	w := &Writer{out: out, encoder: encoder, block: make([]byte, 0, blockBytes)}
 	if _, err := io.WriteString(out, magic); err != nil {
 		return nil, err
 	}
 	return w, w.writeJSON(kindManifest, m)
 }
 
-// Begin begins a section. The one before has ended.
+// Begin starts a section. The previous section must have been ended.
 func (w *Writer) Begin(s Section) error {
-	w.open, w.bytes = &s, 0
+	w.section, w.sectionBytes = &s, 0
 	w.sections++
 	return w.writeJSON(kindSection, s)
 }
@@ -100,9 +99,9 @@ func (w *Writer) Begin(s Section) error {
 // Write adds content to the open section.
 func (w *Writer) Write(p []byte) (n int, err error) {
 	for n < len(p) {
-		take := min(len(p)-n, blockBytes-len(w.block))
-		w.block = append(w.block, p[n:n+take]...)
-		n += take
+		size := min(len(p)-n, blockBytes-len(w.block))
+		w.block = append(w.block, p[n:n+size]...)
+		n += size
 		if len(w.block) == blockBytes {
 			if err := w.flush(); err != nil {
 				return n, err
@@ -117,10 +116,10 @@ func (w *Writer) End() error {
 	if err := w.flush(); err != nil {
 		return err
 	}
-	return w.writeFrame(kindEnd, binary.BigEndian.AppendUint64(nil, w.bytes))
+	return w.writeFrame(kindEnd, binary.BigEndian.AppendUint64(nil, w.sectionBytes))
 }
 
-// Close says that the file is whole.
+// Close writes the trailer that marks the file as complete. It does not close the underlying writer.
 func (w *Writer) Close() error {
 	return w.writeFrame(kindClose, binary.BigEndian.AppendUint32(nil, w.sections))
 }
@@ -129,15 +128,15 @@ func (w *Writer) flush() error {
 	if len(w.block) == 0 {
 		return w.err
 	}
-	w.bytes += uint64(len(w.block))
+	w.sectionBytes += uint64(len(w.block))
 	defer func() { w.block = w.block[:0] }()
-	if !w.open.Packed {
+	if !w.section.Packed {
 		return w.writeFrame(kindPlain, w.block)
 	}
 
 	w.frame = binary.BigEndian.AppendUint32(w.frame[:0], uint32(len(w.block)))
-	w.frame = w.packer.EncodeAll(w.block, w.frame)
-	return w.writeFrame(kindPacked, w.frame)
+	w.frame = w.encoder.EncodeAll(w.block, w.frame)
+	return w.writeFrame(kindCompressed, w.frame)
 }
 
 func (w *Writer) writeJSON(kind byte, v any) error {
@@ -159,7 +158,7 @@ func (w *Writer) writeFrame(kind byte, body []byte) error {
 	var head [headBytes]byte
 	head[0] = kind
 	binary.BigEndian.PutUint32(head[1:], uint32(len(body)))
-	w.sum = sumFrame(w.sum, head, body)
+	w.sum = frameChecksum(w.sum, head, body)
 
 	for _, part := range [][]byte{head[:], body, binary.BigEndian.AppendUint64(nil, w.sum)} {
 		if _, w.err = w.out.Write(part); w.err != nil {
@@ -169,76 +168,76 @@ func (w *Writer) writeFrame(kind byte, body []byte) error {
 	return nil
 }
 
-func sumFrame(before uint64, head [headBytes]byte, body []byte) uint64 {
-	return xxh3.HashSeed(body, xxh3.HashSeed(head[:], before))
+func frameChecksum(prev uint64, head [headBytes]byte, body []byte) uint64 {
+	return xxh3.HashSeed(body, xxh3.HashSeed(head[:], prev))
 }
 
-// Reader reads a backup file and checks every byte. Its errors are *errs.Error: corrupt for a file
-// that is damaged, half, or none of ours.
+// Reader reads a backup file and verifies its checksums. Its errors are *errs.Error, with the code
+// Corrupt for a file that is damaged, truncated or not a backup.
 type Reader struct {
-	in       io.Reader
-	at       int64 // bytes of the file
-	sum      uint64
-	manifest api.Manifest
-	unpacker *zstd.Decoder
-	open     *Section
-	body     []byte // of the frame at hand
-	content  []byte // not read yet
-	unpacked []byte
-	bytes    uint64 // of the open section, so far
-	done     int64  // of all sections
-	sections uint32
-	skipping bool
+	in           io.Reader
+	offset       int64 // position in the file
+	sum          uint64
+	manifest     api.Manifest
+	decoder      *zstd.Decoder
+	section      *Section
+	body         []byte // body of the current frame
+	content      []byte // unread content of the current frame
+	decompressed []byte
+	sectionBytes uint64 // content of the open section so far
+	done         int64  // content of all sections so far, in bytes
+	sections     uint32
+	skipping     bool
 }
 
-// NewReader reads the manifest.
+// NewReader reads the manifest and returns a Reader positioned before the first section.
 func NewReader(in io.Reader) (*Reader, error) {
-	unpacker, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(2*blockBytes))
+	decoder, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(2*blockBytes))
 	if err != nil {
 		return nil, err
 	}
-	r := &Reader{in: in, unpacker: unpacker}
+	r := &Reader{in: in, decoder: decoder}
 	first := make([]byte, len(magic))
-	if n, err := io.ReadFull(in, first); err != nil && !isEnd(err) {
-		return nil, unreadable(err)
+	if n, err := io.ReadFull(in, first); err != nil && !isEOF(err) {
+		return nil, readError(err)
 	} else if !bytes.HasPrefix([]byte(magic), first[:n]) {
 		return nil, errs.New(errs.Corrupt, "not a NekoQ backup, or a backup in another format version: the file starts with %q", first[:n])
 	} else if n < len(magic) {
-		return nil, r.half()
+		return nil, r.truncatedError()
 	}
-	r.at = int64(len(magic))
+	r.offset = int64(len(magic))
 
-	kind, err := r.next()
+	kind, err := r.readFrame()
 	if err != nil {
 		return nil, err
 	}
 	if kind != kindManifest || json.Unmarshal(r.body, &r.manifest) != nil {
-		return nil, r.damaged("it does not start with a manifest")
+		return nil, r.corruptError("it does not start with a manifest")
 	}
 	return r, nil
 }
 
-// Close lets go of what the Reader has; not of the file.
-func (r *Reader) Close() { r.unpacker.Close() }
+// Close releases the decompressor. It does not close the underlying reader.
+func (r *Reader) Close() { r.decoder.Close() }
 
-// Manifest is what the file says of itself.
+// Manifest returns the file's manifest.
 func (r *Reader) Manifest() *api.Manifest { return &r.manifest }
 
-// Done is how many bytes of content were read, which Manifest.Bytes tells of.
+// Done returns the number of content bytes read so far. Manifest.Bytes estimates the total.
 func (r *Reader) Done() int64 { return r.done }
 
-// Next gives the next section, or io.EOF when the file is whole and over. What was not read of the
-// section before is checked and passed over.
+// Next advances to the next section, or returns io.EOF at the end of a complete file. Unread frames of
+// the previous section are verified and skipped.
 func (r *Reader) Next() (*Section, error) {
 	r.skipping = true
-	for r.open != nil {
+	for r.section != nil {
 		if err := r.fill(); err != nil && !errors.Is(err, io.EOF) {
 			return nil, err
 		}
 	}
 	r.skipping = false
 
-	kind, err := r.next()
+	kind, err := r.readFrame()
 	if err != nil {
 		return nil, err
 	}
@@ -246,35 +245,35 @@ func (r *Reader) Next() (*Section, error) {
 	case kindSection:
 		s := &Section{}
 		if json.Unmarshal(r.body, s) != nil {
-			return nil, r.damaged("a section cannot be read")
+			return nil, r.corruptError("a section cannot be read")
 		}
-		r.open, r.bytes = s, 0
+		r.section, r.sectionBytes = s, 0
 		r.sections++
 		return s, nil
 	case kindClose:
-		return nil, r.finish()
+		return nil, r.checkTrailer()
 	}
-	return nil, r.damaged(fmt.Sprintf("unexpected frame of kind %q between two sections", kind))
+	return nil, r.corruptError(fmt.Sprintf("unexpected frame of kind %q between two sections", kind))
 }
 
-// finish looks whether the end is where the file says.
-func (r *Reader) finish() error {
+// checkTrailer verifies the number of sections and that no data follows. It returns io.EOF on success.
+func (r *Reader) checkTrailer() error {
 	if len(r.body) != 4 || binary.BigEndian.Uint32(r.body) != r.sections {
-		return r.damaged("sections are missing")
+		return r.corruptError("sections are missing")
 	}
 	var more [1]byte
 	if n, err := io.ReadFull(r.in, more[:]); n > 0 {
-		return r.damaged("unexpected data after its end")
-	} else if !isEnd(err) {
-		return unreadable(err)
+		return r.corruptError("unexpected data after its end")
+	} else if !isEOF(err) {
+		return readError(err)
 	}
 	return io.EOF
 }
 
-// Read gives the content of the section, and io.EOF at its end.
+// Read reads the content of the current section, and returns io.EOF at its end.
 func (r *Reader) Read(p []byte) (int, error) {
 	for len(r.content) == 0 {
-		if r.open == nil {
+		if r.section == nil {
 			return 0, io.EOF
 		}
 		if err := r.fill(); err != nil {
@@ -286,9 +285,9 @@ func (r *Reader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// fill takes the next frame of the open section. At the section's end it gives io.EOF.
+// fill loads the next frame of the open section. It returns io.EOF at the end of the section.
 func (r *Reader) fill() (err error) {
-	kind, err := r.next()
+	kind, err := r.readFrame()
 	if err != nil {
 		return err
 	}
@@ -296,92 +295,92 @@ func (r *Reader) fill() (err error) {
 	switch kind {
 	case kindPlain:
 		r.content = r.body
-	case kindPacked:
+	case kindCompressed:
 		if len(r.body) < 4 {
-			return r.damaged("a frame is too short")
+			return r.corruptError("a frame is too short")
 		}
 		size = int(binary.BigEndian.Uint32(r.body))
-		if !r.skipping { // the checksum of the frame says that it is what was written
-			if r.unpacked, err = r.unpacker.DecodeAll(r.body[4:], r.unpacked[:0]); err != nil || len(r.unpacked) != size {
-				return r.damaged("a frame cannot be decompressed")
+		if !r.skipping { // for a skipped frame, the checksum is enough
+			if r.decompressed, err = r.decoder.DecodeAll(r.body[4:], r.decompressed[:0]); err != nil || len(r.decompressed) != size {
+				return r.corruptError("a frame cannot be decompressed")
 			}
-			r.content = r.unpacked
+			r.content = r.decompressed
 		}
 	case kindEnd:
-		r.open = nil
-		if len(r.body) != 8 || binary.BigEndian.Uint64(r.body) != r.bytes {
-			return r.damaged("a section does not have its declared length")
+		r.section = nil
+		if len(r.body) != 8 || binary.BigEndian.Uint64(r.body) != r.sectionBytes {
+			return r.corruptError("a section does not have its declared length")
 		}
 		return io.EOF
 	default:
-		return r.damaged(fmt.Sprintf("unexpected frame of kind %q inside a section", kind))
+		return r.corruptError(fmt.Sprintf("unexpected frame of kind %q inside a section", kind))
 	}
 
 	if r.skipping {
 		r.content = nil
 	}
-	r.bytes += uint64(size)
+	r.sectionBytes += uint64(size)
 	r.done += int64(size)
 	return nil
 }
 
-// next reads a frame into body and checks it.
-func (r *Reader) next() (kind byte, err error) {
+// readFrame reads a frame into r.body and verifies its checksum.
+func (r *Reader) readFrame() (kind byte, err error) {
 	var head [headBytes]byte
-	if err := r.read(head[:]); err != nil {
+	if err := r.readFull(head[:]); err != nil {
 		return 0, err
 	}
 	size := binary.BigEndian.Uint32(head[1:])
 	if size > maxBody {
-		return 0, r.damaged(fmt.Sprintf("a frame declares an invalid size of %d bytes", size))
+		return 0, r.corruptError(fmt.Sprintf("a frame declares an invalid size of %d bytes", size))
 	}
 	if cap(r.body) < int(size) {
 		r.body = make([]byte, size)
 	}
 	r.body = r.body[:size]
-	if err := r.read(r.body); err != nil {
+	if err := r.readFull(r.body); err != nil {
 		return 0, err
 	}
 
 	var sum [sumBytes]byte
-	if err := r.read(sum[:]); err != nil {
+	if err := r.readFull(sum[:]); err != nil {
 		return 0, err
 	}
-	if r.sum = sumFrame(r.sum, head, r.body); r.sum != binary.BigEndian.Uint64(sum[:]) {
-		return 0, r.damaged("checksum mismatch")
+	if r.sum = frameChecksum(r.sum, head, r.body); r.sum != binary.BigEndian.Uint64(sum[:]) {
+		return 0, r.corruptError("checksum mismatch")
 	}
 	return head[0], nil
 }
 
-func (r *Reader) read(p []byte) error {
+func (r *Reader) readFull(p []byte) error {
 	n, err := io.ReadFull(r.in, p)
-	r.at += int64(n)
+	r.offset += int64(n)
 	switch {
 	case err == nil:
 		return nil
-	case isEnd(err):
-		return r.half()
+	case isEOF(err):
+		return r.truncatedError()
 	}
-	return unreadable(err)
+	return readError(err)
 }
 
-func isEnd(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) }
+func isEOF(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) }
 
-func (r *Reader) half() error {
+func (r *Reader) truncatedError() error {
 	where := "in the header"
-	if r.open != nil {
-		where = "in section " + r.open.Name
+	if r.section != nil {
+		where = "in section " + r.section.Name
 	} else if r.sections > 0 {
 		where = "between two sections"
 	}
-	return errs.New(errs.Corrupt, "the backup is truncated: it ends after %d bytes, %s, because writing was interrupted; take a new backup", r.at, where)
+	return errs.New(errs.Corrupt, "the backup is truncated: it ends after %d bytes, %s, because writing was interrupted; take a new backup", r.offset, where)
 }
 
-func (r *Reader) damaged(why string) error {
-	return errs.New(errs.Corrupt, "the backup is damaged near byte %d: %s; take a new backup", r.at, why)
+func (r *Reader) corruptError(reason string) error {
+	return errs.New(errs.Corrupt, "the backup is damaged near byte %d: %s; take a new backup", r.offset, reason)
 }
 
-func unreadable(err error) error {
+func readError(err error) error {
 	if e, ok := errors.AsType[*errs.Error](err); ok {
 		return e
 	}

@@ -37,7 +37,7 @@ func write(t *testing.T, state, stream []byte) []byte {
 	return file.Bytes()
 }
 
-// read gives the contents of all sections; of none where it passes over them.
+// read returns the contents of all sections, or none if it skips them.
 func read(file []byte, passOver bool) (contents [][]byte, err error) {
 	r, err := archive.NewReader(bytes.NewReader(file))
 	if err != nil {
@@ -61,7 +61,7 @@ func read(file []byte, passOver bool) (contents [][]byte, err error) {
 	}
 }
 
-func TestAFileGivesBackWhatWasWritten(t *testing.T) {
+func TestRoundTrip(t *testing.T) {
 	random := make([]byte, 3<<20+17) // more than a frame
 	rng := rand.NewChaCha8([32]byte{1})
 	_, _ = rng.Read(random)
@@ -87,8 +87,8 @@ func TestAFileGivesBackWhatWasWritten(t *testing.T) {
 	require.EqualValues(t, len(packs), r.Done())
 }
 
-// Wherever a file ends too early it is called half a backup, and no changed bit stays unseen.
-func TestHalfAndAlteredFilesAreCalledThat(t *testing.T) {
+// Truncation at any offset is reported as such, and every flipped bit is detected.
+func TestTruncationAndCorruptionAreDetected(t *testing.T) {
 	file := write(t, bytes.Repeat([]byte("state "), 50), []byte("a stream"))
 	for _, passOver := range []bool{false, true} {
 		for n := range file {

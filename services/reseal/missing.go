@@ -12,12 +12,12 @@ import (
 	"nekoq/services/state"
 )
 
-// MissingKey says which secret can't be read for want of its key, as after a restore without the old
-// cluster key. It is nil if all can, and on a node that does not lead.
+// MissingKey returns an error naming a secret whose cluster key is missing, as after a restore without
+// the old key. It returns nil if all secrets are readable, and on a follower.
 func (l *Loop) MissingKey() *errs.Error { return l.missing.Load() }
 
-// watchForMissingKey looks at all secrets when this node leads for the first time, and again until all
-// can be read.
+// watchForMissingKey checks all secrets when this node first becomes the leader, and repeats the check
+// until no key is missing.
 func (l *Loop) watchForMissingKey(ctx context.Context, _ uint64) {
 	if l.readable {
 		return
@@ -26,7 +26,7 @@ func (l *Loop) watchForMissingKey(ctx context.Context, _ uint64) {
 
 	loop := leader.Loop{Clock: clock.System(), Changed: l.deps.Keys.Changed}
 	loop.Run(ctx, func(leader.Wakeup) leader.Next {
-		err := l.openAll(ctx)
+		err := l.checkDecryptable(ctx)
 		if !errors.Is(err, seal.ErrNoKey) {
 			l.readable = err == nil // Other errors are reported to the request that reads the row.
 			return leader.Stop()
@@ -36,12 +36,12 @@ func (l *Loop) watchForMissingKey(ctx context.Context, _ uint64) {
 			l.deps.Logger.Warn("secrets cannot be decrypted because a cluster key is missing; after a restore, add the old cluster's key",
 				"error", errs.From(err))
 		}
-		return leader.WaitAtMost(again)
+		return leader.WaitAtMost(retryDelay)
 	})
 }
 
-// openAll has the sources open what the newest key has not sealed, and changes nothing.
-func (l *Loop) openAll(ctx context.Context) error {
+// checkDecryptable runs the sources, which decrypt every secret that uses an older key, and discards their output.
+func (l *Loop) checkDecryptable(ctx context.Context) error {
 	view, _, err := l.deps.Replica.View(ctx, replica.Stale)
 	if err != nil {
 		return err

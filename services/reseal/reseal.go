@@ -1,9 +1,8 @@
-// Package reseal seals secrets with the newest cluster key, after it was changed.
+// Package reseal re-encrypts secrets with the newest cluster key after a key rotation.
 //
-// It owns the loop on the leader that does it and the command that carries the rows. Services that
-// keep something sealed give it a Source. When all is sealed anew, the log says so, and older keys
-// are needed for backups alone. It also tells when the key of a secret is missing. The composition
-// imports it.
+// It owns the leader's re-encryption loop and the command that replaces the rows. Each service that
+// stores secrets supplies a [Source]. Completion is logged; from then on, older keys are needed only for
+// backups. The package also reports secrets whose key is missing. Package server wires it up.
 package reseal
 
 import (
@@ -24,81 +23,82 @@ import (
 	"nekoq/services/state"
 )
 
-// Register declares what is replicated.
+// Register declares the replicated table and its command.
 func Register(reg *state.Registry) { table.Register(reg) }
 
-// Source gives the rows of a service in which an older key has sealed something, with that sealed
-// anew, until yield returns false.
+// Source scans a service's rows for secrets encrypted with an older key. It yields each such row
+// re-encrypted, until yield returns false.
 type Source func(v *state.View, yield func(t state.TableID, key, renewed []byte) bool) error
 
-// Deps are what a Loop is wired to.
+// Deps holds the dependencies of a Loop.
 type Deps struct {
 	Replica replica.Replica
 	Keys    *seal.Keyring
-	Sources func() []Source // asked when this node leads
+	Sources func() []Source // called only on the leader
 	Logger  *slog.Logger
 }
 
-// Loop runs while this node leads.
+// Loop re-encrypts secrets and watches for missing keys while this node is the leader.
 type Loop struct {
-	deps Deps
-	done string // id of the key with which all is sealed, as far as this node knows
+	deps      Deps
+	doneKeyID string // the last key for which this node saw re-encryption complete
 
-	readable bool // all secrets were found to have their keys
+	readable bool // a check found no missing key
 	missing  atomic.Pointer[errs.Error]
 }
 
-// again is the pause after something went wrong.
-const again = 5 * time.Second
+// retryDelay is the delay after a failure.
+const retryDelay = 5 * time.Second
 
-// New hangs the loop on the leadership. It is called before the replica starts.
+// New returns a Loop that runs whenever this node is the leader. Call it before the replica starts.
 func New(d Deps) *Loop {
 	l := &Loop{deps: d}
-	d.Replica.OnLeader("re-encrypting secrets", l.lead)
+	d.Replica.OnLeader("re-encrypting secrets", l.runLeader)
 	d.Replica.OnLeader("missing keys", l.watchForMissingKey)
 	return l
 }
 
-func (l *Loop) lead(ctx context.Context, _ uint64) {
+func (l *Loop) runLeader(ctx context.Context, _ uint64) {
 	ctx = replica.AsNode(ctx, "reseal")
 	loop := leader.Loop{Clock: clock.System(), Changed: l.deps.Keys.Changed}
 	loop.Run(ctx, func(leader.Wakeup) leader.Next {
-		if err := l.renewAll(ctx); err != nil && ctx.Err() == nil {
+		if err := l.reencryptAll(ctx); err != nil && ctx.Err() == nil {
 			l.deps.Logger.Warn("cannot re-encrypt secrets with the newest cluster key; retrying", "error", err)
-			return leader.WaitAtMost(again)
+			return leader.WaitAtMost(retryDelay)
 		}
 		return leader.Wait()
 	})
 }
 
-// renewAll goes over all secrets until nothing is left that an older key sealed.
-func (l *Loop) renewAll(ctx context.Context) error {
+// reencryptAll repeats reencryptOnce until no secret uses an older key.
+func (l *Loop) reencryptAll(ctx context.Context) error {
 	keys := l.deps.Keys.Keys()
-	if len(keys) < 2 || l.done == keys[len(keys)-1].ID() {
-		return nil // one key alone has sealed all that can be read
+	if len(keys) < 2 || l.doneKeyID == keys[len(keys)-1].ID() {
+		return nil // every readable secret already uses the newest key
 	}
 	newest := keys[len(keys)-1].ID()
 
-	for all := 0; ; {
-		renewed, err := l.renewOnce(ctx, newest)
+	for total := 0; ; {
+		rows, err := l.reencryptOnce(ctx, newest)
 		if err != nil {
 			return err
 		}
-		if all += renewed; renewed > 0 {
+		if total += rows; rows > 0 {
 			continue
 		}
-		if l.done = newest; all > 0 {
-			l.deps.Logger.Info("all secrets are encrypted with the newest cluster key", "key", newest, "rows", all)
+		if l.doneKeyID = newest; total > 0 {
+			l.deps.Logger.Info("all secrets are encrypted with the newest cluster key", "key", newest, "rows", total)
 		}
 		return nil
 	}
 }
 
-// batchBytes is about what one command carries.
+// batchBytes is the approximate size of one command.
 const batchBytes = 512 << 10
 
-// renewOnce goes over all secrets once, and tells how many rows were to be renewed.
-func (l *Loop) renewOnce(ctx context.Context, newest string) (rows int, err error) {
+// reencryptOnce makes one pass over all secrets, and returns the number of rows that needed
+// re-encryption. If there were none, it records the completion in the state.
+func (l *Loop) reencryptOnce(ctx context.Context, newest string) (rows int, err error) {
 	view, _, err := l.deps.Replica.View(ctx, replica.Stale)
 	if err != nil {
 		return 0, err
@@ -108,38 +108,38 @@ func (l *Loop) renewOnce(ctx context.Context, newest string) (rows int, err erro
 		return 0, nil
 	}
 
-	var next table.Renewal
+	var batch table.Renewal
 	size := 0
 	propose := func() error {
-		_, err := replica.Submit(ctx, l.deps.Replica, table.KindRenew, record.Encode(&next))
-		next, size = table.Renewal{}, 0
+		_, err := replica.Submit(ctx, l.deps.Replica, table.KindRenew, record.Encode(&batch))
+		batch, size = table.Renewal{}, 0
 		return err
 	}
 	for _, source := range l.deps.Sources() {
-		failed := source(view, func(t state.TableID, key, renewed []byte) bool {
+		sourceErr := source(view, func(t state.TableID, key, renewed []byte) bool {
 			old, ok := view.Get(t, key)
 			if !ok {
 				return true
 			}
-			next.Rows = append(next.Rows, table.Row{Table: t, Key: bytes.Clone(key), Old: table.Sum(old), New: renewed})
+			batch.Rows = append(batch.Rows, table.Row{Table: t, Key: bytes.Clone(key), Old: table.Sum(old), New: renewed})
 			if rows, size = rows+1, size+len(key)+len(renewed); size >= batchBytes {
 				err = propose()
 			}
 			return err == nil
 		})
-		if err != nil || failed != nil {
-			return rows, cmp.Or(err, failed)
+		if err != nil || sourceErr != nil {
+			return rows, cmp.Or(err, sourceErr)
 		}
 	}
 
 	if rows == 0 {
-		next.Done = newest
+		batch.Done = newest
 	}
 	return rows, propose()
 }
 
-// ChangeRow replaces one row that holds a secret with what change makes of it, and tries again when
-// somebody else has changed it meanwhile. A missing row, or nil from change, leaves all as it is.
+// ChangeRow replaces a row that holds a secret with the result of change, and retries if the row was
+// modified concurrently. It does nothing if the row is missing or change returns nil.
 func ChangeRow(ctx context.Context, r replica.Replica, t state.TableID, key []byte, change func(row []byte) ([]byte, error)) error {
 	for {
 		view, _, err := r.View(ctx, replica.Linearizable)

@@ -1,5 +1,5 @@
-// Package table is the replicated part of sealing anew: the command that puts rows in the place of
-// those that an older cluster key sealed. It owns what is stored. Only package reseal imports it.
+// Package table holds the replicated part of re-encryption: the command that replaces rows encrypted with
+// an older cluster key, and the record of completion. Only package reseal imports it.
 package table
 
 import (
@@ -11,29 +11,29 @@ import (
 	"nekoq/services/state"
 )
 
-// The numbers of the service.
+// The table and the command.
 const (
-	Sealed    state.TableID = 0x3e   // "key" → id of the key with which all is sealed
+	Sealed    state.TableID = 0x3e   // "key" → ID of the key that encrypts all secrets
 	KindRenew command.Kind  = 0x0500 // Renewal → nothing
 )
 
 var doneKey = []byte("key")
 
-// Row takes the place of one that has not been changed since.
+// Row is a compare-and-swap of one row in any table.
 type Row struct {
 	Table state.TableID
 	Key   []byte
-	Old   []byte // what Sum gives of the old row
+	Old   []byte // RowHash of the expected value
 	New   []byte
 }
 
 // Renewal is the payload of KindRenew.
 type Renewal struct {
 	Rows []Row
-	Done string // id of the key with which all is sealed now, "" while it is not
+	Done string // ID of the key that now encrypts all secrets; "" until then
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (r *Renewal) Fields(c *record.Codec) {
 	record.List(c, &r.Rows, func(c *record.Codec, r *Row) {
 		record.Uint(c, &r.Table)
@@ -51,27 +51,27 @@ func Register(reg *state.Registry) {
 	reg.Unaudited("what is sealed anew says the same", KindRenew)
 }
 
-// Sum tells rows apart.
-func Sum(row []byte) []byte {
+// RowHash returns the hash that detects a concurrent change of a row.
+func RowHash(row []byte) []byte {
 	sum := sha256.Sum256(row)
 	return sum[:16]
 }
 
-// Done gives the id of the key with which all is sealed, "" for none.
+// Done returns the ID of the last key for which re-encryption completed, or "".
 func Done(r state.Reader) string {
 	id, _ := r.Get(Sealed, doneKey)
 	return string(id)
 }
 
-// applyRenew leaves rows alone that were changed since: what was written then was sealed with the
-// newest key, or is found the next time.
+// applyRenew replaces the rows that are unchanged since they were read. A changed row either uses the
+// newest key already, or is found by the next pass.
 func applyRenew(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	p, err := record.Decode[Renewal](cmd.Payload)
 	if err != nil {
 		return nil, err
 	}
 	for _, r := range p.Rows {
-		if old, ok := tx.Get(r.Table, r.Key); ok && bytes.Equal(Sum(old), r.Old) {
+		if old, ok := tx.Get(r.Table, r.Key); ok && bytes.Equal(RowHash(old), r.Old) {
 			tx.Put(r.Table, r.Key, r.New)
 		}
 	}

@@ -12,10 +12,10 @@ import (
 
 func renewal(rows ...Row) []byte { return record.Encode(&Renewal{Rows: rows, Done: "0badcafe"}) }
 
-// Only the row that was not changed since is replaced.
+// Only a row that is unchanged since it was read is replaced.
 func TestReplay(t *testing.T) {
 	renew := func(old string) []byte {
-		return record.Encode(&Renewal{Rows: []Row{{Sealed, doneKey, Sum([]byte(old)), []byte("new")}}})
+		return record.Encode(&Renewal{Rows: []Row{{Sealed, doneKey, RowHash([]byte(old)), []byte("new")}}})
 	}
 	out := replay.Check(t, Register, []command.Command{
 		{Kind: KindRenew, Time: 1, Payload: renewal()}, {Kind: KindRenew, Time: 2, Payload: renew("another")}, {Kind: KindRenew, Time: 3, Payload: renew("0badcafe")},
@@ -30,6 +30,6 @@ func TestReplay(t *testing.T) {
 func TestFormats(t *testing.T) {
 	formats.Check(t, func(reg *state.Registry) { Register(reg) }, []formats.Command{
 		{Kind: KindRenew, Payload: renewal()},
-		{Kind: KindRenew, Payload: renewal(Row{Sealed, doneKey, Sum([]byte("0badcafe")), []byte("new")})},
+		{Kind: KindRenew, Payload: renewal(Row{Sealed, doneKey, RowHash([]byte("0badcafe")), []byte("new")})},
 	})
 }

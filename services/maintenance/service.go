@@ -1,9 +1,10 @@
-// Package maintenance takes nodes out of service without stopping them: such a node refuses new work
-// and names another one, lets what runs end, hands leadership over and leaves discovery. It replicates
-// and votes on, and stays so over restarts, since the state says it.
+// Package maintenance takes nodes out of service without stopping them. A node in maintenance rejects new
+// work and refers clients to other nodes, lets running work finish, transfers leadership and leaves
+// discovery. It continues to replicate and vote. The mode is stored in the replicated state, so it
+// survives restarts.
 //
-// A Service is made before the replica, so that doors can ask it, and attached to it later. It is safe
-// for concurrent use. Package server makes it.
+// Package server creates the Service before the replica, so that listeners can consult it, and calls
+// Attach later. A Service is safe for concurrent use.
 package maintenance
 
 import (
@@ -31,54 +32,54 @@ import (
 // Register declares the table and its command.
 func Register(reg *state.Registry) { table.Register(reg) }
 
-// Cluster is what the service needs of the membership.
+// Cluster is the part of the membership service that a Service uses.
 type Cluster interface {
 	Members() []peer.Member
 	Status(ctx context.Context) (peer.Cluster, error)
-	Transfer(ctx context.Context, r peer.TransferRequest) (peer.Done, error)
+	Transfer(ctx context.Context, req peer.TransferRequest) (peer.Done, error)
 }
 
-// Deps are what a Service is attached to.
+// Deps holds the dependencies of a Service.
 type Deps struct {
 	Replica replica.Replica
 	Events  watch.Source
 	Cluster Cluster
-	// Rest is told when this node begins to rest, and when it serves again.
+	// Rest is called with true when this node enters maintenance, and with false when it leaves.
 	Rest func(on bool)
 	Log  *slog.Logger
 }
 
-// Service knows which nodes are in maintenance.
+// Service tracks which nodes are in maintenance, and enforces the mode on this node.
 type Service struct {
 	Deps
-	attached atomic.Bool
-	own      atomic.Pointer[errs.Error] // the answer to new work on this node; nil while it serves
+	attached  atomic.Bool
+	rejection atomic.Pointer[errs.Error] // the error for new work; nil unless this node is in maintenance
 
-	told   bool // Rest was told that this node rests; of the goroutine that follows
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
+	notified bool // Rest was last called with true; owned by watchLoop
+	cancel   context.CancelFunc
+	wg       sync.WaitGroup
 }
 
-// Attach gives the service what it works with. A node that was in maintenance when it stopped takes no
-// work from here on.
+// Attach supplies the dependencies. If the node was in maintenance when it stopped, it rejects new work
+// from this call on.
 func (s *Service) Attach(ctx context.Context, d Deps) {
 	s.Deps = d
 	s.attached.Store(true)
-	resting, err := s.resting(ctx)
-	if _, is := resting[d.Replica.NodeID()]; err == nil && is {
-		s.own.Store(refusal(d.Replica.NodeID(), nil))
+	inMaintenance, err := s.nodesInMaintenance(ctx)
+	if _, ok := inMaintenance[d.Replica.NodeID()]; err == nil && ok {
+		s.rejection.Store(rejectionError(d.Replica.NodeID(), nil))
 	}
 }
 
-// Start begins to follow the state, when everything else runs.
+// Start starts watching the replicated state. Call it after the other components have started.
 func (s *Service) Start(context.Context) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
-	s.wg.Go(func() { s.follow(ctx) })
+	s.wg.Go(func() { s.watchLoop(ctx) })
 	return nil
 }
 
-// Stop ends that.
+// Stop stops watching the state.
 func (s *Service) Stop(context.Context) error {
 	if s.cancel != nil {
 		s.cancel()
@@ -87,25 +88,25 @@ func (s *Service) Stop(context.Context) error {
 	return nil
 }
 
-// How often a node looks at the state though it heard of no change. One in maintenance also sees then
-// whether it leads, and whom to name.
+// Intervals at which a node rereads the state without a change event. A node in maintenance then also
+// checks whether it has become the leader, and updates the nodes to which it refers clients.
 const (
-	lookServing = 10 * time.Second
-	lookResting = time.Second
+	pollWhileServing  = 10 * time.Second
+	pollInMaintenance = time.Second
 )
 
-func (s *Service) follow(ctx context.Context) {
+func (s *Service) watchLoop(ctx context.Context) {
 	changes := watch.Follow(s.Events, watch.Filter{Topic: table.Topic}, 16)
 	defer changes.Close()
 	for ctx.Err() == nil {
 		s.refresh(ctx)
 
-		patience := lookServing
+		interval := pollWhileServing
 		if s.Resting() {
-			patience = lookResting
+			interval = pollInMaintenance
 		}
-		wait, stop := context.WithTimeout(ctx, patience)
-		_, _, err := changes.Next(wait)
+		waitCtx, stop := context.WithTimeout(ctx, interval)
+		_, _, err := changes.Next(waitCtx)
 		stop()
 		if errs.Has(err, errs.ShuttingDown) {
 			return
@@ -113,34 +114,34 @@ func (s *Service) follow(ctx context.Context) {
 	}
 }
 
-// refresh takes over what the state says of this node.
+// refresh enters or leaves maintenance according to the replicated state.
 func (s *Service) refresh(ctx context.Context) {
-	resting, err := s.resting(ctx)
+	inMaintenance, err := s.nodesInMaintenance(ctx)
 	if err != nil {
-		return // it stays as it is
+		return // keep the current mode
 	}
 	id := s.Replica.NodeID()
-	if _, is := resting[id]; !is {
-		s.own.Store(nil)
-		if s.told {
-			s.told = false
+	if _, ok := inMaintenance[id]; !ok {
+		s.rejection.Store(nil)
+		if s.notified {
+			s.notified = false
 			s.Log.Info("this node has left maintenance and is serving requests")
 			s.Rest(false)
 		}
 		return
 	}
 
-	s.own.Store(refusal(id, s.serving(ctx, resting)))
-	if !s.told {
-		s.told = true
-		s.Log.Warn("this node is in maintenance and accepts no new work", "since", resting[id].Since, "by", resting[id].Actor, "reason", resting[id].Reason)
+	s.rejection.Store(rejectionError(id, s.servingNodes(ctx, inMaintenance)))
+	if !s.notified {
+		s.notified = true
+		s.Log.Warn("this node is in maintenance and accepts no new work", "since", inMaintenance[id].Since, "by", inMaintenance[id].Actor, "reason", inMaintenance[id].Reason)
 		s.Rest(true)
 	}
-	s.handOver(ctx, resting)
+	s.transferLeadership(ctx, inMaintenance)
 }
 
-// refusal is the answer to new work. others are the nodes that take it.
-func refusal(id string, others []string) *errs.Error {
+// rejectionError returns the error for new work. others lists the nodes to try instead.
+func rejectionError(id string, others []string) *errs.Error {
 	advice := "no other node is available"
 	if len(others) > 0 {
 		advice = "ask " + strings.Join(others, ", or ")
@@ -148,8 +149,8 @@ func refusal(id string, others []string) *errs.Error {
 	return errs.New(errs.ShuttingDown, "node %s is in maintenance and accepts no new work; %s", id, advice)
 }
 
-// resting gives the nodes in maintenance.
-func (s *Service) resting(ctx context.Context) (map[string]peer.Maintenance, error) {
+// nodesInMaintenance returns the nodes in maintenance by ID, from the local state.
+func (s *Service) nodesInMaintenance(ctx context.Context) (map[string]peer.Maintenance, error) {
 	view, _, err := s.Replica.View(ctx, replica.Stale)
 	if err != nil {
 		return nil, err
@@ -158,33 +159,34 @@ func (s *Service) resting(ctx context.Context) (map[string]peer.Maintenance, err
 
 	all := map[string]peer.Maintenance{}
 	for _, m := range s.Cluster.Members() {
-		n, is, err := table.Get(view, m.ID, m.Joined)
+		n, ok, err := table.Get(view, m.ID, m.Joined)
 		if err != nil {
 			return nil, err
 		}
-		if is {
+		if ok {
 			all[m.ID] = peer.Maintenance{Since: time.Unix(0, n.Since).UTC(), Actor: n.Actor, Reason: n.Reason}
 		}
 	}
 	return all, nil
 }
 
-// serving names the others that take work, with their addresses.
-func (s *Service) serving(ctx context.Context, resting map[string]peer.Maintenance) (names []string) {
+// servingNodes returns the other live nodes that accept work, each as "ID (HTTP address)".
+func (s *Service) servingNodes(ctx context.Context, inMaintenance map[string]peer.Maintenance) (names []string) {
 	status, err := s.Cluster.Status(ctx)
 	if err != nil {
 		return nil
 	}
 	for _, n := range status.Nodes {
-		if _, rests := resting[n.ID]; !rests && n.Alive && n.ID != s.Replica.NodeID() {
+		if _, excluded := inMaintenance[n.ID]; !excluded && n.Alive && n.ID != s.Replica.NodeID() {
 			names = append(names, fmt.Sprintf("%s (%s)", n.ID, n.HTTPAddress))
 		}
 	}
 	return names
 }
 
-// handOver gives leadership to a voter that serves. Elections may bring it back: then it goes again.
-func (s *Service) handOver(ctx context.Context, resting map[string]peer.Maintenance) {
+// transferLeadership transfers leadership to a live voter that is not in maintenance. It runs on every
+// refresh, because this node may be elected again.
+func (s *Service) transferLeadership(ctx context.Context, inMaintenance map[string]peer.Maintenance) {
 	if !s.Replica.IsLeader() {
 		return
 	}
@@ -193,7 +195,7 @@ func (s *Service) handOver(ctx context.Context, resting map[string]peer.Maintena
 		return
 	}
 	for _, n := range status.Nodes {
-		if _, rests := resting[n.ID]; rests || !n.Alive || n.Role != "voter" || n.ID == s.Replica.NodeID() {
+		if _, excluded := inMaintenance[n.ID]; excluded || !n.Alive || n.Role != "voter" || n.ID == s.Replica.NodeID() {
 			continue
 		}
 		if _, err := s.Cluster.Transfer(ctx, peer.TransferRequest{To: n.ID}); err == nil {
@@ -203,41 +205,41 @@ func (s *Service) handOver(ctx context.Context, resting map[string]peer.Maintena
 	}
 }
 
-// Resting tells whether this node is in maintenance.
-func (s *Service) Resting() bool { return s.own.Load() != nil }
+// Resting reports whether this node is in maintenance.
+func (s *Service) Resting() bool { return s.rejection.Load() != nil }
 
-// refused are the services whose work a node in maintenance does not take. What looks after the node
-// itself goes on.
-var refused = []string{"alerts.", "apps.", "areas.", "config.", "hosts.", "mq.", "naming.", "numgen.", "pipelines.", "scheduling.", "warehouse.", "system.txn"}
+// rejectedPrefixes lists the name prefixes of the operations that a node in maintenance rejects.
+// Administrative operations keep working.
+var rejectedPrefixes = []string{"alerts.", "apps.", "areas.", "config.", "hosts.", "mq.", "naming.", "numgen.", "pipelines.", "scheduling.", "warehouse.", "system.txn"}
 
-// finishing are operations that belong to work which runs already.
-var finishing = []string{
+// drainOperations lists the exceptions to rejectedPrefixes: operations that continue or finish running work.
+var drainOperations = []string{
 	"hosts.agent_result", "mq.settle", "mq.reply", "mq.finish", "naming.heartbeat", "naming.deregister", "naming.client_deregister", "numgen.release_worker", "numgen.return_segment",
 	"pipelines.probe_result", "scheduling.run_complete", "scheduling.worker_leave", "warehouse.lease_keepalive", "warehouse.lease_revoke", "warehouse.lock_release", "warehouse.election_release",
 }
 
-// Admit refuses new work while this node is in maintenance.
+// Admit returns an error if this node is in maintenance and the named operation is new work.
 func (s *Service) Admit(operation string) error {
-	answer := s.own.Load()
-	if answer == nil {
+	rejection := s.rejection.Load()
+	if rejection == nil {
 		return nil
 	}
-	isWork := slices.ContainsFunc(refused, func(start string) bool { return strings.HasPrefix(operation, start) })
-	if !isWork || slices.Contains(finishing, operation) {
+	isWork := slices.ContainsFunc(rejectedPrefixes, func(prefix string) bool { return strings.HasPrefix(operation, prefix) })
+	if !isWork || slices.Contains(drainOperations, operation) {
 		return nil
 	}
-	return answer
+	return rejection
 }
 
-// Ready fails while this node is in maintenance, so that balancers leave it.
+// Ready fails while this node is in maintenance, so that load balancers stop routing to it.
 func (s *Service) Ready(context.Context) error {
-	if answer := s.own.Load(); answer != nil {
-		return answer
+	if rejection := s.rejection.Load(); rejection != nil {
+		return rejection
 	}
 	return nil
 }
 
-// Operations gives what can be asked for, for the doors.
+// Operations returns the operations that the listeners serve.
 func (s *Service) Operations() []*operation.Operation {
 	return []*operation.Operation{api.Set.Do(s.Set)}
 }
@@ -245,29 +247,29 @@ func (s *Service) Operations() []*operation.Operation {
 const maxReason = 256
 
 // Set puts a node into maintenance, or takes it out.
-func (s *Service) Set(ctx context.Context, r *api.SetRequest) (*operation.Empty, error) {
-	if len(r.Reason) > maxReason {
-		return nil, errs.Invalid("reason", len(r.Reason), "up to 256 bytes")
+func (s *Service) Set(ctx context.Context, req *api.SetRequest) (*operation.Empty, error) {
+	if len(req.Reason) > maxReason {
+		return nil, errs.Invalid("reason", len(req.Reason), "up to 256 bytes")
 	}
 	members := s.Cluster.Members()
-	i := slices.IndexFunc(members, func(m peer.Member) bool { return m.ID == r.ID })
+	i := slices.IndexFunc(members, func(m peer.Member) bool { return m.ID == req.ID })
 	if i < 0 {
-		return nil, errs.New(errs.NotFound, "id: node %q not found", r.ID).With(errs.Detail{Field: "id", Value: r.ID})
+		return nil, errs.New(errs.NotFound, "id: node %q not found", req.ID).With(errs.Detail{Field: "id", Value: req.ID})
 	}
-	if r.On && !r.Force {
-		if err := s.checkOthers(ctx, r.ID); err != nil {
+	if req.On && !req.Force {
+		if err := s.checkOthersServe(ctx, req.ID); err != nil {
 			return nil, err
 		}
 	}
 
-	p := table.Set{ID: r.ID, Joined: members[i].Joined, On: r.On, Reason: r.Reason}
+	p := table.Set{ID: req.ID, Joined: members[i].Joined, On: req.On, Reason: req.Reason}
 	_, err := replica.Submit(ctx, s.Replica, table.KindSet, record.Encode(&p))
 	return &operation.Empty{}, err
 }
 
-// checkOthers refuses what would leave nobody to serve.
-func (s *Service) checkOthers(ctx context.Context, id string) error {
-	resting, err := s.resting(ctx)
+// checkOthersServe returns an error unless a node other than id is alive and not in maintenance.
+func (s *Service) checkOthersServe(ctx context.Context, id string) error {
+	inMaintenance, err := s.nodesInMaintenance(ctx)
 	if err != nil {
 		return err
 	}
@@ -276,34 +278,34 @@ func (s *Service) checkOthers(ctx context.Context, id string) error {
 		return err
 	}
 	for _, n := range status.Nodes {
-		if _, rests := resting[n.ID]; !rests && n.Alive && n.ID != id {
+		if _, excluded := inMaintenance[n.ID]; !excluded && n.Alive && n.ID != id {
 			return nil
 		}
 	}
 	return errs.New(errs.FailedPrecond, "no other node would be left to serve requests; start one, take one out of maintenance, or use force")
 }
 
-// Mark adds to the status of a cluster which of its nodes are in maintenance.
+// Mark sets the Maintenance field of the nodes in c that are in maintenance.
 func (s *Service) Mark(ctx context.Context, c *peer.Cluster) {
 	if !s.attached.Load() {
 		return
 	}
-	resting, err := s.resting(ctx)
+	inMaintenance, err := s.nodesInMaintenance(ctx)
 	if err != nil {
 		return
 	}
 	for i := range c.Nodes {
-		if m, is := resting[c.Nodes[i].ID]; is {
+		if m, ok := inMaintenance[c.Nodes[i].ID]; ok {
 			c.Nodes[i].Maintenance = &m
 		}
 	}
 }
 
-// Rules give what needs attention: a node that somebody may have forgotten.
+// Rules returns the console rule that warns of a node in maintenance, in case it was forgotten.
 func (s *Service) Rules() []console.Rule {
 	return []console.Rule{{Code: "maintenance", Judge: func(ctx context.Context) []console.Notice {
-		resting, err := s.resting(ctx)
-		if m, is := resting[s.Replica.NodeID()]; err == nil && is {
+		inMaintenance, err := s.nodesInMaintenance(ctx)
+		if m, ok := inMaintenance[s.Replica.NodeID()]; err == nil && ok {
 			return []console.Notice{{
 				Code: "maintenance", Severity: console.Warn, Subject: s.Replica.NodeID(), Since: m.Since.Truncate(time.Second), Link: "/portal/cluster",
 				Text: "The node is in maintenance and accepts no new work", Remedy: "Run `nekoq cluster maintenance off " + s.Replica.NodeID() + "` when the maintenance is finished",

@@ -1,4 +1,4 @@
-// Package api holds the operation with which nodes are put into maintenance.
+// Package api declares the operation that turns a node's maintenance mode on or off.
 package api
 
 import (
@@ -17,7 +17,7 @@ var Set = operation.Call[SetRequest, operation.Empty]{
 	},
 }
 
-// SetRequest says what a node is to do.
+// SetRequest is the request of [Set].
 type SetRequest struct {
 	ID     string `json:"id" maxBytes:"256" doc:"Node ID."`
 	On     bool   `json:"on" doc:"True enters maintenance mode; false leaves it."`

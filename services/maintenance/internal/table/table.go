@@ -1,6 +1,5 @@
-// Package table is the replicated part of maintenance: which nodes take no new work.
-//
-// Its applier obeys the rules of appliers. Only package maintenance imports it.
+// Package table holds the replicated list of nodes in maintenance, and its deterministic applier. Only
+// package maintenance imports it.
 package table
 
 import (
@@ -10,23 +9,23 @@ import (
 	"nekoq/services/watch"
 )
 
-// The table and the command, in the ranges of the membership.
+// The table and the command are numbered within the ranges of services/peer.
 const (
-	Nodes   state.TableID = 28 // node id → Node
+	Nodes   state.TableID = 28 // node ID → Node
 	KindSet command.Kind  = 0x0180
 
-	Topic = watch.Topic(Nodes) // an event's key is the node
+	Topic = watch.Topic(Nodes) // an event's key is the node ID
 )
 
-// Node is a node in maintenance.
+// Node is the row of a node in maintenance.
 type Node struct {
-	Joined uint64 // the store revision at which it became a member: a later node of that id is another one
+	Joined uint64 // store revision of the join; distinguishes a later node with the same ID
 	Since  int64  // Unix nanoseconds
 	Actor  string
 	Reason string
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (n *Node) Fields(c *record.Codec) {
 	c.Uint(&n.Joined)
 	c.Int(&n.Since)
@@ -34,7 +33,7 @@ func (n *Node) Fields(c *record.Codec) {
 	c.String(&n.Reason)
 }
 
-// Set puts a node into maintenance or takes it out.
+// Set is the payload of KindSet, which turns a node's maintenance mode on or off.
 type Set struct {
 	ID     string
 	Joined uint64
@@ -42,7 +41,7 @@ type Set struct {
 	Reason string
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *Set) Fields(c *record.Codec) {
 	c.String(&s.ID)
 	c.Uint(&s.Joined)
@@ -55,7 +54,7 @@ func Register(reg *state.Registry) {
 	reg.Table(Nodes, "maintenance")
 	reg.Handle(KindSet, "maintenance_set", 1, applySet)
 	reg.Audited(KindSet)
-	reg.OnRestored(forget)
+	reg.OnRestored(clearNodes)
 }
 
 func applySet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -63,8 +62,8 @@ func applySet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	have, is, err := Get(tx, p.ID, p.Joined)
-	if err != nil || is == p.On && have.Reason == p.Reason {
+	prev, active, err := Get(tx, p.ID, p.Joined)
+	if err != nil || active == p.On && prev.Reason == p.Reason {
 		return nil, err
 	}
 
@@ -77,8 +76,8 @@ func applySet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		tx.Delete(Nodes, []byte(p.ID))
 	} else {
 		next := Node{Joined: p.Joined, Since: tx.Time(), Actor: cmd.Actor, Reason: p.Reason}
-		if is {
-			next.Since = have.Since
+		if active {
+			next.Since = prev.Since
 		}
 		tx.Put(Nodes, []byte(p.ID), record.Encode(&next))
 	}
@@ -86,8 +85,8 @@ func applySet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, nil
 }
 
-// forget: the nodes of a restored state are others.
-func forget(tx *state.Tx, _ *state.Restoration) error {
+// clearNodes empties the table after a restore, because the restored state runs on different nodes.
+func clearNodes(tx *state.Tx, _ *state.Restoration) error {
 	var ids [][]byte
 	tx.Scan(Nodes, nil, nil, func(id, _ []byte) bool {
 		ids = append(ids, id)
@@ -99,8 +98,9 @@ func forget(tx *state.Tx, _ *state.Restoration) error {
 	return nil
 }
 
-// Get tells whether the node that joined at a revision is in maintenance.
-func Get(r state.Reader, id string, joined uint64) (n Node, is bool, err error) {
+// Get returns the row of node id, and reports whether that node is in maintenance. A row with another
+// join revision belongs to an earlier node and does not apply.
+func Get(r state.Reader, id string, joined uint64) (n Node, active bool, err error) {
 	row, ok := r.Get(Nodes, []byte(id))
 	if !ok {
 		return n, false, nil

@@ -1,6 +1,6 @@
 // Package raftnode implements replica.Replica for Cluster mode. A Node is one member of a Raft group
-// whose state machine is services/state. This is the only package that imports hashicorp/raft, which its
-// comments call "raft".
+// whose state machine is services/state. It hides hashicorp/raft, which its comments call "raft", from
+// the services.
 //
 // The package provides the log stores (raft-wal or raft-boltdb, selected by cluster.log_store), the
 // stable store, metadata-only snapshots, group commit, forwarding to the leader, linearizable reads on

@@ -76,7 +76,7 @@ func TestFullDiskRejectsWritesUntilSpaceIsFreed(t *testing.T) {
 	})
 }
 
-// raftDir is a stopped node's Raft directory, with its snapshot.json for a test to modify.
+// snapshotJSON lets a test modify the snapshot.json of a stopped node.
 func snapshotJSON(t *testing.T, m *cluster.Member, change func(meta map[string]any)) {
 	path := filepath.Join(m.Dir, "raft", "snapshot.json")
 	raw, err := os.ReadFile(path)

@@ -1,9 +1,9 @@
-// Package txn carries out operations of several services as one change: keys, configuration,
-// areas, ids and messages together, or not at all.
+// Package txn runs operations of several services as one atomic change, which can span keys,
+// configuration, areas, IDs and messages.
 //
-// It owns no rule of any service. An operation that may be a step says so in its declaration
-// (operation.Call.Joins), and runs as it always does, up to the command that it submits; the
-// commands then become one (replica.Together).
+// It contains no service logic. An operation declares that it may be a step (operation.Call.Joins), and
+// its handler runs as usual until it submits its command. replica.Together then combines the commands
+// into one.
 package txn
 
 import (
@@ -23,54 +23,54 @@ import (
 	"nekoq/services/wire"
 )
 
-// Config is the section [txn].
+// Config holds the settings of the [txn] section.
 type Config struct {
 	MaxSteps int `koanf:"max_steps" doc:"Maximum number of steps in a cross-service transaction."`
 }
 
-// DefaultConfig gives the values that are used where nothing is set.
+// DefaultConfig returns the default settings.
 func DefaultConfig() Config { return Config{MaxSteps: 128} }
 
-// Validate gives every mistake, each with the path of the field relative to the section.
+// Validate returns an error for each invalid field, named relative to the section.
 func (c Config) Validate() []error {
-	var bad errs.Limits
-	bad.Number("max_steps", int64(c.MaxSteps), 1, state.MaxSteps, "")
-	return bad
+	var problems errs.Limits
+	problems.Number("max_steps", int64(c.MaxSteps), 1, state.MaxSteps, "")
+	return problems
 }
 
-// Deps are what a Service is wired to.
+// Deps holds the dependencies of a Service.
 type Deps struct {
 	Replica replica.Proposer
 	Gate    *operation.Gate
-	// Operations gives those of all services. It is asked at the first transaction, when all
-	// have started.
+	// Operations returns the operations of all services. It is called once, at the first transaction,
+	// when all services have started.
 	Operations func() []*operation.Operation
-	// Members gives an operation the members that it has in JSON, where they are not those of
-	// its request. It may give o back.
-	Members func(g *operation.Gate, o *operation.Operation) *operation.Operation
+	// Members returns a variant of op that takes the same JSON fields as over HTTP. It may return op
+	// itself if those are the fields of its request type.
+	Members func(g *operation.Gate, op *operation.Operation) *operation.Operation
 }
 
-// Service carries transactions out. It is safe for concurrent use.
+// Service runs cross-service transactions. It is safe for concurrent use.
 type Service struct {
-	deps  Deps
-	cfg   Config
-	steps func() map[string]step
+	deps           Deps
+	cfg            Config
+	stepOperations func() map[string]stepOperation
 }
 
-// step is an operation that joins, in the forms of the native door and of JSON.
-type step struct{ native, members *operation.Operation }
+// stepOperation is an operation that may be a step, in its variants for the client port and for JSON.
+type stepOperation struct{ binaryOp, jsonOp *operation.Operation }
 
-// New makes the service.
+// New validates cfg and returns a Service.
 func New(d Deps, cfg Config) (*Service, error) {
-	if bad := cfg.Validate(); len(bad) > 0 {
-		return nil, errors.Join(bad...)
+	if problems := cfg.Validate(); len(problems) > 0 {
+		return nil, errors.Join(problems...)
 	}
 	s := &Service{deps: d, cfg: cfg}
-	s.steps = sync.OnceValue(func() map[string]step {
-		all := map[string]step{}
-		for _, o := range d.Operations() {
-			if o.Joins {
-				all[o.Name] = step{native: o, members: d.Members(d.Gate, o)}
+	s.stepOperations = sync.OnceValue(func() map[string]stepOperation {
+		all := map[string]stepOperation{}
+		for _, op := range d.Operations() {
+			if op.Joins {
+				all[op.Name] = stepOperation{binaryOp: op, jsonOp: d.Members(d.Gate, op)}
 			}
 		}
 		return all
@@ -78,72 +78,72 @@ func New(d Deps, cfg Config) (*Service, error) {
 	return s, nil
 }
 
-// Transact carries the steps out, all or none.
-func (s *Service) Transact(ctx context.Context, r *api.Request) (*api.Answer, error) {
-	if len(r.Steps) == 0 || len(r.Steps) > s.cfg.MaxSteps {
-		return nil, errs.Invalid("steps", len(r.Steps), "1 to txn.max_steps = "+strconv.Itoa(s.cfg.MaxSteps)+" steps")
+// Transact runs the steps atomically: either all take effect, or none.
+func (s *Service) Transact(ctx context.Context, req *api.Request) (*api.Answer, error) {
+	if len(req.Steps) == 0 || len(req.Steps) > s.cfg.MaxSteps {
+		return nil, errs.Invalid("steps", len(req.Steps), "1 to txn.max_steps = "+strconv.Itoa(s.cfg.MaxSteps)+" steps")
 	}
 
-	out := &api.Answer{Answers: make([]json.RawMessage, len(r.Steps))}
-	steps := make([]func(context.Context) error, len(r.Steps))
-	size := operation.NewResponseLimit(state.MaxStepAnswer, r.Steps[0].Native)
-	for i := range r.Steps {
+	resp := &api.Answer{Answers: make([]json.RawMessage, len(req.Steps))}
+	steps := make([]func(context.Context) error, len(req.Steps))
+	sizeLimit := operation.NewResponseLimit(state.MaxStepAnswer, req.Steps[0].Native)
+	for i := range req.Steps {
 		steps[i] = func(ctx context.Context) (err error) {
-			out.Answers[i], err = s.run(ctx, &r.Steps[i])
+			resp.Answers[i], err = s.runStep(ctx, &req.Steps[i])
 			if err != nil {
 				return err
 			}
-			return size.Add(len(out.Answers[i])) // a step without a command has its response at once
+			return sizeLimit.Add(len(resp.Answers[i])) // a step without a command responds before the commit
 		}
 	}
 
-	// A last step without a command runs when all others have had their turn.
+	// This extra step submits no command. It runs once every other step has submitted its command or returned.
 	steps = append(steps, func(context.Context) error {
-		size.Finish()
+		sizeLimit.Finish()
 		return nil
 	})
 
-	res, err := replica.Together(size.NewContext(ctx), s.deps.Replica, steps)
+	res, err := replica.Together(sizeLimit.NewContext(ctx), s.deps.Replica, steps)
 	if err != nil {
 		return nil, err
 	}
-	out.Revision = res.Revision
-	return out, nil
+	resp.Revision = res.Revision
+	return resp, nil
 }
 
-// run carries out one step through the gate, which asks the authorizer for it.
-func (s *Service) run(ctx context.Context, r *api.Step) ([]byte, error) {
-	known, ok := s.steps()[r.Do]
+// runStep runs one step through the gate, which authorizes it, and returns the encoded response.
+func (s *Service) runStep(ctx context.Context, step *api.Step) ([]byte, error) {
+	op, ok := s.stepOperations()[step.Do]
 	if !ok {
-		return nil, s.unknown(r.Do)
+		return nil, s.unknownStepError(step.Do)
 	}
 
-	if r.Native {
-		q, err := known.native.DecodeRequest(r.With)
+	if step.Native {
+		req, err := op.binaryOp.DecodeRequest(step.With)
 		if err != nil {
 			return nil, err
 		}
-		a, err := s.deps.Gate.Do(ctx, known.native, q)
+		resp, err := s.deps.Gate.Do(ctx, op.binaryOp, req)
 		if err != nil {
 			return nil, err
 		}
-		return operation.Encode(nil, a)
+		return operation.Encode(nil, resp)
 	}
 
-	q := known.members.NewRequest()
-	if err := wire.DecodeJSON(r.With, q); err != nil {
+	req := op.jsonOp.NewRequest()
+	if err := wire.DecodeJSON(step.With, req); err != nil {
 		return nil, err
 	}
-	a, err := s.deps.Gate.Do(ctx, known.members, q)
+	resp, err := s.deps.Gate.Do(ctx, op.jsonOp, req)
 	if err != nil {
 		return nil, err
 	}
-	return operation.ResponseJSON(a)
+	return operation.ResponseJSON(resp)
 }
 
-func (s *Service) unknown(name string) error {
+func (s *Service) unknownStepError(name string) error {
 	var names []string
-	for known := range s.steps() {
+	for known := range s.stepOperations() {
 		names = append(names, known)
 	}
 	slices.Sort(names)

@@ -1,5 +1,4 @@
-// Package api declares the transaction over services. Server and client share it. It holds no
-// state.
+// Package api declares the cross-service transaction and its messages. The server and its clients share it.
 package api
 
 import (
@@ -11,7 +10,7 @@ import (
 	"nekoq/services/record"
 )
 
-// Transact carries out steps of any services, all of them or none.
+// Transact runs operations of several services atomically.
 var Transact = operation.Call[Request, Answer]{
 	Name: "system.txn", Method: 0x0045, Effect: operation.Write, Route: "POST /v1/txn", Summary: "Run several operations atomically",
 	Text: "Each step names an operation and gives its request, with the same fields as over HTTP, including path and query parameters. " +
@@ -23,26 +22,26 @@ var Transact = operation.Call[Request, Answer]{
 	},
 }
 
-// Request is a transaction.
+// Request lists the steps of a transaction.
 type Request struct {
 	Steps []Step `json:"steps" minItems:"1" maxCount:"1000" setting:"txn.max_steps" doc:"Steps to run, in order. Maximum txn.max_steps."`
 }
 
-// Step is one operation.
+// Step is one operation of a transaction: Do is its name, and With its request.
 type Step struct {
 	Do   string          `json:"do" maxBytes:"128" doc:"Name of the operation, such as mq.publish."`
 	With json.RawMessage `json:"with,omitempty" maxBytes:"16777216" doc:"Request of the operation."`
-	// Native tells that With has the form of the native door.
+	// Native is true if With is encoded as on the client port, and false if it is JSON as over HTTP.
 	Native bool `json:"-"`
 }
 
-// Answer has what each step answers, in the form in which it was asked.
+// Answer is the response of [Transact]. Each step's response has the same encoding as its request.
 type Answer struct {
 	Revision uint64            `json:"revision,omitempty" doc:"Store revision after the transaction."`
 	Answers  []json.RawMessage `json:"answers" doc:"Response of each step, in order."`
 }
 
-// Append gives the native form: name and request of each step.
+// Append appends the client-port encoding to b: the name and the request of each step.
 func (r *Request) Append(b []byte) []byte {
 	b = record.AppendUints(b, uint64(len(r.Steps)))
 	for i := range r.Steps {
@@ -53,7 +52,7 @@ func (r *Request) Append(b []byte) []byte {
 
 var maxSteps = operation.ListLimit[Request]("Steps")
 
-// Decode reads what Append wrote. The requests are slices of b.
+// Decode parses the output of Append. The steps' requests are slices of b.
 func (r *Request) Decode(b []byte) error {
 	in := record.NewReader(b)
 	in.Within(maxSteps)
@@ -71,16 +70,16 @@ func (r *Request) Decode(b []byte) error {
 	return nil
 }
 
-// Append gives the native form.
+// Append appends the client-port encoding to b.
 func (a *Answer) Append(b []byte) []byte {
 	b = record.AppendUints(b, a.Revision, uint64(len(a.Answers)))
-	for _, answer := range a.Answers {
-		b = record.AppendBytes(b, answer)
+	for _, resp := range a.Answers {
+		b = record.AppendBytes(b, resp)
 	}
 	return b
 }
 
-// Decode reads what Append wrote. The answers are slices of b.
+// Decode parses the output of Append. The steps' responses are slices of b.
 func (a *Answer) Decode(b []byte) error {
 	in := record.NewReader(b)
 	a.Revision = in.Uint()

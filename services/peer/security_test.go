@@ -283,7 +283,7 @@ func tokensWorkOnce(t *testing.T, f *founded) {
 	require.ErrorContains(t, ended.Check(pki.Pin{}, pki.Pin{}, time.Now().UnixNano()), "expired at")
 }
 
-// silentCallersKeepNobodyOut: they have places of their own, and lose them to who comes after.
+// idleConnsDoNotBlockNodes: they have places of their own, and lose them to who comes after.
 func idleConnsDoNotBlockNodes(t *testing.T, n, other *fakeNode) {
 	for range 100 {
 		c, err := net.Dial("tcp", n.addr)
@@ -299,7 +299,7 @@ func idleConnsDoNotBlockNodes(t *testing.T, n, other *fakeNode) {
 	}
 }
 
-// olderFolderIsRefused: a copy of the secrets from before a restart has a certificate with a lower number.
+// staleDataDirIsRejected: a copy of the secrets from before a restart has a certificate with a lower number.
 func staleDataDirIsRejected(t *testing.T, f *founded, n *fakeNode) {
 	path := filepath.Join(n.dir, trust.Folder, "node.pem")
 	old, err := os.ReadFile(path)

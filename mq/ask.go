@@ -13,82 +13,84 @@ import (
 	"nekoq/services/tracecontext"
 )
 
-// A whole group can be asked: each of its members gets the question, on whatever node it is, and
-// the answers are gathered. Members are the workers that wait for messages, known by their names.
-// The question travels over NATS to all nodes, and each tells how many members it has asked, so
-// that the caller knows when all have answered.
+// A group request (Ask) goes to every member of a consumer group, on all nodes, and collects their
+// replies. Members are the consumers that wait for messages, identified by name. The request is broadcast
+// over NATS. Each node reports how many of its members received it, so that the caller knows how many
+// replies to expect.
 
-// members are the workers of this node that can be asked.
-type members struct {
-	mu        sync.Mutex
-	groups    map[poolKey]map[string]*member
-	count     int
-	limit     int // of count, from which on those who have left are forgotten
-	listening bool
+// memberRegistry tracks the consumers on this node that can receive group requests.
+type memberRegistry struct {
+	mu             sync.Mutex
+	groups         map[poolKey]map[string]*member
+	count          int
+	sweepThreshold int // inactive members are removed when count exceeds this
+	listening      bool
 }
 
-// member is one worker, over its requests.
+// member is one consumer, tracked across its Take calls.
 type member struct {
-	name      string // "" if it has none
-	address   string // of its last request
-	questions chan *api.Message
-	waiting   int       // requests of it that wait now
-	seen      time.Time // when the last one ended
+	name     string // "" for an unnamed consumer
+	address  string // client address of the latest Take
+	requests chan *api.Message
+	waiting  int       // number of Take calls in progress
+	lastSeen time.Time // when the last Take ended
 }
 
 const (
-	askRoot  = "$MQ.ASK"
-	ownGroup = "~" // in a subject, where a name can't be empty
-	// AskedHeader is how many members a node has asked: in a message that is no answer.
+	groupRequestRoot  = "$MQ.ASK"
+	defaultGroupToken = "~" // names the default group in a subject, whose tokens cannot be empty
+	// AskedHeader marks a node's report, as opposed to a member's reply. Its value is the number of
+	// members on that node that received the group request.
 	AskedHeader = "Nekoq-Asked"
-	// Everybody as the most answers of a request waits for all that were asked.
+	// Everybody, as the reply limit of Network.Request, waits for a reply from every member that received
+	// the request.
 	Everybody = 0
-	// mostAsked is how many questions wait for a member that is busy.
-	mostAsked = 16
+	// maxPendingGroupRequests limits the group requests buffered for a busy member.
+	maxPendingGroupRequests = 16
 )
 
-// enter makes a worker that waits one that can be asked. Without a name it is that as long as this
-// request waits.
-func (s *Service) enter(key poolKey, name, address string) *member {
+// beginWait registers a waiting consumer as a member of its group. The caller must call endWait
+// afterwards. Each call without a name creates a new member.
+func (s *Service) beginWait(key poolKey, name, address string) *member {
 	id := name
 	if name == "" {
 		id = "#" + strconv.FormatUint(s.direct.Add(1), 10)
 	}
 
-	m := &s.members
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	registry := &s.members
+	registry.mu.Lock()
+	defer registry.mu.Unlock()
 
-	if m.groups[key] == nil {
-		m.groups[key] = map[string]*member{}
+	if registry.groups[key] == nil {
+		registry.groups[key] = map[string]*member{}
 	}
-	w := m.groups[key][id]
-	if w == nil {
-		w = &member{name: name, questions: make(chan *api.Message, mostAsked), seen: s.clock.Now()}
-		m.groups[key][id] = w
-		if m.count++; m.count > m.limit {
-			m.sweep(s.clock.Now())
+	mem := registry.groups[key][id]
+	if mem == nil {
+		mem = &member{name: name, requests: make(chan *api.Message, maxPendingGroupRequests), lastSeen: s.clock.Now()}
+		registry.groups[key][id] = mem
+		if registry.count++; registry.count > registry.sweepThreshold {
+			registry.sweep(s.clock.Now())
 		}
 	}
 
-	w.waiting++
-	w.address = address
-	return w
+	mem.waiting++
+	mem.address = address
+	return mem
 }
 
-func (s *Service) exit(w *member) {
+func (s *Service) endWait(mem *member) {
 	s.members.mu.Lock()
 	defer s.members.mu.Unlock()
-	w.waiting--
-	w.seen = s.clock.Now()
+	mem.waiting--
+	mem.lastSeen = s.clock.Now()
 }
 
-// sweep forgets those who have not come back.
-func (m *members) sweep(now time.Time) {
+// sweep removes inactive members. The caller must hold m.mu.
+func (m *memberRegistry) sweep(now time.Time) {
 	m.count = 0
 	for key, group := range m.groups {
-		for name, w := range group {
-			if !w.isThere(now) {
+		for name, mem := range group {
+			if !mem.isActive(now) {
 				delete(group, name)
 			}
 		}
@@ -96,86 +98,90 @@ func (m *members) sweep(now time.Time) {
 			delete(m.groups, key)
 		}
 	}
-	m.limit = 2*m.count + 64
+	m.sweepThreshold = 2*m.count + 64
 }
 
-func (w *member) isThere(now time.Time) bool { return w.waiting > 0 || now.Sub(w.seen) < listenOn }
+func (mem *member) isActive(now time.Time) bool {
+	return mem.waiting > 0 || now.Sub(mem.lastSeen) < consumerLinger
+}
 
-// followQuestions has the door hand over what is asked. The caller holds no lock.
-func (s *Service) followQuestions(anew bool) {
-	network, err := s.attached()
+// subscribeGroupRequests subscribes to group requests on the NATS listener. It does nothing if already
+// subscribed, unless resubscribe is set. The caller must hold no lock.
+func (s *Service) subscribeGroupRequests(resubscribe bool) {
+	network, err := s.natsNetwork()
 	if err != nil {
-		return // it renews this when it starts
+		return // the listener calls RenewListening when it starts
 	}
 	s.members.mu.Lock()
 	defer s.members.mu.Unlock()
-	if s.members.listening && !anew {
+	if s.members.listening && !resubscribe {
 		return
 	}
-	_, err = network.Listen(askRoot+".>", "", func(m *api.Message) { s.askHere(network, m) })
+	_, err = network.Listen(groupRequestRoot+".>", "", func(m *api.Message) { s.deliverGroupRequest(network, m) })
 	if s.members.listening = err == nil; err != nil {
 		s.log.Warn("mq: failed to subscribe to group requests; consumers on this node will not receive them until the bindings change", "error", err)
 	}
 }
 
-// askHere hands a question to the members of this node, and tells how many those are.
-func (s *Service) askHere(network Network, m *api.Message) {
+// deliverGroupRequest passes a group request to the group's active members on this node, and sends their
+// number to the reply subject.
+func (s *Service) deliverGroupRequest(network Network, m *api.Message) {
 	// The subject is $MQ.ASK.queue.group.key.
 	parts := append(strings.SplitN(m.Key, ".", 4), "", "", "")
-	key := poolKey{parts[1], strings.TrimSuffix(parts[2], ownGroup)}
-	question := *m
-	question.Topic, question.Key = "", parts[3]
+	key := poolKey{parts[1], strings.TrimSuffix(parts[2], defaultGroupToken)}
+	request := *m
+	request.Topic, request.Key = "", parts[3]
 
 	s.members.mu.Lock()
-	asked, now := 0, s.clock.Now()
-	for _, w := range s.members.groups[key] {
-		if !w.isThere(now) {
+	delivered, now := 0, s.clock.Now()
+	for _, mem := range s.members.groups[key] {
+		if !mem.isActive(now) {
 			continue
 		}
-		own := question
-		s.nameHeard(&own)
+		clone := request
+		s.stampDirect(&clone)
 		select {
-		case w.questions <- &own:
-			asked++
-		default: // it has not looked at the last ones yet
+		case mem.requests <- &clone:
+			delivered++
+		default: // the member's buffer is full
 		}
 	}
 	s.members.mu.Unlock()
 
-	told := &api.NewMessage{Headers: api.Headers{{Name: AskedHeader, Value: strconv.Itoa(asked)}}}
-	if err := network.Send(m.ReplyTo, told); err != nil {
+	report := &api.NewMessage{Headers: api.Headers{{Name: AskedHeader, Value: strconv.Itoa(delivered)}}}
+	if err := network.Send(m.ReplyTo, report); err != nil {
 		s.log.Warn("mq: failed to report how many consumers on this node received a group request", "error", err)
 	}
 }
 
-// Ask asks every member of a group and gives their answers: all, or those that came in time.
-func (s *Service) Ask(ctx context.Context, r *api.AskRequest) (*api.CallAnswer, error) {
-	timeout := cmp.Or(time.Duration(r.Timeout), api.CallTimeout)
-	if most := s.cfg.Load().MaxWait; timeout < 0 || timeout > most {
-		return nil, errs.Invalid("timeout", r.Timeout, "at most mq.max_wait = "+most.String())
+// Ask sends a request to every member of a consumer group, and returns the replies that arrive before the timeout.
+func (s *Service) Ask(ctx context.Context, req *api.AskRequest) (*api.CallAnswer, error) {
+	timeout := cmp.Or(time.Duration(req.Timeout), api.CallTimeout)
+	if maxWait := s.cfg.Load().MaxWait; timeout < 0 || timeout > maxWait {
+		return nil, errs.Invalid("timeout", req.Timeout, "at most mq.max_wait = "+maxWait.String())
 	}
 	trace := tracecontext.FromContext(ctx)
-	message := api.NewMessage{Key: r.Key, Headers: r.Headers.WithTrace(trace.Parent, trace.State), Content: r.Content}
+	message := api.NewMessage{Key: req.Key, Headers: req.Headers.WithTrace(trace.Parent, trace.State), Content: req.Content}
 	if _, err := encodeMessage(&message); err != nil {
 		return nil, err
 	}
-	if _, known := s.topology().GetGroup(r.Queue, r.Group); !known {
-		return nil, notFound("queue", r.Queue)
+	if _, known := s.topology().GetGroup(req.Queue, req.Group); !known {
+		return nil, notFound("queue", req.Queue)
 	}
-	network, err := s.attached()
+	network, err := s.natsNetwork()
 	if err != nil {
 		return nil, err
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	root := askRoot + "." + r.Queue + "." + cmp.Or(r.Group, ownGroup)
-	answers, err := network.Request(ctx, root, &message, Everybody)
+	root := groupRequestRoot + "." + req.Queue + "." + cmp.Or(req.Group, defaultGroupToken)
+	replies, err := network.Request(ctx, root, &message, Everybody)
 	if errs.Has(err, errs.FailedPrecond) {
-		err = errs.New(errs.FailedPrecond, "no consumer is waiting for messages of %s", r.Queue+" "+r.Group).Wrap(err)
+		err = errs.New(errs.FailedPrecond, "no consumer is waiting for messages of %s", req.Queue+" "+req.Group).Wrap(err)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &api.CallAnswer{Answers: answers}, nil
+	return &api.CallAnswer{Answers: replies}, nil
 }

@@ -11,13 +11,13 @@ import (
 	"nekoq/services/replica"
 )
 
-// Finish commits prepared messages or rolls them back. A commit above table.MaxCommitBytes takes
-// several commands, in the order of the IDs.
-func (s *Service) Finish(ctx context.Context, r *api.FinishRequest) (*api.Published, error) {
-	if r.Outcome != "commit" && r.Outcome != "rollback" {
-		return nil, errs.Invalid("outcome", r.Outcome, "commit or rollback")
+// Finish commits or rolls back prepared messages. A commit above table.MaxCommitBytes is split into
+// several commands, in the order of the request's IDs.
+func (s *Service) Finish(ctx context.Context, req *api.FinishRequest) (*api.Published, error) {
+	if req.Outcome != "commit" && req.Outcome != "rollback" {
+		return nil, errs.Invalid("outcome", req.Outcome, "commit or rollback")
 	}
-	ids, err := parseIDs(r.IDs, table.MaxPublish)
+	ids, err := parseIDs(req.IDs, table.MaxPublish)
 	if err != nil {
 		return nil, err
 	}
@@ -29,7 +29,7 @@ func (s *Service) Finish(ctx context.Context, r *api.FinishRequest) (*api.Publis
 	}
 
 	distinct, index := table.Distinct(ids)
-	finish := table.Finish{Topic: r.Topic, Commit: r.Outcome == "commit", IDs: distinct}
+	finish := table.Finish{Topic: req.Topic, Commit: req.Outcome == "commit", IDs: distinct}
 	if !finish.Commit {
 		return s.finish(ctx, &finish)
 	}
@@ -38,30 +38,31 @@ func (s *Service) Finish(ctx context.Context, r *api.FinishRequest) (*api.Publis
 	if err != nil || len(distinct) == len(ids) {
 		return committed, err
 	}
-	return withRepeats(committed, index), nil
+	return expandDuplicates(committed, index), nil
 }
 
-// withRepeats returns the response for a request that names IDs several times: each repetition is a
-// duplicate. index is that of table.Distinct.
-func withRepeats(distinct *api.Published, index []int) *api.Published {
-	all, next := &api.Published{Revision: distinct.Revision, Unrouted: distinct.Unrouted}, 0
-	for place, at := range index {
-		all.IDs = append(all.IDs, distinct.IDs[at])
+// expandDuplicates converts the result for the distinct IDs into the response for a request that repeats
+// some IDs. Each repetition is reported as a duplicate. index is the mapping from table.Distinct.
+func expandDuplicates(distinct *api.Published, index []int) *api.Published {
+	resp, next := &api.Published{Revision: distinct.Revision, Unrouted: distinct.Unrouted}, 0
+	for i, at := range index {
+		resp.IDs = append(resp.IDs, distinct.IDs[at])
 		first := at == next
 		if first {
 			next++
 		}
 
 		if !first || slices.Contains(distinct.DuplicatesAt, at) {
-			all.DuplicatesAt = append(all.DuplicatesAt, place)
+			resp.DuplicatesAt = append(resp.DuplicatesAt, i)
 		} else if slices.Contains(distinct.UnroutedAt, at) {
-			all.UnroutedAt = append(all.UnroutedAt, place)
+			resp.UnroutedAt = append(resp.UnroutedAt, i)
 		}
 	}
-	all.Duplicates = len(all.DuplicatesAt)
-	return all
+	resp.Duplicates = len(resp.DuplicatesAt)
+	return resp
 }
 
+// commit submits a commit, in parts if it is too large. A step of a transaction is never split.
 func (s *Service) commit(ctx context.Context, f *table.Finish) (*api.Published, error) {
 	if len(f.IDs) == 1 || replica.IsStep(ctx) {
 		return s.finish(ctx, f)
@@ -92,27 +93,27 @@ func (s *Service) finish(ctx context.Context, f *table.Finish) (*api.Published, 
 	return shownPublished(res.Data, messages)
 }
 
-// commitParts commits one part after the other. No part has the request ID, since no part has the
-// whole result: a retry is told which message is no longer prepared.
+// commitParts commits the parts in order. No command carries the request ID, because none has the
+// complete result. A retry therefore gets an error that names a message that is no longer prepared.
 func (s *Service) commitParts(ctx context.Context, topic string, parts [][]table.ID) (*api.Published, error) {
 	ctx = replica.Continued(ctx)
-	all := &api.Published{}
+	resp := &api.Published{}
 	for _, ids := range parts {
-		done := len(all.IDs)
+		done := len(resp.IDs)
 		part, err := s.finish(ctx, &table.Finish{Topic: topic, Commit: true, IDs: ids})
 		if err != nil {
-			return nil, afterProgress(err, uint64(done), "committed", "the first ones of the request")
+			return nil, withProgress(err, uint64(done), "committed", "the first ones of the request")
 		}
 
-		all.IDs, all.Revision = append(all.IDs, part.IDs...), part.Revision
-		all.Unrouted += part.Unrouted
-		all.Duplicates += part.Duplicates
+		resp.IDs, resp.Revision = append(resp.IDs, part.IDs...), part.Revision
+		resp.Unrouted += part.Unrouted
+		resp.Duplicates += part.Duplicates
 		for _, at := range part.UnroutedAt {
-			all.UnroutedAt = append(all.UnroutedAt, done+at)
+			resp.UnroutedAt = append(resp.UnroutedAt, done+at)
 		}
 		for _, at := range part.DuplicatesAt {
-			all.DuplicatesAt = append(all.DuplicatesAt, done+at)
+			resp.DuplicatesAt = append(resp.DuplicatesAt, done+at)
 		}
 	}
-	return all, nil
+	return resp, nil
 }

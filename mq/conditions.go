@@ -11,7 +11,7 @@ import (
 	"nekoq/services/auth"
 )
 
-// Conditions returns what alert rules can watch in queues.
+// Conditions returns the queue conditions that alert rules can use.
 func (s *Service) Conditions() []alerts.Condition {
 	return []alerts.Condition{
 		s.queueCondition(alertsapi.Backlog, "Waiting messages", func(largest uint64, c table.Count) uint64 { return max(largest, c.Messages-c.Held) }),
@@ -19,13 +19,14 @@ func (s *Service) Conditions() []alerts.Condition {
 	}
 }
 
-// queueCondition compares one figure of each queue with the threshold. add takes in one consumer group.
-func (s *Service) queueCondition(on, label string, add func(figure uint64, c table.Count) uint64) alerts.Condition {
-	needs := func(r *alertsapi.Rule) []auth.Demand {
-		return api.GetQueue.Needs(&api.GetQueueRequest{Queue: r.Target})
+// queueCondition returns a condition that compares one value per queue with the rule's threshold. add
+// folds the counters of each consumer group into that value.
+func (s *Service) queueCondition(on, label string, add func(value uint64, c table.Count) uint64) alerts.Condition {
+	needs := func(rule *alertsapi.Rule) []auth.Demand {
+		return api.GetQueue.Needs(&api.GetQueueRequest{Queue: rule.Target})
 	}
 
-	return alerts.Condition{On: on, Needs: needs, Measure: func(ctx context.Context, r *alertsapi.Rule) (alerts.Reading, error) {
+	return alerts.Condition{On: on, Needs: needs, Measure: func(ctx context.Context, rule *alertsapi.Rule) (alerts.Reading, error) {
 		view, err := s.view(ctx, true)
 		if err != nil {
 			return alerts.Reading{}, err
@@ -33,17 +34,17 @@ func (s *Service) queueCondition(on, label string, add func(figure uint64, c tab
 		defer view.Release()
 
 		reading, topology := alerts.Reading{Complete: true}, table.ReadTopology(view)
-		topology.AscendQueues(r.Target, func(queue string, _ table.Queue) bool {
-			if r.Target != "" && queue != r.Target {
+		topology.AscendQueues(rule.Target, func(queue string, _ table.Queue) bool {
+			if rule.Target != "" && queue != rule.Target {
 				return false
 			}
 
-			var figure uint64
+			var value uint64
 			for _, g := range topology.GroupsOf(queue) {
-				figure = add(figure, table.ReadCount(view, g.Number))
+				value = add(value, table.ReadCount(view, g.Number))
 			}
 			reading.Targets = append(reading.Targets, alerts.Measurement{
-				Target: queue, Value: float64(figure), Holds: float64(figure) > r.Above, Text: fmt.Sprintf("%s in queue %s: %d", label, queue, figure),
+				Target: queue, Value: float64(value), Holds: float64(value) > rule.Above, Text: fmt.Sprintf("%s in queue %s: %d", label, queue, value),
 			})
 			return true
 		})

@@ -6,7 +6,7 @@ import (
 	"nekoq/services/errs"
 )
 
-// Config is the section [mq].
+// Config holds the settings of the [mq] section.
 type Config struct {
 	MaxMessageBytes int64         `koanf:"max_message_bytes" doc:"Maximum size of a message including its headers, in bytes."`
 	MaxPublishBytes int64         `koanf:"max_publish_bytes" doc:"Maximum total size of the messages in one publish request, in bytes."`
@@ -17,35 +17,35 @@ type Config struct {
 	MetricsSeries   int           `koanf:"metrics_series" doc:"Maximum consumer groups, and maximum topics, that have their own series in /metrics, in name order. The rest are summed under the name (others)."`
 }
 
-// DefaultConfig gives the values that are used where nothing is set.
+// DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{MaxMessageBytes: 1 << 20, MaxPublishBytes: 8 << 20, MaxWait: 10 * time.Minute, Tick: 100 * time.Millisecond, MetricsSeries: 500}
 }
 
-// Validate gives every mistake, each with the path of the field relative to the section.
-func (c Config) Validate() (bad []error) {
+// Validate returns an error for each invalid setting. Field paths are relative to the section.
+func (c Config) Validate() (problems []error) {
 	if c.MaxMessageBytes < 1<<10 || c.MaxMessageBytes > 8<<20 {
-		bad = append(bad, errs.Invalid("max_message_bytes", c.MaxMessageBytes, "1 KiB to 8 MiB"))
+		problems = append(problems, errs.Invalid("max_message_bytes", c.MaxMessageBytes, "1 KiB to 8 MiB"))
 	}
 	if c.MaxPublishBytes < c.MaxMessageBytes || c.MaxPublishBytes > 12<<20 {
-		bad = append(bad, errs.Invalid("max_publish_bytes", c.MaxPublishBytes, "max_message_bytes to 12 MiB"))
+		problems = append(problems, errs.Invalid("max_publish_bytes", c.MaxPublishBytes, "max_message_bytes to 12 MiB"))
 	}
 
 	if c.PublishRate < 0 || c.PublishRate > 10_000_000 {
-		bad = append(bad, errs.Invalid("publish_rate", c.PublishRate, "0 (no limit) to 10000000 messages per second"))
+		problems = append(problems, errs.Invalid("publish_rate", c.PublishRate, "0 (no limit) to 10000000 messages per second"))
 	}
 	if c.PublishBytes < 0 || c.PublishBytes > 0 && c.PublishBytes < 64<<10 || c.PublishBytes > 16<<30 {
-		bad = append(bad, errs.Invalid("publish_bytes_rate", c.PublishBytes, "0 (no limit), or 64 KiB to 16 GiB per second"))
+		problems = append(problems, errs.Invalid("publish_bytes_rate", c.PublishBytes, "0 (no limit), or 64 KiB to 16 GiB per second"))
 	}
 
-	if c.MaxWait < 30*time.Second { // as long as clients wait
-		bad = append(bad, errs.Invalid("max_wait", c.MaxWait, "30s or more"))
+	if c.MaxWait < 30*time.Second { // clients request waits of this length
+		problems = append(problems, errs.Invalid("max_wait", c.MaxWait, "30s or more"))
 	}
 	if c.MetricsSeries < 0 || c.MetricsSeries > 100_000 {
-		bad = append(bad, errs.Invalid("metrics_series", c.MetricsSeries, "0 to 100000"))
+		problems = append(problems, errs.Invalid("metrics_series", c.MetricsSeries, "0 to 100000"))
 	}
 	if c.Tick < 10*time.Millisecond || c.Tick > time.Minute {
-		bad = append(bad, errs.Invalid("tick", c.Tick, "10ms to 1m"))
+		problems = append(problems, errs.Invalid("tick", c.Tick, "10ms to 1m"))
 	}
-	return bad
+	return problems
 }

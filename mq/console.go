@@ -13,8 +13,8 @@ import (
 	"nekoq/services/watch"
 )
 
-// Subjects gives the topology of messages to the stream of changes. Single messages are not
-// told: there may be thousands a second.
+// Subjects adds topology changes to the console's change stream. Individual messages are left out,
+// because there may be thousands per second.
 func (s *Service) Subjects() []console.Subject {
 	return []console.Subject{{
 		Kind: "messages",
@@ -25,18 +25,17 @@ func (s *Service) Subjects() []console.Subject {
 			if name != "" {
 				return console.Events{}, errs.Invalid("of", "messages:"+name, "messages, without a name")
 			}
-			return console.Events{Filter: watch.Filter{Topic: table.TopicTopology}, Change: nameTopology}, nil
+			return console.Events{Filter: watch.Filter{Topic: table.TopicTopology}, Change: describeTopologyChange}, nil
 		},
 	}}
 }
 
-func nameTopology(e *watch.Event) (console.NamedChange, bool) {
+func describeTopologyChange(e *watch.Event) (console.NamedChange, bool) {
 	change := e.Data.(table.TopologyEvent)
 	return console.NamedChange{Name: change.Kind + " " + change.Name, Deleted: change.Deleted}, true
 }
 
-// Finders gives topics and queues to the search by their names, and messages by what is in
-// them.
+// Finders returns the console's searches: topics and queues by name or description, and messages by content.
 func (s *Service) Finders() []console.Finder {
 	return []console.Finder{{Kind: "topics", Find: s.findTopics}, {Kind: "queues", Find: s.findQueues}, {Kind: "messages", Contents: true, Find: s.findMessages}}
 }
@@ -81,7 +80,7 @@ func (s *Service) findQueues(ctx context.Context, q *console.Query) error {
 	return nil
 }
 
-// findMessages looks into what waits. Dead letters have a search of their own.
+// findMessages searches the queued messages. Dead letters are searched with ListDead instead.
 func (s *Service) findMessages(ctx context.Context, q *console.Query) error {
 	view, err := s.view(ctx, true)
 	if err != nil {
@@ -91,9 +90,9 @@ func (s *Service) findMessages(ctx context.Context, q *console.Query) error {
 	view.Until(ctx)
 
 	table.ReadTopology(view).AscendGroups(func(g table.NamedGroup) bool {
-		goOn := true
+		more := true
 		err = table.ScanMessages(view, g.Number, nil, func(_ []byte, w table.Waiter) bool {
-			if goOn = q.Go([]byte(g.Queue)); !goOn {
+			if more = q.Go([]byte(g.Queue)); !more {
 				return false
 			}
 
@@ -105,72 +104,72 @@ func (s *Service) findMessages(ctx context.Context, q *console.Query) error {
 			}
 			return true
 		})
-		return goOn && err == nil
+		return more && err == nil
 	})
 	return err
 }
 
-// fullMark is the share of a queue's limit from which on it needs attention.
-const fullMark = 0.8
+// nearlyFullRatio is the fraction of a queue's limit at which the console warns.
+const nearlyFullRatio = 0.8
 
-// Rules say when messages need attention.
+// Rules returns the console's checks for queues and webhooks that need attention.
 func (s *Service) Rules() []console.Rule {
 	return []console.Rule{
-		{Code: "queue_nearly_full", Judge: s.judgeQueues},
-		{Code: "dead_letters", Judge: s.judgeDead},
-		{Code: "webhook_failing", Judge: s.judgeWebhooks},
+		{Code: "queue_nearly_full", Judge: s.fullQueueNotices},
+		{Code: "dead_letters", Judge: s.deadLetterNotices},
+		{Code: "webhook_failing", Judge: s.failingWebhookNotices},
 		{Code: owner.Code, Judge: s.blockedNotices},
 	}
 }
 
-func (s *Service) judgeQueues(ctx context.Context) (all []console.Notice) {
-	s.eachFilledGroup(ctx, func(g table.NamedGroup, queue table.Queue, count table.Count) {
-		share := 0.0
+func (s *Service) fullQueueNotices(ctx context.Context) (notices []console.Notice) {
+	s.forEachNonEmptyGroup(ctx, func(g table.NamedGroup, queue table.Queue, count table.Count) {
+		usage := 0.0
 		messages, bytes := count.Used()
 		if queue.MaxMessages > 0 {
-			share = float64(messages) / float64(queue.MaxMessages)
+			usage = float64(messages) / float64(queue.MaxMessages)
 		}
 		if queue.MaxBytes > 0 {
-			share = max(share, float64(bytes)/float64(queue.MaxBytes))
+			usage = max(usage, float64(bytes)/float64(queue.MaxBytes))
 		}
 
-		if share < fullMark || queue.DropOldest {
+		if usage < nearlyFullRatio || queue.DropOldest {
 			return
 		}
 
 		notice := console.Notice{
 			Code: "queue_nearly_full", Severity: console.Warn, Subject: "queue " + g.Queue, Link: "/portal/messages/queues/" + g.Queue,
-			Text:   fmt.Sprintf("The queue is at %.0f%% of its limit and will reject messages when it is full", 100*share),
+			Text:   fmt.Sprintf("The queue is at %.0f%% of its limit and will reject messages when it is full", 100*usage),
 			Remedy: "Start more consumers, purge unneeded messages (nekoq mq purge), or raise the limit",
 		}
-		if share >= 0.999 {
+		if usage >= 0.999 {
 			notice.Code, notice.Severity, notice.Text = "queue_full", console.Bad, "The queue is full, and publishes routed to it are rejected"
 		}
-		all = append(all, notice)
+		notices = append(notices, notice)
 	})
-	return all
+	return notices
 }
 
-func (s *Service) judgeDead(ctx context.Context) (all []console.Notice) {
-	s.eachFilledGroup(ctx, func(g table.NamedGroup, _ table.Queue, count table.Count) {
+func (s *Service) deadLetterNotices(ctx context.Context) (notices []console.Notice) {
+	s.forEachNonEmptyGroup(ctx, func(g table.NamedGroup, _ table.Queue, count table.Count) {
 		if count.Dead > 0 {
-			all = append(all, console.Notice{
+			notices = append(notices, console.Notice{
 				Code: "dead_letters", Severity: console.Warn, Subject: "queue " + g.Queue, Link: "/portal/messages/queues/" + g.Queue + "?show=dead",
 				Text: fmt.Sprintf("%d messages could not be delivered", count.Dead), Remedy: "Inspect the dead letters, then redeliver or delete them",
 			})
 		}
 	})
-	return all
+	return notices
 }
 
-func (s *Service) judgeWebhooks(ctx context.Context) (all []console.Notice) {
+func (s *Service) failingWebhookNotices(ctx context.Context) (notices []console.Notice) {
 	view, err := s.view(ctx, true)
 	if err != nil {
 		return nil
 	}
 	defer view.Release()
 
-	// The leader logs a damaged row.
+	// Ignore the error: the leader logs corrupt rows.
 	_ = table.ScanWebhooks(view, func(queue, _ string, hook table.Webhook) {
 		notice := console.Notice{
 			Code: "webhook_failing", Severity: console.Warn, Subject: "queue " + queue, Link: "/portal/messages/webhooks",
@@ -180,13 +179,13 @@ func (s *Service) judgeWebhooks(ctx context.Context) (all []console.Notice) {
 			notice.Text, notice.Remedy = "The webhook is disabled, because the endpoint responded with 410 Gone", "Delete the webhook, or set it again"
 		}
 		if hook.Status.Problem != "" {
-			all = append(all, notice)
+			notices = append(notices, notice)
 		}
 	})
-	return all
+	return notices
 }
 
-func (s *Service) eachFilledGroup(ctx context.Context, fn func(g table.NamedGroup, queue table.Queue, count table.Count)) {
+func (s *Service) forEachNonEmptyGroup(ctx context.Context, fn func(g table.NamedGroup, queue table.Queue, count table.Count)) {
 	view, err := s.view(ctx, true)
 	if err != nil {
 		return

@@ -42,18 +42,18 @@ func union(a, b []string) []string {
 	return slices.Compact(all)
 }
 
-// ListConsumers lists the consumers of a queue. Only its node knows a consumer that waits; the
-// replicated state knows those that have unacknowledged messages.
-func (s *Service) ListConsumers(ctx context.Context, r *api.ListConsumersRequest) (*api.ConsumerList, error) {
-	if _, ok := s.topology().GetQueue(r.Queue); !ok {
-		return nil, notFound("queue", r.Queue)
+// ListConsumers lists the consumers of a queue. It collects waiting consumers from every node, because
+// only their own node knows them, and reads unacknowledged messages from the replicated state.
+func (s *Service) ListConsumers(ctx context.Context, req *api.ListConsumersRequest) (*api.ConsumerList, error) {
+	if _, ok := s.topology().GetQueue(req.Queue); !ok {
+		return nil, notFound("queue", req.Queue)
 	}
 
 	list, set := &api.ConsumerList{}, consumerSet{}
-	s.addLocalConsumers(r.Queue, set)
-	if r.Node == "" {
-		s.addRemoteConsumers(ctx, r.Queue, set, list)
-		if err := s.addUnacknowledged(ctx, r.Queue, set, list); err != nil {
+	s.addLocalConsumers(req.Queue, set)
+	if req.Node == "" {
+		s.addRemoteConsumers(ctx, req.Queue, set, list)
+		if err := s.addUnacknowledged(ctx, req.Queue, set, list); err != nil {
 			return nil, err
 		}
 	}
@@ -73,8 +73,8 @@ func (s *Service) addLocalConsumers(queue string, set consumerSet) {
 
 	for _, g := range groups {
 		for _, m := range s.members.groups[poolKey{queue, g.Name}] {
-			// Each request without a name is a member of its own, so it does not count once it has ended.
-			if m.waiting > 0 || m.name != "" && m.isThere(now) {
+			// Each Take without a name is a separate member, so it is listed only while it waits.
+			if m.waiting > 0 || m.name != "" && m.isActive(now) {
 				set.add(api.Consumer{Group: g.Name, Name: m.name, Waiting: m.waiting, Nodes: []string{s.replica.NodeID()}, Addresses: []string{m.address}})
 			}
 		}

@@ -15,32 +15,35 @@ import (
 	"nekoq/services/tracecontext"
 )
 
-// Topics of the level at_most_once store nothing: their messages go over NATS to who listens.
-// A group of a queue that is bound to one listens as long as workers of it ask for messages, by
-// NATS subscriptions to what the bindings name. NATS gives each message to one of the nodes
-// that listen for a group.
+// Messages of at_most_once topics are direct: they are not stored, but sent over NATS to the current
+// subscribers. While consumers of a group wait on a node, that node subscribes to the subjects of the
+// queue's at_most_once bindings. NATS delivers each message to one of the nodes that subscribe for a
+// group.
 
-// listeners are the groups for which this node listens.
-type listeners struct {
+// directReceivers holds this node's receivers by consumer group. mu also guards their fields.
+type directReceivers struct {
 	mu      sync.Mutex
-	groups  map[poolKey]*listener
-	changed notifier // tells that bindings changed, or the NATS door
+	groups  map[poolKey]*directReceiver
+	changed notifier // fires when the bindings or the NATS listener change
 }
 
-// listener is what the workers of one group share on this node.
-type listener struct {
+// directReceiver holds the NATS subscriptions and the message buffer that a group's consumers on this node share.
+type directReceiver struct {
 	messages chan *api.Message
-	users    int
-	subjects map[string]func() // what ends the subscription to each
+	refs     int
+	subjects map[string]func() // subject → unsubscribe function
 }
 
 const (
-	// mostHeard is how many messages wait for workers that are busy. More are lost.
-	mostHeard = 1000
-	// listenOn is how long a node goes on listening between two requests of a worker.
-	listenOn = 5 * time.Second
+	// maxBufferedDirect limits the direct messages buffered for a group's busy consumers. Further
+	// messages are dropped.
+	maxBufferedDirect = 1000
+	// consumerLinger is how long a consumer stays subscribed after its Take ends, to bridge the gap until
+	// the next one.
+	consumerLinger = 5 * time.Second
 )
 
+// topology returns this node's current topology, which may be stale.
 func (s *Service) topology() *table.Topology {
 	topology, _ := s.replica.Current(table.IndexTopology).(*table.Topology)
 	return topology
@@ -58,85 +61,85 @@ func (s *Service) directSubjects(queue string) (subjects []string) {
 	return subjects
 }
 
-// listen joins a worker to the listener of its group, nil if the queue gets all of its messages
-// stored. The channel is closed when that may have changed.
-func (s *Service) listen(key poolKey) (*listener, <-chan struct{}) {
+// acquireReceiver returns the group's receiver and adds a reference to it. It returns nil if none exists
+// and the queue has no at_most_once binding. The channel is closed when the bindings may have changed.
+func (s *Service) acquireReceiver(key poolKey) (*directReceiver, <-chan struct{}) {
 	changed := s.listeners.changed.next()
 	s.listeners.mu.Lock()
 	defer s.listeners.mu.Unlock()
 	subjects := s.directSubjects(key.queue)
-	l := s.listeners.groups[key]
-	if l == nil && len(subjects) == 0 {
+	recv := s.listeners.groups[key]
+	if recv == nil && len(subjects) == 0 {
 		return nil, changed
 	}
-	if l == nil {
-		l = &listener{messages: make(chan *api.Message, mostHeard), subjects: map[string]func(){}}
-		s.listeners.groups[key] = l
+	if recv == nil {
+		recv = &directReceiver{messages: make(chan *api.Message, maxBufferedDirect), subjects: map[string]func(){}}
+		s.listeners.groups[key] = recv
 	}
-	l.users++
-	s.subscribeTo(key, l, subjects)
-	return l, changed
+	recv.refs++
+	s.syncSubscriptions(key, recv, subjects)
+	return recv, changed
 }
 
-// unlisten ends a worker's part. Another request of it mostly comes soon.
-func (s *Service) unlisten(key poolKey, l *listener) {
-	if l == nil {
+// releaseReceiver drops a reference after consumerLinger, because the consumer usually calls Take again
+// soon. Dropping the last reference unsubscribes. recv may be nil.
+func (s *Service) releaseReceiver(key poolKey, recv *directReceiver) {
+	if recv == nil {
 		return
 	}
-	leave := func() {
+	release := func() {
 		s.listeners.mu.Lock()
 		defer s.listeners.mu.Unlock()
-		if l.users--; l.users == 0 {
-			s.subscribeTo(key, l, nil)
+		if recv.refs--; recv.refs == 0 {
+			s.syncSubscriptions(key, recv, nil)
 			delete(s.listeners.groups, key)
 		}
 	}
-	time.AfterFunc(listenOn, leave)
+	time.AfterFunc(consumerLinger, release)
 }
 
-// heard gives the messages of a listener; none has none.
-func (l *listener) heard() <-chan *api.Message {
-	if l == nil {
+// incoming returns the receiver's messages. For a nil receiver it returns a nil channel, which blocks forever.
+func (recv *directReceiver) incoming() <-chan *api.Message {
+	if recv == nil {
 		return nil
 	}
-	return l.messages
+	return recv.messages
 }
 
-// subscribeTo makes the subscriptions of a listener those to the subjects. The caller holds the
-// lock.
-func (s *Service) subscribeTo(key poolKey, l *listener, subjects []string) {
+// syncSubscriptions subscribes recv to exactly the given subjects. The caller must hold s.receivers.mu.
+func (s *Service) syncSubscriptions(key poolKey, recv *directReceiver, subjects []string) {
 	wanted := map[string]bool{}
 	for _, subject := range subjects {
 		wanted[subject] = true
 	}
-	for subject, end := range l.subjects {
+	for subject, unsubscribe := range recv.subjects {
 		if !wanted[subject] {
-			end()
-			delete(l.subjects, subject)
+			unsubscribe()
+			delete(recv.subjects, subject)
 		}
 	}
 
-	network, err := s.attached()
+	network, err := s.natsNetwork()
 	for subject := range wanted {
-		if l.subjects[subject] != nil || err != nil {
-			continue // without a door there is nothing to hear; it renews this when it starts
+		if recv.subjects[subject] != nil || err != nil {
+			continue // if the NATS listener is down, it calls RenewListening when it starts
 		}
-		end, err := network.Listen(subject, "mq."+key.queue+"."+key.group, func(m *api.Message) { s.hear(key.queue, l, m) })
+		unsubscribe, err := network.Listen(subject, "mq."+key.queue+"."+key.group, func(m *api.Message) { s.receiveDirect(key.queue, recv, m) })
 		if err != nil {
 			s.log.Warn("mq: failed to subscribe for a consumer group; it receives no at_most_once messages until the bindings change", "queue", key.queue, "group", key.group, "subject", subject, "error", err)
 			continue
 		}
-		l.subjects[subject] = end
+		recv.subjects[subject] = unsubscribe
 	}
 }
 
-// directReceipt begins the receipts of messages that are not stored. Settling one is well and
-// changes nothing.
-const directReceipt = "direct-"
+// directReceiptPrefix starts the receipts of messages that are not stored. Settling such a receipt
+// succeeds and has no effect.
+const directReceiptPrefix = "direct-"
 
-// hear passes a message on to a worker. Whether it fits the headers of a binding only shows
-// here.
-func (s *Service) hear(queue string, l *listener, m *api.Message) {
+// receiveDirect buffers a message from NATS for the group's consumers. It routes the message first,
+// because a NATS subscription cannot check a binding's headers.
+func (s *Service) receiveDirect(queue string, recv *directReceiver, m *api.Message) {
 	header := func(name string) (values []string) {
 		for _, h := range m.Headers {
 			if h.Name == name {
@@ -153,21 +156,23 @@ func (s *Service) hear(queue string, l *listener, m *api.Message) {
 		return
 	}
 
-	s.nameHeard(m)
+	s.stampDirect(m)
 	select {
-	case l.messages <- m:
-	default: // all workers are busy, and nothing is kept for them
+	case recv.messages <- m:
+	default: // the buffer is full, so the message is dropped
 	}
 }
 
-// nameHeard gives a message that is not stored what a stored one has.
-func (s *Service) nameHeard(m *api.Message) {
+// stampDirect fills in the ID, the receipt and the other delivery fields of a message that is not stored.
+func (s *Service) stampDirect(m *api.Message) {
 	m.ID = strconv.FormatUint(s.direct.Add(1), 10)
-	m.Receipt, m.Attempt, m.AckWait, m.Published = directReceipt+m.ID, 1, operation.Duration(time.Hour), s.clock.Now().UTC()
+	m.Receipt, m.Attempt, m.AckWait, m.Published = directReceiptPrefix+m.ID, 1, operation.Duration(time.Hour), s.clock.Now().UTC()
 }
 
-// takeHeard gives a worker what was heard, and what was stored if that is on its way to it.
-func (s *Service) takeHeard(ctx context.Context, queue string, w *waiter, l *listener, first *api.Message, most int) (*api.Taken, error) {
+// takeDirect completes a Take that has received the direct message first. The response also has any
+// stored messages that the pool has already assigned to w, and further messages from recv's buffer. recv
+// may be nil.
+func (s *Service) takeDirect(ctx context.Context, queue string, w *waiter, recv *directReceiver, first *api.Message, maxMessages int) (*api.Taken, error) {
 	taken := &api.Taken{}
 	if !w.leave() {
 		if d := <-w.got; d.err == nil {
@@ -180,9 +185,9 @@ func (s *Service) takeHeard(ctx context.Context, queue string, w *waiter, l *lis
 	}
 
 	taken.Messages = append(taken.Messages, *first)
-	for size := len(first.Bytes()); len(taken.Messages) < most && size < mostTakeBytes; {
+	for size := len(first.Bytes()); len(taken.Messages) < maxMessages && size < mostTakeBytes; {
 		select {
-		case m := <-l.heard():
+		case m := <-recv.incoming():
 			taken.Messages = append(taken.Messages, *m)
 			size += len(m.Bytes())
 		default:
@@ -192,19 +197,19 @@ func (s *Service) takeHeard(ctx context.Context, queue string, w *waiter, l *lis
 	return taken, nil
 }
 
-// RenewListening brings all subscriptions in line with the bindings. The NATS listener calls it when it
-// has missed changes, and with anew when it has lost the former subscriptions.
-func (s *Service) RenewListening(anew bool) {
+// RenewListening reconciles all NATS subscriptions with the bindings. The NATS listener calls it after it
+// has missed changes, and sets resubscribe if the earlier subscriptions were lost.
+func (s *Service) RenewListening(resubscribe bool) {
 	s.listeners.mu.Lock()
-	for key, l := range s.listeners.groups {
-		if anew {
-			clear(l.subjects)
+	for key, recv := range s.listeners.groups {
+		if resubscribe {
+			clear(recv.subjects)
 		}
-		s.subscribeTo(key, l, s.directSubjects(key.queue))
+		s.syncSubscriptions(key, recv, s.directSubjects(key.queue))
 	}
 	s.listeners.mu.Unlock()
 	s.listeners.changed.tell()
-	s.followQuestions(anew)
+	s.subscribeGroupRequests(resubscribe)
 }
 
 // RenewListeningOf is RenewListening for the queues that a change of the topology affects.
@@ -216,95 +221,95 @@ func (s *Service) RenewListeningOf(queues []string) {
 		direct = direct || len(subjects) > 0
 		for _, g := range s.topology().GroupsOf(queue) {
 			key := poolKey{queue, g.Name}
-			if l := s.listeners.groups[key]; l != nil {
-				s.subscribeTo(key, l, subjects)
+			if recv := s.listeners.groups[key]; recv != nil {
+				s.syncSubscriptions(key, recv, subjects)
 			}
 		}
 	}
 	s.listeners.mu.Unlock()
 
-	if direct { // waiting workers may have no listener yet
+	if direct { // waiting consumers may not have a receiver yet
 		s.listeners.changed.tell()
 	}
-	s.followQuestions(false)
+	s.subscribeGroupRequests(false)
 }
 
-// IsStored tells whether the messages of a topic are stored in the replicated state.
+// IsStored reports whether the messages of a topic are stored in the replicated state.
 func (s *Service) IsStored(topic string) bool {
 	t, known := s.topology().GetTopic(topic)
 	return known && t.Level != table.AtMostOnce && !t.Log
 }
 
-// IsLog tells whether a topic is an event log.
+// IsLog reports whether a topic is an event log.
 func (s *Service) IsLog(topic string) bool {
 	t, known := s.topology().GetTopic(topic)
 	return known && t.Log
 }
 
-// sendDirect publishes messages of a topic that stores none.
-func (s *Service) sendDirect(ctx context.Context, r *api.PublishRequest) (*api.Published, error) {
-	if r.Delay != 0 || !r.At.IsZero() {
-		return nil, errs.New(errs.FailedPrecond, "delay, at: topic %q is at_most_once and does not support delayed messages", r.Topic).With(errs.Detail{Field: "delay"})
+// sendDirect publishes to an at_most_once topic over NATS.
+func (s *Service) sendDirect(ctx context.Context, req *api.PublishRequest) (*api.Published, error) {
+	if req.Delay != 0 || !req.At.IsZero() {
+		return nil, errs.New(errs.FailedPrecond, "delay, at: topic %q is at_most_once and does not support delayed messages", req.Topic).With(errs.Detail{Field: "delay"})
 	}
-	if t, known := s.topology().GetTopic(r.Topic); known {
-		if err := t.CheckProducer(r.Topic, r.Producer); err != nil {
+	if t, known := s.topology().GetTopic(req.Topic); known {
+		if err := t.CheckProducer(req.Topic, req.Producer); err != nil {
 			return nil, err
 		}
 	}
-	network, err := s.attached()
+	network, err := s.natsNetwork()
 	if err != nil {
 		return nil, err
 	}
-	if err := checkReplies(ctx, network, r.Messages); err != nil {
+	if err := checkReplies(ctx, network, req.Messages); err != nil {
 		return nil, err
 	}
 
-	for i := range r.Messages {
-		if err := network.Send(r.Topic, &r.Messages[i]); err != nil {
-			return nil, afterProgress(err, uint64(i), "sent", "the first ones of the request")
+	for i := range req.Messages {
+		if err := network.Send(req.Topic, &req.Messages[i]); err != nil {
+			return nil, withProgress(err, uint64(i), "sent", "the first ones of the request")
 		}
 	}
 	return &api.Published{IDs: []string{}}, nil
 }
 
 const (
-	mostAnswers = 1000
+	maxReplies = 1000
 )
 
-// Call sends a request to who serves a subject, and gives the answers.
-func (s *Service) Call(ctx context.Context, r *api.CallRequest) (*api.CallAnswer, error) {
-	timeout := cmp.Or(time.Duration(r.Timeout), api.CallTimeout)
-	if most := s.cfg.Load().MaxWait; timeout < 0 || timeout > most {
-		return nil, errs.Invalid("timeout", r.Timeout, "at most mq.max_wait = "+most.String())
+// Call publishes a request to an at_most_once topic and returns the replies.
+func (s *Service) Call(ctx context.Context, req *api.CallRequest) (*api.CallAnswer, error) {
+	timeout := cmp.Or(time.Duration(req.Timeout), api.CallTimeout)
+	if maxWait := s.cfg.Load().MaxWait; timeout < 0 || timeout > maxWait {
+		return nil, errs.Invalid("timeout", req.Timeout, "at most mq.max_wait = "+maxWait.String())
 	}
-	if r.Answers < 0 || r.Answers > mostAnswers {
-		return nil, errs.Invalid("answers", r.Answers, "1 to "+text(mostAnswers))
+	if req.Answers < 0 || req.Answers > maxReplies {
+		return nil, errs.Invalid("answers", req.Answers, "1 to "+text(maxReplies))
 	}
 	trace := tracecontext.FromContext(ctx)
-	message := api.NewMessage{Key: r.Key, Headers: r.Headers.WithTrace(trace.Parent, trace.State), Content: r.Content}
-	if _, err := s.encodePublish(&api.PublishRequest{Topic: r.Topic, Messages: []api.NewMessage{message}}); err != nil {
-		return nil, err // it has the rules of every message
+	message := api.NewMessage{Key: req.Key, Headers: req.Headers.WithTrace(trace.Parent, trace.State), Content: req.Content}
+	if _, err := s.encodePublish(&api.PublishRequest{Topic: req.Topic, Messages: []api.NewMessage{message}}); err != nil {
+		return nil, err // a request is validated like any other message
 	}
 
-	t, known := s.topology().GetTopic(r.Topic)
+	t, known := s.topology().GetTopic(req.Topic)
 	switch {
 	case !known:
-		return nil, notFound("topic", r.Topic)
+		return nil, notFound("topic", req.Topic)
 	case t.Level != table.AtMostOnce:
-		return nil, errs.New(errs.FailedPrecond, "topic: %q stores its messages and does not support request-reply; use a topic with level at_most_once", r.Topic).
-			With(errs.Detail{Field: "topic", Value: r.Topic})
+		return nil, errs.New(errs.FailedPrecond, "topic: %q stores its messages and does not support request-reply; use a topic with level at_most_once", req.Topic).
+			With(errs.Detail{Field: "topic", Value: req.Topic})
 	}
-	network, err := s.attached()
+	network, err := s.natsNetwork()
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	answers, err := network.Request(ctx, r.Topic, &message, max(r.Answers, 1))
+	replies, err := network.Request(ctx, req.Topic, &message, max(req.Answers, 1))
 	if err != nil {
 		return nil, err
 	}
-	return &api.CallAnswer{Answers: answers}, nil
+	return &api.CallAnswer{Answers: replies}, nil
 }
 
 // replyChecker is a Network that knows which subjects a caller may publish to.
@@ -326,23 +331,23 @@ func checkReplies(ctx context.Context, network Network, messages []api.NewMessag
 	return nil
 }
 
-// isInbox tells whether a subject is one for answers. NATS users may have a prefix of their own.
+// isInbox reports whether subject is a reply subject. NATS users may have their own inbox prefix.
 func isInbox(subject string) bool {
 	return strings.HasPrefix(subject, "_INBOX.") || strings.HasPrefix(subject, "_INBOX_.")
 }
 
-// Reply answers a call.
-func (s *Service) Reply(_ context.Context, r *api.ReplyRequest) (*api.Replied, error) {
-	if !isInbox(r.ReplyTo) || strings.ContainsAny(r.ReplyTo, " \t\r\n*>") {
-		return nil, errs.Invalid("reply_to", r.ReplyTo, "the reply_to of a request message")
+// Reply sends the reply to a request from Call or Ask.
+func (s *Service) Reply(_ context.Context, req *api.ReplyRequest) (*api.Replied, error) {
+	if !isInbox(req.ReplyTo) || strings.ContainsAny(req.ReplyTo, " \t\r\n*>") {
+		return nil, errs.Invalid("reply_to", req.ReplyTo, "the reply_to of a request message")
 	}
-	message := api.NewMessage{Headers: r.Headers, Content: r.Content}
+	message := api.NewMessage{Headers: req.Headers, Content: req.Content}
 	if _, err := encodeMessage(&message); err != nil {
 		return nil, err
 	}
-	network, err := s.attached()
+	network, err := s.natsNetwork()
 	if err != nil {
 		return nil, err
 	}
-	return &api.Replied{}, network.Send(r.ReplyTo, &message)
+	return &api.Replied{}, network.Send(req.ReplyTo, &message)
 }

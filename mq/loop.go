@@ -12,11 +12,11 @@ import (
 	"nekoq/services/state"
 )
 
-// lead runs on the leader. It handles delayed and expired messages, status checks with producers,
-// failed last deliveries, and the rows that deletions leave behind.
+// lead runs while this node is the leader. It handles delayed and expired messages, check-backs for
+// prepared messages, timeouts of last deliveries, and the rows that deletions leave behind.
 func (s *Service) lead(ctx context.Context, _ uint64) {
-	s.tellLeading(true)
-	defer s.tellLeading(false)
+	s.setLeader(true)
+	defer s.setLeader(false)
 
 	loop := leader.Loop{
 		Clock:         s.clock,
@@ -37,44 +37,44 @@ func (s *Service) lead(ctx context.Context, _ uint64) {
 	})
 }
 
-func (s *Service) tellLeading(leads bool) {
-	s.leads.Store(leads)
+func (s *Service) setLeader(isLeader bool) {
+	s.leads.Store(isLeader)
 	s.leadership.tell()
 }
 
-// Leads tells whether this node leads, and gives a channel that is closed when that changes.
-func (s *Service) Leads() (leads bool, changed <-chan struct{}) {
+// Leads reports whether this node is the leader, and returns a channel that is closed when that changes.
+func (s *Service) Leads() (isLeader bool, changed <-chan struct{}) {
 	changed = s.leadership.next()
 	return s.leads.Load(), changed
 }
 
-// leadOnce proposes one command if there is something to do, and tells whether there may be
-// more. next is the time until a later duty, 0 if none is known.
+// leadOnce proposes at most one command, and reports whether more work may be ready. next is the time
+// until the next known deadline, or 0 if there is none.
 func (s *Service) leadOnce(ctx context.Context) (more bool, next time.Duration) {
 	view, err := s.view(ctx, true)
 	if err != nil {
 		return false, 0
 	}
 	now := uint64(s.clock.Now().UnixMilli())
-	kind, payload := nextDuty(view, now)
-	due, any := table.NextDue(view)
+	kind, payload := nextLeaderCommand(view, now)
+	due, hasDue := table.NextDue(view)
 	_, left, _ := table.NextFinal(view, now)
 	view.Release()
 	if due > now && (left == 0 || due-now < left) {
 		left = due - now
 	}
 
-	if payload == nil && any && due <= now && s.postponed.Swap(due) != due {
+	if payload == nil && hasDue && due <= now && s.postponed.Swap(due) != due {
 		s.log.Warn("mq: delayed and expired messages wait until all nodes are upgraded: they are too large for one command of cluster version 1", "due", moment(due))
 	}
-	return payload != nil && s.proposeOwn(ctx, kind, payload), duration(left)
+	return payload != nil && s.proposeAsNode(ctx, kind, payload), duration(left)
 }
 
-// nextDuty gives the command that the leader owes at a moment in Unix milliseconds, nil for
-// none. Each makes progress, so the duties come to an end. Rows of what was deleted go before
-// last deliveries are ended: a deleted group has none to end.
-func nextDuty(view *state.View, now uint64) (command.Kind, record.Fields) {
-	if due, any := table.NextDue(view); any && due <= now {
+// nextLeaderCommand returns the command that the leader should propose at now, in Unix milliseconds. The
+// payload is nil if there is none. Every command must make progress, or the loop would spin. Cleanup
+// therefore comes before sweeps, because a sweep of a deleted group does nothing.
+func nextLeaderCommand(view *state.View, now uint64) (command.Kind, record.Fields) {
+	if due, hasDue := table.NextDue(view); hasDue && due <= now {
 		if kind, payload := table.NextDueCommand(view, now); payload != nil {
 			return kind, payload
 		}
@@ -88,7 +88,7 @@ func nextDuty(view *state.View, now uint64) (command.Kind, record.Fields) {
 	return 0, nil
 }
 
-func (s *Service) proposeOwn(ctx context.Context, kind command.Kind, payload record.Fields) (done bool) {
+func (s *Service) proposeAsNode(ctx context.Context, kind command.Kind, payload record.Fields) (done bool) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	_, _, err := replica.SubmitFor[table.Moved](replica.AsNode(ctx, "mq"), s.replica, kind, payload)

@@ -58,7 +58,7 @@ func TestDutiesEnd(t *testing.T) {
 
 	for range 20 {
 		view := m.View()
-		kind, payload := nextDuty(view, uint64(start.UnixMilli()))
+		kind, payload := nextLeaderCommand(view, uint64(start.UnixMilli()))
 		view.Release()
 		if payload == nil {
 			view := m.View()

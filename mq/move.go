@@ -13,9 +13,10 @@ import (
 	"nekoq/services/replica"
 )
 
-// repeat proposes a command until it has done all, or payload gives none for what is done already. Each does a part, so that keys and other
-// messages pass between them. verb says what happens to the messages.
-func (s *Service) repeat(ctx context.Context, kind command.Kind, verb string, payload func(done uint64) record.Fields, pause time.Duration) (*api.Moved, error) {
+// submitInBatches submits commands until one reports that no work remains, or payload returns nil.
+// payload gets the number of messages handled so far. Each command handles one batch, so that other
+// writes can run in between. verb describes the action in errors, and pause is the delay between batches.
+func (s *Service) submitInBatches(ctx context.Context, kind command.Kind, verb string, payload func(done uint64) record.Fields, pause time.Duration) (*api.Moved, error) {
 	moved := &api.Moved{}
 	for {
 		next := payload(moved.Messages)
@@ -25,7 +26,7 @@ func (s *Service) repeat(ctx context.Context, kind command.Kind, verb string, pa
 
 		part, _, err := replica.SubmitFor[table.Moved](ctx, s.replica, kind, next)
 		if err != nil {
-			return nil, afterProgress(err, moved.Messages, verb, "repeat the request for the rest")
+			return nil, withProgress(err, moved.Messages, verb, "repeat the request for the rest")
 		}
 		moved.Messages += part.Count
 		if !part.More {
@@ -34,39 +35,40 @@ func (s *Service) repeat(ctx context.Context, kind command.Kind, verb string, pa
 		ctx = replica.Continued(ctx)
 
 		if pause > 0 && !sleep.For(ctx, pause) {
-			return nil, afterProgress(ctx.Err(), moved.Messages, verb, "repeat the request for the rest")
+			return nil, withProgress(ctx.Err(), moved.Messages, verb, "repeat the request for the rest")
 		}
 	}
 }
 
-// afterProgress adds to an error what the request has done before, and how to go on.
-func afterProgress(err error, done uint64, verb, remedy string) error {
+// withProgress adds to err how many messages the request has already handled, and how to continue.
+func withProgress(err error, done uint64, verb, remedy string) error {
 	if done == 0 {
 		return err
 	}
 	return replica.Partial(err, "%d messages were %s (%s)", done, verb, remedy)
 }
 
-// Purge deletes the messages of a group that nobody holds.
-func (s *Service) Purge(ctx context.Context, r *api.PurgeRequest) (*api.Moved, error) {
-	return s.repeat(ctx, table.KindPurge, "deleted", func(uint64) record.Fields { return &table.Purge{Queue: r.Queue, Group: r.Group} }, 0)
+// Purge deletes the messages of a group that are not in flight.
+func (s *Service) Purge(ctx context.Context, req *api.PurgeRequest) (*api.Moved, error) {
+	return s.submitInBatches(ctx, table.KindPurge, "deleted", func(uint64) record.Fields { return &table.Purge{Queue: req.Queue, Group: req.Group} }, 0)
 }
 
-// Seek has a group read a topic from another place on.
-func (s *Service) Seek(ctx context.Context, r *api.SeekRequest) (*api.Moved, error) {
-	if r.ID != "" && !r.Time.IsZero() {
+// Seek moves a group to an ID or a time in a topic. It deletes the group's earlier messages of that
+// topic, and replays the retained messages from there.
+func (s *Service) Seek(ctx context.Context, req *api.SeekRequest) (*api.Moved, error) {
+	if req.ID != "" && !req.Time.IsZero() {
 		return nil, errs.New(errs.InvalidArgument, "id, time: specify only one of them").With(errs.Detail{Field: "id"})
 	}
-	seek := table.Seek{Queue: r.Queue, Group: r.Group, Topic: r.Topic}
-	if r.ID != "" {
-		ids, err := parseIDs([]string{r.ID}, 1)
+	seek := table.Seek{Queue: req.Queue, Group: req.Group, Topic: req.Topic}
+	if req.ID != "" {
+		ids, err := parseIDs([]string{req.ID}, 1)
 		if err != nil {
 			return nil, err
 		}
 		seek.From = ids[0]
 	}
-	if !r.Time.IsZero() {
-		seek.Time = uint64(max(r.Time.UnixMilli(), 0))
+	if !req.Time.IsZero() {
+		seek.Time = uint64(max(req.Time.UnixMilli(), 0))
 	}
 
 	skipped, err := s.skipTo(ctx, &seek)
@@ -77,10 +79,10 @@ func (s *Service) Seek(ctx context.Context, r *api.SeekRequest) (*api.Moved, err
 	for {
 		part, _, err := replica.SubmitFor[table.Sought](ctx, s.replica, table.KindSeek, &seek)
 		if err != nil && moved.Messages == 0 {
-			return nil, afterProgress(err, skipped, "skipped", "repeat the request for the replay")
+			return nil, withProgress(err, skipped, "skipped", "repeat the request for the replay")
 		}
 		if err != nil {
-			return nil, afterProgress(err, moved.Messages, "requeued", "for the rest, consume them and seek to ID "+formatID(seek.From))
+			return nil, withProgress(err, moved.Messages, "requeued", "for the rest, consume them and seek to ID "+formatID(seek.From))
 		}
 		moved.Messages += part.Count
 		if !part.More {
@@ -90,8 +92,8 @@ func (s *Service) Seek(ctx context.Context, r *api.SeekRequest) (*api.Moved, err
 	}
 }
 
-// skipTo deletes the messages before the position of a seek, and counts them. It first checks that
-// the topic can be replayed, because nothing brings them back otherwise.
+// skipTo deletes the messages before the position of a seek, and returns their number. It first checks
+// that the topic can be replayed, because they could not be restored otherwise.
 func (s *Service) skipTo(ctx context.Context, seek *table.Seek) (uint64, error) {
 	if seek.From == (table.ID{}) && seek.Time == 0 {
 		return 0, nil
@@ -105,7 +107,7 @@ func (s *Service) skipTo(ctx context.Context, seek *table.Seek) (uint64, error) 
 	}
 
 	purge := &table.Purge{Queue: seek.Queue, Group: seek.Group, Topic: seek.Topic, Before: seek.From, Time: seek.Time}
-	purged, err := s.repeat(replica.Continued(ctx), table.KindPurge, "skipped", func(uint64) record.Fields { return purge }, 0)
+	purged, err := s.submitInBatches(replica.Continued(ctx), table.KindPurge, "skipped", func(uint64) record.Fields { return purge }, 0)
 	if err != nil {
 		return 0, err
 	}
@@ -113,38 +115,38 @@ func (s *Service) skipTo(ctx context.Context, seek *table.Seek) (uint64, error) 
 }
 
 // Redrive delivers dead letters again.
-func (s *Service) Redrive(ctx context.Context, r *api.RedriveRequest) (*api.Moved, error) {
-	redrive := table.Redrive{Queue: r.Queue, Group: r.Group, Most: table.MaxPublish}
-	if r.Message != nil {
-		if len(r.IDs) != 1 {
+func (s *Service) Redrive(ctx context.Context, req *api.RedriveRequest) (*api.Moved, error) {
+	redrive := table.Redrive{Queue: req.Queue, Group: req.Group, Most: table.MaxPublish}
+	if req.Message != nil {
+		if len(req.IDs) != 1 {
 			return nil, errs.New(errs.InvalidArgument, "message: a replacement applies to a single dead letter; specify exactly one ID").With(errs.Detail{Field: "message"})
 		}
-		message, err := encodeMessage(r.Message)
+		message, err := encodeMessage(req.Message)
 		if err != nil {
 			return nil, err
 		}
 		redrive.Message = message
 	}
-	if r.Rate < 0 {
-		return nil, errs.Invalid("rate", r.Rate, "0 or more messages per second")
+	if req.Rate < 0 {
+		return nil, errs.Invalid("rate", req.Rate, "0 or more messages per second")
 	}
 
 	var pause time.Duration
-	if r.Rate > 0 { // ten steps a second, or one message at a time
-		redrive.Most = uint64(max(r.Rate/10, 1))
-		pause = time.Duration(float64(redrive.Most) / r.Rate * float64(time.Second))
+	if req.Rate > 0 { // ten batches per second, or single messages at lower rates
+		redrive.Most = uint64(max(req.Rate/10, 1))
+		pause = time.Duration(float64(redrive.Most) / req.Rate * float64(time.Second))
 	}
-	return s.moveDead(ctx, &redrive, r.IDs, pause)
+	return s.moveDead(ctx, &redrive, req.IDs, pause)
 }
 
 // DropDead deletes dead letters.
-func (s *Service) DropDead(ctx context.Context, r *api.DropDeadRequest) (*api.Moved, error) {
-	return s.moveDead(ctx, &table.Redrive{Queue: r.Queue, Group: r.Group, Most: table.MaxPublish, Drop: true}, r.IDs, 0)
+func (s *Service) DropDead(ctx context.Context, req *api.DropDeadRequest) (*api.Moved, error) {
+	return s.moveDead(ctx, &table.Redrive{Queue: req.Queue, Group: req.Group, Most: table.MaxPublish, Drop: true}, req.IDs, 0)
 }
 
-// moveDead moves those that are named, or all that there are now.
-func (s *Service) moveDead(ctx context.Context, redrive *table.Redrive, names []string, pause time.Duration) (*api.Moved, error) {
-	ids, err := parseIDs(names, table.MaxPublish)
+// moveDead redrives or deletes the dead letters with the given IDs. Without IDs it handles all that exist now.
+func (s *Service) moveDead(ctx context.Context, redrive *table.Redrive, rawIDs []string, pause time.Duration) (*api.Moved, error) {
+	ids, err := parseIDs(rawIDs, table.MaxPublish)
 	if err != nil {
 		return nil, err
 	}
@@ -154,8 +156,9 @@ func (s *Service) moveDead(ctx context.Context, redrive *table.Redrive, names []
 	}
 
 	if redrive.IDs = ids; len(ids) > 0 {
-		// Each command skips those that are gone. The count ends it if they become dead letters again.
-		return s.repeat(ctx, table.KindRedrive, verb, func(done uint64) record.Fields {
+		// Each command skips the IDs that are no longer dead letters. The count ends the loop even if
+		// redriven messages are dead-lettered again.
+		return s.submitInBatches(ctx, table.KindRedrive, verb, func(done uint64) record.Fields {
 			if done >= uint64(len(ids)) {
 				return nil
 			}
@@ -167,18 +170,18 @@ func (s *Service) moveDead(ctx context.Context, redrive *table.Redrive, names []
 	if err != nil {
 		return nil, err
 	}
-	all := uint64(0) // those that die meanwhile stay
+	total := uint64(0) // fixed now, so that new dead letters cannot prolong the loop
 	for _, g := range queue.Groups {
 		if g.Name == redrive.Group {
-			all = g.Dead
+			total = g.Dead
 		}
 	}
-	most := redrive.Most
-	return s.repeat(ctx, table.KindRedrive, verb, func(done uint64) record.Fields {
-		if done >= all {
+	batchSize := redrive.Most
+	return s.submitInBatches(ctx, table.KindRedrive, verb, func(done uint64) record.Fields {
+		if done >= total {
 			return nil
 		}
-		redrive.Most = min(most, all-done)
+		redrive.Most = min(batchSize, total-done)
 		return redrive
 	}, pause)
 }

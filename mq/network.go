@@ -8,30 +8,30 @@ import (
 	"nekoq/services/errs"
 )
 
-// Network is the NATS door as the service sees it.
+// Network is the service's interface to this node's NATS listener.
 type Network interface {
-	// Status tells of the door of this node.
+	// Status returns the status of the listener.
 	Status(ctx context.Context) (*api.NATS, error)
-	// Send publishes a message below a subject, with its key behind that.
+	// Send publishes m on the subject root, followed by m's key if it has one.
 	Send(root string, m *api.NewMessage) error
-	// ShowEvent gives a CloudEvent that a topic has stored to its subscribers, where those may be clients of MQTT.
+	// ShowEvent forwards a stored CloudEvent to the topic's subscribers, for the benefit of MQTT clients.
 	ShowEvent(topic string, m *api.NewMessage)
-	// Request does so and gives up to most answers; with Everybody those of all members that the
-	// nodes say they have asked (AskedHeader).
-	Request(ctx context.Context, root string, m *api.NewMessage, most int) ([]api.Answer, error)
-	// Listen hands over what comes on a subject, to one of those who listen in the same group;
-	// without a group, to all.
-	Listen(subject, group string, handle func(*api.Message)) (end func(), err error)
+	// Request publishes like Send and returns up to maxReplies replies. With Everybody, it waits for as
+	// many replies as the nodes announce in AskedHeader.
+	Request(ctx context.Context, root string, m *api.NewMessage, maxReplies int) ([]api.Answer, error)
+	// Listen subscribes handle to a subject. Subscribers with the same group share the messages, and a
+	// subscriber without a group gets all of them.
+	Listen(subject, group string, handle func(*api.Message)) (unsubscribe func(), err error)
 	// AwaitTopic returns when NATS clients of this node can publish to a topic that was just set.
 	AwaitTopic(ctx context.Context, name string)
-	// SetLog, DeleteLog, Append and ReadLog are what topics of the kind log need.
+	// SetLog, DeleteLog, Append and ReadLog operate on the streams of event logs.
 	SetLog(ctx context.Context, topic *api.Topic) error
 	DeleteLog(ctx context.Context, topic string) error
 	Append(ctx context.Context, topic string, messages []api.NewMessage) (*api.Published, error)
-	ReadLog(ctx context.Context, r *api.LogRequest) (*api.LogPage, error)
+	ReadLog(ctx context.Context, req *api.LogRequest) (*api.LogPage, error)
 }
 
-// Attach hands the running NATS door in, nil when it ends.
+// Attach connects the service to the running NATS listener. The listener passes nil when it stops.
 func (s *Service) Attach(n Network) {
 	if n == nil {
 		s.network.Store(nil)
@@ -40,36 +40,36 @@ func (s *Service) Attach(n Network) {
 	s.network.Store(&n)
 }
 
-// attached gives the NATS door, or why there is none.
-func (s *Service) attached() (Network, error) {
+// natsNetwork returns the NATS listener, or an error if it is not running.
+func (s *Service) natsNetwork() (Network, error) {
 	if n := s.network.Load(); n != nil {
 		return *n, nil
 	}
 	return nil, errs.New(errs.ServiceOff, "the NATS listener of this node is disabled (mq.nats.listen), starting or stopping; try another node")
 }
 
-// GetNATS tells of the NATS door of this node.
+// GetNATS returns the status of this node's NATS listener.
 func (s *Service) GetNATS(ctx context.Context, _ *api.NATSRequest) (*api.NATS, error) {
-	n, err := s.attached()
+	n, err := s.natsNetwork()
 	if err != nil {
 		return nil, err
 	}
 	return n.Status(ctx)
 }
 
-// Names are the topics, queues and groups that this node knows.
+// Names lists the names of topics, queues and consumer groups.
 type Names struct {
 	Topics []string
 	Queues []QueueNames
 }
 
-// QueueNames are a queue and its groups. The group "" is the queue's own.
+// QueueNames names a queue and its consumer groups. The default group is "".
 type QueueNames struct {
 	Name   string
 	Groups []string
 }
 
-// Names gives them from this node's own state.
+// Names returns all names in this node's topology, which may be stale.
 func (s *Service) Names() (out Names) {
 	topology := s.topology()
 	topology.AscendTopics("", func(name string, _ table.Topic) bool {
@@ -87,7 +87,7 @@ func (s *Service) Names() (out Names) {
 	return out
 }
 
-// IsTopic tells whether this node knows a topic of that name, of any kind.
+// IsTopic reports whether this node knows a topic of that name, of any kind.
 func (s *Service) IsTopic(name string) bool {
 	_, known := s.topology().GetTopic(name)
 	return known

@@ -14,29 +14,29 @@ import (
 	"nekoq/services/state"
 )
 
-// shownMessage is how a caller sees a stored message.
-func shownMessage(id table.ID, entry *table.Entry, stored []byte) (*api.Message, error) {
+// toAPIMessage decodes a stored message. The result does not alias stored.
+func toAPIMessage(id table.ID, entry *table.Entry, stored []byte) (*api.Message, error) {
 	m, err := table.DecodeMessage(stored)
 	if err != nil {
 		return nil, err
 	}
-	shown := &api.Message{
+	msg := &api.Message{
 		ID: formatID(id), Topic: entry.Topic, Key: m.Key, UniqueID: m.UniqueID, Priority: int(m.Priority), ReplyTo: m.Reply,
 		Published: moment(entry.Time), Content: api.ContentOf(m.Data), Headers: make(api.Headers, len(m.Headers)),
 	}
-	shown.Data = bytes.Clone(shown.Data) // text is a copy already
+	msg.Data = bytes.Clone(msg.Data) // Text is already a copy
 	for i, h := range m.Headers {
-		shown.Headers[i] = api.Header(h)
+		msg.Headers[i] = api.Header(h)
 	}
 	if entry.Expires > 0 {
 		expires := moment(entry.Expires)
-		shown.Expires = &expires
+		msg.Expires = &expires
 	}
-	return shown, nil
+	return msg, nil
 }
 
-// groupIn finds a group in a view.
-func groupIn(view *state.View, queue, group string) (table.Group, error) {
+// findGroup returns a consumer group, or the error to send to the client.
+func findGroup(view *state.View, queue, group string) (table.Group, error) {
 	topology := table.ReadTopology(view)
 	if _, ok := topology.GetQueue(queue); !ok {
 		return table.Group{}, notFound("queue", queue)
@@ -51,15 +51,15 @@ func groupIn(view *state.View, queue, group string) (table.Group, error) {
 	return g, nil
 }
 
-// CountWaiting gives how many messages of a group wait for a worker, as this node knows it; 0 for a
-// group that is not there.
+// CountWaiting returns the number of a group's messages that are ready for delivery, from a stale read.
+// It returns 0 if the group does not exist.
 func (s *Service) CountWaiting(queue, group string) uint64 {
 	view, err := s.view(s.ended, true)
 	if err != nil {
 		return 0
 	}
 	defer view.Release()
-	g, err := groupIn(view, queue, group)
+	g, err := findGroup(view, queue, group)
 	if err != nil {
 		return 0
 	}
@@ -67,37 +67,37 @@ func (s *Service) CountWaiting(queue, group string) uint64 {
 	return count.Messages - min(count.Held, count.Messages)
 }
 
-// mostSearched bounds the messages that one page of a search looks at.
-const mostSearched = 20_000
+// maxScannedPerPage limits the messages that one page of a search examines.
+const maxScannedPerPage = 20_000
 
-// Peek shows the messages of a group in their order and takes none.
-func (s *Service) Peek(ctx context.Context, r *api.PeekRequest) (*api.MessageList, error) {
-	view, err := s.view(ctx, r.Stale)
+// Peek lists the messages of a group in delivery order, without receiving them.
+func (s *Service) Peek(ctx context.Context, req *api.PeekRequest) (*api.MessageList, error) {
+	view, err := s.view(ctx, req.Stale)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
 	view.Until(ctx)
-	group, err := groupIn(view, r.Queue, r.Group)
+	group, err := findGroup(view, req.Queue, req.Group)
 	if err != nil {
 		return nil, err
 	}
 
-	list, looked := &api.MessageList{Messages: []api.Message{}}, 0
-	err = table.ScanMessages(view, group.Number, r.Cursor(), func(key []byte, w table.Waiter) bool {
-		if operation.IsPageFull(&r.Page, list.Messages) || looked == mostSearched {
+	list, scanned := &api.MessageList{Messages: []api.Message{}}, 0
+	err = table.ScanMessages(view, group.Number, req.Cursor(), func(key []byte, w table.Waiter) bool {
+		if operation.IsPageFull(&req.Page, list.Messages) || scanned == maxScannedPerPage {
 			list.GoOnAt(bytes.Clone(key))
 			return false
 		}
-		looked++
-		if r.Held != nil && *r.Held != w.Held {
+		scanned++
+		if req.Held != nil && *req.Held != w.Held {
 			return true
 		}
 		var message *api.Message
-		if message, err = shownWaiter(&w); err != nil {
+		if message, err = toAPIQueuedMessage(&w); err != nil {
 			return false
 		}
-		if matchesQuery(r.Query, message) {
+		if matchesQuery(req.Query, message) {
 			list.Messages = append(list.Messages, *message)
 		}
 		return true
@@ -108,12 +108,13 @@ func (s *Service) Peek(ctx context.Context, r *api.PeekRequest) (*api.MessageLis
 	return list, err
 }
 
-func shownWaiter(w *table.Waiter) (*api.Message, error) {
-	message, err := shownMessage(w.ID, &w.Entry, w.Message)
+// toAPIQueuedMessage is toAPIMessage plus the delivery history and the current hold.
+func toAPIQueuedMessage(w *table.Waiter) (*api.Message, error) {
+	message, err := toAPIMessage(w.ID, &w.Entry, w.Message)
 	if err != nil || w.Hold == nil {
 		return message, err
 	}
-	message.Attempt, message.Past = w.Hold.Attempts, shownPast(w.Hold.Past)
+	message.Attempt, message.Past = w.Hold.Attempts, toAPIAttempts(w.Hold.Past)
 	if !w.Held {
 		return message, nil
 	}
@@ -121,74 +122,74 @@ func shownWaiter(w *table.Waiter) (*api.Message, error) {
 	return message, nil
 }
 
-func shownPast(past []table.Attempt) []api.Attempt {
-	shown := make([]api.Attempt, len(past))
+func toAPIAttempts(past []table.Attempt) []api.Attempt {
+	attempts := make([]api.Attempt, len(past))
 	for i, a := range past {
-		shown[i] = api.Attempt{Time: moment(a.Time), Member: a.Member, Reason: displayReason(a.Reason)}
+		attempts[i] = api.Attempt{Time: moment(a.Time), Member: a.Member, Reason: displayReason(a.Reason)}
 	}
-	return shown
+	return attempts
 }
 
-// matchesQuery tells whether all words of a query stand somewhere in a message.
+// matchesQuery reports whether every word of query occurs in the message, ignoring case.
 func matchesQuery(query string, m *api.Message) bool {
 	if query == "" {
 		return true
 	}
 
-	var all strings.Builder
-	all.WriteString(m.ID + "\n" + m.Key + "\n" + m.UniqueID + "\n")
+	var buf strings.Builder
+	buf.WriteString(m.ID + "\n" + m.Key + "\n" + m.UniqueID + "\n")
 	for _, h := range m.Headers {
-		all.WriteString(h.Name + ": " + h.Value + "\n")
+		buf.WriteString(h.Name + ": " + h.Value + "\n")
 	}
 	if m.Death != nil {
-		all.WriteString(m.Death.Reason + "\n")
+		buf.WriteString(m.Death.Reason + "\n")
 	}
-	all.Write(m.Bytes())
+	buf.Write(m.Bytes())
 
-	in := strings.ToLower(all.String())
+	haystack := strings.ToLower(buf.String())
 	for word := range strings.FieldsSeq(strings.ToLower(query)) {
-		if !strings.Contains(in, word) {
+		if !strings.Contains(haystack, word) {
 			return false
 		}
 	}
 	return true
 }
 
-// ListDead shows dead letters, the oldest first.
-func (s *Service) ListDead(ctx context.Context, r *api.DeadRequest) (*api.MessageList, error) {
-	view, err := s.view(ctx, r.Stale)
+// ListDead lists the dead letters of a group in publish order.
+func (s *Service) ListDead(ctx context.Context, req *api.DeadRequest) (*api.MessageList, error) {
+	view, err := s.view(ctx, req.Stale)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
 	view.Until(ctx)
-	group, err := groupIn(view, r.Queue, r.Group)
+	group, err := findGroup(view, req.Queue, req.Group)
 	if err != nil {
 		return nil, err
 	}
-	from, err := cursorID(r.Cursor())
+	from, err := cursorID(req.Cursor())
 	if err != nil {
 		return nil, err
 	}
 
-	list, looked := &api.MessageList{Messages: []api.Message{}}, 0
-	failure := table.ScanDead(view, group.Number, from, func(id table.ID, d table.DeadLetter) bool {
-		if operation.IsPageFull(&r.Page, list.Messages) || looked == mostSearched {
+	list, scanned := &api.MessageList{Messages: []api.Message{}}, 0
+	scanErr := table.ScanDead(view, group.Number, from, func(id table.ID, d table.DeadLetter) bool {
+		if operation.IsPageFull(&req.Page, list.Messages) || scanned == maxScannedPerPage {
 			list.GoOnAt([]byte(formatID(id)))
 			return false
 		}
-		looked++
+		scanned++
 		var message *api.Message
-		if message, err = shownMessage(id, &table.Entry{Topic: d.Topic, Time: d.Sent}, d.Message); err != nil {
+		if message, err = toAPIMessage(id, &table.Entry{Topic: d.Topic, Time: d.Sent}, d.Message); err != nil {
 			return false
 		}
-		message.Attempt, message.Past, message.Death = d.Attempts, shownPast(d.Past), &api.Death{Reason: displayReason(d.Reason), Time: moment(d.Time)}
-		if matchesQuery(r.Query, message) {
+		message.Attempt, message.Past, message.Death = d.Attempts, toAPIAttempts(d.Past), &api.Death{Reason: displayReason(d.Reason), Time: moment(d.Time)}
+		if matchesQuery(req.Query, message) {
 			list.Messages = append(list.Messages, *message)
 		}
 		return true
 	})
-	return list, cmp.Or(failure, err, view.Cut())
+	return list, cmp.Or(scanErr, err, view.Cut())
 }
 
 func cursorID(cursor []byte) (table.ID, error) {
@@ -202,30 +203,30 @@ func cursorID(cursor []byte) (table.ID, error) {
 	return ids[0], nil
 }
 
-// ListDelayed shows the messages that are not due yet.
-func (s *Service) ListDelayed(ctx context.Context, r *api.DelayedRequest) (*api.MessageList, error) {
-	view, err := s.view(ctx, r.Stale)
+// ListDelayed lists the messages that are not due yet.
+func (s *Service) ListDelayed(ctx context.Context, req *api.DelayedRequest) (*api.MessageList, error) {
+	view, err := s.view(ctx, req.Stale)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
 	view.Until(ctx)
-	from, err := cursorID(r.Cursor())
+	from, err := cursorID(req.Cursor())
 	if err != nil {
 		return nil, err
 	}
 
-	list, sight := &api.MessageList{Messages: []api.Message{}}, auth.SightOf(ctx, "mq", "topic")
-	failure := table.ScanDelayed(view, from, func(id table.ID, d table.Delay) bool {
-		if operation.IsPageFull(&r.Page, list.Messages) {
+	list, visible := &api.MessageList{Messages: []api.Message{}}, auth.SightOf(ctx, "mq", "topic")
+	scanErr := table.ScanDelayed(view, from, func(id table.ID, d table.Delay) bool {
+		if operation.IsPageFull(&req.Page, list.Messages) {
 			list.GoOnAt([]byte(formatID(id)))
 			return false
 		}
-		if r.Topic != "" && d.Topic != r.Topic || !sight.Shows(d.Topic) {
+		if req.Topic != "" && d.Topic != req.Topic || !visible.Shows(d.Topic) {
 			return true
 		}
 		var message *api.Message
-		if message, err = shownMessage(id, &table.Entry{Topic: d.Topic, Time: d.Time}, d.Message); err != nil {
+		if message, err = toAPIMessage(id, &table.Entry{Topic: d.Topic, Time: d.Time}, d.Message); err != nil {
 			return false
 		}
 		due := moment(d.At)
@@ -233,5 +234,5 @@ func (s *Service) ListDelayed(ctx context.Context, r *api.DelayedRequest) (*api.
 		list.Messages = append(list.Messages, *message)
 		return true
 	})
-	return list, cmp.Or(failure, err, view.Cut())
+	return list, cmp.Or(scanErr, err, view.Cut())
 }

@@ -41,16 +41,16 @@ func (s *Service) Take(ctx context.Context, r *api.TakeRequest) (*api.Taken, err
 		w.until = s.clock.Now().Add(time.Duration(r.Wait))
 	}
 	key := poolKey{r.Queue, r.Group}
-	var direct *listener
+	var direct *directReceiver
 	var rebound <-chan struct{}
 	var questions <-chan *api.Message
 	if r.Wait > 0 {
-		direct, rebound = s.listen(key)
-		member := s.enter(key, r.Member, auth.FromContext(ctx).Addr)
-		defer s.exit(member)
-		questions = member.questions
+		direct, rebound = s.acquireReceiver(key)
+		member := s.beginWait(key, r.Member, auth.FromContext(ctx).Addr)
+		defer s.endWait(member)
+		questions = member.requests
 	}
-	defer func() { s.unlisten(key, direct) }()
+	defer func() { s.releaseReceiver(key, direct) }()
 	s.join(key, w)
 
 	for {
@@ -60,13 +60,13 @@ func (s *Service) Take(ctx context.Context, r *api.TakeRequest) (*api.Taken, err
 				return nil, d.err
 			}
 			return s.deliver(ctx, r.Queue, &d)
-		case m := <-direct.heard():
-			return s.takeHeard(ctx, r.Queue, w, direct, m, cmp.Or(r.Max, 1))
+		case m := <-direct.incoming():
+			return s.takeDirect(ctx, r.Queue, w, direct, m, cmp.Or(r.Max, 1))
 		case m := <-questions:
-			return s.takeHeard(ctx, r.Queue, w, nil, m, cmp.Or(r.Max, 1))
+			return s.takeDirect(ctx, r.Queue, w, nil, m, cmp.Or(r.Max, 1))
 		case <-rebound:
-			s.unlisten(key, direct)
-			direct, rebound = s.listen(key)
+			s.releaseReceiver(key, direct)
+			direct, rebound = s.acquireReceiver(key)
 		case <-ctx.Done():
 			// What was taken for a caller who has left goes to somebody else at once.
 			if !w.leave() {
@@ -408,7 +408,7 @@ func (s *Service) readDelivery(ctx context.Context, d *delivery) (*api.Taken, er
 			reserved = true
 		}
 
-		message, err := shownMessage(slot.ID, entry, stored)
+		message, err := toAPIMessage(slot.ID, entry, stored)
 		if err != nil {
 			return err
 		}

@@ -47,7 +47,7 @@ func listPrepared(view *state.View, r *api.PreparedRequest) (list *api.MessageLi
 			return false
 		}
 		var message *api.Message
-		if message, err = shownMessage(id, &table.Entry{Topic: p.Topic, Time: p.Time}, p.Message); err != nil {
+		if message, err = toAPIMessage(id, &table.Entry{Topic: p.Topic, Time: p.Time}, p.Message); err != nil {
 			return false
 		}
 		message.Asked, message.Producer = p.Asked, p.Producer

@@ -102,7 +102,7 @@ func (s *Service) showEvents(ctx context.Context, r *api.PublishRequest, stored 
 			continue
 		}
 
-		network, err := s.attached()
+		network, err := s.natsNetwork()
 		if err != nil || r.Delay > 0 || !r.At.IsZero() || auth.FromContext(ctx).Door == "nats" {
 			return
 		}

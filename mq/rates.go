@@ -113,7 +113,7 @@ func (s *Service) GetRates(ctx context.Context, r *api.GetRatesRequest) (*api.Ra
 	}
 	defer view.Release()
 
-	group, err := groupIn(view, r.Queue, r.Group)
+	group, err := findGroup(view, r.Queue, r.Group)
 	if err != nil {
 		return nil, err
 	}

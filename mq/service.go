@@ -76,8 +76,8 @@ type Service struct {
 	running   sync.WaitGroup
 	settled   notifier // tells subscriptions that receipts were settled here
 	network   atomic.Pointer[Network]
-	listeners listeners
-	members   members
+	listeners directReceivers
+	members   memberRegistry
 	rates     rateHistory
 	messages  limits.Rate   // that are stored
 	bytes     limits.Rate   // of them
@@ -95,7 +95,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 		return nil, errors.Join(bad...)
 	}
 
-	s := &Service{replica: d.Replica, events: d.Events, peers: d.Peers, keys: d.Keys, owners: d.Owners, outgoing: d.Outgoing, clock: d.Clock, log: d.Logger, pools: map[poolKey]*pool{}, listeners: listeners{groups: map[poolKey]*listener{}}, members: members{groups: map[poolKey]map[string]*member{}}}
+	s := &Service{replica: d.Replica, events: d.Events, peers: d.Peers, keys: d.Keys, owners: d.Owners, outgoing: d.Outgoing, clock: d.Clock, log: d.Logger, pools: map[poolKey]*pool{}, listeners: directReceivers{groups: map[poolKey]*directReceiver{}}, members: memberRegistry{groups: map[poolKey]map[string]*member{}}}
 	s.cfg.Store(&cfg)
 	if s.keys == nil {
 		s.keys = seal.NewKeyring()

@@ -69,7 +69,7 @@ func (s *Service) Settle(ctx context.Context, r *api.SettleRequest) (*api.Settle
 
 // storedReceipts leaves out those of messages that were never stored: there is nothing to settle.
 func storedReceipts(receipts []string) []string {
-	direct := func(receipt string) bool { return strings.HasPrefix(receipt, directReceipt) }
+	direct := func(receipt string) bool { return strings.HasPrefix(receipt, directReceiptPrefix) }
 	if !slices.ContainsFunc(receipts, direct) {
 		return receipts
 	}

@@ -47,7 +47,7 @@ func (s *Service) submitTopic(ctx context.Context, set *table.SetTopic) (*api.To
 	if err != nil {
 		return nil, err
 	}
-	if network, err := s.attached(); err == nil {
+	if network, err := s.natsNetwork(); err == nil {
 		network.AwaitTopic(ctx, set.Name)
 	}
 	return shownTopic(set.Name, &stored), nil

@@ -213,7 +213,7 @@ func (w *sender) sendLane(lane []api.Message) {
 // send sends one message and settles it.
 func (w *sender) send(m *api.Message) (acked bool) {
 	// Receivers deduplicate by id, and that of a message that is not stored repeats after a restart.
-	if strings.HasPrefix(m.Receipt, directReceipt) {
+	if strings.HasPrefix(m.Receipt, directReceiptPrefix) {
 		m.ID = strconv.FormatInt(m.Published.UnixNano(), 10) + "-" + m.ID
 	}
 

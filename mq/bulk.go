@@ -98,7 +98,7 @@ func (s *Service) skipTo(ctx context.Context, seek *table.Seek) (uint64, error) 
 	if seek.From == (table.ID{}) && seek.Time == 0 {
 		return 0, nil
 	}
-	topology, err := s.newestTopology(ctx)
+	topology, err := s.linearizableTopology(ctx)
 	if err != nil {
 		return 0, err
 	}

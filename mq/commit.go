@@ -22,7 +22,7 @@ func (s *Service) Finish(ctx context.Context, req *api.FinishRequest) (*api.Publ
 		return nil, err
 	}
 	if len(ids) == 0 {
-		return nil, errs.Invalid("ids", 0, "1 to "+text(table.MaxPublish)+" ids")
+		return nil, errs.Invalid("ids", 0, "1 to "+itoa(table.MaxPublish)+" ids")
 	}
 	if err := expectIDs(ctx, len(ids)); err != nil {
 		return nil, err
@@ -90,7 +90,7 @@ func (s *Service) finish(ctx context.Context, f *table.Finish) (*api.Published, 
 	if f.Commit {
 		messages = len(f.IDs)
 	}
-	return shownPublished(res.Data, messages)
+	return decodePublishResult(res.Data, messages)
 }
 
 // commitParts commits the parts in order. No command carries the request ID, because none has the

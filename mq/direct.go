@@ -23,7 +23,7 @@ import (
 // directReceivers holds this node's receivers by consumer group. mu also guards their fields.
 type directReceivers struct {
 	mu      sync.Mutex
-	groups  map[poolKey]*directReceiver
+	groups  map[groupKey]*directReceiver
 	changed notifier // fires when the bindings or the NATS listener change
 }
 
@@ -63,18 +63,18 @@ func (s *Service) directSubjects(queue string) (subjects []string) {
 
 // acquireReceiver returns the group's receiver and adds a reference to it. It returns nil if none exists
 // and the queue has no at_most_once binding. The channel is closed when the bindings may have changed.
-func (s *Service) acquireReceiver(key poolKey) (*directReceiver, <-chan struct{}) {
-	changed := s.listeners.changed.next()
-	s.listeners.mu.Lock()
-	defer s.listeners.mu.Unlock()
+func (s *Service) acquireReceiver(key groupKey) (*directReceiver, <-chan struct{}) {
+	changed := s.receivers.changed.next()
+	s.receivers.mu.Lock()
+	defer s.receivers.mu.Unlock()
 	subjects := s.directSubjects(key.queue)
-	recv := s.listeners.groups[key]
+	recv := s.receivers.groups[key]
 	if recv == nil && len(subjects) == 0 {
 		return nil, changed
 	}
 	if recv == nil {
 		recv = &directReceiver{messages: make(chan *api.Message, maxBufferedDirect), subjects: map[string]func(){}}
-		s.listeners.groups[key] = recv
+		s.receivers.groups[key] = recv
 	}
 	recv.refs++
 	s.syncSubscriptions(key, recv, subjects)
@@ -83,16 +83,16 @@ func (s *Service) acquireReceiver(key poolKey) (*directReceiver, <-chan struct{}
 
 // releaseReceiver drops a reference after consumerLinger, because the consumer usually calls Take again
 // soon. Dropping the last reference unsubscribes. recv may be nil.
-func (s *Service) releaseReceiver(key poolKey, recv *directReceiver) {
+func (s *Service) releaseReceiver(key groupKey, recv *directReceiver) {
 	if recv == nil {
 		return
 	}
 	release := func() {
-		s.listeners.mu.Lock()
-		defer s.listeners.mu.Unlock()
+		s.receivers.mu.Lock()
+		defer s.receivers.mu.Unlock()
 		if recv.refs--; recv.refs == 0 {
 			s.syncSubscriptions(key, recv, nil)
-			delete(s.listeners.groups, key)
+			delete(s.receivers.groups, key)
 		}
 	}
 	time.AfterFunc(consumerLinger, release)
@@ -107,7 +107,7 @@ func (recv *directReceiver) incoming() <-chan *api.Message {
 }
 
 // syncSubscriptions subscribes recv to exactly the given subjects. The caller must hold s.receivers.mu.
-func (s *Service) syncSubscriptions(key poolKey, recv *directReceiver, subjects []string) {
+func (s *Service) syncSubscriptions(key groupKey, recv *directReceiver, subjects []string) {
 	wanted := map[string]bool{}
 	for _, subject := range subjects {
 		wanted[subject] = true
@@ -165,7 +165,7 @@ func (s *Service) receiveDirect(queue string, recv *directReceiver, m *api.Messa
 
 // stampDirect fills in the ID, the receipt and the other delivery fields of a message that is not stored.
 func (s *Service) stampDirect(m *api.Message) {
-	m.ID = strconv.FormatUint(s.direct.Add(1), 10)
+	m.ID = strconv.FormatUint(s.localSeq.Add(1), 10)
 	m.Receipt, m.Attempt, m.AckWait, m.Published = directReceiptPrefix+m.ID, 1, operation.Duration(time.Hour), s.clock.Now().UTC()
 }
 
@@ -174,8 +174,8 @@ func (s *Service) stampDirect(m *api.Message) {
 // may be nil.
 func (s *Service) takeDirect(ctx context.Context, queue string, w *waiter, recv *directReceiver, first *api.Message, maxMessages int) (*api.Taken, error) {
 	taken := &api.Taken{}
-	if !w.leave() {
-		if d := <-w.got; d.err == nil {
+	if !w.claim() {
+		if d := <-w.result; d.err == nil {
 			stored, err := s.deliver(ctx, queue, &d)
 			if err != nil {
 				return nil, err
@@ -185,7 +185,7 @@ func (s *Service) takeDirect(ctx context.Context, queue string, w *waiter, recv 
 	}
 
 	taken.Messages = append(taken.Messages, *first)
-	for size := len(first.Bytes()); len(taken.Messages) < maxMessages && size < mostTakeBytes; {
+	for size := len(first.Bytes()); len(taken.Messages) < maxMessages && size < maxTakeBytes; {
 		select {
 		case m := <-recv.incoming():
 			taken.Messages = append(taken.Messages, *m)
@@ -200,36 +200,36 @@ func (s *Service) takeDirect(ctx context.Context, queue string, w *waiter, recv 
 // RenewListening reconciles all NATS subscriptions with the bindings. The NATS listener calls it after it
 // has missed changes, and sets resubscribe if the earlier subscriptions were lost.
 func (s *Service) RenewListening(resubscribe bool) {
-	s.listeners.mu.Lock()
-	for key, recv := range s.listeners.groups {
+	s.receivers.mu.Lock()
+	for key, recv := range s.receivers.groups {
 		if resubscribe {
 			clear(recv.subjects)
 		}
 		s.syncSubscriptions(key, recv, s.directSubjects(key.queue))
 	}
-	s.listeners.mu.Unlock()
-	s.listeners.changed.tell()
+	s.receivers.mu.Unlock()
+	s.receivers.changed.notify()
 	s.subscribeGroupRequests(resubscribe)
 }
 
 // RenewListeningOf is RenewListening for the queues that a change of the topology affects.
 func (s *Service) RenewListeningOf(queues []string) {
 	direct := false
-	s.listeners.mu.Lock()
+	s.receivers.mu.Lock()
 	for _, queue := range queues {
 		subjects := s.directSubjects(queue)
 		direct = direct || len(subjects) > 0
 		for _, g := range s.topology().GroupsOf(queue) {
-			key := poolKey{queue, g.Name}
-			if recv := s.listeners.groups[key]; recv != nil {
+			key := groupKey{queue, g.Name}
+			if recv := s.receivers.groups[key]; recv != nil {
 				s.syncSubscriptions(key, recv, subjects)
 			}
 		}
 	}
-	s.listeners.mu.Unlock()
+	s.receivers.mu.Unlock()
 
 	if direct { // waiting consumers may not have a receiver yet
-		s.listeners.changed.tell()
+		s.receivers.changed.notify()
 	}
 	s.subscribeGroupRequests(false)
 }
@@ -283,7 +283,7 @@ func (s *Service) Call(ctx context.Context, req *api.CallRequest) (*api.CallAnsw
 		return nil, errs.Invalid("timeout", req.Timeout, "at most mq.max_wait = "+maxWait.String())
 	}
 	if req.Answers < 0 || req.Answers > maxReplies {
-		return nil, errs.Invalid("answers", req.Answers, "1 to "+text(maxReplies))
+		return nil, errs.Invalid("answers", req.Answers, "1 to "+itoa(maxReplies))
 	}
 	trace := tracecontext.FromContext(ctx)
 	message := api.NewMessage{Key: req.Key, Headers: req.Headers.WithTrace(trace.Parent, trace.State), Content: req.Content}
@@ -321,7 +321,7 @@ type replyChecker interface {
 func checkReplies(ctx context.Context, network Network, messages []api.NewMessage) error {
 	for i := range messages {
 		if reply := messages[i].ReplyTo; len(reply) > maxKeyBytes || strings.ContainsAny(reply, " \t\r\n") {
-			return errs.Invalid("reply_to", reply, "a subject without spaces, up to "+text(maxKeyBytes)+" bytes")
+			return errs.Invalid("reply_to", reply, "a subject without spaces, up to "+itoa(maxKeyBytes)+" bytes")
 		}
 	}
 

@@ -35,7 +35,7 @@ func (s *Service) appendLog(ctx context.Context, req *api.PublishRequest) (*api.
 }
 
 // MaxMessageBytes returns the size of the largest message that a topic accepts.
-func (s *Service) MaxMessageBytes(topic string) int { return s.mostBytes(topic) }
+func (s *Service) MaxMessageBytes(topic string) int { return s.maxMessageBytes(topic) }
 
 // ReadLog returns messages of an event log, starting at a position or a time.
 func (s *Service) ReadLog(ctx context.Context, req *api.LogRequest) (*api.LogPage, error) {
@@ -43,7 +43,7 @@ func (s *Service) ReadLog(ctx context.Context, req *api.LogRequest) (*api.LogPag
 		return nil, errs.Invalid("wait", req.Wait, "0s to mq.max_wait = "+maxWait.String())
 	}
 	if req.Max < 0 || req.Max > maxLogRead {
-		return nil, errs.Invalid("max", req.Max, "1 to "+text(maxLogRead))
+		return nil, errs.Invalid("max", req.Max, "1 to "+itoa(maxLogRead))
 	}
 	if req.From > 0 && !req.Since.IsZero() {
 		return nil, errs.New(errs.InvalidArgument, "from, since: specify only one of them").With(errs.Detail{Field: "since"})
@@ -71,7 +71,7 @@ func (s *Service) setLog(ctx context.Context, set *table.SetTopic) (*api.Topic, 
 	if err != nil {
 		return nil, err
 	}
-	prev, err := s.newestTopology(ctx)
+	prev, err := s.linearizableTopology(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +81,7 @@ func (s *Service) setLog(ctx context.Context, set *table.SetTopic) (*api.Topic, 
 		return nil, err
 	}
 	// A retry gets the command's original result even if it was reverted since, so compare it with the current topic.
-	if current, _ := s.topology().GetTopic(set.Name); !reflect.DeepEqual(shownTopic(set.Name, &current).TopicSpec, topic.TopicSpec) {
+	if current, _ := s.topology().GetTopic(set.Name); !reflect.DeepEqual(toAPITopic(set.Name, &current).TopicSpec, topic.TopicSpec) {
 		return nil, errs.New(errs.Conflict, "topic %q was changed or deleted while its stream was being set up; set it again", set.Name)
 	}
 
@@ -112,7 +112,7 @@ func (s *Service) revertTopic(ctx context.Context, prev *table.Topology, topic *
 // must be deleted before the topic: deleting a topic without a stream can be retried, but a stream
 // without a topic would leak.
 func (s *Service) deleteLog(ctx context.Context, deletion *table.Named) (isLog bool, err error) {
-	topology, err := s.newestTopology(ctx)
+	topology, err := s.linearizableTopology(ctx)
 	if err != nil {
 		return false, err
 	}

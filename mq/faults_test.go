@@ -86,10 +86,10 @@ type flow struct {
 	deliveries int
 }
 
-// Producers and workers use all nodes while these fail in every way. Each message that was
-// acknowledged is delivered, none again after its confirmed acknowledgement, and the messages
-// of one producer are handled in their order.
-func TestNothingIsLostOverFaults(t *testing.T) {
+// Producers and consumers use all nodes while faults are injected. Every confirmed publish is delivered,
+// no message is redelivered after a confirmed acknowledgement, and each producer's messages are handled
+// in order.
+func TestNoMessageIsLostUnderFaults(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := startGroup(t)
 		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute+2*cluster.SoakTime(t))

@@ -21,7 +21,7 @@ import (
 // memberRegistry tracks the consumers on this node that can receive group requests.
 type memberRegistry struct {
 	mu             sync.Mutex
-	groups         map[poolKey]map[string]*member
+	groups         map[groupKey]map[string]*member
 	count          int
 	sweepThreshold int // inactive members are removed when count exceeds this
 	listening      bool
@@ -51,10 +51,10 @@ const (
 
 // beginWait registers a waiting consumer as a member of its group. The caller must call endWait
 // afterwards. Each call without a name creates a new member.
-func (s *Service) beginWait(key poolKey, name, address string) *member {
+func (s *Service) beginWait(key groupKey, name, address string) *member {
 	id := name
 	if name == "" {
-		id = "#" + strconv.FormatUint(s.direct.Add(1), 10)
+		id = "#" + strconv.FormatUint(s.localSeq.Add(1), 10)
 	}
 
 	registry := &s.members
@@ -128,7 +128,7 @@ func (s *Service) subscribeGroupRequests(resubscribe bool) {
 func (s *Service) deliverGroupRequest(network Network, m *api.Message) {
 	// The subject is $MQ.ASK.queue.group.key.
 	parts := append(strings.SplitN(m.Key, ".", 4), "", "", "")
-	key := poolKey{parts[1], strings.TrimSuffix(parts[2], defaultGroupToken)}
+	key := groupKey{parts[1], strings.TrimSuffix(parts[2], defaultGroupToken)}
 	request := *m
 	request.Topic, request.Key = "", parts[3]
 

@@ -38,14 +38,14 @@ func (s *Service) lead(ctx context.Context, _ uint64) {
 }
 
 func (s *Service) setLeader(isLeader bool) {
-	s.leads.Store(isLeader)
-	s.leadership.tell()
+	s.isLeader.Store(isLeader)
+	s.leadership.notify()
 }
 
 // Leads reports whether this node is the leader, and returns a channel that is closed when that changes.
 func (s *Service) Leads() (isLeader bool, changed <-chan struct{}) {
 	changed = s.leadership.next()
-	return s.leads.Load(), changed
+	return s.isLeader.Load(), changed
 }
 
 // leadOnce proposes at most one command, and reports whether more work may be ready. next is the time
@@ -64,8 +64,8 @@ func (s *Service) leadOnce(ctx context.Context) (more bool, next time.Duration) 
 		left = due - now
 	}
 
-	if payload == nil && hasDue && due <= now && s.postponed.Swap(due) != due {
-		s.log.Warn("mq: delayed and expired messages wait until all nodes are upgraded: they are too large for one command of cluster version 1", "due", moment(due))
+	if payload == nil && hasDue && due <= now && s.lastWarnedDue.Swap(due) != due {
+		s.log.Warn("mq: delayed and expired messages wait until all nodes are upgraded: they are too large for one command of cluster version 1", "due", fromUnixMillis(due))
 	}
 	return payload != nil && s.proposeAsNode(ctx, kind, payload), duration(left)
 }

@@ -90,7 +90,7 @@ func (c collector) collectGroups(ch chan<- prometheus.Metric, view *state.View, 
 		}
 		age := time.Duration(0)
 		if published, ok := table.OldestTime(view, g.Number); ok {
-			age = max(0, c.service.clock.Now().Sub(moment(published)))
+			age = max(0, c.service.clock.Now().Sub(fromUnixMillis(published)))
 		}
 		ch <- prometheus.MustNewConstMetric(oldestDesc, prometheus.GaugeValue, age.Seconds(), g.Queue, g.Name)
 		return true

@@ -22,14 +22,14 @@ func toAPIMessage(id table.ID, entry *table.Entry, stored []byte) (*api.Message,
 	}
 	msg := &api.Message{
 		ID: formatID(id), Topic: entry.Topic, Key: m.Key, UniqueID: m.UniqueID, Priority: int(m.Priority), ReplyTo: m.Reply,
-		Published: moment(entry.Time), Content: api.ContentOf(m.Data), Headers: make(api.Headers, len(m.Headers)),
+		Published: fromUnixMillis(entry.Time), Content: api.ContentOf(m.Data), Headers: make(api.Headers, len(m.Headers)),
 	}
 	msg.Data = bytes.Clone(msg.Data) // Text is already a copy
 	for i, h := range m.Headers {
 		msg.Headers[i] = api.Header(h)
 	}
 	if entry.Expires > 0 {
-		expires := moment(entry.Expires)
+		expires := fromUnixMillis(entry.Expires)
 		msg.Expires = &expires
 	}
 	return msg, nil
@@ -54,7 +54,7 @@ func findGroup(view *state.View, queue, group string) (table.Group, error) {
 // CountWaiting returns the number of a group's messages that are ready for delivery, from a stale read.
 // It returns 0 if the group does not exist.
 func (s *Service) CountWaiting(queue, group string) uint64 {
-	view, err := s.view(s.ended, true)
+	view, err := s.view(s.stopCtx, true)
 	if err != nil {
 		return 0
 	}
@@ -118,14 +118,14 @@ func toAPIQueuedMessage(w *table.Waiter) (*api.Message, error) {
 	if !w.Held {
 		return message, nil
 	}
-	message.Holder = &api.Holder{Member: w.Hold.Member, Since: moment(w.Hold.Since), Left: operation.Duration(duration(w.Left)), Resting: w.Hold.Resting}
+	message.Holder = &api.Holder{Member: w.Hold.Member, Since: fromUnixMillis(w.Hold.Since), Left: operation.Duration(duration(w.Left)), Resting: w.Hold.Resting}
 	return message, nil
 }
 
 func toAPIAttempts(past []table.Attempt) []api.Attempt {
 	attempts := make([]api.Attempt, len(past))
 	for i, a := range past {
-		attempts[i] = api.Attempt{Time: moment(a.Time), Member: a.Member, Reason: displayReason(a.Reason)}
+		attempts[i] = api.Attempt{Time: fromUnixMillis(a.Time), Member: a.Member, Reason: displayReason(a.Reason)}
 	}
 	return attempts
 }
@@ -183,7 +183,7 @@ func (s *Service) ListDead(ctx context.Context, req *api.DeadRequest) (*api.Mess
 		if message, err = toAPIMessage(id, &table.Entry{Topic: d.Topic, Time: d.Sent}, d.Message); err != nil {
 			return false
 		}
-		message.Attempt, message.Past, message.Death = d.Attempts, toAPIAttempts(d.Past), &api.Death{Reason: displayReason(d.Reason), Time: moment(d.Time)}
+		message.Attempt, message.Past, message.Death = d.Attempts, toAPIAttempts(d.Past), &api.Death{Reason: displayReason(d.Reason), Time: fromUnixMillis(d.Time)}
 		if matchesQuery(req.Query, message) {
 			list.Messages = append(list.Messages, *message)
 		}
@@ -229,7 +229,7 @@ func (s *Service) ListDelayed(ctx context.Context, req *api.DelayedRequest) (*ap
 		if message, err = toAPIMessage(id, &table.Entry{Topic: d.Topic, Time: d.Time}, d.Message); err != nil {
 			return false
 		}
-		due := moment(d.At)
+		due := fromUnixMillis(d.At)
 		message.Due = &due
 		list.Messages = append(list.Messages, *message)
 		return true

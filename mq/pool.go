@@ -19,115 +19,119 @@ import (
 	"nekoq/services/watch"
 )
 
-// mostTakeBytes bounds what one request gets; a single message may be larger.
-const mostTakeBytes = 4 << 20
+// maxTakeBytes limits the total size of the messages in one response. A single message may exceed it.
+const maxTakeBytes = 4 << 20
 
-// Take gives messages of a group to a worker, and waits for the first one.
-func (s *Service) Take(ctx context.Context, r *api.TakeRequest) (*api.Taken, error) {
-	if r.Max < 0 || r.Max > table.MaxTake {
-		return nil, errs.Invalid("max", r.Max, "1 to "+text(table.MaxTake))
+// Take receives messages from a consumer group, and waits up to req.Wait for the first one. While it
+// waits, it also receives at_most_once messages and group requests.
+func (s *Service) Take(ctx context.Context, req *api.TakeRequest) (*api.Taken, error) {
+	if req.Max < 0 || req.Max > table.MaxTake {
+		return nil, errs.Invalid("max", req.Max, "1 to "+itoa(table.MaxTake))
 	}
-	if most := s.cfg.Load().MaxWait; r.Wait < 0 || time.Duration(r.Wait) > most {
-		return nil, errs.Invalid("wait", r.Wait, "0s to mq.max_wait = "+most.String())
+	if maxWait := s.cfg.Load().MaxWait; req.Wait < 0 || time.Duration(req.Wait) > maxWait {
+		return nil, errs.Invalid("wait", req.Wait, "0s to mq.max_wait = "+maxWait.String())
 	}
-	if r.AckWait < 0 {
-		return nil, errs.Invalid("ack_wait", r.AckWait, "0s or more")
+	if req.AckWait < 0 {
+		return nil, errs.Invalid("ack_wait", req.AckWait, "0s or more")
 	}
 
-	w := &waiter{ctx: ctx, got: make(chan delivery, 1), worker: table.Worker{
-		Name: r.Member, Most: uint64(cmp.Or(r.Max, 1)), MostBytes: mostTakeBytes, HeldFor: millis(time.Duration(r.AckWait)),
+	w := &waiter{ctx: ctx, result: make(chan delivery, 1), worker: table.Worker{
+		Name: req.Member, Most: uint64(cmp.Or(req.Max, 1)), MostBytes: maxTakeBytes, HeldFor: millis(time.Duration(req.AckWait)),
 	}}
-	if r.Wait > 0 {
-		w.until = s.clock.Now().Add(time.Duration(r.Wait))
+	if req.Wait > 0 {
+		w.deadline = s.clock.Now().Add(time.Duration(req.Wait))
 	}
-	key := poolKey{r.Queue, r.Group}
+	key := groupKey{req.Queue, req.Group}
 	var direct *directReceiver
-	var rebound <-chan struct{}
-	var questions <-chan *api.Message
-	if r.Wait > 0 {
-		direct, rebound = s.acquireReceiver(key)
-		member := s.beginWait(key, r.Member, auth.FromContext(ctx).Addr)
+	var bindingsChanged <-chan struct{}
+	var groupRequests <-chan *api.Message
+	if req.Wait > 0 {
+		direct, bindingsChanged = s.acquireReceiver(key)
+		member := s.beginWait(key, req.Member, auth.FromContext(ctx).Addr)
 		defer s.endWait(member)
-		questions = member.requests
+		groupRequests = member.requests
 	}
 	defer func() { s.releaseReceiver(key, direct) }()
-	s.join(key, w)
+	s.joinPool(key, w)
 
 	for {
 		select {
-		case d := <-w.got:
+		case d := <-w.result:
 			if d.err != nil {
 				return nil, d.err
 			}
-			return s.deliver(ctx, r.Queue, &d)
+			return s.deliver(ctx, req.Queue, &d)
 		case m := <-direct.incoming():
-			return s.takeDirect(ctx, r.Queue, w, direct, m, cmp.Or(r.Max, 1))
-		case m := <-questions:
-			return s.takeDirect(ctx, r.Queue, w, nil, m, cmp.Or(r.Max, 1))
-		case <-rebound:
+			return s.takeDirect(ctx, req.Queue, w, direct, m, cmp.Or(req.Max, 1))
+		case m := <-groupRequests:
+			return s.takeDirect(ctx, req.Queue, w, nil, m, cmp.Or(req.Max, 1))
+		case <-bindingsChanged:
 			s.releaseReceiver(key, direct)
-			direct, rebound = s.acquireReceiver(key)
+			direct, bindingsChanged = s.acquireReceiver(key)
 		case <-ctx.Done():
-			// What was taken for a caller who has left goes to somebody else at once.
-			if !w.leave() {
-				go s.giveBack(r.Queue, <-w.got)
+			// If the pool has already assigned messages to this caller, return them now instead of after ack_wait.
+			if !w.claim() {
+				go s.returnMessages(req.Queue, <-w.result)
 			}
 			return nil, ctx.Err()
 		}
 	}
 }
 
-// pool is the workers of this node that wait for messages of one group. They take them with
-// one command for all, so a thousand idle workers cost no more than one.
+// pool serves the consumers on this node that wait for messages of one group. Its goroutine submits one
+// command for all of them, so a thousand idle consumers cost no more than one. Service.mu must be locked
+// before mu.
 type pool struct {
 	s    *Service
-	key  poolKey
-	wake chan struct{} // somebody has joined
+	key  groupKey
+	wake chan struct{} // signalled when a waiter joins
 
 	mu      sync.Mutex
 	waiters []*waiter
 }
 
-type poolKey struct{ queue, group string }
+type groupKey struct{ queue, group string }
 
+// waiter is one pending Take call.
 type waiter struct {
-	ctx    context.Context
-	worker table.Worker
-	until  time.Time // zero does not wait
-	got    chan delivery
+	ctx      context.Context
+	worker   table.Worker
+	deadline time.Time // zero for a non-blocking call
+	result   chan delivery
 
-	mu   sync.Mutex
-	gone bool // nothing must be taken for it any more
+	mu      sync.Mutex
+	claimed bool // see claim
 }
 
-// delivery is what a waiter gets: once.
+// delivery is the result of a waiter, which gets at most one.
 type delivery struct {
 	taken *table.Taken
 	slots []table.Slot
 	err   error
 }
 
-// leave takes a waiter out. It gives false when a delivery is on its way.
-func (w *waiter) leave() bool {
+// claim ends the wait, and reports whether this call was the first to do so. The pool and Take race for
+// it. If the pool wins, it sends exactly one delivery on w.result; if Take wins, none is sent.
+func (w *waiter) claim() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	left := !w.gone
-	w.gone = true
-	return left
+	won := !w.claimed
+	w.claimed = true
+	return won
 }
 
-func (w *waiter) waits() bool {
+func (w *waiter) isWaiting() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return !w.gone
+	return !w.claimed
 }
 
-// join adds a worker to the pool of its group, which runs as long as it has any.
-func (s *Service) join(key poolKey, w *waiter) {
+// joinPool adds a waiter to its group's pool, and starts the pool if necessary.
+func (s *Service) joinPool(key groupKey, w *waiter) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ended.Err() != nil {
-		w.got <- delivery{err: errStopping}
+	if s.stopCtx.Err() != nil {
+		w.result <- delivery{err: errStopping}
 		return
 	}
 	p, ok := s.pools[key]
@@ -149,9 +153,10 @@ func signal(c chan struct{}) {
 	}
 }
 
-// idlePool is how long a pool without workers stays: the next request mostly comes soon.
-const idlePool = 5 * time.Second
+// poolIdleTimeout is how long a pool without waiters keeps running, because the next request usually follows soon.
+const poolIdleTimeout = 5 * time.Second
 
+// run serves the waiters until the pool has been idle for poolIdleTimeout or the service stops.
 func (p *pool) run() {
 	ready := make(chan struct{}, 1)
 	var sub *watch.Follower
@@ -163,16 +168,16 @@ func (p *pool) run() {
 	}()
 
 	for {
-		waiting := p.collect()
+		waiting := p.activeWaiters()
 		if len(waiting) == 0 {
-			if !p.rest() {
+			if !p.awaitWaiter() {
 				return
 			}
 			continue
 		}
 
-		// Events are followed before the group is looked at, so none is missed.
-		number, found := p.number()
+		// Subscribe before reading the group's state, so that no event is missed.
+		number, found := p.groupNumber()
 		if found && (sub == nil || number != group) {
 			if sub != nil {
 				sub.Close()
@@ -184,57 +189,58 @@ func (p *pool) run() {
 			_, _, _ = sub.Poll() // renews a subscription that has lagged; fails only when the node stops
 		}
 
-		until, err := p.serve(waiting, group, found)
+		recheckIn, err := p.serve(waiting, group, found)
 		if err != nil {
 			p.fail(waiting, err)
 			continue
 		}
-		p.wait(ready, until)
+		p.wait(ready, recheckIn)
 	}
 }
 
-// number gives the group's number as this node knows it.
-func (p *pool) number() (uint64, bool) {
+// groupNumber looks up the group in this node's topology. The number changes if the group is recreated.
+func (p *pool) groupNumber() (uint64, bool) {
 	g, ok := p.s.topology().GetGroup(p.key.queue, p.key.group)
 	return g.Number, ok
 }
 
-// collect gives those who still wait, and answers those whose time is over.
-func (p *pool) collect() []*waiter {
+// activeWaiters removes the claimed waiters from the pool and returns a copy of the rest.
+func (p *pool) activeWaiters() []*waiter {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	still := p.waiters[:0]
+	active := p.waiters[:0]
 	for _, w := range p.waiters {
-		if w.waits() {
-			still = append(still, w)
+		if w.isWaiting() {
+			active = append(active, w)
 		}
 	}
-	clear(p.waiters[len(still):])
-	p.waiters = still
-	return append([]*waiter(nil), still...)
+	clear(p.waiters[len(active):])
+	p.waiters = active
+	return append([]*waiter(nil), active...)
 }
 
-// rest waits for a worker and ends the pool when none comes.
-func (p *pool) rest() (goOn bool) {
-	timer := time.NewTimer(idlePool)
+// awaitWaiter blocks until a waiter joins. After poolIdleTimeout or at shutdown, it unregisters the pool
+// and returns false.
+func (p *pool) awaitWaiter() (keepRunning bool) {
+	timer := time.NewTimer(poolIdleTimeout)
 	defer timer.Stop()
 	select {
 	case <-p.wake:
 		return true
 	case <-timer.C:
-	case <-p.s.ended.Done():
+	case <-p.s.stopCtx.Done():
 	}
 
 	p.s.mu.Lock()
 	defer p.s.mu.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.waiters) > 0 && p.s.ended.Err() == nil {
+	if len(p.waiters) > 0 && p.s.stopCtx.Err() == nil {
 		return true
 	}
 	for _, w := range p.waiters {
-		if w.leave() {
-			w.got <- delivery{err: errStopping}
+		if w.claim() {
+			w.result <- delivery{err: errStopping}
 		}
 	}
 	delete(p.s.pools, p.key)
@@ -243,22 +249,22 @@ func (p *pool) rest() (goOn bool) {
 
 var errStopping = errs.New(errs.ShuttingDown, "the server is shutting down; try another node")
 
-// serve takes what is there for those who wait, and answers who doesn't wait any longer. It
-// tells when there is something to do again.
-func (p *pool) serve(waiting []*waiter, group uint64, found bool) (until time.Duration, err error) {
-	ready, until, err := p.look(group)
+// serve delivers the available messages, and sends an empty result to the waiters whose deadline has
+// passed. It returns how long the pool may sleep if no event arrives.
+func (p *pool) serve(waiting []*waiter, group uint64, found bool) (recheckIn time.Duration, err error) {
+	ready, recheckIn, err := p.checkReady(group)
 	if err != nil {
 		return 0, err
 	}
 
-	// The command says what is wrong with a group that isn't there.
-	if ready || !found || p.anyAtOnce(waiting) {
+	// For an unknown group, submit the command anyway: the applier returns the right error.
+	if ready || !found || p.anyNonBlocking(waiting) {
 		if more, err := p.take(waiting); err != nil || more {
 			return 0, err
 		}
-		// A take has no event, so those who still wait learn here when its holds end.
-		if slices.ContainsFunc(waiting, (*waiter).waits) {
-			if _, until, err = p.look(group); err != nil {
+		// A take emits no event, so read again when the new holds expire, for the remaining waiters.
+		if slices.ContainsFunc(waiting, (*waiter).isWaiting) {
+			if _, recheckIn, err = p.checkReady(group); err != nil {
 				return 0, err
 			}
 		}
@@ -266,49 +272,49 @@ func (p *pool) serve(waiting []*waiter, group uint64, found bool) (until time.Du
 
 	now := p.s.clock.Now()
 	for _, w := range waiting {
-		if left := w.until.Sub(now); left <= 0 && w.leave() {
-			w.got <- delivery{taken: &table.Taken{}}
+		if left := w.deadline.Sub(now); left <= 0 && w.claim() {
+			w.result <- delivery{taken: &table.Taken{}}
 		} else if left > 0 {
-			until = min(until, left)
+			recheckIn = min(recheckIn, left)
 		}
 	}
-	return until, nil
+	return recheckIn, nil
 }
 
-// look reports whether a group may have messages to take, and when to look again.
-func (p *pool) look(group uint64) (ready bool, until time.Duration, err error) {
-	view, err := p.s.view(p.s.ended, true)
+// checkReady reports whether a group may have deliverable messages, and when to check again.
+func (p *pool) checkReady(group uint64) (ready bool, recheckIn time.Duration, err error) {
+	view, err := p.s.view(p.s.stopCtx, true)
 	if err != nil {
 		return false, 0, err
 	}
 	defer view.Release()
 
-	ready, held := table.Deliverable(view, group, uint64(p.s.clock.Now().UnixMilli()))
-	if g, _ := table.ReadTopology(view).GetGroupByNumber(group); held == 0 || g.Paused { // resuming has an event
+	ready, holdMillis := table.Deliverable(view, group, uint64(p.s.clock.Now().UnixMilli()))
+	if g, _ := table.ReadTopology(view).GetGroupByNumber(group); holdMillis == 0 || g.Paused { // resuming a group emits an event
 		return ready, time.Minute, nil
 	}
-	return ready, duration(held), nil
+	return ready, duration(holdMillis), nil
 }
 
-// anyAtOnce tells whether somebody doesn't wait. This node may be behind, so the answer that
-// there is nothing must come from the state.
-func (p *pool) anyAtOnce(waiting []*waiter) bool {
+// anyNonBlocking reports whether any waiter needs an immediate result. This node's state may be stale, so
+// only a command can confirm that the group is empty.
+func (p *pool) anyNonBlocking(waiting []*waiter) bool {
 	for _, w := range waiting {
-		if w.until.IsZero() {
+		if w.deadline.IsZero() {
 			return true
 		}
 	}
 	return false
 }
 
-// take carries out one command for all who wait. more tells that another one is needed before
-// anybody can be told that there is nothing.
+// take submits one KindTake command for all waiters and distributes the messages. more reports that the
+// command hit a limit, so that another is needed before any waiter may get an empty result.
 func (p *pool) take(waiting []*waiter) (more bool, err error) {
 	command := table.Take{Queue: p.key.queue, Group: p.key.group}
 	for _, w := range waiting {
 		command.Workers = append(command.Workers, w.worker)
 	}
-	ctx, cancel := context.WithTimeout(p.s.ended, 10*time.Second)
+	ctx, cancel := context.WithTimeout(p.s.stopCtx, 10*time.Second)
 	defer cancel()
 	taken, _, err := replica.SubmitFor[table.Taken](replica.AsNode(ctx, "mq"), p.s.replica, table.KindTake, &command)
 	if err != nil {
@@ -321,19 +327,19 @@ func (p *pool) take(waiting []*waiter) (more bool, err error) {
 		for n < len(slots) && slots[n].Worker == uint64(i) {
 			n++
 		}
-		mine := slots[:n]
+		assigned := slots[:n]
 		slots = slots[n:]
 		if n == 0 && !taken.Paused {
 			continue
 		}
-		if taken.Paused && !w.until.IsZero() {
-			continue // until somebody resumes the group
+		if taken.Paused && !w.deadline.IsZero() {
+			continue // keep waiting for the group to be resumed
 		}
-		d := delivery{taken: &taken, slots: mine}
-		if w.leave() {
-			w.got <- d
+		d := delivery{taken: &taken, slots: assigned}
+		if w.claim() {
+			w.result <- d
 		} else {
-			go p.s.giveBack(p.key.queue, d)
+			go p.s.returnMessages(p.key.queue, d)
 		}
 	}
 	return taken.More, nil
@@ -341,26 +347,26 @@ func (p *pool) take(waiting []*waiter) (more bool, err error) {
 
 func (p *pool) fail(waiting []*waiter, err error) {
 	for _, w := range waiting {
-		if w.leave() {
-			w.got <- delivery{err: err}
+		if w.claim() {
+			w.result <- delivery{err: err}
 		}
 	}
 }
 
-func (p *pool) wait(ready <-chan struct{}, until time.Duration) {
-	timer := time.NewTimer(until)
+func (p *pool) wait(ready <-chan struct{}, timeout time.Duration) {
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
 	case <-ready:
 	case <-p.wake:
 	case <-timer.C:
-	case <-p.s.ended.Done():
-		p.fail(p.collect(), errStopping)
+	case <-p.s.stopCtx.Done():
+		p.fail(p.activeWaiters(), errStopping)
 	}
 }
 
-// giveBack frees messages whose taker has left.
-func (s *Service) giveBack(queue string, d delivery) {
+// returnMessages requeues the messages of a consumer that has disconnected, without counting the delivery.
+func (s *Service) returnMessages(queue string, d delivery) {
 	if d.err != nil || len(d.slots) == 0 {
 		return
 	}
@@ -368,28 +374,28 @@ func (s *Service) giveBack(queue string, d delivery) {
 	for _, slot := range d.slots {
 		settle.Receipts = append(settle.Receipts, table.Receipt{Group: d.taken.Group, Priority: slot.Priority, ID: slot.ID, Token: d.taken.Token})
 	}
-	ctx, cancel := context.WithTimeout(s.ended, 10*time.Second)
+	ctx, cancel := context.WithTimeout(s.stopCtx, 10*time.Second)
 	defer cancel()
 	if _, _, err := replica.SubmitFor[table.Settled](replica.AsNode(ctx, "mq"), s.replica, table.KindSettle, &settle); err != nil {
 		s.log.Warn("mq: failed to return the messages of a disconnected consumer; they will be redelivered after ack_wait", "queue", queue, "messages", len(d.slots), "error", err)
 	}
 }
 
-// deliver reads the messages that were taken, and returns them to the queue if the caller has left.
+// deliver builds the response for a delivery. If that fails and the caller has disconnected, it requeues
+// the messages.
 func (s *Service) deliver(ctx context.Context, queue string, d *delivery) (*api.Taken, error) {
 	taken, err := s.readDelivery(ctx, d)
 	if err != nil && ctx.Err() != nil {
-		go s.giveBack(queue, *d)
+		go s.returnMessages(queue, *d)
 	}
 	return taken, err
 }
 
-// readDelivery gives the messages that were taken, from this node's state: it has applied the
-// command.
+// readDelivery reads the messages of a delivery. A stale read suffices, because this node has applied the take.
 func (s *Service) readDelivery(ctx context.Context, d *delivery) (*api.Taken, error) {
-	answer := &api.Taken{Messages: make([]api.Message, 0, len(d.slots)), Paused: d.taken.Paused}
+	resp := &api.Taken{Messages: make([]api.Message, 0, len(d.slots)), Paused: d.taken.Paused}
 	if len(d.slots) == 0 {
-		return answer, nil
+		return resp, nil
 	}
 
 	view, err := s.view(ctx, true)
@@ -400,9 +406,9 @@ func (s *Service) readDelivery(ctx context.Context, d *delivery) (*api.Taken, er
 
 	reserved := false
 	err = table.ScanTaken(view, d.taken.Group, d.slots, func(slot table.Slot, entry *table.Entry, stored []byte) error {
-		// The memory is reserved at once, so that the request can wait for it.
+		// Reserve an estimate for the whole response in one step, so that the request can wait for the memory.
 		if len(stored)*len(d.slots) > memory.Small && !reserved {
-			if err := memory.Reserve(ctx, min(len(stored)*len(d.slots), max(len(stored), mostTakeBytes))); err != nil {
+			if err := memory.Reserve(ctx, min(len(stored)*len(d.slots), max(len(stored), maxTakeBytes))); err != nil {
 				return err
 			}
 			reserved = true
@@ -417,13 +423,13 @@ func (s *Service) readDelivery(ctx context.Context, d *delivery) (*api.Taken, er
 		if entry.Order != 0 {
 			message.Order = strconv.FormatUint(entry.Order, 36)
 		}
-		answer.Messages = append(answer.Messages, *message)
+		resp.Messages = append(resp.Messages, *message)
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	return answer, nil
+	return resp, nil
 }
 
 func formatReceipt(r table.Receipt) string {

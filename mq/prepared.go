@@ -12,22 +12,22 @@ import (
 	"nekoq/services/watch"
 )
 
-// ListPrepared shows the prepared messages of a topic.
-func (s *Service) ListPrepared(ctx context.Context, r *api.PreparedRequest) (*api.MessageList, error) {
+// ListPrepared lists the prepared messages of a topic.
+func (s *Service) ListPrepared(ctx context.Context, req *api.PreparedRequest) (*api.MessageList, error) {
 	view, err := s.view(ctx, false)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
 	view.Until(ctx)
-	return listPrepared(view, r)
+	return listPrepared(view, req)
 }
 
-func listPrepared(view *state.View, r *api.PreparedRequest) (list *api.MessageList, err error) {
-	scope := operation.Scope("mq.prepared", r.Topic, r.Producer)
+func listPrepared(view *state.View, req *api.PreparedRequest) (list *api.MessageList, err error) {
+	scope := operation.Scope("mq.prepared", req.Topic, req.Producer)
 	var from table.ID
-	if r.PageToken != "" {
-		cursor, err := operation.OpenToken(r.PageToken, scope)
+	if req.PageToken != "" {
+		cursor, err := operation.OpenToken(req.PageToken, scope)
 		if err != nil {
 			return nil, err
 		}
@@ -38,8 +38,8 @@ func listPrepared(view *state.View, r *api.PreparedRequest) (list *api.MessageLi
 
 	list = &api.MessageList{Messages: []api.Message{}}
 	page := operation.Page{Limit: table.MaxPublish}
-	failure := table.ScanPrepared(view, from, func(id table.ID, p table.Preparation) bool {
-		if p.Topic != r.Topic || r.Producer != "" && p.Producer != r.Producer || r.Asked && p.Asked == 0 {
+	scanErr := table.ScanPrepared(view, from, func(id table.ID, p table.Preparation) bool {
+		if p.Topic != req.Topic || req.Producer != "" && p.Producer != req.Producer || req.Asked && p.Asked == 0 {
 			return true
 		}
 		if operation.IsPageFull(&page, list.Messages) {
@@ -54,28 +54,28 @@ func listPrepared(view *state.View, r *api.PreparedRequest) (list *api.MessageLi
 		list.Messages = append(list.Messages, *message)
 		return true
 	})
-	return list, cmp.Or(failure, err, view.Cut())
+	return list, cmp.Or(scanErr, err, view.Cut())
 }
 
-// WatchPrepared asks producers what became of their prepared messages.
-func (s *Service) WatchPrepared(_ context.Context, r *api.PreparedRequest) (operation.Source[api.MessageList], error) {
-	asked := *r
-	asked.Asked = true
-	return &preparedWatch{s: s, r: asked, events: watch.Follow(s.events, watch.Filter{Topic: table.TopicAsked}, 16)}, nil
+// WatchPrepared streams check-backs to a producer: the prepared messages that it is asked to commit or roll back.
+func (s *Service) WatchPrepared(_ context.Context, req *api.PreparedRequest) (operation.Source[api.MessageList], error) {
+	filter := *req
+	filter.Asked = true
+	return &preparedWatch{s: s, req: filter, events: watch.Follow(s.events, watch.Filter{Topic: table.TopicAsked}, 16)}, nil
 }
 
 type preparedWatch struct {
-	s       *Service
-	r       api.PreparedRequest
-	events  *watch.Follower
-	current bool // no event has been received since the last read
+	s        *Service
+	req      api.PreparedRequest
+	events   *watch.Follower
+	upToDate bool // no event has been received since the last read
 }
 
-// Next implements operation.Source: those that wait to be asked about come first, then each
-// time somebody is asked.
+// Next implements operation.Source. It returns the messages with an open check-back, at the start and
+// again after each check-back event. It blocks while there are none.
 func (w *preparedWatch) Next(ctx context.Context) (*api.MessageList, error) {
 	return longpoll.Until(ctx, func(ctx context.Context) (*api.MessageList, longpoll.Wait, error) {
-		if w.current {
+		if w.upToDate {
 			return nil, w.awaitEvent, nil
 		}
 		view, err := w.s.view(ctx, true)
@@ -84,8 +84,8 @@ func (w *preparedWatch) Next(ctx context.Context) (*api.MessageList, error) {
 		}
 		defer view.Release()
 
-		w.current = true
-		list, err := listPrepared(view, &w.r)
+		w.upToDate = true
+		list, err := listPrepared(view, &w.req)
 		if err == nil && len(list.Messages) == 0 {
 			return nil, w.awaitEvent, nil
 		}
@@ -95,7 +95,7 @@ func (w *preparedWatch) Next(ctx context.Context) (*api.MessageList, error) {
 
 func (w *preparedWatch) awaitEvent(ctx context.Context) error {
 	_, _, err := w.events.Next(ctx)
-	w.current = err != nil
+	w.upToDate = err != nil
 	return err
 }
 

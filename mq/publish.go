@@ -26,48 +26,49 @@ import (
 
 const maxKeyBytes = 1024
 
-// Publish stores messages for the queues that their topic routes them to: all or none.
-func (s *Service) Publish(ctx context.Context, r *api.PublishRequest) (*api.Published, error) {
-	return s.publish(ctx, table.KindPublish, r)
+// Publish sends messages to a topic. Unless the topic is at_most_once or an event log, it stores them
+// atomically in the queues to which they are routed.
+func (s *Service) Publish(ctx context.Context, req *api.PublishRequest) (*api.Published, error) {
+	return s.publish(ctx, table.KindPublish, req)
 }
 
 // send is Publish for the body of an HTTP request, which may be an empty batch of CloudEvents.
-func (s *Service) send(ctx context.Context, r *api.PublishRequest) (*api.Published, error) {
-	if len(r.Messages) > 0 {
-		return s.Publish(ctx, r)
+func (s *Service) send(ctx context.Context, req *api.PublishRequest) (*api.Published, error) {
+	if len(req.Messages) > 0 {
+		return s.Publish(ctx, req)
 	}
-	if _, err := s.GetTopic(ctx, &api.GetTopicRequest{Topic: r.Topic}); err != nil {
+	if _, err := s.GetTopic(ctx, &api.GetTopicRequest{Topic: req.Topic}); err != nil {
 		return nil, err
 	}
 	return &api.Published{IDs: []string{}}, nil
 }
 
-// Prepare stores messages that nobody sees until Finish commits them.
-func (s *Service) Prepare(ctx context.Context, r *api.PublishRequest) (*api.Published, error) {
-	if r.Delay != 0 || !r.At.IsZero() {
+// Prepare stores messages that stay invisible to consumers until Finish commits them.
+func (s *Service) Prepare(ctx context.Context, req *api.PublishRequest) (*api.Published, error) {
+	if req.Delay != 0 || !req.At.IsZero() {
 		return nil, errs.New(errs.InvalidArgument, "delay, at: a prepared message cannot be delayed; it is published when it is committed").With(errs.Detail{Field: "delay"})
 	}
-	return s.publish(ctx, table.KindPrepare, r)
+	return s.publish(ctx, table.KindPrepare, req)
 }
 
-func (s *Service) publish(ctx context.Context, kind command.Kind, r *api.PublishRequest) (*api.Published, error) {
+func (s *Service) publish(ctx context.Context, kind command.Kind, req *api.PublishRequest) (*api.Published, error) {
 	trace := tracecontext.FromContext(ctx)
-	r = r.WithTrace(trace.Parent, trace.State)
-	payload, err := s.encodePublish(r)
+	req = req.WithTrace(trace.Parent, trace.State)
+	payload, err := s.encodePublish(req)
 	if err != nil {
 		return nil, err
 	}
 
-	t, known := s.topology().GetTopic(r.Topic)
+	t, known := s.topology().GetTopic(req.Topic)
 	if known && kind == table.KindPublish {
 		switch {
 		case (t.Log || t.Level == table.AtMostOnce) && replica.IsStep(ctx):
-			return nil, errs.New(errs.FailedPrecond, "topic: %q is an event log or at_most_once, so publishing to it cannot be part of a transaction", r.Topic).
-				With(errs.Detail{Field: "topic", Value: r.Topic, Limit: "a topic of kind queue with level at_least_once or exactly_once"})
+			return nil, errs.New(errs.FailedPrecond, "topic: %q is an event log or at_most_once, so publishing to it cannot be part of a transaction", req.Topic).
+				With(errs.Detail{Field: "topic", Value: req.Topic, Limit: "a topic of kind queue with level at_least_once or exactly_once"})
 		case t.Log:
-			return s.appendLog(ctx, r)
+			return s.appendLog(ctx, req)
 		case t.Level == table.AtMostOnce:
-			return s.sendDirect(ctx, r)
+			return s.sendDirect(ctx, req)
 		}
 	}
 
@@ -76,10 +77,10 @@ func (s *Service) publish(ctx context.Context, kind command.Kind, r *api.Publish
 			return nil, err
 		}
 	}
-	if err := expectIDs(ctx, len(r.Messages)); err != nil {
+	if err := expectIDs(ctx, len(req.Messages)); err != nil {
 		return nil, err
 	}
-	if err := s.admit(ctx, len(r.Messages), len(payload)); err != nil {
+	if err := s.throttle(ctx, len(req.Messages), len(payload)); err != nil {
 		return nil, err
 	}
 	res, err := replica.Submit(ctx, s.replica, kind, payload)
@@ -87,49 +88,50 @@ func (s *Service) publish(ctx context.Context, kind command.Kind, r *api.Publish
 		return nil, err
 	}
 
-	out, err := shownPublished(res.Data, len(r.Messages))
+	resp, err := decodePublishResult(res.Data, len(req.Messages))
 	if err == nil && kind == table.KindPublish {
-		s.showEvents(ctx, r, out)
+		s.forwardCloudEvents(ctx, req, resp)
 	}
-	return out, err
+	return resp, err
 }
 
-// showEvents passes CloudEvents on to clients of MQTT, which can't take from queues. What came over
-// NATS has reached them already, and what is delayed is not due.
-func (s *Service) showEvents(ctx context.Context, r *api.PublishRequest, stored *api.Published) {
-	for i := range r.Messages {
-		if !cloudevents.IsEvent(r.Messages[i].Headers) || slices.Contains(stored.DuplicatesAt, i) {
+// forwardCloudEvents passes published CloudEvents on to MQTT clients, which cannot receive from queues.
+// It skips duplicates, delayed messages, and messages that arrived over NATS and so have reached those
+// clients already.
+func (s *Service) forwardCloudEvents(ctx context.Context, req *api.PublishRequest, stored *api.Published) {
+	for i := range req.Messages {
+		if !cloudevents.IsEvent(req.Messages[i].Headers) || slices.Contains(stored.DuplicatesAt, i) {
 			continue
 		}
 
 		network, err := s.natsNetwork()
-		if err != nil || r.Delay > 0 || !r.At.IsZero() || auth.FromContext(ctx).Door == "nats" {
+		if err != nil || req.Delay > 0 || !req.At.IsZero() || auth.FromContext(ctx).Door == "nats" {
 			return
 		}
-		network.ShowEvent(r.Topic, &r.Messages[i])
+		network.ShowEvent(req.Topic, &req.Messages[i])
 	}
 }
 
-// admit keeps messages from taking the log for themselves: it waits until the rates of the settings
-// allow them, and refuses them where that takes longer.
-func (s *Service) admit(ctx context.Context, messages, bytes int) error {
+// throttle applies the publish rate limits, so that messages cannot starve other writes. It rejects a
+// publish that would wait too long.
+func (s *Service) throttle(ctx context.Context, messages, bytes int) error {
 	cfg := s.cfg.Load()
-	for _, bound := range []struct {
+	for _, limiter := range []struct {
 		rate         *limits.Rate
 		n, perSecond int64
 		setting      string
 	}{
-		{&s.messages, int64(messages), cfg.PublishRate, "mq.publish_rate"},
-		{&s.bytes, int64(bytes), cfg.PublishBytes, "mq.publish_bytes_rate"},
+		{&s.messageRate, int64(messages), cfg.PublishRate, "mq.publish_rate"},
+		{&s.byteRate, int64(bytes), cfg.PublishBytes, "mq.publish_bytes_rate"},
 	} {
-		if bound.perSecond == 0 {
+		if limiter.perSecond == 0 {
 			continue
 		}
 
-		wait, ok := bound.rate.Take(bound.n, bound.perSecond)
+		wait, ok := limiter.rate.Take(limiter.n, limiter.perSecond)
 		if !ok {
-			return errs.New(errs.TooManyRequests, "the publish rate exceeds %s = %d; try again in %s", bound.setting, bound.perSecond, wait.Round(time.Millisecond)).
-				With(errs.Detail{Field: bound.setting, Limit: text(bound.perSecond), Help: "try again in " + wait.Round(time.Millisecond).String()})
+			return errs.New(errs.TooManyRequests, "the publish rate exceeds %s = %d; try again in %s", limiter.setting, limiter.perSecond, wait.Round(time.Millisecond)).
+				With(errs.Detail{Field: limiter.setting, Limit: itoa(limiter.perSecond), Help: "try again in " + wait.Round(time.Millisecond).String()})
 		}
 
 		if wait > 0 {
@@ -142,63 +144,64 @@ func (s *Service) admit(ctx context.Context, messages, bytes int) error {
 	return nil
 }
 
-// encodePublish checks a publish and gives the payload of its command.
-func (s *Service) encodePublish(r *api.PublishRequest) ([]byte, error) {
-	if len(r.Messages) == 0 || len(r.Messages) > table.MaxPublish {
-		return nil, errs.Invalid("messages", len(r.Messages), "1 to "+text(table.MaxPublish)+" messages")
+// encodePublish validates a publish request and returns its command payload.
+func (s *Service) encodePublish(req *api.PublishRequest) ([]byte, error) {
+	if len(req.Messages) == 0 || len(req.Messages) > table.MaxPublish {
+		return nil, errs.Invalid("messages", len(req.Messages), "1 to "+itoa(table.MaxPublish)+" messages")
 	}
-	if r.Delay < 0 {
-		return nil, errs.Invalid("delay", r.Delay, "0s or more")
+	if req.Delay < 0 {
+		return nil, errs.Invalid("delay", req.Delay, "0s or more")
 	}
-	if r.Delay > 0 && !r.At.IsZero() {
+	if req.Delay > 0 && !req.At.IsZero() {
 		return nil, errs.New(errs.InvalidArgument, "delay, at: specify only one of them").With(errs.Detail{Field: "at"})
 	}
 
-	p := table.Publish{Topic: r.Topic, Producer: r.Producer, After: millis(time.Duration(r.Delay)), Messages: make([][]byte, len(r.Messages))}
-	if !r.At.IsZero() {
-		p.At = uint64(max(r.At.UnixMilli(), 1))
+	p := table.Publish{Topic: req.Topic, Producer: req.Producer, After: millis(time.Duration(req.Delay)), Messages: make([][]byte, len(req.Messages))}
+	if !req.At.IsZero() {
+		p.At = uint64(max(req.At.UnixMilli(), 1))
 	}
-	most, total := s.mostBytes(r.Topic), 0
-	topic, _ := s.topology().GetTopic(r.Topic)
-	for i := range r.Messages {
-		message, err := encodeMessage(streams.Resolve(topic.Stream, &r.Messages[i]))
+	maxBytes, total := s.maxMessageBytes(req.Topic), 0
+	topic, _ := s.topology().GetTopic(req.Topic)
+	for i := range req.Messages {
+		message, err := encodeMessage(streams.Resolve(topic.Stream, &req.Messages[i]))
 		if err != nil {
-			return nil, inMessage(i, errs.From(err))
+			return nil, withMessageNumber(i, errs.From(err))
 		}
-		if len(message) > most {
-			return nil, inMessage(i, errs.New(errs.TooLarge, "messages: message %d has %d bytes including its key and headers, but topic %q accepts at most %d", i+1, len(message), r.Topic, most).
-				With(errs.Detail{Field: "messages", Value: text(len(message)), Limit: text(most)}))
+		if len(message) > maxBytes {
+			return nil, withMessageNumber(i, errs.New(errs.TooLarge, "messages: message %d has %d bytes including its key and headers, but topic %q accepts at most %d", i+1, len(message), req.Topic, maxBytes).
+				With(errs.Detail{Field: "messages", Value: itoa(len(message)), Limit: itoa(maxBytes)}))
 		}
 		total += len(message)
 		p.Messages[i] = message
 	}
 	if limit := s.cfg.Load().MaxPublishBytes; int64(total) > limit {
 		return nil, errs.New(errs.TooLarge, "messages: %d bytes in total exceeds mq.max_publish_bytes = %d; publish fewer per request", total, limit).
-			With(errs.Detail{Field: "messages", Value: text(total), Limit: text(limit)})
+			With(errs.Detail{Field: "messages", Value: itoa(total), Limit: itoa(limit)})
 	}
 	return p.Encode(), nil
 }
 
-// inMessage adds the number of the message, from 1, that an error is about.
-func inMessage(index int, err *errs.Error) error {
-	return err.With(errs.Detail{Field: "message", Value: text(index + 1)})
+// withMessageNumber adds the 1-based number of the offending message to err.
+func withMessageNumber(index int, err *errs.Error) error {
+	return err.With(errs.Detail{Field: "message", Value: itoa(index + 1)})
 }
 
-// mostBytes is the size of the largest message of a topic, as this node knows it.
-func (s *Service) mostBytes(topic string) int {
-	most := s.cfg.Load().MaxMessageBytes
+// maxMessageBytes returns the lower of the node's and the topic's limit on the size of a message.
+func (s *Service) maxMessageBytes(topic string) int {
+	maxBytes := s.cfg.Load().MaxMessageBytes
 	if t, known := s.topology().GetTopic(topic); known {
-		return int(min(uint64(most), t.MaxMessageBytes))
+		return int(min(uint64(maxBytes), t.MaxMessageBytes))
 	}
-	return int(most)
+	return int(maxBytes)
 }
 
+// encodeMessage validates a message and returns its stored encoding.
 func encodeMessage(m *api.NewMessage) ([]byte, error) {
 	if len(m.Key) > maxKeyBytes || strings.ContainsAny(m.Key, " \t\r\n*>") || m.Key != "" && strings.Contains("."+m.Key+".", "..") {
-		return nil, errs.Invalid("key", m.Key, "dot-separated words without spaces, * or >, up to "+text(maxKeyBytes)+" bytes")
+		return nil, errs.Invalid("key", m.Key, "dot-separated words without spaces, * or >, up to "+itoa(maxKeyBytes)+" bytes")
 	}
 	if m.Priority < 0 || m.Priority > table.MaxPriority {
-		return nil, errs.Invalid("priority", m.Priority, "0 to "+text(table.MaxPriority))
+		return nil, errs.Invalid("priority", m.Priority, "0 to "+itoa(table.MaxPriority))
 	}
 	if m.TTL < 0 {
 		return nil, errs.Invalid("ttl", m.TTL, "0s or more")
@@ -220,7 +223,7 @@ func encodeMessage(m *api.NewMessage) ([]byte, error) {
 	}), nil
 }
 
-func shownPublished(data []byte, messages int) (*api.Published, error) {
+func decodePublishResult(data []byte, messages int) (*api.Published, error) {
 	stored, err := record.Decode[table.Published](data)
 	if err != nil {
 		return nil, err
@@ -229,59 +232,59 @@ func shownPublished(data []byte, messages int) (*api.Published, error) {
 	for i := range p.IDs {
 		p.IDs[i] = formatID(table.ID{Revision: stored.Revision, Place: uint32(i)})
 	}
-	for _, repeat := range stored.Twice {
-		p.IDs[repeat.Place] = formatID(repeat.As)
-		p.DuplicatesAt = append(p.DuplicatesAt, int(repeat.Place))
+	for _, duplicate := range stored.Twice {
+		p.IDs[duplicate.Place] = formatID(duplicate.As)
+		p.DuplicatesAt = append(p.DuplicatesAt, int(duplicate.Place))
 	}
-	for _, place := range stored.Unrouted {
-		p.UnroutedAt = append(p.UnroutedAt, int(place))
+	for _, index := range stored.Unrouted {
+		p.UnroutedAt = append(p.UnroutedAt, int(index))
 	}
 	return p, nil
 }
 
 // Cancel cancels a delayed message.
-func (s *Service) Cancel(ctx context.Context, r *api.CancelRequest) (*api.Moved, error) {
-	ids, err := parseIDs([]string{r.ID}, 1)
+func (s *Service) Cancel(ctx context.Context, req *api.CancelRequest) (*api.Moved, error) {
+	ids, err := parseIDs([]string{req.ID}, 1)
 	if err != nil {
 		return nil, err
 	}
-	moved, _, err := replica.SubmitFor[table.Moved](ctx, s.replica, table.KindCancel, &table.Cancel{Topic: r.Topic, IDs: ids})
+	moved, _, err := replica.SubmitFor[table.Moved](ctx, s.replica, table.KindCancel, &table.Cancel{Topic: req.Topic, IDs: ids})
 	if err == nil && moved.Count == 0 {
-		err = errs.New(errs.NotFound, "id: delayed message %s not found in topic %q; it was already delivered or cancelled", r.ID, r.Topic).With(errs.Detail{Field: "id", Value: r.ID})
+		err = errs.New(errs.NotFound, "id: delayed message %s not found in topic %q; it was already delivered or cancelled", req.ID, req.Topic).With(errs.Detail{Field: "id", Value: req.ID})
 	}
 	return &api.Moved{Messages: moved.Count}, err
 }
 
-// An id is the store revision of the publish and the place in it, such as 1234-0.
+// formatID formats a message ID as the store revision of its publish and its index in that publish, such as 1234-0.
 func formatID(id table.ID) string {
 	b := strconv.AppendUint(make([]byte, 0, 32), id.Revision, 10)
 	return string(strconv.AppendUint(append(b, '-'), uint64(id.Place), 10))
 }
 
-func parseIDs(texts []string, most int) ([]table.ID, error) {
-	if len(texts) > most {
-		return nil, errs.Invalid("ids", len(texts), "up to "+text(most)+" ids")
+func parseIDs(texts []string, maxIDs int) ([]table.ID, error) {
+	if len(texts) > maxIDs {
+		return nil, errs.Invalid("ids", len(texts), "up to "+itoa(maxIDs)+" ids")
 	}
 	ids := make([]table.ID, len(texts))
 	for i, id := range texts {
-		revision, place, _ := strings.Cut(id, "-")
-		r, err := strconv.ParseUint(revision, 10, 64)
-		p, err2 := strconv.ParseUint(place, 10, 32)
+		revision, index, _ := strings.Cut(id, "-")
+		rev, err := strconv.ParseUint(revision, 10, 64)
+		p, err2 := strconv.ParseUint(index, 10, 32)
 		if cmp.Or(err, err2) != nil {
 			return nil, errs.Invalid("ids", id, "a message ID such as 1234-0")
 		}
-		ids[i] = table.ID{Revision: r, Place: uint32(p)}
+		ids[i] = table.ID{Revision: rev, Place: uint32(p)}
 	}
 	return ids, nil
 }
 
-func text[N ~int | ~int64 | ~uint64](n N) string { return fmt.Sprint(n) }
+func itoa[N ~int | ~int64 | ~uint64](n N) string { return fmt.Sprint(n) }
 
-func millis(d time.Duration) uint64    { return uint64((d + time.Millisecond - 1) / time.Millisecond) }
-func duration(ms uint64) time.Duration { return time.Duration(ms) * time.Millisecond }
-func moment(ms uint64) time.Time       { return time.UnixMilli(int64(ms)).UTC() }
+func millis(d time.Duration) uint64      { return uint64((d + time.Millisecond - 1) / time.Millisecond) }
+func duration(ms uint64) time.Duration   { return time.Duration(ms) * time.Millisecond }
+func fromUnixMillis(ms uint64) time.Time { return time.UnixMilli(int64(ms)).UTC() }
 
-// expectIDs declares the response of a step of a transaction that publishes n messages.
+// expectIDs declares the response size of a transaction step that returns n message IDs.
 func expectIDs(ctx context.Context, n int) error {
 	const idBytes = 16
 	return operation.ExpectResponse(ctx, n*idBytes, n*idBytes)

@@ -53,7 +53,7 @@ func (h *rateHistory) add(now time.Time, totals map[uint64]table.Totals) {
 	}
 }
 
-// growth is 0 for a counter that went back, as after a restore.
+// growth returns the increase of a counter, or 0 if it has decreased, as after a restore.
 func growth(from, to uint64) uint64 { return to - min(from, to) }
 
 func (h *rateHistory) samples(group uint64) []api.RateSample {
@@ -81,7 +81,7 @@ func (s *Service) SampleRates() {
 			return
 		}
 
-		view, err := s.view(s.ended, true)
+		view, err := s.view(s.stopCtx, true)
 		if err != nil {
 			return // the node is starting or stopping
 		}
@@ -98,7 +98,7 @@ func (s *Service) SampleRates() {
 			select {
 			case <-ticker.C():
 				sample()
-			case <-s.ended.Done():
+			case <-s.stopCtx.Done():
 				return
 			}
 		}
@@ -106,14 +106,14 @@ func (s *Service) SampleRates() {
 }
 
 // GetRates returns the recent message rates of a consumer group.
-func (s *Service) GetRates(ctx context.Context, r *api.GetRatesRequest) (*api.Rates, error) {
+func (s *Service) GetRates(ctx context.Context, req *api.GetRatesRequest) (*api.Rates, error) {
 	view, err := s.view(ctx, true)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
 
-	group, err := findGroup(view, r.Queue, r.Group)
+	group, err := findGroup(view, req.Queue, req.Group)
 	if err != nil {
 		return nil, err
 	}

@@ -6,8 +6,8 @@ import (
 	"nekoq/services/outgoing"
 )
 
-// Appliers write these reasons into rows, so their wording is part of the stored format: all
-// nodes must write the same bytes during a rolling upgrade. Users see the text on the right.
+// displayedReasons maps stored reasons to the text that users see. Appliers write the reasons into rows,
+// so they cannot be reworded: all nodes must write the same bytes during a rolling upgrade.
 var displayedReasons = map[string]string{
 	"delivered too often": "maximum deliveries reached",
 	"given back":          "retry requested",

@@ -1,13 +1,12 @@
-// Package mq is messages: topics that route them to queues, and groups of workers that take
-// them.
+// Package mq is the messaging service. Topics route messages to queues, and consumer groups receive them from there.
 //
-// It owns what messages mean: the checks and conversions between its operations and what is
-// stored (internal/table), the waiting for messages (pool.go), and the leader's loop that
-// brings in what is due (loop.go). Queues are part of the replicated state, so a message is
-// as durable as a key.
+// The package validates requests and converts between the API and the stored formats (internal/table). It
+// also serves waiting consumers (take.go), fires timers on the leader (leader.go) and sends webhooks.
+// Queues are part of the replicated state, so a message is as durable as a key. The messages of
+// at_most_once topics (direct.go) and event logs (event_log.go) go through the NATS listener instead.
 //
-// A Service is safe for concurrent use. The composition, the doors of messages and other
-// services' tests import it.
+// A Service is safe for concurrent use. Package server, the messaging listeners and other services' tests
+// import this package.
 package mq
 
 import (
@@ -33,31 +32,32 @@ import (
 	"nekoq/services/watch"
 )
 
-// The topics of events: a changed topology, and the number of a group that got something.
+// Watch topics. TopicTopology reports changes of the topology. TopicReady reports that a consumer group,
+// whose number is the event's key, may have deliverable messages.
 const (
 	TopicTopology = table.TopicTopology
 	TopicReady    = table.TopicReady
 )
 
-// Register declares the tables and commands of messages.
+// Register declares the service's tables and commands.
 func Register(reg *state.Registry) { table.Register(reg) }
 
-// Deps are what a Service is wired to.
+// Deps holds the dependencies of a Service.
 type Deps struct {
 	Replica replica.Replica
 	Events  watch.Source
-	Leases  *lease.Service // whose clock measures how long workers hold messages
-	Keys    *seal.Keyring  // that seal the keys of webhooks; nil has none
-	Owners  owner.Checker  // of webhooks
-	// Outgoing says which addresses webhooks may have; nil has the usual rules.
+	Leases  *lease.Service // its clock times the acknowledgement deadlines
+	Keys    *seal.Keyring  // encrypts webhook secrets; nil is an empty keyring
+	Owners  owner.Checker  // checks the permissions of webhook owners
+	// Outgoing restricts the addresses of webhooks. Nil applies the default rules.
 	Outgoing *outgoing.Guard
-	Clock    clock.Clock           // nil is the system's
+	Clock    clock.Clock           // nil selects the system clock
 	Logger   *slog.Logger          // nil discards
 	Metrics  prometheus.Registerer // nil for none
 	Peers    Peers                 // nil for a single node
 }
 
-// Service is the messages of one node.
+// Service is the messaging service of one node.
 type Service struct {
 	replica  replica.Replica
 	events   watch.Source
@@ -69,33 +69,32 @@ type Service struct {
 	log      *slog.Logger
 	cfg      atomic.Pointer[Config]
 
-	mu        sync.Mutex
-	pools     map[poolKey]*pool
-	ended     context.Context // ends the pools
-	end       context.CancelFunc
-	running   sync.WaitGroup
-	settled   notifier // tells subscriptions that receipts were settled here
-	network   atomic.Pointer[Network]
-	listeners directReceivers
-	members   memberRegistry
-	rates     rateHistory
-	messages  limits.Rate   // that are stored
-	bytes     limits.Rate   // of them
-	direct    atomic.Uint64 // messages that came without being stored
+	mu          sync.Mutex
+	pools       map[groupKey]*pool
+	stopCtx     context.Context // cancelled by Drain
+	stop        context.CancelFunc
+	running     sync.WaitGroup
+	settled     notifier // wakes subscriptions when messages are settled through this node
+	network     atomic.Pointer[Network]
+	receivers   directReceivers
+	members     memberRegistry
+	rates       rateHistory
+	messageRate limits.Rate   // enforces Config.PublishRate
+	byteRate    limits.Rate   // enforces Config.PublishBytes
+	localSeq    atomic.Uint64 // numbers direct messages and unnamed consumers
 
-	leads      atomic.Bool   // this node does
-	postponed  atomic.Uint64 // the due time of the last warning that work waits for the upgrade
-	leadership notifier
+	isLeader      atomic.Bool
+	lastWarnedDue atomic.Uint64 // avoids repeating the warning that a timer waits for the upgrade
+	leadership    notifier
 }
 
-// New makes the service and hangs its loop on the leadership. It is called before the replica
-// starts.
+// New creates the service and registers its leader loops. It must be called before the replica starts.
 func New(d Deps, cfg Config) (*Service, error) {
-	if bad := cfg.Validate(); len(bad) > 0 {
-		return nil, errors.Join(bad...)
+	if problems := cfg.Validate(); len(problems) > 0 {
+		return nil, errors.Join(problems...)
 	}
 
-	s := &Service{replica: d.Replica, events: d.Events, peers: d.Peers, keys: d.Keys, owners: d.Owners, outgoing: d.Outgoing, clock: d.Clock, log: d.Logger, pools: map[poolKey]*pool{}, listeners: directReceivers{groups: map[poolKey]*directReceiver{}}, members: memberRegistry{groups: map[poolKey]map[string]*member{}}}
+	s := &Service{replica: d.Replica, events: d.Events, peers: d.Peers, keys: d.Keys, owners: d.Owners, outgoing: d.Outgoing, clock: d.Clock, log: d.Logger, pools: map[groupKey]*pool{}, receivers: directReceivers{groups: map[groupKey]*directReceiver{}}, members: memberRegistry{groups: map[groupKey]map[string]*member{}}}
 	s.cfg.Store(&cfg)
 	if s.keys == nil {
 		s.keys = seal.NewKeyring()
@@ -107,7 +106,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 		s.log = slog.New(slog.DiscardHandler)
 	}
 
-	s.ended, s.end = context.WithCancel(context.Background())
+	s.stopCtx, s.stop = context.WithCancel(context.Background())
 	d.Leases.TickWhile(table.AnyHeld, table.Held)
 	if d.Metrics != nil {
 		d.Metrics.MustRegister(collector{s})
@@ -118,39 +117,38 @@ func New(d Deps, cfg Config) (*Service, error) {
 	return s, nil
 }
 
-// SetConfig takes other settings over while the service runs. Only those with the tag live may
-// differ from the present ones.
+// SetConfig replaces the settings at run time. Only fields tagged live may differ from the current ones.
 func (s *Service) SetConfig(cfg Config) { s.cfg.Store(&cfg) }
 
-// Drain ends those who wait for messages.
+// Drain fails all waiting Take calls, and waits until the pools and the rate sampler have stopped.
 func (s *Service) Drain(context.Context) error {
 	s.mu.Lock()
-	s.end() // no pool begins from now on
+	s.stop() // under mu, so that no pool starts afterwards
 	s.mu.Unlock()
 	s.running.Wait()
 	return nil
 }
 
-// Operations gives what messages can do, for the doors.
+// Operations returns the service's operations for the listeners to serve.
 func (s *Service) Operations() []*operation.Operation {
-	most := s.cfg.Load().MaxPublishBytes
+	maxBytes := s.cfg.Load().MaxPublishBytes
 	return []*operation.Operation{
 		api.SetTopic.Do(s.SetTopic), api.GetTopic.Do(s.GetTopic), api.ListTopics.Do(s.ListTopics), api.DeleteTopic.Do(s.DeleteTopic),
 		api.SetQueue.Do(s.SetQueue), api.GetQueue.Do(s.GetQueue), api.ListQueues.Do(s.ListQueues), api.DeleteQueue.Do(s.DeleteQueue),
 		api.SetGroup.Do(s.SetGroup), api.DeleteGroup.Do(s.DeleteGroup),
 		api.Bind.Do(s.Bind), api.Unbind.Do(s.Unbind), api.ListBindings.Do(s.ListBindings),
-		api.Publish.Do(s.Publish).BodyUpTo(most * 3 / 2), api.Send.Do(s.send).BodyUpTo(most), api.Take.Do(s.Take), api.Next.Do(s.Take), api.Settle.Do(s.Settle),
+		api.Publish.Do(s.Publish).BodyUpTo(maxBytes * 3 / 2), api.Send.Do(s.send).BodyUpTo(maxBytes), api.Take.Do(s.Take), api.Next.Do(s.Take), api.Settle.Do(s.Settle),
 		api.Peek.Do(s.Peek), api.Purge.Do(s.Purge), api.Seek.Do(s.Seek),
 		api.ListDead.Do(s.ListDead), api.Redrive.Do(s.Redrive), api.DropDead.Do(s.DropDead),
 		api.ListDelayed.Do(s.ListDelayed), api.Cancel.Do(s.Cancel),
-		api.Prepare.Do(s.Prepare).BodyUpTo(most * 3 / 2), api.Finish.Do(s.Finish), api.ListPrepared.Do(s.ListPrepared), api.WatchPrepared.Open(s.WatchPrepared),
+		api.Prepare.Do(s.Prepare).BodyUpTo(maxBytes * 3 / 2), api.Finish.Do(s.Finish), api.ListPrepared.Do(s.ListPrepared), api.WatchPrepared.Open(s.WatchPrepared),
 		api.Subscribe.Open(s.Subscribe), api.ListConsumers.Do(s.ListConsumers), api.GetRates.Do(s.GetRates),
 		api.GetNATS.Do(s.GetNATS), api.CallTopic.Do(s.Call), api.Ask.Do(s.Ask), api.Reply.Do(s.Reply), api.ReadLog.Do(s.ReadLog),
 		api.SetWebhook.Do(s.SetWebhook), api.ListWebhooks.Do(s.ListWebhooks), api.DeleteWebhook.Do(s.DeleteWebhook),
 	}
 }
 
-// view gives a read view, linearizable unless stale is asked for.
+// view returns a read view, which is linearizable unless stale is set.
 func (s *Service) view(ctx context.Context, stale bool) (*state.View, error) {
 	view, _, err := s.replica.View(ctx, replica.ConsistencyOf(stale))
 	return view, err

@@ -15,32 +15,32 @@ import (
 
 var actions = map[string]table.Action{api.Ack: table.Ack, api.Retry: table.Retry, api.Extend: table.Extend, api.Reject: table.Reject, api.Release: table.Release, api.Return: table.Return}
 
-// Settle carries out what workers say of their messages. Of a single receipt that does not
-// count it fails, of several it tells which.
-func (s *Service) Settle(ctx context.Context, r *api.SettleRequest) (*api.Settled, error) {
-	action, known := actions[r.Action]
+// Settle applies an action, such as ack or retry, to received messages. Rejected receipts are listed in
+// the response, except that a request with a single receipt fails with an error.
+func (s *Service) Settle(ctx context.Context, req *api.SettleRequest) (*api.Settled, error) {
+	action, known := actions[req.Action]
 	if !known {
-		return nil, errs.Invalid("action", r.Action, "ack, retry, return, extend, reject or release")
+		return nil, errs.Invalid("action", req.Action, "ack, retry, return, extend, reject or release")
 	}
-	if len(r.Receipts) == 0 || len(r.Receipts) > table.MaxSettle {
-		return nil, errs.Invalid("receipts", len(r.Receipts), "1 to "+text(table.MaxSettle)+" receipts")
+	if len(req.Receipts) == 0 || len(req.Receipts) > table.MaxSettle {
+		return nil, errs.Invalid("receipts", len(req.Receipts), "1 to "+itoa(table.MaxSettle)+" receipts")
 	}
-	if r.Delay < 0 && r.Action != api.Retry {
-		return nil, errs.Invalid("delay", r.Delay, "0s or more")
+	if req.Delay < 0 && req.Action != api.Retry {
+		return nil, errs.Invalid("delay", req.Delay, "0s or more")
 	}
-	if len(r.Reason) > 256 {
-		return nil, errs.Invalid("reason", r.Reason[:32]+"...", "at most 256 bytes")
+	if len(req.Reason) > 256 {
+		return nil, errs.Invalid("reason", req.Reason[:32]+"...", "at most 256 bytes")
 	}
 
-	receipts := storedReceipts(r.Receipts)
+	receipts := storedReceipts(req.Receipts)
 	if len(receipts) == 0 {
 		return &api.Settled{}, nil
 	}
 	delay := uint64(table.ByQueue)
-	if r.Delay >= 0 {
-		delay = millis(time.Duration(r.Delay))
+	if req.Delay >= 0 {
+		delay = millis(time.Duration(req.Delay))
 	}
-	settle := table.Settle{Queue: r.Queue, Action: action, Delay: delay, Reason: r.Reason, Receipts: make([]table.Receipt, len(receipts))}
+	settle := table.Settle{Queue: req.Queue, Action: action, Delay: delay, Reason: req.Reason, Receipts: make([]table.Receipt, len(receipts))}
 	for i, receipt := range receipts {
 		var err error
 		if settle.Receipts[i], err = parseReceipt(receipt); err != nil {
@@ -51,23 +51,23 @@ func (s *Service) Settle(ctx context.Context, r *api.SettleRequest) (*api.Settle
 	if err != nil {
 		return nil, err
 	}
-	s.settled.tell()
+	s.settled.notify()
 
-	answer := &api.Settled{}
-	for _, refusal := range stored.Refused {
+	resp := &api.Settled{}
+	for _, rejected := range stored.Refused {
 		code := errs.NotFound
-		if refusal.Why == table.Passed {
+		if rejected.Why == table.Passed {
 			code = errs.StaleToken
 		}
-		answer.Refused = append(answer.Refused, api.Refused{Receipt: receipts[refusal.Place], Code: string(code)})
+		resp.Refused = append(resp.Refused, api.Refused{Receipt: receipts[rejected.Place], Code: string(code)})
 	}
-	if len(receipts) == 1 && len(answer.Refused) == 1 {
-		return nil, refusedError(errs.Code(answer.Refused[0].Code), receipts[0])
+	if len(receipts) == 1 && len(resp.Refused) == 1 {
+		return nil, receiptError(errs.Code(resp.Refused[0].Code), receipts[0])
 	}
-	return answer, nil
+	return resp, nil
 }
 
-// storedReceipts leaves out those of messages that were never stored: there is nothing to settle.
+// storedReceipts filters out the receipts of direct messages, which need no settling.
 func storedReceipts(receipts []string) []string {
 	direct := func(receipt string) bool { return strings.HasPrefix(receipt, directReceiptPrefix) }
 	if !slices.ContainsFunc(receipts, direct) {
@@ -76,7 +76,7 @@ func storedReceipts(receipts []string) []string {
 	return slices.DeleteFunc(slices.Clone(receipts), direct)
 }
 
-func refusedError(code errs.Code, receipt string) error {
+func receiptError(code errs.Code, receipt string) error {
 	detail := errs.Detail{Field: "receipts", Value: receipt}
 	if code == errs.StaleToken {
 		return errs.New(code, "ack_wait expired and the message was redelivered to another consumer; use a longer ack_wait, or extend it in time").With(detail)
@@ -84,13 +84,13 @@ func refusedError(code errs.Code, receipt string) error {
 	return errs.New(code, "the message was already acknowledged, expired or purged").With(detail)
 }
 
-// notifier wakes all who wait for something that has just happened on this node.
+// notifier broadcasts an event to all goroutines that wait for it. The zero value is ready to use.
 type notifier struct {
 	mu sync.Mutex
 	c  chan struct{}
 }
 
-// next gives a channel that is closed by the next tell.
+// next returns a channel that the next notify closes.
 func (n *notifier) next() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -100,7 +100,7 @@ func (n *notifier) next() <-chan struct{} {
 	return n.c
 }
 
-func (n *notifier) tell() {
+func (n *notifier) notify() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.c != nil {

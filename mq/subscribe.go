@@ -16,80 +16,82 @@ import (
 
 const defaultPrefetch = 32
 
-// Subscribe gives messages as they come, at most prefetch at a time.
-func (s *Service) Subscribe(_ context.Context, r *api.SubscribeRequest) (operation.Source[api.Taken], error) {
-	if r.Prefetch < 0 || r.Prefetch > table.MaxTake {
-		return nil, errs.Invalid("prefetch", r.Prefetch, "1 to "+text(table.MaxTake))
+// Subscribe opens a stream of a group's messages. At most req.Prefetch stored messages are unacknowledged at a time.
+func (s *Service) Subscribe(_ context.Context, req *api.SubscribeRequest) (operation.Source[api.Taken], error) {
+	if req.Prefetch < 0 || req.Prefetch > table.MaxTake {
+		return nil, errs.Invalid("prefetch", req.Prefetch, "1 to "+itoa(table.MaxTake))
 	}
-	return &subscription{s: s, r: *r, prefetch: cmp.Or(r.Prefetch, defaultPrefetch)}, nil
+	return &subscription{s: s, req: *req, prefetch: cmp.Or(req.Prefetch, defaultPrefetch)}, nil
 }
 
-// subscription takes messages for one reader.
+// subscription is the stream of one subscriber. held has the receipts that count toward prefetch.
 type subscription struct {
 	s        *Service
-	r        api.SubscribeRequest
+	req      api.SubscribeRequest
 	prefetch int
 	held     []table.Receipt
 }
 
-// settlePoll is how often a full subscription looks whether messages were settled through
-// another node. What this node settled it knows at once.
-const settlePoll = 200 * time.Millisecond
+// settlePollInterval is how often a subscription at its prefetch limit checks for messages that were
+// settled through another node. Settling through this node wakes it at once.
+const settlePollInterval = 200 * time.Millisecond
 
 // Next implements operation.Source.
-func (b *subscription) Next(ctx context.Context) (*api.Taken, error) {
-	room, err := longpoll.Until(ctx, b.room)
+func (sub *subscription) Next(ctx context.Context) (*api.Taken, error) {
+	capacity, err := longpoll.Until(ctx, sub.freeCapacity)
 	if err != nil {
 		return nil, err
 	}
 
-	// A take both reads and waits, so a long poll begins with one that its wait cannot cancel.
-	if request := longpoll.ReadContext(ctx); request != ctx && b.hasReady(request) {
-		if taken, err := b.take(request, room, 0); taken != nil || err != nil {
+	// Take both reads and waits. A long poll therefore starts with a non-blocking Take, under a context
+	// that the poll's timeout cannot cancel.
+	if readCtx := longpoll.ReadContext(ctx); readCtx != ctx && sub.hasReady(readCtx) {
+		if taken, err := sub.take(readCtx, capacity, 0); taken != nil || err != nil {
 			return taken, err
 		}
 	}
 
-	wait := min(time.Minute, b.s.cfg.Load().MaxWait)
+	wait := min(time.Minute, sub.s.cfg.Load().MaxWait)
 	for {
-		if taken, err := b.take(ctx, room, wait); taken != nil || err != nil {
+		if taken, err := sub.take(ctx, capacity, wait); taken != nil || err != nil {
 			return taken, err
 		}
 	}
 }
 
-// room returns how many more messages the reader may hold.
-func (b *subscription) room(ctx context.Context) (int, longpoll.Wait, error) {
-	settled := b.s.settled.next()
-	if err := b.forgetSettled(ctx); err != nil {
+// freeCapacity returns how many more messages the subscriber may hold, or a Wait if it is at its limit.
+func (sub *subscription) freeCapacity(ctx context.Context) (int, longpoll.Wait, error) {
+	settled := sub.s.settled.next()
+	if err := sub.forgetSettled(ctx); err != nil {
 		return 0, nil, err
 	}
-	if len(b.held) >= b.prefetch {
-		return 0, longpoll.SignalOrAfter(settled, clock.System(), settlePoll), nil
+	if len(sub.held) >= sub.prefetch {
+		return 0, longpoll.SignalOrAfter(settled, clock.System(), settlePollInterval), nil
 	}
-	return b.prefetch - len(b.held), nil, nil
+	return sub.prefetch - len(sub.held), nil, nil
 }
 
-// hasReady reports whether this node knows of messages to take. It saves the poll of an empty queue a write.
-func (b *subscription) hasReady(ctx context.Context) bool {
-	view, err := b.s.view(ctx, true)
+// hasReady reports whether this node's state has deliverable messages. The check avoids a write for each
+// poll of an empty queue.
+func (sub *subscription) hasReady(ctx context.Context) bool {
+	view, err := sub.s.view(ctx, true)
 	if err != nil {
-		return false // the take that waits reports it
+		return false // the blocking Take reports the error
 	}
 	defer view.Release()
 
-	group, found := table.ReadTopology(view).GetGroup(b.r.Queue, b.r.Group)
+	group, found := table.ReadTopology(view).GetGroup(sub.req.Queue, sub.req.Group)
 	if !found || group.Paused {
 		return false
 	}
-	ready, _ := table.Deliverable(view, group.Number, uint64(b.s.clock.Now().UnixMilli()))
+	ready, _ := table.Deliverable(view, group.Number, uint64(sub.s.clock.Now().UnixMilli()))
 	return ready
 }
 
 // take receives up to n messages and remembers their receipts. It returns nil if none came in time.
-func (b *subscription) take(ctx context.Context, n int, wait time.Duration) (*api.Taken, error) {
-	taken, err := b.s.Take(ctx, &api.TakeRequest{
-		Queue: b.r.Queue, Group: b.r.Group, Max: n, Wait: operation.Duration(wait), AckWait: b.r.AckWait, Member: b.r.Member,
+func (sub *subscription) take(ctx context.Context, n int, wait time.Duration) (*api.Taken, error) {
+	taken, err := sub.s.Take(ctx, &api.TakeRequest{
+		Queue: sub.req.Queue, Group: sub.req.Group, Max: n, Wait: operation.Duration(wait), AckWait: sub.req.AckWait, Member: sub.req.Member,
 	})
 	if err != nil || len(taken.Messages) == 0 {
 		return nil, err
@@ -97,42 +99,43 @@ func (b *subscription) take(ctx context.Context, n int, wait time.Duration) (*ap
 
 	for i := range taken.Messages {
 		if receipt, err := parseReceipt(taken.Messages[i].Receipt); err == nil {
-			b.held = append(b.held, receipt)
+			sub.held = append(sub.held, receipt)
 		}
 	}
 	return taken, nil
 }
 
-// forgetSettled drops the receipts of messages that the reader has no more.
-func (b *subscription) forgetSettled(ctx context.Context) error {
-	if len(b.held) == 0 {
+// forgetSettled drops the receipts of messages that the subscriber no longer holds. With AutoAck, it
+// acknowledges all of them.
+func (sub *subscription) forgetSettled(ctx context.Context) error {
+	if len(sub.held) == 0 {
 		return nil
 	}
 
-	if b.r.AutoAck { // the reader has had what was given before
-		_, _, err := replica.SubmitFor[table.Settled](ctx, b.s.replica, table.KindSettle, &table.Settle{Action: table.Ack, Receipts: b.held})
+	if sub.req.AutoAck { // calling Next again means that the subscriber got the previous batch
+		_, _, err := replica.SubmitFor[table.Settled](ctx, sub.s.replica, table.KindSettle, &table.Settle{Action: table.Ack, Receipts: sub.held})
 		if err == nil {
-			b.held = nil
+			sub.held = nil
 		}
 		return err
 	}
 
-	view, err := b.s.view(ctx, true)
+	view, err := sub.s.view(ctx, true)
 	if err != nil {
 		return err
 	}
 	defer view.Release()
 
-	still := b.held[:0]
-	for _, receipt := range b.held {
+	unsettled := sub.held[:0]
+	for _, receipt := range sub.held {
 		if table.IsHeld(view, receipt) {
-			still = append(still, receipt)
+			unsettled = append(unsettled, receipt)
 		}
 	}
-	b.held = still
+	sub.held = unsettled
 	return nil
 }
 
-// Close implements operation.Source. What the reader has not settled comes again when its time
-// is over: it may still be at it.
-func (b *subscription) Close() {}
+// Close implements operation.Source. It does not requeue unacknowledged messages, because the subscriber
+// may still be processing them. They are redelivered after ack_wait.
+func (sub *subscription) Close() {}

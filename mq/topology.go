@@ -20,14 +20,14 @@ import (
 
 // Defaults of topics and queues.
 const (
-	defaultDedupe   = 2 * time.Minute
-	defaultMaxBytes = 1 << 30
-	defaultAckWait  = 5 * time.Second
+	defaultDedupeWindow = 2 * time.Minute
+	defaultMaxBytes     = 1 << 30
+	defaultAckWait      = 5 * time.Second
 )
 
-// SetTopic creates a topic, or gives the one that is at if_revision another definition.
-func (s *Service) SetTopic(ctx context.Context, r *api.SetTopicRequest) (*api.Topic, error) {
-	spec, err := s.topicSpec(r)
+// SetTopic creates a topic, or updates it if req.IfRevision matches.
+func (s *Service) SetTopic(ctx context.Context, req *api.SetTopicRequest) (*api.Topic, error) {
+	spec, err := s.topicSpec(req)
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +35,7 @@ func (s *Service) SetTopic(ctx context.Context, r *api.SetTopicRequest) (*api.To
 		return nil, err
 	}
 
-	set := table.SetTopic{Name: r.Topic, Spec: spec, Change: r.IfRevision != nil, IfRevision: r.IfRevision}
+	set := table.SetTopic{Name: req.Topic, Spec: spec, Change: req.IfRevision != nil, IfRevision: req.IfRevision}
 	if spec.Log {
 		return s.setLog(ctx, &set)
 	}
@@ -50,11 +50,11 @@ func (s *Service) submitTopic(ctx context.Context, set *table.SetTopic) (*api.To
 	if network, err := s.natsNetwork(); err == nil {
 		network.AwaitTopic(ctx, set.Name)
 	}
-	return shownTopic(set.Name, &stored), nil
+	return toAPITopic(set.Name, &stored), nil
 }
 
-// newestTopology returns the topology after a linearizable read.
-func (s *Service) newestTopology(ctx context.Context) (*table.Topology, error) {
+// linearizableTopology returns the topology from a linearizable read.
+func (s *Service) linearizableTopology(ctx context.Context) (*table.Topology, error) {
 	view, err := s.view(ctx, false)
 	if err != nil {
 		return nil, err
@@ -65,56 +65,57 @@ func (s *Service) newestTopology(ctx context.Context) (*table.Topology, error) {
 
 var levels = map[string]table.Level{"": table.AtLeastOnce, api.AtLeastOnce: table.AtLeastOnce, api.AtMostOnce: table.AtMostOnce, api.ExactlyOnce: table.ExactlyOnce}
 
-func (s *Service) topicSpec(r *api.SetTopicRequest) (spec table.TopicSpec, err error) {
-	if err := api.CheckName("topic", r.Topic); err != nil {
+// topicSpec validates a topic's definition and fills in the defaults.
+func (s *Service) topicSpec(req *api.SetTopicRequest) (spec table.TopicSpec, err error) {
+	if err := api.CheckName("topic", req.Topic); err != nil {
 		return spec, err
 	}
-	if isInbox(r.Topic + ".") {
-		return spec, errs.Invalid("topic", r.Topic, "another name: _INBOX and _INBOX_ are reserved for replies")
+	if isInbox(req.Topic + ".") {
+		return spec, errs.Invalid("topic", req.Topic, "another name: _INBOX and _INBOX_ are reserved for replies")
 	}
-	level, known := levels[r.Level]
+	level, known := levels[req.Level]
 	if !known {
-		return spec, errs.Invalid("level", r.Level, "at_least_once, at_most_once or exactly_once")
+		return spec, errs.Invalid("level", req.Level, "at_least_once, at_most_once or exactly_once")
 	}
-	if r.Kind != "" && r.Kind != "queue" && r.Kind != "log" {
-		return spec, errs.Invalid("kind", r.Kind, "queue or log")
+	if req.Kind != "" && req.Kind != "queue" && req.Kind != "log" {
+		return spec, errs.Invalid("kind", req.Kind, "queue or log")
 	}
-	if r.Kind == "log" && level != table.AtLeastOnce {
-		return spec, errs.Invalid("level", r.Level, "at_least_once for an event log")
+	if req.Kind == "log" && level != table.AtLeastOnce {
+		return spec, errs.Invalid("level", req.Level, "at_least_once for an event log")
 	}
-	if r.OrderBy != "" && r.OrderBy != "key" && (!strings.HasPrefix(r.OrderBy, "header:") || len(r.OrderBy) == len("header:")) {
-		return spec, errs.Invalid("order_by", r.OrderBy, "key, header:NAME or empty")
+	if req.OrderBy != "" && req.OrderBy != "key" && (!strings.HasPrefix(req.OrderBy, "header:") || len(req.OrderBy) == len("header:")) {
+		return spec, errs.Invalid("order_by", req.OrderBy, "key, header:NAME or empty")
 	}
-	most := s.cfg.Load().MaxMessageBytes
-	if r.MaxMessageBytes < 0 || r.MaxMessageBytes > most {
-		return spec, errs.Invalid("max_message_bytes", r.MaxMessageBytes, "at most mq.max_message_bytes = "+text(most))
+	maxBytes := s.cfg.Load().MaxMessageBytes
+	if req.MaxMessageBytes < 0 || req.MaxMessageBytes > maxBytes {
+		return spec, errs.Invalid("max_message_bytes", req.MaxMessageBytes, "at most mq.max_message_bytes = "+itoa(maxBytes))
 	}
-	if r.Alternate != "" {
-		if err := api.CheckName("alternate", r.Alternate); err != nil {
+	if req.Alternate != "" {
+		if err := api.CheckName("alternate", req.Alternate); err != nil {
 			return spec, err
 		}
 	}
-	for _, producer := range r.Producers {
+	for _, producer := range req.Producers {
 		if err := api.CheckName("producers", producer); err != nil {
 			return spec, err
 		}
 	}
-	if err := checkDescription(r.Description); err != nil {
+	if err := checkDescription(req.Description); err != nil {
 		return spec, err
 	}
-	if err := refuseNegative(limit{"keep_age", int64(r.KeepAge)}, limit{"keep_bytes", r.KeepBytes}, limit{"keep_messages", r.KeepMessages}); err != nil {
+	if err := checkNonNegative(namedValue{"keep_age", int64(req.KeepAge)}, namedValue{"keep_bytes", req.KeepBytes}, namedValue{"keep_messages", req.KeepMessages}); err != nil {
 		return spec, err
 	}
 
-	window := cmp.Or(time.Duration(r.DedupeWindow), defaultDedupe)
+	window := cmp.Or(time.Duration(req.DedupeWindow), defaultDedupeWindow)
 	return table.TopicSpec{
-		Level: level, Log: r.Kind == "log", MaxMessageBytes: uint64(cmp.Or(r.MaxMessageBytes, most)), DedupeWindow: millis(max(window, 0)),
-		OrderBy: r.OrderBy, Alternate: r.Alternate, KeepAge: millis(time.Duration(r.KeepAge)), KeepBytes: uint64(r.KeepBytes), KeepMessages: uint64(r.KeepMessages),
-		Producers: r.Producers, Description: r.Description,
+		Level: level, Log: req.Kind == "log", MaxMessageBytes: uint64(cmp.Or(req.MaxMessageBytes, maxBytes)), DedupeWindow: millis(max(window, 0)),
+		OrderBy: req.OrderBy, Alternate: req.Alternate, KeepAge: millis(time.Duration(req.KeepAge)), KeepBytes: uint64(req.KeepBytes), KeepMessages: uint64(req.KeepMessages),
+		Producers: req.Producers, Description: req.Description,
 	}, nil
 }
 
-func shownTopic(name string, t *table.Topic) *api.Topic {
+func toAPITopic(name string, t *table.Topic) *api.Topic {
 	kind, window := "queue", operation.Duration(duration(t.DedupeWindow))
 	if t.Log {
 		kind = "log"
@@ -124,7 +125,7 @@ func shownTopic(name string, t *table.Topic) *api.Topic {
 	}
 	level := [...]string{table.AtLeastOnce: api.AtLeastOnce, table.AtMostOnce: api.AtMostOnce, table.ExactlyOnce: api.ExactlyOnce}[t.Level]
 	return &api.Topic{
-		Name: name, Changed: shownChange(&t.Stamp),
+		Name: name, Changed: toAPIChanged(&t.Stamp),
 		TopicSpec: api.TopicSpec{
 			Level: level, Kind: kind, MaxMessageBytes: int64(t.MaxMessageBytes), DedupeWindow: window, OrderBy: t.OrderBy, Alternate: t.Alternate,
 			KeepAge: operation.Duration(duration(t.KeepAge)), KeepBytes: int64(t.KeepBytes), KeepMessages: int64(t.KeepMessages), Producers: t.Producers, Description: t.Description,
@@ -132,26 +133,26 @@ func shownTopic(name string, t *table.Topic) *api.Topic {
 	}
 }
 
-func shownChange(s *table.Stamp) api.Changed {
+func toAPIChanged(s *table.Stamp) api.Changed {
 	return api.Changed{Revision: s.Revision, Updated: s.Updated, Actor: s.Actor}
 }
 
-// GetTopic gives a topic with what it keeps.
-func (s *Service) GetTopic(ctx context.Context, r *api.GetTopicRequest) (*api.Topic, error) {
-	view, err := s.view(ctx, r.Stale)
+// GetTopic returns a topic with the statistics of its retained, pending and unrouted messages.
+func (s *Service) GetTopic(ctx context.Context, req *api.GetTopicRequest) (*api.Topic, error) {
+	view, err := s.view(ctx, req.Stale)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
-	stored, ok := table.ReadTopology(view).GetTopic(r.Topic)
+	stored, ok := table.ReadTopology(view).GetTopic(req.Topic)
 	if !ok {
-		return nil, notFound("topic", r.Topic)
+		return nil, notFound("topic", req.Topic)
 	}
-	return topicOf(view, r.Topic, stored)
+	return describeTopic(view, req.Topic, stored)
 }
 
-func topicOf(view *state.View, name string, stored table.Topic) (*api.Topic, error) {
-	topic := shownTopic(name, &stored)
+func describeTopic(view *state.View, name string, stored table.Topic) (*api.Topic, error) {
+	topic := toAPITopic(name, &stored)
 	kept, err := table.ReadLog(view, stored.Number)
 	if err == nil && kept.Messages > 0 {
 		topic.Kept = &api.Kept{Messages: kept.Messages, Bytes: kept.Bytes, First: formatID(kept.First), Last: formatID(table.NewestKept(view, stored.Number))}
@@ -163,36 +164,36 @@ func topicOf(view *state.View, name string, stored table.Topic) (*api.Topic, err
 		topic.Pending = &api.Pending{Delayed: count.Delayed, Prepared: count.Prepared, Bytes: count.Bytes + count.PreparedBytes}
 	}
 
-	missed, err := table.ReadUnrouted(view, stored.Number)
-	if missed.Messages > 0 {
-		topic.Unrouted = &api.Unrouted{Messages: missed.Messages, Last: moment(missed.Time), Key: missed.Key}
+	unrouted, err := table.ReadUnrouted(view, stored.Number)
+	if unrouted.Messages > 0 {
+		topic.Unrouted = &api.Unrouted{Messages: unrouted.Messages, Last: fromUnixMillis(unrouted.Time), Key: unrouted.Key}
 	}
 	return topic, err
 }
 
-// ListTopics gives a page of topics.
-func (s *Service) ListTopics(ctx context.Context, r *api.ListTopicsRequest) (*api.TopicList, error) {
-	view, err := s.view(ctx, r.Stale)
+// ListTopics returns a page of topics.
+func (s *Service) ListTopics(ctx context.Context, req *api.ListTopicsRequest) (*api.TopicList, error) {
+	view, err := s.view(ctx, req.Stale)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
 
-	list, sight := &api.TopicList{Topics: []api.Topic{}}, auth.SightOf(ctx, "mq", "topic")
-	from := max(r.Prefix, string(r.Cursor()))
+	list, visible := &api.TopicList{Topics: []api.Topic{}}, auth.SightOf(ctx, "mq", "topic")
+	from := max(req.Prefix, string(req.Cursor()))
 	table.ReadTopology(view).AscendTopics(from, func(name string, stored table.Topic) bool {
-		if !strings.HasPrefix(name, r.Prefix) {
+		if !strings.HasPrefix(name, req.Prefix) {
 			return false
 		}
-		if !sight.Shows(name) {
+		if !visible.Shows(name) {
 			return true
 		}
-		if operation.IsPageFull(&r.Page, list.Topics) {
+		if operation.IsPageFull(&req.Page, list.Topics) {
 			list.GoOnAt([]byte(name))
 			return false
 		}
 		var topic *api.Topic
-		if topic, err = topicOf(view, name, stored); err == nil {
+		if topic, err = describeTopic(view, name, stored); err == nil {
 			list.Topics = append(list.Topics, *topic)
 		}
 		return err == nil
@@ -201,8 +202,8 @@ func (s *Service) ListTopics(ctx context.Context, r *api.ListTopicsRequest) (*ap
 }
 
 // DeleteTopic deletes a topic with its bindings.
-func (s *Service) DeleteTopic(ctx context.Context, r *api.DeleteTopicRequest) (*api.Deleted, error) {
-	deletion := &table.Named{Name: r.Topic, IfRevision: r.IfRevision}
+func (s *Service) DeleteTopic(ctx context.Context, req *api.DeleteTopicRequest) (*api.Deleted, error) {
+	deletion := &table.Named{Name: req.Topic, IfRevision: req.IfRevision}
 	wasLog, err := s.deleteLog(ctx, deletion)
 	if err != nil {
 		return nil, err
@@ -210,25 +211,25 @@ func (s *Service) DeleteTopic(ctx context.Context, r *api.DeleteTopicRequest) (*
 
 	_, res, err := replica.SubmitFor[table.Topic](ctx, s.replica, table.KindDeleteTopic, deletion)
 	if wasLog {
-		err = replica.Partial(err, "the messages of event log %q were deleted (delete the topic again)", r.Topic)
+		err = replica.Partial(err, "the messages of event log %q were deleted (delete the topic again)", req.Topic)
 	}
 	return &api.Deleted{Revision: res.Revision}, err
 }
 
-// SetQueue creates a queue, or gives the one that is at if_revision another definition.
-func (s *Service) SetQueue(ctx context.Context, r *api.SetQueueRequest) (*api.Queue, error) {
-	spec, err := queueSpec(r)
+// SetQueue creates a queue, or updates it if req.IfRevision matches.
+func (s *Service) SetQueue(ctx context.Context, req *api.SetQueueRequest) (*api.Queue, error) {
+	spec, err := queueSpec(req)
 	if err != nil {
 		return nil, err
 	}
-	set := table.SetQueue{Name: r.Queue, Spec: spec, Change: r.IfRevision != nil, IfRevision: r.IfRevision}
+	set := table.SetQueue{Name: req.Queue, Spec: spec, Change: req.IfRevision != nil, IfRevision: req.IfRevision}
 	if err := s.submitQueue(ctx, &set); err != nil {
 		return nil, err
 	}
-	return s.GetQueue(ctx, &api.GetQueueRequest{Queue: r.Queue, Stale: true})
+	return s.GetQueue(ctx, &api.GetQueueRequest{Queue: req.Queue, Stale: true})
 }
 
-// submitQueue proposes the command that all nodes know, unless the definition needs the newer one.
+// submitQueue submits KindSetQueue, which all cluster versions support, unless the definition needs KindSetQueueV2.
 func (s *Service) submitQueue(ctx context.Context, set *table.SetQueue) error {
 	if set.Spec.QueueOptions == (table.QueueOptions{}) {
 		_, _, err := replica.SubmitFor[table.Queue](ctx, s.replica, table.KindSetQueue, set)
@@ -239,37 +240,38 @@ func (s *Service) submitQueue(ctx context.Context, set *table.SetQueue) error {
 	return err
 }
 
-func queueSpec(r *api.SetQueueRequest) (spec table.QueueSpec, err error) {
-	if err := api.CheckName("queue", r.Queue); err != nil {
+// queueSpec validates a queue's definition and fills in the defaults.
+func queueSpec(req *api.SetQueueRequest) (spec table.QueueSpec, err error) {
+	if err := api.CheckName("queue", req.Queue); err != nil {
 		return spec, err
 	}
-	if r.WhenFull != "" && r.WhenFull != "refuse" && r.WhenFull != "drop_oldest" {
-		return spec, errs.Invalid("when_full", r.WhenFull, "refuse or drop_oldest")
+	if req.WhenFull != "" && req.WhenFull != "refuse" && req.WhenFull != "drop_oldest" {
+		return spec, errs.Invalid("when_full", req.WhenFull, "refuse or drop_oldest")
 	}
-	if r.DeadLetters != "" && r.DeadLetters != "keep" && r.DeadLetters != "drop" {
-		return spec, errs.Invalid("dead_letters", r.DeadLetters, "keep or drop")
+	if req.DeadLetters != "" && req.DeadLetters != "keep" && req.DeadLetters != "drop" {
+		return spec, errs.Invalid("dead_letters", req.DeadLetters, "keep or drop")
 	}
-	if err := refuseNegative(limit{"max_messages", r.MaxMessages}, limit{"max_bytes", r.MaxBytes}, limit{"max_deliveries", r.MaxDeliveries},
-		limit{"ttl", int64(r.TTL)}, limit{"ack_wait", int64(r.AckWait)}, limit{"dead_max_messages", r.DeadMaxMessages}, limit{"dead_max_bytes", r.DeadMaxBytes}); err != nil {
+	if err := checkNonNegative(namedValue{"max_messages", req.MaxMessages}, namedValue{"max_bytes", req.MaxBytes}, namedValue{"max_deliveries", req.MaxDeliveries},
+		namedValue{"ttl", int64(req.TTL)}, namedValue{"ack_wait", int64(req.AckWait)}, namedValue{"dead_max_messages", req.DeadMaxMessages}, namedValue{"dead_max_bytes", req.DeadMaxBytes}); err != nil {
 		return spec, err
 	}
-	if len(r.BackOff) > 100 {
-		return spec, errs.Invalid("back_off", len(r.BackOff), "at most 100 durations")
+	if len(req.BackOff) > 100 {
+		return spec, errs.Invalid("back_off", len(req.BackOff), "at most 100 durations")
 	}
-	if err := checkDescription(r.Description); err != nil {
+	if err := checkDescription(req.Description); err != nil {
 		return spec, err
 	}
 
 	spec = table.QueueSpec{
-		MaxMessages: uint64(r.MaxMessages), MaxBytes: uint64(cmp.Or(r.MaxBytes, defaultMaxBytes)), DropOldest: r.WhenFull == "drop_oldest", TTL: millis(time.Duration(r.TTL)),
-		HeldFor: millis(cmp.Or(time.Duration(r.AckWait), defaultAckWait)), MaxDeliveries: uint64(cmp.Or(r.MaxDeliveries, table.MaxDeliveries)),
-		DropDead: r.DeadLetters == "drop", Description: r.Description,
+		MaxMessages: uint64(req.MaxMessages), MaxBytes: uint64(cmp.Or(req.MaxBytes, defaultMaxBytes)), DropOldest: req.WhenFull == "drop_oldest", TTL: millis(time.Duration(req.TTL)),
+		HeldFor: millis(cmp.Or(time.Duration(req.AckWait), defaultAckWait)), MaxDeliveries: uint64(cmp.Or(req.MaxDeliveries, table.MaxDeliveries)),
+		DropDead: req.DeadLetters == "drop", Description: req.Description,
 	}
-	spec.DeadMaxMessages, spec.DeadMaxBytes, spec.DeadRetention = uint64(r.DeadMaxMessages), uint64(r.DeadMaxBytes), table.Forever
-	if r.DeadRetention >= 0 {
-		spec.DeadRetention = millis(time.Duration(r.DeadRetention))
+	spec.DeadMaxMessages, spec.DeadMaxBytes, spec.DeadRetention = uint64(req.DeadMaxMessages), uint64(req.DeadMaxBytes), table.Forever
+	if req.DeadRetention >= 0 {
+		spec.DeadRetention = millis(time.Duration(req.DeadRetention))
 	}
-	for _, pause := range r.BackOff {
+	for _, pause := range req.BackOff {
 		if pause <= 0 {
 			return spec, errs.Invalid("back_off", pause, "positive durations")
 		}
@@ -278,23 +280,23 @@ func queueSpec(r *api.SetQueueRequest) (spec table.QueueSpec, err error) {
 	return spec, nil
 }
 
-// GetQueue gives a queue with its groups.
-func (s *Service) GetQueue(ctx context.Context, r *api.GetQueueRequest) (*api.Queue, error) {
-	view, err := s.view(ctx, r.Stale)
+// GetQueue returns a queue with its consumer groups.
+func (s *Service) GetQueue(ctx context.Context, req *api.GetQueueRequest) (*api.Queue, error) {
+	view, err := s.view(ctx, req.Stale)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
-	stored, ok := table.ReadTopology(view).GetQueue(r.Queue)
+	stored, ok := table.ReadTopology(view).GetQueue(req.Queue)
 	if !ok {
-		return nil, notFound("queue", r.Queue)
+		return nil, notFound("queue", req.Queue)
 	}
-	return queueOf(view, r.Queue, &stored), nil
+	return describeQueue(view, req.Queue, &stored), nil
 }
 
-func queueOf(view *state.View, name string, q *table.Queue) *api.Queue {
+func describeQueue(view *state.View, name string, q *table.Queue) *api.Queue {
 	queue := &api.Queue{
-		Name: name, Groups: []api.Group{}, Changed: shownChange(&q.Stamp),
+		Name: name, Groups: []api.Group{}, Changed: toAPIChanged(&q.Stamp),
 		QueueSpec: api.QueueSpec{
 			MaxMessages: int64(q.MaxMessages), MaxBytes: int64(q.MaxBytes), WhenFull: "refuse", TTL: operation.Duration(duration(q.TTL)), AckWait: operation.Duration(duration(q.HeldFor)),
 			MaxDeliveries: int64(q.MaxDeliveries), DeadLetters: "keep", Description: q.Description,
@@ -316,17 +318,17 @@ func queueOf(view *state.View, name string, q *table.Queue) *api.Queue {
 	}
 
 	for _, g := range table.ReadTopology(view).GroupsOf(name) {
-		group := shownGroup(view, &g)
+		group := describeGroup(view, &g)
 		group.Queue = ""
 		queue.Groups = append(queue.Groups, *group)
 	}
 	return queue
 }
 
-func shownGroup(view *state.View, g *table.NamedGroup) *api.Group {
+func describeGroup(view *state.View, g *table.NamedGroup) *api.Group {
 	count := table.ReadCount(view, g.Number)
 	group := &api.Group{
-		Queue: g.Queue, Name: g.Name, Paused: g.Paused, Changed: shownChange(&g.Stamp),
+		Queue: g.Queue, Name: g.Name, Paused: g.Paused, Changed: toAPIChanged(&g.Stamp),
 		Counts: api.Counts{
 			Waiting: count.Messages - count.Held, Held: count.Held, Bytes: count.Bytes, Delayed: count.Delayed, Dead: count.Dead,
 			Published: count.Published, Delivered: count.Taken, Acked: count.Acked, Expired: count.Expired, Dropped: count.Dropped,
@@ -334,52 +336,52 @@ func shownGroup(view *state.View, g *table.NamedGroup) *api.Group {
 		},
 	}
 	if oldest, ok := table.OldestTime(view, g.Number); ok {
-		when := moment(oldest)
+		when := fromUnixMillis(oldest)
 		group.Oldest = &when
 	}
 	return group
 }
 
-// ListQueues gives a page of queues.
-func (s *Service) ListQueues(ctx context.Context, r *api.ListQueuesRequest) (*api.QueueList, error) {
-	view, err := s.view(ctx, r.Stale)
+// ListQueues returns a page of queues.
+func (s *Service) ListQueues(ctx context.Context, req *api.ListQueuesRequest) (*api.QueueList, error) {
+	view, err := s.view(ctx, req.Stale)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
 
-	list, sight := &api.QueueList{Queues: []api.Queue{}}, auth.SightOf(ctx, "mq", "queue")
-	table.ReadTopology(view).AscendQueues(max(r.Prefix, string(r.Cursor())), func(name string, stored table.Queue) bool {
-		if !strings.HasPrefix(name, r.Prefix) {
+	list, visible := &api.QueueList{Queues: []api.Queue{}}, auth.SightOf(ctx, "mq", "queue")
+	table.ReadTopology(view).AscendQueues(max(req.Prefix, string(req.Cursor())), func(name string, stored table.Queue) bool {
+		if !strings.HasPrefix(name, req.Prefix) {
 			return false
 		}
-		if !sight.Shows(name) {
+		if !visible.Shows(name) {
 			return true
 		}
-		if operation.IsPageFull(&r.Page, list.Queues) {
+		if operation.IsPageFull(&req.Page, list.Queues) {
 			list.GoOnAt([]byte(name))
 			return false
 		}
-		list.Queues = append(list.Queues, *queueOf(view, name, &stored))
+		list.Queues = append(list.Queues, *describeQueue(view, name, &stored))
 		return true
 	})
 	return list, nil
 }
 
-// DeleteQueue deletes a queue with all that it has.
-func (s *Service) DeleteQueue(ctx context.Context, r *api.DeleteQueueRequest) (*api.Deleted, error) {
-	_, res, err := replica.SubmitFor[table.Queue](ctx, s.replica, table.KindDeleteQueue, &table.Named{Name: r.Queue, IfRevision: r.IfRevision})
+// DeleteQueue deletes a queue with its consumer groups, bindings, webhooks and messages.
+func (s *Service) DeleteQueue(ctx context.Context, req *api.DeleteQueueRequest) (*api.Deleted, error) {
+	_, res, err := replica.SubmitFor[table.Queue](ctx, s.replica, table.KindDeleteQueue, &table.Named{Name: req.Queue, IfRevision: req.IfRevision})
 	return &api.Deleted{Revision: res.Revision}, err
 }
 
-// SetGroup creates a subscribe group, pauses or resumes it.
-func (s *Service) SetGroup(ctx context.Context, r *api.SetGroupRequest) (*api.Group, error) {
-	if r.Group != table.DefaultGroup {
-		if err := api.CheckName("group", r.Group); err != nil {
+// SetGroup creates, pauses or resumes a consumer group.
+func (s *Service) SetGroup(ctx context.Context, req *api.SetGroupRequest) (*api.Group, error) {
+	if req.Group != table.DefaultGroup {
+		if err := api.CheckName("group", req.Group); err != nil {
 			return nil, err
 		}
 	}
-	stored, _, err := replica.SubmitFor[table.Group](ctx, s.replica, table.KindSetGroup, &table.SetGroup{Queue: r.Queue, Name: r.Group, Paused: r.Paused})
+	stored, _, err := replica.SubmitFor[table.Group](ctx, s.replica, table.KindSetGroup, &table.SetGroup{Queue: req.Queue, Name: req.Group, Paused: req.Paused})
 	if err != nil {
 		return nil, err
 	}
@@ -388,24 +390,24 @@ func (s *Service) SetGroup(ctx context.Context, r *api.SetGroupRequest) (*api.Gr
 		return nil, err
 	}
 	defer view.Release()
-	return shownGroup(view, &table.NamedGroup{Queue: r.Queue, Name: r.Group, Group: stored}), nil
+	return describeGroup(view, &table.NamedGroup{Queue: req.Queue, Name: req.Group, Group: stored}), nil
 }
 
-// DeleteGroup deletes a subscribe group with its messages.
-func (s *Service) DeleteGroup(ctx context.Context, r *api.DeleteGroupRequest) (*api.Deleted, error) {
-	_, res, err := replica.SubmitFor[table.Group](ctx, s.replica, table.KindDeleteGroup, &table.Named{Name: r.Queue, Group: r.Group})
+// DeleteGroup deletes a consumer group with its messages.
+func (s *Service) DeleteGroup(ctx context.Context, req *api.DeleteGroupRequest) (*api.Deleted, error) {
+	_, res, err := replica.SubmitFor[table.Group](ctx, s.replica, table.KindDeleteGroup, &table.Named{Name: req.Queue, Group: req.Group})
 	return &api.Deleted{Revision: res.Revision}, err
 }
 
-// Bind has a queue get messages of a topic.
-func (s *Service) Bind(ctx context.Context, r *api.Binding) (*api.Binding, error) {
-	b, err := storedBinding(r)
+// Bind creates a binding, which routes matching messages of a topic to a queue.
+func (s *Service) Bind(ctx context.Context, req *api.Binding) (*api.Binding, error) {
+	b, err := parseBinding(req)
 	if err != nil {
 		return nil, err
 	}
-	if slices.Contains(strings.Split(r.Key, "."), "#") {
-		return nil, errs.New(errs.InvalidArgument, "key: %q contains RabbitMQ's # wildcard, which is matched literally here; end the key with > to match one or more words, and add a binding without it to match none", r.Key).
-			With(errs.Detail{Field: "key", Value: r.Key, Limit: "* for one word and > for all remaining words"})
+	if slices.Contains(strings.Split(req.Key, "."), "#") {
+		return nil, errs.New(errs.InvalidArgument, "key: %q contains RabbitMQ's # wildcard, which is matched literally here; end the key with > to match one or more words, and add a binding without it to match none", req.Key).
+			With(errs.Detail{Field: "key", Value: req.Key, Limit: "* for one word and > for all remaining words"})
 	}
 	if err := memory.CheckHeap(); err != nil {
 		return nil, err
@@ -415,12 +417,12 @@ func (s *Service) Bind(ctx context.Context, r *api.Binding) (*api.Binding, error
 	if err != nil {
 		return nil, err
 	}
-	return shownBinding(&stored), nil
+	return toAPIBinding(&stored), nil
 }
 
-// Unbind takes a binding away.
-func (s *Service) Unbind(ctx context.Context, r *api.UnbindRequest) (*api.Deleted, error) {
-	b, err := storedBinding(&r.Binding)
+// Unbind deletes a binding.
+func (s *Service) Unbind(ctx context.Context, req *api.UnbindRequest) (*api.Deleted, error) {
+	b, err := parseBinding(&req.Binding)
 	if err != nil {
 		return nil, err
 	}
@@ -428,42 +430,42 @@ func (s *Service) Unbind(ctx context.Context, r *api.UnbindRequest) (*api.Delete
 	return &api.Deleted{Revision: res.Revision}, err
 }
 
-func storedBinding(r *api.Binding) (*table.Binding, error) {
-	if r.Match != "" && r.Match != "all" && r.Match != "any" {
-		return nil, errs.Invalid("match", r.Match, "all or any")
+func parseBinding(req *api.Binding) (*table.Binding, error) {
+	if req.Match != "" && req.Match != "all" && req.Match != "any" {
+		return nil, errs.Invalid("match", req.Match, "all or any")
 	}
-	words := strings.Split(r.Key, ".")
+	words := strings.Split(req.Key, ".")
 	for i, word := range words {
-		if r.Key != "" && word == "" || len(word) > 1 && strings.ContainsAny(word, "*>") || word == ">" && i < len(words)-1 {
-			return nil, errs.Invalid("key", r.Key, "dot-separated words, with * for one word and > for all remaining words")
+		if req.Key != "" && word == "" || len(word) > 1 && strings.ContainsAny(word, "*>") || word == ">" && i < len(words)-1 {
+			return nil, errs.Invalid("key", req.Key, "dot-separated words, with * for one word and > for all remaining words")
 		}
 	}
-	if len(r.Key) > maxKeyBytes {
-		return nil, errs.Invalid("key", r.Key, "up to "+text(maxKeyBytes)+" bytes")
+	if len(req.Key) > maxKeyBytes {
+		return nil, errs.Invalid("key", req.Key, "up to "+itoa(maxKeyBytes)+" bytes")
 	}
-	return &table.Binding{Topic: r.Topic, Queue: r.Queue, Pattern: r.Key, Headers: r.Headers, AnyHeader: r.Match == "any" && len(r.Headers) > 0}, nil
+	return &table.Binding{Topic: req.Topic, Queue: req.Queue, Pattern: req.Key, Headers: req.Headers, AnyHeader: req.Match == "any" && len(req.Headers) > 0}, nil
 }
 
-func shownBinding(b *table.Binding) *api.Binding {
-	shown := &api.Binding{Topic: b.Topic, Queue: b.Queue, Key: b.Pattern, Headers: b.Headers, Changed: shownChange(&b.Stamp)}
+func toAPIBinding(b *table.Binding) *api.Binding {
+	binding := &api.Binding{Topic: b.Topic, Queue: b.Queue, Key: b.Pattern, Headers: b.Headers, Changed: toAPIChanged(&b.Stamp)}
 	if b.AnyHeader {
-		shown.Match = "any"
+		binding.Match = "any"
 	}
-	return shown
+	return binding
 }
 
-// ListBindings gives the bindings of a topic, a queue, both or all.
-func (s *Service) ListBindings(ctx context.Context, r *api.ListBindingsRequest) (*api.BindingList, error) {
-	view, err := s.view(ctx, r.Stale)
+// ListBindings returns the bindings, optionally filtered by topic and queue.
+func (s *Service) ListBindings(ctx context.Context, req *api.ListBindingsRequest) (*api.BindingList, error) {
+	view, err := s.view(ctx, req.Stale)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
 
-	list, sight := &api.BindingList{Bindings: []api.Binding{}}, auth.SightOf(ctx, "mq", "topic")
-	for _, b := range selectBindings(table.ReadTopology(view), r.Topic, r.Queue) {
-		if sight.Shows(b.Topic) {
-			list.Bindings = append(list.Bindings, *shownBinding(&b))
+	list, visible := &api.BindingList{Bindings: []api.Binding{}}, auth.SightOf(ctx, "mq", "topic")
+	for _, b := range selectBindings(table.ReadTopology(view), req.Topic, req.Queue) {
+		if visible.Shows(b.Topic) {
+			list.Bindings = append(list.Bindings, *toAPIBinding(&b))
 		}
 	}
 	slices.SortFunc(list.Bindings, func(a, b api.Binding) int {
@@ -472,31 +474,31 @@ func (s *Service) ListBindings(ctx context.Context, r *api.ListBindingsRequest) 
 	return list, nil
 }
 
-// selectBindings returns the bindings between a topic and a queue. An empty name stands for all.
-func selectBindings(all *table.Topology, topic, queue string) (bindings []table.Binding) {
+// selectBindings returns the bindings between a topic and a queue. An empty name matches all.
+func selectBindings(topology *table.Topology, topic, queue string) (bindings []table.Binding) {
 	switch {
 	case queue == "":
-		return all.Bindings(topic)
+		return topology.Bindings(topic)
 	case topic != "":
-		return all.BindingsOf(topic, queue)
+		return topology.BindingsOf(topic, queue)
 	}
 
-	for b := range all.BindingsOfQueue(queue) {
+	for b := range topology.BindingsOfQueue(queue) {
 		bindings = append(bindings, *b)
 	}
 	return bindings
 }
 
-// limit is a number or a time that a user sets.
-type limit struct {
+// namedValue is a number or duration from a request, with its field name for errors.
+type namedValue struct {
 	field string
 	value int64
 }
 
-func refuseNegative(limits ...limit) error {
-	for _, l := range limits {
-		if l.value < 0 {
-			return errs.Invalid(l.field, "a negative value", "0 or more")
+func checkNonNegative(values ...namedValue) error {
+	for _, v := range values {
+		if v.value < 0 {
+			return errs.Invalid(v.field, "a negative value", "0 or more")
 		}
 	}
 	return nil

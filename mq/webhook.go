@@ -29,13 +29,13 @@ const maxWebhookRate = 6_000_000
 
 var dnsName = regexp.MustCompile(`^[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*$`)
 
-// SetWebhook sends the messages of a group to a URL from now on.
-func (s *Service) SetWebhook(ctx context.Context, r *api.Webhook) (*api.Webhook, error) {
-	hook, err := s.parseWebhook(r)
+// SetWebhook creates or replaces the webhook that pushes a group's messages to a URL.
+func (s *Service) SetWebhook(ctx context.Context, req *api.Webhook) (*api.Webhook, error) {
+	hook, err := s.parseWebhook(req)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.sealWebhookSecrets(ctx, r, hook); err != nil {
+	if err := s.encryptWebhookSecrets(ctx, req, hook); err != nil {
 		return nil, err
 	}
 	if hook.Owner, err = s.owners.Caller(ctx); err != nil {
@@ -47,80 +47,81 @@ func (s *Service) SetWebhook(ctx context.Context, r *api.Webhook) (*api.Webhook,
 		kind = table.KindSetWebhookWithOptions
 	}
 
-	stored, _, err := replica.SubmitFor[table.Webhook](ctx, s.replica, kind, &table.SetWebhook{Queue: r.Queue, Group: r.Group, Webhook: *hook})
-	return s.shownWebhook(r.Queue, r.Group, &stored), err
+	stored, _, err := replica.SubmitFor[table.Webhook](ctx, s.replica, kind, &table.SetWebhook{Queue: req.Queue, Group: req.Group, Webhook: *hook})
+	return s.toAPIWebhook(req.Queue, req.Group, &stored), err
 }
 
 // parseWebhook validates a definition. The secrets of its result are not encrypted yet.
-func (s *Service) parseWebhook(r *api.Webhook) (*table.Webhook, error) {
-	to, err := url.Parse(r.URL)
-	if err != nil || to.Scheme != "http" && to.Scheme != "https" || to.Host == "" || len(r.URL) > 2048 {
-		return nil, errs.Invalid("url", outgoing.RedactURL(r.URL), "a URL such as https://shop.example/messages, up to 2048 bytes")
+func (s *Service) parseWebhook(req *api.Webhook) (*table.Webhook, error) {
+	target, err := url.Parse(req.URL)
+	if err != nil || target.Scheme != "http" && target.Scheme != "https" || target.Host == "" || len(req.URL) > 2048 {
+		return nil, errs.Invalid("url", outgoing.RedactURL(req.URL), "a URL such as https://shop.example/messages, up to 2048 bytes")
 	}
-	if err := s.outgoing.CheckURL(to); err != nil {
+	if err := s.outgoing.CheckURL(target); err != nil {
 		return nil, err
 	}
 
-	timeout := cmp.Or(time.Duration(r.Timeout), 10*time.Second)
+	timeout := cmp.Or(time.Duration(req.Timeout), 10*time.Second)
 	switch {
-	case r.Parallel < 0 || r.Parallel > 100:
-		return nil, errs.Invalid("parallel", r.Parallel, "1 to 100")
+	case req.Parallel < 0 || req.Parallel > 100:
+		return nil, errs.Invalid("parallel", req.Parallel, "1 to 100")
 	case timeout < 100*time.Millisecond || timeout > 10*time.Minute:
-		return nil, errs.Invalid("timeout", r.Timeout, "100ms to 10m")
-	case r.Format != "" && r.Format != "raw" && r.Format != "cloudevents":
-		return nil, errs.Invalid("format", r.Format, "raw or cloudevents")
-	case r.Origin != "" && !dnsName.MatchString(r.Origin):
-		return nil, errs.Invalid("origin", r.Origin, "a DNS name such as events.shop.example")
-	case r.Rate < 0 || r.Rate > maxWebhookRate:
-		return nil, errs.Invalid("rate", r.Rate, "0 (no limit) to "+text(maxWebhookRate)+" requests per minute")
-	case r.PreviousSecret != "" && r.Secret == "":
+		return nil, errs.Invalid("timeout", req.Timeout, "100ms to 10m")
+	case req.Format != "" && req.Format != "raw" && req.Format != "cloudevents":
+		return nil, errs.Invalid("format", req.Format, "raw or cloudevents")
+	case req.Origin != "" && !dnsName.MatchString(req.Origin):
+		return nil, errs.Invalid("origin", req.Origin, "a DNS name such as events.shop.example")
+	case req.Rate < 0 || req.Rate > maxWebhookRate:
+		return nil, errs.Invalid("rate", req.Rate, "0 (no limit) to "+itoa(maxWebhookRate)+" requests per minute")
+	case req.PreviousSecret != "" && req.Secret == "":
 		return nil, errs.New(errs.InvalidArgument, "previous_secret: requires the new secret in the same request").With(errs.Detail{Field: "previous_secret"})
 	}
 
-	if _, err := notify.ParseKey("secret", r.Secret); err != nil {
+	if _, err := notify.ParseKey("secret", req.Secret); err != nil {
 		return nil, err
 	}
-	if _, err := notify.ParseKey("previous_secret", r.PreviousSecret); err != nil {
+	if _, err := notify.ParseKey("previous_secret", req.PreviousSecret); err != nil {
 		return nil, err
 	}
 
 	hook := &table.Webhook{
-		URL: r.URL, Secret: r.Secret, Parallel: uint64(cmp.Or(r.Parallel, 4)), Timeout: millis(timeout), Events: r.Format == "cloudevents",
-		PreviousSecret: r.PreviousSecret, Origin: r.Origin, Rate: uint64(r.Rate), Status: table.WebhookStatus{Disabled: r.Disabled},
+		URL: req.URL, Secret: req.Secret, Parallel: uint64(cmp.Or(req.Parallel, 4)), Timeout: millis(timeout), Events: req.Format == "cloudevents",
+		PreviousSecret: req.PreviousSecret, Origin: req.Origin, Rate: uint64(req.Rate), Status: table.WebhookStatus{Disabled: req.Disabled},
 	}
-	if r.Headers != nil {
-		hook.Headers, err = webhook.CanonicalHeaders(*r.Headers)
+	if req.Headers != nil {
+		hook.Headers, err = webhook.CanonicalHeaders(*req.Headers)
 	}
-	if _, ok := hook.Headers["Authorization"]; ok && to.User != nil {
+	if _, ok := hook.Headers["Authorization"]; ok && target.User != nil {
 		return nil, errs.Invalid("headers", "Authorization", "either this header or a user in the url")
 	}
 	return hook, err
 }
 
-func (s *Service) shownWebhook(queue, group string, w *table.Webhook) *api.Webhook {
-	shown := &api.Webhook{
+// toAPIWebhook converts a stored webhook and redacts its secrets.
+func (s *Service) toAPIWebhook(queue, group string, w *table.Webhook) *api.Webhook {
+	resp := &api.Webhook{
 		Queue: queue, Group: group, URL: outgoing.RedactURL(w.URL), Signed: w.Secret != "", Parallel: int(w.Parallel), Timeout: operation.Duration(duration(w.Timeout)), Format: "raw",
-		Origin: w.Origin, Rate: int(w.Rate), Disabled: w.Status.Disabled, Error: w.Status.Problem, Changed: shownChange(&w.Stamp),
+		Origin: w.Origin, Rate: int(w.Rate), Disabled: w.Status.Disabled, Error: w.Status.Problem, Changed: toAPIChanged(&w.Stamp),
 		Owner: w.EffectiveOwner().User, Blocked: owner.Reason(s.checkWebhookOwner(queue, w)),
 	}
 	if w.Events {
-		shown.Format = "cloudevents"
+		resp.Format = "cloudevents"
 	}
-	if until := moment(w.Status.PausedUntil); time.Until(until) > 0 {
-		shown.PausedUntil = until
+	if until := fromUnixMillis(w.Status.PausedUntil); time.Until(until) > 0 {
+		resp.PausedUntil = until
 	}
 
 	if len(w.Headers) > 0 {
-		shown.Headers = &api.WebhookHeaders{}
+		resp.Headers = &api.WebhookHeaders{}
 		for name := range w.Headers {
-			(*shown.Headers)[name] = outgoing.Hidden
+			(*resp.Headers)[name] = outgoing.Hidden
 		}
 	}
-	return shown
+	return resp
 }
 
-// ListWebhooks gives the webhooks of a queue, or all.
-func (s *Service) ListWebhooks(ctx context.Context, r *api.ListWebhooksRequest) (*api.WebhookList, error) {
+// ListWebhooks returns the webhooks of a queue, or of all queues.
+func (s *Service) ListWebhooks(ctx context.Context, req *api.ListWebhooksRequest) (*api.WebhookList, error) {
 	view, err := s.view(ctx, false)
 	if err != nil {
 		return nil, err
@@ -128,68 +129,69 @@ func (s *Service) ListWebhooks(ctx context.Context, r *api.ListWebhooksRequest) 
 	defer view.Release()
 	list := &api.WebhookList{Webhooks: []api.Webhook{}}
 	err = table.ScanWebhooks(view, func(queue, group string, w table.Webhook) {
-		if r.Queue == "" || r.Queue == queue {
-			list.Webhooks = append(list.Webhooks, *s.shownWebhook(queue, group, &w))
+		if req.Queue == "" || req.Queue == queue {
+			list.Webhooks = append(list.Webhooks, *s.toAPIWebhook(queue, group, &w))
 		}
 	})
 	return list, err
 }
 
-// DeleteWebhook leaves the messages of a group to those who take them.
-func (s *Service) DeleteWebhook(ctx context.Context, r *api.DeleteWebhookRequest) (*api.Deleted, error) {
-	_, res, err := replica.SubmitFor[table.Webhook](ctx, s.replica, table.KindDeleteWebhook, &table.Named{Name: r.Queue, Group: r.Group})
+// DeleteWebhook deletes a group's webhook. The messages stay available to other consumers.
+func (s *Service) DeleteWebhook(ctx context.Context, req *api.DeleteWebhookRequest) (*api.Deleted, error) {
+	_, res, err := replica.SubmitFor[table.Webhook](ctx, s.replica, table.KindDeleteWebhook, &table.Named{Name: req.Queue, Group: req.Group})
 	return &api.Deleted{Revision: res.Revision}, err
 }
 
 // leadWebhooks runs a sender for each webhook while this node leads.
 func (s *Service) leadWebhooks(ctx context.Context, _ uint64) {
-	all := senders{running: map[poolKey]*sender{}}
-	defer all.wg.Wait()
+	set := senderSet{running: map[groupKey]*sender{}}
+	defer set.wg.Wait()
 
-	var changed []poolKey
-	noteChanges := func(events []watch.Event, missed bool) {
-		all.current = all.current && !missed
+	var changed []groupKey
+	recordChanges := func(events []watch.Event, missed bool) {
+		set.inSync = set.inSync && !missed
 		for _, e := range events {
 			if change := e.Data.(table.TopologyEvent); change.Kind == "webhook" || change.Kind == "group" && change.Deleted {
 				queue, group, _ := strings.Cut(change.Name, "/")
-				changed = append(changed, poolKey{queue, group})
+				changed = append(changed, groupKey{queue, group})
 			}
 		}
 	}
 
 	loop := leader.Loop{
 		Events:        s.events,
-		Subscriptions: []leader.Subscription{{Topic: table.TopicTopology, Handle: noteChanges, Buffer: watch.DefaultBuffer}},
+		Subscriptions: []leader.Subscription{{Topic: table.TopicTopology, Handle: recordChanges, Buffer: watch.DefaultBuffer}},
 	}
 	loop.Run(ctx, func(leader.Wakeup) leader.Next {
-		if !all.current || len(changed) > 0 {
-			s.runSenders(ctx, &all, changed)
+		if !set.inSync || len(changed) > 0 {
+			s.reconcileSenders(ctx, &set, changed)
 			changed = nil
 		}
 		return leader.Wait()
 	})
 }
 
-// senders are the senders of one term of leadership.
-type senders struct {
-	running map[poolKey]*sender
+// senderSet holds the senders of one term of leadership.
+type senderSet struct {
+	running map[groupKey]*sender
 	wg      sync.WaitGroup
-	current bool // no change has been missed
+	inSync  bool // no change has been missed
 }
 
-// runSenders starts, replaces or stops the senders of the changed groups, or of all unless they are current.
-func (s *Service) runSenders(ctx context.Context, all *senders, groups []poolKey) {
+// reconcileSenders starts, replaces or stops the senders of the given groups to match the stored
+// webhooks. If set is not in sync, it does so for all groups.
+func (s *Service) reconcileSenders(ctx context.Context, set *senderSet, groups []groupKey) {
 	view, err := s.view(ctx, true)
 	if err != nil {
-		all.current = false
+		set.inSync = false
 		return
 	}
 	defer view.Release()
 
-	if !all.current {
-		all.current = true
-		groups = slices.Collect(maps.Keys(all.running))
-		err = table.ScanWebhooks(view, func(queue, group string, _ table.Webhook) { groups = append(groups, poolKey{queue, group}) })
+	if !set.inSync {
+		set.inSync = true
+		groups = slices.Collect(maps.Keys(set.running))
+		err = table.ScanWebhooks(view, func(queue, group string, _ table.Webhook) { groups = append(groups, groupKey{queue, group}) })
 		if err != nil {
 			s.log.Error("mq: cannot read the webhooks", "error", err)
 		}
@@ -202,15 +204,15 @@ func (s *Service) runSenders(ctx context.Context, all *senders, groups []poolKey
 			continue
 		}
 
-		old := all.running[key]
+		old := set.running[key]
 		if old != nil && old.hook.Revision != hook.Revision {
 			old.drain()
-			delete(all.running, key)
+			delete(set.running, key)
 		}
-		if hook.Revision != 0 && all.running[key] == nil {
+		if hook.Revision != 0 && set.running[key] == nil {
 			next := newSender(ctx, s, key, hook)
-			all.running[key] = next
-			all.wg.Go(func() { next.run(old) })
+			set.running[key] = next
+			set.wg.Go(func() { next.run(old) })
 		}
 	}
 }

@@ -10,17 +10,17 @@ import (
 	"nekoq/services/owner"
 )
 
-// checkWebhookOwner returns an error unless the owner of a webhook could set it now.
+// checkWebhookOwner returns an error unless the webhook's owner still has permission to set it.
 func (s *Service) checkWebhookOwner(queue string, hook *table.Webhook) error {
 	return s.owners.Check(hook.EffectiveOwner(), api.SetWebhook.Needs(&api.Webhook{Queue: queue})...)
 }
 
-// awaitOwner waits while the webhook is blocked, which leaves its messages in the queue. It returns
-// false if the sender is stopped.
+// awaitOwner blocks while the webhook's owner lacks permission, which leaves the messages in the queue.
+// It returns false if the sender is stopped.
 func (w *sender) awaitOwner() bool {
 	for w.ctx.Err() == nil {
 		changed := w.s.owners.Changed()
-		if w.s.checkWebhookOwner(w.of.queue, &w.hook) == nil {
+		if w.s.checkWebhookOwner(w.key.queue, &w.hook) == nil {
 			return true
 		}
 		select {
@@ -39,7 +39,7 @@ func (s *Service) blockedNotices(ctx context.Context) (notices []console.Notice)
 	}
 	defer view.Release()
 
-	// The leader logs a damaged row.
+	// Ignore the error: the leader logs corrupt rows.
 	_ = table.ScanWebhooks(view, func(queue, group string, hook table.Webhook) {
 		if err := s.checkWebhookOwner(queue, &hook); err != nil {
 			notices = append(notices, owner.Notice("webhook "+strings.TrimSuffix(queue+"/"+group, "/"), "/portal/messages/webhooks", err))

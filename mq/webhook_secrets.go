@@ -16,48 +16,49 @@ import (
 	"nekoq/services/state"
 )
 
-// changeWebhookSecrets replaces the signing keys and header values of a webhook. The purpose binds an
-// encrypted text to its webhook, and to its place there.
-func changeWebhookSecrets(of poolKey, hook *table.Webhook, change func(purpose, text string) (string, error)) (err error) {
-	purpose := "webhook/" + of.queue + "/" + of.group
-	one := func(place, text string) string {
+// transformWebhookSecrets replaces each signing key and header value of hook with the result of
+// transform. purpose binds a ciphertext to its webhook and field.
+func transformWebhookSecrets(id groupKey, hook *table.Webhook, transform func(purpose, text string) (string, error)) (err error) {
+	purpose := "webhook/" + id.queue + "/" + id.group
+	apply := func(field, text string) string {
 		if err == nil {
-			text, err = change(purpose+place, text)
+			text, err = transform(purpose+field, text)
 		}
 		return text
 	}
 
-	hook.Secret, hook.PreviousSecret = one("", hook.Secret), one("/previous secret", hook.PreviousSecret)
+	hook.Secret, hook.PreviousSecret = apply("", hook.Secret), apply("/previous secret", hook.PreviousSecret)
 	hook.Headers = maps.Clone(hook.Headers)
 	for name, value := range hook.Headers {
-		hook.Headers[name] = one("/header "+name, value)
+		hook.Headers[name] = apply("/header "+name, value)
 	}
 	return err
 }
 
-// sealWebhookSecrets encrypts the secrets of a new definition. If that was written back as it was
-// read, it gets the stored secrets that the response had hidden.
-func (s *Service) sealWebhookSecrets(ctx context.Context, r *api.Webhook, hook *table.Webhook) error {
-	of, sent := poolKey{r.Queue, r.Group}, hook.Headers
-	err := changeWebhookSecrets(of, hook, func(purpose, text string) (string, error) { return s.keys.SealText(purpose, text, "") })
+// encryptWebhookSecrets encrypts the secrets of a new definition. A client may write back a definition
+// that it has read, with the secrets redacted. The stored secrets are then kept, provided that the
+// destination is unchanged.
+func (s *Service) encryptWebhookSecrets(ctx context.Context, req *api.Webhook, hook *table.Webhook) error {
+	id, sent := groupKey{req.Queue, req.Group}, hook.Headers
+	err := transformWebhookSecrets(id, hook, func(purpose, text string) (string, error) { return s.keys.SealText(purpose, text, "") })
 	if err != nil {
 		return err
 	}
 
-	keepsKeys := r.Signed && r.Secret == ""
+	keepsKeys := req.Signed && req.Secret == ""
 	hidden := slices.DeleteFunc(slices.Sorted(maps.Keys(sent)), func(name string) bool { return sent[name] != outgoing.Hidden })
-	if !keepsKeys && len(hidden) == 0 && !strings.Contains(r.URL, outgoing.Hidden) {
+	if !keepsKeys && len(hidden) == 0 && !strings.Contains(req.URL, outgoing.Hidden) {
 		return nil
 	}
-	stored, err := s.readWebhook(ctx, of)
+	stored, err := s.readWebhook(ctx, id)
 	if err != nil {
 		return err
 	}
-	if hook.URL, err = outgoing.RestoreURL("url", r.URL, stored.URL); err != nil {
+	if hook.URL, err = outgoing.RestoreURL("url", req.URL, stored.URL); err != nil {
 		return err
 	}
 
-	changed := changedDestination(r.URL, sent, &stored)
+	changed := changedDestination(req.URL, sent, &stored)
 	switch {
 	case keepsKeys && (stored.Secret == "" || changed != ""):
 		return errs.Invalid("signed", true, "the secret as well, because the destination is new or changed; omit signed to send unsigned requests")
@@ -79,8 +80,9 @@ func (s *Service) sealWebhookSecrets(ctx context.Context, r *api.Webhook, hook *
 	return nil
 }
 
-// changedDestination names what would send stored secrets elsewhere, or returns "". A secret that is
-// spelled out counts as changed, so that no response confirms a guess.
+// changedDestination returns the name of a field or header whose change could send stored secrets to
+// another destination, or "". A secret sent in plain text always counts as changed, so that no response
+// confirms a guess.
 func changedDestination(url string, headers map[string]string, stored *table.Webhook) string {
 	if url != outgoing.RedactURL(stored.URL) {
 		return "url"
@@ -93,19 +95,19 @@ func changedDestination(url string, headers map[string]string, stored *table.Web
 	return ""
 }
 
-func (s *Service) readWebhook(ctx context.Context, of poolKey) (table.Webhook, error) {
+func (s *Service) readWebhook(ctx context.Context, id groupKey) (table.Webhook, error) {
 	view, err := s.view(ctx, false)
 	if err != nil {
 		return table.Webhook{}, err
 	}
 	defer view.Release()
-	return table.ReadWebhook(view, of.queue, of.group)
+	return table.ReadWebhook(view, id.queue, id.group)
 }
 
 // openWebhookSecrets decrypts the signing keys and headers of a webhook.
-func (s *Service) openWebhookSecrets(of poolKey, hook *table.Webhook) (keys []notify.Key, headers map[string]string, err error) {
+func (s *Service) decryptWebhookSecrets(id groupKey, hook *table.Webhook) (keys []notify.Key, headers map[string]string, err error) {
 	plain := *hook
-	if err := changeWebhookSecrets(of, &plain, s.keys.OpenText); err != nil {
+	if err := transformWebhookSecrets(id, &plain, s.keys.OpenText); err != nil {
 		return nil, nil, err
 	}
 
@@ -122,19 +124,19 @@ func (s *Service) openWebhookSecrets(of poolKey, hook *table.Webhook) (keys []no
 	return keys, plain.Headers, nil
 }
 
-// Reseal gives the rows whose secrets were sealed with an older key, with them sealed anew.
+// Reseal re-encrypts the webhook secrets that use an older key, and yields each changed row.
 func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, renewed []byte) bool) (err error) {
-	goOn := true
-	scan := table.ScanWebhooks(v, func(queue, group string, old table.Webhook) {
-		if err != nil || !goOn {
+	more := true
+	scanErr := table.ScanWebhooks(v, func(queue, group string, old table.Webhook) {
+		if err != nil || !more {
 			return
 		}
 
 		renewed := old
-		err = changeWebhookSecrets(poolKey{queue, group}, &renewed, s.keys.RenewText)
+		err = transformWebhookSecrets(groupKey{queue, group}, &renewed, s.keys.RenewText)
 		if row := record.Encode(&renewed); err == nil && !slices.Equal(row, record.Encode(&old)) {
-			goOn = yield(table.Webhooks, table.GroupKey(queue, group), row)
+			more = yield(table.Webhooks, table.GroupKey(queue, group), row)
 		}
 	})
-	return errors.Join(err, scan)
+	return errors.Join(err, scanErr)
 }

@@ -22,7 +22,7 @@ import (
 // sender sends the messages of one group to its webhook.
 type sender struct {
 	s        *Service
-	of       poolKey
+	key      groupKey
 	hook     table.Webhook
 	ctx      context.Context // ends when no more requests may start
 	stop     context.CancelFunc
@@ -31,20 +31,20 @@ type sender struct {
 	done     chan struct{}
 	endpoint webhook.Endpoint
 	policy   *webhook.Policy
-	slots    chan struct{} // has an element for each running request
+	slots    chan struct{} // semaphore that limits parallel requests
 
-	storing clock.Mutex
-	stored  table.WebhookStatus
+	statusMu     clock.Mutex
+	storedStatus table.WebhookStatus
 }
 
-// writeTimeout bounds the commands that store an outcome, which outlive their sender.
+// writeTimeout limits the commands that store an outcome or a status. They continue after their sender is stopped.
 const writeTimeout = 10 * time.Second
 
 // drainTimeout is how long the running requests of a changed or deleted webhook may still take.
 const drainTimeout = 10 * time.Second
 
-func newSender(ctx context.Context, s *Service, of poolKey, hook table.Webhook) *sender {
-	w := &sender{s: s, of: of, hook: hook, slots: make(chan struct{}, hook.Parallel), stored: hook.Status, done: make(chan struct{})}
+func newSender(ctx context.Context, s *Service, key groupKey, hook table.Webhook) *sender {
+	w := &sender{s: s, key: key, hook: hook, slots: make(chan struct{}, hook.Parallel), storedStatus: hook.Status, done: make(chan struct{})}
 	w.inFlight, w.abort = context.WithCancel(replica.AsNode(ctx, "webhook"))
 	w.ctx, w.stop = context.WithCancel(w.inFlight)
 	w.endpoint = webhook.Endpoint{
@@ -54,13 +54,14 @@ func newSender(ctx context.Context, s *Service, of poolKey, hook table.Webhook) 
 
 	status := webhook.Status{Disabled: hook.Status.Disabled, Problem: hook.Status.Problem}
 	if hook.Status.PausedUntil > 0 {
-		status.PausedUntil = moment(hook.Status.PausedUntil)
+		status.PausedUntil = fromUnixMillis(hook.Status.PausedUntil)
 	}
 	w.policy = webhook.NewPolicy(int(hook.Parallel), status)
 	return w
 }
 
-// drain stops the sender but lets its requests finish: the receiver of an aborted one gets its message twice.
+// drain stops the sender but allows running requests drainTimeout to finish, because an aborted request
+// may cause a duplicate delivery.
 func (w *sender) drain() {
 	w.stop()
 	time.AfterFunc(drainTimeout, w.abort)
@@ -79,7 +80,7 @@ func (w *sender) run(replaced *sender) {
 	defer requests.Wait()
 
 	for ready := false; !ready; {
-		if w.awaitTurn() == 0 {
+		if w.awaitAllowance() == 0 {
 			return
 		}
 		ready = w.prepare()
@@ -92,8 +93,8 @@ func (w *sender) run(replaced *sender) {
 		}
 
 		taken, err := w.s.Take(w.ctx, &api.TakeRequest{
-			Queue: w.of.queue, Group: w.of.group, Max: slots, Wait: operation.Duration(30 * time.Second), Member: "webhook",
-			AckWait: w.heldFor(),
+			Queue: w.key.queue, Group: w.key.group, Max: slots, Wait: operation.Duration(30 * time.Second), Member: "webhook",
+			AckWait: w.ackWait(),
 		})
 		if err != nil {
 			w.releaseSlots(slots)
@@ -102,9 +103,9 @@ func (w *sender) run(replaced *sender) {
 		}
 
 		// A response may have asked for a pause while Take was waiting.
-		for _, lane := range lanesOf(taken.Messages) {
+		for _, lane := range splitIntoLanes(taken.Messages) {
 			if slots == 0 || !w.admit(&lane[0]) {
-				w.giveBack(lane)
+				w.returnMessages(lane)
 				continue
 			}
 			slots--
@@ -117,30 +118,31 @@ func (w *sender) run(replaced *sender) {
 	}
 }
 
-// prepare decrypts the secrets and runs the validation handshake. No message may go without them.
+// prepare decrypts the secrets and, if the webhook has an origin, runs the validation handshake. No
+// message may be sent until it has succeeded.
 func (w *sender) prepare() (ready bool) {
-	var r webhook.Response
+	var resp webhook.Response
 	rate := int(w.hook.Rate)
-	w.endpoint.Keys, w.endpoint.Headers, r.Err = w.s.openWebhookSecrets(w.of, &w.hook)
-	if r.Err == nil && w.hook.Origin != "" {
-		rate, r = w.endpoint.Validate(w.ctx, rate)
+	w.endpoint.Keys, w.endpoint.Headers, resp.Err = w.s.decryptWebhookSecrets(w.key, &w.hook)
+	if resp.Err == nil && w.hook.Origin != "" {
+		rate, resp = w.endpoint.Validate(w.ctx, rate)
 	}
 
 	switch {
 	case w.ctx.Err() != nil:
 		return false
-	case r.Err != nil:
-		w.policy.NotReady(time.Now(), &r)
+	case resp.Err != nil:
+		w.policy.NotReady(time.Now(), &resp)
 	default:
 		w.policy.Ready(rate)
 	}
 	w.storeStatus()
-	return r.Err == nil
+	return resp.Err == nil
 }
 
-// awaitTurn waits until owner and policy allow requests, and returns how many. It returns 0 if the sender
-// is stopped or disabled.
-func (w *sender) awaitTurn() int {
+// awaitAllowance waits until the owner's permissions and the policy allow requests, and returns how many
+// may start. It returns 0 if the sender is stopped or disabled.
+func (w *sender) awaitAllowance() int {
 	for !w.policy.Status().Disabled && w.awaitOwner() {
 		wait, requests := w.policy.Next(time.Now())
 		if wait == 0 {
@@ -151,8 +153,8 @@ func (w *sender) awaitTurn() int {
 	return 0
 }
 
-// acquireSlots waits for a slot and for its turn, and adds the free slots that the policy allows. It
-// returns 0 if the sender is stopped or disabled.
+// acquireSlots waits for one request slot and for awaitAllowance, and then takes further free slots up to
+// the allowance. It returns the number of slots acquired, or 0 if the sender is stopped or disabled.
 func (w *sender) acquireSlots() (slots int) {
 	select {
 	case w.slots <- struct{}{}:
@@ -160,7 +162,7 @@ func (w *sender) acquireSlots() (slots int) {
 		return 0
 	}
 
-	allowed := w.awaitTurn()
+	allowed := w.awaitAllowance()
 	for slots = 1; slots < allowed; slots++ {
 		select {
 		case w.slots <- struct{}{}:
@@ -179,11 +181,12 @@ func (w *sender) releaseSlots(slots int) {
 
 // admit reports whether a request for a message may start now.
 func (w *sender) admit(m *api.Message) bool {
-	return w.ctx.Err() == nil && w.s.checkWebhookOwner(w.of.queue, &w.hook) == nil && w.policy.Admit(time.Now(), m)
+	return w.ctx.Err() == nil && w.s.checkWebhookOwner(w.key.queue, &w.hook) == nil && w.policy.Admit(time.Now(), m)
 }
 
-// lanesOf groups messages by their ordering key. Lanes may be sent in parallel.
-func lanesOf(messages []api.Message) (lanes [][]api.Message) {
+// splitIntoLanes groups messages by ordering key; a message without a key gets its own lane. Lanes may be
+// sent in parallel.
+func splitIntoLanes(messages []api.Message) (lanes [][]api.Message) {
 	for _, m := range messages {
 		i := slices.IndexFunc(lanes, func(lane []api.Message) bool { return m.Order != "" && lane[0].Order == m.Order })
 		if i < 0 {
@@ -195,8 +198,8 @@ func lanesOf(messages []api.Message) (lanes [][]api.Message) {
 	return lanes
 }
 
-// sendLane sends messages in order, of which the policy has admitted the first. It stops at one that
-// is not acknowledged, and gives back the rest.
+// sendLane sends the messages of a lane in order. The caller has already admitted the first. It stops at
+// a message that is not acknowledged, and requeues the rest.
 func (w *sender) sendLane(lane []api.Message) {
 	for {
 		acked := w.send(&lane[0])
@@ -204,7 +207,7 @@ func (w *sender) sendLane(lane []api.Message) {
 			return
 		}
 		if !acked || !w.extend(lane) || !w.admit(&lane[0]) {
-			w.giveBack(lane)
+			w.returnMessages(lane)
 			return
 		}
 	}
@@ -212,7 +215,7 @@ func (w *sender) sendLane(lane []api.Message) {
 
 // send sends one message and settles it.
 func (w *sender) send(m *api.Message) (acked bool) {
-	// Receivers deduplicate by id, and that of a message that is not stored repeats after a restart.
+	// Receivers deduplicate by ID, and the IDs of direct messages repeat after a restart, so add the time.
 	if strings.HasPrefix(m.Receipt, directReceiptPrefix) {
 		m.ID = strconv.FormatInt(m.Published.UnixNano(), 10) + "-" + m.ID
 	}
@@ -224,20 +227,20 @@ func (w *sender) send(m *api.Message) (acked bool) {
 		w.storeStatus()
 	}
 
-	settle := api.SettleRequest{Queue: w.of.queue, Action: verdict.Action, Receipts: []string{m.Receipt}}
+	settle := api.SettleRequest{Queue: w.key.queue, Action: verdict.Action, Receipts: []string{m.Receipt}}
 	if verdict.Action == api.Retry {
-		queue, _ := w.s.topology().GetQueue(w.of.queue)
+		queue, _ := w.s.topology().GetQueue(w.key.queue)
 		settle.Delay = operation.Duration(max(verdict.MinDelay, duration(queue.RetryDelay(m.Attempt))))
-		settle.Reason = shortReason("webhook: " + verdict.Reason)
+		settle.Reason = truncateReason("webhook: " + verdict.Reason)
 	}
 	return w.settle(&settle) && verdict.Action == api.Ack
 }
 
-func shortReason(text string) string { return strings.ToValidUTF8(text[:min(len(text), 256)], "") }
+func truncateReason(text string) string { return strings.ToValidUTF8(text[:min(len(text), 256)], "") }
 
-// giveBack returns messages that were not sent.
-func (w *sender) giveBack(messages []api.Message) {
-	w.settle(&api.SettleRequest{Queue: w.of.queue, Action: api.Return, Receipts: receiptsOf(messages)})
+// returnMessages requeues messages that were not sent.
+func (w *sender) returnMessages(messages []api.Message) {
+	w.settle(&api.SettleRequest{Queue: w.key.queue, Action: api.Return, Receipts: receiptsOf(messages)})
 }
 
 func receiptsOf(messages []api.Message) (receipts []string) {
@@ -247,51 +250,52 @@ func receiptsOf(messages []api.Message) (receipts []string) {
 	return receipts
 }
 
-// heldFor is how long a message is held for its request.
-// Should this node die, the next leader sends it after that time.
-func (w *sender) heldFor() operation.Duration {
+// ackWait returns the acknowledgement timeout, which covers one request and storing its outcome. If this
+// node fails, the next leader sends the message after that time.
+func (w *sender) ackWait() operation.Duration {
 	return operation.Duration(duration(w.hook.Timeout) + writeTimeout)
 }
 
-// extend gives messages that waited for their predecessors their full time.
+// extend restarts the acknowledgement timeout of messages that have waited in a lane, and reports whether
+// the sender still holds all of them.
 func (w *sender) extend(messages []api.Message) bool {
-	settled, err := w.s.Settle(w.ctx, &api.SettleRequest{Queue: w.of.queue, Action: api.Extend, Delay: w.heldFor(), Receipts: receiptsOf(messages)})
+	settled, err := w.s.Settle(w.ctx, &api.SettleRequest{Queue: w.key.queue, Action: api.Extend, Delay: w.ackWait(), Receipts: receiptsOf(messages)})
 	return err == nil && len(settled.Refused) == 0
 }
 
-func (w *sender) settle(r *api.SettleRequest) (stored bool) {
+func (w *sender) settle(req *api.SettleRequest) (stored bool) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.ctx), writeTimeout)
 	defer cancel()
 
-	_, err := w.s.Settle(ctx, r)
+	_, err := w.s.Settle(ctx, req)
 	if err != nil {
-		w.s.log.Warn("mq: failed to store the outcome of a webhook request; the message will be redelivered", "queue", w.of.queue, "outcome", r.Action, "error", err)
+		w.s.log.Warn("mq: failed to store the outcome of a webhook request; the message will be redelivered", "queue", w.key.queue, "outcome", req.Action, "error", err)
 	}
 	return err == nil
 }
 
-// storeStatus stores a changed status, for users and for the next leader. Before cluster version 2
-// only this sender knows it.
+// storeStatus replicates the status if it has changed, for users and for the next leader. Before cluster
+// version 2, the status stays in this sender's memory.
 func (w *sender) storeStatus() {
-	w.storing.Lock()
-	defer w.storing.Unlock()
+	w.statusMu.Lock()
+	defer w.statusMu.Unlock()
 
-	now := w.policy.Status()
-	status := table.WebhookStatus{Disabled: now.Disabled, Problem: shortReason(now.Problem), PausedUntil: uint64(max(now.PausedUntil.UnixMilli(), 0))}
-	if status == w.stored {
+	current := w.policy.Status()
+	status := table.WebhookStatus{Disabled: current.Disabled, Problem: truncateReason(current.Problem), PausedUntil: uint64(max(current.PausedUntil.UnixMilli(), 0))}
+	if status == w.storedStatus {
 		return
 	}
-	if status.Problem != "" && status.Problem != w.stored.Problem {
-		w.s.log.Warn("mq: a webhook is failing", "queue", w.of.queue, "group", w.of.group, "disabled", status.Disabled, "error", status.Problem)
+	if status.Problem != "" && status.Problem != w.storedStatus.Problem {
+		w.s.log.Warn("mq: a webhook is failing", "queue", w.key.queue, "group", w.key.group, "disabled", status.Disabled, "error", status.Problem)
 	}
 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.ctx), writeTimeout)
 	defer cancel()
-	command := table.SetWebhookStatus{Queue: w.of.queue, Group: w.of.group, Revision: w.hook.Revision, Status: status}
+	command := table.SetWebhookStatus{Queue: w.key.queue, Group: w.key.group, Revision: w.hook.Revision, Status: status}
 	_, err := replica.Submit(ctx, w.s.replica, table.KindSetWebhookStatus, record.Encode(&command))
 	if err != nil && !errs.Has(err, errs.VersionTooOld) { // during an upgrade, only this node keeps the status
-		w.s.log.Warn("mq: failed to store the status of a webhook", "queue", w.of.queue, "group", w.of.group, "error", err)
+		w.s.log.Warn("mq: failed to store the status of a webhook", "queue", w.key.queue, "group", w.key.group, "error", err)
 		return
 	}
-	w.stored = status
+	w.storedStatus = status
 }

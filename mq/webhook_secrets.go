@@ -104,7 +104,7 @@ func (s *Service) readWebhook(ctx context.Context, id groupKey) (table.Webhook, 
 	return table.ReadWebhook(view, id.queue, id.group)
 }
 
-// openWebhookSecrets decrypts the signing keys and headers of a webhook.
+// decryptWebhookSecrets decrypts the signing keys and headers of a webhook.
 func (s *Service) decryptWebhookSecrets(id groupKey, hook *table.Webhook) (keys []notify.Key, headers map[string]string, err error) {
 	plain := *hook
 	if err := transformWebhookSecrets(id, &plain, s.keys.OpenText); err != nil {

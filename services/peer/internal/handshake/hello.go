@@ -177,7 +177,8 @@ func (d *decoder) verdict() (v Verdict) {
 	return v
 }
 
-// maxString bounds every string, so that a body always fits in maxBody.
+// maxString limits each string, so that one long string cannot push a message over maxBody. Longer
+// strings are truncated when they are sent.
 const maxString = 1200
 
 func appendString(b []byte, s string) []byte {

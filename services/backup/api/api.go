@@ -137,7 +137,7 @@ type Backups struct {
 // Checked is the result of `nekoq backup verify` for an intact file.
 type Checked struct {
 	Manifest Manifest  `json:"manifest"`
-	Services []Service `json:"services"` // in the order of their names
+	Services []Service `json:"services"` // in the order of their first tables
 	Streams  []Stream  `json:"streams"`
 	// Incomplete lists what the backup lacks; see [Manifest.Omissions].
 	Incomplete []string `json:"incomplete,omitempty"`

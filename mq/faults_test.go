@@ -175,7 +175,7 @@ func (f *flow) work(ctx context.Context, g *group, number int) {
 		s := g.of(g.Members[try%3])
 		op, cancel := context.WithTimeout(ctx, 2*time.Second)
 		f.mu.Lock()
-		before := len(f.confirmed) // what comes from now on is none of these
+		before := len(f.confirmed) // messages confirmed so far must not be delivered again
 		f.mu.Unlock()
 		taken, err := s.Take(op, &api.TakeRequest{Queue: "work", Max: 10, Wait: operation.Duration(500 * time.Millisecond), Member: strconv.Itoa(number)})
 		if err != nil {

@@ -14,9 +14,8 @@ import (
 	"nekoq/services/state"
 )
 
-// The leader's duties end, also where a queue was deleted while the last delivery of one of its
-// messages was under way: nothing of it is left to be ended.
-func TestDutiesEnd(t *testing.T) {
+// The leader's loop runs out of work even if a queue was deleted during the last delivery of one of its messages.
+func TestLeaderLoopBecomesIdle(t *testing.T) {
 	reg := state.NewRegistry()
 	leasetable.Register(reg)
 	Register(reg)

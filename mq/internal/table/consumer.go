@@ -205,13 +205,13 @@ func (t *Topology) FiltersOf(name string, g *NamedGroup) (filters []string) {
 
 	topic, _ := t.GetTopic(name)
 	for _, b := range t.BindingsOf(name, g.Queue) {
-		switch own := name + "." + b.Pattern; {
+		switch qualified := name + "." + b.Pattern; {
 		case b.Pattern == "" || b.Pattern == ">":
 			return []string{">"}
-		case topic.Stream != nil && !topic.Stream.Captures(own) && topic.Stream.Captures(b.Pattern):
+		case topic.Stream != nil && !topic.Stream.Captures(qualified) && topic.Stream.Captures(b.Pattern):
 			filters = append(filters, b.Pattern)
 		default:
-			filters = append(filters, own)
+			filters = append(filters, qualified)
 		}
 	}
 	return slices.Compact(filters)
@@ -269,8 +269,8 @@ func applySetConsumer(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	emitTopology(tx, "queue", p.Queue, state.SetAction(queueExists), p.Queue)
 
 	if !groupExists {
-		if own, unused := topo.unusedDefaultGroup(tx, p.Queue); unused {
-			dropGroup(tx, p.Queue, DefaultGroup, own)
+		if defaultGroup, unused := topo.unusedDefaultGroup(tx, p.Queue); unused {
+			dropGroup(tx, p.Queue, DefaultGroup, defaultGroup)
 		}
 		group = putGroup(tx, cmd, p.Queue, groupName)
 	}
@@ -314,9 +314,9 @@ func (t *Topology) checkConsumer(topic *Topic, p *SetConsumer, exists bool) erro
 // unusedDefaultGroup returns the number of a queue's default group, and reports whether that group exists
 // and is unused, so that a new named group may replace it.
 func (t *Topology) unusedDefaultGroup(tx *state.Tx, queue string) (number uint64, unused bool) {
-	own, there := t.GetGroup(queue, DefaultGroup)
-	count := readCount(tx, own.Number)
-	return own.Number, there && own.Consumer == nil && count.Taken == 0 && count.Messages == 0 && count.Delayed == 0
+	defaultGroup, present := t.GetGroup(queue, DefaultGroup)
+	count := readCount(tx, defaultGroup.Number)
+	return defaultGroup.Number, present && defaultGroup.Consumer == nil && count.Taken == 0 && count.Messages == 0 && count.Delayed == 0
 }
 
 // patternsFor returns the sorted binding patterns that a consumer's queue needs to cover the filters of

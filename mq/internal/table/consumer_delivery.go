@@ -91,7 +91,7 @@ func (s *streamTx) syncMessage(g *NamedGroup, queue *Queue, id ID, startTime uin
 		removeFromGroup(tx, g.Number, at)
 		return
 	}
-	if _, there := tx.Get(Messages, at.key(g.Number)); there {
+	if _, present := tx.Get(Messages, at.key(g.Number)); present {
 		return
 	}
 

@@ -65,11 +65,11 @@ func ScanDead(r state.Reader, group uint64, from ID, fn func(id ID, d DeadLetter
 
 // GetDead returns a dead letter with its message loaded, and reports whether it exists.
 func GetDead(r state.Reader, group uint64, id ID) (DeadLetter, bool, error) {
-	letter, there, err := readRow[DeadLetter](r, Dead, deadKey(group, id))
-	if err == nil && there {
+	letter, present, err := readRow[DeadLetter](r, Dead, deadKey(group, id))
+	if err == nil && present {
 		err = letter.load(r, id)
 	}
-	return letter, there, err
+	return letter, present, err
 }
 
 // deadLetterMessage removes a message from its group and stores it as a dead letter, unless the queue
@@ -211,11 +211,11 @@ func applyRedrive(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			moved.More = true
 			break
 		}
-		letter, there, err := GetDead(tx, group.Number, id)
+		letter, present, err := GetDead(tx, group.Number, id)
 		if err != nil {
 			return nil, err
 		}
-		if !there {
+		if !present {
 			continue
 		}
 		if err := p.checkCapacity(tx, target{group: group.Number, queue: &queue}, &count, id, &letter); err != nil {
@@ -296,7 +296,7 @@ func requeueDead(tx *state.Tx, cmd *command.Command, queue *Queue, group uint64,
 		Time: letter.Sent, Order: m.orderingHash(topic.OrderBy), Topic: letter.Topic, Bytes: uint64(len(letter.Message)), Message: letter.Message,
 	}
 	at := slot{rank: rankOfPriority(letter.Priority), ID: id}
-	if _, there := tx.Get(Messages, at.key(group)); there {
+	if _, present := tx.Get(Messages, at.key(group)); present {
 		letter.release(tx, id)
 		if tx.Budgeted() {
 			count.Dropped++

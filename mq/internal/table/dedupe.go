@@ -127,11 +127,11 @@ func resolveAliases(tx *state.Tx, topic uint64, committed []ID, result *Publishe
 			publishedID, duplicates = duplicates[0].As, duplicates[1:]
 		}
 
-		alias, there, err := readRow[Alias](tx, Aliases, bodyKey(topic, id))
+		alias, present, err := readRow[Alias](tx, Aliases, bodyKey(topic, id))
 		if err != nil {
 			return err
 		}
-		if there && alias.As != publishedID {
+		if present && alias.As != publishedID {
 			alias.As = publishedID
 			tx.Put(Aliases, bodyKey(topic, id), record.Encode(&alias))
 		}
@@ -140,8 +140,8 @@ func resolveAliases(tx *state.Tx, topic uint64, committed []ID, result *Publishe
 }
 
 func (r *dueRunner) expireAlias(key []byte) error {
-	alias, there, err := readRow[Alias](r.tx, Aliases, key)
-	if there && err == nil && alias.Expires <= r.now {
+	alias, present, err := readRow[Alias](r.tx, Aliases, key)
+	if present && err == nil && alias.Expires <= r.now {
 		r.tx.DeleteFound(Aliases, key)
 	}
 	return err

@@ -61,11 +61,11 @@ func (d *Delay) release(tx *state.Tx, changed *countCache, id ID) (groups []uint
 // dropDelayed drops a delayed message from one group. If no other group waits for it, the message is
 // deleted, unless its topic retains messages for replay and is within the limits for unrouted messages.
 func dropDelayed(tx *state.Tx, group uint64, count *Count, id ID) error {
-	d, there, err := readRow[Delay](tx, Delayed, id.append(nil))
+	d, present, err := readRow[Delay](tx, Delayed, id.append(nil))
 	if err != nil {
 		return err
 	}
-	if !there {
+	if !present {
 		return errs.Damaged("a delayed message", "%d-%d is indexed but missing", id.Revision, id.Place)
 	}
 

@@ -140,7 +140,7 @@ func (r *dueRunner) handle(kind byte, key []byte) (done bool, err error) {
 	case dueSeen:
 		return r.expireSeen(key), nil
 	case dueAckedHold:
-		if hold, there, err := readRow[Hold](r.tx, Held, key); err != nil || there && hold.Acked {
+		if hold, present, err := readRow[Hold](r.tx, Held, key); err != nil || present && hold.Acked {
 			r.tx.Delete(Held, key)
 			return true, err
 		}
@@ -239,8 +239,8 @@ func (p *publishPlan) storeDelayed(m *routedMessage) {
 // deliverDelayed moves a delayed message into the groups that still wait for it, and adds it to the
 // retained messages if its topic retains any.
 func (r *dueRunner) deliverDelayed(id ID) error {
-	d, there, err := readRow[Delay](r.tx, Delayed, id.append(nil))
-	if err != nil || !there {
+	d, present, err := readRow[Delay](r.tx, Delayed, id.append(nil))
+	if err != nil || !present {
 		return err
 	}
 	r.tx.DeleteFound(Delayed, id.append(nil))
@@ -325,11 +325,11 @@ func applyCancel(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	var moved Moved
 	for _, id := range p.IDs {
-		d, there, err := readRow[Delay](tx, Delayed, id.append(nil))
+		d, present, err := readRow[Delay](tx, Delayed, id.append(nil))
 		if err != nil {
 			return nil, err
 		}
-		if !there || d.Number != topic.Number {
+		if !present || d.Number != topic.Number {
 			continue
 		}
 

@@ -373,11 +373,11 @@ func putBody(tx *state.Tx, topic uint64, id ID, message []byte, ref Ref) {
 // retainBody adds a reference to a stored message.
 func retainBody(tx *state.Tx, topic uint64, id ID) error {
 	key := bodyKey(topic, id)
-	ref, there, err := readRow[Ref](tx, Refs, key)
+	ref, present, err := readRow[Ref](tx, Refs, key)
 	if err != nil {
 		return err
 	}
-	if !there {
+	if !present {
 		return missingBody(topic, id)
 	}
 
@@ -390,11 +390,11 @@ func retainBody(tx *state.Tx, topic uint64, id ID) error {
 // deletes the message with the last reference.
 func releaseBody(tx *state.Tx, topic uint64, id ID, topicRef bool) (deleted bool) {
 	key := bodyKey(topic, id)
-	ref, there, err := readRow[Ref](tx, Refs, key)
+	ref, present, err := readRow[Ref](tx, Refs, key)
 	if err != nil {
 		panic(err) // corrupt row: the state machine stops the node
 	}
-	if !there {
+	if !present {
 		return false
 	}
 

@@ -13,8 +13,8 @@ func expiryKey(expires uint64, key []byte) []byte {
 // flight, expiry is postponed until the hold ends, so that the consumer can finish.
 func (r *dueRunner) expire(key []byte) error {
 	at := location{readGroup(key), readSlot(key)}
-	row, there := r.tx.Get(Messages, key)
-	if !there || !groupExists(r.tx, at.group) {
+	row, present := r.tx.Get(Messages, key)
+	if !present || !groupExists(r.tx, at.group) {
 		return nil
 	}
 	entry, err := decodeEntry(row)

@@ -142,8 +142,8 @@ func applyPrepare(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 // the message.
 func (r *dueRunner) checkBack(id ID) error {
 	key := id.append(nil)
-	p, there, err := readRow[Preparation](r.tx, Prepared, key)
-	if err != nil || !there {
+	p, present, err := readRow[Preparation](r.tx, Prepared, key)
+	if err != nil || !present {
 		return err
 	}
 	if r.now >= p.Time+PreparedFor {
@@ -206,8 +206,8 @@ func SplitCommit(r *state.View, f *Finish) (parts [][]ID) {
 // readFinishItem resolves an ID of a commit or rollback to a prepared message or an alias. number is the
 // topic's number.
 func readFinishItem(r state.Reader, number uint64, topic string, id ID) (finishItem, error) {
-	p, there, err := readRow[Preparation](r, Prepared, id.append(nil))
-	if err != nil || there && p.Topic == topic {
+	p, present, err := readRow[Preparation](r, Prepared, id.append(nil))
+	if err != nil || present && p.Topic == topic {
 		return finishItem{Preparation: p}, err
 	}
 

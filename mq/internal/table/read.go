@@ -86,8 +86,8 @@ func ScanTaken(r state.Reader, group uint64, slots []Slot, fn func(s Slot, e *En
 
 	var entry Entry
 	for _, s := range slots {
-		row, there := messages.get(slot{rankOfPriority(s.Priority), s.ID}.key(group))
-		if !there {
+		row, present := messages.get(slot{rankOfPriority(s.Priority), s.ID}.key(group))
+		if !present {
 			continue
 		}
 		if entry, err = decodeEntry(row); err != nil {
@@ -96,7 +96,7 @@ func ScanTaken(r state.Reader, group uint64, slots []Slot, fn func(s Slot, e *En
 
 		message := entry.Message
 		if entry.Body != 0 {
-			if message, there = bodies.get(bodyKey(entry.Body, entry.ID)); !there {
+			if message, present = bodies.get(bodyKey(entry.Body, entry.ID)); !present {
 				return missingBody(entry.Body, entry.ID)
 			}
 		}

@@ -85,11 +85,11 @@ func batchLimit(tx *state.Tx) func(dropped int) bool {
 // trimRetained drops a topic's oldest retained messages while drop returns true and full returns false.
 // It reports whether nothing is left to drop.
 func trimRetained(tx *state.Tx, topic uint64, full func(dropped int) bool, drop func(l *Log, keptSince uint64) bool) (done bool) {
-	l, there, err := readRow[Log](tx, Logs, topicKey(topic))
+	l, present, err := readRow[Log](tx, Logs, topicKey(topic))
 	if err != nil {
 		panic(err) // corrupt row: the state machine stops the node
 	}
-	if !there {
+	if !present {
 		return true
 	}
 
@@ -278,7 +278,7 @@ func (s *seekOp) replay(id ID, ref Ref) error {
 	if !s.to.consumer.accepts(s.p.Topic, &m) {
 		return nil
 	}
-	if _, there := s.tx.Get(Messages, at.key(s.to.group)); there || !slices.Contains(topology(s.tx).Route(s.p.Topic, m.Key, m.header), s.p.Queue) {
+	if _, present := s.tx.Get(Messages, at.key(s.to.group)); present || !slices.Contains(topology(s.tx).Route(s.p.Topic, m.Key, m.header), s.p.Queue) {
 		return nil
 	}
 

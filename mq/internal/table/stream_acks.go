@@ -28,8 +28,8 @@ func beginStreamAcks(tx *state.Tx, topic *Topic) *streamAcks {
 // retention policy allows that.
 func (a *streamAcks) ack(entry *Entry) error {
 	key := bodyKey(entry.Body, entry.ID)
-	row, there := a.refs.Get(key)
-	if !there {
+	row, present := a.refs.Get(key)
+	if !present {
 		return nil
 	}
 	ref, err := a.lastRef.decode(row)

@@ -288,8 +288,8 @@ func (m *Message) slot(id ID) slot { return slot{rankOfPriority(uint64(m.Priorit
 func removeFromGroup(tx *state.Tx, group uint64, at slot) {
 	key := at.key(group)
 	tx.Spend(len(key))
-	row, there := tx.Get(Messages, key)
-	if !there {
+	row, present := tx.Get(Messages, key)
+	if !present {
 		return
 	}
 	entry, err := decodeEntry(row)
@@ -389,7 +389,7 @@ func applyRetention(tx *state.Tx, entry *Entry, retention Retention) {
 // hasInterest reports whether any consumer has the message, or will get it from a running backfill.
 func (s *streamTx) hasInterest(id ID, m *Message) bool {
 	for _, g := range s.consumers() {
-		if _, there := s.tx.Get(Messages, m.slot(id).key(g.Number)); there {
+		if _, present := s.tx.Get(Messages, m.slot(id).key(g.Number)); present {
 			return true
 		}
 		if p := mustRead[Position](s.tx, Positions, groupPrefix(g.Number)); p.isFilling() && !id.less(p.FillFrom) && g.Consumer.accepts(s.topic.Stream.Name, m) {

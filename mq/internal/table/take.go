@@ -470,7 +470,7 @@ func (t *takeOp) scan() scannedRow {
 func (t *takeOp) loadCursors() []cursor {
 	if _, complete := t.work.cursors.Get(cursor{group: t.group}); !complete {
 		for _, rank := range ranksOf(t.tx, t.group) {
-			if _, there := t.work.cursors.Get(cursor{group: t.group, rank: rank}); !there {
+			if _, present := t.work.cursors.Get(cursor{group: t.group, rank: rank}); !present {
 				t.work.cursors.Set(cursor{group: t.group, rank: rank})
 			}
 		}

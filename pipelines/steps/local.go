@@ -35,6 +35,7 @@ var (
 // local runs programs in this process. It has programs and an event only while it holds a slot of localGate,
 // so a task that waits takes no memory for them.
 type local struct {
+	freeSlot func()
 	event    *event.Event // nil without a slot
 	programs []program    // by the index of the step
 	loaded   bool         // the event already shows the next record
@@ -45,10 +46,10 @@ type local struct {
 // evaluate returns an outcome that is valid until the next call. The caller must call leave in the end.
 func (l *local) evaluate(ctx context.Context, s *step, r *connector.Record) (_ *outcome, err error) {
 	if l.work > turnWork {
-		l.leave(ctx)
+		l.leave()
 	}
 	if l.event == nil {
-		if err := localGate().Enter(ctx); err != nil {
+		if l.freeSlot, err = localGate().Enter(ctx); err != nil {
 			return nil, err
 		}
 		l.event, l.loaded = events.Get().(*event.Event), false
@@ -69,23 +70,24 @@ func (l *local) evaluate(ctx context.Context, s *step, r *connector.Record) (_ *
 }
 
 // leave returns the slot, if there is one.
-func (l *local) leave(ctx context.Context) {
+func (l *local) leave() {
 	if l.event == nil {
 		return
 	}
 	l.event.Load(&connector.Record{})
 	events.Put(l.event)
 	clear(l.programs)
+	l.freeSlot()
 	*l = local{programs: l.programs}
-	localGate().Leave(ctx)
 }
 
 // checkLocally compiles a step. The first result is the step's own error.
 func checkLocally(ctx context.Context, s *step) (rejected, err error) {
-	if err := localGate().Enter(ctx); err != nil {
+	leave, err := localGate().Enter(ctx)
+	if err != nil {
 		return nil, err
 	}
-	defer localGate().Leave(ctx)
+	defer leave()
 
 	_, rejected = localPrograms.get(s.source)
 	return rejected, nil

@@ -27,7 +27,7 @@ type pass struct {
 
 // run advances results in place, and returns those that fit into a batch.
 func (p *pass) run(ctx context.Context, originals []connector.Record, results []Result) (_ []Result, err error) {
-	defer p.local.leave(ctx)
+	defer p.local.leave()
 	if p.steps[0].isolated {
 		p.remote = &remote{step: &p.steps[0], records: recordsOf(results)}
 	}
@@ -92,7 +92,7 @@ func (p *pass) evaluate(ctx context.Context, s *step, r *connector.Record) (*out
 	case s.isolated:
 		return p.remote.next(ctx)
 	case r.Size() > maxLocalRecordBytes:
-		p.local.leave(ctx)
+		p.local.leave()
 		return (&remote{step: s, records: []connector.Record{*r}}).next(ctx)
 	}
 	return p.local.evaluate(ctx, s, r)
@@ -103,6 +103,15 @@ func (p *pass) reject(s *step, err error, remaining int) Result {
 	if s.isolated {
 		p.remote.skip(remaining)
 	}
-	_, p.aborted = errors.AsType[*sandbox.Failure](err)
-	return s.reject(err)
+
+	result := s.reject(err)
+	if _, p.aborted = errors.AsType[*sandbox.Failure](err); p.aborted {
+		result.Err = limitError{result.Err}
+	}
+	return result
 }
+
+type limitError struct{ error }
+
+// ExceededLimit reports whether a record is bad because a step ran out of time or memory on it.
+func ExceededLimit(err error) bool { return errors.As(err, &limitError{}) }

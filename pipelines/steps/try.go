@@ -83,10 +83,11 @@ func Try(ctx context.Context, r *api.TryRequest) (*api.Tried, error) {
 var tryGate = sandbox.NewGate(2)
 
 func trySample(ctx context.Context, chain *Chain, sample connector.Record) ([]connector.Record, error) {
-	if err := tryGate.Enter(ctx); err != nil {
+	leave, err := tryGate.Enter(ctx)
+	if err != nil {
 		return nil, err
 	}
-	defer tryGate.Leave(ctx)
+	defer leave()
 
 	out, _, _, err := chain.Run(ctx, []connector.Record{sample})
 	return out, err

@@ -4,94 +4,166 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
+)
+
+const (
+	// longTurn is the time from which holding a slot delays others noticeably.
+	longTurn = 500 * time.Millisecond
+	// halfLife is the sum of turns after which earlier usage counts half. A gate compares no points in
+	// time, because its callers may be in different synctest bubbles.
+	halfLife = 10 * time.Second
 )
 
 type ownerKey struct{}
 
-// WithOwner names the party for which work is done, such as a pipeline. Owners take turns at the workers and
-// at each Gate. All contexts without an owner count as one party.
+// WithOwner names the party for which work is done, such as a pipeline. Owners share the time of the workers
+// and of each Gate. All contexts without an owner count as one party.
 func WithOwner(ctx context.Context, owner string) context.Context {
 	return context.WithValue(ctx, ownerKey{}, owner)
 }
 
-// Gate is a semaphore that serves owners round-robin, and never gives all slots to one of them. It bounds
-// the sum of computations that each have a bounded cost. A holder must not wait for time or the network.
+// Gate is a semaphore that first serves the owner that has recently used it least. It bounds the sum of
+// computations that each have a bounded cost. A holder must not wait for time or the network.
+//
+// A turn cannot be preempted, so no owner gets all slots, and neither do the slow owners together.
 type Gate struct {
 	slots int
 
-	mu      sync.Mutex
-	running int
-	owners  []*owner // those that run or wait; the most recently served is last
+	mu          sync.Mutex
+	running     int
+	runningSlow int
+	owners      map[string]*owner // those that run, wait or have recent usage
+	queue       []*owner          // those that wait; the most recently served is last
+	sinceDecay  time.Duration
 }
 
 type owner struct {
-	name    string
-	running int
-	waiting []*waiter
+	running  int
+	waiting  []*turn
+	used     time.Duration
+	usedLong time.Duration // the part of used that was spent in long turns
 }
 
-// waiter blocks on a mutex, which unlike a channel can be released from another synctest bubble.
-type waiter struct {
+func (o *owner) isSlow() bool { return o.usedLong > o.used/2 }
+
+// turn is one use of a slot. It waits on a mutex, which unlike a channel can be released from another
+// synctest bubble.
+type turn struct {
+	owner   *owner
 	blocked sync.Mutex
 	granted bool
+	slow    bool // it counts in runningSlow
 }
 
 // NewGate returns a gate with at least two slots.
-func NewGate(slots int) *Gate { return &Gate{slots: max(slots, 2)} }
+func NewGate(slots int) *Gate { return &Gate{slots: max(slots, 2), owners: map[string]*owner{}} }
 
-// Enter waits for a slot. It fails only if the context ends.
-func (g *Gate) Enter(ctx context.Context) error {
+// Enter waits for a slot, and returns the function that frees it. It fails only if the context ends.
+func (g *Gate) Enter(ctx context.Context) (leave func(), err error) {
 	if err := ctx.Err(); err != nil {
-		return err
+		return nil, err
 	}
 
 	name, _ := ctx.Value(ownerKey{}).(string)
-	w := &waiter{}
-	w.blocked.Lock()
-	g.update(name, func(o *owner) { o.waiting = append(o.waiting, w) })
-	defer context.AfterFunc(ctx, func() {
-		g.update(name, func(o *owner) {
-			if i := slices.Index(o.waiting, w); i >= 0 {
-				o.waiting = slices.Delete(o.waiting, i, i+1)
-				w.blocked.Unlock()
-			}
-		})
-	})()
-
-	if w.blocked.Lock(); !w.granted {
-		return ctx.Err()
+	t := g.enqueue(name)
+	defer context.AfterFunc(ctx, func() { g.cancel(t) })()
+	if t.blocked.Lock(); !t.granted {
+		return nil, ctx.Err()
 	}
-	return nil
+
+	began := time.Now()
+	return func() { g.finish(t, time.Since(began)) }, nil
 }
 
-// Leave returns the slot that Enter took with this context.
-func (g *Gate) Leave(ctx context.Context) {
-	name, _ := ctx.Value(ownerKey{}).(string)
-	g.update(name, func(o *owner) { o.running, g.running = o.running-1, g.running-1 })
-}
-
-// update changes an owner, and then hands out the free slots.
-func (g *Gate) update(name string, change func(*owner)) {
+func (g *Gate) enqueue(name string) *turn {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
-	i := slices.IndexFunc(g.owners, func(o *owner) bool { return o.name == name })
-	if i < 0 {
-		i, g.owners = len(g.owners), append(g.owners, &owner{name: name})
-	}
-	if change(g.owners[i]); g.owners[i].running == 0 && len(g.owners[i].waiting) == 0 {
-		g.owners = slices.Delete(g.owners, i, i+1)
+	o := g.owners[name]
+	if o == nil {
+		o = &owner{}
+		g.owners[name] = o
 	}
 
+	t := &turn{owner: o}
+	t.blocked.Lock()
+	if o.waiting = append(o.waiting, t); len(o.waiting) == 1 {
+		g.queue = append(g.queue, o)
+	}
+	g.dispatch()
+	return t
+}
+
+func (g *Gate) cancel(t *turn) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !t.granted {
+		g.dequeue(t)
+	}
+}
+
+// finish frees the slot of a turn, and charges its owner.
+func (g *Gate) finish(t *turn, took time.Duration) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+
+	o := t.owner
+	o.running, g.running = o.running-1, g.running-1
+	if t.slow {
+		g.runningSlow--
+	}
+
+	if o.used += took; took >= longTurn {
+		o.usedLong += took
+	}
+	if g.sinceDecay += took; g.sinceDecay >= halfLife {
+		g.decay()
+	}
+	g.dispatch()
+}
+
+// decay halves all usage, and forgets the idle owners that have next to none.
+func (g *Gate) decay() {
+	g.sinceDecay = 0
+	for name, o := range g.owners {
+		o.used, o.usedLong = o.used/2, o.usedLong/2
+		if o.used < time.Millisecond && o.running == 0 && len(o.waiting) == 0 {
+			delete(g.owners, name)
+		}
+	}
+}
+
+// dispatch hands out the free slots.
+func (g *Gate) dispatch() {
 	for g.running < g.slots {
-		i := slices.IndexFunc(g.owners, func(o *owner) bool { return len(o.waiting) > 0 && o.running < g.slots-1 })
-		if i < 0 {
+		var next *owner
+		for _, o := range g.queue {
+			eligible := o.running < g.slots-1 && (!o.isSlow() || g.runningSlow < g.slots-1)
+			if eligible && (next == nil || o.used < next.used) {
+				next = o
+			}
+		}
+		if next == nil {
 			return
 		}
-		o, w := g.owners[i], g.owners[i].waiting[0]
-		g.owners = append(slices.Delete(g.owners, i, i+1), o)
-		o.waiting, o.running, g.running = o.waiting[1:], o.running+1, g.running+1
-		w.granted = true
-		w.blocked.Unlock()
+
+		t := next.waiting[0]
+		next.running, g.running = next.running+1, g.running+1
+		if t.granted, t.slow = true, next.isSlow(); t.slow {
+			g.runningSlow++
+		}
+		g.dequeue(t)
 	}
+}
+
+// dequeue wakes a waiting turn, and moves its owner to the end of the queue or out of it.
+func (g *Gate) dequeue(t *turn) {
+	o := t.owner
+	o.waiting = slices.DeleteFunc(o.waiting, func(other *turn) bool { return other == t })
+	g.queue = slices.DeleteFunc(g.queue, func(other *owner) bool { return other == o })
+	if len(o.waiting) > 0 {
+		g.queue = append(g.queue, o)
+	}
+	t.blocked.Unlock()
 }

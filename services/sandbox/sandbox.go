@@ -55,10 +55,11 @@ func (f *Failure) Error() string {
 // other error is that of the context, or has the code unavailable.
 func (f *Func) Call(ctx context.Context, request []byte) ([]byte, error) {
 	p := sharedPool()
-	if err := p.gate.Enter(ctx); err != nil {
+	leave, err := p.gate.Enter(ctx)
+	if err != nil {
 		return nil, err
 	}
-	defer p.gate.Leave(ctx)
+	defer leave()
 
 	response, err := p.call(ctx, f, request)
 	if _, failed := errors.AsType[*Failure](err); err == nil || failed {

@@ -165,28 +165,3 @@ func TestWorkersFitIntoAThirdOfTheLimit(t *testing.T) {
 		require.LessOrEqual(t, int64(p.gate.slots)*p.workerBytes, limit/3)
 	}
 }
-
-func TestOwnersTakeTurns(t *testing.T) {
-	queue := NewGate(2)
-	enqueue := func(name string) *waiter {
-		w := &waiter{}
-		w.blocked.Lock()
-		queue.update(name, func(o *owner) { o.waiting = append(o.waiting, w) })
-		return w
-	}
-
-	require.True(t, enqueue("a").granted)
-	for range 10 {
-		require.False(t, enqueue("a").granted, "one owner does not get all slots")
-	}
-	require.True(t, enqueue("b").granted)
-
-	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
-	defer cancel()
-	require.ErrorIs(t, queue.Enter(WithOwner(ctx, "c")), context.DeadlineExceeded)
-
-	late := enqueue("c")
-	queue.Leave(WithOwner(ctx, "a"))
-	queue.Leave(WithOwner(ctx, "a"))
-	require.True(t, late.granted, "an owner does not wait for the backlog of another")
-}

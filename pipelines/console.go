@@ -79,6 +79,7 @@ func (s *Service) Rules() []console.Rule {
 		s.rule("pipeline_failed", console.Bad, judgeFailure),
 		s.rule("pipeline_pending", console.Warn, s.judgePending),
 		s.rule("pipeline_loses_runtimes", console.Bad, s.describeLosses),
+		s.rule("pipeline_exceeds_limits", console.Warn, describeOverruns),
 		s.rule("pipeline_retains_log", console.Warn, s.judgeRetainedLog),
 		{Code: owner.Code, Judge: s.ownerNotices},
 	}
@@ -130,6 +131,15 @@ func (s *Service) judgePending(ctx context.Context, d *described) (text, remedy 
 		}
 	}
 	return "The pipeline cannot start: " + d.Reason, "Fix the cause, or stop the pipeline"
+}
+
+// describeOverruns reports steps that keep exceeding their limits, which is the only reason that a running task gives.
+func describeOverruns(_ context.Context, d *described) (text, remedy string) {
+	if d.State != api.Running || d.Reason == "" {
+		return "", ""
+	}
+	return "The pipeline's steps keep exceeding their limits, most recently on " + d.Reason,
+		"Fix the step, or filter such records out before it. They go to the on_error topic"
 }
 
 func (s *Service) judgeRetainedLog(_ context.Context, d *described) (text, remedy string) {

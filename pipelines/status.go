@@ -124,7 +124,7 @@ func (d *described) setStatus(o *observation) {
 func summarize(tasks []api.TaskStatus) api.Status {
 	sum := tasks[0].Status
 	for i, t := range tasks[1:] {
-		if slices.Index(states, t.State) < slices.Index(states, sum.State) {
+		if slices.Index(states, t.State) < slices.Index(states, sum.State) || t.State == sum.State && sum.Reason == "" {
 			sum.State, sum.Reason = t.State, t.Reason
 		}
 		if t.LastErrorAt.After(sum.LastErrorAt) {

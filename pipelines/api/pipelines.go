@@ -128,7 +128,7 @@ type Pipeline struct {
 // Status is what a runtime reports of a task, or the summary of all tasks of a pipeline.
 type Status struct {
 	State       string    `json:"state" enum:"pending,starting,running,stopped,complete,failed" doc:"Observed state."`
-	Reason      string    `json:"reason,omitempty" maxBytes:"4096" doc:"Why the state is pending or failed."`
+	Reason      string    `json:"reason,omitempty" maxBytes:"4096" doc:"Why the state is pending or failed. If it is running, the limit that its steps keep exceeding."`
 	LastError   string    `json:"last_error,omitempty" maxBytes:"4096" doc:"Most recent error, even if the task has recovered."`
 	LastErrorAt time.Time `json:"last_error_at,omitzero" doc:"Time of last_error."`
 	Rate        float64   `json:"rate" doc:"Records read per second, since the previous heartbeat."`

@@ -76,7 +76,7 @@ func (a *attempt) open(ctx context.Context) error {
 	spec := &a.env.Task.Spec
 	source, sink := a.runtime.drivers(spec)
 	if queue := api.SourceQueue(a.lease.Pipeline, &spec.Source); queue != "" {
-		a.queue = newQueueSource(a.runtime.client, a.runtime.input, a.env, queue, a.ttl)
+		a.queue = newQueueSource(a.runtime.client, a.env, queue, a.ttl)
 		source.Open = a.queue.open
 	}
 	if source.Open == nil || sink.Open == nil && spec.Sink.Topic == "" {
@@ -104,6 +104,9 @@ func (a *attempt) open(ctx context.Context) error {
 	}
 	a.source = opened
 	a.status.setSource(opened)
+	if a.queue != nil && a.queue.isEmpty(ctx) {
+		a.next = forecast{}
+	}
 	return nil
 }
 
@@ -164,7 +167,7 @@ func (a *attempt) pump(ctx context.Context) error {
 	defer func() {
 		stopReading()
 		for b := range batches {
-			b.claim.Release()
+			b.release()
 		}
 	}()
 

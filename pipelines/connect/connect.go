@@ -34,8 +34,8 @@ const (
 	pollTimeout = 3 * time.Second
 	// pollPause follows a failed poll, and newsPause collects the news of several tasks.
 	pollPause, newsPause = 250 * time.Millisecond, 20 * time.Millisecond
-	// minOutputBytes is the least memory for the output of steps, which is otherwise an eighth of the limit.
-	minOutputBytes = 32 << 20
+	// minQuotaBytes is the least memory for the batches of sources, and for the output of steps.
+	minQuotaBytes = 32 << 20
 )
 
 // Options configure a runtime. Only Client and Name are required.
@@ -66,7 +66,7 @@ type runtime struct {
 	env     connector.Env // without a task
 	drivers func(*api.Spec) (connector.SourceDriver, connector.SinkDriver)
 	news    chan struct{}
-	input   *quota.Pool
+	input   *quota.Budget
 	output  *quota.Pool
 
 	tasks   map[taskKey]*task
@@ -106,8 +106,8 @@ func newRuntime(o Options) *runtime {
 		env:     connector.Env{Dial: o.Dial, Plugins: o.Plugins, Logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler))},
 		drivers: driversOf,
 		news:    make(chan struct{}, 1),
-		input:   quota.NewPool(int(max(memory.Detect().Usable()/8, 8*takeBytes))),
-		output:  quota.NewPool(int(max(memory.Detect().Usable()/8, minOutputBytes))),
+		input:   quota.NewBudget(int(max(memory.Detect().Usable()/8, minQuotaBytes))),
+		output:  quota.NewPool(int(max(memory.Detect().Usable()/8, minQuotaBytes))),
 		tasks:   map[taskKey]*task{},
 		probes:  map[string]context.CancelFunc{},
 	}

@@ -24,7 +24,7 @@ const (
 
 // deliver writes a batch to the sink and commits it.
 func (a *attempt) deliver(ctx context.Context, b *batch) error {
-	defer b.claim.Release()
+	defer b.release()
 
 	d := delivery{attempt: a, batch: b, spec: &a.spec.Load().Spec}
 	if err := d.checkBad(); err != nil {

@@ -3,6 +3,7 @@ package connect
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"slices"
 	"strconv"
@@ -14,7 +15,6 @@ import (
 	mqapi "nekoq/mq/api"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
-	"nekoq/pipelines/internal/quota"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
@@ -23,31 +23,28 @@ import (
 // unacknowledged, so this is also how long a stop can take.
 const takeWait = 500 * time.Millisecond
 
-// takeBytes is about the size of the largest batch.
-const takeBytes = 4 << 20
+// errQueueIdle ends a Read that has found no messages, so that the task can give up its reservation.
+var errQueueIdle = errors.New("the queue has no messages")
 
 // queueSource reads a queue. The position of a batch is its receipts, which the commit acknowledges.
 type queueSource struct {
 	mq      client.MQ
 	take    client.TakeMessages
 	follows bool
-	pool    *quota.Pool
-	owner   string
 
 	ctx      context.Context // until the source is closed
 	stop     context.CancelFunc
 	watching sync.WaitGroup
 
 	mu       sync.Mutex
-	held     [][]byte       // positions that are not committed, oldest first
-	claims   []*quota.Claim // one for each held position
-	kept     []byte         // position that Close must not return
+	held     [][]byte // positions that are not committed, oldest first
+	kept     []byte   // position that Close must not return
 	progress api.Progress
 }
 
 // newQueueSource holds messages for ackWait at a time, so that those of a dead runtime are free when its task moves.
-func newQueueSource(c *client.Client, pool *quota.Pool, env connector.Env, queue string, ackWait time.Duration) *queueSource {
-	return &queueSource{mq: c.MQ(), pool: pool, owner: env.Task.Pipeline, follows: env.Task.Spec.Follows(), take: client.TakeMessages{
+func newQueueSource(c *client.Client, env connector.Env, queue string, ackWait time.Duration) *queueSource {
+	return &queueSource{mq: c.MQ(), follows: env.Task.Spec.Follows(), take: client.TakeMessages{
 		Queue: queue, Group: env.Task.Spec.Source.Group, Max: env.MaxRecords(),
 		Wait: operation.Duration(takeWait), AckWait: operation.Duration(ackWait),
 		Member: "pipeline " + env.Task.Pipeline + "/" + strconv.Itoa(env.Task.Index),
@@ -66,54 +63,53 @@ func (q *queueSource) open(ctx context.Context, _ connector.Env, position []byte
 
 func (q *queueSource) Read(ctx context.Context) (connector.Batch, error) {
 	for ctx.Err() == nil {
-		claim, err := q.pool.Reserve(ctx, q.owner, takeBytes)
-		if err != nil {
-			return connector.Batch{}, err
-		}
-
-		// When memory is short, an idle task waits between takes, where it needs no reservation.
-		take, busy := q.take, claim.Busy()
-		if busy {
-			take.Wait = operation.Duration(time.Millisecond)
-		}
-		messages, err := q.mq.Take(q.ctx, take)
+		messages, err := q.mq.Take(q.ctx, q.take)
 		if len(messages) > 0 {
-			return q.hold(messages, claim), nil
+			return q.hold(messages), nil
 		}
-		claim.Release()
 		if err != nil && (q.ctx.Err() != nil || !errs.From(err).Retryable()) {
 			return connector.Batch{}, err
-		}
-		if busy {
-			sleep(ctx, takeWait)
 		}
 
 		if err != nil {
 			sleep(ctx, pollPause)
-		} else if !q.follows {
-			if progress, err := q.measure(ctx); err == nil && progress.Backlog == 0 {
-				return connector.Batch{}, io.EOF
-			}
+			continue
 		}
+
+		if !q.follows && q.isEmpty(ctx) {
+			return connector.Batch{}, io.EOF
+		}
+		return connector.Batch{}, errQueueIdle
 	}
 	return connector.Batch{}, ctx.Err()
 }
 
-func (q *queueSource) hold(messages []client.Message, claim *quota.Claim) connector.Batch {
-	size := 0
+func (q *queueSource) hold(messages []client.Message) connector.Batch {
 	b := connector.Batch{Records: make([]connector.Record, len(messages))}
 	for i := range messages {
 		b.Records[i] = connector.RecordOf(&messages[i])
 		b.Position = append(append(b.Position, messages[i].Receipt...), ' ')
-		size += quota.Footprint(1, len(b.Records[i].Headers), b.Records[i].Size())
 	}
-	claim.Shrink(size)
 
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.held = append(q.held, b.Position)
-	q.claims = append(q.claims, claim)
 	return b
+}
+
+// unread returns the messages of the last Read to the queue. If that fails, Close tries again.
+func (q *queueSource) unread() error {
+	q.mu.Lock()
+	last := q.held[len(q.held)-1]
+	q.mu.Unlock()
+	if err := q.settle(q.ctx, mqapi.Return, last); err != nil {
+		return err
+	}
+
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.held = q.held[:len(q.held)-1]
+	return nil
 }
 
 func (q *queueSource) request(action string, position []byte) client.SettleMessages {
@@ -173,6 +169,11 @@ func (q *queueSource) measure(ctx context.Context) (p api.Progress, err error) {
 	return p, err
 }
 
+func (q *queueSource) isEmpty(ctx context.Context) bool {
+	progress, err := q.measure(ctx)
+	return err == nil && progress.Backlog == 0
+}
+
 // keep marks the batch that a transactional sink may have stored. Its receipts must stay valid for the next attempt.
 func (q *queueSource) keep(position []byte) {
 	q.mu.Lock()
@@ -183,8 +184,7 @@ func (q *queueSource) keep(position []byte) {
 func (q *queueSource) Committed([]byte) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.claims[0].Release()
-	q.held, q.claims = q.held[1:], q.claims[1:]
+	q.held = q.held[1:]
 }
 
 func (q *queueSource) Progress() api.Progress {
@@ -197,9 +197,6 @@ func (q *queueSource) Progress() api.Progress {
 func (q *queueSource) Close() error {
 	q.stop()
 	q.watching.Wait()
-	for _, claim := range q.claims {
-		claim.Release()
-	}
 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(q.ctx), pollTimeout)
 	defer cancel()

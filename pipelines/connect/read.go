@@ -24,8 +24,9 @@ const (
 
 	// exemptBytes is how much the steps may add to a batch without using the runtime's quota.
 	exemptBytes = 32 << 10
-	// memoryWaitTime is how long a task waits for that quota before it says so.
+	// memoryWaitTime is how long a task waits for memory before it says so.
 	memoryWaitTime = 10 * time.Second
+	memoryRemedy   = "; check for blocked sinks, or give the runtime more memory"
 
 	hopsAttribute = "nekoqhops"
 )
@@ -40,9 +41,16 @@ type batch struct {
 	good, bad []connector.Record
 	position  []byte
 	counts    api.Counts // read and filtered
-	claim     *quota.Claim
+
+	reservation *quota.Reservation // of the source's records
+	claim       *quota.Claim       // of what the steps add
 
 	readTime, stepsTime time.Duration
+}
+
+func (b *batch) release() {
+	b.reservation.Release()
+	b.claim.Release()
 }
 
 // read passes the source's batches through the current steps, until an error or errEnd.
@@ -56,7 +64,7 @@ func (a *attempt) read(ctx context.Context, out chan<- *batch) error {
 
 	for {
 		began := time.Now()
-		in, err := a.source.Read(ctx)
+		in, reservation, err := a.admit(ctx)
 		if err == io.EOF { // a wrapped one is a broken connection
 			return errEnd
 		}
@@ -64,47 +72,57 @@ func (a *attempt) read(ctx context.Context, out chan<- *batch) error {
 			return fmt.Errorf("source: %w", err)
 		}
 
-		b := &batch{position: in.Position, readTime: time.Since(began)}
-		if mayLoop(&a.env.Task.Spec.Source) {
-			countHops(in.Records)
-		}
-		spec := a.spec.Load()
-		if err := chain.use(ctx, a.env, spec); err != nil {
+		b := &batch{position: in.Position, reservation: reservation, readTime: time.Since(began)}
+		if err := a.forward(ctx, b, &chain, in.Records, out); err != nil {
 			return err
 		}
-		if err := a.runSteps(ctx, b, chain.Chain, in.Records, spec.Spec.OnError != nil); err != nil {
-			return err
-		}
-		b.stepsTime = time.Since(began) - b.readTime
+	}
+}
 
-		select {
-		case out <- b:
-		case <-ctx.Done():
-			b.claim.Release()
-			return ctx.Err()
+// forward runs the steps and hands the batch to the writer, or else releases its memory.
+func (a *attempt) forward(ctx context.Context, b *batch, chain *liveChain, in []connector.Record, out chan<- *batch) error {
+	began, sent := time.Now(), false
+	defer func() {
+		if !sent {
+			b.release()
 		}
+	}()
+
+	if mayLoop(&a.env.Task.Spec.Source) {
+		countHops(in)
+	}
+	spec := a.spec.Load()
+	if err := chain.use(ctx, a.env, spec); err != nil {
+		return err
+	}
+	if err := a.runSteps(ctx, b, chain.Chain, in, spec.Spec.OnError != nil); err != nil {
+		return err
+	}
+	b.stepsTime = time.Since(began)
+
+	select {
+	case out <- b:
+		sent = true
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 }
 
 // runSteps fills a batch within the runtime's quota. Output up to the size of the input is exempt, so
 // pipelines that enlarge their records do not hold up those that don't.
 func (a *attempt) runSteps(ctx context.Context, b *batch, chain *steps.Chain, in []connector.Record, hasOnError bool) (err error) {
-	exempt := exemptBytes
-	for i := range in {
-		exempt += quota.Footprint(1, len(in[i].Headers), in[i].Size())
-	}
-
 	var slow *time.Timer
 	waiting := func() {
 		if slow == nil {
 			slow = time.AfterFunc(memoryWaitTime, func() {
-				a.setState(api.Pending, quota.ErrFull.Error()+"; check for blocked sinks, or give the runtime more memory")
+				a.setState(api.Pending, quota.ErrFull.Error()+memoryRemedy)
 			})
 		}
 	}
 
-	b.claim, err = a.runtime.output.Run(ctx, a.lease.Pipeline, exempt, func(ctx context.Context) error {
-		err := b.process(ctx, chain, in, a.env.MaxRecords(), hasOnError)
+	b.claim, err = a.runtime.output.Run(ctx, a.lease.Pipeline, exemptBytes+footprint(in), func(ctx context.Context) error {
+		err := a.process(ctx, b, chain, in, hasOnError)
 		if err != nil {
 			b.good, b.bad, b.counts = nil, nil, api.Counts{}
 		}
@@ -116,8 +134,8 @@ func (a *attempt) runSteps(ctx context.Context, b *batch, chain *steps.Chain, in
 	return err
 }
 
-// process runs the steps over records that were read with a limit.
-func (b *batch) process(ctx context.Context, chain *steps.Chain, in []connector.Record, limit int, hasOnError bool) error {
+// process runs the steps over the records of a batch.
+func (a *attempt) process(ctx context.Context, b *batch, chain *steps.Chain, in []connector.Record, hasOnError bool) error {
 	b.counts.Read = uint64(len(in))
 	size := 0
 	for rest := in; len(rest) > 0; {
@@ -134,13 +152,16 @@ func (b *batch) process(ctx context.Context, chain *steps.Chain, in []connector.
 		for i := range out {
 			if size += out[i].Size(); out[i].Err == nil {
 				b.good = append(b.good, out[i])
-			} else {
-				b.bad = append(b.bad, out[i])
+				continue
+			}
+			b.bad = append(b.bad, out[i])
+			if steps.ExceededLimit(out[i].Err) {
+				a.status.noteOverrun(&out[i], time.Now())
 			}
 		}
 
 		if size > maxCommitBytes || len(b.good)+len(b.bad) > maxCommitRecords {
-			return b.overflow(in, limit)
+			return b.overflow(in, a.env.MaxRecords())
 		}
 		if len(rest) > 0 && len(b.bad) > 0 && !hasOnError {
 			return failOn(&b.bad[0]) // the rest may time out too, record by record

@@ -22,16 +22,25 @@ func TestTimeoutFailsABatchAtOnceWithoutOnError(t *testing.T) {
 	kind := connector.NewKind("/test", "test", connector.JSONType)
 	in := []connector.Record{kind.Record("slow", "", []byte("0")), kind.Record("fast", "", []byte("1"))}
 
+	a := &attempt{task: &task{}}
 	var failed batch
-	err = failed.process(t.Context(), chain, in, len(in), false)
+	err = a.process(t.Context(), &failed, chain, in, false)
 	require.ErrorContains(t, err, `record "slow": steps[0].jq: the program ran for more than 1s`)
 	require.True(t, connector.IsPermanent(err))
 	require.Empty(t, failed.good)
 
 	var continued batch
-	require.NoError(t, continued.process(t.Context(), chain, in, len(in), true))
+	require.NoError(t, a.process(t.Context(), &continued, chain, in, true))
 	require.Len(t, continued.bad, 1)
 	require.Len(t, continued.good, 1)
+
+	a.status.set(api.Running, "")
+	now := time.Now()
+	require.Empty(t, a.status.snapshot(now).Reason, "one record counts once")
+	in[1].Err = continued.bad[0].Err
+	a.status.noteOverrun(&in[1], now)
+	require.Contains(t, a.status.snapshot(now).Reason, `record "fast"`)
+	require.Empty(t, a.status.snapshot(now.Add(overrunWindow)).Reason)
 }
 
 func TestBatchesThatWaitForTheirSinksShareTheQuota(t *testing.T) {

@@ -39,12 +39,13 @@ type task struct {
 	done             chan struct{}
 
 	batchRecords int // shrinks if batches turn out too large for one commit
+	next         forecast
 }
 
 // start runs a task once its previous assignment to this runtime, if any, has ended.
 func (r *runtime) start(spec api.Task, ttl time.Duration, previous *task) *task {
 	t := &task{
-		runtime: r, ttl: ttl, batchRecords: api.MaxBatchRecords,
+		runtime: r, ttl: ttl, batchRecords: api.MaxBatchRecords, next: forecast{bytes: api.MaxBatchBytes},
 		lease:   api.Lease{Runtime: r.self.Name, Pipeline: spec.Pipeline, Index: spec.Index, Token: spec.Token},
 		changed: make(chan struct{}, 1), done: make(chan struct{}),
 	}
@@ -74,6 +75,9 @@ func (t *task) update(spec api.Task) bool {
 		return false
 	}
 	if !reflect.DeepEqual(&spec, current) {
+		if !reflect.DeepEqual(spec.Spec.Steps, current.Spec.Steps) {
+			t.status.forgetOverruns()
+		}
 		t.spec.Store(&spec)
 		select {
 		case t.changed <- struct{}{}:
@@ -154,6 +158,9 @@ func (t *task) run() {
 		case errors.As(err, &tooLarge{}) && t.batchRecords > 1:
 			t.batchRecords = max(t.batchRecords/4, 1)
 			log.Info("reading fewer records at a time", "records", t.batchRecords, "reason", err)
+
+		case errors.Is(err, errNoRoom):
+			log.Info("reading a batch again once there is memory for it", "bytes", t.next.bytes)
 
 		case errors.As(err, &notReady{}):
 			t.setState(api.Pending, err.Error())

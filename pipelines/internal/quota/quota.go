@@ -1,8 +1,8 @@
-// Package quota bounds the memory that the output of steps takes in all tasks of a runtime, from the first
-// step until the sink has it.
+// Package quota bounds the memory of all tasks of a runtime: a Budget that of the batches of sources, and a
+// Pool that of the output of steps, both until the sink has them.
 //
-// Nobody waits while holding memory, which could deadlock. Work that cannot get more is abandoned, and
-// repeated once enough is free.
+// No batch waits for more of the memory that it holds, which could deadlock. Work that cannot get more is
+// abandoned, and repeated once enough is free.
 package quota
 
 import (
@@ -34,8 +34,6 @@ func NewPool(size int) *Pool { return &Pool{size: size, byOwner: map[string]int{
 type Claim struct {
 	pool  *Pool
 	owner string
-
-	overdraft bool // the only claim of an owner may exceed the pool
 
 	exempt int // bytes that need no memory of the pool
 	kept   int // bytes of finished output
@@ -124,7 +122,7 @@ func (c *Claim) resize(want int) <-chan struct{} {
 	defer p.mu.Unlock()
 
 	owned, free := p.byOwner[c.owner]+more, p.size-p.used-more
-	if more > 0 && (free < 0 && !c.overdraft || owned > want && owned > free) {
+	if more > 0 && (free < 0 || owned > want && owned > free) {
 		if p.freed == nil {
 			p.freed = make(chan struct{})
 		}

@@ -156,7 +156,7 @@ func (a *attempt) process(ctx context.Context, b *batch, chain *steps.Chain, in 
 			}
 			b.bad = append(b.bad, out[i])
 			if steps.ExceededLimit(out[i].Err) {
-				a.status.noteOverrun(&out[i], time.Now())
+				a.overruns.add(&out[i], time.Now())
 			}
 		}
 

@@ -22,7 +22,7 @@ func TestTimeoutFailsABatchAtOnceWithoutOnError(t *testing.T) {
 	kind := connector.NewKind("/test", "test", connector.JSONType)
 	in := []connector.Record{kind.Record("slow", "", []byte("0")), kind.Record("fast", "", []byte("1"))}
 
-	a := &attempt{task: &task{}}
+	a := &attempt{task: &task{overruns: &overruns{}}}
 	var failed batch
 	err = a.process(t.Context(), &failed, chain, in, false)
 	require.ErrorContains(t, err, `record "slow": steps[0].jq: the program ran for more than 1s`)
@@ -34,13 +34,12 @@ func TestTimeoutFailsABatchAtOnceWithoutOnError(t *testing.T) {
 	require.Len(t, continued.bad, 1)
 	require.Len(t, continued.good, 1)
 
-	a.status.set(api.Running, "")
 	now := time.Now()
-	require.Empty(t, a.status.snapshot(now).Reason, "one record counts once")
+	require.Empty(t, a.overruns.reason(now), "one record counts once")
 	in[1].Err = continued.bad[0].Err
-	a.status.noteOverrun(&in[1], now)
-	require.Contains(t, a.status.snapshot(now).Reason, `record "fast"`)
-	require.Empty(t, a.status.snapshot(now.Add(overrunWindow)).Reason)
+	a.overruns.add(&in[1], now)
+	require.Contains(t, a.overruns.reason(now), `record "fast"`)
+	require.Empty(t, a.overruns.reason(now.Add(overrunWindow)))
 }
 
 func TestBatchesThatWaitForTheirSinksShareTheQuota(t *testing.T) {

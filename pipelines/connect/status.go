@@ -1,7 +1,6 @@
 package connect
 
 import (
-	"fmt"
 	"strings"
 	"sync"
 	"time"
@@ -16,8 +15,6 @@ const (
 	maxTextBytes = 4000
 	// minWindow is the shortest time over which the rate and the timings are taken.
 	minWindow = time.Second
-	// overrunWindow is the time within which a second overrun needs attention, and for how long it does.
-	overrunWindow = 10 * time.Minute
 )
 
 // status collects what a task reports. It is safe for concurrent use.
@@ -27,18 +24,10 @@ type status struct {
 	source   connector.Source // while it is open
 	measured time.Time        // when the retained log was last asked for
 	starved  bool             // the pipeline gets no memory to read
-	overrun  overrun          // the latest
 
 	since              time.Time
 	records            int
 	read, steps, write stopwatch
-}
-
-// overrun is a record on which a step has exceeded its time or memory.
-type overrun struct {
-	text     string
-	at       time.Time
-	repeated bool
 }
 
 type stopwatch struct {
@@ -86,21 +75,6 @@ func (s *status) noteError(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.shown.LastError, s.shown.LastErrorAt = clip(err.Error(), maxTextBytes), time.Now()
-}
-
-// noteOverrun counts a record once, even if the steps run on it again.
-func (s *status) noteOverrun(r *connector.Record, now time.Time) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if text := fmt.Sprintf("record %s: %v", describe(r), r.Err); text != s.overrun.text {
-		s.overrun = overrun{text: text, at: now, repeated: now.Sub(s.overrun.at) < overrunWindow}
-	}
-}
-
-func (s *status) forgetOverruns() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.overrun = overrun{}
 }
 
 func (s *status) setStarved(starved bool) {
@@ -160,11 +134,8 @@ func (s *status) snapshot(now time.Time) api.Status {
 	}
 
 	shown := s.shown
-	switch {
-	case s.starved && shown.State != api.Failed:
+	if s.starved && shown.State != api.Failed {
 		shown.State, shown.Reason = api.Pending, errNoRoom.Error()+memoryRemedy
-	case shown.State == api.Running && s.overrun.repeated && now.Sub(s.overrun.at) < overrunWindow:
-		shown.Reason = s.overrun.text
 	}
 	return shown
 }

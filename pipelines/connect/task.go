@@ -28,9 +28,10 @@ type task struct {
 	lease   api.Lease
 	ttl     time.Duration // of the runtime's lease
 
-	spec    atomic.Pointer[api.Task]
-	changed chan struct{}
-	status  status
+	spec     atomic.Pointer[api.Task]
+	changed  chan struct{}
+	status   status
+	overruns *overruns
 
 	// reading ends when the task stops, and writing when its last batch must be given up.
 	reading, writing context.Context
@@ -47,7 +48,7 @@ func (r *runtime) start(spec api.Task, ttl time.Duration, previous *task) *task 
 	t := &task{
 		runtime: r, ttl: ttl, batchRecords: api.MaxBatchRecords, next: forecast{bytes: api.MaxBatchBytes},
 		lease:   api.Lease{Runtime: r.self.Name, Pipeline: spec.Pipeline, Index: spec.Index, Token: spec.Token},
-		changed: make(chan struct{}, 1), done: make(chan struct{}),
+		changed: make(chan struct{}, 1), done: make(chan struct{}), overruns: r.overrunsOf(&spec),
 	}
 	t.spec.Store(&spec)
 	t.status.set(api.Starting, "")
@@ -76,7 +77,7 @@ func (t *task) update(spec api.Task) bool {
 	}
 	if !reflect.DeepEqual(&spec, current) {
 		if !reflect.DeepEqual(spec.Spec.Steps, current.Spec.Steps) {
-			t.status.forgetOverruns()
+			t.overruns.reset()
 		}
 		t.spec.Store(&spec)
 		select {
@@ -106,6 +107,9 @@ func (t *task) isDone() bool {
 
 func (t *task) report() api.Report {
 	status := t.status.snapshot(time.Now())
+	if status.State == api.Running {
+		status.Reason = t.overruns.reason(time.Now())
+	}
 	if status.Reason != "" || status.LastError != "" {
 		redact := redactorOf(t.spec.Load())
 		status.Reason, status.LastError = redact(status.Reason), redact(status.LastError)

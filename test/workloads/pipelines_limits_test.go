@@ -15,7 +15,7 @@ func TestStepThatKeepsExceedingItsLimitsNeedsAttention(t *testing.T) {
 	s := startSite(t, func(c *configs.Config) {
 		c.Pipelines.Runtime, c.Pipelines.HeartbeatInterval, c.Pipelines.Lease = pipelines.RuntimeOn, 50*time.Millisecond, time.Hour
 	})
-	const route = `"source":{"queue":"in"},"sink":{"topic":"out"},"on_error":{"topic":"bad"}`
+	const route = `"parallel":2,"source":{"queue":"in"},"sink":{"topic":"out"},"on_error":{"topic":"bad"}`
 	s.declare("in")
 	s.declare("out")
 	s.apply("p", route, `"steps":[{"jq":"last(repeat(1))"}]`)

@@ -42,7 +42,7 @@ func (a *attempt) admit(ctx context.Context) (connector.Batch, *quota.Reservatio
 		case errors.Is(err, errQueueIdle):
 			a.next, err = forecast{}, nil
 		case errors.Is(err, errNoRoom) && a.queue != nil:
-			err = a.queue.unread()
+			err = a.queue.unread(ctx)
 		}
 		if err != nil {
 			return connector.Batch{}, nil, err

@@ -97,12 +97,18 @@ func (q *queueSource) hold(messages []client.Message) connector.Batch {
 	return b
 }
 
-// unread returns the messages of the last Read to the queue. If that fails, Close tries again.
-func (q *queueSource) unread() error {
+// unread returns the messages of the last Read to the queue. It outlasts an overloaded server, because
+// later messages would overtake those that stay held.
+func (q *queueSource) unread(ctx context.Context) error {
 	q.mu.Lock()
 	last := q.held[len(q.held)-1]
 	q.mu.Unlock()
-	if err := q.settle(q.ctx, mqapi.Return, last); err != nil {
+
+	err := q.settle(q.ctx, mqapi.Return, last)
+	for err != nil && errs.From(err).Retryable() && sleep(ctx, pollPause) {
+		err = q.settle(q.ctx, mqapi.Return, last)
+	}
+	if err != nil {
 		return err
 	}
 

@@ -21,50 +21,50 @@ import (
 	"nekoq/services/operation"
 )
 
-// binding is how one route of an operation reads its request: which members stand in the
-// path, the query and the body, and the schemas that check them. It is made once.
+// binding maps an HTTP request to an operation's request struct. It records which fields come from the
+// path, the query and the body, and the schemas that validate them. It is built once per route.
 type binding struct {
 	srv          *Server
 	op           *operation.Operation
 	shape        *shape.Shape
 	doc          *huma.Operation
 	params       []param
-	ifRevision   []int        // the member that If-Match stands for, nil for none
-	wait         []int        // the member that both the query and the body accept, nil for none
-	body         *huma.Schema // nil: no member stands in the body
+	ifRevision   []int        // index of the field that If-Match sets, or nil
+	wait         []int        // index of the wait field if both query and body accept it, or nil
+	body         *huma.Schema // nil if the route has no body
 	bodyRequired bool
 	status       int
-	reads        bool // a GET
+	isGet        bool
 }
 
-// param is a member of the request in the path or the query.
+// param is a request field that comes from the path or the query.
 type param struct {
-	name     string
-	path     bool
-	required bool
-	resumes  bool        // says where a stream goes on: Last-Event-ID is stronger
-	anyText  func() bool // a string whose schema has no rules
-	index    []int
-	schema   *huma.Schema
+	name            string
+	path            bool
+	required        bool
+	isResumePoint   bool        // where a stream resumes; Last-Event-ID overrides it
+	isUnconstrained func() bool // a string that needs no schema validation
+	index           []int
+	schema          *huma.Schema
 }
 
 const (
 	ifRevision = "if_revision"
-	waitMember = "wait"
+	waitField  = "wait"
 )
 
-// newBinding sorts the members of a request to their places, and documents them in doc.
-func (s *Server) newBinding(o *operation.Operation, r operation.Route, doc *huma.Operation) *binding {
-	b := &binding{srv: s, op: o, shape: shape.Of(o.Request), doc: doc, reads: r.Method == http.MethodGet, status: statusOf(o)}
+// newBinding assigns each request field to the path, the query or the body, and documents it in doc.
+func (s *Server) newBinding(op *operation.Operation, r operation.Route, doc *huma.Operation) *binding {
+	b := &binding{srv: s, op: op, shape: shape.Of(op.Request), doc: doc, isGet: r.Method == http.MethodGet, status: successStatus(op)}
 	registry := s.api.Components.Schemas
 	hasBody := r.Method != http.MethodGet && r.Method != http.MethodDelete
 
 	var inBody []reflect.StructField
-	all := true
-	for _, f := range membersOf(o.Request) {
-		name := memberName(f)
+	allInBody := true
+	for _, f := range jsonFields(op.Request) {
+		name := jsonFieldName(f)
 		inPath := strings.Contains(r.Path, "{"+name+"}") || strings.Contains(r.Path, "{"+name+"...}")
-		inBoth := hasBody && name == waitMember && f.Type == reflect.TypeFor[operation.Duration]()
+		inBoth := hasBody && name == waitField && f.Type == reflect.TypeFor[operation.Duration]()
 		if inBoth {
 			b.wait = f.Index
 			b.addParam(registry, f, name, false)
@@ -73,13 +73,13 @@ func (s *Server) newBinding(o *operation.Operation, r operation.Route, doc *huma
 			inBody = append(inBody, reflect.StructField{Name: f.Name, Type: f.Type, Tag: f.Tag})
 			continue
 		}
-		all = false
+		allInBody = false
 		if isObject(f.Type) {
-			continue // it has no form in a query: this route does without it
+			continue // a query cannot express an object, so this route omits the field
 		}
 		b.addParam(registry, f, name, inPath)
 	}
-	if o.Streams {
+	if op.Streams {
 		doc.Parameters = append(doc.Parameters, WaitParams()[0])
 	}
 	if b.ifRevision != nil {
@@ -87,35 +87,35 @@ func (s *Server) newBinding(o *operation.Operation, r operation.Route, doc *huma
 	}
 
 	if len(inBody) > 0 {
-		b.documentBody(registry, inBody, all)
+		b.documentBody(registry, inBody, allInBody)
 	}
-	b.documentAnswer()
+	b.documentResponse()
 	return b
 }
 
-func statusOf(o *operation.Operation) int {
+func successStatus(op *operation.Operation) int {
 	switch {
-	case o.Status != 0:
-		return o.Status
-	case o.Answer.NumField() == 0:
+	case op.Status != 0:
+		return op.Status
+	case op.Answer.NumField() == 0:
 		return http.StatusNoContent
 	}
 	return http.StatusOK
 }
 
-// membersOf gives the fields that encoding/json sees, those of embedded structs too.
-func membersOf(t reflect.Type) []reflect.StructField {
+// jsonFields returns the fields that encoding/json encodes, including those of embedded structs.
+func jsonFields(t reflect.Type) []reflect.StructField {
 	return slices.DeleteFunc(reflect.VisibleFields(t), func(f reflect.StructField) bool {
 		return !f.IsExported() || f.Tag.Get("json") == "-" || f.Anonymous && f.Tag.Get("json") == ""
 	})
 }
 
-// isObject tells whether values are JSON objects, and so no parameters.
+// isObject reports whether t is encoded as a JSON object, which cannot be a parameter.
 func isObject(t reflect.Type) bool {
 	return t.Kind() == reflect.Map || t.Kind() == reflect.Struct && !reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
 }
 
-func memberName(f reflect.StructField) string {
+func jsonFieldName(f reflect.StructField) string {
 	if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" {
 		return name
 	}
@@ -123,17 +123,17 @@ func memberName(f reflect.StructField) string {
 }
 
 func (b *binding) addParam(registry huma.Registry, f reflect.StructField, name string, inPath bool) {
-	p := param{name: name, path: inPath, index: f.Index, required: inPath || f.Tag.Get("required") == "true", resumes: name == "revision" || f.Tag.Get("resume") == "true"}
+	p := param{name: name, path: inPath, index: f.Index, required: inPath || f.Tag.Get("required") == "true", isResumePoint: name == "revision" || f.Tag.Get("resume") == "true"}
 	p.schema = huma.SchemaFromField(registry, f, b.op.Name+name)
 	_, opts, _ := strings.Cut(f.Tag.Get("json"), ",")
-	patchString(p.schema, f.Type, opts)
+	patchTypeSchema(p.schema, f.Type, opts)
 	if p.schema.Nullable {
 		plain := *p.schema
-		plain.Nullable = false // a parameter that is there has a value
+		plain.Nullable = false // a parameter may be absent, but never null
 		p.schema = &plain
 	}
 	isString, schema := f.Type == reflect.TypeFor[string](), p.schema
-	p.anyText = sync.OnceValue(func() bool { return isString && acceptsAnyText(schema) })
+	p.isUnconstrained = sync.OnceValue(func() bool { return isString && acceptsAnyText(schema) })
 
 	in := "query"
 	if inPath {
@@ -146,18 +146,18 @@ func (b *binding) addParam(registry huma.Registry, f reflect.StructField, name s
 	b.doc.Parameters = append(b.doc.Parameters, &huma.Param{Name: name, In: in, Required: p.required, Description: f.Tag.Get("doc"), Schema: p.schema})
 }
 
-// acceptsAnyText reports whether schema is that of a string without rules.
+// acceptsAnyText reports whether schema describes a string without constraints.
 func acceptsAnyText(schema *huma.Schema) bool {
 	rules, _ := json.Marshal(schema)
 	none, _ := json.Marshal(&huma.Schema{Type: huma.TypeString, Description: schema.Description})
 	return bytes.Equal(rules, none)
 }
 
-// documentBody makes the schema of the members in the body: the request's own, or where
-// some members stand elsewhere that of a struct with the others.
-func (b *binding) documentBody(registry huma.Registry, fields []reflect.StructField, all bool) {
+// documentBody builds the schema of the body. If some fields come from the path or the query, it uses a
+// synthetic struct of the remaining fields instead of the request type.
+func (b *binding) documentBody(registry huma.Registry, fields []reflect.StructField, allInBody bool) {
 	t := b.op.Request
-	if !all {
+	if !allInBody {
 		t = reflect.StructOf(fields)
 	}
 	ref := registry.Schema(t, true, schemaName(b.op.Name)+"Body")
@@ -175,7 +175,7 @@ func schemaName(operation string) string {
 	return out.String()
 }
 
-func (b *binding) documentAnswer() {
+func (b *binding) documentResponse() {
 	status := strconv.Itoa(b.status)
 	b.doc.Responses[status] = &huma.Response{Description: http.StatusText(b.status)}
 	if b.status == http.StatusNoContent {
@@ -187,48 +187,51 @@ func (b *binding) documentAnswer() {
 		content[StreamType] = &huma.MediaType{Schema: schema}
 	}
 	b.doc.Responses[status].Content = content
-	if b.reads && reflect.PointerTo(b.op.Answer).Implements(reflect.TypeFor[versioned]()) {
+	if b.isGet && reflect.PointerTo(b.op.Answer).Implements(reflect.TypeFor[versioned]()) {
 		ReadTags(b.doc)
 	}
 }
 
-// read makes the request of an HTTP request. Everything that is wrong is told at once.
+// read decodes and validates an HTTP request, and returns a pointer to the operation's request struct.
+// Schema violations are collected into one error, first for the parameters and then for the body.
 func (b *binding) read(c *gin.Context) (any, error) {
-	q := b.op.NewRequest()
-	into := reflect.ValueOf(q).Elem()
+	req := b.op.NewRequest()
+	dst := reflect.ValueOf(req).Elem()
 
-	wrong, err := b.readParams(c, into)
+	violations, err := b.readParams(c, dst)
 	if err != nil {
 		return nil, err
 	}
-	if len(wrong) > 0 {
-		return nil, b.invalid(wrong...)
+	if len(violations) > 0 {
+		return nil, b.validationError(violations...)
 	}
 
 	if b.body != nil {
-		if err := b.readBody(c, q); err != nil {
+		if err := b.readBody(c, req); err != nil {
 			return nil, err
 		}
 	}
 	if b.wait != nil {
-		return q, CheckWait(c, operation.Duration(into.FieldByIndex(b.wait).Int()))
+		return req, CheckWait(c, operation.Duration(dst.FieldByIndex(b.wait).Int()))
 	}
-	return q, nil
+	return req, nil
 }
 
 // CheckWait rejects a wait in the body that contradicts the one in the query.
 func CheckWait(c *gin.Context, inBody operation.Duration) error {
-	text := c.Query(waitMember)
+	text := c.Query(waitField)
 	if text == "" {
 		return nil
 	}
 	if inQuery, _ := operation.ParseDuration(text); operation.Duration(inQuery) != inBody {
-		return errs.Invalid(waitMember, inBody.String(), "the value in the query, "+strconv.Quote(text)+", or omit one of them")
+		return errs.Invalid(waitField, inBody.String(), "the value in the query, "+strconv.Quote(text)+", or omit one of them")
 	}
 	return nil
 }
 
-func (b *binding) readParams(c *gin.Context, into reflect.Value) (wrong []error, err error) {
+// readParams sets the fields of dst from the path and the query. It collects schema violations, and stops
+// at any other error.
+func (b *binding) readParams(c *gin.Context, dst reflect.Value) (violations []error, err error) {
 	for i := range b.params {
 		p := &b.params[i]
 		text, given := "", p.path
@@ -238,7 +241,7 @@ func (b *binding) readParams(c *gin.Context, into reflect.Value) (wrong []error,
 			text, given = c.GetQuery(p.name)
 		}
 
-		if p.resumes && b.op.Streams {
+		if p.isResumePoint && b.op.Streams {
 			switch resume, err := resumeFrom(c); {
 			case err != nil:
 				return nil, err
@@ -247,43 +250,43 @@ func (b *binding) readParams(c *gin.Context, into reflect.Value) (wrong []error,
 			}
 		}
 
-		// Some parameters have a second spelling, or a header that stands for them.
+		// if_revision can also come from a conditional header, and stale from the consistency parameter.
 		if b.ifRevision != nil && p.name == ifRevision {
 			rev, err := IfRevision(c.Request.Context(), text)
 			if err != nil {
 				return nil, err
 			}
-			into.FieldByIndex(p.index).Set(reflect.ValueOf(rev))
+			dst.FieldByIndex(p.index).Set(reflect.ValueOf(rev))
 			continue
 		}
-		if p.name == stale && !p.path {
-			old, err := StaleOf(c)
+		if p.name == staleQuery && !p.path {
+			allowStale, err := StaleOf(c)
 			if err != nil {
 				return nil, err
 			}
-			into.FieldByIndex(p.index).SetBool(old)
+			dst.FieldByIndex(p.index).SetBool(allowStale)
 			continue
 		}
 
 		if !given {
 			if p.required {
-				wrong = append(wrong, &huma.ErrorDetail{Location: "query." + p.name, Message: isMissing})
+				violations = append(violations, &huma.ErrorDetail{Location: "query." + p.name, Message: msgMissingField})
 			}
 			continue
 		}
-		wrong = append(wrong, b.setParam(c, p, into, text)...)
+		violations = append(violations, b.setParam(c, p, dst, text)...)
 	}
-	return wrong, nil
+	return violations, nil
 }
 
-// setParam reads a parameter into its member and checks it against its schema.
-func (b *binding) setParam(c *gin.Context, p *param, into reflect.Value, text string) []error {
-	at := "query."
+// setParam parses a parameter into its field and validates it against its schema.
+func (b *binding) setParam(c *gin.Context, p *param, dst reflect.Value, text string) []error {
+	locationPrefix := "query."
 	if p.path {
-		at = "path."
+		locationPrefix = "path."
 	}
-	field := into.FieldByIndex(p.index)
-	if p.anyText() && utf8.ValidString(text) {
+	field := dst.FieldByIndex(p.index)
+	if p.isUnconstrained() && utf8.ValidString(text) {
 		field.SetString(text)
 		return nil
 	}
@@ -296,16 +299,16 @@ func (b *binding) setParam(c *gin.Context, p *param, into reflect.Value, text st
 
 	value, want := setText(field, text)
 	if p.schema.Type == huma.TypeString {
-		value = text // also of a number that travels as a string
+		value = text // includes numbers that are encoded as strings
 	}
 	if want != "" {
-		return []error{&huma.ErrorDetail{Location: at + p.name, Message: "expected " + want, Value: text}}
+		return []error{&huma.ErrorDetail{Location: locationPrefix + p.name, Message: "expected " + want, Value: text}}
 	}
-	return b.validate(p.schema, at+p.name, value)
+	return b.validate(p.schema, locationPrefix+p.name, value)
 }
 
-// setText parses text into v, which may be a pointer. value is what the schema's check
-// takes; want says what text should have been.
+// setText parses text into v, which may be a pointer. It returns the value in the form that the schema
+// validator expects. If text is invalid, want describes the expected input.
 func setText(v reflect.Value, text string) (value any, want string) {
 	if v.Kind() == reflect.Pointer {
 		v.Set(reflect.New(v.Type().Elem()))
@@ -327,7 +330,7 @@ func setText(v reflect.Value, text string) (value any, want string) {
 		return text, ""
 	case reflect.Bool:
 		on, err := strconv.ParseBool(text)
-		if err != nil && text != "" { // ?stale is ?stale=true
+		if err != nil && text != "" { // ?stale means ?stale=true
 			return nil, "true or false"
 		}
 		v.SetBool(on || text == "")
@@ -357,8 +360,8 @@ func setText(v reflect.Value, text string) (value any, want string) {
 	panic("httpapi: a parameter cannot be of type " + v.Type().String())
 }
 
-// readBody measures the JSON body, checks it against its schema and reads it into q.
-func (b *binding) readBody(c *gin.Context, q any) error {
+// readBody checks the JSON body against its size limits and its schema, and then decodes it into req.
+func (b *binding) readBody(c *gin.Context, req any) error {
 	body, err := readAll(c.Request)
 	if err != nil {
 		return errs.From(err)
@@ -369,7 +372,7 @@ func (b *binding) readBody(c *gin.Context, q any) error {
 		}
 		return nil
 	}
-	if kind, _, err := mime.ParseMediaType(c.ContentType()); c.ContentType() != "" && (err != nil || kind != jsonType) {
+	if mediaType, _, err := mime.ParseMediaType(c.ContentType()); c.ContentType() != "" && (err != nil || mediaType != jsonType) {
 		return errs.New(errs.UnsupportedMedia, "unsupported content type: want Content-Type: %s", jsonType).
 			With(errs.Detail{Field: "Content-Type", Limit: jsonType, Help: "curl: -H 'Content-Type: application/json', or --json"})
 	}
@@ -382,29 +385,29 @@ func (b *binding) readBody(c *gin.Context, q any) error {
 	if err := unmarshalJSON(outline, &tree); err != nil {
 		return err
 	}
-	if err := b.dropRepeated(c, tree); err != nil {
+	if err := b.dropPathFields(c, tree); err != nil {
 		return err
 	}
-	if found := b.validate(b.body, "body", tree); len(found) > 0 {
-		return b.invalid(found...)
+	if violations := b.validate(b.body, "body", tree); len(violations) > 0 {
+		return b.validationError(violations...)
 	}
-	return unmarshalJSON(body, q)
+	return unmarshalJSON(body, req)
 }
 
-// dropRepeated takes what the path says already out of a body: who changes what a GET gave
-// sends the name along. Another value is refused.
-func (b *binding) dropRepeated(c *gin.Context, tree any) error {
-	members, _ := tree.(map[string]any)
+// dropPathFields removes the fields that repeat a path parameter from the decoded body, so that a client
+// can edit a GET response and send it back with its name. It rejects a value that contradicts the path.
+func (b *binding) dropPathFields(c *gin.Context, tree any) error {
+	fields, _ := tree.(map[string]any)
 	for i := range b.params {
 		p := &b.params[i]
-		v, repeated := members[p.name].(string)
+		v, repeated := fields[p.name].(string)
 		if !p.path || !repeated {
 			continue
 		}
-		if in := Param(c, p.name); v != in && v != "" {
-			return errs.Invalid(p.name, v, "the value in the path, "+strconv.Quote(in)+", or omit the field")
+		if inPath := Param(c, p.name); v != inPath && v != "" {
+			return errs.Invalid(p.name, v, "the value in the path, "+strconv.Quote(inPath)+", or omit the field")
 		}
-		delete(members, p.name)
+		delete(fields, p.name)
 	}
 	return nil
 }

@@ -11,49 +11,51 @@ import (
 	"nekoq/services/record"
 )
 
-// response is what a handler has written, held back from the client.
-type response struct {
+// capturedResponse is a handler's response, buffered so that it can be stored under an idempotency key
+// before it is sent.
+type capturedResponse struct {
 	status int
 	header http.Header
 	body   []byte
-	needs  []auth.Demand // the permissions that the handler has used
+	needs  []auth.Demand // the permissions that the request required
 }
 
 // capture runs a handler and returns its response instead of sending it.
-func capture(c *gin.Context, handle func()) *response {
+func capture(c *gin.Context, handle func()) *capturedResponse {
 	header := c.Writer.Header()
 	before := maps.Clone(header)
-	w := &captureWriter{ResponseWriter: c.Writer, response: response{status: http.StatusOK, header: http.Header{}}}
+	w := &captureWriter{ResponseWriter: c.Writer, capturedResponse: capturedResponse{status: http.StatusOK, header: http.Header{}}}
 	c.Writer = w
 	defer func() { c.Writer = w.ResponseWriter }()
 	handle()
 
-	// Handlers also set headers past the writer. Those of the connection are not the response's.
+	// Handlers also set headers directly, bypassing the writer, so compare the map with its earlier
+	// state. The Connection header applies to this connection only and is not captured.
 	for name, values := range header {
-		if _, was := before[name]; !was && name != "Connection" {
+		if _, existed := before[name]; !existed && name != "Connection" {
 			w.header[name] = values
 			delete(header, name)
 		}
 	}
-	return &w.response
+	return &w.capturedResponse
 }
 
-func (r *response) send(c *gin.Context) {
+func (r *capturedResponse) send(c *gin.Context) {
 	maps.Copy(c.Writer.Header(), r.header)
 	c.Writer.WriteHeader(r.status)
 	c.Writer.WriteHeaderNow()
-	_, _ = c.Writer.Write(r.body) // it fails when the client has left
+	_, _ = c.Writer.Write(r.body) // fails only if the client has disconnected
 }
 
-// isFinal reports whether r is the outcome of the operation. Malformed or unauthorized requests
-// and passing failures have none, so their key stays free.
-func (r *response) isFinal() bool {
+// isFinal reports whether r is the outcome of the operation and should be stored. Malformed requests,
+// authorization failures and transient errors are not, so their idempotency key can be used again.
+func (r *capturedResponse) isFinal() bool {
 	return r.status < http.StatusBadRequest ||
 		slices.Contains([]int{http.StatusNotFound, http.StatusConflict, http.StatusGone, http.StatusPreconditionFailed}, r.status)
 }
 
 // encode returns the stored form: status, body, header lines and permissions.
-func (r *response) encode() []byte {
+func (r *capturedResponse) encode() []byte {
 	b := record.AppendBytes(record.AppendUints(nil, uint64(r.status)), r.body)
 
 	b = record.AppendUints(b, uint64(len(r.header)))
@@ -66,34 +68,34 @@ func (r *response) encode() []byte {
 
 	b = record.AppendUints(b, uint64(len(r.needs)))
 	for _, d := range r.needs {
-		for _, text := range [...]string{string(d.Action), d.Resource.Service, d.Resource.Kind, d.Resource.Name, d.Resource.End} {
-			b = record.AppendBytes(b, text)
+		for _, str := range [...]string{string(d.Action), d.Resource.Service, d.Resource.Kind, d.Resource.Name, d.Resource.End} {
+			b = record.AppendBytes(b, str)
 		}
 	}
 	return b
 }
 
-func decodeResponse(b []byte) (*response, error) {
-	from := record.NewReader(b)
-	text := func() string { return string(from.Bytes()) }
-	r := &response{status: int(from.Uint()), body: from.Bytes(), header: http.Header{}}
+func decodeResponse(b []byte) (*capturedResponse, error) {
+	reader := record.NewReader(b)
+	readString := func() string { return string(reader.Bytes()) }
+	r := &capturedResponse{status: int(reader.Uint()), body: reader.Bytes(), header: http.Header{}}
 
-	for range from.Count() {
-		name := text()
-		for range from.Count() {
-			r.header[name] = append(r.header[name], text())
+	for range reader.Count() {
+		name := readString()
+		for range reader.Count() {
+			r.header[name] = append(r.header[name], readString())
 		}
 	}
-	for range from.Count() {
-		r.needs = append(r.needs, auth.Demand{Action: auth.Action(text()), Resource: auth.Resource{Service: text(), Kind: text(), Name: text(), End: text()}})
+	for range reader.Count() {
+		r.needs = append(r.needs, auth.Demand{Action: auth.Action(readString()), Resource: auth.Resource{Service: readString(), Kind: readString(), Name: readString(), End: readString()}})
 	}
-	return r, from.Err("a stored response")
+	return r, reader.Err("a stored response")
 }
 
-// captureWriter is a gin.ResponseWriter that writes into a response.
+// captureWriter is a gin.ResponseWriter that writes into a capturedResponse.
 type captureWriter struct {
 	gin.ResponseWriter
-	response
+	capturedResponse
 	written bool
 }
 

@@ -39,7 +39,7 @@ type Config struct {
 	Pprof                 bool          `koanf:"pprof" doc:"Serve Go profiles under /debug/pprof/."`
 }
 
-// DefaultConfig gives the values that are used where nothing is set.
+// DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{
 		Listen:                "127.0.0.1:9310",
@@ -65,37 +65,36 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate gives every mistake, each as invalid_argument with the path of the
-// field relative to the section.
+// Validate returns an invalid_argument error for each invalid setting. Field paths are relative to the section.
 func (c Config) Validate() []error {
-	var bad errs.Limits
+	var problems errs.Limits
 	_, port, err := net.SplitHostPort(c.Listen)
-	bad.Want(err == nil && port != "", "listen", c.Listen, "host:port, such as 127.0.0.1:9310")
+	problems.Want(err == nil && port != "", "listen", c.Listen, "host:port, such as 127.0.0.1:9310")
 
-	atLeast := func(field string, v, low int64) { bad.Want(v >= low, field, v, "at least "+itoa(low)) }
+	atLeast := func(field string, v, low int64) { problems.Want(v >= low, field, v, "at least "+itoa(low)) }
 	atLeast("max_body_bytes", c.MaxBodyBytes, 1)
-	bad.Number("max_header_bytes", c.MaxHeaderBytes, 1024, 1<<30, "")
+	problems.Number("max_header_bytes", c.MaxHeaderBytes, 1024, 1<<30, "")
 	atLeast("max_concurrent_requests", c.MaxConcurrentRequests, 1)
 	atLeast("max_waiting", c.MaxWaiting, 1)
 	atLeast("default_page_size", int64(c.DefaultPageSize), 1)
 	atLeast("max_page_size", int64(c.MaxPageSize), 1)
 	atLeast("gzip_min_bytes", c.GzipMinBytes, 0)
 
-	lasts := func(field string, v time.Duration) {
-		bad.Want(v > 0 && v <= 24*time.Hour, field, v, "above 0s, at most 24h0m0s")
+	positiveDuration := func(field string, v time.Duration) {
+		problems.Want(v > 0 && v <= 24*time.Hour, field, v, "above 0s, at most 24h0m0s")
 	}
-	lasts("request_timeout", c.RequestTimeout)
-	lasts("long_request_timeout", c.LongRequestTimeout)
-	lasts("max_wait", c.MaxWait)
-	lasts("stream_heartbeat", c.StreamHeartbeat)
-	lasts("stream_write_timeout", c.StreamWriteTimeout)
-	lasts("read_header_timeout", c.ReadHeaderTimeout)
-	lasts("body_read_timeout", c.BodyReadTimeout)
-	lasts("idle_timeout", c.IdleTimeout)
-	lasts("drain_timeout", c.DrainTimeout)
+	positiveDuration("request_timeout", c.RequestTimeout)
+	positiveDuration("long_request_timeout", c.LongRequestTimeout)
+	positiveDuration("max_wait", c.MaxWait)
+	positiveDuration("stream_heartbeat", c.StreamHeartbeat)
+	positiveDuration("stream_write_timeout", c.StreamWriteTimeout)
+	positiveDuration("read_header_timeout", c.ReadHeaderTimeout)
+	positiveDuration("body_read_timeout", c.BodyReadTimeout)
+	positiveDuration("idle_timeout", c.IdleTimeout)
+	positiveDuration("drain_timeout", c.DrainTimeout)
 
-	bad.Time("slow_request", c.SlowRequest, 0, 24*time.Hour)
-	bad.Want(c.DefaultPageSize <= c.MaxPageSize || c.MaxPageSize < 1, "default_page_size", c.DefaultPageSize, "at most max_page_size = "+itoa(int64(c.MaxPageSize)))
-	bad.Want(c.AccessLog == AccessLogOff || c.AccessLog == AccessLogErrors || c.AccessLog == AccessLogAll, "access_log", c.AccessLog, "off, errors or all")
-	return bad
+	problems.Time("slow_request", c.SlowRequest, 0, 24*time.Hour)
+	problems.Want(c.DefaultPageSize <= c.MaxPageSize || c.MaxPageSize < 1, "default_page_size", c.DefaultPageSize, "at most max_page_size = "+itoa(int64(c.MaxPageSize)))
+	problems.Want(c.AccessLog == AccessLogOff || c.AccessLog == AccessLogErrors || c.AccessLog == AccessLogAll, "access_log", c.AccessLog, "off, errors or all")
+	return problems
 }

@@ -10,50 +10,49 @@ import (
 	"nekoq/services/errs"
 )
 
-// A read says how fresh it must be by stale=true or by consistency=stale, which mean the
-// same.
+// A client requests a stale read with either stale=true or consistency=stale.
 const (
-	consistency = "consistency"
-	stale       = "stale"
+	consistencyQuery = "consistency"
+	staleQuery       = "stale"
 )
 
-// StaleParam documents the parameter stale; the server documents consistency beside it.
+// StaleParam documents the stale parameter. The server adds the consistency parameter automatically.
 func StaleParam() *huma.Param {
 	return &huma.Param{
-		Name: stale, In: "query", Schema: &huma.Schema{Type: "boolean"},
+		Name: staleQuery, In: "query", Schema: &huma.Schema{Type: "boolean"},
 		Description: "Allow a stale read: respond immediately from this node's local state, and report its lag. By default, the response reflects every write acknowledged before the request.",
 	}
 }
 
-// documentConsistency adds the other word to a route that knows stale.
+// documentConsistency adds the consistency parameter to a route that has the stale parameter.
 func documentConsistency(op *huma.Operation) {
-	if slices.ContainsFunc(op.Parameters, func(p *huma.Param) bool { return p.In == "query" && p.Name == stale }) {
+	if slices.ContainsFunc(op.Parameters, func(p *huma.Param) bool { return p.In == "query" && p.Name == staleQuery }) {
 		op.Parameters = append(op.Parameters, &huma.Param{
-			Name: consistency, In: "query", Description: "Read consistency. consistency=stale is equivalent to stale=true.",
+			Name: consistencyQuery, In: "query", Description: "Read consistency. consistency=stale is equivalent to stale=true.",
 			Schema: &huma.Schema{Type: "string", Enum: []any{"linearizable", "stale"}},
 		})
 	}
 }
 
-// StaleOf tells whether a request takes a stale answer, by either word.
+// StaleOf reports whether a request allows a stale read, through either parameter.
 func StaleOf(c *gin.Context) (bool, error) {
 	if c.Request.URL.RawQuery == "" {
 		return false, nil
 	}
-	old, hasStale := c.GetQuery(stale)
-	word, hasWord := c.GetQuery(consistency)
+	staleValue, hasStale := c.GetQuery(staleQuery)
+	level, hasLevel := c.GetQuery(consistencyQuery)
 	switch {
-	case hasStale && hasWord:
-		return false, errs.Invalid(consistency, word, "either consistency or stale, not both")
-	case hasWord && word != "stale" && word != "linearizable":
-		return false, errs.Invalid(consistency, word, "linearizable or stale")
-	case !hasStale || old == "": // ?stale is ?stale=true
-		return hasStale || word == "stale", nil
+	case hasStale && hasLevel:
+		return false, errs.Invalid(consistencyQuery, level, "either consistency or stale, not both")
+	case hasLevel && level != "stale" && level != "linearizable":
+		return false, errs.Invalid(consistencyQuery, level, "linearizable or stale")
+	case !hasStale || staleValue == "": // ?stale means ?stale=true
+		return hasStale || level == "stale", nil
 	}
 
-	is, err := strconv.ParseBool(old)
+	allowStale, err := strconv.ParseBool(staleValue)
 	if err != nil {
-		return false, errs.Invalid(stale, old, "true or false")
+		return false, errs.Invalid(staleQuery, staleValue, "true or false")
 	}
-	return is, nil
+	return allowStale, nil
 }

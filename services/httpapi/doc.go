@@ -1,16 +1,13 @@
-// Package httpapi is the HTTP door: one gin engine, one OpenAPI 3.1 document
-// (huma), one writer of RFC 9457 problem documents, and the limits, request
-// ids, access log, metrics and drain that every route shares.
+// Package httpapi is the REST listener. It provides the router (gin), the OpenAPI 3.1 document (huma),
+// RFC 9457 problem documents, and the limits, request IDs, access log, metrics and graceful shutdown that
+// all routes share.
 //
-// It owns no domain. What services can do comes as operations (Serve), whose members are
-// the parameters and the JSON body; an operation with a form of its own has it from FormOf
-// or FormOfStream. The server's own routes use Raw. Long polls (LongPoll) and server-sent
-// events (Stream) live here too, so that they behave alike everywhere.
+// The package contains no service logic. [Server.Serve] derives routes from operations, whose request
+// fields become the parameters and the JSON body. An operation that needs a custom HTTP representation
+// supplies a [Form]. Routes that are not operations use [Raw]. [LongPoll] and [Stream] implement long
+// polls and server-sent events, so that they behave the same in every service.
 //
-// Concurrency: routes are added before Start or the first Handler use, by one
-// goroutine. After that a Server is safe for concurrent use. A gin.Context must
-// not be kept beyond its handler; the request's context.Context may be.
-//
-// Importers: the services' rest packages, the portal, server/consul and the
-// composition in package server and services/localswitch.
+// All routes must be added by one goroutine, before Start or the first use of Handler. After that a
+// Server is safe for concurrent use. A gin.Context must not be retained after its handler returns, but
+// the request's context.Context may be.
 package httpapi

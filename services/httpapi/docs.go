@@ -14,8 +14,8 @@ import (
 //go:embed docs
 var docsFiles embed.FS
 
-// docsTypes are the page's files; nothing else of the folder is served.
-var docsTypes = map[string]string{
+// docsContentTypes lists the files of the API reference page. No other file in the directory is served.
+var docsContentTypes = map[string]string{
 	"index.html": "text/html; charset=utf-8",
 	"docs.css":   "text/css; charset=utf-8",
 	"docs.js":    "text/javascript; charset=utf-8",
@@ -24,13 +24,13 @@ var docsTypes = map[string]string{
 	"try.js":     "text/javascript; charset=utf-8",
 }
 
-// docsPolicy lets the page load its own files and call its own server only, so
-// that it works without any other network, and cannot do more than that.
+// docsPolicy is the page's Content-Security-Policy. The page may load files from and send requests to
+// this server only, so it works without internet access.
 const docsPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'self'"
 
-func (s *Server) docsRoutes() {
-	file := func(c *gin.Context, name string) {
-		ct, ok := docsTypes[name]
+func (s *Server) addDocsRoutes() {
+	serveFile := func(c *gin.Context, name string) {
+		ct, ok := docsContentTypes[name]
 		if !ok {
 			Fail(c, errs.New(errs.NotFound, "file %q not found", shorten(name)))
 			return
@@ -52,15 +52,15 @@ func (s *Server) docsRoutes() {
 	Raw(s, huma.Operation{
 		OperationID: "docs", Method: "GET", Path: "/docs", Tags: []string{"system"}, Summary: "Browse the API reference",
 		Responses: map[string]*huma.Response{"200": page},
-	}, Public(), func(c *gin.Context) { file(c, "index.html") })
+	}, Public(), func(c *gin.Context) { serveFile(c, "index.html") })
 	Raw(s, huma.Operation{
 		OperationID: "docs-file", Method: "GET", Path: "/docs/{file}", Tags: []string{"system"}, Summary: "Get an asset of the API reference page",
 		Parameters: []*huma.Param{{Name: "file", In: "path", Schema: &huma.Schema{Type: "string"}}},
 		Responses:  map[string]*huma.Response{"200": {Description: "Script or style sheet"}},
-	}, Public(), func(c *gin.Context) { file(c, Param(c, "file")) })
+	}, Public(), func(c *gin.Context) { serveFile(c, Param(c, "file")) })
 }
 
-// errorCodes is the table of codes for the document's x-error-codes.
+// errorCodes returns the error codes for the x-error-codes extension of the OpenAPI document.
 func errorCodes() []map[string]any {
 	list := make([]map[string]any, 0, len(errs.Table))
 	for _, i := range errs.Table {

@@ -11,82 +11,83 @@ import (
 	"nekoq/services/errs"
 )
 
-// An entity tag names a version of what a path stands for (RFC 9110, 8.8.3): here its
-// revision, or the hash of its content. Reads give it and take If-None-Match; writes
-// take If-Match and If-None-Match: * in place of if_revision. A revision that such a
-// header demands and that is not there is failed_precondition (412), where if_revision
-// alone is revision_mismatch (409).
+// An entity tag (RFC 9110, 8.8.3) is a resource's revision or the hash of its content. Reads return an
+// ETag and accept If-None-Match. Writes accept If-Match and "If-None-Match: *" as alternatives to
+// if_revision. A failed condition is reported as failed_precondition (412) if it came from a header, and
+// as revision_mismatch (409) if it came only from if_revision.
 
 const (
 	ifMatch     = "If-Match"
 	ifNoneMatch = "If-None-Match"
 )
 
-// zipped ends the tags of compressed answers, whose bytes are others.
-const zipped = "-gzip"
+// gzipETagSuffix is appended to the ETag of a compressed response, because its bytes differ from the
+// uncompressed one.
+const gzipETagSuffix = "-gzip"
 
-// tag is one entity tag without its quotes.
-type tag struct {
+// entityTag is an entity tag without its quotes.
+type entityTag struct {
 	text string
 	weak bool
 }
 
-func (t tag) names(version string) bool { return strings.TrimSuffix(t.text, zipped) == version }
+func (t entityTag) matches(version string) bool {
+	return strings.TrimSuffix(t.text, gzipETagSuffix) == version
+}
 
-func (t tag) String() string {
+func (t entityTag) String() string {
 	if t.weak {
 		return `W/"` + t.text + `"`
 	}
 	return `"` + t.text + `"`
 }
 
-// tags is what a header lists.
-type tags struct {
-	any  bool // *
-	list []tag
+// entityTagList is the value of an If-Match or If-None-Match header.
+type entityTagList struct {
+	wildcard bool // the value is *
+	list     []entityTag
 }
 
-func (t *tags) given() bool { return t.any || len(t.list) > 0 }
+func (t *entityTagList) present() bool { return t.wildcard || len(t.list) > 0 }
 
 // parseTags reads If-Match or If-None-Match.
-func parseTags(h http.Header, name string) (t tags, err error) {
+func parseTags(h http.Header, name string) (t entityTagList, err error) {
 	lines := h[name]
 	if len(lines) == 0 {
 		return t, nil
 	}
 
-	all := strings.Join(lines, ",")
-	bad := errs.Invalid(name, shorten(all), `entity tags from an ETag header, such as "17", or *`)
-	if strings.Trim(all, " \t") == "*" {
-		return tags{any: true}, nil
+	joined := strings.Join(lines, ",")
+	errMalformed := errs.Invalid(name, shorten(joined), `entity tags from an ETag header, such as "17", or *`)
+	if strings.Trim(joined, " \t") == "*" {
+		return entityTagList{wildcard: true}, nil
 	}
 
-	for rest := all; ; {
+	for rest := joined; ; {
 		if rest = strings.TrimLeft(rest, " \t,"); rest == "" {
 			break
 		}
-		var one tag
-		rest, one.weak = strings.CutPrefix(rest, "W/")
+		var etag entityTag
+		rest, etag.weak = strings.CutPrefix(rest, "W/")
 		quoted, opened := strings.CutPrefix(rest, `"`)
 		end := strings.IndexByte(quoted, '"')
 		if !opened || end < 0 || strings.ContainsFunc(quoted[:end], func(r rune) bool { return r <= ' ' || r == 0x7f }) {
-			return t, bad
+			return t, errMalformed
 		}
-		one.text, rest = quoted[:end], strings.TrimLeft(quoted[end+1:], " \t")
+		etag.text, rest = quoted[:end], strings.TrimLeft(quoted[end+1:], " \t")
 		if rest != "" && rest[0] != ',' {
-			return t, bad
+			return t, errMalformed
 		}
-		t.list = append(t.list, one)
+		t.list = append(t.list, etag)
 	}
 
 	if len(t.list) == 0 {
-		return t, bad
+		return t, errMalformed
 	}
 	return t, nil
 }
 
-// SetETag tells the version that the answer shows. It is of plain characters without
-// quotes.
+// SetETag sets the response's ETag. version must be unquoted and need no escaping.
 func SetETag(ctx context.Context, version string) {
 	if r := requestOf(ctx); r != nil {
 		r.etag[0] = `"` + version + `"`
@@ -94,10 +95,9 @@ func SetETag(ctx context.Context, version string) {
 	}
 }
 
-// NotModified compares the version that the answer would show with what the client
-// asked for, and tells it as SetETag does. When it is true, the client has this version
-// (If-None-Match), and the answer is 304 without a body. A version that If-Match does
-// not list is failed_precondition.
+// NotModified sets the ETag like SetETag and evaluates the conditional headers of a read. It returns true
+// if If-None-Match matches version; the caller must then respond with 304 and no body. It returns
+// failed_precondition if If-Match does not match.
 func NotModified(ctx context.Context, version string) (bool, error) {
 	SetETag(ctx, version)
 	r := requestOf(ctx)
@@ -105,40 +105,40 @@ func NotModified(ctx context.Context, version string) (bool, error) {
 		return false, nil
 	}
 
-	want, err := parseTags(r.in, ifMatch)
+	match, err := parseTags(r.in, ifMatch)
 	if err != nil {
 		return false, err
 	}
-	if want.given() && !want.any {
-		if found := want.find(version, false); found == nil {
+	if match.present() && !match.wildcard {
+		if found := match.find(version, false); found == nil {
 			return false, errs.New(errs.FailedPrecond, `If-Match: the current ETag is "%s"`, version).
 				With(errs.Detail{Field: ifMatch, Value: shorten(strings.Join(r.in[ifMatch], ",")), Limit: `"` + version + `"`})
 		}
 	}
 
-	known, err := parseTags(r.in, ifNoneMatch)
-	if err != nil || !known.given() {
+	noneMatch, err := parseTags(r.in, ifNoneMatch)
+	if err != nil || !noneMatch.present() {
 		return false, err
 	}
-	if found := known.find(version, true); found != nil {
+	if found := noneMatch.find(version, true); found != nil {
 		r.etag[0] = found.String()
 		return true, nil
 	}
-	return known.any, nil
+	return noneMatch.wildcard, nil
 }
 
-// find gives the tag of a version. Weak ones name it too where bytes do not count.
-func (t *tags) find(version string, weak bool) *tag {
+// find returns the tag that matches version, or nil. Weak tags match only if the caller allows a weak comparison.
+func (t *entityTagList) find(version string, allowWeak bool) *entityTag {
 	for i := range t.list {
-		if t.list[i].names(version) && (weak || !t.list[i].weak) {
+		if t.list[i].matches(version) && (allowWeak || !t.list[i].weak) {
 			return &t.list[i]
 		}
 	}
 	return nil
 }
 
-// KnownVersion gives the version that If-None-Match names, "" when there is none. A
-// read that waits for another version takes one alone; else several are "" too.
+// KnownVersion returns the version in If-None-Match, or "" unless the header has exactly one tag. If
+// waits is true, the request is a long poll for a different version, and several tags or * are an error.
 func KnownVersion(ctx context.Context, waits bool) (string, error) {
 	r := requestOf(ctx)
 	if r == nil {
@@ -148,30 +148,30 @@ func KnownVersion(ctx context.Context, waits bool) (string, error) {
 	switch {
 	case err != nil:
 		return "", err
-	case waits && t.given() && len(t.list) != 1:
+	case waits && t.present() && len(t.list) != 1:
 		return "", errs.Invalid(ifNoneMatch, shorten(strings.Join(r.in[ifNoneMatch], ",")), "exactly one entity tag when wait is set")
 	case len(t.list) != 1:
 		return "", nil
 	}
-	return strings.TrimSuffix(t.list[0].text, zipped), nil
+	return strings.TrimSuffix(t.list[0].text, gzipETagSuffix), nil
 }
 
-// Demand is what a write demands of the revision of what it changes.
+// Demand is a write's precondition on the resource that it changes. Revision applies only if Set is true.
 type Demand struct {
 	Set      bool
-	Revision uint64 // 0: it must not exist
-	Exists   bool   // it must exist, at any revision; not with Set
+	Revision uint64 // 0 means that the resource must not exist
+	Exists   bool   // the resource must exist, at any revision; excludes Set
 }
 
-// DemandOf reads If-Match and If-None-Match of a write. d is what the request demands
-// otherwise; headers that contradict it, or each other, are refused.
+// DemandOf merges a write's If-Match and If-None-Match headers into d, the precondition from the rest of
+// the request. It rejects headers that contradict d or each other.
 func DemandOf(ctx context.Context, d Demand) (Demand, error) {
 	r := requestOf(ctx)
 	if r == nil || len(r.in[ifMatch]) == 0 && len(r.in[ifNoneMatch]) == 0 {
 		return d, nil
 	}
 
-	none, err := parseTags(r.in, ifNoneMatch)
+	noneMatch, err := parseTags(r.in, ifNoneMatch)
 	if err != nil {
 		return d, err
 	}
@@ -180,38 +180,38 @@ func DemandOf(ctx context.Context, d Demand) (Demand, error) {
 		return d, err
 	}
 
-	if none.given() {
-		if !none.any {
+	if noneMatch.present() {
+		if !noneMatch.wildcard {
 			return d, errs.Invalid(ifNoneMatch, shorten(strings.Join(r.in[ifNoneMatch], ",")), "* in a write")
 		}
-		if d, err = d.and(ifNoneMatch, "*", Demand{Set: true}); err != nil {
+		if d, err = d.merge(ifNoneMatch, "*", Demand{Set: true}); err != nil {
 			return d, err
 		}
 		r.condition = ifNoneMatch
 	}
 
-	if !match.given() {
+	if !match.present() {
 		return d, nil
 	}
 	r.condition = ifMatch
-	if match.any {
-		return d.and(ifMatch, "*", Demand{Exists: true})
+	if match.wildcard {
+		return d.merge(ifMatch, "*", Demand{Exists: true})
 	}
 	if len(match.list) > 1 {
 		return d, errs.Invalid(ifMatch, shorten(strings.Join(r.in[ifMatch], ",")), "one entity tag, or *, in a write")
 	}
 
-	one := match.list[0]
-	rev, bad := strconv.ParseUint(strings.TrimSuffix(one.text, zipped), 10, 64)
-	if bad != nil || rev == 0 || one.weak {
-		return d, errs.New(errs.FailedPrecond, "If-Match: tag %s matches no revision: want a strong ETag returned by GET", shorten(one.String())).
-			With(errs.Detail{Field: ifMatch, Value: one.String(), Limit: `a revision, such as "17"`})
+	etag := match.list[0]
+	rev, parseErr := strconv.ParseUint(strings.TrimSuffix(etag.text, gzipETagSuffix), 10, 64)
+	if parseErr != nil || rev == 0 || etag.weak {
+		return d, errs.New(errs.FailedPrecond, "If-Match: tag %s matches no revision: want a strong ETag returned by GET", shorten(etag.String())).
+			With(errs.Detail{Field: ifMatch, Value: etag.String(), Limit: `a revision, such as "17"`})
 	}
-	return d.and(ifMatch, one.String(), Demand{Set: true, Revision: rev})
+	return d.merge(ifMatch, etag.String(), Demand{Set: true, Revision: rev})
 }
 
-// IfRevision is DemandOf for typed routes: text is their parameter if_revision, "" for
-// none. If-Match: * is refused.
+// IfRevision is DemandOf for requests with an if_revision field. text is the value of that parameter, or
+// "". The result is nil if the write is unconditional. "If-Match: *" is rejected.
 func IfRevision(ctx context.Context, text string) (*uint64, error) {
 	var d Demand
 	if text != "" {
@@ -233,21 +233,20 @@ func IfRevision(ctx context.Context, text string) (*uint64, error) {
 	return &d.Revision, nil
 }
 
-// and adds what a header demands.
-func (d Demand) and(header, value string, more Demand) (Demand, error) {
+// merge combines d with the precondition from a header, and fails if they conflict.
+func (d Demand) merge(headerName, value string, other Demand) (Demand, error) {
 	switch {
 	case !d.Set && !d.Exists:
-		return more, nil
-	case d.Set && more.Set && d.Revision == more.Revision:
+		return other, nil
+	case d.Set && other.Set && d.Revision == other.Revision:
 		return d, nil
-	case d.Set && d.Revision != 0 && more.Exists:
+	case d.Set && d.Revision != 0 && other.Exists:
 		return d, nil
 	}
-	return d, errs.Invalid(header, value, "a condition that agrees with if_revision and the other conditional headers")
+	return d, errs.Invalid(headerName, value, "a condition that agrees with if_revision and the other conditional headers")
 }
 
-// failedPrecondition turns the mismatch of a revision that a header demanded into what
-// HTTP calls it.
+// failedPrecondition converts revision_mismatch to failed_precondition if the condition came from a header.
 func (r *request) failedPrecondition(e *errs.Error) *errs.Error {
 	if r.condition == "" || e.Code != errs.RevisionMismatch {
 		return e
@@ -262,11 +261,11 @@ func (r *request) failedPrecondition(e *errs.Error) *errs.Error {
 	return out
 }
 
-// ReadTags documents the headers of NotModified, and the answer 304. Responses are
-// added before.
+// ReadTags documents the headers that NotModified evaluates, and the 304 response. Call it after adding
+// the other responses.
 func ReadTags(op *huma.Operation) {
-	op.Parameters = append(op.Parameters, header(ifNoneMatch, "ETag of an earlier response. If it is still current, the response is 304 without a body."),
-		header(ifMatch, "ETag of an earlier response. If it is not current, the request fails with failed_precondition (412)."))
+	op.Parameters = append(op.Parameters, headerParam(ifNoneMatch, "ETag of an earlier response. If it is still current, the response is 304 without a body."),
+		headerParam(ifMatch, "ETag of an earlier response. If it is not current, the request fails with failed_precondition (412)."))
 	if op.Responses == nil {
 		op.Responses = map[string]*huma.Response{}
 	}
@@ -279,13 +278,13 @@ func ReadTags(op *huma.Operation) {
 	op.Responses["304"] = &huma.Response{Description: "Not modified: the client has the current version."}
 }
 
-// WriteTags documents the headers of DemandOf.
+// WriteTags documents the headers that DemandOf evaluates.
 func WriteTags(op *huma.Operation) {
 	op.Parameters = append(op.Parameters,
-		header(ifMatch, "Write only if this is the resource's current ETag or, with *, if the resource exists. Otherwise the request fails with failed_precondition (412). Alternative to if_revision."),
-		header(ifNoneMatch, "With *, write only if the resource does not exist. Otherwise the request fails with failed_precondition (412). Alternative to if_revision=0."))
+		headerParam(ifMatch, "Write only if this is the resource's current ETag or, with *, if the resource exists. Otherwise the request fails with failed_precondition (412). Alternative to if_revision."),
+		headerParam(ifNoneMatch, "With *, write only if the resource does not exist. Otherwise the request fails with failed_precondition (412). Alternative to if_revision=0."))
 }
 
-func header(name, doc string) *huma.Param {
+func headerParam(name, doc string) *huma.Param {
 	return &huma.Param{Name: name, In: "header", Description: doc, Schema: &huma.Schema{Type: "string"}}
 }

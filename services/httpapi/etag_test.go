@@ -26,7 +26,7 @@ func TestParseTags(t *testing.T) {
 			if e := errs.From(err); e.Code != errs.InvalidArgument || e.Details[0].Field != ifMatch {
 				t.Errorf("%q: %v", line, err)
 			}
-		case got.any:
+		case got.wildcard:
 			text = "[*]"
 		}
 		if text != "["+want+"]" {

@@ -25,21 +25,21 @@ const (
 	idempotencyKey     = "Idempotency-Key"
 	idempotentReplayed = "Idempotent-Replayed"
 
-	maxIdempotencyKey = 255
+	maxIdempotencyKeyBytes = 255
 )
 
-// UseIdempotency makes writes honour the header Idempotency-Key. It is called before Start.
+// UseIdempotency makes writes honour the Idempotency-Key header. Call it before Start.
 func (s *Server) UseIdempotency(store *idempotency.Store) { s.idempotency = store }
 
 func documentIdempotency(doc *huma.Operation) {
 	doc.Parameters = append(doc.Parameters, &huma.Param{
 		Name: idempotencyKey, In: "header", Description: "Makes the request idempotent: a retry with the same key gets the first response.",
-		Schema: &huma.Schema{Type: huma.TypeString, MinLength: new(1), MaxLength: new(maxIdempotencyKey)},
+		Schema: &huma.Schema{Type: huma.TypeString, MinLength: new(1), MaxLength: new(maxIdempotencyKeyBytes)},
 	})
 }
 
-// keyOwner returns to whom the keys of a caller belong: its user, or its token if that has rules of its
-// own. What was stored while authentication was off belongs to no user.
+// keyOwner returns the namespace of a caller's idempotency keys: its user, plus its token if the token
+// restricts the user's permissions. Keys stored while authentication is disabled belong to no user.
 func (s *Server) keyOwner(p auth.Principal) string {
 	if policy, ok := s.authz.(auth.Policy); ok && policy.IsOff() {
 		return ""
@@ -50,13 +50,14 @@ func (s *Server) keyOwner(p auth.Principal) string {
 	return p.Name
 }
 
-// serveIdempotent answers a write that has an Idempotency-Key.
+// serveIdempotent serves a write that has an Idempotency-Key. It replays the stored response if there is
+// one. Otherwise it runs the handler, and stores a final response before sending it.
 func (s *Server) serveIdempotent(c *gin.Context, r *request, h gin.HandlerFunc) {
-	switch openLimit, err := s.gate.Authenticate(r, r.route.operation); {
+	switch unauthenticatedLimit, err := s.gate.Authenticate(r, r.route.operation); {
 	case err != nil:
 		Fail(c, err)
 		return
-	case openLimit > 0: // a login, which has no user yet and is safe to repeat
+	case unauthenticatedLimit > 0: // a login, which has no user yet and is safe to repeat
 		s.dispatch(c, r, h)
 		return
 	}
@@ -73,19 +74,19 @@ func (s *Server) serveIdempotent(c *gin.Context, r *request, h gin.HandlerFunc) 
 
 	granted := &auth.Grants{}
 	r.principal.Granted = granted
-	own := capture(c, func() { s.dispatch(c, r, s.withKey(r, attempt.Key, h)) })
-	own.needs = granted.Demands()
-	if !own.isFinal() {
-		own.send(c)
+	resp := capture(c, func() { s.dispatch(c, r, s.withKey(r, attempt.Key, h)) })
+	resp.needs = granted.Demands()
+	if !resp.isFinal() {
+		resp.send(c)
 		return
 	}
-	switch first, err := s.idempotency.Finish(r, &attempt.Key, own.encode(), own.status >= http.StatusBadRequest); {
+	switch first, err := s.idempotency.Finish(r, &attempt.Key, resp.encode(), resp.status >= http.StatusBadRequest); {
 	case err != nil:
 		Fail(c, err)
 	case first != nil:
 		s.replay(c, first)
 	default:
-		own.send(c)
+		resp.send(c)
 	}
 }
 
@@ -104,20 +105,21 @@ func (s *Server) beginAttempt(c *gin.Context, r *request) (*idempotency.Attempt,
 	return s.idempotency.Begin(r, s.keyOwner(r.principal), key, hash)
 }
 
-// parseIdempotencyKey accepts a key in quotes, as the IETF draft has it, and a bare one, as most clients send it.
+// parseIdempotencyKey accepts a quoted key, as the IETF draft specifies, and an unquoted key, as most
+// clients send it.
 func parseIdempotencyKey(values []string) (string, error) {
 	key := values[0]
 	if len(key) >= 2 && key[0] == '"' && key[len(key)-1] == '"' {
 		key = key[1 : len(key)-1]
 	}
-	if len(values) > 1 || key == "" || len(key) > maxIdempotencyKey {
-		return "", errs.Invalid(idempotencyKey, shorten(strings.Join(values, ", ")), "one key of 1 to "+strconv.Itoa(maxIdempotencyKey)+" bytes, such as a UUID")
+	if len(values) > 1 || key == "" || len(key) > maxIdempotencyKeyBytes {
+		return "", errs.Invalid(idempotencyKey, shorten(strings.Join(values, ", ")), "one key of 1 to "+strconv.Itoa(maxIdempotencyKeyBytes)+" bytes, such as a UUID")
 	}
 	return key, nil
 }
 
-// hashRequest hashes all that decides what a request does, and so no credentials. It reads the
-// body and leaves a copy in its place.
+// hashRequest hashes everything that determines a request's effect, which excludes credentials. It
+// consumes the body and replaces it with a copy.
 func hashRequest(req *http.Request) ([]byte, error) {
 	h := sha256.New()
 	query := req.URL.Query()
@@ -141,14 +143,14 @@ func hashRequest(req *http.Request) ([]byte, error) {
 	return h.Sum(nil), nil
 }
 
-// withKey hands the key to the command that carries the outcome. An operation that may be repeated
-// has no such command: only its response is stored.
+// withKey wraps h so that the operation's command carries the key and stores its result under it. An
+// operation.Repeat is idempotent anyway, so only its HTTP response is stored.
 func (s *Server) withKey(r *request, key command.IdempotencyKey, h gin.HandlerFunc) gin.HandlerFunc {
 	if r.route.effect != operation.Write {
 		return h
 	}
 	if r.route.long && s.prefersTask(r.in) {
-		key.Name[0]++ // the response names the task, and is stored before the task's command
+		key.Name[0]++ // a separate key: the 202 response is stored before the task's command runs
 	}
 	return func(c *gin.Context) {
 		c.Request = c.Request.WithContext(command.NewContext(c.Request.Context(), command.RequestID{Key: &key}))
@@ -156,7 +158,7 @@ func (s *Server) withKey(r *request, key command.IdempotencyKey, h gin.HandlerFu
 	}
 }
 
-// replay sends the first response if the caller still has all the permissions that it took.
+// replay sends a stored response if the caller still has all the permissions that the original request required.
 func (s *Server) replay(c *gin.Context, stored []byte) {
 	first, err := decodeResponse(stored)
 	if err == nil {

@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 )
 
-// maxRequestID bounds a request id that a client brings, in bytes.
-const maxRequestID = 128
+// maxRequestIDBytes limits the length of a client-supplied request ID.
+const maxRequestIDBytes = 128
 
-// idSource makes request ids: a random prefix for the process, then a counter.
+// idSource generates request IDs from a random prefix and a counter.
 type idSource struct {
 	prefix string
 	next   *atomic.Uint64
@@ -23,23 +23,23 @@ func newIDSource() idSource {
 	return idSource{prefix: hex.EncodeToString(b[:]) + "-", next: new(atomic.Uint64)}
 }
 
-func (s idSource) make() string {
+func (s idSource) generate() string {
 	var buf [40]byte
 	b := append(buf[:0], s.prefix...)
 	return string(strconv.AppendUint(b, s.next.Add(1), 36))
 }
 
-// requestID takes the client's X-Request-Id when it is short and of harmless
-// characters, else it makes one: a bad id is no reason to refuse the request.
+// requestID returns the client's X-Request-Id if it is short and has only safe characters. Otherwise it
+// generates an ID, because a bad ID is no reason to reject the request.
 func (s *Server) requestID(h http.Header) string {
-	if v := h["X-Request-Id"]; len(v) > 0 && goodRequestID(v[0]) {
+	if v := h["X-Request-Id"]; len(v) > 0 && isValidRequestID(v[0]) {
 		return v[0]
 	}
-	return s.ids.make()
+	return s.ids.generate()
 }
 
-func goodRequestID(id string) bool {
-	if id == "" || len(id) > maxRequestID {
+func isValidRequestID(id string) bool {
+	if id == "" || len(id) > maxRequestIDBytes {
 		return false
 	}
 	for i := range len(id) {

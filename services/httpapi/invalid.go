@@ -13,57 +13,57 @@ import (
 	"nekoq/services/errs"
 )
 
-// isMissing is what the limit of an error says where there is no value.
-const isMissing = "required field is missing"
+// msgMissingField is the Limit of an error detail for a missing value.
+const msgMissingField = "required field is missing"
 
-// untilFull makes huma's validator, which has no way to stop, pass over all objects once it has
-// errs.MaxFindings: from then on every reference resolves to the schema that accepts anything.
-type untilFull struct {
+// cappedRegistry limits the work of huma's validator, which cannot be stopped. After errs.MaxFindings
+// errors, it resolves every reference to a schema that accepts anything.
+type cappedRegistry struct {
 	huma.Registry
-	found huma.ValidateResult
-	kept  int // errors that findings has already examined
+	result   huma.ValidateResult
+	examined int // number of errors that violations has already filtered
 }
 
 var acceptAnything = &huma.Schema{}
 
-func (r *untilFull) SchemaFromRef(ref string) *huma.Schema {
-	if len(r.findings()) >= errs.MaxFindings {
+func (r *cappedRegistry) SchemaFromRef(ref string) *huma.Schema {
+	if len(r.violations()) >= errs.MaxFindings {
 		return acceptAnything
 	}
 	return r.Registry.SchemaFromRef(ref)
 }
 
-// findings returns the errors so far. It first drops those about empty byte fields: huma
-// rejects "", which is the base64 encoding of no bytes.
-func (r *untilFull) findings() []error {
-	unread := slices.DeleteFunc(r.found.Errors[r.kept:], func(err error) bool {
+// violations returns the errors so far. It drops those about empty byte fields: huma rejects "", although
+// that is valid base64.
+func (r *cappedRegistry) violations() []error {
+	added := slices.DeleteFunc(r.result.Errors[r.examined:], func(err error) bool {
 		d := err.(*huma.ErrorDetail)
 		return d.Message == validation.MsgExpectedBase64String && d.Value == ""
 	})
-	r.kept += len(unread)
-	r.found.Errors = r.found.Errors[:r.kept]
-	return r.found.Errors
+	r.examined += len(added)
+	r.result.Errors = r.result.Errors[:r.examined]
+	return r.result.Errors
 }
 
 // validate checks a value of a request against its schema.
 func (b *binding) validate(schema *huma.Schema, location string, value any) []error {
-	r := &untilFull{Registry: b.srv.api.Components.Schemas}
-	huma.Validate(r, schema, huma.NewPathBuffer([]byte(location), len(location)), huma.ModeWriteToServer, value, &r.found)
-	return r.findings()
+	r := &cappedRegistry{Registry: b.srv.api.Components.Schemas}
+	huma.Validate(r, schema, huma.NewPathBuffer([]byte(location), len(location)), huma.ModeWriteToServer, value, &r.result)
+	return r.violations()
 }
 
-// invalid turns what huma's validator found wrong into one *errs.Error: the first findings, each
-// with field, value and limit.
-func (b *binding) invalid(list ...error) *errs.Error {
+// validationError combines the first errs.MaxFindings errors of huma's validator into one error, with the
+// field, value and limit of each.
+func (b *binding) validationError(list ...error) *errs.Error {
 	isUnknown := func(err error) bool { return err.(*huma.ErrorDetail).Message == validation.MsgUnexpectedProperty }
 	code := errs.InvalidArgument
 	if slices.ContainsFunc(list, isUnknown) {
 		code = errs.UnknownField
 	}
 
-	// Misspelt names come first: a missing field is often just one.
+	// Report unknown fields first, because a missing field is often just misspelt.
 	var details []errs.Detail
-	var says []string
+	var messages []string
 	for _, unknown := range []bool{true, false} {
 		for _, err := range list {
 			if isUnknown(err) != unknown || len(details) == errs.MaxFindings {
@@ -72,14 +72,14 @@ func (b *binding) invalid(list ...error) *errs.Error {
 			d := b.detailOf(err.(*huma.ErrorDetail))
 			details = append(details, d)
 			if unknown {
-				says = append(says, unknownText(d))
+				messages = append(messages, unknownText(d))
 			} else {
-				says = append(says, invalidText(d))
+				messages = append(messages, invalidText(d))
 			}
 		}
 	}
 
-	e := errs.New(code, "%s", strings.Join(says, "; "))
+	e := errs.New(code, "%s", strings.Join(messages, "; "))
 	e.Details = details
 	return e
 }
@@ -98,18 +98,18 @@ func unknownText(d errs.Detail) string {
 	return d.Field + ": unknown field; " + d.Help
 }
 
-// detailOf rewrites a location such as "body.items[3].tags" into the field name
-// that a user knows, and gives the nearest name for an unknown one.
+// detailOf converts a validator error to an error detail. It strips the prefix from a location such as
+// "body.items[3].tags", and suggests the nearest name for an unknown field.
 func (b *binding) detailOf(d *huma.ErrorDetail) errs.Detail {
 	field := d.Location
-	for _, in := range []string{"path.", "query.", "header.", "body."} {
-		if rest, ok := strings.CutPrefix(field, in); ok {
+	for _, prefix := range []string{"path.", "query.", "header.", "body."} {
+		if rest, ok := strings.CutPrefix(field, prefix); ok {
 			field = rest
 			break
 		}
 	}
 
-	det := errs.Detail{Field: field, Limit: wanted(d.Message)}
+	det := errs.Detail{Field: field, Limit: rephraseExpectation(d.Message)}
 	if name, ok := strings.CutPrefix(d.Message, "expected required property "); ok {
 		name = strings.TrimSuffix(name, " to be present")
 		if field == "body" {
@@ -117,7 +117,7 @@ func (b *binding) detailOf(d *huma.ErrorDetail) errs.Detail {
 		} else {
 			det.Field = field + "." + name
 		}
-		det.Limit = isMissing
+		det.Limit = msgMissingField
 		return det
 	}
 
@@ -140,8 +140,8 @@ func (b *binding) detailOf(d *huma.ErrorDetail) errs.Detail {
 	return det
 }
 
-// wanted turns the validator's sentences into the form of errs.Invalid.
-func wanted(message string) string {
+// rephraseExpectation rewrites the validator's "expected …" as "want …", the wording of errs.Invalid.
+func rephraseExpectation(message string) string {
 	if rest, ok := strings.CutPrefix(message, "expected "); ok {
 		return "want " + strings.TrimPrefix(rest, "string to be ")
 	}
@@ -162,8 +162,7 @@ func valueText(v any) string {
 	return string(b)
 }
 
-// propertiesAt gives the sorted names that the body's schema knows at a path such as
-// "items[3].tags".
+// propertiesAt returns the sorted property names of the body's schema at a path such as "items[3].tags".
 func (b *binding) propertiesAt(path string) []string {
 	registry, s := b.srv.api.Components.Schemas, b.body
 	if path != "" {
@@ -180,6 +179,7 @@ func (b *binding) propertiesAt(path string) []string {
 	return slices.Sorted(maps.Keys(s.Properties))
 }
 
+// resolve follows references until it reaches a schema's definition.
 func resolve(registry huma.Registry, s *huma.Schema) *huma.Schema {
 	for s != nil && s.Ref != "" {
 		s = registry.SchemaFromRef(s.Ref)

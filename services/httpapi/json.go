@@ -22,24 +22,25 @@ import (
 
 const jsonType = "application/json"
 
-// unmarshalJSON reads a body into v. It refuses bad UTF-8 instead of replacing it: a name
-// must not change on its way in.
+// unmarshalJSON decodes body into v. It rejects invalid UTF-8, which encoding/json would replace, so that
+// a name is never changed silently.
 func unmarshalJSON(body []byte, v any) error {
-	fault := "not valid UTF-8"
+	reason := "not valid UTF-8"
 	if utf8.Valid(body) {
 		err := json.Unmarshal(body, v)
 		if err == nil {
 			return nil
 		}
-		fault = jsonFault(err)
+		reason = describeJSONError(err)
 	}
-	return errs.New(errs.InvalidArgument, "body: %s", fault).With(errs.Detail{Field: "body", Limit: fault})
+	return errs.New(errs.InvalidArgument, "body: %s", reason).With(errs.Detail{Field: "body", Limit: reason})
 }
 
-// readAll reads a request's body into little more memory than its size. The buffer grows towards
-// the announced length in steps of eight, so announcing alone reserves nothing.
+// readAll reads a request body with little more memory than its size. The buffer grows towards
+// Content-Length by a factor of eight as data arrives, so the header alone cannot cause a large
+// allocation.
 func readAll(req *http.Request) ([]byte, error) {
-	const first, step = 32 << 10, 8
+	const maxInitialBytes, growthFactor = 32 << 10, 8
 	if req.ContentLength <= 0 {
 		return io.ReadAll(req.Body)
 	}
@@ -47,9 +48,9 @@ func readAll(req *http.Request) ([]byte, error) {
 	var body []byte
 	for {
 		if len(body) == cap(body) {
-			size := int(req.ContentLength) + 1 // one more, to meet the end
-			for size > first && size/step > 2*len(body) {
-				size /= step
+			size := int(req.ContentLength) + 1 // one spare byte, to read EOF without growing
+			for size > maxInitialBytes && size/growthFactor > 2*len(body) {
+				size /= growthFactor
 			}
 			body = append(make([]byte, 0, max(size, 2*len(body), 1)), body...)
 		}
@@ -65,7 +66,8 @@ func readAll(req *http.Request) ([]byte, error) {
 	}
 }
 
-// ReadJSON reads the body of a request that a form handles itself. What v does not have is refused.
+// ReadJSON decodes the request body into v, for a Form with its own handler. It checks the declared
+// limits and rejects unknown fields.
 func ReadJSON(c *gin.Context, v any) error {
 	body, err := readAll(c.Request)
 	if err != nil {
@@ -78,45 +80,45 @@ func ReadJSON(c *gin.Context, v any) error {
 	if err := unmarshalJSON(body, v); err != nil {
 		return err
 	}
-	known := json.NewDecoder(bytes.NewReader(body))
-	known.DisallowUnknownFields()
-	if err := known.Decode(v); err != nil {
-		return errs.New(errs.UnknownField, "body: %s", jsonFault(err))
+	strict := json.NewDecoder(bytes.NewReader(body))
+	strict.DisallowUnknownFields()
+	if err := strict.Decode(v); err != nil {
+		return errs.New(errs.UnknownField, "body: %s", describeJSONError(err))
 	}
 	return nil
 }
 
-// jsonFault says in a user's words what the decoder found.
-func jsonFault(err error) string {
+// describeJSONError rewords an error of encoding/json for API users.
+func describeJSONError(err error) string {
 	text := strings.TrimPrefix(err.Error(), "json: ")
-	if at, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		return fmt.Sprintf("%s: cannot decode %s as %s", at.Field, at.Value, at.Type.Kind())
+	if jsonErr, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		return fmt.Sprintf("%s: cannot decode %s as %s", jsonErr.Field, jsonErr.Value, jsonErr.Type.Kind())
 	}
-	if at, ok := errors.AsType[*json.SyntaxError](err); ok {
-		return fmt.Sprintf("not valid JSON at byte %d: %s", at.Offset, text)
+	if jsonErr, ok := errors.AsType[*json.SyntaxError](err); ok {
+		return fmt.Sprintf("not valid JSON at byte %d: %s", jsonErr.Offset, text)
 	}
-	if _, values, ok := strings.Cut(text, "trying to unmarshal "); ok { // of a number in a string
+	if _, values, ok := strings.Cut(text, "trying to unmarshal "); ok { // a field with the ",string" option
 		return strings.Replace(values, " into ", " cannot be decoded as ", 1)
 	}
 	return text
 }
 
-// A 64-bit number with the json option ",string" looks so.
+// Patterns of 64-bit integers with the JSON option ",string".
 const (
 	uint64Pattern = `^(0|[1-9][0-9]{0,19})$`
 	int64Pattern  = `^(0|-?[1-9][0-9]{0,18})$`
 )
 
-// durationPattern is what operation.ParseDuration accepts.
+// durationPattern matches the input of operation.ParseDuration.
 const (
 	decimalPattern  = `([0-9]+(\.[0-9]*)?|\.[0-9]+)`
 	durationPattern = `^[-+]?(` + decimalPattern + `d?|(` + decimalPattern + `d)?(` + decimalPattern + `(ns|us|µs|μs|ms|s|m|h))+)$`
 )
 
-// patchStrings documents and validates durations, and 64-bit numbers that travel as
-// strings (`json:"id,string"`), which huma takes for plain numbers. Registered types are
-// reached through the registry's references; each is patched once.
-func (s *Server) patchStrings() {
+// patchSchemas corrects the registered schemas for durations and for 64-bit integers that are encoded as
+// strings (`json:"id,string"`), which huma treats as plain numbers. This affects both documentation and
+// validation. Each schema is patched once.
+func (s *Server) patchSchemas() {
 	reg := s.api.Components.Schemas
 	if len(s.patched) == len(reg.Map()) {
 		return
@@ -149,19 +151,21 @@ func patchField(schema *huma.Schema, f reflect.StructField) {
 		p, t = p.Items, t.Elem()
 	}
 
-	patchString(p, t, opts)
+	patchTypeSchema(p, t, opts)
 	if p.Pattern == durationPattern {
-		// huma knows one type per schema. It validates the outline, which has a string in place of a number.
+		// A duration may also be a number, but huma supports only one type per schema, so the list of
+		// types is for documentation. Validation sees the result of shape.Outline, which has a string in
+		// place of the number.
 		types := []string{huma.TypeString, huma.TypeNumber}
 		if p.Nullable {
 			types = append(types, "null")
 		}
-		extend(p, "type", &types)
+		setExtension(p, "type", &types)
 	}
 }
 
-// patchString corrects the schema of a member of type t with the JSON options opts.
-func patchString(p *huma.Schema, t reflect.Type, opts string) {
+// patchTypeSchema corrects the schema of a field of type t with the JSON options opts.
+func patchTypeSchema(p *huma.Schema, t reflect.Type, opts string) {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
@@ -198,7 +202,8 @@ func patchString(p *huma.Schema, t reflect.Type, opts string) {
 	p.PrecomputeMessages()
 }
 
-// describeValuesByName: huma takes a list for a list, also when its JSON is an object.
+// describeValuesByName makes p an object whose values are strings or lists of strings. huma describes
+// every Go slice as an array, even if it is encoded as an object.
 func describeValuesByName(p *huma.Schema) {
 	text := &huma.Schema{Type: huma.TypeString}
 	list := &huma.Schema{Type: huma.TypeArray, Items: text}

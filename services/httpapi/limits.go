@@ -8,63 +8,64 @@ import (
 	"nekoq/services/internal/shape"
 )
 
-// documentLimits shows the limits of a route's request in OpenAPI. maxLength counts bytes. What a
-// form reads beside the fields of its request is bounded by the size of the header or the body.
-func (s *Server) documentLimits(m *endpoint) {
-	d := limitWriter{registry: s.api.Components.Schemas, seen: map[*huma.Schema]bool{}}
-	for _, p := range m.doc.Parameters {
-		own := *p.Schema // the binding validates with the original, and leaves limits to the gate
-		p.Schema = &own
-		for _, request := range m.requests {
-			if f := request.Field(p.Name); f != nil && own.MaxLength == nil {
-				d.writeParam(&own, f.Shape)
+// documentLimits adds the limits of a route's request to the OpenAPI document. maxLength counts bytes.
+// Input of a Form that is not a request field is limited by the maximum size of the headers or the body.
+func (s *Server) documentLimits(ep *endpoint) {
+	w := limitWriter{registry: s.api.Components.Schemas, seen: map[*huma.Schema]bool{}}
+	for _, p := range ep.doc.Parameters {
+		schema := *p.Schema // copy: the binding validates with the original, and leaves limits to the gate
+		p.Schema = &schema
+		for _, request := range ep.requests {
+			if f := request.Field(p.Name); f != nil && schema.MaxLength == nil {
+				w.writeParam(&schema, f.Shape)
 			}
 		}
-		if own.Type == huma.TypeString && own.MaxLength == nil {
-			own.MaxLength = new(int(s.cfg.Load().MaxHeaderBytes))
+		if schema.Type == huma.TypeString && schema.MaxLength == nil {
+			schema.MaxLength = new(int(s.cfg.Load().MaxHeaderBytes))
 		}
 	}
 
-	if m.doc.RequestBody == nil {
+	if ep.doc.RequestBody == nil {
 		return
 	}
-	for kind, media := range m.doc.RequestBody.Content {
+	for mediaType, media := range ep.doc.RequestBody.Content {
 		switch {
-		case kind == jsonType:
-			d.write(media.Schema, m.requests[0])
+		case mediaType == jsonType:
+			w.write(media.Schema, ep.requests[0])
 		case media.Schema.Type == huma.TypeString:
-			media.Schema.MaxLength = new(int(m.maxBody))
+			media.Schema.MaxLength = new(int(ep.maxBody))
 		}
 	}
-	m.doc.RequestBody.Extensions = map[string]any{"x-max-bytes": m.maxBody}
+	ep.doc.RequestBody.Extensions = map[string]any{"x-max-bytes": ep.maxBody}
 }
 
+// limitWriter copies the limits of a shape into the matching schemas, and visits each schema once.
 type limitWriter struct {
 	registry huma.Registry
 	seen     map[*huma.Schema]bool
 }
 
-func (d limitWriter) writeParam(schema *huma.Schema, s *shape.Shape) {
+func (w limitWriter) writeParam(schema *huma.Schema, s *shape.Shape) {
 	switch {
 	case schema.Type == huma.TypeArray:
-		d.write(schema, s)
+		w.write(schema, s)
 	case schema.Type == huma.TypeString && s.Max > 0 && s.Elem == nil:
-		schema.MaxLength = new(s.Max) // bytes are not base64 here
+		schema.MaxLength = new(s.Max) // parameters carry bytes without base64
 	}
 }
 
-func (d limitWriter) write(schema *huma.Schema, s *shape.Shape) {
-	if schema = resolve(d.registry, schema); schema == nil || d.seen[schema] {
+func (w limitWriter) write(schema *huma.Schema, s *shape.Shape) {
+	if schema = resolve(w.registry, schema); schema == nil || w.seen[schema] {
 		return
 	}
-	d.seen[schema] = true
+	w.seen[schema] = true
 
 	var limit *int
 	if s.Max > 0 {
 		limit = new(s.Max)
-		defer schema.PrecomputeMessages() // they quote the limit
+		defer schema.PrecomputeMessages() // the messages quote the limit
 	}
-	extend(schema, "x-max-total-bytes", s.MaxTotal)
+	setExtension(schema, "x-max-total-bytes", s.MaxTotal)
 
 	switch s.Kind {
 	case shape.Text, shape.Word:
@@ -74,37 +75,37 @@ func (d limitWriter) write(schema *huma.Schema, s *shape.Shape) {
 			schema.MaxLength = new(base64.StdEncoding.EncodedLen(s.Max))
 		}
 	case shape.Raw:
-		extend(schema, "x-max-bytes", s.Max)
+		setExtension(schema, "x-max-bytes", s.Max)
 	case shape.List:
 		schema.MaxItems = limit
-		d.write(schema.Items, s.Elem)
+		w.write(schema.Items, s.Elem)
 	case shape.Map, shape.Pairs:
 		schema.MaxProperties = limit
-		d.writeEntries(schema, s)
+		w.writeEntries(schema, s)
 	case shape.Struct:
 		for _, f := range s.Fields {
 			if property := schema.Properties[f.Name]; property != nil {
-				extend(property, "x-max-depth", f.MaxDepth)
-				d.write(property, f.Shape)
+				setExtension(property, "x-max-depth", f.MaxDepth)
+				w.write(property, f.Shape)
 			}
 		}
 	}
 }
 
-func (d limitWriter) writeEntries(schema *huma.Schema, s *shape.Shape) {
+func (w limitWriter) writeEntries(schema *huma.Schema, s *shape.Shape) {
 	if s.Key.Max > 0 {
-		extend(schema, "propertyNames", &huma.Schema{MaxLength: new(s.Key.Max)})
+		setExtension(schema, "propertyNames", &huma.Schema{MaxLength: new(s.Key.Max)})
 	}
 	value, _ := schema.AdditionalProperties.(*huma.Schema)
 	if s.Kind == shape.Map {
-		d.write(value, s.Elem)
+		w.write(value, s.Elem)
 		return
 	}
-	d.write(value.OneOf[1], &shape.Shape{Kind: shape.List, Max: s.Max, Elem: s.Elem}) // see describeValuesByName
+	w.write(value.OneOf[1], &shape.Shape{Kind: shape.List, Max: s.Max, Elem: s.Elem}) // see describeValuesByName
 }
 
-// extend adds a keyword that huma has no field for, unless its value is zero.
-func extend[T comparable](schema *huma.Schema, keyword string, value T) {
+// setExtension adds a keyword that huma has no field for, unless its value is zero.
+func setExtension[T comparable](schema *huma.Schema, keyword string, value T) {
 	if value == *new(T) {
 		return
 	}

@@ -8,12 +8,11 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 )
 
-// schemaNames names the document's schemas after their Go types. huma panics
-// when two services have a type of the same name; here the second one gets its
-// service in front (Info, WarehouseInfo), or a number where that is taken too.
+// schemaNames names OpenAPI schemas after their Go types. huma panics if two types have the same name, so
+// the second is prefixed with its service (Info, WarehouseInfo), and also numbered if that name is taken.
 type schemaNames struct {
-	taken map[string]reflect.Type
-	given map[schemaKey]string
+	taken    map[string]reflect.Type
+	assigned map[schemaKey]string
 }
 
 type schemaKey struct {
@@ -22,7 +21,7 @@ type schemaKey struct {
 }
 
 func newSchemaNames() *schemaNames {
-	return &schemaNames{taken: map[string]reflect.Type{}, given: map[schemaKey]string{}}
+	return &schemaNames{taken: map[string]reflect.Type{}, assigned: map[schemaKey]string{}}
 }
 
 func (n *schemaNames) name(t reflect.Type, hint string) string {
@@ -35,7 +34,7 @@ func (n *schemaNames) name(t reflect.Type, hint string) string {
 	}
 
 	key := schemaKey{t, base}
-	if name, ok := n.given[key]; ok {
+	if name, ok := n.assigned[key]; ok {
 		return name
 	}
 
@@ -46,7 +45,7 @@ func (n *schemaNames) name(t reflect.Type, hint string) string {
 	for i := 2; n.isTaken(name, t); i++ {
 		name = serviceOf(t) + base + strconv.Itoa(i)
 	}
-	n.taken[name], n.given[key] = t, name
+	n.taken[name], n.assigned[key] = t, name
 	return name
 }
 
@@ -55,10 +54,10 @@ func (n *schemaNames) isTaken(name string, t reflect.Type) bool {
 	return ok && other != t
 }
 
-// serviceOf gives "Warehouse" for nekoq/warehouse/api and "Peer" for
-// nekoq/services/peer; "" for a type without a name.
+// serviceOf returns "Warehouse" for a type in nekoq/warehouse/api and "Peer" for one in
+// nekoq/services/peer. It returns "" for unnamed types and types of other modules.
 func serviceOf(t reflect.Type) string {
-	module := strings.TrimSuffix(reflect.TypeFor[schemaNames]().PkgPath(), "services/httpapi") // `make module` renames it
+	module := strings.TrimSuffix(reflect.TypeFor[schemaNames]().PkgPath(), "services/httpapi") // `make module` can change the module path
 	path, ok := strings.CutPrefix(t.PkgPath(), module)
 	if !ok {
 		return ""

@@ -9,8 +9,8 @@ import (
 	"nekoq/services/errs"
 )
 
-// PathHints tells a 404 response what the client may have meant, beyond what the routes show. Both
-// maps are keyed by a path segment that clients try, such as "keys" in /v1/keys/a.
+// PathHints adds suggestions to 404 responses that cannot be derived from the routes. Both maps are keyed
+// by a path segment that clients try, such as "keys" in /v1/keys/a.
 type PathHints struct {
 	// Prefixes are the paths to suggest. They also apply while their service is disabled.
 	Prefixes map[string]string
@@ -21,7 +21,7 @@ type PathHints struct {
 // UsePathHints sets the hints of 404 responses. Call it before Start.
 func (s *Server) UsePathHints(hints PathHints) { s.hints = hints }
 
-// notFound is the error for a path without a route.
+// notFound returns the error for a path without a route, with a guess at the intended path.
 func (s *Server) notFound(path string) error {
 	segments := strings.FieldsFunc(shorten(path), func(c rune) bool { return c == '/' })
 	for _, optional := range []string{"api", "v1"} {
@@ -34,7 +34,7 @@ func (s *Server) notFound(path string) error {
 	if len(segments) > 0 {
 		if prefix, rest := s.guessPrefix(segments); prefix != "" {
 			if len(path) > maxValueShown {
-				rest = nil // it was cut
+				rest = nil // the path was truncated
 			}
 			advice = append(advice, s.suggest(prefix, rest))
 		}
@@ -85,28 +85,29 @@ func closest(prefixes map[string]string, word string) string {
 	return cmp.Or(prefixes[word], prefixes[word+"s"], prefixes[errs.Nearest(word, slices.Sorted(maps.Keys(prefixes)))])
 }
 
-// suggest names the corrected path if it has a route, and else the shortest routes under prefix.
+// suggest returns advice with the corrected path if it has a route, and otherwise with the shortest
+// routes under prefix.
 func (s *Server) suggest(prefix string, rest []string) string {
 	path := strings.Join(append([]string{prefix}, rest...), "/")
-	for off, err := range s.off {
-		if strings.HasPrefix(path+"/", off+"/") {
+	for disabledPrefix, err := range s.off {
+		if strings.HasPrefix(path+"/", disabledPrefix+"/") {
 			return "use " + prefix + ", but " + errs.From(err).Message
 		}
 	}
 
-	var below []string
+	var candidates []string
 	for _, r := range s.routes {
 		if matchesRoute(r.GinPath, path) {
 			return "use " + path
 		}
-		if strings.HasPrefix(r.Path+"/", prefix+"/") && !r.Hidden && !slices.Contains(below, r.Path) {
-			below = append(below, r.Path)
+		if strings.HasPrefix(r.Path+"/", prefix+"/") && !r.Hidden && !slices.Contains(candidates, r.Path) {
+			candidates = append(candidates, r.Path)
 		}
 	}
 
-	const examples = 3
-	slices.SortStableFunc(below, func(a, b string) int { return strings.Count(a, "/") - strings.Count(b, "/") })
-	return "use a path under " + prefix + ", such as " + strings.Join(below[:min(len(below), examples)], ", ")
+	const maxExamples = 3
+	slices.SortStableFunc(candidates, func(a, b string) int { return strings.Count(a, "/") - strings.Count(b, "/") })
+	return "use a path under " + prefix + ", such as " + strings.Join(candidates[:min(len(candidates), maxExamples)], ", ")
 }
 
 // matchesRoute reports whether path fits a gin path template.

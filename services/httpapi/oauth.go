@@ -5,12 +5,13 @@ import (
 	"strings"
 )
 
-// tokenPath is where libraries of OAuth get tokens. They take an answer without the member error for
-// one. The server knows the path because it refuses a wrong Authorization before the route runs.
+// tokenPath is the OAuth token endpoint. OAuth libraries treat any response without an "error" field as a
+// token. This package must add the field, because it rejects an invalid Authorization header before the
+// route's handler runs.
 const tokenPath = "/v1/auth/token"
 
-// addOAuthMembers says the problem in the words of RFC 6749, 5.2 too.
-func (p *Problem) addOAuthMembers() {
+// addOAuthFields adds the error fields of RFC 6749, section 5.2.
+func (p *Problem) addOAuthFields() {
 	switch {
 	case len(p.Errors) > 0 && p.Errors[0].Field == "refresh_token":
 		p.OAuthError = "invalid_grant"

@@ -6,9 +6,8 @@ import (
 	"github.com/gin-gonic/gin"
 )
 
-// Off answers prefix ("/v1/naming") and every path below it with err: a caller can tell
-// a service that is switched off from a path that does not exist. Such paths
-// are not in the document.
+// Off makes prefix, such as "/v1/naming", and every path below it respond with err, so that clients can
+// distinguish a disabled service from an unknown path. These paths are not in the OpenAPI document.
 func (s *Server) Off(prefix string, err error) {
 	s.off[prefix] = err
 	for _, m := range []string{http.MethodGet, http.MethodHead, http.MethodPut, http.MethodPost, http.MethodPatch, http.MethodDelete} {

@@ -104,7 +104,7 @@ func (s *Server) bindRoutes(routes []*operationRoute, forms []Form) {
 		at.serve, endpoints[i] = s.wrap(at.route, m.handler), m
 	}
 
-	s.patchStrings()
+	s.patchSchemas()
 	for _, m := range endpoints {
 		s.documentLimits(m)
 	}
@@ -371,7 +371,7 @@ type versioned interface{ Version() string }
 
 // isKnown sets the ETag, and tells of a read whether the client has this version.
 func (b *binding) isKnown(c *gin.Context, version string) (bool, error) {
-	if b.reads {
+	if b.isGet {
 		return NotModified(c.Request.Context(), version)
 	}
 	SetETag(c.Request.Context(), version)

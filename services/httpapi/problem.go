@@ -76,7 +76,7 @@ func problemOf(err error, id, path string) *Problem {
 	}
 
 	if path == tokenPath {
-		p.addOAuthMembers()
+		p.addOAuthFields()
 	}
 	return p
 }

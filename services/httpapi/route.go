@@ -210,7 +210,7 @@ func (s *Server) documentProblem(op *huma.Operation) {
 // Raw route.
 func Schema[T any](s *Server) *huma.Schema {
 	sc := s.api.Components.Schemas.Schema(reflect.TypeFor[T](), true, "")
-	s.patchStrings()
+	s.patchSchemas()
 	return sc
 }
 

@@ -27,7 +27,7 @@ func (s *Server) compressed(h http.Handler) (http.Handler, error) {
 	if !s.cfg.Load().Gzip {
 		return h, nil
 	}
-	wrap, err := gzhttp.NewWrapper(gzhttp.MinSize(int(s.cfg.Load().GzipMinBytes)), gzhttp.CompressionLevel(1), gzhttp.SuffixETag(zipped),
+	wrap, err := gzhttp.NewWrapper(gzhttp.MinSize(int(s.cfg.Load().GzipMinBytes)), gzhttp.CompressionLevel(1), gzhttp.SuffixETag(gzipETagSuffix),
 		gzhttp.ExceptContentTypes([]string{"text/event-stream", "application/octet-stream"}))
 	if err != nil {
 		return nil, err
@@ -74,7 +74,7 @@ func (s *Server) systemRoutes(deps Deps) {
 		Responses: map[string]*huma.Response{"200": {Description: "OpenAPI 3.1", Content: map[string]*huma.MediaType{"application/json": {Schema: &huma.Schema{Type: "object"}}}}},
 	}, Public(), s.serveDocument)
 
-	s.docsRoutes()
+	s.addDocsRoutes()
 	if deps.Gatherer != nil {
 		Raw(s, huma.Operation{OperationID: "metrics", Method: "GET", Path: "/metrics", Tags: []string{"system"}, Summary: "Get Prometheus metrics", Responses: map[string]*huma.Response{"200": Text("Prometheus text format")}},
 			On(auth.Read, "system", "metrics"), gin.WrapH(promhttp.HandlerFor(deps.Gatherer, promhttp.HandlerOpts{DisableCompression: true})))

@@ -139,7 +139,7 @@ func TestDocsPage(t *testing.T) {
 	if page.Code != 200 || !strings.Contains(page.Header().Get("Content-Security-Policy"), "default-src 'none'") {
 		t.Fatalf("%d %v", page.Code, page.Header())
 	}
-	for name, ct := range docsTypes {
+	for name, ct := range docsContentTypes {
 		rec := call(s, "GET", "/docs/"+name, "")
 		if rec.Code != 200 || rec.Header().Get("Content-Type") != ct {
 			t.Errorf("%s: %d %s", name, rec.Code, rec.Header().Get("Content-Type"))

@@ -12,24 +12,24 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// The hot reads answer through Raw. What the door adds to a bare gin handler is
-// the difference between these benchmarks.
+// Hot reads use Raw. The difference between these benchmarks is the overhead that this package adds to a
+// bare gin handler.
 
-func benchAnswer(c *gin.Context) { c.Data(200, "application/json", benchBody) }
+func benchResponse(c *gin.Context) { c.Data(200, "application/json", benchBody) }
 
 var benchBody = []byte(`{"key":"app/db","value":"aGVsbG8gd29ybGQ=","revision":12345}`)
 
 func benchEngines(b testing.TB) map[string]http.Handler {
 	gin.SetMode(gin.ReleaseMode)
 	bare := gin.New()
-	bare.GET("/v1/kv/:key", benchAnswer)
+	bare.GET("/v1/kv/:key", benchResponse)
 	out := map[string]http.Handler{"bare": bare}
 	for _, level := range []string{AccessLogErrors, AccessLogAll} {
 		cfg := testConfig()
 		cfg.AccessLog = level
 		s := newServer(b, cfg, Deps{Metrics: prometheus.NewRegistry(), AccessLog: slog.New(slog.NewTextHandler(discard{}, nil))})
 		op := rawOp("kv", "GET", "/v1/kv/{key}", &huma.Param{Name: "stale", In: "query"})
-		Raw(s, op, On("read", "warehouse", "kv"), benchAnswer)
+		Raw(s, op, On("read", "warehouse", "kv"), benchResponse)
 		out["door, log "+level] = s.Handler()
 	}
 	return out

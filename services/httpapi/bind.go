@@ -242,7 +242,7 @@ func (b *binding) readParams(c *gin.Context, dst reflect.Value) (violations []er
 		}
 
 		if p.isResumePoint && b.op.Streams {
-			switch resume, err := resumeFrom(c); {
+			switch resume, err := lastEventID(c); {
 			case err != nil:
 				return nil, err
 			case resume != "":

@@ -32,7 +32,7 @@ func (s *Server) addDocsRoutes() {
 	serveFile := func(c *gin.Context, name string) {
 		ct, ok := docsContentTypes[name]
 		if !ok {
-			Fail(c, errs.New(errs.NotFound, "file %q not found", shorten(name)))
+			Fail(c, errs.New(errs.NotFound, "file %q not found", truncate(name)))
 			return
 		}
 		b, err := docsFiles.ReadFile(path.Join("docs", name))

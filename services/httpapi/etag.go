@@ -58,7 +58,7 @@ func parseTags(h http.Header, name string) (t entityTagList, err error) {
 	}
 
 	joined := strings.Join(lines, ",")
-	errMalformed := errs.Invalid(name, shorten(joined), `entity tags from an ETag header, such as "17", or *`)
+	errMalformed := errs.Invalid(name, truncate(joined), `entity tags from an ETag header, such as "17", or *`)
 	if strings.Trim(joined, " \t") == "*" {
 		return entityTagList{wildcard: true}, nil
 	}
@@ -91,7 +91,7 @@ func parseTags(h http.Header, name string) (t entityTagList, err error) {
 func SetETag(ctx context.Context, version string) {
 	if r := requestOf(ctx); r != nil {
 		r.etag[0] = `"` + version + `"`
-		r.out["Etag"] = r.etag[:]
+		r.respHeader["Etag"] = r.etag[:]
 	}
 }
 
@@ -101,22 +101,22 @@ func SetETag(ctx context.Context, version string) {
 func NotModified(ctx context.Context, version string) (bool, error) {
 	SetETag(ctx, version)
 	r := requestOf(ctx)
-	if r == nil || len(r.in[ifMatch]) == 0 && len(r.in[ifNoneMatch]) == 0 {
+	if r == nil || len(r.reqHeader[ifMatch]) == 0 && len(r.reqHeader[ifNoneMatch]) == 0 {
 		return false, nil
 	}
 
-	match, err := parseTags(r.in, ifMatch)
+	match, err := parseTags(r.reqHeader, ifMatch)
 	if err != nil {
 		return false, err
 	}
 	if match.present() && !match.wildcard {
 		if found := match.find(version, false); found == nil {
 			return false, errs.New(errs.FailedPrecond, `If-Match: the current ETag is "%s"`, version).
-				With(errs.Detail{Field: ifMatch, Value: shorten(strings.Join(r.in[ifMatch], ",")), Limit: `"` + version + `"`})
+				With(errs.Detail{Field: ifMatch, Value: truncate(strings.Join(r.reqHeader[ifMatch], ",")), Limit: `"` + version + `"`})
 		}
 	}
 
-	noneMatch, err := parseTags(r.in, ifNoneMatch)
+	noneMatch, err := parseTags(r.reqHeader, ifNoneMatch)
 	if err != nil || !noneMatch.present() {
 		return false, err
 	}
@@ -144,12 +144,12 @@ func KnownVersion(ctx context.Context, waits bool) (string, error) {
 	if r == nil {
 		return "", nil
 	}
-	t, err := parseTags(r.in, ifNoneMatch)
+	t, err := parseTags(r.reqHeader, ifNoneMatch)
 	switch {
 	case err != nil:
 		return "", err
 	case waits && t.present() && len(t.list) != 1:
-		return "", errs.Invalid(ifNoneMatch, shorten(strings.Join(r.in[ifNoneMatch], ",")), "exactly one entity tag when wait is set")
+		return "", errs.Invalid(ifNoneMatch, truncate(strings.Join(r.reqHeader[ifNoneMatch], ",")), "exactly one entity tag when wait is set")
 	case len(t.list) != 1:
 		return "", nil
 	}
@@ -167,44 +167,44 @@ type Demand struct {
 // the request. It rejects headers that contradict d or each other.
 func DemandOf(ctx context.Context, d Demand) (Demand, error) {
 	r := requestOf(ctx)
-	if r == nil || len(r.in[ifMatch]) == 0 && len(r.in[ifNoneMatch]) == 0 {
+	if r == nil || len(r.reqHeader[ifMatch]) == 0 && len(r.reqHeader[ifNoneMatch]) == 0 {
 		return d, nil
 	}
 
-	noneMatch, err := parseTags(r.in, ifNoneMatch)
+	noneMatch, err := parseTags(r.reqHeader, ifNoneMatch)
 	if err != nil {
 		return d, err
 	}
-	match, err := parseTags(r.in, ifMatch)
+	match, err := parseTags(r.reqHeader, ifMatch)
 	if err != nil {
 		return d, err
 	}
 
 	if noneMatch.present() {
 		if !noneMatch.wildcard {
-			return d, errs.Invalid(ifNoneMatch, shorten(strings.Join(r.in[ifNoneMatch], ",")), "* in a write")
+			return d, errs.Invalid(ifNoneMatch, truncate(strings.Join(r.reqHeader[ifNoneMatch], ",")), "* in a write")
 		}
 		if d, err = d.merge(ifNoneMatch, "*", Demand{Set: true}); err != nil {
 			return d, err
 		}
-		r.condition = ifNoneMatch
+		r.conditionHeader = ifNoneMatch
 	}
 
 	if !match.present() {
 		return d, nil
 	}
-	r.condition = ifMatch
+	r.conditionHeader = ifMatch
 	if match.wildcard {
 		return d.merge(ifMatch, "*", Demand{Exists: true})
 	}
 	if len(match.list) > 1 {
-		return d, errs.Invalid(ifMatch, shorten(strings.Join(r.in[ifMatch], ",")), "one entity tag, or *, in a write")
+		return d, errs.Invalid(ifMatch, truncate(strings.Join(r.reqHeader[ifMatch], ",")), "one entity tag, or *, in a write")
 	}
 
 	etag := match.list[0]
 	rev, parseErr := strconv.ParseUint(strings.TrimSuffix(etag.text, gzipETagSuffix), 10, 64)
 	if parseErr != nil || rev == 0 || etag.weak {
-		return d, errs.New(errs.FailedPrecond, "If-Match: tag %s matches no revision: want a strong ETag returned by GET", shorten(etag.String())).
+		return d, errs.New(errs.FailedPrecond, "If-Match: tag %s matches no revision: want a strong ETag returned by GET", truncate(etag.String())).
 			With(errs.Detail{Field: ifMatch, Value: etag.String(), Limit: `a revision, such as "17"`})
 	}
 	return d.merge(ifMatch, etag.String(), Demand{Set: true, Revision: rev})
@@ -248,13 +248,13 @@ func (d Demand) merge(headerName, value string, other Demand) (Demand, error) {
 
 // failedPrecondition converts revision_mismatch to failed_precondition if the condition came from a header.
 func (r *request) failedPrecondition(e *errs.Error) *errs.Error {
-	if r.condition == "" || e.Code != errs.RevisionMismatch {
+	if r.conditionHeader == "" || e.Code != errs.RevisionMismatch {
 		return e
 	}
-	out := errs.New(errs.FailedPrecond, "%s: %s", r.condition, strings.TrimPrefix(e.Message, "if_revision: "))
+	out := errs.New(errs.FailedPrecond, "%s: %s", r.conditionHeader, strings.TrimPrefix(e.Message, "if_revision: "))
 	for _, d := range e.Details {
 		if d.Field == "if_revision" {
-			d.Field, d.Value = r.condition, shorten(strings.Join(r.in[r.condition], ","))
+			d.Field, d.Value = r.conditionHeader, truncate(strings.Join(r.reqHeader[r.conditionHeader], ","))
 		}
 		out = out.With(d)
 	}

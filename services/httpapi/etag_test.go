@@ -39,8 +39,8 @@ func TestParseTags(t *testing.T) {
 	}
 }
 
-// A write's headers and its if_revision say one thing, or it is refused.
-func TestDemands(t *testing.T) {
+// A write is rejected if its conditional headers contradict its if_revision.
+func TestWritePreconditions(t *testing.T) {
 	s := newServer(t, testConfig(), Deps{})
 	var given, got Demand
 	raw(s, "PUT", "/thing", func(c *gin.Context) {
@@ -106,8 +106,8 @@ type versionOut struct{ Text string }
 
 func (versionOut) Version() string { return "17" }
 
-// Reads answer 304 without a body for what the client has; on hand-written and typed
-// routes, to HEAD too, and for the tags of compressed answers.
+// A read returns 304 without a body if the client has the current version: on raw and typed routes, for
+// HEAD, and for ETags of compressed responses.
 func TestNotModified(t *testing.T) {
 	s := newServer(t, testConfig(), Deps{})
 	text := strings.Repeat("text ", 2000)

@@ -15,8 +15,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// HEAD answers what GET does without the body, on hand-written and typed routes, for
-// errors too; a stream that never ends is answered at once.
+// HEAD responds like GET without the body, on raw and typed routes and for errors. On an endless stream
+// it returns immediately.
 func TestHead(t *testing.T) {
 	s := newServer(t, testConfig(), Deps{})
 	raw(s, "GET", "/raw/:name", func(c *gin.Context) {
@@ -78,7 +78,7 @@ func TestHead(t *testing.T) {
 	}
 }
 
-// A stale read may be asked for in two ways on every route that knows one of them.
+// Every route that accepts stale=true also accepts consistency=stale.
 func TestBothSpellingsOfAStaleRead(t *testing.T) {
 	s := newServer(t, testConfig(), Deps{})
 	Raw(s, rawOp("raw", "GET", "/a", StaleParam()), anyone, func(c *gin.Context) {

@@ -94,7 +94,7 @@ func (s *Server) beginAttempt(c *gin.Context, r *request) (*idempotency.Attempt,
 	if s.idempotency == nil {
 		return nil, errs.New(errs.Unimplemented, "this server does not support %s; omit the header", idempotencyKey)
 	}
-	key, err := parseIdempotencyKey(r.in[idempotencyKey])
+	key, err := parseIdempotencyKey(r.reqHeader[idempotencyKey])
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +113,7 @@ func parseIdempotencyKey(values []string) (string, error) {
 		key = key[1 : len(key)-1]
 	}
 	if len(values) > 1 || key == "" || len(key) > maxIdempotencyKeyBytes {
-		return "", errs.Invalid(idempotencyKey, shorten(strings.Join(values, ", ")), "one key of 1 to "+strconv.Itoa(maxIdempotencyKeyBytes)+" bytes, such as a UUID")
+		return "", errs.Invalid(idempotencyKey, truncate(strings.Join(values, ", ")), "one key of 1 to "+strconv.Itoa(maxIdempotencyKeyBytes)+" bytes, such as a UUID")
 	}
 	return key, nil
 }
@@ -149,7 +149,7 @@ func (s *Server) withKey(r *request, key command.IdempotencyKey, h gin.HandlerFu
 	if r.route.effect != operation.Write {
 		return h
 	}
-	if r.route.long && s.prefersTask(r.in) {
+	if r.route.long && s.prefersTask(r.reqHeader) {
 		key.Name[0]++ // a separate key: the 202 response is stored before the task's command runs
 	}
 	return func(c *gin.Context) {

@@ -143,8 +143,7 @@ func TestBadPath(t *testing.T) {
 	}
 }
 
-// The document says what the server does: 64-bit numbers are strings.
-func TestDocumentOf64Bit(t *testing.T) {
+func TestOpenAPIDocuments64BitIntegersAsStrings(t *testing.T) {
 	s := typedServer(t)
 	b, err := s.Document()
 	if err != nil {
@@ -175,8 +174,7 @@ func TestDocumentOf64Bit(t *testing.T) {
 	}
 }
 
-// The authorizer is asked before the body is read and before anything else of
-// the input is judged.
+// Authorization happens before the body is read and before other input is validated.
 func TestAuthorizerComesFirst(t *testing.T) {
 	deny := authtest.DenyAll()
 	s := newServer(t, testConfig(), Deps{Auth: deny})
@@ -209,8 +207,8 @@ func TestRouteWithoutAccessPanics(t *testing.T) {
 	Raw(s, rawOp("x", "GET", "/x"), Access{}, func(*gin.Context) {})
 }
 
-// A body that is compressed is refused, since nothing unpacks it.
-func TestCompressedBodyIsRefused(t *testing.T) {
+// A compressed body is rejected, because nothing would decompress it.
+func TestCompressedBodyIsRejected(t *testing.T) {
 	s := typedServer(t)
 	rec := call(s, "POST", "/v1/make/x", `{"start":"1"}`, "Content-Encoding", "gzip")
 	p := problemOfRec(t, rec)
@@ -222,8 +220,8 @@ func TestCompressedBodyIsRefused(t *testing.T) {
 	}
 }
 
-// What a request says in a body that its route does not take is refused, not ignored.
-func TestBodyOfARouteThatTakesNone(t *testing.T) {
+// A route without a body rejects one instead of ignoring it.
+func TestUnexpectedBodyIsRejected(t *testing.T) {
 	s := newServer(t, testConfig(), Deps{})
 	op := rawOp("x", "POST", "/x")
 	op.RequestBody, op.Parameters = nil, []*huma.Param{{Name: "count", In: "query", Schema: &huma.Schema{Type: "integer"}}}

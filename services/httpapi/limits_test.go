@@ -111,8 +111,7 @@ func TestSlowBody(t *testing.T) {
 	})
 }
 
-// The body's read deadline must not end a handler that works on after the body
-// is in.
+// The body's read deadline must not cancel a handler that continues after it has read the body.
 func TestHandlerOutlivesBodyDeadline(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		cfg := testConfig()
@@ -249,8 +248,7 @@ func TestDeadline(t *testing.T) {
 	})
 }
 
-// A deadline that passes without anybody asking for Done still shows in Err, and
-// a context kept beyond its request is ended.
+// Err reports an expired deadline even if Done was never called, and a context is cancelled when its request ends.
 func TestRequestContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newServer(t, testConfig(), Deps{})

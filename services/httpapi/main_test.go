@@ -50,7 +50,7 @@ func newServer(t testing.TB, cfg Config, deps Deps) *Server {
 	return s
 }
 
-// start opens s on a free port and gives its base URL and a client of its own.
+// start starts s on a free port, and returns its base URL and a dedicated client.
 func start(t testing.TB, s *Server) (string, *http.Client) {
 	t.Helper()
 	if err := s.Start(t.Context()); err != nil {
@@ -86,7 +86,7 @@ func raw(s *Server, method, path string, h gin.HandlerFunc, opts ...Option) {
 	Raw(s, rawOp(method+path, method, path), anyone, h, opts...)
 }
 
-// serve adds an operation, which anybody may call.
+// serve adds a public operation.
 func serve[Q, A any](s *Server, name, route string, do func(context.Context, *Q) (*A, error)) {
 	op := operation.Call[Q, A]{Name: name, Method: 1, Route: route, Summary: name, Needs: operation.Public[Q]}
 	s.Serve([]*operation.Operation{op.Do(do)})

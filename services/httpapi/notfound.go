@@ -23,7 +23,7 @@ func (s *Server) UsePathHints(hints PathHints) { s.hints = hints }
 
 // notFound returns the error for a path without a route, with a guess at the intended path.
 func (s *Server) notFound(path string) error {
-	segments := strings.FieldsFunc(shorten(path), func(c rune) bool { return c == '/' })
+	segments := strings.FieldsFunc(truncate(path), func(c rune) bool { return c == '/' })
 	for _, optional := range []string{"api", "v1"} {
 		if len(segments) > 0 && strings.EqualFold(segments[0], optional) {
 			segments = segments[1:]
@@ -33,7 +33,7 @@ func (s *Server) notFound(path string) error {
 	var advice []string
 	if len(segments) > 0 {
 		if prefix, rest := s.guessPrefix(segments); prefix != "" {
-			if len(path) > maxValueShown {
+			if len(path) > maxEchoedBytes {
 				rest = nil // the path was truncated
 			}
 			advice = append(advice, s.suggest(prefix, rest))
@@ -44,7 +44,7 @@ func (s *Server) notFound(path string) error {
 	}
 
 	help := strings.Join(append(advice, "see /docs for all paths"), "; ")
-	return errs.New(errs.NotFound, "path %s not found; %s", shorten(path), help).With(errs.Detail{Field: "path", Value: shorten(path), Help: help})
+	return errs.New(errs.NotFound, "path %s not found; %s", truncate(path), help).With(errs.Detail{Field: "path", Value: truncate(path), Help: help})
 }
 
 // guessPrefix returns the prefix that the first one or two segments most likely mean, and the
@@ -89,7 +89,7 @@ func closest(prefixes map[string]string, word string) string {
 // routes under prefix.
 func (s *Server) suggest(prefix string, rest []string) string {
 	path := strings.Join(append([]string{prefix}, rest...), "/")
-	for disabledPrefix, err := range s.off {
+	for disabledPrefix, err := range s.disabled {
 		if strings.HasPrefix(path+"/", disabledPrefix+"/") {
 			return "use " + prefix + ", but " + errs.From(err).Message
 		}

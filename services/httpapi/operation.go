@@ -18,44 +18,44 @@ import (
 	"nekoq/services/operation"
 )
 
-// Serve adds the routes of operations. Path and query parameters and the JSON body are
-// the members of the request, see operation.Call.Route; the answer is JSON. forms replace
-// that for the operations that they were made for.
+// Serve adds the routes of the operations. By default, the path, the query and the JSON body map to
+// request fields (see operation.Call.Route), and the response is JSON. Each of forms overrides that for
+// its operation.
 //
-// A request with the member if_revision takes If-Match and If-None-Match in its place. An
-// answer with the method Version() string has an ETag, and a GET then knows 304. One with
-// IsNew() bool is 200 in place of 201 where nothing was made.
+// A request with an if_revision field also accepts If-Match and If-None-Match. A response with the method
+// Version() string gets an ETag, and a GET can then return 304. A response whose method IsNew() bool
+// returns false has status 200 instead of 201.
 //
-// The schemas cost more than the rest of a node's start, so they are built on first use: by a
-// request for any operation, by API or by Document.
+// Building the schemas takes longer than the rest of a node's startup, so it is deferred until the first
+// request for any operation, or the first call of API or Document.
 func (s *Server) Serve(list []*operation.Operation, forms ...Form) {
 	for _, f := range forms {
-		if !slices.ContainsFunc(list, func(o *operation.Operation) bool { return o.Name == f.name }) {
+		if !slices.ContainsFunc(list, func(op *operation.Operation) bool { return op.Name == f.name }) {
 			panic("httpapi: form for " + f.name + " matches no operation in the list")
 		}
 	}
 
 	streams := map[operation.Route]*operation.Operation{}
-	for _, o := range list {
-		for _, r := range o.Routes {
-			if o.Streams {
-				streams[r] = o
+	for _, op := range list {
+		for _, r := range op.Routes {
+			if op.Streams {
+				streams[r] = op
 			}
 		}
 	}
 
 	var routes []*operationRoute
-	for _, o := range list {
-		for i, r := range o.Routes {
-			if o.Streams && slices.ContainsFunc(list, func(c *operation.Operation) bool { return !c.Streams && slices.Contains(c.Routes, r) }) {
+	for _, op := range list {
+		for i, r := range op.Routes {
+			if op.Streams && slices.ContainsFunc(list, func(c *operation.Operation) bool { return !c.Streams && slices.Contains(c.Routes, r) }) {
 				continue // mounted with the call of the same route
 			}
-			at := &operationRoute{declared: r, nth: i}
-			if !o.Streams {
-				at.stream = streams[r]
+			opRoute := &operationRoute{declared: r, index: i}
+			if !op.Streams {
+				opRoute.stream = streams[r]
 			}
-			s.mountOperation(at, o, forms)
-			routes = append(routes, at)
+			s.mountOperation(opRoute, op, forms)
+			routes = append(routes, opRoute)
 		}
 	}
 
@@ -70,43 +70,43 @@ func (s *Server) Serve(list []*operation.Operation, forms ...Form) {
 type operationRoute struct {
 	route    *route
 	declared operation.Route
-	nth      int                  // among the routes of its operation
-	stream   *operation.Operation // that shares the route with a call, nil for none
+	index    int                  // position among the operation's routes
+	stream   *operation.Operation // the stream that shares the route with this call, or nil
 	serve    gin.HandlerFunc      // set by bindRoutes
 }
 
-func (s *Server) mountOperation(at *operationRoute, o *operation.Operation, forms []Form) {
+func (s *Server) mountOperation(opRoute *operationRoute, op *operation.Operation, forms []Form) {
 	var options []Option
-	if o.Long {
+	if op.Long {
 		options = append(options, Long())
 	}
-	if f := findForm(forms, o); f != nil {
+	if f := findForm(forms, op); f != nil {
 		options = append(options, f.options...)
 	}
 
-	at.route = s.newRoute(&huma.Operation{Method: at.declared.Method, Path: at.declared.Path, MaxBodyBytes: o.MaxBody}, Inside(), options)
-	at.route.operation, at.route.effect = o, o.Effect
-	s.mount(at.route, func(c *gin.Context) {
+	opRoute.route = s.newRoute(&huma.Operation{Method: opRoute.declared.Method, Path: opRoute.declared.Path, MaxBodyBytes: op.MaxBody}, Inside(), options)
+	opRoute.route.operation, opRoute.route.effect = op, op.Effect
+	s.mount(opRoute.route, func(c *gin.Context) {
 		s.bind()
-		at.serve(c)
+		opRoute.serve(c)
 	})
 }
 
 // bindRoutes builds the schemas and handlers of routes, and adds the routes to the document.
 func (s *Server) bindRoutes(routes []*operationRoute, forms []Form) {
 	endpoints := make([]*endpoint, len(routes))
-	for i, at := range routes {
-		m := s.newEndpoint(at.route.operation, at.declared, at.nth, forms)
-		if at.stream != nil {
-			m.orStream(s.newEndpoint(at.stream, at.declared, at.nth, forms))
+	for i, opRoute := range routes {
+		ep := s.newEndpoint(opRoute.route.operation, opRoute.declared, opRoute.index, forms)
+		if opRoute.stream != nil {
+			ep.mergeStream(s.newEndpoint(opRoute.stream, opRoute.declared, opRoute.index, forms))
 		}
-		s.documentOperation(at.route, m)
-		at.serve, endpoints[i] = s.wrap(at.route, m.handler), m
+		s.documentOperation(opRoute.route, ep)
+		opRoute.serve, endpoints[i] = s.wrap(opRoute.route, ep.handler), ep
 	}
 
 	s.patchSchemas()
-	for _, m := range endpoints {
-		s.documentLimits(m)
+	for _, ep := range endpoints {
+		s.documentLimits(ep)
 	}
 }
 
@@ -115,62 +115,64 @@ type endpoint struct {
 	doc     huma.Operation
 	handler gin.HandlerFunc
 
-	requests []*shape.Shape // of the call and the stream that share the route
+	requests []*shape.Shape // one for the operation, and one for a stream that shares the route
 	maxBody  int64
 }
 
 var hyphenate = strings.NewReplacer(".", "-", "_", "-")
 
-func (s *Server) newEndpoint(o *operation.Operation, r operation.Route, nth int, forms []Form) *endpoint {
-	id := hyphenate.Replace(o.Name)
-	if nth > 0 {
+func (s *Server) newEndpoint(op *operation.Operation, r operation.Route, index int, forms []Form) *endpoint {
+	id := hyphenate.Replace(op.Name)
+	if index > 0 {
 		id += "-" + strings.ToLower(r.Method)
 	}
-	tag, _, _ := strings.Cut(o.Name, ".")
-	m := &endpoint{doc: huma.Operation{
-		OperationID: id, Method: r.Method, Path: r.Path, Summary: o.Summary, Description: o.Text, Tags: []string{tag},
+	tag, _, _ := strings.Cut(op.Name, ".")
+	ep := &endpoint{doc: huma.Operation{
+		OperationID: id, Method: r.Method, Path: r.Path, Summary: op.Summary, Description: op.Text, Tags: []string{tag},
 		Responses: map[string]*huma.Response{},
 	}}
-	if o.Joins {
-		m.doc.Description = strings.TrimSpace(o.Text + " Can be a step of POST /v1/txn, under the name " + o.Name + ".")
+	if op.Joins {
+		ep.doc.Description = strings.TrimSpace(op.Text + " Can be a step of POST /v1/txn, under the name " + op.Name + ".")
 	}
 
-	if f := findForm(forms, o); f != nil {
-		if f.members == nil {
-			m.requests = []*shape.Shape{shape.Of(o.Request)}
-			f.document(s, &m.doc)
-			m.handler = f.handler(s.gate, o)
-			return m
+	if f := findForm(forms, op); f != nil {
+		if f.adapt == nil {
+			ep.requests = []*shape.Shape{shape.Of(op.Request)}
+			f.document(s, &ep.doc)
+			ep.handler = f.handler(s.gate, op)
+			return ep
 		}
-		o = f.members(s.gate, o)
+		op = f.adapt(s.gate, op)
 	}
 
-	b := s.newBinding(o, r, &m.doc)
-	m.requests = []*shape.Shape{b.shape}
-	if o.Streams {
-		m.handler = b.serveStream
+	b := s.newBinding(op, r, &ep.doc)
+	ep.requests = []*shape.Shape{b.shape}
+	if op.Streams {
+		ep.handler = b.serveStream
 	} else {
-		m.handler = b.serveCall
+		ep.handler = b.serveCall
 	}
-	return m
+	return ep
 }
 
-// orStream lets a stream answer the requests that wait or ask for events.
-func (m *endpoint) orStream(stream *endpoint) {
-	call := m.handler
-	m.requests = append(m.requests, stream.requests...)
-	ofCall, ofStream := m.paramsBeside(stream), stream.paramsBeside(m)
-	m.handler = func(c *gin.Context) {
+// mergeStream makes a call share its route with a stream, and merges their documentation. The stream
+// serves long polls and requests for server-sent events, and the call serves the rest. Each rejects the
+// parameters that only the other accepts.
+func (ep *endpoint) mergeStream(stream *endpoint) {
+	call := ep.handler
+	ep.requests = append(ep.requests, stream.requests...)
+	callOnly, streamOnly := ep.paramsNotIn(stream), stream.paramsNotIn(ep)
+	ep.handler = func(c *gin.Context) {
 		if c.Request.URL.RawQuery == "" && !WantsStream(c) {
 			call(c)
 			return
 		}
 
-		handler, others, rule := call, ofStream, "no %s without wait or Accept: text/event-stream"
-		if WantsStream(c) || isWaiting(c) {
-			handler, others, rule = stream.handler, ofCall, "no %s together with wait or Accept: text/event-stream"
+		handler, forbidden, rule := call, streamOnly, "no %s without wait or Accept: text/event-stream"
+		if WantsStream(c) || isLongPoll(c) {
+			handler, forbidden, rule = stream.handler, callOnly, "no %s together with wait or Accept: text/event-stream"
 		}
-		for _, name := range others {
+		for _, name := range forbidden {
 			if v, given := c.GetQuery(name); given && name != "wait" {
 				Fail(c, errs.Invalid(name, v, fmt.Sprintf(rule, name)))
 				return
@@ -180,27 +182,27 @@ func (m *endpoint) orStream(stream *endpoint) {
 	}
 
 	for _, p := range stream.doc.Parameters {
-		if !hasParam(&m.doc, p) {
-			m.doc.Parameters = append(m.doc.Parameters, p)
+		if !hasParam(&ep.doc, p) {
+			ep.doc.Parameters = append(ep.doc.Parameters, p)
 		}
 	}
-	m.doc.Description = strings.TrimSpace(m.doc.Description + " " + stream.doc.Description)
+	ep.doc.Description = strings.TrimSpace(ep.doc.Description + " " + stream.doc.Description)
 	for kind, media := range stream.doc.Responses["200"].Content {
-		have := m.doc.Responses["200"].Content[kind]
-		if have == nil {
-			m.doc.Responses["200"].Content[kind] = media
+		existing := ep.doc.Responses["200"].Content[kind]
+		if existing == nil {
+			ep.doc.Responses["200"].Content[kind] = media
 			continue
 		}
-		if have.Schema.Ref != "" && have.Schema.Ref == media.Schema.Ref {
+		if existing.Schema.Ref != "" && existing.Schema.Ref == media.Schema.Ref {
 			continue
 		}
-		have.Schema = &huma.Schema{AnyOf: []*huma.Schema{have.Schema, media.Schema}}
+		existing.Schema = &huma.Schema{AnyOf: []*huma.Schema{existing.Schema, media.Schema}}
 	}
 }
 
-// paramsBeside gives the query parameters that other does not take.
-func (m *endpoint) paramsBeside(other *endpoint) (names []string) {
-	for _, p := range m.doc.Parameters {
+// paramsNotIn returns the endpoint's query parameters that other does not accept.
+func (ep *endpoint) paramsNotIn(other *endpoint) (names []string) {
+	for _, p := range ep.doc.Parameters {
 		if p.In == "query" && !hasParam(&other.doc, p) {
 			names = append(names, p.Name)
 		}
@@ -208,9 +210,9 @@ func (m *endpoint) paramsBeside(other *endpoint) (names []string) {
 	return names
 }
 
-// isWaiting tells whether a request is a long poll: wait=0s is none, and what is no
-// duration is refused by the stream.
-func isWaiting(c *gin.Context) bool {
+// isLongPoll reports whether a request has a nonzero wait parameter. It is true for a malformed duration,
+// so that the stream handler reports the error.
+func isLongPoll(c *gin.Context) bool {
 	v, given := c.GetQuery("wait")
 	if !given {
 		return false
@@ -220,114 +222,114 @@ func isWaiting(c *gin.Context) bool {
 }
 
 func hasParam(doc *huma.Operation, p *huma.Param) bool {
-	return slices.ContainsFunc(doc.Parameters, func(have *huma.Param) bool { return have.Name == p.Name && have.In == p.In })
+	return slices.ContainsFunc(doc.Parameters, func(existing *huma.Param) bool { return existing.Name == p.Name && existing.In == p.In })
 }
 
-func (s *Server) documentOperation(rt *route, m *endpoint) {
-	o := rt.operation
-	if o.Long && !o.Streams && s.tasks != nil {
-		documentTask(s, &m.doc)
+func (s *Server) documentOperation(rt *route, ep *endpoint) {
+	op := rt.operation
+	if op.Long && !op.Streams && s.tasks != nil {
+		documentTask(s, &ep.doc)
 	}
-	if o.Effect >= operation.Write && !rt.streamed {
-		documentIdempotency(&m.doc)
+	if op.Effect >= operation.Write && !rt.streamed {
+		documentIdempotency(&ep.doc)
 	}
-	m.doc.Path, m.maxBody = rt.path, rt.maxBody
-	s.documentRoute(rt, &m.doc)
+	ep.doc.Path, ep.maxBody = rt.path, rt.maxBody
+	s.documentRoute(rt, &ep.doc)
 }
 
-// Form is an operation's own form over HTTP: a raw value for a body, a hand-written
-// encoding on a hot path.
+// Form is a custom HTTP representation of an operation, such as a raw value as the body or a hand-written
+// encoding on a hot path. Create one with FormWith, FormOf or FormOfStream.
 type Form struct {
 	name     string
 	document func(s *Server, doc *huma.Operation)
-	handler  func(g *operation.Gate, o *operation.Operation) gin.HandlerFunc
-	members  func(g *operation.Gate, o *operation.Operation) *operation.Operation
+	handler  func(g *operation.Gate, op *operation.Operation) gin.HandlerFunc
+	adapt    func(g *operation.Gate, op *operation.Operation) *operation.Operation
 	options  []Option
 }
 
-// findForm returns the form of o, nil if it has none.
-func findForm(forms []Form, o *operation.Operation) *Form {
-	if i := slices.IndexFunc(forms, func(f Form) bool { return f.name == o.Name }); i >= 0 {
+// findForm returns the form of op, or nil.
+func findForm(forms []Form, op *operation.Operation) *Form {
+	if i := slices.IndexFunc(forms, func(f Form) bool { return f.name == op.Name }); i >= 0 {
 		return &forms[i]
 	}
 	return nil
 }
 
-// Members gives the operation with the members that its form has, and false where the form is
-// for HTTP alone.
-func (f Form) Members(g *operation.Gate, o *operation.Operation) (*operation.Operation, bool) {
-	if f.name != o.Name || f.members == nil {
+// Members returns op adapted to the form's JSON request and response types. It returns false if the form
+// belongs to another operation or was not created by FormWith.
+func (f Form) Members(g *operation.Gate, op *operation.Operation) (*operation.Operation, bool) {
+	if f.name != op.Name || f.adapt == nil {
 		return nil, false
 	}
-	return f.members(g, o), true
+	return f.adapt(g, op), true
 }
 
-// FormWith gives a call other members over HTTP: those of R, which request turns into the
-// call's request, and those of B, which answer makes of its answer.
-func FormWith[Q, A, R, B any](call *operation.Call[Q, A], request func(r *R) (*Q, error), answer func(r *R, a *A) *B) Form {
-	return Form{name: call.Name, members: func(g *operation.Gate, o *operation.Operation) *operation.Operation {
-		do := operation.Typed(g, call, o)
-		own := operation.Call[R, B]{
+// FormWith returns a Form that uses the request type R and the response type B over HTTP. toRequest and
+// toResponse convert between these and the call's own types.
+func FormWith[Q, A, R, B any](call *operation.Call[Q, A], toRequest func(r *R) (*Q, error), toResponse func(r *R, resp *A) *B) Form {
+	return Form{name: call.Name, adapt: func(g *operation.Gate, op *operation.Operation) *operation.Operation {
+		do := operation.Typed(g, call, op)
+		adapted := operation.Call[R, B]{
 			Name: call.Name, Method: call.Method, Route: call.Route, Also: call.Also, Status: call.Status, Effect: call.Effect,
-			Needs: operation.Public[R], // do asks
+			Needs: operation.Public[R], // do checks the permissions
 		}
-		return own.Do(func(ctx context.Context, r *R) (*B, error) {
-			q, err := request(r)
+		return adapted.Do(func(ctx context.Context, r *R) (*B, error) {
+			req, err := toRequest(r)
 			if err != nil {
 				return nil, err
 			}
-			a, err := do(ctx, q)
+			resp, err := do(ctx, req)
 			if err != nil {
 				return nil, err
 			}
-			return answer(r, a), nil
+			return toResponse(r, resp), nil
 		})
 	}}
 }
 
-// FormOf makes the form of a call. document adds parameters, body and answers to the
-// operation's document. h reads the request, hands it to do, which asks the authorizer and
-// carries it out, and writes the answer.
+// FormOf returns a Form with a custom handler for a call. document adds the parameters, body and
+// responses to the OpenAPI operation. h decodes the request, calls do to authorize and execute it, and
+// writes the response.
 func FormOf[Q, A any](call *operation.Call[Q, A], document func(s *Server, doc *huma.Operation),
-	h func(c *gin.Context, do func(ctx context.Context, q *Q) (*A, error)), opts ...Option,
+	h func(c *gin.Context, do func(ctx context.Context, req *Q) (*A, error)), opts ...Option,
 ) Form {
-	return Form{name: call.Name, document: document, options: opts, handler: func(g *operation.Gate, o *operation.Operation) gin.HandlerFunc {
-		do := operation.Typed(g, call, o)
+	return Form{name: call.Name, document: document, options: opts, handler: func(g *operation.Gate, op *operation.Operation) gin.HandlerFunc {
+		do := operation.Typed(g, call, op)
 		return func(c *gin.Context) { h(c, do) }
 	}}
 }
 
 // FormOfStream is FormOf for a stream.
 func FormOfStream[Q, M any](stream *operation.Stream[Q, M], document func(s *Server, doc *huma.Operation),
-	h func(c *gin.Context, open func(ctx context.Context, q *Q) (operation.Source[M], error)), opts ...Option,
+	h func(c *gin.Context, open func(ctx context.Context, req *Q) (operation.Source[M], error)), opts ...Option,
 ) Form {
-	return Form{name: stream.Name, document: document, options: opts, handler: func(g *operation.Gate, o *operation.Operation) gin.HandlerFunc {
-		open := operation.TypedStream(g, stream, o)
+	return Form{name: stream.Name, document: document, options: opts, handler: func(g *operation.Gate, op *operation.Operation) gin.HandlerFunc {
+		open := operation.TypedStream(g, stream, op)
 		return func(c *gin.Context) { h(c, open) }
 	}}
 }
 
-// serveCall answers a request whose form is its members.
+// serveCall is the default handler of a unary operation.
 func (b *binding) serveCall(c *gin.Context) {
-	q, err := b.read(c)
+	req, err := b.read(c)
 	if err != nil {
 		Fail(c, err)
 		return
 	}
-	a, err := Waiting(c.Request.Context(), q, func(ctx context.Context, q any) (any, error) { return b.srv.gate.Do(ctx, b.op, q) })
+	resp, err := Waiting(c.Request.Context(), req, func(ctx context.Context, req any) (any, error) { return b.srv.gate.Do(ctx, b.op, req) })
 	if err != nil {
 		Fail(c, err)
 		return
 	}
 
-	if v, ok := a.(versioned); ok {
+	if v, ok := resp.(versioned); ok {
 		if v.Version() != "" {
-			known, err := b.isKnown(c, v.Version())
+			notModified, err := b.applyETag(c, v.Version())
 			if err != nil {
 				Fail(c, err)
 				return
 			}
-			if known {
+			if notModified {
 				c.Status(http.StatusNotModified)
 				c.Writer.WriteHeaderNow()
 				return
@@ -340,37 +342,37 @@ func (b *binding) serveCall(c *gin.Context) {
 		return
 	}
 	status := b.status
-	if made, ok := a.(interface{ IsNew() bool }); ok && !made.IsNew() {
+	if created, ok := resp.(interface{ IsNew() bool }); ok && !created.IsNew() {
 		status = http.StatusOK
 	}
-	WriteJSON(c, status, a)
+	WriteJSON(c, status, resp)
 }
 
-// afterWait is the time for what follows when a wait is over.
-const afterWait = 10 * time.Second
+// waitGrace is the time that an operation has to finish after its wait has ended.
+const waitGrace = 10 * time.Second
 
-// Waiting carries a request out. One that waits, such as for a lock or a message, may take as
-// long as its method Waits says, whatever the limit of others is.
-func Waiting[Q, A any](ctx context.Context, q Q, do func(ctx context.Context, q Q) (A, error)) (a A, err error) {
-	w, ok := any(q).(interface{ Waits() time.Duration })
+// Waiting calls do. If req has a Waits method that returns a positive duration, as when it waits for a
+// lock or a message, it runs as a long poll of that length and the normal request timeout does not apply.
+func Waiting[Q, A any](ctx context.Context, req Q, do func(ctx context.Context, req Q) (A, error)) (resp A, err error) {
+	w, ok := any(req).(interface{ Waits() time.Duration })
 	if !ok || w.Waits() <= 0 {
-		return do(ctx, q)
+		return do(ctx, req)
 	}
-	timedOut, err := LongPoll(ctx, w.Waits()+afterWait, func(ctx context.Context) (err error) {
-		a, err = do(ctx, q)
+	timedOut, err := LongPoll(ctx, w.Waits()+waitGrace, func(ctx context.Context) (err error) {
+		resp, err = do(ctx, req)
 		return err
 	})
 	if timedOut {
 		err = context.DeadlineExceeded
 	}
-	return a, err
+	return resp, err
 }
 
-// versioned answers have an ETag; "" is none.
+// versioned is a response that has an ETag, unless Version returns "".
 type versioned interface{ Version() string }
 
-// isKnown sets the ETag, and tells of a read whether the client has this version.
-func (b *binding) isKnown(c *gin.Context, version string) (bool, error) {
+// applyETag sets the ETag. For a GET, it reports whether the client already has this version.
+func (b *binding) applyETag(c *gin.Context, version string) (bool, error) {
 	if b.isGet {
 		return NotModified(c.Request.Context(), version)
 	}
@@ -378,13 +380,13 @@ func (b *binding) isKnown(c *gin.Context, version string) (bool, error) {
 	return false, nil
 }
 
-// keptJSON is an answer that many get, and that has its encoded form with it; nil where it has
-// none.
-type keptJSON interface{ KeptJSON() []byte }
+// cachedJSON is a response that goes to many clients and caches its encoding. KeptJSON returns nil if
+// nothing is cached.
+type cachedJSON interface{ KeptJSON() []byte }
 
-// WriteJSON answers with v, and tells when it cannot be encoded.
+// WriteJSON responds with v as JSON, or with an internal error if v cannot be encoded.
 func WriteJSON(c *gin.Context, status int, v any) {
-	if k, ok := v.(keptJSON); ok && k.KeptJSON() != nil {
+	if k, ok := v.(cachedJSON); ok && k.KeptJSON() != nil {
 		writeEncodedJSON(c, status, k.KeptJSON())
 		return
 	}
@@ -396,7 +398,7 @@ func WriteJSON(c *gin.Context, status int, v any) {
 	writeEncodedJSON(c, status, append(body, '\n'))
 }
 
-// jsonTypeHeader is the Content-Type of all answers, which share it.
+// jsonTypeHeader is shared by all responses, to save an allocation.
 var jsonTypeHeader = []string{jsonType}
 
 func writeEncodedJSON(c *gin.Context, status int, body []byte) {
@@ -405,12 +407,13 @@ func writeEncodedJSON(c *gin.Context, status int, body []byte) {
 	header["Content-Length"] = []string{strconv.Itoa(len(body))}
 
 	c.Status(status)
-	_, _ = c.Writer.Write(body) // it fails when the client has left
+	_, _ = c.Writer.Write(body) // fails only if the client has disconnected
 }
 
-// serveStream answers with events, or as a long poll with the next message.
+// serveStream is the default handler of a streaming operation. It sends server-sent events, or serves a
+// long poll for the next message.
 func (b *binding) serveStream(c *gin.Context) {
-	q, err := b.read(c)
+	req, err := b.read(c)
 	if err != nil {
 		Fail(c, err)
 		return
@@ -423,7 +426,7 @@ func (b *binding) serveStream(c *gin.Context) {
 		Fail(c, err)
 		return
 	}
-	src, err := b.srv.gate.Open(c.Request.Context(), b.op, q)
+	src, err := b.srv.gate.Open(c.Request.Context(), b.op, req)
 	if err != nil {
 		Fail(c, err)
 		return
@@ -452,22 +455,22 @@ func (b *binding) serveStream(c *gin.Context) {
 	case timedOut && src.Present() != nil:
 		WriteJSON(c, http.StatusOK, src.Present())
 	case timedOut:
-		WriteJSON(c, http.StatusOK, unchanged{Revision: wait.Revision})
+		WriteJSON(c, http.StatusOK, unchangedResponse{Revision: wait.Revision})
 	default:
 		WriteJSON(c, http.StatusOK, m)
 	}
 }
 
-// unchanged answers a long poll that nothing came of.
-type unchanged struct {
+// unchangedResponse is the response to a long poll that timed out.
+type unchangedResponse struct {
 	Revision uint64 `json:"revision"`
 	Changed  bool   `json:"changed"`
 }
 
-// eventOf takes id and type from a message that has them.
+// eventOf converts a message to an event. The ID and type come from the message's optional Event method.
 func eventOf(m any) Event {
 	e := Event{Data: m}
-	if k, ok := m.(keptJSON); ok && k.KeptJSON() != nil {
+	if k, ok := m.(cachedJSON); ok && k.KeptJSON() != nil {
 		e.Data = k.KeptJSON()
 	}
 	if named, ok := m.(interface {
@@ -478,8 +481,8 @@ func eventOf(m any) Event {
 	return e
 }
 
-// resumeFrom gives Last-Event-ID, with which a browser reconnects, as the parameter revision.
-func resumeFrom(c *gin.Context) (string, error) {
+// lastEventID validates and returns the Last-Event-ID header, which a browser sends when it reconnects.
+func lastEventID(c *gin.Context) (string, error) {
 	v := c.GetHeader("Last-Event-ID")
 	if v == "" {
 		return "", nil

@@ -9,7 +9,7 @@ import (
 	"github.com/gin-gonic/gin"
 )
 
-func TestForeignPagesGetAProblem(t *testing.T) {
+func TestCrossOriginRequestsAreRejected(t *testing.T) {
 	s := newServer(t, testConfig(), Deps{})
 	raw(s, http.MethodPut, "/thing", func(c *gin.Context) { t.Error("served") })
 	base, client := start(t, s)

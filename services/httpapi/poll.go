@@ -14,14 +14,14 @@ import (
 	"nekoq/services/operation"
 )
 
-// Wait is a long poll's ?wait= and ?revision=.
+// Wait holds the wait and revision parameters of a long poll.
 type Wait struct {
-	For         time.Duration // 0: answer at once
+	For         time.Duration // 0 responds immediately
 	Revision    uint64
 	HasRevision bool
 }
 
-// WaitOf reads ?wait= and ?revision= of a raw route.
+// WaitOf parses the wait and revision parameters.
 func WaitOf(c *gin.Context) (Wait, error) {
 	var w Wait
 	r := requestOf(c.Request.Context())
@@ -42,7 +42,7 @@ func WaitOf(c *gin.Context) (Wait, error) {
 	return w, nil
 }
 
-// WaitParams documents what WaitOf reads.
+// WaitParams documents the parameters that WaitOf parses.
 func WaitParams() []*huma.Param {
 	return []*huma.Param{
 		{Name: "wait", In: "query", Description: "Long poll: wait up to this duration (such as 30s; maximum http.max_wait) for a change after revision.", Schema: &huma.Schema{Type: "string"}},
@@ -61,21 +61,22 @@ func (s *Server) parseWait(v string) (time.Duration, error) {
 	return d, nil
 }
 
-// LongPoll runs fn with a context that ends after wait, when the client goes
-// away, or when the server drains; the request's own timeout does not count, and
-// begins anew afterwards. The request is counted under http.max_waiting instead of the running
-// ones. timedOut says that fn came back with the wait's end: the handler then
-// answers that nothing is new. At the drain the error is shutting_down.
+// LongPoll runs fn with a context that ends after wait, when the client disconnects, or when the server
+// drains. The route's timeout is suspended and restarts afterwards. The request counts towards
+// http.max_waiting instead of http.max_concurrent_requests.
+//
+// timedOut is true if fn returned because wait elapsed; the handler should then respond that nothing
+// changed. During a drain the error is shutting_down.
 func LongPoll(ctx context.Context, wait time.Duration, fn func(ctx context.Context) error) (timedOut bool, err error) {
-	ctx, cancel, err := waiting(ctx)
+	ctx, cancel, err := beginWait(ctx)
 	if err != nil {
 		return false, err
 	}
 	defer cancel()
-	bounded, stop := longpoll.WithWait(ctx, wait)
+	waitCtx, stop := longpoll.WithWait(ctx, wait)
 	defer stop()
-	err = fn(bounded)
-	if err == nil || bounded.Err() == nil || !isContextEnd(err) {
+	err = fn(waitCtx)
+	if err == nil || waitCtx.Err() == nil || !isContextError(err) {
 		return false, err
 	}
 	if ctx.Err() != nil {
@@ -84,17 +85,16 @@ func LongPoll(ctx context.Context, wait time.Duration, fn func(ctx context.Conte
 	return true, nil
 }
 
-// isContextEnd tells whether err is what a context's end looks like, as it is
-// or after a service turned it into its own error.
-func isContextEnd(err error) bool {
+// isContextError reports whether err is a cancellation or a timeout, either from a context or converted by a service.
+func isContextError(err error) bool {
 	code := errs.CodeOf(err)
 	return code == errs.DeadlineExceeded || code == errs.Canceled
 }
 
-// waiting parks the request behind ctx and gives the context of its wait: the
-// request's values, ended by the client, by the drain, or by the deadline that
-// the client itself asked for.
-func waiting(ctx context.Context) (context.Context, context.CancelFunc, error) {
+// beginWait parks the request of ctx and suspends the route's timeout. The returned context has the
+// values of ctx, and ends on disconnect, on drain, or at the deadline that the client set. The caller
+// must call the returned function after the wait.
+func beginWait(ctx context.Context) (context.Context, context.CancelFunc, error) {
 	r := requestOf(ctx)
 	if r == nil {
 		ctx, cancel := context.WithCancel(ctx)
@@ -108,25 +108,25 @@ func waiting(ctx context.Context) (context.Context, context.CancelFunc, error) {
 	base, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	unhookClient := context.AfterFunc(r.parent, func() { cancel(context.Cause(r.parent)) })
 	unhookDrain := context.AfterFunc(r.srv.drainCtx, func() { cancel(errStopping) })
-	out, stop := base, context.CancelFunc(func() {})
-	if r.asked {
-		at, _ := r.Deadline()
-		out, stop = context.WithDeadline(base, at)
+	waitCtx, stop := base, context.CancelFunc(func() {})
+	if r.hasClientDeadline {
+		deadline, _ := r.Deadline()
+		waitCtx, stop = context.WithDeadline(base, deadline)
 	} else {
-		r.limit(0)
+		r.setTimeout(0)
 	}
 
-	// A context of its own may end before the request does, such as with the caller's rights.
-	unhookOwn := func() bool { return false }
+	// A derived context may end before the request does, for example when the caller loses a permission.
+	unhookDerived := func() bool { return false }
 	if ctx != context.Context(r) {
-		unhookOwn = context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })
+		unhookDerived = context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })
 	}
 
-	return out, func() {
-		if !r.asked && r.route.timeout > 0 {
-			r.limit(r.route.timeout) // for what follows the wait
+	return waitCtx, func() {
+		if !r.hasClientDeadline && r.route.timeout > 0 {
+			r.setTimeout(r.route.timeout) // a fresh timeout for the rest of the handler
 		}
-		unhookOwn()
+		unhookDerived()
 		unhookClient()
 		unhookDrain()
 		stop()

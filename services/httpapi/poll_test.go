@@ -315,7 +315,7 @@ func TestStream(t *testing.T) {
 
 // A slow reader costs the memory of one large event, and not of a whole batch.
 func TestLargeEventsAreBuiltOneByOne(t *testing.T) {
-	large, unwritten, sent := strings.Repeat("x", 2*largeStep), make(chan int, 3), false
+	large, unwritten, sent := strings.Repeat("x", 2*flushThresholdBytes), make(chan int, 3), false
 	event := Event{Data: EventData(func(b []byte) []byte {
 		unwritten <- len(b)
 		return strconv.AppendQuote(b, large)
@@ -338,7 +338,7 @@ func TestLargeEventsAreBuiltOneByOne(t *testing.T) {
 		t.Fatalf("%d bytes came, %v", len(body), err)
 	}
 	for range 3 {
-		if n := <-unwritten; n > largeStep {
+		if n := <-unwritten; n > flushThresholdBytes {
 			t.Errorf("%d bytes of earlier events were still in memory", n)
 		}
 	}
@@ -403,7 +403,7 @@ func TestStreamHeartbeatAndDrain(t *testing.T) {
 	})
 }
 
-func TestStreamClientGoes(t *testing.T) {
+func TestStreamClientDisconnects(t *testing.T) {
 	f := &feed{ch: make(chan Event)}
 	s, base, client := streamServer(t, testConfig(), f)
 	res, _ := openStream(t, client, base+"/stream")
@@ -467,9 +467,8 @@ func TestLongPollOutsideOfARequest(t *testing.T) {
 	})
 }
 
-// What follows a wait has the request's whole timeout again, however long it was, and
-// also when somebody had asked for Done before.
-func TestAfterALongPoll(t *testing.T) {
+// After a wait of any length, the request has its full timeout again, even if Done was called earlier.
+func TestTimeoutRestartsAfterLongPoll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newServer(t, testConfig(), Deps{})
 		raw(s, "GET", "/poll", func(c *gin.Context) {
@@ -499,7 +498,7 @@ func (r *waitingRequest) Waits() time.Duration { return time.Duration(r.Wait) }
 
 // An operation that waits, such as for a lock or a message, may do so for longer than other
 // requests may take.
-func TestOperationThatWaits(t *testing.T) {
+func TestWaitingOperationOutlastsRequestTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newServer(t, testConfig(), Deps{})
 		serve(s, "test.wait", "POST /wait", func(ctx context.Context, r *waitingRequest) (*operation.Empty, error) {

@@ -15,7 +15,7 @@ import (
 // ProblemType is the content type of every error.
 const ProblemType = "application/problem+json"
 
-// Problem is an RFC 9457 problem document with NekoQ's extension members.
+// Problem is an RFC 9457 problem document with NekoQ's extension fields.
 type Problem struct {
 	Type      string          `json:"type" doc:"URI reference of the code's documentation." example:"/docs#code-not_found"`
 	Title     string          `json:"title" doc:"Summary of the error code."`
@@ -31,7 +31,7 @@ type Problem struct {
 	OAuthDescription string `json:"error_description,omitempty" doc:"Copy of detail for OAuth libraries. Only at /v1/auth/token."`
 }
 
-// ProblemDetail names one thing that was wrong.
+// ProblemDetail describes one individual error of a Problem.
 type ProblemDetail struct {
 	Field string `json:"field,omitempty" doc:"Name of the invalid field, parameter or setting."`
 	Value string `json:"value,omitempty" doc:"Rejected value, truncated if long."`
@@ -39,7 +39,7 @@ type ProblemDetail struct {
 	Help  string `json:"help,omitempty" doc:"Advice on how to fix the error."`
 }
 
-// retryAfter is in seconds; "" where waiting alone doesn't help.
+// retryAfter returns the default Retry-After value for code in seconds, or "" if waiting does not help.
 func retryAfter(code errs.Code) string {
 	switch code {
 	case errs.TooManyRequests, errs.NoLeader, errs.Unavailable, errs.ShuttingDown, errs.ClockMovedBack:
@@ -50,20 +50,20 @@ func retryAfter(code errs.Code) string {
 	return ""
 }
 
-// maxValueShown bounds how much of a refused value is sent back, in bytes.
-const maxValueShown = 200
+// maxEchoedBytes limits how much of a rejected value an error quotes.
+const maxEchoedBytes = 200
 
 func itoa(n int64) string { return strconv.FormatInt(n, 10) }
 
-func shorten(v string) string {
-	if len(v) <= maxValueShown {
+func truncate(v string) string {
+	if len(v) <= maxEchoedBytes {
 		return v
 	}
-	return strings.ToValidUTF8(v[:maxValueShown], "") + "... (" + strconv.Itoa(len(v)) + " bytes)"
+	return strings.ToValidUTF8(v[:maxEchoedBytes], "") + "... (" + strconv.Itoa(len(v)) + " bytes)"
 }
 
-// problemOf turns any error into its document. Only the *errs.Error in the
-// chain is shown; its cause stays in the server.
+// problemOf converts err to a problem document. Only the *errs.Error in the chain is exposed to the
+// client, never its cause.
 func problemOf(err error, id, path string) *Problem {
 	e := errs.From(err)
 	info := errs.InfoOf(e.Code)
@@ -72,7 +72,7 @@ func problemOf(err error, id, path string) *Problem {
 		Instance: path, Code: string(e.Code), RequestID: id, Retryable: info.Retryable,
 	}
 	for _, d := range e.Details {
-		p.Errors = append(p.Errors, ProblemDetail{Field: d.Field, Value: shorten(d.Value), Limit: d.Limit, Help: d.Help})
+		p.Errors = append(p.Errors, ProblemDetail{Field: d.Field, Value: truncate(d.Value), Limit: d.Limit, Help: d.Help})
 	}
 
 	if path == tokenPath {
@@ -81,8 +81,7 @@ func problemOf(err error, id, path string) *Problem {
 	return p
 }
 
-// problem makes the document for a request. An error that says no more than
-// that the context ended gets the reason why it ended.
+// problem returns the problem document for err, and records the request's first server-side error for the access log.
 func (r *request) problem(err error, path string) *Problem {
 	e := r.failedPrecondition(errs.From(err))
 	p := problemOf(e, r.id, path)
@@ -92,8 +91,8 @@ func (r *request) problem(err error, path string) *Problem {
 	return p
 }
 
-// Fail answers err as a problem document. Raw handlers end with it; after the
-// answer's first byte it does nothing but note the error for the log.
+// Fail responds with err as a problem document. The handler should return afterwards. If the response has
+// already started, Fail only records the error for the access log.
 func Fail(c *gin.Context, err error) {
 	r := requestOf(c.Request.Context())
 	var p *Problem
@@ -143,4 +142,4 @@ func writeProblem(w http.ResponseWriter, p *Problem) {
 
 var problemTypeHeader = []string{ProblemType}
 
-func init() { huma.ValidateStrictCasing = true } // a field in other case is an unknown field
+func init() { huma.ValidateStrictCasing = true } // a field name in the wrong case is an unknown field

@@ -51,7 +51,7 @@ func TestEveryCodeIsAProblem(t *testing.T) {
 	}
 }
 
-func TestForeignErrors(t *testing.T) {
+func TestErrorsWithoutCode(t *testing.T) {
 	var log bytes.Buffer
 	s := newServer(t, testConfig(), Deps{Log: slog.New(slog.NewTextHandler(&log, nil))})
 	raw(s, "GET", "/plain", func(c *gin.Context) { Fail(c, errors.New("disk on fire")) })
@@ -130,13 +130,13 @@ func TestRequestID(t *testing.T) {
 	}
 }
 
-func TestProblemValueIsCut(t *testing.T) {
+func TestProblemValueIsTruncated(t *testing.T) {
 	s := newServer(t, testConfig(), Deps{})
 	raw(s, "GET", "/cut", func(c *gin.Context) {
 		Fail(c, errs.New(errs.InvalidArgument, "x").With(errs.Detail{Value: strings.Repeat("ä", 500)}))
 	})
 	p := problemOfRec(t, call(s, "GET", "/cut", ""))
-	if v := p.Errors[0].Value; len(v) > maxValueShown+32 || !strings.HasSuffix(v, "(1000 bytes)") || strings.Contains(v, "\ufffd") {
+	if v := p.Errors[0].Value; len(v) > maxEchoedBytes+32 || !strings.HasSuffix(v, "(1000 bytes)") || strings.Contains(v, "\ufffd") {
 		t.Errorf("%q", v)
 	}
 }
@@ -155,8 +155,8 @@ func get(t testing.TB, client *http.Client, url string) (*http.Response, []byte)
 	return res, b.Bytes()
 }
 
-// The pause of an address grows with its failures for all users.
-func TestRetryAfterTellsThePauseOfGuesses(t *testing.T) {
+// The backoff of an address grows with its failed logins across all users.
+func TestRetryAfterReportsLoginBackoff(t *testing.T) {
 	guesses, now := credentials.NewGuesses(), time.Now()
 	for range 10 {
 		guesses.Failed("alice", "10.0.0.1:1", now)

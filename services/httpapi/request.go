@@ -11,38 +11,38 @@ import (
 	"nekoq/services/internal/link"
 )
 
-// request is one request's state and its context in a single allocation. It carries
-// the request id, the principal and the deadline; nothing stands behind the deadline
-// before somebody asks for Done, which a cheap read never does, and then it is the
-// server's sweep. It is not pooled: services may keep the context beyond the handler.
+// request holds the state of one HTTP request and is also its context.Context, which saves an allocation.
+// It has no timer of its own: the first call of Done registers it with the server's sweeper, and a cheap
+// read never makes that call. It is not pooled, because services may retain the context after the handler
+// returns.
 type request struct {
-	link.Context // its end, and what hangs under it
-	parent       context.Context
-	srv          *Server
-	route        *route
-	path         string // as the client sent it, decoded
-	id           string
-	idHeader     [1]string // backs the value of the header X-Request-Id without another allocation
-	etag         [1]string // of ETag
-	principal    auth.Principal
-	start        time.Time
-	asked        bool             // the client set the deadline by the Request-Timeout header
-	body         *body            // nil for a request without one
-	endSpan      func(status int) // nil when tracing is off
-	cause        error            // first server-side error, for the access log; handler's goroutine only
-	in, out      http.Header      // of the request and of its answer
-	condition    string           // the header that demands a revision, "" for none
-	parked       bool             // counted under waiting instead of active
-	early        time.Duration    // it came so much before its caller's rate allows it
+	link.Context          // cancellation, including that of child contexts
+	parent                context.Context
+	srv                   *Server
+	route                 *route
+	path                  string // as the client sent it, decoded
+	id                    string
+	idHeader              [1]string // backs the X-Request-Id header value, to save an allocation
+	etag                  [1]string // backs the ETag header value
+	principal             auth.Principal
+	start                 time.Time
+	hasClientDeadline     bool             // the Request-Timeout header set the deadline
+	body                  *limitedBody     // nil if the request has no body
+	endSpan               func(status int) // nil when tracing is off
+	cause                 error            // first server-side error, for the access log; handler's goroutine only
+	reqHeader, respHeader http.Header
+	conditionHeader       string        // the header that set a write's precondition, or ""
+	parked                bool          // counted in Server.waiting instead of Server.active
+	throttleDelay         time.Duration // time until the caller's rate limit would allow the request
 
-	deadline atomic.Int64 // of link.Nano, 0 for none
-	watched  atomic.Bool  // by the sweep
-	swept
+	deadline atomic.Int64 // on the link.Nano clock; 0 for none
+	watched  atomic.Bool  // Done has registered the request with the sweeper
+	sweepState
 }
 
 type requestKey struct{}
 
-// requestOf gives the state behind ctx, nil outside of a request of this package.
+// requestOf returns the request that ctx derives from, or nil.
 func requestOf(ctx context.Context) *request {
 	r, _ := ctx.Value(requestKey{}).(*request)
 	return r
@@ -50,31 +50,32 @@ func requestOf(ctx context.Context) *request {
 
 // Deadline implements context.Context.
 func (r *request) Deadline() (time.Time, bool) {
-	own, ok := time.Time{}, false
+	deadline, ok := time.Time{}, false
 	if at := r.deadline.Load(); at != 0 {
-		own, ok = link.Epoch.Add(time.Duration(at)), true
+		deadline, ok = link.Epoch.Add(time.Duration(at)), true
 	}
-	if d, has := r.parent.Deadline(); has && (!ok || d.Before(own)) {
+	if d, has := r.parent.Deadline(); has && (!ok || d.Before(deadline)) {
 		return d, true
 	}
-	return own, ok
+	return deadline, ok
 }
 
 // Done implements context.Context.
 func (r *request) Done() <-chan struct{} {
 	if !r.watched.Swap(true) {
-		r.srv.sweep.watch(r)
+		r.srv.sweeper.watch(r)
 	}
 	return r.Context.Done()
 }
 
-// AfterFunc is what package context looks for in a parent that is not its own.
+// AfterFunc lets package context propagate cancellation to child contexts without starting a goroutine.
 func (r *request) AfterFunc(f func()) (stop func() bool) {
 	r.Done()
 	return r.Context.AfterFunc(f)
 }
 
-// Err implements context.Context. It sees what is over before the sweep does.
+// Err implements context.Context. It checks the parent and the deadline itself, and ends the context
+// without waiting for the sweeper.
 func (r *request) Err() error {
 	if err := r.Context.Err(); err != nil {
 		return err
@@ -97,25 +98,24 @@ func (r *request) Value(key any) any {
 	return r.parent.Value(key)
 }
 
-// limit gives the request so much time from now on, 0 for no end.
-func (r *request) limit(timeout time.Duration) {
+// setTimeout sets the deadline to timeout from now. Zero removes the deadline.
+func (r *request) setTimeout(timeout time.Duration) {
 	if timeout == 0 {
 		r.deadline.Store(0)
 		return
 	}
 	r.deadline.Store(link.Nano() + int64(timeout))
 	if r.watched.Load() {
-		r.srv.sweep.watch(r)
+		r.srv.sweeper.watch(r)
 	}
 }
 
 func (r *request) end() {
-	r.srv.sweep.remove(r)
+	r.srv.sweeper.remove(r)
 	r.End(context.Canceled, nil)
 }
 
-// park moves the request from the running to the waiting ones, which have a
-// limit of their own.
+// park counts the request as waiting instead of active. Waiting requests have their own limit.
 func (r *request) park() error {
 	if r.parked {
 		return nil

@@ -14,77 +14,74 @@ import (
 	"nekoq/services/operation"
 )
 
-// Access says what a route asks the authorizer before it reads the body.
+// Access is the permission that the server checks for a route before it reads the body.
 type Access struct {
-	demand auth.Demand
-	public bool
-	inside bool
+	demand    auth.Demand
+	public    bool
+	inHandler bool
 }
 
-// Public is for routes that ask nobody: health, metrics' sisters, the document.
+// Public is for routes that need no permission, such as health checks and the OpenAPI document.
 func Public() Access { return Access{public: true} }
 
-// Inside is for routes of operations: the gate asks for what their request names.
-func Inside() Access { return Access{inside: true} }
+// Inside is for routes that check permissions inside the handler, as operations do through the gate.
+func Inside() Access { return Access{inHandler: true} }
 
-// On asks for a whole kind of resource, such as On(auth.Admin, "numgen", "generator").
+// On requires a permission on all resources of a kind, such as On(auth.Admin, "numgen", "generator").
 func On(a auth.Action, service, kind string) Access {
 	return Access{demand: auth.Demand{Action: a, Resource: auth.Resource{Service: service, Kind: kind}}}
 }
 
-// Option changes one route.
+// Option configures a route.
 type Option func(*route)
 
-// MaxBody sets the route's own body limit in bytes.
+// MaxBody sets the route's maximum body size in bytes.
 func MaxBody(n int64) Option { return func(r *route) { r.maxBody = n } }
 
-// Timeout sets the route's own deadline; 0 is none.
+// Timeout sets the route's timeout. Zero disables it.
 func Timeout(d time.Duration) Option { return func(r *route) { r.timeout = d } }
 
-// Long gives the route the deadline of work that grows with what is there, such as an
-// import: http.long_request_timeout.
+// Long applies http.long_request_timeout to the route. It is for work that grows with the data, such as an import.
 func Long() Option { return func(r *route) { r.long = true } }
 
-// Streamed is for an idempotent route that passes a large body on in parts and never holds all of it.
-// The body reserves no memory, http.body_read_timeout applies to each read, and an Idempotency-Key,
-// which the route does not need, is not stored.
+// Streamed is for an idempotent route that streams a large body and never holds all of it. The body
+// reserves no memory, http.body_read_timeout applies to each read, and an Idempotency-Key is ignored.
 func Streamed() Option { return func(r *route) { r.streamed = true } }
 
-// AnyQuery keeps unknown query parameters from being refused, for routes that
-// speak another product's protocol.
+// AnyQuery accepts unknown query parameters, for routes that implement another product's protocol.
 func AnyQuery() Option { return func(r *route) { r.anyQuery = true } }
 
 // Encoded is for a route whose handler decodes the Content-Encoding of the body itself.
 func Encoded() Option { return func(r *route) { r.encoded = true } }
 
-// Errors has write send the route's errors in place of a problem document, for routes that speak
-// another protocol. It also gets those that precede the handler. Retry-After is set already.
+// Errors replaces the route's problem documents with the output of write, for routes that implement
+// another protocol. That includes errors that occur before the handler runs. Retry-After is set before
+// write is called.
 func Errors(write func(c *gin.Context, p *Problem)) Option {
 	return func(r *route) { r.writeError = write }
 }
 
-// NoHead keeps HEAD from being answered on a GET route that does more than read:
-// it would have the effect and not tell the outcome.
+// NoHead disables HEAD on a GET route with side effects, where HEAD would cause the effect and discard the result.
 func NoHead() Option { return func(r *route) { r.noHead = true } }
 
-// route is what the server knows of one method and path.
+// route holds the settings and metrics of one method and path.
 type route struct {
-	method    string
-	path      string // OpenAPI template: /v1/warehouse/kv/{key}
-	ginPath   string
-	access    Access
-	maxBody   int64
-	timeout   time.Duration
-	long      bool
-	query     []string // known query parameters
-	anyQuery  bool
-	noHead    bool
-	hidden    bool
-	streamed  bool
-	operation *operation.Operation // that the route belongs to, nil for the server's own
-	effect    operation.Effect
-	noBody    bool // what a request's body says would be ignored, so it is refused
-	metrics   routeMetrics
+	method      string
+	path        string // OpenAPI template: /v1/warehouse/kv/{key}
+	ginPath     string
+	access      Access
+	maxBody     int64
+	timeout     time.Duration
+	long        bool
+	queryParams []string // names of the accepted parameters
+	anyQuery    bool
+	noHead      bool
+	hidden      bool
+	streamed    bool
+	operation   *operation.Operation // nil for a Raw route
+	effect      operation.Effect
+	noBody      bool // the handler would ignore a body, so a body is rejected
+	metrics     routeMetrics
 
 	encoded    bool
 	writeError func(c *gin.Context, p *Problem) // nil writes a problem document
@@ -94,27 +91,25 @@ type route struct {
 type Route struct {
 	Method, Path, GinPath string
 	Public                bool
-	Hidden                bool // served, but on purpose not in the document
-	Inside                bool // the handler asks the authorizer, for what the body names
+	Hidden                bool // deliberately omitted from the OpenAPI document
+	Inside                bool // the handler checks permissions
 	Operation             string
-	NoHead                bool // a GET route that does not answer HEAD
-	OwnErrors             bool // they are not problem documents: see Errors
+	NoHead                bool // a GET route that does not serve HEAD
+	OwnErrors             bool // errors are not problem documents; see Errors
 }
 
-// Routes gives every route in the order of registration.
+// Routes returns all routes in the order of registration.
 func (s *Server) Routes() []Route { return slices.Clone(s.routes) }
 
-// Raw adds a route with a plain gin handler. op documents it: parameters,
-// request body and responses are the caller's; the problem response is added.
-// Query parameters that op does not name are refused.
+// Raw adds a route with a plain gin handler. op must document the parameters, the request body and the
+// responses; Raw adds the error response. Query parameters that op does not declare are rejected.
 func Raw(s *Server, op huma.Operation, access Access, h gin.HandlerFunc, opts ...Option) {
 	rt := s.newRoute(&op, access, opts)
 	s.documentRoute(rt, &op)
 	s.mount(rt, s.wrap(rt, h))
 }
 
-// Param gives a path parameter: decoded, and for a {name...} parameter without
-// the slash that parts it from the path before it.
+// Param returns a decoded path parameter. A {name...} parameter has no leading slash.
 func Param(c *gin.Context, name string) string {
 	for i := range c.Params {
 		if c.Params[i].Key == name {
@@ -125,14 +120,14 @@ func Param(c *gin.Context, name string) string {
 }
 
 func (s *Server) newRoute(op *huma.Operation, access Access, opts []Option) *route {
-	if !access.public && !access.inside && access.demand.Action == "" {
+	if !access.public && !access.inHandler && access.demand.Action == "" {
 		panic("httpapi: " + op.Method + " " + op.Path + " has no access rule; use On, Inside or Public")
 	}
 	rt := &route{method: op.Method, access: access, hidden: op.Hidden, maxBody: s.cfg.Load().MaxBodyBytes, timeout: s.cfg.Load().RequestTimeout}
 	if op.MaxBodyBytes > 0 {
 		rt.maxBody = op.MaxBodyBytes
 	}
-	rt.path, rt.ginPath = splitPath(op.Path)
+	rt.path, rt.ginPath = pathTemplates(op.Path)
 	op.Path = rt.path
 	for _, o := range opts {
 		o(rt)
@@ -143,8 +138,8 @@ func (s *Server) newRoute(op *huma.Operation, access Access, opts []Option) *rou
 	return rt
 }
 
-// splitPath gives the template for the document and the one for gin.
-func splitPath(p string) (doc, forGin string) {
+// pathTemplates converts a declared path to the OpenAPI syntax and the gin syntax.
+func pathTemplates(p string) (doc, ginPath string) {
 	var d, g strings.Builder
 	for i, seg := range strings.Split(p, "/") {
 		if i > 0 {
@@ -160,19 +155,19 @@ func splitPath(p string) (doc, forGin string) {
 		}
 
 		name = strings.TrimSuffix(name, "}")
-		tail, rest := strings.CutSuffix(name, "...")
-		d.WriteString("{" + tail + "}")
-		if rest {
-			g.WriteString("*" + tail)
+		paramName, isCatchAll := strings.CutSuffix(name, "...")
+		d.WriteString("{" + paramName + "}")
+		if isCatchAll {
+			g.WriteString("*" + paramName)
 		} else {
-			g.WriteString(":" + tail)
+			g.WriteString(":" + paramName)
 		}
 	}
 	return d.String(), g.String()
 }
 
-// documentRoute puts op into the document, and has rt accept only the query parameters and the
-// body that op declares.
+// documentRoute adds op to the OpenAPI document, and restricts rt to the query parameters and the body
+// that op declares.
 func (s *Server) documentRoute(rt *route, op *huma.Operation) {
 	s.documentProblem(op)
 	documentConsistency(op)
@@ -183,7 +178,7 @@ func (s *Server) documentRoute(rt *route, op *huma.Operation) {
 		case "path":
 			p.Required = true
 		case "query":
-			rt.query = append(rt.query, p.Name)
+			rt.queryParams = append(rt.queryParams, p.Name)
 		}
 	}
 	rt.noBody = op.RequestBody == nil && !rt.anyQuery
@@ -206,23 +201,22 @@ func (s *Server) documentProblem(op *huma.Operation) {
 	}
 }
 
-// Schema gives the document's schema of T, for the hand-written operation of a
-// Raw route.
+// Schema registers and returns the OpenAPI schema of T, for hand-written documentation of a route.
 func Schema[T any](s *Server) *huma.Schema {
 	sc := s.api.Components.Schemas.Schema(reflect.TypeFor[T](), true, "")
 	s.patchSchemas()
 	return sc
 }
 
-// JSON documents a JSON answer of type T of a Raw route.
+// JSON documents a JSON response of type T.
 func JSON[T any](s *Server, description string) *huma.Response {
 	return &huma.Response{Description: description, Content: map[string]*huma.MediaType{"application/json": {Schema: Schema[T](s)}}}
 }
 
-// mount hangs the route into gin. A GET route answers HEAD too, with all but the
-// body, which net/http leaves out (RFC 9110, 9.3.2).
+// mount registers the route with gin. A GET handler also serves HEAD, for which net/http drops the body
+// (RFC 9110, 9.3.2).
 func (s *Server) mount(rt *route, serve gin.HandlerFunc) {
-	s.routes = append(s.routes, Route{Method: rt.method, Path: rt.path, GinPath: rt.ginPath, Public: rt.access.public, Hidden: rt.hidden, Inside: rt.access.inside, NoHead: rt.noHead, OwnErrors: rt.writeError != nil})
+	s.routes = append(s.routes, Route{Method: rt.method, Path: rt.path, GinPath: rt.ginPath, Public: rt.access.public, Hidden: rt.hidden, Inside: rt.access.inHandler, NoHead: rt.noHead, OwnErrors: rt.writeError != nil})
 	if rt.operation != nil {
 		s.routes[len(s.routes)-1].Operation = rt.operation.Name
 	}
@@ -231,5 +225,5 @@ func (s *Server) mount(rt *route, serve gin.HandlerFunc) {
 	if rt.method == http.MethodGet && !rt.noHead {
 		s.engine.Handle(http.MethodHead, rt.ginPath, serve)
 	}
-	s.specChanged()
+	s.invalidateSpec()
 }

@@ -23,7 +23,7 @@ func (s *Server) UseSecuritySchemes(schemes map[string]*huma.SecurityScheme) {
 		}
 		s.api.Security = slices.Insert(s.api.Security, at, map[string][]string{name: {}})
 	}
-	s.specChanged()
+	s.invalidateSpec()
 }
 
 // documentSecurity exempts a route that needs no credentials from the API's security requirement.

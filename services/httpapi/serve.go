@@ -25,48 +25,49 @@ import (
 	"nekoq/services/tracecontext"
 )
 
-// wrap is all that happens around a handler, in one frame: no chain of
-// middlewares, no goroutine, no timer unless somebody waits.
+// wrap adds the steps that all routes share to a handler: request ID, timeout, tracing, limits,
+// authentication, idempotency, metrics and logging. To keep requests cheap, it is one function instead of
+// a middleware chain, starts no goroutine, and uses no timer unless the handler waits.
 func (s *Server) wrap(rt *route, h gin.HandlerFunc) gin.HandlerFunc {
 	return func(c *gin.Context) {
 		r := &request{srv: s, route: rt, parent: c.Request.Context(), path: c.Request.URL.Path, start: time.Now()}
-		r.in, r.out = c.Request.Header, c.Writer.Header()
-		r.id = s.requestID(r.in)
+		r.reqHeader, r.respHeader = c.Request.Header, c.Writer.Header()
+		r.id = s.requestID(r.reqHeader)
 		r.idHeader[0] = r.id
-		r.out["X-Request-Id"] = r.idHeader[:]
+		r.respHeader["X-Request-Id"] = r.idHeader[:]
 		r.principal = auth.Principal{Name: "anonymous", Door: "http", Addr: c.Request.RemoteAddr, Request: r.id}
 
 		if rt.timeout > 0 {
-			r.limit(rt.timeout)
+			r.setTimeout(rt.timeout)
 		}
-		r.parent = tracecontext.NewContext(r.parent, tracecontext.FromHTTP(r.in))
+		r.parent = tracecontext.NewContext(r.parent, tracecontext.FromHTTP(r.reqHeader))
 		if s.tracing != nil {
 			r.parent, r.endSpan = s.tracing.Request(r.parent, c.Request, rt.path)
 		}
 
-		admitted := s.enter()
-		defer s.holdBack(r)
-		defer s.finish(c, r, admitted == nil)
+		admitErr := s.admit()
+		defer s.throttleConnection(r)
+		defer s.finish(c, r, admitErr == nil)
 		c.Request = c.Request.WithContext(r)
-		if admitted != nil {
-			Fail(c, admitted)
+		if admitErr != nil {
+			Fail(c, admitErr)
 			return
 		}
 
-		if err := s.identify(c.Request, r); err != nil {
+		if err := s.authenticate(c.Request, r); err != nil {
 			Fail(c, err)
 			return
 		}
-		if r.early = s.door.Rates.Early(&r.principal); r.early > 0 && !isProbe(rt.path) {
+		if r.throttleDelay = s.connLimits.Rates.Early(&r.principal); r.throttleDelay > 0 && !isProbe(rt.path) {
 			Fail(c, limits.Refused)
 			c.Writer.Flush()
 			return
 		}
-		if err := s.check(c, r); err != nil {
+		if err := s.checkRequest(c, r); err != nil {
 			Fail(c, err)
 			return
 		}
-		if rt.effect >= operation.Write && !rt.streamed && r.in[idempotencyKey] != nil {
+		if rt.effect >= operation.Write && !rt.streamed && r.reqHeader[idempotencyKey] != nil {
 			s.serveIdempotent(c, r, h)
 			return
 		}
@@ -74,33 +75,34 @@ func (s *Server) wrap(rt *route, h gin.HandlerFunc) gin.HandlerFunc {
 	}
 }
 
-// dispatch runs the handler, as a task if the caller prefers that.
+// dispatch runs the handler, as a background task if the route is long and the client asked for that.
 func (s *Server) dispatch(c *gin.Context, r *request, h gin.HandlerFunc) {
-	if r.route.long && s.prefersTask(r.in) {
+	if r.route.long && s.prefersTask(r.reqHeader) {
 		s.serveTask(c, r, h)
 		return
 	}
 	h(c)
 }
 
-// isProbe tells whether a route tells how the node is: who watches it must not be refused.
+// isProbe reports whether path is a monitoring route. These are exempt from rate limits.
 func isProbe(path string) bool { return path == "/healthz" || path == "/readyz" || path == "/metrics" }
 
-// holdBack returns late from a request that came too early, when all else is done for it: until then
-// net/http reads nothing from the connection.
-func (s *Server) holdBack(r *request) {
-	if r.early > 0 && !isProbe(r.route.path) {
-		limits.Pause(s.drainCtx, r.early)
+// throttleConnection delays the return from a rate-limited request, after its response has been sent.
+// This slows the client down, because net/http does not read the connection's next request until then.
+func (s *Server) throttleConnection(r *request) {
+	if r.throttleDelay > 0 && !isProbe(r.route.path) {
+		limits.Pause(s.drainCtx, r.throttleDelay)
 	}
 }
 
-// identify says who asks. Most requests show nothing, which costs a few looks into their header.
-func (s *Server) identify(req *http.Request, r *request) error {
-	certified := req.TLS != nil && len(req.TLS.PeerCertificates) > 0
-	if s.who == nil || !certified && r.in["Authorization"] == nil && r.in["Cookie"] == nil && r.in["X-Token"] == nil && !strings.Contains(req.URL.RawQuery, "access_token=") {
+// authenticate sets the request's principal from its credentials. A request without credentials stays
+// anonymous, and costs only a few header lookups.
+func (s *Server) authenticate(req *http.Request, r *request) error {
+	hasClientCert := req.TLS != nil && len(req.TLS.PeerCertificates) > 0
+	if s.identify == nil || !hasClientCert && r.reqHeader["Authorization"] == nil && r.reqHeader["Cookie"] == nil && r.reqHeader["X-Token"] == nil && !strings.Contains(req.URL.RawQuery, "access_token=") {
 		return nil
 	}
-	p, err := s.who(req)
+	p, err := s.identify(req)
 	if err != nil {
 		return err
 	}
@@ -109,24 +111,25 @@ func (s *Server) identify(req *http.Request, r *request) error {
 	return nil
 }
 
-// enter counts the request in or refuses it. The running count is released by
-// finish.
-func (s *Server) enter() error {
+// admit counts the request as active, or rejects it if the server is draining or at its concurrency
+// limit. finish releases the count.
+func (s *Server) admit() error {
 	n := s.active.Add(1)
 	if s.draining.Load() {
-		s.leave(&s.active)
+		s.release(&s.active)
 		return errs.New(errs.ShuttingDown, "the server is stopping")
 	}
 	if n > s.cfg.Load().MaxConcurrentRequests {
-		s.leave(&s.active)
+		s.release(&s.active)
 		return errs.New(errs.TooManyRequests, "too many concurrent requests: the limit is http.max_concurrent_requests = %d", s.cfg.Load().MaxConcurrentRequests).
 			With(errs.Detail{Field: "http.max_concurrent_requests", Limit: itoa(s.cfg.Load().MaxConcurrentRequests)})
 	}
 	return nil
 }
 
-// check is what is asked of every request before its handler runs.
-func (s *Server) check(c *gin.Context, r *request) error {
+// checkRequest validates the headers, path and query, checks the route's permission, and applies the body
+// limits. It runs before every handler.
+func (s *Server) checkRequest(c *gin.Context, r *request) error {
 	rt, req := r.route, c.Request
 	if err := s.checkHeader(req, r); err != nil {
 		return err
@@ -135,9 +138,9 @@ func (s *Server) check(c *gin.Context, r *request) error {
 		return err
 	}
 
-	if ask := &rt.access.demand; ask.Action != "" {
-		if err := s.authz.Allow(r, r.principal, ask.Action, ask.Resource); err != nil {
-			auth.Note(s.authz, r.principal, *ask, err)
+	if required := &rt.access.demand; required.Action != "" {
+		if err := s.authz.Allow(r, r.principal, required.Action, required.Resource); err != nil {
+			auth.Note(s.authz, r.principal, *required, err)
 			return err
 		}
 	}
@@ -155,14 +158,13 @@ func (s *Server) check(c *gin.Context, r *request) error {
 	}
 
 	if req.URL.RawQuery != "" && !rt.anyQuery {
-		if err := checkQuery(req.URL.RawQuery, rt.query); err != nil {
+		if err := checkQuery(req.URL.RawQuery, rt.queryParams); err != nil {
 			return err
 		}
 	}
 
 	if hasBody {
-		// A compressed body would be kept as it came, and read back without a word
-		// of how to unpack it.
+		// A compressed body would be stored as it is, and later be returned without its Content-Encoding.
 		if enc := req.Header.Get("Content-Encoding"); enc != "" && !rt.encoded && !strings.EqualFold(enc, "identity") {
 			return errs.New(errs.UnsupportedMedia, "Content-Encoding: %q is not supported: send the body uncompressed", enc).
 				With(errs.Detail{Field: "Content-Encoding", Value: enc, Limit: "none, or identity"})
@@ -175,32 +177,32 @@ func (s *Server) check(c *gin.Context, r *request) error {
 		if rt.streamed {
 			doors.StreamBody(req)
 		}
-		r.body = &body{ReadCloser: req.Body, left: maxBody, limit: maxBody, timeout: s.cfg.Load().BodyReadTimeout, w: c.Writer, r: r}
+		r.body = &limitedBody{ReadCloser: req.Body, remaining: maxBody, limit: maxBody, timeout: s.cfg.Load().BodyReadTimeout, w: c.Writer, r: r}
 		req.Body = r.body
 		if rt.noBody {
-			return refuseBody(req.Body, rt)
+			return rejectBody(req.Body, rt)
 		}
 	}
 	return nil
 }
 
-// refuseBody refuses what stands in the body of a request that takes none: ignored, it
-// would be done another way than its sender means. Many clients send an empty object
-// where there is nothing to say.
-func refuseBody(from io.Reader, rt *route) error {
-	const mostShown = 64
-	b, err := io.ReadAll(io.LimitReader(from, mostShown))
+// rejectBody returns an error if a route without a body received one. Ignoring the body would silently do
+// something that the client did not intend. An empty object or null is accepted, because many clients
+// send it when they have no data.
+func rejectBody(src io.Reader, rt *route) error {
+	const maxReadBytes = 64
+	b, err := io.ReadAll(io.LimitReader(src, maxReadBytes))
 	if err != nil {
 		return errs.From(err)
 	}
-	said := string(bytes.TrimSpace(b))
-	if said == "" || said == "{}" || said == "null" {
+	content := string(bytes.TrimSpace(b))
+	if content == "" || content == "{}" || content == "null" {
 		return nil
 	}
 
-	d := errs.Detail{Field: "body", Value: shorten(said), Limit: "none", Help: "this route accepts no query parameters either"}
-	if len(rt.query) > 0 {
-		d.Help = "its query parameters are " + strings.Join(rt.query, ", ")
+	d := errs.Detail{Field: "body", Value: truncate(content), Limit: "none", Help: "this route accepts no query parameters either"}
+	if len(rt.queryParams) > 0 {
+		d.Help = "its query parameters are " + strings.Join(rt.queryParams, ", ")
 	}
 	return errs.New(errs.InvalidArgument, "body: %s %s accepts no body; %s", rt.method, rt.path, d.Help).With(d)
 }
@@ -227,16 +229,16 @@ func (s *Server) checkHeader(req *http.Request, r *request) error {
 			return errs.Invalid(RequestTimeout, v[0], "a duration above 0, such as 1.5s")
 		}
 		if r.route.timeout <= 0 || d < r.route.timeout {
-			r.limit(d)
-			r.asked = true
+			r.setTimeout(d)
+			r.hasClientDeadline = true
 		}
 	}
 	return nil
 }
 
-// unescapeParams decodes path parameters that gin matched on the raw path (only
-// then is an encoded slash in a name told from a real one; gin's own decoding
-// would turn + into a space), and takes the leading slash off catch-alls.
+// unescapeParams decodes the path parameters and strips the leading slash from catch-all parameters. gin
+// matches on the raw path, so that an encoded slash in a name is not a separator. Its own decoding is
+// disabled, because it would turn + into a space.
 func unescapeParams(c *gin.Context) error {
 	raw := c.Request.URL.RawPath != ""
 	for i := range c.Params {
@@ -255,8 +257,8 @@ func unescapeParams(c *gin.Context) error {
 	return nil
 }
 
-// checkQuery refuses a parameter that the route does not know. It allocates
-// nothing for a query of known, plain names.
+// checkQuery rejects malformed and unknown query parameters. It does not allocate if all names are known
+// and unescaped.
 func checkQuery(raw string, known []string) error {
 	for raw != "" {
 		var pair string
@@ -265,22 +267,22 @@ func checkQuery(raw string, known []string) error {
 			continue
 		}
 
-		// net/url drops a pair that it cannot decode, so it has to be found here.
-		if strings.IndexByte(pair, ';') >= 0 || badEscape(pair) {
-			return errs.Invalid("query", shorten(pair), "a correctly encoded query")
+		// net/url silently drops a pair that it cannot decode, so detect that here.
+		if strings.IndexByte(pair, ';') >= 0 || hasInvalidEscape(pair) {
+			return errs.Invalid("query", truncate(pair), "a correctly encoded query")
 		}
 
 		name, _, _ := strings.Cut(pair, "=")
 		if slices.Contains(known, name) {
 			continue
 		}
-		plain, _ := url.QueryUnescape(name)
-		if slices.Contains(known, plain) {
+		decoded, _ := url.QueryUnescape(name)
+		if slices.Contains(known, decoded) {
 			continue
 		}
 
-		d := errs.Detail{Field: shorten(plain)}
-		switch near := errs.Nearest(plain, known); {
+		d := errs.Detail{Field: truncate(decoded)}
+		switch near := errs.Nearest(decoded, known); {
 		case near != "":
 			d.Help = "did you mean " + near + "?"
 		case len(known) > 0:
@@ -293,8 +295,8 @@ func checkQuery(raw string, known []string) error {
 	return nil
 }
 
-// badEscape tells whether a % is not followed by two hex digits.
-func badEscape(s string) bool {
+// hasInvalidEscape reports whether s has a % that is not followed by two hex digits.
+func hasInvalidEscape(s string) bool {
 	for {
 		i := strings.IndexByte(s, '%')
 		if i < 0 {
@@ -320,57 +322,57 @@ func bodyTooLarge(limit, got int64) error {
 	return errs.New(errs.TooLarge, "body: exceeds the limit of %d bytes", limit).With(d)
 }
 
-// body enforces the size limit and the time of a request's body. The time must not
-// outlast the body: it would end the request's context, because net/http keeps reading
-// in the background.
-type body struct {
+// limitedBody enforces the size limit and the read timeout of a request body. The timeout must be cleared
+// at the end of the body: net/http keeps reading the connection in the background, and a timeout there
+// would cancel the request's context.
+type limitedBody struct {
 	io.ReadCloser
-	left, limit int64
-	timeout     time.Duration
-	w           http.ResponseWriter
-	r           *request
-	started     bool
-	err         error
+	remaining, limit int64
+	timeout          time.Duration
+	w                http.ResponseWriter
+	r                *request
+	started          bool
+	err              error
 }
 
-func (b *body) Read(p []byte) (int, error) {
+func (b *limitedBody) Read(p []byte) (int, error) {
 	if b.err != nil {
 		return 0, b.err
 	}
 
 	if !b.started || b.r.route.streamed {
 		b.started = true
-		b.r.srv.sweep.limitBody(b.r, link.Nano()+int64(b.timeout))
+		b.r.srv.sweeper.setBodyDeadline(b.r, link.Nano()+int64(b.timeout))
 	}
-	if b.limit > 0 && int64(len(p)) > b.left+1 {
-		p = p[:b.left+1] // one more than allowed tells too large from just right
+	if b.limit > 0 && int64(len(p)) > b.remaining+1 {
+		p = p[:b.remaining+1] // one extra byte reveals a body over the limit
 	}
 
 	n, err := b.ReadCloser.Read(p)
-	over := b.limit > 0 && int64(n) > b.left
-	if over {
-		n, err = int(b.left), bodyTooLarge(b.limit, 0)
+	tooLarge := b.limit > 0 && int64(n) > b.remaining
+	if tooLarge {
+		n, err = int(b.remaining), bodyTooLarge(b.limit, 0)
 	}
-	b.left -= int64(n)
+	b.remaining -= int64(n)
 	if err == nil {
 		if b.r.route.streamed { // the handler may take its time between reads
-			b.r.srv.sweep.limitBody(b.r, 0)
+			b.r.srv.sweeper.setBodyDeadline(b.r, 0)
 		}
 		return n, nil
 	}
 
-	b.r.srv.sweep.limitBody(b.r, 0)
+	b.r.srv.sweeper.setBodyDeadline(b.r, 0)
 	if errors.Is(err, io.EOF) {
 		b.err = err
 		return n, err
 	}
-	// What is left of the body is not worth waiting for.
+	// Close the connection instead of waiting for the rest of the body.
 	b.w.Header().Set("Connection", "close")
 	_ = http.NewResponseController(b.w).SetReadDeadline(time.Now())
 
-	_, ours := errors.AsType[*errs.Error](err)
+	_, isAPIError := errors.AsType[*errs.Error](err)
 	switch {
-	case over, ours:
+	case tooLarge, isAPIError:
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		err = errs.New(errs.DeadlineExceeded, "body: not received within http.body_read_timeout = %s", b.timeout).
 			With(errs.Detail{Field: "body", Limit: b.timeout.String()}).Wrap(err)
@@ -381,51 +383,53 @@ func (b *body) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// abandon bounds the time for which net/http reads on in a body that nobody
-// read to its end, to be able to use the connection again.
-func (b *body) abandon() {
+// limitDiscardTime sets a read deadline if the handler did not read the whole body, because net/http then
+// discards the rest in order to reuse the connection.
+func (b *limitedBody) limitDiscardTime() {
 	if b.err == nil {
 		_ = http.NewResponseController(b.w).SetReadDeadline(time.Now().Add(b.timeout))
 	}
 }
 
-// finish ends a request: answers a panic, counts, logs.
-func (s *Server) finish(c *gin.Context, r *request, counted bool) {
+// finish recovers from a handler's panic, ends the request's context, and records metrics, the span and
+// the access log. It must be deferred directly.
+func (s *Server) finish(c *gin.Context, r *request, wasAdmitted bool) {
 	abort := false
 	if p := recover(); p != nil {
-		abort = s.panicked(c, r, p)
+		abort = s.handlePanic(c, r, p)
 	}
 
 	r.end()
 	if r.body != nil {
-		r.body.abandon()
+		r.body.limitDiscardTime()
 	}
 
-	took := time.Since(r.start)
+	elapsed := time.Since(r.start)
 	status := c.Writer.Status()
-	r.route.metrics.Observe(status, took, r.parked)
+	r.route.metrics.Observe(status, elapsed, r.parked)
 	if r.endSpan != nil {
 		r.endSpan(status)
 	}
-	s.logAccess(c, r, status, took)
+	s.logAccess(c, r, status, elapsed)
 
-	if counted {
+	if wasAdmitted {
 		if r.parked {
-			s.leave(&s.waiting)
+			s.release(&s.waiting)
 		} else {
-			s.leave(&s.active)
+			s.release(&s.active)
 		}
 	}
 
 	if abort {
-		// Half an answer is out: cutting the connection is the only way left to
-		// tell the client that it is not whole.
+		// Part of the response has been sent. Aborting the connection is the only way to signal that it
+		// is incomplete.
 		panic(http.ErrAbortHandler)
 	}
 }
 
-// panicked answers and logs a handler's panic; true when the answer had begun.
-func (s *Server) panicked(c *gin.Context, r *request, p any) (abort bool) {
+// handlePanic logs a handler's panic and responds with an internal error. It returns true if the
+// connection must be aborted instead, as when the response has already started.
+func (s *Server) handlePanic(c *gin.Context, r *request, p any) (abort bool) {
 	err, isErr := p.(error)
 	if isErr && errors.Is(err, http.ErrAbortHandler) {
 		return true

@@ -24,24 +24,24 @@ import (
 	"nekoq/services/telemetry"
 )
 
-// Deps are what a Server is wired to. Every member may be zero.
+// Deps are the dependencies of a Server. All fields are optional.
 type Deps struct {
-	Log       *slog.Logger    // nil is slog.Default
-	AccessLog *slog.Logger    // nil is Log; telemetry has a buffered one
+	Log       *slog.Logger    // defaults to slog.Default
+	AccessLog *slog.Logger    // defaults to Log; package telemetry provides a buffered logger
 	Auth      auth.Authorizer // nil allows everything
-	// Identify says who shows a session or a token; nil takes everybody for anonymous.
+	// Identify authenticates a request that has credentials. If it is nil, all callers are anonymous.
 	Identify func(r *http.Request) (auth.Principal, error)
-	Metrics  prometheus.Registerer // nil is none
-	Gatherer prometheus.Gatherer   // serves /metrics; nil for no such route
+	Metrics  prometheus.Registerer // nil disables metrics
+	Gatherer prometheus.Gatherer   // serves /metrics; nil omits the route
 	Tracing  *telemetry.Tracing    // nil or off costs nothing
-	Door     *doors.Door           // its shares of what all doors have; nil has no end
-	Version  string                // of the document
-	// Authorities gives the certificates that clients are to trust, as PEM; nil has no such route.
+	Door     *doors.Door           // this listener's share of the node's limits; nil is unlimited
+	Version  string                // appears in the OpenAPI document
+	// Authorities returns the CA certificates that clients should trust, as PEM. If it is nil, the route is omitted.
 	Authorities func() []byte
-	Nodes       operation.Nodes // for requests that name another node; nil answers them here
-	Tasks       Tasks           // runs what callers do not wait for; nil lets them wait
-	// Healthy and Ready answer /healthz and /readyz; nil is always yes. ReadyFor answers
-	// /readyz?service=. Report adds the body of ?verbose, one line a component.
+	Nodes       operation.Nodes // forwards requests that name another node; nil serves them locally
+	Tasks       Tasks           // runs background tasks; nil ignores Prefer: respond-async
+	// Healthy and Ready back /healthz and /readyz; nil always succeeds. ReadyFor backs /readyz?service=.
+	// Report returns the body for ?verbose, with one line per component.
 	Healthy  func(ctx context.Context) error
 	Ready    func(ctx context.Context) error
 	ReadyFor func(ctx context.Context, service string) error
@@ -50,18 +50,18 @@ type Deps struct {
 
 type routeMetrics = telemetry.HTTPRoute
 
-// Server is the HTTP door.
+// Server is the REST listener.
 type Server struct {
-	cfg     atomic.Pointer[Config]
-	log     *slog.Logger
-	access  *slog.Logger
-	authz   auth.Authorizer
-	who     func(r *http.Request) (auth.Principal, error)
-	gate    *operation.Gate
-	tasks   Tasks
-	tracing *telemetry.Tracing
-	door    *doors.Door
-	http    *telemetry.HTTP
+	cfg        atomic.Pointer[Config]
+	log        *slog.Logger
+	accessLog  *slog.Logger
+	authz      auth.Authorizer
+	identify   func(r *http.Request) (auth.Principal, error)
+	gate       *operation.Gate
+	tasks      Tasks
+	tracing    *telemetry.Tracing
+	connLimits *doors.Door
+	metrics    *telemetry.HTTP
 
 	idempotency *idempotency.Store
 
@@ -70,43 +70,42 @@ type Server struct {
 	problemSchema *huma.Schema
 	routes        []Route
 	bind          func()           // builds the schemas and handlers of all operations, once: see Serve
-	off           map[string]error // by the path prefix of a disabled service
+	disabled      map[string]error // errors of disabled services, by path prefix
 	hints         PathHints
 	handler       http.Handler
 	ids           idSource
-	sweep         sweep
+	sweeper       sweeper
 
 	active, waiting atomic.Int64
 	draining        atomic.Bool
 	drainCtx        context.Context // ends waiting requests and streams
 	drainCancel     context.CancelCauseFunc
-	idle            chan struct{} // poked when a request ends during the drain
+	requestDone     chan struct{} // signalled when a request ends during the drain
 
-	patched map[string]bool // schemas whose ",string" fields are documented as such
+	patched map[string]bool // schemas that patchSchemas has corrected
 
 	specMu sync.Mutex
-	spec   []byte // nil after a route was added
+	spec   []byte // cached OpenAPI document; nil after a route was added
 
-	mu       sync.Mutex
-	srv      *http.Server
-	listener net.Listener
-	served   chan struct{}
-	failed   chan error
+	mu        sync.Mutex
+	srv       *http.Server
+	listener  net.Listener
+	serveDone chan struct{}
+	failed    chan error
 }
 
-// errStopping is the cause with which waiting requests end at the drain.
+// errStopping is the cause with which a drain cancels waiting requests.
 var errStopping = errs.New(errs.ShuttingDown, "the server is stopping; use another node")
 
-// New makes a server with its own routes (/healthz, /readyz, /metrics,
-// /openapi.json, /docs). It opens no port: Handler serves in process, Start on
-// the network.
+// New returns a server with the system routes (/healthz, /readyz, /metrics, /openapi.json, /docs). It
+// opens no port: use Handler to serve in process, or Start to listen.
 func New(cfg Config, deps Deps) (*Server, error) {
 	if list := cfg.Validate(); len(list) > 0 {
 		return nil, errors.Join(list...)
 	}
 	s := &Server{
-		log: deps.Log, access: deps.AccessLog, authz: deps.Auth, who: deps.Identify, door: deps.Door, tasks: deps.Tasks,
-		idle: make(chan struct{}, 1), failed: make(chan error, 1), patched: map[string]bool{}, off: map[string]error{},
+		log: deps.Log, accessLog: deps.AccessLog, authz: deps.Auth, identify: deps.Identify, connLimits: deps.Door, tasks: deps.Tasks,
+		requestDone: make(chan struct{}, 1), failed: make(chan error, 1), patched: map[string]bool{}, disabled: map[string]error{},
 		bind: func() {},
 	}
 
@@ -114,11 +113,11 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	if s.log == nil {
 		s.log = slog.Default()
 	}
-	if s.access == nil {
-		s.access = s.log
+	if s.accessLog == nil {
+		s.accessLog = s.log
 	}
-	if s.door == nil {
-		s.door = (*doors.Guard)(nil).Door("http")
+	if s.connLimits == nil {
+		s.connLimits = (*doors.Guard)(nil).Door("http")
 	}
 	if s.authz == nil {
 		s.authz = auth.AllowAll{}
@@ -130,22 +129,22 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	}
 	s.drainCtx, s.drainCancel = context.WithCancelCause(context.Background())
 	s.ids = newIDSource()
-	s.http = telemetry.NewHTTP(deps.Metrics)
-	s.http.Gauge("active", "Requests in progress.", &s.active)
-	s.http.Gauge("waiting", "Waiting long polls and event streams.", &s.waiting)
+	s.metrics = telemetry.NewHTTP(deps.Metrics)
+	s.metrics.Gauge("active", "Requests in progress.", &s.active)
+	s.metrics.Gauge("waiting", "Waiting long polls and event streams.", &s.waiting)
 
-	s.newEngine()
-	s.newAPI(deps.Version)
-	h, err := s.compressed(s.engine)
+	s.initEngine()
+	s.initOpenAPI(deps.Version)
+	h, err := s.withGzip(s.engine)
 	if err != nil {
 		return nil, err
 	}
 	s.handler = h
-	s.systemRoutes(deps)
+	s.addSystemRoutes(deps)
 	return s, nil
 }
 
-func (s *Server) newEngine() {
+func (s *Server) initEngine() {
 	gin.SetMode(gin.ReleaseMode)
 	e := gin.New()
 	e.HandleMethodNotAllowed = true
@@ -158,16 +157,16 @@ func (s *Server) newEngine() {
 	}))
 	e.NoMethod(s.wrap(s.pseudoRoute("method not allowed"), func(c *gin.Context) {
 		allow := c.Writer.Header().Get("Allow")
-		Fail(c, errs.New(errs.MethodNotAllowed, "%s does not support %s: want %s", shorten(c.Request.URL.Path), shorten(c.Request.Method), allow).
+		Fail(c, errs.New(errs.MethodNotAllowed, "%s does not support %s: want %s", truncate(c.Request.URL.Path), truncate(c.Request.Method), allow).
 			With(errs.Detail{Field: "method", Value: c.Request.Method, Limit: allow}))
 	}))
 	s.engine = e
 }
 
-// pseudoRoute stands for requests that fit no route, so that they are counted
-// under one label instead of one for each path that somebody makes up.
+// pseudoRoute returns a placeholder for requests that match no route, so that they share one metric label
+// and arbitrary paths cannot create new ones.
 func (s *Server) pseudoRoute(name string) *route {
-	metrics := s.http.Route("any", name)
+	metrics := s.metrics.Route("any", name)
 	metrics.Publish() // an idle node reports zero requests, not missing metrics
 	return &route{
 		path: name, access: Public(), anyQuery: true, maxBody: s.cfg.Load().MaxBodyBytes, timeout: s.cfg.Load().RequestTimeout,
@@ -175,35 +174,36 @@ func (s *Server) pseudoRoute(name string) *route {
 	}
 }
 
-// newRefuser answers requests that reach no route, counted and logged like the others.
-func (s *Server) newRefuser() func(http.ResponseWriter, *http.Request, error) {
-	type reason struct{}
+// newRejectHandler returns the function that responds to requests that are rejected before routing. They
+// are counted and logged like all others.
+func (s *Server) newRejectHandler() func(http.ResponseWriter, *http.Request, error) {
+	type reasonKey struct{}
 	e := gin.New()
 	e.NoRoute(s.wrap(s.pseudoRoute("refused"), func(c *gin.Context) {
-		Fail(c, c.Request.Context().Value(reason{}).(error))
+		Fail(c, c.Request.Context().Value(reasonKey{}).(error))
 	}))
 	return func(w http.ResponseWriter, r *http.Request, err error) {
-		e.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), reason{}, err)))
+		e.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), reasonKey{}, err)))
 	}
 }
 
-func (s *Server) metricsFor(method, path string) routeMetrics { return s.http.Route(method, path) }
+func (s *Server) metricsFor(method, path string) routeMetrics { return s.metrics.Route(method, path) }
 
-const about = "The REST API of NekoQ: IDs, service discovery, key-value store, configuration, messaging and jobs.\n\n" +
+const apiDescription = "The REST API of NekoQ: IDs, service discovery, key-value store, configuration, messaging and jobs.\n\n" +
 	"When authentication is enabled, send a token as Authorization: Bearer TOKEN. It is enabled in a secure cluster, and disabled in LocalSwitch until you run nekoq auth enable.\n\n" +
 	"Field names are snake_case, times are RFC 3339, durations are strings such as 1m30s, and 64-bit IDs are strings. Unknown fields and parameters are rejected. " +
 	"maxLength counts UTF-8 bytes. A request may contain at most 400,000 items in all its lists and maps.\n\n" +
 	"Errors are problem documents (RFC 9457) with the fields code, request_id and retryable. The Request-Timeout header (such as 1.5s) shortens a request's deadline. " +
 	"Every response has an X-Request-Id, taken from the request or generated, which also appears in the server log."
 
-func (s *Server) newAPI(version string) {
+func (s *Server) initOpenAPI(version string) {
 	if version == "" {
 		version = "dev"
 	}
 	registry := huma.NewMapRegistry("#/components/schemas/", newSchemaNames().name)
 	s.api = &huma.OpenAPI{
 		OpenAPI:    "3.1.0",
-		Info:       &huma.Info{Title: "NekoQ", Version: version, Description: about},
+		Info:       &huma.Info{Title: "NekoQ", Version: version, Description: apiDescription},
 		Servers:    []*huma.Server{{URL: "/"}},
 		Components: &huma.Components{Schemas: registry},
 		Extensions: map[string]any{"x-error-codes": errorCodes()},
@@ -211,29 +211,28 @@ func (s *Server) newAPI(version string) {
 	s.problemSchema = registry.Schema(problemGoType, true, "Problem")
 }
 
-// Engine gives the gin engine, for what Raw cannot express.
+// Engine returns the gin engine, for routes that Raw cannot express.
 func (s *Server) Engine() *gin.Engine { return s.engine }
 
-// API gives the document as it is kept.
+// API returns the server's OpenAPI model, not a copy.
 func (s *Server) API() *huma.OpenAPI {
 	s.bind()
 	return s.api
 }
 
-// SetConfig takes other settings over while the server runs. Only those with the tag live
-// may differ from the present ones.
+// SetConfig changes the settings of a running server. Only fields with the tag live may differ from the current ones.
 func (s *Server) SetConfig(cfg Config) { s.cfg.Store(&cfg) }
 
-// Config gives the limits in force.
+// Config returns the current settings.
 func (s *Server) Config() Config { return *s.cfg.Load() }
 
-// Handler serves in process, without a port.
+// Handler returns a handler that serves requests in process, without a port.
 func (s *Server) Handler() http.Handler { return s.handler }
 
-// Failed delivers the error that ended serving other than by Drain or Stop.
+// Failed returns a channel that receives an error if serving ends other than by Drain or Stop.
 func (s *Server) Failed() <-chan error { return s.failed }
 
-// Addr gives the listening address after Start, nil before.
+// Addr returns the listening address, or nil before Start.
 func (s *Server) Addr() net.Addr {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -243,9 +242,9 @@ func (s *Server) Addr() net.Addr {
 	return s.listener.Addr()
 }
 
-// Start opens the port and serves.
+// Start opens the port and serves in the background.
 func (s *Server) Start(context.Context) error {
-	l, err := s.door.ListenToAll("http.listen", s.cfg.Load().Listen)
+	l, err := s.connLimits.ListenToAll("http.listen", s.cfg.Load().Listen)
 	if err != nil {
 		return err
 	}
@@ -253,31 +252,31 @@ func (s *Server) Start(context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.listener = l
-	s.served = make(chan struct{})
+	s.serveDone = make(chan struct{})
 	s.srv = &http.Server{
 		Handler:           s.handler,
 		ReadHeaderTimeout: s.cfg.Load().ReadHeaderTimeout,
 		IdleTimeout:       s.cfg.Load().IdleTimeout,
-		// Twice the limit, so that a header over it gets a problem document;
-		// only beyond that does net/http answer its bare 431.
+		// Allow twice the limit, so that moderately oversized headers reach checkHeader and get a problem
+		// document instead of net/http's bare 431.
 		MaxHeaderBytes: int(2*s.cfg.Load().MaxHeaderBytes) + 4096,
 		ErrorLog:       slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 	}
 
-	go func(srv *http.Server, served chan struct{}) {
-		defer close(served)
-		if err := s.door.ServeHTTP(srv, l, s.newRefuser()); !errors.Is(err, http.ErrServerClosed) {
+	go func(srv *http.Server, serveDone chan struct{}) {
+		defer close(serveDone)
+		if err := s.connLimits.ServeHTTP(srv, l, s.newRejectHandler()); !errors.Is(err, http.ErrServerClosed) {
 			s.failed <- errs.New(errs.Internal, "the HTTP listener failed").Wrap(err)
 		}
-	}(s.srv, s.served)
+	}(s.srv, s.serveDone)
 
 	s.log.Debug("HTTP listener started", slog.String("listen", l.Addr().String()))
 	return nil
 }
 
-// Drain closes the port to new work, ends long polls and streams with
-// shutting_down, and waits for the running requests: until ctx ends, at most
-// drain_timeout. Requests in process are waited for in the same way.
+// Drain stops accepting requests, ends long polls and streams with shutting_down, and waits for running
+// requests, including those served through Handler. It gives up when ctx ends or after
+// http.drain_timeout.
 func (s *Server) Drain(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Load().DrainTimeout)
 	defer cancel()
@@ -297,22 +296,21 @@ func (s *Server) Drain(ctx context.Context) error {
 
 	for s.active.Load()+s.waiting.Load() > 0 {
 		select {
-		case <-s.idle:
+		case <-s.requestDone:
 		case <-ctx.Done():
 			<-closed
-			return s.drainMissed(ctx.Err())
+			return s.drainTimeoutError(ctx.Err())
 		}
 	}
 
-	// Every handler is through. What Shutdown may still wait for is the last
-	// buffer of an answer, or a connection that never sent a request: the latter
-	// would cost five seconds, so it doesn't get them.
+	// All handlers have returned. Shutdown may still wait for the last bytes of a response, or five
+	// seconds for a connection that never sent a request. Allow time for the former only.
 	grace := time.NewTimer(time.Second)
 	defer grace.Stop()
 	select {
 	case err := <-closed:
 		if err != nil {
-			return s.drainMissed(err)
+			return s.drainTimeoutError(err)
 		}
 	case <-grace.C:
 		cancel()
@@ -321,48 +319,48 @@ func (s *Server) Drain(ctx context.Context) error {
 	return nil
 }
 
-func (s *Server) drainMissed(err error) error {
+func (s *Server) drainTimeoutError(err error) error {
 	return errs.New(errs.DeadlineExceeded, "the HTTP listener still had %d running requests when http.drain_timeout = %s expired",
 		s.active.Load()+s.waiting.Load(), s.cfg.Load().DrainTimeout).Wrap(err)
 }
 
-// leave counts a request out and tells a waiting Drain.
-func (s *Server) leave(n *atomic.Int64) {
+// release decrements a request counter and wakes a waiting Drain.
+func (s *Server) release(n *atomic.Int64) {
 	n.Add(-1)
 	if s.draining.Load() {
 		select {
-		case s.idle <- struct{}{}:
+		case s.requestDone <- struct{}{}:
 		default:
 		}
 	}
 }
 
-// Stop closes every connection at once. Call Drain first for a graceful end.
+// Stop closes all connections immediately. Call Drain first for a graceful shutdown.
 func (s *Server) Stop(ctx context.Context) error {
 	s.draining.Store(true)
 	s.drainCancel(errStopping)
 	s.mu.Lock()
-	srv, served := s.srv, s.served
+	srv, serveDone := s.srv, s.serveDone
 	s.mu.Unlock()
 	if srv == nil {
 		return nil
 	}
 	err := srv.Close()
 	select {
-	case <-served:
+	case <-serveDone:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 	return err
 }
 
-func (s *Server) specChanged() {
+func (s *Server) invalidateSpec() {
 	s.specMu.Lock()
 	s.spec = nil
 	s.specMu.Unlock()
 }
 
-// Document gives the OpenAPI 3.1 document as JSON.
+// Document returns the OpenAPI 3.1 document as JSON.
 func (s *Server) Document() ([]byte, error) {
 	s.bind()
 

@@ -20,26 +20,25 @@ const StreamType = "text/event-stream"
 // Event is one server-sent event.
 type Event struct {
 	ID   uint64 // the revision to resume after; 0 for none
-	Mark string // instead of ID, where a revision alone does not say what the reader has
-	Type string // "event:" line; "" for the default, message
-	Data any    // []byte and json.RawMessage go out as they are (one line of JSON), an EventData is asked for it, all else is marshalled
+	Mark string // replaces ID if a revision alone cannot describe the client's position
+	Type string // the "event:" line; "" means the default type, message
+	Data any    // []byte or json.RawMessage (one line of JSON, sent as is), an EventData, or a value to marshal
 }
 
-// EventData appends the data of an event, one line of JSON. It is called when the events
-// before it are on their way, so that a slow reader keeps one large event in memory, and
-// not all of a batch.
+// EventData appends an event's data as one line of JSON. It is called only when the event is about to be
+// written, so that a slow client holds one large event in memory instead of a whole batch.
 type EventData func(b []byte) []byte
 
-// largeStep is how many bytes of events a stream collects before it writes them.
-const largeStep = 64 << 10
+// flushThresholdBytes is the buffer size above which a stream flushes in the middle of a batch.
+const flushThresholdBytes = 64 << 10
 
-// WantsStream tells whether the client asks for an event stream.
+// WantsStream reports whether the client asks for an event stream.
 func WantsStream(c *gin.Context) bool {
 	return strings.Contains(c.GetHeader("Accept"), StreamType)
 }
 
-// ResumeFrom gives the revision after which a stream is to go on: that of
-// Last-Event-ID (a browser that reconnects), else of ?revision=.
+// ResumeFrom returns the revision after which a stream resumes. The Last-Event-ID header, which a
+// reconnecting browser sends, overrides the revision parameter.
 func ResumeFrom(c *gin.Context) (revision uint64, ok bool, err error) {
 	field, v := "Last-Event-ID", c.GetHeader("Last-Event-ID")
 	if v == "" {
@@ -55,19 +54,19 @@ func ResumeFrom(c *gin.Context) (revision uint64, ok bool, err error) {
 	return revision, true, nil
 }
 
-// Stream answers with server-sent events until next fails, the client goes
-// away, or the server drains. next blocks for at least one event and must be
-// callable again after its context ended: that is how heartbeats are sent
-// without a second goroutine. Its last error goes to the client as an event of
-// type "error" whose data is the problem document. A reader that takes longer
-// than http.stream_write_timeout for one write is cut off.
+// Stream sends server-sent events until next fails, the client disconnects or the server drains. next
+// blocks until it has at least one event. It must be callable again after its context has ended, because
+// Stream interrupts it to send heartbeats without a second goroutine.
+//
+// The final error is sent as an event of type "error" with a problem document as its data. The client is
+// disconnected if one write takes longer than http.stream_write_timeout.
 func Stream(c *gin.Context, next func(ctx context.Context) ([]Event, error)) {
 	r := requestOf(c.Request.Context())
 	if r == nil {
 		Fail(c, errs.New(errs.Internal, "internal error"))
 		return
 	}
-	ctx, cancel, err := waiting(c.Request.Context())
+	ctx, cancel, err := beginWait(c.Request.Context())
 	if err != nil {
 		Fail(c, err)
 		return
@@ -77,45 +76,45 @@ func Stream(c *gin.Context, next func(ctx context.Context) ([]Event, error)) {
 	h := c.Writer.Header()
 	h.Set("Content-Type", StreamType)
 	h.Set("Cache-Control", "no-cache")
-	h.Set("X-Accel-Buffering", "no") // nginx would hold events back
+	h.Set("X-Accel-Buffering", "no") // nginx would buffer the events
 	c.Writer.WriteHeader(http.StatusOK)
 	if c.Request.Method == http.MethodHead {
-		return // the header is all there is to tell, and a stream has no end to wait for
+		return // HEAD needs only the headers, and the stream would never end
 	}
 
-	out := &stream{c: c, rc: http.NewResponseController(c.Writer), timeout: r.srv.cfg.Load().StreamWriteTimeout}
+	out := &eventWriter{c: c, rc: http.NewResponseController(c.Writer), timeout: r.srv.cfg.Load().StreamWriteTimeout}
 	defer func() { _ = out.rc.SetWriteDeadline(time.Time{}) }()
-	// The first bytes tell the client, and every proxy between, that it is on.
+	// Send a comment immediately, so that the client and any proxies see that the stream is open.
 	out.buf = append(out.buf, ": open\n\n"...)
 	if out.flush() != nil {
 		return
 	}
 
-	// Each round waits for events, at most as long as a reader may go without a word.
+	// Each iteration waits for events until the next heartbeat is due.
 	for {
-		idle, stop := context.WithTimeout(ctx, r.srv.cfg.Load().StreamHeartbeat)
-		events, err := next(idle)
-		quiet := err != nil && idle.Err() != nil && isContextEnd(err)
+		heartbeatCtx, stop := context.WithTimeout(ctx, r.srv.cfg.Load().StreamHeartbeat)
+		events, err := next(heartbeatCtx)
+		heartbeatDue := err != nil && heartbeatCtx.Err() != nil && isContextError(err)
 		stop()
 
 		for i := range events {
-			if mErr := out.add(&events[i]); mErr != nil {
-				err = errs.New(errs.Internal, "internal error").Wrap(mErr)
+			if encodeErr := out.add(&events[i]); encodeErr != nil {
+				err = errs.New(errs.Internal, "internal error").Wrap(encodeErr)
 				break
 			}
-			if len(out.buf) > largeStep && out.flush() != nil {
+			if len(out.buf) > flushThresholdBytes && out.flush() != nil {
 				return
 			}
 		}
 
 		switch {
 		case ctx.Err() != nil:
-			out.end(r.problem(context.Cause(ctx), r.path))
+			out.sendError(r.problem(context.Cause(ctx), r.path))
 			return
-		case quiet:
+		case heartbeatDue:
 			out.buf = append(out.buf, ": still here\n\n"...)
 		case err != nil:
-			out.end(r.problem(err, r.path))
+			out.sendError(r.problem(err, r.path))
 			return
 		}
 
@@ -125,60 +124,60 @@ func Stream(c *gin.Context, next func(ctx context.Context) ([]Event, error)) {
 	}
 }
 
-// stream builds events in one buffer and writes small ones together.
-type stream struct {
+// eventWriter buffers events, so that small ones are written together.
+type eventWriter struct {
 	c       *gin.Context
 	rc      *http.ResponseController
 	timeout time.Duration
 	buf     []byte
 }
 
-func (s *stream) add(e *Event) error {
-	before := len(s.buf)
+func (w *eventWriter) add(e *Event) error {
+	start := len(w.buf)
 	if e.Mark != "" {
-		s.buf = append(append(append(s.buf, "id: "...), e.Mark...), '\n')
+		w.buf = append(append(append(w.buf, "id: "...), e.Mark...), '\n')
 	} else if e.ID != 0 {
-		s.buf = append(strconv.AppendUint(append(s.buf, "id: "...), e.ID, 10), '\n')
+		w.buf = append(strconv.AppendUint(append(w.buf, "id: "...), e.ID, 10), '\n')
 	}
 	if e.Type != "" {
-		s.buf = append(append(append(s.buf, "event: "...), e.Type...), '\n')
+		w.buf = append(append(append(w.buf, "event: "...), e.Type...), '\n')
 	}
 
-	s.buf = append(s.buf, "data: "...)
+	w.buf = append(w.buf, "data: "...)
 	switch d := e.Data.(type) {
 	case EventData:
-		s.buf = d(s.buf)
+		w.buf = d(w.buf)
 	case []byte:
-		s.buf = append(s.buf, d...)
+		w.buf = append(w.buf, d...)
 	case json.RawMessage:
-		s.buf = append(s.buf, d...)
+		w.buf = append(w.buf, d...)
 	default:
 		data, err := operation.ResponseJSON(d)
 		if err != nil {
-			s.buf = s.buf[:before]
+			w.buf = w.buf[:start]
 			return err
 		}
-		s.buf = append(s.buf, data...)
+		w.buf = append(w.buf, data...)
 	}
-	s.buf = append(s.buf, "\n\n"...)
+	w.buf = append(w.buf, "\n\n"...)
 	return nil
 }
 
-func (s *stream) flush() error {
-	_ = s.rc.SetWriteDeadline(time.Now().Add(s.timeout))
-	if len(s.buf) > 0 {
-		if _, err := s.c.Writer.Write(s.buf); err != nil {
+func (w *eventWriter) flush() error {
+	_ = w.rc.SetWriteDeadline(time.Now().Add(w.timeout))
+	if len(w.buf) > 0 {
+		if _, err := w.c.Writer.Write(w.buf); err != nil {
 			return err
 		}
-		if cap(s.buf) > 256<<10 {
-			s.buf = nil // one large batch must not stay with an idle watcher
+		if cap(w.buf) > 256<<10 {
+			w.buf = nil // an idle watcher must not retain a large buffer
 		}
-		s.buf = s.buf[:0]
+		w.buf = w.buf[:0]
 	}
-	return s.rc.Flush()
+	return w.rc.Flush()
 }
 
-func (s *stream) end(p *Problem) {
-	_ = s.add(&Event{Type: "error", Data: p})
-	_ = s.flush()
+func (w *eventWriter) sendError(p *Problem) {
+	_ = w.add(&Event{Type: "error", Data: p})
+	_ = w.flush()
 }

@@ -9,101 +9,102 @@ import (
 	"nekoq/services/internal/link"
 )
 
-// sweep ends the requests whose time is over or whose client is gone, and the reading
-// of bodies that do not come. A timer and a context of its own for each request that
-// waits for the log cost as much as all else that this package does for it, so all
-// share one timer, which runs only while there is something to look after.
+// sweeper cancels requests that have timed out or whose client has disconnected, and interrupts body
+// reads that take too long. A timer and a context for each request that waits for the Raft log would cost
+// as much as everything else in this package. All requests therefore share one timer, which runs only
+// while a request is registered.
 //
-// Deadlines pass on time, give or take link.SweepGrain. That a client is gone is seen with
-// the next look: after soonest at first, and up to latest when nothing new has come for long.
-type sweep struct {
-	mu       sync.Mutex
-	timer    link.Sweeper
-	requests map[*request]*request
-	looks    int // since the last new request
+// Deadlines are accurate to link.SweepGrain. Disconnects are detected by polling, at an interval that
+// grows from minSweepInterval to maxSweepInterval while no new request is registered.
+type sweeper struct {
+	mu         sync.Mutex
+	timer      link.Sweeper
+	requests   map[*request]*request
+	idleSweeps int // sweeps since the last new request
 }
 
 const (
-	soonest = 25 * time.Millisecond
-	latest  = 400 * time.Millisecond
+	minSweepInterval = 25 * time.Millisecond
+	maxSweepInterval = 400 * time.Millisecond
 )
 
-// swept is what the sweep knows of a request, under its mutex.
-type swept struct {
-	over   bool  // the handler is through
-	bodyBy int64 // until then the body has to be in, of link.Nano; 0 when nobody reads it
+// sweepState is the part of a request that is guarded by sweeper.mu.
+type sweepState struct {
+	finished     bool  // the handler has returned
+	bodyDeadline int64 // on the link.Nano clock; 0 while the body is not being read
 }
 
-// watch looks after a request from now on, and reads the time again that it has.
-func (s *sweep) watch(r *request) {
+// watch registers r, or reschedules the timer after one of its deadlines has changed.
+func (s *sweeper) watch(r *request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if r.over { // a goroutine of the handler goes on
+	if r.finished { // called by a goroutine that outlived the handler
 		return
 	}
 	if s.requests == nil {
-		s.requests, s.timer.Run = map[*request]*request{}, s.look
+		s.requests, s.timer.Run = map[*request]*request{}, s.sweep
 	}
 	if _, known := s.requests[r]; !known {
-		s.requests[r], s.looks = r, 0
+		s.requests[r], s.idleSweeps = r, 0
 	}
-	if due := r.due(); due != 0 {
+	if due := r.nextDeadline(); due != 0 {
 		s.timer.Note(due)
 	}
-	s.timer.Note(link.Nano() + int64(backoff.Delay(soonest, latest, s.looks)))
+	s.timer.Note(link.Nano() + int64(backoff.Delay(minSweepInterval, maxSweepInterval, s.idleSweeps)))
 }
 
-// remove ends it, before the handler's request may be used again.
-func (s *sweep) remove(r *request) {
+// remove unregisters r permanently. It must be called before the handler returns, after which the
+// response writer may be reused.
+func (s *sweeper) remove(r *request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r.over = true
+	r.finished = true
 	delete(s.requests, r)
 }
 
-// limitBody gives the body of a request until by, of link.Nano; 0 ends it.
-func (s *sweep) limitBody(r *request, by int64) {
+// setBodyDeadline sets the deadline for reading the body of r, on the link.Nano clock. Zero clears it.
+func (s *sweeper) setBodyDeadline(r *request, deadline int64) {
 	s.mu.Lock()
-	r.bodyBy = by
+	r.bodyDeadline = deadline
 	s.mu.Unlock()
-	if by != 0 {
+	if deadline != 0 {
 		s.watch(r)
 	}
 }
 
-// due is when something of r is over, of link.Nano: 0 for never, and the past when its
-// client has left. The sweep's mutex is held.
-func (r *request) due() int64 {
+// nextDeadline returns when the sweeper must next act on r, on the link.Nano clock: 0 for never, and a
+// time in the past if the client has disconnected. The caller holds sweeper.mu.
+func (r *request) nextDeadline() int64 {
 	if r.Context.Err() != nil {
-		return r.bodyBy
+		return r.bodyDeadline
 	}
 	if r.parent.Err() != nil {
 		return -1 << 62
 	}
-	if at := r.deadline.Load(); at != 0 && (r.bodyBy == 0 || at < r.bodyBy) {
+	if at := r.deadline.Load(); at != 0 && (r.bodyDeadline == 0 || at < r.bodyDeadline) {
 		return at
 	}
-	return r.bodyBy
+	return r.bodyDeadline
 }
 
-// look goes through all of them.
-func (s *sweep) look() {
-	var due []*request
+// sweep handles all requests that are due, and schedules the next sweep.
+func (s *sweeper) sweep() {
+	var expired []*request
 	s.mu.Lock()
-	link.Expire(&s.timer, s.requests, (*request).due, func(r, _ *request) {
-		if r.bodyBy != 0 && r.bodyBy <= link.Nano() {
-			r.bodyBy = 0
-			_ = http.NewResponseController(r.body.w).SetReadDeadline(time.Now()) // ends the Read
+	link.Expire(&s.timer, s.requests, (*request).nextDeadline, func(r, _ *request) {
+		if r.bodyDeadline != 0 && r.bodyDeadline <= link.Nano() {
+			r.bodyDeadline = 0
+			_ = http.NewResponseController(r.body.w).SetReadDeadline(time.Now()) // interrupts the blocked Read
 		}
-		due = append(due, r)
+		expired = append(expired, r)
 	})
 	if len(s.requests) > 0 {
-		s.timer.Note(link.Nano() + int64(backoff.Delay(soonest, latest, s.looks)))
-		s.looks++
+		s.timer.Note(link.Nano() + int64(backoff.Delay(minSweepInterval, maxSweepInterval, s.idleSweeps)))
+		s.idleSweeps++
 	}
 	s.mu.Unlock()
 
-	for _, r := range due {
-		_ = r.Err() // ends those that are over, with the reason
+	for _, r := range expired {
+		_ = r.Err() // ends the context if it has timed out or lost its client
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"nekoq/services/internal/link"
 )
 
-// onTime tells whether a deadline passed as punctually as the sweep promises.
+// onTime reports whether a deadline expired within the sweeper's accuracy.
 func onTime(took, limit time.Duration) bool { return took >= limit && took <= limit+link.SweepGrain }
 
 func untilDone(c *gin.Context) {
@@ -23,8 +23,8 @@ func untilDone(c *gin.Context) {
 	c.String(200, "%v", c.Request.Context().Err())
 }
 
-// Many requests share the sweep: each ends at its own deadline, or soon after its
-// client is gone, whatever the others do; then the timer rests.
+// Requests that share the sweeper end independently, at their own deadline or soon after their client
+// disconnects. Then the timer stops.
 func TestSweep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newServer(t, testConfig(), Deps{})
@@ -46,23 +46,23 @@ func TestSweep(t *testing.T) {
 						if !onTime(took, timeout) || why != context.DeadlineExceeded.Error() {
 							t.Errorf("%s is the limit: %s after %s", timeout, why, took)
 						}
-					} else if took < gone || took > gone+latest || why != context.Canceled.Error() {
+					} else if took < gone || took > gone+maxSweepInterval || why != context.Canceled.Error() {
 						t.Errorf("gone after %s: %s after %s", gone, why, took)
 					}
 				})
 			}
 		}
 		wg.Wait()
-		time.Sleep(2 * latest) // of the bubble's clock
-		s.sweep.mu.Lock()
-		defer s.sweep.mu.Unlock()
-		if len(s.sweep.requests) != 0 || s.sweep.timer.Armed() {
+		time.Sleep(2 * maxSweepInterval) // of the bubble's clock
+		s.sweeper.mu.Lock()
+		defer s.sweeper.mu.Unlock()
+		if len(s.sweeper.requests) != 0 || s.sweeper.timer.Armed() {
 			t.Error("the timer goes on without requests")
 		}
 	})
 }
 
-// Who reads a body on after its handler has ended is not looked after for ever.
+// Reading a body after its handler has returned must not leave the request registered.
 func TestBodyReadAfterItsHandler(t *testing.T) {
 	s := newServer(t, testConfig(), Deps{})
 	var read func()
@@ -72,16 +72,16 @@ func TestBodyReadAfterItsHandler(t *testing.T) {
 	})
 	s.Handler().ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("PUT", "/late", strings.NewReader("some")))
 	read()
-	s.sweep.mu.Lock()
-	defer s.sweep.mu.Unlock()
-	if len(s.sweep.requests) != 0 {
+	s.sweeper.mu.Lock()
+	defer s.sweeper.mu.Unlock()
+	if len(s.sweeper.requests) != 0 {
 		t.Error("a request that has ended is looked after")
 	}
 }
 
-// A client that goes away ends its request, and the contexts that hang under it, on a
-// real connection; a second request on a connection is not disturbed by the first.
-func TestClientThatGoesAway(t *testing.T) {
+// A disconnect on a real connection cancels the request and its child contexts. A second request on a
+// connection is not affected by the first.
+func TestDisconnectCancelsRequest(t *testing.T) {
 	s := newServer(t, testConfig(), Deps{})
 	waiting, ended := make(chan struct{}), make(chan error, 1)
 	raw(s, "PUT", "/wait", func(c *gin.Context) {

@@ -21,9 +21,9 @@ import (
 
 var problemGoType = reflect.TypeFor[Problem]()
 
-// compressed puts gzip in front of h for clients that accept it. Clients that
-// don't go past it, and so do event streams.
-func (s *Server) compressed(h http.Handler) (http.Handler, error) {
+// withGzip compresses the responses of h for clients that accept it. Event streams and requests without
+// Accept-Encoding bypass the wrapper.
+func (s *Server) withGzip(h http.Handler) (http.Handler, error) {
 	if !s.cfg.Load().Gzip {
 		return h, nil
 	}
@@ -32,27 +32,27 @@ func (s *Server) compressed(h http.Handler) (http.Handler, error) {
 	if err != nil {
 		return nil, err
 	}
-	zipped := wrap(h)
+	gzipped := wrap(h)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if len(r.Header["Accept-Encoding"]) == 0 || strings.Contains(r.Header.Get("Accept"), StreamType) {
 			h.ServeHTTP(w, r)
 			return
 		}
-		zipped.ServeHTTP(w, r)
+		gzipped.ServeHTTP(w, r)
 	}), nil
 }
 
-// Text documents a plain-text answer.
+// Text documents a plain-text response.
 func Text(description string) *huma.Response {
 	return &huma.Response{Description: description, Content: map[string]*huma.MediaType{"text/plain": {Schema: &huma.Schema{Type: "string"}}}}
 }
 
-func (s *Server) systemRoutes(deps Deps) {
+func (s *Server) addSystemRoutes(deps Deps) {
 	verbose := []*huma.Param{{Name: "verbose", In: "query", Description: "If present, add one line per component to the response.", Schema: &huma.Schema{Type: "string"}}}
-	health := func(ask func(context.Context) error) gin.HandlerFunc {
+	health := func(check func(context.Context) error) gin.HandlerFunc {
 		return func(c *gin.Context) {
-			if ask != nil {
-				if err := ask(c.Request.Context()); err != nil {
+			if check != nil {
+				if err := check(c.Request.Context()); err != nil {
 					Fail(c, asUnavailable(err))
 					return
 				}
@@ -68,7 +68,7 @@ func (s *Server) systemRoutes(deps Deps) {
 	ok := map[string]*huma.Response{"200": Text("ok")}
 	Raw(s, huma.Operation{OperationID: "healthz", Method: "GET", Path: "/healthz", Tags: []string{"system"}, Summary: "Check liveness", Parameters: verbose, Responses: ok},
 		Public(), health(deps.Healthy))
-	s.readyRoute(deps, verbose, health(deps.Ready))
+	s.addReadyRoute(deps, verbose, health(deps.Ready))
 	Raw(s, huma.Operation{
 		OperationID: "openapi", Method: "GET", Path: "/openapi.json", Tags: []string{"system"}, Summary: "Get the OpenAPI document",
 		Responses: map[string]*huma.Response{"200": {Description: "OpenAPI 3.1", Content: map[string]*huma.MediaType{"application/json": {Schema: &huma.Schema{Type: "object"}}}}},
@@ -80,16 +80,16 @@ func (s *Server) systemRoutes(deps Deps) {
 			On(auth.Read, "system", "metrics"), gin.WrapH(promhttp.HandlerFor(deps.Gatherer, promhttp.HandlerOpts{DisableCompression: true})))
 	}
 	if deps.Authorities != nil {
-		s.authoritiesRoute(deps.Authorities)
+		s.addCARoute(deps.Authorities)
 	}
 	if s.cfg.Load().Pprof {
-		s.pprofRoutes()
+		s.addPprofRoutes()
 	}
 }
 
-// authoritiesRoute gives everybody what is needed to trust this server. Who asks over an unsafe way
-// must compare it with what the operator says.
-func (s *Server) authoritiesRoute(bundle func() []byte) {
+// addCARoute publishes the CA certificates without authentication. A client that fetches them over an
+// untrusted connection must verify them with the operator.
+func (s *Server) addCARoute(bundle func() []byte) {
 	Raw(s, huma.Operation{
 		OperationID: "authorities", Method: "GET", Path: "/.well-known/nekoq-ca.pem", Tags: []string{"system"}, Summary: "Get the CA certificates that clients should trust",
 		Description: "Returns PEM. Responds with 404 if TLS is disabled, or if tls.cert_file does not include the CA certificate.",
@@ -104,15 +104,15 @@ func (s *Server) authoritiesRoute(bundle func() []byte) {
 	})
 }
 
-// readyRoute answers for the whole process, or for one service: some go on without a leader, and
-// stay in their balancer then.
-func (s *Server) readyRoute(deps Deps, params []*huma.Param, whole gin.HandlerFunc) {
+// addReadyRoute serves the readiness of the process or of one service. Some services work without a
+// leader, and should then stay in their load balancer.
+func (s *Server) addReadyRoute(deps Deps, params []*huma.Param, checkProcess gin.HandlerFunc) {
 	op := huma.Operation{
 		OperationID: "readyz", Method: "GET", Path: "/readyz", Tags: []string{"system"}, Summary: "Check readiness",
 		Parameters: params, Responses: map[string]*huma.Response{"200": Text("ok")},
 	}
 
-	handler := whole
+	handler := checkProcess
 	if deps.ReadyFor != nil {
 		op.Parameters = append(slices.Clone(params), &huma.Param{
 			Name: "service", In: "query", Description: "Check only this service. Discovery (naming) is ready even without a leader.", Schema: &huma.Schema{Type: "string"},
@@ -120,7 +120,7 @@ func (s *Server) readyRoute(deps Deps, params []*huma.Param, whole gin.HandlerFu
 		handler = func(c *gin.Context) {
 			service := c.Query("service")
 			if service == "" {
-				whole(c)
+				checkProcess(c)
 				return
 			}
 			if err := deps.ReadyFor(c.Request.Context(), service); err != nil {
@@ -150,7 +150,7 @@ func (s *Server) serveDocument(c *gin.Context) {
 	c.Data(http.StatusOK, "application/json", b)
 }
 
-func (s *Server) pprofRoutes() {
+func (s *Server) addPprofRoutes() {
 	Raw(s, huma.Operation{OperationID: "pprof", Method: "GET", Path: "/debug/pprof/{name...}", Hidden: true},
 		On(auth.Admin, "system", "pprof"), func(c *gin.Context) {
 			h := http.HandlerFunc(pprof.Index)
@@ -168,35 +168,35 @@ func (s *Server) pprofRoutes() {
 		}, AnyQuery(), Timeout(0))
 }
 
-func (s *Server) logAccess(c *gin.Context, r *request, status int, took time.Duration) {
+func (s *Server) logAccess(c *gin.Context, r *request, status int, elapsed time.Duration) {
 	level := slog.LevelInfo
-	ours := status >= 500 && !errs.Has(r.cause, errs.QuotaExceeded) // a tenant at its limit is no fault of the server
+	serverFault := status >= 500 && !errs.Has(r.cause, errs.QuotaExceeded) // an exceeded quota is not the server's fault
 	switch s.cfg.Load().AccessLog {
 	case AccessLogOff:
-		if status != http.StatusInternalServerError { // its problem promises that the log has the cause
+		if status != http.StatusInternalServerError { // a 500 response refers to the log for its cause
 			return
 		}
 	case AccessLogErrors:
 		if status == http.StatusServiceUnavailable && (r.path == "/readyz" || r.path == "/healthz") {
-			return // a probe that says "not yet" is an answer, polled many times a second
+			return // "not ready" is a normal result, polled many times a second
 		}
-		slow := s.cfg.Load().SlowRequest > 0 && took >= s.cfg.Load().SlowRequest && !r.parked
-		if !ours && !slow {
+		slow := s.cfg.Load().SlowRequest > 0 && elapsed >= s.cfg.Load().SlowRequest && !r.parked
+		if !serverFault && !slow {
 			return
 		}
 	}
 
-	if ours {
+	if serverFault {
 		level = slog.LevelError
 	}
 	ctx := r.parent
-	if !s.access.Enabled(ctx, level) {
+	if !s.accessLog.Enabled(ctx, level) {
 		return
 	}
 
 	attrs := [8]slog.Attr{
 		slog.String("request_id", r.id), slog.String("method", c.Request.Method), slog.String("path", r.path),
-		slog.Int("status", status), slog.Int("bytes", max(c.Writer.Size(), 0)), slog.Duration("took", took),
+		slog.Int("status", status), slog.Int("bytes", max(c.Writer.Size(), 0)), slog.Duration("took", elapsed),
 		slog.String("remote", c.Request.RemoteAddr),
 	}
 	n := 7
@@ -204,5 +204,5 @@ func (s *Server) logAccess(c *gin.Context, r *request, status int, took time.Dur
 		attrs[n] = slog.Any("err", r.cause)
 		n++
 	}
-	s.access.LogAttrs(ctx, level, "request", attrs[:n]...)
+	s.accessLog.LogAttrs(ctx, level, "request", attrs[:n]...)
 }

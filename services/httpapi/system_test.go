@@ -118,7 +118,7 @@ func TestAccessLog(t *testing.T) {
 	}
 }
 
-// A node that is not ready yet is asked many times a second; that is no error.
+// A node that is not ready yet is probed many times a second, which is not an error.
 func TestProbesAreNotLoggedAsErrors(t *testing.T) {
 	var log bytes.Buffer
 	s := newServer(t, testConfig(), Deps{
@@ -185,9 +185,8 @@ func TestTracing(t *testing.T) {
 	}
 }
 
-// A refusal that is the caller's own doing is not logged as an error, though its status
-// is a 507.
-func TestQuotaIsNoErrorOfTheServer(t *testing.T) {
+// An exceeded quota is caused by the caller, although its status is 507.
+func TestExceededQuotaIsNotLoggedAsError(t *testing.T) {
 	var log bytes.Buffer
 	cfg := testConfig()
 	cfg.AccessLog = AccessLogErrors

@@ -18,91 +18,90 @@ import (
 	"nekoq/services/operation"
 )
 
-// Tasks run long operations for callers who do not wait. services/console has them.
+// Tasks runs long operations in the background. services/console implements it.
 type Tasks interface {
-	// Start runs work, which calls begin once it is known what is done and that it may be.
-	// From then on it is a task, whose id is answered at once. Work that ends before that is
-	// none: then the id is "".
-	Start(by auth.Principal, subject string, work func(ctx context.Context, begin operation.Begin) (result json.RawMessage, err error)) (id string, err error)
+	// Start runs work, which calls begin once the request is decoded and authorized. At that point the
+	// work becomes a task, and Start returns its ID without waiting further. If work returns without
+	// calling begin, there is no task and id is "".
+	Start(caller auth.Principal, subject string, work func(ctx context.Context, begin operation.Begin) (result json.RawMessage, err error)) (id string, err error)
 }
 
-// tasksPath is where tasks are asked about.
+// tasksPath is the prefix of a task's status URL.
 const tasksPath = "/v1/system/tasks/"
 
-// respondAsync is the preference of a caller who does not wait (RFC 7240, 4.1).
+// respondAsync is the Prefer value that requests a background task (RFC 7240, 4.1).
 const respondAsync = "respond-async"
 
-// begunTask is the answer to such a caller.
+// begunTask is the body of the 202 response. The type's name appears in the OpenAPI document.
 type begunTask struct {
 	ID string `json:"task" doc:"Task ID. Get its status at /v1/system/tasks/{task}."`
 }
 
-// serveTask lets the handler go on as a task. What is refused before the operation begins is
-// answered like any other request.
+// serveTask runs the handler as a background task and responds with 202. A request that is rejected
+// before the operation begins gets its normal error response.
 func (s *Server) serveTask(c *gin.Context, r *request, h gin.HandlerFunc) {
-	var out recorder
-	subject := shorten(c.Request.Method + " " + c.Request.URL.RequestURI())
+	var out responseRecorder
+	subject := truncate(c.Request.Method + " " + c.Request.URL.RequestURI())
 
-	// The task outlives the request's account, so it has its own in the same budget.
+	// The task outlives the request's memory account, so it needs its own account in the same budget.
 	account := &memory.Account{}
-	if ofRequest := memory.FromContext(c.Request.Context()); ofRequest != nil {
-		account.Budget = ofRequest.Budget
+	if reqAccount := memory.FromContext(c.Request.Context()); reqAccount != nil {
+		account.Budget = reqAccount.Budget
 	}
 
 	id, err := s.tasks.Start(r.principal, subject, func(ctx context.Context, begin operation.Begin) (json.RawMessage, error) {
 		defer account.Close()
-		out = recorder{header: http.Header{}, status: http.StatusOK}
-		s.handleApart(operation.WithBegin(memory.NewContext(ctx, account), begin), c, r, h, &out)
+		out = responseRecorder{header: http.Header{}, status: http.StatusOK}
+		s.runDetached(operation.WithBegin(memory.NewContext(ctx, account), begin), c, r, h, &out)
 		return out.result()
 	})
 
-	answer := c.Writer.Header()
+	header := c.Writer.Header()
 	switch {
 	case id != "":
-		answer.Set("Location", tasksPath+url.PathEscape(id))
-		answer.Set("Preference-Applied", respondAsync)
+		header.Set("Location", tasksPath+url.PathEscape(id))
+		header.Set("Preference-Applied", respondAsync)
 		WriteJSON(c, http.StatusAccepted, begunTask{id})
 	case out.header == nil:
 		Fail(c, err)
 	default:
 		for name, values := range out.header {
-			answer[name] = values
+			header[name] = values
 		}
 		c.Writer.WriteHeader(out.status)
 		_, _ = c.Writer.Write(out.body.Bytes())
 	}
 }
 
-// handleApart runs a handler with a request and an answer of its own, which outlive those of
-// the caller.
-func (s *Server) handleApart(ctx context.Context, c *gin.Context, r *request, h gin.HandlerFunc, out *recorder) {
-	own := &request{srv: s, route: r.route, parent: ctx, path: r.path, id: r.id, principal: r.principal, start: r.start, in: r.in, out: out.header}
-	apart := gin.CreateTestContextOnly(out, s.engine)
-	apart.Params = slices.Clone(c.Params)
-	apart.Request = c.Request.WithContext(own)
+// runDetached runs h with its own request state and response writer, which outlive the HTTP request.
+func (s *Server) runDetached(ctx context.Context, c *gin.Context, r *request, h gin.HandlerFunc, out *responseRecorder) {
+	taskReq := &request{srv: s, route: r.route, parent: ctx, path: r.path, id: r.id, principal: r.principal, start: r.start, reqHeader: r.reqHeader, respHeader: out.header}
+	taskCtx := gin.CreateTestContextOnly(out, s.engine)
+	taskCtx.Params = slices.Clone(c.Params)
+	taskCtx.Request = c.Request.WithContext(taskReq)
 	defer func() {
 		if p := recover(); p != nil {
-			_ = s.panicked(apart, own, p)
+			_ = s.handlePanic(taskCtx, taskReq, p)
 		}
-		own.end()
+		taskReq.end()
 	}()
-	h(apart)
-	apart.Writer.WriteHeaderNow()
+	h(taskCtx)
+	taskCtx.Writer.WriteHeaderNow()
 }
 
-// recorder keeps an answer.
-type recorder struct {
+// responseRecorder is an http.ResponseWriter that stores a task's response.
+type responseRecorder struct {
 	header http.Header
 	status int
 	body   bytes.Buffer
 }
 
-func (r *recorder) Header() http.Header         { return r.header }
-func (r *recorder) WriteHeader(status int)      { r.status = status }
-func (r *recorder) Write(b []byte) (int, error) { return r.body.Write(b) }
+func (r *responseRecorder) Header() http.Header         { return r.header }
+func (r *responseRecorder) WriteHeader(status int)      { r.status = status }
+func (r *responseRecorder) Write(b []byte) (int, error) { return r.body.Write(b) }
 
-// result gives the JSON of an answer, or the error that it is.
-func (r *recorder) result() (json.RawMessage, error) {
+// result returns the recorded JSON body, or converts a recorded problem document to an error.
+func (r *responseRecorder) result() (json.RawMessage, error) {
 	if r.status < http.StatusBadRequest {
 		return bytes.TrimSpace(r.body.Bytes()), nil
 	}
@@ -113,12 +112,12 @@ func (r *recorder) result() (json.RawMessage, error) {
 	return nil, errs.New(errs.Code(p.Code), "%s", p.Detail)
 }
 
-// prefersTask tells whether the caller does not want to wait: RFC 7240 lets several
-// preferences stand in one line, each with parameters.
+// prefersTask reports whether the client asked for a background task and the server supports that. RFC
+// 7240 allows several preferences in one line, each with parameters.
 func (s *Server) prefersTask(h http.Header) bool {
 	for _, line := range h["Prefer"] {
-		for one := range strings.SplitSeq(line, ",") {
-			name, _, _ := strings.Cut(one, ";")
+		for preference := range strings.SplitSeq(line, ",") {
+			name, _, _ := strings.Cut(preference, ";")
 			if strings.EqualFold(strings.TrimSpace(name), respondAsync) {
 				return s.tasks != nil
 			}
@@ -127,7 +126,7 @@ func (s *Server) prefersTask(h http.Header) bool {
 	return false
 }
 
-// documentTask adds to a long operation that it can go on as a task.
+// documentTask documents the Prefer header and the 202 response of a long operation.
 func documentTask(s *Server, doc *huma.Operation) {
 	doc.Parameters = append(doc.Parameters, &huma.Param{
 		Name: "Prefer", In: "header", Description: "With respond-async, the operation runs in the background and the response is a task.", Schema: &huma.Schema{Type: "string"},

@@ -88,7 +88,7 @@ func invalidText(d errs.Detail) string {
 	if d.Value == "" {
 		return d.Field + ": " + d.Limit
 	}
-	return fmt.Sprintf("%s: %q is not valid: %s", d.Field, shorten(d.Value), d.Limit)
+	return fmt.Sprintf("%s: %q is not valid: %s", d.Field, truncate(d.Value), d.Limit)
 }
 
 func unknownText(d errs.Detail) string {

@@ -1,7 +1,5 @@
-// Package httpapitest checks a whole HTTP door, with whatever routes the
-// services have added: that the OpenAPI document and the routes agree both
-// ways, and that no route acts before the authorizer was asked. It owns
-// nothing. Only tests import it.
+// Package httpapitest provides test helpers that check all routes of an httpapi.Server: that they match
+// the OpenAPI document, and that none acts before authorization.
 package httpapitest
 
 import (
@@ -40,9 +38,9 @@ type document struct {
 
 var paramPattern = regexp.MustCompile(`\{([^}]+)\}`)
 
-// CheckDocument fails t unless every route that is served is documented, every
-// documented route is served, and every operation has an id, a summary, a tag,
-// its path parameters, an answer and the problem answer.
+// CheckDocument fails t unless the served routes and the documented routes are the same, and every
+// operation documents an ID, a summary, a tag, its path parameters, a success response and an error
+// response.
 func CheckDocument(t testing.TB, s *httpapi.Server) {
 	t.Helper()
 	rec := do(s, httptest.NewRequest(http.MethodGet, "/openapi.json", nil))
@@ -66,7 +64,7 @@ func CheckDocument(t testing.TB, s *httpapi.Server) {
 			t.Errorf("%s is registered but gin does not serve it", name)
 		}
 		delete(served, r.Method+" "+r.GinPath)
-		if r.Method == http.MethodGet && !r.NoHead { // HEAD goes with GET, and needs no words of its own
+		if r.Method == http.MethodGet && !r.NoHead { // HEAD is implied by GET and is not documented
 			if !served["HEAD "+r.GinPath] {
 				t.Errorf("%s does not answer HEAD", name)
 			}
@@ -116,12 +114,12 @@ func CheckDocument(t testing.TB, s *httpapi.Server) {
 	}
 }
 
-// CheckAsks fails t unless every route that is not public answers 403 under an
-// authorizer that refuses all. build makes the server with the given authorizer
-// in Deps.Auth and all routes; nothing behind them need work, for they must not
-// be reached. Routes listed in public must be exactly those that ask nobody, those in
-// inside the ones that ask for what their body names, each with a body that names
-// something.
+// CheckAsks fails t unless every non-public raw route returns 403 when the authorizer denies everything.
+// build must return a server with all routes and with deny as Deps.Auth. The services need not work,
+// because they must not be reached.
+//
+// public must list exactly the public routes. inside must map each raw route that checks permissions in
+// its handler to a request body that names a resource.
 func CheckAsks(t testing.TB, build func(deny *authtest.Recorder) *httpapi.Server, inside map[string]string, public ...string) {
 	t.Helper()
 	deny := authtest.DenyAll()
@@ -147,15 +145,15 @@ func CheckAsks(t testing.TB, build func(deny *authtest.Recorder) *httpapi.Server
 		deny.Take()
 		path := paramPattern.ReplaceAllString(r.Path, "1")
 		rec := do(s, httptest.NewRequest(r.Method, path, strings.NewReader(body)))
-		asks := deny.Take()
+		checks := deny.Take()
 		if rec.Code != http.StatusForbidden || !r.OwnErrors && rec.Header().Get("Content-Type") != httpapi.ProblemType {
 			t.Errorf("%s under an authorizer that refuses all: %d %s, want a 403 problem", name, rec.Code, rec.Body)
 		}
-		if len(asks) == 0 {
+		if len(checks) == 0 {
 			t.Errorf("%s asked nobody", name)
 			continue
 		}
-		for _, a := range asks {
+		for _, a := range checks {
 			if a.Resource.Service == "" || a.Resource.Kind == "" || a.Principal.Door != "http" {
 				t.Errorf("%s asked for %q as %+v: service, kind and door are wanted", name, a.Resource, a.Principal)
 			}
@@ -163,26 +161,25 @@ func CheckAsks(t testing.TB, build func(deny *authtest.Recorder) *httpapi.Server
 	}
 }
 
-// CheckAnswer fails t unless an answer in JSON is what the document says of the route:
-// status, content type and schema.
+// CheckAnswer fails t unless the status, content type and JSON body of a response match the OpenAPI document.
 func CheckAnswer(t testing.TB, s *httpapi.Server, method, path string, status int, contentType string, body []byte) {
 	t.Helper()
 	path, _, _ = strings.Cut(path, "?")
 	contentType, _, _ = strings.Cut(contentType, ";")
-	at := slices.IndexFunc(s.Routes(), func(r httpapi.Route) bool { return r.Method == method && matches(r.GinPath, path) })
-	if at < 0 {
+	index := slices.IndexFunc(s.Routes(), func(r httpapi.Route) bool { return r.Method == method && matches(r.GinPath, path) })
+	if index < 0 {
 		t.Errorf("%s %s: no such route", method, path)
 		return
 	}
 
-	r, doc := s.Routes()[at], s.API()
+	r, doc := s.Routes()[index], s.API()
 	item := doc.Paths[r.Path]
 	op := map[string]*huma.Operation{"GET": item.Get, "PUT": item.Put, "POST": item.Post, "PATCH": item.Patch, "DELETE": item.Delete}[method]
-	answer := op.Responses[strconv.Itoa(status)]
-	if answer == nil && status >= http.StatusBadRequest {
-		answer = op.Responses["default"]
+	resp := op.Responses[strconv.Itoa(status)]
+	if resp == nil && status >= http.StatusBadRequest {
+		resp = op.Responses["default"]
 	}
-	if answer == nil || answer.Content[contentType] == nil || answer.Content[contentType].Schema == nil {
+	if resp == nil || resp.Content[contentType] == nil || resp.Content[contentType].Schema == nil {
 		t.Errorf("%s %s: the document has no schema of an answer %d of %s", method, r.Path, status, contentType)
 		return
 	}
@@ -193,16 +190,16 @@ func CheckAnswer(t testing.TB, s *httpapi.Server, method, path string, status in
 		return
 	}
 	var res huma.ValidateResult
-	huma.Validate(doc.Components.Schemas, answer.Content[contentType].Schema, huma.NewPathBuffer(nil, 0), huma.ModeReadFromServer, value, &res)
+	huma.Validate(doc.Components.Schemas, resp.Content[contentType].Schema, huma.NewPathBuffer(nil, 0), huma.ModeReadFromServer, value, &res)
 	for _, err := range res.Errors {
 		if d, ok := errors.AsType[*huma.ErrorDetail](err); ok && d.Value == "" && strings.Contains(d.Message, "base64") {
-			continue // huma takes no bytes at all for no base64
+			continue // huma rejects "", which is valid base64
 		}
 		t.Errorf("%s %s: the answer is not what the document says: %v in %s", method, path, err, body)
 	}
 }
 
-// matches tells whether a path is one of gin's pattern.
+// matches reports whether path matches a gin path pattern.
 func matches(pattern, path string) bool {
 	want, have := strings.Split(pattern, "/"), strings.Split(path, "/")
 	for i, seg := range want {

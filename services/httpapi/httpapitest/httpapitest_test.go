@@ -51,7 +51,7 @@ func (f *faults) Errorf(format string, args ...any) {
 func (f *faults) Error(args ...any) { f.found = append(f.found, fmt.Sprint(args...)) }
 func (f *faults) Helper()           {}
 
-func TestChecksFind(t *testing.T) {
+func TestChecksDetectViolations(t *testing.T) {
 	s := build(t, nil)
 	s.Engine().GET("/behind/the/back", func(*gin.Context) {})
 	httpapi.Raw(s, huma.Operation{OperationID: "bare", Method: "GET", Path: "/bare/{x}"}, httpapi.Public(), func(*gin.Context) {})

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"nekoq/client"
+	"nekoq/internal/sleep"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/credential"
@@ -130,7 +131,7 @@ func (r *runtime) run(ctx context.Context) error {
 			r.assign(assignment, sent)
 
 		case errors.Is(err, errInterrupted):
-			sleep(ctx, newsPause)
+			sleep.For(ctx, newsPause)
 
 		case !connected && isRejection(err):
 			return err
@@ -140,7 +141,7 @@ func (r *runtime) run(ctx context.Context) error {
 				r.env.Logger.Warn("cannot reach the cluster; retrying", "error", err)
 			}
 			lastFailure, r.version = err.Error(), 0
-			sleep(ctx, pollPause)
+			sleep.For(ctx, pollPause)
 		}
 	}
 	return nil
@@ -267,14 +268,4 @@ func (r *runtime) envOf(t api.Task) connector.Env {
 	env := r.env
 	env.Task, env.Logger = t, credential.Redactor(&t).Logger(env.Logger.With("pipeline", t.Pipeline, "task", t.Index))
 	return env
-}
-
-// sleep reports whether the time has passed before the context ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"nekoq/client"
+	"nekoq/internal/sleep"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/services/errs"
@@ -77,7 +78,7 @@ func (d *delivery) retry(ctx context.Context, action func(context.Context) error
 			}
 			continue
 		}
-		if failures++; failures > sinkRetries || isFinal(err) || !sleep(ctx, sinkRetryDelay) {
+		if failures++; failures > sinkRetries || isFinal(err) || !sleep.For(ctx, sinkRetryDelay) {
 			return err
 		}
 		d.status.noteError(err)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"nekoq/client"
+	"nekoq/internal/sleep"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/credential"
@@ -56,7 +57,7 @@ func (r *runtime) answer(ctx context.Context, p api.Probe) {
 		case isRejection(err) && result.Error == "":
 			result = api.ProbeResult{Runtime: r.self.Name, ID: p.ID, Error: clip("cannot report the result: "+err.Error(), maxTextBytes)}
 		default:
-			sleep(ctx, time.Second)
+			sleep.For(ctx, time.Second)
 		}
 	}
 }

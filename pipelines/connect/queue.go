@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"nekoq/client"
+	"nekoq/internal/sleep"
 	mqapi "nekoq/mq/api"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
@@ -72,7 +73,7 @@ func (q *queueSource) Read(ctx context.Context) (connector.Batch, error) {
 		}
 
 		if err != nil {
-			sleep(ctx, pollPause)
+			sleep.For(ctx, pollPause)
 			continue
 		}
 
@@ -105,7 +106,7 @@ func (q *queueSource) unread(ctx context.Context) error {
 	q.mu.Unlock()
 
 	err := q.settle(q.ctx, mqapi.Return, last)
-	for err != nil && errs.From(err).Retryable() && sleep(ctx, pollPause) {
+	for err != nil && errs.From(err).Retryable() && sleep.For(ctx, pollPause) {
 		err = q.settle(q.ctx, mqapi.Return, last)
 	}
 	if err != nil {
@@ -142,7 +143,7 @@ func (q *queueSource) settle(ctx context.Context, action string, position []byte
 // watch keeps the held messages from being delivered again, and measures the backlog.
 func (q *queueSource) watch() {
 	var before [][]byte
-	for ok := true; ok; ok = sleep(q.ctx, time.Duration(q.take.AckWait)/4) {
+	for ok := true; ok; ok = sleep.For(q.ctx, time.Duration(q.take.AckWait)/4) {
 		q.mu.Lock()
 		held := slices.Clone(q.held)
 		q.mu.Unlock()

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/backoff"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/credential"
@@ -142,12 +143,12 @@ func (t *task) run() {
 		return
 	}
 
-	delay := firstRestartDelay
+	restart := backoff.Backoff{Min: firstRestartDelay, Max: maxRestartDelay}
 	for t.reading.Err() == nil {
 		began := time.Now()
 		err := t.attempt()
 		if time.Since(began) > maxRestartDelay {
-			delay = firstRestartDelay
+			restart.Reset()
 		}
 
 		switch {
@@ -176,10 +177,10 @@ func (t *task) run() {
 			t.idle(nil)
 
 		default:
+			delay := restart.Next()
 			log.Warn("the task has failed", "error", err, "restart_in", delay)
 			t.setState(api.Failed, err.Error())
 			t.idle(time.After(delay))
-			delay = min(2*delay, maxRestartDelay)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"nekoq/internal/sleep"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 )
@@ -49,7 +50,7 @@ func (r *runtime) verify(ctx context.Context, t api.Task) (*api.Verified, error)
 	expected := func(ctx context.Context, emit func(string, []byte)) error {
 		return replay(ctx, env, source, func(records []connector.Record) error { return inspector.Expect(ctx, records, emit) })
 	}
-	return compare(ctx, expected, inspector.Scan, func() { sleep(ctx, settleTime) })
+	return compare(ctx, expected, inspector.Scan, func() { sleep.For(ctx, settleTime) })
 }
 
 // replay reads the whole source, and passes on the good records that the steps make of it.

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 )
@@ -280,16 +281,8 @@ func (w *Worker) tooFast(ctx context.Context, s *Stream, g *grant, d time.Durati
 // keep extends the high-water time while ids are made.
 func (w *Worker) keep() {
 	defer w.keeping.Store(false)
-	t := w.cfg.Clock.NewTimer(w.cfg.Reserve * 2 / 5)
-	defer t.Stop()
 
-	for {
-		select {
-		case <-w.ctx.Done():
-			return
-		case <-t.C():
-		}
-
+	for sleep.On(w.ctx, w.cfg.Clock, w.cfg.Reserve*2/5) {
 		now := w.cfg.Clock.Now().UnixMilli()
 		idle := now - w.lastUse.Load()
 		if idle > w.cfg.Idle.Milliseconds() {
@@ -302,7 +295,6 @@ func (w *Worker) keep() {
 					"holder", w.cfg.Holder, "high_water", time.UnixMilli(g.high).UTC(), "err", err)
 			}
 		}
-		t.Reset(w.cfg.Reserve * 2 / 5)
 	}
 }
 

@@ -11,81 +11,81 @@ import (
 	"nekoq/services/operation"
 )
 
-// AccessTokens gives a program what it shows another one. It gets a new token before the old one ends,
-// and goes on with the old one while no server answers.
+// AccessTokens supplies the tokens with which this program authenticates to another one. It renews a
+// token before it expires, and keeps using the unexpired one while no server responds.
 type AccessTokens struct {
 	c        *Client
 	audience string
 
-	mu    clock.Mutex
-	text  string
-	renew time.Time
-	ends  time.Time
+	mu        clock.Mutex
+	token     string
+	renewAt   time.Time
+	expiresAt time.Time
 }
 
-// AccessTokens is for calls of one other program. audience is what that one checks tokens for, such as
-// its name. The client must have said who it is, by Config.Token.
+// AccessTokens returns a source of tokens for calling one other program. audience must match that
+// program's [Verifier], and is typically its name. The client must be authenticated by Config.Token.
 func (c *Client) AccessTokens(audience string) *AccessTokens {
 	return &AccessTokens{c: c, audience: audience}
 }
 
-// Get gives a token for the header "Authorization: Bearer TOKEN".
+// Get returns a token for the header "Authorization: Bearer TOKEN".
 func (t *AccessTokens) Get(ctx context.Context) (string, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := time.Now()
-	if now.Before(t.renew) {
-		return t.text, nil
+	if now.Before(t.renewAt) {
+		return t.token, nil
 	}
 
-	made, err := Call(ctx, t.c, &api.GetAccessToken, &api.AccessTokenRequest{Audience: t.audience})
+	resp, err := Call(ctx, t.c, &api.GetAccessToken, &api.AccessTokenRequest{Audience: t.audience})
 	if err != nil {
-		if now.Before(t.ends) && errs.From(err).Retryable() {
-			t.renew = now.Add(min(renewAgain, t.ends.Sub(now)))
-			return t.text, nil
+		if now.Before(t.expiresAt) && errs.From(err).Retryable() {
+			t.renewAt = now.Add(min(tokenRetryInterval, t.expiresAt.Sub(now)))
+			return t.token, nil
 		}
 		return "", err
 	}
-	life := time.Duration(made.ExpiresIn) * time.Second
-	t.text, t.ends, t.renew = made.Text, now.Add(life), now.Add(life*3/4)
-	return t.text, nil
+	lifetime := time.Duration(resp.ExpiresIn) * time.Second
+	t.token, t.expiresAt, t.renewAt = resp.Text, now.Add(lifetime), now.Add(lifetime*3/4)
+	return t.token, nil
 }
 
-// renewAgain is how long an old token goes on before the servers are asked for another one again.
-const renewAgain = 10 * time.Second
+// tokenRetryInterval is how long the old token is used after a failed renewal before the next attempt.
+const tokenRetryInterval = 10 * time.Second
 
-// Verifier checks what other programs show. It asks the servers for the keys alone, once an hour, and
-// goes on with those that it has while no server answers.
+// Verifier verifies the access tokens of other programs locally. It fetches the public keys once an hour
+// or when it sees an unknown key, and keeps using the cached keys while no server responds.
 type Verifier struct {
 	c        *Client
 	audience string
-	known    *accesstoken.Cache
+	verified *accesstoken.Cache
 
-	mu    clock.Mutex
-	keys  *accesstoken.KeySet // nil before the first answer
-	asked time.Time
+	mu        clock.Mutex
+	keys      *accesstoken.KeySet // nil until the first fetch succeeds
+	fetchedAt time.Time
 }
 
-// Verifier accepts tokens for one audience, such as the name of this program.
+// Verifier returns a verifier that accepts tokens for one audience, such as the name of this program.
 func (c *Client) Verifier(audience string) *Verifier {
-	return &Verifier{c: c, audience: audience, known: accesstoken.NewCache()}
+	return &Verifier{c: c, audience: audience, verified: accesstoken.NewCache()}
 }
 
-// Caller is who shows a token.
+// Caller is the identity that an access token proves.
 type Caller struct {
 	Subject string // such as service/orders or user/alice
 	Roles   []string
 	Expires time.Time
 }
 
-// Verify says who shows a token. One that is forged, has ended or is for somebody else is
-// unauthenticated.
+// Verify returns the caller that a token identifies. A token that is forged, expired or meant for another
+// audience fails with the code unauthenticated.
 func (v *Verifier) Verify(ctx context.Context, token string) (*Caller, error) {
 	keys, err := v.keysFor(ctx, token)
 	if err != nil {
 		return nil, err
 	}
-	claims, err := v.known.Verify(keys, token, v.audience, time.Now())
+	claims, err := v.verified.Verify(keys, token, v.audience, time.Now())
 	if err != nil {
 		return nil, err
 	}
@@ -93,26 +93,26 @@ func (v *Verifier) Verify(ctx context.Context, token string) (*Caller, error) {
 }
 
 const (
-	keysLast  = time.Hour        // how long the keys are not asked for again
-	keysPause = 10 * time.Second // between two questions for a key that nobody knows
+	keysTTL             = time.Hour        // how long public keys are cached
+	minKeyFetchInterval = 10 * time.Second // limits the fetches caused by unknown key IDs
 )
 
-// keysFor gives the keys, new ones if the token has one that is not known yet.
+// keysFor returns the public keys. It fetches them again if they are stale or lack the token's key.
 func (v *Verifier) keysFor(ctx context.Context, token string) (*accesstoken.KeySet, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	age := time.Since(v.asked)
-	if v.keys != nil && age < keysLast && (age < keysPause || v.keys.Has(accesstoken.KeyID(token))) {
+	age := time.Since(v.fetchedAt)
+	if v.keys != nil && age < keysTTL && (age < minKeyFetchInterval || v.keys.Has(accesstoken.KeyID(token))) {
 		return v.keys, nil
 	}
 
-	v.asked = time.Now()
-	found, err := Call(ctx, v.c, &api.GetPublicKeys, &operation.Empty{})
+	v.fetchedAt = time.Now()
+	resp, err := Call(ctx, v.c, &api.GetPublicKeys, &operation.Empty{})
 	switch {
 	case err == nil:
-		v.keys = accesstoken.FromList(found.Keys)
+		v.keys = accesstoken.FromList(resp.Keys)
 	case v.keys == nil:
-		v.asked = time.Time{}
+		v.fetchedAt = time.Time{}
 		return nil, err
 	}
 	return v.keys, nil

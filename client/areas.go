@@ -7,54 +7,53 @@ import (
 	"nekoq/warehouse/areas/api"
 )
 
-// The words of areas.
+// Types used by [Areas]. AreaChanges is the request of Areas.Update, and AreaUpdate is a message of an AreaWatch.
 type (
 	Area        = api.Area
 	AreaChanges = api.UpdateRequest
 	AreaUpdate  = api.Change
 )
 
-// Areas is the tree of areas.
+// Areas manages the tree of areas, whose root is "default".
 type Areas struct{ c *Client }
 
-// Areas is the tree of areas, whose root is default.
+// Areas returns the API of areas.
 func (c *Client) Areas() Areas { return Areas{c: c} }
 
-// Create makes an area below parent; an empty parent is the root.
+// Create creates an area below parent. An empty parent means the root.
 func (a Areas) Create(ctx context.Context, name, parent, description string) (Area, error) {
 	return value(Call(ctx, a.c, &api.Create, &api.CreateRequest{Name: name, Parent: parent, Description: description}))
 }
 
-// Get gives an area.
+// Get returns an area.
 func (a Areas) Get(ctx context.Context, name string) (Area, error) {
 	return value(Call(ctx, a.c, &api.Get, &api.GetRequest{Name: name}))
 }
 
-// Update moves an area, describes it, or both.
+// Update changes an area's parent, description or both.
 func (a Areas) Update(ctx context.Context, r AreaChanges) (Area, error) {
 	return value(Call(ctx, a.c, &api.Update, &r))
 }
 
-// Delete removes an area that has nothing below it and that nothing uses.
+// Delete deletes an area, which must be unused and have no children.
 func (a Areas) Delete(ctx context.Context, name string) error {
 	_, err := Call(ctx, a.c, &api.Delete, &api.DeleteRequest{Name: name})
 	return err
 }
 
-// DeleteAt is Delete, only while the area is at this revision.
+// DeleteAt is like Delete, but fails unless the area is at the given revision.
 func (a Areas) DeleteAt(ctx context.Context, name string, revision uint64) error {
 	_, err := Call(ctx, a.c, &api.Delete, &api.DeleteRequest{Name: name, IfRevision: &revision})
 	return err
 }
 
-// Levels gives the area first, then each parent, the root last.
+// Levels returns the names of an area and its ancestors, ending with the root.
 func (a Areas) Levels(ctx context.Context, name string) ([]string, error) {
 	l, err := value(Call(ctx, a.c, &api.GetLevels, &api.GetRequest{Name: name}))
 	return l.Levels, err
 }
 
-// List gives the areas right below parent in the order of their names; an empty
-// parent is all areas.
+// List returns the direct children of parent, sorted by name. An empty parent lists all areas.
 func (a Areas) List(ctx context.Context, parent string) ([]Area, error) {
 	all := []Area{}
 	for r := (api.ListRequest{Parent: parent}); ; {
@@ -70,12 +69,11 @@ func (a Areas) List(ctx context.Context, parent string) ([]Area, error) {
 	}
 }
 
-// Watch begins a watch of the tree. Its first update is the whole tree; after a
-// lost connection it goes on with the changes, or with the whole tree anew when
-// there were any meanwhile. ctx bounds the watch's life.
+// Watch watches the tree until ctx ends. The first update is the whole tree, and later ones are changes.
+// If the tree changed while the connection was lost, the whole tree is sent again.
 func (a Areas) Watch(ctx context.Context) (*AreaWatch, error) {
 	w := &AreaWatch{}
-	m, err := Watch(ctx, a.c, &api.Watch, func() *api.WatchRequest { return &api.WatchRequest{Revision: w.at} })
+	m, err := Watch(ctx, a.c, &api.Watch, func() *api.WatchRequest { return &api.WatchRequest{Revision: w.revision} })
 	if err != nil {
 		return nil, err
 	}
@@ -83,17 +81,17 @@ func (a Areas) Watch(ctx context.Context) (*AreaWatch, error) {
 	return w, nil
 }
 
-// AreaWatch is read by one goroutine.
+// AreaWatch is a watch of the area tree. Only one goroutine may read it.
 type AreaWatch struct {
 	*Messages[AreaUpdate]
-	at *uint64 // revision of the tree that the reader has
+	revision *uint64 // of the last update that Next returned
 }
 
-// Next waits for the next update. When its context ends it may be called again.
+// Next waits for the next update. After a context error it may be called again.
 func (w *AreaWatch) Next(ctx context.Context) (AreaUpdate, error) {
 	u, err := value(w.Messages.Next(ctx))
 	if err == nil {
-		w.at = &u.Revision
+		w.revision = &u.Revision
 	}
 	return u, err
 }

@@ -11,35 +11,35 @@ import (
 	"nekoq/services/errs"
 )
 
-// BackupRequest says what a backup is to have.
+// BackupRequest selects the contents of a backup.
 type BackupRequest = api.TakeRequest
 
-// Backup is a backup file that comes from a server, read by one goroutine. It is whole when Read has
-// given io.EOF.
+// Backup is a backup file that is streamed from a server. It is complete when Read returns io.EOF. Only
+// one goroutine may read it.
 type Backup struct {
 	chunks *Messages[api.Chunk]
 	cancel context.CancelFunc
-	left   []byte
+	unread []byte
 	broken atomic.Bool // the connection was lost, or the server gave up
 
-	// Done and Total are bytes of what is backed up; the file is smaller, as it is compressed.
+	// Done and Total report the progress in uncompressed bytes. The file is compressed, and therefore smaller.
 	Done, Total int64
 }
 
-// TakeBackup has a server take a backup of everything while it runs. If streams or packages
-// cannot be reached, it or the first Read fails, unless the request has AllowIncomplete.
+// TakeBackup starts an online backup of all data. If streams or packages are unreachable, TakeBackup or
+// the first Read fails, unless the request sets AllowIncomplete.
 func (c *Client) TakeBackup(ctx context.Context, r BackupRequest) (*Backup, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	b := &Backup{cancel: cancel}
-	begun := false
+	started := false
 	var err error
 	b.chunks, err = Watch(ctx, c, &api.Take, func() *api.TakeRequest {
-		if begun { // another server has another state, so there is no going on
+		if started { // cannot resume, because another server has a different state
 			b.broken.Store(true)
 			cancel()
 			return nil
 		}
-		begun = true
+		started = true
 		return &r
 	})
 	if err != nil {
@@ -51,25 +51,25 @@ func (c *Client) TakeBackup(ctx context.Context, r BackupRequest) (*Backup, erro
 
 // Read implements io.Reader.
 func (b *Backup) Read(p []byte) (int, error) {
-	for len(b.left) == 0 {
+	for len(b.unread) == 0 {
 		chunk, err := b.chunks.Next(context.Background())
 		switch {
 		case errors.Is(err, io.EOF):
 			return 0, io.EOF
 		case err != nil && b.broken.Load():
-			why := errs.From(cmp.Or(b.chunks.s.last, err))
-			return 0, errs.New(errs.Unavailable, "the backup did not finish: %s", why.Message).Wrap(why)
+			cause := errs.From(cmp.Or(b.chunks.s.lastErr, err))
+			return 0, errs.New(errs.Unavailable, "the backup did not finish: %s", cause.Message).Wrap(cause)
 		case err != nil:
 			return 0, err
 		}
-		b.left, b.Done, b.Total = chunk.Bytes, chunk.Done, chunk.Total
+		b.unread, b.Done, b.Total = chunk.Bytes, chunk.Done, chunk.Total
 	}
-	n := copy(p, b.left)
-	b.left = b.left[n:]
+	n := copy(p, b.unread)
+	b.unread = b.unread[n:]
 	return n, nil
 }
 
-// Close ends the backup, whole or not.
+// Close releases the backup, and aborts it if it is incomplete.
 func (b *Backup) Close() {
 	b.chunks.Close()
 	b.cancel()

@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 )
 
-// replaceFile writes a file whole beside the old one, which it then replaces. Only its owner may
-// read it.
+// replaceFile replaces a file atomically, by writing and syncing a temporary file and renaming it. Only
+// the owner can read the new file.
 func replaceFile(path string, content []byte) (err error) {
 	dir := filepath.Dir(path)
 	if err := os.MkdirAll(dir, 0o700); err != nil {

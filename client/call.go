@@ -9,20 +9,20 @@ import (
 	"nekoq/services/wire"
 )
 
-// Call carries out an operation, as the api package of its service declares it:
+// Call runs any unary operation that a service's api package declares:
 //
 //	area, err := client.Call(ctx, c, &areas.Get, &areas.GetRequest{Name: "eu"})
-func Call[Q, A any](ctx context.Context, c *Client, call *operation.Call[Q, A], q *Q) (*A, error) {
-	a := new(A)
-	if err := c.invoke(ctx, call.Name, call.Method, call.Effect, q, a); err != nil {
+func Call[Q, A any](ctx context.Context, c *Client, call *operation.Call[Q, A], req *Q) (*A, error) {
+	resp := new(A)
+	if err := c.invoke(ctx, call.Name, call.Method, call.Effect, req, resp); err != nil {
 		return nil, err
 	}
-	return a, nil
+	return resp, nil
 }
 
-// invoke sends the request q and decodes the response into a. It is not generic, so it is compiled once.
-func (c *Client) invoke(ctx context.Context, name string, method wire.Method, effect operation.Effect, q, a any) error {
-	req, err := encodeRequest(q)
+// invoke sends req and decodes the response into resp. It is not generic, so it is compiled once.
+func (c *Client) invoke(ctx context.Context, name string, method wire.Method, effect operation.Effect, req, resp any) error {
+	payload, err := encodeRequest(req)
 	if err != nil {
 		return err
 	}
@@ -34,15 +34,15 @@ func (c *Client) invoke(ctx context.Context, name string, method wire.Method, ef
 	case operation.ReadMuch:
 		send = c.readLarge
 	}
-	answer, err := send(ctx, method, req)
+	encoded, err := send(ctx, method, payload)
 	if err != nil {
 		return err
 	}
 
-	if err := operation.Decode(answer, a); err != nil {
+	if err := operation.Decode(encoded, resp); err != nil {
 		return err
 	}
-	if part, ok := a.(interface{ IsFiltered() bool }); ok && part.IsFiltered() {
+	if list, ok := resp.(interface{ IsFiltered() bool }); ok && list.IsFiltered() {
 		if c.cfg.OnPart == nil {
 			return errs.New(errs.Forbidden, "%s: you have permission for only part of the result; set Config.OnPart to accept partial results, or narrow the request", name)
 		}
@@ -51,40 +51,41 @@ func (c *Client) invoke(ctx context.Context, name string, method wire.Method, ef
 	return nil
 }
 
-// encodeRequest refuses text that JSON would change on its way: two names that are not
-// UTF-8 could become the same one.
-func encodeRequest(q any) ([]byte, error) {
-	req, err := operation.Encode(nil, q)
-	if _, binary := q.(interface{ Append(b []byte) []byte }); binary || err != nil {
-		return req, err
+// encodeRequest encodes req for the client port. It rejects invalid UTF-8 in a JSON request: the encoder
+// would replace the invalid bytes, so two different names could become equal.
+func encodeRequest(req any) ([]byte, error) {
+	payload, err := operation.Encode(nil, req)
+	if _, binary := req.(interface{ Append(b []byte) []byte }); binary || err != nil {
+		return payload, err
 	}
 
-	// encoding/json writes this escape for a damaged byte alone. An even number of
-	// backslashes before it belongs to the text.
-	for rest := req; ; {
-		at := bytes.Index(rest, []byte(`\ufffd`))
-		if at < 0 {
-			return req, nil
+	// encoding/json writes this escape only for an invalid byte. After an odd number of backslashes it is
+	// literal text and not an escape.
+	for rest := payload; ; {
+		i := bytes.Index(rest, []byte(`\ufffd`))
+		if i < 0 {
+			return payload, nil
 		}
-		before := rest[:at]
+		before := rest[:i]
 		if (len(before)-len(bytes.TrimRight(before, `\`)))%2 == 0 {
 			return nil, errs.New(errs.InvalidArgument, "the request contains text that is not valid UTF-8, which this operation does not accept")
 		}
-		rest = rest[at+1:]
+		rest = rest[i+1:]
 	}
 }
 
-// Watch begins a stream. request is asked for the request each time that the stream is
-// opened: at first, and to go on after a lost connection, then with where the reader is.
-// ctx bounds the stream's life.
-// A nil request says that the stream cannot go on where it was.
+// Watch opens any stream that a service's api package declares. The stream reconnects automatically, and
+// ends with ctx.
+//
+// request is called each time the stream is opened. After a lost connection it should return a request
+// that resumes at the reader's position, or nil if the stream cannot be resumed.
 func Watch[Q, M any](ctx context.Context, c *Client, s *operation.Stream[Q, M], request func() *Q) (*Messages[M], error) {
-	st, err := c.stream(ctx, s.Method, func() ([]byte, error) {
-		q := request()
-		if q == nil {
+	st, err := c.openStream(ctx, s.Method, func() ([]byte, error) {
+		req := request()
+		if req == nil {
 			return nil, errNotResumable
 		}
-		return encodeRequest(q)
+		return encodeRequest(req)
 	})
 	if err != nil {
 		return nil, err
@@ -94,10 +95,11 @@ func Watch[Q, M any](ctx context.Context, c *Client, s *operation.Stream[Q, M], 
 
 var errNotResumable = errs.New(errs.Unavailable, "the connection was lost and the stream cannot be resumed; start it again")
 
-// Messages are those of one stream, read by one goroutine.
+// Messages is an open stream. Only one goroutine may read it.
 type Messages[M any] struct{ s *stream }
 
-// Next waits for the next message. When its context ends it may be called again.
+// Next waits for the next message. It returns io.EOF at the regular end of the stream. After a context
+// error it may be called again.
 func (m *Messages[M]) Next(ctx context.Context) (*M, error) {
 	b, err := m.s.recv(ctx)
 	if err != nil {
@@ -110,5 +112,5 @@ func (m *Messages[M]) Next(ctx context.Context) (*M, error) {
 	return msg, nil
 }
 
-// Close ends the stream; Next fails afterwards. It may be called by any goroutine.
+// Close ends the stream, after which Next fails. Any goroutine may call it.
 func (m *Messages[M]) Close() { m.s.close() }

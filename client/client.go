@@ -1,17 +1,37 @@
-// Package client is the Go SDK of NekoQ: one Client over the native door of one
-// or several servers.
+// Package client is the Go SDK for NekoQ.
 //
-// It owns the choice of a live endpoint, the default deadline, retries, and the
-// client session that makes a retried write take effect once. A Client and
-// everything it gives out is safe for concurrent use, unless its doc says
-// otherwise. Programs import it; nothing of the server does. It depends only on
-// services/wire, services/errs, services/command (the request id) and the api
-// packages of the services.
+// A [Client] connects to the client port of one or more servers. It finds the leader, fails over between
+// nodes and retries requests. Create one and share it:
 //
-// Every error is an *errs.Error. Three codes tell what became of a write that
-// got no answer: unavailable and no_leader mean that nothing was done, and
-// outcome_unknown that it may have been. After canceled, which is the caller's
-// own doing, it may have been too.
+//	c, err := client.New(client.Config{Endpoints: []string{"127.0.0.1:9313"}})
+//	if err != nil {
+//		return err
+//	}
+//	defer c.Close()
+//	_, err = c.KV().Put(ctx, "greeting", []byte("hello"))
+//
+// A Client and the values that it returns are safe for concurrent use unless their documentation says
+// otherwise. For tests, package services/localswitch runs a server inside the process.
+//
+// # Services
+//
+//   - Keys and coordination: [KV], [Leases], [Locks], [Elections]
+//   - Configuration: [Conf], [Areas]
+//   - Service discovery: [Naming], and package balance for load balancing
+//   - Messaging, jobs and IDs: [MQ], [Jobs], [Numgen]
+//   - Hosts and deployment: [Hosts], [Apps], [Packages]
+//   - Data pipelines and monitoring: [Pipelines], [Traces], [Alerts]
+//
+// [Client.Transact] combines writes to several services atomically. [Call] and [Watch] run any operation
+// that a service's api package declares.
+//
+// # Errors and retries
+//
+// A request is retried until its context's deadline, or for Config.Timeout if there is none. Writes carry
+// a request ID, so a retried write takes effect only once.
+//
+// Errors are of type [*errs.Error]; test their code with [errs.Has]. If a write fails with unavailable or
+// no_leader, it had no effect. After outcome_unknown or canceled, it may have taken effect.
 package client
 
 import (
@@ -28,70 +48,67 @@ import (
 	"nekoq/services/wire"
 )
 
-// Config says where the servers are and how patient to be. Only Endpoints is
-// needed; zero values take the defaults.
+// Config configures a [Client]. Only Endpoints is required; zero values select the defaults.
 type Config struct {
-	// Endpoints are host:port of native doors, or tls://host:port for those that speak TLS. Any node
-	// answers any request.
+	// Endpoints lists the servers' client ports as host:port, or tls://host:port for TLS. Any node can
+	// serve any request.
 	Endpoints []string
-	// Timeout is the deadline of a request whose context has none. Default 5 s.
+	// Timeout limits a request whose context has no deadline. Default 5 s.
 	Timeout time.Duration
-	// Dialer replaces TCP, for a tunnel or a server in this process.
+	// Dialer replaces the TCP dialer, for example with a tunnel or an in-process server. Setting it
+	// implies NoDiscovery.
 	Dialer func(ctx context.Context, endpoint string) (net.Conn, error)
-	// TLS, when set, secures the connections: RootCAs are the authorities of the servers, and
-	// Certificates may say who this is. With tls:// in Endpoints it may be nil, which trusts the
-	// authorities of the system.
+	// TLS enables TLS if it is set. RootCAs verify the servers, and Certificates can authenticate this
+	// client. If Endpoints have the prefix tls:// and TLS is nil, the system's CAs are trusted.
 	TLS *tls.Config
-	// Token says who this is: a token, a session, or as the HTTP header Authorization has it
-	// ("Basic " with base64 of user:password).
+	// Token authenticates the client. It is a token, a login session, or the value of an HTTP
+	// Authorization header, such as "Basic " followed by user:password in base64.
 	Token string
-	// Name names the program in the server's log.
+	// Name identifies the program in the server's log. Default "go-client".
 	Name string
-	// ConnsPerEndpoint is how many connections share the requests to one
-	// server. Default 1, which measures best: more requests share each system
-	// call.
+	// ConnsPerEndpoint is the number of connections to each server. The default of 1 is the fastest in
+	// benchmarks, because more requests share each system call.
 	ConnsPerEndpoint int
-	// Spread sends requests to all live endpoints in turn. By default a client
-	// keeps to one: the leader of a cluster, which it follows.
+	// Spread sends requests to all live endpoints round-robin. By default a client uses only the
+	// cluster's current leader.
 	Spread bool
-	// AnyNode keeps to one node picked at random while it is well, wherever the
-	// leader is: many clients that read much then share the nodes.
+	// AnyNode uses one randomly chosen node for as long as it is healthy, instead of the leader. This
+	// distributes many read-heavy clients over the nodes.
 	AnyNode bool
-	// FailFast gives up when every endpoint has failed once, instead of
-	// trying on until the deadline; right for a command line. A write whose answer
-	// is lost is not sent again, so it needs no client session. A server that asks for
-	// a new connection gets one more attempt.
+	// FailFast gives up when every endpoint has failed once, instead of retrying until the deadline. It
+	// suits command-line tools. A write whose response is lost is not retried, so no client session is
+	// opened. A server that asks the client to reconnect gets one more attempt.
 	FailFast bool
-	// NoDiscovery keeps to Endpoints. By default the other nodes that a server
-	// names are tried too, after those of Endpoints.
+	// NoDiscovery restricts the client to Endpoints. By default it also tries the other nodes that a
+	// server advertises.
 	NoDiscovery bool
-	// DialTimeout bounds one attempt to connect. Default 2 s.
+	// DialTimeout limits one connection attempt. Default 2 s.
 	DialTimeout time.Duration
-	// BackoffMin and BackoffMax bound the pause before a failed endpoint is
-	// tried again, which doubles with each failure. Defaults 50 ms and 2 s.
+	// BackoffMin and BackoffMax bound the delay before a failed endpoint is retried. The delay doubles
+	// with each failure. Defaults 50 ms and 2 s.
 	BackoffMin, BackoffMax time.Duration
-	// MaxFrameBytes bounds one request or answer. Default 16 MiB.
+	// MaxFrameBytes limits the size of one request or response. Default 16 MiB.
 	MaxFrameBytes int64
-	// Logger hears of endpoints that fail and return. Default: silence.
+	// Logger receives background events, such as endpoints that fail and recover. By default nothing is logged.
 	Logger *slog.Logger
-	// OnNewGenerator hears of each generator that a request for ids of this client has
-	// made, since there was none of that name: it may be mistyped. Default: a warning
-	// to Logger.
+	// OnNewGenerator is called when a request for IDs has implicitly created its generator, which may
+	// mean that the name is mistyped. The default logs a warning.
 	OnNewGenerator func(name, kind string)
-	// OnPart takes the part of a list that this client may see, and hears each time that it is one.
-	// Without it such a list is forbidden: a program could take what is missing for deleted.
+	// OnPart, if set, makes the client accept lists that the server has filtered by the caller's
+	// permissions, and is called for each of them. If it is nil, such a list fails with the code
+	// forbidden, because a program could mistake the hidden items for deleted ones.
 	OnPart func(operation string)
-	// Naming is about discovery.
+	// Naming configures service discovery.
 	Naming NamingConfig
 }
 
 func (c *Config) setDefaults() {
-	def(&c.Timeout, 5*time.Second)
-	def(&c.ConnsPerEndpoint, 1)
-	def(&c.DialTimeout, 2*time.Second)
-	def(&c.BackoffMin, 50*time.Millisecond)
-	def(&c.BackoffMax, 2*time.Second)
-	def(&c.MaxFrameBytes, wire.DefaultLimits().MaxFrameBytes)
+	setDefault(&c.Timeout, 5*time.Second)
+	setDefault(&c.ConnsPerEndpoint, 1)
+	setDefault(&c.DialTimeout, 2*time.Second)
+	setDefault(&c.BackoffMin, 50*time.Millisecond)
+	setDefault(&c.BackoffMax, 2*time.Second)
+	setDefault(&c.MaxFrameBytes, wire.DefaultLimits().MaxFrameBytes)
 
 	if c.Name == "" {
 		c.Name = "go-client"
@@ -112,9 +129,9 @@ func (c *Config) setDefaults() {
 	}
 }
 
-func def[T int | int64 | time.Duration](v *T, d T) {
+func setDefault[T int | int64 | time.Duration](v *T, fallback T) {
 	if *v == 0 {
-		*v = d
+		*v = fallback
 	}
 }
 
@@ -144,33 +161,33 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// Client talks to a NekoQ server or cluster.
+// Client is a client of a NekoQ server or cluster. Create one with [New].
 type Client struct {
 	cfg  Config
 	pool *pool
 	sess sessions
 
-	kinds sync.Map // of generators, by name; see Numgen
+	generatorKinds sync.Map // generator name -> idgen.Kind; see Numgen
 
 	registrar *registrar
 	lookups   *lookups
 	publisher *publisher
 
-	ctx    context.Context // ends with Close
+	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
 	closed atomic.Bool
-	mu     sync.Mutex     // orders spawn and Close
-	wg     sync.WaitGroup // dials and session openings under way
+	mu     sync.Mutex     // serializes spawn and Close
+	wg     sync.WaitGroup // goroutines started by spawn
 }
 
-// New makes a client. It dials lazily: no server needs to be up yet.
+// New returns a client. It connects on first use, so no server needs to be running yet.
 func New(cfg Config) (*Client, error) {
-	if err := errors.Join(cfg.takeSchemes(), cfg.validate()); err != nil {
+	if err := errors.Join(cfg.stripSchemes(), cfg.validate()); err != nil {
 		return nil, errs.From(err)
 	}
 	discovery := cfg.Dialer == nil && !cfg.NoDiscovery
 	cfg.setDefaults()
-	cfg.keepSessions()
+	cfg.tuneTLS()
 	c := &Client{cfg: cfg}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.pool = newPool(c, cfg.Endpoints, discovery)
@@ -179,8 +196,8 @@ func New(cfg Config) (*Client, error) {
 	return c, nil
 }
 
-// Close ends the client and its sessions, and deregisters its instances; calls under way fail with
-// canceled.
+// Close deregisters the client's service instances, and closes its sessions and connections. Calls in
+// flight fail with the code canceled.
 func (c *Client) Close() error {
 	if !c.cfg.Naming.KeepOnClose {
 		c.registrar.withdraw()
@@ -190,7 +207,7 @@ func (c *Client) Close() error {
 	c.mu.Unlock()
 
 	if first {
-		c.sess.sayGoodbye(c.pool)
+		c.sess.closeAll(c.pool)
 	}
 	c.cancel()
 	c.pool.close()
@@ -198,7 +215,7 @@ func (c *Client) Close() error {
 	return nil
 }
 
-// spawn runs f, which Close waits for; false if the client is closed.
+// spawn runs f in a goroutine that Close waits for. If the client is closed, it returns false and does not run f.
 func (c *Client) spawn(f func()) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -211,14 +228,13 @@ func (c *Client) spawn(f func()) bool {
 
 var errClosed = errs.New(errs.Canceled, "the client is closed")
 
-// Ping asks a server whether it answers.
+// Ping checks that a server responds.
 func (c *Client) Ping(ctx context.Context) error {
 	_, err := c.read(ctx, wire.MethodPing, nil)
 	return err
 }
 
-// Server gives what the server in use says of itself, after connecting if need
-// be.
+// Server returns information about the current server, connecting first if necessary.
 func (c *Client) Server(ctx context.Context) (wire.ServerInfo, error) {
 	if err := c.Ping(ctx); err != nil {
 		return wire.ServerInfo{}, err
@@ -226,58 +242,56 @@ func (c *Client) Server(ctx context.Context) (wire.ServerInfo, error) {
 	return c.pool.info(), nil
 }
 
-// read sends a request that changes nothing: retried on another endpoint
-// until the deadline.
+// read sends a request that is safe to repeat. It retries on other endpoints until the deadline.
 func (c *Client) read(ctx context.Context, m wire.Method, req []byte) ([]byte, error) {
-	t := trial{c: c, r: wire.Request{Method: m, Payload: req}}
-	return t.run(ctx)
+	r := retrier{c: c, req: wire.Request{Method: m, Payload: req}}
+	return r.run(ctx)
 }
 
-// readLarge is read for what may answer much. When its connection breaks it is not retried:
-// a request that takes a server's memory would end one server after the other.
+// readLarge is read for requests that may have a large response. It does not retry if the connection
+// breaks, because a request that exhausts a server's memory would crash one server after another.
 func (c *Client) readLarge(ctx context.Context, m wire.Method, req []byte) ([]byte, error) {
-	t := trial{c: c, r: wire.Request{Method: m, Payload: req}, large: true}
-	return t.run(ctx)
+	r := retrier{c: c, req: wire.Request{Method: m, Payload: req}, large: true}
+	return r.run(ctx)
 }
 
-// write sends a request that changes state, under a request id, so that a
-// retry takes effect once; with FailFast without one, and never again once it may have
-// taken effect.
+// write sends a request that changes state. It carries a request ID, so a retry takes effect only once.
+// With FailFast there is no ID, and the write is not retried once it may have taken effect.
 func (c *Client) write(ctx context.Context, m wire.Method, req []byte) ([]byte, error) {
-	t := trial{c: c, r: wire.Request{Method: m, Payload: req}, write: true}
-	return t.runInSession(ctx)
+	r := retrier{c: c, req: wire.Request{Method: m, Payload: req}, write: true}
+	return r.runInSession(ctx)
 }
 
-// runInSession is run with a request id, by which the servers know a repetition.
-func (t *trial) runInSession(ctx context.Context) ([]byte, error) {
-	c := t.c
+// runInSession is like run, but attaches a request ID with which the servers deduplicate retries.
+func (r *retrier) runInSession(ctx context.Context) ([]byte, error) {
+	c := r.c
 	if c.cfg.FailFast {
-		return t.run(ctx)
+		return r.run(ctx)
 	}
 
-	t.bound(ctx)
+	r.setDeadline(ctx)
 	for attempt := 1; ; attempt++ {
-		s, id, err := c.sess.take(ctx, c, t.r.Deadline)
+		s, id, err := c.sess.nextRequestID(ctx, c, r.req.Deadline)
 		if err != nil {
 			return nil, err
 		}
-		t.r.RequestID, t.sess = id, s
-		out, err := t.run(ctx)
+		r.req.RequestID, r.sess = id, s
+		resp, err := r.run(ctx)
 		s.finish(id.Seq)
 		if permissionsChanged(err) && attempt < maxPermissionAttempts {
-			t.doubt = false // nothing was written; the session stores this error, so only a new ID gets past it
+			r.maybeApplied = false // nothing was written; the session stores this error, so only a new ID gets past it
 			continue
 		}
 		if !errs.Has(err, errs.SessionExpired) {
-			return out, err
+			return resp, err
 		}
 		c.sess.drop(s)
-		if t.doubt {
+		if r.maybeApplied {
 			return nil, errs.New(errs.OutcomeUnknown,
 				"the write was sent, but its outcome is unknown because the client session has expired; read the data to find out").Wrap(err)
 		}
-		// Refused before anything was done: another session may carry it.
-		if t.expired++; t.expired > 2 {
+		// The session expired and no attempt took effect, so it is safe to retry in another session.
+		if r.expiredSessions++; r.expiredSessions > 2 {
 			return nil, err
 		}
 	}

@@ -89,7 +89,7 @@ func (f *fakeCluster) writes() []string {
 	return append([]string(nil), f.log...)
 }
 
-// fakeNode is one server of a fakeCluster; before may refuse or break a request.
+// fakeNode is one server of a fakeCluster. Its hook before can reject or interrupt a request.
 type fakeNode struct {
 	t      testing.TB
 	name   string
@@ -176,7 +176,7 @@ func (n *fakeNode) mux() *wire.Mux {
 	return mux
 }
 
-// dial gives a connection to the node, as a socket would.
+// dial returns an in-memory connection to the node.
 func (n *fakeNode) dial() (net.Conn, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -268,7 +268,7 @@ func TestReadFailsOver(t *testing.T) {
 	})
 }
 
-func TestWriteOnceOverLostAnswers(t *testing.T) {
+func TestWriteAppliesOnceDespiteLostResponses(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
 		a, b := newFakeNode(t, f, "a"), newFakeNode(t, f, "b")
@@ -276,7 +276,7 @@ func TestWriteOnceOverLostAnswers(t *testing.T) {
 		var lost atomic.Int64
 		for _, n := range []*fakeNode{a, b} {
 			set(&n.after, func(m wire.Method) error {
-				// The write took effect, and its answer never comes.
+				// The write takes effect, but its response is lost.
 				if m == mWrite && lost.Add(1)%2 == 1 {
 					n.breakConns()
 				}
@@ -333,10 +333,10 @@ func TestSessionExpiry(t *testing.T) {
 		_, err := c.write(t.Context(), mWrite, []byte("one"))
 		require.NoError(t, err)
 		f.expire()
-		// Refused before anything was done: a new session carries it.
+		// The write is rejected before it has any effect, so it is retried in a new session.
 		_, err = c.write(t.Context(), mWrite, []byte("two"))
 		require.NoError(t, err)
-		// In doubt when the session goes: nobody can tell any more.
+		// The session expires after an attempt that may have taken effect, so the outcome is unknown.
 		set(&a.after, func(m wire.Method) error {
 			if m == mWrite {
 				set(&a.after, nil)
@@ -377,8 +377,7 @@ func TestSessionsEndWithTheirClient(t *testing.T) {
 	})
 }
 
-// TestFailFastWritesOnce: without a session a write goes to the next server only when the
-// one before has surely not carried it out.
+// Without a session, a write is retried on the next server only if the previous one has certainly not applied it.
 func TestFailFastWritesOnce(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
@@ -402,7 +401,7 @@ func TestFailFastWritesOnce(t *testing.T) {
 	})
 }
 
-func TestNobodyAnswers(t *testing.T) {
+func TestNoServerResponds(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		one, two := loopback.Addr(t), loopback.Addr(t)
 		for _, fast := range []bool{true, false} {
@@ -439,7 +438,7 @@ func TestStreamResumes(t *testing.T) {
 			})
 		}
 		last := byte(0)
-		s, err := c.stream(t.Context(), mWatch, func() ([]byte, error) { return []byte{last}, nil })
+		s, err := c.openStream(t.Context(), mWatch, func() ([]byte, error) { return []byte{last}, nil })
 		require.NoError(t, err)
 		defer s.close()
 		for i := byte(1); i <= 100; i++ {

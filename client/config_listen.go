@@ -80,7 +80,7 @@ func (c Conf) Subscribe(ctx context.Context, sub ConfSubscription) (*ConfListene
 	}
 
 	// A refusal is a refusal; a file does not answer for a server that says no.
-	if !tryElsewhere(errs.CodeOf(err)) && !errs.Has(err, errs.DeadlineExceeded) {
+	if !canFailOver(errs.CodeOf(err)) && !errs.Has(err, errs.DeadlineExceeded) {
 		l.Close()
 		return nil, err
 	}
@@ -110,8 +110,8 @@ func (l *ConfListener) await() error {
 		return err
 	case <-timer.C:
 		var f failures
-		l.c.pool.addDown(&f)
-		return errs.New(errs.DeadlineExceeded, "no server returned the configuration of %s within %s%s", l.sub.Group, l.sub.Wait, f.told(": "))
+		l.c.pool.recordUnreachable(&f)
+		return errs.New(errs.DeadlineExceeded, "no server returned the configuration of %s within %s%s", l.sub.Group, l.sub.Wait, f.describe(": "))
 	case <-l.ctx.Done():
 		return errs.From(l.ctx.Err())
 	}
@@ -196,14 +196,14 @@ func (l *ConfListener) follow(well func()) error {
 	}
 	defer m.Close()
 
-	m.s.told = func(err error) {
+	m.s.onStatus = func(err error) {
 		// A server that has nothing newer than what is in hand says nothing; one that
 		// has taken the stream is enough.
 		if cur := l.cur.Load(); err != nil || cur != nil && !cur.Cached {
 			l.note(err)
 		}
 	}
-	m.s.told(nil)
+	m.s.onStatus(nil)
 
 	var whole api.Effective
 	for {

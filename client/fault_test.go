@@ -21,9 +21,9 @@ import (
 	"nekoq/services/wire"
 )
 
-// TestWritesOnceInAStorm: connections break under many writers on two nodes;
-// every write that was answered took effect once, and none took effect twice.
-func TestWritesOnceInAStorm(t *testing.T) {
+// Connections to two nodes break under many writers. Every acknowledged write takes effect, and none
+// takes effect twice.
+func TestWritesApplyOnceWhileConnectionsBreak(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
 		a, b := newFakeNode(t, f, "a"), newFakeNode(t, f, "b")
@@ -67,8 +67,7 @@ func TestWritesOnceInAStorm(t *testing.T) {
 	})
 }
 
-// TestSessionWindow: more writes under way than one session may have open
-// another session, and one that hangs stops nobody.
+// A full session window opens another session, and a hanging write does not block the others.
 func TestSessionWindow(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
@@ -98,15 +97,15 @@ func TestSessionWindow(t *testing.T) {
 	})
 }
 
-func TestAckedFollowsTheOldest(t *testing.T) {
+func TestAckedTracksOldestPendingWrite(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		var ss sessions
 		s := &session{owner: &ss, id: 1, next: 1}
-		s.low.Store(1)
+		s.oldestPending.Store(1)
 		ss.list = []*session{s}
 		c := &Client{ctx: t.Context()}
 		take := func() command.RequestID {
-			_, id, err := ss.take(t.Context(), c, time.Now().Add(time.Second))
+			_, id, err := ss.nextRequestID(t.Context(), c, time.Now().Add(time.Second))
 			require.NoError(t, err)
 			return id
 		}
@@ -155,7 +154,7 @@ func TestOverTCP(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "a", info.NodeID)
 	last := byte(0)
-	s, err := c.stream(t.Context(), mWatch, func() ([]byte, error) { return []byte{last}, nil })
+	s, err := c.openStream(t.Context(), mWatch, func() ([]byte, error) { return []byte{last}, nil })
 	require.NoError(t, err)
 	defer s.close()
 	for i := byte(1); i <= 10; i++ {
@@ -178,8 +177,8 @@ func TestOverTCP(t *testing.T) {
 	}
 }
 
-// TestFrozenServer: a server that accepts and says nothing, and one that stops
-// answering, do not eat the deadline while another one is well.
+// A server that never completes the handshake, or stops responding, does not use up the deadline while
+// another one is healthy.
 func TestFrozenServer(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
@@ -242,7 +241,7 @@ func TestCancelWhileDown(t *testing.T) {
 			ends <- err
 		}()
 		go func() {
-			_, err := c.stream(t.Context(), mWatch, func() ([]byte, error) { return []byte{0}, nil })
+			_, err := c.openStream(t.Context(), mWatch, func() ([]byte, error) { return []byte{0}, nil })
 			ends <- err
 		}()
 		require.NoError(t, c.Close())
@@ -259,7 +258,7 @@ func (n *fakeNode) serveWith(so wire.ServerOptions) {
 	n.srv = wire.NewServer(wire.NewMux(), so)
 }
 
-func TestRefusedTokenIsToldAtOnce(t *testing.T) {
+func TestRejectedTokenFailsImmediately(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		a := newFakeNode(t, newFakeCluster(), "a")
 		a.serveWith(wire.ServerOptions{Authenticate: func(context.Context, net.Conn, []byte) (auth.Principal, error) {
@@ -273,14 +272,14 @@ func TestRefusedTokenIsToldAtOnce(t *testing.T) {
 	})
 }
 
-func TestFullServerIsNamed(t *testing.T) {
+func TestErrorNamesFullServer(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		a := newFakeNode(t, newFakeCluster(), "a")
 		a.serveWith(wire.ServerOptions{Limits: wire.Limits{MaxConns: 1}})
 		c := connect(t, Config{}, a)
 		_, err := c.read(t.Context(), mRead, nil)
 		require.Equal(t, errs.Unimplemented, errs.CodeOf(err))
-		// The server is full: that is told with its address.
+		// The error for a full server includes its address.
 		d := connect(t, Config{Timeout: 2 * time.Second}, a)
 		_, err = d.read(t.Context(), mRead, nil)
 		require.Equal(t, errs.Unavailable, errs.CodeOf(err))
@@ -358,10 +357,9 @@ func BenchmarkClient(b *testing.B) {
 	}
 }
 
-// The first attempt is carried out and its answer lost; the second is refused by
-// a server that has not asked the state. The caller must not be told that
-// nothing was done.
-func TestARefusedRetrySaysNothingOfTheFirstAttempt(t *testing.T) {
+// The first attempt is applied and its response is lost. The second is rejected before it reaches the
+// state machine. The error must not claim that the write had no effect.
+func TestRejectedRetryReportsUnknownOutcome(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		for _, code := range []errs.Code{errs.TooManyRequests, errs.StorageFull, errs.ServiceOff} {
 			f := newFakeCluster()
@@ -391,8 +389,8 @@ func TestARefusedRetrySaysNothingOfTheFirstAttempt(t *testing.T) {
 	})
 }
 
-// The reason of the one server that lives is told, whichever was asked last.
-func TestAnAnswerGoesBeforeServersThatAreDown(t *testing.T) {
+// The error of the only live server is returned, whichever endpoint was tried last.
+func TestServerErrorIsPreferredToDialErrors(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		for _, said := range []*errs.Error{errs.New(errs.NoLeader, "there is no majority"), errs.New(errs.Unavailable, "the cluster key is missing")} {
 			f := newFakeCluster()

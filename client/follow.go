@@ -9,24 +9,24 @@ import (
 	"nekoq/services/wire"
 )
 
-// followEvery is how often a client in use asks who leads. Until it knows of a
-// new leader, the node that it talks to passes its requests on.
-const followEvery = time.Second
+// leaderPollInterval is how often an active client asks which node is the leader. Until it learns of a
+// new leader, its current node forwards the requests.
+const leaderPollInterval = time.Second
 
-// followed is whether a client keeps to the leader of a cluster.
-func (c *Config) followed() bool { return !c.AnyNode && !c.Spread && !c.FailFast }
+// followsLeader reports whether the client should send its requests to the cluster's leader.
+func (c *Config) followsLeader() bool { return !c.AnyNode && !c.Spread && !c.FailFast }
 
-// follow moves the client to the leader: its requests then take one hop less. It
-// connects first and moves then, so no request waits for it, and a leader that
-// this client cannot reach is left alone. It ends with the client.
-func (p *pool) follow() {
-	t := time.NewTicker(followEvery)
+// followLeader keeps the leader as the preferred endpoint, which saves requests one hop. It connects
+// before it switches, so no request waits for the dial and an unreachable leader is never preferred. It
+// runs until the client is closed.
+func (p *pool) followLeader() {
+	t := time.NewTicker(leaderPollInterval)
 	defer t.Stop()
 
 	info := p.info()
 	for {
-		p.moveTo(&info)
-		for again := true; again; again = !p.used.Swap(false) { // a client that rests asks nothing
+		p.preferLeader(&info)
+		for idle := true; idle; idle = !p.used.Swap(false) { // an idle client does not poll
 			select {
 			case <-t.C:
 			case <-p.c.ctx.Done():
@@ -34,34 +34,34 @@ func (p *pool) follow() {
 			}
 		}
 
-		answer, err := p.ask()
+		resp, err := p.fetchServerInfo()
 		if errs.Has(err, errs.Unimplemented) {
 			return // an older server
 		}
 		if err == nil {
-			info = answer
-			p.learn(info)
+			info = resp
+			p.updateInfo(info)
 		}
 	}
 }
 
-// ask gives what the server in use says of itself now.
-func (p *pool) ask() (info wire.ServerInfo, err error) {
+// fetchServerInfo requests up-to-date server information over an open connection.
+func (p *pool) fetchServerInfo() (info wire.ServerInfo, err error) {
 	ctx, cancel := context.WithTimeout(p.c.ctx, p.c.cfg.DialTimeout)
 	defer cancel()
-	conn := p.connected()
+	conn := p.openConn()
 	if conn == nil {
 		return info, errs.New(errs.Unavailable, "not connected to a server")
 	}
-	answer, err := conn.Do(ctx, wire.Request{Method: wire.MethodHello})
+	resp, err := conn.Do(ctx, wire.Request{Method: wire.MethodHello})
 	if err == nil {
-		err = json.Unmarshal(answer, &info)
+		err = json.Unmarshal(resp, &info)
 	}
 	return info, err
 }
 
-// moveTo makes the leader's endpoint the preferred one, once it is connected.
-func (p *pool) moveTo(info *wire.ServerInfo) {
+// preferLeader connects to the leader if necessary, and then makes it the preferred endpoint.
+func (p *pool) preferLeader(info *wire.ServerInfo) {
 	if info.Leader == "" || info.Leader == info.NodeID {
 		return
 	}
@@ -69,8 +69,8 @@ func (p *pool) moveTo(info *wire.ServerInfo) {
 	ctx, cancel := context.WithTimeout(p.c.ctx, p.c.cfg.DialTimeout)
 	defer cancel()
 
-	for i, ep := range *p.eps.Load() {
-		conn := ep.connected()
+	for i, ep := range *p.endpoints.Load() {
+		conn := ep.openConn()
 		switch {
 		case conn != nil && conn.ServerInfo().NodeID != info.Leader:
 			continue
@@ -78,8 +78,8 @@ func (p *pool) moveTo(info *wire.ServerInfo) {
 			continue
 		case conn == nil:
 			var err error
-			at, _ := ctx.Deadline()
-			if _, conn, err = ep.get(ctx, at); err != nil || conn.ServerInfo().NodeID != info.Leader {
+			deadline, _ := ctx.Deadline()
+			if _, conn, err = ep.getConn(ctx, deadline); err != nil || conn.ServerInfo().NodeID != info.Leader {
 				continue
 			}
 		}
@@ -89,20 +89,19 @@ func (p *pool) moveTo(info *wire.ServerInfo) {
 	}
 }
 
-// connected gives a connection that is there already, that of the server in use if it
-// has one; nil for none.
-func (p *pool) connected() *wire.Conn {
-	eps, start := *p.eps.Load(), int(p.current.Load())
+// openConn returns a connection that is already open, to the preferred endpoint if possible, or nil.
+func (p *pool) openConn() *wire.Conn {
+	eps, start := *p.endpoints.Load(), int(p.current.Load())
 	for i := range eps {
-		if conn := eps[(start+i)%len(eps)].connected(); conn != nil {
+		if conn := eps[(start+i)%len(eps)].openConn(); conn != nil {
 			return conn
 		}
 	}
 	return nil
 }
 
-// connected gives a connection that is there already, nil for none.
-func (ep *endpoint) connected() *wire.Conn {
+// openConn returns a usable connection that is already open, or nil.
+func (ep *endpoint) openConn() *wire.Conn {
 	for _, s := range ep.slots {
 		if c := s.conn.Load(); c != nil && !c.Draining() && c.Err() == nil {
 			return c

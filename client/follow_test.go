@@ -15,8 +15,7 @@ import (
 	"nekoq/services/wire"
 )
 
-// TestFollowsTheLeader: requests go to the leader, to the next one when another
-// node leads, and to whoever lives when the leader is gone.
+// Requests go to the leader, move when the leader changes, and go to any live node when the leader is down.
 func TestFollowsTheLeader(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := newFakeCluster()

@@ -114,7 +114,7 @@ func (c *Client) hold(ctx context.Context, of *api.Claims, s *Session, name, hol
 }
 
 func retryClaim(err error) bool {
-	return errs.Has(err, errs.DeadlineExceeded) || errs.Has(err, errs.OutcomeUnknown) || tryElsewhere(errs.CodeOf(err))
+	return errs.Has(err, errs.DeadlineExceeded) || errs.Has(err, errs.OutcomeUnknown) || canFailOver(errs.CodeOf(err))
 }
 
 // giveUp leaves the line after the caller's context has ended.

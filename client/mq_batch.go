@@ -230,7 +230,7 @@ func (p *publisher) flushLocked(l *lane) {
 var ownFaults = []errs.Code{errs.InvalidArgument, errs.TooLarge, errs.QuotaExceeded, errs.TooManyRequests}
 
 func (p *publisher) sendBatch(ctx context.Context, l *lane, b *publishBatch, request wire.Request) {
-	t := trial{c: p.c, r: request, write: true}
+	t := retrier{c: p.c, req: request, write: true}
 	answer, err := t.runInSession(ctx)
 	if err == nil {
 		err = b.answer.Decode(answer)
@@ -238,7 +238,7 @@ func (p *publisher) sendBatch(ctx context.Context, l *lane, b *publishBatch, req
 
 	// Parts that try alone have new request ids, so no earlier attempt may be in doubt.
 	b.err, b.split = err, err != nil && slices.Contains(ownFaults, errs.CodeOf(err))
-	if b.split && t.doubt {
+	if b.split && t.maybeApplied {
 		b.err, b.split = errs.New(errs.OutcomeUnknown, "the messages were sent, no response arrived, and the retry was rejected; they may have been stored").Wrap(err), false
 	}
 

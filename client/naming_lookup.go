@@ -153,7 +153,7 @@ func (l *lookup) await(ctx context.Context) (*Instances, error) {
 			if err := l.trouble(); err != nil {
 				return nil, err
 			}
-			return nil, l.owner.c.nobody(&failures{}, ctx.Err())
+			return nil, l.owner.c.noResponseError(&failures{}, ctx.Err())
 		}
 	}
 }
@@ -203,7 +203,7 @@ func (l *lookup) follow() error {
 		return err
 	}
 	defer m.Close()
-	m.s.told = func(err error) { l.note(err) }
+	m.s.onStatus = func(err error) { l.note(err) }
 	if l.confirmed.Load() {
 		l.note(nil) // a server has taken the stream, and has nothing newer
 	}

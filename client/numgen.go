@@ -18,7 +18,7 @@ type Numgen struct {
 }
 
 // Numgen is the id service.
-func (c *Client) Numgen() Numgen { return Numgen{c: c, seen: &c.kinds} }
+func (c *Client) Numgen() Numgen { return Numgen{c: c, seen: &c.generatorKinds} }
 
 // IDs gives n ids of a generator, increasing. The generator is created on first
 // use where the server allows. A retried request to a sequence gets the same

@@ -53,7 +53,7 @@ func (p Packages) Upload(ctx context.Context, app api.AppRef, path string) (api.
 
 		// not_found is a node that has left the cluster.
 		code := errs.CodeOf(err)
-		nodeFailed := tryElsewhere(code) || code == errs.DeadlineExceeded || code == errs.NotFound
+		nodeFailed := canFailOver(code) || code == errs.DeadlineExceeded || code == errs.NotFound
 		if !nodeFailed || restarts == maxUploadRestarts || ctx.Err() != nil {
 			return api.Package{}, err
 		}

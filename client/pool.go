@@ -17,50 +17,51 @@ import (
 	"nekoq/services/wire"
 )
 
-// maxDiscovered bounds the endpoints that servers may add.
+// maxDiscovered is the number of endpoints at which discovery stops adding more.
 const maxDiscovered = 64
 
-// pool is the endpoints of a client and which of them is in use.
+// pool holds a client's endpoints and selects one for each attempt.
 type pool struct {
-	c         *Client
-	discovery bool
-	eps       atomic.Pointer[[]*endpoint]
-	current   atomic.Uint32 // the preferred endpoint; with Spread, the turn
-	mu        sync.Mutex    // guards changes of eps
-	lastInfo  atomic.Pointer[wire.ServerInfo]
-	used      atomic.Bool // a request came since follow last looked
-	following sync.Once
+	c          *Client
+	discovery  bool
+	endpoints  atomic.Pointer[[]*endpoint]
+	current    atomic.Uint32 // index of the preferred endpoint; with Spread, a round-robin counter
+	mu         sync.Mutex    // serializes updates of endpoints
+	lastInfo   atomic.Pointer[wire.ServerInfo]
+	used       atomic.Bool // a request was made since followLeader last checked
+	followOnce sync.Once
 }
 
 func newPool(c *Client, addrs []string, discovery bool) *pool {
 	p := &pool{c: c, discovery: discovery}
-	var eps []*endpoint
+	var endpoints []*endpoint
 	for _, a := range addrs {
-		if !slices.ContainsFunc(eps, func(e *endpoint) bool { return e.addr == a }) {
-			eps = append(eps, newEndpoint(p, a))
+		if !slices.ContainsFunc(endpoints, func(e *endpoint) bool { return e.addr == a }) {
+			endpoints = append(endpoints, newEndpoint(p, a))
 		}
 	}
-	p.eps.Store(&eps)
-	p.current.Store(uint32(rand.IntN(len(eps))))
+	p.endpoints.Store(&endpoints)
+	p.current.Store(uint32(rand.IntN(len(endpoints))))
 	return p
 }
 
-// pick gives the endpoint for the next attempt: the preferred one, or the next
-// that this request has not tried and that is not in its back-off; nil for none.
+// pick returns the endpoint for the next attempt. Starting at the preferred one, it selects the first
+// that is not in backoff and that the request has not tried in this round. It returns nil if there is
+// none.
 func (p *pool) pick(f *failures) *endpoint {
 	if !p.used.Load() {
 		p.used.Store(true)
 	}
-	eps := *p.eps.Load()
+	endpoints := *p.endpoints.Load()
 	start := int(p.current.Load())
 	if p.c.cfg.Spread {
 		start = int(p.current.Add(1))
 	}
-	for i := range eps {
-		ep := eps[(start+i)%len(eps)]
+	for i := range endpoints {
+		ep := endpoints[(start+i)%len(endpoints)]
 		if ep.ready() && !f.tried(ep) {
 			if i > 0 && !p.c.cfg.Spread {
-				p.current.Store(uint32((start + i) % len(eps)))
+				p.current.Store(uint32((start + i) % len(endpoints)))
 			}
 			return ep
 		}
@@ -68,9 +69,9 @@ func (p *pool) pick(f *failures) *endpoint {
 	return nil
 }
 
-// untried tells whether pick would find another endpoint.
-func (p *pool) untried(f *failures) bool {
-	for _, ep := range *p.eps.Load() {
+// hasUntried reports whether pick would find an endpoint.
+func (p *pool) hasUntried(f *failures) bool {
+	for _, ep := range *p.endpoints.Load() {
 		if ep.ready() && !f.tried(ep) {
 			return true
 		}
@@ -78,45 +79,45 @@ func (p *pool) untried(f *failures) bool {
 	return false
 }
 
-// untilReady is how long the first endpoint's back-off still lasts.
+// untilReady returns the time until some endpoint leaves its backoff.
 func (p *pool) untilReady() time.Duration {
-	best := time.Duration(-1)
-	for _, ep := range *p.eps.Load() {
-		if d := max(time.Until(time.Unix(0, ep.notBefore.Load())), 0); best < 0 || d < best {
-			best = d
+	shortest := time.Duration(-1)
+	for _, ep := range *p.endpoints.Load() {
+		if d := max(time.Until(time.Unix(0, ep.notBefore.Load())), 0); shortest < 0 || d < shortest {
+			shortest = d
 		}
 	}
-	return max(best, 0)
+	return max(shortest, 0)
 }
 
-// addDown adds the endpoints that cannot be reached to f, but those it has.
-func (p *pool) addDown(f *failures) {
-	for _, ep := range *p.eps.Load() {
+// recordUnreachable adds to f the endpoints whose last dial failed, unless f already has them.
+func (p *pool) recordUnreachable(f *failures) {
+	for _, ep := range *p.endpoints.Load() {
 		if err := ep.lastErr.Load(); err != nil && !f.has(ep) {
-			f.note(ep, *err)
+			f.record(ep, *err)
 		}
 	}
 }
 
-// learn adds the endpoints that a server named.
-func (p *pool) learn(info wire.ServerInfo) {
+// updateInfo stores a server's information and, if discovery is on, adds the endpoints that it advertises.
+func (p *pool) updateInfo(info wire.ServerInfo) {
 	p.lastInfo.Store(&info)
 	if !p.discovery {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	eps := slices.Clone(*p.eps.Load())
+	endpoints := slices.Clone(*p.endpoints.Load())
 	for _, a := range info.Endpoints {
-		known := slices.ContainsFunc(eps, func(e *endpoint) bool { return e.addr == a })
-		if _, _, err := net.SplitHostPort(a); !known && err == nil && len(eps) < maxDiscovered {
-			eps = append(eps, newEndpoint(p, a))
+		known := slices.ContainsFunc(endpoints, func(e *endpoint) bool { return e.addr == a })
+		if _, _, err := net.SplitHostPort(a); !known && err == nil && len(endpoints) < maxDiscovered {
+			endpoints = append(endpoints, newEndpoint(p, a))
 		}
 	}
-	p.eps.Store(&eps)
+	p.endpoints.Store(&endpoints)
 }
 
-// info gives what the server connected to last said of itself.
+// info returns the most recently received server information.
 func (p *pool) info() wire.ServerInfo {
 	if i := p.lastInfo.Load(); i != nil {
 		return *i
@@ -125,7 +126,7 @@ func (p *pool) info() wire.ServerInfo {
 }
 
 func (p *pool) close() {
-	for _, ep := range *p.eps.Load() {
+	for _, ep := range *p.endpoints.Load() {
 		for _, s := range ep.slots {
 			s.close()
 		}
@@ -134,13 +135,13 @@ func (p *pool) close() {
 
 // endpoint is one server's address with its connections and its health.
 type endpoint struct {
-	p         *pool
-	addr      string
-	slots     []*slot
-	turn      atomic.Uint32
-	notBefore atomic.Int64          // Unix ns: in back-off until then, 0 for well
-	fails     atomic.Int32          // dials failed in a row
-	lastErr   atomic.Pointer[error] // of the last dial; nil when it went well
+	p            *pool
+	addr         string
+	slots        []*slot
+	nextSlot     atomic.Uint32
+	notBefore    atomic.Int64          // end of the backoff in Unix ns; 0 if healthy
+	dialFailures atomic.Int32          // consecutive
+	lastErr      atomic.Pointer[error] // error of the last dial; nil if it succeeded
 }
 
 func newEndpoint(p *pool, addr string) *endpoint {
@@ -156,24 +157,24 @@ func (ep *endpoint) ready() bool {
 	return at == 0 || time.Now().UnixNano() >= at
 }
 
-// get gives a connection, dialing if there is none.
-func (ep *endpoint) get(ctx context.Context, deadline time.Time) (*slot, *wire.Conn, error) {
+// getConn returns a connection and its slot, dialing if necessary.
+func (ep *endpoint) getConn(ctx context.Context, deadline time.Time) (*slot, *wire.Conn, error) {
 	s := ep.slots[0]
 	if len(ep.slots) > 1 {
-		s = ep.slots[int(ep.turn.Add(1))%len(ep.slots)]
+		s = ep.slots[int(ep.nextSlot.Add(1))%len(ep.slots)]
 	}
 	if c := s.conn.Load(); c != nil {
 		return s, c, nil
 	}
-	c, err := s.dialed(ctx, deadline)
+	c, err := s.awaitConn(ctx, deadline)
 	return s, c, err
 }
 
-// failed puts the endpoint into back-off.
-func (ep *endpoint) failed(err error) {
+// markFailed records a failed dial and puts the endpoint into backoff.
+func (ep *endpoint) markFailed(err error) {
 	cfg := &ep.p.c.cfg
 	ep.lastErr.Store(&err)
-	n := min(ep.fails.Add(1), 16)
+	n := min(ep.dialFailures.Add(1), 16)
 	pause := backoff.Delay(cfg.BackoffMin, cfg.BackoffMax, int(n-1))
 	ep.notBefore.Store(time.Now().Add(backoff.Jitter(pause)).UnixNano())
 	if n == 1 {
@@ -181,19 +182,20 @@ func (ep *endpoint) failed(err error) {
 	}
 }
 
-func (ep *endpoint) works(info wire.ServerInfo) {
+// markHealthy records a successful dial. The first connection to a cluster also starts followLeader.
+func (ep *endpoint) markHealthy(info wire.ServerInfo) {
 	ep.notBefore.Store(0)
 	ep.lastErr.Store(nil)
-	if ep.fails.Swap(0) > 0 {
+	if ep.dialFailures.Swap(0) > 0 {
 		ep.p.c.cfg.Logger.Info("the server is reachable again", "endpoint", ep.addr)
 	}
-	ep.p.learn(info)
-	if info.ClusterID != "" && ep.p.c.cfg.followed() {
-		ep.p.following.Do(func() { ep.p.c.spawn(ep.p.follow) })
+	ep.p.updateInfo(info)
+	if info.ClusterID != "" && ep.p.c.cfg.followsLeader() {
+		ep.p.followOnce.Do(func() { ep.p.c.spawn(ep.p.followLeader) })
 	}
 }
 
-// slot holds one connection. Those who find it empty share one dial.
+// slot holds one connection. Callers that find it empty share a single dial.
 type slot struct {
 	ep   *endpoint
 	conn atomic.Pointer[wire.Conn]
@@ -209,8 +211,8 @@ type dial struct {
 	err  error
 }
 
-// dialed waits for a connection. The dial goes on if this caller gives up.
-func (s *slot) dialed(ctx context.Context, deadline time.Time) (*wire.Conn, error) {
+// awaitConn starts a dial, or joins the one in progress, and waits for it. The dial continues if the caller gives up.
+func (s *slot) awaitConn(ctx context.Context, deadline time.Time) (*wire.Conn, error) {
 	s.mu.Lock()
 	if s.closed {
 		s.mu.Unlock()
@@ -241,7 +243,7 @@ func (s *slot) dialed(ctx context.Context, deadline time.Time) (*wire.Conn, erro
 		return nil, errs.From(ctx.Err())
 	case <-timer.C:
 		if last := s.ep.lastErr.Load(); last != nil {
-			return nil, *last // says more than that time is up
+			return nil, *last // more informative than a timeout
 		}
 		return nil, errs.New(errs.Unavailable, "%s: no connection before the deadline", s.ep.addr)
 	}
@@ -254,9 +256,9 @@ func (s *slot) dial(d *dial) {
 
 	d.conn, d.err = s.ep.connect(ctx)
 	if d.err == nil {
-		s.ep.works(d.conn.ServerInfo())
+		s.ep.markHealthy(d.conn.ServerInfo())
 	} else if c.ctx.Err() == nil {
-		s.ep.failed(d.err)
+		s.ep.markFailed(d.err)
 	}
 
 	s.mu.Lock()
@@ -273,17 +275,17 @@ func (s *slot) dial(d *dial) {
 	close(d.done)
 }
 
-// connect makes one connection and says hello.
+// connect dials the endpoint and performs the TLS and protocol handshakes.
 func (ep *endpoint) connect(ctx context.Context) (*wire.Conn, error) {
 	cfg := &ep.p.c.cfg
 	nc, err := cfg.Dialer(ctx, ep.addr)
 	if err != nil {
-		return nil, ep.unreachable(err)
+		return nil, ep.dialError(err)
 	}
 
 	if cfg.TLS != nil {
-		if nc, err = ep.secure(ctx, nc); err != nil {
-			return nil, ep.unreachable(err)
+		if nc, err = ep.handshakeTLS(ctx, nc); err != nil {
+			return nil, ep.dialError(err)
 		}
 	}
 
@@ -292,48 +294,47 @@ func (ep *endpoint) connect(ctx context.Context) (*wire.Conn, error) {
 	switch code := errs.CodeOf(err); {
 	case err == nil:
 		return conn, nil
-	case cfg.TLS != nil && explainTLS(err) != "": // with TLS 1.3 a refusal comes after the handshake
-		return nil, ep.unreachable(err)
+	case cfg.TLS != nil && explainTLS(err) != "": // TLS 1.3 rejects a client only after the handshake
+		return nil, ep.dialError(err)
 	case errors.Is(ctx.Err(), context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded):
-		// Taken for example by the HTTP door, which waits for a request; or frozen.
+		// The server is frozen, or this is another listener, such as HTTP, that is waiting for a request.
 		return nil, errs.New(errs.Unavailable, "%s: connected, but no handshake within %s; check that this is the client port (native.listen)", ep.addr, cfg.DialTimeout)
 	case ctx.Err() != nil:
-		return nil, ep.unreachable(ctx.Err())
+		return nil, ep.dialError(ctx.Err())
 	case code == errs.Unauthenticated || code == errs.Forbidden || code == errs.Unavailable || code == errs.ShuttingDown || code == errs.NoLeader:
 		return nil, err
 	}
 
-	// Full, of another version, or no NekoQ at all: another one may do.
+	// The server is at its connection limit, has an incompatible version, or is not NekoQ. Another endpoint may work.
 	return nil, errs.New(errs.Unavailable, "%s: %s", ep.addr, errs.From(err).Message).Wrap(err)
 }
 
-// unreachable says why in few words.
-func (ep *endpoint) unreachable(err error) error {
+// dialError converts a connection failure into a concise unavailable error.
+func (ep *endpoint) dialError(err error) error {
 	reason := err.Error()
 	switch op, isOp := errors.AsType[*net.OpError](err); {
 	case explainTLS(err) != "":
 		reason = explainTLS(err)
 	case errors.Is(err, context.DeadlineExceeded):
 		reason = "no connection within " + ep.p.c.cfg.DialTimeout.String()
-	case refused(err):
+	case isConnRefused(err):
 		reason = "connection refused"
 	case isOp && op.Err != nil:
 		reason = op.Err.Error()
 	}
-	// The context that ended is the dial's own, not the caller's: its error is
-	// told and not wrapped.
+	// Do not wrap a context error: it comes from the dial's own context, and would be mistaken for the caller's.
 	e := errs.New(errs.Unavailable, "%s: %s", ep.addr, reason)
-	if refused(err) {
+	if isConnRefused(err) {
 		e = e.Wrap(err)
 	}
 	return e
 }
 
-func refused(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }
+func isConnRefused(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }
 
-// check drops conn from the slot if it takes no more requests. It returns the error of the request,
-// which is shutting_down if the server asked for the connection to be closed.
-func (s *slot) check(conn *wire.Conn, err error) error {
+// dropIfUnusable removes conn from the slot if it accepts no more requests. It returns the request's
+// error err, converted to shutting_down if the server asked for the connection to be closed.
+func (s *slot) dropIfUnusable(conn *wire.Conn, err error) error {
 	draining := conn.Draining()
 	if draining || conn.Err() != nil {
 		s.conn.CompareAndSwap(conn, nil)

@@ -11,31 +11,32 @@ import (
 	"nekoq/services/errs"
 )
 
-// tlsScheme begins an endpoint that speaks TLS.
+// tlsScheme is the prefix of an endpoint that uses TLS.
 const tlsScheme = "tls://"
 
-// takeSchemes takes tls:// off the endpoints. TLS is for all of them or for none, since servers name
-// further ones without a scheme.
-func (c *Config) takeSchemes() error {
-	plain, secured := "", false
+// stripSchemes removes tls:// from the endpoints and enables TLS if it was present. Either all endpoints
+// use TLS or none, because servers advertise further endpoints without a scheme.
+func (c *Config) stripSchemes() error {
+	plain, useTLS := "", false
 	endpoints := make([]string, len(c.Endpoints))
 	for i, e := range c.Endpoints {
-		at, has := strings.CutPrefix(e, tlsScheme)
-		if endpoints[i], secured = at, secured || has; !has {
+		addr, hasScheme := strings.CutPrefix(e, tlsScheme)
+		if endpoints[i], useTLS = addr, useTLS || hasScheme; !hasScheme {
 			plain = e
 		}
 	}
-	if secured && plain != "" {
+	if useTLS && plain != "" {
 		return errs.Invalid("Endpoints", plain, "the prefix tls:// on all endpoints or on none")
 	}
-	if c.Endpoints = endpoints; secured && c.TLS == nil {
+	if c.Endpoints = endpoints; useTLS && c.TLS == nil {
 		c.TLS = &tls.Config{}
 	}
 	return nil
 }
 
-// keepSessions lets connections that are made again spare most of a handshake.
-func (c *Config) keepSessions() {
+// tuneTLS replaces the TLS configuration with a copy that uses full-size records and session resumption,
+// which saves most of the handshake on a reconnect.
+func (c *Config) tuneTLS() {
 	if c.TLS == nil {
 		return
 	}
@@ -46,22 +47,22 @@ func (c *Config) keepSessions() {
 	}
 }
 
-// secure shakes hands over nc, which it closes when that fails.
-func (ep *endpoint) secure(ctx context.Context, nc net.Conn) (net.Conn, error) {
+// handshakeTLS performs the TLS handshake on nc. It closes nc on failure.
+func (ep *endpoint) handshakeTLS(ctx context.Context, nc net.Conn) (net.Conn, error) {
 	conf := ep.p.c.cfg.TLS
 	if conf.ServerName == "" {
 		conf = conf.Clone()
 		conf.ServerName, _, _ = net.SplitHostPort(ep.addr)
 	}
-	secured := tls.Client(nc, conf)
-	if err := secured.HandshakeContext(ctx); err != nil {
+	conn := tls.Client(nc, conf)
+	if err := conn.HandshakeContext(ctx); err != nil {
 		_ = nc.Close()
 		return nil, err
 	}
-	return secured, nil
+	return conn, nil
 }
 
-// explainTLS says why a handshake failed, "" for other errors.
+// explainTLS describes why a handshake failed. It returns "" for other errors.
 func explainTLS(err error) string {
 	if _, plain := errors.AsType[tls.RecordHeaderError](err); plain {
 		return "the server does not use TLS on this port; connect without it"
@@ -69,10 +70,10 @@ func explainTLS(err error) string {
 	if _, unknown := errors.AsType[x509.UnknownAuthorityError](err); unknown {
 		return "the server's TLS certificate is signed by an untrusted CA; specify that CA (nekoq: --ca FILE, or NEKOQ_CA)"
 	}
-	if _, refused := errors.AsType[*tls.CertificateVerificationError](err); refused {
+	if _, invalid := errors.AsType[*tls.CertificateVerificationError](err); invalid {
 		return "the server's TLS certificate is not valid: " + strings.TrimPrefix(errors.Unwrap(err).Error(), "x509: ")
 	}
-	if alert, ok := errors.AsType[*net.OpError](err); ok && alert.Op == "remote error" { // so crypto/tls calls it
+	if alert, ok := errors.AsType[*net.OpError](err); ok && alert.Op == "remote error" { // how crypto/tls reports an alert from the peer
 		return "the server rejected the TLS connection (" + strings.TrimPrefix(alert.Err.Error(), "tls: ") + "); see its log for the reason"
 	}
 	return ""

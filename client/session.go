@@ -14,49 +14,51 @@ import (
 )
 
 const (
-	// sessionWindow is how far a session's newest write may be ahead of its
-	// oldest unanswered one. The server keeps 4,096 results a session.
+	// sessionWindow is how far a session's newest write may be ahead of its oldest pending one. The
+	// server keeps 4,096 results per session.
 	sessionWindow = 2048
-	// maxSessions bounds the sessions of one client. Another is opened only when
-	// the windows of all are full.
+	// maxSessions limits the sessions of one client. A new one is opened only when all windows are full.
 	maxSessions = 16
 )
 
-// sessions hands out request ids. A client has one session, opened with its
-// first write, and more only when so many writes are under way, or one of them
-// for so long, that the window is full.
+// sessions allocates the request IDs with which servers deduplicate writes. A client opens one session at
+// its first write. It opens more only when the window is full, because very many writes are in flight or
+// one is very slow.
 type sessions struct {
 	mu      sync.Mutex
 	list    []*session
 	opening *opening
-	freed   chan struct{} // closed when a full window has room again; nil if none waits
+	freed   chan struct{} // closed when a window advances or a session is dropped; nil without waiters
 }
 
+// opening is a request for a new session that is in flight. err is valid once done is closed.
 type opening struct {
 	done chan struct{}
 	err  error
 }
 
-// session numbers writes from 1.
+// session is a client session, which numbers writes from 1; it is unrelated to the lease-based Session.
+// done is a circular bitmap of the finished writes within the window.
 type session struct {
-	owner *sessions
-	id    uint64
-	low   atomic.Uint64 // the oldest unanswered number: Acked
-	next  uint64        // the number of the next write; owner.mu
-	done  [sessionWindow / 64]uint64
+	owner         *sessions
+	id            uint64
+	oldestPending atomic.Uint64 // lowest unfinished sequence number; sent as Acked
+	next          uint64        // next sequence number; guarded by owner.mu
+	done          [sessionWindow / 64]uint64
 }
 
-// acked: every result below it has reached us.
-func (s *session) acked() uint64 { return s.low.Load() }
+// acked returns the sequence number below which the client needs no more results.
+func (s *session) acked() uint64 { return s.oldestPending.Load() }
 
-// take gives an id for a new write, opening a session if none has room.
-func (ss *sessions) take(ctx context.Context, c *Client, deadline time.Time) (*session, command.RequestID, error) {
+// nextRequestID allocates an ID for a new write. If all windows are full it opens a session or, at
+// maxSessions, waits. The caller must pass the ID's Seq to session.finish.
+func (ss *sessions) nextRequestID(ctx context.Context, c *Client, deadline time.Time) (*session, command.RequestID, error) {
 	for {
 		ss.mu.Lock()
 		for _, s := range ss.list {
-			low := s.low.Load()
-			if s.next-low < sessionWindow {
-				id := command.RequestID{Session: s.id, Seq: s.next, Acked: low}
+			oldestPending := s.oldestPending.Load()
+			if s.next-oldestPending < sessionWindow {
+				id := command.RequestID{Session: s.id, Seq: s.next, Acked: oldestPending}
 				s.next++
 				ss.mu.Unlock()
 				return s, id, nil
@@ -75,7 +77,7 @@ func (ss *sessions) take(ctx context.Context, c *Client, deadline time.Time) (*s
 			continue
 		}
 
-		// None has room: open another, unless one is being opened already.
+		// No session has a free ID. Open another, unless that is already in progress.
 		o := ss.opening
 		if o == nil {
 			o = &opening{done: make(chan struct{})}
@@ -96,7 +98,7 @@ func (ss *sessions) take(ctx context.Context, c *Client, deadline time.Time) (*s
 	}
 }
 
-// await waits for ch, bounded by the caller and the client's end.
+// await waits for ch. It returns an error if ctx ends, the deadline passes or the client is closed first.
 func await(ctx context.Context, c *Client, ch <-chan struct{}, deadline time.Time) error {
 	timer := time.NewTimer(time.Until(deadline))
 	defer timer.Stop()
@@ -108,40 +110,40 @@ func await(ctx context.Context, c *Client, ch <-chan struct{}, deadline time.Tim
 	case <-c.ctx.Done():
 		return errClosed
 	case <-timer.C:
-		return c.nobody(&failures{}, context.DeadlineExceeded)
+		return c.noResponseError(&failures{}, context.DeadlineExceeded)
 	}
 }
 
-// open asks for a session on behalf of all who wait. If an answer is lost, a
-// session is left behind at the server, where it expires.
+// open requests a session on behalf of all waiting writes. If a response is lost, an unused session
+// remains on the server until it expires.
 func (ss *sessions) open(c *Client, o *opening) {
-	// It ends before those who began to wait with it, who then learn the reason.
-	t := trial{c: c, r: wire.Request{Method: wire.MethodSessionOpen, Deadline: time.Now().Add(c.cfg.Timeout - c.cfg.Timeout/10)}}
-	answer, err := t.run(c.ctx)
-	if err == nil && (len(answer) != 8 || binary.BigEndian.Uint64(answer) == 0) {
-		err = errs.New(errs.Internal, "the server's response is not a session ID (%d bytes)", len(answer))
+	// Time out slightly before the waiting writes do, so that they get the cause of the failure.
+	r := retrier{c: c, req: wire.Request{Method: wire.MethodSessionOpen, Deadline: time.Now().Add(c.cfg.Timeout - c.cfg.Timeout/10)}}
+	resp, err := r.run(c.ctx)
+	if err == nil && (len(resp) != 8 || binary.BigEndian.Uint64(resp) == 0) {
+		err = errs.New(errs.Internal, "the server's response is not a session ID (%d bytes)", len(resp))
 	}
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	if o.err = err; err == nil {
-		s := &session{owner: ss, id: binary.BigEndian.Uint64(answer), next: 1}
-		s.low.Store(1)
+		s := &session{owner: ss, id: binary.BigEndian.Uint64(resp), next: 1}
+		s.oldestPending.Store(1)
 		ss.list = append(ss.list, s)
 	}
 	ss.opening = nil
 	close(o.done)
 }
 
-// goodbye bounds how long Close waits for a server to end the sessions.
-const goodbye = 500 * time.Millisecond
+// sessionCloseTimeout limits how long Close waits for a server to close the sessions.
+const sessionCloseTimeout = 500 * time.Millisecond
 
-// sayGoodbye ends the sessions at the servers, over a connection that is there. Without
-// one, or without an answer in time, they expire.
-func (ss *sessions) sayGoodbye(p *pool) {
+// closeAll closes the sessions on the server, if a connection is already open. Sessions that it fails to
+// close expire.
+func (ss *sessions) closeAll(p *pool) {
 	ss.mu.Lock()
 	list := slices.Clone(ss.list)
 	ss.mu.Unlock()
-	conn := p.connected()
+	conn := p.openConn()
 	if conn == nil {
 		return
 	}
@@ -149,14 +151,14 @@ func (ss *sessions) sayGoodbye(p *pool) {
 	var wg sync.WaitGroup
 	for _, s := range list {
 		wg.Go(func() {
-			r := wire.Request{Method: wire.MethodSessionClose, Payload: binary.BigEndian.AppendUint64(nil, s.id), Deadline: time.Now().Add(goodbye)}
+			r := wire.Request{Method: wire.MethodSessionClose, Payload: binary.BigEndian.AppendUint64(nil, s.id), Deadline: time.Now().Add(sessionCloseTimeout)}
 			_, _ = conn.Do(p.c.ctx, r)
 		})
 	}
 	wg.Wait()
 }
 
-// drop forgets an expired session; its writes under way learn it themselves.
+// drop removes an expired session. Its other writes in flight get their own errors from the server.
 func (ss *sessions) drop(s *session) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
@@ -173,7 +175,7 @@ func (ss *sessions) wakeLocked() {
 	}
 }
 
-// finish notes that write seq needs no answer any more.
+// finish records that the result of write seq is no longer needed, and advances the window past all finished writes.
 func (s *session) finish(seq uint64) {
 	s.owner.mu.Lock()
 	defer s.owner.mu.Unlock()
@@ -183,21 +185,21 @@ func (s *session) finish(seq uint64) {
 		return &s.done[n/64], 1 << (n % 64)
 	}
 
-	w, m := bit(seq)
-	*w |= m
+	word, mask := bit(seq)
+	*word |= mask
 
-	low := s.low.Load()
-	for low < s.next {
-		w, m := bit(low)
-		if *w&m == 0 {
+	oldestPending := s.oldestPending.Load()
+	for oldestPending < s.next {
+		word, mask := bit(oldestPending)
+		if *word&mask == 0 {
 			break
 		}
-		*w &^= m
-		low++
+		*word &^= mask
+		oldestPending++
 	}
 
-	if low != s.low.Load() {
-		s.low.Store(low)
+	if oldestPending != s.oldestPending.Load() {
+		s.oldestPending.Store(oldestPending)
 		s.owner.wakeLocked()
 	}
 }

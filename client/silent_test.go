@@ -12,9 +12,9 @@ import (
 	"nekoq/services/testkit/virtual"
 )
 
-// A port that takes connections and says nothing, as an HTTP door does, is told
-// from one that cannot be reached.
-func TestPortThatIsNoNativeDoor(t *testing.T) {
+// A port that accepts connections and stays silent, as an HTTP listener does, is distinguished from an
+// unreachable one.
+func TestHandshakeTimeoutSuggestsWrongPort(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		ln := loopback.Listen(t)
 		cl, err := client.New(client.Config{

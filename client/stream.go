@@ -11,62 +11,60 @@ import (
 	"nekoq/services/wire"
 )
 
-// stream is a stream of the server that survives the loss of a connection or of
-// a server. It is read by one goroutine.
+// stream is a server stream that is reopened after the loss of a connection or server. Only one goroutine
+// may read it.
 type stream struct {
-	c      *Client
-	m      wire.Method
-	open   func() ([]byte, error)
-	ctx    context.Context
-	cancel context.CancelFunc
+	c            *Client
+	method       wire.Method
+	buildRequest func() ([]byte, error)
+	ctx          context.Context
+	cancel       context.CancelFunc
 
 	mu     sync.Mutex
 	cur    *wire.Stream
 	closed bool
 
-	failed failures
-	last   error // why it broke last
-	retry  backoff.Backoff
-	over   error // told again and again once it is set
+	failed   failures
+	lastErr  error // cause of the last interruption
+	retry    backoff.Backoff
+	finalErr error // once set, recv always returns it
 
-	// told, unless nil, hears from the reader why the stream is broken, and nil when
-	// a server has taken it again.
-	told func(error)
+	// onStatus, if set, is called on the reader's goroutine: with the cause when the stream is
+	// interrupted, and with nil when it has been reopened.
+	onStatus func(error)
 }
 
-func (s *stream) tell(err error) {
-	if s.told != nil {
-		s.told(err)
+func (s *stream) notifyStatus(err error) {
+	if s.onStatus != nil {
+		s.onStatus(err)
 	}
 }
 
-// stream opens a stream that survives the loss of a connection or server. open
-// builds the request, first now and again inside recv whenever the stream has
-// to be opened anew, so it can ask for what comes after the last message
-// received. ctx bounds the whole stream's life. The first connection is waited
-// for no longer than the default deadline; after that the stream keeps trying.
-func (c *Client) stream(ctx context.Context, m wire.Method, open func() ([]byte, error)) (*stream, error) {
-	s := &stream{c: c, m: m, open: open, retry: backoff.Backoff{Min: retryMin, Max: c.cfg.BackoffMax}}
+// openStream opens a stream that lasts until ctx ends. buildRequest is called now, and again from recv
+// for every reconnect, so it can resume after the last message received. The first connection has the
+// deadline of an ordinary request; reconnects are retried indefinitely.
+func (c *Client) openStream(ctx context.Context, method wire.Method, buildRequest func() ([]byte, error)) (*stream, error) {
+	s := &stream{c: c, method: method, buildRequest: buildRequest, retry: backoff.Backoff{Min: retryMin, Max: c.cfg.BackoffMax}}
 	s.ctx, s.cancel = context.WithCancel(ctx)
-	t := trial{c: c}
-	t.bound(ctx)
+	r := retrier{c: c}
+	r.setDeadline(ctx)
 
 	for {
-		ep := c.pool.pick(&t.failed)
+		ep := c.pool.pick(&r.failed)
 		if ep != nil {
-			err := s.connect(ep, t.r.Deadline)
+			err := s.connect(ep, r.req.Deadline)
 			if err == nil {
 				return s, nil
 			}
-			if !t.again(ep, err) {
+			if !r.shouldRetry(ep, err) {
 				s.cancel()
-				return nil, t.explain(ctx, err)
+				return nil, r.finalError(ctx, err)
 			}
 		}
 
-		if err := t.wait(ctx, ep == nil); err != nil {
+		if err := r.wait(ctx, ep == nil); err != nil {
 			s.cancel()
-			return nil, t.explain(ctx, err)
+			return nil, r.finalError(ctx, err)
 		}
 	}
 }
@@ -75,18 +73,18 @@ var errStreamClosed = errs.New(errs.Canceled, "the stream is closed")
 
 // connect opens the stream at ep.
 func (s *stream) connect(ep *endpoint, deadline time.Time) error {
-	req, err := s.open()
+	req, err := s.buildRequest()
 	if err != nil {
 		return errs.From(err)
 	}
 
-	slot, conn, err := ep.get(s.ctx, deadline)
+	slot, conn, err := ep.getConn(s.ctx, deadline)
 	if err != nil {
 		return err
 	}
-	ws, err := conn.Stream(s.ctx, s.m, req)
+	ws, err := conn.Stream(s.ctx, s.method, req)
 	if err != nil {
-		return slot.check(conn, err)
+		return slot.dropIfUnusable(conn, err)
 	}
 
 	s.mu.Lock()
@@ -99,11 +97,11 @@ func (s *stream) connect(ep *endpoint, deadline time.Time) error {
 	return nil
 }
 
-// recv gives the next message, which stays valid, io.EOF at the orderly end, and
-// an *errs.Error that a new attempt would not cure. ctx ends the wait and not the
+// recv returns the next message, which the caller may retain. It returns io.EOF at the regular end, and
+// an *errs.Error for a failure that reopening would not fix. Canceling ctx ends only the wait, not the
 // stream.
 func (s *stream) recv(ctx context.Context) ([]byte, error) {
-	for s.over == nil {
+	for s.finalErr == nil {
 		s.mu.Lock()
 		cur := s.cur
 		s.mu.Unlock()
@@ -118,7 +116,7 @@ func (s *stream) recv(ctx context.Context) ([]byte, error) {
 		if err == nil {
 			s.retry.Reset()
 			s.failed = failures{}
-			s.last = nil
+			s.lastErr = nil
 			return msg, nil
 		}
 
@@ -131,48 +129,48 @@ func (s *stream) recv(ctx context.Context) ([]byte, error) {
 		closed := s.closed
 		s.mu.Unlock()
 
-		// What ended the stream decides whether it is opened anew.
+		// Reopen the stream only after a temporary failure.
 		switch code := errs.CodeOf(err); {
 		case closed:
-			s.over = errStreamClosed
+			s.finalErr = errStreamClosed
 		case s.c.closed.Load():
-			s.over = errClosed
+			s.finalErr = errClosed
 		case s.ctx.Err() != nil:
-			s.over = errs.From(s.ctx.Err())
+			s.finalErr = errs.From(s.ctx.Err())
 		case err == io.EOF:
-			s.over = io.EOF
-		case !tryElsewhere(code) && code != errs.WatcherTooSlow:
-			s.over = err
+			s.finalErr = io.EOF
+		case !canFailOver(code) && code != errs.WatcherTooSlow:
+			s.finalErr = err
 		default:
-			s.last = err
-			s.tell(err)
+			s.lastErr = err
+			s.notifyStatus(err)
 			s.c.cfg.Logger.Debug("a stream was interrupted; reopening it", "error", err)
 		}
 	}
 	s.cancel()
-	return nil, s.over
+	return nil, s.finalErr
 }
 
-// unanswered is the error of a stream that gave nothing in its first while.
-func (s *stream) unanswered(limit time.Duration) error {
-	if errs.Has(s.last, errs.NoLeader) {
-		return s.last
+// startTimeoutError returns the error for a stream whose first message did not arrive within timeout.
+func (s *stream) startTimeoutError(timeout time.Duration) error {
+	if errs.Has(s.lastErr, errs.NoLeader) {
+		return s.lastErr
 	}
-	e := errs.New(errs.Unavailable, "the stream did not start within %s", limit)
-	if s.last != nil {
-		e = errs.New(errs.Unavailable, "the stream did not start within %s: %s", limit, errs.From(s.last).Message)
+	e := errs.New(errs.Unavailable, "the stream did not start within %s", timeout)
+	if s.lastErr != nil {
+		e = errs.New(errs.Unavailable, "the stream did not start within %s: %s", timeout, errs.From(s.lastErr).Message)
 	}
-	if refused(s.last) {
-		e = e.With(noServer)
+	if isConnRefused(s.lastErr) {
+		e = e.With(noServerDetail)
 	}
-	return e.Wrap(s.last)
+	return e.Wrap(s.lastErr)
 }
 
-// reopen finds a server that takes the stream, with pauses. An error that is not
-// ctx's ends the stream.
+// reopen backs off and makes one attempt to reopen the stream. It returns an error only if ctx ends; a
+// permanent failure sets finalErr.
 func (s *stream) reopen(ctx context.Context) error {
 	if delay := s.retry.Last(); delay > 0 {
-		if err := s.rest(ctx, backoff.Jitter(delay)); err != nil {
+		if err := s.sleep(ctx, backoff.Jitter(delay)); err != nil {
 			return err
 		}
 	}
@@ -181,43 +179,44 @@ func (s *stream) reopen(ctx context.Context) error {
 	ep := s.c.pool.pick(&s.failed)
 	if ep == nil {
 		s.failed.newRound()
-		return s.rest(ctx, s.c.pool.untilReady())
+		return s.sleep(ctx, s.c.pool.untilReady())
 	}
 
 	err := s.connect(ep, time.Now().Add(s.c.cfg.DialTimeout))
 	switch {
 	case err == nil:
-		// Not yet well: a server may take the stream and refuse it at once.
-		s.failed.note(ep, nil)
-		s.tell(nil)
+		// Mark the endpoint as tried until a message arrives: a server may accept the stream and reject
+		// it immediately.
+		s.failed.record(ep, nil)
+		s.notifyStatus(nil)
 	case s.ctx.Err() != nil || s.c.closed.Load():
-		return s.rest(ctx, 0)
-	case tryElsewhere(errs.CodeOf(err)) && err != error(errNotResumable):
-		s.failed.note(ep, err)
-		s.tell(err)
+		return s.sleep(ctx, 0)
+	case canFailOver(errs.CodeOf(err)) && err != error(errNotResumable):
+		s.failed.record(ep, err)
+		s.notifyStatus(err)
 	default:
-		s.over = err
+		s.finalErr = err
 	}
 	return nil
 }
 
-// rest sleeps; it sets over when the stream or the client ended.
-func (s *stream) rest(ctx context.Context, d time.Duration) error {
+// sleep waits for d. It sets finalErr if the stream or the client ends first.
+func (s *stream) sleep(ctx context.Context, d time.Duration) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
 	case <-ctx.Done():
 		return errs.From(ctx.Err())
 	case <-s.c.ctx.Done():
-		s.over = errClosed
+		s.finalErr = errClosed
 	case <-s.ctx.Done():
-		s.over = errs.From(s.ctx.Err())
+		s.finalErr = errs.From(s.ctx.Err())
 	case <-timer.C:
 	}
 	return nil
 }
 
-// close may be called at any time, from any goroutine.
+// close ends the stream. It may be called at any time, from any goroutine.
 func (s *stream) close() {
 	s.mu.Lock()
 	s.closed = true

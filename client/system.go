@@ -7,29 +7,28 @@ import (
 	"nekoq/services/peer/api"
 )
 
-// What a server says of itself and of its components.
+// Types that describe a server and its components.
 type (
 	Node     = api.Self
 	Services = api.Services
 )
 
-// Node asks the server in use about itself.
+// Node returns information about the current server.
 func (c *Client) Node(ctx context.Context) (Node, error) {
 	return value(Call(ctx, c, &api.GetNode, &api.NodeRequest{}))
 }
 
-// Services gives the components of the server in use and their states.
+// Services returns the components of the current server and their states.
 func (c *Client) Services(ctx context.Context) (Services, error) {
 	return value(Call(ctx, c, &api.GetServices, &api.NodeRequest{}))
 }
 
-// ClusterStatus gives members, leader and quorum as the server in use sees them.
+// ClusterStatus returns the members, leader and quorum as the current server sees them.
 func (c *Client) ClusterStatus(ctx context.Context) (api.Cluster, error) {
 	return value(Call(ctx, c, &api.GetCluster, &operation.Empty{}))
 }
 
-// RemoveMember removes a member for good. force removes it even when the rest
-// has no quorum of live nodes.
+// RemoveMember permanently removes a member. With force it does so even if the remaining live nodes are not a quorum.
 func (c *Client) RemoveMember(ctx context.Context, id string, force bool) (api.Done, error) {
 	return value(Call(ctx, c, &api.RemoveMember, &api.RemoveRequest{ID: id, Force: force}))
 }
@@ -39,7 +38,7 @@ func (c *Client) PromoteMember(ctx context.Context, id string) (api.Done, error)
 	return value(Call(ctx, c, &api.PromoteMember, &api.PromoteRequest{ID: id}))
 }
 
-// TransferLeadership hands leadership to a voter, to the most advanced one for "".
+// TransferLeadership transfers leadership to a voter. If to is empty, it chooses the most up-to-date one.
 func (c *Client) TransferLeadership(ctx context.Context, to string) (api.Done, error) {
 	return value(Call(ctx, c, &api.TransferLeadership, &api.TransferRequest{To: to}))
 }

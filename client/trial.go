@@ -12,116 +12,115 @@ import (
 	"nekoq/services/wire"
 )
 
-// Pauses between the attempts of one request, once every live endpoint has been
-// tried: an election or a restart takes some hundreds of milliseconds.
+// retryMin and retryMax bound the backoff of a request once every live endpoint has been tried. An
+// election or a restart takes a few hundred milliseconds.
 const (
 	retryMin = 10 * time.Millisecond
 	retryMax = 400 * time.Millisecond
 )
 
-// trial is one request with its retries.
-type trial struct {
+// retrier sends one request and holds the state of its attempts.
+type retrier struct {
 	c     *Client
-	r     wire.Request
+	req   wire.Request
 	write bool
 	sess  *session
-	large bool // a read that may be too much for a server
+	large bool // a read whose response may overload a server
 
-	doubt   bool // an attempt may have been carried out
-	expired int
-	last    error    // of the last attempt that a server answered or lost
-	refusal error    // the last unavailable that a server itself has said
-	failed  failures // by endpoint, of this request
-	rounds  int      // how often every endpoint has failed
+	maybeApplied    bool // an attempt may have taken effect
+	expiredSessions int
+	lastErr         error    // of the last attempt that timed out or can be retried
+	unavailableErr  error    // the last unavailable error sent by a server itself
+	failed          failures // this request's failures by endpoint
+	rounds          int      // how many times all endpoints have failed
 }
 
-// bound sets the deadline once: the context's, or the default one, which costs
-// no timer.
-func (t *trial) bound(ctx context.Context) {
-	if !t.r.Deadline.IsZero() {
+// setDeadline sets the request's deadline, unless it has one, from ctx or Config.Timeout. Storing it in
+// the request saves the timer of a derived context.
+func (r *retrier) setDeadline(ctx context.Context) {
+	if !r.req.Deadline.IsZero() {
 		return
 	}
-	if at, ok := ctx.Deadline(); ok {
-		t.r.Deadline = at
+	if deadline, ok := ctx.Deadline(); ok {
+		r.req.Deadline = deadline
 		return
 	}
-	t.r.Deadline = time.Now().Add(t.c.cfg.Timeout)
+	r.req.Deadline = time.Now().Add(r.c.cfg.Timeout)
 }
 
-// run attempts until an answer, an error that a retry does not cure, or the
-// deadline.
-func (t *trial) run(ctx context.Context) ([]byte, error) {
-	t.bound(ctx)
+// run retries the request until it succeeds, fails permanently or reaches its deadline.
+func (r *retrier) run(ctx context.Context) ([]byte, error) {
+	r.setDeadline(ctx)
 	for {
-		ep := t.c.pool.pick(&t.failed)
+		ep := r.c.pool.pick(&r.failed)
 		if ep != nil {
-			out, err := t.attempt(ctx, ep)
-			if err == nil || !t.again(ep, err) {
-				return out, t.explain(ctx, err)
+			resp, err := r.attempt(ctx, ep)
+			if err == nil || !r.shouldRetry(ep, err) {
+				return resp, r.finalError(ctx, err)
 			}
 		}
-		if err := t.wait(ctx, ep == nil); err != nil {
-			return nil, t.explain(ctx, err)
+		if err := r.wait(ctx, ep == nil); err != nil {
+			return nil, r.finalError(ctx, err)
 		}
 	}
 }
 
-func (t *trial) attempt(ctx context.Context, ep *endpoint) ([]byte, error) {
-	if t.c.closed.Load() {
+func (r *retrier) attempt(ctx context.Context, ep *endpoint) ([]byte, error) {
+	if r.c.closed.Load() {
 		return nil, errClosed
 	}
-	if t.sess != nil {
-		t.r.RequestID.Acked = t.sess.acked()
+	if r.sess != nil {
+		r.req.RequestID.Acked = r.sess.acked()
 	}
-	slot, conn, err := ep.get(ctx, t.r.Deadline)
+	slot, conn, err := ep.getConn(ctx, r.req.Deadline)
 	if err != nil {
 		return nil, err
 	}
-	out, err := conn.Do(ctx, t.r)
+	resp, err := conn.Do(ctx, r.req)
 	if err != nil {
-		err = slot.check(conn, err)
+		err = slot.dropIfUnusable(conn, err)
 		if errs.Has(err, errs.Unavailable) && conn.Err() == nil && !conn.Draining() {
-			t.refusal = err
+			r.unavailableErr = err
 		}
 	}
-	return out, err
+	return resp, err
 }
 
-// again tells whether another attempt may help, and notes why this one failed.
-func (t *trial) again(ep *endpoint, err error) bool {
+// shouldRetry records why an attempt failed, and reports whether another attempt may succeed.
+func (r *retrier) shouldRetry(ep *endpoint, err error) bool {
 	code := errs.CodeOf(err)
 	if code == errs.OutcomeUnknown {
-		t.doubt = true
-		if t.large || t.write && t.sess == nil { // nothing would tell the second attempt from another write
-			t.failed.note(ep, err)
+		r.maybeApplied = true
+		if r.large || r.write && r.sess == nil { // a retry could crash another server, or write twice
+			r.failed.record(ep, err)
 			return false
 		}
 	}
 
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
-		t.last = err
+		r.lastErr = err
 		return false
 	}
 	if code == errs.DeadlineExceeded {
-		// The server's clock ran out first. Where in the handler is not known.
-		t.doubt, t.last = true, err
+		// The deadline expired on the server first. It is unknown how far the handler got.
+		r.maybeApplied, r.lastErr = true, err
 		return false
 	}
 
-	// A node without disk space may be behind; another one can answer a read.
-	if !tryElsewhere(code) && (t.write || code != errs.StorageFull) {
+	// A node without disk space may lag behind, but another node can serve a read.
+	if !canFailOver(code) && (r.write || code != errs.StorageFull) {
 		return false
 	}
 
-	t.last = err
-	t.failed.note(ep, err)
+	r.lastErr = err
+	r.failed.record(ep, err)
 	return true
 }
 
-// tryElsewhere: the next endpoint, or the same one a moment later, may do it. A
-// lost connection (outcome_unknown) is retried too: a read changes nothing, and
-// a write has its request id.
-func tryElsewhere(code errs.Code) bool {
+// canFailOver reports whether a request that failed with code may succeed on another endpoint, or on the
+// same one a moment later. That includes a lost connection (outcome_unknown): a read changes nothing, and
+// a write is deduplicated by its request ID.
+func canFailOver(code errs.Code) bool {
 	switch code {
 	case errs.Unavailable, errs.ShuttingDown, errs.NoLeader, errs.NotReady, errs.OutcomeUnknown:
 		return true
@@ -129,50 +128,51 @@ func tryElsewhere(code errs.Code) bool {
 	return false
 }
 
-// beforeState: a server that answers so has not asked the state, which knows
-// the request ids. So it says nothing about an earlier attempt of the same write.
-func beforeState(code errs.Code) bool {
+// rejectedBeforeApply reports whether a server can return code without consulting the state machine,
+// which deduplicates request IDs. Such an error says nothing about an earlier attempt of the same write.
+func rejectedBeforeApply(code errs.Code) bool {
 	switch code {
 	case errs.TooManyRequests, errs.StorageFull, errs.Canceled, errs.Unauthenticated, errs.Forbidden, errs.ServiceOff, errs.Internal:
 		return true
 	}
-	return tryElsewhere(code)
+	return canFailOver(code)
 }
 
-// wait pauses before the next attempt, unless an endpoint is there that this
-// request has not tried. The error ends the trial.
-func (t *trial) wait(ctx context.Context, none bool) error {
-	if !none && t.c.pool.untried(&t.failed) {
+// wait backs off before the next attempt, unless an untried endpoint is ready. noEndpoint means that none
+// was available for the last attempt. An error ends the retries.
+func (r *retrier) wait(ctx context.Context, noEndpoint bool) error {
+	if !noEndpoint && r.c.pool.hasUntried(&r.failed) {
 		return nil
 	}
-	if t.c.cfg.FailFast {
-		if t.failed.reconnectOnce() {
+	if r.c.cfg.FailFast {
+		if r.failed.reconnectOnce() {
 			return nil
 		}
 		return errDeadline
 	}
 
-	// A new round: everyone may be asked again.
-	t.failed.newRound()
-	pause := backoff.Jitter(backoff.Delay(retryMin, retryMax, t.rounds))
-	t.rounds++
-	if none {
-		pause = max(pause, t.c.pool.untilReady())
+	// Start a new round, in which every endpoint may be tried again.
+	r.failed.newRound()
+	pause := backoff.Jitter(backoff.Delay(retryMin, retryMax, r.rounds))
+	r.rounds++
+	if noEndpoint {
+		pause = max(pause, r.c.pool.untilReady())
 	}
-	if left := time.Until(t.r.Deadline); left <= pause {
-		pause = left
+	if remaining := time.Until(r.req.Deadline); remaining <= pause {
+		pause = remaining
 	}
 
-	if err := t.c.sleep(ctx, pause); err != nil {
+	if err := r.c.sleep(ctx, pause); err != nil {
 		return err
 	}
-	if !time.Now().Before(t.r.Deadline) {
+	if !time.Now().Before(r.req.Deadline) {
 		return errDeadline
 	}
 	return nil
 }
 
-// errDeadline ends a trial whose time is up; explain says what was tried.
+// errDeadline signals that a request is out of time or attempts. finalError replaces it with a
+// description of the failures.
 var errDeadline = errors.New("client: deadline exceeded")
 
 // sleep waits for d. It returns an error if ctx ends or the client is closed first.
@@ -189,79 +189,80 @@ func (c *Client) sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// explain turns the way a trial ended into the error for the caller.
-func (t *trial) explain(ctx context.Context, err error) error {
+// finalError converts the error that ended the retries into the error for the caller.
+func (r *retrier) finalError(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
 	}
-	if t.c.closed.Load() {
+	if r.c.closed.Load() {
 		err = errClosed
 	}
 
-	timeUp := err == errDeadline || errors.Is(err, context.DeadlineExceeded) || errs.Has(err, errs.DeadlineExceeded)
-	if t.write && t.doubt && (timeUp || beforeState(errs.CodeOf(err))) {
+	timedOut := err == errDeadline || errors.Is(err, context.DeadlineExceeded) || errs.Has(err, errs.DeadlineExceeded)
+	if r.write && r.maybeApplied && (timedOut || rejectedBeforeApply(errs.CodeOf(err))) {
 		return errs.New(errs.OutcomeUnknown,
-			"the write was sent, but no response arrived%s; it may have taken effect", t.failed.told(": ")).Wrap(t.cause(err))
+			"the write was sent, but no response arrived%s; it may have taken effect", r.failed.describe(": ")).Wrap(r.cause(err))
 	}
 
 	if errors.Is(err, context.Canceled) {
 		return errs.From(context.Canceled)
 	}
-	if t.large && errs.Has(err, errs.OutcomeUnknown) && !timeUp {
+	if r.large && errs.Has(err, errs.OutcomeUnknown) && !timedOut {
 		return errs.New(errs.Unavailable, "%s; the request is not retried on another server, because it may have caused this one to fail: request fewer keys, or try again",
 			errs.From(err).Message).Wrap(err)
 	}
-	if !timeUp {
+	if !timedOut {
 		return err
 	}
 
-	// What a server has said tells more than that the others are down.
-	if t.isAnswer(t.last) {
-		return t.last
+	// A reason given by a server is more useful than the fact that the others are down.
+	if r.isServerReason(r.lastErr) {
+		return r.lastErr
 	}
-	for _, f := range t.failed.all {
-		if t.isAnswer(f.err) {
+	for _, f := range r.failed.all {
+		if r.isServerReason(f.err) {
 			return f.err
 		}
 	}
-	if t.last != nil && len(t.failed.all) == 0 {
-		return errs.New(errs.DeadlineExceeded, "no response before the deadline").Wrap(t.cause(err))
+	if r.lastErr != nil && len(r.failed.all) == 0 {
+		return errs.New(errs.DeadlineExceeded, "no response before the deadline").Wrap(r.cause(err))
 	}
-	return t.c.nobody(&t.failed, t.cause(err))
+	return r.c.noResponseError(&r.failed, r.cause(err))
 }
 
-// isAnswer tells whether an error is a server's own reason why it can't serve.
-func (t *trial) isAnswer(err error) bool {
+// isServerReason reports whether err is a server's own explanation of why it cannot serve requests.
+func (r *retrier) isServerReason(err error) bool {
 	code := errs.CodeOf(err)
-	return code == errs.NoLeader || code == errs.NotReady || code == errs.StorageFull || err != nil && err == t.refusal
+	return code == errs.NoLeader || code == errs.NotReady || code == errs.StorageFull || err != nil && err == r.unavailableErr
 }
 
-// nobody is the error of a request that no server answered.
-func (c *Client) nobody(f *failures, cause error) error {
-	c.pool.addDown(f)
+// noResponseError returns the error for a request to which no server responded.
+func (c *Client) noResponseError(f *failures, cause error) error {
+	c.pool.recordUnreachable(f)
 	if len(f.all) == 0 {
 		return errs.New(errs.DeadlineExceeded, "no response before the deadline").Wrap(cause)
 	}
-	return errs.New(errs.Unavailable, "no server responded: %s%s", f.told(""), f.hint()).With(noServer).Wrap(cause)
+	return errs.New(errs.Unavailable, "no server responded: %s%s", f.describe(""), f.hint()).With(noServerDetail).Wrap(cause)
 }
 
-// noServer is the detail of an error that comes of reaching no server.
-var noServer = errs.Detail{Field: "endpoints"}
+// noServerDetail marks the errors that ReachedNoServer recognizes.
+var noServerDetail = errs.Detail{Field: "endpoints"}
 
-// ReachedNoServer tells an unavailable that no server has answered from one that a server has said.
+// ReachedNoServer reports whether err has the code unavailable because no server responded, and not
+// because a server returned that code.
 func ReachedNoServer(err error) bool {
-	return errs.Has(err, errs.Unavailable) && slices.Contains(errs.From(err).Details, noServer)
+	return errs.Has(err, errs.Unavailable) && slices.Contains(errs.From(err).Details, noServerDetail)
 }
 
-func (t *trial) cause(err error) error {
+func (r *retrier) cause(err error) error {
 	if err == errDeadline {
-		return t.last
+		return r.lastErr
 	}
 	return err
 }
 
-// failures keeps the latest failure of each endpoint, for the error text, and
-// which of them were tried in this round.
+// failures records the latest failure of each endpoint, for error messages, and which endpoints were
+// tried in the current round.
 type failures struct {
 	all         []failure
 	reconnected bool
@@ -273,7 +274,7 @@ type failure struct {
 	tried bool // in this round
 }
 
-func (f *failures) note(ep *endpoint, err error) {
+func (f *failures) record(ep *endpoint, err error) {
 	for i := range f.all {
 		if f.all[i].ep == ep {
 			f.all[i] = failure{ep, err, true}
@@ -302,9 +303,9 @@ func (f *failures) newRound() {
 	}
 }
 
-// reconnectOnce allows one more attempt at the endpoints that answered shutting_down, and reports whether
-// there are any. A server that keeps running answers so too when it wants a new connection, as after
-// authentication was enabled.
+// reconnectOnce allows one more attempt at the endpoints that returned shutting_down, and reports whether
+// there are any. A server that keeps running also returns that code to request a new connection, for
+// example after authentication was enabled.
 func (f *failures) reconnectOnce() bool {
 	if f.reconnected {
 		return false
@@ -317,8 +318,8 @@ func (f *failures) reconnectOnce() bool {
 	return f.reconnected
 }
 
-// told lists the endpoints with what happened to each, after prefix; "" for none.
-func (f *failures) told(prefix string) string {
+// describe returns prefix followed by each endpoint and its error, or "" if there are no failures.
+func (f *failures) describe(prefix string) string {
 	var b strings.Builder
 	for i, x := range f.all {
 		if i == 0 {
@@ -338,10 +339,10 @@ func (f *failures) told(prefix string) string {
 	return b.String()
 }
 
-// hint is for the most common case of all.
+// hint returns advice for the most common failure, in which every endpoint refused the connection.
 func (f *failures) hint() string {
 	for _, x := range f.all {
-		if !refused(x.err) {
+		if !isConnRefused(x.err) {
 			return ""
 		}
 	}

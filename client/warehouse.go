@@ -273,7 +273,7 @@ func (w *KeyWatch) begin(ctx context.Context, limit time.Duration) error {
 	defer cancel()
 	_, err := w.step(first)
 	if err != nil && first.Err() != nil && ctx.Err() == nil {
-		return w.s.unanswered(limit)
+		return w.s.startTimeoutError(limit)
 	}
 	return err
 }

@@ -34,7 +34,7 @@ func TestLocks(t *testing.T) {
 		require.Equal(t, first.Token, now.Token)
 		require.Empty(t, now.Waiting)
 
-		// Who gives up waiting leaves the line.
+		// A waiter that gives up leaves the queue.
 		short, cancel := context.WithCancel(ctx)
 		gaveUp := make(chan error, 1)
 		go func() { gaveUp <- second(c.Locks().Acquire(short, two, "l", "two")) }()
@@ -112,8 +112,8 @@ func TestLocks(t *testing.T) {
 	})
 }
 
-// One at a time holds it, whatever happens to the connections; tokens grow.
-func TestLockExcludes(t *testing.T) {
+// A lock has one holder at a time, whatever happens to the connections, and its tokens increase.
+func TestLockIsMutuallyExclusive(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := newStore(t, "a", "b")
 		const clients, each = 4, 6
@@ -166,9 +166,9 @@ func TestLockExcludes(t *testing.T) {
 	})
 }
 
-// A lock is held on over the stop of the server that gave it, through another one. When
-// none is left for a whole TTL, its holder is told, before another can have it.
-func TestLockOverServersThatStop(t *testing.T) {
+// A lock stays held through another server when the one that granted it stops. If no server is up for a
+// whole TTL, the holder learns of the loss before another client can acquire the lock.
+func TestLockSurvivesServerStop(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := newStore(t, "a", "b")
 		c, ctx := s.client("a", "b"), t.Context()
@@ -176,12 +176,12 @@ func TestLockOverServersThatStop(t *testing.T) {
 		l, err := c.Locks().Acquire(ctx, on, "l", "one")
 		require.NoError(t, err)
 		used, other := "a", "b"
-		if s.doors["b"].keeps.Load() > 0 {
+		if s.listeners["b"].keeps.Load() > 0 {
 			used, other = "b", "a"
 		}
-		before := s.doors[other].keeps.Load()
+		before := s.listeners[other].keeps.Load()
 		s.stop(used)
-		wait.For(t, "the other one keeps it alive, longer than a TTL", func() bool { return s.doors[other].keeps.Load() >= before+5 })
+		wait.For(t, "the other one keeps it alive, longer than a TTL", func() bool { return s.listeners[other].keeps.Load() >= before+5 })
 		select {
 		case <-l.Done():
 			t.Fatalf("lost: %v", on.Err())
@@ -203,8 +203,8 @@ func TestLockOverServersThatStop(t *testing.T) {
 	})
 }
 
-// A claim that waits goes on waiting when its server stops, in the same place.
-func TestWaiterOverAServerThatStops(t *testing.T) {
+// A waiter keeps its place in the queue when its server stops.
+func TestWaiterKeepsPlaceAfterServerStop(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := newStore(t, "a", "b", "c")
 		ctx := t.Context()
@@ -231,12 +231,12 @@ func TestWaiterOverAServerThatStops(t *testing.T) {
 		wait.For(t, "it waits", func() bool { return token() != 0 })
 		in := token()
 		used := "a"
-		if s.doors["b"].keeps.Load() > 0 {
+		if s.listeners["b"].keeps.Load() > 0 {
 			used = "b"
 		}
 		s.stop(used)
 		other := map[string]string{"a": "b", "b": "a"}[used]
-		wait.For(t, "it asks the other one", func() bool { return s.doors[other].claims.Load() > 0 })
+		wait.For(t, "it asks the other one", func() bool { return s.listeners[other].claims.Load() > 0 })
 		require.NoError(t, l.Release(ctx))
 		next := <-got
 		require.NotNil(t, next)
@@ -303,7 +303,7 @@ func TestElections(t *testing.T) {
 		require.Nil(t, none)
 		require.Equal(t, "one", now.Holder)
 
-		// Acquire tells at once, and the candidate stays in line.
+		// Acquire returns immediately, and the candidate stays queued.
 		now, err = c.Elections().Acquire(ctx, two, "e", "two")
 		require.NoError(t, err)
 		require.False(t, now.Held)
@@ -330,7 +330,7 @@ func TestElections(t *testing.T) {
 		_, err = c.Elections().Campaign(ctx, one, "e", "")
 		require.True(t, errs.Has(err, errs.InvalidArgument), "%v", err)
 		_, err = c.Elections().Observe(ctx, strings.Repeat("n", 513))
-		if err == nil { // the server refuses a stream in its first answer
+		if err == nil { // the server rejects a stream in its first response
 			bad, _ := c.Elections().Observe(ctx, strings.Repeat("n", 513))
 			defer bad.Close()
 			_, err = bad.Next(ctx)
@@ -394,7 +394,7 @@ func TestFolderWatchSurvivesServersThatStop(t *testing.T) {
 	})
 }
 
-func TestUpkeep(t *testing.T) {
+func TestKVMaintenance(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := newStore(t, "a")
 		kv, ctx := s.client("a").KV(), t.Context()

@@ -8,13 +8,13 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// FolderEvent is what a watched folder tells: first the keys that exist, then changes.
+// FolderEvent reports an existing key or a change in a watched folder, and FolderKind is its kind.
 type (
 	FolderEvent = api.FolderEvent
 	FolderKind  = api.FolderKind
 )
 
-// The kinds. Existing comes in the first answer only.
+// Kinds of FolderEvent. FolderExisting occurs only in the first result of Next.
 const (
 	FolderExisting = api.FolderExisting
 	FolderCreated  = api.FolderCreated
@@ -22,9 +22,9 @@ const (
 	FolderDeleted  = api.FolderDeleted
 )
 
-// WatchFolder watches the keys below a path that ends with a slash: the first Next
-// gives those that exist (none, maybe), each further one changes. It goes on over the
-// loss of a connection or server, in order, without gaps or repeats.
+// WatchFolder watches the keys below a path that ends with a slash. The first call of Next returns the
+// existing keys, if any, and later calls return changes. Changes arrive in order, without gaps or
+// duplicates, even across the loss of a connection or server.
 func (k *KV) WatchFolder(ctx context.Context, path string) (*FolderWatch, error) {
 	if !strings.HasSuffix(path, "/") {
 		return nil, errs.Invalid("path", path, "a path that ends with /")
@@ -38,13 +38,13 @@ func (k *KV) WatchFolder(ctx context.Context, path string) (*FolderWatch, error)
 	return w, nil
 }
 
-// FolderWatch is read by one goroutine.
+// FolderWatch is a watch of a folder of keys. Only one goroutine may read it.
 type FolderWatch struct {
 	*Messages[api.FolderStep]
-	req api.WatchFolderRequest // Revision: the last one that was seen whole
+	req api.WatchFolderRequest // Revision tracks the last revision received in full
 }
 
-// Next waits for the keys that exist, then for changes.
+// Next returns the existing keys on the first call, and waits for changes on later calls.
 func (w *FolderWatch) Next(ctx context.Context) ([]FolderEvent, error) {
 	for {
 		step, err := w.Messages.Next(ctx)
@@ -52,7 +52,7 @@ func (w *FolderWatch) Next(ctx context.Context) ([]FolderEvent, error) {
 			return nil, err
 		}
 		if step.Revision <= w.req.Revision {
-			continue // where a stream that was opened anew begins
+			continue // the start message of a reopened stream
 		}
 		first := w.req.Revision == 0
 		w.req.Revision = step.Revision
@@ -62,5 +62,5 @@ func (w *FolderWatch) Next(ctx context.Context) ([]FolderEvent, error) {
 	}
 }
 
-// Revision is up to where everything was told.
+// Revision returns the key revision up to which all changes were delivered.
 func (w *FolderWatch) Revision() uint64 { return w.req.Revision }

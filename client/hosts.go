@@ -41,7 +41,7 @@ func (h Hosts) Invite(ctx context.Context, r HostInvite) (api.Invite, error) {
 // An empty area means all areas.
 func (h Hosts) List(ctx context.Context, area string, labels ...string) ([]Host, error) {
 	hosts := []Host{}
-	for page, err := range pagesOf(ctx, h.c, &api.ListHosts, &api.ListHostsRequest{Area: area, Labels: labels}, func(r *api.ListHostsRequest, a *api.HostList) bool {
+	for page, err := range paginate(ctx, h.c, &api.ListHosts, &api.ListHostsRequest{Area: area, Labels: labels}, func(r *api.ListHostsRequest, a *api.HostList) bool {
 		r.PageToken = a.NextPageToken
 		return r.PageToken != ""
 	}) {
@@ -167,7 +167,7 @@ func (h Hosts) Command(ctx context.Context, command uint64) (HostCommand, error)
 func (h Hosts) Results(ctx context.Context, command uint64) ([]HostResult, error) {
 	results := []HostResult{}
 	first := api.ListResultsRequest{CommandRequest: api.CommandRequest{Command: command}}
-	for page, err := range pagesOf(ctx, h.c, &api.ListResults, &first, func(r *api.ListResultsRequest, a *api.ResultList) bool {
+	for page, err := range paginate(ctx, h.c, &api.ListResults, &first, func(r *api.ListResultsRequest, a *api.ResultList) bool {
 		r.PageToken = a.NextPageToken
 		return r.PageToken != ""
 	}) {

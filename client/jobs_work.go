@@ -45,7 +45,7 @@ func tellChanges(ctx context.Context, tell func(lost error)) func(error) {
 	wasLost := false
 	return func(err error) {
 		lost := err != nil
-		refused := lost && (errs.CodeOf(err) == errs.LeaseNotFound || !errs.From(err).Retryable() && !retryClaim(err))
+		refused := lost && (errs.CodeOf(err) == errs.LeaseNotFound || !errs.From(err).Retryable() && !isTransient(err))
 		if tell == nil || ctx.Err() != nil || refused || lost == wasLost {
 			return
 		}
@@ -108,7 +108,7 @@ func (j Jobs) Work(ctx context.Context, w JobWorker) error {
 			return nil
 		case errs.CodeOf(err) == errs.LeaseNotFound:
 			continue // cut off for longer than the lease: a new worker
-		case !errs.From(err).Retryable() && !retryClaim(err):
+		case !errs.From(err).Retryable() && !isTransient(err):
 			return err
 		}
 
@@ -195,7 +195,7 @@ func (s *workSession) serve(ctx context.Context) error {
 		switch {
 		case err == nil:
 			seen = time.Now()
-		case errs.CodeOf(err) == errs.LeaseNotFound || !errs.From(err).Retryable() && !retryClaim(err):
+		case errs.CodeOf(err) == errs.LeaseNotFound || !errs.From(err).Retryable() && !isTransient(err):
 			return err
 		case time.Since(seen) > s.lease:
 			return errs.New(errs.LeaseNotFound, "no server was reachable for %v, so the runs have passed to other workers", s.lease)

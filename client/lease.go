@@ -15,22 +15,22 @@ import (
 type (
 	// LeaseInfo describes a lease.
 	LeaseInfo = api.Lease
-	// LeaseDetail also tells what hangs on it.
+	// LeaseDetail describes a lease and what is attached to it.
 	LeaseDetail = api.LeaseDetail
 )
 
-// Leases gives leases: keys, locks and elections hang on them and go when they end.
+// Leases returns the API of leases.
 func (c *Client) Leases() *Leases { return (*Leases)(c) }
 
-// Leases is safe for concurrent use.
+// Leases manages leases. Keys, locks and election candidates that are attached to a lease are removed when it ends.
 type Leases Client
 
-// Grant makes a lease that ends when it was not kept alive for ttl.
+// Grant creates a lease that expires if it is not renewed for ttl.
 func (l *Leases) Grant(ctx context.Context, ttl time.Duration) (LeaseInfo, error) {
 	return value(Call(ctx, (*Client)(l), &api.GrantLease, &api.GrantRequest{TTL: operation.Duration(ttl)}))
 }
 
-// KeepAlive gives a lease its whole TTL again.
+// KeepAlive renews a lease once, for its full TTL. A [Session] does this in the background.
 func (l *Leases) KeepAlive(ctx context.Context, id uint64) (LeaseInfo, error) {
 	return value(Call(ctx, (*Client)(l), &api.KeepLease, &api.LeaseRequest{ID: id}))
 }
@@ -41,12 +41,12 @@ func (l *Leases) Revoke(ctx context.Context, id uint64) error {
 	return err
 }
 
-// Get tells what a lease has left, with its keys.
+// Get returns a lease with its remaining time and its keys.
 func (l *Leases) Get(ctx context.Context, id uint64) (LeaseInfo, error) {
 	return value(Call(ctx, (*Client)(l), &api.GetLease, &api.GetLeaseRequest{ID: id, Keys: true}))
 }
 
-// List gives the leases that there are, but not those of single keys with a time to live.
+// List returns the IDs of all leases, except the implicit leases of keys with a TTL.
 func (l *Leases) List(ctx context.Context) (ids []uint64, err error) {
 	for id, err := range l.All(ctx) {
 		if err != nil {
@@ -57,9 +57,8 @@ func (l *Leases) List(ctx context.Context) (ids []uint64, err error) {
 	return ids, nil
 }
 
-// All goes through what List gives, in the order of the ids and page by page: a lease
-// that is granted or ends meanwhile may or may not be among them. It ends after the
-// first error.
+// All iterates over the IDs that List returns, in order. It reads page by page, so a lease that is
+// granted or ends meanwhile may or may not appear. It ends after the first error.
 func (l *Leases) All(ctx context.Context) iter.Seq2[uint64, error] {
 	return func(yield func(uint64, error) bool) {
 		for page, err := range l.pages(ctx, false) {
@@ -77,7 +76,7 @@ func (l *Leases) All(ctx context.Context) iter.Seq2[uint64, error] {
 	}
 }
 
-// Details is All with what each lease has left and what hangs on it.
+// Details is like All, but yields each lease's remaining time and what is attached to it.
 func (l *Leases) Details(ctx context.Context) iter.Seq2[LeaseDetail, error] {
 	return func(yield func(LeaseDetail, error) bool) {
 		for page, err := range l.pages(ctx, true) {
@@ -95,55 +94,54 @@ func (l *Leases) Details(ctx context.Context) iter.Seq2[LeaseDetail, error] {
 }
 
 func (l *Leases) pages(ctx context.Context, detail bool) iter.Seq2[*api.LeaseList, error] {
-	return pagesOf(ctx, (*Client)(l), &api.ListLeases, &api.ListLeasesRequest{Detail: detail},
-		func(r *api.ListLeasesRequest, a *api.LeaseList) bool {
-			r.Page = operation.Page{PageToken: a.NextPageToken}
-			return a.NextPageToken != ""
+	return paginate(ctx, (*Client)(l), &api.ListLeases, &api.ListLeasesRequest{Detail: detail},
+		func(r *api.ListLeasesRequest, resp *api.LeaseList) bool {
+			r.Page = operation.Page{PageToken: resp.NextPageToken}
+			return resp.NextPageToken != ""
 		})
 }
 
-// Session is a lease that is kept alive in the background until Close, or until it is
-// lost: then Done is closed.
+// Session is a lease that is renewed in the background until it is closed or lost. Locks and elections require one.
 type Session struct {
-	leases *Leases
-	id     uint64
-	ttl    time.Duration
-	stop   context.CancelFunc
-	ended  chan struct{} // the loop has returned
-	done   chan struct{}
-	once   sync.Once
-	mu     sync.Mutex
-	err    error
+	leases   *Leases
+	id       uint64
+	ttl      time.Duration
+	stop     context.CancelFunc
+	loopDone chan struct{} // closed when keepAlive returns
+	done     chan struct{}
+	once     sync.Once
+	mu       sync.Mutex
+	err      error
 }
 
 // Session grants a lease and keeps it alive.
 func (l *Leases) Session(ctx context.Context, ttl time.Duration) (*Session, error) {
-	began := time.Now()
-	g, err := l.Grant(ctx, ttl)
+	start := time.Now()
+	lease, err := l.Grant(ctx, ttl)
 	if err != nil {
 		return nil, err
 	}
-	loop, stop := context.WithCancel(context.Background())
-	s := &Session{leases: l, id: g.ID, ttl: time.Duration(g.TTL), stop: stop, ended: make(chan struct{}), done: make(chan struct{})}
-	go s.keep(loop, began)
+	loopCtx, stop := context.WithCancel(context.Background())
+	s := &Session{leases: l, id: lease.ID, ttl: time.Duration(lease.TTL), stop: stop, loopDone: make(chan struct{}), done: make(chan struct{})}
+	go s.keepAlive(loopCtx, start)
 	return s, nil
 }
 
-// ID is the lease.
+// ID returns the lease ID.
 func (s *Session) ID() uint64 { return s.id }
 
-// Done is closed when the lease is lost or the session closed: whoever relies on it
-// must stop.
+// Done returns a channel that is closed when the lease is lost or the session is closed. Work that relies
+// on the lease must then stop.
 func (s *Session) Done() <-chan struct{} { return s.done }
 
-// Err says why it was lost; nil while it lives.
+// Err returns the reason why the session ended, or nil while it is alive.
 func (s *Session) Err() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.err
 }
 
-func (s *Session) lose(err error) {
+func (s *Session) end(err error) {
 	s.once.Do(func() {
 		s.mu.Lock()
 		s.err = err
@@ -152,10 +150,10 @@ func (s *Session) lose(err error) {
 	})
 }
 
-// keep renews three times a TTL. last is when the newest renewal that succeeded was
-// sent: a TTL later the lease may be gone, whatever the servers say.
-func (s *Session) keep(ctx context.Context, last time.Time) {
-	defer close(s.ended)
+// keepAlive renews the lease three times per TTL. lastRenewal is when the last successful renewal was
+// sent. One TTL later the lease may have expired, so the session ends even if no server has said so.
+func (s *Session) keepAlive(ctx context.Context, lastRenewal time.Time) {
+	defer close(s.loopDone)
 	tick := time.NewTicker(s.ttl / 3)
 	defer tick.Stop()
 
@@ -167,26 +165,26 @@ func (s *Session) keep(ctx context.Context, last time.Time) {
 		}
 
 		sent := time.Now()
-		try, stop := context.WithDeadline(ctx, last.Add(s.ttl))
-		_, err := s.leases.KeepAlive(try, s.id)
+		attemptCtx, stop := context.WithDeadline(ctx, lastRenewal.Add(s.ttl))
+		_, err := s.leases.KeepAlive(attemptCtx, s.id)
 		stop()
 		switch {
 		case err == nil:
-			last = sent
+			lastRenewal = sent
 		case ctx.Err() != nil:
 			return
-		case errs.Has(err, errs.LeaseNotFound), time.Since(last) >= s.ttl:
-			s.lose(errs.New(errs.LeaseNotFound, "lease %d could not be kept alive: %s", s.id, errs.From(err).Message).Wrap(err))
+		case errs.Has(err, errs.LeaseNotFound), time.Since(lastRenewal) >= s.ttl:
+			s.end(errs.New(errs.LeaseNotFound, "lease %d could not be kept alive: %s", s.id, errs.From(err).Message).Wrap(err))
 			return
 		}
 	}
 }
 
-// Close ends the lease, and with it what hangs on it.
+// Close revokes the lease, which removes everything that is attached to it.
 func (s *Session) Close(ctx context.Context) error {
 	s.stop()
-	<-s.ended
-	s.lose(errs.New(errs.Canceled, "the session is closed"))
+	<-s.loopDone
+	s.end(errs.New(errs.Canceled, "the session is closed"))
 	if err := s.leases.Revoke(ctx, s.id); err != nil && !errs.Has(err, errs.LeaseNotFound) {
 		return err
 	}
@@ -196,6 +194,6 @@ func (s *Session) Close(ctx context.Context) error {
 // Abandon stops keeping the lease alive without ending it, as a crash would.
 func (s *Session) Abandon() {
 	s.stop()
-	<-s.ended
-	s.lose(errs.New(errs.Canceled, "the session was abandoned"))
+	<-s.loopDone
+	s.end(errs.New(errs.Canceled, "the session was abandoned"))
 }

@@ -11,69 +11,69 @@ import (
 )
 
 type (
-	// Claim is the state of a lock or election: the holder, its fencing token, who waits.
+	// Claim is the state of a lock or election: the holder, its fencing token and the waiters.
 	Claim = api.Claim
-	// NamedClaim is one in a list.
+	// NamedClaim is a Claim with the name of its lock or election.
 	NamedClaim = api.NamedClaim
 )
 
-// claimStep is how long one request waits in line; the claim keeps its place between.
-const claimStep = 5 * time.Second
+// claimPollWait is how long one acquire request waits. The claim keeps its place in the queue between requests.
+const claimPollWait = 5 * time.Second
 
-// Lock is a lock that is held. Its token grows with every holder: a store that keeps
-// the greatest token it has seen can refuse a holder that has lost the lock.
+// Lock is a held lock, or the leadership of an election. Token is a fencing token that increases with
+// every holder: a store that remembers the greatest token it has seen can reject a holder that has lost
+// the lock.
 type Lock struct {
 	Token   uint64
 	name    string
-	of      *api.Claims
+	ops     *api.Claims
 	session *Session
 	c       *Client
 }
 
-// Locks gives locks.
+// Locks returns the API of locks.
 func (c *Client) Locks() *Locks { return (*Locks)(c) }
 
-// Locks is safe for concurrent use.
+// Locks provides distributed locks with fencing tokens. Waiters acquire a lock in the order of their arrival.
 type Locks Client
 
-// Acquire waits in line for a lock until ctx ends. The lock lives as long as the
-// session.
+// Acquire waits until it gets the lock or ctx ends. The lock is held until it is released or the session ends.
 func (l *Locks) Acquire(ctx context.Context, s *Session, name, holder string) (*Lock, error) {
-	return (*Client)(l).hold(ctx, &api.Locks, s, name, holder)
+	return (*Client)(l).awaitClaim(ctx, &api.Locks, s, name, holder)
 }
 
-// Try takes a lock if it is free; else held is nil and the claim tells who has it.
-func (l *Locks) Try(ctx context.Context, s *Session, name, holder string) (held *Lock, now Claim, err error) {
-	return (*Client)(l).try(ctx, &api.Locks, s, name, holder)
+// Try acquires a lock if it is free. Otherwise held is nil, and claim identifies the holder.
+func (l *Locks) Try(ctx context.Context, s *Session, name, holder string) (held *Lock, claim Claim, err error) {
+	return (*Client)(l).tryClaim(ctx, &api.Locks, s, name, holder)
 }
 
-// Observe tells who holds a lock, now and on every change, until ctx ends.
+// Observe reports the holder of a lock, now and after every change, until ctx ends.
 func (l *Locks) Observe(ctx context.Context, name string) (*Observation, error) {
 	return (*Client)(l).observe(ctx, &api.Locks, name)
 }
 
-func (c *Client) try(ctx context.Context, of *api.Claims, s *Session, name, holder string) (held *Lock, now Claim, err error) {
-	now, err = value(Call(ctx, c, &of.Acquire, &api.ClaimRequest{Name: name, Holder: holder, Lease: s.ID()}))
-	if err == nil && now.Held {
-		held = &Lock{Token: now.Token, name: name, of: of, session: s, c: c}
+func (c *Client) tryClaim(ctx context.Context, ops *api.Claims, s *Session, name, holder string) (held *Lock, claim Claim, err error) {
+	claim, err = value(Call(ctx, c, &ops.Acquire, &api.ClaimRequest{Name: name, Holder: holder, Lease: s.ID()}))
+	if err == nil && claim.Held {
+		held = &Lock{Token: claim.Token, name: name, ops: ops, session: s, c: c}
 	}
-	return held, now, err
+	return held, claim, err
 }
 
-// Holder tells who holds a lock, and who waits.
+// Holder returns the holder and the waiters of a lock.
 func (l *Locks) Holder(ctx context.Context, name string) (Claim, error) {
 	return value(Call(ctx, (*Client)(l), &api.Locks.Get, &api.GetClaimRequest{Name: name}))
 }
 
-// List gives the locks that somebody holds, in the order of their names.
+// List returns the locks that are held, sorted by name.
 func (l *Locks) List(ctx context.Context) ([]NamedClaim, error) {
 	return (*Client)(l).listClaims(ctx, &api.Locks)
 }
 
-func (c *Client) listClaims(ctx context.Context, of *api.Claims) (all []NamedClaim, err error) {
-	pages := pagesOf(ctx, c, &of.List, &api.ListClaimsRequest{}, func(r *api.ListClaimsRequest, a *api.ClaimList) bool {
-		r.Page = operation.Page{PageToken: a.NextPageToken}
-		return a.NextPageToken != ""
+func (c *Client) listClaims(ctx context.Context, ops *api.Claims) (all []NamedClaim, err error) {
+	pages := paginate(ctx, c, &ops.List, &api.ListClaimsRequest{}, func(r *api.ListClaimsRequest, resp *api.ClaimList) bool {
+		r.Page = operation.Page{PageToken: resp.NextPageToken}
+		return resp.NextPageToken != ""
 	})
 	for page, err := range pages {
 		if err != nil {
@@ -84,24 +84,24 @@ func (c *Client) listClaims(ctx context.Context, of *api.Claims) (all []NamedCla
 	return all, nil
 }
 
-// hold waits until the session's claim is first in line.
-func (c *Client) hold(ctx context.Context, of *api.Claims, s *Session, name, holder string) (*Lock, error) {
+// awaitClaim queues the session for a lock or election, and waits until it is the holder.
+func (c *Client) awaitClaim(ctx context.Context, ops *api.Claims, s *Session, name, holder string) (*Lock, error) {
 	for {
-		one, stop := context.WithTimeout(ctx, 2*claimStep)
-		now, err := Call(one, c, &of.Acquire, &api.ClaimRequest{Name: name, Holder: holder, Lease: s.ID(), Stay: true, Wait: operation.Duration(claimStep)})
+		attemptCtx, stop := context.WithTimeout(ctx, 2*claimPollWait)
+		claim, err := Call(attemptCtx, c, &ops.Acquire, &api.ClaimRequest{Name: name, Holder: holder, Lease: s.ID(), Stay: true, Wait: operation.Duration(claimPollWait)})
 		stop()
 		switch {
-		case err == nil && now.Held:
-			return &Lock{Token: now.Token, name: name, of: of, session: s, c: c}, nil
+		case err == nil && claim.Held:
+			return &Lock{Token: claim.Token, name: name, ops: ops, session: s, c: c}, nil
 		case ctx.Err() != nil:
-			c.giveUp(ctx, of, &api.ReleaseRequest{Name: name, Lease: s.ID()})
+			c.withdrawClaim(ctx, ops, &api.ReleaseRequest{Name: name, Lease: s.ID()})
 			return nil, errs.From(ctx.Err())
-		case err != nil && !retryClaim(err):
+		case err != nil && !isTransient(err):
 			return nil, err
 		}
 
 		pause := time.Duration(0)
-		if err != nil { // a client that gives up at once must not ask without a pause
+		if err != nil { // avoid a busy loop when calls fail immediately, as with FailFast
 			pause = backoff.Jitter(c.cfg.BackoffMin)
 		}
 		select {
@@ -113,25 +113,27 @@ func (c *Client) hold(ctx context.Context, of *api.Claims, s *Session, name, hol
 	}
 }
 
-func retryClaim(err error) bool {
+// isTransient reports whether err is a timeout or a loss of contact, after which a long-running loop should retry.
+func isTransient(err error) bool {
 	return errs.Has(err, errs.DeadlineExceeded) || errs.Has(err, errs.OutcomeUnknown) || canFailOver(errs.CodeOf(err))
 }
 
-// giveUp leaves the line after the caller's context has ended.
-func (c *Client) giveUp(ctx context.Context, of *api.Claims, r *api.ReleaseRequest) {
-	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), claimStep)
+// withdrawClaim leaves the queue after the caller's context has ended.
+func (c *Client) withdrawClaim(ctx context.Context, ops *api.Claims, r *api.ReleaseRequest) {
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), claimPollWait)
 	defer stop()
-	_, _ = Call(ctx, c, &of.Release, r) // else it goes with its lease
+	_, _ = Call(ctx, c, &ops.Release, r) // on failure, the claim ends with its lease
 }
 
-// Proof is what a write shows to be refused when the lock was lost: KV.Txn().Holding.
-func (l *Lock) Proof() Token { return Token{Kind: l.of.Kind, Name: l.name, Token: l.Token} }
+// Proof returns the lock's fencing token for [WhileHeld] and [Txn.Holding], which reject a write if the
+// lock was lost.
+func (l *Lock) Proof() Token { return Token{Kind: l.ops.Kind, Name: l.name, Token: l.Token} }
 
-// Done is closed when the session is lost, and the lock with it.
+// Done returns a channel that is closed when the session ends, and the lock with it.
 func (l *Lock) Done() <-chan struct{} { return l.session.Done() }
 
-// Release gives the lock back. An error of the code not_leader says that it was lost.
+// Release releases the lock. The error code not_leader means that it was already lost.
 func (l *Lock) Release(ctx context.Context) error {
-	_, err := Call(ctx, l.c, &l.of.Release, &api.ReleaseRequest{Name: l.name, Lease: l.session.ID(), Token: l.Token})
+	_, err := Call(ctx, l.c, &l.ops.Release, &api.ReleaseRequest{Name: l.name, Lease: l.session.ID(), Token: l.Token})
 	return err
 }

@@ -128,7 +128,7 @@ func (m MQ) GetTopic(ctx context.Context, name string) (Topic, error) {
 
 // Topics gives the topics whose names begin with prefix.
 func (m MQ) Topics(ctx context.Context, prefix string) (all []Topic, err error) {
-	pages := pagesOf(ctx, m.c, &api.ListTopics, &api.ListTopicsRequest{Prefix: prefix}, func(r *api.ListTopicsRequest, a *api.TopicList) bool {
+	pages := paginate(ctx, m.c, &api.ListTopics, &api.ListTopicsRequest{Prefix: prefix}, func(r *api.ListTopicsRequest, a *api.TopicList) bool {
 		r.Page = operation.Page{PageToken: a.NextPageToken}
 		return a.NextPageToken != ""
 	})
@@ -164,7 +164,7 @@ func (m MQ) GetQueue(ctx context.Context, name string) (Queue, error) {
 
 // Queues gives the queues whose names begin with prefix.
 func (m MQ) Queues(ctx context.Context, prefix string) (all []Queue, err error) {
-	pages := pagesOf(ctx, m.c, &api.ListQueues, &api.ListQueuesRequest{Prefix: prefix}, func(r *api.ListQueuesRequest, a *api.QueueList) bool {
+	pages := paginate(ctx, m.c, &api.ListQueues, &api.ListQueuesRequest{Prefix: prefix}, func(r *api.ListQueuesRequest, a *api.QueueList) bool {
 		r.Page = operation.Page{PageToken: a.NextPageToken}
 		return a.NextPageToken != ""
 	})

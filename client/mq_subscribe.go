@@ -167,7 +167,7 @@ func (c *consumer) take(ctx context.Context) error {
 			retry.Reset()
 		case ctx.Err() != nil:
 			return nil
-		case !errs.From(err).Retryable() && !retryClaim(err):
+		case !errs.From(err).Retryable() && !isTransient(err):
 			return err
 		default:
 			c.mq.c.cfg.Logger.Debug("cannot receive messages; retrying", "queue", c.s.Queue, "error", err)
@@ -388,7 +388,7 @@ func (c *consumer) insist(ctx context.Context, r SettleMessages) ([]RefusedRecei
 		if code := errs.CodeOf(err); len(r.Receipts) == 1 && (code == errs.StaleToken || code == errs.NotFound) {
 			return []RefusedReceipt{{Receipt: r.Receipts[0], Code: string(code)}}, nil
 		}
-		if err == nil || !errs.From(err).Retryable() && !retryClaim(err) {
+		if err == nil || !errs.From(err).Retryable() && !isTransient(err) {
 			return refused, err
 		}
 		if c.mq.c.sleep(ctx, backoff.Jitter(retry.Next())) != nil {

@@ -9,20 +9,19 @@ import (
 	"nekoq/services/errs"
 )
 
-// Numgen gives out ids.
+// Numgen generates unique IDs and manages their generators.
 type Numgen struct {
 	c *Client
-	// seen holds the kinds of generators by name. A retried call to a kind that is
-	// made in memory costs nothing, so it needs no session.
-	seen *sync.Map
+	// kinds caches the kind of each generator by name. Repeating a request for IDs that are generated in
+	// memory is harmless, so such a request needs no session.
+	kinds *sync.Map
 }
 
-// Numgen is the id service.
-func (c *Client) Numgen() Numgen { return Numgen{c: c, seen: &c.generatorKinds} }
+// Numgen returns the API of ID generators.
+func (c *Client) Numgen() Numgen { return Numgen{c: c, kinds: &c.generatorKinds} }
 
-// IDs gives n ids of a generator, increasing. The generator is created on first
-// use where the server allows. A retried request to a sequence gets the same
-// numbers.
+// IDs returns n increasing IDs from a generator. The generator is created on first use if the server
+// allows that. A retried request to a sequence returns the same numbers.
 func (g Numgen) IDs(ctx context.Context, name string, n int) ([]string, error) {
 	kind, packed, err := g.Packed(ctx, name, n)
 	if err != nil {
@@ -31,7 +30,7 @@ func (g Numgen) IDs(ctx context.Context, name string, n int) ([]string, error) {
 	return kind.Texts(packed, n), nil
 }
 
-// Next gives one id.
+// Next returns one ID.
 func (g Numgen) Next(ctx context.Context, name string) (string, error) {
 	ids, err := g.IDs(ctx, name, 1)
 	if err != nil {
@@ -43,14 +42,14 @@ func (g Numgen) Next(ctx context.Context, name string) (string, error) {
 	return ids[0], nil
 }
 
-// Packed is IDs in packed form: kind.Next takes it apart.
+// Packed is like IDs, but returns the IDs in packed binary form. Use kind.Next to split them.
 func (g Numgen) Packed(ctx context.Context, name string, n int) (kind idgen.Kind, packed []byte, err error) {
 	if n < 1 {
 		return 0, nil, errs.Invalid("count", n, "1 or more")
 	}
 	call := g.c.write
-	seen, _ := g.seen.Load(name)
-	if k, ok := seen.(idgen.Kind); ok && k != idgen.Sequence && k != idgen.Format {
+	cachedKind, _ := g.kinds.Load(name)
+	if k, ok := cachedKind.(idgen.Kind); ok && k != idgen.Sequence && k != idgen.Format {
 		call = g.c.read
 	}
 	r := api.IDsRequest{Name: name, Count: n}
@@ -63,8 +62,8 @@ func (g Numgen) Packed(ctx context.Context, name string, n int) (kind idgen.Kind
 		return 0, nil, err
 	}
 
-	if seen != any(ids.Kind) {
-		g.seen.Store(name, ids.Kind)
+	if cachedKind != any(ids.Kind) {
+		g.kinds.Store(name, ids.Kind)
 	}
 	if ids.Created {
 		g.c.cfg.OnNewGenerator(name, ids.Kind.String())
@@ -72,44 +71,44 @@ func (g Numgen) Packed(ctx context.Context, name string, n int) (kind idgen.Kind
 	return ids.Kind, ids.Packed, nil
 }
 
-// Create makes a generator; made again with the same kind and options it is no
-// change, with others already_exists.
+// Create creates a generator. If it exists with the same kind and options, nothing changes; if they
+// differ, the error has the code already_exists.
 func (g Numgen) Create(ctx context.Context, r api.CreateRequest) (*api.Generator, error) {
-	made, err := Call(ctx, g.c, &api.Create, &r)
+	resp, err := Call(ctx, g.c, &api.Create, &r)
 	if err != nil {
 		return nil, err
 	}
-	return &made.Generator, nil
+	return &resp.Generator, nil
 }
 
-// Get gives a generator.
+// Get returns a generator.
 func (g Numgen) Get(ctx context.Context, name string) (*api.Generator, error) {
 	return Call(ctx, g.c, &api.Get, &api.NameRequest{Name: name})
 }
 
-// List gives a page of generators in the order of their names.
+// List returns a page of generators, sorted by name.
 func (g Numgen) List(ctx context.Context, r api.ListRequest) (*api.GeneratorList, error) {
 	return Call(ctx, g.c, &api.List, &r)
 }
 
-// Update changes the description, or the steps of a segment.
+// Update changes a generator's description, or the step sizes of a segment generator.
 func (g Numgen) Update(ctx context.Context, r api.UpdateRequest) (*api.Generator, error) {
 	return Call(ctx, g.c, &api.Update, &r)
 }
 
 // Delete removes a generator.
 func (g Numgen) Delete(ctx context.Context, name string) error {
-	g.seen.Delete(name)
+	g.kinds.Delete(name)
 	_, err := Call(ctx, g.c, &api.Delete, &api.DeleteRequest{Name: name})
 	return err
 }
 
-// Decode takes an id apart, by its generator or by its kind.
+// Decode splits an ID into its fields, given its generator or its kind.
 func (g Numgen) Decode(ctx context.Context, r api.DecodeRequest) (*idgen.Decoded, error) {
 	return Call(ctx, g.c, &api.Decode, &r)
 }
 
-// Workers gives a page of worker numbers and who holds them.
+// Workers returns a page of worker numbers and their holders.
 func (g Numgen) Workers(ctx context.Context, r api.WorkersRequest) (*api.WorkerList, error) {
 	return Call(ctx, g.c, &api.Workers, &r)
 }

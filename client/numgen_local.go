@@ -15,33 +15,33 @@ import (
 	"nekoq/services/errs"
 )
 
-// LocalOptions tune a local lease; zero values take the defaults.
+// LocalOptions configure ID generation in this process. Zero values select the defaults.
 type LocalOptions struct {
-	Clock  clock.Clock  // default: the machine's
-	Logger *slog.Logger // default: the client's
+	Clock  clock.Clock  // default: the system clock
+	Logger *slog.Logger // default: the client's logger
 }
 
-// WorkerLease makes ids of timed kinds (id128, snowflake, uuidv7, ulid) in this
-// process, at memory speed, under worker numbers leased from the cluster. The
-// lease and its durable high-water time are kept in the background while ids
-// are made; without a server ids go on until the high-water time, some seconds,
-// and then fail with no_leader. An id carries never a time past the high-water,
-// so neither a crash, a paused process nor a clock that steps can repeat one.
+// WorkerLease generates time-based IDs (id128, snowflake, uuidv7, ulid) in this process, with worker
+// numbers leased from the cluster.
 //
-// Close gives the numbers back. Forgotten, they come free after
-// numgen.worker_ttl.
+// While IDs are generated, the lease and its durable high-water time are extended in the background. No
+// ID has a timestamp past that time, so a crash, a paused process or a clock jump cannot cause
+// duplicates. Without a server, generation continues for a few seconds, until the high-water time, and
+// then fails with the code no_leader.
+//
+// Close releases the worker numbers. Otherwise they expire after numgen.worker_ttl.
 type WorkerLease struct {
 	g      Numgen
 	opts   LocalOptions
 	holder string
 
-	mu     sync.Mutex
-	pools  map[uint]*idgen.Worker // by width of the worker number in bits
-	gens   map[uint32]*LocalGenerator
-	closed bool
+	mu      sync.Mutex
+	workers map[uint]*idgen.Worker // by width of the worker number in bits
+	gens    map[uint32]*LocalGenerator
+	closed  bool
 }
 
-// LocalGenerator makes ids of one generator in this process.
+// LocalGenerator generates the IDs of one generator in this process.
 type LocalGenerator struct {
 	kind    idgen.Kind
 	worker  *idgen.Worker
@@ -58,39 +58,37 @@ func (o *LocalOptions) setDefaults(c *Client) {
 	}
 }
 
-// newHolder is a name that no other lease has: 128 random bits.
+// newHolder returns a unique holder name of 128 random bits.
 func newHolder() string {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // never fails
 	return hex.EncodeToString(b[:])
 }
 
-// LeaseWorker prepares local generation. The worker number is taken with the
-// first id.
+// LeaseWorker returns a WorkerLease. It acquires a worker number when the first ID is generated.
 func (g Numgen) LeaseWorker(opts LocalOptions) *WorkerLease {
 	opts.setDefaults(g.c)
-	return &WorkerLease{g: g, opts: opts, holder: newHolder(), pools: map[uint]*idgen.Worker{}, gens: map[uint32]*LocalGenerator{}}
+	return &WorkerLease{g: g, opts: opts, holder: newHolder(), workers: map[uint]*idgen.Worker{}, gens: map[uint32]*LocalGenerator{}}
 }
 
-func (g Numgen) terms(ctx context.Context, name string) (*api.LeaseTerms, idgen.Kind, error) {
-	t, err := Call(ctx, g.c, &api.GetLeaseTerms, &api.DeleteRequest{Name: name})
+func (g Numgen) fetchLeaseTerms(ctx context.Context, name string) (*api.LeaseTerms, idgen.Kind, error) {
+	terms, err := Call(ctx, g.c, &api.GetLeaseTerms, &api.DeleteRequest{Name: name})
 	if err != nil {
 		return nil, 0, err
 	}
-	kind, ok := idgen.ParseKind(t.Generator.Kind)
+	kind, ok := idgen.ParseKind(terms.Generator.Kind)
 	if !ok {
-		return nil, 0, errs.New(errs.VersionTooOld, "generator %s is of kind %s, which this client does not support", name, t.Generator.Kind)
+		return nil, 0, errs.New(errs.VersionTooOld, "generator %s is of kind %s, which this client does not support", name, terms.Generator.Kind)
 	}
-	if t.Created {
-		g.c.cfg.OnNewGenerator(name, t.Generator.Kind)
+	if terms.Created {
+		g.c.cfg.OnNewGenerator(name, terms.Generator.Kind)
 	}
-	return t, kind, nil
+	return terms, kind, nil
 }
 
-// Generator gives the local form of a generator. The same generator asked for
-// twice is the same.
+// Generator returns the local generator with this name. Repeated calls return the same one.
 func (l *WorkerLease) Generator(ctx context.Context, name string) (*LocalGenerator, error) {
-	t, kind, err := l.g.terms(ctx, name)
+	terms, kind, err := l.g.fetchLeaseTerms(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +96,7 @@ func (l *WorkerLease) Generator(ctx context.Context, name string) (*LocalGenerat
 		return nil, errs.Invalid("name", name, "a generator of kind id128, snowflake, uuidv7 or ulid; this one is of kind "+kind.String())
 	}
 
-	layout, err := t.Generator.Options.Layout(kind, t.Generator.Element)
+	layout, err := terms.Generator.Options.Layout(kind, terms.Generator.Element)
 	if err != nil {
 		return nil, err
 	}
@@ -108,34 +106,33 @@ func (l *WorkerLease) Generator(ctx context.Context, name string) (*LocalGenerat
 	if l.closed {
 		return nil, errs.New(errs.ShuttingDown, "the worker lease is closed")
 	}
-	if lg := l.gens[t.Generator.Element]; lg != nil {
+	if lg := l.gens[terms.Generator.Element]; lg != nil {
 		return lg, nil
 	}
 
-	w := l.pools[layout.WorkerWidth()]
+	w := l.workers[layout.WorkerWidth()]
 	if w == nil {
 		from, to := idgen.WorkerRange(layout.WorkerWidth())
 		w = idgen.NewWorker(idgen.WorkerConfig{
-			Holder: l.holder, Ephemeral: true, Min: from, Max: to, MaxNumbers: min(t.Workers, to-from),
-			Limits:  idgen.Limits{MaxDrift: t.MaxDrift, MaxAhead: t.MaxAhead},
-			Reserve: t.Reserve, TTL: t.TTL, Idle: t.Idle, Timeout: l.g.c.cfg.Timeout,
+			Holder: l.holder, Ephemeral: true, Min: from, Max: to, MaxNumbers: min(terms.Workers, to-from),
+			Limits:  idgen.Limits{MaxDrift: terms.MaxDrift, MaxAhead: terms.MaxAhead},
+			Reserve: terms.Reserve, TTL: terms.TTL, Idle: terms.Idle, Timeout: l.g.c.cfg.Timeout,
 			Clock: l.opts.Clock, Logger: l.opts.Logger,
 		}, remoteWorkers{l.g})
-		l.pools[layout.WorkerWidth()] = w
+		l.workers[layout.WorkerWidth()] = w
 	}
 
 	lg := &LocalGenerator{kind: kind, worker: w, stream: w.Stream(layout)}
-	l.gens[t.Generator.Element] = lg
+	l.gens[terms.Generator.Element] = lg
 	return lg, nil
 }
 
-// Grants are the present leases: worker numbers, fencing tokens and high-water
-// times.
+// Grants returns the current leases: worker numbers, fencing tokens and high-water times.
 func (l *WorkerLease) Grants() []idgen.Grant {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var out []idgen.Grant
-	for _, w := range l.pools {
+	for _, w := range l.workers {
 		if g, ok := w.Grant(); ok {
 			out = append(out, g)
 		}
@@ -143,45 +140,45 @@ func (l *WorkerLease) Grants() []idgen.Grant {
 	return out
 }
 
-// Close stops local generation and gives the worker numbers back.
+// Close stops local generation and releases the worker numbers.
 func (l *WorkerLease) Close(ctx context.Context) error {
 	l.mu.Lock()
 	l.closed = true
-	pools := l.pools
+	workers := l.workers
 	l.mu.Unlock()
-	var list []error
-	for _, w := range pools {
+	var closeErrs []error
+	for _, w := range workers {
 		if err := w.Close(ctx); err != nil && !errs.Has(err, errs.StaleToken) {
-			list = append(list, err)
+			closeErrs = append(closeErrs, err)
 		}
 	}
-	return errors.Join(list...)
+	return errors.Join(closeErrs...)
 }
 
-// LeaseSegment makes numbers of a segment generator in this process, from
-// blocks leased from the cluster. Close gives back what was not used.
+// LeaseSegment returns a local generator that issues the numbers of a segment generator from blocks
+// leased from the cluster. Close it to return the unused numbers.
 func (g Numgen) LeaseSegment(ctx context.Context, name string, opts LocalOptions) (*LocalGenerator, error) {
 	opts.setDefaults(g.c)
-	t, kind, err := g.terms(ctx, name)
+	terms, kind, err := g.fetchLeaseTerms(ctx, name)
 	if err != nil {
 		return nil, err
 	}
 	if kind != idgen.Segment {
 		return nil, errs.Invalid("name", name, "a generator of kind segment; this one is of kind "+kind.String())
 	}
-	o := t.Generator.Options
+	o := terms.Generator.Options
 	nonce, _ := rand.Int(rand.Reader, big.NewInt(1<<62)) // never fails
 	return &LocalGenerator{kind: kind, segment: idgen.NewSegment(idgen.SegmentConfig{
-		MinStep: uint64(o.MinStep), MaxStep: uint64(o.MaxStep), Refill: t.Refill, Timeout: g.c.cfg.Timeout,
+		MinStep: uint64(o.MinStep), MaxStep: uint64(o.MaxStep), Refill: terms.Refill, Timeout: g.c.cfg.Timeout,
 		Clock: opts.Clock, Logger: opts.Logger,
-	}, remoteBlocks{g: g, name: name, element: t.Generator.Element, holder: newHolder()}, nonce.Uint64()|1)}, nil
+	}, remoteBlocks{g: g, name: name, element: terms.Generator.Element, holder: newHolder()}, nonce.Uint64()|1)}, nil
 }
 
-// Kind is what the generator's ids are.
+// Kind returns the kind of the generator's IDs.
 func (l *LocalGenerator) Kind() idgen.Kind { return l.kind }
 
-// Append makes n ids and packs them onto dst, 8 or 16 bytes each; Kind().Next
-// takes them apart. It is the fastest way.
+// Append generates n IDs and appends them to dst, 8 or 16 bytes each. Use Kind().Next to split them. This
+// is the fastest way to generate IDs.
 func (l *LocalGenerator) Append(ctx context.Context, dst []byte, n int) ([]byte, error) {
 	if n < 1 {
 		return dst, errs.Invalid("count", n, "1 or more")
@@ -192,7 +189,7 @@ func (l *LocalGenerator) Append(ctx context.Context, dst []byte, n int) ([]byte,
 	return l.worker.Append(ctx, l.stream, dst, n)
 }
 
-// IDs makes n ids, increasing.
+// IDs generates n increasing IDs.
 func (l *LocalGenerator) IDs(ctx context.Context, n int) ([]string, error) {
 	packed, err := l.Append(ctx, nil, n)
 	if err != nil {
@@ -201,7 +198,7 @@ func (l *LocalGenerator) IDs(ctx context.Context, n int) ([]string, error) {
 	return l.kind.Texts(packed, n), nil
 }
 
-// Next makes one id.
+// Next generates one ID.
 func (l *LocalGenerator) Next(ctx context.Context) (string, error) {
 	var buf [16]byte
 	packed, err := l.Append(ctx, buf[:0], 1)
@@ -211,8 +208,8 @@ func (l *LocalGenerator) Next(ctx context.Context) (string, error) {
 	return string(l.kind.AppendText(make([]byte, 0, l.kind.TextSize()), packed)), nil
 }
 
-// Close gives back what was not used of a leased segment. For a generator of a
-// WorkerLease it does nothing: close the lease.
+// Close returns the unused numbers of a leased segment to the cluster. For a generator of a WorkerLease
+// it does nothing; close the lease instead.
 func (l *LocalGenerator) Close(ctx context.Context) error {
 	if l.segment == nil {
 		return nil
@@ -223,7 +220,7 @@ func (l *LocalGenerator) Close(ctx context.Context) error {
 	return nil
 }
 
-// remoteWorkers leases worker numbers through the native door.
+// remoteWorkers leases worker numbers over the client port.
 type remoteWorkers struct{ g Numgen }
 
 func (r remoteWorkers) Acquire(ctx context.Context, req idgen.AcquireRequest) (idgen.Grant, error) {
@@ -252,12 +249,13 @@ func (r remoteBlocks) Lease(ctx context.Context, step, nonce, after uint64) (idg
 		&api.LeaseSegmentRequest{Name: r.name, Element: r.element, Holder: r.holder, Step: step, Nonce: nonce, After: after}))
 }
 
-func (r remoteBlocks) Return(ctx context.Context, rest []idgen.Block, nonce uint64) error {
+func (r remoteBlocks) Return(ctx context.Context, unused []idgen.Block, nonce uint64) error {
 	_, err := Call(ctx, r.g.c, &api.ReturnSegment,
-		&api.ReturnSegmentRequest{Name: r.name, Element: r.element, Holder: r.holder, Nonce: nonce, Blocks: rest})
+		&api.ReturnSegmentRequest{Name: r.name, Element: r.element, Holder: r.holder, Nonce: nonce, Blocks: unused})
 	return err
 }
 
+// value dereferences the result of Call. It returns the zero value if err is not nil.
 func value[T any](v *T, err error) (T, error) {
 	if err != nil {
 		var zero T

@@ -95,9 +95,8 @@ func TestNumgen(t *testing.T) {
 	})
 }
 
-// Who asks for ids of a name that nobody has made is told, once, also where the ids are
-// then made in the client's own process.
-func TestNewGeneratorIsTold(t *testing.T) {
+// An implicitly created generator is reported once, also when its IDs are generated locally.
+func TestOnNewGeneratorIsCalledOnce(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		var told []string
 		g := numgenClientWith(t, client.Config{OnNewGenerator: func(name, kind string) { told = append(told, name+" "+kind) }})
@@ -182,7 +181,7 @@ func TestLeasedWorkerGeneratesUniqueIDs(t *testing.T) {
 	})
 }
 
-// Leased segments: what is not used goes back and is given out again.
+// The unused numbers of a leased segment are returned and issued again.
 func TestLeaseSegment(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := numgenClient(t)

@@ -35,7 +35,7 @@ func (p Pipelines) Apply(ctx context.Context, name string, spec PipelineSpec, o 
 // List returns all pipelines, by name.
 func (p Pipelines) List(ctx context.Context) ([]Pipeline, error) {
 	pipelines := []Pipeline{}
-	for page, err := range pagesOf(ctx, p.c, &api.List, &api.ListRequest{}, func(r *api.ListRequest, l *api.PipelineList) bool {
+	for page, err := range paginate(ctx, p.c, &api.List, &api.ListRequest{}, func(r *api.ListRequest, l *api.PipelineList) bool {
 		r.PageToken = l.NextPageToken
 		return r.PageToken != ""
 	}) {

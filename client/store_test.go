@@ -33,22 +33,22 @@ import (
 	"nekoq/warehouse/warehousetest"
 )
 
-// store is warehouse behind several native doors, as the nodes of a cluster are to a
-// client: one state, and doors that come and go.
+// store is one key-value store behind several client ports that can stop and start. To a client it looks
+// like a cluster.
 type store struct {
-	t     *testing.T
-	node  *warehousetest.Node
-	host  loopback.Host
-	open  func(ctx context.Context, dst []byte) ([]byte, error)
-	doors map[string]*door
-	wg    sync.WaitGroup
+	t         *testing.T
+	node      *warehousetest.Node
+	host      loopback.Host
+	open      func(ctx context.Context, dst []byte) ([]byte, error)
+	listeners map[string]*listener
+	wg        sync.WaitGroup
 }
 
-// door is one native door. asks counts what it was asked.
-type door struct {
-	asks   authtest.Recorder
-	keeps  atomic.Int64 // questions for the writing of leases
-	claims atomic.Int64 // and of locks
+// listener is one client port, which counts its requests.
+type listener struct {
+	requests authtest.Recorder
+	keeps    atomic.Int64 // questions for the writing of leases
+	claims   atomic.Int64 // and of locks
 
 	mu    sync.Mutex
 	ln    net.Listener
@@ -56,14 +56,14 @@ type door struct {
 	conns []net.Conn
 }
 
-func (d *door) Allow(ctx context.Context, p auth.Principal, a auth.Action, r auth.Resource) error {
+func (d *listener) Allow(ctx context.Context, p auth.Principal, a auth.Action, r auth.Resource) error {
 	if r.Kind == "lease" && a == auth.Write {
 		d.keeps.Add(1)
 	}
 	if r.Kind == "lock" && a == auth.Write {
 		d.claims.Add(1)
 	}
-	return d.asks.Allow(ctx, p, a, r)
+	return d.requests.Allow(ctx, p, a, r)
 }
 
 func newStore(t *testing.T, names ...string) *store {
@@ -78,20 +78,20 @@ func newStore(t *testing.T, names ...string) *store {
 	require.NoError(t, err)
 	r, err := local.New(local.Options{NodeID: "n1", Machine: m, Clock: clock.System(), Config: local.DefaultConfig()})
 	require.NoError(t, err)
-	s := &store{t: t, node: warehousetest.NewNode(t, r, hub, nil), host: loopback.For(t), doors: map[string]*door{}}
+	s := &store{t: t, node: warehousetest.NewNode(t, r, hub, nil), host: loopback.For(t), listeners: map[string]*listener{}}
 	s.open = func(ctx context.Context, dst []byte) ([]byte, error) {
 		res, err := r.Propose(ctx, state.OpenSession(0))
 		return append(dst, res.Data...), err
 	}
 	r.Start()
 	for _, n := range names {
-		s.doors[n] = &door{ln: loopback.Listen(t)}
+		s.listeners[n] = &listener{ln: loopback.Listen(t)}
 		s.start(n)
 	}
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
-		for n := range s.doors {
+		for n := range s.listeners {
 			s.stop(n)
 		}
 		s.wg.Wait()
@@ -103,7 +103,7 @@ func newStore(t *testing.T, names ...string) *store {
 }
 
 func (s *store) start(name string) {
-	d := s.doors[name]
+	d := s.listeners[name]
 	mux := wire.NewMux()
 	operation.Serve(mux, operation.NewGate(d, operation.Pages{Default: 1000, Max: 1000}), s.node.KV.Operations())
 	mux.Unary(wire.MethodSessionOpen, "system.session_open", func(ctx context.Context, _, dst []byte) ([]byte, error) { return s.open(ctx, dst) })
@@ -112,9 +112,9 @@ func (s *store) start(name string) {
 	d.srv = wire.NewServer(mux, wire.ServerOptions{})
 }
 
-// stop ends a door as a crash would: its connections break.
+// stop stops a listener and breaks its connections, as a crash would.
 func (s *store) stop(name string) {
-	d := s.doors[name]
+	d := s.listeners[name]
 	d.mu.Lock()
 	srv, conns := d.srv, d.conns
 	d.srv, d.conns = nil, nil
@@ -131,7 +131,7 @@ func (s *store) stop(name string) {
 }
 
 func (s *store) dial(ctx context.Context, name string) (net.Conn, error) {
-	d := s.doors[name]
+	d := s.listeners[name]
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.srv == nil {
@@ -153,9 +153,9 @@ func (s *store) dial(ctx context.Context, name string) (net.Conn, error) {
 	return c, nil
 }
 
-// cut ends the connections of a door, which stays up.
+// cut breaks the connections of a listener, which stays up.
 func (s *store) cut(name string) {
-	d := s.doors[name]
+	d := s.listeners[name]
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, c := range d.conns {
@@ -232,7 +232,7 @@ func TestTxn(t *testing.T) {
 	})
 }
 
-func TestTxnRefusals(t *testing.T) {
+func TestInvalidTxnIsRejected(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := newStore(t, "a")
 		c, ctx := s.client("a"), t.Context()
@@ -272,9 +272,9 @@ func TestTxnRefusals(t *testing.T) {
 	})
 }
 
-// Counters that many clients raise with compare-and-set over cut connections and doors
-// that stop lose and double nothing.
-func TestTxnOnceOverLostConnections(t *testing.T) {
+// Many clients increment counters with compare-and-set while connections break and listeners stop. No
+// increment is lost or duplicated.
+func TestTxnAppliesOnceDespiteLostConnections(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := newStore(t, "a", "b")
 		const clients, each = 4, 25
@@ -419,7 +419,7 @@ func TestSession(t *testing.T) {
 		c, ctx := s.client("a"), t.Context()
 		on, err := c.Leases().Session(ctx, 3*time.Second)
 		require.NoError(t, err)
-		wait.For(t, "it is kept alive", func() bool { return s.doors["a"].keeps.Load() >= 4 })
+		wait.For(t, "it is kept alive", func() bool { return s.listeners["a"].keeps.Load() >= 4 })
 		require.NoError(t, on.Err())
 		require.NoError(t, on.Close(ctx))
 		<-on.Done()
@@ -442,15 +442,14 @@ func TestSession(t *testing.T) {
 	})
 }
 
-// A range, and a transaction that only reads, are not sent to the next server when their
-// connection breaks: a request that ends servers would end all of them. A single key is
-// asked for again.
+// A range or read-only transaction is not retried on the next server when its connection breaks, because
+// a request that crashes one server would crash them all. A read of a single key is retried.
 func TestLargeReadsGoToOneServer(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := newStore(t, "a", "b")
 		var asked atomic.Int64
-		for name, d := range s.doors {
-			d.asks.Answer = func(authtest.Ask) error {
+		for name, d := range s.listeners {
+			d.requests.Answer = func(authtest.Ask) error {
 				if asked.Add(1) == 1 {
 					s.cut(name)
 				}

@@ -11,22 +11,22 @@ import (
 	configapi "nekoq/warehouse/config/api"
 )
 
-// Step is one operation of a transaction over services.
+// Step is one operation of a cross-service transaction; see [Client.Transact].
 type Step interface {
 	encode(context.Context) (api.Step, error)
-	decode(answer []byte) error
+	decode(resp []byte) error
 }
 
-// StepOf is a Step whose answer can be read once the transaction has taken effect.
+// StepOf is a Step with a typed response. Transact stores the response in Answer if the transaction succeeds.
 type StepOf[Q, A any] struct {
 	call    *operation.Call[Q, A]
 	request *Q
 	Answer  *A
 }
 
-// NewStep makes a step of any operation that can be one, such as areas.create.
-func NewStep[Q, A any](call *operation.Call[Q, A], q *Q) *StepOf[Q, A] {
-	return &StepOf[Q, A]{call: call, request: q}
+// NewStep returns a step for any operation that is allowed in transactions, such as areas.create.
+func NewStep[Q, A any](call *operation.Call[Q, A], req *Q) *StepOf[Q, A] {
+	return &StepOf[Q, A]{call: call, request: req}
 }
 
 func (s *StepOf[Q, A]) encode(ctx context.Context) (api.Step, error) {
@@ -38,13 +38,13 @@ func (s *StepOf[Q, A]) encode(ctx context.Context) (api.Step, error) {
 	return api.Step{Do: s.call.Name, With: b}, err
 }
 
-func (s *StepOf[Q, A]) decode(answer []byte) error {
+func (s *StepOf[Q, A]) decode(resp []byte) error {
 	s.Answer = new(A)
-	return operation.Decode(answer, s.Answer)
+	return operation.Decode(resp, s.Answer)
 }
 
-// Transact carries out steps of any services in one change: all of them, or none. It gives the
-// store revision after them. An error tells which step was refused.
+// Transact applies steps of any services atomically, and returns the resulting store revision. If a step
+// is rejected, none takes effect, and the error names the step.
 //
 //	_, err := c.Transact(ctx,
 //		c.KV().Txn().If(client.IfMissing("orders/17")).Then(client.OpPut("orders/17", order)).Step(),
@@ -57,34 +57,34 @@ func (c *Client) Transact(ctx context.Context, steps ...Step) (revision uint64, 
 		}
 	}
 
-	a, err := Call(ctx, c, &api.Transact, &r)
+	resp, err := Call(ctx, c, &api.Transact, &r)
 	if err != nil {
 		return 0, err
 	}
-	if len(a.Answers) != len(steps) {
-		return 0, errs.New(errs.ProtocolViolation, "%d steps returned %d responses", len(steps), len(a.Answers))
+	if len(resp.Answers) != len(steps) {
+		return 0, errs.New(errs.ProtocolViolation, "%d steps returned %d responses", len(steps), len(resp.Answers))
 	}
 	for i, s := range steps {
-		if err := s.decode(a.Answers[i]); err != nil {
+		if err := s.decode(resp.Answers[i]); err != nil {
 			return 0, err
 		}
 	}
-	return a.Revision, nil
+	return resp.Revision, nil
 }
 
-// Step makes the transaction a step of a larger one. When its conditions do not hold, nothing of
-// that happens; so it has no Else.
+// Step returns t as a step of a cross-service transaction. If its conditions do not hold, that whole
+// transaction fails, so t must have no Else branch.
 func (t *Txn) Step() *StepOf[warehouseapi.Txn, TxnResult] {
-	return NewStep(&warehouseapi.Transact, &t.t)
+	return NewStep(&warehouseapi.Transact, &t.req)
 }
 
-// PublishStep publishes messages.
+// PublishStep returns a step that publishes messages.
 func PublishStep(topic string, messages ...NewMessage) *StepOf[Publication, Published] {
 	return NewStep(&mqapi.Publish, &Publication{Topic: topic, Messages: messages})
 }
 
-// AckStep acknowledges messages of a queue. When another worker has one of them by now, nothing
-// of the transaction happens: so what a message causes happens once.
+// AckStep returns a step that acknowledges messages of a queue. The transaction fails if one of them was
+// redelivered to another consumer, so the effects of a message are applied only once.
 func AckStep(queue string, messages ...Message) *StepOf[SettleMessages, mqapi.Settled] {
 	r := SettleMessages{Queue: queue, Action: mqapi.Ack, Receipts: make([]string, len(messages))}
 	for i := range messages {
@@ -93,7 +93,7 @@ func AckStep(queue string, messages ...Message) *StepOf[SettleMessages, mqapi.Se
 	return NewStep(&mqapi.Settle, &r)
 }
 
-// ConfigStep publishes a content of the configuration.
+// ConfigStep returns a step that publishes the content of a configuration item.
 func ConfigStep(area, group, key string, content []byte) *StepOf[configapi.PublishRequest, configapi.Item] {
 	return NewStep(&configapi.Publish, &configapi.PublishRequest{Address: configapi.Address{Area: area, Group: group, Key: key}, Bytes: content})
 }

@@ -11,40 +11,40 @@ import (
 type (
 	// KeyChild is a key or a folder of the tree of keys.
 	KeyChild = api.TreeChild
-	// KeyCopy asks for a copy or a move, KeyCopied answers it.
+	// KeyCopy is the request of KV.Copy, and KeyCopied its result.
 	KeyCopy   = api.CopyRequest
 	KeyCopied = api.Copied
 )
 
-// What becomes of keys that stand under the new names of a copy already.
+// Policies for destination keys of a copy that already exist.
 const (
 	RefuseExisting  = api.RefuseExisting
 	SkipExisting    = api.SkipExisting
 	ReplaceExisting = api.ReplaceExisting
 )
 
-// Tree goes through what stands directly below a prefix: keys, and folders with the number of
-// keys in them. It costs what these cost, however many keys are below them. It ends after
-// the first error. Options: Stale, WithLimit, which is that of a page.
+// Tree iterates over the direct children of a prefix: keys, and folders with their key counts. Its cost
+// depends on the number of children, not on the number of keys below them. It ends after the first error.
+// Options: Stale, and WithLimit for the page size.
 func (k *KV) Tree(ctx context.Context, prefix string, opts ...KVOption) iter.Seq2[KeyChild, error] {
-	r := api.TreeRequest{Prefix: []byte(prefix), Limit: pageKeys}
+	req := api.TreeRequest{Prefix: []byte(prefix), Limit: defaultPageKeys}
 	for _, o := range opts {
 		switch o.kind {
 		case optStale:
-			r.Stale = true
+			req.Stale = true
 		case optLimit:
-			r.Limit = int(o.number)
+			req.Limit = int(o.number)
 		default:
-			return func(yield func(KeyChild, error) bool) { yield(KeyChild{}, o.misplaced("Tree")) }
+			return func(yield func(KeyChild, error) bool) { yield(KeyChild{}, o.unsupportedError("Tree")) }
 		}
 	}
 
 	return func(yield func(KeyChild, error) bool) {
-		pages := pagesOf(ctx, k.client(), &api.Tree, &r, func(r *api.TreeRequest, a *api.TreeLevel) bool {
-			if a.More {
-				r.After = a.Children[len(a.Children)-1].Name
+		pages := paginate(ctx, k.client(), &api.Tree, &req, func(req *api.TreeRequest, resp *api.TreeLevel) bool {
+			if resp.More {
+				req.After = resp.Children[len(resp.Children)-1].Name
 			}
-			return a.More
+			return resp.More
 		})
 		for page, err := range pages {
 			if err != nil {
@@ -60,20 +60,19 @@ func (k *KV) Tree(ctx context.Context, prefix string, opts ...KVOption) iter.Seq
 	}
 }
 
-// Copy gives a key, or a folder with all below it, another name, beside the old one or in its
-// place. It is all or nothing.
-func (k *KV) Copy(ctx context.Context, r KeyCopy) (KeyCopied, error) {
-	return value(Call(ctx, k.client(), &api.Copy, &r))
+// Copy atomically copies or moves a key, or a folder with everything below it.
+func (k *KV) Copy(ctx context.Context, req KeyCopy) (KeyCopied, error) {
+	return value(Call(ctx, k.client(), &api.Copy, &req))
 }
 
-// pagesOf asks for page after page until next, which changes the request, says that there is
-// none. It ends after the first error.
-func pagesOf[Q, A any](ctx context.Context, c *Client, call *operation.Call[Q, A], first *Q, next func(r *Q, a *A) bool) iter.Seq2[*A, error] {
+// paginate iterates over the pages of a list. next updates the request for the following page, and
+// reports whether there is one. The iteration ends after the first error.
+func paginate[Q, A any](ctx context.Context, c *Client, call *operation.Call[Q, A], first *Q, next func(req *Q, resp *A) bool) iter.Seq2[*A, error] {
 	return func(yield func(*A, error) bool) {
-		r := *first
+		req := *first
 		for {
-			page, err := Call(ctx, c, call, &r)
-			if !yield(page, err) || err != nil || !next(&r, page) {
+			page, err := Call(ctx, c, call, &req)
+			if !yield(page, err) || err != nil || !next(&req, page) {
 				return
 			}
 		}

@@ -9,9 +9,9 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// What transactions are made of.
+// Types used by key-value transactions.
 type (
-	// TxnResult answers a transaction.
+	// TxnResult is the result of a transaction.
 	TxnResult = api.TxnResult
 	// TxnOp is one operation: OpPut, OpDelete, OpGet, OpRange, OpTxn.
 	TxnOp = api.Op
@@ -19,22 +19,21 @@ type (
 	TxnIf = api.Compare
 	// KeySpan is a key or a range of keys.
 	KeySpan = api.Span
-	// RangeRequest reads a span with every option that there is.
+	// RangeRequest is a read of a span, with all available options.
 	RangeRequest = api.RangeRequest
-	// RangeResult answers it.
+	// RangeResult is the response to a RangeRequest.
 	RangeResult = api.RangeResult
 	// Token is the fencing token of a lock, an election or a key.
 	Token = api.Token
 )
 
-// SpanOf is one key, SpanPrefix the keys with a prefix, SpanRange those from start up
-// to but not including end ("" is no bound).
+// SpanOf returns the span of a single key.
 func SpanOf(key string) KeySpan { return api.One([]byte(key)) }
 
-// SpanPrefix: see SpanOf.
+// SpanPrefix returns the span of all keys with a prefix.
 func SpanPrefix(prefix string) KeySpan { return api.Prefix([]byte(prefix)) }
 
-// SpanRange: see SpanOf.
+// SpanRange returns the span from start up to but not including end. An empty end means no upper bound.
 func SpanRange(start, end string) KeySpan {
 	if end == "" {
 		return api.FromKey([]byte(start))
@@ -42,8 +41,8 @@ func SpanRange(start, end string) KeySpan {
 	return api.Span{Key: []byte(start), End: []byte(end)}
 }
 
-// OpPut writes a key and answers with the version before, so it needs the right to read too.
-// Options: WithTTL, WithLease; with another one Commit refuses the transaction.
+// OpPut writes a key and returns its previous version, so it also requires read permission. Options:
+// WithTTL, WithLease. Any other option makes Commit fail.
 func OpPut(key string, value []byte, opts ...KVOption) TxnOp {
 	p := &api.PutOp{Key: []byte(key), Value: value, Prev: true}
 	for _, o := range opts {
@@ -59,7 +58,7 @@ func OpPut(key string, value []byte, opts ...KVOption) TxnOp {
 	return TxnOp{Put: p}
 }
 
-// OpDelete deletes a span and answers with what was deleted, so it needs the right to read too.
+// OpDelete deletes a span and returns the deleted keys, so it also requires read permission.
 func OpDelete(s KeySpan) TxnOp { return TxnOp{Delete: &api.DeleteOp{Span: s, Prev: true}} }
 
 // OpGet reads a key.
@@ -68,56 +67,59 @@ func OpGet(key string) TxnOp { return OpRange(RangeRequest{Span: SpanOf(key)}) }
 // OpRange reads a span.
 func OpRange(r RangeRequest) TxnOp { return TxnOp{Range: &r} }
 
-// IfMissing demands that a key does not exist.
+// IfMissing is true if the key does not exist.
 func IfMissing(key string) TxnIf { return TxnIf{Span: SpanOf(key), Target: api.CompareCreate} }
 
-// IfExists demands that a key exists.
+// IfExists is true if the key exists.
 func IfExists(key string) TxnIf {
 	return TxnIf{Span: SpanOf(key), Target: api.CompareCreate, Result: api.Greater}
 }
 
-// IfModRevision demands that a key is at a mod revision.
+// IfModRevision is true if the key has the mod revision rev.
 func IfModRevision(key string, rev uint64) TxnIf {
 	return TxnIf{Span: SpanOf(key), Target: api.CompareMod, Number: int64(rev)}
 }
 
-// IfValue demands that a key has a value.
+// IfValue is true if the key has this value.
 func IfValue(key string, value []byte) TxnIf {
 	return TxnIf{Span: SpanOf(key), Target: api.CompareValue, Value: value}
 }
 
-// Txn is a transaction that is being made. It is used by one goroutine.
+// Txn builds a key-value transaction. It is not safe for concurrent use.
 type Txn struct {
-	k *KV
-	t api.Txn
+	kv  *KV
+	req api.Txn
 }
 
-// Txn begins a transaction: If, Then, Else, Holding, Commit.
-func (k *KV) Txn() *Txn { return &Txn{k: k} }
+// Txn starts a transaction. Build it with If, Then, Else and Holding, and run it with Commit.
+func (kv *KV) Txn() *Txn { return &Txn{kv: kv} }
 
-// If adds conditions, all of which must hold for Then to be carried out.
-func (t *Txn) If(c ...TxnIf) *Txn { t.t.If = append(t.t.If, c...); return t }
+// If adds conditions, all of which must hold for the Then operations to run.
+func (t *Txn) If(c ...TxnIf) *Txn { t.req.If = append(t.req.If, c...); return t }
 
-// Then adds operations for when all conditions hold.
-func (t *Txn) Then(o ...TxnOp) *Txn { t.t.Then = append(t.t.Then, o...); return t }
+// Then adds operations that run if all conditions hold.
+func (t *Txn) Then(o ...TxnOp) *Txn { t.req.Then = append(t.req.Then, o...); return t }
 
-// Else adds operations for when one does not.
-func (t *Txn) Else(o ...TxnOp) *Txn { t.t.Else = append(t.t.Else, o...); return t }
+// Else adds operations that run if any condition fails.
+func (t *Txn) Else(o ...TxnOp) *Txn { t.req.Else = append(t.req.Else, o...); return t }
 
-// Holding demands that locks or elections are still held under their tokens; when one
-// is not, nothing is done and the error has the code stale_token.
-func (t *Txn) Holding(tokens ...Token) *Txn { t.t.Holding = append(t.t.Holding, tokens...); return t }
+// Holding fences the transaction with tokens of locks or elections. If one of them is no longer current,
+// the transaction has no effect and fails with the code stale_token.
+func (t *Txn) Holding(tokens ...Token) *Txn {
+	t.req.Holding = append(t.req.Holding, tokens...)
+	return t
+}
 
-// OpTxn makes a transaction an operation of another one.
-func OpTxn(t *Txn) TxnOp { return TxnOp{Txn: &t.t} }
+// OpTxn nests a transaction in another one.
+func OpTxn(t *Txn) TxnOp { return TxnOp{Txn: &t.req} }
 
-// whole refuses an operation that is none: on the wire it would be an empty transaction.
-func whole(t *api.Txn) error {
+// validateOps rejects a zero TxnOp, which would be encoded as an empty nested transaction.
+func validateOps(t *api.Txn) error {
 	for _, ops := range [][]TxnOp{t.Then, t.Else} {
 		for i := range ops {
 			switch o := &ops[i]; {
 			case o.Txn != nil:
-				if err := whole(o.Txn); err != nil {
+				if err := validateOps(o.Txn); err != nil {
 					return err
 				}
 			case o.Put == nil && o.Delete == nil && o.Range == nil:
@@ -128,28 +130,28 @@ func whole(t *api.Txn) error {
 	return nil
 }
 
-// onlyReads tells whether a transaction changes nothing, whatever its conditions say.
-func onlyReads(t *api.Txn) bool {
-	writes := func(o TxnOp) bool { return o.Put != nil || o.Delete != nil || o.Txn != nil && !onlyReads(o.Txn) }
+// isReadOnly reports whether neither branch of a transaction writes.
+func isReadOnly(t *api.Txn) bool {
+	writes := func(o TxnOp) bool { return o.Put != nil || o.Delete != nil || o.Txn != nil && !isReadOnly(o.Txn) }
 	return !slices.ContainsFunc(t.Then, writes) && !slices.ContainsFunc(t.Else, writes)
 }
 
-// Commit carries it out. A lost answer is asked for again, never carried out twice; that of
-// a transaction without writes is not, as with Range.
+// Commit runs the transaction. If the response is lost, it is retried and still takes effect only once. A
+// read-only transaction is not retried in that case; see [KV.Range].
 func (t *Txn) Commit(ctx context.Context) (res TxnResult, err error) {
-	if err := whole(&t.t); err != nil {
+	if err := validateOps(&t.req); err != nil {
 		return res, err
 	}
 	call := api.Transact
-	if onlyReads(&t.t) {
+	if isReadOnly(&t.req) {
 		call.Effect = operation.ReadMuch
 	}
-	return value(Call(ctx, t.k.client(), &call, &t.t))
+	return value(Call(ctx, t.kv.client(), &call, &t.req))
 }
 
-// Range reads a span. If the connection is lost while many keys are read without a bound of
-// bytes, that is an error of the code unavailable and no other server is asked by itself:
-// the answer may have been too much for the server.
+// Range reads a span. If the connection is lost during a read of several keys without MaxBytes, Range
+// fails with the code unavailable and does not try another server, because the size of the response may
+// have crashed the first.
 func (k *KV) Range(ctx context.Context, r RangeRequest) (RangeResult, error) {
 	call := api.Range
 	if r.Single() || r.MaxBytes > 0 {
@@ -158,8 +160,7 @@ func (k *KV) Range(ctx context.Context, r RangeRequest) (RangeResult, error) {
 	return value(Call(ctx, k.client(), &call, &r))
 }
 
-// DeletePrefix deletes all keys with a prefix as one revision, and tells how many.
-// Options: WhileHeld, DryRun.
+// DeletePrefix deletes all keys with a prefix in one revision, and reports their number. Options: WhileHeld, DryRun.
 func (k *KV) DeletePrefix(ctx context.Context, prefix string, opts ...KVOption) (KeyDelete, error) {
 	r := api.DeleteOp{Span: SpanPrefix(prefix)}
 	for _, o := range opts {
@@ -169,7 +170,7 @@ func (k *KV) DeletePrefix(ctx context.Context, prefix string, opts ...KVOption) 
 		case optDryRun:
 			r.DryRun = true
 		default:
-			return KeyDelete{}, o.misplaced("DeletePrefix")
+			return KeyDelete{}, o.unsupportedError("DeletePrefix")
 		}
 	}
 	return value(Call(ctx, k.client(), &api.DeleteRange, &r))

@@ -9,18 +9,18 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// What warehouse gives. Keys are any bytes; the SDK takes them as strings.
+// Types used by [KV]. Keys are arbitrary bytes, which the SDK accepts as strings.
 type (
 	// KeyValue is a key at one revision.
 	KeyValue = api.KV
-	// KeyRead is the answer to a read: KV is set when Found.
+	// KeyRead is the result of a read. Its field KV is set if Found is true.
 	KeyRead = api.GetResult
-	// KeyWrite is the answer to a put, KeyDelete to a delete.
+	// KeyWrite is the result of a put, and KeyDelete the result of a delete.
 	KeyWrite  = api.PutResult
 	KeyDelete = api.DeleteResult
-	// KeyHistory is the versions of a key, newest first.
+	// KeyHistory lists the versions of a key, newest first.
 	KeyHistory = api.HistoryResult
-	// KeyEvent is one change of a watch.
+	// KeyEvent is one change reported by a watch.
 	KeyEvent = api.Event
 )
 
@@ -30,10 +30,10 @@ const (
 	KeyDeleted = api.EventDelete
 )
 
-// KV is warehouse: small, consistent data with revisions, history and watches.
+// KV returns the API of the key-value store.
 func (c *Client) KV() *KV { return (*KV)(c) }
 
-// KV is safe for concurrent use.
+// KV accesses the key-value store, which holds small, strongly consistent data with revisions, history and watches.
 type KV Client
 
 func (k *KV) client() *Client { return (*Client)(k) }
@@ -54,7 +54,7 @@ func (k *KV) Put(ctx context.Context, key string, value []byte, opts ...KVOption
 		case optHeld:
 			r.Holding = append(r.Holding, o.token)
 		default:
-			return res, o.misplaced("Put")
+			return res, o.unsupportedError("Put")
 		}
 	}
 
@@ -65,14 +65,13 @@ func (k *KV) Put(ctx context.Context, key string, value []byte, opts ...KVOption
 	return res, err
 }
 
-// CompareAndSet writes a key that is at mod revision rev; 0 means that it must not
-// exist. Otherwise the error has the code revision_mismatch.
+// CompareAndSet writes a key only if its mod revision is rev, where 0 means that it must not exist.
+// Otherwise it fails with the code revision_mismatch.
 func (k *KV) CompareAndSet(ctx context.Context, key string, rev uint64, value []byte, opts ...KVOption) (KeyWrite, error) {
 	return k.Put(ctx, key, value, append(opts[:len(opts):len(opts)], IfRevision(rev))...)
 }
 
-// Delete deletes a key; PrevRevision of the answer is 0 when there was none.
-// Options: IfRevision, WhileHeld.
+// Delete deletes a key. The result's PrevRevision is 0 if the key did not exist. Options: IfRevision, WhileHeld.
 func (k *KV) Delete(ctx context.Context, key string, opts ...KVOption) (KeyDelete, error) {
 	r := api.DeleteOp{Span: SpanOf(key)}
 	for _, o := range opts {
@@ -82,14 +81,13 @@ func (k *KV) Delete(ctx context.Context, key string, opts ...KVOption) (KeyDelet
 		case optHeld:
 			r.Holding = append(r.Holding, o.token)
 		default:
-			return KeyDelete{}, o.misplaced("Delete")
+			return KeyDelete{}, o.unsupportedError("Delete")
 		}
 	}
 	return value(Call(ctx, k.client(), &api.Delete, &r))
 }
 
-// Get reads a key; a missing one is an error of the code not_found. Options: Stale,
-// AtRevision.
+// Get reads a key. It fails with the code not_found if the key does not exist. Options: Stale, AtRevision.
 func (k *KV) Get(ctx context.Context, key string, opts ...KVOption) (KeyValue, error) {
 	r, err := k.Read(ctx, key, opts...)
 	if err != nil {
@@ -102,8 +100,8 @@ func (k *KV) Get(ctx context.Context, key string, opts ...KVOption) (KeyValue, e
 	return r.KV, nil
 }
 
-// Read is Get with all that the answer says: the store's revision, of a stale read
-// the lag, and whether the key was found.
+// Read is like Get, but returns the full response: whether the key was found, the store's revision, and
+// the lag of a stale read. A missing key is not an error.
 func (k *KV) Read(ctx context.Context, key string, opts ...KVOption) (res KeyRead, err error) {
 	r := api.GetRequest{Key: []byte(key)}
 	for _, o := range opts {
@@ -113,7 +111,7 @@ func (k *KV) Read(ctx context.Context, key string, opts ...KVOption) (res KeyRea
 		case optAt:
 			r.Revision = o.number
 		default:
-			return res, o.misplaced("Get")
+			return res, o.unsupportedError("Get")
 		}
 	}
 	b, err := k.client().read(ctx, api.Get.Method, r.Append(nil))
@@ -123,24 +121,25 @@ func (k *KV) Read(ctx context.Context, key string, opts ...KVOption) (res KeyRea
 	return res, err
 }
 
-// pageKeys and pageBytes bound a page where the caller names no limit, and each page of All.
+// The limits of one page of keys. WithLimit overrides defaultPageKeys.
 const (
-	pageKeys  = 1000
-	pageBytes = 4 << 20
+	defaultPageKeys = 1000
+	maxPageBytes    = 4 << 20
 )
 
-// List gives a page of the keys with a prefix, in byte order. More says that others follow.
-// Options: Stale, AtRevision, WithLimit, KeysOnly, WithCount.
+// List returns the first page of the keys with a prefix, in byte order. The result's More is true if
+// further keys exist; All iterates over all of them. Options: Stale, AtRevision, WithLimit, KeysOnly,
+// WithCount.
 func (k *KV) List(ctx context.Context, prefix string, opts ...KVOption) (RangeResult, error) {
-	r, err := rangeOf(SpanPrefix(prefix), opts)
+	r, err := newRangeRequest(SpanPrefix(prefix), opts)
 	if err != nil {
 		return RangeResult{}, err
 	}
 	return k.Range(ctx, r)
 }
 
-func rangeOf(span KeySpan, opts []KVOption) (RangeRequest, error) {
-	r := RangeRequest{Span: span, Limit: pageKeys, MaxBytes: pageBytes, SkipCount: true}
+func newRangeRequest(span KeySpan, opts []KVOption) (RangeRequest, error) {
+	r := RangeRequest{Span: span, Limit: defaultPageKeys, MaxBytes: maxPageBytes, SkipCount: true}
 	for _, o := range opts {
 		switch o.kind {
 		case optStale:
@@ -156,14 +155,14 @@ func rangeOf(span KeySpan, opts []KVOption) (RangeRequest, error) {
 		case optCount:
 			r.SkipCount = false
 		default:
-			return r, o.misplaced("List")
+			return r, o.unsupportedError("List")
 		}
 	}
 	return r, nil
 }
 
-// All goes through all keys with a prefix, as of one revision. It ends after the first
-// error. Options: those of List; WithLimit is that of a page.
+// All iterates over all keys with a prefix, as of one revision. It ends after the first error. It accepts
+// the options of List, and WithLimit sets the page size.
 func (k *KV) All(ctx context.Context, prefix string, opts ...KVOption) iter.Seq2[KeyValue, error] {
 	return func(yield func(KeyValue, error) bool) {
 		for page, err := range k.Pages(ctx, SpanPrefix(prefix), opts...) {
@@ -180,11 +179,11 @@ func (k *KV) All(ctx context.Context, prefix string, opts ...KVOption) iter.Seq2
 	}
 }
 
-// Pages goes through the keys of a span page by page, as of one revision. It ends after the
-// first error. Options: those of List.
+// Pages iterates over the keys of a span page by page, as of one revision. It ends after the first error.
+// It accepts the options of List.
 func (k *KV) Pages(ctx context.Context, span KeySpan, opts ...KVOption) iter.Seq2[RangeResult, error] {
 	return func(yield func(RangeResult, error) bool) {
-		r, err := rangeOf(span, opts)
+		r, err := newRangeRequest(span, opts)
 		for err == nil {
 			var page RangeResult
 			if page, err = k.Range(ctx, r); err != nil {
@@ -202,8 +201,8 @@ func (k *KV) Pages(ctx context.Context, span KeySpan, opts ...KVOption) iter.Seq
 	}
 }
 
-// History gives the versions of a key, newest first, deletions included. Options:
-// Stale, WithLimit, BeforeRevision, KeysOnly.
+// History returns the versions of a key, including deletions, newest first. Options: Stale, WithLimit,
+// BeforeRevision, KeysOnly.
 func (k *KV) History(ctx context.Context, key string, opts ...KVOption) (res KeyHistory, err error) {
 	r := api.HistoryRequest{Key: []byte(key)}
 	for _, o := range opts {
@@ -217,21 +216,20 @@ func (k *KV) History(ctx context.Context, key string, opts ...KVOption) (res Key
 		case optKeysOnly:
 			r.KeysOnly = true
 		default:
-			return res, o.misplaced("History")
+			return res, o.unsupportedError("History")
 		}
 	}
 	return value(Call(ctx, k.client(), &api.GetHistory, &r))
 }
 
-// Watch begins to watch the keys with a prefix: the changes from now on, or after
-// the revision of AfterRevision. It goes on over the loss of a connection or
-// server, in order, without gaps or repeats. ctx bounds the watch's life. Options:
-// AfterRevision, WithPrev, KeysOnly.
+// Watch watches the keys with a prefix until ctx ends. It starts now, or at the revision given by
+// AfterRevision. Changes arrive in order, without gaps or duplicates, even across the loss of a
+// connection or server. Options: AfterRevision, WithPrev, KeysOnly.
 func (k *KV) Watch(ctx context.Context, prefix string, opts ...KVOption) (*KeyWatch, error) {
 	return k.watch(ctx, api.WatchRequest{Start: []byte(prefix), End: api.PrefixEnd([]byte(prefix))}, opts)
 }
 
-// WatchKey is Watch of one key.
+// WatchKey is like Watch, for a single key.
 func (k *KV) WatchKey(ctx context.Context, key string, opts ...KVOption) (*KeyWatch, error) {
 	return k.watch(ctx, api.WatchRequest{Start: []byte(key), Exact: true}, opts)
 }
@@ -247,7 +245,7 @@ func (k *KV) watch(ctx context.Context, req api.WatchRequest, opts []KVOption) (
 		case optKeysOnly:
 			req.KeysOnly = true
 		default:
-			return nil, o.misplaced("Watch")
+			return nil, o.unsupportedError("Watch")
 		}
 	}
 
@@ -258,62 +256,62 @@ func (k *KV) watch(ctx context.Context, req api.WatchRequest, opts []KVOption) (
 	}
 	w.Messages = m
 
-	// The first answer tells where the watch stands: whoever has a watch misses
-	// nothing that happens after.
-	if err := w.begin(ctx, k.client().cfg.Timeout); err != nil {
+	// The first message carries the start revision. Waiting for it ensures that the caller misses no
+	// change made after Watch returns.
+	if err := w.awaitStart(ctx, k.client().cfg.Timeout); err != nil {
 		w.Close()
 		return nil, err
 	}
 	return w, nil
 }
 
-// begin waits for the first answer, for no longer than limit.
-func (w *KeyWatch) begin(ctx context.Context, limit time.Duration) error {
-	first, cancel := context.WithTimeout(ctx, limit)
+// awaitStart waits up to timeout for the first message.
+func (w *KeyWatch) awaitStart(ctx context.Context, timeout time.Duration) error {
+	startCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	_, err := w.step(first)
-	if err != nil && first.Err() != nil && ctx.Err() == nil {
-		return w.s.startTimeoutError(limit)
+	_, err := w.nextBatch(startCtx)
+	if err != nil && startCtx.Err() != nil && ctx.Err() == nil {
+		return w.s.startTimeoutError(timeout)
 	}
 	return err
 }
 
-// KeyWatch is read by one goroutine.
+// KeyWatch is a watch of keys. Only one goroutine may read it.
 type KeyWatch struct {
 	*Messages[api.WatchBatch]
-	req api.WatchRequest // After is kept at the last revision that was seen whole
+	req api.WatchRequest // After tracks the last revision received in full
 }
 
-// Next waits for the next changes: whole revisions, in order. When its context ends
-// it may be called again. An error of the code compacted means that the history up
-// to where the watch stands is gone: read the keys anew.
+// Next waits for the next changes, and returns complete revisions in order. After a context error it may
+// be called again. The code compacted means that changes the watch has not seen were discarded; read the
+// keys again.
 func (w *KeyWatch) Next(ctx context.Context) ([]KeyEvent, error) {
 	for {
-		evs, err := w.step(ctx)
+		evs, err := w.nextBatch(ctx)
 		if err != nil || len(evs) > 0 {
 			return evs, err
 		}
 	}
 }
 
-// step takes one message, which may be a mere report of progress.
-func (w *KeyWatch) step(ctx context.Context) ([]KeyEvent, error) {
+// nextBatch receives one message. A progress notification has no events.
+func (w *KeyWatch) nextBatch(ctx context.Context) ([]KeyEvent, error) {
 	b, err := w.Messages.Next(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if !w.req.Now && b.Revision <= w.req.After {
-		return nil, nil // where a stream that was opened anew begins
+		return nil, nil // the start message of a reopened stream
 	}
 	w.req.Now, w.req.After = false, b.Revision
 	return b.Events, nil
 }
 
-// Revision is the key revision up to which the watch has told everything: another
-// watch after it goes on where this one stands.
+// Revision returns the key revision up to which all changes were delivered. Pass it to AfterRevision to
+// resume in a new watch.
 func (w *KeyWatch) Revision() uint64 { return w.req.After }
 
-// KVOption changes one request. An option that does not fit the request is refused.
+// KVOption modifies a key-value request. Each method lists the options that it accepts, and rejects the others.
 type KVOption struct {
 	kind     optKind
 	number   uint64
@@ -341,50 +339,50 @@ const (
 
 var optNames = [...]string{"", "IfRevision", "WithTTL", "WithLease", "Stale", "AtRevision", "WithLimit", "KeysOnly", "WithCount", "BeforeRevision", "AfterRevision", "WithPrev", "WhileHeld", "DryRun"}
 
-func (o KVOption) misplaced(op string) error {
+func (o KVOption) unsupportedError(op string) error {
 	return errs.New(errs.InvalidArgument, "option %s cannot be used with %s", optNames[o.kind], op).
 		With(errs.Detail{Field: optNames[o.kind]})
 }
 
-// IfRevision demands that the key is at this mod revision; 0: that it does not exist.
+// IfRevision requires the key to have this mod revision. With 0, the key must not exist.
 func IfRevision(rev uint64) KVOption { return KVOption{kind: optIf, number: rev} }
 
-// IfAbsent demands that the key does not exist.
+// IfAbsent requires that the key does not exist.
 func IfAbsent() KVOption { return IfRevision(0) }
 
-// WithTTL deletes the key after d, at least 1 s, unless it is put again.
+// WithTTL deletes the key after d unless it is written again. d must be at least 1 s.
 func WithTTL(d time.Duration) KVOption { return KVOption{kind: optTTL, duration: d} }
 
-// WithLease hangs the key on a lease.
+// WithLease attaches the key to a lease.
 func WithLease(id uint64) KVOption { return KVOption{kind: optLease, number: id} }
 
-// Stale reads from the server at hand without asking the leader.
+// Stale reads from the current server without consulting the leader, so the result may be out of date.
 func Stale() KVOption { return KVOption{kind: optStale} }
 
 // AtRevision reads as of a key revision.
 func AtRevision(rev uint64) KVOption { return KVOption{kind: optAt, number: rev} }
 
-// WithLimit bounds a page.
+// WithLimit sets the maximum number of items in a page.
 func WithLimit(n int) KVOption { return KVOption{kind: optLimit, number: uint64(n)} }
 
-// KeysOnly leaves the values out.
+// KeysOnly omits the values.
 func KeysOnly() KVOption { return KVOption{kind: optKeysOnly} }
 
-// WithCount also counts all that there is.
+// WithCount also returns the total number of matching keys.
 func WithCount() KVOption { return KVOption{kind: optCount} }
 
-// BeforeRevision gives only versions older than rev.
+// BeforeRevision selects only versions older than rev.
 func BeforeRevision(rev uint64) KVOption { return KVOption{kind: optBefore, number: rev} }
 
 // AfterRevision begins a watch with the changes after rev.
 func AfterRevision(rev uint64) KVOption { return KVOption{kind: optAfter, number: rev} }
 
-// WithPrev adds to each change the version before it.
+// WithPrev adds the key's previous version to each event.
 func WithPrev() KVOption { return KVOption{kind: optPrev} }
 
-// WhileHeld demands that a lock or election is still held under its token, such as
-// lock.Proof(); when it is not, nothing is done and the error has the code stale_token.
+// WhileHeld fences a write with the token of a lock or election, from [Lock.Proof]. If the token is no
+// longer current, the write has no effect and fails with the code stale_token.
 func WhileHeld(t Token) KVOption { return KVOption{kind: optHeld, token: t} }
 
-// DryRun changes nothing: the answer tells how many keys would change, and the first of them.
+// DryRun changes nothing. The result reports how many keys would change, and lists the first of them.
 func DryRun() KVOption { return KVOption{kind: optDryRun} }

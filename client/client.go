@@ -191,7 +191,7 @@ func New(cfg Config) (*Client, error) {
 	c := &Client{cfg: cfg}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.pool = newPool(c, cfg.Endpoints, discovery)
-	c.registrar, c.lookups = newRegistrar(c), &lookups{c: c, all: map[string]*lookup{}}
+	c.registrar, c.lookups = newRegistrar(c), &lookups{c: c, byKey: map[string]*lookup{}}
 	c.publisher = &publisher{c: c, lanes: map[laneKey]*lane{}}
 	return c, nil
 }
@@ -200,7 +200,7 @@ func New(cfg Config) (*Client, error) {
 // flight fail with the code canceled.
 func (c *Client) Close() error {
 	if !c.cfg.Naming.KeepOnClose {
-		c.registrar.withdraw()
+		c.registrar.deregisterAll()
 	}
 	c.mu.Lock()
 	first := !c.closed.Swap(true)

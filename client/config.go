@@ -10,7 +10,7 @@ import (
 	"nekoq/warehouse/config/api"
 )
 
-// The words of the configuration centre.
+// Types used by [Conf]. They are documented in package warehouse/config/api.
 type (
 	ConfAddress    = api.Address
 	ConfItem       = api.Item
@@ -48,111 +48,108 @@ type (
 	ConfLevel         = api.Level
 )
 
-// Conf is the configuration centre. Programs that use configuration need Get,
-// GetAll and Subscribe; the rest manages it.
+// Conf accesses the configuration centre. Programs that consume configuration need only Get, GetAll and
+// Subscribe; the other methods manage it.
 type Conf struct {
-	c  *Client
-	at *uint64 // the revision that changes demand
+	c          *Client
+	ifRevision *uint64 // set by IfRevision
 }
 
-// IfRevision gives a Conf whose changes of an item happen only while the item is at
-// this revision, unless they name one of their own. 0: only if it does not exist.
+// IfRevision returns a Conf that changes an item only if it is at this revision, where 0 means that it
+// must not exist. A request's own IfRevision field takes precedence.
 func (c Conf) IfRevision(revision uint64) Conf {
-	c.at = &revision
+	c.ifRevision = &revision
 	return c
 }
 
-// guard fills in the revision that a change demands.
-func (c Conf) guard(own *uint64) *uint64 {
-	if own != nil {
-		return own
+// requiredRevision returns the request's explicit revision, or else the one set by IfRevision.
+func (c Conf) requiredRevision(explicit *uint64) *uint64 {
+	if explicit != nil {
+		return explicit
 	}
-	return c.at
+	return c.ifRevision
 }
 
-// Conf is the configuration centre.
+// Conf returns the API of the configuration centre.
 func (c *Client) Conf() Conf { return Conf{c: c} }
 
-// Draft writes the draft of an item, which is created when it is not there.
+// Draft writes the draft of an item, creating the item if necessary.
 func (c Conf) Draft(ctx context.Context, r ConfWrite) (ConfItem, error) {
-	r.IfRevision = c.guard(r.IfRevision)
+	r.IfRevision = c.requiredRevision(r.IfRevision)
 	return value(Call(ctx, c.c, &api.WriteDraft, &r))
 }
 
-// Discard drops the draft.
-func (c Conf) Discard(ctx context.Context, a ConfAddress) (ConfItem, error) {
-	return value(Call(ctx, c.c, &api.DiscardDraft, &api.ChangeRequest{Address: a, IfRevision: c.at}))
+// Discard deletes the draft of an item.
+func (c Conf) Discard(ctx context.Context, addr ConfAddress) (ConfItem, error) {
+	return value(Call(ctx, c.c, &api.DiscardDraft, &api.ChangeRequest{Address: addr, IfRevision: c.ifRevision}))
 }
 
-// Publish publishes the draft, or the content given, now or at a time.
+// Publish publishes the draft or the given content, now or at a scheduled time.
 func (c Conf) Publish(ctx context.Context, r ConfPublish) (ConfItem, error) {
-	r.IfRevision = c.guard(r.IfRevision)
+	r.IfRevision = c.requiredRevision(r.IfRevision)
 	return value(Call(ctx, c.c, &api.Publish, &r))
 }
 
-// PublishDrafts publishes the drafts of several items together, now or at a time: all of them,
-// or none.
+// PublishDrafts publishes the drafts of several items atomically, now or at a scheduled time.
 func (c Conf) PublishDrafts(ctx context.Context, r ConfPublishDrafts) (ConfOutcome, error) {
 	return value(Call(ctx, c.c, &api.PublishDrafts, &r))
 }
 
-// Unschedule cancels what is to be published at a time.
-func (c Conf) Unschedule(ctx context.Context, a ConfAddress) (ConfItem, error) {
-	return value(Call(ctx, c.c, &api.Unschedule, &api.ChangeRequest{Address: a, IfRevision: c.at}))
+// Unschedule cancels a scheduled publication.
+func (c Conf) Unschedule(ctx context.Context, addr ConfAddress) (ConfItem, error) {
+	return value(Call(ctx, c.c, &api.Unschedule, &api.ChangeRequest{Address: addr, IfRevision: c.ifRevision}))
 }
 
-// Rollback publishes an older release once more.
+// Rollback publishes an earlier release again.
 func (c Conf) Rollback(ctx context.Context, r ConfRollback) (ConfItem, error) {
-	r.IfRevision = c.guard(r.IfRevision)
+	r.IfRevision = c.requiredRevision(r.IfRevision)
 	return value(Call(ctx, c.c, &api.Rollback, &r))
 }
 
 // Delete deletes an item; its history stays for a while.
-func (c Conf) Delete(ctx context.Context, a ConfAddress, comment string) (ConfItem, error) {
-	return value(Call(ctx, c.c, &api.DeleteItem, &api.ChangeRequest{Address: a, Comment: comment, IfRevision: c.at}))
+func (c Conf) Delete(ctx context.Context, addr ConfAddress, comment string) (ConfItem, error) {
+	return value(Call(ctx, c.c, &api.DeleteItem, &api.ChangeRequest{Address: addr, Comment: comment, IfRevision: c.ifRevision}))
 }
 
 // Settings changes an item's description, schema or read-only flag.
 func (c Conf) Settings(ctx context.Context, r ConfSettings) (ConfItem, error) {
-	r.IfRevision = c.guard(r.IfRevision)
+	r.IfRevision = c.requiredRevision(r.IfRevision)
 	return value(Call(ctx, c.c, &api.ChangeSettings, &r))
 }
 
-// Gray makes or changes a gray release; without Bytes its content stays.
+// Gray creates or updates a canary (gray) release. Without r.Bytes, its content is unchanged.
 func (c Conf) Gray(ctx context.Context, r ConfGray) (ConfItem, error) {
-	r.IfRevision = c.guard(r.IfRevision)
+	r.IfRevision = c.requiredRevision(r.IfRevision)
 	return value(Call(ctx, c.c, &api.WriteGray, &r))
 }
 
-// GrayDrop takes a gray release back.
-func (c Conf) GrayDrop(ctx context.Context, a ConfAddress, name string) (ConfItem, error) {
-	return value(Call(ctx, c.c, &api.DropGray, &api.GrayEndRequest{Address: a, Name: name, IfRevision: c.at}))
+// GrayDrop withdraws a canary release.
+func (c Conf) GrayDrop(ctx context.Context, addr ConfAddress, name string) (ConfItem, error) {
+	return value(Call(ctx, c.c, &api.DropGray, &api.GrayEndRequest{Address: addr, Name: name, IfRevision: c.ifRevision}))
 }
 
-// GrayPromote gives the content of a gray release to everybody.
-func (c Conf) GrayPromote(ctx context.Context, a ConfAddress, name, comment string) (ConfItem, error) {
-	return value(Call(ctx, c.c, &api.PromoteGray, &api.GrayEndRequest{Address: a, Name: name, Comment: comment, IfRevision: c.at}))
+// GrayPromote publishes the content of a canary release to all clients.
+func (c Conf) GrayPromote(ctx context.Context, addr ConfAddress, name, comment string) (ConfItem, error) {
+	return value(Call(ctx, c.c, &api.PromoteGray, &api.GrayEndRequest{Address: addr, Name: name, Comment: comment, IfRevision: c.ifRevision}))
 }
 
-// Item gives an item with one of its contents: "" or "release", "draft",
-// "scheduled", "schema", "gray:NAME", or the number of a release. Secrets come without their
-// content.
-func (c Conf) Item(ctx context.Context, a ConfAddress, which string) (ConfContent, error) {
-	return value(Call(ctx, c.c, &api.GetItem, &api.ItemRequest{Address: a, Which: which}))
+// Item returns an item with the content that which selects: "" or "release", "draft", "scheduled",
+// "schema", "gray:NAME", or a release number. The content of a secret is omitted.
+func (c Conf) Item(ctx context.Context, addr ConfAddress, which string) (ConfContent, error) {
+	return value(Call(ctx, c.c, &api.GetItem, &api.ItemRequest{Address: addr, Which: which}))
 }
 
-// Reveal is Item that gives secrets too, to those who may read them.
-func (c Conf) Reveal(ctx context.Context, a ConfAddress, which string) (ConfContent, error) {
-	return value(Call(ctx, c.c, &api.GetItem, &api.ItemRequest{Address: a, Which: which, Reveal: true}))
+// Reveal is like Item, but includes the content of a secret if the caller may read it.
+func (c Conf) Reveal(ctx context.Context, addr ConfAddress, which string) (ConfContent, error) {
+	return value(Call(ctx, c.c, &api.GetItem, &api.ItemRequest{Address: addr, Which: which, Reveal: true}))
 }
 
-// Items lists items. Empty members of r are no filter.
+// Items lists items. An empty area, group or prefix matches everything.
 func (c Conf) Items(ctx context.Context, area, group, prefix string, deleted bool) ([]ConfItem, error) {
 	return c.ItemsOf(ctx, ConfItems{Area: area, Group: group, Prefix: prefix, Deleted: deleted})
 }
 
-// ItemsOf is Items that can also list only what has a draft, a publication to come, or gray
-// releases.
+// ItemsOf is like Items, but can also select the items that have a draft, a scheduled publication or canary releases.
 func (c Conf) ItemsOf(ctx context.Context, r ConfItems) ([]ConfItem, error) {
 	all := []ConfItem{}
 	for {
@@ -167,12 +164,12 @@ func (c Conf) ItemsOf(ctx context.Context, r ConfItems) ([]ConfItem, error) {
 	}
 }
 
-// Validate tells whether a content could be published.
+// Validate checks whether content could be published.
 func (c Conf) Validate(ctx context.Context, r ConfValidate) (ConfValidity, error) {
 	return value(Call(ctx, c.c, &api.Validate, &r))
 }
 
-// Overview counts the items by group, and what of them waits for somebody.
+// Overview counts the items of each group, and those with pending changes.
 func (c Conf) Overview(ctx context.Context) (ConfOverview, error) {
 	var all ConfOverview
 	r := api.OverviewRequest{}
@@ -188,16 +185,16 @@ func (c Conf) Overview(ctx context.Context) (ConfOverview, error) {
 	}
 }
 
-// historyPage is the most releases asked for at once.
-const historyPage = 100
+// historyPageSize is the maximum number of releases requested at once.
+const historyPageSize = 100
 
-// History lists the releases of an item, newest first, at most limit (0 is all).
-func (c Conf) History(ctx context.Context, a ConfAddress, limit int) ([]ConfRelease, error) {
+// History returns up to limit releases of an item, newest first. A limit of 0 returns all.
+func (c Conf) History(ctx context.Context, addr ConfAddress, limit int) ([]ConfRelease, error) {
 	all := []ConfRelease{}
-	r := api.HistoryRequest{Address: a}
+	r := api.HistoryRequest{Address: addr}
 	for {
 		if limit > 0 {
-			r.Limit = min(limit-len(all), historyPage)
+			r.Limit = min(limit-len(all), historyPageSize)
 		}
 		page, err := value(Call(ctx, c.c, &api.ListReleases, &r))
 		if err != nil {
@@ -211,11 +208,11 @@ func (c Conf) History(ctx context.Context, a ConfAddress, limit int) ([]ConfRele
 }
 
 // Diff compares two contents of an item, named as in Item.
-func (c Conf) Diff(ctx context.Context, a ConfAddress, from, to string) (ConfDiff, error) {
-	return value(Call(ctx, c.c, &api.CompareContents, &api.DiffRequest{Address: a, From: from, To: to}))
+func (c Conf) Diff(ctx context.Context, addr ConfAddress, from, to string) (ConfDiff, error) {
+	return value(Call(ctx, c.c, &api.CompareContents, &api.DiffRequest{Address: addr, From: from, To: to}))
 }
 
-// Clone copies what is published in a group to another group or area.
+// Clone copies the published items of a group to another group or area.
 func (c Conf) Clone(ctx context.Context, r ConfClone) (ConfOutcome, error) {
 	return value(Call(ctx, c.c, &api.Clone, &r))
 }
@@ -225,26 +222,25 @@ func (c Conf) Compare(ctx context.Context, r ConfCompare) (ConfComparison, error
 	return value(Call(ctx, c.c, &api.Compare, &r))
 }
 
-// Import takes a zip file of area/group/key in, as a whole or not at all. It travels
-// as base64 in one frame, so it has at most three quarters of MaxFrameBytes.
+// Import atomically imports a zip file whose entries are named area/group/key. The file is sent as base64
+// in one frame, so it must be smaller than three quarters of Config.MaxFrameBytes.
 func (c Conf) Import(ctx context.Context, r ConfImport) (ConfOutcome, error) {
-	if n, most := int64(len(r.Archive)), c.c.cfg.MaxFrameBytes/4*3-4096; n > most {
-		return ConfOutcome{}, errs.New(errs.TooLarge, "archive: %d bytes, but at most %d fit into a request on the client port; import it in parts, or over REST", n, most).
-			With(errs.Detail{Field: "archive", Value: strconv.FormatInt(n, 10), Limit: strconv.FormatInt(most, 10) + " bytes"})
+	if n, maxBytes := int64(len(r.Archive)), c.c.cfg.MaxFrameBytes/4*3-4096; n > maxBytes {
+		return ConfOutcome{}, errs.New(errs.TooLarge, "archive: %d bytes, but at most %d fit into a request on the client port; import it in parts, or over REST", n, maxBytes).
+			With(errs.Detail{Field: "archive", Value: strconv.FormatInt(n, 10), Limit: strconv.FormatInt(maxBytes, 10) + " bytes"})
 	}
 	return value(Call(ctx, c.c, &api.Import, &r))
 }
 
-// Export calls fn with what is published, item by item, and with the parts that r
-// asks for: each comes in a call of its own, under the address of the item before.
-// All of it is as of one revision. Empty members are no filter.
+// Export calls fn for each published item, as of one revision. Each additional part that r requests
+// follows its item in a separate call, with the same address. Empty fields of r match everything.
 func (c Conf) Export(ctx context.Context, r ConfExport, fn func(ConfArchived) error) error {
-	begun := false
+	started := false
 	m, err := Watch(ctx, c.c, &api.Export, func() *ConfExport {
-		if begun { // a second stream would begin anew
+		if started { // a reopened stream would start over
 			return nil
 		}
-		begun = true
+		started = true
 		return &r
 	})
 	if err != nil {
@@ -253,27 +249,27 @@ func (c Conf) Export(ctx context.Context, r ConfExport, fn func(ConfArchived) er
 	defer m.Close()
 
 	for {
-		x, err := m.Next(ctx)
+		item, err := m.Next(ctx)
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		if err != nil {
 			return err
 		}
-		if err := fn(*x); err != nil {
+		if err := fn(*item); err != nil {
 			return err
 		}
 	}
 }
 
-// Listeners tells who listens and which version each has. Empty members are no
-// filter.
+// Listeners returns the subscribed clients and the version that each has. An empty area, group or key
+// matches everything.
 func (c Conf) Listeners(ctx context.Context, area, group, key string) ([]ConfListenerOf, error) {
 	return c.ListenersOf(ctx, ConfListeners{Area: area, Group: group, Key: key})
 }
 
-// ListenersOf is Listeners that can also tell who has the newest version, and who gets a
-// gray release.
+// ListenersOf is like Listeners, but can also report which clients have the latest version and which get
+// a canary release.
 func (c Conf) ListenersOf(ctx context.Context, r ConfListeners) ([]ConfListenerOf, error) {
 	all := []ConfListenerOf{}
 	for {
@@ -288,12 +284,12 @@ func (c Conf) ListenersOf(ctx context.Context, r ConfListeners) ([]ConfListenerO
 	}
 }
 
-// PutGroup sets what belongs to a group in every area.
+// PutGroup stores the settings of a group, which apply in every area.
 func (c Conf) PutGroup(ctx context.Context, g ConfGroup) (ConfGroup, error) {
 	return value(Call(ctx, c.c, &api.PutGroup, &g))
 }
 
-// DeleteGroup forgets it; the group's items stay.
+// DeleteGroup deletes the settings of a group, but not its items.
 func (c Conf) DeleteGroup(ctx context.Context, name string) error {
 	_, err := value(Call(ctx, c.c, &api.DeleteGroup, &api.NameRequest{Name: name}))
 	return err
@@ -305,33 +301,33 @@ func (c Conf) Groups(ctx context.Context) ([]ConfGroup, error) {
 	return l.Groups, err
 }
 
-// PutScope sets a rule that puts clients into an area.
+// PutScope creates or replaces a scope, a rule that assigns clients to an area.
 func (c Conf) PutScope(ctx context.Context, s ConfScope) (ConfScope, error) {
 	return value(Call(ctx, c.c, &api.PutScope, &s))
 }
 
-// DeleteScope takes a scope away.
+// DeleteScope deletes a scope.
 func (c Conf) DeleteScope(ctx context.Context, name string) error {
 	_, err := value(Call(ctx, c.c, &api.DeleteScope, &api.NameRequest{Name: name}))
 	return err
 }
 
-// Scopes lists the scopes, first asked first.
+// Scopes lists the scopes in the order in which they are evaluated.
 func (c Conf) Scopes(ctx context.Context) ([]ConfScope, error) {
 	l, err := value(Call(ctx, c.c, &api.ListScopes, &api.ListRequest{}))
 	return l.Scopes, err
 }
 
-// GetAll gives what a client gets of a group. With q.Hash of the same it gives no
-// values.
+// GetAll returns the effective configuration of a group for a client. If q.Hash matches the current
+// version, the values are omitted.
 func (c Conf) GetAll(ctx context.Context, q ConfQuery) (ConfEffective, error) {
 	return value(Call(ctx, c.c, &api.GetEffective, &q))
 }
 
-// Get gives what a client gets of one key, an error of the code not_found when
-// there is nothing. An empty area is that of the client's scope.
+// Get returns the effective value of one key for this client, or an error with the code not_found. An
+// empty area selects the area of the client's scope.
 func (c Conf) Get(ctx context.Context, area, group, key string) (ConfValue, error) {
-	e, err := c.GetAll(ctx, ConfQuery{Area: area, Group: group, Key: key, Client: c.c.cfg.instance()})
+	e, err := c.GetAll(ctx, ConfQuery{Area: area, Group: group, Key: key, Client: c.c.cfg.instanceName()})
 	if err != nil {
 		return ConfValue{}, err
 	}

@@ -16,76 +16,73 @@ import (
 	"nekoq/warehouse/config/api"
 )
 
-// ConfSubscription says what to listen to. Only Group is needed.
+// ConfSubscription configures [Conf.Subscribe]. Only Group is required.
 type ConfSubscription struct {
 	Group string
-	// Key listens to one key; empty is all of the group.
+	// Key restricts the subscription to one key. Empty selects the whole group.
 	Key string
-	// Area empty is that of the first scope that fits this client, else default.
+	// Area is the area to read. Empty selects the area of the first scope that matches this client, or
+	// else "default".
 	Area string
-	// Client is what this program calls itself, for gray releases and for the list
-	// of listeners. Default: the client's name and the host's. It should be another
-	// for each instance and stay the same over restarts.
+	// Client identifies this instance in canary releases and in the list of listeners. It should be
+	// unique and stable across restarts. Default: Config.Name and the host name.
 	Client string
-	// Labels of this instance, which gray releases and scopes can pick by.
+	// Labels describe this instance. Canary releases and scopes can match them.
 	Labels map[string]string
-	// CacheFile keeps the newest version on this machine. It is used when no server
-	// answers at the start. Empty keeps none. That it cannot be written is told to the
-	// client's Logger.
+	// CacheFile, if set, is a local file that stores the latest version. Subscribe falls back to it if no
+	// server responds. Write failures are logged to Config.Logger.
 	CacheFile string
-	// Wait is how long Subscribe waits for a server before it takes the cache file.
-	// Default: the client's Timeout.
+	// Wait is how long Subscribe waits for a server before it uses the cache file. Default: Config.Timeout.
 	Wait time.Duration
-	// OnChange is called with every version after the one that Subscribe returned
-	// with, one at a time. old is the version before it.
-	OnChange func(old, now *ConfSet)
+	// OnChange is called for every version after the initial one, with the previous version in old. Calls
+	// do not overlap.
+	OnChange func(old, current *ConfSet)
 }
 
-// ConfListener holds the newest version. Safe for concurrent use.
+// ConfListener holds the latest version of a subscribed configuration. It is safe for concurrent use.
 type ConfListener struct {
-	c      *Client
-	sub    ConfSubscription
-	cur    atomic.Pointer[ConfSet]
-	ctx    context.Context
-	cancel context.CancelFunc
-	done   chan struct{}
-	first  chan error // of the first answer or failure
+	c           *Client
+	sub         ConfSubscription
+	cur         atomic.Pointer[ConfSet]
+	ctx         context.Context
+	cancel      context.CancelFunc
+	done        chan struct{}
+	firstResult chan error // receives nil for the first version, or the first failure
 
-	mu    sync.Mutex
-	bound []func(*ConfSet)
-	err   error
+	mu       sync.Mutex
+	bindings []func(*ConfSet)
+	err      error
 }
 
-// Subscribe listens to a group. It returns when the first version is there: that of
-// a server or, when none answers in time, that of the cache file; without one it
-// fails. From then on it keeps up with the servers by itself, for as long as ctx
-// and the client live.
+// Subscribe watches a group, and returns once it has the first version. If no server responds in time, it
+// uses the cache file, or fails if there is none. The listener then updates itself until it or the client
+// is closed, or ctx ends.
 func (c Conf) Subscribe(ctx context.Context, sub ConfSubscription) (*ConfListener, error) {
 	if err := api.CheckGroup("Group", sub.Group); err != nil {
 		return nil, err
 	}
-	sub.Client = cmp.Or(sub.Client, c.c.cfg.instance())
+	sub.Client = cmp.Or(sub.Client, c.c.cfg.instanceName())
 	sub.Wait = cmp.Or(sub.Wait, c.c.cfg.Timeout)
 
-	l := &ConfListener{c: c.c, sub: sub, done: make(chan struct{}), first: make(chan error, 1)}
+	l := &ConfListener{c: c.c, sub: sub, done: make(chan struct{}), firstResult: make(chan error, 1)}
 	l.ctx, l.cancel = context.WithCancel(ctx)
 	if !c.c.spawn(func() { defer close(l.done); l.run() }) {
 		l.cancel()
 		return nil, errClosed
 	}
 
-	err := l.await()
+	err := l.awaitFirst()
 	if err == nil {
 		return l, nil
 	}
 
-	// A refusal is a refusal; a file does not answer for a server that says no.
+	// The cache file stands in only for unreachable servers. It must not override a rejection.
 	if !canFailOver(errs.CodeOf(err)) && !errs.Has(err, errs.DeadlineExceeded) {
 		l.Close()
 		return nil, err
 	}
 
-	cached, cerr := l.load()
+	cached, cerr := l.loadCache()
 	if cerr != nil {
 		l.Close()
 		return nil, cerr
@@ -96,17 +93,17 @@ func (c Conf) Subscribe(ctx context.Context, sub ConfSubscription) (*ConfListene
 	}
 
 	if l.cur.CompareAndSwap(nil, cached) {
-		l.noteWhile(cached, err)
+		l.setErrIfCurrent(cached, err)
 		c.c.cfg.Logger.Warn("no server is responding; using the configuration from the cache file", "file", sub.CacheFile, "error", err)
 	}
 	return l, nil
 }
 
-func (l *ConfListener) await() error {
+func (l *ConfListener) awaitFirst() error {
 	timer := time.NewTimer(l.sub.Wait)
 	defer timer.Stop()
 	select {
-	case err := <-l.first:
+	case err := <-l.firstResult:
 		return err
 	case <-timer.C:
 		var f failures
@@ -117,33 +114,30 @@ func (l *ConfListener) await() error {
 	}
 }
 
-// Current gives the newest version.
+// Current returns the latest version.
 func (l *ConfListener) Current() *ConfSet { return l.cur.Load() }
 
-// Err tells why the newest version may be old: the last failure to keep up, nil
-// when all is well.
+// Err returns the reason why Current may be stale, or nil if the subscription is healthy.
 func (l *ConfListener) Err() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.err
 }
 
-// Close ends the listening and waits for a callback that is running. It is not
-// called from one.
+// Close ends the subscription and waits for a running callback. It must not be called from a callback.
 func (l *ConfListener) Close() {
 	l.cancel()
 	<-l.done
 }
 
-// note sets what Err tells.
-func (l *ConfListener) note(err error) {
+func (l *ConfListener) setErr(err error) {
 	l.mu.Lock()
 	l.err = err
 	l.mu.Unlock()
 }
 
-// noteWhile is note for as long as s is the newest version.
-func (l *ConfListener) noteWhile(s *ConfSet, err error) {
+// setErrIfCurrent sets the error unless a newer version has replaced s.
+func (l *ConfListener) setErrIfCurrent(s *ConfSet, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.cur.Load() == s {
@@ -152,9 +146,9 @@ func (l *ConfListener) noteWhile(s *ConfSet, err error) {
 }
 
 func (l *ConfListener) fail(err error) {
-	l.note(err)
+	l.setErr(err)
 	select {
-	case l.first <- err:
+	case l.firstResult <- err:
 	default:
 	}
 }
@@ -166,7 +160,7 @@ func (l *ConfListener) run() {
 
 	retry := backoff.Backoff{Min: l.c.cfg.BackoffMin, Max: l.c.cfg.BackoffMax}
 	for l.ctx.Err() == nil {
-		err := l.follow(retry.Reset)
+		err := l.watch(retry.Reset)
 		if l.ctx.Err() != nil {
 			break
 		}
@@ -180,16 +174,15 @@ func (l *ConfListener) request() *api.EffectiveRequest {
 	r := &api.EffectiveRequest{InParts: true, Area: l.sub.Area, Group: l.sub.Group, Key: l.sub.Key, Client: l.sub.Client, Labels: l.sub.Labels}
 	if s := l.cur.Load(); s != nil {
 		r.Revision = s.Revision
-		if !s.Cached { // one of the file is asked for anew, so that a server confirms it
+		if !s.Cached { // omit a cached version's hash, so that a server confirms it
 			r.Hash = s.Hash
 		}
 	}
 	return r
 }
 
-// follow takes versions until the stream ends. A version that comes in parts counts
-// when it is whole.
-func (l *ConfListener) follow(well func()) error {
+// watch applies versions until the stream ends. A version that arrives in parts is applied once it is complete.
+func (l *ConfListener) watch(onVersion func()) error {
 	m, err := Watch(l.ctx, l.c, &api.Listen, l.request)
 	if err != nil {
 		return err
@@ -197,76 +190,76 @@ func (l *ConfListener) follow(well func()) error {
 	defer m.Close()
 
 	m.s.onStatus = func(err error) {
-		// A server that has nothing newer than what is in hand says nothing; one that
-		// has taken the stream is enough.
+		// A server sends nothing if it has no newer version, so an accepted stream is enough to clear the
+		// error, provided that the current version came from a server.
 		if cur := l.cur.Load(); err != nil || cur != nil && !cur.Cached {
-			l.note(err)
+			l.setErr(err)
 		}
 	}
 	m.s.onStatus(nil)
 
-	var whole api.Effective
+	var assembled api.Effective
 	for {
 		part, err := m.Next(l.ctx)
 		if err != nil {
 			return err
 		}
 		if part.Part <= 1 {
-			whole = *part
+			assembled = *part
 		} else {
-			whole.Values = append(whole.Values, part.Values...)
+			assembled.Values = append(assembled.Values, part.Values...)
 		}
 
-		if part.Part < part.Parts || whole.Hash != part.Hash {
+		if part.Part < part.Parts || assembled.Hash != part.Hash {
 			continue
 		}
 
-		well()
-		l.take(newConfSet(&whole))
-		whole = api.Effective{}
+		onVersion()
+		l.apply(newConfSet(&assembled))
+		assembled = api.Effective{}
 	}
 }
 
-// take makes a version the newest.
-func (l *ConfListener) take(now *ConfSet) {
-	if err := l.save(now); err != nil {
+// apply caches a new version, makes it the current one and runs the callbacks.
+func (l *ConfListener) apply(current *ConfSet) {
+	if err := l.saveCache(current); err != nil {
 		l.c.cfg.Logger.Warn("cannot write the configuration cache file", "file", l.sub.CacheFile, "error", err)
 	}
 
-	old := l.cur.Swap(now)
+	old := l.cur.Swap(current)
 	l.mu.Lock()
 	l.err = nil
-	bound := l.bound
+	bindings := l.bindings
 	l.mu.Unlock()
 
-	for _, f := range bound {
-		f(now)
+	for _, f := range bindings {
+		f(current)
 	}
 
 	if old == nil {
 		select {
-		case l.first <- nil:
+		case l.firstResult <- nil:
 		default:
 		}
 		return
 	}
 
-	if l.sub.OnChange != nil && old.Hash != now.Hash {
-		l.sub.OnChange(old, now)
+	if l.sub.OnChange != nil && old.Hash != current.Hash {
+		l.sub.OnChange(old, current)
 	}
 }
 
 // cacheFile is the content of a cache file.
 type cacheFile struct {
-	Format    int           `json:"format"` // 1
-	Area      string        `json:"area"`   // as asked for
+	Format    int           `json:"format"` // always 1
+	Area      string        `json:"area"`   // as requested, possibly empty
 	Key       string        `json:"key,omitempty"`
 	Saved     time.Time     `json:"saved"`
 	Effective api.Effective `json:"effective"`
 }
 
-// save writes the file whole or not at all: beside it first, synced, then renamed.
-func (l *ConfListener) save(s *ConfSet) error {
+// saveCache atomically replaces the cache file, if one is configured.
+func (l *ConfListener) saveCache(s *ConfSet) error {
 	if l.sub.CacheFile == "" {
 		return nil
 	}
@@ -283,8 +276,8 @@ func (l *ConfListener) save(s *ConfSet) error {
 	return replaceFile(l.sub.CacheFile, b)
 }
 
-// load reads the cache file, nil when there is none.
-func (l *ConfListener) load() (*ConfSet, error) {
+// loadCache reads the cache file. It returns nil if there is none.
+func (l *ConfListener) loadCache() (*ConfSet, error) {
 	if l.sub.CacheFile == "" {
 		return nil, nil
 	}
@@ -294,19 +287,19 @@ func (l *ConfListener) load() (*ConfSet, error) {
 		return nil, nil
 	}
 
-	bad := func(why string) error {
-		return errs.New(errs.Corrupt, "no server is responding, and the cache file %s cannot be used: %s", l.sub.CacheFile, why)
+	unusable := func(reason string) error {
+		return errs.New(errs.Corrupt, "no server is responding, and the cache file %s cannot be used: %s", l.sub.CacheFile, reason)
 	}
 	if err != nil {
-		return nil, bad(err.Error())
+		return nil, unusable(err.Error())
 	}
 
 	var f cacheFile
 	if err := json.Unmarshal(b, &f); err != nil || f.Format != 1 {
-		return nil, bad("it is damaged")
+		return nil, unusable("it is damaged")
 	}
 	if f.Area != l.sub.Area || f.Effective.Group != l.sub.Group || f.Key != l.sub.Key {
-		return nil, bad("it contains the configuration of another group, key or area")
+		return nil, unusable("it contains the configuration of another group, key or area")
 	}
 
 	s := newConfSet(&f.Effective)
@@ -314,16 +307,16 @@ func (l *ConfListener) load() (*ConfSet, error) {
 	return s, nil
 }
 
-// ConfBound is one key as a value of type T, kept up to date.
+// ConfBound holds the latest value of one key, decoded as a T. Create one with [BindConf].
 type ConfBound[T any] struct {
 	cur      atomic.Pointer[T]
 	err      atomic.Pointer[error]
 	onChange func(*T)
 }
 
-// BindConf keeps a key as a value of type T. A content that does not fit T leaves
-// the last value that did; Err tells. onChange, which may be nil, is called with
-// every value after the first.
+// BindConf decodes a key into a T and keeps it up to date. If new content cannot be decoded, the previous
+// value stays and Err reports the failure. onChange, which may be nil, is called whenever the value
+// changes.
 func BindConf[T any](l *ConfListener, key string, onChange func(*T)) (*ConfBound[T], error) {
 	b := &ConfBound[T]{onChange: onChange}
 	set := func(s *ConfSet) error {
@@ -346,14 +339,14 @@ func BindConf[T any](l *ConfListener, key string, onChange func(*T)) (*ConfBound
 	if err := set(l.cur.Load()); err != nil {
 		return nil, err
 	}
-	l.bound = append(l.bound[:len(l.bound):len(l.bound)], func(s *ConfSet) { _ = set(s) })
+	l.bindings = append(l.bindings[:len(l.bindings):len(l.bindings)], func(s *ConfSet) { _ = set(s) })
 	return b, nil
 }
 
-// Load gives the newest value. It is shared: do not change it.
+// Load returns the latest value. It is shared and must not be modified.
 func (b *ConfBound[T]) Load() *T { return b.cur.Load() }
 
-// Err tells why the newest content is not the value: nil when it is.
+// Err returns the reason why the latest content could not be decoded, or nil.
 func (b *ConfBound[T]) Err() error {
 	if p := b.err.Load(); p != nil {
 		return *p

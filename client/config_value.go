@@ -10,22 +10,22 @@ import (
 	"nekoq/warehouse/config/format"
 )
 
-// ConfValue is one value that a client gets.
+// ConfValue is the effective value of one configuration key.
 type ConfValue api.Value
 
-// Text is the content as it is.
+// Text returns the raw content.
 func (v ConfValue) Text() string { return string(v.Bytes) }
 
-// Decode reads the content into what to points to, by its content type: json, yaml
-// and toml by the tags of those names, properties by the tag properties into a
-// struct or into a map of strings, text into a string, bytes or a
-// TextUnmarshaler.
-func (v ConfValue) Decode(to any) error {
+// Decode decodes the content into the pointer dst, according to its content type:
+//   - json, yaml and toml use the struct tags of those names.
+//   - properties decodes into a struct with "properties" tags, or into a map of strings.
+//   - text decodes into a string, a []byte or an encoding.TextUnmarshaler.
+func (v ConfValue) Decode(dst any) error {
 	var err error
 	if v.Type != api.Text {
-		err = format.Decode(v.Type, v.Bytes, to)
+		err = format.Decode(v.Type, v.Bytes, dst)
 	} else {
-		switch p := to.(type) {
+		switch p := dst.(type) {
 		case *string:
 			*p = string(v.Bytes)
 		case *[]byte:
@@ -33,46 +33,45 @@ func (v ConfValue) Decode(to any) error {
 		case encoding.TextUnmarshaler:
 			err = p.UnmarshalText(v.Bytes)
 		default:
-			err = errs.New(errs.InvalidArgument, "text content can be decoded into a string, bytes or a TextUnmarshaler, not into %T", to)
+			err = errs.New(errs.InvalidArgument, "text content can be decoded into a string, bytes or a TextUnmarshaler, not into %T", dst)
 		}
 	}
 	if err != nil {
-		return errs.New(errs.InvalidArgument, "%s: cannot decode the %s content into %T", v.Key, v.Type, to).Wrap(err)
+		return errs.New(errs.InvalidArgument, "%s: cannot decode the %s content into %T", v.Key, v.Type, dst).Wrap(err)
 	}
 	return nil
 }
 
-// ConfSet is what a client gets of a group (or of one key) at one version. It is
-// immutable.
+// ConfSet is one immutable version of the effective configuration of a group or key.
 type ConfSet struct {
 	Area, Group string
-	Hash        string   // the version
+	Hash        string   // identifies the version
 	Revision    uint64   // store revision of the last change of any configuration when it was read
-	Cached      bool     // it came from the cache file: no server has confirmed it yet
-	Withheld    []string // keys whose values are secret, and not for this client
+	Cached      bool     // loaded from the cache file, and not yet confirmed by a server
+	Withheld    []string // secret keys that this client may not read
 	values      map[string]ConfValue
 	keys        []string
 }
 
-// Keys gives the keys in order.
+// Keys returns the keys in order.
 func (s *ConfSet) Keys() []string { return append([]string(nil), s.keys...) }
 
-// Get gives a value.
+// Get returns the value of a key, and whether it exists.
 func (s *ConfSet) Get(key string) (ConfValue, bool) {
 	v, ok := s.values[key]
 	return v, ok
 }
 
-// Text gives a content as it is, or otherwise when there is none.
-func (s *ConfSet) Text(key, otherwise string) string {
+// Text returns the raw content of a key, or fallback if it does not exist.
+func (s *ConfSet) Text(key, fallback string) string {
 	if v, ok := s.values[key]; ok {
 		return v.Text()
 	}
-	return otherwise
+	return fallback
 }
 
-// Decode reads a value into what to points to, as ConfValue.Decode does.
-func (s *ConfSet) Decode(key string, to any) error {
+// Decode decodes the value of a key into dst; see [ConfValue.Decode].
+func (s *ConfSet) Decode(key string, dst any) error {
 	v, ok := s.values[key]
 	if !ok && slices.Contains(s.Withheld, key) {
 		return api.Withheld(api.Address{Area: s.Area, Group: s.Group, Key: key})
@@ -80,7 +79,7 @@ func (s *ConfSet) Decode(key string, to any) error {
 	if !ok {
 		return noSuchKey(s.Area, s.Group, key)
 	}
-	return v.Decode(to)
+	return v.Decode(dst)
 }
 
 func newConfSet(e *api.Effective) *ConfSet {
@@ -92,9 +91,8 @@ func newConfSet(e *api.Effective) *ConfSet {
 	return s
 }
 
-// instance is what a client calls itself to the configuration centre: its name and
-// its host's.
-func (c *Config) instance() string {
+// instanceName returns the default name of this process, Name@hostname.
+func (c *Config) instanceName() string {
 	host, err := os.Hostname()
 	if err != nil || host == "" {
 		return c.Name

@@ -90,7 +90,7 @@ func (j Jobs) Work(ctx context.Context, w JobWorker) error {
 		return errs.Invalid("Do", "nil", "a function")
 	}
 	w.Slots, w.Grace = cmp.Or(w.Slots, 1), cmp.Or(w.Grace, 10*time.Second)
-	w.Name = cmp.Or(w.Name, j.c.cfg.instance())
+	w.Name = cmp.Or(w.Name, j.c.cfg.instanceName())
 	w.OnContact = tellChanges(ctx, w.OnContact)
 
 	var running sync.WaitGroup

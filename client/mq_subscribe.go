@@ -75,7 +75,7 @@ func (m MQ) Subscribe(ctx context.Context, s Subscription) error {
 	}
 	s.Workers = cmp.Or(s.Workers, 1)
 	s.Prefetch = max(s.Prefetch, s.Workers)
-	s.Member = cmp.Or(s.Member, m.c.cfg.instance())
+	s.Member = cmp.Or(s.Member, m.c.cfg.instanceName())
 	s.Grace = cmp.Or(s.Grace, 10*time.Second)
 
 	c := &consumer{

@@ -8,7 +8,7 @@ import (
 	"nekoq/services/errs"
 )
 
-// The words of discovery.
+// Types used by [Naming]. They are documented in package naming/api.
 type (
 	Instance       = api.Instance
 	Instances      = api.Instances
@@ -20,45 +20,44 @@ type (
 	QueryInstances = api.QueryRequest
 )
 
-// NamingConfig is what a program may want to set of discovery. Its zero value is good for most.
+// NamingConfig configures service discovery. The zero value suits most programs.
 type NamingConfig struct {
-	// Program is the name under which people see which services this program uses. Default: the
-	// first service that it has registered, else the client's name and the host's.
+	// Program is the name under which this program is listed as a subscriber of the services that it
+	// uses. Default: the first service that it has registered, or else Config.Name and the host name.
 	Program string
-	// CacheDir is a folder for the lists that Resolve and Watch have got. A program that starts
-	// while no server answers takes them from there. Empty keeps them in memory only.
+	// CacheDir is a directory that caches the instance lists of Resolve and Watch, so that the program
+	// can start while no server responds. Empty caches them only in memory.
 	CacheDir string
-	// UnhealthyAfter and RemoveAfter are how long this program may be silent until its instances
-	// are critical, and until they are gone. Defaults 15 s and 30 s.
+	// UnhealthyAfter and RemoveAfter are the times without a heartbeat after which this program's
+	// instances become critical and are removed. Defaults 15 s and 30 s.
 	UnhealthyAfter, RemoveAfter time.Duration
 	// KeepOnClose leaves the instances registered when the client is closed, until they expire.
 	// It is for a program that registers other processes, and does so again after its restart.
 	KeepOnClose bool
 }
 
-// Naming is discovery: who offers a service, and where.
+// Naming provides service discovery: it registers instances of services and looks them up.
 type Naming struct{ c *Client }
 
-// Naming is discovery: who offers a service, and where.
+// Naming returns the API of service discovery.
 func (c *Client) Naming() Naming { return Naming{c} }
 
-// Register offers an instance of a service and keeps it registered until Close, that of what it
-// gives or the client's. It returns when a server has the instance. From then on one heartbeat
-// keeps all instances of this client alive, on whichever server answers, with or without a leader;
-// a server that has lost them gets them again.
+// Register registers an instance of a service until the returned handle or the client is closed. It
+// returns once a server has the instance. A single heartbeat then keeps all instances of this client
+// alive, through any server and even without a leader. If a server has lost the instances, the client
+// registers them again.
 //
-// A persistent instance needs no heartbeat and outlives the program: only Close of what Register
-// gives ends it.
+// A persistent instance needs no heartbeat and outlives the program. Closing the client does not remove
+// it; use [Registered.Close].
 func (n Naming) Register(ctx context.Context, r Registration) (*Registered, error) {
 	return n.c.registrar.register(ctx, r)
 }
 
-// Resolve gives the instances of a service. The first call asks a server; from then on the client
-// follows the service, and Resolve answers from its copy in no time. The copy outlives the servers:
-// while none answers, it is what was last known. A service that nobody offers has no instances.
+// Resolve returns the instances of a service; the list is empty for an unknown service. The first call
+// queries a server and starts a watch, and later calls return from a local cache. While no server
+// responds, Resolve returns the last known list.
 //
-// The list is shared: do not change it. What was not asked for during ten minutes is not followed
-// any more.
+// The list is shared and must not be modified. The watch stops after ten minutes without use.
 func (n Naming) Resolve(ctx context.Context, service string, f InstanceFilter) (*Instances, error) {
 	l, err := n.c.lookups.open(service, f, false)
 	if err != nil {
@@ -67,50 +66,49 @@ func (n Naming) Resolve(ctx context.Context, service string, f InstanceFilter) (
 	return l.await(ctx)
 }
 
-// Watch follows the instances of a service, from a copy as Resolve does.
+// Watch watches the instances of a service. It shares the cache of Resolve.
 func (n Naming) Watch(service string, f InstanceFilter) (*InstanceWatch, error) {
 	l, err := n.c.lookups.open(service, f, true)
 	if err != nil {
 		return nil, err
 	}
-	return &InstanceWatch{l: l}, nil
+	return &InstanceWatch{lookup: l}, nil
 }
 
-// Query asks a server for the instances of a service, now.
-func (n Naming) Query(ctx context.Context, q QueryInstances) (Instances, error) {
-	if q.Subscriber == "" {
-		q.Subscriber = n.c.program()
+// Query fetches the instances of a service from a server, bypassing the cache.
+func (n Naming) Query(ctx context.Context, req QueryInstances) (Instances, error) {
+	if req.Subscriber == "" {
+		req.Subscriber = n.c.subscriberName()
 	}
-	return value(Call(ctx, n.c, &api.Query, &q))
+	return value(Call(ctx, n.c, &api.Query, &req))
 }
 
-// program is what this client is called in the list of those who use a service.
-func (c *Client) program() string {
+// subscriberName returns this client's name in a service's list of subscribers.
+func (c *Client) subscriberName() string {
 	if c.cfg.Naming.Program != "" {
 		return c.cfg.Naming.Program
 	}
 	if service := c.registrar.firstService(); service != "" {
 		return service
 	}
-	return c.cfg.instance()
+	return c.cfg.instanceName()
 }
 
-// InstanceWatch follows one service. It is read by one goroutine; Current, Err and Close may be
-// called by any.
+// InstanceWatch is a watch of one service. Only one goroutine may call Next; any may call Current, Err and Close.
 type InstanceWatch struct {
-	l    *lookup
-	seen *Instances
+	lookup *lookup
+	seen   *Instances
 }
 
-// Next gives the list when it is another one than the last: at first as soon as there is one. It
-// fails when ctx ends, after which it may be called again, when the watch is closed, or for what
-// waiting does not cure, such as a name that cannot be.
+// Next returns the first list as soon as it is available, and on later calls waits for a change. It fails
+// if ctx ends, after which it may be called again. It also fails if the client is closed or on a
+// permanent error, such as an invalid name.
 func (w *InstanceWatch) Next(ctx context.Context) (*Instances, error) {
 	for {
-		now, changed, err := w.l.present()
-		if now != nil && now != w.seen {
-			w.seen = now
-			return now, nil
+		list, changed, err := w.lookup.snapshot()
+		if list != nil && list != w.seen {
+			w.seen = list
+			return list, nil
 		}
 		if err != nil {
 			return nil, err
@@ -124,11 +122,11 @@ func (w *InstanceWatch) Next(ctx context.Context) (*Instances, error) {
 	}
 }
 
-// Current gives the newest list, nil before there is one.
-func (w *InstanceWatch) Current() *Instances { return w.l.cur.Load() }
+// Current returns the latest list, or nil before the first one has arrived.
+func (w *InstanceWatch) Current() *Instances { return w.lookup.cur.Load() }
 
-// Err tells why the list may be old: no server answers at present. It is nil when all is well.
-func (w *InstanceWatch) Err() error { return w.l.trouble() }
+// Err returns the reason why the list may be stale, such as unreachable servers, or nil if the watch is healthy.
+func (w *InstanceWatch) Err() error { return w.lookup.currentErr() }
 
 // Close ends the watch.
-func (w *InstanceWatch) Close() { w.l.leave() }
+func (w *InstanceWatch) Close() { w.lookup.release() }

@@ -20,22 +20,22 @@ import (
 )
 
 const (
-	// unusedAfter is how long a service is followed for Resolve after nobody has asked for it.
-	unusedAfter = 10 * time.Minute
-	// fileAfter is how long a lookup waits for a server before it takes the list of its file.
-	fileAfter = time.Second
-	// saveEvery bounds how often the file of one lookup is written.
-	saveEvery = time.Second
+	// lookupIdleTimeout is how long a service stays watched after its last use.
+	lookupIdleTimeout = 10 * time.Minute
+	// cacheFallbackDelay is how long a lookup waits for a server before it loads its cache file.
+	cacheFallbackDelay = time.Second
+	// cacheSaveInterval is the minimum time between writes of a lookup's cache file.
+	cacheSaveInterval = time.Second
 )
 
-// lookups are the services that a client follows. Those who ask the same share one.
+// lookups holds the services that a client watches. Callers with the same service and filter share a lookup.
 type lookups struct {
-	c   *Client
-	mu  sync.Mutex
-	all map[string]*lookup
+	c     *Client
+	mu    sync.Mutex
+	byKey map[string]*lookup
 }
 
-// lookup follows the instances of one service that fit one filter.
+// lookup watches and caches the instances of one service that match one filter.
 type lookup struct {
 	owner  *lookups
 	key    string
@@ -44,18 +44,19 @@ type lookup struct {
 	cancel context.CancelFunc
 
 	cur       atomic.Pointer[Instances]
-	confirmed atomic.Bool  // cur is a server's word, not the file's
-	used      atomic.Int64 // Unix ns of the last Resolve
+	confirmed atomic.Bool  // cur came from a server, not from the cache file
+	lastUsed  atomic.Int64 // Unix ns
 
-	watches int // that are open; owner.mu
+	watches int // open InstanceWatches; guarded by owner.mu
 
-	mu      sync.Mutex
-	changed chan struct{} // closed when cur or err is another one
-	err     error         // why cur may be old
-	over    error         // why there will be no other list
+	mu       sync.Mutex
+	changed  chan struct{} // closed and replaced to wake waiters
+	err      error         // why cur may be stale
+	finalErr error         // why the lookup has ended
 }
 
-// open gives the lookup of a service. With watch it is followed until leave.
+// open returns the lookup for a service and filter, starting it if necessary. If watch is true, the
+// lookup does not become idle until release is called.
 func (ls *lookups) open(service string, f InstanceFilter, watch bool) (*lookup, error) {
 	if err := api.CheckService("service", service); err != nil {
 		return nil, err
@@ -71,7 +72,7 @@ func (ls *lookups) open(service string, f InstanceFilter, watch bool) (*lookup, 
 
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	l := ls.all[key]
+	l := ls.byKey[key]
 	if l == nil {
 		l = &lookup{owner: ls, key: key, query: api.QueryRequest{Service: service, Filter: f}, changed: make(chan struct{})}
 		l.ctx, l.cancel = context.WithCancel(ls.c.ctx)
@@ -79,78 +80,79 @@ func (ls *lookups) open(service string, f InstanceFilter, watch bool) (*lookup, 
 			l.cancel()
 			return nil, errClosed
 		}
-		ls.all[key] = l
+		ls.byKey[key] = l
 	}
 
-	l.used.Store(time.Now().UnixNano())
+	l.lastUsed.Store(time.Now().UnixNano())
 	if watch {
 		l.watches++
 	}
 	return l, nil
 }
 
-// leave ends one watch.
-func (l *lookup) leave() {
+// release drops the reference of one InstanceWatch.
+func (l *lookup) release() {
 	l.owner.mu.Lock()
 	defer l.owner.mu.Unlock()
 	if l.watches--; l.watches == 0 {
-		l.used.Store(time.Now().UnixNano())
+		l.lastUsed.Store(time.Now().UnixNano())
 	}
 }
 
-// forget takes a lookup that ends out of the list, so that the next who asks begins anew. Unless it
-// failed, it stays while somebody uses it.
-func (l *lookup) forget(failed bool) bool {
+// evict removes the lookup if it has failed or is idle, so that the next caller starts a new one. It
+// reports whether it did.
+func (l *lookup) evict(failed bool) bool {
 	l.owner.mu.Lock()
 	defer l.owner.mu.Unlock()
-	if !failed && (l.watches > 0 || time.Since(time.Unix(0, l.used.Load())) < unusedAfter) {
+	if !failed && (l.watches > 0 || time.Since(time.Unix(0, l.lastUsed.Load())) < lookupIdleTimeout) {
 		return false
 	}
-	if l.owner.all[l.key] == l {
-		delete(l.owner.all, l.key)
+	if l.owner.byKey[l.key] == l {
+		delete(l.owner.byKey, l.key)
 	}
 	return true
 }
 
-// present gives the list, and what is closed when there is another.
-func (l *lookup) present() (now *Instances, changed <-chan struct{}, over error) {
+// snapshot returns the current list, a channel that is closed on the next update, and the error that
+// ended the lookup, if any.
+func (l *lookup) snapshot() (list *Instances, changed <-chan struct{}, finalErr error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.cur.Load(), l.changed, l.over
+	return l.cur.Load(), l.changed, l.finalErr
 }
 
-func (l *lookup) trouble() error {
+func (l *lookup) currentErr() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.over != nil {
-		return l.over
+	if l.finalErr != nil {
+		return l.finalErr
 	}
 	return l.err
 }
 
-// await gives the list, and waits for the first one.
+// await returns the current list, waiting for the first one if necessary.
 func (l *lookup) await(ctx context.Context) (*Instances, error) {
-	if now := l.cur.Load(); now != nil {
-		return now, nil
+	if list := l.cur.Load(); list != nil {
+		return list, nil
 	}
-	if _, bounded := ctx.Deadline(); !bounded {
+	if _, hasDeadline := ctx.Deadline(); !hasDeadline {
 		var stop context.CancelFunc
 		ctx, stop = context.WithTimeout(ctx, l.owner.c.cfg.Timeout)
 		defer stop()
 	}
 
 	for {
-		now, changed, over := l.present()
+		list, changed, finalErr := l.snapshot()
 		switch {
-		case now != nil:
-			return now, nil
-		case over != nil:
-			return nil, over
+		case list != nil:
+			return list, nil
+		case finalErr != nil:
+			return nil, finalErr
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			if err := l.trouble(); err != nil {
+			if err := l.currentErr(); err != nil {
 				return nil, err
 			}
 			return nil, l.owner.c.noResponseError(&failures{}, ctx.Err())
@@ -158,149 +160,150 @@ func (l *lookup) await(ctx context.Context) (*Instances, error) {
 	}
 }
 
-// tell makes a list the newest one, unless it is nil, and wakes those who wait.
-func (l *lookup) tell(now *Instances, err, over error) {
+// update stores the errors and, unless it is nil, the list. It wakes all waiters.
+func (l *lookup) update(list *Instances, err, finalErr error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if now != nil {
-		l.cur.Store(now)
+	if list != nil {
+		l.cur.Store(list)
 	}
-	l.err, l.over = err, over
+	l.err, l.finalErr = err, finalErr
 	close(l.changed)
 	l.changed = make(chan struct{})
 }
 
-// run follows the service until nobody uses it or the client ends.
+// run watches the service until the lookup is idle or fails permanently, or the client is closed.
 func (l *lookup) run() {
 	defer l.cancel()
-	file := time.AfterFunc(fileAfter, l.takeFile)
-	defer file.Stop()
+	fallback := time.AfterFunc(cacheFallbackDelay, l.loadCache)
+	defer fallback.Stop()
 
 	retry := backoff.Backoff{Min: l.owner.c.cfg.BackoffMin, Max: l.owner.c.cfg.BackoffMax}
 	for {
-		err := l.follow()
+		err := l.watch()
 		switch {
 		case l.ctx.Err() != nil:
-			l.forget(true)
-			l.tell(nil, nil, errClosed)
+			l.evict(true)
+			l.update(nil, nil, errClosed)
 			return
-		case err == nil: // nobody uses it
+		case err == nil: // evicted as idle
 			return
 		case err != io.EOF && !errs.From(err).Retryable():
-			l.forget(true)
-			l.tell(nil, nil, err)
+			l.evict(true)
+			l.update(nil, nil, err)
 			return
 		}
-		l.tell(nil, err, nil)
+		l.update(nil, err, nil)
 		sleep.For(l.ctx, backoff.Jitter(retry.Next()))
 	}
 }
 
-// follow takes lists from a server. It gives nil when nobody uses them any more.
-func (l *lookup) follow() error {
+// watch receives lists from a server and saves them to the cache file. It returns nil once the lookup is
+// evicted as idle.
+func (l *lookup) watch() error {
 	m, err := Watch(l.ctx, l.owner.c, &api.Watch, l.request)
 	if err != nil {
 		return err
 	}
 	defer m.Close()
-	m.s.onStatus = func(err error) { l.note(err) }
+	m.s.onStatus = func(err error) { l.setErr(err) }
 	if l.confirmed.Load() {
-		l.note(nil) // a server has taken the stream, and has nothing newer
+		l.setErr(nil) // the server accepted the stream, and sends only newer lists
 	}
 
-	unsaved, saved := false, time.Time{}
+	unsaved, savedAt := false, time.Time{}
 	for {
 		wait := time.Minute
 		if unsaved {
-			wait = saveEvery
+			wait = cacheSaveInterval
 		}
 		ctx, stop := context.WithTimeout(l.ctx, wait)
-		now, err := m.Next(ctx)
-		timeUp := ctx.Err() != nil && l.ctx.Err() == nil
+		list, err := m.Next(ctx)
+		timedOut := ctx.Err() != nil && l.ctx.Err() == nil
 		stop()
 
 		switch {
 		case err == nil:
 			l.confirmed.Store(true)
-			l.tell(now, nil, nil)
+			l.update(list, nil, nil)
 			unsaved = l.owner.c.cfg.Naming.CacheDir != ""
-		case !timeUp:
+		case !timedOut:
 			return err
-		case l.forget(false):
+		case l.evict(false):
 			return nil
 		}
-		if unsaved && time.Since(saved) >= saveEvery {
-			l.save()
-			unsaved, saved = false, time.Now()
+		if unsaved && time.Since(savedAt) >= cacheSaveInterval {
+			l.saveCache()
+			unsaved, savedAt = false, time.Now()
 		}
 	}
 }
 
-// note keeps why the list may be old.
-func (l *lookup) note(err error) {
+// setErr records why the list may be stale, without waking waiters.
+func (l *lookup) setErr(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.err = err
 }
 
-// request asks for the first list that is another one than ours.
+// request returns a watch request that resumes after the last list received from a server.
 func (l *lookup) request() *api.WatchRequest {
 	r := &api.WatchRequest{QueryRequest: l.query}
-	r.Subscriber = l.owner.c.program()
-	if now := l.cur.Load(); now != nil && l.confirmed.Load() {
-		r.Index = now.Index
+	r.Subscriber = l.owner.c.subscriberName()
+	if list := l.cur.Load(); list != nil && l.confirmed.Load() {
+		r.Index = list.Index
 	}
 	return r
 }
 
-// savedInstances is the content of a lookup's file.
+// savedInstances is the content of a lookup's cache file.
 type savedInstances struct {
-	Format    int       `json:"format"` // 1
+	Format    int       `json:"format"` // always 1
 	Query     string    `json:"query"`
 	Saved     time.Time `json:"saved"`
 	Instances Instances `json:"instances"`
 }
 
-func (l *lookup) file() string {
+func (l *lookup) cachePath() string {
 	sum := sha256.Sum256([]byte(l.key))
 	name := strings.NewReplacer(":", "_", "$", "_").Replace(l.query.Service)
 	return filepath.Join(l.owner.c.cfg.Naming.CacheDir, name[:min(len(name), 100)]+"-"+hex.EncodeToString(sum[:6])+".json")
 }
 
-func (l *lookup) save() {
+func (l *lookup) saveCache() {
 	content, err := json.Marshal(savedInstances{Format: 1, Query: l.key, Saved: time.Now().UTC(), Instances: *l.cur.Load()})
 	if err == nil {
-		err = replaceFile(l.file(), content)
+		err = replaceFile(l.cachePath(), content)
 	}
 	if err != nil {
-		l.owner.c.cfg.Logger.Warn("cannot write the cache file of a service's instances", "service", l.query.Service, "file", l.file(), "error", err)
+		l.owner.c.cfg.Logger.Warn("cannot write the cache file of a service's instances", "service", l.query.Service, "file", l.cachePath(), "error", err)
 	}
 }
 
-// takeFile uses the list of the file until a server answers.
-func (l *lookup) takeFile() {
+// loadCache makes the list in the cache file current, unless a server has already sent one.
+func (l *lookup) loadCache() {
 	if l.owner.c.cfg.Naming.CacheDir == "" || l.cur.Load() != nil {
 		return
 	}
-	content, err := os.ReadFile(l.file())
+	content, err := os.ReadFile(l.cachePath())
 	if err != nil {
-		return // there is none
+		return // no cache file
 	}
-	var was savedInstances
-	if err := json.Unmarshal(content, &was); err != nil || was.Format != 1 || was.Query != l.key {
-		l.owner.c.cfg.Logger.Warn("the cache file of a service's instances is damaged", "service", l.query.Service, "file", l.file(), "error", err)
+	var cached savedInstances
+	if err := json.Unmarshal(content, &cached); err != nil || cached.Format != 1 || cached.Query != l.key {
+		l.owner.c.cfg.Logger.Warn("the cache file of a service's instances is damaged", "service", l.query.Service, "file", l.cachePath(), "error", err)
 		return
 	}
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.cur.CompareAndSwap(nil, &was.Instances) {
+	if !l.cur.CompareAndSwap(nil, &cached.Instances) {
 		return
 	}
 	if l.err == nil {
-		l.err = errs.New(errs.Unavailable, "no server has responded yet; using the instances cached at %s", was.Saved.Format(time.RFC3339))
+		l.err = errs.New(errs.Unavailable, "no server has responded yet; using the instances cached at %s", cached.Saved.Format(time.RFC3339))
 	}
-	l.owner.c.cfg.Logger.Warn("no server is responding; using the instances from the cache file", "service", l.query.Service, "saved", was.Saved)
+	l.owner.c.cfg.Logger.Warn("no server is responding; using the instances from the cache file", "service", l.query.Service, "saved", cached.Saved)
 	close(l.changed)
 	l.changed = make(chan struct{})
 }

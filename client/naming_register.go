@@ -20,30 +20,29 @@ import (
 )
 
 const (
-	// firstBeat is how often heartbeats are sent before a server has said so.
-	firstBeat = 5 * time.Second
-	// withdrawWithin bounds how long Close of a client waits until its instances are withdrawn.
-	// Without an answer they end by themselves.
-	withdrawWithin = 2 * time.Second
+	// defaultHeartbeatInterval applies until a server has specified an interval.
+	defaultHeartbeatInterval = 5 * time.Second
+	// deregisterTimeout limits how long Client.Close waits to deregister the instances. If that fails, they expire.
+	deregisterTimeout = 2 * time.Second
 )
 
-// registrar keeps what a client has registered, with one heartbeat for all of it.
+// registrar keeps all instances of a client registered, with a single heartbeat.
 type registrar struct {
 	c  *Client
-	id string // of this client, as servers know it
+	id string // identifies this client to the servers
 
-	// turn is held while registrations are sent or taken back, so that none that was taken back is
-	// sent again by a heartbeat that had found it missing.
-	turn chan struct{}
+	// sendLock is a cancelable mutex that is held while registering or deregistering. It prevents a
+	// heartbeat from registering an instance again that was just deregistered.
+	sendLock chan struct{}
 
-	mu       sync.Mutex
-	kept     []*Registered            // in the order of their registration
-	ended    map[instanceKey]struct{} // taken back while heartbeats go on; see endAgain
-	services map[serviceKey]struct{}  // in which it has had instances; see deregisterOrphans
-	interval time.Duration
-	beating  bool
-	closed   bool
-	err      error // of the last heartbeat
+	mu           sync.Mutex
+	active       []*Registered            // in registration order
+	deregistered map[instanceKey]struct{} // removed while heartbeats continue; see deregisterStale
+	services     map[serviceKey]struct{}  // every service ever registered; see deregisterOrphans
+	interval     time.Duration
+	heartbeating bool
+	closed       bool
+	err          error // result of the last heartbeat
 }
 
 type instanceKey struct{ area, service, id string }
@@ -52,348 +51,349 @@ type serviceKey struct{ area, service string }
 
 // Registered is an instance that this program keeps registered. It is safe for concurrent use.
 type Registered struct {
-	g     *registrar
-	want  Registration // g.mu
-	key   instanceKey
-	token string // g.mu
-	ended bool   // g.mu
+	reg     *registrar
+	desired Registration // guarded by reg.mu
+	key     instanceKey
+	token   string // guarded by reg.mu
+	closed  bool   // guarded by reg.mu
 }
 
 func newRegistrar(c *Client) *registrar {
-	id := c.cfg.instance()
+	id := c.cfg.instanceName()
 	id = fmt.Sprintf("%s-%d-%s", id[:min(len(id), api.MaxName-40)], os.Getpid(), rand.Text()[:16])
-	return &registrar{c: c, id: id, turn: make(chan struct{}, 1), ended: map[instanceKey]struct{}{}, services: map[serviceKey]struct{}{}, interval: firstBeat}
+	return &registrar{c: c, id: id, sendLock: make(chan struct{}, 1), deregistered: map[instanceKey]struct{}{}, services: map[serviceKey]struct{}{}, interval: defaultHeartbeatInterval}
 }
 
-func (g *registrar) firstService() string {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if len(g.kept) == 0 {
+func (reg *registrar) firstService() string {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if len(reg.active) == 0 {
 		return ""
 	}
-	return g.kept[0].key.service
+	return reg.active[0].key.service
 }
 
-func (g *registrar) takeTurn(ctx context.Context) error {
+func (reg *registrar) lockSend(ctx context.Context) error {
 	select {
-	case g.turn <- struct{}{}:
+	case reg.sendLock <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return errs.From(ctx.Err())
-	case <-g.c.ctx.Done():
+	case <-reg.c.ctx.Done():
 		return errClosed
 	}
 }
 
-func (g *registrar) endTurn() { <-g.turn }
+func (reg *registrar) unlockSend() { <-reg.sendLock }
 
-// send registers instances, and gives what the server calls them.
-func (g *registrar) send(ctx context.Context, all []Registration) ([]api.RegisteredInstance, error) {
-	times, id := g.c.cfg.Naming, g.id
-	if all[0].Persistent {
-		id = "" // it does not end with this client
+// send registers instances, and returns their IDs and tokens. The caller holds sendLock.
+func (reg *registrar) send(ctx context.Context, instances []Registration) ([]api.RegisteredInstance, error) {
+	times, id := reg.c.cfg.Naming, reg.id
+	if instances[0].Persistent {
+		id = "" // a persistent instance belongs to no client
 	}
-	answer, err := Call(ctx, g.c, &api.Register, &api.RegisterRequest{
-		Client: id, Instances: all,
+	resp, err := Call(ctx, reg.c, &api.Register, &api.RegisterRequest{
+		Client: id, Instances: instances,
 		Times: api.Times{UnhealthyAfter: operation.Duration(times.UnhealthyAfter), RemoveAfter: operation.Duration(times.RemoveAfter)},
 	})
 	if err != nil {
 		return nil, err
 	}
-	if len(answer.Instances) != len(all) {
-		return nil, errs.New(errs.Internal, "the server registered %d of %d instances", len(answer.Instances), len(all))
+	if len(resp.Instances) != len(instances) {
+		return nil, errs.New(errs.Internal, "the server registered %d of %d instances", len(resp.Instances), len(instances))
 	}
 
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if answer.Interval > 0 {
-		g.interval = time.Duration(answer.Interval)
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if resp.Interval > 0 {
+		reg.interval = time.Duration(resp.Interval)
 	}
-	return answer.Instances, nil
+	return resp.Instances, nil
 }
 
-func (g *registrar) register(ctx context.Context, want Registration) (*Registered, error) {
-	if err := g.takeTurn(ctx); err != nil {
+func (reg *registrar) register(ctx context.Context, desired Registration) (*Registered, error) {
+	if err := reg.lockSend(ctx); err != nil {
 		return nil, err
 	}
-	defer g.endTurn()
+	defer reg.unlockSend()
 
-	answer, err := g.send(ctx, []Registration{want})
+	resp, err := reg.send(ctx, []Registration{desired})
 	if err != nil {
-		g.noteEnded(keyOf(&want)) // its answer may have been lost, and the instance be there
+		reg.markDeregistered(keyOf(&desired)) // the instance may exist if only the response was lost
 		return nil, err
 	}
 
-	// From now on the instance has the id that the server chose, whatever its address becomes.
-	want.ID, want.Area = answer[0].ID, answer[0].Area
-	r := &Registered{g: g, want: want, key: keyOf(&want), token: answer[0].Token}
-	if want.Persistent {
+	// Keep the ID that the server chose, even if the instance's address changes later.
+	desired.ID, desired.Area = resp[0].ID, resp[0].Area
+	r := &Registered{reg: reg, desired: desired, key: keyOf(&desired), token: resp[0].Token}
+	if desired.Persistent {
 		return r, nil
 	}
-	return r, g.keep(r)
+	return r, reg.track(r)
 }
 
 func keyOf(r *Registration) instanceKey {
 	return instanceKey{cmp.Or(r.Area, "default"), r.Service, r.ID}
 }
 
-// noteEnded remembers an instance that is not to be there. Without heartbeats it ends by itself.
-func (g *registrar) noteEnded(key instanceKey) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.beating && key.id != "" {
-		g.ended[key] = struct{}{}
+// markDeregistered records an instance that should not exist. That is needed only while heartbeats are
+// sent; otherwise the instance expires.
+func (reg *registrar) markDeregistered(key instanceKey) {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if reg.heartbeating && key.id != "" {
+		reg.deregistered[key] = struct{}{}
 	}
 }
 
-// keep has the heartbeats keep r alive.
-func (g *registrar) keep(r *Registered) error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.closed {
-		return errClosed // and its end is under way
+// track adds r to the heartbeat, and starts the heartbeat loop if necessary.
+func (reg *registrar) track(r *Registered) error {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if reg.closed {
+		return errClosed // Close is already deregistering the instances
 	}
 
-	g.kept = slices.DeleteFunc(g.kept, func(other *Registered) bool { return other.key == r.key })
-	g.kept = append(g.kept, r)
-	delete(g.ended, r.key)
-	g.services[serviceKey{r.key.area, r.key.service}] = struct{}{}
-	if !g.beating {
-		g.beating = g.c.spawn(g.beat)
+	reg.active = slices.DeleteFunc(reg.active, func(other *Registered) bool { return other.key == r.key })
+	reg.active = append(reg.active, r)
+	delete(reg.deregistered, r.key)
+	reg.services[serviceKey{r.key.area, r.key.service}] = struct{}{}
+	if !reg.heartbeating {
+		reg.heartbeating = reg.c.spawn(reg.heartbeatLoop)
 	}
 	return nil
 }
 
-// beat sends heartbeats while there is something to keep alive. After one that failed the next
-// comes sooner.
-func (g *registrar) beat() {
+// heartbeatLoop sends heartbeats while there are active instances. It retries sooner after a temporary failure.
+func (reg *registrar) heartbeatLoop() {
 	for {
-		g.mu.Lock()
-		pause := g.interval
-		if g.err != nil && errs.From(g.err).Retryable() {
+		reg.mu.Lock()
+		pause := reg.interval
+		if reg.err != nil && errs.From(reg.err).Retryable() {
 			pause = min(pause, time.Second)
 		}
-		g.mu.Unlock()
+		reg.mu.Unlock()
 
-		if !sleep.For(g.c.ctx, backoff.Jitter(pause)) || !g.beatOnce() {
+		if !sleep.For(reg.c.ctx, backoff.Jitter(pause)) || !reg.heartbeat() {
 			return
 		}
 	}
 }
 
-// beatOnce sends a heartbeat, and registers anew if the server says so. It gives false when there
-// is nothing left to keep.
-func (g *registrar) beatOnce() bool {
-	g.mu.Lock()
+// heartbeat sends one heartbeat. It registers the instances again if the server asks for that, and starts
+// a cleanup if the server has more instances than the client. It returns false if there are no active
+// instances.
+func (reg *registrar) heartbeat() bool {
+	reg.mu.Lock()
 	var tokens []string
-	for _, r := range g.kept {
+	for _, r := range reg.active {
 		tokens = append(tokens, r.token)
 	}
-	g.beating = len(tokens) > 0
-	wait := max(g.interval, time.Second)
-	g.mu.Unlock()
+	reg.heartbeating = len(tokens) > 0
+	timeout := max(reg.interval, time.Second)
+	reg.mu.Unlock()
 	if len(tokens) == 0 {
 		return false
 	}
 
-	ctx, cancel := context.WithTimeout(g.c.ctx, wait)
+	ctx, cancel := context.WithTimeout(reg.c.ctx, timeout)
 	defer cancel()
-	answer, err := Call(ctx, g.c, &api.Heartbeat, &api.HeartbeatRequest{Client: g.id, Tokens: tokens})
+	resp, err := Call(ctx, reg.c, &api.Heartbeat, &api.HeartbeatRequest{Client: reg.id, Tokens: tokens})
 	if errs.Has(err, errs.RegisterAgain) {
-		err = g.registerAgain(ctx)
+		err = reg.registerAgain(ctx)
 	}
 
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.note(err)
-	if answer != nil && answer.Interval > 0 {
-		g.interval = time.Duration(answer.Interval)
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	reg.recordHeartbeat(err)
+	if resp != nil && resp.Interval > 0 {
+		reg.interval = time.Duration(resp.Interval)
 	}
-	if answer != nil && answer.Instances <= len(tokens) {
-		clear(g.ended)
-	} else if answer != nil {
-		g.c.spawn(g.endAgain)
+	if resp != nil && resp.Instances <= len(tokens) {
+		clear(reg.deregistered)
+	} else if resp != nil {
+		reg.c.spawn(reg.deregisterStale)
 	}
 	return true
 }
 
-// note keeps what came of a heartbeat, and tells when it is news. A conflict is another process that
-// has registered an instance under the same id: it has it now.
-func (g *registrar) note(err error) {
-	log := g.c.cfg.Logger
+// recordHeartbeat stores the result of a heartbeat, and logs it if it has changed. A conflict means that
+// another process has taken over an instance by registering the same ID. The caller holds mu.
+func (reg *registrar) recordHeartbeat(err error) {
+	log := reg.c.cfg.Logger
 	switch {
-	case errs.CodeOf(err) == errs.CodeOf(g.err) || g.c.ctx.Err() != nil:
+	case errs.CodeOf(err) == errs.CodeOf(reg.err) || reg.c.ctx.Err() != nil:
 	case err == nil:
 		log.Info("heartbeats for the registered instances have resumed")
 	default:
 		log.Warn("heartbeats for the registered instances are failing", "error", err)
 	}
-	g.err = err
+	reg.err = err
 }
 
 // registerAgain sends all registrations to a server that does not have them.
-func (g *registrar) registerAgain(ctx context.Context) error {
-	if err := g.takeTurn(ctx); err != nil {
+func (reg *registrar) registerAgain(ctx context.Context) error {
+	if err := reg.lockSend(ctx); err != nil {
 		return err
 	}
-	defer g.endTurn()
+	defer reg.unlockSend()
 
-	g.mu.Lock()
-	kept := slices.Clone(g.kept)
-	wanted := make([]Registration, len(kept))
-	for i, r := range kept {
-		wanted[i] = r.want
+	reg.mu.Lock()
+	active := slices.Clone(reg.active)
+	wanted := make([]Registration, len(active))
+	for i, r := range active {
+		wanted[i] = r.desired
 	}
-	g.mu.Unlock()
+	reg.mu.Unlock()
 
-	for part := range slices.Chunk(kept, mostRegistered) {
-		answer, err := g.send(ctx, wanted[:len(part)])
+	for batch := range slices.Chunk(active, maxRegisterBatch) {
+		resp, err := reg.send(ctx, wanted[:len(batch)])
 		if err != nil {
 			return err
 		}
-		wanted = wanted[len(part):]
-		g.mu.Lock()
-		for i, r := range part {
-			r.token = answer[i].Token
+		wanted = wanted[len(batch):]
+		reg.mu.Lock()
+		for i, r := range batch {
+			r.token = resp[i].Token
 		}
-		g.mu.Unlock()
+		reg.mu.Unlock()
 	}
 	return nil
 }
 
-// mostRegistered is how many instances go with one request.
-const mostRegistered = 1000
+// maxRegisterBatch is the maximum number of instances in one request.
+const maxRegisterBatch = 1000
 
-// endAgain takes back what was deregistered and is there all the same: a registration whose answer
-// was lost can arrive late.
-func (g *registrar) endAgain() {
-	ctx, cancel := context.WithTimeout(g.c.ctx, g.c.cfg.Timeout)
+// deregisterStale removes instances that still exist although they were deregistered. This happens when a
+// registration that got no response reaches a server late.
+func (reg *registrar) deregisterStale() {
+	ctx, cancel := context.WithTimeout(reg.c.ctx, reg.c.cfg.Timeout)
 	defer cancel()
-	if g.takeTurn(ctx) != nil {
+	if reg.lockSend(ctx) != nil {
 		return
 	}
-	defer g.endTurn()
+	defer reg.unlockSend()
 
-	g.mu.Lock()
-	ended := slices.Collect(maps.Keys(g.ended))
-	g.mu.Unlock()
-	for _, key := range ended {
-		if g.deregister(ctx, key) != nil {
-			return // the next heartbeat finds it again
+	reg.mu.Lock()
+	keys := slices.Collect(maps.Keys(reg.deregistered))
+	reg.mu.Unlock()
+	for _, key := range keys {
+		if reg.deregister(ctx, key) != nil {
+			return // the next heartbeat triggers a retry
 		}
 	}
-	g.deregisterOrphans(ctx)
+	reg.deregisterOrphans(ctx)
 }
 
-// deregisterOrphans deregisters the instances that are listed as this client's, but that it does not keep.
-// They remain if a node confirms a deregistration and dies before it has told its peers, and the client's
-// heartbeats would keep them alive. The caller has the turn. After an error, the next heartbeat tries again.
-func (g *registrar) deregisterOrphans(ctx context.Context) {
-	g.mu.Lock()
-	services := slices.Collect(maps.Keys(g.services))
-	kept := map[instanceKey]bool{}
-	for _, r := range g.kept {
-		kept[instanceKey{r.key.area, strings.ToLower(r.key.service), r.key.id}] = true
+// deregisterOrphans deregisters the instances that are listed as this client's but are not active. They
+// remain if a node confirms a deregistration and dies before it has told its peers, and the client's
+// heartbeats would keep them alive. The caller holds sendLock. After an error, the next heartbeat tries
+// again.
+func (reg *registrar) deregisterOrphans(ctx context.Context) {
+	reg.mu.Lock()
+	services := slices.Collect(maps.Keys(reg.services))
+	active := map[instanceKey]bool{}
+	for _, r := range reg.active {
+		active[instanceKey{r.key.area, strings.ToLower(r.key.service), r.key.id}] = true
 	}
-	g.mu.Unlock()
+	reg.mu.Unlock()
 
 	for _, s := range services {
-		list, err := Call(ctx, g.c, &api.Query, &api.QueryRequest{Service: s.service, Filter: api.Filter{Area: s.area, Exact: true, Disabled: true}})
+		list, err := Call(ctx, reg.c, &api.Query, &api.QueryRequest{Service: s.service, Filter: api.Filter{Area: s.area, Exact: true, Disabled: true}})
 		if err != nil {
 			continue
 		}
 		for _, instance := range list.Instances {
-			if key := (instanceKey{s.area, strings.ToLower(s.service), instance.ID}); instance.Client == g.id && !kept[key] {
-				_ = g.deregister(ctx, key)
+			if key := (instanceKey{s.area, strings.ToLower(s.service), instance.ID}); instance.Client == reg.id && !active[key] {
+				_ = reg.deregister(ctx, key)
 			}
 		}
 	}
 }
 
-func (g *registrar) deregister(ctx context.Context, key instanceKey) error {
-	_, err := Call(ctx, g.c, &api.Deregister, &api.DeregisterRequest{Area: key.area, Service: key.service, ID: key.id})
+func (reg *registrar) deregister(ctx context.Context, key instanceKey) error {
+	_, err := Call(ctx, reg.c, &api.Deregister, &api.DeregisterRequest{Area: key.area, Service: key.service, ID: key.id})
 	return err
 }
 
-// withdraw takes all back when the client closes.
-func (g *registrar) withdraw() {
-	g.mu.Lock()
-	wanted := len(g.kept) > 0 && !g.closed
-	g.closed, g.kept = true, nil
-	g.mu.Unlock()
-	if !wanted {
+// deregisterAll deregisters all active instances when the client closes.
+func (reg *registrar) deregisterAll() {
+	reg.mu.Lock()
+	needed := len(reg.active) > 0 && !reg.closed
+	reg.closed, reg.active = true, nil
+	reg.mu.Unlock()
+	if !needed {
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(g.c.ctx, withdrawWithin)
+	ctx, cancel := context.WithTimeout(reg.c.ctx, deregisterTimeout)
 	defer cancel()
-	if g.takeTurn(ctx) != nil {
+	if reg.lockSend(ctx) != nil {
 		return
 	}
-	defer g.endTurn()
-	if _, err := Call(ctx, g.c, &api.DeregisterClient, &api.DeregisterClientRequest{Client: g.id}); err != nil {
-		g.c.cfg.Logger.Warn("cannot deregister the instances; they will expire automatically", "error", err)
+	defer reg.unlockSend()
+	if _, err := Call(ctx, reg.c, &api.DeregisterClient, &api.DeregisterClientRequest{Client: reg.id}); err != nil {
+		reg.c.cfg.Logger.Warn("cannot deregister the instances; they will expire automatically", "error", err)
 	}
 }
 
-// ID gives the instance's id, which the server has chosen if the registration named none.
+// ID returns the instance's ID. The server chooses one if the registration has none.
 func (r *Registered) ID() string { return r.key.id }
 
-// Err tells why the instance may not be listed: the heartbeats fail at present. It is nil when all
-// is well.
+// Err returns the error of the last heartbeat, or nil. While heartbeats fail, the instance may not be listed.
 func (r *Registered) Err() error {
-	r.g.mu.Lock()
-	defer r.g.mu.Unlock()
-	return r.g.err
+	r.reg.mu.Lock()
+	defer r.reg.mu.Unlock()
+	return r.reg.err
 }
 
-// Update registers the instance with something changed, such as its weight or tags.
+// Update changes the instance's registration, such as its weight or tags.
 func (r *Registered) Update(ctx context.Context, change func(*InstanceSpec)) error {
-	if err := r.g.takeTurn(ctx); err != nil {
+	if err := r.reg.lockSend(ctx); err != nil {
 		return err
 	}
-	defer r.g.endTurn()
+	defer r.reg.unlockSend()
 
-	r.g.mu.Lock()
-	next, ended := r.want, r.ended
-	r.g.mu.Unlock()
-	if ended {
+	r.reg.mu.Lock()
+	next, closed := r.desired, r.closed
+	r.reg.mu.Unlock()
+	if closed {
 		return errs.New(errs.Canceled, "instance %s is deregistered", r.key.id)
 	}
 	change(&next.InstanceSpec)
 	next.ID = r.key.id
-	answer, err := r.g.send(ctx, []Registration{next})
+	resp, err := r.reg.send(ctx, []Registration{next})
 	if err != nil {
 		return err
 	}
 
-	r.g.mu.Lock()
-	defer r.g.mu.Unlock()
-	r.want, r.token = next, answer[0].Token
+	r.reg.mu.Lock()
+	defer r.reg.mu.Unlock()
+	r.desired, r.token = next, resp[0].Token
 	return nil
 }
 
-// Report gives the result of a check of the type ttl: passing, warning or critical. check is its
-// name, "" where there is one.
+// Report sends the status of a TTL health check: "passing", "warning" or "critical". check is the check's
+// name, and may be empty if there is only one.
 func (r *Registered) Report(ctx context.Context, check, status, output string) error {
-	_, err := Call(ctx, r.g.c, &api.Report, &api.ReportRequest{
+	_, err := Call(ctx, r.reg.c, &api.Report, &api.ReportRequest{
 		Service: r.key.service, Area: r.key.area, ID: r.key.id, Check: check, Status: status, Output: output,
 	})
 	return err
 }
 
-// Close deregisters the instance. Even if no server answers it is not kept alive any more.
+// Close deregisters the instance. Its heartbeats stop even if no server responds.
 func (r *Registered) Close(ctx context.Context) error {
-	g := r.g
-	g.mu.Lock()
-	r.ended = true
-	g.kept = slices.DeleteFunc(g.kept, func(other *Registered) bool { return other == r })
-	g.mu.Unlock()
-	g.noteEnded(r.key)
+	reg := r.reg
+	reg.mu.Lock()
+	r.closed = true
+	reg.active = slices.DeleteFunc(reg.active, func(other *Registered) bool { return other == r })
+	reg.mu.Unlock()
+	reg.markDeregistered(r.key)
 
-	if err := g.takeTurn(ctx); err != nil {
+	if err := reg.lockSend(ctx); err != nil {
 		return err
 	}
-	defer g.endTurn()
-	return g.deregister(ctx, r.key)
+	defer reg.unlockSend()
+	return reg.deregister(ctx, r.key)
 }

@@ -41,8 +41,8 @@ func (h Hosts) Invite(ctx context.Context, r HostInvite) (api.Invite, error) {
 // An empty area means all areas.
 func (h Hosts) List(ctx context.Context, area string, labels ...string) ([]Host, error) {
 	hosts := []Host{}
-	for page, err := range paginate(ctx, h.c, &api.ListHosts, &api.ListHostsRequest{Area: area, Labels: labels}, func(r *api.ListHostsRequest, a *api.HostList) bool {
-		r.PageToken = a.NextPageToken
+	for page, err := range paginate(ctx, h.c, &api.ListHosts, &api.ListHostsRequest{Area: area, Labels: labels}, func(r *api.ListHostsRequest, resp *api.HostList) bool {
+		r.PageToken = resp.NextPageToken
 		return r.PageToken != ""
 	}) {
 		if err != nil {
@@ -107,16 +107,16 @@ func (h Hosts) Dispatch(ctx context.Context, r HostDispatch) (HostCommand, error
 		r.Key = rand.Text()
 	}
 
-	command, first := Call(ctx, h.c, &api.Dispatch, &r)
-	if !errs.Has(first, errs.OutcomeUnknown) {
-		return value(command, first)
+	command, firstErr := Call(ctx, h.c, &api.Dispatch, &r)
+	if !errs.Has(firstErr, errs.OutcomeUnknown) {
+		return value(command, firstErr)
 	}
 	for range dispatchAttempts - 1 {
 		if command, err := Call(ctx, h.c, &api.Dispatch, &r); err == nil {
 			return *command, nil
 		}
 	}
-	return HostCommand{}, first // a later error does not rule out that the first attempt took effect
+	return HostCommand{}, firstErr // a later error does not rule out that the first attempt took effect
 }
 
 // Follow yields the final result of each host once, also across reconnects, and ends with the
@@ -167,8 +167,8 @@ func (h Hosts) Command(ctx context.Context, command uint64) (HostCommand, error)
 func (h Hosts) Results(ctx context.Context, command uint64) ([]HostResult, error) {
 	results := []HostResult{}
 	first := api.ListResultsRequest{CommandRequest: api.CommandRequest{Command: command}}
-	for page, err := range paginate(ctx, h.c, &api.ListResults, &first, func(r *api.ListResultsRequest, a *api.ResultList) bool {
-		r.PageToken = a.NextPageToken
+	for page, err := range paginate(ctx, h.c, &api.ListResults, &first, func(r *api.ListResultsRequest, resp *api.ResultList) bool {
+		r.PageToken = resp.NextPageToken
 		return r.PageToken != ""
 	}) {
 		if err != nil {

@@ -7,7 +7,7 @@ import (
 	"nekoq/services/errs"
 )
 
-// The words of jobs.
+// Types used by [Jobs]. They are documented in package scheduling/api.
 type (
 	Job         = api.Job
 	JobSpec     = api.JobSpec
@@ -16,24 +16,24 @@ type (
 	JobResult   = api.Run
 )
 
-// Jobs is jobs: what runs on time, by hand or after others. Operations that have no method
-// here go with Call, such as scheduling/api.Apply.
+// Jobs manages jobs, which run on a schedule, on demand or after other jobs. Use [Call] for operations
+// that have no method here, such as scheduling/api.Apply.
 type Jobs struct{ c *Client }
 
-// Jobs is jobs: what runs on time, by hand or after others.
+// Jobs returns the API of jobs.
 func (c *Client) Jobs() Jobs { return Jobs{c} }
 
-// Set creates or changes a job of an area; "" is the area default.
+// Set creates or updates a job. An empty area means "default".
 func (j Jobs) Set(ctx context.Context, area, name string, spec JobSpec) (Job, error) {
 	return value(Call(ctx, j.c, &api.SetJob, &api.SetJobRequest{Area: area, Job: name, JobSpec: spec}))
 }
 
-// Get gives a job with its state.
+// Get returns a job with its state.
 func (j Jobs) Get(ctx context.Context, area, name string) (Job, error) {
 	return value(Call(ctx, j.c, &api.GetJob, &api.JobRequest{Area: area, Job: name}))
 }
 
-// Run runs a job now, with parameters that take the place of its own.
+// Run starts a run of a job now. params override the job's own parameters.
 func (j Jobs) Run(ctx context.Context, area, name string, params map[string]string) (JobResult, error) {
 	r := api.RunJobRequest{Area: area, Job: name, Params: params}
 	r.Traceparent, r.Tracestate = Traceparent(ctx)

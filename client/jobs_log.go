@@ -12,143 +12,144 @@ import (
 )
 
 const (
-	logPause    = 100 * time.Millisecond // in which lines gather
-	logWaiting  = 1 << 20                // bytes of all logs that wait for the server
-	logPart     = 128 << 10              // bytes of one report
-	logPiece    = 32 << 10               // bytes of one text; a longer line is cut
-	logPatience = 5 * time.Second        // in which servers take something, or they are away
+	logFlushDelay      = 100 * time.Millisecond // how long lines are batched before a report
+	maxPendingLogBytes = 1 << 20                // unsent output of all runs of a session
+	maxReportLogBytes  = 128 << 10              // output in one report
+	maxLogChunkBytes   = 32 << 10               // one chunk; longer lines are split
+	logStallTimeout    = 5 * time.Second        // how long a write waits for buffer space without progress
 )
 
-// runLog is what a run has written and the session does not have yet.
+// runLog buffers a run's output until a line is complete.
 type runLog struct {
-	mu      sync.Mutex
-	rest    []byte // the begin of a line
-	leftOut int
+	mu           sync.Mutex
+	partialLine  []byte
+	droppedBytes int
 }
 
-// Write appends to the run's log, which gets whole lines. A program that writes faster than
-// servers take it waits for them. When they are away it goes on after 5 s; then what finds no
-// room is left out, and the log says how much.
+// Write appends to the run's log, which is sent in whole lines. It blocks if the program writes faster
+// than the servers accept the output. After 5 s without progress it drops the output that does not fit
+// into the buffer, and notes the number of dropped bytes in the log.
 func (r *JobRun) Write(text []byte) (int, error) {
 	r.log.mu.Lock()
 	defer r.log.mu.Unlock()
-	r.log.rest = append(r.log.rest, text...)
-	at := 0
+	r.log.partialLine = append(r.log.partialLine, text...)
+	offset := 0
 	for {
-		n := wholeLines(r.log.rest[at:])
+		n := nextChunkLen(r.log.partialLine[offset:])
 		if n == 0 {
 			break
 		}
-		r.hand(r.log.rest[at : at+n])
-		at += n
+		r.enqueueLog(r.log.partialLine[offset : offset+n])
+		offset += n
 	}
-	r.log.rest = append(r.log.rest[:0], r.log.rest[at:]...)
+	r.log.partialLine = append(r.log.partialLine[:0], r.log.partialLine[offset:]...)
 	return len(text), nil
 }
 
-// endLog hands over the last line, which has no end.
-func (r *JobRun) endLog() {
+// flushLog enqueues an unterminated last line when the run ends.
+func (r *JobRun) flushLog() {
 	r.log.mu.Lock()
 	defer r.log.mu.Unlock()
-	if len(r.log.rest)+r.log.leftOut > 0 {
-		r.hand(r.log.rest)
+	if len(r.log.partialLine)+r.log.droppedBytes > 0 {
+		r.enqueueLog(r.log.partialLine)
 	}
-	r.log.rest = nil
+	r.log.partialLine = nil
 }
 
-// hand gives a text to the session, after a word about what was left out before it.
-func (r *JobRun) hand(text []byte) {
-	said := ""
-	if r.log.leftOut > 0 {
-		said = fmt.Sprintf("(%d bytes dropped: no server accepted them)\n", r.log.leftOut)
+// enqueueLog passes text to the session, preceded by a notice if earlier output was dropped. The caller
+// holds r.log.mu.
+func (r *JobRun) enqueueLog(text []byte) {
+	notice := ""
+	if r.log.droppedBytes > 0 {
+		notice = fmt.Sprintf("(%d bytes dropped: no server accepted them)\n", r.log.droppedBytes)
 	}
-	if r.session.write(r, said+strings.ToValidUTF8(string(text), "\uFFFD")) {
-		r.log.leftOut = 0
+	if r.session.appendLog(r, notice+strings.ToValidUTF8(string(text), "\uFFFD")) {
+		r.log.droppedBytes = 0
 	} else {
-		r.log.leftOut += len(text)
+		r.log.droppedBytes += len(text)
 	}
 }
 
-// wholeLines gives how much of a text can be handed over: lines, or a piece of one that is too
-// long, whose letters stay whole.
-func wholeLines(text []byte) int {
-	if end := bytes.LastIndexByte(text[:min(len(text), logPiece)], '\n') + 1; end > 0 || len(text) < logPiece {
+// nextChunkLen returns how many bytes of text are ready to send: whole lines up to maxLogChunkBytes, or
+// part of a longer line, cut at a rune boundary.
+func nextChunkLen(text []byte) int {
+	if end := bytes.LastIndexByte(text[:min(len(text), maxLogChunkBytes)], '\n') + 1; end > 0 || len(text) < maxLogChunkBytes {
 		return end
 	}
 	for back := 1; back < utf8.UTFMax; back++ {
-		if last := text[logPiece-back : logPiece]; utf8.RuneStart(last[0]) {
+		if last := text[maxLogChunkBytes-back : maxLogChunkBytes]; utf8.RuneStart(last[0]) {
 			if !utf8.FullRune(last) {
-				return logPiece - back
+				return maxLogChunkBytes - back
 			}
 			break
 		}
 	}
-	return logPiece
+	return maxLogChunkBytes
 }
 
-// waitingLog is what the runs of a session have written and no server has yet. It is used with
-// the session's lock.
-type waitingLog struct {
-	texts []api.LogText
-	bytes int
-	room  chan struct{} // closed when a server has taken something
-	stuck bool          // servers are away
+// pendingLog holds the output of a session's runs that no server has accepted yet. It is guarded by workSession.mu.
+type pendingLog struct {
+	texts    []api.LogText
+	bytes    int
+	progress chan struct{} // closed and replaced when a server accepts output
+	stalled  bool          // no progress for logStallTimeout
 }
 
-// write keeps a text until a server takes it. It tells whether there was room.
-func (s *workSession) write(run *JobRun, text string) bool {
+// appendLog buffers text for the next report, waiting for space if necessary. It returns false if the
+// buffer is full and stalled.
+func (s *workSession) appendLog(run *JobRun, text string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var away <-chan time.Time
-	for s.log.bytes > 0 && s.log.bytes+len(text) > logWaiting {
-		if s.log.stuck {
+	var timeout <-chan time.Time
+	for s.log.bytes > 0 && s.log.bytes+len(text) > maxPendingLogBytes {
+		if s.log.stalled {
 			return false
 		}
-		if away == nil {
-			timer := time.NewTimer(logPatience)
+		if timeout == nil {
+			timer := time.NewTimer(logStallTimeout)
 			defer timer.Stop()
-			away = timer.C
+			timeout = timer.C
 		}
-		room := s.log.room
+		progress := s.log.progress
 		s.mu.Unlock()
 		select {
-		case <-room:
+		case <-progress:
 			s.mu.Lock()
-		case <-away:
+		case <-timeout:
 			s.mu.Lock()
-			s.log.stuck = room == s.log.room // nothing was taken meanwhile
-			away = nil
+			s.log.stalled = progress == s.log.progress // nothing was accepted meanwhile
+			timeout = nil
 		}
 	}
 
 	s.log.bytes += len(text)
-	if n := len(s.log.texts); n > 0 && s.log.texts[n-1].Run == run.Run && s.log.texts[n-1].Token == run.Token && len(s.log.texts[n-1].Text)+len(text) <= logPiece {
+	if n := len(s.log.texts); n > 0 && s.log.texts[n-1].Run == run.Run && s.log.texts[n-1].Token == run.Token && len(s.log.texts[n-1].Text)+len(text) <= maxLogChunkBytes {
 		s.log.texts[n-1].Text += text
 	} else {
 		s.log.texts = append(s.log.texts, api.LogText{Run: run.Run, Token: run.Token, Text: text})
 	}
-	notify(s.wrote)
+	notify(s.reportSoon)
 	return true
 }
 
-// next gives what a report takes along, and the runs of which something stays behind.
-func (l *waitingLog) next() (texts []api.LogText, left map[string]bool) {
+// nextBatch returns the chunks for the next report, and the runs that have further output pending.
+func (l *pendingLog) nextBatch() (texts []api.LogText, incomplete map[string]bool) {
 	size, n := 0, 0
-	for n < min(len(l.texts), api.MaxReport) && (n == 0 || size+len(l.texts[n].Text) <= logPart) {
+	for n < min(len(l.texts), api.MaxReport) && (n == 0 || size+len(l.texts[n].Text) <= maxReportLogBytes) {
 		size += len(l.texts[n].Text)
 		n++
 	}
-	left = map[string]bool{}
+	incomplete = map[string]bool{}
 	for _, text := range l.texts[n:] {
-		left[text.Run] = true
+		incomplete[text.Run] = true
 	}
-	return append(texts, l.texts[:n]...), left
+	return append(texts, l.texts[:n]...), incomplete
 }
 
-// taken forgets what a report has brought to a server.
-func (l *waitingLog) taken(texts []api.LogText) {
+// removeSent removes the output that a server has accepted, and wakes blocked writers.
+func (l *pendingLog) removeSent(texts []api.LogText) {
 	for i := range texts {
-		// What was appended to the last one meanwhile stays.
+		// Keep any text that was appended to the last chunk while the report was in flight.
 		l.bytes -= len(texts[i].Text)
 		l.texts[i].Text = l.texts[i].Text[len(texts[i].Text):]
 	}
@@ -158,8 +159,8 @@ func (l *waitingLog) taken(texts []api.LogText) {
 	}
 	l.texts = l.texts[n:]
 	if len(texts) > 0 {
-		l.stuck = false
-		close(l.room)
-		l.room = make(chan struct{})
+		l.stalled = false
+		close(l.progress)
+		l.progress = make(chan struct{})
 	}
 }

@@ -15,46 +15,46 @@ import (
 	"nekoq/services/errs"
 )
 
-// JobWorker says whose runs to do and how. Queues and Do are needed.
+// JobWorker configures [Jobs.Work]. Queues and Do are required.
 type JobWorker struct {
-	// Area is that of the queues. Default is default.
+	// Area is the area of the queues. Default "default".
 	Area   string
 	Queues []string
-	// Do does one run. After nil it has succeeded, after an error it has failed, and comes again
-	// if its job says so. ctx ends when somebody ends the run, when it takes too long, and when
-	// another worker has it because this program was cut off.
+	// Do executes one run. Returning an error fails the run, which is retried if its job says so. ctx is
+	// canceled if the run is killed, times out, or is reassigned because this worker was disconnected.
 	Do func(ctx context.Context, run *JobRun) error
-	// Slots is how many runs are done at a time. Default 1.
+	// Slots is the maximum number of concurrent runs. Default 1.
 	Slots int
-	// Name names this program for people. Default: the client's name and the host's.
+	// Name is the worker's display name. Default: Config.Name and the host name.
 	Name string
-	// Weight is the share with weighted routing. Default 1.
+	// Weight is the worker's relative share of runs under weighted routing. Default 1.
 	Weight int
 	Labels map[string]string
-	// Grace is how long runs may go on after Work's context has ended. Then theirs ends too, and
-	// a run that returns an error is lost, so the job's on_lost applies. Default 10 s.
+	// Grace is how long runs may continue after Work's context has ended, before their own contexts are
+	// canceled. A run that then returns an error counts as lost, so the job's on_lost applies. Default 10
+	// s.
 	Grace time.Duration
-	// OnContact is called with the reason when the worker finds no server that serves it, and with nil
-	// when it has one again. Work tries on meanwhile. It may be nil.
+	// OnContact, if set, is called with the cause when the worker loses contact with the servers, and
+	// with nil when contact is restored. Work keeps retrying in between.
 	OnContact func(lost error)
 }
 
-// tellChanges gives a function that takes the outcome of each request of a worker, and tells when
-// contact is lost and when it is back.
-func tellChanges(ctx context.Context, tell func(lost error)) func(error) {
+// contactNotifier returns a function that takes the result of each request, and calls onContact only when
+// contact is lost or restored.
+func contactNotifier(ctx context.Context, onContact func(lost error)) func(error) {
 	wasLost := false
 	return func(err error) {
 		lost := err != nil
-		refused := lost && (errs.CodeOf(err) == errs.LeaseNotFound || !errs.From(err).Retryable() && !isTransient(err))
-		if tell == nil || ctx.Err() != nil || refused || lost == wasLost {
+		rejected := lost && (errs.CodeOf(err) == errs.LeaseNotFound || !errs.From(err).Retryable() && !isTransient(err))
+		if onContact == nil || ctx.Err() != nil || rejected || lost == wasLost {
 			return
 		}
 		wasLost = lost
-		tell(err)
+		onContact(err)
 	}
 }
 
-// JobRun is a run that this program does. What is written to it stands in the run's log.
+// JobRun is a run that this worker executes. It is an io.Writer for the run's log.
 type JobRun struct {
 	api.Assignment
 
@@ -65,33 +65,34 @@ type JobRun struct {
 	log     runLog
 }
 
-var errEnded = errors.New("the server has ended this run")
+var errRunEnded = errors.New("the server has ended this run")
 
-// Progress says how far the run is, in percent.
+// Progress reports the run's progress in percent.
 func (r *JobRun) Progress(percent int) {
 	r.session.mu.Lock()
 	defer r.session.mu.Unlock()
 	r.percent = min(max(percent, 0), 100)
-	notify(r.session.wrote)
+	notify(r.session.reportSoon)
 }
 
-// Result is what the run's row shows of it, up to 256 bytes. After an error it is the error.
+// Result sets the text, up to 256 bytes, that the run history shows for this run. If the run fails, the
+// error replaces it.
 func (r *JobRun) Result(text string) {
 	r.session.mu.Lock()
 	defer r.session.mu.Unlock()
 	r.result = text
 }
 
-// Work does the runs of queues until ctx ends. It goes on over lost connections and changes of the
-// leader, and returns nil after ctx has ended and the runs are through, or an error that waiting
-// does not cure, such as a name that is not valid.
+// Work executes runs from the worker's queues until ctx ends, across lost connections and leader changes.
+// It returns nil once ctx has ended and all runs have finished. It returns an error only for a permanent
+// failure, such as an invalid name.
 func (j Jobs) Work(ctx context.Context, w JobWorker) error {
 	if w.Do == nil {
 		return errs.Invalid("Do", "nil", "a function")
 	}
 	w.Slots, w.Grace = cmp.Or(w.Slots, 1), cmp.Or(w.Grace, 10*time.Second)
 	w.Name = cmp.Or(w.Name, j.c.cfg.instanceName())
-	w.OnContact = tellChanges(ctx, w.OnContact)
+	w.OnContact = contactNotifier(ctx, w.OnContact)
 
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -107,7 +108,7 @@ func (j Jobs) Work(ctx context.Context, w JobWorker) error {
 		case ctx.Err() != nil:
 			return nil
 		case errs.CodeOf(err) == errs.LeaseNotFound:
-			continue // cut off for longer than the lease: a new worker
+			continue // the lease expired, so register as a new worker
 		case !errs.From(err).Retryable() && !isTransient(err):
 			return err
 		}
@@ -118,29 +119,29 @@ func (j Jobs) Work(ctx context.Context, w JobWorker) error {
 	}
 }
 
-// workSession is one registration: a worker that was cut off for longer than its lease begins
-// another one, and what the old one still does counts for nothing.
+// workSession is one registration of a worker. A worker that is disconnected for longer than its lease
+// starts a new session, and the results of the old session's runs are discarded.
 type workSession struct {
-	c     *Client
-	w     JobWorker
-	id    string
-	lease time.Duration
+	c      *Client
+	worker JobWorker
+	id     string
+	lease  time.Duration
 
 	traced bool // the cluster can send the traces of runs
 
-	news    chan struct{} // a run has ended
-	wrote   chan struct{} // a run has written
-	running *sync.WaitGroup
+	reportNow  chan struct{} // a run has finished, or more is left to report
+	reportSoon chan struct{} // a run has new output or progress
+	running    *sync.WaitGroup
 
-	streaming atomic.Bool // the stream brings runs
-	compared  time.Time   // when a report last named all runs
+	streaming      atomic.Bool // the assignment stream is working
+	lastFullReport time.Time   // when a report last listed all runs
 
-	mu    sync.Mutex
-	runs  map[string]*JobRun // by run
-	done  []api.DoneRun
-	log   waitingLog
-	last  map[string]uint64 // newest token of the runs that have ended, since one may be given again
-	older map[string]uint64 // what last had when it was full
+	mu                 sync.Mutex
+	runs               map[string]*JobRun // by run ID
+	done               []api.DoneRun
+	log                pendingLog
+	finishedTokens     map[string]uint64 // latest token of each finished run, to detect repeated assignments
+	prevFinishedTokens map[string]uint64 // the previous generation of finishedTokens, rotated when full
 }
 
 func (j Jobs) register(ctx context.Context, w JobWorker, running *sync.WaitGroup) (*workSession, error) {
@@ -149,59 +150,59 @@ func (j Jobs) register(ctx context.Context, w JobWorker, running *sync.WaitGroup
 		return nil, err
 	}
 	return &workSession{
-		c: j.c, w: w, id: r.Worker, lease: time.Duration(r.Lease), running: running, traced: r.TraceContext,
-		news: make(chan struct{}, 1), wrote: make(chan struct{}, 1), runs: map[string]*JobRun{}, last: map[string]uint64{}, log: waitingLog{room: make(chan struct{})},
+		c: j.c, worker: w, id: r.Worker, lease: time.Duration(r.Lease), running: running, traced: r.TraceContext,
+		reportNow: make(chan struct{}, 1), reportSoon: make(chan struct{}, 1), runs: map[string]*JobRun{}, finishedTokens: map[string]uint64{}, log: pendingLog{progress: make(chan struct{})},
 	}, nil
 }
 
-// serve does runs until the lease is lost, or ctx has ended and the runs are through.
+// serve executes runs and reports on them until the lease is lost, or until ctx has ended and all runs have finished.
 func (s *workSession) serve(ctx context.Context) error {
-	// Runs outlive ctx by the grace, and reports outlive the runs.
-	doing, stopDoing := context.WithCancelCause(context.WithoutCancel(ctx))
-	reporting, stopReporting := context.WithCancel(context.WithoutCancel(ctx))
-	var following sync.WaitGroup
+	// Runs outlive ctx by the grace period, and reports outlive the runs.
+	runCtx, cancelRuns := context.WithCancelCause(context.WithoutCancel(ctx))
+	reportCtx, stopReporting := context.WithCancel(context.WithoutCancel(ctx))
+	var streamLoop sync.WaitGroup
 	defer func() {
-		stopDoing(errEnded)
+		cancelRuns(errRunEnded)
 		stopReporting()
-		following.Wait()
+		streamLoop.Wait()
 	}()
-	following.Go(func() { s.follow(reporting, doing) })
+	streamLoop.Go(func() { s.streamAssignments(reportCtx, runCtx) })
 
-	seen := time.Now()
+	lastContact := time.Now()
 	timer := time.NewTimer(s.lease / 3)
 	defer timer.Stop()
-	leaving, grace, gathering := ctx.Done(), (<-chan time.Time)(nil), false
+	leaving, grace, batching := ctx.Done(), (<-chan time.Time)(nil), false
 	for {
 		select {
-		case <-s.news:
-		case <-s.wrote:
-			if !gathering {
-				gathering = true
-				timer.Reset(logPause)
+		case <-s.reportNow:
+		case <-s.reportSoon:
+			if !batching {
+				batching = true
+				timer.Reset(logFlushDelay)
 			}
 			continue
 		case <-timer.C:
 		case <-leaving:
-			leaving, grace = nil, time.After(s.w.Grace)
+			leaving, grace = nil, time.After(s.worker.Grace)
 		case <-grace:
-			stopDoing(context.Cause(ctx))
+			cancelRuns(context.Cause(ctx))
 			grace = nil
 			continue
 		}
 
-		gathering = false
-		idle, err := s.report(reporting, doing, ctx.Err() != nil)
-		s.w.OnContact(err)
+		batching = false
+		idle, err := s.report(reportCtx, runCtx, ctx.Err() != nil)
+		s.worker.OnContact(err)
 		switch {
 		case err == nil:
-			seen = time.Now()
+			lastContact = time.Now()
 		case errs.CodeOf(err) == errs.LeaseNotFound || !errs.From(err).Retryable() && !isTransient(err):
 			return err
-		case time.Since(seen) > s.lease:
+		case time.Since(lastContact) > s.lease:
 			return errs.New(errs.LeaseNotFound, "no server was reachable for %v, so the runs have passed to other workers", s.lease)
 		}
 		if idle && ctx.Err() != nil {
-			_, _ = Call(reporting, s.c, &api.Leave, &api.WorkerRequest{Worker: s.id}) // else the lease ends it
+			_, _ = Call(reportCtx, s.c, &api.Leave, &api.WorkerRequest{Worker: s.id}) // on failure, the lease expires
 			return nil
 		}
 
@@ -213,14 +214,15 @@ func (s *workSession) serve(ctx context.Context) error {
 	}
 }
 
-// follow takes runs as they come. What it misses comes with the next report.
-func (s *workSession) follow(ctx, doing context.Context) {
+// streamAssignments starts runs as the server pushes them. Assignments that it misses arrive in the
+// response to a later report.
+func (s *workSession) streamAssignments(ctx, runCtx context.Context) {
 	for ctx.Err() == nil {
 		stream, err := Watch(ctx, s.c, &api.Follow, func() *api.WorkerRequest { return &api.WorkerRequest{Worker: s.id, TraceContext: s.traced} })
 		for err == nil {
 			var p *api.Polled
 			if p, err = stream.Next(ctx); err == nil {
-				s.take(doing, p)
+				s.applyAssignments(runCtx, p)
 			}
 			s.streaming.Store(err == nil)
 		}
@@ -234,110 +236,111 @@ func (s *workSession) follow(ctx, doing context.Context) {
 	}
 }
 
-// report tells what became of runs and what they wrote, and keeps the rest. idle is that nothing
-// is left to do or to tell.
-func (s *workSession) report(ctx, doing context.Context, leaving bool) (idle bool, err error) {
-	p := &api.PollRequest{Worker: s.id, Leaving: leaving, TraceContext: s.traced}
+// report sends results, output and progress to the server, which also keeps the remaining runs assigned
+// to this worker. idle is true if nothing is running or left to report.
+func (s *workSession) report(ctx, runCtx context.Context, leaving bool) (idle bool, err error) {
+	req := &api.PollRequest{Worker: s.id, Leaving: leaving, TraceContext: s.traced}
 
-	// A busy worker compares all its runs with the server once a second, not with each result.
-	if p.ReportOnly = s.streaming.Load() && time.Since(s.compared) < time.Second; !p.ReportOnly {
-		s.compared = time.Now()
+	// A busy worker reconciles all its runs with the server once a second, not with each result.
+	if req.ReportOnly = s.streaming.Load() && time.Since(s.lastFullReport) < time.Second; !req.ReportOnly {
+		s.lastFullReport = time.Now()
 	}
 
-	// A run ends for the server when all that it wrote is there: whoever follows its log stops then.
+	// Report a run as finished only once all its output is sent, because readers of its log stop at that point.
 	s.mu.Lock()
-	var writing map[string]bool
-	p.Log, writing = s.log.next()
+	var logPending map[string]bool
+	req.Log, logPending = s.log.nextBatch()
 	for _, done := range s.done[:min(len(s.done), api.MaxReport)] {
-		if writing[done.Run] {
+		if logPending[done.Run] {
 			break
 		}
-		p.Done = append(p.Done, done)
+		req.Done = append(req.Done, done)
 	}
-	for _, done := range s.done[len(p.Done):] {
-		p.Running = append(p.Running, api.RunningRun{Run: done.Run, Token: done.Token})
+	for _, done := range s.done[len(req.Done):] {
+		req.Running = append(req.Running, api.RunningRun{Run: done.Run, Token: done.Token})
 	}
 	for id, run := range s.runs {
-		p.Running = append(p.Running, api.RunningRun{Run: id, Token: run.Token, Progress: run.percent})
+		req.Running = append(req.Running, api.RunningRun{Run: id, Token: run.Token, Progress: run.percent})
 	}
 	s.mu.Unlock()
-	if p.ReportOnly {
-		p.Running = slices.DeleteFunc(p.Running, func(r api.RunningRun) bool { return r.Progress == 0 })
+	if req.ReportOnly {
+		req.Running = slices.DeleteFunc(req.Running, func(r api.RunningRun) bool { return r.Progress == 0 })
 	}
 
-	answer, err := Call(ctx, s.c, &api.Poll, p)
+	resp, err := Call(ctx, s.c, &api.Poll, req)
 	if err != nil {
 		return false, err
 	}
-	for _, refused := range answer.Refused {
-		s.c.cfg.Logger.Warn("the result of a run was rejected", "run", refused.Run, "code", refused.Code, "error", refused.Message)
+	for _, rejected := range resp.Refused {
+		s.c.cfg.Logger.Warn("the result of a run was rejected", "run", rejected.Run, "code", rejected.Code, "error", rejected.Message)
 	}
 	if !leaving {
-		s.take(doing, answer)
+		s.applyAssignments(runCtx, resp)
 	}
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.done = s.done[len(p.Done):]
-	s.log.taken(p.Log)
-	left := len(s.done) + len(s.log.texts)
-	if left > 0 {
-		notify(s.news)
+	s.done = s.done[len(req.Done):]
+	s.log.removeSent(req.Log)
+	unsent := len(s.done) + len(s.log.texts)
+	if unsent > 0 {
+		notify(s.reportNow)
 	}
-	return len(s.runs)+left == 0, nil
+	return len(s.runs)+unsent == 0, nil
 }
 
-// take begins new runs and ends those that are cancelled.
-func (s *workSession) take(doing context.Context, p *api.Polled) {
+// applyAssignments starts new runs and cancels those that the server has canceled.
+func (s *workSession) applyAssignments(runCtx context.Context, p *api.Polled) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, id := range p.Cancel {
 		if run := s.runs[id]; run != nil {
-			run.cancel(errEnded)
+			run.cancel(errRunEnded)
 		}
 	}
 
 	for _, a := range p.Runs {
 		old := s.runs[a.Run]
-		if a.Token <= max(s.last[a.Run], s.older[a.Run]) || old != nil && a.Token <= old.Token {
-			continue // the server had not heard of it when it answered
+		if a.Token <= max(s.finishedTokens[a.Run], s.prevFinishedTokens[a.Run]) || old != nil && a.Token <= old.Token {
+			continue // a duplicate, sent before the server knew that this worker has the run
 		}
 		if old != nil {
-			old.cancel(errEnded)
+			old.cancel(errRunEnded)
 		}
 
-		ctx, cancel := context.WithCancelCause(doing)
+		ctx, cancel := context.WithCancelCause(runCtx)
 		run := &JobRun{Assignment: a, session: s, cancel: cancel}
 		s.runs[a.Run] = run
-		s.running.Go(func() { s.do(ctx, run) })
+		s.running.Go(func() { s.execute(ctx, run) })
 	}
 }
 
-func (s *workSession) do(ctx context.Context, run *JobRun) {
+// execute calls the worker's Do function and queues the result for the next report.
+func (s *workSession) execute(ctx context.Context, run *JobRun) {
 	defer run.cancel(nil)
-	err := s.w.Do(WithTraceparent(ctx, run.Traceparent, run.Tracestate), run)
-	run.endLog()
+	err := s.worker.Do(WithTraceparent(ctx, run.Traceparent, run.Tracestate), run)
+	run.flushLog()
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	done := api.DoneRun{Run: run.Run, Token: run.Token, Outcome: api.Succeeded, Output: run.result}
 	if err != nil {
 		done.Outcome, done.Output = api.Failed, strings.ToValidUTF8(err.Error(), "\uFFFD")
-		if errors.Is(context.Cause(ctx), errEnded) {
+		if errors.Is(context.Cause(ctx), errRunEnded) {
 			done.Outcome = api.Killed
 		}
 	}
 
 	if s.runs[run.Run] != run {
-		return // it was given here once more, and only that one counts
+		return // superseded by a newer assignment of the same run
 	}
 	delete(s.runs, run.Run)
-	if len(s.last) > 10*api.MaxReport {
-		s.older, s.last = s.last, map[string]uint64{}
+	if len(s.finishedTokens) > 10*api.MaxReport {
+		s.prevFinishedTokens, s.finishedTokens = s.finishedTokens, map[string]uint64{}
 	}
-	s.last[run.Run] = run.Token
-	if interrupted := done.Outcome == api.Failed && ctx.Err() != nil; !interrupted { // else it is lost when the worker leaves
+	s.finishedTokens[run.Run] = run.Token
+	if interrupted := done.Outcome == api.Failed && ctx.Err() != nil; !interrupted { // an interrupted run counts as lost when the worker leaves
 		s.done = append(s.done, done)
 	}
-	notify(s.news)
+	notify(s.reportNow)
 }

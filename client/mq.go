@@ -9,13 +9,13 @@ import (
 	"nekoq/services/operation"
 )
 
-// The words of messages.
+// Types used by [MQ]. They are documented in package mq/api.
 type (
 	Topic     = api.Topic
 	TopicSpec = api.TopicSpec
 	Queue     = api.Queue
 	QueueSpec = api.QueueSpec
-	// QueueGroup is a subscribe group: its members share the messages of a queue.
+	// QueueGroup is a consumer group, whose members share the messages of a queue.
 	QueueGroup = api.Group
 	Binding    = api.Binding
 
@@ -23,7 +23,7 @@ type (
 	Message       = api.Message
 	MessageHeader = api.Header
 	Published     = api.Published
-	// Publication is a publish with all that one can say of it, such as a delay.
+	// Publication is a publish request with all its options, such as a delay.
 	Publication = api.PublishRequest
 
 	TakeMessages    = api.TakeRequest
@@ -33,36 +33,37 @@ type (
 	RedriveMessages = api.RedriveRequest
 )
 
-// MQ is messages: topics, and queues that get what is published to them.
+// MQ provides messaging. Producers publish to topics, bindings route the messages to queues, and
+// consumers receive them from queues.
 type MQ struct{ c *Client }
 
-// MQ is messages: topics, and queues that get what is published to them.
+// MQ returns the API of messaging.
 func (c *Client) MQ() MQ { return MQ{c} }
 
-// NewMessageOf makes a message of a key, which bindings are matched with, and its content.
+// NewMessageOf returns a message with a routing key, which bindings match, and content.
 func NewMessageOf(key string, content []byte) NewMessage {
 	return NewMessage{Key: key, Content: api.Content{Data: content}}
 }
 
-// Publish stores messages for the queues that are bound to the topic: all or none. Their ids
-// come back in the same order. Goroutines that publish to a topic at the same time share requests.
+// Publish atomically stores messages for the queues that are bound to the topic, and returns their IDs in
+// the same order. Concurrent publishes to a topic are batched automatically.
 func (m MQ) Publish(ctx context.Context, topic string, messages ...NewMessage) (Published, error) {
 	return m.Send(ctx, Publication{Topic: topic, Messages: messages})
 }
 
-// Send is Publish with a delay, a time or a publish group.
+// Send is like Publish, but accepts options such as a delay, a delivery time or a producer group.
 func (m MQ) Send(ctx context.Context, p Publication) (Published, error) {
 	return m.c.publisher.publish(ctx, p.WithTrace(Traceparent(ctx)))
 }
 
-// Cancel cancels a delayed message. That it was delivered already is not_found.
+// Cancel cancels a delayed message. It fails with the code not_found if the message was already delivered.
 func (m MQ) Cancel(ctx context.Context, topic, id string) error {
 	_, err := Call(ctx, m.c, &api.Cancel, &api.CancelRequest{Topic: topic, ID: id})
 	return err
 }
 
-// Prepare stores messages that nobody sees until Commit; Rollback drops them. The topic must
-// be an exactly_once one.
+// Prepare stores messages that stay invisible until Commit; Rollback discards them. It requires an
+// exactly_once topic.
 func (m MQ) Prepare(ctx context.Context, p Publication) (Published, error) {
 	return value(Call(ctx, m.c, &api.Prepare, p.WithTrace(Traceparent(ctx))))
 }
@@ -78,59 +79,58 @@ func (m MQ) Rollback(ctx context.Context, topic string, ids ...string) error {
 	return err
 }
 
-// Take gives messages of a queue, and waits for the first one as long as r says. Settle them
-// in time, or others get them again. Subscribe does that by itself.
+// Take receives messages from a queue, waiting up to r.Wait for the first. The caller must Ack or Settle
+// them in time, or they are redelivered. Subscribe does that automatically.
 func (m MQ) Take(ctx context.Context, r TakeMessages) ([]Message, error) {
-	if _, bounded := ctx.Deadline(); !bounded && r.Wait > 0 {
+	if _, hasDeadline := ctx.Deadline(); !hasDeadline && r.Wait > 0 {
 		var stop context.CancelFunc
 		ctx, stop = context.WithTimeout(ctx, time.Duration(r.Wait)+m.c.cfg.Timeout)
 		defer stop()
 	}
-	taken, err := value(Call(ctx, m.c, &api.Take, &r))
-	return taken.Messages, err
+	resp, err := value(Call(ctx, m.c, &api.Take, &r))
+	return resp.Messages, err
 }
 
-// Ack says that messages of a queue are done. It fails if one of them is another worker's by
-// now.
+// Ack acknowledges messages of a queue. It fails if one of them was redelivered to another consumer.
 func (m MQ) Ack(ctx context.Context, queue string, messages ...Message) error {
 	r := SettleMessages{Queue: queue, Action: api.Ack, Receipts: make([]string, len(messages))}
 	for i := range messages {
 		r.Receipts[i] = messages[i].Receipt
 	}
-	refused, err := m.Settle(ctx, r)
-	if err == nil && len(refused) > 0 {
-		err = errs.New(errs.Code(refused[0].Code), "%d of %d messages were not acknowledged: they were redelivered to other consumers or are already settled", len(refused), len(messages))
+	rejected, err := m.Settle(ctx, r)
+	if err == nil && len(rejected) > 0 {
+		err = errs.New(errs.Code(rejected[0].Code), "%d of %d messages were not acknowledged: they were redelivered to other consumers or are already settled", len(rejected), len(messages))
 	}
 	return err
 }
 
-// Settle says what became of messages. Receipts that do not count come back; of a single one
-// it is an error.
+// Settle reports the outcome of received messages, and returns the receipts that are no longer valid. If
+// the request has only one receipt, an invalid one is returned as an error.
 func (m MQ) Settle(ctx context.Context, r SettleMessages) ([]RefusedReceipt, error) {
 	settled, err := value(Call(ctx, m.c, &api.Settle, &r))
 	return settled.Refused, err
 }
 
-// CreateTopic makes a topic. That it exists with the same definition is no error.
+// CreateTopic creates a topic. It also succeeds if the topic exists with the same definition.
 func (m MQ) CreateTopic(ctx context.Context, name string, spec TopicSpec) (Topic, error) {
 	return value(Call(ctx, m.c, &api.SetTopic, &api.SetTopicRequest{Topic: name, TopicSpec: spec}))
 }
 
-// UpdateTopic gives the topic that is at this revision another definition.
+// UpdateTopic replaces the definition of a topic, which must be at the given revision.
 func (m MQ) UpdateTopic(ctx context.Context, name string, revision uint64, spec TopicSpec) (Topic, error) {
 	return value(Call(ctx, m.c, &api.SetTopic, &api.SetTopicRequest{Topic: name, TopicSpec: spec, IfRevision: &revision}))
 }
 
-// GetTopic gives a topic.
+// GetTopic returns a topic.
 func (m MQ) GetTopic(ctx context.Context, name string) (Topic, error) {
 	return value(Call(ctx, m.c, &api.GetTopic, &api.GetTopicRequest{Topic: name}))
 }
 
-// Topics gives the topics whose names begin with prefix.
+// Topics returns the topics whose names begin with prefix.
 func (m MQ) Topics(ctx context.Context, prefix string) (all []Topic, err error) {
-	pages := paginate(ctx, m.c, &api.ListTopics, &api.ListTopicsRequest{Prefix: prefix}, func(r *api.ListTopicsRequest, a *api.TopicList) bool {
-		r.Page = operation.Page{PageToken: a.NextPageToken}
-		return a.NextPageToken != ""
+	pages := paginate(ctx, m.c, &api.ListTopics, &api.ListTopicsRequest{Prefix: prefix}, func(r *api.ListTopicsRequest, resp *api.TopicList) bool {
+		r.Page = operation.Page{PageToken: resp.NextPageToken}
+		return resp.NextPageToken != ""
 	})
 	for page, err := range pages {
 		if err != nil {
@@ -141,32 +141,32 @@ func (m MQ) Topics(ctx context.Context, prefix string) (all []Topic, err error) 
 	return all, nil
 }
 
-// DeleteTopic deletes a topic with its bindings. Queues keep what they have.
+// DeleteTopic deletes a topic and its bindings. Queues keep their messages.
 func (m MQ) DeleteTopic(ctx context.Context, name string) error {
 	_, err := Call(ctx, m.c, &api.DeleteTopic, &api.DeleteTopicRequest{Topic: name})
 	return err
 }
 
-// CreateQueue makes a queue. That it exists with the same definition is no error.
+// CreateQueue creates a queue. It also succeeds if the queue exists with the same definition.
 func (m MQ) CreateQueue(ctx context.Context, name string, spec QueueSpec) (Queue, error) {
 	return value(Call(ctx, m.c, &api.SetQueue, &api.SetQueueRequest{Queue: name, QueueSpec: spec}))
 }
 
-// UpdateQueue gives the queue that is at this revision another definition.
+// UpdateQueue replaces the definition of a queue, which must be at the given revision.
 func (m MQ) UpdateQueue(ctx context.Context, name string, revision uint64, spec QueueSpec) (Queue, error) {
 	return value(Call(ctx, m.c, &api.SetQueue, &api.SetQueueRequest{Queue: name, QueueSpec: spec, IfRevision: &revision}))
 }
 
-// GetQueue gives a queue with its groups and their figures.
+// GetQueue returns a queue with its consumer groups and their statistics.
 func (m MQ) GetQueue(ctx context.Context, name string) (Queue, error) {
 	return value(Call(ctx, m.c, &api.GetQueue, &api.GetQueueRequest{Queue: name}))
 }
 
-// Queues gives the queues whose names begin with prefix.
+// Queues returns the queues whose names begin with prefix.
 func (m MQ) Queues(ctx context.Context, prefix string) (all []Queue, err error) {
-	pages := paginate(ctx, m.c, &api.ListQueues, &api.ListQueuesRequest{Prefix: prefix}, func(r *api.ListQueuesRequest, a *api.QueueList) bool {
-		r.Page = operation.Page{PageToken: a.NextPageToken}
-		return a.NextPageToken != ""
+	pages := paginate(ctx, m.c, &api.ListQueues, &api.ListQueuesRequest{Prefix: prefix}, func(r *api.ListQueuesRequest, resp *api.QueueList) bool {
+		r.Page = operation.Page{PageToken: resp.NextPageToken}
+		return resp.NextPageToken != ""
 	})
 	for page, err := range pages {
 		if err != nil {
@@ -183,53 +183,54 @@ func (m MQ) DeleteQueue(ctx context.Context, name string) error {
 	return err
 }
 
-// CreateGroup makes a subscribe group, which gets the messages from now on.
+// CreateGroup creates a consumer group, which receives the messages published from now on.
 func (m MQ) CreateGroup(ctx context.Context, queue, group string) (QueueGroup, error) {
 	return value(Call(ctx, m.c, &api.SetGroup, &api.SetGroupRequest{Queue: queue, Group: group}))
 }
 
-// PauseGroup has a group give no messages out, or do so again.
+// PauseGroup pauses or resumes delivery to a consumer group.
 func (m MQ) PauseGroup(ctx context.Context, queue, group string, paused bool) (QueueGroup, error) {
 	return value(Call(ctx, m.c, &api.SetGroup, &api.SetGroupRequest{Queue: queue, Group: group, Paused: &paused}))
 }
 
-// DeleteGroup deletes a subscribe group with its messages.
+// DeleteGroup deletes a consumer group and its messages.
 func (m MQ) DeleteGroup(ctx context.Context, queue, group string) error {
 	_, err := Call(ctx, m.c, &api.DeleteGroup, &api.DeleteGroupRequest{Queue: queue, Group: group})
 	return err
 }
 
-// Bind has a queue get messages of a topic.
+// Bind routes messages of a topic to a queue.
 func (m MQ) Bind(ctx context.Context, b Binding) (Binding, error) {
 	return value(Call(ctx, m.c, &api.Bind, &b))
 }
 
-// Unbind takes a binding away, named as it was made.
+// Unbind removes a binding. b must be the same as in the call of Bind.
 func (m MQ) Unbind(ctx context.Context, b Binding) error {
 	_, err := Call(ctx, m.c, &api.Unbind, &api.UnbindRequest{Binding: b})
 	return err
 }
 
-// Bindings gives those of a topic, a queue, both, or all with "".
+// Bindings returns the bindings between a topic and a queue. An empty name matches all.
 func (m MQ) Bindings(ctx context.Context, topic, queue string) ([]Binding, error) {
 	all, err := value(Call(ctx, m.c, &api.ListBindings, &api.ListBindingsRequest{Topic: topic, Queue: queue}))
 	return all.Bindings, err
 }
 
-// Seek has a group read again what a topic keeps, or go on from somewhere else. It gives the
-// number of messages that were put back or dropped.
+// Seek moves the position of a consumer group, to replay messages that a topic retains or to skip
+// messages. It returns the number of messages that were requeued or dropped.
 func (m MQ) Seek(ctx context.Context, r SeekMessages) (uint64, error) {
 	moved, err := value(Call(ctx, m.c, &api.Seek, &r))
 	return moved.Messages, err
 }
 
-// Redrive delivers dead letters again.
+// Redrive delivers dead letters again, and returns their number.
 func (m MQ) Redrive(ctx context.Context, r RedriveMessages) (uint64, error) {
 	moved, err := value(Call(ctx, m.c, &api.Redrive, &r))
 	return moved.Messages, err
 }
 
-// Purge deletes the messages of a group, but for those that somebody holds.
+// Purge deletes the messages of a consumer group, except those that are delivered and unacknowledged. It
+// returns the number deleted.
 func (m MQ) Purge(ctx context.Context, queue, group string) (uint64, error) {
 	moved, err := value(Call(ctx, m.c, &api.Purge, &api.PurgeRequest{Queue: queue, Group: group}))
 	return moved.Messages, err

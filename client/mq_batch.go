@@ -12,80 +12,84 @@ import (
 	"nekoq/services/wire"
 )
 
-// Small publishes that goroutines make to one topic at the same time share a request, which costs
-// the servers a fraction. Each caller still gets its own answer, and its own refusal.
+// Small concurrent publishes to one topic are batched into one request, which is much cheaper for the
+// servers. Each caller still gets its own result or error.
 const (
-	// publishesInFlight is how many requests to a topic are under way before publishes gather.
-	publishesInFlight = 2
-	// After a request with manyCallers, only one is under way at a time: a second one would double
-	// the syncs of the servers. A few callers would only wait for each other.
+	// maxPublishesInFlight is the number of requests in flight per lane at which batching starts.
+	maxPublishesInFlight = 2
+	// After a request with manyCallers or more, only one is in flight at a time, because a second would
+	// double the servers' disk syncs. With fewer callers, that limit would only make them wait for each
+	// other.
 	manyCallers = 8
-	// batchLinger is the longest that a batch waits for one of those to end.
+	// batchLinger is the longest that a batch waits for a request in flight to finish.
 	batchLinger = 3 * time.Millisecond
 
-	// A batch with so much goes at once, and a publish with an eighth of it goes alone.
-	batchMessages = 512
-	batchBytes    = 256 << 10
+	// A batch that reaches either limit is sent immediately. A publish larger than an eighth of a limit
+	// is not batched.
+	maxBatchMessages = 512
+	maxBatchBytes    = 256 << 10
 
-	// maxLanes is the number of lanes at which the idle ones are forgotten.
+	// maxLanes is the number of lanes at which idle ones are evicted.
 	maxLanes = 4096
 )
 
-// publisher sends the publishes of one client.
+// publisher batches and sends the publishes of one client.
 type publisher struct {
 	c     *Client
 	mu    sync.Mutex // guards lanes, and the batches in them
 	lanes map[laneKey]*lane
 }
 
-// laneKey is what publishes have in common that may share a request.
+// laneKey identifies the publishes that may share a request.
 type laneKey struct {
 	topic, producer string
-	// Callers without a deadline have no timer of their own. They end with their request, which
-	// must not have the later deadline of somebody else.
+	// A caller without a deadline has no timer of its own and relies on the request's timeout. It must
+	// therefore not share a request with a caller whose deadline is later.
 	hasDeadline bool
 }
 
+// lane holds the batching state for one laneKey.
 type lane struct {
 	laneKey
-	// atomic says that the last answer had a revision: the topic takes all messages of a request or
-	// none. Event logs and at_most_once topics don't, so nothing is gathered for them.
-	atomic    bool
-	inFlight  int
-	gathering *publishBatch // nil while nobody waits
-	callers   int           // of the last request
+	// atomic is true if the last response had a revision, which means that the topic stores all messages
+	// of a request or none. Event logs and at_most_once topics do not, so their publishes are not
+	// batched.
+	atomic   bool
+	inFlight int
+	pending  *publishBatch // the batch being collected, or nil
+	callers  int           // number of callers in the last request
 }
 
-// hasRoom tells whether another request may go now.
-func (l *lane) hasRoom() bool {
-	return l.inFlight == 0 || l.inFlight < publishesInFlight && l.callers < manyCallers
+// canSend reports whether another request may be sent now.
+func (l *lane) canSend() bool {
+	return l.inFlight == 0 || l.inFlight < maxPublishesInFlight && l.callers < manyCallers
 }
 
 // publishBatch is one request for several callers.
 type publishBatch struct {
 	parts           []batchPart
 	messages, bytes int
-	deadline        time.Time // the latest of its callers; zero is Config.Timeout
+	deadline        time.Time // the latest among its callers; zero means Config.Timeout
 	linger          *time.Timer
-	waiting         int                // callers that have not left
-	cancel          context.CancelFunc // nil until it is sent
+	waiting         int                // callers that have not called leaveBatch
+	cancel          context.CancelFunc // nil until the batch is sent
 
-	done   chan struct{} // closed when the rest is set
-	answer Published
-	err    error
-	split  bool // nothing was stored, perhaps because of one part: each tries alone
+	done  chan struct{} // closed when the fields below are set
+	resp  Published
+	err   error
+	split bool // nothing was stored, possibly because of one part; each caller retries alone
 }
 
 // batchPart is the publish of one caller.
 type batchPart struct {
 	messages []NewMessage // nil when the caller left before the batch was sent
-	first    int          // their place in the request
+	offset   int          // index of the first message in the request
 }
 
-// publish sends r, alone or with others.
+// publish sends r, alone or in a batch.
 func (p *publisher) publish(ctx context.Context, r *Publication) (Published, error) {
 	bytes := r.Size()
-	small := len(r.Messages) > 0 && len(r.Messages) <= batchMessages/8 && bytes <= batchBytes/8
+	small := len(r.Messages) > 0 && len(r.Messages) <= maxBatchMessages/8 && bytes <= maxBatchBytes/8
 	if !small || r.Delay != 0 || !r.At.IsZero() || ctx.Err() != nil {
 		return p.sendAlone(ctx, *r)
 	}
@@ -93,16 +97,16 @@ func (p *publisher) publish(ctx context.Context, r *Publication) (Published, err
 	deadline, hasDeadline := ctx.Deadline()
 	p.mu.Lock()
 	l := p.findLaneLocked(laneKey{r.Topic, r.Producer, hasDeadline})
-	if !l.atomic || l.hasRoom() {
+	if !l.atomic || l.canSend() {
 		l.inFlight, l.callers = l.inFlight+1, 1
 		p.mu.Unlock()
-		answer, err := p.sendAlone(ctx, *r)
+		resp, err := p.sendAlone(ctx, *r)
 
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		l.atomic = answer.Revision != 0
+		l.atomic = resp.Revision != 0
 		p.endRequestLocked(l)
-		return answer, err
+		return resp, err
 	}
 	b, part := p.joinBatchLocked(l, r.Messages, bytes, deadline)
 	p.mu.Unlock()
@@ -123,7 +127,7 @@ func (p *publisher) publish(ctx context.Context, r *Publication) (Published, err
 	case b.err != nil:
 		return Published{}, b.err
 	}
-	return b.answer.Part(b.parts[part].first, len(r.Messages)), nil
+	return b.resp.Part(b.parts[part].offset, len(r.Messages)), nil
 }
 
 func (p *publisher) sendAlone(ctx context.Context, r Publication) (Published, error) {
@@ -143,20 +147,20 @@ func (p *publisher) findLaneLocked(key laneKey) *lane {
 	return l
 }
 
-// joinBatchLocked adds messages to the batch that gathers, and gives the number of their part.
+// joinBatchLocked adds messages to the pending batch, and returns the batch and the index of their part.
 func (p *publisher) joinBatchLocked(l *lane, messages []NewMessage, bytes int, deadline time.Time) (*publishBatch, int) {
-	if l.gathering == nil {
+	if l.pending == nil {
 		p.openBatchLocked(l)
 	}
 
-	b := l.gathering
+	b := l.pending
 	b.parts = append(b.parts, batchPart{messages: messages})
 	b.messages, b.bytes, b.waiting = b.messages+len(messages), b.bytes+bytes, b.waiting+1
 	if deadline.After(b.deadline) {
 		b.deadline = deadline
 	}
 
-	if b.messages >= batchMessages || b.bytes >= batchBytes {
+	if b.messages >= maxBatchMessages || b.bytes >= maxBatchBytes {
 		p.flushLocked(l)
 	}
 	return b, len(b.parts) - 1
@@ -167,15 +171,16 @@ func (p *publisher) openBatchLocked(l *lane) {
 	b.linger = time.AfterFunc(batchLinger, func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if l.gathering == b {
+		if l.pending == b {
 			p.flushLocked(l)
 		}
 	})
-	l.gathering = b
+	l.pending = b
 }
 
-// leaveBatch takes a caller out, and tells whether its messages were sent. A request counts as under way
-// until its last caller has left, so those who publish again at once share the next one.
+// leaveBatch removes a caller from a batch, and reports whether its messages were sent. A request counts
+// as in flight until its last caller has left, so that callers who publish again immediately share the
+// next batch.
 func (p *publisher) leaveBatch(l *lane, b *publishBatch, part int) (sent bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -192,19 +197,19 @@ func (p *publisher) leaveBatch(l *lane, b *publishBatch, part int) (sent bool) {
 	return true
 }
 
-// endRequestLocked makes room for the batch that has gathered meanwhile.
+// endRequestLocked marks a request as finished, and sends the pending batch if that is now allowed.
 func (p *publisher) endRequestLocked(l *lane) {
 	l.inFlight--
-	if l.gathering != nil && l.hasRoom() {
+	if l.pending != nil && l.canSend() {
 		p.flushLocked(l)
 	}
 }
 
-// flushLocked sends the batch that has gathered. It is encoded under the lock, since a caller that
-// has left may change its messages.
+// flushLocked sends the pending batch. It encodes the batch under the lock, because a caller that has
+// left may modify its messages.
 func (p *publisher) flushLocked(l *lane) {
-	b := l.gathering
-	l.gathering = nil
+	b := l.pending
+	l.pending = nil
 	b.linger.Stop()
 	if b.waiting == 0 {
 		return
@@ -212,7 +217,7 @@ func (p *publisher) flushLocked(l *lane) {
 
 	r := Publication{Topic: l.topic, Producer: l.producer, Messages: make([]NewMessage, 0, b.messages)}
 	for i := range b.parts {
-		b.parts[i].first = len(r.Messages)
+		b.parts[i].offset = len(r.Messages)
 		r.Messages = append(r.Messages, b.parts[i].messages...)
 	}
 	request := wire.Request{Method: api.Publish.Method, Payload: r.Append(nil), Deadline: b.deadline}
@@ -226,24 +231,25 @@ func (p *publisher) flushLocked(l *lane) {
 	}
 }
 
-// ownFaults are the refusals that one message, or the size of a batch, may have caused.
-var ownFaults = []errs.Code{errs.InvalidArgument, errs.TooLarge, errs.QuotaExceeded, errs.TooManyRequests}
+// splitBatchCodes are the errors that a single message, or the size of a batch, may have caused.
+var splitBatchCodes = []errs.Code{errs.InvalidArgument, errs.TooLarge, errs.QuotaExceeded, errs.TooManyRequests}
 
 func (p *publisher) sendBatch(ctx context.Context, l *lane, b *publishBatch, request wire.Request) {
-	t := retrier{c: p.c, req: request, write: true}
-	answer, err := t.runInSession(ctx)
+	r := retrier{c: p.c, req: request, write: true}
+	resp, err := r.runInSession(ctx)
 	if err == nil {
-		err = b.answer.Decode(answer)
+		err = b.resp.Decode(resp)
 	}
 
-	// Parts that try alone have new request ids, so no earlier attempt may be in doubt.
-	b.err, b.split = err, err != nil && slices.Contains(ownFaults, errs.CodeOf(err))
-	if b.split && t.maybeApplied {
+	// Parts that are retried alone get new request IDs, so splitting is safe only if no earlier attempt
+	// can have taken effect.
+	b.err, b.split = err, err != nil && slices.Contains(splitBatchCodes, errs.CodeOf(err))
+	if b.split && r.maybeApplied {
 		b.err, b.split = errs.New(errs.OutcomeUnknown, "the messages were sent, no response arrived, and the retry was rejected; they may have been stored").Wrap(err), false
 	}
 
 	p.mu.Lock()
-	l.atomic = b.answer.Revision != 0
+	l.atomic = b.resp.Revision != 0
 	p.mu.Unlock()
 	close(b.done)
 }

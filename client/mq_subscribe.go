@@ -14,58 +14,59 @@ import (
 	"nekoq/services/operation"
 )
 
-// Subscription says whose messages to handle and how. Queue and Handle are needed.
+// Subscription configures [MQ.Subscribe]. Queue and Handle are required.
 type Subscription struct {
 	Queue string
-	// Group is a subscribe group of the queue. Each group gets all messages, and its members
-	// share them. Empty is the queue's own.
+	// Group is a consumer group of the queue. Each group gets all messages, and its members share them.
+	// Empty selects the queue's default group.
 	Group string
-	// Handle is called with each message. After nil the message is done. After an error it comes
-	// again when the queue's back_off or ack_wait is over, see also Reject and RetryAfter. While
-	// Handle runs, the message stays with this program, however long that takes; ctx ends if
-	// another one has got it all the same, since this one was cut off.
+	// Handle is called for each message. Returning nil acknowledges the message. After an error it is
+	// redelivered when the queue's back_off or ack_wait has passed; see also Reject and RetryAfter.
+	//
+	// The ack deadline is extended for as long as Handle runs. ctx is canceled if the message is
+	// nevertheless redelivered to another consumer because this client was disconnected.
 	Handle func(ctx context.Context, m *Message) error
-	// Workers is how many messages are handled at a time. Default 1. Those that an order_by topic
-	// keeps in order are handled one after the other.
+	// Workers is the number of concurrent calls of Handle. Default 1. Messages with the same ordering key
+	// of an order_by topic are handled sequentially.
 	Workers int
-	// Prefetch is how many messages this program may have at a time. More than Workers speeds up
-	// short handlers; of long ones other programs could have had the rest. Default Workers.
+	// Prefetch is the maximum number of messages that are received but not yet handled. A value above
+	// Workers speeds up short handlers, but with slow ones it withholds messages from other consumers.
+	// Default Workers.
 	Prefetch int
-	// AckWait is after what time without a word from this program others get its messages.
-	// Default is the queue's.
+	// AckWait is how long this consumer may be out of contact before its messages are redelivered. The
+	// default is the queue's ack_wait.
 	AckWait time.Duration
-	// Member names this program for people who look who has a message. Default: the client's name
-	// and the host's.
+	// Member is the name shown as the holder of unacknowledged messages. Default: Config.Name and the host name.
 	Member string
-	// Grace is how long handlers may go on after Subscribe's context has ended. Then theirs ends
-	// too. Default 10 s.
+	// Grace is how long handlers may continue after Subscribe's context has ended, before their own
+	// contexts are canceled. Default 10 s.
 	Grace time.Duration
 }
 
-// verdict is an error of a handler that says what is to become of the message.
-type verdict struct {
+// actionError is a handler's error that specifies how to settle the message.
+type actionError struct {
 	error
 	action string
 	delay  time.Duration
 }
 
-func (v *verdict) Unwrap() error { return v.error }
+func (e *actionError) Unwrap() error { return e.error }
 
-// Reject as the error of a handler says that the message can't ever be handled: it becomes a
-// dead letter.
-func Reject(why error) error { return &verdict{why, api.Reject, 0} }
+// Reject returns an error with which a handler reports that the message can never be handled. The message
+// becomes a dead letter.
+func Reject(cause error) error { return &actionError{cause, api.Reject, 0} }
 
-// RetryAfter as the error of a handler says when the message is to come again.
-func RetryAfter(d time.Duration, why error) error { return &verdict{why, api.Retry, max(d, 0)} }
+// RetryAfter returns an error with which a handler requests redelivery after d.
+func RetryAfter(d time.Duration, cause error) error { return &actionError{cause, api.Retry, max(d, 0)} }
 
 const (
-	takeWait   = 20 * time.Second // of one request for messages
-	mostReason = 256              // bytes
+	receiveWait    = 20 * time.Second // duration of one long poll
+	maxReasonBytes = 256              // limits the handler's error text that is sent to the server
 )
 
-// Subscribe handles the messages of a queue until ctx ends. It goes on over lost connections
-// and changes of the leader, and returns nil after ctx has ended and the handlers are through,
-// or an error that waiting does not cure, such as that there is no such queue.
+// Subscribe consumes the messages of a queue until ctx ends, across lost connections and leader changes.
+// It returns nil once ctx has ended and all handlers have returned. It returns an error only for a
+// permanent failure, such as a missing queue.
 func (m MQ) Subscribe(ctx context.Context, s Subscription) error {
 	if s.Handle == nil {
 		return errs.Invalid("Handle", "nil", "a function")
@@ -79,37 +80,38 @@ func (m MQ) Subscribe(ctx context.Context, s Subscription) error {
 	s.Grace = cmp.Or(s.Grace, 10*time.Second)
 
 	c := &consumer{
-		mq: m, s: s, held: map[string]*delivery{}, lanes: map[string][]*delivery{},
-		ready: make(chan *delivery, s.Prefetch), room: make(chan struct{}, 1), settled: make(chan struct{}, 1), taken: make(chan struct{}, 1),
+		mq: m, sub: s, unsettled: map[string]*delivery{}, blocked: map[string][]*delivery{},
+		ready: make(chan *delivery, s.Prefetch), capacityFreed: make(chan struct{}, 1), outcomeAdded: make(chan struct{}, 1), received: make(chan struct{}, 1),
 	}
 	return c.run(ctx)
 }
 
-// consumer is one subscription that runs.
+// consumer is a running subscription. receiveLoop fetches messages, workers handle them, settleLoop
+// reports the outcomes, and extendLoop renews ack deadlines.
 type consumer struct {
-	mq MQ
-	s  Subscription
+	mq  MQ
+	sub Subscription
 
-	ready   chan *delivery // to the workers; has room for all that may be here
-	room    chan struct{}  // a worker has become free
-	settled chan struct{}  // outcomes wait to be sent
-	taken   chan struct{}  // new messages are here, whose time runs
+	ready         chan *delivery // feeds the workers; holds Prefetch messages, so sends never block
+	capacityFreed chan struct{}  // wakes receiveLoop
+	outcomeAdded  chan struct{}  // wakes settleLoop
+	received      chan struct{}  // wakes extendLoop
 
-	mu       sync.Mutex
-	held     map[string]*delivery   // all that this program has, by receipt
-	open     int                    // those of them that are not handled yet
-	idle     int                    // workers without a message
-	lanes    map[string][]*delivery // those that wait for the one before them, by order
-	outcomes []outcome
-	stopping bool
+	mu        sync.Mutex
+	unsettled map[string]*delivery   // by receipt
+	unhandled int                    // unsettled messages that have no outcome yet
+	idle      int                    // workers without a message
+	blocked   map[string][]*delivery // messages waiting for a predecessor, by ordering key
+	outcomes  []outcome
+	stopping  bool
 }
 
-// delivery is a message that this program has.
+// delivery is a message that was received and is not yet settled.
 type delivery struct {
-	m      Message
-	renew  time.Time          // when to ask for more time
-	cancel context.CancelFunc // of its handler, nil before it runs
-	lost   bool               // another worker has it
+	m       Message
+	renewAt time.Time          // when to extend the ack deadline
+	cancel  context.CancelFunc // cancels the handler; nil until it starts
+	lost    bool               // the receipt is no longer valid
 }
 
 type outcome struct {
@@ -120,57 +122,57 @@ type outcome struct {
 }
 
 func (c *consumer) run(ctx context.Context) error {
-	// Handlers outlive ctx by the grace, and the sending of outcomes outlives the handlers.
-	handling, stopHandling := context.WithCancel(context.WithoutCancel(ctx))
+	// Handlers outlive ctx by the grace period, and the sending of outcomes outlives the handlers.
+	handlerCtx, stopHandling := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopHandling()
-	sending, stopSending := context.WithCancel(context.WithoutCancel(ctx))
+	sendCtx, stopSending := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopSending()
 
-	var workers, upkeep sync.WaitGroup
-	for range c.s.Workers {
-		workers.Go(func() { c.work(handling) })
+	var workers, background sync.WaitGroup
+	for range c.sub.Workers {
+		workers.Go(func() { c.work(handlerCtx) })
 	}
 	done := make(chan struct{})
-	upkeep.Go(func() { c.settle(sending, done) })
-	upkeep.Go(func() { c.extend(sending, done) })
+	background.Go(func() { c.settleLoop(sendCtx, done) })
+	background.Go(func() { c.extendLoop(sendCtx, done) })
 
-	err := c.take(ctx)
+	err := c.receiveLoop(ctx)
 	c.returnQueued()
 	close(c.ready)
-	grace := time.AfterFunc(c.s.Grace, stopHandling)
+	grace := time.AfterFunc(c.sub.Grace, stopHandling)
 	workers.Wait()
 	grace.Stop()
 
 	close(done)
-	last := time.AfterFunc(c.mq.c.cfg.Timeout, stopSending)
-	upkeep.Wait()
-	last.Stop()
+	sendTimeout := time.AfterFunc(c.mq.c.cfg.Timeout, stopSending)
+	background.Wait()
+	sendTimeout.Stop()
 	return err
 }
 
-// take asks for messages while there is room for them, until ctx ends.
-func (c *consumer) take(ctx context.Context) error {
+// receiveLoop fetches messages within the prefetch limit, until ctx ends or a permanent error occurs.
+func (c *consumer) receiveLoop(ctx context.Context) error {
 	retry := backoff.Backoff{Min: retryMin, Max: c.mq.c.cfg.BackoffMax}
 	for {
-		most := c.awaitRoom(ctx)
+		limit := c.awaitCapacity(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
 
 		messages, err := c.mq.Take(ctx, TakeMessages{
-			Queue: c.s.Queue, Group: c.s.Group, Max: most, Wait: operation.Duration(takeWait), AckWait: operation.Duration(c.s.AckWait), Member: c.s.Member,
+			Queue: c.sub.Queue, Group: c.sub.Group, Max: limit, Wait: operation.Duration(receiveWait), AckWait: operation.Duration(c.sub.AckWait), Member: c.sub.Member,
 		})
 
 		switch {
 		case err == nil:
-			c.add(messages)
+			c.dispatch(messages)
 			retry.Reset()
 		case ctx.Err() != nil:
 			return nil
 		case !errs.From(err).Retryable() && !isTransient(err):
 			return err
 		default:
-			c.mq.c.cfg.Logger.Debug("cannot receive messages; retrying", "queue", c.s.Queue, "error", err)
+			c.mq.c.cfg.Logger.Debug("cannot receive messages; retrying", "queue", c.sub.Queue, "error", err)
 			if c.mq.c.sleep(ctx, backoff.Jitter(retry.Next())) != nil && c.mq.c.closed.Load() {
 				return errClosed
 			}
@@ -178,51 +180,53 @@ func (c *consumer) take(ctx context.Context) error {
 	}
 }
 
-// awaitRoom waits until a worker is idle or half of the messages are handled, and gives how many
-// more may come.
-func (c *consumer) awaitRoom(ctx context.Context) int {
+// awaitCapacity waits until there is prefetch capacity, and either a worker is idle or half of the
+// capacity is free. It returns the number of messages to request.
+func (c *consumer) awaitCapacity(ctx context.Context) int {
 	for {
 		c.mu.Lock()
-		room, idle := c.s.Prefetch-c.open, c.idle > len(c.ready)
+		free, idle := c.sub.Prefetch-c.unhandled, c.idle > len(c.ready)
 		c.mu.Unlock()
-		if room > 0 && (idle || 2*room >= c.s.Prefetch) {
-			return room
+		if free > 0 && (idle || 2*free >= c.sub.Prefetch) {
+			return free
 		}
 		select {
-		case <-c.room:
+		case <-c.capacityFreed:
 		case <-ctx.Done():
 			return 0
 		}
 	}
 }
 
-// add hands messages to the workers. One whose order another has waits for that one.
-func (c *consumer) add(messages []Message) {
+// dispatch passes messages to the workers. It holds a message back while an earlier one with the same
+// ordering key is unhandled.
+func (c *consumer) dispatch(messages []Message) {
 	now := time.Now()
 	c.mu.Lock()
 	for i := range messages {
 		d := &delivery{m: messages[i]}
-		d.renewAfter(now)
-		c.held[d.m.Receipt] = d
-		c.open++
+		d.scheduleRenewal(now)
+		c.unsettled[d.m.Receipt] = d
+		c.unhandled++
 		if order := d.m.Order; order != "" {
-			if before, busy := c.lanes[order]; busy {
-				c.lanes[order] = append(before, d)
+			if queued, busy := c.blocked[order]; busy {
+				c.blocked[order] = append(queued, d)
 				continue
 			}
-			c.lanes[order] = nil
+			c.blocked[order] = nil
 		}
 		c.ready <- d
 	}
 	c.mu.Unlock()
-	notify(c.taken)
+	notify(c.received)
 }
 
-// renewAfter says when to ask for more time: after half of it.
-func (d *delivery) renewAfter(now time.Time) {
-	d.renew = now.Add(max(time.Duration(d.m.AckWait)/2, 10*time.Millisecond))
+// scheduleRenewal schedules the next extension for half of the ack wait after now.
+func (d *delivery) scheduleRenewal(now time.Time) {
+	d.renewAt = now.Add(max(time.Duration(d.m.AckWait)/2, 10*time.Millisecond))
 }
 
+// notify signals c without blocking.
 func notify(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -235,9 +239,9 @@ func (c *consumer) work(ctx context.Context) {
 		c.mu.Lock()
 		c.idle++
 		c.mu.Unlock()
-		notify(c.room)
-		d, more := <-c.ready
-		if !more {
+		notify(c.capacityFreed)
+		d, ok := <-c.ready
+		if !ok {
 			return
 		}
 		c.mu.Lock()
@@ -258,55 +262,55 @@ func (c *consumer) handle(ctx context.Context, d *delivery) {
 
 	o := outcome{d: d, action: api.Ack}
 	if lost {
-		o.action = api.Return // which is refused, or frees it
-	} else if err := c.s.Handle(ctx, &d.m); err != nil {
-		o.action, o.delay, o.reason = api.Retry, -1, shorten(err.Error(), mostReason)
-		if v, ok := errors.AsType[*verdict](err); ok {
-			o.action, o.delay = v.action, v.delay
+		o.action = api.Return // the server either rejects the receipt or releases the message
+	} else if err := c.sub.Handle(ctx, &d.m); err != nil {
+		o.action, o.delay, o.reason = api.Retry, -1, truncate(err.Error(), maxReasonBytes)
+		if e, ok := errors.AsType[*actionError](err); ok {
+			o.action, o.delay = e.action, e.delay
 		}
-		c.mq.c.cfg.Logger.Warn("the message handler failed", "queue", c.s.Queue, "id", d.m.ID, "attempt", d.m.Attempt, "becomes", o.action, "error", err)
+		c.mq.c.cfg.Logger.Warn("the message handler failed", "queue", c.sub.Queue, "id", d.m.ID, "attempt", d.m.Attempt, "becomes", o.action, "error", err)
 	}
 	c.finish(o)
 }
 
-func shorten(text string, most int) string {
-	if len(text) > most {
-		text = text[:most]
+func truncate(text string, limit int) string {
+	if len(text) > limit {
+		text = text[:limit]
 	}
 	return strings.ToValidUTF8(text, "")
 }
 
-// finish notes what became of a message, and lets the next one of its order pass. When it is to
-// come again, those after it have to come again too.
+// finish records the outcome of a message, and unblocks the next one with the same ordering key. If the
+// message will be redelivered, its successors are returned to the queue too, which keeps them in order.
 func (c *consumer) finish(o outcome) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.noteLocked(o)
+	c.addOutcomeLocked(o)
 	order := o.d.m.Order
 	if order == "" {
 		return
 	}
 
-	next := c.lanes[order]
+	next := c.blocked[order]
 	if len(next) > 0 && !c.stopping && (o.action == api.Ack || o.action == api.Reject) {
-		c.lanes[order] = next[1:]
+		c.blocked[order] = next[1:]
 		c.ready <- next[0]
 		return
 	}
-	delete(c.lanes, order)
+	delete(c.blocked, order)
 	for _, d := range next {
-		c.noteLocked(outcome{d: d, action: api.Return})
+		c.addOutcomeLocked(outcome{d: d, action: api.Return})
 	}
 }
 
-func (c *consumer) noteLocked(o outcome) {
-	c.open--
+func (c *consumer) addOutcomeLocked(o outcome) {
+	c.unhandled--
 	c.outcomes = append(c.outcomes, o)
-	notify(c.settled)
-	notify(c.room)
+	notify(c.outcomeAdded)
+	notify(c.capacityFreed)
 }
 
-// returnQueued gives back what no worker has begun.
+// returnQueued returns to the queue the messages that no worker has started.
 func (c *consumer) returnQueued() {
 	c.mu.Lock()
 	c.stopping = true
@@ -321,75 +325,75 @@ func (c *consumer) returnQueued() {
 	}
 }
 
-// settle tells the server what became of messages, all that has gathered with one request for
-// each kind of outcome. It ends after done, when nothing is left to tell.
-func (c *consumer) settle(ctx context.Context, done <-chan struct{}) {
+// settleLoop reports outcomes to the server, batching equal outcomes into one request. It returns once
+// done is closed and all outcomes are sent.
+func (c *consumer) settleLoop(ctx context.Context, done <-chan struct{}) {
 	for {
 		c.mu.Lock()
 		outcomes := c.outcomes
 		c.outcomes = nil
 		c.mu.Unlock()
 		for len(outcomes) > 0 {
-			var same []*delivery
+			var batch []*delivery
 			first, others := outcomes[0], outcomes[:0]
 			for _, o := range outcomes {
-				if o.action == first.action && o.delay == first.delay && o.reason == first.reason && len(same) < 1000 {
-					same = append(same, o.d)
+				if o.action == first.action && o.delay == first.delay && o.reason == first.reason && len(batch) < 1000 {
+					batch = append(batch, o.d)
 				} else {
 					others = append(others, o)
 				}
 			}
-			c.send(ctx, SettleMessages{Queue: c.s.Queue, Action: first.action, Delay: operation.Duration(first.delay), Reason: first.reason}, same)
+			c.send(ctx, SettleMessages{Queue: c.sub.Queue, Action: first.action, Delay: operation.Duration(first.delay), Reason: first.reason}, batch)
 			outcomes = others
 		}
 
 		select {
-		case <-c.settled:
+		case <-c.outcomeAdded:
 			continue
 		default:
 		}
 		select {
-		case <-c.settled:
+		case <-c.outcomeAdded:
 		case <-done:
-			if len(c.settled) == 0 {
+			if len(c.outcomeAdded) == 0 {
 				return
 			}
 		}
 	}
 }
 
-// send settles messages. It tries until it is told the outcome: the receipts count until another
-// worker has the messages.
+// send settles messages and stops tracking them. Retrying is worthwhile, because a receipt stays valid
+// until its message is delivered to another consumer.
 func (c *consumer) send(ctx context.Context, r SettleMessages, messages []*delivery) {
 	for _, d := range messages {
 		r.Receipts = append(r.Receipts, d.m.Receipt)
 	}
-	refused, err := c.insist(ctx, r)
+	rejected, err := c.settleWithRetry(ctx, r)
 	if err != nil {
 		c.mq.c.cfg.Logger.Warn("cannot report the outcome of messages; they will be redelivered", "queue", r.Queue, "messages", len(messages), "outcome", r.Action, "error", err)
 	}
-	for _, one := range refused {
-		if errs.Code(one.Code) == errs.StaleToken && r.Action == api.Ack {
-			c.mq.c.cfg.Logger.Warn("a message handled here was also delivered to another consumer, because this client was disconnected for too long", "queue", r.Queue, "receipt", one.Receipt)
+	for _, receipt := range rejected {
+		if errs.Code(receipt.Code) == errs.StaleToken && r.Action == api.Ack {
+			c.mq.c.cfg.Logger.Warn("a message handled here was also delivered to another consumer, because this client was disconnected for too long", "queue", r.Queue, "receipt", receipt.Receipt)
 		}
 	}
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, d := range messages {
-		delete(c.held, d.m.Receipt)
+		delete(c.unsettled, d.m.Receipt)
 	}
 }
 
-func (c *consumer) insist(ctx context.Context, r SettleMessages) ([]RefusedReceipt, error) {
+func (c *consumer) settleWithRetry(ctx context.Context, r SettleMessages) ([]RefusedReceipt, error) {
 	retry := backoff.Backoff{Min: retryMin, Max: c.mq.c.cfg.BackoffMax}
 	for {
-		refused, err := c.mq.Settle(ctx, r)
+		rejected, err := c.mq.Settle(ctx, r)
 		if code := errs.CodeOf(err); len(r.Receipts) == 1 && (code == errs.StaleToken || code == errs.NotFound) {
 			return []RefusedReceipt{{Receipt: r.Receipts[0], Code: string(code)}}, nil
 		}
 		if err == nil || !errs.From(err).Retryable() && !isTransient(err) {
-			return refused, err
+			return rejected, err
 		}
 		if c.mq.c.sleep(ctx, backoff.Jitter(retry.Next())) != nil {
 			return nil, err
@@ -397,31 +401,31 @@ func (c *consumer) insist(ctx context.Context, r SettleMessages) ([]RefusedRecei
 	}
 }
 
-// extend asks for more time for what is still here when half of it is over.
-func (c *consumer) extend(ctx context.Context, done <-chan struct{}) {
+// extendLoop extends the ack deadline of each unsettled message when half of its time has passed.
+func (c *consumer) extendLoop(ctx context.Context, done <-chan struct{}) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
 		select {
 		case <-timer.C:
-		case <-c.taken:
+		case <-c.received:
 		case <-done:
 			return
 		}
-		for longer, due := range c.due(time.Now()) {
-			c.extendAll(ctx, longer, due)
+		for extension, due := range c.dueForRenewal(time.Now()) {
+			c.extendAll(ctx, extension, due)
 		}
 		timer.Reset(c.untilRenewal(time.Now()))
 	}
 }
 
-// due gives the messages that need more time, by how much they get.
-func (c *consumer) due(now time.Time) map[operation.Duration][]*delivery {
+// dueForRenewal returns the messages whose deadlines must be extended, grouped by ack wait.
+func (c *consumer) dueForRenewal(now time.Time) map[operation.Duration][]*delivery {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	due := map[operation.Duration][]*delivery{}
-	for _, d := range c.held {
-		if !d.lost && !d.renew.After(now) {
+	for _, d := range c.unsettled {
+		if !d.lost && !d.renewAt.After(now) {
 			due[d.m.AckWait] = append(due[d.m.AckWait], d)
 		}
 	}
@@ -432,35 +436,36 @@ func (c *consumer) untilRenewal(now time.Time) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	until := time.Hour
-	for _, d := range c.held {
+	for _, d := range c.unsettled {
 		if !d.lost {
-			until = min(until, d.renew.Sub(now))
+			until = min(until, d.renewAt.Sub(now))
 		}
 	}
 	return max(until, 0)
 }
 
-func (c *consumer) extendAll(ctx context.Context, longer operation.Duration, due []*delivery) {
-	r := SettleMessages{Queue: c.s.Queue, Action: api.Extend, Delay: longer}
+// extendAll extends the deadlines of messages, and cancels the handlers of those whose receipts are rejected.
+func (c *consumer) extendAll(ctx context.Context, extension operation.Duration, due []*delivery) {
+	r := SettleMessages{Queue: c.sub.Queue, Action: api.Extend, Delay: extension}
 	for _, d := range due {
 		r.Receipts = append(r.Receipts, d.m.Receipt)
 	}
 	at := time.Now()
-	refused, err := c.mq.Settle(ctx, r)
+	rejected, err := c.mq.Settle(ctx, r)
 	if code := errs.CodeOf(err); len(due) == 1 && (code == errs.StaleToken || code == errs.NotFound) {
-		refused, err = []RefusedReceipt{{Receipt: r.Receipts[0]}}, nil
+		rejected, err = []RefusedReceipt{{Receipt: r.Receipts[0]}}, nil
 	}
 	if err != nil {
-		at = at.Add(-time.Duration(longer) * 2 / 5) // again after a tenth of the time
+		at = at.Add(-time.Duration(extension) * 2 / 5) // retry after a tenth of the ack wait
 	}
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, d := range due {
-		d.renewAfter(at)
+		d.scheduleRenewal(at)
 	}
-	for _, one := range refused {
-		if d := c.held[one.Receipt]; d != nil {
+	for _, receipt := range rejected {
+		if d := c.unsettled[receipt.Receipt]; d != nil {
 			d.lost = true
 			if d.cancel != nil {
 				d.cancel()

@@ -21,7 +21,7 @@ const (
 	transferTimeout = time.Minute
 	// replicationTimeout bounds a request during which nodes may copy a whole package.
 	replicationTimeout = 10 * time.Minute
-	// maxUploadRestarts is how often an upload looks for another node after its own has failed.
+	// maxUploadRestarts is how often an upload moves to another node after its node has failed.
 	maxUploadRestarts = 3
 )
 
@@ -51,7 +51,7 @@ func (p Packages) Upload(ctx context.Context, app api.AppRef, path string) (api.
 			return pkg, nil
 		}
 
-		// not_found is a node that has left the cluster.
+		// not_found means that the node has left the cluster.
 		code := errs.CodeOf(err)
 		nodeFailed := canFailOver(code) || code == errs.DeadlineExceeded || code == errs.NotFound
 		if !nodeFailed || restarts == maxUploadRestarts || ctx.Err() != nil {
@@ -79,7 +79,7 @@ func describePackage(f *os.File) (api.Package, error) {
 	return api.Package{Hash: hex.EncodeToString(sum.Sum(nil)), Size: size}, nil
 }
 
-// send asks where the upload stands, and sends the rest to the node that holds it.
+// send asks for the upload's current offset, and sends the rest to the node that holds the partial upload.
 func (p Packages) send(ctx context.Context, app api.AppRef, pkg api.Package, f *os.File) error {
 	part := api.PackagePart{PackageRef: api.PackageRef{AppRef: app, Hash: pkg.Hash}, Size: pkg.Size}
 	buf := make([]byte, min(pkg.Size, api.PartBytes))
@@ -92,7 +92,7 @@ func (p Packages) send(ctx context.Context, app api.AppRef, pkg api.Package, f *
 			return errs.New(errs.Conflict, "the server has %d bytes of a package of %d bytes", upload.Offset, pkg.Size)
 		}
 
-		// Until a node holds bytes any node will do, since a new client moves on to the leader.
+		// Pin the upload to a node only once that node holds data, because a new client soon switches to the leader.
 		if part.Offset = upload.Offset; upload.Offset > 0 {
 			part.Node = upload.Node
 		}
@@ -175,21 +175,21 @@ func rewind(f *os.File) error {
 // appendPackage fills a file up to size, and returns the hash of all of it.
 func appendPackage(ctx context.Context, f *os.File, size int64, open func(ctx context.Context, offset func() int64) (*Messages[api.PackageChunk], error)) (string, error) {
 	sum := sha256.New()
-	have, err := io.Copy(sum, f)
-	if err != nil || have >= size {
+	written, err := io.Copy(sum, f)
+	if err != nil || written >= size {
 		return hex.EncodeToString(sum.Sum(nil)), err
 	}
 
-	chunks, err := open(ctx, func() int64 { return have })
+	chunks, err := open(ctx, func() int64 { return written })
 	if err != nil {
 		return "", errs.From(err)
 	}
 	defer chunks.Close()
 
 	// Before the first chunk the node may have to fetch the package itself.
-	for timeout := replicationTimeout; have < size; timeout = transferTimeout {
-		wait, cancel := context.WithTimeout(ctx, timeout)
-		chunk, err := chunks.Next(wait)
+	for timeout := replicationTimeout; written < size; timeout = transferTimeout {
+		waitCtx, cancel := context.WithTimeout(ctx, timeout)
+		chunk, err := chunks.Next(waitCtx)
 		cancel()
 		if errors.Is(err, io.EOF) {
 			break
@@ -202,7 +202,7 @@ func appendPackage(ctx context.Context, f *os.File, size int64, open func(ctx co
 			return "", err
 		}
 		sum.Write(chunk.Data)
-		have += int64(len(chunk.Data))
+		written += int64(len(chunk.Data))
 	}
 	return hex.EncodeToString(sum.Sum(nil)), nil
 }

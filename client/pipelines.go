@@ -78,8 +78,8 @@ func (p Pipelines) Delete(ctx context.Context, name string) (api.Deleted, error)
 	return value(Call(ctx, p.c, &api.Delete, &api.Ref{Name: name}))
 }
 
-// Check has a runtime connect to the source and the sink. Problems are part of the result, not an
-// error. Give ctx a deadline of a minute or more.
+// Check tests whether a runtime can connect to the source and the sink. Problems are part of the result,
+// not an error. Give ctx a deadline of a minute or more.
 func (p Pipelines) Check(ctx context.Context, name string) (api.Checked, error) {
 	return value(Call(ctx, p.c, &api.Check, &api.Ref{Name: name}))
 }

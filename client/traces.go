@@ -42,7 +42,7 @@ func (t Traces) Services(ctx context.Context, p api.Period) (api.ServiceList, er
 	return value(Call(ctx, t.c, &api.ListServices, &api.ServicesRequest{Period: p}))
 }
 
-// Metrics returns the figures of a service by time and by operation.
+// Metrics returns the span metrics of a service by time and by operation.
 func (t Traces) Metrics(ctx context.Context, r api.MetricsRequest) (api.Metrics, error) {
 	return value(Call(ctx, t.c, &api.GetMetrics, &r))
 }
@@ -54,7 +54,7 @@ func (t Traces) Map(ctx context.Context, p api.Period) (api.Map, error) {
 
 // Logs searches logs. With r.After it waits up to r.Wait for new records.
 func (t Traces) Logs(ctx context.Context, r api.LogsRequest) (api.LogList, error) {
-	if _, bounded := ctx.Deadline(); !bounded && r.Wait > 0 {
+	if _, hasDeadline := ctx.Deadline(); !hasDeadline && r.Wait > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, r.Waits()+t.c.cfg.Timeout)
 		defer cancel()

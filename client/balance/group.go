@@ -1,11 +1,12 @@
-// Package balance spreads requests over the instances of a service: by their weights, in the own
-// zone first, around those that fail.
+// Package balance provides client-side load balancing over the instances of a service. It distributes
+// requests by weight, prefers the local zone, and temporarily ejects instances that fail.
+//
+// For HTTP, use a [Transport] and put the service name in place of the host:
 //
 //	orders := &http.Client{Transport: balance.NewTransport(c, balance.Options{})}
-//	answer, err := orders.Get("http://orders/v1/list")
+//	resp, err := orders.Get("http://orders/v1/list")
 //
-// gRPC has a package of its own, grpcbalance. Everything here is safe for concurrent use. Programs
-// import it; it imports package client and the standard library.
+// For gRPC use package grpcbalance, and for other protocols a [Group]. All types are safe for concurrent use.
 package balance
 
 import (
@@ -22,52 +23,53 @@ import (
 	"nekoq/internal/backoff"
 )
 
-// Options say which instances get requests. The zero value is all of the area default.
+// Options select the instances that receive requests. The zero value selects all instances in the area "default".
 type Options struct {
-	// Filter chooses instances. Critical ones need no filter: they get requests only when there is
-	// no other.
+	// Filter selects instances. It need not exclude critical ones, which receive requests only if no
+	// other instance is available.
 	Filter client.InstanceFilter
-	// Port is the name of the port to use. Empty is the instance's own port.
+	// Port is the name of the port to use. Empty selects the instance's main port.
 	Port string
-	// Zone is where this program runs. Instances elsewhere get requests only when none here works.
+	// Zone is the zone of this program. Instances in other zones receive requests only if no local one is available.
 	Zone string
-	// Failures is how many requests in a row must fail until an instance gets none. Default 3.
+	// Failures is the number of consecutive failures after which an instance is ejected. Default 3.
 	Failures int
-	// RestFor is how long it gets none, which doubles each time up to 16 times that. Default 10 s.
+	// RestFor is how long an ejected instance receives no requests. The time doubles with each
+	// consecutive ejection, up to 16 times RestFor. Default 10 s.
 	RestFor time.Duration
 }
 
-// Group is the instances of one service. Requests go to each in proportion to its weight; of two
-// that are chosen so, the one that has fewer under way gets it.
+// Group balances requests over the instances of one service. For each request it draws two instances at
+// random by weight, and picks the one with fewer requests in flight relative to its weight.
 type Group struct {
 	opts Options
-	mu   sync.Mutex // orders Update
+	mu   sync.Mutex // serializes Update
 	cur  atomic.Pointer[tiers]
 }
 
-// tiers are the targets in the order in which they are used: the next tier gets requests only when
-// none of the one before can.
+// tiers groups the targets in order of preference. A tier receives requests only if no target of an
+// earlier tier is available.
 type tiers []tier
 
-// tier is targets that share the requests.
+// tier holds the targets of equal rank.
 type tier struct {
-	targets []*Target
-	sums    []float64 // of their weights up to each
+	targets    []*Target
+	cumWeights []float64 // cumulative weights of targets
 }
 
-// Target is one instance as requests see it.
+// Target is an instance with its load and failure history.
 type Target struct {
 	Address string // host:port
 	group   *Group
 
-	weight    atomic.Uint64 // in thousandths
-	busy      atomic.Int64  // requests under way
-	failures  atomic.Int32  // in a row
-	rests     atomic.Int32  // in a row
-	restsTill atomic.Int64  // Unix ns
+	weight       atomic.Uint64 // in thousandths
+	inFlight     atomic.Int64
+	failures     atomic.Int32 // consecutive
+	ejections    atomic.Int32 // consecutive
+	ejectedUntil atomic.Int64 // Unix ns
 }
 
-// NewGroup makes a group without instances.
+// NewGroup returns an empty group. Call Update to set its instances.
 func NewGroup(o Options) *Group {
 	o.Failures = cmp.Or(o.Failures, 3)
 	o.RestFor = cmp.Or(o.RestFor, 10*time.Second)
@@ -76,15 +78,15 @@ func NewGroup(o Options) *Group {
 	return g
 }
 
-// rank is the place of an instance among the tiers.
+// rank determines the tier of an instance. Its fields are compared in order, and lower is preferred.
 type rank struct {
-	critical bool
-	priority int
-	away     bool
+	critical  bool
+	priority  int
+	otherZone bool
 }
 
 func (r rank) compare(o rank) int {
-	return cmp.Or(compareBool(r.critical, o.critical), cmp.Compare(r.priority, o.priority), compareBool(r.away, o.away))
+	return cmp.Or(compareBool(r.critical, o.critical), cmp.Compare(r.priority, o.priority), compareBool(r.otherZone, o.otherZone))
 }
 
 func compareBool(a, b bool) int {
@@ -97,7 +99,7 @@ func compareBool(a, b bool) int {
 	return 1
 }
 
-// Update takes the present instances. Those that were there before keep what is known of them.
+// Update replaces the group's instances. Those that remain keep their load and failure history.
 func (g *Group) Update(instances []client.Instance) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -125,7 +127,7 @@ func (g *Group) Update(instances []client.Instance) {
 			t = &Target{Address: address, group: g}
 		}
 		t.weight.Store(uint64(max(weight*1000, 1)))
-		r := rank{critical: in.Status == "critical", away: g.opts.Zone != "" && in.Zone != g.opts.Zone}
+		r := rank{critical: in.Status == "critical", otherZone: g.opts.Zone != "" && in.Zone != g.opts.Zone}
 		if in.Edited != nil && in.Edited.Priority != nil {
 			r.priority = *in.Edited.Priority
 		}
@@ -145,16 +147,16 @@ func (g *Group) Update(instances []client.Instance) {
 }
 
 func newTier(targets []*Target) tier {
-	t, sum := tier{targets: targets, sums: make([]float64, len(targets))}, 0.0
+	t, sum := tier{targets: targets, cumWeights: make([]float64, len(targets))}, 0.0
 	for i := range targets {
 		sum += float64(targets[i].weight.Load())
-		t.sums[i] = sum
+		t.cumWeights[i] = sum
 	}
 	return t
 }
 
-// AddressOf gives host:port of an instance, by the name of its port; "" is its own port. It gives ""
-// if there is no such port.
+// AddressOf returns the host:port of an instance's named port, or "" if there is no such port. An empty
+// name selects the main port.
 func AddressOf(in *client.Instance, port string) string {
 	number := in.Port
 	if port != "" || number == 0 {
@@ -172,7 +174,7 @@ func AddressOf(in *client.Instance, port string) string {
 	return net.JoinHostPort(in.Addresses[0], strconv.Itoa(number))
 }
 
-// Addresses gives all that may get requests, the preferred ones first.
+// Addresses returns the addresses of all targets, the preferred ones first.
 func (g *Group) Addresses() (all []string) {
 	for _, tier := range *g.cur.Load() {
 		for _, t := range tier.targets {
@@ -182,113 +184,116 @@ func (g *Group) Addresses() (all []string) {
 	return all
 }
 
-// Pick chooses the target of a request, among those that can get it; nil can is all. It gives nil
-// if there is none. Call the target's Done when the request is over.
-func (g *Group) Pick(can func(*Target) bool) *Target {
+// Pick chooses a target for a request, or returns nil if there is none. If eligible is not nil, only
+// targets for which it returns true are considered. The caller must call the target's Done when the
+// request has finished.
+func (g *Group) Pick(eligible func(*Target) bool) *Target {
 	now, all := time.Now().UnixNano(), *g.cur.Load()
-	works := func(t *Target) bool { return t.restsTill.Load() <= now && (can == nil || can(t)) }
+	available := func(t *Target) bool { return t.ejectedUntil.Load() <= now && (eligible == nil || eligible(t)) }
 	for _, tier := range all {
-		if t := tier.pick(works); t != nil {
+		if t := tier.pick(available); t != nil {
 			return t.begin()
 		}
 	}
 
-	// All rest: one that failed a moment ago is better than none.
+	// All eligible targets are ejected. One that failed recently is better than none.
 	for _, tier := range all {
-		if t := tier.pick(func(t *Target) bool { return can == nil || can(t) }); t != nil {
+		if t := tier.pick(func(t *Target) bool { return eligible == nil || eligible(t) }); t != nil {
 			return t.begin()
 		}
 	}
 	return nil
 }
 
-// pick draws two by weight and takes the one that is less busy for its weight.
-func (t *tier) pick(can func(*Target) bool) *Target {
+// pick draws two targets by weight, and returns the one with less load relative to its weight. It returns
+// nil if no target is eligible.
+func (t *tier) pick(eligible func(*Target) bool) *Target {
 	a, b := t.draw(), t.draw()
-	switch canA, canB := can(a), can(b); {
-	case canA && canB:
-		if float64(b.busy.Load())/float64(b.weight.Load()) < float64(a.busy.Load())/float64(a.weight.Load()) {
+	switch okA, okB := eligible(a), eligible(b); {
+	case okA && okB:
+		if float64(b.inFlight.Load())/float64(b.weight.Load()) < float64(a.inFlight.Load())/float64(a.weight.Load()) {
 			return b
 		}
 		return a
-	case canA:
+	case okA:
 		return a
-	case canB:
+	case okB:
 		return b
 	}
 
-	// Two that can't: draw among those that can.
-	var left []*Target
-	for _, one := range t.targets {
-		if can(one) {
-			left = append(left, one)
+	// Neither is eligible, so draw among the eligible targets only.
+	var candidates []*Target
+	for _, target := range t.targets {
+		if eligible(target) {
+			candidates = append(candidates, target)
 		}
 	}
-	if len(left) == 0 {
+	if len(candidates) == 0 {
 		return nil
 	}
-	rest := newTier(left)
-	return rest.draw()
+	subset := newTier(candidates)
+	return subset.draw()
 }
 
 func (t *tier) draw() *Target {
-	at := rand.Float64() * t.sums[len(t.sums)-1]
-	i, _ := slices.BinarySearch(t.sums, at)
+	point := rand.Float64() * t.cumWeights[len(t.cumWeights)-1]
+	i, _ := slices.BinarySearch(t.cumWeights, point)
 	return t.targets[min(i, len(t.targets)-1)]
 }
 
 func (t *Target) begin() *Target {
-	t.busy.Add(1)
+	t.inFlight.Add(1)
 	return t
 }
 
-// Outcome is how a request ended, as far as it says something about the instance.
+// Outcome is what the result of a request says about the health of its instance.
 type Outcome int
 
 const (
-	Worked  Outcome = iota // it answered, whatever it said
-	Unknown                // the caller gave up
-	Failed                 // no answer, or one that says that the instance can't work
-	Refused                // nothing listens there
+	Worked  Outcome = iota // the instance responded, possibly with an application error
+	Unknown                // the caller canceled the request
+	Failed                 // no response, or the instance reported that it is unavailable
+	Refused                // no connection could be made; ejects without waiting for more failures
 )
 
-// Done ends a request that Pick gave the target for.
+// Done records the outcome of a request for which Pick returned the target.
 func (t *Target) Done(o Outcome) {
-	t.busy.Add(-1)
+	t.inFlight.Add(-1)
 	switch o {
 	case Worked:
-		if t.failures.Load() != 0 || t.rests.Load() != 0 {
+		if t.failures.Load() != 0 || t.ejections.Load() != 0 {
 			t.failures.Store(0)
-			t.rests.Store(0)
+			t.ejections.Store(0)
 		}
 	case Failed, Refused:
 		if n := t.failures.Add(1); o == Refused || int(n) >= t.group.opts.Failures {
-			t.rest()
+			t.eject()
 		}
 	}
 }
 
-// rest gives the target no requests for a while, unless half of its group rests already: then the
-// fault is elsewhere, and the others would get too many. Its next failure after that is one too many.
-func (t *Target) rest() {
+// eject takes the target out of rotation for a while. It does nothing if half of the group is already
+// ejected, because then the fault lies elsewhere and the remaining targets would be overloaded. When the
+// target returns, a single failure ejects it again.
+func (t *Target) eject() {
 	now := time.Now()
-	if t.restsTill.Load() > now.UnixNano() {
+	if t.ejectedUntil.Load() > now.UnixNano() {
 		return
 	}
-	all, resting := 0, 1
+	total, ejected := 0, 1
 	for _, tier := range *t.group.cur.Load() {
 		for _, other := range tier.targets {
-			all++
-			if other.restsTill.Load() > now.UnixNano() {
-				resting++
+			total++
+			if other.ejectedUntil.Load() > now.UnixNano() {
+				ejected++
 			}
 		}
 	}
-	if 2*resting > all+1 {
+	if 2*ejected > total+1 {
 		return
 	}
 
-	pause := backoff.Delay(t.group.opts.RestFor, 16*t.group.opts.RestFor, int(t.rests.Add(1)-1))
-	t.restsTill.Store(now.Add(pause).UnixNano())
+	duration := backoff.Delay(t.group.opts.RestFor, 16*t.group.opts.RestFor, int(t.ejections.Add(1)-1))
+	t.ejectedUntil.Store(now.Add(duration).UnixNano())
 	t.failures.Store(int32(t.group.opts.Failures) - 1)
 }

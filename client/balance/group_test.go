@@ -23,7 +23,7 @@ func instance(port int, change ...func(*client.Instance)) client.Instance {
 	return in
 }
 
-// count sends requests that end at once, and gives the part of each port.
+// count sends requests that finish immediately, and returns each port's share.
 func count(g *Group, requests int) map[string]float64 {
 	parts := map[string]float64{}
 	for range requests {
@@ -44,15 +44,15 @@ func TestSharesFollowWeights(t *testing.T) {
 	require.Len(t, parts, 2)
 	require.InDelta(t, 0.25, parts["1"], 0.02)
 
-	// What is busy gets less than its share.
+	// A busy instance gets less than its share.
 	for range 100 {
 		g.Pick(func(one *Target) bool { return one.Address == "10.0.0.1:2" })
 	}
 	require.Greater(t, count(g, 10_000)["1"], 0.4)
 }
 
-// The own zone goes first, then others, and what is critical last.
-func TestNearestThatWorks(t *testing.T) {
+// The local zone is preferred, then other zones, and critical instances come last.
+func TestPrefersHealthyInstancesInLocalZone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := func(zone, status string) func(*client.Instance) {
 			return func(in *client.Instance) { in.Zone, in.Status = zone, status }
@@ -84,9 +84,9 @@ func rounded(parts map[string]float64) map[string]float64 {
 	return parts
 }
 
-// Three failures in a row give an instance a rest, which doubles when the first request after it
-// fails; more than half of a group never rests.
-func TestFailingInstancesRest(t *testing.T) {
+// Three consecutive failures eject an instance. The time doubles if the first request afterwards fails.
+// At most half of a group is ejected.
+func TestFailingInstancesAreEjected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := NewGroup(Options{})
 		g.Update([]client.Instance{instance(1), instance(2), instance(3), instance(4)})

@@ -14,63 +14,62 @@ import (
 	"nekoq/services/errs"
 )
 
-// mostTries is how many instances one request may be sent to.
-const mostTries = 3
+// maxAttempts is the maximum number of instances to which one request is sent.
+const maxAttempts = 3
 
-// Transport is an http.RoundTripper for addresses that name a service in place of a host, such as
-// http://orders/v1/list. A request goes to another instance when nothing listens at the first; one
-// that changes nothing (GET, HEAD, OPTIONS) also when the first breaks off or answers 502, 503 or
-// 504.
+// Transport is an http.RoundTripper for URLs that name a service in place of a host, such as
+// http://orders/v1/list. It retries a request on another instance if it cannot connect. GET, HEAD and
+// OPTIONS requests are also retried after a broken connection or the status 502, 503 or 504.
 //
-// The instance sees the service as the Host. With https its certificate must be for its address,
-// or Base says which name to check.
+// The Host header is the service name. With HTTPS, the instance's certificate must be valid for its
+// address, unless Base specifies the server name to verify.
 type Transport struct {
 	// Base sends the requests. Default http.DefaultTransport.
 	Base http.RoundTripper
 
 	c      *client.Client
 	opts   Options
-	groups sync.Map // service -> *following
+	groups sync.Map // service name -> *serviceGroup
 }
 
-// NewTransport makes a Transport. It lives as long as the client.
+// NewTransport returns a Transport that resolves services through c. It needs no closing, and lives as long as c.
 func NewTransport(c *client.Client, o Options) *Transport { return &Transport{c: c, opts: o} }
 
-// following is a group that is brought up to date when it is used.
-type following struct {
+// serviceGroup is a Group with the instance list from which it was last updated.
+type serviceGroup struct {
 	*Group
 	seen atomic.Pointer[client.Instances]
 }
 
-// group gives the instances of a service as they are now.
-func (t *Transport) group(ctx context.Context, service string) (*following, error) {
-	now, err := t.c.Naming().Resolve(ctx, service, t.opts.Filter)
+// group returns the group of a service, after updating it if the instances have changed.
+func (t *Transport) group(ctx context.Context, service string) (*serviceGroup, error) {
+	list, err := t.c.Naming().Resolve(ctx, service, t.opts.Filter)
 	if err != nil {
 		return nil, err
 	}
-	kept, ok := t.groups.Load(service)
+	cached, ok := t.groups.Load(service)
 	if !ok {
-		kept, _ = t.groups.LoadOrStore(service, &following{Group: NewGroup(t.opts)})
+		cached, _ = t.groups.LoadOrStore(service, &serviceGroup{Group: NewGroup(t.opts)})
 	}
 
-	g := kept.(*following)
-	if g.seen.Load() != now {
-		g.Update(now.Instances)
-		g.seen.Store(now)
+	g := cached.(*serviceGroup)
+	if g.seen.Load() != list {
+		g.Update(list.Instances)
+		g.seen.Store(list)
 	}
 	return g, nil
 }
 
-// RoundTrip sends a request to an instance of the service that its address names.
+// RoundTrip sends a request to an instance of the service that its URL names.
 func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
-	answer, sent, err := t.send(req)
+	resp, sent, err := t.send(req)
 	if !sent && req.Body != nil {
 		_ = req.Body.Close()
 	}
-	return answer, err
+	return resp, err
 }
 
-func (t *Transport) send(req *http.Request) (answer *http.Response, sent bool, err error) {
+func (t *Transport) send(req *http.Request) (resp *http.Response, sent bool, err error) {
 	service := req.URL.Hostname()
 	if req.URL.Port() != "" {
 		return nil, false, errs.New(errs.InvalidArgument, "%s includes a port; use only the service name, because the port comes from its instances", req.URL.Host)
@@ -82,27 +81,27 @@ func (t *Transport) send(req *http.Request) (answer *http.Response, sent bool, e
 
 	var tried []*Target
 	for {
-		target := g.Pick(func(one *Target) bool { return !slices.Contains(tried, one) })
+		target := g.Pick(func(candidate *Target) bool { return !slices.Contains(tried, candidate) })
 		if target == nil {
 			if len(tried) == 0 {
 				err = errs.New(errs.Unavailable, "%s has no available instance; see nekoq svc show %s", service, service)
 			}
-			return answer, len(tried) > 0, err
+			return resp, len(tried) > 0, err
 		}
 		tried = append(tried, target)
-		next, rewound := prepare(req, target, len(tried) > 1)
+		next, rewound := requestFor(req, target, len(tried) > 1)
 		if !rewound {
 			target.Done(Unknown)
-			return answer, true, err
+			return resp, true, err
 		}
 
-		if answer != nil {
-			_ = answer.Body.Close() // that of the instance before
+		if resp != nil {
+			_ = resp.Body.Close() // discard the previous attempt's response
 		}
-		answer, err = t.base().RoundTrip(next)
-		again := settle(target, req, answer, err)
-		if !again || len(tried) == mostTries || req.Context().Err() != nil {
-			return answer, true, err
+		resp, err = t.base().RoundTrip(next)
+		retry := recordOutcome(target, req, resp, err)
+		if !retry || len(tried) == maxAttempts || req.Context().Err() != nil {
+			return resp, true, err
 		}
 	}
 }
@@ -114,14 +113,14 @@ func (t *Transport) base() http.RoundTripper {
 	return http.DefaultTransport
 }
 
-// prepare makes the request for one instance. A body that can't be read again can't be sent again.
-func prepare(req *http.Request, to *Target, again bool) (next *http.Request, ok bool) {
+// requestFor returns a copy of req that is addressed to target. ok is false for a retry whose body cannot be rewound.
+func requestFor(req *http.Request, target *Target, retry bool) (next *http.Request, ok bool) {
 	next = req.Clone(req.Context())
-	next.URL.Host = to.Address
+	next.URL.Host = target.Address
 	if next.Host == "" {
 		next.Host = req.URL.Host
 	}
-	if !again || req.Body == nil || req.Body == http.NoBody {
+	if !retry || req.Body == nil || req.Body == http.NoBody {
 		return next, true
 	}
 	if req.GetBody == nil {
@@ -132,23 +131,24 @@ func prepare(req *http.Request, to *Target, again bool) (next *http.Request, ok 
 	return next, err == nil
 }
 
-// settle notes how a request ended, and tells whether another instance may get it.
-func settle(target *Target, req *http.Request, answer *http.Response, err error) (again bool) {
-	harmless := req.Method == "" || req.Method == http.MethodGet || req.Method == http.MethodHead || req.Method == http.MethodOptions
+// recordOutcome reports the result of an attempt to its target, and returns whether to retry on another
+// instance. An ordinary response is reported only when its body has been consumed.
+func recordOutcome(target *Target, req *http.Request, resp *http.Response, err error) (retry bool) {
+	safeMethod := req.Method == "" || req.Method == http.MethodGet || req.Method == http.MethodHead || req.Method == http.MethodOptions
 	if err != nil {
 		o := outcomeOf(err)
 		target.Done(o)
-		return o == Refused || o == Failed && harmless
+		return o == Refused || o == Failed && safeMethod
 	}
 
-	switch answer.StatusCode {
+	switch resp.StatusCode {
 	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
 		target.Done(Failed)
-		return harmless
+		return safeMethod
 	case http.StatusSwitchingProtocols:
-		target.Done(Worked) // its body is the connection, and must stay as it is
+		target.Done(Worked) // the body is the connection, and must not be wrapped
 	default:
-		answer.Body = &counted{ReadCloser: answer.Body, target: target}
+		resp.Body = &trackedBody{ReadCloser: resp.Body, target: target}
 	}
 	return false
 }
@@ -163,30 +163,30 @@ func outcomeOf(err error) Outcome {
 	return Failed
 }
 
-// counted keeps a request under way until its answer has been read.
-type counted struct {
+// trackedBody counts a request as in flight until its response body is read to the end or closed.
+type trackedBody struct {
 	io.ReadCloser
 	target *Target
 	done   atomic.Bool
 }
 
-func (c *counted) finish(o Outcome) {
-	if !c.done.Swap(true) {
-		c.target.Done(o)
+func (body *trackedBody) finish(o Outcome) {
+	if !body.done.Swap(true) {
+		body.target.Done(o)
 	}
 }
 
-func (c *counted) Read(b []byte) (int, error) {
-	n, err := c.ReadCloser.Read(b)
+func (body *trackedBody) Read(b []byte) (int, error) {
+	n, err := body.ReadCloser.Read(b)
 	if err == io.EOF {
-		c.finish(Worked)
+		body.finish(Worked)
 	} else if err != nil {
-		c.finish(outcomeOf(err))
+		body.finish(outcomeOf(err))
 	}
 	return n, err
 }
 
-func (c *counted) Close() error {
-	c.finish(Worked)
-	return c.ReadCloser.Close()
+func (body *trackedBody) Close() error {
+	body.finish(Worked)
+	return body.ReadCloser.Close()
 }

@@ -1,11 +1,11 @@
-// Package grpcbalance has gRPC clients find their servers in NekoQ:
+// Package grpcbalance provides a gRPC resolver and load balancer that use NekoQ's service discovery:
 //
 //	conn, err := grpc.NewClient("nekoq:///orders?area=eu&port=grpc",
 //		grpc.WithResolvers(grpcbalance.Resolver(c)), grpc.WithTransportCredentials(creds))
 //
-// Calls go to the instances by their weights, in the own zone first, around those that fail, as
-// package balance says. What is changed in NekoQ holds within a second. The instances stay known
-// while no server of NekoQ answers. Everything here is safe for concurrent use.
+// As in package [balance], calls are distributed by weight, prefer the local zone and avoid failing
+// instances. Changes in NekoQ take effect within a second. While no NekoQ server responds, the last known
+// instances are used. The package is safe for concurrent use.
 package grpcbalance
 
 import (
@@ -27,26 +27,27 @@ import (
 	"nekoq/services/errs"
 )
 
-// Scheme begins the targets that Resolver resolves.
+// Scheme is the URI scheme of the targets that Resolver resolves.
 const Scheme = "nekoq"
 
-const policy = `{"loadBalancingConfig": [{"` + Scheme + `": {}}]}`
+const serviceConfig = `{"loadBalancingConfig": [{"` + Scheme + `": {}}]}`
 
 func init() {
-	balancer.Register(base.NewBalancerBuilder(Scheme, pickers{}, base.Config{HealthCheck: true}))
+	balancer.Register(base.NewBalancerBuilder(Scheme, pickerBuilder{}, base.Config{HealthCheck: true}))
 }
 
-// Resolver resolves targets such as nekoq:///orders. Parameters choose among the instances: area,
-// exact, tag, any_tag, no_tag, versions and where as in a query, port is the name of the port, and
-// zone is where this program runs. c must live as long as the connections.
-func Resolver(c *client.Client) resolver.Builder { return builder{c} }
+// Resolver returns a resolver for targets such as nekoq:///orders. c must stay open as long as the gRPC connections.
+//
+// The query parameters area, exact, tag, any_tag, no_tag, versions and where filter the instances, as in
+// a discovery query. port selects a named port, and zone is the zone of this program.
+func Resolver(c *client.Client) resolver.Builder { return resolverBuilder{c} }
 
-type builder struct{ c *client.Client }
+type resolverBuilder struct{ c *client.Client }
 
-func (builder) Scheme() string { return Scheme }
+func (resolverBuilder) Scheme() string { return Scheme }
 
-func (b builder) Build(target resolver.Target, cc resolver.ClientConn, _ resolver.BuildOptions) (resolver.Resolver, error) {
-	options, err := optionsOf(target.URL.Query())
+func (b resolverBuilder) Build(target resolver.Target, cc resolver.ClientConn, _ resolver.BuildOptions) (resolver.Resolver, error) {
+	options, err := parseOptions(target.URL.Query())
 	if err != nil {
 		return nil, err
 	}
@@ -55,14 +56,14 @@ func (b builder) Build(target resolver.Target, cc resolver.ClientConn, _ resolve
 		return nil, err
 	}
 
-	f := &follower{service: target.Endpoint(), cc: cc, group: balance.NewGroup(options), watch: watch, done: make(chan struct{})}
+	r := &serviceResolver{service: target.Endpoint(), cc: cc, group: balance.NewGroup(options), watch: watch, done: make(chan struct{})}
 	ctx, cancel := context.WithCancel(context.Background())
-	f.cancel = cancel
-	go f.follow(ctx)
-	return f, nil
+	r.cancel = cancel
+	go r.run(ctx)
+	return r, nil
 }
 
-func optionsOf(q url.Values) (o balance.Options, err error) {
+func parseOptions(q url.Values) (o balance.Options, err error) {
 	f := &o.Filter
 	for name, values := range q {
 		value := values[len(values)-1]
@@ -94,85 +95,85 @@ func optionsOf(q url.Values) (o balance.Options, err error) {
 	return o, nil
 }
 
-// follower tells one connection of gRPC which instances there are.
-type follower struct {
-	service string
-	cc      resolver.ClientConn
-	group   *balance.Group
-	watch   *client.InstanceWatch
-	cancel  context.CancelFunc
-	done    chan struct{}
-	had     bool // the last list had an address
+// serviceResolver keeps one gRPC connection up to date with the instances of a service.
+type serviceResolver struct {
+	service      string
+	cc           resolver.ClientConn
+	group        *balance.Group
+	watch        *client.InstanceWatch
+	cancel       context.CancelFunc
+	done         chan struct{}
+	hadAddresses bool // the last list was not empty
 }
 
-// answerWithin is how long calls wait for a first list before they fail.
-const answerWithin = 5 * time.Second
+// resolveTimeout is how long calls wait for the first instance list before they fail.
+const resolveTimeout = 5 * time.Second
 
-func (f *follower) follow(ctx context.Context) {
-	defer close(f.done)
+func (r *serviceResolver) run(ctx context.Context) {
+	defer close(r.done)
 	for {
-		wait, stop := ctx, context.CancelFunc(func() {})
-		if f.watch.Current() == nil {
-			wait, stop = context.WithTimeout(ctx, answerWithin)
+		waitCtx, stop := ctx, context.CancelFunc(func() {})
+		if r.watch.Current() == nil {
+			waitCtx, stop = context.WithTimeout(ctx, resolveTimeout)
 		}
-		now, err := f.watch.Next(wait)
-		timeUp := wait.Err() != nil && ctx.Err() == nil
+		list, err := r.watch.Next(waitCtx)
+		timedOut := waitCtx.Err() != nil && ctx.Err() == nil
 		stop()
 
 		switch {
 		case err == nil:
-			f.tell(now)
+			r.updateState(list)
 		case ctx.Err() != nil:
 			return
-		case timeUp:
-			if why := f.watch.Err(); why != nil {
-				err = why
+		case timedOut:
+			if cause := r.watch.Err(); cause != nil {
+				err = cause
 			}
-			f.cc.ReportError(fmt.Errorf("cannot resolve the instances of %s: %w", f.service, err))
-		default: // for good
-			f.cc.ReportError(err)
+			r.cc.ReportError(fmt.Errorf("cannot resolve the instances of %s: %w", r.service, err))
+		default: // a permanent error
+			r.cc.ReportError(err)
 			return
 		}
 	}
 }
 
-func (f *follower) tell(now *client.Instances) {
-	f.group.Update(now.Instances)
-	state := resolver.State{ServiceConfig: f.cc.ParseServiceConfig(policy)}
-	for _, address := range f.group.Addresses() {
-		state.Addresses = append(state.Addresses, resolver.Address{Addr: address, Attributes: attributes.New(groupKey{}, f.group)})
+func (r *serviceResolver) updateState(list *client.Instances) {
+	r.group.Update(list.Instances)
+	state := resolver.State{ServiceConfig: r.cc.ParseServiceConfig(serviceConfig)}
+	for _, address := range r.group.Addresses() {
+		state.Addresses = append(state.Addresses, resolver.Address{Addr: address, Attributes: attributes.New(groupKey{}, r.group)})
 	}
 
-	// An empty list takes old connections away. gRPC's own words for it would be what a call gets that comes
-	// before the next line, so it is left out where there were none.
-	if len(state.Addresses) > 0 || f.had {
-		_ = f.cc.UpdateState(state)
+	// Send an empty list only if there are old connections to remove. A call that arrives between that
+	// update and ReportError gets gRPC's generic error instead of ours.
+	if len(state.Addresses) > 0 || r.hadAddresses {
+		_ = r.cc.UpdateState(state)
 	}
-	f.had = len(state.Addresses) > 0
-	if !f.had {
-		f.cc.ReportError(fmt.Errorf("%s has no available instance in area %s; see nekoq svc show %s", f.service, now.Area, f.service))
+	r.hadAddresses = len(state.Addresses) > 0
+	if !r.hadAddresses {
+		r.cc.ReportError(fmt.Errorf("%s has no available instance in area %s; see nekoq svc show %s", r.service, list.Area, r.service))
 	}
 }
 
-// ResolveNow does nothing: changes come by themselves.
-func (f *follower) ResolveNow(resolver.ResolveNowOptions) {}
+// ResolveNow does nothing, because the watch pushes changes.
+func (r *serviceResolver) ResolveNow(resolver.ResolveNowOptions) {}
 
-func (f *follower) Close() {
-	f.cancel()
-	<-f.done
-	f.watch.Close()
+func (r *serviceResolver) Close() {
+	r.cancel()
+	<-r.done
+	r.watch.Close()
 }
 
 type groupKey struct{}
 
-// pickers makes a picker each time that another set of connections is ready.
-type pickers struct{}
+// pickerBuilder builds a picker whenever the set of ready connections changes.
+type pickerBuilder struct{}
 
-func (pickers) Build(info base.PickerBuildInfo) balancer.Picker {
+func (pickerBuilder) Build(info base.PickerBuildInfo) balancer.Picker {
 	p := picker{ready: map[string]balancer.SubConn{}}
-	for conn, at := range info.ReadySCs {
-		p.ready[at.Address.Addr] = conn
-		p.group, _ = at.Address.Attributes.Value(groupKey{}).(*balance.Group)
+	for conn, connInfo := range info.ReadySCs {
+		p.ready[connInfo.Address.Addr] = conn
+		p.group, _ = connInfo.Address.Attributes.Value(groupKey{}).(*balance.Group)
 	}
 	if p.group == nil {
 		return base.NewErrPicker(balancer.ErrNoSubConnAvailable)
@@ -193,7 +194,8 @@ func (p *picker) Pick(balancer.PickInfo) (balancer.PickResult, error) {
 	return balancer.PickResult{SubConn: p.ready[target.Address], Done: func(info balancer.DoneInfo) { target.Done(outcomeOf(info.Err)) }}, nil
 }
 
-// outcomeOf judges the instance, not the call: most errors are answers.
+// outcomeOf maps a call's error to the health of its instance. Most errors are valid responses from a
+// healthy instance.
 func outcomeOf(err error) balance.Outcome {
 	switch status.Code(err) {
 	case codes.Unavailable, codes.DeadlineExceeded:

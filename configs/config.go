@@ -1,12 +1,18 @@
-// Package configs is the one typed configuration of a NekoQ process: every
-// package's own Config in its section, loaded from four layers (defaults, TOML
-// file, environment, --set), checked, and printed with the origin of each value.
+// Package configs defines, loads and validates the settings of a NekoQ server.
 //
-// It owns the names of the keys and the rules between sections; what a field
-// means and which values it takes is said by the package that owns it, in its
-// doc tags and its Validate. A loaded configuration is a value: it is not
-// changed afterwards and safe to share. Package server, services/localswitch and
-// cmd import it.
+// [Config] has one field for each section of the configuration file. [Load] builds it from four layers,
+// each of which overrides the previous ones:
+//   - the defaults, which [Default] returns
+//   - a TOML file
+//   - environment variables, such as NEKOQ_HTTP__LISTEN for http.listen
+//   - the command line: --set key=value, then shorthand flags
+//
+// Load reports all problems at once, and records the origin of each value. A loaded configuration is not
+// modified afterwards, so it is safe to share. A program that embeds a server can instead start from
+// Default and set fields directly.
+//
+// This package defines the key names and the rules that span sections. The package that owns a section
+// documents its fields in doc tags, and checks them in its Validate method.
 package configs
 
 import (
@@ -51,13 +57,13 @@ import (
 	"nekoq/warehouse/etcd"
 )
 
-// The modes.
+// Values of Config.Mode.
 const (
 	ModeLocalSwitch = "localswitch"
 	ModeCluster     = "cluster"
 )
 
-// Config is everything that can be set. The doc tag of a section is its heading.
+// Config holds all settings of a server. The koanf tags are the key names, and the doc tags their documentation.
 type Config struct {
 	Mode     string `koanf:"mode" doc:"Server mode: localswitch (a single process without peers, on loopback only) or cluster."`
 	Insecure bool   `koanf:"insecure" doc:"Start a cluster without certificates, for tests only: anyone who can reach a node's ports has full access. A cluster created with nekoq cluster init does not need this."`
@@ -124,7 +130,7 @@ type Services struct {
 	Portal     bool `koanf:"portal" doc:"Serve the web portal at /portal/ on the HTTP listener."`
 }
 
-// On tells whether a service is on, by its key. An unknown one is a defect and panics.
+// On reports whether the service with this key is enabled. It panics if the key is unknown.
 func (s Services) On(key string) bool {
 	v := reflect.ValueOf(s)
 	for i := range v.NumField() {
@@ -135,23 +141,23 @@ func (s Services) On(key string) bool {
 	panic("configs: unknown setting services." + key)
 }
 
-// Native is the section [native].
+// Native is the section [native], which configures the client port.
 type Native struct {
 	Listen     string        `koanf:"listen" doc:"Address (host:port) of the client port."`
 	SessionTTL time.Duration `koanf:"session_ttl" doc:"Time after which an idle client session expires. A later retry cannot be distinguished from a new request and is rejected."`
 	Limits     wire.Limits   `koanf:",squash"`
 }
 
-// Cluster is the section [cluster], made of the two packages behind it.
+// Cluster is the section [cluster]. It combines the settings of packages peer and raftnode.
 type Cluster struct {
 	Peer peer.Config     `koanf:",squash"`
 	Raft raftnode.Config `koanf:",squash"`
 }
 
-// DefaultNodeID is the node id of LocalSwitch; cluster mode refuses it.
+// DefaultNodeID is the node ID of LocalSwitch. Cluster mode rejects it.
 const DefaultNodeID = "local"
 
-// Default is the configuration when nothing is set.
+// Default returns the default configuration.
 func Default() Config {
 	return Config{
 		Mode:        ModeLocalSwitch,

@@ -73,7 +73,7 @@ func TestEveryKeyIsDocumentedAndCanBeSet(t *testing.T) {
 		require.LessOrEqual(t, len(s.fields), 40)
 		for _, f := range s.fields {
 			require.NotEmpty(t, f.doc, f.key)
-			require.NotEmpty(t, f.wanted(), f.key)
+			require.NotEmpty(t, f.describeType(), f.key)
 			require.Regexp(t, regexp.MustCompile(`^[a-z][a-z0-9_]*(\.[a-z][a-z0-9_]*)*$`), f.key)
 			require.NotContains(t, f.key, "__", "the environment could not name it")
 		}
@@ -117,7 +117,7 @@ func TestLaterLayersWin(t *testing.T) {
 	}
 }
 
-func TestAllMistakesAtOnceSorted(t *testing.T) {
+func TestAllErrorsAreReportedSorted(t *testing.T) {
 	file := write(t, `
 mode = "clutser"
 colour = "red"
@@ -139,7 +139,7 @@ a = 1
 	}, problems(t, Source{File: file, Set: []string{"http.max_wait=5"}}))
 }
 
-func TestMistakesOfTheOtherLayers(t *testing.T) {
+func TestErrorsInEnvironmentAndFlags(t *testing.T) {
 	require.Equal(t, []string{
 		`--set "novalue": want key=value, such as http.listen=127.0.0.1:9310`,
 		`NEKOQ_HTTP is a section, not a key`,
@@ -244,8 +244,8 @@ func TestSecretsAreHidden(t *testing.T) {
 	}
 }
 
-// A secret that was left empty, such as a variable that nobody set, stops the start.
-func TestEmptySecretsAreRefused(t *testing.T) {
+// An empty secret, for example from an unset variable, prevents the start.
+func TestEmptySecretsAreRejected(t *testing.T) {
 	for _, src := range []Source{
 		{Environ: []string{"NEKOQ_SECRETS__KEY="}}, {Set: []string{"secrets.key="}}, {File: write(t, "[secrets]\nkey = ''")},
 	} {
@@ -254,7 +254,7 @@ func TestEmptySecretsAreRefused(t *testing.T) {
 	}
 }
 
-// TestPrintIsTOMLThatLoads: what is printed, read again, is the same configuration.
+// Loading the printed configuration yields the same configuration.
 func TestPrintIsTOMLThatLoads(t *testing.T) {
 	for _, origin := range []bool{false, true} {
 		l, err := Load(Source{Set: []string{`node.data_dir=a "b" \c`, "cluster.join=x:1,y:2", "http.max_wait=1h30m"}})
@@ -284,7 +284,7 @@ func TestReferenceAndPrintAgree(t *testing.T) {
 	golden(t, filepath.Join("testdata", "print.toml"), printed.String())
 	for _, key := range Keys() {
 		f := fieldsByKey[key]
-		value := (&Loaded{Config: Default()}).shown(f)
+		value := (&Loaded{Config: Default()}).displayValue(f)
 		require.Contains(t, ref.String(), fmt.Sprintf("| `%s` | %s | `%s` |", key, typeName(f.typ), value))
 		_, name, _ := cutLast(key)
 		require.Contains(t, printed.String(), name+" = "+value+"\n")
@@ -303,19 +303,19 @@ func TestSamples(t *testing.T) {
 		require.Equal(t, name, l.Node.ID)
 		require.Len(t, l.Cluster.Peer.Peers, 3)
 		require.Contains(t, l.Cluster.Peer.Peers, name+"="+l.Cluster.Peer.Listen)
-		for _, d := range append(l.doors(), door{"node.data_dir", l.Node.DataDir}) {
+		for _, d := range append(l.listeners(), listener{"node.data_dir", l.Node.DataDir}) {
 			require.Empty(t, ports[d.addr], "%s is used by %s too", d.addr, ports[d.addr])
 			ports[d.addr] = name + " " + d.key
 		}
 	}
 }
 
-func TestNearest(t *testing.T) {
+func TestNearestKey(t *testing.T) {
 	for in, want := range map[string]string{
 		"http.lsiten": "http.listen", "listen": "http.listen", "cluster.peer": "cluster.peers",
 		"node.datadir": "node.data_dir", "insecrue": "insecure", "servces.numgen": "services.numgen",
 	} {
-		require.Equal(t, want, nearest(in), in)
+		require.Equal(t, want, nearestKey(in), in)
 	}
 }
 
@@ -339,8 +339,8 @@ func FuzzLayers(f *testing.F) {
 	})
 }
 
-// Each setting says what it is, where it came from, and nothing of a secret.
-func TestListTellsOrigins(t *testing.T) {
+// Each setting has its value and origin, and secrets are hidden.
+func TestListReportsOrigins(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "n1.toml")
 	require.NoError(t, os.WriteFile(file, []byte("[secrets]\nkey = \""+seal.NewKey().Format()+"\"\n"), 0o600))
 	loaded, err := Load(Source{

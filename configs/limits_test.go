@@ -23,8 +23,8 @@ func settings() map[string][]string {
 	}
 }
 
-// odd are values that a key of the type may well refuse.
-func odd(f *field) []string {
+// edgeValues lists values that a key of the type is likely to reject.
+func edgeValues(f *field) []string {
 	switch f.typ.Kind() {
 	case reflect.String, reflect.Slice:
 		return []string{"?", "127.0.0.1", "127.0.0.1:70000", "127.0.0.1:http", "0.0.0.0"}
@@ -37,8 +37,8 @@ func odd(f *field) []string {
 	return []string{"-1", "0", "1", "4096", strconv.Itoa(math.MaxInt)}
 }
 
-// refusals are the mistakes that value of key makes beside set.
-func refusals(set []string, key, value string) []string {
+// loadErrors returns the errors caused by setting key to value in addition to set.
+func loadErrors(set []string, key, value string) []string {
 	_, err := Load(Source{Set: append(slices.Clone(set), key+"="+value)})
 	list, _ := errors.AsType[Problems](err)
 	var out []string
@@ -48,9 +48,8 @@ func refusals(set []string, key, value string) []string {
 	return out
 }
 
-// A value is as good or bad in one mode as in the other, and whether the service
-// that uses it is on or off.
-func TestLimitsHoldInEitherModeAndOfServicesThatAreOff(t *testing.T) {
+// Whether a value is valid depends neither on the mode nor on whether its service is enabled.
+func TestLimitsApplyInBothModesAndToDisabledServices(t *testing.T) {
 	// These say how the modes differ.
 	own := []string{"mode", "insecure", "node.data_dir"}
 	refused := 0
@@ -58,20 +57,19 @@ func TestLimitsHoldInEitherModeAndOfServicesThatAreOff(t *testing.T) {
 		if slices.Contains(own, key) {
 			continue
 		}
-		for _, value := range odd(f) {
-			want := refusals(nil, key, value)
+		for _, value := range edgeValues(f) {
+			want := loadErrors(nil, key, value)
 			refused += len(want)
 			for name, set := range settings() {
-				require.Equal(t, want, refusals(set, key, value), "%s=%s, %s", key, value, name)
+				require.Equal(t, want, loadErrors(set, key, value), "%s=%s, %s", key, value, name)
 			}
 		}
 	}
 	require.Greater(t, refused, 300)
 }
 
-// What is refused is named with its value and its limit, and no number may be
-// below 0.
-func TestRefusalsNameKeyValueAndLimit(t *testing.T) {
+// An error names the key, the value and the limit. Negative numbers are always rejected.
+func TestErrorsNameKeyValueAndLimit(t *testing.T) {
 	for key, f := range fieldsByKey {
 		number := f.typ == durationType || f.typ.Kind() == reflect.Int || f.typ.Kind() == reflect.Int64 || f.typ.Kind() == reflect.Float64
 		if !number {
@@ -97,8 +95,8 @@ func TestRefusalsNameKeyValueAndLimit(t *testing.T) {
 	}
 }
 
-// A value that does not go with another one names that one and what it is.
-func TestLimitsThatOtherKeysSet(t *testing.T) {
+// The error for a value that conflicts with another setting names that setting and its value.
+func TestLimitsThatDependOnOtherKeys(t *testing.T) {
 	for set, want := range map[string]string{
 		"cluster.heartbeat_timeout=1s":      `cluster.election_timeout: "450ms" is not valid: want at least heartbeat_timeout = 1s`,
 		"cluster.leader_lease_timeout=1s":   `cluster.leader_lease_timeout: "1s" is not valid: want at most heartbeat_timeout = 450ms`,

@@ -5,43 +5,42 @@ import (
 	"strings"
 )
 
-// The origins of a Setting.
+// Values of Setting.Origin.
 const (
 	FromDefault     = "default"
 	FromFile        = "file"
 	FromEnvironment = "environment"
 	FromFlag        = "flag"
-	// FromDerived is worked out from other settings, or given by the program that has the
-	// server inside.
+	// FromDerived marks a value that was computed from other settings, or set by a program that embeds the server.
 	FromDerived = "derived"
 )
 
-// Setting is one key as it is in force. Values are written as in TOML; secrets are hidden.
+// Setting describes the effective value of one key. Values are TOML literals, and secrets are hidden.
+// Text is the key's documentation.
 type Setting struct {
 	Key, Value, Default string
-	// Origin is the kind of the layer that the value came from, and Source its name: the
-	// path of the file, the variable, the flag.
+	// Origin is the kind of layer that set the value. Source is the file's path, or the name of the variable or flag.
 	Origin, Source string
-	Live           bool // a running process takes it over
+	Live           bool // can change without a restart
 	Text           string
 }
 
-// List gives every key in the order of the document.
+// List returns all settings, in the order in which Print writes them.
 func (l *Loaded) List() []Setting {
 	defaults := &Loaded{Config: Default()}
 	var out []Setting
 	for _, s := range schema {
 		for i := range s.fields {
 			f := &s.fields[i]
-			one := Setting{Key: f.key, Value: l.shown(f), Default: defaults.shown(f), Live: f.live, Text: f.doc}
-			one.Origin, one.Source = l.originOf(f)
-			out = append(out, one)
+			setting := Setting{Key: f.key, Value: l.displayValue(f), Default: defaults.displayValue(f), Live: f.live, Text: f.doc}
+			setting.Origin, setting.Source = l.originOf(f)
+			out = append(out, setting)
 		}
 	}
 	return out
 }
 
-// originOf takes apart what Origin tells.
+// originOf splits the result of Origin into the kind of layer and its name.
 func (l *Loaded) originOf(f *field) (kind, source string) {
 	origin := l.Origin(f.key)
 	if name, ok := strings.CutPrefix(origin, "file:"); ok {
@@ -54,9 +53,9 @@ func (l *Loaded) originOf(f *field) (kind, source string) {
 		return FromFlag, origin
 	}
 
-	have := reflect.ValueOf(&l.Config).Elem().FieldByIndex(f.index)
-	standard := Default()
-	if !reflect.DeepEqual(have.Interface(), reflect.ValueOf(&standard).Elem().FieldByIndex(f.index).Interface()) {
+	value := reflect.ValueOf(&l.Config).Elem().FieldByIndex(f.index)
+	defaults := Default()
+	if !reflect.DeepEqual(value.Interface(), reflect.ValueOf(&defaults).Elem().FieldByIndex(f.index).Interface()) {
 		return FromDerived, ""
 	}
 	return FromDefault, ""

@@ -18,44 +18,42 @@ import (
 	"nekoq/warehouse/config/format"
 )
 
-// EnvPrefix starts the name of every variable that sets a key:
-// NEKOQ_HTTP__LISTEN is http.listen.
+// EnvPrefix is the prefix of environment variables that set keys. For example, NEKOQ_HTTP__LISTEN sets http.listen.
 const EnvPrefix = "NEKOQ_"
 
-// OtherEnv are variables with the prefix that are no keys: the command line's
-// own, and those of the SDKs and the tests.
+// OtherEnv lists the variables that have the prefix but are not settings. They belong to the CLI, the
+// SDKs and the tests, and Load ignores them.
 var OtherEnv = []string{"NEKOQ_CONFIG", "NEKOQ_CONTEXT", "NEKOQ_ENDPOINTS", "NEKOQ_TIMEOUT", "NEKOQ_OUTPUT", "NEKOQ_USER", "NEKOQ_TOKEN", "NEKOQ_CA", "NEKOQ_CERT", "NEKOQ_CERT_KEY", "NEKOQ_URL", "NEKOQ_BIN", "NEKOQ_SOAK"}
 
-// orchestrated are the variables that Kubernetes gives every container beside a
-// service that happens to be named nekoq.
-var orchestrated = regexp.MustCompile(`^NEKOQ_(SERVICE_(HOST|PORT)|PORT)(_|$)`)
+// kubernetesEnv matches the variables that Kubernetes injects into containers when a Service is named nekoq.
+var kubernetesEnv = regexp.MustCompile(`^NEKOQ_(SERVICE_(HOST|PORT)|PORT)(_|$)`)
 
-// Origins of values that are not set by a layer.
+// originDefault is the origin of a value that no layer has set.
 const originDefault = "default"
 
-// Flag is a short form on the command line, such as --data-dir for node.data_dir.
-// It is as strong as --set and comes after it.
+// Flag is a command-line shorthand for a key, such as --data-dir for node.data_dir. Flags are applied after --set.
 type Flag struct{ Name, Key, Value string }
 
-// Source is where a configuration comes from, the later stronger.
+// Source holds the inputs of Load. File, Environ, Set and Flags are applied in that order, and later values win.
 type Source struct {
-	File    string   // TOML; "" for none
-	Environ []string // as os.Environ
+	File    string   // path of a TOML file; optional
+	Environ []string // in the form of os.Environ
 	Set     []string // key=value
 	Flags   []Flag
-	// Memory is the limit of the process. Budgets that no layer sets are lowered to fit it.
+	// Memory is the memory limit of the process. Budgets that no layer sets are lowered to fit it.
 	Memory memory.Limit
 }
 
-// Loaded is a configuration and where each of its values came from.
+// Loaded is a configuration with the origin of each value.
 type Loaded struct {
 	Config
 	origins map[string]string
 	ignored map[string]string // origins of retired keys
 }
 
-// Origin tells where a key's value came from: "default", "file:<path>",
-// "env:<name>", "--set" or the name of a flag.
+// Origin returns where a key's value came from: "default", "file:<path>", "env:<name>", "--set" or the
+// name of a flag. A budget that was lowered to fit the memory limit has the origin "default for N MiB of
+// memory".
 func (l *Loaded) Origin(key string) string {
 	if o, ok := l.origins[key]; ok {
 		return o
@@ -63,23 +61,23 @@ func (l *Loaded) Origin(key string) string {
 	return originDefault
 }
 
-// Problem is one mistake in a configuration.
+// Problem is one error in a configuration.
 type Problem struct {
 	Key    string
 	Origin string // the layer that set the value, "default" when none did
 	Err    *errs.Error
 }
 
-// Problems is every mistake of a configuration, sorted by key.
+// Problems lists all errors in a configuration, sorted by key.
 type Problems []Problem
 
 func (p Problems) Error() string {
 	lines := make([]string, len(p))
-	for i, one := range p {
-		lines[i] = one.Err.Message
-		name := strings.TrimPrefix(one.Origin, "env:")
-		if one.Origin != originDefault && !strings.Contains(lines[i], name) {
-			lines[i] += " (" + one.Origin + ")"
+	for i, problem := range p {
+		lines[i] = problem.Err.Message
+		name := strings.TrimPrefix(problem.Origin, "env:")
+		if problem.Origin != originDefault && !strings.Contains(lines[i], name) {
+			lines[i] += " (" + problem.Origin + ")"
 		}
 	}
 	if len(lines) == 1 {
@@ -88,88 +86,89 @@ func (p Problems) Error() string {
 	return fmt.Sprintf("%d errors in the configuration:\n  %s", len(lines), strings.Join(lines, "\n  "))
 }
 
-// Unwrap gives the mistakes one by one.
+// Unwrap returns the individual errors.
 func (p Problems) Unwrap() []error {
 	out := make([]error, len(p))
-	for i, one := range p {
-		out[i] = one.Err
+	for i, problem := range p {
+		out[i] = problem.Err
 	}
 	return out
 }
 
-// Load reads all layers and checks the outcome. The error is Problems: all
-// mistakes at once. Loaded is usable for printing even then.
+// Load applies all layers and validates the result. Its error is of type [Problems]. Even with an error,
+// it returns a configuration that can be printed.
 func Load(src Source) (*Loaded, error) {
 	l := &loader{out: &Loaded{Config: Default(), origins: make(map[string]string), ignored: make(map[string]string)}}
 	if src.File != "" {
-		l.file(src.File)
+		l.loadFile(src.File)
 	}
-	l.environ(src.Environ)
+	l.loadEnv(src.Environ)
 	for _, s := range src.Set {
-		l.assignment("--set", s)
+		l.loadAssignment("--set", s)
 	}
 	for _, f := range src.Flags {
-		l.text(f.Key, f.Value, f.Name, f.Name)
+		l.setText(f.Key, f.Value, f.Name, f.Name)
 	}
-	l.out.fill()
+	l.out.deriveDefaults()
 	l.out.fitMemory(src.Memory)
 	l.validate()
-	return l.out, l.problems()
+	return l.out, l.err()
 }
 
+// loader applies layers to a configuration and collects their problems.
 type loader struct {
-	out   *Loaded
-	found Problems
+	out      *Loaded
+	problems Problems
 }
 
-func (l *loader) refuse(key, origin string, err *errs.Error) {
-	l.found = append(l.found, Problem{Key: key, Origin: origin, Err: err})
+func (l *loader) reject(key, origin string, err *errs.Error) {
+	l.problems = append(l.problems, Problem{Key: key, Origin: origin, Err: err})
 }
 
-func (l *loader) problems() error {
-	if len(l.found) == 0 {
+func (l *loader) err() error {
+	if len(l.problems) == 0 {
 		return nil
 	}
-	slices.SortStableFunc(l.found, func(a, b Problem) int {
+	slices.SortStableFunc(l.problems, func(a, b Problem) int {
 		if c := strings.Compare(a.Key, b.Key); c != 0 {
 			return c
 		}
 		return strings.Compare(a.Err.Message, b.Err.Message)
 	})
-	return l.found
+	return l.problems
 }
 
-func (l *loader) file(path string) {
+func (l *loader) loadFile(path string) {
 	origin := "file:" + path
 	text, err := format.ReadFile(path, format.MaxFileBytes)
 	if err != nil {
-		why := err
+		cause := err
 		if pe, ok := errors.AsType[*fs.PathError](err); ok {
-			why = pe.Err
+			cause = pe.Err
 		}
-		l.refuse("", "", errs.New(errs.InvalidArgument, "cannot read configuration file %s: %v", path, why).Wrap(err))
+		l.reject("", "", errs.New(errs.InvalidArgument, "cannot read configuration file %s: %v", path, cause).Wrap(err))
 		return
 	}
 	if text, err = format.FileText(text); err != nil {
-		l.refuse("", "", errs.New(errs.InvalidArgument, "configuration file %s: %v", path, err))
+		l.reject("", "", errs.New(errs.InvalidArgument, "configuration file %s: %v", path, err))
 		return
 	}
 
 	k := koanf.NewWithConf(koanf.Conf{Delim: "."})
 	if err := k.Load(tomlText(text), nil); err != nil {
-		at, why := path, err.Error()
+		position, cause := path, err.Error()
 		if e, ok := errors.AsType[*format.TOMLError](err); ok {
-			at, why = fmt.Sprintf("%s:%d:%d", path, e.Line, e.Column), e.Message
+			position, cause = fmt.Sprintf("%s:%d:%d", path, e.Line, e.Column), e.Message
 		}
-		l.refuse("", "", errs.New(errs.InvalidArgument, "%s is not valid TOML: %s", at, why))
+		l.reject("", "", errs.New(errs.InvalidArgument, "%s is not valid TOML: %s", position, cause))
 		return
 	}
 	for key, raw := range k.All() {
-		l.value(key, raw, origin, key)
+		l.setValue(key, raw, origin, key)
 	}
 }
 
-// tomlText is a koanf.Provider that parses as job files and configuration items are parsed.
+// tomlText is a koanf.Provider that uses the same TOML parser as job files and configuration items.
 type tomlText []byte
 
 func (t tomlText) ReadBytes() ([]byte, error) { return t, nil }
@@ -180,112 +179,112 @@ func (t tomlText) Read() (map[string]any, error) {
 	return tables, err
 }
 
-func (l *loader) environ(environ []string) {
+func (l *loader) loadEnv(environ []string) {
 	for _, e := range environ {
 		name, text, _ := strings.Cut(e, "=")
-		rest, ours := strings.CutPrefix(name, EnvPrefix)
-		if !ours || slices.Contains(OtherEnv, name) || orchestrated.MatchString(name) {
+		rest, hasPrefix := strings.CutPrefix(name, EnvPrefix)
+		if !hasPrefix || slices.Contains(OtherEnv, name) || kubernetesEnv.MatchString(name) {
 			continue
 		}
-		l.text(strings.ToLower(strings.ReplaceAll(rest, "__", ".")), text, "env:"+name, name)
+		l.setText(strings.ToLower(strings.ReplaceAll(rest, "__", ".")), text, "env:"+name, name)
 	}
 }
 
-func (l *loader) assignment(origin, s string) {
+func (l *loader) loadAssignment(origin, s string) {
 	key, text, ok := strings.Cut(s, "=")
 	if key = strings.TrimSpace(key); !ok || key == "" {
-		l.refuse("", "", errs.New(errs.InvalidArgument, "%s %q: want key=value, such as http.listen=127.0.0.1:9310", origin, s))
+		l.reject("", "", errs.New(errs.InvalidArgument, "%s %q: want key=value, such as http.listen=127.0.0.1:9310", origin, s))
 		return
 	}
-	l.text(key, text, origin, key)
+	l.setText(key, text, origin, key)
 }
 
-// text sets a key from a layer without types.
-func (l *loader) text(key, text, origin, shown string) {
+// setText sets a key from an untyped string, as given in the environment or on the command line.
+func (l *loader) setText(key, text, origin, displayName string) {
 	f := fieldsByKey[key]
 	if f == nil {
-		l.value(key, text, origin, shown)
+		l.setValue(key, text, origin, displayName)
 		return
 	}
-	l.value(key, f.parse(text), origin, shown)
+	l.setValue(key, f.parse(text), origin, displayName)
 }
 
-// value sets a key. shown is the name under which the user wrote it. A secret that was left
-// empty by mistake, such as a variable that nobody set, must not switch its check off.
-func (l *loader) value(key string, raw any, origin, shown string) {
+// setValue sets a key to a parsed value. displayName is the key as the user wrote it. An empty value for
+// a required secret is rejected, so that a mistake such as an unset variable cannot disable the check
+// that uses the secret.
+func (l *loader) setValue(key string, raw any, origin, displayName string) {
 	f := fieldsByKey[key]
 	if f == nil {
 		if m, ok := raw.(map[string]any); ok && len(m) == 0 && isSection(key) {
 			return // an empty section
 		}
-		if !l.retired(key, raw, origin) {
-			l.unknown(key, origin, shown)
+		if !l.handleRetired(key, raw, origin) {
+			l.rejectUnknown(key, origin, displayName)
 		}
 		return
 	}
 
 	dst := reflect.ValueOf(&l.out.Config).Elem().FieldByIndex(f.index)
-	fresh := reflect.New(f.typ).Elem()
-	if !assign(fresh, raw) {
+	parsed := reflect.New(f.typ).Elem()
+	if !assign(parsed, raw) {
 		value := fmt.Sprint(raw)
 		if f.secret {
 			value = hidden
 		}
-		l.refuse(key, origin, errs.New(errs.InvalidArgument, "%s: %q is not valid: want %s", key, value, f.wanted()).
-			With(errs.Detail{Field: key, Value: value, Limit: f.wanted()}))
+		l.reject(key, origin, errs.New(errs.InvalidArgument, "%s: %q is not valid: want %s", key, value, f.describeType()).
+			With(errs.Detail{Field: key, Value: value, Limit: f.describeType()}))
 		return
 	}
 
-	if f.needed && fresh.IsZero() {
-		l.refuse(key, origin, errs.New(errs.InvalidArgument, "%s: the secret must not be empty: set a value, or remove the setting", shown).With(errs.Detail{Field: key}))
+	if f.nonEmpty && parsed.IsZero() {
+		l.reject(key, origin, errs.New(errs.InvalidArgument, "%s: the secret must not be empty: set a value, or remove the setting", displayName).With(errs.Detail{Field: key}))
 		return
 	}
 
-	dst.Set(fresh)
+	dst.Set(parsed)
 	l.out.origins[key] = origin
 }
 
-func (l *loader) unknown(key, origin, shown string) {
+func (l *loader) rejectUnknown(key, origin, displayName string) {
 	if isSection(key) {
-		l.refuse(key, origin, errs.New(errs.UnknownField, "%s is a section, not a key", shown).With(errs.Detail{Field: shown}))
+		l.reject(key, origin, errs.New(errs.UnknownField, "%s is a section, not a key", displayName).With(errs.Detail{Field: displayName}))
 		return
 	}
-	near := nearest(key)
+	suggestion := nearestKey(key)
 	if strings.HasPrefix(origin, "env:") {
-		near = fieldsByKey[near].env()
+		suggestion = fieldsByKey[suggestion].envName()
 	}
-	l.refuse(key, origin, errs.New(errs.UnknownField, "unknown setting %s; did you mean %s?", shown, near).
-		With(errs.Detail{Field: shown, Help: near}))
+	l.reject(key, origin, errs.New(errs.UnknownField, "unknown setting %s; did you mean %s?", displayName, suggestion).
+		With(errs.Detail{Field: displayName, Help: suggestion}))
 }
 
-// validate checks the values. A key that could not be read is not checked as
-// well: its default stands there, and that is not the user's mistake.
+// validate checks the values. It skips keys that failed to parse: they still hold their defaults, and an
+// error about a default would mislead the user.
 func (l *loader) validate() {
-	unread := make(map[string]bool)
-	for _, p := range l.found {
-		unread[p.Key] = true
+	unparsed := make(map[string]bool)
+	for _, p := range l.problems {
+		unparsed[p.Key] = true
 	}
-	for _, err := range l.out.mistakes() {
+	for _, err := range l.out.validateAll() {
 		e := errs.From(err)
 		key := ""
 		if len(e.Details) > 0 {
 			key, _, _ = strings.Cut(e.Details[0].Field, "[")
 		}
-		if unread[key] {
+		if unparsed[key] {
 			continue
 		}
 		if f := fieldsByKey[key]; f != nil && f.secret {
 			e = errs.New(e.Code, "%s: this value is not valid", key).With(errs.Detail{Field: key, Value: hidden, Limit: e.Details[0].Limit})
 		}
-		l.refuse(key, l.out.Origin(key), e)
+		l.reject(key, l.out.Origin(key), e)
 	}
 }
 
-// nearest is the known key with the smallest edit distance to key, the first of
-// the document among equals. A section's own keys come first, so that a slip in the last
-// part never points elsewhere.
-func nearest(key string) string {
-	best, at := "", 1<<30
+// nearestKey returns the known key with the smallest edit distance to key, or the first of several. It
+// favours keys of the same section, so that a typo in the last part does not lead to another section.
+func nearestKey(key string) string {
+	best, bestDistance := "", 1<<30
 	section, last, _ := cutLast(key)
 	for _, known := range Keys() {
 		d := 2 * errs.Distance(key, known, math.MaxInt)
@@ -297,8 +296,8 @@ func nearest(key string) string {
 		if flat := strings.ReplaceAll(known, ".", "_"); flat == key {
 			d = 0 // NEKOQ_HTTP_LISTEN for NEKOQ_HTTP__LISTEN
 		}
-		if d < at {
-			best, at = known, d
+		if d < bestDistance {
+			best, bestDistance = known, d
 		}
 	}
 	return best

@@ -7,8 +7,8 @@ import (
 	"nekoq/services/memory"
 )
 
-// The default budgets are made for a process that may use fullMemory. With less they shrink in
-// proportion, down to what suits minMemory.
+// The default budgets assume that the process may use fullMemory. With less, they shrink in proportion,
+// but no further than for minMemory.
 const (
 	fullMemory = 2 << 30
 	minMemory  = 256 << 20

@@ -22,17 +22,17 @@ func (l *Loaded) Print(w io.Writer, withOrigin bool) error {
 			if i > 0 {
 				fmt.Fprintln(out)
 			}
-			comment(out, s.doc)
+			writeComment(out, s.doc)
 			fmt.Fprintf(out, "[%s]\n", s.name)
 		}
 
 		for _, f := range s.fields {
-			comment(out, f.doc)
+			writeComment(out, f.doc)
 			_, name, _ := cutLast(f.key)
-			if f.needed && l.shown(&f) == `""` {
-				fmt.Fprint(out, "# ") // an empty secret is refused
+			if f.nonEmpty && l.displayValue(&f) == `""` {
+				fmt.Fprint(out, "# ") // Load would reject an empty secret
 			}
-			fmt.Fprintf(out, "%s = %s", name, l.shown(&f))
+			fmt.Fprintf(out, "%s = %s", name, l.displayValue(&f))
 			if withOrigin {
 				fmt.Fprintf(out, " # %s", l.Origin(f.key))
 			}
@@ -43,39 +43,40 @@ func (l *Loaded) Print(w io.Writer, withOrigin bool) error {
 	return out.Flush()
 }
 
-// FileName is that of the settings in the data folder of a node that the command line has made.
+// FileName is the name of the configuration file in the data directory of a node that the CLI has set up.
 const FileName = "nekoq.toml"
 
-// PrintSet writes the keys that --set has given, secrets too, as TOML that can be loaded.
+// PrintSet writes the keys that were given with --set as loadable TOML. It includes secrets.
 func (l *Loaded) PrintSet(w io.Writer) error {
 	out := bufio.NewWriter(w)
 	for _, s := range schema {
-		begun := s.name == ""
+		headerWritten := s.name == ""
 		for _, f := range s.fields {
 			if l.Origin(f.key) != "--set" {
 				continue
 			}
-			if !begun {
+			if !headerWritten {
 				fmt.Fprintf(out, "\n[%s]\n", s.name)
-				begun = true
+				headerWritten = true
 			}
 			_, name, _ := cutLast(f.key)
-			fmt.Fprintf(out, "%s = %s\n", name, literal(reflect.ValueOf(&l.Config).Elem().FieldByIndex(f.index)))
+			fmt.Fprintf(out, "%s = %s\n", name, tomlLiteral(reflect.ValueOf(&l.Config).Elem().FieldByIndex(f.index)))
 		}
 	}
 	return out.Flush()
 }
 
-func (l *Loaded) shown(f *field) string {
+// displayValue returns the value of f as a TOML literal, hiding secrets.
+func (l *Loaded) displayValue(f *field) string {
 	v := reflect.ValueOf(&l.Config).Elem().FieldByIndex(f.index)
 	if f.secret && !v.IsZero() {
 		return quote(hidden)
 	}
-	return literal(v)
+	return tomlLiteral(v)
 }
 
-// comment writes text as comment lines of at most lineWidth bytes.
-func comment(w io.Writer, text string) {
+// writeComment writes text as comment lines of at most lineWidth bytes.
+func writeComment(w io.Writer, text string) {
 	line := "#"
 	for word := range strings.FieldsSeq(text) {
 		if len(line)+1+len(word) > lineWidth {

@@ -28,7 +28,7 @@ func WriteReference(w io.Writer) error {
 			if f.live {
 				doc += " Reloadable."
 			}
-			fmt.Fprintf(out, "| `%s` | %s | `%s` | %s |\n", f.key, typeName(f.typ), defaults.shown(&f), doc)
+			fmt.Fprintf(out, "| `%s` | %s | `%s` | %s |\n", f.key, typeName(f.typ), defaults.displayValue(&f), doc)
 		}
 	}
 	return out.Flush()

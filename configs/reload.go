@@ -5,17 +5,17 @@ import (
 	"reflect"
 )
 
-// TakeOver gives l with the values of next that a running process can take over: those of
-// fields with the tag live:"true". It names these keys with their values, and the keys that
-// differ too and need a restart.
-func (l *Loaded) TakeOver(next *Loaded) (out *Loaded, taken, restart []string) {
+// TakeOver computes the result of a configuration reload. It returns a copy of l with next's values for
+// the settings that can change at run time, which have the tag live:"true". applied lists those changes
+// as "key = value", and restart lists the changed keys that need a restart.
+func (l *Loaded) TakeOver(next *Loaded) (out *Loaded, applied, restart []string) {
 	out = &Loaded{Config: l.Config, origins: map[string]string{}}
 	maps.Copy(out.origins, l.origins)
 
-	now, then := reflect.ValueOf(&out.Config).Elem(), reflect.ValueOf(next.Config)
+	current, desired := reflect.ValueOf(&out.Config).Elem(), reflect.ValueOf(next.Config)
 	for _, s := range schema {
 		for _, f := range s.fields {
-			old, value := now.FieldByIndex(f.index), then.FieldByIndex(f.index)
+			old, value := current.FieldByIndex(f.index), desired.FieldByIndex(f.index)
 			if f.live {
 				out.origins[f.key] = next.Origin(f.key)
 			}
@@ -24,12 +24,12 @@ func (l *Loaded) TakeOver(next *Loaded) (out *Loaded, taken, restart []string) {
 			case reflect.DeepEqual(old.Interface(), value.Interface()):
 			case f.live:
 				old.Set(value)
-				taken = append(taken, f.key+" = "+literal(value))
+				applied = append(applied, f.key+" = "+tomlLiteral(value))
 			default:
 				restart = append(restart, f.key)
 			}
 		}
 	}
 
-	return out, taken, restart
+	return out, applied, restart
 }

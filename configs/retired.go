@@ -17,8 +17,8 @@ var retiredKeys = map[string]string{
 	"state.trim_bytes": "the operating system reclaims the cached pages of the state file",
 }
 
-// retired takes a value for a retired key, and tells whether key is one.
-func (l *loader) retired(key string, raw any, origin string) bool {
+// handleRetired reports whether key is retired, and if so records it as ignored.
+func (l *loader) handleRetired(key string, raw any, origin string) bool {
 	if _, ok := retiredKeys[key]; !ok {
 		return false
 	}
@@ -27,10 +27,11 @@ func (l *loader) retired(key string, raw any, origin string) bool {
 		return true
 	}
 
-	// No version has started with true. Ignoring it would leave open what is meant to be closed.
-	l.found = slices.DeleteFunc(l.found, func(p Problem) bool { return p.Key == key }) // of a weaker layer
+	// No release has ever started with auth.enabled = true. Ignoring it would leave a server open that
+	// its operator meant to protect.
+	l.problems = slices.DeleteFunc(l.problems, func(p Problem) bool { return p.Key == key }) // this layer overrides earlier ones
 	if on, err := strconv.ParseBool(fmt.Sprint(raw)); on || err != nil {
-		l.refuse(key, origin, errs.New(errs.InvalidArgument, "%s = %v does not enable authentication: remove the setting and run `nekoq auth enable`; "+
+		l.reject(key, origin, errs.New(errs.InvalidArgument, "%s = %v does not enable authentication: remove the setting and run `nekoq auth enable`; "+
 			"auth.required = true rejects remote clients until then", key, raw).With(errs.Detail{Field: key, Value: fmt.Sprint(raw), Limit: "false"}))
 	}
 	return true

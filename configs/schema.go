@@ -11,18 +11,18 @@ import (
 	"github.com/pelletier/go-toml/v2"
 )
 
-// field is one key: where it stands in Config and how it is documented.
+// field describes one key: its location in Config and its documentation.
 type field struct {
-	key    string // "http.listen"
-	doc    string
-	secret bool
-	needed bool  // a secret that must not be empty once it is set
-	live   bool  // taken over while the process runs
-	index  []int // for reflect.Value.FieldByIndex
-	typ    reflect.Type
+	key      string // such as "http.listen"
+	doc      string
+	secret   bool
+	nonEmpty bool  // a secret that must not be empty once it is set
+	live     bool  // can change without a restart
+	index    []int // for reflect.Value.FieldByIndex
+	typ      reflect.Type
 }
 
-// section is one heading, "" for the keys before the first.
+// section is one TOML table. The name is empty for the top-level keys.
 type section struct {
 	name, doc string
 	fields    []field
@@ -47,13 +47,14 @@ var (
 	textType     = reflect.TypeFor[encoding.TextUnmarshaler]()
 )
 
-// buildSchema walks Config. A struct without fields of its own kind becomes a
-// section; ",squash" puts a struct's fields into the section around it.
+// buildSchema derives the sections and keys from the struct tags of Config. A nested struct becomes a
+// section unless it is an encoding.TextUnmarshaler. The option ",squash" puts a struct's fields into the
+// enclosing section.
 func buildSchema() []section {
 	sections := []section{{}}
 
-	var walk func(at int, t reflect.Type, prefix string, index []int)
-	walk = func(at int, t reflect.Type, prefix string, index []int) {
+	var walk func(sectionIndex int, t reflect.Type, prefix string, index []int)
+	walk = func(sectionIndex int, t reflect.Type, prefix string, index []int) {
 		for i := range t.NumField() {
 			f := t.Field(i)
 			name, opts, _ := strings.Cut(f.Tag.Get("koanf"), ",")
@@ -65,13 +66,13 @@ func buildSchema() []section {
 			key := prefix + name
 			switch {
 			case opts == "squash":
-				walk(at, f.Type, prefix, path)
+				walk(sectionIndex, f.Type, prefix, path)
 			case f.Type.Kind() == reflect.Struct && !reflect.PointerTo(f.Type).Implements(textType):
 				sections = append(sections, section{name: key, doc: f.Tag.Get("doc")})
 				walk(len(sections)-1, f.Type, key+".", path)
 			default:
-				sections[at].fields = append(sections[at].fields, field{
-					key: key, doc: sentence(f.Tag.Get("doc")), secret: f.Tag.Get("secret") != "", needed: f.Tag.Get("secret") == "needed", live: f.Tag.Get("live") == "true", index: path, typ: f.Type,
+				sections[sectionIndex].fields = append(sections[sectionIndex].fields, field{
+					key: key, doc: asSentence(f.Tag.Get("doc")), secret: f.Tag.Get("secret") != "", nonEmpty: f.Tag.Get("secret") == "needed", live: f.Tag.Get("live") == "true", index: path, typ: f.Type,
 				})
 			}
 		}
@@ -81,8 +82,8 @@ func buildSchema() []section {
 	return sections
 }
 
-// sentence gives the docs of all packages one form.
-func sentence(doc string) string {
+// asSentence capitalizes a doc tag and ends it with a period.
+func asSentence(doc string) string {
 	doc = strings.TrimSpace(doc)
 	if doc == "" {
 		return doc
@@ -102,7 +103,7 @@ func isSection(key string) bool {
 	return false
 }
 
-// Keys is every key, in the order of the document.
+// Keys returns all keys, in the order in which [Loaded.Print] writes them.
 func Keys() []string {
 	var out []string
 	for _, s := range schema {
@@ -113,15 +114,15 @@ func Keys() []string {
 	return out
 }
 
-// env is the variable that sets the key.
-func (f *field) env() string {
+// envName returns the environment variable that sets the key.
+func (f *field) envName() string {
 	return EnvPrefix + strings.ToUpper(strings.ReplaceAll(f.key, ".", "__"))
 }
 
-// wanted says what a value of the field looks like.
-func (f *field) wanted() string { return wanted(f.typ) }
+// describeType describes the field's valid values for an error message.
+func (f *field) describeType() string { return describeType(f.typ) }
 
-func wanted(t reflect.Type) string {
+func describeType(t reflect.Type) string {
 	switch {
 	case t == durationType:
 		return "a duration such as 30s or 1m30s"
@@ -141,13 +142,13 @@ func wanted(t reflect.Type) string {
 	case reflect.Float32, reflect.Float64:
 		return "a number"
 	case reflect.Slice:
-		return "a list of " + strings.TrimPrefix(wanted(t.Elem()), "a ") + `s, such as ["x", "y"]`
+		return "a list of " + strings.TrimPrefix(describeType(t.Elem()), "a ") + `s, such as ["x", "y"]`
 	}
 	panic("configs: no value of type " + t.String() + " can be set")
 }
 
-// parse turns the text of an environment variable or of --set into a raw value
-// of the kind that TOML would give; assign then checks it.
+// parse converts the text of an environment variable or of --set to the type that the TOML parser would
+// return. Text that does not parse is returned unchanged, for assign to reject.
 func (f *field) parse(text string) any {
 	switch {
 	case f.typ == durationType, f.typ.Kind() == reflect.String, reflect.PointerTo(f.typ).Implements(textType):
@@ -199,7 +200,7 @@ func parseTOML(value string) any {
 	return doc["v"]
 }
 
-// assign puts a raw value into dst and tells whether it fits.
+// assign stores a parsed value in dst, and reports whether it is valid for dst's type.
 func assign(dst reflect.Value, raw any) bool {
 	t := dst.Type()
 	if reflect.PointerTo(t).Implements(textType) {
@@ -271,8 +272,8 @@ func assignInt(dst reflect.Value, v int64) bool {
 	return true
 }
 
-// literal is v as a TOML value.
-func literal(v reflect.Value) string {
+// tomlLiteral formats v as a TOML value.
+func tomlLiteral(v reflect.Value) string {
 	if m, ok := v.Interface().(encoding.TextMarshaler); ok {
 		if text, err := m.MarshalText(); err == nil {
 			return quote(string(text))
@@ -287,7 +288,7 @@ func literal(v reflect.Value) string {
 	case v.Kind() == reflect.Slice:
 		parts := make([]string, v.Len())
 		for i := range parts {
-			parts[i] = literal(v.Index(i))
+			parts[i] = tomlLiteral(v.Index(i))
 		}
 		return "[" + strings.Join(parts, ", ") + "]"
 	case v.Kind() == reflect.Float32 || v.Kind() == reflect.Float64:
@@ -300,7 +301,7 @@ func literal(v reflect.Value) string {
 	return fmt.Sprint(v.Interface())
 }
 
-// Duration writes d without the zero units of time.Duration.String: 10m, not 10m0s.
+// Duration formats d without trailing zero units: 10m instead of 10m0s.
 func Duration(d time.Duration) string {
 	s := d.String()
 	if strings.HasSuffix(s, "m0s") {
@@ -312,7 +313,7 @@ func Duration(d time.Duration) string {
 	return s
 }
 
-// quote writes a TOML basic string.
+// quote formats s as a TOML basic string.
 func quote(s string) string {
 	var b strings.Builder
 	b.WriteByte('"')

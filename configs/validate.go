@@ -15,30 +15,30 @@ import (
 	"nekoq/services/peer"
 )
 
-// Validate gives Problems: every mistake of the sections, with the section's
-// name before the field, and those between sections; nil when there are none.
-// A value outside its limits is one in either mode and of a service that is off:
-// it is there to be used one day, and then it would keep the node from starting.
-// Only what a mode demands of the others' values is left to that mode.
+// Validate checks each section and the rules between sections. It returns nil, or [Problems] with all errors.
+//
+// Limits are checked in both modes and also for disabled services, because an invalid value would
+// otherwise prevent a start on the day it is first used. Only the requirements specific to one mode are
+// skipped in the other.
 func (c Config) Validate() error {
 	l := &loader{out: &Loaded{Config: c}}
 	l.validate()
-	return l.problems()
+	return l.err()
 }
 
-func (c *Config) mistakes() []error {
+func (c *Config) validateAll() []error {
 	var out []error
 	if c.Mode != ModeLocalSwitch && c.Mode != ModeCluster {
 		out = append(out, errs.Invalid("mode", c.Mode, "localswitch or cluster"))
 	}
 	section := func(name string, found []error) {
 		for _, err := range found {
-			out = append(out, below(name, err))
+			out = append(out, prefixSection(name, err))
 		}
 	}
 	out = append(out, c.validateNode()...)
 
-	// Most sections are the Config of one package, which checks it.
+	// Most sections are the Config of another package, and have their own Validate method.
 	all := reflect.ValueOf(c).Elem()
 	for i := range all.NumField() {
 		if s, ok := all.Field(i).Addr().Interface().(interface{ Validate() []error }); ok {
@@ -49,7 +49,7 @@ func (c *Config) mistakes() []error {
 	section("cluster", c.Cluster.Raft.Validate())
 	peers := c.Cluster.Peer
 	if peers.Advertise == c.advertised(peers.Listen) {
-		peers.Advertise = "" // made of two other keys, which are checked themselves
+		peers.Advertise = "" // derived from two other keys, which are validated separately
 	}
 	section("cluster", peers.Validate())
 	if !isAddress(c.Native.Listen) {
@@ -69,7 +69,7 @@ func (c *Config) mistakes() []error {
 			out = append(out, errs.Invalid("tls.client_ca_file", "", "a file with the CA certificates of clients, because the LocalSwitch CA does not issue client certificates"))
 		}
 	}
-	return append(out, c.validatePorts()...)
+	return append(out, c.validatePortConflicts()...)
 }
 
 func (c *Config) validateNode() (out []error) {
@@ -88,7 +88,7 @@ func (c *Config) validateNode() (out []error) {
 func (c *Config) validateCluster() (out []error) {
 	if peer.CheckID("node.id", c.Node.ID) == nil && c.Node.ID != DefaultNodeID {
 		for _, err := range c.Cluster.Peer.ValidateFor(c.Node.ID) {
-			out = append(out, below("cluster", err))
+			out = append(out, prefixSection("cluster", err))
 		}
 	}
 	if c.Node.DataDir == "" {
@@ -103,70 +103,71 @@ func (c *Config) validateCluster() (out []error) {
 	return out
 }
 
-// validateLoopback: a LocalSwitch may let everybody do everything, so nobody from outside may
-// reach it unless it demands identities.
+// validateLoopback restricts LocalSwitch to loopback addresses unless auth.required is set, because
+// without authentication any client has full access.
 func (c *Config) validateLoopback() (out []error) {
 	if c.Auth.Required {
 		return nil
 	}
-	for _, d := range c.doors() {
-		host, _, err := net.SplitHostPort(d.addr)
+	for _, l := range c.listeners() {
+		host, _, err := net.SplitHostPort(l.addr)
 		if err != nil || host == "localhost" {
-			continue // a broken address is reported by its section
+			continue // a malformed address is reported by its section
 		}
 		if ip := net.ParseIP(host); ip == nil || !ip.IsLoopback() {
-			out = append(out, errs.Invalid(d.key, d.addr, "a loopback address such as 127.0.0.1 in LocalSwitch, or auth.required = true, which rejects remote clients until authentication is enabled"))
+			out = append(out, errs.Invalid(l.key, l.addr, "a loopback address such as 127.0.0.1 in LocalSwitch, or auth.required = true, which rejects remote clients until authentication is enabled"))
 		}
 	}
 	return out
 }
 
-type door struct{ key, addr string }
+// listener is a listen address and the key that sets it.
+type listener struct{ key, addr string }
 
-// doors is every address that is listened on in c's mode.
-func (c *Config) doors() []door {
-	out := []door{{"http.listen", c.HTTP.Listen}, {"native.listen", c.Native.Listen}}
+// listeners returns the addresses on which a server with this configuration listens.
+func (c *Config) listeners() []listener {
+	out := []listener{{"http.listen", c.HTTP.Listen}, {"native.listen", c.Native.Listen}}
 	if c.Services.Warehouse && c.Etcd.Listen != "" {
-		out = append(out, door{"warehouse.etcd.listen", c.Etcd.Listen})
+		out = append(out, listener{"warehouse.etcd.listen", c.Etcd.Listen})
 	}
 
 	if c.Services.Naming {
-		for _, d := range c.namingDoors() {
-			if d.addr != "" {
-				out = append(out, d)
+		for _, l := range c.namingListeners() {
+			if l.addr != "" {
+				out = append(out, l)
 			}
 		}
 	}
 
 	if c.Services.MQ && c.NATS.Listen != "" {
-		for _, d := range c.natsDoors() {
-			if d.addr != "" && (d.key != "mq.nats.routes.listen" || c.Mode == ModeCluster) {
-				out = append(out, d)
+		for _, l := range c.natsListeners() {
+			if l.addr != "" && (l.key != "mq.nats.routes.listen" || c.Mode == ModeCluster) {
+				out = append(out, l)
 			}
 		}
 	}
 
 	if c.Services.MQ && c.GRPC.Listen != "" {
-		out = append(out, door{"mq.grpc.listen", c.GRPC.Listen})
+		out = append(out, listener{"mq.grpc.listen", c.GRPC.Listen})
 	}
 	if c.Services.Traces && c.Traces.GRPCListen != "" {
-		out = append(out, door{"traces.grpc_listen", c.Traces.GRPCListen})
+		out = append(out, listener{"traces.grpc_listen", c.Traces.GRPCListen})
 	}
 
 	if c.Mode == ModeCluster {
-		out = append(out, door{"cluster.listen", c.Cluster.Peer.Listen})
+		out = append(out, listener{"cluster.listen", c.Cluster.Peer.Listen})
 	}
 	return out
 }
 
-// namingDoors are the ports of discovery.
-func (c *Config) namingDoors() []door {
-	return []door{{"naming.dns.listen", c.DNS.Listen}, {"consul.listen", c.Consul.Listen}}
+// namingListeners returns the listen addresses of service discovery.
+func (c *Config) namingListeners() []listener {
+	return []listener{{"naming.dns.listen", c.DNS.Listen}, {"consul.listen", c.Consul.Listen}}
 }
 
-// natsDoors are the ports of the embedded NATS server.
-func (c *Config) natsDoors() []door {
-	return []door{
+// natsListeners returns the listen addresses of the embedded NATS server.
+func (c *Config) natsListeners() []listener {
+	return []listener{
 		{"mq.nats.listen", c.NATS.Listen},
 		{"mq.nats.routes.listen", c.NATS.Routes.Listen},
 		{"mq.mqtt.listen", c.MQTT.Listen},
@@ -174,17 +175,17 @@ func (c *Config) natsDoors() []door {
 	}
 }
 
-// validatePortNumbers looks at every door, listened on or not. That of the
-// cluster's port is part of its section.
+// validatePortNumbers checks the port of every listener, enabled or not. cluster.listen is checked by its
+// own section.
 func (c *Config) validatePortNumbers() (out []error) {
-	doors := []door{{"http.listen", c.HTTP.Listen}, {"native.listen", c.Native.Listen}, {"warehouse.etcd.listen", c.Etcd.Listen}, {"mq.grpc.listen", c.GRPC.Listen}, {"traces.grpc_listen", c.Traces.GRPCListen}}
-	for _, d := range slices.Concat(doors, c.natsDoors(), c.namingDoors()) {
-		_, port, err := net.SplitHostPort(d.addr)
+	listeners := []listener{{"http.listen", c.HTTP.Listen}, {"native.listen", c.Native.Listen}, {"warehouse.etcd.listen", c.Etcd.Listen}, {"mq.grpc.listen", c.GRPC.Listen}, {"traces.grpc_listen", c.Traces.GRPCListen}}
+	for _, l := range slices.Concat(listeners, c.natsListeners(), c.namingListeners()) {
+		_, port, err := net.SplitHostPort(l.addr)
 		if err != nil || port == "" {
 			continue // reported by its section
 		}
 		if _, err := strconv.ParseUint(port, 10, 16); err != nil {
-			out = append(out, errs.Invalid(d.key, d.addr, "host:port with a port from 0 (any free port) to 65535"))
+			out = append(out, errs.Invalid(l.key, l.addr, "host:port with a port from 0 (any free port) to 65535"))
 		}
 	}
 	return out
@@ -198,21 +199,21 @@ func (c *Config) requestSizes() map[string]int64 {
 	}
 }
 
-// validateRequestSizes: what one request may have must fit into the memory that all share.
+// validateRequestSizes checks that the largest allowed request fits into the memory budget that all listeners share.
 func (c *Config) validateRequestSizes() (out []error) {
-	most := c.Doors.LargestRequest()
+	maxBytes := c.Doors.LargestRequest()
 	for key, size := range c.requestSizes() {
-		if size > most {
-			out = append(out, errs.Invalid(key, size, fmt.Sprintf("at most %d bytes, half of doors.memory_bytes", most)))
+		if size > maxBytes {
+			out = append(out, errs.Invalid(key, size, fmt.Sprintf("at most %d bytes, half of doors.memory_bytes", maxBytes)))
 		}
 	}
 	return out
 }
 
-func (c *Config) validatePorts() (out []error) {
-	doors := c.doors()
-	for i, a := range doors {
-		for _, b := range doors[:i] {
+func (c *Config) validatePortConflicts() (out []error) {
+	listeners := c.listeners()
+	for i, a := range listeners {
+		for _, b := range listeners[:i] {
 			if overlap(a.addr, b.addr) {
 				out = append(out, errs.Invalid(a.key, a.addr, fmt.Sprintf("a different port from %s = %q", b.key, b.addr)))
 			}
@@ -221,19 +222,18 @@ func (c *Config) validatePorts() (out []error) {
 	return out
 }
 
-// overlap tells whether two listen addresses cannot both be had. Port 0 is any
-// free port.
+// overlap reports whether two listen addresses conflict. Port 0 selects a free port and never conflicts.
 func overlap(a, b string) bool {
 	ha, pa, errA := net.SplitHostPort(a)
 	hb, pb, errB := net.SplitHostPort(b)
 	if errA != nil || errB != nil || pa != pb || pa == "0" {
 		return false
 	}
-	every := func(h string) bool {
+	isWildcard := func(h string) bool {
 		ip := net.ParseIP(h)
 		return h == "" || ip != nil && ip.IsUnspecified()
 	}
-	return ha == hb || every(ha) || every(hb)
+	return ha == hb || isWildcard(ha) || isWildcard(hb)
 }
 
 func isAddress(addr string) bool {
@@ -241,7 +241,7 @@ func isAddress(addr string) bool {
 	return err == nil && port != ""
 }
 
-// isHost tells whether others can be told host; "" tells them nothing.
+// isHost reports whether host is empty, or a name or IP address that can be advertised.
 func isHost(host string) bool {
 	if ip := net.ParseIP(host); ip != nil {
 		return !ip.IsUnspecified()
@@ -251,7 +251,7 @@ func isHost(host string) bool {
 	})
 }
 
-// Warnings is what the operator must see at every start.
+// Warnings returns the warnings to show to the operator at every start.
 func (c *Config) Warnings() []string {
 	var out []string
 	if c.Mode == ModeCluster && c.Insecure {
@@ -260,34 +260,36 @@ func (c *Config) Warnings() []string {
 	return out
 }
 
-// fill completes what other settings imply. It comes before Validate.
-func (c *Config) fill() {
+// deriveDefaults sets the values that follow from other settings. It runs before validation.
+func (c *Config) deriveDefaults() {
 	if c.Cluster.Peer.Advertise == "" {
 		c.Cluster.Peer.Advertise = c.advertised(c.Cluster.Peer.Listen)
 	}
 }
 
-// HTTPAdvertise and NativeAdvertise are the addresses of the doors that other
-// nodes and clients are told.
+// HTTPAdvertise returns the address of the HTTP listener that is advertised to clients and other nodes.
 func (c *Config) HTTPAdvertise() string { return cmp.Or(c.advertised(c.HTTP.Listen), c.HTTP.Listen) }
 
+// NativeAdvertise returns the address of the client port that is advertised to clients and other nodes.
 func (c *Config) NativeAdvertise() string {
 	return cmp.Or(c.advertised(c.Native.Listen), c.Native.Listen)
 }
 
-// EtcdAdvertise is that of the etcd door, "" where it is the address listened on.
+// EtcdAdvertise returns the advertised address of the etcd listener, or "" to use its listen address.
 func (c *Config) EtcdAdvertise() string {
-	return cmp.Or(c.advertised(c.Etcd.Listen), c.hostOnly(c.Etcd.Listen))
+	return cmp.Or(c.advertised(c.Etcd.Listen), c.advertisedWithoutPort(c.Etcd.Listen))
 }
 
-// hostOnly keeps an advertised host for a port that is chosen later.
-func (c *Config) hostOnly(listen string) string {
+// advertisedWithoutPort returns node.advertise with port 0 if the listener's port is chosen only at
+// startup, and otherwise "".
+func (c *Config) advertisedWithoutPort(listen string) string {
 	if _, port, err := net.SplitHostPort(listen); c.Node.Advertise != "" && err == nil && port == "0" {
 		return net.JoinHostPort(c.Node.Advertise, "0")
 	}
 	return ""
 }
 
+// advertised joins node.advertise with the port of listen. It returns "" if either is unknown.
 func (c *Config) advertised(listen string) string {
 	_, port, err := net.SplitHostPort(listen)
 	if c.Node.Advertise == "" || err != nil || port == "0" {
@@ -296,16 +298,16 @@ func (c *Config) advertised(listen string) string {
 	return net.JoinHostPort(c.Node.Advertise, port)
 }
 
-// below puts a section's name before the field that err is about.
-func below(section string, err error) error {
+// prefixSection qualifies the field names in err with the name of their section.
+func prefixSection(section string, err error) error {
 	e := errs.From(err)
-	moved := errs.New(e.Code, "%s.%s", section, e.Message)
+	prefixed := errs.New(e.Code, "%s.%s", section, e.Message)
 	if len(e.Details) == 0 {
 		return errs.New(e.Code, "[%s] %s", section, e.Message).With(errs.Detail{Field: section})
 	}
 	for _, d := range e.Details {
 		d.Field = section + "." + d.Field
-		moved = moved.With(d)
+		prefixed = prefixed.With(d)
 	}
-	return moved
+	return prefixed
 }

@@ -1,11 +1,11 @@
-// Package localswitch starts a whole NekoQ inside the calling process: every
-// service on, no port opened, no peer, no file kept. It is how programs test
-// against NekoQ:
+// Package localswitch runs a complete NekoQ server inside the calling process, for tests and development
+// tools. By default it enables every service, opens no ports and leaves no files behind.
 //
 //	sw := localswitch.ForTest(t)
 //	_, err := sw.Client().KV().Put(ctx, "greeting", []byte("hello"))
 //
-// A Switch is safe for concurrent use. Tests and development tools import it.
+// [ForTest] stops the server when the test ends. Use [Start] outside tests, or to change settings or keep
+// data. A [Switch] is safe for concurrent use.
 package localswitch
 
 import (
@@ -22,28 +22,28 @@ import (
 	"nekoq/services/clock"
 )
 
-// stopTimeout bounds the stop of a Switch that ForTest made.
+// stopTimeout limits the shutdown of a Switch started by ForTest.
 const stopTimeout = 30 * time.Second
 
-// Options of Start. The zero value is a temporary LocalSwitch that logs nothing.
+// Options configure [Start]. The zero value runs a temporary server that logs nothing.
 type Options struct {
-	// DataDir keeps the data, every write synced; "" keeps nothing.
+	// DataDir is the data directory, to which every write is synced. If it is empty, the data is discarded on Stop.
 	DataDir string
-	// Log takes the log lines; nil drops them.
+	// Log receives the server's log. If it is nil, the log is discarded.
 	Log io.Writer
-	// Clock replaces the machine's clock.
+	// Clock, if set, replaces the system clock.
 	Clock clock.Clock
-	// Change adjusts the configuration before it is checked.
+	// Change, if set, adjusts the configuration before it is validated.
 	Change func(*configs.Config)
 }
 
-// Switch is a running LocalSwitch.
+// Switch is a running in-process server.
 type Switch struct {
 	app    *server.App
 	client *client.Client
 }
 
-// Start runs a LocalSwitch and returns when it serves.
+// Start starts a server and returns when it is ready. The caller must call Stop.
 func Start(ctx context.Context, o Options) (*Switch, error) {
 	cfg := configs.Default()
 	cfg.Node.ID = configs.DefaultNodeID
@@ -74,22 +74,22 @@ func Start(ctx context.Context, o Options) (*Switch, error) {
 	return &Switch{app: a, client: c}, nil
 }
 
-// Client talks to the Switch over an in-process connection. It ends with the Switch.
+// Client returns a client with an in-process connection to the server. Stop closes it.
 func (s *Switch) Client() *client.Client { return s.client }
 
-// Handler is the HTTP door.
+// Handler returns the handler of the server's HTTP API.
 func (s *Switch) Handler() http.Handler { return s.app.Handler() }
 
-// HTTPClient sends every request to the HTTP door, whatever host its URL names.
-// Answers are complete before they are handed out, so it does not fit streams.
+// HTTPClient returns a client that sends every request to Handler, regardless of the URL's host. It
+// buffers whole responses, so it is not suitable for streams.
 func (s *Switch) HTTPClient() *http.Client {
-	return &http.Client{Transport: inProcess{s.app.Handler()}}
+	return &http.Client{Transport: handlerTransport{s.app.Handler()}}
 }
 
-// App is the node, for tests that look inside.
+// App returns the underlying server, for tests that need its internals.
 func (s *Switch) App() *server.App { return s.app }
 
-// Stop drains and stops everything.
+// Stop closes the client and shuts the server down gracefully.
 func (s *Switch) Stop(ctx context.Context) error {
 	err := s.client.Close()
 	if e := s.app.Stop(ctx); e != nil {
@@ -98,9 +98,10 @@ func (s *Switch) Stop(ctx context.Context) error {
 	return err
 }
 
-type inProcess struct{ handler http.Handler }
+// handlerTransport is an http.RoundTripper that calls a handler directly.
+type handlerTransport struct{ handler http.Handler }
 
-func (t inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
+func (t handlerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.Body == nil {
 		r.Body = http.NoBody
 	}

@@ -19,13 +19,14 @@ import (
 	"nekoq/warehouse/config/format"
 )
 
-// ScalarFunc decodes the field at path if it is not a string, int or bool. It sets the value that
-// to points at, or returns what the text should have been.
-type ScalarFunc func(to any, text, path string) (want string)
+// ScalarFunc decodes text into the pointer dst, for a field that is not a string, int or bool. It returns
+// "" on success, and otherwise a description of the valid values.
+type ScalarFunc func(dst any, text, path string) (want string)
 
-// Decode fills in the struct that to points at, and returns the lines of its fields.
-func Decode(file string, n *format.Node, to any, other ScalarFunc) (Lines, error) {
-	return Options{Scalar: other}.Decode(file, n, to)
+// Decode decodes n into the struct that dst points to, and returns the line numbers of its fields. file
+// is the name used in errors.
+func Decode(file string, n *format.Node, dst any, custom ScalarFunc) (Lines, error) {
+	return Options{Scalar: custom}.Decode(file, n, dst)
 }
 
 // Options adapt decoding to one kind of file.
@@ -35,14 +36,14 @@ type Options struct {
 	Expand func(t reflect.Type, n *format.Node) *format.Node
 }
 
-// Decode is the function Decode with these options.
-func (o Options) Decode(file string, n *format.Node, to any) (Lines, error) {
+// Decode is like the function [Decode], with these options.
+func (o Options) Decode(file string, n *format.Node, dst any) (Lines, error) {
 	d := decoder{Options: o, file: file, lines: Lines{first: n.Line}}
-	err := d.value(reflect.ValueOf(to).Elem(), n, place{line: n.Line})
+	err := d.decodeValue(reflect.ValueOf(dst).Elem(), n, location{line: n.Line})
 	return d.lines, err
 }
 
-// Lines holds the lines of decoded fields.
+// Lines holds the line numbers of decoded fields, for errors that are found later.
 type Lines struct {
 	first  int
 	fields []fieldLine
@@ -53,8 +54,8 @@ type fieldLine struct {
 	line int
 }
 
-// Of returns the line of a field, which errors name by its path, such as schedule.cron, or by the
-// end of it. The default is the first line of the struct.
+// Of returns the line of a field, given its path, such as schedule.cron, or a suffix of the path. For an
+// unknown field it returns the first line of the struct.
 func (l Lines) Of(field string) int {
 	line := l.first
 	for _, f := range slices.Backward(l.fields) {
@@ -80,7 +81,7 @@ func (l Lines) Within(path string) int {
 	return line
 }
 
-// Lookup returns a field of n in any letter case, or nil. n may be nil.
+// Lookup returns the named field of n, ignoring case, or nil. n may be nil.
 func Lookup(n *format.Node, name string) *format.Node {
 	if n == nil {
 		return nil
@@ -105,107 +106,107 @@ type decoder struct {
 	lines Lines
 }
 
-// place is the field that is being decoded.
-type place struct {
+// location identifies the field that is being decoded.
+type location struct {
 	path string
 	line int
 	tag  reflect.StructTag
 }
 
-func (p place) child(name string, line int) place { return p.below("."+name, line) }
+func (l location) child(name string, line int) location { return l.extend("."+name, line) }
 
-// below extends the path. It cuts a long one, since every value below it has a copy.
-func (p place) below(step string, line int) place {
+// extend appends step to the path. It truncates long paths, because every nested value holds a copy.
+func (l location) extend(step string, line int) location {
 	const maxPathBytes = 512
-	if len(p.path) >= maxPathBytes {
-		return place{path: p.path, line: line}
+	if len(l.path) >= maxPathBytes {
+		return location{path: l.path, line: line}
 	}
 	if len(step) > maxPathBytes {
 		step = strings.ToValidUTF8(step[:maxPathBytes], "") + "..."
 	}
-	return place{path: strings.TrimPrefix(p.path+step, "."), line: line}
+	return location{path: strings.TrimPrefix(l.path+step, "."), line: line}
 }
 
-func (d *decoder) fail(at place, problem string, args ...any) error {
-	return ErrorAt(d.file, at.line, at.path, fmt.Sprintf(problem, args...))
+func (d *decoder) fail(loc location, problem string, args ...any) error {
+	return ErrorAt(d.file, loc.line, loc.path, fmt.Sprintf(problem, args...))
 }
 
-// Describe names a node in an error.
+// Describe returns a short description of a node for error messages.
 func Describe(n *format.Node) string {
-	const maxShown = 60
+	const maxRunes = 60
 	switch n.Kind {
 	case format.Map:
 		return "a map"
 	case format.List:
 		return "a list"
 	}
-	return fmt.Sprintf("%.*q", maxShown, n.Text)
+	return fmt.Sprintf("%.*q", maxRunes, n.Text)
 }
 
-func (d *decoder) value(to reflect.Value, n *format.Node, at place) error {
-	if raw, ok := to.Addr().Interface().(*json.RawMessage); ok {
-		return d.rawJSON(raw, n, at)
+func (d *decoder) decodeValue(dst reflect.Value, n *format.Node, loc location) error {
+	if raw, ok := dst.Addr().Interface().(*json.RawMessage); ok {
+		return d.decodeRawJSON(raw, n, loc)
 	}
 	if n.Kind == format.Null {
 		return nil
 	}
-	if to.Kind() == reflect.Pointer {
-		to.Set(reflect.New(to.Type().Elem()))
-		to = to.Elem()
+	if dst.Kind() == reflect.Pointer {
+		dst.Set(reflect.New(dst.Type().Elem()))
+		dst = dst.Elem()
 	}
 	if d.Expand != nil {
-		n = d.Expand(to.Type(), n)
+		n = d.Expand(dst.Type(), n)
 	}
 
-	isStruct := to.Kind() == reflect.Struct && to.Type() != reflect.TypeFor[time.Time]()
+	isStruct := dst.Kind() == reflect.Struct && dst.Type() != reflect.TypeFor[time.Time]()
 	switch {
 	case isStruct && n.Kind == format.Map:
-		return d.fields(to, n, at)
-	case to.Kind() == reflect.Map && n.Kind == format.Map:
-		return d.entries(to, n, at)
-	case isStruct || to.Kind() == reflect.Map:
-		return d.fail(at, "want a map, not %s", Describe(n))
-	case to.Kind() == reflect.Slice && n.Kind == format.List:
-		return d.items(to, n, at)
-	case to.Kind() == reflect.Slice:
-		return d.fail(at, "want a list, not %s", Describe(n))
+		return d.decodeStruct(dst, n, loc)
+	case dst.Kind() == reflect.Map && n.Kind == format.Map:
+		return d.decodeMap(dst, n, loc)
+	case isStruct || dst.Kind() == reflect.Map:
+		return d.fail(loc, "want a map, not %s", Describe(n))
+	case dst.Kind() == reflect.Slice && n.Kind == format.List:
+		return d.decodeList(dst, n, loc)
+	case dst.Kind() == reflect.Slice:
+		return d.fail(loc, "want a list, not %s", Describe(n))
 	case n.Kind != format.Scalar:
-		return d.fail(at, "want a single value, not %s; quote strings that begin with { or [", Describe(n))
+		return d.fail(loc, "want a single value, not %s; quote strings that begin with { or [", Describe(n))
 	}
 
-	if want := d.scalar(to, n.Text, at); want != "" {
-		return d.fail(at, "%s is not valid: want %s", Describe(n), want)
+	if want := d.decodeScalar(dst, n.Text, loc); want != "" {
+		return d.fail(loc, "%s is not valid: want %s", Describe(n), want)
 	}
 	return nil
 }
 
-func (d *decoder) fields(to reflect.Value, n *format.Node, at place) error {
+func (d *decoder) decodeStruct(dst reflect.Value, n *format.Node, loc location) error {
 	lines := map[string]int{}
 	for _, f := range n.Fields {
-		field, known := findField(to.Type(), f.Name)
+		field, known := findField(dst.Type(), f.Name)
 		if !known {
-			return d.unknownField(at.child(f.Name, f.Line), f.Name, fieldNames(to.Type()))
+			return d.unknownField(loc.child(f.Name, f.Line), f.Name, fieldNames(dst.Type()))
 		}
-		child := at.child(jsonName(field), f.Line)
-		if first, twice := lines[field.Name]; twice {
+		child := loc.child(jsonName(field), f.Line)
+		if first, duplicate := lines[field.Name]; duplicate {
 			return d.fail(child, "already set in line %d", first)
 		}
 		lines[field.Name], child.tag = f.Line, field.Tag
 
 		d.lines.fields = append(d.lines.fields, fieldLine{child.path, f.Line})
-		if err := d.value(to.FieldByIndex(field.Index), f.Value, child); err != nil {
+		if err := d.decodeValue(dst.FieldByIndex(field.Index), f.Value, child); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (d *decoder) unknownField(at place, name string, known []string) error {
+func (d *decoder) unknownField(loc location, name string, known []string) error {
 	hint := ""
 	if near := errs.Nearest(strings.ToLower(name), known); near != "" {
 		hint = fmt.Sprintf("; did you mean %q?", near)
 	}
-	return d.fail(at, "unknown field %q; want one of %s%s", name, strings.Join(known, ", "), hint)
+	return d.fail(loc, "unknown field %q; want one of %s%s", name, strings.Join(known, ", "), hint)
 }
 
 func jsonName(f reflect.StructField) string {
@@ -213,7 +214,7 @@ func jsonName(f reflect.StructField) string {
 	return name
 }
 
-// findField ignores letter case, as encoding/json does.
+// findField returns the field with this JSON name. It ignores case, as encoding/json does.
 func findField(t reflect.Type, name string) (reflect.StructField, bool) {
 	for _, f := range reflect.VisibleFields(t) {
 		if !f.Anonymous && strings.EqualFold(jsonName(f), name) {
@@ -238,55 +239,56 @@ func fieldNames(t reflect.Type) (names []string) {
 	return names
 }
 
-func (d *decoder) entries(to reflect.Value, n *format.Node, at place) error {
-	to.Set(reflect.MakeMap(to.Type()))
+func (d *decoder) decodeMap(dst reflect.Value, n *format.Node, loc location) error {
+	dst.Set(reflect.MakeMap(dst.Type()))
 	for _, f := range n.Fields {
-		value := reflect.New(to.Type().Elem()).Elem()
-		if err := d.element(value, f.Value, at.child(f.Name, f.Line)); err != nil {
+		value := reflect.New(dst.Type().Elem()).Elem()
+		if err := d.decodeElement(value, f.Value, loc.child(f.Name, f.Line)); err != nil {
 			return err
 		}
-		to.SetMapIndex(reflect.ValueOf(f.Name), value)
+		dst.SetMapIndex(reflect.ValueOf(f.Name), value)
 	}
 	return nil
 }
 
-func (d *decoder) items(to reflect.Value, n *format.Node, at place) error {
-	to.Set(reflect.MakeSlice(to.Type(), len(n.Items), len(n.Items)))
+func (d *decoder) decodeList(dst reflect.Value, n *format.Node, loc location) error {
+	dst.Set(reflect.MakeSlice(dst.Type(), len(n.Items), len(n.Items)))
 	for i, item := range n.Items {
-		if err := d.element(to.Index(i), item, place{path: fmt.Sprintf("%s[%d]", at.path, i), line: item.Line}); err != nil {
+		if err := d.decodeElement(dst.Index(i), item, location{path: fmt.Sprintf("%s[%d]", loc.path, i), line: item.Line}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// element decodes a value of a map or list, where null cannot mean that it is absent.
-func (d *decoder) element(to reflect.Value, n *format.Node, at place) error {
+// decodeElement decodes a value of a map or list. It rejects an explicit null, which cannot mean "absent" there.
+func (d *decoder) decodeElement(dst reflect.Value, n *format.Node, loc location) error {
 	if n.Kind == format.Null && n.Text != "" {
-		return d.fail(at, `%s means no value; write "" for an empty string, or %[1]q for the literal text`, n.Text)
+		return d.fail(loc, `%s means no value; write "" for an empty string, or %[1]q for the literal text`, n.Text)
 	}
-	d.lines.fields = append(d.lines.fields, fieldLine{at.path, at.line})
-	return d.value(to, n, at)
+	d.lines.fields = append(d.lines.fields, fieldLine{loc.path, loc.line})
+	return d.decodeValue(dst, n, loc)
 }
 
-// scalar sets to, or returns what the text should have been.
-func (d *decoder) scalar(to reflect.Value, text string, at place) (want string) {
-	switch p := to.Addr().Interface().(type) {
+// decodeScalar decodes text into dst. On failure it returns a description of the valid values.
+func (d *decoder) decodeScalar(dst reflect.Value, text string, loc location) (want string) {
+	switch p := dst.Addr().Interface().(type) {
 	case *string:
 		*p = text
 	case *int:
-		*p, want = parseInt(text, at.tag)
+		*p, want = parseInt(text, loc.tag)
 	case *bool:
 		if *p = strings.EqualFold(text, "true"); !*p && !strings.EqualFold(text, "false") {
 			want = "true or false"
 		}
 	default:
-		want = d.Scalar(p, text, at.path)
+		want = d.Scalar(p, text, loc.path)
 	}
 	return want
 }
 
-// parseInt reads 010 as ten, as YAML 1.2 does. It checks the minimum, since a request would take 0 for the default.
+// parseInt parses an integer, reading 010 as ten as YAML 1.2 does. It checks the tag's minimum here,
+// because in a request 0 would select the default.
 func parseInt(text string, tag reflect.StructTag) (n int, want string) {
 	f, err := strconv.ParseFloat(strings.ReplaceAll(text, "_", ""), 64)
 	if err != nil {

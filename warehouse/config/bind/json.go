@@ -13,11 +13,11 @@ import (
 
 var (
 	jsonNumber = regexp.MustCompile(`^-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?$`)
-	// otherNumber matches what some dialect of YAML or JSON reads as a number, such as 010, +1, .5, 1_000 or 0x1f.
+	// ambiguousNumber matches what some dialect of YAML or JSON reads as a number, such as 010, +1, .5, 1_000 or 0x1f.
 	ambiguousNumber = regexp.MustCompile(`^[-+]?((\d[\d_]*(\.[\d_]*)?|\.\d[\d_]*)([eE][-+]?\d+)?|0x[\da-fA-F_]+|0o[0-7_]+|0b[01_]+|\.(inf|Inf|INF|nan|NaN|NAN)|NaN|Infinity)$`)
 )
 
-// rawJSON decodes a field that holds any JSON value. Numbers keep their digits, and keys their order.
+// decodeRawJSON decodes a field that holds any JSON value. Numbers keep their digits, and keys their order.
 func (d *decoder) decodeRawJSON(dst *json.RawMessage, n *format.Node, loc location) error {
 	if n.Kind == format.Null && n.Text == "" {
 		return d.fail(loc, "empty; give it a value")

@@ -9,57 +9,57 @@ import (
 	"nekoq/services/state"
 )
 
-// agenda is what the leader keeps in memory of due times: those of this hour and the next. All
-// others are rows on disk.
+// agenda is the leader's in-memory priority queue of each job's next due time. It covers the time until
+// the end of the next hour; later due times are only in the Due table. Times are Unix milliseconds.
 type agenda struct {
-	times *btree.BTreeG[entry]
-	jobs  map[uint32]uint64
-	until uint32 // the last hour that it has
-	ahead entry  // where listAhead goes on
+	byTime      *btree.BTreeG[agendaEntry]
+	byJob       map[uint32]uint64
+	lastHour    uint32      // the last hour that has been loaded
+	aheadCursor agendaEntry // where listAhead resumes
 }
 
-type entry struct {
+type agendaEntry struct {
 	at  uint64
 	job uint32
 }
 
 func newAgenda() *agenda {
-	less := func(a, b entry) bool { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.job, b.job)) < 0 }
-	return &agenda{times: btree.NewBTreeGOptions(less, btree.Options{NoLocks: true}), jobs: map[uint32]uint64{}}
+	less := func(a, b agendaEntry) bool { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.job, b.job)) < 0 }
+	return &agenda{byTime: btree.NewBTreeGOptions(less, btree.Options{NoLocks: true}), byJob: map[uint32]uint64{}}
 }
 
-// set notes when a job is due, 0 for never. What is not of these hours is left to the rows.
+// set replaces a job's due time. A time that is 0 or beyond the loaded hours removes the job.
 func (a *agenda) set(job uint32, at uint64) {
-	if old, ok := a.jobs[job]; ok {
-		a.times.Delete(entry{old, job})
-		delete(a.jobs, job)
+	if old, ok := a.byJob[job]; ok {
+		a.byTime.Delete(agendaEntry{old, job})
+		delete(a.byJob, job)
 	}
-	if at != 0 && table.HourOf(at) <= a.until {
-		a.times.Set(entry{at, job})
-		a.jobs[job] = at
+	if at != 0 && table.HourOf(at) <= a.lastHour {
+		a.byTime.Set(agendaEntry{at, job})
+		a.byJob[job] = at
 	}
 }
 
-// load reads the hours up to the next one. all begins anew, and reads what is overdue too.
-func (a *agenda) load(v *state.View, now uint64, all bool) error {
+// load extends the agenda to the end of the next hour. With reset it rebuilds the agenda, including overdue jobs.
+func (a *agenda) load(v *state.View, now uint64, reset bool) error {
 	next := table.HourOf(now) + 1
-	if all {
-		a.times.Clear()
-		clear(a.jobs)
-		a.until = 0
+	if reset {
+		a.byTime.Clear()
+		clear(a.byJob)
+		a.lastHour = 0
 	}
-	if a.until >= next {
+	if a.lastHour >= next {
 		return nil
 	}
 
-	from := a.until + 1
-	if all {
+	from := a.lastHour + 1
+	if reset {
 		from = next
 	}
-	a.until = next
+	a.lastHour = next
 	var err error
 	for hour := from; hour <= next && err == nil; hour++ {
-		table.EachDue(v, hour, all, func(job uint32) {
+		table.EachDue(v, hour, reset, func(job uint32) {
 			plan, ok, readErr := table.ReadPlan(v, job)
 			if readErr != nil {
 				err = readErr
@@ -72,10 +72,10 @@ func (a *agenda) load(v *state.View, now uint64, all bool) error {
 	return err
 }
 
-// takeDue takes the jobs that are due, the longest overdue first.
-func (a *agenda) takeDue(now uint64, most int) (jobs []uint32) {
-	for len(jobs) < most {
-		first, ok := a.times.Min()
+// takeDue removes and returns up to limit due jobs, earliest first.
+func (a *agenda) takeDue(now uint64, limit int) (jobs []uint32) {
+	for len(jobs) < limit {
+		first, ok := a.byTime.Min()
 		if !ok || first.at > now {
 			break
 		}
@@ -85,22 +85,23 @@ func (a *agenda) takeDue(now uint64, most int) (jobs []uint32) {
 	return jobs
 }
 
-// hasDueBy tells whether a job is due up to a time.
+// hasDueBy reports whether any job is due at or before until.
 func (a *agenda) hasDueBy(until uint64) bool {
-	first, ok := a.times.Min()
+	first, ok := a.byTime.Min()
 	return ok && first.at <= until
 }
 
-// listAhead gives jobs that are due up to a time, from where the call before has ended.
-func (a *agenda) listAhead(until uint64, most int) (jobs []uint32) {
-	from := a.ahead
-	a.ahead = entry{at: until + 1}
-	a.times.Ascend(from, func(e entry) bool {
+// listAhead returns up to limit jobs that are due by until, without removing them. It resumes where the
+// previous call stopped.
+func (a *agenda) listAhead(until uint64, limit int) (jobs []uint32) {
+	from := a.aheadCursor
+	a.aheadCursor = agendaEntry{at: until + 1}
+	a.byTime.Ascend(from, func(e agendaEntry) bool {
 		if e.at > until {
 			return false
 		}
-		if len(jobs) == most {
-			a.ahead = e
+		if len(jobs) == limit {
+			a.aheadCursor = e
 			return false
 		}
 		jobs = append(jobs, e.job)

@@ -100,7 +100,7 @@ func describeNotice(v *state.View, a *table.Alarm, number uint64, n *table.Notic
 		Text: table.DisplayReason(strings.TrimSpace(n.Text)), Alarm: a.Name, Number: number,
 	}
 
-	for _, t := range troubles {
+	for _, t := range troubleCodes {
 		if !n.Well && n.Trouble == t.bit {
 			notice.Code = t.code
 		}

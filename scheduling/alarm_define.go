@@ -16,50 +16,50 @@ import (
 	"nekoq/services/replica"
 )
 
-// The codes of notices by their bits.
-var troubles = []struct {
+// troubleCodes maps the stored bits of alert conditions to their codes in the API.
+var troubleCodes = []struct {
 	bit  uint8
 	code string
 }{{table.TroubleFailed, "failed"}, {table.TroubleLate, "late"}, {table.TroubleSkipped, "skipped"}, {table.TroubleMissing, "missing"}}
 
-func (s *Service) shownAlarm(a *table.Alarm) *api.Alarm {
-	shown := &api.Alarm{Alarm: a.Name, Area: a.Area, Failures: int(a.Failures), Silence: span(a.Silence), URL: outgoing.RedactURL(a.URL), Topic: a.Topic, Changed: shownStamp(&a.Stamp)}
-	shown.Owner, shown.Blocked = a.EffectiveOwner().User, owner.Reason(s.alerts.CheckOwner(s.alarmReceiver(a)))
+func (s *Service) alarmToAPI(a *table.Alarm) *api.Alarm {
+	out := &api.Alarm{Alarm: a.Name, Area: a.Area, Failures: int(a.Failures), Silence: span(a.Silence), URL: outgoing.RedactURL(a.URL), Topic: a.Topic, Changed: shownStamp(&a.Stamp)}
+	out.Owner, out.Blocked = a.EffectiveOwner().User, owner.Reason(s.alerts.CheckOwner(s.alarmReceiver(a)))
 	for name, value := range a.Labels {
-		shown.Labels = append(shown.Labels, name+"="+value)
+		out.Labels = append(out.Labels, name+"="+value)
 	}
-	shown.Labels = sorted(shown.Labels)
-	for _, t := range troubles {
+	out.Labels = sortedUnique(out.Labels)
+	for _, t := range troubleCodes {
 		if a.On&t.bit != 0 {
-			shown.On = append(shown.On, t.code)
+			out.On = append(out.On, t.code)
 		}
 	}
 	if a.Secret != "" {
-		shown.Secret = hidden
+		out.Secret = hidden
 	}
-	return shown
+	return out
 }
 
-// SetAlarm creates or changes an alarm.
-func (s *Service) SetAlarm(ctx context.Context, r *api.Alarm) (*api.Alarm, error) {
-	if err := api.CheckName("alarm", r.Alarm); err != nil {
+// SetAlarm creates or replaces an alarm, which is an alert rule for jobs.
+func (s *Service) SetAlarm(ctx context.Context, req *api.Alarm) (*api.Alarm, error) {
+	if err := api.CheckName("alarm", req.Alarm); err != nil {
 		return nil, err
 	}
-	if err := (notify.Destination{URL: r.URL, Topic: r.Topic}).Check(); err != nil {
+	if err := (notify.Destination{URL: req.URL, Topic: req.Topic}).Check(); err != nil {
 		return nil, err
 	}
-	if _, err := signingKeys(r.Secret); err != nil {
+	if _, err := signingKeys(req.Secret); err != nil {
 		return nil, err
 	}
-	if r.Failures < 0 || r.Failures > 1000 {
-		return nil, errs.Invalid("failures", r.Failures, "1 to 1000")
+	if req.Failures < 0 || req.Failures > 1000 {
+		return nil, errs.Invalid("failures", req.Failures, "1 to 1000")
 	}
-	if r.Silence < 0 || r.Silence > 0 && time.Duration(r.Silence) < time.Minute {
-		return nil, errs.Invalid("silence", r.Silence, "1m or more")
+	if req.Silence < 0 || req.Silence > 0 && time.Duration(req.Silence) < time.Minute {
+		return nil, errs.Invalid("silence", req.Silence, "1m or more")
 	}
 
-	a := table.Alarm{Name: r.Alarm, Area: r.Area, Failures: uint64(cmp.Or(r.Failures, 1)), Silence: uint64(time.Duration(r.Silence).Milliseconds()), URL: r.URL, Secret: r.Secret, Topic: r.Topic}
-	for _, label := range r.Labels {
+	a := table.Alarm{Name: req.Alarm, Area: req.Area, Failures: uint64(cmp.Or(req.Failures, 1)), Silence: uint64(time.Duration(req.Silence).Milliseconds()), URL: req.URL, Secret: req.Secret, Topic: req.Topic}
+	for _, label := range req.Labels {
 		name, value, ok := strings.Cut(label, "=")
 		if !ok {
 			return nil, errs.Invalid("labels", label, "NAME=VALUE, such as team=shop")
@@ -69,9 +69,9 @@ func (s *Service) SetAlarm(ctx context.Context, r *api.Alarm) (*api.Alarm, error
 		}
 		a.Labels[name] = value
 	}
-	for _, code := range r.On {
+	for _, code := range req.On {
 		bit := uint8(0)
-		for _, t := range troubles {
+		for _, t := range troubleCodes {
 			if t.code == code {
 				bit = t.bit
 			}
@@ -89,16 +89,16 @@ func (s *Service) SetAlarm(ctx context.Context, r *api.Alarm) (*api.Alarm, error
 		return nil, err
 	}
 	stored, _, err := replica.SubmitFor[table.Alarm](ctx, s.replica, table.KindSetAlarm, &a)
-	return s.shownAlarm(&stored), err
+	return s.alarmToAPI(&stored), err
 }
 
-// ListAlarms gives all alarms.
+// ListAlarms returns all alarms.
 func (s *Service) ListAlarms(ctx context.Context, _ *operation.Empty) (*api.AlarmList, error) {
 	list := &api.AlarmList{Alarms: []api.Alarm{}}
-	return list, listNamed(ctx, s, table.Alarms, func(a *table.Alarm) { list.Alarms = append(list.Alarms, *s.shownAlarm(a)) })
+	return list, listNamed(ctx, s, table.Alarms, func(a *table.Alarm) { list.Alarms = append(list.Alarms, *s.alarmToAPI(a)) })
 }
 
 // DeleteAlarm deletes an alarm.
-func (s *Service) DeleteAlarm(ctx context.Context, r *api.AlarmRequest) (*api.Deleted, error) {
-	return s.deleteNamed(ctx, table.KindDeleteAlarm, r.Alarm)
+func (s *Service) DeleteAlarm(ctx context.Context, req *api.AlarmRequest) (*api.Deleted, error) {
+	return s.deleteNamed(ctx, table.KindDeleteAlarm, req.Alarm)
 }

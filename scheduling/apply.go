@@ -13,7 +13,7 @@ import (
 	"nekoq/services/state"
 )
 
-// checkApplyWork ends an apply whose first jobs took too much work to check, or whose caller has left.
+// checkApplyWork aborts an Apply if validating the jobs so far exceeded maxApplyWork, or if ctx has ended.
 func checkApplyWork(ctx context.Context, jobs, work int) error {
 	if work > maxApplyWork {
 		return errs.New(errs.TooLarge, "jobs: validating the first %d took %d bytes of work, over the limit of %d per request; apply them in batches", jobs, work, maxApplyWork).
@@ -25,10 +25,10 @@ func checkApplyWork(ctx context.Context, jobs, work int) error {
 	return nil
 }
 
-// Apply brings jobs to what files say.
-func (s *Service) Apply(ctx context.Context, r *api.ApplyRequest) (*api.Applied, error) {
-	if len(r.Jobs) > api.MaxApply {
-		return nil, errs.New(errs.TooManyOps, "jobs: %d in one request, over the limit of %d; apply them in batches", len(r.Jobs), api.MaxApply).With(errs.Detail{Field: "jobs"})
+// Apply atomically creates and updates a list of jobs, optionally prunes other jobs, and returns the differences.
+func (s *Service) Apply(ctx context.Context, req *api.ApplyRequest) (*api.Applied, error) {
+	if len(req.Jobs) > api.MaxApply {
+		return nil, errs.New(errs.TooManyOps, "jobs: %d in one request, over the limit of %d; apply them in batches", len(req.Jobs), api.MaxApply).With(errs.Detail{Field: "jobs"})
 	}
 	view, err := s.view(ctx, false)
 	if err != nil {
@@ -43,25 +43,25 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyRequest) (*api.Applied,
 
 	applied := &api.Applied{Changes: []api.JobChange{}}
 	work, diffBytes, size := 0, 0, int64(0)
-	for i := range r.Jobs {
+	for i := range req.Jobs {
 		if err := checkApplyWork(ctx, i, work); err != nil {
 			return nil, err
 		}
-		j := &r.Jobs[i]
+		j := &req.Jobs[i]
 		area := api.AreaOf(j.Area)
-		d, err := s.define(ctx, view, area, j.Name, &j.JobSpec, &work)
+		d, err := s.buildDefinition(ctx, view, area, j.Name, &j.JobSpec, &work)
 		if err != nil {
 			e := *errs.From(err)
 			e.Message = "job " + area + "/" + j.Name + ": " + e.Message
-			return nil, inJob(&e, i)
+			return nil, withJobIndex(&e, i)
 		}
 		set.Jobs = append(set.Jobs, *d)
-		change, err := s.compare(ctx, view, d)
+		change, err := s.describeChange(ctx, view, d)
 		if err != nil {
 			return nil, err
 		}
 
-		// A small definition may replace a large one, which the diff shows.
+		// The request's size does not bound the diffs, because a small definition may replace a large one.
 		if n := jsonSize(change.Diff); diffBytes+n > maxDiffBytes {
 			change.Diff, change.DiffOmitted = nil, true
 		} else {
@@ -74,31 +74,31 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyRequest) (*api.Applied,
 		applied.Changes = append(applied.Changes, *change)
 	}
 
-	if set.Delete, applied.More, err = pruned(view, r.Prune, set.Jobs); err != nil {
+	if set.Delete, applied.More, err = jobsToPrune(view, req.Prune, set.Jobs); err != nil {
 		return nil, err
 	}
 	for _, d := range set.Delete {
 		applied.Changes = append(applied.Changes, api.JobChange{Area: d.Area, Name: d.Name, Action: "deleted"})
 	}
 
-	// In a transaction, an earlier step may create what the jobs need.
-	if r.DryRun || !replica.IsStep(ctx) {
+	// Leave the check to the applier in a transaction, where an earlier step may create what the jobs need.
+	if req.DryRun || !replica.IsStep(ctx) {
 		if job, err := set.Check(view, s.hasArea, view.ClusterVersion() >= 2); err != nil {
-			return nil, inJob(err, job)
+			return nil, withJobIndex(err, job)
 		}
 	}
 	if err := expectJSON(ctx, int(memory.SizeOf(applied))); err != nil {
 		return nil, err
 	}
-	if r.DryRun {
+	if req.DryRun {
 		return applied, nil
 	}
 
-	became, res, err := replica.SubmitFor[table.Outcome](ctx, s.replica, table.KindSet, &set)
+	outcome, res, err := replica.SubmitFor[table.Outcome](ctx, s.replica, table.KindSet, &set)
 	if err != nil {
 		return nil, err
 	}
-	for i, b := range became.Jobs {
+	for i, b := range outcome.Jobs {
 		applied.Changes[i].Action, applied.Changes[i].Version = []string{"unchanged", "created", "changed"}[b.Action], b.Version
 	}
 	if res.Changed {
@@ -108,34 +108,35 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyRequest) (*api.Applied,
 }
 
 // inJob adds the index of the job at fault to an error, so that the client can name its file and line.
-func inJob(err error, index int) error {
+func withJobIndex(err error, index int) error {
 	if index < 0 {
 		return err
 	}
 	return errs.From(err).With(errs.Detail{Field: fmt.Sprintf("jobs[%d]", index)})
 }
 
-// pruned returns the jobs of a choice that are not among those to keep, as many as one command takes.
-func pruned(v *state.View, choice *api.Choice, keep []table.Definition) (gone []table.Deletion, more bool, err error) {
+// jobsToPrune returns the jobs that match choice and are not in keep. more is true if they did not all
+// fit into one command.
+func jobsToPrune(v *state.View, choice *api.Choice, keep []table.Definition) (deletions []table.Deletion, more bool, err error) {
 	if choice == nil {
 		return nil, false, nil
 	}
-	named := map[string]bool{}
+	kept := map[string]bool{}
 	for i := range keep {
-		named[keep[i].Area+"/"+keep[i].Name] = true
+		kept[keep[i].Area+"/"+keep[i].Name] = true
 	}
 
 	err = eachJob(v, choice, nil, func(_ []byte, _ uint32, head *table.Head, _ *table.Plan) bool {
-		if !named[head.Area+"/"+head.Name] {
-			gone = append(gone, table.Deletion{Area: head.Area, Name: head.Name})
+		if !kept[head.Area+"/"+head.Name] {
+			deletions = append(deletions, table.Deletion{Area: head.Area, Name: head.Name})
 		}
-		return len(gone) <= table.MaxSet
+		return len(deletions) <= table.MaxSet
 	})
-	return gone[:min(len(gone), table.MaxSet)], len(gone) > table.MaxSet, err
+	return deletions[:min(len(deletions), table.MaxSet)], len(deletions) > table.MaxSet, err
 }
 
-// compare returns what a definition changes.
-func (s *Service) compare(ctx context.Context, v *state.View, d *table.Definition) (*api.JobChange, error) {
+// describeChange compares a definition with the job's newest stored version.
+func (s *Service) describeChange(ctx context.Context, v *state.View, d *table.Definition) (*api.JobChange, error) {
 	change := &api.JobChange{Area: d.Area, Name: d.Name, Action: "created"}
 	job, exists := table.FindJob(v, d.Area, d.Name)
 	if !exists {

@@ -15,29 +15,29 @@ import (
 	"nekoq/services/memory"
 )
 
-// A short template can compute texts of any size without printing them, and loops inside loops take
-// any time. So the result of each of its commands goes through rendering.Spend, and all texts of a
-// run share one budget.
+// A short template can compute arbitrarily large strings without printing them, and nested loops can run
+// for arbitrarily long. So the result of each template command (one stage of a pipeline) passes through
+// rendering.Spend, and all texts of a run share one budget.
 
 const (
-	maxTextBytes   = 1 << 20 // of one rendered text, and of the arguments of one function
-	maxOutputBytes = 2 << 20 // of all texts of a run
-	maxWorkBytes   = 4 << 20 // of all results of commands in a run
+	maxTextBytes   = 1 << 20 // per rendered text, and for the arguments of one function call
+	maxOutputBytes = 2 << 20 // all rendered texts of a run
+	maxWorkBytes   = 4 << 20 // all intermediate results of a run
 	maxRenderTime  = 5 * time.Second
-	maxApplyWork   = 64 << 20 // of checking all jobs of one apply
+	maxApplyWork   = 64 << 20 // validating all jobs of one Apply
 
 	maxCommands  = 10_000 // in all templates of a definition
 	maxArguments = 16
-	itemCost     = 64 // what a command, a text or an entry of a map counts beside its bytes
+	itemCost     = 64 // fixed cost of a command, text or map entry
 
-	templateBytes = 2048 // of memory, for an empty template
+	templateBytes = 2048 // memory of an empty template
 
-	// Nearly all runs stay within these. So must a routing key, which the leader renders.
+	// Nearly all runs stay within the small budget. A routing key must, because the leader renders it.
 	smallOutputBytes = 16 << 10
 	smallWorkBytes   = 64 << 10
 )
 
-// budget is what the texts of one run may take together.
+// budget limits the output, intermediate results and time for rendering the texts of one run.
 type budget struct {
 	output, maxOutput int
 	work, maxWork     int
@@ -65,7 +65,7 @@ func (b *budget) addWork(n int) error {
 		return b.exceed("the templates of a run exceed the limit of %d computed bytes or %d steps in total; use fewer or simpler ones", b.maxWork, b.maxWork/itemCost)
 	}
 
-	// Comparisons take time and have no large result.
+	// Limit the time as well, because comparisons can be slow without having a large result.
 	if now := time.Now(); b.deadline.IsZero() {
 		b.deadline = now.Add(maxRenderTime)
 	} else if now.After(b.deadline) {
@@ -74,7 +74,7 @@ func (b *budget) addWork(n int) error {
 	return nil
 }
 
-// output collects one text within a budget.
+// output collects one rendered text within a budget, and the positions of the values to escape.
 type output struct {
 	text   strings.Builder
 	values []escape.Value
@@ -89,7 +89,7 @@ func (o *output) Write(b []byte) (int, error) {
 	return o.text.Write(b)
 }
 
-// grow counts n bytes beyond those that were written.
+// grow charges n more bytes of output to the budget.
 func (o *output) grow(n int) error {
 	if o.text.Len()+n > maxTextBytes {
 		return o.budget.exceed("a rendered text exceeds the limit of %d bytes", maxTextBytes)
@@ -97,14 +97,14 @@ func (o *output) grow(n int) error {
 	return o.budget.addOutput(n)
 }
 
-// rendering is what a template gets as $.
+// rendering is the data on which a template executes, available as $.
 type rendering struct {
 	known
 	run *assignment
 	out *output
 }
 
-// Spend counts a result and passes it on. It is exported for package template.
+// Spend charges a result to the budget and returns it unchanged. It is exported for package template.
 func (r *rendering) Spend(result any) (any, error) {
 	return result, r.out.budget.addWork(itemCost + sizeOf(result))
 }
@@ -113,7 +113,7 @@ func sizeOf(value any) int {
 	switch v := reflect.ValueOf(value); v.Kind() {
 	case reflect.String, reflect.Slice:
 		return v.Len()
-	case reflect.Map: // a loop over it sorts it, and its body may have no command
+	case reflect.Map: // ranging over a map sorts it, even if the loop body has no command
 		return itemCost * v.Len()
 	}
 	return 0
@@ -126,17 +126,18 @@ type compiler struct {
 	source    int // bytes of all templates
 	templates int
 	commands  int
-	lookups   int // of parameters and labels
+	lookups   int // reads of parameters and labels
 	params    paramUse
 	usesRaw   bool
 }
 
-// memory is about how many bytes the compiled templates take.
+// memory estimates the size of the compiled templates in bytes.
 func (c *compiler) memory() int {
 	return templateBytes*c.templates + 512*(c.commands+c.lookups) + c.source
 }
 
-// meter turns each command of a template into "command | $.Spend", and has rendering print each result.
+// meter rewrites each command of a template to "command | $.Spend", and appends $.Insert or $.InsertTime
+// to each action that prints a value.
 func (c *compiler) meter(nodes ...parse.Node) (err error) {
 	for _, node := range nodes {
 		switch n := node.(type) {
@@ -188,8 +189,8 @@ func (c *compiler) meterPipeline(pipe *parse.PipeNode) error {
 	return nil
 }
 
-// templateFunctions has those whose result can be much larger than an argument. Spend sees a result
-// only when it is in memory, so they check their arguments first.
+// templateFunctions holds bounded versions of the functions whose result can be much larger than one
+// argument. Spend sees a result only after it was allocated, so these check their arguments first.
 var templateFunctions = template.FuncMap{
 	"print":    boundedPrint(fmt.Sprint),
 	"println":  boundedPrint(fmt.Sprintln),
@@ -238,10 +239,11 @@ func boundedJSON(v any) (jsonText, error) {
 	return jsonText(b), err
 }
 
-// largeVerb finds verbs that make much of little: wide ones, and those that use an argument again.
+// largeVerb matches format verbs that amplify their input: those with a large or variable width, or an
+// argument index.
 var largeVerb = regexp.MustCompile(`%[-+# .0-9]*([*\[]|[0-9]{3})`)
 
-// boundedPrintf is printf, of which one call can't go far beyond the budget.
+// boundedPrintf is printf, restricted so that one call cannot exceed the budget by much.
 func boundedPrintf(format string, args ...any) (any, error) {
 	if largeVerb.MatchString(format) {
 		return "", errors.New("the maximum width is 99, and * and [n] are not supported")

@@ -14,8 +14,8 @@ import (
 	"nekoq/scheduling/internal/table"
 )
 
-// command runs a program. What it writes goes into the run's log line by line.
-func (n *node) command(ctx context.Context, a *assignment, texts *rendered) table.Ending {
+// runCommand executes the program of a command target, and copies its output to the run's log line by line.
+func (n *executor) runCommand(ctx context.Context, a *assignment, texts *rendered) table.Ending {
 	failed := func(reason string) table.Ending {
 		return table.Ending{Outcome: table.Failed, Status: -1, Reason: reason}
 	}
@@ -24,23 +24,23 @@ func (n *node) command(ctx context.Context, a *assignment, texts *rendered) tabl
 		return failed(target.Program + " is not listed in scheduling.commands on this node")
 	}
 
-	program := exec.CommandContext(ctx, target.Program, texts.args...)
-	program.Dir, program.Stdin = target.Dir, strings.NewReader(texts.stdin)
-	program.Env = []string{"PATH=/usr/local/bin:/usr/bin:/bin", "NEKOQ_JOB=" + a.known.Area + "/" + a.known.Job, "NEKOQ_RUN=" + a.known.Run}
-	program.Env = append(program.Env, "NEKOQ_FENCING_TOKEN="+strconv.FormatUint(a.run.Token, 10))
-	program.Env = append(program.Env, a.run.Trace.Environ()...)
+	cmd := exec.CommandContext(ctx, target.Program, texts.args...)
+	cmd.Dir, cmd.Stdin = target.Dir, strings.NewReader(texts.stdin)
+	cmd.Env = []string{"PATH=/usr/local/bin:/usr/bin:/bin", "NEKOQ_JOB=" + a.known.Area + "/" + a.known.Job, "NEKOQ_RUN=" + a.known.Run}
+	cmd.Env = append(cmd.Env, "NEKOQ_FENCING_TOKEN="+strconv.FormatUint(a.run.Token, 10))
+	cmd.Env = append(cmd.Env, a.run.Trace.Environ()...)
 	for name, value := range texts.env {
-		program.Env = append(program.Env, name+"="+value)
+		cmd.Env = append(cmd.Env, name+"="+value)
 	}
-	ownGroup(program)
-	program.WaitDelay = 5 * time.Second
+	killGroupOnCancel(cmd)
+	cmd.WaitDelay = 5 * time.Second
 	secrets := redactorOf(a.spec, texts)
-	out := &lineWriter{left: n.cfg.Load().MaxAnswer, write: func(text string) { n.write(a.key, a.run.Attempt, secrets.Text(text)) }}
-	program.Stdout, program.Stderr = out, out
+	out := &lineWriter{bytesLeft: n.cfg.Load().MaxAnswer, write: func(text string) { n.appendLog(a.key, a.run.Attempt, secrets.Text(text)) }}
+	cmd.Stdout, cmd.Stderr = out, out
 
-	err := program.Run()
+	err := cmd.Run()
 	if errors.Is(err, exec.ErrWaitDelay) {
-		err = nil // it has ended well, and something that it left behind holds its output
+		err = nil // the program succeeded, but a child process still holds its output pipe
 	}
 	out.flush()
 	end := table.Ending{Outcome: table.Succeeded, Output: secrets.Text(out.last)}
@@ -53,61 +53,62 @@ func (n *node) command(ctx context.Context, a *assignment, texts *rendered) tabl
 	return end
 }
 
-// lineWriter hands text over in whole lines, or in pieces of 4 KiB, up to a bound.
+// lineWriter passes its input to write in whole lines, or as a partial line once 4 KiB are pending. It
+// discards the input after bytesLeft is used up.
 type lineWriter struct {
-	mu    sync.Mutex
-	write func(text string)
-	left  int64
-	rest  []byte
-	last  string // the end of all
+	mu        sync.Mutex
+	write     func(text string)
+	bytesLeft int64
+	pending   []byte
+	last      string // the final lastBytes of the input, even if discarded
 }
 
-const piece = 4 << 10
+const maxPartialLineBytes = 4 << 10
 
-// lastBytes is more than a run keeps as its output, so that a secret is hidden before it is cut.
+// lastBytes exceeds the output that a run stores, so that secrets are redacted before the output is truncated.
 const lastBytes = 2 * table.MaxOutput
 
-// truncatedNote ends the part of an output or a response that a log keeps.
+// truncatedNote is appended to a run's log where an output or a response was truncated.
 const truncatedNote = "… output truncated (scheduling.max_answer_bytes)\n"
 
-// Write implements io.Writer. It takes everything, so that the program goes on.
+// Write implements io.Writer. It never fails, so the program keeps running after the limit is reached.
 func (w *lineWriter) Write(b []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.last = w.last + string(b[max(0, len(b)-lastBytes):])
 	w.last = w.last[max(0, len(w.last)-lastBytes):]
 
-	w.rest = append(w.rest, b...)
-	end := strings.LastIndexByte(string(w.rest), '\n') + 1
-	if end == 0 && len(w.rest) >= piece {
-		end = len(w.rest)
-		for back := 1; back < utf8.UTFMax && !utf8.Valid(w.rest[end-back:end]); back++ {
-			if utf8.RuneStart(w.rest[end-back]) {
+	w.pending = append(w.pending, b...)
+	end := strings.LastIndexByte(string(w.pending), '\n') + 1
+	if end == 0 && len(w.pending) >= maxPartialLineBytes {
+		end = len(w.pending)
+		for back := 1; back < utf8.UTFMax && !utf8.Valid(w.pending[end-back:end]); back++ {
+			if utf8.RuneStart(w.pending[end-back]) {
 				end -= back
 				break
 			}
 		}
 	}
-	w.hand(end)
+	w.emit(end)
 	return len(b), nil
 }
 
 func (w *lineWriter) flush() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.hand(len(w.rest))
+	w.emit(len(w.pending))
 }
 
-func (w *lineWriter) hand(end int) {
+func (w *lineWriter) emit(end int) {
 	if end == 0 {
 		return
 	}
-	if text := w.rest[:min(int64(end), w.left)]; len(text) > 0 {
-		w.left -= int64(len(text))
+	if text := w.pending[:min(int64(end), w.bytesLeft)]; len(text) > 0 {
+		w.bytesLeft -= int64(len(text))
 		w.write(strings.ToValidUTF8(string(text), "�"))
-		if w.left == 0 {
+		if w.bytesLeft == 0 {
 			w.write(truncatedNote)
 		}
 	}
-	w.rest = append(w.rest[:0], w.rest[end:]...)
+	w.pending = append(w.pending[:0], w.pending[end:]...)
 }

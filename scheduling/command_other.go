@@ -4,5 +4,5 @@ package scheduling
 
 import "os/exec"
 
-// ownGroup does nothing here: what a program has started goes on when it is ended.
-func ownGroup(*exec.Cmd) {}
+// killGroupOnCancel does nothing on this platform, so a program's children outlive it.
+func killGroupOnCancel(*exec.Cmd) {}

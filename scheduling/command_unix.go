@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// ownGroup has a program end with all that it has started.
-func ownGroup(program *exec.Cmd) {
-	program.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	program.Cancel = func() error { return syscall.Kill(-program.Process.Pid, syscall.SIGKILL) }
+// killGroupOnCancel runs cmd in its own process group, so that cancelling it also kills its children.
+func killGroupOnCancel(cmd *exec.Cmd) {
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 }

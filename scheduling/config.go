@@ -7,7 +7,7 @@ import (
 	"nekoq/services/errs"
 )
 
-// Config is the section [scheduling].
+// Config holds the settings of the [scheduling] section.
 type Config struct {
 	Tick        time.Duration `koanf:"tick" doc:"Interval at which the leader checks for jobs that are due. Runs start at most this late; a shorter interval uses more CPU."`
 	Slots       int           `koanf:"slots" doc:"Maximum job requests, messages and commands that this node executes concurrently."`
@@ -21,7 +21,7 @@ type Config struct {
 	LogAge      time.Duration `koanf:"log_age" doc:"Retention period of run logs."`
 }
 
-// DefaultConfig gives the values that are used where nothing is set.
+// DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{
 		Tick: 50 * time.Millisecond, Slots: 2000, NodeLease: 10 * time.Second, WorkerLease: 30 * time.Second, KillGrace: 10 * time.Second, MaxWait: 10 * time.Minute,
@@ -29,20 +29,20 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate gives every mistake, each with the path of the field relative to the section.
+// Validate returns an error for each invalid setting, with the field's path relative to the section.
 func (c Config) Validate() []error {
-	var bad errs.Limits
-	bad.Time("tick", c.Tick, 10*time.Millisecond, time.Minute)
-	bad.Number("slots", int64(c.Slots), 1, 100_000, "")
-	bad.Time("node_lease", c.NodeLease, time.Second, time.Hour)
-	bad.Time("worker_lease", c.WorkerLease, time.Second, time.Hour)
-	bad.Time("kill_grace", c.KillGrace, 100*time.Millisecond, time.Hour)
-	bad.Time("max_wait", c.MaxWait, time.Second, time.Hour)
+	var problems errs.Limits
+	problems.Time("tick", c.Tick, 10*time.Millisecond, time.Minute)
+	problems.Number("slots", int64(c.Slots), 1, 100_000, "")
+	problems.Time("node_lease", c.NodeLease, time.Second, time.Hour)
+	problems.Time("worker_lease", c.WorkerLease, time.Second, time.Hour)
+	problems.Time("kill_grace", c.KillGrace, 100*time.Millisecond, time.Hour)
+	problems.Time("max_wait", c.MaxWait, time.Second, time.Hour)
 	for _, program := range c.Commands {
-		bad.Want(filepath.IsAbs(program) && filepath.Clean(program) == program, "commands", program, "absolute paths of programs, such as /usr/bin/pg_dump")
+		problems.Want(filepath.IsAbs(program) && filepath.Clean(program) == program, "commands", program, "absolute paths of programs, such as /usr/bin/pg_dump")
 	}
-	bad.Number("max_answer_bytes", c.MaxAnswer, 1<<10, 1<<30, "bytes")
-	bad.Number("log_bytes", c.LogBytes, 32<<20, 1<<50, "bytes")
-	bad.Time("log_age", c.LogAge, time.Minute, 10*365*24*time.Hour)
-	return bad
+	problems.Number("max_answer_bytes", c.MaxAnswer, 1<<10, 1<<30, "bytes")
+	problems.Number("log_bytes", c.LogBytes, 32<<20, 1<<50, "bytes")
+	problems.Time("log_age", c.LogAge, time.Minute, 10*365*24*time.Hour)
+	return problems
 }

@@ -15,8 +15,8 @@ import (
 	"nekoq/services/watch"
 )
 
-// Subjects gives jobs to the stream of changes: jobs names those whose definition has changed,
-// runs those of which a run has ended. After the colon stands an area, or none for all.
+// Subjects returns the scheduler's subjects for the change stream. "jobs" reports jobs that changed, and
+// "runs" jobs that finished a run. A suffix ":AREA" restricts either to one area.
 func (s *Service) Subjects() []console.Subject {
 	subject := func(kind string, topic watch.Topic) console.Subject {
 		return console.Subject{
@@ -29,7 +29,7 @@ func (s *Service) Subjects() []console.Subject {
 
 				filter := watch.Filter{Topic: topic}
 				if area != "" {
-					filter.Start, filter.End = []byte(area+"/"), []byte(area+"0") // 0 follows /
+					filter.Start, filter.End = []byte(area+"/"), []byte(area+"0") // '0' is the byte after '/'
 				}
 				return console.Events{Filter: filter, Change: func(e *watch.Event) (console.NamedChange, bool) {
 					change, _ := e.Data.(table.JobEvent)
@@ -42,7 +42,7 @@ func (s *Service) Subjects() []console.Subject {
 	return []console.Subject{subject("jobs", table.TopicJobs), subject("runs", table.TopicRuns)}
 }
 
-// Finders gives jobs to the search.
+// Finders lets the console search jobs by name and description.
 func (s *Service) Finders() []console.Finder {
 	return []console.Finder{{Kind: "jobs", Find: func(ctx context.Context, q *console.Query) error {
 		view, err := s.view(ctx, true)
@@ -57,18 +57,18 @@ func (s *Service) Finders() []console.Finder {
 				return false
 			}
 
-			rank, about := q.Match(head.Name), ""
+			rank, description := q.Match(head.Name), ""
 			if rank == console.None {
 				stored, _, err := table.ReadVersion(view, job, head.Version)
-				if spec, specErr := readSpec(stored.Definition); err == nil && specErr == nil {
-					about = spec.Description
-					rank = min(q.Match(about), console.InContents)
+				if spec, specErr := decodeSpec(stored.Definition); err == nil && specErr == nil {
+					description = spec.Description
+					rank = min(q.Match(description), console.InContents)
 				}
 			}
 
 			if rank != console.None {
 				q.Found(console.Found{
-					Name: head.Name, Where: "area " + head.Area, Snippet: about, Rank: rank, Link: console.Link("jobs", head.Area+"/"+head.Name),
+					Name: head.Name, Where: "area " + head.Area, Snippet: description, Rank: rank, Link: console.Link("jobs", head.Area+"/"+head.Name),
 					Needs: api.GetJob.Needs(&api.JobRequest{Area: head.Area, Job: head.Name}),
 				})
 			}
@@ -77,17 +77,17 @@ func (s *Service) Finders() []console.Finder {
 	}}}
 }
 
-// Rules say when jobs need attention.
+// Rules returns the console's checks for jobs that need attention.
 func (s *Service) Rules() []console.Rule {
-	return []console.Rule{{Code: "jobs_failing", Judge: s.judgeFailing}, {Code: "no_worker", Judge: s.judgeQueues}, {Code: owner.Code, Judge: s.blockedNotices}}
+	return []console.Rule{{Code: "jobs_failing", Judge: s.failingJobNotices}, {Code: "no_worker", Judge: s.noWorkerNotices}, {Code: owner.Code, Judge: s.blockedNotices}}
 }
 
-// ruleAge is how old the figures may be by which rules judge: they are asked often.
-const ruleAge = 30 * time.Second
+// monitoringMaxAge is the maximum age of the overview for console rules and metrics, which are evaluated often.
+const monitoringMaxAge = 30 * time.Second
 
-func (s *Service) judgeFailing(ctx context.Context) []console.Notice {
-	all, err := s.overviewOf(ctx, &api.Choice{}, ruleAge)
-	if err != nil || all.Failing == 0 {
+func (s *Service) failingJobNotices(ctx context.Context) []console.Notice {
+	totals, err := s.cachedOverview(ctx, &api.Choice{}, monitoringMaxAge)
+	if err != nil || totals.Failing == 0 {
 		return nil
 	}
 
@@ -104,8 +104,8 @@ func (s *Service) judgeFailing(ctx context.Context) []console.Notice {
 		return nil // the jobs have recovered since the overview was cached
 	}
 
-	text := fmt.Sprintf("The last run of %d jobs failed, including %s", all.Failing, name)
-	if all.Failing == 1 {
+	text := fmt.Sprintf("The last run of %d jobs failed, including %s", totals.Failing, name)
+	if totals.Failing == 1 {
 		text = "The last run of " + name + " failed"
 	}
 	return []console.Notice{{
@@ -114,12 +114,12 @@ func (s *Service) judgeFailing(ctx context.Context) []console.Notice {
 	}}
 }
 
-func (s *Service) judgeQueues(ctx context.Context) (notices []console.Notice) {
-	all, err := s.overviewOf(ctx, &api.Choice{}, ruleAge)
+func (s *Service) noWorkerNotices(ctx context.Context) (notices []console.Notice) {
+	totals, err := s.cachedOverview(ctx, &api.Choice{}, monitoringMaxAge)
 	if err != nil {
 		return nil
 	}
-	for _, q := range all.Queues {
+	for _, q := range totals.Queues {
 		if q.Workers == 0 {
 			notices = append(notices, console.Notice{
 				Code: "no_worker", Severity: console.Bad, Subject: "queue " + q.Area + "/" + q.Queue, Link: "/portal/jobs/workers",

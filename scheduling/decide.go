@@ -9,36 +9,36 @@ import (
 	"nekoq/scheduling/internal/table"
 )
 
-// maxRuns is the number of runs that one decision starts for a job. Earlier due times are skipped.
-const maxRuns = 1_000
+// maxRunsPerDecision limits the runs that one decision starts for a job. Earlier due times are skipped.
+const maxRunsPerDecision = 1_000
 
 func timeOf(ms uint64) time.Time { return time.UnixMilli(int64(ms)).UTC() }
 
 func millis(t time.Time) uint64 { return uint64(max(t.UnixMilli(), 0)) }
 
-// decide works out what becomes of the due times of a job from its cursor up to now: which run,
-// which are skipped, and when the next one is. of gives the schedule of a version, nil for none.
-// ok is false when there is nothing to decide.
-func decide(now uint64, head *table.Head, plan *table.Plan, of func(version uint64) *schedule.Schedule) (f table.Firing, ok bool) {
+// decide determines which of a job's due times between its cursor and now run, which are skipped, and
+// when the job is due next. scheduleOf returns the schedule of a version, or nil if it has none. ok is
+// false if there is nothing to decide.
+func decide(now uint64, head *table.Head, plan *table.Plan, scheduleOf func(version uint64) *schedule.Schedule) (f table.Firing, ok bool) {
 	if plan.Next == 0 || plan.Next > now && !plan.Replan {
 		return f, false
 	}
-	for _, span := range plan.Past { // the time of the state never goes back, a leader's clock may
+	for _, span := range plan.Past { // the state's time is monotonic, but the leader's clock may be behind it
 		now = max(now, span.Until)
 	}
 	f = table.Firing{Cursor: plan.Cursor, Edit: plan.Edit, To: max(now, plan.Cursor)}
 	if head.Rules.AfterEnd {
-		decideAfterEnd(now, head, plan, of(head.Version), &f)
+		decideAfterEnd(now, head, plan, scheduleOf(head.Version), &f)
 		return f, true
 	}
 
-	current := of(head.Version)
+	current := scheduleOf(head.Version)
 	periods := make([]period, 0, len(plan.Past)+1)
 	after := plan.Cursor
 	for _, span := range append(slices.Clone(plan.Past), table.Span{Until: f.To, Version: head.Version, Paused: plan.Paused}) {
 		p := period{Span: span, after: after, schedule: current}
 		if span.Version != head.Version {
-			p.schedule = of(span.Version)
+			p.schedule = scheduleOf(span.Version)
 		}
 		if p.schedule != nil {
 			periods = append(periods, p)
@@ -62,24 +62,24 @@ func decide(now uint64, head *table.Head, plan *table.Plan, of func(version uint
 	return f, true
 }
 
-// period is a time in which a job had one schedule, and was either paused or not.
+// period is an interval during which a job's schedule and pause state did not change.
 type period struct {
 	table.Span
-	after    uint64 // where it starts, exclusive
+	after    uint64 // the start of the interval, exclusive
 	schedule *schedule.Schedule
 }
 
-// skip returns the row for the first due times of the period: at most limit, and none after until.
+// skip returns the range of the period's first due times: at most limit, and none after until.
 func (p *period) skip(until, limit uint64) table.Missed {
 	skipped := p.schedule.Skip(timeOf(p.after), timeOf(min(until, p.Until)), limit)
 	return table.Missed{From: millis(skipped.First), Until: millis(skipped.Last), Count: skipped.Count, Version: p.Version, Paused: p.Paused}
 }
 
-// addDueTimes adds the due times of periods to a decision. Those in a pause are skipped, and so are
-// the first misfires of the others; the rest run. A row stands for all due times between its first
-// and its last, so a pause splits the row of the misfires.
+// addDueTimes adds the due times of periods to f. Due times during a pause are skipped. Of the others,
+// the oldest are skipped up to the count misfires, and the rest run. A table.Missed covers every due time
+// in its range, so a pause splits the range of misfires.
 func addDueTimes(f *table.Firing, periods []period, misfires uint64) {
-	var rows []table.Missed // of misfires
+	var rows []table.Missed // ranges of misfires
 	extend := false
 	for _, p := range periods {
 		if p.Paused {
@@ -124,11 +124,11 @@ func countMisfires(now uint64, rules *table.Rules, countTo func(until uint64) ui
 	case rules.Missed == table.MissedAll:
 		skipped = max(min(olderThan(rules.MissedWindow), late), late-min(late, rules.MissedMost))
 	}
-	return max(skipped, total-min(total, maxRuns))
+	return max(skipped, total-min(total, maxRunsPerDecision))
 }
 
-// decideAfterEnd is decide for a job that is due some time after the end of its last run. Its
-// next due time is known when a run has ended.
+// decideAfterEnd is decide for a job that is due a fixed delay after its last run. Such a job has no next
+// due time while a run is open.
 func decideAfterEnd(now uint64, head *table.Head, plan *table.Plan, s *schedule.Schedule, f *table.Firing) {
 	idle := plan.Active+plan.Blocked == 0 && !plan.Paused && s != nil
 	if plan.Replan {

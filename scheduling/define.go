@@ -18,12 +18,13 @@ import (
 	"nekoq/services/state"
 )
 
-// define checks a job and gives it as it is stored. It adds what checking the templates took to work.
-func (s *Service) define(ctx context.Context, r state.Reader, area, name string, spec *api.JobSpec, work *int) (*table.Definition, error) {
+// buildDefinition validates a job and converts it to its stored form. It adds the cost of checking the
+// templates to *work.
+func (s *Service) buildDefinition(ctx context.Context, r state.Reader, area, name string, spec *api.JobSpec, work *int) (*table.Definition, error) {
 	if err := api.CheckName("job", name); err != nil {
 		return nil, err
 	}
-	if err := checkTexts(spec); err != nil {
+	if err := checkMetadata(spec); err != nil {
 		return nil, err
 	}
 	d := &table.Definition{Area: area, Name: name}
@@ -47,7 +48,7 @@ func (s *Service) define(ctx context.Context, r state.Reader, area, name string,
 			return nil, err
 		}
 		d.Rules.AfterEnd = spec.Schedule.AfterEnd != 0
-		d.Rules.Calendars = sorted(append(slices.Clone(spec.Schedule.Exclude), spec.Schedule.Include...))
+		d.Rules.Calendars = sortedUnique(append(slices.Clone(spec.Schedule.Exclude), spec.Schedule.Include...))
 		d.Rules.Schedule, _ = json.Marshal(spec.Schedule)
 	}
 	if d.Definition, err = s.encodeSpec(ctx, r, area, name, spec); err != nil {
@@ -60,13 +61,13 @@ func (s *Service) define(ctx context.Context, r state.Reader, area, name string,
 	return d, nil
 }
 
-func sorted(names []string) []string {
+func sortedUnique(names []string) []string {
 	slices.Sort(names)
 	return slices.Compact(names)
 }
 
-// readSpec reads a definition as it is stored.
-func readSpec(definition []byte) (*api.JobSpec, error) {
+// decodeSpec decodes a stored definition. Its secrets stay encrypted.
+func decodeSpec(definition []byte) (*api.JobSpec, error) {
 	spec := new(api.JobSpec)
 	if err := json.Unmarshal(definition, spec); err != nil {
 		return nil, errs.Damaged("the definition of a job", "%s", err)
@@ -74,7 +75,7 @@ func readSpec(definition []byte) (*api.JobSpec, error) {
 	return spec, nil
 }
 
-func checkTexts(spec *api.JobSpec) error {
+func checkMetadata(spec *api.JobSpec) error {
 	if len(spec.Description) > api.MaxText {
 		return errs.Invalid("description", spec.Description, "at most 256 bytes")
 	}
@@ -107,8 +108,8 @@ func checkParams(params map[string]string) error {
 	return nil
 }
 
-// among gives the place of a word in a list; "" is the first.
-func among(field, word string, words ...string) (uint8, error) {
+// parseEnum returns the index of word in words. The first word is the default for "".
+func parseEnum(field, word string, words ...string) (uint8, error) {
 	if word == "" {
 		return 0, nil
 	}
@@ -119,73 +120,74 @@ func among(field, word string, words ...string) (uint8, error) {
 	return uint8(i), nil
 }
 
-// bounded gives a duration in milliseconds, or its default.
-func bounded(field string, d operation.Duration, otherwise, least, most time.Duration) (uint64, error) {
-	v := cmp.Or(time.Duration(d), otherwise)
-	if v < least || v > most {
-		return 0, errs.Invalid(field, d, least.String()+" to "+most.String())
+// boundedMillis checks that d, or def if d is 0, is within [lo, hi], and returns it in milliseconds.
+func boundedMillis(field string, d operation.Duration, def, lo, hi time.Duration) (uint64, error) {
+	v := cmp.Or(time.Duration(d), def)
+	if v < lo || v > hi {
+		return 0, errs.Invalid(field, d, lo.String()+" to "+hi.String())
 	}
 	return uint64(v.Milliseconds()), nil
 }
 
-func count(field string, n, otherwise, most int) (uint64, error) {
-	if n < 0 || n > most {
-		return 0, errs.Invalid(field, n, "0 to "+strconv.Itoa(most))
+// boundedCount checks that n is within [0, hi] and returns it, or def if n is 0.
+func boundedCount(field string, n, def, hi int) (uint64, error) {
+	if n < 0 || n > hi {
+		return 0, errs.Invalid(field, n, "0 to "+strconv.Itoa(hi))
 	}
-	return uint64(cmp.Or(n, otherwise)), nil
+	return uint64(cmp.Or(n, def)), nil
 }
 
-// setRules fills in all but who does it.
+// setRules validates a job's policies and dependencies, and copies them to rules with defaults applied.
 func (s *Service) setRules(rules *table.Rules, area string, spec *api.JobSpec) error {
 	const year = 365 * 24 * time.Hour
-	all := make([]error, 0, 16)
-	note := func(err error) { all = append(all, err) }
+	results := make([]error, 0, 16)
+	collect := func(err error) { results = append(results, err) }
 	var err error
 
 	rules.Labels = spec.Labels
-	rules.Concurrency, err = among("concurrency", spec.Concurrency, api.Forbid, api.Allow, api.Replace, api.Queue)
-	note(err)
-	rules.QueueMost, err = count("queue_most", spec.QueueMost, 1, table.MaxOpen)
-	note(err)
-	rules.Timeout, err = bounded("timeout", spec.Timeout, time.Hour, 100*time.Millisecond, time.Duration(api.NoTimeout))
-	note(err)
-	rules.Retries, err = count("retry.most", spec.Retry.Most, 0, 100)
-	note(err)
-	rules.Wait, err = bounded("retry.wait", spec.Retry.Wait, 10*time.Second, time.Millisecond, year)
-	note(err)
-	rules.MaxWait, err = bounded("retry.max_wait", spec.Retry.MaxWait, time.Hour, time.Millisecond, year)
-	note(err)
-	lost, err := among("on_lost", spec.OnLost, "retry", "fail")
-	note(err)
+	rules.Concurrency, err = parseEnum("concurrency", spec.Concurrency, api.Forbid, api.Allow, api.Replace, api.Queue)
+	collect(err)
+	rules.QueueMost, err = boundedCount("queue_most", spec.QueueMost, 1, table.MaxOpen)
+	collect(err)
+	rules.Timeout, err = boundedMillis("timeout", spec.Timeout, time.Hour, 100*time.Millisecond, time.Duration(api.NoTimeout))
+	collect(err)
+	rules.Retries, err = boundedCount("retry.most", spec.Retry.Most, 0, 100)
+	collect(err)
+	rules.Wait, err = boundedMillis("retry.wait", spec.Retry.Wait, 10*time.Second, time.Millisecond, year)
+	collect(err)
+	rules.MaxWait, err = boundedMillis("retry.max_wait", spec.Retry.MaxWait, time.Hour, time.Millisecond, year)
+	collect(err)
+	lost, err := parseEnum("on_lost", spec.OnLost, "retry", "fail")
+	collect(err)
 	rules.FailLost = lost == 1
-	rules.LateAfter, err = bounded("late_after", spec.LateAfter, time.Minute, time.Millisecond, year)
-	note(err)
-	rules.KeepRuns, err = count("keep_runs", spec.KeepRuns, 100, 100_000)
-	note(err)
-	rules.Missed, err = among("misfire.policy", spec.Misfire.Policy, "once", "skip", "all")
-	note(err)
-	rules.Grace, err = bounded("misfire.grace", spec.Misfire.Grace, 10*time.Second, time.Millisecond, time.Hour)
-	note(err)
-	rules.MissedWindow, err = bounded("misfire.window", spec.Misfire.Window, 24*time.Hour, time.Millisecond, 10*year)
-	note(err)
-	rules.MissedMost, err = count("misfire.most", spec.Misfire.Most, 100, maxRuns)
-	note(err)
+	rules.LateAfter, err = boundedMillis("late_after", spec.LateAfter, time.Minute, time.Millisecond, year)
+	collect(err)
+	rules.KeepRuns, err = boundedCount("keep_runs", spec.KeepRuns, 100, 100_000)
+	collect(err)
+	rules.Missed, err = parseEnum("misfire.policy", spec.Misfire.Policy, "once", "skip", "all")
+	collect(err)
+	rules.Grace, err = boundedMillis("misfire.grace", spec.Misfire.Grace, 10*time.Second, time.Millisecond, time.Hour)
+	collect(err)
+	rules.MissedWindow, err = boundedMillis("misfire.window", spec.Misfire.Window, 24*time.Hour, time.Millisecond, 10*year)
+	collect(err)
+	rules.MissedMost, err = boundedCount("misfire.most", spec.Misfire.Most, 100, maxRunsPerDecision)
+	collect(err)
 
-	for _, err := range all {
+	for _, err := range results {
 		if err != nil {
 			return err
 		}
 	}
-	return setNeeds(rules, area, spec)
+	return setDependencies(rules, area, spec)
 }
 
-// setNeeds fills in what the job runs after.
-func setNeeds(rules *table.Rules, area string, spec *api.JobSpec) error {
+// setDependencies validates spec.After and copies it to rules.
+func setDependencies(rules *table.Rules, area string, spec *api.JobSpec) error {
 	if len(spec.After) > 100 {
 		return errs.Invalid("after", len(spec.After), "at most 100 jobs")
 	}
 	for _, d := range spec.After {
-		on, err := among("after.on", d.On, "success", "failure", "end")
+		on, err := parseEnum("after.on", d.On, "success", "failure", "end")
 		if err != nil {
 			return err
 		}
@@ -198,17 +200,17 @@ func setNeeds(rules *table.Rules, area string, spec *api.JobSpec) error {
 	return nil
 }
 
-// setTarget fills in who does it, and which limits count.
+// setTarget validates a job's target, and sets the lane, routing and concurrency limits in rules.
 func setTarget(rules *table.Rules, area string, spec *api.JobSpec) error {
 	t := &spec.Target
-	given := 0
+	targets := 0
 	for _, set := range []bool{t.HTTP != nil, t.Message != nil, t.Worker != nil, t.Command != nil, t.Hosts != nil} {
 		if set {
-			given++
+			targets++
 		}
 	}
-	if given != 1 {
-		return errs.New(errs.InvalidArgument, "target: specify exactly one of http, message, worker, command and hosts; got %d", given).
+	if targets != 1 {
+		return errs.New(errs.InvalidArgument, "target: specify exactly one of http, message, worker, command and hosts; got %d", targets).
 			With(errs.Detail{Field: "target", Limit: "one of http, message, worker, command and hosts"})
 	}
 
@@ -248,15 +250,15 @@ func setTarget(rules *table.Rules, area string, spec *api.JobSpec) error {
 			return err
 		}
 	}
-	rules.Limits = sorted(append([]string{"all", "target:" + name}, spec.Limits...))
+	rules.Limits = sortedUnique(append([]string{"all", "target:" + name}, spec.Limits...))
 	return nil
 }
 
 func setRouting(rules *table.Rules, spec *api.JobSpec) (err error) {
-	if rules.Mode, err = among("routing.mode", spec.Routing.Mode, routeNames...); err != nil {
+	if rules.Mode, err = parseEnum("routing.mode", spec.Routing.Mode, routeNames...); err != nil {
 		return err
 	}
-	if rules.Shards, err = count("routing.shards", spec.Routing.Shards, 0, api.MaxShards); err != nil {
+	if rules.Shards, err = boundedCount("routing.shards", spec.Routing.Shards, 0, api.MaxShards); err != nil {
 		return err
 	}
 
@@ -280,11 +282,11 @@ func setRouting(rules *table.Rules, spec *api.JobSpec) (err error) {
 	return nil
 }
 
-// checkHTTP gives the host, for its limit.
+// checkHTTP validates an HTTP target. It returns the service or host, which names the target's concurrency limit.
 func checkHTTP(t *api.HTTPTarget) (host string, err error) {
 	plain := templateParts.ReplaceAllString(t.URL, "x")
-	to, err := url.Parse(plain)
-	if err != nil || to.Scheme != "http" && to.Scheme != "https" || to.Host == "" || len(t.URL) > 4096 {
+	u, err := url.Parse(plain)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || len(t.URL) > 4096 {
 		return "", errs.Invalid("target.http.url", outgoing.RedactURL(t.URL), "a URL such as https://shop.example/close, up to 4096 bytes")
 	}
 
@@ -311,5 +313,5 @@ func checkHTTP(t *api.HTTPTarget) (host string, err error) {
 	if !slices.Contains([]string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"}, method) {
 		return "", errs.Invalid("target.http.method", method, "GET, HEAD, POST, PUT, PATCH or DELETE")
 	}
-	return cmp.Or(t.Service, to.Host), nil
+	return cmp.Or(t.Service, u.Host), nil
 }

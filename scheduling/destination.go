@@ -11,7 +11,8 @@ import (
 	"nekoq/services/outgoing"
 )
 
-// The destination of a job is everything that decides who receives its secrets.
+// The destination of a job is the set of fields that determine where its secrets are sent. A caller who
+// does not know the secrets must not be able to change it.
 
 // destinationField is one part of a destination.
 type destinationField struct {
@@ -70,8 +71,8 @@ func destinationOf(spec *api.JobSpec) (fields []destinationField) {
 		return nil
 	}
 
-	steers := steeringInputs(spec)
-	return append(fields, destinationField{"params", selectNames(spec.Params, steers)}, destinationField{"labels", selectNames(spec.Labels, steers)})
+	affectsDestination := destinationInputs(spec)
+	return append(fields, destinationField{"params", selectNames(spec.Params, affectsDestination)}, destinationField{"labels", selectNames(spec.Labels, affectsDestination)})
 }
 
 func selectNames(all map[string]string, wanted func(name string) bool) map[string]string {
@@ -84,9 +85,9 @@ func selectNames(all map[string]string, wanted func(name string) bool) map[strin
 	return selected
 }
 
-// steeringActions returns the template actions that can change a destination. Those in the path and
-// query of a URL can't: the request goes to the same server.
-func steeringActions(spec *api.JobSpec) (actions []string) {
+// destinationActions returns the template actions that can change a destination. Actions in the path or
+// query of a URL cannot, because the request still goes to the same server.
+func destinationActions(spec *api.JobSpec) (actions []string) {
 	var texts []string
 	switch t := &spec.Target; {
 	case t.HTTP != nil:
@@ -103,10 +104,10 @@ func steeringActions(spec *api.JobSpec) (actions []string) {
 	return actions
 }
 
-// steeringInputs returns whether a parameter or label of a name can change the destination. Templates
-// that use more than single fields count as using all.
-func steeringInputs(spec *api.JobSpec) func(name string) bool {
-	actions := strings.Join(steeringActions(spec), "")
+// destinationInputs returns a predicate that reports whether the named parameter or label can change the
+// destination. If a template uses a whole map or the whole run, every name can.
+func destinationInputs(spec *api.JobSpec) func(name string) bool {
+	actions := strings.Join(destinationActions(spec), "")
 	if wholeInput.MatchString(namedInput.ReplaceAllString(actions, "x")) {
 		return func(string) bool { return true }
 	}
@@ -118,11 +119,11 @@ func steeringInputs(spec *api.JobSpec) func(name string) bool {
 	return func(name string) bool { return named[name] }
 }
 
-// steeringParam names a parameter of a run that would change the job's destination, "" if there is none.
-func steeringParam(spec *api.JobSpec, params map[string]string) string {
-	steers := steeringInputs(spec)
+// paramChangingDestination returns the name of a run parameter that would change the job's destination, or "".
+func paramChangingDestination(spec *api.JobSpec, params map[string]string) string {
+	affectsDestination := destinationInputs(spec)
 	for _, name := range slices.Sorted(maps.Keys(params)) {
-		if steers(name) && params[name] != spec.Params[name] {
+		if affectsDestination(name) && params[name] != spec.Params[name] {
 			return name
 		}
 	}

@@ -70,7 +70,7 @@ func sharedLines(lines, other []string) (shared []string, indexes []int) {
 }
 
 // jsonLines formats a definition without its secrets. Trailing commas are dropped, so that a new last
-// member adds one line and changes no other.
+// field adds one line and changes no other.
 func jsonLines(definition []byte) []string {
 	if len(definition) == 0 {
 		return nil

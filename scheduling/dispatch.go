@@ -19,62 +19,63 @@ import (
 	"nekoq/services/watch"
 )
 
-// node is this process as a holder: it sends the requests and messages of its runs, and runs
-// commands.
-type node struct {
+// executor is this node's registration as a holder, for the lifetime of one lease. It executes the runs
+// that the leader assigns to the node: HTTP requests, messages and commands.
+type executor struct {
 	*Service
 	id       uint64
 	ctx      context.Context           // ends with the lease
-	ttl      time.Duration             // of the lease
-	renewed  atomic.Pointer[time.Time] // when the last renewal that succeeded was asked for
+	ttl      time.Duration             // the lease's TTL
+	renewed  atomic.Pointer[time.Time] // when the last successful renewal was requested
 	mu       sync.Mutex
-	active   map[table.RunKey]*doing
+	active   map[table.RunKey]*activeRun
 	runners  runners
-	outcomes chan table.Ending // on their way to the log
+	outcomes chan table.Ending // results that reportOutcomes has yet to submit
 }
 
-type doing struct {
+// activeRun is an attempt whose result has not been committed yet.
+type activeRun struct {
 	token uint64
 	stop  context.CancelCauseFunc
 }
 
-var errTold = errors.New("the run was cancelled")
+var errRunCancelled = errors.New("the run was cancelled")
 
-// retryPause is between two tries of what needs the cluster.
-const retryPause = 500 * time.Millisecond
+// retryDelay is the wait before a failed call to the cluster is retried.
+const retryDelay = 500 * time.Millisecond
 
-// serveNode offers this node as a holder as long as there are jobs. Without any, no lease is
-// kept and nothing is written.
+// serveNode keeps this node registered as a holder, except during maintenance. It does not register until
+// a job exists, so an unused scheduler holds no lease and writes nothing.
 func (s *Service) serveNode(ctx context.Context) {
 	changes := watch.Follow(s.events, watch.Filter{Topic: table.TopicJobs}, 1)
 	defer changes.Close()
 
 	for ctx.Err() == nil && s.leaving.Err() == nil {
 		if s.isResting() {
-			sleep.On(s.leaving, s.clock, retryPause)
+			sleep.On(s.leaving, s.clock, retryDelay)
 			continue
 		}
 
-		any := false
-		if err := s.withView(ctx, func(v *state.View) error { any = table.HasJobs(v); return nil }); err != nil {
-			sleep.On(ctx, s.clock, retryPause)
+		hasJobs := false
+		if err := s.withView(ctx, func(v *state.View) error { hasJobs = table.HasJobs(v); return nil }); err != nil {
+			sleep.On(ctx, s.clock, retryDelay)
 			continue
 		}
-		if !any {
+		if !hasJobs {
 			if _, _, err := changes.Next(s.leaving); err != nil && ctx.Err() == nil {
-				sleep.On(ctx, s.clock, retryPause)
+				sleep.On(ctx, s.clock, retryDelay)
 			}
 			continue
 		}
 
 		if err := s.serveRuns(ctx); err != nil && ctx.Err() == nil {
 			s.log.Warn("jobs: failed to register this node for runs; will retry", "error", err)
-			sleep.On(ctx, s.clock, retryPause)
+			sleep.On(ctx, s.clock, retryDelay)
 		}
 	}
 }
 
-// serveRuns registers this node, and does runs until its lease or ctx ends.
+// serveRuns registers this node and executes runs until the lease or ctx ends, or the node has drained.
 func (s *Service) serveRuns(ctx context.Context) error {
 	cfg := s.cfg.Load()
 	lanes := []string{laneNode}
@@ -83,208 +84,211 @@ func (s *Service) serveRuns(ctx context.Context) error {
 	}
 	self := s.replica.NodeID()
 	join := table.Join{Holder: table.Holder{Node: self, Name: self, Lanes: lanes, Slots: uint64(cfg.Slots), Weight: 1}, TTL: uint64(cfg.NodeLease.Milliseconds())}
-	asked := s.clock.Now()
+	requestedAt := s.clock.Now()
 	joined, err := propose[table.Joined](ctx, s, table.KindJoin, &join)
 	if err != nil {
 		return err
 	}
 
-	held, stop := context.WithCancel(ctx)
-	n := &node{Service: s, id: joined.Holder, ctx: held, ttl: cfg.NodeLease, active: map[table.RunKey]*doing{}, outcomes: make(chan table.Ending, table.MaxEnd)}
-	n.renewed.Store(&asked)
+	leaseCtx, stop := context.WithCancel(ctx)
+	ex := &executor{Service: s, id: joined.Holder, ctx: leaseCtx, ttl: cfg.NodeLease, active: map[table.RunKey]*activeRun{}, outcomes: make(chan table.Ending, table.MaxEnd)}
+	ex.renewed.Store(&requestedAt)
 
-	var keeping sync.WaitGroup
-	keeping.Go(n.reportOutcomes)
-	keeping.Go(func() {
-		n.keepLease()
+	var background sync.WaitGroup
+	background.Go(ex.reportOutcomes)
+	background.Go(func() {
+		ex.keepLeaseAlive()
 		stop()
 	})
-	turn, endTurn := s.beginTurn()
-	defer endTurn()
-	leaving := context.AfterFunc(turn, func() {
-		n.finishTasks()
+	accepting, stopAccepting := s.beginTurn()
+	defer stopAccepting()
+	cancelDrain := context.AfterFunc(accepting, func() {
+		ex.drainRuns()
 		stop()
 	})
-	defer leaving()
-	n.follow()
+	defer cancelDrain()
+	ex.watchAssignments()
 	stop()
-	n.runners.wait()
-	close(n.outcomes)
-	keeping.Wait()
+	ex.runners.wait()
+	close(ex.outcomes)
+	background.Wait()
 
-	// Another node takes over at once what this one leaves behind.
+	// Revoke the lease, so that unfinished runs are reassigned without waiting for its expiry.
 	ctx, cancel := context.WithTimeout(replica.AsNode(context.WithoutCancel(ctx), "jobs"), 2*time.Second)
 	defer cancel()
-	if _, err := s.leases.Revoke(ctx, n.id); err != nil && !errs.Has(err, errs.LeaseNotFound) {
+	if _, err := s.leases.Revoke(ctx, ex.id); err != nil && !errs.Has(err, errs.LeaseNotFound) {
 		s.log.Info("jobs: failed to revoke this node's lease; it will expire", "error", err)
 	}
 	return nil
 }
 
-// finishTasks waits for what is under way when this node stops, and lets nothing new begin.
-func (n *node) finishTasks() {
-	if err := n.retire(n.ctx, n.id); err != nil {
-		n.log.Info("jobs: this node is stopping; other nodes will repeat its unfinished runs", "error", err)
+// drainRuns stops new assignments to this node and waits for its active runs.
+func (ex *executor) drainRuns() {
+	if err := ex.retire(ex.ctx, ex.id); err != nil {
+		ex.log.Info("jobs: this node is stopping; other nodes will repeat its unfinished runs", "error", err)
 		return
 	}
-	for ctx := n.ctx; ctx.Err() == nil; sleep.On(ctx, n.clock, 10*time.Millisecond) {
-		n.mu.Lock()
-		left := len(n.active)
-		n.mu.Unlock()
-		if left == 0 {
+	for ctx := ex.ctx; ctx.Err() == nil; sleep.On(ctx, ex.clock, 10*time.Millisecond) {
+		ex.mu.Lock()
+		remaining := len(ex.active)
+		ex.mu.Unlock()
+		if remaining == 0 {
 			return
 		}
 	}
 }
 
-// keepLease returns when the lease is gone.
-func (n *node) keepLease() {
-	tick := n.clock.NewTicker(n.ttl / 5)
+// keepLeaseAlive renews the lease periodically, until it is lost or the executor stops.
+func (ex *executor) keepLeaseAlive() {
+	tick := ex.clock.NewTicker(ex.ttl / 5)
 	defer tick.Stop()
 	for {
 		select {
-		case <-n.ctx.Done():
+		case <-ex.ctx.Done():
 			return
 		case <-tick.C():
 		}
-		if errs.Has(n.renewLease(), errs.LeaseNotFound) {
-			n.log.Warn("jobs: this node's lease expired; its runs are reassigned")
+		if errs.Has(ex.renewLease(), errs.LeaseNotFound) {
+			ex.log.Warn("jobs: this node's lease expired; its runs are reassigned")
 			return
 		}
 	}
 }
 
-func (n *node) renewLease() error {
-	ctx, stop := context.WithTimeout(n.ctx, n.ttl)
+func (ex *executor) renewLease() error {
+	ctx, stop := context.WithTimeout(ex.ctx, ex.ttl)
 	defer stop()
 
-	asked := n.clock.Now()
-	_, err := n.leases.KeepAlive(ctx, n.id)
+	requestedAt := ex.clock.Now()
+	_, err := ex.leases.KeepAlive(ctx, ex.id)
 	if err == nil {
-		n.renewed.Store(&asked)
+		ex.renewed.Store(&requestedAt)
 	}
 	return err
 }
 
-// confirmLease tells whether this node still has its lease, and asks where that is in doubt. A node
-// that was away finds runs in the log that others have done since.
-func (n *node) confirmLease() bool {
-	for n.clock.Now().Sub(*n.renewed.Load()) > n.ttl/2 && n.ctx.Err() == nil {
-		if n.renewLease() != nil {
-			sleep.On(n.ctx, n.clock, retryPause) // keepLease ends the context when the lease is gone
+// confirmLease reports whether the node still holds its lease. If the last renewal is older than half the
+// TTL, it blocks until a renewal succeeds or the executor stops. Without this check, a node that catches
+// up after a partition would start runs that other nodes have executed since.
+func (ex *executor) confirmLease() bool {
+	for ex.clock.Now().Sub(*ex.renewed.Load()) > ex.ttl/2 && ex.ctx.Err() == nil {
+		if ex.renewLease() != nil {
+			sleep.On(ex.ctx, ex.clock, retryDelay) // the context ends once keepLeaseAlive finds the lease lost
 		}
 	}
-	return n.ctx.Err() == nil
+	return ex.ctx.Err() == nil
 }
 
-// follow begins and ends runs as the state says.
-func (n *node) follow() {
-	news := watch.Follow(n.events, watch.Filter{Topic: table.TopicHeld, Start: holderKey(n.id)}, 1024)
-	defer news.Close()
+// watchAssignments starts and cancels runs as the replicated state assigns and withdraws them. It scans
+// all of the node's runs at the start and after missed events.
+func (ex *executor) watchAssignments() {
+	updates := watch.Follow(ex.events, watch.Filter{Topic: table.TopicHeld, Start: holderKey(ex.id)}, 1024)
+	defer updates.Close()
 
-	// The first look needs the lease too: the answer that gave it may have come late.
-	for missed := true; n.confirmLease(); {
+	// Confirm the lease before the first scan too, because the response that granted it may have been delayed.
+	for missed := true; ex.confirmLease(); {
 		if missed {
-			_ = n.withView(n.ctx, func(v *state.View) error {
-				return table.EachHeld(v, n.id, func(k table.RunKey, run *table.Run) bool {
-					n.begin(v, k, run)
+			_ = ex.withView(ex.ctx, func(v *state.View) error {
+				return table.EachHeld(v, ex.id, func(k table.RunKey, run *table.Run) bool {
+					ex.startAttempt(v, k, run)
 					return true
 				})
 			})
 		}
 		var events []watch.Event
 		var err error
-		if events, missed, err = news.Next(n.ctx); err != nil || !n.confirmLease() {
+		if events, missed, err = updates.Next(ex.ctx); err != nil || !ex.confirmLease() {
 			return
 		}
 		for _, e := range events {
-			n.take(e.Data.(*table.Given))
+			ex.handleAssignments(e.Data.(*table.Given))
 		}
 	}
 }
 
-func (n *node) take(g *table.Given) {
-	err := n.withView(n.ctx, func(v *state.View) error {
+func (ex *executor) handleAssignments(g *table.Given) {
+	err := ex.withView(ex.ctx, func(v *state.View) error {
 		for _, k := range g.Runs {
 			run, ok, err := table.ReadRun(v, k)
 			if err != nil {
 				return err
 			}
-			if ok && run.Holder == n.id {
-				n.begin(v, k, &run)
+			if ok && run.Holder == ex.id {
+				ex.startAttempt(v, k, &run)
 			}
 		}
 		return nil
 	})
-	if err != nil && n.ctx.Err() == nil {
-		n.log.Error("jobs: cannot read this node's runs", "error", err)
+	if err != nil && ex.ctx.Err() == nil {
+		ex.log.Error("jobs: cannot read this node's runs", "error", err)
 	}
 
 	for _, k := range g.Cancel {
-		n.mu.Lock()
-		if d := n.active[k.RunKey]; d != nil {
-			d.stop(errTold)
+		ex.mu.Lock()
+		if d := ex.active[k.RunKey]; d != nil {
+			d.stop(errRunCancelled)
 		}
-		n.mu.Unlock()
+		ex.mu.Unlock()
 	}
 }
 
-// begin does a run, unless it is being done.
-func (n *node) begin(v *state.View, k table.RunKey, run *table.Run) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if old := n.active[k]; old != nil && old.token == run.Token {
+// startAttempt executes an attempt in the background, unless it is already active. An attempt that cannot
+// be prepared is reported as failed.
+func (ex *executor) startAttempt(v *state.View, k table.RunKey, run *table.Run) {
+	ex.mu.Lock()
+	defer ex.mu.Unlock()
+	if old := ex.active[k]; old != nil && old.token == run.Token {
 		if run.Cancelled > 0 {
-			old.stop(errTold)
+			old.stop(errRunCancelled)
 		}
 		return
 	}
-	work, err := n.prepare(v, k, run)
+	a, err := ex.prepare(v, k, run)
 	if err == nil {
-		err = n.checkRunOwner(v, work)
+		err = ex.checkRunOwner(v, a)
 	}
 	var timeout time.Duration
 	if err != nil {
 		copied := *run
-		work = &assignment{key: k, run: &copied}
+		a = &assignment{key: k, run: &copied}
 	} else {
-		timeout = cmp.Or(time.Duration(work.spec.Timeout), time.Hour)
-		work.dropLargeDefinition()
+		timeout = cmp.Or(time.Duration(a.spec.Timeout), time.Hour)
+		a.dropLargeDefinition()
 	}
 
-	n.countSent(run)
-	ctx, stop := context.WithCancelCause(n.ctx)
-	n.active[k] = &doing{run.Token, stop}
-	n.runners.start(func() {
+	ex.countSent(run)
+	ctx, stop := context.WithCancelCause(ex.ctx)
+	ex.active[k] = &activeRun{run.Token, stop}
+	ex.runners.start(func() {
 		defer stop(nil)
 		end := table.Ending{Outcome: table.Failed, Reason: reasonOf(err)}
 		if err == nil {
-			end = n.do(ctx, work, timeout)
+			end = ex.execute(ctx, a, timeout)
 		}
-		end.Key, end.Token, end.Output = k, work.run.Token, tail(end.Output)
-		n.outcomes <- end
+		end.Key, end.Token, end.Output = k, a.run.Token, tail(end.Output)
+		ex.outcomes <- end
 	})
 }
 
-// do carries a run out within its timeout.
-func (n *node) do(ctx context.Context, a *assignment, limit time.Duration) (end table.Ending) {
-	timed, stop := context.WithTimeout(ctx, limit)
+// execute renders a run's templates and calls its target, within the timeout.
+func (ex *executor) execute(ctx context.Context, a *assignment, timeout time.Duration) (end table.Ending) {
+	timeoutCtx, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
 
-	texts, release, err := n.renderRun(timed, a)
+	texts, release, err := ex.renderRun(timeoutCtx, a)
 	defer release()
 
 	switch {
 	case err != nil:
 		end = table.Ending{Outcome: table.Failed, Reason: reasonOf(err)}
 	case a.spec.Target.HTTP != nil:
-		end = n.request(timed, a, texts)
+		end = ex.request(timeoutCtx, a, texts)
 	case a.spec.Target.Message != nil:
-		end = n.publish(tracecontext.NewContext(timed, a.run.Trace), a, texts)
+		end = ex.publish(tracecontext.NewContext(timeoutCtx, a.run.Trace), a, texts)
 	case a.spec.Target.Command != nil:
-		end = n.command(timed, a, texts)
+		end = ex.runCommand(timeoutCtx, a, texts)
 	case a.spec.Target.Hosts != nil:
-		end = n.runOnHosts(timed, a, texts, limit)
+		end = ex.runOnHosts(timeoutCtx, a, texts, timeout)
 	}
 	if end.Outcome == table.Succeeded {
 		return end
@@ -292,70 +296,70 @@ func (n *node) do(ctx context.Context, a *assignment, limit time.Duration) (end 
 
 	lost := end.Outcome == table.Lost
 	switch {
-	case errors.Is(context.Cause(ctx), errTold):
+	case errors.Is(context.Cause(ctx), errRunCancelled):
 		end.Outcome, end.Reason = table.Killed, "cancelled"
-	case errors.Is(timed.Err(), context.DeadlineExceeded):
-		end.Outcome, end.Reason = table.TimedOut, "timed out after "+limit.String()
+	case errors.Is(timeoutCtx.Err(), context.DeadlineExceeded):
+		end.Outcome, end.Reason = table.TimedOut, "timed out after "+timeout.String()
 		if lost {
 			end.Outcome = timeoutOutcome(a.failsWhenLost(), a.spec.Retry.Most > 0)
 		}
 	case lost && !a.failsWhenLost():
-		n.pauseAfterLoss(ctx, a.run.Losses)
+		ex.pauseAfterLoss(ctx, a.run.Losses)
 	}
 	return end
 }
 
-// reportOutcomes brings the outcomes of this node's runs into the log, all that wait together.
-func (n *node) reportOutcomes() {
-	for first := range n.outcomes {
+// reportOutcomes submits the results of this node's runs in batches, and removes the runs from active.
+func (ex *executor) reportOutcomes() {
+	for first := range ex.outcomes {
 		ends := []table.Ending{first}
-		for range min(len(n.outcomes), table.MaxEnd-1) {
-			ends = append(ends, <-n.outcomes)
+		for range min(len(ex.outcomes), table.MaxEnd-1) {
+			ends = append(ends, <-ex.outcomes)
 		}
-		n.storeOutcomes(ends)
+		ex.storeOutcomes(ends)
 
-		n.mu.Lock()
+		ex.mu.Lock()
 		for _, end := range ends {
-			if d := n.active[end.Key]; d != nil && d.token == end.Token {
-				delete(n.active, end.Key)
+			if d := ex.active[end.Key]; d != nil && d.token == end.Token {
+				delete(ex.active, end.Key)
 			}
 		}
-		n.mu.Unlock()
+		ex.mu.Unlock()
 
 		if len(ends) > 1 {
-			limits.Pause(n.ctx, settlePause)
+			limits.Pause(ex.ctx, settlePause)
 		}
 	}
 }
 
-// storeOutcomes tells how runs ended, until that is in the log or they are somebody else's.
-func (n *node) storeOutcomes(ends []table.Ending) {
-	for n.ctx.Err() == nil {
-		ctx, stop := context.WithTimeout(n.ctx, 15*time.Second)
-		answers, err := n.settle(ctx, ends)
+// storeOutcomes submits results, and retries until they are committed or the executor stops.
+func (ex *executor) storeOutcomes(ends []table.Ending) {
+	for ex.ctx.Err() == nil {
+		ctx, stop := context.WithTimeout(ex.ctx, 15*time.Second)
+		statuses, err := ex.settle(ctx, ends)
 		stop()
-		for i, answer := range answers {
-			if answer == table.Stale {
-				n.log.Warn("jobs: a run was reassigned before this node finished it", "run", formatRun(ends[i].Key, false))
+		for i, status := range statuses {
+			if status == table.Stale {
+				ex.log.Warn("jobs: a run was reassigned before this node finished it", "run", formatRun(ends[i].Key, false))
 			}
 		}
 		if err == nil {
 			return
 		}
 
-		if n.ctx.Err() == nil && !errs.From(err).Retryable() && !errs.Has(err, errs.OutcomeUnknown) && !errs.Has(err, errs.DeadlineExceeded) {
-			n.log.Error("jobs: cannot store the outcomes of runs", "runs", len(ends), "first", formatRun(ends[0].Key, false), "error", err)
+		if ex.ctx.Err() == nil && !errs.From(err).Retryable() && !errs.Has(err, errs.OutcomeUnknown) && !errs.Has(err, errs.DeadlineExceeded) {
+			ex.log.Error("jobs: cannot store the outcomes of runs", "runs", len(ends), "first", formatRun(ends[0].Key, false), "error", err)
 		}
-		sleep.On(n.ctx, n.clock, retryPause)
+		sleep.On(ex.ctx, ex.clock, retryDelay)
 	}
 }
 
-// write appends to the log of a run. What can't be written is missing there; the run goes on.
-func (s *Service) write(k table.RunKey, attempt uint64, text string) {
+// appendLog appends text to the log of a run. If that fails, the text is dropped and the run continues.
+func (s *Service) appendLog(k table.RunKey, attempt uint64, text string) {
 	if text == "" {
 		return
 	}
-	if err := s.logs.Append(runlog.Run{Job: k.Job, Run: k.Run}, runlog.Line{Part: k.Part, Attempt: uint32(attempt), Text: text}); err != nil && !errs.Has(err, errs.StorageFull) { // the disk account counts those
+	if err := s.logs.Append(runlog.Run{Job: k.Job, Run: k.Run}, runlog.Line{Part: k.Part, Attempt: uint32(attempt), Text: text}); err != nil && !errs.Has(err, errs.StorageFull) { // the disk account counts StorageFull
 		s.log.Warn("jobs: failed to write part of a run's log", "run", formatRun(k, false), "error", err)
 	}
 }
@@ -371,15 +375,15 @@ func reasonOf(err error) string {
 	return tail(text)
 }
 
-// publish sends a message.
-func (n *node) publish(ctx context.Context, a *assignment, texts *rendered) table.Ending {
+// publish executes a run whose target is a message.
+func (ex *executor) publish(ctx context.Context, a *assignment, texts *rendered) table.Ending {
 	target := a.spec.Target.Message
-	if n.outside.Publish == nil {
+	if ex.outside.Publish == nil {
 		return table.Ending{Outcome: table.Failed, Reason: "messaging is disabled on this node (services.mq)"}
 	}
 
 	m := Message{Topic: target.Topic, ID: "job-" + a.known.Run, Key: texts.messageKey, Headers: texts.headers, Content: []byte(texts.body)}
-	if err := n.awaitCluster(ctx, func() error { return n.outside.Publish(ctx, &m) }); err != nil {
+	if err := ex.awaitCluster(ctx, func() error { return ex.outside.Publish(ctx, &m) }); err != nil {
 		return failure(err)
 	}
 	return table.Ending{Outcome: table.Succeeded}

@@ -12,29 +12,29 @@ import (
 	"nekoq/services/state"
 )
 
-var onWords = []string{table.OnSuccess: "success", table.OnFailure: "failure", table.OnEnd: "end"}
+var conditionNames = []string{table.OnSuccess: "success", table.OnFailure: "failure", table.OnEnd: "end"}
 
-// Graph gives the jobs that run after each other.
-func (s *Service) Graph(ctx context.Context, r *api.GraphRequest) (*api.Graph, error) {
-	view, err := s.view(ctx, r.Stale)
+// Graph returns the dependency graph around the selected jobs.
+func (s *Service) Graph(ctx context.Context, req *api.GraphRequest) (*api.Graph, error) {
+	view, err := s.view(ctx, req.Stale)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
 	view.Until(ctx)
 
-	// Those that are asked for, and what hangs together with them.
-	var left []uint32
-	if r.Job != "" {
-		job, _, _, err := findJob(view, api.AreaOf(r.Area), r.Job)
+	// Start from the named job, or from all selected jobs that have dependencies.
+	var roots []uint32
+	if req.Job != "" {
+		job, _, _, err := findJob(view, api.AreaOf(req.Area), req.Job)
 		if err != nil {
 			return nil, err
 		}
-		left = append(left, job)
+		roots = append(roots, job)
 	} else {
-		err := eachShownJob(ctx, view, &r.Choice, nil, func(_ []byte, job uint32, head *table.Head, _ *table.Plan) bool {
+		err := eachShownJob(ctx, view, &req.Choice, nil, func(_ []byte, job uint32, head *table.Head, _ *table.Plan) bool {
 			if len(head.Rules.After) > 0 {
-				left = append(left, job)
+				roots = append(roots, job)
 			}
 			return true
 		})
@@ -42,10 +42,10 @@ func (s *Service) Graph(ctx context.Context, r *api.GraphRequest) (*api.Graph, e
 			return nil, err
 		}
 	}
-	// Ties lead into other areas than the one that the gate has asked for.
-	shows := func(area, name string) bool { return s.mayReadJob(ctx, area, name) }
-	g := grapher{view: view, shows: shows, seen: map[uint32]bool{}, graph: &api.Graph{Jobs: []api.GraphJob{}, Edges: []api.GraphEdge{}}}
-	for _, job := range g.connected(left) {
+	// Dependencies can lead to jobs that the gate has not authorized, so check each job.
+	mayRead := func(area, name string) bool { return s.mayReadJob(ctx, area, name) }
+	g := graphBuilder{view: view, mayRead: mayRead, seen: map[uint32]bool{}, graph: &api.Graph{Jobs: []api.GraphJob{}, Edges: []api.GraphEdge{}}}
+	for _, job := range g.connected(roots) {
 		if err := g.add(job); err != nil {
 			return nil, err
 		}
@@ -53,26 +53,27 @@ func (s *Service) Graph(ctx context.Context, r *api.GraphRequest) (*api.Graph, e
 	return g.graph, view.Cut()
 }
 
-type grapher struct {
-	view  *state.View
-	shows func(area, name string) bool
-	seen  map[uint32]bool
-	graph *api.Graph
+type graphBuilder struct {
+	view    *state.View
+	mayRead func(area, name string) bool
+	seen    map[uint32]bool
+	graph   *api.Graph
 }
 
-// connected gives jobs and all that are tied to them.
-func (g *grapher) connected(jobs []uint32) []uint32 {
+// connected returns the sorted IDs of jobs and of all jobs that dependencies connect to them in either
+// direction. The search stops at jobs that the caller may not read.
+func (g *graphBuilder) connected(jobs []uint32) []uint32 {
 	found := map[uint32]bool{}
 	for len(jobs) > 0 {
 		job := jobs[len(jobs)-1]
 		jobs = jobs[:len(jobs)-1]
 		head, ok, err := table.ReadHead(g.view, job)
-		if found[job] || ok && !g.shows(head.Area, head.Name) {
+		if found[job] || ok && !g.mayRead(head.Area, head.Name) {
 			continue
 		}
 
 		found[job] = true
-		table.EachDependent(g.view, job, func(after uint32) { jobs = append(jobs, after) })
+		table.EachDependent(g.view, job, func(dependent uint32) { jobs = append(jobs, dependent) })
 		if err == nil && ok {
 			for _, n := range head.Rules.After {
 				jobs = append(jobs, n.Job)
@@ -88,28 +89,28 @@ func (g *grapher) connected(jobs []uint32) []uint32 {
 	return all
 }
 
-// add adds a job after those that it runs after. There are no circles.
-func (g *grapher) add(job uint32) error {
+// add appends a job after its dependencies. The graph has no cycles, so this yields a topological order.
+func (g *graphBuilder) add(job uint32) error {
 	if g.seen[job] {
 		return nil
 	}
 	g.seen[job] = true
 
 	head, plan, ok, err := table.ReadJob(g.view, job)
-	if err != nil || !ok || !g.shows(head.Area, head.Name) {
+	if err != nil || !ok || !g.mayRead(head.Area, head.Name) {
 		return err
 	}
 
 	name := api.JobName{Area: head.Area, Name: head.Name}
 	for _, n := range head.Rules.After {
-		if !g.shows(n.Area, n.Name) {
+		if !g.mayRead(n.Area, n.Name) {
 			continue
 		}
 		if err := g.add(n.Job); err != nil {
 			return err
 		}
 		g.graph.Edges = append(g.graph.Edges, api.GraphEdge{
-			From: api.JobName{Area: n.Area, Name: n.Name}, To: name, On: onWords[n.On], Met: slices.Contains(plan.Met, n.Job),
+			From: api.JobName{Area: n.Area, Name: n.Name}, To: name, On: conditionNames[n.On], Met: slices.Contains(plan.Met, n.Job),
 		})
 	}
 
@@ -117,50 +118,50 @@ func (g *grapher) add(job uint32) error {
 	return nil
 }
 
-// overview keeps the last answers: they look at all jobs, and pages ask often.
-type overview struct {
+// overviewCache holds recent overviews, because each one scans all jobs and the portal requests them often.
+type overviewCache struct {
 	mu   clock.Mutex
-	last map[api.JobName]overviewAnswer // by area and prefix, and only without labels
+	last map[api.JobName]overviewEntry // keyed by area and prefix; queries with labels are not cached
 }
 
-type overviewAnswer struct {
-	at     time.Time
-	state  uint64 // when the tables were written last
-	answer api.Overview
+type overviewEntry struct {
+	at      time.Time
+	written uint64 // replica.Written of the tables when the entry was computed
+	totals  api.Overview
 }
 
-const overviewAge = 2 * time.Second
+const overviewMaxAge = 2 * time.Second
 
-// Overview tells how jobs are as a whole.
-func (s *Service) Overview(ctx context.Context, r *api.Choice) (*api.Overview, error) {
-	if len(r.Labels) > 0 || sightOf(ctx) != nil {
-		return s.countAll(ctx, r)
+// Overview returns counts of the selected jobs, and of runs and workers.
+func (s *Service) Overview(ctx context.Context, req *api.Choice) (*api.Overview, error) {
+	if len(req.Labels) > 0 || sightOf(ctx) != nil {
+		return s.computeOverview(ctx, req)
 	}
-	return s.overviewOf(ctx, r, overviewAge)
+	return s.cachedOverview(ctx, req, overviewMaxAge)
 }
 
-// overviewOf gives an answer that is right, or that old at most.
-func (s *Service) overviewOf(ctx context.Context, r *api.Choice, age time.Duration) (*api.Overview, error) {
-	key := api.JobName{Area: r.Area, Name: r.Prefix}
+// cachedOverview returns an overview that is either current or younger than maxAge.
+func (s *Service) cachedOverview(ctx context.Context, req *api.Choice, maxAge time.Duration) (*api.Overview, error) {
+	key := api.JobName{Area: req.Area, Name: req.Prefix}
 	s.overview.mu.Lock()
 	defer s.overview.mu.Unlock()
 	written, _ := s.replica.Written(table.Plans, table.Holders, table.Waiting)
-	if last, ok := s.overview.last[key]; ok && (last.state == written || s.clock.Now().Sub(last.at).Abs() < age) {
-		return &last.answer, nil
+	if last, ok := s.overview.last[key]; ok && (last.written == written || s.clock.Now().Sub(last.at).Abs() < maxAge) {
+		return &last.totals, nil
 	}
 
-	answer, err := s.countAll(ctx, r)
+	totals, err := s.computeOverview(ctx, req)
 	if err != nil {
 		return nil, err
 	}
 	if len(s.overview.last) > 100 || s.overview.last == nil {
-		s.overview.last = map[api.JobName]overviewAnswer{}
+		s.overview.last = map[api.JobName]overviewEntry{}
 	}
-	s.overview.last[key] = overviewAnswer{s.clock.Now(), written, *answer}
-	return answer, nil
+	s.overview.last[key] = overviewEntry{s.clock.Now(), written, *totals}
+	return totals, nil
 }
 
-func (s *Service) countAll(ctx context.Context, r *api.Choice) (*api.Overview, error) {
+func (s *Service) computeOverview(ctx context.Context, req *api.Choice) (*api.Overview, error) {
 	view, err := s.view(ctx, true)
 	if err != nil {
 		return nil, err
@@ -168,50 +169,50 @@ func (s *Service) countAll(ctx context.Context, r *api.Choice) (*api.Overview, e
 	defer view.Release()
 	view.Until(ctx)
 
-	answer := &api.Overview{}
-	err = eachShownJob(ctx, view, r, nil, func(_ []byte, _ uint32, _ *table.Head, plan *table.Plan) bool {
-		answer.Jobs++
+	totals := &api.Overview{}
+	err = eachShownJob(ctx, view, req, nil, func(_ []byte, _ uint32, _ *table.Head, plan *table.Plan) bool {
+		totals.Jobs++
 		if plan.Paused {
-			answer.Paused++
+			totals.Paused++
 		}
 		if plan.Failures > 0 {
-			answer.Failing++
+			totals.Failing++
 		}
-		answer.Waiting += int(plan.Active + plan.Blocked)
+		totals.Waiting += int(plan.Active + plan.Blocked)
 		return true
 	})
 	if err != nil || sightOf(ctx) != nil {
-		return answer, err // workers belong to all jobs
+		return totals, err // workers are shared by all jobs, so a caller who sees only some gets no worker counts
 	}
 
-	servers := map[string]int{}
+	holdersByLane := map[string]int{}
 	table.EachHolder(view, 0, func(_ uint64, h *table.Holder) bool {
-		if h.Gone || h.Node == "" && r.Area != "" && h.Area != r.Area {
+		if h.Gone || h.Node == "" && req.Area != "" && h.Area != req.Area {
 			return true
 		}
-		answer.Running += int(h.Busy)
+		totals.Running += int(h.Busy)
 		if h.Node == "" {
-			answer.Workers++
+			totals.Workers++
 		}
 		for _, lane := range h.Lanes {
-			servers[lane]++
+			holdersByLane[lane]++
 		}
 		return true
 	})
-	answer.Waiting = max(answer.Waiting-answer.Running, 0)
+	totals.Waiting = max(totals.Waiting-totals.Running, 0)
 	for lane, n := range table.CountWaiting(view, 10_000) {
-		area, queue, worker := cutLane(lane)
-		if worker && (r.Area == "" || r.Area == area) {
-			answer.Queues = append(answer.Queues, api.QueueWaiting{Area: area, Queue: queue, Waiting: n, Workers: servers[lane]})
+		area, queue, isWorker := parseWorkerLane(lane)
+		if isWorker && (req.Area == "" || req.Area == area) {
+			totals.Queues = append(totals.Queues, api.QueueWaiting{Area: area, Queue: queue, Waiting: n, Workers: holdersByLane[lane]})
 		}
 	}
-	slices.SortFunc(answer.Queues, func(a, b api.QueueWaiting) int { return strings.Compare(a.Area+"/"+a.Queue, b.Area+"/"+b.Queue) })
-	return answer, view.Cut()
+	slices.SortFunc(totals.Queues, func(a, b api.QueueWaiting) int { return strings.Compare(a.Area+"/"+a.Queue, b.Area+"/"+b.Queue) })
+	return totals, view.Cut()
 }
 
-// cutLane takes the lane of a queue of workers apart.
-func cutLane(lane string) (area, queue string, worker bool) {
-	rest, worker := strings.CutPrefix(lane, "worker/")
+// parseWorkerLane is the inverse of workerLane. isWorker is false for the lanes of nodes.
+func parseWorkerLane(lane string) (area, queue string, isWorker bool) {
+	rest, isWorker := strings.CutPrefix(lane, "worker/")
 	area, queue, _ = strings.Cut(rest, "/")
-	return area, queue, worker
+	return area, queue, isWorker
 }

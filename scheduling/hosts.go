@@ -96,7 +96,7 @@ func (s *Service) mayBackfillHosts(ctx context.Context, v *state.View, job uint3
 	if err != nil {
 		return err
 	}
-	spec, err := readSpec(stored.Definition)
+	spec, err := decodeSpec(stored.Definition)
 	if err != nil || spec.Target.Hosts == nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (s *Service) mayBackfillHosts(ctx context.Context, v *state.View, job uint3
 }
 
 // runOnHosts dispatches the command of a run and waits for its results.
-func (n *node) runOnHosts(ctx context.Context, a *assignment, texts *rendered, limit time.Duration) table.Ending {
+func (n *executor) runOnHosts(ctx context.Context, a *assignment, texts *rendered, limit time.Duration) table.Ending {
 	hosts := n.outside.Hosts
 	if hosts == nil {
 		return failure(errHostsDisabled)
@@ -141,7 +141,7 @@ func (n *node) runOnHosts(ctx context.Context, a *assignment, texts *rendered, l
 		return failure(err)
 	}
 
-	log := &lineWriter{left: n.cfg.Load().MaxAnswer, write: func(text string) { n.write(a.key, a.run.Attempt, text) }}
+	log := &lineWriter{bytesLeft: n.cfg.Load().MaxAnswer, write: func(text string) { n.appendLog(a.key, a.run.Attempt, text) }}
 	defer log.flush()
 	fmt.Fprintf(log, "command %d\n", command)
 
@@ -153,7 +153,7 @@ func (n *node) runOnHosts(ctx context.Context, a *assignment, texts *rendered, l
 	}
 
 	// If only this node is stopping, the command continues and another node follows it.
-	if errors.Is(context.Cause(ctx), errTold) || errors.Is(ctx.Err(), context.DeadlineExceeded) {
+	if errors.Is(context.Cause(ctx), errRunCancelled) || errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		if err := detached(func(ctx context.Context) error { return hosts.Cancel(ctx, command) }); err != nil {
 			fmt.Fprintf(log, "failed to cancel command %d: %s\n", command, reasonOf(err))
 		}
@@ -163,13 +163,13 @@ func (n *node) runOnHosts(ctx context.Context, a *assignment, texts *rendered, l
 }
 
 // repeat retries an idempotent call until it has a definite result or ctx ends.
-func (n *node) repeat(ctx context.Context, call func() error) error {
+func (n *executor) repeat(ctx context.Context, call func() error) error {
 	for {
 		err := call()
 		if err == nil || !isTransient(err) {
 			return err
 		}
-		if !sleep.On(ctx, n.clock, retryPause) {
+		if !sleep.On(ctx, n.clock, retryDelay) {
 			return err
 		}
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // request sends the request of a run: to its URL, or to one or all of several addresses.
-func (n *node) request(ctx context.Context, a *assignment, texts *rendered) table.Ending {
+func (n *executor) request(ctx context.Context, a *assignment, texts *rendered) table.Ending {
 	target := a.spec.Target.HTTP
 	addresses := target.Addresses
 	if target.Service != "" {
@@ -45,7 +45,7 @@ func (n *node) request(ctx context.Context, a *assignment, texts *rendered) tabl
 
 // sendToOne tries addresses until one responds. It passes over one that may have received the request only
 // if on_lost allows a repetition.
-func (n *node) sendToOne(ctx context.Context, a *assignment, texts *rendered, hosts []string) (last table.Ending) {
+func (n *executor) sendToOne(ctx context.Context, a *assignment, texts *rendered, hosts []string) (last table.Ending) {
 	for _, host := range hosts {
 		end, reached := n.send(ctx, a, texts, host)
 		if reached || last.Outcome != table.Lost {
@@ -90,7 +90,7 @@ const (
 )
 
 // sendToAll sends the request to all addresses in parallel and gathers the responses.
-func (n *node) sendToAll(ctx context.Context, a *assignment, texts *rendered, hosts []string) table.Ending {
+func (n *executor) sendToAll(ctx context.Context, a *assignment, texts *rendered, hosts []string) table.Ending {
 	// The requests share the body. Each has its own headers.
 	size := itemCost + len(texts.url)
 	for name, value := range texts.headers {
@@ -133,7 +133,7 @@ func (n *node) sendToAll(ctx context.Context, a *assignment, texts *rendered, ho
 
 // send sends one request; host replaces that of the URL. The outcome is Lost if the target may have received
 // the request and did not respond. reached is false if it is certain that nobody received it.
-func (n *node) send(ctx context.Context, a *assignment, texts *rendered, host string) (end table.Ending, reached bool) {
+func (n *executor) send(ctx context.Context, a *assignment, texts *rendered, host string) (end table.Ending, reached bool) {
 	sending, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	r, err := n.newRequest(sending, a, texts, host)

@@ -19,7 +19,7 @@ import (
 )
 
 // newRequest builds the request of a run. host replaces that of the URL.
-func (n *node) newRequest(ctx context.Context, a *assignment, texts *rendered, host string) (*http.Request, error) {
+func (n *executor) newRequest(ctx context.Context, a *assignment, texts *rendered, host string) (*http.Request, error) {
 	target := a.spec.Target.HTTP
 	body, method := texts.body, cmp.Or(target.Method, http.MethodPost)
 	if target.Body == "" && (method == http.MethodGet || method == http.MethodHead) {

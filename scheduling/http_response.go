@@ -18,7 +18,7 @@ import (
 )
 
 // readResponse reads a response to its end, and returns the outcome of the request.
-func (n *node) readResponse(ctx context.Context, a *assignment, response *http.Response, secrets *outgoing.Redactor) table.Ending {
+func (n *executor) readResponse(ctx context.Context, a *assignment, response *http.Response, secrets *outgoing.Redactor) table.Ending {
 	target := a.spec.Target.HTTP
 	scan := bodyScan{maxHead: n.cfg.Load().MaxAnswer, wanted: []byte(target.Contains)}
 	err := scan.read(response)
@@ -27,7 +27,7 @@ func (n *node) readResponse(ctx context.Context, a *assignment, response *http.R
 	if scan.size > scan.maxHead {
 		text += "\n" + truncatedNote
 	}
-	n.write(a.key, a.run.Attempt, secrets.Text(text))
+	n.appendLog(a.key, a.run.Attempt, secrets.Text(text))
 
 	end := table.Ending{Outcome: table.Failed, Status: int64(response.StatusCode), Output: tail(secrets.Text(string(scan.window)))}
 	switch {

@@ -106,7 +106,7 @@ func (s *Service) SetJob(ctx context.Context, r *api.SetJobRequest) (*api.Job, e
 	if err != nil {
 		return nil, err
 	}
-	d, err := s.define(ctx, view, area, r.Job, &r.JobSpec, new(int))
+	d, err := s.buildDefinition(ctx, view, area, r.Job, &r.JobSpec, new(int))
 	view.Release()
 	if err != nil {
 		return nil, err
@@ -333,7 +333,7 @@ func (s *Service) Rollback(ctx context.Context, r *api.RollbackRequest) (*api.Jo
 // were given for. But if parameters steer that destination, a run that was checked against the present
 // version could start under the restored one.
 func (s *Service) mayRestoreSecrets(ctx context.Context, area, job string, spec *api.JobSpec) error {
-	usesParams := slices.ContainsFunc(steeringActions(spec), func(a string) bool { return namedInput.MatchString(a) || wholeInput.MatchString(a) })
+	usesParams := slices.ContainsFunc(destinationActions(spec), func(a string) bool { return namedInput.MatchString(a) || wholeInput.MatchString(a) })
 	if !usesParams || !hasSecrets(spec) || s.ownsSecrets(ctx, area) {
 		return nil
 	}

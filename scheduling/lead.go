@@ -68,7 +68,7 @@ func (l *scheduler) choosePeriod() time.Duration {
 // pass does once what there is to do, and tells whether there may be more.
 func (l *scheduler) pass(ctx context.Context) (more bool) {
 	now := millis(l.clock.Now())
-	if l.stale || l.agenda.until < table.HourOf(now)+1 {
+	if l.stale || l.agenda.lastHour < table.HourOf(now)+1 {
 		if err := l.withView(ctx, func(v *state.View) error { return l.agenda.load(v, now, l.stale) }); err != nil {
 			l.complain(ctx, "cannot read the scheduled times", err)
 			return false

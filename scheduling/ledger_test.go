@@ -60,7 +60,7 @@ func (b *bench) set(t require.TestingT, name string, spec *api.JobSpec) {
 	spec.Target.Message = &api.MessageTarget{Topic: "t"}
 	view := b.m.View()
 	defer view.Release()
-	d, err := b.s.define(context.Background(), view, "default", name, spec, new(int))
+	d, err := b.s.buildDefinition(context.Background(), view, "default", name, spec, new(int))
 	require.NoError(t, err)
 	b.apply(t, table.KindSet, &table.Set{Jobs: []table.Definition{*d}})
 }

@@ -37,7 +37,7 @@ func marshalSpec(spec *api.JobSpec, before []byte) ([]byte, error) {
 	}
 
 	if isLegacy(before) {
-		if old, err := readSpec(before); err != nil || urlAndBody(old) == urlAndBody(spec) {
+		if old, err := decodeSpec(before); err != nil || urlAndBody(old) == urlAndBody(spec) {
 			return encoded, err
 		}
 	}

@@ -21,7 +21,7 @@ const (
 
 func (d *definition) failsWhenLost() bool { return d.spec.OnLost == "fail" }
 
-func (n *node) pauseAfterLoss(ctx context.Context, losses uint64) {
+func (n *executor) pauseAfterLoss(ctx context.Context, losses uint64) {
 	sleep.On(ctx, n.clock, time.Duration(losses)*lossPause)
 }
 
@@ -34,13 +34,13 @@ func failure(err error) table.Ending {
 }
 
 // awaitCluster repeats a call to another service while it is rejected without effect, as during an election.
-func (n *node) awaitCluster(ctx context.Context, call func() error) error {
-	for waited := time.Duration(0); ; waited += retryPause {
+func (n *executor) awaitCluster(ctx context.Context, call func() error) error {
+	for waited := time.Duration(0); ; waited += retryDelay {
 		err := call()
 		if err == nil || !errs.From(err).Retryable() || waited >= clusterPatience {
 			return err
 		}
-		if !sleep.On(ctx, n.clock, retryPause) {
+		if !sleep.On(ctx, n.clock, retryDelay) {
 			return err
 		}
 	}

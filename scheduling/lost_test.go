@@ -20,7 +20,7 @@ func TestOutcomeOfAPublish(t *testing.T) {
 			table.Lost:      {errs.OutcomeUnknown},
 			table.Failed:    {errs.NotFound},
 		} {
-			n := &node{Service: &Service{clock: clock.System()}}
+			n := &executor{Service: &Service{clock: clock.System()}}
 			n.outside.Publish = func(context.Context, *Message) (err error) {
 				if len(codes) > 0 {
 					err, codes = errs.New(codes[0], "rejected"), codes[1:]

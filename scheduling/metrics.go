@@ -50,7 +50,7 @@ func (s *Service) initMetrics(reg prometheus.Registerer) {
 		reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: g.name, Help: g.help}, func() float64 {
 			ctx, stop := context.WithTimeout(s.ended, time.Second)
 			defer stop()
-			o, err := s.overviewOf(ctx, &api.Choice{}, ruleAge)
+			o, err := s.cachedOverview(ctx, &api.Choice{}, monitoringMaxAge)
 			if err != nil {
 				return 0
 			}

@@ -75,7 +75,7 @@ func (s *Service) findBlocked(ctx context.Context) (notices []console.Notice, er
 	blocked := 0
 	jobsErr := eachJob(v, &api.Choice{}, nil, func(_ []byte, job uint32, head *table.Head, _ *table.Plan) bool {
 		version, _, readErr := table.ReadVersion(v, job, head.Version)
-		spec, specErr := readSpec(version.Definition)
+		spec, specErr := decodeSpec(version.Definition)
 		if readErr != nil || specErr != nil {
 			return true // the runs of a damaged job fail, and say why
 		}

@@ -226,7 +226,7 @@ func (d *definition) checkParamNames(params map[string]string) error {
 		return nil
 	}
 
-	names := sorted(slices.AppendSeq(slices.Collect(maps.Keys(d.spec.Params)), maps.Keys(d.texts.params.names)))
+	names := sortedUnique(slices.AppendSeq(slices.Collect(maps.Keys(d.spec.Params)), maps.Keys(d.texts.params.names)))
 	for _, name := range slices.Sorted(maps.Keys(params)) {
 		if !slices.Contains(names, name) {
 			list := cmp.Or(strings.Join(names[:min(len(names), 64)], ", "), "none")

@@ -68,7 +68,7 @@ func (s *Service) limitRedelivery(ctx context.Context, worker uint64, runs []api
 			continue
 		}
 		if n > 1 {
-			s.write(k, run.Attempt, fmt.Sprintf("nekoq: delivery %d of %d: the worker's poll did not list this run\n", n, maxDeliveries))
+			s.appendLog(k, run.Attempt, fmt.Sprintf("nekoq: delivery %d of %d: the worker's poll did not list this run\n", n, maxDeliveries))
 		}
 		deliver = append(deliver, run)
 	}

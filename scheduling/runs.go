@@ -203,7 +203,7 @@ func (s *Service) checkRunParams(ctx context.Context, area, name string, params 
 	if err != nil {
 		return err
 	}
-	spec, err := readSpec(stored.Definition)
+	spec, err := decodeSpec(stored.Definition)
 	if err != nil {
 		return err
 	}
@@ -211,7 +211,7 @@ func (s *Service) checkRunParams(ctx context.Context, area, name string, params 
 		if spec, err = s.openSpec(head.Area, head.Name, stored.Definition); err != nil { // secret variables are templates too
 			return err
 		}
-		if param := steeringParam(spec, params); param != "" {
+		if param := paramChangingDestination(spec, params); param != "" {
 			return errs.New(errs.Forbidden, "params.%s: changes the destination of the job's secrets; set the job with this value and its secrets, or run it with admin permission on secret/%s/*", param, head.Area).
 				With(errs.Detail{Field: "params." + param})
 		}
@@ -350,7 +350,7 @@ func (s *Service) CompleteRun(ctx context.Context, r *api.CompleteRequest) (*api
 	if bad := refusal(r.Run, answers[0]); bad != nil {
 		return nil, errs.New(errs.Code(bad.Code), "run %s: %s", r.Run, bad.Message).With(errs.Detail{Field: "token", Value: strconv.FormatUint(r.Token, 10)})
 	}
-	s.write(end.Key, 0, r.Output)
+	s.appendLog(end.Key, 0, r.Output)
 	return s.GetRun(ctx, &api.RunRequest{Run: r.Run, Stale: true})
 }
 
@@ -374,7 +374,7 @@ func (s *Service) mayComplete(ctx context.Context, id string, k table.RunKey) er
 	if err != nil {
 		return err
 	}
-	_, _, byWorker := cutLane(head.Rules.Lane)
+	_, _, byWorker := parseWorkerLane(head.Rules.Lane)
 	if holder := table.GetHolder(view, run.Holder); holder != nil { // the job may have another target by now
 		byWorker = holder.Node == ""
 	}

@@ -160,7 +160,7 @@ func newestSpec(r state.Reader, area, name string) ([]byte, *api.JobSpec, error)
 	if err != nil {
 		return nil, nil, err
 	}
-	spec, err := readSpec(newest.Definition)
+	spec, err := decodeSpec(newest.Definition)
 	return newest.Definition, spec, err
 }
 
@@ -219,7 +219,7 @@ func firstHidden(spec *api.JobSpec) string {
 
 // openSpec reads a definition with its secrets.
 func (s *Service) openSpec(area, job string, definition []byte) (*api.JobSpec, error) {
-	spec, err := readSpec(definition)
+	spec, err := decodeSpec(definition)
 	if err != nil {
 		return nil, err
 	}
@@ -235,7 +235,7 @@ func (s *Service) openSpec(area, job string, definition []byte) (*api.JobSpec, e
 
 // shownSpec is readSpec for people: secrets are hidden.
 func shownSpec(definition []byte) (*api.JobSpec, error) {
-	spec, err := readSpec(definition)
+	spec, err := decodeSpec(definition)
 	if err != nil {
 		return nil, err
 	}
@@ -302,7 +302,7 @@ func (s *Service) resealVersion(head *table.Head, version *table.Version) (chang
 		return false, nil
 	}
 
-	spec, err := readSpec(version.Definition)
+	spec, err := decodeSpec(version.Definition)
 	if err != nil {
 		return false, err
 	}

@@ -120,7 +120,7 @@ type Service struct {
 	settler     settler
 	heard       heard
 	deliveries  deliveries
-	overview    overview
+	overview    overviewCache
 	blocked     blockedCache
 	metrics     metrics
 

@@ -40,7 +40,7 @@ func (s *Service) RegisterWorker(ctx context.Context, r *api.RegisterRequest) (*
 		}
 		h.Lanes = append(h.Lanes, workerLane(area, queue))
 	}
-	h.Lanes = sorted(h.Lanes)
+	h.Lanes = sortedUnique(h.Lanes)
 	if h.Name == "" {
 		h.Name = "worker for " + r.Queues[0]
 	}
@@ -248,7 +248,7 @@ func (s *Service) takeReport(ctx context.Context, r *api.PollRequest, answer *ap
 		if err != nil {
 			return err
 		}
-		s.write(k, 0, l.Text)
+		s.appendLog(k, 0, l.Text)
 	}
 
 	if len(ends) == 0 {
@@ -452,7 +452,7 @@ func (s *Service) ListWorkers(ctx context.Context, r *api.ListWorkersRequest) (*
 		}
 		serves := r.Queue == ""
 		for _, lane := range h.Lanes {
-			if _, queue, worker := cutLane(lane); worker {
+			if _, queue, worker := parseWorkerLane(lane); worker {
 				shown.Queues = append(shown.Queues, queue)
 				serves = serves || queue == r.Queue
 			}

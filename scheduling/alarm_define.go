@@ -23,7 +23,7 @@ var troubleCodes = []struct {
 }{{table.TroubleFailed, "failed"}, {table.TroubleLate, "late"}, {table.TroubleSkipped, "skipped"}, {table.TroubleMissing, "missing"}}
 
 func (s *Service) alarmToAPI(a *table.Alarm) *api.Alarm {
-	out := &api.Alarm{Alarm: a.Name, Area: a.Area, Failures: int(a.Failures), Silence: span(a.Silence), URL: outgoing.RedactURL(a.URL), Topic: a.Topic, Changed: shownStamp(&a.Stamp)}
+	out := &api.Alarm{Alarm: a.Name, Area: a.Area, Failures: int(a.Failures), Silence: span(a.Silence), URL: outgoing.RedactURL(a.URL), Topic: a.Topic, Changed: stampToAPI(&a.Stamp)}
 	out.Owner, out.Blocked = a.EffectiveOwner().User, owner.Reason(s.alerts.CheckOwner(s.alarmReceiver(a)))
 	for name, value := range a.Labels {
 		out.Labels = append(out.Labels, name+"="+value)

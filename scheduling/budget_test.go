@@ -19,7 +19,7 @@ func renderWithParams(source string) (string, error) {
 		return "", err
 	}
 	run := assignment{definition: &definition{}, known: known{Job: "j", Shard: 7, Due: time.Date(2027, 11, 22, 0, 0, 0, 0, time.UTC), Params: map[string]string{"x": "1", "y": "a b"}}}
-	return run.render(compiled.key, asPlain, runBudget())
+	return run.render(compiled.key, noEscape, runBudget())
 }
 
 // None of them prints anything, and none shows when it is tried without parameters.

@@ -12,7 +12,7 @@ import (
 )
 
 func calendarToAPI(c *table.Calendar) *api.Calendar {
-	return &api.Calendar{Calendar: c.Name, Days: c.Days, Description: c.Description, Changed: shownStamp(&c.Stamp)}
+	return &api.Calendar{Calendar: c.Name, Days: c.Days, Description: c.Description, Changed: stampToAPI(&c.Stamp)}
 }
 
 // SetCalendar creates or replaces a calendar: a list of days that schedules can include or exclude.

@@ -182,7 +182,7 @@ func (ex *executor) confirmLease() bool {
 // watchAssignments starts and cancels runs as the replicated state assigns and withdraws them. It scans
 // all of the node's runs at the start and after missed events.
 func (ex *executor) watchAssignments() {
-	updates := watch.Follow(ex.events, watch.Filter{Topic: table.TopicHeld, Start: holderKey(ex.id)}, 1024)
+	updates := watch.Follow(ex.events, watch.Filter{Topic: table.TopicHeld, Start: uint64Key(ex.id)}, 1024)
 	defer updates.Close()
 
 	// Confirm the lease before the first scan too, because the response that granted it may have been delayed.
@@ -256,7 +256,7 @@ func (ex *executor) startAttempt(v *state.View, k table.RunKey, run *table.Run) 
 		a.dropLargeDefinition()
 	}
 
-	ex.countSent(run)
+	ex.observeDispatchDelay(run)
 	ctx, stop := context.WithCancelCause(ex.ctx)
 	ex.active[k] = &activeRun{run.Token, stop}
 	ex.runners.start(func() {
@@ -282,7 +282,7 @@ func (ex *executor) execute(ctx context.Context, a *assignment, timeout time.Dur
 	case err != nil:
 		end = table.Ending{Outcome: table.Failed, Reason: reasonOf(err)}
 	case a.spec.Target.HTTP != nil:
-		end = ex.request(timeoutCtx, a, texts)
+		end = ex.runHTTP(timeoutCtx, a, texts)
 	case a.spec.Target.Message != nil:
 		end = ex.publish(tracecontext.NewContext(timeoutCtx, a.run.Trace), a, texts)
 	case a.spec.Target.Command != nil:
@@ -304,7 +304,7 @@ func (ex *executor) execute(ctx context.Context, a *assignment, timeout time.Dur
 			end.Outcome = timeoutOutcome(a.failsWhenLost(), a.spec.Retry.Most > 0)
 		}
 	case lost && !a.failsWhenLost():
-		ex.pauseAfterLoss(ctx, a.run.Losses)
+		ex.backOffAfterLoss(ctx, a.run.Losses)
 	}
 	return end
 }
@@ -383,8 +383,8 @@ func (ex *executor) publish(ctx context.Context, a *assignment, texts *rendered)
 	}
 
 	m := Message{Topic: target.Topic, ID: "job-" + a.known.Run, Key: texts.messageKey, Headers: texts.headers, Content: []byte(texts.body)}
-	if err := ex.awaitCluster(ctx, func() error { return ex.outside.Publish(ctx, &m) }); err != nil {
-		return failure(err)
+	if err := ex.retryRejected(ctx, func() error { return ex.outside.Publish(ctx, &m) }); err != nil {
+		return endingFromError(err)
 	}
 	return table.Ending{Outcome: table.Succeeded}
 }

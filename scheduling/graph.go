@@ -32,7 +32,7 @@ func (s *Service) Graph(ctx context.Context, req *api.GraphRequest) (*api.Graph,
 		}
 		roots = append(roots, job)
 	} else {
-		err := eachShownJob(ctx, view, &req.Choice, nil, func(_ []byte, job uint32, head *table.Head, _ *table.Plan) bool {
+		err := eachVisibleJob(ctx, view, &req.Choice, nil, func(_ []byte, job uint32, head *table.Head, _ *table.Plan) bool {
 			if len(head.Rules.After) > 0 {
 				roots = append(roots, job)
 			}
@@ -114,7 +114,7 @@ func (g *graphBuilder) add(job uint32) error {
 		})
 	}
 
-	g.graph.Jobs = append(g.graph.Jobs, api.GraphJob{JobName: name, State: shownState(g.view, job, head, plan)})
+	g.graph.Jobs = append(g.graph.Jobs, api.GraphJob{JobName: name, State: jobStateToAPI(g.view, job, head, plan)})
 	return nil
 }
 
@@ -134,7 +134,7 @@ const overviewMaxAge = 2 * time.Second
 
 // Overview returns counts of the selected jobs, and of runs and workers.
 func (s *Service) Overview(ctx context.Context, req *api.Choice) (*api.Overview, error) {
-	if len(req.Labels) > 0 || sightOf(ctx) != nil {
+	if len(req.Labels) > 0 || visibleJobs(ctx) != nil {
 		return s.computeOverview(ctx, req)
 	}
 	return s.cachedOverview(ctx, req, overviewMaxAge)
@@ -170,7 +170,7 @@ func (s *Service) computeOverview(ctx context.Context, req *api.Choice) (*api.Ov
 	view.Until(ctx)
 
 	totals := &api.Overview{}
-	err = eachShownJob(ctx, view, req, nil, func(_ []byte, _ uint32, _ *table.Head, plan *table.Plan) bool {
+	err = eachVisibleJob(ctx, view, req, nil, func(_ []byte, _ uint32, _ *table.Head, plan *table.Plan) bool {
 		totals.Jobs++
 		if plan.Paused {
 			totals.Paused++
@@ -181,7 +181,7 @@ func (s *Service) computeOverview(ctx context.Context, req *api.Choice) (*api.Ov
 		totals.Waiting += int(plan.Active + plan.Blocked)
 		return true
 	})
-	if err != nil || sightOf(ctx) != nil {
+	if err != nil || visibleJobs(ctx) != nil {
 		return totals, err // workers are shared by all jobs, so a caller who sees only some gets no worker counts
 	}
 

@@ -8,23 +8,23 @@ import (
 	"nekoq/services/state"
 )
 
-// maxHandoutBytes is the size of the inputs and parameters, and of the work on them, at which a response
-// to a worker is full.
-const maxHandoutBytes = 4 << 20
+// maxWorkerResponseBytes is the size at which a response to a worker is full. It counts inputs,
+// parameters and the work of rendering them.
+const maxWorkerResponseBytes = 4 << 20
 
-// handout is one response to a worker while it is built.
-type handout struct {
+// workerResponse is a response to a worker that is being built.
+type workerResponse struct {
 	*api.Polled
-	bytes  int
-	traced bool           // the worker can decode the traces of runs
-	later  []table.RunKey // runs that did not fit
-	failed []table.Ending // runs whose input cannot be rendered, or whose owner may not run them
+	bytes    int
+	traced   bool           // the worker can decode the traces of runs
+	deferred []table.RunKey // runs that did not fit
+	failed   []table.Ending // runs whose input cannot be rendered, or whose owner may not run them
 }
 
-// assign adds a run as a worker gets it.
-func (s *Service) assign(v *state.View, k table.RunKey, run *table.Run, to *handout) error {
-	if len(to.Runs) >= api.MaxReport || to.bytes >= maxHandoutBytes {
-		to.later = append(to.later, k)
+// addAssignment renders a run and adds it to resp.Runs, or else to resp.deferred or resp.failed.
+func (s *Service) addAssignment(v *state.View, k table.RunKey, run *table.Run, resp *workerResponse) error {
+	if len(resp.Runs) >= api.MaxReport || resp.bytes >= maxWorkerResponseBytes {
+		resp.deferred = append(resp.deferred, k)
 		return nil
 	}
 	a, err := s.prepare(v, k, run)
@@ -33,38 +33,38 @@ func (s *Service) assign(v *state.View, k table.RunKey, run *table.Run, to *hand
 	}
 
 	texts, b, err := s.renderForWorker(a)
-	to.bytes += b.output + b.work
+	resp.bytes += b.output + b.work
 	if err == nil {
 		err = s.checkRunOwner(v, a)
 	}
 	if err != nil {
-		to.failed = append(to.failed, table.Ending{Key: k, Token: run.Token, Outcome: table.Failed, Reason: reasonOf(err)})
+		resp.failed = append(resp.failed, table.Ending{Key: k, Token: run.Token, Outcome: table.Failed, Reason: reasonOf(err)})
 		return nil
 	}
 
-	s.countSent(run)
-	given := api.Assignment{
+	s.observeDispatchDelay(run)
+	assigned := api.Assignment{
 		Run: a.known.Run, Token: run.Token, Area: a.known.Area, Job: a.known.Job, Due: a.known.Due, Attempt: run.Attempt, Timeout: a.spec.Timeout,
 		Params: a.known.Params, Input: texts.input,
 	}
-	if to.traced {
-		given.Traceparent, given.Tracestate = run.Trace.Parent, run.Trace.State
+	if resp.traced {
+		assigned.Traceparent, assigned.Tracestate = run.Trace.Parent, run.Trace.State
 	}
 	if run.Shards > 0 {
-		given.Shard, given.Shards = a.known.Shard, a.known.Shards
+		assigned.Shard, assigned.Shards = a.known.Shard, a.known.Shards
 	}
 	if target := a.spec.Target.Worker; target != nil {
-		given.Queue = target.Queue
+		assigned.Queue = target.Queue
 	}
-	for name, value := range given.Params {
-		to.bytes += len(name) + len(value)
+	for name, value := range assigned.Params {
+		resp.bytes += len(name) + len(value)
 	}
-	to.Runs = append(to.Runs, given)
+	resp.Runs = append(resp.Runs, assigned)
 	return nil
 }
 
-// failRuns ends the runs that a handout could not give to its worker.
-func (s *Service) failRuns(ctx context.Context, h *handout) error {
-	_, err := s.settle(context.WithoutCancel(ctx), h.failed)
+// failUndeliverable submits the failures in resp.failed.
+func (s *Service) failUndeliverable(ctx context.Context, resp *workerResponse) error {
+	_, err := s.settle(context.WithoutCancel(ctx), resp.failed)
 	return err
 }

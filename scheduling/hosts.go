@@ -18,7 +18,7 @@ import (
 	"nekoq/services/state"
 )
 
-// Hosts is what the target hosts needs of the service of that name.
+// Hosts is the part of the hosts service that jobs with a "hosts" target use.
 type Hosts interface {
 	// Check validates a target without dispatching it.
 	Check(t *api.HostsTarget) error
@@ -26,7 +26,7 @@ type Hosts interface {
 	AreasBelow(area string) []string
 	// Dispatch starts a command for a rendered target and returns its ID. It is idempotent for a key.
 	Dispatch(ctx context.Context, key string, t *api.HostsTarget) (command uint64, err error)
-	// Follow calls fn with each host's result, from the first, and returns when all have one.
+	// Follow calls fn with each host's result, including earlier results, and returns when every host has one.
 	Follow(ctx context.Context, command uint64, fn func(HostResult)) error
 	// Cancel skips the hosts that have not started the command.
 	Cancel(ctx context.Context, command uint64) error
@@ -45,7 +45,7 @@ const maxHostTimeout = 24 * time.Hour
 
 var errHostsDisabled = errs.New(errs.ServiceOff, "service hosts is disabled on this node (services.hosts)")
 
-// checkHostsTarget validates the target hosts, if the job has it.
+// checkHostsTarget validates and authorizes a job's "hosts" target, if it has one.
 func (s *Service) checkHostsTarget(ctx context.Context, spec *api.JobSpec, clusterVersion uint32) error {
 	t := spec.Target.Hosts
 	invalid := func(field, text string) error {
@@ -68,11 +68,11 @@ func (s *Service) checkHostsTarget(ctx context.Context, spec *api.JobSpec, clust
 	if err := s.outside.Hosts.Check(t); err != nil {
 		return err
 	}
-	return s.mayChooseTarget(ctx, &spec.Target)
+	return s.authorizeTarget(ctx, &spec.Target)
 }
 
-// mayChooseTarget requires the permissions for choosing what a job sends.
-func (s *Service) mayChooseTarget(ctx context.Context, t *api.Target) error {
+// authorizeTarget checks that the caller has the permissions that a target needs.
+func (s *Service) authorizeTarget(ctx context.Context, t *api.Target) error {
 	return auth.Ask(ctx, s.auth, s.targetDemands(t))
 }
 
@@ -89,9 +89,9 @@ func (s *Service) targetDemands(t *api.Target) []auth.Demand {
 	return needs
 }
 
-// mayBackfillHosts requires the permissions of the author of a job that reaches hosts: a backfill
-// chooses .Due, which may be an argument.
-func (s *Service) mayBackfillHosts(ctx context.Context, v *state.View, job uint32, head *table.Head) error {
+// authorizeHostsBackfill requires the target's permissions for backfilling a job that runs on hosts,
+// because a backfill chooses .Due, which may become an argument of the command.
+func (s *Service) authorizeHostsBackfill(ctx context.Context, v *state.View, job uint32, head *table.Head) error {
 	stored, _, err := table.ReadVersion(v, job, head.Version)
 	if err != nil {
 		return err
@@ -100,20 +100,20 @@ func (s *Service) mayBackfillHosts(ctx context.Context, v *state.View, job uint3
 	if err != nil || spec.Target.Hosts == nil {
 		return err
 	}
-	return s.mayChooseTarget(ctx, &spec.Target)
+	return s.authorizeTarget(ctx, &spec.Target)
 }
 
 // runOnHosts dispatches the command of a run and waits for its results.
-func (n *executor) runOnHosts(ctx context.Context, a *assignment, texts *rendered, limit time.Duration) table.Ending {
-	hosts := n.outside.Hosts
+func (ex *executor) runOnHosts(ctx context.Context, a *assignment, texts *rendered, timeout time.Duration) table.Ending {
+	hosts := ex.outside.Hosts
 	if hosts == nil {
-		return failure(errHostsDisabled)
+		return endingFromError(errHostsDisabled)
 	}
 
 	target := *a.spec.Target.Hosts
 	target.Args, target.Input = texts.args, texts.body
 	if target.Timeout == 0 {
-		target.Timeout = operation.Duration(min(max(limit, time.Second), maxHostTimeout))
+		target.Timeout = operation.Duration(min(max(timeout, time.Second), maxHostTimeout))
 	}
 
 	// An attempt that replaces a lost one has the same key, and so follows the same command.
@@ -124,9 +124,9 @@ func (n *executor) runOnHosts(ctx context.Context, a *assignment, texts *rendere
 
 	// Cancelling the run does not interrupt these calls: a command whose ID is unknown cannot be cancelled.
 	detached := func(call func(ctx context.Context) error) error {
-		ctx, stop := context.WithTimeout(asJob(n.ctx), clusterPatience)
+		ctx, stop := context.WithTimeout(asJob(ex.ctx), leaderWaitTimeout)
 		defer stop()
-		return n.repeat(ctx, func() error { return call(ctx) })
+		return ex.retryTransient(ctx, func() error { return call(ctx) })
 	}
 
 	var command uint64
@@ -135,18 +135,18 @@ func (n *executor) runOnHosts(ctx context.Context, a *assignment, texts *rendere
 		return err
 	})
 	switch {
-	case err != nil && (isTransient(err) || n.ctx.Err() != nil):
+	case err != nil && (isTransient(err) || ex.ctx.Err() != nil):
 		return table.Ending{Outcome: table.Lost, Reason: reasonOf(err)}
 	case err != nil:
-		return failure(err)
+		return endingFromError(err)
 	}
 
-	log := &lineWriter{bytesLeft: n.cfg.Load().MaxAnswer, write: func(text string) { n.appendLog(a.key, a.run.Attempt, text) }}
+	log := &lineWriter{bytesLeft: ex.cfg.Load().MaxAnswer, write: func(text string) { ex.appendLog(a.key, a.run.Attempt, text) }}
 	defer log.flush()
 	fmt.Fprintf(log, "command %d\n", command)
 
 	results := hostResults{seen: map[string]bool{}, log: log}
-	err = n.repeat(ctx, func() error { return hosts.Follow(asJob(ctx), command, results.add) })
+	err = ex.retryTransient(ctx, func() error { return hosts.Follow(asJob(ctx), command, results.add) })
 	end := results.ending(command)
 	if err == nil {
 		return end
@@ -162,14 +162,14 @@ func (n *executor) runOnHosts(ctx context.Context, a *assignment, texts *rendere
 	return end
 }
 
-// repeat retries an idempotent call until it has a definite result or ctx ends.
-func (n *executor) repeat(ctx context.Context, call func() error) error {
+// retryTransient retries an idempotent call until it has a definite result or ctx ends.
+func (ex *executor) retryTransient(ctx context.Context, call func() error) error {
 	for {
 		err := call()
 		if err == nil || !isTransient(err) {
 			return err
 		}
-		if !sleep.On(ctx, n.clock, retryDelay) {
+		if !sleep.On(ctx, ex.clock, retryDelay) {
 			return err
 		}
 	}

@@ -18,19 +18,19 @@ import (
 	"nekoq/services/notify"
 )
 
-// newRequest builds the request of a run. host replaces that of the URL.
-func (n *executor) newRequest(ctx context.Context, a *assignment, texts *rendered, host string) (*http.Request, error) {
+// newRequest builds the request of a run. A non-empty host replaces the URL's host.
+func (ex *executor) newRequest(ctx context.Context, a *assignment, texts *rendered, host string) (*http.Request, error) {
 	target := a.spec.Target.HTTP
 	body, method := texts.body, cmp.Or(target.Method, http.MethodPost)
 	if target.Body == "" && (method == http.MethodGet || method == http.MethodHead) {
 		body = ""
 	}
-	r, err := notify.NewRequest(ctx, method, texts.url, body)
+	req, err := notify.NewRequest(ctx, method, texts.url, body)
 	if err != nil {
 		return nil, err
 	}
 	if host != "" {
-		r.URL.Host, r.Host = host, host
+		req.URL.Host, req.Host = host, host
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(texts.headers)) {
@@ -40,25 +40,25 @@ func (n *executor) newRequest(ctx context.Context, a *assignment, texts *rendere
 		}
 		switch {
 		case strings.EqualFold(name, "Host"):
-			r.Host = cmp.Or(value, r.Host)
+			req.Host = cmp.Or(value, req.Host)
 		case isChunked(name, value):
-			r.TransferEncoding = []string{"chunked"}
+			req.TransferEncoding = []string{"chunked"}
 		default:
-			r.Header.Set(name, value)
+			req.Header.Set(name, value)
 		}
 	}
 
-	a.run.Trace.SetHTTP(r.Header)
-	r.Header.Set("Nekoq-Job", a.known.Area+"/"+a.known.Job)
-	r.Header.Set("Nekoq-Run", a.known.Run)
-	r.Header.Set("Nekoq-Token", strconv.FormatUint(a.run.Token, 10))
-	r.Header.Set("Nekoq-Attempt", strconv.FormatUint(a.run.Attempt, 10))
-	r.Header.Set("Nekoq-Due", a.known.Due.Format(time.RFC3339Nano))
-	return r, sign(r, a.known.Run, target.Secret, body, n.clock.Now())
+	a.run.Trace.SetHTTP(req.Header)
+	req.Header.Set("Nekoq-Job", a.known.Area+"/"+a.known.Job)
+	req.Header.Set("Nekoq-Run", a.known.Run)
+	req.Header.Set("Nekoq-Token", strconv.FormatUint(a.run.Token, 10))
+	req.Header.Set("Nekoq-Attempt", strconv.FormatUint(a.run.Attempt, 10))
+	req.Header.Set("Nekoq-Due", a.known.Due.Format(time.RFC3339Nano))
+	return req, sign(req, a.known.Run, target.Secret, body, ex.clock.Now())
 }
 
-// spellings returns the names of headers that differ from their canonical form, by that form.
-func spellings(headers map[string]string) map[string]string {
+// headerSpellings maps canonical header names to the job's spelling, where the two differ.
+func headerSpellings(headers map[string]string) map[string]string {
 	names := map[string]string{}
 	for name := range headers {
 		if canonical := http.CanonicalHeaderKey(name); canonical != name {
@@ -72,12 +72,12 @@ func isChunked(name, value string) bool {
 	return strings.EqualFold(name, "Transfer-Encoding") && strings.EqualFold(value, "chunked")
 }
 
-func invalidHeader(name, why string) error {
+func invalidHeader(name, reason string) error {
 	field := "target.http.headers." + name
-	return errs.New(errs.InvalidArgument, "%s: %s", field, why).With(errs.Detail{Field: field})
+	return errs.New(errs.InvalidArgument, "%s: %s", field, reason).With(errs.Detail{Field: field})
 }
 
-// checkHeader rejects what HTTP can't carry. It doesn't quote the value, which may be a secret.
+// checkHeader rejects a header that is invalid in HTTP. The error omits the value, which may be a secret.
 func checkHeader(name, value string) error {
 	switch {
 	case !httpguts.ValidHeaderFieldName(name):
@@ -97,16 +97,16 @@ func checkHeaders(t *api.HTTPTarget) error {
 	seen := map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(t.Headers)) {
 		value, canonical := t.Headers[name], http.CanonicalHeaderKey(name)
-		if other, twice := seen[canonical]; twice {
+		if other, duplicate := seen[canonical]; duplicate {
 			return invalidHeader(name, "duplicates the header "+other+"; join the values with a comma")
 		}
 		seen[canonical] = name
 
-		if why := whyNotSent(t, canonical, value); why != "" {
-			return invalidHeader(name, why+"; remove the header")
+		if reason := unsupportedHeaderReason(t, canonical, value); reason != "" {
+			return invalidHeader(name, reason+"; remove the header")
 		}
 		if strings.Contains(value, "{{") {
-			value = "" // it is checked when it is rendered
+			value = "" // a template's value is checked after rendering
 		}
 		if err := checkHeader(name, value); err != nil {
 			return err
@@ -119,8 +119,8 @@ func checkHeaders(t *api.HTTPTarget) error {
 	return nil
 }
 
-// whyNotSent explains why a header can't have a value, "" if it can.
-func whyNotSent(t *api.HTTPTarget, canonical, value string) string {
+// unsupportedHeaderReason returns why a job may not set a header to this value, or "" if it may.
+func unsupportedHeaderReason(t *api.HTTPTarget, canonical, value string) string {
 	switch canonical {
 	case "Nekoq-Job", "Nekoq-Run", "Nekoq-Token", "Nekoq-Attempt", "Nekoq-Due":
 		return "NekoQ sets it for each run"
@@ -146,14 +146,13 @@ func whyNotSent(t *api.HTTPTarget, canonical, value string) string {
 	return ""
 }
 
-// sign adds the headers of standardwebhooks.com. The signature holds id and time too, against
-// replays.
-func sign(r *http.Request, id, secret, body string, now time.Time) error {
+// sign adds a Standard Webhooks signature if there is a secret. It covers the ID and the time, to prevent replays.
+func sign(req *http.Request, id, secret, body string, now time.Time) error {
 	keys, err := signingKeys(secret)
 	if len(keys) == 0 {
 		return err
 	}
-	notify.Sign(r.Header, keys, id, now, body)
+	notify.Sign(req.Header, keys, id, now, body)
 	return nil
 }
 

@@ -18,16 +18,16 @@ import (
 )
 
 // readResponse reads a response to its end, and returns the outcome of the request.
-func (n *executor) readResponse(ctx context.Context, a *assignment, response *http.Response, secrets *outgoing.Redactor) table.Ending {
+func (ex *executor) readResponse(ctx context.Context, a *assignment, response *http.Response, secrets *outgoing.Redactor) table.Ending {
 	target := a.spec.Target.HTTP
-	scan := bodyScan{maxHead: n.cfg.Load().MaxAnswer, wanted: []byte(target.Contains)}
+	scan := bodyScan{maxHead: ex.cfg.Load().MaxAnswer, wanted: []byte(target.Contains)}
 	err := scan.read(response)
 
 	text := response.Status + "\n" + strings.ToValidUTF8(string(scan.head), "�")
 	if scan.size > scan.maxHead {
 		text += "\n" + truncatedNote
 	}
-	n.appendLog(a.key, a.run.Attempt, secrets.Text(text))
+	ex.appendLog(a.key, a.run.Attempt, secrets.Text(text))
 
 	end := table.Ending{Outcome: table.Failed, Status: int64(response.StatusCode), Output: tail(secrets.Text(string(scan.window)))}
 	switch {

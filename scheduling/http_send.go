@@ -19,20 +19,21 @@ import (
 func newTransport(guard *outgoing.Guard, idlePerHost int) *http.Transport {
 	return guard.Transport(&http.Transport{
 		MaxIdleConns: 4000, MaxIdleConnsPerHost: idlePerHost, IdleConnTimeout: time.Minute, ForceAttemptHTTP2: true, TLSHandshakeTimeout: 10 * time.Second,
-		DisableCompression: true, // it would add a header
+		DisableCompression: true, // compression would add an Accept-Encoding header
 	})
 }
 
 var errResend = errors.New("the connection was closed")
 
-// exchange sends one request and its redirects, each at most once, and records how far they came.
+// exchange sends one request and its redirects, each at most once, and records whether they were sent and
+// got a response.
 type exchange struct {
 	transport http.RoundTripper
-	names     map[string]string // of headers as the job spells them, by their canonical form
-	redirects int               // that may still be followed
+	names     map[string]string // canonical header name → the job's spelling
+	redirects int               // redirects that may still be followed
 
 	redirected      bool
-	sent, responded atomic.Bool // of the last request
+	sent, responded atomic.Bool // progress of the latest request
 }
 
 func (x *exchange) do(r *http.Request, cancel context.CancelCauseFunc) (*http.Response, error) {
@@ -44,8 +45,9 @@ func (x *exchange) do(r *http.Request, cancel context.CancelCauseFunc) (*http.Re
 			return nil
 		},
 
-		// The transport resends what it considers idempotent when a reused connection breaks. Only on_lost may
-		// decide that. HTTP/1 writes before it looks at the context, so its connection is closed too.
+		// When a reused connection breaks, the transport resends requests that it considers idempotent.
+		// Prevent that, because only on_lost may allow a retry. HTTP/1 writes before it checks the
+		// context, so close its connection too.
 		GotConn: func(got httptrace.GotConnInfo) {
 			if !x.sent.Load() {
 				return
@@ -61,7 +63,7 @@ func (x *exchange) do(r *http.Request, cancel context.CancelCauseFunc) (*http.Re
 	return client.Do(r.WithContext(httptrace.WithClientTrace(r.Context(), trace)))
 }
 
-// transportHeaders are those that net/http looks up by their canonical names.
+// transportHeaders must keep their canonical names, because net/http looks them up.
 var transportHeaders = []string{"Connection", "Expect", "User-Agent", "Content-Length", "Transfer-Encoding", "Trailer", "Upgrade"}
 
 // RoundTrip implements http.RoundTripper.
@@ -81,7 +83,8 @@ func (x *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 
-	// After 301 and 302 the client would send a GET without the body, and its success would count.
+	// Treat 301 and 302 as 307. Otherwise the client would follow with a GET without the body, and the
+	// run would appear to succeed.
 	moved := response.StatusCode == http.StatusMovedPermanently || response.StatusCode == http.StatusFound
 	if moved && x.redirects > 0 && response.Header.Get("Location") != "" {
 		response.StatusCode = http.StatusTemporaryRedirect
@@ -89,7 +92,7 @@ func (x *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 	return response, nil
 }
 
-func (x *exchange) checkRedirect(next *http.Request, before []*http.Request) error {
+func (x *exchange) checkRedirect(next *http.Request, via []*http.Request) error {
 	if x.redirects == 0 {
 		return http.ErrUseLastResponse
 	}
@@ -98,10 +101,10 @@ func (x *exchange) checkRedirect(next *http.Request, before []*http.Request) err
 	x.sent.Store(false)
 	x.responded.Store(false)
 
-	first := before[0]
+	first := via[0]
 	if next.Host = ""; next.URL.Host == first.URL.Host {
 		next.Host = first.Host
 	}
-	outgoing.ConfineSecrets(next, before)
+	outgoing.ConfineSecrets(next, via)
 	return nil
 }

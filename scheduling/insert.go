@@ -11,17 +11,18 @@ import (
 	"nekoq/scheduling/internal/escape"
 )
 
-// Each action of a template inserts one value, which is escaped for its place once the text is complete.
+// Each action of a template inserts one value. Once the text is complete, each value is escaped for its
+// context, such as a URL path or a JSON string.
 
 // Results of functions carry their encoding in their type, through pipelines and variables.
 type (
-	rawText  string // of raw
-	urlText  string // of urlquery
-	jsonText string // of json and js
+	rawText  string // result of raw
+	urlText  string // result of urlquery
+	jsonText string // result of json and js
 )
 
-// keepEncoding gives a result of print or printf the encoding of its arguments: a template that encodes
-// them composes its own syntax.
+// keepEncoding marks the result of print or printf with the encoding of its arguments. A template that
+// encodes the arguments builds the syntax itself, so the result must not be escaped again.
 func keepEncoding(result string, args []any) any {
 	var isURL, isJSON bool
 	for _, arg := range args {
@@ -63,7 +64,8 @@ func insertMethod(pipe *parse.PipeNode) string {
 	return "Insert"
 }
 
-// Insert prints a value. It is exported for package template, which gets nothing left to print.
+// Insert writes a value to the output and records its position for escaping. Only a raw value is returned
+// for the template to print. Insert is exported for package template.
 func (r *rendering) Insert(value any) (string, error) {
 	switch v := value.(type) {
 	case rawText:
@@ -86,13 +88,13 @@ func (r *rendering) insert(value string, kind escape.Kind) error {
 	return err
 }
 
-// syntax escapes the values of a text.
-type syntax func(*escape.Text) (string, error)
+// escaper escapes the inserted values of a rendered text.
+type escaper func(*escape.Text) (string, error)
 
-func asPlain(t *escape.Text) (string, error) { return t.Rendered, nil }
+func noEscape(t *escape.Text) (string, error) { return t.Rendered, nil }
 
-// asContent returns the syntax of a text with a content type. Without one, its form tells whether it is JSON.
-func asContent(contentType string) syntax {
+// escaperFor returns the escaper for a content type. Without a content type, JSON is detected from the text.
+func escaperFor(contentType string) escaper {
 	return func(t *escape.Text) (string, error) {
 		media, _, _ := mime.ParseMediaType(contentType)
 		isForm := media == "application/x-www-form-urlencoded"

@@ -20,7 +20,7 @@ import (
 	"nekoq/services/state"
 )
 
-func holderKey(id uint64) []byte { return binary.BigEndian.AppendUint64(nil, id) }
+func uint64Key(id uint64) []byte { return binary.BigEndian.AppendUint64(nil, id) }
 
 func hashText(parts ...string) uint64 { return xxh3.HashString(strings.Join(parts, "\x00")) }
 
@@ -28,11 +28,11 @@ func notFound(kind, name string) error {
 	return errs.New(errs.NotFound, "%s %q not found", kind, name).With(errs.Detail{Field: kind, Value: name})
 }
 
-func shownStamp(s *table.Stamp) api.Changed {
+func stampToAPI(s *table.Stamp) api.Changed {
 	return api.Changed{Revision: s.Revision, Updated: time.Unix(0, s.Time).UTC(), Actor: s.Actor}
 }
 
-var outcomes = []string{
+var stateNames = []string{
 	table.Blocked: api.Waiting, table.Ready: api.Waiting, table.Running: api.Running, table.Succeeded: api.Succeeded, table.Failed: api.Failed,
 	table.TimedOut: api.TimedOut, table.Lost: api.Lost, table.Killed: api.Killed, table.Skipped: api.Skipped,
 }
@@ -47,24 +47,24 @@ func findJob(v *state.View, area, name string) (job uint32, head *table.Head, pl
 	return job, head, plan, err
 }
 
-func shownState(v *state.View, job uint32, head *table.Head, plan *table.Plan) api.JobState {
-	shown := api.JobState{Paused: plan.Paused, Running: int(plan.Active + plan.Blocked), Failures: plan.Failures}
+func jobStateToAPI(v *state.View, job uint32, head *table.Head, plan *table.Plan) api.JobState {
+	out := api.JobState{Paused: plan.Paused, Running: int(plan.Active + plan.Blocked), Failures: plan.Failures}
 	if plan.Next > 0 && !plan.Replan && !plan.Paused {
-		shown.Next, shown.Moved = timeOf(plan.Next), plan.Moved
+		out.Next, out.Moved = timeOf(plan.Next), plan.Moved
 	}
 	if plan.LastRun > 0 {
-		shown.LastRun, shown.LastOutcome = formatRun(table.RunKey{Job: job, Run: plan.LastRun}, false), outcomes[plan.LastOutcome]
-		shown.LastEnded = timeOf(plan.LastEnded)
+		out.LastRun, out.LastOutcome = formatRun(table.RunKey{Job: job, Run: plan.LastRun}, false), stateNames[plan.LastOutcome]
+		out.LastEnded = timeOf(plan.LastEnded)
 	}
 	for _, n := range head.Rules.After {
 		if len(plan.Met) > 0 && !slices.Contains(plan.Met, n.Job) {
-			shown.Unmet = append(shown.Unmet, n.Area+"/"+n.Name)
+			out.Unmet = append(out.Unmet, n.Area+"/"+n.Name)
 		}
 	}
-	return shown
+	return out
 }
 
-func (s *Service) shownJob(v *state.View, job uint32, head *table.Head, plan *table.Plan) (*api.Job, error) {
+func (s *Service) jobToAPI(v *state.View, job uint32, head *table.Head, plan *table.Plan) (*api.Job, error) {
 	stored, _, err := table.ReadVersion(v, job, head.Version)
 	if err != nil {
 		return nil, err
@@ -73,40 +73,40 @@ func (s *Service) shownJob(v *state.View, job uint32, head *table.Head, plan *ta
 	if err != nil {
 		return nil, err
 	}
-	shown := &api.Job{Area: head.Area, Name: head.Name, JobSpec: *spec, Version: head.Version, State: shownState(v, job, head, plan), Changed: shownStamp(&head.Stamp)}
-	shown.State.Owner, shown.State.Blocked = stored.EffectiveOwner().User, owner.Reason(s.checkJobOwner(head.Area, head.Name, &stored, &spec.Target))
+	out := &api.Job{Area: head.Area, Name: head.Name, JobSpec: *spec, Version: head.Version, State: jobStateToAPI(v, job, head, plan), Changed: stampToAPI(&head.Stamp)}
+	out.State.Owner, out.State.Blocked = stored.EffectiveOwner().User, owner.Reason(s.checkJobOwner(head.Area, head.Name, &stored, &spec.Target))
 
-	// The leader works the next time out right after a change. Who asks before gets the same.
+	// The leader computes the next due time shortly after a change. Until then, compute the same value here.
 	if plan.Replan && !plan.Paused {
 		if f, ok := decide(max(millis(s.clock.Now()), plan.Cursor), head, plan, s.schedulesOf(v, job, head)); ok && f.Next > 0 {
-			shown.State.Next, shown.State.Moved = timeOf(f.Next), f.Moved
+			out.State.Next, out.State.Moved = timeOf(f.Next), f.Moved
 		}
 	}
-	return shown, nil
+	return out, nil
 }
 
-// GetJob gives a job with its state.
-func (s *Service) GetJob(ctx context.Context, r *api.JobRequest) (*api.Job, error) {
-	view, err := s.view(ctx, r.Stale)
+// GetJob returns a job with its state.
+func (s *Service) GetJob(ctx context.Context, req *api.JobRequest) (*api.Job, error) {
+	view, err := s.view(ctx, req.Stale)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
-	job, head, plan, err := findJob(view, api.AreaOf(r.Area), r.Job)
+	job, head, plan, err := findJob(view, api.AreaOf(req.Area), req.Job)
 	if err != nil {
 		return nil, err
 	}
-	return s.shownJob(view, job, head, plan)
+	return s.jobToAPI(view, job, head, plan)
 }
 
 // SetJob creates or changes a job.
-func (s *Service) SetJob(ctx context.Context, r *api.SetJobRequest) (*api.Job, error) {
-	area := api.AreaOf(r.Area)
-	view, err := s.view(ctx, !hasSecrets(&r.JobSpec)) // secrets are compared with the newest version
+func (s *Service) SetJob(ctx context.Context, req *api.SetJobRequest) (*api.Job, error) {
+	area := api.AreaOf(req.Area)
+	view, err := s.view(ctx, !hasSecrets(&req.JobSpec)) // secrets are compared with the newest version
 	if err != nil {
 		return nil, err
 	}
-	d, err := s.buildDefinition(ctx, view, area, r.Job, &r.JobSpec, new(int))
+	d, err := s.buildDefinition(ctx, view, area, req.Job, &req.JobSpec, new(int))
 	view.Release()
 	if err != nil {
 		return nil, err
@@ -115,7 +115,7 @@ func (s *Service) SetJob(ctx context.Context, r *api.SetJobRequest) (*api.Job, e
 		return nil, err
 	}
 
-	d.IfRevision = r.IfRevision
+	d.IfRevision = req.IfRevision
 	set := table.Set{Jobs: []table.Definition{*d}}
 	if set.Owner, err = s.owners.Caller(ctx); err != nil {
 		return nil, err
@@ -123,24 +123,25 @@ func (s *Service) SetJob(ctx context.Context, r *api.SetJobRequest) (*api.Job, e
 	if _, _, err := replica.SubmitFor[table.Outcome](ctx, s.replica, table.KindSet, &set); err != nil {
 		return nil, err
 	}
-	return s.GetJob(ctx, &api.JobRequest{Area: area, Job: r.Job, Stale: true})
+	return s.GetJob(ctx, &api.JobRequest{Area: area, Job: req.Job, Stale: true})
 }
 
-// expectJSON declares the response of a step of a transaction: n bytes, and the state that is shown with them.
+// expectJSON declares the size of the response when the operation is a step of a transaction: n bytes,
+// plus the state of the job or run.
 func expectJSON(ctx context.Context, n int) error {
 	const stateBytes = 512
 	return operation.ExpectResponse(ctx, n+stateBytes, n+stateBytes)
 }
 
 // DeleteJob deletes a job with its history.
-func (s *Service) DeleteJob(ctx context.Context, r *api.DeleteJobRequest) (*api.Deleted, error) {
-	set := table.Set{Delete: []table.Deletion{{Area: api.AreaOf(r.Area), Name: r.Job, IfRevision: r.IfRevision}}}
+func (s *Service) DeleteJob(ctx context.Context, req *api.DeleteJobRequest) (*api.Deleted, error) {
+	set := table.Set{Delete: []table.Deletion{{Area: api.AreaOf(req.Area), Name: req.Job, IfRevision: req.IfRevision}}}
 	_, res, err := replica.SubmitFor[table.Outcome](ctx, s.replica, table.KindSet, &set)
 	return &api.Deleted{Revision: res.Revision}, err
 }
 
-// chooser tells whether a job fits a choice.
-func chooser(c *api.Choice) (func(head *table.Head) bool, error) {
+// labelMatcher returns a predicate that reports whether a job has all labels in c.
+func labelMatcher(c *api.Choice) (func(head *table.Head) bool, error) {
 	want := map[string]string{}
 	for _, label := range c.Labels {
 		name, value, ok := strings.Cut(label, "=")
@@ -161,9 +162,9 @@ func hasLabels(labels, want map[string]string) bool {
 	return true
 }
 
-// eachJob calls fn for the jobs that fit, until it returns false.
+// eachJob calls fn for the jobs that match c, starting after the key after, until fn returns false.
 func eachJob(v *state.View, c *api.Choice, after []byte, fn func(key []byte, job uint32, head *table.Head, plan *table.Plan) bool) error {
-	fits, err := chooser(c)
+	matches, err := labelMatcher(c)
 	if err != nil {
 		return err
 	}
@@ -172,29 +173,31 @@ func eachJob(v *state.View, c *api.Choice, after []byte, fn func(key []byte, job
 		if err = readErr; err != nil {
 			return false
 		}
-		return !ok || !fits(head) || fn(key, job, head, plan)
+		return !ok || !matches(head) || fn(key, job, head, plan)
 	})
 	return err
 }
 
-// eachShownJob is eachJob without those that the caller of a list may not see.
-func eachShownJob(ctx context.Context, v *state.View, c *api.Choice, after []byte, fn func(key []byte, job uint32, head *table.Head, plan *table.Plan) bool) error {
-	sight := sightOf(ctx)
+// eachVisibleJob is eachJob restricted to the jobs that the caller may list.
+func eachVisibleJob(ctx context.Context, v *state.View, c *api.Choice, after []byte, fn func(key []byte, job uint32, head *table.Head, plan *table.Plan) bool) error {
+	visible := visibleJobs(ctx)
 	return eachJob(v, c, after, func(key []byte, job uint32, head *table.Head, plan *table.Plan) bool {
-		return !sight.Shows(head.Area+"/"+head.Name) || fn(key, job, head, plan)
+		return !visible.Shows(head.Area+"/"+head.Name) || fn(key, job, head, plan)
 	})
 }
 
-// sightOf gives the jobs that a list may show, as AREA/NAME.
-func sightOf(ctx context.Context) *auth.Sight { return auth.SightOf(ctx, "scheduling", "job") }
+// visibleJobs returns the filter for the jobs, named AREA/NAME, that the caller may list. It is nil if
+// all are visible.
+func visibleJobs(ctx context.Context) *auth.Sight { return auth.SightOf(ctx, "scheduling", "job") }
 
-// mayReadJob tells whether an answer may show a job that its request did not demand.
+// mayReadJob reports whether the caller may read a job. It is for responses with data that the gate's
+// permission check did not cover.
 func (s *Service) mayReadJob(ctx context.Context, area, name string) bool {
 	return auth.May(auth.Unconfirmed(ctx), s.auth, api.GetJob.Needs(&api.JobRequest{Area: area, Job: name}))
 }
 
-// mayWriteJobs asks whether the caller may change jobs, which may be of any area.
-func (s *Service) mayWriteJobs(ctx context.Context, v *state.View, jobs []uint32) error {
+// authorizeJobWrites requires write permission on each of the jobs, which may be in different areas.
+func (s *Service) authorizeJobWrites(ctx context.Context, v *state.View, jobs []uint32) error {
 	var demands []auth.Demand
 	for _, job := range jobs {
 		head, ok, err := table.ReadHead(v, job)
@@ -208,7 +211,7 @@ func (s *Service) mayWriteJobs(ctx context.Context, v *state.View, jobs []uint32
 	return auth.Ask(ctx, s.auth, demands)
 }
 
-// JobOf gives the job of a run, as this node knows it.
+// JobOf returns the job to which a run ID belongs, from this node's possibly stale state.
 func (s *Service) JobOf(ctx context.Context, run string) (area, name string, ok bool) {
 	k, _, err := parseRun(run)
 	if err != nil {
@@ -224,9 +227,9 @@ func (s *Service) JobOf(ctx context.Context, run string) (area, name string, ok 
 	return area, name, ok && err == nil
 }
 
-// ListJobs gives a page of jobs.
-func (s *Service) ListJobs(ctx context.Context, r *api.ListJobsRequest) (*api.JobList, error) {
-	view, err := s.view(ctx, r.Stale)
+// ListJobs returns a page of jobs.
+func (s *Service) ListJobs(ctx context.Context, req *api.ListJobsRequest) (*api.JobList, error) {
+	view, err := s.view(ctx, req.Stale)
 	if err != nil {
 		return nil, err
 	}
@@ -235,79 +238,79 @@ func (s *Service) ListJobs(ctx context.Context, r *api.ListJobsRequest) (*api.Jo
 
 	page := &api.JobList{Jobs: []api.Job{}}
 	var last []byte
-	var bad error
-	err = eachShownJob(ctx, view, &r.Choice, r.Cursor(), func(key []byte, job uint32, head *table.Head, plan *table.Plan) bool {
-		if r.Only == "failing" && plan.Failures == 0 || r.Only == "running" && plan.Active == 0 || r.Only == "paused" && !plan.Paused {
+	var decodeErr error
+	err = eachVisibleJob(ctx, view, &req.Choice, req.Cursor(), func(key []byte, job uint32, head *table.Head, plan *table.Plan) bool {
+		if req.Only == "failing" && plan.Failures == 0 || req.Only == "running" && plan.Active == 0 || req.Only == "paused" && !plan.Paused {
 			return true
 		}
-		if operation.IsPageFull(&r.Page, page.Jobs) {
+		if operation.IsPageFull(&req.Page, page.Jobs) {
 			page.GoOnAt(last)
 			return false
 		}
 
-		shown, err := s.shownJob(view, job, head, plan)
-		if bad = err; err != nil {
+		out, err := s.jobToAPI(view, job, head, plan)
+		if decodeErr = err; err != nil {
 			return false
 		}
-		page.Jobs, last = append(page.Jobs, *shown), slices.Clone(key)
+		page.Jobs, last = append(page.Jobs, *out), slices.Clone(key)
 		return true
 	})
-	return page, cmp.Or(err, bad, view.Cut())
+	return page, cmp.Or(err, decodeErr, view.Cut())
 }
 
-// ListVersions gives the definitions of a job, the newest first.
-func (s *Service) ListVersions(ctx context.Context, r *api.VersionsRequest) (*api.VersionList, error) {
+// ListVersions returns a page of a job's versions, newest first, each with its diff from the previous version.
+func (s *Service) ListVersions(ctx context.Context, req *api.VersionsRequest) (*api.VersionList, error) {
 	view, err := s.view(ctx, false)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
-	job, _, _, err := findJob(view, api.AreaOf(r.Area), r.Job)
+	job, _, _, err := findJob(view, api.AreaOf(req.Area), req.Job)
 	if err != nil {
 		return nil, err
 	}
 
 	below := uint64(0)
-	if cursor := r.Cursor(); len(cursor) == 8 {
+	if cursor := req.Cursor(); len(cursor) == 8 {
 		below = binary.BigEndian.Uint64(cursor)
 	}
 	page := &api.VersionList{Versions: []api.Version{}}
-	var newer []byte // whose difference from the next one is still to be told
-	var bad error
+	var newer []byte // the definition listed last, whose diff needs the next older version
+	var decodeErr error
 	err = table.EachVersion(view, job, below, func(number uint64, stored *table.Version) bool {
 		if newer != nil {
 			page.Versions[len(page.Versions)-1].Diff = diff(stored.Definition, newer)
 		}
-		if operation.IsPageFull(&r.Page, page.Versions) {
-			page.GoOnAt(holderKey(number + 1))
+		if operation.IsPageFull(&req.Page, page.Versions) {
+			page.GoOnAt(uint64Key(number + 1))
 			return false
 		}
 		spec, err := shownSpec(stored.Definition)
-		if bad = err; err != nil {
+		if decodeErr = err; err != nil {
 			return false
 		}
-		page.Versions = append(page.Versions, api.Version{Version: number, Spec: *spec, Changed: shownStamp(&stored.Stamp)})
+		page.Versions = append(page.Versions, api.Version{Version: number, Spec: *spec, Changed: stampToAPI(&stored.Stamp)})
 		newer = stored.Definition
 		return true
 	})
-	return page, cmp.Or(err, bad)
+	return page, cmp.Or(err, decodeErr)
 }
 
-// Rollback gives a job the definition of a former version.
-func (s *Service) Rollback(ctx context.Context, r *api.RollbackRequest) (*api.Job, error) {
-	area := api.AreaOf(r.Area)
+// Rollback restores the definition of an earlier version of a job.
+func (s *Service) Rollback(ctx context.Context, req *api.RollbackRequest) (*api.Job, error) {
+	area := api.AreaOf(req.Area)
 	var spec *api.JobSpec
 	err := s.withView(ctx, func(v *state.View) error {
-		job, _, _, err := findJob(v, area, r.Job)
+		job, _, _, err := findJob(v, area, req.Job)
 		if err != nil {
 			return err
 		}
-		stored, found, err := table.ReadVersion(v, job, r.Version)
-		if err == nil && found != r.Version {
-			err = errs.New(errs.NotFound, "version: %s has no version %d; the last %d are kept", r.Job, r.Version, table.MaxVersions).With(errs.Detail{Field: "version"})
+		stored, found, err := table.ReadVersion(v, job, req.Version)
+		if err == nil && found != req.Version {
+			err = errs.New(errs.NotFound, "version: %s has no version %d; the last %d are kept", req.Job, req.Version, table.MaxVersions).With(errs.Detail{Field: "version"})
 		}
 		if err == nil {
-			spec, err = s.openSpec(area, r.Job, stored.Definition)
+			spec, err = s.openSpec(area, req.Job, stored.Definition)
 		}
 		return err
 	})
@@ -318,21 +321,22 @@ func (s *Service) Rollback(ctx context.Context, r *api.RollbackRequest) (*api.Jo
 	if err := auth.Ask(ctx, s.auth, api.NeedsOfTarget(&spec.Target)); err != nil {
 		return nil, err
 	}
-	if err := s.mayRestoreSecrets(ctx, area, r.Job, spec); err != nil {
+	if err := s.authorizeSecretRollback(ctx, area, req.Job, spec); err != nil {
 		return nil, err
 	}
 
-	job, err := s.SetJob(ctx, &api.SetJobRequest{Area: area, Job: r.Job, JobSpec: *spec, IfRevision: r.IfRevision})
-	if err == nil && !s.mayReadJob(ctx, area, r.Job) {
+	job, err := s.SetJob(ctx, &api.SetJobRequest{Area: area, Job: req.Job, JobSpec: *spec, IfRevision: req.IfRevision})
+	if err == nil && !s.mayReadJob(ctx, area, req.Job) {
 		job.JobSpec = api.JobSpec{}
 	}
 	return job, err
 }
 
-// mayRestoreSecrets guards a rollback. A version brings back its secrets with the destination that they
-// were given for. But if parameters steer that destination, a run that was checked against the present
-// version could start under the restored one.
-func (s *Service) mayRestoreSecrets(ctx context.Context, area, job string, spec *api.JobSpec) error {
+// authorizeSecretRollback checks a rollback to a version with secrets. That is normally safe, because the
+// secrets return with their original destination. But if parameters determine the destination, a run that
+// was checked against the current version could start under the restored one, so the caller must
+// administer the area's secrets.
+func (s *Service) authorizeSecretRollback(ctx context.Context, area, job string, spec *api.JobSpec) error {
 	usesParams := slices.ContainsFunc(destinationActions(spec), func(a string) bool { return namedInput.MatchString(a) || wholeInput.MatchString(a) })
 	if !usesParams || !hasSecrets(spec) || s.ownsSecrets(ctx, area) {
 		return nil
@@ -342,27 +346,27 @@ func (s *Service) mayRestoreSecrets(ctx context.Context, area, job string, spec 
 }
 
 // Pause pauses or resumes jobs.
-func (s *Service) Pause(ctx context.Context, r *api.PauseRequest) (*api.Paused, error) {
+func (s *Service) Pause(ctx context.Context, req *api.PauseRequest) (*api.Paused, error) {
 	view, err := s.view(ctx, false)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
 	var jobs []uint32
-	if r.Job != "" {
-		job, _, _, err := findJob(view, api.AreaOf(r.Area), r.Job)
+	if req.Job != "" {
+		job, _, _, err := findJob(view, api.AreaOf(req.Area), req.Job)
 		if err != nil {
 			return nil, err
 		}
-		if jobs = []uint32{job}; r.Below {
-			jobs = below(view, job)
-			if err := s.mayWriteJobs(ctx, view, jobs[1:]); err != nil {
+		if jobs = []uint32{job}; req.Below {
+			jobs = withDependents(view, job)
+			if err := s.authorizeJobWrites(ctx, view, jobs[1:]); err != nil {
 				return nil, err
 			}
 		}
 	} else {
-		err = eachJob(view, &r.Choice, nil, func(_ []byte, job uint32, _ *table.Head, plan *table.Plan) bool {
-			if plan.Paused != r.Paused {
+		err = eachJob(view, &req.Choice, nil, func(_ []byte, job uint32, _ *table.Head, plan *table.Plan) bool {
+			if plan.Paused != req.Paused {
 				jobs = append(jobs, job)
 			}
 			return true
@@ -372,30 +376,30 @@ func (s *Service) Pause(ctx context.Context, r *api.PauseRequest) (*api.Paused, 
 		}
 	}
 
-	answer := &api.Paused{Jobs: []api.JobName{}}
-	if len(jobs) > table.MaxSet { // no part has the whole result, and a retry changes the jobs that are left
+	resp := &api.Paused{Jobs: []api.JobName{}}
+	if len(jobs) > table.MaxSet { // several commands: none has the whole result, and a retry changes the remaining jobs
 		ctx = replica.Continued(ctx)
 	}
-	for part := range slices.Chunk(jobs, table.MaxSet) {
-		changed, res, err := replica.SubmitFor[table.Places](ctx, s.replica, table.KindPause, &table.Pause{Jobs: part, Paused: r.Paused})
-		if err != nil && len(answer.Jobs) > 0 {
-			return nil, replica.Partial(err, "%d of %d jobs were changed", len(answer.Jobs), len(jobs))
+	for batch := range slices.Chunk(jobs, table.MaxSet) {
+		changed, res, err := replica.SubmitFor[table.Places](ctx, s.replica, table.KindPause, &table.Pause{Jobs: batch, Paused: req.Paused})
+		if err != nil && len(resp.Jobs) > 0 {
+			return nil, replica.Partial(err, "%d of %d jobs were changed", len(resp.Jobs), len(jobs))
 		}
 		if err != nil {
 			return nil, err
 		}
 		for _, at := range changed.At {
-			if head, ok, err := table.ReadHead(view, part[at]); err == nil && ok {
-				answer.Jobs = append(answer.Jobs, api.JobName{Area: head.Area, Name: head.Name})
+			if head, ok, err := table.ReadHead(view, batch[at]); err == nil && ok {
+				resp.Jobs = append(resp.Jobs, api.JobName{Area: head.Area, Name: head.Name})
 			}
-			answer.Revision = res.Revision
+			resp.Revision = res.Revision
 		}
 	}
-	return answer, nil
+	return resp, nil
 }
 
-// below gives a job and all that run after it, directly or not.
-func below(v *state.View, job uint32) []uint32 {
+// withDependents returns job, followed by all jobs that depend on it directly or indirectly.
+func withDependents(v *state.View, job uint32) []uint32 {
 	all := []uint32{job}
 	for i := 0; i < len(all); i++ {
 		table.EachDependent(v, all[i], func(after uint32) {

@@ -15,41 +15,41 @@ import (
 	"nekoq/services/watch"
 )
 
-// scheduler is the loop that decides due times and gives runs out while this node leads.
+// scheduler is the state of the leader's loop, which starts due jobs, dispatches waiting runs and enforces timeouts.
 type scheduler struct {
 	*Service
-	agenda  *agenda
-	stale   bool // the agenda is to be read anew
-	look    bool // something may have come up for those who wait
-	waiting bool // runs wait
-	checked time.Time
-	pause   time.Duration // until the next check of open runs
-	orphans uint64        // when runs were looked for that nobody can do any more
+	agenda            *agenda
+	agendaStale       bool // the agenda must be reloaded
+	dispatchNeeded    bool // a waiting run may have become dispatchable, or a holder may have died
+	waiting           bool // runs are waiting, so try to dispatch on every tick
+	lastTimeoutCheck  time.Time
+	timeoutCheckDelay time.Duration // minimum time between calls of enforceTimeouts
+	lastOrphanScan    uint64        // when parts pinned to a dead holder were last searched for
 }
 
-// lead runs the scheduler for one term.
-func (s *Service) lead(ctx context.Context, _ uint64) {
-	l := &scheduler{Service: s, agenda: newAgenda(), stale: true, look: true}
+// runScheduler runs the scheduler for one term of leadership.
+func (s *Service) runScheduler(ctx context.Context, _ uint64) {
+	sc := &scheduler{Service: s, agenda: newAgenda(), agendaStale: true, dispatchNeeded: true}
 	loop := leader.Loop{
 		Clock:    s.clock,
 		Interval: s.cfg.Load().Tick,
 		Events:   s.events,
 		Subscriptions: []leader.Subscription{
-			{Topic: table.TopicDue, Handle: l.updateAgenda, Buffer: watch.DefaultBuffer},
-			{Topic: table.TopicWork, Handle: func([]watch.Event, bool) { l.look = true }},
+			{Topic: table.TopicDue, Handle: sc.updateAgenda, Buffer: watch.DefaultBuffer},
+			{Topic: table.TopicWork, Handle: func([]watch.Event, bool) { sc.dispatchNeeded = true }},
 		},
 		First: leader.Wait(),
 	}
 
 	loop.Run(ctx, func(w leader.Wakeup) leader.Next {
-		if w.Timer && l.waiting {
-			l.look = true
+		if w.Timer && sc.waiting {
+			sc.dispatchNeeded = true
 		}
-		if l.pass(ctx) {
+		if sc.step(ctx) {
 			return leader.Again()
 		}
 
-		loop.Interval = l.choosePeriod()
+		loop.Interval = sc.tickInterval()
 		return leader.Wait()
 	})
 }
@@ -57,83 +57,83 @@ func (s *Service) lead(ctx context.Context, _ uint64) {
 // idleTick is how often the leader wakes up while nothing is due soon. Changes wake it at once.
 const idleTick = 200 * time.Millisecond
 
-func (l *scheduler) choosePeriod() time.Duration {
-	tick := l.cfg.Load().Tick
-	if l.stale || l.waiting || l.agenda.hasDueBy(millis(l.clock.Now())+aheadMillis) {
+func (sc *scheduler) tickInterval() time.Duration {
+	tick := sc.cfg.Load().Tick
+	if sc.agendaStale || sc.waiting || sc.agenda.hasDueBy(millis(sc.clock.Now())+aheadMillis) {
 		return tick
 	}
 	return max(tick, idleTick)
 }
 
-// pass does once what there is to do, and tells whether there may be more.
-func (l *scheduler) pass(ctx context.Context) (more bool) {
-	now := millis(l.clock.Now())
-	if l.stale || l.agenda.lastHour < table.HourOf(now)+1 {
-		if err := l.withView(ctx, func(v *state.View) error { return l.agenda.load(v, now, l.stale) }); err != nil {
-			l.complain(ctx, "cannot read the scheduled times", err)
+// step runs one iteration of the loop, and reports whether more work may be ready.
+func (sc *scheduler) step(ctx context.Context) (more bool) {
+	now := millis(sc.clock.Now())
+	if sc.agendaStale || sc.agenda.lastHour < table.HourOf(now)+1 {
+		if err := sc.withView(ctx, func(v *state.View) error { return sc.agenda.load(v, now, sc.agendaStale) }); err != nil {
+			sc.warnRetry(ctx, "cannot read the scheduled times", err)
 			return false
 		}
-		l.stale = false
+		sc.agendaStale = false
 	}
 
-	fired := l.fire(ctx, now)
-	if l.look {
-		l.look = false
-		gone := l.loseHolders(ctx)
-		gave := l.giveWaiting(ctx, now)
-		l.look = gone || gave
+	fired := sc.fireDueJobs(ctx, now)
+	if sc.dispatchNeeded {
+		sc.dispatchNeeded = false
+		gone := sc.reapHolders(ctx)
+		dispatched := sc.dispatchWaiting(ctx, now)
+		sc.dispatchNeeded = gone || dispatched
 	}
-	if since := l.clock.Now().Sub(l.checked); since < 0 || since >= max(l.pause, time.Second) {
-		l.checkOpen(ctx)
+	if since := sc.clock.Now().Sub(sc.lastTimeoutCheck); since < 0 || since >= max(sc.timeoutCheckDelay, time.Second) {
+		sc.enforceTimeouts(ctx)
 	}
-	return fired || l.look || l.parseAhead(ctx, now)
+	return fired || sc.dispatchNeeded || sc.parseAhead(ctx, now)
 }
 
 const (
 	aheadMillis = 3000
-	aheadStep   = 200 // jobs between two looks for what is due
+	aheadBatch  = 200 // jobs parsed between two checks for due jobs
 )
 
-// parseAhead parses the schedules and definitions of jobs that are due soon, so that their runs
-// don't wait for it. What fails here fails again then, and is told.
-func (l *scheduler) parseAhead(ctx context.Context, now uint64) (more bool) {
-	jobs := l.agenda.listAhead(now+aheadMillis, aheadStep)
+// parseAhead caches the schedules and definitions of jobs that are due soon, so that parsing does not
+// delay their runs. It ignores errors, which recur and are reported when the job is due.
+func (sc *scheduler) parseAhead(ctx context.Context, now uint64) (more bool) {
+	jobs := sc.agenda.listAhead(now+aheadMillis, aheadBatch)
 	if len(jobs) == 0 {
 		return false
 	}
 
-	_ = l.withView(ctx, func(v *state.View) error {
+	_ = sc.withView(ctx, func(v *state.View) error {
 		for _, job := range jobs {
 			if head, ok, _ := table.ReadHead(v, job); ok {
-				l.schedulesOf(v, job, head)(head.Version)
-				_, _ = l.loadDefinition(v, job, head, head.Version)
+				sc.schedulesOf(v, job, head)(head.Version)
+				_, _ = sc.loadDefinition(v, job, head, head.Version)
 			}
 		}
 		return nil
 	})
-	return len(jobs) == aheadStep
+	return len(jobs) == aheadBatch
 }
 
 // updateAgenda records the due times that have changed.
-func (l *scheduler) updateAgenda(events []watch.Event, missed bool) {
-	l.stale = l.stale || missed
+func (sc *scheduler) updateAgenda(events []watch.Event, missed bool) {
+	sc.agendaStale = sc.agendaStale || missed
 	for _, e := range events {
-		l.agenda.set(readJobKey(e.Key), e.Data.(uint64))
+		sc.agenda.set(readJobKey(e.Key), e.Data.(uint64))
 	}
 }
 
-func (l *scheduler) complain(ctx context.Context, what string, err error) {
+func (sc *scheduler) warnRetry(ctx context.Context, msg string, err error) {
 	if ctx.Err() == nil {
-		l.log.Warn("jobs: "+what+"; will retry", "error", err)
+		sc.log.Warn("jobs: "+msg+"; will retry", "error", err)
 	}
 }
 
-// propose carries a command of the leader's own.
+// propose submits a command on the node's own behalf, and returns its decoded result.
 func propose[A any, P record.Pointer[A]](ctx context.Context, s *Service, kind command.Kind, payload record.Fields) (A, error) {
 	ctx, stop := context.WithTimeout(replica.AsNode(ctx, "jobs"), 10*time.Second)
 	defer stop()
-	answer, _, err := replica.SubmitFor[A, P](ctx, s.replica, kind, payload)
-	return answer, err
+	result, _, err := replica.SubmitFor[A, P](ctx, s.replica, kind, payload)
+	return result, err
 }
 
 // submit is propose for a command without a result.
@@ -144,14 +144,14 @@ func (s *Service) submit(ctx context.Context, kind command.Kind, payload record.
 	return err
 }
 
-// fire decides what is due, in one command.
-func (l *scheduler) fire(ctx context.Context, now uint64) (more bool) {
-	jobs := l.agenda.takeDue(now, table.MaxFire)
+// fireDueJobs decides the due times of a batch of jobs, and submits them as one command.
+func (sc *scheduler) fireDueJobs(ctx context.Context, now uint64) (more bool) {
+	jobs := sc.agenda.takeDue(now, table.MaxFire)
 	if len(jobs) == 0 {
 		return false
 	}
 	payload := table.Fire{Now: now}
-	err := l.withView(ctx, func(v *state.View) error {
+	err := sc.withView(ctx, func(v *state.View) error {
 		route, err := newRouter(v)
 		if err != nil {
 			return err
@@ -160,11 +160,11 @@ func (l *scheduler) fire(ctx context.Context, now uint64) (more bool) {
 		for i, job := range jobs {
 			if runs >= table.MaxFire {
 				for _, later := range jobs[i:] {
-					l.agenda.set(later, now)
+					sc.agenda.set(later, now)
 				}
 				break
 			}
-			item, ok, err := l.decideJob(v, route, job, now)
+			item, ok, err := sc.decideJob(v, route, job, now)
 			if err != nil {
 				return err
 			}
@@ -180,34 +180,34 @@ func (l *scheduler) fire(ctx context.Context, now uint64) (more bool) {
 		return false
 	}
 
-	var left table.Places
+	var unapplied table.Places
 	if err == nil {
-		left, err = propose[table.Places](ctx, l.Service, table.KindFire, &payload)
+		unapplied, err = propose[table.Places](ctx, sc.Service, table.KindFire, &payload)
 	}
-	if err != nil { // it may have taken effect: the rows tell
-		l.stale = true
-		l.complain(ctx, "failed to start scheduled runs", err)
+	if err != nil { // the command may have been applied, so reload the agenda
+		sc.agendaStale = true
+		sc.warnRetry(ctx, "failed to start scheduled runs", err)
 		return false
 	}
-	l.metrics.countFired(payload.Items)
+	sc.metrics.countFired(payload.Items)
 	for i := range payload.Items {
-		l.agenda.set(payload.Items[i].Job, payload.Items[i].Next)
+		sc.agenda.set(payload.Items[i].Job, payload.Items[i].Next)
 	}
-	for _, at := range left.At { // changed meanwhile
-		l.agenda.set(payload.Items[at].Job, now)
+	for _, at := range unapplied.At { // the job changed or the budget ran out: decide again
+		sc.agenda.set(payload.Items[at].Job, now)
 	}
 	return true
 }
 
-// decideJob reads a job and decides its due times.
-func (l *scheduler) decideJob(v *state.View, route *router, job uint32, now uint64) (f table.Firing, ok bool, err error) {
-	head, plan, there, err := table.ReadJob(v, job)
-	if err != nil || !there {
+// decideJob decides a job's due times and picks holders for its new runs.
+func (sc *scheduler) decideJob(v *state.View, route *router, job uint32, now uint64) (f table.Firing, ok bool, err error) {
+	head, plan, exists, err := table.ReadJob(v, job)
+	if err != nil || !exists {
 		return f, false, err
 	}
-	f, ok = decide(now, head, plan, l.schedulesOf(v, job, head))
+	f, ok = decide(now, head, plan, sc.schedulesOf(v, job, head))
 	if !ok {
-		l.agenda.set(job, plan.Next)
+		sc.agenda.set(job, plan.Next)
 		return f, false, nil
 	}
 
@@ -215,7 +215,7 @@ func (l *scheduler) decideJob(v *state.View, route *router, job uint32, now uint
 	for i := range f.Runs {
 		number := plan.Seq + uint64(i) + 1
 		run := &table.Run{Due: f.Runs[i].Due, Version: f.Runs[i].Version}
-		key, err := l.hashKey(v, job, head, number, run)
+		key, err := sc.hashKey(v, job, head, number, run)
 		if err != nil {
 			return f, false, err
 		}
@@ -224,29 +224,29 @@ func (l *scheduler) decideJob(v *state.View, route *router, job uint32, now uint
 	return f, true, nil
 }
 
-// hashKey gives what hash routing goes by.
-func (l *scheduler) hashKey(v *state.View, job uint32, head *table.Head, number uint64, run *table.Run) (string, error) {
+// hashKey returns the key of a run for hash routing, or "" for other routing modes.
+func (sc *scheduler) hashKey(v *state.View, job uint32, head *table.Head, number uint64, run *table.Run) (string, error) {
 	if head.Rules.Mode != routeHash {
 		return "", nil
 	}
 	if head.Rules.HashKey == "" {
 		return head.Area + "/" + head.Name, nil
 	}
-	work, err := l.prepare(v, table.RunKey{Job: job, Run: number}, run)
+	a, err := sc.prepare(v, table.RunKey{Job: job, Run: number}, run)
 	if err != nil {
 		return "", err
 	}
-	key, err := work.render(work.texts.key, asPlain, smallBudget())
-	if err != nil { // a run whose key can't be made is given to somebody, who says so
+	key, err := a.render(a.texts.key, noEscape, smallBudget())
+	if err != nil { // dispatch the run anyway; the error is reported when it is rendered
 		return strconv.FormatUint(number, 10), nil
 	}
 	return key, nil
 }
 
-// loseHolders ends the runs of processes that are gone.
-func (l *scheduler) loseHolders(ctx context.Context) (more bool) {
+// reapHolders ends the attempts of dead holders as lost.
+func (sc *scheduler) reapHolders(ctx context.Context) (more bool) {
 	var gone []uint64
-	err := l.withView(ctx, func(v *state.View) error {
+	err := sc.withView(ctx, func(v *state.View) error {
 		table.EachHolder(v, 0, func(id uint64, h *table.Holder) bool {
 			if h.Gone {
 				gone = append(gone, id)
@@ -257,46 +257,47 @@ func (l *scheduler) loseHolders(ctx context.Context) (more bool) {
 	})
 
 	for _, id := range gone {
-		if err = l.submit(ctx, table.KindLose, &table.Lose{Holder: id}); err != nil {
+		if err = sc.submit(ctx, table.KindLose, &table.Lose{Holder: id}); err != nil {
 			break
 		}
 	}
 	if err != nil {
-		l.waiting = true // look again with the next tick
-		l.complain(ctx, "failed to reassign the runs of a lost worker", err)
+		sc.waiting = true // retry on the next tick
+		sc.warnRetry(ctx, "failed to reassign the runs of a lost worker", err)
 		return false
 	}
 	return len(gone) > 0
 }
 
-// giveWaiting gives out runs that wait, in one command.
-func (l *scheduler) giveWaiting(ctx context.Context, now uint64) (more bool) {
+// dispatchWaiting assigns waiting runs to holders in one command. It also ends orphans, for which it
+// searches even lanes without a free slot once a second.
+func (sc *scheduler) dispatchWaiting(ctx context.Context, now uint64) (more bool) {
 	var payload table.Give
-	var orphans table.Cancel // parts for a worker that is gone
-	thorough := l.orphans+1000 < now
-	if thorough {
-		l.orphans = now
+	var orphans table.Cancel // parts that are pinned to a dead holder
+	scanOrphans := sc.lastOrphanScan+1000 < now
+	if scanOrphans {
+		sc.lastOrphanScan = now
 	}
 
-	l.waiting = false
-	err := l.withView(ctx, func(v *state.View) error {
+	sc.waiting = false
+	err := sc.withView(ctx, func(v *state.View) error {
 		route, err := newRouter(v)
 		if err != nil {
 			return err
 		}
 
 		table.EachLane(v, now, func(lane string) func(table.RunKey) bool {
-			l.waiting = true
-			if err != nil || !thorough && !route.hasRoom(lane) {
+			sc.waiting = true
+			if err != nil || !scanOrphans && !route.hasRoom(lane) {
 				return nil
 			}
 
-			// Where nobody has room, only parts for workers that are gone are looked for.
-			left := 5 * table.MaxGive
+			// Once the lane has no free slot, the scan continues only briefly, to find orphans.
+			scanBudget := 5 * table.MaxGive
 			return func(k table.RunKey) bool {
 				var picks []uint64
 				var orphan bool
-				if picks, orphan, err = l.pickWaiting(v, route, k); err != nil {
+				if picks, orphan, err = sc.pickWaiting(v, route, k); err != nil {
 					return false
 				}
 				if orphan {
@@ -305,10 +306,10 @@ func (l *scheduler) giveWaiting(ctx context.Context, now uint64) (more bool) {
 				if len(picks) > 0 {
 					payload.Items = append(payload.Items, table.Giving{Key: k, Picks: picks})
 				}
-				if left--; len(picks) == 0 && !route.hasRoom(lane) {
-					left = min(left, 100)
+				if scanBudget--; len(picks) == 0 && !route.hasRoom(lane) {
+					scanBudget = min(scanBudget, 100)
 				}
-				return len(payload.Items) < table.MaxGive && left > 0
+				return len(payload.Items) < table.MaxGive && scanBudget > 0
 			}
 		})
 
@@ -317,25 +318,24 @@ func (l *scheduler) giveWaiting(ctx context.Context, now uint64) (more bool) {
 	})
 
 	if err == nil && len(orphans.Items) > 0 {
-		err = l.submit(ctx, table.KindCancel, &orphans)
+		err = sc.submit(ctx, table.KindCancel, &orphans)
 	}
 	if err == nil && len(payload.Items) == 0 {
 		return false
 	}
 	if err == nil {
-		err = l.submit(ctx, table.KindGive, &payload)
+		err = sc.submit(ctx, table.KindGive, &payload)
 	}
 	if err != nil {
-		l.waiting = true
-		l.complain(ctx, "failed to dispatch waiting runs", err)
+		sc.waiting = true
+		sc.warnRetry(ctx, "failed to dispatch waiting runs", err)
 		return false
 	}
 	return true
 }
 
-// pickWaiting chooses who gets a run that waits. orphan tells that the only one that may have it
-// is gone.
-func (l *scheduler) pickWaiting(v *state.View, route *router, k table.RunKey) (picks []uint64, orphan bool, err error) {
+// pickWaiting picks the holders for a waiting run. orphan is true if the run is pinned to a dead holder.
+func (sc *scheduler) pickWaiting(v *state.View, route *router, k table.RunKey) (picks []uint64, orphan bool, err error) {
 	run, ok, err := table.ReadRun(v, k)
 	if err != nil || !ok {
 		return nil, false, err
@@ -349,7 +349,7 @@ func (l *scheduler) pickWaiting(v *state.View, route *router, k table.RunKey) (p
 			return nil, true, nil
 		}
 	}
-	key, err := l.hashKey(v, k.Job, head, k.Run, &run)
+	key, err := sc.hashKey(v, k.Job, head, k.Run, &run)
 	if err != nil {
 		return nil, false, err
 	}
@@ -357,18 +357,19 @@ func (l *scheduler) pickWaiting(v *state.View, route *router, k table.RunKey) (p
 }
 
 // maxCheckPause keeps one slow check from suspending timeouts for long.
-const maxCheckPause = 10 * time.Second
+const maxTimeoutCheckDelay = 10 * time.Second
 
-// checkOpen ends runs that take too long, and those whose holder was told to end them and does
-// not answer. It looks at all that are given out, and so less often when these are many.
-func (l *scheduler) checkOpen(ctx context.Context) {
-	began := l.clock.Now()
-	now, grace := millis(began), uint64(l.cfg.Load().KillGrace.Milliseconds())
+// enforceTimeouts cancels attempts that have timed out, and forcibly ends those whose holder has not
+// confirmed a cancellation within KillGrace. It scans all running attempts, so it runs less often when
+// the scan is slow.
+func (sc *scheduler) enforceTimeouts(ctx context.Context) {
+	began := sc.clock.Now()
+	now, grace := millis(began), uint64(sc.cfg.Load().KillGrace.Milliseconds())
 
 	var payload table.Cancel
-	err := l.withView(ctx, func(v *state.View) error {
-		// Nodes end their runs in time by themselves; workers are told.
-		own := func(holder uint64) uint64 {
+	err := sc.withView(ctx, func(v *state.View) error {
+		// Nodes enforce timeouts themselves, so they get extra time to report. Workers must be told.
+		nodeGrace := func(holder uint64) uint64 {
 			if h := table.GetHolder(v, holder); h != nil && h.Node != "" {
 				return grace / 2
 			}
@@ -378,30 +379,30 @@ func (l *scheduler) checkOpen(ctx context.Context) {
 		return table.EachHeld(v, 0, func(k table.RunKey, run *table.Run) bool {
 			if run.Cancelled > 0 {
 				if run.Cancelled+grace <= now {
-					why := run.Why
-					if head, ok, _ := table.ReadHead(v, k.Job); ok && why == table.TimedOut {
-						why = timeoutOutcome(head.Rules.FailLost, head.Rules.Retries > 0)
+					outcome := run.Why
+					if head, ok, _ := table.ReadHead(v, k.Job); ok && outcome == table.TimedOut {
+						outcome = timeoutOutcome(head.Rules.FailLost, head.Rules.Retries > 0)
 					}
-					payload.Items = append(payload.Items, table.Cancelling{Key: k, Why: why, Reason: run.Reason, Force: true})
+					payload.Items = append(payload.Items, table.Cancelling{Key: k, Why: outcome, Reason: run.Reason, Force: true})
 				}
-			} else if head, ok, err := table.ReadHead(v, k.Job); err == nil && ok && run.Started+head.Rules.Timeout+own(run.Holder) <= now {
-				why := uint8(table.TimedOut)
-				if own(run.Holder) > 0 { // the target of an aborted request may still be working
-					why = timeoutOutcome(head.Rules.FailLost, head.Rules.Retries > 0)
+			} else if head, ok, err := table.ReadHead(v, k.Job); err == nil && ok && run.Started+head.Rules.Timeout+nodeGrace(run.Holder) <= now {
+				outcome := uint8(table.TimedOut)
+				if nodeGrace(run.Holder) > 0 { // the target of an aborted request may still be working
+					outcome = timeoutOutcome(head.Rules.FailLost, head.Rules.Retries > 0)
 				}
-				payload.Items = append(payload.Items, table.Cancelling{Key: k, Why: why, Reason: "timed out after " + (time.Duration(head.Rules.Timeout) * time.Millisecond).String()})
+				payload.Items = append(payload.Items, table.Cancelling{Key: k, Why: outcome, Reason: "timed out after " + (time.Duration(head.Rules.Timeout) * time.Millisecond).String()})
 			}
 			return len(payload.Items) < table.MaxGive
 		})
 	})
 
 	if err == nil && len(payload.Items) > 0 {
-		err = l.submit(ctx, table.KindCancel, &payload)
+		err = sc.submit(ctx, table.KindCancel, &payload)
 	}
 	if err != nil && !errs.Has(err, errs.Canceled) {
-		l.complain(ctx, "failed to check unfinished runs", err)
+		sc.warnRetry(ctx, "failed to check unfinished runs", err)
 	}
 
-	l.checked = l.clock.Now()
-	l.pause = min(50*l.checked.Sub(began), maxCheckPause)
+	sc.lastTimeoutCheck = sc.clock.Now()
+	sc.timeoutCheckDelay = min(50*sc.lastTimeoutCheck.Sub(began), maxTimeoutCheckDelay)
 }

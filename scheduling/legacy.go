@@ -8,8 +8,9 @@ import (
 	"nekoq/services/errs"
 )
 
-// Earlier releases escaped nothing, so their jobs may hold a path, a base URL or a JSON fragment in a
-// parameter. Such a definition is legacy, and keeps those working, until its URL or body is changed.
+// Earlier releases did not escape template values, so their jobs may hold a path, a base URL or a JSON
+// fragment in a parameter. Such a definition is called legacy. These values keep working until the job's
+// URL or body is changed.
 
 // storedSpec is a definition as it is stored. Earlier releases ignore Escaped.
 type storedSpec struct {

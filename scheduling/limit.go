@@ -11,34 +11,34 @@ import (
 	"nekoq/services/replica"
 )
 
-func shownLimit(l *table.Limit) *api.Limit {
-	return &api.Limit{Limit: l.Name, Most: int(l.Most), Running: int(l.Running), Description: l.Description, Changed: shownStamp(&l.Stamp)}
+func limitToAPI(l *table.Limit) *api.Limit {
+	return &api.Limit{Limit: l.Name, Most: int(l.Most), Running: int(l.Running), Description: l.Description, Changed: stampToAPI(&l.Stamp)}
 }
 
-// SetLimit bounds how many runs there are at a time.
-func (s *Service) SetLimit(ctx context.Context, r *api.Limit) (*api.Limit, error) {
-	if len(r.Limit) > 4096 || !strings.HasPrefix(r.Limit, "target:") {
-		if err := api.CheckName("limit", r.Limit); err != nil {
+// SetLimit creates or updates a limit on concurrent runs.
+func (s *Service) SetLimit(ctx context.Context, req *api.Limit) (*api.Limit, error) {
+	if len(req.Limit) > 4096 || !strings.HasPrefix(req.Limit, "target:") {
+		if err := api.CheckName("limit", req.Limit); err != nil {
 			return nil, err
 		}
 	}
-	if r.Most < 0 || r.Most > 1_000_000 {
-		return nil, errs.Invalid("most", r.Most, "0 to 1000000")
+	if req.Most < 0 || req.Most > 1_000_000 {
+		return nil, errs.Invalid("most", req.Most, "0 to 1000000")
 	}
-	if len(r.Description) > api.MaxText {
-		return nil, errs.Invalid("description", r.Description, "at most 256 bytes")
+	if len(req.Description) > api.MaxText {
+		return nil, errs.Invalid("description", req.Description, "at most 256 bytes")
 	}
-	stored, _, err := replica.SubmitFor[table.Limit](ctx, s.replica, table.KindSetLimit, &table.Limit{Name: r.Limit, Most: uint64(r.Most), Description: r.Description})
-	return shownLimit(&stored), err
+	stored, _, err := replica.SubmitFor[table.Limit](ctx, s.replica, table.KindSetLimit, &table.Limit{Name: req.Limit, Most: uint64(req.Most), Description: req.Description})
+	return limitToAPI(&stored), err
 }
 
-// ListLimits gives all limits.
+// ListLimits returns all concurrency limits.
 func (s *Service) ListLimits(ctx context.Context, _ *operation.Empty) (*api.LimitList, error) {
 	list := &api.LimitList{Limits: []api.Limit{}}
-	return list, listNamed(ctx, s, table.Limits, func(l *table.Limit) { list.Limits = append(list.Limits, *shownLimit(l)) })
+	return list, listNamed(ctx, s, table.Limits, func(l *table.Limit) { list.Limits = append(list.Limits, *limitToAPI(l)) })
 }
 
 // DeleteLimit deletes a limit.
-func (s *Service) DeleteLimit(ctx context.Context, r *api.LimitRequest) (*api.Deleted, error) {
-	return s.deleteNamed(ctx, table.KindDeleteLimit, r.Limit)
+func (s *Service) DeleteLimit(ctx context.Context, req *api.LimitRequest) (*api.Deleted, error) {
+	return s.deleteNamed(ctx, table.KindDeleteLimit, req.Limit)
 }

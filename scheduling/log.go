@@ -14,15 +14,15 @@ import (
 	"nekoq/services/operation"
 )
 
-const mostLogLines = 10_000
+const maxLogLines = 10_000
 
-// GetNodeLog gives what this node has of a log.
-func (s *Service) GetNodeLog(_ context.Context, r *api.NodeLogRequest) (*api.Log, error) {
-	k, part, err := parseRun(r.Run)
+// GetNodeLog returns the lines of a run's log that are stored on this node.
+func (s *Service) GetNodeLog(_ context.Context, req *api.NodeLogRequest) (*api.Log, error) {
+	k, isPart, err := parseRun(req.Run)
 	if err != nil {
 		return nil, err
 	}
-	lines, err := s.logs.Read(runlog.Run{Job: k.Job, Run: k.Run}, r.After, mostLogLines)
+	lines, err := s.logs.Read(runlog.Run{Job: k.Job, Run: k.Run}, req.After, maxLogLines)
 	if err != nil {
 		return nil, err
 	}
@@ -31,32 +31,32 @@ func (s *Service) GetNodeLog(_ context.Context, r *api.NodeLogRequest) (*api.Log
 	for _, l := range lines {
 		size += len(l.Text)
 		log.Gone = size >= runlog.MaxReadBytes
-		if !part || l.Part == k.Part {
+		if !isPart || l.Part == k.Part {
 			log.Lines = append(log.Lines, api.LogLine{Number: l.Number, Time: time.UnixMicro(int64(l.Number)).UTC(), Node: s.replica.NodeID(), Attempt: uint64(l.Attempt), Shard: int(l.Part), Text: l.Text})
 		}
 	}
 	return log, nil
 }
 
-// GetLog gives what a run has written, from all nodes.
-func (s *Service) GetLog(ctx context.Context, r *api.LogRequest) (*api.Log, error) {
-	if r.Tail < 0 || r.Tail > mostLogLines {
-		return nil, errs.Invalid("tail", r.Tail, "1 to 10000")
+// GetLog returns a run's log, merged from all nodes. It sets Gone if lines may be missing.
+func (s *Service) GetLog(ctx context.Context, req *api.LogRequest) (*api.Log, error) {
+	if req.Tail < 0 || req.Tail > maxLogLines {
+		return nil, errs.Invalid("tail", req.Tail, "1 to 10000")
 	}
-	run, err := s.GetRun(ctx, &api.RunRequest{Run: r.Run, Stale: true})
+	run, err := s.GetRun(ctx, &api.RunRequest{Run: req.Run, Stale: true})
 	if err != nil {
 		return nil, err
 	}
-	log, err := s.GetNodeLog(ctx, &api.NodeLogRequest{LogRequest: *r})
+	log, err := s.GetNodeLog(ctx, &api.NodeLogRequest{LogRequest: *req})
 	if err != nil {
 		return nil, err
 	}
 	log.Ended = !run.Ended.IsZero() || run.State == api.Skipped
 
 	for _, node := range s.otherNodes() {
-		ask := &api.NodeLogRequest{OnNode: operation.OnNode{Node: node}, LogRequest: *r}
-		asked, stop := context.WithTimeout(ctx, 3*time.Second)
-		other, err := operation.CallNode(asked, s.nodes, node, &api.GetNodeLog, ask)
+		nodeReq := &api.NodeLogRequest{OnNode: operation.OnNode{Node: node}, LogRequest: *req}
+		callCtx, stop := context.WithTimeout(ctx, 3*time.Second)
+		other, err := operation.CallNode(callCtx, s.nodes, node, &api.GetNodeLog, nodeReq)
 		stop()
 		if err != nil {
 			log.Gone = true
@@ -65,8 +65,8 @@ func (s *Service) GetLog(ctx context.Context, r *api.LogRequest) (*api.Log, erro
 		log.Lines, log.Gone = append(log.Lines, other.Lines...), log.Gone || other.Gone
 	}
 	slices.SortStableFunc(log.Lines, func(a, b api.LogLine) int { return cmp.Compare(a.Number, b.Number) })
-	if r.Tail > 0 && len(log.Lines) > r.Tail {
-		log.Lines = log.Lines[len(log.Lines)-r.Tail:]
+	if req.Tail > 0 && len(log.Lines) > req.Tail {
+		log.Lines = log.Lines[len(log.Lines)-req.Tail:]
 	}
 	return log, nil
 }
@@ -83,24 +83,24 @@ func (s *Service) otherNodes() (ids []string) {
 	return ids
 }
 
-// followPause is how often a reader that follows a log looks at the other nodes.
-const followPause = 500 * time.Millisecond
+// logPollInterval is how often a logFollower polls the other nodes. Local writes wake it at once.
+const logPollInterval = 500 * time.Millisecond
 
-// FollowLog gives what a run writes until it has ended.
-func (s *Service) FollowLog(_ context.Context, r *api.LogRequest) (operation.Source[api.LogLine], error) {
-	k, _, err := parseRun(r.Run)
-	return &followedLog{s: s, run: runlog.Run{Job: k.Job, Run: k.Run}, next: *r}, err
+// FollowLog streams a run's log until the run has ended.
+func (s *Service) FollowLog(_ context.Context, req *api.LogRequest) (operation.Source[api.LogLine], error) {
+	k, _, err := parseRun(req.Run)
+	return &logFollower{s: s, run: runlog.Run{Job: k.Job, Run: k.Run}, next: *req}, err
 }
 
-type followedLog struct {
+type logFollower struct {
 	s     *Service
 	run   runlog.Run
 	next  api.LogRequest
-	lines []api.LogLine // that were read and not given yet
+	lines []api.LogLine // read but not yet returned
 }
 
 // Next waits for the next line.
-func (f *followedLog) Next(ctx context.Context) (*api.LogLine, error) {
+func (f *logFollower) Next(ctx context.Context) (*api.LogLine, error) {
 	if len(f.lines) == 0 {
 		lines, err := f.awaitLines(ctx)
 		if err != nil {
@@ -114,13 +114,13 @@ func (f *followedLog) Next(ctx context.Context) (*api.LogLine, error) {
 	return line, nil
 }
 
-// Close ends the reading.
-func (*followedLog) Close() {}
+// Close implements operation.Source.
+func (*logFollower) Close() {}
 
 var errShuttingDown = errs.New(errs.ShuttingDown, "this node is shutting down; continue on another node")
 
 // awaitLines returns the next lines, or io.EOF if the run has ended without any.
-func (f *followedLog) awaitLines(ctx context.Context) ([]api.LogLine, error) {
+func (f *logFollower) awaitLines(ctx context.Context) ([]api.LogLine, error) {
 	var written <-chan struct{}
 	unsubscribe := func() {}
 	defer func() { unsubscribe() }()
@@ -138,6 +138,6 @@ func (f *followedLog) awaitLines(ctx context.Context) ([]api.LogLine, error) {
 		case log.Ended:
 			return nil, nil, io.EOF
 		}
-		return nil, longpoll.SignalOrAfter(written, f.s.clock, followPause).Unless(f.s.ended, errShuttingDown), nil
+		return nil, longpoll.SignalOrAfter(written, f.s.clock, logPollInterval).Unless(f.s.ended, errShuttingDown), nil
 	})
 }

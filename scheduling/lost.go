@@ -9,38 +9,41 @@ import (
 	"nekoq/services/errs"
 )
 
-// An attempt that may or may not have had its effect ends as table.Lost, and the applier follows the job's
-// on_lost. One that certainly had none fails, or waits if only the cluster was in its way.
+// An attempt whose effect is unknown ends as table.Lost, and the applier follows the job's on_lost
+// policy. An attempt that certainly had no effect fails, or waits if the cluster is only temporarily
+// unavailable.
 
 const (
-	// lossPause grows with each loss, so that a target in trouble doesn't get all repetitions at once.
-	lossPause = 50 * time.Millisecond
+	// lossBackoff is multiplied by the number of losses, so that a struggling target does not get all
+	// retries at once.
+	lossBackoff = 50 * time.Millisecond
 	// clusterPatience is how long an attempt waits for a leader.
-	clusterPatience = 30 * time.Second
+	leaderWaitTimeout = 30 * time.Second
 )
 
 func (d *definition) failsWhenLost() bool { return d.spec.OnLost == "fail" }
 
-func (n *executor) pauseAfterLoss(ctx context.Context, losses uint64) {
-	sleep.On(ctx, n.clock, time.Duration(losses)*lossPause)
+func (ex *executor) backOffAfterLoss(ctx context.Context, losses uint64) {
+	sleep.On(ctx, ex.clock, time.Duration(losses)*lossBackoff)
 }
 
-// failure returns the ending of an attempt that returned an error.
-func failure(err error) table.Ending {
+// endingFromError returns the result of an attempt that returned an error.
+func endingFromError(err error) table.Ending {
 	if errs.Has(err, errs.OutcomeUnknown) {
 		return table.Ending{Outcome: table.Lost, Reason: reasonOf(err)}
 	}
 	return table.Ending{Outcome: table.Failed, Reason: reasonOf(err)}
 }
 
-// awaitCluster repeats a call to another service while it is rejected without effect, as during an election.
-func (n *executor) awaitCluster(ctx context.Context, call func() error) error {
+// retryRejected retries a call to another service while it is rejected without effect, as during an
+// election, for up to leaderWaitTimeout.
+func (ex *executor) retryRejected(ctx context.Context, call func() error) error {
 	for waited := time.Duration(0); ; waited += retryDelay {
 		err := call()
-		if err == nil || !errs.From(err).Retryable() || waited >= clusterPatience {
+		if err == nil || !errs.From(err).Retryable() || waited >= leaderWaitTimeout {
 			return err
 		}
-		if !sleep.On(ctx, n.clock, retryDelay) {
+		if !sleep.On(ctx, ex.clock, retryDelay) {
 			return err
 		}
 	}

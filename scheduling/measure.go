@@ -59,7 +59,7 @@ func firstWord(s string) string {
 
 // skipAction returns what follows the }} that ends an action.
 func skipAction(s string) (rest string, err error) {
-	var quote byte // of the open string
+	var quote byte // the delimiter of the open string literal, or 0
 	for i, depth := 0, 0; i < len(s); i++ {
 		switch c := s[i]; {
 		case quote != 0:

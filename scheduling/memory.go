@@ -8,8 +8,8 @@ import (
 	"nekoq/services/state"
 )
 
-// A node has thousands of slots, so a budget for each run does not bound their memory. Small runs are
-// bounded by the slots. Large ones share largeRunBytes, and wait for each other.
+// A node has thousands of slots, so the per-run budget alone does not bound its memory. Runs within the
+// small budget are limited only by the slots. Larger runs share largeRunBytes through a semaphore.
 const (
 	largeRunBytes = 64 << 20
 	// renderBytes is what a large run reserves until its size is known.
@@ -40,8 +40,8 @@ func (s *Service) renderRun(ctx context.Context, a *assignment) (texts *rendered
 	return texts, func() { s.largeRuns.Release(int64(size)) }, err
 }
 
-// renderForWorker renders the texts of a run that a worker gets, and returns what this took. Any number of
-// workers may poll at once, and a run must not fail for lack of memory, so large runs take turns.
+// renderForWorker renders a run for a worker, and returns the budget that it used. Any number of workers
+// may poll at once, and a run must not fail for lack of memory, so large runs are rendered one at a time.
 func (s *Service) renderForWorker(a *assignment) (*rendered, *budget, error) {
 	b := smallBudget()
 	if texts, err := a.renderAll(b); b.exceeded == nil {
@@ -76,7 +76,7 @@ func (a *assignment) renderSample(ctx context.Context) (work int, err error) {
 	return b.work + b.output, err
 }
 
-// dropLargeDefinition lets a run wait without its definition. renderRun loads it again.
+// dropLargeDefinition releases a large definition while the run waits. renderRun loads it again.
 func (a *assignment) dropLargeDefinition() {
 	if a.bytes > smallDefinitionBytes {
 		a.definition = nil

@@ -10,8 +10,8 @@ import (
 	"nekoq/scheduling/internal/table"
 )
 
-// metrics are what /metrics tells of jobs. Counters are of this node, gauges of the whole, as this
-// node knows it.
+// metrics holds this node's Prometheus counters. The gauges in initMetrics describe the whole cluster,
+// from this node's state.
 type metrics struct {
 	due     *prometheus.CounterVec
 	results *prometheus.CounterVec
@@ -35,7 +35,7 @@ func (s *Service) initMetrics(reg prometheus.Registerer) {
 	}
 	reg.MustRegister(s.metrics.due, s.metrics.results, s.metrics.late)
 
-	// The figures look at all jobs, and so are up to half a minute old while jobs run.
+	// The gauges need a scan of all jobs, so they use a cached overview that may be monitoringMaxAge old.
 	for _, g := range []struct {
 		name, help string
 		value      func(o *api.Overview) int
@@ -64,26 +64,26 @@ func (m *metrics) countFired(items []table.Firing) {
 	run, missed := 0, uint64(0)
 	for i := range items {
 		run += len(items[i].Runs)
-		for _, one := range items[i].Missed {
-			missed += one.Count
+		for _, skipped := range items[i].Missed {
+			missed += skipped.Count
 		}
 	}
 	m.due.WithLabelValues("run").Add(float64(run))
 	m.due.WithLabelValues("missed").Add(float64(missed))
 }
 
-// countSent notes how late a run is that is sent now.
-func (s *Service) countSent(run *table.Run) {
+// observeDispatchDelay records how late the first attempt of a scheduled run starts.
+func (s *Service) observeDispatchDelay(run *table.Run) {
 	if run.Attempt == 1 && run.Cause == table.BySchedule {
 		s.metrics.late.Observe(max(s.clock.Now().Sub(timeOf(run.Due)).Seconds(), 0))
 	}
 }
 
-// countResults counts what became of tries.
-func (m *metrics) countResults(items []table.Ending, answers []byte) {
-	for i, answer := range answers {
-		if answer == table.Accepted && items[i].Outcome != table.Running {
-			m.results.WithLabelValues(outcomes[items[i].Outcome]).Inc()
+// countResults counts accepted results by outcome.
+func (m *metrics) countResults(items []table.Ending, statuses []byte) {
+	for i, status := range statuses {
+		if status == table.Accepted && items[i].Outcome != table.Running {
+			m.results.WithLabelValues(stateNames[items[i].Outcome]).Inc()
 		}
 	}
 }

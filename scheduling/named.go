@@ -11,6 +11,7 @@ import (
 	"nekoq/services/state"
 )
 
+// listNamed calls add for each calendar, limit or alarm in table t, with a linearizable read.
 func listNamed[T any, P record.Pointer[T]](ctx context.Context, s *Service, t state.TableID, add func(row *T)) error {
 	view, err := s.view(ctx, false)
 	if err != nil {
@@ -20,6 +21,7 @@ func listNamed[T any, P record.Pointer[T]](ctx context.Context, s *Service, t st
 	return table.EachNamed[T, P](view, t, add)
 }
 
+// deleteNamed submits the command that deletes a calendar, limit or alarm.
 func (s *Service) deleteNamed(ctx context.Context, kind command.Kind, name string) (*api.Deleted, error) {
 	res, err := replica.Submit(ctx, s.replica, kind, record.Encode(&table.Named{Name: name}))
 	return &api.Deleted{Revision: res.Revision}, err

@@ -21,8 +21,8 @@ func (s *Service) checkJobOwner(area, name string, version *table.Version, targe
 	return s.owners.Check(version.EffectiveOwner(), append(s.targetDemands(target), write)...)
 }
 
-// checkRunOwner is called before each attempt. A run belongs to the owner of its own version, so that
-// whoever replaces a definition lends no permissions to the runs of the old one.
+// checkRunOwner checks the owner's permissions before each attempt. A run belongs to the owner of its own
+// version, so that runs of an old definition do not gain the permissions of the user who replaced it.
 func (s *Service) checkRunOwner(v *state.View, a *assignment) error {
 	if auth.AllowsAll(s.auth) {
 		return nil
@@ -35,7 +35,7 @@ func (s *Service) checkRunOwner(v *state.View, a *assignment) error {
 	return s.checkJobOwner(a.known.Area, a.known.Job, &version, &a.spec.Target)
 }
 
-// maxBlockedNotices is the number of blocked jobs that are named. One user may own thousands.
+// maxBlockedNotices limits the blocked jobs that are listed by name. One user may own thousands.
 const maxBlockedNotices = 20
 
 // blockedCache keeps the result of findBlocked, which reads every job, until definitions or permissions change.

@@ -13,7 +13,7 @@ import (
 	"nekoq/services/errs"
 )
 
-// A template that reads a missing parameter or label fails, unless it only tests it.
+// A template fails if it reads a missing parameter or label, unless it only tests the value, as with "if" or "or".
 
 // labels has a type of its own, so that an error can tell labels from parameters.
 type labels map[string]string
@@ -26,17 +26,17 @@ func (e *missingError) Error() string {
 	return fmt.Sprintf(`%s %q is not defined; add it to the job, or make it optional with "or", "if" or "with"`, e.kind, e.name)
 }
 
-// leniency is what a sample run may lack.
+// leniency says which inputs may be missing when a sample run is rendered for validation. It is 0 for a real run.
 type leniency uint8
 
 const (
-	sampleOnly leniency = 1 << iota // it lacks nothing
+	sampleOnly leniency = 1 << iota // a sample in which nothing may be missing
 	mayLackParams
 	mayLackLabels
 )
 
-// Need returns "" if from is a map that lacks name and may do so, and true if name can be read. It is
-// exported for package template.
+// Need checks a lookup of name in from. It returns true if the lookup can proceed, "" if name is missing
+// but optional, and otherwise a missingError. It is exported for package template.
 func (r *rendering) Need(optional bool, from any, name string) (any, error) {
 	var all map[string]string
 	var kind string
@@ -58,7 +58,7 @@ func (r *rendering) Need(optional bool, from any, name string) (any, error) {
 	return nil, &missingError{kind, name[:min(len(name), 128)]}
 }
 
-// Index replaces the function index, which hides a missing name.
+// Index replaces the built-in function index, which silently accepts a missing key.
 func (r *rendering) Index(optional bool, from, key any) (any, error) {
 	item, at := reflect.ValueOf(from), reflect.ValueOf(key)
 	switch kind := item.Kind(); {
@@ -73,31 +73,31 @@ func (r *rendering) Index(optional bool, from, key any) (any, error) {
 	return nil, fmt.Errorf("index: a %T has no element %.40v", from, key)
 }
 
-// paramUse is which parameters the templates of a definition read.
+// paramUse records which parameters the templates of a definition read.
 type paramUse struct {
 	names map[string]bool
-	all   bool // by a loop, a computed name or the whole map
+	all   bool // any may be read: by a loop, a computed name or the whole map
 }
 
 // lookupGuard rewrites one template, so that it calls Need before it reads from a map.
 type lookupGuard struct {
 	*compiler
-	tested   map[string]bool // variables
+	tested   map[string]bool // variables that are used in a condition
 	declared []*parse.PipeNode
 }
 
 func (c *compiler) guardLookups(root *parse.ListNode) {
 	g := lookupGuard{compiler: c, tested: map[string]bool{}}
-	g.list(root, true)
+	g.rewriteList(root, true)
 
-	// What is assigned to a variable is optional if the variable is tested.
+	// A value that is assigned to a variable is optional if the variable is tested.
 	for _, pipe := range slices.Backward(g.declared) {
-		g.pipe(pipe, g.tested[pipe.Decl[0].Ident[0]], true)
+		g.rewritePipe(pipe, g.tested[pipe.Decl[0].Ident[0]], true)
 	}
 }
 
-// list rewrites nodes. top says that the dot is the run.
-func (g *lookupGuard) list(list *parse.ListNode, top bool) {
+// rewriteList guards the lookups in a list of nodes. dotIsRun is false where "with" or "range" has rebound the dot.
+func (g *lookupGuard) rewriteList(list *parse.ListNode, dotIsRun bool) {
 	if list == nil {
 		return
 	}
@@ -107,25 +107,25 @@ func (g *lookupGuard) list(list *parse.ListNode, top bool) {
 			if len(n.Pipe.Decl) > 0 {
 				g.declared = append(g.declared, n.Pipe)
 			} else {
-				g.pipe(n.Pipe, false, top)
+				g.rewritePipe(n.Pipe, false, dotIsRun)
 			}
 		case *parse.IfNode:
-			g.branch(&n.BranchNode, top, top)
+			g.rewriteBranch(&n.BranchNode, dotIsRun, dotIsRun)
 		case *parse.WithNode:
-			g.branch(&n.BranchNode, top, false)
+			g.rewriteBranch(&n.BranchNode, dotIsRun, false)
 		case *parse.RangeNode:
-			g.branch(&n.BranchNode, top, false)
+			g.rewriteBranch(&n.BranchNode, dotIsRun, false)
 		}
 	}
 }
 
-func (g *lookupGuard) branch(n *parse.BranchNode, top, topInside bool) {
-	g.pipe(n.Pipe, true, top)
-	g.list(n.List, topInside)
-	g.list(n.ElseList, top)
+func (g *lookupGuard) rewriteBranch(n *parse.BranchNode, dotIsRun, dotIsRunInside bool) {
+	g.rewritePipe(n.Pipe, true, dotIsRun)
+	g.rewriteList(n.List, dotIsRunInside)
+	g.rewriteList(n.ElseList, dotIsRun)
 }
 
-func (g *lookupGuard) pipe(pipe *parse.PipeNode, optional, top bool) {
+func (g *lookupGuard) rewritePipe(pipe *parse.PipeNode, optional, dotIsRun bool) {
 	for at, cmd := range pipe.Cmds {
 		function := ""
 		if id, ok := cmd.Args[0].(*parse.IdentifierNode); ok {
@@ -134,15 +134,15 @@ func (g *lookupGuard) pipe(pipe *parse.PipeNode, optional, top bool) {
 
 		for i, arg := range cmd.Args {
 			switch {
-			case i == 0 && (at > 0 || len(cmd.Args) > 1): // a call
-			case i == 1 && function == "index" && g.noteIndex(cmd.Args):
+			case i == 0 && (at > 0 || len(cmd.Args) > 1): // the function or method being called
+			case i == 1 && function == "index" && g.recordIndex(cmd.Args):
 			default:
 				tests := (function == "or" || function == "and") && (at > 0 || i < len(cmd.Args)-1)
-				cmd.Args[i] = g.operand(arg, optional || tests, top)
+				cmd.Args[i] = g.rewriteOperand(arg, optional || tests, dotIsRun)
 			}
 		}
 		if chain, ok := cmd.Args[0].(*parse.ChainNode); ok && (at > 0 || len(cmd.Args) > 1) {
-			g.operand(chain, optional, top)
+			g.rewriteOperand(chain, optional, dotIsRun)
 		}
 		if function == "index" {
 			g.lookups++
@@ -152,7 +152,7 @@ func (g *lookupGuard) pipe(pipe *parse.PipeNode, optional, top bool) {
 }
 
 // noteIndex records the name in `index .Params "name"`, and reports whether the call has that form.
-func (g *lookupGuard) noteIndex(args []parse.Node) bool {
+func (g *lookupGuard) recordIndex(args []parse.Node) bool {
 	name, constant := args[len(args)-1].(*parse.StringNode)
 	isPath := args[1].Type() == parse.NodeField || args[1].Type() == parse.NodeVariable
 	if !constant || !isPath || strings.TrimPrefix(args[1].String(), "$") != ".Params" {
@@ -162,17 +162,17 @@ func (g *lookupGuard) noteIndex(args []parse.Node) bool {
 	return true
 }
 
-// operand returns what replaces an operand: for X.name, `(and ($.Need optional X "name") X.name)`.
-func (g *lookupGuard) operand(node parse.Node, optional, top bool) parse.Node {
+// rewriteOperand returns the guarded form of an operand: X.name becomes `(and ($.Need optional X "name") X.name)`.
+func (g *lookupGuard) rewriteOperand(node parse.Node, optional, dotIsRun bool) parse.Node {
 	var path []string
 	var from parse.Node
 	switch n := node.(type) {
 	case *parse.PipeNode:
-		g.pipe(n, optional, top)
+		g.rewritePipe(n, optional, dotIsRun)
 	case *parse.ChainNode:
-		n.Node = g.operand(n.Node, optional, top)
+		n.Node = g.rewriteOperand(n.Node, optional, dotIsRun)
 	case *parse.DotNode:
-		g.params.all = g.params.all || top
+		g.params.all = g.params.all || dotIsRun
 	case *parse.FieldNode:
 		path, from = n.Ident, &parse.DotNode{NodeType: parse.NodeDot, Pos: n.Pos}
 		if len(path) > 1 {
@@ -194,7 +194,7 @@ func (g *lookupGuard) operand(node parse.Node, optional, top bool) parse.Node {
 	case name == "Params":
 		g.params.all = true
 	}
-	if _, ofRun := reflect.TypeFor[known]().FieldByName(name); ofRun && len(path) == 1 {
+	if _, isRunField := reflect.TypeFor[known]().FieldByName(name); isRunField && len(path) == 1 {
 		return node
 	}
 

@@ -5,11 +5,11 @@ import (
 	"nekoq/services/outgoing"
 )
 
-// redactorOf returns what hides the secrets of a run in its log, its output and its reason.
+// redactorOf returns a redactor that removes a run's secrets from its log, output and reason.
 func redactorOf(spec *api.JobSpec, texts *rendered) *outgoing.Redactor {
 	r := new(outgoing.Redactor)
 	if target := spec.Target.HTTP; target != nil {
-		r.AddURL(target.URL) // the template, because parameters are no secrets
+		r.AddURL(target.URL) // the unrendered URL, because parameters are not secret
 		if target.Secret != "" {
 			r.Add(target.Secret)
 		}

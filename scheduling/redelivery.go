@@ -9,11 +9,11 @@ import (
 	"nekoq/scheduling/internal/table"
 )
 
-// A poll returns again each run that its worker holds and does not name, because a response can get
-// lost. A worker that can't report would repeat such a run until its timeout.
+// A response can get lost, so a poll redelivers each assigned run that the worker does not list. Without
+// a limit, a worker that cannot report would repeat such a run until its timeout.
 const (
-	maxDeliveries     = 3      // of one attempt, by one node
-	maxCountedWorkers = 10_000 // beyond it, counting starts again
+	maxDeliveries     = 3      // per attempt and node
+	maxCountedWorkers = 10_000 // above this, all counts are reset
 )
 
 // attemptKey identifies one attempt of a run.
@@ -22,14 +22,14 @@ type attemptKey struct {
 	token uint64
 }
 
-// deliveries counts how many polls in a row have returned an attempt to its worker.
-type deliveries struct {
+// deliveryCounter counts how many consecutive polls have returned an attempt to its worker.
+type deliveryCounter struct {
 	mu       sync.Mutex
 	byWorker map[uint64]map[attemptKey]int
 }
 
 // count records the runs of one response, and returns the count of each.
-func (d *deliveries) count(worker uint64, runs []api.Assignment) map[attemptKey]int {
+func (d *deliveryCounter) count(worker uint64, runs []api.Assignment) map[attemptKey]int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if len(runs) == 0 {

@@ -214,7 +214,7 @@ func checkTemplates(ctx context.Context, spec *api.JobSpec, clusterVersion uint3
 	}}
 
 	key := smallBudget()
-	if _, err := sample.render(t.key, asPlain, key); err != nil {
+	if _, err := sample.render(t.key, noEscape, key); err != nil {
 		return 0, err
 	}
 	spent, err := sample.renderSample(ctx)
@@ -325,13 +325,13 @@ type rendered struct {
 // renderAll renders all texts that a run needs, within one budget.
 func (a *assignment) renderAll(b *budget) (r *rendered, err error) {
 	r, t, target := &rendered{}, a.texts, &a.spec.Target
-	as := func(s syntax, from *text) (to string) {
+	as := func(s escaper, from *text) (to string) {
 		if err == nil {
 			to, err = a.render(from, s, b)
 		}
 		return to
 	}
-	one := func(from *text) string { return as(asContent(""), from) }
+	one := func(from *text) string { return as(escaperFor(""), from) }
 	many := func(from map[string]*text) map[string]string {
 		to := make(map[string]string, len(from))
 		for name, t := range from {
@@ -343,10 +343,10 @@ func (a *assignment) renderAll(b *budget) (r *rendered, err error) {
 	switch {
 	case target.HTTP != nil:
 		r.url, r.headers = as((*escape.Text).URL, t.url), many(t.headers)
-		r.body = as(asContent(contentTypeOf(r.headers)), a.orParams(t.body))
+		r.body = as(escaperFor(contentTypeOf(r.headers)), a.orParams(t.body))
 	case target.Message != nil:
-		r.messageKey, r.headers = as(asPlain, t.messageKey), many(t.headers)
-		r.body = as(asContent(contentTypeOf(r.headers)), a.orParams(t.body))
+		r.messageKey, r.headers = as(noEscape, t.messageKey), many(t.headers)
+		r.body = as(escaperFor(contentTypeOf(r.headers)), a.orParams(t.body))
 	case target.Worker != nil:
 		r.input = one(a.orParams(t.input))
 	case target.Command != nil:
@@ -358,12 +358,12 @@ func (a *assignment) renderAll(b *budget) (r *rendered, err error) {
 		r.args = append(r.args, one(arg))
 	}
 	if a.spec.Routing.Mode == "hash" {
-		r.key = as(asPlain, t.key)
+		r.key = as(noEscape, t.key)
 	}
 	return r, err
 }
 
-func (a *assignment) render(t *text, escaped syntax, b *budget) (string, error) {
+func (a *assignment) render(t *text, escaped escaper, b *budget) (string, error) {
 	if a.invalid != nil {
 		return "", a.invalid
 	}

@@ -56,7 +56,7 @@ func span(ms uint64) operation.Duration {
 // shownOpen shows a run that has not ended.
 func shownOpen(head *table.Head, k table.RunKey, run *table.Run, part bool) api.Run {
 	shown := api.Run{
-		ID: formatRun(k, part), Area: head.Area, Job: head.Name, Version: run.Version, State: outcomes[run.State], Cause: causes[run.Cause], Reason: table.DisplayReason(run.Reason),
+		ID: formatRun(k, part), Area: head.Area, Job: head.Name, Version: run.Version, State: stateNames[run.State], Cause: causes[run.Cause], Reason: table.DisplayReason(run.Reason),
 		Due: timeOf(run.Due), Moved: run.Moved, Attempt: run.Attempt, Token: run.Token, Worker: run.Worker, Params: readParams(run.Params), Percent: int(run.Percent), Shards: int(run.Shards),
 	}
 	if run.Given > run.Due {
@@ -84,13 +84,13 @@ func shownOpen(head *table.Head, k table.RunKey, run *table.Run, part bool) api.
 }
 
 func setResult(shown *api.Run, r *table.Result) {
-	shown.State, shown.Reason, shown.Status, shown.Output, shown.Ended = outcomes[r.Outcome], table.DisplayReason(r.Reason), int(r.Status), r.Output, timeOf(r.Ended)
+	shown.State, shown.Reason, shown.Status, shown.Output, shown.Ended = stateNames[r.Outcome], table.DisplayReason(r.Reason), int(r.Status), r.Output, timeOf(r.Ended)
 }
 
 // shownEntry shows a closed row.
 func shownEntry(head *table.Head, job uint32, e *table.Entry) api.Run {
 	shown := api.Run{
-		ID: formatRun(table.RunKey{Job: job, Run: e.Run}, false), Area: head.Area, Job: head.Name, Version: e.Version, State: outcomes[e.Outcome], Cause: causes[e.Cause], Reason: table.DisplayReason(e.Reason),
+		ID: formatRun(table.RunKey{Job: job, Run: e.Run}, false), Area: head.Area, Job: head.Name, Version: e.Version, State: stateNames[e.Outcome], Cause: causes[e.Cause], Reason: table.DisplayReason(e.Reason),
 		Due: timeOf(e.Due), Moved: e.Moved, Count: e.Count, Late: span(e.Late), Attempt: e.Attempt, Token: e.Token, Worker: e.Worker, Status: int(e.Status), Output: e.Output,
 		Params: readParams(e.Params), Shards: int(e.Shards),
 	}
@@ -216,7 +216,7 @@ func (s *Service) checkRunParams(ctx context.Context, area, name string, params 
 				With(errs.Detail{Field: "params." + param})
 		}
 	}
-	if err := s.mayChooseTarget(ctx, &spec.Target); err != nil || replica.IsStep(ctx) {
+	if err := s.authorizeTarget(ctx, &spec.Target); err != nil || replica.IsStep(ctx) {
 		return err // an earlier step may give the job other parameters
 	}
 
@@ -277,7 +277,7 @@ func (s *Service) Backfill(ctx context.Context, r *api.BackfillRequest) (*api.Ba
 		if err != nil {
 			return err
 		}
-		if err := s.mayBackfillHosts(ctx, v, job, head); err != nil {
+		if err := s.authorizeHostsBackfill(ctx, v, job, head); err != nil {
 			return err
 		}
 		parsed := s.schedulesOf(v, job, head)(head.Version)
@@ -398,10 +398,10 @@ func newFilter(states []string, since, until time.Time) (f filter, err error) {
 		switch {
 		case name == "bad":
 			f.states = append(f.states, api.Failed, api.TimedOut, api.Lost)
-		case slices.Contains(outcomes, name):
+		case slices.Contains(stateNames, name):
 			f.states = append(f.states, name)
 		default:
-			return f, errs.Invalid("states", name, "bad, "+strings.Join(slices.Compact(slices.Clone(outcomes)), ", "))
+			return f, errs.Invalid("states", name, "bad, "+strings.Join(slices.Compact(slices.Clone(stateNames)), ", "))
 		}
 	}
 	return f, nil
@@ -460,7 +460,7 @@ func (s *Service) ListRuns(ctx context.Context, r *api.ListRunsRequest) (*api.Ru
 	last := uint64(0)
 	err = wanted.ledger(view, job, head, below, func(number uint64, shown *api.Run) bool {
 		if operation.IsPageFull(&r.Page, page.Runs) {
-			page.GoOnAt(holderKey(last))
+			page.GoOnAt(uint64Key(last))
 			return false
 		}
 		page.Runs, last = append(page.Runs, *shown), number
@@ -471,7 +471,7 @@ func (s *Service) ListRuns(ctx context.Context, r *api.ListRunsRequest) (*api.Ru
 
 // listOpen gives the runs of all jobs that have not ended, in the order of jobs.
 func listOpen(ctx context.Context, v *state.View, r *api.ListRunsRequest, wanted *filter, page *api.RunList) error {
-	fits, err := chooser(&r.Choice)
+	fits, err := labelMatcher(&r.Choice)
 	if err != nil {
 		return err
 	}
@@ -484,7 +484,7 @@ func listOpen(ctx context.Context, v *state.View, r *api.ListRunsRequest, wanted
 		after = &k
 	}
 
-	sight := sightOf(ctx)
+	sight := visibleJobs(ctx)
 	var last table.RunKey
 	err = table.EachOpen(v, after, func(k table.RunKey, run *table.Run) bool {
 		head, ok, err := table.ReadHead(v, k.Job)
@@ -533,7 +533,7 @@ func (s *Service) Timeline(ctx context.Context, r *api.TimelineRequest) (*api.Ti
 	page := &api.Timeline{Jobs: []api.JobRuns{}}
 	var last []byte
 	var bad error
-	err = eachShownJob(ctx, view, &r.Choice, r.Cursor(), func(key []byte, job uint32, head *table.Head, _ *table.Plan) bool {
+	err = eachVisibleJob(ctx, view, &r.Choice, r.Cursor(), func(key []byte, job uint32, head *table.Head, _ *table.Plan) bool {
 		one := api.JobRuns{JobName: api.JobName{Area: head.Area, Name: head.Name}, Runs: []api.Run{}}
 		bad = wanted.ledger(view, job, head, 0, func(_ uint64, shown *api.Run) bool {
 			if one.More = len(one.Runs) == most; !one.More {

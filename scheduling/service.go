@@ -119,7 +119,7 @@ type Service struct {
 	largeInputs sync.Mutex          // see renderForWorker
 	settler     settler
 	heard       heard
-	deliveries  deliveries
+	deliveries  deliveryCounter
 	overview    overviewCache
 	blocked     blockedCache
 	metrics     metrics
@@ -171,7 +171,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	s.leaving, s.leave = context.WithCancel(s.ended)
 	s.initMetrics(d.Metrics)
 	s.settler.init(s)
-	s.replica.OnLeader("jobs", s.lead)
+	s.replica.OnLeader("jobs", s.runScheduler)
 	s.replica.OnLeader("job alerts", s.runAlerts)
 	s.serving.Go(func() { s.serveNode(replica.AsNode(s.ended, "jobs")) })
 	return s, nil

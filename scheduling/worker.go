@@ -139,7 +139,7 @@ func (s *Service) Poll(ctx context.Context, r *api.PollRequest) (*api.Polled, er
 	if len(r.Running) > 10_000 || len(r.Done) > api.MaxReport || len(r.Log) > api.MaxReport {
 		return nil, errs.New(errs.TooManyOps, "done, log: at most %d entries per request", api.MaxReport)
 	}
-	news := watch.Follow(s.events, watch.Filter{Topic: table.TopicHeld, Start: holderKey(id)}, 1)
+	news := watch.Follow(s.events, watch.Filter{Topic: table.TopicHeld, Start: uint64Key(id)}, 1)
 	defer news.Close()
 	if err := s.keep(ctx, id, r.Worker); err != nil {
 		return nil, err
@@ -173,11 +173,11 @@ func (s *Service) awaitRuns(ctx context.Context, id uint64, r *api.PollRequest, 
 	defer context.AfterFunc(s.ended, stop)()
 
 	polled, err := longpoll.Until(waiting, func(ctx context.Context) (_ *api.Polled, _ longpoll.Wait, err error) {
-		out := &handout{Polled: answer, traced: r.TraceContext}
+		out := &workerResponse{Polled: answer, traced: r.TraceContext}
 		if err := s.newsOf(id, r.Worker, has, true, out); err != nil {
 			return nil, nil, err
 		}
-		if err := s.failRuns(ctx, out); err != nil {
+		if err := s.failUndeliverable(ctx, out); err != nil {
 			return nil, nil, err
 		}
 		if answer.Runs, err = s.limitRedelivery(ctx, id, answer.Runs); err != nil {
@@ -187,7 +187,7 @@ func (s *Service) awaitRuns(ctx context.Context, id uint64, r *api.PollRequest, 
 		switch {
 		case len(answer.Runs)+len(answer.Cancel)+len(answer.Refused) > 0:
 			return answer, nil, nil
-		case len(out.later) > 0:
+		case len(out.deferred) > 0:
 			return answer, longpoll.Again, nil
 		}
 		return answer, longpoll.Event(news), nil
@@ -306,7 +306,7 @@ func (s *Service) isNewProgress(ctx context.Context, k table.RunKey, token uint6
 
 // newsOf adds what a worker has to begin and to end. has are the tokens of the runs that it
 // does, as far as they are known; complete says that these are all.
-func (s *Service) newsOf(id uint64, text string, has map[string]uint64, complete bool, answer *handout) error {
+func (s *Service) newsOf(id uint64, text string, has map[string]uint64, complete bool, answer *workerResponse) error {
 	view, err := s.view(context.Background(), true)
 	if err != nil {
 		return err
@@ -333,7 +333,7 @@ func (s *Service) newsOf(id uint64, text string, has map[string]uint64, complete
 		case known && token != run.Token:
 			answer.Cancel = append(answer.Cancel, name)
 		case !known:
-			bad = s.assign(view, k, run, answer)
+			bad = s.addAssignment(view, k, run, answer)
 		}
 		return bad == nil
 	})
@@ -349,7 +349,7 @@ func (s *Service) Follow(ctx context.Context, r *api.WorkerRequest) (operation.S
 	if err != nil {
 		return nil, err
 	}
-	return &followed{traced: r.TraceContext, s: s, id: id, text: r.Worker, news: watch.Follow(s.events, watch.Filter{Topic: table.TopicHeld, Start: holderKey(id)}, 1024), all: true}, nil
+	return &followed{traced: r.TraceContext, s: s, id: id, text: r.Worker, news: watch.Follow(s.events, watch.Filter{Topic: table.TopicHeld, Start: uint64Key(id)}, 1024), all: true}, nil
 }
 
 // followed is a worker that gets its runs as a stream. At first, and after missed events, it gets all
@@ -368,7 +368,7 @@ type followed struct {
 // Next waits for runs to begin or to end.
 func (f *followed) Next(ctx context.Context) (*api.Polled, error) {
 	for {
-		answer := &handout{Polled: &api.Polled{}, traced: f.traced}
+		answer := &workerResponse{Polled: &api.Polled{}, traced: f.traced}
 		if len(f.later) > 0 {
 			if err := f.read([]watch.Event{{Data: &table.Given{Runs: f.later}}}, answer); err != nil {
 				return nil, err
@@ -391,8 +391,8 @@ func (f *followed) Next(ctx context.Context) (*api.Polled, error) {
 			}
 		}
 
-		f.later = answer.later
-		if err := f.s.failRuns(ctx, answer); err != nil {
+		f.later = answer.deferred
+		if err := f.s.failUndeliverable(ctx, answer); err != nil {
 			return nil, err
 		}
 		if len(answer.Runs)+len(answer.Cancel) > 0 {
@@ -402,7 +402,7 @@ func (f *followed) Next(ctx context.Context) (*api.Polled, error) {
 }
 
 // read takes what events tell.
-func (f *followed) read(events []watch.Event, answer *handout) error {
+func (f *followed) read(events []watch.Event, answer *workerResponse) error {
 	return f.s.withView(context.Background(), func(v *state.View) error {
 		if h := table.GetHolder(v, f.id); h == nil || h.Gone {
 			return unknownWorker(f.text)
@@ -419,7 +419,7 @@ func (f *followed) read(events []watch.Event, answer *handout) error {
 				if err != nil || !ok || run.Holder != f.id {
 					continue
 				}
-				if err := f.s.assign(v, k, &run, answer); err != nil {
+				if err := f.s.addAssignment(v, k, &run, answer); err != nil {
 					return err
 				}
 			}
@@ -462,7 +462,7 @@ func (s *Service) ListWorkers(ctx context.Context, r *api.ListWorkersRequest) (*
 		}
 
 		if operation.IsPageFull(&r.Page, page.Workers) {
-			page.GoOnAt(holderKey(last))
+			page.GoOnAt(uint64Key(last))
 			return false
 		}
 		page.Workers, last = append(page.Workers, shown), id

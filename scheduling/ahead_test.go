@@ -18,10 +18,10 @@ func TestEachJobIsListedAheadOnce(t *testing.T) {
 }
 
 func TestCacheIsBoundedByWeight(t *testing.T) {
-	c := cache[int, int]{most: 100, weight: func(v int) int { return v }}
+	c := cache[int, int]{maxWeight: 100, weight: func(v int) int { return v }}
 	for key := range 50 {
 		_, err := c.get(key, func() (int, error) { return 30, nil })
 		require.NoError(t, err)
 	}
-	require.Len(t, c.all, 3)
+	require.Len(t, c.entries, 3)
 }

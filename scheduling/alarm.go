@@ -106,7 +106,7 @@ func describeNotice(v *state.View, a *table.Alarm, number uint64, n *table.Notic
 		}
 	}
 	if n.Run > 0 {
-		notice.Run = formatRun(table.RunKey{Job: n.Job, Run: n.Run}, false)
+		notice.Run = formatRunID(table.RunKey{Job: n.Job, Run: n.Run}, false)
 	}
 	if n.Due > 0 {
 		notice.Due = timeOf(n.Due).In(zone)

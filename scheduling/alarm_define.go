@@ -23,7 +23,7 @@ var troubleCodes = []struct {
 }{{table.TroubleFailed, "failed"}, {table.TroubleLate, "late"}, {table.TroubleSkipped, "skipped"}, {table.TroubleMissing, "missing"}}
 
 func (s *Service) alarmToAPI(a *table.Alarm) *api.Alarm {
-	out := &api.Alarm{Alarm: a.Name, Area: a.Area, Failures: int(a.Failures), Silence: span(a.Silence), URL: outgoing.RedactURL(a.URL), Topic: a.Topic, Changed: stampToAPI(&a.Stamp)}
+	out := &api.Alarm{Alarm: a.Name, Area: a.Area, Failures: int(a.Failures), Silence: durationOf(a.Silence), URL: outgoing.RedactURL(a.URL), Topic: a.Topic, Changed: stampToAPI(&a.Stamp)}
 	out.Owner, out.Blocked = a.EffectiveOwner().User, owner.Reason(s.alerts.CheckOwner(s.alarmReceiver(a)))
 	for name, value := range a.Labels {
 		out.Labels = append(out.Labels, name+"="+value)
@@ -80,7 +80,7 @@ func (s *Service) SetAlarm(ctx context.Context, req *api.Alarm) (*api.Alarm, err
 			return nil, errs.Invalid("on", code, "failed, late, skipped or missing")
 		}
 	}
-	if err := s.sealAlarm(ctx, &a); err != nil {
+	if err := s.encryptAlarm(ctx, &a); err != nil {
 		return nil, err
 	}
 

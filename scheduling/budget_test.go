@@ -18,11 +18,11 @@ func renderWithParams(source string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	run := assignment{definition: &definition{}, known: known{Job: "j", Shard: 7, Due: time.Date(2027, 11, 22, 0, 0, 0, 0, time.UTC), Params: map[string]string{"x": "1", "y": "a b"}}}
+	run := assignment{definition: &definition{}, vars: known{Job: "j", Shard: 7, Due: time.Date(2027, 11, 22, 0, 0, 0, 0, time.UTC), Params: map[string]string{"x": "1", "y": "a b"}}}
 	return run.render(compiled.key, noEscape, runBudget())
 }
 
-// None of them prints anything, and none shows when it is tried without parameters.
+// These templates print nothing, and validating them without parameters does not reveal their cost.
 func TestTemplatesHaveABudget(t *testing.T) {
 	for name, source := range map[string]string{
 		"doubling":       `{{$a := "x"}}` + strings.Repeat(`{{$a = print $a $a}}`, 24),
@@ -61,7 +61,7 @@ func TestCheckingTemplatesReservesMemory(t *testing.T) {
 	require.ErrorContains(t, check(`{{$a := "x"}}`+strings.Repeat(`{{$a = print $a $a}}`, 19)), "bytes of memory")
 }
 
-// A job that was stored under other limits opens, does not stop the leader, and fails its runs.
+// A job that was stored under other limits can be loaded and does not stop the leader, but its runs fail.
 func TestStoredJobOverTheLimits(t *testing.T) {
 	b := newBench(t, t.TempDir()+"/state", time.Unix(1_800_000_000, 0))
 	defer func() { require.NoError(t, b.m.Close()) }()
@@ -78,7 +78,7 @@ func TestStoredJobOverTheLimits(t *testing.T) {
 	_, err = (&scheduler{Service: b.s}).hashKey(view, 1, &table.Head{Rules: rules}, 1, run)
 	require.NoError(t, err)
 
-	a, err := b.s.prepare(view, table.RunKey{Job: 1, Run: 1}, run)
+	a, err := b.s.loadAssignment(view, table.RunKey{Job: 1, Run: 1}, run)
 	require.NoError(t, err)
 	_, err = a.renderAll(runBudget())
 	require.ErrorContains(t, err, "10000 commands in total")

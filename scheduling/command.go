@@ -26,7 +26,7 @@ func (n *executor) runCommand(ctx context.Context, a *assignment, texts *rendere
 
 	cmd := exec.CommandContext(ctx, target.Program, texts.args...)
 	cmd.Dir, cmd.Stdin = target.Dir, strings.NewReader(texts.stdin)
-	cmd.Env = []string{"PATH=/usr/local/bin:/usr/bin:/bin", "NEKOQ_JOB=" + a.known.Area + "/" + a.known.Job, "NEKOQ_RUN=" + a.known.Run}
+	cmd.Env = []string{"PATH=/usr/local/bin:/usr/bin:/bin", "NEKOQ_JOB=" + a.vars.Area + "/" + a.vars.Job, "NEKOQ_RUN=" + a.vars.Run}
 	cmd.Env = append(cmd.Env, "NEKOQ_FENCING_TOKEN="+strconv.FormatUint(a.run.Token, 10))
 	cmd.Env = append(cmd.Env, a.run.Trace.Environ()...)
 	for name, value := range texts.env {
@@ -45,7 +45,7 @@ func (n *executor) runCommand(ctx context.Context, a *assignment, texts *rendere
 	out.flush()
 	end := table.Ending{Outcome: table.Succeeded, Output: secrets.Text(out.last)}
 	if err != nil {
-		end.Outcome, end.Status, end.Reason = table.Failed, -1, tail(err.Error())
+		end.Outcome, end.Status, end.Reason = table.Failed, -1, outputTail(err.Error())
 		if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 			end.Status = int64(exit.ExitCode())
 		}

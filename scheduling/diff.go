@@ -75,7 +75,7 @@ func jsonLines(definition []byte) []string {
 	if len(definition) == 0 {
 		return nil
 	}
-	spec, err := shownSpec(definition)
+	spec, err := decodeRedactedSpec(definition)
 	if err != nil {
 		return []string{err.Error()}
 	}

@@ -29,7 +29,7 @@ type executor struct {
 	renewed  atomic.Pointer[time.Time] // when the last successful renewal was requested
 	mu       sync.Mutex
 	active   map[table.RunKey]*activeRun
-	runners  runners
+	runners  runnerPool
 	outcomes chan table.Ending // results that reportOutcomes has yet to submit
 }
 
@@ -50,9 +50,9 @@ func (s *Service) serveNode(ctx context.Context) {
 	changes := watch.Follow(s.events, watch.Filter{Topic: table.TopicJobs}, 1)
 	defer changes.Close()
 
-	for ctx.Err() == nil && s.leaving.Err() == nil {
-		if s.isResting() {
-			sleep.On(s.leaving, s.clock, retryDelay)
+	for ctx.Err() == nil && s.draining.Err() == nil {
+		if s.inMaintenance() {
+			sleep.On(s.draining, s.clock, retryDelay)
 			continue
 		}
 
@@ -62,7 +62,7 @@ func (s *Service) serveNode(ctx context.Context) {
 			continue
 		}
 		if !hasJobs {
-			if _, _, err := changes.Next(s.leaving); err != nil && ctx.Err() == nil {
+			if _, _, err := changes.Next(s.draining); err != nil && ctx.Err() == nil {
 				sleep.On(ctx, s.clock, retryDelay)
 			}
 			continue
@@ -100,7 +100,7 @@ func (s *Service) serveRuns(ctx context.Context) error {
 		ex.keepLeaseAlive()
 		stop()
 	})
-	accepting, stopAccepting := s.beginTurn()
+	accepting, stopAccepting := s.acceptContext()
 	defer stopAccepting()
 	cancelDrain := context.AfterFunc(accepting, func() {
 		ex.drainRuns()
@@ -243,7 +243,7 @@ func (ex *executor) startAttempt(v *state.View, k table.RunKey, run *table.Run) 
 		}
 		return
 	}
-	a, err := ex.prepare(v, k, run)
+	a, err := ex.loadAssignment(v, k, run)
 	if err == nil {
 		err = ex.checkRunOwner(v, a)
 	}
@@ -265,7 +265,7 @@ func (ex *executor) startAttempt(v *state.View, k table.RunKey, run *table.Run) 
 		if err == nil {
 			end = ex.execute(ctx, a, timeout)
 		}
-		end.Key, end.Token, end.Output = k, a.run.Token, tail(end.Output)
+		end.Key, end.Token, end.Output = k, a.run.Token, outputTail(end.Output)
 		ex.outcomes <- end
 	})
 }
@@ -327,7 +327,7 @@ func (ex *executor) reportOutcomes() {
 		ex.mu.Unlock()
 
 		if len(ends) > 1 {
-			limits.Pause(ex.ctx, settlePause)
+			limits.Pause(ex.ctx, resultBatchDelay)
 		}
 	}
 }
@@ -336,11 +336,11 @@ func (ex *executor) reportOutcomes() {
 func (ex *executor) storeOutcomes(ends []table.Ending) {
 	for ex.ctx.Err() == nil {
 		ctx, stop := context.WithTimeout(ex.ctx, 15*time.Second)
-		statuses, err := ex.settle(ctx, ends)
+		statuses, err := ex.submitResults(ctx, ends)
 		stop()
 		for i, status := range statuses {
 			if status == table.Stale {
-				ex.log.Warn("jobs: a run was reassigned before this node finished it", "run", formatRun(ends[i].Key, false))
+				ex.log.Warn("jobs: a run was reassigned before this node finished it", "run", formatRunID(ends[i].Key, false))
 			}
 		}
 		if err == nil {
@@ -348,7 +348,7 @@ func (ex *executor) storeOutcomes(ends []table.Ending) {
 		}
 
 		if ex.ctx.Err() == nil && !errs.From(err).Retryable() && !errs.Has(err, errs.OutcomeUnknown) && !errs.Has(err, errs.DeadlineExceeded) {
-			ex.log.Error("jobs: cannot store the outcomes of runs", "runs", len(ends), "first", formatRun(ends[0].Key, false), "error", err)
+			ex.log.Error("jobs: cannot store the outcomes of runs", "runs", len(ends), "first", formatRunID(ends[0].Key, false), "error", err)
 		}
 		sleep.On(ex.ctx, ex.clock, retryDelay)
 	}
@@ -360,7 +360,7 @@ func (s *Service) appendLog(k table.RunKey, attempt uint64, text string) {
 		return
 	}
 	if err := s.logs.Append(runlog.Run{Job: k.Job, Run: k.Run}, runlog.Line{Part: k.Part, Attempt: uint32(attempt), Text: text}); err != nil && !errs.Has(err, errs.StorageFull) { // the disk account counts StorageFull
-		s.log.Warn("jobs: failed to write part of a run's log", "run", formatRun(k, false), "error", err)
+		s.log.Warn("jobs: failed to write part of a run's log", "run", formatRunID(k, false), "error", err)
 	}
 }
 
@@ -372,7 +372,7 @@ func reasonOf(err error) string {
 	if errs.Has(err, errs.Internal) {
 		text = err.Error()
 	}
-	return tail(text)
+	return outputTail(text)
 }
 
 // publish executes a run whose target is a message.
@@ -382,7 +382,7 @@ func (ex *executor) publish(ctx context.Context, a *assignment, texts *rendered)
 		return table.Ending{Outcome: table.Failed, Reason: "messaging is disabled on this node (services.mq)"}
 	}
 
-	m := Message{Topic: target.Topic, ID: "job-" + a.known.Run, Key: texts.messageKey, Headers: texts.headers, Content: []byte(texts.body)}
+	m := Message{Topic: target.Topic, ID: "job-" + a.vars.Run, Key: texts.messageKey, Headers: texts.headers, Content: []byte(texts.body)}
 	if err := ex.retryRejected(ctx, func() error { return ex.outside.Publish(ctx, &m) }); err != nil {
 		return endingFromError(err)
 	}

@@ -70,10 +70,10 @@ func (g *group) of(m *cluster.Member) *scheduling.Service {
 	return g.nodes[m.ID]
 }
 
-// Jobs are due each second while leaders and followers are killed and all nodes restart at once.
-// The test counts the ledger by the schedule alone: each due time has one row, each run one
-// outcome, and each that succeeded was sent.
-func TestTheLedgerIsCompleteOverFaults(t *testing.T) {
+// Jobs are due every second while leaders and followers are killed and all nodes restart at once. The
+// history is checked against the schedule alone: each due time has one entry, each run has one outcome,
+// and each successful run was sent.
+func TestHistoryIsCompleteDespiteFaults(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		const jobs = 100
 		g := startGroup(t)
@@ -140,8 +140,8 @@ func TestTheLedgerIsCompleteOverFaults(t *testing.T) {
 	})
 }
 
-// A node that was cut off finds runs for itself in the log. Others have done them since.
-func TestReturningNodeBeginsNoOldRuns(t *testing.T) {
+// A node that was partitioned finds assignments in the Raft log that other nodes have executed since.
+func TestRejoiningNodeStartsNoStaleRuns(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := startGroup(t)
 		s, away := g.of(g.WaitLeader()), g.Followers()[0]
@@ -158,7 +158,8 @@ func TestReturningNodeBeginsNoOldRuns(t *testing.T) {
 		}
 		awaitHolders(3)
 
-		// So many entries come in several messages, and the first ones don't tell that its lease has ended.
+		// This many entries arrive in several messages, and the first messages do not show that the
+		// node's lease has ended.
 		g.Cut(away)
 		for range 300 {
 			_, err := s.RunJob(t.Context(), &api.RunJobRequest{Job: "job"})

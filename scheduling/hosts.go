@@ -117,9 +117,9 @@ func (ex *executor) runOnHosts(ctx context.Context, a *assignment, texts *render
 	}
 
 	// An attempt that replaces a lost one has the same key, and so follows the same command.
-	key := fmt.Sprintf("run %s, attempt %d", a.known.Run, a.run.Attempt-a.run.Losses)
+	key := fmt.Sprintf("run %s, attempt %d", a.vars.Run, a.run.Attempt-a.run.Losses)
 	asJob := func(ctx context.Context) context.Context {
-		return replica.AsNode(owner.NewContext(ctx, a.owner), "job/"+a.known.Area+"/"+a.known.Job)
+		return replica.AsNode(owner.NewContext(ctx, a.owner), "job/"+a.vars.Area+"/"+a.vars.Job)
 	}
 
 	// Cancelling the run does not interrupt these calls: a command whose ID is unknown cannot be cancelled.

@@ -23,7 +23,7 @@ func (ex *executor) runHTTP(ctx context.Context, a *assignment, texts *rendered)
 			return table.Ending{Outcome: table.Failed, Reason: "discovery is disabled on this node (services.naming)"}
 		}
 		err := ex.retryRejected(ctx, func() (err error) {
-			addresses, err = ex.outside.Resolve(ctx, a.known.Area, target.Service)
+			addresses, err = ex.outside.Resolve(ctx, a.vars.Area, target.Service)
 			return err
 		})
 		if err != nil {
@@ -70,7 +70,7 @@ func orderAddresses(a *assignment, key string, addresses []string) []string {
 	case "failover":
 		return addresses
 	case "hash":
-		key = cmp.Or(key, a.known.Area+"/"+a.known.Job)
+		key = cmp.Or(key, a.vars.Area+"/"+a.vars.Job)
 		slices.SortFunc(order, func(x, y string) int { return cmp.Compare(hashText(key, y), hashText(key, x)) })
 	case "round_robin":
 		from = a.key.Run
@@ -108,7 +108,7 @@ func (ex *executor) sendToAll(ctx context.Context, a *assignment, texts *rendere
 				ex.backOffAfterLoss(ctx, losses)
 				end, _ = ex.send(ctx, a, texts, host)
 			}
-			ends[i] = table.Ending{Outcome: end.Outcome, Status: end.Status, Reason: tail(end.Reason)}
+			ends[i] = table.Ending{Outcome: end.Outcome, Status: end.Status, Reason: outputTail(end.Reason)}
 			return nil
 		})
 	}
@@ -123,7 +123,7 @@ func (ex *executor) sendToAll(ctx context.Context, a *assignment, texts *rendere
 		}
 	}
 	if len(failures) > 0 {
-		all.Outcome, all.Reason = table.Failed, tail(fmt.Sprintf("%d of %d: %s", len(failures), len(hosts), strings.Join(failures, "; ")))
+		all.Outcome, all.Reason = table.Failed, outputTail(fmt.Sprintf("%d of %d: %s", len(failures), len(hosts), strings.Join(failures, "; ")))
 	}
 	if a.failsWhenLost() && slices.ContainsFunc(ends, func(e table.Ending) bool { return e.Outcome == table.Lost }) {
 		all.Outcome = table.Lost
@@ -153,9 +153,9 @@ func (ex *executor) send(ctx context.Context, a *assignment, texts *rendered, ho
 		return ex.readResponse(ctx, a, response, secrets), true
 	}
 
-	end = table.Ending{Outcome: table.Failed, Reason: tail(secrets.Text(outgoing.RedactError(err).Error()))}
+	end = table.Ending{Outcome: table.Failed, Reason: outputTail(secrets.Text(outgoing.RedactError(err).Error()))}
 	if x.sent.Load() && !x.responded.Load() {
-		end.Outcome, end.Reason = table.Lost, tail("the request was sent, but no response arrived: "+end.Reason)
+		end.Outcome, end.Reason = table.Lost, outputTail("the request was sent, but no response arrived: "+end.Reason)
 	}
 	return end, x.sent.Load() || x.redirected
 }

@@ -49,12 +49,12 @@ func (ex *executor) newRequest(ctx context.Context, a *assignment, texts *render
 	}
 
 	a.run.Trace.SetHTTP(req.Header)
-	req.Header.Set("Nekoq-Job", a.known.Area+"/"+a.known.Job)
-	req.Header.Set("Nekoq-Run", a.known.Run)
+	req.Header.Set("Nekoq-Job", a.vars.Area+"/"+a.vars.Job)
+	req.Header.Set("Nekoq-Run", a.vars.Run)
 	req.Header.Set("Nekoq-Token", strconv.FormatUint(a.run.Token, 10))
 	req.Header.Set("Nekoq-Attempt", strconv.FormatUint(a.run.Attempt, 10))
-	req.Header.Set("Nekoq-Due", a.known.Due.Format(time.RFC3339Nano))
-	return req, sign(req, a.known.Run, target.Secret, body, ex.clock.Now())
+	req.Header.Set("Nekoq-Due", a.vars.Due.Format(time.RFC3339Nano))
+	return req, sign(req, a.vars.Run, target.Secret, body, ex.clock.Now())
 }
 
 // headerSpellings maps canonical header names to the job's spelling, where the two differ.

@@ -29,18 +29,18 @@ func (ex *executor) readResponse(ctx context.Context, a *assignment, response *h
 	}
 	ex.appendLog(a.key, a.run.Attempt, secrets.Text(text))
 
-	end := table.Ending{Outcome: table.Failed, Status: int64(response.StatusCode), Output: tail(secrets.Text(string(scan.window)))}
+	end := table.Ending{Outcome: table.Failed, Status: int64(response.StatusCode), Output: outputTail(secrets.Text(string(scan.window)))}
 	switch {
 	case err != nil && ctx.Err() != nil: // the target may still be working
 		end.Outcome, end.Reason = table.Lost, "the response did not complete"
 	case err != nil:
-		end.Reason = tail(fmt.Sprintf("the response was cut off: %s", secrets.Error(err)))
+		end.Reason = outputTail(fmt.Sprintf("the response was cut off: %s", secrets.Error(err)))
 	case !isSuccess(response.StatusCode, target.Success):
 		end.Reason = "the target responded with " + response.Status
 		if response.StatusCode/100 == 3 {
 			end.Reason += " to " + outgoing.RedactURL(response.Header.Get("Location"))
 		}
-		end.Reason = tail(secrets.Text(end.Reason))
+		end.Reason = outputTail(secrets.Text(end.Reason))
 	case !scan.found:
 		end.Reason = fmt.Sprintf("the response does not contain %.200q", target.Contains)
 	default:

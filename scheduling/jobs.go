@@ -53,7 +53,7 @@ func jobStateToAPI(v *state.View, job uint32, head *table.Head, plan *table.Plan
 		out.Next, out.Moved = timeOf(plan.Next), plan.Moved
 	}
 	if plan.LastRun > 0 {
-		out.LastRun, out.LastOutcome = formatRun(table.RunKey{Job: job, Run: plan.LastRun}, false), stateNames[plan.LastOutcome]
+		out.LastRun, out.LastOutcome = formatRunID(table.RunKey{Job: job, Run: plan.LastRun}, false), stateNames[plan.LastOutcome]
 		out.LastEnded = timeOf(plan.LastEnded)
 	}
 	for _, n := range head.Rules.After {
@@ -69,7 +69,7 @@ func (s *Service) jobToAPI(v *state.View, job uint32, head *table.Head, plan *ta
 	if err != nil {
 		return nil, err
 	}
-	spec, err := shownSpec(stored.Definition)
+	spec, err := decodeRedactedSpec(stored.Definition)
 	if err != nil {
 		return nil, err
 	}
@@ -213,7 +213,7 @@ func (s *Service) authorizeJobWrites(ctx context.Context, v *state.View, jobs []
 
 // JobOf returns the job to which a run ID belongs, from this node's possibly stale state.
 func (s *Service) JobOf(ctx context.Context, run string) (area, name string, ok bool) {
-	k, _, err := parseRun(run)
+	k, _, err := parseRunID(run)
 	if err != nil {
 		return "", "", false
 	}
@@ -285,7 +285,7 @@ func (s *Service) ListVersions(ctx context.Context, req *api.VersionsRequest) (*
 			page.GoOnAt(uint64Key(number + 1))
 			return false
 		}
-		spec, err := shownSpec(stored.Definition)
+		spec, err := decodeRedactedSpec(stored.Definition)
 		if decodeErr = err; err != nil {
 			return false
 		}
@@ -310,7 +310,7 @@ func (s *Service) Rollback(ctx context.Context, req *api.RollbackRequest) (*api.
 			err = errs.New(errs.NotFound, "version: %s has no version %d; the last %d are kept", req.Job, req.Version, table.MaxVersions).With(errs.Detail{Field: "version"})
 		}
 		if err == nil {
-			spec, err = s.openSpec(area, req.Job, stored.Definition)
+			spec, err = s.decryptSpec(area, req.Job, stored.Definition)
 		}
 		return err
 	})
@@ -338,7 +338,7 @@ func (s *Service) Rollback(ctx context.Context, req *api.RollbackRequest) (*api.
 // administer the area's secrets.
 func (s *Service) authorizeSecretRollback(ctx context.Context, area, job string, spec *api.JobSpec) error {
 	usesParams := slices.ContainsFunc(destinationActions(spec), func(a string) bool { return namedInput.MatchString(a) || wholeInput.MatchString(a) })
-	if !usesParams || !hasSecrets(spec) || s.ownsSecrets(ctx, area) {
+	if !usesParams || !hasSecrets(spec) || s.isSecretAdmin(ctx, area) {
 		return nil
 	}
 	return errs.New(errs.Forbidden, "version: this version of %s has secrets, and parameters determine its destination; set the job with its secrets again, or roll back with admin permission on secret/%s/*", job, area).

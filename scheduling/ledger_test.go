@@ -43,7 +43,7 @@ func newBench(t require.TestingT, dir string, begin time.Time) *bench {
 	m, err := state.Open(state.Options{Path: dir + ".state", Registry: reg, Mode: state.Volatile})
 	require.NoError(t, err)
 	s := &Service{log: slog.New(slog.DiscardHandler), clock: clock.System()}
-	s.schedules.most, s.definitions.most = 10, 10
+	s.schedules.maxWeight, s.definitions.maxWeight = 10, 10
 	return &bench{s: s, m: m, now: millis(begin)}
 }
 
@@ -65,7 +65,7 @@ func (b *bench) set(t require.TestingT, name string, spec *api.JobSpec) {
 	b.apply(t, table.KindSet, &table.Set{Jobs: []table.Definition{*d}})
 }
 
-// decide gives the command that a leader would propose for a job now, nil for none.
+// decide returns the command that a leader would propose for a job now, or nil.
 func (b *bench) decide(t require.TestingT, job uint32) *table.Fire {
 	view := b.m.View()
 	defer view.Release()
@@ -92,14 +92,14 @@ func (b *bench) fire(t require.TestingT, job uint32) {
 	require.Fail(t, "the decisions don't come to an end")
 }
 
-// rows gives the ledger of a job as people see it, the oldest row first.
+// rows returns a job's history as the API shows it, oldest first.
 func (b *bench) rows(t require.TestingT, job uint32) (rows []api.Run) {
 	view := b.m.View()
 	defer view.Release()
 	head, _, _, err := table.ReadJob(view, job)
 	require.NoError(t, err)
-	all := filter{}
-	require.NoError(t, all.ledger(view, job, head, 0, func(_ uint64, r *api.Run) bool {
+	all := runFilter{}
+	require.NoError(t, all.scanHistory(view, job, head, 0, func(_ uint64, r *api.Run) bool {
 		rows = append(rows, *r)
 		return true
 	}))
@@ -107,15 +107,15 @@ func (b *bench) rows(t require.TestingT, job uint32) (rows []api.Run) {
 	return rows
 }
 
-// inForce is what a job was like up to a time: what the test knows of it.
+// inForce is the test's model of a job's configuration up to a time.
 type inForce struct {
 	until  uint64
 	spec   api.Schedule
 	paused bool
 }
 
-// Every due time of a job has exactly one row, whatever leaders, clocks, edits, pauses and
-// outages there were. The test knows the schedules and what was done, and nothing of cursors.
+// Every due time of a job has exactly one history entry, despite leader changes, clock changes, edits,
+// pauses and outages. The test's model uses only the schedules and the actions taken, not cursors.
 func TestEveryDueTimeHasOneRow(t *testing.T) {
 	folder, tries := t.TempDir(), 0
 	rapid.Check(t, func(t *rapid.T) {
@@ -226,7 +226,7 @@ func (b *bench) check(t require.TestingT, begin time.Time, past []inForce) {
 	require.Empty(t, want, "due times without a row")
 }
 
-// What becomes of missed due times, and of a row for many.
+// Missed due times follow the misfire policy, and one entry can cover many of them.
 func TestMissedDueTimes(t *testing.T) {
 	begin := time.Date(2027, 1, 1, 0, 0, 30, 0, time.UTC)
 	for _, c := range []struct {
@@ -253,8 +253,8 @@ func TestMissedDueTimes(t *testing.T) {
 	}
 }
 
-// A definition is stored as JSON, so a schedule comes back as it was given.
-func TestScheduleComesBack(t *testing.T) {
+// A schedule is unchanged after its definition has been stored as JSON.
+func TestScheduleRoundTrips(t *testing.T) {
 	said := api.Schedule{Cron: "0 0 * * *", Zone: "Europe/Berlin", Start: time.Unix(5, 0).UTC(), Jitter: operation.Duration(time.Minute), Exclude: []string{"a"}}
 	b, err := json.Marshal(&said)
 	require.NoError(t, err)

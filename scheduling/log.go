@@ -18,7 +18,7 @@ const maxLogLines = 10_000
 
 // GetNodeLog returns the lines of a run's log that are stored on this node.
 func (s *Service) GetNodeLog(_ context.Context, req *api.NodeLogRequest) (*api.Log, error) {
-	k, isPart, err := parseRun(req.Run)
+	k, isPart, err := parseRunID(req.Run)
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +88,7 @@ const logPollInterval = 500 * time.Millisecond
 
 // FollowLog streams a run's log until the run has ended.
 func (s *Service) FollowLog(_ context.Context, req *api.LogRequest) (operation.Source[api.LogLine], error) {
-	k, _, err := parseRun(req.Run)
+	k, _, err := parseRunID(req.Run)
 	return &logFollower{s: s, run: runlog.Run{Job: k.Job, Run: k.Run}, next: *req}, err
 }
 
@@ -138,6 +138,6 @@ func (f *logFollower) awaitLines(ctx context.Context) ([]api.LogLine, error) {
 		case log.Ended:
 			return nil, nil, io.EOF
 		}
-		return nil, longpoll.SignalOrAfter(written, f.s.clock, logPollInterval).Unless(f.s.ended, errShuttingDown), nil
+		return nil, longpoll.SignalOrAfter(written, f.s.clock, logPollInterval).Unless(f.s.stopped, errShuttingDown), nil
 	})
 }

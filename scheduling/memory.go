@@ -88,7 +88,7 @@ func (s *Service) reloadDefinition(ctx context.Context, a *assignment) error {
 		return nil
 	}
 	return s.withView(ctx, func(v *state.View) (err error) {
-		a.definition, err = s.loadDefinition(v, a.key.Job, &table.Head{Area: a.known.Area, Name: a.known.Job}, a.run.Version)
+		a.definition, err = s.loadDefinition(v, a.key.Job, &table.Head{Area: a.vars.Area, Name: a.vars.Job}, a.run.Version)
 		return err
 	})
 }

@@ -48,7 +48,7 @@ func (s *Service) initMetrics(reg prometheus.Registerer) {
 		{"nekoq_jobs_workers", "Registered workers.", func(o *api.Overview) int { return o.Workers }},
 	} {
 		reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: g.name, Help: g.help}, func() float64 {
-			ctx, stop := context.WithTimeout(s.ended, time.Second)
+			ctx, stop := context.WithTimeout(s.stopped, time.Second)
 			defer stop()
 			o, err := s.cachedOverview(ctx, &api.Choice{}, monitoringMaxAge)
 			if err != nil {

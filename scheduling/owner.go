@@ -32,7 +32,7 @@ func (s *Service) checkRunOwner(v *state.View, a *assignment) error {
 		return err
 	}
 	a.owner = version.EffectiveOwner()
-	return s.checkJobOwner(a.known.Area, a.known.Job, &version, &a.spec.Target)
+	return s.checkJobOwner(a.vars.Area, a.vars.Job, &version, &a.spec.Target)
 }
 
 // maxBlockedNotices limits the blocked jobs that are listed by name. One user may own thousands.

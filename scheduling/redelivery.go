@@ -56,7 +56,7 @@ func (s *Service) limitRedelivery(ctx context.Context, worker uint64, runs []api
 
 	var lost []table.Ending
 	for _, run := range runs {
-		k, _, err := parseRun(run.Run)
+		k, _, err := parseRunID(run.Run)
 		if err != nil {
 			return nil, err
 		}
@@ -73,6 +73,6 @@ func (s *Service) limitRedelivery(ctx context.Context, worker uint64, runs []api
 		deliver = append(deliver, run)
 	}
 
-	_, err = s.settle(ctx, lost)
+	_, err = s.submitResults(ctx, lost)
 	return deliver, err
 }

@@ -24,7 +24,7 @@ import (
 	"nekoq/services/state"
 )
 
-// known is what templates know of a run.
+// templateVars holds the variables of a run that templates can read.
 type known struct {
 	Job, Area, Run string
 	Attempt        uint64
@@ -34,26 +34,26 @@ type known struct {
 	Labels         labels
 }
 
-// text is a text of a definition. Most are no templates, and then cost nothing to read and render.
+// text is a string field of a definition that may be a template. Most are plain, and need no parsing or rendering.
 type text struct {
 	field, source string
 	template      *template.Template // nil for a plain text
 }
 
-// texts are those of a definition; nil for one that is not set.
+// texts holds the compiled texts of a definition. An unset text is nil.
 type texts struct {
 	key, url, body, messageKey, input, stdin *text
 	headers, env                             map[string]*text
 	args                                     []*text
-	bytes                                    int // of memory that the templates take, about
+	bytes                                    int // estimated memory of the templates
 	params                                   paramUse
 	hasLookups, usesRaw                      bool
 }
 
-// templateParts are what stands in for a value in a text.
-var templateParts = regexp.MustCompile(`\{\{.*?\}\}`)
+// actionPattern matches the {{…}} actions in a template.
+var actionPattern = regexp.MustCompile(`\{\{.*?\}\}`)
 
-// compile parses a text, and checks that its template ends.
+// compile parses a text. It checks a template against the limits, and instruments it so that rendering is bounded.
 func (c *compiler) compile(field, source string) (*text, error) {
 	if source == "" {
 		return nil, nil
@@ -62,7 +62,7 @@ func (c *compiler) compile(field, source string) (*text, error) {
 		return &text{field: field, source: source}, nil
 	}
 
-	made := &text{field: field, source: source}
+	compiled := &text{field: field, source: source}
 	c.templates++
 	if c.source += len(source); c.source > api.MaxSpec {
 		return nil, errs.New(errs.TooLarge, "%s: the templates of the job have %d bytes or more, over the limit of %d for its definition", field, c.source, api.MaxSpec).
@@ -71,7 +71,7 @@ func (c *compiler) compile(field, source string) (*text, error) {
 
 	size, err := measureTemplate(source)
 	if err != nil {
-		return nil, made.invalid(err)
+		return nil, compiled.invalid(err)
 	}
 	if err := c.scratch.Grow(templateBytes + size); err != nil {
 		return nil, err
@@ -79,25 +79,24 @@ func (c *compiler) compile(field, source string) (*text, error) {
 
 	t, err := template.New(field).Funcs(templateFunctions).Option("missingkey=error").Parse(source)
 	if err != nil {
-		return nil, made.invalid(err)
+		return nil, compiled.invalid(err)
 	}
 	if len(t.Templates()) > 1 {
-		return nil, made.invalid(errors.New("defining other templates is not supported"))
+		return nil, compiled.invalid(errors.New("defining other templates is not supported"))
 	}
 	if err := checkNodes(t.Root); err != nil {
-		return nil, made.invalid(err)
+		return nil, compiled.invalid(err)
 	}
 	if err := c.meter(t.Root); err != nil {
-		return nil, made.invalid(err)
+		return nil, compiled.invalid(err)
 	}
 	c.guardLookups(t.Root)
 
-	made.template = t
-	return made, nil
+	compiled.template = t
+	return compiled, nil
 }
 
-// invalid names the field of a text in an error.
-// invalid returns the error of a template. It quotes no secret.
+// invalid wraps a template error with the name of the text's field. The result contains no secrets.
 func (t *text) invalid(err error) error {
 	message, source := strings.TrimPrefix(err.Error(), "template: "), t.source
 	switch {
@@ -109,8 +108,8 @@ func (t *text) invalid(err error) error {
 	return errs.New(errs.InvalidArgument, "%s: %s", t.field, message).With(errs.Detail{Field: t.field, Value: source[:min(len(source), 200)]}).Wrap(err)
 }
 
-// checkNodes refuses what could go on for long: other templates, and loops over anything but
-// parameters and labels.
+// checkNodes rejects constructs that could run for long: calls of other templates, and loops over
+// anything but parameters and labels.
 func checkNodes(n parse.Node) error {
 	switch n := n.(type) {
 	case *parse.ListNode:
@@ -150,54 +149,54 @@ func compileTexts(spec *api.JobSpec) (*texts, error) {
 func compileWithin(scratch *memory.Scratch, spec *api.JobSpec) (t *texts, err error) {
 	t = &texts{}
 	c := compiler{scratch: scratch, params: paramUse{names: map[string]bool{}}}
-	one := func(to **text, field, source string) {
+	compileOne := func(to **text, field, source string) {
 		if err == nil {
 			*to, err = c.compile(field, source)
 		}
 	}
-	many := func(field string, from map[string]string) map[string]*text {
+	compileMap := func(field string, from map[string]string) map[string]*text {
 		all := map[string]*text{}
 		for _, name := range slices.Sorted(maps.Keys(from)) {
-			var made *text
-			one(&made, field+"."+name, from[name])
-			all[name] = made
+			var compiled *text
+			compileOne(&compiled, field+"."+name, from[name])
+			all[name] = compiled
 		}
 		return all
 	}
-	list := func(field string, from []string) []*text {
+	compileList := func(field string, from []string) []*text {
 		all := make([]*text, len(from))
 		for i, source := range from {
-			one(&all[i], field, source)
+			compileOne(&all[i], field, source)
 		}
 		return all
 	}
 
-	one(&t.key, "routing.key", spec.Routing.Key)
+	compileOne(&t.key, "routing.key", spec.Routing.Key)
 	switch {
 	case spec.Target.HTTP != nil:
-		one(&t.url, "target.http.url", spec.Target.HTTP.URL)
-		one(&t.body, "target.http.body", spec.Target.HTTP.Body)
-		t.headers = many("target.http.headers", spec.Target.HTTP.Headers)
+		compileOne(&t.url, "target.http.url", spec.Target.HTTP.URL)
+		compileOne(&t.body, "target.http.body", spec.Target.HTTP.Body)
+		t.headers = compileMap("target.http.headers", spec.Target.HTTP.Headers)
 	case spec.Target.Message != nil:
-		one(&t.messageKey, "target.message.key", spec.Target.Message.Key)
-		one(&t.body, "target.message.content", spec.Target.Message.Content)
-		t.headers = many("target.message.headers", spec.Target.Message.Headers)
+		compileOne(&t.messageKey, "target.message.key", spec.Target.Message.Key)
+		compileOne(&t.body, "target.message.content", spec.Target.Message.Content)
+		t.headers = compileMap("target.message.headers", spec.Target.Message.Headers)
 	case spec.Target.Worker != nil:
-		one(&t.input, "target.worker.input", spec.Target.Worker.Input)
+		compileOne(&t.input, "target.worker.input", spec.Target.Worker.Input)
 	case spec.Target.Command != nil:
-		one(&t.stdin, "target.command.stdin", spec.Target.Command.Stdin)
-		t.env = many("target.command.env", spec.Target.Command.Env)
-		t.args = list("target.command.args", spec.Target.Command.Args)
+		compileOne(&t.stdin, "target.command.stdin", spec.Target.Command.Stdin)
+		t.env = compileMap("target.command.env", spec.Target.Command.Env)
+		t.args = compileList("target.command.args", spec.Target.Command.Args)
 	case spec.Target.Hosts != nil:
-		one(&t.body, "target.hosts.input", spec.Target.Hosts.Input)
-		t.args = list("target.hosts.args", spec.Target.Hosts.Args)
+		compileOne(&t.body, "target.hosts.input", spec.Target.Hosts.Input)
+		t.args = compileList("target.hosts.args", spec.Target.Hosts.Args)
 	}
 	t.bytes, t.params, t.hasLookups, t.usesRaw = c.memory(), c.params, c.lookups > 0, c.usesRaw
 	return t, err
 }
 
 // checkTemplates compiles the texts of a definition and renders them for sample runs. It returns the
-// work that this took, as a budget counts it.
+// cost, in the units of a budget.
 func checkTemplates(ctx context.Context, spec *api.JobSpec, clusterVersion uint32) (work int, err error) {
 	scratch := memory.NewScratch(ctx)
 	defer scratch.Release()
@@ -209,7 +208,7 @@ func checkTemplates(ctx context.Context, spec *api.JobSpec, clusterVersion uint3
 	if t.usesRaw && clusterVersion < 2 {
 		return 0, state.ErrVersionTooOld("the template function raw", 2, clusterVersion)
 	}
-	sample := assignment{definition: &definition{spec: spec, texts: t}, lenient: mayLackParams | mayLackLabels, known: known{
+	sample := assignment{definition: &definition{spec: spec, texts: t}, lenient: mayLackParams | mayLackLabels, vars: known{
 		Job: "job", Area: "area", Run: "1-1", Attempt: 1, Due: time.Unix(0, 0).UTC(), Shards: 1, Params: map[string]string{}, Labels: labels{},
 	}}
 
@@ -223,8 +222,9 @@ func checkTemplates(ctx context.Context, spec *api.JobSpec, clusterVersion uint3
 		return work, err
 	}
 
-	// No run has other labels, and one that starts automatically has no other parameters.
-	sample.known.Params, sample.known.Labels, sample.lenient = spec.Params, spec.Labels, sampleOnly
+	// Render again with the job's own labels and parameters, to find missing ones. No run can add labels,
+	// and a run that starts automatically cannot add parameters.
+	sample.vars.Params, sample.vars.Labels, sample.lenient = spec.Params, spec.Labels, sampleOnly
 	if spec.Schedule == nil && len(spec.After) == 0 {
 		sample.lenient |= mayLackParams
 	}
@@ -235,26 +235,25 @@ func checkTemplates(ctx context.Context, spec *api.JobSpec, clusterVersion uint3
 	return work + spent, err
 }
 
-// definition is a version of a job, ready to be done.
+// definition is a version of a job with its secrets decrypted and its templates compiled.
 type definition struct {
 	spec   *api.JobSpec
 	texts  *texts
-	bytes  int // of memory, about
+	bytes  int // estimated memory
 	zone   *time.Location
 	legacy bool // see isLegacy
-	// invalid is why the texts of a job that was stored under other limits cannot be compiled. Its runs
-	// fail with it.
+	// invalid is the compile error of a job that was stored under other limits. Its runs fail with this error.
 	invalid error
 }
 
-// loadDefinition parses a version of a job, or finds it parsed.
+// loadDefinition returns a version of a job from the cache, and compiles it on a miss.
 func (s *Service) loadDefinition(v *state.View, job uint32, head *table.Head, version uint64) (*definition, error) {
-	return s.definitions.get(scheduleKey{job, version}, func() (*definition, error) {
+	return s.definitions.get(versionKey{job, version}, func() (*definition, error) {
 		stored, _, err := table.ReadVersion(v, job, version)
 		if err != nil {
 			return nil, err
 		}
-		spec, err := s.openSpec(head.Area, head.Name, stored.Definition)
+		spec, err := s.decryptSpec(head.Area, head.Name, stored.Definition)
 		if err != nil {
 			return nil, err
 		}
@@ -266,26 +265,27 @@ func (s *Service) loadDefinition(v *state.View, job uint32, head *table.Head, ve
 	})
 }
 
-// assignment is a run with all that it takes to do it.
+// assignment is a run with everything that is needed to execute it.
 type assignment struct {
 	*definition
 	key   table.RunKey
 	run   *table.Run
-	known known
+	vars  known
 	owner owner.Owner // set by checkRunOwner
 
 	overridden bool     // the run has parameters that differ from the job's
-	lenient    leniency // of a sample run
+	lenient    leniency // set only for a sample run
 }
 
-// prepare reads what a run is to do.
-func (s *Service) prepare(v *state.View, k table.RunKey, run *table.Run) (*assignment, error) {
+// loadAssignment loads a run's definition, and merges the run's parameters over the job's. The result
+// stays valid after the view is released.
+func (s *Service) loadAssignment(v *state.View, k table.RunKey, run *table.Run) (*assignment, error) {
 	head, ok, err := table.ReadHead(v, k.Job)
 	if err != nil {
 		return nil, err
 	}
 	if !ok {
-		return nil, errs.New(errs.NotFound, "the job of run %s was deleted", formatRun(k, false))
+		return nil, errs.New(errs.NotFound, "the job of run %s was deleted", formatRunID(k, false))
 	}
 
 	// A version that is no longer stored has no owner, so it must not run from the cache.
@@ -293,29 +293,29 @@ func (s *Service) prepare(v *state.View, k table.RunKey, run *table.Run) (*assig
 	if version+table.MaxVersions <= head.Version {
 		version = head.Version
 	}
-	made, err := s.loadDefinition(v, k.Job, head, version)
+	compiled, err := s.loadDefinition(v, k.Job, head, version)
 	if err != nil {
 		return nil, err
 	}
 
-	params := made.spec.Params
-	if own := readParams(run.Params); len(own) > 0 {
+	params := compiled.spec.Params
+	if overrides := decodeParams(run.Params); len(overrides) > 0 {
 		params = maps.Clone(params)
 		if params == nil {
 			params = map[string]string{}
 		}
-		maps.Copy(params, own)
+		maps.Copy(params, overrides)
 	}
 	copied := *run
 	copied.Version = version
-	copied.Params = nil // it belongs to the view
-	return &assignment{definition: made, key: k, run: &copied, overridden: len(run.Params) > 0 && !maps.Equal(params, made.spec.Params), known: known{
-		Job: head.Name, Area: head.Area, Run: formatRun(k, run.Shards > 0), Attempt: max(run.Attempt, 1), Due: timeOf(run.Due).In(made.zone),
-		Shard: int(k.Part), Shards: int(cmp.Or(run.Shards, 1)), Params: params, Labels: made.spec.Labels,
+	copied.Params = nil // the bytes are valid only while the view is open
+	return &assignment{definition: compiled, key: k, run: &copied, overridden: len(run.Params) > 0 && !maps.Equal(params, compiled.spec.Params), vars: known{
+		Job: head.Name, Area: head.Area, Run: formatRunID(k, run.Shards > 0), Attempt: max(run.Attempt, 1), Due: timeOf(run.Due).In(compiled.zone),
+		Shard: int(k.Part), Shards: int(cmp.Or(run.Shards, 1)), Params: params, Labels: compiled.spec.Labels,
 	}}, nil
 }
 
-// rendered is the texts of a run.
+// rendered holds the rendered texts of a run.
 type rendered struct {
 	key, url, body, messageKey, input, stdin string
 	headers, env                             map[string]string
@@ -325,45 +325,46 @@ type rendered struct {
 // renderAll renders all texts that a run needs, within one budget.
 func (a *assignment) renderAll(b *budget) (r *rendered, err error) {
 	r, t, target := &rendered{}, a.texts, &a.spec.Target
-	as := func(s escaper, from *text) (to string) {
+	renderWith := func(s escaper, from *text) (to string) {
 		if err == nil {
 			to, err = a.render(from, s, b)
 		}
 		return to
 	}
-	one := func(from *text) string { return as(escaperFor(""), from) }
-	many := func(from map[string]*text) map[string]string {
+	renderOne := func(from *text) string { return renderWith(escaperFor(""), from) }
+	renderMap := func(from map[string]*text) map[string]string {
 		to := make(map[string]string, len(from))
 		for name, t := range from {
-			to[name] = one(t)
+			to[name] = renderOne(t)
 		}
 		return to
 	}
 
 	switch {
 	case target.HTTP != nil:
-		r.url, r.headers = as((*escape.Text).URL, t.url), many(t.headers)
-		r.body = as(escaperFor(contentTypeOf(r.headers)), a.orParams(t.body))
+		r.url, r.headers = renderWith((*escape.Text).URL, t.url), renderMap(t.headers)
+		r.body = renderWith(escaperFor(contentTypeOf(r.headers)), a.orParams(t.body))
 	case target.Message != nil:
-		r.messageKey, r.headers = as(noEscape, t.messageKey), many(t.headers)
-		r.body = as(escaperFor(contentTypeOf(r.headers)), a.orParams(t.body))
+		r.messageKey, r.headers = renderWith(noEscape, t.messageKey), renderMap(t.headers)
+		r.body = renderWith(escaperFor(contentTypeOf(r.headers)), a.orParams(t.body))
 	case target.Worker != nil:
-		r.input = one(a.orParams(t.input))
+		r.input = renderOne(a.orParams(t.input))
 	case target.Command != nil:
-		r.stdin, r.env = one(t.stdin), many(t.env)
+		r.stdin, r.env = renderOne(t.stdin), renderMap(t.env)
 	case target.Hosts != nil && target.Hosts.Type != "":
-		r.body = one(a.orParams(t.body))
+		r.body = renderOne(a.orParams(t.body))
 	}
 	for _, arg := range t.args {
-		r.args = append(r.args, one(arg))
+		r.args = append(r.args, renderOne(arg))
 	}
 	if a.spec.Routing.Mode == "hash" {
-		r.key = as(noEscape, t.key)
+		r.key = renderWith(noEscape, t.key)
 	}
 	return r, err
 }
 
-func (a *assignment) render(t *text, escaped escaper, b *budget) (string, error) {
+// render executes one template within the budget, and escapes the inserted values.
+func (a *assignment) render(t *text, escapeValues escaper, b *budget) (string, error) {
 	if a.invalid != nil {
 		return "", a.invalid
 	}
@@ -382,7 +383,7 @@ func (a *assignment) render(t *text, escaped escaper, b *budget) (string, error)
 	}
 
 	out := output{budget: b}
-	if err := t.template.Execute(&out, &rendering{known: a.known, run: a, out: &out}); err != nil {
+	if err := t.template.Execute(&out, &rendering{known: a.vars, run: a, out: &out}); err != nil {
 		if missing, ok := errors.AsType[*missingError](err); ok {
 			err = missing
 		}
@@ -395,7 +396,7 @@ func (a *assignment) render(t *text, escaped escaper, b *budget) (string, error)
 		return out.text.String(), nil
 	}
 
-	result, err := escaped(&escape.Text{Rendered: out.text.String(), Values: out.values, Legacy: a.legacy})
+	result, err := escapeValues(&escape.Text{Rendered: out.text.String(), Values: out.values, Legacy: a.legacy})
 	if err == nil {
 		err = out.grow(len(result) - out.text.Len())
 	}
@@ -410,17 +411,17 @@ func (a *assignment) orParams(t *text) *text {
 	if t != nil {
 		return t
 	}
-	return &text{field: "params", source: cmp.Or(string(writeParams(a.known.Params)), "{}")}
+	return &text{field: "params", source: cmp.Or(string(encodeParams(a.vars.Params)), "{}")}
 }
 
-func readParams(stored []byte) (params map[string]string) {
+func decodeParams(stored []byte) (params map[string]string) {
 	if len(stored) > 0 {
 		_ = json.Unmarshal(stored, &params) // written by this package
 	}
 	return params
 }
 
-func writeParams(params map[string]string) []byte {
+func encodeParams(params map[string]string) []byte {
 	if len(params) == 0 {
 		return nil
 	}

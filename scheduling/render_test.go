@@ -22,7 +22,7 @@ func renderHTTP(target api.HTTPTarget, value string) (*rendered, error) {
 		return nil, err
 	}
 	due := time.Date(2027, 11, 22, 7, 0, 0, 0, time.FixedZone("CST", 8*3600))
-	run := assignment{definition: &definition{spec: spec, texts: texts}, known: known{Job: "j", Due: due, Params: map[string]string{"v": value}}}
+	run := assignment{definition: &definition{spec: spec, texts: texts}, vars: known{Job: "j", Due: due, Params: map[string]string{"v": value}}}
 	return run.renderAll(runBudget())
 }
 
@@ -151,7 +151,7 @@ func TestLegacyTemplatesKeepWorking(t *testing.T) {
 	view := b.m.View()
 	defer view.Release()
 	render := func(params map[string]string) [2]string {
-		a, err := b.s.prepare(view, table.RunKey{Job: 1, Run: 1}, &table.Run{Version: 1, Params: writeParams(params)})
+		a, err := b.s.loadAssignment(view, table.RunKey{Job: 1, Run: 1}, &table.Run{Version: 1, Params: encodeParams(params)})
 		require.NoError(t, err)
 		texts, err := a.renderAll(runBudget())
 		require.NoError(t, err)

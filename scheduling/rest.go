@@ -5,39 +5,38 @@ import (
 	"sync"
 )
 
-// resting says whether this node takes runs. It rests while it is in maintenance.
-type resting struct {
+// maintenanceState records whether this node is in maintenance, during which it accepts no new runs.
+type maintenanceState struct {
 	mu   sync.Mutex
 	on   bool
-	stop context.CancelFunc // ends the turn at hand
+	stop context.CancelFunc // cancels the current acceptContext
 }
 
-// Rest has this node take no new runs, or take them again. Those that it does go on to their end. It
-// returns at once.
+// Rest turns maintenance mode on or off. In maintenance the node accepts no new runs, but finishes its
+// active ones. Rest does not wait for them.
 func (s *Service) Rest(on bool) {
-	r := &s.resting
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.on = on
-	if on && r.stop != nil {
-		r.stop()
+	m := &s.maintenance
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.on = on
+	if on && m.stop != nil {
+		m.stop()
 	}
 }
 
-// isResting tells whether this node may offer itself for runs.
-func (s *Service) isResting() bool {
-	s.resting.mu.Lock()
-	defer s.resting.mu.Unlock()
-	return s.resting.on
+func (s *Service) inMaintenance() bool {
+	s.maintenance.mu.Lock()
+	defer s.maintenance.mu.Unlock()
+	return s.maintenance.on
 }
 
-// beginTurn gives the context for as long as this node takes new runs.
-func (s *Service) beginTurn() (context.Context, context.CancelFunc) {
-	ctx, stop := context.WithCancel(s.leaving)
-	r := &s.resting
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.stop = stop; r.on {
+// acceptContext returns a context that ends when this node must stop accepting runs, for maintenance or shutdown.
+func (s *Service) acceptContext() (context.Context, context.CancelFunc) {
+	ctx, stop := context.WithCancel(s.draining)
+	m := &s.maintenance
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.stop = stop; m.on {
 		stop()
 	}
 	return ctx, stop

@@ -9,7 +9,7 @@ import (
 	"nekoq/services/state"
 )
 
-// How a holder is chosen. The numbers are stored.
+// The routing modes, which select the holder of a run. The values are stored, and index routeNames.
 const (
 	routeAny uint8 = iota
 	routeRoundRobin
@@ -25,7 +25,8 @@ const (
 
 var routeNames = []string{"any", "round_robin", "random", "weighted", "hash", "least_busy", "first", "failover", "all", "shard"}
 
-// The lanes of what nodes do. Those of workers are of the form worker/AREA/QUEUE.
+// The lanes that nodes serve. A lane is a queue of runs that the same holders can execute; the lanes of
+// workers are named worker/AREA/QUEUE.
 const (
 	laneNode    = "node"
 	laneCommand = "command"
@@ -33,27 +34,29 @@ const (
 
 func workerLane(area, queue string) string { return "worker/" + area + "/" + queue }
 
-// router chooses who gets the runs of one command. It counts what it has given away.
+// router picks holders for the runs of one command. It subtracts its picks from the free slots and
+// concurrency limits.
 type router struct {
-	lanes   map[string][]*candidate
-	limits  map[string]int64 // how many more may run
-	holders []uint64         // those that were chosen, as the command lists them
-	parts   map[uint32]int   // open parts of the jobs that have a run to split
-	written int              // bytes of the parts that were picked
+	lanes      map[string][]*candidate
+	limits     map[string]int64 // remaining capacity of each concurrency limit
+	holders    []uint64         // IDs of the picked holders, for the command's payload
+	parts      map[uint32]int   // open parts of the jobs that have a run to split
+	splitBytes int              // bytes of the parts that were picked
 }
 
+// candidate is a holder that accepts new runs.
 type candidate struct {
 	id     uint64
 	free   int64
 	slots  int64
 	weight uint64
-	place  uint64 // in holders, from 1
+	index  uint64 // 1-based index in router.holders; 0 until picked
 }
 
 func newRouter(v *state.View) (*router, error) {
 	r := &router{lanes: map[string][]*candidate{}, limits: map[string]int64{}, parts: map[uint32]int{}}
 	table.EachHolder(v, 0, func(id uint64, h *table.Holder) bool {
-		if !h.Gone && h.Slots > 0 { // without slots it gets no new runs
+		if !h.Gone && h.Slots > 0 { // a retired holder has no slots
 			c := &candidate{id: id, free: int64(h.Slots) - int64(h.Busy), slots: int64(h.Slots), weight: max(h.Weight, 1)}
 			for _, lane := range h.Lanes {
 				r.lanes[lane] = append(r.lanes[lane], c)
@@ -65,8 +68,8 @@ func newRouter(v *state.View) (*router, error) {
 	return r, err
 }
 
-// hasRoom tells whether somebody could take a run of a lane.
-func (r *router) hasRoom(lane string) bool {
+// hasFreeSlot reports whether any holder of a lane has a free slot.
+func (r *router) hasFreeSlot(lane string) bool {
 	for _, c := range r.lanes[lane] {
 		if c.free > 0 {
 			return true
@@ -75,21 +78,21 @@ func (r *router) hasRoom(lane string) bool {
 	return false
 }
 
-// A run that is split writes a row for each part. Above these limits it waits whole.
+// Splitting a run writes a row for each part. Above these limits a run waits without being split.
 const (
-	maxOpenParts  = 20_000  // of one job
-	maxSplitBytes = 2 << 20 // of one command
-	partBytes     = 256     // of a row beside its parameters
+	maxOpenParts  = 20_000  // per job
+	maxSplitBytes = 2 << 20 // per command
+	partBytes     = 256     // size of a part's row without its parameters
 )
 
-// pickRun is pick for a run or a part, within the limits of splitting.
+// pickRun calls pick for a run or part, unless splitting the run is over the limits above.
 func (r *router) pickRun(v *state.View, rules *table.Rules, k table.RunKey, run *table.Run, key string) []uint64 {
-	whole, number := run.Shards == 0, k.Run+run.Attempt
-	if !rules.Split || !whole {
-		return r.pick(rules, whole, number, key, run.Pin)
+	unsplit, seq := run.Shards == 0, k.Run+run.Attempt
+	if !rules.Split || !unsplit {
+		return r.pick(rules, unsplit, seq, key, run.Pin)
 	}
 
-	if r.written >= maxSplitBytes || len(r.lanes[rules.Lane]) == 0 {
+	if r.splitBytes >= maxSplitBytes || len(r.lanes[rules.Lane]) == 0 {
 		return nil
 	}
 	if _, counted := r.parts[k.Job]; !counted {
@@ -99,127 +102,129 @@ func (r *router) pickRun(v *state.View, rules *table.Rules, k table.RunKey, run 
 		return nil
 	}
 
-	picks := r.pick(rules, whole, number, key, run.Pin)
+	picks := r.pick(rules, unsplit, seq, key, run.Pin)
 	r.parts[k.Job] += len(picks)
-	r.written += len(picks) * (partBytes + len(run.Params))
+	r.splitBytes += len(picks) * (partBytes + len(run.Params))
 	return picks
 }
 
-// pick chooses who gets a run: places in holders, none when it has to wait. number tells runs
-// of a job apart, key is that of hash routing, and pin the only one that may have it, 0 for
-// none.
-func (r *router) pick(rules *table.Rules, whole bool, number uint64, key string, pin uint64) []uint64 {
+// pick returns the holders for a run as 1-based indexes into r.holders, or nil if the run must wait. seq
+// rotates the choice among a job's runs, key is for hash routing, and a non-zero pin is the only eligible
+// holder.
+func (r *router) pick(rules *table.Rules, unsplit bool, seq uint64, key string, pin uint64) []uint64 {
 	for _, name := range rules.Limits {
-		if room, ok := r.limits[name]; ok && room <= 0 {
+		if remaining, ok := r.limits[name]; ok && remaining <= 0 {
 			return nil
 		}
 	}
-	all := r.lanes[rules.Lane]
-	if len(all) == 0 {
+	candidates := r.lanes[rules.Lane]
+	if len(candidates) == 0 {
 		return nil
 	}
-	if rules.Split && whole {
-		return r.pickParts(rules, all, number)
+	if rules.Split && unsplit {
+		return r.pickParts(rules, candidates, seq)
 	}
 
 	var chosen *candidate
 	if pin != 0 {
-		for _, c := range all {
+		for _, c := range candidates {
 			if c.id == pin {
 				chosen = c
 			}
 		}
 	} else {
-		chosen = choose(rules.Mode, all, number, key)
+		chosen = choose(rules.Mode, candidates, seq, key)
 	}
 	if chosen == nil || chosen.free <= 0 && pin == 0 {
 		return nil
 	}
-	return []uint64{r.take(rules, chosen)}
+	return []uint64{r.reserve(rules, chosen)}
 }
 
-func (r *router) take(rules *table.Rules, c *candidate) uint64 {
+// reserve counts a run toward a candidate's slots and the job's limits, and returns the candidate's index.
+func (r *router) reserve(rules *table.Rules, c *candidate) uint64 {
 	c.free--
 	for _, name := range rules.Limits {
 		if _, ok := r.limits[name]; ok {
 			r.limits[name]--
 		}
 	}
-	if c.place == 0 {
+	if c.index == 0 {
 		r.holders = append(r.holders, c.id)
-		c.place = uint64(len(r.holders))
+		c.index = uint64(len(r.holders))
 	}
-	return c.place
+	return c.index
 }
 
-// pickParts gives a part to each candidate, or shards to those that have room. The others wait.
-func (r *router) pickParts(rules *table.Rules, all []*candidate, number uint64) (picks []uint64) {
+// pickParts returns one pick per part. A broadcast has a part for every candidate. Shards go to the least
+// busy candidates; a shard without a free slot gets the pick 0 and waits.
+func (r *router) pickParts(rules *table.Rules, candidates []*candidate, seq uint64) (picks []uint64) {
 	if rules.Pinned {
-		for _, c := range all[:min(len(all), table.MaxShards)] {
-			picks = append(picks, r.take(rules, c))
+		for _, c := range candidates[:min(len(candidates), table.MaxShards)] {
+			picks = append(picks, r.reserve(rules, c))
 		}
 		return picks
 	}
 
 	shards := int(rules.Shards)
 	if shards == 0 {
-		shards = min(len(all), table.MaxShards)
+		shards = min(len(candidates), table.MaxShards)
 	}
 	for i := range shards {
 		pick := uint64(0)
-		if c := choose(routeLeastBusy, all, number+uint64(i), ""); c != nil && c.free > 0 {
-			pick = r.take(rules, c)
+		if c := choose(routeLeastBusy, candidates, seq+uint64(i), ""); c != nil && c.free > 0 {
+			pick = r.reserve(rules, c)
 		}
 		picks = append(picks, pick)
 	}
 	return picks
 }
 
-// choose gives one of several candidates, which may have no room.
-func choose(mode uint8, all []*candidate, number uint64, key string) *candidate {
+// choose selects a candidate by routing mode. The result may be nil or have no free slot.
+func choose(mode uint8, candidates []*candidate, seq uint64, key string) *candidate {
 	switch mode {
 	case routeHash:
-		return byHash(all, key)
+		return byHash(candidates, key)
 	case routeFirst:
-		return all[0]
+		return candidates[0]
 	case routeFailover:
-		for _, c := range all {
+		for _, c := range candidates {
 			if c.free > 0 {
 				return c
 			}
 		}
 		return nil
 	case routeRoundRobin:
-		return nextFree(all, number)
+		return nextFree(candidates, seq)
 	case routeRandom:
-		return nextFree(all, rand.Uint64())
+		return nextFree(candidates, rand.Uint64())
 	case routeWeighted:
-		return byWeight(all)
+		return byWeight(candidates)
 	}
 
-	// The one with most room; of several the turn decides.
+	// Select the largest share of free slots. seq breaks ties in rotation.
 	var best *candidate
-	for i := range all {
-		if c := all[(uint64(i)+number)%uint64(len(all))]; best == nil || c.free*best.slots > best.free*c.slots {
+	for i := range candidates {
+		if c := candidates[(uint64(i)+seq)%uint64(len(candidates))]; best == nil || c.free*best.slots > best.free*c.slots {
 			best = c
 		}
 	}
 	return best
 }
 
-// nextFree gives the first one with room from a place on.
-func nextFree(all []*candidate, from uint64) *candidate {
-	for i := range all {
-		if c := all[(from%uint64(len(all))+uint64(i))%uint64(len(all))]; c.free > 0 {
+// nextFree returns the first candidate with a free slot, starting at from and wrapping around.
+func nextFree(candidates []*candidate, from uint64) *candidate {
+	for i := range candidates {
+		if c := candidates[(from%uint64(len(candidates))+uint64(i))%uint64(len(candidates))]; c.free > 0 {
 			return c
 		}
 	}
 	return nil
 }
 
-func byWeight(all []*candidate) *candidate {
+func byWeight(candidates []*candidate) *candidate {
 	total := uint64(0)
-	for _, c := range all {
+	for _, c := range candidates {
 		if c.free > 0 {
 			total += c.weight
 		}
@@ -229,7 +234,7 @@ func byWeight(all []*candidate) *candidate {
 	}
 
 	at := rand.Uint64N(total)
-	for _, c := range all {
+	for _, c := range candidates {
 		if c.free <= 0 {
 			continue
 		}
@@ -241,12 +246,12 @@ func byWeight(all []*candidate) *candidate {
 	return nil
 }
 
-// byHash is rendezvous hashing: when one goes, only its keys move.
-func byHash(all []*candidate, key string) (best *candidate) {
-	most := uint64(0)
-	for _, c := range all {
-		if h := xxh3.HashStringSeed(key, c.id); best == nil || h > most {
-			best, most = c, h
+// byHash uses rendezvous hashing: when a holder leaves, only its own keys move.
+func byHash(candidates []*candidate, key string) (best *candidate) {
+	bestHash := uint64(0)
+	for _, c := range candidates {
+		if h := xxh3.HashStringSeed(key, c.id); best == nil || h > bestHash {
+			best, bestHash = c, h
 		}
 	}
 	return best

@@ -5,45 +5,45 @@ import (
 	"time"
 )
 
-// runners carry out the runs of a node. Thousands that are due together go through few goroutines,
-// and so over few connections, which costs half of what one for each does. When the queue moves
-// slowly the goroutines double, so slow targets hold nobody up.
-type runners struct {
-	mu      sync.Mutex
-	queue   []func()
-	count   int  // goroutines
-	begun   int  // runs since the queue was last looked at
-	watched bool // a timer will look at the queue
-	all     sync.WaitGroup
+// runnerPool is the goroutine pool that executes a node's runs. Thousands of runs that are due together
+// share a few goroutines, and thus a few connections, at half the cost of one goroutine per run. The pool
+// doubles when the queue drains slowly, so that slow targets do not delay other runs.
+type runnerPool struct {
+	mu         sync.Mutex
+	queue      []func()
+	count      int  // goroutines
+	started    int  // runs started since the timer was armed
+	timerArmed bool // growIfSlow is scheduled
+	wg         sync.WaitGroup
 }
 
 const (
-	firstRunners = 64
-	// The queue moves slowly when fewer than briskRuns begin in queueCheck: 4,000 a second.
-	briskRuns  = 100
-	queueCheck = 25 * time.Millisecond
+	baseRunners = 64
+	// The queue is slow if fewer than minStartsPerCheck runs start per interval, which is 4,000 a second.
+	minStartsPerCheck  = 100
+	queueCheckInterval = 25 * time.Millisecond
 )
 
-// start has run called soon, in another goroutine.
-func (r *runners) start(run func()) {
+// start queues run for execution in the pool.
+func (r *runnerPool) start(run func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.queue = append(r.queue, run)
 
-	if r.count < firstRunners {
+	if r.count < baseRunners {
 		r.addLocked(1)
-	} else if !r.watched {
-		r.watchLocked()
+	} else if !r.timerArmed {
+		r.armTimerLocked()
 	}
 }
 
-// wait returns when all runs are through. No start may follow.
-func (r *runners) wait() { r.all.Wait() }
+// wait blocks until all runs have finished. start must not be called afterwards.
+func (r *runnerPool) wait() { r.wg.Wait() }
 
-func (r *runners) addLocked(n int) {
+func (r *runnerPool) addLocked(n int) {
 	r.count += n
 	for range n {
-		r.all.Go(func() {
+		r.wg.Go(func() {
 			for run := r.takeRun(); run != nil; run = r.takeRun() {
 				run()
 			}
@@ -51,8 +51,8 @@ func (r *runners) addLocked(n int) {
 	}
 }
 
-// takeRun gives the oldest run that waits. With nil, its goroutine counts no longer.
-func (r *runners) takeRun() (run func()) {
+// takeRun dequeues the oldest run. If the queue is empty it returns nil, and the calling goroutine must exit.
+func (r *runnerPool) takeRun() (run func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.queue) == 0 {
@@ -62,25 +62,25 @@ func (r *runners) takeRun() (run func()) {
 
 	run, r.queue[0] = r.queue[0], nil
 	r.queue = r.queue[1:]
-	r.begun++
+	r.started++
 	return run
 }
 
-// watchLocked goes by real time, whatever the clock of the service says: targets do so too.
-func (r *runners) watchLocked() {
-	r.watched, r.begun = true, 0
-	time.AfterFunc(queueCheck, r.growIfSlow)
+// armTimerLocked schedules growIfSlow. It ignores the service's clock, because targets respond in real time.
+func (r *runnerPool) armTimerLocked() {
+	r.timerArmed, r.started = true, 0
+	time.AfterFunc(queueCheckInterval, r.growIfSlow)
 }
 
-func (r *runners) growIfSlow() {
+func (r *runnerPool) growIfSlow() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.watched = len(r.queue) > 0; !r.watched {
+	if r.timerArmed = len(r.queue) > 0; !r.timerArmed {
 		return
 	}
 
-	if r.begun < briskRuns {
+	if r.started < minStartsPerCheck {
 		r.addLocked(min(r.count, len(r.queue)))
 	}
-	r.watchLocked()
+	r.armTimerLocked()
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestRunsThatHangHoldNobodyUp(t *testing.T) {
+func TestHangingRunsDoNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var r runners
+		var r runnerPool
 		var begun atomic.Int64
 		release := make(chan struct{})
 		for range 2000 {
@@ -21,9 +21,9 @@ func TestRunsThatHangHoldNobodyUp(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		require.EqualValues(t, firstRunners, begun.Load())
+		require.EqualValues(t, baseRunners, begun.Load())
 
-		<-time.After(10 * queueCheck) // of the test's own clock
+		<-time.After(10 * queueCheckInterval) // of the test's own clock
 		require.EqualValues(t, 2000, begun.Load())
 		close(release)
 		r.wait()

@@ -22,106 +22,106 @@ import (
 	"nekoq/services/tracecontext"
 )
 
-// formatRun gives the id of a run: the numbers of its job and the run, and of a part that too.
-func formatRun(k table.RunKey, part bool) string {
+// formatRunID returns the ID of a run, JOB-RUN, or of a part, JOB-RUN.PART.
+func formatRunID(k table.RunKey, isPart bool) string {
 	id := strconv.FormatUint(uint64(k.Job), 10) + "-" + strconv.FormatUint(k.Run, 10)
-	if part {
+	if isPart {
 		id += "." + strconv.FormatUint(uint64(k.Part), 10)
 	}
 	return id
 }
 
-func parseRun(id string) (k table.RunKey, part bool, err error) {
-	whole, partText, part := strings.Cut(id, ".")
+func parseRunID(id string) (k table.RunKey, isPart bool, err error) {
+	whole, partText, isPart := strings.Cut(id, ".")
 	jobText, runText, ok := strings.Cut(whole, "-")
 	job, err1 := strconv.ParseUint(jobText, 10, 32)
 	run, err2 := strconv.ParseUint(runText, 10, 62)
 	number := uint64(0)
 	var err3 error
-	if part {
+	if isPart {
 		number, err3 = strconv.ParseUint(partText, 10, 16)
 	}
 	if !ok || err1 != nil || err2 != nil || err3 != nil {
 		return k, false, errs.Invalid("run", id, "a run ID, such as 12-345")
 	}
-	return table.RunKey{Job: uint32(job), Run: run, Part: uint16(number)}, part, nil
+	return table.RunKey{Job: uint32(job), Run: run, Part: uint16(number)}, isPart, nil
 }
 
-var causes = []string{table.BySchedule: "schedule", table.ByHand: "hand", table.ByBackfill: "backfill", table.ByDependency: "dependency"}
+var causeNames = []string{table.BySchedule: "schedule", table.ByHand: "hand", table.ByBackfill: "backfill", table.ByDependency: "dependency"}
 
-func span(ms uint64) operation.Duration {
+func durationOf(ms uint64) operation.Duration {
 	return operation.Duration(time.Duration(ms) * time.Millisecond)
 }
 
-// shownOpen shows a run that has not ended.
-func shownOpen(head *table.Head, k table.RunKey, run *table.Run, part bool) api.Run {
-	shown := api.Run{
-		ID: formatRun(k, part), Area: head.Area, Job: head.Name, Version: run.Version, State: stateNames[run.State], Cause: causes[run.Cause], Reason: table.DisplayReason(run.Reason),
-		Due: timeOf(run.Due), Moved: run.Moved, Attempt: run.Attempt, Token: run.Token, Worker: run.Worker, Params: readParams(run.Params), Percent: int(run.Percent), Shards: int(run.Shards),
+// openRunToAPI converts an unfinished run, or one of its parts, for a response.
+func openRunToAPI(head *table.Head, k table.RunKey, run *table.Run, isPart bool) api.Run {
+	out := api.Run{
+		ID: formatRunID(k, isPart), Area: head.Area, Job: head.Name, Version: run.Version, State: stateNames[run.State], Cause: causeNames[run.Cause], Reason: table.DisplayReason(run.Reason),
+		Due: timeOf(run.Due), Moved: run.Moved, Attempt: run.Attempt, Token: run.Token, Worker: run.Worker, Params: decodeParams(run.Params), Percent: int(run.Percent), Shards: int(run.Shards),
 	}
 	if run.Given > run.Due {
-		shown.Late = span(run.Given - run.Due)
+		out.Late = durationOf(run.Given - run.Due)
 	}
 
 	switch {
 	case run.State == table.Running:
-		shown.Started = timeOf(run.Started)
+		out.Started = timeOf(run.Started)
 	case run.State == table.Blocked:
-		shown.Reason = cmp.Or(shown.Reason, "waiting for the previous run")
+		out.Reason = cmp.Or(out.Reason, "waiting for the previous run")
 	case run.State == table.Ready:
-		shown.NotTill = timeOf(run.NotBefore)
-		shown.Reason = cmp.Or(shown.Reason, "waiting to be dispatched")
-	case run.Result != nil && part:
-		setResult(&shown, run.Result)
+		out.NotTill = timeOf(run.NotBefore)
+		out.Reason = cmp.Or(out.Reason, "waiting to be dispatched")
+	case run.Result != nil && isPart:
+		setResult(&out, run.Result)
 	case run.Result != nil: // this part has ended, and others have not
-		shown.State, shown.Started = api.Running, timeOf(run.Started)
+		out.State, out.Started = api.Running, timeOf(run.Started)
 	}
 
-	if part {
-		shown.Shard = int(k.Part)
+	if isPart {
+		out.Shard = int(k.Part)
 	}
-	return shown
+	return out
 }
 
-func setResult(shown *api.Run, r *table.Result) {
-	shown.State, shown.Reason, shown.Status, shown.Output, shown.Ended = stateNames[r.Outcome], table.DisplayReason(r.Reason), int(r.Status), r.Output, timeOf(r.Ended)
+func setResult(out *api.Run, r *table.Result) {
+	out.State, out.Reason, out.Status, out.Output, out.Ended = stateNames[r.Outcome], table.DisplayReason(r.Reason), int(r.Status), r.Output, timeOf(r.Ended)
 }
 
-// shownEntry shows a closed row.
-func shownEntry(head *table.Head, job uint32, e *table.Entry) api.Run {
-	shown := api.Run{
-		ID: formatRun(table.RunKey{Job: job, Run: e.Run}, false), Area: head.Area, Job: head.Name, Version: e.Version, State: stateNames[e.Outcome], Cause: causes[e.Cause], Reason: table.DisplayReason(e.Reason),
-		Due: timeOf(e.Due), Moved: e.Moved, Count: e.Count, Late: span(e.Late), Attempt: e.Attempt, Token: e.Token, Worker: e.Worker, Status: int(e.Status), Output: e.Output,
-		Params: readParams(e.Params), Shards: int(e.Shards),
+// entryToAPI converts a history entry for a response.
+func entryToAPI(head *table.Head, job uint32, e *table.Entry) api.Run {
+	out := api.Run{
+		ID: formatRunID(table.RunKey{Job: job, Run: e.Run}, false), Area: head.Area, Job: head.Name, Version: e.Version, State: stateNames[e.Outcome], Cause: causeNames[e.Cause], Reason: table.DisplayReason(e.Reason),
+		Due: timeOf(e.Due), Moved: e.Moved, Count: e.Count, Late: durationOf(e.Late), Attempt: e.Attempt, Token: e.Token, Worker: e.Worker, Status: int(e.Status), Output: e.Output,
+		Params: decodeParams(e.Params), Shards: int(e.Shards),
 	}
 	if head.Rules.Lane == laneNode { // older releases stored whole URLs
-		shown.Reason = outgoing.RedactText(shown.Reason)
+		out.Reason = outgoing.RedactText(out.Reason)
 	}
 	if e.Until > 0 {
-		shown.Until = timeOf(e.Until)
+		out.Until = timeOf(e.Until)
 	}
 	if e.Outcome != table.Skipped {
-		shown.Started = timeOf(e.Due + e.Late)
-		shown.Ended = timeOf(e.Due + e.Late + e.Took)
+		out.Started = timeOf(e.Due + e.Late)
+		out.Ended = timeOf(e.Due + e.Late + e.Took)
 	}
-	return shown
+	return out
 }
 
-// GetRun gives a run with its parts.
-func (s *Service) GetRun(ctx context.Context, r *api.RunRequest) (*api.Run, error) {
-	k, part, err := parseRun(r.Run)
+// GetRun returns a run with its parts.
+func (s *Service) GetRun(ctx context.Context, req *api.RunRequest) (*api.Run, error) {
+	k, isPart, err := parseRunID(req.Run)
 	if err != nil {
 		return nil, err
 	}
-	view, err := s.view(ctx, r.Stale)
+	view, err := s.view(ctx, req.Stale)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
-	return findRun(view, r.Run, k, part)
+	return findRun(view, req.Run, k, isPart)
 }
 
-func findRun(v *state.View, id string, k table.RunKey, part bool) (*api.Run, error) {
+func findRun(v *state.View, id string, k table.RunKey, isPart bool) (*api.Run, error) {
 	head, ok, err := table.ReadHead(v, k.Job)
 	if err != nil {
 		return nil, err
@@ -130,27 +130,27 @@ func findRun(v *state.View, id string, k table.RunKey, part bool) (*api.Run, err
 		return nil, notFound("run", id)
 	}
 
-	// An open one stands with its parts.
-	var shown *api.Run
-	err = table.EachPart(v, k.Job, k.Run, func(at table.RunKey, run *table.Run) {
-		one := shownOpen(head, at, run, run.Shards > 0)
+	// Look among the open runs first, where each part has its own row, and then in the history.
+	var out *api.Run
+	err = table.EachPart(v, k.Job, k.Run, func(partKey table.RunKey, run *table.Run) {
+		partRun := openRunToAPI(head, partKey, run, run.Shards > 0)
 		switch {
-		case part && at.Part == k.Part:
-			shown = &one
-		case part:
-		case shown == nil:
-			whole := shownOpen(head, at, run, false)
-			shown = &whole
+		case isPart && partKey.Part == k.Part:
+			out = &partRun
+		case isPart:
+		case out == nil:
+			whole := openRunToAPI(head, partKey, run, false)
+			out = &whole
 		}
-		if !part && run.Shards > 0 {
-			if one.State == api.Running {
-				shown.State = api.Running
+		if !isPart && run.Shards > 0 {
+			if partRun.State == api.Running {
+				out.State = api.Running
 			}
-			shown.Parts = append(shown.Parts, one)
+			out.Parts = append(out.Parts, partRun)
 		}
 	})
-	if shown != nil || err != nil {
-		return shown, err
+	if out != nil || err != nil {
+		return out, err
 	}
 
 	e, ok, err := table.FindEntry(v, k.Job, k.Run)
@@ -160,26 +160,26 @@ func findRun(v *state.View, id string, k table.RunKey, part bool) (*api.Run, err
 	if !ok {
 		return nil, notFound("run", id)
 	}
-	closed := shownEntry(head, k.Job, &e)
+	closed := entryToAPI(head, k.Job, &e)
 	parts, err := table.ReadParts(v, k.Job, k.Run)
 	for i := range parts {
 		p := &parts[i]
-		at := table.RunKey{Job: k.Job, Run: k.Run, Part: uint16(i)}
-		one := api.Run{
-			ID: formatRun(at, true), Area: head.Area, Job: head.Name, Cause: closed.Cause, Due: closed.Due, Started: timeOf(p.Started), Attempt: p.Attempt, Token: p.Token,
+		partKey := table.RunKey{Job: k.Job, Run: k.Run, Part: uint16(i)}
+		partRun := api.Run{
+			ID: formatRunID(partKey, true), Area: head.Area, Job: head.Name, Cause: closed.Cause, Due: closed.Due, Started: timeOf(p.Started), Attempt: p.Attempt, Token: p.Token,
 			Worker: p.Worker, Shard: i, Shards: len(parts),
 		}
-		setResult(&one, &p.Result)
-		if part && at == k {
-			return &one, nil
+		setResult(&partRun, &p.Result)
+		if isPart && partKey == k {
+			return &partRun, nil
 		}
-		closed.Parts = append(closed.Parts, one)
+		closed.Parts = append(closed.Parts, partRun)
 	}
 	return &closed, err
 }
 
-// checkRunParams checks the parameters that somebody gives to runs. They go into what the job sends, so
-// they take the rights to its target.
+// checkRunParams validates and authorizes the parameters of a manual run or backfill. They become part of
+// what the job sends, so the caller needs the permissions of the job's target.
 func (s *Service) checkRunParams(ctx context.Context, area, name string, params map[string]string) error {
 	if err := checkParams(params); err != nil || len(params) == 0 {
 		return err
@@ -193,7 +193,7 @@ func (s *Service) checkRunParams(ctx context.Context, area, name string, params 
 
 	job, head, _, err := findJob(view, api.AreaOf(area), name)
 	if errs.Has(err, errs.NotFound) && replica.IsStep(ctx) {
-		return nil // an earlier step may make it, which takes the same rights
+		return nil // an earlier step may create the job, which requires the same permissions
 	}
 	if err != nil {
 		return err
@@ -207,8 +207,8 @@ func (s *Service) checkRunParams(ctx context.Context, area, name string, params 
 	if err != nil {
 		return err
 	}
-	if hasSecrets(spec) && !s.ownsSecrets(ctx, head.Area) {
-		if spec, err = s.openSpec(head.Area, head.Name, stored.Definition); err != nil { // secret variables are templates too
+	if hasSecrets(spec) && !s.isSecretAdmin(ctx, head.Area) {
+		if spec, err = s.decryptSpec(head.Area, head.Name, stored.Definition); err != nil { // secret environment variables are templates too
 			return err
 		}
 		if param := paramChangingDestination(spec, params); param != "" {
@@ -228,22 +228,22 @@ func (s *Service) checkRunParams(ctx context.Context, area, name string, params 
 }
 
 // RunJob runs a job now.
-func (s *Service) RunJob(ctx context.Context, r *api.RunJobRequest) (*api.Run, error) {
-	if err := s.checkRunParams(ctx, r.Area, r.Job, r.Params); err != nil {
+func (s *Service) RunJob(ctx context.Context, req *api.RunJobRequest) (*api.Run, error) {
+	if err := s.checkRunParams(ctx, req.Area, req.Job, req.Params); err != nil {
 		return nil, err
 	}
-	start := table.Start{Area: api.AreaOf(r.Area), Name: r.Job, Cause: table.ByHand, Params: writeParams(r.Params)}
+	start := table.Start{Area: api.AreaOf(req.Area), Name: req.Job, Cause: table.ByHand, Params: encodeParams(req.Params)}
 	if err := expectJSON(ctx, len(start.Params)); err != nil {
 		return nil, err
 	}
-	started, err := s.startRun(ctx, &start, cmp.Or(tracecontext.Parse(r.Traceparent, r.Tracestate), tracecontext.FromContext(ctx)))
+	started, err := s.startRun(ctx, &start, cmp.Or(tracecontext.Parse(req.Traceparent, req.Tracestate), tracecontext.FromContext(ctx)))
 	if err != nil {
 		return nil, err
 	}
-	return s.GetRun(ctx, &api.RunRequest{Run: formatRun(table.RunKey{Job: started.Job, Run: started.First}, false), Stale: true})
+	return s.GetRun(ctx, &api.RunRequest{Run: formatRunID(table.RunKey{Job: started.Job, Run: started.First}, false), Stale: true})
 }
 
-// startRun drops the trace while the cluster has nodes that cannot store it.
+// startRun submits a manual run. It drops the trace while the cluster has nodes that cannot store it.
 func (s *Service) startRun(ctx context.Context, start *table.Start, trace tracecontext.Trace) (started table.Started, err error) {
 	if trace.IsZero() || !s.storesTraces(ctx) {
 		started, _, err = replica.SubmitFor[table.Started](ctx, s.replica, table.KindStart, start)
@@ -261,19 +261,19 @@ func (s *Service) storesTraces(ctx context.Context) (stores bool) {
 	return stores
 }
 
-// Backfill runs a job for due times of the past.
-func (s *Service) Backfill(ctx context.Context, r *api.BackfillRequest) (*api.Backfill, error) {
-	if err := s.checkRunParams(ctx, r.Area, r.Job, r.Params); err != nil {
+// Backfill starts a run for each of a job's scheduled times in a past period.
+func (s *Service) Backfill(ctx context.Context, req *api.BackfillRequest) (*api.Backfill, error) {
+	if err := s.checkRunParams(ctx, req.Area, req.Job, req.Params); err != nil {
 		return nil, err
 	}
 	now := s.clock.Now()
-	if r.From.IsZero() || r.Until.IsZero() || !r.From.Before(r.Until) || r.Until.After(now) {
-		return nil, errs.Invalid("until", r.Until.Format(time.RFC3339), "a time after from that is not in the future")
+	if req.From.IsZero() || req.Until.IsZero() || !req.From.Before(req.Until) || req.Until.After(now) {
+		return nil, errs.Invalid("until", req.Until.Format(time.RFC3339), "a time after from that is not in the future")
 	}
-	area := api.AreaOf(r.Area)
-	answer := &api.Backfill{}
+	area := api.AreaOf(req.Area)
+	resp := &api.Backfill{}
 	err := s.withView(ctx, func(v *state.View) error {
-		job, head, plan, err := findJob(v, area, r.Job)
+		job, head, plan, err := findJob(v, area, req.Job)
 		if err != nil {
 			return err
 		}
@@ -282,81 +282,81 @@ func (s *Service) Backfill(ctx context.Context, r *api.BackfillRequest) (*api.Ba
 		}
 		parsed := s.schedulesOf(v, job, head)(head.Version)
 		if parsed == nil || head.Rules.AfterEnd {
-			return errs.New(errs.FailedPrecond, "job: %s/%s has no schedule that can be backfilled", area, r.Job).With(errs.Detail{Field: "job", Value: r.Job})
+			return errs.New(errs.FailedPrecond, "job: %s/%s has no schedule that can be backfilled", area, req.Job).With(errs.Detail{Field: "job", Value: req.Job})
 		}
-		var said api.Schedule
-		if err := json.Unmarshal(head.Rules.Schedule, &said); err != nil {
+		var spec api.Schedule
+		if err := json.Unmarshal(head.Rules.Schedule, &spec); err != nil {
 			return errs.Damaged("the schedule of a job", "%s", err)
 		}
-		answer.Times = timesFrom(parsed, &said, r.From.Add(-time.Millisecond), r.Until, api.MaxBackfill+1)
-		if r.DryRun && len(answer.Times) <= api.MaxBackfill {
-			return table.CheckOpenLimit(head, plan, len(answer.Times))
+		resp.Times = dueTimesBetween(parsed, &spec, req.From.Add(-time.Millisecond), req.Until, api.MaxBackfill+1)
+		if req.DryRun && len(resp.Times) <= api.MaxBackfill {
+			return table.CheckOpenLimit(head, plan, len(resp.Times))
 		}
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	if len(answer.Times) > api.MaxBackfill {
-		return nil, errs.New(errs.TooLarge, "from, until: the period has more than %d scheduled times; backfill up to %s, then continue from there", api.MaxBackfill, answer.Times[api.MaxBackfill-1].At.Format(time.RFC3339)).
+	if len(resp.Times) > api.MaxBackfill {
+		return nil, errs.New(errs.TooLarge, "from, until: the period has more than %d scheduled times; backfill up to %s, then continue from there", api.MaxBackfill, resp.Times[api.MaxBackfill-1].At.Format(time.RFC3339)).
 			With(errs.Detail{Field: "until", Limit: strconv.Itoa(api.MaxBackfill)})
 	}
-	if r.DryRun || len(answer.Times) == 0 {
-		return answer, nil
+	if req.DryRun || len(resp.Times) == 0 {
+		return resp, nil
 	}
 
-	start := table.Start{Area: area, Name: r.Job, Cause: table.ByBackfill, Params: writeParams(r.Params)}
-	for _, t := range answer.Times {
+	start := table.Start{Area: area, Name: req.Job, Cause: table.ByBackfill, Params: encodeParams(req.Params)}
+	for _, t := range resp.Times {
 		start.Runs = append(start.Runs, table.DueRun{Due: millis(t.At), Moved: t.Moved})
 	}
 	started, _, err := replica.SubmitFor[table.Started](ctx, s.replica, table.KindStart, &start)
 	for i := range started.Count {
-		answer.Runs = append(answer.Runs, formatRun(table.RunKey{Job: started.Job, Run: started.First + i}, false))
+		resp.Runs = append(resp.Runs, formatRunID(table.RunKey{Job: started.Job, Run: started.First + i}, false))
 	}
-	return answer, err
+	return resp, err
 }
 
-// KillRun ends a run.
-func (s *Service) KillRun(ctx context.Context, r *api.KillRequest) (*api.Run, error) {
-	k, part, err := parseRun(r.Run)
+// KillRun cancels a run or part. It does not wait for a running attempt to stop.
+func (s *Service) KillRun(ctx context.Context, req *api.KillRequest) (*api.Run, error) {
+	k, isPart, err := parseRunID(req.Run)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := s.GetRun(ctx, &api.RunRequest{Run: r.Run}); err != nil {
+	if _, err := s.GetRun(ctx, &api.RunRequest{Run: req.Run}); err != nil {
 		return nil, err
 	}
-	kill := table.Cancel{Items: []table.Cancelling{{Key: k, Whole: !part, Why: table.Killed, Reason: "cancelled on request"}}}
+	kill := table.Cancel{Items: []table.Cancelling{{Key: k, Whole: !isPart, Why: table.Killed, Reason: "cancelled on request"}}}
 	if _, _, err := replica.SubmitFor[table.Places](ctx, s.replica, table.KindCancel, &kill); err != nil {
 		return nil, err
 	}
-	return s.GetRun(ctx, &api.RunRequest{Run: r.Run, Stale: true})
+	return s.GetRun(ctx, &api.RunRequest{Run: req.Run, Stale: true})
 }
 
-// CompleteRun takes the outcome of a run from a script that has its token.
-func (s *Service) CompleteRun(ctx context.Context, r *api.CompleteRequest) (*api.Run, error) {
-	done := api.DoneRun{Run: r.Run, Token: r.Token, Outcome: r.Outcome, Output: r.Output}
-	end, err := endingOf(&done)
+// CompleteRun records the result of a run outside a poll, as scripts do. It requires the attempt's fencing token.
+func (s *Service) CompleteRun(ctx context.Context, req *api.CompleteRequest) (*api.Run, error) {
+	done := api.DoneRun{Run: req.Run, Token: req.Token, Outcome: req.Outcome, Output: req.Output}
+	end, err := endingFromReport(&done)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.mayComplete(ctx, r.Run, end.Key); err != nil {
+	if err := s.authorizeComplete(ctx, req.Run, end.Key); err != nil {
 		return nil, err
 	}
 
-	answers, err := s.settle(ctx, []table.Ending{end})
+	statuses, err := s.submitResults(ctx, []table.Ending{end})
 	if err != nil {
 		return nil, err
 	}
-	if bad := refusal(r.Run, answers[0]); bad != nil {
-		return nil, errs.New(errs.Code(bad.Code), "run %s: %s", r.Run, bad.Message).With(errs.Detail{Field: "token", Value: strconv.FormatUint(r.Token, 10)})
+	if rejected := rejectionOf(req.Run, statuses[0]); rejected != nil {
+		return nil, errs.New(errs.Code(rejected.Code), "run %s: %s", req.Run, rejected.Message).With(errs.Detail{Field: "token", Value: strconv.FormatUint(req.Token, 10)})
 	}
-	s.appendLog(end.Key, 0, r.Output)
-	return s.GetRun(ctx, &api.RunRequest{Run: r.Run, Stale: true})
+	s.appendLog(end.Key, 0, req.Output)
+	return s.GetRun(ctx, &api.RunRequest{Run: req.Run, Stale: true})
 }
 
-// mayComplete requires write permission on the run's job or, if workers do the run, on the workers of
-// the job's area.
-func (s *Service) mayComplete(ctx context.Context, id string, k table.RunKey) error {
+// authorizeComplete requires write permission on the run's job or, if a worker executes the run, on the
+// workers of the job's area.
+func (s *Service) authorizeComplete(ctx context.Context, id string, k table.RunKey) error {
 	if auth.AllowsAll(s.auth) {
 		return nil
 	}
@@ -375,7 +375,7 @@ func (s *Service) mayComplete(ctx context.Context, id string, k table.RunKey) er
 		return err
 	}
 	_, _, byWorker := parseWorkerLane(head.Rules.Lane)
-	if holder := table.GetHolder(view, run.Holder); holder != nil { // the job may have another target by now
+	if holder := table.GetHolder(view, run.Holder); holder != nil { // the job's target may have changed since the dispatch
 		byWorker = holder.Node == ""
 	}
 
@@ -386,14 +386,14 @@ func (s *Service) mayComplete(ctx context.Context, id string, k table.RunKey) er
 	return auth.AskAny(ctx, s.auth, demands)
 }
 
-// filter tells which runs are asked for.
-type filter struct {
+// runFilter selects runs by state and due time.
+type runFilter struct {
 	states       []string
 	since, until time.Time
 }
 
-func newFilter(states []string, since, until time.Time) (f filter, err error) {
-	f = filter{since: since, until: until}
+func newRunFilter(states []string, since, until time.Time) (f runFilter, err error) {
+	f = runFilter{since: since, until: until}
 	for _, name := range states {
 		switch {
 		case name == "bad":
@@ -407,7 +407,7 @@ func newFilter(states []string, since, until time.Time) (f filter, err error) {
 	return f, nil
 }
 
-func (f *filter) fits(r *api.Run) bool {
+func (f *runFilter) matches(r *api.Run) bool {
 	last := r.Due
 	if r.Until.After(last) {
 		last = r.Until
@@ -415,111 +415,112 @@ func (f *filter) fits(r *api.Run) bool {
 	return (len(f.states) == 0 || slices.Contains(f.states, r.State)) && !last.Before(f.since) && (f.until.IsZero() || r.Due.Before(f.until))
 }
 
-// ledger calls fn for the rows of a job that fit, from the newest back, until it returns false.
-func (f *filter) ledger(v *state.View, job uint32, head *table.Head, below uint64, fn func(run uint64, shown *api.Run) bool) error {
+// scanHistory calls fn for a job's matching runs, newest first, until fn returns false.
+func (f *runFilter) scanHistory(v *state.View, job uint32, head *table.Head, below uint64, fn func(run uint64, out *api.Run) bool) error {
 	return table.ScanHistory(v, job, below, func(number uint64, open *table.Run, closed *table.Entry) bool {
-		var shown api.Run
+		var out api.Run
 		if open != nil {
-			shown = shownOpen(head, table.RunKey{Job: job, Run: number}, open, false)
+			out = openRunToAPI(head, table.RunKey{Job: job, Run: number}, open, false)
 		} else {
-			// Rows stand in the order in which they were decided, and none is before its due time.
+			// Entries are in the order of their decisions, and no decision precedes its due time, so
+			// older entries cannot match.
 			if decided := timeOf(max(closed.Due, closed.Until) + closed.Late); decided.Before(f.since) {
 				return false
 			}
-			shown = shownEntry(head, job, closed)
+			out = entryToAPI(head, job, closed)
 		}
-		return !f.fits(&shown) || fn(number, &shown)
+		return !f.matches(&out) || fn(number, &out)
 	})
 }
 
-// ListRuns gives the ledger of a job, or what has not ended of all jobs.
-func (s *Service) ListRuns(ctx context.Context, r *api.ListRunsRequest) (*api.RunList, error) {
-	wanted, err := newFilter(r.States, r.Since, r.Until)
+// ListRuns returns a page of one job's run history or, if no job is named, of the unfinished runs of all jobs.
+func (s *Service) ListRuns(ctx context.Context, req *api.ListRunsRequest) (*api.RunList, error) {
+	wanted, err := newRunFilter(req.States, req.Since, req.Until)
 	if err != nil {
 		return nil, err
 	}
-	view, err := s.view(ctx, r.Stale)
+	view, err := s.view(ctx, req.Stale)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
 	view.Until(ctx)
 	page := &api.RunList{Runs: []api.Run{}}
-	if r.Job == "" {
-		return page, listOpen(ctx, view, r, &wanted, page)
+	if req.Job == "" {
+		return page, listOpen(ctx, view, req, &wanted, page)
 	}
 
-	job, head, _, err := findJob(view, api.AreaOf(r.Area), r.Job)
+	job, head, _, err := findJob(view, api.AreaOf(req.Area), req.Job)
 	if err != nil {
 		return nil, err
 	}
 	below := uint64(0)
-	if cursor := r.Cursor(); len(cursor) == 8 {
+	if cursor := req.Cursor(); len(cursor) == 8 {
 		below = binary.BigEndian.Uint64(cursor)
 	}
 	last := uint64(0)
-	err = wanted.ledger(view, job, head, below, func(number uint64, shown *api.Run) bool {
-		if operation.IsPageFull(&r.Page, page.Runs) {
+	err = wanted.scanHistory(view, job, head, below, func(number uint64, out *api.Run) bool {
+		if operation.IsPageFull(&req.Page, page.Runs) {
 			page.GoOnAt(uint64Key(last))
 			return false
 		}
-		page.Runs, last = append(page.Runs, *shown), number
+		page.Runs, last = append(page.Runs, *out), number
 		return true
 	})
 	return page, cmp.Or(err, view.Cut())
 }
 
-// listOpen gives the runs of all jobs that have not ended, in the order of jobs.
-func listOpen(ctx context.Context, v *state.View, r *api.ListRunsRequest, wanted *filter, page *api.RunList) error {
-	fits, err := labelMatcher(&r.Choice)
+// listOpen fills page with unfinished runs, ordered by job ID.
+func listOpen(ctx context.Context, v *state.View, req *api.ListRunsRequest, wanted *runFilter, page *api.RunList) error {
+	matches, err := labelMatcher(&req.Choice)
 	if err != nil {
 		return err
 	}
 	var after *table.RunKey
-	if cursor := r.Cursor(); cursor != nil {
-		k, _, err := parseRun(string(cursor))
+	if cursor := req.Cursor(); cursor != nil {
+		k, _, err := parseRunID(string(cursor))
 		if err != nil {
 			return err
 		}
 		after = &k
 	}
 
-	sight := visibleJobs(ctx)
+	visible := visibleJobs(ctx)
 	var last table.RunKey
 	err = table.EachOpen(v, after, func(k table.RunKey, run *table.Run) bool {
 		head, ok, err := table.ReadHead(v, k.Job)
-		if err != nil || !ok || !fits(head) || r.Area != "" && head.Area != r.Area || !strings.HasPrefix(head.Name, r.Prefix) || !sight.Shows(head.Area+"/"+head.Name) {
+		if err != nil || !ok || !matches(head) || req.Area != "" && head.Area != req.Area || !strings.HasPrefix(head.Name, req.Prefix) || !visible.Shows(head.Area+"/"+head.Name) {
 			return true
 		}
-		shown := shownOpen(head, k, run, run.Shards > 0)
-		if !wanted.fits(&shown) {
+		out := openRunToAPI(head, k, run, run.Shards > 0)
+		if !wanted.matches(&out) {
 			return true
 		}
 
-		if operation.IsPageFull(&r.Page, page.Runs) {
-			page.GoOnAt([]byte(formatRun(last, true)))
+		if operation.IsPageFull(&req.Page, page.Runs) {
+			page.GoOnAt([]byte(formatRunID(last, true)))
 			return false
 		}
-		page.Runs, last = append(page.Runs, shown), k
+		page.Runs, last = append(page.Runs, out), k
 		return true
 	})
 	return cmp.Or(err, v.Cut())
 }
 
-// Timeline gives the last runs of several jobs.
-func (s *Service) Timeline(ctx context.Context, r *api.TimelineRequest) (*api.Timeline, error) {
-	since, most := r.Since, cmp.Or(r.Most, 100)
+// Timeline returns the recent runs of several jobs.
+func (s *Service) Timeline(ctx context.Context, req *api.TimelineRequest) (*api.Timeline, error) {
+	since, maxRuns := req.Since, cmp.Or(req.Most, 100)
 	if since.IsZero() {
 		since = s.clock.Now().Add(-24 * time.Hour)
 	}
-	if most < 0 || most > 1000 {
-		return nil, errs.Invalid("most", r.Most, "1 to 1000")
+	if maxRuns < 0 || maxRuns > 1000 {
+		return nil, errs.Invalid("most", req.Most, "1 to 1000")
 	}
 	var states []string
-	if r.Failed {
+	if req.Failed {
 		states = []string{"bad"}
 	}
-	wanted, err := newFilter(states, since, r.Until)
+	wanted, err := newRunFilter(states, since, req.Until)
 	if err != nil {
 		return nil, err
 	}
@@ -532,44 +533,44 @@ func (s *Service) Timeline(ctx context.Context, r *api.TimelineRequest) (*api.Ti
 
 	page := &api.Timeline{Jobs: []api.JobRuns{}}
 	var last []byte
-	var bad error
-	err = eachVisibleJob(ctx, view, &r.Choice, r.Cursor(), func(key []byte, job uint32, head *table.Head, _ *table.Plan) bool {
-		one := api.JobRuns{JobName: api.JobName{Area: head.Area, Name: head.Name}, Runs: []api.Run{}}
-		bad = wanted.ledger(view, job, head, 0, func(_ uint64, shown *api.Run) bool {
-			if one.More = len(one.Runs) == most; !one.More {
-				one.Runs = append(one.Runs, *shown)
+	var scanErr error
+	err = eachVisibleJob(ctx, view, &req.Choice, req.Cursor(), func(key []byte, job uint32, head *table.Head, _ *table.Plan) bool {
+		jobRuns := api.JobRuns{JobName: api.JobName{Area: head.Area, Name: head.Name}, Runs: []api.Run{}}
+		scanErr = wanted.scanHistory(view, job, head, 0, func(_ uint64, out *api.Run) bool {
+			if jobRuns.More = len(jobRuns.Runs) == maxRuns; !jobRuns.More {
+				jobRuns.Runs = append(jobRuns.Runs, *out)
 			}
-			return !one.More
+			return !jobRuns.More
 		})
-		if bad != nil || len(one.Runs) == 0 {
-			return bad == nil
+		if scanErr != nil || len(jobRuns.Runs) == 0 {
+			return scanErr == nil
 		}
-		if operation.IsPageFull(&r.Page, page.Jobs) {
+		if operation.IsPageFull(&req.Page, page.Jobs) {
 			page.GoOnAt(last)
 			return false
 		}
-		page.Jobs, last = append(page.Jobs, one), slices.Clone(key)
+		page.Jobs, last = append(page.Jobs, jobRuns), slices.Clone(key)
 		return true
 	})
-	return page, cmp.Or(err, bad, view.Cut())
+	return page, cmp.Or(err, scanErr, view.Cut())
 }
 
-// endingOf checks a result.
-func endingOf(d *api.DoneRun) (table.Ending, error) {
-	k, _, err := parseRun(d.Run)
+// endingFromReport validates the result that a worker reported, and converts it to its stored form.
+func endingFromReport(d *api.DoneRun) (table.Ending, error) {
+	k, _, err := parseRunID(d.Run)
 	if err != nil {
 		return table.Ending{}, err
 	}
 
-	end := table.Ending{Key: k, Token: d.Token, Status: int64(d.Status), Output: tail(d.Output)}
+	end := table.Ending{Key: k, Token: d.Token, Status: int64(d.Status), Output: outputTail(d.Output)}
 	switch d.Outcome {
 	case "", api.Succeeded:
 		end.Outcome = table.Succeeded
 	case api.Failed:
-		// What a worker says of a failure is the reason, which tries and parts carry on.
+		// The output of a failure becomes its reason, which is carried over to retries and from parts to their run.
 		end.Outcome, end.Reason, end.Output = table.Failed, cmp.Or(end.Output, "the worker reported a failure"), ""
 		if d.Status != 0 {
-			end.Reason = tail(fmt.Sprintf("%s (status %d)", end.Reason, d.Status))
+			end.Reason = outputTail(fmt.Sprintf("%s (status %d)", end.Reason, d.Status))
 		}
 	case api.Killed:
 		end.Outcome, end.Reason = table.Killed, "cancelled"

@@ -232,7 +232,7 @@ func (sc *scheduler) hashKey(v *state.View, job uint32, head *table.Head, number
 	if head.Rules.HashKey == "" {
 		return head.Area + "/" + head.Name, nil
 	}
-	a, err := sc.prepare(v, table.RunKey{Job: job, Run: number}, run)
+	a, err := sc.loadAssignment(v, table.RunKey{Job: job, Run: number}, run)
 	if err != nil {
 		return "", err
 	}
@@ -288,7 +288,7 @@ func (sc *scheduler) dispatchWaiting(ctx context.Context, now uint64) (more bool
 
 		table.EachLane(v, now, func(lane string) func(table.RunKey) bool {
 			sc.waiting = true
-			if err != nil || !scanOrphans && !route.hasRoom(lane) {
+			if err != nil || !scanOrphans && !route.hasFreeSlot(lane) {
 				return nil
 			}
 
@@ -306,7 +306,7 @@ func (sc *scheduler) dispatchWaiting(ctx context.Context, now uint64) (more bool
 				if len(picks) > 0 {
 					payload.Items = append(payload.Items, table.Giving{Key: k, Picks: picks})
 				}
-				if scanBudget--; len(picks) == 0 && !route.hasRoom(lane) {
+				if scanBudget--; len(picks) == 0 && !route.hasFreeSlot(lane) {
 					scanBudget = min(scanBudget, 100)
 				}
 				return len(payload.Items) < table.MaxGive && scanBudget > 0

@@ -21,21 +21,21 @@ import (
 
 const hidden = outgoing.Hidden
 
-// changeSecrets gives a definition whose secret texts are what change makes of them; the one that it
-// is made of stays as it is. A text is called secret, header NAME or env NAME.
-func changeSecrets(spec *api.JobSpec, change func(name, text string) (string, error)) (*api.JobSpec, error) {
+// mapSecrets returns a copy of spec in which transform has replaced each value that is stored encrypted.
+// The name passed to transform is "secret", "header NAME" or "env NAME".
+func mapSecrets(spec *api.JobSpec, transform func(name, text string) (string, error)) (*api.JobSpec, error) {
 	var err error
-	one := func(name, text string) string {
+	mapOne := func(name, text string) string {
 		if text != "" && err == nil {
-			text, err = change(name, text)
+			text, err = transform(name, text)
 		}
 		return text
 	}
-	some := func(kind string, all map[string]string) map[string]string {
+	mapNamed := func(kind string, all map[string]string) map[string]string {
 		out := maps.Clone(all)
 		for _, name := range slices.Sorted(maps.Keys(all)) {
 			if outgoing.IsSecretName(name) {
-				out[name] = one(kind+" "+name, all[name])
+				out[name] = mapOne(kind+" "+name, all[name])
 			}
 		}
 		return out
@@ -44,29 +44,29 @@ func changeSecrets(spec *api.JobSpec, change func(name, text string) (string, er
 	changed := *spec
 	if spec.Target.HTTP != nil {
 		target := *spec.Target.HTTP
-		target.Secret, target.Headers = one("secret", target.Secret), some("header", target.Headers)
+		target.Secret, target.Headers = mapOne("secret", target.Secret), mapNamed("header", target.Headers)
 		changed.Target.HTTP = &target
 	}
 	if spec.Target.Command != nil {
 		target := *spec.Target.Command
-		target.Env = some("env", target.Env)
+		target.Env = mapNamed("env", target.Env)
 		changed.Target.Command = &target
 	}
 	return &changed, err
 }
 
-// purposeOf binds the secrets of a job to it, and to their places in its definition.
-func purposeOf(area, job, name string) string { return "job/" + area + "/" + job + "/" + name }
+// secretPurpose returns the encryption context that binds a secret to its job and field.
+func secretPurpose(area, job, name string) string { return "job/" + area + "/" + job + "/" + name }
 
-// ownsSecrets reports whether the caller administers the secrets of an area. Only such a caller may
-// learn that a secret it sends is the stored one, or steer secrets with the parameters of a run.
-func (s *Service) ownsSecrets(ctx context.Context, area string) bool {
+// isSecretAdmin reports whether the caller administers the secrets of an area. Only such a caller may
+// learn that a secret it sends equals the stored one, or redirect secrets with the parameters of a run.
+func (s *Service) isSecretAdmin(ctx context.Context, area string) bool {
 	secrets := auth.Resource{Service: "warehouse", Kind: "secret"}.StartingWith(area + "/")
 	return auth.May(auth.Unconfirmed(ctx), s.auth, []auth.Demand{{Action: auth.Admin, Resource: secrets}})
 }
 
-// encodeSpec returns a definition as it is stored: with its secrets encrypted, and with the stored ones
-// in place of hidden ones.
+// encodeSpec returns the stored form of a definition. New secrets are encrypted, and each placeholder
+// (hidden) is replaced by the stored secret.
 func (s *Service) encodeSpec(ctx context.Context, r state.Reader, area, job string, spec *api.JobSpec) ([]byte, error) {
 	before, stored, err := newestSpec(r, area, job)
 	if err != nil {
@@ -76,33 +76,34 @@ func (s *Service) encodeSpec(ctx context.Context, r state.Reader, area, job stri
 		return marshalSpec(spec, before)
 	}
 
-	owner := s.ownsSecrets(ctx, area)
+	isAdmin := s.isSecretAdmin(ctx, area)
 	sendsSecrets := !reflect.DeepEqual(spec, hideSecrets(spec))
-	if spec, err = restorePlainSecrets(spec, stored, owner); err != nil {
+	if spec, err = restorePlainSecrets(spec, stored, isAdmin); err != nil {
 		return nil, err
 	}
 
-	sealed := sealedTexts(stored)
-	spec, err = changeSecrets(spec, func(name, text string) (string, error) {
+	encrypted := secretTexts(stored)
+	spec, err = mapSecrets(spec, func(name, text string) (string, error) {
 		switch {
-		case text == hidden && sealed[name] == "":
+		case text == hidden && encrypted[name] == "":
 			return "", outgoing.ErrSecretNeeded(name, name)
 		case text == hidden:
-			return sealed[name], nil
-		case owner:
-			return s.keys.SealText(purposeOf(area, job, name), text, sealed[name])
+			return encrypted[name], nil
+		case isAdmin:
+			return s.keys.SealText(secretPurpose(area, job, name), text, encrypted[name])
 		}
-		return s.keys.SealText(purposeOf(area, job, name), text, "")
+		return s.keys.SealText(secretPurpose(area, job, name), text, "")
 	})
 	if err != nil {
 		return nil, err
 	}
 	encoded, err := marshalSpec(spec, before)
 
-	// The applier compares bytes. A trailing blank makes a correct guess at a secret a change too.
+	// The applier compares bytes, and the result "unchanged" would confirm a guessed secret. A trailing
+	// space makes a correct guess count as a change too.
 	isSame := bytes.Equal(encoded, bytes.TrimSpace(before))
 	switch {
-	case isSame && (owner || !sendsSecrets):
+	case isSame && (isAdmin || !sendsSecrets):
 		return bytes.Clone(before), err
 	case bytes.Equal(encoded, before):
 		return append(encoded, ' '), err
@@ -112,18 +113,18 @@ func (s *Service) encodeSpec(ctx context.Context, r state.Reader, area, job stri
 
 // restorePlainSecrets checks that hidden secrets keep their destination, and puts back those that are
 // stored unencrypted: the parts of a URL and the headers of a message.
-func restorePlainSecrets(spec, stored *api.JobSpec, owner bool) (*api.JobSpec, error) {
+func restorePlainSecrets(spec, stored *api.JobSpec, isAdmin bool) (*api.JobSpec, error) {
 	field := firstHidden(spec)
 	if field == "" {
 		return spec, nil
 	}
 
-	// The comparison with the stored secrets themselves would confirm a guess.
-	sent, was := spec, hideSecrets(stored)
-	if owner && (spec.Target.HTTP == nil || stored.Target.HTTP != nil && spec.Target.HTTP.URL == stored.Target.HTTP.URL) {
+	// Compare with the redacted definition, because comparing with the stored secrets would confirm a guess.
+	sent, prev := spec, hideSecrets(stored)
+	if isAdmin && (spec.Target.HTTP == nil || stored.Target.HTTP != nil && spec.Target.HTTP.URL == stored.Target.HTTP.URL) {
 		sent = hideSecrets(spec)
 	}
-	if changed := changedDestination(was, sent); changed != "" {
+	if changed := changedDestination(prev, sent); changed != "" {
 		return nil, outgoing.ErrSecretNeeded(field, changed)
 	}
 
@@ -149,8 +150,7 @@ func restorePlainSecrets(spec, stored *api.JobSpec, owner bool) (*api.JobSpec, e
 	return &restored, nil
 }
 
-// newestSpec returns the newest definition of a job as it is stored, and decoded. A new job has an
-// empty one.
+// newestSpec returns a job's newest definition, both encoded and decoded. It is empty if the job does not exist.
 func newestSpec(r state.Reader, area, name string) ([]byte, *api.JobSpec, error) {
 	job, ok := table.FindJob(r, area, name)
 	if !ok {
@@ -165,9 +165,9 @@ func newestSpec(r state.Reader, area, name string) ([]byte, *api.JobSpec, error)
 }
 
 // sealedTexts returns the texts of a definition that are stored encrypted, by their names.
-func sealedTexts(spec *api.JobSpec) map[string]string {
+func secretTexts(spec *api.JobSpec) map[string]string {
 	texts := map[string]string{}
-	_, _ = changeSecrets(spec, func(name, text string) (string, error) {
+	_, _ = mapSecrets(spec, func(name, text string) (string, error) {
 		texts[name] = text
 		return text, nil
 	})
@@ -176,32 +176,32 @@ func sealedTexts(spec *api.JobSpec) map[string]string {
 
 // hideSecrets returns a definition as responses show it.
 func hideSecrets(spec *api.JobSpec) *api.JobSpec {
-	shown, _ := changeSecrets(spec, func(string, string) (string, error) { return hidden, nil })
-	if shown.Target.HTTP != nil {
-		shown.Target.HTTP.URL = outgoing.RedactURL(shown.Target.HTTP.URL)
+	redacted, _ := mapSecrets(spec, func(string, string) (string, error) { return hidden, nil })
+	if redacted.Target.HTTP != nil {
+		redacted.Target.HTTP.URL = outgoing.RedactURL(redacted.Target.HTTP.URL)
 	}
-	if shown.Target.Message != nil {
-		target := *shown.Target.Message
+	if redacted.Target.Message != nil {
+		target := *redacted.Target.Message
 		target.Headers = maps.Clone(target.Headers)
 		for name, value := range target.Headers {
 			if value != "" && outgoing.IsSecretName(name) {
 				target.Headers[name] = hidden
 			}
 		}
-		shown.Target.Message = &target
+		redacted.Target.Message = &target
 	}
-	return shown
+	return redacted
 }
 
 func hasSecrets(spec *api.JobSpec) bool { return firstHidden(hideSecrets(spec)) != "" }
 
-// firstHidden names a field of a definition that hides a secret, "" if there is none.
+// firstHidden returns the name of the first field that contains the placeholder for a secret, or "".
 func firstHidden(spec *api.JobSpec) string {
 	if t := spec.Target.HTTP; t != nil && strings.Contains(t.URL, hidden) {
 		return "target.http.url"
 	}
 
-	texts := sealedTexts(spec)
+	texts := secretTexts(spec)
 	if t := spec.Target.Message; t != nil {
 		for name, value := range t.Headers {
 			if outgoing.IsSecretName(name) {
@@ -217,14 +217,14 @@ func firstHidden(spec *api.JobSpec) string {
 	return ""
 }
 
-// openSpec reads a definition with its secrets.
-func (s *Service) openSpec(area, job string, definition []byte) (*api.JobSpec, error) {
+// decryptSpec decodes a stored definition and decrypts its secrets.
+func (s *Service) decryptSpec(area, job string, definition []byte) (*api.JobSpec, error) {
 	spec, err := decodeSpec(definition)
 	if err != nil {
 		return nil, err
 	}
-	return changeSecrets(spec, func(name, text string) (string, error) {
-		plain, err := s.keys.OpenText(purposeOf(area, job, name), text)
+	return mapSecrets(spec, func(name, text string) (string, error) {
+		plain, err := s.keys.OpenText(secretPurpose(area, job, name), text)
 		if err != nil {
 			e := errs.From(err)
 			return "", errs.New(e.Code, "cannot decrypt the secrets of job %s/%s: %s", area, job, e.Message).Wrap(err)
@@ -233,8 +233,8 @@ func (s *Service) openSpec(area, job string, definition []byte) (*api.JobSpec, e
 	})
 }
 
-// shownSpec is readSpec for people: secrets are hidden.
-func shownSpec(definition []byte) (*api.JobSpec, error) {
+// decodeRedactedSpec decodes a stored definition for a response, with its secrets hidden.
+func decodeRedactedSpec(definition []byte) (*api.JobSpec, error) {
 	spec, err := decodeSpec(definition)
 	if err != nil {
 		return nil, err
@@ -244,8 +244,8 @@ func shownSpec(definition []byte) (*api.JobSpec, error) {
 
 func alarmPurpose(name string) string { return "alarm/" + name }
 
-// sealAlarm encrypts the key of an alarm, and puts the stored secrets in place of hidden ones.
-func (s *Service) sealAlarm(ctx context.Context, a *table.Alarm) error {
+// encryptAlarm encrypts an alarm's signing secret, and replaces placeholders with the stored secrets.
+func (s *Service) encryptAlarm(ctx context.Context, a *table.Alarm) error {
 	view, err := s.view(ctx, false)
 	if err != nil {
 		return err
@@ -271,33 +271,34 @@ func (s *Service) sealAlarm(ctx context.Context, a *table.Alarm) error {
 	return err
 }
 
-// Reseal gives the rows whose secrets were sealed with an older key, with them sealed anew.
+// Reseal supports key rotation. It yields each row that has secrets under an older key, re-encrypted with
+// the current key.
 func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, renewed []byte) bool) error {
-	goOn, err := true, error(nil)
-	scan := table.ScanVersions(v, func(key []byte, head *table.Head, version *table.Version) bool {
+	more, err := true, error(nil)
+	scanErr := table.ScanVersions(v, func(key []byte, head *table.Head, version *table.Version) bool {
 		var changed bool
-		if changed, err = s.resealVersion(head, version); changed && err == nil {
-			goOn = yield(table.Versions, key, record.Encode(version))
+		if changed, err = s.reencryptVersion(head, version); changed && err == nil {
+			more = yield(table.Versions, key, record.Encode(version))
 		}
-		return goOn && err == nil
+		return more && err == nil
 	})
-	if err = errors.Join(err, scan); err != nil || !goOn {
+	if err = errors.Join(err, scanErr); err != nil || !more {
 		return err
 	}
 
-	scan = table.EachNamed(v, table.Alarms, func(alarm *table.Alarm) {
-		sealed, e := s.keys.RenewText(alarmPurpose(alarm.Name), alarm.Secret)
-		if err = errors.Join(err, e); err != nil || !goOn || sealed == alarm.Secret {
+	scanErr = table.EachNamed(v, table.Alarms, func(alarm *table.Alarm) {
+		encrypted, e := s.keys.RenewText(alarmPurpose(alarm.Name), alarm.Secret)
+		if err = errors.Join(err, e); err != nil || !more || encrypted == alarm.Secret {
 			return
 		}
-		alarm.Secret = sealed
-		goOn = yield(table.Alarms, []byte(alarm.Name), record.Encode(alarm))
+		alarm.Secret = encrypted
+		more = yield(table.Alarms, []byte(alarm.Name), record.Encode(alarm))
 	})
-	return errors.Join(err, scan)
+	return errors.Join(err, scanErr)
 }
 
-// resealVersion seals the secrets of a definition anew, and tells whether one needed it.
-func (s *Service) resealVersion(head *table.Head, version *table.Version) (changed bool, err error) {
+// reencryptVersion re-encrypts the secrets of a version in place, and reports whether any used an older key.
+func (s *Service) reencryptVersion(head *table.Head, version *table.Version) (changed bool, err error) {
 	if !seal.MayHoldText(version.Definition) {
 		return false, nil
 	}
@@ -306,10 +307,10 @@ func (s *Service) resealVersion(head *table.Head, version *table.Version) (chang
 	if err != nil {
 		return false, err
 	}
-	spec, err = changeSecrets(spec, func(name, text string) (string, error) {
-		sealed, err := s.keys.RenewText(purposeOf(head.Area, head.Name, name), text)
-		changed = changed || sealed != text
-		return sealed, err
+	spec, err = mapSecrets(spec, func(name, text string) (string, error) {
+		encrypted, err := s.keys.RenewText(secretPurpose(head.Area, head.Name, name), text)
+		changed = changed || encrypted != text
+		return encrypted, err
 	})
 	if err != nil || !changed {
 		return false, err

@@ -1,14 +1,16 @@
-// Package scheduling is jobs: what runs when, who does it, and a record of every due time.
+// Package scheduling is the job scheduler: a distributed cron that records the outcome of every due time
+// (a time at which a job's schedule fires).
 //
-// It owns what jobs mean: the checks and conversions between its operations and what is stored
-// (internal/table), the leader's loop that decides due times and gives runs out (lead.go), what a
-// node does itself (dispatch.go), and the doors of workers (worker.go). Due times are computed by
-// internal/schedule, logs of runs are kept by internal/runlog.
+// The package validates requests and converts them to the commands of internal/table, whose documentation
+// defines the terms holder, lane and part. The leader starts due jobs and dispatches their runs
+// (scheduler.go). Nodes execute HTTP requests, messages and commands (executor.go), and external workers
+// poll for their runs (worker.go). Package internal/schedule computes due times, and internal/runlog
+// stores the logs of runs.
 //
-// A due time is written down before anything is done for it. So a run may be done twice when its
-// worker gets lost, as the job says with on_lost, but no due time is lost or decided twice.
+// A run is committed before it is executed, so no due time is lost or decided twice. A run may still
+// execute twice if its holder is lost and the job's on_lost policy allows a retry.
 //
-// A Service is safe for concurrent use. The composition imports it.
+// A Service is safe for concurrent use. Package server wires it to the other services.
 package scheduling
 
 import (
@@ -44,7 +46,7 @@ import (
 	"nekoq/services/watch"
 )
 
-// Areas is what jobs need to know of areas.
+// Areas gives the scheduler access to the areas in which jobs are defined.
 type Areas = table.Areas
 
 // Register declares the tables and commands of jobs.
@@ -52,48 +54,48 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 	table.Register(reg, areas, leases)
 }
 
-// Message is what a job or an alarm publishes.
+// Message is a message that a job or an alarm publishes.
 type Message struct {
 	Topic, Key string
-	ID         string // a repetition has the same one
+	ID         string // the same for every retry, for deduplication
 	Headers    map[string]string
 	Content    []byte
 }
 
-// Outside is what jobs reach through other services. Every member may be nil: that service is
-// off, and jobs that need it fail and say so.
+// Outside connects jobs to other services. A nil field means that the service is disabled, and runs that
+// need it fail with that reason.
 type Outside struct {
 	// Publish stores a message.
 	Publish func(ctx context.Context, m *Message) error
-	// Resolve gives the addresses, as host:port, of the healthy instances of a service.
+	// Resolve returns the addresses, as host:port, of the healthy instances of a service.
 	Resolve func(ctx context.Context, area, service string) ([]string, error)
 	// Hosts runs commands on enrolled hosts.
 	Hosts Hosts
 }
 
-// Deps are what a Service is wired to.
+// Deps holds the dependencies of a Service.
 type Deps struct {
 	Replica replica.Replica
 	Events  watch.Source
 	Leases  *lease.Service
-	Folder  string          // for logs of runs
+	Folder  string          // run logs are stored in its subdirectory "jobs"
 	Disk    *disk.Account   // nil has no limit
 	Nodes   operation.Nodes // the other nodes; nil for none
-	Members func() []string // ids of all nodes; nil for this one alone
+	Members func() []string // returns the IDs of all nodes; nil for a single node
 	Outside Outside
 	// AreaExists lets a dry run check areas; nil accepts all.
 	AreaExists func(r state.Reader, area string) bool
-	Auth       auth.Authorizer // for rights that depend on what is stored; nil allows all
+	Auth       auth.Authorizer // checks permissions that depend on stored data; nil allows all
 	Owners     owner.Checker
-	Keys       *seal.Keyring // that seal the secrets of jobs and alarms; nil has none
-	// Outgoing says which addresses requests may go to; nil has the usual rules.
+	Keys       *seal.Keyring // encrypts the secrets of jobs and alarms; nil is an empty keyring
+	// Outgoing restricts the addresses of outbound requests; nil applies the default rules.
 	Outgoing *outgoing.Guard
-	Clock    clock.Clock           // nil is the system's
+	Clock    clock.Clock           // nil uses the system clock
 	Logger   *slog.Logger          // nil discards
-	Metrics  prometheus.Registerer // nil is none
+	Metrics  prometheus.Registerer // nil registers no metrics
 }
 
-// Service is the jobs of one node.
+// Service is the job scheduler of one node.
 type Service struct {
 	replica   replica.Replica
 	events    watch.Source
@@ -113,31 +115,30 @@ type Service struct {
 	logs      *runlog.Store
 	alerts    engine.Engine
 
-	schedules   cache[scheduleKey, *schedule.Schedule]
-	definitions cache[scheduleKey, *definition]
+	schedules   cache[versionKey, *schedule.Schedule]
+	definitions cache[versionKey, *definition]
 	largeRuns   *semaphore.Weighted // bytes; see largeRunBytes
 	largeInputs sync.Mutex          // see renderForWorker
-	settler     settler
-	heard       heard
+	batcher     resultBatcher
+	renewals    leaseRenewals
 	deliveries  deliveryCounter
 	overview    overviewCache
 	blocked     blockedCache
 	metrics     metrics
 
-	resting resting
-	leaving context.Context // ended: this node takes no new runs
-	leave   context.CancelFunc
-	ended   context.Context // ends the work of this node
-	end     context.CancelFunc
-	running sync.WaitGroup
-	serving sync.WaitGroup // what this node does itself; it needs the others
+	maintenance maintenanceState
+	draining    context.Context // done once this node accepts no new runs
+	startDrain  context.CancelFunc
+	stopped     context.Context // done once all work must stop
+	stop        context.CancelFunc
+	running     sync.WaitGroup
+	serving     sync.WaitGroup // tracks serveNode, which needs the goroutines in running
 }
 
-// New makes the service and hangs its loops on the leadership. It is called before the replica
-// starts.
+// New creates the service, starts its goroutines and registers its leader loops. Call it before the replica starts.
 func New(d Deps, cfg Config) (*Service, error) {
-	if bad := cfg.Validate(); len(bad) > 0 {
-		return nil, errors.Join(bad...)
+	if problems := cfg.Validate(); len(problems) > 0 {
+		return nil, errors.Join(problems...)
 	}
 	s := &Service{replica: d.Replica, events: d.Events, leases: d.Leases, nodes: d.Nodes, members: d.Members, outside: d.Outside, hasArea: d.AreaExists, owners: d.Owners, keys: d.Keys, clock: d.Clock, log: d.Logger}
 	s.transport, s.singleUse = newTransport(d.Outgoing, 1000), newTransport(d.Outgoing, -1)
@@ -146,8 +147,8 @@ func New(d Deps, cfg Config) (*Service, error) {
 	}
 	s.cfg.Store(&cfg)
 	s.largeRuns = semaphore.NewWeighted(largeRunBytes)
-	s.schedules.most = 20_000
-	s.definitions.most, s.definitions.weight = 24<<20, func(d *definition) int { return d.bytes }
+	s.schedules.maxWeight = 20_000
+	s.definitions.maxWeight, s.definitions.weight = 24<<20, func(d *definition) int { return d.bytes }
 	if s.keys == nil {
 		s.keys = seal.NewKeyring()
 	}
@@ -167,42 +168,41 @@ func New(d Deps, cfg Config) (*Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.ended, s.end = context.WithCancel(context.Background())
-	s.leaving, s.leave = context.WithCancel(s.ended)
+	s.stopped, s.stop = context.WithCancel(context.Background())
+	s.draining, s.startDrain = context.WithCancel(s.stopped)
 	s.initMetrics(d.Metrics)
-	s.settler.init(s)
+	s.batcher.init(s)
 	s.replica.OnLeader("jobs", s.runScheduler)
 	s.replica.OnLeader("job alerts", s.runAlerts)
-	s.serving.Go(func() { s.serveNode(replica.AsNode(s.ended, "jobs")) })
+	s.serving.Go(func() { s.serveNode(replica.AsNode(s.stopped, "jobs")) })
 	return s, nil
 }
 
-// SetConfig takes other settings over while the service runs. Only those with the tag live may
-// differ from the present ones.
+// SetConfig replaces the settings at run time. Only fields tagged "live" may differ from the current ones.
 func (s *Service) SetConfig(cfg Config) { s.cfg.Store(&cfg) }
 
-// Drain lets this node end what it does, for half of the time that there is, and ends the waiting
-// of workers. What is not done by then is done by other nodes.
+// Drain shuts the service down. Active runs get drainTimeout to finish, but at most half the time until
+// ctx's deadline; the rest are left to other nodes. Pending polls of workers then return.
 func (s *Service) Drain(ctx context.Context) error {
-	patience := drainTime
+	timeout := drainTimeout
 	if deadline, bounded := ctx.Deadline(); bounded {
-		patience = min(patience, time.Until(deadline)/2)
+		timeout = min(timeout, time.Until(deadline)/2)
 	}
-	s.leave()
-	last := time.AfterFunc(patience, s.end)
-	defer last.Stop()
+	s.startDrain()
+	timer := time.AfterFunc(timeout, s.stop)
+	defer timer.Stop()
 	s.serving.Wait()
-	s.end()
+	s.stop()
 	s.running.Wait()
 	s.transport.CloseIdleConnections()
 	s.singleUse.CloseIdleConnections()
 	return s.logs.Close()
 }
 
-// drainTime is for runs that are under way when the node stops.
-const drainTime = 5 * time.Second
+// drainTimeout is how long a stopping node waits for its active runs.
+const drainTimeout = 5 * time.Second
 
-// Operations gives what jobs can do, for the doors.
+// Operations returns the operations for the listeners to serve.
 func (s *Service) Operations() []*operation.Operation {
 	return []*operation.Operation{
 		api.SetJob.Do(s.SetJob), api.GetJob.Do(s.GetJob), api.ListJobs.Do(s.ListJobs), api.DeleteJob.Do(s.DeleteJob), api.Apply.Do(s.Apply).BodyUpTo(16 << 20),
@@ -218,13 +218,13 @@ func (s *Service) Operations() []*operation.Operation {
 	}
 }
 
-// view gives a read view, linearizable unless stale is asked for.
+// view returns a read view, which is linearizable unless stale is set. The caller must release it.
 func (s *Service) view(ctx context.Context, stale bool) (*state.View, error) {
 	view, _, err := s.replica.View(ctx, replica.ConsistencyOf(stale))
 	return view, err
 }
 
-// withView calls fn with this node's own state.
+// withView calls fn with a view of this node's possibly stale state.
 func (s *Service) withView(ctx context.Context, fn func(v *state.View) error) error {
 	view, err := s.view(ctx, true)
 	if err != nil {

@@ -13,44 +13,44 @@ import (
 	"nekoq/services/replica"
 )
 
-// settler brings the results of this node and its workers into the log, many with one command.
-type settler struct {
+// resultBatcher combines the results from this node and its workers into as few commands as possible.
+type resultBatcher struct {
 	s       *Service
 	mu      sync.Mutex
-	waiting []*results
+	waiting []*pendingResults
 	wake    chan struct{}
 }
 
-// results are those that came together.
-type results struct {
-	items   []table.Ending
-	answers []byte // such as table.Accepted
-	err     error
-	done    chan struct{}
+// pendingResults holds the results of one caller. done is closed once statuses or err is set.
+type pendingResults struct {
+	items    []table.Ending
+	statuses []byte // such as table.Accepted
+	err      error
+	done     chan struct{}
 }
 
-var errStops = errs.New(errs.ShuttingDown, "this node is shutting down; report to another node")
+var errReportElsewhere = errs.New(errs.ShuttingDown, "this node is shutting down; report to another node")
 
-// settlePause is the least time between two commands while there is much to say.
-const settlePause = 10 * time.Millisecond
+// resultBatchDelay is the pause between commands under load, which lets batches grow.
+const resultBatchDelay = 10 * time.Millisecond
 
-func (t *settler) init(s *Service) {
-	t.s, t.wake = s, make(chan struct{}, 1)
-	s.running.Go(t.run)
+func (b *resultBatcher) init(s *Service) {
+	b.s, b.wake = s, make(chan struct{}, 1)
+	s.running.Go(b.run)
 }
 
-// settle gives for each result what becomes of it.
-func (s *Service) settle(ctx context.Context, items []table.Ending) ([]byte, error) {
-	var answers []byte
+// submitResults commits the results of attempts, and returns a status such as table.Accepted for each.
+func (s *Service) submitResults(ctx context.Context, items []table.Ending) ([]byte, error) {
+	var statuses []byte
 	for len(items) > 0 {
-		part := items[:min(len(items), table.MaxEnd)]
-		items = items[len(part):]
-		r := &results{items: part, done: make(chan struct{})}
-		s.settler.mu.Lock()
-		s.settler.waiting = append(s.settler.waiting, r)
-		s.settler.mu.Unlock()
+		chunk := items[:min(len(items), table.MaxEnd)]
+		items = items[len(chunk):]
+		r := &pendingResults{items: chunk, done: make(chan struct{})}
+		s.batcher.mu.Lock()
+		s.batcher.waiting = append(s.batcher.waiting, r)
+		s.batcher.mu.Unlock()
 		select {
-		case s.settler.wake <- struct{}{}:
+		case s.batcher.wake <- struct{}{}:
 		default:
 		}
 
@@ -58,85 +58,85 @@ func (s *Service) settle(ctx context.Context, items []table.Ending) ([]byte, err
 		case <-r.done:
 		case <-ctx.Done():
 			return nil, ctx.Err()
-		case <-s.ended.Done():
-			return nil, errStops
+		case <-s.stopped.Done():
+			return nil, errReportElsewhere
 		}
 		if r.err != nil {
 			return nil, r.err
 		}
-		answers = append(answers, r.answers...)
+		statuses = append(statuses, r.statuses...)
 	}
-	return answers, nil
+	return statuses, nil
 }
 
-func (t *settler) run() {
+func (b *resultBatcher) run() {
 	for {
 		select {
-		case <-t.wake:
-		case <-t.s.ended.Done():
+		case <-b.wake:
+		case <-b.s.stopped.Done():
 			return
 		}
 		for {
-			batch := t.take()
+			batch := b.nextBatch()
 			if len(batch) == 0 {
 				break
 			}
-			t.propose(batch)
+			b.propose(batch)
 			if len(batch) > 1 {
-				time.Sleep(settlePause)
+				time.Sleep(resultBatchDelay)
 			}
 		}
 	}
 }
 
-// take takes what fits into one command.
-func (t *settler) take() (batch []*results) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+// nextBatch dequeues as many results as fit into one command.
+func (b *resultBatcher) nextBatch() (batch []*pendingResults) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	items := 0
-	for len(t.waiting) > 0 && (items == 0 || items+len(t.waiting[0].items) <= table.MaxEnd) {
-		items += len(t.waiting[0].items)
-		batch = append(batch, t.waiting[0])
-		t.waiting = t.waiting[1:]
+	for len(b.waiting) > 0 && (items == 0 || items+len(b.waiting[0].items) <= table.MaxEnd) {
+		items += len(b.waiting[0].items)
+		batch = append(batch, b.waiting[0])
+		b.waiting = b.waiting[1:]
 	}
 	return batch
 }
 
-func (t *settler) propose(batch []*results) {
+func (b *resultBatcher) propose(batch []*pendingResults) {
 	var items []table.Ending
 	for _, r := range batch {
 		items = append(items, r.items...)
 	}
-	answers, err := t.submit(items)
+	statuses, err := b.submit(items)
 
 	for _, r := range batch {
 		if r.err = err; err == nil {
-			r.answers, answers = answers[:len(r.items)], answers[len(r.items):]
+			r.statuses, statuses = statuses[:len(r.items)], statuses[len(r.items):]
 		}
 		close(r.done)
 	}
 }
 
-// submit stores results with as many commands as their budgets need.
-func (t *settler) submit(items []table.Ending) (answers []byte, err error) {
+// submit commits results. If a command runs out of budget, the remaining results go into another one.
+func (b *resultBatcher) submit(items []table.Ending) (statuses []byte, err error) {
 	for len(items) > 0 {
 		ctx, stop := context.WithTimeout(replica.AsNode(context.Background(), "jobs"), 10*time.Second)
-		res, err := replica.Submit(ctx, t.s.replica, table.KindEnd, record.Encode(&table.End{Items: items}))
+		res, err := replica.Submit(ctx, b.s.replica, table.KindEnd, record.Encode(&table.End{Items: items}))
 		stop()
 		if err != nil {
 			return nil, err
 		}
 
 		done := len(res.Data)
-		t.s.metrics.countResults(items[:done], res.Data)
-		answers, items = append(answers, res.Data...), items[done:]
+		b.s.metrics.countResults(items[:done], res.Data)
+		statuses, items = append(statuses, res.Data...), items[done:]
 	}
-	return answers, nil
+	return statuses, nil
 }
 
-// refusal says why a result does not count, nil when it does.
-func refusal(run string, answer byte) *api.RefusedRun {
-	switch answer {
+// rejectionOf explains why a result with this status was rejected, or returns nil if it was accepted.
+func rejectionOf(run string, status byte) *api.RefusedRun {
+	switch status {
 	case table.Stale:
 		return &api.RefusedRun{Run: run, Code: string(errs.StaleToken), Message: "the token is outdated: the run was reassigned or has already ended"}
 	case table.Unknown:
@@ -145,8 +145,8 @@ func refusal(run string, answer byte) *api.RefusedRun {
 	return nil
 }
 
-// tail gives the end of an output, as a row keeps it.
-func tail(output string) string {
+// outputTail returns at most the last table.MaxOutput bytes of output as valid UTF-8, for storing in a row.
+func outputTail(output string) string {
 	output = strings.TrimSpace(output)
 	if len(output) > table.MaxOutput {
 		output = output[len(output)-table.MaxOutput:]

@@ -17,18 +17,18 @@ import (
 
 func readJobKey(key []byte) uint32 { return binary.BigEndian.Uint32(key) }
 
-// cache keeps what was made of rows that never change. It drops any entry when it is full.
+// cache holds values that are derived from immutable rows. When it is full, it evicts arbitrary entries.
 type cache[K comparable, V any] struct {
-	most   int         // of all weights
-	weight func(V) int // nil is 1 for each
+	maxWeight int         // limit on the total weight
+	weight    func(V) int // nil weighs each value as 1
 
-	// making lets one value be made at a time. Compiling a job can take tens of megabytes, and all
-	// shards of a run ask for it at once.
-	making sync.Mutex
+	// loadMu serializes loads. Compiling a job can take tens of megabytes, and all shards of a run
+	// request it at once.
+	loadMu sync.Mutex
 
-	mu   sync.Mutex
-	all  map[K]V
-	used int
+	mu      sync.Mutex
+	entries map[K]V
+	used    int
 }
 
 func (c *cache[K, V]) weigh(v V) int {
@@ -41,51 +41,51 @@ func (c *cache[K, V]) weigh(v V) int {
 func (c *cache[K, V]) find(k K) (V, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	v, ok := c.all[k]
+	v, ok := c.entries[k]
 	return v, ok
 }
 
-func (c *cache[K, V]) get(k K, make func() (V, error)) (V, error) {
+func (c *cache[K, V]) get(k K, load func() (V, error)) (V, error) {
 	if v, ok := c.find(k); ok {
 		return v, nil
 	}
 
-	c.making.Lock()
-	defer c.making.Unlock()
+	c.loadMu.Lock()
+	defer c.loadMu.Unlock()
 	if v, ok := c.find(k); ok {
 		return v, nil
 	}
 
-	v, err := make()
+	v, err := load()
 	if err != nil {
 		return v, err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.all == nil {
-		c.all = map[K]V{}
+	if c.entries == nil {
+		c.entries = map[K]V{}
 	}
 
 	c.used += c.weigh(v)
-	for key, old := range c.all {
-		if c.used <= c.most {
+	for key, old := range c.entries {
+		if c.used <= c.maxWeight {
 			break
 		}
 		c.used -= c.weigh(old)
-		delete(c.all, key)
+		delete(c.entries, key)
 	}
-	c.all[k] = v
+	c.entries[k] = v
 	return v, nil
 }
 
-// scheduleKey names a schedule that was parsed.
-type scheduleKey struct {
+// versionKey identifies a version of a job in a cache.
+type versionKey struct {
 	job     uint32
 	version uint64
 }
 
-// schedulesOf gives the schedules of a job's versions. One that can't be read any more counts as
-// none, and is logged: the job then waits for somebody to mend it.
+// schedulesOf returns a function that returns the schedule of each version of a job, or nil if it has
+// none. An unreadable schedule is logged and treated as none, so the job is not due until it is fixed.
 func (s *Service) schedulesOf(v *state.View, job uint32, head *table.Head) func(version uint64) *schedule.Schedule {
 	return func(version uint64) *schedule.Schedule {
 		parse := func() (*schedule.Schedule, error) {
@@ -100,14 +100,14 @@ func (s *Service) schedulesOf(v *state.View, job uint32, head *table.Head) func(
 			return readSchedule(v, stored, head.Area, head.Name, timeOf(head.Created))
 		}
 
-		if len(head.Rules.Calendars) > 0 { // their days may change
-			made, err := parse()
+		if len(head.Rules.Calendars) > 0 { // not cached, because calendars can change
+			parsed, err := parse()
 			s.logBadSchedule(head, version, err)
-			return made
+			return parsed
 		}
-		made, err := s.schedules.get(scheduleKey{job, version}, parse)
+		parsed, err := s.schedules.get(versionKey{job, version}, parse)
 		s.logBadSchedule(head, version, err)
-		return made
+		return parsed
 	}
 }
 
@@ -117,32 +117,32 @@ func (s *Service) logBadSchedule(head *table.Head, version uint64, err error) {
 	}
 }
 
-// readSchedule parses a schedule as it is stored; none gives nil.
+// readSchedule parses a stored schedule. It returns nil if stored is empty.
 func readSchedule(r state.Reader, stored []byte, area, job string, created time.Time) (*schedule.Schedule, error) {
 	if len(stored) == 0 {
 		return nil, nil
 	}
-	var said api.Schedule
-	if err := json.Unmarshal(stored, &said); err != nil {
+	var input api.Schedule
+	if err := json.Unmarshal(stored, &input); err != nil {
 		return nil, errs.Damaged("the schedule of a job", "%s", err)
 	}
-	return parseSchedule(r, &said, area, job, created)
+	return parseSchedule(r, &input, area, job, created)
 }
 
-// parseSchedule makes a schedule of what people said. Calendars are read from the state.
-func parseSchedule(r state.Reader, said *api.Schedule, area, job string, created time.Time) (*schedule.Schedule, error) {
+// parseSchedule compiles a schedule from its API form, with its calendars read from the state.
+func parseSchedule(r state.Reader, input *api.Schedule, area, job string, created time.Time) (*schedule.Schedule, error) {
 	spec := schedule.Spec{
-		Cron: said.Cron, Every: time.Duration(said.Every), Anchor: created, At: said.At, AfterEnd: time.Duration(said.AfterEnd), Zone: said.Zone,
-		Start: said.Start, End: said.End, Jitter: time.Duration(said.Jitter), Seed: area + "/" + job,
+		Cron: input.Cron, Every: time.Duration(input.Every), Anchor: created, At: input.At, AfterEnd: time.Duration(input.AfterEnd), Zone: input.Zone,
+		Start: input.Start, End: input.End, Jitter: time.Duration(input.Jitter), Seed: area + "/" + job,
 	}
-	if !said.Start.IsZero() {
-		spec.Anchor = said.Start
+	if !input.Start.IsZero() {
+		spec.Anchor = input.Start
 	}
 	var err error
-	if spec.Exclude, err = readCalendars(r, "exclude", said.Exclude); err != nil {
+	if spec.Exclude, err = readCalendars(r, "exclude", input.Exclude); err != nil {
 		return nil, err
 	}
-	if spec.Include, err = readCalendars(r, "include", said.Include); err != nil {
+	if spec.Include, err = readCalendars(r, "include", input.Include); err != nil {
 		return nil, err
 	}
 	return schedule.Parse(spec)
@@ -169,66 +169,67 @@ func readCalendars(r state.Reader, field string, names []string) (days []schedul
 	return days, nil
 }
 
-// Preview tells when a schedule is due.
-func (s *Service) Preview(ctx context.Context, r *api.PreviewRequest) (*api.Preview, error) {
+// Preview returns the next due times of a schedule or a stored job, and a description in words.
+func (s *Service) Preview(ctx context.Context, req *api.PreviewRequest) (*api.Preview, error) {
 	view, err := s.view(ctx, true)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
 
-	count := r.Count
+	count := req.Count
 	if count == 0 {
 		count = 10
 	}
 	if count < 0 || count > api.MaxPreview {
-		return nil, errs.Invalid("count", r.Count, "1 to "+strconv.Itoa(api.MaxPreview))
+		return nil, errs.Invalid("count", req.Count, "1 to "+strconv.Itoa(api.MaxPreview))
 	}
-	area, created := api.AreaOf(r.Area), s.clock.Now()
-	said := r.Schedule
-	if job, ok := table.FindJob(view, area, r.Job); ok {
+	area, created := api.AreaOf(req.Area), s.clock.Now()
+	input := req.Schedule
+	if job, ok := table.FindJob(view, area, req.Job); ok {
 		head, _, _, err := table.ReadJob(view, job)
 		if err != nil {
 			return nil, err
 		}
 		created = timeOf(head.Created)
-		if said == nil && len(head.Rules.Schedule) > 0 {
-			said = new(api.Schedule)
-			if err := json.Unmarshal(head.Rules.Schedule, said); err != nil {
+		if input == nil && len(head.Rules.Schedule) > 0 {
+			input = new(api.Schedule)
+			if err := json.Unmarshal(head.Rules.Schedule, input); err != nil {
 				return nil, errs.Damaged("the schedule of a job", "%s", err)
 			}
 		}
 	}
-	if _, there := table.FindJob(view, area, r.Job); said == nil && r.Job != "" && !there {
-		return nil, errs.New(errs.NotFound, "job \"%s/%s\" not found", area, r.Job).With(errs.Detail{Field: "job", Value: r.Job})
+	if _, exists := table.FindJob(view, area, req.Job); input == nil && req.Job != "" && !exists {
+		return nil, errs.New(errs.NotFound, "job \"%s/%s\" not found", area, req.Job).With(errs.Detail{Field: "job", Value: req.Job})
 	}
-	if said == nil {
+	if input == nil {
 		return nil, errs.New(errs.InvalidArgument, "schedule: specify a schedule, or a job that has one").With(errs.Detail{Field: "schedule"})
 	}
 
-	parsed, err := parseSchedule(view, said, area, r.Job, created)
+	parsed, err := parseSchedule(view, input, area, req.Job, created)
 	if err != nil {
 		return nil, err
 	}
-	from := r.From
+	from := req.From
 	if from.IsZero() {
 		from = s.clock.Now()
 	}
-	preview := &api.Preview{Times: timesFrom(parsed, said, from, time.Time{}, count), Words: parsed.Describe(r.Lang)}
+	preview := &api.Preview{Times: dueTimesBetween(parsed, input, from, time.Time{}, count), Words: parsed.Describe(req.Lang)}
 	return preview, nil
 }
 
-// timesFrom gives due times after one and before another, in the zone of the schedule.
-func timesFrom(parsed *schedule.Schedule, said *api.Schedule, after, before time.Time, most int) []api.DueTime {
-	zone, err := time.LoadLocation(said.Zone)
+// dueTimesBetween returns up to limit due times strictly between after and before, in the schedule's time
+// zone. A zero before means no upper bound.
+func dueTimesBetween(parsed *schedule.Schedule, input *api.Schedule, after, before time.Time, limit int) []api.DueTime {
+	zone, err := time.LoadLocation(input.Zone)
 	if err != nil {
 		zone = time.UTC
 	}
-	if said.AfterEnd != 0 {
-		most = min(most, 1) // the others depend on how long it runs
+	if input.AfterEnd != 0 {
+		limit = min(limit, 1) // later times depend on the duration of the runs
 	}
 	times := []api.DueTime{}
-	for len(times) < most {
+	for len(times) < limit {
 		next, ok := parsed.Next(after)
 		if !ok || !before.IsZero() && !next.At.Before(before) {
 			break

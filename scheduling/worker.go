@@ -18,23 +18,23 @@ import (
 	"nekoq/services/watch"
 )
 
-// RegisterWorker makes a worker known.
-func (s *Service) RegisterWorker(ctx context.Context, r *api.RegisterRequest) (*api.Registered, error) {
-	area, slots, weight := api.AreaOf(r.Area), cmp.Or(r.Slots, 1), cmp.Or(r.Weight, 1)
-	if len(r.Queues) == 0 || len(r.Queues) > 32 {
-		return nil, errs.Invalid("queues", len(r.Queues), "1 to 32")
+// RegisterWorker registers an external worker for its queues, and grants it a lease.
+func (s *Service) RegisterWorker(ctx context.Context, req *api.RegisterRequest) (*api.Registered, error) {
+	area, slots, weight := api.AreaOf(req.Area), cmp.Or(req.Slots, 1), cmp.Or(req.Weight, 1)
+	if len(req.Queues) == 0 || len(req.Queues) > 32 {
+		return nil, errs.Invalid("queues", len(req.Queues), "1 to 32")
 	}
 	if slots < 1 || slots > 10_000 {
-		return nil, errs.Invalid("slots", r.Slots, "1 to 10000")
+		return nil, errs.Invalid("slots", req.Slots, "1 to 10000")
 	}
 	if weight < 1 || weight > 1000 {
-		return nil, errs.Invalid("weight", r.Weight, "1 to 1000")
+		return nil, errs.Invalid("weight", req.Weight, "1 to 1000")
 	}
-	if len(r.Name) > api.MaxName || len(r.Labels) > api.MaxLabels {
-		return nil, errs.Invalid("name", r.Name, "at most 128 bytes, and at most 32 labels")
+	if len(req.Name) > api.MaxName || len(req.Labels) > api.MaxLabels {
+		return nil, errs.Invalid("name", req.Name, "at most 128 bytes, and at most 32 labels")
 	}
-	h := table.Holder{Name: r.Name, Area: area, Slots: uint64(slots), Weight: uint64(weight), Labels: r.Labels}
-	for _, queue := range r.Queues {
+	h := table.Holder{Name: req.Name, Area: area, Slots: uint64(slots), Weight: uint64(weight), Labels: req.Labels}
+	for _, queue := range req.Queues {
 		if err := api.CheckName("queues", queue); err != nil {
 			return nil, err
 		}
@@ -42,7 +42,7 @@ func (s *Service) RegisterWorker(ctx context.Context, r *api.RegisterRequest) (*
 	}
 	h.Lanes = sortedUnique(h.Lanes)
 	if h.Name == "" {
-		h.Name = "worker for " + r.Queues[0]
+		h.Name = "worker for " + req.Queues[0]
 	}
 
 	lease := s.cfg.Load().WorkerLease
@@ -53,7 +53,7 @@ func (s *Service) RegisterWorker(ctx context.Context, r *api.RegisterRequest) (*
 	return &api.Registered{Worker: api.FormatWorker(joined.Holder, area), Lease: operation.Duration(lease), TraceContext: s.storesTraces(ctx)}, nil
 }
 
-// findWorker gives the number of the worker that has this id, with its area.
+// findWorker resolves a worker ID to its holder ID. The area in the worker ID must match the registration.
 func (s *Service) findWorker(ctx context.Context, id string) (uint64, error) {
 	number, area := api.SplitWorker(id)
 	worker, err := strconv.ParseUint(number, 10, 63)
@@ -61,7 +61,7 @@ func (s *Service) findWorker(ctx context.Context, id string) (uint64, error) {
 		return 0, errs.Invalid("worker", id, "the worker ID returned at registration")
 	}
 
-	// It may have registered at another node a moment ago.
+	// Fall back to a linearizable read, because the worker may just have registered through another node.
 	for _, stale := range []bool{true, false} {
 		view, err := s.view(ctx, stale)
 		if err != nil {
@@ -73,16 +73,16 @@ func (s *Service) findWorker(ctx context.Context, id string) (uint64, error) {
 			return worker, nil
 		}
 	}
-	return 0, unknownWorker(id)
+	return 0, errUnknownWorker(id)
 }
 
-func unknownWorker(id string) error {
+func errUnknownWorker(id string) error {
 	return errs.New(errs.LeaseNotFound, "worker: %s is unknown or its lease expired, and its runs are reassigned; register again", id).With(errs.Detail{Field: "worker", Value: id})
 }
 
-// Leave has a worker go.
-func (s *Service) Leave(ctx context.Context, r *api.WorkerRequest) (*api.Deleted, error) {
-	id, err := s.findWorker(ctx, r.Worker)
+// Leave deregisters a worker by revoking its lease.
+func (s *Service) Leave(ctx context.Context, req *api.WorkerRequest) (*api.Deleted, error) {
+	id, err := s.findWorker(ctx, req.Worker)
 	if err != nil {
 		return nil, err
 	}
@@ -90,23 +90,24 @@ func (s *Service) Leave(ctx context.Context, r *api.WorkerRequest) (*api.Deleted
 	return &api.Deleted{Revision: revision}, err
 }
 
-// heard remembers when this node last kept the lease of a worker, so that a busy one does not
-// ask the cluster with each poll.
-type heard struct {
+// leaseRenewals records when this node last renewed each worker's lease, so that a busy worker does not
+// cause a renewal with every poll.
+type leaseRenewals struct {
 	mu sync.Mutex
 	at map[uint64]time.Time
 }
 
-// keep renews the lease of a worker if that is not known to have happened just now.
-func (s *Service) keep(ctx context.Context, id uint64, text string) error {
+// renewWorkerLease renews a worker's lease. If this node did so recently, it only checks that the worker
+// is still registered.
+func (s *Service) renewWorkerLease(ctx context.Context, id uint64, workerID string) error {
 	now := s.clock.Now()
-	s.heard.mu.Lock()
-	last, known := s.heard.at[id]
-	s.heard.mu.Unlock()
+	s.renewals.mu.Lock()
+	last, known := s.renewals.at[id]
+	s.renewals.mu.Unlock()
 	if known && now.Sub(last).Abs() < s.cfg.Load().WorkerLease/15 {
 		return s.withView(ctx, func(v *state.View) error {
 			if h := table.GetHolder(v, id); h == nil || h.Gone {
-				return unknownWorker(text)
+				return errUnknownWorker(workerID)
 			}
 			return nil
 		})
@@ -114,91 +115,92 @@ func (s *Service) keep(ctx context.Context, id uint64, text string) error {
 
 	if _, err := s.leases.KeepAlive(ctx, id); err != nil {
 		if errs.Has(err, errs.LeaseNotFound) {
-			return unknownWorker(text)
+			return errUnknownWorker(workerID)
 		}
 		return err
 	}
-	s.heard.mu.Lock()
-	defer s.heard.mu.Unlock()
-	if len(s.heard.at) > 10_000 || s.heard.at == nil {
-		s.heard.at = map[uint64]time.Time{}
+	s.renewals.mu.Lock()
+	defer s.renewals.mu.Unlock()
+	if len(s.renewals.at) > 10_000 || s.renewals.at == nil {
+		s.renewals.at = map[uint64]time.Time{}
 	}
-	s.heard.at[id] = now
+	s.renewals.at[id] = now
 	return nil
 }
 
-// Poll is the one call of a worker.
-func (s *Service) Poll(ctx context.Context, r *api.PollRequest) (*api.Polled, error) {
-	id, err := s.findWorker(ctx, r.Worker)
+// Poll renews a worker's lease, records the results, progress and logs that it reports, and waits for
+// runs to start or cancel.
+func (s *Service) Poll(ctx context.Context, req *api.PollRequest) (*api.Polled, error) {
+	id, err := s.findWorker(ctx, req.Worker)
 	if err != nil {
 		return nil, err
 	}
-	if most := s.cfg.Load().MaxWait; r.Wait < 0 || time.Duration(r.Wait) > most {
-		return nil, errs.Invalid("wait", r.Wait, "at most scheduling.max_wait = "+most.String())
+	if maxWait := s.cfg.Load().MaxWait; req.Wait < 0 || time.Duration(req.Wait) > maxWait {
+		return nil, errs.Invalid("wait", req.Wait, "at most scheduling.max_wait = "+maxWait.String())
 	}
-	if len(r.Running) > 10_000 || len(r.Done) > api.MaxReport || len(r.Log) > api.MaxReport {
+	if len(req.Running) > 10_000 || len(req.Done) > api.MaxReport || len(req.Log) > api.MaxReport {
 		return nil, errs.New(errs.TooManyOps, "done, log: at most %d entries per request", api.MaxReport)
 	}
-	news := watch.Follow(s.events, watch.Filter{Topic: table.TopicHeld, Start: uint64Key(id)}, 1)
-	defer news.Close()
-	if err := s.keep(ctx, id, r.Worker); err != nil {
+	updates := watch.Follow(s.events, watch.Filter{Topic: table.TopicHeld, Start: uint64Key(id)}, 1)
+	defer updates.Close()
+	if err := s.renewWorkerLease(ctx, id, req.Worker); err != nil {
 		return nil, err
 	}
-	if r.Leaving {
+	if req.Leaving {
 		if err := s.retire(ctx, id); err != nil {
 			return nil, err
 		}
 	}
-	answer := &api.Polled{}
-	if err := s.takeReport(ctx, r, answer); err != nil {
+	resp := &api.Polled{}
+	if err := s.processReport(ctx, req, resp); err != nil {
 		return nil, err
 	}
 
-	if r.ReportOnly {
-		return answer, nil
+	if req.ReportOnly {
+		return resp, nil
 	}
 
-	return s.awaitRuns(ctx, id, r, news, answer)
+	return s.awaitRuns(ctx, id, req, updates, resp)
 }
 
-// awaitRuns adds the worker's new and cancelled runs to answer, and waits up to r.Wait for the first.
-func (s *Service) awaitRuns(ctx context.Context, id uint64, r *api.PollRequest, news *watch.Follower, answer *api.Polled) (*api.Polled, error) {
-	has := map[string]uint64{}
-	for _, run := range r.Running {
-		has[run.Run] = run.Token
+// awaitRuns adds the worker's new and cancelled runs to resp, and waits up to req.Wait for the first.
+func (s *Service) awaitRuns(ctx context.Context, id uint64, req *api.PollRequest, updates *watch.Follower, resp *api.Polled) (*api.Polled, error) {
+	running := map[string]uint64{}
+	for _, run := range req.Running {
+		running[run.Run] = run.Token
 	}
 
-	waiting, stop := longpoll.WithWait(ctx, time.Duration(r.Wait))
+	waiting, stop := longpoll.WithWait(ctx, time.Duration(req.Wait))
 	defer stop()
-	defer context.AfterFunc(s.ended, stop)()
+	defer context.AfterFunc(s.stopped, stop)()
 
 	polled, err := longpoll.Until(waiting, func(ctx context.Context) (_ *api.Polled, _ longpoll.Wait, err error) {
-		out := &workerResponse{Polled: answer, traced: r.TraceContext}
-		if err := s.newsOf(id, r.Worker, has, true, out); err != nil {
+		out := &workerResponse{Polled: resp, traced: req.TraceContext}
+		if err := s.reconcileWorker(id, req.Worker, running, true, out); err != nil {
 			return nil, nil, err
 		}
 		if err := s.failUndeliverable(ctx, out); err != nil {
 			return nil, nil, err
 		}
-		if answer.Runs, err = s.limitRedelivery(ctx, id, answer.Runs); err != nil {
+		if resp.Runs, err = s.limitRedelivery(ctx, id, resp.Runs); err != nil {
 			return nil, nil, err
 		}
 
 		switch {
-		case len(answer.Runs)+len(answer.Cancel)+len(answer.Refused) > 0:
-			return answer, nil, nil
+		case len(resp.Runs)+len(resp.Cancel)+len(resp.Refused) > 0:
+			return resp, nil, nil
 		case len(out.deferred) > 0:
-			return answer, longpoll.Again, nil
+			return resp, longpoll.Again, nil
 		}
-		return answer, longpoll.Event(news), nil
+		return resp, longpoll.Event(updates), nil
 	})
-	if polled != nil && (errs.Has(err, errs.DeadlineExceeded) || s.ended.Err() != nil) {
+	if polled != nil && (errs.Has(err, errs.DeadlineExceeded) || s.stopped.Err() != nil) {
 		return polled, nil // the worker must learn that its report was accepted
 	}
 	return polled, err
 }
 
-// retire has a holder get no new runs.
+// retire stops new assignments to a holder, which keeps its current runs.
 func (s *Service) retire(ctx context.Context, id uint64) error {
 	serves := false
 	err := s.withView(ctx, func(v *state.View) error {
@@ -212,25 +214,26 @@ func (s *Service) retire(ctx context.Context, id uint64) error {
 	return s.submit(ctx, table.KindRetire, &table.Retire{Holder: id})
 }
 
-// takeReport takes what a worker tells: logs first, so that they are there when a run has ended.
-func (s *Service) takeReport(ctx context.Context, r *api.PollRequest, answer *api.Polled) error {
-	if err := s.withView(ctx, func(v *state.View) error { return refuseForeignRuns(v, r) }); err != nil {
+// processReport records the logs, progress and results in a poll. Logs are written first, so that they
+// are complete when a run ends.
+func (s *Service) processReport(ctx context.Context, req *api.PollRequest, resp *api.Polled) error {
+	if err := s.withView(ctx, func(v *state.View) error { return rejectForeignRuns(v, req) }); err != nil {
 		return err
 	}
 
 	var ends []table.Ending
-	for i := range r.Done {
-		end, err := endingOf(&r.Done[i])
+	for i := range req.Done {
+		end, err := endingFromReport(&req.Done[i])
 		if err != nil {
 			return err
 		}
 		ends = append(ends, end)
 	}
-	for _, run := range r.Running {
+	for _, run := range req.Running {
 		if run.Progress == 0 {
 			continue
 		}
-		k, _, err := parseRun(run.Run)
+		k, _, err := parseRunID(run.Run)
 		if err != nil {
 			return err
 		}
@@ -243,8 +246,8 @@ func (s *Service) takeReport(ctx context.Context, r *api.PollRequest, answer *ap
 	}
 
 	// The log is written once the report is known to be valid.
-	for _, l := range r.Log {
-		k, _, err := parseRun(l.Run)
+	for _, l := range req.Log {
+		k, _, err := parseRunID(l.Run)
 		if err != nil {
 			return err
 		}
@@ -254,47 +257,47 @@ func (s *Service) takeReport(ctx context.Context, r *api.PollRequest, answer *ap
 	if len(ends) == 0 {
 		return nil
 	}
-	answers, err := s.settle(ctx, ends)
+	statuses, err := s.submitResults(ctx, ends)
 	if err != nil {
 		return err
 	}
-	for i := range r.Done {
-		if bad := refusal(r.Done[i].Run, answers[i]); bad != nil {
-			answer.Refused = append(answer.Refused, *bad)
+	for i := range req.Done {
+		if rejected := rejectionOf(req.Done[i].Run, statuses[i]); rejected != nil {
+			resp.Refused = append(resp.Refused, *rejected)
 		}
 	}
 	return nil
 }
 
-// refuseForeignRuns keeps a worker from reporting on runs of other areas, whose ids and tokens can be guessed.
-func refuseForeignRuns(v *state.View, r *api.PollRequest) (refusal error) {
-	_, area := api.SplitWorker(r.Worker)
+// rejectForeignRuns prevents a worker from reporting on runs of other areas, whose IDs and tokens can be guessed.
+func rejectForeignRuns(v *state.View, req *api.PollRequest) (denied error) {
+	_, area := api.SplitWorker(req.Worker)
 	check := func(run string) {
-		k, _, err := parseRun(run)
+		k, _, err := parseRunID(run)
 		if err != nil {
-			refusal = err
+			denied = err
 			return
 		}
-		if of, known := table.ReadArea(v, k.Job); known && of != area {
-			refusal = errs.New(errs.Forbidden, "run: %s is not in the worker's area, %s", run, area).With(errs.Detail{Field: "run", Value: run})
+		if jobArea, known := table.ReadArea(v, k.Job); known && jobArea != area {
+			denied = errs.New(errs.Forbidden, "run: %s is not in the worker's area, %s", run, area).With(errs.Detail{Field: "run", Value: run})
 		}
 	}
 
-	for _, text := range r.Log {
-		check(text.Run)
+	for _, line := range req.Log {
+		check(line.Run)
 	}
-	for _, done := range r.Done {
+	for _, done := range req.Done {
 		check(done.Run)
 	}
-	for _, running := range r.Running {
+	for _, running := range req.Running {
 		if running.Progress != 0 {
 			check(running.Run)
 		}
 	}
-	return refusal
+	return denied
 }
 
-// isNewProgress tells whether the row of a run lacks what its worker says.
+// isNewProgress reports whether percent differs from the stored progress of the attempt with this token.
 func (s *Service) isNewProgress(ctx context.Context, k table.RunKey, token uint64, percent int) (changed bool) {
 	_ = s.withView(ctx, func(v *state.View) error {
 		run, ok, err := table.ReadRun(v, k)
@@ -304,122 +307,124 @@ func (s *Service) isNewProgress(ctx context.Context, k table.RunKey, token uint6
 	return changed
 }
 
-// newsOf adds what a worker has to begin and to end. has are the tokens of the runs that it
-// does, as far as they are known; complete says that these are all.
-func (s *Service) newsOf(id uint64, text string, has map[string]uint64, complete bool, answer *workerResponse) error {
+// reconcileWorker compares a worker's assigned runs with running, and adds to resp the runs that the
+// worker must start or cancel. running maps the run IDs that the worker reported to their tokens;
+// complete means that it executes no others.
+func (s *Service) reconcileWorker(id uint64, workerID string, running map[string]uint64, complete bool, resp *workerResponse) error {
 	view, err := s.view(context.Background(), true)
 	if err != nil {
 		return err
 	}
 	defer view.Release()
 	if h := table.GetHolder(view, id); h == nil || h.Gone {
-		return unknownWorker(text)
+		return errUnknownWorker(workerID)
 	}
 
-	left := make(map[string]uint64, len(has))
-	for run, token := range has {
-		left[run] = token
+	unassigned := make(map[string]uint64, len(running))
+	for run, token := range running {
+		unassigned[run] = token
 	}
-	var bad error
+	var assignErr error
 	err = table.EachHeld(view, id, func(k table.RunKey, run *table.Run) bool {
-		name := formatRun(k, run.Shards > 0)
-		token, known := left[name]
-		delete(left, name)
+		name := formatRunID(k, run.Shards > 0)
+		token, known := unassigned[name]
+		delete(unassigned, name)
 		switch {
 		case run.Cancelled > 0:
 			if known || !complete {
-				answer.Cancel = append(answer.Cancel, name)
+				resp.Cancel = append(resp.Cancel, name)
 			}
 		case known && token != run.Token:
-			answer.Cancel = append(answer.Cancel, name)
+			resp.Cancel = append(resp.Cancel, name)
 		case !known:
-			bad = s.addAssignment(view, k, run, answer)
+			assignErr = s.addAssignment(view, k, run, resp)
 		}
-		return bad == nil
+		return assignErr == nil
 	})
-	for name := range left {
-		answer.Cancel = append(answer.Cancel, name)
+	for name := range unassigned {
+		resp.Cancel = append(resp.Cancel, name)
 	}
-	return cmp.Or(err, bad)
+	return cmp.Or(err, assignErr)
 }
 
-// Follow gives a worker its runs as they come.
-func (s *Service) Follow(ctx context.Context, r *api.WorkerRequest) (operation.Source[api.Polled], error) {
-	id, err := s.findWorker(ctx, r.Worker)
+// Follow streams assignments and cancellations to a worker.
+func (s *Service) Follow(ctx context.Context, req *api.WorkerRequest) (operation.Source[api.Polled], error) {
+	id, err := s.findWorker(ctx, req.Worker)
 	if err != nil {
 		return nil, err
 	}
-	return &followed{traced: r.TraceContext, s: s, id: id, text: r.Worker, news: watch.Follow(s.events, watch.Filter{Topic: table.TopicHeld, Start: uint64Key(id)}, 1024), all: true}, nil
+	return &workerStream{traced: req.TraceContext, s: s, id: id, workerID: req.Worker, updates: watch.Follow(s.events, watch.Filter{Topic: table.TopicHeld, Start: uint64Key(id)}, 1024), resync: true}, nil
 }
 
-// followed is a worker that gets its runs as a stream. At first, and after missed events, it gets all
-// that it has. The stream remembers no runs: the worker knows a repetition by its token.
-type followed struct {
-	s     *Service
-	id    uint64
-	text  string
-	news  *watch.Follower
-	all   bool           // events were missed: the rows tell
-	later []table.RunKey // runs that did not fit into the last response
+// workerStream is the source that Follow returns. At the start, and after missed events, it sends all
+// runs that are assigned to the worker. It does not track what it has sent: the worker detects duplicates
+// by their tokens.
+type workerStream struct {
+	s        *Service
+	id       uint64
+	workerID string
+	updates  *watch.Follower
+	resync   bool           // all assigned runs must be read from the state
+	deferred []table.RunKey // runs that did not fit into the last response
 
 	traced bool
 }
 
-// Next waits for runs to begin or to end.
-func (f *followed) Next(ctx context.Context) (*api.Polled, error) {
+// Next blocks until the worker has runs to start or cancel.
+func (ws *workerStream) Next(ctx context.Context) (*api.Polled, error) {
 	for {
-		answer := &workerResponse{Polled: &api.Polled{}, traced: f.traced}
-		if len(f.later) > 0 {
-			if err := f.read([]watch.Event{{Data: &table.Given{Runs: f.later}}}, answer); err != nil {
+		resp := &workerResponse{Polled: &api.Polled{}, traced: ws.traced}
+		if len(ws.deferred) > 0 {
+			if err := ws.applyEvents([]watch.Event{{Data: &table.Given{Runs: ws.deferred}}}, resp); err != nil {
 				return nil, err
 			}
-		} else if f.all {
-			f.all = false
-			if err := f.s.newsOf(f.id, f.text, nil, false, answer); err != nil {
+		} else if ws.resync {
+			ws.resync = false
+			if err := ws.s.reconcileWorker(ws.id, ws.workerID, nil, false, resp); err != nil {
 				return nil, err
 			}
 		} else {
-			events, missed, err := f.news.Next(ctx)
+			events, missed, err := ws.updates.Next(ctx)
 			if err != nil {
 				return nil, err
 			}
-			if f.all = missed; missed {
+			if ws.resync = missed; missed {
 				continue
 			}
-			if err := f.read(events, answer); err != nil {
+			if err := ws.applyEvents(events, resp); err != nil {
 				return nil, err
 			}
 		}
 
-		f.later = answer.deferred
-		if err := f.s.failUndeliverable(ctx, answer); err != nil {
+		ws.deferred = resp.deferred
+		if err := ws.s.failUndeliverable(ctx, resp); err != nil {
 			return nil, err
 		}
-		if len(answer.Runs)+len(answer.Cancel) > 0 {
-			return answer.Polled, nil
+		if len(resp.Runs)+len(resp.Cancel) > 0 {
+			return resp.Polled, nil
 		}
 	}
 }
 
-// read takes what events tell.
-func (f *followed) read(events []watch.Event, answer *workerResponse) error {
-	return f.s.withView(context.Background(), func(v *state.View) error {
-		if h := table.GetHolder(v, f.id); h == nil || h.Gone {
-			return unknownWorker(f.text)
+// applyEvents adds the assignments and cancellations in events to resp.
+func (ws *workerStream) applyEvents(events []watch.Event, resp *workerResponse) error {
+	return ws.s.withView(context.Background(), func(v *state.View) error {
+		if h := table.GetHolder(v, ws.id); h == nil || h.Gone {
+			return errUnknownWorker(ws.workerID)
 		}
 
 		for _, e := range events {
 			given := e.Data.(*table.Given)
 			for _, k := range given.Cancel {
-				answer.Cancel = append(answer.Cancel, formatRun(k.RunKey, k.IsPart))
+				resp.Cancel = append(resp.Cancel, formatRunID(k.RunKey, k.IsPart))
 			}
 
 			for _, k := range given.Runs {
 				run, ok, err := table.ReadRun(v, k)
-				if err != nil || !ok || run.Holder != f.id {
+				if err != nil || !ok || run.Holder != ws.id {
 					continue
 				}
-				if err := f.s.addAssignment(v, k, &run, answer); err != nil {
+				if err := ws.s.addAssignment(v, k, &run, resp); err != nil {
 					return err
 				}
 			}
@@ -429,43 +434,43 @@ func (f *followed) read(events []watch.Event, answer *workerResponse) error {
 }
 
 // Close ends the stream. The worker keeps its runs.
-func (f *followed) Close() { f.news.Close() }
+func (ws *workerStream) Close() { ws.updates.Close() }
 
-// ListWorkers gives a page of the processes that do runs.
-func (s *Service) ListWorkers(ctx context.Context, r *api.ListWorkersRequest) (*api.WorkerList, error) {
-	view, err := s.view(ctx, r.Stale)
+// ListWorkers returns a page of the workers and nodes that execute runs.
+func (s *Service) ListWorkers(ctx context.Context, req *api.ListWorkersRequest) (*api.WorkerList, error) {
+	view, err := s.view(ctx, req.Stale)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
 
 	after := uint64(0)
-	if cursor := r.Cursor(); len(cursor) == 8 {
+	if cursor := req.Cursor(); len(cursor) == 8 {
 		after = binary.BigEndian.Uint64(cursor)
 	}
 
 	page := &api.WorkerList{Workers: []api.Worker{}}
 	last := uint64(0)
 	table.EachHolder(view, after, func(id uint64, h *table.Holder) bool {
-		shown := api.Worker{
+		out := api.Worker{
 			ID: api.FormatWorker(id, h.Area), Name: h.Name, Node: h.Node != "", Area: h.Area, Slots: int(h.Slots), Busy: int(h.Busy), Weight: int(h.Weight), Labels: h.Labels, Since: timeOf(h.Since),
 		}
-		serves := r.Queue == ""
+		serves := req.Queue == ""
 		for _, lane := range h.Lanes {
 			if _, queue, worker := parseWorkerLane(lane); worker {
-				shown.Queues = append(shown.Queues, queue)
-				serves = serves || queue == r.Queue
+				out.Queues = append(out.Queues, queue)
+				serves = serves || queue == req.Queue
 			}
 		}
-		if h.Gone || !serves || r.Area != "" && h.Area != r.Area {
+		if h.Gone || !serves || req.Area != "" && h.Area != req.Area {
 			return true
 		}
 
-		if operation.IsPageFull(&r.Page, page.Workers) {
+		if operation.IsPageFull(&req.Page, page.Workers) {
 			page.GoOnAt(uint64Key(last))
 			return false
 		}
-		page.Workers, last = append(page.Workers, shown), id
+		page.Workers, last = append(page.Workers, out), id
 		return true
 	})
 	return page, nil

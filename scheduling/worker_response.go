@@ -27,7 +27,7 @@ func (s *Service) addAssignment(v *state.View, k table.RunKey, run *table.Run, r
 		resp.deferred = append(resp.deferred, k)
 		return nil
 	}
-	a, err := s.prepare(v, k, run)
+	a, err := s.loadAssignment(v, k, run)
 	if err != nil {
 		return err
 	}
@@ -44,14 +44,14 @@ func (s *Service) addAssignment(v *state.View, k table.RunKey, run *table.Run, r
 
 	s.observeDispatchDelay(run)
 	assigned := api.Assignment{
-		Run: a.known.Run, Token: run.Token, Area: a.known.Area, Job: a.known.Job, Due: a.known.Due, Attempt: run.Attempt, Timeout: a.spec.Timeout,
-		Params: a.known.Params, Input: texts.input,
+		Run: a.vars.Run, Token: run.Token, Area: a.vars.Area, Job: a.vars.Job, Due: a.vars.Due, Attempt: run.Attempt, Timeout: a.spec.Timeout,
+		Params: a.vars.Params, Input: texts.input,
 	}
 	if resp.traced {
 		assigned.Traceparent, assigned.Tracestate = run.Trace.Parent, run.Trace.State
 	}
 	if run.Shards > 0 {
-		assigned.Shard, assigned.Shards = a.known.Shard, a.known.Shards
+		assigned.Shard, assigned.Shards = a.vars.Shard, a.vars.Shards
 	}
 	if target := a.spec.Target.Worker; target != nil {
 		assigned.Queue = target.Queue
@@ -65,6 +65,6 @@ func (s *Service) addAssignment(v *state.View, k table.RunKey, run *table.Run, r
 
 // failUndeliverable submits the failures in resp.failed.
 func (s *Service) failUndeliverable(ctx context.Context, resp *workerResponse) error {
-	_, err := s.settle(context.WithoutCancel(ctx), resp.failed)
+	_, err := s.submitResults(context.WithoutCancel(ctx), resp.failed)
 	return err
 }

@@ -43,10 +43,10 @@ func (c *Client) invoke(ctx context.Context, name string, method wire.Method, ef
 		return err
 	}
 	if list, ok := resp.(interface{ IsFiltered() bool }); ok && list.IsFiltered() {
-		if c.cfg.OnPart == nil {
-			return errs.New(errs.Forbidden, "%s: you have permission for only part of the result; set Config.OnPart to accept partial results, or narrow the request", name)
+		if c.cfg.OnPartialList == nil {
+			return errs.New(errs.Forbidden, "%s: you have permission for only part of the result; set Config.OnPartialList to accept partial results, or narrow the request", name)
 		}
-		c.cfg.OnPart(name)
+		c.cfg.OnPartialList(name)
 	}
 	return nil
 }

@@ -58,39 +58,39 @@ func TestLocks(t *testing.T) {
 			next <- l
 		}()
 		wait.For(t, "it waits", waiting(1))
-		_, err = c.KV().Txn().Holding(first.Proof()).Then(client.OpPut("k", []byte("1"))).Commit(ctx)
+		_, err = c.KV().Txn().Holding(first.FencingToken()).Then(client.OpPut("k", []byte("1"))).Commit(ctx)
 		require.NoError(t, err)
-		_, err = c.KV().Put(ctx, "k", []byte("1b"), client.WhileHeld(first.Proof()), client.IfRevision(2), client.WithTTL(time.Hour))
+		_, err = c.KV().Put(ctx, "k", []byte("1b"), client.WhileHeld(first.FencingToken()), client.IfRevision(2), client.WithTTL(time.Hour))
 		require.True(t, errs.Has(err, errs.RevisionMismatch), "%v", err)
 		require.Contains(t, err.Error(), "if_revision: the key is at revision ")
 		got, err := c.KV().Get(ctx, "k")
 		require.NoError(t, err)
-		w, err := c.KV().Put(ctx, "k", []byte("1c"), client.WhileHeld(first.Proof()), client.IfRevision(got.ModRevision), client.WithTTL(time.Hour))
+		w, err := c.KV().Put(ctx, "k", []byte("1c"), client.WhileHeld(first.FencingToken()), client.IfRevision(got.ModRevision), client.WithTTL(time.Hour))
 		require.NoError(t, err)
 		require.Equal(t, got.ModRevision, w.PrevRevision)
 		require.Equal(t, got.CreateRevision, w.CreateRevision)
 		require.Equal(t, got.Version+1, w.Version)
 		require.NotZero(t, w.Lease)
-		none, err := c.KV().Delete(ctx, "none", client.WhileHeld(first.Proof()))
+		none, err := c.KV().Delete(ctx, "none", client.WhileHeld(first.FencingToken()))
 		require.NoError(t, err)
 		require.Zero(t, none.PrevRevision)
 		require.NoError(t, first.Release(ctx))
 		l := <-next
 		require.Greater(t, l.Token, first.Token)
-		_, err = c.KV().Txn().Holding(first.Proof()).Then(client.OpPut("k", []byte("2"))).Commit(ctx)
+		_, err = c.KV().Txn().Holding(first.FencingToken()).Then(client.OpPut("k", []byte("2"))).Commit(ctx)
 		require.True(t, errs.Has(err, errs.StaleToken), "%v", err)
 		for what, err := range map[string]error{
-			"put":    second(c.KV().Put(ctx, "k", nil, client.WhileHeld(first.Proof()))),
-			"delete": second(c.KV().Delete(ctx, "k", client.WhileHeld(first.Proof()), client.IfRevision(w.Revision))),
-			"both":   second(c.KV().Delete(ctx, "k", client.WhileHeld(l.Proof()), client.WhileHeld(first.Proof()))),
+			"put":    second(c.KV().Put(ctx, "k", nil, client.WhileHeld(first.FencingToken()))),
+			"delete": second(c.KV().Delete(ctx, "k", client.WhileHeld(first.FencingToken()), client.IfRevision(w.Revision))),
+			"both":   second(c.KV().Delete(ctx, "k", client.WhileHeld(l.FencingToken()), client.WhileHeld(first.FencingToken()))),
 		} {
 			require.True(t, errs.Has(err, errs.StaleToken), "%s: %v", what, err)
 		}
-		_, err = c.KV().DeletePrefix(ctx, "k", client.WhileHeld(first.Proof()))
+		_, err = c.KV().DeletePrefix(ctx, "k", client.WhileHeld(first.FencingToken()))
 		require.True(t, errs.Has(err, errs.StaleToken), "%v", err)
 		_, err = c.KV().DeletePrefix(ctx, "k", client.IfRevision(1))
 		require.True(t, errs.Has(err, errs.InvalidArgument), "%v", err)
-		d, err := c.KV().DeletePrefix(ctx, "k", client.WhileHeld(l.Proof()))
+		d, err := c.KV().DeletePrefix(ctx, "k", client.WhileHeld(l.FencingToken()))
 		require.NoError(t, err)
 		require.EqualValues(t, 1, d.Deleted)
 		require.True(t, errs.Has(first.Release(ctx), errs.NotLeader), "released twice")

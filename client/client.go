@@ -94,9 +94,13 @@ type Config struct {
 	// OnNewGenerator is called when a request for IDs has implicitly created its generator, which may
 	// mean that the name is mistyped. The default logs a warning.
 	OnNewGenerator func(name, kind string)
-	// OnPart, if set, makes the client accept lists that the server has filtered by the caller's
+	// OnPartialList, if set, makes the client accept lists that the server has filtered by the caller's
 	// permissions, and is called for each of them. If it is nil, such a list fails with the code
 	// forbidden, because a program could mistake the hidden items for deleted ones.
+	OnPartialList func(operation string)
+	// OnPart is used if OnPartialList is nil.
+	//
+	// Deprecated: Use OnPartialList.
 	OnPart func(operation string)
 	// Naming configures service discovery.
 	Naming NamingConfig
@@ -115,6 +119,9 @@ func (c *Config) setDefaults() {
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	if c.OnPartialList == nil {
+		c.OnPartialList = c.OnPart
 	}
 	if c.OnNewGenerator == nil {
 		c.OnNewGenerator = func(name, kind string) {

@@ -84,7 +84,7 @@ func ExampleKV() {
 		log.Fatal(err)
 	}
 
-	// This write fails if somebody else has changed the key in the meantime.
+	// This write fails if another client has changed the key in the meantime.
 	if _, err := c.KV().CompareAndSet(ctx, "billing/db", written.Revision, []byte("db2")); err != nil {
 		log.Fatal(err)
 	}
@@ -164,7 +164,7 @@ func ExampleLocks_Acquire() {
 	}
 
 	// The fencing token makes a write fail once the lock is no longer held.
-	fenced := client.WhileHeld(lock.Proof())
+	fenced := client.WhileHeld(lock.FencingToken())
 	_, err = c.KV().Put(ctx, "schema", []byte("v2"), fenced)
 	fmt.Println("while held:", err)
 

@@ -222,7 +222,7 @@ func (k *KV) History(ctx context.Context, key string, opts ...KVOption) (res Key
 	return value(Call(ctx, k.client(), &api.GetHistory, &r))
 }
 
-// Watch watches the keys with a prefix until ctx ends. It starts now, or at the revision given by
+// Watch watches the keys with a prefix until ctx ends. It starts now, or after the revision given by
 // AfterRevision. Changes arrive in order, without gaps or duplicates, even across the loss of a
 // connection or server. Options: AfterRevision, WithPrev, KeysOnly.
 func (k *KV) Watch(ctx context.Context, prefix string, opts ...KVOption) (*KeyWatch, error) {
@@ -380,7 +380,7 @@ func AfterRevision(rev uint64) KVOption { return KVOption{kind: optAfter, number
 // WithPrev adds the key's previous version to each event.
 func WithPrev() KVOption { return KVOption{kind: optPrev} }
 
-// WhileHeld fences a write with the token of a lock or election, from [Lock.Proof]. If the token is no
+// WhileHeld fences a write with the token of a lock or election, from [Lock.FencingToken]. If the token is no
 // longer current, the write has no effect and fails with the code stale_token.
 func WhileHeld(t Token) KVOption { return KVOption{kind: optHeld, token: t} }
 

@@ -125,9 +125,14 @@ func (c *Client) withdrawClaim(ctx context.Context, ops *api.Claims, r *api.Rele
 	_, _ = Call(ctx, c, &ops.Release, r) // on failure, the claim ends with its lease
 }
 
-// Proof returns the lock's fencing token for [WhileHeld] and [Txn.Holding], which reject a write if the
+// FencingToken returns the lock's token for [WhileHeld] and [Txn.Holding], which reject a write if the
 // lock was lost.
-func (l *Lock) Proof() Token { return Token{Kind: l.ops.Kind, Name: l.name, Token: l.Token} }
+func (l *Lock) FencingToken() Token { return Token{Kind: l.ops.Kind, Name: l.name, Token: l.Token} }
+
+// Proof is the former name of FencingToken.
+//
+// Deprecated: Use FencingToken.
+func (l *Lock) Proof() Token { return l.FencingToken() }
 
 // Done returns a channel that is closed when the session ends, and the lock with it.
 func (l *Lock) Done() <-chan struct{} { return l.session.Done() }

@@ -230,7 +230,7 @@ func TestAlertPermissions(t *testing.T) {
 		insist(s, &access.SetRole, &access.SetRoleRequest{Role: "team", Rules: []string{"allow * alert/team-*", "allow read queue/mail", "allow write topic/ours"}})
 		insist(s, &access.SetUser, &access.SetUserRequest{User: "ann", Roles: &[]string{"team"}})
 		token := insist(s, &access.CreateToken, &access.CreateTokenRequest{User: "ann"}).Text
-		ann := s.connect(client.Config{Token: token, OnPart: func(string) {}}).Alerts()
+		ann := s.connect(client.Config{Token: token, OnPartialList: func(string) {}}).Alerts()
 
 		for _, rule := range []api.Rule{
 			{On: api.Backlog, Topic: "ours"},

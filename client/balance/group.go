@@ -34,8 +34,12 @@ type Options struct {
 	Zone string
 	// Failures is the number of consecutive failures after which an instance is ejected. Default 3.
 	Failures int
-	// RestFor is how long an ejected instance receives no requests. The time doubles with each
-	// consecutive ejection, up to 16 times RestFor. Default 10 s.
+	// EjectFor is how long an ejected instance receives no requests. The time doubles with each
+	// consecutive ejection, up to 16 times EjectFor. Default 10 s.
+	EjectFor time.Duration
+	// RestFor is used if EjectFor is zero.
+	//
+	// Deprecated: Use EjectFor.
 	RestFor time.Duration
 }
 
@@ -72,7 +76,7 @@ type Target struct {
 // NewGroup returns an empty group. Call Update to set its instances.
 func NewGroup(o Options) *Group {
 	o.Failures = cmp.Or(o.Failures, 3)
-	o.RestFor = cmp.Or(o.RestFor, 10*time.Second)
+	o.EjectFor = cmp.Or(o.EjectFor, o.RestFor, 10*time.Second)
 	g := &Group{opts: o}
 	g.cur.Store(&tiers{})
 	return g
@@ -293,7 +297,7 @@ func (t *Target) eject() {
 		return
 	}
 
-	duration := backoff.Delay(t.group.opts.RestFor, 16*t.group.opts.RestFor, int(t.ejections.Add(1)-1))
+	duration := backoff.Delay(t.group.opts.EjectFor, 16*t.group.opts.EjectFor, int(t.ejections.Add(1)-1))
 	t.ejectedUntil.Store(now.Add(duration).UnixNano())
 	t.failures.Store(int32(t.group.opts.Failures) - 1)
 }

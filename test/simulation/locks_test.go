@@ -67,7 +67,7 @@ func (h *lockHistory) hold(ctx context.Context, a *actor, id int, work func(*cli
 	work(session)
 
 	write := h.Write(id, name, lock.Token)
-	_, err = a.KV().Put(ctx, "fenced", []byte(a.name), client.WhileHeld(lock.Proof()))
+	_, err = a.KV().Put(ctx, "fenced", []byte(a.name), client.WhileHeld(lock.FencingToken()))
 	if a.record(err, "write with token %d", lock.Token) {
 		write.OK()
 	} else if errs.Has(err, errs.StaleToken) {

@@ -46,7 +46,7 @@ func siteOf(t testing.TB, node *nodes.Node) *site {
 }
 
 func (s *site) connect(token string) *client.Client {
-	return s.connectWith(client.Config{Token: token, OnPart: func(string) {}})
+	return s.connectWith(client.Config{Token: token, OnPartialList: func(string) {}})
 }
 
 // connectWith returns a client of this node alone, whose timeout does not cut a long poll short.

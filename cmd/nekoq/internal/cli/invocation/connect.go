@@ -168,9 +168,9 @@ func (s *State) withClient(failFast bool, fn func(c *client.Client) error) (err 
 		}
 	})
 	c, err := s.Connect(client.Config{
-		OnPart:      func(string) { part() },
-		DialTimeout: s.dialTimeout(failFast),
-		Endpoints:   s.conn.Endpoints, TLS: secured, Token: token, Timeout: s.Timeout, FailFast: failFast, Name: "nekoq-cli", Naming: client.NamingConfig{Program: "nekoq-cli"},
+		OnPartialList: func(string) { part() },
+		DialTimeout:   s.dialTimeout(failFast),
+		Endpoints:     s.conn.Endpoints, TLS: secured, Token: token, Timeout: s.Timeout, FailFast: failFast, Name: "nekoq-cli", Naming: client.NamingConfig{Program: "nekoq-cli"},
 		OnNewGenerator: func(name, kind string) {
 			s.Notef("created generator %q of kind %s; if the name was a typo, run: nekoq id delete %s", name, kind, name)
 		},

@@ -25,7 +25,7 @@ import (
 )
 
 // templateVars holds the variables of a run that templates can read.
-type known struct {
+type templateVars struct {
 	Job, Area, Run string
 	Attempt        uint64
 	Due            time.Time
@@ -208,7 +208,7 @@ func checkTemplates(ctx context.Context, spec *api.JobSpec, clusterVersion uint3
 	if t.usesRaw && clusterVersion < 2 {
 		return 0, state.ErrVersionTooOld("the template function raw", 2, clusterVersion)
 	}
-	sample := assignment{definition: &definition{spec: spec, texts: t}, lenient: mayLackParams | mayLackLabels, vars: known{
+	sample := assignment{definition: &definition{spec: spec, texts: t}, lenient: mayLackParams | mayLackLabels, vars: templateVars{
 		Job: "job", Area: "area", Run: "1-1", Attempt: 1, Due: time.Unix(0, 0).UTC(), Shards: 1, Params: map[string]string{}, Labels: labels{},
 	}}
 
@@ -270,7 +270,7 @@ type assignment struct {
 	*definition
 	key   table.RunKey
 	run   *table.Run
-	vars  known
+	vars  templateVars
 	owner owner.Owner // set by checkRunOwner
 
 	overridden bool     // the run has parameters that differ from the job's
@@ -309,7 +309,7 @@ func (s *Service) loadAssignment(v *state.View, k table.RunKey, run *table.Run) 
 	copied := *run
 	copied.Version = version
 	copied.Params = nil // the bytes are valid only while the view is open
-	return &assignment{definition: compiled, key: k, run: &copied, overridden: len(run.Params) > 0 && !maps.Equal(params, compiled.spec.Params), vars: known{
+	return &assignment{definition: compiled, key: k, run: &copied, overridden: len(run.Params) > 0 && !maps.Equal(params, compiled.spec.Params), vars: templateVars{
 		Job: head.Name, Area: head.Area, Run: formatRunID(k, run.Shards > 0), Attempt: max(run.Attempt, 1), Due: timeOf(run.Due).In(compiled.zone),
 		Shard: int(k.Part), Shards: int(cmp.Or(run.Shards, 1)), Params: params, Labels: compiled.spec.Labels,
 	}}, nil
@@ -383,7 +383,7 @@ func (a *assignment) render(t *text, escapeValues escaper, b *budget) (string, e
 	}
 
 	out := output{budget: b}
-	if err := t.template.Execute(&out, &rendering{known: a.vars, run: a, out: &out}); err != nil {
+	if err := t.template.Execute(&out, &rendering{templateVars: a.vars, run: a, out: &out}); err != nil {
 		if missing, ok := errors.AsType[*missingError](err); ok {
 			err = missing
 		}

@@ -22,7 +22,7 @@ func renderHTTP(target api.HTTPTarget, value string) (*rendered, error) {
 		return nil, err
 	}
 	due := time.Date(2027, 11, 22, 7, 0, 0, 0, time.FixedZone("CST", 8*3600))
-	run := assignment{definition: &definition{spec: spec, texts: texts}, vars: known{Job: "j", Due: due, Params: map[string]string{"v": value}}}
+	run := assignment{definition: &definition{spec: spec, texts: texts}, vars: templateVars{Job: "j", Due: due, Params: map[string]string{"v": value}}}
 	return run.renderAll(runBudget())
 }
 

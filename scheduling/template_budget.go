@@ -99,7 +99,7 @@ func (o *output) grow(n int) error {
 
 // rendering is the data on which a template executes, available as $.
 type rendering struct {
-	known
+	templateVars
 	run *assignment
 	out *output
 }

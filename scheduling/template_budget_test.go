@@ -18,7 +18,7 @@ func renderWithParams(source string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	run := assignment{definition: &definition{}, vars: known{Job: "j", Shard: 7, Due: time.Date(2027, 11, 22, 0, 0, 0, 0, time.UTC), Params: map[string]string{"x": "1", "y": "a b"}}}
+	run := assignment{definition: &definition{}, vars: templateVars{Job: "j", Shard: 7, Due: time.Date(2027, 11, 22, 0, 0, 0, 0, time.UTC), Params: map[string]string{"x": "1", "y": "a b"}}}
 	return run.render(compiled.key, noEscape, runBudget())
 }
 

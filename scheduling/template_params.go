@@ -194,7 +194,7 @@ func (g *lookupGuard) rewriteOperand(node parse.Node, optional, dotIsRun bool) p
 	case name == "Params":
 		g.params.all = true
 	}
-	if _, isRunField := reflect.TypeFor[known]().FieldByName(name); isRunField && len(path) == 1 {
+	if _, isRunField := reflect.TypeFor[templateVars]().FieldByName(name); isRunField && len(path) == 1 {
 		return node
 	}
 

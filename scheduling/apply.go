@@ -107,7 +107,7 @@ func (s *Service) Apply(ctx context.Context, req *api.ApplyRequest) (*api.Applie
 	return applied, nil
 }
 
-// inJob adds the index of the job at fault to an error, so that the client can name its file and line.
+// withJobIndex adds the index of the job at fault to an error, so that the client can name its file and line.
 func withJobIndex(err error, index int) error {
 	if index < 0 {
 		return err

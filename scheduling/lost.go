@@ -17,7 +17,7 @@ const (
 	// lossBackoff is multiplied by the number of losses, so that a struggling target does not get all
 	// retries at once.
 	lossBackoff = 50 * time.Millisecond
-	// clusterPatience is how long an attempt waits for a leader.
+	// leaderWaitTimeout is how long an attempt waits for a leader.
 	leaderWaitTimeout = 30 * time.Second
 )
 

@@ -356,7 +356,7 @@ func (sc *scheduler) pickWaiting(v *state.View, route *router, k table.RunKey) (
 	return route.pickRun(v, &head.Rules, k, &run, key), false, nil
 }
 
-// maxCheckPause keeps one slow check from suspending timeouts for long.
+// maxTimeoutCheckDelay keeps one slow check from suspending timeouts for long.
 const maxTimeoutCheckDelay = 10 * time.Second
 
 // enforceTimeouts cancels attempts that have timed out, and forcibly ends those whose holder has not

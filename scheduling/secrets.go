@@ -164,7 +164,7 @@ func newestSpec(r state.Reader, area, name string) ([]byte, *api.JobSpec, error)
 	return newest.Definition, spec, err
 }
 
-// sealedTexts returns the texts of a definition that are stored encrypted, by their names.
+// secretTexts returns the texts of a definition that are stored encrypted, by their names.
 func secretTexts(spec *api.JobSpec) map[string]string {
 	texts := map[string]string{}
 	_, _ = mapSecrets(spec, func(name, text string) (string, error) {

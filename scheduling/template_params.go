@@ -151,7 +151,7 @@ func (g *lookupGuard) rewritePipe(pipe *parse.PipeNode, optional, dotIsRun bool)
 	}
 }
 
-// noteIndex records the name in `index .Params "name"`, and reports whether the call has that form.
+// recordIndex records the name in `index .Params "name"`, and reports whether the call has that form.
 func (g *lookupGuard) recordIndex(args []parse.Node) bool {
 	name, constant := args[len(args)-1].(*parse.StringNode)
 	isPath := args[1].Type() == parse.NodeField || args[1].Type() == parse.NodeVariable

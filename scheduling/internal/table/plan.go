@@ -289,7 +289,7 @@ func (s *Started) Fields(c *record.Codec) {
 	c.Uint(&s.Count)
 }
 
-// CheckRoom rejects new runs that would take a job over MaxOpen.
+// CheckOpenLimit rejects new runs that would take a job over MaxOpen.
 func CheckOpenLimit(head *Head, plan *Plan, runs int) error {
 	if open := plan.Active + plan.Blocked; open+uint64(runs) > MaxOpen {
 		return errs.New(errs.Exhausted, "job: %s/%s has %d unfinished runs, and the limit is %d; wait for some to finish, or cancel them", head.Area, head.Name, open, MaxOpen).

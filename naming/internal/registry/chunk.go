@@ -11,13 +11,14 @@ import (
 	"nekoq/services/record"
 )
 
-// A chunk is what nodes tell each other: entries, with all that several of them name once before
-// them. It can be read alone.
+// chunkVersion is the version of the chunk format. A chunk is a self-contained batch of entries, which a
+// node sends to a peer or saves to disk. It starts with dictionaries of the values that entries share,
+// and the entries refer to them by index:
 //
 //	version, nodes, runs, services (area, name), clients, heads, number of entries, entries
 //
-// An entry is its service, flags, clock, run, claim+1, home and turn; of what is alive, client
-// and head; and the record.
+// Each entry has its service, flags, clock, run, claim+1, home and status word; then client and head if
+// it is a live instance; and finally its record.
 const chunkVersion = 1
 
 const (
@@ -26,140 +27,141 @@ const (
 	entryOwnClient
 )
 
-// writer makes a chunk. It is used under the registry's lock.
-type writer struct {
+// chunkWriter encodes a chunk. The registry's lock must be held while entries are added.
+type chunkWriter struct {
 	r       *Registry
-	nodes   list[uint16]
-	runs    list[uint16]
-	sets    list[uint32]
-	clients list[uint32]
-	parts   list[uint32]
+	nodes   dictionary[uint16]
+	runs    dictionary[uint16]
+	sets    dictionary[uint32]
+	clients dictionary[uint32]
+	heads   dictionary[uint32]
 	body    []byte
 	count   uint64
 }
 
-// list gives numbers within the chunk to what has numbers in the registry.
-type list[N comparable] struct {
-	of   map[N]uint64
-	last N
-	at   uint64
-	text []byte
+// dictionary maps the registry's numbers for shared values to their indexes within one chunk.
+type dictionary[N comparable] struct {
+	indexOf   map[N]uint64
+	last      N
+	lastIndex uint64
+	encoded   []byte
 }
 
-func (l *list[N]) number(n N, text func(b []byte) []byte) uint64 {
-	if l.of != nil && l.last == n {
-		return l.at
+func (d *dictionary[N]) intern(n N, appendValue func(b []byte) []byte) uint64 {
+	if d.indexOf != nil && d.last == n {
+		return d.lastIndex
 	}
-	at, ok := l.of[n]
+	idx, ok := d.indexOf[n]
 	if !ok {
-		if l.of == nil {
-			l.of = map[N]uint64{}
+		if d.indexOf == nil {
+			d.indexOf = map[N]uint64{}
 		}
-		at = uint64(len(l.of))
-		l.of[n] = at
-		l.text = text(l.text)
+		idx = uint64(len(d.indexOf))
+		d.indexOf[n] = idx
+		d.encoded = appendValue(d.encoded)
 	}
-	l.last, l.at = n, at
-	return at
+	d.last, d.lastIndex = n, idx
+	return idx
 }
 
-func (l *list[N]) appendTo(b []byte) []byte {
-	return append(binary.AppendUvarint(b, uint64(len(l.of))), l.text...)
+func (d *dictionary[N]) appendTo(b []byte) []byte {
+	return append(binary.AppendUvarint(b, uint64(len(d.indexOf))), d.encoded...)
 }
 
-func (r *Registry) newWriter() *writer { return &writer{r: r} }
+func (r *Registry) newChunkWriter() *chunkWriter { return &chunkWriter{r: r} }
 
-func (w *writer) size() int {
-	return len(w.body) + len(w.sets.text) + len(w.clients.text) + len(w.parts.text)
+func (w *chunkWriter) size() int {
+	return len(w.body) + len(w.sets.encoded) + len(w.clients.encoded) + len(w.heads.encoded)
 }
 
-func (w *writer) add(s *set, e *entry) {
+func (w *chunkWriter) add(s *set, e *entry) {
 	r := w.r
 	w.count++
 	flags := uint64(0)
-	if e.kind == results {
+	if e.kind == kindResults {
 		flags |= entryResults
 	}
 	if e.dead {
 		flags |= entryDead
 	}
 	client := ""
-	if e.kind == instance && !e.dead {
+	if e.kind == kindInstance && !e.dead {
 		if client = r.sessions.list[e.slot].client; client == "" {
 			flags |= entryOwnClient
 		}
 	}
 
-	b := binary.AppendUvarint(w.body, w.sets.number(s.number, func(b []byte) []byte {
-		return record.AppendBytes(record.AppendBytes(b, s.area), s.title)
+	b := binary.AppendUvarint(w.body, w.sets.intern(s.number, func(b []byte) []byte {
+		return record.AppendBytes(record.AppendBytes(b, s.area), s.displayName)
 	}))
 	b = append(b, byte(flags))
 	b = binary.BigEndian.AppendUint64(b, e.clock)
-	b = binary.AppendUvarint(b, w.runs.number(e.maker, func(b []byte) []byte {
-		return binary.BigEndian.AppendUint64(b, r.runs.list[e.maker])
+	b = binary.AppendUvarint(b, w.runs.intern(e.run, func(b []byte) []byte {
+		return binary.BigEndian.AppendUint64(b, r.runs.list[e.run])
 	}))
 	b = binary.AppendUvarint(b, uint64(e.claim+1))
-	b = binary.AppendUvarint(b, w.nodes.number(e.home, func(b []byte) []byte { return record.AppendBytes(b, r.nodes.list[e.home]) }))
-	b = binary.AppendUvarint(b, uint64(e.turn))
-	if e.kind == instance && !e.dead {
+	b = binary.AppendUvarint(b, w.nodes.intern(e.home, func(b []byte) []byte { return record.AppendBytes(b, r.nodes.list[e.home]) }))
+	b = binary.AppendUvarint(b, uint64(e.statusWord))
+	if e.kind == kindInstance && !e.dead {
 		if client != "" {
-			b = binary.AppendUvarint(b, w.clients.number(e.slot, func(b []byte) []byte { return record.AppendBytes(b, client) }))
+			b = binary.AppendUvarint(b, w.clients.intern(e.slot, func(b []byte) []byte { return record.AppendBytes(b, client) }))
 		}
-		b = binary.AppendUvarint(b, w.parts.number(e.part, func(b []byte) []byte { return record.AppendBytes(b, r.parts.list[e.part].text) }))
+		b = binary.AppendUvarint(b, w.heads.intern(e.head, func(b []byte) []byte { return record.AppendBytes(b, r.heads.list[e.head].text) }))
 	}
 	w.body = record.AppendBytes(b, e.rec)
 }
 
-// chunk gives what was written, nil for nothing.
-func (w *writer) chunk() []byte {
+// chunk returns the encoded chunk, or nil if it has no entries.
+func (w *chunkWriter) chunk() []byte {
 	if w.count == 0 {
 		return nil
 	}
-	b := make([]byte, 0, w.size()+len(w.nodes.text)+len(w.runs.text)+64)
+	b := make([]byte, 0, w.size()+len(w.nodes.encoded)+len(w.runs.encoded)+64)
 	b = append(b, chunkVersion)
 	b = w.nodes.appendTo(b)
 	b = w.runs.appendTo(b)
 	b = w.sets.appendTo(b)
 	b = w.clients.appendTo(b)
-	b = w.parts.appendTo(b)
+	b = w.heads.appendTo(b)
 	return append(binary.AppendUvarint(b, w.count), w.body...)
 }
 
-// Cursor is how far a copy has got. A set is copied from its last entry to its first: entries move
-// only to the front, so none is missed when others are removed meanwhile.
+// Cursor is the position of a copy in progress. Each set is copied from its last entry to its first.
+// Removals only move entries towards the front, so a removal between two chunks cannot make the copy miss
+// an entry.
 type Cursor struct {
-	set  int
-	left int // entries of the set; 0: it is not begun
+	set       int
+	remaining int // entries of the set still to copy; 0 if not started
 }
 
-// Copy gives the next part of the whole table, in a chunk of about limit bytes; nil at the end.
-// wanted chooses buckets of the digest, nil is all.
+// Copy returns the next chunk, of about limit bytes, of a copy of the table. It returns nil at the end.
+// wanted selects digest buckets; nil selects all.
 func (r *Registry) Copy(c *Cursor, limit int, wanted *[Buckets]bool) []byte {
-	return r.copy(c, limit, func(s *set, e *entry) bool {
+	return r.copyWhere(c, limit, func(s *set, e *entry) bool {
 		return wanted == nil || wanted[s.keyHash(e.id(), e.kind)>>(64-bucketBits)]
 	})
 }
 
-func (r *Registry) copy(c *Cursor, limit int, wanted func(s *set, e *entry) bool) []byte {
+func (r *Registry) copyWhere(c *Cursor, limit int, wanted func(s *set, e *entry) bool) []byte {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 
-	w := r.newWriter()
+	w := r.newChunkWriter()
 	for ; c.set < len(r.sets); c.set++ {
 		s := r.sets[c.set]
 		if s == nil {
-			c.left = 0
+			c.remaining = 0
 			continue
 		}
 
-		if c.left == 0 || c.left > len(s.entries) {
-			c.left = len(s.entries)
+		if c.remaining == 0 || c.remaining > len(s.entries) {
+			c.remaining = len(s.entries)
 		}
-		for ; c.left > 0; c.left-- {
+		for ; c.remaining > 0; c.remaining-- {
 			if w.size() >= limit {
 				return w.chunk()
 			}
-			if e := &s.entries[c.left-1]; wanted(s, e) {
+			if e := &s.entries[c.remaining-1]; wanted(s, e) {
 				w.add(s, e)
 			}
 		}
@@ -167,152 +169,156 @@ func (r *Registry) copy(c *Cursor, limit int, wanted func(s *set, e *entry) bool
 	return w.chunk()
 }
 
-// told is a chunk while it is read.
-type told struct {
+// chunkReader decodes a chunk.
+type chunkReader struct {
 	record.Reader
-	whole                 string // a copy of the chunk, which the texts are parts of: clone what stays
+	data                  string // the chunk; decoded strings alias it, so clone them to retain them
 	nodes, clients, heads []string
 	runs                  []uint64
 	sets                  [][2]string // area, name
 }
 
-func (t *told) text() string {
-	size := len(t.Bytes())
-	end := len(t.whole) - t.Len()
-	return t.whole[end-size : end]
+func (cr *chunkReader) text() string {
+	size := len(cr.Bytes())
+	end := len(cr.data) - cr.Len()
+	return cr.data[end-size : end]
 }
 
-func (t *told) texts() []string {
-	out := make([]string, t.Count())
+func (cr *chunkReader) texts() []string {
+	out := make([]string, cr.Count())
 	for i := range out {
-		out[i] = t.text()
+		out[i] = cr.text()
 	}
 	return out
 }
 
-// readTold reads and checks what stands before the entries.
-func readTold(chunk []byte) (*told, error) {
-	t := &told{Reader: record.NewReader(chunk), whole: string(chunk)}
-	if v := t.Byte(); v != chunkVersion {
+// newChunkReader decodes and validates the dictionaries. Only a wrong version is returned as an error;
+// the reader's Err reports the others.
+func newChunkReader(chunk []byte) (*chunkReader, error) {
+	cr := &chunkReader{Reader: record.NewReader(chunk), data: string(chunk)}
+	if v := cr.Byte(); v != chunkVersion {
 		return nil, errs.New(errs.ProtocolViolation, "a registry chunk has version %d; this node reads version %d", v, chunkVersion)
 	}
 
-	t.nodes = t.texts()
-	for i, node := range t.nodes {
-		t.nodes[i] = strings.Clone(node)
+	cr.nodes = cr.texts()
+	for i, node := range cr.nodes {
+		cr.nodes[i] = strings.Clone(node)
 	}
-	t.runs = make([]uint64, t.CountOf(8))
-	for i := range t.runs {
-		if b := t.Take(8); b != nil {
-			t.runs[i] = binary.BigEndian.Uint64(b)
+	cr.runs = make([]uint64, cr.CountOf(8))
+	for i := range cr.runs {
+		if b := cr.Take(8); b != nil {
+			cr.runs[i] = binary.BigEndian.Uint64(b)
 		}
 	}
 
-	t.sets = make([][2]string, t.CountOf(2))
-	for i := range t.sets {
-		t.sets[i] = [2]string{t.text(), t.text()}
-		if t.sets[i][0] == "" || len(t.sets[i][0]) > api.MaxName || api.CheckService("service", t.sets[i][1]) != nil {
-			t.Fail("a service name is not valid")
+	cr.sets = make([][2]string, cr.CountOf(2))
+	for i := range cr.sets {
+		cr.sets[i] = [2]string{cr.text(), cr.text()}
+		if cr.sets[i][0] == "" || len(cr.sets[i][0]) > api.MaxName || api.CheckService("service", cr.sets[i][1]) != nil {
+			cr.Fail("a service name is not valid")
 		}
 	}
 
-	t.clients = t.texts()
-	t.heads = t.texts()
-	for _, text := range t.heads {
+	cr.clients = cr.texts()
+	cr.heads = cr.texts()
+	for _, text := range cr.heads {
 		if _, ok := readHead(text); !ok {
-			t.Fail("the data of an instance cannot be read")
+			cr.Fail("the data of an instance cannot be read")
 		}
 	}
-	return t, nil
+	return cr, nil
 }
 
-// heardEntry is an entry as it travels.
-type heardEntry struct {
+// wireEntry is a decoded entry with its indexes into the chunk's dictionaries. client and head are
+// math.MaxUint64 if absent.
+type wireEntry struct {
 	set, run, home, client, head uint64
-	entry                        entry // its record is a part of the chunk
+	entry                        entry // its record aliases the chunk
 }
 
-func (t *told) entry(latest uint64) (x heardEntry) {
-	x.set = t.index(len(t.sets))
-	flags := t.Flags(entryResults | entryDead | entryOwnClient)
-	if b := t.Take(8); b != nil {
+func (cr *chunkReader) entry(maxClock uint64) (x wireEntry) {
+	x.set = cr.index(len(cr.sets))
+	flags := cr.Flags(entryResults | entryDead | entryOwnClient)
+	if b := cr.Take(8); b != nil {
 		x.entry.clock = binary.BigEndian.Uint64(b)
 	}
-	x.run = t.index(len(t.runs))
-	claim := t.Uint()
+	x.run = cr.index(len(cr.runs))
+	claim := cr.Uint()
 	x.entry.claim = uint32(claim - 1)
-	x.home = t.index(len(t.nodes))
-	turn := t.Uint()
-	x.entry.turn = uint32(turn)
+	x.home = cr.index(len(cr.nodes))
+	turn := cr.Uint()
+	x.entry.statusWord = uint32(turn)
 	x.entry.dead = flags&entryDead != 0
 	if flags&entryResults != 0 {
-		x.entry.kind = results
+		x.entry.kind = kindResults
 	}
 
 	x.client, x.head = math.MaxUint64, math.MaxUint64
-	if !x.entry.dead && x.entry.kind == instance {
+	if !x.entry.dead && x.entry.kind == kindInstance {
 		if flags&entryOwnClient == 0 {
-			x.client = t.index(len(t.clients))
+			x.client = cr.index(len(cr.clients))
 		}
-		x.head = t.index(len(t.heads))
+		x.head = cr.index(len(cr.heads))
 	}
-	x.entry.rec = t.text()
-	if x.entry.clock > latest || claim > math.MaxUint32 || turn > math.MaxUint32 || !isRecord(&x.entry) {
-		t.Fail("an instance is not valid")
+	x.entry.rec = cr.text()
+	if x.entry.clock > maxClock || claim > math.MaxUint32 || turn > math.MaxUint32 || !hasValidRecord(&x.entry) {
+		cr.Fail("an instance is not valid")
 	}
 	return x
 }
 
-func (t *told) index(count int) uint64 {
-	i := t.Uint()
+func (cr *chunkReader) index(count int) uint64 {
+	i := cr.Uint()
 	if i >= uint64(count) {
-		t.Fail("an index is out of range")
+		cr.Fail("an index is out of range")
 		return 0
 	}
 	return i
 }
 
-// isRecord checks the length of the id and, of results, the rest.
-func isRecord(x *entry) bool {
+// hasValidRecord checks the length of the ID and, for check results, the rest of the record.
+func hasValidRecord(x *entry) bool {
 	if len(x.rec) < 1+1 || len(x.rec) < 1+int(x.rec[0]) || x.rec[0] == 0 {
 		return false
 	}
-	if x.kind == results {
+	if x.kind == kindResults {
 		_, ok := readResults(x.rec)
 		return ok
 	}
 	return true
 }
 
-// maxAhead is how far another node's clock may be ahead: more is garbage.
-const maxAhead = 400 * 24 * time.Hour
+// maxClockSkew is how far a peer's clock may be ahead. An entry with a later clock is treated as corrupt.
+const maxClockSkew = 400 * 24 * time.Hour
 
-// Merge takes what another node tells, and gives how many entries are new here. isCopy is for
-// parts of a whole table, which are no news for people. What cannot be read changes nothing.
-func (r *Registry) Merge(chunk []byte, from string, isCopy bool, seen func(key uint64)) (taken int, err error) {
+// Merge applies a chunk from another node, and returns the number of entries that were new or newer than
+// the local ones. A malformed chunk changes nothing. isCopy marks a chunk from Copy or CopySaved, whose
+// entries are not added to the history. If seen is not nil, it is called with the key hash of every
+// entry.
+func (r *Registry) Merge(chunk []byte, from string, isCopy bool, seen func(key uint64)) (merged int, err error) {
 	if len(chunk) == 0 {
 		return 0, nil
 	}
-	t, err := readTold(chunk)
+	cr, err := newChunkReader(chunk)
 	if err != nil {
 		return 0, err
 	}
-	latest := uint64(r.opts.Now().Add(maxAhead).UnixMilli()) << clockBits
-	entries := make([]heardEntry, t.CountOf(16))
+	maxClock := uint64(r.opts.Now().Add(maxClockSkew).UnixMilli()) << clockBits
+	entries := make([]wireEntry, cr.CountOf(16))
 	for i := range entries {
-		entries[i] = t.entry(latest)
+		entries[i] = cr.entry(maxClock)
 	}
-	if err := t.Err("the update from node " + from + " about its instances"); err != nil {
+	if err := cr.Err("the update from node " + from + " about its instances"); err != nil {
 		return 0, err
 	}
 
 	r.lock()
 	defer r.mu.Unlock()
-	m := merger{r: r, t: t, sets: make([]*set, len(t.sets)), heads: make([]uint32, len(t.heads)), from: source{node: r.nodes.number(from), copy: isCopy}}
+	m := merger{r: r, cr: cr, sets: make([]*set, len(cr.sets)), heads: make([]uint32, len(cr.heads)), from: source{node: r.nodes.intern(from), isCopy: isCopy}}
 	for i := range entries {
 		x := &entries[i]
-		if m.take(x) {
-			taken++
+		if m.merge(x) {
+			merged++
 		}
 		if seen != nil {
 			seen(m.sets[x.set].keyHash(x.entry.id(), x.entry.kind))
@@ -320,70 +326,70 @@ func (r *Registry) Merge(chunk []byte, from string, isCopy bool, seen func(key u
 	}
 	for _, head := range m.heads {
 		if head != 0 {
-			r.parts.release(head)
+			r.heads.release(head)
 		}
 	}
-	return taken, nil
+	return merged, nil
 }
 
 // merger stores the entries of one chunk.
 type merger struct {
 	r     *Registry
-	t     *told
+	cr    *chunkReader
 	sets  []*set
-	heads []uint32 // numbers of the heads here; 0 is not asked yet
+	heads []uint32 // local numbers of the chunk's heads; 0 until first used
 	from  source
 }
 
-func (m *merger) take(x *heardEntry) bool {
+func (m *merger) merge(x *wireEntry) bool {
 	r := m.r
 	s := m.sets[x.set]
 	if s == nil {
-		s = r.set(m.t.sets[x.set][0], m.t.sets[x.set][1])
+		s = r.getOrCreateSet(m.cr.sets[x.set][0], m.cr.sets[x.set][1])
 		m.sets[x.set] = s
 	}
 
 	e := x.entry
-	e.maker, e.home = r.runs.number(m.t.runs[x.run]), r.nodes.number(m.t.nodes[x.home])
+	e.run, e.home = r.runs.intern(m.cr.runs[x.run]), r.nodes.intern(m.cr.nodes[x.home])
 	i, found := s.seek(e.id(), e.kind)
 	if found && r.compare(&e, &s.entries[i]) <= 0 {
 		return false
 	}
 
 	e.rec = strings.Clone(e.rec)
-	if e.dead || e.kind == results {
+	if e.dead || e.kind == kindResults {
 		r.put(s, i, found, e, m.from)
 		return true
 	}
 	head := m.heads[x.head]
 	if head == 0 {
-		head = r.parts.number(m.t.heads[x.head])
+		head = r.heads.intern(m.cr.heads[x.head])
 		m.heads[x.head] = head
-		r.parts.keep(head) // until the end of the chunk: its first user may lose it again
+		r.heads.retain(head) // pinned until Merge ends, since its first entry may be replaced
 	}
-	e.part = head
+	e.head = head
 	e.slot = m.session(x, s, i, found)
 	if found && !s.entries[i].dead {
-		r.oust(&s.entries[i], r.sessions.list[e.slot].client)
+		r.recordConflict(&s.entries[i], r.sessions.list[e.slot].client)
 	}
 	r.put(s, i, found, e, m.from)
 	return true
 }
 
-func (m *merger) client(x *heardEntry) string {
+func (m *merger) client(x *wireEntry) string {
 	if x.client == math.MaxUint64 {
 		return ""
 	}
-	return m.t.clients[x.client]
+	return m.cr.clients[x.client]
 }
 
-// session gives the session of an instance: the one that it has, if it is a client of its own.
-func (m *merger) session(x *heardEntry, s *set, i int, found bool) uint32 {
+// session returns the session slot for x. An instance that is its own client keeps its existing session.
+func (m *merger) session(x *wireEntry, s *set, i int, found bool) uint32 {
 	client := m.client(x)
 	if client == "" && found && !s.entries[i].dead {
 		if slot := s.entries[i].slot; m.r.sessions.list[slot].client == "" {
 			return slot
 		}
 	}
-	return m.r.open(client)
+	return m.r.openSession(client)
 }

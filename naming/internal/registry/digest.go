@@ -1,23 +1,23 @@
 package registry
 
-// Digest is what a whole table amounts to, in buckets of instances: equal digests are equal
-// tables. It changes with each entry and is never computed anew.
+// Digest summarizes the table as one hash for each bucket of entries. Tables with equal digests have the
+// same live entries. It is updated with each change and never recomputed.
 type Digest [Buckets]uint64
 
 const (
 	bucketBits = 10
-	// Buckets of a digest.
+	// Buckets is the number of buckets in a Digest.
 	Buckets = 1 << bucketBits
 )
 
-// Digest gives a copy.
+// Digest returns a copy of the current digest.
 func (r *Registry) Digest() Digest {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return r.digest
 }
 
-// Sum is one number for all.
+// Sum combines all buckets into one hash.
 func (d *Digest) Sum() (sum uint64) {
 	for i, v := range d {
 		sum = mix(sum+uint64(i), v)

@@ -10,38 +10,38 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// entry is an instance, or the results of its checks. There may be millions: strings that
-// many share are numbers.
+// entry is an instance, or the results of its checks. A dead entry is a tombstone. There may be millions
+// of entries, so shared strings are replaced by numbers.
 //
-// Of two entries for one instance the greater counts, by version, claim, home, end and turn in
-// this order. That rule is commutative, associative and idempotent, so it does not matter in
-// what order, how often and over whom entries travel.
+// Of two entries for the same instance the greater one wins, compared by version, claim, home, dead and
+// statusWord in that order. This merge is commutative, associative and idempotent, so entries may be
+// delivered in any order, repeatedly and through any node.
 type entry struct {
-	rec   string // its id and what no other instance has, see spec.go
-	clock uint64 // with maker, its version: made by a registration, never by a heartbeat
-	part  uint32 // what it has in common with others
-	slot  uint32 // its client's session; of an ended one, the time of the end in tenths
-	claim uint32 // raised by one when another node takes it over; ended for good: deregistered
-	turn  uint32 // raised by home with each change of the status, which is the lowest 2 bits
-	seq   uint32 // its last place in the ring
-	maker uint16 // run that made the version
-	home  uint16 // node whose word counts on whether its client lives
-	kind  kind
-	dead  bool
-	saved bool // it goes to the disk, see saved.go
+	rec        string // the ID and the unshared fields; see spec.go
+	clock      uint64 // with run, the version; set by a registration, never by a heartbeat
+	head       uint32 // number of the shared fields in Registry.heads
+	slot       uint32 // the client's session; in a tombstone, the time of death in tenths of a second
+	claim      uint32 // number of takeovers by a new home node, or claimDeregistered
+	statusWord uint32 // the status in the low 2 bits, below a counter of the home node's status changes
+	seq        uint32 // position of the entry's latest change in the change log
+	run        uint16 // number of the run that created the version
+	home       uint16 // number of the node that decides whether the client is alive
+	kind       kind
+	dead       bool
+	saved      bool // the entry is written to disk; see saved.go
 }
 
-// kind parts instances from what stands beside them.
+// kind distinguishes an instance from its check results.
 type kind uint8
 
 const (
-	instance kind = iota
-	results       // of checks, with versions of their own
+	kindInstance kind = iota
+	kindResults       // check results, versioned separately from their instance
 )
 
-// gone is the claim of a deregistered instance: nothing that was said of that version counts
-// against it.
-const gone = math.MaxUint32
+// claimDeregistered is the claim of a deregistered instance. It is the highest claim, so the tombstone
+// wins against every live entry of the same version.
+const claimDeregistered = math.MaxUint32
 
 // Status is the health of an instance.
 type Status uint8
@@ -53,22 +53,22 @@ const (
 	Critical
 )
 
-func (e *entry) status() Status { return Status(e.turn & 3) }
+func (e *entry) status() Status { return Status(e.statusWord & 3) }
 
-func (e *entry) setStatus(s Status) { e.turn = (e.turn>>2+1)<<2 | uint32(s) }
+func (e *entry) setStatus(s Status) { e.statusWord = (e.statusWord>>2+1)<<2 | uint32(s) }
 
-// id is the instance's. Ids have at most 255 bytes.
+// id returns the instance ID, which has at most 255 bytes.
 func (e *entry) id() string { return idOf(e.rec) }
 
 func idOf(rec string) string { return rec[1 : 1+int(rec[0])] }
 
-// compare orders entries of one instance.
+// compare orders two entries for the same instance. The greater one wins a merge.
 func (r *Registry) compare(a, b *entry) int {
 	if c := cmp.Compare(a.clock, b.clock); c != 0 {
 		return c
 	}
-	if a.maker != b.maker {
-		return cmp.Compare(r.runs.list[a.maker], r.runs.list[b.maker])
+	if a.run != b.run {
+		return cmp.Compare(r.runs.list[a.run], r.runs.list[b.run])
 	}
 
 	if c := cmp.Compare(a.claim, b.claim); c != 0 {
@@ -84,27 +84,27 @@ func (r *Registry) compare(a, b *entry) int {
 		}
 		return -1
 	}
-	return cmp.Compare(a.turn, b.turn)
+	return cmp.Compare(a.statusWord, b.statusWord)
 }
 
-// keyHash names an instance over nodes.
+// keyHash identifies an entry by a hash that is the same on all nodes.
 func (s *set) keyHash(id string, k kind) uint64 {
 	return mix(s.hash+uint64(k), xxhash.Sum64String(id))
 }
 
-// hashOf is what an entry adds to the digest: nothing when it is dead, since nodes forget the
-// dead at different times.
-func (r *Registry) hashOf(key uint64, e *entry) uint64 {
+// digestHash returns an entry's contribution to the digest. It is 0 for a tombstone, because nodes drop
+// tombstones at different times.
+func (r *Registry) digestHash(key uint64, e *entry) uint64 {
 	if e.dead {
 		return 0
 	}
 	h := mix(key, e.clock)
-	h = mix(h, r.runs.list[e.maker])
+	h = mix(h, r.runs.list[e.run])
 	h = mix(h, xxhash.Sum64String(r.nodes.list[e.home]))
-	return mix(h, uint64(e.claim)<<32|uint64(e.turn))
+	return mix(h, uint64(e.claim)<<32|uint64(e.statusWord))
 }
 
-// Mix makes one hash of two, the same on every node.
+// Mix combines two hashes. The result is the same on every node.
 func Mix(a, b uint64) uint64 { return mix(a, b) }
 
 func mix(a, b uint64) uint64 {
@@ -114,10 +114,10 @@ func mix(a, b uint64) uint64 {
 	return h ^ h>>32 ^ b
 }
 
-// Version names a registration.
+// Version identifies a registration by its hybrid logical clock and the Options.Run of the node that accepted it.
 type Version struct{ Clock, Run uint64 }
 
-// String is the token of a registration.
+// String encodes v as the registration token that clients receive.
 func (v Version) String() string {
 	var b [16]byte
 	binary.BigEndian.PutUint64(b[:], v.Clock)
@@ -125,7 +125,7 @@ func (v Version) String() string {
 	return base64.RawURLEncoding.EncodeToString(b[:])
 }
 
-// ParseVersion reads a token.
+// ParseVersion decodes a registration token.
 func ParseVersion(token string) (Version, bool) {
 	var b [18]byte
 	if len(token) != 22 {
@@ -140,4 +140,4 @@ func ParseVersion(token string) (Version, bool) {
 
 func (v Version) hash() uint64 { return mix(v.Clock, v.Run) }
 
-func (r *Registry) version(e *entry) Version { return Version{e.clock, r.runs.list[e.maker]} }
+func (r *Registry) version(e *entry) Version { return Version{e.clock, r.runs.list[e.run]} }

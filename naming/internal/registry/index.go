@@ -6,25 +6,25 @@ import (
 	"math/bits"
 )
 
-// index finds the entries of a set by id and kind. It is a hash table with linear probing, at most
-// three quarters full. A Go map would take three times the memory, and the collector would have to
-// read it.
+// index finds the entries of a set by ID and kind. It is a hash table with linear probing, at most three
+// quarters full. A Go map would take three times the memory, and the garbage collector would have to scan
+// it.
 type index []cell
 
-// cell has the hash of an entry, so that a search reads no entries but the one that it finds.
+// cell holds an entry's position in set.entries and its hash, so that a lookup reads only entries whose hash matches.
 type cell struct {
-	hash  uint32 // 0: the cell is free
-	place uint32
+	hash uint32 // 0: the cell is free
+	pos  uint32
 }
 
-// indexSeed keeps clients from choosing ids that collide.
+// indexSeed prevents clients from choosing IDs that collide.
 var indexSeed = maphash.MakeSeed()
 
 func hashID(id string, k kind) uint32 {
 	return (uint32(maphash.String(indexSeed, id)) + uint32(k)) | 1<<31
 }
 
-// newIndex makes an index with room for count entries.
+// newIndex returns an index with capacity for count entries.
 func newIndex(count int) index { return make(index, 1<<bits.Len(uint(count*4/3))) }
 
 func (x index) add(c cell) {
@@ -36,21 +36,21 @@ func (x index) add(c cell) {
 	x[at] = c
 }
 
-// places gives where the entries with a hash stand.
-func (x index) places(hash uint32) iter.Seq[int] {
+// positions yields the positions of the entries with the given hash.
+func (x index) positions(hash uint32) iter.Seq[int] {
 	return func(yield func(int) bool) {
 		mask := uint32(len(x) - 1)
 		for at := hash & mask; len(x) > 0 && x[at].hash != 0; at = (at + 1) & mask {
-			if x[at].hash == hash && !yield(int(x[at].place)) {
+			if x[at].hash == hash && !yield(int(x[at].pos)) {
 				return
 			}
 		}
 	}
 }
 
-// seek gives the place of an entry, or the one that it would get.
+// seek returns the position of an entry and true, or the position at which it would be appended and false.
 func (s *set) seek(id string, k kind) (int, bool) {
-	for i := range s.index.places(hashID(id, k)) {
+	for i := range s.index.positions(hashID(id, k)) {
 		if e := &s.entries[i]; e.kind == k && e.id() == id {
 			return i, true
 		}
@@ -58,7 +58,7 @@ func (s *set) seek(id string, k kind) (int, bool) {
 	return len(s.entries), false
 }
 
-// findEntry gives an entry, nil for none.
+// findEntry returns an entry, which may be a tombstone, or nil.
 func (s *set) findEntry(id string, k kind) *entry {
 	if i, found := s.seek(id, k); found {
 		return &s.entries[i]
@@ -66,7 +66,7 @@ func (s *set) findEntry(id string, k kind) *entry {
 	return nil
 }
 
-// appendEntry adds an entry that is not there.
+// appendEntry adds an entry that is not yet in the set.
 func (s *set) appendEntry(e *entry) {
 	if count := len(s.entries) + 1; count*4 > len(s.index)*3 {
 		grown := newIndex(count)
@@ -82,7 +82,7 @@ func (s *set) appendEntry(e *entry) {
 	s.entries = append(s.entries, *e)
 }
 
-// rebuildIndex follows entries that have moved.
+// rebuildIndex must be called after entries have moved.
 func (s *set) rebuildIndex() {
 	s.index = newIndex(len(s.entries))
 	for i := range s.entries {

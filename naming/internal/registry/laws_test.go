@@ -41,8 +41,8 @@ func shown(r *Registry) (out []string) {
 // alone sweeps a node that hears all others.
 var alone = Others{Silent: func(string) time.Duration { return 0 }, LostAfter: time.Minute, Takes: func(uint64) bool { return true }}
 
-// Whatever three nodes do, and in whatever order, how often and over whom their changes arrive:
-// the tables and digests come out the same. Equal digests are equal tables.
+// Three nodes converge to the same tables and digests, whatever the order, duplication and route of their
+// changes. Equal digests imply equal tables.
 func TestOrderOfDeliveryDoesNotMatter(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		var now time.Duration
@@ -102,7 +102,7 @@ func TestOrderOfDeliveryDoesNotMatter(t *testing.T) {
 	})
 }
 
-// pass gives all changes of one node to another.
+// pass delivers all changes of one node to another.
 func pass(t *testing.T, from, to *Registry) {
 	t.Helper()
 	chunk, _, ok := from.Changes(0, to.Node(), nil, 1<<20)
@@ -142,7 +142,7 @@ func TestSilentInstanceTurnsCriticalThenExpires(t *testing.T) {
 	require.Equal(t, Status(9), status())
 	require.True(t, r.Heartbeat("p", []Version{v}).Missing)
 
-	// A node that stood still has heard nobody, which is not the fault of the clients.
+	// The time for which a node was paused does not count against its clients.
 	put(r, "p", "a", 1)
 	wait(time.Second)
 	now += time.Hour
@@ -150,8 +150,8 @@ func TestSilentInstanceTurnsCriticalThenExpires(t *testing.T) {
 	require.Equal(t, Passing, status())
 }
 
-// An end and a take-over cross: whoever was heard elsewhere lives.
-func TestEndAndTakeOverCross(t *testing.T) {
+// An instance that expires on one node survives if another node has received its heartbeat.
+func TestTakeoverWinsOverConcurrentExpiry(t *testing.T) {
 	var now time.Duration
 	a, b := at(0, &now), at(1, &now)
 	put(a, "p", "x", 1)
@@ -166,8 +166,8 @@ func TestEndAndTakeOverCross(t *testing.T) {
 	require.Equal(t, shown(a), shown(b))
 }
 
-// Nothing that was said of a deregistered instance brings it back, but a new registration does.
-func TestDeregisteredStaysAway(t *testing.T) {
+// Stale changes cannot revive a deregistered instance, but a new registration can.
+func TestDeregisteredInstanceIsNotRevived(t *testing.T) {
 	var now time.Duration
 	a, b := at(0, &now), at(1, &now)
 	v := put(a, "p", "x", 1)
@@ -186,7 +186,7 @@ func TestDeregisteredStaysAway(t *testing.T) {
 	require.Len(t, shown(a), 1)
 }
 
-// Two processes under one id: the later one has it, and the other is told who.
+// If two clients register the same ID, the later one wins and the earlier one learns its name.
 func TestTwoProcessesUnderOneID(t *testing.T) {
 	var now time.Duration
 	a, b := at(0, &now), at(1, &now)
@@ -199,7 +199,7 @@ func TestTwoProcessesUnderOneID(t *testing.T) {
 	require.False(t, a.Heartbeat("p2", []Version{second}).Missing)
 }
 
-// What a node may not say is refused whole.
+// An invalid chunk is rejected entirely.
 func FuzzMerge(f *testing.F) {
 	var now time.Duration
 	a := at(0, &now)
@@ -224,8 +224,8 @@ func FuzzMerge(f *testing.F) {
 	})
 }
 
-// Entries move when ended ones are forgotten. A copy that is under way and the changes that wait
-// for a peer still find all of them, and lists are in the order of ids.
+// Entries move when tombstones are dropped. A copy in progress and the change log still find them, and
+// lists stay sorted by ID.
 func TestEntriesThatMoveAreFound(t *testing.T) {
 	var now time.Duration
 	a, byCopy, byChanges := at(0, &now), at(1, &now), at(2, &now)
@@ -246,7 +246,7 @@ func TestEntriesThatMoveAreFound(t *testing.T) {
 	require.Less(t, len(shown(byCopy)), 150, "the copy is under way")
 
 	now += 2 * time.Hour
-	for range slowRounds {
+	for range sweepsPerCycle {
 		a.Sweep(alone)
 	}
 	require.Zero(t, a.Counts().Ends)
@@ -261,7 +261,7 @@ func TestEntriesThatMoveAreFound(t *testing.T) {
 	require.Equal(t, shown(a), shown(byChanges))
 }
 
-// A copy may bring the results of checks before their instance. They don't go to the disk without it.
+// A copy may deliver check results before their instance. They are saved to disk only if the instance is.
 func TestResultsBeforeTheirInstance(t *testing.T) {
 	var now time.Duration
 	r := at(0, &now)

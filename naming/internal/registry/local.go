@@ -6,41 +6,42 @@ import (
 	"nekoq/naming/api"
 )
 
-// Registering is one instance of a registration, with everything filled in.
+// Registering is one instance to register, with its defaults applied.
 type Registering struct {
 	Area, Service string
 	Spec          *api.InstanceSpec
 	Times         Times
-	// Anew gives it a new version even if nothing has changed, which beats an end that this node has not heard of.
+	// Anew forces a new version even if nothing has changed, so that the registration wins against a
+	// tombstone that has not reached this node yet.
 	Anew bool
 }
 
-// Register takes instances of a client and gives their versions. "" is a client of its own for
-// each. An instance that is registered as it is keeps its version.
+// Register stores a client's instances and returns their versions. If client is empty, each instance is
+// its own client (see OwnClient). An unchanged instance keeps its version.
 func (r *Registry) Register(client string, list []Registering) []Version {
-	// The texts are made before the lock is taken.
-	texts := make([]encoded, len(list))
+	// Encode before taking the lock.
+	enc := make([]encoded, len(list))
 	for i := range list {
 		x := &list[i]
-		texts[i] = encode(x.Spec, r.opts.Node, x.Times, texts[max(i-1, 0)].head, r.sharer(setHash(x.Area, lower(x.Service))))
+		enc[i] = encode(x.Spec, r.opts.Node, x.Times, enc[max(i-1, 0)].head, r.sharingPolicy(setHash(x.Area, lower(x.Service))))
 	}
 
 	r.lock()
 	defer r.mu.Unlock()
 	out := make([]Version, len(list))
 	for i := range list {
-		out[i] = r.register(client, &list[i], &texts[i])
+		out[i] = r.register(client, &list[i], &enc[i])
 	}
 	return out
 }
 
-func (r *Registry) register(client string, x *Registering, texts *encoded) Version {
-	s := r.set(x.Area, x.Service)
-	i, found := s.seek(x.Spec.ID, instance)
+func (r *Registry) register(client string, x *Registering, enc *encoded) Version {
+	s := r.getOrCreateSet(x.Area, x.Service)
+	i, found := s.seek(x.Spec.ID, kindInstance)
 	alive := found && !s.entries[i].dead
-	if alive && !x.Anew && r.isSame(&s.entries[i], client, x) {
+	if alive && !x.Anew && r.isUnchanged(&s.entries[i], client, x) {
 		e := s.entries[i]
-		r.hear(e.slot)
+		r.recordHeartbeat(e.slot)
 		if e.home != self {
 			r.claim(s, i)
 		}
@@ -51,56 +52,57 @@ func (r *Registry) register(client string, x *Registering, texts *encoded) Versi
 	if client == "" && alive && r.sessions.list[s.entries[i].slot].client == "" {
 		slot = s.entries[i].slot
 	} else {
-		slot = r.open(client)
+		slot = r.openSession(client)
 	}
-	r.hear(slot)
-	e := entry{rec: texts.rec, clock: r.tick(), part: r.parts.number(texts.head), slot: slot}
+	r.recordHeartbeat(slot)
+	e := entry{rec: enc.rec, clock: r.nextClock(), head: r.heads.intern(enc.head), slot: slot}
 	if alive {
-		r.oust(&s.entries[i], client)
+		r.recordConflict(&s.entries[i], client)
 	}
 	r.put(s, i, found, e, source{})
 	return r.version(&e)
 }
 
-// isSame tells whether an instance is registered like that by the same client already.
-func (r *Registry) isSame(e *entry, client string, x *Registering) bool {
+// isUnchanged reports whether e has the same client and contents as the registration x.
+func (r *Registry) isUnchanged(e *entry, client string, x *Registering) bool {
 	if r.sessions.list[e.slot].client != client {
 		return false
 	}
-	text := r.parts.list[e.part].text
-	have, ok := readHead(text)
+	text := r.heads.list[e.head].text
+	stored, ok := readHead(text)
 	if !ok {
 		return false
 	}
-	again := encode(x.Spec, have.node, x.Times, text, have.shares)
-	return again.head == text && again.rec == e.rec
+	reencoded := encode(x.Spec, stored.node, x.Times, text, stored.shares)
+	return reencoded.head == text && reencoded.rec == e.rec
 }
 
-// hear notes that a client lives, and ends the silence of its instances.
-func (r *Registry) hear(slot uint32) {
+// recordHeartbeat restarts a session's timeout. Its instances that are homed on this node and were
+// critical for lack of heartbeats become passing again.
+func (r *Registry) recordHeartbeat(slot uint32) {
 	x := &r.sessions
-	x.heard[slot] = r.now.tenths
-	if !x.list[slot].silent {
+	x.lastHeartbeat[slot] = r.now.tenths
+	if !x.list[slot].timedOut {
 		return
 	}
-	x.list[slot].silent = false
-	x.due[slot] = never
-	r.eachOf(slot, func(s *set, i int) {
+	x.list[slot].timedOut = false
+	x.timeout[slot] = never
+	r.eachInSession(slot, func(s *set, i int) {
 		e := s.entries[i]
 		if e.status() == Critical && e.home == self {
 			e.setStatus(Passing)
 			r.put(s, i, true, e, source{})
 		}
 		if e.home == self {
-			x.due[slot] = min(x.due[slot], r.parts.list[e.part].times.next(e.status()))
+			x.timeout[slot] = min(x.timeout[slot], r.heads.list[e.head].times.nextTimeout(e.status()))
 		}
 	})
 }
 
-// claim makes this node the home of an instance. What the old one said of its silence ends.
+// claim makes this node the home of an instance, and clears a critical status set by the previous home.
 func (r *Registry) claim(s *set, i int) {
 	e := s.entries[i]
-	if e.claim >= gone-1 {
+	if e.claim >= claimDeregistered-1 {
 		return
 	}
 	e.claim++
@@ -111,34 +113,34 @@ func (r *Registry) claim(s *set, i int) {
 	r.put(s, i, true, e, source{})
 }
 
-// Beat is the answer to a heartbeat.
+// Beat is the result of a heartbeat.
 type Beat struct {
-	Instances int // 0: the client is not known here and has to register again
-	// Missing: one of the versions is not there, so the client has to register again.
+	Instances int // 0 if the client is unknown and must register again
+	// Missing means that the client or one of its versions is unknown, so the client must register again.
 	Missing bool
-	// Ousted names the client that has registered one of the instances since.
+	// Ousted names another client that has since registered one of the instances.
 	Ousted string
-	// Silence that the client may have before something happens; 0 is any.
+	// Silence is the time without a heartbeat after which an instance turns critical or expires. Zero means never.
 	Silence time.Duration
 }
 
-// Heartbeat notes that a client lives. versions are those that its registrations returned, if
-// it says them. Instances that are at home elsewhere are taken over.
+// Heartbeat records that a client is alive, and makes this node the home of all its instances. versions
+// optionally lists the versions that the client's registrations returned.
 func (r *Registry) Heartbeat(client string, versions []Version) Beat {
 	r.lock()
 	defer r.mu.Unlock()
-	slot := r.sessions.of[client]
+	slot := r.sessions.byClient[client]
 	if slot == 0 {
-		slot = r.ownSlot(client)
+		slot = r.ownClientSlot(client)
 	}
 	if slot == 0 {
-		return Beat{Missing: true, Ousted: r.ouster(versions)}
+		return Beat{Missing: true, Ousted: r.replacedBy(versions)}
 	}
 
-	r.hear(slot)
+	r.recordHeartbeat(slot)
 	x := &r.sessions.list[slot]
-	if x.away > 0 {
-		r.eachOf(slot, func(s *set, i int) {
+	if x.remote > 0 {
+		r.eachInSession(slot, func(s *set, i int) {
 			if s.entries[i].home != self {
 				r.claim(s, i)
 			}
@@ -146,17 +148,17 @@ func (r *Registry) Heartbeat(client string, versions []Version) Beat {
 	}
 
 	beat := Beat{Instances: int(x.live)}
-	if due := r.sessions.due[slot]; due != never {
+	if due := r.sessions.timeout[slot]; due != never {
 		beat.Silence = time.Duration(due) * 100 * time.Millisecond
 	}
-	if missing := r.missing(slot, versions); len(missing) > 0 {
-		beat.Missing, beat.Ousted = true, r.ouster(missing)
+	if missing := r.missingVersions(slot, versions); len(missing) > 0 {
+		beat.Missing, beat.Ousted = true, r.replacedBy(missing)
 	}
 	return beat
 }
 
-// missing gives the versions that a session does not have.
-func (r *Registry) missing(slot uint32, versions []Version) []Version {
+// missingVersions returns the versions that match no instance of the session.
+func (r *Registry) missingVersions(slot uint32, versions []Version) []Version {
 	if len(versions) == 0 {
 		return nil
 	}
@@ -164,23 +166,23 @@ func (r *Registry) missing(slot uint32, versions []Version) []Version {
 	for _, v := range versions {
 		sum += v.hash()
 	}
-	if sum == r.sessions.list[slot].sum {
+	if sum == r.sessions.list[slot].versionSum {
 		return nil
 	}
 
-	have := make(map[Version]bool, len(versions))
-	r.eachOf(slot, func(s *set, i int) { have[r.version(&s.entries[i])] = true })
+	stored := make(map[Version]bool, len(versions))
+	r.eachInSession(slot, func(s *set, i int) { stored[r.version(&s.entries[i])] = true })
 	var out []Version
 	for _, v := range versions {
-		if !have[v] {
+		if !stored[v] {
 			out = append(out, v)
 		}
 	}
 	return out
 }
 
-// ownSlot gives the session of an instance that is its own client: area/service/id.
-func (r *Registry) ownSlot(client string) uint32 {
+// ownClientSlot returns the session for a client name of the form area/service/id (see OwnClient), or 0.
+func (r *Registry) ownClientSlot(client string) uint32 {
 	area, service, id, ok := SplitClient(client)
 	if !ok {
 		return 0
@@ -192,6 +194,7 @@ func (r *Registry) ownSlot(client string) uint32 {
 	return s.entries[i].slot
 }
 
+// seekAlive returns the set and position of a live instance. The set is nil if there is no such instance.
 func (r *Registry) seekAlive(area, lower, id string) (*set, int) {
 	n := r.names[lower]
 	if n == nil {
@@ -201,15 +204,14 @@ func (r *Registry) seekAlive(area, lower, id string) (*set, int) {
 	if s == nil {
 		return nil, 0
 	}
-	i, ok := s.seek(id, instance)
+	i, ok := s.seek(id, kindInstance)
 	if !ok || s.entries[i].dead {
 		return nil, 0
 	}
 	return s, i
 }
 
-// WasDeregistered tells whether an instance that is not there was deregistered, as far as is
-// remembered.
+// WasDeregistered reports whether an instance has a tombstone from a deregistration, as opposed to an expiry.
 func (r *Registry) WasDeregistered(area, lower, id string) bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -221,35 +223,35 @@ func (r *Registry) WasDeregistered(area, lower, id string) bool {
 	if s == nil {
 		return false
 	}
-	i, ok := s.seek(id, instance)
-	return ok && s.entries[i].dead && s.entries[i].claim == gone
+	i, ok := s.seek(id, kindInstance)
+	return ok && s.entries[i].dead && s.entries[i].claim == claimDeregistered
 }
 
-// Deregister ends an instance for good. The chunk tells it to other nodes; nil where there was
-// nothing to end.
-func (r *Registry) Deregister(area, lower, id string) (chunk []byte, ended int) {
+// Deregister replaces an instance with a tombstone, and returns a chunk that carries the tombstone to
+// peers. The chunk is nil if the instance does not exist.
+func (r *Registry) Deregister(area, lower, id string) (chunk []byte, removed int) {
 	r.lock()
 	defer r.mu.Unlock()
 	s, i := r.seekAlive(area, lower, id)
 	if s == nil {
 		return nil, 0
 	}
-	w := r.newWriter()
-	r.end(s, i, w)
+	w := r.newChunkWriter()
+	r.deregisterEntry(s, i, w)
 	return w.chunk(), 1
 }
 
-// EachServiceOf calls f with the service of each instance that DeregisterClient would end.
+// EachServiceOf calls f, with the lock held, for each instance that DeregisterClient would remove.
 func (r *Registry) EachServiceOf(client string, f func(area, service string)) {
 	r.lock()
 	defer r.mu.Unlock()
 
-	slot := r.sessions.of[client]
+	slot := r.sessions.byClient[client]
 	if slot == 0 {
-		slot = r.ownSlot(client)
+		slot = r.ownClientSlot(client)
 	}
 	if slot != 0 {
-		r.eachOf(slot, func(s *set, _ int) { f(s.area, s.title) })
+		r.eachInSession(slot, func(s *set, _ int) { f(s.area, s.displayName) })
 	}
 }
 
@@ -262,49 +264,50 @@ func (r *Registry) ServicesOf(client string) (names []ServiceName) {
 	r.lock()
 	defer r.mu.Unlock()
 
-	slot := r.sessions.of[client]
+	slot := r.sessions.byClient[client]
 	if slot == 0 {
-		slot = r.ownSlot(client)
+		slot = r.ownClientSlot(client)
 	}
 	if slot == 0 {
 		return nil
 	}
 
 	x := &r.sessions.list[slot]
-	for _, number := range append([]uint32{x.first}, x.more...) {
+	for _, number := range append([]uint32{x.firstSet}, x.moreSets...) {
 		if s := r.sets[number]; s != nil {
-			names = append(names, ServiceName{s.area, s.title})
+			names = append(names, ServiceName{s.area, s.displayName})
 		}
 	}
 	return names
 }
 
-// DeregisterClient ends all instances of a client.
-func (r *Registry) DeregisterClient(client string) (chunk []byte, ended int) {
+// DeregisterClient is Deregister for all instances of a client.
+func (r *Registry) DeregisterClient(client string) (chunk []byte, removed int) {
 	r.lock()
 	defer r.mu.Unlock()
-	slot := r.sessions.of[client]
+	slot := r.sessions.byClient[client]
 	if slot == 0 {
-		slot = r.ownSlot(client)
+		slot = r.ownClientSlot(client)
 	}
 	if slot == 0 {
 		return nil, 0
 	}
-	w := r.newWriter()
-	r.eachOf(slot, func(s *set, i int) {
-		r.end(s, i, w)
-		ended++
+	w := r.newChunkWriter()
+	r.eachInSession(slot, func(s *set, i int) {
+		r.deregisterEntry(s, i, w)
+		removed++
 	})
-	return w.chunk(), ended
+	return w.chunk(), removed
 }
 
-func (r *Registry) end(s *set, i int, w *writer) {
+// deregisterEntry replaces an instance and its check results with tombstones, and adds the instance's tombstone to w.
+func (r *Registry) deregisterEntry(s *set, i int, w *chunkWriter) {
 	e := s.entries[i]
-	e.claim, e.dead = gone, true
+	e.claim, e.dead = claimDeregistered, true
 	r.put(s, i, true, e, source{})
 	w.add(s, &s.entries[i])
 
-	if at, found := s.seek(e.id(), results); found {
+	if at, found := s.seek(e.id(), kindResults); found {
 		c := s.entries[at]
 		c.dead = true
 		r.put(s, at, true, c, source{})

@@ -2,41 +2,42 @@ package registry
 
 import "strings"
 
-// ousted remembers for whom an instance of another client had to go, so that the older of two
-// processes under one id is told so, and does not register again for ever.
-type ousted struct {
-	of map[uint64]string // hash of the version → the newer client
-	at uint32            // when the map was begun
+// conflicts records the registrations that another client has replaced. If two processes use the same
+// instance ID, the earlier one learns of the conflict instead of registering again forever.
+type conflicts struct {
+	byVersion map[uint64]string // hash of the replaced version → the newer client
+	createdAt uint32            // when byVersion was last reset, in tenths of a second
 }
 
 const (
-	maxOusted  = 10_000
-	oustedKept = 10 * 600 // tenths
+	maxConflicts      = 10_000
+	conflictRetention = 10 * 600 // 10 minutes, in tenths of a second
 )
 
-func (r *Registry) oust(old *entry, client string) {
-	was := r.sessions.list[old.slot].client
-	if was == "" || client == "" || was == client {
+// recordConflict records that client replaces the instance old, if old belongs to a different named client.
+func (r *Registry) recordConflict(old *entry, client string) {
+	prevClient := r.sessions.list[old.slot].client
+	if prevClient == "" || client == "" || prevClient == client {
 		return
 	}
-	o := &r.sessions.ousted
-	if o.of == nil || len(o.of) >= maxOusted || r.now.tenths-o.at > oustedKept {
-		o.of, o.at = map[uint64]string{}, r.now.tenths
+	c := &r.sessions.conflicts
+	if c.byVersion == nil || len(c.byVersion) >= maxConflicts || r.now.tenths-c.createdAt > conflictRetention {
+		c.byVersion, c.createdAt = map[uint64]string{}, r.now.tenths
 	}
-	o.of[r.version(old).hash()] = client
+	c.byVersion[r.version(old).hash()] = client
 }
 
-// ouster gives the client that has one of the instances now, "" for none that lives.
-func (r *Registry) ouster(versions []Version) string {
+// replacedBy returns a client that has replaced one of the versions and still has a session, or "".
+func (r *Registry) replacedBy(versions []Version) string {
 	for _, v := range versions {
-		if client, ok := r.sessions.ousted.of[v.hash()]; ok && r.sessions.of[client] != 0 {
+		if client, ok := r.sessions.conflicts.byVersion[v.hash()]; ok && r.sessions.byClient[client] != 0 {
 			return client
 		}
 	}
 	return ""
 }
 
-// SplitClient reads the name of a client that is one instance: area/service/id.
+// SplitClient parses a name that OwnClient returned.
 func SplitClient(client string) (area, service, id string, ok bool) {
 	area, rest, ok := strings.Cut(client, "/")
 	if !ok {
@@ -46,7 +47,7 @@ func SplitClient(client string) (area, service, id string, ok bool) {
 	return area, service, id, ok
 }
 
-// OwnClient is the name of a client that is one instance.
+// OwnClient returns the client name, area/service/id, of an instance that was registered without a client.
 func OwnClient(area, service, id string) string { return area + "/" + lower(service) + "/" + id }
 
 func lower(service string) string { return strings.ToLower(service) }

@@ -5,42 +5,43 @@ import (
 	"sync/atomic"
 )
 
-// parts are what instances have in common, such as tags, version and most metadata: each text
-// once, with a number.
-type parts struct {
-	list []part // by number; 0 is the empty one, which stays
-	of   map[string]uint32
-	free []uint32
-	// common remembers hashes of values that were seen: what comes a second time is worth
-	// sharing. A collision costs some bytes.
+// headPool stores each distinct head once, with a number and a reference count. A head holds the fields
+// that instances share, such as tags, version and most metadata (see spec.go).
+type headPool struct {
+	list   []pooledHead // by number; 0 is the empty head, which is never freed
+	byText map[string]uint32
+	free   []uint32
+	// common caches the hashes of recently seen values. A value that appears twice is worth moving into
+	// the head. A collision only wastes a few bytes.
 	common []atomic.Uint64
 }
 
-type part struct {
-	text  string
-	users uint32
-	times Times
-	// checked instances are asked by a node.
-	checked bool
+// pooledHead is an encoded head, with the fields that the registry needs without decoding it.
+type pooledHead struct {
+	text      string
+	refs      uint32
+	times     Times
+	hasChecks bool
 }
 
 const commonBits = 15
 
-func (p *parts) init() {
-	p.list, p.of, p.common = make([]part, 1), map[string]uint32{}, make([]atomic.Uint64, 1<<commonBits)
+func (p *headPool) init() {
+	p.list, p.byText, p.common = make([]pooledHead, 1), map[string]uint32{}, make([]atomic.Uint64, 1<<commonBits)
 }
 
-// number gives the number of a text, which must have been checked. It has no user yet.
-func (p *parts) number(text string) uint32 {
+// intern returns the number of a head, and adds the head if it is new. text must be valid. The caller
+// takes a reference with retain.
+func (p *headPool) intern(text string) uint32 {
 	if text == "" {
 		return 0
 	}
-	if n, ok := p.of[text]; ok {
+	if n, ok := p.byText[text]; ok {
 		return n
 	}
 	text = strings.Clone(text)
 	head, _ := readHead(text)
-	next := part{text: text, times: head.times, checked: head.checked}
+	next := pooledHead{text: text, times: head.times, hasChecks: head.checked}
 
 	var n uint32
 	if last := len(p.free) - 1; last >= 0 {
@@ -51,24 +52,24 @@ func (p *parts) number(text string) uint32 {
 		n = uint32(len(p.list))
 		p.list = append(p.list, next)
 	}
-	p.of[text] = n
+	p.byText[text] = n
 	return n
 }
 
-func (p *parts) keep(n uint32) { p.list[n].users++ }
+func (p *headPool) retain(n uint32) { p.list[n].refs++ }
 
-func (p *parts) release(n uint32) {
+func (p *headPool) release(n uint32) {
 	x := &p.list[n]
-	x.users--
-	if x.users == 0 && n != 0 {
-		delete(p.of, x.text)
-		*x = part{}
+	x.refs--
+	if x.refs == 0 && n != 0 {
+		delete(p.byText, x.text)
+		*x = pooledHead{}
 		p.free = append(p.free, n)
 	}
 }
 
-// isCommon tells whether a value was seen before, and notes it. It needs no lock.
-func (p *parts) isCommon(hash uint64) bool {
+// isCommon records a value's hash and reports whether it was seen before. It needs no lock.
+func (p *headPool) isCommon(hash uint64) bool {
 	seen := &p.common[hash>>(64-commonBits)]
-	return seen.Load() == hash || seen.Swap(hash) == hash // most are, and reading is cheaper
+	return seen.Load() == hash || seen.Swap(hash) == hash // most values repeat, and Load is cheaper than Swap
 }

@@ -2,82 +2,83 @@ package registry
 
 import "time"
 
-// past is what changed last, for people: a ring over all services.
-type past struct {
-	list []moment
+// history is a ring buffer of recent instance changes in all services, for display to users.
+type history struct {
+	list []historyEvent
 	next int
 }
 
-type moment struct {
+type historyEvent struct {
 	set    uint32
-	hash   uint64 // of the set: numbers are used again
+	hash   uint64 // identifies the set, since set numbers are reused
 	at     int64  // Unix milliseconds
 	id     string
 	status string
 	reason string
 }
 
-// Moment is one change of an instance.
+// Moment is an event in the history of an instance.
 type Moment struct {
 	ID, Status, Reason string
 	Time               time.Time
 }
 
-func (p *past) init(size int) { p.list = make([]moment, 0, min(size, 1024)); p.next = 0 }
+func (h *history) init(size int) { h.list = make([]historyEvent, 0, min(size, 1024)); h.next = 0 }
 
-func (r *Registry) note(s *set, id, status, reason string) {
-	p := &r.past
+func (r *Registry) addHistory(s *set, id, status, reason string) {
+	h := &r.history
 	if r.opts.Past == 0 {
 		return
 	}
-	m := moment{set: s.number, hash: s.hash, at: r.now.unixMilli, id: id, status: status, reason: reason}
-	if len(p.list) < r.opts.Past {
-		p.list = append(p.list, m)
+	m := historyEvent{set: s.number, hash: s.hash, at: r.now.unixMilli, id: id, status: status, reason: reason}
+	if len(h.list) < r.opts.Past {
+		h.list = append(h.list, m)
 	} else {
-		p.list[p.next%len(p.list)] = m
+		h.list[h.next%len(h.list)] = m
 	}
-	p.next++
+	h.next++
 }
 
-// Remember notes a change of an instance that the registry does not have itself.
+// Remember adds an event to the history, for a change that happened outside the registry.
 func (r *Registry) Remember(area, lower, id, status, reason string) {
 	r.lock()
 	defer r.mu.Unlock()
-	r.note(&set{hash: setHash(area, lower)}, id, status, reason)
+	r.addHistory(&set{hash: setHash(area, lower)}, id, status, reason)
 }
 
-// remember notes what a change means to people.
-func (r *Registry) remember(s *set, old, e *entry, was, is bool) {
+// recordHistory adds an event that describes the change from old to e.
+func (r *Registry) recordHistory(s *set, old, e *entry, wasAlive, isAlive bool) {
 	switch {
-	case e.kind != instance:
-		r.rememberResults(s, old, e, was, is)
-	case is && !was:
-		r.note(s, e.id(), "registered", "")
-	case was && !is && e.claim == gone:
-		r.note(s, e.id(), "deregistered", "")
-	case was && !is:
-		r.note(s, e.id(), "removed", "no heartbeat from its client for "+seconds(r.parts.list[old.part].times.Remove))
-	case old.clock != e.clock || old.maker != e.maker:
-		r.note(s, e.id(), "registered", "registered again")
+	case e.kind != kindInstance:
+		r.recordResultsHistory(s, old, e, wasAlive, isAlive)
+	case isAlive && !wasAlive:
+		r.addHistory(s, e.id(), "registered", "")
+	case wasAlive && !isAlive && e.claim == claimDeregistered:
+		r.addHistory(s, e.id(), "deregistered", "")
+	case wasAlive && !isAlive:
+		r.addHistory(s, e.id(), "removed", "no heartbeat from its client for "+formatTenths(r.heads.list[old.head].times.Remove))
+	case old.clock != e.clock || old.run != e.run:
+		r.addHistory(s, e.id(), "registered", "registered again")
 	case e.status() == Critical:
-		r.note(s, e.id(), e.status().String(), "no heartbeat from its client for "+seconds(r.parts.list[e.part].times.Unhealthy))
+		r.addHistory(s, e.id(), e.status().String(), "no heartbeat from its client for "+formatTenths(r.heads.list[e.head].times.Unhealthy))
 	default:
-		r.note(s, e.id(), e.status().String(), "heartbeats have resumed")
+		r.addHistory(s, e.id(), e.status().String(), "heartbeats have resumed")
 	}
 }
 
-func seconds(tenths uint32) string { return (time.Duration(tenths) * 100 * time.Millisecond).String() }
+func formatTenths(tenths uint32) string {
+	return (time.Duration(tenths) * 100 * time.Millisecond).String()
+}
 
-// Past gives up to most changes of a service in an area, the newest first; id "" is all
-// instances.
-func (r *Registry) Past(area, lower, id string, most int) []Moment {
+// Past returns up to limit history events of a service in an area, newest first. An empty id selects all instances.
+func (r *Registry) Past(area, lower, id string, limit int) []Moment {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	hash := setHash(area, lower)
 	var out []Moment
-	p := &r.past
-	for i := 1; i <= len(p.list) && len(out) < most; i++ {
-		m := &p.list[(p.next-i)%len(p.list)]
+	h := &r.history
+	for i := 1; i <= len(h.list) && len(out) < limit; i++ {
+		m := &h.list[(h.next-i)%len(h.list)]
 		if m.hash == hash && (id == "" || id == m.id) {
 			out = append(out, Moment{ID: m.id, Status: m.status, Reason: m.reason, Time: time.UnixMilli(m.at).UTC()})
 		}
@@ -85,7 +86,7 @@ func (r *Registry) Past(area, lower, id string, most int) []Moment {
 	return out
 }
 
-// String is the status as users know it.
+// String returns the name of the status in the API.
 func (s Status) String() string {
 	switch s {
 	case Passing:
@@ -96,7 +97,7 @@ func (s Status) String() string {
 	return "critical"
 }
 
-// StatusOf reads it; what is unknown is critical.
+// StatusOf parses a status name. An unknown name is Critical.
 func StatusOf(text string) Status {
 	switch text {
 	case "passing":

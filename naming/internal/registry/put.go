@@ -6,110 +6,110 @@ import (
 	"time"
 )
 
-// source says who told of a change: the peer's number, or self.
+// source is the origin of a change. The zero value means this node.
 type source struct {
-	node uint16
-	copy bool // as a part of a whole copy: nothing for people to see
+	node   uint16
+	isCopy bool // the change is part of a bulk copy, and stays out of the history
 }
 
-// put stores an entry in place of the one at i, which is the same instance if found. It keeps
-// all that is counted beside the entries.
+// put stores e at position i of the set; i and found are the results of seek. It also updates the digest,
+// counters, sessions, change log and history, and notifies watchers.
 func (r *Registry) put(s *set, i int, found bool, e entry, from source) {
 	var old entry
 	if found {
 		old = s.entries[i]
 	}
 
-	// The digest counts what is alive.
+	// Replace the old entry's contribution to the digest.
 	key := s.keyHash(e.id(), e.kind)
 	bucket := &r.digest[key>>(64-bucketBits)]
 	if found {
-		*bucket -= r.hashOf(key, &old)
+		*bucket -= r.digestHash(key, &old)
 	}
-	*bucket += r.hashOf(key, &e)
+	*bucket += r.digestHash(key, &e)
 
 	wasAlive, isAlive := found && !old.dead, !e.dead
-	r.count(s, &e, wasAlive, isAlive, found)
-	if wasAlive && r.parts.list[old.part].checked {
+	r.updateCounts(s, &e, wasAlive, isAlive, found)
+	if wasAlive && r.heads.list[old.head].hasChecks {
 		s.checked--
 	}
-	if isAlive && r.parts.list[e.part].checked {
+	if isAlive && r.heads.list[e.head].hasChecks {
 		s.checked++
 	}
-	e.seq = uint32(r.ring.next)
+	e.seq = uint32(r.changeLog.next)
 	r.clock = max(r.clock, e.clock)
 
 	// The new entry joins its session before the old one leaves, so that a session that stays
 	// is not closed in between.
 	if isAlive {
-		r.parts.keep(e.part)
-		r.join(s, &e)
+		r.heads.retain(e.head)
+		r.joinSession(s, &e)
 	} else {
-		e.slot, e.part = r.now.tenths, 0
+		e.slot, e.head = r.now.tenths, 0
 		if id := 1 + int(e.rec[0]); len(e.rec) > id {
 			e.rec = strings.Clone(e.rec[:id])
 		}
 	}
-	e.saved = r.isSaved(s, &e, found && old.saved)
+	e.saved = r.shouldSave(s, &e, found && old.saved)
 	if found {
 		s.entries[i] = e
 	} else {
 		s.appendEntry(&e)
 	}
-	if isAlive && r.parts.list[e.part].checked {
-		s.saveResultsLike(&e)
+	if isAlive && r.heads.list[e.head].hasChecks {
+		s.syncResultsSaved(&e)
 	}
-	r.ring.add(change{set: s.number, place: uint32(i), hash: hashID(e.id(), e.kind), from: from.node})
+	r.changeLog.add(change{set: s.number, pos: uint32(i), hash: hashID(e.id(), e.kind), from: from.node})
 
-	if visible(&old, &e, wasAlive, isAlive) {
+	if isVisibleChange(&old, &e, wasAlive, isAlive) {
 		s.summary = nil
 		if e.saved || old.saved {
-			r.toSave.Add(1)
+			r.savedChanges.Add(1)
 		}
-		if !from.copy {
-			r.remember(s, &old, &e, wasAlive, isAlive)
+		if !from.isCopy {
+			r.recordHistory(s, &old, &e, wasAlive, isAlive)
 		}
-		r.changed(s.name)
+		r.notifyChanged(s.name)
 	}
 	if wasAlive {
-		r.leave(s, &old)
-		r.parts.release(old.part)
+		r.leaveSession(s, &old)
+		r.heads.release(old.head)
 	}
 }
 
-func (r *Registry) count(s *set, e *entry, was, is, found bool) {
-	if e.kind != instance {
+func (r *Registry) updateCounts(s *set, e *entry, wasAlive, isAlive, found bool) {
+	if e.kind != kindInstance {
 		return
 	}
-	if is && !was {
+	if isAlive && !wasAlive {
 		s.live++
 		r.counts.Instances++
 	}
-	if was && !is {
+	if wasAlive && !isAlive {
 		s.live--
 		r.counts.Instances--
 	}
-	if !is && (was || !found) {
+	if !isAlive && (wasAlive || !found) {
 		r.counts.Ends++
 	}
-	if is && !was && found {
+	if isAlive && !wasAlive && found {
 		r.counts.Ends--
 	}
 }
 
-// visible tells whether queries can see the difference. Who is home of an instance is none of
-// their business: behind a balancer it changes with each heartbeat.
-func visible(old, e *entry, was, is bool) bool {
-	if !was && !is {
+// isVisibleChange reports whether queries can see the difference between old and e. They do not see the
+// home node, which behind a load balancer can change with every heartbeat.
+func isVisibleChange(old, e *entry, wasAlive, isAlive bool) bool {
+	if !wasAlive && !isAlive {
 		return false
 	}
-	return was != is || old.clock != e.clock || old.maker != e.maker || old.status() != e.status()
+	return wasAlive != isAlive || old.clock != e.clock || old.run != e.run || old.status() != e.status()
 }
 
-// KeepOnly forgets what another node does not have, after a long time alone: it has ended there,
-// and nobody remembers that. seen are the keys that the other node has. What is at home here
-// stays, and so does what came since the node was alone.
-func (r *Registry) KeepOnly(seen map[uint64]bool, alone time.Time) {
+// KeepOnly removes the live entries whose key hashes are not in seen, the keys that a peer has. It is for
+// a node that was isolated for so long that its peers have dropped the tombstones it missed. Instances
+// that send heartbeats to this node are kept, and so are entries created since isolatedSince.
+func (r *Registry) KeepOnly(seen map[uint64]bool, isolatedSince time.Time) {
 	r.lock()
 	defer r.mu.Unlock()
 	for _, s := range r.sets {
@@ -117,19 +117,19 @@ func (r *Registry) KeepOnly(seen map[uint64]bool, alone time.Time) {
 			continue
 		}
 		r.removeWhere(s, func(e *entry) bool {
-			lives := e.home == self && r.parts.list[e.part].times.Remove != 0 // its client would be silent by now
-			return !e.dead && !lives && !seen[s.keyHash(e.id(), e.kind)] && TimeOf(e.clock).Before(alone)
+			heartbeatsHere := e.home == self && r.heads.list[e.head].times.Remove != 0 // would have expired if its client had stopped
+			return !e.dead && !heartbeatsHere && !seen[s.keyHash(e.id(), e.kind)] && TimeOf(e.clock).Before(isolatedSince)
 		})
 	}
 }
 
-// removeWhere forgets entries without a trace. The others keep their order.
-func (r *Registry) removeWhere(s *set, unwanted func(e *entry) bool) {
+// removeWhere removes the matching entries without leaving tombstones. The other entries keep their order.
+func (r *Registry) removeWhere(s *set, shouldRemove func(e *entry) bool) {
 	kept := 0
 	for i := range s.entries {
 		e := &s.entries[i]
-		if unwanted(e) {
-			r.uncount(s, e)
+		if shouldRemove(e) {
+			r.releaseEntry(s, e)
 			continue
 		}
 		s.entries[kept] = *e
@@ -142,30 +142,30 @@ func (r *Registry) removeWhere(s *set, unwanted func(e *entry) bool) {
 	}
 }
 
-// uncount takes an entry out of all that is counted beside the entries.
-func (r *Registry) uncount(s *set, old *entry) {
+// releaseEntry updates the digest, counters and sessions for an entry that is being removed, and notifies watchers.
+func (r *Registry) releaseEntry(s *set, old *entry) {
 	if old.dead {
-		if old.kind == instance {
+		if old.kind == kindInstance {
 			r.counts.Ends--
 		}
 		return
 	}
 
 	key := s.keyHash(old.id(), old.kind)
-	r.digest[key>>(64-bucketBits)] -= r.hashOf(key, old)
-	if r.parts.list[old.part].checked {
+	r.digest[key>>(64-bucketBits)] -= r.digestHash(key, old)
+	if r.heads.list[old.head].hasChecks {
 		s.checked--
 	}
-	r.leave(s, old)
-	r.parts.release(old.part)
-	if old.kind == instance {
+	r.leaveSession(s, old)
+	r.heads.release(old.head)
+	if old.kind == kindInstance {
 		s.live--
 		r.counts.Instances--
 	}
 	if old.saved {
-		r.toSave.Add(1)
+		r.savedChanges.Add(1)
 	}
 
 	s.summary = nil
-	r.changed(s.name)
+	r.notifyChanged(s.name)
 }

@@ -8,14 +8,14 @@ import (
 	"nekoq/naming/api"
 )
 
-// Listing is what the registry has of a service in one area, taken at one moment. It is read
-// without a lock.
+// Listing is a snapshot of the instances of a service in one area. Reading it does not lock the registry.
+// Title is the service name as it was first spelled.
 type Listing struct {
 	Area, Title string
 	items       []item
 
-	head head // of the last instance that was read
-	text string
+	head     head // caches the decoded form of headText
+	headText string
 }
 
 type item struct {
@@ -24,33 +24,32 @@ type item struct {
 	status                     Status
 }
 
-// Level gives the nearest of areas in which a service has instances that are not hidden, -1 for
-// none.
+// Level returns the index of the first area in which the service has visible instances, or -1.
 func (r *Registry) Level(n *Name, areas []string) int {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return slices.IndexFunc(areas, func(area string) bool {
 		s := n.find(area)
-		return s != nil && r.hasShown(s)
+		return s != nil && r.hasVisible(s)
 	})
 }
 
-func (r *Registry) hasShown(s *set) bool {
-	if s.live == 0 || !slices.Contains(r.hidden, true) {
+func (r *Registry) hasVisible(s *set) bool {
+	if s.live == 0 || !slices.Contains(r.lost, true) {
 		return s.live > 0
 	}
-	return slices.ContainsFunc(s.entries, func(e entry) bool { return e.kind == instance && r.isShown(&e) })
+	return slices.ContainsFunc(s.entries, func(e entry) bool { return e.kind == kindInstance && r.isVisible(&e) })
 }
 
-func (r *Registry) isShown(e *entry) bool { return !e.dead && !r.isHidden(e) }
+func (r *Registry) isVisible(e *entry) bool { return !e.dead && !r.isHidden(e) }
 
-// List takes the instances of a service in an area, in the order of their ids.
+// List returns the visible instances of a service in an area, sorted by ID.
 func (r *Registry) List(n *Name, area string) *Listing {
 	l := &Listing{Area: area, Title: n.lower}
 
 	r.mu.RLock()
 	if s := n.find(area); s != nil {
-		l.Title, l.items = s.title, make([]item, 0, s.live)
+		l.Title, l.items = s.displayName, make([]item, 0, s.live)
 		for i := range s.entries {
 			r.listEntry(l, s, &s.entries[i])
 		}
@@ -61,19 +60,19 @@ func (r *Registry) List(n *Name, area string) *Listing {
 	return l
 }
 
-// One takes one instance, if it is there.
+// One returns a listing with the given instance, or an empty listing if it is absent or hidden.
 func (r *Registry) One(area, lower, id string) *Listing {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	l := &Listing{Area: area}
 	if s, i := r.seekAlive(area, lower, id); s != nil {
-		l.Title = s.title
+		l.Title = s.displayName
 		r.listEntry(l, s, &s.entries[i])
 	}
 	return l
 }
 
-// Liveness returns how long the client of an instance may be silent, and whether this node is its home.
+// Liveness returns the heartbeat timeouts of an instance, and whether this node is its home.
 func (r *Registry) Liveness(area, lower, id string) (times Times, isHome, exists bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -82,35 +81,35 @@ func (r *Registry) Liveness(area, lower, id string) (times Times, isHome, exists
 		return Times{}, false, false
 	}
 	e := &s.entries[i]
-	return r.parts.list[e.part].times, e.home == self, true
+	return r.heads.list[e.head].times, e.home == self, true
 }
 
-// listEntry adds an entry if it is an instance that queries see.
+// listEntry appends e to the listing if it is a visible instance.
 func (r *Registry) listEntry(l *Listing, s *set, e *entry) {
-	if e.kind != instance || !r.isShown(e) {
+	if e.kind != kindInstance || !r.isVisible(e) {
 		return
 	}
 
-	x := item{rec: e.rec, head: r.parts.list[e.part].text, client: r.sessions.list[e.slot].client, version: r.version(e), status: e.status()}
-	if said := s.findEntry(e.id(), results); said != nil && r.isShown(said) {
-		x.results = said.rec
+	x := item{rec: e.rec, head: r.heads.list[e.head].text, client: r.sessions.list[e.slot].client, version: r.version(e), status: e.status()}
+	if checks := s.findEntry(e.id(), kindResults); checks != nil && r.isVisible(checks) {
+		x.results = checks.rec
 	}
 	l.items = append(l.items, x)
 }
 
-// Len is the number of instances.
+// Len returns the number of instances.
 func (l *Listing) Len() int { return len(l.items) }
 
-// ID is that of instance i.
+// ID returns the ID of instance i.
 func (l *Listing) ID(i int) string { return idOf(l.items[i].rec) }
 
-// Version is that of instance i.
+// Version returns the registration version of instance i.
 func (l *Listing) Version(i int) Version { return l.items[i].version }
 
-// Status is what heartbeats say of instance i.
+// Status returns the status of instance i according to its heartbeats, ignoring checks.
 func (l *Listing) Status(i int) Status { return l.items[i].status }
 
-// Results is what the checks of instance i said.
+// Results returns the latest check results of instance i.
 func (l *Listing) Results(i int) []Result {
 	if l.items[i].results == "" {
 		return nil
@@ -119,14 +118,14 @@ func (l *Listing) Results(i int) []Result {
 	return list
 }
 
-// Read gives instance i. Its lists belong to others too, and must not be changed.
+// Read decodes instance i into out. Its tags and ports are shared with other instances and must not be modified.
 func (l *Listing) Read(i int, out *api.Instance) {
 	x := &l.items[i]
-	if l.text != x.head {
+	if l.headText != x.head {
 		l.head, _ = readHead(x.head)
-		l.text = x.head
+		l.headText = x.head
 	}
-	l.head.fill(x.rec, &out.InstanceSpec)
+	l.head.decodeInstance(x.rec, &out.InstanceSpec)
 	out.Service, out.Area, out.Node, out.Client = l.Title, l.Area, l.head.node, x.client
 	out.Registered, out.Token = TimeOf(x.version.Clock), x.version.String()
 	if out.Client == "" {
@@ -134,23 +133,23 @@ func (l *Listing) Read(i int, out *api.Instance) {
 	}
 }
 
-// Summary is a service in one area, for lists of services.
+// Summary describes a service in one area, for lists of services.
 type Summary struct {
 	Area, Title string
 	Instances   int
-	Healthy     int // as heartbeats say
+	Healthy     int // according to heartbeats, ignoring checks
 	Tags        []string
-	Checked     bool // instances have checks
+	Checked     bool // at least one instance has checks
 }
 
-// Summaries gives all services with instances in the order of their names and areas. They must
-// not be changed.
+// Summaries returns all services with visible instances, sorted by name and area. The summaries are
+// cached and must not be modified.
 func (r *Registry) Summaries() []*Summary {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	out := make([]*Summary, 0, len(r.sets))
 	for _, s := range r.sets {
-		if s == nil || !r.hasShown(s) {
+		if s == nil || !r.hasVisible(s) {
 			continue
 		}
 		if s.summary == nil {
@@ -165,11 +164,11 @@ func (r *Registry) Summaries() []*Summary {
 }
 
 func (r *Registry) summarize(s *set) *Summary {
-	sum := &Summary{Area: s.area, Title: s.title}
-	parts := map[uint32]bool{}
+	sum := &Summary{Area: s.area, Title: s.displayName}
+	seenHeads := map[uint32]bool{}
 	for i := range s.entries {
 		e := &s.entries[i]
-		if e.kind != instance || !r.isShown(e) {
+		if e.kind != kindInstance || !r.isVisible(e) {
 			continue
 		}
 
@@ -178,14 +177,14 @@ func (r *Registry) summarize(s *set) *Summary {
 			sum.Healthy++
 		}
 
-		if parts[e.part] {
+		if seenHeads[e.head] {
 			continue
 		}
-		parts[e.part] = true
-		h, _ := readHead(r.parts.list[e.part].text)
+		seenHeads[e.head] = true
+		h, _ := readHead(r.heads.list[e.head].text)
 		sum.Checked = sum.Checked || h.checked
 		for _, tag := range h.tags {
-			if at, have := slices.BinarySearch(sum.Tags, tag); !have {
+			if at, found := slices.BinarySearch(sum.Tags, tag); !found {
 				sum.Tags = slices.Insert(sum.Tags, at, tag)
 			}
 		}
@@ -193,36 +192,35 @@ func (r *Registry) summarize(s *set) *Summary {
 	return sum
 }
 
-// EachOf calls f with the living instances of the clients whose ids begin with client, or with whole
-// those of that client alone.
-func (r *Registry) EachOf(client string, whole bool, f func(area, service, id, client string)) {
+// EachOf calls f, with the read lock held, for the visible instances of all clients whose ID starts with
+// client. If exact is set, the ID must equal client.
+func (r *Registry) EachOf(client string, exact bool, f func(area, service, id, client string)) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 
 	each := func(client string, slot uint32) {
-		r.eachOf(slot, func(s *set, i int) {
-			if e := &s.entries[i]; r.isShown(e) {
-				f(s.area, s.title, e.id(), client)
+		r.eachInSession(slot, func(s *set, i int) {
+			if e := &s.entries[i]; r.isVisible(e) {
+				f(s.area, s.displayName, e.id(), client)
 			}
 		})
 	}
 
-	if whole {
-		if slot := r.sessions.of[client]; slot != 0 {
+	if exact {
+		if slot := r.sessions.byClient[client]; slot != 0 {
 			each(client, slot)
 		}
 		return
 	}
 
-	for name, slot := range r.sessions.of {
+	for name, slot := range r.sessions.byClient {
 		if strings.HasPrefix(name, client) {
 			each(name, slot)
 		}
 	}
 }
 
-// EachChecked calls f with each service and area that has instances with checks. It holds no lock
-// meanwhile.
+// EachChecked calls f for each area and service that has instances with checks. The lock is not held while f runs.
 func (r *Registry) EachChecked(f func(area, lower string)) {
 	r.mu.RLock()
 	var all [][2]string

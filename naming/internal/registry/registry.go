@@ -1,14 +1,18 @@
-// Package registry is what a node knows of ephemeral instances: one table in memory that
-// merges what the node hears from clients with what other nodes tell it.
+// Package registry is a node's in-memory table of ephemeral instances. It merges the registrations and
+// heartbeats of the node's clients with the entries that peers replicate, and is eventually consistent.
 //
-// It owns the rule of the merge (entry.go), the clients' sessions and who is late
-// (sessions.go, sweep.go), the compact form of an instance (spec.go, parts.go), what nodes
-// tell each other: recent changes, whole copies and digests (ring.go, chunk.go, digest.go),
-// and what has to outlive all nodes (saved.go). It knows no network, starts no goroutine and reads no clock but Options.Now, so
-// that tests play whole clusters of it.
+// Each instance has a home: the node that last received its registration or heartbeat. Only the home
+// marks it critical or expires it. A removed instance leaves a tombstone. A parameter named lower is a
+// service name in lower case.
 //
-// A Registry is safe for concurrent use. Options.Changed is called with its lock held.
-// Package naming imports it.
+//   - entry.go defines the merge rule.
+//   - sessions.go and sweep.go track heartbeats and timeouts.
+//   - spec.go and heads.go store instances compactly.
+//   - changelog.go, chunk.go and digest.go provide the changes, copies and digests that nodes exchange.
+//   - saved.go selects the entries that must survive a restart of all nodes.
+//
+// The package uses no network, starts no goroutine and reads no clock but Options.Now, so tests can
+// simulate whole clusters.
 package registry
 
 import (
@@ -22,153 +26,154 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Options say whose registry it is.
+// Options configures a Registry.
 type Options struct {
-	// Node is the id of this node. Run is a random number, new with each start: a node that
-	// restarts must not give out the versions of its last life again.
+	// Node is this node's ID. Run is a random number chosen at each start, so that a restarted node never
+	// reuses a version.
 	Node string
 	Run  uint64
 	Now  func() time.Time
 
-	// Ring is how many changes are kept for peers that are behind, Past how many for people.
+	// Ring is the capacity of the change log, from which peers catch up. Past is the capacity of the
+	// history that users see.
 	Ring, Past int
-	// EndsKept is how long the end of an instance is remembered, so that nobody brings it back.
+	// EndsKept is how long tombstones are kept. They stop a stale peer from reviving a removed instance.
 	EndsKept time.Duration
 
-	// Kept makes what a Name carries for its readers.
+	// Kept creates the value of Name.Kept, the caller's own state for a service.
 	Kept func() any
-	// Changed is told of each change that queries can see. It must not block nor call the
-	// registry.
+	// Changed is called, with the registry's lock held, for each change that queries can see. It must not
+	// block or call the registry.
 	Changed func(n *Name)
 }
 
-// Registry is the table.
+// Registry is the table of ephemeral instances and check results. It is safe for concurrent use.
 type Registry struct {
 	opts  Options
 	start time.Time
-	epoch atomic.Uint64 // moves when anything may have changed for everybody
+	epoch atomic.Uint64 // see Epoch
 
-	mu       sync.RWMutex
-	clock    uint64 // the newest hybrid time that was seen
-	nodes    numbers[string]
-	runs     numbers[uint64]
-	hidden   []bool // by number of node: it is lost, and with it those that only it heard
-	names    map[string]*Name
-	born     uint64
-	sets     []*set // by number; 0 is none
-	freeSets []uint32
-	parts    parts
-	sessions sessions
-	digest   Digest
-	ring     ring
-	past     past
-	counts   Counts
-	swept    int // the set that the slow part of Sweep goes on with
-	toSave   atomic.Uint64
-	sweptAt  uint32  // in tenths
-	now      instant // when the lock was taken for a change
+	mu           sync.RWMutex
+	clock        uint64 // the highest hybrid logical clock seen
+	nodes        interner[string]
+	runs         interner[uint64]
+	lost         []bool // by node number; see isHidden
+	names        map[string]*Name
+	changeBase   uint64
+	sets         []*set // by number; 0 is unused
+	freeSets     []uint32
+	heads        headPool
+	sessions     sessions
+	digest       Digest
+	changeLog    changeLog
+	history      history
+	counts       Counts
+	sweeps       int // counts sweeps, and so selects the sets for sweepSets
+	savedChanges atomic.Uint64
+	sweptAt      uint32  // in tenths of a second since start
+	now          instant // set by lock
 }
 
-// Counts are figures of the whole table.
+// Counts holds statistics of the whole table.
 type Counts struct {
-	Instances int // that are alive, with hidden ones
-	Ends      int // that are remembered
+	Instances int // live instances, including hidden ones
+	Ends      int // tombstones of instances
 	Clients   int
 	Names     int
 	Changes   uint64 // since the start
 }
 
-// Name is a service over all areas.
+// Name represents a service in all areas.
 type Name struct {
 	Kept any
 
-	lower   string
-	sets    []*set // in the order of areas
-	change  atomic.Uint64
-	holders int
+	lower  string
+	sets   []*set // sorted by area
+	change atomic.Uint64
+	refs   int
 }
 
-// Lower is the name in small letters.
+// Lower returns the service name in lower case.
 func (n *Name) Lower() string { return n.lower }
 
-// Change moves with each change that queries can see.
+// Change returns a counter that increases with each change that queries can see.
 func (n *Name) Change() uint64 { return n.change.Load() }
 
-// set is a service in one area.
+// set holds the entries of a service in one area.
 type set struct {
-	number  uint32
-	area    string
-	title   string // the name as it was first registered
-	name    *Name
-	hash    uint64
-	live    int
-	checked int     // instances with checks
-	entries []entry // in the order of their coming
-	index   index
-	summary *Summary
+	number      uint32
+	area        string
+	displayName string // the service name as it was first spelled
+	name        *Name
+	hash        uint64
+	live        int
+	checked     int     // instances with checks
+	entries     []entry // in insertion order
+	index       index
+	summary     *Summary
 }
 
-// numbers gives small numbers to what entries name often.
-type numbers[T comparable] struct {
-	list []T
-	of   map[T]uint16
+// interner assigns small numbers to values that many entries refer to.
+type interner[T comparable] struct {
+	list    []T
+	byValue map[T]uint16
 }
 
-func (n *numbers[T]) number(v T) uint16 {
-	if i, ok := n.of[v]; ok {
+func (n *interner[T]) intern(v T) uint16 {
+	if i, ok := n.byValue[v]; ok {
 		return i
 	}
-	if n.of == nil {
-		n.of = map[T]uint16{}
+	if n.byValue == nil {
+		n.byValue = map[T]uint16{}
 	}
 	i := uint16(len(n.list))
 	n.list = append(n.list, v)
-	n.of[v] = i
+	n.byValue[v] = i
 	return i
 }
 
-// self is the number of this node, and of its run.
+// self is the number of this node in Registry.nodes, and of its current run in Registry.runs.
 const self = 0
 
-// New makes an empty table.
+// New returns an empty registry.
 func New(o Options) *Registry {
 	r := &Registry{opts: o, start: o.Now(), names: map[string]*Name{}, sets: make([]*set, 1)}
-	r.nodes.number(o.Node)
-	r.runs.number(o.Run)
-	r.hidden = make([]bool, 1)
-	r.parts.init()
+	r.nodes.intern(o.Node)
+	r.runs.intern(o.Run)
+	r.lost = make([]bool, 1)
+	r.heads.init()
 	r.sessions.init()
-	r.ring.init(o.Ring)
-	r.past.init(o.Past)
+	r.changeLog.init(o.Ring)
+	r.history.init(o.Past)
 	return r
 }
 
-// Node is the id of this node.
+// Node returns this node's ID.
 func (r *Registry) Node() string { return r.opts.Node }
 
-// Run is the number of this life of the node.
+// Run returns the random number that identifies the current run of this node.
 func (r *Registry) Run() uint64 { return r.opts.Run }
 
-// Counts gives the figures.
+// Counts returns the current statistics.
 func (r *Registry) Counts() Counts {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	c := r.counts
-	c.Clients, c.Names, c.Changes = r.sessions.used, len(r.names), r.ring.next
+	c.Clients, c.Names, c.Changes = r.sessions.used, len(r.names), r.changeLog.next
 	return c
 }
 
-// Epoch moves when what queries see may have changed for every service.
+// Epoch returns a counter that increases when the query results of all services may have changed.
 func (r *Registry) Epoch() uint64 { return r.epoch.Load() }
 
-// Find gives a service by its name in small letters, nil for one that nobody registered.
+// Find returns the service with the given lower-case name, or nil.
 func (r *Registry) Find(lower string) *Name {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return r.names[lower]
 }
 
-// Each calls f with every service. It holds no lock meanwhile.
+// Each calls f for every service. The lock is not held while f runs.
 func (r *Registry) Each(f func(n *Name)) {
 	r.mu.RLock()
 	all := slices.Collect(maps.Values(r.names))
@@ -178,34 +183,34 @@ func (r *Registry) Each(f func(n *Name)) {
 	}
 }
 
-// Hold gives a service that stays until Release, whether it has instances or not.
+// Hold returns a service, creating it if necessary, and keeps it in the registry until Release even if it
+// has no instances.
 func (r *Registry) Hold(lower string) *Name {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	n := r.name(lower)
-	n.holders++
+	n := r.getOrCreateName(lower)
+	n.refs++
 	return n
 }
 
-// Release ends Hold.
+// Release undoes one call of Hold.
 func (r *Registry) Release(n *Name) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	n.holders--
-	r.dropName(n)
+	n.refs--
+	r.dropNameIfUnused(n)
 }
 
-// Touch says that something else about a service has changed, such as a decision of an
-// operator.
+// Touch signals a change to a service that happened outside the registry, such as an operator's override.
 func (r *Registry) Touch(lower string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if n := r.names[lower]; n != nil {
-		r.changed(n)
+		r.notifyChanged(n)
 	}
 }
 
-// TouchAll says so of all services.
+// TouchAll is Touch for all services.
 func (r *Registry) TouchAll() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -215,23 +220,23 @@ func (r *Registry) TouchAll() {
 func (r *Registry) touchAll() {
 	r.epoch.Add(1)
 	for _, n := range r.names {
-		r.changed(n)
+		r.notifyChanged(n)
 	}
 }
 
-func (r *Registry) changed(n *Name) {
+func (r *Registry) notifyChanged(n *Name) {
 	n.change.Add(1)
 	if r.opts.Changed != nil {
 		r.opts.Changed(n)
 	}
 }
 
-func (r *Registry) name(lower string) *Name {
+func (r *Registry) getOrCreateName(lower string) *Name {
 	n := r.names[lower]
 	if n == nil {
 		n = &Name{lower: strings.Clone(lower)}
-		r.born += 1 << 32 // a service that comes back has other numbers than before
-		n.change.Store(r.born)
+		r.changeBase += 1 << 32 // a recreated service must not repeat earlier values of Change
+		n.change.Store(r.changeBase)
 		if r.opts.Kept != nil {
 			n.Kept = r.opts.Kept()
 		}
@@ -240,15 +245,15 @@ func (r *Registry) name(lower string) *Name {
 	return n
 }
 
-func (r *Registry) dropName(n *Name) {
-	if n.holders == 0 && len(n.sets) == 0 && r.names[n.lower] == n {
+func (r *Registry) dropNameIfUnused(n *Name) {
+	if n.refs == 0 && len(n.sets) == 0 && r.names[n.lower] == n {
 		delete(r.names, n.lower)
 	}
 }
 
 func compareArea(s *set, area string) int { return strings.Compare(s.area, area) }
 
-// find gives the set of a service in an area, nil for none.
+// find returns the service's set in an area, or nil.
 func (n *Name) find(area string) *set {
 	if i, ok := slices.BinarySearchFunc(n.sets, area, compareArea); ok {
 		return n.sets[i]
@@ -256,15 +261,14 @@ func (n *Name) find(area string) *set {
 	return nil
 }
 
-// set gives it, and makes it where there is none.
-func (r *Registry) set(area, title string) *set {
-	n := r.name(strings.ToLower(title))
+func (r *Registry) getOrCreateSet(area, displayName string) *set {
+	n := r.getOrCreateName(strings.ToLower(displayName))
 	i, ok := slices.BinarySearchFunc(n.sets, area, compareArea)
 	if ok {
 		return n.sets[i]
 	}
 
-	s := &set{area: strings.Clone(area), title: strings.Clone(title), name: n, hash: setHash(area, n.lower)}
+	s := &set{area: strings.Clone(area), displayName: strings.Clone(displayName), name: n, hash: setHash(area, n.lower)}
 	if last := len(r.freeSets) - 1; last >= 0 {
 		s.number = r.freeSets[last]
 		r.freeSets = r.freeSets[:last]
@@ -277,13 +281,13 @@ func (r *Registry) set(area, title string) *set {
 	return s
 }
 
-// dropSet forgets a set without entries.
+// dropSet removes an empty set.
 func (r *Registry) dropSet(s *set) {
 	n := s.name
 	n.sets = slices.DeleteFunc(n.sets, func(x *set) bool { return x == s })
 	r.sets[s.number] = nil
 	r.freeSets = append(r.freeSets, s.number)
-	r.dropName(n)
+	r.dropNameIfUnused(n)
 }
 
 func setHash(area, lower string) uint64 {
@@ -297,11 +301,11 @@ func setHash(area, lower string) uint64 {
 
 // instant is a time in the two forms that the registry stores.
 type instant struct {
-	tenths    uint32 // of seconds since the start, from 1: a session's time is one number
+	tenths    uint32 // tenths of a second since Registry.start, counted from 1; compact, for sessions
 	unixMilli int64
 }
 
-// lock takes the lock for a change, and reads the clock once for all of it.
+// lock takes the write lock and sets r.now, so that a whole change reads the clock only once.
 func (r *Registry) lock() {
 	r.mu.Lock()
 	now := r.opts.Now()
@@ -312,14 +316,15 @@ func tenthsOf(d time.Duration) uint32 {
 	return uint32(min(max(d/(100*time.Millisecond), 0), 1<<31))
 }
 
-// tick gives the next hybrid time: not before the node's clock, and after all that was seen.
-func (r *Registry) tick() uint64 {
+// nextClock advances the hybrid logical clock. The result is not before the wall clock, and is greater
+// than every clock seen so far.
+func (r *Registry) nextClock() uint64 {
 	r.clock = max(r.clock+1, uint64(r.now.unixMilli)<<clockBits)
 	return r.clock
 }
 
-// TimeOf is the time in a version's clock.
+// TimeOf returns the wall-clock part of Version.Clock.
 func TimeOf(clock uint64) time.Time { return time.UnixMilli(int64(clock >> clockBits)).UTC() }
 
-// clockBits count registrations within a millisecond.
+// clockBits is the number of low bits of a clock that order registrations within a millisecond.
 const clockBits = 16

@@ -9,16 +9,16 @@ import (
 	"nekoq/services/record"
 )
 
-// Result is what a check last said.
+// Result is the latest result of a health check.
 type Result struct {
 	Check  string
 	Status Status
 	Output string
-	Since  time.Time // the last change of the status
-	Node   string    // that ran it
+	Since  time.Time // when the status last changed
+	Node   string    // the node that ran the check
 }
 
-// appendResults makes the record of an instance's results.
+// appendResults encodes the record of an instance's check results.
 func appendResults(id string, list []Result) []byte {
 	b := append(append(make([]byte, 0, 64), byte(len(id))), id...)
 	b = binary.AppendUvarint(b, uint64(len(list)))
@@ -33,8 +33,8 @@ func appendResults(id string, list []Result) []byte {
 func readResults(rec string) ([]Result, bool) {
 	t := scanner{s: rec}
 	t.take(int(t.byte()))
-	if t.at == len(t.s) {
-		return nil, !t.bad // of an ended instance
+	if t.pos == len(t.s) {
+		return nil, !t.failed // a tombstone has only the ID
 	}
 	list := make([]Result, t.count())
 	for i := range list {
@@ -42,10 +42,10 @@ func readResults(rec string) ([]Result, bool) {
 			Check: t.text(), Status: min(Status(t.byte()), Critical), Output: t.text(), Since: time.UnixMilli(int64(t.uint())).UTC(), Node: t.text(),
 		}
 	}
-	return list, t.ended()
+	return list, t.done()
 }
 
-// Results gives what the checks of an instance last said.
+// Results returns the latest check results of an instance.
 func (r *Registry) Results(area, lower, id string) []Result {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -57,7 +57,7 @@ func (r *Registry) Results(area, lower, id string) []Result {
 	if s == nil {
 		return nil
 	}
-	i, ok := s.seek(id, results)
+	i, ok := s.seek(id, kindResults)
 	if !ok || s.entries[i].dead {
 		return nil
 	}
@@ -65,19 +65,19 @@ func (r *Registry) Results(area, lower, id string) []Result {
 	return list
 }
 
-// SetResult notes what a check said, and tells whether that is new. title is the name of the
-// service, first the status that the check has before its first result.
-func (r *Registry) SetResult(area, title, id string, c Result, first Status) bool {
+// SetResult stores a check result, and reports whether its status or output changed. initial is the
+// status that the check has before its first result.
+func (r *Registry) SetResult(area, service, id string, c Result, initial Status) bool {
 	r.lock()
 	defer r.mu.Unlock()
-	s := r.set(area, title)
-	i, found := s.seek(id, results)
+	s := r.getOrCreateSet(area, service)
+	i, found := s.seek(id, kindResults)
 	var list []Result
 	if found && !s.entries[i].dead {
 		list, _ = readResults(s.entries[i].rec)
 	}
 
-	at := slices.IndexFunc(list, func(have Result) bool { return have.Check == c.Check })
+	at := slices.IndexFunc(list, func(stored Result) bool { return stored.Check == c.Check })
 	if at >= 0 {
 		old := &list[at]
 		if old.Status == c.Status && old.Output == c.Output {
@@ -88,16 +88,16 @@ func (r *Registry) SetResult(area, title, id string, c Result, first Status) boo
 		}
 		*old = c
 	} else {
-		if c.Status == first && c.Output == "" {
+		if c.Status == initial && c.Output == "" {
 			return false
 		}
 		list = append(list, c)
 	}
-	r.put(s, i, found, entry{rec: string(appendResults(id, list)), clock: r.tick(), kind: results}, source{})
+	r.put(s, i, found, entry{rec: string(appendResults(id, list)), clock: r.nextClock(), kind: kindResults}, source{})
 	return true
 }
 
-// KeepResults forgets the results of an instance's checks that keep does not want.
+// KeepResults removes an instance's results of the checks for which keep returns false.
 func (r *Registry) KeepResults(area, lower, id string, keep func(check string) bool) {
 	r.lock()
 	defer r.mu.Unlock()
@@ -105,33 +105,33 @@ func (r *Registry) KeepResults(area, lower, id string, keep func(check string) b
 	if s == nil {
 		return
 	}
-	i, found := s.seek(id, results)
+	i, found := s.seek(id, kindResults)
 	if !found || s.entries[i].dead {
 		return
 	}
 
 	list, _ := readResults(s.entries[i].rec)
 	if kept := slices.DeleteFunc(list, func(c Result) bool { return !keep(c.Check) }); len(kept) < len(list) {
-		r.put(s, i, true, entry{rec: string(appendResults(id, kept)), clock: r.tick(), kind: results}, source{})
+		r.put(s, i, true, entry{rec: string(appendResults(id, kept)), clock: r.nextClock(), kind: kindResults}, source{})
 	}
 }
 
-// maxNotedOutput is how much of a check's output the history keeps, in bytes.
-const maxNotedOutput = 256
+// maxHistoryOutputBytes limits the check output in a history event.
+const maxHistoryOutputBytes = 256
 
-// rememberResults notes the first check whose status has changed.
-func (r *Registry) rememberResults(s *set, old, e *entry, was, is bool) {
-	if !is {
+// recordResultsHistory adds a history event for the first check whose status changed.
+func (r *Registry) recordResultsHistory(s *set, old, e *entry, wasAlive, isAlive bool) {
+	if !isAlive {
 		return
 	}
 
 	var before []Result
-	if was {
+	if wasAlive {
 		before, _ = readResults(old.rec)
 	}
-	now, _ := readResults(e.rec)
+	after, _ := readResults(e.rec)
 
-	for _, c := range now {
+	for _, c := range after {
 		i := slices.IndexFunc(before, func(b Result) bool { return b.Check == c.Check })
 		if i >= 0 && before[i].Status == c.Status {
 			continue
@@ -139,9 +139,9 @@ func (r *Registry) rememberResults(s *set, old, e *entry, was, is bool) {
 
 		reason := "check " + c.Check
 		if c.Output != "" {
-			reason += ": " + strings.ToValidUTF8(c.Output[:min(len(c.Output), maxNotedOutput)], "")
+			reason += ": " + strings.ToValidUTF8(c.Output[:min(len(c.Output), maxHistoryOutputBytes)], "")
 		}
-		r.note(s, e.id(), c.Status.String(), reason)
+		r.addHistory(s, e.id(), c.Status.String(), reason)
 		return
 	}
 }

@@ -1,101 +1,102 @@
 package registry
 
-// ring has the last changes by the place of their instance. Their contents are read when they
-// are sent, so an instance that changes often goes out once.
-type ring struct {
-	list []change
-	next uint64 // number of the next change
-	max  int
-	wake chan struct{} // closed with the next change; nil while nobody waits
+// changeLog is a ring buffer of recent changes, for replication. A change only refers to its entry, which
+// is read when it is sent, so an entry that changed several times is sent once.
+type changeLog struct {
+	list     []change
+	next     uint64 // position of the next change
+	capacity int
+	wake     chan struct{} // closed by the next change; nil if there is no waiter
 }
 
-// change has no pointer, so that the collector does not read the ring.
+// change refers to a changed entry. It has no pointers, so the garbage collector does not scan the log.
 type change struct {
-	set   uint32
-	place uint32 // of its entry at that time
-	hash  uint32 // of its entry in the index of the set
-	from  uint16 // node that told it
+	set  uint32
+	pos  uint32 // the entry's position in its set at the time of the change
+	hash uint32 // the entry's hash in the set's index
+	from uint16 // the node from which the change was received
 }
 
-func (g *ring) init(size int) { g.max = max(size, 1) }
+func (l *changeLog) init(size int) { l.capacity = max(size, 1) }
 
-func (g *ring) add(c change) {
-	if len(g.list) < g.max {
-		g.list = append(g.list, c)
+func (l *changeLog) add(c change) {
+	if len(l.list) < l.capacity {
+		l.list = append(l.list, c)
 	} else {
-		g.list[g.next%uint64(g.max)] = c
+		l.list[l.next%uint64(l.capacity)] = c
 	}
-	g.next++
-	if g.wake != nil {
-		close(g.wake)
-		g.wake = nil
+	l.next++
+	if l.wake != nil {
+		close(l.wake)
+		l.wake = nil
 	}
 }
 
-func (g *ring) oldest() uint64 { return g.next - uint64(len(g.list)) }
+func (l *changeLog) oldest() uint64 { return l.next - uint64(len(l.list)) }
 
-// Position is the number of the next change.
+// Position returns the position that the next change will have in the change log.
 func (r *Registry) Position() uint64 {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	return r.ring.next
+	return r.changeLog.next
 }
 
-// Wait gives a channel that is closed when there are changes from a position on.
-func (r *Registry) Wait(at uint64) <-chan struct{} {
+// Wait returns a channel that is closed once there is a change at or after pos.
+func (r *Registry) Wait(pos uint64) <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.ring.next > at {
+	if r.changeLog.next > pos {
 		done := make(chan struct{})
 		close(done)
 		return done
 	}
-	if r.ring.wake == nil {
-		r.ring.wake = make(chan struct{})
+	if r.changeLog.wake == nil {
+		r.changeLog.wake = make(chan struct{})
 	}
-	return r.ring.wake
+	return r.changeLog.wake
 }
 
-// Changes gives what has changed from a position on, in a chunk of about limit bytes, for a
-// node that hears the nodes in has itself. chunk is nil where there is nothing for it. Not ok:
-// the changes do not reach back that far, and it needs a whole copy.
-func (r *Registry) Changes(at uint64, to string, has []string, limit int) (chunk []byte, next uint64, ok bool) {
+// Changes returns the changes starting at pos, as a chunk of about limit bytes for the peer named to. It
+// omits changes received from that peer and from the nodes in direct, which the peer follows itself.
+// chunk is nil if there is nothing to send. ok is false if pos is outside the log; the peer then needs a
+// copy.
+func (r *Registry) Changes(pos uint64, to string, direct []string, limit int) (chunk []byte, next uint64, ok bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	g := &r.ring
-	if at > g.next || at < g.oldest() {
-		return nil, g.next, false
+	l := &r.changeLog
+	if pos > l.next || pos < l.oldest() {
+		return nil, l.next, false
 	}
 
 	skip := make([]bool, len(r.nodes.list))
-	for _, node := range append([]string{to}, has...) {
-		if i, known := r.nodes.of[node]; known && i != self {
+	for _, node := range append([]string{to}, direct...) {
+		if i, known := r.nodes.byValue[node]; known && i != self {
 			skip[i] = true
 		}
 	}
-	w := r.newWriter()
-	for ; at < g.next && w.size() < limit; at++ {
-		c := &g.list[at%uint64(g.max)]
+	w := r.newChunkWriter()
+	for ; pos < l.next && w.size() < limit; pos++ {
+		c := &l.list[pos%uint64(l.capacity)]
 		s := r.sets[c.set]
 		if skip[c.from] || s == nil {
 			continue
 		}
-		if e := s.findChanged(c, uint32(at)); e != nil {
+		if e := s.findChanged(c, uint32(pos)); e != nil {
 			w.add(s, e)
 		}
 	}
-	return w.chunk(), at, true
+	return w.chunk(), pos, true
 }
 
-// findChanged gives the entry of the change with the number seq. It is nil when the instance has
-// changed again, since the later change has the same contents.
+// findChanged returns the entry of the change at log position seq. It returns nil if the entry was
+// removed or has changed again, in which case the later change sends it.
 func (s *set) findChanged(c *change, seq uint32) *entry {
-	if i := int(c.place); i < len(s.entries) && s.entries[i].seq == seq {
+	if i := int(c.pos); i < len(s.entries) && s.entries[i].seq == seq {
 		return &s.entries[i]
 	}
 
-	// It may have moved.
-	for i := range s.index.places(c.hash) {
+	// Removals may have moved the entry.
+	for i := range s.index.positions(c.hash) {
 		if s.entries[i].seq == seq {
 			return &s.entries[i]
 		}

@@ -1,34 +1,34 @@
 package registry
 
-// Nobody registers an instance again that lives without heartbeats, such as those of Consul's
-// clients. When all nodes restart, such instances come from the nodes' disks, with the results of
-// their checks. So do their ends: one node may have stood still when an instance ended.
+// An instance without heartbeats, such as one from a Consul client, is never registered again. It is
+// saved to disk with its check results, so that it survives a restart of all nodes. Its tombstone is
+// saved too, because a node that was down during the removal would otherwise restore it.
 
-// isSaved tells whether an entry that is put goes to the disk. was is that the one before
-// it did.
-func (r *Registry) isSaved(s *set, e *entry, was bool) bool {
+// shouldSave reports whether e must be written to disk. wasSaved is the flag of the entry that e replaces.
+func (r *Registry) shouldSave(s *set, e *entry, wasSaved bool) bool {
 	switch {
 	case e.dead:
-		return was
-	case e.kind == instance:
-		return r.parts.list[e.part].times.Remove == 0
+		return wasSaved
+	case e.kind == kindInstance:
+		return r.heads.list[e.head].times.Remove == 0
 	}
-	// Results go with their instance. One that is not here is in the replicated state.
-	owner := s.findEntry(e.id(), instance)
+	// Results are saved if their instance is. An instance that is not in the registry is a persistent one
+	// in the replicated state.
+	owner := s.findEntry(e.id(), kindInstance)
 	return owner == nil || owner.saved
 }
 
-// saveResultsLike has results that came before their instance go where it goes.
-func (s *set) saveResultsLike(owner *entry) {
-	if e := s.findEntry(owner.id(), results); e != nil {
+// syncResultsSaved copies an instance's saved flag to its check results, which may have arrived first.
+func (s *set) syncResultsSaved(owner *entry) {
+	if e := s.findEntry(owner.id(), kindResults); e != nil {
 		e.saved = owner.saved
 	}
 }
 
-// ToSave moves when CopySaved would give something else.
-func (r *Registry) ToSave() uint64 { return r.toSave.Load() }
+// ToSave returns a counter that increases when the saved entries need to be written again.
+func (r *Registry) ToSave() uint64 { return r.savedChanges.Load() }
 
-// CopySaved is Copy for what goes to the disk. Merge takes it back.
+// CopySaved is Copy for the entries that are written to disk. Merge restores them.
 func (r *Registry) CopySaved(c *Cursor, limit int) []byte {
-	return r.copy(c, limit, func(_ *set, e *entry) bool { return e.saved })
+	return r.copyWhere(c, limit, func(_ *set, e *entry) bool { return e.saved })
 }

@@ -5,43 +5,43 @@ import (
 	"strings"
 )
 
-// sessions are the clients whose heartbeats keep instances alive. A heartbeat stores one
-// number, and one pass over all numbers finds who is late: with a million sessions that takes
-// 2 ms, where a heap or a wheel of timers would cost more at each heartbeat.
+// sessions tracks the clients whose heartbeats keep instances alive. A heartbeat stores one timestamp,
+// and Sweep scans all timestamps for timeouts. The scan takes 2 ms for a million sessions; a heap or
+// timer wheel would make every heartbeat more expensive.
 type sessions struct {
-	of   map[string]uint32 // by client
-	list []session         // by slot; 0 is none
-	free []uint32
-	used int
+	byClient map[string]uint32 // client → slot
+	list     []session         // by slot; 0 is unused
+	free     []uint32
+	used     int
 
-	heard []uint32 // by slot: when the client was last heard, in tenths since the start
-	due   []uint32 // by slot: the silence after which something happens to its instances here
+	lastHeartbeat []uint32 // by slot, in tenths of a second since Registry.start
+	timeout       []uint32 // by slot: the shortest pending timeout of the instances homed on this node
 
-	ousted ousted
+	conflicts conflicts
 }
 
-// session is one client.
+// session is the state of one client.
 type session struct {
-	client string // "" for one that is its only instance's own
-	first  uint32 // set that it has instances in
-	more   []uint32
-	live   uint32 // instances
-	away   uint32 // of them those that are at home at another node
-	// sum of the hashes of its versions: heartbeats name all of them, so one comparison tells
-	// that this node knows what the client knows.
-	sum uint64
-	// silent: there are instances that are critical because nothing was heard.
-	silent bool
+	client   string // empty for an instance that is its own client
+	firstSet uint32 // with moreSets, the sets in which the client has registered instances
+	moreSets []uint32
+	live     uint32 // live instances
+	remote   uint32 // live instances homed on another node
+	// versionSum is the sum of the hashes of the instances' versions. A heartbeat lists all versions, so
+	// one comparison shows whether this node and the client agree.
+	versionSum uint64
+	// timedOut means that some instances are critical for lack of heartbeats.
+	timedOut bool
 }
 
 func (x *sessions) init() {
-	x.of, x.list, x.heard, x.due = map[string]uint32{}, make([]session, 1), make([]uint32, 1), []uint32{never}
+	x.byClient, x.list, x.lastHeartbeat, x.timeout = map[string]uint32{}, make([]session, 1), make([]uint32, 1), []uint32{never}
 }
 
-// open gives the session of a client, a new one where there is none or the client is "".
-func (r *Registry) open(client string) uint32 {
+// openSession returns the slot of a client's session. It creates a session if the client has none or is "".
+func (r *Registry) openSession(client string) uint32 {
 	x := &r.sessions
-	if slot := x.of[client]; slot != 0 {
+	if slot := x.byClient[client]; slot != 0 {
 		return slot
 	}
 
@@ -52,87 +52,87 @@ func (r *Registry) open(client string) uint32 {
 	} else {
 		slot = uint32(len(x.list))
 		x.list = append(x.list, session{})
-		x.heard = append(x.heard, 0)
-		x.due = append(x.due, never)
+		x.lastHeartbeat = append(x.lastHeartbeat, 0)
+		x.timeout = append(x.timeout, never)
 	}
 
 	client = strings.Clone(client)
 	x.list[slot] = session{client: client}
-	x.heard[slot], x.due[slot] = r.now.tenths, never
+	x.lastHeartbeat[slot], x.timeout[slot] = r.now.tenths, never
 	if client != "" {
-		x.of[client] = slot
+		x.byClient[client] = slot
 	}
 	x.used++
 	return slot
 }
 
-// closeUnused drops a session that got no instance.
-func (r *Registry) closeUnused(slot uint32) {
+func (r *Registry) closeSessionIfEmpty(slot uint32) {
 	x := &r.sessions
 	if s := &x.list[slot]; slot != 0 && s.live == 0 {
 		if s.client != "" {
-			delete(x.of, s.client)
+			delete(x.byClient, s.client)
 		}
 		*s = session{}
-		x.due[slot] = never
+		x.timeout[slot] = never
 		x.free = append(x.free, slot)
 		x.used--
 	}
 }
 
-// join counts an instance to its session.
-func (r *Registry) join(s *set, e *entry) {
-	if e.kind != instance {
+// joinSession adds a live instance to its session.
+func (r *Registry) joinSession(s *set, e *entry) {
+	if e.kind != kindInstance {
 		return
 	}
 	x := &r.sessions.list[e.slot]
 	x.live++
-	x.sum += r.version(e).hash()
+	x.versionSum += r.version(e).hash()
 	if e.status() == Critical {
-		x.silent = true
+		x.timedOut = true
 	}
 	switch {
-	case x.first == s.number || slices.Contains(x.more, s.number):
-	case x.first == 0:
-		x.first = s.number
+	case x.firstSet == s.number || slices.Contains(x.moreSets, s.number):
+	case x.firstSet == 0:
+		x.firstSet = s.number
 	default:
-		x.more = append(x.more, s.number)
+		x.moreSets = append(x.moreSets, s.number)
 	}
 
 	if e.home != self {
-		x.away++
+		x.remote++
 		return
 	}
-	due := &r.sessions.due[e.slot]
-	*due = min(*due, r.parts.list[e.part].times.next(e.status()))
+	timeout := &r.sessions.timeout[e.slot]
+	*timeout = min(*timeout, r.heads.list[e.head].times.nextTimeout(e.status()))
 }
 
-func (r *Registry) leave(s *set, e *entry) {
-	if e.kind != instance {
+// leaveSession removes an instance from its session, and closes the session if it was the last.
+func (r *Registry) leaveSession(s *set, e *entry) {
+	if e.kind != kindInstance {
 		return
 	}
 	x := &r.sessions.list[e.slot]
 	x.live--
-	x.sum -= r.version(e).hash()
+	x.versionSum -= r.version(e).hash()
 	if e.home != self {
-		x.away--
+		x.remote--
 	}
 	if x.live == 0 {
-		r.closeUnused(e.slot)
+		r.closeSessionIfEmpty(e.slot)
 	}
 }
 
-// eachOf calls f with every living instance of a session. f may put it anew.
-func (r *Registry) eachOf(slot uint32, f func(s *set, i int)) {
+// eachInSession calls f for every live instance of a session. f may replace the entry with put.
+func (r *Registry) eachInSession(slot uint32, f func(s *set, i int)) {
 	x := &r.sessions.list[slot]
-	sets := append(append(make([]uint32, 0, 8), x.first), x.more...)
+	sets := append(append(make([]uint32, 0, 8), x.firstSet), x.moreSets...)
 	for _, number := range sets {
 		s := r.sets[number]
 		if s == nil {
-			continue // it is gone, and the session does without it
+			continue // the set has been dropped
 		}
 		for i := range s.entries {
-			if e := &s.entries[i]; e.slot == slot && !e.dead && e.kind == instance {
+			if e := &s.entries[i]; e.slot == slot && !e.dead && e.kind == kindInstance {
 				f(s, i)
 			}
 		}

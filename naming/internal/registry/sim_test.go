@@ -22,7 +22,7 @@ type world struct {
 	rand    *rand.Rand
 	now     time.Duration
 	nodes   []*node
-	cut     map[[2]int]bool // who cannot reach whom
+	cut     map[[2]int]bool // pairs of nodes that are partitioned
 	clients []*client
 	loss    int // of 100 messages between nodes
 	ring    int
@@ -40,7 +40,7 @@ type node struct {
 	run   []uint64                 // of the node that at belongs to
 	heard []time.Duration          // by node
 	last  [][2]Digest              // by node: mine and theirs at the last round
-	has   map[string]bool          // what was listed at the last step
+	has   map[string]bool          // the instances listed in the previous step
 	kept  map[string]time.Duration // since when it is listed here
 }
 
@@ -91,7 +91,7 @@ func (w *world) reach(a, b int) bool {
 	return !w.nodes[a].down && !w.nodes[b].down && !w.cut[[2]int{a, b}] && !w.cut[[2]int{b, a}]
 }
 
-// silence is what peers tell each other: the least that anybody who can be heard says.
+// silence returns the shortest time without contact that any reachable node reports.
 func (n *node) silence(of int) time.Duration {
 	least := n.w.now - n.heard[of]
 	for _, m := range n.w.nodes {
@@ -132,7 +132,7 @@ func (n *node) pull(m *node) {
 		n.whole = n.whole || m.whole
 		return
 	}
-	var has []string // what comes from these need not come over m
+	var has []string // m need not relay the changes of these nodes
 	for _, o := range n.w.nodes {
 		if o != n && o != m && n.w.reach(n.i, o.i) {
 			has = append(has, o.reg.Node())
@@ -204,7 +204,7 @@ type client struct {
 
 func (c *client) ids() []string { return []string{c.name + "-web", c.name + "-db"} }
 
-// beat goes to the node of the last time, and to another one where that does not answer.
+// beat sends a heartbeat to the client's previous node, and fails over if that node does not respond.
 func (c *client) beat() {
 	if !c.alive || c.w.now < c.next {
 		return
@@ -281,7 +281,7 @@ func (w *world) play(d time.Duration, each func()) {
 	}
 }
 
-// neverMissing fails when an instance whose client lives leaves the list of a node that answers.
+// neverMissing fails if a serving node stops listing the instance of a live client.
 func (w *world) neverMissing() {
 	for _, n := range w.nodes {
 		if n.down || !n.whole {
@@ -310,7 +310,7 @@ func (w *world) living() []string {
 	return out
 }
 
-// agree wants the same table everywhere, with those that live and nobody else.
+// agree checks that all nodes have the same table, with exactly the live instances.
 func (w *world) agree() {
 	for _, n := range w.nodes {
 		require.Equal(w.t, w.living(), slices.Sorted(maps.Keys(n.list())), "node %d at %s", n.i, w.now)
@@ -348,10 +348,9 @@ func (w *world) trouble(restarts bool) {
 	}
 }
 
-// After cuts that are shorter than what a client may be silent, all nodes have what lives within
-// 10 seconds, and at no moment did a list lack an instance whose client lives. Clocks differ by up
-// to an hour.
-func TestCutsLoseNobody(t *testing.T) {
+// After partitions shorter than the heartbeat timeout, all nodes converge within 10 seconds, and no list
+// ever lacks the instance of a live client. Clocks differ by up to an hour.
+func TestShortPartitionsLoseNoInstance(t *testing.T) {
 	for seed := range uint64(seeds(40)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newSim(t, seed, 3, 4, []time.Duration{0, time.Hour}[seed%2])
@@ -370,9 +369,9 @@ func TestCutsLoseNobody(t *testing.T) {
 	}
 }
 
-// Long cuts, restarts of empty nodes, clients that end, leave and come back: 40 seconds after
-// healing all agree on those that live, and what was deregistered never comes back.
-func TestEverythingHeals(t *testing.T) {
+// After long partitions, restarts without data and client churn, all nodes agree on the live instances
+// within 40 seconds. Deregistered instances never return.
+func TestConvergesAfterPartitionsAndRestarts(t *testing.T) {
 	for seed := range uint64(seeds(60)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newSim(t, seed, 3, 5, []time.Duration{0, time.Hour}[seed%2])

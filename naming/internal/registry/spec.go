@@ -13,31 +13,32 @@ import (
 	"nekoq/services/record"
 )
 
-// An instance is kept as two texts. The head has what it shares with others, and is there
-// once; the record has its id and what is left:
+// An instance is stored as two binary strings. The head holds the fields that it shares with other
+// instances, and is stored once. The record holds its ID and the remaining fields:
 //
-//	head    flags, times, metadata (a name, then its value or that the record has it), data,
+//	head    flags, times, metadata (each name, then its value or inRecord), data,
 //	        weight, version, zone, node, tags, named ports, checks as JSON
-//	record  id with its length in one byte, port, addresses, the metadata and data that the head leaves out
+//	record  ID with a one-byte length, port, addresses, the metadata and data that the head omits
 //
-// Which values are worth sharing each node decides for itself: both forms say the same.
+// Each node decides on its own which values to put in the head. Either choice decodes to the same instance.
 
-// Times are how long a client may be silent, in tenths of a second. 0 is for ever.
+// Times holds the heartbeat timeouts after which an instance turns critical and is removed, in tenths of
+// a second. Zero means never.
 type Times struct{ Unhealthy, Remove uint32 }
 
-// never is the silence after which nothing happens.
+// never is a timeout that does not expire.
 const never = math.MaxUint32
 
-// next gives the silence after which something happens to an instance of that status.
-func (t Times) next(s Status) uint32 {
-	due := uint32(never)
+// nextTimeout returns the shortest timeout that would change an instance with status s.
+func (t Times) nextTimeout(s Status) uint32 {
+	timeout := uint32(never)
 	if t.Unhealthy > 0 && s != Critical {
-		due = t.Unhealthy
+		timeout = t.Unhealthy
 	}
 	if t.Remove > 0 {
-		due = min(due, t.Remove)
+		timeout = min(timeout, t.Remove)
 	}
-	return due
+	return timeout
 }
 
 const (
@@ -45,18 +46,18 @@ const (
 	flagChecked
 )
 
-// Where a value stands.
+// The locations of a metadata value or of the service data.
 const (
 	inRecord = 0
 	inHead   = 1
-	nowhere  = 2
+	absent   = 2
 )
 
-// encoded is an instance in its two texts.
+// encoded is the head and the record of an instance.
 type encoded struct{ head, rec string }
 
-// encode makes the texts. isShared decides where the value of a piece of metadata stands; the
-// name is "" for the service data. A head that equals likelyHead takes no new memory.
+// encode encodes an instance. isShared reports whether a metadata value belongs in the head; the name is
+// "" for the service data. If the head equals likelyHead, that string is reused to save an allocation.
 func encode(in *api.InstanceSpec, node string, times Times, likelyHead string, isShared func(name, value string) bool) (out encoded) {
 	h := make([]byte, 0, 512)
 	rec := append(append(make([]byte, 0, 256), byte(len(in.ID))), in.ID...)
@@ -86,7 +87,7 @@ func encode(in *api.InstanceSpec, node string, times Times, likelyHead string, i
 	}
 	switch {
 	case in.Data == "":
-		h = append(h, nowhere)
+		h = append(h, absent)
 	case isShared("", in.Data):
 		h = record.AppendBytes(append(h, inHead), in.Data)
 	default:
@@ -109,7 +110,7 @@ func encode(in *api.InstanceSpec, node string, times Times, likelyHead string, i
 		h = binary.AppendUvarint(record.AppendBytes(h, p.Name), uint64(p.Port))
 	}
 	if len(in.Checks) > 0 {
-		checks, _ := json.Marshal(in.Checks) // plain values
+		checks, _ := json.Marshal(in.Checks) // cannot fail for plain values
 		h = record.AppendBytes(h, checks)
 	}
 
@@ -119,7 +120,7 @@ func encode(in *api.InstanceSpec, node string, times Times, likelyHead string, i
 	return encoded{string(h), string(rec)}
 }
 
-// The forms of addresses.
+// The type tags of encoded addresses.
 const (
 	hostName = 0
 	ipv4     = 4
@@ -139,12 +140,12 @@ func appendAddress(b []byte, text string) []byte {
 	return append(append(b, ipv6), a[:]...)
 }
 
-// head is the first text after reading.
+// head is the decoded form of the fields that instances share.
 type head struct {
 	disabled, checked   bool
 	times               Times
-	metadata            []pair
-	data                pair
+	metadata            []attribute
+	data                attribute
 	weight              float64
 	version, zone, node string
 	tags                []string
@@ -152,32 +153,32 @@ type head struct {
 	checks              string
 }
 
-type pair struct {
+type attribute struct {
 	name, value string
-	where       byte
+	location    byte
 }
 
-// readHead reads a head. Its strings are parts of the text.
+// readHead decodes a head. Its strings alias text.
 func readHead(text string) (h head, ok bool) {
 	t := scanner{s: text}
 	flags := t.byte()
 	h.disabled, h.checked = flags&flagDisabled != 0, flags&flagChecked != 0
 	h.times = Times{uint32(t.uint()), uint32(t.uint())}
 	if n := t.count(); n > 0 {
-		h.metadata = make([]pair, n)
+		h.metadata = make([]attribute, n)
 		for i := range h.metadata {
 			p := &h.metadata[i]
-			p.name, p.where = t.text(), t.byte()
-			if p.where == inHead {
+			p.name, p.location = t.text(), t.byte()
+			if p.location == inHead {
 				p.value = t.text()
 			}
 		}
 	}
-	if h.data.where = t.byte(); h.data.where == inHead {
+	if h.data.location = t.byte(); h.data.location == inHead {
 		h.data.value = t.text()
 	}
 
-	h.weight = math.Float64frombits(t.fixed())
+	h.weight = math.Float64frombits(t.fixed64())
 	h.version, h.zone, h.node = t.text(), t.text(), t.text()
 	if n := t.count(); n > 0 {
 		h.tags = make([]string, n)
@@ -194,11 +195,11 @@ func readHead(text string) (h head, ok bool) {
 	if h.checked {
 		h.checks = t.text()
 	}
-	return h, t.ended()
+	return h, t.done()
 }
 
-// fill sets what h and a record say of an instance. Tags and ports are shared with others.
-func (h *head) fill(rec string, out *api.InstanceSpec) bool {
+// decodeInstance fills out from h and a record, and reports whether they are valid. Tags and ports alias h.
+func (h *head) decodeInstance(rec string, out *api.InstanceSpec) bool {
 	t := scanner{s: rec}
 	out.ID = t.take(int(t.byte()))
 	out.Port = int(t.uint())
@@ -212,14 +213,14 @@ func (h *head) fill(rec string, out *api.InstanceSpec) bool {
 	if len(h.metadata) > 0 {
 		out.Metadata = make(map[string]string, len(h.metadata))
 		for _, p := range h.metadata {
-			if p.where == inRecord {
+			if p.location == inRecord {
 				p.value = t.text()
 			}
 			out.Metadata[p.name] = p.value
 		}
 	}
 	out.Data = h.data.value
-	if h.data.where == inRecord {
+	if h.data.location == inRecord {
 		out.Data = t.text()
 	}
 
@@ -228,26 +229,26 @@ func (h *head) fill(rec string, out *api.InstanceSpec) bool {
 	if h.checks != "" && json.Unmarshal([]byte(h.checks), &out.Checks) != nil {
 		return false
 	}
-	return t.ended()
+	return t.done()
 }
 
-// scanner reads the numbers and texts of package record from a string, whose parts it gives.
-// After a failure all is empty.
+// scanner decodes the integers and strings of package record from a string, without copying. Reads past
+// the end set failed and return zero values.
 type scanner struct {
-	s   string
-	at  int
-	bad bool
+	s      string
+	pos    int
+	failed bool
 }
 
-func (t *scanner) ended() bool { return !t.bad && t.at == len(t.s) }
+func (t *scanner) done() bool { return !t.failed && t.pos == len(t.s) }
 
 func (t *scanner) take(n int) string {
-	if n < 0 || n > len(t.s)-t.at {
-		t.bad, t.at = true, len(t.s)
+	if n < 0 || n > len(t.s)-t.pos {
+		t.failed, t.pos = true, len(t.s)
 		return ""
 	}
-	t.at += n
-	return t.s[t.at-n : t.at]
+	t.pos += n
+	return t.s[t.pos-n : t.pos]
 }
 
 func (t *scanner) byte() byte {
@@ -265,15 +266,15 @@ func (t *scanner) uint() (v uint64) {
 			return v
 		}
 	}
-	t.bad = true
+	t.failed = true
 	return 0
 }
 
-// count is the number of elements of a list, which take at least a byte each.
+// count reads the length of a list, and checks that at least one byte remains for each element.
 func (t *scanner) count() int {
 	n := t.uint()
-	if n > uint64(len(t.s)-t.at) {
-		t.bad = true
+	if n > uint64(len(t.s)-t.pos) {
+		t.failed = true
 		return 0
 	}
 	return int(n)
@@ -281,7 +282,7 @@ func (t *scanner) count() int {
 
 func (t *scanner) text() string { return t.take(t.count()) }
 
-func (t *scanner) fixed() (v uint64) {
+func (t *scanner) fixed64() (v uint64) {
 	for range 8 {
 		v = v<<8 | uint64(t.byte())
 	}
@@ -301,16 +302,16 @@ func (t *scanner) address() string {
 			return netip.AddrFrom16([16]byte([]byte(b))).String()
 		}
 	}
-	t.bad = true
+	t.failed = true
 	return ""
 }
 
-// shares tells what a head shares, to encode another instance alike.
+// shares reports whether the named value is stored in h. Pass it to encode to get the same layout as h.
 func (h *head) shares(name, _ string) bool {
 	if name == "" {
-		return h.data.where == inHead
+		return h.data.location == inHead
 	}
-	i, ok := slices.BinarySearchFunc(h.metadata, name, func(p pair, name string) int {
+	i, ok := slices.BinarySearchFunc(h.metadata, name, func(p attribute, name string) int {
 		if p.name < name {
 			return -1
 		}
@@ -319,12 +320,12 @@ func (h *head) shares(name, _ string) bool {
 		}
 		return 0
 	})
-	return ok && h.metadata[i].where == inHead
+	return ok && h.metadata[i].location == inHead
 }
 
-// sharer decides about the values of a service's instances by what was seen before.
-func (r *Registry) sharer(service uint64) func(name, value string) bool {
+// sharingPolicy returns an isShared function for encode that shares the values already seen in the service.
+func (r *Registry) sharingPolicy(service uint64) func(name, value string) bool {
 	return func(name, value string) bool {
-		return r.parts.isCommon(mix(service+xxhash.Sum64String(name), xxhash.Sum64String(value)))
+		return r.heads.isCommon(mix(service+xxhash.Sum64String(name), xxhash.Sum64String(value)))
 	}
 }

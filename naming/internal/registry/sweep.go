@@ -2,63 +2,63 @@ package registry
 
 import "time"
 
-// Others is what a node knows of the other nodes.
+// Others describes the rest of the cluster to Sweep.
 type Others struct {
-	// Silent gives for how long nobody has heard a node.
+	// Silent returns the time since any node last had contact with the given node.
 	Silent func(node string) time.Duration
-	// LostAfter is the silence after which its instances are hidden.
+	// LostAfter is the time without contact after which a node is lost, and its instances are hidden.
 	LostAfter time.Duration
-	// Takes tells whether this node looks after what a key names: all live nodes choose the
-	// same one. Live is another number when other nodes live.
+	// Takes reports whether this node is responsible for a key; all live nodes choose the same node. Live
+	// is a hash of the set of live peers.
 	Takes func(key uint64) bool
 	Live  uint64
-	// Logged tells whether an instance is in the replicated state, which the registry has
-	// nothing of.
+	// Logged reports whether an instance is persistent, and so is in the replicated state instead of the registry.
 	Logged func(area, lower, id string) bool
 }
 
 const (
-	// frozenAfter is how late a sweep must be, in tenths, to show that the process stood still:
-	// it has heard nobody then, and it is not the clients who were silent.
-	frozenAfter = 40
-	// slowRounds is in how many sweeps every set is looked at once.
-	slowRounds = 60
+	// pauseThreshold is the gap between sweeps, in tenths of a second, above which the process is assumed
+	// to have been paused. It could not receive heartbeats then, so the gap does not count against
+	// clients.
+	pauseThreshold = 40
+	// sweepsPerCycle is the number of sweeps in which sweepSets visits every set once.
+	sweepsPerCycle = 60
 )
 
-// Sweep does what time brings; it is called once a second.
-func (r *Registry) Sweep(o Others) {
+// Sweep applies heartbeat timeouts, detects lost nodes and drops old tombstones. Call it once a second.
+func (r *Registry) Sweep(peers Others) {
 	r.lock()
 	defer r.mu.Unlock()
 	now := r.now.tenths
-	if late := now - r.sweptAt; r.sweptAt != 0 && late > frozenAfter {
-		for slot := range r.sessions.heard {
-			r.sessions.heard[slot] = min(r.sessions.heard[slot]+late, now)
+	if elapsed := now - r.sweptAt; r.sweptAt != 0 && elapsed > pauseThreshold {
+		for slot := range r.sessions.lastHeartbeat {
+			r.sessions.lastHeartbeat[slot] = min(r.sessions.lastHeartbeat[slot]+elapsed, now)
 		}
 	}
 	r.sweptAt = now
 
-	for slot, due := range r.sessions.due {
-		if due != never && now-r.sessions.heard[slot] >= due {
-			r.judge(uint32(slot), now-r.sessions.heard[slot])
+	for slot, timeout := range r.sessions.timeout {
+		if timeout != never && now-r.sessions.lastHeartbeat[slot] >= timeout {
+			r.applyTimeouts(uint32(slot), now-r.sessions.lastHeartbeat[slot])
 		}
 	}
-	r.hide(o)
-	r.sweepSets(o)
+	r.updateLostNodes(peers)
+	r.sweepSets(peers)
 }
 
-// judge ends the instances of a client that is silent for too long, or makes them critical.
-// Only those that are at home here: a client that nobody hears here may be heard elsewhere.
-func (r *Registry) judge(slot, silence uint32) {
+// applyTimeouts expires a session's instances or marks them critical, after silence tenths of a second
+// without a heartbeat. It skips instances homed on another node, which may be receiving their heartbeats.
+func (r *Registry) applyTimeouts(slot, silence uint32) {
 	x := &r.sessions
-	x.due[slot] = never
-	left := uint32(never)
-	r.eachOf(slot, func(s *set, i int) {
+	x.timeout[slot] = never
+	nextTimeout := uint32(never)
+	r.eachInSession(slot, func(s *set, i int) {
 		e := s.entries[i]
 		if e.home != self {
 			return
 		}
 
-		times := r.parts.list[e.part].times
+		times := r.heads.list[e.head].times
 		switch {
 		case times.Remove > 0 && silence >= times.Remove:
 			e.dead = true
@@ -68,34 +68,34 @@ func (r *Registry) judge(slot, silence uint32) {
 			e.setStatus(Critical)
 			r.put(s, i, true, e, source{})
 		}
-		left = min(left, times.next(e.status()))
+		nextTimeout = min(nextTimeout, times.nextTimeout(e.status()))
 	})
 
 	if x.list[slot].live > 0 {
-		x.due[slot] = left
+		x.timeout[slot] = nextTimeout
 	}
 }
 
-// hide hides the instances of nodes that are lost, and takes over those that no heartbeat keeps
-// alive: their clients would not come.
-func (r *Registry) hide(o Others) {
-	changed, lost := false, false
+// updateLostNodes records which nodes are lost, which hides their instances. Instances that need no
+// heartbeats are taken over instead, because no client would move them to a new home.
+func (r *Registry) updateLostNodes(peers Others) {
+	changed, anyLost := false, false
 	for i, node := range r.nodes.list {
 		if i == self {
 			continue
 		}
-		hidden := o.Silent(node) > o.LostAfter
-		if i >= len(r.hidden) {
-			r.hidden = append(r.hidden, false)
+		isLost := peers.Silent(node) > peers.LostAfter
+		if i >= len(r.lost) {
+			r.lost = append(r.lost, false)
 		}
-		changed = changed || hidden != r.hidden[i]
-		lost = lost || hidden
-		r.hidden[i] = hidden
+		changed = changed || isLost != r.lost[i]
+		anyLost = anyLost || isLost
+		r.lost[i] = isLost
 	}
 
-	if lost && (changed || r.swept%slowRounds == 0) {
+	if anyLost && (changed || r.sweeps%sweepsPerCycle == 0) {
 		for _, s := range r.sets {
-			r.takeOver(s, o)
+			r.takeOver(s, peers)
 		}
 	}
 	if changed {
@@ -108,61 +108,64 @@ func (r *Registry) hide(o Others) {
 	}
 }
 
-func (r *Registry) takeOver(s *set, o Others) {
+// takeOver claims this node's share of the instances that never expire and whose home is lost.
+func (r *Registry) takeOver(s *set, peers Others) {
 	if s == nil {
 		return
 	}
 	for i := range s.entries {
 		e := &s.entries[i]
-		if e.dead || e.kind != instance || !r.hidden[e.home] || r.isHidden(e) || !o.Takes(s.keyHash(e.id(), instance)) {
+		if e.dead || e.kind != kindInstance || !r.lost[e.home] || r.isHidden(e) || !peers.Takes(s.keyHash(e.id(), kindInstance)) {
 			continue
 		}
-		// The client has as long as after a registration to be heard here.
-		r.sessions.heard[e.slot] = r.now.tenths
+		// Restart the heartbeat timeout, as a registration does.
+		r.sessions.lastHeartbeat[e.slot] = r.now.tenths
 		r.claim(s, i)
 	}
 }
 
-// isHidden tells whether an instance lives by the heartbeats that a lost node hears.
+// isHidden reports whether an instance depends on heartbeats and its home node is lost.
 func (r *Registry) isHidden(e *entry) bool {
-	return int(e.home) < len(r.hidden) && r.hidden[e.home] && r.parts.list[e.part].times.Remove != 0
+	return int(e.home) < len(r.lost) && r.lost[e.home] && r.heads.list[e.head].times.Remove != 0
 }
 
-// sweepSets looks at a part of the sets, for what may wait a minute.
-func (r *Registry) sweepSets(o Others) {
-	r.swept++
+// sweepSets cleans up a fraction of the sets, so that each is visited once a minute.
+func (r *Registry) sweepSets(peers Others) {
+	r.sweeps++
 	count := len(r.sets)
-	for i := r.swept % slowRounds; i < count; i += slowRounds {
+	for i := r.sweeps % sweepsPerCycle; i < count; i += sweepsPerCycle {
 		if s := r.sets[i]; s != nil {
-			r.sweepSet(s, o)
+			r.sweepSet(s, peers)
 		}
 	}
 }
 
-func (r *Registry) sweepSet(s *set, o Others) {
+// sweepSet removes orphaned check results, old tombstones, and the hidden instances of nodes lost for
+// longer than EndsKept.
+func (r *Registry) sweepSet(s *set, peers Others) {
 	for i, e := range s.entries {
-		if !e.dead && e.kind == results && !s.hasInstance(e.id(), o) && r.opts.Now().Sub(TimeOf(e.clock)) > time.Minute {
+		if !e.dead && e.kind == kindResults && !s.hasInstance(e.id(), peers) && r.opts.Now().Sub(TimeOf(e.clock)) > time.Minute {
 			e.dead = true
 			r.put(s, i, true, e, source{})
 		}
 	}
 
-	kept := tenthsOf(r.opts.EndsKept)
+	retention := tenthsOf(r.opts.EndsKept)
 	r.removeWhere(s, func(e *entry) bool {
 		if e.dead {
-			return r.sweptAt-min(e.slot, r.sweptAt) > kept
+			return r.sweptAt-min(e.slot, r.sweptAt) > retention
 		}
-		return e.kind == instance && r.isHidden(e) && o.Silent(r.nodes.list[e.home]) > r.opts.EndsKept
+		return e.kind == kindInstance && r.isHidden(e) && peers.Silent(r.nodes.list[e.home]) > r.opts.EndsKept
 	})
 	if len(s.entries) == 0 {
 		r.dropSet(s)
 	}
 }
 
-// hasInstance tells whether results belong to an instance that is there.
-func (s *set) hasInstance(id string, o Others) bool {
-	if e := s.findEntry(id, instance); e != nil && !e.dead {
+// hasInstance reports whether a live ephemeral or a persistent instance has the given ID.
+func (s *set) hasInstance(id string, peers Others) bool {
+	if e := s.findEntry(id, kindInstance); e != nil && !e.dead {
 		return true
 	}
-	return o.Logged != nil && o.Logged(s.area, s.name.lower, id)
+	return peers.Logged != nil && peers.Logged(s.area, s.name.lower, id)
 }

@@ -9,75 +9,78 @@ import (
 	"nekoq/naming/internal/registry"
 )
 
-func (m *Mesh) hasCopy() bool { return m.state.Load() == complete }
+func (m *Mesh) isComplete() bool { return m.state.Load() == stateComplete }
 
-// copyFrom takes buckets of another node. From one that has everything, they make this node one
-// that has everything too.
-func (m *Mesh) copyFrom(ctx context.Context, peer string, wanted *[registry.Buckets]bool, isWhole bool) error {
-	m.copying.Lock()
-	defer m.copying.Unlock()
+// copyFrom merges the wanted buckets of a peer's table. If the peer's table is complete, this node's
+// becomes complete too.
+func (m *Mesh) copyFrom(ctx context.Context, peer string, wanted *[registry.Buckets]bool, peerComplete bool) error {
+	m.copyMu.Lock()
+	defer m.copyMu.Unlock()
 	m.mu.Lock()
-	alone := m.alone
+	isolatedSince := m.isolatedSince
 	m.mu.Unlock()
 
-	// After a long time alone, what the other one does not have has ended there.
+	// After a long isolation, copy all buckets and record their keys: an instance that the peer lacks was
+	// removed, and its tombstone has expired.
 	var seen map[uint64]bool
-	if !alone.IsZero() && isWhole {
+	if !isolatedSince.IsZero() && peerComplete {
 		seen = map[uint64]bool{}
 		for i := range wanted {
 			wanted[i] = true
 		}
 	}
-	began := time.Now()
-	taken, err := m.readCopy(ctx, peer, wanted, seen)
+	start := time.Now()
+	merged, err := m.readCopy(ctx, peer, wanted, seen)
 	if err != nil {
 		return err
 	}
-	if taken > 0 {
-		m.log.Info("copied instances from another node", "node", peer, "entries", taken, "took", time.Since(began))
+	if merged > 0 {
+		m.log.Info("copied instances from another node", "node", peer, "entries", merged, "took", time.Since(start))
 	}
 
 	if seen != nil {
-		m.reg.KeepOnly(seen, alone)
+		m.reg.KeepOnly(seen, isolatedSince)
 	}
-	if isWhole && !m.hasCopy() {
+	if peerComplete && !m.isComplete() {
 		m.mu.Lock()
-		m.settle("copied from node " + peer)
+		m.markComplete("copied from node " + peer)
 		m.mu.Unlock()
 	}
 	return nil
 }
 
-func (m *Mesh) readCopy(ctx context.Context, peer string, wanted *[registry.Buckets]bool, seen map[uint64]bool) (taken int, err error) {
-	some := false
+// readCopy streams the wanted buckets from a peer into the registry. If seen is not nil, it receives the
+// key hash of every entry.
+func (m *Mesh) readCopy(ctx context.Context, peer string, wanted *[registry.Buckets]bool, seen map[uint64]bool) (merged int, err error) {
+	anyWanted := false
 	for _, w := range wanted {
-		some = some || w
+		anyWanted = anyWanted || w
 	}
-	if !some {
+	if !anyWanted {
 		return 0, nil
 	}
-	stream, err := m.o.Peers.StreamBulk(ctx, peer, methodCopy, appendBuckets(nil, wanted))
+	stream, err := m.opts.Peers.StreamBulk(ctx, peer, methodCopy, appendBuckets(nil, wanted))
 	if err != nil {
 		return 0, err
 	}
 	defer stream.Close()
 
-	var note func(key uint64)
+	var markSeen func(key uint64)
 	if seen != nil {
-		note = func(key uint64) { seen[key] = true }
+		markSeen = func(key uint64) { seen[key] = true }
 	}
 	for {
 		chunk, err := stream.Recv(ctx)
 		if errors.Is(err, io.EOF) {
-			return taken, nil
+			return merged, nil
 		}
 		if err != nil {
-			return taken, err
+			return merged, err
 		}
-		n, err := m.reg.Merge(chunk, peer, true, note)
+		n, err := m.reg.Merge(chunk, peer, true, markSeen)
 		if err != nil {
-			return taken, err
+			return merged, err
 		}
-		taken += n
+		merged += n
 	}
 }

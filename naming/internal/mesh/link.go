@@ -12,39 +12,40 @@ import (
 	"nekoq/services/errs"
 )
 
-// link follows one other node. Its fields belong to its goroutine.
+// link replicates from one peer. Only its goroutine uses the fields that are not atomic.
 type link struct {
 	m    *Mesh
 	peer string
-	open atomic.Bool // its changes come
-	// caughtUp is set by each message of the node after which no more changes wait.
+	open atomic.Bool // the change stream is open and has delivered a message
+	// caughtUp means that the peer had no backlog after its latest message.
 	caughtUp atomic.Bool
 
-	life uint64 // of the node: what the positions are of
-	at   uint64 // its changes up to here are known
-	has  []string
-	// marks are positions of the last rounds: where another node is lost, what came over it may
-	// be missing, and the changes of this one are read again from some seconds before.
-	marks [5]uint64
+	peerRun uint64 // the run of the peer that pos refers to
+	pos     uint64 // the next position to read in the peer's change log
+	direct  []string
+	// recentPos holds pos at the last few rounds, newest first. If the stream from a third node breaks,
+	// this peer may have omitted changes that never arrived directly, so the link rewinds to the oldest
+	// position.
+	recentPos [5]uint64
 
-	round  time.Time // the next one
-	last   digests   // of the round before
-	odd    [registry.Buckets]uint8
-	repair atomic.Bool // a copy is under way
+	roundDeadline time.Time // when digests are next compared
+	prevDigests   digests   // from the previous round
+	mismatches    [registry.Buckets]uint8
+	copying       atomic.Bool // a copy is in progress
 }
 
-type digests struct{ mine, theirs registry.Digest }
+type digests struct{ local, remote registry.Digest }
 
-// oddRounds is after how many unequal rounds a bucket is copied although it changes all the
-// time, and manyOdd how many of those at once. Under a load every bucket is unequal for good
-// reason: changes are on their way.
+// Under load every bucket differs, because changes are in flight. A bucket that keeps changing is
+// therefore copied only after maxMismatchRounds consecutive mismatches, and at most maxForcedBuckets such
+// buckets are copied in a round.
 const (
-	oddRounds = 15
-	manyOdd   = 16
+	maxMismatchRounds = 15
+	maxForcedBuckets  = 16
 )
 
 func (l *link) run(ctx context.Context) {
-	retry := backoff.Backoff{Min: pace, Max: time.Second}
+	retry := backoff.Backoff{Min: batchInterval, Max: time.Second}
 	for ctx.Err() == nil {
 		err := l.follow(ctx)
 		if l.open.Swap(false) {
@@ -60,78 +61,79 @@ func (l *link) run(ctx context.Context) {
 	}
 }
 
-// follow takes the changes of the node until its stream breaks, or has to be opened anew.
+// follow applies the peer's changes and compares digests in each round. It returns when the stream breaks
+// or must be reopened.
 func (l *link) follow(ctx context.Context) error {
-	l.has = l.others()
-	opening, cancel := context.WithTimeout(ctx, 5*time.Second)
+	l.direct = l.otherFollowedPeers()
+	openCtx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	stream, err := l.m.o.Peers.Stream(opening, l.peer, methodChanges, changesRequest{l.m.reg.Node(), l.life, l.at, l.has}.append(nil))
+	stream, err := l.m.opts.Peers.Stream(openCtx, l.peer, methodChanges, changesRequest{l.m.reg.Node(), l.peerRun, l.pos, l.direct}.append(nil))
 	if err != nil {
 		return err
 	}
 	defer stream.Close()
 
 	for {
-		wait, stop := context.WithDeadline(ctx, l.nextRound())
-		msg, err := stream.Recv(wait)
-		due := wait.Err() != nil
+		roundCtx, stop := context.WithDeadline(ctx, l.nextRound())
+		msg, err := stream.Recv(roundCtx)
+		roundDue := roundCtx.Err() != nil
 		stop()
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case err != nil && due:
+		case err != nil && roundDue:
 		case err != nil:
 			return err
 		default:
 			l.open.Store(true)
-			if err := l.take(ctx, msg); err != nil {
+			if err := l.applyChanges(ctx, msg); err != nil {
 				return err
 			}
 		}
 
-		if time.Now().Before(l.round) {
+		if time.Now().Before(l.roundDeadline) {
 			continue
 		}
-		l.round = time.Time{}
+		l.roundDeadline = time.Time{}
 		if !l.open.Load() {
 			return errs.New(errs.Unavailable, "node %s did not start its change stream", l.peer)
 		}
-		l.compare(ctx)
-		copy(l.marks[1:], l.marks[:])
-		l.marks[0] = l.at
-		if !slices.Equal(l.has, l.others()) {
-			l.at = min(l.marks[len(l.marks)-1], l.at)
-			return nil // opened anew, with what comes over others now
+		l.compareDigests(ctx)
+		copy(l.recentPos[1:], l.recentPos[:])
+		l.recentPos[0] = l.pos
+		if !slices.Equal(l.direct, l.otherFollowedPeers()) {
+			l.pos = min(l.recentPos[len(l.recentPos)-1], l.pos)
+			return nil // reopen the stream with the new list of followed peers
 		}
 	}
 }
 
 func (l *link) nextRound() time.Time {
-	if l.round.IsZero() {
-		l.round = time.Now().Add(roundEach)
+	if l.roundDeadline.IsZero() {
+		l.roundDeadline = time.Now().Add(digestInterval)
 	}
-	return l.round
+	return l.roundDeadline
 }
 
-// others are the nodes whose changes need not come over this one.
-func (l *link) others() []string {
-	return slices.DeleteFunc(l.m.follows(), func(id string) bool { return id == l.peer })
+// otherFollowedPeers returns the nodes whose changes arrive directly, and which this link's peer need not relay.
+func (l *link) otherFollowedPeers() []string {
+	return slices.DeleteFunc(l.m.followedPeers(), func(id string) bool { return id == l.peer })
 }
 
-func (l *link) take(ctx context.Context, msg []byte) error {
+func (l *link) applyChanges(ctx context.Context, msg []byte) error {
 	c, err := readChanges(msg)
 	if err != nil {
 		return err
 	}
-	l.m.heard()
+	l.m.recordContact()
 
 	if c.gap {
-		// What came before has to be copied.
-		l.life, l.at = c.run, c.at
-		for i := range l.marks {
-			l.marks[i] = c.at
+		// The stream skips to a new position, so the earlier changes must be copied.
+		l.peerRun, l.pos = c.run, c.pos
+		for i := range l.recentPos {
+			l.recentPos[i] = c.pos
 		}
-		l.compareAll(ctx)
+		l.repairGap(ctx)
 		l.caughtUp.Store(true)
 		return nil
 	}
@@ -139,86 +141,86 @@ func (l *link) take(ctx context.Context, msg []byte) error {
 	if _, err := l.m.reg.Merge(c.chunk, l.peer, false, nil); err != nil {
 		return err
 	}
-	l.at = c.at
-	l.caughtUp.Store(len(c.chunk) < changesBytes)
+	l.pos = c.pos
+	l.caughtUp.Store(len(c.chunk) < changesChunkBytes)
 	return nil
 }
 
-// ask gets the digest of the node.
-func (l *link) ask(ctx context.Context) (digestAnswer, error) {
+func (l *link) fetchDigest(ctx context.Context) (digestResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	b, err := l.m.o.Peers.Call(ctx, l.peer, methodDigest, nil)
+	b, err := l.m.opts.Peers.Call(ctx, l.peer, methodDigest, nil)
 	if err != nil {
-		return digestAnswer{}, err
+		return digestResponse{}, err
 	}
 	return readDigest(b)
 }
 
-// compare looks for buckets that differ although nothing has changed in them since the last
-// round: something was lost on the way. Those that always change are copied after some rounds.
-func (l *link) compare(ctx context.Context) {
-	if l.repair.Load() {
+// compareDigests runs one round of anti-entropy. A bucket that still differs although neither side
+// changed it since the previous round has lost an update, and is copied. For buckets that keep changing,
+// see maxMismatchRounds.
+func (l *link) compareDigests(ctx context.Context) {
+	if l.copying.Load() {
 		return
 	}
 
-	theirs, err := l.ask(ctx)
+	remote, err := l.fetchDigest(ctx)
 	if err != nil {
 		return
 	}
 
-	now := digests{l.m.reg.Digest(), theirs.digest}
-	wanted, some, odd := &[registry.Buckets]bool{}, false, 0
+	current := digests{l.m.reg.Digest(), remote.digest}
+	wanted, anyWanted, forced := &[registry.Buckets]bool{}, false, 0
 	for i := range wanted {
-		if now.mine[i] == now.theirs[i] {
-			l.odd[i] = 0
+		if current.local[i] == current.remote[i] {
+			l.mismatches[i] = 0
 			continue
 		}
 
-		l.odd[i]++
-		still := l.odd[i] > 1 && now.mine[i] == l.last.mine[i] && now.theirs[i] == l.last.theirs[i]
-		if !still && l.odd[i] >= oddRounds && odd < manyOdd {
-			odd++
-			l.odd[i] = 0
-			still = true
+		l.mismatches[i]++
+		needsCopy := l.mismatches[i] > 1 && current.local[i] == l.prevDigests.local[i] && current.remote[i] == l.prevDigests.remote[i]
+		if !needsCopy && l.mismatches[i] >= maxMismatchRounds && forced < maxForcedBuckets {
+			forced++
+			l.mismatches[i] = 0
+			needsCopy = true
 		}
-		wanted[i] = still
-		some = some || still
+		wanted[i] = needsCopy
+		anyWanted = anyWanted || needsCopy
 	}
 
-	l.last = now
-	if some || !l.m.hasCopy() {
-		l.startCopy(ctx, wanted, theirs.state)
+	l.prevDigests = current
+	if anyWanted || !l.m.isComplete() {
+		l.startCopy(ctx, wanted, remote.state)
 	}
 }
 
-// compareAll copies every bucket that differs, after a gap.
-func (l *link) compareAll(ctx context.Context) {
-	theirs, err := l.ask(ctx)
+// repairGap copies every bucket that differs from the peer's.
+func (l *link) repairGap(ctx context.Context) {
+	remote, err := l.fetchDigest(ctx)
 	if err != nil {
-		return // the next round finds what differs
+		return // later rounds will find the differences
 	}
-	mine := l.m.reg.Digest()
+	local := l.m.reg.Digest()
 	wanted := &[registry.Buckets]bool{}
 	for i := range wanted {
-		wanted[i] = mine[i] != theirs.digest[i]
+		wanted[i] = local[i] != remote.digest[i]
 	}
-	l.startCopy(ctx, wanted, theirs.state)
+	l.startCopy(ctx, wanted, remote.state)
 }
 
-// startCopy copies while changes go on.
+// startCopy copies buckets in the background, unless the peer's table is outdated or this link is already copying.
 func (l *link) startCopy(ctx context.Context, wanted *[registry.Buckets]bool, state int32) {
-	if state == outdated || l.repair.Swap(true) {
+	if state == stateOutdated || l.copying.Swap(true) {
 		return
 	}
-	if state == complete {
-		l.m.whole.Add(1)
+	if state == stateComplete {
+		l.m.completeCopies.Add(1)
 	}
 	l.m.running.Go(func() {
-		defer l.repair.Store(false)
-		err := l.m.copyFrom(ctx, l.peer, wanted, state == complete)
-		if state == complete {
-			l.m.whole.Add(-1)
+		defer l.copying.Store(false)
+		err := l.m.copyFrom(ctx, l.peer, wanted, state == stateComplete)
+		if state == stateComplete {
+			l.m.completeCopies.Add(-1)
 		}
 		if err != nil && ctx.Err() == nil {
 			l.m.log.Info("cannot copy the instances from a node; retrying", "node", l.peer, "error", err)

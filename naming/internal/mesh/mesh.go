@@ -1,10 +1,8 @@
-// Package mesh keeps the registries of a cluster's nodes alike.
+// Package mesh replicates the registry of ephemeral instances between the nodes of a cluster.
 //
-// Each node follows the changes of each other one, over a stream that it opens there, and now
-// and then compares digests with it: what differs for no reason is copied. A node that starts
-// copies everything before it is ready. Nothing here needs a leader or a majority.
-//
-// A Mesh is safe for concurrent use. Package naming imports it.
+// Each node streams the changes of every peer. It also compares digests with each peer periodically, and
+// copies the buckets that stay different (anti-entropy). A starting node copies a peer's table before it
+// is ready. Replication needs neither a leader nor a quorum.
 package mesh
 
 import (
@@ -23,92 +21,91 @@ import (
 	"nekoq/services/wire"
 )
 
-// Peers are the other nodes.
+// Peers is the transport to the other nodes.
 type Peers interface {
-	// Others are their ids.
+	// Others returns the IDs of the other nodes.
 	Others() []string
-	// Silence gives for how long nobody has heard a node.
+	// Silence returns the time since any node last had contact with the given node.
 	Silence(id string) time.Duration
 	Call(ctx context.Context, id string, m wire.Method, req []byte) ([]byte, error)
 	Stream(ctx context.Context, id string, m wire.Method, req []byte) (*wire.Stream, error)
-	// StreamBulk is Stream beside the connection that calls take.
+	// StreamBulk is like Stream, but uses a different connection than calls do.
 	StreamBulk(ctx context.Context, id string, m wire.Method, req []byte) (*wire.Stream, error)
 }
 
-// Options of a Mesh.
+// Options configures a Mesh.
 type Options struct {
 	Registry *registry.Registry
 	Peers    Peers
 	Clock    clock.Clock
 	Logger   *slog.Logger
-	// ReadyAfter is how long a starting node waits for somebody who has a copy for it.
+	// ReadyAfter is how long a starting node waits for a peer with a complete table.
 	ReadyAfter time.Duration
-	// LostAfter hides the instances of a node that nobody hears, EndsKept is how long ends are
-	// remembered.
+	// LostAfter is the time without contact after which a node's instances are hidden. EndsKept is how
+	// long tombstones are kept.
 	LostAfter, EndsKept time.Duration
 }
 
-// The calls between nodes, in the range of peer calls.
+// The methods of the replication protocol, in the range reserved for peer calls.
 const (
-	methodChanges wire.Method = 0x0f80 // stream: what changes here
-	methodCopy    wire.Method = 0x0f81 // stream: everything, or some buckets
+	methodChanges wire.Method = 0x0f80 // streams the change log
+	methodCopy    wire.Method = 0x0f81 // streams the entries of selected buckets
 	methodDigest  wire.Method = 0x0f82
-	methodTell    wire.Method = 0x0f83 // take a chunk now
+	methodPush    wire.Method = 0x0f83 // merges a chunk immediately
 )
 
 const (
-	changesBytes = 64 << 10
-	copyBytes    = 256 << 10
-	// pace is the shortest time between two small batches of changes.
-	pace = 20 * time.Millisecond
-	// roundEach is how often digests are compared.
-	roundEach = 2 * time.Second
-	// aliveFor is how long a node counts as alive after it was last heard, for work that one of
-	// the live nodes does.
-	aliveFor = 10 * time.Second
-	// catchUpWait is how long the instances of a lost node that is heard again stay hidden at most. It
-	// is for a node whose changes come only over others.
-	catchUpWait = 3 * roundEach
-	// ackWait is how long the end of an instance waits for a second node that has it.
-	ackWait = 200 * time.Millisecond
+	changesChunkBytes = 64 << 10
+	copyChunkBytes    = 256 << 10
+	// batchInterval is the minimum time between two batches of changes that are not full.
+	batchInterval = 20 * time.Millisecond
+	// digestInterval is how often digests are compared.
+	digestInterval = 2 * time.Second
+	// livenessTimeout is the time without contact after which a node's share of the keys moves to other nodes.
+	livenessTimeout = 10 * time.Second
+	// catchUpTimeout limits how long the instances of a lost node stay hidden after it returns. It
+	// matters if the node's changes arrive only through other nodes.
+	catchUpTimeout = 3 * digestInterval
+	// ackTimeout limits how long a deregistration waits for a peer to acknowledge it.
+	ackTimeout = 200 * time.Millisecond
 )
 
-// Mesh is this node among the others.
+// Mesh replicates one node's registry. It is safe for concurrent use.
 type Mesh struct {
-	o   Options
-	reg *registry.Registry
-	log *slog.Logger
+	opts Options
+	reg  *registry.Registry
+	log  *slog.Logger
 
-	ready atomic.Bool // queries are answered
+	ready atomic.Bool // the node serves queries
 	state atomic.Int32
 
-	mu      sync.Mutex
-	started time.Time
-	links   map[string]*link
-	lost    map[string]time.Time // nodes whose instances are hidden, and when each was last found silent
-	began   time.Time            // when this node began to look for a copy
-	contact time.Time            // when another node was last heard
-	alone   time.Time            // since when it was, if that was for too long; zero otherwise
+	mu            sync.Mutex
+	started       time.Time
+	links         map[string]*link
+	lost          map[string]time.Time // nodes whose instances are hidden, and when each was last found silent
+	syncStarted   time.Time            // when this node began to wait for a complete copy
+	lastContact   time.Time            // when a change stream last delivered a message
+	isolatedSince time.Time            // start of an isolation longer than EndsKept; otherwise zero
 
-	running sync.WaitGroup
-	copying clock.Mutex  // one copy at a time
-	whole   atomic.Int32 // copies under way from nodes that have everything
+	running        sync.WaitGroup
+	copyMu         clock.Mutex  // one copy at a time
+	completeCopies atomic.Int32 // copies in progress from peers with a complete table
 }
 
-// What a node says of its own table.
+// The states of a node's table.
 const (
-	starting = iota // it may lack much
-	complete
-	outdated // it was alone for so long that it may have what ended elsewhere
+	stateStarting = iota // may lack entries
+	stateComplete
+	stateOutdated // after a long isolation; may hold instances that peers have removed
 )
 
-// New makes a mesh. Run keeps it going.
-func New(o Options) *Mesh {
-	now := o.Clock.Now()
-	return &Mesh{o: o, reg: o.Registry, log: o.Logger, links: map[string]*link{}, lost: map[string]time.Time{}, started: now, began: now, contact: now}
+// New returns a mesh. Call Run to start replication.
+func New(opts Options) *Mesh {
+	now := opts.Clock.Now()
+	return &Mesh{opts: opts, reg: opts.Registry, log: opts.Logger, links: map[string]*link{}, lost: map[string]time.Time{}, started: now, syncStarted: now, lastContact: now}
 }
 
-// Ready tells whether this node has a copy.
+// Ready returns an error until the node has copied a complete table or has given up waiting for one.
 func (m *Mesh) Ready() error {
 	if m.ready.Load() {
 		return nil
@@ -116,15 +113,15 @@ func (m *Mesh) Ready() error {
 	return errs.New(errs.NotReady, "node %s is still loading the service registry; try another node, or retry shortly", m.reg.Node())
 }
 
-// Run follows all other nodes until ctx ends. alone is called when none of them has a copy for
-// this node, nil for nothing.
-func (m *Mesh) Run(ctx context.Context, alone func()) {
+// Run replicates from all peers until ctx ends. If no peer supplies a complete table at startup, it calls
+// onNoCopy, which may be nil, before the node becomes ready.
+func (m *Mesh) Run(ctx context.Context, onNoCopy func()) {
 	defer m.running.Wait()
-	ticker := m.o.Clock.NewTicker(200 * time.Millisecond)
+	ticker := m.opts.Clock.NewTicker(200 * time.Millisecond)
 	defer ticker.Stop()
 	for {
 		m.mu.Lock()
-		others := m.o.Peers.Others()
+		others := m.opts.Peers.Others()
 		for _, id := range others {
 			if m.links[id] == nil {
 				l := &link{m: m, peer: id}
@@ -132,7 +129,7 @@ func (m *Mesh) Run(ctx context.Context, alone func()) {
 				m.running.Go(func() { l.run(ctx) })
 			}
 		}
-		m.judge(others, alone)
+		m.updateState(others, onNoCopy)
 		m.mu.Unlock()
 
 		select {
@@ -143,55 +140,55 @@ func (m *Mesh) Run(ctx context.Context, alone func()) {
 	}
 }
 
-// judge decides whether this node has everything that it can get. It is called with the lock.
-func (m *Mesh) judge(others []string, alone func()) {
-	now := m.o.Clock.Now()
-	if m.state.Load() != complete && now.Sub(m.began) >= m.o.ReadyAfter && m.whole.Load() == 0 {
-		if alone != nil && !m.ready.Load() {
-			alone()
+// updateState ends the wait for a complete copy after ReadyAfter, and detects a long isolation. m.mu must be held.
+func (m *Mesh) updateState(others []string, onNoCopy func()) {
+	now := m.opts.Clock.Now()
+	if m.state.Load() != stateComplete && now.Sub(m.syncStarted) >= m.opts.ReadyAfter && m.completeCopies.Load() == 0 {
+		if onNoCopy != nil && !m.ready.Load() {
+			onNoCopy()
 		}
-		m.settle("no other node has a copy")
+		m.markComplete("no other node has a copy")
 	}
-	// Whoever was alone for longer than ends are remembered has instances that ended elsewhere.
-	if len(others) > 0 && m.alone.IsZero() && now.Sub(m.contact) > m.o.EndsKept {
-		m.alone = m.contact
-		m.log.Warn("this node has had no contact with other nodes for a long time; it will copy their instances again when they return", "since", m.contact)
+	// A node that is isolated for longer than tombstones are kept can miss removals for good.
+	if len(others) > 0 && m.isolatedSince.IsZero() && now.Sub(m.lastContact) > m.opts.EndsKept {
+		m.isolatedSince = m.lastContact
+		m.log.Warn("this node has had no contact with other nodes for a long time; it will copy their instances again when they return", "since", m.lastContact)
 	}
 }
 
-// settle makes this node one that has everything. It is called with the lock.
-func (m *Mesh) settle(why string) {
-	m.state.Store(complete)
-	m.alone = time.Time{}
+// markComplete marks the table complete and the node ready. m.mu must be held.
+func (m *Mesh) markComplete(reason string) {
+	m.state.Store(stateComplete)
+	m.isolatedSince = time.Time{}
 	if !m.ready.Swap(true) {
-		m.log.Info("service registry is ready", "reason", why, "instances", m.reg.Counts().Instances)
+		m.log.Info("service registry is ready", "reason", reason, "instances", m.reg.Counts().Instances)
 	}
 }
 
-// heard notes that another node answers. After a long time alone this node is not to be copied
-// from until it has copied itself.
-func (m *Mesh) heard() {
+// recordContact records a message from a peer. After a long isolation it marks the table outdated, so
+// that peers do not copy from this node before it has resynchronized.
+func (m *Mesh) recordContact() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.contact = m.o.Clock.Now()
-	if !m.alone.IsZero() && m.state.Load() == complete {
-		m.state.Store(outdated)
-		m.began = m.contact
+	m.lastContact = m.opts.Clock.Now()
+	if !m.isolatedSince.IsZero() && m.state.Load() == stateComplete {
+		m.state.Store(stateOutdated)
+		m.syncStarted = m.lastContact
 	}
 }
 
-// said is the state that other nodes are told.
-func (m *Mesh) said() int32 {
+// advertisedState returns the table state that is reported to peers.
+func (m *Mesh) advertisedState() int32 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !m.alone.IsZero() {
-		return outdated
+	if !m.isolatedSince.IsZero() {
+		return stateOutdated
 	}
 	return m.state.Load()
 }
 
-// follows are the nodes whose changes come here directly.
-func (m *Mesh) follows() []string {
+// followedPeers returns the sorted IDs of the peers whose change streams are open.
+func (m *Mesh) followedPeers() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var out []string
@@ -204,42 +201,42 @@ func (m *Mesh) follows() []string {
 	return out
 }
 
-// Tell has other nodes take a chunk, and returns when one has it, or after 200 ms: it reaches
-// them with the other changes in any case.
+// Tell pushes a chunk to all peers, and waits up to ackTimeout for the first acknowledgement. Failures
+// are ignored, because the change streams deliver the same entries.
 func (m *Mesh) Tell(ctx context.Context, chunk []byte) {
-	others := m.o.Peers.Others()
+	others := m.opts.Peers.Others()
 	if len(chunk) == 0 || len(others) == 0 {
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, ackWait)
+	ctx, cancel := context.WithTimeout(ctx, ackTimeout)
 	defer cancel()
 
-	taken := make(chan error, len(others))
-	req := appendFrom(m.reg.Node(), chunk)
+	results := make(chan error, len(others))
+	req := encodePush(m.reg.Node(), chunk)
 	for _, id := range others {
 		go func() {
-			_, err := m.o.Peers.Call(ctx, id, methodTell, req)
-			taken <- err
+			_, err := m.opts.Peers.Call(ctx, id, methodPush, req)
+			results <- err
 		}()
 	}
 
 	for range others {
-		if <-taken == nil {
+		if <-results == nil {
 			return
 		}
 	}
 }
 
-// Others is what the registry asks about other nodes, as they are now.
+// Others returns the current liveness of the peers, in the form that the registry needs.
 func (m *Mesh) Others() registry.Others {
-	// A node that has just started has heard nobody yet: it takes none for lost.
-	running := m.o.Clock.Now().Sub(m.started)
+	// Cap silence at the uptime, so that a node that has just started considers no peer lost.
+	uptime := m.opts.Clock.Now().Sub(m.started)
 	silence := map[string]time.Duration{}
-	for _, id := range m.o.Peers.Others() {
-		silence[id] = min(m.o.Peers.Silence(id), running)
+	for _, id := range m.opts.Peers.Others() {
+		silence[id] = min(m.opts.Peers.Silence(id), uptime)
 	}
-	takes, live := m.taker(silence)
+	owns, live := m.keyOwnership(silence)
 	m.keepLostUntilCaughtUp(silence)
 
 	return registry.Others{
@@ -247,60 +244,62 @@ func (m *Mesh) Others() registry.Others {
 			if d, member := silence[node]; member {
 				return d
 			}
-			return min(m.o.Peers.Silence(node), running) // it was removed, and is heard no more
+			return min(m.opts.Peers.Silence(node), uptime) // the node was removed from the cluster
 		},
-		LostAfter: m.o.LostAfter,
-		Takes:     takes,
+		LostAfter: m.opts.LostAfter,
+		Takes:     owns,
 		Live:      live,
 	}
 }
 
-// keepLostUntilCaughtUp has a lost node count as silent until its changes have arrived. It answers pings
-// before that, and what it has deregistered meanwhile would be listed again.
+// keepLostUntilCaughtUp adjusts silence so that a returning node stays lost until its changes have
+// arrived. It responds to pings earlier than that, and the instances that it has deregistered meanwhile
+// would be listed again.
 func (m *Mesh) keepLostUntilCaughtUp(silence map[string]time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	now := m.o.Clock.Now()
+	now := m.opts.Clock.Now()
 
 	for id, l := range m.links {
 		lastSilent, wasLost := m.lost[id]
 		silent, member := silence[id]
 		switch {
-		case silent > m.o.LostAfter:
+		case silent > m.opts.LostAfter:
 			if !wasLost {
 				l.caughtUp.Store(false)
 			}
 			m.lost[id] = now
-		case member && wasLost && now.Sub(lastSilent) < catchUpWait && (!l.caughtUp.Load() || l.repair.Load()):
-			silence[id] = m.o.LostAfter + 1
+		case member && wasLost && now.Sub(lastSilent) < catchUpTimeout && (!l.caughtUp.Load() || l.copying.Load()):
+			silence[id] = m.opts.LostAfter + 1
 		default:
 			delete(m.lost, id)
 		}
 	}
 }
 
-// taker tells whether this node is the one of the live ones that looks after a key. Each node
-// decides alone. While they disagree about who lives, two do the same or nobody does.
-func (m *Mesh) taker(silence map[string]time.Duration) (takes func(key uint64) bool, all uint64) {
+// keyOwnership assigns keys to live nodes by rendezvous hashing. owns reports whether a key belongs to
+// this node, and liveHash identifies the set of live peers. While nodes disagree about liveness, a key
+// may have two owners or none.
+func (m *Mesh) keyOwnership(silence map[string]time.Duration) (owns func(key uint64) bool, liveHash uint64) {
 	own := xxhash.Sum64String(m.reg.Node())
 	var live []uint64
 	for id, d := range silence {
-		if d < aliveFor {
+		if d < livenessTimeout {
 			hash := xxhash.Sum64String(id)
 			live = append(live, hash)
-			all += hash
+			liveHash += hash
 		}
 	}
 	return func(key uint64) bool {
-		mine := registry.Mix(key, own)
-		return !slices.ContainsFunc(live, func(node uint64) bool { return registry.Mix(key, node) > mine })
-	}, all
+		score := registry.Mix(key, own)
+		return !slices.ContainsFunc(live, func(node uint64) bool { return registry.Mix(key, node) > score })
+	}, liveHash
 }
 
-// HearsAll tells whether the changes of all other nodes come. Where packets vanish, it takes 2 s to notice.
+// HearsAll reports whether this node receives the changes of every peer. Silent packet loss takes 2 s to detect.
 func (m *Mesh) HearsAll() bool {
-	followed := m.follows()
-	return !slices.ContainsFunc(m.o.Peers.Others(), func(id string) bool {
-		return !slices.Contains(followed, id) || m.o.Peers.Silence(id) > roundEach
+	followed := m.followedPeers()
+	return !slices.ContainsFunc(m.opts.Peers.Others(), func(id string) bool {
+		return !slices.Contains(followed, id) || m.opts.Peers.Silence(id) > digestInterval
 	})
 }

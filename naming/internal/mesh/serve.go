@@ -11,45 +11,44 @@ import (
 	"nekoq/services/wire"
 )
 
-// Serve adds the calls of other nodes to their port.
+// Serve registers the replication methods on the peer port.
 func (m *Mesh) Serve(mux *wire.Mux) {
 	mux.Streaming(methodChanges, "naming.changes", m.sendChanges)
 	mux.Streaming(methodCopy, "naming.copy", m.sendCopy)
 	mux.Unary(methodDigest, "naming.digest", func(_ context.Context, _, dst []byte) ([]byte, error) {
-		return digestAnswer{m.said(), m.reg.Digest()}.append(dst), nil
+		return digestResponse{m.advertisedState(), m.reg.Digest()}.append(dst), nil
 	})
-	mux.Unary(methodTell, "naming.tell", func(_ context.Context, req, dst []byte) ([]byte, error) {
-		r := record.NewReader(req)
+	mux.Unary(methodPush, "naming.tell", func(_ context.Context, payload, dst []byte) ([]byte, error) {
+		r := record.NewReader(payload)
 		from := string(r.Bytes())
 		_, err := m.reg.Merge(r.Rest(), from, false, nil)
 		return dst, err
 	})
 }
 
-// sendChanges tells another node what this one takes in, but for what that one has itself. What
-// comes within a moment goes together.
-func (m *Mesh) sendChanges(ctx context.Context, req []byte, send func(msg []byte) error) error {
-	q, err := readChangesRequest(req)
+// sendChanges streams the change log to a peer in batches, omitting the changes that the peer receives directly.
+func (m *Mesh) sendChanges(ctx context.Context, payload []byte, send func(msg []byte) error) error {
+	req, err := readChangesRequest(payload)
 	if err != nil {
 		return err
 	}
 	var buf []byte
-	tell := func(c changes) error {
+	sendMessage := func(c changesMessage) error {
 		c.run = m.reg.Run()
 		buf = c.append(buf[:0])
 		return send(buf)
 	}
 
-	at, told, opened := q.at, q.at, false
-	gap := q.run != m.reg.Run()
+	pos, sentPos, opened := req.pos, req.pos, false
+	gap := req.run != m.reg.Run()
 	for {
-		// Who may have what has ended elsewhere tells nothing until it knows better.
-		if m.said() == outdated {
-			if err := tell(changes{gap: true, at: m.reg.Position()}); err != nil {
+		// An outdated table could revive removed instances, so send no entries until it is resynchronized.
+		if m.advertisedState() == stateOutdated {
+			if err := sendMessage(changesMessage{gap: true, pos: m.reg.Position()}); err != nil {
 				return err
 			}
-			for m.said() == outdated {
-				if !sleep.For(ctx, 10*pace) {
+			for m.advertisedState() == stateOutdated {
+				if !sleep.For(ctx, 10*batchInterval) {
 					return ctx.Err()
 				}
 			}
@@ -59,42 +58,42 @@ func (m *Mesh) sendChanges(ctx context.Context, req []byte, send func(msg []byte
 		var chunk []byte
 		if !gap {
 			var ok bool
-			chunk, at, ok = m.reg.Changes(at, q.node, q.has, changesBytes)
+			chunk, pos, ok = m.reg.Changes(pos, req.node, req.direct, changesChunkBytes)
 			gap = !ok
 		}
 		if gap {
-			at = m.reg.Position()
+			pos = m.reg.Position()
 		}
-		if gap || !opened || chunk != nil || at-told > 1<<14 {
-			if err := tell(changes{gap: gap, at: at, chunk: chunk}); err != nil {
+		if gap || !opened || chunk != nil || pos-sentPos > 1<<14 {
+			if err := sendMessage(changesMessage{gap: gap, pos: pos, chunk: chunk}); err != nil {
 				return err
 			}
-			told, opened, gap = at, true, false
+			sentPos, opened, gap = pos, true, false
 		}
-		if len(chunk) >= changesBytes {
+		if len(chunk) >= changesChunkBytes {
 			continue
 		}
 
 		sent := time.Now()
 		select {
-		case <-m.reg.Wait(at):
+		case <-m.reg.Wait(pos):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		if !sleep.For(ctx, pace-time.Since(sent)) {
+		if !sleep.For(ctx, batchInterval-time.Since(sent)) {
 			return ctx.Err()
 		}
 	}
 }
 
-func (m *Mesh) sendCopy(_ context.Context, req []byte, send func(msg []byte) error) error {
-	wanted, err := readBuckets(req)
+func (m *Mesh) sendCopy(_ context.Context, payload []byte, send func(msg []byte) error) error {
+	wanted, err := readBuckets(payload)
 	if err != nil {
 		return err
 	}
 	var c registry.Cursor
 	for {
-		chunk := m.reg.Copy(&c, copyBytes, wanted)
+		chunk := m.reg.Copy(&c, copyChunkBytes, wanted)
 		if chunk == nil {
 			return nil
 		}
@@ -104,82 +103,82 @@ func (m *Mesh) sendCopy(_ context.Context, req []byte, send func(msg []byte) err
 	}
 }
 
-// What travels. Nodes of two versions understand each other: what follows the known fields is
-// left alone.
+// The messages of the replication protocol follow. Decoders accept bytes after the known fields, so that
+// nodes of different versions interoperate.
 
-func appendFrom(node string, chunk []byte) []byte {
+func encodePush(node string, chunk []byte) []byte {
 	return append(record.AppendBytes(make([]byte, 0, len(node)+1+len(chunk)), node), chunk...)
 }
 
-// changesRequest asks for what changes from a position on.
+// changesRequest opens a stream of the changes starting at pos.
 type changesRequest struct {
-	node string // who asks
-	run  uint64 // of the node that is asked, when the position was told
-	at   uint64
-	has  []string // nodes whose changes come there directly
+	node   string // the requesting node
+	run    uint64 // the run of the serving node that pos refers to
+	pos    uint64
+	direct []string // the other nodes that the requester follows directly
 }
 
-func (q changesRequest) append(b []byte) []byte {
-	b = record.AppendUints(record.AppendBytes(b, q.node), q.run, q.at, uint64(len(q.has)))
-	for _, id := range q.has {
+func (req changesRequest) append(b []byte) []byte {
+	b = record.AppendUints(record.AppendBytes(b, req.node), req.run, req.pos, uint64(len(req.direct)))
+	for _, id := range req.direct {
 		b = record.AppendBytes(b, id)
 	}
 	return b
 }
 
-func readChangesRequest(b []byte) (q changesRequest, err error) {
+func readChangesRequest(b []byte) (req changesRequest, err error) {
 	r := record.NewReader(b)
-	q.node, q.run, q.at = string(r.Bytes()), r.Uint(), r.Uint()
-	q.has = make([]string, r.Count())
-	for i := range q.has {
-		q.has[i] = string(r.Bytes())
+	req.node, req.run, req.pos = string(r.Bytes()), r.Uint(), r.Uint()
+	req.direct = make([]string, r.Count())
+	for i := range req.direct {
+		req.direct[i] = string(r.Bytes())
 	}
 	r.Rest()
-	return q, r.Err("a request for changes")
+	return req, r.Err("a request for changes")
 }
 
-// changes is one message of the stream.
-type changes struct {
-	gap   bool // what was before at is not there any more
+// changesMessage is one message of the change stream.
+type changesMessage struct {
+	gap   bool // the changes before pos are unavailable and must be copied
 	run   uint64
-	at    uint64
+	pos   uint64
 	chunk []byte
 }
 
-func (c changes) append(b []byte) []byte {
-	return append(record.AppendUints(record.AppendBool(b, c.gap), c.run, c.at), c.chunk...)
+func (c changesMessage) append(b []byte) []byte {
+	return append(record.AppendUints(record.AppendBool(b, c.gap), c.run, c.pos), c.chunk...)
 }
 
-func readChanges(b []byte) (c changes, err error) {
+func readChanges(b []byte) (c changesMessage, err error) {
 	r := record.NewReader(b)
-	c.gap, c.run, c.at = r.Bool(), r.Uint(), r.Uint()
+	c.gap, c.run, c.pos = r.Bool(), r.Uint(), r.Uint()
 	c.chunk = r.Rest()
 	return c, r.Err("changes from another node")
 }
 
-type digestAnswer struct {
+type digestResponse struct {
 	state  int32
 	digest registry.Digest
 }
 
-func (a digestAnswer) append(b []byte) []byte {
-	b = append(b, byte(a.state))
-	for _, v := range a.digest {
+func (resp digestResponse) append(b []byte) []byte {
+	b = append(b, byte(resp.state))
+	for _, v := range resp.digest {
 		b = binary.BigEndian.AppendUint64(b, v)
 	}
 	return b
 }
 
-func readDigest(b []byte) (a digestAnswer, err error) {
+func readDigest(b []byte) (resp digestResponse, err error) {
 	r := record.NewReader(b)
-	a.state = int32(r.Byte())
-	for i := range a.digest {
+	resp.state = int32(r.Byte())
+	for i := range resp.digest {
 		if v := r.Take(8); v != nil {
-			a.digest[i] = binary.BigEndian.Uint64(v)
+			resp.digest[i] = binary.BigEndian.Uint64(v)
 		}
 	}
 	r.Rest()
-	return a, r.Err("the digest from another node")
+	return resp, r.Err("the digest from another node")
 }
 
 func appendBuckets(b []byte, wanted *[registry.Buckets]bool) []byte {

@@ -19,73 +19,79 @@ import (
 	"nekoq/services/errs"
 )
 
-// access judges connections. nats-server asks once, when a client connects, and wants the
-// subjects that it may use: access makes them of what the authorizer says of each topic and
-// queue. When those change, clients whose subjects would be others are disconnected, and get
-// the new ones as they come back.
-type access struct {
+// accessControl authenticates connections and maintains their permissions. nats-server calls Check once,
+// when a client connects, and needs the list of subjects that the client may use. accessControl derives
+// that list from the client's permissions on each topic and queue. When the list changes, it is updated
+// in place if that is safe. Otherwise the client is disconnected, and gets the new list when it
+// reconnects.
+type accessControl struct {
 	deps     Deps
-	secret   string      // of the door's own connections
-	rules    auth.Policy // the authorizer, if its rules can change; else nil
-	everyone bool        // the authorizer allows everything, so it need not be asked
-	// disconnect ends a client's connection.
+	secret   string      // the password of the broker's internal connections
+	policy   auth.Policy // the authorizer, if its rules can change; otherwise nil
+	allowAll bool        // the authorizer allows everything, so checks are skipped
+	// disconnect closes a client's connection.
 	disconnect func(id uint64)
-	system     atomic.Pointer[server.Account] // of the server that was started last
+	system     atomic.Pointer[server.Account] // the system account of the most recently started server
 	originOf   func(server.ClientAuthentication) origin
-	// prepare makes what a client needs before it is let in, or refuses it with errs.Forbidden.
+	// prepare creates what a client needs before it is admitted, or rejects the client with errs.Forbidden.
 	prepare func(id uint64, p auth.Principal) error
 
 	mu      sync.Mutex
-	clients map[uint64]*judged
+	clients map[uint64]*clientState
 }
 
-type judged struct {
-	conn      server.ClientAuthentication
-	principal auth.Principal
-	origin    origin
-	grant     *grant // nil while authentication is off
-	rules     any    // the version of the policy before grant was made
-	unfollow  func() // see followCredentials
+// clientState is an authenticated connection and its current permissions.
+type clientState struct {
+	conn          server.ClientAuthentication
+	principal     auth.Principal
+	origin        origin
+	grant         *grant // nil while authentication is off
+	policyVersion any    // read before grant was computed
+	stopWatching  func() // see watchCredentials
 }
 
-// identity is what the permissions of a client depend on.
+// identity holds everything about a client that its permissions depend on.
 type identity struct {
 	name, host string
-	shown      auth.Shown
+	credential auth.Shown
 }
 
-func (c *judged) identity() identity {
+func (c *clientState) identity() identity {
 	host, _, _ := net.SplitHostPort(c.principal.Addr)
 	return identity{c.principal.Name, host, c.principal.Shown}
 }
 
-// ownUser is the name of the door's own connections.
-const ownUser = "nekoq-door"
+// internalUser is the user name of the broker's internal connections.
+const internalUser = "nekoq-door"
 
-func newAccess(d Deps, secret string) *access {
-	_, everyone := d.Auth.(auth.AllowAll)
-	rules, _ := d.Auth.(auth.Policy)
-	return &access{deps: d, secret: secret, rules: rules, everyone: everyone, clients: map[uint64]*judged{}}
+func newAccessControl(d Deps, secret string) *accessControl {
+	_, allowAll := d.Auth.(auth.AllowAll)
+	policy, _ := d.Auth.(auth.Policy)
+	return &accessControl{deps: d, secret: secret, policy: policy, allowAll: allowAll, clients: map[uint64]*clientState{}}
 }
 
-func (a *access) isOwn(user string) bool { return user == ownUser || user == systemUser }
+func (a *accessControl) isInternalUser(user string) bool {
+	return user == internalUser || user == systemUser
+}
 
-// hasRules tells whether there may be anything that a client is not allowed.
-func (a *access) hasRules() bool { return !a.everyone && (a.rules == nil || !a.rules.IsOff()) }
+// isEnforced reports whether the authorizer can currently deny anything.
+func (a *accessControl) isEnforced() bool {
+	return !a.allowAll && (a.policy == nil || !a.policy.IsOff())
+}
 
-// version changes with the rules. It is nil for an authorizer that does not tell.
-func (a *access) version() any {
-	if a.rules == nil {
+// version returns a value that changes with the policy, or nil if the authorizer has no versions.
+func (a *accessControl) version() any {
+	if a.policy == nil {
 		return nil
 	}
-	return a.rules.Version()
+	return a.policy.Version()
 }
 
 // Check implements server.Authentication.
-func (a *access) Check(c server.ClientAuthentication) bool {
+func (a *accessControl) Check(c server.ClientAuthentication) bool {
 	o := c.GetOpts()
-	if o.Username == ownUser {
-		return o.Password == a.secret && a.register(c, ownUser, nil)
+	if o.Username == internalUser {
+		return o.Password == a.secret && a.register(c, internalUser, nil)
 	}
 	if o.Username == systemUser {
 		account := a.system.Load()
@@ -96,12 +102,12 @@ func (a *access) Check(c server.ClientAuthentication) bool {
 		return true
 	}
 	if c.Kind() != server.CLIENT {
-		return false // leaf nodes see everything
+		return false // a leaf node would see every subject
 	}
 
-	ctx, cancel := context.WithTimeout(context.Background(), judgeTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), authTimeout)
 	defer cancel()
-	from, enforced := a.originOf(c), a.hasRules()
+	from, enforced := a.originOf(c), a.isEnforced()
 	if enforced && (from.bypassesFilter() || from.filter != nil && from.filter.isAdmitted()) {
 		a.disconnect(c.GetID()) // its next connection is filtered
 		return false
@@ -111,7 +117,7 @@ func (a *access) Check(c server.ClientAuthentication) bool {
 	if err != nil {
 		a.deps.Logger.Info("nats: client rejected", "from", p.Addr, "error", err)
 		if !errs.Has(err, errs.Unauthenticated) && !errs.Has(err, errs.Forbidden) && !errs.Has(err, errs.TooManyRequests) {
-			a.disconnect(c.GetID()) // nobody could tell, and clients give up on a wrong password
+			a.disconnect(c.GetID()) // not an authentication error, at which clients stop reconnecting
 		}
 		return false
 	}
@@ -127,20 +133,20 @@ func (a *access) Check(c server.ClientAuthentication) bool {
 	}
 	if err != nil {
 		a.deps.Logger.Warn("nats: client rejected, because its messages could not be stored", "from", p.Addr, "error", err)
-		a.disconnect(c.GetID()) // or it would be told that its password is wrong
+		a.disconnect(c.GetID()) // otherwise the server would report a wrong password
 		return false
 	}
 
-	client := &judged{conn: c, principal: p, origin: from, rules: a.version()}
+	client := &clientState{conn: c, principal: p, origin: from, policyVersion: a.version()}
 	if enforced {
-		client.grant = a.judge(ctx, p)
+		client.grant = a.computeGrant(ctx, p)
 	}
 	a.admit(client)
 	return true
 }
 
-// admit gives a client its permissions, and keeps it for when they change.
-func (a *access) admit(client *judged) {
+// admit applies a client's permissions, and tracks the client so that they can be updated.
+func (a *accessControl) admit(client *clientState) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
@@ -148,170 +154,174 @@ func (a *access) admit(client *judged) {
 	if f := client.origin.filter; f != nil {
 		f.admit(client.grant)
 	}
-	if a.everyone {
+	if a.allowAll {
 		return
 	}
 
 	id := client.conn.GetID()
-	if before := a.clients[id]; before != nil { // it has sent CONNECT again
-		before.unfollow()
+	if prev := a.clients[id]; prev != nil { // the client has sent CONNECT again
+		prev.stopWatching()
 	}
-	client.unfollow = a.followCredentials(id, client.origin.tls, client.principal)
+	client.stopWatching = a.watchCredentials(id, client.origin.tls, client.principal)
 	a.clients[id] = client
 	if f := client.origin.filter; f != nil {
 		f.forget.Store(new(func() { a.forget(id) }))
 	}
 }
 
-// forget removes a client whose connection is ending, without waiting for the next rejudge.
-func (a *access) forget(id uint64) {
+// forget removes a client whose connection is closing, without waiting for the next call of reauthorize.
+func (a *accessControl) forget(id uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
 	if client := a.clients[id]; client != nil {
-		client.unfollow()
+		client.stopWatching()
 		delete(a.clients, id)
 	}
 }
 
-// followCredentials disconnects a client when its certificate or token ends, until stop is called.
-func (a *access) followCredentials(id uint64, state *tls.ConnectionState, p auth.Principal) (stop func()) {
-	cut := func() { a.disconnect(id) }
-	stopCertificate := a.deps.TLS.Follow(state, cut)
-	if a.rules == nil {
+// watchCredentials disconnects a client when its certificate or token becomes invalid, until stop is called.
+func (a *accessControl) watchCredentials(id uint64, state *tls.ConnectionState, p auth.Principal) (stop func()) {
+	disconnect := func() { a.disconnect(id) }
+	stopCertificate := a.deps.TLS.Follow(state, disconnect)
+	if a.policy == nil {
 		return stopCertificate
 	}
 
-	lasts, stopToken := a.rules.Follow(auth.NewContext(context.Background(), p), nil)
-	forget := context.AfterFunc(lasts, cut)
+	tokenCtx, stopToken := a.policy.Follow(auth.NewContext(context.Background(), p), nil)
+	stopAfterFunc := context.AfterFunc(tokenCtx, disconnect)
 	return func() {
-		forget()
+		stopAfterFunc()
 		stopToken()
 		stopCertificate()
 	}
 }
 
-// identify says who connects: by a token, or by user and password.
-func (a *access) identify(ctx context.Context, o *server.ClientOpts, from origin) (auth.Principal, error) {
+// identify authenticates a client by user name and password, by token or, if it sent neither, by its certificate.
+func (a *accessControl) identify(ctx context.Context, o *server.ClientOpts, from origin) (auth.Principal, error) {
 	p := auth.Principal{Name: cmp.Or(o.Username, auth.Anonymous), Door: "nats", Addr: from.addr}
-	if a.deps.Identify == nil || a.rules == nil || a.rules.IsOff() {
+	if a.deps.Identify == nil || a.policy == nil || a.policy.IsOff() {
 		return p, nil
 	}
 
-	shown := o.Token
+	credential := o.Token
 	if o.Username != "" && o.Password != "" {
-		shown = "Basic " + base64.StdEncoding.EncodeToString([]byte(o.Username+":"+o.Password))
+		credential = "Basic " + base64.StdEncoding.EncodeToString([]byte(o.Username+":"+o.Password))
 	}
-	if shown == "" && a.deps.ByCertificate != nil {
-		if who, err := a.deps.ByCertificate(ctx, from.tls, p.Addr); who.Name != "" || err != nil {
-			who.Door = p.Door
-			return who, err
+	if credential == "" && a.deps.ByCertificate != nil {
+		if principal, err := a.deps.ByCertificate(ctx, from.tls, p.Addr); principal.Name != "" || err != nil {
+			principal.Door = p.Door
+			return principal, err
 		}
 	}
-	who, err := a.deps.Identify(auth.NewContext(ctx, p), shown, p.Addr)
-	if err == nil && who.Name == auth.Anonymous {
+	principal, err := a.deps.Identify(auth.NewContext(ctx, p), credential, p.Addr)
+	if err == nil && principal.Name == auth.Anonymous {
 		err = errs.New(errs.Unauthenticated, "authentication is enabled: connect with a user and password, or with a token")
 	}
-	who.Door = p.Door
-	return who, err
+	principal.Door = p.Door
+	return principal, err
 }
 
-// judgeTimeout is for a check of a password too, which waits for its turn.
-const judgeTimeout = 2 * time.Second
+// authTimeout limits the authentication of a client, including the time for which a password check is queued.
+const authTimeout = 2 * time.Second
 
-func (a *access) register(c server.ClientAuthentication, name string, permissions *server.Permissions) bool {
+func (a *accessControl) register(c server.ClientAuthentication, name string, permissions *server.Permissions) bool {
 	c.RegisterUser(&server.User{Username: name, Permissions: permissions})
 	return true
 }
 
-// rightsPoll is how often it is looked whether the rights of connected clients may have changed. An
-// authorizer that doesn't tell is asked anew each time, any other one after rightsAgain too, since
-// tokens run out.
+// The policy's version is checked every policyPollInterval. Clients are reauthorized when it has changed,
+// and at least every reauthorizeInterval, because tokens expire. If the authorizer has no versions, they
+// are reauthorized at every poll.
 const (
-	rightsPoll  = 400 * time.Millisecond
-	rightsAgain = 10 * time.Second
+	policyPollInterval  = 400 * time.Millisecond
+	reauthorizeInterval = 10 * time.Second
 )
 
-func (d *Door) followRights() {
-	tick := d.deps.Clock.NewTicker(rightsPoll)
+// watchPermissions keeps the permissions of connected clients up to date until the broker drains.
+func (d *Door) watchPermissions() {
+	tick := d.deps.Clock.NewTicker(policyPollInterval)
 	defer tick.Stop()
 
 	var version any
-	var judged time.Time
+	var lastCheck time.Time
 	for {
 		select {
 		case <-tick.C():
 			now := d.deps.Clock.Now()
-			if rules := d.access.rules; rules != nil {
-				v := rules.Version()
-				if v == version && now.Sub(judged) < rightsAgain {
+			if policy := d.access.policy; policy != nil {
+				v := policy.Version()
+				if v == version && now.Sub(lastCheck) < reauthorizeInterval {
 					continue
 				}
 				version = v
 			}
 
-			judged = now
-			d.rejudgeClients()
+			lastCheck = now
+			d.reauthorizeAll()
 		case <-d.ctx.Done():
 			return
 		}
 	}
 }
 
-// rejudgeClients ends the connections that have lost rights. Those that have gained some get them.
-func (d *Door) rejudgeClients() { d.rejudge(func(*judged) bool { return true }) }
+// reauthorizeAll recomputes the permissions of all connected clients.
+func (d *Door) reauthorizeAll() { d.reauthorize(func(*clientState) bool { return true }) }
 
-// rejudgeCaller lets a client use at once what its call has made.
-func (d *Door) rejudgeCaller(ctx context.Context) {
+// reauthorizeCaller recomputes the permissions of the client in ctx, so that it can immediately use a
+// stream or consumer that it has created.
+func (d *Door) reauthorizeCaller(ctx context.Context) {
 	addr := auth.FromContext(ctx).Addr
-	d.rejudge(func(client *judged) bool { return client.principal.Addr == addr })
+	d.reauthorize(func(client *clientState) bool { return client.principal.Addr == addr })
 }
 
-func (d *Door) rejudge(isMeant func(*judged) bool) {
-	srv, a := d.running(), d.access
-	if srv == nil || a.everyone {
+// reauthorize recomputes the permissions of the selected clients. It disconnects clients whose
+// permissions cannot be replaced in place.
+func (d *Door) reauthorize(selected func(*clientState) bool) {
+	srv, a := d.currentServer(), d.access
+	if srv == nil || a.allowAll {
 		return
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	// Clients that have shown the same and come from one host have the same rights, so they are
-	// asked for once.
-	known, version := map[identity]*grant{}, a.version()
+	// Clients with the same credential and host have the same permissions, so compute them once.
+	grants, version := map[identity]*grant{}, a.version()
 	for id, client := range a.clients {
-		if !isMeant(client) {
+		if !selected(client) {
 			continue
 		}
 		if srv.GetClient(id) == nil {
-			client.unfollow()
+			client.stopWatching()
 			delete(a.clients, id)
 			continue
 		}
 
-		same := client.identity()
-		now, asked := known[same]
-		if !asked && a.hasRules() {
-			now = a.judge(auth.Unconfirmed(d.ctx), client.principal)
-			known[same] = now
+		key := client.identity()
+		next, cached := grants[key]
+		if !cached && a.isEnforced() {
+			next = a.computeGrant(auth.Unconfirmed(d.ctx), client.principal)
+			grants[key] = next
 		}
-		before, sameRules := client.grant, client.rules != nil && client.rules == a.version()
-		if client.rules = version; reflect.DeepEqual(now, before) {
+		prev, samePolicy := client.grant, client.policyVersion != nil && client.policyVersion == a.version()
+		if client.policyVersion = version; reflect.DeepEqual(next, prev) {
 			continue
 		}
 
-		// While the rules are the same, a client loses only the subjects of what was deleted or unbound.
-		if extends := now.extends(before); extends || sameRules && now.canReplace(before) && !client.origin.mqtt {
-			client.grant = now
+		// Under an unchanged policy, a client loses only the subjects of deleted or unbound topics and
+		// queues. It stays connected unless it subscribes to one of them.
+		if extends := next.extends(prev); extends || samePolicy && next.canReplace(prev) && !client.origin.mqtt {
+			client.grant = next
 			if f := client.origin.filter; f != nil {
-				f.grant.Store(now)
+				f.grant.Store(next)
 			}
-			a.register(client.conn, client.principal.Name, now.permissions(client.origin.mqtt))
-			if extends || !subscribesTo(srv, id, lost(before.subscribe, now.subscribe)) {
+			a.register(client.conn, client.principal.Name, next.permissions(client.origin.mqtt))
+			if extends || !subscribesTo(srv, id, lost(prev.subscribe, next.subscribe)) {
 				continue
 			}
 		}
 
-		client.unfollow()
+		client.stopWatching()
 		delete(a.clients, id)
 		if err := srv.DisconnectClientByID(id); err != nil {
 			d.log.Debug("nats: a client whose permissions changed had already disconnected", "client", client.principal.Addr, "error", err)
@@ -319,59 +329,66 @@ func (d *Door) rejudge(isMeant func(*judged) bool) {
 	}
 }
 
-// judge makes the permissions of a client. Subjects that belong to no topic are for those who
-// may administer mq/nats.
-func (a *access) judge(ctx context.Context, p auth.Principal) *grant {
-	// Who is no user any more has not even the subjects that all have, so its connection ends.
+// computeGrant translates a principal's permissions into NATS subjects. Subjects that belong to no topic
+// require the admin permission on mq/nats.
+func (a *accessControl) computeGrant(ctx context.Context, p auth.Principal) *grant {
+	// A principal that is no longer authenticated loses even the subjects that all users have, which ends
+	// its connection.
 	if err := a.deps.Auth.Allow(auth.NewContext(ctx, p), p, auth.Read, auth.Resource{Service: "mq", Kind: "nats"}); errs.Has(err, errs.Unauthenticated) {
 		none := &server.SubjectPermission{Deny: []string{">"}}
 		return &grant{user: p.Name, publish: none, subscribe: none}
 	}
 
-	// If this node is behind, followRights corrects the permissions when it has caught up.
+	// Check against the local state. If this node is behind, watchPermissions corrects the permissions
+	// when it has caught up.
 	ctx = auth.Unconfirmed(auth.NewContext(ctx, p))
-	r := rights{
+	r := subjectRules{
 		may: func(action auth.Action, kind, name string) bool {
 			return a.deps.Auth.Allow(ctx, p, action, resourceOf(kind, name)) == nil
 		},
 		publish: &server.SubjectPermission{}, subscribe: &server.SubjectPermission{},
 	}
-	if a.rules != nil && r.mayAll() { // a policy that allows all names allows each of them
-		return &grant{user: p.Name, wide: true} // what comes later is allowed too, so that a new topic changes nothing
+	if a.policy != nil && r.allowsEverything() { // a policy that allows all names allows each of them
+		return &grant{user: p.Name, wide: true} // covers future topics too, so a new topic changes nothing
 	}
 
-	// A stream can listen to any subject and publish to any, whatever its maker may.
-	r.makesStreams = r.may(auth.Read, "topic", "") && r.may(auth.Write, "topic", "")
-	if r.open = r.may(auth.Admin, "nats", ""); r.open {
+	// A stream can capture and republish any subject, regardless of its creator's permissions. Creating
+	// one therefore requires access to all topics.
+	r.mayCreateStreams = r.may(auth.Read, "topic", "") && r.may(auth.Write, "topic", "")
+	if r.defaultAllow = r.may(auth.Admin, "nats", ""); r.defaultAllow {
 		r.publish.Allow, r.subscribe.Allow = []string{">"}, []string{">"}
-		r.set(r.publish, r.makesStreams, subjectsToMake("*")...)
+		r.set(r.publish, r.mayCreateStreams, subjectsToCreate("*")...)
 	} else {
 		r.publish.Allow, r.subscribe.Allow = []string{apiPrefix + "INFO", "$JS.API.INFO"}, []string{"_INBOX.>", inboxOf(p.Name) + ".>"}
 	}
 	r.addTopology(a.deps.Service.Streams().Topology())
 
-	// Calls are judged one by one (callers.go). Who can change nothing does not get that far with a change.
+	// API calls are authorized individually (api_calls.go). In addition, a client that may administer
+	// nothing cannot send the calls that make changes.
 	r.set(r.publish, true, apiPrefix+rejectedCall, apiPrefix+"STREAM.NAMES", apiPrefix+"STREAM.LIST", apiPrefix+"STREAM.INFO.*")
 	r.set(r.publish, true, apiPrefix+"CONSUMER.NAMES.*", apiPrefix+"CONSUMER.LIST.*", apiPrefix+"CONSUMER.INFO.*.*")
 	r.set(r.publish, true, apiPrefix+"STREAM.MSG.GET.*", apiPrefix+"DIRECT.GET.>")
-	r.set(r.publish, a.mayChangeSome(p, "topic"), apiPrefix+"STREAM.CREATE.*", apiPrefix+"STREAM.UPDATE.*", apiPrefix+"STREAM.DELETE.*",
+	r.set(r.publish, a.mayAdministerAny(p, "topic"), apiPrefix+"STREAM.CREATE.*", apiPrefix+"STREAM.UPDATE.*", apiPrefix+"STREAM.DELETE.*",
 		apiPrefix+"STREAM.PURGE.*", apiPrefix+"STREAM.MSG.DELETE.*")
-	r.set(r.publish, a.mayChangeSome(p, "queue"), apiPrefix+"CONSUMER.CREATE.>", apiPrefix+"CONSUMER.DURABLE.CREATE.>", apiPrefix+"CONSUMER.DELETE.>")
+	r.set(r.publish, a.mayAdministerAny(p, "queue"), apiPrefix+"CONSUMER.CREATE.>", apiPrefix+"CONSUMER.DURABLE.CREATE.>", apiPrefix+"CONSUMER.DELETE.>")
 
-	// Answers go to inboxes. nats-server's own right to answer would let a client write anywhere, by asking itself.
-	if r.hears {
+	// A responder must be able to publish to inboxes. nats-server's response permission is not used,
+	// because a client could write anywhere by sending a request to itself.
+	if r.receivesRequests {
 		r.set(r.publish, true, "_INBOX.>", userInboxes+">")
 	}
-	return &grant{user: p.Name, publish: r.publish, subscribe: r.subscribe, wide: r.open && !r.hiddenQueues}
+	return &grant{user: p.Name, publish: r.publish, subscribe: r.subscribe, wide: r.defaultAllow && !r.hasUnreadableQueue}
 }
 
-// mayChangeSome tells whether there may be a topic or queue that a client can make or delete.
-func (a *access) mayChangeSome(p auth.Principal, kind string) bool {
-	return a.rules == nil || len(a.rules.See(p, auth.Demand{Action: auth.Admin, Resource: resourceOf(kind, "")})) > 0
+// mayAdministerAny reports whether the principal might be allowed to create or delete some resource of
+// the kind, "topic" or "queue".
+func (a *accessControl) mayAdministerAny(p auth.Principal, kind string) bool {
+	return a.policy == nil || len(a.policy.See(p, auth.Demand{Action: auth.Admin, Resource: resourceOf(kind, "")})) > 0
 }
 
-// subjectsToConsume lists what a reader of a stream publishes to. No wildcard stands for a verb or
-// for the rest of an acknowledgement, or a stream named NEXT, CREATE or mq would cover those of others.
+// subjectsToConsume returns the subjects that a client publishes to in order to read a stream. Verbs and
+// the number of tokens in an acknowledgement are spelled out. With wildcards there, a stream named NEXT,
+// CREATE or mq would match the subjects of other streams.
 func subjectsToConsume(stream string) []string {
 	const consumer = "$JS.API.CONSUMER."
 	subjects := []string{
@@ -386,23 +403,23 @@ func subjectsToConsume(stream string) []string {
 	return subjects
 }
 
-func subjectsToMake(stream string) []string {
+func subjectsToCreate(stream string) []string {
 	return []string{"$JS.API.STREAM.CREATE." + stream, "$JS.API.STREAM.UPDATE." + stream, "$JS.API.STREAM.RESTORE." + stream}
 }
 
-// rights collects the subjects of one client.
-type rights struct {
+// subjectRules accumulates the allowed or denied subjects of one client.
+type subjectRules struct {
 	may                func(action auth.Action, kind, name string) bool
 	publish, subscribe *server.SubjectPermission
 
-	open         bool // all is allowed but what is listed; else only what is listed
-	makesStreams bool
-	hears        bool // requests can reach it
-	hiddenQueues bool // there is a queue that it may not read
+	defaultAllow       bool // list the denied subjects instead of the allowed ones
+	mayCreateStreams   bool
+	receivesRequests   bool // the client may subscribe to some topic
+	hasUnreadableQueue bool
 }
 
-// mayAll tells whether everything is allowed, as it is while identities are off.
-func (r *rights) mayAll() bool {
+// allowsEverything reports whether the client has every relevant permission, as it does while authentication is off.
+func (r *subjectRules) allowsEverything() bool {
 	for _, kind := range []string{"nats", "topic", "queue"} {
 		for _, action := range []auth.Action{auth.Admin, auth.Read, auth.Write} {
 			if !r.may(action, kind, "") {
@@ -413,81 +430,85 @@ func (r *rights) mayAll() bool {
 	return r.may(auth.Delete, "topic", "")
 }
 
-func (r *rights) set(p *server.SubjectPermission, allowed bool, subjects ...string) {
-	if allowed && !r.open {
+// set adds subjects to p's allow or deny list, unless the default already has that effect.
+func (r *subjectRules) set(p *server.SubjectPermission, allowed bool, subjects ...string) {
+	if allowed && !r.defaultAllow {
 		p.Allow = append(p.Allow, subjects...)
-	} else if !allowed && r.open {
+	} else if !allowed && r.defaultAllow {
 		p.Deny = append(p.Deny, subjects...)
 	}
 }
 
 // addTopology adds the subjects of all topics, and those of their consumers.
-func (r *rights) addTopology(all *table.Topology) {
-	works, bound := map[string]bool{}, map[string]bool{}
-	all.AscendQueues("", func(name string, _ table.Queue) bool {
+func (r *subjectRules) addTopology(topology *table.Topology) {
+	mayConsume, bound := map[string]bool{}, map[string]bool{}
+	topology.AscendQueues("", func(name string, _ table.Queue) bool {
 		read := r.may(auth.Read, "queue", name)
-		r.hiddenQueues = r.hiddenQueues || !read
-		works[name] = read && r.may(auth.Write, "queue", name)
+		r.hasUnreadableQueue = r.hasUnreadableQueue || !read
+		mayConsume[name] = read && r.may(auth.Write, "queue", name)
 		return true
 	})
 
-	all.AscendTopics("", func(name string, topic table.Topic) bool {
+	topology.AscendTopics("", func(name string, topic table.Topic) bool {
 		if !isInbox(name + ".") {
 			r.addTopic(name, topic.Subjects(name))
 		}
-		for _, g := range all.GroupsBoundTo(name) {
+		for _, g := range topology.GroupsBoundTo(name) {
 			bound[g.Queue] = true
-			r.set(r.publish, works[g.Queue], subjectsToPull(name, g.ConsumerName(name))...)
+			r.set(r.publish, mayConsume[g.Queue], subjectsToPull(name, g.ConsumerName(name))...)
 		}
 		return true
 	})
 
-	// A queue is denied before it is bound, so that it has no messages yet.
-	all.AscendGroups(func(g table.NamedGroup) bool {
-		if !bound[g.Queue] && !works[g.Queue] {
+	// Deny a queue even before it is bound, so that the rule is in place before the queue has messages.
+	topology.AscendGroups(func(g table.NamedGroup) bool {
+		if !bound[g.Queue] && !mayConsume[g.Queue] {
 			r.set(r.publish, false, subjectsToPull("*", g.ConsumerName(""))...)
 		}
 		return true
 	})
 }
 
-// subjectsToPull lists what a reader of a consumer in the domain mq publishes to.
+// subjectsToPull returns the subjects on which a client pulls and acknowledges the messages of a consumer
+// in the domain mq.
 func subjectsToPull(stream, consumer string) []string {
 	return []string{nextPrefix + stream + "." + consumer, ackPrefix + "*." + stream + "." + consumer + ".>"}
 }
 
-func (r *rights) addTopic(name string, subjects []string) {
-	var ofMQTT []string
+func (r *subjectRules) addTopic(name string, subjects []string) {
+	var mqttSubjects []string
 	for _, subject := range subjects {
-		ofMQTT = append(ofMQTT, mqttPrefix+subject)
+		mqttSubjects = append(mqttSubjects, mqttPrefix+subject)
 	}
 
 	write := r.may(auth.Write, "topic", name)
 	r.set(r.publish, write, subjects...)
-	if !write { // the stream of MQTT leads into topics too
-		r.set(r.publish, false, ofMQTT...)
+	if !write { // the MQTT stream is relayed into topics too
+		r.set(r.publish, false, mqttSubjects...)
 	}
 
 	read := r.may(auth.Read, "topic", name)
-	r.hears = r.hears || read
+	r.receivesRequests = r.receivesRequests || read
 	r.set(r.subscribe, read, subjects...)
 	if !read {
-		r.set(r.subscribe, false, ofMQTT...)
+		r.set(r.subscribe, false, mqttSubjects...)
 	}
 
-	// An event log is a stream with the name of its topic, outside the domain of queues.
+	// An event log is a stream with the name of its topic, outside the domain mq.
 	r.set(r.publish, read, subjectsToConsume(name)...)
 
-	// The answer to a direct get is the bare message, at any subject: it can't be told from a publish.
-	r.set(r.publish, read && r.makesStreams, subjectsOf("$JS.API.DIRECT.GET."+name)...)
+	// The response to a direct get is the bare message, sent to any reply subject. It is
+	// indistinguishable from a publish, so it requires access to all topics.
+	r.set(r.publish, read && r.mayCreateStreams, subjectsOf("$JS.API.DIRECT.GET."+name)...)
 
 	admin := r.may(auth.Admin, "topic", name)
 	r.set(r.publish, admin && r.may(auth.Delete, "topic", name), "$JS.API.STREAM.DELETE."+name, "$JS.API.STREAM.PURGE."+name, "$JS.API.STREAM.MSG.DELETE."+name)
 	r.set(r.publish, admin && read, "$JS.API.STREAM.SNAPSHOT."+name)
-	r.set(r.publish, admin && r.makesStreams, subjectsToMake(name)...)
+	r.set(r.publish, admin && r.mayCreateStreams, subjectsToCreate(name)...)
 }
 
-// The subjects of the JetStream API and of acknowledgements in the domain of NekoQ's queues.
+// The JetStream domain that exposes NekoQ's topics and queues, and the prefixes of its API and
+// acknowledgement subjects.
 const (
 	Domain    = jsapi.Domain
 	apiPrefix = "$JS." + Domain + ".API."

@@ -16,9 +16,9 @@ import (
 	"nekoq/services/operation"
 )
 
-// ackSubject is where a reader says what became of a message. It has the form that JetStream
-// clients read metadata from, with the receipt in place of the hash of the account. A consumer
-// that does not number its deliveries repeats the stream sequence.
+// ackSubject returns the subject on which a client acknowledges a message. It has the format from which
+// JetStream clients parse metadata, with the receipt in place of the account hash. If the consumer does
+// not number its deliveries, the stream sequence is used as the consumer sequence.
 func ackSubject(p *pull, m *api.Message, delivery, pending uint64) string {
 	sequence := streams.ParseSequence(m.ID)
 	b := append(make([]byte, 0, 256), ackPrefix...)
@@ -32,26 +32,26 @@ func ackSubject(p *pull, m *api.Message, delivery, pending uint64) string {
 	return string(append(strconv.AppendUint(b, pending, 10), ".q"...))
 }
 
-// parseAckSubject reads what ackSubject wrote.
-func parseAckSubject(subject string) (receipt string, of consumerID, ok bool) {
+// parseAckSubject extracts the receipt and the consumer from a subject built by ackSubject.
+func parseAckSubject(subject string) (receipt string, id consumerID, ok bool) {
 	receipt, rest, _ := strings.Cut(strings.TrimPrefix(subject, ackPrefix), ".")
-	of.stream, rest, _ = strings.Cut(rest, ".")
-	of.consumer, _, _ = strings.Cut(rest, ".")
-	return receipt, of, strings.Count(subject, ".") == ackTokens-1
+	id.stream, rest, _ = strings.Cut(rest, ".")
+	id.consumer, _, _ = strings.Cut(rest, ".")
+	return receipt, id, strings.Count(subject, ".") == ackTokens-1
 }
 
 const ackTokens = 12
 
-// settling is an acknowledgement that was read.
-type settling struct {
+// ackRequest is a parsed acknowledgement.
+type ackRequest struct {
 	action string
 	delay  time.Duration
 	reason string
-	next   []byte // asks for more messages in the same breath; nil does not
+	next   []byte // the pull request that accompanies +NXT; otherwise nil
 }
 
-// parseSettling reads what a reader says of a message.
-func parseSettling(body []byte) (s settling, ok bool) {
+// parseAck parses the payload of a JetStream acknowledgement.
+func parseAck(body []byte) (s ackRequest, ok bool) {
 	verb, rest, _ := bytes.Cut(bytes.TrimSpace(body), []byte(" "))
 	switch string(verb) {
 	case "", "+ACK":
@@ -64,99 +64,99 @@ func parseSettling(body []byte) (s settling, ok bool) {
 		s.action, s.reason = api.Reject, string(rest[:min(len(rest), 256)])
 	case "-NAK":
 		s.action = api.Retry
-		var wish struct {
+		var options struct {
 			Delay time.Duration `json:"delay"`
 		}
 		if delay, err := time.ParseDuration(string(rest)); err == nil {
-			wish.Delay = delay
-		} else if len(rest) > 0 && json.Unmarshal(rest, &wish) != nil {
+			options.Delay = delay
+		} else if len(rest) > 0 && json.Unmarshal(rest, &options) != nil {
 			return s, false
 		}
-		s.delay = max(wish.Delay, 0)
+		s.delay = max(options.Delay, 0)
 	default:
 		return s, false
 	}
 	return s, true
 }
 
-// settle carries out what readers say of messages, those that say the same of messages of one
-// consumer together.
-func (b *bridge) settle(all []*nats.Msg) {
-	type kind struct {
+// settle applies acknowledgements. It batches those that have the same consumer, action, reason and delay.
+func (b *bridge) settle(msgs []*nats.Msg) {
+	type batchKey struct {
 		consumerID
 		action, reason string
 		delay          time.Duration
 	}
-	var order []kind
-	waiting := map[kind][]*nats.Msg{}
-	for _, m := range all {
-		_, of, isAck := parseAckSubject(m.Subject)
-		s, ok := parseSettling(m.Data)
+	var order []batchKey
+	batches := map[batchKey][]*nats.Msg{}
+	for _, m := range msgs {
+		_, id, isAck := parseAckSubject(m.Subject)
+		s, ok := parseAck(m.Data)
 		if !isAck || !ok {
-			b.refuseSettling(m)
+			b.replyNoResponders(m)
 			continue
 		}
-		k := kind{of, s.action, s.reason, s.delay}
-		if waiting[k] == nil {
+		k := batchKey{id, s.action, s.reason, s.delay}
+		if batches[k] == nil {
 			order = append(order, k)
 		}
-		waiting[k] = append(waiting[k], m)
+		batches[k] = append(batches[k], m)
 	}
 
 	for _, k := range order {
 		c := b.api.FindConsumer(k.stream, k.consumer)
 		if c == nil {
-			for _, m := range waiting[k] {
-				b.refuseSettling(m)
+			for _, m := range batches[k] {
+				b.replyNoResponders(m)
 			}
 			continue
 		}
 
-		r := &api.SettleRequest{Queue: c.Queue, Action: k.action, Reason: k.reason, Delay: operation.Duration(k.delay)}
-		for _, m := range waiting[k] {
+		req := &api.SettleRequest{Queue: c.Queue, Action: k.action, Reason: k.reason, Delay: operation.Duration(k.delay)}
+		for _, m := range batches[k] {
 			receipt, _, _ := parseAckSubject(m.Subject)
-			r.Receipts = append(r.Receipts, receipt)
+			req.Receipts = append(req.Receipts, receipt)
 		}
-		b.settleAlike(r, waiting[k])
+		b.settleBatch(req, batches[k])
 	}
 }
 
-// settleAlike settles messages and answers those who wait for that. A receipt that does not
-// count gets the answer that nobody is there: the client library gives an error at once, while
-// any other answer would confirm it.
-func (b *bridge) settleAlike(r *api.SettleRequest, all []*nats.Msg) {
-	settled, err := b.service.Settle(b.ctx, r)
-	if err != nil && len(all) > 1 && errs.Has(err, errs.InvalidArgument) { // one is no receipt at all
-		for i, m := range all {
-			alone := *r
-			alone.Receipts = r.Receipts[i : i+1]
-			b.settleAlike(&alone, []*nats.Msg{m})
+// settleBatch settles messages and responds to the clients that wait for confirmation. A rejected receipt
+// gets the status "no responders": client libraries report that as an error immediately, but treat any
+// other response as success.
+func (b *bridge) settleBatch(req *api.SettleRequest, msgs []*nats.Msg) {
+	settled, err := b.service.Settle(b.ctx, req)
+	if err != nil && len(msgs) > 1 && errs.Has(err, errs.InvalidArgument) { // a receipt is malformed, so retry each separately
+		for i, m := range msgs {
+			single := *req
+			single.Receipts = req.Receipts[i : i+1]
+			b.settleBatch(&single, []*nats.Msg{m})
 		}
 		return
 	}
 
-	refused := map[string]bool{}
+	rejected := map[string]bool{}
 	if err == nil {
-		for _, no := range settled.Refused {
-			refused[no.Receipt] = true
+		for _, rejection := range settled.Refused {
+			rejected[rejection.Receipt] = true
 		}
 	}
-	for i, m := range all {
-		if err != nil || refused[r.Receipts[i]] {
-			b.refuseSettling(m)
+	for i, m := range msgs {
+		if err != nil || rejected[req.Receipts[i]] {
+			b.replyNoResponders(m)
 			continue
 		}
-		if s, _ := parseSettling(m.Data); s.next != nil && m.Reply != "" {
-			_, of, _ := parseAckSubject(m.Subject)
-			b.queuePull(of.stream, of.consumer, m.Reply, s.next)
+		if s, _ := parseAck(m.Data); s.next != nil && m.Reply != "" {
+			_, id, _ := parseAckSubject(m.Subject)
+			b.queuePull(id.stream, id.consumer, m.Reply, s.next)
 		} else if m.Reply != "" {
-			_ = b.conn.Publish(m.Reply, nil) // fails only where the connection is gone
+			_ = b.conn.Publish(m.Reply, nil) // fails only if the connection is closed
 		}
 	}
 }
 
-func (b *bridge) refuseSettling(m *nats.Msg) {
+// replyNoResponders sends the status 503 to the reply subject of m, if there is one.
+func (b *bridge) replyNoResponders(m *nats.Msg) {
 	if m.Reply != "" && b.leaf != nil {
-		b.sendStatus(m.Reply, statusNobody)
+		b.sendStatus(m.Reply, statusNoResponders)
 	}
 }

@@ -10,33 +10,33 @@ import (
 	"nekoq/services/auth"
 )
 
-// streamVerbs are the calls of the JetStream API that people ask about later. Consumers come and
-// go with their clients.
-var streamVerbs = map[string]string{"CREATE": "create", "UPDATE": "change", "DELETE": "delete", "PURGE": "purge", "RESTORE": "restore"}
+// auditVerbs maps the audited JetStream stream operations to their verbs in the audit log. Consumer
+// operations are not audited, because clients create and delete consumers routinely.
+var auditVerbs = map[string]string{"CREATE": "create", "UPDATE": "change", "DELETE": "delete", "PURGE": "purge", "RESTORE": "restore"}
 
-// noteStream tells the audit what a client has done to a stream that nats-server keeps, and of
-// which the log knows nothing.
-func (b *bridge) noteStream(m *nats.Msg) {
+// auditStreamCall handles an API advisory of nats-server. It audits a client's successful change to a
+// native JetStream stream, which leaves no command in the Raft log.
+func (b *bridge) auditStreamCall(m *nats.Msg) {
 	var call server.JSAPIAudit
-	if json.Unmarshal(m.Data, &call) != nil || call.Client == nil || call.Client.User == ownUser {
+	if json.Unmarshal(m.Data, &call) != nil || call.Client == nil || call.Client.User == internalUser {
 		return
 	}
-	if call.Client.Server != b.door.deps.NodeID {
-		return // only its own node knows where a client of WebSocket comes from
+	if call.Client.Server != b.broker.deps.NodeID {
+		return // only the client's own node knows the address of a WebSocket client
 	}
 
 	rest, ok := strings.CutPrefix(call.Subject, server.JSApiPrefix+".STREAM.")
 	verb, stream, named := strings.Cut(rest, ".")
-	var answer struct {
+	var resp struct {
 		Error *struct{} `json:"error"`
 	}
-	if !ok || !named || streamVerbs[verb] == "" || json.Unmarshal([]byte(call.Response), &answer) != nil || answer.Error != nil {
+	if !ok || !named || auditVerbs[verb] == "" || json.Unmarshal([]byte(call.Response), &resp) != nil || resp.Error != nil {
 		return
 	}
 
 	if strings.HasPrefix(stream, "$MQTT_") && call.Client.User == "" {
-		return // the server makes those for itself
+		return // the server creates these streams itself
 	}
 
-	auth.Note(b.door.deps.Auth, b.principalOf(call.Client), auth.Demand{Action: auth.Action(streamVerbs[verb]), Resource: resourceOf("topic", stream)}, nil)
+	auth.Note(b.broker.deps.Auth, b.principalOf(call.Client), auth.Demand{Action: auth.Action(auditVerbs[verb]), Resource: resourceOf("topic", stream)}, nil)
 }

@@ -10,37 +10,39 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// nats-server sends responses and the messages of streams to whichever subject a client names for them.
-// The filter checks that subject, but not on nodes of an older version, nor for consumers that exist
-// already. A message does not say who sent it, so the bridge knows these by their form, and stores none.
+// nats-server sends API responses and stream deliveries to whichever subject a client names, which could
+// belong to a topic that the client may not write. The filter checks that subject, but not on nodes of an
+// older version, nor for existing consumers. A message does not identify its sender, so the bridge
+// recognizes these messages by their format and does not store them.
 
-// dropsAsAnswer tells whether a message comes from the server and has no place in a topic.
-func (b *bridge) dropsAsAnswer(m *nats.Msg) bool {
-	if !b.isServersAnswer(m) {
+// dropServerResponse reports whether m comes from the server and must not be stored in a topic. If so, it
+// logs a rate-limited warning.
+func (b *bridge) dropServerResponse(m *nats.Msg) bool {
+	if !b.isServerResponse(m) {
 		return false
 	}
-	if b.dropped.allow(1, 10*time.Second) {
-		b.door.log.Warn("nats: a client directed JetStream responses to a topic; they are not stored", "subject", m.Subject)
+	if b.dropWarnings.allow(1, 10*time.Second) {
+		b.broker.log.Warn("nats: a client directed JetStream responses to a topic; they are not stored", "subject", m.Subject)
 	}
 	return true
 }
 
-func (b *bridge) isServersAnswer(m *nats.Msg) bool {
+func (b *bridge) isServerResponse(m *nats.Msg) bool {
 	if m.Reply != "" {
-		return strings.HasPrefix(m.Reply, "$JS.") // of a delivery: the server lets no client name it
+		return strings.HasPrefix(m.Reply, "$JS.") // a delivery: clients cannot set such a reply subject
 	}
 
-	// A client may send the other forms too, and is believed where it may write everything.
+	// Clients can send the remaining formats too, so these are dropped only while permissions are enforced.
 	isStatus := len(m.Data) == 0 && len(m.Header.Get("Status")) == 3 && m.Header.Get("Description") != ""
-	return (isStatus || isAPIAnswer(m.Data) || b.isLogsAck(m.Data)) && b.door.access.hasRules()
+	return (isStatus || isAPIResponse(m.Data) || b.isEventLogAck(m.Data)) && b.broker.access.isEnforced()
 }
 
-func isAPIAnswer(data []byte) bool {
+func isAPIResponse(data []byte) bool {
 	return bytes.HasPrefix(data, []byte(`{"type":"io.nats.jetstream.api.`))
 }
 
-// isLogsAck tells the answer of an event log to a publish.
-func (b *bridge) isLogsAck(data []byte) bool {
+// isEventLogAck reports whether data is an event log's response to a publish.
+func (b *bridge) isEventLogAck(data []byte) bool {
 	if !bytes.HasPrefix(data, []byte(`{"stream":"`)) && !bytes.HasPrefix(data, []byte(`{"error":{"code":`)) {
 		return false
 	}

@@ -15,14 +15,15 @@ import (
 	"nekoq/internal/sleep"
 )
 
-// NATS has no flow control: a subscription of the bridge buffers what the state machine cannot take yet,
-// and drops what exceeds its buffer. So the node that has a backlog tells all nodes, which stop reading
-// from the clients that publish to that subject. TCP passes the pressure on to them.
+// NATS has no flow control: a subscription of the bridge buffers messages that the state machine cannot
+// accept yet, and drops them when its buffer is full. A node with a backlog therefore notifies all nodes,
+// which stop reading from the clients that publish to that subject. TCP passes the backpressure on to
+// those clients.
 
 const (
 	pauseSubject = "$NEKOQ.PAUSE" // in the system account
 
-	// A backlog begins far below the buffer's 512 Ki messages and 64 MiB, since more is under way.
+	// Publishers are paused far below the buffer's 512 Ki messages and 64 MiB, because more messages are in flight.
 	backlogMessages = 20_000
 	backlogBytes    = 8 << 20
 
@@ -30,11 +31,11 @@ const (
 	pauseTime   = 3 * backlogPoll // renewed while the backlog lasts
 )
 
-// backlogs are the subscriptions that have fallen behind.
-type backlogs struct {
+// backlogTracker tracks the subscriptions that have fallen behind.
+type backlogTracker struct {
 	mu      sync.Mutex
 	watched map[*nats.Subscription]bool
-	counted map[*nats.Subscription]int // drops that are in the metric
+	counted map[*nats.Subscription]int // drops already added to the metric
 }
 
 // onAsyncError replaces the client library's handler, which writes to standard error.
@@ -42,11 +43,12 @@ func (b *bridge) onAsyncError(_ *nats.Conn, sub *nats.Subscription, err error) {
 	if errors.Is(err, nats.ErrSlowConsumer) {
 		b.watchBacklog(sub)
 	} else if b.ctx.Err() == nil {
-		b.door.log.Warn("nats: error on an internal connection", "error", err)
+		b.broker.log.Warn("nats: error on an internal connection", "error", err)
 	}
 }
 
-// watchBacklog holds the publishers of a subscription back and counts its drops, until it has caught up.
+// watchBacklog starts a goroutine that throttles the publishers of a subscription and counts its dropped
+// messages, until the subscription has caught up.
 func (b *bridge) watchBacklog(sub *nats.Subscription) {
 	if sub == nil || !b.backlogs.begin(sub) {
 		return
@@ -54,12 +56,12 @@ func (b *bridge) watchBacklog(sub *nats.Subscription) {
 
 	b.start(func() {
 		for b.ctx.Err() == nil {
-			messages, size, _ := sub.Pending() // negative once it is closed
-			if b.calls != nil && (messages > backlogMessages || size > backlogBytes) {
-				_ = b.calls.Publish(pauseSubject, []byte(sub.Subject)) // fails only where the connection is gone
+			messages, size, _ := sub.Pending() // negative once sub is closed
+			if b.systemConn != nil && (messages > backlogMessages || size > backlogBytes) {
+				_ = b.systemConn.Publish(pauseSubject, []byte(sub.Subject)) // fails only if the connection is closed
 			}
 			if n := b.backlogs.takeDrops(sub, messages <= 0); n > 0 {
-				b.door.metrics.drop(droppedBacklog, sub.Subject, n, nats.ErrSlowConsumer)
+				b.broker.metrics.drop(droppedBacklog, sub.Subject, n, nats.ErrSlowConsumer)
 			}
 			if messages <= 0 {
 				return
@@ -69,36 +71,36 @@ func (b *bridge) watchBacklog(sub *nats.Subscription) {
 	})
 }
 
-// begin reports false if the subscription is watched already.
-func (l *backlogs) begin(sub *nats.Subscription) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.watched[sub] {
+// begin marks a subscription as watched. It returns false if it was watched already.
+func (t *backlogTracker) begin(sub *nats.Subscription) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.watched[sub] {
 		return false
 	}
 
-	if l.watched == nil {
-		l.watched, l.counted = map[*nats.Subscription]bool{}, map[*nats.Subscription]int{}
+	if t.watched == nil {
+		t.watched, t.counted = map[*nats.Subscription]bool{}, map[*nats.Subscription]int{}
 	}
-	maps.DeleteFunc(l.counted, func(sub *nats.Subscription, _ int) bool { return !sub.IsValid() })
-	l.watched[sub] = true
+	maps.DeleteFunc(t.counted, func(sub *nats.Subscription, _ int) bool { return !sub.IsValid() })
+	t.watched[sub] = true
 	return true
 }
 
-// takeDrops returns how many messages were dropped since the last call. With last, the watch ends.
-func (l *backlogs) takeDrops(sub *nats.Subscription, last bool) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+// takeDrops returns how many messages were dropped since the previous call. If last is true, it also ends the watch.
+func (t *backlogTracker) takeDrops(sub *nats.Subscription, last bool) int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	if last {
-		delete(l.watched, sub)
+		delete(t.watched, sub)
 	}
 
-	all, err := sub.Dropped()
+	total, err := sub.Dropped()
 	if err != nil {
 		return 0
 	}
-	n := all - l.counted[sub]
-	l.counted[sub] = all
+	n := total - t.counted[sub]
+	t.counted[sub] = total
 	return n
 }
 
@@ -106,41 +108,41 @@ func (l *backlogs) takeDrops(sub *nats.Subscription, last bool) int {
 // not parse it, so it costs nothing while there is no pause. A payload that looks like such a publish
 // delays its sender too.
 type throttle struct {
-	mu     sync.Mutex // of writers
-	pauses atomic.Pointer[[]paused]
+	mu     sync.Mutex // serializes updates of pauses
+	pauses atomic.Pointer[[]subjectPause]
 }
 
-type paused struct {
-	operation []byte // how a PUB or HPUB of the subject begins
+type subjectPause struct {
+	operation []byte // the text that identifies a PUB or HPUB to the subject
 	until     time.Time
 }
 
-// pause holds the publishers of a subject back, which may have wildcards.
+// pause throttles the publishers of subject for the duration d. The subject may contain wildcards.
 func (t *throttle) pause(subject string, d time.Duration) {
 	literal, _, hasWildcard := strings.Cut(strings.ReplaceAll(subject, ">", "*"), "*")
 	if !hasWildcard {
 		literal += " "
 	}
-	t.update(paused{[]byte("PUB " + literal), time.Now().Add(d)})
+	t.update(subjectPause{[]byte("PUB " + literal), time.Now().Add(d)})
 }
 
 // update adds pauses and removes those that have ended.
-func (t *throttle) update(pauses ...paused) {
+func (t *throttle) update(pauses ...subjectPause) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if before := t.pauses.Load(); before != nil {
-		pauses = append(pauses, *before...)
+	if prev := t.pauses.Load(); prev != nil {
+		pauses = append(pauses, *prev...)
 	}
 
 	now := time.Now()
-	if pauses = slices.DeleteFunc(pauses, func(p paused) bool { return !p.until.After(now) }); len(pauses) > 0 {
+	if pauses = slices.DeleteFunc(pauses, func(p subjectPause) bool { return !p.until.After(now) }); len(pauses) > 0 {
 		t.pauses.Store(&pauses)
 	} else {
 		t.pauses.Store(nil)
 	}
 }
 
-// delayOf returns how long an input has to wait, as far as is known now.
+// delayOf returns how long the current pauses delay input.
 func (t *throttle) delayOf(input []byte) time.Duration {
 	pauses := t.pauses.Load()
 	if pauses == nil {
@@ -148,20 +150,20 @@ func (t *throttle) delayOf(input []byte) time.Duration {
 	}
 
 	for _, p := range *pauses { // the newest first
-		left := time.Until(p.until)
-		if left <= 0 {
+		remaining := time.Until(p.until)
+		if remaining <= 0 {
 			t.update()
 			break
 		}
 		if bytes.Contains(input, p.operation) {
-			return left
+			return remaining
 		}
 	}
 	return 0
 }
 
-// holdBack returns when a client's input may go on to the server, or its connection is closed.
-func (d *Door) holdBack(input []byte, closed <-chan struct{}) {
+// throttleInput blocks until a client's input may be passed to the server, or its connection is closed.
+func (d *Door) throttleInput(input []byte, closed <-chan struct{}) {
 	for delay := d.throttle.delayOf(input); delay > 0; delay = d.throttle.delayOf(input) {
 		d.metrics.throttled.Add(delay.Seconds())
 		if !sleep.Unless(closed, delay) {

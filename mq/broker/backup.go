@@ -23,20 +23,20 @@ import (
 	"nekoq/services/errs"
 )
 
-// Streams are backed up by JetStream's own requests for that: a snapshot has the messages and the
-// consumers of a stream at one moment, and comes from the node that leads the stream.
+// Backups use JetStream's snapshot and restore API. A snapshot holds the messages and consumers of a
+// stream at one point in time, and comes from the stream's leader.
 
-// takeStream asks for the snapshot of a stream. begin gets what a restore begins with, and chunk the
-// content, part by part.
-func takeStream(ctx context.Context, from *nats.Conn, name string, begin func(*server.JSApiStreamRestoreRequest) error, chunk func([]byte) error) error {
-	chunks, err := from.SubscribeSync(from.NewInbox())
+// snapshotStream requests a snapshot of a stream. It calls begin with the request that would restore the
+// stream, and then onChunk with each chunk of the content.
+func snapshotStream(ctx context.Context, conn *nats.Conn, name string, begin func(*server.JSApiStreamRestoreRequest) error, onChunk func([]byte) error) error {
+	chunks, err := conn.SubscribeSync(conn.NewInbox())
 	if err != nil {
 		return err
 	}
-	defer func() { _ = chunks.Unsubscribe() }() // fails only where the connection is gone
+	defer func() { _ = chunks.Unsubscribe() }() // fails only if the connection is closed
 
 	var snapshot server.JSApiStreamSnapshotResponse
-	err = ask(ctx, from, "$JS.API.STREAM.SNAPSHOT."+name, &server.JSApiStreamSnapshotRequest{DeliverSubject: chunks.Subject, WindowSize: 1 << 20}, &snapshot)
+	err = ask(ctx, conn, "$JS.API.STREAM.SNAPSHOT."+name, &server.JSApiStreamSnapshotRequest{DeliverSubject: chunks.Subject, WindowSize: 1 << 20}, &snapshot)
 	if err = cmp.Or(err, refusal(snapshot.Error)); err != nil {
 		return err
 	}
@@ -55,38 +55,38 @@ func takeStream(ctx context.Context, from *nats.Conn, name string, begin func(*s
 		if len(m.Data) == 0 {
 			return nil
 		}
-		if err := chunk(m.Data); err != nil {
+		if err := onChunk(m.Data); err != nil {
 			return err
 		}
 		if m.Reply != "" {
-			if err := from.Publish(m.Reply, nil); err != nil {
+			if err := conn.Publish(m.Reply, nil); err != nil {
 				return err
 			}
 		}
 	}
 }
 
-// putStream begins to restore a stream. What it gives takes the content, and ends with an empty part.
-func putStream(ctx context.Context, to *nats.Conn, is *server.JSApiStreamRestoreRequest) (put func(chunk []byte) error, err error) {
-	var begun server.JSApiStreamRestoreResponse
-	err = ask(ctx, to, "$JS.API.STREAM.RESTORE."+is.Config.Name, is, &begun)
-	if err = cmp.Or(err, refusal(begun.Error)); err != nil {
+// beginRestore starts to restore a stream. The caller passes the content to writeChunk, and ends with an empty chunk.
+func beginRestore(ctx context.Context, conn *nats.Conn, req *server.JSApiStreamRestoreRequest) (writeChunk func(chunk []byte) error, err error) {
+	var resp server.JSApiStreamRestoreResponse
+	err = ask(ctx, conn, "$JS.API.STREAM.RESTORE."+req.Config.Name, req, &resp)
+	if err = cmp.Or(err, refusal(resp.Error)); err != nil {
 		return nil, err
 	}
 	return func(chunk []byte) error {
-		var done server.JSApiStreamCreateResponse // empty but for the last one, or after a failure
-		if err := ask(ctx, to, begun.DeliverSubject, chunk, &done); err != nil {
+		var chunkResp server.JSApiStreamCreateResponse // empty except after the last chunk or a failure
+		if err := ask(ctx, conn, resp.DeliverSubject, chunk, &chunkResp); err != nil {
 			return err
 		}
-		return refusal(done.Error)
+		return refusal(chunkResp.Error)
 	}, nil
 }
 
-// namesTimeout bounds the questions for the names and sizes of streams, which nobody answers during an election.
-const namesTimeout = 3 * time.Second
+// listTimeout limits the requests for stream names and sizes, which get no response during an election.
+const listTimeout = 3 * time.Second
 
 func listStreamNames(ctx context.Context, js jetstream.JetStream) (names []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, namesTimeout)
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 
 	list := js.StreamNames(ctx)
@@ -100,32 +100,34 @@ func listStreamNames(ctx context.Context, js jetstream.JetStream) (names []strin
 }
 
 // isOutside reports whether a stream is an event log that an external cluster stores.
-func (d *Door) isOutside(stream string) bool { return d.outside != nil && d.deps.Service.IsLog(stream) }
+func (d *Door) isExternalLog(stream string) bool {
+	return d.external != nil && d.deps.Service.IsLog(stream)
+}
 
-// ListStreams gives the streams of this node's cluster, and the names of those for which no node answers.
-// Of an external cluster it gives only the event logs.
+// ListStreams returns the streams of this node's cluster, and the names of the streams that are
+// unavailable. From an external cluster it includes only the event logs.
 func (d *Door) ListStreams(ctx context.Context) (all []api.Stream, missing []string, err error) {
-	b := d.bridging()
+	b := d.currentBridge()
 	if b == nil {
-		return nil, nil, errNotFormed
+		return nil, nil, errNotStarted
 	}
-	if all, missing, err = listStreams(ctx, b.js, d.isOutside); err != nil || d.outside == nil {
+	if all, missing, err = listStreams(ctx, b.js, d.isExternalLog); err != nil || d.external == nil {
 		return all, missing, err
 	}
 
-	js, err := d.outside.streams()
+	js, err := d.external.streams()
 	if err != nil {
 		return nil, nil, err
 	}
-	logs, missingLogs, err := listStreams(ctx, js, func(name string) bool { return !d.isOutside(name) })
+	logs, missingLogs, err := listStreams(ctx, js, func(name string) bool { return !d.isExternalLog(name) })
 	return append(all, logs...), append(missing, missingLogs...), err
 }
 
-// parallelInfos is how many streams are asked at once. Each one that is down takes seconds.
-const parallelInfos = 256
+// maxParallelInfos limits concurrent stream info requests. The request for an unavailable stream takes seconds.
+const maxParallelInfos = 256
 
-// listStreams asks each stream itself. JetStream's own list includes the streams of a node that has
-// stopped, and times out as a whole after a node has crashed.
+// listStreams queries each stream individually. JetStream's own list includes the streams of a stopped
+// node, and times out as a whole after a node has crashed.
 func listStreams(ctx context.Context, js jetstream.JetStream, skip func(name string) bool) (all []api.Stream, missing []string, err error) {
 	names, err := listStreamNames(ctx, js)
 	if err != nil {
@@ -135,10 +137,10 @@ func listStreams(ctx context.Context, js jetstream.JetStream, skip func(name str
 
 	streams, failures := make([]jetstream.Stream, len(names)), make([]error, len(names))
 	var group errgroup.Group
-	group.SetLimit(parallelInfos)
+	group.SetLimit(maxParallelInfos)
 	for i, name := range names {
 		group.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, namesTimeout)
+			ctx, cancel := context.WithTimeout(ctx, listTimeout)
 			defer cancel()
 			streams[i], failures[i] = js.Stream(ctx, name)
 			return nil
@@ -149,7 +151,7 @@ func listStreams(ctx context.Context, js jetstream.JetStream, skip func(name str
 	all = []api.Stream{}
 	for i, name := range names {
 		if failures[i] != nil || lacksLeader(streams[i].CachedInfo()) {
-			missing = append(missing, name) // if it has just been deleted, the next list lacks its name
+			missing = append(missing, name) // if the stream was just deleted, the next list omits it
 		} else {
 			state := streams[i].CachedInfo().State
 			all = append(all, api.Stream{Name: name, Messages: state.Msgs, Bytes: int64(state.Bytes)})
@@ -162,24 +164,25 @@ func lacksLeader(info *jetstream.StreamInfo) bool {
 	return info.Cluster != nil && info.Cluster.Leader == ""
 }
 
-// SaveStream gives what Folder.RestoreStream needs of a stream: head first, then the content.
+// SaveStream takes a snapshot of a stream for Folder.RestoreStream. It passes the stream's configuration
+// and state to begin, and then writes the data to content.
 func (d *Door) SaveStream(ctx context.Context, name string, begin func(head []byte) error, content io.Writer) error {
-	b := d.bridging()
+	b := d.currentBridge()
 	if b == nil {
-		return errNotFormed
+		return errNotStarted
 	}
 	js, conn := b.js, b.conn
-	if d.isOutside(name) {
-		js, conn = d.outside.js, d.outside.conn
+	if d.isExternalLog(name) {
+		js, conn = d.external.js, d.external.conn
 	}
 
-	// In a cluster nobody answers for a stream that is gone.
+	// Check first, because in a cluster a snapshot request for a deleted stream gets no response.
 	if _, err := js.Stream(ctx, name); errors.Is(err, jetstream.ErrStreamNotFound) {
 		return errs.New(errs.NotFound, "stream %q no longer exists", name).Wrap(err)
 	}
 
-	err := takeStream(ctx, conn, name, func(is *server.JSApiStreamRestoreRequest) error {
-		head, err := json.Marshal(is)
+	err := snapshotStream(ctx, conn, name, func(req *server.JSApiStreamRestoreRequest) error {
+		head, err := json.Marshal(req)
 		if err != nil {
 			return err
 		}
@@ -188,13 +191,13 @@ func (d *Door) SaveStream(ctx context.Context, name string, begin func(head []by
 		_, err := content.Write(chunk)
 		return err
 	})
-	if _, ours := errors.AsType[*errs.Error](err); err == nil || ours {
+	if _, isCoded := errors.AsType[*errs.Error](err); err == nil || isCoded {
 		return err
 	}
 	return errs.New(errs.Unavailable, "stream %s: %v", name, err).Wrap(err)
 }
 
-// FolderName is the folder of the door in a node's data folder.
+// FolderName is the name of the broker's subdirectory in a node's data directory.
 const FolderName = "nats"
 
 // HasStreams reports whether a data directory holds any JetStream stream.
@@ -207,13 +210,14 @@ func HasStreams(dataDir string) bool {
 // not in the cluster yet.
 func (d *Door) HasUnmovedStreams() bool { return d.health.unmoved.Load() }
 
-// Folder is the streams of a node that does not run.
+// Folder provides offline access to the streams in the data directory of a stopped node.
 type Folder struct {
 	server *server.Server
 	conn   *nats.Conn
 }
 
-// OpenFolder opens the streams in the data folder of a node, or begins them.
+// OpenFolder opens or creates the stream directory in a node's data directory. It runs a temporary server
+// without ports.
 func OpenFolder(dataDir string, log *slog.Logger) (*Folder, error) {
 	dir := filepath.Join(dataDir, FolderName, folderAlone)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -221,7 +225,7 @@ func OpenFolder(dataDir string, log *slog.Logger) (*Folder, error) {
 	}
 	srv, err := server.NewServer(&server.Options{
 		ServerName: "restore", DontListen: true, NoSigs: true, DisableJetStreamBanner: true,
-		JetStream: true, StoreDir: dir, JetStreamMaxStore: 1 << 50, JetStreamMaxMemory: 1 << 40, // the node's own settings hold later
+		JetStream: true, StoreDir: dir, JetStreamMaxStore: 1 << 50, JetStreamMaxMemory: 1 << 40, // the node applies its own limits later
 	})
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "cannot open the streams in %s: %v", dir, err).Wrap(err)
@@ -239,44 +243,44 @@ func OpenFolder(dataDir string, log *slog.Logger) (*Folder, error) {
 	return &Folder{srv, conn}, nil
 }
 
-// RestoreStream takes in what Door.SaveStream gave. A stream has one copy then, until it is moved into
-// a cluster.
+// RestoreStream restores a snapshot taken by Door.SaveStream. The stream has one replica until it is
+// moved into a cluster.
 func (f *Folder) RestoreStream(ctx context.Context, head []byte, content io.Reader) error {
-	var is server.JSApiStreamRestoreRequest
-	if err := json.Unmarshal(head, &is); err != nil {
+	var req server.JSApiStreamRestoreRequest
+	if err := json.Unmarshal(head, &req); err != nil {
 		return errs.New(errs.Corrupt, "cannot read the description of a stream: %v", err).Wrap(err)
 	}
-	is.Config.Replicas, is.Config.Placement = 1, nil
-	put, err := putStream(ctx, f.conn, &is)
+	req.Config.Replicas, req.Config.Placement = 1, nil
+	writeChunk, err := beginRestore(ctx, f.conn, &req)
 	if err != nil {
-		return errs.New(errs.Unavailable, "cannot restore stream %s: %v", is.Config.Name, err).Wrap(err)
+		return errs.New(errs.Unavailable, "cannot restore stream %s: %v", req.Config.Name, err).Wrap(err)
 	}
 
 	chunk := make([]byte, 128<<10)
 	for {
 		n, err := io.ReadFull(content, chunk)
-		over := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
-		if err != nil && !over {
+		atEOF := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+		if err != nil && !atEOF {
 			// nats-server never finishes a shutdown that overtakes the start of a restore, so end it first.
-			_ = put(nil)
+			_ = writeChunk(nil)
 			return err
 		}
 		if n > 0 {
-			if err := put(chunk[:n]); err != nil {
-				return errs.New(errs.Unavailable, "cannot restore stream %s: %v", is.Config.Name, err).Wrap(err)
+			if err := writeChunk(chunk[:n]); err != nil {
+				return errs.New(errs.Unavailable, "cannot restore stream %s: %v", req.Config.Name, err).Wrap(err)
 			}
 		}
-		if over {
+		if atEOF {
 			break
 		}
 	}
-	if err := put(nil); err != nil {
-		return errs.New(errs.Unavailable, "cannot restore stream %s: %v", is.Config.Name, err).Wrap(err)
+	if err := writeChunk(nil); err != nil {
+		return errs.New(errs.Unavailable, "cannot restore stream %s: %v", req.Config.Name, err).Wrap(err)
 	}
 	return nil
 }
 
-// Close writes everything to the disk.
+// Close flushes the streams to disk and stops the temporary server.
 func (f *Folder) Close() {
 	f.conn.Close()
 	f.server.Shutdown()

@@ -18,51 +18,52 @@ import (
 	"nekoq/services/auth"
 )
 
-// bridge connects the subjects of a running server with the service: what is published to a
-// topic (ingest.go), and the JetStream API of the domain mq (callers.go, pulls.go, ack.go).
+// bridge connects the embedded server to the messaging service. It stores the messages that clients
+// publish to topics (ingest.go), and serves the JetStream API of the domain mq (api_calls.go, pulls.go,
+// ack.go).
 type bridge struct {
-	service *mq.Service
-	server  *server.Server
-	door    *Door
-	conn    *nats.Conn
-	js      jetstream.JetStream
-	leaf    *leaf      // nil in process
-	acks    *lane      // nil in process
-	calls   *nats.Conn // in the system account; nil in process
-	api     *jsapi.API
-	streams *streams.Store
-	dropped logLimit
+	service      *mq.Service
+	server       *server.Server
+	broker       *Door
+	conn         *nats.Conn
+	js           jetstream.JetStream
+	leaf         *leaf      // nil with Deps.InProcess
+	acks         *lane      // nil with Deps.InProcess
+	systemConn   *nats.Conn // in the system account; nil with Deps.InProcess
+	api          *jsapi.API
+	streams      *streams.Store
+	dropWarnings logLimit
 
-	backlogs backlogs
+	backlogs backlogTracker
 	caughtUp atomic.Bool
 
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	changing sync.Mutex // held by setLeading and flush
-	mu       sync.Mutex
-	leads    bool                          // how it subscribes: see intake.go
-	subjects map[string]*nats.Subscription // what it takes in; nil is a subscription of the leaf connection
-	owners   map[string]string             // subject → its topic
-	followed map[string]table.Topic        // as subscribed for
-	topics   map[string]*lane
-	pulls    map[consumerID]readers
-	closed   bool
+	resubscribeMu sync.Mutex // held by setLeading and flush
+	mu            sync.Mutex
+	isLeader      bool                          // selects the connection that subscribes; see intake.go
+	subjects      map[string]*nats.Subscription // subscribed subjects; the value is nil on the leaf connection
+	owners        map[string]string             // subject → its topic
+	followed      map[string]table.Topic        // the topic definitions that the subscriptions reflect
+	topics        map[string]*lane
+	pulls         map[consumerID]readers
+	closed        bool
 }
 
 // inProcess lets a NATS client connect without a port.
 type inProcess struct{ *server.Server }
 
 func openBridge(d *Door, srv *server.Server) (*bridge, error) {
-	b := &bridge{service: d.deps.Service, server: srv, door: d, subjects: map[string]*nats.Subscription{}, topics: map[string]*lane{}, pulls: map[consumerID]readers{}}
+	b := &bridge{service: d.deps.Service, server: srv, broker: d, subjects: map[string]*nats.Subscription{}, topics: map[string]*lane{}, pulls: map[consumerID]readers{}}
 	b.owners, b.followed = map[string]string{}, map[string]table.Topic{}
 	b.api, b.streams = b.newAPI(), b.service.Streams()
-	b.leads, _ = b.service.Leads()
+	b.isLeader, _ = b.service.Leads()
 	b.ctx, b.cancel = context.WithCancel(auth.NewContext(d.ctx, auth.Principal{Name: "client", Door: "nats"}))
 
 	var err error
-	b.conn, err = nats.Connect("", nats.InProcessServer(inProcess{srv}), nats.UserInfo(ownUser, d.access.secret), nats.Name("nekoq"),
+	b.conn, err = nats.Connect("", nats.InProcessServer(inProcess{srv}), nats.UserInfo(internalUser, d.access.secret), nats.Name("nekoq"),
 		nats.CustomInboxPrefix(ownInboxes), nats.NoReconnect(), nats.ErrorHandler(b.onAsyncError), nats.ClosedHandler(func(*nats.Conn) { d.bridgeLost() }))
 	if err != nil {
 		b.cancel()
@@ -80,9 +81,10 @@ func openBridge(d *Door, srv *server.Server) (*bridge, error) {
 	return b, nil
 }
 
+// subscribe opens the leaf and system connections, unless the broker is in-process, and creates all subscriptions.
 func (b *bridge) subscribe() error {
-	if !b.door.deps.InProcess {
-		// The port of the leaf connection is this process's own, on the loopback interface.
+	if !b.broker.deps.InProcess {
+		// The server's leaf node port is on the loopback interface, and only this process uses it.
 		state, err := b.server.Varz(nil)
 		if err != nil {
 			return err
@@ -90,7 +92,7 @@ func (b *bridge) subscribe() error {
 
 		addr := "127.0.0.1:" + itoa(state.LeafNode.Port)
 		b.acks = newLane(b, b.settle)
-		if b.leaf, err = dialLeaf(addr, ownUser, b.door.access.secret, "nekoq-"+b.door.deps.NodeID, func(m *nats.Msg, headerBytes int) { b.receive(m, headerBytes, false) }, b.door.bridgeLost); err != nil {
+		if b.leaf, err = dialLeaf(addr, internalUser, b.broker.access.secret, "nekoq-"+b.broker.deps.NodeID, func(m *nats.Msg, headerBytes int) { b.receive(m, headerBytes, false) }, b.broker.bridgeLost); err != nil {
 			return err
 		}
 
@@ -106,11 +108,11 @@ func (b *bridge) subscribe() error {
 		}
 	}
 
-	if _, err := b.conn.Subscribe(server.JSAuditAdvisory, b.noteStream); err != nil {
+	if _, err := b.conn.Subscribe(server.JSAuditAdvisory, b.auditStreamCall); err != nil {
 		return err
 	}
 
-	if _, err := b.conn.Subscribe(followSubject(b.door.deps.NodeID), b.serveFollow); err != nil {
+	if _, err := b.conn.Subscribe(followSubject(b.broker.deps.NodeID), b.serveFollow); err != nil {
 		return err
 	}
 
@@ -118,24 +120,25 @@ func (b *bridge) subscribe() error {
 	return b.conn.Flush()
 }
 
-// flush waits until the server has the bridge's subscriptions. It fails only where a connection is gone.
+// flush waits until the server has the bridge's subscriptions. It ignores errors, which mean that a
+// connection was lost.
 func (b *bridge) flush() {
-	b.changing.Lock()
-	defer b.changing.Unlock()
-	if b.leaf != nil && !b.leads {
+	b.resubscribeMu.Lock()
+	defer b.resubscribeMu.Unlock()
+	if b.leaf != nil && !b.isLeader {
 		_ = b.leaf.flush()
 	} else {
 		_ = b.conn.Flush()
 	}
 }
 
-// topicOf returns the topic that receives a subject, "" for none.
+// topicOf returns the topic that receives a subject, or "" if there is none.
 func (b *bridge) topicOf(subject string) string {
 	topic, _ := b.streams.Topology().TopicOf(subject, "")
 	return topic
 }
 
-// start runs f, unless the bridge is closed.
+// start runs f in a goroutine that close waits for. It does nothing if the bridge is closed.
 func (b *bridge) start(f func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -144,20 +147,20 @@ func (b *bridge) start(f func()) {
 	}
 }
 
-// isWhole tells whether its connections are there.
-func (b *bridge) isWhole() bool {
-	return !b.conn.IsClosed() && (b.leaf == nil || !b.leaf.ended.Load() && !b.calls.IsClosed())
+// isConnected reports whether all of the bridge's connections are open.
+func (b *bridge) isConnected() bool {
+	return !b.conn.IsClosed() && (b.leaf == nil || !b.leaf.ended.Load() && !b.systemConn.IsClosed())
 }
 
-// close ends what runs and the connections.
+// close closes the connections and waits for the bridge's goroutines.
 func (b *bridge) close() {
 	b.mu.Lock()
 	b.closed = true
 	b.mu.Unlock()
 	b.cancel()
 	b.conn.Close()
-	if b.calls != nil {
-		b.calls.Close()
+	if b.systemConn != nil {
+		b.systemConn.Close()
 	}
 	b.wg.Wait()
 	if b.leaf != nil {
@@ -165,11 +168,11 @@ func (b *bridge) close() {
 	}
 }
 
-// cutTopic parts a subject into topic and key.
+// cutTopic splits a subject into topic and key.
 func cutTopic(subject string) (topic, key string) {
 	topic, key, _ = strings.Cut(subject, ".")
 	return topic, key
 }
 
-// subjectsOf returns a subject and the pattern of all below it.
+// subjectsOf returns root and the wildcard that matches all subjects below it.
 func subjectsOf(root string) []string { return []string{root, root + ".>"} }

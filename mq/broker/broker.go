@@ -1,14 +1,14 @@
-// Package broker is the NATS door of messages: an embedded nats-server that clients of NATS,
-// JetStream, MQTT and WebSocket reach.
+// Package broker is the NATS listener of the messaging service: an embedded nats-server for NATS,
+// JetStream, MQTT and WebSocket clients.
 //
-// It owns the server with its ports and routes (server.go, cluster.go, front.go), who may use which
-// subjects (access.go, filter.go), and the bridge from subjects to topics and queues (bridge.go). Those
-// are not stored there: they are part of the replicated state, and package mq knows them.
-// JetStream keeps what clients make themselves.
+// The package manages the server with its ports and routes (server.go, cluster.go, proxy.go), the
+// clients' permissions on subjects (access.go, filter.go), and the bridge from subjects to topics and
+// queues (bridge.go). Topics and queues are part of the replicated state and belong to package mq;
+// JetStream clients reach them in the domain "mq". The server's native JetStream stores event logs, MQTT
+// state and the streams that clients create outside that domain.
 //
-// A Door is safe for concurrent use. It is the only importer of nats-server; package server
-// imports it. Never serve http.DefaultServeMux in a program with it: nats-server registers
-// profiles there.
+// No other package runs nats-server; package server imports this one. Never serve http.DefaultServeMux in
+// a program that imports it, because nats-server registers profiling handlers there.
 package broker
 
 import (
@@ -37,86 +37,89 @@ import (
 	"nekoq/services/watch"
 )
 
-// Cluster is what the door needs of the membership.
+// Cluster is the broker's view of the cluster membership.
 type Cluster interface {
-	// ID is the cluster's id, "" while it is not known.
+	// ID returns the cluster ID, or "" while it is unknown.
 	ID() string
 	Members() []peerapi.Member
-	// WasRemoved tells whether a node was a member and is none any more.
+	// WasRemoved reports whether a node is a former member.
 	WasRemoved(node string) bool
-	// Secure is the TLS by which the doors of the nodes know each other; nil for none.
+	// Secure returns the TLS configuration with which nodes authenticate their routes, or nil if they use no TLS.
 	Secure() *tls.Config
-	// Ask gives what another node says of its NATS door.
+	// Ask returns the status of another node's broker.
 	Ask(ctx context.Context, node string) (*api.NATS, error)
 }
 
-// Deps are what a Door is wired to.
+// Deps holds the dependencies of a Door.
 type Deps struct {
 	NodeID  string
 	Service *mq.Service
 	Events  watch.Source
 	Auth    auth.Authorizer
-	// Identify says who shows something, as the header Authorization has it; nil takes the user's name.
-	Identify func(ctx context.Context, shown, addr string) (auth.Principal, error)
-	// ByCertificate says who has shown a client certificate and nothing else; without a name it is nobody.
+	// Identify authenticates a credential in the format of an Authorization header. If it is nil, the
+	// client's user name is trusted.
+	Identify func(ctx context.Context, credential, addr string) (auth.Principal, error)
+	// ByCertificate authenticates a client that sent no credential by its certificate. A principal
+	// without a name means that no user was identified.
 	ByCertificate func(ctx context.Context, state *tls.ConnectionState, addr string) (auth.Principal, error)
-	TLS           *tlsdoor.Keeper // nil has no TLS
+	TLS           *tlsdoor.Keeper // nil disables TLS
 	Cluster       Cluster         // nil in LocalSwitch
-	Folder        string          // of the streams that clients make
-	Disk          *disk.Account   // nil has no limit
+	Folder        string          // the directory for JetStream streams
+	Disk          *disk.Account   // nil means no limit
 	Temporary     bool            // Folder does not outlive the process, so nothing is synced
 	MQTT          Port
 	WebSocket     WebSocket
-	// MaxPayload is the size of the largest message.
+	// MaxPayload is the maximum message size in bytes.
 	MaxPayload int64
 	// InProcess opens no port: connections come from Dial.
 	InProcess bool
-	Door      *doors.Door           // its shares of what all doors have; nil has no end
-	Clock     clock.Clock           // nil is the system's
+	Door      *doors.Door           // the broker's share of the node's listener limits; nil means no limits
+	Clock     clock.Clock           // nil selects the system clock
 	Logger    *slog.Logger          // nil discards
-	Metrics   prometheus.Registerer // nil is none
+	Metrics   prometheus.Registerer // nil registers no metrics
 }
 
-// Door is the NATS door of one node.
+// Door is the NATS broker of one node: the embedded server, its listeners and the bridge. It is safe for
+// concurrent use.
 type Door struct {
-	deps   Deps
-	cfg    Config
-	log    *slog.Logger
-	access *access
-	tls    *tls.Config // of NATS, MQTT and WebSocket; nil without
-	routes routesFront
-	web    webFront
-	files  int // descriptors that are reserved
-	most   int // connections, as far as there are file descriptors for them
-	failed chan error
-	health streamHealth
-	space  streamSpace
+	deps        Deps
+	cfg         Config
+	log         *slog.Logger
+	access      *accessControl
+	tls         *tls.Config // for NATS, MQTT and WebSocket; nil without TLS
+	routes      routesFront
+	web         webFront
+	reservedFDs int
+	maxConns    int // the configured limit, capped by the available file descriptors
+	failed      chan error
+	health      streamHealth
+	space       streamSpace
 
 	metrics  *metrics
 	throttle throttle
-	mesh     atomic.Pointer[mesh] // nil outside a cluster
+	mesh     atomic.Pointer[meshTarget] // nil outside a cluster
 
 	inboxes          inboxRegistry
 	failedHandshakes logLimit
 	fullHeap         logLimit
 
-	ctx    context.Context // ends with Drain; the base of everything in the background
+	ctx    context.Context // the parent of all background work; canceled by Drain
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	lost     chan struct{} // a connection of the bridge has ended
-	mqttSeen chan struct{} // an MQTT client has published to a topic with QoS 1 or 2
-	outside  *outside      // nil if the server inside keeps the event logs
+	bridgeDown chan struct{} // signals that a connection of the bridge has closed
+	mqttSeen   chan struct{} // an MQTT client has published to a topic with QoS 1 or 2
+	external   *outside      // nil if the embedded server stores the event logs
 
 	mu     sync.Mutex
 	server *server.Server // nil while a node waits for its cluster
 	bridge *bridge
 }
 
-// New makes a door; nothing is opened yet.
+// New returns a broker that is not started yet.
 func New(d Deps, cfg Config) (*Door, error) {
-	if bad := cfg.Validate(); len(bad) > 0 {
-		return nil, errors.Join(bad...)
+	if problems := cfg.Validate(); len(problems) > 0 {
+		return nil, errors.Join(problems...)
 	}
 	if d.Clock == nil {
 		d.Clock = clock.System()
@@ -131,40 +134,41 @@ func New(d Deps, cfg Config) (*Door, error) {
 		d.Door = (*doors.Guard)(nil).Door("nats")
 	}
 
-	door := &Door{deps: d, cfg: cfg, log: d.Logger, failed: make(chan error, 1), lost: make(chan struct{}, 1), mqttSeen: make(chan struct{}, 1)}
-	door.metrics = newMetrics(d.Metrics, d.Logger)
-	door.routes.cluster, door.routes.log = d.Cluster, d.Logger
-	door.access = newAccess(d, rand.Text())
-	door.access.originOf = door.originOf
-	door.inboxes.claims = map[string]map[string]map[string]int{}
-	door.access.disconnect = func(id uint64) {
-		if srv := door.running(); srv != nil {
-			_ = srv.DisconnectClientByID(id) // fails only for one that has left
+	broker := &Door{deps: d, cfg: cfg, log: d.Logger, failed: make(chan error, 1), bridgeDown: make(chan struct{}, 1), mqttSeen: make(chan struct{}, 1)}
+	broker.metrics = newMetrics(d.Metrics, d.Logger)
+	broker.routes.cluster, broker.routes.log = d.Cluster, d.Logger
+	broker.access = newAccessControl(d, rand.Text())
+	broker.access.originOf = broker.originOf
+	broker.inboxes.claims = map[string]map[string]map[string]int{}
+	broker.access.disconnect = func(id uint64) {
+		if srv := broker.currentServer(); srv != nil {
+			_ = srv.DisconnectClientByID(id) // fails only if the client has disconnected
 		}
 	}
-	door.access.prepare = door.prepareForMQTT
-	door.ctx, door.cancel = context.WithCancel(context.Background())
-	return door, nil
+	broker.access.prepare = broker.prepareForMQTT
+	broker.ctx, broker.cancel = context.WithCancel(context.Background())
+	return broker, nil
 }
 
-// Start opens the ports. A node of a cluster does so when it knows the other nodes' doors.
+// Start opens the ports. In a cluster, that happens in the background once the other nodes' route
+// addresses are known.
 func (d *Door) Start(context.Context) (err error) {
 	if !d.deps.InProcess && d.deps.TLS.Mode("nats") != tlsdoor.Off {
 		d.tls = d.deps.TLS.Config()
 	}
 
-	if d.outside, err = d.dialOutside(); err != nil {
+	if d.external, err = d.dialOutside(); err != nil {
 		return err
 	}
 	defer func() {
 		if err != nil {
 			d.web.close()
-			d.outside.close()
+			d.external.close()
 		}
 	}()
 
 	inCluster := d.deps.Cluster != nil && !d.deps.InProcess
-	d.reserveFiles(inCluster)
+	d.reserveFDs(inCluster)
 	if inCluster {
 		if err := d.chooseRoutesPort(); err != nil {
 			return err
@@ -184,42 +188,43 @@ func (d *Door) Start(context.Context) (err error) {
 	d.wg.Go(d.keepBridge)
 	d.wg.Go(d.relayMQTT)
 	d.wg.Go(d.followDisk)
-	if d.outside != nil {
+	if d.external != nil {
 		d.wg.Go(d.followOutside)
 	}
-	if !d.access.everyone {
-		d.wg.Go(d.followRights)
+	if !d.access.allowAll {
+		d.wg.Go(d.watchPermissions)
 		d.wg.Go(d.keepOwnersFew)
 	}
 	return nil
 }
 
-// reserveFiles takes the descriptors for clients, and for callers at the port for routes.
-func (d *Door) reserveFiles(inCluster bool) {
+// reserveFDs reserves file descriptors for clients and for unauthenticated connections on the route port,
+// and sets maxConns.
+func (d *Door) reserveFDs(inCluster bool) {
 	clients := d.cfg.MaxConnections
 	if inCluster {
-		d.files = d.deps.Door.Reserve(clients + mostPlaces*filesOfPlaces)
-		d.most = min(clients, max(d.files-d.routes.makeLobbies(d.files, clients), d.files/2))
+		d.reservedFDs = d.deps.Door.Reserve(clients + mostPlaces*filesOfPlaces)
+		d.maxConns = min(clients, max(d.reservedFDs-d.routes.makeLobbies(d.reservedFDs, clients), d.reservedFDs/2))
 	} else {
-		d.files = d.deps.Door.Reserve(clients)
-		d.most = d.files
+		d.reservedFDs = d.deps.Door.Reserve(clients)
+		d.maxConns = d.reservedFDs
 	}
 
-	if d.most < clients {
-		d.log.Info("nats: lowered the connection limit to leave file descriptors for other listeners", "connections", d.most,
+	if d.maxConns < clients {
+		d.log.Info("nats: lowered the connection limit to leave file descriptors for other listeners", "connections", d.maxConns,
 			"mq.nats.max_connections", clients, "help", "raise the file descriptor limit of the process (ulimit -n, LimitNOFILE) to allow more connections")
 	}
 }
 
 // Ready returns nil while clients can connect, and reach the topics and the clients of the other nodes.
 func (d *Door) Ready(context.Context) error {
-	b := d.bridging()
+	b := d.currentBridge()
 	switch {
 	case b == nil && d.health.givenUp.Load():
 		return errs.New(errs.StorageFull, "the NATS listener cannot write its files; free some disk space")
 	case b == nil:
 		return errs.New(errs.Unavailable, "the NATS listener is not open; it waits up to %s for the other nodes", routesWait)
-	case !b.isWhole() || !b.caughtUp.Load():
+	case !b.isConnected() || !b.caughtUp.Load():
 		return errs.New(errs.Unavailable, "the NATS listener is not connected to the topics yet")
 	}
 
@@ -229,7 +234,7 @@ func (d *Door) Ready(context.Context) error {
 	return nil
 }
 
-// Failed carries the reason why the door cannot go on.
+// Failed returns a channel that receives the broker's fatal error.
 func (d *Door) Failed() <-chan error { return d.failed }
 
 func (d *Door) fail(err error) {
@@ -239,39 +244,39 @@ func (d *Door) fail(err error) {
 	}
 }
 
-// Addr is the address that is listened on, nil for none.
+// Addr returns the address of the NATS port, or nil if it is not open.
 func (d *Door) Addr() net.Addr {
-	srv := d.running()
+	srv := d.currentServer()
 	if srv == nil || d.deps.InProcess {
 		return nil
 	}
 	return srv.Addr()
 }
 
-// Dial opens a connection without a port.
+// Dial opens an in-process connection to the embedded server.
 func (d *Door) Dial(context.Context) (net.Conn, error) {
-	srv := d.running()
+	srv := d.currentServer()
 	if srv == nil {
-		return nil, errNotFormed
+		return nil, errNotStarted
 	}
 	return srv.InProcessConn()
 }
 
-var errNotFormed = errs.New(errs.Unavailable, "the NATS listener of this node is waiting for the other nodes; try again")
+var errNotStarted = errs.New(errs.Unavailable, "the NATS listener of this node is waiting for the other nodes; try again")
 
-func (d *Door) running() *server.Server {
+func (d *Door) currentServer() *server.Server {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.server
 }
 
-func (d *Door) bridging() *bridge {
+func (d *Door) currentBridge() *bridge {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.bridge
 }
 
-// Drain ends what the door does for the service. Connections last until Stop.
+// Drain detaches the broker from the service and cancels its background work. Connections stay open until Stop.
 func (d *Door) Drain(context.Context) error {
 	d.deps.Service.Attach(nil)
 	d.cancel()
@@ -288,8 +293,8 @@ func (d *Door) Stop(ctx context.Context) error {
 		d.stopServer()
 		d.routes.close()
 		d.web.close()
-		d.outside.close()
-		d.deps.Door.Return(d.files)
+		d.external.close()
+		d.deps.Door.Return(d.reservedFDs)
 	}()
 	select {
 	case <-done:
@@ -299,10 +304,10 @@ func (d *Door) Stop(ctx context.Context) error {
 	}
 }
 
-// Status tells of the door.
+// Status returns the broker's address, routes and client connections.
 func (d *Door) Status(context.Context) (*api.NATS, error) {
 	out := &api.NATS{Node: d.deps.NodeID, RoutesPort: d.routes.port, Connections: []api.NATSConnection{}}
-	srv := d.running()
+	srv := d.currentServer()
 	if srv == nil {
 		return out, nil
 	}
@@ -312,12 +317,12 @@ func (d *Door) Status(context.Context) (*api.NATS, error) {
 	out.Routes = srv.NumRoutes()
 	out.Serving = true
 
-	list, err := srv.Connz(&server.ConnzOptions{Username: true, Limit: maxShown})
+	list, err := srv.Connz(&server.ConnzOptions{Username: true, Limit: maxListedConnections})
 	if err != nil {
 		return nil, err
 	}
 	for _, c := range list.Conns {
-		if d.access.isOwn(c.AuthorizedUser) {
+		if d.access.isInternalUser(c.AuthorizedUser) {
 			continue
 		}
 		out.Connections = append(out.Connections, api.NATSConnection{
@@ -328,24 +333,24 @@ func (d *Door) Status(context.Context) (*api.NATS, error) {
 	return out, nil
 }
 
-// Disconnect ends the connections for which which is true, and counts them. Clients connect again by
-// themselves, to another node if they know one.
-func (d *Door) Disconnect(which func(c *api.NATSConnection) bool) (ended int) {
-	srv := d.running()
+// Disconnect closes the connections listed by Status for which match returns true, and returns their
+// number. Clients reconnect automatically, to another node if they know one.
+func (d *Door) Disconnect(match func(c *api.NATSConnection) bool) (closed int) {
+	srv := d.currentServer()
 	status, err := d.Status(d.ctx)
 	if srv == nil || err != nil {
 		return 0
 	}
 	for i := range status.Connections {
-		if c := &status.Connections[i]; which(c) && srv.DisconnectClientByID(c.ID) == nil {
-			ended++
+		if c := &status.Connections[i]; match(c) && srv.DisconnectClientByID(c.ID) == nil {
+			closed++
 		}
 	}
-	return ended
+	return closed
 }
 
-// maxShown is how many connections a status has at most.
-const maxShown = 1000
+// maxListedConnections limits the connections that Status returns.
+const maxListedConnections = 1000
 
-// readyWait bounds the start of the embedded server; it takes some milliseconds.
-const readyWait = 20 * time.Second
+// readyTimeout limits the start of the embedded server, which normally takes milliseconds.
+const readyTimeout = 20 * time.Second

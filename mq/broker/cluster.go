@@ -17,62 +17,63 @@ import (
 const (
 	// routesWait is how long a node waits for members that do not respond, before it serves without them.
 	routesWait = 5 * time.Second
-	// startPoll takes the place of clusterPoll until the server runs.
+	// startPoll replaces clusterPoll until the server runs.
 	startPoll = 100 * time.Millisecond
 )
 
-// mesh is what a server that has just started waits for before it is ready.
-type mesh struct {
+// meshTarget delays the readiness of a new server until it is connected to remotes other nodes or the
+// deadline has passed.
+type meshTarget struct {
 	remotes  int
 	deadline time.Time
 }
 
-// followCluster starts the server when the members are known, and keeps its routes in line
-// with them.
+// followCluster starts the server when the members are known, and updates its routes when they change.
 func (d *Door) followCluster() {
-	known := map[string]string{}  // node → address of its routes
-	var used []string             // addresses for which the server was started
-	routed := false               // it has routes to them
-	secured := false              // which have TLS
-	waiting := d.deps.Clock.Now() // since when it is a member without a server
+	known := map[string]string{}       // node ID → route address
+	var applied []string               // the addresses that the server is configured with
+	routed := false                    // the server runs with routes
+	secured := false                   // the routes use TLS
+	waitingSince := d.deps.Clock.Now() // when this node began to be a member without a server
 	for {
 		if d.deps.Cluster.WasRemoved(d.deps.NodeID) {
 			d.log.Warn("nats: closing the listener, because this node was removed from the cluster")
-			d.stopServer() // clients go to the members
+			d.stopServer() // clients reconnect to the remaining members
 			return
 		}
 		d.dropPeers()
 		addresses, missing := d.findRoutes(known)
-		if now := d.deps.Cluster.Secure() != nil; now != secured {
-			// The cluster was secured. All nodes do this in the same moment, and clients connect again.
-			secured, used, routed = now, nil, false
+		if hasTLS := d.deps.Cluster.Secure() != nil; hasTLS != secured {
+			// TLS between the nodes was enabled, which requires a restart. All nodes restart at the same
+			// time, and clients reconnect.
+			secured, applied, routed = hasTLS, nil, false
 		}
 		if d.stopToRevive() {
-			used, routed = nil, false
+			applied, routed = nil, false
 		}
 
 		now := d.deps.Clock.Now()
 		isMember := d.deps.Cluster.ID() != "" && len(addresses) > 0
-		if !isMember || d.running() != nil {
-			waiting = now
+		if !isMember || d.currentServer() != nil {
+			waitingSince = now
 		}
 
-		if isMember && (missing == 0 || d.formed() || now.Sub(waiting) >= routesWait) && !slices.Equal(addresses, used) {
+		if isMember && (missing == 0 || d.wasClustered() || now.Sub(waitingSince) >= routesWait) && !slices.Equal(addresses, applied) {
 			if !routed {
-				d.mesh.Store(&mesh{remotes: len(addresses) - 1, deadline: now.Add(routesWait)})
+				d.mesh.Store(&meshTarget{remotes: len(addresses) - 1, deadline: now.Add(routesWait)})
 			}
 			var err error
-			if routed, err = d.useRoutes(addresses, missing, routed); err != nil && !d.reviveLater(err) {
+			if routed, err = d.applyRoutes(addresses, missing, routed); err != nil && !d.reviveLater(err) {
 				if d.ctx.Err() == nil {
 					d.fail(err)
 				}
 				return
 			}
-			used = addresses
+			applied = addresses
 		}
 
 		poll := clusterPoll
-		if d.running() == nil {
+		if d.currentServer() == nil {
 			poll = startPoll
 		}
 		if !sleep.On(d.ctx, d.deps.Clock, poll) {
@@ -81,26 +82,26 @@ func (d *Door) followCluster() {
 	}
 }
 
-// useRoutes gives the server a route to each address. That is this node too: their number is
-// the size of the group that keeps JetStream's streams. It tells whether the server has routes: a
-// node that is alone has none.
-func (d *Door) useRoutes(addresses []string, missing int, routed bool) (bool, error) {
-	// A group that is made now counts the missing members too, or a minority could elect a leader.
-	if !d.formed() {
-		addresses = append(slices.Repeat([]string{d.ownRoutes()}, missing), addresses...)
+// applyRoutes configures a route to each address, and restarts the server if it had no routes. The
+// addresses include this node's, because their number determines the size of JetStream's meta group. It
+// reports whether the server now has routes; a node that has always been alone has none.
+func (d *Door) applyRoutes(addresses []string, missing int, routed bool) (bool, error) {
+	// A new meta group must count the missing members too, or a minority could elect a leader.
+	if !d.wasClustered() {
+		addresses = append(slices.Repeat([]string{d.ownRouteAddr()}, missing), addresses...)
 	}
 
 	urls := make([]*url.URL, len(addresses))
-	for i, at := range addresses {
-		urls[i] = &url.URL{Scheme: "nats", Host: at, User: url.UserPassword(routeUser, d.deps.Cluster.ID())}
+	for i, addr := range addresses {
+		urls[i] = &url.URL{Scheme: "nats", Host: addr, User: url.UserPassword(routeUser, d.deps.Cluster.ID())}
 	}
 	if routed {
-		return true, d.reroute(urls)
+		return true, d.reloadRoutes(urls)
 	}
 
-	// nats-server has no cluster of one, and can't get routes while it runs without.
+	// nats-server supports no cluster of one, and a standalone server cannot be given routes while it runs.
 	d.stopServer()
-	if len(addresses) == 1 && !d.formed() {
+	if len(addresses) == 1 && !d.wasClustered() {
 		return false, d.startServer(nil)
 	}
 	if err := d.startServer(urls); err != nil {
@@ -110,29 +111,29 @@ func (d *Door) useRoutes(addresses []string, missing int, routed bool) (bool, er
 	return true, nil
 }
 
-// formed tells whether this node was part of the doors' cluster before. Its streams then know
-// the other members, and some of those may be down now.
-func (d *Door) formed() bool {
+// wasClustered reports whether this node has been part of the NATS cluster before. If so, its JetStream
+// state already lists the other members, some of which may be down now.
+func (d *Door) wasClustered() bool {
 	_, err := os.Stat(filepath.Join(d.deps.Folder, folderCluster, "jetstream"))
 	return err == nil
 }
 
-// findRoutes gives the addresses of the members' routes as far as they are known, and how
-// many are not. It asks nobody while all are connected.
+// findRoutes returns the members' known route addresses and the number of unknown ones. It caches
+// addresses in known, and refreshes them only while a member is not connected.
 func (d *Door) findRoutes(known map[string]string) (addresses []string, missing int) {
 	members := d.deps.Cluster.Members()
-	srv := d.running()
+	srv := d.currentServer()
 	connected := srv != nil && srv.NumRemotes() >= len(members)-1
 
 	for _, m := range members {
 		if !connected || known[m.ID] == "" {
-			if at := d.askRoutes(m); at != "" {
-				known[m.ID] = at
-				d.routes.expect(d.ctx, m.ID, at)
+			if addr := d.fetchRouteAddr(m); addr != "" {
+				known[m.ID] = addr
+				d.routes.expect(d.ctx, m.ID, addr)
 			}
 		}
-		if at := known[m.ID]; at != "" {
-			addresses = append(addresses, at)
+		if addr := known[m.ID]; addr != "" {
+			addresses = append(addresses, addr)
 		} else {
 			missing++
 		}
@@ -141,9 +142,9 @@ func (d *Door) findRoutes(known map[string]string) (addresses []string, missing 
 	return addresses, missing
 }
 
-// askRoutes gives the address of a member's routes, "" if it does not say: the host at which
-// the nodes reach it anyway, and the port that it tells.
-func (d *Door) askRoutes(m peerapi.Member) string {
+// fetchRouteAddr returns a member's route address: the host of its cluster address and the port that it
+// reports. It returns "" if the member reports none.
+func (d *Door) fetchRouteAddr(m peerapi.Member) string {
 	host, _, err := net.SplitHostPort(m.Address)
 	if err != nil {
 		return ""
@@ -152,7 +153,7 @@ func (d *Door) askRoutes(m peerapi.Member) string {
 		return net.JoinHostPort(host, itoa(d.routes.port))
 	}
 
-	ctx, cancel := context.WithTimeout(d.ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(d.ctx, peerTimeout)
 	defer cancel()
 	status, err := d.deps.Cluster.Ask(ctx, m.ID)
 	if err != nil || status.RoutesPort == 0 {
@@ -161,25 +162,25 @@ func (d *Door) askRoutes(m peerapi.Member) string {
 	return net.JoinHostPort(host, itoa(status.RoutesPort))
 }
 
-// ownRoutes is the address of this node's routes, which the servers tell each other.
-func (d *Door) ownRoutes() string {
+// ownRouteAddr returns the route address that this node advertises.
+func (d *Door) ownRouteAddr() string {
 	for _, m := range d.deps.Cluster.Members() {
 		if m.ID == d.deps.NodeID {
-			return d.askRoutes(m)
+			return d.fetchRouteAddr(m)
 		}
 	}
 	return ""
 }
 
-const askTimeout = 2 * time.Second
+const peerTimeout = 2 * time.Second
 
-// reroute gives the running server other routes. Its connections stay.
-func (d *Door) reroute(urls []*url.URL) error {
+// reloadRoutes changes the routes of the running server without a restart.
+func (d *Door) reloadRoutes(urls []*url.URL) error {
 	o, err := d.options(urls)
 	if err != nil {
 		return err
 	}
-	if err := d.running().ReloadOptions(o); err != nil {
+	if err := d.currentServer().ReloadOptions(o); err != nil {
 		return errs.New(errs.Internal, "the embedded NATS server rejected the new routes: %v", err).Wrap(err)
 	}
 	return nil

@@ -26,7 +26,7 @@ type Routes struct {
 	Listen string `koanf:"listen" doc:"Address (host:port) for NATS routes from the other nodes. They connect to the host in cluster.advertise."`
 }
 
-// Port is the section of a further protocol.
+// Port is the section [mq.mqtt].
 type Port struct {
 	Listen string `koanf:"listen" doc:"Address (host:port) of the MQTT listener. Empty disables it. Requires mq.nats.listen."`
 }
@@ -37,7 +37,7 @@ type WebSocket struct {
 	Origins []string `koanf:"origins" doc:"Allowed browser origins, such as https://shop.example.com. If empty, the origin must match the host and port of the connection, as it does behind a shared proxy."`
 }
 
-// DefaultConfig gives the values that are used where nothing is set.
+// DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{
 		Listen: "127.0.0.1:4222", MaxConnections: 10_000, StreamBytes: 10 << 30, MemoryBytes: 64 << 20, DrainTimeout: 5 * time.Second,
@@ -45,36 +45,36 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate gives every mistake, each with the path of the field relative to the section.
+// Validate returns an error for each invalid setting. Field paths are relative to the section.
 func (c Config) Validate() []error {
-	var bad errs.Limits
-	bad.Want(c.Listen == "" || isAddress(c.Listen), "listen", c.Listen, "host:port, such as 127.0.0.1:4222, or empty to disable the listener")
-	bad.Want(isAddress(c.Routes.Listen), "routes.listen", c.Routes.Listen, "host:port, such as 127.0.0.1:9312")
-	bad.Want(c.URL == "" || isURLs(c.URL), "url", withoutPasswords(c.URL), "comma-separated URLs such as nats://10.0.0.7:4222, or empty for the embedded server")
-	bad.Want(c.Credentials == "" || c.URL != "", "credentials", c.Credentials, "empty, unless url names an external cluster")
-	bad.Number("max_connections", int64(c.MaxConnections), 10, 1_000_000, "")
-	bad.Number("stream_bytes", c.StreamBytes, 1<<20, 1<<50, "")
-	bad.Number("memory_bytes", c.MemoryBytes, 1<<20, 1<<40, "")
-	bad.Want(c.SyncInterval == 0 || c.SyncInterval >= 10*time.Millisecond && c.SyncInterval <= time.Hour, "sync_interval", c.SyncInterval, "0, or 10ms to 1h")
-	bad.Time("drain_timeout", c.DrainTimeout, 0, time.Minute)
-	return bad
+	var problems errs.Limits
+	problems.Want(c.Listen == "" || isAddress(c.Listen), "listen", c.Listen, "host:port, such as 127.0.0.1:4222, or empty to disable the listener")
+	problems.Want(isAddress(c.Routes.Listen), "routes.listen", c.Routes.Listen, "host:port, such as 127.0.0.1:9312")
+	problems.Want(c.URL == "" || isURLs(c.URL), "url", withoutPasswords(c.URL), "comma-separated URLs such as nats://10.0.0.7:4222, or empty for the embedded server")
+	problems.Want(c.Credentials == "" || c.URL != "", "credentials", c.Credentials, "empty, unless url names an external cluster")
+	problems.Number("max_connections", int64(c.MaxConnections), 10, 1_000_000, "")
+	problems.Number("stream_bytes", c.StreamBytes, 1<<20, 1<<50, "")
+	problems.Number("memory_bytes", c.MemoryBytes, 1<<20, 1<<40, "")
+	problems.Want(c.SyncInterval == 0 || c.SyncInterval >= 10*time.Millisecond && c.SyncInterval <= time.Hour, "sync_interval", c.SyncInterval, "0, or 10ms to 1h")
+	problems.Time("drain_timeout", c.DrainTimeout, 0, time.Minute)
+	return problems
 }
 
-// Validate gives every mistake.
+// Validate returns an error for each invalid setting.
 func (p Port) Validate() []error {
-	var bad errs.Limits
-	bad.Want(p.Listen == "" || isAddress(p.Listen), "listen", p.Listen, "host:port, or empty to disable the listener")
-	return bad
+	var problems errs.Limits
+	problems.Want(p.Listen == "" || isAddress(p.Listen), "listen", p.Listen, "host:port, or empty to disable the listener")
+	return problems
 }
 
-// Validate gives every mistake.
+// Validate returns an error for each invalid setting.
 func (w WebSocket) Validate() []error {
-	bad := errs.Limits(Port{w.Listen}.Validate())
+	problems := errs.Limits(Port{w.Listen}.Validate())
 	for _, origin := range w.Origins {
 		u, err := url.ParseRequestURI(origin)
-		bad.Want(err == nil && u.Host != "" && (u.Scheme == "http" || u.Scheme == "https"), "origins", origin, "http:// or https:// and a host, such as https://shop.example.com")
+		problems.Want(err == nil && u.Host != "" && (u.Scheme == "http" || u.Scheme == "https"), "origins", origin, "http:// or https:// and a host, such as https://shop.example.com")
 	}
-	return bad
+	return problems
 }
 
 func isAddress(addr string) bool {

@@ -15,36 +15,36 @@ import (
 	"nekoq/services/operation"
 )
 
-// What a pull ends with, as JetStream says it. Client libraries look for these words.
+// JetStream's status lines for pull requests. Client libraries match their text.
 const (
-	statusNoMessages = "404 No Messages"
-	statusTimeout    = "408 Request Timeout"
-	statusTooLarge   = "409 Message Size Exceeds MaxBytes"
-	statusCompleted  = "409 Batch Completed"
-	statusDeleted    = "409 Consumer Deleted"
-	statusStopping   = "409 Server Shutdown"
-	statusTooMany    = "409 Exceeded MaxWaiting"
-	statusHeartbeat  = "100 Idle Heartbeat"
-	statusNobody     = "503"
+	statusNoMessages   = "404 No Messages"
+	statusTimeout      = "408 Request Timeout"
+	statusTooLarge     = "409 Message Size Exceeds MaxBytes"
+	statusCompleted    = "409 Batch Completed"
+	statusDeleted      = "409 Consumer Deleted"
+	statusStopping     = "409 Server Shutdown"
+	statusTooMany      = "409 Exceeded MaxWaiting"
+	statusHeartbeat    = "100 Idle Heartbeat"
+	statusNoResponders = "503"
 )
 
 const (
-	// interestPoll is how often a waiting pull looks whether its reader is still there.
+	// interestPoll is how often a waiting pull checks that its inbox still has a subscriber.
 	interestPoll = 5 * time.Second
 	minHeartbeat = 10 * time.Millisecond
-	// maxTake bounds one command; a pull may want more.
+	// maxTake limits the messages taken by one command. A larger pull needs several commands.
 	maxTake = 500
 )
 
-// serve gives a reader messages until it has as many as it wants or its time is over. It returns the
-// status that ends the pull, "" for none.
-func (b *bridge) serve(p *pull) (status string) {
+// servePull delivers messages until the pull is satisfied or expires. It returns the final status for the
+// client, or "" if none is to be sent.
+func (b *bridge) servePull(p *pull) (status string) {
 	c, err := b.api.ConfirmConsumer(b.ctx, p.stream, p.consumer)
 	switch {
 	case err != nil:
 		return b.statusOf(err)
 	case c == nil:
-		return statusNobody
+		return statusNoResponders
 	}
 	if status := c.Check(&p.Pull); status != "" {
 		return status
@@ -56,24 +56,24 @@ func (b *bridge) serve(p *pull) (status string) {
 		if err != nil {
 			return b.statusOf(err)
 		}
-		if !b.hasReader(p.inbox) {
-			b.giveBack(c.Queue, taken.Messages)
+		if !b.hasSubscriber(p.inbox) {
+			b.requeue(c.Queue, taken.Messages)
 			return ""
 		}
-		if now := b.api.FindConsumer(p.stream, p.consumer); now == nil || now.Number != c.Number {
-			b.giveBack(c.Queue, taken.Messages)
+		if current := b.api.FindConsumer(p.stream, p.consumer); current == nil || current.Number != c.Number {
+			b.requeue(c.Queue, taken.Messages)
 			return statusDeleted
 		}
 
-		got := b.deliver(p, c, taken.Messages)
+		sent := b.deliver(p, c, taken.Messages)
 		switch {
-		case got < len(taken.Messages):
+		case sent < len(taken.Messages):
 			return statusTooLarge
 		case p.Batch == 0 && p.MaxBytes > 0:
 			return statusCompleted
 		case p.Batch == 0 || limitsBytes && p.MaxBytes == 0:
 			return ""
-		case got > 0:
+		case sent > 0:
 		case p.isImmediate():
 			return statusNoMessages
 		case p.Expires != 0 && !time.Now().Before(p.until):
@@ -84,11 +84,11 @@ func (b *bridge) serve(p *pull) (status string) {
 	}
 }
 
-// isImmediate reports whether the pull only takes what is there. With no_wait and expires it waits for
-// its first message.
+// isImmediate reports whether the pull must not wait for messages. A pull with both no_wait and expires
+// waits only for its first message.
 func (p *pull) isImmediate() bool { return p.NoWait && (p.Expires == 0 || p.delivered) }
 
-// nextWait returns how long the pull may wait for messages before it has something else to do.
+// nextWait returns how long the pull may block before its next heartbeat, its next subscriber check or its expiry.
 func (p *pull) nextWait() time.Duration {
 	if p.isImmediate() {
 		return 0
@@ -103,39 +103,42 @@ func (p *pull) nextWait() time.Duration {
 	return wait
 }
 
-// hasReader tells whether somebody listens at an inbox, on any node.
-func (b *bridge) hasReader(inbox string) bool { return b.server.GlobalAccount().Interest(inbox) > 0 }
+// hasSubscriber reports whether an inbox has a subscriber on any node.
+func (b *bridge) hasSubscriber(inbox string) bool {
+	return b.server.GlobalAccount().Interest(inbox) > 0
+}
 
-// awaitReader waits briefly for a subscription: a pull from another node can arrive before it.
-func (b *bridge) awaitReader(inbox string) bool {
+// awaitSubscriber waits briefly for a subscription to inbox, because a pull from another node can arrive
+// before its subscription.
+func (b *bridge) awaitSubscriber(inbox string) bool {
 	const attempts, pause = 200, 10 * time.Millisecond
 	for range attempts {
 		if !sleep.For(b.ctx, pause) {
 			return false
 		}
-		if b.hasReader(inbox) {
+		if b.hasSubscriber(inbox) {
 			return true
 		}
 	}
 	return false
 }
 
-// giveBack returns messages that have not been begun.
-func (b *bridge) giveBack(queue string, messages []api.Message) {
+// requeue returns undelivered messages to their queue.
+func (b *bridge) requeue(queue string, messages []api.Message) {
 	if len(messages) == 0 {
 		return
 	}
-	r := &api.SettleRequest{Queue: queue, Action: api.Return}
+	req := &api.SettleRequest{Queue: queue, Action: api.Return}
 	for i := range messages {
-		r.Receipts = append(r.Receipts, messages[i].Receipt)
+		req.Receipts = append(req.Receipts, messages[i].Receipt)
 	}
-	if _, err := b.service.Settle(b.ctx, r); err != nil {
-		b.door.log.Debug("nats: failed to return the messages of a disconnected consumer; they will be redelivered after ack_wait", "queue", queue, "messages", len(messages), "error", err)
+	if _, err := b.service.Settle(b.ctx, req); err != nil {
+		b.broker.log.Debug("nats: failed to return the messages of a disconnected consumer; they will be redelivered after ack_wait", "queue", queue, "messages", len(messages), "error", err)
 	}
 }
 
-// deliver sends messages to a reader, and takes them off what its pull wants. It returns those for which
-// max_bytes has no room to the queue.
+// deliver sends messages to the pull's inbox and deducts them from its remaining batch and bytes. It
+// requeues the messages that exceed max_bytes.
 func (b *bridge) deliver(p *pull, c *jsapi.Consumer, messages []api.Message) (sent int) {
 	if len(messages) == 0 {
 		return 0
@@ -160,7 +163,7 @@ func (b *bridge) deliver(p *pull, c *jsapi.Consumer, messages []api.Message) (se
 		d.headers = encodeHeaders(m)
 
 		if size := len(d.subject) + len(d.ack) + len(d.headers) + len(d.data); limitsBytes && size > p.MaxBytes {
-			b.giveBack(c.Queue, messages[i:])
+			b.requeue(c.Queue, messages[i:])
 			break
 		} else if limitsBytes {
 			p.MaxBytes -= size
@@ -173,9 +176,9 @@ func (b *bridge) deliver(p *pull, c *jsapi.Consumer, messages []api.Message) (se
 	return len(out)
 }
 
-// endPull tells a reader how its pull ended, and what it did not get.
+// endPull sends the final status of a pull, with the number of requested messages and bytes that were not delivered.
 func (b *bridge) endPull(p *pull, status string) {
-	if status != statusNobody {
+	if status != statusNoResponders {
 		status += "\r\n" + server.JSPullRequestPendingMsgs + ": " + strconv.Itoa(p.Batch) + "\r\n" + server.JSPullRequestPendingBytes + ": " + strconv.Itoa(p.MaxBytes)
 	}
 	b.sendStatus(p.inbox, status)
@@ -185,12 +188,13 @@ func (b *bridge) sendStatus(inbox, status string) {
 	b.send(delivery{inbox: inbox, headers: []byte("NATS/1.0 " + status + "\r\n\r\n")})
 }
 
-func (b *bridge) send(all ...delivery) {
-	if err := b.leaf.send(all...); err != nil && b.ctx.Err() == nil {
-		b.door.fail(errs.New(errs.Internal, "the NATS listener lost its connection to the embedded server: %v", err).Wrap(err))
+func (b *bridge) send(deliveries ...delivery) {
+	if err := b.leaf.send(deliveries...); err != nil && b.ctx.Err() == nil {
+		b.broker.fail(errs.New(errs.Internal, "the NATS listener lost its connection to the embedded server: %v", err).Wrap(err))
 	}
 }
 
+// statusOf converts an error into the final status of a pull.
 func (b *bridge) statusOf(err error) string {
 	switch {
 	case b.ctx.Err() != nil || errs.Has(err, errs.ShuttingDown):

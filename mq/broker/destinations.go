@@ -21,12 +21,12 @@ var callsWithDestinations = []string{
 	"CONSUMER.CREATE.", "CONSUMER.DURABLE.CREATE.", "STREAM.CREATE.", "STREAM.UPDATE.", "STREAM.RESTORE.", "STREAM.SNAPSHOT.",
 }
 
-func namesDestinations(subject []byte) bool {
+func isCallWithDestinations(subject []byte) bool {
 	call, isCall := bytes.CutPrefix(subject, []byte(server.JSApiPrefix+"."))
 	return isCall && slices.ContainsFunc(callsWithDestinations, func(prefix string) bool { return bytes.HasPrefix(call, []byte(prefix)) })
 }
 
-// destinations are the fields of those requests that hold subjects.
+// destinations holds the subject fields of the requests in callsWithDestinations.
 type destinations struct {
 	DeliverSubject string                 `json:"deliver_subject"`
 	Subjects       []string               `json:"subjects"`
@@ -35,7 +35,7 @@ type destinations struct {
 	Sources        []*server.StreamSource `json:"sources"`
 }
 
-// checkRequest rejects a request that would have the server use a subject that the client may not.
+// checkRequest rejects a request that would make the server use a subject that is denied to the client.
 func (f *filter) checkRequest(body []byte) error {
 	if len(bytes.TrimSpace(body)) == 0 {
 		return nil
@@ -58,14 +58,14 @@ func (f *filter) checkRequest(body []byte) error {
 func (f *filter) checkDestinations(d *destinations) error {
 	g := f.grant.Load()
 	if d.DeliverSubject != "" && !f.maySendTo(d.DeliverSubject) {
-		return mayNotPublish(g, "deliver_subject", d.DeliverSubject)
+		return errPublishDenied(g, "deliver_subject", d.DeliverSubject)
 	}
 	if d.RePublish != nil && !g.mayPublish(patternOfMapping(d.RePublish.Destination)) {
-		return mayNotPublish(g, "republish.dest", d.RePublish.Destination)
+		return errPublishDenied(g, "republish.dest", d.RePublish.Destination)
 	}
 	for _, subject := range d.Subjects {
 		if !g.mayCapture(subject) {
-			return mayNotCapture(g, "subjects", subject)
+			return errCaptureDenied(g, "subjects", subject)
 		}
 	}
 
@@ -81,15 +81,15 @@ func (f *filter) checkDestinations(d *destinations) error {
 
 func checkSource(g *grant, source *server.StreamSource) error {
 	if c := source.Consumer; c != nil && c.DeliverSubject != "" && !g.mayCapture(c.DeliverSubject) {
-		return mayNotCapture(g, "consumer.deliver_subject", c.DeliverSubject)
+		return errCaptureDenied(g, "consumer.deliver_subject", c.DeliverSubject)
 	}
 
 	switch e := source.External; {
 	case e == nil:
 	case e.ApiPrefix != "" && !g.mayPublish(e.ApiPrefix+".CONSUMER.>"):
-		return mayNotPublish(g, "external.api", e.ApiPrefix)
+		return errPublishDenied(g, "external.api", e.ApiPrefix)
 	case e.DeliverPrefix != "" && !g.mayPublish(e.DeliverPrefix+".>"):
-		return mayNotPublish(g, "external.deliver", e.DeliverPrefix)
+		return errPublishDenied(g, "external.deliver", e.DeliverPrefix)
 	}
 	return nil
 }
@@ -106,10 +106,10 @@ func patternOfMapping(destination string) string {
 	return strings.Join(tokens, ".")
 }
 
-func mayNotPublish(g *grant, field, subject string) error {
+func errPublishDenied(g *grant, field, subject string) error {
 	return fmt.Errorf("%s: %s may not publish to %.200q; use an inbox, or a subject that you may write", field, g.user, subject)
 }
 
-func mayNotCapture(g *grant, field, subject string) error {
+func errCaptureDenied(g *grant, field, subject string) error {
 	return fmt.Errorf("%s: a stream of %s may not store %.200q; use subjects that you may read and that match no inbox", field, g.user, subject)
 }

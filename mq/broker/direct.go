@@ -16,9 +16,9 @@ import (
 
 // Send implements mq.Network.
 func (d *Door) Send(root string, m *api.NewMessage) error {
-	b := d.bridging()
+	b := d.currentBridge()
 	if b == nil {
-		return errNotFormed
+		return errNotStarted
 	}
 	return sendError(b.conn.PublishMsg(d.encodeForTopic(root, m)))
 }
@@ -30,6 +30,7 @@ func sendError(err error) error {
 	return errs.New(errs.Unavailable, "the NATS listener of this node did not accept the message: %v; try another node", err).Wrap(err)
 }
 
+// natsMessage converts m into a NATS message with the subject root, or root.key if m has a key.
 func natsMessage(root string, m *api.NewMessage) *nats.Msg {
 	out := &nats.Msg{Subject: root, Reply: m.ReplyTo, Data: m.Bytes()}
 	if m.Key != "" {
@@ -48,39 +49,39 @@ func natsMessage(root string, m *api.NewMessage) *nats.Msg {
 }
 
 // Listen implements mq.Network.
-func (d *Door) Listen(subject, group string, handle func(*api.Message)) (end func(), err error) {
-	b := d.bridging()
+func (d *Door) Listen(subject, group string, handle func(*api.Message)) (unsubscribe func(), err error) {
+	b := d.currentBridge()
 	if b == nil {
-		return nil, errNotFormed
+		return nil, errNotStarted
 	}
 	if isInbox(subject) {
 		return nil, errs.Invalid("subject", subject, "a subject that is not an inbox")
 	}
 	sub, err := b.conn.QueueSubscribe(subject, group, func(m *nats.Msg) {
 		topic, key := cutTopic(m.Subject)
-		headers, content := decodeOfTopic(m.Header, m.Data)
+		headers, content := decodeFromTopic(m.Header, m.Data)
 		handle(&api.Message{Topic: topic, Key: key, UniqueID: m.Header.Get(headerID), Headers: headers, ReplyTo: m.Reply, Content: content})
 	})
 	if err != nil {
 		return nil, err
 	}
-	return func() { _ = sub.Unsubscribe() }, b.conn.Flush() // Unsubscribe fails only where the connection is gone
+	return func() { _ = sub.Unsubscribe() }, b.conn.Flush() // Unsubscribe fails only if the connection is closed
 }
 
 // Request implements mq.Network.
-func (d *Door) Request(ctx context.Context, root string, m *api.NewMessage, most int) ([]api.Answer, error) {
-	b := d.bridging()
+func (d *Door) Request(ctx context.Context, root string, m *api.NewMessage, maxReplies int) ([]api.Answer, error) {
+	b := d.currentBridge()
 	if b == nil {
-		return nil, errNotFormed
+		return nil, errNotStarted
 	}
 	request := natsMessage(root, m)
-	var answers []api.Answer
-	if most == 1 {
-		got, err := b.conn.RequestMsgWithContext(ctx, request)
+	var replies []api.Answer
+	if maxReplies == 1 {
+		reply, err := b.conn.RequestMsgWithContext(ctx, request)
 		if err != nil {
 			return nil, requestError(request.Subject, err)
 		}
-		return append(answers, answerOf(got)), nil
+		return append(replies, decodeReply(reply)), nil
 	}
 
 	request.Reply = b.conn.NewInbox()
@@ -88,52 +89,56 @@ func (d *Door) Request(ctx context.Context, root string, m *api.NewMessage, most
 	if err != nil {
 		return nil, sendError(err)
 	}
-	defer func() { _ = sub.Unsubscribe() }() // fails only where the connection is gone
+	defer func() { _ = sub.Unsubscribe() }() // fails only if the connection is closed
 	if err := b.conn.PublishMsg(request); err != nil {
 		return nil, sendError(err)
 	}
-	all, size := everybody{nodes: b.server.NumRemotes() + 1}, 0
-	for most == mq.Everybody && !all.have(len(answers)) || len(answers) < most {
-		got, err := sub.NextMsgWithContext(ctx)
-		if err != nil && len(answers) > 0 && errors.Is(err, context.DeadlineExceeded) {
+	tracker, size := replyTracker{pendingNodes: b.server.NumRemotes() + 1}, 0
+	for maxReplies == mq.Everybody && !tracker.isComplete(len(replies)) || len(replies) < maxReplies {
+		reply, err := sub.NextMsgWithContext(ctx)
+		if err != nil && len(replies) > 0 && errors.Is(err, context.DeadlineExceeded) {
 			break
 		}
 		if err != nil {
 			return nil, requestError(request.Subject, err)
 		}
-		if size += got.Size(); size > operation.MaxResponseBytes {
+		if size += reply.Size(); size > operation.MaxResponseBytes {
 			return nil, operation.ResponseTooLarge(operation.MaxResponseBytes, "the request was delivered; ask for fewer replies")
 		}
-		if err := memory.Reserve(ctx, got.Size()); err != nil {
+		if err := memory.Reserve(ctx, reply.Size()); err != nil {
 			return nil, errs.New(errs.OutcomeUnknown, "the request was delivered, but there is not enough memory for its replies").Wrap(err)
 		}
-		if !all.told(got) {
-			answers = append(answers, answerOf(got))
+		if !tracker.recordCount(reply) {
+			replies = append(replies, decodeReply(reply))
 		}
 	}
-	if len(answers) == 0 {
+	if len(replies) == 0 {
 		return nil, requestError(request.Subject, nats.ErrNoResponders)
 	}
-	return answers, nil
+	return replies, nil
 }
 
-// everybody counts the members that were asked. Each node tells of its own.
-type everybody struct{ nodes, members int }
+// replyTracker determines how many replies to expect for a request to all members (mq.Everybody). Each
+// node reports how many of its own members received the request.
+type replyTracker struct{ pendingNodes, members int }
 
-func (e *everybody) told(m *nats.Msg) bool {
+// recordCount records m if it is a node's member count, and reports whether it was.
+func (t *replyTracker) recordCount(m *nats.Msg) bool {
 	n, err := strconv.Atoi(m.Header.Get(mq.AskedHeader))
 	if err != nil {
 		return false
 	}
-	e.nodes--
-	e.members += n
+	t.pendingNodes--
+	t.members += n
 	return true
 }
 
-// have tells whether all have answered.
-func (e *everybody) have(answers int) bool { return e.nodes <= 0 && answers >= e.members }
+// isComplete reports whether every node has sent its count and every member has replied.
+func (t *replyTracker) isComplete(replies int) bool {
+	return t.pendingNodes <= 0 && replies >= t.members
+}
 
-func answerOf(m *nats.Msg) api.Answer {
+func decodeReply(m *nats.Msg) api.Answer {
 	return api.Answer{Headers: headersOf(m.Header), Content: api.ContentOf(m.Data)}
 }
 

@@ -11,14 +11,15 @@ import (
 	"nekoq/mq/cloudevents"
 )
 
-// MQTT 3.1.1 has no headers, and its subscribers get the same bytes as those of NATS. So a node with
-// a port for MQTT sends CloudEvents in the JSON format, and turns them back for its other doors.
+// MQTT 3.1.1 has no headers, and its subscribers get the same payload as NATS subscribers. A node with an
+// MQTT port therefore sends CloudEvents in the structured JSON format, and converts them back for its
+// other listeners.
 
-// headerEvent marks such a message. Its value is the subject, so that it counts no more when a client
-// passes the message on to another one.
+// headerEvent marks a message that was converted to that format. Its value is the subject, so that the
+// mark no longer matches if a client republishes the message on another subject.
 const headerEvent = "Nekoq-Event"
 
-// encodeForTopic is natsMessage for what subscribers of a topic get.
+// encodeForTopic converts m into the NATS message that the subscribers of a topic receive.
 func (d *Door) encodeForTopic(topic string, m *api.NewMessage) *nats.Msg {
 	bound := *m
 	bound.Headers = cloudevents.ToNATS(m.Headers, &m.Content)
@@ -38,8 +39,8 @@ func (d *Door) encodeForTopic(topic string, m *api.NewMessage) *nats.Msg {
 	return out
 }
 
-// decodeOfTopic gives headers and content as they were before encodeForTopic.
-func decodeOfTopic(header nats.Header, data []byte) (api.Headers, api.Content) {
+// decodeFromTopic reverses encodeForTopic, and returns the original headers and content.
+func decodeFromTopic(header nats.Header, data []byte) (api.Headers, api.Content) {
 	headers := headersWithTypes(header)
 	if header.Get(headerEvent) == "" {
 		return headers, api.ContentOf(data)
@@ -53,7 +54,7 @@ func decodeOfTopic(header nats.Header, data []byte) (api.Headers, api.Content) {
 	return append(events[0].Headers, others...), api.ContentOf(events[0].Data)
 }
 
-// headersWithTypes is headersOf, and keeps the types of an event's attributes and data.
+// headersWithTypes is like headersOf, but keeps the header with the types of an event's attributes and data.
 func headersWithTypes(header nats.Header) api.Headers {
 	headers := headersOf(header)
 	if types := header.Get(cloudevents.TypesHeader); types != "" && cloudevents.IsEvent(headers) {
@@ -64,17 +65,20 @@ func headersWithTypes(header nats.Header) api.Headers {
 
 // ShowEvent implements mq.Network.
 func (d *Door) ShowEvent(topic string, m *api.NewMessage) {
-	b := d.bridging()
+	b := d.currentBridge()
 	if b == nil || d.deps.MQTT.Listen == "" {
 		return
 	}
 
 	out := d.encodeForTopic(topic, m)
 	out.Reply = ""
-	if isShownEvent(out) && b.topicOf(out.Subject) == topic {
+	if isStoredEventCopy(out) && b.topicOf(out.Subject) == topic {
 		_ = b.conn.PublishMsg(out) // subscribers get it at most once
 	}
 }
 
-// isShownEvent tells the copy of an event that its topic has stored already.
-func isShownEvent(m *nats.Msg) bool { return m.Reply == "" && m.Header.Get(headerEvent) == m.Subject }
+// isStoredEventCopy reports whether m is the copy that ShowEvent sends to subscribers after the topic has
+// stored the event.
+func isStoredEventCopy(m *nats.Msg) bool {
+	return m.Reply == "" && m.Header.Get(headerEvent) == m.Subject
+}

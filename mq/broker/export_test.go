@@ -10,27 +10,27 @@ import (
 )
 
 // SweepOwners deletes the owners of MQTT client ids that would count no more at that time.
-func (d *Door) SweepOwners(at time.Time) error { return d.bridging().sweepOwners(at) }
+func (d *Door) SweepOwners(at time.Time) error { return d.currentBridge().sweepOwners(at) }
 
 // Subscriptions is how many the door's own connection has.
-func (d *Door) Subscriptions() int { return d.bridging().conn.NumSubscriptions() }
+func (d *Door) Subscriptions() int { return d.currentBridge().conn.NumSubscriptions() }
 
 // SetLeading has the door take in what clients send as the door of a leader does, or of another
 // node, until the leadership changes.
-func (d *Door) SetLeading(leads bool) { d.bridging().setLeading(leads) }
+func (d *Door) SetLeading(leads bool) { d.currentBridge().setLeading(leads) }
 
 // CatchUp returns when the embedded server has this node's subscriptions for its topics.
 func (d *Door) CatchUp() error {
-	d.bridging().catchUp()
-	return d.bridging().conn.FlushTimeout(wait.Timeout)
+	d.currentBridge().catchUp()
+	return d.currentBridge().conn.FlushTimeout(wait.Timeout)
 }
 
 // ReconnectOutside has the connection to the outside cluster begin anew.
-func (d *Door) ReconnectOutside() { _ = d.outside.conn.ForceReconnect() }
+func (d *Door) ReconnectOutside() { _ = d.external.conn.ForceReconnect() }
 
 // Peers is how many nodes the group that keeps JetStream's streams has, 0 where another node leads it.
 func (d *Door) Peers() int {
-	srv := d.running()
+	srv := d.currentServer()
 	if srv == nil || !srv.JetStreamIsLeader() {
 		return 0
 	}
@@ -49,15 +49,15 @@ func (d *Door) ClaimedInboxes() int {
 }
 
 // InboxPeers is how many nodes this one would ask about an inbox, itself included.
-func (d *Door) InboxPeers() int { return d.running().SystemAccount().Interest(conflictSubject) }
+func (d *Door) InboxPeers() int { return d.currentServer().SystemAccount().Interest(conflictSubject) }
 
 // HasInterest reports whether this node knows of a subscription to a subject.
 func (d *Door) HasInterest(subject string) bool {
-	return d.running().GlobalAccount().SubscriptionInterest(subject)
+	return d.currentServer().GlobalAccount().SubscriptionInterest(subject)
 }
 
 func (d *Door) buffer(subject string) *nats.Subscription {
-	b := d.bridging()
+	b := d.currentBridge()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.subjects[subject]
@@ -72,11 +72,11 @@ func (d *Door) LimitBuffer(subject string, messages int) error {
 }
 
 // FlushBridge returns when the server knows the bridge's subscriptions.
-func (d *Door) FlushBridge() error { return d.bridging().conn.FlushTimeout(wait.Timeout) }
+func (d *Door) FlushBridge() error { return d.currentBridge().conn.FlushTimeout(wait.Timeout) }
 
 // StallTopic stores nothing that is published to an idle topic until resume is called.
 func (d *Door) StallTopic(topic string) (resume func()) {
-	b := d.bridging()
+	b := d.currentBridge()
 	b.mu.Lock()
 	l := b.topics[topic]
 	b.mu.Unlock()
@@ -94,7 +94,7 @@ func (d *Door) StallTopic(topic string) (resume func()) {
 
 // Follows reports whether this node has subscribed for a topic.
 func (d *Door) Follows(topic string) bool {
-	b := d.bridging()
+	b := d.currentBridge()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.topics[topic] != nil
@@ -102,7 +102,7 @@ func (d *Door) Follows(topic string) bool {
 
 // AskToFollow asks a node what a follower asks the leader after it has set a topic.
 func (d *Door) AskToFollow(node, topic string, revision uint64) error {
-	return d.bridging().askToFollow(d.ctx, node, followRequest{topic, revision})
+	return d.currentBridge().askToFollow(d.ctx, node, followRequest{topic, revision})
 }
 
 // MayPublish reports whether a connected client of the user may publish to a subject.

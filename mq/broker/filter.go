@@ -15,18 +15,18 @@ import (
 	"nekoq/services/memory"
 )
 
-// filter reads the NATS protocol that a client sends, and enforces what nats-server's permissions
-// cannot express: inboxes are private, and a client may name as the destination of a response only
-// a subject that it could publish to.
+// filter reads the NATS protocol that a client sends, and enforces what nats-server's permissions cannot
+// express: inboxes are private, and a client may direct a response only to a subject that it could
+// publish to.
 //
-// It never writes to the client. It replaces a forbidden operation with one that the server rejects
-// in its usual words. While authentication is off, it reads nothing after CONNECT.
+// The filter never writes to the client. It replaces a forbidden operation with one that the server
+// rejects with its usual error. While authentication is off, it parses nothing after CONNECT.
 type filter struct {
 	source     io.Reader
 	inboxes    *inboxSet
 	maxPayload int
 	checkHeap  func() error
-	holdBack   func(input []byte, closed <-chan struct{})
+	throttle   func(input []byte, closed <-chan struct{})
 
 	grant    atomic.Pointer[grant] // nil passes everything
 	admitted chan struct{}         // closed when CONNECT was accepted
@@ -34,11 +34,11 @@ type filter struct {
 	closing  sync.Once
 	forget   atomic.Pointer[func()] // drops our references to the client, and so to its buffers
 
-	// Of the goroutine that reads.
-	state   filterState
-	in, out bytes.Buffer
-	payload int   // bytes of the current message that are still to be passed on
-	err     error // returned once out is drained
+	// Only the reading goroutine uses the remaining fields.
+	state       filterState
+	in, out     bytes.Buffer
+	payloadLeft int   // bytes of the current message that are still to be passed on
+	err         error // returned once out is drained
 }
 
 type filterState int
@@ -50,7 +50,7 @@ const (
 	passing
 )
 
-// What nats-server rejects whatever the permissions are.
+// A queue group, a reply prefix and an operation that nats-server rejects regardless of permissions.
 const (
 	rejectedGroup       = "_sys_"
 	rejectedReplyPrefix = "_R_."
@@ -62,7 +62,7 @@ const maxLineBytes = 8 << 10
 
 func (d *Door) newFilter(source io.Reader) *filter {
 	return &filter{
-		source: source, inboxes: d.newInboxSet(), maxPayload: int(d.deps.MaxPayload + maxHeaderBytes), checkHeap: d.checkHeap, holdBack: d.holdBack,
+		source: source, inboxes: d.newInboxSet(), maxPayload: int(d.deps.MaxPayload + maxHeaderBytes), checkHeap: d.checkHeap, throttle: d.throttleInput,
 		admitted: make(chan struct{}), closed: make(chan struct{}),
 	}
 }
@@ -92,7 +92,7 @@ func (f *filter) close() {
 	})
 }
 
-// Read returns what the server may see. An error of the source does not end the filter.
+// Read returns the filtered input. It may be called again after an error from the source.
 func (f *filter) Read(p []byte) (int, error) {
 	for f.out.Len() == 0 {
 		if f.err != nil {
@@ -126,11 +126,12 @@ func (f *filter) Read(p []byte) (int, error) {
 	return f.out.Read(p)
 }
 
-// readSource ends a connection that sends much while the heap is full. The server keeps incomplete
-// and unread messages in memory, and bounds them for each connection only.
+// readSource reads from the client and applies throttling. A large read while the heap is full ends the
+// connection, because the server keeps incomplete and unread messages in memory and limits them only per
+// connection.
 func (f *filter) readSource(p []byte) (int, error) {
 	n, err := f.source.Read(p)
-	f.holdBack(p[:n], f.closed)
+	f.throttle(p[:n], f.closed)
 	if n < memory.Small {
 		return n, err
 	}
@@ -144,7 +145,7 @@ func (f *filter) readSource(p []byte) (int, error) {
 	return 0, f.err
 }
 
-// checkHeap logs a full heap at most every 10 s.
+// checkHeap returns an error if the heap is full, and logs it at most every 10 s.
 func (d *Door) checkHeap() error {
 	err := memory.CheckHeap()
 	if err != nil && d.fullHeap.allow(1, 10*time.Second) {
@@ -174,10 +175,10 @@ func (f *filter) awaitAdmission() {
 
 // step handles one protocol line or a part of a payload. It reports whether another step may follow.
 func (f *filter) step() bool {
-	if f.payload > 0 {
-		n, _ := f.out.Write(f.in.Next(f.payload))
-		f.payload -= n
-		return f.payload == 0
+	if f.payloadLeft > 0 {
+		n, _ := f.out.Write(f.in.Next(f.payloadLeft))
+		f.payloadLeft -= n
+		return f.payloadLeft == 0
 	}
 
 	input := f.in.Bytes()
@@ -226,7 +227,7 @@ func (f *filter) replace(n int, format string, args ...any) bool {
 	return true
 }
 
-// endWith passes last bytes, at which the server closes the connection with an error.
+// endWith ends the input with last, which must make the server close the connection with an error.
 func (f *filter) endWith(last []byte) bool {
 	f.out.Write(last)
 	f.err = io.EOF
@@ -251,31 +252,32 @@ func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 		return f.rejectReply(line, subjects[0], reply, headerField, size)
 	}
 
-	if namesDestinations(subjects[0]) {
+	if isCallWithDestinations(subjects[0]) {
 		if f.in.Len() < len(line)+size {
 			return false
 		}
 		if err := f.checkRequest(f.in.Bytes()[len(line)+headerBytes : len(line)+size]); err != nil {
 			reason := err.Error()
-			f.payload = len("\r\n")
+			f.payloadLeft = len("\r\n")
 			return f.replace(len(line)+size, "PUB %s %s %d\r\n%s", apiPrefix+rejectedCall, reply, len(reason), reason)
 		}
 	}
 
-	f.payload = size + len("\r\n")
+	f.payloadLeft = size + len("\r\n")
 	return f.pass(line)
 }
 
+// rejectReply prefixes the reply subject of a publish, so that the server rejects the message.
 func (f *filter) rejectReply(line, subject, reply, headerField []byte, size int) bool {
 	operation := "PUB"
 	if headerField != nil {
 		operation = "HPUB"
 	}
-	f.payload = size + len("\r\n")
+	f.payloadLeft = size + len("\r\n")
 	return f.replace(len(line), "%s %s %s%s %s %d\r\n", operation, subject, rejectedReplyPrefix, reply, headerField, size)
 }
 
-// maySendTo reports whether the client may have responses or deliveries sent to a subject.
+// maySendTo reports whether the client may direct responses or deliveries to a subject.
 func (f *filter) maySendTo(subject string) bool {
 	g := f.grant.Load()
 	switch {
@@ -291,14 +293,14 @@ func (f *filter) maySendTo(subject string) bool {
 	return !taken && err == nil
 }
 
-// subscribe handles SUB. args are the subject, the optional queue group, and the subscription id.
+// subscribe handles SUB. args are the subject, the optional queue group, and the subscription ID.
 func (f *filter) subscribe(line []byte, args [][]byte) bool {
 	g, subject, sid := f.grant.Load(), string(args[0]), string(args[len(args)-1])
 
 	allowed := true
 	switch {
 	case len(args) == 3 && string(args[1]) == group:
-		allowed = false // a member would take messages that are on their way into queues
+		allowed = false // a member of the bridge's group would intercept messages for queues
 	case strings.HasPrefix(subject, defaultInboxes):
 		var err error
 		if allowed, err = f.inboxes.subscribe(g.user, subject, sid); err != nil {
@@ -326,8 +328,8 @@ func (f *filter) subscribe(line []byte, args [][]byte) bool {
 // maxFields is the length of the longest operation: HPUB with a reply subject.
 const maxFields = 5
 
-// splitLine appends the fields of a line. It returns none for a line that the server might read in
-// another way than the filter does.
+// splitLine appends the fields of a line to fields. It returns nil for a line that the server might parse
+// differently from the filter.
 func splitLine(line []byte, fields [][]byte) [][]byte {
 	line = bytes.TrimSuffix(line[:len(line)-1], []byte("\r"))
 

@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// filteredWebSocket is the connection of a WebSocket client as the server gets it while
-// authentication is on: the upgrade request, then the output of a filter in new frames.
+// filteredWebSocket wraps a WebSocket client's connection while authentication is on. Read returns the
+// upgrade request, followed by the filter's output in new frames.
 type filteredWebSocket struct {
 	net.Conn
 	tls    *tls.Conn // nil without TLS
@@ -115,13 +115,13 @@ var (
 	errInvalidFrame = errors.New("invalid WebSocket frame")
 )
 
-// frameReader reads the payload of a client's data frames as one stream. At a control frame it
-// returns errControlFrame, and can go on afterwards.
+// frameReader reads the payload of a client's data frames as one stream. At a control frame it stores the
+// frame and returns errControlFrame; reading can continue afterwards.
 type frameReader struct {
-	source *bufio.Reader
-	left   uint64 // bytes of the current frame
-	mask   [4]byte
-	offset int // into mask
+	source    *bufio.Reader
+	remaining uint64 // unread bytes of the current frame
+	mask      [4]byte
+	offset    int // into mask
 
 	controlHead byte
 	control     []byte
@@ -132,7 +132,7 @@ func (r *frameReader) Read(p []byte) (int, error) {
 		return 0, err
 	}
 
-	n, err := r.source.Read(p[:min(uint64(len(p)), r.left)])
+	n, err := r.source.Read(p[:min(uint64(len(p)), r.remaining)])
 	r.unmask(p[:n])
 	return n, err
 }
@@ -152,7 +152,7 @@ func (r *frameReader) peek() (byte, error) {
 
 // advance reads frame headers until payload follows.
 func (r *frameReader) advance() error {
-	for r.left == 0 {
+	for r.remaining == 0 {
 		head, err := r.readHeader()
 		if err != nil {
 			return err
@@ -161,10 +161,10 @@ func (r *frameReader) advance() error {
 			continue
 		}
 
-		if r.left > maxShortLength {
+		if r.remaining > maxShortLength {
 			return errInvalidFrame
 		}
-		r.controlHead, r.control = head, make([]byte, r.left)
+		r.controlHead, r.control = head, make([]byte, r.remaining)
 		if _, err := io.ReadFull(r.source, r.control); err != nil {
 			return err
 		}
@@ -183,13 +183,13 @@ func (r *frameReader) readHeader() (head byte, err error) {
 		return 0, errInvalidFrame
 	}
 
-	switch r.left = uint64(b[1] &^ maskedFrame); r.left {
+	switch r.remaining = uint64(b[1] &^ maskedFrame); r.remaining {
 	case length16:
 		_, err = io.ReadFull(r.source, b[:2])
-		r.left = uint64(binary.BigEndian.Uint16(b[:]))
+		r.remaining = uint64(binary.BigEndian.Uint16(b[:]))
 	case length64:
 		_, err = io.ReadFull(r.source, b[:])
-		r.left = binary.BigEndian.Uint64(b[:])
+		r.remaining = binary.BigEndian.Uint64(b[:])
 	}
 	if err != nil {
 		return 0, err
@@ -205,7 +205,7 @@ func (r *frameReader) unmask(p []byte) {
 		p[i] ^= r.mask[(r.offset+i)%len(r.mask)]
 	}
 	r.offset = (r.offset + len(p)) % len(r.mask)
-	r.left -= uint64(len(p))
+	r.remaining -= uint64(len(p))
 }
 
 // writeFrame writes up to 65,535 bytes as a client's frame, with a mask of zeros.

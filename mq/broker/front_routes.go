@@ -71,7 +71,7 @@ func (d *Door) openRoutes() error {
 
 // expect notes the host from which a member will most likely call: the one at which it is reached.
 func (r *routesFront) expect(ctx context.Context, node, address string) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	host, _, _ := net.SplitHostPort(address)
 	if ips, err := net.DefaultResolver.LookupIP(ctx, "ip", host); err == nil {

@@ -41,7 +41,7 @@ func (d *Door) openWebSocket() error {
 
 func (d *Door) serveWebSocket(ctx context.Context, conn net.Conn) {
 	greeting := readGreeting(conn)
-	srv := d.running()
+	srv := d.currentServer()
 	if len(greeting) == 0 || srv == nil {
 		return
 	}
@@ -53,7 +53,7 @@ func (d *Door) serveWebSocket(ctx context.Context, conn net.Conn) {
 		d.web.addresses.Store(id, from)
 	}
 	c := &caller{Conn: conn, recognized: noteAddress}
-	if d.access.hasRules() {
+	if d.access.isEnforced() {
 		filtered, err := d.filterWebSocket(prepend(greeting, conn))
 		if err != nil {
 			return

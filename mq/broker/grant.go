@@ -114,12 +114,12 @@ func (d *Door) CheckReplies(ctx context.Context, messages []api.NewMessage) erro
 	var g *grant
 	for i := range messages {
 		reply := messages[i].ReplyTo
-		if reply == "" || isInbox(reply) || !d.access.hasRules() {
+		if reply == "" || isInbox(reply) || !d.access.isEnforced() {
 			continue
 		}
 
 		if g == nil {
-			g = d.access.judge(ctx, auth.FromContext(ctx))
+			g = d.access.computeGrant(ctx, auth.FromContext(ctx))
 		}
 		if !g.mayPublish(reply) {
 			return errs.New(errs.Forbidden, "reply_to: %s may not publish to %q; use a subject under _INBOX, or a subject of a topic that you may write", g.user, reply).

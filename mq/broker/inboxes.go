@@ -132,7 +132,7 @@ const (
 func (b *bridge) serveConflict(m *nats.Msg) {
 	var c inboxClaim
 	var response []byte
-	if json.Unmarshal(m.Data, &c) != nil || b.door.inboxes.conflicts(c) {
+	if json.Unmarshal(m.Data, &c) != nil || b.broker.inboxes.conflicts(c) {
 		response = []byte("conflict")
 	}
 	_ = m.Respond(response) // fails only where the connection is gone
@@ -160,22 +160,22 @@ func (d *Door) conflictsElsewhere(c inboxClaim) (bool, error) {
 }
 
 func (d *Door) askForConflict(c inboxClaim) (bool, error) {
-	b := d.bridging()
+	b := d.currentBridge()
 	if b == nil {
-		return false, errNotFormed
+		return false, errNotStarted
 	}
 	nodes := b.server.SystemAccount().Interest(conflictSubject)
 	if nodes <= 1 {
 		return false, nil
 	}
 
-	responses, err := b.calls.SubscribeSync(b.calls.NewInbox())
+	responses, err := b.systemConn.SubscribeSync(b.systemConn.NewInbox())
 	if err != nil {
 		return false, err
 	}
 	defer func() { _ = responses.Unsubscribe() }() // fails only where the connection is gone
 	request, _ := json.Marshal(c)                  // strings always encode
-	if err := b.calls.PublishRequest(conflictSubject, responses.Subject, request); err != nil {
+	if err := b.systemConn.PublishRequest(conflictSubject, responses.Subject, request); err != nil {
 		return false, err
 	}
 
@@ -190,7 +190,7 @@ func (d *Door) askForConflict(c inboxClaim) (bool, error) {
 
 // inboxSet holds the claims of one connection.
 type inboxSet struct {
-	door *Door
+	broker *Door
 
 	mu       sync.Mutex
 	bySID    map[string]inboxClaim // nil after close
@@ -206,7 +206,7 @@ const (
 )
 
 func (d *Door) newInboxSet() *inboxSet {
-	return &inboxSet{door: d, bySID: map[string]inboxClaim{}, subjects: map[string]int{}}
+	return &inboxSet{broker: d, bySID: map[string]inboxClaim{}, subjects: map[string]int{}}
 }
 
 // subscribe claims a subject for a subscription, and reports whether the user may have it.
@@ -217,12 +217,12 @@ func (s *inboxSet) subscribe(user, subject, sid string) (bool, error) {
 	}
 
 	// The local claim comes first, so that of two nodes that ask at once, one sees the other's.
-	if !s.door.inboxes.add(c) {
+	if !s.broker.inboxes.add(c) {
 		s.deny(subject)
 		return false, nil
 	}
-	if conflicts, err := s.door.conflictsElsewhere(c); conflicts || err != nil {
-		s.door.inboxes.remove(c)
+	if conflicts, err := s.broker.conflictsElsewhere(c); conflicts || err != nil {
+		s.broker.inboxes.remove(c)
 		s.deny(subject)
 		return false, err
 	}
@@ -230,7 +230,7 @@ func (s *inboxSet) subscribe(user, subject, sid string) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.bySID == nil {
-		s.door.inboxes.remove(c)
+		s.broker.inboxes.remove(c)
 		return false, nil
 	}
 	s.release(sid)
@@ -270,7 +270,7 @@ func (s *inboxSet) release(sid string) {
 	if c, claimed := s.bySID[sid]; claimed {
 		delete(s.bySID, sid)
 		decrement(s.subjects, c.key())
-		s.door.inboxes.remove(c)
+		s.broker.inboxes.remove(c)
 	}
 }
 
@@ -302,8 +302,8 @@ func (s *inboxSet) wasDenied(subject string) bool {
 // isTaken reports whether another user subscribes to an inbox, on any node.
 func (s *inboxSet) isTaken(user, subject string) (bool, error) {
 	c := inboxClaim{User: user, Subject: subject}
-	if s.door.inboxes.conflicts(c) {
+	if s.broker.inboxes.conflicts(c) {
 		return true, nil
 	}
-	return s.door.conflictsElsewhere(c)
+	return s.broker.conflictsElsewhere(c)
 }

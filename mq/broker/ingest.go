@@ -218,7 +218,7 @@ type pubAck struct {
 func (b *bridge) answerPublish(topic string, m *nats.Msg, published *api.Published, place int, err error) {
 	if m.Reply == "" {
 		if err != nil {
-			b.door.metrics.drop(droppedRejected, m.Subject, 1, err)
+			b.broker.metrics.drop(droppedRejected, m.Subject, 1, err)
 		}
 		return
 	}
@@ -240,7 +240,7 @@ func (b *bridge) respondOn(conn *nats.Conn, m *nats.Msg, answer any) {
 		err = conn.Publish(m.Reply, body)
 	}
 	if err != nil && b.ctx.Err() == nil {
-		b.door.log.Warn("nats: failed to send a response", "subject", m.Subject, "error", err)
+		b.broker.log.Warn("nats: failed to send a response", "subject", m.Subject, "error", err)
 	}
 }
 

@@ -22,7 +22,7 @@ const nextPrefix = apiPrefix + "CONSUMER.MSG.NEXT."
 
 // listen takes in what comes on a subject. The caller holds the lock.
 func (b *bridge) listen(subject string) (err error) {
-	if b.leaf != nil && !b.leads {
+	if b.leaf != nil && !b.isLeader {
 		b.subjects[subject] = nil
 		return b.leaf.subscribe(subject, group)
 	}
@@ -55,14 +55,14 @@ func (b *bridge) catchUp() {
 // setLeading changes how the bridge subscribes. The new subscriptions are there before the old
 // ones end.
 func (b *bridge) setLeading(leads bool) {
-	b.changing.Lock()
-	defer b.changing.Unlock()
+	b.resubscribeMu.Lock()
+	defer b.resubscribeMu.Unlock()
 	b.mu.Lock()
-	if leads == b.leads || b.leaf == nil || b.closed {
+	if leads == b.isLeader || b.leaf == nil || b.closed {
 		b.mu.Unlock()
 		return
 	}
-	b.leads = leads
+	b.isLeader = leads
 	before := maps.Clone(b.subjects)
 	var err error
 	for subject := range before {
@@ -73,7 +73,7 @@ func (b *bridge) setLeading(leads bool) {
 	// Both connections may have messages to hand on meanwhile, which takes the lock.
 	if err = errors.Join(err, b.conn.Flush(), b.leaf.flush()); err != nil {
 		if b.ctx.Err() == nil {
-			b.door.log.Warn("nats: failed to subscribe; reconnecting to the embedded server", "error", err)
+			b.broker.log.Warn("nats: failed to subscribe; reconnecting to the embedded server", "error", err)
 		}
 		b.conn.Close()
 		return
@@ -90,7 +90,7 @@ func (b *bridge) setLeading(leads bool) {
 func (d *Door) followLeader() {
 	for {
 		leads, changed := d.deps.Service.Leads()
-		if b := d.bridging(); b != nil {
+		if b := d.currentBridge(); b != nil {
 			b.setLeading(leads)
 		}
 		select {
@@ -106,11 +106,11 @@ func (d *Door) followLeader() {
 func (b *bridge) receive(m *nats.Msg, headerBytes int, wait bool) {
 	topic := b.topicOf(m.Subject)
 	if isInMQTTStream(m, headerBytes) && b.service.IsStored(topic) {
-		b.door.wakeMQTTRelay()
+		b.broker.wakeMQTTRelay()
 		return
 	}
 
-	if b.dropsAsAnswer(m) || isShownEvent(m) && b.service.IsStored(topic) {
+	if b.dropServerResponse(m) || isStoredEventCopy(m) && b.service.IsStored(topic) {
 		return
 	}
 
@@ -138,7 +138,7 @@ func (b *bridge) receive(m *nats.Msg, headerBytes int, wait bool) {
 		return
 	}
 	if to != nil && m.Reply == "" {
-		b.door.metrics.drop(droppedBacklog, m.Subject, 1, nats.ErrSlowConsumer)
+		b.broker.metrics.drop(droppedBacklog, m.Subject, 1, nats.ErrSlowConsumer)
 	}
-	b.refuseSettling(m) // as if nobody were there: client libraries try again
+	b.replyNoResponders(m) // as if nobody were there: client libraries try again
 }

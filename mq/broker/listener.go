@@ -31,7 +31,7 @@ func (d *Door) listenForClients(srv *server.Server) error {
 	if err != nil {
 		return err
 	}
-	*(*net.Listener)(field.Addr().UnsafePointer()) = &clientListener{Listener: listener, door: d}
+	*(*net.Listener)(field.Addr().UnsafePointer()) = &clientListener{Listener: listener, broker: d}
 	return nil
 }
 
@@ -39,7 +39,7 @@ func (d *Door) listenForClients(srv *server.Server) error {
 // so TLS ends here.
 type clientListener struct {
 	net.Listener
-	door *Door
+	broker *Door
 }
 
 func (l *clientListener) Accept() (net.Conn, error) {
@@ -48,11 +48,11 @@ func (l *clientListener) Accept() (net.Conn, error) {
 		return nil, err
 	}
 
-	if l.door.tls == nil {
-		return &plainConn{TCPConn: conn.(*net.TCPConn), filter: l.door.newFilter(conn)}, nil
+	if l.broker.tls == nil {
+		return &plainConn{TCPConn: conn.(*net.TCPConn), filter: l.broker.newFilter(conn)}, nil
 	}
-	c := &upgradingConn{Conn: conn, door: l.door, required: l.door.deps.TLS.Mode("nats") != tlsdoor.Optional}
-	c.filter = l.door.newFilter(readerFunc(c.readPlaintext))
+	c := &upgradingConn{Conn: conn, broker: l.broker, required: l.broker.deps.TLS.Mode("nats") != tlsdoor.Optional}
+	c.filter = l.broker.newFilter(readerFunc(c.readPlaintext))
 	return c, nil
 }
 
@@ -88,7 +88,7 @@ func (c *plainConn) Close() error {
 // the handshake.
 type upgradingConn struct {
 	net.Conn
-	door     *Door
+	broker   *Door
 	required bool
 	filter   *filter
 
@@ -128,9 +128,9 @@ func (c *upgradingConn) upgrade() (io.Reader, error) {
 		return nil, errors.New("TLS is required")
 	}
 
-	secured := tls.Server(conn, c.door.tls)
+	secured := tls.Server(conn, c.broker.tls)
 	c.secured.Store(secured)
-	return secured, c.door.handshake(secured)
+	return secured, c.broker.handshake(secured)
 }
 
 func (c *upgradingConn) Write(p []byte) (int, error) {

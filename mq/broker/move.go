@@ -71,7 +71,7 @@ func (d *Door) openFolder() (*server.Server, *nats.Conn, error) {
 	srv.SetLoggerV2(&logger{log: d.log, fail: func(err error) { fatal = err }}, false, false, false)
 	srv.Start()
 
-	conn, err := nats.Connect("", nats.InProcessServer(inProcess{srv}), nats.UserInfo(ownUser, d.access.secret), nats.NoReconnect())
+	conn, err := nats.Connect("", nats.InProcessServer(inProcess{srv}), nats.UserInfo(internalUser, d.access.secret), nats.NoReconnect())
 	if err = errors.Join(fatal, err); err != nil {
 		srv.Shutdown()
 		srv.WaitForShutdown()
@@ -126,9 +126,9 @@ func (d *Door) moveFrom(from *nats.Conn) (kept int) {
 
 // moveStream copies one stream with its consumers and deletes the old one.
 func (d *Door) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetstream.StreamInfo) error {
-	b := d.bridging()
+	b := d.currentBridge()
 	if b == nil {
-		return errNotFormed
+		return errNotStarted
 	}
 	js, err := jetstream.New(b.conn)
 	if err != nil {
@@ -194,14 +194,14 @@ func (d *Door) copyStream(from, to *nats.Conn, name, id string) error {
 	ctx, cancel := context.WithCancel(d.ctx)
 	defer cancel()
 	var put func(chunk []byte) error
-	err := takeStream(ctx, from, name, func(is *server.JSApiStreamRestoreRequest) (err error) {
+	err := snapshotStream(ctx, from, name, func(is *server.JSApiStreamRestoreRequest) (err error) {
 		was := is.Config.Metadata
 		is.Config.Replicas = d.replicas()
 		is.Config.Metadata = map[string]string{movedFrom: id}
 		for k, v := range was {
 			is.Config.Metadata[k] = v
 		}
-		put, err = putStream(ctx, to, is)
+		put, err = beginRestore(ctx, to, is)
 		return err
 	}, func(chunk []byte) error { return put(chunk) })
 	if err != nil {

@@ -55,9 +55,9 @@ func (d *Door) prepareForMQTT(client uint64, p auth.Principal) error {
 	if d.deps.MQTT.Listen == "" && d.deps.WebSocket.Listen == "" {
 		return nil
 	}
-	b := d.bridging()
+	b := d.currentBridge()
 	if b == nil {
-		return errNotFormed
+		return errNotStarted
 	}
 	found, err := b.server.Connz(&server.ConnzOptions{CID: client})
 	if err != nil || len(found.Conns) == 0 || found.Conns[0].Type != "mqtt" {
@@ -66,7 +66,7 @@ func (d *Door) prepareForMQTT(client uint64, p auth.Principal) error {
 
 	ctx, cancel := context.WithTimeout(b.ctx, streamTimeout/2)
 	defer cancel()
-	if err := b.makeMQTTConsumer(ctx); err != nil || !d.access.hasRules() {
+	if err := b.makeMQTTConsumer(ctx); err != nil || !d.access.isEnforced() {
 		return err
 	}
 	return b.claimClientID(ctx, found.Conns[0].MQTTClient, p)
@@ -81,7 +81,7 @@ func (b *bridge) makeMQTTConsumer(ctx context.Context) error {
 	}
 
 	_, err = b.js.CreateStream(ctx, jetstream.StreamConfig{
-		Name: mqttStream, Subjects: []string{mqttPrefix + ">"}, Retention: jetstream.InterestPolicy, Replicas: b.door.replicas(),
+		Name: mqttStream, Subjects: []string{mqttPrefix + ">"}, Retention: jetstream.InterestPolicy, Replicas: b.broker.replicas(),
 	})
 	if err != nil && !errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) {
 		return err
@@ -128,9 +128,9 @@ func (d *Door) relayMQTT() {
 
 // relayUntil reads the consumer until the leadership changes, the bridge closes or JetStream fails.
 func (d *Door) relayUntil(changed <-chan struct{}) error {
-	b := d.bridging()
+	b := d.currentBridge()
 	if b == nil {
-		return errNotFormed
+		return errNotStarted
 	}
 	consumer, err := b.js.Consumer(b.ctx, mqttStream, mqttConsumer)
 	if err != nil {
@@ -233,7 +233,7 @@ func (b *bridge) relayToTopic(topic string, messages []relayedMessage) {
 		case err == nil || errs.Has(err, errs.NotFound):
 			_ = m.Ack()
 		case errs.Has(err, errs.TooLarge) || errs.Has(err, errs.InvalidArgument) || errs.Has(err, errs.Forbidden):
-			b.door.log.Warn("nats: dropped an MQTT message that its topic rejected", "topic", topic, "key", m.forTopic.Key, "error", err)
+			b.broker.log.Warn("nats: dropped an MQTT message that its topic rejected", "topic", topic, "key", m.forTopic.Key, "error", err)
 			_ = m.Ack()
 		default:
 			_ = m.NakWithDelay(time.Duration(min(m.deliveries, 60)) * relayRetry)

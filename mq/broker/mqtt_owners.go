@@ -51,7 +51,7 @@ func (b *bridge) claimClientID(ctx context.Context, clientID string, p auth.Prin
 	owners, err := b.js.Stream(ctx, ownersStream)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
 		owners, err = b.js.CreateStream(ctx, jetstream.StreamConfig{
-			Name: ownersStream, Subjects: []string{ownersPrefix + "*"}, MaxMsgsPerSubject: 1, Replicas: b.door.replicas(),
+			Name: ownersStream, Subjects: []string{ownersPrefix + "*"}, MaxMsgsPerSubject: 1, Replicas: b.broker.replicas(),
 		})
 	}
 	if err != nil {
@@ -69,14 +69,14 @@ func (b *bridge) claimClientID(ctx context.Context, clientID string, p auth.Prin
 	// A note without the header is an answer that a client had sent there (answers.go). It names nobody.
 	admin := []auth.Demand{{Action: auth.Admin, Resource: auth.Resource{Service: "mq", Kind: "nats"}}}
 	isOthers := note.Sequence > 0 && note.Header.Get(ownerHeader) != url.QueryEscape(p.Name)
-	if isOthers && !auth.May(auth.NewContext(ctx, p), b.door.deps.Auth, admin) {
-		held, err := b.isHeld(ctx, note, b.door.deps.Clock.Now())
+	if isOthers && !auth.May(auth.NewContext(ctx, p), b.broker.deps.Auth, admin) {
+		held, err := b.isHeld(ctx, note, b.broker.deps.Clock.Now())
 		if err != nil {
 			return err
 		}
 		if held {
 			err := errs.New(errs.Forbidden, "%s may not use the MQTT client ID %q: it belongs to another user", p.Name, clientID)
-			auth.Note(b.door.deps.Auth, p, admin[0], err)
+			auth.Note(b.broker.deps.Auth, p, admin[0], err)
 			return err
 		}
 	}
@@ -115,7 +115,7 @@ func (d *Door) keepOwnersFew() {
 		}
 
 		leads, _ := d.deps.Service.Leads()
-		if b := d.bridging(); leads && b != nil {
+		if b := d.currentBridge(); leads && b != nil {
 			if err := b.sweepOwners(d.deps.Clock.Now()); err != nil {
 				d.log.Debug("nats: failed to delete the owners of ended MQTT sessions", "error", err)
 			}

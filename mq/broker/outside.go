@@ -72,10 +72,10 @@ func (o *outside) streams() (jetstream.JetStream, error) {
 
 // followOutside looks after the event logs whenever the cluster is reached.
 func (d *Door) followOutside() {
-	connected := d.outside.conn.StatusChanged(nats.CONNECTED)
+	connected := d.external.conn.StatusChanged(nats.CONNECTED)
 	for open := true; open; {
-		if d.outside.conn.IsConnected() {
-			d.log.Info("nats: connected to the external cluster that stores the event logs", "mq.nats.url", d.outside.at)
+		if d.external.conn.IsConnected() {
+			d.log.Info("nats: connected to the external cluster that stores the event logs", "mq.nats.url", d.external.at)
 			d.makeLogs()
 		}
 		select {
@@ -94,7 +94,7 @@ func (d *Door) makeLogs() {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(d.ctx, streamTimeout)
-		_, err := d.outside.js.Stream(ctx, name)
+		_, err := d.external.js.Stream(ctx, name)
 		if errors.Is(err, jetstream.ErrStreamNotFound) {
 			var topic *api.Topic
 			if topic, err = d.deps.Service.GetTopic(ctx, &api.GetTopicRequest{Topic: name, Stale: true}); err == nil {
@@ -111,7 +111,7 @@ func (d *Door) makeLogs() {
 // passOn hands the cluster what clients of this door publish to an event log, and them its
 // answers.
 func (b *bridge) passOn(all []*nats.Msg) {
-	js, err := b.door.outside.streams()
+	js, err := b.broker.external.streams()
 	acks := make([]jetstream.PubAckFuture, len(all))
 	for i, m := range all {
 		if err == nil {
@@ -135,7 +135,7 @@ func (b *bridge) passOn(all []*nats.Msg) {
 		}
 		if failure != nil {
 			answer.Error = jsapi.ErrorOf(streamError(failure))
-			b.door.log.Warn("nats: failed to forward a message to an event log", "subject", m.Subject, "error", failure)
+			b.broker.log.Warn("nats: failed to forward a message to an event log", "subject", m.Subject, "error", failure)
 		}
 		if m.Reply != "" {
 			b.respond(m, answer)

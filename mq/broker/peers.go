@@ -16,7 +16,7 @@ const systemUser = "nekoq-system"
 // They would count for its majority for good, and streams would wait for their copies. Only the leader of
 // that group can do it, and one at a time: the next look goes on.
 func (d *Door) dropPeers() {
-	srv := d.running()
+	srv := d.currentServer()
 	if srv == nil || !srv.JetStreamIsLeader() {
 		return
 	}
@@ -52,7 +52,7 @@ func askSystem(srv *server.Server, secret string, request []byte) error {
 		return err
 	}
 	defer conn.Close()
-	m, err := conn.Request(server.JSApiRemoveServer, request, askTimeout)
+	m, err := conn.Request(server.JSApiRemoveServer, request, peerTimeout)
 	if err != nil {
 		return err
 	}

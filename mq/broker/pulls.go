@@ -53,7 +53,7 @@ func (b *bridge) addPull(p *pull, maxWaiting int) (added bool) {
 	if b.closed {
 		return true
 	}
-	if all.count(nil) >= maxWaiting && all.count(b.hasReader) >= maxWaiting {
+	if all.count(nil) >= maxWaiting && all.count(b.hasSubscriber) >= maxWaiting {
 		return false
 	}
 
@@ -81,8 +81,8 @@ func (r readers) count(listens func(inbox string) bool) (n int) {
 func (b *bridge) servePulls(p *pull) {
 	for first := true; p != nil; first = false {
 		status := ""
-		if b.hasReader(p.inbox) || first && b.awaitReader(p.inbox) {
-			status = b.serve(p)
+		if b.hasSubscriber(p.inbox) || first && b.awaitSubscriber(p.inbox) {
+			status = b.servePull(p)
 		}
 
 		next := b.removePull(p)
@@ -125,7 +125,7 @@ func (b *bridge) countWaiting(ctx context.Context, stream string) map[string]int
 	ctx, cancel := context.WithTimeout(ctx, waitingTimeout)
 	defer cancel()
 	var others map[string]int
-	if response, err := b.calls.RequestWithContext(ctx, waitingSubject, []byte(stream)); err == nil && json.Unmarshal(response.Data, &others) == nil {
+	if response, err := b.systemConn.RequestWithContext(ctx, waitingSubject, []byte(stream)); err == nil && json.Unmarshal(response.Data, &others) == nil {
 		for consumer, n := range others {
 			counts[consumer] += n
 		}
@@ -139,7 +139,7 @@ func (b *bridge) countOwnWaiting(stream string) map[string]int {
 	counts := map[string]int{}
 	for id, all := range b.pulls {
 		if id.stream == stream {
-			counts[id.consumer] = all.count(b.hasReader)
+			counts[id.consumer] = all.count(b.hasSubscriber)
 		}
 	}
 	return counts
@@ -147,6 +147,6 @@ func (b *bridge) countOwnWaiting(stream string) map[string]int {
 
 func (b *bridge) serveWaiting(m *nats.Msg) {
 	if leads, _ := b.service.Leads(); leads {
-		b.respondOn(b.calls, m, b.countOwnWaiting(string(m.Data)))
+		b.respondOn(b.systemConn, m, b.countOwnWaiting(string(m.Data)))
 	}
 }

@@ -60,8 +60,8 @@ func (d *Door) startServer(routes []*url.URL) error {
 		}
 		if d.ctx.Err() != nil { // a stop doesn't wait for a start
 			fatal <- errStopping
-		} else if time.Since(began) > readyWait {
-			fatal <- errs.New(errs.Unavailable, "the NATS listener was not ready within %s", readyWait)
+		} else if time.Since(began) > readyTimeout {
+			fatal <- errs.New(errs.Unavailable, "the NATS listener was not ready within %s", readyTimeout)
 		}
 	}
 	if len(fatal) > 0 {
@@ -103,7 +103,7 @@ func (d *Door) abortStart(srv *server.Server, cause error) error {
 func (d *Door) keepBridge() {
 	for {
 		select {
-		case <-d.lost:
+		case <-d.bridgeDown:
 		case <-d.ctx.Done():
 			return
 		}
@@ -111,7 +111,7 @@ func (d *Door) keepBridge() {
 		d.mu.Lock()
 		srv, old := d.server, d.bridge
 		d.mu.Unlock()
-		if srv == nil || old.isWhole() {
+		if srv == nil || old.isConnected() {
 			continue
 		}
 		b, err := openBridge(d, srv)
@@ -141,7 +141,7 @@ func (d *Door) keepBridge() {
 
 func (d *Door) bridgeLost() {
 	select {
-	case d.lost <- struct{}{}:
+	case d.bridgeDown <- struct{}{}:
 	default:
 	}
 }
@@ -208,7 +208,7 @@ func (d *Door) options(routes []*url.URL) (*server.Options, error) {
 	}
 	o := &server.Options{
 		ServerName: d.deps.NodeID, Host: host, Port: port, DontListen: d.deps.InProcess,
-		NoSigs: true, DisableJetStreamBanner: true, MaxConn: d.most, MaxPayload: int32(d.deps.MaxPayload + maxHeaderBytes),
+		NoSigs: true, DisableJetStreamBanner: true, MaxConn: d.maxConns, MaxPayload: int32(d.deps.MaxPayload + maxHeaderBytes),
 		MaxPending:                 d.maxPending(),
 		CustomClientAuthentication: d.access,
 		JetStream:                  true, StoreDir: filepath.Join(d.deps.Folder, folderAlone), JetStreamMaxStore: d.cfg.StreamBytes, JetStreamMaxMemory: d.cfg.MemoryBytes,
@@ -220,7 +220,7 @@ func (d *Door) options(routes []*url.URL) (*server.Options, error) {
 		o.Routes, o.ConnectErrorReports, o.ReconnectErrorReports = routes, routeErrorEvery, routeErrorEvery
 		o.CustomRouterAuthentication = &d.routes
 		o.Cluster = server.ClusterOpts{
-			Name: "nekoq-" + id, Host: loopback, Port: -1, Advertise: d.ownRoutes(), Username: routeUser, Password: id,
+			Name: "nekoq-" + id, Host: loopback, Port: -1, Advertise: d.ownRouteAddr(), Username: routeUser, Password: id,
 			NoAdvertise: true, PingInterval: routePing, MaxPingsOut: 2,
 		}
 		if secure := d.deps.Cluster.Secure(); secure != nil {
@@ -230,7 +230,7 @@ func (d *Door) options(routes []*url.URL) (*server.Options, error) {
 	if d.deps.InProcess {
 		return o, nil
 	}
-	o.LeafNode = server.LeafNodeOpts{Host: loopback, Port: -1, Username: ownUser, Password: d.access.secret} // for the bridge alone
+	o.LeafNode = server.LeafNodeOpts{Host: loopback, Port: -1, Username: internalUser, Password: d.access.secret} // for the bridge alone
 
 	if d.tls != nil {
 		o.AuthTimeout = (handshakeTime + time.Second).Seconds() // the handshake of clientListener counts towards it

@@ -123,14 +123,14 @@ func (d *Door) followDisk() {
 
 // setFull rejects publishes while this node's disk is full, or those of enough nodes to cost a stream its quorum.
 func (d *Door) setFull(full bool) {
-	b := d.bridging()
-	if b == nil || b.calls == nil || !b.server.JetStreamIsClustered() {
+	b := d.currentBridge()
+	if b == nil || b.systemConn == nil || !b.server.JetStreamIsClustered() {
 		d.space.rejecting.Store(full)
 		return
 	}
 
 	if full {
-		_ = b.calls.Publish(fullSubject, []byte(d.deps.NodeID)) // fails only where the connection is gone
+		_ = b.systemConn.Publish(fullSubject, []byte(d.deps.NodeID)) // fails only where the connection is gone
 	}
 	nodes := d.space.fullNodes()
 	full = full || nodes > 0 && 2*nodes >= d.replicas()

@@ -23,12 +23,12 @@ import (
 
 // streams gives the JetStream client of who keeps them: an outside cluster, or the server inside.
 func (d *Door) streams() (jetstream.JetStream, error) {
-	if d.outside != nil {
-		return d.outside.streams()
+	if d.external != nil {
+		return d.external.streams()
 	}
-	b := d.bridging()
+	b := d.currentBridge()
 	if b == nil {
-		return nil, errNotFormed
+		return nil, errNotStarted
 	}
 	return b.js, nil
 }
@@ -58,14 +58,14 @@ func (d *Door) SetLog(ctx context.Context, topic *api.Topic) error {
 	config := jetstream.StreamConfig{
 		Name: topic.Name, Description: topic.Description, Subjects: subjectsOf(topic.Name), Storage: jetstream.FileStorage, Replicas: d.replicas(),
 		MaxMsgs: topic.KeepMessages, MaxBytes: topic.KeepBytes, MaxAge: time.Duration(topic.KeepAge), MaxMsgSize: int32(topic.MaxMessageBytes),
-		AllowDirect: d.outside != nil, // here clients would choose a way to read that few of them may use (addTopic)
+		AllowDirect: d.external != nil, // here clients would choose a way to read that few of them may use (addTopic)
 		Duplicates:  max(time.Duration(topic.DedupeWindow), 0),
 	}
 	if config.MaxAge > 0 {
 		config.Duplicates = min(config.Duplicates, config.MaxAge) // JetStream wants it so
 	}
 
-	if d.outside != nil {
+	if d.external != nil {
 		err = setOutside(ctx, js, config)
 	} else {
 		_, err = js.CreateOrUpdateStream(ctx, config)
@@ -316,7 +316,7 @@ func addToPage(ctx context.Context, page *api.LogPage, batch jetstream.MessageBa
 		}
 
 		topic, key := cutTopic(m.Subject())
-		headers, content := decodeOfTopic(m.Headers(), m.Data())
+		headers, content := decodeFromTopic(m.Headers(), m.Data())
 		page.Messages = append(page.Messages, api.Message{
 			ID: strconv.FormatUint(meta.Sequence.Stream, 10), Topic: topic, Key: key, UniqueID: m.Headers().Get(headerID),
 			Headers: headers, Published: meta.Timestamp.UTC(), Content: content,

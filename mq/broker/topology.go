@@ -38,8 +38,8 @@ func (d *Door) followTopology() {
 }
 
 func (d *Door) followAll() {
-	d.rejudgeClients()
-	if b := d.bridging(); b != nil {
+	d.reauthorizeAll()
+	if b := d.currentBridge(); b != nil {
 		b.followAllTopics()
 		d.deps.Service.RenewListening(false)
 	}
@@ -47,7 +47,7 @@ func (d *Door) followAll() {
 
 func (d *Door) follow(topics, queues []string) {
 	d.rejudgeAffected(topics, queues)
-	if b := d.bridging(); b != nil {
+	if b := d.currentBridge(); b != nil {
 		b.followTopics(topics...)
 		d.deps.Service.RenewListeningOf(queues)
 	}
@@ -71,7 +71,7 @@ func namesIn(events []watch.Event) (topics, queues []string) {
 // rejudgeAffected is rejudgeClients for the clients whose subjects can depend on some topics and queues.
 func (d *Door) rejudgeAffected(topics, queues []string) {
 	hasAccess := map[identity]bool{}
-	d.rejudge(func(client *judged) bool {
+	d.reauthorize(func(client *clientState) bool {
 		switch g := client.grant; {
 		case g == nil || g.publish == nil:
 			return false // no subjects are listed
@@ -91,7 +91,7 @@ func (d *Door) rejudgeAffected(topics, queues []string) {
 func (g *grant) deniesByName() bool { return len(g.publish.Allow) > 0 && g.publish.Allow[0] == ">" }
 
 // mayUseAny reports whether one of the topics or queues adds to the subjects that a client is allowed.
-func (a *access) mayUseAny(ctx context.Context, p auth.Principal, topics, queues []string) bool {
+func (a *accessControl) mayUseAny(ctx context.Context, p auth.Principal, topics, queues []string) bool {
 	ctx = auth.Unconfirmed(auth.NewContext(ctx, p))
 	may := func(kind, name string, actions ...auth.Action) bool {
 		return slices.ContainsFunc(actions, func(action auth.Action) bool { return a.deps.Auth.Allow(ctx, p, action, resourceOf(kind, name)) == nil })
@@ -147,7 +147,7 @@ func (b *bridge) followTopic(name string) {
 			continue
 		}
 		if err := b.listen(subject); err != nil {
-			b.door.log.Warn("nats: failed to subscribe for a topic; it receives no NATS messages until the listener reconnects", "topic", name, "error", err)
+			b.broker.log.Warn("nats: failed to subscribe for a topic; it receives no NATS messages until the listener reconnects", "topic", name, "error", err)
 		}
 	}
 
@@ -166,7 +166,7 @@ func (b *bridge) handlerOf(name string, topic *table.Topic) func([]*nats.Msg) {
 	switch {
 	case isInbox(name + "."):
 		return nil // a release allowed such a topic, and it would store everybody's replies
-	case topic.Log && b.door.outside != nil:
+	case topic.Log && b.broker.external != nil:
 		return b.passOn
 	case topic.Log || topic.Level == table.AtMostOnce:
 		return nil // NATS alone carries its messages, or keeps them
@@ -176,7 +176,7 @@ func (b *bridge) handlerOf(name string, topic *table.Topic) func([]*nats.Msg) {
 
 // AwaitTopic implements mq.Network.
 func (d *Door) AwaitTopic(ctx context.Context, name string) {
-	if b := d.bridging(); b != nil {
+	if b := d.currentBridge(); b != nil {
 		b.awaitTopic(ctx, name)
 	}
 }
@@ -201,7 +201,7 @@ func (b *bridge) awaitTopic(ctx context.Context, name string) {
 
 	topic, exists := b.streams.Topology().GetTopic(name)
 	leader, _ := b.streams.Leader()
-	if exists && leader != "" && leader != b.door.deps.NodeID {
+	if exists && leader != "" && leader != b.broker.deps.NodeID {
 		_ = b.askToFollow(ctx, leader, followRequest{name, topic.Revision})
 	}
 }

@@ -316,7 +316,7 @@ func (d *Door) reauthorize(selected func(*clientState) bool) {
 				f.grant.Store(next)
 			}
 			a.register(client.conn, client.principal.Name, next.permissions(client.origin.mqtt))
-			if extends || !subscribesTo(srv, id, lost(prev.subscribe, next.subscribe)) {
+			if extends || !subscribesTo(srv, id, lostSubjects(prev.subscribe, next.subscribe)) {
 				continue
 			}
 		}

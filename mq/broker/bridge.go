@@ -28,7 +28,7 @@ type bridge struct {
 	conn         *nats.Conn
 	js           jetstream.JetStream
 	leaf         *leaf      // nil with Deps.InProcess
-	acks         *lane      // nil with Deps.InProcess
+	acks         *batcher   // nil with Deps.InProcess
 	systemConn   *nats.Conn // in the system account; nil with Deps.InProcess
 	api          *jsapi.API
 	streams      *streams.Store
@@ -47,7 +47,7 @@ type bridge struct {
 	subjects      map[string]*nats.Subscription // subscribed subjects; the value is nil on the leaf connection
 	owners        map[string]string             // subject → its topic
 	followed      map[string]table.Topic        // the topic definitions that the subscriptions reflect
-	topics        map[string]*lane
+	topics        map[string]*batcher
 	pulls         map[consumerID]readers
 	closed        bool
 }
@@ -56,7 +56,7 @@ type bridge struct {
 type inProcess struct{ *server.Server }
 
 func openBridge(d *Door, srv *server.Server) (*bridge, error) {
-	b := &bridge{service: d.deps.Service, server: srv, broker: d, subjects: map[string]*nats.Subscription{}, topics: map[string]*lane{}, pulls: map[consumerID]readers{}}
+	b := &bridge{service: d.deps.Service, server: srv, broker: d, subjects: map[string]*nats.Subscription{}, topics: map[string]*batcher{}, pulls: map[consumerID]readers{}}
 	b.owners, b.followed = map[string]string{}, map[string]table.Topic{}
 	b.api, b.streams = b.newAPI(), b.service.Streams()
 	b.isLeader, _ = b.service.Leads()
@@ -64,7 +64,7 @@ func openBridge(d *Door, srv *server.Server) (*bridge, error) {
 
 	var err error
 	b.conn, err = nats.Connect("", nats.InProcessServer(inProcess{srv}), nats.UserInfo(internalUser, d.access.secret), nats.Name("nekoq"),
-		nats.CustomInboxPrefix(ownInboxes), nats.NoReconnect(), nats.ErrorHandler(b.onAsyncError), nats.ClosedHandler(func(*nats.Conn) { d.bridgeLost() }))
+		nats.CustomInboxPrefix(internalInboxes), nats.NoReconnect(), nats.ErrorHandler(b.onAsyncError), nats.ClosedHandler(func(*nats.Conn) { d.bridgeLost() }))
 	if err != nil {
 		b.cancel()
 		return nil, err
@@ -91,7 +91,7 @@ func (b *bridge) subscribe() error {
 		}
 
 		addr := "127.0.0.1:" + itoa(state.LeafNode.Port)
-		b.acks = newLane(b, b.settle)
+		b.acks = newBatcher(b, b.settle)
 		if b.leaf, err = dialLeaf(addr, internalUser, b.broker.access.secret, "nekoq-"+b.broker.deps.NodeID, func(m *nats.Msg, headerBytes int) { b.receive(m, headerBytes, false) }, b.broker.bridgeLost); err != nil {
 			return err
 		}
@@ -149,7 +149,7 @@ func (b *bridge) start(f func()) {
 
 // isConnected reports whether all of the bridge's connections are open.
 func (b *bridge) isConnected() bool {
-	return !b.conn.IsClosed() && (b.leaf == nil || !b.leaf.ended.Load() && !b.systemConn.IsClosed())
+	return !b.conn.IsClosed() && (b.leaf == nil || !b.leaf.closed.Load() && !b.systemConn.IsClosed())
 }
 
 // close closes the connections and waits for the bridge's goroutines.

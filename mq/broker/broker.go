@@ -87,8 +87,8 @@ type Door struct {
 	log         *slog.Logger
 	access      *accessControl
 	tls         *tls.Config // for NATS, MQTT and WebSocket; nil without TLS
-	routes      routesFront
-	web         webFront
+	routes      routeProxy
+	web         webSocketProxy
 	reservedFDs int
 	maxConns    int // the configured limit, capped by the available file descriptors
 	failed      chan error
@@ -203,8 +203,8 @@ func (d *Door) Start(context.Context) (err error) {
 func (d *Door) reserveFDs(inCluster bool) {
 	clients := d.cfg.MaxConnections
 	if inCluster {
-		d.reservedFDs = d.deps.Door.Reserve(clients + mostPlaces*filesOfPlaces)
-		d.maxConns = min(clients, max(d.reservedFDs-d.routes.makeLobbies(d.reservedFDs, clients), d.reservedFDs/2))
+		d.reservedFDs = d.deps.Door.Reserve(clients + maxPoolSlots*fdsPerSlotPair)
+		d.maxConns = min(clients, max(d.reservedFDs-d.routes.initPools(d.reservedFDs, clients), d.reservedFDs/2))
 	} else {
 		d.reservedFDs = d.deps.Door.Reserve(clients)
 		d.maxConns = d.reservedFDs

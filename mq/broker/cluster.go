@@ -129,7 +129,7 @@ func (d *Door) findRoutes(known map[string]string) (addresses []string, missing 
 		if !connected || known[m.ID] == "" {
 			if addr := d.fetchRouteAddr(m); addr != "" {
 				known[m.ID] = addr
-				d.routes.expect(d.ctx, m.ID, addr)
+				d.routes.recordMemberHost(d.ctx, m.ID, addr)
 			}
 		}
 		if addr := known[m.ID]; addr != "" {

@@ -299,7 +299,7 @@ func (f *filter) subscribe(line []byte, args [][]byte) bool {
 
 	allowed := true
 	switch {
-	case len(args) == 3 && string(args[1]) == group:
+	case len(args) == 3 && string(args[1]) == bridgeGroup:
 		allowed = false // a member of the bridge's group would intercept messages for queues
 	case strings.HasPrefix(subject, defaultInboxes):
 		var err error

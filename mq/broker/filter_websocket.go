@@ -31,7 +31,7 @@ const maxUpgradeBytes = 1 << 20
 
 // filterWebSocket terminates TLS and reads the upgrade request.
 func (d *Door) filterWebSocket(conn net.Conn) (*filteredWebSocket, error) {
-	_ = conn.SetDeadline(time.Now().Add(greetingTime))
+	_ = conn.SetDeadline(time.Now().Add(greetingTimeout))
 	defer func() { _ = conn.SetDeadline(time.Time{}) }()
 
 	w := &filteredWebSocket{Conn: conn}

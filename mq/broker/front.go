@@ -13,59 +13,60 @@ import (
 	"nekoq/internal/sleep"
 )
 
-// At its ports for routes and WebSocket nats-server takes any number of connections that have not
-// finished their greeting, and it can't be given a listener. So it opens these two on the loopback
-// interface, and a front at the real port passes the bytes on. TLS stays between caller and server,
-// unless a filter has to read them (filter_websocket.go).
+// On its route and WebSocket ports, nats-server accepts any number of connections that have not completed
+// their handshake, and it cannot be given a custom listener. It therefore opens these two ports on the
+// loopback interface, and a proxy on the configured port limits and forwards the connections. TLS passes
+// through the proxy, unless a filter must read the traffic (filter_websocket.go).
 
 const (
-	// filesOfCaller is how many file descriptors a connection through a front takes: its own, and both
-	// ends of the one to the server.
-	filesOfCaller = 3
-	// greetingTime is how long a caller may be silent at first, and how long its TLS may take after that.
-	greetingTime = 5 * time.Second
-	// stallTime is how long one side may take no bytes. The server gives up sooner.
-	stallTime = 30 * time.Second
-	// acceptPause follows a failure to accept, which is most likely for want of descriptors.
-	acceptPause = 50 * time.Millisecond
+	// fdsPerProxiedConn is the number of file descriptors that a proxied connection uses: its own, and
+	// both ends of the connection to the server.
+	fdsPerProxiedConn = 3
+	// greetingTimeout limits the wait for a connection's first bytes, and then its TLS handshake.
+	greetingTimeout = 5 * time.Second
+	// writeTimeout limits a blocked write to either side. The server's own timeout is shorter.
+	writeTimeout = 30 * time.Second
+	// acceptRetryDelay follows a failed Accept, whose most likely cause is a lack of file descriptors.
+	acceptRetryDelay = 50 * time.Millisecond
 )
 
-// front is a port whose connections are passed on to the server.
-type front struct {
-	listener net.Listener // nil until it is opened
+// proxy forwards the connections of one port to the embedded server.
+type proxy struct {
+	listener net.Listener // nil before open
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
-	callers  sync.Map // the address that the server sees → *caller
+	conns    sync.Map // the address that the server sees → *proxiedConn
 }
 
-// caller is one connection to a front.
-type caller struct {
+// proxiedConn is a connection that a proxy has accepted.
+type proxiedConn struct {
 	net.Conn
-	// recognized is called when the server knows who it is, with the server's number of the connection.
-	recognized func(id uint64)
-	// innerTLS is set where the front has terminated TLS and the server expects it.
+	// onAuth is called with the server's connection ID when the server authenticates the connection.
+	onAuth func(id uint64)
+	// innerTLS is set if the proxy has terminated TLS and the server expects TLS too.
 	innerTLS *tls.Config
 }
 
-// open accepts connections until close. enter gets each before the next one is accepted, and gives the
-// function that serves it. The connection is closed when that returns.
-func (f *front) open(listener net.Listener, enter func(context.Context, net.Conn) (serve func())) {
+// open accepts connections in the background until close. onAccept runs before the next connection is
+// accepted, and returns the function that serves the connection in its own goroutine. The connection is
+// closed when serve returns.
+func (p *proxy) open(listener net.Listener, onAccept func(context.Context, net.Conn) (serve func())) {
 	ctx, cancel := context.WithCancel(context.Background())
-	f.listener, f.cancel = listener, cancel
+	p.listener, p.cancel = listener, cancel
 
-	f.wg.Go(func() {
+	p.wg.Go(func() {
 		for {
 			conn, err := listener.Accept()
 			if errors.Is(err, net.ErrClosed) {
 				return
 			}
 			if err != nil {
-				sleep.For(ctx, acceptPause)
+				sleep.For(ctx, acceptRetryDelay)
 				continue
 			}
 
-			serve := enter(ctx, conn)
-			f.wg.Go(func() {
+			serve := onAccept(ctx, conn)
+			p.wg.Go(func() {
 				defer conn.Close()
 				defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 				serve()
@@ -74,39 +75,41 @@ func (f *front) open(listener net.Listener, enter func(context.Context, net.Conn
 	})
 }
 
-// close ends the port and its connections. The server has stopped before.
-func (f *front) close() {
-	if f.listener != nil {
-		f.cancel()
-		_ = f.listener.Close()
-		f.wg.Wait()
+// close closes the port and its connections. The server must be stopped first.
+func (p *proxy) close() {
+	if p.listener != nil {
+		p.cancel()
+		_ = p.listener.Close()
+		p.wg.Wait()
 	}
 }
 
-// recognize tells a caller that the server has it under that address and number, and returns it. It
-// returns nil for a connection that is not the front's.
-func (f *front) recognize(seen net.Addr, id uint64) *caller {
-	if seen == nil {
+// notifyAuth finds the connection that the server sees as coming from innerAddr, calls its onAuth with
+// id, and returns it. It returns nil if the connection did not come through this proxy.
+func (p *proxy) notifyAuth(innerAddr net.Addr, id uint64) *proxiedConn {
+	if innerAddr == nil {
 		return nil
 	}
-	found, ok := f.callers.Load(seen.String())
+	found, ok := p.conns.Load(innerAddr.String())
 	if !ok {
 		return nil
 	}
 
-	c := found.(*caller)
-	c.recognized(id)
+	c := found.(*proxiedConn)
+	c.onAuth(id)
 	return c
 }
 
-// readGreeting gives the first bytes of a connection, none if they don't come in time. In both
-// protocols the caller speaks first, so the server need not hear of those who are silent.
+// readGreeting returns the first bytes of a connection, or none if they do not arrive in time or the peer
+// has disconnected. In both protocols the peer sends first, so silent connections need not reach the
+// server.
 func readGreeting(conn net.Conn) []byte {
 	greeting := make([]byte, 2<<10)
-	_ = conn.SetReadDeadline(time.Now().Add(greetingTime))
+	_ = conn.SetReadDeadline(time.Now().Add(greetingTimeout))
 	n, _ := conn.Read(greeting)
 
-	// After a flood the system's queue is full of callers who have left. They cost no more than this look.
+	// After a flood, the accept queue is full of connections that their peers have closed. A second read
+	// detects these cheaply.
 	_ = conn.SetReadDeadline(time.Now().Add(time.Millisecond))
 	more, err := conn.Read(greeting[n:])
 	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -117,23 +120,23 @@ func readGreeting(conn net.Conn) []byte {
 	return greeting[:n+more]
 }
 
-// forward passes bytes both ways. It returns when the server has ended its side, even if the caller
-// left long before: until then the server's descriptor has to be counted.
-func (f *front) forward(c *caller, greeting []byte, serverAddr string) {
-	inner, err := net.DialTimeout("tcp", serverAddr, greetingTime)
+// forward copies bytes in both directions. It returns only when the server has closed its side, even if
+// the peer disconnected long before, because the server's file descriptor must be counted until then.
+func (p *proxy) forward(c *proxiedConn, greeting []byte, serverAddr string) {
+	inner, err := net.DialTimeout("tcp", serverAddr, greetingTimeout)
 	if err != nil {
-		return // the server is stopping, and the caller tries again
+		return // the server is stopping, and the peer will retry
 	}
 	defer inner.Close()
 	if c.innerTLS != nil {
 		inner = tls.Client(inner, c.innerTLS)
 	}
 
-	seen := inner.LocalAddr().String()
-	f.callers.Store(seen, c)
-	defer f.callers.CompareAndDelete(seen, c)
+	innerAddr := inner.LocalAddr().String()
+	p.conns.Store(innerAddr, c)
+	defer p.conns.CompareAndDelete(innerAddr, c)
 
-	f.wg.Go(func() {
+	p.wg.Go(func() {
 		if _, err := inner.Write(greeting); err == nil {
 			copyBytes(inner, c.Conn)
 		}
@@ -147,20 +150,20 @@ func (f *front) forward(c *caller, greeting []byte, serverAddr string) {
 }
 
 // copyBytes copies until one side fails or ends. io.Copy would take two more descriptors, for a pipe.
-func copyBytes(to, from net.Conn) {
-	const smallest, largest = 2 << 10, 128 << 10
-	buffer := make([]byte, smallest)
+func copyBytes(dst, src net.Conn) {
+	const minBuffer, maxBuffer = 2 << 10, 128 << 10
+	buffer := make([]byte, minBuffer)
 	for {
-		n, err := from.Read(buffer)
-		if n == 0 && err != nil { // TLS returns its last bytes together with the end
+		n, err := src.Read(buffer)
+		if n == 0 && err != nil { // TLS returns its last bytes together with EOF
 			return
 		}
 
-		_ = to.SetWriteDeadline(time.Now().Add(stallTime))
-		if _, err := to.Write(buffer[:n]); err != nil {
+		_ = dst.SetWriteDeadline(time.Now().Add(writeTimeout))
+		if _, err := dst.Write(buffer[:n]); err != nil {
 			return
 		}
-		if n == len(buffer) && n < largest {
+		if n == len(buffer) && n < maxBuffer {
 			buffer = make([]byte, 2*n)
 		}
 	}
@@ -168,6 +171,6 @@ func copyBytes(to, from net.Conn) {
 
 func closeWrite(conn net.Conn) {
 	if half, ok := conn.(interface{ CloseWrite() error }); ok {
-		_ = half.CloseWrite() // fails only where the connection is gone
+		_ = half.CloseWrite() // fails only if the connection is closed
 	}
 }

@@ -14,38 +14,39 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// routesFront is the port for the other nodes. It always accepts, or members would wait behind
-// strangers. Callers have a place in a lobby until the server knows them as routes. Those from the
-// members' hosts have a lobby of their own, so that no flood from elsewhere takes their places.
-type routesFront struct {
-	front
+// routeProxy is the proxy for the route port, to which the other nodes connect. It never stops accepting,
+// or members would queue behind unauthenticated connections. A connection occupies a slot in a
+// handshakePool until the server has authenticated it. Connections from the members' hosts have a
+// separate pool, so that a flood from other hosts cannot evict them.
+type routeProxy struct {
+	proxy
 	cluster Cluster
 	log     *slog.Logger
 	port    int
-	server  atomic.Pointer[server.Server] // nil while none runs
+	server  atomic.Pointer[server.Server] // nil while no server runs
 
-	members, strangers lobby
-	hosts              sync.Map // node → []net.IP
-	warnings           logLimit
+	memberPool, otherPool handshakePool
+	hosts                 sync.Map // node → []net.IP
+	warnings              logLimit
 }
 
-// How many places each of the two lobbies has, and the descriptors for one place in both.
+// The size range of each handshake pool, and the file descriptors needed for one slot in both pools.
 const (
-	fewestPlaces  = 4
-	mostPlaces    = 256
-	filesOfPlaces = 2 * filesOfCaller
+	minPoolSlots   = 4
+	maxPoolSlots   = 256
+	fdsPerSlotPair = 2 * fdsPerProxiedConn
 )
 
-// makeLobbies takes those of the door's descriptors that clients don't need, or else a quarter of
-// them, and says how many.
-func (r *routesFront) makeLobbies(files, forClients int) (taken int) {
-	places := min(max(files/4/filesOfPlaces, (files-forClients)/filesOfPlaces, fewestPlaces), mostPlaces)
-	r.members.turns, r.strangers.turns = make(chan struct{}, places), make(chan struct{}, places)
-	return places * filesOfPlaces
+// initPools sizes the pools to use the file descriptors that clients do not need, or a quarter of fds if
+// that is more. It returns the number of descriptors taken.
+func (r *routeProxy) initPools(fds, clientFDs int) (taken int) {
+	slots := min(max(fds/4/fdsPerSlotPair, (fds-clientFDs)/fdsPerSlotPair, minPoolSlots), maxPoolSlots)
+	r.memberPool.serverConns, r.otherPool.serverConns = make(chan struct{}, slots), make(chan struct{}, slots)
+	return slots * fdsPerSlotPair
 }
 
-// chooseRoutesPort finds the port that the other nodes are told. A given one is opened when there are
-// other nodes; any free one, which is asked for by 0, has to be opened now.
+// chooseRoutesPort determines the route port to advertise. A fixed port is opened only when there are
+// other nodes. Port 0 selects any free port, which must be opened now to learn its number.
 func (d *Door) chooseRoutesPort() (err error) {
 	if _, d.routes.port, err = splitAddress(d.cfg.Routes.Listen); err != nil || d.routes.port > 0 {
 		return err
@@ -64,13 +65,13 @@ func (d *Door) openRoutes() error {
 	}
 	listener, err := d.deps.Door.ListenToForward("mq.nats.routes.listen", d.cfg.Routes.Listen, 0)
 	if err == nil {
-		d.routes.open(listener, d.routes.enter)
+		d.routes.open(listener, d.routes.accept)
 	}
 	return err
 }
 
-// expect notes the host from which a member will most likely call: the one at which it is reached.
-func (r *routesFront) expect(ctx context.Context, node, address string) {
+// recordMemberHost resolves the host of a member's address, from which its connections will most likely come.
+func (r *routeProxy) recordMemberHost(ctx context.Context, node, address string) {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	host, _, _ := net.SplitHostPort(address)
@@ -79,36 +80,37 @@ func (r *routesFront) expect(ctx context.Context, node, address string) {
 	}
 }
 
-func (r *routesFront) lobbyOf(conn net.Conn) *lobby {
+func (r *routeProxy) poolFor(conn net.Conn) *handshakePool {
 	from := conn.RemoteAddr().(*net.TCPAddr).IP
 	for node, ips := range r.hosts.Range {
 		if slices.ContainsFunc(ips.([]net.IP), from.Equal) && !r.cluster.WasRemoved(node.(string)) {
-			return &r.members
+			return &r.memberPool
 		}
 	}
-	return &r.strangers
+	return &r.otherPool
 }
 
-func (r *routesFront) enter(ctx context.Context, conn net.Conn) (serve func()) {
+func (r *routeProxy) accept(ctx context.Context, conn net.Conn) (serve func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	lobby := r.lobbyOf(conn)
-	leave, crowded := lobby.enter(func() {
+	pool := r.poolFor(conn)
+	release, evicted := pool.add(func() {
 		cancel()
 		_ = conn.Close()
 	})
-	if crowded {
+	if evicted {
 		r.warn("nats: too many unauthenticated connections on the route port; closed the oldest", conn)
 	}
 
 	return func() {
 		defer cancel()
-		defer leave()
-		r.serve(ctx, conn, lobby, leave)
+		defer release()
+		r.serve(ctx, conn, pool, release)
 	}
 }
 
-// serve passes a connection on. ctx ends when it loses its place, which it gives up by leave.
-func (r *routesFront) serve(ctx context.Context, conn net.Conn, lobby *lobby, leave func()) {
+// serve forwards a connection to the server. ctx is canceled if the connection is evicted from the pool,
+// and release frees its slot.
+func (r *routeProxy) serve(ctx context.Context, conn net.Conn, pool *handshakePool, release func()) {
 	greeting := readGreeting(conn)
 	srv := r.server.Load()
 	if len(greeting) == 0 || srv == nil {
@@ -120,66 +122,68 @@ func (r *routesFront) serve(ctx context.Context, conn net.Conn, lobby *lobby, le
 	}
 
 	select {
-	case lobby.turns <- struct{}{}:
+	case pool.serverConns <- struct{}{}:
 	case <-ctx.Done():
 		return
 	}
-	endTurn := sync.OnceFunc(func() { <-lobby.turns })
-	defer endTurn()
+	releaseServerConn := sync.OnceFunc(func() { <-pool.serverConns })
+	defer releaseServerConn()
 
 	var isRoute atomic.Bool
 	admit := func(uint64) {
 		isRoute.Store(true)
-		leave()
-		endTurn()
+		release()
+		releaseServerConn()
 	}
-	r.forward(&caller{Conn: conn, recognized: admit}, greeting, serverAddr.String())
+	r.forward(&proxiedConn{Conn: conn, onAuth: admit}, greeting, serverAddr.String())
 	if !isRoute.Load() && ctx.Err() == nil && r.server.Load() == srv {
 		r.warn("nats: a connection on the route port failed to authenticate as a node of this cluster", conn)
 	}
 }
 
-// warn names a caller, at most every 10 s. The server's own lines have the address of the front.
-func (r *routesFront) warn(text string, conn net.Conn) {
+// warn logs text with the peer's address, at most every 10 s. The server's own log lines show only the
+// proxy's address.
+func (r *routeProxy) warn(text string, conn net.Conn) {
 	if r.warnings.allow(1, 10*time.Second) {
 		r.log.Warn(text, "from", conn.RemoteAddr().String())
 	}
 }
 
-// Check implements server.Authentication for routes. In a secure cluster they have shown a node's
-// certificate before. The id of the cluster keeps the doors of another one out.
-func (r *routesFront) Check(c server.ClientAuthentication) bool {
+// Check implements server.Authentication for routes. In a secure cluster the peer has already presented a
+// node certificate. The password is the cluster ID, which keeps out the nodes of other clusters.
+func (r *routeProxy) Check(c server.ClientAuthentication) bool {
 	o := c.GetOpts()
 	if o.Username != routeUser || subtle.ConstantTimeCompare([]byte(o.Password), []byte(r.cluster.ID())) != 1 {
 		return false
 	}
-	r.recognize(c.RemoteAddress(), c.GetID())
+	r.notifyAuth(c.RemoteAddress(), c.GetID())
 	return true
 }
 
-// lobby has places for callers that have not shown yet who they are. When it is full, the one that
-// came first loses its place: a node shows itself within milliseconds.
-type lobby struct {
-	// turns are the connections to the server, as many as there are places. A caller that has lost its
-	// place keeps its turn until the server has noticed.
-	turns chan struct{}
+// handshakePool limits the number of unauthenticated connections. When it is full, it evicts the oldest,
+// because a real node authenticates within milliseconds.
+type handshakePool struct {
+	// serverConns is a semaphore for connections to the server, with the capacity of the pool. An evicted
+	// connection holds its token until the server has closed its side.
+	serverConns chan struct{}
 
 	mu      sync.Mutex
-	waiting list.List // of the functions that evict them
+	waiting list.List // the connections' evict functions, oldest first
 }
 
-// enter gives a caller a place until leave or evict is called. crowded tells that another one lost its own.
-func (l *lobby) enter(evict func()) (leave func(), crowded bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	place := l.waiting.PushBack(evict)
-	if crowded = l.waiting.Len() > cap(l.turns); crowded {
-		l.waiting.Remove(l.waiting.Front()).(func())()
+// add gives a connection a slot until the caller calls release or the pool calls evict. evicted reports
+// whether an older connection lost its slot.
+func (p *handshakePool) add(evict func()) (release func(), evicted bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	slot := p.waiting.PushBack(evict)
+	if evicted = p.waiting.Len() > cap(p.serverConns); evicted {
+		p.waiting.Remove(p.waiting.Front()).(func())()
 	}
 
 	return func() {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.waiting.Remove(place) // nothing, if it has left or was evicted
-	}, crowded
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.waiting.Remove(slot) // a no-op if already released or evicted
+	}, evicted
 }

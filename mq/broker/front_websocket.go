@@ -12,23 +12,23 @@ import (
 	"nekoq/internal/sleep"
 )
 
-// webFront is the port for WebSocket. As at the other doors, new connections wait while there are no
-// descriptors for them.
-type webFront struct {
-	front
-	addresses sync.Map // the server's number of a client → where it comes from
+// webSocketProxy is the proxy for the WebSocket port. As on the other listeners, new connections wait
+// while no file descriptors are available.
+type webSocketProxy struct {
+	proxy
+	addresses sync.Map // the server's client ID → the client's real address
 }
 
-// lingerTime is how long a connection is still counted after its end. Package net/http keeps the
-// descriptor for half a second when it has refused a large request.
+// lingerTime is how long a closed connection still counts towards the limit. Package net/http keeps the
+// descriptor for half a second after it has rejected a large request.
 const lingerTime = time.Second
 
-// openWebSocket opens the port, if it is wanted and not open yet.
+// openWebSocket opens the port, if it is configured and not open yet.
 func (d *Door) openWebSocket() error {
 	if d.web.listener != nil || d.deps.WebSocket.Listen == "" {
 		return nil
 	}
-	listener, err := d.deps.Door.ListenToForward("mq.websocket.listen", d.deps.WebSocket.Listen, filesOfCaller)
+	listener, err := d.deps.Door.ListenToForward("mq.websocket.listen", d.deps.WebSocket.Listen, fdsPerProxiedConn)
 	if err != nil {
 		return err
 	}
@@ -46,13 +46,13 @@ func (d *Door) serveWebSocket(ctx context.Context, conn net.Conn) {
 		return
 	}
 
-	var client atomic.Uint64
-	from := conn.RemoteAddr().String()
-	noteAddress := func(id uint64) {
-		client.Store(id)
-		d.web.addresses.Store(id, from)
+	var clientID atomic.Uint64
+	remoteAddr := conn.RemoteAddr().String()
+	recordAddress := func(id uint64) {
+		clientID.Store(id)
+		d.web.addresses.Store(id, remoteAddr)
 	}
-	c := &caller{Conn: conn, recognized: noteAddress}
+	c := &proxiedConn{Conn: conn, onAuth: recordAddress}
 	if d.access.isEnforced() {
 		filtered, err := d.filterWebSocket(prepend(greeting, conn))
 		if err != nil {
@@ -70,13 +70,13 @@ func (d *Door) serveWebSocket(ctx context.Context, conn net.Conn) {
 	d.web.forward(c, greeting, serverAddr)
 
 	sleep.For(ctx, lingerTime)
-	d.web.addresses.CompareAndDelete(client.Load(), from)
+	d.web.addresses.CompareAndDelete(clientID.Load(), remoteAddr)
 }
 
-// addressOf gives the address of a client that has logged in, and that the server sees at seen.
-func (w *webFront) addressOf(id uint64, seen string) string {
-	if from, ok := w.addresses.Load(id); ok {
-		return from.(string)
+// addressOf returns the real address of a client that logged in through the proxy, and fallback for any other client.
+func (w *webSocketProxy) addressOf(id uint64, fallback string) string {
+	if remoteAddr, ok := w.addresses.Load(id); ok {
+		return remoteAddr.(string)
 	}
-	return seen
+	return fallback
 }

@@ -12,18 +12,19 @@ import (
 	"nekoq/services/errs"
 )
 
-// grant is what one client may do while authentication is on.
+// grant holds the subject permissions of one client while authentication is on.
 type grant struct {
 	user               string
 	publish, subscribe *server.SubjectPermission // nil allows every subject
-	// wide allows subscriptions that start with a wildcard. They match inboxes. The server hides
-	// replies from them, but not the messages that consumers deliver there: it checks those by the
-	// subject under which they were stored. So the client must be allowed to read every queue.
+	// wide allows subscriptions that start with a wildcard and therefore match inboxes. The server hides
+	// replies from such subscriptions, but not the messages that consumers deliver to inboxes, which it
+	// checks by their stored subject. So wide requires permission to read every queue.
 	wide bool
 }
 
-// wideGroups starts the names of the queue groups into which the filter puts wide subscriptions. A
-// deny rule can name a group, and so hide all inboxes from these while the client's own keep working.
+// wideGroups is the prefix of the queue groups into which the filter puts wide subscriptions. A deny rule
+// can name a group, and so hide all inboxes from wide subscriptions while the client's inbox
+// subscriptions keep working.
 const wideGroups = "$WIDE."
 
 // permissions returns the part of g that the server enforces. MQTT clients have no inboxes and no filter.
@@ -44,30 +45,33 @@ func (g *grant) permissions(mqtt bool) *server.Permissions {
 	return &server.Permissions{Publish: g.publish, Subscribe: &subscribe}
 }
 
-// extends reports whether a client keeps all that it was allowed before, and so its subscriptions and pulls.
-func (g *grant) extends(before *grant) bool {
-	return g.canReplace(before) && len(lost(before.publish, g.publish))+len(lost(before.subscribe, g.subscribe)) == 0
+// extends reports whether g can replace prev and allows all that prev did, so that the client can keep
+// its subscriptions and pulls.
+func (g *grant) extends(prev *grant) bool {
+	return g.canReplace(prev) && len(lostSubjects(prev.publish, g.publish))+len(lostSubjects(prev.subscribe, g.subscribe)) == 0
 }
 
-// canReplace reports whether two grants differ in their allowed subjects alone. New permissions make the
-// server stop applying deny rules to the wildcard subscriptions that exist.
-func (g *grant) canReplace(before *grant) bool {
-	deniesSame := func(before, now *server.SubjectPermission) bool {
-		return before != nil && now != nil && slices.Equal(before.Deny, now.Deny)
+// canReplace reports whether g can replace prev on an open connection: neither is wide, and they differ
+// only in their allow lists. New permissions make the server stop applying deny rules to existing
+// wildcard subscriptions.
+func (g *grant) canReplace(prev *grant) bool {
+	deniesSame := func(prev, next *server.SubjectPermission) bool {
+		return prev != nil && next != nil && slices.Equal(prev.Deny, next.Deny)
 	}
-	return before != nil && g != nil && !before.wide && !g.wide && deniesSame(before.publish, g.publish) && deniesSame(before.subscribe, g.subscribe)
+	return prev != nil && g != nil && !prev.wide && !g.wide && deniesSame(prev.publish, g.publish) && deniesSame(prev.subscribe, g.subscribe)
 }
 
 // lost returns the subjects that are no longer allowed.
-func lost(before, now *server.SubjectPermission) []string {
+func lostSubjects(prev, next *server.SubjectPermission) []string {
 	allowed := map[string]bool{}
-	for _, subject := range now.Allow {
+	for _, subject := range next.Allow {
 		allowed[subject] = true
 	}
-	return slices.DeleteFunc(slices.Clone(before.Allow), func(subject string) bool { return allowed[subject] })
+	return slices.DeleteFunc(slices.Clone(prev.Allow), func(subject string) bool { return allowed[subject] })
 }
 
-// subscribesTo reports whether a client may have a subscription that overlaps one of the subjects.
+// subscribesTo reports whether a client has a subscription that overlaps one of the subjects. It returns
+// true if the server cannot list them.
 func subscribesTo(srv *server.Server, id uint64, subjects []string) bool {
 	if len(subjects) == 0 {
 		return false
@@ -94,17 +98,18 @@ func (g *grant) mayCapture(pattern string) bool {
 	return !matchesInboxes(pattern) && covers(g.subscribe, pattern)
 }
 
+// covers reports whether p allows every subject that pattern matches.
 func covers(p *server.SubjectPermission, pattern string) bool {
 	if p == nil {
 		return true
 	}
 
 	root, _ := cutTopic(pattern)
-	isNear := func(rule string) bool { // spares most comparisons
+	mayOverlap := func(rule string) bool { // a cheap test that avoids most comparisons
 		return rule == ">" || root == ">" || root == "*" || strings.HasPrefix(rule, root)
 	}
-	allows := func(rule string) bool { return isNear(rule) && server.SubjectMatchesFilter(pattern, rule) }
-	denies := func(rule string) bool { return isNear(rule) && server.SubjectsCollide(pattern, rule) }
+	allows := func(rule string) bool { return mayOverlap(rule) && server.SubjectMatchesFilter(pattern, rule) }
+	denies := func(rule string) bool { return mayOverlap(rule) && server.SubjectsCollide(pattern, rule) }
 	return slices.ContainsFunc(p.Allow, allows) && !slices.ContainsFunc(p.Deny, denies)
 }
 

@@ -13,11 +13,11 @@ import (
 
 var lineBreaks = strings.NewReplacer("\r", " ", "\n", " ")
 
-// relayedValue returns the value with which our own connections send a client's header.
+// relayedValue sanitizes a client's header value before an internal connection sends it.
 //
-// The server publishes the trace of a message with the permissions of the connection that sent it, and
-// ours may publish anywhere. So tracing ends here, as it does in a stream. A line break, which the id of
-// a message may contain, would start another header.
+// The server publishes the trace of a message with the permissions of the sending connection, and
+// internal connections may publish anywhere. So tracing is disabled here, as it is in a stream. Line
+// breaks, which a message ID may contain, are replaced because they would start another header.
 func relayedValue(name, value string) string {
 	if strings.EqualFold(name, server.MsgTraceDest) {
 		return server.MsgTraceDestDisabled
@@ -35,8 +35,8 @@ func relayedHeader(header nats.Header) nats.Header {
 	return header
 }
 
-// encodeHeaders gives the headers as they are on the wire. A message with an id of its
-// producer's has it as JetStream clients look for it.
+// encodeHeaders returns a message's headers in the NATS wire format, or nil if it has none. A producer's
+// message ID is sent as Nats-Msg-Id, where JetStream clients expect it.
 func encodeHeaders(m *api.Message) []byte {
 	var b []byte
 	line := func(name, value string) {

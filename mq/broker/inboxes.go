@@ -12,14 +12,14 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// Clients choose inboxes of the form _INBOX.<random>, with or without further tokens. Two rules keep
-// them private. The second token of a subscription must be literal, so nobody can listen at random.
-// And since every responder learns the token, subscriptions of different users must not overlap.
+// Clients choose inboxes of the form _INBOX.<random>, with or without further tokens. Two rules keep them
+// private. The second token of a subscription must be literal, so that no wildcard matches other clients'
+// inboxes. And since every responder learns the token, subscriptions of different users must not overlap.
 
 const (
-	defaultInboxes = "_INBOX."
-	userInboxes    = "_INBOX_."
-	ownInboxes     = userInboxes + "%" // of the door, and no user's: all messages of all topics may come there
+	defaultInboxes  = "_INBOX."
+	userInboxes     = "_INBOX_."
+	internalInboxes = userInboxes + "%" // no user can have this prefix; it may receive messages of any topic
 )
 
 var inboxEscaper = strings.NewReplacer("%", "%25", ".", "%2E", "*", "%2A", ">", "%3E", " ", "%20")
@@ -135,11 +135,11 @@ func (b *bridge) serveConflict(m *nats.Msg) {
 	if json.Unmarshal(m.Data, &c) != nil || b.broker.inboxes.conflicts(c) {
 		response = []byte("conflict")
 	}
-	_ = m.Respond(response) // fails only where the connection is gone
+	_ = m.Respond(response) // fails only if the connection is closed
 }
 
 // conflictsElsewhere reports whether a claim conflicts on another node.
-func (d *Door) conflictsElsewhere(c inboxClaim) (bool, error) {
+func (d *Door) conflictsRemotely(c inboxClaim) (bool, error) {
 	srv := d.routes.server.Load()
 	if srv == nil || d.deps.Cluster == nil {
 		return false, nil
@@ -152,14 +152,15 @@ func (d *Door) conflictsElsewhere(c inboxClaim) (bool, error) {
 		return false, nil
 	}
 
-	conflicts, err := d.askForConflict(c)
+	conflicts, err := d.queryConflict(c)
 	if err != nil && !inUse {
-		return false, nil // a node that hangs must not keep clients from the others
+		return false, nil // one unresponsive node must not block the clients of other nodes
 	}
 	return conflicts, err
 }
 
-func (d *Door) askForConflict(c inboxClaim) (bool, error) {
+// queryConflict asks every node whether a claim conflicts there.
+func (d *Door) queryConflict(c inboxClaim) (bool, error) {
 	b := d.currentBridge()
 	if b == nil {
 		return false, errNotStarted
@@ -173,7 +174,7 @@ func (d *Door) askForConflict(c inboxClaim) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	defer func() { _ = responses.Unsubscribe() }() // fails only where the connection is gone
+	defer func() { _ = responses.Unsubscribe() }() // fails only if the connection is closed
 	request, _ := json.Marshal(c)                  // strings always encode
 	if err := b.systemConn.PublishRequest(conflictSubject, responses.Subject, request); err != nil {
 		return false, err
@@ -194,8 +195,8 @@ type inboxSet struct {
 
 	mu       sync.Mutex
 	bySID    map[string]inboxClaim // nil after close
-	subjects map[string]int        // the keys of the claims
-	expiring []string              // ids of subscriptions that end after some messages, oldest first
+	subjects map[string]int        // the number of claims by inboxClaim.key
+	expiring []string              // IDs of auto-unsubscribing subscriptions, oldest first
 	denied   []string              // subjects that another user had claimed, oldest first
 }
 
@@ -221,7 +222,7 @@ func (s *inboxSet) subscribe(user, subject, sid string) (bool, error) {
 		s.deny(subject)
 		return false, nil
 	}
-	if conflicts, err := s.broker.conflictsElsewhere(c); conflicts || err != nil {
+	if conflicts, err := s.broker.conflictsRemotely(c); conflicts || err != nil {
 		s.broker.inboxes.remove(c)
 		s.deny(subject)
 		return false, err
@@ -249,11 +250,12 @@ func (s *inboxSet) deny(subject string) {
 	}
 }
 
-// unsubscribe ends the claim of a subscription. One that ends later keeps it for now.
-func (s *inboxSet) unsubscribe(sid string, later bool) {
+// unsubscribe releases the claim of a subscription. If deferred is true, the subscription ends only after
+// more messages, and keeps its claim for now.
+func (s *inboxSet) unsubscribe(sid string, deferred bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, claimed := s.bySID[sid]; !claimed || !later {
+	if _, claimed := s.bySID[sid]; !claimed || !deferred {
 		s.release(sid)
 		return
 	}
@@ -305,5 +307,5 @@ func (s *inboxSet) isTaken(user, subject string) (bool, error) {
 	if s.broker.inboxes.conflicts(c) {
 		return true, nil
 	}
-	return s.broker.conflictsElsewhere(c)
+	return s.broker.conflictsRemotely(c)
 }

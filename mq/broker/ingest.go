@@ -21,136 +21,141 @@ import (
 	"nekoq/services/operation"
 )
 
-// lane hands messages on in their order, as many at a time as have come. Its goroutine runs
-// while there are any.
-type lane struct {
-	b      *bridge
+// batcher is a bounded queue that passes messages to handle in order. Each batch holds all messages that
+// are waiting. Its goroutine runs only while there are messages.
+type batcher struct {
+	bridge *bridge
 	handle func([]*nats.Msg)
-	// release lets the lane of a deleted topic be collected before the bridge closes.
+	// release lets the batcher of a deleted topic be garbage collected before the bridge closes.
 	release func() bool
 
 	mu      sync.Mutex
-	room    *sync.Cond
+	notFull *sync.Cond
 	waiting []*nats.Msg
-	bytes   int // of waiting
+	bytes   int // the total size of waiting
 	running bool
 }
 
-// maxLane and maxLaneBytes bound what waits and what is handled at once.
+// maxBatchMessages and maxBatchBytes limit a batcher's queue, and therefore each batch.
 const (
-	maxLane      = 1000
-	maxLaneBytes = 8 << 20
+	maxBatchMessages = 1000
+	maxBatchBytes    = 8 << 20
 )
 
-func newLane(b *bridge, handle func([]*nats.Msg)) *lane {
-	l := &lane{b: b, handle: handle}
-	l.room = sync.NewCond(&l.mu)
-	l.release = context.AfterFunc(b.ctx, func() {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.room.Broadcast()
+func newBatcher(b *bridge, handle func([]*nats.Msg)) *batcher {
+	q := &batcher{bridge: b, handle: handle}
+	q.notFull = sync.NewCond(&q.mu)
+	q.release = context.AfterFunc(b.ctx, func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.notFull.Broadcast()
 	})
-	return l
+	return q
 }
 
-// add puts a message behind the others. Without room it waits, or says false.
-func (l *lane) add(m *nats.Msg, wait bool) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for (len(l.waiting) >= maxLane || l.bytes >= maxLaneBytes) && l.b.ctx.Err() == nil {
+// add enqueues a message. If the queue is full, it blocks when wait is true, and returns false otherwise.
+func (q *batcher) add(m *nats.Msg, wait bool) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for (len(q.waiting) >= maxBatchMessages || q.bytes >= maxBatchBytes) && q.bridge.ctx.Err() == nil {
 		if !wait {
 			return false
 		}
-		l.b.watchBacklog(m.Sub)
-		l.room.Wait()
+		q.bridge.watchBacklog(m.Sub)
+		q.notFull.Wait()
 	}
-	l.waiting, l.bytes = append(l.waiting, m), l.bytes+m.Size()
-	if !l.running {
-		l.running = true
-		l.b.start(l.run)
+	q.waiting, q.bytes = append(q.waiting, m), q.bytes+m.Size()
+	if !q.running {
+		q.running = true
+		q.bridge.start(q.run)
 	}
 	return true
 }
 
-func (l *lane) run() {
+func (q *batcher) run() {
 	for {
-		l.mu.Lock()
-		all := l.waiting
-		l.waiting, l.bytes = nil, 0
-		l.running = len(all) > 0
-		l.room.Broadcast()
-		l.mu.Unlock()
-		if len(all) == 0 {
+		q.mu.Lock()
+		msgs := q.waiting
+		q.waiting, q.bytes = nil, 0
+		q.running = len(msgs) > 0
+		q.notFull.Broadcast()
+		q.mu.Unlock()
+		if len(msgs) == 0 {
 			return
 		}
-		l.handle(all)
+		q.handle(msgs)
 	}
 }
 
-// publish stores messages in one command. If that is refused each goes alone, so that one that
-// is too large keeps none of the others out.
-func (b *bridge) publish(topic string, all []*nats.Msg) {
-	r := &api.PublishRequest{Topic: topic}
-	var sent []*nats.Msg
+// publish stores messages in a topic, in as few commands as maxCommandBytes allows.
+func (b *bridge) publish(topic string, msgs []*nats.Msg) {
+	req := &api.PublishRequest{Topic: topic}
+	var sources []*nats.Msg
 	size := 0
-	for i, m := range all {
+	for i, m := range msgs {
 		message, err := b.newMessage(topic, m)
 		if err != nil {
-			b.answerPublish(topic, m, nil, 0, err)
+			b.ackPublish(topic, m, nil, 0, err)
 			continue
 		}
 
-		if size += m.Size(); size > maxIngest && len(sent) > 0 {
-			b.publishAll(r, sent)
-			b.publish(topic, all[i:])
+		if size += m.Size(); size > maxCommandBytes && len(sources) > 0 {
+			b.publishBatch(req, sources)
+			b.publish(topic, msgs[i:])
 			return
 		}
-		r.Messages, sent = append(r.Messages, *message), append(sent, m)
+		req.Messages, sources = append(req.Messages, *message), append(sources, m)
 	}
 
-	if len(sent) > 0 {
-		b.publishAll(r, sent)
+	if len(sources) > 0 {
+		b.publishBatch(req, sources)
 	}
 }
 
-// maxIngest bounds the bytes of one command.
-const maxIngest = 1 << 20
+// maxCommandBytes limits the total size of the messages that are batched into one command.
+const maxCommandBytes = 1 << 20
 
-func (b *bridge) publishAll(r *api.PublishRequest, sent []*nats.Msg) {
-	published, err := b.service.Publish(b.ctx, r)
-	if err != nil && len(sent) > 1 && isRefusal(err) {
-		for i, m := range sent {
-			alone := &api.PublishRequest{Topic: r.Topic, Messages: r.Messages[i : i+1]}
-			published, err := b.service.Publish(b.ctx, alone)
-			b.answerPublish(r.Topic, m, published, 0, err)
+// publishBatch submits req and responds to sources, the NATS messages that it was built from. If the
+// batch is rejected, it retries each message separately, so that one bad message does not fail the
+// others.
+func (b *bridge) publishBatch(req *api.PublishRequest, sources []*nats.Msg) {
+	published, err := b.service.Publish(b.ctx, req)
+	if err != nil && len(sources) > 1 && isRejection(err) {
+		for i, m := range sources {
+			single := &api.PublishRequest{Topic: req.Topic, Messages: req.Messages[i : i+1]}
+			published, err := b.service.Publish(b.ctx, single)
+			b.ackPublish(req.Topic, m, published, 0, err)
 		}
 		return
 	}
-	for i, m := range sent {
-		b.answerPublish(r.Topic, m, published, i, err)
+	for i, m := range sources {
+		b.ackPublish(req.Topic, m, published, i, err)
 	}
 }
 
-// isRefusal tells whether a command certainly had no effect.
-func isRefusal(err error) bool {
+// isRejection reports whether err means that a command was rejected for its size or content, and
+// certainly had no effect.
+func isRejection(err error) bool {
 	return errs.Has(err, errs.QuotaExceeded) || errs.Has(err, errs.TooLarge) || errs.Has(err, errs.InvalidArgument)
 }
 
-// Headers that JetStream gives a meaning. They arrive at the readers as they were sent.
+// Headers that JetStream interprets. Consumers receive them unchanged.
 const (
 	headerID     = "Nats-Msg-Id"
 	headerTTL    = "Nats-TTL"
 	headerStream = "Nats-Expected-Stream"
 )
 
-// Conditions and orders to JetStream that topics don't have: better refused than passed over.
-var unknownHeaders = []string{
+// unsupportedHeaders request JetStream features that topics lack. A message with one is rejected, so that
+// the header is not silently ignored.
+var unsupportedHeaders = []string{
 	"Nats-Expected-Last-Sequence", "Nats-Expected-Last-Subject-Sequence", "Nats-Expected-Last-Msg-Id", "Nats-Rollup", "Nats-Schedule", "Nats-Batch-Id", "Nats-Incr",
 	"Nats-Expected-Last-Subject-Sequence-Subject",
 }
 
+// newMessage validates a NATS message and converts it for publishing to topic.
 func (b *bridge) newMessage(topic string, m *nats.Msg) (*api.NewMessage, error) {
-	for _, name := range unknownHeaders {
+	for _, name := range unsupportedHeaders {
 		if m.Header.Get(name) != "" {
 			return nil, errs.New(errs.InvalidArgument, "header %s is not supported for topic %q; use a separate JetStream stream", name, topic)
 		}
@@ -178,10 +183,10 @@ func (b *bridge) newMessage(topic string, m *nats.Msg) (*api.NewMessage, error) 
 	return message, nil
 }
 
-// headersOf gives the headers in the order of their names.
+// headersOf returns the headers sorted by name, without the reserved ones.
 func headersOf(headers nats.Header) (out api.Headers) {
 	for _, name := range slices.Sorted(maps.Keys(headers)) {
-		if isServersHeader(name) {
+		if isReservedHeader(name) {
 			continue
 		}
 		for _, value := range headers[name] {
@@ -191,7 +196,7 @@ func headersOf(headers nats.Header) (out api.Headers) {
 	return out
 }
 
-// parseTTL reads a number of seconds or a duration; "never" and nothing are no end.
+// parseTTL parses a number of seconds or a duration. It returns 0, meaning no expiry, for "never" and "".
 func parseTTL(text string) (time.Duration, error) {
 	if text == "" || text == "never" {
 		return 0, nil
@@ -206,7 +211,7 @@ func parseTTL(text string) (time.Duration, error) {
 	return ttl, nil
 }
 
-// pubAck is what JetStream clients get for a message.
+// pubAck is JetStream's response to a publish.
 type pubAck struct {
 	Stream    string           `json:"stream"`
 	Sequence  uint64           `json:"seq"`
@@ -215,7 +220,9 @@ type pubAck struct {
 	Error     *server.ApiError `json:"error,omitempty"`
 }
 
-func (b *bridge) answerPublish(topic string, m *nats.Msg, published *api.Published, place int, err error) {
+// ackPublish responds to m with err, or with the result at index in published. A failed message without a
+// reply subject is counted as dropped.
+func (b *bridge) ackPublish(topic string, m *nats.Msg, published *api.Published, index int, err error) {
 	if m.Reply == "" {
 		if err != nil {
 			b.broker.metrics.drop(droppedRejected, m.Subject, 1, err)
@@ -226,16 +233,16 @@ func (b *bridge) answerPublish(topic string, m *nats.Msg, published *api.Publish
 	if err != nil {
 		ack.Error = jsapi.ErrorOf(err)
 	} else {
-		ack.Sequence = streams.ParseSequence(published.IDs[place])
-		ack.Duplicate = slices.Contains(published.DuplicatesAt, place)
+		ack.Sequence = streams.ParseSequence(published.IDs[index])
+		ack.Duplicate = slices.Contains(published.DuplicatesAt, index)
 	}
 	b.respond(m, ack)
 }
 
-func (b *bridge) respond(m *nats.Msg, answer any) { b.respondOn(b.conn, m, answer) }
+func (b *bridge) respond(m *nats.Msg, resp any) { b.respondOn(b.conn, m, resp) }
 
-func (b *bridge) respondOn(conn *nats.Conn, m *nats.Msg, answer any) {
-	body, err := json.Marshal(answer)
+func (b *bridge) respondOn(conn *nats.Conn, m *nats.Msg, resp any) {
+	body, err := json.Marshal(resp)
 	if err == nil {
 		err = conn.Publish(m.Reply, body)
 	}
@@ -244,9 +251,9 @@ func (b *bridge) respondOn(conn *nats.Conn, m *nats.Msg, answer any) {
 	}
 }
 
-// isServersHeader tells the headers that a reader could take for the word of a server, such as who
-// the sender is. A client's are removed.
-func isServersHeader(name string) bool {
-	maker, _, hasMaker := strings.Cut(name, "-")
-	return hasMaker && strings.EqualFold(maker, "Nekoq") || strings.EqualFold(name, "Nats-Request-Info")
+// isReservedHeader reports whether a consumer might trust a header as set by a server, such as the
+// sender's identity. Such headers are removed from clients' messages.
+func isReservedHeader(name string) bool {
+	prefix, _, hasPrefix := strings.Cut(name, "-")
+	return hasPrefix && strings.EqualFold(prefix, "Nekoq") || strings.EqualFold(name, "Nats-Request-Info")
 }

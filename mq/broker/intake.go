@@ -8,69 +8,68 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// What clients send to topics and queues is taken in by one node: the subscriptions of all
-// nodes' bridges are one queue group. Among its members nats-server chooses at random for each
-// message, and what a client sends one after the other would be stored in another order. So the
-// leader's bridge subscribes as a client, and the others as leaf nodes. Those get something only
-// while no client is in the group, such as between two leaders.
+// The bridges of all nodes subscribe in one queue group, so that exactly one node receives each message
+// for a topic or queue. But nats-server picks a random group member for each message, which would reorder
+// a client's messages. So the leader's bridge subscribes as a client, and the others as leaf nodes. Leaf
+// nodes receive messages only while the group has no client, such as during an election.
 
-// group is that queue group.
-const group = "nekoq"
+// bridgeGroup is the queue group of all bridges.
+const bridgeGroup = "nekoq"
 
-// nextPrefix begins the subjects on which readers ask for messages.
+// nextPrefix is the subject prefix of pull requests.
 const nextPrefix = apiPrefix + "CONSUMER.MSG.NEXT."
 
-// listen takes in what comes on a subject. The caller holds the lock.
+// listen subscribes to a subject in bridgeGroup. The caller must hold b.mu.
 func (b *bridge) listen(subject string) (err error) {
 	if b.leaf != nil && !b.isLeader {
 		b.subjects[subject] = nil
-		return b.leaf.subscribe(subject, group)
+		return b.leaf.subscribe(subject, bridgeGroup)
 	}
-	b.subjects[subject], err = b.conn.QueueSubscribe(subject, group, func(m *nats.Msg) {
+	b.subjects[subject], err = b.conn.QueueSubscribe(subject, bridgeGroup, func(m *nats.Msg) {
 		b.receive(m, headerBytesOf(m), true)
 	})
 	return err
 }
 
-// headerBytesOf is the size of the headers of a message that a subscription has brought, as they came.
+// headerBytesOf returns the wire size of the headers of a message received by a subscription.
 func headerBytesOf(m *nats.Msg) int { return m.Size() - len(m.Subject) - len(m.Reply) - len(m.Data) }
 
-// unlisten ends a subscription that listen made. What has come is still handed on.
+// unlisten ends a subscription created by listen. Messages that have already arrived are still handled.
 func (b *bridge) unlisten(subject string, sub *nats.Subscription) {
 	if sub != nil {
-		_ = sub.Drain() // fails only where the connection is gone
+		_ = sub.Drain() // fails only if the connection is closed
 	} else if b.leaf != nil {
-		_ = b.leaf.unsubscribe(subject, group)
+		_ = b.leaf.unsubscribe(subject, bridgeGroup)
 	}
 }
 
-// catchUp brings the bridge in line with what has changed while it was opened.
+// catchUp applies the changes of topics and leadership that happened while the bridge was being opened.
 func (b *bridge) catchUp() {
 	b.followAllTopics()
-	leads, _ := b.service.Leads()
-	b.setLeading(leads)
+	isLeader, _ := b.service.Leads()
+	b.setLeading(isLeader)
 	b.caughtUp.Store(true)
 }
 
-// setLeading changes how the bridge subscribes. The new subscriptions are there before the old
-// ones end.
-func (b *bridge) setLeading(leads bool) {
+// setLeading moves the subscriptions between the client connection and the leaf connection. It creates
+// the new subscriptions before it ends the old ones.
+func (b *bridge) setLeading(isLeader bool) {
 	b.resubscribeMu.Lock()
 	defer b.resubscribeMu.Unlock()
 	b.mu.Lock()
-	if leads == b.isLeader || b.leaf == nil || b.closed {
+	if isLeader == b.isLeader || b.leaf == nil || b.closed {
 		b.mu.Unlock()
 		return
 	}
-	b.isLeader = leads
-	before := maps.Clone(b.subjects)
+	b.isLeader = isLeader
+	prev := maps.Clone(b.subjects)
 	var err error
-	for subject := range before {
+	for subject := range prev {
 		err = errors.Join(err, b.listen(subject))
 	}
 	b.mu.Unlock()
 
-	// Both connections may have messages to hand on meanwhile, which takes the lock.
+	// Flush without b.mu: both connections may be delivering messages, which needs that lock.
 	if err = errors.Join(err, b.conn.Flush(), b.leaf.flush()); err != nil {
 		if b.ctx.Err() == nil {
 			b.broker.log.Warn("nats: failed to subscribe; reconnecting to the embedded server", "error", err)
@@ -78,20 +77,21 @@ func (b *bridge) setLeading(leads bool) {
 		b.conn.Close()
 		return
 	}
-	for subject, sub := range before {
+	for subject, sub := range prev {
 		b.unlisten(subject, sub)
 	}
 
-	// Messages take both ways, in any order, until the server has read that. A failure loses none.
+	// Until the server has processed the unsubscribes, messages can arrive on both connections, out of
+	// order. A failed flush loses no message.
 	_, _ = b.conn.Flush(), b.leaf.flush()
 }
 
-// followLeader has the bridge subscribe as a client while this node leads.
+// followLeader notifies the bridge whenever this node gains or loses leadership.
 func (d *Door) followLeader() {
 	for {
-		leads, changed := d.deps.Service.Leads()
+		isLeader, changed := d.deps.Service.Leads()
 		if b := d.currentBridge(); b != nil {
-			b.setLeading(leads)
+			b.setLeading(isLeader)
 		}
 		select {
 		case <-changed:
@@ -101,8 +101,9 @@ func (d *Door) followLeader() {
 	}
 }
 
-// receive hands a message on to who handles its subject. With wait it waits for room there, and
-// the client library or the server buffers what follows; else a message without room is refused.
+// receive dispatches a publish, an acknowledgement or a pull request. If the message's batcher is full
+// and wait is true, it blocks, and the client library or the server buffers later messages. If wait is
+// false, it rejects the message.
 func (b *bridge) receive(m *nats.Msg, headerBytes int, wait bool) {
 	topic := b.topicOf(m.Subject)
 	if isInMQTTStream(m, headerBytes) && b.service.IsStored(topic) {
@@ -114,15 +115,16 @@ func (b *bridge) receive(m *nats.Msg, headerBytes int, wait bool) {
 		return
 	}
 
-	// The door answers with its own rights, so not into a topic, a bucket or an API.
+	// The bridge responds with its own unrestricted permissions, so it must not respond into a topic, a
+	// bucket or an API.
 	if root, _ := cutTopic(m.Reply); strings.HasPrefix(root, "$") || b.service.IsTopic(root) || b.topicOf(m.Reply) != "" {
 		m.Reply = ""
 	}
 
 	b.mu.Lock()
-	to := b.topics[topic]
+	queue := b.topics[topic]
 	if strings.HasPrefix(m.Subject, ackPrefix) {
-		to = b.acks
+		queue = b.acks
 	}
 	b.mu.Unlock()
 
@@ -134,11 +136,11 @@ func (b *bridge) receive(m *nats.Msg, headerBytes int, wait bool) {
 		return
 	}
 
-	if to != nil && to.add(m, wait) {
+	if queue != nil && queue.add(m, wait) {
 		return
 	}
-	if to != nil && m.Reply == "" {
+	if queue != nil && m.Reply == "" {
 		b.broker.metrics.drop(droppedBacklog, m.Subject, 1, nats.ErrSlowConsumer)
 	}
-	b.replyNoResponders(m) // as if nobody were there: client libraries try again
+	b.replyNoResponders(m) // client libraries retry on this status
 }

@@ -18,25 +18,24 @@ import (
 	"nekoq/services/errs"
 )
 
-// leaf is a connection to the embedded server that speaks as another server does. Only so can
-// a message arrive under another subject than the one that its reader subscribed to, which is
-// how JetStream delivers. And only so can a node be the second choice in a queue group (intake.go).
+// leaf is a connection to the embedded server that uses the leaf node protocol. It can do two things that
+// a client cannot: deliver a message under a subject other than the subscribed inbox, as JetStream does,
+// and be the fallback member of a queue group (intake.go).
 //
-// The protocol is that between servers, which is no promise to others: look at it when
-// nats-server gets a new version (TestJetStreamClientsWorkOnQueues).
+// The protocol is internal to nats-server, so check it at each upgrade (TestJetStreamClientsWorkOnQueues).
 type leaf struct {
 	conn    net.Conn
-	receive func(m *nats.Msg, headerBytes int) // what comes on the subjects that it subscribed to
+	receive func(m *nats.Msg, headerBytes int) // handles the messages of all subscriptions
 	mu      sync.Mutex
 	w       *bufio.Writer
 
-	ended atomic.Bool
-	pong  chan struct{}
+	closed atomic.Bool
+	pong   chan struct{}
 }
 
 const leafTimeout = 5 * time.Second
 
-func dialLeaf(addr, user, password, name string, receive func(*nats.Msg, int), lost func()) (*leaf, error) {
+func dialLeaf(addr, user, password, name string, receive func(*nats.Msg, int), onClose func()) (*leaf, error) {
 	conn, err := net.DialTimeout("tcp", addr, leafTimeout)
 	if err != nil {
 		return nil, err
@@ -49,7 +48,7 @@ func dialLeaf(addr, user, password, name string, receive func(*nats.Msg, int), l
 		return nil, err
 	}
 
-	// The server greets first, and answers the ping when it has taken the connection in.
+	// The server sends INFO first, and responds to the PING once it has accepted the connection.
 	r := bufio.NewReader(conn)
 	_ = conn.SetDeadline(time.Now().Add(leafTimeout))
 	if _, err = r.ReadString('\n'); err == nil {
@@ -65,14 +64,14 @@ func dialLeaf(addr, user, password, name string, receive func(*nats.Msg, int), l
 	_ = conn.SetDeadline(time.Time{})
 	go func() {
 		_ = l.readUntil(r, "")
-		l.ended.Store(true)
-		l.noteAnswer() // nobody else will
-		lost()
+		l.closed.Store(true)
+		l.signalPong() // unblocks a waiting flush
+		onClose()
 	}()
 	return l, nil
 }
 
-// readUntil answers pings until a line comes, "" for the end of the connection.
+// readUntil handles incoming operations until it has read line. If line is "", it runs until the connection ends.
 func (l *leaf) readUntil(r *bufio.Reader, line string) error {
 	for {
 		got, err := r.ReadString('\n')
@@ -87,7 +86,7 @@ func (l *leaf) readUntil(r *bufio.Reader, line string) error {
 				return err
 			}
 		case "PONG":
-			l.noteAnswer()
+			l.signalPong()
 		case "-ERR":
 			return fmt.Errorf("the server responded with %s", rest)
 		case "LMSG", "HMSG":
@@ -104,25 +103,26 @@ func (l *leaf) readUntil(r *bufio.Reader, line string) error {
 	}
 }
 
-// readMessage reads a message whose first line had these words: the subject; then the reply, or
-// "+ reply queues" or "| queues"; then the size of the headers, if it has any, and of all.
-func readMessage(r *bufio.Reader, hasHeaders bool, words []string) (_ *nats.Msg, headerBytes int, _ error) {
-	sizes := 1
+// readMessage reads the body of a message whose protocol line had these fields: the subject; optionally
+// the reply subject, "+ reply queues" or "| queues"; the header size, if hasHeaders is true; and the
+// total size.
+func readMessage(r *bufio.Reader, hasHeaders bool, fields []string) (_ *nats.Msg, headerBytes int, _ error) {
+	sizeFields := 1
 	if hasHeaders {
-		sizes = 2
+		sizeFields = 2
 	}
-	if len(words) <= sizes {
-		return nil, 0, fmt.Errorf("incomplete message line %q", words)
+	if len(fields) <= sizeFields {
+		return nil, 0, fmt.Errorf("incomplete message line %q", fields)
 	}
-	m := &nats.Msg{Subject: words[0]}
-	switch between := words[1 : len(words)-sizes]; {
+	m := &nats.Msg{Subject: fields[0]}
+	switch between := fields[1 : len(fields)-sizeFields]; {
 	case len(between) == 1:
 		m.Reply = between[0]
 	case len(between) > 1 && between[0] == "+":
 		m.Reply = between[1]
 	}
 
-	size, err := strconv.Atoi(words[len(words)-1])
+	size, err := strconv.Atoi(fields[len(fields)-1])
 	if err != nil {
 		return nil, 0, err
 	}
@@ -132,14 +132,14 @@ func readMessage(r *bufio.Reader, hasHeaders bool, words []string) (_ *nats.Msg,
 	}
 	m.Data = body[:size]
 	if hasHeaders {
-		of, err := strconv.Atoi(words[len(words)-2])
-		if err != nil || of > size {
-			return nil, 0, fmt.Errorf("a message of %d bytes has the invalid header size %q", size, words[len(words)-2])
+		headerSize, err := strconv.Atoi(fields[len(fields)-2])
+		if err != nil || headerSize > size {
+			return nil, 0, fmt.Errorf("a message of %d bytes has the invalid header size %q", size, fields[len(fields)-2])
 		}
-		if m.Header, err = nats.DecodeHeadersMsg(m.Data[:of]); err != nil {
+		if m.Header, err = nats.DecodeHeadersMsg(m.Data[:headerSize]); err != nil {
 			return nil, 0, err
 		}
-		m.Data = m.Data[of:]
+		m.Data = m.Data[headerSize:]
 	}
 	return m, size - len(m.Data), nil
 }
@@ -153,10 +153,10 @@ func (l *leaf) unsubscribe(subject, queue string) error {
 	return l.write("LS- " + subject + " " + queue + "\r\n")
 }
 
-// flush waits until the server has read what was written. There is one call at a time.
+// flush waits until the server has processed all previous writes. It must not be called concurrently.
 func (l *leaf) flush() error {
 	select {
-	case <-l.pong: // of the greeting, or too late
+	case <-l.pong: // discard a PONG left by the handshake or a timed-out flush
 	default:
 	}
 	if err := l.write("PING\r\n"); err != nil {
@@ -170,7 +170,7 @@ func (l *leaf) flush() error {
 	}
 }
 
-func (l *leaf) noteAnswer() {
+func (l *leaf) signalPong() {
 	select {
 	case l.pong <- struct{}{}:
 	default:
@@ -181,25 +181,25 @@ func (l *leaf) write(line string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	_, _ = l.w.WriteString(line)
-	return l.w.Flush() // gives the error of the write too
+	return l.w.Flush() // also returns the error of the write
 }
 
-// delivery is a message for the inbox of a reader.
+// delivery is a message for a client's inbox.
 type delivery struct {
 	inbox   string
-	subject string // under which it arrives; "" is the inbox
-	ack     string // where it is acknowledged; needed with subject
-	headers []byte // as on the wire, with NATS/1.0; nil for none
+	subject string // the subject that the client sees; "" means the inbox
+	ack     string // the acknowledgement subject; required if subject is set
+	headers []byte // in wire format, starting with NATS/1.0; may be nil
 	data    []byte
 }
 
-// send writes messages in their order.
-func (l *leaf) send(all ...delivery) error {
+// send writes messages in order.
+func (l *leaf) send(deliveries ...delivery) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	for i := range all {
-		d := &all[i]
+	for i := range deliveries {
+		d := &deliveries[i]
 		verb := "LMSG "
 		if d.headers != nil {
 			verb = "HMSG "
@@ -219,7 +219,7 @@ func (l *leaf) send(all ...delivery) error {
 		_, _ = l.w.WriteString("\r\n")
 	}
 
-	return l.w.Flush() // gives the first error of all writes
+	return l.w.Flush() // returns the first error of all writes
 }
 
 func (l *leaf) close() { _ = l.conn.Close() }

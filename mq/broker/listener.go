@@ -16,11 +16,11 @@ import (
 	"nekoq/services/errs"
 )
 
-// listenForClients opens the client port and hands it to a server that has not started yet.
+// listenForClients opens the NATS port and hands it to a server that has not started yet.
 //
-// The server accepts on the listener in its field "listener" if there is one, but has no option to
-// set it. A proxy in front of the server would need no such access, and would add four goroutine
-// switches to every request and its reply. If a new version drops the field, the start fails.
+// The server accepts on its private field "listener" if that is set, but has no option to set it. A proxy
+// would avoid the private field, but add four goroutine switches to every request and its reply. If a new
+// version drops the field, the start fails.
 func (d *Door) listenForClients(srv *server.Server) error {
 	field := reflect.ValueOf(srv).Elem().FieldByName("listener")
 	if !field.IsValid() || field.Type() != reflect.TypeFor[net.Listener]() {
@@ -60,7 +60,8 @@ type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
-// clientAddr leads from the server's view of a client back to its connection.
+// clientAddr is a remote address that also carries the connection's filter and TLS state, so that
+// originOf can get them back from the server.
 type clientAddr struct {
 	net.Addr
 	filter *filter
@@ -84,8 +85,8 @@ func (c *plainConn) Close() error {
 	return c.TCPConn.Close()
 }
 
-// upgradingConn is TLS as NATS has it: the server sends INFO in plaintext, then the client starts
-// the handshake.
+// upgradingConn implements the TLS upgrade of NATS: the server sends INFO in plaintext, then the client
+// starts the handshake.
 type upgradingConn struct {
 	net.Conn
 	broker   *Door
@@ -158,7 +159,7 @@ func (c *upgradingConn) RemoteAddr() net.Addr {
 func (c *upgradingConn) Close() error {
 	c.filter.close()
 	if secured := c.secured.Load(); secured != nil {
-		go secured.Close() // its last record may wait for seconds, and the server holds a lock
+		go secured.Close() // the close alert may block for seconds, and the server holds a lock
 		return nil
 	}
 	return c.Conn.Close()

@@ -14,15 +14,15 @@ import (
 	"nekoq/services/errs"
 )
 
-// logger takes the lines of nats-server. What it would end the process for ends the door:
-// its own logger calls os.Exit, and without one the server goes on in half.
+// logger adapts nats-server's logging to slog, and passes fatal errors to fail. The server's own logger
+// would call os.Exit, and without a logger the server would keep running half started.
 type logger struct {
-	log       *slog.Logger
-	fail      func(error)
-	health    *streamHealth // nil for a server that is not started anew
-	ofCallers logLimit
-	hangups   streak    // of routes that the other side closed during the handshake
-	started   time.Time // zero for a temporary server
+	log          *slog.Logger
+	fail         func(error)
+	health       *streamHealth // nil for a server that is never restarted
+	connWarnings logLimit
+	hangups      streak    // routes that the peer closed during the handshake
+	started      time.Time // zero for a temporary server
 
 	slowConsumers prometheus.Counter // nil for a server without clients
 }
@@ -31,20 +31,20 @@ func (l *logger) Debugf(format string, v ...any) { l.write(slog.LevelDebug, form
 func (l *logger) Tracef(format string, v ...any) { l.write(slog.LevelDebug, format, v) }
 func (l *logger) Errorf(format string, v ...any) { l.write(slog.LevelWarn, format, v) }
 
-// Noticef raises the one notice that means lost messages.
+// Noticef logs at debug level, except for slow consumer notices, which mean lost messages.
 func (l *logger) Noticef(format string, v ...any) {
 	level := slog.LevelDebug
 	if l.slowConsumers != nil && strings.Contains(format, "Slow Consumer") && !strings.Contains(format, "Recovered") {
 		l.slowConsumers.Inc()
-		if l.ofCallers.allow(20, 10*time.Second) {
+		if l.connWarnings.allow(20, 10*time.Second) {
 			level = slog.LevelWarn
 		}
 	}
 	l.write(level, format, v)
 }
 
-// Warnf leaves out that certificates of routes are not verified: trust.Keeper verifies them, and the
-// library only sees that it is not to do it.
+// Warnf suppresses the warning that route certificates are not verified. trust.Keeper verifies them;
+// nats-server sees only that the standard verification is off.
 func (l *logger) Warnf(format string, v ...any) {
 	if !strings.Contains(format, "hostname of solicited routes will not be verified") {
 		l.write(slog.LevelWarn, format, v)
@@ -63,10 +63,10 @@ func (l *logger) write(level slog.Level, format string, v []any) {
 		return
 	}
 
-	// The server has a line for each caller that fails at a front, and a flood must not fill the disk.
+	// The server logs each failed route or WebSocket connection, and a flood must not fill the disk.
 	text := fmt.Sprintf(format, v...)
-	ofCaller := strings.Contains(text, " - rid:") || strings.Contains(text, "websocket")
-	if level >= slog.LevelWarn && ofCaller && !l.ofCallers.allow(20, 10*time.Second) {
+	isProxied := strings.Contains(text, " - rid:") || strings.Contains(text, "websocket")
+	if level >= slog.LevelWarn && isProxied && !l.connWarnings.allow(20, 10*time.Second) {
 		level = slog.LevelDebug
 	}
 	if l.isStartupNoise(text) {
@@ -76,8 +76,8 @@ func (l *logger) write(level slog.Level, format string, v []any) {
 }
 
 const (
-	// routeErrorEvery is after how many failed attempts, a second apart, nats-server reports an
-	// unreachable route again.
+	// routeErrorEvery is the number of failed attempts, a second apart, between nats-server's reports of
+	// an unreachable route.
 	routeErrorEvery = 30
 	// startupGrace is how long servers may take to connect and elect a JetStream leader.
 	startupGrace = 30 * time.Second
@@ -117,20 +117,20 @@ func (s *streak) extend(now time.Time) time.Duration {
 	return now.Sub(s.first)
 }
 
-// logLimit bounds the lines of the log that strangers can cause.
+// logLimit rate-limits log lines that remote clients can cause.
 type logLimit struct {
 	mu    sync.Mutex
 	since time.Time
 	lines int
 }
 
-// allow counts a line, and tells whether it is among the first ones of its period.
-func (l *logLimit) allow(most int, period time.Duration) bool {
+// allow counts a line, and reports whether it is among the first maxLines of the current period.
+func (l *logLimit) allow(maxLines int, period time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if now := time.Now(); now.Sub(l.since) > period {
 		l.since, l.lines = now, 0
 	}
 	l.lines++
-	return l.lines <= most
+	return l.lines <= maxLines
 }

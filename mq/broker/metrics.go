@@ -7,13 +7,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Why a message was dropped.
+// Values of the label "reason" of dropped messages.
 const (
-	droppedBacklog  = "backlog"  // it came faster than it could be stored or handed on
+	droppedBacklog  = "backlog"  // messages arrived faster than they could be stored or forwarded
 	droppedRejected = "rejected" // by the topic or a queue, and the publisher asked for no response
 )
 
-// metrics tell the operator of losses that no client hears of.
+// metrics counts message loss and throttling that are not reported to publishers.
 type metrics struct {
 	log           *slog.Logger
 	warnings      logLimit
@@ -43,7 +43,7 @@ func newMetrics(registry prometheus.Registerer, log *slog.Logger) *metrics {
 	return m
 }
 
-// drop counts messages, and logs at most five times in 10 s.
+// drop counts dropped messages, and logs at most five times in 10 s.
 func (m *metrics) drop(reason, subject string, messages int, cause error) {
 	m.dropped.WithLabelValues(reason).Add(float64(messages))
 	if m.warnings.allow(5, 10*time.Second) {

@@ -222,7 +222,7 @@ func (b *bridge) relayBatch(batch []jetstream.Msg) {
 // does when an acknowledgement is lost.
 func (b *bridge) relayToTopic(topic string, messages []relayedMessage) {
 	err := b.storeRelayed(topic, messages)
-	if half := len(messages) / 2; half > 0 && isRefusal(err) {
+	if half := len(messages) / 2; half > 0 && isRejection(err) {
 		b.relayToTopic(topic, messages[:half])
 		b.relayToTopic(topic, messages[half:])
 		return

@@ -40,7 +40,7 @@ func (d *Door) originOf(c server.ClientAuthentication) origin {
 		return o
 	}
 
-	from := d.web.recognize(seen, c.GetID())
+	from := d.web.notifyAuth(seen, c.GetID())
 	if from == nil {
 		return o
 	}

@@ -224,7 +224,7 @@ func (d *Door) options(routes []*url.URL) (*server.Options, error) {
 			NoAdvertise: true, PingInterval: routePing, MaxPingsOut: 2,
 		}
 		if secure := d.deps.Cluster.Secure(); secure != nil {
-			o.Cluster.TLSConfig, o.Cluster.TLSTimeout = secure, greetingTime.Seconds()
+			o.Cluster.TLSConfig, o.Cluster.TLSTimeout = secure, greetingTimeout.Seconds()
 		}
 	}
 	if d.deps.InProcess {
@@ -239,7 +239,7 @@ func (d *Door) options(routes []*url.URL) (*server.Options, error) {
 	if d.deps.WebSocket.Listen != "" {
 		o.Websocket.Host, o.Websocket.Port = loopback, -1
 		o.Websocket.TLSConfig, o.Websocket.NoTLS = d.tls, d.tls == nil
-		o.Websocket.HandshakeTimeout = greetingTime
+		o.Websocket.HandshakeTimeout = greetingTimeout
 		o.Websocket.AllowedOrigins = d.deps.WebSocket.Origins
 		o.Websocket.SameOrigin = len(d.deps.WebSocket.Origins) == 0 // web pages from elsewhere must not reach a door that asks for no identity
 	}

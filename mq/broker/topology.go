@@ -137,7 +137,7 @@ func (b *bridge) followTopic(name string) {
 	if exists && handle != nil {
 		b.followed[name], subjects = topic, topic.Subjects(name)
 		if b.topics[name] == nil {
-			b.topics[name] = newLane(b, handle)
+			b.topics[name] = newBatcher(b, handle)
 		}
 	}
 
@@ -191,7 +191,9 @@ type followRequest struct {
 }
 
 // followSubject is where a node receives those requests. It is hidden from clients, as an inbox.
-func followSubject(node string) string { return ownInboxes + ".follow." + inboxEscaper.Replace(node) }
+func followSubject(node string) string {
+	return internalInboxes + ".follow." + inboxEscaper.Replace(node)
+}
 
 // awaitTopic returns when this node's server has the leader's subscriptions for a topic. Until then
 // a publish would reach nobody, or a follower, where later ones could overtake it (intake.go).
@@ -219,7 +221,7 @@ func (b *bridge) askToFollow(ctx context.Context, node string, r followRequest) 
 // serveFollow responds on the connection that subscribes, so the response crosses the route after the subscriptions.
 func (b *bridge) serveFollow(m *nats.Msg) {
 	var r followRequest
-	if !strings.HasPrefix(m.Reply, ownInboxes+".") || json.Unmarshal(m.Data, &r) != nil {
+	if !strings.HasPrefix(m.Reply, internalInboxes+".") || json.Unmarshal(m.Data, &r) != nil {
 		return
 	}
 

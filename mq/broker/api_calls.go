@@ -54,7 +54,7 @@ const maxConcurrentCalls = 256
 // serveCalls connects to the system account, and subscribes to the imported API calls and to the subjects
 // on which nodes coordinate.
 func (b *bridge) serveCalls() (err error) {
-	b.systemConn, err = connectSystem(b.server, b.broker.access.secret, nats.ErrorHandler(b.onAsyncError), nats.ClosedHandler(func(*nats.Conn) { b.broker.bridgeLost() }))
+	b.systemConn, err = connectSystem(b.server, b.broker.access.secret, nats.ErrorHandler(b.onAsyncError), nats.ClosedHandler(func(*nats.Conn) { b.broker.notifyBridgeDown() }))
 	if err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func (b *bridge) serveCalls() (err error) {
 	if _, err := b.systemConn.Subscribe(pauseSubject, func(m *nats.Msg) { b.broker.throttle.pause(string(m.Data), pauseTime) }); err != nil {
 		return err
 	}
-	if _, err := b.systemConn.Subscribe(fullSubject, func(m *nats.Msg) { b.broker.space.noteFull(string(m.Data)) }); err != nil {
+	if _, err := b.systemConn.Subscribe(fullSubject, func(m *nats.Msg) { b.broker.space.recordFull(string(m.Data)) }); err != nil {
 		return err
 	}
 	return b.systemConn.Flush()

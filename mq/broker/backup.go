@@ -36,8 +36,8 @@ func snapshotStream(ctx context.Context, conn *nats.Conn, name string, begin fun
 	defer func() { _ = chunks.Unsubscribe() }() // fails only if the connection is closed
 
 	var snapshot server.JSApiStreamSnapshotResponse
-	err = ask(ctx, conn, "$JS.API.STREAM.SNAPSHOT."+name, &server.JSApiStreamSnapshotRequest{DeliverSubject: chunks.Subject, WindowSize: 1 << 20}, &snapshot)
-	if err = cmp.Or(err, refusal(snapshot.Error)); err != nil {
+	err = requestJSON(ctx, conn, "$JS.API.STREAM.SNAPSHOT."+name, &server.JSApiStreamSnapshotRequest{DeliverSubject: chunks.Subject, WindowSize: 1 << 20}, &snapshot)
+	if err = cmp.Or(err, asError(snapshot.Error)); err != nil {
 		return err
 	}
 	if err := begin(&server.JSApiStreamRestoreRequest{Config: *snapshot.Config, State: *snapshot.State}); err != nil {
@@ -69,16 +69,16 @@ func snapshotStream(ctx context.Context, conn *nats.Conn, name string, begin fun
 // beginRestore starts to restore a stream. The caller passes the content to writeChunk, and ends with an empty chunk.
 func beginRestore(ctx context.Context, conn *nats.Conn, req *server.JSApiStreamRestoreRequest) (writeChunk func(chunk []byte) error, err error) {
 	var resp server.JSApiStreamRestoreResponse
-	err = ask(ctx, conn, "$JS.API.STREAM.RESTORE."+req.Config.Name, req, &resp)
-	if err = cmp.Or(err, refusal(resp.Error)); err != nil {
+	err = requestJSON(ctx, conn, "$JS.API.STREAM.RESTORE."+req.Config.Name, req, &resp)
+	if err = cmp.Or(err, asError(resp.Error)); err != nil {
 		return nil, err
 	}
 	return func(chunk []byte) error {
 		var chunkResp server.JSApiStreamCreateResponse // empty except after the last chunk or a failure
-		if err := ask(ctx, conn, resp.DeliverSubject, chunk, &chunkResp); err != nil {
+		if err := requestJSON(ctx, conn, resp.DeliverSubject, chunk, &chunkResp); err != nil {
 			return err
 		}
-		return refusal(chunkResp.Error)
+		return asError(chunkResp.Error)
 	}, nil
 }
 
@@ -115,7 +115,7 @@ func (d *Door) ListStreams(ctx context.Context) (all []api.Stream, missing []str
 		return all, missing, err
 	}
 
-	js, err := d.external.streams()
+	js, err := d.external.jetStream()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -219,7 +219,7 @@ type Folder struct {
 // OpenFolder opens or creates the stream directory in a node's data directory. It runs a temporary server
 // without ports.
 func OpenFolder(dataDir string, log *slog.Logger) (*Folder, error) {
-	dir := filepath.Join(dataDir, FolderName, folderAlone)
+	dir := filepath.Join(dataDir, FolderName, standaloneDir)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, errs.File("the stream directory "+dir, err, "")
 	}

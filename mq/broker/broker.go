@@ -107,9 +107,9 @@ type Door struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	bridgeDown chan struct{} // signals that a connection of the bridge has closed
-	mqttSeen   chan struct{} // an MQTT client has published to a topic with QoS 1 or 2
-	external   *outside      // nil if the embedded server stores the event logs
+	bridgeDown chan struct{}    // signals that a connection of the bridge has closed
+	mqttSeen   chan struct{}    // an MQTT client has published to a topic with QoS 1 or 2
+	external   *externalCluster // nil if the embedded server stores the event logs
 
 	mu     sync.Mutex
 	server *server.Server // nil while a node waits for its cluster
@@ -157,7 +157,7 @@ func (d *Door) Start(context.Context) (err error) {
 		d.tls = d.deps.TLS.Config()
 	}
 
-	if d.external, err = d.dialOutside(); err != nil {
+	if d.external, err = d.dialExternal(); err != nil {
 		return err
 	}
 	defer func() {
@@ -176,24 +176,24 @@ func (d *Door) Start(context.Context) (err error) {
 		d.deps.Service.Attach(d)
 		d.wg.Go(d.followCluster)
 	} else {
-		if err := d.startServer(nil); err != nil && !d.reviveLater(err) {
+		if err := d.startServer(nil); err != nil && !d.retryIfDiskFull(err) {
 			return err
 		}
 		d.deps.Service.Attach(d)
-		d.wg.Go(d.reviveAlone)
+		d.wg.Go(d.superviseStandalone)
 	}
 
 	d.wg.Go(d.followTopology)
 	d.wg.Go(d.followLeader)
-	d.wg.Go(d.keepBridge)
+	d.wg.Go(d.superviseBridge)
 	d.wg.Go(d.relayMQTT)
 	d.wg.Go(d.followDisk)
 	if d.external != nil {
-		d.wg.Go(d.followOutside)
+		d.wg.Go(d.watchExternal)
 	}
 	if !d.access.allowAll {
 		d.wg.Go(d.watchPermissions)
-		d.wg.Go(d.keepOwnersFew)
+		d.wg.Go(d.sweepOwnersLoop)
 	}
 	return nil
 }
@@ -220,7 +220,7 @@ func (d *Door) reserveFDs(inCluster bool) {
 func (d *Door) Ready(context.Context) error {
 	b := d.currentBridge()
 	switch {
-	case b == nil && d.health.givenUp.Load():
+	case b == nil && d.health.disabled.Load():
 		return errs.New(errs.StorageFull, "the NATS listener cannot write its files; free some disk space")
 	case b == nil:
 		return errs.New(errs.Unavailable, "the NATS listener is not open; it waits up to %s for the other nodes", routesWait)

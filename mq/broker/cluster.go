@@ -41,14 +41,14 @@ func (d *Door) followCluster() {
 			d.stopServer() // clients reconnect to the remaining members
 			return
 		}
-		d.dropPeers()
+		d.removeFormerPeer()
 		addresses, missing := d.findRoutes(known)
 		if hasTLS := d.deps.Cluster.Secure() != nil; hasTLS != secured {
 			// TLS between the nodes was enabled, which requires a restart. All nodes restart at the same
 			// time, and clients reconnect.
 			secured, applied, routed = hasTLS, nil, false
 		}
-		if d.stopToRevive() {
+		if d.stopForRestart() {
 			applied, routed = nil, false
 		}
 
@@ -63,7 +63,7 @@ func (d *Door) followCluster() {
 				d.mesh.Store(&meshTarget{remotes: len(addresses) - 1, deadline: now.Add(routesWait)})
 			}
 			var err error
-			if routed, err = d.applyRoutes(addresses, missing, routed); err != nil && !d.reviveLater(err) {
+			if routed, err = d.applyRoutes(addresses, missing, routed); err != nil && !d.retryIfDiskFull(err) {
 				if d.ctx.Err() == nil {
 					d.fail(err)
 				}
@@ -114,7 +114,7 @@ func (d *Door) applyRoutes(addresses []string, missing int, routed bool) (bool, 
 // wasClustered reports whether this node has been part of the NATS cluster before. If so, its JetStream
 // state already lists the other members, some of which may be down now.
 func (d *Door) wasClustered() bool {
-	_, err := os.Stat(filepath.Join(d.deps.Folder, folderCluster, "jetstream"))
+	_, err := os.Stat(filepath.Join(d.deps.Folder, clusterDir, "jetstream"))
 	return err == nil
 }
 

@@ -50,7 +50,7 @@ func (c Config) Validate() []error {
 	var problems errs.Limits
 	problems.Want(c.Listen == "" || isAddress(c.Listen), "listen", c.Listen, "host:port, such as 127.0.0.1:4222, or empty to disable the listener")
 	problems.Want(isAddress(c.Routes.Listen), "routes.listen", c.Routes.Listen, "host:port, such as 127.0.0.1:9312")
-	problems.Want(c.URL == "" || isURLs(c.URL), "url", withoutPasswords(c.URL), "comma-separated URLs such as nats://10.0.0.7:4222, or empty for the embedded server")
+	problems.Want(c.URL == "" || isURLList(c.URL), "url", withoutPasswords(c.URL), "comma-separated URLs such as nats://10.0.0.7:4222, or empty for the embedded server")
 	problems.Want(c.Credentials == "" || c.URL != "", "credentials", c.Credentials, "empty, unless url names an external cluster")
 	problems.Number("max_connections", int64(c.MaxConnections), 10, 1_000_000, "")
 	problems.Number("stream_bytes", c.StreamBytes, 1<<20, 1<<50, "")

@@ -76,7 +76,7 @@ func (b *bridge) servePull(p *pull) (status string) {
 		case sent > 0:
 		case p.isImmediate():
 			return statusNoMessages
-		case p.Expires != 0 && !time.Now().Before(p.until):
+		case p.Expires != 0 && !time.Now().Before(p.deadline):
 			return statusTimeout
 		case p.Heartbeat > 0:
 			b.sendStatus(p.inbox, statusHeartbeat)
@@ -98,7 +98,7 @@ func (p *pull) nextWait() time.Duration {
 		wait = min(wait, max(p.Heartbeat, minHeartbeat))
 	}
 	if p.Expires != 0 {
-		wait = max(min(wait, time.Until(p.until)), 0)
+		wait = max(min(wait, time.Until(p.deadline)), 0)
 	}
 	return wait
 }

@@ -102,7 +102,7 @@ func (d *Door) Follows(topic string) bool {
 
 // AskToFollow asks a node what a follower asks the leader after it has set a topic.
 func (d *Door) AskToFollow(node, topic string, revision uint64) error {
-	return d.currentBridge().askToFollow(d.ctx, node, followRequest{topic, revision})
+	return d.currentBridge().requestFollow(d.ctx, node, followRequest{topic, revision})
 }
 
 // MayPublish reports whether a connected client of the user may publish to a subject.

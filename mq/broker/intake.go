@@ -45,7 +45,7 @@ func (b *bridge) unlisten(subject string, sub *nats.Subscription) {
 
 // catchUp applies the changes of topics and leadership that happened while the bridge was being opened.
 func (b *bridge) catchUp() {
-	b.followAllTopics()
+	b.syncAllTopics()
 	isLeader, _ := b.service.Leads()
 	b.setLeading(isLeader)
 	b.caughtUp.Store(true)

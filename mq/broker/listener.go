@@ -113,7 +113,7 @@ func (c *upgradingConn) readPlaintext(p []byte) (n int, err error) {
 func (c *upgradingConn) upgrade() (io.Reader, error) {
 	const handshakeRecord = 0x16
 
-	_ = c.SetReadDeadline(time.Now().Add(handshakeTime))
+	_ = c.SetReadDeadline(time.Now().Add(handshakeTimeout))
 	defer func() { _ = c.SetReadDeadline(time.Time{}) }()
 
 	first := make([]byte, 1)

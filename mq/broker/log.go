@@ -57,7 +57,7 @@ func (l *logger) Fatalf(format string, v ...any) {
 
 func (l *logger) write(level slog.Level, format string, v []any) {
 	if level >= slog.LevelWarn && l.health != nil {
-		l.health.noteLine(format)
+		l.health.observeLogLine(format)
 	}
 	if !l.log.Enabled(context.Background(), level) {
 		return

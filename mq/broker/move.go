@@ -17,44 +17,45 @@ import (
 	"nekoq/services/errs"
 )
 
-// nats-server deletes the streams of a server that becomes part of a cluster. So each of the two
-// has a folder of its own, and the streams that clients made before this node had others are
-// copied into the cluster: by a second server on the old folder, as a backup that is restored.
+// nats-server deletes the streams of a standalone server when it joins a cluster. So the two modes use
+// separate directories, and streams from a node's standalone time are copied into the cluster: a
+// temporary server on the old directory takes a snapshot, which the cluster restores.
 
-// movedFrom is the metadata of a moved stream that tells which one it was.
-const movedFrom = "nekoq-moved-from"
+// movedFromKey is the metadata key that identifies the original of a moved stream by its creation time.
+const movedFromKey = "nekoq-moved-from"
 
-const moveAgain = 2 * time.Second
+const moveRetryDelay = 2 * time.Second
 
-// moveStreams moves what the folder of the server alone has. It tries until the cluster takes it.
+// moveStreams moves the streams in the standalone directory into the cluster, and removes the directory
+// if all were moved.
 func (d *Door) moveStreams() {
-	folder := filepath.Join(d.deps.Folder, folderAlone)
-	if _, err := os.Stat(filepath.Join(folder, "jetstream")); err != nil {
+	dir := filepath.Join(d.deps.Folder, standaloneDir)
+	if _, err := os.Stat(filepath.Join(dir, "jetstream")); err != nil {
 		return
 	}
 
-	old, from, err := d.openFolder()
+	old, from, err := d.openStandalone()
 	if err != nil {
 		d.health.unmoved.Store(true)
-		d.log.Error("nats: cannot read the streams created before this node joined a cluster; leaving them in place", "folder", folder, "error", err)
+		d.log.Error("nats: cannot read the streams created before this node joined a cluster; leaving them in place", "folder", dir, "error", err)
 		return
 	}
-	kept := d.moveFrom(from)
+	unmoved := d.moveFrom(from)
 	from.Close()
 	old.Shutdown()
 	old.WaitForShutdown()
-	if kept > 0 || d.ctx.Err() != nil {
+	if unmoved > 0 || d.ctx.Err() != nil {
 		return
 	}
 
 	d.health.unmoved.Store(false)
-	if err := os.RemoveAll(folder); err != nil {
-		d.log.Warn("nats: moved the streams into the cluster, but cannot remove their old directory", "folder", folder, "error", err)
+	if err := os.RemoveAll(dir); err != nil {
+		d.log.Warn("nats: moved the streams into the cluster, but cannot remove their old directory", "folder", dir, "error", err)
 	}
 }
 
-// openFolder starts a server without ports on the folder of the server alone.
-func (d *Door) openFolder() (*server.Server, *nats.Conn, error) {
+// openStandalone starts a server without ports on the standalone directory, and connects to it.
+func (d *Door) openStandalone() (*server.Server, *nats.Conn, error) {
 	o, err := d.options(nil)
 	if err != nil {
 		return nil, nil, err
@@ -80,23 +81,24 @@ func (d *Door) openFolder() (*server.Server, *nats.Conn, error) {
 	return srv, conn, nil
 }
 
-// moveFrom moves all streams, and tells how many have to stay.
-func (d *Door) moveFrom(from *nats.Conn) (kept int) {
+// moveFrom moves all streams of the server behind from, and returns how many were not moved. It retries
+// each stream until it is moved, its name conflicts or the broker drains.
+func (d *Door) moveFrom(from *nats.Conn) (unmoved int) {
 	js, err := jetstream.New(from)
 	if err != nil {
 		return 1
 	}
 
-	// The list is read whole at first: it ends after five seconds, and a move may take longer.
-	var all []*jetstream.StreamInfo
+	// Read the whole list first: the listing times out after five seconds, and a move may take longer.
+	var infos []*jetstream.StreamInfo
 	streams := js.ListStreams(d.ctx)
 	for info := range streams.Info() {
-		all = append(all, info)
+		infos = append(infos, info)
 	}
 
-	d.health.unmoved.Store(len(all) > 0 || streams.Err() != nil)
+	d.health.unmoved.Store(len(infos) > 0 || streams.Err() != nil)
 
-	for _, info := range all {
+	for _, info := range infos {
 		for {
 			err := d.moveStream(js, from, info)
 			if err == nil {
@@ -104,24 +106,24 @@ func (d *Door) moveFrom(from *nats.Conn) (kept int) {
 				break
 			}
 			if d.ctx.Err() != nil {
-				return kept + 1
+				return unmoved + 1
 			}
 			if errs.Has(err, errs.Conflict) {
 				d.log.Error("nats: cannot move a stream created before this node joined a cluster", "stream", info.Config.Name, "error", err)
-				kept++
+				unmoved++
 				break
 			}
 
 			d.log.Info("nats: a stream is waiting to be moved into the cluster", "stream", info.Config.Name, "error", err)
-			sleep.On(d.ctx, d.deps.Clock, moveAgain)
+			sleep.On(d.ctx, d.deps.Clock, moveRetryDelay)
 		}
 	}
 
 	if err := streams.Err(); err != nil {
 		d.log.Error("nats: could not list all streams created before this node joined a cluster; restart the node", "error", err)
-		kept++
+		unmoved++
 	}
-	return kept
+	return unmoved
 }
 
 // moveStream copies one stream with its consumers and deletes the old one.
@@ -136,14 +138,14 @@ func (d *Door) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetstr
 	}
 	name, id := info.Config.Name, info.Created.UTC().Format(time.RFC3339Nano)
 
-	// It may be there: from a move that was cut off before its end, or because a client was faster.
-	switch there, err := js.Stream(d.ctx, name); {
+	// The stream may already exist, because an earlier move was interrupted or a client created it first.
+	switch target, err := js.Stream(d.ctx, name); {
 	case errors.Is(err, jetstream.ErrStreamNotFound):
 	case err != nil:
 		return err
-	case there.CachedInfo().Config.Metadata[movedFrom] == id && isWhole(there.CachedInfo(), info):
+	case target.CachedInfo().Config.Metadata[movedFromKey] == id && isRestored(target.CachedInfo(), info):
 		return old.DeleteStream(d.ctx, name)
-	case there.CachedInfo().Config.Metadata[movedFrom] != id && there.CachedInfo().State.LastSeq > 0:
+	case target.CachedInfo().Config.Metadata[movedFromKey] != id && target.CachedInfo().State.LastSeq > 0:
 		return errs.New(errs.Conflict, "a client has created a non-empty stream with the same name; delete it and restart this node, or remove the directory")
 	default:
 		if err := js.DeleteStream(d.ctx, name); err != nil {
@@ -154,31 +156,31 @@ func (d *Door) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetstr
 	if err := d.copyStream(from, b.conn, name, id); err != nil {
 		return err
 	}
-	if err := d.awaitWhole(js, info); err != nil {
+	if err := d.awaitRestored(js, info); err != nil {
 		return err
 	}
 	return old.DeleteStream(d.ctx, name)
 }
 
-// isWhole tells whether a stream has what the old one has, or more by now. A restore brings the
-// messages all at once, and the consumers behind them.
-func isWhole(there, old *jetstream.StreamInfo) bool {
-	return there.State.LastSeq >= old.State.LastSeq && there.State.Consumers >= old.State.Consumers
+// isRestored reports whether target has at least the messages and consumers of old. A restore adds all
+// messages at once, and the consumers afterwards.
+func isRestored(target, old *jetstream.StreamInfo) bool {
+	return target.State.LastSeq >= old.State.LastSeq && target.State.Consumers >= old.State.Consumers
 }
 
 const (
-	wholeWait = 10 * time.Second
-	wholePoll = 50 * time.Millisecond
+	restoreTimeout = 10 * time.Second
+	restorePoll    = 50 * time.Millisecond
 )
 
-func (d *Door) awaitWhole(js jetstream.JetStream, old *jetstream.StreamInfo) error {
-	ctx, cancel := context.WithTimeout(d.ctx, wholeWait)
+func (d *Door) awaitRestored(js jetstream.JetStream, old *jetstream.StreamInfo) error {
+	ctx, cancel := context.WithTimeout(d.ctx, restoreTimeout)
 	defer cancel()
-	tick := d.deps.Clock.NewTicker(wholePoll)
+	tick := d.deps.Clock.NewTicker(restorePoll)
 	defer tick.Stop()
 	for {
-		there, err := js.Stream(ctx, old.Config.Name)
-		if err == nil && isWhole(there.CachedInfo(), old) {
+		target, err := js.Stream(ctx, old.Config.Name)
+		if err == nil && isRestored(target.CachedInfo(), old) {
 			return nil
 		}
 		select {
@@ -189,46 +191,48 @@ func (d *Door) awaitWhole(js jetstream.JetStream, old *jetstream.StreamInfo) err
 	}
 }
 
-// copyStream takes a backup of a stream and restores it elsewhere while it comes.
+// copyStream pipes a stream's snapshot from one server into a restore on another, and marks the copy with id.
 func (d *Door) copyStream(from, to *nats.Conn, name, id string) error {
 	ctx, cancel := context.WithCancel(d.ctx)
 	defer cancel()
-	var put func(chunk []byte) error
-	err := snapshotStream(ctx, from, name, func(is *server.JSApiStreamRestoreRequest) (err error) {
-		was := is.Config.Metadata
-		is.Config.Replicas = d.replicas()
-		is.Config.Metadata = map[string]string{movedFrom: id}
-		for k, v := range was {
-			is.Config.Metadata[k] = v
+	var writeChunk func(chunk []byte) error
+	err := snapshotStream(ctx, from, name, func(req *server.JSApiStreamRestoreRequest) (err error) {
+		metadata := req.Config.Metadata
+		req.Config.Replicas = d.replicas()
+		req.Config.Metadata = map[string]string{movedFromKey: id}
+		for k, v := range metadata {
+			req.Config.Metadata[k] = v
 		}
-		put, err = beginRestore(ctx, to, is)
+		writeChunk, err = beginRestore(ctx, to, req)
 		return err
-	}, func(chunk []byte) error { return put(chunk) })
+	}, func(chunk []byte) error { return writeChunk(chunk) })
 	if err != nil {
 		return err
 	}
-	return put(nil)
+	return writeChunk(nil)
 }
 
-func refusal(e *server.ApiError) error {
+// asError converts e to an error, avoiding a non-nil interface that holds a nil pointer.
+func asError(e *server.ApiError) error {
 	if e == nil {
 		return nil
 	}
 	return e
 }
 
-// heardWithin is how long it may take until a node knows who listens on another one.
-const heardWithin = 2 * time.Second
+// interestDelay is how long a subscription may take to propagate to another node.
+const interestDelay = 2 * time.Second
 
-// copyTimeout bounds each request of a copy. The last one is answered when the stream is there.
+// copyTimeout limits each request of a snapshot or restore. The last request returns only when the stream
+// is restored.
 const copyTimeout = time.Minute
 
-// ask sends a request, JSON unless it is bytes, and reads the answer if there is something in it.
-func ask(ctx context.Context, conn *nats.Conn, subject string, request, answer any) error {
-	body, raw := request.([]byte)
+// requestJSON sends req, as JSON unless it is a []byte, and decodes a non-empty response into resp.
+func requestJSON(ctx context.Context, conn *nats.Conn, subject string, req, resp any) error {
+	body, raw := req.([]byte)
 	if !raw {
 		var err error
-		if body, err = json.Marshal(request); err != nil {
+		if body, err = json.Marshal(req); err != nil {
 			return err
 		}
 	}
@@ -236,15 +240,15 @@ func ask(ctx context.Context, conn *nats.Conn, subject string, request, answer a
 	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
 	defer cancel()
 
-	for began := time.Now(); ; {
+	for start := time.Now(); ; {
 		m, err := conn.RequestWithContext(ctx, subject, body)
-		if errors.Is(err, nats.ErrNoResponders) && time.Since(began) < heardWithin {
-			<-time.After(10 * time.Millisecond) // another node listens, and this one has not heard of it yet
+		if errors.Is(err, nats.ErrNoResponders) && time.Since(start) < interestDelay {
+			<-time.After(10 * time.Millisecond) // another node's subscription may not have propagated yet
 			continue
 		}
 		if err != nil || len(m.Data) == 0 {
 			return err
 		}
-		return json.Unmarshal(m.Data, answer)
+		return json.Unmarshal(m.Data, resp)
 	}
 }

@@ -18,13 +18,13 @@ import (
 	"nekoq/services/operation"
 )
 
-// nats-server acknowledges an MQTT publish of QoS 1 or 2 when a stream of its own has it. That stream
-// keeps a message until all its consumers have acknowledged it. So the door has a durable consumer
-// there, and the leader relays from it into the topics. The copy that subscribers get at once is
-// passed over.
+// nats-server acknowledges an MQTT publish of QoS 1 or 2 once it is stored in an internal stream, which
+// keeps a message until all of its consumers have acknowledged it. The broker has a durable consumer on
+// that stream, and the leader relays its messages into the topics. The bridge ignores the copy that
+// subscribers receive immediately.
 //
-// Stream, subjects and header are no promise of nats-server: the tests in mqtt_test.go tell when a
-// new version changes them.
+// The stream, subjects and header are internals of nats-server. The tests in mqtt_test.go fail if a new
+// version changes them.
 const (
 	mqttStream   = "$MQTT_msgs"
 	mqttPrefix   = "$MQTT.msgs."
@@ -33,15 +33,16 @@ const (
 )
 
 const (
-	relayAtOnce  = 256
-	relayPending = 10_000           // refused messages that may wait before they hold up all others
-	relayAckWait = 10 * time.Second // after it, what a dead leader had taken comes again
-	relayRetry   = time.Second
-	relayLookup  = 30 * time.Second // between two looks for a consumer that is not there
+	relayBatchSize      = 256
+	relayMaxPending     = 10_000           // how many rejected messages may await a retry before they block the rest
+	relayAckWait        = 10 * time.Second // messages fetched by a failed leader are redelivered after this time
+	relayRetryDelay     = time.Second
+	relayLookupInterval = 30 * time.Second // between checks for a missing consumer
 )
 
-// isInMQTTStream tells the copy of an MQTT publish of QoS 1 or 2. A NATS client may pass such a message on
-// with its header, and that is in no stream. Clients write a space after the colon, and the server does not.
+// isInMQTTStream reports whether m is the subscribers' copy of an MQTT publish of QoS 1 or 2. A NATS
+// client may republish such a message with its header, and that message is not in the stream. The header
+// size distinguishes the two: clients write a space after the colon, and the server does not.
 func isInMQTTStream(m *nats.Msg, headerBytes int) bool {
 	if headerBytes != len("NATS/1.0\r\n"+mqttHeader+":1\r\n\r\n") || m.Reply != "" {
 		return false
@@ -50,7 +51,8 @@ func isInMQTTStream(m *nats.Msg, headerBytes int) bool {
 	return qos == "1" || qos == "2"
 }
 
-// prepareForMQTT does what has to be done before a client of MQTT is let in.
+// prepareForMQTT runs before a client is admitted. For an MQTT client, it ensures that the relay's
+// consumer exists and, if permissions are enforced, claims the client ID.
 func (d *Door) prepareForMQTT(client uint64, p auth.Principal) error {
 	if d.deps.MQTT.Listen == "" && d.deps.WebSocket.Listen == "" {
 		return nil
@@ -66,15 +68,15 @@ func (d *Door) prepareForMQTT(client uint64, p auth.Principal) error {
 
 	ctx, cancel := context.WithTimeout(b.ctx, streamTimeout/2)
 	defer cancel()
-	if err := b.makeMQTTConsumer(ctx); err != nil || !d.access.isEnforced() {
+	if err := b.ensureMQTTConsumer(ctx); err != nil || !d.access.isEnforced() {
 		return err
 	}
 	return b.claimClientID(ctx, found.Conns[0].MQTTClient, p)
 }
 
-// makeMQTTConsumer makes the consumer, if it is missing. Without one the stream would acknowledge
-// messages and drop them.
-func (b *bridge) makeMQTTConsumer(ctx context.Context) error {
+// ensureMQTTConsumer creates the MQTT stream and the relay's consumer if they are missing. Without a
+// consumer, the stream would acknowledge messages and drop them.
+func (b *bridge) ensureMQTTConsumer(ctx context.Context) error {
 	_, err := b.js.Consumer(ctx, mqttStream, mqttConsumer)
 	if !isConsumerMissing(err) {
 		return err
@@ -87,7 +89,7 @@ func (b *bridge) makeMQTTConsumer(ctx context.Context) error {
 		return err
 	}
 	_, err = b.js.CreateOrUpdateConsumer(ctx, mqttStream, jetstream.ConsumerConfig{
-		Durable: mqttConsumer, DeliverPolicy: jetstream.DeliverNewPolicy, AckWait: relayAckWait, MaxAckPending: relayPending,
+		Durable: mqttConsumer, DeliverPolicy: jetstream.DeliverNewPolicy, AckWait: relayAckWait, MaxAckPending: relayMaxPending,
 	})
 	return err
 }
@@ -103,26 +105,26 @@ func (d *Door) wakeMQTTRelay() {
 	}
 }
 
-// relayMQTT relays while this node leads, also if only other nodes have a port for MQTT.
+// relayMQTT runs the relay while this node is the leader, even if only other nodes have an MQTT port.
 func (d *Door) relayMQTT() {
 	for d.ctx.Err() == nil {
-		leads, changed := d.deps.Service.Leads()
-		wait := relayLookup
-		if leads {
+		isLeader, changed := d.deps.Service.Leads()
+		wait := relayLookupInterval
+		if isLeader {
 			if err := d.relayUntil(changed); !isConsumerMissing(err) {
 				d.log.Debug("nats: the MQTT relay stopped", "error", err)
-				wait = relayRetry
+				wait = relayRetryDelay
 			}
 		}
 
-		again := d.deps.Clock.NewTimer(wait)
+		timer := d.deps.Clock.NewTimer(wait)
 		select {
-		case <-again.C():
+		case <-timer.C():
 		case <-changed:
 		case <-d.mqttSeen:
 		case <-d.ctx.Done():
 		}
-		again.Stop()
+		timer.Stop()
 	}
 }
 
@@ -144,7 +146,7 @@ func (d *Door) relayUntil(changed <-chan struct{}) error {
 		default:
 		}
 
-		batch, err := fetchWaiting(b.ctx, consumer)
+		batch, err := fetchBatch(b.ctx, consumer)
 		b.relayBatch(batch)
 		if err != nil {
 			return err
@@ -153,8 +155,9 @@ func (d *Door) relayUntil(changed <-chan struct{}) error {
 	return b.ctx.Err()
 }
 
-// fetchWaiting waits some seconds for a message, and gives it with those that are behind it.
-func fetchWaiting(ctx context.Context, consumer jetstream.Consumer) ([]jetstream.Msg, error) {
+// fetchBatch waits a few seconds for a message, and returns it together with further messages that are
+// already available.
+func fetchBatch(ctx context.Context, consumer jetstream.Consumer) ([]jetstream.Msg, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	first, err := consumer.Next(jetstream.FetchContext(ctx))
@@ -166,7 +169,7 @@ func fetchWaiting(ctx context.Context, consumer jetstream.Consumer) ([]jetstream
 	}
 
 	batch := []jetstream.Msg{first}
-	more, err := consumer.FetchNoWait(relayAtOnce - 1)
+	more, err := consumer.FetchNoWait(relayBatchSize - 1)
 	if err != nil {
 		return batch, err
 	}
@@ -176,41 +179,42 @@ func fetchWaiting(ctx context.Context, consumer jetstream.Consumer) ([]jetstream
 	return batch, more.Error()
 }
 
-// relayedMessage is a message of the stream with what its topic gets.
+// relayedMessage is a message from the MQTT stream, together with the form in which its topic stores it.
 type relayedMessage struct {
 	jetstream.Msg
-	forTopic   api.NewMessage
+	converted  api.NewMessage
 	deliveries uint64
 }
 
 func (b *bridge) relayBatch(batch []jetstream.Msg) {
 	byTopic, caughtUp := map[string][]relayedMessage{}, false
 	for _, m := range batch {
-		place, err := m.Metadata()
+		meta, err := m.Metadata()
 		if err != nil {
-			continue // it is not from the stream
+			continue // not a stream delivery
 		}
 
 		if !strings.HasPrefix(m.Subject(), mqttPrefix) || m.Headers().Get(mqttHeader) == "" {
-			_ = m.Ack() // a client had an answer sent into the stream (answers.go)
+			_ = m.Ack() // a client directed a response into the stream (server_responses.go)
 			continue
 		}
 
-		// With this id a message that comes twice is stored once. The time tells a stream that was made anew.
-		id := fmt.Sprintf("mqtt-%d-%d", place.Sequence.Stream, place.Timestamp.UnixNano())
+		// The ID deduplicates redeliveries. It includes the timestamp because a recreated stream reuses
+		// sequence numbers.
+		id := fmt.Sprintf("mqtt-%d-%d", meta.Sequence.Stream, meta.Timestamp.UnixNano())
 		subject := strings.TrimPrefix(m.Subject(), mqttPrefix)
 		topic := b.topicOf(subject)
-		if topic == "" && !caughtUp { // this node may be behind; after a linearizable read it is not
+		if topic == "" && !caughtUp { // this node may be behind, so catch up with a linearizable read
 			if _, err := b.service.ListTopics(b.ctx, &api.ListTopicsRequest{Page: operation.Page{Limit: 1}}); err != nil {
-				_ = m.NakWithDelay(relayRetry)
+				_ = m.NakWithDelay(relayRetryDelay)
 				continue
 			}
 			topic, caughtUp = b.topicOf(subject), true
 		}
 
-		forTopic := api.NewMessage{ID: id, Headers: headersOf(m.Headers()), Content: api.Content{Data: m.Data()}}
-		streams.Address(&forTopic, topic, subject)
-		byTopic[topic] = append(byTopic[topic], relayedMessage{m, forTopic, place.NumDelivered})
+		converted := api.NewMessage{ID: id, Headers: headersOf(m.Headers()), Content: api.Content{Data: m.Data()}}
+		streams.Address(&converted, topic, subject)
+		byTopic[topic] = append(byTopic[topic], relayedMessage{m, converted, meta.NumDelivered})
 	}
 
 	for topic, messages := range byTopic {
@@ -218,8 +222,8 @@ func (b *bridge) relayBatch(batch []jetstream.Msg) {
 	}
 }
 
-// relayToTopic acknowledges what the topic has stored or can never store. The rest comes again, as it
-// does when an acknowledgement is lost.
+// relayToTopic stores messages, and bisects a rejected batch. It acknowledges the messages that the topic
+// has stored or can never store. The rest are redelivered, as are messages whose acknowledgement is lost.
 func (b *bridge) relayToTopic(topic string, messages []relayedMessage) {
 	err := b.storeRelayed(topic, messages)
 	if half := len(messages) / 2; half > 0 && isRejection(err) {
@@ -233,27 +237,27 @@ func (b *bridge) relayToTopic(topic string, messages []relayedMessage) {
 		case err == nil || errs.Has(err, errs.NotFound):
 			_ = m.Ack()
 		case errs.Has(err, errs.TooLarge) || errs.Has(err, errs.InvalidArgument) || errs.Has(err, errs.Forbidden):
-			b.broker.log.Warn("nats: dropped an MQTT message that its topic rejected", "topic", topic, "key", m.forTopic.Key, "error", err)
+			b.broker.log.Warn("nats: dropped an MQTT message that its topic rejected", "topic", topic, "key", m.converted.Key, "error", err)
 			_ = m.Ack()
 		default:
-			_ = m.NakWithDelay(time.Duration(min(m.deliveries, 60)) * relayRetry)
+			_ = m.NakWithDelay(time.Duration(min(m.deliveries, 60)) * relayRetryDelay)
 		}
 	}
 }
 
-// storeRelayed does nothing for topics that NATS alone carries or keeps.
+// storeRelayed publishes messages to a topic. It skips at-most-once topics and event logs, which NATS handles itself.
 func (b *bridge) storeRelayed(topic string, messages []relayedMessage) error {
 	if !b.service.IsStored(topic) {
-		// This node may be behind. After a linearizable read it is not.
+		// This node may be behind, so check again after a linearizable read.
 		if _, err := b.service.GetTopic(b.ctx, &api.GetTopicRequest{Topic: topic}); err != nil || !b.service.IsStored(topic) {
 			return err
 		}
 	}
 
-	r := &api.PublishRequest{Topic: topic}
+	req := &api.PublishRequest{Topic: topic}
 	for _, m := range messages {
-		r.Messages = append(r.Messages, m.forTopic)
+		req.Messages = append(req.Messages, m.converted)
 	}
-	_, err := b.service.Publish(b.ctx, r)
+	_, err := b.service.Publish(b.ctx, req)
 	return err
 }

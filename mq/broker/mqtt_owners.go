@@ -15,9 +15,10 @@ import (
 	"nekoq/services/errs"
 )
 
-// nats-server gives the session of an MQTT client id to whoever names the id. So the door notes who has
-// connected with each, and refuses other users while the session is there. The notes are a stream beside
-// that of the sessions: they are copied, moved and lost together.
+// nats-server gives an MQTT session to any client that sends its client ID. The broker therefore records
+// which user connected with each ID, and rejects other users while the session exists. These owner
+// records are stored in a stream, like the sessions, so that both are replicated, moved and lost
+// together.
 const (
 	ownersStream   = "$MQTT_owners"
 	ownersPrefix   = "$MQTT.owners."
@@ -27,14 +28,15 @@ const (
 )
 
 const (
-	// claimTime is how long a note counts without a session, which the server makes after the log-in.
-	claimTime = time.Minute
-	// ownersSweep is how often the notes of ended sessions are deleted. Many clients use an id only once.
-	ownersSweep = 10 * time.Minute
+	// claimGracePeriod is how long an owner record is valid without a session, which the server creates
+	// only after login.
+	claimGracePeriod = time.Minute
+	// ownerSweepInterval is how often the records of ended sessions are deleted. Many clients use an ID only once.
+	ownerSweepInterval = 10 * time.Minute
 )
 
-// sessionKey is the word under which nats-server keeps the session of a client id. That is no promise of
-// it: TestMQTTClientIDsHaveOwners tells when it changes.
+// sessionKey returns the subject token under which nats-server stores the session of a client ID. The
+// hash is an internal of nats-server; TestMQTTClientIDsHaveOwners fails if it changes.
 func sessionKey(clientID string) string {
 	const digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 	sum := sha256.Sum256([]byte(clientID))
@@ -45,8 +47,8 @@ func sessionKey(clientID string) string {
 	return string(key)
 }
 
-// claimClientID makes an id that of a user, or refuses with errs.Forbidden. Who may administer the
-// streams may take any id, such as that of a user who is gone.
+// claimClientID records p as the owner of a client ID, or returns errs.Forbidden if another user holds
+// it. An administrator of mq/nats may take over any ID, such as that of a deleted user.
 func (b *bridge) claimClientID(ctx context.Context, clientID string, p auth.Principal) error {
 	owners, err := b.js.Stream(ctx, ownersStream)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
@@ -59,18 +61,19 @@ func (b *bridge) claimClientID(ctx context.Context, clientID string, p auth.Prin
 	}
 
 	key := sessionKey(clientID)
-	note, err := owners.GetLastMsgForSubject(ctx, ownersPrefix+key)
+	record, err := owners.GetLastMsgForSubject(ctx, ownersPrefix+key)
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
-		note = &jetstream.RawStreamMsg{}
+		record = &jetstream.RawStreamMsg{}
 	} else if err != nil {
 		return err
 	}
 
-	// A note without the header is an answer that a client had sent there (answers.go). It names nobody.
+	// A record without the header is a response that a client directed into the stream
+	// (server_responses.go). It matches no user.
 	admin := []auth.Demand{{Action: auth.Admin, Resource: auth.Resource{Service: "mq", Kind: "nats"}}}
-	isOthers := note.Sequence > 0 && note.Header.Get(ownerHeader) != url.QueryEscape(p.Name)
-	if isOthers && !auth.May(auth.NewContext(ctx, p), b.broker.deps.Auth, admin) {
-		held, err := b.isHeld(ctx, note, b.broker.deps.Clock.Now())
+	ownedByOther := record.Sequence > 0 && record.Header.Get(ownerHeader) != url.QueryEscape(p.Name)
+	if ownedByOther && !auth.May(auth.NewContext(ctx, p), b.broker.deps.Auth, admin) {
+		held, err := b.isHeld(ctx, record, b.broker.deps.Clock.Now())
 		if err != nil {
 			return err
 		}
@@ -81,21 +84,21 @@ func (b *bridge) claimClientID(ctx context.Context, clientID string, p auth.Prin
 		}
 	}
 
-	// Of two who claim it at once, one fails here and tries again.
+	// If two clients claim the ID concurrently, one fails here and has to reconnect.
 	claim := &nats.Msg{Subject: ownersPrefix + key, Header: nats.Header{ownerHeader: {url.QueryEscape(p.Name)}}}
-	_, err = b.js.PublishMsg(ctx, claim, jetstream.WithExpectLastSequencePerSubject(note.Sequence))
+	_, err = b.js.PublishMsg(ctx, claim, jetstream.WithExpectLastSequencePerSubject(record.Sequence))
 	return err
 }
 
-// isHeld tells whether a note still counts.
-func (b *bridge) isHeld(ctx context.Context, note *jetstream.RawStreamMsg, now time.Time) (bool, error) {
-	if now.Sub(note.Time) < claimTime {
+// isHeld reports whether an owner record is still valid: it is recent, or its session exists.
+func (b *bridge) isHeld(ctx context.Context, record *jetstream.RawStreamMsg, now time.Time) (bool, error) {
+	if now.Sub(record.Time) < claimGracePeriod {
 		return true, nil
 	}
 
 	sessions, err := b.js.Stream(ctx, sessionsStream)
 	if err == nil {
-		_, err = sessions.GetLastMsgForSubject(ctx, sessionsPrefix+strings.TrimPrefix(note.Subject, ownersPrefix))
+		_, err = sessions.GetLastMsgForSubject(ctx, sessionsPrefix+strings.TrimPrefix(record.Subject, ownersPrefix))
 	}
 	if errors.Is(err, jetstream.ErrStreamNotFound) || errors.Is(err, jetstream.ErrMsgNotFound) {
 		return false, nil
@@ -103,9 +106,9 @@ func (b *bridge) isHeld(ctx context.Context, note *jetstream.RawStreamMsg, now t
 	return true, err
 }
 
-// keepOwnersFew has the leader delete the notes that count no more.
-func (d *Door) keepOwnersFew() {
-	tick := d.deps.Clock.NewTicker(ownersSweep)
+// sweepOwnersLoop periodically deletes expired owner records while this node is the leader.
+func (d *Door) sweepOwnersLoop() {
+	tick := d.deps.Clock.NewTicker(ownerSweepInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -114,8 +117,8 @@ func (d *Door) keepOwnersFew() {
 			return
 		}
 
-		leads, _ := d.deps.Service.Leads()
-		if b := d.currentBridge(); leads && b != nil {
+		isLeader, _ := d.deps.Service.Leads()
+		if b := d.currentBridge(); isLeader && b != nil {
 			if err := b.sweepOwners(d.deps.Clock.Now()); err != nil {
 				d.log.Debug("nats: failed to delete the owners of ended MQTT sessions", "error", err)
 			}
@@ -130,7 +133,7 @@ func (b *bridge) sweepOwners(now time.Time) error {
 	}
 
 	for next, last := uint64(1), owners.CachedInfo().State.LastSeq; next <= last; {
-		note, err := owners.GetMsg(b.ctx, next, jetstream.WithGetMsgSubject(">")) // the first one from there on
+		record, err := owners.GetMsg(b.ctx, next, jetstream.WithGetMsgSubject(">")) // the first record at or after next
 		if errors.Is(err, jetstream.ErrMsgNotFound) {
 			return nil
 		}
@@ -138,14 +141,14 @@ func (b *bridge) sweepOwners(now time.Time) error {
 			return err
 		}
 
-		held, err := b.isHeld(b.ctx, note, now)
+		held, err := b.isHeld(b.ctx, record, now)
 		if err != nil {
 			return err
 		}
 		if !held {
-			_ = owners.DeleteMsg(b.ctx, note.Sequence) // fails if a newer claim has replaced it
+			_ = owners.DeleteMsg(b.ctx, record.Sequence) // fails if a newer claim has replaced it
 		}
-		next = note.Sequence + 1
+		next = record.Sequence + 1
 	}
 	return nil
 }

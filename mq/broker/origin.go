@@ -10,9 +10,9 @@ import (
 
 // origin describes the connection on which a client logs in.
 type origin struct {
-	addr      string               // "" if it has none
+	addr      string               // "" if the connection has no address
 	tls       *tls.ConnectionState // nil without TLS
-	filter    *filter              // nil if none reads the connection
+	filter    *filter              // nil if the connection is not filtered
 	mqtt      bool
 	inProcess bool
 }
@@ -21,32 +21,33 @@ type origin struct {
 // server's loopback port for WebSocket, or on a connection that was opened with authentication off.
 func (o *origin) bypassesFilter() bool { return o.filter == nil && !o.mqtt && !o.inProcess }
 
-// originOf finds the connection of a client, at whichever port.
+// originOf returns the origin of a client on any of the ports.
 func (d *Door) originOf(c server.ClientAuthentication) origin {
-	seen := c.RemoteAddress()
-	if seen == nil {
+	remote := c.RemoteAddress()
+	if remote == nil {
 		return origin{}
 	}
-	if ours, ok := seen.(clientAddr); ok {
-		return origin{addr: seen.String(), tls: stateOf(ours.tls), filter: ours.filter}
+	if addr, ok := remote.(clientAddr); ok {
+		return origin{addr: remote.String(), tls: tlsStateOf(addr.tls), filter: addr.filter}
 	}
 
-	// Only the server's label for its log tells the kind of a client. Its address does not: a local
-	// client of another port may have the same one as a connection of the front.
+	// Only the client's log label reveals its protocol: "mid" is MQTT, "wid" WebSocket, and "mid_ws" MQTT
+	// over WebSocket. The address is not enough, because a local client of another port may have the same
+	// one as a connection of the proxy.
 	_, kind, _ := strings.Cut(fmt.Sprint(c), " - ")
 	kind, _, _ = strings.Cut(kind, ":")
-	o := origin{addr: seen.String(), tls: c.GetTLSConnectionState(), mqtt: kind == "mid" || kind == "mid_ws", inProcess: seen.Network() == "pipe"}
+	o := origin{addr: remote.String(), tls: c.GetTLSConnectionState(), mqtt: kind == "mid" || kind == "mid_ws", inProcess: remote.Network() == "pipe"}
 	if kind != "wid" && kind != "mid_ws" {
 		return o
 	}
 
-	from := d.web.notifyAuth(seen, c.GetID())
-	if from == nil {
+	proxied := d.web.notifyAuth(remote, c.GetID())
+	if proxied == nil {
 		return o
 	}
-	o.addr = from.RemoteAddr().String()
-	if w, ok := from.Conn.(*filteredWebSocket); ok {
-		o.tls = stateOf(w.tls)
+	o.addr = proxied.RemoteAddr().String()
+	if w, ok := proxied.Conn.(*filteredWebSocket); ok {
+		o.tls = tlsStateOf(w.tls)
 		if !w.isMQTT.Load() {
 			o.filter = w.filter
 		}
@@ -54,7 +55,7 @@ func (d *Door) originOf(c server.ClientAuthentication) origin {
 	return o
 }
 
-func stateOf(conn *tls.Conn) *tls.ConnectionState {
+func tlsStateOf(conn *tls.Conn) *tls.ConnectionState {
 	if conn == nil {
 		return nil
 	}

@@ -15,30 +15,29 @@ import (
 	"nekoq/services/errs"
 )
 
-// outside is the connection to a NATS cluster elsewhere, which keeps the event logs if
-// mq.nats.url names one.
-type outside struct {
-	conn *nats.Conn
-	js   jetstream.JetStream
-	at   string // without passwords
+// externalCluster is the connection to the NATS cluster that stores the event logs if mq.nats.url is set.
+type externalCluster struct {
+	conn        *nats.Conn
+	js          jetstream.JetStream
+	redactedURL string
 }
 
-// dialOutside begins to connect. It goes on until the cluster answers, and begins again when the
-// connection breaks.
-func (d *Door) dialOutside() (*outside, error) {
+// dialExternal connects to the external cluster, or returns nil if none is configured. If the cluster is
+// unreachable or the connection breaks, the client keeps retrying in the background.
+func (d *Door) dialExternal() (*externalCluster, error) {
 	if d.cfg.URL == "" {
 		return nil, nil
 	}
-	o := &outside{at: withoutPasswords(d.cfg.URL)}
+	c := &externalCluster{redactedURL: withoutPasswords(d.cfg.URL)}
 	options := []nats.Option{
 		nats.Name("nekoq " + d.deps.NodeID), nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1), nats.Timeout(streamTimeout),
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
 			if d.ctx.Err() == nil {
-				d.log.Warn("nats: cannot reach the external cluster that stores the event logs; will retry", "mq.nats.url", o.at, "error", err)
+				d.log.Warn("nats: cannot reach the external cluster that stores the event logs; will retry", "mq.nats.url", c.redactedURL, "error", err)
 			}
 		}),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
-			d.log.Warn("nats: error from the external cluster that stores the event logs", "mq.nats.url", o.at, "error", err)
+			d.log.Warn("nats: error from the external cluster that stores the event logs", "mq.nats.url", c.redactedURL, "error", err)
 		}),
 	}
 	if d.cfg.Credentials != "" {
@@ -46,37 +45,37 @@ func (d *Door) dialOutside() (*outside, error) {
 	}
 
 	var err error
-	if o.conn, err = nats.Connect(d.cfg.URL, options...); err != nil {
-		return nil, errs.New(errs.Unavailable, "mq.nats.url = %q cannot be used: %v", o.at, err).With(errs.Detail{Field: "mq.nats.url", Value: o.at}).Wrap(err)
+	if c.conn, err = nats.Connect(d.cfg.URL, options...); err != nil {
+		return nil, errs.New(errs.Unavailable, "mq.nats.url = %q cannot be used: %v", c.redactedURL, err).With(errs.Detail{Field: "mq.nats.url", Value: c.redactedURL}).Wrap(err)
 	}
-	if o.js, err = newStreams(o.conn); err != nil {
-		o.conn.Close()
+	if c.js, err = newJetStream(c.conn); err != nil {
+		c.conn.Close()
 		return nil, err
 	}
-	return o, nil
+	return c, nil
 }
 
-func (o *outside) close() {
-	if o != nil {
-		o.conn.Close()
+func (c *externalCluster) close() {
+	if c != nil {
+		c.conn.Close()
 	}
 }
 
-// streams gives the client of the cluster, or why there is no connection.
-func (o *outside) streams() (jetstream.JetStream, error) {
-	if o.conn.IsConnected() {
-		return o.js, nil
+// jetStream returns the cluster's JetStream client, or an error while it is disconnected.
+func (c *externalCluster) jetStream() (jetstream.JetStream, error) {
+	if c.conn.IsConnected() {
+		return c.js, nil
 	}
-	return nil, errs.New(errs.Unavailable, "this node cannot reach the external NATS cluster that stores the event logs (mq.nats.url = %q): %v", o.at, o.conn.LastError())
+	return nil, errs.New(errs.Unavailable, "this node cannot reach the external NATS cluster that stores the event logs (mq.nats.url = %q): %v", c.redactedURL, c.conn.LastError())
 }
 
-// followOutside looks after the event logs whenever the cluster is reached.
-func (d *Door) followOutside() {
+// watchExternal creates missing event logs each time the connection to the external cluster is established.
+func (d *Door) watchExternal() {
 	connected := d.external.conn.StatusChanged(nats.CONNECTED)
 	for open := true; open; {
 		if d.external.conn.IsConnected() {
-			d.log.Info("nats: connected to the external cluster that stores the event logs", "mq.nats.url", d.external.at)
-			d.makeLogs()
+			d.log.Info("nats: connected to the external cluster that stores the event logs", "mq.nats.url", d.external.redactedURL)
+			d.createMissingLogs()
 		}
 		select {
 		case _, open = <-connected:
@@ -86,9 +85,9 @@ func (d *Door) followOutside() {
 	}
 }
 
-// makeLogs makes the streams of event logs that the cluster does not have yet: they are older than
-// the setting, or were made while it could not be reached.
-func (d *Door) makeLogs() {
+// createMissingLogs creates the streams of event logs that the external cluster lacks, because their
+// topics predate the setting or were created while the cluster was unreachable.
+func (d *Door) createMissingLogs() {
 	for _, name := range d.deps.Service.Names().Topics {
 		if !d.deps.Service.IsLog(name) {
 			continue
@@ -108,54 +107,54 @@ func (d *Door) makeLogs() {
 	}
 }
 
-// passOn hands the cluster what clients of this door publish to an event log, and them its
-// answers.
-func (b *bridge) passOn(all []*nats.Msg) {
-	js, err := b.broker.external.streams()
-	acks := make([]jetstream.PubAckFuture, len(all))
-	for i, m := range all {
+// forwardToExternal forwards messages that clients publish to an event log to the external cluster, and
+// relays its responses.
+func (b *bridge) forwardToExternal(msgs []*nats.Msg) {
+	js, err := b.broker.external.jetStream()
+	acks := make([]jetstream.PubAckFuture, len(msgs))
+	for i, m := range msgs {
 		if err == nil {
 			acks[i], err = js.PublishMsgAsync(&nats.Msg{Subject: m.Subject, Header: relayedHeader(m.Header), Data: m.Data})
 		}
 	}
 
-	end := time.After(streamTimeout)
-	for i, m := range all {
-		answer, failure := pubAck{}, err
+	timeout := time.After(streamTimeout)
+	for i, m := range msgs {
+		resp, failure := pubAck{}, err
 		if acks[i] != nil {
 			select {
 			case ack := <-acks[i].Ok():
-				answer, failure = pubAck{Stream: ack.Stream, Sequence: ack.Sequence, Duplicate: ack.Duplicate, Domain: ack.Domain}, nil
+				resp, failure = pubAck{Stream: ack.Stream, Sequence: ack.Sequence, Duplicate: ack.Duplicate, Domain: ack.Domain}, nil
 			case failure = <-acks[i].Err():
-			case <-end:
+			case <-timeout:
 				failure = errs.New(errs.OutcomeUnknown, "the external NATS cluster that stores the event logs did not respond in time")
 			case <-b.ctx.Done():
 				return
 			}
 		}
 		if failure != nil {
-			answer.Error = jsapi.ErrorOf(streamError(failure))
+			resp.Error = jsapi.ErrorOf(streamError(failure))
 			b.broker.log.Warn("nats: failed to forward a message to an event log", "subject", m.Subject, "error", failure)
 		}
 		if m.Reply != "" {
-			b.respond(m, answer)
+			b.respond(m, resp)
 		}
 	}
 }
 
 func withoutPasswords(urls string) string {
 	all := strings.Split(urls, ",")
-	for i, at := range all {
-		if parsed, err := url.Parse(strings.TrimSpace(at)); err == nil {
+	for i, raw := range all {
+		if parsed, err := url.Parse(strings.TrimSpace(raw)); err == nil {
 			all[i] = parsed.Redacted()
 		}
 	}
 	return strings.Join(all, ",")
 }
 
-func isURLs(urls string) bool {
-	for at := range strings.SplitSeq(urls, ",") {
-		parsed, err := url.Parse(strings.TrimSpace(at))
+func isURLList(urls string) bool {
+	for raw := range strings.SplitSeq(urls, ",") {
+		parsed, err := url.Parse(strings.TrimSpace(raw))
 		if err != nil || parsed.Host == "" || !strings.Contains(" nats tls ws wss ", " "+parsed.Scheme+" ") {
 			return false
 		}

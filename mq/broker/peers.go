@@ -8,14 +8,14 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// systemUser is the name of the door's own connections to the system account, which may change the group
-// that keeps JetStream's streams.
+// systemUser is the user name of the broker's connections to the system account, which may change
+// JetStream's meta group.
 const systemUser = "nekoq-system"
 
-// dropPeers takes nodes that were removed from the cluster out of the group that keeps JetStream's streams.
-// They would count for its majority for good, and streams would wait for their copies. Only the leader of
-// that group can do it, and one at a time: the next look goes on.
-func (d *Door) dropPeers() {
+// removeFormerPeer removes a node that has left the cluster from JetStream's meta group. Otherwise the
+// node would count towards the quorum forever, and streams would wait for its replicas. Only the meta
+// leader can remove peers, one at a time, so the next call removes the next one.
+func (d *Door) removeFormerPeer() {
 	srv := d.currentServer()
 	if srv == nil || !srv.JetStreamIsLeader() {
 		return
@@ -24,15 +24,15 @@ func (d *Door) dropPeers() {
 	if err != nil || info.Meta == nil {
 		return
 	}
-	gone := slices.IndexFunc(info.Meta.Replicas, func(p *server.PeerInfo) bool { return d.deps.Cluster.WasRemoved(p.Name) })
-	if gone < 0 {
+	i := slices.IndexFunc(info.Meta.Replicas, func(p *server.PeerInfo) bool { return d.deps.Cluster.WasRemoved(p.Name) })
+	if i < 0 {
 		return
 	}
 
-	name := info.Meta.Replicas[gone].Name
-	request, err := json.Marshal(server.JSApiMetaServerRemoveRequest{Server: name, Peer: info.Meta.Replicas[gone].Peer})
+	name := info.Meta.Replicas[i].Name
+	request, err := json.Marshal(server.JSApiMetaServerRemoveRequest{Server: name, Peer: info.Meta.Replicas[i].Peer})
 	if err == nil {
-		err = askSystem(srv, d.access.secret, request)
+		err = requestPeerRemoval(srv, d.access.secret, request)
 	}
 	if err != nil {
 		d.log.Debug("nats: cannot remove a former node from the JetStream group yet", "node", name, "error", err)
@@ -41,12 +41,12 @@ func (d *Door) dropPeers() {
 	d.log.Info("nats: removed a former node from the JetStream group", "node", name)
 }
 
-func connectSystem(srv *server.Server, secret string, more ...nats.Option) (*nats.Conn, error) {
-	return nats.Connect("", append(more, nats.InProcessServer(inProcess{srv}), nats.UserInfo(systemUser, secret), nats.NoReconnect())...)
+func connectSystem(srv *server.Server, secret string, opts ...nats.Option) (*nats.Conn, error) {
+	return nats.Connect("", append(opts, nats.InProcessServer(inProcess{srv}), nats.UserInfo(systemUser, secret), nats.NoReconnect())...)
 }
 
-// askSystem sends a request to remove a peer, and waits until the group has agreed.
-func askSystem(srv *server.Server, secret string, request []byte) error {
+// requestPeerRemoval sends a request to remove a peer, and waits until the meta group has agreed.
+func requestPeerRemoval(srv *server.Server, secret string, request []byte) error {
 	conn, err := connectSystem(srv, secret)
 	if err != nil {
 		return err
@@ -56,12 +56,12 @@ func askSystem(srv *server.Server, secret string, request []byte) error {
 	if err != nil {
 		return err
 	}
-	var answer server.JSApiMetaServerRemoveResponse
-	if err := json.Unmarshal(m.Data, &answer); err != nil {
+	var resp server.JSApiMetaServerRemoveResponse
+	if err := json.Unmarshal(m.Data, &resp); err != nil {
 		return err
 	}
-	if answer.Error != nil {
-		return answer.Error
+	if resp.Error != nil {
+		return resp.Error
 	}
 	return nil
 }

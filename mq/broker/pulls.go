@@ -11,27 +11,27 @@ import (
 	"nekoq/mq/broker/internal/jsapi"
 )
 
-// consumerID names a consumer. Its name counts within its stream.
+// consumerID identifies a consumer, whose name is unique only within its stream.
 type consumerID struct{ stream, consumer string }
 
-// pull is a reader's request for messages. Batch and MaxBytes are what it still wants.
+// pull is a client's request for messages. Batch and MaxBytes count down as messages are delivered.
 type pull struct {
 	jsapi.Pull
 	consumerID
 
 	inbox     string
-	until     time.Time // if it expires
+	deadline  time.Time // applies only if Expires is set
 	delivered bool
 }
 
-// readers are the pulls of one consumer by inbox. The first of each is being served.
-type readers map[string][]*pull
+// pullQueues holds the pulls of one consumer by inbox. The first pull of each inbox is being served.
+type pullQueues map[string][]*pull
 
-// queuePull has a reader's request served when its earlier ones are done. At the same time, each
-// would get messages of its own, and they would arrive in another order than the queue's.
+// queuePull parses a pull request and queues it behind earlier ones for the same inbox. If they were
+// served concurrently, their messages would arrive out of order.
 func (b *bridge) queuePull(stream, consumer, inbox string, body []byte) {
-	asked, status := jsapi.ParsePull(body)
-	p := &pull{Pull: asked, consumerID: consumerID{stream, consumer}, inbox: inbox, until: time.Now().Add(asked.Expires)}
+	req, status := jsapi.ParsePull(body)
+	p := &pull{Pull: req, consumerID: consumerID{stream, consumer}, inbox: inbox, deadline: time.Now().Add(req.Expires)}
 	if status != "" {
 		b.endPull(p, lineBreaks.Replace(status))
 		return
@@ -46,38 +46,40 @@ func (b *bridge) queuePull(stream, consumer, inbox string, body []byte) {
 	}
 }
 
+// addPull queues p, and starts serving it if it is the first for its inbox. It returns false if the
+// consumer already has maxWaiting pulls with subscribers.
 func (b *bridge) addPull(p *pull, maxWaiting int) (added bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	all := b.pulls[p.consumerID]
+	queues := b.pulls[p.consumerID]
 	if b.closed {
 		return true
 	}
-	if all.count(nil) >= maxWaiting && all.count(b.hasSubscriber) >= maxWaiting {
+	if queues.count(nil) >= maxWaiting && queues.count(b.hasSubscriber) >= maxWaiting {
 		return false
 	}
 
-	if all == nil {
-		all = readers{}
-		b.pulls[p.consumerID] = all
+	if queues == nil {
+		queues = pullQueues{}
+		b.pulls[p.consumerID] = queues
 	}
-	if all[p.inbox] = append(all[p.inbox], p); len(all[p.inbox]) == 1 {
+	if queues[p.inbox] = append(queues[p.inbox], p); len(queues[p.inbox]) == 1 {
 		b.wg.Go(func() { b.servePulls(p) })
 	}
 	return true
 }
 
-// count returns the number of pulls. With listens, it leaves out those of readers that have left.
-func (r readers) count(listens func(inbox string) bool) (n int) {
-	for inbox, pulls := range r {
-		if listens == nil || listens(inbox) {
+// count returns the number of pulls. If isSubscribed is not nil, it skips inboxes without a subscriber.
+func (q pullQueues) count(isSubscribed func(inbox string) bool) (n int) {
+	for inbox, pulls := range q {
+		if isSubscribed == nil || isSubscribed(inbox) {
 			n += len(pulls)
 		}
 	}
 	return n
 }
 
-// servePulls serves the requests of one reader, one after the other.
+// servePulls serves p and the later pulls of its inbox in order.
 func (b *bridge) servePulls(p *pull) {
 	for first := true; p != nil; first = false {
 		status := ""
@@ -93,60 +95,61 @@ func (b *bridge) servePulls(p *pull) {
 	}
 }
 
-// removePull returns the reader's next pull, or nil.
+// removePull dequeues p and returns the next pull of its inbox, or nil.
 func (b *bridge) removePull(p *pull) (next *pull) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	all := b.pulls[p.consumerID]
-	if all[p.inbox] = all[p.inbox][1:]; len(all[p.inbox]) > 0 {
-		return all[p.inbox][0]
+	queues := b.pulls[p.consumerID]
+	if queues[p.inbox] = queues[p.inbox][1:]; len(queues[p.inbox]) > 0 {
+		return queues[p.inbox][0]
 	}
 
-	if delete(all, p.inbox); len(all) == 0 {
+	if delete(queues, p.inbox); len(queues) == 0 {
 		delete(b.pulls, p.consumerID)
 	}
 	return nil
 }
 
 const (
-	// waitingSubject is where the leader, which serves pulls, counts those of a stream, in the system account.
+	// waitingSubject is where nodes ask the leader, which serves the pulls, how many are waiting on a
+	// stream. It is in the system account.
 	waitingSubject = "$NEKOQ.waiting"
 	waitingTimeout = time.Second
 )
 
-// countWaiting returns how many pulls wait for each consumer of a stream. Without the leader it
-// returns those of this node.
+// countWaiting returns the number of waiting pulls for each consumer of a stream. If the leader does not
+// respond, it counts only this node's pulls.
 func (b *bridge) countWaiting(ctx context.Context, stream string) map[string]int {
-	counts := b.countOwnWaiting(stream)
-	if leads, _ := b.service.Leads(); leads {
+	counts := b.countLocalWaiting(stream)
+	if isLeader, _ := b.service.Leads(); isLeader {
 		return counts
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, waitingTimeout)
 	defer cancel()
-	var others map[string]int
-	if response, err := b.systemConn.RequestWithContext(ctx, waitingSubject, []byte(stream)); err == nil && json.Unmarshal(response.Data, &others) == nil {
-		for consumer, n := range others {
+	var remote map[string]int
+	if response, err := b.systemConn.RequestWithContext(ctx, waitingSubject, []byte(stream)); err == nil && json.Unmarshal(response.Data, &remote) == nil {
+		for consumer, n := range remote {
 			counts[consumer] += n
 		}
 	}
 	return counts
 }
 
-func (b *bridge) countOwnWaiting(stream string) map[string]int {
+func (b *bridge) countLocalWaiting(stream string) map[string]int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	counts := map[string]int{}
-	for id, all := range b.pulls {
+	for id, queues := range b.pulls {
 		if id.stream == stream {
-			counts[id.consumer] = all.count(b.hasSubscriber)
+			counts[id.consumer] = queues.count(b.hasSubscriber)
 		}
 	}
 	return counts
 }
 
 func (b *bridge) serveWaiting(m *nats.Msg) {
-	if leads, _ := b.service.Leads(); leads {
-		b.respondOn(b.systemConn, m, b.countOwnWaiting(string(m.Data)))
+	if isLeader, _ := b.service.Leads(); isLeader {
+		b.respondOn(b.systemConn, m, b.countLocalWaiting(string(m.Data)))
 	}
 }

@@ -16,34 +16,34 @@ import (
 	"nekoq/services/errs"
 )
 
-// RecoverStreams gives a node that has lost its cluster the streams of which it has a copy: from the
-// folder of a server with others into that of a server alone. A stream whose group had several copies
-// would find no majority of them again. It may be called again.
+// RecoverStreams makes the local stream replicas of a node that has lost its cluster usable again.
+// Replicated streams would never regain a quorum, so it reduces them to one replica and moves them from
+// the clustered directory to the standalone one. It is idempotent.
 func RecoverStreams(dataDir string) error {
-	from := filepath.Join(dataDir, FolderName, folderCluster)
-	folders, err := filepath.Glob(filepath.Join(from, "jetstream", "*", "streams", "*"))
+	from := filepath.Join(dataDir, FolderName, clusterDir)
+	dirs, err := filepath.Glob(filepath.Join(from, "jetstream", "*", "streams", "*"))
 	if err != nil {
 		return err
 	}
 
 	kept := false
-	for _, folder := range folders {
-		inside, err := filepath.Rel(from, folder)
+	for _, dir := range dirs {
+		rel, err := filepath.Rel(from, dir)
 		if err != nil {
 			return err
 		}
-		to := filepath.Join(dataDir, FolderName, folderAlone, inside)
+		to := filepath.Join(dataDir, FolderName, standaloneDir, rel)
 		if _, err := os.Stat(to); err == nil {
-			kept = true // it was on its way into the cluster
+			kept = true // the stream's move into the cluster had not finished
 			continue
 		}
 
-		err = errors.Join(keepOneCopy(folder), os.MkdirAll(filepath.Dir(to), 0o700))
+		err = errors.Join(setSingleReplica(dir), os.MkdirAll(filepath.Dir(to), 0o700))
 		if err == nil {
-			err = os.Rename(folder, to)
+			err = os.Rename(dir, to)
 		}
 		if err != nil {
-			return errs.File("the stream in "+folder, err, "")
+			return errs.File("the stream in "+dir, err, "")
 		}
 	}
 
@@ -53,57 +53,58 @@ func RecoverStreams(dataDir string) error {
 	return os.RemoveAll(from)
 }
 
-// keepOneCopy changes the description of a stream and its consumers, as nats-server keeps them.
-func keepOneCopy(folder string) error {
-	text, err := changeMeta(folder, map[string]any{"num_replicas": 1, "placement": nil})
+// setSingleReplica rewrites nats-server's metadata files of the stream in dir and of its consumers for one replica.
+func setSingleReplica(dir string) error {
+	text, err := updateMeta(dir, map[string]any{"num_replicas": 1, "placement": nil})
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // it was not whole
+		return nil // the stream is incomplete
 	}
 	if err != nil {
 		return err
 	}
-	key := sha256.Sum256([]byte(filepath.Base(folder)))
+	key := sha256.Sum256([]byte(filepath.Base(dir)))
 	sum, err := highwayhash.NewDigest64(key[:])
 	if err != nil {
 		return err
 	}
 	_, _ = sum.Write(text) // it never fails
-	if err := datafile.Replace(filepath.Join(folder, server.JetStreamMetaFileSum), []byte(hex.EncodeToString(sum.Sum(nil)))); err != nil {
+	if err := datafile.Replace(filepath.Join(dir, server.JetStreamMetaFileSum), []byte(hex.EncodeToString(sum.Sum(nil)))); err != nil {
 		return err
 	}
 
-	consumers, err := filepath.Glob(filepath.Join(folder, "obs", "*"))
+	consumers, err := filepath.Glob(filepath.Join(dir, "obs", "*"))
 	for _, c := range consumers {
-		if _, e := changeMeta(c, map[string]any{"num_replicas": 0}); e != nil && !errors.Is(e, fs.ErrNotExist) {
+		if _, e := updateMeta(c, map[string]any{"num_replicas": 0}); e != nil && !errors.Is(e, fs.ErrNotExist) {
 			err = errors.Join(err, e)
 		}
 	}
 	return err
 }
 
-// changeMeta replaces members of a description, and gives its new text. nil takes one out.
-func changeMeta(folder string, members map[string]any) ([]byte, error) {
-	path := filepath.Join(folder, server.JetStreamMetaFile)
+// updateMeta sets fields of the JSON metadata file in dir, and returns its new content. A nil value
+// removes the field.
+func updateMeta(dir string, fields map[string]any) ([]byte, error) {
+	path := filepath.Join(dir, server.JetStreamMetaFile)
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
 
-	var all map[string]json.RawMessage
-	if err := json.Unmarshal(text, &all); err != nil {
+	var meta map[string]json.RawMessage
+	if err := json.Unmarshal(text, &meta); err != nil {
 		return nil, err
 	}
 
-	for name, value := range members {
-		delete(all, name)
+	for name, value := range fields {
+		delete(meta, name)
 		if value != nil {
-			if all[name], err = json.Marshal(value); err != nil {
+			if meta[name], err = json.Marshal(value); err != nil {
 				return nil, err
 			}
 		}
 	}
 
-	if text, err = json.Marshal(all); err != nil {
+	if text, err = json.Marshal(meta); err != nil {
 		return nil, err
 	}
 	return text, datafile.Replace(path, text)

@@ -13,35 +13,35 @@ import (
 	"nekoq/services/errs"
 )
 
-// After a write that failed, for want of space or descriptors, nats-server gives up one stream or all
-// until its next start. It tells that in its log alone. So the door starts it anew when files can be
-// written again.
+// When a write fails for lack of disk space or file descriptors, nats-server disables one or all streams
+// until its next start, and reports that only in its log. The broker watches the log, and restarts the
+// server when files can be written again.
 
 const (
-	revivePause = 30 * time.Second // between two such starts: all clients have to connect again
-	probeBytes  = 8 << 20          // a block of a stream
+	minRestartInterval = 30 * time.Second // a restart disconnects all clients
+	probeBytes         = 8 << 20          // the size of a stream's block
 )
 
-// streamHealth is whether the server has given up streams.
+// streamHealth tracks the conditions that make streams unavailable.
 type streamHealth struct {
-	givenUp atomic.Bool
-	unmoved atomic.Bool // streams wait outside of the cluster, see move.go
-	revived time.Time   // of the goroutine that starts the server
+	disabled    atomic.Bool
+	unmoved     atomic.Bool // streams have not been moved into the cluster yet; see move.go
+	lastRestart time.Time   // used only by the goroutine that starts the server
 }
 
-// noteLine takes an error or a warning of the server.
-func (h *streamHealth) noteLine(format string) {
+// observeLogLine checks whether a server error or warning says that streams were disabled.
+func (h *streamHealth) observeLogLine(format string) {
 	if strings.Contains(format, "will be DISABLED") || strings.Contains(format, "Critical write error") {
-		h.givenUp.Store(true)
+		h.disabled.Store(true)
 	}
 }
 
-// Rules give what needs attention.
+// Rules returns the console rules that report unavailable streams.
 func (d *Door) Rules() []console.Rule {
-	while := func(holds *atomic.Bool, n console.Notice) console.Rule {
+	ruleFor := func(active *atomic.Bool, n console.Notice) console.Rule {
 		n.Subject, n.Link = d.deps.NodeID, "/portal/cluster"
 		return console.Rule{Code: n.Code, Judge: func(context.Context) []console.Notice {
-			if !holds.Load() {
+			if !active.Load() {
 				return nil
 			}
 			return []console.Notice{n}
@@ -49,17 +49,17 @@ func (d *Door) Rules() []console.Rule {
 	}
 
 	return []console.Rule{
-		while(&d.health.givenUp, console.Notice{
+		ruleFor(&d.health.disabled, console.Notice{
 			Code: "streams_given_up", Severity: console.Bad,
 			Text:   "Event logs, JetStream streams and MQTT may be unavailable on this node: a write to their files failed",
 			Remedy: "Free disk space for " + d.deps.Folder + ", or check the log for another cause. The NATS listener then restarts automatically",
 		}),
-		while(&d.space.rejecting, console.Notice{
+		ruleFor(&d.space.rejecting, console.Notice{
 			Code: "streams_disk_full", Severity: console.Bad,
 			Text:   "Event logs, JetStream streams and MQTT reject new messages, to keep the disk reserve free",
 			Remedy: "Purge or delete streams, or free space on the disks of the data directories",
 		}),
-		while(&d.health.unmoved, console.Notice{
+		ruleFor(&d.health.unmoved, console.Notice{
 			Code: "streams_not_moved", Severity: console.Bad,
 			Text:   "Event logs, JetStream streams or MQTT sessions from before this node joined a cluster have not been moved into it yet",
 			Remedy: "Keep their clients disconnected until this alert clears. If it persists, the node's log names the stream and the fix",
@@ -67,21 +67,22 @@ func (d *Door) Rules() []console.Rule {
 	}
 }
 
-// reviveLater reports whether a start has failed on a full disk. It is then repeated when space returns.
-func (d *Door) reviveLater(err error) bool {
+// retryIfDiskFull reports whether a start failed because the disk is full. If so, it arranges a retry
+// when space is available.
+func (d *Door) retryIfDiskFull(err error) bool {
 	if !errs.DiskFull(err) {
 		return false
 	}
 	d.log.Error("nats: the listener stays closed until disk space is freed", "error", err)
-	d.health.givenUp.Store(true)
+	d.health.disabled.Store(true)
 	return true
 }
 
-// stopToRevive stops a server that has given up streams, if a new one would do better. The caller
-// starts that.
-func (d *Door) stopToRevive() (stopped bool) {
+// stopForRestart stops a server that has disabled streams, if a test write succeeds. If it returns true,
+// the caller must start a new server.
+func (d *Door) stopForRestart() (stopped bool) {
 	now := d.deps.Clock.Now()
-	if !d.health.givenUp.Load() || now.Sub(d.health.revived) < revivePause {
+	if !d.health.disabled.Load() || now.Sub(d.health.lastRestart) < minRestartInterval {
 		return false
 	}
 	probe := filepath.Join(d.deps.Folder, "probe")
@@ -91,13 +92,13 @@ func (d *Door) stopToRevive() (stopped bool) {
 
 	d.log.Warn("nats: streams are writable again; restarting the listener, so clients will reconnect")
 	d.stopServer()
-	d.health.revived = now
-	d.health.givenUp.Store(false)
+	d.health.lastRestart = now
+	d.health.disabled.Store(false)
 	return true
 }
 
-// reviveAlone is for a server outside of a cluster; in one, followCluster does it.
-func (d *Door) reviveAlone() {
+// superviseStandalone restarts a standalone server that has disabled streams. In a cluster, followCluster does that.
+func (d *Door) superviseStandalone() {
 	tick := d.deps.Clock.NewTicker(clusterPoll)
 	defer tick.Stop()
 	for {
@@ -107,10 +108,10 @@ func (d *Door) reviveAlone() {
 			return
 		}
 
-		if !d.stopToRevive() {
+		if !d.stopForRestart() {
 			continue
 		}
-		if err := d.startServer(nil); err != nil && d.ctx.Err() == nil && !d.reviveLater(err) {
+		if err := d.startServer(nil); err != nil && d.ctx.Err() == nil && !d.retryIfDiskFull(err) {
 			d.fail(err)
 			return
 		}

@@ -16,12 +16,12 @@ import (
 	"nekoq/services/memory"
 )
 
-// readyStep is how long a start waits at a time, before it looks whether it is still wanted.
-const readyStep = 100 * time.Millisecond
+// readyPoll is how often startServer checks for cancellation while it waits for the server.
+const readyPoll = 100 * time.Millisecond
 
 var errStopping = errs.New(errs.ShuttingDown, "the NATS listener is stopping")
 
-// startServer makes the embedded server, with the routes of a cluster or alone.
+// startServer starts the embedded server and its bridge. Without routes, the server is standalone.
 func (d *Door) startServer(routes []*url.URL) error {
 	if err := d.preparePorts(len(routes) > 0); err != nil {
 		return err
@@ -42,7 +42,7 @@ func (d *Door) startServer(routes []*url.URL) error {
 		}
 	}
 
-	// What keeps the server from starting comes as a fatal line of the log, before Start returns.
+	// The server reports a failed start as a fatal log line, before Start returns.
 	fatal := make(chan error, 1)
 	srv.SetLoggerV2(&logger{log: d.log, started: time.Now(), health: &d.health, slowConsumers: d.metrics.slowConsumers, fail: func(err error) {
 		select {
@@ -54,20 +54,20 @@ func (d *Door) startServer(routes []*url.URL) error {
 	d.routes.server.Store(srv)
 	srv.Start()
 	ready := false
-	for began := time.Now(); !ready && len(fatal) == 0; {
-		if ready = srv.ReadyForConnections(readyStep); ready || len(fatal) > 0 {
+	for start := time.Now(); !ready && len(fatal) == 0; {
+		if ready = srv.ReadyForConnections(readyPoll); ready || len(fatal) > 0 {
 			break
 		}
-		if d.ctx.Err() != nil { // a stop doesn't wait for a start
+		if d.ctx.Err() != nil { // Stop must not wait for the start to finish
 			fatal <- errStopping
-		} else if time.Since(began) > readyTimeout {
+		} else if time.Since(start) > readyTimeout {
 			fatal <- errs.New(errs.Unavailable, "the NATS listener was not ready within %s", readyTimeout)
 		}
 	}
 	if len(fatal) > 0 {
 		return d.abortStart(srv, <-fatal)
 	}
-	fatal <- nil // what comes from now on ends the door
+	fatal <- nil // fill the channel, so that later errors go to d.fail
 
 	var b *bridge
 	d.access.system.Store(srv.SystemAccount())
@@ -90,7 +90,7 @@ func (d *Door) startServer(routes []*url.URL) error {
 // abortStart shuts down a server that has failed to start, and returns the cause.
 func (d *Door) abortStart(srv *server.Server, cause error) error {
 	if !d.deps.InProcess && strings.Contains(cause.Error(), "Can't start JetStream") {
-		srv.AcceptLoop(make(chan struct{})) // Start has not come this far, and Shutdown waits for the loop to end
+		srv.AcceptLoop(make(chan struct{})) // Start never ran the loop, but Shutdown waits for it to end
 	}
 	d.routes.server.Store(nil)
 	srv.Shutdown()
@@ -98,9 +98,9 @@ func (d *Door) abortStart(srv *server.Server, cause error) error {
 	return cause
 }
 
-// keepBridge makes the bridge anew when a connection of it has ended: the server closes all of them
-// when it gets other routes.
-func (d *Door) keepBridge() {
+// superviseBridge replaces the bridge when one of its connections closes. The server closes all of them
+// when its routes are reloaded.
+func (d *Door) superviseBridge() {
 	for {
 		select {
 		case <-d.bridgeDown:
@@ -117,8 +117,8 @@ func (d *Door) keepBridge() {
 		b, err := openBridge(d, srv)
 		if err != nil {
 			d.log.Warn("nats: cannot reach the embedded server; will retry", "error", err)
-			d.bridgeLost()
-			retry := d.deps.Clock.NewTimer(readyStep)
+			d.notifyBridgeDown()
+			retry := d.deps.Clock.NewTimer(readyPoll)
 			<-retry.C()
 			continue
 		}
@@ -139,7 +139,7 @@ func (d *Door) keepBridge() {
 	}
 }
 
-func (d *Door) bridgeLost() {
+func (d *Door) notifyBridgeDown() {
 	select {
 	case d.bridgeDown <- struct{}{}:
 	default:
@@ -159,8 +159,8 @@ func (d *Door) stopServer() {
 	}
 }
 
-// preparePorts opens the fronts. It opens the server's port for MQTT for a moment, since nats-server does
-// not say which setting has one that is taken.
+// preparePorts opens the proxies. It also briefly opens the MQTT port as a test, because nats-server's
+// error for a port in use does not name the setting.
 func (d *Door) preparePorts(routed bool) error {
 	if d.deps.InProcess {
 		return nil
@@ -184,11 +184,11 @@ func (d *Door) preparePorts(routed bool) error {
 	return ln.Close()
 }
 
-// The folders of streams. nats-server deletes the streams of a server without routes when the
-// same folder is started with them, so the two never share one (move.go).
+// The stream directories. nats-server deletes a standalone server's streams when it starts with routes on
+// the same directory, so the two modes never share one (move.go).
 const (
-	folderAlone   = "alone"
-	folderCluster = "cluster"
+	standaloneDir = "alone"
+	clusterDir    = "cluster"
 )
 
 // maxPending is how many bytes may wait for one connection before it is closed as a slow consumer:
@@ -211,17 +211,17 @@ func (d *Door) options(routes []*url.URL) (*server.Options, error) {
 		NoSigs: true, DisableJetStreamBanner: true, MaxConn: d.maxConns, MaxPayload: int32(d.deps.MaxPayload + maxHeaderBytes),
 		MaxPending:                 d.maxPending(),
 		CustomClientAuthentication: d.access,
-		JetStream:                  true, StoreDir: filepath.Join(d.deps.Folder, folderAlone), JetStreamMaxStore: d.cfg.StreamBytes, JetStreamMaxMemory: d.cfg.MemoryBytes,
+		JetStream:                  true, StoreDir: filepath.Join(d.deps.Folder, standaloneDir), JetStreamMaxStore: d.cfg.StreamBytes, JetStreamMaxMemory: d.cfg.MemoryBytes,
 		SyncAlways: d.cfg.SyncInterval == 0 && !d.deps.Temporary, SyncInterval: d.cfg.SyncInterval,
 	}
 	if len(routes) > 0 {
 		id := d.deps.Cluster.ID()
-		o.StoreDir = filepath.Join(d.deps.Folder, folderCluster)
+		o.StoreDir = filepath.Join(d.deps.Folder, clusterDir)
 		o.Routes, o.ConnectErrorReports, o.ReconnectErrorReports = routes, routeErrorEvery, routeErrorEvery
 		o.CustomRouterAuthentication = &d.routes
 		o.Cluster = server.ClusterOpts{
 			Name: "nekoq-" + id, Host: loopback, Port: -1, Advertise: d.ownRouteAddr(), Username: routeUser, Password: id,
-			NoAdvertise: true, PingInterval: routePing, MaxPingsOut: 2,
+			NoAdvertise: true, PingInterval: routePingInterval, MaxPingsOut: 2,
 		}
 		if secure := d.deps.Cluster.Secure(); secure != nil {
 			o.Cluster.TLSConfig, o.Cluster.TLSTimeout = secure, greetingTimeout.Seconds()
@@ -230,10 +230,10 @@ func (d *Door) options(routes []*url.URL) (*server.Options, error) {
 	if d.deps.InProcess {
 		return o, nil
 	}
-	o.LeafNode = server.LeafNodeOpts{Host: loopback, Port: -1, Username: internalUser, Password: d.access.secret} // for the bridge alone
+	o.LeafNode = server.LeafNodeOpts{Host: loopback, Port: -1, Username: internalUser, Password: d.access.secret} // only for the bridge
 
 	if d.tls != nil {
-		o.AuthTimeout = (handshakeTime + time.Second).Seconds() // the handshake of clientListener counts towards it
+		o.AuthTimeout = (handshakeTimeout + time.Second).Seconds() // the handshake of clientListener counts towards it
 	}
 
 	if d.deps.WebSocket.Listen != "" {
@@ -241,29 +241,28 @@ func (d *Door) options(routes []*url.URL) (*server.Options, error) {
 		o.Websocket.TLSConfig, o.Websocket.NoTLS = d.tls, d.tls == nil
 		o.Websocket.HandshakeTimeout = greetingTimeout
 		o.Websocket.AllowedOrigins = d.deps.WebSocket.Origins
-		o.Websocket.SameOrigin = len(d.deps.WebSocket.Origins) == 0 // web pages from elsewhere must not reach a door that asks for no identity
+		o.Websocket.SameOrigin = len(d.deps.WebSocket.Origins) == 0 // other sites' pages must not reach a listener that may need no authentication
 	}
 	if d.deps.MQTT.Listen != "" {
 		if o.MQTT.Host, o.MQTT.Port, err = splitAddress(d.deps.MQTT.Listen); err != nil {
 			return nil, err
 		}
-		o.MQTT.TLSConfig, o.MQTT.TLSTimeout = d.tls, handshakeTime.Seconds()
+		o.MQTT.TLSConfig, o.MQTT.TLSTimeout = d.tls, handshakeTimeout.Seconds()
 	}
 	return o, nil
 }
 
 const (
-	loopback       = "127.0.0.1"
-	routeUser      = "nekoq"
-	maxHeaderBytes = 64 << 10 // beyond the largest message
-	handshakeTime  = 10 * time.Second
-	// routePing is how often a node asks another one whether it is there. One that has not answered
-	// twice gets no more messages: the clients' requests would wait for it in vain.
-	routePing = 2 * time.Second
+	loopback         = "127.0.0.1"
+	routeUser        = "nekoq"
+	maxHeaderBytes   = 64 << 10 // allowed in addition to Deps.MaxPayload
+	handshakeTimeout = 10 * time.Second
+	// routePingInterval is how often nodes ping each other. A node that misses two pings gets no more
+	// messages, so that clients' requests do not wait for it in vain.
+	routePingInterval = 2 * time.Second
 )
 
-// splitAddress gives host and port as nats-server takes them, which means -1 for any free
-// port.
+// splitAddress splits addr into host and port for nats-server's options, in which -1 selects any free port.
 func splitAddress(addr string) (host string, port int, err error) {
 	host, text, err := net.SplitHostPort(addr)
 	if err == nil {
@@ -277,5 +276,5 @@ func splitAddress(addr string) (host string, port int, err error) {
 
 func itoa(n int) string { return strconv.Itoa(n) }
 
-// clusterPoll is how often a node looks whether the members have changed.
+// clusterPoll is how often a node checks for membership changes.
 const clusterPoll = time.Second

@@ -16,36 +16,37 @@ import (
 	"nekoq/services/errs"
 )
 
-// JetStream cannot claim its writes in the disk account, so two of its own limits follow the free space.
+// JetStream cannot claim space from services/disk before it writes, so two of its own limits are adjusted
+// to the free space.
 //
-// The server's limit bounds what it stores between two measurements. That is all that a single server
-// needs. In a cluster this limit also stops replication, and with it the consumers. There the account's
-// limit takes effect first, which only makes the leader of a stream reject publishes.
+// The server's storage limit bounds what it stores between two measurements, which is enough for a
+// standalone server. In a cluster that limit also stops replication, and with it the consumers. There the
+// limit of the NATS account takes effect first, which only makes a stream's leader reject publishes.
 
 const (
-	// fullSubject is where a node repeats that its disk is full, in the system account.
+	// fullSubject is where a node periodically announces that its disk is full, in the system account.
 	fullSubject = "$NEKOQ.FULL"
 	fullExpiry  = time.Second
 
-	// The disk is measured more often while streams change and less than tightRoom is left.
-	spacePoll = 250 * time.Millisecond
-	tightPoll = 10 * time.Millisecond
-	tightRoom = 1 << 30
+	// The disk is measured more often while streams change and less than lowSpaceBytes is available.
+	spacePoll     = 250 * time.Millisecond
+	lowSpacePoll  = 10 * time.Millisecond
+	lowSpaceBytes = 1 << 30
 
-	// minRoom is the room below which the disk counts as full.
-	minRoom = 1 << 20
+	// minFreeBytes is the available space below which the disk is considered full.
+	minFreeBytes = 1 << 20
 )
 
-// streamSpace is what the listener knows about the disks of the streams.
+// streamSpace tracks the disk usage of local streams, and which nodes have full disks.
 type streamSpace struct {
-	used      atomic.Int64 // by this node's streams, at the last measurement
+	used      atomic.Int64 // bytes in this node's streams at the last measurement
 	rejecting atomic.Bool
 
 	mu   sync.Mutex
 	full map[string]time.Time // when each node last reported a full disk
 }
 
-func (s *streamSpace) noteFull(node string) {
+func (s *streamSpace) recordFull(node string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.full == nil {
@@ -72,10 +73,10 @@ func (d *Door) limitStore(srv *server.Server, clustered bool) error {
 		class = disk.Accepted
 	}
 
-	d.deps.Disk.Follow(func(room func(disk.Class) int64) {
+	d.deps.Disk.Follow(func(available func(disk.Class) int64) {
 		bytes, allowed := atomic.LoadInt64(used), int64(-1)
-		if left := room(class); left >= minRoom {
-			allowed = min(d.cfg.StreamBytes, bytes+left/2) // a replica writes each message twice
+		if free := available(class); free >= minFreeBytes {
+			allowed = min(d.cfg.StreamBytes, bytes+free/2) // a replica writes each message twice
 		}
 		atomic.StoreInt64(limit, allowed)
 		d.space.used.Store(bytes)
@@ -101,20 +102,21 @@ func jetStreamCounter(srv *server.Server, name string) *int64 {
 	return (*int64)(js.FieldByName(name).Addr().UnsafePointer())
 }
 
-// followDisk measures the disk, which moves the server's limit, and sets the account's limit.
+// followDisk periodically measures the disk, which updates the server's limit, and sets the limit of the
+// NATS account.
 func (d *Door) followDisk() {
 	var used int64
 	var changed time.Time
-	for interval := tightPoll; sleep.On(d.ctx, d.deps.Clock, interval); {
+	for interval := lowSpacePoll; sleep.On(d.ctx, d.deps.Clock, interval); {
 		d.deps.Disk.Reclaim()
-		room := d.deps.Disk.Room(disk.Durable)
-		d.setFull(room < minRoom)
+		available := d.deps.Disk.Room(disk.Durable)
+		d.setFull(available < minFreeBytes)
 
-		if now := d.space.used.Load(); now != used {
-			used, changed = now, time.Now()
+		if current := d.space.used.Load(); current != used {
+			used, changed = current, time.Now()
 		}
-		if room < tightRoom && time.Since(changed) < time.Second {
-			interval = tightPoll
+		if available < lowSpaceBytes && time.Since(changed) < time.Second {
+			interval = lowSpacePoll
 		} else {
 			interval = spacePoll
 		}
@@ -130,7 +132,7 @@ func (d *Door) setFull(full bool) {
 	}
 
 	if full {
-		_ = b.systemConn.Publish(fullSubject, []byte(d.deps.NodeID)) // fails only where the connection is gone
+		_ = b.systemConn.Publish(fullSubject, []byte(d.deps.NodeID)) // fails only if the connection is closed
 	}
 	nodes := d.space.fullNodes()
 	full = full || nodes > 0 && 2*nodes >= d.replicas()

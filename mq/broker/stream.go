@@ -21,10 +21,11 @@ import (
 
 // Event logs are JetStream streams with the name of their topic.
 
-// streams gives the JetStream client of who keeps them: an outside cluster, or the server inside.
-func (d *Door) streams() (jetstream.JetStream, error) {
+// logJetStream returns the JetStream client for event logs, which is connected to the external cluster or
+// the embedded server.
+func (d *Door) logJetStream() (jetstream.JetStream, error) {
 	if d.external != nil {
-		return d.external.streams()
+		return d.external.jetStream()
 	}
 	b := d.currentBridge()
 	if b == nil {
@@ -33,13 +34,13 @@ func (d *Door) streams() (jetstream.JetStream, error) {
 	return b.js, nil
 }
 
-// maxUnconfirmed is how many messages may wait for their confirmations, over all requests.
-const maxUnconfirmed = 1 << 18
+// maxPendingAcks limits the published messages that await acknowledgement, across all requests.
+const maxPendingAcks = 1 << 18
 
-// newStreams makes the JetStream client of a connection. There is one for all requests: each
-// would have a subscription that stays.
-func newStreams(conn *nats.Conn) (jetstream.JetStream, error) {
-	return jetstream.New(conn, jetstream.WithPublishAsyncMaxPending(maxUnconfirmed), jetstream.WithPublishAsyncTimeout(2*streamTimeout))
+// newJetStream creates the JetStream client of a connection. All requests share it, because each client
+// keeps a subscription open.
+func newJetStream(conn *nats.Conn) (jetstream.JetStream, error) {
+	return jetstream.New(conn, jetstream.WithPublishAsyncMaxPending(maxPendingAcks), jetstream.WithPublishAsyncTimeout(2*streamTimeout))
 }
 
 // streamTimeout bounds requests about streams whose callers set no deadline.
@@ -47,7 +48,7 @@ const streamTimeout = 10 * time.Second
 
 // SetLog implements mq.Network.
 func (d *Door) SetLog(ctx context.Context, topic *api.Topic) error {
-	js, err := d.streams()
+	js, err := d.logJetStream()
 	if err != nil {
 		return err
 	}
@@ -58,51 +59,51 @@ func (d *Door) SetLog(ctx context.Context, topic *api.Topic) error {
 	config := jetstream.StreamConfig{
 		Name: topic.Name, Description: topic.Description, Subjects: subjectsOf(topic.Name), Storage: jetstream.FileStorage, Replicas: d.replicas(),
 		MaxMsgs: topic.KeepMessages, MaxBytes: topic.KeepBytes, MaxAge: time.Duration(topic.KeepAge), MaxMsgSize: int32(topic.MaxMessageBytes),
-		AllowDirect: d.external != nil, // here clients would choose a way to read that few of them may use (addTopic)
+		AllowDirect: d.external != nil, // on the embedded server few clients may use direct gets (addTopic)
 		Duplicates:  max(time.Duration(topic.DedupeWindow), 0),
 	}
 	if config.MaxAge > 0 {
-		config.Duplicates = min(config.Duplicates, config.MaxAge) // JetStream wants it so
+		config.Duplicates = min(config.Duplicates, config.MaxAge) // required by JetStream
 	}
 
 	if d.external != nil {
-		err = setOutside(ctx, js, config)
+		err = setExternalStream(ctx, js, config)
 	} else {
 		_, err = js.CreateOrUpdateStream(ctx, config)
 	}
 
-	// JetStream gives an invalid configuration and a lack of storage the status 500.
+	// JetStream reports an invalid configuration and a lack of storage with the status 500.
 	if e, ok := errors.AsType[*jetstream.APIError](err); ok && e.Code == 500 {
 		return errRejected(e)
 	}
 	return streamError(err)
 }
 
-// setOutside makes or changes a stream of an outside cluster. One that is there keeps its
-// replicas; a new one has three, or one where the cluster has fewer nodes.
-func setOutside(ctx context.Context, js jetstream.JetStream, config jetstream.StreamConfig) error {
+// setExternalStream creates or updates a stream on the external cluster. An existing stream keeps its
+// replica count. A new stream gets three replicas, or one if the cluster has fewer nodes.
+func setExternalStream(ctx context.Context, js jetstream.JetStream, config jetstream.StreamConfig) error {
 	config.Replicas = 3
-	there, err := js.Stream(ctx, config.Name)
+	existing, err := js.Stream(ctx, config.Name)
 	if err == nil {
-		config.Replicas = there.CachedInfo().Config.Replicas
+		config.Replicas = existing.CachedInfo().Config.Replicas
 	} else if !errors.Is(err, jetstream.ErrStreamNotFound) {
 		return err
 	}
 	_, err = js.CreateOrUpdateStream(ctx, config)
-	if e, ok := errors.AsType[*jetstream.APIError](err); ok && there == nil && (e.ErrorCode == noReplicas || e.ErrorCode == tooFewNodes) {
+	if e, ok := errors.AsType[*jetstream.APIError](err); ok && existing == nil && (e.ErrorCode == codeReplicasUnsupported || e.ErrorCode == codeTooFewNodes) {
 		config.Replicas = 1
 		_, err = js.CreateOrUpdateStream(ctx, config)
 	}
 	return err
 }
 
-// The errors of JetStream for more replicas than there are nodes.
+// JetStream's error codes for a stream with more replicas than there are nodes.
 const (
-	noReplicas  = 10074
-	tooFewNodes = 10005
+	codeReplicasUnsupported = 10074
+	codeTooFewNodes         = 10005
 )
 
-// replicas is how many nodes keep an event log.
+// replicas returns the replica count for streams that the broker creates.
 func (d *Door) replicas() int {
 	if d.deps.Cluster == nil || len(d.deps.Cluster.Members()) < 3 {
 		return 1
@@ -112,7 +113,7 @@ func (d *Door) replicas() int {
 
 // DeleteLog implements mq.Network.
 func (d *Door) DeleteLog(ctx context.Context, topic string) error {
-	js, err := d.streams()
+	js, err := d.logJetStream()
 	if err != nil {
 		return err
 	}
@@ -124,6 +125,7 @@ func (d *Door) DeleteLog(ctx context.Context, topic string) error {
 	return nil
 }
 
+// streamError converts a JetStream error into an error with a NekoQ code.
 func streamError(err error) error {
 	if err == nil {
 		return nil
@@ -146,7 +148,7 @@ func errRejected(e *jetstream.APIError) error {
 
 // Append implements mq.Network.
 func (d *Door) Append(ctx context.Context, topic string, messages []api.NewMessage) (*api.Published, error) {
-	js, err := d.streams()
+	js, err := d.logJetStream()
 	if err != nil {
 		return nil, err
 	}
@@ -157,9 +159,9 @@ func (d *Door) Append(ctx context.Context, topic string, messages []api.NewMessa
 
 	ctx, cancel := context.WithTimeout(ctx, streamTimeout)
 	defer cancel()
-	waiting := make([]jetstream.PubAckFuture, len(messages))
+	futures := make([]jetstream.PubAckFuture, len(messages))
 	for i, m := range encoded {
-		if waiting[i], err = js.PublishMsgAsync(m); err != nil && i > 0 {
+		if futures[i], err = js.PublishMsgAsync(m); err != nil && i > 0 {
 			return nil, appendError(0, err)
 		} else if err != nil {
 			return nil, streamError(err)
@@ -167,15 +169,15 @@ func (d *Door) Append(ctx context.Context, topic string, messages []api.NewMessa
 	}
 
 	out := &api.Published{IDs: make([]string, len(messages))}
-	for i, w := range waiting {
+	for i, future := range futures {
 		select {
-		case ack := <-w.Ok():
+		case ack := <-future.Ok():
 			out.IDs[i] = strconv.FormatUint(ack.Sequence, 10)
 			if ack.Duplicate {
 				out.Duplicates, out.DuplicatesAt = out.Duplicates+1, append(out.DuplicatesAt, i)
 			}
-		case err := <-w.Err():
-			if i == 0 && isOutOfSpace(err) && allOutOfSpace(ctx, waiting[1:]) {
+		case err := <-future.Err():
+			if i == 0 && isOutOfSpace(err) && allOutOfSpace(ctx, futures[1:]) {
 				return nil, streamError(err)
 			}
 			return nil, appendError(i, err)
@@ -186,8 +188,8 @@ func (d *Door) Append(ctx context.Context, topic string, messages []api.NewMessa
 	return out, nil
 }
 
-// encodeForLog rejects a batch with a message that the stream would reject after it has stored the
-// others. A message can be larger in NATS than in the request.
+// encodeForLog converts a batch into NATS messages. It rejects the whole batch if the stream would reject
+// one message after storing the others. A message can be larger in NATS than in the request.
 func (d *Door) encodeForLog(topic string, messages []api.NewMessage) ([]*nats.Msg, error) {
 	limit := d.deps.Service.MaxMessageBytes(topic)
 	encoded := make([]*nats.Msg, len(messages))
@@ -205,86 +207,87 @@ func (d *Door) encodeForLog(topic string, messages []api.NewMessage) ([]*nats.Ms
 }
 
 // allOutOfSpace reports whether every publish was rejected for lack of space, so that none was stored.
-func allOutOfSpace(ctx context.Context, waiting []jetstream.PubAckFuture) bool {
-	return !slices.ContainsFunc(waiting, func(w jetstream.PubAckFuture) bool {
+func allOutOfSpace(ctx context.Context, futures []jetstream.PubAckFuture) bool {
+	return !slices.ContainsFunc(futures, func(future jetstream.PubAckFuture) bool {
 		select {
-		case err := <-w.Err():
+		case err := <-future.Err():
 			return !isOutOfSpace(err)
-		case <-w.Ok():
+		case <-future.Ok():
 		case <-ctx.Done():
 		}
 		return true
 	})
 }
 
-// appendError says how far an append came. It may have come further.
-func appendError(done int, err error) error {
-	return errs.New(errs.OutcomeUnknown, "%d messages were appended to the event log, and the outcome of the rest is unknown: %v; publish them again with IDs, so that duplicates are ignored", done, err).Wrap(err)
+// appendError returns the error for a batch of which only the first appended messages are known to be stored.
+func appendError(appended int, err error) error {
+	return errs.New(errs.OutcomeUnknown, "%d messages were appended to the event log, and the outcome of the rest is unknown: %v; publish them again with IDs, so that duplicates are ignored", appended, err).Wrap(err)
 }
 
-const defaultRead = 100
+const defaultReadLimit = 100
 
 // ReadLog implements mq.Network.
-func (d *Door) ReadLog(ctx context.Context, r *api.LogRequest) (*api.LogPage, error) {
-	js, err := d.streams()
+func (d *Door) ReadLog(ctx context.Context, req *api.LogRequest) (*api.LogPage, error) {
+	js, err := d.logJetStream()
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(r.Wait)+streamTimeout)
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(req.Wait)+streamTimeout)
 	defer cancel()
 
-	// A consumer of its own, which ends with the request.
-	config := jetstream.ConsumerConfig{AckPolicy: jetstream.AckNonePolicy, MemoryStorage: true, Replicas: 1, InactiveThreshold: time.Duration(r.Wait) + streamTimeout}
-	if r.Key != "" {
-		config.FilterSubject = r.Topic + "." + r.Key
+	// Each request uses its own temporary consumer.
+	config := jetstream.ConsumerConfig{AckPolicy: jetstream.AckNonePolicy, MemoryStorage: true, Replicas: 1, InactiveThreshold: time.Duration(req.Wait) + streamTimeout}
+	if req.Key != "" {
+		config.FilterSubject = req.Topic + "." + req.Key
 	}
 	switch {
-	case r.From > 0:
-		config.DeliverPolicy, config.OptStartSeq = jetstream.DeliverByStartSequencePolicy, r.From
-	case !r.Since.IsZero():
-		config.DeliverPolicy, config.OptStartTime = jetstream.DeliverByStartTimePolicy, &r.Since
+	case req.From > 0:
+		config.DeliverPolicy, config.OptStartSeq = jetstream.DeliverByStartSequencePolicy, req.From
+	case !req.Since.IsZero():
+		config.DeliverPolicy, config.OptStartTime = jetstream.DeliverByStartTimePolicy, &req.Since
 	}
-	consumer, err := js.CreateConsumer(ctx, r.Topic, config)
+	consumer, err := js.CreateConsumer(ctx, req.Topic, config)
 	if err != nil {
 		return nil, streamError(err)
 	}
-	defer func() { _ = js.DeleteConsumer(context.WithoutCancel(ctx), r.Topic, consumer.CachedInfo().Name) }() // else it ends by itself soon
+	defer func() { _ = js.DeleteConsumer(context.WithoutCancel(ctx), req.Topic, consumer.CachedInfo().Name) }() // on failure, the consumer expires soon
 
-	most := cmp.Or(r.Max, defaultRead)
-	page := &api.LogPage{Messages: []api.Message{}, Next: max(r.From, 1)}
-	if err := d.fillPage(ctx, consumer, most, page); err != nil || len(page.Messages) > 0 || r.Wait == 0 {
+	maxMessages := cmp.Or(req.Max, defaultReadLimit)
+	page := &api.LogPage{Messages: []api.Message{}, Next: max(req.From, 1)}
+	if err := d.fillPage(ctx, consumer, maxMessages, page); err != nil || len(page.Messages) > 0 || req.Wait == 0 {
 		return page, err
 	}
 
-	batch, err := consumer.Fetch(1, jetstream.FetchMaxWait(time.Duration(r.Wait)))
+	batch, err := consumer.Fetch(1, jetstream.FetchMaxWait(time.Duration(req.Wait)))
 	if err != nil {
 		return nil, streamError(err)
 	}
 	return page, addToPage(ctx, page, batch)
 }
 
-// fetchBytes is the most that one fetch can bring. A fetch that does not wait has no limit in bytes.
-const fetchBytes = 2 * operation.MaxPageBytes
+// maxFetchBytes limits the size of one fetch. FetchNoWait has no byte limit, so fillPage converts this
+// into a message count.
+const maxFetchBytes = 2 * operation.MaxPageBytes
 
 // fillPage adds messages until the page is full or the consumer has no more.
-func (d *Door) fillPage(ctx context.Context, consumer jetstream.Consumer, most int, page *api.LogPage) error {
-	limit := operation.Page{Limit: most}
+func (d *Door) fillPage(ctx context.Context, consumer jetstream.Consumer, maxMessages int, page *api.LogPage) error {
+	limit := operation.Page{Limit: maxMessages}
 	for !operation.IsPageFull(&limit, page.Messages) {
-		had := len(page.Messages)
-		n := min(most-had, max(int(fetchBytes/max(d.deps.MaxPayload, 1)), 1))
-		if err := fetchPresent(ctx, consumer, n, page); err != nil || len(page.Messages) < had+n {
+		prevLen := len(page.Messages)
+		n := min(maxMessages-prevLen, max(int(maxFetchBytes/max(d.deps.MaxPayload, 1)), 1))
+		if err := fetchAvailable(ctx, consumer, n, page); err != nil || len(page.Messages) < prevLen+n {
 			return err
 		}
 	}
 	return nil
 }
 
-// fetchPresent adds what a new consumer has now. The answer that it was made may come before this
-// node knows the way to it.
-func fetchPresent(ctx context.Context, consumer jetstream.Consumer, most int, page *api.LogPage) error {
+// fetchAvailable adds a new consumer's available messages to page. It retries on "no responders", because
+// the consumer's creation can be confirmed before its subscription has propagated to this node.
+func fetchAvailable(ctx context.Context, consumer jetstream.Consumer, maxMessages int, page *api.LogPage) error {
 	const maxRetries = 10 // about a second in all
 	for retries := 0; ; retries++ {
-		batch, err := consumer.FetchNoWait(most)
+		batch, err := consumer.FetchNoWait(maxMessages)
 		if err == nil {
 			err = addToPage(ctx, page, batch)
 		}

@@ -17,38 +17,38 @@ import (
 	"nekoq/services/watch"
 )
 
-// followTopology keeps the subscriptions and the clients' permissions in line with the topics,
-// queues and groups. It looks at all of them only at the start and after it has missed events.
+// followTopology updates the bridge's subscriptions and the clients' permissions when topics, queues or
+// groups change. It scans all of them only at the start and after it has missed events.
 func (d *Door) followTopology() {
 	changes := watch.Follow(d.deps.Events, watch.Filter{Topic: mq.TopicTopology}, 0)
 	defer changes.Close()
 
-	d.followAll()
+	d.syncAll()
 	for {
 		events, missed, err := changes.Next(d.ctx)
 		switch {
 		case err != nil:
 			return
 		case missed:
-			d.followAll()
+			d.syncAll()
 		default:
-			d.follow(namesIn(events))
+			d.syncChanged(namesIn(events))
 		}
 	}
 }
 
-func (d *Door) followAll() {
+func (d *Door) syncAll() {
 	d.reauthorizeAll()
 	if b := d.currentBridge(); b != nil {
-		b.followAllTopics()
+		b.syncAllTopics()
 		d.deps.Service.RenewListening(false)
 	}
 }
 
-func (d *Door) follow(topics, queues []string) {
-	d.rejudgeAffected(topics, queues)
+func (d *Door) syncChanged(topics, queues []string) {
+	d.reauthorizeAffected(topics, queues)
 	if b := d.currentBridge(); b != nil {
-		b.followTopics(topics...)
+		b.syncTopics(topics...)
 		d.deps.Service.RenewListeningOf(queues)
 	}
 }
@@ -68,27 +68,27 @@ func namesIn(events []watch.Event) (topics, queues []string) {
 	return slices.Compact(topics), slices.Compact(queues)
 }
 
-// rejudgeAffected is rejudgeClients for the clients whose subjects can depend on some topics and queues.
-func (d *Door) rejudgeAffected(topics, queues []string) {
+// reauthorizeAffected reauthorizes the clients whose subjects can depend on the given topics and queues.
+func (d *Door) reauthorizeAffected(topics, queues []string) {
 	hasAccess := map[identity]bool{}
 	d.reauthorize(func(client *clientState) bool {
 		switch g := client.grant; {
 		case g == nil || g.publish == nil:
 			return false // no subjects are listed
-		case g.deniesByName():
+		case g.allowsByDefault():
 			return true
 		}
 
-		same := client.identity()
-		if _, asked := hasAccess[same]; !asked {
-			hasAccess[same] = d.access.mayUseAny(d.ctx, client.principal, topics, queues)
+		key := client.identity()
+		if _, cached := hasAccess[key]; !cached {
+			hasAccess[key] = d.access.mayUseAny(d.ctx, client.principal, topics, queues)
 		}
-		return hasAccess[same]
+		return hasAccess[key]
 	})
 }
 
 // deniesByName reports whether g allows all subjects but those that it lists.
-func (g *grant) deniesByName() bool { return len(g.publish.Allow) > 0 && g.publish.Allow[0] == ">" }
+func (g *grant) allowsByDefault() bool { return len(g.publish.Allow) > 0 && g.publish.Allow[0] == ">" }
 
 // mayUseAny reports whether one of the topics or queues adds to the subjects that a client is allowed.
 func (a *accessControl) mayUseAny(ctx context.Context, p auth.Principal, topics, queues []string) bool {
@@ -100,8 +100,8 @@ func (a *accessControl) mayUseAny(ctx context.Context, p auth.Principal, topics,
 		slices.ContainsFunc(queues, func(name string) bool { return may("queue", name, auth.Read) })
 }
 
-// followAllTopics is followTopics for every topic that exists or is subscribed for.
-func (b *bridge) followAllTopics() {
+// syncAllTopics calls syncTopic for every topic that exists or still has subscriptions.
+func (b *bridge) syncAllTopics() {
 	b.mu.Lock()
 	names := slices.Collect(maps.Keys(b.followed))
 	b.mu.Unlock()
@@ -110,24 +110,25 @@ func (b *bridge) followAllTopics() {
 		names = append(names, name)
 		return true
 	})
-	b.followTopics(names...)
+	b.syncTopics(names...)
 }
 
-// followTopics brings the subscriptions for some topics in line with their present definitions.
-func (b *bridge) followTopics(names ...string) {
+// syncTopics calls syncTopic for each name.
+func (b *bridge) syncTopics(names ...string) {
 	for _, name := range names {
-		b.followTopic(name)
+		b.syncTopic(name)
 	}
 }
 
-func (b *bridge) followTopic(name string) {
+// syncTopic updates a topic's subscriptions and batcher to match its current definition.
+func (b *bridge) syncTopic(name string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	before := b.followed[name]
+	prev := b.followed[name]
 	topic, exists := b.streams.Topology().GetTopic(name)
 	handle := b.handlerOf(name, &topic)
-	if old := b.topics[name]; old != nil && (!exists || handle == nil || before.Log != topic.Log) {
+	if old := b.topics[name]; old != nil && (!exists || handle == nil || prev.Log != topic.Log) {
 		old.release()
 		delete(b.topics, name)
 		delete(b.followed, name)
@@ -143,7 +144,7 @@ func (b *bridge) followTopic(name string) {
 
 	for _, subject := range subjects {
 		b.owners[subject] = name
-		if _, listens := b.subjects[subject]; listens {
+		if _, subscribed := b.subjects[subject]; subscribed {
 			continue
 		}
 		if err := b.listen(subject); err != nil {
@@ -152,7 +153,7 @@ func (b *bridge) followTopic(name string) {
 	}
 
 	// A subject that has moved to another topic may have been claimed by that one already.
-	for _, subject := range before.Subjects(name) {
+	for _, subject := range prev.Subjects(name) {
 		if b.owners[subject] == name && !slices.Contains(subjects, subject) {
 			b.unlisten(subject, b.subjects[subject])
 			delete(b.subjects, subject)
@@ -165,13 +166,13 @@ func (b *bridge) followTopic(name string) {
 func (b *bridge) handlerOf(name string, topic *table.Topic) func([]*nats.Msg) {
 	switch {
 	case isInbox(name + "."):
-		return nil // a release allowed such a topic, and it would store everybody's replies
+		return nil // an earlier release allowed such a topic, which would store all users' replies
 	case topic.Log && b.broker.external != nil:
-		return b.passOn
+		return b.forwardToExternal
 	case topic.Log || topic.Level == table.AtMostOnce:
-		return nil // NATS alone carries its messages, or keeps them
+		return nil // NATS delivers or stores these messages itself
 	}
-	return func(all []*nats.Msg) { b.publish(name, all) }
+	return func(msgs []*nats.Msg) { b.publish(name, msgs) }
 }
 
 // AwaitTopic implements mq.Network.
@@ -190,7 +191,8 @@ type followRequest struct {
 	Revision uint64 `json:"revision"`
 }
 
-// followSubject is where a node receives those requests. It is hidden from clients, as an inbox.
+// followSubject returns the subject on which a node receives followRequests. It is an inbox, which hides
+// it from clients.
 func followSubject(node string) string {
 	return internalInboxes + ".follow." + inboxEscaper.Replace(node)
 }
@@ -198,18 +200,19 @@ func followSubject(node string) string {
 // awaitTopic returns when this node's server has the leader's subscriptions for a topic. Until then
 // a publish would reach nobody, or a follower, where later ones could overtake it (intake.go).
 func (b *bridge) awaitTopic(ctx context.Context, name string) {
-	b.followTopic(name)
+	b.syncTopic(name)
 	b.flush()
 
 	topic, exists := b.streams.Topology().GetTopic(name)
 	leader, _ := b.streams.Leader()
 	if exists && leader != "" && leader != b.broker.deps.NodeID {
-		_ = b.askToFollow(ctx, leader, followRequest{name, topic.Revision})
+		_ = b.requestFollow(ctx, leader, followRequest{name, topic.Revision})
 	}
 }
 
-// askToFollow fails at once if the node has no NATS listener, or runs an older release.
-func (b *bridge) askToFollow(ctx context.Context, node string, r followRequest) error {
+// requestFollow sends r to a node and waits for the response. It fails immediately if the node has no
+// NATS listener or runs an older release.
+func (b *bridge) requestFollow(ctx context.Context, node string, r followRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, followTimeout)
 	defer cancel()
 
@@ -218,14 +221,15 @@ func (b *bridge) askToFollow(ctx context.Context, node string, r followRequest) 
 	return err
 }
 
-// serveFollow responds on the connection that subscribes, so the response crosses the route after the subscriptions.
+// serveFollow handles a followRequest. It responds on the connection that subscribes, so that the
+// response crosses the route after the subscriptions.
 func (b *bridge) serveFollow(m *nats.Msg) {
 	var r followRequest
 	if !strings.HasPrefix(m.Reply, internalInboxes+".") || json.Unmarshal(m.Data, &r) != nil {
 		return
 	}
 
-	// A follower may apply an entry before the leader does.
+	// A follower may apply an entry before the leader does, so catch up with a linearizable read.
 	if topic, _ := b.streams.Topology().GetTopic(r.Topic); topic.Revision < r.Revision {
 		ctx, cancel := context.WithTimeout(b.ctx, followTimeout)
 		defer cancel()
@@ -234,6 +238,6 @@ func (b *bridge) serveFollow(m *nats.Msg) {
 		}
 	}
 
-	b.followTopic(r.Topic)
-	_ = m.Respond(nil) // fails only where the connection is gone
+	b.syncTopic(r.Topic)
+	_ = m.Respond(nil) // fails only if the connection is closed
 }

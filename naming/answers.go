@@ -15,117 +15,117 @@ import (
 	"nekoq/services/operation"
 )
 
-// answers are those of one service. They are made when somebody asks, and stay until the service
-// has changed.
-type answers struct {
-	usual atomic.Pointer[answer] // to the question without a filter
+// responseCache holds the query responses of one service. A response is built on demand, and is valid
+// until the service changes.
+type responseCache struct {
+	unfiltered atomic.Pointer[cachedResponse] // lock-free path for the query without a filter
 
-	mu   sync.Mutex
-	of   map[string]*answer // by keyOf
-	good map[string]*good   // by area, of services with a protection threshold
+	mu       sync.Mutex
+	byFilter map[string]*cachedResponse // by filterKey
+	lastGood map[string]*lastGoodList   // by area; only with a protection threshold
 
-	follow follow
+	notifier notifier
 }
 
-// maxFilters is how many different questions about one service are kept.
+// maxFilters limits the cached responses of one service.
 const maxFilters = 64
 
-// answer is one, for one filter.
-type answer struct {
-	change, epoch uint64 // of the service and of all, when it was made
+// cachedResponse is the response to one filter.
+type cachedResponse struct {
+	change, epoch uint64 // Name.Change and Registry.Epoch when the response was built
 	directory     *table.Directory
-	until         int64 // Unix nanoseconds at which it has to be made anew; 0 is never
+	expires       int64 // Unix nanoseconds; 0 means never
 	index         uint64
 	hash          uint64
-	out           *api.Instances // nil: let go for want of memory, the index stays
+	resp          *api.Instances // nil after eviction, which keeps only index and hash
 	size          int64
 	used          atomic.Bool
 }
 
-func answersOf(n *registry.Name) *answers { return n.Kept.(*answers) }
+func cacheOf(n *registry.Name) *responseCache { return n.Kept.(*responseCache) }
 
-func (s *Service) isCurrent(a *answer, n *registry.Name) bool {
-	return a != nil && a.out != nil && a.change == n.Change() && a.epoch == s.registry.Epoch() && a.directory == s.directory() &&
-		(a.until == 0 || a.until > s.clock.Now().UnixNano())
+func (s *Service) isCurrent(entry *cachedResponse, n *registry.Name) bool {
+	return entry != nil && entry.resp != nil && entry.change == n.Change() && entry.epoch == s.registry.Epoch() && entry.directory == s.directory() &&
+		(entry.expires == 0 || entry.expires > s.clock.Now().UnixNano())
 }
 
-// answer gives what a service answers to a filter.
-func (s *Service) answer(n *registry.Name, f *api.Filter) (*api.Instances, error) {
-	k := answersOf(n)
+// responseFor returns the instances of a service that match a filter, from the cache if possible.
+func (s *Service) responseFor(n *registry.Name, f *api.Filter) (*api.Instances, error) {
+	cache := cacheOf(n)
 	if f.IsZero() {
-		if a := k.usual.Load(); s.isCurrent(a, n) {
-			if !a.used.Load() {
-				a.used.Store(true)
+		if entry := cache.unfiltered.Load(); s.isCurrent(entry, n) {
+			if !entry.used.Load() {
+				entry.used.Store(true)
 			}
-			return a.out, nil
+			return entry.resp, nil
 		}
 	}
 
-	chosen, err := newChooser(f)
+	filter, err := compileFilter(f)
 	if err != nil {
 		return nil, err
 	}
-	key := keyOf(f)
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	old := k.of[key]
+	key := filterKey(f)
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	old := cache.byFilter[key]
 	if s.isCurrent(old, n) {
 		old.used.Store(true)
-		return old.out, nil
+		return old.resp, nil
 	}
 
-	a := s.makeAnswer(n, k, &chosen, old)
-	s.keepAnswer(k, key, a, old)
+	entry := s.buildResponse(n, cache, &filter, old)
+	s.cacheResponse(cache, key, entry, old)
 	if f.IsZero() {
-		k.usual.Store(a)
+		cache.unfiltered.Store(entry)
 	}
-	return a.out, nil
+	return entry.resp, nil
 }
 
-// makeAnswer is called with the lock of the service's answers.
-func (s *Service) makeAnswer(n *registry.Name, k *answers, chosen *chooser, old *answer) *answer {
-	// What changes from here on makes this answer an old one.
+// buildResponse builds the response that replaces old, which may be nil. cache.mu must be held.
+func (s *Service) buildResponse(n *registry.Name, cache *responseCache, filter *compiledFilter, old *cachedResponse) *cachedResponse {
+	// Read the change counters before the data, so that a concurrent change invalidates the response.
 	d := s.directory()
-	a := &answer{change: n.Change(), epoch: s.registry.Epoch(), directory: d}
-	a.used.Store(true)
-	area := areaOr(chosen.Area)
-	from := s.nearest(n, n.Lower(), s.levels(area, chosen.Exact), d)
-	title, list := s.gather(n, n.Lower(), from, d)
-	list, protected, until := s.protect(n, k, from, list, d)
-	a.until = until
+	entry := &cachedResponse{change: n.Change(), epoch: s.registry.Epoch(), directory: d}
+	entry.used.Store(true)
+	area := areaOrRoot(filter.Area)
+	resolvedArea := s.nearestArea(n, n.Lower(), s.searchAreas(area, filter.Exact), d)
+	displayName, list := s.collectInstances(n, n.Lower(), resolvedArea, d)
+	list, protected, expires := s.applyProtection(n, cache, resolvedArea, list, d)
+	entry.expires = expires
 
-	list = chosen.choose(list)
-	out := &api.Instances{Service: title, Area: from, Instances: make([]api.Instance, len(list)), Protected: protected}
+	list = filter.apply(list)
+	out := &api.Instances{Service: displayName, Area: resolvedArea, Instances: make([]api.Instance, len(list)), Protected: protected}
 	newest := int64(0)
 	for i := range list {
 		out.Instances[i] = list[i].Instance
-		out.Instances[i].Results = hideResults(list[i].Results)
+		out.Instances[i].Results = redactResults(list[i].Results)
 		newest = max(newest, list[i].changed.UnixMilli())
 	}
 	encoded, err := operation.ResponseJSON(out.Instances)
 	if err != nil {
-		s.log.Error("cannot encode a response", "service", title, "error", err) // it is encoded again, and fails, at the door
+		s.log.Error("cannot encode a response", "service", displayName, "error", err)
 		encoded = []byte("null")
 	}
 
-	a.hash = hashAnswer(out, encoded)
-	a.index = s.indexOf(newest, a.hash, old)
-	out.Index = a.index
+	entry.hash = hashResponse(out, encoded)
+	entry.index = s.nextIndex(newest, entry.hash, old)
+	out.Index = entry.index
 	out.Keep(encoded)
-	a.out, a.size = out, int64(len(encoded))*4
-	return a
+	entry.resp, entry.size = out, int64(len(encoded))*4
+	return entry
 }
 
-func areaOr(area string) string {
+func areaOrRoot(area string) string {
 	if area == "" {
 		return rootArea
 	}
 	return area
 }
 
-// nearest gives the first of areas in which a service has instances, the first one of all for
-// none.
-func (s *Service) nearest(n *registry.Name, lower string, areas []string, d *table.Directory) string {
+// nearestArea returns the first of areas in which the service has ephemeral or persistent instances, or
+// areas[0] if it has none.
+func (s *Service) nearestArea(n *registry.Name, lower string, areas []string, d *table.Directory) string {
 	i := -1
 	if n != nil {
 		i = s.registry.Level(n, areas)
@@ -143,10 +143,10 @@ func (s *Service) nearest(n *registry.Name, lower string, areas []string, d *tab
 	return areas[max(i, 0)]
 }
 
-// hashBits are those of the content in an index.
+// hashBits is the number of low bits of an index that hold the content hash.
 const hashBits = 20
 
-func hashAnswer(out *api.Instances, encoded []byte) uint64 {
+func hashResponse(out *api.Instances, encoded []byte) uint64 {
 	h := xxhash.Sum64(encoded) + xxhash.Sum64String(out.Area)
 	if out.Protected {
 		h++
@@ -154,105 +154,108 @@ func hashAnswer(out *api.Instances, encoded []byte) uint64 {
 	return h & (1<<hashBits - 1)
 }
 
-// indexOf makes the index of an answer: the milliseconds of its newest part, and a hash of what
-// it says. So other contents have another index on every node, and it never goes back here:
-// where it would, the time is raised.
-func (s *Service) indexOf(newest int64, hash uint64, old *answer) uint64 {
-	before := s.floor.Load()
+// nextIndex returns the index of a response, which watchers compare to detect changes. Its high bits are
+// newest, the Unix milliseconds of the latest change to a listed instance. Its low bits are the content
+// hash, so different contents have different indexes even across nodes. The time is raised if necessary,
+// so that the index never decreases on this node.
+func (s *Service) nextIndex(newest int64, hash uint64, old *cachedResponse) uint64 {
+	prevIndex := s.indexFloor.Load()
 	if old != nil {
 		if old.hash == hash {
 			return old.index
 		}
-		before = max(old.index, 1)
+		prevIndex = max(old.index, 1)
 	}
 	index := uint64(max(newest, 1))<<hashBits | hash
-	if index <= before {
-		index = (before>>hashBits+1)<<hashBits | hash
+	if index <= prevIndex {
+		index = (prevIndex>>hashBits+1)<<hashBits | hash
 	}
 	return index
 }
 
-// keepAnswer stores an answer in place of an old one.
-func (s *Service) keepAnswer(k *answers, key string, a, old *answer) {
-	if old != nil && old.out != nil {
-		s.kept.Add(-old.size)
+// cacheResponse stores entry in place of old, which may be nil. cache.mu must be held.
+func (s *Service) cacheResponse(cache *responseCache, key string, entry, old *cachedResponse) {
+	if old != nil && old.resp != nil {
+		s.cacheBytes.Add(-old.size)
 	}
-	if k.of == nil {
-		k.of = map[string]*answer{}
+	if cache.byFilter == nil {
+		cache.byFilter = map[string]*cachedResponse{}
 	}
-	if old == nil && len(k.of) >= maxFilters {
-		s.dropAnswers(k)
+	if old == nil && len(cache.byFilter) >= maxFilters {
+		s.clearCache(cache)
 	}
-	k.of[key] = a
-	s.kept.Add(a.size)
+	cache.byFilter[key] = entry
+	s.cacheBytes.Add(entry.size)
 }
 
-// dropAnswers forgets all answers of a service. Later ones have a greater index.
-func (s *Service) dropAnswers(k *answers) {
-	for _, a := range k.of {
-		if a.out != nil {
-			s.kept.Add(-a.size)
+// clearCache drops all responses of a service, and raises indexFloor so that later responses have greater
+// indexes. cache.mu must be held.
+func (s *Service) clearCache(cache *responseCache) {
+	for _, entry := range cache.byFilter {
+		if entry.resp != nil {
+			s.cacheBytes.Add(-entry.size)
 		}
-		raise(&s.floor, a.index)
+		storeMax(&s.indexFloor, entry.index)
 	}
-	clear(k.of)
-	k.usual.Store(nil)
+	clear(cache.byFilter)
+	cache.unfiltered.Store(nil)
 }
 
-func raise(to *atomic.Uint64, v uint64) {
+func storeMax(to *atomic.Uint64, v uint64) {
 	for {
-		have := to.Load()
-		if have >= v || to.CompareAndSwap(have, v) {
+		current := to.Load()
+		if current >= v || to.CompareAndSwap(current, v) {
 			return
 		}
 	}
 }
 
-// trimAnswers lets go of answers that nobody has asked for lately, when they take more memory
-// than they may. Their indexes stay.
-func (s *Service) trimAnswers() {
-	if s.kept.Load() <= s.cfg.Load().AnswerBytes {
+// evictResponses evicts responses that were not used recently, if the cache exceeds Config.AnswerBytes.
+// Above twice that size it evicts used ones too. Their indexes are kept.
+func (s *Service) evictResponses() {
+	if s.cacheBytes.Load() <= s.cfg.Load().AnswerBytes {
 		return
 	}
 	s.registry.Each(func(n *registry.Name) {
-		k := answersOf(n)
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		for key, a := range k.of {
-			if a.out == nil || a.used.Swap(false) && s.kept.Load() <= 2*s.cfg.Load().AnswerBytes {
+		cache := cacheOf(n)
+		cache.mu.Lock()
+		defer cache.mu.Unlock()
+		for key, entry := range cache.byFilter {
+			if entry.resp == nil || entry.used.Swap(false) && s.cacheBytes.Load() <= 2*s.cfg.Load().AnswerBytes {
 				continue
 			}
-			s.kept.Add(-a.size)
-			k.of[key] = &answer{index: a.index, hash: a.hash}
+			s.cacheBytes.Add(-entry.size)
+			cache.byFilter[key] = &cachedResponse{index: entry.index, hash: entry.hash}
 			if key == "" {
-				k.usual.Store(nil)
+				cache.unfiltered.Store(nil)
 			}
 		}
 	})
 }
 
-// good is the last list of a service that had enough healthy instances.
-type good struct {
+// lastGoodList holds the healthy instances from the last time that a service met its protection threshold.
+type lastGoodList struct {
 	list  []candidate
-	since time.Time // when it began to stand in for the present one; zero while it does not
+	since time.Time // when protection began; zero while it is inactive
 }
 
-// protect gives the last good list in place of one of which too little is healthy, for a while.
-// Instances that were deregistered are not in it.
-func (s *Service) protect(n *registry.Name, k *answers, area string, list []candidate, d *table.Directory) (out []candidate, protected bool, until int64) {
+// applyProtection enforces a service's protection threshold. If too few instances are healthy, it merges
+// the last good list into list, for at most Config.ProtectFor. Deregistered instances are not restored.
+// expires is the end of the protection in Unix nanoseconds. cache.mu must be held.
+func (s *Service) applyProtection(n *registry.Name, cache *responseCache, area string, list []candidate, d *table.Directory) (out []candidate, protected bool, expires int64) {
 	definition := d.Service(area, n.Lower())
 	if definition == nil || definition.Protect == 0 {
-		delete(k.good, area)
+		delete(cache.lastGood, area)
 		return list, false, 0
 	}
 
 	healthy := 0
 	for i := range list {
-		if list[i].isHealthy() && list[i].takesRequests() {
+		if list[i].isHealthy() && list[i].acceptsTraffic() {
 			healthy++
 		}
 	}
-	g := k.good[area]
+	g := cache.lastGood[area]
 	if g != nil {
 		g.list = slices.DeleteFunc(slices.Clone(g.list), func(c candidate) bool {
 			present := slices.ContainsFunc(list, func(x candidate) bool { return x.ID == c.ID })
@@ -260,10 +263,10 @@ func (s *Service) protect(n *registry.Name, k *answers, area string, list []cand
 		})
 	}
 	if g == nil || float64(healthy) >= definition.Protect*float64(len(g.list)) {
-		if k.good == nil {
-			k.good = map[string]*good{}
+		if cache.lastGood == nil {
+			cache.lastGood = map[string]*lastGoodList{}
 		}
-		k.good[area] = &good{list: slices.DeleteFunc(slices.Clone(list), func(c candidate) bool { return !c.isHealthy() || !c.takesRequests() })}
+		cache.lastGood[area] = &lastGoodList{list: slices.DeleteFunc(slices.Clone(list), func(c candidate) bool { return !c.isHealthy() || !c.acceptsTraffic() })}
 		return list, false, 0
 	}
 
@@ -273,10 +276,10 @@ func (s *Service) protect(n *registry.Name, k *answers, area string, list []cand
 	}
 	end := g.since.Add(s.cfg.Load().ProtectFor)
 	if !now.Before(end) {
-		return list, false, 0 // the truth, until enough are healthy again
+		return list, false, 0 // protection has expired; serve the actual list
 	}
 	s.protected.Inc()
-	s.ends.add(n.Lower(), end)
+	s.protectionDeadlines.add(n.Lower(), end)
 	merged := slices.Clone(list)
 	for _, c := range g.list {
 		at := slices.IndexFunc(merged, func(x candidate) bool { return x.ID == c.ID })
@@ -286,32 +289,33 @@ func (s *Service) protect(n *registry.Name, k *answers, area string, list []cand
 			merged[at].Status, merged[at].Reason = c.Status, "protected: "+merged[at].Reason
 		}
 	}
-	slices.SortFunc(merged, func(a, b candidate) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(merged, func(entry, b candidate) int { return strings.Compare(entry.ID, b.ID) })
 	return merged, true, end.UnixNano()
 }
 
-// ends are the times at which protection ends, when followers have to hear the truth.
-type ends struct {
-	mu sync.Mutex
-	of map[string]time.Time // by service
+// protectionDeadlines records when the protection of each service expires, so that its watchers are then
+// sent the actual list.
+type protectionDeadlines struct {
+	mu        sync.Mutex
+	byService map[string]time.Time
 }
 
-func (e *ends) add(lower string, at time.Time) {
+func (e *protectionDeadlines) add(lower string, at time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.of == nil {
-		e.of = map[string]time.Time{}
+	if e.byService == nil {
+		e.byService = map[string]time.Time{}
 	}
-	e.of[lower] = at
+	e.byService[lower] = at
 }
 
-func (e *ends) take(now time.Time) (out []string) {
+func (e *protectionDeadlines) popExpired(now time.Time) (out []string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	for lower, at := range e.of {
+	for lower, at := range e.byService {
 		if !now.Before(at) {
 			out = append(out, lower)
-			delete(e.of, lower)
+			delete(e.byService, lower)
 		}
 	}
 	return out

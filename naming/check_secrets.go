@@ -10,8 +10,8 @@ import (
 	"nekoq/services/outgoing"
 )
 
-// hideCheck returns a check as responses show it: without secret headers and the secrets of its URL.
-func hideCheck(c api.Check) api.Check {
+// redactCheck returns a check as it appears in responses, with secret headers and the secrets in its URL redacted.
+func redactCheck(c api.Check) api.Check {
 	if c.Type != "http" {
 		return c
 	}
@@ -30,38 +30,38 @@ func hideCheck(c api.Check) api.Check {
 	return c
 }
 
-// hideResults applies hideCheck to the checks of an instance.
-func hideResults(results []api.CheckResult) []api.CheckResult {
+// redactResults returns a copy of results with redactCheck applied to each check.
+func redactResults(results []api.CheckResult) []api.CheckResult {
 	results = slices.Clone(results)
 	for i := range results {
-		results[i].Check = hideCheck(results[i].Check)
+		results[i].Check = redactCheck(results[i].Check)
 	}
 	return results
 }
 
-func isHiddenHeader(name string, values []string) bool {
+func isRedactedHeader(name string, values []string) bool {
 	return slices.Contains(values, outgoing.Hidden) && outgoing.IsSecretName(name)
 }
 
-func hidesSecrets(c api.Check) bool {
+func hasRedactedSecrets(c api.Check) bool {
 	for name, values := range c.Headers {
-		if isHiddenHeader(name, values) {
+		if isRedactedHeader(name, values) {
 			return true
 		}
 	}
 	return strings.Contains(c.Target, outgoing.Hidden)
 }
 
-// restoreCheck replaces the hidden secrets of a check with those of a stored check that has the same
-// destination.
+// restoreCheck lets a client send back a check that it has read. It replaces the redacted secrets with
+// those of a stored check, which must have the same destination.
 func restoreCheck(field string, c *api.Check, stored []api.Check) error {
-	if !hidesSecrets(*c) {
+	if !hasRedactedSecrets(*c) {
 		return nil
 	}
 
 	verifies := func(c *api.Check) bool { return c.TLSVerify == nil || *c.TLSVerify }
 	i := slices.IndexFunc(stored, func(old api.Check) bool {
-		return old.Name == c.Name && old.Type == c.Type && hideCheck(old).Target == c.Target && old.Method == c.Method &&
+		return old.Name == c.Name && old.Type == c.Type && redactCheck(old).Target == c.Target && old.Method == c.Method &&
 			verifies(&old) == verifies(c) && maps.EqualFunc(routingHeaders(&old), routingHeaders(c), slices.Equal) &&
 			old.Localhost == c.Localhost && old.TLSServerName == c.TLSServerName && old.FollowRedirects == c.FollowRedirects
 	})
@@ -71,7 +71,7 @@ func restoreCheck(field string, c *api.Check, stored []api.Check) error {
 
 	headers := make(map[string][]string, len(c.Headers))
 	for name, values := range c.Headers {
-		if isHiddenHeader(name, values) {
+		if isRedactedHeader(name, values) {
 			if values = stored[i].Headers[name]; values == nil {
 				return outgoing.ErrSecretNeeded(field, "header "+name)
 			}
@@ -83,7 +83,7 @@ func restoreCheck(field string, c *api.Check, stored []api.Check) error {
 }
 
 func routingHeaders(c *api.Check) map[string][]string {
-	routing := maps.Clone(hideCheck(*c).Headers)
+	routing := maps.Clone(redactCheck(*c).Headers)
 	maps.DeleteFunc(routing, func(name string, _ []string) bool { return !outgoing.IsRoutingHeader(name) })
 	return routing
 }
@@ -91,15 +91,15 @@ func routingHeaders(c *api.Check) map[string][]string {
 // restoreChecks applies restoreCheck to a registration. Its secrets come from the instance that it
 // replaces, or from the check of its service.
 func (s *Service) restoreChecks(x *registry.Registering) error {
-	if !slices.ContainsFunc(x.Spec.Checks, hidesSecrets) {
+	if !slices.ContainsFunc(x.Spec.Checks, hasRedactedSecrets) {
 		return nil
 	}
 
 	lower := strings.ToLower(x.Service)
-	old, _ := s.find(x.Area, lower, x.Spec.ID)
+	old, _ := s.findInstance(x.Area, lower, x.Spec.ID)
 	stored := slices.DeleteFunc(slices.Clone(old.Checks), func(c api.Check) bool {
-		goesToInstance := c.Target == "" || c.Target[0] == '/'
-		return goesToInstance && hostPort(&old.InstanceSpec) != hostPort(x.Spec)
+		targetsInstance := c.Target == "" || c.Target[0] == '/'
+		return targetsInstance && hostPort(&old.InstanceSpec) != hostPort(x.Spec)
 	})
 	stored = append(stored, s.serviceChecks(x.Area, lower)...)
 
@@ -114,7 +114,7 @@ func (s *Service) restoreChecks(x *registry.Registering) error {
 // serviceChecks returns the check of a service's definition, if it has one.
 func (s *Service) serviceChecks(area, lower string) []api.Check {
 	if x := s.directory().Service(area, lower); x != nil && x.Check != nil {
-		return []api.Check{shownCheck(x.Check)}
+		return []api.Check{apiCheck(x.Check)}
 	}
 	return nil
 }

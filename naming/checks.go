@@ -15,14 +15,14 @@ import (
 	"nekoq/naming/internal/table"
 )
 
-// checks are those that this node runs: of all live nodes each takes the ones that a hash gives
-// it. Nobody is asked, so two nodes may run a check for a moment, or none.
-type checks struct {
+// checkScheduler holds the health checks that this node runs. Checks are assigned to the live nodes by
+// hash, without coordination, so a check may briefly run on two nodes or on none.
+type checkScheduler struct {
 	runner *check.Runner
-	tasks  map[checkKey]*checkTask // of the planner
-	plans  map[[2]string]plan      // by area and service
+	tasks  map[checkKey]*checkTask // used only by the runChecks goroutine
+	plans  map[[2]string]checkPlan // by area and service
 	slots  chan struct{}
-	wait   sync.WaitGroup
+	wg     sync.WaitGroup
 }
 
 type checkKey struct{ area, service, id, check string }
@@ -30,33 +30,34 @@ type checkKey struct{ area, service, id, check string }
 // checkTask is one check of one instance.
 type checkTask struct {
 	key  checkKey
-	spec checkSpec // the planner replaces it; a run has a copy
+	spec checkSpec // replaced by planChecks; each run gets a copy
 	next time.Time
 
-	// While a run is under way, it owns the fields below and no other one starts.
-	running atomic.Bool
-	judge   check.Judge
-	since   time.Time // when it became critical; zero while it is not
+	// running prevents overlapping runs. The current run owns the fields below.
+	running       atomic.Bool
+	debouncer     check.Judge
+	criticalSince time.Time // zero unless the check is critical
 }
 
 type checkSpec struct {
-	title, at  string
-	check      api.Check
-	persistent bool
-	lostNode   string // the only node that can reach the target, if it is down
+	displayName, addr string
+	check             api.Check
+	persistent        bool
+	lostNode          string // the only node that can reach the target, if it is down
 }
 
 const (
-	// planEach is how often it is looked which checks there are, lookEach which are due.
-	planEach = 2 * time.Second
-	lookEach = 100 * time.Millisecond
+	// checkPlanInterval is how often the set of checks is updated. checkTick is how often due checks are started.
+	checkPlanInterval = 2 * time.Second
+	checkTick         = 100 * time.Millisecond
 )
 
-// runChecks runs the checks that are this node's. Without workers it only starts the timers of ttl checks.
+// runChecks runs this node's checks until the service stops. If Config.CheckWorkers is 0, it only starts
+// the timers of ttl checks.
 func (s *Service) runChecks() {
-	c := &checks{runner: check.New(s.deps.Outgoing), tasks: map[checkKey]*checkTask{}, slots: make(chan struct{}, s.cfg.Load().CheckWorkers)}
-	defer c.wait.Wait()
-	ticker := s.clock.NewTicker(lookEach)
+	c := &checkScheduler{runner: check.New(s.deps.Outgoing), tasks: map[checkKey]*checkTask{}, slots: make(chan struct{}, s.cfg.Load().CheckWorkers)}
+	defer c.wg.Wait()
+	ticker := s.clock.NewTicker(checkTick)
 	defer ticker.Stop()
 
 	var planned time.Time
@@ -68,7 +69,7 @@ func (s *Service) runChecks() {
 		}
 
 		now := s.clock.Now()
-		if now.Sub(planned) >= planEach && s.Ready(s.ctx) == nil {
+		if now.Sub(planned) >= checkPlanInterval && s.Ready(s.ctx) == nil {
 			planned = now
 			s.planChecks(c, now)
 		}
@@ -78,12 +79,12 @@ func (s *Service) runChecks() {
 				continue
 			}
 
-			// A tenth of the interval more or less keeps many checks from coming together.
+			// Jitter of ±5% spreads the checks over time.
 			spec := t.spec
 			interval := time.Duration(spec.check.Interval)
 			t.next = now.Add(interval - interval/20 + rand.N(interval/10+1))
 			c.slots <- struct{}{}
-			c.wait.Go(func() {
+			c.wg.Go(func() {
 				defer func() { <-c.slots }()
 				defer t.running.Store(false)
 				s.runCheck(c, t, &spec)
@@ -92,20 +93,21 @@ func (s *Service) runChecks() {
 	}
 }
 
-// plan is what this node runs for a service, while nothing has changed.
-type plan struct {
+// checkPlan caches which of a service's checks this node runs. It is valid until the service, the
+// replicated state or the set of live nodes changes.
+type checkPlan struct {
 	change, epoch, live uint64
 	directory           *table.Directory
 	keys                []checkKey
 }
 
-// planChecks takes on what is this node's now, and lets go of the rest.
-func (s *Service) planChecks(c *checks, now time.Time) {
-	d, others := s.directory(), s.others()
-	wanted, plans := map[checkKey]bool{}, map[[2]string]plan{}
-	s.eachChecked(d, func(area, lower string) {
+// planChecks creates or updates the tasks of the checks that this node owns, and deletes all other tasks.
+func (s *Service) planChecks(c *checkScheduler, now time.Time) {
+	d, others := s.directory(), s.clusterView()
+	wanted, plans := map[checkKey]bool{}, map[[2]string]checkPlan{}
+	s.eachCheckedService(d, func(area, lower string) {
 		name := s.registry.Find(lower)
-		next := plan{epoch: s.registry.Epoch(), live: others.Live, directory: d}
+		next := checkPlan{epoch: s.registry.Epoch(), live: others.Live, directory: d}
 		if name != nil {
 			next.change = name.Change()
 		}
@@ -118,22 +120,22 @@ func (s *Service) planChecks(c *checks, now time.Time) {
 			return
 		}
 
-		title, list := s.gather(name, lower, area, d)
+		displayName, list := s.collectInstances(name, lower, area, d)
 		for i := range list {
 			for j := range list[i].Results {
 				r := &list[i].Results[j]
 				key := checkKey{area, lower, list[i].ID, r.Name}
 				if isTTL(r.Check) {
-					s.ttls.watch(key, now)
+					s.ttls.track(key, now)
 					continue
 				}
 
 				in := &list[i].Instance
-				spec := checkSpec{title: title, at: hostPort(&in.InstanceSpec), check: r.Check, persistent: in.Persistent}
-				if s.takes(key, &spec, in.Node, others) {
+				spec := checkSpec{displayName: displayName, addr: hostPort(&in.InstanceSpec), check: r.Check, persistent: in.Persistent}
+				if s.ownsCheck(key, &spec, in.Node, others) {
 					wanted[key] = true
 					next.keys = append(next.keys, key)
-					c.plan(key, &spec, r, now)
+					c.upsertTask(key, &spec, r, now)
 				}
 			}
 		}
@@ -147,23 +149,24 @@ func (s *Service) planChecks(c *checks, now time.Time) {
 	}
 }
 
-// takes reports whether this node runs a check. The loopback interface of the node that received the
-// registration can only be reached from there; while that node is lost, another one fails the check.
-func (s *Service) takes(key checkKey, spec *checkSpec, registeredAt string, others registry.Others) bool {
-	if s.mesh != nil && check.IsNodeLocal(&spec.check, spec.at) {
-		if registeredAt == s.deps.NodeID {
+// ownsCheck reports whether this node runs a check. A loopback target can be reached only from
+// originNode, which received the registration. While that node is lost, ownsCheck sets spec.lostNode, and
+// another node fails the check.
+func (s *Service) ownsCheck(key checkKey, spec *checkSpec, originNode string, others registry.Others) bool {
+	if s.mesh != nil && check.IsNodeLocal(&spec.check, spec.addr) {
+		if originNode == s.deps.NodeID {
 			return true
 		}
-		if others.Silent(registeredAt) <= others.LostAfter {
+		if others.Silent(originNode) <= others.LostAfter {
 			return false
 		}
-		spec.lostNode = registeredAt
+		spec.lostNode = originNode
 	}
 	return others.Takes(xxhash.Sum64String(key.area + "\x00" + key.service + "\x00" + key.id + "\x00" + key.check))
 }
 
-// eachChecked calls f with each service that has checks in an area.
-func (s *Service) eachChecked(d *table.Directory, f func(area, lower string)) {
+// eachCheckedService calls f once for each area and service that has checks.
+func (s *Service) eachCheckedService(d *table.Directory, f func(area, lower string)) {
 	seen := map[[2]string]bool{}
 	once := func(area, lower string) {
 		if key := [2]string{area, lower}; !seen[key] {
@@ -184,48 +187,49 @@ func (s *Service) eachChecked(d *table.Directory, f func(area, lower string)) {
 	})
 }
 
-func (c *checks) plan(key checkKey, spec *checkSpec, r *api.CheckResult, now time.Time) {
+func (c *checkScheduler) upsertTask(key checkKey, spec *checkSpec, r *api.CheckResult, now time.Time) {
 	t := c.tasks[key]
 	if t == nil {
 		t = &checkTask{key: key, next: now.Add(rand.N(min(time.Duration(r.Interval), time.Second)))}
-		t.judge.Status = r.Status
+		t.debouncer.Status = r.Status
 		if r.Status == api.Critical {
-			t.since = r.Since
+			t.criticalSince = r.Since
 		}
 		c.tasks[key] = t
 	}
 	t.spec = *spec
 }
 
-// runCheck runs one and tells its result, if it is new.
-func (s *Service) runCheck(c *checks, t *checkTask, spec *checkSpec) {
+// runCheck runs a check once and stores the debounced result. It deregisters an ephemeral instance whose
+// check has been critical for RemoveAfter.
+func (s *Service) runCheck(c *checkScheduler, t *checkTask, spec *checkSpec) {
 	status, output := api.Critical, "node "+spec.lostNode+" is down, and only it can reach this loopback address"
 	if spec.lostNode == "" {
-		status, output = c.runner.Run(s.ctx, &spec.check, spec.at)
+		status, output = c.runner.Run(s.ctx, &spec.check, spec.addr)
 	}
 	if s.ctx.Err() != nil {
 		return
 	}
 	now := s.clock.Now()
-	status, output, sure := t.judge.Add(&spec.check, now, status, output)
-	if !sure {
+	status, output, decided := t.debouncer.Add(&spec.check, now, status, output)
+	if !decided {
 		return
 	}
-	if _, there := s.find(t.key.area, t.key.service, t.key.id); !there {
+	if _, exists := s.findInstance(t.key.area, t.key.service, t.key.id); !exists {
 		return // deregistered meanwhile
 	}
-	first := registry.StatusOf(firstStatus(&spec.check, spec.persistent))
-	s.registry.SetResult(t.key.area, spec.title, t.key.id, registry.Result{
+	initial := registry.StatusOf(initialStatus(&spec.check, spec.persistent))
+	s.registry.SetResult(t.key.area, spec.displayName, t.key.id, registry.Result{
 		Check: t.key.check, Status: registry.StatusOf(status), Output: output, Since: now.UTC(), Node: s.deps.NodeID,
-	}, first)
+	}, initial)
 
 	switch {
 	case status != api.Critical:
-		t.since = time.Time{}
-	case t.since.IsZero():
-		t.since = now
-	case spec.check.RemoveAfter > 0 && !spec.persistent && now.Sub(t.since) >= time.Duration(spec.check.RemoveAfter):
+		t.criticalSince = time.Time{}
+	case t.criticalSince.IsZero():
+		t.criticalSince = now
+	case spec.check.RemoveAfter > 0 && !spec.persistent && now.Sub(t.criticalSince) >= time.Duration(spec.check.RemoveAfter):
 		chunk, _ := s.registry.Deregister(t.key.area, t.key.service, t.key.id)
-		s.tell(context.WithoutCancel(s.ctx), chunk)
+		s.pushTombstones(context.WithoutCancel(s.ctx), chunk)
 	}
 }

@@ -9,15 +9,14 @@ import (
 	"nekoq/services/errs"
 )
 
-// chooser is a filter that was checked.
-type chooser struct {
+// compiledFilter is a validated filter with its expressions parsed.
+type compiledFilter struct {
 	*api.Filter
 	versions api.Versions
 	where    *where.Expression
 }
 
-// newChooser refuses what the filter says wrongly.
-func newChooser(f *api.Filter) (c chooser, err error) {
+func compileFilter(f *api.Filter) (c compiledFilter, err error) {
 	c.Filter = f
 	if f.Versions != "" {
 		if c.versions, err = api.ParseVersions("versions", f.Versions); err != nil {
@@ -35,28 +34,27 @@ func newChooser(f *api.Filter) (c chooser, err error) {
 	return c, nil
 }
 
-// keyOf names what a filter asks for: equal keys have equal answers. The usual question in an
-// area is the area.
-func keyOf(f *api.Filter) string {
-	plain := *f
-	plain.Area = ""
-	if plain.IsZero() {
+// filterKey returns the cache key of a filter. If only the area is set, the key is the area.
+func filterKey(f *api.Filter) string {
+	withoutArea := *f
+	withoutArea.Area = ""
+	if withoutArea.IsZero() {
 		return f.Area
 	}
-	b, _ := json.Marshal(f) // texts and switches
+	b, _ := json.Marshal(f) // cannot fail for strings and booleans
 	return string(b)
 }
 
-// choose gives the instances that the filter wants, in the order of the answer.
-func (c *chooser) choose(list []candidate) []candidate {
+// apply returns the matching instances, those in the preferred zone first.
+func (c *compiledFilter) apply(list []candidate) []candidate {
 	out := make([]candidate, 0, len(list))
 	for i := range list {
-		if c.wants(&list[i]) {
+		if c.matches(&list[i]) {
 			out = append(out, list[i])
 		}
 	}
 	if !c.Disabled {
-		out = onlyFirst(out)
+		out = keepBestPriority(out)
 	}
 	if c.Zone == "" {
 		return out
@@ -78,34 +76,35 @@ func (c *chooser) choose(list []candidate) []candidate {
 	return out
 }
 
-// onlyFirst keeps the instances of the lowest priority that has healthy ones.
-func onlyFirst(list []candidate) []candidate {
+// keepBestPriority keeps the instances with the lowest priority number that any healthy instance has. If
+// none is healthy, it keeps all.
+func keepBestPriority(list []candidate) []candidate {
 	if !slices.ContainsFunc(list, func(x candidate) bool { return x.priority != 0 }) {
 		return list
 	}
-	first, found := 0, false
+	best, found := 0, false
 	for i := range list {
-		if list[i].isHealthy() && (!found || list[i].priority < first) {
-			first, found = list[i].priority, true
+		if list[i].isHealthy() && (!found || list[i].priority < best) {
+			best, found = list[i].priority, true
 		}
 	}
 	if !found {
 		return list
 	}
-	return slices.DeleteFunc(list, func(x candidate) bool { return x.priority != first })
+	return slices.DeleteFunc(list, func(x candidate) bool { return x.priority != best })
 }
 
-func (c *chooser) wants(x *candidate) bool {
-	if !c.Disabled && !x.takesRequests() || c.Healthy && !x.isHealthy() {
+func (c *compiledFilter) matches(x *candidate) bool {
+	if !c.Disabled && !x.acceptsTraffic() || c.Healthy && !x.isHealthy() {
 		return false
 	}
-	has := func(tag string) bool { return slices.Contains(x.Tags, tag) }
+	hasTag := func(tag string) bool { return slices.Contains(x.Tags, tag) }
 	for _, tag := range c.Tags {
-		if !has(tag) {
+		if !hasTag(tag) {
 			return false
 		}
 	}
-	if len(c.AnyTags) > 0 && !slices.ContainsFunc(c.AnyTags, has) || slices.ContainsFunc(c.NoTags, has) {
+	if len(c.AnyTags) > 0 && !slices.ContainsFunc(c.AnyTags, hasTag) || slices.ContainsFunc(c.NoTags, hasTag) {
 		return false
 	}
 	return c.versions.Contains(x.Version) && (c.where == nil || c.where.Matches(&x.Instance))

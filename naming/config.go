@@ -29,7 +29,7 @@ type Config struct {
 	SelfRegister bool `koanf:"register_nodes" doc:"Register each node of a cluster as an instance of the service nekoq, with a named port for each listener."`
 }
 
-// DefaultConfig gives the values that are used where nothing is set.
+// DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{
 		HeartbeatInterval: 5 * time.Second, UnhealthyAfter: 15 * time.Second, RemoveAfter: 30 * time.Second,
@@ -39,24 +39,24 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate gives every mistake, each with the path of the field relative to the section.
+// Validate returns an error for each invalid setting. Field paths are relative to the section.
 func (c Config) Validate() []error {
-	var bad errs.Limits
-	bad.Time("heartbeat_interval", c.HeartbeatInterval, 100*time.Millisecond, c.UnhealthyAfter)
-	bad.Time("unhealthy_after", c.UnhealthyAfter, time.Second, c.RemoveAfter)
-	bad.Time("remove_after", c.RemoveAfter, time.Second, 24*time.Hour)
-	bad.Time("lost_after", c.LostAfter, time.Second, c.EndsKept)
-	bad.Time("ends_kept", c.EndsKept, time.Minute, 7*24*time.Hour)
-	bad.Time("ready_after", c.ReadyAfter, 0, 10*time.Minute)
-	bad.Time("protect_for", c.ProtectFor, 0, time.Hour)
-	bad.Time("edits_kept", c.EditsKept, time.Minute, 365*24*time.Hour)
-	bad.Time("notify_interval", c.NotifyInterval, time.Millisecond, time.Second)
-	bad.Number("max_instances", int64(c.MaxInstances), 1, 100_000_000, "instances")
-	bad.Number("max_metadata_bytes", int64(c.MaxMetadata), 0, 1<<20, "bytes")
-	bad.Number("max_watchers", int64(c.MaxWatchers), 1, 10_000_000, "")
-	bad.Number("answer_cache_bytes", c.AnswerBytes, 0, 1<<40, "bytes")
-	bad.Number("changes_kept", int64(c.ChangesKept), 1024, 1<<24, "changes")
-	bad.Number("history", int64(c.History), 0, 1<<24, "changes")
-	bad.Number("check_workers", int64(c.CheckWorkers), 0, 10_000, "")
-	return bad
+	var problems errs.Limits
+	problems.Time("heartbeat_interval", c.HeartbeatInterval, 100*time.Millisecond, c.UnhealthyAfter)
+	problems.Time("unhealthy_after", c.UnhealthyAfter, time.Second, c.RemoveAfter)
+	problems.Time("remove_after", c.RemoveAfter, time.Second, 24*time.Hour)
+	problems.Time("lost_after", c.LostAfter, time.Second, c.EndsKept)
+	problems.Time("ends_kept", c.EndsKept, time.Minute, 7*24*time.Hour)
+	problems.Time("ready_after", c.ReadyAfter, 0, 10*time.Minute)
+	problems.Time("protect_for", c.ProtectFor, 0, time.Hour)
+	problems.Time("edits_kept", c.EditsKept, time.Minute, 365*24*time.Hour)
+	problems.Time("notify_interval", c.NotifyInterval, time.Millisecond, time.Second)
+	problems.Number("max_instances", int64(c.MaxInstances), 1, 100_000_000, "instances")
+	problems.Number("max_metadata_bytes", int64(c.MaxMetadata), 0, 1<<20, "bytes")
+	problems.Number("max_watchers", int64(c.MaxWatchers), 1, 10_000_000, "")
+	problems.Number("answer_cache_bytes", c.AnswerBytes, 0, 1<<40, "bytes")
+	problems.Number("changes_kept", int64(c.ChangesKept), 1024, 1<<24, "changes")
+	problems.Number("history", int64(c.History), 0, 1<<24, "changes")
+	problems.Number("check_workers", int64(c.CheckWorkers), 0, 10_000, "")
+	return problems
 }

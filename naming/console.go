@@ -13,17 +13,16 @@ import (
 	"nekoq/services/console"
 )
 
-// Overview is what the stream of changes tells of discovery. Readers ask for the lists
-// themselves.
+// Overview summarizes discovery in the console's change stream. Readers fetch the lists separately.
 type Overview struct {
-	Index     uint64 `json:"index,string"` // of the list of services
+	Index     uint64 `json:"index,string"` // the index of the service list
 	Services  int    `json:"services"`
 	Instances int    `json:"instances"`
 	Clients   int    `json:"clients"`
-	Changes   uint64 `json:"changes"` // of anything that queries can see, since the node began
+	Changes   uint64 `json:"changes"` // changes visible to queries since the node started
 }
 
-// Subjects gives discovery to the stream of changes.
+// Subjects returns discovery's part of the console's change stream.
 func (s *Service) Subjects() []console.Subject {
 	return []console.Subject{{
 		Kind:  "services",
@@ -36,7 +35,7 @@ func (s *Service) Subjects() []console.Subject {
 	}}
 }
 
-// Finders gives services and instances to the search.
+// Finders returns the console's search functions for services and instances.
 func (s *Service) Finders() []console.Finder {
 	return []console.Finder{{Kind: "services", Find: s.findServices}, {Kind: "instances", Contents: true, Find: s.findInstances}}
 }
@@ -50,7 +49,7 @@ func (s *Service) findServices(_ context.Context, q *console.Query) error {
 		}
 		if rank := max(q.Match(x.Name), min(q.Match(x.Description+" "+x.Owner), console.InContents)); rank != console.None {
 			q.Found(console.Found{
-				Name: x.Name, Where: x.Area, Snippet: strconv.Itoa(x.Instances) + " instances", Rank: rank, Link: link(x.Name, x.Area),
+				Name: x.Name, Where: x.Area, Snippet: strconv.Itoa(x.Instances) + " instances", Rank: rank, Link: serviceLink(x.Name, x.Area),
 				Needs: api.Query.Needs(&api.QueryRequest{Service: x.Name, Filter: api.Filter{Area: x.Area}}),
 			})
 		}
@@ -58,14 +57,14 @@ func (s *Service) findServices(_ context.Context, q *console.Query) error {
 	return nil
 }
 
-// findInstances looks into ids and addresses.
+// findInstances searches instance IDs and addresses.
 func (s *Service) findInstances(_ context.Context, q *console.Query) error {
 	d := s.directory()
 	for _, x := range s.registry.Summaries() {
 		lower := strings.ToLower(x.Title)
-		title, list := s.gather(s.registry.Find(lower), lower, x.Area, d)
+		displayName, list := s.collectInstances(s.registry.Find(lower), lower, x.Area, d)
 		for i := range list {
-			if !q.Go([]byte(title)) {
+			if !q.Go([]byte(displayName)) {
 				return nil
 			}
 
@@ -73,8 +72,8 @@ func (s *Service) findInstances(_ context.Context, q *console.Query) error {
 			text := in.ID + " " + hostPort(&in.InstanceSpec)
 			if snippet, ok := q.MatchContent([]byte(text)); ok {
 				q.Found(console.Found{
-					Name: in.ID, Where: "service " + title, Snippet: snippet, Rank: console.InContents, Link: link(title, x.Area),
-					Needs: api.Query.Needs(&api.QueryRequest{Service: title, Filter: api.Filter{Area: x.Area}}),
+					Name: in.ID, Where: "service " + displayName, Snippet: snippet, Rank: console.InContents, Link: serviceLink(displayName, x.Area),
+					Needs: api.Query.Needs(&api.QueryRequest{Service: displayName, Filter: api.Filter{Area: x.Area}}),
 				})
 			}
 		}
@@ -82,7 +81,7 @@ func (s *Service) findInstances(_ context.Context, q *console.Query) error {
 	return nil
 }
 
-func link(service, area string) string {
+func serviceLink(service, area string) string {
 	out := console.Link("services", service)
 	if area != rootArea {
 		out += "?area=" + area
@@ -90,27 +89,27 @@ func link(service, area string) string {
 	return out
 }
 
-// maxNotices is how many services one rule names.
+// maxNotices limits the services that one rule reports.
 const maxNotices = 20
 
-// Rules say when discovery needs attention.
+// Rules returns the console rules that detect discovery problems.
 func (s *Service) Rules() []console.Rule {
-	return []console.Rule{{Code: "service_down", Judge: s.judgeServices}, {Code: "service_protected", Judge: s.judgeProtected}, {Code: "naming_not_ready", Judge: s.judgeReady}}
+	return []console.Rule{{Code: "service_down", Judge: s.serviceDownNotices}, {Code: "service_protected", Judge: s.protectionNotices}, {Code: "naming_not_ready", Judge: s.notReadyNotices}}
 }
 
-// judgeServices finds services whose instances are all critical.
-func (s *Service) judgeServices(context.Context) (all []console.Notice) {
-	services, _ := s.allServices("") // includes those that have only persistent instances
-	s.judgeChecks(services)
+// serviceDownNotices reports the services whose instances are all critical.
+func (s *Service) serviceDownNotices(context.Context) (found []console.Notice) {
+	services, _ := s.allServices("") // includes services with only persistent instances
+	s.recountHealthy(services)
 
 	d := s.directory()
 	for _, x := range services {
-		if x.Healthy > 0 || x.Instances == 0 || len(all) == maxNotices {
+		if x.Healthy > 0 || x.Instances == 0 || len(found) == maxNotices {
 			continue
 		}
 
 		lower := strings.ToLower(x.Name)
-		title, list := s.gather(s.registry.Find(lower), lower, x.Area, d)
+		displayName, list := s.collectInstances(s.registry.Find(lower), lower, x.Area, d)
 		healthy := 0
 		for i := range list {
 			if list[i].isHealthy() {
@@ -121,34 +120,34 @@ func (s *Service) judgeServices(context.Context) (all []console.Notice) {
 			continue
 		}
 
-		all = append(all, console.Notice{
-			Code: "service_down", Severity: console.Bad, Subject: "service " + title + " in " + x.Area, Link: link(title, x.Area),
-			Text: fmt.Sprintf("None of its %d instances is healthy: %s", len(list), list[0].Reason), Remedy: "Check the history of the instances (nekoq svc show " + title + ")",
+		found = append(found, console.Notice{
+			Code: "service_down", Severity: console.Bad, Subject: "service " + displayName + " in " + x.Area, Link: serviceLink(displayName, x.Area),
+			Text: fmt.Sprintf("None of its %d instances is healthy: %s", len(list), list[0].Reason), Remedy: "Check the history of the instances (nekoq svc show " + displayName + ")",
 		})
 	}
-	return all
+	return found
 }
 
-// judgeProtected finds services whose callers get the last good list.
-func (s *Service) judgeProtected(context.Context) (all []console.Notice) {
+// protectionNotices reports the services that are below their protection threshold.
+func (s *Service) protectionNotices(context.Context) (found []console.Notice) {
 	s.registry.Each(func(n *registry.Name) {
-		k := answersOf(n)
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		for area, g := range k.good {
-			if !g.since.IsZero() && len(all) < maxNotices {
-				all = append(all, console.Notice{
-					Code: "service_protected", Severity: console.Warn, Subject: "service " + n.Lower() + " in " + area, Link: link(n.Lower(), area),
+		cache := cacheOf(n)
+		cache.mu.Lock()
+		defer cache.mu.Unlock()
+		for area, g := range cache.lastGood {
+			if !g.since.IsZero() && len(found) < maxNotices {
+				found = append(found, console.Notice{
+					Code: "service_protected", Severity: console.Warn, Subject: "service " + n.Lower() + " in " + area, Link: serviceLink(n.Lower(), area),
 					Text:   "Too few instances are healthy, so callers have been getting the last good list since " + g.since.UTC().Format(time.TimeOnly),
 					Remedy: "Find out why the instances are missing or critical; after naming.protect_for, callers get the actual list",
 				})
 			}
 		}
 	})
-	return all
+	return found
 }
 
-func (s *Service) judgeReady(ctx context.Context) []console.Notice {
+func (s *Service) notReadyNotices(ctx context.Context) []console.Notice {
 	err := s.Ready(ctx)
 	if err == nil {
 		return nil

@@ -17,24 +17,27 @@ import (
 	"nekoq/services/record"
 )
 
-// Instances that live without heartbeats stand in a file of each node too, which it reads when it
-// starts. The file's age tells when the node last knew everything: others remember for
-// naming.ends_kept what has ended since. An older one counts only where no other node has a copy.
+// Each node saves the instances that need no heartbeats to a file, and loads it at startup. The file's
+// modification time is when the node's registry was last known to be complete. If that is longer ago than
+// naming.ends_kept, peers may have dropped the tombstones of its instances, so the file is used only if
+// no peer can supply a copy.
 
 const (
-	diskFile = "instances"
-	diskEach = 200 * time.Millisecond // at most so late a change is on the disk
-	diskPart = 1 << 20                // bytes of a chunk
-	// diskShare bounds the work for large files: after a second of it, 20 others pass.
-	diskShare = 20
+	instancesFile  = "instances"
+	saveInterval   = 200 * time.Millisecond // how often saveLoop checks for changes
+	saveChunkBytes = 1 << 20
+	// savePauseFactor bounds the cost of large files: after a save that took 1 s, the next starts 20 s
+	// later at the earliest.
+	savePauseFactor = 20
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// readDisk takes back what stands in the file. later is nil, or has to be called when no other
-// node has a copy. known is when this node last knew everything.
-func (s *Service) readDisk() (later func(), known time.Time) {
-	path := filepath.Join(s.deps.Folder, diskFile)
+// loadInstances merges the saved instances into the registry. If the file is too old, it returns
+// deferredMerge instead, which must be called if no peer has a copy. lastComplete is the file's
+// modification time, or now if there is no readable file.
+func (s *Service) loadInstances() (deferredMerge func(), lastComplete time.Time) {
+	path := filepath.Join(s.deps.Folder, instancesFile)
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, s.clock.Now()
@@ -77,26 +80,26 @@ func readChunks(path string) (chunks [][]byte, err error) {
 	return chunks, rest.Err("the saved instances")
 }
 
-// writeDisk keeps the file up to date. waits tells that its content is not in the registry until
-// this node is ready.
-func (s *Service) writeDisk(waits bool, known time.Time) {
-	path := filepath.Join(s.deps.Folder, diskFile)
+// saveLoop keeps the file up to date, and saves once more when the service stops. mergeDeferred means
+// that the file has not been merged, so it must not be overwritten before the node is ready.
+func (s *Service) saveLoop(mergeDeferred bool, lastComplete time.Time) {
+	path := filepath.Join(s.deps.Folder, instancesFile)
 	written, failed := s.registry.ToSave(), false
 	var next, touched time.Time
-	ticker := s.clock.NewTicker(diskEach)
+	ticker := s.clock.NewTicker(saveInterval)
 	defer ticker.Stop()
-	for ended := false; !ended; {
+	for stopping := false; !stopping; {
 		select {
 		case <-s.ctx.Done():
-			ended = true
+			stopping = true
 		case <-ticker.C():
 		}
 		now, ready := s.clock.Now(), s.Ready(s.ctx) == nil
-		if now.Before(next) && !ended || waits && !ready {
+		if now.Before(next) && !stopping || mergeDeferred && !ready {
 			continue
 		}
 		if ready {
-			known = now
+			lastComplete = now
 		}
 
 		if changes := s.registry.ToSave(); changes != written {
@@ -107,16 +110,17 @@ func (s *Service) writeDisk(waits bool, known time.Time) {
 			if failed = err != nil; !failed {
 				written, touched = changes, time.Time{}
 			}
-			next = now.Add(diskShare * s.clock.Now().Sub(now))
+			next = now.Add(savePauseFactor * s.clock.Now().Sub(now))
 		}
 		if now.Sub(touched) > time.Minute {
 			touched = now
-			_ = os.Chtimes(path, known, known) // there may be none
+			_ = os.Chtimes(path, lastComplete, lastComplete) // the file may not exist
 		}
 	}
 }
 
-// writeChunks writes one chunk at a time, because the instances may take half of the node's memory.
+// writeChunks writes the file: a checksum, followed by length-prefixed chunks. It encodes one chunk at a
+// time, because the instances may take half of the node's memory.
 func (s *Service) writeChunks(f *os.File) error {
 	if _, err := f.Seek(crc32.Size, io.SeekStart); err != nil {
 		return err
@@ -124,12 +128,12 @@ func (s *Service) writeChunks(f *os.File) error {
 	sum := crc32.New(castagnoli)
 	out := io.MultiWriter(s.deps.Disk.Writer("discovery instances", disk.Accepted, f), sum)
 
-	var at registry.Cursor
+	var cursor registry.Cursor
 	var framed []byte
-	for chunk := s.registry.CopySaved(&at, diskPart); chunk != nil; chunk = s.registry.CopySaved(&at, diskPart) {
+	for chunk := s.registry.CopySaved(&cursor, saveChunkBytes); chunk != nil; chunk = s.registry.CopySaved(&cursor, saveChunkBytes) {
 		framed = record.AppendBytes(framed[:0], chunk)
 		if _, err := out.Write(framed); err != nil {
-			return errors.Join(err, f.Truncate(0)) // returns the space
+			return errors.Join(err, f.Truncate(0)) // frees the disk space
 		}
 	}
 

@@ -6,8 +6,8 @@ import (
 	"nekoq/naming/api"
 )
 
-// Version is another number as soon as the instances of a service, in whatever area, may be others.
-// It costs next to nothing: doors that keep answers in forms of their own ask for it each time.
+// Version returns a number that changes whenever the instances of a service may have changed in any area.
+// It is cheap enough for listeners to validate their own response caches on every request.
 func (s *Service) Version(service string) uint64 {
 	if n := s.registry.Find(strings.ToLower(service)); n != nil {
 		return n.Change()
@@ -21,11 +21,11 @@ func (s *Service) HasArea(area string) bool {
 	return err == nil
 }
 
-// ClientInstances names the ephemeral instances of the clients whose ids begin with client, or with
-// whole those of that client alone, which is fast. It asks nobody whether the caller may know.
-func (s *Service) ClientInstances(client string, whole bool) []api.RegisteredInstance {
+// ClientInstances returns the ephemeral instances of all clients whose ID starts with client. If exact is
+// set, the ID must equal client, which is faster. It checks no permissions.
+func (s *Service) ClientInstances(client string, exact bool) []api.RegisteredInstance {
 	var out []api.RegisteredInstance
-	s.registry.EachOf(client, whole, func(area, service, id, client string) {
+	s.registry.EachOf(client, exact, func(area, service, id, client string) {
 		out = append(out, api.RegisteredInstance{Service: service, Area: area, ID: id, Client: client})
 	})
 	return out

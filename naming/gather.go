@@ -12,30 +12,30 @@ import (
 	"nekoq/naming/internal/table"
 )
 
-// candidate is an instance with all that is known of it, before a filter chooses.
+// candidate is an instance with its health and override applied, before filtering.
 type candidate struct {
 	api.Instance
 	priority int
-	changed  time.Time // of the newest that it is made of, the same on all nodes
+	changed  time.Time // the latest change to its registration, check status or override; the same on all nodes
 }
 
-// gather puts together what registry, replicated state and operators say of a service in an
-// area.
-func (s *Service) gather(name *registry.Name, lower, area string, d *table.Directory) (title string, list []candidate) {
-	title = lower
+// collectInstances returns the ephemeral and persistent instances of a service in an area, sorted by ID,
+// with check results and overrides applied. name is nil if the registry does not know the service.
+func (s *Service) collectInstances(name *registry.Name, lower, area string, d *table.Directory) (displayName string, list []candidate) {
+	displayName = lower
 	definition := d.Service(area, lower)
 	if name != nil {
 		entries := s.registry.List(name, area)
 		if entries.Len() > 0 {
-			title = entries.Title
+			displayName = entries.Title
 		}
 		list = make([]candidate, entries.Len())
 		for i := range list {
-			s.readEntry(entries, i, &list[i])
+			s.readEphemeral(entries, i, &list[i])
 		}
 	}
 
-	// A persistent instance stands in for an ephemeral one of the same id.
+	// A persistent instance shadows an ephemeral one with the same ID.
 	d.Instances(area, lower, func(x *table.Instance) {
 		c := s.readPersistent(area, lower, x)
 		at, ok := slices.BinarySearchFunc(list, x.ID, func(c candidate, id string) int { return strings.Compare(c.ID, id) })
@@ -44,25 +44,25 @@ func (s *Service) gather(name *registry.Name, lower, area string, d *table.Direc
 			return
 		}
 		if len(list) == 0 {
-			title = x.Service
+			displayName = x.Service
 		}
 		list = slices.Insert(list, at, c)
 	})
 
 	for i := range list {
 		c := &list[i]
-		c.Service = title
+		c.Service = displayName
 		if definition != nil && definition.Check != nil && len(c.Checks) == 0 {
-			c.Checks = []api.Check{shownCheck(definition.Check)}
+			c.Checks = []api.Check{apiCheck(definition.Check)}
 			addResults(&c.Instance, s.registry.Results(area, lower, c.ID))
 		}
-		judgeHealth(&c.Instance)
-		s.edit(c, area, lower, d)
+		aggregateHealth(&c.Instance)
+		s.applyOverride(c, area, lower, d)
 	}
-	return title, list
+	return displayName, list
 }
 
-func (s *Service) readEntry(entries *registry.Listing, i int, c *candidate) {
+func (s *Service) readEphemeral(entries *registry.Listing, i int, c *candidate) {
 	entries.Read(i, &c.Instance)
 	c.changed = c.Registered
 	if entries.Status(i) == registry.Critical {
@@ -78,13 +78,13 @@ func (s *Service) readEntry(entries *registry.Listing, i int, c *candidate) {
 }
 
 func (s *Service) readPersistent(area, lower string, x *table.Instance) candidate {
-	c := candidate{Instance: shownInstance(area, x), changed: time.Unix(0, x.Time).UTC()}
+	c := candidate{Instance: apiInstance(area, x), changed: time.Unix(0, x.Time).UTC()}
 	addResults(&c.Instance, s.registry.Results(area, lower, x.ID))
 	return c
 }
 
-// find gives one instance without what operators say.
-func (s *Service) find(area, lower, id string) (api.Instance, bool) {
+// findInstance returns a persistent or ephemeral instance, without its override.
+func (s *Service) findInstance(area, lower, id string) (api.Instance, bool) {
 	if x := s.directory().Instance(area, lower, id); x != nil {
 		return s.readPersistent(area, lower, x).Instance, true
 	}
@@ -93,12 +93,12 @@ func (s *Service) find(area, lower, id string) (api.Instance, bool) {
 		return api.Instance{}, false
 	}
 	var c candidate
-	s.readEntry(entries, 0, &c)
+	s.readEphemeral(entries, 0, &c)
 	return c.Instance, true
 }
 
-// firstStatus is what a check counts for before its first result.
-func firstStatus(c *api.Check, persistent bool) string {
+// initialStatus returns the status that a check has before its first result.
+func initialStatus(c *api.Check, persistent bool) string {
 	switch {
 	case c.Initial != "":
 		return c.Initial
@@ -108,11 +108,11 @@ func firstStatus(c *api.Check, persistent bool) string {
 	return api.Critical
 }
 
-// addResults gives each check of an instance what it last said.
+// addResults sets in.Results to the latest result of each check, or to its initial status if it has none.
 func addResults(in *api.Instance, list []registry.Result) {
 	in.Results = nil
 	for i := range in.Checks {
-		c := api.CheckResult{Check: in.Checks[i], Status: firstStatus(&in.Checks[i], in.Persistent)}
+		c := api.CheckResult{Check: in.Checks[i], Status: initialStatus(&in.Checks[i], in.Persistent)}
 		if at := slices.IndexFunc(list, func(r registry.Result) bool { return r.Check == c.Name }); at >= 0 {
 			r := &list[at]
 			c.Status, c.Output, c.Since, c.Node = r.Status.String(), r.Output, r.Since, r.Node
@@ -124,8 +124,8 @@ func addResults(in *api.Instance, list []registry.Result) {
 	}
 }
 
-// judgeHealth lets the worst check count.
-func judgeHealth(in *api.Instance) {
+// aggregateHealth sets an instance's status to the worst of its heartbeat status and its check results.
+func aggregateHealth(in *api.Instance) {
 	in.Status = cmp.Or(in.Status, api.Passing)
 	for i := range in.Results {
 		if r := &in.Results[i]; registry.StatusOf(r.Status) > registry.StatusOf(in.Status) {
@@ -138,12 +138,12 @@ func judgeHealth(in *api.Instance) {
 			}
 		}
 	}
-	in.Checks = nil // the results have them
+	in.Checks = nil // in.Results includes the checks
 }
 
-// edit puts an operator's decision before what the instance says. One by id goes before one by
-// address and port.
-func (s *Service) edit(c *candidate, area, lower string, d *table.Directory) {
+// applyOverride applies the operator's override of an instance, if any. An override by ID takes
+// precedence over one by address and port.
+func (s *Service) applyOverride(c *candidate, area, lower string, d *table.Directory) {
 	if !d.HasEdits() {
 		return
 	}
@@ -157,7 +157,7 @@ func (s *Service) edit(c *candidate, area, lower string, d *table.Directory) {
 		return
 	}
 
-	c.Edited = shownEdit(area, c.Service, id, e)
+	c.Edited = apiEdit(area, c.Service, id, e)
 	if at := time.Unix(0, e.Time).UTC(); at.After(c.changed) {
 		c.changed = at
 	}
@@ -189,8 +189,8 @@ func (s *Service) edit(c *candidate, area, lower string, d *table.Directory) {
 	}
 }
 
-// takesRequests tells whether callers may send requests there, if it is healthy.
-func (c *candidate) takesRequests() bool {
+// acceptsTraffic reports whether the instance is enabled, not draining and has a positive weight. It ignores health.
+func (c *candidate) acceptsTraffic() bool {
 	return !c.Disabled && !c.Draining && (c.Weight == nil || *c.Weight > 0)
 }
 

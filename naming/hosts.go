@@ -36,7 +36,7 @@ func (s *Service) callingHost(ctx context.Context) hostName {
 	return hostName(s.deps.Hosts.NameOf(auth.FromContext(ctx)))
 }
 
-// clientPrefix begins the IDs of the host's clients. Agents of all versions choose such IDs themselves.
+// clientPrefix returns the prefix of the host's client IDs. Agents of all versions choose such IDs themselves.
 func (h hostName) clientPrefix() string { return "host " + string(h) + "@" }
 
 // client moves a client ID into the host's namespace, so that a host cannot name anybody else's client.
@@ -57,14 +57,14 @@ func (s *Service) checkOwnInstance(host hostName, area, lower, id string) error 
 	if id != string(host) {
 		return errs.New(errs.Forbidden, "id: the key of host %q may use only the instance ID %q, not %q; authenticate as a user for other instances", host, host, id).With(detail)
 	}
-	if x, ok := s.find(area, lower, id); ok && !strings.HasPrefix(x.Client, host.clientPrefix()) {
+	if x, ok := s.findInstance(area, lower, id); ok && !strings.HasPrefix(x.Client, host.clientPrefix()) {
 		return errs.New(errs.Forbidden, "id: instance %q of service %q does not belong to the host of that name; deregister it as a user first", id, lower).With(detail)
 	}
 	return nil
 }
 
-// checkHostOptions rejects what would let a host's instance outlast its heartbeats, draw the traffic
-// of other instances, or make the nodes send requests.
+// checkHostOptions rejects options that would let a host's instance outlast its heartbeats, draw the
+// traffic of other instances, or make the nodes send requests.
 func checkHostOptions(host hostName, in *api.InstanceSpec, times api.Times) error {
 	var option string
 	switch {
@@ -113,8 +113,8 @@ func (s *Service) registerForHost(ctx context.Context, host hostName, times api.
 	return rejections[0]
 }
 
-// endForbiddenInstances deregisters the instances of a client that the calling host may no longer have.
-func (s *Service) endForbiddenInstances(ctx context.Context, host hostName, client string) {
+// deregisterForbidden deregisters a client's instances of the services that the calling host may no longer join.
+func (s *Service) deregisterForbidden(ctx context.Context, host hostName, client string) {
 	for _, x := range s.ClientInstances(client, true) {
 		if x.ID == string(host) && errs.Has(s.deps.Hosts.CheckInstance(ctx, x.Area, strings.ToLower(x.Service)), errs.Forbidden) {
 			s.deregisterEphemeral(ctx, x.Area, strings.ToLower(x.Service), x.ID)
@@ -122,7 +122,8 @@ func (s *Service) endForbiddenInstances(ctx context.Context, host hostName, clie
 	}
 }
 
-// DeregisterHost ends the instances of a host that has been removed. Every node calls it. It requires Deps.Hosts.
+// DeregisterHost deregisters the instances of a host that has been removed. Every node calls it. It
+// requires Deps.Hosts.
 func (s *Service) DeregisterHost(ctx context.Context, host string) {
 	for _, x := range s.ClientInstances(hostName(host).clientPrefix(), false) {
 		if x.ID == host {
@@ -141,7 +142,8 @@ func (s *Service) sweepOrphans(ctx context.Context, _ uint64) {
 	})
 }
 
-// deregisterOrphans ends the persistent instances of removed hosts. Earlier versions let a host's key register them.
+// deregisterOrphans deregisters the persistent instances of removed hosts. Earlier versions let a host's
+// key register them.
 func (s *Service) deregisterOrphans(ctx context.Context) {
 	ctx = replica.AsNode(ctx, "naming")
 	s.directory().AllInstances(func(area, lower string, x *table.Instance) {

@@ -18,21 +18,21 @@ import (
 	"nekoq/services/operation"
 )
 
-// serviceList gives the list of services its indexes, one for each area that is asked for.
+// serviceList holds the state for watching the list of services: its notifier, and its index for each requested area.
 type serviceList struct {
-	follow follow
+	notifier notifier
 
-	mu sync.Mutex
-	of map[string]*answer // by area
+	mu     sync.Mutex
+	byArea map[string]*cachedResponse // only index and hash are set
 }
 
-func (l *serviceList) init() { l.of = map[string]*answer{} }
+func (l *serviceList) init() { l.byArea = map[string]*cachedResponse{} }
 
-// maxAreas is for how many areas the index of the list is remembered.
+// maxAreas limits the size of serviceList.byArea.
 const maxAreas = 1000
 
-// allServices gives the services of an area, or of all for "", in the order of names and areas,
-// with their index.
+// allServices returns the services of an area, sorted by name and area, and the index of that list. An
+// empty area selects all areas.
 func (s *Service) allServices(area string) ([]api.Service, uint64) {
 	d := s.directory()
 	var list []api.Service
@@ -42,34 +42,34 @@ func (s *Service) allServices(area string) ([]api.Service, uint64) {
 		}
 	}
 
-	add := func(in, lower, title string) *api.Service {
-		at, ok := slices.BinarySearchFunc(list, [2]string{lower, in}, compareService)
+	add := func(inArea, lower, displayName string) *api.Service {
+		at, ok := slices.BinarySearchFunc(list, [2]string{lower, inArea}, compareService)
 		if !ok {
-			list = slices.Insert(list, at, api.Service{Name: title, Area: in})
+			list = slices.Insert(list, at, api.Service{Name: displayName, Area: inArea})
 		}
 		return &list[at]
 	}
-	d.AllInstances(func(in, lower string, x *table.Instance) {
-		if area != "" && area != in {
+	d.AllInstances(func(inArea, lower string, x *table.Instance) {
+		if area != "" && area != inArea {
 			return
 		}
-		svc := add(in, lower, x.Service)
+		svc := add(inArea, lower, x.Service)
 		svc.Instances++
 		svc.Healthy++
-		svc.Tags = slices.Clone(svc.Tags) // those of the registry are shared
+		svc.Tags = slices.Clone(svc.Tags) // the registry's slice is shared
 		for _, tag := range x.Tags {
-			if i, have := slices.BinarySearch(svc.Tags, tag); !have {
+			if i, found := slices.BinarySearch(svc.Tags, tag); !found {
 				svc.Tags = slices.Insert(svc.Tags, i, tag)
 			}
 		}
 	})
-	d.AllServices(func(in, lower string, x *table.Service) {
-		if area == "" || area == in {
-			add(in, lower, x.Title).ServiceSpec = shownSpec(&x.Spec)
+	d.AllServices(func(inArea, lower string, x *table.Service) {
+		if area == "" || area == inArea {
+			add(inArea, lower, x.Title).ServiceSpec = apiSpec(&x.Spec)
 		}
 	})
 
-	// Only names, areas and tags count: the figures change all the time.
+	// The index covers only names, areas and tags, because the instance counts change constantly.
 	h := xxhash.New()
 	for i := range list {
 		b, _ := json.Marshal([]any{strings.ToLower(list[i].Name), list[i].Area, list[i].Tags})
@@ -85,66 +85,65 @@ func compareService(x api.Service, key [2]string) int {
 func (l *serviceList) indexOf(s *Service, area string, hash uint64) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	old := l.of[area]
+	old := l.byArea[area]
 	if old != nil && old.hash == hash {
 		return old.index
 	}
-	if len(l.of) >= maxAreas {
-		for _, a := range l.of {
-			raise(&s.floor, a.index)
+	if len(l.byArea) >= maxAreas {
+		for _, entry := range l.byArea {
+			storeMax(&s.indexFloor, entry.index)
 		}
-		clear(l.of)
+		clear(l.byArea)
 	}
-	a := &answer{hash: hash, index: s.indexOf(0, hash, old)}
-	l.of[area] = a
-	return a.index
+	entry := &cachedResponse{hash: hash, index: s.nextIndex(0, hash, old)}
+	l.byArea[area] = entry
+	return entry.index
 }
 
-// List gives services in the order of their names and areas.
-func (s *Service) List(ctx context.Context, r *api.ListRequest) (*api.ServiceList, error) {
+// List returns a page of services, sorted by name and area.
+func (s *Service) List(ctx context.Context, req *api.ListRequest) (*api.ServiceList, error) {
 	if err := s.Ready(ctx); err != nil {
 		return nil, err
 	}
-	all, index := s.allServices(r.Area)
-	out := &api.ServiceList{Services: []api.Service{}, Index: index}
-	if c := r.Cursor(); c != nil {
+	all, index := s.allServices(req.Area)
+	resp := &api.ServiceList{Services: []api.Service{}, Index: index}
+	if c := req.Cursor(); c != nil {
 		lower, area, _ := strings.Cut(string(c), "\x00")
 		at, _ := slices.BinarySearchFunc(all, [2]string{lower, area}, compareService)
 		all = all[at:]
 	}
 
-	prefix, search, sight := strings.ToLower(r.Prefix), strings.ToLower(r.Search), auth.SightOf(ctx, "naming", "service")
+	prefix, search, visible := strings.ToLower(req.Prefix), strings.ToLower(req.Search), auth.SightOf(ctx, "naming", "service")
 	for i := range all {
 		x := &all[i]
 		lower := strings.ToLower(x.Name)
-		if !strings.HasPrefix(lower, prefix) || !strings.Contains(lower, search) || r.Tag != "" && !slices.Contains(x.Tags, r.Tag) || !sight.Shows(api.ResourceOf(x.Area, lower)) {
+		if !strings.HasPrefix(lower, prefix) || !strings.Contains(lower, search) || req.Tag != "" && !slices.Contains(x.Tags, req.Tag) || !visible.Shows(api.ResourceOf(x.Area, lower)) {
 			continue
 		}
-		if operation.IsPageFull(&r.Page, out.Services) {
-			out.GoOnAt([]byte(lower + "\x00" + x.Area))
+		if operation.IsPageFull(&req.Page, resp.Services) {
+			resp.GoOnAt([]byte(lower + "\x00" + x.Area))
 			break
 		}
-		out.Services = append(out.Services, *x)
+		resp.Services = append(resp.Services, *x)
 	}
-	s.judgeChecks(out.Services)
-	return out, nil
+	s.recountHealthy(resp.Services)
+	return resp, nil
 }
 
-// judgeChecks counts the healthy instances of services that are checked: the list only knows whose
-// client is heard.
-func (s *Service) judgeChecks(list []api.Service) {
+// recountHealthy corrects the Healthy count of the services that have checks. allServices considers only heartbeats.
+func (s *Service) recountHealthy(list []api.Service) {
 	d, checked := s.directory(), map[[2]string]bool{}
 	s.registry.EachChecked(func(area, lower string) { checked[[2]string{area, lower}] = true })
 	for i := range list {
 		x := &list[i]
 		lower := strings.ToLower(x.Name)
-		judge := x.Check != nil || checked[[2]string{x.Area, lower}]
-		d.Instances(x.Area, lower, func(one *table.Instance) { judge = judge || len(one.Checks) > 0 })
-		if !judge {
+		hasChecks := x.Check != nil || checked[[2]string{x.Area, lower}]
+		d.Instances(x.Area, lower, func(inst *table.Instance) { hasChecks = hasChecks || len(inst.Checks) > 0 })
+		if !hasChecks {
 			continue
 		}
 
-		_, instances := s.gather(s.registry.Find(lower), lower, x.Area, d)
+		_, instances := s.collectInstances(s.registry.Find(lower), lower, x.Area, d)
 		x.Healthy = 0
 		for j := range instances {
 			if instances[j].isHealthy() {
@@ -154,7 +153,7 @@ func (s *Service) judgeChecks(list []api.Service) {
 	}
 }
 
-// listWatcher follows the list of services.
+// listWatcher is the stream source of WatchList.
 type listWatcher struct {
 	s     *Service
 	area  string
@@ -162,25 +161,25 @@ type listWatcher struct {
 	open  bool
 }
 
-// WatchList follows the list of services.
-func (s *Service) WatchList(ctx context.Context, r *api.WatchListRequest) (operation.Source[api.ServiceList], error) {
+// WatchList streams the list of services whenever its names, areas or tags change.
+func (s *Service) WatchList(ctx context.Context, req *api.WatchListRequest) (operation.Source[api.ServiceList], error) {
 	if err := s.Ready(ctx); err != nil {
 		return nil, err
 	}
-	if err := s.enterWatcher(); err != nil {
+	if err := s.acquireWatchSlot(); err != nil {
 		return nil, err
 	}
-	s.list.follow.waiting.Add(1)
-	return &listWatcher{s: s, area: r.Area, index: r.Index, open: true}, nil
+	s.list.notifier.watchers.Add(1)
+	return &listWatcher{s: s, area: req.Area, index: req.Index, open: true}, nil
 }
 
-// Next blocks until the list is another one than the reader has.
+// Next blocks until the list's index differs from the reader's.
 func (w *listWatcher) Next(ctx context.Context) (*api.ServiceList, error) {
 	if !w.open {
 		return nil, errs.New(errs.Canceled, "the watch is closed")
 	}
 	return longpoll.Until(ctx, func(context.Context) (*api.ServiceList, longpoll.Wait, error) {
-		changed := w.s.list.follow.next()
+		changed := w.s.list.notifier.next()
 		list := w.Present()
 		if list.Index == w.index {
 			wait, err := w.s.waitFor(changed)
@@ -191,7 +190,7 @@ func (w *listWatcher) Next(ctx context.Context) (*api.ServiceList, error) {
 	})
 }
 
-// Present is the list as it is.
+// Present returns the current list.
 func (w *listWatcher) Present() *api.ServiceList {
 	list, index := w.s.allServices(w.area)
 	if list == nil {
@@ -204,7 +203,7 @@ func (w *listWatcher) Present() *api.ServiceList {
 func (w *listWatcher) Close() {
 	if w.open {
 		w.open = false
-		w.s.list.follow.waiting.Add(-1)
+		w.s.list.notifier.watchers.Add(-1)
 		w.s.watchers.Add(-1)
 	}
 }

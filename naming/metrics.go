@@ -2,7 +2,6 @@ package naming
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// registerMetrics shows the figures of discovery.
 func (s *Service) registerMetrics(reg prometheus.Registerer) {
 	if reg == nil {
 		return
@@ -16,7 +15,7 @@ func (s *Service) registerMetrics(reg prometheus.Registerer) {
 		gauge("instances", "Ephemeral instances known to this node.", func() float64 { return float64(s.registry.Counts().Instances) }),
 		gauge("clients", "Clients whose heartbeats keep instances alive.", func() float64 { return float64(s.registry.Counts().Clients) }),
 		gauge("watchers", "Open discovery streams and long polls on this node.", func() float64 { return float64(s.watchers.Load()) }),
-		gauge("answer_bytes", "Bytes of cached discovery responses.", func() float64 { return float64(s.kept.Load()) }),
+		gauge("answer_bytes", "Bytes of cached discovery responses.", func() float64 { return float64(s.cacheBytes.Load()) }),
 		gauge("ready", "1 while this node serves discovery queries.", func() float64 {
 			if s.Ready(s.ctx) != nil {
 				return 0

@@ -9,127 +9,127 @@ import (
 	"nekoq/naming/internal/registry"
 )
 
-// follow is who waits for changes of a service. The first change is told at once. While changes
-// go on, the pause between two notices doubles up to a second: whoever follows gets few lists,
-// and the last one.
-type follow struct {
-	waiting atomic.Int64
-	dirty   atomic.Bool
+// notifier wakes the watchers of a service or of the service list. The first change is signalled almost
+// at once. While changes continue, the pause between notifications doubles up to a second, so watchers
+// get few lists but always the final one.
+type notifier struct {
+	watchers atomic.Int64
+	queued   atomic.Bool
 
 	mu   sync.Mutex
-	wake chan struct{} // closed at the next notice
+	wake chan struct{} // closed by the next notification
 
-	// Of the notifier:
-	last  time.Time
-	pause time.Duration
+	// Only notifyLoop uses these fields.
+	lastNotified time.Time
+	pause        time.Duration
 }
 
-// next gives a channel that is closed at the next notice. It comes before the look at the
-// answer, so that no change falls between the two.
-func (f *follow) next() <-chan struct{} {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.wake == nil {
-		f.wake = make(chan struct{})
+// next returns a channel that is closed by the next notification. Call it before reading the list, so
+// that no change is missed.
+func (n *notifier) next() <-chan struct{} {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.wake == nil {
+		n.wake = make(chan struct{})
 	}
-	return f.wake
+	return n.wake
 }
 
-func (f *follow) ring() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.wake != nil {
-		close(f.wake)
-		f.wake = nil
+func (n *notifier) broadcast() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.wake != nil {
+		close(n.wake)
+		n.wake = nil
 	}
 }
 
-// notices are the services whose followers have to be told.
-type notices struct {
-	mu   sync.Mutex
-	list []*follow
-	kick chan struct{}
+// notifyQueue passes the notifiers with pending changes to notifyLoop.
+type notifyQueue struct {
+	mu    sync.Mutex
+	list  []*notifier
+	added chan struct{}
 }
 
-func (x *notices) init() { x.kick = make(chan struct{}, 1) }
+func (q *notifyQueue) init() { q.added = make(chan struct{}, 1) }
 
-func (x *notices) add(f *follow) {
-	if f.waiting.Load() == 0 || f.dirty.Swap(true) {
+func (q *notifyQueue) add(n *notifier) {
+	if n.watchers.Load() == 0 || n.queued.Swap(true) {
 		return
 	}
-	x.mu.Lock()
-	x.list = append(x.list, f)
-	x.mu.Unlock()
+	q.mu.Lock()
+	q.list = append(q.list, n)
+	q.mu.Unlock()
 	select {
-	case x.kick <- struct{}{}:
+	case q.added <- struct{}{}:
 	default:
 	}
 }
 
-func (x *notices) take() []*follow {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	out := x.list
-	x.list = nil
+func (q *notifyQueue) drain() []*notifier {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	out := q.list
+	q.list = nil
 	return out
 }
 
-// changed hears from the registry of each change that queries can see.
-func (s *Service) changed(n *registry.Name) {
+// onRegistryChange is called, with the registry's lock held, for each change that queries can see.
+func (s *Service) onRegistryChange(n *registry.Name) {
 	s.changes.Add(1)
-	s.notices.add(&answersOf(n).follow)
-	s.notices.add(&s.list.follow)
+	s.notifyQueue.add(&cacheOf(n).notifier)
+	s.notifyQueue.add(&s.list.notifier)
 }
 
 const (
-	// settle is how long a notice waits for what comes with it, such as the rest of a batch.
-	settle = 2 * time.Millisecond
-	// longestPause is the most time between two notices.
-	longestPause = time.Second
+	// notifyDelay delays the first notification so that it covers related changes, such as the rest of a batch.
+	notifyDelay = 2 * time.Millisecond
+	// maxNotifyPause is the longest pause between notifications while changes continue.
+	maxNotifyPause = time.Second
 )
 
-// notify tells followers of changes, each service not more often than it may.
-func (s *Service) notify() {
+// notifyLoop wakes the watchers of each queued notifier as soon as its pause has elapsed.
+func (s *Service) notifyLoop() {
 	timer := s.clock.NewTimer(time.Hour)
 	defer timer.Stop()
-	var due []*follow
+	var pending []*notifier
 	for {
 		select {
 		case <-s.ctx.Done():
 			return
-		case <-s.notices.kick:
+		case <-s.notifyQueue.added:
 		case <-timer.C():
 		}
 
-		due = append(due, s.notices.take()...)
+		pending = append(pending, s.notifyQueue.drain()...)
 		now := s.clock.Now()
 		wait := time.Hour
-		left := due[:0]
-		for _, f := range due {
-			if in := f.in(now, s.cfg.Load().NotifyInterval); in > 0 {
-				wait = min(wait, in)
-				left = append(left, f)
+		remaining := pending[:0]
+		for _, n := range pending {
+			if delay := n.nextDelay(now, s.cfg.Load().NotifyInterval); delay > 0 {
+				wait = min(wait, delay)
+				remaining = append(remaining, n)
 				continue
 			}
-			f.last = now
-			f.dirty.Store(false) // what changes from here on is told anew
-			f.ring()
+			n.lastNotified = now
+			n.queued.Store(false) // a later change queues the notifier again
+			n.broadcast()
 		}
-		clear(due[len(left):])
-		due = left
+		clear(pending[len(remaining):])
+		pending = remaining
 		timer.Reset(wait)
 	}
 }
 
-// in gives how long until followers may be told.
-func (f *follow) in(now time.Time, shortest time.Duration) time.Duration {
-	if f.last.IsZero() || now.Sub(f.last) > 2*longestPause {
-		f.last, f.pause = now.Add(settle-shortest), shortest // quiet until now
-		return settle
+// nextDelay returns the time until the watchers may be notified. When it returns 0, it also doubles the next pause.
+func (n *notifier) nextDelay(now time.Time, minPause time.Duration) time.Duration {
+	if n.lastNotified.IsZero() || now.Sub(n.lastNotified) > 2*maxNotifyPause {
+		n.lastNotified, n.pause = now.Add(notifyDelay-minPause), minPause // first change after a quiet period
+		return notifyDelay
 	}
-	if left := f.last.Add(f.pause).Sub(now); left > 0 {
-		return left
+	if remaining := n.lastNotified.Add(n.pause).Sub(now); remaining > 0 {
+		return remaining
 	}
-	f.pause = backoff.Delay(f.pause, longestPause, 1)
+	n.pause = backoff.Delay(n.pause, maxNotifyPause, 1)
 	return 0
 }

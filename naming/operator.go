@@ -17,110 +17,110 @@ import (
 	"nekoq/services/replica"
 )
 
-// SetService defines a service.
-func (s *Service) SetService(ctx context.Context, r *api.SetServiceRequest) (*api.Defined, error) {
-	if err := api.CheckService("service", r.Service); err != nil {
+// SetService creates or replaces a service definition.
+func (s *Service) SetService(ctx context.Context, req *api.SetServiceRequest) (*api.Defined, error) {
+	if err := api.CheckService("service", req.Service); err != nil {
 		return nil, err
 	}
-	area, err := s.checkArea("area", r.Area)
+	area, err := s.checkArea("area", req.Area)
 	if err != nil {
 		return nil, err
 	}
-	if !(r.Protect >= 0 && r.Protect <= 1) {
-		return nil, errs.Invalid("protect", r.Protect, "0 to 1")
+	if !(req.Protect >= 0 && req.Protect <= 1) {
+		return nil, errs.Invalid("protect", req.Protect, "0 to 1")
 	}
-	switch r.Balance {
+	switch req.Balance {
 	case "", "weighted", "round_robin", "least_busy", "hash":
 	default:
-		return nil, errs.Invalid("balance", r.Balance, "weighted, round_robin, least_busy or hash")
+		return nil, errs.Invalid("balance", req.Balance, "weighted, round_robin, least_busy or hash")
 	}
-	for field, text := range map[string]string{"owner": r.Owner, "description": r.Description} {
+	for field, text := range map[string]string{"owner": req.Owner, "description": req.Description} {
 		if len(text) > 256 || !utf8.ValidString(text) {
 			return nil, errs.Invalid(field, text, "up to 256 bytes of text")
 		}
 	}
 
-	spec := table.Spec{Protect: r.Protect, Balance: r.Balance, Owner: r.Owner, Description: r.Description}
-	if r.Check != nil {
-		check := *r.Check
+	spec := table.Spec{Protect: req.Protect, Balance: req.Balance, Owner: req.Owner, Description: req.Description}
+	if req.Check != nil {
+		check := *req.Check
 		if check.Type == "ttl" {
 			return nil, errs.Invalid("check.type", check.Type, "http, tcp or grpc: only an instance can register a ttl check")
 		}
 		if check.CheckOptions != (api.CheckOptions{}) {
 			return nil, errEphemeralOptions("check")
 		}
-		if err := completeCheck("check.", &check); err != nil {
+		if err := normalizeCheck("check.", &check); err != nil {
 			return nil, err
 		}
-		if err := restoreCheck("check", &check, s.serviceChecks(area, strings.ToLower(r.Service))); err != nil {
+		if err := restoreCheck("check", &check, s.serviceChecks(area, strings.ToLower(req.Service))); err != nil {
 			return nil, err
 		}
 		stored := storedCheck(&check)
 		spec.Check = &stored
 	}
-	row, err := submit[table.Service](ctx, s, table.KindSetService, &table.SetService{Area: area, Service: r.Service, Spec: spec})
+	row, err := submit[table.Service](ctx, s, table.KindSetService, &table.SetService{Area: area, Service: req.Service, Spec: spec})
 	if err != nil {
 		return nil, err
 	}
-	return &api.Defined{Name: row.Title, Area: area, ServiceSpec: shownSpec(&row.Spec), Revision: row.Revision}, nil
+	return &api.Defined{Name: row.Title, Area: area, ServiceSpec: apiSpec(&row.Spec), Revision: row.Revision}, nil
 }
 
-// DeleteService drops a definition. The instances stay.
-func (s *Service) DeleteService(ctx context.Context, r *api.DeleteServiceRequest) (*operation.Empty, error) {
-	if err := api.CheckService("service", r.Service); err != nil {
+// DeleteService deletes a service definition. Its instances remain.
+func (s *Service) DeleteService(ctx context.Context, req *api.DeleteServiceRequest) (*operation.Empty, error) {
+	if err := api.CheckService("service", req.Service); err != nil {
 		return nil, err
 	}
-	_, err := submit[table.Service](ctx, s, table.KindDeleteService, &table.Name{Area: cmp.Or(r.Area, rootArea), Service: r.Service})
+	_, err := submit[table.Service](ctx, s, table.KindDeleteService, &table.Name{Area: cmp.Or(req.Area, rootArea), Service: req.Service})
 	return &operation.Empty{}, err
 }
 
-// SetEdit decides about an instance, in place of what was decided before.
-func (s *Service) SetEdit(ctx context.Context, r *api.EditRequest) (*api.Edit, error) {
-	if err := api.CheckService("service", r.Service); err != nil {
+// SetEdit stores an operator's override of an instance, replacing any previous one.
+func (s *Service) SetEdit(ctx context.Context, req *api.EditRequest) (*api.Edit, error) {
+	if err := api.CheckService("service", req.Service); err != nil {
 		return nil, err
 	}
-	if err := checkID("id", r.ID); err != nil {
+	if err := checkID("id", req.ID); err != nil {
 		return nil, err
 	}
-	area, err := s.checkArea("area", r.Area)
+	area, err := s.checkArea("area", req.Area)
 	if err != nil {
 		return nil, err
 	}
-	if r.Weight != nil && !isWeight(*r.Weight) {
-		return nil, errs.Invalid("weight", *r.Weight, "0 to 10000")
+	if req.Weight != nil && !isWeight(*req.Weight) {
+		return nil, errs.Invalid("weight", *req.Weight, "0 to 10000")
 	}
-	if len(r.Reason) > 256 || !utf8.ValidString(r.Reason) {
-		return nil, errs.Invalid("reason", r.Reason, "up to 256 bytes of text")
+	if len(req.Reason) > 256 || !utf8.ValidString(req.Reason) {
+		return nil, errs.Invalid("reason", req.Reason, "up to 256 bytes of text")
 	}
-	c := completer{cfg: s.cfg.Load()}
-	if err := c.checkRest("", &api.InstanceSpec{Metadata: r.Metadata}); err != nil {
+	c := normalizer{cfg: s.cfg.Load()}
+	if err := c.checkAttributes("", &api.InstanceSpec{Metadata: req.Metadata}); err != nil {
 		return nil, err
 	}
 
-	p := &table.SetEdit{Name: table.Name{Area: area, Service: r.Service, ID: r.ID}, Decision: table.Decision{
-		Weight: r.Weight, Offline: r.Offline, Drain: r.Drain, Metadata: r.Metadata, Reason: r.Reason,
+	p := &table.SetEdit{Name: table.Name{Area: area, Service: req.Service, ID: req.ID}, Decision: table.Decision{
+		Weight: req.Weight, Offline: req.Offline, Drain: req.Drain, Metadata: req.Metadata, Reason: req.Reason,
 	}}
-	if r.Priority != nil {
-		priority := int64(*r.Priority)
+	if req.Priority != nil {
+		priority := int64(*req.Priority)
 		p.Priority = &priority
 	}
 	row, err := submit[table.Edit](ctx, s, table.KindSetEdit, p)
 	if err != nil {
 		return nil, err
 	}
-	return shownEdit(area, r.Service, r.ID, &row), nil
+	return apiEdit(area, req.Service, req.ID, &row), nil
 }
 
-// DeleteEdit takes a decision back.
-func (s *Service) DeleteEdit(ctx context.Context, r *api.UneditRequest) (*operation.Empty, error) {
-	if err := api.CheckService("service", r.Service); err != nil {
+// DeleteEdit removes an override.
+func (s *Service) DeleteEdit(ctx context.Context, req *api.UneditRequest) (*operation.Empty, error) {
+	if err := api.CheckService("service", req.Service); err != nil {
 		return nil, err
 	}
-	_, err := submit[table.Edit](ctx, s, table.KindDeleteEdit, &table.Name{Area: cmp.Or(r.Area, rootArea), Service: r.Service, ID: r.ID})
+	_, err := submit[table.Edit](ctx, s, table.KindDeleteEdit, &table.Name{Area: cmp.Or(req.Area, rootArea), Service: req.Service, ID: req.ID})
 	return &operation.Empty{}, err
 }
 
-// registerPersistent registers instances through the log.
+// registerPersistent stores instances in the replicated state, and sets their tokens in out.
 func (s *Service) registerPersistent(ctx context.Context, list []registry.Registering, out *api.Registered) error {
 	p := &table.RegisterAll{Instances: make([]table.RegisterOne, len(list))}
 	for i, x := range list {
@@ -145,7 +145,7 @@ func (s *Service) deregisterPersistent(ctx context.Context, area, lower, id stri
 	return &api.Deregistered{Instances: int(changed.Count)}, nil
 }
 
-// The stored forms and those of the API.
+// The following functions convert between the stored types and the API types.
 
 func storedCheck(c *api.Check) table.Check {
 	return table.Check{
@@ -161,7 +161,7 @@ func duration(millis uint64) operation.Duration {
 	return operation.Duration(time.Duration(millis) * time.Millisecond)
 }
 
-func shownCheck(c *table.Check) api.Check {
+func apiCheck(c *table.Check) api.Check {
 	out := api.Check{
 		Name: c.Name, Type: c.Type, Target: c.Target, Method: c.Method, Body: c.Body, Initial: c.Initial, Headers: c.Headers,
 		Interval: duration(c.Interval), Timeout: duration(c.Timeout), RemoveAfter: duration(c.RemoveAfter), Passes: int(c.Passes), Failures: int(c.Failures),
@@ -172,16 +172,16 @@ func shownCheck(c *table.Check) api.Check {
 	return out
 }
 
-func shownSpec(x *table.Spec) api.ServiceSpec {
+func apiSpec(x *table.Spec) api.ServiceSpec {
 	out := api.ServiceSpec{Protect: x.Protect, Balance: x.Balance, Owner: x.Owner, Description: x.Description}
 	if x.Check != nil {
-		check := hideCheck(shownCheck(x.Check))
+		check := redactCheck(apiCheck(x.Check))
 		out.Check = &check
 	}
 	return out
 }
 
-func shownEdit(area, service, id string, e *table.Edit) *api.Edit {
+func apiEdit(area, service, id string, e *table.Edit) *api.Edit {
 	out := &api.Edit{
 		Service: service, Area: area, ID: id, Reason: e.Reason, Actor: e.Actor, Updated: time.Unix(0, e.Time).UTC(), Revision: e.Revision,
 		EditSpec: api.EditSpec{Weight: e.Weight, Offline: e.Offline, Drain: e.Drain, Metadata: e.Metadata},
@@ -210,7 +210,7 @@ func storedInstance(service string, in *api.InstanceSpec) table.Instance {
 	return out
 }
 
-func shownInstance(area string, x *table.Instance) api.Instance {
+func apiInstance(area string, x *table.Instance) api.Instance {
 	weight := x.Weight
 	out := api.Instance{
 		Service: x.Service, Area: area, Registered: time.Unix(0, x.Time).UTC(), Token: "r" + itoa(int(x.Revision)),
@@ -223,61 +223,63 @@ func shownInstance(area string, x *table.Instance) api.Instance {
 		out.Ports = append(out.Ports, api.Port{Name: p.Name, Port: int(p.Port)})
 	}
 	for i := range x.Checks {
-		out.Checks = append(out.Checks, shownCheck(&x.Checks[i]))
+		out.Checks = append(out.Checks, apiCheck(&x.Checks[i]))
 	}
 	return out
 }
 
-// editsEach is how often the leader looks for which decisions there is no instance.
-const editsEach = time.Minute
+// overrideSweepInterval is how often the leader looks for overrides that match no instance.
+const overrideSweepInterval = time.Minute
 
 // sweepEdits runs on the leader. It deletes the overrides that have matched no instance for naming.edits_kept.
-func (s *Service) sweepEdits(ctx context.Context, _ uint64) {
-	leader.Every(ctx, s.clock, editsEach, func() {
+func (s *Service) sweepOverrides(ctx context.Context, _ uint64) {
+	leader.Every(ctx, s.clock, overrideSweepInterval, func() {
 		if s.Ready(ctx) != nil {
 			return // This node may not know all instances yet.
 		}
-		p := s.lookForEdits()
+		p := s.classifyOverrides()
 		if len(p.Lost)+len(p.Found)+len(p.Drop) == 0 {
 			return
 		}
 
 		_, err := replica.Submit(replica.AsNode(ctx, "naming"), s.deps.Replica, table.KindNoteEdits, record.Encode(p))
 		if err != nil && ctx.Err() == nil {
-			s.log.Warn("cannot record which overrides match no instance; retrying later", "error", err, "pause", editsEach)
+			s.log.Warn("cannot record which overrides match no instance; retrying later", "error", err, "pause", overrideSweepInterval)
 		}
 	})
 }
 
-func (s *Service) lookForEdits() *table.NoteEdits {
+// classifyOverrides returns the overrides that have stopped matching an instance (Lost), that match again
+// (Found), and that have expired (Drop).
+func (s *Service) classifyOverrides() *table.NoteEdits {
 	p := &table.NoteEdits{}
 	d := s.directory()
-	lost := s.clock.Now().Add(-s.cfg.Load().EditsKept).UnixNano()
+	cutoff := s.clock.Now().Add(-s.cfg.Load().EditsKept).UnixNano()
 	d.AllEdits(func(name table.Name, e *table.Edit) {
-		matches := s.matches(name, d)
+		matches := s.overrideHasInstance(name, d)
 		switch {
 		case matches && e.Unmatched != 0:
 			p.Found = append(p.Found, name)
 		case matches:
 		case e.Unmatched == 0:
 			p.Lost = append(p.Lost, name)
-		case e.Unmatched < lost:
+		case e.Unmatched < cutoff:
 			p.Drop = append(p.Drop, name)
 		}
 	})
 	return p
 }
 
-// matches tells whether there is an instance of that id, or at that address and port.
-func (s *Service) matches(name table.Name, d *table.Directory) bool {
-	if _, ok := s.find(name.Area, name.Service, name.ID); ok {
+// overrideHasInstance reports whether name.ID is the ID, or the address and port, of an instance.
+func (s *Service) overrideHasInstance(name table.Name, d *table.Directory) bool {
+	if _, ok := s.findInstance(name.Area, name.Service, name.ID); ok {
 		return true
 	}
 	if !strings.Contains(name.ID, ":") {
 		return false
 	}
 	n := s.registry.Find(name.Service)
-	_, list := s.gather(n, name.Service, name.Area, d)
+	_, list := s.collectInstances(n, name.Service, name.Area, d)
 	for i := range list {
 		if hostPort(&list[i].InstanceSpec) == name.ID {
 			return true

@@ -16,35 +16,35 @@ import (
 	"nekoq/services/operation"
 )
 
-// Register registers the instances of a process. All of them are checked first, and one that is
-// not valid refuses them all. Ephemeral ones need no leader.
-func (s *Service) Register(ctx context.Context, r *api.RegisterRequest) (*api.Registered, error) {
+// Register registers the instances of a client. If any instance is invalid, none is registered. Ephemeral
+// instances need no leader.
+func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.Registered, error) {
 	cfg := s.cfg.Load()
-	if n := len(r.Instances); n == 0 || n > maxRegistrations {
+	if n := len(req.Instances); n == 0 || n > maxRegistrations {
 		return nil, errs.Invalid("instances", n, "1 to 1000 instances")
 	}
 	host := s.callingHost(ctx)
-	client := host.client(r.Client)
+	client := host.client(req.Client)
 	if client != "" {
 		if err := checkID("client", client); err != nil {
 			return nil, err
 		}
 	}
-	if have := s.registry.Counts().Instances; have+len(r.Instances) > cfg.MaxInstances {
-		return nil, tooMany(errs.Exhausted, "instances", "naming.max_instances", cfg.MaxInstances)
+	if count := s.registry.Counts().Instances; count+len(req.Instances) > cfg.MaxInstances {
+		return nil, errTooMany(errs.Exhausted, "instances", "naming.max_instances", cfg.MaxInstances)
 	}
 	if err := memory.CheckHeap(); err != nil {
 		return nil, err
 	}
 
-	c := completer{s: s, cfg: cfg, caller: callerOf(ctx, r.Caller), times: r.Times}
-	list := make([]registry.Registering, len(r.Instances))
+	c := normalizer{s: s, cfg: cfg, caller: callerIP(ctx, req.Caller), times: req.Times}
+	list := make([]registry.Registering, len(req.Instances))
 	persistent := 0
-	for i := range r.Instances {
+	for i := range req.Instances {
 		var err error
-		list[i], err = c.complete("", &r.Instances[i])
-		if err != nil && len(r.Instances) > 1 { // only a refusal pays for naming its instance
-			list[i], err = c.complete("instances["+itoa(i)+"].", &r.Instances[i])
+		list[i], err = c.normalize("", &req.Instances[i])
+		if err != nil && len(req.Instances) > 1 { // build the field prefix only on failure, to save allocations
+			list[i], err = c.normalize("instances["+itoa(i)+"].", &req.Instances[i])
 		}
 		if err != nil {
 			return nil, err
@@ -57,45 +57,45 @@ func (s *Service) Register(ctx context.Context, r *api.RegisterRequest) (*api.Re
 		}
 	}
 
-	out := &api.Registered{Instances: make([]api.RegisteredInstance, len(list)), Interval: operation.Duration(s.interval(list[0].Times))}
+	resp := &api.Registered{Instances: make([]api.RegisteredInstance, len(list)), Interval: operation.Duration(s.heartbeatInterval(list[0].Times))}
 	for i, x := range list {
-		out.Instances[i] = api.RegisteredInstance{Service: x.Service, Area: x.Area, ID: x.Spec.ID, Client: client}
+		resp.Instances[i] = api.RegisteredInstance{Service: x.Service, Area: x.Area, ID: x.Spec.ID, Client: client}
 		if client == "" {
-			out.Instances[i].Client = registry.OwnClient(x.Area, x.Service, x.Spec.ID)
+			resp.Instances[i].Client = registry.OwnClient(x.Area, x.Service, x.Spec.ID)
 		}
 	}
 	if host != "" {
-		return out, s.registerForHost(ctx, host, r.Times, list, out)
+		return resp, s.registerForHost(ctx, host, req.Times, list, resp)
 	}
 
 	switch persistent {
 	case 0:
-		if err := s.refusePersistent(list); err != nil {
+		if err := s.rejectShadowed(list); err != nil {
 			return nil, err
 		}
-		s.renewWhileApart(list)
+		s.forceNewVersionsIfPartitioned(list)
 		for i := range list {
 			s.dropStaleResults(&list[i])
 		}
-		for i, v := range s.registry.Register(s.clientOf(client, list), list) {
-			out.Instances[i].Token = v.String()
-			s.startTTLs(&list[i], r.KeptChecks)
+		for i, v := range s.registry.Register(s.registryClient(client, list), list) {
+			resp.Instances[i].Token = v.String()
+			s.startTTLs(&list[i], req.KeptChecks)
 		}
-		return out, nil
+		return resp, nil
 	case len(list):
-		return out, s.registerPersistent(ctx, list, out)
+		return resp, s.registerPersistent(ctx, list, resp)
 	}
 	return nil, errs.Invalid("persistent", itoa(persistent)+" of "+itoa(len(list)), "either all or none of the instances in a request to be persistent")
 }
 
-// dropStaleResults forgets the results of the checks that a registration adds or removes, so that a
-// check that comes back starts with its initial status.
+// dropStaleResults deletes the results of the checks that a registration adds or removes, so that a
+// re-added check starts with its initial status.
 func (s *Service) dropStaleResults(x *registry.Registering) {
 	if len(x.Spec.Checks) == 0 {
 		return
 	}
 	lower := strings.ToLower(x.Service)
-	old, ok := s.find(x.Area, lower, x.Spec.ID)
+	old, ok := s.findInstance(x.Area, lower, x.Spec.ID)
 	if !ok {
 		return
 	}
@@ -106,7 +106,7 @@ func (s *Service) dropStaleResults(x *registry.Registering) {
 	})
 }
 
-// startTTLs restarts the ttl checks of a registration, except those that it only keeps.
+// startTTLs restarts the timers of a registration's ttl checks, except those named in kept.
 func (s *Service) startTTLs(x *registry.Registering, kept []string) {
 	for i := range x.Spec.Checks {
 		if c := &x.Spec.Checks[i]; isTTL(*c) && !slices.Contains(kept, c.Name) {
@@ -115,28 +115,29 @@ func (s *Service) startTTLs(x *registry.Registering, kept []string) {
 	}
 }
 
-// renewWhileApart protects instances from a deregistration at a node that is out of reach. Those with
-// heartbeats need no protection: they are told to register again.
-func (s *Service) renewWhileApart(list []registry.Registering) {
-	isLasting := func(x registry.Registering) bool { return x.Times.Remove == 0 }
-	if s.mesh == nil || !slices.ContainsFunc(list, isLasting) || s.mesh.HearsAll() {
+// forceNewVersionsIfPartitioned gives instances that never expire a new version while a peer is
+// unreachable, so that they win against an earlier deregistration on that peer. Other instances do not
+// need this, because their next heartbeat asks the client to register again.
+func (s *Service) forceNewVersionsIfPartitioned(list []registry.Registering) {
+	neverExpires := func(x registry.Registering) bool { return x.Times.Remove == 0 }
+	if s.mesh == nil || !slices.ContainsFunc(list, neverExpires) || s.mesh.HearsAll() {
 		return
 	}
 	for i, x := range list {
-		list[i].Anew = isLasting(x)
+		list[i].Anew = neverExpires(x)
 	}
 }
 
-// clientOf gives the client as the registry has it: "" for one that is its instance.
-func (s *Service) clientOf(client string, list []registry.Registering) string {
+// registryClient returns the client ID to store in the registry, which is "" for an instance that is its own client.
+func (s *Service) registryClient(client string, list []registry.Registering) string {
 	if len(list) == 1 && client == registry.OwnClient(list[0].Area, list[0].Service, list[0].Spec.ID) {
 		return ""
 	}
 	return client
 }
 
-// refusePersistent keeps an ephemeral instance from hiding behind a persistent one.
-func (s *Service) refusePersistent(list []registry.Registering) error {
+// rejectShadowed rejects an ephemeral instance that a persistent instance with the same ID would shadow.
+func (s *Service) rejectShadowed(list []registry.Registering) error {
 	d := s.directory()
 	for _, x := range list {
 		if d.Instance(x.Area, strings.ToLower(x.Service), x.Spec.ID) != nil {
@@ -147,29 +148,29 @@ func (s *Service) refusePersistent(list []registry.Registering) error {
 	return nil
 }
 
-// interval gives how often to send heartbeats: a third of the silence that may be.
-func (s *Service) interval(t registry.Times) time.Duration {
-	most := s.cfg.Load().HeartbeatInterval
-	if silence := cmp.Or(t.Unhealthy, t.Remove); silence > 0 {
-		return min(most, time.Duration(silence)*100*time.Millisecond/3)
+// heartbeatInterval returns a third of the first heartbeat timeout, but no more than the configured interval.
+func (s *Service) heartbeatInterval(t registry.Times) time.Duration {
+	maxInterval := s.cfg.Load().HeartbeatInterval
+	if timeout := cmp.Or(t.Unhealthy, t.Remove); timeout > 0 {
+		return min(maxInterval, time.Duration(timeout)*100*time.Millisecond/3)
 	}
-	return most
+	return maxInterval
 }
 
-// Heartbeat keeps the instances of a client alive. One that is not known here, or not as the
-// client says, has to register again.
-func (s *Service) Heartbeat(ctx context.Context, r *api.HeartbeatRequest) (*api.HeartbeatAnswer, error) {
-	client := r.Client
+// Heartbeat keeps the instances of a client alive. It returns errs.RegisterAgain if this node does not
+// know the client or one of its tokens.
+func (s *Service) Heartbeat(ctx context.Context, req *api.HeartbeatRequest) (*api.HeartbeatAnswer, error) {
+	client := req.Client
 	if host := s.callingHost(ctx); host != "" {
 		client = host.client(client)
-		s.endForbiddenInstances(ctx, host, client)
+		s.deregisterForbidden(ctx, host, client)
 	}
-	if err := s.mayHeartbeat(ctx, client); err != nil {
+	if err := s.authorizeHeartbeat(ctx, client); err != nil {
 		return nil, err
 	}
 
-	versions := make([]registry.Version, len(r.Tokens))
-	for i, token := range r.Tokens {
+	versions := make([]registry.Version, len(req.Tokens))
+	for i, token := range req.Tokens {
 		v, ok := registry.ParseVersion(token)
 		if !ok {
 			return nil, errs.Invalid("tokens", token, "the tokens that the registration returned")
@@ -180,10 +181,10 @@ func (s *Service) Heartbeat(ctx context.Context, r *api.HeartbeatRequest) (*api.
 	beat := s.registry.Heartbeat(client, versions)
 	switch {
 	case beat.Ousted != "":
-		return nil, errs.New(errs.Conflict, "client: another process, %q, has since registered an instance of %q; give each process unique instance IDs", beat.Ousted, r.Client).
-			With(errs.Detail{Field: "client", Value: r.Client, Help: "register again only if this process should own the instance"})
+		return nil, errs.New(errs.Conflict, "client: another process, %q, has since registered an instance of %q; give each process unique instance IDs", beat.Ousted, req.Client).
+			With(errs.Detail{Field: "client", Value: req.Client, Help: "register again only if this process should own the instance"})
 	case beat.Missing:
-		return nil, registerAgain(r.Client)
+		return nil, errRegisterAgain(req.Client)
 	}
 	interval := s.cfg.Load().HeartbeatInterval
 	if beat.Silence > 0 {
@@ -192,129 +193,128 @@ func (s *Service) Heartbeat(ctx context.Context, r *api.HeartbeatRequest) (*api.
 	return &api.HeartbeatAnswer{Instances: beat.Instances, Interval: operation.Duration(interval)}, nil
 }
 
-// mayHeartbeat requires write permission on one of the client's services. If it required all, anybody
-// could end a client's instances by registering one more under its id.
-func (s *Service) mayHeartbeat(ctx context.Context, client string) error {
+// authorizeHeartbeat requires write permission on one of the client's services. If it required all,
+// anybody could make a client's instances expire by registering another service under its ID.
+func (s *Service) authorizeHeartbeat(ctx context.Context, client string) error {
 	if auth.AllowsAll(s.deps.Auth) {
 		return nil
 	}
 
-	var demands []auth.Demand
+	var permissions []auth.Demand
 	for _, x := range s.registry.ServicesOf(client) {
-		demands = append(demands, api.Deregister.Needs(&api.DeregisterRequest{Area: x.Area, Service: x.Service})...)
+		permissions = append(permissions, api.Deregister.Needs(&api.DeregisterRequest{Area: x.Area, Service: x.Service})...)
 	}
-	return auth.AskAny(ctx, s.deps.Auth, demands)
+	return auth.AskAny(ctx, s.deps.Auth, permissions)
 }
 
-func registerAgain(client string) error {
+func errRegisterAgain(client string) error {
 	return errs.New(errs.RegisterAgain, "client: this node does not have the registrations of %q; register its instances again", client).
 		With(errs.Detail{Field: "client", Value: client, Help: "POST /v1/naming/instances"})
 }
 
-// Deregister ends an instance. One that is not there is no error.
-func (s *Service) Deregister(ctx context.Context, r *api.DeregisterRequest) (*api.Deregistered, error) {
-	if err := api.CheckService("service", r.Service); err != nil {
+// Deregister removes an instance. A missing instance is not an error.
+func (s *Service) Deregister(ctx context.Context, req *api.DeregisterRequest) (*api.Deregistered, error) {
+	if err := api.CheckService("service", req.Service); err != nil {
 		return nil, err
 	}
-	area, lower := cmp.Or(r.Area, rootArea), strings.ToLower(r.Service)
-	if err := s.checkOwnInstance(s.callingHost(ctx), area, lower, r.ID); err != nil {
-		return nil, err
-	}
-
-	if s.directory().Instance(area, lower, r.ID) != nil {
-		return s.deregisterPersistent(ctx, area, lower, r.ID)
-	}
-	return &api.Deregistered{Instances: s.deregisterEphemeral(ctx, area, lower, r.ID)}, nil
-}
-
-func (s *Service) deregisterEphemeral(ctx context.Context, area, lower, id string) (ended int) {
-	chunk, ended := s.registry.Deregister(area, lower, id)
-	s.tell(ctx, chunk)
-	return ended
-}
-
-// DeregisterClient ends all instances of a process.
-func (s *Service) DeregisterClient(ctx context.Context, r *api.DeregisterClientRequest) (*api.Deregistered, error) {
-	client := s.callingHost(ctx).client(r.Client)
-	if err := s.mayDeregister(ctx, client); err != nil {
+	area, lower := cmp.Or(req.Area, rootArea), strings.ToLower(req.Service)
+	if err := s.checkOwnInstance(s.callingHost(ctx), area, lower, req.ID); err != nil {
 		return nil, err
 	}
 
-	chunk, ended := s.registry.DeregisterClient(client)
-	s.tell(ctx, chunk)
-	return &api.Deregistered{Instances: ended}, nil
+	if s.directory().Instance(area, lower, req.ID) != nil {
+		return s.deregisterPersistent(ctx, area, lower, req.ID)
+	}
+	return &api.Deregistered{Instances: s.deregisterEphemeral(ctx, area, lower, req.ID)}, nil
 }
 
-// mayDeregister asks whether the caller may end each instance of a client. Knowing its id proves
-// nothing: queries show it, and it can be guessed.
-func (s *Service) mayDeregister(ctx context.Context, client string) error {
+func (s *Service) deregisterEphemeral(ctx context.Context, area, lower, id string) (removed int) {
+	chunk, removed := s.registry.Deregister(area, lower, id)
+	s.pushTombstones(ctx, chunk)
+	return removed
+}
+
+// DeregisterClient removes all instances of a client.
+func (s *Service) DeregisterClient(ctx context.Context, req *api.DeregisterClientRequest) (*api.Deregistered, error) {
+	client := s.callingHost(ctx).client(req.Client)
+	if err := s.authorizeDeregister(ctx, client); err != nil {
+		return nil, err
+	}
+
+	chunk, removed := s.registry.DeregisterClient(client)
+	s.pushTombstones(ctx, chunk)
+	return &api.Deregistered{Instances: removed}, nil
+}
+
+// authorizeDeregister requires permission to deregister every instance of a client. Knowing the client ID
+// proves nothing, because queries return it and it can be guessed.
+func (s *Service) authorizeDeregister(ctx context.Context, client string) error {
 	if s.deps.Auth == nil {
 		return nil
 	}
 
-	var demands []auth.Demand
+	var permissions []auth.Demand
 	s.registry.EachServiceOf(client, func(area, service string) {
-		demands = append(demands, api.Deregister.Needs(&api.DeregisterRequest{Area: area, Service: service})...)
+		permissions = append(permissions, api.Deregister.Needs(&api.DeregisterRequest{Area: area, Service: service})...)
 	})
-	return auth.Ask(ctx, s.deps.Auth, demands)
+	return auth.Ask(ctx, s.deps.Auth, permissions)
 }
 
-// maxOutput is how much of what a check says is kept, in bytes.
-const maxOutput = 8 << 10
+// maxOutputBytes is the length to which a reported check output is truncated.
+const maxOutputBytes = 8 << 10
 
-// Report takes the result of a check that the instance runs itself. For a ttl check it is the
-// heartbeat too.
-func (s *Service) Report(ctx context.Context, r *api.ReportRequest) (*operation.Empty, error) {
-	if err := api.CheckService("service", r.Service); err != nil {
+// Report stores the result of a check that the instance runs itself. For a ttl check it also acts as a heartbeat.
+func (s *Service) Report(ctx context.Context, req *api.ReportRequest) (*operation.Empty, error) {
+	if err := api.CheckService("service", req.Service); err != nil {
 		return nil, err
 	}
-	switch r.Status {
+	switch req.Status {
 	case api.Passing, api.Warning, api.Critical:
 	default:
-		return nil, errs.Invalid("status", r.Status, "passing, warning or critical")
+		return nil, errs.Invalid("status", req.Status, "passing, warning or critical")
 	}
 
-	area, lower := cmp.Or(r.Area, rootArea), strings.ToLower(r.Service)
-	if err := s.checkOwnInstance(s.callingHost(ctx), area, lower, r.ID); err != nil {
+	area, lower := cmp.Or(req.Area, rootArea), strings.ToLower(req.Service)
+	if err := s.checkOwnInstance(s.callingHost(ctx), area, lower, req.ID); err != nil {
 		return nil, err
 	}
-	x, ok := s.find(area, lower, r.ID)
+	x, ok := s.findInstance(area, lower, req.ID)
 	if !ok {
-		return nil, registerAgain(registry.OwnClient(area, lower, r.ID))
+		return nil, errRegisterAgain(registry.OwnClient(area, lower, req.ID))
 	}
-	name := cmp.Or(r.Check, "ttl")
+	name := cmp.Or(req.Check, "ttl")
 	i := slices.IndexFunc(x.Checks, func(c api.Check) bool { return c.Name == name })
-	if i < 0 && r.Check == "" {
+	if i < 0 && req.Check == "" {
 		i = slices.IndexFunc(x.Checks, isTTL)
 	}
 	if i < 0 {
-		return nil, errs.New(errs.NotFound, "check: instance %q of service %q has no check %q", r.ID, r.Service, name).With(errs.Detail{Field: "check", Value: name})
+		return nil, errs.New(errs.NotFound, "check: instance %q of service %q has no check %q", req.ID, req.Service, name).With(errs.Detail{Field: "check", Value: name})
 	}
 
 	check := &x.Checks[i]
 	if check.Type == "ttl" && !x.Persistent {
 		if beat := s.registry.Heartbeat(x.Client, nil); beat.Instances == 0 {
-			return nil, registerAgain(x.Client)
+			return nil, errRegisterAgain(x.Client)
 		}
-		s.ttls.renew(checkKey{area, lower, r.ID, check.Name}, check, s.clock.Now())
+		s.ttls.renew(checkKey{area, lower, req.ID, check.Name}, check, s.clock.Now())
 	}
-	output := r.Output
-	if len(output) > maxOutput {
-		output = strings.ToValidUTF8(output[:maxOutput], "")
+	output := req.Output
+	if len(output) > maxOutputBytes {
+		output = strings.ToValidUTF8(output[:maxOutputBytes], "")
 	}
-	result := registry.Result{Check: check.Name, Status: registry.StatusOf(r.Status), Output: output, Since: s.clock.Now().UTC(), Node: s.deps.NodeID}
-	s.registry.SetResult(area, r.Service, r.ID, result, registry.StatusOf(firstStatus(check, x.Persistent)))
+	result := registry.Result{Check: check.Name, Status: registry.StatusOf(req.Status), Output: output, Since: s.clock.Now().UTC(), Node: s.deps.NodeID}
+	s.registry.SetResult(area, req.Service, req.ID, result, registry.StatusOf(initialStatus(check, x.Persistent)))
 	return &operation.Empty{}, nil
 }
 
-// tell has other nodes take the end of instances before it is acknowledged.
-func (s *Service) tell(ctx context.Context, chunk []byte) {
+// pushTombstones sends a deregistration to the peers, and waits briefly for one of them to acknowledge it.
+func (s *Service) pushTombstones(ctx context.Context, chunk []byte) {
 	if s.mesh != nil {
 		s.mesh.Tell(ctx, chunk)
 	}
 }
 
-// hostPort is the address of an instance as decisions name it.
+// hostPort returns an instance's first address and its port, the form by which overrides and checks refer to it.
 func hostPort(in *api.InstanceSpec) string {
 	if len(in.Addresses) == 0 {
 		return ""

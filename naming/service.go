@@ -1,12 +1,11 @@
-// Package naming is discovery: which instances a service has, where they are and how they are.
+// Package naming implements service discovery: the instances of each service, their addresses and their health.
 //
-// Ephemeral instances stand in the memory of each node (internal/registry) and live by the
-// heartbeats of their clients. Every node registers, answers and removes, whatever is alive.
-// Definitions of services, operators' decisions and persistent instances are replicated through
-// the log (internal/table). An answer is made of both, and kept until one of them changes.
+// Ephemeral instances are stored in the memory of every node (internal/registry), and are kept alive by
+// their clients' heartbeats. Any node can register, query and remove them without a quorum. Service
+// definitions, operators' overrides ("edits") and persistent instances are replicated through the log
+// (internal/table). A query response combines both sources, and is cached until either changes.
 //
-// A Service is safe for concurrent use. What it answers is shared by all callers and must not be
-// changed. The composition, the doors of discovery and other services' tests import it.
+// Service names are case-insensitive; a variable named lower holds one in lower case.
 package naming
 
 import (
@@ -40,66 +39,67 @@ import (
 // Register declares the tables and commands of discovery.
 func Register(reg *state.Registry) { table.Register(reg) }
 
-// Deps are what a Service is wired to.
+// Deps are the dependencies of a Service.
 type Deps struct {
 	NodeID  string
 	Replica replica.Replica
 	Events  watch.Source
-	// Levels gives an area and those above it up to the root, as this node knows the tree; nil
-	// for an unknown one. AreaTopic is the topic of its changes.
+	// Levels returns an area and its ancestors up to the root, or nil if this node does not know the
+	// area. AreaTopic is the topic of changes to the area tree.
 	Levels    func(area string) []string
 	AreaTopic watch.Topic
-	// Folder is where a file keeps the instances that nobody registers again.
+	// Folder is the directory in which the instances without heartbeats are saved.
 	Folder string
 	Disk   *disk.Account // nil has no limit
-	// Peers are the other nodes of a cluster, and PeerCalls is what they may call here. Nil is a
-	// LocalSwitch.
+	// Peers is the transport to the other nodes, and PeerCalls receives their calls. Both are nil in
+	// LocalSwitch mode.
 	Peers     Peers
 	PeerCalls *wire.Mux
 	Auth      auth.Authorizer       // nil allows everything
 	Hosts     Hosts                 // nil if no caller has a host key
-	Outgoing  *outgoing.Guard       // which addresses checks may ask; nil has the usual rules
-	Clock     clock.Clock           // nil is the system's
+	Outgoing  *outgoing.Guard       // restricts the targets of checks; nil applies the default rules
+	Clock     clock.Clock           // nil selects the system clock
 	Logger    *slog.Logger          // nil discards
-	Metrics   prometheus.Registerer // nil is none
+	Metrics   prometheus.Registerer // nil disables metrics
 }
 
-// Peers are the other nodes of a cluster.
+// Peers is the transport to the other nodes of a cluster.
 type Peers = mesh.Peers
 
-// Service is discovery on one node.
+// Service runs discovery on one node. It is safe for concurrent use. Its responses are shared between
+// callers and must not be modified.
 type Service struct {
 	deps     Deps
 	clock    clock.Clock
 	log      *slog.Logger
 	cfg      atomic.Pointer[Config]
 	registry *registry.Registry
-	mesh     *mesh.Mesh // nil in a LocalSwitch
+	mesh     *mesh.Mesh // nil in LocalSwitch mode
 
-	changes     atomic.Uint64 // that queries can see
-	kept        atomic.Int64  // bytes of answers
+	changes     atomic.Uint64 // counts the changes that queries can see
+	cacheBytes  atomic.Int64  // estimated size of all cached responses
 	watchers    atomic.Int64
-	floor       atomic.Uint64 // the greatest index of answers that were let go
-	notices     notices
+	indexFloor  atomic.Uint64 // the greatest index that was dropped from a cache
+	notifyQueue notifyQueue
 	list        serviceList
 	subscribers subscribers
 	ttls        ttlTimers
 
-	protected prometheus.Counter
-	ends      ends
+	protected           prometheus.Counter
+	protectionDeadlines protectionDeadlines
 
-	held     map[string]*registry.Name // services with persistent instances; of the follower
+	pinned   map[string]*registry.Name // services with persistent instances; used only by followState
 	followed progress
 
-	ctx  context.Context // ends the loops and those who wait
-	end  context.CancelFunc
-	wait sync.WaitGroup
+	ctx    context.Context // canceled by Drain
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
 }
 
-// New makes the service. It is called before the replica starts.
+// New returns the service. It must be called before the replica starts.
 func New(d Deps, cfg Config) (*Service, error) {
-	if bad := cfg.Validate(); len(bad) > 0 {
-		return nil, errors.Join(bad...)
+	if problems := cfg.Validate(); len(problems) > 0 {
+		return nil, errors.Join(problems...)
 	}
 	if d.Clock == nil {
 		d.Clock = clock.System()
@@ -108,17 +108,17 @@ func New(d Deps, cfg Config) (*Service, error) {
 		d.Logger = slog.New(slog.DiscardHandler)
 	}
 
-	s := &Service{deps: d, clock: d.Clock, log: d.Logger.With("component", "naming"), held: map[string]*registry.Name{}}
+	s := &Service{deps: d, clock: d.Clock, log: d.Logger.With("component", "naming"), pinned: map[string]*registry.Name{}}
 	s.cfg.Store(&cfg)
 	s.protected = prometheus.NewCounter(prometheus.CounterOpts{Name: "nekoq_naming_protected_total", Help: "Responses served from a service's last good list."})
-	s.notices.init()
+	s.notifyQueue.init()
 	s.list.init()
 	s.subscribers.init()
-	s.ttls.of, s.ttls.started = map[checkKey]*ttlTimer{}, d.Clock.Now()
-	s.ctx, s.end = context.WithCancel(context.Background())
+	s.ttls.byCheck, s.ttls.started = map[checkKey]*ttlTimer{}, d.Clock.Now()
+	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.registry = registry.New(registry.Options{
 		Node: d.NodeID, Run: rand.Uint64(), Now: d.Clock.Now, Ring: cfg.ChangesKept, Past: cfg.History, EndsKept: cfg.EndsKept,
-		Kept: func() any { return &answers{} }, Changed: s.changed,
+		Kept: func() any { return &responseCache{} }, Changed: s.onRegistryChange,
 	})
 	if d.Peers != nil {
 		s.mesh = mesh.New(mesh.Options{
@@ -129,43 +129,42 @@ func New(d Deps, cfg Config) (*Service, error) {
 		d.PeerCalls.Unary(methodReportAges, "naming.report_ages", s.serveReportAges)
 	}
 	s.registerMetrics(d.Metrics)
-	d.Replica.OnLeader("naming edits", s.sweepEdits)
+	d.Replica.OnLeader("naming edits", s.sweepOverrides)
 	if d.Hosts != nil {
 		d.Replica.OnLeader("naming orphans", s.sweepOrphans)
 	}
 	return s, nil
 }
 
-// SetConfig takes other settings over while the service runs. Only those with the tag live may
-// differ from the present ones.
+// SetConfig replaces the settings at run time. Only fields with the tag "live" may change.
 func (s *Service) SetConfig(cfg Config) { s.cfg.Store(&cfg) }
 
-// Start begins to follow the replicated state and to look who is late.
+// Start loads the saved instances and starts the background loops.
 func (s *Service) Start(context.Context) error {
-	fromDisk, known := s.readDisk()
+	deferredMerge, lastComplete := s.loadInstances()
 	changes := watch.Follow(s.deps.Events, watch.Filter{Topic: table.Topic}, 0)
 	areas := watch.Follow(s.deps.Events, watch.Filter{Topic: s.deps.AreaTopic}, 0)
-	s.wait.Go(func() { s.followState(changes) })
-	s.wait.Go(func() { s.followAreas(areas) })
-	s.wait.Go(s.sweep)
-	s.wait.Go(s.notify)
-	s.wait.Go(s.runChecks)
-	s.wait.Go(s.expireTTLs)
-	s.wait.Go(func() { s.writeDisk(fromDisk != nil, known) })
+	s.wg.Go(func() { s.followState(changes) })
+	s.wg.Go(func() { s.followAreas(areas) })
+	s.wg.Go(s.sweepLoop)
+	s.wg.Go(s.notifyLoop)
+	s.wg.Go(s.runChecks)
+	s.wg.Go(s.expireTTLs)
+	s.wg.Go(func() { s.saveLoop(deferredMerge != nil, lastComplete) })
 	if s.mesh != nil {
-		s.wait.Go(func() { s.mesh.Run(s.ctx, fromDisk) })
+		s.wg.Go(func() { s.mesh.Run(s.ctx, deferredMerge) })
 	}
 	return nil
 }
 
-// Drain ends the loops and those who wait for changes.
+// Drain stops the background loops and ends all watches.
 func (s *Service) Drain(context.Context) error {
-	s.end()
-	s.wait.Wait()
+	s.cancel()
+	s.wg.Wait()
 	return nil
 }
 
-// Operations gives what discovery can do, for the doors.
+// Operations returns the operations for the listeners to serve.
 func (s *Service) Operations() []*operation.Operation {
 	return []*operation.Operation{
 		api.Register.Do(s.Register), api.Heartbeat.Do(s.Heartbeat), api.Deregister.Do(s.Deregister), api.DeregisterClient.Do(s.DeregisterClient), api.Report.Do(s.Report),
@@ -175,7 +174,7 @@ func (s *Service) Operations() []*operation.Operation {
 	}
 }
 
-// Ready tells whether this node answers queries. It needs no leader.
+// Ready returns nil if this node serves queries. It needs no leader.
 func (s *Service) Ready(context.Context) error {
 	if s.mesh == nil {
 		return nil
@@ -183,14 +182,13 @@ func (s *Service) Ready(context.Context) error {
 	return s.mesh.Ready()
 }
 
-// directory is the replicated state as this node has it.
+// directory returns this node's current view of the replicated definitions, overrides and persistent instances.
 func (s *Service) directory() *table.Directory {
 	return s.deps.Replica.Current(table.IndexName).(*table.Directory)
 }
 
-// levels gives the areas that answer for one, the nearest first. An area that was deleted
-// answers for itself.
-func (s *Service) levels(area string, exact bool) []string {
+// searchAreas returns the areas that a query searches, nearest first. An unknown or deleted area has no ancestors.
+func (s *Service) searchAreas(area string, exact bool) []string {
 	if area == rootArea || exact {
 		return []string{area}
 	}
@@ -202,10 +200,10 @@ func (s *Service) levels(area string, exact bool) []string {
 
 const rootArea = "default"
 
-// followState says to readers that the replicated state has changed.
+// followState invalidates cached responses and wakes watchers when the replicated state changes.
 func (s *Service) followState(changes *watch.Follower) {
 	defer changes.Close()
-	s.holdPersistent()
+	s.pinPersistent()
 
 	for {
 		events, missed, err := changes.Next(s.ctx)
@@ -215,13 +213,13 @@ func (s *Service) followState(changes *watch.Follower) {
 
 		if missed {
 			revision := s.deps.Events.Dispatched()
-			s.holdPersistent()
+			s.pinPersistent()
 			s.registry.TouchAll()
 			s.followed.advance(revision)
 			continue
 		}
 
-		s.holdPersistent()
+		s.pinPersistent()
 		for i := range events {
 			area, lower, _ := strings.Cut(string(events[i].Key), "\x00")
 			if moved, ok := events[i].Data.(table.Moved); ok {
@@ -233,25 +231,25 @@ func (s *Service) followState(changes *watch.Follower) {
 	}
 }
 
-// holdPersistent keeps services in the registry that only have persistent instances, so that
-// their answers are kept and followed like those of others.
-func (s *Service) holdPersistent() {
+// pinPersistent keeps the services with persistent instances in the registry, so that their responses are
+// cached and can be watched even without ephemeral instances.
+func (s *Service) pinPersistent() {
 	wanted := map[string]bool{}
 	s.directory().AllInstances(func(_, lower string, _ *table.Instance) { wanted[lower] = true })
 	for lower := range wanted {
-		if s.held[lower] == nil {
-			s.held[lower] = s.registry.Hold(lower)
+		if s.pinned[lower] == nil {
+			s.pinned[lower] = s.registry.Hold(lower)
 		}
 	}
-	for lower, name := range s.held {
+	for lower, name := range s.pinned {
 		if !wanted[lower] {
 			s.registry.Release(name)
-			delete(s.held, lower)
+			delete(s.pinned, lower)
 		}
 	}
 }
 
-// followAreas lets all answers be made anew when the tree of areas has changed.
+// followAreas invalidates all cached responses when the area tree changes.
 func (s *Service) followAreas(changes *watch.Follower) {
 	defer changes.Close()
 	for {
@@ -262,8 +260,8 @@ func (s *Service) followAreas(changes *watch.Follower) {
 	}
 }
 
-// sweep does once a second what time brings.
-func (s *Service) sweep() {
+// sweepLoop applies timeouts and trims the caches once a second.
+func (s *Service) sweepLoop() {
 	ticker := s.clock.NewTicker(time.Second)
 	defer ticker.Stop()
 	for {
@@ -272,17 +270,17 @@ func (s *Service) sweep() {
 			return
 		case <-ticker.C():
 		}
-		s.registry.Sweep(s.others())
-		for _, lower := range s.ends.take(s.clock.Now()) {
+		s.registry.Sweep(s.clusterView())
+		for _, lower := range s.protectionDeadlines.popExpired(s.clock.Now()) {
 			s.registry.Touch(lower)
 		}
-		s.trimAnswers()
+		s.evictResponses()
 		s.subscribers.sweep(s.clock.Now())
 	}
 }
 
-// others is what the registry asks about what it does not know itself.
-func (s *Service) others() registry.Others {
+// clusterView returns the liveness of the peers and a lookup of persistent instances, as the registry needs them.
+func (s *Service) clusterView() registry.Others {
 	o := registry.Others{
 		Silent: func(string) time.Duration { return 0 }, LostAfter: s.cfg.Load().LostAfter, Takes: func(uint64) bool { return true },
 	}
@@ -293,7 +291,7 @@ func (s *Service) others() registry.Others {
 	return o
 }
 
-// tooMany refuses what would go over a setting.
-func tooMany(code errs.Code, what, setting string, limit int) error {
+// errTooMany returns the error for a request that would exceed a configured limit.
+func errTooMany(code errs.Code, what, setting string, limit int) error {
 	return errs.New(code, "too many %s: the limit is %s = %d", what, setting, limit).With(errs.Detail{Field: setting, Limit: itoa(limit)})
 }

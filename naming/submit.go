@@ -10,26 +10,26 @@ import (
 	"nekoq/services/replica"
 )
 
-// maxFollowWait bounds the wait for an event that may never come: a part of a transaction need not have one.
+// maxFollowWait bounds the wait for a command's event, because a step of a transaction may emit none.
 const maxFollowWait = 2 * time.Second
 
 // submit runs a command and waits until this node's queries show its effect. Their responses are
 // cached, and followState invalidates them only after the command has been applied.
 func submit[A any, P record.Pointer[A]](ctx context.Context, s *Service, kind command.Kind, payload record.Fields) (A, error) {
-	answer, res, err := replica.SubmitFor[A, P](ctx, s.deps.Replica, kind, payload)
+	result, res, err := replica.SubmitFor[A, P](ctx, s.deps.Replica, kind, payload)
 	if err == nil && res.Changed {
 		ctx, cancel := context.WithTimeout(ctx, maxFollowWait)
 		defer cancel()
 		s.followed.await(ctx, res.Revision)
 	}
-	return answer, err
+	return result, err
 }
 
 // progress is the store revision up to which followState has handled events.
 type progress struct {
 	mu       sync.Mutex
 	revision uint64
-	advanced chan struct{} // nil while nobody waits
+	advanced chan struct{} // nil if there is no waiter
 }
 
 func (p *progress) advance(revision uint64) {

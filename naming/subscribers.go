@@ -16,69 +16,69 @@ import (
 	"nekoq/services/wire"
 )
 
-// subscribers are the programs that asked for a service at this node lately or follow it.
+// subscribers tracks the clients that watch a service on this node or have queried it recently.
 type subscribers struct {
-	mu sync.Mutex
-	of map[subscriberKey]*subscriber
+	mu    sync.Mutex
+	byKey map[subscriberKey]*subscriber
 }
 
-type subscriberKey struct{ service, name, address, door string }
+type subscriberKey struct{ service, name, address, listener string }
 
 type subscriber struct {
-	watches int
-	last    int64 // Unix seconds
+	watches  int
+	lastSeen int64 // Unix seconds
 }
 
 const (
-	// subscribersKept is how long somebody who asked is listed, in seconds.
-	subscribersKept = 600
-	// maxSubscribers bounds the memory: the rest is not listed.
+	// subscriberRetention is how long an inactive subscriber stays listed, in seconds.
+	subscriberRetention = 600
+	// maxSubscribers bounds memory use. Further subscribers are not listed.
 	maxSubscribers = 100_000
 )
 
-func (x *subscribers) init() { x.of = map[subscriberKey]*subscriber{} }
+func (x *subscribers) init() { x.byKey = map[subscriberKey]*subscriber{} }
 
-func keyOfSubscriber(ctx context.Context, r *api.QueryRequest) subscriberKey {
+func keyOfSubscriber(ctx context.Context, req *api.QueryRequest) subscriberKey {
 	p := auth.FromContext(ctx)
-	return subscriberKey{service: strings.ToLower(r.Service), name: r.Subscriber, address: callerOf(ctx, ""), door: p.Door}
+	return subscriberKey{service: strings.ToLower(req.Service), name: req.Subscriber, address: callerIP(ctx, ""), listener: p.Door}
 }
 
-// note remembers who asked. Only those who say their name are noted at each query: to note all
-// would cost as much as the answer.
-func (x *subscribers) note(ctx context.Context, s *Service, r *api.QueryRequest) {
-	if r.Subscriber == "" {
+// recordQuery records the caller of a query if it sent a subscriber name. Recording every caller would
+// cost as much as serving the query.
+func (x *subscribers) recordQuery(ctx context.Context, s *Service, req *api.QueryRequest) {
+	if req.Subscriber == "" {
 		return
 	}
-	key := keyOfSubscriber(ctx, r)
+	key := keyOfSubscriber(ctx, req)
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.get(key).last = s.clock.Now().Unix()
+	x.getOrCreate(key).lastSeen = s.clock.Now().Unix()
 }
 
-func (x *subscribers) get(key subscriberKey) *subscriber {
-	e := x.of[key]
+func (x *subscribers) getOrCreate(key subscriberKey) *subscriber {
+	e := x.byKey[key]
 	if e == nil {
 		e = &subscriber{}
-		if len(x.of) < maxSubscribers {
-			x.of[key] = e
+		if len(x.byKey) < maxSubscribers {
+			x.byKey[key] = e
 		}
 	}
 	return e
 }
 
-// enter notes somebody who follows, until leave.
-func (x *subscribers) enter(ctx context.Context, s *Service, r *api.QueryRequest) (leave func()) {
-	key := keyOfSubscriber(ctx, r)
+// addWatch counts a watch for its subscriber until release is called.
+func (x *subscribers) addWatch(ctx context.Context, s *Service, req *api.QueryRequest) (release func()) {
+	key := keyOfSubscriber(ctx, req)
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	e := x.get(key)
+	e := x.getOrCreate(key)
 	e.watches++
-	e.last = s.clock.Now().Unix()
+	e.lastSeen = s.clock.Now().Unix()
 	return func() {
 		x.mu.Lock()
 		defer x.mu.Unlock()
 		e.watches--
-		e.last = s.clock.Now().Unix()
+		e.lastSeen = s.clock.Now().Unix()
 	}
 }
 
@@ -88,91 +88,91 @@ func (x *subscribers) sweep(now time.Time) {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for key, e := range x.of {
-		if e.watches == 0 && now.Unix()-e.last > subscribersKept {
-			delete(x.of, key)
+	for key, e := range x.byKey {
+		if e.watches == 0 && now.Unix()-e.lastSeen > subscriberRetention {
+			delete(x.byKey, key)
 		}
 	}
 }
 
-// here gives the subscribers of this node.
-func (x *subscribers) here(node string, r *api.SubscribersRequest) []api.Subscriber {
-	lower := strings.ToLower(r.Service)
+// listLocal returns this node's subscribers that match the request.
+func (x *subscribers) listLocal(node string, req *api.SubscribersRequest) []api.Subscriber {
+	lower := strings.ToLower(req.Service)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	var out []api.Subscriber
-	for key, e := range x.of {
+	for key, e := range x.byKey {
 		name := cmp.Or(key.name, key.address)
-		if lower != "" && lower != key.service || r.Subscriber != "" && r.Subscriber != name {
+		if lower != "" && lower != key.service || req.Subscriber != "" && req.Subscriber != name {
 			continue
 		}
 		out = append(out, api.Subscriber{
-			Service: key.service, Name: name, Address: key.address, Door: key.door, Watches: e.watches, Last: time.Unix(e.last, 0).UTC(), Node: node,
+			Service: key.service, Name: name, Address: key.address, Door: key.listener, Watches: e.watches, Last: time.Unix(e.lastSeen, 0).UTC(), Node: node,
 		})
 	}
 	return out
 }
 
-// methodSubscribers asks another node for its own subscribers, as JSON both ways.
+// methodSubscribers fetches a peer's local subscribers. The request and the response are JSON.
 const methodSubscribers wire.Method = 0x0f88
 
-// askNodes is how long other nodes have to answer for theirs.
-const askNodes = 2 * time.Second
+// peerCallTimeout limits the wait for responses from peers.
+const peerCallTimeout = 2 * time.Second
 
-// everywhere gives the subscribers of all nodes that answer.
-func (s *Service) everywhere(ctx context.Context, r *api.SubscribersRequest) []api.Subscriber {
-	all := s.subscribers.here(s.deps.NodeID, r)
+// clusterSubscribers returns the subscribers of all nodes that respond.
+func (s *Service) clusterSubscribers(ctx context.Context, req *api.SubscribersRequest) []api.Subscriber {
+	all := s.subscribers.listLocal(s.deps.NodeID, req)
 	if s.deps.Peers == nil {
 		return all
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, askNodes)
+	ctx, cancel := context.WithTimeout(ctx, peerCallTimeout)
 	defer cancel()
 
-	req, _ := json.Marshal(&api.SubscribersRequest{Service: r.Service, Subscriber: r.Subscriber}) // texts
+	payload, _ := json.Marshal(&api.SubscribersRequest{Service: req.Service, Subscriber: req.Subscriber}) // cannot fail for strings
 	others := s.deps.Peers.Others()
-	answers := make(chan []api.Subscriber, len(others))
+	results := make(chan []api.Subscriber, len(others))
 	for _, id := range others {
 		go func() {
 			var list []api.Subscriber
-			if b, err := s.deps.Peers.Call(ctx, id, methodSubscribers, req); err == nil && json.Unmarshal(b, &list) != nil {
+			if b, err := s.deps.Peers.Call(ctx, id, methodSubscribers, payload); err == nil && json.Unmarshal(b, &list) != nil {
 				list = nil
 			}
-			answers <- list
+			results <- list
 		}()
 	}
 
 	for range others {
-		all = append(all, <-answers...)
+		all = append(all, <-results...)
 	}
 	return all
 }
 
-func (s *Service) serveSubscribers(_ context.Context, req, dst []byte) ([]byte, error) {
-	var r api.SubscribersRequest
-	if err := json.Unmarshal(req, &r); err != nil {
+func (s *Service) serveSubscribers(_ context.Context, payload, dst []byte) ([]byte, error) {
+	var req api.SubscribersRequest
+	if err := json.Unmarshal(payload, &req); err != nil {
 		return nil, errs.New(errs.ProtocolViolation, "the request for subscribers cannot be decoded").Wrap(err)
 	}
-	b, err := json.Marshal(s.subscribers.here(s.deps.NodeID, &r))
+	b, err := json.Marshal(s.subscribers.listLocal(s.deps.NodeID, &req))
 	return append(dst, b...), err
 }
 
-// ListSubscribers gives who uses which service, over all nodes that answer.
-func (s *Service) ListSubscribers(ctx context.Context, r *api.SubscribersRequest) (*api.Subscribers, error) {
-	all := s.everywhere(ctx, r)
-	order := func(x api.Subscriber) string {
+// ListSubscribers returns a page of the clients that use each service, collected from all nodes that respond.
+func (s *Service) ListSubscribers(ctx context.Context, req *api.SubscribersRequest) (*api.Subscribers, error) {
+	all := s.clusterSubscribers(ctx, req)
+	sortKey := func(x api.Subscriber) string {
 		return strings.Join([]string{x.Service, x.Name, x.Address, x.Door, x.Node}, "\x00")
 	}
-	slices.SortFunc(all, func(a, b api.Subscriber) int { return strings.Compare(order(a), order(b)) })
+	slices.SortFunc(all, func(a, b api.Subscriber) int { return strings.Compare(sortKey(a), sortKey(b)) })
 
 	out := &api.Subscribers{Subscribers: []api.Subscriber{}}
-	from, sight := string(r.Cursor()), auth.SightOf(ctx, "naming", "service")
+	cursor, visible := string(req.Cursor()), auth.SightOf(ctx, "naming", "service")
 	for _, x := range all {
-		if order(x) < from || !sight.Shows(api.ResourceOf("", x.Service)) {
+		if sortKey(x) < cursor || !visible.Shows(api.ResourceOf("", x.Service)) {
 			continue
 		}
-		if operation.IsPageFull(&r.Page, out.Subscribers) {
-			out.GoOnAt([]byte(order(x)))
+		if operation.IsPageFull(&req.Page, out.Subscribers) {
+			out.GoOnAt([]byte(sortKey(x)))
 			break
 		}
 		out.Subscribers = append(out.Subscribers, x)

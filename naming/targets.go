@@ -11,36 +11,36 @@ import (
 	"nekoq/services/operation"
 )
 
-// labelPrefix begins the labels of targets. Prometheus drops what nobody relabels.
+// labelPrefix is the prefix of target labels. Prometheus drops such labels unless they are relabeled.
 const labelPrefix = "__meta_nekoq_"
 
-// Targets lists instances for Prometheus. It scrapes all of them, healthy or not: that one doesn't
-// answer is what it is to notice.
-func (s *Service) Targets(ctx context.Context, r *api.TargetsRequest) (*api.Targets, error) {
+// Targets lists instances as Prometheus scrape targets. It includes unhealthy instances, so that
+// Prometheus notices that they are down.
+func (s *Service) Targets(ctx context.Context, req *api.TargetsRequest) (*api.Targets, error) {
 	if err := s.Ready(ctx); err != nil {
 		return nil, err
 	}
-	if len(r.Services) > maxRegistrations {
-		return nil, errs.Invalid("service", len(r.Services), "up to 1000 services")
+	if len(req.Services) > maxRegistrations {
+		return nil, errs.Invalid("service", len(req.Services), "up to 1000 services")
 	}
 
-	var from []api.Service
-	for _, name := range r.Services {
-		from = append(from, api.Service{Name: name, Area: r.Area})
+	var services []api.Service
+	for _, name := range req.Services {
+		services = append(services, api.Service{Name: name, Area: req.Area})
 	}
-	exact := len(from) == 0
+	exact := len(services) == 0
 	if exact {
-		from, _ = s.allServices(r.Area)
+		services, _ = s.allServices(req.Area)
 	}
 
 	out := &api.Targets{Groups: []api.TargetGroup{}}
 	size := int64(0)
-	for i := range from {
+	for i := range services {
 		if err := ctx.Err(); err != nil {
 			return nil, errs.From(err)
 		}
-		q := api.QueryRequest{Service: from[i].Name, Filter: api.Filter{Area: from[i].Area, Exact: exact, Tags: r.Tags, Disabled: true}}
-		found, err := s.Query(ctx, &q)
+		query := api.QueryRequest{Service: services[i].Name, Filter: api.Filter{Area: services[i].Area, Exact: exact, Tags: req.Tags, Disabled: true}}
+		found, err := s.Query(ctx, &query)
 		if err != nil {
 			return nil, err
 		}
@@ -56,7 +56,7 @@ func (s *Service) Targets(ctx context.Context, r *api.TargetsRequest) (*api.Targ
 
 		for k := range found.Instances {
 			in := &found.Instances[k]
-			if port := scrapedPort(in, r.Port); port != 0 && len(in.Addresses) > 0 {
+			if port := scrapedPort(in, req.Port); port != 0 && len(in.Addresses) > 0 {
 				out.Groups = append(out.Groups, api.TargetGroup{Targets: []string{net.JoinHostPort(in.Addresses[0], itoa(port))}, Labels: labelsOf(in)})
 			}
 		}
@@ -64,6 +64,8 @@ func (s *Service) Targets(ctx context.Context, r *api.TargetsRequest) (*api.Targ
 	return out, nil
 }
 
+// scrapedPort returns the named port, or 0 if there is none. An empty name selects the port "metrics", or
+// else the main port.
 func scrapedPort(in *api.Instance, name string) int {
 	for _, p := range in.Ports {
 		if strings.EqualFold(p.Name, name) || name == "" && strings.EqualFold(p.Name, "metrics") {
@@ -94,11 +96,11 @@ func labelsOf(in *api.Instance) map[string]string {
 	return out
 }
 
-// labelName writes a name with the characters that labels may have.
+// labelName replaces the characters that are invalid in a label name with underscores.
 func labelName(name string) string {
-	return strings.Map(func(r rune) rune {
-		if r == '_' || '0' <= r && r <= '9' || 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' {
-			return r
+	return strings.Map(func(req rune) rune {
+		if req == '_' || '0' <= req && req <= '9' || 'a' <= req && req <= 'z' || 'A' <= req && req <= 'Z' {
+			return req
 		}
 		return '_'
 	}, name)

@@ -14,18 +14,19 @@ import (
 	"nekoq/services/wire"
 )
 
-// Each ttl check expires by itself. Reports are not replicated: a node only notes when it received the
-// last one. The home node of the instance, which is the last one that heard of it, expires a check
-// after it has asked the other nodes for a later report.
+// Each ttl check has its own timer. Renewals are not replicated: a node records only when it received the
+// last report. The instance's home node, which received its latest registration or heartbeat, asks its
+// peers for a later report before it expires a check.
 
 const (
 	ttlTick = 200 * time.Millisecond
-	// awayRetry is how often a node looks whether it has become the home of an overdue check.
-	awayRetry = time.Second
+	// homePollInterval is how often a node checks whether it has become the home of a check's instance.
+	homePollInterval = time.Second
 	// maxTimerSleep bounds how long the timer of a removed check stays in memory.
 	maxTimerSleep = time.Minute
-	// frozenGap between two ticks shows that the process was suspended and could receive no report.
-	frozenGap = 4 * time.Second
+	// pauseThreshold is the gap between ticks above which the process is assumed to have been suspended,
+	// and so unable to receive reports.
+	pauseThreshold = 4 * time.Second
 	// maxOverdue is the number of checks that one tick asks other nodes about.
 	maxOverdue = 2048
 
@@ -37,15 +38,15 @@ const methodReportAges wire.Method = 0x0f89
 
 type ttlTimers struct {
 	mu      sync.Mutex
-	of      map[checkKey]*ttlTimer
+	byCheck map[checkKey]*ttlTimer
 	started time.Time
 }
 
 type ttlTimer struct {
-	renewed time.Time // the TTL counts from here
-	next    time.Time // of the next inspection
-	local   bool      // renewed is the time of a report or registration at this node
-	away    bool      // another node may have received a later report
+	renewed     time.Time // the start of the current TTL
+	next        time.Time // when inspectTTL is next due
+	local       bool      // renewed is the time of a report or registration at this node
+	maybeRemote bool      // another node may have received a later report
 }
 
 // renew restarts the TTL of a check.
@@ -57,15 +58,15 @@ func (x *ttlTimers) renew(key checkKey, c *api.Check, now time.Time) {
 
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.of[key] = &ttlTimer{renewed: now, next: now.Add(wait), local: true}
+	x.byCheck[key] = &ttlTimer{renewed: now, next: now.Add(wait), local: true}
 }
 
-// watch starts a timer for a check that was registered at another node or before a restart.
-func (x *ttlTimers) watch(key checkKey, now time.Time) {
+// track starts a timer for a check that was registered on another node or before a restart.
+func (x *ttlTimers) track(key checkKey, now time.Time) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.of[key] == nil {
-		x.of[key] = &ttlTimer{renewed: now, next: now, away: true}
+	if x.byCheck[key] == nil {
+		x.byCheck[key] = &ttlTimer{renewed: now, next: now, maybeRemote: true}
 	}
 }
 
@@ -73,7 +74,7 @@ func (x *ttlTimers) watch(key checkKey, now time.Time) {
 func (x *ttlTimers) due(now time.Time, suspended time.Duration) (keys []checkKey) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for key, t := range x.of {
+	for key, t := range x.byCheck {
 		t.renewed = t.renewed.Add(min(suspended, max(now.Sub(t.renewed), 0)))
 		if !t.next.After(now) {
 			keys = append(keys, key)
@@ -82,7 +83,7 @@ func (x *ttlTimers) due(now time.Time, suspended time.Duration) (keys []checkKey
 	return keys
 }
 
-// expireTTLs runs until the service stops.
+// expireTTLs marks overdue ttl checks critical, until the service stops.
 func (s *Service) expireTTLs() {
 	ticker := s.clock.NewTicker(ttlTick)
 	defer ticker.Stop()
@@ -96,7 +97,7 @@ func (s *Service) expireTTLs() {
 
 		now := s.clock.Now()
 		var suspended time.Duration
-		if gap := now.Sub(last); gap > frozenGap {
+		if gap := now.Sub(last); gap > pauseThreshold {
 			suspended = gap
 		}
 
@@ -119,20 +120,20 @@ func (s *Service) inspectTTL(key checkKey, now time.Time, expire bool) (overdue 
 	// A report renews under this lock before it sets its result, so an expiry never overwrites it.
 	s.ttls.mu.Lock()
 	defer s.ttls.mu.Unlock()
-	t := s.ttls.of[key]
+	t := s.ttls.byCheck[key]
 	if t == nil {
 		return false
 	}
 
 	times, isHome, exists := s.registry.Liveness(key.area, key.service, key.id)
 	if exists && !isHome {
-		t.next, t.away = now.Add(awayRetry), true
+		t.next, t.maybeRemote = now.Add(homePollInterval), true
 		return false
 	}
-	in, _ := s.find(key.area, key.service, key.id)
+	in, _ := s.findInstance(key.area, key.service, key.id)
 	i := slices.IndexFunc(in.Results, func(r api.CheckResult) bool { return r.Name == key.check && isTTL(r.Check) })
 	if i < 0 || isRenewedByHeartbeats(&in, times) {
-		delete(s.ttls.of, key)
+		delete(s.ttls.byCheck, key)
 		return false
 	}
 	r, ttl := &in.Results[i], time.Duration(in.Results[i].Interval)
@@ -150,7 +151,7 @@ func (s *Service) inspectTTL(key checkKey, now time.Time, expire bool) (overdue 
 			removal := later(since, s.ttls.started).Add(time.Duration(r.RemoveAfter))
 			if !now.Before(removal) {
 				s.registry.Deregister(key.area, key.service, key.id)
-				delete(s.ttls.of, key)
+				delete(s.ttls.byCheck, key)
 				return false
 			}
 			t.next = earlier(t.next, removal)
@@ -169,14 +170,14 @@ func (s *Service) inspectTTL(key checkKey, now time.Time, expire bool) (overdue 
 		if r.Output != "" {
 			result.Output += " (last output before timeout follows): " + r.Output
 		}
-		s.registry.SetResult(key.area, in.Service, key.id, result, registry.StatusOf(firstStatus(&r.Check, false)))
-		t.next = now // plans the removal
+		s.registry.SetResult(key.area, in.Service, key.id, result, registry.StatusOf(initialStatus(&r.Check, false)))
+		t.next = now // the next inspection schedules the removal
 	}
 	return true
 }
 
-// isRenewedByHeartbeats reports whether the only ttl check of an instance follows the silence of its
-// client, which reports and heartbeats both end.
+// isRenewedByHeartbeats reports whether an instance has heartbeat timeouts and only one ttl check. Such a
+// check needs no timer: it follows the heartbeat timeout, which both reports and heartbeats restart.
 func isRenewedByHeartbeats(in *api.Instance, times registry.Times) bool {
 	first := slices.IndexFunc(in.Checks, isTTL)
 	return times != (registry.Times{}) && !slices.ContainsFunc(in.Checks[first+1:], isTTL)
@@ -202,18 +203,18 @@ func (s *Service) renewFromPeers(keys []checkKey) {
 	if s.deps.Peers == nil || len(keys) == 0 {
 		return
 	}
-	responses := s.askReportAges(keys)
+	responses := s.fetchReportAges(keys)
 	now := s.clock.Now()
 
 	s.ttls.mu.Lock()
 	defer s.ttls.mu.Unlock()
 	for i, key := range keys {
-		t := s.ttls.of[key]
+		t := s.ttls.byCheck[key]
 		if t == nil {
 			continue
 		}
-		if t.away && slices.ContainsFunc(responses, func(ages []time.Duration) bool { return ages == nil }) {
-			t.renewed, t.local, t.away = now, false, false
+		if t.maybeRemote && slices.ContainsFunc(responses, func(ages []time.Duration) bool { return ages == nil }) {
+			t.renewed, t.local, t.maybeRemote = now, false, false
 			continue
 		}
 		for _, ages := range responses {
@@ -224,22 +225,23 @@ func (s *Service) renewFromPeers(keys []checkKey) {
 	}
 }
 
-// askReportAges returns one list for each other node, nil if it does not respond.
-func (s *Service) askReportAges(keys []checkKey) [][]time.Duration {
-	ctx, cancel := context.WithTimeout(s.ctx, askNodes)
+// fetchReportAges returns, for each peer, the age of its last report for each key. The list is nil for a
+// peer that does not respond.
+func (s *Service) fetchReportAges(keys []checkKey) [][]time.Duration {
+	ctx, cancel := context.WithTimeout(s.ctx, peerCallTimeout)
 	defer cancel()
 
 	names := make([][4]string, len(keys))
 	for i, key := range keys {
 		names[i] = [4]string{key.area, key.service, key.id, key.check}
 	}
-	req, _ := json.Marshal(names) // strings
+	req, _ := json.Marshal(names) // cannot fail for strings
 
 	others := s.deps.Peers.Others()
 	responses := make([][]time.Duration, len(others))
 	var calls sync.WaitGroup
 	for i, id := range others {
-		if s.deps.Peers.Silence(id) > 2*askNodes {
+		if s.deps.Peers.Silence(id) > 2*peerCallTimeout {
 			continue
 		}
 		calls.Go(func() {
@@ -265,7 +267,7 @@ func (s *Service) serveReportAges(_ context.Context, req, dst []byte) ([]byte, e
 	now := s.clock.Now()
 	for i, name := range names {
 		ages[i] = -1
-		if t := s.ttls.of[checkKey{name[0], name[1], name[2], name[3]}]; t != nil && t.local {
+		if t := s.ttls.byCheck[checkKey{name[0], name[1], name[2], name[3]}]; t != nil && t.local {
 			ages[i] = now.Sub(t.renewed)
 		}
 	}

@@ -11,59 +11,58 @@ import (
 	"nekoq/services/operation"
 )
 
-// watcher follows the instances of one service. It is read by one goroutine.
+// watcher is the stream source of Watch. It is read by one goroutine.
 type watcher struct {
-	s      *Service
-	name   *registry.Name
-	filter api.Filter
-	index  uint64 // of the answer that the reader has
-	leave  func()
+	s           *Service
+	name        *registry.Name
+	filter      api.Filter
+	index       uint64 // the index of the reader's last response
+	unsubscribe func()
 }
 
-// Watch follows the instances of a service. The first list comes when it is another one than the
-// caller has.
-func (s *Service) Watch(ctx context.Context, r *api.WatchRequest) (operation.Source[api.Instances], error) {
+// Watch streams the instances of a service. It sends the first list as soon as the index differs from req.Index.
+func (s *Service) Watch(ctx context.Context, req *api.WatchRequest) (operation.Source[api.Instances], error) {
 	if err := s.Ready(ctx); err != nil {
 		return nil, err
 	}
-	if err := api.CheckService("service", r.Service); err != nil {
+	if err := api.CheckService("service", req.Service); err != nil {
 		return nil, err
 	}
-	if _, err := newChooser(&r.Filter); err != nil {
+	if _, err := compileFilter(&req.Filter); err != nil {
 		return nil, err
 	}
-	if err := s.enterWatcher(); err != nil {
+	if err := s.acquireWatchSlot(); err != nil {
 		return nil, err
 	}
 
-	w := &watcher{s: s, name: s.registry.Hold(strings.ToLower(r.Service)), filter: r.Filter, index: r.Index}
-	answersOf(w.name).follow.waiting.Add(1)
-	w.leave = s.subscribers.enter(ctx, s, &r.QueryRequest)
+	w := &watcher{s: s, name: s.registry.Hold(strings.ToLower(req.Service)), filter: req.Filter, index: req.Index}
+	cacheOf(w.name).notifier.watchers.Add(1)
+	w.unsubscribe = s.subscribers.addWatch(ctx, s, &req.QueryRequest)
 	return w, nil
 }
 
-func (s *Service) enterWatcher() error {
+func (s *Service) acquireWatchSlot() error {
 	if n := s.watchers.Add(1); n > int64(s.cfg.Load().MaxWatchers) {
 		s.watchers.Add(-1)
-		return tooMany(errs.TooManyRequests, "service watches", "naming.max_watchers", s.cfg.Load().MaxWatchers)
+		return errTooMany(errs.TooManyRequests, "service watches", "naming.max_watchers", s.cfg.Load().MaxWatchers)
 	}
 	return nil
 }
 
-// Next blocks until the list is another one than the reader has.
+// Next blocks until the list's index differs from the reader's.
 func (w *watcher) Next(ctx context.Context) (*api.Instances, error) {
 	return longpoll.Until(ctx, func(context.Context) (*api.Instances, longpoll.Wait, error) {
-		changed := answersOf(w.name).follow.next()
-		a, err := w.s.answer(w.name, &w.filter)
+		changed := cacheOf(w.name).notifier.next()
+		resp, err := w.s.responseFor(w.name, &w.filter)
 		if err != nil {
 			return nil, nil, err
 		}
-		if a.Index == w.index {
+		if resp.Index == w.index {
 			wait, err := w.s.waitFor(changed)
 			return nil, wait, err
 		}
-		w.index = a.Index
-		return a, nil, nil
+		w.index = resp.Index
+		return resp, nil, nil
 	})
 }
 
@@ -76,13 +75,13 @@ func (s *Service) waitFor(changed <-chan struct{}) (longpoll.Wait, error) {
 	return longpoll.Either(changed, s.ctx.Done()), nil
 }
 
-// Present is the list as it is, for a long poll that ends without news.
+// Present returns the current list, for a long poll that times out.
 func (w *watcher) Present() *api.Instances {
-	a, err := w.s.answer(w.name, &w.filter)
+	resp, err := w.s.responseFor(w.name, &w.filter)
 	if err != nil {
 		return nil
 	}
-	return a
+	return resp
 }
 
 // Close ends the watch.
@@ -90,8 +89,8 @@ func (w *watcher) Close() {
 	if w.name == nil {
 		return
 	}
-	w.leave()
-	answersOf(w.name).follow.waiting.Add(-1)
+	w.unsubscribe()
+	cacheOf(w.name).notifier.watchers.Add(-1)
 	w.s.registry.Release(w.name)
 	w.s.watchers.Add(-1)
 	w.name = nil

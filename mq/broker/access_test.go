@@ -15,7 +15,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// secretFor refuses everybody but one user everything on what is called secret, and some subjects that belong to no topic.
+// secretFor is an authorizer that allows only one user to access resources named secret. It also denies
+// some users the subjects that belong to no topic.
 type secretFor string
 
 func (s secretFor) Allow(_ context.Context, p auth.Principal, action auth.Action, r auth.Resource) error {
@@ -28,7 +29,7 @@ func (s secretFor) Allow(_ context.Context, p auth.Principal, action auth.Action
 	return nil
 }
 
-func TestDenialsHoldForSubjects(t *testing.T) {
+func TestDenyRulesApplyToSubjects(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, server.Deps{Auth: secretFor("ann")}, nil)
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "open"})
@@ -62,7 +63,7 @@ func TestDenialsHoldForSubjects(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "of ann", string(m.Data))
 
-	// Answers to who has chosen an inbox of its own are for nobody else.
+	// Responses to a user's reserved inbox are hidden from other users.
 	cat := n.connect(nats.UserInfo("c.t", ""), nats.CustomInboxPrefix("_INBOX_.c%2Et"))
 	_, err = bob.Subscribe("calls.question", func(m *nats.Msg) { _ = m.Respond([]byte("answer")) })
 	require.NoError(t, err)
@@ -77,7 +78,7 @@ func TestDenialsHoldForSubjects(t *testing.T) {
 	require.Equal(t, "answer", string(answer.Data))
 }
 
-func TestChangedRightsEndConnections(t *testing.T) {
+func TestPermissionChangesDisconnectClients(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, server.Deps{Auth: secretFor("ann")}, nil)
 	back := make(chan struct{}, 1)
@@ -97,14 +98,14 @@ func TestChangedRightsEndConnections(t *testing.T) {
 	require.ErrorIs(t, wait.Receive(t, "a violation", violations), nats.ErrPermissionViolation)
 }
 
-func TestTheNameOfTheDoorIsNotEnough(t *testing.T) {
+func TestInternalUserRequiresSecret(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, server.Deps{}, nil)
 	_, err := dialNATS("nats://"+n.app.NATSAddr().String(), nats.UserInfo("nekoq-door", "guess"))
 	require.ErrorIs(t, err, nats.ErrAuthorization)
 }
 
-func TestRepliesDoNotPassDenials(t *testing.T) {
+func TestRepliesCannotBypassDenyRules(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, server.Deps{Auth: secretFor("ann")}, nil)
 	n.makeQueue("secret", "plans", api.QueueSpec{})
@@ -115,7 +116,7 @@ func TestRepliesDoNotPassDenials(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, ann.FlushTimeout(wait.Timeout))
 
-	// Dan asks the door for a response into the topic that he may not write, and then publishes there himself.
+	// Dan directs a response into the topic that he may not write, and then publishes there himself.
 	violations := make(chan error, 10)
 	dan := n.connect(nats.UserInfo("dan", ""), nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { violations <- err }))
 	require.NoError(t, dan.PublishRequest("open.self", "secret.forged", nil))
@@ -145,7 +146,7 @@ func TestNewTopicsLeaveClientsConnected(t *testing.T) {
 	require.Zero(t, dan.Stats().Reconnects)
 }
 
-func TestInboxesOfTheDoorAreItsOwn(t *testing.T) {
+func TestInternalInboxesArePrivate(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, server.Deps{Auth: secretFor("ann")}, nil)
 	ann := n.connect(nats.UserInfo("ann", ""), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))

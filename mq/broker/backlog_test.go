@@ -47,7 +47,7 @@ func (n *node) burst(subject string, count, size int) {
 const droppedBacklog = `nekoq_nats_dropped_total{reason="backlog"}`
 
 // The publisher is at another node than the backlog.
-func TestBurstHoldsItsPublisherBack(t *testing.T) {
+func TestBurstThrottlesPublisher(t *testing.T) {
 	t.Parallel()
 	nodes := startThree(t)
 	nodes[0].makeQueue("orders", "work", api.QueueSpec{})

@@ -75,7 +75,7 @@ func dialNATS(url string, o ...nats.Option) (*nats.Conn, error) {
 	return nats.Connect(url, append([]nats.Option{nats.Timeout(wait.Timeout)}, o...)...)
 }
 
-// connect gives a NATS client of the node.
+// connect returns a NATS client connected to the node.
 func (n *node) connect(o ...nats.Option) *nats.Conn {
 	n.t.Helper()
 	nc, err := dialNATS("nats://"+n.app.NATSAddr().String(), o...)
@@ -91,7 +91,7 @@ func call[Q, A any](n *node, c *operation.Call[Q, A], q *Q) *A {
 	return a
 }
 
-func TestClientsTalkAndKeepStreams(t *testing.T) {
+func TestCoreNATSAndNativeStreams(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, server.Deps{}, nil)
 	nc := n.connect()
@@ -176,8 +176,8 @@ func awaitIntake(t *testing.T, nodes []*node, queue string) {
 	}
 }
 
-// Every node takes messages in and gives them out, each is stored once, and what one client sends
-// without waiting for answers stays in its order up to the reader, however small its requests are.
+// Every node accepts and delivers messages, and each is stored once. A client's asynchronous publishes
+// reach the consumer in order, however small its pulls are.
 func TestQueuesAreReachedThroughEveryNode(t *testing.T) {
 	t.Parallel()
 	nodes := startThree(t)
@@ -209,7 +209,7 @@ func TestQueuesAreReachedThroughEveryNode(t *testing.T) {
 		}
 		reading.Drain()
 		for {
-			m, err := reading.Next() // what was on its way
+			m, err := reading.Next() // messages in flight
 			if err != nil {
 				break
 			}

@@ -47,9 +47,8 @@ func publication(topic, key string, headers ...api.Header) *api.PublishRequest {
 	return &api.PublishRequest{Topic: topic, Messages: []api.NewMessage{{Key: key, Headers: headers, Content: api.ContentOf([]byte(key))}}}
 }
 
-// Bindings and groups hold for messages that are not stored, whoever publishes and listens
-// where.
-func TestDirectMessagesReachThoseWhoListen(t *testing.T) {
+// Bindings and groups apply to messages that are not stored, wherever publishers and consumers are connected.
+func TestDirectMessagesReachSubscribers(t *testing.T) {
 	t.Parallel()
 	nodes := startThree(t)
 	nodes[0].makeDirect(
@@ -81,7 +80,7 @@ func TestDirectMessagesReachThoseWhoListen(t *testing.T) {
 	nodes[1].serve("urgent", "", count("urgent"))
 	plain := subscribe(t, nodes[2].connect(), "ticks.>", "")
 
-	// All listen when a message of each kind has reached everybody.
+	// The subscriptions are ready once every consumer has received a message of each kind.
 	total := func(prefix string) (n int) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -143,8 +142,8 @@ func TestDirectMessagesReachThoseWhoListen(t *testing.T) {
 	require.Zero(t, queue.Groups[0].Published, "nothing is stored")
 }
 
-// A worker that waits already hears a topic that is bound only then.
-func TestWaitingWorkersHearNewBindings(t *testing.T) {
+// A waiting consumer receives the messages of a topic that is bound later.
+func TestWaitingConsumersReceiveFromNewBindings(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, server.Deps{}, nil)
 	call(n, &api.SetQueue, &api.SetQueueRequest{Queue: "work"})
@@ -188,7 +187,7 @@ func TestParallelCallsGetTheirOwnReplies(t *testing.T) {
 	require.Equal(t, errs.FailedPrecond, errs.CodeOf(err), "it does not wait for the timeout: %v", err)
 	require.ErrorContains(t, err, "no responders for math.square")
 
-	// A worker of a queue answers on one node, a NATS client on another.
+	// A queue consumer replies on one node, and a NATS client on another.
 	square := func(data []byte) []byte {
 		n, _ := strconv.Atoi(string(data))
 		return []byte(strconv.Itoa(n * n))

@@ -20,7 +20,7 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// readPacket gives what follows the fixed header of an MQTT packet.
+// readPacket returns an MQTT packet without its fixed header.
 func readPacket(t *testing.T, r *bufio.Reader) string {
 	_, err := r.ReadByte()
 	require.NoError(t, err)
@@ -49,7 +49,7 @@ func (n *node) post(path, event string) string {
 }
 
 // An event has the same attributes and data over REST, NATS and MQTT.
-func TestCloudEventsCrossTheDoors(t *testing.T) {
+func TestCloudEventsCrossProtocols(t *testing.T) {
 	t.Parallel()
 	addr := freeAddr(t)
 	n := startNode(t, server.Deps{}, func(cfg *configs.Config) { cfg.MQTT.Listen = addr })

@@ -12,11 +12,10 @@ import (
 // SweepOwners deletes the owners of MQTT client ids that would count no more at that time.
 func (d *Door) SweepOwners(at time.Time) error { return d.currentBridge().sweepOwners(at) }
 
-// Subscriptions is how many the door's own connection has.
+// Subscriptions returns the number of subscriptions on the bridge's connection.
 func (d *Door) Subscriptions() int { return d.currentBridge().conn.NumSubscriptions() }
 
-// SetLeading has the door take in what clients send as the door of a leader does, or of another
-// node, until the leadership changes.
+// SetLeading makes the bridge subscribe as a leader or as a follower, until the leadership changes.
 func (d *Door) SetLeading(leads bool) { d.currentBridge().setLeading(leads) }
 
 // CatchUp returns when the embedded server has this node's subscriptions for its topics.
@@ -25,7 +24,7 @@ func (d *Door) CatchUp() error {
 	return d.currentBridge().conn.FlushTimeout(wait.Timeout)
 }
 
-// ReconnectOutside has the connection to the outside cluster begin anew.
+// ReconnectOutside forces a reconnect to the external cluster.
 func (d *Door) ReconnectOutside() { _ = d.external.conn.ForceReconnect() }
 
 // Peers is how many nodes the group that keeps JetStream's streams has, 0 where another node leads it.

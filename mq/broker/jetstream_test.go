@@ -21,7 +21,7 @@ import (
 // patientAPI replaces the 5 s that a JetStream client waits for a response.
 var patientAPI = jetstream.WithDefaultTimeout(wait.Timeout)
 
-// queues gives a JetStream client for the queues of the node.
+// queues returns a JetStream client for the node's queues.
 func (n *node) queues() jetstream.JetStream {
 	n.t.Helper()
 	js, err := jetstream.NewWithDomain(n.connect(), broker.Domain, patientAPI)
@@ -36,8 +36,8 @@ func (n *node) makeQueue(topic, queue string, spec api.QueueSpec) {
 	call(n, &api.Bind, &api.Binding{Topic: topic, Queue: queue})
 }
 
-// publish sends a message as any JetStream client does. The first one after a topic was made may
-// come before the door listens for it.
+// publish sends a message as any JetStream client does. The first message to a new topic may arrive
+// before the bridge has subscribed.
 func (n *node) publish(js jetstream.JetStream, m *nats.Msg, o ...jetstream.PublishOpt) *jetstream.PubAck {
 	n.t.Helper()
 	var ack *jetstream.PubAck
@@ -85,7 +85,7 @@ func TestJetStreamClientsWorkOnQueues(t *testing.T) {
 	require.Equal(t, uint64(1), meta.NumDelivered)
 	require.Equal(t, "work", meta.Consumer)
 
-	// What a worker says of a message has the effect that JetStream gives it.
+	// Each kind of acknowledgement has the same effect as in JetStream.
 	require.NoError(t, m.NakWithDelay(10*time.Millisecond))
 	m = fetchOne(t, work)
 	meta, err = m.Metadata()
@@ -111,7 +111,7 @@ func TestJetStreamClientsWorkOnQueues(t *testing.T) {
 	require.Empty(t, none.Messages())
 }
 
-func TestJetStreamClientsMakeTopicsAndQueues(t *testing.T) {
+func TestJetStreamClientsCreateTopicsAndQueues(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, server.Deps{}, nil)
 	js := n.queues()
@@ -184,9 +184,8 @@ func TestJetStreamClientsMakeTopicsAndQueues(t *testing.T) {
 	require.NoError(t, js.DeleteStream(t.Context(), "bills"))
 }
 
-// A worker that held a message for too long has lost it: its late ack does not take it from the
-// second one.
-func TestALateAckIsRefused(t *testing.T) {
+// After a message was redelivered to a second consumer, the first consumer's late ack does not settle it.
+func TestLateAckIsRejected(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, server.Deps{}, nil)
 	n.makeQueue("orders", "work", api.QueueSpec{AckWait: operation.Duration(50 * time.Millisecond)})
@@ -205,7 +204,7 @@ func TestALateAckIsRefused(t *testing.T) {
 	require.NoError(t, second.DoubleAck(t.Context()))
 }
 
-// While nobody leads, the doors take messages, requests and acknowledgements in as leaf nodes.
+// Without a leader, the bridges receive messages, pulls and acknowledgements as leaf nodes.
 func TestQueuesAreReachedWithoutALeader(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, server.Deps{}, nil)
@@ -244,7 +243,7 @@ func TestQueuesAreReachedWithoutALeader(t *testing.T) {
 	require.Zero(t, meta.NumPending)
 }
 
-func TestForgedHeadersOfServersAreRemoved(t *testing.T) {
+func TestForgedReservedHeadersAreRemoved(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, server.Deps{}, nil)
 	n.makeQueue("orders", "work", api.QueueSpec{})

@@ -50,7 +50,7 @@ func connectDeviceAs(t *testing.T, addr, id string) *device {
 	return d
 }
 
-// exchange sends a packet, and gives the four bytes of its answer or the text of an error.
+// exchange sends a packet, and returns the four bytes of the response or the text of an error.
 func (d *device) exchange(kind byte, body string) string {
 	answer := make([]byte, 4)
 	_, err := d.Write(mqttPacket(kind, body))
@@ -108,7 +108,7 @@ func TestMQTTMessagesAreStoredOnceAndInOrder(t *testing.T) {
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "closed", TopicSpec: api.TopicSpec{Producers: []string{"others"}}})
 	d := connectDevice(t, addr)
 
-	// What no topic takes does not stay in the stream.
+	// Messages that match no topic are removed from the stream.
 	d.publishQoS1("no/topic", "")
 	d.publishQoS1("small", strings.Repeat("x", 100))
 	d.publishQoS1("closed", "")
@@ -129,9 +129,9 @@ func TestMQTTMessagesAreStoredOnceAndInOrder(t *testing.T) {
 	n.requireRelayed("work", 41)
 }
 
-// A full queue refuses messages that the device has been told are safe. They hold up no other topic,
-// outlive the server, and arrive when there is room.
-func TestMQTTMessagesWaitOverARestart(t *testing.T) {
+// A full queue rejects messages that were already acknowledged to the device. They block no other topic,
+// survive a restart, and arrive when the queue has space.
+func TestPendingMQTTMessagesSurviveRestart(t *testing.T) {
 	t.Parallel()
 	addr, dir := freeAddr(t), t.TempDir()
 	settings := func(cfg *configs.Config) { cfg.MQTT.Listen, cfg.Node.DataDir = addr, dir }

@@ -21,7 +21,7 @@ import (
 	"nekoq/test/nodes"
 )
 
-func TestRotationEndsWhatLoginsHaveOpened(t *testing.T) {
+func TestKeyRotationClosesLoginConnections(t *testing.T) {
 	t.Parallel()
 	web := freeAddr(t)
 	n := startNode(t, server.Deps{}, func(cfg *configs.Config) {

@@ -39,7 +39,7 @@ type ConsumerList struct {
 	Unreachable []string   `json:"unreachable,omitempty" doc:"Nodes that did not respond. Their idle consumers are missing from the list."`
 }
 
-// Consumer is all consumers of a group that have the same name.
+// Consumer aggregates the consumers of a group that have the same name.
 type Consumer struct {
 	Group          string   `json:"group" doc:"Consumer group. Empty for the default group."`
 	Name           string   `json:"name" doc:"Name that the consumer sends as member. Empty for consumers without a name."`
@@ -55,7 +55,7 @@ type GetRatesRequest struct {
 	Group string `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Empty for the default group."`
 }
 
-// Rates is the recent history of a consumer group.
+// Rates holds the recent message rates of a consumer group.
 type Rates struct {
 	Samples []RateSample `json:"samples" doc:"Samples, oldest first."`
 }

@@ -1,7 +1,12 @@
-// Package api declares the operations of messages and what travels with them. Server and Go
-// client share it.
+// Package api declares the operations of the messaging service and their request and response types. The
+// server and the Go SDK share it.
 //
-// It owns the rules of names and holds no state. It imports only floors 0 to 2.
+// Producers publish messages to a [Topic], and each [Binding] routes them to a [Queue]. Every consumer
+// [Group] of a queue gets each message, and the group's consumers share the work. A consumer receives
+// messages with [Take] or [Subscribe], and acknowledges them with [Settle].
+//
+// Package client has methods for the common operations, and client.Call invokes any unary operation. The
+// doc tag of a field describes it.
 package api
 
 import (
@@ -12,12 +17,13 @@ import (
 	"nekoq/services/operation"
 )
 
-// MaxName is the longest name of a topic, queue or group in bytes.
+// MaxName is the maximum length of a topic, queue or consumer group name, in bytes.
 const MaxName = 128
 
 const nameRule = "1 to 128 letters, digits, _ or -"
 
-// CheckName refuses what is not a name. Names are words of NATS subjects, so they have no dots.
+// CheckName validates a topic, queue or consumer group name. Names become tokens of NATS subjects, so
+// they cannot contain dots. field names the request field in the error.
 func CheckName(field, name string) error {
 	if name == "" || len(name) > MaxName {
 		return errs.Invalid(field, name, nameRule)
@@ -31,22 +37,22 @@ func CheckName(field, name string) error {
 	return nil
 }
 
-// Changed tells of the last change of a topic, queue, group or binding. It is no ETag of an answer:
-// the figures beside it change without it.
+// Changed describes the last change to a topic, queue, consumer group, binding or webhook. It cannot
+// serve as an ETag, because the counters in the same response change independently of it.
 type Changed struct {
 	Revision uint64    `json:"revision,omitempty" doc:"Store revision of the last change."`
 	Updated  time.Time `json:"updated,omitzero" doc:"Time of the last change."`
 	Actor    string    `json:"actor,omitempty" maxBytes:"512" doc:"Author of the last change, as listener:principal."`
 }
 
-// Levels of delivery.
+// Delivery guarantees, for TopicSpec.Level.
 const (
 	AtLeastOnce = "at_least_once"
 	AtMostOnce  = "at_most_once"
 	ExactlyOnce = "exactly_once"
 )
 
-// TopicSpec is what one says of a topic.
+// TopicSpec is the configuration of a topic.
 type TopicSpec struct {
 	Level           string             `json:"level,omitempty" enum:"at_least_once,at_most_once,exactly_once" doc:"Delivery guarantee. Default at_least_once."`
 	Kind            string             `json:"kind,omitempty" enum:"queue,log" doc:"Kind of topic: queue routes messages to the bound queues, and log is an event log that consumers read by position. Default queue."`
@@ -61,7 +67,7 @@ type TopicSpec struct {
 	Description     string             `json:"description,omitempty" maxBytes:"256" doc:"Free-text description. Maximum 256 bytes."`
 }
 
-// Topic is where messages are published.
+// Topic is a named destination for published messages, with its configuration and counters.
 type Topic struct {
 	Name string `json:"name" doc:"Name of the topic."`
 	TopicSpec
@@ -79,14 +85,14 @@ type Pending struct {
 	Bytes    uint64 `json:"bytes" doc:"Total size of these delayed and prepared messages, in bytes."`
 }
 
-// Unrouted counts messages that went nowhere, since the topic was made.
+// Unrouted counts the messages that reached no queue since the topic was created.
 type Unrouted struct {
 	Messages uint64    `json:"messages" doc:"Number of unrouted messages."`
 	Last     time.Time `json:"last" doc:"Publish time of the last unrouted message."`
 	Key      string    `json:"key,omitempty" doc:"Routing key of the last unrouted message."`
 }
 
-// Kept is what a topic keeps.
+// Kept describes the messages that a topic retains for replay.
 type Kept struct {
 	Messages uint64 `json:"messages" doc:"Number of retained messages."`
 	Bytes    uint64 `json:"bytes" doc:"Size of the retained messages, in bytes."`
@@ -94,33 +100,33 @@ type Kept struct {
 	Last     string `json:"last,omitempty" doc:"ID of the newest retained message."`
 }
 
-// SetTopicRequest creates or changes a topic.
+// SetTopicRequest creates or updates a topic.
 type SetTopicRequest struct {
 	Topic string `json:"topic" maxBytes:"128" doc:"Name of the topic: letters, digits, _ and -."`
 	TopicSpec
 	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Update the topic only if it is at this revision. 0 requires that the topic does not exist."`
 }
 
-// GetTopicRequest names a topic.
+// GetTopicRequest names the topic to read.
 type GetTopicRequest struct {
 	Topic string `json:"topic" maxBytes:"128" doc:"Name of the topic."`
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
-// ListTopicsRequest asks for topics in the order of their names.
+// ListTopicsRequest lists topics, sorted by name.
 type ListTopicsRequest struct {
 	operation.Page
 	Prefix string `json:"prefix,omitempty" maxBytes:"1024" doc:"Return only names with this prefix."`
 	Stale  bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
-// TopicList is one page.
+// TopicList is a page of topics.
 type TopicList struct {
 	Topics []Topic `json:"topics" doc:"Topics, sorted by name."`
 	operation.Next
 }
 
-// QueueSpec is what one says of a queue.
+// QueueSpec is the configuration of a queue.
 type QueueSpec struct {
 	MaxMessages   int64                `json:"max_messages,omitempty" doc:"Maximum ready, unacknowledged, delayed and prepared messages per consumer group. 0 means no limit."`
 	MaxBytes      int64                `json:"max_bytes,omitempty" doc:"Maximum size of the ready, unacknowledged, delayed and prepared messages per consumer group, in bytes. Default 1 GiB."`
@@ -137,19 +143,20 @@ type QueueSpec struct {
 	DeadRetention   operation.Duration `json:"dead_retention,omitempty" doc:"Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever."`
 }
 
-// Defaults of dead letters.
+// Default limits for dead letters.
 const (
 	DefaultDeadMessages  = 1_000_000 // in a queue without MaxMessages
 	DefaultDeadRetention = 14 * 24 * time.Hour
 )
 
-// DeadLimits bound the dead letters of each consumer group.
+// DeadLimits holds the dead-letter limits of each consumer group of a queue.
 type DeadLimits struct {
 	MaxMessages, MaxBytes int64
-	Retention             time.Duration // negative for forever
+	Retention             time.Duration // negative means forever
 }
 
-// DeadLimits returns the limits that apply to a queue as the server has returned it.
+// DeadLimits returns the effective dead-letter limits. s must come from a server response, in which the
+// default of MaxBytes is filled in.
 func (s *QueueSpec) DeadLimits() DeadLimits {
 	return DeadLimits{
 		MaxMessages: cmp.Or(s.DeadMaxMessages, s.MaxMessages, DefaultDeadMessages), MaxBytes: cmp.Or(s.DeadMaxBytes, s.MaxBytes),
@@ -157,7 +164,7 @@ func (s *QueueSpec) DeadLimits() DeadLimits {
 	}
 }
 
-// Queue gets messages of the topics that it is bound to.
+// Queue receives messages from the topics that it is bound to, and holds them for its consumer groups.
 type Queue struct {
 	Name string `json:"name" doc:"Name of the queue."`
 	QueueSpec
@@ -165,7 +172,7 @@ type Queue struct {
 	Changed
 }
 
-// Group shares the messages of a queue among its members.
+// Group is a consumer group. It gets every message of its queue and distributes them among its consumers.
 type Group struct {
 	Queue  string `json:"queue,omitempty" doc:"Name of the queue."`
 	Name   string `json:"name" doc:"Name of the consumer group."`
@@ -174,7 +181,7 @@ type Group struct {
 	Changed
 }
 
-// Counts are the figures of a group.
+// Counts holds the message counters of a consumer group.
 type Counts struct {
 	Waiting   uint64     `json:"waiting" doc:"Messages ready for delivery or redelivery."`
 	Held      uint64     `json:"held" doc:"Unacknowledged messages, including those that wait out a retry delay."`
@@ -194,40 +201,40 @@ type Counts struct {
 	DeadDropped   uint64 `json:"dead_dropped,omitempty" doc:"Dead letters dropped because of a limit or their retention period. Included in dropped."`
 }
 
-// SetQueueRequest creates or changes a queue.
+// SetQueueRequest creates or updates a queue.
 type SetQueueRequest struct {
 	Queue string `json:"queue" maxBytes:"128" doc:"Name of the queue: letters, digits, _ and -."`
 	QueueSpec
 	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Update the queue only if it is at this revision. 0 requires that the queue does not exist."`
 }
 
-// GetQueueRequest names a queue.
+// GetQueueRequest names the queue to read.
 type GetQueueRequest struct {
 	Queue string `json:"queue" maxBytes:"128" doc:"Name of the queue."`
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
-// ListQueuesRequest asks for queues in the order of their names.
+// ListQueuesRequest lists queues, sorted by name.
 type ListQueuesRequest struct {
 	operation.Page
 	Prefix string `json:"prefix,omitempty" maxBytes:"1024" doc:"Return only names with this prefix."`
 	Stale  bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
-// QueueList is one page.
+// QueueList is a page of queues.
 type QueueList struct {
 	Queues []Queue `json:"queues" doc:"Queues, sorted by name."`
 	operation.Next
 }
 
-// SetGroupRequest creates, pauses or resumes a group.
+// SetGroupRequest creates, pauses or resumes a consumer group.
 type SetGroupRequest struct {
 	Queue  string `json:"queue" maxBytes:"128" doc:"Name of the queue."`
 	Group  string `json:"group" maxBytes:"128" doc:"Name of the consumer group: letters, digits, _ and -."`
 	Paused *bool  `json:"paused,omitempty" doc:"Set to true to pause delivery, or to false to resume it."`
 }
 
-// DeleteGroupRequest deletes a group.
+// DeleteGroupRequest deletes a consumer group and its messages.
 type DeleteGroupRequest struct {
 	Queue string `json:"queue" maxBytes:"128" doc:"Name of the queue."`
 	Group string `json:"group" maxBytes:"128" doc:"Name of the consumer group."`
@@ -245,12 +252,12 @@ type DeleteQueueRequest struct {
 	IfRevision *uint64 `json:"if_revision,omitempty" doc:"Delete the queue only if it is at this revision."`
 }
 
-// Deleted is the answer to a delete.
+// Deleted is the response to a delete request.
 type Deleted struct {
 	Revision uint64 `json:"revision" doc:"Store revision of the deletion."`
 }
 
-// Binding says which messages of a topic a queue gets.
+// Binding routes the matching messages of a topic to a queue.
 type Binding struct {
 	Topic   string            `json:"topic" maxBytes:"128" doc:"Name of the topic."`
 	Queue   string            `json:"queue" maxBytes:"128" doc:"Name of the queue."`
@@ -260,19 +267,20 @@ type Binding struct {
 	Changed
 }
 
-// UnbindRequest names a binding as it was made, which may have been before bindings had limits.
+// UnbindRequest deletes a binding, which it identifies by the fields that it was created with. Its size
+// limits are relaxed, because the binding may predate those of Binding.
 type UnbindRequest struct {
 	Binding `stored:"32768"`
 }
 
-// ListBindingsRequest asks for bindings.
+// ListBindingsRequest lists bindings, optionally of one topic or queue.
 type ListBindingsRequest struct {
 	Topic string `json:"topic,omitempty" maxBytes:"128" doc:"Filter by topic."`
 	Queue string `json:"queue,omitempty" maxBytes:"128" doc:"Filter by queue."`
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
-// BindingList is all of them.
+// BindingList holds all matching bindings. It is not paginated.
 type BindingList struct {
 	Bindings []Binding `json:"bindings" doc:"Bindings, sorted by topic and queue."`
 	operation.Part

@@ -8,7 +8,7 @@ import (
 	"nekoq/services/operation"
 )
 
-// The operations of request and reply.
+// The request-reply operations.
 var (
 	CallTopic = operation.Call[CallRequest, CallAnswer]{
 		Name: "mq.call", Method: 0x0531, Effect: operation.Repeat, Route: "POST " + route + "/topics/{topic}/call", Summary: "Send a request and wait for the reply",
@@ -30,7 +30,7 @@ var (
 	}
 )
 
-// CallRequest is a call.
+// CallRequest sends a request message to a topic and waits for replies.
 type CallRequest struct {
 	Topic   string             `json:"topic" maxBytes:"128" doc:"Name of the topic."`
 	Key     string             `json:"key,omitempty" maxBytes:"1024" doc:"Routing key of the request: dot-separated words, such as price.get."`
@@ -40,10 +40,10 @@ type CallRequest struct {
 	Content
 }
 
-// Waits is how long the request may take for that reason alone.
+// Waits returns how long the request may block for replies. Request deadlines must allow for this time.
 func (r *CallRequest) Waits() time.Duration { return cmp.Or(time.Duration(r.Timeout), CallTimeout) }
 
-// AskRequest is a question to all members of a group.
+// AskRequest sends a request message to all waiting consumers of a group and gathers their replies.
 type AskRequest struct {
 	Queue   string             `json:"queue" maxBytes:"128" doc:"Name of the queue."`
 	Group   string             `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
@@ -53,29 +53,29 @@ type AskRequest struct {
 	Content
 }
 
-// Waits is how long the request may take for that reason alone.
+// Waits returns how long the request may block for replies. Request deadlines must allow for this time.
 func (r *AskRequest) Waits() time.Duration { return cmp.Or(time.Duration(r.Timeout), CallTimeout) }
 
-// CallTimeout is how long calls wait unless they say otherwise.
+// CallTimeout is the default Timeout of a [CallRequest] or [AskRequest].
 const CallTimeout = 5 * time.Second
 
-// CallAnswer has what was answered.
+// CallAnswer holds the replies to a [CallRequest] or [AskRequest].
 type CallAnswer struct {
 	Answers []Answer `json:"answers" doc:"Replies in order of arrival."`
 }
 
-// Answer is one of them.
+// Answer is one reply to a request message.
 type Answer struct {
 	Headers Headers `json:"headers,omitempty" doc:"Headers of the reply."`
 	Content
 }
 
-// ReplyRequest answers a call.
+// ReplyRequest sends the reply to a request message.
 type ReplyRequest struct {
 	ReplyTo string  `json:"reply_to" maxBytes:"8192" doc:"The reply_to of the request message."`
 	Headers Headers `json:"headers,omitempty" maxCount:"4096" doc:"Message headers. Each value is a string or a list of strings."`
 	Content
 }
 
-// Replied is the answer to an answer.
+// Replied is the empty response to a [ReplyRequest].
 type Replied struct{}

@@ -9,8 +9,8 @@ import (
 	"nekoq/services/record"
 )
 
-// The binary forms of what is sent most, for the native door. What follows the fields that a
-// program knows is of a newer one, and it leaves that alone.
+// This file has the binary encodings that the client port uses for the most frequent requests and
+// responses. Decoders ignore trailing bytes, so that newer versions can append fields.
 
 var (
 	maxMessages = operation.ListLimit[PublishRequest]("Messages")
@@ -18,17 +18,18 @@ var (
 	maxReceipts = operation.ListLimit[SettleRequest]("Receipts")
 )
 
-func readError(r *record.Reader, what string) error {
+// readError returns the error that stopped r, if any: an exceeded limit or malformed input.
+func readError(r *record.Reader, messageName string) error {
 	if err := r.Rejected(); err != nil {
 		return err
 	}
 	if r.Failed() {
-		return errs.New(errs.ProtocolViolation, "mq: malformed %s", what)
+		return errs.New(errs.ProtocolViolation, "mq: malformed %s", messageName)
 	}
 	return nil
 }
 
-// Size is about the bytes of the binary form.
+// Size estimates the length of the binary encoding of r, in bytes.
 func (r *PublishRequest) Size() int {
 	size := 24 + len(r.Topic) + len(r.Producer)
 	for i := range r.Messages {
@@ -44,11 +45,11 @@ func (r *PublishRequest) Size() int {
 	return size
 }
 
-// Append implements the binary form.
+// Append appends the binary encoding of r to b.
 func (r *PublishRequest) Append(b []byte) []byte {
 	b = slices.Grow(b, r.Size())
 	b = record.AppendBytes(record.AppendBytes(b, r.Topic), r.Producer)
-	b = record.AppendUints(b, uint64(r.Delay), timeNumber(r.At), uint64(len(r.Messages)))
+	b = record.AppendUints(b, uint64(r.Delay), toUnixNano(r.At), uint64(len(r.Messages)))
 	for i := range r.Messages {
 		m := &r.Messages[i]
 		b = record.AppendBytes(record.AppendBytes(record.AppendBytes(b, m.Key), m.ID), m.ReplyTo)
@@ -59,11 +60,11 @@ func (r *PublishRequest) Append(b []byte) []byte {
 	return b
 }
 
-// Decode implements the binary form.
+// Decode parses the encoding written by Append. Message bodies are stored in Data and alias b.
 func (r *PublishRequest) Decode(b []byte) error {
 	d := record.NewReader(b)
 	r.Topic, r.Producer = string(d.Bytes()), string(d.Bytes())
-	r.Delay, r.At = operation.Duration(d.Uint()), numberTime(d.Uint())
+	r.Delay, r.At = operation.Duration(d.Uint()), fromUnixNano(d.Uint())
 	d.Within(maxMessages)
 	r.Messages = make([]NewMessage, d.CountOf(7))
 	for i := range r.Messages {
@@ -77,16 +78,16 @@ func (r *PublishRequest) Decode(b []byte) error {
 	return readError(&d, "publish")
 }
 
-// Append implements the binary form.
+// Append appends the binary encoding of p to b.
 func (p *Published) Append(b []byte) []byte {
 	b = record.AppendUints(b, p.Revision, p.Unrouted, uint64(p.Duplicates), uint64(len(p.IDs)))
 	for _, id := range p.IDs {
 		b = record.AppendBytes(b, id)
 	}
-	return appendPlaces(appendPlaces(b, p.UnroutedAt), p.DuplicatesAt)
+	return appendIndexes(appendIndexes(b, p.UnroutedAt), p.DuplicatesAt)
 }
 
-// Decode implements the binary form.
+// Decode parses the encoding written by Append.
 func (p *Published) Decode(b []byte) error {
 	d := record.NewReader(b)
 	p.Revision, p.Unrouted, p.Duplicates = d.Uint(), d.Uint(), int(d.Uint())
@@ -94,26 +95,26 @@ func (p *Published) Decode(b []byte) error {
 	for i := range p.IDs {
 		p.IDs[i] = string(d.Bytes())
 	}
-	p.UnroutedAt, p.DuplicatesAt = readPlaces(&d), readPlaces(&d)
+	p.UnroutedAt, p.DuplicatesAt = readIndexes(&d), readIndexes(&d)
 	return readError(&d, "publish response")
 }
 
-func appendPlaces(b []byte, places []int) []byte {
-	b = record.AppendUints(b, uint64(len(places)))
-	for _, place := range places {
-		b = record.AppendUints(b, uint64(place))
+func appendIndexes(b []byte, indexes []int) []byte {
+	b = record.AppendUints(b, uint64(len(indexes)))
+	for _, index := range indexes {
+		b = record.AppendUints(b, uint64(index))
 	}
 	return b
 }
 
-func readPlaces(d *record.Reader) (places []int) {
+func readIndexes(d *record.Reader) (indexes []int) {
 	for range d.CountOf(1) {
-		places = append(places, int(d.Uint()))
+		indexes = append(indexes, int(d.Uint()))
 	}
-	return places
+	return indexes
 }
 
-// Append implements the binary form.
+// Append appends the binary encoding of t to b.
 func (t *Taken) Append(b []byte) []byte {
 	b = record.AppendUints(record.AppendBool(b, t.Paused), uint64(len(t.Messages)))
 	for i := range t.Messages {
@@ -125,14 +126,14 @@ func (t *Taken) Append(b []byte) []byte {
 		if m.Expires != nil {
 			expires = *m.Expires
 		}
-		b = record.AppendUints(b, uint64(m.Priority), m.Attempt, uint64(m.AckWait), timeNumber(m.Published), timeNumber(expires))
+		b = record.AppendUints(b, uint64(m.Priority), m.Attempt, uint64(m.AckWait), toUnixNano(m.Published), toUnixNano(expires))
 		b = appendHeaders(b, m.Headers)
 		b = record.AppendBytes(b, m.Bytes())
 	}
 	return b
 }
 
-// Decode implements the binary form.
+// Decode parses the encoding written by Append. Message bodies are stored in Data and alias b.
 func (t *Taken) Decode(b []byte) error {
 	d := record.NewReader(b)
 	t.Paused = d.Bool()
@@ -142,8 +143,8 @@ func (t *Taken) Decode(b []byte) error {
 		for _, text := range [...]*string{&m.ID, &m.Receipt, &m.Topic, &m.Key, &m.UniqueID, &m.ReplyTo, &m.Order} {
 			*text = string(d.Bytes())
 		}
-		m.Priority, m.Attempt, m.AckWait, m.Published = int(d.Uint()), d.Uint(), operation.Duration(d.Uint()), numberTime(d.Uint())
-		if expires := numberTime(d.Uint()); !expires.IsZero() {
+		m.Priority, m.Attempt, m.AckWait, m.Published = int(d.Uint()), d.Uint(), operation.Duration(d.Uint()), fromUnixNano(d.Uint())
+		if expires := fromUnixNano(d.Uint()); !expires.IsZero() {
 			m.Expires = &expires
 		}
 		m.Headers = readHeaders(&d)
@@ -152,7 +153,7 @@ func (t *Taken) Decode(b []byte) error {
 	return readError(&d, "receive response")
 }
 
-// Append implements the binary form.
+// Append appends the binary encoding of r to b.
 func (r *SettleRequest) Append(b []byte) []byte {
 	b = record.AppendBytes(record.AppendBytes(record.AppendBytes(b, r.Queue), r.Action), r.Reason)
 	b = record.AppendUints(b, uint64(r.Delay), uint64(len(r.Receipts)))
@@ -162,7 +163,7 @@ func (r *SettleRequest) Append(b []byte) []byte {
 	return b
 }
 
-// Decode implements the binary form.
+// Decode parses the encoding written by Append.
 func (r *SettleRequest) Decode(b []byte) error {
 	d := record.NewReader(b)
 	r.Queue, r.Action, r.Reason, r.Delay = string(d.Bytes()), string(d.Bytes()), string(d.Bytes()), operation.Duration(d.Uint())
@@ -194,15 +195,15 @@ func readHeaders(d *record.Reader) Headers {
 	return headers
 }
 
-// timeNumber is a time in Unix nanoseconds, 0 for none.
-func timeNumber(t time.Time) uint64 {
+// toUnixNano returns t in Unix nanoseconds. 0 is reserved for the zero time, so any other time yields at least 1.
+func toUnixNano(t time.Time) uint64 {
 	if t.IsZero() {
 		return 0
 	}
 	return uint64(max(t.UnixNano(), 1))
 }
 
-func numberTime(n uint64) time.Time {
+func fromUnixNano(n uint64) time.Time {
 	if n == 0 {
 		return time.Time{}
 	}

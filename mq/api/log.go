@@ -14,7 +14,7 @@ var ReadLog = operation.Call[LogRequest, LogPage]{
 	Needs: func(r *LogRequest) []auth.Demand { return onTopic(auth.Read, r.Topic) },
 }
 
-// LogRequest asks for messages of an event log.
+// LogRequest reads messages from an event log, which is a topic of kind log.
 type LogRequest struct {
 	Topic string             `json:"topic" maxBytes:"128" doc:"Name of a topic of kind log."`
 	From  uint64             `json:"from,omitempty" doc:"Position to start at. If from and since are omitted, reading starts at the oldest message."`
@@ -24,7 +24,7 @@ type LogRequest struct {
 	Wait  operation.Duration `json:"wait,omitempty" doc:"Maximum time to wait for the first message. Default 0s (do not wait)."`
 }
 
-// LogPage is a part of an event log.
+// LogPage is a page of an event log.
 type LogPage struct {
 	Messages []Message `json:"messages" doc:"Messages in log order. A message's ID is its position."`
 	Next     uint64    `json:"next" doc:"Position at which to continue reading."`

@@ -10,77 +10,79 @@ import (
 	"nekoq/services/operation"
 )
 
-// Header is one line of a message's headers. A name may come several times.
+// Header is one message header. A message may have several headers with the same name.
 type Header struct {
 	Name  string `maxBytes:"8192"`
 	Value string `maxBytes:"8388608" setting:"mq.max_message_bytes"`
 }
 
-// Headers are lists of values by name in JSON.
+// Headers holds the headers of a message. In JSON it is an object keyed by header name.
 type Headers []Header
 
 // ValuesByName implements operation.ValuesByName.
 func (h Headers) ValuesByName() {}
 
-// Get gives the first value of a name, "" for none.
+// Get returns the first value of the named header, or "" if there is none. Names are case-sensitive.
 func (h Headers) Get(name string) string {
-	for _, line := range h {
-		if line.Name == name {
-			return line.Value
+	for _, header := range h {
+		if header.Name == name {
+			return header.Value
 		}
 	}
 	return ""
 }
 
-// MarshalJSON gives an object whose members are lists, or text where there is one value.
+// MarshalJSON encodes h as an object that maps each name to a string, or to a list of strings if the name
+// has several values.
 func (h Headers) MarshalJSON() ([]byte, error) {
-	all := map[string]any{}
-	for _, line := range h {
-		switch had := all[line.Name].(type) {
+	byName := map[string]any{}
+	for _, header := range h {
+		switch prev := byName[header.Name].(type) {
 		case nil:
-			all[line.Name] = line.Value
+			byName[header.Name] = header.Value
 		case string:
-			all[line.Name] = []string{had, line.Value}
+			byName[header.Name] = []string{prev, header.Value}
 		case []string:
-			all[line.Name] = append(had, line.Value)
+			byName[header.Name] = append(prev, header.Value)
 		}
 	}
-	return json.Marshal(all)
+	return json.Marshal(byName)
 }
 
-// UnmarshalJSON takes text and lists.
+// UnmarshalJSON decodes an object whose values are strings or lists of strings. It sorts the headers by name.
 func (h *Headers) UnmarshalJSON(b []byte) error {
-	var all map[string]json.RawMessage
-	if err := json.Unmarshal(b, &all); err != nil {
+	var byName map[string]json.RawMessage
+	if err := json.Unmarshal(b, &byName); err != nil {
 		return err
 	}
 
 	*h = nil
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		var one string
-		if json.Unmarshal(all[name], &one) == nil {
-			*h = append(*h, Header{name, one})
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		var single string
+		if json.Unmarshal(byName[name], &single) == nil {
+			*h = append(*h, Header{name, single})
 			continue
 		}
 
-		var many []string
-		if err := json.Unmarshal(all[name], &many); err != nil {
+		var values []string
+		if err := json.Unmarshal(byName[name], &values); err != nil {
 			return err
 		}
-		for _, value := range many {
+		for _, value := range values {
 			*h = append(*h, Header{name, value})
 		}
 	}
 	return nil
 }
 
-// Content is what a message carries: text in JSON if it is UTF-8, else base64.
+// Content is a message body. JSON carries it as text if it is valid UTF-8, and as base64 otherwise. Use
+// [Content.Bytes] to read it in either form.
 type Content struct {
 	Text *string `json:"text,omitempty" maxBytes:"8388608" setting:"mq.max_message_bytes" doc:"Message body, if it is valid UTF-8."`
 	Data []byte  `json:"data,omitempty" maxBytes:"8388608" setting:"mq.max_message_bytes" doc:"Message body in base64, if it is not valid UTF-8."`
 }
 
-// Bytes gives the content.
+// Bytes returns the body: Text if it is set, and Data otherwise.
 func (c *Content) Bytes() []byte {
 	if c.Text != nil {
 		return []byte(*c.Text)
@@ -88,7 +90,7 @@ func (c *Content) Bytes() []byte {
 	return c.Data
 }
 
-// ContentOf chooses the form of bytes.
+// ContentOf returns a Content that holds b in Text if it is valid UTF-8, and in Data otherwise.
 func ContentOf(b []byte) Content {
 	if utf8.Valid(b) {
 		text := string(b)
@@ -108,7 +110,7 @@ type NewMessage struct {
 	Content
 }
 
-// PublishRequest publishes or prepares messages, all or none.
+// PublishRequest publishes or prepares a batch of messages atomically.
 type PublishRequest struct {
 	Topic    string             `json:"topic" maxBytes:"128" doc:"Name of the topic."`
 	Messages []NewMessage       `json:"messages" maxCount:"1000" doc:"Messages to publish, from 1 to 1,000."`
@@ -117,7 +119,7 @@ type PublishRequest struct {
 	At       time.Time          `json:"at,omitzero" doc:"Deliver the messages at this time."`
 }
 
-// Published is the answer.
+// Published is the response to a [PublishRequest] or [FinishRequest].
 type Published struct {
 	IDs        []string `json:"ids" doc:"ID of each message. A duplicate has the ID of the original."`
 	Unrouted   uint64   `json:"unrouted,omitempty" doc:"Number of messages that were not routed to any queue."`
@@ -128,27 +130,28 @@ type Published struct {
 	DuplicatesAt []int `json:"duplicates_at,omitempty" doc:"Zero-based indexes of the duplicates."`
 }
 
-// Part gives the answer for count messages from the place first on, as if they had come alone.
+// Part returns the response for the count messages that start at index first, as if they had been
+// published in a request of their own.
 func (p *Published) Part(first, count int) Published {
 	end := first + count
-	within := func(places []int) (own []int) {
-		for _, place := range places {
-			if place >= first && place < end {
-				own = append(own, place-first)
+	rebase := func(indexes []int) (rebased []int) {
+		for _, index := range indexes {
+			if index >= first && index < end {
+				rebased = append(rebased, index-first)
 			}
 		}
-		return own
+		return rebased
 	}
 
-	part := Published{Revision: p.Revision, UnroutedAt: within(p.UnroutedAt), DuplicatesAt: within(p.DuplicatesAt)}
+	part := Published{Revision: p.Revision, UnroutedAt: rebase(p.UnroutedAt), DuplicatesAt: rebase(p.DuplicatesAt)}
 	part.Unrouted, part.Duplicates = uint64(len(part.UnroutedAt)), len(part.DuplicatesAt)
-	if end <= len(p.IDs) { // messages that are not stored have none
+	if end <= len(p.IDs) { // messages that are not stored have no IDs
 		part.IDs = p.IDs[first:end:end]
 	}
 	return part
 }
 
-// TakeRequest takes messages.
+// TakeRequest receives messages from a queue.
 type TakeRequest struct {
 	Queue   string             `json:"queue" maxBytes:"128" doc:"Name of the queue."`
 	Group   string             `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
@@ -158,16 +161,16 @@ type TakeRequest struct {
 	Member  string             `json:"member,omitempty" maxBytes:"1024" doc:"Name of the consumer, shown with its unacknowledged messages."`
 }
 
-// Waits is how long the request may take for that reason alone.
+// Waits returns how long the request may block for messages. Request deadlines must allow for this time.
 func (r *TakeRequest) Waits() time.Duration { return time.Duration(r.Wait) }
 
-// Taken is the answer.
+// Taken is a batch of received messages, returned for a [TakeRequest] or [SubscribeRequest].
 type Taken struct {
 	Messages []Message `json:"messages" doc:"Messages in delivery order. Empty if none arrived in time."`
 	Paused   bool      `json:"paused,omitempty" doc:"Whether the consumer group is paused."`
 }
 
-// Message is a message that somebody took or looks at.
+// Message is a message as it is delivered to a consumer or shown in a list.
 type Message struct {
 	ID        string             `json:"id" doc:"ID of the message, the same in all consumer groups."`
 	Receipt   string             `json:"receipt,omitempty" doc:"Receipt for this delivery, used to ack, retry, extend, reject or release the message."`
@@ -191,7 +194,7 @@ type Message struct {
 	Content
 }
 
-// Holder is who has a message.
+// Holder describes the consumer that has received a message and not yet acknowledged it.
 type Holder struct {
 	Member  string             `json:"member,omitempty" doc:"Name of the consumer."`
 	Since   time.Time          `json:"since" doc:"Time at which the consumer received the message."`
@@ -199,20 +202,20 @@ type Holder struct {
 	Resting bool               `json:"resting,omitempty" doc:"Whether the consumer requested a retry. The message is redelivered when the remaining time has passed."`
 }
 
-// Death is the end of a message that could not be delivered.
+// Death records why and when a message became a dead letter.
 type Death struct {
 	Reason string    `json:"reason" doc:"Reason why the message became a dead letter, as free text."`
 	Time   time.Time `json:"time" doc:"Time at which the message became a dead letter."`
 }
 
-// Attempt is a delivery that came to nothing.
+// Attempt is a failed delivery of a message.
 type Attempt struct {
 	Time   time.Time `json:"time" doc:"Time of the delivery."`
 	Member string    `json:"member,omitempty" doc:"Consumer that received the message."`
 	Reason string    `json:"reason,omitempty" doc:"Reason why the delivery failed, as free text."`
 }
 
-// The actions on receipts.
+// Values of SettleRequest.Action. [Settle] describes their effects.
 const (
 	Ack     = "ack"
 	Retry   = "retry"
@@ -222,7 +225,7 @@ const (
 	Return  = "return"
 )
 
-// SettleRequest says what became of messages.
+// SettleRequest acknowledges, retries or otherwise acts on received messages, which it identifies by their receipts.
 type SettleRequest struct {
 	Queue    string             `json:"queue" maxBytes:"128" doc:"Queue from which the messages were received."`
 	Action   string             `json:"action" enum:"ack,retry,return,extend,reject,release" doc:"Action to apply: ack, retry, return, extend, reject or release."`
@@ -231,18 +234,18 @@ type SettleRequest struct {
 	Reason   string             `json:"reason,omitempty" maxBytes:"256" doc:"Reason to record in the message's delivery history."`
 }
 
-// Settled is the answer.
+// Settled is the response to a [SettleRequest].
 type Settled struct {
 	Refused []Refused `json:"refused,omitempty" doc:"Receipts that were rejected."`
 }
 
-// Refused is a receipt that did not count.
+// Refused is a receipt that was rejected because it is no longer valid.
 type Refused struct {
 	Receipt string `json:"receipt" doc:"The rejected receipt."`
 	Code    string `json:"code" doc:"Error code: stale_token if the message was redelivered to another consumer, or not_found if it was already acknowledged, expired or purged."`
 }
 
-// PeekRequest looks at messages.
+// PeekRequest lists the messages of a consumer group without consuming them.
 type PeekRequest struct {
 	operation.Page
 	Queue string `json:"queue" maxBytes:"128" doc:"Name of the queue."`
@@ -252,24 +255,24 @@ type PeekRequest struct {
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
-// MessageList is one page.
+// MessageList is a page of messages.
 type MessageList struct {
 	Messages []Message `json:"messages" doc:"Matching messages."`
 	operation.Next
 }
 
-// PurgeRequest deletes messages.
+// PurgeRequest deletes the messages of a consumer group, except unacknowledged ones.
 type PurgeRequest struct {
 	Queue string `json:"queue" maxBytes:"128" doc:"Name of the queue."`
 	Group string `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
 }
 
-// Moved tells how many messages were deleted, cancelled or put back.
+// Moved reports how many messages were deleted, cancelled or requeued.
 type Moved struct {
 	Messages uint64 `json:"messages" doc:"Number of messages affected."`
 }
 
-// SeekRequest moves a group.
+// SeekRequest rewinds or advances a consumer group within the retained messages of a topic.
 type SeekRequest struct {
 	Queue string    `json:"queue" maxBytes:"128" doc:"Name of the queue."`
 	Group string    `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
@@ -287,7 +290,7 @@ type DeadRequest struct {
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
-// RedriveRequest delivers dead letters again.
+// RedriveRequest redelivers dead letters.
 type RedriveRequest struct {
 	Queue   string      `json:"queue" maxBytes:"128" doc:"Name of the queue."`
 	Group   string      `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
@@ -316,14 +319,14 @@ type CancelRequest struct {
 	ID    string `json:"id" maxBytes:"64" doc:"ID of the delayed message."`
 }
 
-// FinishRequest commits or rolls back.
+// FinishRequest commits or rolls back prepared messages.
 type FinishRequest struct {
 	Topic   string   `json:"topic" maxBytes:"128" doc:"Name of the topic."`
 	Outcome string   `json:"outcome" enum:"commit,rollback" doc:"Outcome of the prepared messages: commit or rollback."`
 	IDs     []string `json:"ids" maxCount:"1000" maxBytes:"64" doc:"IDs of the prepared messages."`
 }
 
-// PreparedRequest lists prepared messages.
+// PreparedRequest lists or watches prepared messages, which consumers cannot see until they are committed.
 type PreparedRequest struct {
 	Topic     string `json:"topic" maxBytes:"128" doc:"Name of the topic."`
 	Producer  string `json:"producer,omitempty" maxBytes:"1024" doc:"Filter by producer group."`
@@ -331,7 +334,7 @@ type PreparedRequest struct {
 	PageToken string `json:"page_token,omitempty" maxBytes:"128" doc:"The next_page_token of the previous page. A page has at most 1,000 messages or 4 MiB."`
 }
 
-// SubscribeRequest takes messages as they come.
+// SubscribeRequest opens a stream that delivers the messages of a queue as they arrive.
 type SubscribeRequest struct {
 	Queue    string             `json:"queue" maxBytes:"128" doc:"Name of the queue."`
 	Group    string             `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`

@@ -7,7 +7,7 @@ import (
 	"nekoq/services/operation"
 )
 
-// GetNATS tells of a node's NATS door.
+// GetNATS returns the status of a node's NATS listener.
 var GetNATS = operation.Call[NATSRequest, NATS]{
 	Name: "mq.nats_get", Method: 0x0530, Route: "GET " + route + "/nats", Summary: "Get the status and connections of the NATS listener",
 	Needs: func(*NATSRequest) []auth.Demand {
@@ -15,10 +15,10 @@ var GetNATS = operation.Call[NATSRequest, NATS]{
 	},
 }
 
-// NATSRequest asks a node for its NATS door.
+// NATSRequest names the node whose NATS listener to inspect.
 type NATSRequest struct{ operation.OnNode }
 
-// NATS is the state of a node's NATS door.
+// NATS is the status of a node's NATS listener.
 type NATS struct {
 	Node        string           `json:"node" doc:"ID of the node."`
 	Serving     bool             `json:"serving" doc:"Whether the listener accepts connections. A starting node first waits for the NATS listeners of the other nodes."`
@@ -28,7 +28,7 @@ type NATS struct {
 	Connections []NATSConnection `json:"connections" doc:"Client connections. At most 1,000 are listed."`
 }
 
-// NATSConnection is a client of the NATS door.
+// NATSConnection is a client connection to the NATS listener.
 type NATSConnection struct {
 	ID            uint64    `json:"id" doc:"ID of the connection on its node."`
 	Kind          string    `json:"kind" doc:"Protocol: nats, mqtt or websocket."`

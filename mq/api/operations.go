@@ -14,7 +14,7 @@ var (
 		Text: "Creating a topic again with the same definition is idempotent; a different definition returns already_exists. Pass if_revision to update the topic.",
 		Needs: func(r *SetTopicRequest) []auth.Demand {
 			needs := onTopic(auth.Admin, r.Topic)
-			if r.Alternate != "" { // what is published to the one may come to the other
+			if r.Alternate != "" { // unrouted messages are published to the alternate topic
 				needs = append(needs, onTopic(auth.Write, r.Alternate)...)
 			}
 			return needs
@@ -33,16 +33,16 @@ var (
 	DeleteTopic = operation.Call[DeleteTopicRequest, Deleted]{
 		Name: "mq.topic_delete", Method: 0x0503, Effect: operation.Write, Route: "DELETE " + route + "/topics/{topic}", Summary: "Delete a topic",
 		Text:  "Also deletes the topic's bindings and the messages retained for replay. Messages that are already in queues remain there.",
-		Needs: func(r *DeleteTopicRequest) []auth.Demand { return toRemove(onTopic, r.Topic) },
+		Needs: func(r *DeleteTopicRequest) []auth.Demand { return adminAndDelete(onTopic, r.Topic) },
 	}
 	SetQueue = operation.Call[SetQueueRequest, Queue]{
 		Name: "mq.queue_set", Method: 0x0504, Effect: operation.Write, Status: 201, Route: "PUT " + route + "/queues/{queue}", Summary: "Create or update a queue",
 		Text: "Creating a queue again with the same definition is idempotent; a different definition returns already_exists. Pass if_revision to update the queue.",
 		Needs: func(r *SetQueueRequest) []auth.Demand {
-			changes := r.IfRevision != nil && *r.IfRevision != 0
+			isUpdate := r.IfRevision != nil && *r.IfRevision != 0
 			limitsDead := r.DeadMaxMessages != 0 || r.DeadMaxBytes != 0 || r.DeadRetention > 0
-			if changes && (limitsDead || r.TTL != 0 || r.WhenFull == "drop_oldest" || r.DeadLetters == "drop") { // these delete stored messages
-				return toRemove(onQueue, r.Queue)
+			if isUpdate && (limitsDead || r.TTL != 0 || r.WhenFull == "drop_oldest" || r.DeadLetters == "drop") { // these settings can delete stored messages
+				return adminAndDelete(onQueue, r.Queue)
 			}
 			return onQueue(auth.Admin, r.Queue)
 		},
@@ -55,12 +55,12 @@ var (
 		Name: "mq.queue_list", Method: 0x0506, Route: "GET " + route + "/queues", Summary: "List queues",
 		Text: "Includes each consumer group's counts of ready, unacknowledged and delayed messages and dead letters.", Partial: true,
 		Needs: func(r *ListQueuesRequest) []auth.Demand {
-			return []auth.Demand{{Action: auth.Read, Resource: queue("").StartingWith(r.Prefix)}}
+			return []auth.Demand{{Action: auth.Read, Resource: queueResource("").StartingWith(r.Prefix)}}
 		},
 	}
 	DeleteQueue = operation.Call[DeleteQueueRequest, Deleted]{
 		Name: "mq.queue_delete", Method: 0x0507, Effect: operation.Write, Route: "DELETE " + route + "/queues/{queue}", Summary: "Delete a queue",
-		Text: "Also deletes the queue's bindings, consumer groups and messages.", Needs: func(r *DeleteQueueRequest) []auth.Demand { return toRemove(onQueue, r.Queue) },
+		Text: "Also deletes the queue's bindings, consumer groups and messages.", Needs: func(r *DeleteQueueRequest) []auth.Demand { return adminAndDelete(onQueue, r.Queue) },
 	}
 	SetGroup = operation.Call[SetGroupRequest, Group]{
 		Name: "mq.group_set", Method: 0x0508, Effect: operation.Write, Status: 201, Route: "PUT " + route + "/queues/{queue}/groups/{group}",
@@ -71,17 +71,17 @@ var (
 	}
 	DeleteGroup = operation.Call[DeleteGroupRequest, Deleted]{
 		Name: "mq.group_delete", Method: 0x0509, Effect: operation.Write, Route: "DELETE " + route + "/queues/{queue}/groups/{group}", Summary: "Delete a consumer group",
-		Text: "Also deletes the group's messages.", Needs: func(r *DeleteGroupRequest) []auth.Demand { return toRemove(onQueue, r.Queue) },
+		Text: "Also deletes the group's messages.", Needs: func(r *DeleteGroupRequest) []auth.Demand { return adminAndDelete(onQueue, r.Queue) },
 	}
 	Bind = operation.Call[Binding, Binding]{
 		Name: "mq.bind", Method: 0x050a, Effect: operation.Write, Status: 201, Route: "POST " + route + "/bindings", Summary: "Bind a queue to a topic",
 		Text: "The queue receives the messages whose routing key matches the pattern: dot-separated words, where * matches one word and a final > matches one or more. An empty pattern matches every message. " +
 			"A queue receives one copy even if several bindings match. Bindings are evaluated at publish time.",
-		Needs: func(r *Binding) []auth.Demand { return onBoth(r) },
+		Needs: func(r *Binding) []auth.Demand { return onBinding(r) },
 	}
 	Unbind = operation.Call[UnbindRequest, Deleted]{
 		Name: "mq.unbind", Method: 0x050b, Effect: operation.Write, Route: "DELETE " + route + "/bindings", Summary: "Delete a binding",
-		Text: "Messages that are already in the queue remain there.", Needs: func(r *UnbindRequest) []auth.Demand { return onBoth(&r.Binding) },
+		Text: "Messages that are already in the queue remain there.", Needs: func(r *UnbindRequest) []auth.Demand { return onBinding(&r.Binding) },
 	}
 	ListBindings = operation.Call[ListBindingsRequest, BindingList]{
 		Name: "mq.binding_list", Method: 0x050c, Route: "GET " + route + "/bindings", Summary: "List bindings", Partial: true,
@@ -106,7 +106,7 @@ var (
 		Name: "mq.take", Method: 0x0511, Effect: operation.Repeat, Route: "POST " + route + "/queues/{queue}/take", Summary: "Receive messages",
 		Text: "Waits up to wait for the first message. Acknowledge each message by its receipt within ack_wait, or it is redelivered.",
 		Needs: func(r *TakeRequest) []auth.Demand {
-			return []auth.Demand{{Action: auth.Read, Resource: queue(r.Queue)}, {Action: auth.Write, Resource: queue(r.Queue)}}
+			return []auth.Demand{{Action: auth.Read, Resource: queueResource(r.Queue)}, {Action: auth.Write, Resource: queueResource(r.Queue)}}
 		},
 	}
 	Next = operation.Call[TakeRequest, Taken]{
@@ -133,7 +133,7 @@ var (
 	Seek = operation.Call[SeekRequest, Moved]{
 		Name: "mq.seek", Method: 0x0515, Long: true, Effect: operation.Repeat, Route: "POST " + route + "/queues/{queue}/seek", Summary: "Rewind or advance a consumer group",
 		Text:  "Drops the topic's messages before the position, and redelivers the retained messages from it onwards. The topic must retain messages for replay.",
-		Needs: func(r *SeekRequest) []auth.Demand { return toRemove(onQueue, r.Queue) },
+		Needs: func(r *SeekRequest) []auth.Demand { return adminAndDelete(onQueue, r.Queue) },
 	}
 	ListDead = operation.Call[DeadRequest, MessageList]{
 		Name: "mq.dead_list", Method: 0x0516, Route: "GET " + route + "/queues/{queue}/dead", Summary: "List or search dead letters",
@@ -176,27 +176,32 @@ var (
 		Name: "mq.subscribe", Method: 0x0520, Route: "GET " + route + "/queues/{queue}/subscription", Summary: "Subscribe to a queue",
 		Text: "Streams messages as they arrive. At most prefetch messages are unacknowledged at a time.",
 		Needs: func(r *SubscribeRequest) []auth.Demand {
-			return []auth.Demand{{Action: auth.Read, Resource: queue(r.Queue)}, {Action: auth.Write, Resource: queue(r.Queue)}}
+			return []auth.Demand{{Action: auth.Read, Resource: queueResource(r.Queue)}, {Action: auth.Write, Resource: queueResource(r.Queue)}}
 		},
 	}
 )
 
-func queue(name string) auth.Resource { return auth.Resource{Service: "mq", Kind: "queue", Name: name} }
+func queueResource(name string) auth.Resource {
+	return auth.Resource{Service: "mq", Kind: "queue", Name: name}
+}
 
+// onTopic returns the permission required for an action on a topic.
 func onTopic(a auth.Action, name string) []auth.Demand {
 	return []auth.Demand{{Action: a, Resource: auth.Resource{Service: "mq", Kind: "topic", Name: name}}}
 }
 
+// onQueue returns the permission required for an action on a queue.
 func onQueue(a auth.Action, name string) []auth.Demand {
-	return []auth.Demand{{Action: a, Resource: queue(name)}}
+	return []auth.Demand{{Action: a, Resource: queueResource(name)}}
 }
 
-// toRemove is for administration that deletes messages. The write permission includes delete, and
-// every producer and consumer has it, so this needs admin too.
-func toRemove(on func(auth.Action, string) []auth.Demand, name string) []auth.Demand {
+// adminAndDelete returns the permissions required by an administrative operation that deletes messages.
+// Delete alone is not enough: the write permission includes it, and every producer and consumer has that.
+func adminAndDelete(on func(auth.Action, string) []auth.Demand, name string) []auth.Demand {
 	return append(on(auth.Admin, name), on(auth.Delete, name)...)
 }
 
-func onBoth(b *Binding) []auth.Demand {
+// onBinding returns the permissions required to create or delete a binding.
+func onBinding(b *Binding) []auth.Demand {
 	return append(onTopic(auth.Read, b.Topic), onQueue(auth.Admin, b.Queue)...)
 }

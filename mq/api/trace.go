@@ -8,14 +8,14 @@ import (
 	"nekoq/services/tracecontext"
 )
 
-// WithTrace returns the headers with those of W3C Trace Context. It returns h itself if traceparent
-// is empty, or if h has one as a header or as an attribute of a CloudEvent.
+// WithTrace returns a copy of h with the W3C Trace Context headers added. It returns h itself if
+// traceparent is empty, or if h already has a traceparent header or CloudEvent attribute.
 func (h Headers) WithTrace(traceparent, tracestate string) Headers {
 	if traceparent == "" || slices.ContainsFunc(h, isTraceparent) {
 		return h
 	}
 
-	h = slices.DeleteFunc(slices.Clone(h), func(line Header) bool { return strings.EqualFold(line.Name, tracecontext.StateHeader) })
+	h = slices.DeleteFunc(slices.Clone(h), func(header Header) bool { return strings.EqualFold(header.Name, tracecontext.StateHeader) })
 	for name, value := range (tracecontext.Trace{Parent: traceparent, State: tracestate}).All() {
 		h = append(h, Header{name, value})
 	}
@@ -51,10 +51,11 @@ func (h Headers) Trace() (traceparent, tracestate string) {
 	return t.Parent, t.State
 }
 
+// getFold is a case-insensitive Get.
 func (h Headers) getFold(name string) string {
-	for _, line := range h {
-		if len(line.Name) == len(name) && strings.EqualFold(line.Name, name) {
-			return line.Value
+	for _, header := range h {
+		if len(header.Name) == len(name) && strings.EqualFold(header.Name, name) {
+			return header.Value
 		}
 	}
 	return ""

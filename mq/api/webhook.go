@@ -7,7 +7,7 @@ import (
 	"nekoq/services/operation"
 )
 
-// Webhook is where the messages of a group are sent.
+// Webhook delivers the messages of a consumer group to an HTTP endpoint.
 type Webhook struct {
 	Queue    string             `json:"queue" maxBytes:"128" doc:"Name of the queue."`
 	Group    string             `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
@@ -31,21 +31,21 @@ type Webhook struct {
 	Blocked string `json:"blocked,omitempty" maxBytes:"4096" doc:"In responses: why its messages wait, if its owner is gone or lacks a permission."`
 }
 
-// WebhookHeaders are values by name. Webhook points to them so that it remains comparable.
+// WebhookHeaders maps HTTP header names to values. [Webhook] holds it by pointer so that Webhook remains comparable.
 type WebhookHeaders map[string]string
 
-// DeleteWebhookRequest names a webhook.
+// DeleteWebhookRequest deletes the webhook of a consumer group.
 type DeleteWebhookRequest struct {
 	Queue string `json:"queue" maxBytes:"128" doc:"Name of the queue."`
 	Group string `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
 }
 
-// ListWebhooksRequest asks for webhooks.
+// ListWebhooksRequest lists webhooks, optionally of one queue.
 type ListWebhooksRequest struct {
 	Queue string `json:"queue,omitempty" maxBytes:"128" doc:"Filter by queue."`
 }
 
-// WebhookList is all of them.
+// WebhookList holds all matching webhooks. It is not paginated.
 type WebhookList struct {
 	Webhooks []Webhook `json:"webhooks" doc:"Webhooks, sorted by queue."`
 }
@@ -56,7 +56,7 @@ var (
 		Name: "mq.webhook_set", Method: 0x0523, Effect: operation.Write, Route: "PUT " + route + "/queues/{queue}/webhook", Summary: "Create or update a webhook",
 		Text: "The leader sends each message of the consumer group as a POST request, and a 2xx response acknowledges it. A failed message is retried after the queue's back_off or ack_wait, " +
 			"and becomes a dead letter after max_deliveries. Messages wait while the endpoint is unreachable, has sent Retry-After, or is gone (410).",
-		Needs: func(r *Webhook) []auth.Demand { // who chooses the address gets the messages
+		Needs: func(r *Webhook) []auth.Demand { // choosing the URL amounts to reading the messages
 			return append(onQueue(auth.Admin, r.Queue), onQueue(auth.Read, r.Queue)...)
 		},
 	}

@@ -1,7 +1,12 @@
-// Package api declares the operations of discovery and what travels with them. Server and Go
-// client share it.
+// Package api declares the operations of service discovery and their request and response types. The
+// server and the Go SDK share it.
 //
-// It owns the rules of names and holds no state. It imports only floors 0 to 2.
+// A process, called a client, announces its instances with [Register] and keeps them alive with
+// [Heartbeat]. Callers find instances with [Query] or [Watch]. Operators can override an instance's
+// registered values with an [Edit].
+//
+// Package client has methods for the common operations, and client.Call invokes any unary operation. The
+// doc tag of a field describes it.
 package api
 
 import (
@@ -12,23 +17,23 @@ import (
 	"nekoq/services/operation"
 )
 
-// Limits that hold on every node, whatever its settings say.
+// Fixed limits, which no setting changes.
 const (
-	MaxName      = 255      // bytes of the name of a service, an instance, a client or a port
-	MaxAddresses = 8        // of one instance
-	MaxPorts     = 64       // named ports of one instance
-	MaxTags      = 64       // tags that every version accepts; see MaxTagCount
-	MaxTag       = 255      // bytes of a version or a zone
-	MaxTagCount  = 1024     // tags of one instance
-	MaxTagBytes  = 16 << 10 // bytes of a tag
-	MaxData      = 64 << 10 // bytes of service data
-	MaxWeight    = 10_000   // a weight of 1 is the ordinary one
+	MaxName      = 255      // bytes in a service, instance, client or port name
+	MaxAddresses = 8        // addresses per instance
+	MaxPorts     = 64       // named ports per instance
+	MaxTags      = 64       // tags per instance that every release accepts; see MaxTagCount
+	MaxTag       = 255      // bytes in a version or zone
+	MaxTagCount  = 1024     // tags per instance
+	MaxTagBytes  = 16 << 10 // bytes in a tag
+	MaxData      = 64 << 10 // bytes in InstanceSpec.Data
+	MaxWeight    = 10_000   // weight of an instance; the default is 1
 )
 
 const serviceRule = "1 to 255 letters, digits, . _ - : or $, starting with a letter, a digit or _"
 
-// CheckService refuses what is not the name of a service. Names take what Dubbo and Spring use, and
-// are compared without case.
+// CheckService validates a service name. Names may contain the characters that Dubbo and Spring use, and
+// are case-insensitive. field names the request field in the error.
 func CheckService(field, name string) error {
 	if name == "" || len(name) > MaxName || strings.IndexByte(".-:$", name[0]) >= 0 {
 		return errs.Invalid(field, name, serviceRule)
@@ -42,20 +47,20 @@ func CheckService(field, name string) error {
 	return nil
 }
 
-// Status of an instance, from the best to the worst.
+// Health statuses of an instance, from best to worst.
 const (
-	Passing  = "passing"  // it may get requests
-	Warning  = "warning"  // a check warns; it still gets requests
-	Critical = "critical" // its client is silent or a check fails
+	Passing  = "passing"  // healthy
+	Warning  = "warning"  // a check warns, but the instance still gets requests
+	Critical = "critical" // heartbeats have stopped or a check fails
 )
 
-// Port is one port of an instance with its name, such as grpc.
+// Port is a named port of an instance, such as grpc.
 type Port struct {
 	Name string `json:"name" maxBytes:"63" doc:"Port name, such as grpc: 1 to 63 letters, digits and -."`
 	Port int    `json:"port" minimum:"1" maximum:"65535" doc:"Port number."`
 }
 
-// InstanceSpec is what one says of an instance.
+// InstanceSpec holds the attributes that an instance is registered with.
 type InstanceSpec struct {
 	ID        string            `json:"id,omitempty" maxBytes:"255" doc:"Instance ID, unique within the service and area. Default: the first address and the port."`
 	Addresses []string          `json:"addresses,omitempty" maxCount:"8" maxBytes:"255" doc:"IPv4 or IPv6 addresses or host names, the preferred one first. An empty list, 0.0.0.0, :: and * mean the caller's address."`
@@ -68,12 +73,13 @@ type InstanceSpec struct {
 	Metadata  map[string]string `json:"metadata,omitempty" maxCount:"16384" maxKeyBytes:"1048576" maxBytes:"1048576" maxTotalBytes:"1048576" setting:"naming.max_metadata_bytes" doc:"Key-value metadata, up to 16 KiB in total (naming.max_metadata_bytes)."`
 	Data      string            `json:"data,omitempty" maxBytes:"65536" doc:"Opaque application data, up to 64 KiB."`
 	Disabled  bool              `json:"disabled,omitempty" doc:"Keep the instance registered but send it no requests."`
-	// Persistent instances are replicated through the log and stay until they are deregistered.
+	// Persistent instances are replicated through the Raft log. All other instances are called ephemeral.
 	Persistent bool    `json:"persistent,omitempty" doc:"Keep the instance until it is deregistered, regardless of its client. Changing it requires a leader, and health checks determine its status."`
 	Checks     []Check `json:"checks,omitempty" maxCount:"64" doc:"Health checks, up to 64. The worst result determines the instance's status."`
 }
 
-// Check says how the health of an instance is asked. Servers run all types but ttl.
+// Check defines a health check of an instance. The servers run all types of check except ttl, whose
+// results the instance reports itself.
 type Check struct {
 	Name      string              `json:"name,omitempty" maxBytes:"255" doc:"Check name, unique within the instance. Default: the check type."`
 	Type      string              `json:"type" enum:"http,tcp,grpc,ttl" doc:"Check type. http: a 2xx status passes and 429 warns. tcp: a connection succeeds. grpc: the gRPC health service. ttl: the instance reports its own status."`
@@ -86,7 +92,7 @@ type Check struct {
 	Timeout   operation.Duration  `json:"timeout,omitempty" doc:"Timeout of one check. Default: 5s, or the interval if that is shorter."`
 	Passes    int                 `json:"passes,omitempty" doc:"Consecutive successes after which the check is passing. Default: 1."`
 	Failures  int                 `json:"failures,omitempty" doc:"Consecutive failures after which the check is critical. Default: 3."`
-	// RemoveAfter ends an ephemeral instance whose check is critical for so long.
+	// RemoveAfter removes an ephemeral instance once this check has been critical for this long.
 	RemoveAfter operation.Duration `json:"remove_after,omitempty" doc:"How long the check may be critical before the instance is removed. Default: never removed."`
 	Initial     string             `json:"initial,omitempty" enum:"passing,warning,critical" doc:"Status before the first result. Default: passing for ttl checks and persistent instances, otherwise critical."`
 	CheckOptions
@@ -102,7 +108,7 @@ type CheckOptions struct {
 	Undamped        bool   `json:"undamped,omitempty" doc:"Disable flap damping, so that a flapping check needs no extra successes to pass. Ephemeral instances only."`
 }
 
-// CheckResult is a check with what it last said.
+// CheckResult is a health check with its latest result.
 type CheckResult struct {
 	Check
 	Status string    `json:"status" enum:"passing,warning,critical" doc:"Status of the check."`
@@ -111,7 +117,7 @@ type CheckResult struct {
 	Node   string    `json:"node,omitempty" doc:"Node that runs the check."`
 }
 
-// Instance is what discovery knows of an instance.
+// Instance is a registered instance with its health and any operator override.
 type Instance struct {
 	Service string `json:"service" doc:"Service name, spelled as it was first registered."`
 	Area    string `json:"area" doc:"Area in which the instance is registered."`
@@ -124,7 +130,7 @@ type Instance struct {
 	Registered time.Time     `json:"registered,omitzero" doc:"When the instance was registered."`
 	Draining   bool          `json:"draining,omitempty" doc:"Whether an operator is draining the instance, so that it gets no new requests."`
 	Edited     *Edit         `json:"edited,omitempty" doc:"Operator override, which takes precedence over the registered values."`
-	// Token names this registration. It changes with each registration that changes something.
+	// Token changes whenever the instance is registered again with different values.
 	Token string `json:"token,omitempty" doc:"Token that identifies this registration."`
 }
 
@@ -135,33 +141,31 @@ type Registration struct {
 	InstanceSpec
 }
 
-// Times say how long a client may be silent.
+// Times holds the heartbeat timeouts of a client.
 type Times struct {
 	UnhealthyAfter operation.Duration `json:"unhealthy_after,omitempty" doc:"Time without a heartbeat after which the client's instances become critical. Default: 15s."`
 	RemoveAfter    operation.Duration `json:"remove_after,omitempty" doc:"Time without a heartbeat after which the client's instances are removed. Default: 30s."`
-	// Forever is for instances that only end by deregistration or their checks.
-	Forever bool `json:"forever,omitempty" doc:"Require no heartbeats: the instances stay until they are deregistered or a health check removes them."`
+	Forever        bool               `json:"forever,omitempty" doc:"Require no heartbeats: the instances stay until they are deregistered or a health check removes them."`
 }
 
-// RegisterRequest registers the instances of one process. What it registered before stays.
+// RegisterRequest registers instances of one client process. The client's other instances remain registered.
 type RegisterRequest struct {
 	Client    string         `json:"client,omitempty" maxBytes:"255" doc:"Client ID of the process, whose heartbeats keep all its instances alive. Default: one client per instance, derived from its area, service and ID."`
 	Instances []Registration `json:"instances" maxCount:"1000" doc:"Instances to register, 1 to 1,000."`
 	Times
-	// Caller is the address of the caller, which replaces 0.0.0.0. Doors set it.
+	// Caller is the caller's address, which replaces wildcard addresses such as 0.0.0.0. Listeners set it.
 	Caller string `json:"-"`
 	// KeptChecks names ttl checks whose TTL this registration does not restart. Listeners set it.
 	KeptChecks []string `json:"-"`
 }
 
-// Registered is the answer.
+// Registered is the response to a [RegisterRequest].
 type Registered struct {
 	Instances []RegisteredInstance `json:"instances" doc:"Registered instances, in request order."`
-	// Interval is how often to send heartbeats.
-	Interval operation.Duration `json:"interval" doc:"Interval at which to send heartbeats."`
+	Interval  operation.Duration   `json:"interval" doc:"Interval at which to send heartbeats."`
 }
 
-// RegisteredInstance names an instance, with what its heartbeats carry.
+// RegisteredInstance identifies a registered instance, with the client ID and token to send in heartbeats.
 type RegisteredInstance struct {
 	Service string `json:"service" doc:"Service name."`
 	Area    string `json:"area" doc:"Area of the service."`
@@ -173,17 +177,17 @@ type RegisteredInstance struct {
 // HeartbeatRequest keeps all instances of a client alive.
 type HeartbeatRequest struct {
 	Client string `json:"client" maxBytes:"255" doc:"Client ID of the process."`
-	// Tokens of its registrations, if it has them: a node that knows other ones asks to register again.
+	// Tokens is optional. It lets a node detect that its registrations differ from the client's.
 	Tokens []string `json:"tokens,omitempty" maxCount:"100000" maxBytes:"256" doc:"Tokens of the client's registrations. If the node is missing one of them, it returns register_again."`
 }
 
-// HeartbeatAnswer says how long until the next one.
+// HeartbeatAnswer is the response to a [HeartbeatRequest].
 type HeartbeatAnswer struct {
 	Instances int                `json:"instances" doc:"Number of instances that the heartbeat keeps alive."`
 	Interval  operation.Duration `json:"interval" doc:"Time after which to send the next heartbeat."`
 }
 
-// ReportRequest gives the result of a ttl check, or of a check that ran elsewhere.
+// ReportRequest reports the result of a ttl check, or of a check that ran elsewhere.
 type ReportRequest struct {
 	Service string `json:"service" maxBytes:"255" doc:"Service name."`
 	Area    string `json:"area,omitempty" maxBytes:"128" doc:"Area of the service. Default: the area named default."`
@@ -193,19 +197,19 @@ type ReportRequest struct {
 	Output  string `json:"output,omitempty" maxBytes:"1048576" doc:"Output of the check. The first 8 KiB are kept."`
 }
 
-// DeregisterRequest ends a registration.
+// DeregisterRequest deregisters an instance.
 type DeregisterRequest struct {
 	Service string `json:"service" maxBytes:"255" doc:"Service name."`
 	Area    string `json:"area,omitempty" maxBytes:"128" doc:"Area of the service. Default: the area named default."`
 	ID      string `json:"id" maxBytes:"255" doc:"Instance ID."`
 }
 
-// DeregisterClientRequest ends all registrations of a process.
+// DeregisterClientRequest deregisters all instances of a client process.
 type DeregisterClientRequest struct {
 	Client string `json:"client" maxBytes:"255" doc:"Client ID of the process."`
 }
 
-// Deregistered tells how many instances are gone; those that were not there are not counted.
+// Deregistered reports how many instances were deregistered. Unknown instances are not counted.
 type Deregistered struct {
 	Instances int `json:"instances" doc:"Number of instances that were deregistered."`
 }

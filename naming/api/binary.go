@@ -8,13 +8,13 @@ import (
 	"nekoq/services/record"
 )
 
-// Registrations and lists come by the hundred thousand, so they have a binary form on the native door.
-// New members go to the end of Fields, under Codec.More.
+// A cluster may have hundreds of thousands of instances, so registrations and instance lists have a
+// binary encoding on the client port. Add new fields at the end of Fields, guarded by Codec.More.
 
-// usualBytes is enough for most instances.
-const usualBytes = 256
+// typicalInstanceBytes is used to preallocate buffers. Most encoded instances fit in it.
+const typicalInstanceBytes = 256
 
-// specLimits bound an InstanceSpec while it is decoded. Responses have the zero value: no limits.
+// specLimits limits the lists of an InstanceSpec during decoding. Responses use the zero value, which sets no limits.
 type specLimits struct {
 	addresses, ports, tags, metadata record.ListLimit
 	checks                           func(text []byte) error
@@ -29,17 +29,17 @@ var (
 	}
 )
 
-// Append is the form on the native door.
+// Append appends the binary encoding of r to b.
 func (r *RegisterRequest) Append(b []byte) []byte {
-	return record.Append(slices.Grow(b, usualBytes*len(r.Instances)), r)
+	return record.Append(slices.Grow(b, typicalInstanceBytes*len(r.Instances)), r)
 }
 
-// Decode reads what Append wrote.
+// Decode parses the encoding written by Append.
 func (r *RegisterRequest) Decode(b []byte) error {
 	return operation.DecodeFields(b, r)
 }
 
-// Fields are the members that travel.
+// Fields encodes or decodes the fields of r in wire order.
 func (r *RegisterRequest) Fields(c *record.Codec) {
 	c.String(&r.Client)
 	c.ShareStrings()
@@ -50,41 +50,42 @@ func (r *RegisterRequest) Fields(c *record.Codec) {
 	c.Bool(&r.Forever)
 }
 
-// Fields are the members that travel.
+// Fields encodes or decodes the fields of r in wire order.
 func (r *Registration) Fields(c *record.Codec) {
 	c.String(&r.Service)
 	c.String(&r.Area)
 	specFields(c, &r.InstanceSpec, &requestLimits)
 }
 
-func specFields(c *record.Codec, r *InstanceSpec, limits *specLimits) {
-	c.String(&r.ID)
+func specFields(c *record.Codec, spec *InstanceSpec, limits *specLimits) {
+	c.String(&spec.ID)
 	c.Within(limits.addresses)
-	record.List(c, &r.Addresses, (*record.Codec).String)
-	record.Int(c, &r.Port)
+	record.List(c, &spec.Addresses, (*record.Codec).String)
+	record.Int(c, &spec.Port)
 	c.Within(limits.ports)
-	record.List(c, &r.Ports, func(c *record.Codec, p *Port) {
+	record.List(c, &spec.Ports, func(c *record.Codec, p *Port) {
 		c.String(&p.Name)
 		record.Int(c, &p.Port)
 	})
-	record.Optional(c, &r.Weight, (*record.Codec).Float)
+	record.Optional(c, &spec.Weight, (*record.Codec).Float)
 	c.Within(limits.tags)
-	record.List(c, &r.Tags, (*record.Codec).String)
-	c.String(&r.Version)
-	c.String(&r.Zone)
+	record.List(c, &spec.Tags, (*record.Codec).String)
+	c.String(&spec.Version)
+	c.String(&spec.Zone)
 	c.Within(limits.metadata)
-	c.StringMap(&r.Metadata)
-	c.String(&r.Data)
-	c.Bool(&r.Disabled)
-	c.Bool(&r.Persistent)
-	asJSON(c, &r.Checks, len(r.Checks) > 0, limits.checks)
+	c.StringMap(&spec.Metadata)
+	c.String(&spec.Data)
+	c.Bool(&spec.Disabled)
+	c.Bool(&spec.Persistent)
+	jsonField(c, &spec.Checks, len(spec.Checks) > 0, limits.checks)
 }
 
-// asJSON is for what is rare and has many members.
-func asJSON(c *record.Codec, v any, isSet bool, limit func(text []byte) error) {
+// jsonField encodes or decodes v as embedded JSON, which suits rarely used values with many fields. It
+// writes an empty string unless isSet is true. limit, if not nil, checks the JSON before it is parsed.
+func jsonField(c *record.Codec, v any, isSet bool, limit func(text []byte) error) {
 	var text []byte
 	if c.Writing() && isSet {
-		text, _ = json.Marshal(v) // plain values
+		text, _ = json.Marshal(v) // plain data always marshals
 	}
 	c.Bytes(&text)
 	if c.Writing() || len(text) == 0 {
@@ -102,64 +103,64 @@ func asJSON(c *record.Codec, v any, isSet bool, limit func(text []byte) error) {
 	}
 }
 
-// Append is the form on the native door.
+// Append appends the binary encoding of r to b.
 func (r *Registered) Append(b []byte) []byte {
-	return record.Append(slices.Grow(b, usualBytes/2*len(r.Instances)), r)
+	return record.Append(slices.Grow(b, typicalInstanceBytes/2*len(r.Instances)), r)
 }
 
-// Decode reads what Append wrote.
+// Decode parses the encoding written by Append.
 func (r *Registered) Decode(b []byte) error { return operation.DecodeFields(b, r) }
 
-// Fields are the members that travel.
+// Fields encodes or decodes the fields of r in wire order.
 func (r *Registered) Fields(c *record.Codec) {
 	c.ShareStrings()
-	record.List(c, &r.Instances, func(c *record.Codec, x *RegisteredInstance) {
-		c.String(&x.Service)
-		c.String(&x.Area)
-		c.String(&x.ID)
-		c.String(&x.Client)
-		c.String(&x.Token)
+	record.List(c, &r.Instances, func(c *record.Codec, inst *RegisteredInstance) {
+		c.String(&inst.Service)
+		c.String(&inst.Area)
+		c.String(&inst.ID)
+		c.String(&inst.Client)
+		c.String(&inst.Token)
 	})
 	interval := int64(r.Interval)
 	c.Int(&interval)
 	r.Interval = operation.Duration(interval)
 }
 
-// Append is the form on the native door.
-func (a *Instances) Append(b []byte) []byte {
-	if a.keptBinary != nil {
-		return append(b, a.keptBinary...)
+// Append appends the binary encoding of r to b. It uses the encoding cached by Keep, if any.
+func (r *Instances) Append(b []byte) []byte {
+	if r.cachedBinary != nil {
+		return append(b, r.cachedBinary...)
 	}
-	return record.Append(b, a)
+	return record.Append(b, r)
 }
 
-// Decode reads what Append wrote.
-func (a *Instances) Decode(b []byte) error { return operation.DecodeFields(b, a) }
+// Decode parses the encoding written by Append.
+func (r *Instances) Decode(b []byte) error { return operation.DecodeFields(b, r) }
 
-// Fields are the members that travel.
-func (a *Instances) Fields(c *record.Codec) {
-	c.String(&a.Service)
-	c.String(&a.Area)
-	c.Uint(&a.Index)
-	c.Bool(&a.Protected)
-	record.List(c, &a.Instances, instanceFields)
-	if !c.Writing() && a.Instances == nil {
-		a.Instances = []Instance{} // as over HTTP
+// Fields encodes or decodes the fields of r in wire order.
+func (r *Instances) Fields(c *record.Codec) {
+	c.String(&r.Service)
+	c.String(&r.Area)
+	c.Uint(&r.Index)
+	c.Bool(&r.Protected)
+	record.List(c, &r.Instances, instanceFields)
+	if !c.Writing() && r.Instances == nil {
+		r.Instances = []Instance{} // empty rather than nil, as over HTTP
 	}
 }
 
-func instanceFields(c *record.Codec, x *Instance) {
-	for _, text := range [...]*string{&x.Service, &x.Area, &x.Status, &x.Reason, &x.Client, &x.Node, &x.Token} {
+func instanceFields(c *record.Codec, inst *Instance) {
+	for _, text := range [...]*string{&inst.Service, &inst.Area, &inst.Status, &inst.Reason, &inst.Client, &inst.Node, &inst.Token} {
 		c.String(text)
 	}
-	specFields(c, &x.InstanceSpec, &specLimits{})
-	c.Time(&x.Registered)
-	c.Bool(&x.Draining)
+	specFields(c, &inst.InstanceSpec, &specLimits{})
+	c.Time(&inst.Registered)
+	c.Bool(&inst.Draining)
 
-	// New members of an instance go here, where older clients pass over them.
+	// Add new Instance fields to this JSON object, where older clients ignore them.
 	rare := struct {
 		Results *[]CheckResult `json:"results"`
 		Edited  **Edit         `json:"edited"`
-	}{&x.Results, &x.Edited}
-	asJSON(c, &rare, len(x.Results) > 0 || x.Edited != nil, nil)
+	}{&inst.Results, &inst.Edited}
+	jsonField(c, &rare, len(inst.Results) > 0 || inst.Edited != nil, nil)
 }

@@ -11,8 +11,7 @@ import (
 	"nekoq/services/operation"
 )
 
-// What travels in a binary form comes out as it went in.
-func TestBinaryForms(t *testing.T) {
+func TestBinaryRoundTrip(t *testing.T) {
 	weight, no := 0.5, false
 	in := RegisterRequest{Client: "p", Times: Times{UnhealthyAfter: operation.Duration(time.Second), RemoveAfter: 2, Forever: true}, Instances: []Registration{{Service: "web"}, {
 		Service: "db", Area: "eu", InstanceSpec: InstanceSpec{

@@ -7,38 +7,38 @@ import (
 	"nekoq/services/record"
 )
 
-// Keep gives the answer its encoded forms: instances is its list as JSON. Whoever answers with it
-// copies the bytes.
-func (a *Instances) Keep(instances []byte) {
-	b := make([]byte, 0, len(instances)+len(a.Service)+len(a.Area)+96)
+// Keep caches the JSON and binary encodings of r, so that serving it again only copies bytes.
+// instancesJSON is the JSON encoding of r.Instances.
+func (r *Instances) Keep(instancesJSON []byte) {
+	b := make([]byte, 0, len(instancesJSON)+len(r.Service)+len(r.Area)+96)
 	b = append(b, `{"service":`...)
-	b = strconv.AppendQuote(b, a.Service) // names have nothing that JSON writes in another way
+	b = strconv.AppendQuote(b, r.Service) // Go and JSON quote valid names identically
 	b = append(b, `,"area":`...)
-	b = strconv.AppendQuote(b, a.Area)
+	b = strconv.AppendQuote(b, r.Area)
 	b = append(b, `,"index":"`...)
-	b = strconv.AppendUint(b, a.Index, 10)
+	b = strconv.AppendUint(b, r.Index, 10)
 	b = append(b, `","instances":`...)
-	b = append(b, instances...)
-	if a.Protected {
+	b = append(b, instancesJSON...)
+	if r.Protected {
 		b = append(b, `,"protected":true`...)
 	}
-	a.kept, a.keptBinary = append(b, '}'), record.Encode(a)
+	r.cachedJSON, r.cachedBinary = append(b, '}'), record.Encode(r)
 }
 
-// KeptJSON is the encoded form, nil where there is none.
-func (a *Instances) KeptJSON() []byte { return a.kept }
+// KeptJSON returns the JSON cached by Keep, or nil if there is none.
+func (r *Instances) KeptJSON() []byte { return r.cachedJSON }
 
-// JSON gives the answer as it is over HTTP. The bytes must not be changed.
-func (a *Instances) JSON() []byte {
-	if a.kept != nil {
-		return a.kept
+// JSON returns r encoded as in an HTTP response. The caller must not modify the result.
+func (r *Instances) JSON() []byte {
+	if r.cachedJSON != nil {
+		return r.cachedJSON
 	}
-	out, _ := json.Marshal(a) // of texts, numbers and times
+	out, _ := json.Marshal(r) // only strings, numbers and times
 	return out
 }
 
-// Event lets a browser that reconnects go on where it was.
-func (a *Instances) Event() (index uint64, kind string) { return a.Index, "" }
+// Event returns the ID and type of the server-sent event for r. A browser that reconnects resumes from the ID.
+func (r *Instances) Event() (index uint64, kind string) { return r.Index, "" }
 
-// Event lets a browser that reconnects go on where it was.
-func (a *ServiceList) Event() (index uint64, kind string) { return a.Index, "" }
+// Event returns the ID and type of the server-sent event for r. A browser that reconnects resumes from the ID.
+func (r *ServiceList) Event() (index uint64, kind string) { return r.Index, "" }

@@ -9,8 +9,8 @@ import (
 	"nekoq/services/operation"
 )
 
-// Filter chooses instances of a service. Its zero value is all that may get requests, with
-// those whose health is critical.
+// Filter selects instances of a service. The zero value selects all instances that are enabled for
+// requests, including those whose status is critical.
 type Filter struct {
 	Area     string   `json:"area,omitempty" maxBytes:"128" doc:"Area to search. If it has no instances, the nearest ancestor that has some is used. Default: the area named default."`
 	Exact    bool     `json:"exact,omitempty" doc:"Search only the given area, not its ancestors."`
@@ -22,55 +22,54 @@ type Filter struct {
 	Zone     string   `json:"zone,omitempty" maxBytes:"1024" doc:"Preferred zone, whose instances are listed first. See also zone_only."`
 	ZoneOnly bool     `json:"zone_only,omitempty" doc:"Omit other zones while the preferred zone has healthy instances."`
 	Where    string   `json:"where,omitempty" maxBytes:"4096" doc:"Filter expression over metadata and instance fields, such as: metadata.shard == \"7\" && weight > 0.5."`
-	// Disabled adds those that get no requests: disabled, drained, of weight 0.
+	// Disabled also includes instances with weight 0.
 	Disabled bool `json:"disabled,omitempty" doc:"Include disabled and draining instances, which get no requests."`
 }
 
-// IsZero tells whether it asks for the usual answer, which is kept encoded.
+// IsZero reports whether no field of f is set. The server caches the encoded response for this common case.
 func (f *Filter) IsZero() bool {
 	return f.Area == "" && !f.Exact && !f.Healthy && len(f.Tags)+len(f.AnyTags)+len(f.NoTags) == 0 &&
 		f.Versions == "" && f.Zone == "" && !f.ZoneOnly && f.Where == "" && !f.Disabled
 }
 
-// QueryRequest asks for the instances of a service.
+// QueryRequest looks up the instances of a service.
 type QueryRequest struct {
 	Service string `json:"service" maxBytes:"255" doc:"Service name."`
 	Filter
-	// Subscriber names who asks, for the list of subscribers.
 	Subscriber string `json:"subscriber,omitempty" maxBytes:"1024" doc:"Name of the calling application, shown in the service's list of subscribers."`
 }
 
-// Instances is the answer: what is registered, as this node knows it.
+// Instances lists the instances of a service, as known to the responding node.
 type Instances struct {
 	Service string `json:"service" doc:"Service name."`
 	Area    string `json:"area" doc:"Area that the instances come from: the requested area or an ancestor."`
-	// Index never goes back on a node, and equal indexes of two nodes mean equal contents.
+	// Index never decreases on a node. If two nodes return the same index, they return the same contents.
 	Index     uint64     `json:"index,string" doc:"Changes whenever the result changes. Pass it as index with wait to block until the next change."`
 	Instances []Instance `json:"instances" doc:"Instances, sorted by ID; those in the preferred zone come first."`
 	Protected bool       `json:"protected,omitempty" doc:"Whether the service is below its protection threshold, so that this is the last good list, served for at most 5 minutes."`
 
-	kept, keptBinary []byte // see Keep
+	cachedJSON, cachedBinary []byte // set by Keep
 }
 
-// WatchRequest follows the instances of a service.
+// WatchRequest watches the instances of a service.
 type WatchRequest struct {
 	QueryRequest
-	// Index is what the caller has: the first answer comes when it differs, at once if it is 0.
+	// The first response is sent as soon as the current index differs from Index.
 	Index uint64 `json:"index,omitempty" in:"query" resume:"true" doc:"Index of the result that the caller already has. 0 returns immediately."`
 }
 
-// ManyRequest asks for several services at once.
+// ManyRequest looks up the instances of several services.
 type ManyRequest struct {
 	Services []string `json:"services" maxCount:"1000" maxBytes:"255" doc:"Services to look up, 1 to 1,000."`
 	Filter
 }
 
-// Many is the answer, in the order of the request.
+// Many is the response to a [ManyRequest], with the services in request order.
 type Many struct {
 	Services []Instances `json:"services" doc:"The result for each service. An unknown service has no instances."`
 }
 
-// ListRequest asks for services in the order of their names.
+// ListRequest lists services, sorted by name.
 type ListRequest struct {
 	operation.Page
 	Area   string `json:"area,omitempty" maxBytes:"128" doc:"Return only services with instances in this area. Default: all areas."`
@@ -79,21 +78,21 @@ type ListRequest struct {
 	Tag    string `json:"tag,omitempty" maxBytes:"1024" doc:"Return only services that have instances with this tag."`
 }
 
-// ServiceList is one page.
+// ServiceList is a page of services.
 type ServiceList struct {
 	Services []Service `json:"services" doc:"Services, sorted by name and area."`
 	Index    uint64    `json:"index,string" doc:"Changes when a service is added or removed or its tags change. Pass it as index with wait to block until then."`
 	operation.Next
 }
 
-// WatchListRequest follows the list of all services.
+// WatchListRequest watches the list of services.
 type WatchListRequest struct {
 	Area string `json:"area,omitempty" maxBytes:"128" doc:"Return only services with instances in this area. Default: all areas."`
-	// Index is what the caller has: the first answer comes when it differs, at once if it is 0.
+	// The first response is sent as soon as the current index differs from Index.
 	Index uint64 `json:"index,omitempty" in:"query" resume:"true" doc:"Index of the list that the caller already has. 0 returns immediately."`
 }
 
-// Service is one service in one area.
+// Service summarizes a service in one area.
 type Service struct {
 	Name      string   `json:"name" doc:"Service name."`
 	Area      string   `json:"area" doc:"Area of the service."`
@@ -103,7 +102,8 @@ type Service struct {
 	ServiceSpec
 }
 
-// ServiceSpec is what people say of a service. It is replicated, and there without instances too.
+// ServiceSpec is the optional definition of a service. It is replicated, and exists even while the
+// service has no instances.
 type ServiceSpec struct {
 	Protect     float64 `json:"protect,omitempty" minimum:"0" maximum:"1" doc:"Protection threshold: while the fraction of healthy instances is below it, callers get the last good list, for at most 5 minutes. Default: 0, disabled."`
 	Balance     string  `json:"balance,omitempty" enum:"weighted,round_robin,least_busy,hash" doc:"Load-balancing hint for clients. Default: weighted."`
@@ -112,14 +112,14 @@ type ServiceSpec struct {
 	Description string  `json:"description,omitempty" maxBytes:"256" doc:"Description of the service, up to 256 bytes."`
 }
 
-// SetServiceRequest defines a service.
+// SetServiceRequest creates or updates the definition of a service.
 type SetServiceRequest struct {
 	Service string `json:"service" maxBytes:"255" doc:"Service name."`
 	Area    string `json:"area,omitempty" in:"query" maxBytes:"128" doc:"Area of the service. Default: the area named default."`
 	ServiceSpec
 }
 
-// Defined is a definition after a change.
+// Defined is the response to a [SetServiceRequest]: the stored definition.
 type Defined struct {
 	Name string `json:"name" doc:"Service name."`
 	Area string `json:"area" doc:"Area of the service."`
@@ -127,13 +127,13 @@ type Defined struct {
 	Revision uint64 `json:"revision" doc:"Store revision of the last change."`
 }
 
-// DeleteServiceRequest drops a definition.
+// DeleteServiceRequest deletes the definition of a service, but not its instances.
 type DeleteServiceRequest struct {
 	Service string `json:"service" maxBytes:"255" doc:"Service name."`
 	Area    string `json:"area,omitempty" maxBytes:"128" doc:"Area of the service. Default: the area named default."`
 }
 
-// EditSpec is what an operator decides. What is left out stays as the instance says it.
+// EditSpec holds the values of an operator override. Omitted fields keep their registered values.
 type EditSpec struct {
 	Weight   *float64          `json:"weight,omitempty" minimum:"0" maximum:"10000" doc:"Weight that replaces the registered weight."`
 	Offline  *bool             `json:"offline,omitempty" doc:"Take the instance offline, so that it gets no requests."`
@@ -142,7 +142,7 @@ type EditSpec struct {
 	Metadata map[string]string `json:"metadata,omitempty" maxCount:"16384" maxKeyBytes:"1048576" maxBytes:"1048576" maxTotalBytes:"1048576" setting:"naming.max_metadata_bytes" doc:"Metadata keys to set; an empty value removes the key."`
 }
 
-// Edit is an operator's decision about an instance, or about an address and port.
+// Edit is an operator override for an instance, which is identified by its ID or by its address and port.
 type Edit struct {
 	Service string `json:"service" doc:"Service name."`
 	Area    string `json:"area" doc:"Area of the service."`
@@ -154,7 +154,7 @@ type Edit struct {
 	Revision uint64    `json:"revision,omitempty" doc:"Store revision of the override."`
 }
 
-// EditRequest decides about an instance. Decisions that match nothing for 7 days go.
+// EditRequest sets an operator override. An override that matches no instance for 7 days is removed.
 type EditRequest struct {
 	Service string `json:"service" maxBytes:"255" doc:"Service name."`
 	Area    string `json:"area,omitempty" in:"query" maxBytes:"128" doc:"Area of the service. Default: the area named default."`
@@ -163,26 +163,27 @@ type EditRequest struct {
 	Reason string `json:"reason,omitempty" maxBytes:"256" doc:"Reason for the override, shown to other operators."`
 }
 
-// UneditRequest takes a decision back.
+// UneditRequest removes an operator override.
 type UneditRequest struct {
 	Service string `json:"service" maxBytes:"255" doc:"Service name."`
 	Area    string `json:"area,omitempty" maxBytes:"128" doc:"Area of the service. Default: the area named default."`
 	ID      string `json:"id" maxBytes:"512" doc:"Instance ID or address:port for which the override was set."`
 }
 
-// HistoryRequest asks for changes of status, the newest first.
+// HistoryRequest lists the status changes of a service's instances, newest first.
 type HistoryRequest struct {
 	Service string `json:"service" maxBytes:"255" doc:"Service name."`
 	Area    string `json:"area,omitempty" maxBytes:"128" doc:"Area of the service. Default: the area named default."`
 	ID      string `json:"id,omitempty" maxBytes:"255" doc:"Return only the changes of this instance."`
 }
 
-// History is what this node saw last: up to 100 changes of a service, of those that it keeps (naming.history).
+// History holds up to 100 recent status changes of a service, as observed by the responding node. The
+// setting naming.history limits how many changes a node retains.
 type History struct {
 	Changes []StatusChange `json:"changes" doc:"Status changes, newest first."`
 }
 
-// StatusChange is one change of an instance.
+// StatusChange is one change of an instance's status.
 type StatusChange struct {
 	ID     string    `json:"id" doc:"Instance ID."`
 	Time   time.Time `json:"time" doc:"When this node observed the change."`
@@ -190,20 +191,21 @@ type StatusChange struct {
 	Reason string    `json:"reason,omitempty" doc:"Reason for the change."`
 }
 
-// SubscribersRequest asks who uses a service, or what a program uses.
+// SubscribersRequest lists the subscribers of a service, or the services that a subscriber uses.
 type SubscribersRequest struct {
 	operation.Page
 	Service    string `json:"service,omitempty" maxBytes:"255" doc:"Return only subscribers of this service."`
 	Subscriber string `json:"subscriber,omitempty" maxBytes:"1024" doc:"Return only the subscriber with this name."`
 }
 
-// Subscribers is the answer: who has asked in the last 10 minutes or follows now, over all nodes.
+// Subscribers is a page of the subscribers, on all nodes, that are watching a service or have queried it
+// in the last 10 minutes.
 type Subscribers struct {
 	Subscribers []Subscriber `json:"subscribers" doc:"Subscribers, sorted by service and name."`
 	operation.Next
 }
 
-// Subscriber is a program that uses a service.
+// Subscriber is an application that queries or watches a service.
 type Subscriber struct {
 	Service string    `json:"service" doc:"Service that the subscriber queries."`
 	Name    string    `json:"name" doc:"Name of the subscriber, or its address if it gave none."`
@@ -214,22 +216,23 @@ type Subscriber struct {
 	Node    string    `json:"node" doc:"Node that the subscriber queries."`
 }
 
-// CheckVersions refuses what is no range of versions.
+// CheckVersions validates a version range. See [ParseVersions] for the syntax.
 func CheckVersions(field, text string) error {
 	_, err := ParseVersions(field, text)
 	return err
 }
 
-// Versions is a range: all of its bounds hold.
-type Versions []bound
+// Versions is a version range: a list of constraints that must all be met.
+type Versions []constraint
 
-type bound struct {
+type constraint struct {
 	op      string
 	version string
 }
 
-// ParseVersions reads a range such as ">=1.2,<2"; a version without a sign is that one and its
-// patches. "" is every version.
+// ParseVersions parses a range such as ">=1.2,<2". A version without an operator also matches as a
+// prefix, so "1.2" matches 1.2.3. The empty string matches every version. field names the request field
+// in the error.
 func ParseVersions(field, text string) (Versions, error) {
 	var out Versions
 	for part := range strings.SplitSeq(text, ",") {
@@ -250,13 +253,12 @@ func ParseVersions(field, text string) (Versions, error) {
 			return nil, errs.Invalid(field, text, `a version range such as >=1.2,<2`)
 		}
 
-		out = append(out, bound{op, version})
+		out = append(out, constraint{op, version})
 	}
 	return out, nil
 }
 
-// Contains tells whether a version is in the range. An instance without a version is in none but the
-// empty one.
+// Contains reports whether version is in the range. An empty version matches only a range without constraints.
 func (v Versions) Contains(version string) bool {
 	for _, b := range v {
 		if version == "" {
@@ -288,11 +290,11 @@ func (v Versions) Contains(version string) bool {
 	return true
 }
 
-// CompareVersions orders versions as semver does: numbers by value, and 1.0-rc before 1.0. Missing
-// parts are 0.
+// CompareVersions returns -1, 0 or 1 if a is older than, equal to or newer than b. As in semantic
+// versioning, numbers compare by value and 1.0-rc precedes 1.0. Missing parts count as 0.
 func CompareVersions(a, b string) int {
-	a, preA, _ := strings.Cut(cutBuild(a), "-")
-	b, preB, _ := strings.Cut(cutBuild(b), "-")
+	a, preA, _ := strings.Cut(trimVersion(a), "-")
+	b, preB, _ := strings.Cut(trimVersion(b), "-")
 	if c := compareParts(a, b); c != 0 {
 		return c
 	}
@@ -307,7 +309,8 @@ func CompareVersions(a, b string) int {
 	return compareParts(preA, preB)
 }
 
-func cutBuild(v string) string {
+// trimVersion removes the "v" prefix and the "+build" suffix.
+func trimVersion(v string) string {
 	v, _, _ = strings.Cut(strings.TrimPrefix(v, "v"), "+")
 	return v
 }
@@ -324,7 +327,7 @@ func compareParts(a, b string) int {
 	return 0
 }
 
-// comparePart orders numbers by value and before words; nothing is 0.
+// comparePart compares two dot-separated parts. Numbers compare by value and precede text. An empty part counts as 0.
 func comparePart(x, y string) int {
 	nx, errX := strconv.ParseUint(max(x, "0"), 10, 64)
 	ny, errY := strconv.ParseUint(max(y, "0"), 10, 64)

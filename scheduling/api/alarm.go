@@ -6,7 +6,8 @@ import (
 	"nekoq/services/operation"
 )
 
-// Alarm says who is told when jobs are not well, and when they are well again.
+// Alarm is an alert rule for jobs. It sends a [Notice] to a URL or a topic when a job fails, is late, is
+// skipped or has not succeeded for too long, and again when the job recovers.
 type Alarm struct {
 	Alarm    string             `json:"alarm" maxBytes:"128" doc:"Name of the alert rule."`
 	Area     string             `json:"area,omitempty" maxBytes:"128" doc:"Alert only on jobs in this area. Defaults to all areas."`
@@ -23,7 +24,7 @@ type Alarm struct {
 	Blocked string `json:"blocked,omitempty" maxBytes:"4096" doc:"In responses: why it sends no notifications, if its owner is gone or lacks a permission."`
 }
 
-// Notice is what an alarm sends.
+// Notice is a notification sent by an alert rule.
 type Notice struct {
 	Code   string    `json:"code" enum:"failed,late,skipped,missing,well" doc:"Condition that triggered the notification. The code well means that the job has recovered."`
 	Area   string    `json:"area" doc:"Area of the job."`
@@ -36,12 +37,12 @@ type Notice struct {
 	Number uint64    `json:"number" doc:"Increasing sequence number. A notification may be delivered twice with the same number."`
 }
 
-// AlarmList is all of them.
+// AlarmList holds all alert rules for jobs.
 type AlarmList struct {
 	Alarms []Alarm `json:"alarms" doc:"Alert rules, sorted by name."`
 }
 
-// AlarmRequest names an alarm.
+// AlarmRequest names an alert rule.
 type AlarmRequest struct {
 	Alarm string `json:"alarm" maxBytes:"128" doc:"Name of the alert rule."`
 }

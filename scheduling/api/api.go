@@ -1,8 +1,12 @@
-// Package api declares the operations of jobs and what travels with them. Server and Go client
-// share it.
+// Package api declares the operations of the job scheduler and their request and response types. The
+// server and the Go SDK share it.
 //
-// It owns the rules of names and the words of states and outcomes, and holds no state. It
-// imports only floors 0 to 2.
+// A [Job] performs its [Target] on a [Schedule], after other jobs, or on demand. Each execution is a
+// [Run]. A worker process joins with [Register], and then uses [Poll] to receive runs and report their
+// results.
+//
+// Package client has methods for the common operations, and client.Call invokes any unary operation. The
+// doc tag of a field describes it.
 package api
 
 import (
@@ -12,56 +16,56 @@ import (
 	"nekoq/services/operation"
 )
 
-// Limits that are the same on every node.
+// Fixed limits, which no setting changes.
 const (
-	MaxName     = 128       // bytes of the name of a job, queue, calendar, limit or alarm
-	MaxText     = 256       // bytes of a description
-	MaxSpec     = 256 << 10 // bytes of a job's definition, as JSON
-	MaxLabels   = 32        // labels of a job or worker
-	MaxParams   = 64        // parameters of a job or run
-	MaxParam    = 16 << 10  // bytes of all parameters together
-	MaxApply    = 1000      // jobs of one apply
-	MaxBackfill = 1000      // runs of one back-fill
-	MaxShards   = 1000      // shards of a run, and workers that a run for all reaches
-	MaxPreview  = 1000      // due times of one preview
-	MaxReport   = 1000      // results, or runs, of one poll of a worker
-	MaxOutput   = 256       // bytes of a run's output that stand in its row; all of it is in its log
+	MaxName     = 128       // bytes in the name of a job, queue, calendar, limit or alert rule
+	MaxText     = 256       // bytes in a description
+	MaxSpec     = 256 << 10 // bytes in a job definition, as JSON
+	MaxLabels   = 32        // labels per job or worker
+	MaxParams   = 64        // parameters per job or run
+	MaxParam    = 16 << 10  // total bytes of all parameters
+	MaxApply    = 1000      // jobs per ApplyRequest
+	MaxBackfill = 1000      // runs per backfill
+	MaxShards   = 1000      // shards per run, and workers reached by the routing mode "all"
+	MaxPreview  = 1000      // scheduled times per preview
+	MaxReport   = 1000      // results, log entries or new runs per worker poll
+	MaxOutput   = 256       // bytes of output kept in the run history; the log has all of it
 )
 
-// NoTimeout as the timeout of a job lets its runs take as long as they need. It is 100 years, so
-// that every client and node can store and compare it. Job files write it as "none".
+// NoTimeout is the JobSpec.Timeout that lets runs take as long as they need. It is 100 years, so that
+// every client and node can store and compare it. Job files write it as "none".
 const NoTimeout = operation.Duration(100 * 365 * 24 * time.Hour)
 
-// RootArea is the area of jobs that name none.
+// RootArea is the area of a job that specifies none.
 const RootArea = "default"
 
 const nameRule = "1 to 128 letters, digits, _, - or ., beginning with a letter or digit"
 
-// CheckName refuses what is not a name.
+// CheckName validates a name, such as that of a job or a worker queue. field names the request field in the error.
 func CheckName(field, name string) error {
-	if name == "" || len(name) > MaxName || !isWord(name[0]) {
+	if name == "" || len(name) > MaxName || !isAlphanumeric(name[0]) {
 		return errs.Invalid(field, name, nameRule)
 	}
 	for i := range len(name) {
-		if c := name[i]; !isWord(c) && c != '_' && c != '-' && c != '.' {
+		if c := name[i]; !isAlphanumeric(c) && c != '_' && c != '-' && c != '.' {
 			return errs.Invalid(field, name, nameRule)
 		}
 	}
 	return nil
 }
 
-func isWord(c byte) bool {
+func isAlphanumeric(c byte) bool {
 	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
 }
 
-// Changed tells of the last change of a job, calendar, limit or alarm.
+// Changed describes the last change to a job, calendar, concurrency limit or alert rule.
 type Changed struct {
 	Revision uint64    `json:"revision,omitempty" doc:"Store revision of the last change."`
 	Updated  time.Time `json:"updated,omitzero" doc:"Time of the last change."`
 	Actor    string    `json:"actor,omitempty" maxBytes:"512" doc:"Author of the last change, as listener:principal."`
 }
 
-// Schedule says when a job is due. Exactly one of cron, every, at and after_end is set.
+// Schedule defines when a job runs. Exactly one of Cron, Every, At and AfterEnd must be set.
 type Schedule struct {
 	Cron     string             `json:"cron,omitempty" maxBytes:"1024" doc:"Cron expression with five fields (minute, hour, day of month, month, day of week), or six with seconds first. Supports names (MON, JAN), wrapping ranges (FRI-MON), L for last, 5#3 for the third Friday, ~ for a value derived from the job's name, and macros such as @daily. If both day of month and day of week are set, either may match."`
 	Every    operation.Duration `json:"every,omitempty" doc:"Fixed interval between runs, at least 1s, counted from start or from the job's creation."`
@@ -75,15 +79,15 @@ type Schedule struct {
 	Include  []string           `json:"include,omitempty" maxCount:"1000" maxBytes:"128" doc:"Calendars to whose days the schedule is restricted."`
 }
 
-// Dependency says that a job runs after another.
+// Dependency names an upstream job that must finish before a job runs.
 type Dependency struct {
 	Area string `json:"area,omitempty" maxBytes:"128" doc:"Area of the upstream job. Defaults to this job's area."`
 	Job  string `json:"job" maxBytes:"128" doc:"Name of the upstream job."`
 	On   string `json:"on,omitempty" enum:"success,failure,end" doc:"Required outcome of the upstream job. Default success."`
 }
 
-// Misfire says what becomes of due times that nobody could decide in time, such as when no node
-// was running. Each leaves its record, whatever the policy.
+// Misfire is the policy for scheduled times that the scheduler missed, for example because no node was
+// running. The run history records missed times under every policy.
 type Misfire struct {
 	Policy string             `json:"policy,omitempty" enum:"once,skip,all" doc:"Handling of missed scheduled times: once runs only the latest, skip runs none, and all runs each of them, limited by window and most. Default once."`
 	Grace  operation.Duration `json:"grace,omitempty" doc:"A scheduled time that is late by less than this still runs and is not a misfire. Default 10s."`
@@ -91,22 +95,23 @@ type Misfire struct {
 	Most   int                `json:"most,omitempty" minimum:"1" maximum:"1000" doc:"With the policy all: the maximum number of catch-up runs; the newest are kept. Default 100."`
 }
 
-// Retry says how failed runs are tried again.
+// Retry is the retry policy for failed runs.
 type Retry struct {
 	Most    int                `json:"most,omitempty" minimum:"0" maximum:"100" doc:"Maximum retries after the first attempt. Default 0."`
 	Wait    operation.Duration `json:"wait,omitempty" doc:"Delay before the first retry. It doubles with each further retry, plus up to 25% random jitter. Default 10s."`
 	MaxWait operation.Duration `json:"max_wait,omitempty" doc:"Maximum delay between retries. Default 1h."`
 }
 
-// Routing says which worker, node or address gets a run.
+// Routing selects the worker, node or address that gets a run.
 type Routing struct {
 	Mode   string `json:"mode,omitempty" enum:"any,round_robin,random,weighted,hash,least_busy,first,failover,all,shard" doc:"Selection of the worker or host. any and least_busy: the one with the most free capacity. weighted: at random, by weight. hash: the same one for the same key while it is available. first: only the oldest one. failover: the first one with free capacity. all: every one, as parts of one run. shard: one for each shard of the run. Default any."`
 	Key    string `json:"key,omitempty" maxBytes:"8192" doc:"With the mode hash: the template of the hash key. Defaults to the job's name."`
 	Shards int    `json:"shards,omitempty" minimum:"1" maximum:"1000" doc:"With the mode shard: the number of shards. Defaults to the number of workers when the run starts."`
 }
 
-// Target says what a run does. Exactly one member is set. Texts marked as templates are Go
-// templates that know .Job, .Area, .Run, .Attempt, .Due, .Shard, .Shards, .Params and .Labels.
+// Target is the action that a run performs. Exactly one field must be set. Fields described as templates
+// are Go templates, which can use .Job, .Area, .Run, .Attempt, .Due, .Shard, .Shards, .Params and
+// .Labels.
 type Target struct {
 	HTTP    *HTTPTarget    `json:"http,omitempty" doc:"Send an HTTP request."`
 	Message *MessageTarget `json:"message,omitempty" doc:"Publish a message to a topic."`
@@ -115,8 +120,8 @@ type Target struct {
 	Hosts   *HostsTarget   `json:"hosts,omitempty" doc:"Run a command or call a processor on enrolled hosts. The run fails unless it succeeds on every host."`
 }
 
-// HTTPTarget is a request. Its headers tell Nekoq-Run, Nekoq-Attempt, Nekoq-Due and Nekoq-Token,
-// with which a target can refuse a repetition.
+// HTTPTarget sends an HTTP request. The request has the headers Nekoq-Run, Nekoq-Attempt, Nekoq-Due and
+// Nekoq-Token, which let the receiver reject duplicates.
 type HTTPTarget struct {
 	URL       string            `json:"url" maxBytes:"4096" doc:"URL template. With service, use the service name as the host: http://orders/close."`
 	Service   string            `json:"service,omitempty" maxBytes:"255" doc:"Service to look up through discovery, in the job's area."`
@@ -130,7 +135,8 @@ type HTTPTarget struct {
 	Redirects int               `json:"redirects,omitempty" minimum:"0" maximum:"10" doc:"Maximum redirects to follow. Default 0: a redirect is treated as the final response."`
 }
 
-// MessageTarget is a message. Its id is that of the run, so that a topic stores a repeated one once.
+// MessageTarget publishes a message. The run ID serves as the deduplication ID, so the topic stores the
+// message once even if the publish is retried.
 type MessageTarget struct {
 	Topic   string            `json:"topic" maxBytes:"128" doc:"Name of the topic."`
 	Key     string            `json:"key,omitempty" maxBytes:"8192" doc:"Template of the routing key."`
@@ -138,13 +144,13 @@ type MessageTarget struct {
 	Content string            `json:"content,omitempty" maxBytes:"262144" doc:"Template of the message body. Defaults to the run's parameters as JSON."`
 }
 
-// WorkerTarget is a queue that workers ask.
+// WorkerTarget assigns the run to a worker that polls the named queue.
 type WorkerTarget struct {
 	Queue string `json:"queue" maxBytes:"128" doc:"Worker queue, in the job's area."`
 	Input string `json:"input,omitempty" maxBytes:"262144" doc:"Template of the worker's input. Defaults to the run's parameters as JSON."`
 }
 
-// CommandTarget is a program. No shell reads its arguments.
+// CommandTarget runs a program on a node. No shell interprets its arguments.
 type CommandTarget struct {
 	Program string            `json:"program" maxBytes:"1024" doc:"Path of the program, exactly as listed in scheduling.commands."`
 	Args    []string          `json:"args,omitempty" maxCount:"4096" maxBytes:"262144" maxTotalBytes:"262144" doc:"Command-line arguments; each is a template."`
@@ -153,7 +159,7 @@ type CommandTarget struct {
 	Stdin   string            `json:"stdin,omitempty" maxBytes:"262144" doc:"Template of the program's standard input."`
 }
 
-// Concurrency says what happens when a job is due while it runs.
+// Values of JobSpec.Concurrency, the policy for a run that is due while another run of the job is active.
 const (
 	Allow   = "allow"
 	Forbid  = "forbid"
@@ -161,7 +167,7 @@ const (
 	Queue   = "queue"
 )
 
-// JobSpec is what one says of a job.
+// JobSpec is the definition of a job.
 type JobSpec struct {
 	Description string             `json:"description,omitempty" maxBytes:"256" doc:"Free-text description. Maximum 256 bytes."`
 	Labels      map[string]string  `json:"labels,omitempty" maxCount:"32" maxKeyBytes:"128" maxBytes:"128" doc:"Labels for selecting jobs, such as team=shop."`
@@ -181,7 +187,7 @@ type JobSpec struct {
 	KeepRuns    int                `json:"keep_runs,omitempty" minimum:"1" maximum:"100000" doc:"Minimum number of runs retained in the history. Default 100."`
 }
 
-// Job is a job with its present state.
+// Job is a job's definition together with its current state.
 type Job struct {
 	Area string `json:"area" doc:"Name of the area."`
 	Name string `json:"name" doc:"Name of the job."`
@@ -191,7 +197,7 @@ type Job struct {
 	Changed
 }
 
-// JobState is how a job is now.
+// JobState is the current state of a job.
 type JobState struct {
 	Paused      bool      `json:"paused,omitempty" doc:"Whether the job is paused. A paused job is not scheduled until it is resumed."`
 	Next        time.Time `json:"next,omitzero" doc:"Next scheduled time."`
@@ -206,7 +212,7 @@ type JobState struct {
 	Blocked     string    `json:"blocked,omitempty" doc:"Why runs fail without starting, if the owner is gone or lacks a permission."`
 }
 
-// SetJobRequest creates or changes a job.
+// SetJobRequest creates or updates a job.
 type SetJobRequest struct {
 	Area string `json:"area,omitempty" in:"query" maxBytes:"128" doc:"Area of the job. Defaults to the root area, default."`
 	Job  string `json:"job" maxBytes:"128" doc:"Name of the job."`
@@ -228,19 +234,19 @@ type DeleteJobRequest struct {
 	IfRevision *uint64 `json:"if_revision,omitempty" doc:"Delete the job only if it is at this revision."`
 }
 
-// Deleted is the answer to a delete.
+// Deleted is the response to a delete request.
 type Deleted struct {
 	Revision uint64 `json:"revision" doc:"Store revision of the deletion."`
 }
 
-// Choice chooses jobs.
+// Choice is a job selector. A job must match all fields that are set, so the zero value selects all jobs.
 type Choice struct {
 	Area   string   `json:"area,omitempty" maxBytes:"128" doc:"Select only jobs in this area. Defaults to all areas."`
 	Labels []string `json:"labels,omitempty" maxCount:"64" maxBytes:"512" doc:"Select only jobs with all of these labels, such as team=shop."`
 	Prefix string   `json:"prefix,omitempty" maxBytes:"1024" doc:"Select only jobs whose name has this prefix."`
 }
 
-// ListJobsRequest asks for jobs in the order of areas and names.
+// ListJobsRequest lists jobs, sorted by area and name.
 type ListJobsRequest struct {
 	operation.Page
 	Choice
@@ -248,34 +254,34 @@ type ListJobsRequest struct {
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
-// JobList is one page.
+// JobList is a page of jobs.
 type JobList struct {
 	Jobs []Job `json:"jobs" doc:"Jobs, sorted by area and name."`
 	operation.Next
 }
 
-// NamedSpec is a job as a file has it.
+// NamedSpec is a job definition with its area and name, as written in a job file.
 type NamedSpec struct {
 	Area string `json:"area,omitempty" maxBytes:"128" doc:"Area of the job. Defaults to the root area, default."`
 	Name string `json:"name" maxBytes:"128" doc:"Name of the job."`
 	JobSpec
 }
 
-// ApplyRequest brings jobs to what it says: all of them or none.
+// ApplyRequest creates, updates and optionally prunes several jobs atomically.
 type ApplyRequest struct {
 	Jobs   []NamedSpec `json:"jobs" maxCount:"1000" doc:"Job definitions in any order. Maximum 1000."`
 	Prune  *Choice     `json:"prune,omitempty" doc:"Delete the jobs that match this selector and are not in the request, up to 1000 per request."`
 	DryRun bool        `json:"dry_run,omitempty" doc:"Report the changes without applying them."`
 }
 
-// Applied tells what an apply has changed, or would.
+// Applied reports the changes that an [ApplyRequest] made or, in a dry run, would make.
 type Applied struct {
 	Changes  []JobChange `json:"changes" doc:"Outcome for each submitted or deleted job, in request order."`
 	Revision uint64      `json:"revision,omitempty" doc:"Store revision of the change. 0 if nothing changed."`
 	More     bool        `json:"more,omitempty" doc:"Whether pruning reached its limit. Repeat the request to delete the rest."`
 }
 
-// JobChange is what becomes of one job.
+// JobChange is the effect of an [ApplyRequest] on one job.
 type JobChange struct {
 	Area    string `json:"area" doc:"Name of the area."`
 	Name    string `json:"name" doc:"Name of the job."`
@@ -286,26 +292,26 @@ type JobChange struct {
 	DiffOmitted bool `json:"diff_omitted,omitempty" doc:"Whether the diff was left out because the diffs of one response are limited to 12 MiB."`
 }
 
-// Line is a line of a definition, written as JSON, in a comparison.
+// Line is one line of a diff between two job definitions formatted as JSON.
 type Line struct {
 	Sign string `json:"sign" enum:"same,added,removed" doc:"Whether the line is unchanged, added or removed."`
 	Text string `json:"text" doc:"Text of the line."`
 }
 
-// VersionsRequest asks for the versions of a job, the newest first.
+// VersionsRequest lists the versions of a job, newest first.
 type VersionsRequest struct {
 	operation.Page
 	Area string `json:"area,omitempty" maxBytes:"128" doc:"Area of the job. Defaults to the root area, default."`
 	Job  string `json:"job" maxBytes:"128" doc:"Name of the job."`
 }
 
-// VersionList is one page.
+// VersionList is a page of job versions.
 type VersionList struct {
 	Versions []Version `json:"versions" doc:"Versions, newest first. The last 20 are retained."`
 	operation.Next
 }
 
-// Version is a former or the present definition of a job.
+// Version is the current or an earlier definition of a job.
 type Version struct {
 	Version uint64  `json:"version" doc:"Version number."`
 	Spec    JobSpec `json:"spec" doc:"Job definition in this version."`
@@ -313,7 +319,7 @@ type Version struct {
 	Changed
 }
 
-// RollbackRequest gives a job the definition of a former version, as a new version.
+// RollbackRequest restores an earlier definition of a job as a new version.
 type RollbackRequest struct {
 	Area       string  `json:"area,omitempty" in:"query" maxBytes:"128" doc:"Area of the job. Defaults to the root area, default."`
 	Job        string  `json:"job" maxBytes:"128" doc:"Name of the job."`
@@ -321,7 +327,7 @@ type RollbackRequest struct {
 	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Apply only if the job is at this revision."`
 }
 
-// PreviewRequest asks when a schedule is due, before there is a job with it.
+// PreviewRequest computes the next times of a schedule, which need not belong to a job yet.
 type PreviewRequest struct {
 	Area     string    `json:"area,omitempty" maxBytes:"128" doc:"Area of the job, used for ~, jitter and calendars. Defaults to the root area, default."`
 	Job      string    `json:"job,omitempty" maxBytes:"128" doc:"Name of the job, used for ~ and jitter. If schedule is omitted, this job's schedule is previewed."`
@@ -331,19 +337,19 @@ type PreviewRequest struct {
 	Lang     string    `json:"lang,omitempty" enum:"en,zh" doc:"Language of the description. Default en."`
 }
 
-// Preview is the answer.
+// Preview is the response to a [PreviewRequest].
 type Preview struct {
 	Times []DueTime `json:"times" doc:"Next scheduled times. There are fewer than requested if the schedule ends."`
 	Words string    `json:"words" doc:"Description of the schedule in plain language."`
 }
 
-// DueTime is one due time.
+// DueTime is a time at which a job is scheduled to run.
 type DueTime struct {
 	At    time.Time `json:"at" doc:"Scheduled time, in the schedule's time zone."`
 	Moved bool      `json:"moved,omitempty" doc:"Whether a clock change shifted the time."`
 }
 
-// PauseRequest pauses or resumes jobs: one, or all that fit.
+// PauseRequest pauses or resumes one job, or all jobs that match a selector.
 type PauseRequest struct {
 	Choice
 	Job    string `json:"job,omitempty" maxBytes:"128" doc:"Select only this job, in area or else in the root area."`
@@ -351,39 +357,39 @@ type PauseRequest struct {
 	Paused bool   `json:"paused" doc:"Set to true to pause the jobs, or to false to resume them."`
 }
 
-// Paused tells which jobs were paused or resumed.
+// Paused lists the jobs that were paused or resumed.
 type Paused struct {
 	Jobs     []JobName `json:"jobs" doc:"Jobs whose state changed."`
 	Revision uint64    `json:"revision,omitempty" doc:"Store revision of the change. 0 if nothing changed."`
 }
 
-// JobName names a job.
+// JobName identifies a job.
 type JobName struct {
 	Area string `json:"area" doc:"Name of the area."`
 	Name string `json:"name" doc:"Name of the job."`
 }
 
-// GraphRequest asks for jobs that depend on each other.
+// GraphRequest selects the jobs whose dependency graph to return.
 type GraphRequest struct {
 	Choice
 	Job   string `json:"job,omitempty" maxBytes:"128" doc:"Return only the jobs connected to this job."`
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
-// Graph is jobs and what ties them.
+// Graph is a job dependency graph.
 type Graph struct {
 	Jobs  []GraphJob  `json:"jobs" doc:"Jobs that have dependencies or dependants, in topological order."`
 	Edges []GraphEdge `json:"edges" doc:"Dependencies between the jobs."`
 	operation.Part
 }
 
-// GraphJob is a job in a graph.
+// GraphJob is a vertex of a [Graph].
 type GraphJob struct {
 	JobName
 	State JobState `json:"state" doc:"Current state of the job."`
 }
 
-// GraphEdge says that a job runs after another.
+// GraphEdge is a dependency in a [Graph]: To runs after From.
 type GraphEdge struct {
 	From JobName `json:"from" doc:"Upstream job."`
 	To   JobName `json:"to" doc:"Downstream job."`
@@ -391,7 +397,7 @@ type GraphEdge struct {
 	Met  bool    `json:"met,omitempty" doc:"Whether the dependency has been met since the downstream job last ran."`
 }
 
-// Overview is how jobs are as a whole.
+// Overview summarizes jobs, runs and workers.
 type Overview struct {
 	Jobs    int            `json:"jobs" doc:"Number of jobs."`
 	Paused  int            `json:"paused" doc:"Number of paused jobs."`
@@ -403,7 +409,7 @@ type Overview struct {
 	operation.Part
 }
 
-// QueueWaiting tells how much waits for the workers of a queue.
+// QueueWaiting is the backlog of a worker queue.
 type QueueWaiting struct {
 	Area    string `json:"area" doc:"Name of the area."`
 	Queue   string `json:"queue" doc:"Name of the worker queue."`

@@ -7,8 +7,8 @@ import (
 	"nekoq/services/record"
 )
 
-// What workers and servers tell each other for each run has a binary form on the native door. New
-// members go to the end of Fields, under Codec.More.
+// Workers and servers exchange polls for every run, so polls have a binary encoding on the client port.
+// Add new fields at the end of Fields, guarded by Codec.More.
 
 var (
 	maxRunning = operation.ListLimit[PollRequest]("Running")
@@ -16,13 +16,13 @@ var (
 	maxLog     = operation.ListLimit[PollRequest]("Log")
 )
 
-// Append is the form on the native door.
+// Append appends the binary encoding of r to b.
 func (r *PollRequest) Append(b []byte) []byte { return record.Append(b, r) }
 
-// Decode reads what Append wrote.
+// Decode parses the encoding written by Append.
 func (r *PollRequest) Decode(b []byte) error { return operation.DecodeFields(b, r) }
 
-// Fields are the members that travel.
+// Fields encodes or decodes the fields of r in wire order.
 func (r *PollRequest) Fields(c *record.Codec) {
 	c.String(&r.Worker)
 	record.Int(c, &r.Wait)
@@ -54,13 +54,13 @@ func (r *PollRequest) Fields(c *record.Codec) {
 	}
 }
 
-// Append is the form on the native door.
+// Append appends the binary encoding of p to b.
 func (p *Polled) Append(b []byte) []byte { return record.Append(b, p) }
 
-// Decode reads what Append wrote.
+// Decode parses the encoding written by Append.
 func (p *Polled) Decode(b []byte) error { return operation.DecodeFields(b, p) }
 
-// Fields are the members that travel.
+// Fields encodes or decodes the fields of p in wire order.
 func (p *Polled) Fields(c *record.Codec) {
 	record.List(c, &p.Runs, assignmentFields)
 	record.List(c, &p.Cancel, (*record.Codec).String)

@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The literals have no names, so a new member that does not travel yet fails to compile.
-func TestBinaryForms(t *testing.T) {
+// The struct literals are unkeyed, so that adding a field breaks compilation until this test covers its encoding.
+func TestBinaryRoundTrip(t *testing.T) {
 	request := PollRequest{"w", 1, []RunningRun{{"a", 2, 3}}, []DoneRun{{"b", 4, Failed, 5, "out"}}, []LogText{{"c", 6, "text"}}, true, true, true}
 	var gotRequest PollRequest
 	require.NoError(t, gotRequest.Decode(request.Append(nil)))

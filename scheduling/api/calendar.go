@@ -8,7 +8,7 @@ type Calendar struct {
 	Changed
 }
 
-// CalendarList is all of them.
+// CalendarList holds all calendars.
 type CalendarList struct {
 	Calendars []Calendar `json:"calendars" doc:"Calendars, sorted by name."`
 }

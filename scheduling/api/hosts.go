@@ -7,8 +7,8 @@ import (
 	"nekoq/services/operation"
 )
 
-// HostsTarget is a command, or a message to a processor, for enrolled hosts. It needs All, Names or
-// Labels, and either Command or Type.
+// HostsTarget runs a command, or sends a message to a processor, on enrolled hosts. It needs All, Names
+// or Labels, and either Command or Type.
 type HostsTarget struct {
 	All    bool              `json:"all,omitempty" doc:"Select all hosts."`
 	Names  []string          `json:"names,omitempty" maxCount:"5000" maxBytes:"63" doc:"Select these hosts."`
@@ -30,7 +30,8 @@ type HostsTarget struct {
 // Name returns the command, or else the message type.
 func (t *HostsTarget) Name() string { return cmp.Or(t.Command, t.Type) }
 
-// needs covers the whole area, because the hosts that match change over time.
+// needs returns the permissions required to use the target. They cover all hosts of the area, because the
+// set of matching hosts changes over time.
 func (t *HostsTarget) needs() []auth.Demand {
 	hosts := auth.Resource{Service: "hosts", Kind: "host"}
 	if t.Area != "" {

@@ -1,7 +1,7 @@
 package api
 
-// Limit bounds how many runs there are at a time, over all jobs that name it. The limit all
-// counts for every job.
+// Limit caps the number of concurrent runs across all jobs that list it in JobSpec.Limits. The limit
+// named "all" applies to every job.
 type Limit struct {
 	Limit       string `json:"limit" maxBytes:"4096" doc:"Name of the concurrency limit. The name all applies to every run, and target:NAME to the runs for one host, topic or queue."`
 	Most        int    `json:"most" minimum:"0" maximum:"1000000" doc:"Maximum concurrent runs. 0 blocks all runs."`
@@ -10,12 +10,12 @@ type Limit struct {
 	Changed
 }
 
-// LimitList is all of them.
+// LimitList holds all concurrency limits.
 type LimitList struct {
 	Limits []Limit `json:"limits" doc:"Concurrency limits, sorted by name."`
 }
 
-// LimitRequest names a limit.
+// LimitRequest names a concurrency limit.
 type LimitRequest struct {
 	Limit string `json:"limit" maxBytes:"4096" doc:"Name of the concurrency limit."`
 }

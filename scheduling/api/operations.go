@@ -100,7 +100,7 @@ var (
 	CompleteRun = operation.Call[CompleteRequest, Run]{
 		Name: "scheduling.run_complete", Method: 0x0416, Effect: operation.Write, Route: "POST " + route + "/runs/{run}/complete", Summary: "Report the outcome of a run",
 		Text:  "The request is idempotent: repeating it returns the first response.",
-		Needs: operation.LoggedIn[CompleteRequest], // the service checks the run's job or its workers
+		Needs: operation.LoggedIn[CompleteRequest], // the handler checks the permission for the run's job or its workers
 	}
 	GetLog = operation.Call[LogRequest, Log]{
 		Name: "scheduling.log", Method: 0x0417, Route: "GET " + route + "/runs/{run}/log", Summary: "Get the log of a run",
@@ -117,11 +117,11 @@ var (
 	}
 )
 
-// The operations of workers.
+// The operations for workers.
 var (
 	Register = operation.Call[RegisterRequest, Registered]{
 		Name: "scheduling.worker_register", Method: 0x0420, Effect: operation.Write, Status: 201, Route: "POST " + route + "/workers", Summary: "Register a worker",
-		Needs: func(r *RegisterRequest) []auth.Demand { return onQueue(auth.Write, AreaOf(r.Area)) },
+		Needs: func(r *RegisterRequest) []auth.Demand { return onWorkers(auth.Write, AreaOf(r.Area)) },
 	}
 	Poll = operation.Call[PollRequest, Polled]{
 		Name: "scheduling.worker_poll", Method: 0x0421, Effect: operation.Repeat, Route: "POST " + route + "/workers/{worker}/poll", Summary: "Report progress and poll for runs",
@@ -140,57 +140,57 @@ var (
 	}
 	ListWorkers = operation.Call[ListWorkersRequest, WorkerList]{
 		Name: "scheduling.worker_list", Method: 0x0424, Route: "GET " + route + "/workers", Summary: "List workers",
-		Needs: func(r *ListWorkersRequest) []auth.Demand { return onQueue(auth.Read, r.Area) },
+		Needs: func(r *ListWorkersRequest) []auth.Demand { return onWorkers(auth.Read, r.Area) },
 	}
 )
 
-// The operations on calendars, limits and alarms.
+// The operations on calendars, concurrency limits and alert rules.
 var (
 	SetCalendar = operation.Call[Calendar, Calendar]{
 		Name: "scheduling.calendar_set", Method: 0x0430, Effect: operation.Write, Status: 201, Route: "PUT " + route + "/calendars/{calendar}", Summary: "Create or update a calendar",
-		Text: "Jobs that use the calendar are rescheduled immediately.", Needs: func(r *Calendar) []auth.Demand { return on(auth.Admin, "calendar", r.Calendar) },
+		Text: "Jobs that use the calendar are rescheduled immediately.", Needs: func(r *Calendar) []auth.Demand { return onResource(auth.Admin, "calendar", r.Calendar) },
 	}
 	ListCalendars = operation.Call[operation.Empty, CalendarList]{
 		Name: "scheduling.calendar_list", Method: 0x0431, Route: "GET " + route + "/calendars", Summary: "List calendars",
-		Needs: func(*operation.Empty) []auth.Demand { return on(auth.Read, "calendar", "") },
+		Needs: func(*operation.Empty) []auth.Demand { return onResource(auth.Read, "calendar", "") },
 	}
 	DeleteCalendar = operation.Call[CalendarRequest, Deleted]{
 		Name: "scheduling.calendar_delete", Method: 0x0432, Effect: operation.Write, Route: "DELETE " + route + "/calendars/{calendar}", Summary: "Delete a calendar",
-		Text: "Rejected if a job uses the calendar.", Needs: func(r *CalendarRequest) []auth.Demand { return on(auth.Admin, "calendar", r.Calendar) },
+		Text: "Rejected if a job uses the calendar.", Needs: func(r *CalendarRequest) []auth.Demand { return onResource(auth.Admin, "calendar", r.Calendar) },
 	}
 	SetLimit = operation.Call[Limit, Limit]{
 		Name: "scheduling.limit_set", Method: 0x0433, Effect: operation.Write, Status: 201, Route: "PUT " + route + "/limits/{limit}", Summary: "Create or update a concurrency limit",
-		Needs: func(r *Limit) []auth.Demand { return on(auth.Admin, "limit", r.Limit) },
+		Needs: func(r *Limit) []auth.Demand { return onResource(auth.Admin, "limit", r.Limit) },
 	}
 	ListLimits = operation.Call[operation.Empty, LimitList]{
 		Name: "scheduling.limit_list", Method: 0x0434, Route: "GET " + route + "/limits", Summary: "List concurrency limits",
-		Needs: func(*operation.Empty) []auth.Demand { return on(auth.Read, "limit", "") },
+		Needs: func(*operation.Empty) []auth.Demand { return onResource(auth.Read, "limit", "") },
 	}
 	DeleteLimit = operation.Call[LimitRequest, Deleted]{
 		Name: "scheduling.limit_delete", Method: 0x0435, Effect: operation.Write, Route: "DELETE " + route + "/limits/{limit}", Summary: "Delete a concurrency limit",
-		Needs: func(r *LimitRequest) []auth.Demand { return on(auth.Admin, "limit", r.Limit) },
+		Needs: func(r *LimitRequest) []auth.Demand { return onResource(auth.Admin, "limit", r.Limit) },
 	}
 	SetAlarm = operation.Call[Alarm, Alarm]{
 		Name: "scheduling.alarm_set", Method: 0x0436, Effect: operation.Write, Status: 201, Route: "PUT " + route + "/alarms/{alarm}", Summary: "Create or update an alert rule",
-		Needs: needsOfAlarm,
+		Needs: needsOfAlertRule,
 	}
 	ListAlarms = operation.Call[operation.Empty, AlarmList]{
 		Name: "scheduling.alarm_list", Method: 0x0437, Route: "GET " + route + "/alarms", Summary: "List alert rules",
-		Needs: func(*operation.Empty) []auth.Demand { return on(auth.Read, "alarm", "") },
+		Needs: func(*operation.Empty) []auth.Demand { return onResource(auth.Read, "alarm", "") },
 	}
 	DeleteAlarm = operation.Call[AlarmRequest, Deleted]{
 		Name: "scheduling.alarm_delete", Method: 0x0438, Effect: operation.Write, Route: "DELETE " + route + "/alarms/{alarm}", Summary: "Delete an alert rule",
-		Needs: func(r *AlarmRequest) []auth.Demand { return on(auth.Admin, "alarm", r.Alarm) },
+		Needs: func(r *AlarmRequest) []auth.Demand { return onResource(auth.Admin, "alarm", r.Alarm) },
 	}
 )
 
-// onSpec demands what it takes to write a job.
+// onSpec returns the permissions required to write a job definition.
 func onSpec(area, name string, s *JobSpec) []auth.Demand {
 	return append(onJob(auth.Write, area, name), NeedsOfTarget(&s.Target)...)
 }
 
-// NeedsOfTarget returns the permissions for choosing what a job sends. A job acts as NekoQ itself, so
-// its author must be allowed to write the topic, or to run the command on the hosts.
+// NeedsOfTarget returns the permissions required to give a job the target t. A job acts as NekoQ itself,
+// so its author must be allowed to publish to the topic, or to run the command on the hosts.
 func NeedsOfTarget(t *Target) (needs []auth.Demand) {
 	if t.Message != nil {
 		needs = append(needs, auth.Demand{Action: auth.Write, Resource: auth.Resource{Service: "mq", Kind: "topic", Name: t.Message.Topic}})
@@ -201,16 +201,18 @@ func NeedsOfTarget(t *Target) (needs []auth.Demand) {
 	return needs
 }
 
-// needsOfAlarm also demands the jobs that an alarm tells of, and the topic that it writes.
-func needsOfAlarm(r *Alarm) []auth.Demand {
-	needs := append(on(auth.Admin, "alarm", r.Alarm), onJobs(auth.Read, r.Area)...)
+// needsOfAlertRule returns the permissions required to set an alert rule. They include reading the jobs
+// that it reports on and publishing to its topic.
+func needsOfAlertRule(r *Alarm) []auth.Demand {
+	needs := append(onResource(auth.Admin, "alarm", r.Alarm), onJobs(auth.Read, r.Area)...)
 	if r.Topic != "" {
 		needs = append(needs, NeedsOfTarget(&Target{Message: &MessageTarget{Topic: r.Topic}})...)
 	}
 	return needs
 }
 
-// needsOfApply demands every job that is written, and for a prune all that it may delete.
+// needsOfApply returns the permissions required to write each job of the request and, with Prune, to
+// delete any job in the pruned area.
 func needsOfApply(r *ApplyRequest) (needs []auth.Demand) {
 	for i := range r.Jobs {
 		needs = append(needs, onSpec(r.Jobs[i].Area, r.Jobs[i].Name, &r.Jobs[i].JobSpec)...)
@@ -224,7 +226,7 @@ func needsOfApply(r *ApplyRequest) (needs []auth.Demand) {
 	return needs
 }
 
-// AreaOf gives the area that a request means.
+// AreaOf returns area, or [RootArea] if area is empty.
 func AreaOf(area string) string {
 	if area == "" {
 		return RootArea
@@ -232,36 +234,39 @@ func AreaOf(area string) string {
 	return area
 }
 
-func on(a auth.Action, kind, name string) []auth.Demand {
+func onResource(a auth.Action, kind, name string) []auth.Demand {
 	return []auth.Demand{{Action: a, Resource: auth.Resource{Service: "scheduling", Kind: kind, Name: name}}}
 }
 
 func onJob(a auth.Action, area, name string) []auth.Demand {
-	return on(a, "job", AreaOf(area)+"/"+name)
+	return onResource(a, "job", AreaOf(area)+"/"+name)
 }
 
-// onJobs demands all jobs of an area, or with "" of all areas.
+// onJobs returns the permission required for an action on all jobs of an area, or of all areas if area is empty.
 func onJobs(a auth.Action, area string) []auth.Demand {
 	r := auth.Resource{Service: "scheduling", Kind: "job"}
 	if area != "" {
-		r.Name, r.End = area+"/", area+"0" // 0 follows /
+		r.Name, r.End = area+"/", area+"0" // '0' is the byte after '/'
 	}
 	return []auth.Demand{{Action: a, Resource: r}}
 }
 
-// JobResource is what rules call a job.
+// JobResource returns the resource that represents a job in access rules.
 func JobResource(area, name string) auth.Resource { return onJob(auth.Read, area, name)[0].Resource }
 
-// onRun demands a run by its id, which begins with the number of its job.
-func onRun(a auth.Action, run string) []auth.Demand { return on(a, "run", run) }
+// onRun returns the permission required for an action on a run. The resource name is the run ID, which
+// begins with the number of its job.
+func onRun(a auth.Action, run string) []auth.Demand { return onResource(a, "run", run) }
 
-func onQueue(a auth.Action, area string) []auth.Demand { return on(a, "worker", area) }
+// onWorkers returns the permission required for an action on the workers of an area.
+func onWorkers(a auth.Action, area string) []auth.Demand { return onResource(a, "worker", area) }
 
-// onWorker demands to work in the area that the id of a worker names. The service sees to it that this is its area.
+// onWorker returns the permission required to act as a worker. It takes the area from the worker ID; the
+// handler verifies that the worker belongs to that area.
 func onWorker(id string) []auth.Demand {
 	_, area := SplitWorker(id)
-	return onQueue(auth.Write, area)
+	return onWorkers(auth.Write, area)
 }
 
-// NeedsOfArea is what it takes to follow the jobs of an area, "" for all.
+// NeedsOfArea returns the permissions required to watch the jobs of an area, or of all areas if area is empty.
 func NeedsOfArea(area string) []auth.Demand { return onJobs(auth.Read, area) }

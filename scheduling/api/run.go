@@ -6,20 +6,20 @@ import (
 	"nekoq/services/operation"
 )
 
-// The states of a run, which at its end is its outcome.
+// The states of a run. All but Waiting and Running are final outcomes.
 const (
-	Waiting   = "waiting"   // for a worker, a limit, its turn or its next try
-	Running   = "running"   // somebody does it
+	Waiting   = "waiting"   // for a worker, a concurrency limit, an earlier run or a retry
+	Running   = "running"   // a worker or node is executing the run
 	Succeeded = "succeeded" //
-	Failed    = "failed"    // its target said so, or could not be reached
-	TimedOut  = "timed_out" // it took longer than the job's timeout
-	Lost      = "lost"      // its worker or node is gone
-	Killed    = "killed"    // somebody ended it, or a newer run replaced it
-	Skipped   = "skipped"   // it was due and did not run; reason says why
+	Failed    = "failed"    // the target reported a failure or was unreachable
+	TimedOut  = "timed_out" // the run exceeded the job's timeout
+	Lost      = "lost"      // the worker or node disappeared
+	Killed    = "killed"    // cancelled, or replaced by a newer run
+	Skipped   = "skipped"   // due but not executed; see Run.Reason
 )
 
-// Run is a due time and what became of it: a row of the ledger. One that was skipped may stand
-// for many due times.
+// Run is an entry in a job's run history: a scheduled time and its state or outcome. One skipped entry
+// may cover many scheduled times.
 type Run struct {
 	ID      string             `json:"run" doc:"ID of the run."`
 	Area    string             `json:"area" doc:"Area of the job."`
@@ -48,8 +48,8 @@ type Run struct {
 	Parts   []Run              `json:"parts,omitzero" doc:"Parts of the run. Returned only when a single run is requested."`
 }
 
-// ListRunsRequest asks for the ledger of a job, the newest rows first, or without a job for the
-// runs that have not ended.
+// ListRunsRequest lists the run history of a job, newest first. Without Job, it lists the unfinished runs
+// of the selected jobs.
 type ListRunsRequest struct {
 	operation.Page
 	Choice
@@ -60,13 +60,13 @@ type ListRunsRequest struct {
 	Stale  bool      `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
-// RunList is one page.
+// RunList is a page of runs.
 type RunList struct {
 	Runs []Run `json:"runs" doc:"Runs, latest scheduled time first."`
 	operation.Next
 }
 
-// TimelineRequest asks for the last runs of several jobs.
+// TimelineRequest lists the recent runs of several jobs.
 type TimelineRequest struct {
 	operation.Page
 	Choice
@@ -76,13 +76,13 @@ type TimelineRequest struct {
 	Most   int       `json:"most,omitempty" minimum:"1" maximum:"1000" doc:"Maximum runs per job; the newest are returned. Default 100."`
 }
 
-// Timeline is one page of jobs.
+// Timeline is a page of jobs with their recent runs.
 type Timeline struct {
 	Jobs []JobRuns `json:"jobs" doc:"Jobs with runs in the period, sorted by area and name."`
 	operation.Next
 }
 
-// JobRuns is a job with its runs.
+// JobRuns holds the runs of one job in a [Timeline].
 type JobRuns struct {
 	JobName
 	Runs []Run `json:"runs" doc:"Runs, newest first."`
@@ -99,7 +99,7 @@ type RunJobRequest struct {
 	Tracestate  string `json:"tracestate,omitempty" maxBytes:"512" doc:"W3C tracestate that accompanies traceparent."`
 }
 
-// BackfillRequest runs a job for due times of the past.
+// BackfillRequest runs a job for its scheduled times in a past period.
 type BackfillRequest struct {
 	Area   string            `json:"area,omitempty" in:"query" maxBytes:"128" doc:"Area of the job. Defaults to the root area, default."`
 	Job    string            `json:"job" maxBytes:"128" doc:"Name of the job."`
@@ -109,7 +109,7 @@ type BackfillRequest struct {
 	DryRun bool              `json:"dry_run,omitempty" doc:"Return the scheduled times without starting runs."`
 }
 
-// Backfill tells what runs.
+// Backfill is the response to a [BackfillRequest].
 type Backfill struct {
 	Times []DueTime `json:"times" doc:"Scheduled times in the period, at most 1000. They run one at a time unless the job allows concurrent runs."`
 	Runs  []string  `json:"runs,omitempty" doc:"Runs started for the scheduled times."`
@@ -121,12 +121,12 @@ type RunRequest struct {
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
-// KillRequest ends a run.
+// KillRequest cancels a run.
 type KillRequest struct {
 	Run string `json:"run" maxBytes:"512" doc:"ID of the run."`
 }
 
-// CompleteRequest says how a run has ended, for scripts that have its token.
+// CompleteRequest reports the outcome of a run. It is for scripts that have the run's fencing token.
 type CompleteRequest struct {
 	Run     string `json:"run" maxBytes:"512" doc:"ID of the run."`
 	Token   uint64 `json:"token" doc:"Fencing token of the attempt. An outdated token is rejected with stale_token, because the run has been reassigned."`
@@ -134,15 +134,14 @@ type CompleteRequest struct {
 	Output  string `json:"output,omitempty" maxBytes:"16777216" doc:"Output of the run. The history keeps the last 256 bytes, and the log keeps all of it."`
 }
 
-// LogRequest asks for what a run has written.
+// LogRequest reads or follows the log of a run.
 type LogRequest struct {
 	Run   string `json:"run" maxBytes:"512" doc:"ID of the run."`
 	After uint64 `json:"after,omitempty" doc:"Return only lines after this line number."`
 	Tail  int    `json:"tail,omitempty" minimum:"1" maximum:"10000" doc:"Return only this many lines from the end. Defaults to all lines, up to 10000."`
 }
 
-// LogLine is a piece of a run's log. It ends with its text; a line may be cut where a program
-// was slow to end it.
+// LogLine is one line of a run's log. If a program is slow to finish a line, the line may be split into several.
 type LogLine struct {
 	Number  uint64    `json:"number" doc:"Line number, for use in after."`
 	Time    time.Time `json:"time" doc:"Time at which the line was received."`
@@ -152,17 +151,18 @@ type LogLine struct {
 	Text    string    `json:"text" doc:"Text of the line."`
 }
 
-// Event names a line in an event stream. A browser that reconnects goes on after its number.
+// Event returns the ID and type of the server-sent event for l. A browser that reconnects resumes after
+// that line number.
 func (l *LogLine) Event() (revision uint64, kind string) { return l.Number, "line" }
 
-// Log is what a run has written.
+// Log holds the log output of a run.
 type Log struct {
 	Lines []LogLine `json:"lines" doc:"Log lines in order."`
 	Gone  bool      `json:"gone,omitempty" doc:"Whether lines are missing because they have expired, are on an unreachable node, or precede the newest 8 MiB."`
 	Ended bool      `json:"ended,omitempty" doc:"Whether the run has finished, so that no more lines will follow."`
 }
 
-// NodeLogRequest asks one node for its part of a log.
+// NodeLogRequest reads the part of a run's log that one node stores.
 type NodeLogRequest struct {
 	operation.OnNode
 	LogRequest

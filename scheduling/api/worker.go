@@ -8,8 +8,8 @@ import (
 	"nekoq/services/operation"
 )
 
-// RegisterRequest makes a worker known. A worker is a process: one that starts again registers
-// again.
+// RegisterRequest registers a worker. A registration belongs to one process, so a worker must register
+// again after a restart.
 type RegisterRequest struct {
 	Area   string            `json:"area,omitempty" maxBytes:"128" doc:"Area of the worker's queues. Defaults to the root area, default."`
 	Queues []string          `json:"queues" maxCount:"32" maxBytes:"128" doc:"Queues that the worker serves. Maximum 32."`
@@ -19,7 +19,7 @@ type RegisterRequest struct {
 	Labels map[string]string `json:"labels,omitempty" maxCount:"32" maxKeyBytes:"1024" maxBytes:"4096" doc:"Labels that describe the worker."`
 }
 
-// Registered is the answer.
+// Registered is the response to a [RegisterRequest].
 type Registered struct {
 	Worker string             `json:"worker" doc:"ID of the worker."`
 	Lease  operation.Duration `json:"lease" doc:"Lease duration. If the worker does not poll for this long, its runs are lost."`
@@ -27,8 +27,8 @@ type Registered struct {
 	TraceContext bool `json:"trace_context,omitempty" doc:"Whether all nodes accept trace_context in polls and in the stream of runs."`
 }
 
-// PollRequest is the one call of a worker: it keeps its runs, tells what became of them, and
-// waits for new ones.
+// PollRequest is the request that a worker sends in a loop. It renews the worker's lease, reports
+// progress and results, and waits for new runs.
 type PollRequest struct {
 	Worker  string             `json:"worker" maxBytes:"512" doc:"ID of the worker."`
 	Wait    operation.Duration `json:"wait,omitempty" in:"query" doc:"Maximum time to wait for runs or cancellations, such as 10s (a third of the default lease). Default 0s (do not wait)."`
@@ -42,17 +42,17 @@ type PollRequest struct {
 	TraceContext bool `json:"trace_context,omitempty" doc:"Include traceparent and tracestate in the assigned runs."`
 }
 
-// Waits is how long the request may take for that reason alone.
+// Waits returns how long the request may block for runs or cancellations. Request deadlines must allow for this time.
 func (r *PollRequest) Waits() time.Duration { return time.Duration(r.Wait) }
 
-// RunningRun is a run that a worker does.
+// RunningRun is a run that a worker is executing.
 type RunningRun struct {
 	Run      string `json:"run" maxBytes:"512" doc:"ID of the run."`
 	Token    uint64 `json:"token" doc:"Fencing token of the attempt."`
 	Progress int    `json:"progress,omitempty" minimum:"0" maximum:"100" doc:"Progress in percent."`
 }
 
-// DoneRun is how a run ended.
+// DoneRun is the result of a run that a worker has finished.
 type DoneRun struct {
 	Run     string `json:"run" maxBytes:"512" doc:"ID of the run."`
 	Token   uint64 `json:"token" doc:"Fencing token of the attempt."`
@@ -61,28 +61,28 @@ type DoneRun struct {
 	Output  string `json:"output,omitempty" maxBytes:"16777216" doc:"Output of the run. The history keeps the last 256 bytes, and the log keeps all of it."`
 }
 
-// LogText is what a run has written.
+// LogText is log output that a worker reports for a run.
 type LogText struct {
 	Run   string `json:"run" maxBytes:"512" doc:"ID of the run."`
 	Token uint64 `json:"token" doc:"Fencing token of the attempt."`
 	Text  string `json:"text" maxBytes:"16777216" doc:"One or more lines of log text."`
 }
 
-// Polled is the answer.
+// Polled is the response to a [PollRequest], or one message of the [Follow] stream.
 type Polled struct {
 	Runs    []Assignment `json:"runs,omitempty" doc:"Newly assigned runs."`
 	Cancel  []string     `json:"cancel,omitempty" doc:"Runs that the worker must stop, because they were cancelled, timed out or were reassigned."`
 	Refused []RefusedRun `json:"refused,omitempty" doc:"Results that were rejected."`
 }
 
-// RefusedRun is a result that does not count.
+// RefusedRun is a reported result that the server rejected.
 type RefusedRun struct {
 	Run     string `json:"run" doc:"ID of the run."`
 	Code    string `json:"code" doc:"Error code: stale_token if the run has been reassigned, or not_found if it no longer exists."`
 	Message string `json:"message" doc:"Description of the error."`
 }
 
-// Assignment is a run for a worker.
+// Assignment is a run that a worker must execute.
 type Assignment struct {
 	Run     string             `json:"run" doc:"ID of the run, including its shard."`
 	Token   uint64             `json:"token" doc:"Fencing token, which increases with each attempt. Include it in the run's writes to other systems."`
@@ -108,7 +108,7 @@ type WorkerRequest struct {
 	TraceContext bool `json:"trace_context,omitempty" doc:"For the stream of runs: include traceparent and tracestate."`
 }
 
-// ListWorkersRequest asks for workers.
+// ListWorkersRequest lists the registered workers.
 type ListWorkersRequest struct {
 	operation.Page
 	Area  string `json:"area,omitempty" maxBytes:"128" doc:"Filter by area."`
@@ -116,13 +116,13 @@ type ListWorkersRequest struct {
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
-// WorkerList is one page.
+// WorkerList is a page of workers.
 type WorkerList struct {
 	Workers []Worker `json:"workers" doc:"Workers in order of registration, including the nodes that send requests."`
 	operation.Next
 }
 
-// Worker is a process that does runs.
+// Worker is a process that executes runs.
 type Worker struct {
 	ID     string            `json:"worker" doc:"ID of the worker."`
 	Name   string            `json:"name,omitempty" doc:"Display name of the worker."`
@@ -136,7 +136,7 @@ type Worker struct {
 	Since  time.Time         `json:"since" doc:"Time at which the worker registered."`
 }
 
-// FormatWorker gives the id of a worker: 17 in the area default, and 17.eu in the area eu.
+// FormatWorker returns a worker ID, such as "17" in the root area or "17.eu" in the area eu.
 func FormatWorker(number uint64, area string) string {
 	id := strconv.FormatUint(number, 10)
 	if AreaOf(area) == RootArea {
@@ -145,7 +145,7 @@ func FormatWorker(number uint64, area string) string {
 	return id + "." + area
 }
 
-// SplitWorker gives the parts of a worker's id.
+// SplitWorker splits an ID from [FormatWorker] into its number and area.
 func SplitWorker(id string) (number, area string) {
 	number, area, _ = strings.Cut(id, ".")
 	return number, AreaOf(area)

@@ -1,8 +1,10 @@
-// Package api declares the operations of areas and the messages that travel. Server and
-// Go client share it.
+// Package api declares the operations on areas and their request and response types. The server and the
+// Go SDK share it.
 //
-// It owns the rule of names and holds no state. The domain, its doors and the
-// client import it; it imports only floors 0 to 2.
+// An [Area] is a namespace that inherits configuration and services from its parent. Areas form a tree below [Root].
+//
+// Package client has methods for the common operations, and client.Call invokes any unary operation. The
+// doc tag of a field describes it.
 package api
 
 import (
@@ -13,20 +15,20 @@ import (
 	"nekoq/services/operation"
 )
 
-// Root is the name of the area at the top. It always exists.
+// Root is the name of the root area, which always exists.
 const Root = "default"
 
-// Limits of the tree.
+// Limits of the area tree.
 const (
-	MaxName        = 128 // bytes of a name
-	MaxPart        = 63  // bytes between two dots
-	MaxDepth       = 16  // areas from the root down to the deepest, the root included
-	MaxDescription = 256 // bytes
+	MaxName        = 128 // bytes in a name
+	MaxPart        = 63  // bytes in each dot-separated part of a name
+	MaxDepth       = 16  // levels in the tree, including the root
+	MaxDescription = 256 // bytes in a description
 )
 
 const nameRule = "1 to 128 bytes: dot-separated parts of 1 to 63 letters, digits, _ or -"
 
-// CheckName refuses what is not a name.
+// CheckName validates an area name. field names the request field in the error.
 func CheckName(field, name string) error {
 	if name == "" || len(name) > MaxName {
 		return errs.Invalid(field, name, nameRule)
@@ -45,7 +47,7 @@ func CheckName(field, name string) error {
 	return nil
 }
 
-// Area is one place in the tree.
+// Area is a namespace in the area tree.
 type Area struct {
 	Name            string `json:"name" doc:"Name of the area, unique in the tree."`
 	Parent          string `json:"parent" doc:"Parent area. Empty for the root."`
@@ -57,7 +59,7 @@ type Area struct {
 	Actor           string `json:"actor,omitempty" doc:"Author of the last change, as listener:principal."`
 }
 
-// Version is the ETag; a root that was never changed has none.
+// Version returns the area's ETag, or "" for a root that was never changed.
 func (a *Area) Version() string {
 	if a.Revision == 0 {
 		return ""
@@ -65,15 +67,14 @@ func (a *Area) Version() string {
 	return strconv.FormatUint(a.Revision, 10)
 }
 
-// CreateRequest makes an area. Parent empty is the root.
+// CreateRequest creates an area. An empty Parent means the root.
 type CreateRequest struct {
 	Name        string `json:"name" maxBytes:"128" doc:"Name of the area: dot-separated parts of letters, digits, _ or -."`
 	Parent      string `json:"parent,omitempty" maxBytes:"128" doc:"Parent area. Defaults to the root area, default."`
 	Description string `json:"description,omitempty" maxBytes:"256" doc:"Free-text description. Maximum 256 bytes."`
 }
 
-// UpdateRequest moves an area below another parent, changes its description, or
-// both. Nil leaves a member as it is.
+// UpdateRequest moves an area to another parent, changes its description, or both. Nil fields are left unchanged.
 type UpdateRequest struct {
 	Name        string  `json:"name" maxBytes:"128" doc:"Name of the area."`
 	Parent      *string `json:"parent,omitempty" maxBytes:"128" doc:"New parent area."`
@@ -81,50 +82,50 @@ type UpdateRequest struct {
 	IfRevision  *uint64 `json:"if_revision,omitempty" in:"query" doc:"Apply only if the area is at this revision."`
 }
 
-// DeleteRequest deletes an area that nothing stands in.
+// DeleteRequest deletes an area, which must have no children and not be in use.
 type DeleteRequest struct {
 	Name       string  `json:"name" maxBytes:"128" doc:"Name of the area."`
 	IfRevision *uint64 `json:"if_revision,omitempty" doc:"Apply only if the area is at this revision."`
 }
 
-// Deleted is the answer to a delete.
+// Deleted is the response to a [DeleteRequest].
 type Deleted struct {
 	Revision uint64 `json:"revision" doc:"Store revision of the deletion."`
 }
 
-// GetRequest names an area.
+// GetRequest names the area to read.
 type GetRequest struct {
 	Name  string `json:"name" maxBytes:"128" doc:"Name of the area."`
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
-// ListRequest asks for areas in the order of their names.
+// ListRequest lists areas, sorted by name.
 type ListRequest struct {
 	operation.Page
 	Parent string `json:"parent,omitempty" maxBytes:"128" doc:"Return only the direct children of this area."`
 	Stale  bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
-// AreaList is one page.
+// AreaList is a page of areas.
 type AreaList struct {
 	Areas    []Area `json:"areas" doc:"Areas, sorted by name."`
 	Revision uint64 `json:"revision" doc:"Revision of the area tree."`
 	operation.Next
 }
 
-// Levels is an area and those above it, up to the root.
+// Levels lists an area and its ancestors, ending with the root.
 type Levels struct {
 	Levels   []string `json:"levels" doc:"The area followed by its ancestors, ending with the root."`
 	Revision uint64   `json:"revision" doc:"Revision of the area tree."`
 }
 
-// WatchRequest watches the tree.
+// WatchRequest watches the area tree.
 type WatchRequest struct {
 	Revision *uint64 `json:"revision,omitempty" doc:"Tree revision that the caller already has; only later changes are returned. If omitted, the whole tree is returned first."`
 }
 
-// Change is one message of a watch: either the whole tree (Full), or the areas that
-// changed. A name in Deleted is gone.
+// Change is one message of a watch. It holds the whole tree if Full is set, and otherwise the changed and
+// deleted areas.
 type Change struct {
 	Revision uint64   `json:"revision" doc:"Revision of the area tree after this change."`
 	Changed  bool     `json:"changed" doc:"False only if a long poll expired without a change."`
@@ -133,7 +134,7 @@ type Change struct {
 	Deleted  []string `json:"deleted,omitempty" doc:"Names of deleted areas."`
 }
 
-// Event names a change in an event stream.
+// Event returns the ID and type of the server-sent event for c.
 func (c *Change) Event() (revision uint64, kind string) {
 	if c.Full {
 		return c.Revision, "tree"

@@ -7,58 +7,58 @@ import (
 	"nekoq/services/errs"
 )
 
-// Resource is what an authorizer is asked about for an item, or for all of an area
-// or group when the rest is empty.
+// Resource returns the resource that represents an item in access rules. With an empty key it covers the
+// group, with an empty group too it covers the area, and without an area it covers all configuration.
 func Resource(area, group, key string) auth.Resource {
 	r := auth.Resource{Service: "warehouse", Kind: "config"}
 	switch {
 	case key != "":
 		r.Name = area + "/" + group + "/" + key
 	case area != "" && group != "":
-		r.Name, r.End = area+"/"+group+"/", area+"/"+group+"0" // 0 follows /
+		r.Name, r.End = area+"/"+group+"/", area+"/"+group+"0" // '0' is the byte after '/'
 	case area != "":
 		r.Name, r.End = area+"/", area+"0"
 	}
 	return r
 }
 
-// SecretResource is what an authorizer is asked about for the secret contents of an item.
+// SecretResource returns the resource that represents the secret content of an item in access rules.
 func SecretResource(a Address) auth.Resource {
 	return auth.Resource{Service: "warehouse", Kind: "secret", Name: a.Path()}
 }
 
-// Withheld is the refusal of one secret to who may not read it.
+// Withheld returns the error for a caller that lacks the permission to read the secret at a.
 func Withheld(a Address) error {
 	return errs.New(errs.Forbidden, "key: %s is secret; reading it requires a separate permission: allow read secret/%s", a.Path(), a.Path()).
 		With(errs.Detail{Field: "key", Value: a.Path()})
 }
 
-// onItem demands what reading one content of an item needs.
+// onItem returns the permissions required to read an item's content.
 func onItem(r *ItemRequest) []auth.Demand {
-	needs := on(readAction(r.Key), r.Area, r.Group, r.Key)
+	needs := onConfig(readAction(r.Key), r.Area, r.Group, r.Key)
 	if r.Reveal {
 		needs = append(needs, auth.Demand{Action: auth.Read, Resource: SecretResource(r.Address)})
 	}
 	return needs
 }
 
-func on(a auth.Action, area, group, key string) []auth.Demand {
+// onConfig returns the permission required for an action on an item, group or area; see Resource.
+func onConfig(a auth.Action, area, group, key string) []auth.Demand {
 	return []auth.Demand{{Action: a, Resource: Resource(area, group, key)}}
 }
 
-// onEffective demands what a client gets. One that names no area has it from its scope: rules for
-// the area default judge that.
+// onEffective returns the permission required to read or watch the effective configuration. A request
+// without an area gets its area from a scope, but is authorized against the root area.
 func onEffective(a auth.Action, r *EffectiveRequest) []auth.Demand {
-	return on(a, cmp.Or(r.Area, "default"), r.Group, r.Key)
+	return onConfig(a, cmp.Or(r.Area, "default"), r.Group, r.Key)
 }
 
-// onAll demands something of all configuration.
+// onAll returns a Needs function that requires a permission on all configuration.
 func onAll[Q any](a auth.Action) func(*Q) []auth.Demand {
-	return func(*Q) []auth.Demand { return on(a, "", "", "") }
+	return func(*Q) []auth.Demand { return onConfig(a, "", "", "") }
 }
 
-// readAction is what reading an item's contents demands: a hidden one is for those who
-// manage it.
+// readAction returns the action required to read an item's content. Only administrators of a hidden item may read it.
 func readAction(key string) auth.Action {
 	if Hidden(key) {
 		return auth.Admin
@@ -66,22 +66,22 @@ func readAction(key string) auth.Action {
 	return auth.Read
 }
 
-// maxDemands bounds the references of one content that are asked about one by one.
-const maxDemands = 200
+// maxCheckedReferences limits how many distinct references in one piece of content are authorized individually.
+const maxCheckedReferences = 200
 
-// onContent demands what writing a content needs.
-func onContent(a Address, b []byte) []auth.Demand {
-	return append(on(auth.Write, a.Area, a.Group, a.Key), NeedsOfReferences(a, b)...)
+// onContent returns the permissions required to write content to an item.
+func onContent(a Address, content []byte) []auth.Demand {
+	return append(onConfig(auth.Write, a.Area, a.Group, a.Key), NeedsOfReferences(a, content)...)
 }
 
-// NeedsOfReferences demands what the references in an item's content stand for. Whoever writes one
-// must be allowed to read that, since it is given to all who read the item.
-func NeedsOfReferences(a Address, b []byte) (out []auth.Demand) {
+// NeedsOfReferences returns the permissions required to read the items that content references. The
+// author needs them, because every reader of the item at a receives the referenced values.
+func NeedsOfReferences(a Address, content []byte) (needs []auth.Demand) {
 	seen := map[auth.Resource]bool{}
 	for from := 0; ; {
-		ref, ok := NextReference(b, from)
+		ref, ok := NextReference(content, from)
 		if !ok {
-			return out
+			return needs
 		}
 		from = ref.End
 
@@ -89,27 +89,27 @@ func NeedsOfReferences(a Address, b []byte) (out []auth.Demand) {
 		if area == "" {
 			area = a.Area
 		}
-		d := auth.Demand{Action: auth.Read, Resource: Resource(area, ref.Group, ref.Key)}
-		if ref.Escaped || seen[d.Resource] {
+		need := auth.Demand{Action: auth.Read, Resource: Resource(area, ref.Group, ref.Key)}
+		if ref.Escaped || seen[need.Resource] {
 			continue
 		}
-		if len(seen) == maxDemands { // the rest at once
-			return append(out, on(auth.Read, "", "", "")...)
+		if len(seen) == maxCheckedReferences { // too many: require read access to all configuration
+			return append(needs, onConfig(auth.Read, "", "", "")...)
 		}
-		seen[d.Resource] = true
-		out = append(out, d)
+		seen[need.Resource] = true
+		needs = append(needs, need)
 	}
 }
 
-// onValidation demands what writing the content would need: what is wrong with it may tell
-// of the item's schema and of what it refers to.
+// onValidation returns the permissions required to validate content. They are those for writing it,
+// because validation errors can reveal the item's schema and the referenced values.
 func onValidation(r *ValidateRequest) []auth.Demand {
-	if r.Area == "" && r.Group == "" { // a content alone
-		return on(auth.Read, "", "", "")
+	if r.Area == "" && r.Group == "" { // no item is involved
+		return onConfig(auth.Read, "", "", "")
 	}
 	needs := onContent(Address{Area: r.Area, Group: r.Group, Key: r.Key}, r.Bytes)
-	if r.Which != "" { // the answer holds what stands there
-		needs = append(needs, on(readAction(r.Key), r.Area, r.Group, r.Key)...)
+	if r.Which != "" { // the response can reveal the stored content
+		needs = append(needs, onConfig(readAction(r.Key), r.Area, r.Group, r.Key)...)
 	}
 	return needs
 }

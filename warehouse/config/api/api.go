@@ -1,9 +1,13 @@
-// Package api declares the operations of the configuration centre and the messages that
-// travel. Server and Go client share it.
+// Package api declares the operations of the configuration centre and their request and response types.
+// The server and the Go SDK share it. It also implements canary rules ([Rule]), the syntax of references
+// between items ([Reference]) and the archive format ([WriteArchive]).
 //
-// It owns the rules of names, gray rules and references, and holds no state. The
-// domain, its doors and the client import it; it imports only floors 0 to 2 and
-// the words of areas.
+// An [Item] is identified by area, group and key. Besides its published [Release] it can have a [Draft],
+// a [Scheduled] release and canary releases ([Gray]). Applications read the [Effective] configuration of
+// a group, which adds values inherited from ancestor areas and from included ("quoted") groups.
+//
+// Package client has methods for the common operations, and client.Call invokes any unary operation. The
+// doc tag of a field describes it.
 package api
 
 import (
@@ -19,18 +23,18 @@ import (
 
 // Limits that are the same on every node.
 const (
-	MaxGroup       = 128       // bytes of a group's name
-	MaxKey         = 256       // bytes of a key
-	MaxGray        = 10        // gray releases of one item
-	MaxContent     = 10 << 20  // bytes of one content; conf.max_content_bytes may be less
-	MaxSchema      = 256 << 10 // bytes of a JSON Schema
-	MaxText        = 256       // bytes of a comment or description
-	MaxQuotes      = 32        // groups that one group quotes
-	MaxScopes      = 1000      // scopes
-	MaxRefDepth    = 8         // references within references
-	MaxIntake      = 10_000    // items of one import or clone
-	MaxTogether    = 1000      // drafts that are published together
-	MaxRuleEntries = 256       // addresses, or values of all labels, of one rule
+	MaxGroup       = 128       // bytes in a group name
+	MaxKey         = 256       // bytes in a key
+	MaxGray        = 10        // canary releases per item
+	MaxContent     = 10 << 20  // bytes of content; config.max_content_bytes may be lower
+	MaxSchema      = 256 << 10 // bytes in a JSON Schema
+	MaxText        = 256       // bytes in a comment or description
+	MaxQuotes      = 32        // included groups per group
+	MaxScopes      = 1000      // scopes in total
+	MaxRefDepth    = 8         // nesting depth of references
+	MaxIntake      = 10_000    // items per import or clone
+	MaxTogether    = 1000      // drafts per PublishDraftsRequest
+	MaxRuleEntries = 256       // addresses plus label values per rule
 )
 
 // The content types.
@@ -42,15 +46,15 @@ const (
 	Properties = "properties"
 )
 
-// Types lists the content types.
+// Types returns the supported content types.
 func Types() []string { return []string{Text, JSON, YAML, TOML, Properties} }
 
-// GlobalGroup is the group whose keys every group has, below its own and those
-// that it quotes.
+// GlobalGroup is the group whose keys all groups inherit. A group's own keys and those of its included
+// groups take precedence.
 const GlobalGroup = "global"
 
-func checkName(field, name string, most int, rule string) error {
-	ok := name != "" && len(name) <= most && name != "." && name != ".."
+func checkName(field, name string, maxLen int, rule string) error {
+	ok := name != "" && len(name) <= maxLen && name != "." && name != ".."
 	for i := 0; ok && i < len(name); i++ {
 		c := name[i]
 		ok = 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '_' || c == '-' || c == '.'
@@ -61,27 +65,28 @@ func checkName(field, name string, most int, rule string) error {
 	return nil
 }
 
-// CheckGroup refuses what is not the name of a group.
+// CheckGroup validates a group name. field names the request field in the error.
 func CheckGroup(field, name string) error {
 	return checkName(field, name, MaxGroup, "1 to 128 bytes of letters, digits, _, - and ., other than . and ..")
 }
 
-// CheckKey refuses what is not a key.
+// CheckKey validates an item's key. field names the request field in the error.
 func CheckKey(field, name string) error {
 	return checkName(field, name, MaxKey, "1 to 256 bytes of letters, digits, _, - and ., other than . and ..")
 }
 
-// Hidden tells whether clients do not see a key: it is for references only.
+// Hidden reports whether key is hidden from clients, because it begins with an underscore. Hidden items
+// exist to be referenced by other items.
 func Hidden(key string) bool { return key != "" && key[0] == '_' }
 
-// Address names an item.
+// Address identifies an item.
 type Address struct {
 	Area  string `json:"area" maxBytes:"128" doc:"Name of the area."`
 	Group string `json:"group" maxBytes:"128" doc:"Configuration group, such as an application name."`
 	Key   string `json:"key" maxBytes:"256" doc:"Key of the item. Keys that begin with _ are hidden from clients."`
 }
 
-// Check refuses an address that cannot be one.
+// Check validates the area name, the group name and the key.
 func (a Address) Check() error {
 	if err := areas.CheckName("area", a.Area); err != nil {
 		return err
@@ -92,20 +97,20 @@ func (a Address) Check() error {
 	return CheckKey("key", a.Key)
 }
 
-// Path is the address as one name, area/group/key.
+// Path returns the address as area/group/key.
 func (a Address) Path() string { return a.Area + "/" + a.Group + "/" + a.Key }
 
-// Content describes bytes that are stored elsewhere.
+// Content is the metadata of a piece of content. The bytes are stored separately.
 type Content struct {
 	Type string `json:"type" doc:"Content type: text, json, yaml, toml or properties."`
 	Size int    `json:"size" doc:"Size of the content, in bytes."`
 	Hash string `json:"hash" doc:"SHA-256 of the content type and content, in hex."`
 	Refs bool   `json:"references,omitempty" doc:"Whether the content references other items."`
-	// Secret contents are sealed: size and hash are those of the sealed bytes.
+	// If Secret is set, Size and Hash describe the encrypted bytes.
 	Secret bool `json:"secret,omitempty" doc:"Whether the content is secret: stored encrypted and returned only to callers with permission to read secrets."`
 }
 
-// Stamp says who, when, through which door.
+// Stamp records the revision, time, author and reason of a change.
 type Stamp struct {
 	Revision uint64    `json:"revision" doc:"Store revision of the change."`
 	Time     time.Time `json:"time" doc:"Time of the change (RFC 3339)."`
@@ -113,7 +118,7 @@ type Stamp struct {
 	Comment  string    `json:"comment,omitempty" maxBytes:"256" doc:"Reason for the change."`
 }
 
-// The ways in which a release came about.
+// Values of Release.By, the action that created a release.
 const (
 	ByPublish  = "publish"
 	BySchedule = "schedule"
@@ -135,21 +140,21 @@ type Release struct {
 	Imported bool   `json:"imported,omitempty" doc:"Whether the release was imported. If so, its author, time and comment come from the archive."`
 }
 
-// Draft is a content that nobody sees before it is published.
+// Draft is unpublished content, which clients do not receive.
 type Draft struct {
 	Content
 	Stamp
 	Base uint64 `json:"base" doc:"Release that the draft is based on. 0 if there was none."`
 }
 
-// Scheduled is a content that is published at a time.
+// Scheduled is content that will be published at a set time.
 type Scheduled struct {
 	Content
 	Stamp
 	At time.Time `json:"at" doc:"Time at which the content will be published."`
 }
 
-// Gray is a content for those clients only that its rule picks.
+// Gray is a canary release: content that only the clients matching its rule receive.
 type Gray struct {
 	Name     string `json:"name" doc:"Name of the canary (gray) release, unique within the item."`
 	Priority int    `json:"priority" doc:"Evaluation order: highest priority first, then by name."`
@@ -158,7 +163,7 @@ type Gray struct {
 	Stamp
 }
 
-// Item is one configuration item without its bytes.
+// Item is the metadata of a configuration item. [ItemContent] adds the content.
 type Item struct {
 	Address
 	Description string     `json:"description,omitempty" doc:"Free-text description."`
@@ -173,10 +178,10 @@ type Item struct {
 	Gray        []Gray     `json:"gray,omitempty" doc:"Canary (gray) releases in evaluation order."`
 }
 
-// Version is the ETag.
+// Version returns the item's ETag.
 func (i *Item) Version() string { return strconv.FormatUint(i.Revision, 10) }
 
-// ItemRequest names an item and one of its contents.
+// ItemRequest reads an item and one version of its content.
 type ItemRequest struct {
 	Address
 	Which  string `json:"which,omitempty" maxBytes:"256" doc:"Content to return: release (default), draft, scheduled, schema, gray:NAME or a release number."`
@@ -184,24 +189,24 @@ type ItemRequest struct {
 	Stale  bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
-// ChangeRequest changes an item in a way that needs no more words.
+// ChangeRequest is the request of [DiscardDraft], [Unschedule] and [DeleteItem].
 type ChangeRequest struct {
 	Address
 	Comment    string  `json:"comment,omitempty" maxBytes:"256" doc:"Reason for the change. Maximum 256 bytes."`
 	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Apply only if the item is at this revision. 0 requires that the item does not exist."`
 }
 
-// ItemContent is an item with one of its contents.
+// ItemContent is an item with one version of its content.
 type ItemContent struct {
 	Item
 	Which string `json:"which,omitempty" doc:"Selector of the returned content, such as release or draft."`
 	Type  string `json:"content_type,omitempty" doc:"Type of the content."`
 	Bytes Bytes  `json:"content,omitzero" doc:"The selected content."`
-	// Secret says so of this content. Others of the item may not be.
+	// Secret applies only to the returned version. Other versions of the item may differ.
 	Secret bool `json:"secret,omitempty" doc:"Whether the content is secret. Secret content is returned only with reveal."`
 }
 
-// WriteRequest is a content for an item, which is created when it is not there.
+// WriteRequest saves a draft, and creates the item if it does not exist.
 type WriteRequest struct {
 	Address
 	Type       string  `json:"content_type,omitempty" enum:"text,json,yaml,toml,properties" doc:"Content type. Defaults to the item's current type, or else to the type that the key's extension implies."`
@@ -211,7 +216,7 @@ type WriteRequest struct {
 	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Apply only if the item is at this revision. 0 requires that the item does not exist."`
 }
 
-// PublishRequest publishes a content, or the draft when there is none, now or at a time.
+// PublishRequest publishes the given content, or the draft if none is given, immediately or at a set time.
 type PublishRequest struct {
 	Address
 	Type       string     `json:"content_type,omitempty" enum:"text,json,yaml,toml,properties" doc:"Content type. Defaults to the item's current type, or else to the type that the key's extension implies."`
@@ -222,20 +227,20 @@ type PublishRequest struct {
 	IfRevision *uint64    `json:"if_revision,omitempty" in:"query" doc:"Apply only if the item is at this revision. 0 requires that the item does not exist."`
 }
 
-// PublishDraftsRequest publishes the drafts of several items together, now or at a time.
+// PublishDraftsRequest publishes the drafts of several items together, immediately or at a set time.
 type PublishDraftsRequest struct {
 	Items   []DraftOf  `json:"items" minItems:"1" maxCount:"1000" doc:"Items whose drafts to publish."`
 	At      *time.Time `json:"at,omitempty" doc:"Schedule the release for this time (RFC 3339) instead of publishing immediately."`
 	Comment string     `json:"comment,omitempty" maxBytes:"256" doc:"Reason for the change. Maximum 256 bytes. Defaults to each draft's comment."`
 }
 
-// DraftOf is an item as somebody has looked at its draft.
+// DraftOf identifies a draft to publish, by its item and the revision at which the caller reviewed it.
 type DraftOf struct {
 	Address
 	Revision uint64 `json:"revision" doc:"Expected revision of the item. A mismatch is rejected, so that unreviewed changes are never published."`
 }
 
-// RollbackRequest publishes the content of an older release once more.
+// RollbackRequest publishes the content of an earlier release as a new release.
 type RollbackRequest struct {
 	Address
 	Number     uint64  `json:"number" minimum:"1" doc:"Number of the release to restore."`
@@ -243,7 +248,7 @@ type RollbackRequest struct {
 	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Apply only if the item is at this revision. 0 requires that the item does not exist."`
 }
 
-// SettingsRequest changes an item's settings. Nil leaves a member as it is.
+// SettingsRequest changes an item's settings. Nil fields are left unchanged.
 type SettingsRequest struct {
 	Address
 	Description *string `json:"description,omitempty" maxBytes:"256" doc:"Free-text description. Maximum 256 bytes."`
@@ -252,7 +257,7 @@ type SettingsRequest struct {
 	IfRevision  *uint64 `json:"if_revision,omitempty" in:"query" doc:"Apply only if the item is at this revision. 0 requires that the item does not exist."`
 }
 
-// GrayRequest makes or changes a gray release. What is nil stays as it is.
+// GrayRequest creates or updates a canary release. Nil fields are left unchanged.
 type GrayRequest struct {
 	Address
 	Name       string  `json:"name" maxBytes:"128" doc:"Name of the canary (gray) release."`
@@ -265,7 +270,7 @@ type GrayRequest struct {
 	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Apply only if the item is at this revision. 0 requires that the item does not exist."`
 }
 
-// GrayEndRequest drops a gray release, or gives it to everybody.
+// GrayEndRequest deletes a canary release ([DropGray]) or promotes it to all clients ([PromoteGray]).
 type GrayEndRequest struct {
 	Address
 	Name       string  `json:"name" maxBytes:"128" doc:"Name of the canary (gray) release."`
@@ -273,7 +278,7 @@ type GrayEndRequest struct {
 	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Apply only if the item is at this revision. 0 requires that the item does not exist."`
 }
 
-// ItemsRequest lists items in the order of area, group and key.
+// ItemsRequest lists items, sorted by area, group and key.
 type ItemsRequest struct {
 	operation.Page
 	Area    string   `json:"area,omitempty" maxBytes:"128" doc:"Filter by area."`
@@ -285,10 +290,10 @@ type ItemsRequest struct {
 	Stale   bool     `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
-// MaxLatest is the most that Latest may ask for.
+// MaxLatest is the maximum value of ItemsRequest.Latest.
 const MaxLatest = 100
 
-// What items can be listed by.
+// The item states that ItemsRequest.Has can filter by.
 const (
 	HasDraft     = "draft"
 	HasScheduled = "scheduled"
@@ -296,7 +301,7 @@ const (
 	IsDeleted    = "deleted"
 )
 
-// Check refuses what nothing can have.
+// Check validates the filters of the request.
 func (r *ItemsRequest) Check() error {
 	if r.Area != "" {
 		if err := areas.CheckName("area", r.Area); err != nil {
@@ -315,7 +320,7 @@ func (r *ItemsRequest) Check() error {
 	if r.Prefix != "" && r.Group == "" {
 		return errs.Invalid("group", "", "a group, which prefix requires")
 	}
-	if r.Prefix != "" && r.Prefix != "." && r.Prefix != ".." { // those begin keys, and are none
+	if r.Prefix != "" && r.Prefix != "." && r.Prefix != ".." { // "." and ".." are valid prefixes but invalid keys
 		if err := CheckKey("prefix", r.Prefix); err != nil {
 			return err
 		}
@@ -329,7 +334,7 @@ func (r *ItemsRequest) Check() error {
 	return nil
 }
 
-// Fits tells whether the list has an item.
+// Fits reports whether i matches the Group, Prefix, Has and Deleted filters. It does not check Area.
 func (r *ItemsRequest) Fits(i *Item) bool {
 	if r.Group != "" && i.Group != r.Group || !strings.HasPrefix(i.Key, r.Prefix) {
 		return false
@@ -343,7 +348,7 @@ func (r *ItemsRequest) Fits(i *Item) bool {
 		len(i.Gray) > 0 && slices.Contains(r.Has, HasGray)
 }
 
-// ItemList is one page.
+// ItemList is a page of items.
 type ItemList struct {
 	Items []Item `json:"items" doc:"Items, sorted by area, group and key."`
 	operation.Next
@@ -356,26 +361,26 @@ type HistoryRequest struct {
 	Stale bool `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
-// HistoryList is one page.
+// HistoryList is a page of releases.
 type HistoryList struct {
 	Releases []Release `json:"releases" doc:"Releases, newest first."`
 	operation.Next
 }
 
-// OverviewRequest asks what there is.
+// OverviewRequest requests a page of the [Overview].
 type OverviewRequest struct {
 	operation.Page
 	Stale bool `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
-// Overview counts the items, all together and by group.
+// Overview counts the items, in total and by group.
 type Overview struct {
 	Counts
 	Groups []GroupCount `json:"groups" doc:"Groups that have items or settings, sorted by name."`
 	operation.Next
 }
 
-// Counts are what there is, deleted items left out.
+// Counts holds numbers of items, excluding deleted ones.
 type Counts struct {
 	Items     int `json:"items" doc:"Number of items."`
 	Drafts    int `json:"drafts" doc:"Number of items with a draft."`
@@ -383,7 +388,7 @@ type Counts struct {
 	Gray      int `json:"gray" doc:"Number of items with canary releases."`
 }
 
-// GroupCount is what there is of one group in all areas.
+// GroupCount summarizes one group across all areas.
 type GroupCount struct {
 	Name        string   `json:"name" doc:"Name of the group."`
 	Description string   `json:"description,omitempty" doc:"Free-text description."`
@@ -392,7 +397,7 @@ type GroupCount struct {
 	Counts
 }
 
-// DiffRequest compares two contents of an item, named as in ItemRequest.Which.
+// DiffRequest compares two versions of an item's content, which are selected as in ItemRequest.Which.
 type DiffRequest struct {
 	Address
 	From  string `json:"from" required:"true" maxBytes:"256" doc:"Old side of the diff: release, draft, scheduled, schema, gray:NAME or a release number."`
@@ -400,7 +405,7 @@ type DiffRequest struct {
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
-// Diff is the difference as unified text; empty when there is none.
+// Diff is the response to a [DiffRequest]. Unified is empty if there is no difference.
 type Diff struct {
 	From    string `json:"from" doc:"Old side of the diff."`
 	To      string `json:"to" doc:"New side of the diff."`
@@ -408,14 +413,14 @@ type Diff struct {
 	Unified string `json:"unified" doc:"Differences in unified diff format."`
 }
 
-// What to do with an item that is there already.
+// Values of IfExists in a clone or import: the action for an item that already exists.
 const (
 	IfExistsFail      = "fail"
 	IfExistsSkip      = "skip"
 	IfExistsOverwrite = "overwrite"
 )
 
-// CloneRequest copies the released contents of a group, or of some keys of it.
+// CloneRequest copies the published items of a group, or some of them, to another group or area.
 type CloneRequest struct {
 	FromArea  string   `json:"from_area" maxBytes:"128" doc:"Area to copy from."`
 	FromGroup string   `json:"from_group" maxBytes:"128" doc:"Group to copy from."`
@@ -428,9 +433,10 @@ type CloneRequest struct {
 	Comment   string   `json:"comment,omitempty" maxBytes:"256" doc:"Reason for the change."`
 }
 
-// ImportRequest takes an archive in.
+// ImportRequest imports an archive. Area and Group, if set, override those parts of the archive's paths.
+// IfExists, Draft, DryRun and Comment work as in [CloneRequest].
 type ImportRequest struct {
-	Archive  []byte `json:"archive" maxBytes:"16777216" setting:"config.max_import_bytes"` // zip
+	Archive  []byte `json:"archive" maxBytes:"16777216" setting:"config.max_import_bytes"` // a zip file
 	Area     string `json:"area,omitempty" maxBytes:"128"`
 	Group    string `json:"group,omitempty" maxBytes:"128"`
 	IfExists string `json:"if_exists,omitempty" maxBytes:"64"`
@@ -439,13 +445,13 @@ type ImportRequest struct {
 	Comment  string `json:"comment,omitempty" maxBytes:"256"`
 }
 
-// Step is what was done, or would be, with one item.
+// Step is the action that was taken for one item or, in a dry run, would be taken.
 type Step struct {
 	Address
 	Did string `json:"did" enum:"create,change,skip,same" doc:"Action for the item: create, change, skip (it already exists) or same (it already has this content)."`
 }
 
-// Outcome of a clone or an import, which is done as a whole or not at all.
+// Outcome is the result of an atomic change to several items: [Clone], [Import] or [PublishDrafts].
 type Outcome struct {
 	Revision uint64 `json:"revision" doc:"Store revision of the change. 0 if nothing was written."`
 	Steps    []Step `json:"steps" doc:"Outcome for each item."`
@@ -462,7 +468,7 @@ type CompareRequest struct {
 	Stale      bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
-// Compared is one key of two groups.
+// Compared is the result of comparing one key in two groups.
 type Compared struct {
 	Key       string `json:"key" doc:"Configuration key."`
 	Status    string `json:"status" enum:"same,differs,left,right" doc:"Result of the comparison: same, differs, left (only on the left) or right (only on the right)."`
@@ -471,13 +477,13 @@ type Compared struct {
 	Unified   string `json:"unified,omitempty" doc:"Differences in unified diff format."`
 }
 
-// Comparison is all keys of both.
+// Comparison is the response to a [CompareRequest]. It covers the keys of both groups.
 type Comparison struct {
 	Same bool       `json:"same" doc:"Whether the two sides are identical."`
 	Keys []Compared `json:"keys" doc:"Result for each key."`
 }
 
-// EffectiveRequest asks for what a client gets: all keys of a group, or one.
+// EffectiveRequest reads or watches a client's effective configuration: all keys of a group, or one key.
 type EffectiveRequest struct {
 	Area    string            `json:"area,omitempty" maxBytes:"128" doc:"Area to read from. Defaults to the area of the first scope that matches the client, or else to the root area."`
 	Group   string            `json:"group" maxBytes:"128" doc:"Name of the group."`
@@ -487,15 +493,15 @@ type EffectiveRequest struct {
 	Labels  map[string]string `json:"labels,omitempty" maxCount:"16" maxKeyBytes:"128" maxBytes:"256" doc:"Labels of the client."`
 	Hash    string            `json:"hash,omitempty" maxBytes:"256" doc:"Hash of the configuration that the client already has. Values are returned only if the current hash differs."`
 	Explain bool              `json:"explain,omitempty" doc:"Include each key's candidate values from every area, and the keys that the client does not receive."`
-	// Revision is that of what the client has: a listener is given nothing older by a node
-	// that lags.
+	// Revision is the revision of the configuration that the client has. It keeps a lagging node from
+	// sending older values to a watching client.
 	Revision uint64 `json:"revision,omitempty"`
 	Stale    bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
-	// InParts takes a large update of a stream in several messages.
+	// InParts allows a stream to split a large update into several messages.
 	InParts bool `json:"in_parts,omitempty"`
 }
 
-// Origin says where an effective value comes from.
+// Origin identifies the item and release that provide an effective value.
 type Origin struct {
 	Address
 	Release uint64 `json:"release,omitempty" doc:"Number of the release."`
@@ -503,7 +509,7 @@ type Origin struct {
 	Via     string `json:"via" enum:"own,quoted,global" doc:"Source of the value: own (the group itself), quoted (an included group) or global (the global group)."`
 }
 
-// Value is one effective value.
+// Value is the effective value of one key.
 type Value struct {
 	Key      string   `json:"key" doc:"Configuration key."`
 	Type     string   `json:"content_type" doc:"Type of the content."`
@@ -516,7 +522,7 @@ type Value struct {
 	Levels   []Level  `json:"levels,omitzero" doc:"With explain: all items that could provide the value, in order of precedence."`
 }
 
-// Level is one item that could give a client's value, with what it would give.
+// Level is a candidate for an effective value: an item, with the content that it would provide.
 type Level struct {
 	ItemContent
 	Via    string `json:"via" enum:"own,quoted,global" doc:"Source of the value: own (the group itself), quoted (an included group) or global (the global group)."`
@@ -524,13 +530,14 @@ type Level struct {
 	Cut    bool   `json:"cut,omitempty" doc:"Whether the content shown is truncated."`
 }
 
-// Unseen is a key that a client does not get.
+// Unseen is a key that a client does not receive, because it is hidden or not published for that client.
 type Unseen struct {
 	Key    string  `json:"key" doc:"Configuration key."`
 	Levels []Level `json:"levels" doc:"Items with this key, in order of precedence."`
 }
 
-// Effective is what a client gets.
+// Effective is the configuration that a client receives, after inheritance, canary releases and
+// references are applied.
 type Effective struct {
 	Area     string   `json:"area" doc:"The requested area, or the area of the matching scope."`
 	Group    string   `json:"group" doc:"Name of the group."`
@@ -547,7 +554,7 @@ type Effective struct {
 // Unchanged reports whether the values are left out because the client has them.
 func (e *Effective) Unchanged() bool { return !e.Changed }
 
-// ListenersRequest lists who listens. Empty members are no filter.
+// ListenersRequest lists the clients that are watching configuration. Empty filters match all clients.
 type ListenersRequest struct {
 	operation.Page
 	Area    string `json:"area,omitempty" maxBytes:"128" doc:"Filter by area."`
@@ -556,7 +563,7 @@ type ListenersRequest struct {
 	Explain bool   `json:"explain,omitempty" doc:"Include whether each client is up to date and which canary releases it receives."`
 }
 
-// Check refuses names that nothing can have.
+// Check validates the names in the filters.
 func (r ListenersRequest) Check() error {
 	if r.Area != "" {
 		if err := areas.CheckName("area", r.Area); err != nil {
@@ -574,7 +581,7 @@ func (r ListenersRequest) Check() error {
 	return nil
 }
 
-// Listener is one client that waits for changes.
+// Listener is a client that is watching configuration for changes.
 type Listener struct {
 	Client string            `json:"client" doc:"Name that the client reports."`
 	Addr   string            `json:"addr,omitempty" doc:"Address of the client."`
@@ -590,7 +597,7 @@ type Listener struct {
 	Gray   []string          `json:"gray,omitzero" doc:"With explain: the canary releases that the client receives, as area/group/key/name."`
 }
 
-// ListenerList is who listens on all nodes.
+// ListenerList is a page of the watching clients of all nodes.
 type ListenerList struct {
 	Listeners []Listener `json:"listeners" doc:"Clients that are listening for changes."`
 	Total     int        `json:"total" doc:"Total number of listening clients across all pages."`
@@ -599,7 +606,7 @@ type ListenerList struct {
 	operation.Next
 }
 
-// Group is what belongs to a group as a whole, in every area.
+// Group holds the settings of a group, which apply in every area.
 type Group struct {
 	Name        string   `json:"name" maxBytes:"128" doc:"Name of the group."`
 	Description string   `json:"description,omitempty" maxBytes:"256" doc:"Free-text description."`
@@ -607,7 +614,7 @@ type Group struct {
 	Stamp       Stamp    `json:"changed" required:"false" doc:"Revision, time and author of the last change."`
 }
 
-// Scope puts clients into an area by rule.
+// Scope assigns an area to the clients that match its rule and specify no area themselves.
 type Scope struct {
 	Name     string `json:"name" maxBytes:"128" doc:"Name of the scope."`
 	Priority int    `json:"priority" required:"false" doc:"Evaluation order: highest priority first, then by name."`
@@ -621,22 +628,22 @@ type NameRequest struct {
 	Name string `json:"name" maxBytes:"128" doc:"Name of the group or scope."`
 }
 
-// Done is the answer without content.
+// Done is the response to the deletion of a scope or of a group's settings.
 type Done struct {
 	Revision uint64 `json:"revision" doc:"Store revision of the change."`
 }
 
-// ListRequest asks for all groups or scopes.
+// ListRequest lists all groups or all scopes.
 type ListRequest struct {
 	Stale bool `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
-// GroupList is all groups that were described.
+// GroupList holds all groups that have settings.
 type GroupList struct {
 	Groups []Group `json:"groups" doc:"Groups that have settings."`
 }
 
-// ScopeList is all scopes, in the order in which they are asked.
+// ScopeList holds all scopes, in evaluation order.
 type ScopeList struct {
 	Scopes []Scope `json:"scopes" doc:"Scopes in evaluation order."`
 }

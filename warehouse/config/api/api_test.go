@@ -104,8 +104,8 @@ func TestRules(t *testing.T) {
 	}
 }
 
-// The ranges of a prefix are those of netip, and a client that a share holds stays
-// in every larger one.
+// Prefixes match the same addresses as in netip, and a client selected by a percentage is selected by
+// every larger one.
 func TestRuleProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		raw := rapid.SliceOfN(rapid.Byte(), 4, 4).Draw(t, "address")

@@ -13,21 +13,21 @@ import (
 	"nekoq/services/errs"
 )
 
-// What an export may have beside what is published.
+// Values of ExportRequest.With, which add to the published content in an export.
 const (
-	WithDrafts  = "drafts"  // and what is scheduled
-	WithGray    = "gray"    // gray releases
-	WithHistory = "history" // the releases before, as far as they are kept
+	WithDrafts  = "drafts"  // drafts and scheduled releases
+	WithGray    = "gray"    // canary releases
+	WithHistory = "history" // earlier releases that are still retained
 )
 
-// ExportRequest names what to export.
+// ExportRequest selects the items to export.
 type ExportRequest struct {
 	Area  string   `json:"area,omitempty" maxBytes:"128"`
 	Group string   `json:"group,omitempty" maxBytes:"128"`
 	With  []string `json:"with,omitempty" maxCount:"32" maxBytes:"64"` // WithDrafts, WithGray, WithHistory
 }
 
-// Check refuses what is not known.
+// Check validates the area name, the group name and the values of With.
 func (r ExportRequest) Check() error {
 	if err := (&ItemsRequest{Area: r.Area, Group: r.Group}).Check(); err != nil {
 		return err
@@ -40,28 +40,28 @@ func (r ExportRequest) Check() error {
 	return nil
 }
 
-// Has tells whether something is asked for.
+// Has reports whether r.With contains with.
 func (r ExportRequest) Has(with string) bool { return slices.Contains(r.With, with) }
 
-// Archived is one item in an archive. An item with Parts has been given before: a
-// reader adds them to it.
+// Archived is an item in a [Manifest], or one message of an export stream. In the stream, a message with
+// Parts continues the preceding item, and the reader adds the parts to that item.
 type Archived struct {
 	Address
 	Type        string `json:"type,omitempty"`
 	Description string `json:"description,omitempty"`
 	Schema      string `json:"schema,omitempty"`
-	Unpublished bool   `json:"unpublished,omitempty"` // there is no release
-	Secret      bool   `json:"secret,omitempty"`      // an export leaves its content out, an import seals it
+	Unpublished bool   `json:"unpublished,omitempty"` // the item has no release
+	Secret      bool   `json:"secret,omitempty"`      // an export omits the content; an import encrypts it
 	ReadOnly    bool   `json:"read_only,omitempty"`
-	Number      uint64 `json:"number,omitempty"` // of the release
+	Number      uint64 `json:"number,omitempty"` // release number
 	Bytes       []byte `json:"content,omitempty"`
 
 	Parts []ArchivedPart `json:"parts,omitempty"`
-	// AsOf is the store revision that the whole export shows.
+	// AsOf is the store revision at which the whole export was read.
 	AsOf uint64 `json:"as_of,omitempty"`
 }
 
-// The kinds of parts.
+// Values of ArchivedPart.Kind.
 const (
 	PartDraft     = "draft"
 	PartScheduled = "scheduled"
@@ -69,7 +69,8 @@ const (
 	PartHistory   = "history"
 )
 
-// ArchivedPart is one more content of an item.
+// ArchivedPart is a version of an item other than its published content: a draft, or a scheduled, canary
+// or earlier release.
 type ArchivedPart struct {
 	Kind string `json:"kind"`
 	Type string `json:"type,omitempty"`
@@ -78,39 +79,39 @@ type ArchivedPart struct {
 	Actor   string    `json:"actor,omitempty"`
 	Comment string    `json:"comment,omitempty"`
 
-	Number   uint64     `json:"number,omitempty"`   // history: of the release
-	By       string     `json:"by,omitempty"`       // history: how it came about
-	From     uint64     `json:"from,omitempty"`     // history: what was rolled back to
-	Name     string     `json:"name,omitempty"`     // gray release; history: the one that was promoted
-	At       *time.Time `json:"at,omitempty"`       // scheduled: when it is published
-	Rule     *Rule      `json:"rule,omitempty"`     // gray
-	Priority int        `json:"priority,omitempty"` // gray
+	Number   uint64     `json:"number,omitempty"`   // PartHistory: the release number
+	By       string     `json:"by,omitempty"`       // PartHistory: the action that created the release
+	From     uint64     `json:"from,omitempty"`     // PartHistory: the release that a rollback restored
+	Name     string     `json:"name,omitempty"`     // PartGray: its name; PartHistory: the promoted canary release
+	At       *time.Time `json:"at,omitempty"`       // PartScheduled: the time of publication
+	Rule     *Rule      `json:"rule,omitempty"`     // PartGray only
+	Priority int        `json:"priority,omitempty"` // PartGray only
 
 	Bytes []byte `json:"content,omitempty"`
 }
 
-// Manifest is the file of an archive that says what the files' names do not. An
-// archive without one is taken in too.
+// Manifest holds the metadata that the file names of an archive cannot express. An import also accepts an
+// archive without a manifest.
 type Manifest struct {
-	Revision uint64     `json:"revision,omitempty"` // store revision that the export shows
+	Revision uint64     `json:"revision,omitempty"` // store revision at which the export was read
 	Items    []Archived `json:"items"`
-	// Secrets are the items that were left out, as area/group/key. An import leaves them as they are.
+	// Secrets lists the omitted secret items, as area/group/key. An import leaves them unchanged.
 	Secrets []string `json:"secrets,omitempty"`
 }
 
-// ManifestName is its name.
+// ManifestName is the file name of the [Manifest] in an archive.
 const ManifestName = "nekoq.json"
 
-// partsFolder holds the contents that are not what is published. A path below it
-// has at least five parts, so it is no item's.
-const partsFolder = "_more/"
+// partsDir is the archive directory for the content of ArchivedParts. Their paths have at least five
+// segments, so they cannot collide with the path of an item.
+const partsDir = "_more/"
 
-// PartsFile tells whether a file of an archive holds a part.
+// PartsFile reports whether the named archive file holds an [ArchivedPart].
 func PartsFile(name string) bool {
-	return strings.HasPrefix(name, partsFolder) && strings.Count(name, "/") >= 4
+	return strings.HasPrefix(name, partsDir) && strings.Count(name, "/") >= 4
 }
 
-// ItemOfFile is the path of the item that a file of an archive belongs to.
+// ItemOfFile returns the path of the item that the named archive file belongs to.
 func ItemOfFile(name string) string {
 	if !PartsFile(name) {
 		return name
@@ -118,14 +119,15 @@ func ItemOfFile(name string) string {
 	return strings.Join(strings.SplitN(name, "/", 5)[1:4], "/")
 }
 
-// NoItem tells whether an entry of a zip file is a folder, or was put there by macOS.
+// NoItem reports whether a zip entry is a directory or macOS metadata, and so is not an item.
 func NoItem(name string) bool {
 	return strings.HasSuffix(name, "/") || strings.HasPrefix(name, "__MACOSX/") || strings.HasSuffix(name, ".DS_Store")
 }
 
-// File is the name of a part's file in an archive; "" for a part without a content.
+// File returns the name of the part's file in an archive. It returns "" for a deletion in the history,
+// which has no content.
 func (p *ArchivedPart) File(a Address) string {
-	name := partsFolder + a.Path() + "/" + p.Kind
+	name := partsDir + a.Path() + "/" + p.Kind
 	switch p.Kind {
 	case PartGray:
 		return name + "/" + p.Name
@@ -144,10 +146,10 @@ type File struct {
 	Bytes []byte
 }
 
-// LeftOut tells that an export names the item only: it is secret.
+// LeftOut reports whether the export omitted the item's content because it is secret.
 func (x *Archived) LeftOut() bool { return x.Secret && x.Bytes == nil }
 
-// Files gives the files of what an export gives at once.
+// Files returns the archive files for one message of an export stream.
 func (x *Archived) Files() (out []File) {
 	if len(x.Parts) == 0 && !x.Unpublished && !x.LeftOut() {
 		out = append(out, File{x.Path(), x.Bytes})
@@ -160,7 +162,7 @@ func (x *Archived) Files() (out []File) {
 	return out
 }
 
-// Check refuses what cannot be a part of an archive; names become paths.
+// Check validates the address and the parts. Their names become file paths, so they must be checked.
 func (x *Archived) Check() error {
 	if err := x.Address.Check(); err != nil {
 		return err
@@ -179,8 +181,7 @@ func (x *Archived) Check() error {
 	return nil
 }
 
-// Add takes up what an export gives, without the contents: an item, or more parts
-// of the one before.
+// Add records the metadata of one message of an export stream: a new item, or further parts of the preceding item.
 func (m *Manifest) Add(x Archived) {
 	m.Revision = x.AsOf
 	if x.LeftOut() {
@@ -199,9 +200,9 @@ func (m *Manifest) Add(x Archived) {
 	m.Items = append(m.Items, x)
 }
 
-// WriteArchive writes items as a zip file: area/group/key, their parts below a folder of
-// its own, and the manifest. next gives the items one after the other, and io.EOF after the
-// last.
+// WriteArchive writes a zip file to w. It contains each item as area/group/key, the items' parts in a
+// separate directory, and the manifest. next returns the messages of an export stream in order, and
+// io.EOF after the last.
 func WriteArchive(w io.Writer, next func() (*Archived, error)) error {
 	z := zip.NewWriter(w)
 	m := Manifest{Items: []Archived{}}

@@ -7,18 +7,18 @@ import (
 	areas "nekoq/warehouse/areas/api"
 )
 
-// Reference is a place in a content where another item's content goes. It is
-// written ${group/key}, ${group/key@area}, ${key@group} or ${key@group:area}. What
-// has neither a slash nor an @, such as ${HOME}, is none and stays as it is;
-// $${group/key} stands for the text ${group/key}.
+// Reference is a placeholder that is replaced by the content of another item. It is written ${group/key},
+// ${group/key@area}, ${key@group} or ${key@group:area}. Text with neither a slash nor an @, such as
+// ${HOME}, is not a reference and is left unchanged. $${group/key} is an escape for the literal text
+// ${group/key}.
 type Reference struct {
 	Group, Key string
-	Area       string // "": the area of the one who reads
-	Start, End int    // the bytes that it takes, ${ and } included
-	Escaped    bool   // it is $${...}: the text without its first $
+	Area       string // empty means the reader's area
+	Start, End int    // byte range in the content, including ${ and }
+	Escaped    bool   // written as $${...}, which yields the text without its first $
 }
 
-// Text is the reference as it is written, in its first form.
+// Text formats the reference as ${group/key} or ${group/key@area}.
 func (r Reference) Text() string {
 	s := r.Group + "/" + r.Key
 	if r.Area != "" {
@@ -27,20 +27,20 @@ func (r Reference) Text() string {
 	return "${" + s + "}"
 }
 
-// maxReference is the longest text between the braces, in bytes.
-const maxReference = MaxKey + MaxGroup + areas.MaxName + 2
+// maxReferenceBytes is the maximum length of the text between the braces.
+const maxReferenceBytes = MaxKey + MaxGroup + areas.MaxName + 2
 
-// NextReference finds the first reference in b from position from on.
+// NextReference returns the first reference in b at or after the offset from.
 func NextReference(b []byte, from int) (r Reference, ok bool) {
 	for from < len(b) {
-		at := bytes.Index(b[from:], []byte("${"))
-		if at < 0 {
+		offset := bytes.Index(b[from:], []byte("${"))
+		if offset < 0 {
 			return r, false
 		}
 
-		start := from + at
+		start := from + offset
 		inner := b[start+2:]
-		inner = inner[:min(len(inner), maxReference+1)]
+		inner = inner[:min(len(inner), maxReferenceBytes+1)]
 		end := bytes.IndexAny(inner, "}$") // no name has a $, so no byte is examined twice
 		if end < 0 || inner[end] != '}' || !r.parse(string(inner[:end])) {
 			from = start + 2
@@ -56,13 +56,14 @@ func NextReference(b []byte, from int) (r Reference, ok bool) {
 	return r, false
 }
 
-// HasReferences tells whether b has any, escaped ones too: its bytes are then not
-// what a reader gets.
+// HasReferences reports whether b contains a reference. Escaped references count too, because they also
+// make the resolved content differ from b.
 func HasReferences(b []byte) bool {
 	_, ok := NextReference(b, 0)
 	return ok
 }
 
+// parse sets r from the text between the braces, and reports whether it is a valid reference.
 func (r *Reference) parse(s string) bool {
 	*r = Reference{}
 	if group, rest, ok := strings.Cut(s, "/"); ok {

@@ -12,15 +12,15 @@ import (
 	"nekoq/services/errs"
 )
 
-// Rule picks clients. All members that are given must fit; a rule without any fits
-// nobody.
+// Rule selects clients for a canary release or a scope. A client must match all fields that are set. An
+// empty rule matches no client.
 type Rule struct {
 	IPs     []string            `json:"ips,omitempty" maxCount:"256" maxBytes:"128" doc:"Client addresses or ranges, such as 10.1.2.3, 10.0.0.0/8 or 10.0.0.1-10.0.0.9. The client must match one of them."`
 	Labels  map[string][]string `json:"labels,omitempty" maxCount:"256" maxKeyBytes:"128" maxBytes:"256" doc:"Required labels. For each label, the client must have one of the listed values."`
 	Percent float64             `json:"percent,omitempty" doc:"Percentage of clients to select, from 0.01 to 100, by a stable hash of the client name."`
 }
 
-// Check refuses a rule that could not be read later.
+// Check validates the rule. field names the request field in the error.
 func (r *Rule) Check(field string) error {
 	if len(r.IPs) == 0 && len(r.Labels) == 0 && r.Percent == 0 {
 		return errs.Invalid(field, "", "at least one of ips, labels and percent")
@@ -54,16 +54,15 @@ func (r *Rule) Check(field string) error {
 	return nil
 }
 
-// Client is who asks, as rules see it.
+// Client holds the attributes of a client that rules are matched against.
 type Client struct {
 	Name   string
-	IP     netip.Addr // the zero Addr when it is not known, which fits no range
+	IP     netip.Addr // zero if unknown, which matches no range
 	Labels map[string]string
 }
 
-// Fits tells whether the rule picks c. salt parts the shares of different rules:
-// a client's place in one says nothing of its place in another, and a larger share
-// of the same salt holds the smaller one.
+// Fits reports whether c matches the rule. salt makes the percentages of different rules select clients
+// independently. With the same salt, a larger percentage includes all clients of a smaller one.
 func (r *Rule) Fits(c *Client, salt string) bool {
 	if len(r.IPs) == 0 && len(r.Labels) == 0 && r.Percent == 0 {
 		return false
@@ -80,11 +79,11 @@ func (r *Rule) Fits(c *Client, salt string) bool {
 			return false
 		}
 	}
-	return r.Percent == 0 || place(c, salt) < r.Percent*100
+	return r.Percent == 0 || hashBucket(c, salt) < r.Percent*100
 }
 
-// place is where a client stands among ten thousand.
-func place(c *Client, salt string) float64 {
+// hashBucket maps a client to one of 10,000 buckets by its name, or by its address if it has no name.
+func hashBucket(c *Client, salt string) float64 {
 	name := c.Name
 	if name == "" {
 		name = c.IP.String()
@@ -92,22 +91,24 @@ func place(c *Client, salt string) float64 {
 	return float64(xxh3.HashString(salt+"\x00"+name) % 10_000)
 }
 
+// ipRange is an inclusive range of addresses of one IP family.
 type ipRange struct{ from, to netip.Addr }
 
+// parseRange parses an address, a CIDR prefix, or two addresses separated by a hyphen.
 func parseRange(s string) (r ipRange, ok bool) {
 	if p, err := netip.ParsePrefix(s); err == nil {
 		if a := p.Addr(); a.Is4In6() && p.Bits() >= 96 {
 			p = netip.PrefixFrom(a.Unmap(), p.Bits()-96)
 		}
-		return ipRange{p.Masked().Addr(), last(p)}, true
+		return ipRange{p.Masked().Addr(), lastAddr(p)}, true
 	}
-	low, high, two := strings.Cut(s, "-")
+	low, high, isRange := strings.Cut(s, "-")
 	from, err := netip.ParseAddr(strings.TrimSpace(low))
 	if err != nil || from.Zone() != "" {
 		return r, false
 	}
-	from = from.Unmap() // as the addresses of clients are
-	if !two {
+	from = from.Unmap() // client addresses are unmapped too
+	if !isRange {
 		return ipRange{from, from}, true
 	}
 	to, err := netip.ParseAddr(strings.TrimSpace(high))
@@ -115,8 +116,8 @@ func parseRange(s string) (r ipRange, ok bool) {
 	return ipRange{from, to}, err == nil && to.Zone() == "" && from.Is4() == to.Is4() && !to.Less(from)
 }
 
-// last is the last address of a prefix.
-func last(p netip.Prefix) netip.Addr {
+// lastAddr returns the highest address in a prefix.
+func lastAddr(p netip.Prefix) netip.Addr {
 	b := p.Addr().AsSlice()
 	for i := p.Bits(); i < 8*len(b); i++ {
 		b[i/8] |= 1 << (7 - i%8)

@@ -12,13 +12,13 @@ import (
 	"nekoq/services/errs"
 )
 
-// Bytes is a content. All contents are UTF-8, so in JSON they are strings.
+// Bytes is the content of an item. Content is always UTF-8, so JSON carries it as a string.
 type Bytes []byte
 
-// MarshalText gives the content as plain text; what is none is refused before it travels.
+// MarshalText returns the content as UTF-8. Content that is not text fails here, before it is sent.
 func (b Bytes) MarshalText() ([]byte, error) { return b.Plain() }
 
-// Plain is PlainText, with the refusal of a content.
+// Plain is like [PlainText], but reports a failure as an invalid_argument error for the field content.
 func (b Bytes) Plain() ([]byte, error) {
 	text, err := PlainText(b)
 	if err != nil {
@@ -27,15 +27,16 @@ func (b Bytes) Plain() ([]byte, error) {
 	return text, nil
 }
 
-// UnmarshalText takes a copy. An empty content is not nil.
+// UnmarshalText copies text into b. Empty text yields an empty slice, not nil.
 func (b *Bytes) UnmarshalText(text []byte) error {
 	*b = append(make(Bytes, 0, len(text)), text...)
 	return nil
 }
 
-// wideEncodings are recognised by their byte order marks. One of UTF-32 begins with one of UTF-16.
+// wideEncodings are recognised by their byte order marks. UTF-32 comes first, because its little-endian
+// mark begins with that of UTF-16.
 var wideEncodings = []struct {
-	name, mark string
+	name, bom string
 	encoding.Encoding
 }{
 	{"UTF-32", "\xff\xfe\x00\x00", utf32.UTF32(utf32.LittleEndian, utf32.IgnoreBOM)},
@@ -44,18 +45,18 @@ var wideEncodings = []struct {
 	{"UTF-16", "\xfe\xff", unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM)},
 }
 
-// PlainText brings a content into the form in which all are stored: UTF-8 without a byte
-// order mark. Editors of Windows put that mark in front, and some save UTF-16.
+// PlainText converts content to its stored form: UTF-8 without a byte order mark. Windows editors add
+// that mark, and some save UTF-16. UTF-16 and UTF-32 are accepted only with a byte order mark.
 func PlainText(b []byte) ([]byte, error) {
 	b = bytes.TrimPrefix(b, []byte("\ufeff"))
 	for _, wide := range wideEncodings {
-		if !bytes.HasPrefix(b, []byte(wide.mark)) {
+		if !bytes.HasPrefix(b, []byte(wide.bom)) {
 			continue
 		}
 
-		// The decoder replaces what is invalid, so only the way back shows a loss.
-		text, _ := wide.NewDecoder().Bytes(b[len(wide.mark):])
-		if back, _ := wide.NewEncoder().Bytes(text); !bytes.Equal(back, b[len(wide.mark):]) {
+		// The decoder silently replaces invalid input, so detect corruption by encoding the result again.
+		text, _ := wide.NewDecoder().Bytes(b[len(wide.bom):])
+		if reencoded, _ := wide.NewEncoder().Bytes(text); !bytes.Equal(reencoded, b[len(wide.bom):]) {
 			return nil, fmt.Errorf("starts as %s but is corrupt or truncated; save it as UTF-8", wide.name)
 		}
 		return text, nil
@@ -64,19 +65,19 @@ func PlainText(b []byte) ([]byte, error) {
 		return b, nil
 	}
 
-	good := 0
+	validLen := 0
 	for {
-		r, n := utf8.DecodeRune(b[good:])
+		r, n := utf8.DecodeRune(b[validLen:])
 		if r == utf8.RuneError && n == 1 {
 			break
 		}
-		good += n
+		validLen += n
 	}
-	return nil, fmt.Errorf("invalid UTF-8 at %s (byte 0x%02x); save it as UTF-8", PlaceOf(b, good), b[good])
+	return nil, fmt.Errorf("invalid UTF-8 at %s (byte 0x%02x); save it as UTF-8", PlaceOf(b, validLen), b[validLen])
 }
 
-// PlaceOf tells where the byte at offset at stands.
-func PlaceOf(b []byte, at int) string {
-	before := b[:at]
+// PlaceOf formats a byte offset in b as "line L, column C". Both start at 1, and columns count bytes.
+func PlaceOf(b []byte, offset int) string {
+	before := b[:offset]
 	return fmt.Sprintf("line %d, column %d", 1+bytes.Count(before, []byte("\n")), len(before)-bytes.LastIndexByte(before, '\n'))
 }

@@ -1,7 +1,7 @@
 package api
 
-// ValidateRequest asks whether a content could be published. The address may be left away, or
-// the area and the group of it: then only the content type is checked.
+// ValidateRequest checks whether content could be published. If Area and Group are omitted, Key is
+// optional and only the syntax of the content type is checked.
 type ValidateRequest struct {
 	Area  string `json:"area,omitempty" maxBytes:"128" doc:"Name of the area."`
 	Group string `json:"group,omitempty" maxBytes:"128" doc:"Name of the group."`
@@ -11,7 +11,7 @@ type ValidateRequest struct {
 	Which string `json:"which,omitempty" maxBytes:"256" doc:"Validate stored content instead of submitted content: release, draft, scheduled, gray:NAME or a release number."`
 }
 
-// Validity says whether a content could be published now.
+// Validity is the response to a [ValidateRequest].
 type Validity struct {
 	Valid    bool     `json:"valid" doc:"Whether the content could be published."`
 	Type     string   `json:"content_type" doc:"Content type used for validation."`

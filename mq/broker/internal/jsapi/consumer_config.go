@@ -15,37 +15,37 @@ import (
 )
 
 const (
-	// endless is the max_deliveries of a queue whose consumer has no max_deliver.
-	endless = math.MaxInt32
-	// maxBackOff is the limit that queues have.
+	// unlimitedDeliveries is the max_deliveries of a queue whose consumer has no max_deliver.
+	unlimitedDeliveries = math.MaxInt32
+	// maxBackOff is the maximum length of a queue's backoff list.
 	maxBackOff = 100
 )
 
 // consumerRequest is a request to create or update a consumer.
 type consumerRequest struct {
-	action server.ConsumerAction
-	stated server.ConsumerConfig // as it came
-	config server.ConsumerConfig // with JetStream's defaults
+	action    server.ConsumerAction
+	requested server.ConsumerConfig // as the client sent it
+	config    server.ConsumerConfig // with JetStream's defaults
 }
 
 func parseConsumerRequest(r *request) (*consumerRequest, error) {
-	var asked struct {
+	var params struct {
 		Stream   string                `json:"stream_name"`
 		Config   json.RawMessage       `json:"config"`
 		Action   server.ConsumerAction `json:"action"`
 		Pedantic bool                  `json:"pedantic"`
 	}
-	if err := decode(r.body, &asked, consumerRequestFields...); err != nil {
+	if err := decode(r.body, &params, consumerRequestFields...); err != nil {
 		return nil, err
 	}
-	q := &consumerRequest{action: asked.Action}
-	if err := decode(asked.Config, &q.stated, consumerFields...); err != nil {
+	req := &consumerRequest{action: params.Action}
+	if err := decode(params.Config, &req.requested, consumerFields...); err != nil {
 		return nil, err
 	}
 
-	c := q.stated
+	c := req.requested
 	switch {
-	case asked.Stream != r.stream:
+	case params.Stream != r.stream:
 		return nil, server.NewJSStreamMismatchError()
 	case c.Durable == "":
 		return nil, unsupported("durable_name", "a consumer is a queue that exists until it is deleted, so give it a durable name")
@@ -55,13 +55,13 @@ func parseConsumerRequest(r *request) (*consumerRequest, error) {
 		return nil, server.NewJSConsumerMultipleFiltersNotAllowedError()
 	case r.rest != "" && r.rest != c.FilterSubject:
 		return nil, server.NewJSConsumerCreateFilterSubjectMismatchError()
-	case asked.Pedantic && needsCorrection(&c):
-		return nil, numbered(server.JSPedanticErrF, "pedantic: a limit is negative and not -1, or ack_wait differs from the first backoff")
+	case params.Pedantic && needsCorrection(&c):
+		return nil, apiError(server.JSPedanticErrF, "pedantic: a limit is negative and not -1, or ack_wait differs from the first backoff")
 	}
 
-	c.Name, c.MaxDeliver, c.AckWait = c.Durable, unlimited(c.MaxDeliver), cmp.Or(c.AckWait, server.JsAckWaitDefault)
+	c.Name, c.MaxDeliver, c.AckWait = c.Durable, orUnlimited(c.MaxDeliver), cmp.Or(c.AckWait, server.JsAckWaitDefault)
 	c.MaxWaiting = cmp.Or(max(c.MaxWaiting, 0), server.JSWaitQueueDefaultMax)
-	c.MaxAckPending = unlimited(cmp.Or(c.MaxAckPending, server.JsDefaultMaxAckPending))
+	c.MaxAckPending = orUnlimited(cmp.Or(c.MaxAckPending, server.JsDefaultMaxAckPending))
 	c.MaxRequestBatch, c.MaxRequestExpires, c.MaxRequestMaxBytes = max(c.MaxRequestBatch, 0), max(c.MaxRequestExpires, 0), max(c.MaxRequestMaxBytes, 0)
 	if len(c.BackOff) > 0 {
 		c.AckWait = c.BackOff[0]
@@ -72,11 +72,11 @@ func parseConsumerRequest(r *request) (*consumerRequest, error) {
 
 	var err error
 	c.Metadata, err = userMetadata(c.Metadata)
-	q.config = c
-	return q, cmp.Or(err, checkConsumerName(c.Durable), checkDelivery(&c), checkFilters(&c), checkStart(&c))
+	req.config = c
+	return req, cmp.Or(err, checkConsumerName(c.Durable), checkDelivery(&c), checkFilters(&c), checkStart(&c))
 }
 
-// needsCorrection reports whether JetStream would change a value that the request states.
+// needsCorrection reports whether JetStream would change a value that the request sets, which pedantic mode forbids.
 func needsCorrection(c *server.ConsumerConfig) bool {
 	return min(c.MaxDeliver, c.MaxAckPending) < -1 || min(c.MaxWaiting, c.MaxRequestBatch, c.MaxRequestMaxBytes) < 0 || c.MaxRequestExpires < 0 ||
 		len(c.BackOff) > 0 && cmp.Or(c.AckWait, server.JsAckWaitDefault) != c.BackOff[0]
@@ -115,9 +115,9 @@ func checkStart(c *server.ConsumerConfig) error {
 	case c.DeliverPolicy == server.DeliverLastPerSubject:
 		return unsupported("deliver_policy", "use all, new, last, by_start_sequence or by_start_time")
 	case (c.DeliverPolicy == server.DeliverByStartSequence) != (c.OptStartSeq > 0):
-		return numbered(server.JSConsumerInvalidPolicyErrF, "opt_start_seq: must be set if and only if deliver_policy is by_start_sequence")
+		return apiError(server.JSConsumerInvalidPolicyErrF, "opt_start_seq: must be set if and only if deliver_policy is by_start_sequence")
 	case (c.DeliverPolicy == server.DeliverByStartTime) != (c.OptStartTime != nil):
-		return numbered(server.JSConsumerInvalidPolicyErrF, "opt_start_time: must be set if and only if deliver_policy is by_start_time")
+		return apiError(server.JSConsumerInvalidPolicyErrF, "opt_start_time: must be set if and only if deliver_policy is by_start_time")
 	}
 	return nil
 }
@@ -135,8 +135,8 @@ func checkFilters(c *server.ConsumerConfig) error {
 	}
 
 	for i, filter := range filters {
-		for k, other := range filters {
-			if i != k && server.SubjectMatchesFilter(filter, other) {
+		for j, other := range filters {
+			if i != j && server.SubjectMatchesFilter(filter, other) {
 				return server.NewJSConsumerOverlappingSubjectFiltersError()
 			}
 		}
@@ -162,7 +162,7 @@ func (s *stream) checkAgainstStream(c *server.ConsumerConfig) error {
 	return nil
 }
 
-// checkConsumerUpdate rejects what an update must not change.
+// checkConsumerUpdate rejects changes to immutable fields.
 func checkConsumerUpdate(old, c *server.ConsumerConfig) error {
 	field := ""
 	switch {
@@ -177,7 +177,7 @@ func checkConsumerUpdate(old, c *server.ConsumerConfig) error {
 	default:
 		return nil
 	}
-	return numbered(server.JSConsumerCreateErrF, "%s: can not be updated", field)
+	return apiError(server.JSConsumerCreateErrF, "%s: can not be updated", field)
 }
 
 // definitionOf returns the Consumer of a group, or nil if no JetStream client of the stream has defined it.
@@ -188,41 +188,42 @@ func definitionOf(stream string, g *table.NamedGroup) *table.Consumer {
 	return g.Consumer
 }
 
-// storedConfig returns the configuration that a consumer was last given, or the one that a queue has by itself.
+// storedConfig returns the configuration that a JetStream client last set for a consumer, or a default
+// for a group that was created through another API.
 func storedConfig(stream string, g *table.NamedGroup) (c server.ConsumerConfig) {
-	if k := definitionOf(stream, g); k != nil {
-		_ = json.Unmarshal([]byte(k.Config), &c) // encode made it
+	if def := definitionOf(stream, g); def != nil {
+		_ = json.Unmarshal([]byte(def.Config), &c) // written by encode, so it is valid
 		return c
 	}
 	name := g.ConsumerName(stream)
 	return server.ConsumerConfig{Name: name, Durable: name, DeliverPolicy: server.DeliverNew, AckPolicy: server.AckExplicit, MaxWaiting: server.JSWaitQueueDefaultMax}
 }
 
-// consumerConfig returns the configuration of a consumer. What its queue and bindings have in fields of
-// their own may have been changed over REST.
+// consumerConfig returns the effective configuration of a consumer. The settings of its queue and
+// bindings override the stored configuration, because they may have been changed over REST.
 func (s *stream) consumerConfig(g *table.NamedGroup) server.ConsumerConfig {
-	c, k := storedConfig(s.name, g), definitionOf(s.name, g)
-	queue, _ := s.all.GetQueue(g.Queue)
+	c, def := storedConfig(s.name, g), definitionOf(s.name, g)
+	queue, _ := s.topology.GetQueue(g.Queue)
 	queue = g.Consumer.Tune(queue)
 
-	c.AckWait, c.BackOff, c.MaxDeliver, c.MaxAckPending = duration(queue.HeldFor), nil, int(queue.MaxDeliveries), -1
+	c.AckWait, c.BackOff, c.MaxDeliver, c.MaxAckPending = durationFromMillis(queue.HeldFor), nil, int(queue.MaxDeliveries), -1
 	for _, wait := range queue.BackOff {
-		c.BackOff = append(c.BackOff, duration(wait))
+		c.BackOff = append(c.BackOff, durationFromMillis(wait))
 		c.AckWait = c.BackOff[0]
 	}
-	if queue.MaxDeliveries == endless {
+	if queue.MaxDeliveries == unlimitedDeliveries {
 		c.MaxDeliver = -1
 	}
 	if g.Consumer != nil {
-		c.MaxAckPending = unlimited(int(g.Consumer.MaxAckPending))
+		c.MaxAckPending = orUnlimited(int(g.Consumer.MaxAckPending))
 	}
-	if g.Name == table.DefaultGroup || k == nil {
+	if g.Name == table.DefaultGroup || def == nil {
 		c.Description = queue.Description
 	}
 
-	if k == nil || len(k.Filters) == 0 {
+	if def == nil || len(def.Filters) == 0 {
 		c.FilterSubject, c.FilterSubjects = "", nil
-		if filters := s.all.FiltersOf(s.name, g); len(filters) > 1 {
+		if filters := s.topology.FiltersOf(s.name, g); len(filters) > 1 {
 			c.FilterSubjects = filters
 		} else if filters[0] != ">" {
 			c.FilterSubject = filters[0]
@@ -231,8 +232,9 @@ func (s *stream) consumerConfig(g *table.NamedGroup) server.ConsumerConfig {
 	return c
 }
 
-// consumerAgreesWith reports whether a group that no JetStream client has defined has the values that a request states.
-func (s *stream) consumerAgreesWith(g *table.NamedGroup, stated *server.ConsumerConfig) bool {
+// consumerAgreesWith reports whether a group that no JetStream client has defined already has the values
+// that a request sets.
+func (s *stream) consumerAgreesWith(g *table.NamedGroup, requested *server.ConsumerConfig) bool {
 	patterns := func(filters []string) (out []string) {
 		for _, filter := range filters {
 			out = append(out, table.PatternOf(s.name, filter))
@@ -241,62 +243,63 @@ func (s *stream) consumerAgreesWith(g *table.NamedGroup, stated *server.Consumer
 		return slices.Compact(out)
 	}
 
-	c, filters := s.consumerConfig(g), filtersOf(stated)
-	return agrees(stated.Description, c.Description) && agrees(max(stated.MaxDeliver, 0), c.MaxDeliver) &&
-		(len(stated.BackOff) == 0 && agrees(stated.AckWait, c.AckWait) || len(stated.BackOff) > 0 && slices.Equal(stated.BackOff, c.BackOff)) &&
-		(len(filters) == 0 || slices.Equal(patterns(filters), patterns(s.all.FiltersOf(s.name, g))))
+	c, filters := s.consumerConfig(g), filtersOf(requested)
+	return agrees(requested.Description, c.Description) && agrees(max(requested.MaxDeliver, 0), c.MaxDeliver) &&
+		(len(requested.BackOff) == 0 && agrees(requested.AckWait, c.AckWait) || len(requested.BackOff) > 0 && slices.Equal(requested.BackOff, c.BackOff)) &&
+		(len(filters) == 0 || slices.Equal(patterns(filters), patterns(s.topology.FiltersOf(s.name, g))))
 }
 
-// consumerCommand returns the command that gives a consumer of that queue a configuration, except its start.
+// consumerCommand returns the command that creates or updates a consumer on the queue name. The caller
+// sets the start position.
 //
-// A value that the request leaves out has JetStream's default. It is the queue's instead where the
-// queue is not the consumer's alone: for a named group, and for a queue that was made in another way.
-func (a *API) consumerCommand(s *stream, q *consumerRequest, name string) (*table.SetConsumer, error) {
-	c, stated := &q.config, &q.stated
+// An omitted value gets JetStream's default if the queue belongs exclusively to the consumer. It keeps
+// the queue's value for a named group, and for a queue that was created through another API.
+func (a *API) consumerCommand(s *stream, req *consumerRequest, name string) (*table.SetConsumer, error) {
+	c, requested := &req.config, &req.requested
 	_, groupName, _ := strings.Cut(c.Durable, ":")
-	queue, queueExists := s.all.GetQueue(name)
-	group, _ := s.all.GetGroup(name, groupName)
-	owns := !queueExists || slices.ContainsFunc(s.all.GroupsOf(name), func(g table.NamedGroup) bool { return g.Consumer != nil && g.Consumer.OwnsQueue })
-	alone := owns && groupName == table.DefaultGroup
+	queue, queueExists := s.topology.GetQueue(name)
+	group, _ := s.topology.GetGroup(name, groupName)
+	ownsQueue := !queueExists || slices.ContainsFunc(s.topology.GroupsOf(name), func(g table.NamedGroup) bool { return g.Consumer != nil && g.Consumer.OwnsQueue })
+	exclusive := ownsQueue && groupName == table.DefaultGroup
 
-	set := &table.SetConsumer{Queue: name, Spec: queue.QueueSpec, IfRevision: max(queue.Revision, group.Revision), Consumer: table.Consumer{
-		Stream: s.name, Topic: s.Number, Name: c.Durable, Filters: filtersOf(c), OwnsQueue: owns, Config: encode(c),
+	cmd := &table.SetConsumer{Queue: name, Spec: queue.QueueSpec, IfRevision: max(queue.Revision, group.Revision), Consumer: table.Consumer{
+		Stream: s.name, Topic: s.Number, Name: c.Durable, Filters: filtersOf(c), OwnsQueue: ownsQueue, Config: encode(c),
 	}}
-	spec, k := &set.Spec, &set.Consumer
-	fresh, err := a.store.QueueSpec(&api.SetQueueRequest{Queue: name, QueueSpec: api.QueueSpec{Description: c.Description}})
+	spec, def := &cmd.Spec, &cmd.Consumer
+	defaultSpec, err := a.store.QueueSpec(&api.SetQueueRequest{Queue: name, QueueSpec: api.QueueSpec{Description: c.Description}})
 	if err != nil {
 		return nil, err
 	}
 	if !queueExists {
-		*spec = fresh
-		spec.HeldFor, spec.MaxDeliveries = millis(server.JsAckWaitDefault), endless
+		*spec = defaultSpec
+		spec.HeldFor, spec.MaxDeliveries = millis(server.JsAckWaitDefault), unlimitedDeliveries
 		if s.Stream != nil {
 			spec.MaxBytes = 0 // the stream's limits apply
 		}
 	}
 
-	heldFor, backOff, maxDeliveries := &spec.HeldFor, &spec.BackOff, &spec.MaxDeliveries
+	ackWait, backOff, maxDeliveries := &spec.HeldFor, &spec.BackOff, &spec.MaxDeliveries
 	if groupName != table.DefaultGroup {
-		heldFor, backOff, maxDeliveries = &k.HeldFor, &k.BackOff, &k.MaxDeliveries
-	} else if alone || c.Description != "" {
+		ackWait, backOff, maxDeliveries = &def.HeldFor, &def.BackOff, &def.MaxDeliveries
+	} else if exclusive || c.Description != "" {
 		spec.Description = c.Description
 	}
-	if alone || stated.AckWait != 0 || len(stated.BackOff) > 0 {
-		*heldFor, *backOff = millis(c.AckWait), nil
+	if exclusive || requested.AckWait != 0 || len(requested.BackOff) > 0 {
+		*ackWait, *backOff = millis(c.AckWait), nil
 		for _, wait := range c.BackOff {
 			*backOff = append(*backOff, millis(wait))
 		}
 	}
-	if alone || stated.MaxDeliver != 0 {
-		*maxDeliveries = uint64(cmp.Or(max(c.MaxDeliver, 0), endless))
+	if exclusive || requested.MaxDeliver != 0 {
+		*maxDeliveries = uint64(cmp.Or(max(c.MaxDeliver, 0), unlimitedDeliveries))
 	}
-	if owns || stated.MaxAckPending != 0 {
-		k.MaxAckPending = uint64(max(c.MaxAckPending, 0))
+	if ownsQueue || requested.MaxAckPending != 0 {
+		def.MaxAckPending = uint64(max(c.MaxAckPending, 0))
 	}
 
 	hadFilters := group.Consumer != nil && len(group.Consumer.Filters) > 0
-	if len(k.Filters) == 0 && (alone || owns && hadFilters || len(s.all.BindingsOf(s.name, name)) == 0) {
-		k.Filters = []string{">"}
+	if len(def.Filters) == 0 && (exclusive || ownsQueue && hadFilters || len(s.topology.BindingsOf(s.name, name)) == 0) {
+		def.Filters = []string{">"}
 	}
-	return set, nil
+	return cmd, nil
 }

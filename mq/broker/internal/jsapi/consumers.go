@@ -22,13 +22,13 @@ import (
 )
 
 func (a *API) setConsumer(ctx context.Context, r *request) (any, error) {
-	q, err := parseConsumerRequest(r)
+	req, err := parseConsumerRequest(r)
 	if err != nil {
 		return nil, err
 	}
 	var c *change
-	err = a.read(ctx, r.stream, on("topic", r.stream, auth.Read), func(s *stream) (err error) {
-		c, err = a.planConsumer(ctx, s, q)
+	err = a.readStream(ctx, r.stream, demandsOn("topic", r.stream, auth.Read), func(s *stream) (err error) {
+		c, err = a.planConsumer(ctx, s, req)
 		return err
 	})
 	if err == nil && c != nil {
@@ -39,13 +39,13 @@ func (a *API) setConsumer(ctx context.Context, r *request) (any, error) {
 	}
 
 	a.Changed(ctx, r.stream)
-	return a.awaitFilled(ctx, r.stream, q.config.Durable)
+	return a.awaitBackfill(ctx, r.stream, req.config.Durable)
 }
 
-// planConsumer returns nil if the consumer is as the request wants it.
-func (a *API) planConsumer(ctx context.Context, s *stream, q *consumerRequest) (*change, error) {
-	c := &q.config
-	queue := s.all.QueueFor(s.name, c.Durable)
+// planConsumer validates a request and returns the change to apply, or nil if the consumer already matches.
+func (a *API) planConsumer(ctx context.Context, s *stream, req *consumerRequest) (*change, error) {
+	c := &req.config
+	queue := s.topology.QueueFor(s.name, c.Durable)
 	if queue == "" {
 		return nil, errs.New(errs.Conflict, "durable_name: all possible queue names for %q are in use; choose another name", c.Durable)
 	}
@@ -54,99 +54,101 @@ func (a *API) planConsumer(ctx context.Context, s *stream, q *consumerRequest) (
 		return nil, err
 	}
 
-	g, exists := s.all.FindConsumer(s.name, c.Durable)
-	if !exists && q.action == server.ActionUpdate {
+	g, exists := s.topology.FindConsumer(s.name, c.Durable)
+	if !exists && req.action == server.ActionUpdate {
 		return nil, server.NewJSConsumerDoesNotExistError()
 	}
 	if !exists && s.Stream != nil && s.Stream.Retention == table.RetainWorkQueue && c.DeliverPolicy != server.DeliverAll {
 		return nil, server.NewJSConsumerWQConsumerNotDeliverAllError()
 	}
 	if exists {
-		if unchanged, err := s.checkChange(&g, q); unchanged || err != nil {
+		if unchanged, err := s.checkChange(&g, req); unchanged || err != nil {
 			return nil, err
 		}
 	}
 
-	set, err := a.consumerCommand(s, q, queue)
+	cmd, err := a.consumerCommand(s, req, queue)
 	if err != nil {
 		return nil, err
 	}
-	if k := definitionOf(s.name, &g); k != nil {
-		set.Consumer.Start = k.Start
+	if def := definitionOf(s.name, &g); def != nil {
+		cmd.Consumer.Start = def.Start
 	} else if !exists {
-		err = s.chooseStart(set, c)
+		err = s.chooseStart(cmd, c)
 	}
 	return &change{needs, func(ctx context.Context) error {
 		if err := memory.CheckHeap(); err != nil {
 			return err
 		}
-		_, err := replica.Submit(ctx, a.store, table.KindSetConsumer, record.Encode(set))
-		return s.renumber(err, set, exists)
+		_, err := replica.Submit(ctx, a.store, table.KindSetConsumer, record.Encode(cmd))
+		return s.mapWorkQueueConflict(err, cmd, exists)
 	}}, err
 }
 
-// renumber gives the rejection of a second consumer without filters on a workqueue stream its own number.
-func (s *stream) renumber(err error, set *table.SetConsumer, exists bool) error {
-	if errs.Has(err, errs.Conflict) && !exists && slices.Equal(set.Consumer.Filters, []string{">"}) {
-		return numbered(server.JSConsumerWQMultipleUnfilteredErr, "%s", errs.From(err).Message)
+// mapWorkQueueConflict gives JetStream's specific error code to the conflict that a new unfiltered
+// consumer causes on a workqueue stream.
+func (s *stream) mapWorkQueueConflict(err error, cmd *table.SetConsumer, exists bool) error {
+	if errs.Has(err, errs.Conflict) && !exists && slices.Equal(cmd.Consumer.Filters, []string{">"}) {
+		return apiError(server.JSConsumerWQMultipleUnfilteredErr, "%s", errs.From(err).Message)
 	}
 	return err
 }
 
-// checkChange checks a request for a consumer that exists.
-func (s *stream) checkChange(g *table.NamedGroup, q *consumerRequest) (unchanged bool, err error) {
-	k, old := definitionOf(s.name, g), s.consumerConfig(g)
-	create := q.action == server.ActionCreate
-	switch config := encode(&q.config); {
-	case k != nil && (config == encode(&old) || create && config == k.Config):
+// checkChange validates a request for an existing consumer, and reports whether it changes nothing.
+func (s *stream) checkChange(g *table.NamedGroup, req *consumerRequest) (unchanged bool, err error) {
+	def, old := definitionOf(s.name, g), s.consumerConfig(g)
+	create := req.action == server.ActionCreate
+	switch config := encode(&req.config); {
+	case def != nil && (config == encode(&old) || create && config == def.Config):
 		return true, nil
-	case create && (k != nil || !s.consumerAgreesWith(g, &q.stated)):
+	case create && (def != nil || !s.consumerAgreesWith(g, &req.requested)):
 		return false, server.NewJSConsumerAlreadyExistsError()
-	case k != nil:
-		return false, checkConsumerUpdate(&old, &q.config)
+	case def != nil:
+		return false, checkConsumerUpdate(&old, &req.config)
 	}
 
-	// Programs go on starting during an upgrade.
-	c := &q.stated
+	// Before cluster version 2, treat a compatible request as a no-op, so that applications can still
+	// start during an upgrade.
+	c := &req.requested
 	needsVersion2 := c.MaxAckPending > 0 && c.MaxAckPending != server.JsDefaultMaxAckPending || c.HeadersOnly || max(c.MaxRequestBatch, c.MaxRequestMaxBytes) > 0 || c.MaxRequestExpires > 0
 	return s.view.ClusterVersion() < 2 && !needsVersion2 && s.consumerAgreesWith(g, c), nil
 }
 
 // chooseStart applies the deliver policy of a new consumer.
-func (s *stream) chooseStart(set *table.SetConsumer, c *server.ConsumerConfig) (err error) {
-	k, now := &set.Consumer, table.ID{Revision: s.view.Revision() + 1}
+func (s *stream) chooseStart(cmd *table.SetConsumer, c *server.ConsumerConfig) (err error) {
+	def, start := &cmd.Consumer, table.ID{Revision: s.view.Revision() + 1}
 	switch c.DeliverPolicy {
 	case server.DeliverNew:
-		k.Start = now
+		def.Start = start
 	case server.DeliverByStartSequence:
-		k.Start, err = idOf("opt_start_seq", c.OptStartSeq)
+		def.Start, err = idOf("opt_start_seq", c.OptStartSeq)
 	case server.DeliverByStartTime:
-		set.StartTime = uint64(max(c.OptStartTime.UnixMilli(), 0))
+		cmd.StartTime = uint64(max(c.OptStartTime.UnixMilli(), 0))
 	case server.DeliverLast:
-		filters := k.Filters
+		filters := def.Filters
 		if len(filters) == 0 {
-			filters = s.all.FiltersOf(s.name, &table.NamedGroup{Queue: set.Queue})
+			filters = s.topology.FiltersOf(s.name, &table.NamedGroup{Queue: cmd.Queue})
 		}
 		var last *table.KeptMessage
 		if last, err = s.find(table.ID{}, true, s.matching(filters...)); last != nil {
-			now = last.ID
+			start = last.ID
 		}
-		k.Start = now
+		def.Start = start
 	}
 	return err
 }
 
-// A new consumer gets a long backlog in the background. The response to its creation waits for that,
-// but not so long that the client gives up.
+// A new consumer's long backlog is filled in the background. The response to its creation waits for that,
+// but not so long that the client times out.
 const (
-	fillWait = 2 * time.Second
-	fillPoll = 20 * time.Millisecond
+	backfillTimeout = 2 * time.Second
+	backfillPoll    = 20 * time.Millisecond
 )
 
-func (a *API) awaitFilled(ctx context.Context, name, consumer string) (info *server.ConsumerInfo, err error) {
-	for waited, filling := time.Duration(0), false; ; waited += fillPoll {
-		err = a.readOwn(name, func(s *stream) (err error) {
-			g, exists := s.all.FindConsumer(name, consumer)
+func (a *API) awaitBackfill(ctx context.Context, name, consumer string) (info *server.ConsumerInfo, err error) {
+	for waited, filling := time.Duration(0), false; ; waited += backfillPoll {
+		err = a.readLocalStream(name, func(s *stream) (err error) {
+			g, exists := s.topology.FindConsumer(name, consumer)
 			if !exists {
 				return server.NewJSConsumerNotFoundError()
 			}
@@ -156,7 +158,7 @@ func (a *API) awaitFilled(ctx context.Context, name, consumer string) (info *ser
 		if err != nil {
 			return nil, err
 		}
-		if !filling || waited >= fillWait || !sleep.For(ctx, fillPoll) {
+		if !filling || waited >= backfillTimeout || !sleep.For(ctx, backfillPoll) {
 			return info, nil
 		}
 	}
@@ -172,9 +174,9 @@ func (a *API) readConsumer(ctx context.Context, r *request, actions []auth.Actio
 	defer view.Release()
 
 	s, streamExists := streamIn(view, r.stream)
-	g, exists := s.all.FindConsumer(r.stream, r.consumer)
+	g, exists := s.topology.FindConsumer(r.stream, r.consumer)
 	base, _, _ := strings.Cut(r.consumer, ":")
-	switch err := auth.Ask(ctx, a.Auth, on("queue", cmp.Or(g.Queue, base), actions...)); {
+	switch err := auth.Ask(ctx, a.Auth, demandsOn("queue", cmp.Or(g.Queue, base), actions...)); {
 	case err != nil:
 		return err
 	case !streamExists:
@@ -204,8 +206,8 @@ func (s *stream) consumerInfo(g *table.NamedGroup) (info *server.ConsumerInfo, f
 		NumPending: p.Pending, NumAckPending: int(p.AckPending), NumRedelivered: int(p.Redelivered),
 		Delivered: server.SequenceInfo{Consumer: p.Deliveries, Stream: max(streams.Sequence(p.Next), 1) - 1},
 	}
-	if k := definitionOf(s.name, g); k != nil {
-		info.Created = k.Created
+	if def := definitionOf(s.name, g); def != nil {
+		info.Created = def.Created
 	}
 
 	switch {
@@ -217,14 +219,14 @@ func (s *stream) consumerInfo(g *table.NamedGroup) (info *server.ConsumerInfo, f
 	return info, p.Filling, err
 }
 
-// deleteConsumer deletes a group, and with the last one its queue. A queue that other topics feed too
-// only loses its bindings to this one.
+// deleteConsumer deletes a consumer's group, or its whole queue if the group is the last one and owns the
+// queue. A queue that is also bound to other topics only loses its bindings to this one.
 func (a *API) deleteConsumer(ctx context.Context, r *request) (any, error) {
 	actions := []auth.Action{auth.Admin, auth.Delete}
 	var c change
 	var byInterest bool
 	err := a.readConsumer(ctx, r, actions, func(s *stream, g *table.NamedGroup) error {
-		c.needs, c.do = on("queue", g.Queue, actions...), a.planDeletion(s, g)
+		c.needs, c.do = demandsOn("queue", g.Queue, actions...), a.planDeletion(s, g)
 		byInterest = s.Stream != nil && s.Stream.Retention == table.RetainInterest
 		return nil
 	})
@@ -232,7 +234,8 @@ func (a *API) deleteConsumer(ctx context.Context, r *request) (any, error) {
 		err = a.write(ctx, &c)
 	}
 	if err == nil && byInterest {
-		// The messages that only this consumer had leave the stream with its rows. The leader's loop removes what is left.
+		// Trim the consumer's rows now, which also removes the messages that only it needed. The leader's
+		// background loop removes whatever is left.
 		_, _ = replica.Submit(replica.AsNode(ctx, "mq"), a.store, table.KindTrim, record.Encode(&table.Named{}))
 	}
 	return success{true}, err
@@ -241,12 +244,12 @@ func (a *API) deleteConsumer(ctx context.Context, r *request) (any, error) {
 func (a *API) planDeletion(s *stream, g *table.NamedGroup) func(context.Context) error {
 	ownsQueue := g.Name == table.DefaultGroup || g.Consumer != nil && g.Consumer.OwnsQueue
 	switch {
-	case len(s.all.GroupsOf(g.Queue)) > 1 || !ownsQueue:
+	case len(s.topology.GroupsOf(g.Queue)) > 1 || !ownsQueue:
 		return func(ctx context.Context) error {
 			_, err := a.Service.DeleteGroup(ctx, &api.DeleteGroupRequest{Queue: g.Queue, Group: g.Name})
 			return err
 		}
-	case !s.all.IsBoundElsewhere(g.Queue, s.name):
+	case !s.topology.IsBoundElsewhere(g.Queue, s.name):
 		return func(ctx context.Context) error {
 			_, err := a.Service.DeleteQueue(ctx, &api.DeleteQueueRequest{Queue: g.Queue})
 			return err
@@ -254,7 +257,7 @@ func (a *API) planDeletion(s *stream, g *table.NamedGroup) func(context.Context)
 	}
 
 	var steps []func(context.Context) error
-	for _, b := range s.all.BindingsOf(s.name, g.Queue) {
+	for _, b := range s.topology.BindingsOf(s.name, g.Queue) {
 		steps = append(steps, replica.Step(a.store, table.KindUnbind, &b))
 	}
 	return a.deleteAll(steps)
@@ -302,18 +305,18 @@ func (a *API) consumerList(ctx context.Context, r *request) (any, error) {
 	return &response, nil
 }
 
-// listConsumers calls fn with a page of the consumers that the caller may read.
+// listConsumers calls fn for each consumer on the requested page. It omits consumers that the caller may not read.
 func (a *API) listConsumers(ctx context.Context, r *request, limit int, fn func(*stream, *table.NamedGroup) error) (page server.ApiPaged, err error) {
-	var asked server.JSApiConsumersRequest
-	if err := decode(r.body, &asked, "offset"); err != nil {
+	var params server.JSApiConsumersRequest
+	if err := decode(r.body, &params, "offset"); err != nil {
 		return page, err
 	}
 
-	err = a.read(ctx, r.stream, on("topic", r.stream, auth.Read), func(s *stream) (err error) {
-		groups := slices.DeleteFunc(s.all.GroupsBoundTo(s.name), func(g table.NamedGroup) bool { return !a.mayRead(ctx, "queue", g.Queue) })
+	err = a.readStream(ctx, r.stream, demandsOn("topic", r.stream, auth.Read), func(s *stream) (err error) {
+		groups := slices.DeleteFunc(s.topology.GroupsBoundTo(s.name), func(g table.NamedGroup) bool { return !a.mayRead(ctx, "queue", g.Queue) })
 		slices.SortFunc(groups, func(g, h table.NamedGroup) int { return cmp.Compare(g.ConsumerName(s.name), h.ConsumerName(s.name)) })
 
-		groups, page = pageOf(groups, asked.Offset, limit)
+		groups, page = pageOf(groups, params.Offset, limit)
 		for i := 0; err == nil && i < len(groups); i++ {
 			err = fn(s, &groups[i])
 		}

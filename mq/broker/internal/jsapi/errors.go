@@ -10,18 +10,18 @@ import (
 	"nekoq/services/errs"
 )
 
-// numbered returns an error with the status and the number by which client libraries know it.
-func numbered(id server.ErrorIdentifier, format string, args ...any) error {
+// apiError returns an error with the JetStream status and error code of id, which client libraries match.
+func apiError(id server.ErrorIdentifier, format string, args ...any) error {
 	return &server.ApiError{Code: server.ApiErrors[id].Code, ErrCode: uint16(id), Description: fmt.Sprintf(format, args...)}
 }
 
 // unsupported rejects a value that JetStream accepts. The message starts with the name of the field.
 func unsupported(field, why string) error {
-	return numbered(server.JSBadRequestErr, "%.100s: not supported in the domain %s; %s", field, Domain, why)
+	return apiError(server.JSBadRequestErr, "%.100s: not supported in the domain %s; %s", field, Domain, why)
 }
 
-// rejections are the numbers of what appliers reject, by the code and the field that they name.
-var rejections = map[[2]string]server.ErrorIdentifier{
+// codeByRejection maps the error code and field of an applier's rejection to a JetStream error code.
+var codeByRejection = map[[2]string]server.ErrorIdentifier{
 	{string(errs.Conflict), "subjects"}:           server.JSStreamSubjectOverlapErr,
 	{string(errs.Conflict), "filter_subject"}:     server.JSConsumerWQConsumerNotUniqueErr,
 	{string(errs.TooLarge), "max_msg_size"}:       server.JSStreamMessageExceedsMaximumErr,
@@ -30,10 +30,10 @@ var rejections = map[[2]string]server.ErrorIdentifier{
 	{string(errs.NotFound), "group"}:              server.JSConsumerNotFoundErr,
 }
 
-// ErrorOf returns an error in JetStream's form.
+// ErrorOf converts err into a JetStream API error.
 func ErrorOf(err error) *server.ApiError {
-	if own, ok := errors.AsType[*server.ApiError](err); ok {
-		return own
+	if apiErr, ok := errors.AsType[*server.ApiError](err); ok {
+		return apiErr
 	}
 
 	e := errs.From(err)
@@ -50,7 +50,7 @@ func ErrorOf(err error) *server.ApiError {
 	}
 
 	for _, detail := range e.Details {
-		if id, known := rejections[[2]string{string(e.Code), detail.Field}]; known {
+		if id, known := codeByRejection[[2]string{string(e.Code), detail.Field}]; known {
 			out.Code, out.ErrCode = server.ApiErrors[id].Code, uint16(id)
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// The fields of requests that are honoured. Any other field, also one that nats-server does not have
-// yet, must be empty or have the value in defaults.
+// The supported request fields. Any other field, including one that nats-server adds later, must be empty
+// or have its value in defaults.
 var (
 	streamFields = strings.Fields(`name description subjects retention max_consumers max_msgs max_bytes max_age max_msg_size discard
 		num_replicas duplicate_window allow_direct deny_delete deny_purge allow_msg_ttl metadata pedantic`)
@@ -27,19 +27,19 @@ var defaults = map[string]any{
 	"replay_policy": "instant", "priority_policy": "none",
 }
 
-// decode reads a JSON object into v, and rejects a field that is set and not among those that are
-// honoured. An empty body is an empty object.
-func decode(body []byte, v any, honoured ...string) error {
+// decode parses a JSON object into v, and rejects any unsupported field that is set. An empty body is an
+// empty object.
+func decode(body []byte, v any, supported ...string) error {
 	if len(bytes.TrimSpace(body)) == 0 {
 		return nil
 	}
 	var fields map[string]json.RawMessage
 	if err := json.Unmarshal(body, &fields); err != nil {
-		return numbered(server.JSInvalidJSONErr, "invalid JSON: %.200v", err)
+		return apiError(server.JSInvalidJSONErr, "invalid JSON: %.200v", err)
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
-		if !slices.Contains(honoured, name) {
+		if !slices.Contains(supported, name) {
 			var value any
 			if json.Unmarshal(fields[name], &value) != nil || !isEmpty(value) && value != defaults[name] {
 				return unsupported(name, "omit it, or use a stream outside the domain")
@@ -49,7 +49,7 @@ func decode(body []byte, v any, honoured ...string) error {
 
 		// One field at a time, so that the error can name it.
 		if err := json.Unmarshal(slices.Concat([]byte(`{"`+name+`":`), fields[name], []byte("}")), v); err != nil && string(fields[name]) != "null" {
-			return numbered(server.JSInvalidJSONErr, "%s: invalid JSON: %.200v", name, err)
+			return apiError(server.JSInvalidJSONErr, "%s: invalid JSON: %.200v", name, err)
 		}
 	}
 	return nil
@@ -60,7 +60,7 @@ func isEmpty(value any) bool {
 	case []any:
 		return len(v) == 0
 	case map[string]any:
-		return !slices.ContainsFunc(slices.Collect(maps.Values(v)), func(member any) bool { return !isEmpty(member) })
+		return !slices.ContainsFunc(slices.Collect(maps.Values(v)), func(field any) bool { return !isEmpty(field) })
 	}
 	return value == nil || value == false || value == 0.0 || value == ""
 }
@@ -74,7 +74,7 @@ func userMetadata(metadata map[string]string) (map[string]string, error) {
 		size += len(key) + len(value)
 	}
 	if size > server.JSMaxMetadataLen {
-		return nil, numbered(server.JSBadRequestErr, "metadata: %d bytes, over the limit of %d", size, server.JSMaxMetadataLen)
+		return nil, apiError(server.JSBadRequestErr, "metadata: %d bytes, over the limit of %d", size, server.JSMaxMetadataLen)
 	}
 	return metadata, nil
 }
@@ -87,11 +87,11 @@ const (
 
 func checkSubjectList(field string, subjects []string) error {
 	if len(subjects) > maxSubjects {
-		return numbered(server.JSBadRequestErr, "%s: %d subjects, over the limit of %d; use wildcards", field, len(subjects), maxSubjects)
+		return apiError(server.JSBadRequestErr, "%s: %d subjects, over the limit of %d; use wildcards", field, len(subjects), maxSubjects)
 	}
 	for _, subject := range subjects {
 		if len(subject) > maxSubjectBytes || !server.IsValidSubject(subject) {
-			return numbered(server.JSStreamInvalidConfigF, "%s: %.200q is not a valid subject of up to %d bytes", field, subject, maxSubjectBytes)
+			return apiError(server.JSStreamInvalidConfigF, "%s: %.200q is not a valid subject of up to %d bytes", field, subject, maxSubjectBytes)
 		}
 	}
 	return nil
@@ -99,12 +99,12 @@ func checkSubjectList(field string, subjects []string) error {
 
 // encode returns a configuration as it is stored and compared.
 func encode(config any) string {
-	text, _ := json.Marshal(config) // it was decoded from JSON
+	text, _ := json.Marshal(config) // cannot fail for the API's types
 	return string(text)
 }
 
 // unlimited returns -1, which is JetStream's "no limit", for each value that is not positive.
-func unlimited[T int | int32 | int64](limit T) T {
+func orUnlimited[T int | int32 | int64](limit T) T {
 	if limit <= 0 {
 		return -1
 	}

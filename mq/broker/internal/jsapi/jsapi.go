@@ -1,9 +1,9 @@
-// Package jsapi serves the calls of the JetStream API in the domain mq, except pulls: a stream is a
-// topic, and a consumer is a group of a queue that is bound to it.
+// Package jsapi serves the JetStream API of the domain mq, except for pull requests. In this domain a
+// stream is a topic, and a consumer is a group of a queue that is bound to the topic.
 //
-// Each field of a request has JetStream's meaning or is rejected by name (fields.go). A call checks its
-// request against a linearizable view and then submits one command, which is rejected if the view is
-// outdated; the call then begins again.
+// Each request field either has its JetStream meaning or is rejected with an error that names it
+// (fields.go). A call validates its request against a linearizable view and then submits one command. If
+// the view was outdated, the command is rejected and the call is retried.
 package jsapi
 
 import (
@@ -29,7 +29,7 @@ import (
 // Domain is the JetStream domain of topics and queues.
 const Domain = "mq"
 
-// Deps are what an API is wired to.
+// Deps holds the dependencies of an API.
 type Deps struct {
 	Service *mq.Service
 	Auth    auth.Authorizer
@@ -37,20 +37,22 @@ type Deps struct {
 	Nodes func() int
 	// Waiting returns how many pulls wait for each consumer of a stream.
 	Waiting func(ctx context.Context, stream string) map[string]int
-	// EncodeHeaders returns the headers of a message as NATS carries them.
+	// EncodeHeaders returns the headers of a message in the NATS wire format.
 	EncodeHeaders func(*api.Message) []byte
-	// Changed lets the caller use at once what its call has made of a stream or its consumers.
+	// Changed is called after a stream or consumer was changed. It updates subscriptions and permissions,
+	// so that the caller can use the result immediately.
 	Changed func(ctx context.Context, stream string)
 }
 
-// API is safe for concurrent use.
+// API serves JetStream API calls. It is safe for concurrent use.
 type API struct {
 	Deps
 	store *streams.Store
 	gated func(context.Context, *change) (*struct{}, error)
 }
 
-// change is a write with the permissions that it needs. It passes the gate as an operation does.
+// change is a write and the permissions that it requires. It runs through an operation.Gate, like any
+// other operation.
 type change struct {
 	needs []auth.Demand
 	do    func(context.Context) error
@@ -66,15 +68,15 @@ func New(d Deps) *API {
 	return &API{Deps: d, store: d.Service.Streams(), gated: operation.Typed(operation.NewGate(d.Auth, operation.Pages{}), &call, do)}
 }
 
-// request is one call.
+// request is the parsed subject and the body of an API call.
 type request struct {
 	stream, consumer string
-	rest             string // of the subject
+	rest             string // the subject's tokens after the names
 	body             []byte
 }
 
-// calls lists the calls by the start of their subjects. names is how many names follow it: the
-// stream's and the consumer's.
+// calls maps subject prefixes to handlers. names is the number of tokens after the prefix that name the
+// stream and the consumer.
 var calls = []struct {
 	subject  string
 	names    int
@@ -122,10 +124,10 @@ func (a *API) Call(ctx context.Context, subject string, body []byte) []byte {
 	return Failure(errs.New(errs.InvalidArgument, "%.200s is not supported in the domain %s; use the REST API or the command line, or a stream outside the domain", subject, Domain))
 }
 
-// Failure returns the response to a call that was not served.
+// Failure returns an error response for a call that did not reach a handler.
 func Failure(err error) []byte { return encodeResponse("error", nil, err) }
 
-// encodeResponse puts the type before the fields of a response, or before its error.
+// encodeResponse returns response, or err if it is not nil, as a JSON object whose first field is "type".
 func encodeResponse(kind string, response any, err error) []byte {
 	var fields []byte
 	if err == nil {
@@ -150,12 +152,12 @@ func (a *API) accountInfo(context.Context, *request) (any, error) {
 
 	info := server.JetStreamAccountStats{Domain: Domain}
 	info.Limits = server.JetStreamAccountLimits{MaxMemory: -1, MaxStore: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1, MemoryMaxStreamBytes: -1, StoreMaxStreamBytes: -1}
-	all := table.ReadTopology(view)
-	all.AscendTopics("", func(name string, topic table.Topic) bool {
+	topology := table.ReadTopology(view)
+	topology.AscendTopics("", func(name string, topic table.Topic) bool {
 		var kept table.Log
 		kept, err = table.ReadLog(view, topic.Number)
 		info.Streams++
-		info.Consumers += len(all.GroupsBoundTo(name))
+		info.Consumers += len(topology.GroupsBoundTo(name))
 		info.Store += kept.Bytes
 		return err == nil
 	})
@@ -168,7 +170,7 @@ func (a *API) view(ctx context.Context) (*state.View, error) {
 	return view, err
 }
 
-// staleView returns this node's state, which has the node's own writes.
+// staleView returns a view of the local state, which includes this node's own writes. The caller releases it.
 func (a *API) staleView() (*state.View, error) {
 	view, _, err := a.store.View(context.Background(), replica.ConsistencyOf(true))
 	return view, err
@@ -177,19 +179,20 @@ func (a *API) staleView() (*state.View, error) {
 // stream is a topic in a view.
 type stream struct {
 	table.Topic
-	name string
-	view *state.View
-	all  *table.Topology
+	name     string
+	view     *state.View
+	topology *table.Topology
 }
 
 func streamIn(view *state.View, name string) (s *stream, exists bool) {
-	s = &stream{name: name, view: view, all: table.ReadTopology(view)}
-	s.Topic, exists = s.all.GetTopic(name)
+	s = &stream{name: name, view: view, topology: table.ReadTopology(view)}
+	s.Topic, exists = s.topology.GetTopic(name)
 	return s, exists
 }
 
-// read calls fn with a stream in a linearizable view, if the caller has the permissions and it exists.
-func (a *API) read(ctx context.Context, name string, needs []auth.Demand, fn func(*stream) error) error {
+// readStream checks needs, and calls fn with the named stream in a linearizable view. It fails if the
+// stream does not exist.
+func (a *API) readStream(ctx context.Context, name string, needs []auth.Demand, fn func(*stream) error) error {
 	if err := auth.Ask(ctx, a.Auth, needs); err != nil {
 		return err
 	}
@@ -206,8 +209,9 @@ func (a *API) read(ctx context.Context, name string, needs []auth.Demand, fn fun
 	return fn(s)
 }
 
-// readOwn is read of what the caller has just written.
-func (a *API) readOwn(name string, fn func(*stream) error) error {
+// readLocalStream is like readStream, but uses the local state and checks no permissions. It is for
+// reading back the caller's own write.
+func (a *API) readLocalStream(name string, fn func(*stream) error) error {
 	view, err := a.staleView()
 	if err != nil {
 		return err
@@ -221,13 +225,13 @@ func (a *API) readOwn(name string, fn func(*stream) error) error {
 	return fn(s)
 }
 
-// write carries out a change if the caller has its permissions.
+// write authorizes and applies a change.
 func (a *API) write(ctx context.Context, c *change) error {
 	_, err := a.gated(ctx, c)
 	return err
 }
 
-func on(kind, name string, actions ...auth.Action) (needs []auth.Demand) {
+func demandsOn(kind, name string, actions ...auth.Action) (needs []auth.Demand) {
 	for _, action := range actions {
 		needs = append(needs, auth.Demand{Action: action, Resource: auth.Resource{Service: "mq", Kind: kind, Name: name}})
 	}
@@ -236,10 +240,10 @@ func on(kind, name string, actions ...auth.Action) (needs []auth.Demand) {
 
 // mayRead reports whether a list shows a topic or queue to the caller.
 func (a *API) mayRead(ctx context.Context, kind, name string) bool {
-	return auth.May(auth.Unconfirmed(ctx), a.Auth, on(kind, name, auth.Read))
+	return auth.May(auth.Unconfirmed(ctx), a.Auth, demandsOn(kind, name, auth.Read))
 }
 
-// pageOf returns the part of a list from an offset on.
+// pageOf returns up to limit items starting at offset, and the paging fields of the response.
 func pageOf[T any](all []T, offset, limit int) ([]T, server.ApiPaged) {
 	from := min(max(offset, 0), len(all))
 	return append([]T{}, all[from:min(from+limit, len(all))]...), server.ApiPaged{Total: len(all), Offset: from, Limit: limit}
@@ -250,7 +254,8 @@ const maxListBytes = 512 << 10
 
 var errPageFull = errors.New("the page is full")
 
-// appendToPage adds an item to a page of that many bytes, unless that is full. Clients ask for the rest.
+// appendToPage appends item to page and adds its encoded length to size. It returns errPageFull if the
+// item does not fit; clients then request the next page.
 func appendToPage[T any](page *[]T, size *int, item T) error {
 	if *size += len(encode(item)); *size > maxListBytes && len(*page) > 0 {
 		return errPageFull
@@ -259,8 +264,8 @@ func appendToPage[T any](page *[]T, size *int, item T) error {
 	return nil
 }
 
-// millis rounds a time that is not negative up to milliseconds.
+// millis rounds a non-negative duration up to milliseconds.
 func millis(d time.Duration) uint64 { return (uint64(d) + 999_999) / 1e6 }
 
-func duration(ms uint64) time.Duration { return time.Duration(ms) * time.Millisecond }
-func moment(ms uint64) time.Time       { return time.UnixMilli(int64(ms)).UTC() }
+func durationFromMillis(ms uint64) time.Duration { return time.Duration(ms) * time.Millisecond }
+func timeFromMillis(ms uint64) time.Time         { return time.UnixMilli(int64(ms)).UTC() }

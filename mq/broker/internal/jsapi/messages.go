@@ -17,8 +17,9 @@ import (
 	"nekoq/services/replica"
 )
 
-// idOf returns the ID for a sequence in a request. Sequences have gaps, so a small number is not the
-// message that a client has counted to. Only 1 keeps its meaning, the start.
+// idOf converts a stream sequence in a request into a message ID. Sequences have gaps, so it rejects a
+// small number, with which a client presumably means the nth message. Only 1 keeps its meaning, the start
+// of the stream.
 func idOf(field string, sequence uint64) (table.ID, error) {
 	id := streams.ID(sequence)
 	if id.Revision == 0 && sequence > 1 {
@@ -27,8 +28,8 @@ func idOf(field string, sequence uint64) (table.ID, error) {
 	return id, nil
 }
 
-// find returns the oldest or the newest kept message from an ID on for which match is true, or nil.
-// Without match it is any message.
+// find returns the oldest or newest retained message at or after from for which match is true, or nil. A
+// nil match accepts any message.
 func (s *stream) find(from table.ID, newest bool, match func(*table.KeptMessage) bool) (found *table.KeptMessage, err error) {
 	err = table.ScanKept(s.view, s.Number, from, newest, func(m *table.KeptMessage) bool {
 		if match == nil || match(m) {
@@ -39,7 +40,7 @@ func (s *stream) find(from table.ID, newest bool, match func(*table.KeptMessage)
 	return found, err
 }
 
-// matching selects the messages whose subject matches one of the filters.
+// matching returns a predicate for the messages whose subject matches one of the filters.
 func (s *stream) matching(filters ...string) func(*table.KeptMessage) bool {
 	return func(m *table.KeptMessage) bool {
 		subject := m.Subject(s.name)
@@ -55,27 +56,27 @@ type StoredMessage struct {
 
 // GetMessage serves a request for one message of a stream.
 func (a *API) GetMessage(ctx context.Context, name string, body []byte) (out *StoredMessage, err error) {
-	var asked server.JSApiMsgGetRequest
-	if err := decode(body, &asked, "seq", "last_by_subj", "next_by_subj"); err != nil {
+	var params server.JSApiMsgGetRequest
+	if err := decode(body, &params, "seq", "last_by_subj", "next_by_subj"); err != nil {
 		return nil, err
 	}
-	if (asked.LastFor != "") == (asked.Seq > 0 || asked.NextFor != "") {
-		return nil, numbered(server.JSBadRequestErr, "seq, last_by_subj, next_by_subj: specify either last_by_subj, or one or both of the others")
+	if (params.LastFor != "") == (params.Seq > 0 || params.NextFor != "") {
+		return nil, apiError(server.JSBadRequestErr, "seq, last_by_subj, next_by_subj: specify either last_by_subj, or one or both of the others")
 	}
-	from, err := idOf("seq", asked.Seq)
-	if asked.Seq == 1 && asked.NextFor == "" {
+	from, err := idOf("seq", params.Seq)
+	if params.Seq == 1 && params.NextFor == "" {
 		_, err = idOf("seq", 2)
 	}
 	if err != nil {
 		return nil, err
 	}
 
-	err = a.read(ctx, name, on("topic", name, auth.Read), func(s *stream) error {
+	err = a.readStream(ctx, name, demandsOn("topic", name, auth.Read), func(s *stream) error {
 		if !s.Keeps() {
 			return s.notAStream("STREAM.MSG.GET")
 		}
-		filter := cmp.Or(asked.LastFor, asked.NextFor)
-		m, err := s.find(from, asked.LastFor != "", s.matching(cmp.Or(filter, ">")))
+		filter := cmp.Or(params.LastFor, params.NextFor)
+		m, err := s.find(from, params.LastFor != "", s.matching(cmp.Or(filter, ">")))
 		if err != nil {
 			return err
 		}
@@ -84,7 +85,7 @@ func (a *API) GetMessage(ctx context.Context, name string, body []byte) (out *St
 		}
 
 		out = &StoredMessage{Sequence: streams.Sequence(m.ID), Message: api.Message{
-			Topic: name, Key: m.Key, UniqueID: m.UniqueID, Published: moment(m.Time), Content: api.Content{Data: slices.Clone(m.Data)},
+			Topic: name, Key: m.Key, UniqueID: m.UniqueID, Published: timeFromMillis(m.Time), Content: api.Content{Data: slices.Clone(m.Data)},
 		}}
 		for _, h := range m.Headers {
 			out.Headers = append(out.Headers, api.Header(h))
@@ -104,8 +105,8 @@ func (a *API) getMessage(ctx context.Context, r *request) (any, error) {
 	}}, nil
 }
 
-// DirectGet serves a direct get, whose response is the bare message with headers that describe it, or
-// a status. call is the stream's name, and may go on with the subject whose last message is wanted.
+// DirectGet serves a direct get. The response is the bare message with metadata headers, or a status.
+// call is the stream's name, optionally followed by a subject whose last message is requested.
 func (a *API) DirectGet(ctx context.Context, call string, body []byte) (api.Headers, []byte) {
 	name, subject, _ := strings.Cut(call, ".")
 	if subject != "" {
@@ -117,49 +118,49 @@ func (a *API) DirectGet(ctx context.Context, call string, body []byte) (api.Head
 		e := ErrorOf(err)
 		return api.Headers{{Name: "Status", Value: strconv.Itoa(e.Code)}, {Name: "Description", Value: e.Description}}, nil
 	}
-	described := api.Headers{
+	metadata := api.Headers{
 		{Name: server.JSStream, Value: name},
 		{Name: server.JSSubject, Value: streams.Subject(&m.Message)},
 		{Name: server.JSSequence, Value: strconv.FormatUint(m.Sequence, 10)},
 		{Name: server.JSTimeStamp, Value: m.Published.Format(time.RFC3339Nano)},
 	}
-	return append(described, slices.DeleteFunc(m.Headers, func(h api.Header) bool { return h.Name == table.SubjectHeader })...), m.Data
+	return append(metadata, slices.DeleteFunc(m.Headers, func(h api.Header) bool { return h.Name == table.SubjectHeader })...), m.Data
 }
 
 func (a *API) purgeStream(ctx context.Context, r *request) (any, error) {
-	var asked server.JSApiStreamPurgeRequest
-	if err := decode(r.body, &asked, "seq", "filter", "keep"); err != nil {
+	var params server.JSApiStreamPurgeRequest
+	if err := decode(r.body, &params, "seq", "filter", "keep"); err != nil {
 		return nil, err
 	}
-	if asked.Sequence > 0 && asked.Keep > 0 {
-		return nil, numbered(server.JSBadRequestErr, "seq, keep: specify only one of them")
+	if params.Sequence > 0 && params.Keep > 0 {
+		return nil, apiError(server.JSBadRequestErr, "seq, keep: specify only one of them")
 	}
-	purge := table.PurgeStream{Name: r.stream, Filter: cmp.Or(asked.Subject, ">")}
-	before, err := idOf("seq", asked.Sequence)
+	purge := table.PurgeStream{Name: r.stream, Filter: cmp.Or(params.Subject, ">")}
+	before, err := idOf("seq", params.Sequence)
 	if err := cmp.Or(err, checkSubjectList("filter", []string{purge.Filter})); err != nil {
 		return nil, err
 	}
 
 	purged, err := a.remove(ctx, &purge, func(s *stream) error {
 		if s.config().DenyPurge {
-			return numbered(server.JSStreamPurgeFailedF, "deny_purge: stream purge not permitted")
+			return apiError(server.JSStreamPurgeFailedF, "deny_purge: stream purge not permitted")
 		}
 		if err := s.checkOlderMessages(); err != nil {
 			return err
 		}
-		if purge.Before = before; asked.Sequence == 0 {
+		if purge.Before = before; params.Sequence == 0 {
 			purge.Before = table.ID{Revision: s.view.Revision() + 1}
 		}
-		if asked.Keep == 0 {
+		if params.Keep == 0 {
 			return nil
 		}
 
-		left, matches := asked.Keep, s.matching(purge.Filter)
+		remaining, matches := params.Keep, s.matching(purge.Filter)
 		return table.ScanKept(s.view, s.Number, table.ID{}, true, func(m *table.KeptMessage) bool {
 			if matches(m) {
-				purge.Before, left = m.ID, left-1
+				purge.Before, remaining = m.ID, remaining-1
 			}
-			return left > 0
+			return remaining > 0
 		})
 	})
 	return struct {
@@ -168,8 +169,8 @@ func (a *API) purgeStream(ctx context.Context, r *request) (any, error) {
 	}{success{true}, purged}, err
 }
 
-// checkOlderMessages rejects a purge that would leave messages with the consumers: those that their queues
-// got before the topic became a stream, and that the topic did not keep.
+// checkOlderMessages rejects a purge that would miss messages: those that were queued for consumers
+// before the topic became a stream, and that the topic did not retain.
 func (s *stream) checkOlderMessages() error {
 	queued, _, err := table.ReadQueued(s.view, s.name)
 	if err != nil || queued.Messages == 0 || queued.First.Revision >= s.Stream.Since {
@@ -178,41 +179,41 @@ func (s *stream) checkOlderMessages() error {
 	if kept, err := s.find(queued.First, false, nil); err != nil || kept != nil && kept.ID == queued.First {
 		return err
 	}
-	return numbered(server.JSStreamPurgeFailedF, "STREAM.PURGE: consumers have messages from before the topic %s became a stream; consume them, or purge their queues over REST", s.name)
+	return apiError(server.JSStreamPurgeFailedF, "STREAM.PURGE: consumers have messages from before the topic %s became a stream; consume them, or purge their queues over REST", s.name)
 }
 
 func (a *API) deleteMessage(ctx context.Context, r *request) (any, error) {
-	var asked server.JSApiMsgDeleteRequest
-	if err := decode(r.body, &asked, "seq", "no_erase"); err != nil {
+	var params server.JSApiMsgDeleteRequest
+	if err := decode(r.body, &params, "seq", "no_erase"); err != nil {
 		return nil, err
 	}
-	if !asked.NoErase {
+	if !params.NoErase {
 		return nil, unsupported("no_erase", "a deleted message is not overwritten on disk, so set it to true")
 	}
 
-	id := streams.ID(asked.Seq)
+	id := streams.ID(params.Seq)
 	removed, err := a.remove(ctx, &table.PurgeStream{Name: r.stream, Filter: ">", From: id, Before: id.Next()}, func(s *stream) error {
 		if s.config().DenyDelete {
-			return numbered(server.JSStreamMsgDeleteFailedF, "deny_delete: message delete not permitted")
+			return apiError(server.JSStreamMsgDeleteFailedF, "deny_delete: message delete not permitted")
 		}
 		return nil
 	})
 	if err == nil && removed == 0 {
-		err = numbered(server.JSStreamMsgDeleteFailedF, "no message found")
+		err = apiError(server.JSStreamMsgDeleteFailedF, "no message found")
 	}
 	return success{true}, err
 }
 
-// remove takes messages out of a stream and its consumers, and counts them. prepare may reject the
-// purge or complete it.
+// remove deletes messages from a stream and its consumers, and returns their number. prepare may reject
+// the purge or fill in its fields.
 func (a *API) remove(ctx context.Context, purge *table.PurgeStream, prepare func(*stream) error) (removed uint64, err error) {
-	needs := on("topic", purge.Name, auth.Admin, auth.Delete)
-	err = a.read(ctx, purge.Name, needs, func(s *stream) error {
+	needs := demandsOn("topic", purge.Name, auth.Admin, auth.Delete)
+	err = a.readStream(ctx, purge.Name, needs, func(s *stream) error {
 		if s.Stream == nil {
 			return s.notAStream("STREAM.PURGE, STREAM.MSG.DELETE")
 		}
-		for _, g := range s.all.GroupsBoundTo(s.name) {
-			needs = append(needs, on("queue", g.Queue, auth.Delete)...)
+		for _, g := range s.topology.GroupsBoundTo(s.name) {
+			needs = append(needs, demandsOn("queue", g.Queue, auth.Delete)...)
 		}
 		return prepare(s)
 	})
@@ -220,7 +221,7 @@ func (a *API) remove(ctx context.Context, purge *table.PurgeStream, prepare func
 		return 0, err
 	}
 
-	// A long purge outlasts the call, so that it does not stop halfway.
+	// Ignore the call's cancellation, so that a long purge does not stop halfway.
 	err = a.write(context.WithoutCancel(ctx), &change{needs, func(ctx context.Context) error {
 		for {
 			part, _, err := replica.SubmitFor[table.Sought](ctx, a.store, table.KindPurgeStream, purge)

@@ -12,14 +12,14 @@ import (
 	"nekoq/mq/internal/table"
 )
 
-// Consumer is what a pull needs to know of its consumer.
+// Consumer holds the details of a consumer that are needed to serve a pull.
 type Consumer struct {
 	Queue, Group string
-	Number       uint64 // of the group: a consumer that is created again has another one
+	Number       uint64 // the group's number, which changes if the consumer is recreated
 	Config       server.ConsumerConfig
 }
 
-// FindConsumer returns a consumer of a stream as this node knows it, or nil.
+// FindConsumer looks up a consumer in the local state. It returns nil if there is none.
 func (a *API) FindConsumer(stream, name string) *Consumer {
 	g, exists := a.store.Topology().FindConsumer(stream, name)
 	if !exists {
@@ -28,7 +28,7 @@ func (a *API) FindConsumer(stream, name string) *Consumer {
 	return &Consumer{Queue: g.Queue, Group: g.Name, Number: g.Number, Config: storedConfig(stream, &g)}
 }
 
-// ConfirmConsumer is FindConsumer for a node that may be behind.
+// ConfirmConsumer is like FindConsumer, but confirms a miss with a linearizable read, since this node may be behind.
 func (a *API) ConfirmConsumer(ctx context.Context, stream, name string) (*Consumer, error) {
 	if c := a.FindConsumer(stream, name); c != nil {
 		return c, nil
@@ -52,7 +52,7 @@ func (a *API) Deliveries(c *Consumer, messages []api.Message) (sequences []uint6
 
 	receipts := make([]table.Receipt, len(messages))
 	for i := range messages {
-		receipts[i], _ = a.store.ParseReceipt(messages[i].Receipt) // a message that is not stored has none
+		receipts[i], _ = a.store.ParseReceipt(messages[i].Receipt) // an unstored message has no receipt
 	}
 	return table.ReadDeliveries(view, c.Number, receipts)
 }
@@ -60,7 +60,8 @@ func (a *API) Deliveries(c *Consumer, messages []api.Message) (sequences []uint6
 // Pull is a request for messages.
 type Pull server.JSApiConsumerGetNextRequest
 
-// ParsePull reads a pull; a number alone is its batch. status is that of a rejection, or "".
+// ParsePull parses a pull request, which is a JSON object or just a batch size. status is the error
+// status for an invalid request, and "" otherwise.
 func ParsePull(body []byte) (p Pull, status string) {
 	body = bytes.TrimSpace(body)
 	if n, err := strconv.Atoi(string(body)); err == nil {

@@ -16,36 +16,36 @@ import (
 const minStreamTime = 100 * time.Millisecond
 
 func invalidStream(format string, args ...any) error {
-	return numbered(server.JSStreamInvalidConfigF, format, args...)
+	return apiError(server.JSStreamInvalidConfigF, format, args...)
 }
 
-// parseStreamConfig returns the configuration of a request as it was stated, and with JetStream's defaults.
-func (a *API) parseStreamConfig(r *request) (stated, c server.StreamConfig, err error) {
-	var asked server.StreamConfigRequest
-	if err := decode(r.body, &asked, streamFields...); err != nil {
-		return stated, c, err
+// parseStreamConfig validates a request's configuration, and returns it both as sent and with JetStream's defaults.
+func (a *API) parseStreamConfig(r *request) (requested, c server.StreamConfig, err error) {
+	var params server.StreamConfigRequest
+	if err := decode(r.body, &params, streamFields...); err != nil {
+		return requested, c, err
 	}
-	stated, c = asked.StreamConfig, asked.StreamConfig
+	requested, c = params.StreamConfig, params.StreamConfig
 	if c.Name != r.stream {
-		return stated, c, server.NewJSStreamMismatchError()
+		return requested, c, server.NewJSStreamMismatchError()
 	}
 	if err := api.CheckName("name", c.Name); err != nil {
-		return stated, c, err
+		return requested, c, err
 	}
-	if asked.Pedantic && (min(c.MaxMsgs, c.MaxBytes, int64(c.MaxMsgSize), int64(c.MaxConsumers)) < -1 || c.Duplicates == 0 && c.MaxAge > 0 && c.MaxAge < server.StreamDefaultDuplicatesWindow) {
-		return stated, c, numbered(server.JSPedanticErrF, "pedantic: limits must not be below -1, and a max_age below 2m needs a duplicate_window")
+	if params.Pedantic && (min(c.MaxMsgs, c.MaxBytes, int64(c.MaxMsgSize), int64(c.MaxConsumers)) < -1 || c.Duplicates == 0 && c.MaxAge > 0 && c.MaxAge < server.StreamDefaultDuplicatesWindow) {
+		return requested, c, apiError(server.JSPedanticErrF, "pedantic: limits must not be below -1, and a max_age below 2m needs a duplicate_window")
 	}
 
 	c.Storage, c.MaxMsgsPer, c.Replicas = server.FileStorage, -1, cmp.Or(c.Replicas, 1)
-	c.MaxMsgs, c.MaxBytes, c.MaxMsgSize, c.MaxConsumers = unlimited(c.MaxMsgs), unlimited(c.MaxBytes), unlimited(c.MaxMsgSize), unlimited(c.MaxConsumers)
+	c.MaxMsgs, c.MaxBytes, c.MaxMsgSize, c.MaxConsumers = orUnlimited(c.MaxMsgs), orUnlimited(c.MaxBytes), orUnlimited(c.MaxMsgSize), orUnlimited(c.MaxConsumers)
 	c.Duplicates = cmp.Or(c.Duplicates, min(cmp.Or(c.MaxAge, server.StreamDefaultDuplicatesWindow), server.StreamDefaultDuplicatesWindow))
 	if len(c.Subjects) == 0 {
 		c.Subjects = new(table.Topic).Subjects(c.Name)
 	}
 	if c.Metadata, err = userMetadata(c.Metadata); err != nil {
-		return stated, c, err
+		return requested, c, err
 	}
-	return stated, c, cmp.Or(a.checkStreamLimits(&c), checkStreamSubjects(c.Subjects))
+	return requested, c, cmp.Or(a.checkStreamLimits(&c), checkStreamSubjects(c.Subjects))
 }
 
 func (a *API) checkStreamLimits(c *server.StreamConfig) error {
@@ -59,7 +59,7 @@ func (a *API) checkStreamLimits(c *server.StreamConfig) error {
 	case c.Replicas < 0:
 		return server.NewJSReplicasCountCannotBeNegativeError()
 	case c.Replicas > nodes:
-		return numbered(server.JSStreamReplicasNotSupportedErr, "num_replicas: %d is more than the number of nodes, %d; every node has a copy", c.Replicas, nodes)
+		return apiError(server.JSStreamReplicasNotSupportedErr, "num_replicas: %d is more than the number of nodes, %d; every node has a copy", c.Replicas, nodes)
 	}
 	return nil
 }
@@ -82,7 +82,7 @@ func checkStreamSubjects(subjects []string) error {
 	return nil
 }
 
-// checkStreamUpdate rejects what an update must not change.
+// checkStreamUpdate rejects changes that an update must not make.
 func checkStreamUpdate(old, c *server.StreamConfig) error {
 	switch {
 	case old.Retention != c.Retention && (old.Retention == server.WorkQueuePolicy || c.Retention == server.WorkQueuePolicy):
@@ -99,8 +99,8 @@ func checkStreamUpdate(old, c *server.StreamConfig) error {
 	return nil
 }
 
-// config returns the configuration of a stream. What the topic has in fields of its own may have been
-// changed over REST.
+// config returns the effective configuration of a stream. The topic's settings override the stored
+// configuration, because they may have been changed over REST.
 func (s *stream) config() server.StreamConfig {
 	c := server.StreamConfig{
 		Name: s.name, Subjects: s.Subjects(s.name), Retention: server.InterestPolicy, Storage: server.FileStorage,
@@ -108,42 +108,43 @@ func (s *stream) config() server.StreamConfig {
 	}
 	if s.Stream != nil {
 		c = server.StreamConfig{}
-		_ = json.Unmarshal([]byte(s.Stream.Config), &c) // encode made it
+		_ = json.Unmarshal([]byte(s.Stream.Config), &c) // written by encode, so it is valid
 	} else if s.Keeps() {
 		c.Retention = server.LimitsPolicy
 	}
 
-	c.Description, c.MaxAge, c.Duplicates = s.Description, duration(s.KeepAge), duration(s.DedupeWindow)
-	c.MaxMsgs, c.MaxBytes = unlimited(int64(s.KeepMessages)), unlimited(int64(s.KeepBytes))
+	c.Description, c.MaxAge, c.Duplicates = s.Description, durationFromMillis(s.KeepAge), durationFromMillis(s.DedupeWindow)
+	c.MaxMsgs, c.MaxBytes = orUnlimited(int64(s.KeepMessages)), orUnlimited(int64(s.KeepBytes))
 	return c
 }
 
-// agreesWith reports whether a topic that is no stream yet has the values that a request states.
-func (s *stream) agreesWith(stated *server.StreamConfig) bool {
+// agreesWith reports whether a topic that no JetStream client has defined already has the values that a request sets.
+func (s *stream) agreesWith(requested *server.StreamConfig) bool {
 	c := s.config()
-	return agrees(stated.Description, c.Description) && agrees(stated.Duplicates, c.Duplicates) && agrees(stated.MaxAge, c.MaxAge) &&
-		agrees(max(stated.MaxMsgs, 0), c.MaxMsgs) && agrees(max(stated.MaxBytes, 0), c.MaxBytes) && agrees(max(stated.MaxMsgSize, 0), c.MaxMsgSize)
+	return agrees(requested.Description, c.Description) && agrees(requested.Duplicates, c.Duplicates) && agrees(requested.MaxAge, c.MaxAge) &&
+		agrees(max(requested.MaxMsgs, 0), c.MaxMsgs) && agrees(max(requested.MaxBytes, 0), c.MaxBytes) && agrees(max(requested.MaxMsgSize, 0), c.MaxMsgSize)
 }
 
-// agrees reports whether a value was left out or is the present one.
-func agrees[T comparable](stated, present T) bool { return cmp.Or(stated, present) == present }
+// agrees reports whether a requested value is omitted or equals the current one.
+func agrees[T comparable](requested, current T) bool { return cmp.Or(requested, current) == current }
 
 var retentions = map[server.RetentionPolicy]table.Retention{
 	server.LimitsPolicy: table.RetainLimits, server.InterestPolicy: table.RetainInterest, server.WorkQueuePolicy: table.RetainWorkQueue,
 }
 
-// streamCommand returns the command that gives a topic a configuration. What JetStream has no field for stays.
+// streamCommand returns the command that applies a configuration to a topic. Settings without a JetStream
+// equivalent are preserved.
 func (a *API) streamCommand(s *stream, c *server.StreamConfig) (*table.SetStream, error) {
-	fresh, err := a.store.TopicSpec(&api.SetTopicRequest{Topic: s.name, TopicSpec: api.TopicSpec{Description: c.Description}})
+	defaultSpec, err := a.store.TopicSpec(&api.SetTopicRequest{Topic: s.name, TopicSpec: api.TopicSpec{Description: c.Description}})
 	if err != nil {
 		return nil, err
 	}
 	spec := s.TopicSpec
 	if s.Number == 0 {
-		spec = fresh
+		spec = defaultSpec
 	}
-	if c.MaxMsgSize > 0 { // the topic's own limit counts other bytes
-		spec.MaxMessageBytes = fresh.MaxMessageBytes
+	if c.MaxMsgSize > 0 { // reset the topic's own limit, which measures size differently
+		spec.MaxMessageBytes = defaultSpec.MaxMessageBytes
 	}
 	spec.Description, spec.DedupeWindow, spec.KeepAge = c.Description, millis(c.Duplicates), millis(c.MaxAge)
 	spec.KeepMessages, spec.KeepBytes = uint64(max(c.MaxMsgs, 0)), uint64(max(c.MaxBytes, 0))

@@ -26,7 +26,7 @@ func (a *API) updateStream(ctx context.Context, r *request) (any, error) {
 }
 
 func (a *API) setStream(ctx context.Context, r *request, update bool) (info any, err error) {
-	if err := auth.Ask(ctx, a.Auth, on("topic", r.stream, auth.Admin)); err != nil {
+	if err := auth.Ask(ctx, a.Auth, demandsOn("topic", r.stream, auth.Admin)); err != nil {
 		return nil, err
 	}
 	c, err := a.planStream(ctx, r, update)
@@ -38,16 +38,16 @@ func (a *API) setStream(ctx context.Context, r *request, update bool) (info any,
 	}
 
 	a.Changed(ctx, r.stream)
-	err = a.readOwn(r.stream, func(s *stream) (err error) {
+	err = a.readLocalStream(r.stream, func(s *stream) (err error) {
 		info, err = s.info()
 		return err
 	})
 	return info, err
 }
 
-// planStream returns nil if the stream is as the request wants it.
+// planStream validates a request and returns the change to apply, or nil if there is nothing to do.
 func (a *API) planStream(ctx context.Context, r *request, update bool) (*change, error) {
-	stated, c, err := a.parseStreamConfig(r)
+	requested, c, err := a.parseStreamConfig(r)
 	if err != nil {
 		return nil, err
 	}
@@ -67,73 +67,76 @@ func (a *API) planStream(ctx context.Context, r *request, update bool) (*change,
 		return nil, unsupported("name", "the topic "+s.name+" is an event log or at_most_once, so change it over REST")
 	case s.Stream != nil && (encode(&c) == encode(&old) || !update && encode(&c) == s.Stream.Config):
 		return nil, nil
-	case !update && (s.Stream != nil || !s.agreesWith(&stated)):
+	case !update && (s.Stream != nil || !s.agreesWith(&requested)):
 		return nil, server.NewJSStreamNameExistError()
 	case s.Stream != nil:
 		err = checkStreamUpdate(&old, &c)
-	case view.ClusterVersion() < 2 && s.agreesWith(&stated) && !slices.ContainsFunc(c.Subjects, s.isForeign):
-		return nil, nil // programs go on starting during an upgrade
+	case view.ClusterVersion() < 2 && s.agreesWith(&requested) && !slices.ContainsFunc(c.Subjects, s.isForeign):
+		return nil, nil // lets applications start during an upgrade
 	}
 	if err != nil {
 		return nil, err
 	}
 
-	set, err := a.streamCommand(s, &c)
+	cmd, err := a.streamCommand(s, &c)
 	if err != nil {
 		return nil, err
 	}
-	if exists && !update && s.adopt(&set.Spec, &stated) {
+	if exists && !update && s.adopt(&cmd.Spec, &requested) {
 		return nil, nil
 	}
-	return &change{s.needsOf(set), func(ctx context.Context) error {
+	return &change{s.demandsFor(cmd), func(ctx context.Context) error {
 		if err := memory.CheckHeap(); err != nil {
 			return err
 		}
-		_, err := replica.Submit(ctx, a.store, table.KindSetStream, record.Encode(set))
+		_, err := replica.Submit(ctx, a.store, table.KindSetStream, record.Encode(cmd))
 		return err
 	}}, nil
 }
 
-// adopt keeps the values of an existing topic that a request to create it leaves out. It reports true if
-// the topic is to stay as it is: limits for replays that the request does not state must not reach its queues.
-func (s *stream) adopt(spec *table.TopicSpec, stated *server.StreamConfig) (stays bool) {
+// adopt handles a create request for an existing topic: it copies into spec the topic's values that the
+// request omits. It returns true if the topic must stay unchanged, because it has replay limits that the
+// request does not set, and that must not apply to its queues.
+func (s *stream) adopt(spec *table.TopicSpec, requested *server.StreamConfig) (skip bool) {
 	spec.Description = s.Description
-	if stated.Duplicates == 0 && stated.MaxAge == 0 {
+	if requested.Duplicates == 0 && requested.MaxAge == 0 {
 		spec.DedupeWindow = s.DedupeWindow
 	}
 	return spec.KeepAge != s.KeepAge || spec.KeepBytes != s.KeepBytes || spec.KeepMessages != s.KeepMessages
 }
 
+// isForeign reports whether a subject starts with a token other than the stream's name.
 func (s *stream) isForeign(subject string) bool { return table.FirstToken(subject) != s.name }
 
-// needsOf returns the permissions for a change of the stream.
-func (s *stream) needsOf(set *table.SetStream) []auth.Demand {
-	needs := on("topic", s.name, auth.Admin)
+// demandsFor returns the permissions that cmd requires.
+func (s *stream) demandsFor(cmd *table.SetStream) []auth.Demand {
+	needs := demandsOn("topic", s.name, auth.Admin)
 
-	// Subjects below another name go to the stream's readers and writers, as if that topic were theirs.
-	for _, subject := range set.Stream.Subjects {
+	// A foreign subject becomes accessible to the stream's readers and writers, so adding one requires
+	// full access to the topic named by its first token.
+	for _, subject := range cmd.Stream.Subjects {
 		if s.isForeign(subject) && !slices.Contains(s.Subjects(s.name), subject) {
-			needs = append(needs, on("topic", table.FirstToken(subject), auth.Admin, auth.Read, auth.Write)...)
+			needs = append(needs, demandsOn("topic", table.FirstToken(subject), auth.Admin, auth.Read, auth.Write)...)
 		}
 	}
 
 	tightens := func(old, limit uint64) bool { return limit > 0 && (s.Stream == nil || old == 0 || limit < old) }
-	if s.Number != 0 && (tightens(s.KeepAge, set.Spec.KeepAge) || tightens(s.KeepBytes, set.Spec.KeepBytes) || tightens(s.KeepMessages, set.Spec.KeepMessages)) {
-		needs = append(needs, on("topic", s.name, auth.Delete)...)
+	if s.Number != 0 && (tightens(s.KeepAge, cmd.Spec.KeepAge) || tightens(s.KeepBytes, cmd.Spec.KeepBytes) || tightens(s.KeepMessages, cmd.Spec.KeepMessages)) {
+		needs = append(needs, demandsOn("topic", s.name, auth.Delete)...)
 	}
 	return needs
 }
 
-// deleteStream deletes a topic, and the queues that were made for its consumers.
+// deleteStream deletes a topic, and the queues that were created for its consumers.
 func (a *API) deleteStream(ctx context.Context, r *request) (any, error) {
-	needs := on("topic", r.stream, auth.Admin, auth.Delete)
+	needs := demandsOn("topic", r.stream, auth.Admin, auth.Delete)
 	topic := api.DeleteTopicRequest{Topic: r.stream}
 	var queues []string
-	err := a.read(ctx, r.stream, needs, func(s *stream) error {
+	err := a.readStream(ctx, r.stream, needs, func(s *stream) error {
 		topic.IfRevision = &s.Revision
-		for _, g := range s.all.GroupsBoundTo(s.name) {
-			if g.Consumer != nil && g.Consumer.OwnsQueue && !slices.Contains(queues, g.Queue) && !s.all.IsBoundElsewhere(g.Queue, s.name) {
-				queues, needs = append(queues, g.Queue), append(needs, on("queue", g.Queue, auth.Admin, auth.Delete)...)
+		for _, g := range s.topology.GroupsBoundTo(s.name) {
+			if g.Consumer != nil && g.Consumer.OwnsQueue && !slices.Contains(queues, g.Queue) && !s.topology.IsBoundElsewhere(g.Queue, s.name) {
+				queues, needs = append(queues, g.Queue), append(needs, demandsOn("queue", g.Queue, auth.Admin, auth.Delete)...)
 			}
 		}
 		return nil
@@ -161,21 +164,21 @@ const maxDeletions = 200
 func (a *API) deleteAll(steps []func(context.Context) error) func(context.Context) error {
 	done := 0 // the function is called again if the permissions have changed
 	return func(ctx context.Context) error {
-		for part := range slices.Chunk(steps[done:], maxDeletions) {
-			if err := replica.Atomically(replica.Continued(ctx), a.store, part...); err != nil && done > 0 {
+		for chunk := range slices.Chunk(steps[done:], maxDeletions) {
+			if err := replica.Atomically(replica.Continued(ctx), a.store, chunk...); err != nil && done > 0 {
 				return replica.Partial(err, "%d of %d topics, queues and bindings were deleted", done, len(steps))
 			} else if err != nil {
 				return err
 			}
-			done += len(part)
+			done += len(chunk)
 		}
 		return nil
 	}
 }
 
 func (a *API) streamInfo(ctx context.Context, r *request) (any, error) {
-	var asked server.JSApiStreamInfoRequest
-	if err := decode(r.body, &asked, "offset", "subjects_filter"); err != nil {
+	var params server.JSApiStreamInfoRequest
+	if err := decode(r.body, &params, "offset", "subjects_filter"); err != nil {
 		return nil, err
 	}
 
@@ -183,9 +186,9 @@ func (a *API) streamInfo(ctx context.Context, r *request) (any, error) {
 		server.ApiPaged
 		*server.StreamInfo
 	}
-	err := a.read(ctx, r.stream, on("topic", r.stream, auth.Read), func(s *stream) (err error) {
-		if response.StreamInfo, err = s.info(); err == nil && asked.SubjectsFilter != "" {
-			response.State.Subjects, response.ApiPaged, err = s.subjects(asked.SubjectsFilter, asked.Offset)
+	err := a.readStream(ctx, r.stream, demandsOn("topic", r.stream, auth.Read), func(s *stream) (err error) {
+		if response.StreamInfo, err = s.info(); err == nil && params.SubjectsFilter != "" {
+			response.State.Subjects, response.ApiPaged, err = s.subjects(params.SubjectsFilter, params.Offset)
 		}
 		return err
 	})
@@ -193,11 +196,11 @@ func (a *API) streamInfo(ctx context.Context, r *request) (any, error) {
 }
 
 // subjectsPage keeps a response below the maximum size of a message.
-const subjectsPage = 500
+const subjectsPerPage = 500
 
 // subjects returns a page of the subjects that match a filter, each with the number of its messages.
 func (s *stream) subjects(filter string, offset int) (map[string]uint64, server.ApiPaged, error) {
-	counts, page := map[string]uint64{}, server.ApiPaged{Offset: max(offset, 0), Limit: subjectsPage}
+	counts, page := map[string]uint64{}, server.ApiPaged{Offset: max(offset, 0), Limit: subjectsPerPage}
 	if s.Stream == nil {
 		return nil, page, s.notAStream("subjects_filter")
 	}
@@ -220,7 +223,7 @@ func (s *stream) notAStream(field string) error {
 func (s *stream) info() (*server.StreamInfo, error) {
 	info := &server.StreamInfo{Config: s.config(), Created: s.Updated, Domain: Domain, TimeStamp: time.Now().UTC()}
 	st := &info.State
-	st.Consumers = len(s.all.GroupsBoundTo(s.name))
+	st.Consumers = len(s.topology.GroupsBoundTo(s.name))
 
 	if !s.Keeps() {
 		queued, last, err := table.ReadQueued(s.view, s.name)
@@ -236,7 +239,7 @@ func (s *stream) info() (*server.StreamInfo, error) {
 	if first, err := s.find(kept.First, false, nil); err != nil {
 		return nil, err
 	} else if first != nil {
-		st.FirstSeq, st.FirstTime = streams.Sequence(first.ID), moment(first.Time)
+		st.FirstSeq, st.FirstTime = streams.Sequence(first.ID), timeFromMillis(first.Time)
 		st.LastSeq = streams.Sequence(table.NewestKept(s.view, s.Number))
 	}
 	if s.Stream == nil {
@@ -246,7 +249,7 @@ func (s *stream) info() (*server.StreamInfo, error) {
 	state, err := table.ReadStreamState(s.view, s.Number)
 	info.Created, st.NumSubjects = s.Stream.Created, int(state.Subjects)
 	if state.LastTime != 0 {
-		st.LastSeq, st.LastTime = streams.Sequence(state.Last), moment(state.LastTime)
+		st.LastSeq, st.LastTime = streams.Sequence(state.Last), timeFromMillis(state.LastTime)
 	}
 	if st.Msgs == 0 && st.LastSeq != 0 {
 		st.FirstSeq = st.LastSeq + 1
@@ -289,10 +292,10 @@ func (a *API) streamList(ctx context.Context, r *request) (any, error) {
 	return &response, err
 }
 
-// listStreams calls fn with a page of the streams that the caller may read.
+// listStreams calls fn for each stream on the requested page. It omits streams that the caller may not read.
 func (a *API) listStreams(ctx context.Context, r *request, limit int, fn func(*stream) error) (page server.ApiPaged, err error) {
-	var asked server.JSApiStreamNamesRequest
-	if err := decode(r.body, &asked, "offset", "subject"); err != nil {
+	var params server.JSApiStreamNamesRequest
+	if err := decode(r.body, &params, "offset", "subject"); err != nil {
 		return page, err
 	}
 	view, err := a.view(ctx)
@@ -302,7 +305,7 @@ func (a *API) listStreams(ctx context.Context, r *request, limit int, fn func(*s
 	defer view.Release()
 
 	var names []string
-	matches := func(subject string) bool { return asked.Subject == "" || table.Overlap(subject, asked.Subject) }
+	matches := func(subject string) bool { return params.Subject == "" || table.Overlap(subject, params.Subject) }
 	table.ReadTopology(view).AscendTopics("", func(name string, topic table.Topic) bool {
 		if slices.ContainsFunc(topic.Subjects(name), matches) && a.mayRead(ctx, "topic", name) {
 			names = append(names, name)
@@ -310,7 +313,7 @@ func (a *API) listStreams(ctx context.Context, r *request, limit int, fn func(*s
 		return true
 	})
 
-	names, page = pageOf(names, asked.Offset, limit)
+	names, page = pageOf(names, params.Offset, limit)
 	for i := 0; err == nil && i < len(names); i++ {
 		s, _ := streamIn(view, names[i])
 		err = fn(s)

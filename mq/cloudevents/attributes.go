@@ -21,11 +21,12 @@ func HeaderOf(name, value string) api.Header { return headerOf(name, value) }
 // KeyOf returns the routing key for an event's type.
 func KeyOf(eventType string) string { return keyOf(eventType) }
 
-// Binary returns any message as an event in binary mode.
+// Binary returns the headers and data of a message as an event in binary mode. It converts structured
+// events and plain messages.
 func Binary(m *api.Message) (api.Headers, []byte) {
 	if isStructured(m.Headers, &m.Content) {
-		event, _ := ofJSON(m.Bytes()) // isStructured has parsed it
-		others := slices.DeleteFunc(split(m.Headers).others, func(h api.Header) bool {
+		event, _ := parseJSONEvent(m.Bytes()) // isStructured has parsed it
+		others := slices.DeleteFunc(splitHeaders(m.Headers).others, func(h api.Header) bool {
 			return isTypesHeader(h) || strings.HasPrefix(h.Name, prefix)
 		})
 		return append(event.Headers, others...), event.Data

@@ -1,10 +1,10 @@
-// Package cloudevents converts between CloudEvents 1.0 and messages, by the JSON format and the
-// bindings of HTTP and NATS.
+// Package cloudevents converts between CloudEvents 1.0 and messages. It implements the JSON format and
+// the HTTP and NATS protocol bindings.
 //
-// A message holds an event in one of two modes. In binary mode its headers are the attributes
-// (ce-id, ce-source and so on, percent-encoded) and its content is the data, so bindings can match
-// the attributes. In structured mode, as NATS and MQTT clients may send it, its content is the event
-// in the JSON format. A message that is no event becomes one when a consumer asks for that.
+// A message holds an event in one of two modes. In binary mode its headers are the attributes (ce-id,
+// ce-source and so on, percent-encoded) and its content is the data, so that queue bindings can match the
+// attributes. In structured mode, which NATS and MQTT clients may send, its content is the event in the
+// JSON format. A plain message is converted into an event when a consumer requests that.
 //
 // The package holds no state. The listeners and the webhook sender import it.
 package cloudevents
@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	// Type is the content type of an event in the JSON format, BatchType that of a list of them.
+	// Type is the content type of an event in the JSON format, and BatchType that of a batch.
 	Type      = "application/cloudevents+json"
 	BatchType = "application/cloudevents-batch+json"
 
@@ -35,10 +35,10 @@ const (
 	prefix  = "ce-"
 	version = "1.0"
 
-	// dataContentType is the attribute that HTTP carries as Content-Type, and NATS like any other.
+	// dataContentType is the attribute that HTTP carries as Content-Type, and NATS as an ordinary ce- header.
 	dataContentType = "datacontenttype"
 
-	// The limits of a message's key and id.
+	// The size limits of a message's key and ID.
 	maxKeyBytes = 1024
 	maxIDBytes  = 8192
 )
@@ -94,8 +94,8 @@ func isEventFormat(contentType string) bool {
 	return strings.HasPrefix(MediaType(contentType), "application/cloudevents")
 }
 
-// isStructured reports whether the content of a message is an event in the JSON format. MQTT 3.1.1
-// has no headers to say so, and NATS clients need not send any.
+// isStructured reports whether the content of a message is an event in the JSON format. It inspects the
+// content, because MQTT 3.1.1 has no headers and NATS clients need not send any.
 func isStructured(h api.Headers, c *api.Content) bool {
 	switch contentType := header(h, ContentType); {
 	case contentType == "" && IsEvent(h), contentType != "" && MediaType(contentType) != Type:
@@ -105,12 +105,12 @@ func isStructured(h api.Headers, c *api.Content) bool {
 	case c.Text == nil && !bytes.Contains(c.Data, []byte(`"specversion"`)):
 		return false
 	}
-	_, err := ofJSON(c.Bytes())
+	_, err := parseJSONEvent(c.Bytes())
 	return err == nil
 }
 
-// Complete validates an event in binary mode. Unless the message has them, it derives the key from
-// the event's type, and the id from its source and id.
+// Complete validates an event in binary mode. It derives a missing message key from the event's type, and
+// a missing message ID from the event's source and id.
 func Complete(m *api.NewMessage) error {
 	if err := validate(m.Headers); err != nil {
 		return err
@@ -172,8 +172,8 @@ func isTimestamp(text string) bool {
 	return err == nil
 }
 
-// keyOf returns an event's type with _ in place of what a key cannot have: white space, wildcards
-// and empty words.
+// keyOf converts an event's type into a routing key. It replaces white space, wildcards and empty tokens
+// with _, and truncates the result to maxKeyBytes.
 func keyOf(eventType string) string {
 	words := strings.Split(eventType, ".")
 	for i, word := range words {
@@ -189,7 +189,7 @@ func keyOf(eventType string) string {
 	return strings.TrimSuffix(strings.ToValidUTF8(key[:min(len(key), maxKeyBytes)], ""), ".")
 }
 
-// idOf returns the deduplication id of an event, which is the same in every mode.
+// idOf returns the deduplication ID of an event, which is the same in every mode.
 func idOf(source, id string) string {
 	joined := encodeValue(source) + " " + encodeValue(id)
 	if len(joined) <= maxIDBytes {
@@ -199,15 +199,16 @@ func idOf(source, id string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// Attributes returns the headers of a message as an event. A message that is none gets attributes
-// ahead of its headers: its id, its topic as source and its key as type.
+// Attributes returns the headers with which a message is sent as an event. For a plain message it
+// prepends generated attributes: the message's ID, its topic as source, its key as type, and its publish
+// time.
 func Attributes(m *api.Message) api.Headers {
-	own := slices.DeleteFunc(slices.Clone(m.Headers), isTypesHeader)
+	headers := slices.DeleteFunc(slices.Clone(m.Headers), isTypesHeader)
 	switch {
 	case isStructured(m.Headers, &m.Content):
-		return append(own, api.Header{Name: ContentType, Value: Type})
+		return append(headers, api.Header{Name: ContentType, Value: Type})
 	case IsEvent(m.Headers):
-		return own
+		return headers
 	}
 	return append(api.Headers{
 		{Name: prefix + "specversion", Value: version},
@@ -215,19 +216,19 @@ func Attributes(m *api.Message) api.Headers {
 		{Name: prefix + "source", Value: "/v1/mq/topics/" + m.Topic},
 		{Name: prefix + "type", Value: encodeValue(cmp.Or(m.Key, "message"))},
 		{Name: prefix + "time", Value: m.Published.UTC().Format(time.RFC3339Nano)},
-	}, own...)
+	}, headers...)
 }
 
-// parts are the headers of an event, by their meaning.
-type parts struct {
+// headerParts holds the headers of an event, grouped by role.
+type headerParts struct {
 	attributes  map[string]string // header values by attribute, without datacontenttype
 	contentType string
 	others      api.Headers
 }
 
-// split sorts headers into parts. Only the first header of an attribute is that attribute.
-func split(h api.Headers) parts {
-	p := parts{attributes: map[string]string{}, contentType: contentTypeOf(h)}
+// splitHeaders groups headers by role. If an attribute is repeated, its first header wins and the rest go to others.
+func splitHeaders(h api.Headers) headerParts {
+	p := headerParts{attributes: map[string]string{}, contentType: contentTypeOf(h)}
 	for _, line := range h {
 		name, ok := cutPrefix(line.Name)
 		name = strings.ToLower(name)
@@ -248,7 +249,7 @@ func contentTypeOf(h api.Headers) string {
 	return cmp.Or(attribute(h, dataContentType), header(h, ContentType))
 }
 
-// guessType is for the content of a message that is no event and has no content type.
+// guessType returns a content type for a plain message that has none.
 func guessType(content []byte) string {
 	switch {
 	case isJSONValue(content):

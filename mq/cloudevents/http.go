@@ -14,7 +14,7 @@ import (
 	"nekoq/services/errs"
 )
 
-// HeaderPrefix begins the HTTP headers that carry a message's own ones.
+// HeaderPrefix is the prefix of the HTTP headers that carry a message's own headers.
 const HeaderPrefix = "Nekoq-Header-"
 
 // formType is the content type that curl sends by default.
@@ -35,7 +35,7 @@ func ToHTTP(h http.Header, m *api.Message, structured bool) []byte {
 // SetHTTP sets the headers that accompany a message's content: the attributes of an event, the
 // message's own headers, its trace, and the details of its delivery. All of them are valid in HTTP.
 func SetHTTP(h http.Header, m *api.Message) {
-	p := split(Attributes(m))
+	p := splitHeaders(Attributes(m))
 	for name, value := range p.attributes {
 		h.Set(prefix+name, relayValue(value))
 	}
@@ -91,8 +91,8 @@ func OfRequest(h http.Header, body []byte) ([]api.NewMessage, error) {
 	if headers.Get(prefix+"specversion") == "" {
 		return []api.NewMessage{m}, nil
 	}
-	if stated, own := attribute(headers, dataContentType), headers.Get(ContentType); stated != "" && own != "" && stated != own {
-		return nil, errs.Invalid(prefix+dataContentType, stated, "no such header; over HTTP, Content-Type carries this attribute")
+	if declared, contentType := attribute(headers, dataContentType), headers.Get(ContentType); declared != "" && contentType != "" && declared != contentType {
+		return nil, errs.Invalid(prefix+dataContentType, declared, "no such header; over HTTP, Content-Type carries this attribute")
 	}
 
 	m.Headers = markUntypedData(headers, body)
@@ -106,16 +106,16 @@ func IsEventHeader(h api.Header) bool {
 	return isAttribute || isTypesHeader(h) || strings.EqualFold(h.Name, ContentType)
 }
 
-// OfHTTP returns the headers of a message, in lower case. It ignores curl's default content type,
-// unless that is the only one of an event.
+// OfHTTP converts HTTP headers into message headers with lower-case names. It ignores curl's default
+// content type, except for an event that has no ce-datacontenttype.
 func OfHTTP(h http.Header) (headers api.Headers) {
 	keepsFormType := h.Get(prefix+"specversion") != "" && h.Get(prefix+dataContentType) == ""
 
 	for _, name := range slices.Sorted(maps.Keys(h)) {
-		own, ok := strings.CutPrefix(name, HeaderPrefix)
+		msgName, ok := strings.CutPrefix(name, HeaderPrefix)
 		switch {
 		case ok:
-			own, _ = decodeValue(own)
+			msgName, _ = decodeValue(msgName)
 		case name == "Content-Type":
 			ok = keepsFormType || MediaType(h.Get(name)) != formType
 		default:
@@ -126,7 +126,7 @@ func OfHTTP(h http.Header) (headers api.Headers) {
 		}
 
 		for _, value := range h[name] {
-			headers = append(headers, api.Header{Name: strings.ToLower(own), Value: value})
+			headers = append(headers, api.Header{Name: strings.ToLower(msgName), Value: value})
 		}
 	}
 	return headers

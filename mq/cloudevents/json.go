@@ -14,23 +14,24 @@ import (
 	"nekoq/services/operation"
 )
 
-// limits declares those of the JSON format: the messages of a publish, and their headers.
-type limits struct {
+// jsonLimits declares the limits of the JSON format. They correspond to the headers of a message and the
+// messages of a publish.
+type jsonLimits struct {
 	Event  map[string]json.RawMessage `maxCount:"4096" maxKeyBytes:"8192"`
 	Events []json.RawMessage          `maxCount:"1000"`
 }
 
 var (
-	measureEvent = operation.JSONLimit[limits]("Event")
-	measureBatch = operation.JSONLimit[limits]("Events")
+	measureEvent = operation.JSONLimit[jsonLimits]("Event")
+	measureBatch = operation.JSONLimit[jsonLimits]("Events")
 )
 
 // OfJSON converts an event in the JSON format, or a batch of them, to messages in binary mode. See
-// Complete for their keys and ids.
+// Complete for their keys and IDs.
 func OfJSON(body []byte, batch bool) ([]api.NewMessage, error) {
 	body = bytes.TrimPrefix(body, []byte("\uFEFF"))
 	if !batch {
-		m, err := ofJSON(body)
+		m, err := parseJSONEvent(body)
 		return []api.NewMessage{m}, err
 	}
 	if err := measureBatch(body); err != nil {
@@ -48,7 +49,7 @@ func OfJSON(body []byte, batch bool) ([]api.NewMessage, error) {
 	messages := make([]api.NewMessage, len(events))
 	for i, event := range events {
 		var err error
-		if messages[i], err = ofJSON(event); err != nil {
+		if messages[i], err = parseJSONEvent(event); err != nil {
 			e := errs.New(errs.InvalidArgument, "event %d: %s", i+1, errs.From(err).Message)
 			e.Details = errs.From(err).Details
 			return nil, e
@@ -57,24 +58,24 @@ func OfJSON(body []byte, batch bool) ([]api.NewMessage, error) {
 	return messages, nil
 }
 
-func ofJSON(event []byte) (m api.NewMessage, err error) {
+func parseJSONEvent(event []byte) (m api.NewMessage, err error) {
 	if !utf8.Valid(event) {
 		return m, errs.New(errs.InvalidArgument, "the event is not valid UTF-8, which the JSON format requires; put binary data in data_base64")
 	}
 	if err := measureEvent(event); err != nil {
 		return m, err
 	}
-	var members map[string]json.RawMessage
-	if err := json.Unmarshal(event, &members); err != nil {
+	var fields map[string]json.RawMessage
+	if err := json.Unmarshal(event, &fields); err != nil {
 		return m, errs.New(errs.InvalidArgument, "the event is not a JSON object: %v", err)
 	}
 
 	types := map[string]string{}
-	for _, name := range slices.Sorted(maps.Keys(members)) {
-		if name == "data" || name == "data_base64" || isNull(members[name]) {
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		if name == "data" || name == "data_base64" || isNull(fields[name]) {
 			continue
 		}
-		value, kind, err := attributeOfJSON(name, members[name])
+		value, kind, err := attributeOfJSON(name, fields[name])
 		if err != nil {
 			return m, err
 		}
@@ -85,7 +86,7 @@ func ofJSON(event []byte) (m api.NewMessage, err error) {
 	}
 
 	contentType := contentTypeOf(m.Headers)
-	data, kind, err := dataOfJSON(members["data"], members["data_base64"], contentType)
+	data, kind, err := dataOfJSON(fields["data"], fields["data_base64"], contentType)
 	if err != nil {
 		return m, err
 	}
@@ -100,8 +101,8 @@ func ofJSON(event []byte) (m api.NewMessage, err error) {
 
 func isNull(raw json.RawMessage) bool { return string(raw) == "null" }
 
-// headerOf returns the header of an attribute. If the data is itself an event, a content-type header
-// would make receivers take it for the whole event.
+// headerOf returns the header of an attribute. datacontenttype becomes content-type, unless the data is
+// itself an event, which receivers would then mistake for the whole event.
 func headerOf(name, value string) api.Header {
 	if name == dataContentType && !isEventFormat(value) {
 		return api.Header{Name: ContentType, Value: value}
@@ -141,10 +142,10 @@ func attributeOfJSON(name string, raw json.RawMessage) (text, kind string, err e
 	return string(raw), kind, nil
 }
 
-// jsonEscape matches the escapes of a JSON string. Its group is a surrogate without its other half.
+// jsonEscape matches the escapes of a JSON string. Its capture group matches an unpaired surrogate.
 var jsonEscape = regexp.MustCompile(`(?i)\\ud[89ab]..\\ud[c-f]..|(\\ud[89a-f]..)|\\.`)
 
-// stringOfJSON rejects unpaired surrogates, which package json would replace silently.
+// stringOfJSON decodes a JSON string. It rejects unpaired surrogates, which package json would replace silently.
 func stringOfJSON(name string, raw json.RawMessage) (text string, err error) {
 	if err := json.Unmarshal(raw, &text); err != nil {
 		return "", err
@@ -195,13 +196,13 @@ func JSON(m *api.Message) []byte {
 		return data
 	}
 
-	p, types := split(Attributes(m)), typesOf(m.Headers)
-	members := map[string][]byte{}
+	p, types := splitHeaders(Attributes(m)), typesOf(m.Headers)
+	fields := map[string][]byte{}
 	for name, encoded := range p.attributes {
 		value, _ := decodeValue(encoded)
-		members[name] = quote(value)
+		fields[name] = quote(value)
 		if types[name] != "" && types[name] == literalType(value) && !slices.Contains(coreAttributes, name) {
-			members[name] = []byte(value)
+			fields[name] = []byte(value)
 		}
 	}
 
@@ -209,26 +210,26 @@ func JSON(m *api.Message) []byte {
 		p.contentType = guessType(data)
 	}
 	if p.contentType != "" {
-		members[dataContentType] = quote(p.contentType)
+		fields[dataContentType] = quote(p.contentType)
 	}
 
 	switch dataType(types["data"], p.contentType, data) {
 	case typeJSON:
-		if members["data"] = data; len(data) == 0 {
-			members["data"] = []byte("null")
+		if fields["data"] = data; len(data) == 0 {
+			fields["data"] = []byte("null")
 		}
 	case typeText:
-		members["data"] = marshal(string(data))
+		fields["data"] = marshal(string(data))
 	case typeBinary:
-		members["data_base64"] = marshal(append([]byte{}, data...)) // nil would be null
+		fields["data_base64"] = marshal(append([]byte{}, data...)) // nil would be null
 	}
-	return object(members)
+	return encodeObject(fields)
 }
 
 // object writes a JSON object. Package json would remove the white space in the data.
-func object(members map[string][]byte) []byte {
-	names, size := make([]string, 0, len(members)), len("{}")
-	for name, value := range members {
+func encodeObject(fields map[string][]byte) []byte {
+	names, size := make([]string, 0, len(fields)), len("{}")
+	for name, value := range fields {
 		names, size = append(names, name), size+len(name)+len(`"":,`)+len(value)
 	}
 	slices.Sort(names)
@@ -238,7 +239,7 @@ func object(members map[string][]byte) []byte {
 		if i > 0 {
 			b = append(b, ',')
 		}
-		b = append(append(append(append(b, '"'), name...), `":`...), members[name]...) // names need no escapes
+		b = append(append(append(append(b, '"'), name...), `":`...), fields[name]...) // names need no escapes
 	}
 	return append(b, '}')
 }

@@ -13,7 +13,7 @@ import (
 // Kind is the type of an attribute or of data.
 type Kind string
 
-// Attributes have any kind but Text. Data is Text or Bytes, or has the kind "" if there is none.
+// An attribute can have any kind except Text. Data is Text or Bytes, or has the kind "" if it is absent.
 const (
 	String       Kind = "string"
 	Boolean      Kind = typeBoolean
@@ -25,7 +25,7 @@ const (
 	Text         Kind = typeText
 )
 
-// typeURLEntry is the entry of the types header with Typed.TypeURL. No attribute can have this name.
+// typeURLEntry is the key under which TypesHeader stores Typed.TypeURL. No attribute can have this name.
 const typeURLEntry = "data_type_url"
 
 // Value is an attribute in its canonical string encoding, and its type.
@@ -53,15 +53,15 @@ func defaultKind(attribute string) Kind {
 	return String
 }
 
-// OfTyped converts an event to a message in binary mode. See Complete for its key and id.
+// OfTyped converts an event to a message in binary mode. See Complete for its key and ID.
 func OfTyped(e *Typed) (m api.NewMessage, err error) {
 	types := map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(e.Attributes)) {
-		v, usual := e.Attributes[name], defaultKind(name)
-		if slices.Contains(coreAttributes, name) && (v.Text == "" || v.Kind != usual && v.Kind != String) {
-			return m, errs.Invalid(name, v.Text, "a non-empty value of the type "+string(usual))
+		v, standard := e.Attributes[name], defaultKind(name)
+		if slices.Contains(coreAttributes, name) && (v.Text == "" || v.Kind != standard && v.Kind != String) {
+			return m, errs.Invalid(name, v.Text, "a non-empty value of the type "+string(standard))
 		}
-		if v.Kind != usual {
+		if v.Kind != standard {
 			types[name] = string(v.Kind)
 		}
 		m.Headers = append(m.Headers, headerOf(name, v.Text))
@@ -81,11 +81,11 @@ func OfTyped(e *Typed) (m api.NewMessage, err error) {
 	return m, err
 }
 
-// ToTyped returns any message as an event. Any publisher can write the types header, so the text of
-// an attribute need not fit its kind.
+// ToTyped converts any message into an event. Any publisher can write TypesHeader, so an attribute's text
+// may be invalid for its kind.
 func ToTyped(m *api.Message) *Typed {
 	headers, data := Binary(m)
-	p, types := split(headers), typesOf(headers)
+	p, types := splitHeaders(headers), typesOf(headers)
 
 	e := &Typed{Attributes: map[string]Value{}, Data: data, DataKind: dataKind(types["data"], p.contentType, data)}
 	for name, encoded := range p.attributes {
@@ -109,7 +109,7 @@ func ToTyped(m *api.Message) *Typed {
 	return e
 }
 
-// dataKind is dataType for a format in which JSON is text.
+// dataKind is like dataType, but for the protobuf format, which carries JSON as text.
 func dataKind(declared, contentType string, data []byte) Kind {
 	if declared == typeText && utf8.Valid(data) {
 		return Text

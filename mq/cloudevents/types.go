@@ -11,8 +11,8 @@ import (
 	"nekoq/mq/api"
 )
 
-// TypesHeader keeps what the JSON format distinguishes and binary mode does not, such as
-// "count=integer,data=binary". It lists only what differs from the default.
+// TypesHeader preserves the types that binary mode would lose, such as "count=integer,data=binary". It
+// lists only types that differ from the default.
 const TypesHeader = "nekoq-attribute-types"
 
 // The types of attributes, whose default is a string.
@@ -74,8 +74,8 @@ func dataType(declared, contentType string, data []byte) string {
 	return typeBinary
 }
 
-// markUntypedData is for an event that arrives in binary mode. Without a content type its data is
-// opaque, whereas the JSON format would declare it to be JSON.
+// markUntypedData marks the data of a binary-mode event as binary if it parses as JSON but has no content
+// type. Such data is opaque, whereas the JSON format would declare it to be JSON.
 func markUntypedData(h api.Headers, data []byte) api.Headers {
 	if contentTypeOf(h) != "" || h.Get(TypesHeader) != "" || !isJSONValue(data) {
 		return h
@@ -83,7 +83,8 @@ func markUntypedData(h api.Headers, data []byte) api.Headers {
 	return appendTypes(h, map[string]string{"data": typeBinary})
 }
 
-// impliedContentType returns what binary mode must state for an event without a content type.
+// impliedContentType returns the content type that binary mode must send for an event that has none:
+// application/json for JSON data, and "" otherwise.
 func impliedContentType(h api.Headers, data []byte) string {
 	if len(data) > 0 && dataType(typesOf(h)["data"], "", data) == typeJSON {
 		return "application/json"

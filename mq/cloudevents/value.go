@@ -21,8 +21,8 @@ func decodeValue(value string) (decoded string, ok bool) {
 	return decoded, true
 }
 
-// relayValue returns the header of an attribute for the next receiver. Printable ASCII passes as it
-// came, because several SDKs neither encode nor decode it.
+// relayValue returns an attribute's header value for the next receiver. Printable ASCII passes unchanged,
+// because several SDKs neither encode nor decode it.
 func relayValue(value string) string {
 	isPlain := !strings.ContainsFunc(value, func(r rune) bool { return r < ' ' || r >= 0x7f })
 	decoded, ok := decodeValue(value)
@@ -75,7 +75,7 @@ func percentEncode(text string, needsEncoding func(byte) bool) string {
 	return b.String()
 }
 
-// percentDecode keeps a percent sign that two hexadecimal digits do not follow.
+// percentDecode decodes %XX escapes, and leaves any other percent sign unchanged.
 func percentDecode(text string) string {
 	if !strings.Contains(text, "%") {
 		return text

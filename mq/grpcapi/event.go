@@ -18,7 +18,7 @@ import (
 
 type attribute = pb.CloudEvent_CloudEventAttributeValue
 
-// messageOf converts and validates an event.
+// messageOf validates a protobuf event and converts it into a message.
 func messageOf(e *pb.CloudEvent) (m api.NewMessage, err error) {
 	if e == nil {
 		return m, errs.Invalid("event", "", "an event")
@@ -79,7 +79,7 @@ func valueOf(name string, a *attribute) (v cloudevents.Value, err error) {
 	return v, nil
 }
 
-// eventOf returns any message as an event.
+// eventOf converts any message into a protobuf event.
 func eventOf(m *api.Message) *pb.CloudEvent {
 	traced := *m
 	traced.Headers = cloudevents.WithTraceAttributes(m.Headers)
@@ -108,7 +108,8 @@ func eventOf(m *api.Message) *pb.CloudEvent {
 
 var belowNanoseconds = regexp.MustCompile(`\.\d{9}0*[1-9]`)
 
-// attributeOf returns a string for a value that its type cannot hold, such as a leap second.
+// attributeOf converts a value into a protobuf attribute. It falls back to a string if the declared type
+// cannot hold the value, such as a leap second.
 func attributeOf(v cloudevents.Value) *attribute {
 	text := validText(v.Text)
 	a := &attribute{Attr: &pb.CloudEvent_CloudEventAttributeValue_CeString{CeString: text}}
@@ -139,6 +140,6 @@ func attributeOf(v cloudevents.Value) *attribute {
 	return a
 }
 
-// validText is for what other protocols let through: one protobuf string that is not UTF-8 would end
-// the whole subscription.
+// validText replaces invalid UTF-8, which other protocols accept. A single invalid protobuf string would
+// end the whole subscription.
 func validText(text string) string { return strings.ToValidUTF8(text, "\uFFFD") }

@@ -14,21 +14,21 @@ import (
 const (
 	maxEvents     = 1000
 	maxReceipts   = 1000
-	maxAttributes = 100_000 // of all events of a request
+	maxAttributes = 100_000 // across all events of a request
 
 	// maxAcknowledgeBytes keeps a small mq.max_publish_bytes from limiting acknowledgements.
 	maxAcknowledgeBytes = 1 << 20
 )
 
-// The numbers of the fields that checkSize counts.
+// The protobuf numbers of the fields that checkSize counts.
 const (
 	fieldEvent, fieldBatch, fieldReceipts = 2, 2, 2 // of the requests
 	fieldEvents                           = 1       // of CloudEventBatch
 	fieldAttributes                       = 5       // of CloudEvent
 )
 
-// checkSize counts the parts of a request before it is decoded. An empty part takes two bytes on the
-// wire and a hundred in memory.
+// checkSize limits the events, attributes and receipts of a request before it is decoded. An empty one
+// takes two bytes on the wire, but a hundred in memory.
 func checkSize(b []byte, request any) error {
 	var events, attributes, receipts int
 	countAttributes := func(event []byte) {
@@ -54,16 +54,16 @@ func checkSize(b []byte, request any) error {
 			receipts++
 		}
 	case *pb.SubscribeRequest:
-		return atMost(grpcserver.LargeRequest, len(b), "bytes")
+		return checkLimit(grpcserver.LargeRequest, len(b), "bytes")
 	}
-	return cmp.Or(atMost(maxEvents, events, "events"), atMost(maxAttributes, attributes, "attributes"), atMost(maxReceipts, receipts, "receipts"))
+	return cmp.Or(checkLimit(maxEvents, events, "events"), checkLimit(maxAttributes, attributes, "attributes"), checkLimit(maxReceipts, receipts, "receipts"))
 }
 
-func atMost(limit, count int, what string) error {
+func checkLimit(limit, count int, unit string) error {
 	if count <= limit {
 		return nil
 	}
-	return errs.New(errs.TooLarge, "the request has %d %s, but the limit is %d; send fewer per request", count, what, limit)
+	return errs.New(errs.TooLarge, "the request has %d %s, but the limit is %d; send fewer per request", count, unit, limit)
 }
 
 // fields yields the values of a length-delimited field. It leaves malformed input to the decoder.

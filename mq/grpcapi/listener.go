@@ -1,7 +1,7 @@
-// Package grpcapi serves CloudEvents over gRPC, as mq/eventspb/events.proto defines it. It only
-// translates: every call is one of the operations that REST serves, behind the same gate.
+// Package grpcapi serves CloudEvents over gRPC, as defined in mq/eventspb/events.proto. It only
+// translates: every call runs one of the operations that REST serves, through the same gate.
 //
-// A Listener is safe for concurrent use. Only the composition and the configuration import it.
+// A Listener is safe for concurrent use. Only the server's wiring and configuration import the package.
 package grpcapi
 
 import (
@@ -26,7 +26,7 @@ import (
 const (
 	// maxStreams limits the concurrent calls of one connection.
 	maxStreams = 1000
-	// pingInterval finds subscribers that have vanished.
+	// pingInterval is the keepalive interval, which detects dead subscribers.
 	pingInterval = time.Minute
 )
 
@@ -35,15 +35,15 @@ type Config struct {
 	Listen string `koanf:"listen" doc:"Address (host:port) of the gRPC listener for CloudEvents, such as 127.0.0.1:9314. Empty disables it."`
 }
 
-// Validate returns every mistake, each with the path of the field relative to the section.
+// Validate returns an error for each invalid setting. Field paths are relative to the section.
 func (c Config) Validate() []error {
-	var bad errs.Limits
+	var problems errs.Limits
 	_, port, err := net.SplitHostPort(c.Listen)
-	bad.Want(c.Listen == "" || err == nil && port != "", "listen", c.Listen, "host:port, such as 127.0.0.1:9314, or empty to disable the listener")
-	return bad
+	problems.Want(c.Listen == "" || err == nil && port != "", "listen", c.Listen, "host:port, such as 127.0.0.1:9314, or empty to disable the listener")
+	return problems
 }
 
-// Deps are what a Listener is wired to. All of them are required.
+// Deps holds the dependencies of a Listener. All of them are required.
 type Deps struct {
 	grpclistener.Deps
 	Gate       *operation.Gate

@@ -25,7 +25,7 @@ type service struct {
 	subscribe func(context.Context, *api.SubscribeRequest) (operation.Source[api.Taken], error)
 }
 
-// serve runs a call as its authenticated caller.
+// serve authenticates the caller, runs call and converts its error into a gRPC status.
 func (s *service) serve(ctx context.Context, call func(context.Context) error) error {
 	ctx, err := s.listener.Begin(ctx)
 	if err == nil {
@@ -35,24 +35,24 @@ func (s *service) serve(ctx context.Context, call func(context.Context) error) e
 }
 
 // Publish implements pb.EventsServer.
-func (s *service) Publish(ctx context.Context, r *pb.PublishRequest) (response *pb.PublishResponse, err error) {
+func (s *service) Publish(ctx context.Context, req *pb.PublishRequest) (resp *pb.PublishResponse, err error) {
 	err = s.serve(ctx, func(ctx context.Context) error {
-		m, err := messageOf(r.Event)
+		m, err := messageOf(req.Event)
 		if err != nil {
 			return err
 		}
 
-		response, err = s.store(ctx, r.Topic, []api.NewMessage{m})
+		resp, err = s.store(ctx, req.Topic, []api.NewMessage{m})
 		return err
 	})
-	return response, err
+	return resp, err
 }
 
 // PublishBatch implements pb.EventsServer.
-func (s *service) PublishBatch(ctx context.Context, r *pb.PublishBatchRequest) (response *pb.PublishResponse, err error) {
+func (s *service) PublishBatch(ctx context.Context, req *pb.PublishBatchRequest) (resp *pb.PublishResponse, err error) {
 	err = s.serve(ctx, func(ctx context.Context) (err error) {
-		messages := make([]api.NewMessage, len(r.Batch.GetEvents()))
-		for i, event := range r.Batch.GetEvents() {
+		messages := make([]api.NewMessage, len(req.Batch.GetEvents()))
+		for i, event := range req.Batch.GetEvents() {
 			if messages[i], err = messageOf(event); err != nil {
 				e := *errs.From(err)
 				e.Message = "event " + strconv.Itoa(i+1) + ": " + e.Message
@@ -60,10 +60,10 @@ func (s *service) PublishBatch(ctx context.Context, r *pb.PublishBatchRequest) (
 			}
 		}
 
-		response, err = s.store(ctx, r.Topic, messages)
+		resp, err = s.store(ctx, req.Topic, messages)
 		return err
 	})
-	return response, err
+	return resp, err
 }
 
 func (s *service) store(ctx context.Context, topic string, messages []api.NewMessage) (*pb.PublishResponse, error) {
@@ -76,25 +76,25 @@ func (s *service) store(ctx context.Context, topic string, messages []api.NewMes
 		return nil, err
 	}
 
-	response := &pb.PublishResponse{MessageIds: published.IDs}
+	resp := &pb.PublishResponse{MessageIds: published.IDs}
 	for _, i := range published.DuplicatesAt {
-		response.Duplicates = append(response.Duplicates, int32(i))
+		resp.Duplicates = append(resp.Duplicates, int32(i))
 	}
 	for _, i := range published.UnroutedAt {
-		response.Unrouted = append(response.Unrouted, int32(i))
+		resp.Unrouted = append(resp.Unrouted, int32(i))
 	}
-	return response, nil
+	return resp, nil
 }
 
 var errReconnect = errs.New(errs.Unavailable, "the node is stopping or has redirected this client; subscribe again")
 
 // Subscribe implements pb.EventsServer.
-func (s *service) Subscribe(r *pb.SubscribeRequest, stream grpc.ServerStreamingServer[pb.Delivery]) error {
+func (s *service) Subscribe(req *pb.SubscribeRequest, stream grpc.ServerStreamingServer[pb.Delivery]) error {
 	return s.serve(stream.Context(), func(ctx context.Context) error {
 		ctx, cancel := grpcserver.UntilDrain(ctx, errReconnect)
 		defer cancel()
 
-		err := s.deliver(ctx, r, stream)
+		err := s.deliver(ctx, req, stream)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -102,9 +102,9 @@ func (s *service) Subscribe(r *pb.SubscribeRequest, stream grpc.ServerStreamingS
 	})
 }
 
-func (s *service) deliver(ctx context.Context, r *pb.SubscribeRequest, stream grpc.ServerStreamingServer[pb.Delivery]) error {
+func (s *service) deliver(ctx context.Context, req *pb.SubscribeRequest, stream grpc.ServerStreamingServer[pb.Delivery]) error {
 	source, err := s.subscribe(ctx, &api.SubscribeRequest{
-		Queue: r.Queue, Group: r.Group, Prefetch: int(r.Prefetch), AckWait: operation.Duration(r.AckWait.AsDuration()), Member: r.Member,
+		Queue: req.Queue, Group: req.Group, Prefetch: int(req.Prefetch), AckWait: operation.Duration(req.AckWait.AsDuration()), Member: req.Member,
 	})
 	if err != nil {
 		return err
@@ -142,23 +142,23 @@ var actions = map[pb.AcknowledgeRequest_Action]string{
 }
 
 // Acknowledge implements pb.EventsServer.
-func (s *service) Acknowledge(ctx context.Context, r *pb.AcknowledgeRequest) (*pb.AcknowledgeResponse, error) {
-	response := &pb.AcknowledgeResponse{}
-	return response, s.serve(ctx, func(ctx context.Context) error {
-		action, known := actions[r.Action]
+func (s *service) Acknowledge(ctx context.Context, req *pb.AcknowledgeRequest) (*pb.AcknowledgeResponse, error) {
+	resp := &pb.AcknowledgeResponse{}
+	return resp, s.serve(ctx, func(ctx context.Context) error {
+		action, known := actions[req.Action]
 		if !known {
-			return errs.Invalid("action", r.Action, "an action of events.proto")
+			return errs.Invalid("action", req.Action, "an action of events.proto")
 		}
 
 		settled, err := s.settle(ctx, &api.SettleRequest{
-			Queue: r.Queue, Action: action, Receipts: r.Receipts, Delay: operation.Duration(r.Delay.AsDuration()), Reason: r.Reason,
+			Queue: req.Queue, Action: action, Receipts: req.Receipts, Delay: operation.Duration(req.Delay.AsDuration()), Reason: req.Reason,
 		})
 		if err != nil {
 			return err
 		}
 
-		for _, refused := range settled.Refused {
-			response.Invalid = append(response.Invalid, &pb.AcknowledgeResponse_InvalidReceipt{Receipt: refused.Receipt, Code: refused.Code})
+		for _, rejected := range settled.Refused {
+			resp.Invalid = append(resp.Invalid, &pb.AcknowledgeResponse_InvalidReceipt{Receipt: rejected.Receipt, Code: rejected.Code})
 		}
 		return nil
 	})

@@ -1,7 +1,7 @@
-// Package rest is the form over HTTP of those operations of messages whose bodies are the
-// messages themselves, for curl, webhooks and CloudEvents.
+// Package rest implements the messaging endpoints whose HTTP body is the message itself, for curl,
+// webhooks and CloudEvents.
 //
-// Only the composition and tests import it.
+// Only package server and tests import it.
 package rest
 
 import (
@@ -26,9 +26,9 @@ import (
 	"nekoq/services/operation"
 )
 
-// Forms gives them.
+// Forms returns the HTTP handlers and OpenAPI descriptions of api.Send and api.Next.
 func Forms() []httpapi.Form {
-	return []httpapi.Form{httpapi.FormOf(&api.Send, documentSend, send), httpapi.FormOf(&api.Next, documentNext, next)}
+	return []httpapi.Form{httpapi.FormOf(&api.Send, documentSend, handleSend), httpapi.FormOf(&api.Next, documentNext, handleNext)}
 }
 
 func param(in, name, text string) *huma.Param {
@@ -47,67 +47,67 @@ func documentSend(s *httpapi.Server, doc *huma.Operation) {
 		param("query", "delay", "Deliver the message after this delay, such as 10m."),
 		param("query", "at", "Deliver the message at this time (RFC 3339)."),
 	}
-	anything := &huma.MediaType{Schema: &huma.Schema{Type: "string", Format: "binary"}}
+	binary := &huma.MediaType{Schema: &huma.Schema{Type: "string", Format: "binary"}}
 	event := &huma.MediaType{Schema: &huma.Schema{Type: "object"}}
 	doc.RequestBody = &huma.RequestBody{Content: map[string]*huma.MediaType{
-		"*/*": anything, cloudevents.Type: event, cloudevents.BatchType: {Schema: &huma.Schema{Type: "array", Items: event.Schema}},
+		"*/*": binary, cloudevents.Type: event, cloudevents.BatchType: {Schema: &huma.Schema{Type: "array", Items: event.Schema}},
 	}}
 	doc.Responses["201"] = httpapi.JSON[api.Published](s, "Stored")
 }
 
-// fields read the query, and keep the first mistake.
-type fields struct {
+// queryParser parses query parameters, and keeps the first error.
+type queryParser struct {
 	c   *gin.Context
 	err error
 }
 
-func (f *fields) duration(name string) operation.Duration {
-	text := f.c.Query(name)
+func (p *queryParser) duration(name string) operation.Duration {
+	text := p.c.Query(name)
 	if text == "" {
 		return 0
 	}
 	d, err := operation.ParseDuration(text)
-	if err != nil && f.err == nil {
-		f.err = errs.Invalid(name, text, "a duration such as 1m30s")
+	if err != nil && p.err == nil {
+		p.err = errs.Invalid(name, text, "a duration such as 1m30s")
 	}
 	return operation.Duration(d)
 }
 
-func (f *fields) priority() int {
-	text := f.c.Query("priority")
+func (p *queryParser) priority() int {
+	text := p.c.Query("priority")
 	n, err := strconv.Atoi(text)
-	if text != "" && err != nil && f.err == nil {
-		f.err = errs.Invalid("priority", text, "0 to 9")
+	if text != "" && err != nil && p.err == nil {
+		p.err = errs.Invalid("priority", text, "0 to 9")
 	}
 	return n
 }
 
-func (f *fields) time(name string) (at time.Time) {
-	text := f.c.Query(name)
+func (p *queryParser) time(name string) (at time.Time) {
+	text := p.c.Query(name)
 	if text == "" {
 		return at
 	}
 	at, err := time.Parse(time.RFC3339, text)
-	if err != nil && f.err == nil {
-		f.err = errs.Invalid(name, text, "a time such as 2026-12-24T18:00:00Z")
+	if err != nil && p.err == nil {
+		p.err = errs.Invalid(name, text, "a time such as 2026-12-24T18:00:00Z")
 	}
 	return at
 }
 
-func send(c *gin.Context, do func(context.Context, *api.PublishRequest) (*api.Published, error)) {
-	f := fields{c: c}
-	r := api.PublishRequest{Topic: httpapi.Param(c, "topic"), Producer: c.Query("producer"), Delay: f.duration("delay"), At: f.time("at")}
-	common := api.NewMessage{Key: c.Query("key"), ID: c.Query("id"), Priority: f.priority(), TTL: f.duration("ttl"), ReplyTo: c.Query("reply_to")}
-	err := f.err
+func handleSend(c *gin.Context, do func(context.Context, *api.PublishRequest) (*api.Published, error)) {
+	p := queryParser{c: c}
+	req := api.PublishRequest{Topic: httpapi.Param(c, "topic"), Producer: c.Query("producer"), Delay: p.duration("delay"), At: p.time("at")}
+	template := api.NewMessage{Key: c.Query("key"), ID: c.Query("id"), Priority: p.priority(), TTL: p.duration("ttl"), ReplyTo: c.Query("reply_to")}
+	err := p.err
 	if err == nil {
-		r.Messages, err = readMessages(c.Request, &common)
+		req.Messages, err = readMessages(c.Request, &template)
 	}
 	if err != nil {
 		httpapi.Fail(c, err)
 		return
 	}
 
-	published, err := do(c.Request.Context(), &r)
+	published, err := do(c.Request.Context(), &req)
 	if err != nil {
 		httpapi.Fail(c, err)
 		return
@@ -115,9 +115,9 @@ func send(c *gin.Context, do func(context.Context, *api.PublishRequest) (*api.Pu
 	httpapi.WriteJSON(c, http.StatusCreated, published)
 }
 
-// readMessages reads the message that a body is, or the events that it has. What common says
-// goes before what an event says of itself.
-func readMessages(r *http.Request, common *api.NewMessage) ([]api.NewMessage, error) {
+// readMessages converts a request body into one message, or one for each event in it. Each message starts
+// as a copy of template, whose key and ID, if set, override the event's.
+func readMessages(r *http.Request, template *api.NewMessage) ([]api.NewMessage, error) {
 	var body []byte
 	var err error
 	if r.Body != nil {
@@ -131,9 +131,9 @@ func readMessages(r *http.Request, common *api.NewMessage) ([]api.NewMessage, er
 	}
 
 	messages, err := cloudevents.OfRequest(r.Header, body)
-	ids := eventIDs(common.ID, messages)
+	ids := eventIDs(template.ID, messages)
 	for i := range messages {
-		m := *common
+		m := *template
 		m.ID = ids[i]
 		m.Headers, m.Data = messages[i].Headers, messages[i].Data
 		if m.Key == "" {
@@ -144,42 +144,43 @@ func readMessages(r *http.Request, common *api.NewMessage) ([]api.NewMessage, er
 	return messages, err
 }
 
-// eventIDs returns the ids by which events are deduplicated. The id of a request replaces their own:
-// the first event gets it as it is, and each other one with its position in the batch.
-func eventIDs(request string, events []api.NewMessage) []string {
-	ids, given := make([]string, len(events)), map[string]string{}
+// eventIDs returns the deduplication IDs of events. A request ID replaces their own IDs: the first event
+// gets it unchanged, and later ones with their position appended. Duplicates within the batch still share
+// an ID.
+func eventIDs(requestID string, events []api.NewMessage) []string {
+	ids, assigned := make([]string, len(events)), map[string]string{}
 	for i := range events {
-		own := events[i].ID
+		eventID := events[i].ID
 		switch {
-		case request == "":
-			ids[i] = own
+		case requestID == "":
+			ids[i] = eventID
 		case i == 0:
-			ids[i] = request
+			ids[i] = requestID
 		default:
-			ids[i] = cmp.Or(given[own], request+"#event"+strconv.Itoa(i+1))
+			ids[i] = cmp.Or(assigned[eventID], requestID+"#event"+strconv.Itoa(i+1))
 		}
-		given[own] = ids[i]
+		assigned[eventID] = ids[i]
 	}
 	return ids
 }
 
-// nextBody lets wait stand in the body too, as it may in every POST.
+// nextBody allows wait in the request body too, as every POST does.
 type nextBody struct {
 	Wait operation.Duration `json:"wait,omitempty" doc:"Alternative to the query parameter."`
 }
 
-// wait reads it from the query or the body.
-func (f *fields) wait() operation.Duration {
-	body := nextBody{Wait: f.duration("wait")}
-	if f.err != nil || f.c.Request.ContentLength == 0 {
+// wait parses the parameter "wait" from the query or, with precedence, the body.
+func (p *queryParser) wait() operation.Duration {
+	body := nextBody{Wait: p.duration("wait")}
+	if p.err != nil || p.c.Request.ContentLength == 0 {
 		return body.Wait
 	}
 
-	chunks := bufio.NewReader(f.c.Request.Body)
-	if _, err := chunks.Peek(1); !errors.Is(err, io.EOF) { // a chunked body may be empty
-		f.c.Request.Body = io.NopCloser(chunks)
-		err := httpapi.ReadJSON(f.c, &body)
-		f.err = cmp.Or(err, httpapi.CheckWait(f.c, body.Wait))
+	buffered := bufio.NewReader(p.c.Request.Body)
+	if _, err := buffered.Peek(1); !errors.Is(err, io.EOF) { // a chunked body may be empty
+		p.c.Request.Body = io.NopCloser(buffered)
+		err := httpapi.ReadJSON(p.c, &body)
+		p.err = cmp.Or(err, httpapi.CheckWait(p.c, body.Wait))
 	}
 	return body.Wait
 }
@@ -200,16 +201,16 @@ func documentNext(s *httpapi.Server, doc *huma.Operation) {
 	doc.Responses["204"] = &huma.Response{Description: "No message is available"}
 }
 
-func next(c *gin.Context, do func(context.Context, *api.TakeRequest) (*api.Taken, error)) {
-	f := fields{c: c}
-	r := api.TakeRequest{
-		Queue: httpapi.Param(c, "queue"), Group: c.Query("group"), Max: 1, Wait: f.wait(), AckWait: f.duration("ack_wait"), Member: c.Query("member"),
+func handleNext(c *gin.Context, do func(context.Context, *api.TakeRequest) (*api.Taken, error)) {
+	p := queryParser{c: c}
+	req := api.TakeRequest{
+		Queue: httpapi.Param(c, "queue"), Group: c.Query("group"), Max: 1, Wait: p.wait(), AckWait: p.duration("ack_wait"), Member: c.Query("member"),
 	}
-	if f.err != nil {
-		httpapi.Fail(c, f.err)
+	if p.err != nil {
+		httpapi.Fail(c, p.err)
 		return
 	}
-	taken, err := httpapi.Waiting(c.Request.Context(), &r, do)
+	taken, err := httpapi.Waiting(c.Request.Context(), &req, do)
 	if err != nil {
 		httpapi.Fail(c, err)
 		return
@@ -232,5 +233,5 @@ func next(c *gin.Context, do func(context.Context, *api.TakeRequest) (*api.Taken
 	c.Header("Cache-Control", "no-store")
 	c.Header("Content-Length", strconv.Itoa(len(content)))
 	c.Status(http.StatusOK)
-	_, _ = c.Writer.Write(content) // a caller who has left does not acknowledge it
+	_, _ = c.Writer.Write(content) // a disconnected client will not acknowledge the message
 }

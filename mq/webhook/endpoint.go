@@ -1,8 +1,8 @@
-// Package webhook is the sender's side of the CloudEvents webhook specification and of Standard
-// Webhooks. An Endpoint sends requests, and a Policy decides from their responses when to send the
-// next one and what becomes of a message.
+// Package webhook implements the sender's side of the CloudEvents webhook specification and of Standard
+// Webhooks. An Endpoint sends requests, and a Policy decides from their responses when to send the next
+// one and whether to acknowledge or retry a message.
 //
-// It knows nothing of queues. Package mq and the HTTP sink of pipelines import it.
+// The package does not access queues. Package mq and the HTTP sink of pipelines import it.
 package webhook
 
 import (
@@ -51,7 +51,7 @@ func NewClient(guard *outgoing.Guard, parallel int, timeout time.Duration) *http
 // Response is the outcome of a request.
 type Response struct {
 	Status     int           // 0 if there was no response
-	Err        error         // why there was none, without the secrets of the URL
+	Err        error         // why the request failed, with secrets redacted
 	Connected  bool          // the endpoint may have received the request
 	RetryAfter time.Duration // 0 unless the response asks for a pause
 	Elapsed    time.Duration
@@ -59,7 +59,7 @@ type Response struct {
 	header http.Header
 }
 
-// String describes a failure. It has no text of the endpoint's, which might repeat a secret.
+// String describes a failure. It omits the endpoint's own text, which might echo a secret.
 func (r *Response) String() string {
 	if r.Err != nil {
 		return r.Err.Error()
@@ -80,7 +80,7 @@ func (e *Endpoint) Post(ctx context.Context, m *api.Message) Response {
 
 	// Some servers close the connection instead of responding.
 	isRejected := r.Status == http.StatusRequestHeaderFieldsTooLarge || r.Status == http.StatusBadRequest || r.Err != nil && r.Connected && !r.timedOut()
-	if !isRejected || fitsEverywhere(header) {
+	if !isRejected || withinSafeLimits(header) {
 		return r
 	}
 
@@ -116,7 +116,7 @@ func (e *Endpoint) Validate(ctx context.Context, requested int) (rate int, r Res
 		return 0, r
 	}
 
-	// Consent is in the headers, whatever the status is.
+	// The headers express consent, regardless of the status.
 	if origin := r.header.Get("WebHook-Allowed-Origin"); origin != "*" && !strings.EqualFold(origin, e.Origin) {
 		r.Err = fmt.Errorf("the response to OPTIONS (%s) has no WebHook-Allowed-Origin for %s", r.String(), e.Origin)
 		return 0, r
@@ -137,7 +137,7 @@ func (e *Endpoint) Validate(ctx context.Context, requested int) (rate int, r Res
 func (e *Endpoint) do(ctx context.Context, method string, header http.Header, body []byte) Response {
 	var connected atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GetConn: func(string) { connected.Store(false) }, // again, if an idle connection was found closed
+		GetConn: func(string) { connected.Store(false) }, // called again if an idle connection was closed
 		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
 	})
 	request, err := http.NewRequestWithContext(ctx, method, e.URL, bytes.NewReader(body))

@@ -44,13 +44,13 @@ func CanonicalHeaders(headers map[string]string) (map[string]string, error) {
 	return canonical, nil
 }
 
-// What common servers accept of a message's headers, with room left for those of the sender.
+// Limits on a message's headers that common servers accept, with a margin for the sender's own headers.
 const (
 	safeHeaderBytes = 6 << 10
 	safeHeaderLines = 60
 )
 
-// omittedHeader counts the headers that a request lacks because of their size.
+// omittedHeader carries the number of headers that were omitted because of their size.
 const omittedHeader = "Nekoq-Omitted-Headers"
 
 // measure returns the size of the headers whose names begin with prefix.
@@ -70,12 +70,12 @@ func lineBytes(name string, values []string) (bytes int) {
 	return bytes
 }
 
-func fitsEverywhere(h http.Header) bool {
+func withinSafeLimits(h http.Header) bool {
 	bytes, lines := measure(h, "")
 	return bytes <= safeHeaderBytes && lines <= safeHeaderLines
 }
 
-// removeLongAttributes removes the attributes of an event if they take more than half of the room.
+// removeLongAttributes removes all attributes of an event if they use more than half of the safe limits.
 // The caller must then send them in the body.
 func removeLongAttributes(h http.Header) (removed bool) {
 	bytes, lines := measure(h, "Ce-")

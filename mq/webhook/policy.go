@@ -17,7 +17,7 @@ const (
 	minPause = 250 * time.Millisecond
 	maxPause = time.Minute
 
-	// throttleInterval separates first attempts while the endpoint is overloaded.
+	// throttleInterval is the minimum time between first attempts while the endpoint is overloaded.
 	throttleInterval = 250 * time.Millisecond
 
 	// The endpoint has an outage once outageMessages different messages have failed in a row. The
@@ -34,24 +34,24 @@ const (
 	maxDeferred = 1000
 )
 
-// Status is what users see of a webhook's deliveries, and what a new leader continues with.
+// Status is the delivery state of a webhook. It is shown to users, and a new leader resumes from it.
 type Status struct {
 	Disabled    bool
-	PausedUntil time.Time // by Retry-After
+	PausedUntil time.Time // set by Retry-After
 	Problem     string    // why the endpoint gets no messages, or fails all of them
 }
 
-// Verdict is what becomes of a message.
+// Verdict says how to settle a message after a request.
 type Verdict struct {
 	Action   string        // api.Ack, api.Retry, or api.Return, which does not count as an attempt
-	MinDelay time.Duration // of a retry, if the queue's delay is shorter
+	MinDelay time.Duration // the minimum retry delay; overrides a shorter delay of the queue
 	Reason   string
 }
 
 // Policy decides when requests are sent, and what their responses mean.
 //
-// All messages wait only while the endpoint is unreachable or has asked for that. Any other failure
-// may be caused by its message, so it delays that message's retry and not the other messages.
+// It pauses all deliveries only while the endpoint is unreachable or has requested a pause. Any other
+// failure may be caused by the message, so it delays only that message's retry.
 //
 // A Policy reads no clock, and is safe for concurrent use.
 type Policy struct {
@@ -59,19 +59,19 @@ type Policy struct {
 
 	mu       sync.Mutex
 	status   Status
-	interval time.Duration // between requests, by the rate limit
+	interval time.Duration // the rate limit, as the time between requests
 
-	nextRequest time.Time // by the rate limit or the throttle
+	nextRequest time.Time // the earliest time that the rate limit and the throttle allow
 	throttled   bool
 	reconnect   backoff.Backoff // reset while the endpoint is reachable
 	reconnectAt time.Time
 
-	failed    []string       // ids of the first messages that failed since the last success
-	deferrals map[string]int // by message id
+	failed    []string       // IDs of the first messages that failed since the last success
+	deferrals map[string]int // by message ID
 	nextRetry time.Time
 }
 
-// NewPolicy continues from a stored status.
+// NewPolicy returns a policy for up to parallel concurrent requests that resumes from a stored status.
 func NewPolicy(parallel int, status Status) *Policy {
 	return &Policy{
 		parallel:  parallel,
@@ -81,15 +81,14 @@ func NewPolicy(parallel int, status Status) *Policy {
 	}
 }
 
-// Status returns the present status.
+// Status returns the current status.
 func (p *Policy) Status() Status {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.status
 }
 
-// Ready ends the problems that preceded the first delivery, and sets the rate limit in requests per
-// minute, 0 for none.
+// Ready clears a failure recorded by NotReady, and sets the rate limit in requests per minute, 0 for none.
 func (p *Policy) Ready(rate int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -103,7 +102,8 @@ func (p *Policy) Ready(rate int) {
 	}
 }
 
-// NotReady pauses after a failure that precedes deliveries, such as that of the validation handshake.
+// NotReady records a failure that occurred before deliveries began, such as a failed validation
+// handshake, and backs off.
 func (p *Policy) NotReady(now time.Time, r *Response) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -114,7 +114,7 @@ func (p *Policy) NotReady(now time.Time, r *Response) {
 	p.status.Problem = r.String()
 }
 
-// Next returns how long it is until the next request, and how many messages to take for it.
+// Next returns how long to wait before the next request, and how many messages to take from the queue.
 func (p *Policy) Next(now time.Time) (wait time.Duration, messages int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -137,7 +137,7 @@ func (p *Policy) Admit(now time.Time, m *api.Message) bool {
 		return false
 	}
 
-	// Retries have their own delays. If they were throttled too, they could take every turn.
+	// Retries have their own delays. If they counted towards the throttle, they could starve new messages.
 	interval := p.interval
 	if p.throttled && m.Attempt == 1 {
 		interval = max(interval, throttleInterval)
@@ -148,12 +148,12 @@ func (p *Policy) Admit(now time.Time, m *api.Message) bool {
 	return true
 }
 
-// Judge takes in the response to a message.
+// Judge records the response to a message, and returns how to settle the message.
 func (p *Policy) Judge(now time.Time, m *api.Message, r *Response) Verdict {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	isForbidden := errs.Has(r.Err, errs.Forbidden) // by the settings, so waiting would not help
+	isForbidden := errs.Has(r.Err, errs.Forbidden) // blocked by the settings, so waiting would not help
 	switch {
 	case p.status.Disabled && r.Status/100 != 2:
 		return Verdict{Action: api.Return}
@@ -172,7 +172,7 @@ func (p *Policy) Judge(now time.Time, m *api.Message, r *Response) Verdict {
 	}
 	if isOverload(r) && r.RetryAfter > 0 {
 		p.pauseFor(now, r.RetryAfter)
-		if p.deferOnce(m.ID) {
+		if p.tryDefer(m.ID) {
 			return Verdict{Action: api.Return}
 		}
 	}
@@ -180,19 +180,20 @@ func (p *Policy) Judge(now time.Time, m *api.Message, r *Response) Verdict {
 
 	switch {
 	case r.Status/100 == 2:
-		p.noteHealthy()
+		p.recordHealthy()
 		return Verdict{Action: api.Ack}
 	case isForbidden:
 		p.status.Problem = errs.From(r.Err).Message
 		return Verdict{Action: api.Retry, Reason: p.status.Problem}
 	case rejectsMessage(r.Status):
-		p.noteHealthy()
+		p.recordHealthy()
 		return Verdict{Action: api.Retry, MinDelay: r.RetryAfter, Reason: r.String()}
 	}
-	return Verdict{Action: api.Retry, MinDelay: p.noteFailure(now, m, r), Reason: r.String()}
+	return Verdict{Action: api.Retry, MinDelay: p.recordFailure(now, m, r), Reason: r.String()}
 }
 
-// isOverload includes timeouts and broken connections.
+// isOverload reports whether a response suggests an overloaded endpoint. That includes timeouts and
+// broken connections.
 func isOverload(r *Response) bool {
 	return r.Err != nil || slices.Contains([]int{
 		http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout,
@@ -207,16 +208,17 @@ func rejectsMessage(status int) bool {
 	}, status)
 }
 
-// noteHealthy leaves a pause by Retry-After in place: the response may be that of an earlier request.
-func (p *Policy) noteHealthy() {
+// recordHealthy ends throttling and any outage. It keeps a Retry-After pause, because the response may
+// belong to an earlier request.
+func (p *Policy) recordHealthy() {
 	p.throttled, p.failed = false, nil
 	if !p.status.Disabled {
 		p.status.Problem = ""
 	}
 }
 
-// noteFailure returns the minimum delay of the message's retry.
-func (p *Policy) noteFailure(now time.Time, m *api.Message, r *Response) time.Duration {
+// recordFailure updates the throttle and the outage detection, and returns the minimum delay of the message's retry.
+func (p *Policy) recordFailure(now time.Time, m *api.Message, r *Response) time.Duration {
 	// A message that has failed before says nothing about the endpoint's load.
 	p.throttled = p.throttled || isOverload(r) && m.Attempt == 1
 
@@ -238,8 +240,9 @@ func (p *Policy) noteFailure(now time.Time, m *api.Message, r *Response) time.Du
 	return max(delay, spacing)
 }
 
-// deferOnce reports whether a message keeps its attempt.
-func (p *Policy) deferOnce(id string) bool {
+// tryDefer counts a Retry-After response to a message, and reports whether the message may be requeued
+// without using up an attempt.
+func (p *Policy) tryDefer(id string) bool {
 	if len(p.deferrals) >= maxDeferred {
 		clear(p.deferrals)
 	}
@@ -253,7 +256,8 @@ func (p *Policy) pauseFor(now time.Time, pause time.Duration) {
 	}
 }
 
-// backOff counts requests that failed at the same time once.
+// backOff starts the next reconnect delay. It ignores failures during a delay, so that concurrent
+// requests count once.
 func (p *Policy) backOff(now time.Time) {
 	if now.Before(p.reconnectAt) {
 		return

@@ -124,7 +124,7 @@ func TestFailingMessagesDoNotDelayOthers(t *testing.T) {
 	}
 }
 
-func TestOutageKeepsAttempts(t *testing.T) {
+func TestOutageDoesNotExhaustAttempts(t *testing.T) {
 	all := failures()
 	all["unreachable"] = Response{Err: errors.New("connection refused")}
 	all["Retry-After"] = Response{Status: 503, Connected: true, RetryAfter: time.Second}
@@ -141,7 +141,7 @@ func TestOutageKeepsAttempts(t *testing.T) {
 	}
 }
 
-func TestSingleFailureFollowsTheQueue(t *testing.T) {
+func TestSingleFailureUsesQueueRetryDelay(t *testing.T) {
 	s := simulate(1, func(string) Response { return status(500) })
 	s.run(maxDeliveries * (queueDelay + 20*time.Millisecond))
 	require.Len(t, s.dead, 1)

@@ -28,8 +28,8 @@ func (user eventsOnly) Allow(_ context.Context, p auth.Principal, action auth.Ac
 	return nil
 }
 
-// The filter lets ann name these subjects. So would a node of an older version let dan.
-func TestAnswersOfTheServerEnterNoQueue(t *testing.T) {
+// The filter allows ann to name these subjects, as a node of an older version would allow dan.
+func TestServerResponsesAreNotQueued(t *testing.T) {
 	t.Parallel()
 	mqtt := freeAddr(t)
 	n := startNode(t, server.Deps{Auth: eventsOnly("dan")}, func(cfg *configs.Config) { cfg.MQTT.Listen = mqtt })
@@ -72,7 +72,7 @@ func TestAnswersOfTheServerEnterNoQueue(t *testing.T) {
 	}
 	require.EqualValues(t, 6, call(n, &api.GetQueue, &api.GetQueueRequest{Queue: "plans"}).Groups[0].Published)
 
-	// A direct get is refused, and client libraries do without.
+	// A direct get is denied, and client libraries work without it.
 	require.NoError(t, dan.PublishRequest("$JS.API.DIRECT.GET.events", "events.direct", []byte(`{"seq":1}`)))
 	wait.For(t, "it is refused", func() bool { return len(violations) == 1 })
 	events, err := js.Stream(t.Context(), "events")

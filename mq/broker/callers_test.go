@@ -27,8 +27,9 @@ import (
 	"nekoq/test/nodes"
 )
 
-// enableIdentities makes the user alice with some rules, and gives her token. The node's client is root then.
-func (n *node) enableIdentities(rules ...string) string {
+// enableAuth enables authentication, creates the user alice with some rules, and returns her token. The
+// node's client is then root.
+func (n *node) enableAuth(rules ...string) string {
 	call(n, &access.SetRole, &access.SetRoleRequest{Role: "alice", Rules: rules})
 	tokens := map[string]string{}
 	for _, user := range []string{"root", "alice"} {
@@ -43,15 +44,15 @@ func (n *node) enableIdentities(rules ...string) string {
 	return tokens["alice"]
 }
 
-func TestJetStreamCallsAreJudgedAsAtOtherDoors(t *testing.T) {
+func TestJetStreamCallsAreAuthorized(t *testing.T) {
 	t.Parallel()
 	n, ctx := startNode(t, server.Deps{}, nil), t.Context()
 	n.makeQueue("payroll", "wages", api.QueueSpec{})
-	token := n.enableIdentities("allow * topic/shop*", "deny delete topic/shop", "allow * queue/shop*")
+	token := n.enableAuth("allow * topic/shop*", "deny delete topic/shop", "allow * queue/shop*")
 	js, err := jetstream.NewWithDomain(n.connect(nats.Token(token)), broker.Domain, patientAPI)
 	require.NoError(t, err)
 
-	// Rights to a prefix are enough to make what she needs, and to use it at once.
+	// Permissions on a prefix let her create what she needs and use it immediately.
 	_, err = js.Stream(ctx, "shop")
 	require.ErrorIs(t, err, jetstream.ErrStreamNotFound)
 	_, err = js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{Name: "shop"})
@@ -128,7 +129,7 @@ func TestTheServersOwnStreamsAreNotAudited(t *testing.T) {
 	require.Len(t, list(""), 1)
 }
 
-// countsConfirmed refuses NATS clients everything, and counts the refusals that would cost a read of the cluster.
+// countsConfirmed denies NATS clients everything, and counts the denials that would cost a linearizable read.
 type countsConfirmed struct{ atomic.Int64 }
 
 func (c *countsConfirmed) Allow(ctx context.Context, p auth.Principal, _ auth.Action, _ auth.Resource) error {
@@ -141,7 +142,7 @@ func (c *countsConfirmed) Allow(ctx context.Context, p auth.Principal, _ auth.Ac
 	return errs.New(errs.Forbidden, "no")
 }
 
-func TestAClientIsJudgedWithOneReadOfTheCluster(t *testing.T) {
+func TestAuthorizingAClientCostsOneLinearizableRead(t *testing.T) {
 	t.Parallel()
 	var reads countsConfirmed
 	n := startNode(t, server.Deps{Auth: &reads}, nil)

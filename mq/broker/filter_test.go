@@ -80,7 +80,7 @@ func TestInboxesArePrivate(t *testing.T) {
 	n.makeQueue("pay", "pay", api.QueueSpec{})
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "calls", TopicSpec: api.TopicSpec{Level: "at_most_once"}})
 	tcp := n.app.NATSAddr().String()
-	alice := connectAs(t, tcp, n.enableIdentities("allow read,write topic/calls"))
+	alice := connectAs(t, tcp, n.enableAuth("allow read,write topic/calls"))
 	responder := n.addUser("responder", "allow read topic/calls")
 
 	_, err := connectAs(t, tcp, responder).Subscribe("calls.ask", func(m *nats.Msg) { _ = m.Respond([]byte("private")) })
@@ -141,7 +141,7 @@ func TestInboxesArePrivate(t *testing.T) {
 func TestInboxesArePrivateInACluster(t *testing.T) {
 	t.Parallel()
 	nodes := startThree(t)
-	token := nodes[0].enableIdentities("allow read,write topic")
+	token := nodes[0].enableAuth("allow read,write topic")
 	guest := nodes[0].addUser("guest")
 	for _, n := range nodes {
 		wait.For(t, "authentication is on, and the nodes know each other", func() bool {
@@ -186,7 +186,7 @@ func TestResponsesGoOnlyWhereTheClientMayPublish(t *testing.T) {
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "calls", TopicSpec: api.TopicSpec{Level: "at_most_once"}})
 	n.makeQueue("orders", "work", api.QueueSpec{})
 	tcp := n.app.NATSAddr().String()
-	token := n.enableIdentities("allow read,write topic/shop", "allow read,write topic/calls", "allow read,write queue/work", "allow read topic/bank")
+	token := n.enableAuth("allow read,write topic/shop", "allow read,write topic/calls", "allow read,write queue/work", "allow read topic/bank")
 
 	for _, url := range []string{tcp, "ws://" + web} {
 		alice := connectAs(t, url, token)
@@ -239,7 +239,7 @@ func TestDefaultClientsWorkBehindTheFilter(t *testing.T) {
 	web := freeAddr(t)
 	n, ctx := startNode(t, server.Deps{}, func(cfg *configs.Config) { cfg.WebSocket.Listen = web }), t.Context()
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "events", TopicSpec: api.TopicSpec{Kind: "log"}})
-	tcp, token := n.app.NATSAddr().String(), n.enableIdentities("allow read,write topic/events")
+	tcp, token := n.app.NATSAddr().String(), n.enableAuth("allow read,write topic/events")
 	large := bytes.Repeat([]byte("SUB > 1\r\n"), 20_000)
 
 	for i, nc := range []*nats.Conn{
@@ -284,7 +284,7 @@ func TestDefaultClientsWorkBehindTheFilter(t *testing.T) {
 func TestUnusualLinesDoNotPassTheFilter(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, server.Deps{}, nil)
-	connect := fmt.Sprintf("CONNECT {\"verbose\":false,\"auth_token\":%q}\r\n", n.enableIdentities())
+	connect := fmt.Sprintf("CONNECT {\"verbose\":false,\"auth_token\":%q}\r\n", n.enableAuth())
 
 	for lines, want := range map[string]string{
 		"sub\t_INBOX.>  1\n":                        "Permissions Violation",
@@ -320,7 +320,7 @@ func TestReaderOfATopicGetsNothingElse(t *testing.T) {
 			rules = append(rules, "allow read topic/"+log)
 		}
 	}
-	n.enableIdentities("allow read topic/pay")
+	n.enableAuth("allow read topic/pay")
 	reader := connectAs(t, n.app.NATSAddr().String(), n.addUser("reader", rules...))
 
 	for _, subject := range []string{

@@ -37,7 +37,7 @@ func TestWebSocketClientsKeepTheirAddress(t *testing.T) {
 	})
 }
 
-func TestStrangersLeaveMembersTheirPlaces(t *testing.T) {
+func TestRoutePortFloodDoesNotEvictMembers(t *testing.T) {
 	t.Parallel()
 	routes := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: startThree(t)[0].nats().RoutesPort}
 	dial := func(from *net.Dialer) net.Conn {
@@ -61,7 +61,7 @@ func TestStrangersLeaveMembersTheirPlaces(t *testing.T) {
 	require.Contains(t, string(said), "Authorization Violation")
 }
 
-func TestPagesOfNamedOriginsMayConnect(t *testing.T) {
+func TestWebSocketAllowsConfiguredOrigins(t *testing.T) {
 	t.Parallel()
 	web := freeAddr(t)
 	startNode(t, server.Deps{}, func(cfg *configs.Config) {

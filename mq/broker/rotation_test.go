@@ -28,7 +28,7 @@ func TestKeyRotationClosesLoginConnections(t *testing.T) {
 		cfg.WebSocket.Listen, cfg.Consul.Listen = web, "127.0.0.1:0"
 	})
 	n.makeQueue("orders", "work", api.QueueSpec{AckWait: operation.Duration(time.Second)})
-	n.enableIdentities()
+	n.enableAuth()
 	password := "a password"
 	call(n, &access.SetUser, &access.SetUserRequest{User: "root", Password: &password})
 	lasting := connectAs(t, n.app.NATSAddr().String(), n.rootToken(), nats.NoReconnect())

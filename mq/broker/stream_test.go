@@ -57,7 +57,7 @@ func TestEventLogs(t *testing.T) {
 	require.Empty(t, call(n, &api.ReadLog, &api.LogRequest{Topic: "events", From: page.Next}).Messages)
 	require.Len(t, call(n, &api.ReadLog, &api.LogRequest{Topic: "events", Key: "order.paid"}).Messages, 1)
 
-	// Who waits gets the next message.
+	// A waiting read gets the next message.
 	got := make(chan *api.LogPage, 1)
 	go func() {
 		later, err := client.Call(t.Context(), n.client, &api.ReadLog, &api.LogRequest{Topic: "events", From: page.Next, Wait: operation.Duration(time.Minute)})
@@ -91,9 +91,9 @@ func TestEventLogsKeepNoSubscriptions(t *testing.T) {
 	require.LessOrEqual(t, server.Find[*broker.Door](n.app).Subscriptions(), before)
 }
 
-// With mq.nats.url another NATS cluster keeps the event logs: here that of a second NekoQ. Programs
-// go on as before, and queues stay where they are.
-func TestEventLogsOnAnOutsideCluster(t *testing.T) {
+// With mq.nats.url, an external cluster (here a second NekoQ) stores the event logs. Clients work
+// unchanged, and queues stay local.
+func TestEventLogsOnExternalCluster(t *testing.T) {
 	t.Parallel()
 	far := startNode(t, server.Deps{}, nil)
 	near := startNode(t, server.Deps{}, func(cfg *configs.Config) { cfg.NATS.URL = "nats://" + far.app.NATSAddr().String() })

@@ -64,7 +64,7 @@ func TestPermissionsFollowTheStreamOfAConsumer(t *testing.T) {
 	t.Parallel()
 	n, ctx := startNode(t, server.Deps{}, nil), t.Context()
 	n.makeQueue("payroll", "work", api.QueueSpec{})
-	alice := connectAs(t, n.app.NATSAddr().String(), n.enableIdentities("allow * topic/SHOP", "allow * topic/shop", "allow * queue/work_SHOP"))
+	alice := connectAs(t, n.app.NATSAddr().String(), n.enableAuth("allow * topic/SHOP", "allow * topic/shop", "allow * queue/work_SHOP"))
 	js, err := jetstream.NewWithDomain(alice, broker.Domain, patientAPI)
 	require.NoError(t, err)
 
@@ -85,7 +85,7 @@ func TestPermissionsFollowTheStreamOfAConsumer(t *testing.T) {
 func TestDeletionDisconnectsOnlySubscribers(t *testing.T) {
 	t.Parallel()
 	n, ctx := startNode(t, server.Deps{}, nil), t.Context()
-	credentials := n.enableIdentities("allow * topic/shop*", "allow * queue/shop*")
+	credentials := n.enableAuth("allow * topic/shop*", "allow * queue/shop*")
 	caller := connectAs(t, n.app.NATSAddr().String(), credentials)
 	js, err := jetstream.NewWithDomain(caller, broker.Domain, patientAPI)
 	require.NoError(t, err)

@@ -65,7 +65,7 @@ func (n *node) cycleStream(js jetstream.JetStream) {
 
 // connectUser turns authentication on, and connects a user who has only these permissions.
 func (n *node) connectUser(rules ...string) {
-	connectAs(n.t, n.app.NATSAddr().String(), n.enableIdentities(rules...))
+	connectAs(n.t, n.app.NATSAddr().String(), n.enableAuth(rules...))
 }
 
 // Looking at a topic allocates, so allocations count the topics that a change looks at. They are counted
@@ -81,7 +81,7 @@ func TestAChangeCostsTheSameAmongManyTopics(t *testing.T) {
 	}
 
 	n := startNode(t, server.Deps{}, nil)
-	token := n.enableIdentities("allow * topic/t1", "allow * queue/t1")
+	token := n.enableAuth("allow * topic/t1", "allow * queue/t1")
 	connectAs(t, n.app.NATSAddr().String(), token)
 	root := call(n, &access.CreateToken, &access.CreateTokenRequest{User: "root"}).Text
 	js, err := jetstream.NewWithDomain(connectAs(t, n.app.NATSAddr().String(), root), broker.Domain, patientAPI)
@@ -121,7 +121,7 @@ func TestASubjectMovesBetweenStreams(t *testing.T) {
 func TestPermissionsFollowTheBindingsOfAQueue(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, server.Deps{}, nil)
-	connectAs(t, n.app.NATSAddr().String(), n.enableIdentities("allow * queue/work"))
+	connectAs(t, n.app.NATSAddr().String(), n.enableAuth("allow * queue/work"))
 	mayPull := func() bool {
 		return server.Find[*broker.Door](n.app).MayPublish("alice", "$JS.mq.API.CONSUMER.MSG.NEXT.orders.work")
 	}

@@ -99,7 +99,7 @@ func listStreamNames(ctx context.Context, js jetstream.JetStream) (names []strin
 	return names, streamError(list.Err())
 }
 
-// isOutside reports whether a stream is an event log that an external cluster stores.
+// isExternalLog reports whether a stream is an event log that an external cluster stores.
 func (d *Door) isExternalLog(stream string) bool {
 	return d.external != nil && d.deps.Service.IsLog(stream)
 }

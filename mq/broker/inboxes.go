@@ -138,7 +138,7 @@ func (b *bridge) serveConflict(m *nats.Msg) {
 	_ = m.Respond(response) // fails only if the connection is closed
 }
 
-// conflictsElsewhere reports whether a claim conflicts on another node.
+// conflictsRemotely reports whether a claim conflicts on another node.
 func (d *Door) conflictsRemotely(c inboxClaim) (bool, error) {
 	srv := d.routes.server.Load()
 	if srv == nil || d.deps.Cluster == nil {

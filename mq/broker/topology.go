@@ -87,7 +87,7 @@ func (d *Door) reauthorizeAffected(topics, queues []string) {
 	})
 }
 
-// deniesByName reports whether g allows all subjects but those that it lists.
+// allowsByDefault reports whether g allows all subjects but those that it lists.
 func (g *grant) allowsByDefault() bool { return len(g.publish.Allow) > 0 && g.publish.Allow[0] == ">" }
 
 // mayUseAny reports whether one of the topics or queues adds to the subjects that a client is allowed.

@@ -226,7 +226,7 @@ func JSON(m *api.Message) []byte {
 	return encodeObject(fields)
 }
 
-// object writes a JSON object. Package json would remove the white space in the data.
+// encodeObject writes a JSON object. Package json would remove the white space in the data.
 func encodeObject(fields map[string][]byte) []byte {
 	names, size := make([]string, 0, len(fields)), len("{}")
 	for name, value := range fields {

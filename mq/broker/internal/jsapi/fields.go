@@ -103,7 +103,7 @@ func encode(config any) string {
 	return string(text)
 }
 
-// unlimited returns -1, which is JetStream's "no limit", for each value that is not positive.
+// orUnlimited returns -1, which is JetStream's "no limit", for each value that is not positive.
 func orUnlimited[T int | int32 | int64](limit T) T {
 	if limit <= 0 {
 		return -1

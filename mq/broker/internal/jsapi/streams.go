@@ -195,7 +195,7 @@ func (a *API) streamInfo(ctx context.Context, r *request) (any, error) {
 	return &response, err
 }
 
-// subjectsPage keeps a response below the maximum size of a message.
+// subjectsPerPage keeps a response below the maximum size of a message.
 const subjectsPerPage = 500
 
 // subjects returns a page of the subjects that match a filter, each with the number of its messages.

@@ -61,7 +61,7 @@ func (g *grant) canReplace(prev *grant) bool {
 	return prev != nil && g != nil && !prev.wide && !g.wide && deniesSame(prev.publish, g.publish) && deniesSame(prev.subscribe, g.subscribe)
 }
 
-// lost returns the subjects that are no longer allowed.
+// lostSubjects returns the subjects that prev allows and next does not.
 func lostSubjects(prev, next *server.SubjectPermission) []string {
 	allowed := map[string]bool{}
 	for _, subject := range next.Allow {

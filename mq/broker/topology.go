@@ -197,8 +197,8 @@ func followSubject(node string) string {
 	return internalInboxes + ".follow." + inboxEscaper.Replace(node)
 }
 
-// awaitTopic returns when this node's server has the leader's subscriptions for a topic. Until then
-// a publish would reach nobody, or a follower, where later ones could overtake it (intake.go).
+// awaitTopic waits until this node's server knows the leader's subscriptions for a topic. Before that, a
+// publish would reach no bridge, or a follower's, where later messages could overtake it (intake.go).
 func (b *bridge) awaitTopic(ctx context.Context, name string) {
 	b.syncTopic(name)
 	b.flush()

@@ -20,10 +20,10 @@ func applySetService(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 	name := Name{Area: p.Area, Service: p.Service}
 	row := record.Encode(&Service{Title: p.Service, Spec: p.Spec, Change: changeOf(tx, cmd)})
-	_, existed := tx.Get(Services, name.service())
-	name.note(tx, state.SetAction(existed), "definition")
-	tx.Put(Services, name.service(), row)
-	tx.Emit(Topic, name.service(), nil)
+	_, existed := tx.Get(Services, name.serviceKey())
+	name.audit(tx, state.SetAction(existed), "definition")
+	tx.Put(Services, name.serviceKey(), row)
+	tx.Emit(Topic, name.serviceKey(), nil)
 	return row, nil
 }
 
@@ -32,14 +32,14 @@ func applyDeleteService(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	old, ok := tx.Get(Services, name.service())
+	old, ok := tx.Get(Services, name.serviceKey())
 	if !ok {
 		return nil, errs.New(errs.NotFound, "service: service %q has no definition in area %q", name.Service, name.Area).
 			With(errs.Detail{Field: "service", Value: name.Service})
 	}
-	name.note(tx, state.Deleted, "definition")
-	tx.Delete(Services, name.service())
-	tx.Emit(Topic, name.service(), nil)
+	name.audit(tx, state.Deleted, "definition")
+	tx.Delete(Services, name.serviceKey())
+	tx.Emit(Topic, name.serviceKey(), nil)
 	return old, nil
 }
 
@@ -49,9 +49,9 @@ func applySetEdit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 	row := record.Encode(&Edit{Decision: p.Decision, Change: changeOf(tx, cmd)})
-	p.note(tx, "decide", p.Reason)
-	tx.Put(Edits, p.key(), row)
-	tx.Emit(Topic, p.service(), nil)
+	p.audit(tx, "decide", p.Reason)
+	tx.Put(Edits, p.instanceKey(), row)
+	tx.Emit(Topic, p.serviceKey(), nil)
 	return row, nil
 }
 
@@ -60,18 +60,19 @@ func applyDeleteEdit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	old, ok := tx.Get(Edits, name.key())
+	old, ok := tx.Get(Edits, name.instanceKey())
 	if !ok {
 		return nil, errs.New(errs.NotFound, "id: no override found for instance %q of service %q in area %q", name.ID, name.Service, name.Area).
 			With(errs.Detail{Field: "id", Value: name.ID})
 	}
-	name.note(tx, "undecide", "")
-	tx.Delete(Edits, name.key())
-	tx.Emit(Topic, name.service(), nil)
+	name.audit(tx, "undecide", "")
+	tx.Delete(Edits, name.instanceKey())
+	tx.Emit(Topic, name.serviceKey(), nil)
 	return old, nil
 }
 
-// applyNoteEdits leaves out what has changed since the leader looked.
+// applyNoteEdits records which overrides match an instance, and deletes the expired ones. It deletes no
+// override that was replaced or matched again after the leader's scan.
 func applyNoteEdits(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	p, err := record.Decode[NoteEdits](cmd.Payload)
 	if err != nil {
@@ -82,7 +83,7 @@ func applyNoteEdits(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		since int64
 	}{{p.Lost, tx.Time()}, {p.Found, 0}} {
 		for i := range list.names {
-			key := list.names[i].key()
+			key := list.names[i].instanceKey()
 			b, ok := tx.Get(Edits, key)
 			if !ok {
 				continue
@@ -100,7 +101,7 @@ func applyNoteEdits(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	for i := range p.Drop {
 		name := &p.Drop[i]
-		b, ok := tx.Get(Edits, name.key())
+		b, ok := tx.Get(Edits, name.instanceKey())
 		if !ok {
 			continue
 		}
@@ -109,16 +110,16 @@ func applyNoteEdits(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			return nil, err
 		}
 		if row.Unmatched != 0 {
-			name.note(tx, "undecide", "it has matched nothing for long")
-			tx.Delete(Edits, name.key())
-			tx.Emit(Topic, name.service(), nil)
+			name.audit(tx, "undecide", "it has matched nothing for long")
+			tx.Delete(Edits, name.instanceKey())
+			tx.Emit(Topic, name.serviceKey(), nil)
 		}
 	}
 	return nil, nil
 }
 
-// note tells the audit of a change of a service, or of one of its instances.
-func (n *Name) note(tx *state.Tx, action, detail string) {
+// audit records a change to a service or one of its instances in the audit log.
+func (n *Name) audit(tx *state.Tx, action, detail string) {
 	name := n.Area + "/" + n.Service
 	if n.ID != "" {
 		name += "/" + n.ID
@@ -126,39 +127,40 @@ func (n *Name) note(tx *state.Tx, action, detail string) {
 	tx.Note(state.Note{Kind: "service", Name: []byte(name), Action: action, Detail: detail})
 }
 
-// Moved is what events tell of a persistent instance that came or went.
+// Moved is the event data for a persistent instance that was registered or deregistered.
 type Moved struct{ ID, Status, Actor string }
 
+// applyRegister stores persistent instances. An unchanged instance keeps its revision and emits no event.
 func applyRegister(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	p, err := record.Decode[RegisterAll](cmd.Payload)
 	if err != nil {
 		return nil, err
 	}
 
-	var out Changed
+	var result Changed
 	for i := range p.Instances {
-		one := &p.Instances[i]
-		name := Name{one.Area, one.Instance.Service, one.Instance.ID}
-		b, existed := tx.Get(Instances, name.key())
+		item := &p.Instances[i]
+		name := Name{item.Area, item.Instance.Service, item.Instance.ID}
+		b, existed := tx.Get(Instances, name.instanceKey())
 		if existed {
 			old, err := record.Decode[Instance](b)
 			if err != nil {
 				return nil, err
 			}
-			one.Instance.Change = old.Change
-			if bytes.Equal(b, record.Encode(&one.Instance)) {
-				out.Revisions = append(out.Revisions, old.Revision)
+			item.Instance.Change = old.Change
+			if bytes.Equal(b, record.Encode(&item.Instance)) {
+				result.Revisions = append(result.Revisions, old.Revision)
 				continue
 			}
 		}
-		name.note(tx, state.SetAction(existed), "persistent instance")
-		one.Instance.Change = changeOf(tx, cmd)
-		tx.Put(Instances, name.key(), record.Encode(&one.Instance))
-		tx.Emit(Topic, name.service(), Moved{ID: name.ID, Status: "registered", Actor: cmd.Actor})
-		out.Count++
-		out.Revisions = append(out.Revisions, one.Instance.Revision)
+		name.audit(tx, state.SetAction(existed), "persistent instance")
+		item.Instance.Change = changeOf(tx, cmd)
+		tx.Put(Instances, name.instanceKey(), record.Encode(&item.Instance))
+		tx.Emit(Topic, name.serviceKey(), Moved{ID: name.ID, Status: "registered", Actor: cmd.Actor})
+		result.Count++
+		result.Revisions = append(result.Revisions, item.Instance.Revision)
 	}
-	return record.Encode(&out), nil
+	return record.Encode(&result), nil
 }
 
 func applyDeregister(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -166,11 +168,11 @@ func applyDeregister(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, ok := tx.Get(Instances, name.key()); !ok {
+	if _, ok := tx.Get(Instances, name.instanceKey()); !ok {
 		return record.Encode(&Changed{}), nil
 	}
-	name.note(tx, state.Deleted, "persistent instance")
-	tx.Delete(Instances, name.key())
-	tx.Emit(Topic, name.service(), Moved{ID: name.ID, Status: "deregistered", Actor: cmd.Actor})
+	name.audit(tx, state.Deleted, "persistent instance")
+	tx.Delete(Instances, name.instanceKey())
+	tx.Emit(Topic, name.serviceKey(), Moved{ID: name.ID, Status: "deregistered", Actor: cmd.Actor})
 	return record.Encode(&Changed{Count: 1}), nil
 }

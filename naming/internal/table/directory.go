@@ -9,48 +9,48 @@ import (
 	"nekoq/services/state"
 )
 
-// IndexName is the directory in memory; its frozen copy is a *Directory.
+// IndexName is the name of the in-memory index of the tables. Its snapshot is a *Directory.
 const IndexName = "naming"
 
-// Directory is all rows at one moment. It is immutable.
+// Directory is an immutable snapshot of all rows. The parameter lower of its methods is a service name in lower case.
 type Directory struct {
 	services  *btree.Map[string, *Service]
 	edits     *btree.Map[string, *Edit]
 	instances *btree.Map[string, *Instance]
 }
 
-// Service gives the definition of a service, nil for none.
+// Service returns the definition of a service, or nil.
 func (d *Directory) Service(area, lower string) *Service {
 	x, _ := d.services.Get(area + "\x00" + lower)
 	return x
 }
 
-// Instance gives a persistent instance, nil for none.
+// Instance returns a persistent instance, or nil.
 func (d *Directory) Instance(area, lower, id string) *Instance {
 	x, _ := d.instances.Get(area + "\x00" + lower + "\x00" + id)
 	return x
 }
 
-// Edit gives the decision about an instance, nil for none.
+// Edit returns the override of an instance, or nil.
 func (d *Directory) Edit(area, lower, id string) *Edit {
 	x, _ := d.edits.Get(area + "\x00" + lower + "\x00" + id)
 	return x
 }
 
-// HasEdits tells whether there is any decision at all.
+// HasEdits reports whether any override exists.
 func (d *Directory) HasEdits() bool { return d.edits.Len() > 0 }
 
-// Instances calls f with the persistent instances of a service in an area by their ids.
+// Instances calls f for each persistent instance of a service in an area, in ID order.
 func (d *Directory) Instances(area, lower string, f func(x *Instance)) {
-	within(d.instances, area+"\x00"+lower+"\x00", func(_ string, x *Instance) { f(x) })
+	scanPrefix(d.instances, area+"\x00"+lower+"\x00", func(_ string, x *Instance) { f(x) })
 }
 
-// Edits calls f with the decisions about instances of a service in an area by their ids.
+// Edits calls f for each override of a service in an area, in ID order.
 func (d *Directory) Edits(area, lower string, f func(id string, x *Edit)) {
-	within(d.edits, area+"\x00"+lower+"\x00", f)
+	scanPrefix(d.edits, area+"\x00"+lower+"\x00", f)
 }
 
-func within[T any](m *btree.Map[string, T], prefix string, f func(rest string, x T)) {
+func scanPrefix[T any](m *btree.Map[string, T], prefix string, f func(rest string, x T)) {
 	m.Ascend(prefix, func(key string, x T) bool {
 		rest, ok := strings.CutPrefix(key, prefix)
 		if ok {
@@ -79,7 +79,7 @@ func (d *Directory) AllInstances(f func(area, lower string, x *Instance)) {
 	})
 }
 
-// AllEdits calls f with every decision.
+// AllEdits calls f with every override.
 func (d *Directory) AllEdits(f func(name Name, x *Edit)) {
 	d.edits.Scan(func(key string, x *Edit) bool {
 		area, rest, _ := strings.Cut(key, "\x00")
@@ -89,7 +89,7 @@ func (d *Directory) AllEdits(f func(name Name, x *Edit)) {
 	})
 }
 
-// index is the Directory that follows the tables.
+// index implements state.Index. It keeps a mutable Directory in sync with the tables.
 type index struct{ d Directory }
 
 func newIndex() *index {
@@ -102,27 +102,27 @@ func (x *index) clear() {
 	x.d = Directory{btree.NewMap[string, *Service](0), btree.NewMap[string, *Edit](0), btree.NewMap[string, *Instance](0)}
 }
 
-// Rebuild starts anew from the tables.
+// Rebuild reloads the index from the tables.
 func (x *index) Rebuild(r state.Reader) {
 	x.clear()
 	state.FeedIndex(x, r, Services, Edits, Instances)
 }
 
-// Change follows one row.
+// Change updates the index for one row. A nil value means that the row was deleted.
 func (x *index) Change(t state.TableID, key, value []byte) {
 	switch t {
 	case Services:
-		follow[Service](x.d.services, key, value)
+		updateRow[Service](x.d.services, key, value)
 	case Edits:
-		follow[Edit](x.d.edits, key, value)
+		updateRow[Edit](x.d.edits, key, value)
 	case Instances:
-		follow[Instance](x.d.instances, key, value)
+		updateRow[Instance](x.d.instances, key, value)
 	}
 }
 
-// follow leaves a row that cannot be read as it was: the applier of the next command on it
-// reports the defect.
-func follow[T any, P record.Pointer[T]](m *btree.Map[string, *T], key, value []byte) {
+// updateRow stores or deletes a row in m. It ignores a value that cannot be decoded; the next applier
+// that decodes the row reports the corruption.
+func updateRow[T any, P record.Pointer[T]](m *btree.Map[string, *T], key, value []byte) {
 	if value == nil {
 		m.Delete(string(key))
 		return
@@ -132,13 +132,13 @@ func follow[T any, P record.Pointer[T]](m *btree.Map[string, *T], key, value []b
 	}
 }
 
-// Save is for commands of several steps.
+// Save returns a function that rolls the index back to its current state, for commands with several steps.
 func (x *index) Save() func() {
 	before := x.Freeze().(*Directory)
 	return func() { x.d = *before }
 }
 
-// Freeze shares the nodes until one side writes.
+// Freeze returns a copy-on-write snapshot, as a *Directory.
 func (x *index) Freeze() any {
 	return &Directory{x.d.services.Copy(), x.d.edits.Copy(), x.d.instances.Copy()}
 }

@@ -1,8 +1,8 @@
-// Package table is the replicated part of discovery: definitions of services, operators'
-// decisions about instances, and persistent instances. Ephemeral instances are not in it.
+// Package table is the replicated state of discovery: service definitions, operators' overrides of
+// instances ("edits"), and persistent instances. Ephemeral instances are in package registry.
 //
-// It owns the bytes of rows, payloads and results, and the directory that answers for them from
-// memory. Appliers are pure. Only package naming imports it.
+// It defines the encoding of rows, command payloads and results, the deterministic appliers, and the
+// Directory that serves reads from memory.
 package table
 
 import (
@@ -14,11 +14,10 @@ import (
 	"nekoq/services/watch"
 )
 
-// Topic is that of the events: their key is the area, a zero byte and the service in small
-// letters.
+// Topic is the topic of discovery events. An event's key is the area, a zero byte and the service name in lower case.
 const Topic watch.Topic = 0xc0
 
-// The tables. Names of services are in small letters.
+// The tables. Service names in keys are in lower case.
 const (
 	Services  state.TableID = 0xc0 // area, 0, service → Service
 	Edits     state.TableID = 0xc1 // area, 0, service, 0, id → Edit
@@ -28,9 +27,9 @@ const (
 // The commands, with their payloads and results.
 const (
 	KindSetService    command.Kind = 0x3000 // SetService → Service
-	KindDeleteService command.Kind = 0x3001 // Name → Service, as it was
+	KindDeleteService command.Kind = 0x3001 // Name → the deleted Service
 	KindSetEdit       command.Kind = 0x3002 // SetEdit → Edit
-	KindDeleteEdit    command.Kind = 0x3003 // Name → Edit, as it was
+	KindDeleteEdit    command.Kind = 0x3003 // Name → the deleted Edit
 	KindNoteEdits     command.Kind = 0x3004 // NoteEdits → nothing
 	KindRegister      command.Kind = 0x3005 // RegisterAll → Changed
 	KindDeregister    command.Kind = 0x3006 // Name → Changed
@@ -54,23 +53,23 @@ func Register(reg *state.Registry) {
 	reg.Current(IndexName)
 }
 
-// Name names a service, an instance or a decision. ID is "" for a service.
+// Name identifies a service, an instance or an override. ID is "" for a service.
 type Name struct{ Area, Service, ID string }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (n *Name) Fields(c *record.Codec) {
 	c.String(&n.Area)
 	c.String(&n.Service)
 	c.String(&n.ID)
 }
 
-func (n *Name) service() []byte {
+func (n *Name) serviceKey() []byte {
 	return append(append([]byte(n.Area), 0), strings.ToLower(n.Service)...)
 }
 
-func (n *Name) key() []byte { return append(append(n.service(), 0), n.ID...) }
+func (n *Name) instanceKey() []byte { return append(append(n.serviceKey(), 0), n.ID...) }
 
-// Check is a check of health. Times are in milliseconds.
+// Check is a health check. Durations are in milliseconds.
 type Check struct {
 	Name, Type, Target, Method, Body, Initial string
 	Headers                                   map[string][]string
@@ -79,7 +78,7 @@ type Check struct {
 	Passes, Failures                          uint64
 }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (x *Check) Fields(c *record.Codec) {
 	for _, s := range []*string{&x.Name, &x.Type, &x.Target, &x.Method, &x.Body, &x.Initial} {
 		c.String(s)
@@ -91,9 +90,9 @@ func (x *Check) Fields(c *record.Codec) {
 	}
 }
 
-// Change says who changed a row last, and when.
+// Change records the actor and time of the last write to a row.
 type Change struct {
-	Revision uint64 // of the store
+	Revision uint64 // the store revision
 	Time     int64  // Unix nanoseconds
 	Actor    string
 }
@@ -104,7 +103,7 @@ func (x *Change) fields(c *record.Codec) {
 	c.String(&x.Actor)
 }
 
-// Spec is what people say of a service.
+// Spec holds the settings of a service definition.
 type Spec struct {
 	Protect                     float64
 	Balance, Owner, Description string
@@ -119,34 +118,34 @@ func (x *Spec) fields(c *record.Codec) {
 	record.Optional(c, &x.Check, record.Struct)
 }
 
-// Service is a row of Services. Title is the name as it was written.
+// Service is a row of Services. Title is the service name in its original case.
 type Service struct {
 	Title string
 	Spec
 	Change
 }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (x *Service) Fields(c *record.Codec) {
 	c.String(&x.Title)
 	x.Spec.fields(c)
 	x.Change.fields(c)
 }
 
-// SetService defines a service.
+// SetService is the payload that creates or replaces a service definition.
 type SetService struct {
 	Area, Service string
 	Spec
 }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (x *SetService) Fields(c *record.Codec) {
 	c.String(&x.Area)
 	c.String(&x.Service)
 	x.Spec.fields(c)
 }
 
-// Decision is what an operator says instead of the instance. Nil leaves it to the instance.
+// Decision holds the values with which an operator overrides a registration. A nil field overrides nothing.
 type Decision struct {
 	Weight         *float64
 	Offline, Drain *bool
@@ -164,39 +163,39 @@ func (x *Decision) fields(c *record.Codec) {
 	c.String(&x.Reason)
 }
 
-// Edit is a row of Edits.
+// Edit is a row of Edits: an override.
 type Edit struct {
 	Decision
 	Change
-	// Unmatched is since when there is no such instance, as Unix nanoseconds; 0 while there is
-	// one.
+	// Unmatched is the time since which the override has matched no instance, in Unix nanoseconds. It is
+	// 0 while an instance matches.
 	Unmatched int64
 }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (x *Edit) Fields(c *record.Codec) {
 	x.Decision.fields(c)
 	x.Change.fields(c)
 	c.Int(&x.Unmatched)
 }
 
-// SetEdit decides about an instance.
+// SetEdit is the payload that creates or replaces an override.
 type SetEdit struct {
 	Name
 	Decision
 }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (x *SetEdit) Fields(c *record.Codec) {
 	x.Name.Fields(c)
 	x.Decision.fields(c)
 }
 
-// NoteEdits notes for which decisions there is no instance any more, for which there is one
-// again, and drops those whose time is over.
+// NoteEdits is the payload with which the leader lists the overrides that have stopped matching an
+// instance (Lost), that match again (Found), and that have expired (Drop).
 type NoteEdits struct{ Lost, Found, Drop []Name }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (x *NoteEdits) Fields(c *record.Codec) {
 	record.List(c, &x.Lost, record.Struct)
 	record.List(c, &x.Found, record.Struct)
@@ -209,7 +208,7 @@ type Port struct {
 	Port uint64
 }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (x *Port) Fields(c *record.Codec) {
 	c.String(&x.Name)
 	c.Uint(&x.Port)
@@ -217,7 +216,7 @@ func (x *Port) Fields(c *record.Codec) {
 
 // Instance is a row of Instances.
 type Instance struct {
-	Service, ID         string // as they were written
+	Service, ID         string // in their original case
 	Addresses, Tags     []string
 	Port                uint64
 	Ports               []Port
@@ -226,10 +225,10 @@ type Instance struct {
 	Metadata            map[string]string
 	Disabled            bool
 	Checks              []Check
-	Change              // of what it says
+	Change              // the last write that changed the contents
 }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (x *Instance) Fields(c *record.Codec) {
 	c.String(&x.Service)
 	c.String(&x.ID)
@@ -247,31 +246,31 @@ func (x *Instance) Fields(c *record.Codec) {
 	x.Change.fields(c)
 }
 
-// RegisterOne is one instance of Register. Its Change is empty.
+// RegisterOne is one instance of RegisterAll. Its Change is left empty for the applier to set.
 type RegisterOne struct {
 	Area     string
 	Instance Instance
 }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (x *RegisterOne) Fields(c *record.Codec) {
 	c.String(&x.Area)
 	x.Instance.Fields(c)
 }
 
-// RegisterAll registers persistent instances.
+// RegisterAll is the payload that registers persistent instances.
 type RegisterAll struct{ Instances []RegisterOne }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (x *RegisterAll) Fields(c *record.Codec) { record.List(c, &x.Instances, record.Struct) }
 
-// Changed is the result of a registration and of its end.
+// Changed is the result of a registration or deregistration.
 type Changed struct {
 	Count     uint64   // instances that changed
-	Revisions []uint64 // of each instance that was registered
+	Revisions []uint64 // one for each instance of a registration
 }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (x *Changed) Fields(c *record.Codec) {
 	c.Uint(&x.Count)
 	record.List(c, &x.Revisions, (*record.Codec).Uint)

@@ -1,7 +1,6 @@
-// Package check asks instances how they are: over HTTP, TCP and the health service of gRPC.
+// Package check probes the health of instances over HTTP, TCP and the gRPC health service.
 //
-// It runs one check at a time for its caller, who decides when and what the results amount to.
-// A Runner is safe for concurrent use. Package naming imports it.
+// A Runner performs single probes, and a Judge turns their results into a status. The caller schedules them.
 package check
 
 import (
@@ -27,15 +26,15 @@ import (
 
 const maxRedirects = 10
 
-// Runner runs checks.
+// Runner runs checks. It is safe for concurrent use.
 type Runner struct{ guard *outgoing.Guard }
 
-// New makes a runner. The guard says where checks may connect to; nil has the usual rules.
+// New returns a runner. guard restricts the addresses that checks connect to; nil applies the default rules.
 func New(guard *outgoing.Guard) *Runner { return &Runner{guard: guard} }
 
-// client makes the HTTP client of one run. Connections are not kept: a check also shows that one can
-// be opened.
-func (r *Runner) client(c *api.Check) *http.Client {
+// httpClient returns the client for one probe. Keep-alives are off, so that each probe also tests that a
+// connection can be opened.
+func (r *Runner) httpClient(c *api.Check) *http.Client {
 	t := r.guard.Transport(&http.Transport{DisableKeepAlives: true, ForceAttemptHTTP2: true, TLSClientConfig: tlsConfig(c)})
 	t.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 		return r.guard.Dial(ctx, network, resolveLocalhost(c, address))
@@ -46,14 +45,14 @@ func (r *Runner) client(c *api.Check) *http.Client {
 		t.Protocols.SetUnencryptedHTTP2(!c.TLS)
 	}
 
-	return &http.Client{Transport: t, CheckRedirect: func(next *http.Request, before []*http.Request) error {
+	return &http.Client{Transport: t, CheckRedirect: func(next *http.Request, via []*http.Request) error {
 		switch {
 		case !c.FollowRedirects:
 			return http.ErrUseLastResponse
-		case len(before) >= maxRedirects:
+		case len(via) >= maxRedirects:
 			return fmt.Errorf("stopped after %d redirects", maxRedirects)
 		}
-		outgoing.ConfineSecrets(next, before)
+		outgoing.ConfineSecrets(next, via)
 		return nil
 	}}
 }
@@ -72,29 +71,28 @@ func tlsConfig(c *api.Check) *tls.Config {
 	return &tls.Config{ServerName: c.TLSServerName, InsecureSkipVerify: c.TLSVerify != nil && !*c.TLSVerify} //nolint:gosec // tls_verify = false says so
 }
 
-// Run asks once. at is the address of the instance, host:port, for checks without a target of
-// their own. The output says the same for the same result, so that nothing changes while nothing
-// changes.
-func (r *Runner) Run(ctx context.Context, c *api.Check, at string) (status, output string) {
+// Run probes once. instanceAddr is the host:port to use if the check's target names no host. The same
+// outcome always produces the same output, so that repeating a check causes no update.
+func (r *Runner) Run(ctx context.Context, c *api.Check, instanceAddr string) (status, output string) {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(c.Timeout))
 	defer cancel()
 	var err error
 	switch c.Type {
 	case "http":
-		status, output, err = r.askHTTP(ctx, c, at)
+		status, output, err = r.probeHTTP(ctx, c, instanceAddr)
 	case "grpc":
-		status, output, err = r.askGRPC(ctx, c, at)
+		status, output, err = r.probeGRPC(ctx, c, instanceAddr)
 	default:
-		status, err = api.Passing, r.dial(ctx, c, at)
+		status, err = api.Passing, r.probeTCP(ctx, c, instanceAddr)
 	}
 	if err != nil {
-		return api.Critical, redactor(c).Text(reason(outgoing.RedactError(err), time.Duration(c.Timeout)))
+		return api.Critical, redactor(c).Text(describeError(outgoing.RedactError(err), time.Duration(c.Timeout)))
 	}
 	return status, output
 }
 
-func (r *Runner) dial(ctx context.Context, c *api.Check, at string) error {
-	address := orElse(c.Target, at)
+func (r *Runner) probeTCP(ctx context.Context, c *api.Check, instanceAddr string) error {
+	address := orElse(c.Target, instanceAddr)
 	conn, err := r.guard.Dial(ctx, "tcp", resolveLocalhost(c, address))
 	if err != nil {
 		return err
@@ -117,10 +115,10 @@ func orElse(a, b string) string {
 	return b
 }
 
-func (r *Runner) askHTTP(ctx context.Context, c *api.Check, at string) (status, output string, err error) {
+func (r *Runner) probeHTTP(ctx context.Context, c *api.Check, instanceAddr string) (status, output string, err error) {
 	target := c.Target
 	if target == "" || target[0] == '/' {
-		target = "http://" + at + orElse(target, "/")
+		target = "http://" + instanceAddr + orElse(target, "/")
 	}
 	req, err := http.NewRequestWithContext(ctx, orElse(c.Method, http.MethodGet), target, strings.NewReader(c.Body))
 	if err != nil {
@@ -134,25 +132,25 @@ func (r *Runner) askHTTP(ctx context.Context, c *api.Check, at string) (status, 
 		req.Host = host
 	}
 
-	res, err := r.client(c).Do(req)
+	resp, err := r.httpClient(c).Do(req)
 	if err != nil {
 		return "", "", err
 	}
-	defer res.Body.Close()
-	output = "HTTP " + strconv.Itoa(res.StatusCode)
+	defer resp.Body.Close()
+	output = "HTTP " + strconv.Itoa(resp.StatusCode)
 	switch {
-	case res.StatusCode/100 == 2:
+	case resp.StatusCode/100 == 2:
 		return api.Passing, output, nil
-	case res.StatusCode == http.StatusTooManyRequests:
+	case resp.StatusCode == http.StatusTooManyRequests:
 		return api.Warning, output, nil
 	}
 	return api.Critical, output, nil
 }
 
-// askGRPC calls grpc.health.v1.Health/Check. Request and answer have one field each, so it does
-// without a library.
-func (r *Runner) askGRPC(ctx context.Context, c *api.Check, at string) (status, output string, err error) {
-	address, service, _ := strings.Cut(orElse(c.Target, at), "/")
+// probeGRPC calls grpc.health.v1.Health/Check. The request and the response have one field each, so they
+// are encoded here without a gRPC library.
+func (r *Runner) probeGRPC(ctx context.Context, c *api.Check, instanceAddr string) (status, output string, err error) {
+	address, service, _ := strings.Cut(orElse(c.Target, instanceAddr), "/")
 	message := []byte{}
 	if service != "" {
 		message = append(binary.AppendUvarint([]byte{1<<3 | 2}, uint64(len(service))), service...)
@@ -169,19 +167,19 @@ func (r *Runner) askGRPC(ctx context.Context, c *api.Check, at string) (status, 
 	req.Header.Set("Content-Type", "application/grpc")
 	req.Header.Set("Te", "trailers")
 
-	res, err := r.client(c).Do(req)
+	resp, err := r.httpClient(c).Do(req)
 	if err != nil {
 		return "", "", err
 	}
-	defer res.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(res.Body, 64))
+	defer resp.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(resp.Body, 64))
 	if err != nil {
 		return "", "", err
 	}
-	code := orElse(res.Trailer.Get("Grpc-Status"), res.Header.Get("Grpc-Status"))
+	code := orElse(resp.Trailer.Get("Grpc-Status"), resp.Header.Get("Grpc-Status"))
 	switch {
-	case res.StatusCode != http.StatusOK:
-		return api.Critical, "HTTP " + strconv.Itoa(res.StatusCode), nil
+	case resp.StatusCode != http.StatusOK:
+		return api.Critical, "HTTP " + strconv.Itoa(resp.StatusCode), nil
 	case code == "12":
 		return api.Critical, "the server has no health service", nil
 	case code == "5":
@@ -190,14 +188,14 @@ func (r *Runner) askGRPC(ctx context.Context, c *api.Check, at string) (status, 
 		return api.Critical, "gRPC status " + code, nil
 	}
 	const serving = 1
-	if len(answer) == 7 && answer[5] == 1<<3 && answer[6] == serving {
+	if len(body) == 7 && body[5] == 1<<3 && body[6] == serving {
 		return api.Passing, "serving", nil
 	}
 	return api.Critical, "not serving", nil
 }
 
-// reason tells an error without what differs from try to try, such as the own port.
-func reason(err error, timeout time.Duration) string {
+// describeError describes err without the details that differ between attempts, such as the local port.
+func describeError(err error, timeout time.Duration) string {
 	var u *url.Error
 	if errors.As(err, &u) {
 		err = u.Err

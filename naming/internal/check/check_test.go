@@ -95,9 +95,9 @@ func TestRun(t *testing.T) {
 	}
 }
 
-// An instance is critical after some failures in a row, and well after some passes; the more it
-// flaps the more passes it takes.
-func TestJudge(t *testing.T) {
+// Consecutive failures make an instance critical, and consecutive passes make it healthy. The more it
+// flaps, the more passes it needs.
+func TestDebounceAndFlapDamping(t *testing.T) {
 	c := &api.Check{Passes: 1, Failures: 2}
 	j, now := Judge{Status: api.Passing}, time.Unix(0, 0)
 	add := func(status string) string {
@@ -118,13 +118,13 @@ func TestJudge(t *testing.T) {
 		tries = append(tries, n)
 	}
 	require.Equal(t, []int{1, 1, 3, 5, 7}, tries)
-	now = now.Add(flapTime)
+	now = now.Add(flapWindow)
 	add(api.Critical)
 	add(api.Critical)
 	require.Equal(t, api.Passing, add(api.Passing), "it was calm for long")
 }
 
-func TestJudgeWarnsBeforeCritical(t *testing.T) {
+func TestWarningPrecedesCritical(t *testing.T) {
 	c := &api.Check{Passes: 2, Failures: 3, CheckOptions: api.CheckOptions{WarnAfter: 2, Undamped: true}}
 	j := Judge{Status: api.Passing}
 	for range 5 { // flapping changes nothing

@@ -7,27 +7,27 @@ import (
 	"nekoq/naming/api"
 )
 
-// Judge makes a status of single results. One that changes all the time is damped: it has to pass
-// more often before it counts as well again. It is used by one goroutine at a time.
+// Judge debounces the results of a check into a status. A flapping check needs extra consecutive passes
+// before it is healthy again. A Judge is not safe for concurrent use.
 type Judge struct {
 	Status   string
 	passes   int
 	failures int
-	failing  bool        // it warns because of failures, and has to pass like a critical one
-	changes  []time.Time // the last ones, the oldest first
+	failing  bool        // failures caused the warning status, so recovery needs passes as from critical
+	changes  []time.Time // times of recent status changes, oldest first
 }
 
 const (
-	// flapTime is the time in which changes count, calm how many of them are no flapping.
-	flapTime = 5 * time.Minute
-	calm     = 3
-	// mostPasses bounds what is asked of an instance that flaps.
-	mostPasses = 20
+	// A check is flapping if its status changed more than flapThreshold times within flapWindow.
+	flapWindow    = 5 * time.Minute
+	flapThreshold = 3
+	// maxRequiredPasses caps the passes that are required because of flapping.
+	maxRequiredPasses = 20
 )
 
-// Add takes a result and gives the status and what there is to say. It is not sure after a failure
-// that may be the only one.
-func (j *Judge) Add(c *api.Check, now time.Time, status, output string) (result, say string, sure bool) {
+// Add records the result of a probe, and returns the check's status and output. decided is false after a
+// failure that has reached no threshold yet; the previous result then still applies.
+func (j *Judge) Add(c *api.Check, now time.Time, status, output string) (result, message string, decided bool) {
 	if status == api.Critical {
 		j.passes = 0
 		j.failures++
@@ -35,39 +35,39 @@ func (j *Judge) Add(c *api.Check, now time.Time, status, output string) (result,
 			if c.WarnAfter == 0 || j.failures < c.WarnAfter {
 				return j.Status, "", false
 			}
-			j.set(api.Warning, now)
+			j.setStatus(api.Warning, now)
 			j.failing = true
 			return j.Status, output, true
 		}
-		j.set(api.Critical, now)
+		j.setStatus(api.Critical, now)
 		return j.Status, output, true
 	}
 
 	j.failures = 0
 	if j.Status == api.Critical || j.failing {
 		j.passes++
-		need := c.Passes
-		if flaps := j.flaps(now); flaps > calm && !c.Undamped {
-			need = min(need+flaps-calm, max(mostPasses, need))
+		required := c.Passes
+		if flaps := j.recentChanges(now); flaps > flapThreshold && !c.Undamped {
+			required = min(required+flaps-flapThreshold, max(maxRequiredPasses, required))
 		}
-		if j.passes < need {
-			return j.Status, "recovering; the check must pass " + strconv.Itoa(need) + " times in a row", true
+		if j.passes < required {
+			return j.Status, "recovering; the check must pass " + strconv.Itoa(required) + " times in a row", true
 		}
 	}
-	j.set(status, now)
+	j.setStatus(status, now)
 	return j.Status, output, true
 }
 
-func (j *Judge) set(status string, now time.Time) {
+func (j *Judge) setStatus(status string, now time.Time) {
 	if j.Status != "" && j.Status != status {
 		j.changes = append(j.changes, now)
 	}
 	j.Status, j.failing = status, false
 }
 
-// flaps gives the number of changes in the last minutes.
-func (j *Judge) flaps(now time.Time) int {
-	for len(j.changes) > 0 && now.Sub(j.changes[0]) > flapTime {
+// recentChanges returns the number of status changes within flapWindow.
+func (j *Judge) recentChanges(now time.Time) int {
+	for len(j.changes) > 0 && now.Sub(j.changes[0]) > flapWindow {
 		j.changes = j.changes[1:]
 	}
 	return len(j.changes)

@@ -9,25 +9,26 @@ import (
 	"nekoq/naming/api"
 )
 
-// resolveLocalhost returns the address to connect to. Only the connection goes to c.Localhost: the Host
-// header and the name in the certificate stay as the check has them.
+// resolveLocalhost returns the address to dial: a loopback host is replaced by c.Localhost, the client's
+// machine. The Host header and the TLS server name are not affected.
 func resolveLocalhost(c *api.Check, address string) string {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || c.Localhost == "" || !isLocal(host) {
 		return address
 	}
 
-	// A client on this machine means the loopback address that it names. One with an address of its
-	// own there, such as 127.0.0.2, stands for a machine whose localhost that is.
+	// If the client runs on this machine, keep its loopback target. The exception is a client with its
+	// own loopback address, such as 127.0.0.2: it is treated as a separate machine, whose "localhost" is
+	// that address.
 	if isLocal(c.Localhost) && (isDefaultLocal(c.Localhost) || !isDefaultLocal(host)) {
 		return address
 	}
 	return net.JoinHostPort(c.Localhost, port)
 }
 
-// IsNodeLocal reports whether a check goes to the loopback interface of the machine on which its client
-// and the node that received the registration both run. at is the address of the instance.
-func IsNodeLocal(c *api.Check, at string) bool {
+// IsNodeLocal reports whether a check targets a loopback address, and its client runs on the same machine
+// as the node that received the registration. Only that node can run such a check.
+func IsNodeLocal(c *api.Check, instanceAddr string) bool {
 	if c.Localhost == "" || !isLocal(c.Localhost) {
 		return false
 	}
@@ -38,11 +39,11 @@ func IsNodeLocal(c *api.Check, at string) bool {
 		}
 	}
 	address, _, _ := strings.Cut(c.Target, "/")
-	host, _, err := net.SplitHostPort(orElse(address, at))
+	host, _, err := net.SplitHostPort(orElse(address, instanceAddr))
 	return err == nil && isLocal(host)
 }
 
-// isLocal reports whether a host means the machine that connects to it.
+// isLocal reports whether host refers to the local machine.
 func isLocal(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	return isDefaultLocal(host) || err == nil && ip.Unmap().IsLoopback()

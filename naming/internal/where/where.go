@@ -1,8 +1,6 @@
-// Package where reads the expressions that choose instances by their members, such as
+// Package where parses and evaluates expressions that filter instances by their fields, such as
 //
 //	metadata.shard == "7" && (weight > 0.5 || !("canary" in tags))
-//
-// It is pure. An Expression is immutable and safe for concurrent use. Package naming imports it.
 package where
 
 import (
@@ -14,72 +12,73 @@ import (
 	"nekoq/services/errs"
 )
 
-const rule = `an expression such as metadata.shard == "7" && weight > 0.5`
+const syntaxHint = `an expression such as metadata.shard == "7" && weight > 0.5`
 
-// maxText and maxDepth bound the work that an expression can make.
+// maxBytes and maxDepth bound the cost of an expression.
 const (
-	maxText  = 4096
+	maxBytes = 4096
 	maxDepth = 32
 )
 
-// Expression is one that was read.
-type Expression struct{ test func(x *api.Instance) bool }
+// Expression is a parsed expression. It is immutable and safe for concurrent use.
+type Expression struct{ match func(x *api.Instance) bool }
 
-// Matches tells whether an instance is wanted.
-func (e *Expression) Matches(x *api.Instance) bool { return e.test(x) }
+// Matches reports whether an instance satisfies the expression.
+func (e *Expression) Matches(x *api.Instance) bool { return e.match(x) }
 
-// Parse reads an expression: comparisons by ==, !=, <, <=, >, >= and in, joined by &&, || and !
-// with parentheses. Members are id, service, area, address, port, weight, version, zone, status,
-// disabled, tags and metadata.NAME, or metadata["NAME"]; others are refused. Two numbers are
-// compared as such, versions as versions, all else as text.
+// Parse parses an expression: comparisons with ==, !=, <, <=, >, >= and in, combined with &&, ||, ! and
+// parentheses. The valid fields are id, service, area, address, port, weight, version, zone, status,
+// disabled, tags, and metadata.NAME or metadata["NAME"]. Two numbers are compared numerically, two
+// versions as versions, and all other values as strings. field names the request field in errors.
 func Parse(field, text string) (*Expression, error) {
 	p := &parser{text: text}
-	if len(text) > maxText {
+	if len(text) > maxBytes {
 		return nil, errs.Invalid(field, text, "up to 4096 bytes")
 	}
 	p.next()
-	test := p.either()
-	if p.wrong == "" && p.token != "" {
+	match := p.parseOr()
+	if p.errMsg == "" && p.token != "" {
 		p.fail("&& or ||")
 	}
-	if p.wrong != "" {
-		return nil, errs.Invalid(field, text, rule+"; "+p.wrong)
+	if p.errMsg != "" {
+		return nil, errs.Invalid(field, text, syntaxHint+"; "+p.errMsg)
 	}
-	return &Expression{test}, nil
+	return &Expression{match}, nil
 }
 
-type test = func(x *api.Instance) bool
+type predicate = func(x *api.Instance) bool
 
+// parser is a recursive-descent parser that compiles an expression to closures. It keeps only the first error.
 type parser struct {
-	text  string
-	at    int
-	token string // "" at the end
-	quote bool   // token is a text in quotes
-	begin int    // of the token
-	depth int
-	wrong string
+	text       string
+	pos        int
+	token      string // "" at the end
+	isString   bool   // token was a quoted string
+	tokenStart int
+	depth      int
+	errMsg     string
 }
 
 func (p *parser) fail(want string) {
-	if p.wrong == "" {
-		p.wrong = "at byte " + strconv.Itoa(p.begin+1) + ", expected " + want
+	if p.errMsg == "" {
+		p.errMsg = "at byte " + strconv.Itoa(p.tokenStart+1) + ", expected " + want
 	}
-	p.token, p.at = "", len(p.text)
+	p.token, p.pos = "", len(p.text)
 }
 
 const symbols = "()!<>=&|[]"
 
-// next reads a token: a text in quotes, a sign, or a word.
+// next reads the next token: a quoted string, an operator or a word.
 func (p *parser) next() {
-	for p.at < len(p.text) && strings.IndexByte(" \t\r\n", p.text[p.at]) >= 0 {
-		p.at++
+	for p.pos < len(p.text) && strings.IndexByte(" \t\r\n", p.text[p.pos]) >= 0 {
+		p.pos++
 	}
-	p.token, p.quote, p.begin = "", false, p.at
-	if p.at == len(p.text) {
+	p.token, p.isString, p.tokenStart = "", false, p.pos
+	if p.pos == len(p.text) {
 		return
 	}
 
-	rest := p.text[p.at:]
+	rest := p.text[p.pos:]
 	if rest[0] == '"' || rest[0] == '`' {
 		quoted, err := strconv.QuotedPrefix(rest)
 		if err != nil {
@@ -87,14 +86,14 @@ func (p *parser) next() {
 			return
 		}
 		p.token, _ = strconv.Unquote(quoted)
-		p.quote = true
-		p.at += len(quoted)
+		p.isString = true
+		p.pos += len(quoted)
 		return
 	}
-	for _, sign := range []string{"==", "!=", "<=", ">=", "&&", "||"} {
-		if strings.HasPrefix(rest, sign) {
-			p.token = sign
-			p.at += 2
+	for _, op := range []string{"==", "!=", "<=", ">=", "&&", "||"} {
+		if strings.HasPrefix(rest, op) {
+			p.token = op
+			p.pos += 2
 			return
 		}
 	}
@@ -104,32 +103,32 @@ func (p *parser) next() {
 	}
 	n = max(n, 1)
 	p.token = rest[:n]
-	p.at += n
+	p.pos += n
 }
 
-func (p *parser) is(sign string) bool { return !p.quote && p.token == sign }
+func (p *parser) is(op string) bool { return !p.isString && p.token == op }
 
-func (p *parser) either() test {
-	left := p.both()
+func (p *parser) parseOr() predicate {
+	left := p.parseAnd()
 	for p.is("||") {
 		p.next()
-		a, b := left, p.both()
+		a, b := left, p.parseAnd()
 		left = func(x *api.Instance) bool { return a(x) || b(x) }
 	}
 	return left
 }
 
-func (p *parser) both() test {
-	left := p.single()
+func (p *parser) parseAnd() predicate {
+	left := p.parseUnary()
 	for p.is("&&") {
 		p.next()
-		a, b := left, p.single()
+		a, b := left, p.parseUnary()
 		left = func(x *api.Instance) bool { return a(x) && b(x) }
 	}
 	return left
 }
 
-func (p *parser) single() test {
+func (p *parser) parseUnary() predicate {
 	if p.depth++; p.depth > maxDepth {
 		p.fail("fewer than 32 levels of nesting")
 	}
@@ -138,29 +137,30 @@ func (p *parser) single() test {
 	switch {
 	case p.is("!"):
 		p.next()
-		inner := p.single()
+		inner := p.parseUnary()
 		return func(x *api.Instance) bool { return !inner(x) }
 	case p.is("("):
 		p.next()
-		inner := p.either()
+		inner := p.parseOr()
 		if !p.is(")") {
 			p.fail(")")
 		}
 		p.next()
 		return inner
 	}
-	return p.comparison()
+	return p.parseComparison()
 }
 
-// value gives what stands on one side: one text, or of tags several.
-type value = func(x *api.Instance) []string
+// operand evaluates one side of a comparison. It returns one string, none for a missing value, or any
+// number for tags.
+type operand = func(x *api.Instance) []string
 
-func (p *parser) comparison() test {
-	ofVersions := p.is("version")
-	left := p.value()
-	sign := p.token
-	if p.quote || !slices.Contains([]string{"==", "!=", "<", "<=", ">", ">=", "in"}, sign) {
-		if sign == "" || p.is(")") || p.is("&&") || p.is("||") { // disabled alone
+func (p *parser) parseComparison() predicate {
+	asVersions := p.is("version")
+	left := p.parseOperand()
+	op := p.token
+	if p.isString || !slices.Contains([]string{"==", "!=", "<", "<=", ">", ">=", "in"}, op) {
+		if op == "" || p.is(")") || p.is("&&") || p.is("||") { // a bare boolean, such as "disabled"
 			return func(x *api.Instance) bool { return slices.Equal(left(x), []string{"true"}) }
 		}
 		p.fail("==, !=, <, <=, >, >= or in")
@@ -168,9 +168,9 @@ func (p *parser) comparison() test {
 	}
 
 	p.next()
-	ofVersions = ofVersions || p.is("version")
-	right := p.value()
-	if sign == "in" {
+	asVersions = asVersions || p.is("version")
+	right := p.parseOperand()
+	if op == "in" {
 		return func(x *api.Instance) bool {
 			a := left(x)
 			return len(a) == 1 && slices.Contains(right(x), a[0])
@@ -179,12 +179,12 @@ func (p *parser) comparison() test {
 
 	return func(x *api.Instance) bool {
 		a, b := left(x), right(x)
-		if len(a) != 1 || len(b) != 1 { // a name that is not there is unequal to all
-			return sign == "!="
+		if len(a) != 1 || len(b) != 1 { // a missing value or a list equals nothing
+			return op == "!="
 		}
 
-		c := compare(a[0], b[0], ofVersions)
-		switch sign {
+		c := compare(a[0], b[0], asVersions)
+		switch op {
 		case "==":
 			return c == 0
 		case "!=":
@@ -200,8 +200,8 @@ func (p *parser) comparison() test {
 	}
 }
 
-// compare orders numbers, versions or texts. 1.10 is a number, unless ofVersions says otherwise.
-func compare(a, b string, ofVersions bool) int {
+// compare orders numbers, versions or strings. 1.10 is a number unless asVersions is set.
+func compare(a, b string, asVersions bool) int {
 	if a == b {
 		return 0
 	}
@@ -209,7 +209,7 @@ func compare(a, b string, ofVersions bool) int {
 	x, errX := strconv.ParseFloat(a, 64)
 	y, errY := strconv.ParseFloat(b, 64)
 	switch {
-	case errX != nil || errY != nil || ofVersions && isVersion(a) && isVersion(b):
+	case errX != nil || errY != nil || asVersions && isVersion(a) && isVersion(b):
 		if isVersion(a) && isVersion(b) {
 			if c := api.CompareVersions(a, b); c != 0 {
 				return c
@@ -229,9 +229,9 @@ func isVersion(s string) bool {
 	return s != "" && '0' <= s[0] && s[0] <= '9' && strings.Contains(s, ".")
 }
 
-func (p *parser) value() value {
+func (p *parser) parseOperand() operand {
 	token := p.token
-	if p.quote {
+	if p.isString {
 		p.next()
 		return func(*api.Instance) []string { return []string{token} }
 	}
@@ -251,7 +251,7 @@ func (p *parser) value() value {
 		}
 		p.next()
 		name := p.token
-		if !p.quote {
+		if !p.isString {
 			p.fail("a quoted name")
 		}
 		if p.next(); !p.is("]") {
@@ -261,7 +261,7 @@ func (p *parser) value() value {
 		return metadata(name)
 	}
 
-	get, ok := members[token]
+	get, ok := fields[token]
 	if !ok {
 		p.fail("a number, a quoted string, or one of id, service, area, address, port, weight, version, zone, status, disabled, tags, metadata.NAME")
 		return func(*api.Instance) []string { return nil }
@@ -270,7 +270,7 @@ func (p *parser) value() value {
 	return get
 }
 
-func metadata(name string) value {
+func metadata(name string) operand {
 	return func(x *api.Instance) []string {
 		if v, ok := x.Metadata[name]; ok {
 			return []string{v}
@@ -279,11 +279,11 @@ func metadata(name string) value {
 	}
 }
 
-func text(get func(x *api.Instance) string) value {
+func text(get func(x *api.Instance) string) operand {
 	return func(x *api.Instance) []string { return []string{get(x)} }
 }
 
-var members = map[string]value{
+var fields = map[string]operand{
 	"id":       text(func(x *api.Instance) string { return x.ID }),
 	"service":  text(func(x *api.Instance) string { return x.Service }),
 	"area":     text(func(x *api.Instance) string { return x.Area }),

@@ -42,13 +42,13 @@ func TestExpressions(t *testing.T) {
 	}
 }
 
-func TestShortVersionsAreNoFractions(t *testing.T) {
+func TestShortVersionsAreNotComparedAsDecimals(t *testing.T) {
 	e, err := Parse("where", `version > "1.9" && "1.1" != version`)
 	require.NoError(t, err)
 	require.True(t, e.Matches(&api.Instance{InstanceSpec: api.InstanceSpec{Version: "1.10"}}))
 }
 
-// Whatever is asked, it is answered or refused.
+// Any input is either parsed or rejected.
 func FuzzParse(f *testing.F) {
 	f.Add(`metadata.shard == "7" && (weight > 0.5 || !("canary" in tags))`)
 	f.Add("((((((((")

@@ -15,64 +15,64 @@ import (
 	"nekoq/services/errs"
 )
 
-// Discovery is what the door asks of the service.
+// Discovery is the part of the discovery service that the listener uses.
 type Discovery interface {
-	// Query finds the instances of a service, as the gate allows it.
-	Query(ctx context.Context, r *api.QueryRequest) (*api.Instances, error)
-	// Version is another number as soon as the instances of a service, in whatever area, may be
-	// others. It is cheap, since every question asks for it.
+	// Query returns the instances of a service, after checking the caller's permissions.
+	Query(ctx context.Context, req *api.QueryRequest) (*api.Instances, error)
+	// Version returns a number that changes whenever the instances of a service may have changed in any
+	// area. It must be cheap, because it is called for every query.
 	Version(service string) uint64
-	// List gives a page of the services.
-	List(ctx context.Context, r *api.ListRequest) (*api.ServiceList, error)
+	// List returns a page of services.
+	List(ctx context.Context, req *api.ListRequest) (*api.ServiceList, error)
 }
 
-// answers makes the answers for our own names. It is safe for concurrent use.
-type answers struct {
-	cfg   Config
-	find  Discovery
-	clock clock.Clock
-	zones []*zone
-	rules auth.Authorizer // nil lets everybody ask for everything
-	kept  *kept
-	hosts reverseIndex
+// responder builds the responses for names in the local zones. It is safe for concurrent use.
+type responder struct {
+	cfg       Config
+	discovery Discovery
+	clock     clock.Clock
+	zones     []*zone
+	authz     auth.Authorizer // nil allows everything
+	cache     *responseCache
+	reverse   reverseIndex
 
 	upstream *forwarder
-	areas    iter.Seq[string] // nil is none but the default one
+	areas    iter.Seq[string] // nil means only the default area
 }
 
-func newAnswers(cfg Config, datacenter string, find Discovery, rules auth.Authorizer, clk clock.Clock) *answers {
-	a := &answers{cfg: cfg, find: find, clock: clk, rules: rules, kept: newKept(cfg.KeptBytes), hosts: reverseIndex{find: find, clock: clk}, upstream: newForwarder(cfg)}
-	a.zones = append(a.zones, &zone{name: strings.ToLower(cfg.Domain) + ".", marker: "svc"})
+func newResponder(cfg Config, datacenter string, discovery Discovery, authz auth.Authorizer, clk clock.Clock) *responder {
+	rs := &responder{cfg: cfg, discovery: discovery, clock: clk, authz: authz, cache: newResponseCache(cfg.KeptBytes), reverse: reverseIndex{discovery: discovery, clock: clk}, upstream: newForwarder(cfg)}
+	rs.zones = append(rs.zones, &zone{name: strings.ToLower(cfg.Domain) + ".", marker: "svc"})
 	if cfg.ConsulDomain != "" {
-		a.zones = append(a.zones, &zone{name: strings.ToLower(cfg.ConsulDomain) + ".", marker: "service", datacenter: datacenter})
+		rs.zones = append(rs.zones, &zone{name: strings.ToLower(cfg.ConsulDomain) + ".", marker: "service", datacenter: datacenter})
 	}
-	return a
+	return rs
 }
 
-// appendAnswer appends the answer to dst; false: the name is not ours. limit is how long the
-// answer may be, and tcp whether there is no other way to ask for all of it.
-func (a *answers) appendAnswer(ctx context.Context, dst []byte, req *dns.Msg, tcp bool) ([]byte, bool) {
-	if rcode := a.refusal(req); rcode != dns.RcodeSuccess {
+// appendResponse appends the response to req to dst. It returns false if this server is not authoritative
+// for the name, which the caller should then forward.
+func (rs *responder) appendResponse(ctx context.Context, dst []byte, req *dns.Msg, tcp bool) ([]byte, bool) {
+	if rcode := rs.checkQuery(req); rcode != dns.RcodeSuccess {
 		return appendError(dst, req, rcode, nil), true
 	}
 
 	q := &req.Question[0]
-	key := keptKey{strings.ToLower(q.Name), q.Qtype}
-	p := a.kept.get(key, a.find, a.clock.Now())
-	if p != nil && a.isJudged() {
-		// It was made for somebody else.
-		if err := auth.Ask(ctx, a.rules, p.needs); err != nil {
+	key := cacheKey{strings.ToLower(q.Name), q.Qtype}
+	p := rs.cache.get(key, rs.discovery, rs.clock.Now())
+	if p != nil && rs.authEnabled() {
+		// The cached response was built for another client, so authorize this one.
+		if err := auth.Ask(ctx, rs.authz, p.needs); err != nil {
 			return appendError(dst, req, dns.RcodeRefused, err), true
 		}
 	}
 	if p == nil {
-		n := parseName(key.name, a.zones)
-		if n.kind == foreign {
+		n := parseName(key.name, rs.zones)
+		if n.kind == kindForeign {
 			return dst, false
 		}
-		version := a.find.Version(n.service) // before the look: a change in between makes a new one
+		version := rs.discovery.Version(n.kindService) // read first, so that a concurrent change invalidates the response
 		walk := &aliasWalk{recursive: req.RecursionDesired}
-		m, err := a.build(ctx, key, n, walk)
+		m, err := rs.build(ctx, key, n, walk)
 		switch {
 		case errs.Has(err, errs.Forbidden) || errs.Has(err, errs.Unauthenticated):
 			return appendError(dst, req, dns.RcodeRefused, err), true
@@ -84,29 +84,29 @@ func (a *answers) appendAnswer(ctx context.Context, dst []byte, req *dns.Msg, tc
 		if p, err = pack(m); err != nil {
 			return appendError(dst, req, dns.RcodeServerFailure, err), true
 		}
-		if n.service != "" && len(m.Answer) > 0 && walk.lookups == 0 {
+		if n.kindService != "" && len(m.Answer) > 0 && walk.lookups == 0 {
 			p.needs = api.Query.Needs(n.request())
-			p.service, p.version, p.until = n.service, version, a.clock.Now().Add(keptTime)
-			a.kept.put(key, p)
+			p.service, p.version, p.expires = n.kindService, version, rs.clock.Now().Add(maxCacheAge)
+			rs.cache.put(key, p)
 		}
 	}
-	return p.appendTo(dst, a.askedBy(req, tcp)), true
+	return p.appendTo(dst, rs.paramsOf(req, tcp)), true
 }
 
-// everyService is what one must be allowed to read who asks what is at an address.
-var everyService = []auth.Demand{{Action: auth.Read, Resource: auth.Resource{Service: "naming", Kind: "service", End: "\xff"}}}
+// readAllServices is the permission for queries that reveal more than one service, such as reverse lookups.
+var readAllServices = []auth.Demand{{Action: auth.Read, Resource: auth.Resource{Service: "naming", Kind: "service", End: "\xff"}}}
 
-// isJudged tells whether it makes a difference who asks.
-func (a *answers) isJudged() bool {
-	if a.rules == nil {
+// authEnabled reports whether queries must be authorized.
+func (rs *responder) authEnabled() bool {
+	if rs.authz == nil {
 		return false
 	}
-	rules, ok := a.rules.(auth.Policy)
-	return !ok || !rules.IsOff()
+	policy, ok := rs.authz.(auth.Policy)
+	return !ok || !policy.IsOff()
 }
 
-// refusal gives the code for what is no question for addresses, whatever its name.
-func (a *answers) refusal(req *dns.Msg) int {
+// checkQuery returns the response code for a malformed or unsupported query, or RcodeSuccess.
+func (rs *responder) checkQuery(req *dns.Msg) int {
 	opt := req.IsEdns0()
 	switch {
 	case req.Opcode != dns.OpcodeQuery:
@@ -123,76 +123,76 @@ func (a *answers) refusal(req *dns.Msg) int {
 	return dns.RcodeSuccess
 }
 
-// limit gives the length that the client takes.
-func (a *answers) limit(req *dns.Msg, tcp bool) int {
+// maxResponseBytes returns the size of the largest response that may be sent to the client.
+func (rs *responder) maxResponseBytes(req *dns.Msg, tcp bool) int {
 	if tcp {
 		return dns.MaxMsgSize
 	}
 	if opt := req.IsEdns0(); opt != nil {
-		return min(max(int(opt.UDPSize()), dns.MinMsgSize), a.cfg.MaxUDPBytes)
+		return min(max(int(opt.UDPSize()), dns.MinMsgSize), rs.cfg.MaxUDPBytes)
 	}
 	return dns.MinMsgSize
 }
 
-// build makes the answer for a name, without what only this request says. nil: somebody else has
-// to know the name. An error is a temporary one: clients then keep what they have, while an
-// empty answer would take all instances away from them.
-func (a *answers) build(ctx context.Context, key keptKey, n name, walk *aliasWalk) (*dns.Msg, error) {
-	b := &builder{Msg: new(dns.Msg), zone: n.zone, owner: key.name, ttl: uint32(a.cfg.TTL.Seconds()), seen: map[string]bool{}}
-	b.Response, b.Authoritative, b.Compress, b.RecursionAvailable = true, true, true, a.upstream.isEnabled()
-	b.Question = []dns.Question{{Name: key.name, Qtype: key.kind, Qclass: dns.ClassINET}}
+// build returns the response for a name, without the fields that depend on the request. It returns nil if
+// the name belongs to another server. A temporary failure is returned as an error: after SERVFAIL clients
+// keep their instances, while an empty response would make them drop all.
+func (rs *responder) build(ctx context.Context, key cacheKey, n name, walk *aliasWalk) (*dns.Msg, error) {
+	b := &builder{Msg: new(dns.Msg), zone: n.zone, owner: key.name, ttl: uint32(rs.cfg.TTL.Seconds()), seen: map[string]bool{}}
+	b.Response, b.Authoritative, b.Compress, b.RecursionAvailable = true, true, true, rs.upstream.isEnabled()
+	b.Question = []dns.Question{{Name: key.name, Qtype: key.qtype, Qclass: dns.ClassINET}}
 
 	exists := true
 	switch n.kind {
-	case missing:
+	case kindInvalid:
 		exists = false
-	case areaParent:
-		exists = a.hasAreaBelow(ctx, n)
-	case apex:
-		a.addApex(b, key.kind)
-	case address:
+	case kindAreaParent:
+		exists = rs.hasAreaBelow(ctx, n)
+	case kindApex:
+		rs.addApex(b, key.qtype)
+	case kindAddress:
 		for _, addr := range n.addrs {
-			if rr := b.addressRecord(key.name, key.kind, addr); rr != nil {
+			if rr := b.addressRecord(key.name, key.qtype, addr); rr != nil {
 				b.Answer = append(b.Answer, rr)
 			}
 		}
-	case reverse:
-		return a.buildReverse(ctx, b, key.kind, n.prefix)
-	case service, node, nameServer:
-		found, known, err := a.instances(ctx, n)
+	case kindReverse:
+		return rs.buildReverse(ctx, b, key.qtype, n.prefix)
+	case kindService, kindNode, kindNameServer:
+		found, known, err := rs.lookupInstances(ctx, n)
 		if err != nil {
 			return nil, err
 		}
-		if host := aliasOf(n, found); host != "" && isAliased(key.kind) {
-			return b.Msg, a.addAlias(ctx, b, host, key.kind, walk)
+		if host := aliasOf(n, found); host != "" && isAliased(key.qtype) {
+			return b.Msg, rs.addAlias(ctx, b, host, key.qtype, walk)
 		}
 
 		exists = known
-		b.addInstances(found, key.kind, n.port, func(host string) (string, []dns.RR) { return a.canonicalTarget(ctx, host, walk) })
+		b.addInstances(found, key.qtype, n.port, func(host string) (string, []dns.RR) { return rs.canonicalTarget(ctx, host, walk) })
 	}
 
-	if exists && key.kind == dns.TypeANY && n.kind != apex {
-		// RFC 8482: one small record instead of all that there are.
+	if exists && key.qtype == dns.TypeANY && n.kind != kindApex {
+		// RFC 8482: respond to ANY with one small record.
 		b.Answer, b.Extra = []dns.RR{&dns.HINFO{Hdr: b.header(key.name, dns.TypeHINFO), Cpu: "RFC8482"}}, nil
 	}
 	if !exists {
 		b.Rcode = dns.RcodeNameError
 	}
 	if len(b.Answer) == 0 {
-		b.Ns = []dns.RR{b.soa(uint32(a.clock.Now().Unix()))}
+		b.Ns = []dns.RR{b.soa(uint32(rs.clock.Now().Unix()))}
 	}
 	return b.Msg, nil
 }
 
-// hasAreaBelow reports whether a name without a marker is the parent of an area's names. A client that
-// may not list services is told so of every name, and learns nothing about areas.
-func (a *answers) hasAreaBelow(ctx context.Context, n name) bool {
-	if a.mayListServices(ctx) != nil || n.zone.leadsTo(n.area, defaultArea) {
+// hasAreaBelow reports whether a name without a marker is an ancestor of an area's names. It is always
+// true for a client that may not list services, which therefore learns nothing about areas.
+func (rs *responder) hasAreaBelow(ctx context.Context, n name) bool {
+	if rs.authorizeList(ctx) != nil || n.zone.isAreaSuffix(n.area, defaultArea) {
 		return true
 	}
-	if a.areas != nil {
-		for area := range a.areas {
-			if n.zone.leadsTo(n.area, area) {
+	if rs.areas != nil {
+		for area := range rs.areas {
+			if n.zone.isAreaSuffix(n.area, area) {
 				return true
 			}
 		}
@@ -200,77 +200,78 @@ func (a *answers) hasAreaBelow(ctx context.Context, n name) bool {
 	return false
 }
 
-func (a *answers) mayListServices(ctx context.Context) error {
-	if !a.isJudged() {
+func (rs *responder) authorizeList(ctx context.Context) error {
+	if !rs.authEnabled() {
 		return nil
 	}
-	return auth.Ask(ctx, a.rules, everyService)
+	return auth.Ask(ctx, rs.authz, readAllServices)
 }
 
-func (a *answers) addApex(b *builder, kind uint16) {
-	if kind == dns.TypeSOA || kind == dns.TypeANY {
-		b.Answer = append(b.Answer, b.soa(uint32(a.clock.Now().Unix())))
+func (rs *responder) addApex(b *builder, qtype uint16) {
+	if qtype == dns.TypeSOA || qtype == dns.TypeANY {
+		b.Answer = append(b.Answer, b.soa(uint32(rs.clock.Now().Unix())))
 	}
-	if kind == dns.TypeNS || kind == dns.TypeANY {
+	if qtype == dns.TypeNS || qtype == dns.TypeANY {
 		b.Answer = append(b.Answer, &dns.NS{Hdr: b.header(b.owner, dns.TypeNS), Ns: "ns." + b.zone.name})
 	}
 }
 
-// instances finds what a name stands for. known tells whether there is something of that name, if
-// only instances that can't be used now.
-func (a *answers) instances(ctx context.Context, n name) (found []api.Instance, known bool, err error) {
-	if addr, ok := nodeAddress(n.node); ok {
+// lookupInstances returns the healthy instances that a name selects. known reports whether the name
+// exists, even without healthy instances; it decides between an empty response and NXDOMAIN.
+func (rs *responder) lookupInstances(ctx context.Context, n name) (found []api.Instance, known bool, err error) {
+	if addr, ok := nodeAddress(n.kindNode); ok {
 		return []api.Instance{{InstanceSpec: api.InstanceSpec{Addresses: []string{addr.String()}}}}, true, nil
 	}
 
-	r := n.request()
+	req := n.request()
 	for {
-		res, err := a.find.Query(ctx, r)
+		resp, err := rs.discovery.Query(ctx, req)
 		switch errs.CodeOf(err) {
 		case "":
 		case errs.NotFound, errs.InvalidArgument:
-			return nil, false, nil // no such area, or no name that a service can have
+			return nil, false, nil // unknown area or invalid service name
 		default:
 			return nil, false, err
 		}
 
-		if !r.Healthy {
-			return nil, n.isServiceParent() || slices.ContainsFunc(res.Instances, n.leadsTo), nil
+		if !req.Healthy {
+			return nil, n.isServiceParent() || slices.ContainsFunc(resp.Instances, n.coversInstance), nil
 		}
-		if found = n.choose(res.Instances); len(found) > 0 {
+		if found = n.filterInstances(resp.Instances); len(found) > 0 {
 			return found, true, nil
 		}
-		r.Healthy = false
+		req.Healthy = false
 	}
 }
 
 // isServiceParent reports whether a name may be the _tag of _service._tag.
-func (n *name) isServiceParent() bool { return n.tag == "" && strings.HasPrefix(n.service, "_") }
+func (n *name) isServiceParent() bool { return n.tag == "" && strings.HasPrefix(n.kindService, "_") }
 
-// leadsTo reports whether an instance has this name or one below it. Tags and ids may have dots.
-func (n *name) leadsTo(i api.Instance) bool {
+// coversInstance reports whether an instance has this name or one below it. Tags and IDs may contain dots.
+func (n *name) coversInstance(i api.Instance) bool {
 	switch {
-	case n.node != "":
-		return isAtOrBelow(i.ID, n.node)
+	case n.kindNode != "":
+		return isAtOrBelow(i.ID, n.kindNode)
 	case n.tag == "" || isProtocol(n.tag):
 		return true
 	}
 	return slices.ContainsFunc(i.Tags, func(tag string) bool { return isAtOrBelow(tag, n.tag) })
 }
 
-// request asks discovery for the healthy instances of the service that a name is about.
+// request returns the query for the healthy instances of the name's service.
 func (n *name) request() *api.QueryRequest {
-	return &api.QueryRequest{Service: n.service, Filter: api.Filter{Area: n.area, Healthy: true}}
+	return &api.QueryRequest{Service: n.kindService, Filter: api.Filter{Area: n.area, Healthy: true}}
 }
 
-// choose takes the instances that a name means. DNS knows no case, so neither do tags here.
-func (n *name) choose(all []api.Instance) []api.Instance {
-	if n.tag == "" && n.node == "" {
-		return all[:min(len(all), mostRecords)]
+// filterInstances returns up to maxRecords instances that match the name's tag or node. DNS is
+// case-insensitive, so the match is too.
+func (n *name) filterInstances(all []api.Instance) []api.Instance {
+	if n.tag == "" && n.kindNode == "" {
+		return all[:min(len(all), maxRecords)]
 	}
 	var out []api.Instance
 	for _, i := range all {
-		if n.node != "" && !strings.EqualFold(i.ID, n.node) || n.tag != "" && !hasTag(i.Tags, n.tag) || len(out) == mostRecords {
+		if n.kindNode != "" && !strings.EqualFold(i.ID, n.kindNode) || n.tag != "" && !hasTag(i.Tags, n.tag) || len(out) == maxRecords {
 			continue
 		}
 		out = append(out, i)
@@ -287,18 +288,18 @@ func hasTag(tags []string, want string) bool {
 	return false
 }
 
-func (b *builder) addInstances(found []api.Instance, kind uint16, port string, resolve targetResolver) {
-	switch kind {
+func (b *builder) addInstances(found []api.Instance, qtype uint16, port string, resolve targetResolver) {
+	switch qtype {
 	case dns.TypeA, dns.TypeAAAA:
-		b.addAddresses(found, kind)
+		b.addAddresses(found, qtype)
 	case dns.TypeSRV:
-		b.addServers(found, port, resolve)
+		b.addSRV(found, port, resolve)
 	case dns.TypeTXT:
-		b.addTexts(found)
+		b.addTXT(found)
 	}
 }
 
-// appendError appends an answer without records. Clients that understand it are told the reason.
+// appendError appends a response without records. EDNS clients get the reason as an extended DNS error.
 func appendError(dst []byte, req *dns.Msg, rcode int, reason error) []byte {
 	m := new(dns.Msg)
 	m.SetRcode(req, rcode)
@@ -314,21 +315,21 @@ func appendError(dst []byte, req *dns.Msg, rcode int, reason error) []byte {
 			if rcode == dns.RcodeRefused {
 				code = dns.ExtendedErrorCodeProhibited
 			}
-			opt.Option = append(opt.Option, &dns.EDNS0_EDE{InfoCode: code, ExtraText: shorten(errs.From(reason).Message, 200)})
+			opt.Option = append(opt.Option, &dns.EDNS0_EDE{InfoCode: code, ExtraText: truncate(errs.From(reason).Message, 200)})
 		}
 	}
 
 	out, err := m.PackBuffer(nil)
-	if err != nil { // an odd question: its header alone
+	if err != nil { // the question cannot be encoded; send only a header
 		out = binary.BigEndian.AppendUint16(make([]byte, 0, 12), req.Id)
 		out = append(out, 1<<7, byte(rcode&0xf), 0, 0, 0, 0, 0, 0, 0, 0)
 	}
 	return append(dst, out...)
 }
 
-func shorten(text string, most int) string {
-	if len(text) <= most {
+func truncate(text string, maxBytes int) string {
+	if len(text) <= maxBytes {
 		return text
 	}
-	return strings.ToValidUTF8(text[:most], "") + "…"
+	return strings.ToValidUTF8(text[:maxBytes], "") + "…"
 }

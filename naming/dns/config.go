@@ -22,7 +22,7 @@ type Config struct {
 	KeptBytes      int           `koanf:"kept_bytes" doc:"Size of the DNS response cache, in bytes. A response is cached until its service changes."`
 }
 
-// DefaultConfig gives the values that are used where nothing is set.
+// DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{
 		Listen: "127.0.0.1:8600", Domain: "nekoq", ConsulDomain: "consul", MaxUDPBytes: 8192,
@@ -30,23 +30,23 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate gives every mistake, each with the path of the field relative to the section.
+// Validate returns an error for each invalid setting. Field paths are relative to the section.
 func (c Config) Validate() []error {
-	var bad errs.Limits
-	bad.Want(c.Listen == "" || isAddress(c.Listen), "listen", c.Listen, "host:port, such as 127.0.0.1:8600, or empty to disable it")
+	var problems errs.Limits
+	problems.Want(c.Listen == "" || isAddress(c.Listen), "listen", c.Listen, "host:port, such as 127.0.0.1:8600, or empty to disable it")
 	const domain = "a domain such as nekoq or nekoq.example.org: labels of 1 to 63 letters, digits and -, up to 100 bytes in total"
-	bad.Want(isDomain(c.Domain), "domain", c.Domain, domain)
-	bad.Want(c.ConsulDomain == "" || isDomain(c.ConsulDomain) && !strings.EqualFold(c.Domain, c.ConsulDomain),
+	problems.Want(isDomain(c.Domain), "domain", c.Domain, domain)
+	problems.Want(c.ConsulDomain == "" || isDomain(c.ConsulDomain) && !strings.EqualFold(c.Domain, c.ConsulDomain),
 		"consul_domain", c.ConsulDomain, domain+", different from domain; or empty to disable it")
-	bad.Want(c.TTL%time.Second == 0 && c.TTL >= 0 && c.TTL <= 24*time.Hour, "ttl", c.TTL, "whole seconds from 0s to 24h")
-	bad.Number("max_udp_bytes", int64(c.MaxUDPBytes), 512, 65000, "bytes")
+	problems.Want(c.TTL%time.Second == 0 && c.TTL >= 0 && c.TTL <= 24*time.Hour, "ttl", c.TTL, "whole seconds from 0s to 24h")
+	problems.Number("max_udp_bytes", int64(c.MaxUDPBytes), 512, 65000, "bytes")
 	for _, addr := range c.Forward {
-		bad.Want(isAddress(addr), "forward", addr, "host:port, such as 10.0.0.2:53")
+		problems.Want(isAddress(addr), "forward", addr, "host:port, such as 10.0.0.2:53")
 	}
-	bad.Time("forward_timeout", c.ForwardTimeout, 10*time.Millisecond, time.Minute)
-	bad.Number("max_forwards", int64(c.MaxForwards), 1, 100_000, "")
-	bad.Number("kept_bytes", int64(c.KeptBytes), 1<<20, 4<<30, "bytes")
-	return bad
+	problems.Time("forward_timeout", c.ForwardTimeout, 10*time.Millisecond, time.Minute)
+	problems.Number("max_forwards", int64(c.MaxForwards), 1, 100_000, "")
+	problems.Number("kept_bytes", int64(c.KeptBytes), 1<<20, 4<<30, "bytes")
+	return problems
 }
 
 func isAddress(addr string) bool {
@@ -70,7 +70,7 @@ func isDomain(name string) bool {
 	return true
 }
 
-// isHostLabel tells whether a label is one that host names may have.
+// isHostLabel reports whether label is valid in a host name. Underscores are allowed.
 func isHostLabel(label string) bool {
 	return label != "" && len(label) <= 63 && !strings.ContainsFunc(label, func(r rune) bool {
 		return r != '-' && r != '_' && (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z')

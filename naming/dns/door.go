@@ -1,9 +1,9 @@
-// Package dns is the DNS door of discovery: every program that can resolve a name finds the
-// instances of a service by it.
+// Package dns is the DNS listener of discovery, through which any program that can resolve a name finds
+// the instances of a service.
 //
-// It owns the names (names.go), the records (records.go) and the answers that are kept packed until
-// their service changes (kept.go). It holds no state of discovery and asks no leader. A Door is safe
-// for concurrent use. Only the composition and tests import it, and only it imports miekg/dns.
+// It parses names (names.go), builds records (records.go), and caches encoded responses until their
+// service changes (cache.go). It stores no discovery state and needs no leader. No other package imports
+// miekg/dns.
 package dns
 
 import (
@@ -23,38 +23,38 @@ import (
 	"nekoq/services/doors"
 )
 
-// Deps are what a Door is wired to.
+// Deps are the dependencies of a Door.
 type Deps struct {
 	Discovery Discovery
-	// Datacenter is what Consul's clients call the area default, such as dc1.
+	// Datacenter is the name that Consul clients use for the default area, such as dc1.
 	Datacenter string
-	Areas      iter.Seq[string]      // the current names of all areas; nil is the default one alone
+	Areas      iter.Seq[string]      // the current names of all areas; nil means only the default area
 	Auth       auth.Authorizer       // nil allows everything
-	Door       *doors.Door           // its shares of what all doors have; nil has no end
-	Clock      clock.Clock           // nil is the system's
+	Door       *doors.Door           // the listener's connection and memory limits; nil means unlimited
+	Clock      clock.Clock           // nil selects the system clock
 	Logger     *slog.Logger          // nil discards
-	Metrics    prometheus.Registerer // nil is none
+	Metrics    prometheus.Registerer // nil disables metrics
 }
 
-// Door is the DNS door of one node.
+// Door is the DNS listener of one node. It is safe for concurrent use.
 type Door struct {
-	deps    Deps
-	cfg     Config
-	answers *answers
-	counts  [16]prometheus.Counter // answers by their code
+	deps      Deps
+	cfg       Config
+	responder *responder
+	responses [16]prometheus.Counter // by response code
 
 	tcp, udp *dns.Server
 	addr     net.Addr
 	failed   chan error
-	ctx      context.Context // of all questions; ends with Stop
+	ctx      context.Context // the context of all queries; canceled by Drain or Stop
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
 }
 
-// New makes a door; nothing is opened yet.
+// New returns a listener. Call Start to open its port.
 func New(d Deps, cfg Config) (*Door, error) {
-	if bad := cfg.Validate(); len(bad) > 0 {
-		return nil, errors.Join(bad...)
+	if problems := cfg.Validate(); len(problems) > 0 {
+		return nil, errors.Join(problems...)
 	}
 	if d.Clock == nil {
 		d.Clock = clock.System()
@@ -70,18 +70,18 @@ func New(d Deps, cfg Config) (*Door, error) {
 	}
 
 	s := &Door{
-		deps: d, cfg: cfg, answers: newAnswers(cfg, d.Datacenter, d.Discovery, d.Auth, d.Clock),
+		deps: d, cfg: cfg, responder: newResponder(cfg, d.Datacenter, d.Discovery, d.Auth, d.Clock),
 		failed: make(chan error, 1),
 	}
-	s.answers.areas = d.Areas
+	s.responder.areas = d.Areas
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 
 	all := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "nekoq_dns_answers_total", Help: "DNS responses, by response code."}, []string{"rcode"})
-	for code := range s.counts {
+	for code := range s.responses {
 		if text, known := dns.RcodeToString[code]; known {
-			s.counts[code] = all.WithLabelValues(text)
+			s.responses[code] = all.WithLabelValues(text)
 		} else {
-			s.counts[code] = all.WithLabelValues("other")
+			s.responses[code] = all.WithLabelValues("other")
 		}
 	}
 	if d.Metrics != nil {
@@ -90,8 +90,8 @@ func New(d Deps, cfg Config) (*Door, error) {
 	return s, nil
 }
 
-// Start opens the port for UDP and TCP. It needs no leader: while discovery is not ready, questions
-// are answered with SERVFAIL, which lets clients keep what they know.
+// Start opens the port for UDP and TCP. It needs no leader. Until discovery is ready, queries get
+// SERVFAIL, so that clients keep their previous results.
 func (s *Door) Start(context.Context) error {
 	ln, udp, err := s.deps.Door.ListenBoth("naming.dns.listen", s.cfg.Listen)
 	if err != nil {
@@ -99,8 +99,8 @@ func (s *Door) Start(context.Context) error {
 	}
 	s.addr = ln.Addr()
 
-	s.tcp = &dns.Server{Listener: &listener{Listener: ln, door: s.deps.Door}, Handler: s, MaxTCPQueries: -1}
-	s.udp = &dns.Server{PacketConn: udp, Handler: s, UDPSize: ednsSize, DecorateReader: s.readQuickly}
+	s.tcp = &dns.Server{Listener: &limitedListener{Listener: ln, limits: s.deps.Door}, Handler: s, MaxTCPQueries: -1}
+	s.udp = &dns.Server{PacketConn: udp, Handler: s, UDPSize: ednsSize, DecorateReader: s.newFastPathReader}
 	for _, srv := range []*dns.Server{s.tcp, s.udp} {
 		started := make(chan struct{})
 		srv.NotifyStartedFunc = func() { close(started) }
@@ -122,49 +122,49 @@ func (s *Door) Start(context.Context) error {
 	return nil
 }
 
-// Addr is the address that is listened on, for UDP and TCP; nil before Start.
+// Addr returns the listening address for UDP and TCP, or nil before Start.
 func (s *Door) Addr() net.Addr { return s.addr }
 
-// Failed carries the reason why the door cannot go on.
+// Failed returns a channel that receives the error if the listener fails.
 func (s *Door) Failed() <-chan error { return s.failed }
 
-// Drain takes no more questions and lets those under way end.
+// Drain stops accepting queries and waits for those in progress.
 func (s *Door) Drain(ctx context.Context) error {
 	if s.addr == nil {
 		return nil
 	}
-	time.AfterFunc(drainTime, s.cancel)
+	time.AfterFunc(drainTimeout, s.cancel)
 	err := errors.Join(s.udp.ShutdownContext(ctx), s.tcp.ShutdownContext(ctx))
 	s.cancel()
 	return err
 }
 
-// DrainTime is how long a stop waits for questions that other servers are asked.
-const drainTime = time.Second
+// drainTimeout is how long Drain waits before it cancels forwarded queries.
+const drainTimeout = time.Second
 
-// Stop closes what is left.
+// Stop cancels the remaining queries and waits for the servers that Drain has shut down.
 func (s *Door) Stop(context.Context) error {
 	s.cancel()
 	s.wg.Wait()
 	return nil
 }
 
-// buffers are for answers of usual length.
+// buffers pools response buffers of up to 16 KiB.
 var buffers = sync.Pool{New: func() any { b := make([]byte, 0, 4096); return &b }}
 
-// ServeDNS answers one question.
+// ServeDNS responds to one query.
 func (s *Door) ServeDNS(w dns.ResponseWriter, req *dns.Msg) {
 	_, tcp := w.RemoteAddr().(*net.TCPAddr)
 	buf := buffers.Get().(*[]byte)
 	defer buffers.Put(buf)
 
 	ctx := s.ctx
-	if s.answers.isJudged() {
+	if s.responder.authEnabled() {
 		ctx = auth.NewContext(ctx, auth.Principal{Name: auth.Anonymous, Door: "dns", Addr: w.RemoteAddr().String()})
 	}
-	out, ours := s.answers.appendAnswer(ctx, (*buf)[:0], req, tcp)
-	if !ours {
-		out = s.answers.upstream.appendAnswer(s.ctx, out, req, tcp)
+	out, handled := s.responder.appendResponse(ctx, (*buf)[:0], req, tcp)
+	if !handled {
+		out = s.responder.upstream.appendResponse(s.ctx, out, req, tcp)
 	}
 	if cap(out) <= 16<<10 {
 		*buf = out[:0]
@@ -172,51 +172,51 @@ func (s *Door) ServeDNS(w dns.ResponseWriter, req *dns.Msg) {
 	if len(out) < 12 {
 		return
 	}
-	s.counts[out[3]&0xf].Inc()
+	s.responses[out[3]&0xf].Inc()
 	if _, err := w.Write(out); err != nil && tcp {
 		_ = w.Close()
 	}
 }
 
-// listener gives connections that hold no more memory than they may.
-type listener struct {
+// limitedListener accepts TCP connections that enforce the memory limits.
+type limitedListener struct {
 	net.Listener
-	door *doors.Door
+	limits *doors.Door
 }
 
-func (l *listener) Accept() (net.Conn, error) {
+func (l *limitedListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	return &conn{Conn: c, door: l.door}, nil
+	return &limitedConn{Conn: c, limits: l.limits}, nil
 }
 
-type conn struct {
+type limitedConn struct {
 	net.Conn
-	door *doors.Door
+	limits *doors.Door
 }
 
-// writeTime is how long a client may take to read an answer.
-const writeTime = 5 * time.Second
+// writeTimeout is how long a client may take to read a response.
+const writeTimeout = 5 * time.Second
 
-var errCrowded = errors.New("the query or its response exceeds the DNS listener's memory limit")
+var errMemoryLimit = errors.New("the query or its response exceeds the DNS listener's memory limit")
 
-// Read is asked for a whole question at once. One that is longer than any real one would keep memory
-// for as long as its sender likes.
-func (c *conn) Read(b []byte) (int, error) {
+// Read rejects oversized queries. The library reads a whole query into a buffer of the announced length,
+// which a slow client could otherwise keep allocated.
+func (c *limitedConn) Read(b []byte) (int, error) {
 	if len(b) > ednsSize {
-		return 0, errCrowded
+		return 0, errMemoryLimit
 	}
 	return c.Conn.Read(b)
 }
 
-// Write holds the door's memory until the client has taken the answer.
-func (c *conn) Write(b []byte) (int, error) {
-	if !c.door.Memory.Take(int64(len(b))) {
-		return 0, errCrowded
+// Write charges the response to the listener's memory limit until it has been written.
+func (c *limitedConn) Write(b []byte) (int, error) {
+	if !c.limits.Memory.Take(int64(len(b))) {
+		return 0, errMemoryLimit
 	}
-	defer c.door.Memory.Return(int64(len(b)))
-	_ = c.Conn.SetWriteDeadline(time.Now().Add(writeTime))
+	defer c.limits.Memory.Return(int64(len(b)))
+	_ = c.Conn.SetWriteDeadline(time.Now().Add(writeTimeout))
 	return c.Conn.Write(b)
 }

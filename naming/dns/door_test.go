@@ -88,7 +88,7 @@ func (b *book) Query(_ context.Context, r *api.QueryRequest) (*api.Instances, er
 	return out, nil
 }
 
-// List gives pages of two services.
+// List returns pages of two services.
 func (b *book) List(_ context.Context, r *api.ListRequest) (*api.ServiceList, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -110,7 +110,7 @@ func instance(id string, port int, addresses ...string) api.Instance {
 	return api.Instance{InstanceSpec: api.InstanceSpec{ID: id, Port: port, Addresses: addresses}, Status: api.Passing}
 }
 
-// open starts a door for the test.
+// open starts a listener for the test.
 func open(t *testing.T, find Discovery, change func(*Config)) *Door {
 	t.Helper()
 	cfg := DefaultConfig()
@@ -146,8 +146,8 @@ func ask(t *testing.T, d *Door, name string, kind uint16, size uint16) *dns.Msg 
 	return answer
 }
 
-// shown writes an answer down: its code when it is none, then the records without name and class.
-func shown(m *dns.Msg) string {
+// formatResponse formats a response: its error code, if any, and then the records without name and class.
+func formatResponse(m *dns.Msg) string {
 	var out []string
 	if m.Rcode != dns.RcodeSuccess {
 		out = append(out, dns.RcodeToString[m.Rcode])
@@ -210,7 +210,7 @@ func TestNames(t *testing.T) {
 		{"web.svc.nekoq.", dns.TypeANY, `HINFO "RFC8482" ""`},
 		{"again.svc.nekoq.", dns.TypeA, "A 10.0.0.4"},
 		{"again.svc.nekoq.", dns.TypeSRV, "SRV 1 256 80 0a000004.addr.nekoq.; + 0a000004.addr.nekoq. 0 IN A 10.0.0.4"},
-		{"sick.svc.nekoq.", dns.TypeA, "authority nekoq."}, // it is there, and has nobody who could serve
+		{"sick.svc.nekoq.", dns.TypeA, "authority nekoq."}, // the service exists, but has no usable instance
 		{"nobody.svc.nekoq.", dns.TypeANY, "NXDOMAIN; authority nekoq."},
 		{"outside.svc.nekoq.", dns.TypeA, "CNAME api.example.org."},
 		{"outside.svc.nekoq.", dns.TypeSRV, "SRV 1 256 443 api.example.org."},
@@ -230,9 +230,9 @@ func TestNames(t *testing.T) {
 		{"nekoq.", dns.TypeAXFR, "REFUSED"},
 	} {
 		if c.kind != dns.TypeAXFR { // which the client library doesn't ask over UDP
-			require.Equal(t, c.want, shown(ask(t, d, c.name, c.kind, 4096)), "%s %s over UDP", c.name, dns.TypeToString[c.kind])
+			require.Equal(t, c.want, formatResponse(ask(t, d, c.name, c.kind, 4096)), "%s %s over UDP", c.name, dns.TypeToString[c.kind])
 		}
-		require.Equal(t, c.want, shown(ask(t, d, c.name, c.kind, 0)), "%s %s over TCP", c.name, dns.TypeToString[c.kind])
+		require.Equal(t, c.want, formatResponse(ask(t, d, c.name, c.kind, 0)), "%s %s over TCP", c.name, dns.TypeToString[c.kind])
 	}
 
 	soa := ask(t, d, "nekoq.", dns.TypeSOA, 512)
@@ -240,28 +240,28 @@ func TestNames(t *testing.T) {
 	require.True(t, soa.Authoritative)
 }
 
-// A change is seen by the next question, and without one nobody is asked again.
-func TestAnswersAreKeptUntilTheServiceChanges(t *testing.T) {
+// The next query sees a change. Without a change, discovery is not queried again.
+func TestResponsesAreCachedUntilTheServiceChanges(t *testing.T) {
 	find := &book{}
 	find.set("default", "web", instance("a", 80, "10.0.0.1"))
 	d := open(t, find, nil)
 	for range 10 {
-		require.Equal(t, "A 10.0.0.1", shown(ask(t, d, "web.svc.nekoq.", dns.TypeA, 512)))
+		require.Equal(t, "A 10.0.0.1", formatResponse(ask(t, d, "web.svc.nekoq.", dns.TypeA, 512)))
 	}
 	require.Equal(t, 1, find.asked())
 
 	find.set("default", "web", instance("a", 80, "10.0.0.2"))
-	require.Equal(t, "A 10.0.0.2", shown(ask(t, d, "web.svc.nekoq.", dns.TypeA, 512)))
+	require.Equal(t, "A 10.0.0.2", formatResponse(ask(t, d, "web.svc.nekoq.", dns.TypeA, 512)))
 
-	// Empty answers take all targets away from Prometheus, and this one none.
+	// An empty response would make Prometheus drop all targets; an error does not.
 	find.fail(errs.New(errs.Unavailable, "no copy yet"))
 	answer := ask(t, d, "web.svc.nekoq.", dns.TypeA, 512)
-	require.Equal(t, "SERVFAIL", shown(answer))
+	require.Equal(t, "SERVFAIL", formatResponse(answer))
 	require.Contains(t, answer.IsEdns0().String(), "no copy yet")
 }
 
 // 50 instances on 5 hosts come out as exactly these pairs of address and port.
-func TestServersHaveTargetsOfTheirOwn(t *testing.T) {
+func TestSRVTargetsAreUniquePerHost(t *testing.T) {
 	find, want := &book{}, map[string]bool{}
 	var all []api.Instance
 	for host := range 5 {
@@ -276,7 +276,7 @@ func TestServersHaveTargetsOfTheirOwn(t *testing.T) {
 	find.set("default", "web", all...)
 	d := open(t, find, nil)
 
-	// Questions that come together don't get each other's answers.
+	// Concurrent queries do not get each other's responses.
 	var asking sync.WaitGroup
 	for i := range 100 {
 		asking.Go(func() {
@@ -307,8 +307,8 @@ func TestServersHaveTargetsOfTheirOwn(t *testing.T) {
 	}
 }
 
-// What is cut from a long answer stays the same. Addresses take turns nevertheless.
-func TestLongAnswers(t *testing.T) {
+// A truncated response always has the same records, and its addresses still rotate.
+func TestLongResponsesAreTruncated(t *testing.T) {
 	find := &book{}
 	var all []api.Instance
 	for i := range 3000 {
@@ -340,7 +340,7 @@ func TestLongAnswers(t *testing.T) {
 	require.Greater(t, len(first), 5)
 }
 
-func TestOddMessages(t *testing.T) {
+func TestUnusualMessages(t *testing.T) {
 	d := open(t, &book{}, nil)
 	send := func(msg []byte) []byte {
 		c, err := net.Dial("udp", d.Addr().String())
@@ -368,7 +368,7 @@ func TestOddMessages(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, dns.RcodeBadVers, answer.Rcode)
 
-	// Over TCP whoever announces more than a question can have is cut off.
+	// A TCP client that announces an oversized query is disconnected.
 	c, err := net.Dial("tcp", d.Addr().String())
 	require.NoError(t, err)
 	defer c.Close()
@@ -386,16 +386,16 @@ func TestForeignNamesAreForwarded(t *testing.T) {
 	other := open(t, upstreams, func(c *Config) { c.Domain, c.ConsulDomain = "example.org", "" })
 	d := open(t, &book{}, func(c *Config) { c.Forward = []string{ports.Addr(t), other.Addr().String()} })
 	for _, size := range []uint16{1232, 0} {
-		require.Equal(t, "A 10.5.0.1", shown(ask(t, d, "mail.svc.example.org.", dns.TypeA, size)))
-		require.Equal(t, "REFUSED", shown(ask(t, d, "mail.svc.example.com.", dns.TypeA, size)))
+		require.Equal(t, "A 10.5.0.1", formatResponse(ask(t, d, "mail.svc.example.org.", dns.TypeA, size)))
+		require.Equal(t, "REFUSED", formatResponse(ask(t, d, "mail.svc.example.com.", dns.TypeA, size)))
 	}
 }
 
-// FuzzQuestion has answers to whatever is a message: none breaks, and none is longer than asked.
+// FuzzQuestion checks that every message gets a valid response within the client's size limit.
 func FuzzQuestion(f *testing.F) {
 	find := &book{}
 	find.set("default", "web", instance("a", 80, "10.0.0.1", "fd00::1"), instance("b", 80, "10.0.0.2"))
-	a := newAnswers(DefaultConfig(), "dc1", find, nil, clock.System())
+	a := newResponder(DefaultConfig(), "dc1", find, nil, clock.System())
 	for _, name := range []string{"web.svc.nekoq.", "blue.web.service.consul.", "1.0.0.10.in-addr.arpa.", `a\.b\255.svc.nekoq.`, ".", "0a000001.addr.nekoq."} {
 		for _, kind := range []uint16{dns.TypeA, dns.TypeSRV, dns.TypeANY} {
 			m := new(dns.Msg)
@@ -409,27 +409,27 @@ func FuzzQuestion(f *testing.F) {
 	f.Fuzz(func(t *testing.T, raw []byte, tcp bool) {
 		req := new(dns.Msg)
 		if req.Unpack(raw) != nil {
-			return // the library answers it by itself
+			return // the library handles this message itself
 		}
-		out, ours := a.appendAnswer(t.Context(), nil, req, tcp)
+		out, ours := a.appendResponse(t.Context(), nil, req, tcp)
 		if !ours {
 			return
 		}
-		// What is answered where it is read is answered alike.
-		if quick := a.appendKept(nil, raw); len(quick) > 0 && !tcp {
+		// The fast path must return the same response.
+		if quick := a.appendCached(nil, raw); len(quick) > 0 && !tcp {
 			require.Equal(t, out, quick)
 		}
 		answer := new(dns.Msg)
 		require.NoError(t, answer.Unpack(out))
 		require.Equal(t, req.Id, answer.Id)
 		if len(req.Question) == 1 && answer.Rcode == dns.RcodeSuccess {
-			require.LessOrEqual(t, len(out), a.limit(req, tcp))
+			require.LessOrEqual(t, len(out), a.maxResponseBytes(req, tcp))
 			require.Equal(t, req.Question[0].Name, answer.Question[0].Name)
 		}
 	})
 }
 
-// BenchmarkServers answers a question for ten SRV records with their addresses, without the network.
+// BenchmarkServers measures a query for ten SRV records with their addresses, without the network.
 func BenchmarkServers(b *testing.B) {
 	find := &book{}
 	var all []api.Instance
@@ -437,7 +437,7 @@ func BenchmarkServers(b *testing.B) {
 		all = append(all, instance(fmt.Sprint(i), 8080, fmt.Sprintf("10.0.0.%d", i+1)))
 	}
 	find.set("default", "web", all...)
-	a := newAnswers(DefaultConfig(), "dc1", find, nil, clock.System())
+	a := newResponder(DefaultConfig(), "dc1", find, nil, clock.System())
 	req := new(dns.Msg)
 	req.SetQuestion("web.svc.nekoq.", dns.TypeSRV)
 	req.SetEdns0(4096, false)
@@ -446,7 +446,7 @@ func BenchmarkServers(b *testing.B) {
 		b.ReportAllocs()
 		var out []byte
 		for range b.N {
-			out, _ = a.appendAnswer(b.Context(), out[:0], req, false)
+			out, _ = a.appendResponse(b.Context(), out[:0], req, false)
 		}
 	})
 	raw, err := req.Pack()
@@ -455,14 +455,14 @@ func BenchmarkServers(b *testing.B) {
 		b.ReportAllocs()
 		var out []byte
 		for range b.N {
-			if out = a.appendKept(out[:0], raw); len(out) == 0 {
+			if out = a.appendCached(out[:0], raw); len(out) == 0 {
 				b.Fatal("not kept")
 			}
 		}
 	})
 	b.Run("packed by the library", func(b *testing.B) {
 		b.ReportAllocs()
-		out, _ := a.appendAnswer(b.Context(), nil, req, false)
+		out, _ := a.appendResponse(b.Context(), nil, req, false)
 		ready := new(dns.Msg)
 		if err := ready.Unpack(out); err != nil {
 			b.Fatal(err)

@@ -7,11 +7,11 @@ import (
 	"github.com/miekg/dns"
 )
 
-// forwarder asks the servers of naming.dns.forward for names outside our zones.
+// forwarder sends queries for names outside the local zones to the upstream servers in naming.dns.forward.
 type forwarder struct {
 	servers []string
 	timeout time.Duration
-	pending chan struct{} // one for each question that waits for them
+	pending chan struct{} // semaphore that limits concurrent upstream queries
 }
 
 func newForwarder(cfg Config) *forwarder {
@@ -20,9 +20,9 @@ func newForwarder(cfg Config) *forwarder {
 
 func (f *forwarder) isEnabled() bool { return len(f.servers) > 0 }
 
-// appendAnswer appends the forwarders' response, or an error. Silence would have clients and resolvers
-// take this server for dead.
-func (f *forwarder) appendAnswer(ctx context.Context, dst []byte, req *dns.Msg, tcp bool) []byte {
+// appendResponse appends the upstream response or an error response. It always responds, because clients
+// and resolvers treat a silent server as dead.
+func (f *forwarder) appendResponse(ctx context.Context, dst []byte, req *dns.Msg, tcp bool) []byte {
 	if !f.isEnabled() {
 		return appendError(dst, req, dns.RcodeRefused, nil)
 	}
@@ -35,17 +35,18 @@ func (f *forwarder) appendAnswer(ctx context.Context, dst []byte, req *dns.Msg, 
 	return appendError(dst, req, dns.RcodeServerFailure, nil)
 }
 
-// lookUp returns the forwarders' complete response about a name, or nil.
-func (f *forwarder) lookUp(ctx context.Context, name string, kind uint16) *dns.Msg {
-	m := f.exchange(ctx, new(dns.Msg).SetQuestion(name, kind).SetEdns0(ednsSize, false), false)
+// lookup queries the upstream servers. It returns nil if the response is truncated, or has an error other
+// than NXDOMAIN.
+func (f *forwarder) lookup(ctx context.Context, name string, qtype uint16) *dns.Msg {
+	m := f.exchange(ctx, new(dns.Msg).SetQuestion(name, qtype).SetEdns0(ednsSize, false), false)
 	if m == nil || m.Truncated || m.Rcode != dns.RcodeSuccess && m.Rcode != dns.RcodeNameError {
 		return nil
 	}
 	return m
 }
 
-// exchange tries the servers in order. It returns nil if all fail, or if too many questions are pending.
-func (f *forwarder) exchange(ctx context.Context, question *dns.Msg, tcp bool) *dns.Msg {
+// exchange tries the servers in order. It returns nil if all fail, or if too many queries are pending.
+func (f *forwarder) exchange(ctx context.Context, query *dns.Msg, tcp bool) *dns.Msg {
 	select {
 	case f.pending <- struct{}{}:
 		defer func() { <-f.pending }()
@@ -58,9 +59,9 @@ func (f *forwarder) exchange(ctx context.Context, question *dns.Msg, tcp bool) *
 		client.Net = "tcp"
 	}
 	for _, server := range f.servers {
-		question.Id = dns.Id()
+		query.Id = dns.Id()
 		ctx, cancel := context.WithTimeout(ctx, f.timeout)
-		m, _, err := client.ExchangeContext(ctx, question, server)
+		m, _, err := client.ExchangeContext(ctx, query, server)
 		cancel()
 		if err == nil && m.Rcode != dns.RcodeServerFailure {
 			return m

@@ -12,66 +12,66 @@ import (
 	"nekoq/services/auth"
 )
 
-// keptTime is how long an answer is kept at most, so that discovery learns who still asks.
-const keptTime = 10 * time.Second
+// maxCacheAge limits how long a response is cached, so that discovery still sees which services are queried.
+const maxCacheAge = 10 * time.Second
 
-// ednsSize is the length of questions that the door says it takes.
+// ednsSize is the maximum query size that the listener advertises in EDNS.
 const ednsSize = 4096
 
-type keptKey struct {
-	name string // in lower case
-	kind uint16
+type cacheKey struct {
+	name  string // in lower case
+	qtype uint16
 }
 
-// packed is an answer in the bytes that go out. For each request only its header, the case of its
-// name and the OPT record are put in.
-type packed struct {
-	msg       []byte
-	start     int   // end of the question
-	ends      []int // of each record
-	answers   int
-	authority int
-	each      int // length of each answer, where they are alike and may take turns
+// packedResponse is a response in wire format. Only the header, the case of the name and the OPT record
+// are filled in for each request.
+type packedResponse struct {
+	msg            []byte
+	recordsStart   int   // offset after the question section
+	recordEnds     []int // offset after each record
+	answers        int
+	authority      int
+	rotationStride int // size of each answer record if they can be rotated; otherwise 0
 
 	service string
-	needs   []auth.Demand // of who asks
+	needs   []auth.Demand // the permissions that a client needs for this response
 	version uint64
-	until   time.Time
+	expires time.Time
 }
 
-// pack encodes an answer and finds where its records end. Names are only ever compressed
-// backwards, so that any number of its first records is an answer too.
-func pack(m *dns.Msg) (*packed, error) {
+// pack encodes a response and finds the end of each record. Compression pointers only point backwards, so
+// the message can be truncated after any record.
+func pack(m *dns.Msg) (*packedResponse, error) {
 	msg, err := m.Pack()
 	if err != nil {
 		return nil, err
 	}
-	p := &packed{msg: msg, answers: len(m.Answer), authority: len(m.Ns)}
+	p := &packedResponse{msg: msg, answers: len(m.Answer), authority: len(m.Ns)}
 	off, err := skipName(msg, 12)
 	if err != nil {
 		return nil, err
 	}
-	p.start = off + 4
+	p.recordsStart = off + 4
 
-	off = p.start
+	off = p.recordsStart
 	for range len(m.Answer) + len(m.Ns) + len(m.Extra) {
 		if off, err = skipName(msg, off); err != nil || off+10 > len(msg) {
-			return nil, errors.Join(errBroken, err)
+			return nil, errors.Join(errMalformed, err)
 		}
 		off += 10 + int(binary.BigEndian.Uint16(msg[off+8:]))
-		p.ends = append(p.ends, off)
+		p.recordEnds = append(p.recordEnds, off)
 	}
 
 	if len(m.Extra) == 0 && len(m.Answer) > 1 {
 		switch m.Answer[0].(type) {
 		case *dns.A, *dns.AAAA:
-			p.each = p.ends[0] - p.start
+			p.rotationStride = p.recordEnds[0] - p.recordsStart
 		}
 	}
 	return p, nil
 }
 
-var errBroken = errors.New("the cached response cannot be decoded")
+var errMalformed = errors.New("the cached response cannot be decoded")
 
 func skipName(msg []byte, off int) (int, error) {
 	for off < len(msg) {
@@ -84,42 +84,42 @@ func skipName(msg []byte, off int) (int, error) {
 			off += 1 + n
 		}
 	}
-	return 0, errBroken
+	return 0, errMalformed
 }
 
-// asked is what an answer takes from its request.
-type asked struct {
+// queryParams holds the parts of a query that the response echoes or depends on.
+type queryParams struct {
 	id          uint16
-	rd, cd      bool // recursion is desired, checking disabled
+	rd, cd      bool // the flags "recursion desired" and "checking disabled"
 	edns, do    bool
-	limit       int // length that the client takes, in bytes
+	limit       int // maximum response size in bytes
 	tcp         bool
-	name        string // as it was written, or
-	rawQuestion []byte // as it came
+	name        string // the name in the client's case; empty on the fast path
+	rawQuestion []byte // the encoded question; set only on the fast path
 }
 
-func (a *answers) askedBy(req *dns.Msg, tcp bool) *asked {
-	q := &asked{id: req.Id, rd: req.RecursionDesired, cd: req.CheckingDisabled, limit: a.limit(req, tcp), tcp: tcp, name: req.Question[0].Name}
+func (rs *responder) paramsOf(req *dns.Msg, tcp bool) *queryParams {
+	q := &queryParams{id: req.Id, rd: req.RecursionDesired, cd: req.CheckingDisabled, limit: rs.maxResponseBytes(req, tcp), tcp: tcp, name: req.Question[0].Name}
 	if opt := req.IsEdns0(); opt != nil {
 		q.edns, q.do = true, opt.Do()
 	}
 	return q
 }
 
-// appendTo appends the answer to one request. What doesn't fit is left out at the end, so that it
-// is the same each time. Only over UDP does the client learn of it: over TCP it could do no more
-// than fail.
-func (p *packed) appendTo(dst []byte, q *asked) []byte {
+// appendTo appends the response to one query. Records that do not fit are dropped from the end, so that
+// the client gets the same subset each time. The TC flag is set only over UDP, because a TCP client has
+// no larger transport to retry on.
+func (p *packedResponse) appendTo(dst []byte, q *queryParams) []byte {
 	limit := q.limit
 	if q.edns {
 		limit -= optBytes
 	}
-	end, n := len(p.msg), len(p.ends)
+	end, n := len(p.msg), len(p.recordEnds)
 	if end > limit {
-		n, _ = slices.BinarySearch(p.ends, limit+1)
-		end = p.start
+		n, _ = slices.BinarySearch(p.recordEnds, limit+1)
+		end = p.recordsStart
 		if n > 0 {
-			end = p.ends[n-1]
+			end = p.recordEnds[n-1]
 		}
 	}
 	answers := min(n, p.answers)
@@ -127,31 +127,31 @@ func (p *packed) appendTo(dst []byte, q *asked) []byte {
 	extras := n - answers - authority
 
 	base := len(dst)
-	dst = append(dst, p.msg[:p.start]...)
-	if first := p.start + int(q.id)%max(answers, 1)*p.each; first > p.start {
-		// Clients that take the first address come to each instance in turn.
-		last := p.start + answers*p.each
-		dst = append(append(dst, p.msg[first:last]...), p.msg[p.start:first]...)
+	dst = append(dst, p.msg[:p.recordsStart]...)
+	if first := p.recordsStart + int(q.id)%max(answers, 1)*p.rotationStride; first > p.recordsStart {
+		// Rotate the addresses by query ID, to spread clients that use only the first one.
+		last := p.recordsStart + answers*p.rotationStride
+		dst = append(append(dst, p.msg[first:last]...), p.msg[p.recordsStart:first]...)
 		dst = append(dst, p.msg[last:end]...)
 	} else {
-		dst = append(dst, p.msg[p.start:end]...)
+		dst = append(dst, p.msg[p.recordsStart:end]...)
 	}
 
-	head := dst[base:]
-	binary.BigEndian.PutUint16(head, q.id)
+	header := dst[base:]
+	binary.BigEndian.PutUint16(header, q.id)
 	if q.rd {
-		head[2] |= 1
+		header[2] |= 1
 	}
 	if n < p.answers+p.authority && !q.tcp {
-		head[2] |= 1 << 1
+		header[2] |= 1 << 1
 	}
 	if q.cd {
-		head[3] |= 1 << 4
+		header[3] |= 1 << 4
 	}
-	binary.BigEndian.PutUint16(head[6:], uint16(answers))
-	binary.BigEndian.PutUint16(head[8:], uint16(authority))
-	copy(head[12:], q.rawQuestion)
-	copyCase(head[12:], q.name)
+	binary.BigEndian.PutUint16(header[6:], uint16(answers))
+	binary.BigEndian.PutUint16(header[8:], uint16(authority))
+	copy(header[12:], q.rawQuestion)
+	copyCase(header[12:], q.name)
 
 	if q.edns {
 		extras++
@@ -167,12 +167,12 @@ func (p *packed) appendTo(dst []byte, q *asked) []byte {
 // optBytes is the length of an OPT record without options.
 const optBytes = 11
 
-// copyCase puts the letters of a name over those of the question: clients choose their case by
-// chance and look whether it comes back, against forged answers.
+// copyCase restores the client's spelling of the name in the encoded question. Resolvers randomize the
+// case and check that it is echoed, to detect forged responses.
 func copyCase(question []byte, name string) {
 	for i := range len(name) {
 		if name[i] == '\\' {
-			return // written in another way than it is packed
+			return // with escapes, offsets in name and question differ
 		}
 	}
 	for i := range len(name) {
@@ -182,51 +182,55 @@ func copyCase(question []byte, name string) {
 	}
 }
 
-// kept holds answers until their service changes.
-type kept struct {
-	most int // bytes
+// responseCache holds responses until their service changes.
+type responseCache struct {
+	maxBytes int
 
 	mu      sync.RWMutex
-	answers map[keptKey]*packed
+	entries map[cacheKey]*packedResponse
 	bytes   int
 }
 
-func newKept(most int) *kept { return &kept{most: most, answers: map[keptKey]*packed{}} }
+func newResponseCache(maxBytes int) *responseCache {
+	return &responseCache{maxBytes: maxBytes, entries: map[cacheKey]*packedResponse{}}
+}
 
-// get gives an answer that still holds, else nil.
-func (k *kept) get(key keptKey, find Discovery, now time.Time) *packed {
-	k.mu.RLock()
-	p := k.answers[key]
-	k.mu.RUnlock()
-	if p == nil || p.version != find.Version(p.service) || now.After(p.until) {
+// get returns the cached response if it is still valid, or nil.
+func (c *responseCache) get(key cacheKey, discovery Discovery, now time.Time) *packedResponse {
+	c.mu.RLock()
+	p := c.entries[key]
+	c.mu.RUnlock()
+	if p == nil || p.version != discovery.Version(p.service) || now.After(p.expires) {
 		return nil
 	}
 	return p
 }
 
-// put keeps an answer. Where there is no room, others go by chance.
-func (k *kept) put(key keptKey, p *packed) {
-	size := keptSize(key, p)
-	if size > k.most/4 {
+// put caches a response, and evicts random others if the cache is full.
+func (c *responseCache) put(key cacheKey, p *packedResponse) {
+	size := entrySize(key, p)
+	if size > c.maxBytes/4 {
 		return
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if old := k.answers[key]; old != nil {
-		k.bytes -= keptSize(key, old)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if old := c.entries[key]; old != nil {
+		c.bytes -= entrySize(key, old)
 	}
-	k.answers[key], k.bytes = p, k.bytes+size
+	c.entries[key], c.bytes = p, c.bytes+size
 
-	for other, q := range k.answers {
-		if k.bytes <= k.most {
+	for other, victim := range c.entries {
+		if c.bytes <= c.maxBytes {
 			break
 		}
 		if other != key {
-			delete(k.answers, other)
-			k.bytes -= keptSize(other, q)
+			delete(c.entries, other)
+			c.bytes -= entrySize(other, victim)
 		}
 	}
 }
 
-// keptSize is what an answer takes in memory, in bytes.
-func keptSize(key keptKey, p *packed) int { return 300 + 2*len(key.name) + len(p.msg) + 8*len(p.ends) }
+// entrySize estimates the memory that a cached response uses, in bytes.
+func entrySize(key cacheKey, p *packedResponse) int {
+	return 300 + 2*len(key.name) + len(p.msg) + 8*len(p.recordEnds)
+}

@@ -8,51 +8,51 @@ import (
 	"strings"
 )
 
-// A zone is one of the two domains that the door answers for. Both have the same tree.
+// A zone is one of the two domains that the listener serves, NekoQ's and Consul's. Both have the same structure.
 type zone struct {
-	name   string // lower case with the last dot, such as "nekoq."
-	marker string // what stands between service and area: svc, or Consul's service
-	// datacenter is what Consul's clients call the area default.
+	name   string // lower case with the trailing dot, such as "nekoq."
+	marker string // the label between service and area: "svc", or "service" for Consul
+	// datacenter is the name that Consul clients use for the default area. It is empty in NekoQ's zone.
 	datacenter string
 }
 
-// kind says what a name stands for.
+// kind classifies a queried name.
 type kind byte
 
 const (
-	foreign    kind = iota // below neither domain
-	missing                // below a domain, and no such name can be
-	apex                   // the domain itself
-	inner                  // only other names are below it
-	areaParent             // eu.nekoq., which exists if an area leads there
-	nameServer             // ns.nekoq.
-	service                // web.svc.nekoq.
-	address                // 0a010203.addr.nekoq.
-	node                   // n1.node.nekoq.
-	reverse                // 3.2.1.10.in-addr.arpa.
+	kindForeign     kind = iota // outside both zones
+	kindInvalid                 // inside a zone, but cannot exist
+	kindApex                    // the domain itself
+	kindNonTerminal             // has no records, only names below it
+	kindAreaParent              // eu.nekoq., which exists if an area's name ends in "eu"
+	kindNameServer              // ns.nekoq.
+	kindService                 // web.svc.nekoq.
+	kindAddress                 // 0a010203.addr.nekoq.
+	kindNode                    // n1.node.nekoq.
+	kindReverse                 // 3.2.1.10.in-addr.arpa.
 )
 
-// name is what a name in a question means.
+// name is a parsed query name.
 type name struct {
-	kind    kind
-	zone    *zone
-	service string
-	tag     string // only instances with this tag
-	port    string // the port of that name, "" the instance's own
-	area    string // "" is the default one
-	node    string
-	addrs   []netip.Addr // at most one IPv4 and one IPv6 address
-	prefix  netip.Prefix // of a reverse name
-	rfc2782 bool         // _service._tcp and the like
+	kind        kind
+	zone        *zone
+	kindService string
+	tag         string // only instances with this tag
+	port        string // a named port; "" selects the main port
+	area        string // "" is the default area
+	kindNode    string
+	addrs       []netip.Addr // at most one IPv4 and one IPv6 address
+	prefix      netip.Prefix // set for kindReverse
+	rfc2782     bool         // _service._tcp and the like
 }
 
-// parseName reads a name in lower case with the last dot.
+// parseName parses a lower-case name with a trailing dot.
 //
-// Areas have dots, so the area stands to the right of the marker, where nothing follows it but the
-// domain: web.svc.eu.north.nekoq. is the service web in the area eu.north.
+// Area names may contain dots, so the area is everything between the marker and the domain:
+// web.svc.eu.north.nekoq. is the service web in the area eu.north.
 func parseName(text string, zones []*zone) name {
 	if prefix, ok := parseReverse(text); ok {
-		return name{kind: reverse, prefix: prefix}
+		return name{kind: kindReverse, prefix: prefix}
 	}
 
 	// One domain may be below the other.
@@ -64,9 +64,9 @@ func parseName(text string, zones []*zone) name {
 	}
 	switch {
 	case nearest == nil:
-		return name{kind: foreign}
+		return name{kind: kindForeign}
 	case text == nearest.name:
-		return name{kind: apex, zone: nearest}
+		return name{kind: kindApex, zone: nearest}
 	}
 	return nearest.parse(strings.TrimSuffix(text, "."+nearest.name))
 }
@@ -77,18 +77,18 @@ func isAtOrBelow(name, parent string) bool {
 	return rest >= 0 && strings.EqualFold(name[rest:], parent) && (rest == 0 || name[rest-1] == '.')
 }
 
-func (z *zone) parse(below string) name {
-	none := name{kind: missing, zone: z}
-	if strings.ContainsRune(below, '\\') {
-		return none // a dot or an odd byte inside a label
+func (z *zone) parse(relative string) name {
+	invalid := name{kind: kindInvalid, zone: z}
+	if strings.ContainsRune(relative, '\\') {
+		return invalid // an escaped dot or special byte inside a label
 	}
 
-	labels := strings.Split(below, ".")
-	if below == "ns" {
-		return name{kind: nameServer, zone: z, service: ownService}
+	labels := strings.Split(relative, ".")
+	if relative == "ns" {
+		return name{kind: kindNameServer, zone: z, kindService: clusterService}
 	}
 
-	// The leftmost marker that has something before it counts.
+	// Split at the leftmost marker that is not the first label.
 	for i, label := range labels[1:] {
 		left, right := labels[:i+1], labels[i+2:]
 		if label != z.marker && len(right) > 0 && right[0] == z.marker {
@@ -101,25 +101,26 @@ func (z *zone) parse(below string) name {
 			return z.parseService(left, area)
 		case "addr":
 			if addrs := decodeAddresses(strings.Join(left, ".")); addrs != nil {
-				return name{kind: address, zone: z, addrs: addrs}
+				return name{kind: kindAddress, zone: z, addrs: addrs}
 			}
-			return none
+			return invalid
 		case "node":
-			return name{kind: node, zone: z, service: ownService, node: strings.Join(left, "."), area: area}
+			return name{kind: kindNode, zone: z, kindService: clusterService, kindNode: strings.Join(left, "."), area: area}
 		}
 	}
 
 	switch labels[0] {
 	case z.marker, "addr", "node":
-		return name{kind: inner, zone: z} // svc.eu.nekoq.
+		return name{kind: kindNonTerminal, zone: z} // svc.eu.nekoq.
 	}
-	return name{kind: areaParent, zone: z, area: below}
+	return name{kind: kindAreaParent, zone: z, area: relative}
 }
 
 const defaultArea = "default"
 
-// leadsTo reports whether the labels before the domain are the last ones of a spelling of an area.
-func (z *zone) leadsTo(labels, area string) bool {
+// isAreaSuffix reports whether labels, the part of a name before the domain, are the last labels of an
+// area's name in any form that the zone accepts.
+func (z *zone) isAreaSuffix(labels, area string) bool {
 	if z.datacenter == "" {
 		return isAtOrBelow(area, labels)
 	}
@@ -129,20 +130,20 @@ func (z *zone) leadsTo(labels, area string) bool {
 
 func isProtocol(label string) bool { return label == "_tcp" || label == "_udp" }
 
-// ownService is the service whose instances are the nodes of the cluster.
-const ownService = "nekoq"
+// clusterService is the service whose instances are the nodes of the cluster.
+const clusterService = "nekoq"
 
-// parseService reads what stands before the marker: [tag.]service, the _service._tcp of RFC 2782,
-// whose second part may be a tag in Consul's way, or _port._tcp.service for a named port.
+// parseService parses the labels before the marker: [tag.]service, _service._tcp (RFC 2782),
+// _service._tag (as in Consul), or _port._tcp.service for a named port.
 func (z *zone) parseService(left []string, area string) name {
 	last := len(left) - 1
-	n := name{kind: service, zone: z, area: area, service: left[last]}
+	n := name{kind: kindService, zone: z, area: area, kindService: left[last]}
 	underscored := len(left) >= 2 && strings.HasPrefix(left[0], "_") && strings.HasPrefix(left[1], "_")
 	switch {
 	case len(left) == 1 && isProtocol(left[0]):
-		return name{kind: inner, zone: z}
+		return name{kind: kindNonTerminal, zone: z}
 	case underscored && len(left) == 2:
-		n.service, n.rfc2782 = left[0][1:], true
+		n.kindService, n.rfc2782 = left[0][1:], true
 		if !isProtocol(left[1]) {
 			n.tag = left[1][1:]
 		}
@@ -151,14 +152,14 @@ func (z *zone) parseService(left []string, area string) name {
 	default:
 		n.tag = strings.Join(left[:last], ".")
 	}
-	if n.service == "" {
-		return name{kind: missing, zone: z}
+	if n.kindService == "" {
+		return name{kind: kindInvalid, zone: z}
 	}
 	return n
 }
 
-// area gives the area that the labels after a marker name. Consul's clients have a data centre
-// there, with or without the word dc behind it.
+// area returns the area named by the labels after a marker. Consul clients put a datacenter there,
+// optionally followed by the label "dc".
 func (z *zone) area(labels []string) string {
 	if z.datacenter == "" {
 		return strings.Join(labels, ".")
@@ -173,26 +174,26 @@ func (z *zone) area(labels []string) string {
 	return area
 }
 
-// targetName gives the name under which the addresses of an instance are found, as SRV records need
-// it. The name itself says them, so it is right for ever, and each host has one of its own:
-// 0a010203.addr.nekoq. is 10.1.2.3. With both kinds of addresses they are parted by "-".
-func (z *zone) targetName(four, six netip.Addr) string {
+// targetName returns the SRV target for an instance. The name encodes the addresses, so it never goes
+// stale and is unique to each host: 0a010203.addr.nekoq. is 10.1.2.3. An IPv4 and an IPv6 address are
+// separated by "-".
+func (z *zone) targetName(ipv4, ipv6 netip.Addr) string {
 	var b strings.Builder
-	if four.IsValid() {
-		a := four.As4()
+	if ipv4.IsValid() {
+		a := ipv4.As4()
 		b.WriteString(hex.EncodeToString(a[:]))
 	}
-	if six.IsValid() {
-		if four.IsValid() {
+	if ipv6.IsValid() {
+		if ipv4.IsValid() {
 			b.WriteByte('-')
 		}
-		a := six.As16()
+		a := ipv6.As16()
 		b.WriteString(hex.EncodeToString(a[:]))
 	}
 	return b.String() + ".addr." + z.name
 }
 
-// decodeAddresses reads the first label of a targetName, nil when it is none.
+// decodeAddresses decodes the first label of a targetName. It returns nil if the label is invalid.
 func decodeAddresses(label string) (out []netip.Addr) {
 	for part := range strings.SplitSeq(label, "-") {
 		raw, err := hex.DecodeString(part)
@@ -205,8 +206,7 @@ func decodeAddresses(label string) (out []netip.Addr) {
 	return out
 }
 
-// nodeAddress reads the name that a machine has where it is known by its address alone, such as
-// 10-1-2-3.
+// nodeAddress parses a node name that is an IP address written with dashes, such as 10-1-2-3.
 func nodeAddress(label string) (netip.Addr, bool) {
 	if addr, err := netip.ParseAddr(strings.ReplaceAll(label, "-", ".")); err == nil {
 		return addr, true
@@ -215,7 +215,7 @@ func nodeAddress(label string) (netip.Addr, bool) {
 	return addr, err == nil
 }
 
-// parseReverse reads a name below in-addr.arpa or ip6.arpa: that of an address, or of a network.
+// parseReverse parses a name below in-addr.arpa or ip6.arpa, which denotes an address or a network.
 func parseReverse(text string) (netip.Prefix, bool) {
 	size, bits, base := 4, 8, 10
 	rest, ok := strings.CutSuffix(text, ".in-addr.arpa.")

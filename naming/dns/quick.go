@@ -8,59 +8,59 @@ import (
 	"github.com/miekg/dns"
 )
 
-// quickReader answers usual questions over UDP right where they are read, if the answer is kept.
-// That spares a goroutine and most of the decoding; the server gets the others.
-type quickReader struct {
+// fastPathReader serves simple UDP queries from the cache inside the read loop, which saves a goroutine
+// and most of the decoding. It passes all other queries on to the dns.Server.
+type fastPathReader struct {
 	dns.Reader
-	door          *Door
+	server        *Door
 	packet, reply []byte
 }
 
-func (s *Door) readQuickly(r dns.Reader) dns.Reader {
-	return &quickReader{Reader: r, door: s, packet: make([]byte, ednsSize)}
+func (s *Door) newFastPathReader(r dns.Reader) dns.Reader {
+	return &fastPathReader{Reader: r, server: s, packet: make([]byte, ednsSize)}
 }
 
-// ReadUDP gives the next question that is not answered yet. It sets no deadline: the server sets one
-// that has passed when it stops.
-func (r *quickReader) ReadUDP(conn *net.UDPConn, _ time.Duration) ([]byte, *dns.SessionUDP, error) {
+// ReadUDP returns the next query that the fast path cannot serve. It sets no deadline, because the server
+// interrupts the read at shutdown by setting one in the past.
+func (r *fastPathReader) ReadUDP(conn *net.UDPConn, _ time.Duration) ([]byte, *dns.SessionUDP, error) {
 	for {
 		n, from, err := dns.ReadFromSessionUDP(conn, r.packet)
 		if err != nil {
 			return nil, nil, err
 		}
-		r.reply = r.door.answers.appendKept(r.reply[:0], r.packet[:n])
+		r.reply = r.server.responder.appendCached(r.reply[:0], r.packet[:n])
 		if len(r.reply) == 0 {
 			return append([]byte(nil), r.packet[:n]...), from, nil
 		}
-		r.door.counts[dns.RcodeSuccess].Inc()
-		_, _ = dns.WriteToSessionUDP(conn, r.reply, from) // who is gone needs no answer
+		r.server.responses[dns.RcodeSuccess].Inc()
+		_, _ = dns.WriteToSessionUDP(conn, r.reply, from) // the client may be unreachable
 	}
 }
 
-// appendKept appends the answer to a question as it came over UDP. It appends nothing when the
-// question is not a usual one, when no answer is kept, or when it matters who asks.
-func (a *answers) appendKept(dst, msg []byte) []byte {
-	if a.isJudged() {
+// appendCached appends the cached response to an encoded UDP query. It appends nothing if the query is
+// not simple, the cache misses, or queries must be authorized.
+func (rs *responder) appendCached(dst, msg []byte) []byte {
+	if rs.authEnabled() {
 		return dst
 	}
 	var text [256]byte
-	q, kind, name := readUsual(msg, text[:0])
+	q, qtype, name := parseSimpleQuery(msg, text[:0])
 	if name == nil {
 		return dst
 	}
-	p := a.kept.get(keptKey{string(name), kind}, a.find, a.clock.Now())
+	p := rs.cache.get(cacheKey{string(name), qtype}, rs.discovery, rs.clock.Now())
 	if p == nil {
 		return dst
 	}
 	if q.edns {
-		q.limit = min(max(q.limit, dns.MinMsgSize), a.cfg.MaxUDPBytes)
+		q.limit = min(max(q.limit, dns.MinMsgSize), rs.cfg.MaxUDPBytes)
 	}
 	return p.appendTo(dst, &q)
 }
 
-// readUsual reads a question for records of class IN, with or without EDNS. The name is appended
-// to text in lower case; nil says that this is something else, or that it has to be read with care.
-func readUsual(msg, text []byte) (q asked, kind uint16, name []byte) {
+// parseSimpleQuery parses a standard query of class IN, with or without EDNS, and appends its name to
+// text in lower case. name is nil if the message needs the full parser.
+func parseSimpleQuery(msg, text []byte) (q queryParams, qtype uint16, name []byte) {
 	const header = 12
 	if len(msg) < header+5 || msg[2]&^1 != 0 || msg[3]&^(1<<4|1<<5) != 0 { // a plain query; AD may be set
 		return q, 0, nil
@@ -69,7 +69,7 @@ func readUsual(msg, text []byte) (q asked, kind uint16, name []byte) {
 	if counts != 1<<48 && counts != 1<<48|1 { // one question, and at most one additional record
 		return q, 0, nil
 	}
-	q = asked{id: binary.BigEndian.Uint16(msg), rd: msg[2]&1 != 0, cd: msg[3]&(1<<4) != 0, limit: dns.MinMsgSize}
+	q = queryParams{id: binary.BigEndian.Uint16(msg), rd: msg[2]&1 != 0, cd: msg[3]&(1<<4) != 0, limit: dns.MinMsgSize}
 
 	off := header
 	for msg[off] != 0 {
@@ -91,7 +91,7 @@ func readUsual(msg, text []byte) (q asked, kind uint16, name []byte) {
 		off = end
 	}
 	off++
-	kind = binary.BigEndian.Uint16(msg[off:])
+	qtype = binary.BigEndian.Uint16(msg[off:])
 	if binary.BigEndian.Uint16(msg[off+2:]) != dns.ClassINET || len(text) == 0 {
 		return q, 0, nil
 	}
@@ -103,13 +103,14 @@ func readUsual(msg, text []byte) (q asked, kind uint16, name []byte) {
 		if len(rest) != 0 {
 			return q, 0, nil
 		}
-		return q, kind, text
+		return q, qtype, text
 	}
-	// An OPT record of version 0; its options, such as cookies, ask for nothing that we have.
+	// The additional record must be an OPT record of version 0. Its options, such as cookies, are
+	// unsupported and ignored.
 	if len(rest) < optBytes || rest[0] != 0 || binary.BigEndian.Uint16(rest[1:]) != dns.TypeOPT || rest[5] != 0 || rest[6] != 0 ||
 		len(rest) != optBytes+int(binary.BigEndian.Uint16(rest[9:])) {
 		return q, 0, nil
 	}
 	q.edns, q.do, q.limit = true, rest[7]&(1<<7) != 0, int(binary.BigEndian.Uint16(rest[3:]))
-	return q, kind, text
+	return q, qtype, text
 }

@@ -13,23 +13,24 @@ import (
 	"nekoq/naming/api"
 )
 
-// mostRecords is more than the longest message has room for.
-const mostRecords = 4096
+// maxRecords limits the instances in a response. It is more than fit into the largest DNS message.
+const maxRecords = 4096
 
-// builder makes the records of one answer.
+// builder adds the records of one response.
 type builder struct {
 	*dns.Msg
 	zone  *zone
 	owner string
 	ttl   uint32
-	seen  map[string]bool // what is there already
+	seen  map[string]bool // for deduplication; see markNew
 }
 
-func (b *builder) header(owner string, kind uint16) dns.RR_Header {
-	return dns.RR_Header{Name: owner, Rrtype: kind, Class: dns.ClassINET, Ttl: b.ttl}
+func (b *builder) header(owner string, qtype uint16) dns.RR_Header {
+	return dns.RR_Header{Name: owner, Rrtype: qtype, Class: dns.ClassINET, Ttl: b.ttl}
 }
 
-func (b *builder) isNew(key string) bool {
+// markNew records key, and reports whether it was new.
+func (b *builder) markNew(key string) bool {
 	if b.seen[key] {
 		return false
 	}
@@ -37,28 +38,28 @@ func (b *builder) isNew(key string) bool {
 	return true
 }
 
-// addressRecord gives the A or AAAA record of an address, nil when it is of the other kind.
-func (b *builder) addressRecord(owner string, kind uint16, addr netip.Addr) dns.RR {
+// addressRecord returns the A or AAAA record of an address, or nil if the address family does not match qtype.
+func (b *builder) addressRecord(owner string, qtype uint16, addr netip.Addr) dns.RR {
 	switch {
 	case !addr.IsValid():
-	case kind == dns.TypeA && addr.Is4():
-		return &dns.A{Hdr: b.header(owner, kind), A: addr.AsSlice()}
-	case kind == dns.TypeAAAA && addr.Is6():
-		return &dns.AAAA{Hdr: b.header(owner, kind), AAAA: addr.AsSlice()}
+	case qtype == dns.TypeA && addr.Is4():
+		return &dns.A{Hdr: b.header(owner, qtype), A: addr.AsSlice()}
+	case qtype == dns.TypeAAAA && addr.Is6():
+		return &dns.AAAA{Hdr: b.header(owner, qtype), AAAA: addr.AsSlice()}
 	}
 	return nil
 }
 
-// place is where an instance is reached: by an address of each kind, or else by a host name.
-type place struct {
-	four, six netip.Addr
-	host      string
+// endpoint is how an instance is reached: by one address of each family, or else by a host name.
+type endpoint struct {
+	ipv4, ipv6 netip.Addr
+	host       string
 }
 
-func (p place) hasAddress() bool { return p.four.IsValid() || p.six.IsValid() }
+func (p endpoint) hasAddress() bool { return p.ipv4.IsValid() || p.ipv6.IsValid() }
 
-// placeOf takes the first address of each kind, which is the preferred one.
-func placeOf(i *api.Instance) (p place) {
+// endpointOf selects an instance's first address of each family, which is the preferred one.
+func endpointOf(i *api.Instance) (p endpoint) {
 	for _, text := range i.Addresses {
 		addr, err := netip.ParseAddr(text)
 		addr = addr.Unmap().WithZone("")
@@ -67,10 +68,10 @@ func placeOf(i *api.Instance) (p place) {
 			if p.host == "" && isHostName(text) {
 				p.host = dns.Fqdn(text)
 			}
-		case addr.Is4() && !p.four.IsValid():
-			p.four = addr
-		case addr.Is6() && !p.six.IsValid():
-			p.six = addr
+		case addr.Is4() && !p.ipv4.IsValid():
+			p.ipv4 = addr
+		case addr.Is6() && !p.ipv6.IsValid():
+			p.ipv6 = addr
 		}
 	}
 	return p
@@ -81,51 +82,51 @@ func isHostName(text string) bool {
 	return text != "" && len(text) <= 250 && !slices.ContainsFunc(strings.Split(text, "."), func(l string) bool { return !isHostLabel(l) })
 }
 
-// addAddresses adds the addresses of one kind. An instance with the address of another gives
-// none twice. Host names have no place beside addresses: see aliasOf.
-func (b *builder) addAddresses(found []api.Instance, kind uint16) {
-	for i := range found {
-		p := placeOf(&found[i])
-		addr := p.four
-		if kind == dns.TypeAAAA {
-			addr = p.six
+// addAddresses adds the A or AAAA records of instances, without duplicates. It skips host names, because
+// a CNAME cannot accompany addresses (see aliasOf).
+func (b *builder) addAddresses(instances []api.Instance, qtype uint16) {
+	for i := range instances {
+		p := endpointOf(&instances[i])
+		addr := p.ipv4
+		if qtype == dns.TypeAAAA {
+			addr = p.ipv6
 		}
-		if rr := b.addressRecord(b.owner, kind, addr); rr != nil && b.isNew(addr.String()) {
+		if rr := b.addressRecord(b.owner, qtype, addr); rr != nil && b.markNew(addr.String()) {
 			b.Answer = append(b.Answer, rr)
 		}
 	}
 }
 
-// targetResolver returns the name that an SRV record has for a host, and its address records.
+// targetResolver returns the SRV target for a host name, and the target's address records.
 type targetResolver func(host string) (target string, addresses []dns.RR)
 
 // addServers adds an SRV record for each instance with a port, and the addresses of their targets.
-func (b *builder) addServers(found []api.Instance, port string, resolve targetResolver) {
-	weights := srvWeights(found)
-	for i := range found {
-		p, number := placeOf(&found[i]), portOf(&found[i], port)
+func (b *builder) addSRV(instances []api.Instance, port string, resolve targetResolver) {
+	weights := srvWeights(instances)
+	for i := range instances {
+		p, number := endpointOf(&instances[i]), portOf(&instances[i], port)
 		var target string
 		var addresses []dns.RR
 		switch {
 		case number == 0:
 		case p.hasAddress():
-			target = b.zone.targetName(p.four, p.six)
-			addresses = []dns.RR{b.addressRecord(target, dns.TypeA, p.four), b.addressRecord(target, dns.TypeAAAA, p.six)}
+			target = b.zone.targetName(p.ipv4, p.ipv6)
+			addresses = []dns.RR{b.addressRecord(target, dns.TypeA, p.ipv4), b.addressRecord(target, dns.TypeAAAA, p.ipv6)}
 		case p.host != "":
 			target, addresses = resolve(p.host)
 		}
-		if target == "" || !b.isNew(net.JoinHostPort(target, strconv.Itoa(number))) {
+		if target == "" || !b.markNew(net.JoinHostPort(target, strconv.Itoa(number))) {
 			continue
 		}
 
 		b.Answer = append(b.Answer, &dns.SRV{Hdr: b.header(b.owner, dns.TypeSRV), Priority: 1, Weight: weights[i], Port: uint16(number), Target: target})
-		if b.isNew(target) {
+		if b.markNew(target) {
 			b.Extra = append(b.Extra, slices.DeleteFunc(addresses, func(rr dns.RR) bool { return rr == nil })...)
 		}
 	}
 }
 
-// portOf gives the port of that name, 0 when there is none; "" is the instance's own.
+// portOf returns the named port, or 0 if there is none. An empty name selects the main port.
 func portOf(i *api.Instance, name string) int {
 	for _, p := range i.Ports {
 		if strings.EqualFold(p.Name, name) || name == "" && i.Port == 0 {
@@ -138,10 +139,10 @@ func portOf(i *api.Instance, name string) int {
 	return i.Port
 }
 
-// addTexts adds a TXT record for each instance: where it is, and what it says of itself.
-func (b *builder) addTexts(found []api.Instance) {
-	for i := range found {
-		in := &found[i]
+// addTXT adds a TXT record for each instance, with its ID, addresses, version, zone, tags and metadata.
+func (b *builder) addTXT(instances []api.Instance) {
+	for i := range instances {
+		in := &instances[i]
 		texts := []string{"id=" + in.ID, "address=" + strings.Join(in.Addresses, ",")}
 		for _, pair := range [][2]string{{"version", in.Version}, {"zone", in.Zone}, {"tags", strings.Join(in.Tags, ",")}} {
 			if pair[1] != "" {
@@ -158,7 +159,7 @@ func (b *builder) addTexts(found []api.Instance) {
 	}
 }
 
-// soa is the record that negative answers carry.
+// soa returns the zone's SOA record, which negative responses also carry.
 func (b *builder) soa(serial uint32) dns.RR {
 	return &dns.SOA{
 		Hdr: b.header(b.zone.name, dns.TypeSOA), Ns: "ns." + b.zone.name, Mbox: "hostmaster." + b.zone.name,

@@ -15,49 +15,50 @@ import (
 	"nekoq/services/clock"
 )
 
-// reverseIndex knows which services are at an address. Discovery has no such index, since few ask for
-// it, so it is made when somebody does: again after a second, and so seldom that it takes at most
-// a hundredth of the time.
+// reverseIndex maps addresses to services. Reverse lookups are rare, so discovery maintains no such
+// index, and this one is built on demand. It is reused for a second, or for 100 times its build time if
+// that is longer.
 type reverseIndex struct {
-	find  Discovery
-	clock clock.Clock
+	discovery Discovery
+	clock     clock.Clock
 
-	mu    sync.Mutex
-	names map[netip.Addr][]api.Service
-	addrs []netip.Addr // the keys of names, sorted
-	until time.Time
+	mu      sync.Mutex
+	names   map[netip.Addr][]api.Service
+	addrs   []netip.Addr // the keys of names, sorted
+	expires time.Time
 }
 
-// mostReverse bounds the addresses that the index has.
-const mostReverse = 100_000
+// maxReverseAddrs bounds the size of the index.
+const maxReverseAddrs = 100_000
 
-// buildReverse responds for an address that has instances, and for the networks above it. It returns nil
-// for the others, and for the zone records of a network: those belong to another server.
-func (a *answers) buildReverse(ctx context.Context, b *builder, kind uint16, prefix netip.Prefix) (*dns.Msg, error) {
-	if err := a.mayListServices(ctx); err != nil { // the index was made for somebody else
+// buildReverse builds the response for an address that has instances, or for a network that contains one.
+// It returns nil for other names, and for SOA queries if there are upstream servers, which own the
+// reverse zones.
+func (rs *responder) buildReverse(ctx context.Context, b *builder, qtype uint16, prefix netip.Prefix) (*dns.Msg, error) {
+	if err := rs.authorizeList(ctx); err != nil { // the index is shared by all clients
 		return nil, err
 	}
-	services, known, err := a.hosts.servicesAt(ctx, prefix)
-	if err != nil || !known || kind == dns.TypeSOA && a.upstream.isEnabled() {
+	services, known, err := rs.reverse.servicesAt(ctx, prefix)
+	if err != nil || !known || qtype == dns.TypeSOA && rs.upstream.isEnabled() {
 		return nil, err
 	}
 
-	if kind == dns.TypePTR || kind == dns.TypeANY {
-		b.zone = a.zones[0]
-		b.addPointers(services)
+	if qtype == dns.TypePTR || qtype == dns.TypeANY {
+		b.zone = rs.zones[0]
+		b.addPTR(services)
 	}
 	return b.Msg, nil
 }
 
-// addPointers names the services at an address. Those that DNS can't name are left out.
-func (b *builder) addPointers(services []api.Service) {
+// addPTR adds a PTR record for each service whose name can be expressed in DNS.
+func (b *builder) addPTR(services []api.Service) {
 	for _, s := range services {
-		below := strings.ToLower(s.Name) + "." + b.zone.marker
+		relative := strings.ToLower(s.Name) + "." + b.zone.marker
 		if s.Area != "" && s.Area != defaultArea {
-			below += "." + s.Area
+			relative += "." + s.Area
 		}
-		if isHostName(below+"."+b.zone.name) && !strings.Contains(s.Name, ".") {
-			b.Answer = append(b.Answer, &dns.PTR{Hdr: b.header(b.owner, dns.TypePTR), Ptr: below + "." + b.zone.name})
+		if isHostName(relative+"."+b.zone.name) && !strings.Contains(s.Name, ".") {
+			b.Answer = append(b.Answer, &dns.PTR{Hdr: b.header(b.owner, dns.TypePTR), Ptr: relative + "." + b.zone.name})
 		}
 	}
 }
@@ -67,14 +68,14 @@ func (b *builder) addPointers(services []api.Service) {
 func (r *reverseIndex) servicesAt(ctx context.Context, prefix netip.Prefix) (_ []api.Service, known bool, _ error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if began := r.clock.Now(); began.After(r.until) {
-		names, err := r.read(ctx)
+	if start := r.clock.Now(); start.After(r.expires) {
+		names, err := r.scan(ctx)
 		if err != nil {
 			return nil, false, err
 		}
 		r.names, r.addrs = names, slices.SortedFunc(maps.Keys(names), netip.Addr.Compare)
 		now := r.clock.Now()
-		r.until = now.Add(max(time.Second, 100*now.Sub(began)))
+		r.expires = now.Add(max(time.Second, 100*now.Sub(start)))
 	}
 
 	at, _ := slices.BinarySearchFunc(r.addrs, prefix.Addr(), netip.Addr.Compare)
@@ -85,26 +86,26 @@ func (r *reverseIndex) servicesAt(ctx context.Context, prefix netip.Prefix) (_ [
 	return r.names[prefix.Addr()], known, nil
 }
 
-// read goes through all services.
-func (r *reverseIndex) read(ctx context.Context) (map[netip.Addr][]api.Service, error) {
+// scan queries all services and groups them by the addresses of their instances.
+func (r *reverseIndex) scan(ctx context.Context) (map[netip.Addr][]api.Service, error) {
 	names := map[netip.Addr][]api.Service{}
 	page := api.ListRequest{}
 	page.Limit = 100
-	for len(names) < mostReverse {
-		list, err := r.find.List(ctx, &page)
+	for len(names) < maxReverseAddrs {
+		list, err := r.discovery.List(ctx, &page)
 		if err != nil {
 			return nil, err
 		}
 
 		for i := range list.Services {
 			s := &list.Services[i]
-			found, err := r.find.Query(ctx, &api.QueryRequest{Service: s.Name, Filter: api.Filter{Area: s.Area, Exact: true}})
+			found, err := r.discovery.Query(ctx, &api.QueryRequest{Service: s.Name, Filter: api.Filter{Area: s.Area, Exact: true}})
 			if err != nil {
 				return nil, err
 			}
 			for k := range found.Instances {
-				place := placeOf(&found.Instances[k])
-				for _, addr := range []netip.Addr{place.four, place.six} {
+				ep := endpointOf(&found.Instances[k])
+				for _, addr := range []netip.Addr{ep.ipv4, ep.ipv6} {
 					known := slices.ContainsFunc(names[addr], func(o api.Service) bool { return o.Area == s.Area && strings.EqualFold(o.Name, s.Name) })
 					if addr.IsValid() && !known {
 						names[addr] = append(names[addr], api.Service{Name: s.Name, Area: s.Area})

@@ -82,8 +82,8 @@ func TestEmptyNonTerminals(t *testing.T) {
 	for _, name := range []string{"web.nekoq.", "example.com.consul.", "orth.nekoq.", "dc1.nekoq.", "3.web.svc.nekoq.", "_tcp.gone.svc.nekoq.", "ack.node.nekoq."} {
 		require.Equal(t, dns.RcodeNameError, ask(t, d, name, dns.TypeA, 4096).Rcode, name)
 	}
-	require.Empty(t, shown(ask(t, d, "1.0.9.10.in-addr.arpa.", dns.TypeA, 4096)))
-	require.Equal(t, "REFUSED", shown(ask(t, d, "8.10.in-addr.arpa.", dns.TypeA, 4096)))
+	require.Empty(t, formatResponse(ask(t, d, "1.0.9.10.in-addr.arpa.", dns.TypeA, 4096)))
+	require.Equal(t, "REFUSED", formatResponse(ask(t, d, "8.10.in-addr.arpa.", dns.TypeA, 4096)))
 }
 
 func TestAliases(t *testing.T) {
@@ -110,7 +110,7 @@ func TestAliases(t *testing.T) {
 		{"primary.svc.nekoq.", dns.TypeCNAME}: "authority nekoq.",
 	} {
 		for _, size := range []uint16{512, 0} {
-			require.Equal(t, want, shown(ask(t, d, q.name, q.kind, size)), "%s %s", q.name, dns.TypeToString[q.kind])
+			require.Equal(t, want, formatResponse(ask(t, d, q.name, q.kind, size)), "%s %s", q.name, dns.TypeToString[q.kind])
 		}
 	}
 
@@ -118,7 +118,7 @@ func TestAliases(t *testing.T) {
 	find.mu.Lock()
 	find.lists["default/primary"] = []api.Instance{instance("p", 5432, "10.0.0.6")}
 	find.mu.Unlock()
-	require.Equal(t, "CNAME primary.service.consul.; A 10.0.0.6", shown(ask(t, d, "db.service.consul.", dns.TypeA, 512)))
+	require.Equal(t, "CNAME primary.service.consul.; A 10.0.0.6", formatResponse(ask(t, d, "db.service.consul.", dns.TypeA, 512)))
 }
 
 func TestWeightsKeepTheirProportions(t *testing.T) {
@@ -142,14 +142,14 @@ func TestWeightsKeepTheirProportions(t *testing.T) {
 	}
 }
 
-// Unbound asks label by label here, takes NXDOMAIN for all that is below, and caches.
+// Unbound is set up to query label by label, to apply NXDOMAIN to all names below, and to cache.
 func TestThroughUnbound(t *testing.T) {
 	slow.Test(t, "needs unbound")
 	d := open(t, rfcServices(), func(c *Config) { c.TTL = time.Minute })
 	resolve := startUnbound(t, d.Addr().String())
 
 	for _, q := range deepNames {
-		require.Equal(t, shown(&dns.Msg{Answer: ask(t, d, q.name, q.kind, 0).Answer}), resolve(q), q.name)
+		require.Equal(t, formatResponse(&dns.Msg{Answer: ask(t, d, q.name, q.kind, 0).Answer}), resolve(q), q.name)
 	}
 	require.Equal(t, "NXDOMAIN", resolve(question{"gone.svc.nekoq.", dns.TypeA}))
 	require.Equal(t, "CNAME primary.service.consul.; A 10.0.0.5", resolve(question{"db.service.consul.", dns.TypeA}))
@@ -203,6 +203,6 @@ func startUnbound(t *testing.T, server string) (resolve func(question) string) {
 		m, _, err := client.Exchange(new(dns.Msg).SetQuestion(q.name, q.kind), listen)
 		require.NoError(t, err, q.name)
 		m.Ns, m.Extra = nil, nil
-		return shown(m)
+		return formatResponse(m)
 	}
 }

@@ -13,28 +13,28 @@ import (
 	"nekoq/services/errs"
 )
 
-// request is what a subscriber sends, as JSON, at least every 10 seconds:
+// request is the JSON datagram that a subscriber sends at least every 10 seconds (Config.KeptFor):
 //
 //	{"service":"web","token":"…","index":"…"}
 //
-// Without the right token it gets one, {"token":"…"}, and asks again with it.
+// If the token is missing or wrong, the response is {"token":"…"}, and the subscriber retries with that token.
 type request struct {
 	Service string `json:"service"`
 	Area    string `json:"area,omitempty"`
 	Healthy bool   `json:"healthy,omitempty"` // only healthy instances
 	Token   string `json:"token,omitempty"`
-	// Index is that of the list that the subscriber has: it acknowledges it.
+	// Index acknowledges the list that the subscriber has received.
 	Index uint64 `json:"index,string,omitempty"`
 }
 
-// message is what a subscriber gets. The data of all parts together is the list as REST gives it,
-// and crc32 is the checksum of that (IEEE).
+// message is a datagram sent to a subscriber. The concatenated Data of all parts is the list in its REST
+// format, and CRC32 is the IEEE checksum of that list.
 type message struct {
 	Token   string `json:"token,omitempty"`
 	Error   string `json:"error,omitempty"`
 	Service string `json:"service,omitempty"`
 	Index   uint64 `json:"index,string,omitempty"`
-	Part    int    `json:"part,omitempty"` // from 1 on
+	Part    int    `json:"part,omitempty"` // starts at 1
 	Parts   int    `json:"parts,omitempty"`
 	CRC32   uint32 `json:"crc32,omitempty"`
 	Data    string `json:"data,omitempty"`
@@ -47,15 +47,15 @@ func readRequest(b []byte) (m request, err error) {
 	return m, nil
 }
 
-// partBytes keeps a datagram below 1,400 bytes, which every network takes in one piece.
+// partBytes keeps a datagram below 1,400 bytes, to avoid IP fragmentation.
 const partBytes = 1000
 
-// split makes the messages of a list.
-func split(list *api.Instances) (out []message) {
-	whole := list.JSON()
-	sum := crc32.ChecksumIEEE(whole)
-	for rest := whole; len(rest) > 0; {
-		// Quotes take two bytes in a text: what matters is the length after that.
+// splitList splits a list into messages.
+func splitList(list *api.Instances) (out []message) {
+	data := list.JSON()
+	sum := crc32.ChecksumIEEE(data)
+	for rest := data; len(rest) > 0; {
+		// Data is sent as a JSON string, so count its length after escaping.
 		n, size := 0, 0
 		for n < len(rest) && size < partBytes {
 			_, width := utf8.DecodeRune(rest[n:])
@@ -79,7 +79,8 @@ func split(list *api.Instances) (out []message) {
 	return out
 }
 
-// token shows that its bearer gets what is sent to an address.
+// token returns the token for an address. By sending it back, a client proves that it receives datagrams
+// at that address.
 func (x *Door) token(to netip.AddrPort) string {
 	mac := hmac.New(sha256.New, x.key[:])
 	_, _ = mac.Write([]byte(to.String()))
@@ -91,5 +92,5 @@ func (x *Door) send(to netip.AddrPort, m message) {
 	if err != nil {
 		return
 	}
-	_, _ = x.conn.WriteToUDPAddrPort(b, to) // what is lost is sent again
+	_, _ = x.conn.WriteToUDPAddrPort(b, to) // unacknowledged lists are resent
 }

@@ -1,10 +1,8 @@
-// Package push sends lists of instances over UDP to programs that can do no more.
+// Package push sends instance lists over UDP, for clients that support no other protocol.
 //
-// It owns the port and who is subscribed there. A subscriber sends a datagram at least every 10
-// seconds, and gets the whole list about a second after each change, in as many parts as it takes,
-// until it says that it has it. The messages stand in messages.go.
-//
-// A Door is safe for concurrent use. The composition imports it.
+// A subscriber refreshes its subscription with a datagram at least every 10 seconds. Within about a
+// second of each change it receives the whole list, split into parts if necessary, and the list is resent
+// until it is acknowledged. messages.go defines the datagrams.
 package push
 
 import (
@@ -31,50 +29,50 @@ type Config struct {
 	Interval       time.Duration `koanf:"interval" doc:"Minimum interval between two lists sent to one UDP subscriber, and the delay before an unacknowledged list is resent."`
 }
 
-// DefaultConfig gives the values that are used where nothing is set.
+// DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{MaxSubscribers: 10_000, KeptFor: 10 * time.Second, Interval: time.Second}
 }
 
-// Validate gives every mistake, each with the path of the field relative to the section.
+// Validate returns an error for each invalid setting. Field paths are relative to the section.
 func (c Config) Validate() []error {
-	var bad errs.Limits
+	var problems errs.Limits
 	if c.Listen != "" {
 		_, _, err := net.SplitHostPort(c.Listen)
-		bad.Want(err == nil, "listen", c.Listen, "host:port, or empty to disable it")
+		problems.Want(err == nil, "listen", c.Listen, "host:port, or empty to disable it")
 	}
-	bad.Number("max_subscribers", int64(c.MaxSubscribers), 1, 1_000_000, "")
-	bad.Time("kept_for", c.KeptFor, time.Second, time.Hour)
-	bad.Time("interval", c.Interval, 10*time.Millisecond, time.Minute)
-	return bad
+	problems.Number("max_subscribers", int64(c.MaxSubscribers), 1, 1_000_000, "")
+	problems.Time("kept_for", c.KeptFor, time.Second, time.Hour)
+	problems.Time("interval", c.Interval, 10*time.Millisecond, time.Minute)
+	return problems
 }
 
-// Finder answers for services.
+// Finder looks up the instances of a service.
 type Finder interface {
 	Query(ctx context.Context, r *api.QueryRequest) (*api.Instances, error)
 }
 
-// Deps are what a Door is wired to.
+// Deps are the dependencies of a Door.
 type Deps struct {
 	Service Finder
 	Auth    auth.Authorizer // nil allows everything
 	Logger  *slog.Logger
 }
 
-// Door is the port.
+// Door is the UDP listener. It is safe for concurrent use.
 type Door struct {
 	deps Deps
 	cfg  Config
 	conn *net.UDPConn
-	key  [32]byte // of the tokens
+	key  [32]byte // HMAC key for tokens
 
 	mu   sync.Mutex
 	subs map[subscriberKey]*subscriber
 
-	ctx     context.Context
-	end     context.CancelFunc
-	running sync.WaitGroup
-	failed  chan error
+	ctx    context.Context
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+	failed chan error
 }
 
 type subscriberKey struct {
@@ -83,10 +81,10 @@ type subscriberKey struct {
 }
 
 type subscriber struct {
-	healthy bool
-	until   time.Time // unless it is refreshed
-	has     uint64    // index of the list that it has acknowledged
-	sent    time.Time
+	healthy    bool
+	expires    time.Time // extended by each refresh
+	ackedIndex uint64
+	lastSent   time.Time
 }
 
 // Start opens the port.
@@ -104,30 +102,30 @@ func Start(d Deps, cfg Config) (*Door, error) {
 	if _, err := rand.Read(x.key[:]); err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
-	x.ctx, x.end = context.WithCancel(context.Background())
-	x.running.Go(x.read)
-	x.running.Go(x.push)
+	x.ctx, x.cancel = context.WithCancel(context.Background())
+	x.wg.Go(x.readLoop)
+	x.wg.Go(x.pushLoop)
 	return x, nil
 }
 
-// Addr is the address in use.
+// Addr returns the listening address.
 func (x *Door) Addr() net.Addr { return x.conn.LocalAddr() }
 
-// Failed carries the reason why the door cannot go on.
+// Failed returns the channel for fatal errors, of which this listener has none.
 func (x *Door) Failed() <-chan error { return x.failed }
 
-// Drain does nothing: there are no requests under way.
+// Drain does nothing, because there are no requests to wait for.
 func (x *Door) Drain(context.Context) error { return nil }
 
 // Stop closes the port.
 func (x *Door) Stop(context.Context) error {
-	x.end()
+	x.cancel()
 	err := x.conn.Close()
-	x.running.Wait()
+	x.wg.Wait()
 	return err
 }
 
-func (x *Door) read() {
+func (x *Door) readLoop() {
 	b := make([]byte, 4096)
 	for {
 		n, from, err := x.conn.ReadFromUDPAddrPort(b)
@@ -135,26 +133,26 @@ func (x *Door) read() {
 			return
 		}
 		if err != nil {
-			continue // such as a port that was closed before our answer came
+			continue // for example, "port unreachable" for an earlier response
 		}
-		x.hear(netip.AddrPortFrom(from.Addr().Unmap(), from.Port()), b[:n])
+		x.handleRequest(netip.AddrPortFrom(from.Addr().Unmap(), from.Port()), b[:n])
 	}
 }
 
-// hear takes a datagram. Whoever does not show that it gets what is sent to its address gets no
-// more than a token: a forged sender cannot have lists sent to somebody else.
-func (x *Door) hear(from netip.AddrPort, b []byte) {
-	m, err := readRequest(b)
+// handleRequest creates or refreshes a subscription. A sender without a valid token only gets a token, so
+// a spoofed source address cannot direct lists at a third party.
+func (x *Door) handleRequest(from netip.AddrPort, b []byte) {
+	req, err := readRequest(b)
 	if err != nil {
 		x.send(from, message{Error: errs.From(err).Message})
 		return
 	}
 	token := x.token(from)
-	if m.Token != token {
+	if req.Token != token {
 		x.send(from, message{Token: token})
 		return
 	}
-	if err := x.mayRead(from, m); err != nil {
+	if err := x.authorize(from, req); err != nil {
 		x.send(from, message{Error: errs.From(err).Message})
 		return
 	}
@@ -162,7 +160,7 @@ func (x *Door) hear(from netip.AddrPort, b []byte) {
 	now := time.Now()
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	key := subscriberKey{from, m.Service, m.Area}
+	key := subscriberKey{from, req.Service, req.Area}
 	sub := x.subs[key]
 	if sub == nil {
 		if len(x.subs) >= x.cfg.MaxSubscribers {
@@ -171,25 +169,25 @@ func (x *Door) hear(from netip.AddrPort, b []byte) {
 		sub = &subscriber{}
 		x.subs[key] = sub
 	}
-	sub.healthy, sub.until = m.Healthy, now.Add(x.cfg.KeptFor)
-	if m.Index != 0 {
-		sub.has = m.Index
+	sub.healthy, sub.expires = req.Healthy, now.Add(x.cfg.KeptFor)
+	if req.Index != 0 {
+		sub.ackedIndex = req.Index
 	}
 }
 
-func (x *Door) mayRead(from netip.AddrPort, m request) error {
-	if err := api.CheckService("service", m.Service); err != nil {
+func (x *Door) authorize(from netip.AddrPort, req request) error {
+	if err := api.CheckService("service", req.Service); err != nil {
 		return err
 	}
 	if x.deps.Auth == nil {
 		return nil
 	}
 	ctx := auth.NewContext(x.ctx, auth.Principal{Name: "anonymous", Door: "udp", Addr: from.String()})
-	return auth.Ask(ctx, x.deps.Auth, api.Query.Needs(&api.QueryRequest{Service: m.Service, Filter: api.Filter{Area: m.Area}}))
+	return auth.Ask(ctx, x.deps.Auth, api.Query.Needs(&api.QueryRequest{Service: req.Service, Filter: api.Filter{Area: req.Area}}))
 }
 
-// push sends lists to those who do not have the present one.
-func (x *Door) push() {
+// pushLoop sends the current list to each subscriber that has not acknowledged it.
+func (x *Door) pushLoop() {
 	ticker := clock.System().NewTicker(min(x.cfg.Interval/4, 200*time.Millisecond))
 	defer ticker.Stop()
 	for {
@@ -197,37 +195,38 @@ func (x *Door) push() {
 		case <-x.ctx.Done():
 			return
 		case now := <-ticker.C():
-			for _, l := range x.due(now) {
-				for _, part := range split(l.list) {
-					x.send(l.to, part)
+			for _, d := range x.dueDeliveries(now) {
+				for _, part := range splitList(d.list) {
+					x.send(d.to, part)
 				}
 			}
 		}
 	}
 }
 
-type letter struct {
+type delivery struct {
 	to   netip.AddrPort
 	list *api.Instances
 }
 
-func (x *Door) due(now time.Time) (out []letter) {
+// dueDeliveries removes expired subscriptions, and returns the lists to send now.
+func (x *Door) dueDeliveries(now time.Time) (out []delivery) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for key, sub := range x.subs {
-		if now.After(sub.until) {
+		if now.After(sub.expires) {
 			delete(x.subs, key)
 			continue
 		}
-		if now.Sub(sub.sent) < x.cfg.Interval {
+		if now.Sub(sub.lastSent) < x.cfg.Interval {
 			continue
 		}
 		list, err := x.deps.Service.Query(x.ctx, &api.QueryRequest{Service: key.service, Filter: api.Filter{Area: key.area, Healthy: sub.healthy}})
-		if err != nil || list.Index == sub.has {
-			continue // a node that is not ready says nothing, and the subscriber keeps its list
+		if err != nil || list.Index == sub.ackedIndex {
+			continue // after an error, such as "not ready", the subscriber keeps its list
 		}
-		sub.sent = now
-		out = append(out, letter{key.from, list})
+		sub.lastSent = now
+		out = append(out, delivery{key.from, list})
 	}
 	return out
 }

@@ -51,7 +51,7 @@ func TestSubscriptionEndsUnlessRefreshed(t *testing.T) {
 	defer conn.Close()
 	from := netip.MustParseAddrPort(conn.LocalAddr().String())
 	b, _ := json.Marshal(request{Service: "web", Token: d.token(from)})
-	d.hear(from, b)
+	d.handleRequest(from, b)
 	wait.For(t, "the subscription ends", func() bool { return count() == 0 })
 }
 

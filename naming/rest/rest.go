@@ -1,7 +1,5 @@
-// Package rest is the form over HTTP of those operations of discovery whose answers have a shape that
-// others laid down.
-//
-// Only the composition and tests import it.
+// Package rest serves the discovery operations whose HTTP format is defined by another product:
+// Prometheus HTTP service discovery.
 package rest
 
 import (
@@ -15,15 +13,15 @@ import (
 	"nekoq/services/httpapi"
 )
 
-// Forms gives them.
+// Forms returns the custom HTTP handlers of discovery.
 func Forms() []httpapi.Form {
 	return []httpapi.Form{httpapi.FormOf(&api.GetTargets, documentTargets, getTargets)}
 }
 
 func documentTargets(s *httpapi.Server, doc *huma.Operation) {
-	param := func(name, text string, many bool) *huma.Param {
+	param := func(name, text string, repeated bool) *huma.Param {
 		p := &huma.Param{Name: name, In: "query", Description: text, Schema: &huma.Schema{Type: "string"}}
-		if many {
+		if repeated {
 			explode := true
 			p.Schema, p.Explode = &huma.Schema{Type: "array", Items: p.Schema}, &explode
 		}
@@ -38,15 +36,15 @@ func documentTargets(s *httpapi.Server, doc *huma.Operation) {
 	doc.Responses["200"] = httpapi.JSON[[]api.TargetGroup](s, "Prometheus target groups")
 }
 
-// getTargets answers with the list alone. Prometheus takes nothing but 200 with this type, and an
-// empty list for the end of all targets.
+// getTargets responds with a bare JSON array. Prometheus accepts only status 200 with the JSON content
+// type, and drops all targets if the array is empty.
 func getTargets(c *gin.Context, do func(context.Context, *api.TargetsRequest) (*api.Targets, error)) {
-	found, err := do(c.Request.Context(), &api.TargetsRequest{
+	resp, err := do(c.Request.Context(), &api.TargetsRequest{
 		Services: c.QueryArray("service"), Area: c.Query("area"), Tags: c.QueryArray("tag"), Port: c.Query("port"),
 	})
 	if err != nil {
 		httpapi.Fail(c, err)
 		return
 	}
-	httpapi.WriteJSON(c, http.StatusOK, found.Groups)
+	httpapi.WriteJSON(c, http.StatusOK, resp.Groups)
 }

@@ -231,7 +231,7 @@ func apiInstance(area string, x *table.Instance) api.Instance {
 // overrideSweepInterval is how often the leader looks for overrides that match no instance.
 const overrideSweepInterval = time.Minute
 
-// sweepEdits runs on the leader. It deletes the overrides that have matched no instance for naming.edits_kept.
+// sweepOverrides runs on the leader. It deletes the overrides that have matched no instance for naming.edits_kept.
 func (s *Service) sweepOverrides(ctx context.Context, _ uint64) {
 	leader.Every(ctx, s.clock, overrideSweepInterval, func() {
 		if s.Ready(ctx) != nil {

@@ -100,7 +100,7 @@ func (b *builder) addAddresses(instances []api.Instance, qtype uint16) {
 // targetResolver returns the SRV target for a host name, and the target's address records.
 type targetResolver func(host string) (target string, addresses []dns.RR)
 
-// addServers adds an SRV record for each instance with a port, and the addresses of their targets.
+// addSRV adds an SRV record for each instance with a port, and the addresses of their targets.
 func (b *builder) addSRV(instances []api.Instance, port string, resolve targetResolver) {
 	weights := srvWeights(instances)
 	for i := range instances {

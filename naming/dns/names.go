@@ -34,16 +34,16 @@ const (
 
 // name is a parsed query name.
 type name struct {
-	kind        kind
-	zone        *zone
-	kindService string
-	tag         string // only instances with this tag
-	port        string // a named port; "" selects the main port
-	area        string // "" is the default area
-	kindNode    string
-	addrs       []netip.Addr // at most one IPv4 and one IPv6 address
-	prefix      netip.Prefix // set for kindReverse
-	rfc2782     bool         // _service._tcp and the like
+	kind    kind
+	zone    *zone
+	service string
+	tag     string // only instances with this tag
+	port    string // a named port; "" selects the main port
+	area    string // "" is the default area
+	node    string
+	addrs   []netip.Addr // at most one IPv4 and one IPv6 address
+	prefix  netip.Prefix // set for kindReverse
+	rfc2782 bool         // _service._tcp and the like
 }
 
 // parseName parses a lower-case name with a trailing dot.
@@ -85,7 +85,7 @@ func (z *zone) parse(relative string) name {
 
 	labels := strings.Split(relative, ".")
 	if relative == "ns" {
-		return name{kind: kindNameServer, zone: z, kindService: clusterService}
+		return name{kind: kindNameServer, zone: z, service: clusterService}
 	}
 
 	// Split at the leftmost marker that is not the first label.
@@ -105,7 +105,7 @@ func (z *zone) parse(relative string) name {
 			}
 			return invalid
 		case "node":
-			return name{kind: kindNode, zone: z, kindService: clusterService, kindNode: strings.Join(left, "."), area: area}
+			return name{kind: kindNode, zone: z, service: clusterService, node: strings.Join(left, "."), area: area}
 		}
 	}
 
@@ -137,13 +137,13 @@ const clusterService = "nekoq"
 // _service._tag (as in Consul), or _port._tcp.service for a named port.
 func (z *zone) parseService(left []string, area string) name {
 	last := len(left) - 1
-	n := name{kind: kindService, zone: z, area: area, kindService: left[last]}
+	n := name{kind: kindService, zone: z, area: area, service: left[last]}
 	underscored := len(left) >= 2 && strings.HasPrefix(left[0], "_") && strings.HasPrefix(left[1], "_")
 	switch {
 	case len(left) == 1 && isProtocol(left[0]):
 		return name{kind: kindNonTerminal, zone: z}
 	case underscored && len(left) == 2:
-		n.kindService, n.rfc2782 = left[0][1:], true
+		n.service, n.rfc2782 = left[0][1:], true
 		if !isProtocol(left[1]) {
 			n.tag = left[1][1:]
 		}
@@ -152,7 +152,7 @@ func (z *zone) parseService(left []string, area string) name {
 	default:
 		n.tag = strings.Join(left[:last], ".")
 	}
-	if n.kindService == "" {
+	if n.service == "" {
 		return name{kind: kindInvalid, zone: z}
 	}
 	return n

@@ -70,7 +70,7 @@ func (rs *responder) appendResponse(ctx context.Context, dst []byte, req *dns.Ms
 		if n.kind == kindForeign {
 			return dst, false
 		}
-		version := rs.discovery.Version(n.kindService) // read first, so that a concurrent change invalidates the response
+		version := rs.discovery.Version(n.service) // read first, so that a concurrent change invalidates the response
 		walk := &aliasWalk{recursive: req.RecursionDesired}
 		m, err := rs.build(ctx, key, n, walk)
 		switch {
@@ -84,9 +84,9 @@ func (rs *responder) appendResponse(ctx context.Context, dst []byte, req *dns.Ms
 		if p, err = pack(m); err != nil {
 			return appendError(dst, req, dns.RcodeServerFailure, err), true
 		}
-		if n.kindService != "" && len(m.Answer) > 0 && walk.lookups == 0 {
+		if n.service != "" && len(m.Answer) > 0 && walk.lookups == 0 {
 			p.needs = api.Query.Needs(n.request())
-			p.service, p.version, p.expires = n.kindService, version, rs.clock.Now().Add(maxCacheAge)
+			p.service, p.version, p.expires = n.service, version, rs.clock.Now().Add(maxCacheAge)
 			rs.cache.put(key, p)
 		}
 	}
@@ -219,7 +219,7 @@ func (rs *responder) addApex(b *builder, qtype uint16) {
 // lookupInstances returns the healthy instances that a name selects. known reports whether the name
 // exists, even without healthy instances; it decides between an empty response and NXDOMAIN.
 func (rs *responder) lookupInstances(ctx context.Context, n name) (found []api.Instance, known bool, err error) {
-	if addr, ok := nodeAddress(n.kindNode); ok {
+	if addr, ok := nodeAddress(n.node); ok {
 		return []api.Instance{{InstanceSpec: api.InstanceSpec{Addresses: []string{addr.String()}}}}, true, nil
 	}
 
@@ -245,13 +245,13 @@ func (rs *responder) lookupInstances(ctx context.Context, n name) (found []api.I
 }
 
 // isServiceParent reports whether a name may be the _tag of _service._tag.
-func (n *name) isServiceParent() bool { return n.tag == "" && strings.HasPrefix(n.kindService, "_") }
+func (n *name) isServiceParent() bool { return n.tag == "" && strings.HasPrefix(n.service, "_") }
 
 // coversInstance reports whether an instance has this name or one below it. Tags and IDs may contain dots.
 func (n *name) coversInstance(i api.Instance) bool {
 	switch {
-	case n.kindNode != "":
-		return isAtOrBelow(i.ID, n.kindNode)
+	case n.node != "":
+		return isAtOrBelow(i.ID, n.node)
 	case n.tag == "" || isProtocol(n.tag):
 		return true
 	}
@@ -260,18 +260,18 @@ func (n *name) coversInstance(i api.Instance) bool {
 
 // request returns the query for the healthy instances of the name's service.
 func (n *name) request() *api.QueryRequest {
-	return &api.QueryRequest{Service: n.kindService, Filter: api.Filter{Area: n.area, Healthy: true}}
+	return &api.QueryRequest{Service: n.service, Filter: api.Filter{Area: n.area, Healthy: true}}
 }
 
 // filterInstances returns up to maxRecords instances that match the name's tag or node. DNS is
 // case-insensitive, so the match is too.
 func (n *name) filterInstances(all []api.Instance) []api.Instance {
-	if n.tag == "" && n.kindNode == "" {
+	if n.tag == "" && n.node == "" {
 		return all[:min(len(all), maxRecords)]
 	}
 	var out []api.Instance
 	for _, i := range all {
-		if n.kindNode != "" && !strings.EqualFold(i.ID, n.kindNode) || n.tag != "" && !hasTag(i.Tags, n.tag) || len(out) == maxRecords {
+		if n.node != "" && !strings.EqualFold(i.ID, n.node) || n.tag != "" && !hasTag(i.Tags, n.tag) || len(out) == maxRecords {
 			continue
 		}
 		out = append(out, i)

@@ -47,6 +47,7 @@ type dictionary[N comparable] struct {
 	encoded   []byte
 }
 
+// intern returns the index of n. On first use, it calls appendValue to encode the value that n stands for.
 func (d *dictionary[N]) intern(n N, appendValue func(b []byte) []byte) uint64 {
 	if d.indexOf != nil && d.last == n {
 		return d.lastIndex
@@ -341,6 +342,7 @@ type merger struct {
 	from  source
 }
 
+// merge stores x if it wins against the local entry, and reports whether it did.
 func (m *merger) merge(x *wireEntry) bool {
 	r := m.r
 	s := m.sets[x.set]

@@ -23,8 +23,8 @@ func put(r *Registry, client, id string, port int) Version {
 	return r.Register(client, []Registering{{Area: "default", Service: "web", Times: Times{150, 300}, Spec: &api.InstanceSpec{ID: id, Port: port}}})[0]
 }
 
-// shown is all that a node lists, with the status and the contents.
-func shown(r *Registry) (out []string) {
+// listAll returns the instances that a node lists, with their status and contents.
+func listAll(r *Registry) (out []string) {
 	n := r.Find("web")
 	if n == nil {
 		return nil
@@ -91,10 +91,10 @@ func TestOrderOfDeliveryDoesNotMatter(t *testing.T) {
 			}
 		}
 		for _, r := range all[1:] {
-			require.Equal(rt, shown(all[0]), shown(r))
+			require.Equal(rt, listAll(all[0]), listAll(r))
 			require.Equal(rt, all[0].Digest(), r.Digest())
 		}
-		if last := all[4]; len(shown(last)) > 0 {
+		if last := all[4]; len(listAll(last)) > 0 {
 			before := last.Digest()
 			put(last, "other", "i9", 1)
 			require.NotEqual(rt, before, last.Digest())
@@ -159,11 +159,11 @@ func TestTakeoverWinsOverConcurrentExpiry(t *testing.T) {
 	now = 31 * time.Second
 	require.Equal(t, 1, b.Heartbeat("p", nil).Instances, "b takes it over")
 	a.Sweep(alone)
-	require.Empty(t, shown(a), "a has heard nothing")
+	require.Empty(t, listAll(a), "a has heard nothing")
 	pass(t, a, b)
 	pass(t, b, a)
-	require.Len(t, shown(a), 1)
-	require.Equal(t, shown(a), shown(b))
+	require.Len(t, listAll(a), 1)
+	require.Equal(t, listAll(a), listAll(b))
 }
 
 // Stale changes cannot revive a deregistered instance, but a new registration can.
@@ -178,12 +178,12 @@ func TestDeregisteredInstanceIsNotRevived(t *testing.T) {
 	_, err := b.Merge(chunk, "n0", false, nil)
 	require.NoError(t, err)
 	pass(t, b, a)
-	require.Empty(t, shown(a))
-	require.Empty(t, shown(b))
+	require.Empty(t, listAll(a))
+	require.Empty(t, listAll(b))
 	require.True(t, b.Heartbeat("p", []Version{v}).Missing, "a late heartbeat")
 	put(b, "p", "x", 1)
 	pass(t, b, a)
-	require.Len(t, shown(a), 1)
+	require.Len(t, listAll(a), 1)
 }
 
 // If two clients register the same ID, the later one wins and the earlier one learns its name.
@@ -214,7 +214,7 @@ func FuzzMerge(f *testing.F) {
 		if err != nil && (taken != 0 || r.Counts().Instances != 0) {
 			t.Fatal("a chunk that cannot be read was taken in part")
 		}
-		shown(r)
+		listAll(r)
 		r.Sweep(alone)
 		if c, _, ok := r.Changes(0, "", nil, 1<<20); ok && c != nil {
 			if _, err := at(2, &now).Merge(c, "n1", false, nil); err != nil {
@@ -243,7 +243,7 @@ func TestEntriesThatMoveAreFound(t *testing.T) {
 
 	var cursor Cursor
 	merge(byCopy, a.Copy(&cursor, 3000, nil))
-	require.Less(t, len(shown(byCopy)), 150, "the copy is under way")
+	require.Less(t, len(listAll(byCopy)), 150, "the copy is under way")
 
 	now += 2 * time.Hour
 	for range sweepsPerCycle {
@@ -255,10 +255,10 @@ func TestEntriesThatMoveAreFound(t *testing.T) {
 	changes, _, _ := a.Changes(0, "n2", nil, 1<<20)
 	merge(byChanges, changes)
 
-	require.Len(t, shown(a), 200)
-	require.IsIncreasing(t, shown(a))
-	require.Equal(t, shown(a), shown(byCopy))
-	require.Equal(t, shown(a), shown(byChanges))
+	require.Len(t, listAll(a), 200)
+	require.IsIncreasing(t, listAll(a))
+	require.Equal(t, listAll(a), listAll(byCopy))
+	require.Equal(t, listAll(a), listAll(byChanges))
 }
 
 // A copy may deliver check results before their instance. They are saved to disk only if the instance is.

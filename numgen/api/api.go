@@ -1,8 +1,11 @@
-// Package api declares numgen's operations and the messages that travel. Server and Go
-// client share it.
+// Package api declares the operations of the ID service and their request and response types. The server
+// and the Go SDK share it.
 //
-// It owns names and limits of the wire form and holds no state. The domain, its forms over
-// HTTP and the client import it; it imports only numgen/idgen and floors 0 to 2.
+// [Issue] returns IDs from a named [Generator]. A client can also generate IDs locally, after leasing a
+// worker number ([AcquireWorker]) or a block of numbers ([LeaseSegment]).
+//
+// Package client has methods for the common operations, and client.Call invokes any unary operation. The
+// doc tag of a field describes it.
 package api
 
 import (
@@ -14,28 +17,28 @@ import (
 	"nekoq/services/operation"
 )
 
-// MaxName is the greatest length of a generator's name in bytes.
+// MaxName is the maximum length of a generator name, in bytes.
 const MaxName = 128
 
 const nameRule = "1 to 128 bytes of Unicode letters, digits and - _ . :, starting and ending with a letter or digit"
 
-// CheckName refuses a name that is not 1 to 128 bytes of valid UTF-8, made of
-// letters, marks and digits of any script and the separators - _ . : between them.
+// CheckName validates a generator name: 1 to 128 bytes of UTF-8 letters, marks and digits of any script,
+// with the separators - _ . : allowed between them. field names the request field in the error.
 func CheckName(field, name string) error {
 	if name == "" || len(name) > MaxName || !utf8.ValidString(name) {
 		return errs.Invalid(field, name, nameRule)
 	}
 	for i, r := range name {
 		sep := r == '-' || r == '_' || r == '.' || r == ':'
-		if !sep && !nameRune(r) || sep && (i == 0 || i == len(name)-1) {
+		if !sep && !isNameRune(r) || sep && (i == 0 || i == len(name)-1) {
 			return errs.Invalid(field, name, nameRule)
 		}
 	}
 	return nil
 }
 
-// CheckNewName is CheckName for a generator that is being made. Those whose names are
-// paths of the REST door could not be asked for ids there.
+// CheckNewName is CheckName for a new generator. It also rejects names that collide with paths of the
+// REST API, where such a generator could not serve IDs.
 func CheckNewName(field, name string) error {
 	if err := CheckName(field, name); err != nil {
 		return err
@@ -47,25 +50,25 @@ func CheckNewName(field, name string) error {
 	return nil
 }
 
-// Options of a generator. Which of them a kind takes stands beside each.
+// Options configures a generator. Each option applies only to some kinds of generator.
 type Options struct {
-	// Snowflake: zero of the time, RFC 3339; and the split, at most 63 bits.
+	// For the kind snowflake: the epoch and the bit layout, at most 63 bits in total.
 	Epoch        string `json:"epoch,omitempty" maxBytes:"64" doc:"For snowflake: the epoch from which time is counted, in RFC 3339. Default: 2018-03-21T13:30:00Z."`
 	TimeBits     int    `json:"time_bits,omitempty" doc:"For snowflake: bits for the time in milliseconds, 32 to 48. Default: 41."`
 	WorkerBits   int    `json:"worker_bits,omitempty" doc:"For snowflake: bits for the worker number, 1 to 16. Default: 10."`
 	SequenceBits int    `json:"sequence_bits,omitempty" doc:"For snowflake: bits for the sequence within a millisecond, 1 to 22. Default: 12."`
-	// Segment and sequence.
+	// For the kinds segment and sequence.
 	Start   int64 `json:"start,omitempty,string" doc:"For segment and sequence: the first number, 1 or more. Default: 1."`
 	MinStep int64 `json:"min_step,omitempty" doc:"For segment: minimum count of numbers per lease. Default: numgen.segment_min_step."`
 	MaxStep int64 `json:"max_step,omitempty" doc:"For segment: maximum count of numbers per lease. Default: numgen.segment_max_step."`
-	// Format.
+	// For the kind format.
 	Template string `json:"template,omitempty" maxBytes:"256" doc:"For format: the ID template, made of literals, {n:8,base=36}, dates such as {yyyyMMdd}, and {check=luhn}."`
 	TimeZone string `json:"time_zone,omitempty" maxBytes:"128" doc:"For format: IANA time zone of the dates. Default: UTC."`
 	Reset    string `json:"reset,omitempty" maxBytes:"64" doc:"For format over a sequence: how often the numbers restart: day, month or year."`
 	Of       string `json:"of,omitempty" maxBytes:"64" doc:"For format: kind of the underlying numbers, whose options may also be set. Default: sequence."`
 }
 
-// Generator is a named source of ids.
+// Generator is a named source of IDs.
 type Generator struct {
 	Name            string  `json:"name" doc:"Generator name."`
 	Kind            string  `json:"kind" doc:"Kind of IDs that the generator produces."`
@@ -77,8 +80,7 @@ type Generator struct {
 	Created         string  `json:"created" doc:"When the generator was created, in RFC 3339."`
 }
 
-// CreateRequest makes a generator. Made again with the same kind and options it
-// is no change.
+// CreateRequest creates a generator. Repeating it with the same kind and options changes nothing.
 type CreateRequest struct {
 	Name        string  `json:"name" required:"false" maxBytes:"128" doc:"Generator name: 1 to 128 bytes of Unicode letters and digits, with - _ . : allowed between them."`
 	Kind        string  `json:"kind,omitempty" maxBytes:"64" doc:"Kind of IDs to generate. Default: numgen.default_kind."`
@@ -86,8 +88,7 @@ type CreateRequest struct {
 	Options     Options `json:"options,omitzero" required:"false" doc:"Options for the chosen kind."`
 }
 
-// UpdateRequest changes what can be changed without making an id come twice.
-// Nil leaves a member as it is.
+// UpdateRequest changes the settings of a generator that cannot cause duplicate IDs. Nil fields are left unchanged.
 type UpdateRequest struct {
 	Name        string  `json:"name,omitempty" maxBytes:"128"`
 	Description *string `json:"description,omitempty" maxBytes:"256" doc:"Description of the generator, up to 256 bytes."`
@@ -101,26 +102,26 @@ type NameRequest struct {
 	Stale bool   `json:"stale,omitempty" doc:"Serve the request from this node's local state (stale read)."`
 }
 
-// DeleteRequest names a generator.
+// DeleteRequest names the generator for [Delete] and [GetLeaseTerms].
 type DeleteRequest struct {
 	Name string `json:"name" maxBytes:"128" doc:"Generator name."`
 }
 
-// ListRequest asks for generators in the order of their names.
+// ListRequest lists generators, sorted by name.
 type ListRequest struct {
 	operation.Page
 	Prefix string `json:"prefix,omitempty" maxBytes:"1024" doc:"Return only generators whose names start with this prefix."`
 	Stale  bool   `json:"stale,omitempty" doc:"Serve the request from this node's local state (stale read)."`
 }
 
-// GeneratorList is one page.
+// GeneratorList is a page of generators.
 type GeneratorList struct {
 	Generators []Generator `json:"generators" doc:"Generators, sorted by name."`
 	operation.Next
 }
 
-// DecodeRequest names an id and either the generator it is from, or its kind
-// with, for snowflake, the options of the split.
+// DecodeRequest splits an ID into its parts. It needs either the generator's name, or the kind and, for
+// snowflake, the options of the bit layout.
 type DecodeRequest struct {
 	Name    string  `json:"name,omitempty" maxBytes:"128" doc:"Name of the generator that produced the ID."`
 	Kind    string  `json:"kind,omitempty" maxBytes:"64" doc:"Kind of the ID, if no generator is named."`
@@ -128,13 +129,13 @@ type DecodeRequest struct {
 	Options Options `json:"options,omitzero" required:"false" doc:"Options for the kind, if no generator is named."`
 }
 
-// WorkersRequest asks for the worker numbers that were ever used, in their order.
+// WorkersRequest lists all worker numbers that have ever been used, in ascending order.
 type WorkersRequest struct {
 	operation.Page
 	Stale bool `json:"stale,omitempty" doc:"Serve the request from this node's local state (stale read)."`
 }
 
-// WorkerInfo is one worker number.
+// WorkerInfo describes a worker number and its lease.
 type WorkerInfo struct {
 	Number    int    `json:"number" doc:"Worker number."`
 	Holder    string `json:"holder" doc:"Current or last holder of the worker number."`
@@ -144,13 +145,15 @@ type WorkerInfo struct {
 	Expires   string `json:"expires,omitempty" doc:"When the lease expires unless it is extended, in RFC 3339."`
 }
 
-// WorkerList is one page.
+// WorkerList is a page of worker numbers.
 type WorkerList struct {
 	Workers []WorkerInfo `json:"workers" doc:"All worker numbers that have ever been used."`
 	operation.Next
 }
 
-// LeaseSegmentRequest leases a block of a segment generator.
+// LeaseSegmentRequest leases a block of up to Step numbers from a segment generator. They are greater
+// than After and than all numbers that Holder leased before. A retry with the same Nonce gets the same
+// block.
 type LeaseSegmentRequest struct {
 	Name    string `json:"name" maxBytes:"128"`
 	Element uint32 `json:"element"`
@@ -160,7 +163,7 @@ type LeaseSegmentRequest struct {
 	After   uint64 `json:"after,string"`
 }
 
-// ReturnSegmentRequest gives back the unused rest.
+// ReturnSegmentRequest returns the unused numbers of leased blocks. Nonce must be that of Holder's latest lease.
 type ReturnSegmentRequest struct {
 	Name    string        `json:"name" maxBytes:"128"`
 	Element uint32        `json:"element"`
@@ -169,11 +172,12 @@ type ReturnSegmentRequest struct {
 	Blocks  []idgen.Block `json:"blocks" maxCount:"10000"`
 }
 
-// LeaseTerms are what a client needs to make a generator's ids by itself: the
-// generator, and the server's settings for leases.
+// LeaseTerms holds what a client needs to generate IDs locally: the generator and the server's lease
+// settings. The fields from Reserve to Workers are the numgen settings worker_reserve, worker_ttl,
+// max_clock_drift, max_ahead, worker_idle, segment_refill and snowflake_workers.
 type LeaseTerms struct {
 	Generator Generator     `json:"generator"`
-	Created   bool          `json:"created,omitempty"` // by this request
+	Created   bool          `json:"created,omitempty"` // this request created the generator
 	Reserve   time.Duration `json:"reserve_ns,string"`
 	TTL       time.Duration `json:"ttl_ns,string"`
 	MaxDrift  time.Duration `json:"max_drift_ns,string"`

@@ -8,11 +8,11 @@ import (
 	"nekoq/services/errs"
 )
 
-func nameRune(r rune) bool {
+func isNameRune(r rune) bool {
 	return unicode.IsLetter(r) || unicode.IsDigit(r) || unicode.IsMark(r)
 }
 
-// Layout is the bit layout of ids of kind k under the options. k is not format.
+// Layout returns the bit layout of IDs of kind k with these options. k must not be [idgen.Format].
 func (o Options) Layout(k idgen.Kind, element uint32) (idgen.Layout, error) {
 	l := idgen.Layout{Kind: k, Element: element}
 	if k != idgen.Snowflake {
@@ -30,19 +30,19 @@ func (o Options) Layout(k idgen.Kind, element uint32) (idgen.Layout, error) {
 
 	for _, f := range []struct {
 		name string
-		v    int
-		to   *uint
+		bits int
+		dst  *uint
 	}{{"time_bits", o.TimeBits, &l.TimeBits}, {"worker_bits", o.WorkerBits, &l.WorkerBits}, {"sequence_bits", o.SequenceBits, &l.SlotBits}} {
-		if f.v < 0 || f.v > 63 {
-			return l, errs.Invalid(f.name, f.v, "a number of bits")
+		if f.bits < 0 || f.bits > 63 {
+			return l, errs.Invalid(f.name, f.bits, "a number of bits")
 		}
-		if f.v > 0 {
-			*f.to = uint(f.v)
+		if f.bits > 0 {
+			*f.dst = uint(f.bits)
 		}
 	}
 	return l, nil
 }
 
-// Behind is the kind whose numbers the generator hands out: that of a format's
-// template, and else its own.
+// Behind returns the kind of the generator's underlying numbers: the kind that a format generator
+// formats, and otherwise the generator's own kind.
 func (g *Generator) Behind() idgen.Kind { return idgen.Behind(g.Kind, g.Options.Of) }

@@ -1,11 +1,14 @@
-// Package api declares the operations of warehouse, and what they are asked and answer,
-// for the server's doors and the Go SDK.
+// Package api declares the operations of the key-value store, including leases, locks and elections, and
+// their request and response types. The server and the Go SDK share it. Package client has methods for
+// the common operations, and client.Call invokes any unary operation.
 //
-// What hot operations say has hand-coded bytes for the native door, since encoding is on
-// the hot path of both sides: one byte of flags and then fields in a fixed order. Fields
-// are only ever appended, and a reader ignores what follows the fields it knows. Decoded
-// byte slices alias the message unless the doc says otherwise. All else is JSON.
-// The package has no state. The server, its doors and the SDK import it.
+// There are two revisions. The key revision counts changes to the key-value store, as in etcd. The store
+// revision counts the changes of all services. "Revision" alone means the key revision.
+//
+// Frequent operations have a hand-written binary encoding on the client port, because encoding is on the
+// hot path of both client and server: a byte of flags, then the fields in a fixed order. New fields are
+// only appended, and decoders ignore trailing bytes. Decoded byte slices alias the input unless
+// documented otherwise. All other operations use JSON.
 package api
 
 import (
@@ -15,74 +18,74 @@ import (
 	"nekoq/services/operation"
 )
 
-// Condition demands a mod revision: 0 means that the key must not exist. The zero
-// Condition demands nothing.
+// Condition is the precondition of a write. If Set is true, the key's mod revision must equal Revision,
+// where 0 means that the key must not exist. The zero Condition always holds.
 type Condition struct {
 	Set      bool
 	Revision uint64
-	// Exists demands that the key exists, at any revision. It goes without Set.
+	// Exists requires that the key exists, at any revision. Use it without Set.
 	Exists bool
 }
 
-// If demands the mod revision rev.
+// If returns the condition that a key's mod revision is rev.
 func If(rev uint64) Condition { return Condition{Set: true, Revision: rev} }
 
-// KV is a key at one revision.
+// KV is one version of a key, with its value and metadata.
 type KV struct {
 	Key            []byte
 	Value          []byte
 	CreateRevision uint64
 	ModRevision    uint64
-	Version        uint64 // puts since the creation, from 1
-	Lease          uint64 // 0 for none
-	StoreRevision  uint64 // store revision of the last write: a fencing token
-	Created        int64  // Unix nanoseconds of the leader's clock
+	Version        uint64 // number of puts since the key was created, starting at 1
+	Lease          uint64 // ID of the attached lease, or 0
+	StoreRevision  uint64 // store revision of the last write, usable as a fencing token
+	Created        int64  // Unix nanoseconds on the leader's clock, like Modified
 	Modified       int64
-	Actor          string // "door:principal" of the last write
-	Deleted        bool   // a tombstone of the history
+	Actor          string // author of the last write, as "listener:principal"
+	Deleted        bool   // marks a deletion in a key's history
 }
 
-// Header is common to all answers to reads.
+// Header holds the revisions that a response reflects.
 type Header struct {
 	Revision      uint64 `json:"revision" doc:"Revision of the key-value store that the response reflects."`
 	StoreRevision uint64 `json:"store_revision" doc:"Global store revision, shared by all services."`
-	// Stale is set when the node answered from its own state, without asking the leader.
+	// Stale is set if the node served the read from its local state, without contacting the leader.
 	Stale *Lag `json:"stale,omitempty"`
 }
 
-// Lag says how far behind a stale answer may be.
+// Lag describes how far a stale read may be behind the leader.
 type Lag struct {
 	Entries     uint64             `json:"lag_entries" doc:"Log entries that this node knows of but has not applied yet."`
 	Age         operation.Duration `json:"lag_age" doc:"Time since the last contact with the leader."`
 	LeaderKnown bool               `json:"leader_known" doc:"False if this node has had no contact with a leader since it started."`
 }
 
-// GetRequest reads a key, at Revision if that is not 0.
+// GetRequest reads a key at Revision, or at the latest revision if Revision is 0.
 type GetRequest struct {
 	Key      []byte `maxBytes:"8192" setting:"warehouse.max_key_bytes"`
 	Revision uint64
 	Stale    bool
 }
 
-// GetResult answers it. KV is set when Found.
+// GetResult is the response to a [GetRequest]. KV is valid only if Found is true.
 type GetResult struct {
 	Header
 	Found bool
 	KV    KV
 }
 
-// HistoryRequest asks for the versions of a key, newest first.
+// HistoryRequest lists the versions of a key, newest first.
 type HistoryRequest struct {
 	Key    []byte `maxBytes:"8192" setting:"warehouse.max_key_bytes"`
 	Before uint64 // only versions older than this revision; 0 for all
 	Limit  int    // 0 for the server's default
 	Stale  bool
-	// KeysOnly leaves the values out.
+	// KeysOnly omits the values.
 	KeysOnly bool
 }
 
-// HistoryResult answers it; deletions are KVs with Deleted set. What compaction took
-// away is missing at the end.
+// HistoryResult is the response to a [HistoryRequest]. Deletions appear as items with Deleted set. The
+// oldest versions are missing if they have been compacted.
 type HistoryResult struct {
 	Header
 	CompactRevision uint64
@@ -90,33 +93,33 @@ type HistoryResult struct {
 	More            bool
 }
 
-// WatchRequest asks for the changes of the keys from Start up to but not including
-// End; an empty End is no bound, and Exact means the key Start alone.
+// WatchRequest watches the keys in the range [Start, End). An empty End means no upper bound. If Exact is
+// set, only the key Start is watched.
 type WatchRequest struct {
 	Start []byte `maxBytes:"8192"`
 	End   []byte `maxBytes:"8192"`
 	Exact bool
-	// After: the changes after this revision, then those to come. Now leaves
-	// the past out and begins with the revision at which the watch starts.
+	// The watch replays the changes after the revision After, and then follows new changes. If Now is
+	// set, it starts at the current revision instead.
 	After uint64
 	Now   bool
-	Prev  bool // with each change, the version before it (where compaction left it)
-	// From: the changes from this revision on, which may lie ahead of the store:
-	// then what comes before is left out. It excludes After and Now.
+	Prev  bool // include each key's previous version, unless it was compacted
+	// From is the first revision to report. It may be a future revision, in which case earlier changes
+	// are skipped. It cannot be combined with After or Now.
 	From uint64
-	// NoPut and NoDelete leave events of one kind out.
+	// NoPut and NoDelete filter out put and delete events, respectively.
 	NoPut, NoDelete bool
-	// KeysOnly leaves the values out.
+	// KeysOnly omits the values.
 	KeysOnly bool
 }
 
-// WatchKeyRequest asks for a key each time that it has changed.
+// WatchKeyRequest watches one key, and returns its state after each change.
 type WatchKeyRequest struct {
 	Key      []byte  `json:"key" maxBytes:"8192" setting:"warehouse.max_key_bytes"`
-	Revision *uint64 `json:"revision,omitempty"` // that the caller has seen; nil: from now on
+	Revision *uint64 `json:"revision,omitempty"` // last revision that the caller saw; nil starts now
 }
 
-// EventKind says what happened to a key.
+// EventKind is the type of a change to a key.
 type EventKind byte
 
 const (
@@ -124,26 +127,26 @@ const (
 	EventDelete EventKind = 2
 )
 
-// Event is one change. Within a revision Sub counts from 0.
+// Event is one change to a key. Sub is its index within the revision, starting at 0.
 type Event struct {
 	Kind EventKind
 	Sub  uint32
-	// KV is the new version; for a delete it has key, revision, time and actor.
+	// KV is the new version. For a deletion it has only the key, revision, time and actor.
 	KV           KV
 	PrevRevision uint64 // mod revision before the change, 0 for none or unknown
 	Prev         *KV
 }
 
-// WatchBatch is a step of a watch. It holds whole revisions, in order, and may be
-// empty: then it says that nothing happened up to Revision, from where a new watch
-// can go on.
+// WatchBatch is one message of a watch. It holds the events of complete revisions, in order. An empty
+// batch is a progress notification: nothing changed up to Revision, and a new watch can resume from
+// there.
 type WatchBatch struct {
 	Revision uint64
 	Events   []Event
 }
 
-// PrefixEnd gives the end of the range of keys that begin with prefix: nil, no
-// bound, when there is none.
+// PrefixEnd returns the exclusive end of the range of keys that begin with prefix, or nil if the range
+// has no upper bound.
 func PrefixEnd(prefix []byte) []byte {
 	for i := len(prefix) - 1; i >= 0; i-- {
 		if prefix[i] < 0xff {
@@ -155,8 +158,8 @@ func PrefixEnd(prefix []byte) []byte {
 	return nil
 }
 
-// Mismatch is the error of a write that demanded the mod revision want of a key that
-// is at have; 0 is a key that does not exist.
+// Mismatch returns the error for a write that expected the mod revision want but found have. The revision
+// 0 stands for a key that does not exist.
 func Mismatch(want, have uint64) error {
 	e := errs.New(errs.RevisionMismatch, "if_revision: the key is at revision %d, not %d", have, want)
 	switch {
@@ -170,7 +173,8 @@ func Mismatch(want, have uint64) error {
 	})
 }
 
-// CompactRevision takes the compact revision out of a compacted error.
+// CompactRevision returns the compaction revision carried by an [errs.Compacted] error. It returns false
+// for any other error.
 func CompactRevision(err error) (uint64, bool) {
 	if !errs.Has(err, errs.Compacted) {
 		return 0, false

@@ -8,18 +8,17 @@ import (
 	"nekoq/services/record"
 )
 
-// codec writes the fields that it is handed, or sets them from what it reads, so that each
-// message declares them once. While it writes it changes nothing: others may read the
-// message. What follows the fields that it knows is of a newer program, and it leaves that
-// alone.
+// codec either encodes or decodes the fields passed to it, so that each message declares its layout once.
+// Encoding must not modify the message, because other goroutines may be reading it. Decoding ignores
+// trailing bytes, which may be fields from a newer version.
 type codec struct {
 	record.Reader
 	out     []byte
 	writing bool
-	depth   int // of nested transactions
+	depth   int // current nesting depth of transactions
 }
 
-// message is what has fields.
+// message is a type with a binary encoding. Its fields method passes each field to the codec, in wire order.
 type message interface{ fields(c *codec) }
 
 func encode(b []byte, m message) []byte {
@@ -28,40 +27,40 @@ func encode(b []byte, m message) []byte {
 	return c.out
 }
 
-func decode(b []byte, m message, what string) error {
+func decode(b []byte, m message, messageName string) error {
 	c := codec{Reader: record.NewReader(b)}
 	m.fields(&c)
-	return c.err(what)
+	return c.err(messageName)
 }
 
-func (c *codec) err(what string) error {
+func (c *codec) err(messageName string) error {
 	if err := c.Rejected(); err != nil {
 		return err
 	}
 	if c.Failed() {
-		return errs.New(errs.ProtocolViolation, "key-value store: malformed %s", what)
+		return errs.New(errs.ProtocolViolation, "key-value store: malformed %s", messageName)
 	}
 	return nil
 }
 
-// refuse ends the reading of a message with a value that means nothing.
-func (c *codec) refuse(invalid bool) {
+// failIf fails decoding if invalid is true. It does nothing while encoding.
+func (c *codec) failIf(invalid bool) {
 	if invalid && !c.writing {
 		c.Fail("invalid field value")
 	}
 }
 
-// flags are booleans in one byte, the first in bit 0.
-func (c *codec) flags(list ...*bool) {
+// flags encodes or decodes up to eight booleans as one byte, with the first in bit 0.
+func (c *codec) flags(values ...*bool) {
 	if !c.writing {
 		f := c.Byte()
-		for i, v := range list {
+		for i, v := range values {
 			*v = f&(1<<i) != 0
 		}
 		return
 	}
 	f := byte(0)
-	for i, v := range list {
+	for i, v := range values {
 		if *v {
 			f |= 1 << i
 		}
@@ -85,8 +84,8 @@ func (c *codec) uint(v *uint64) {
 	}
 }
 
-func (c *codec) uints(list ...*uint64) {
-	for _, v := range list {
+func (c *codec) uints(values ...*uint64) {
+	for _, v := range values {
 		c.uint(v)
 	}
 }
@@ -99,7 +98,7 @@ func (c *codec) int(v *int64) {
 	}
 }
 
-// bytes are a slice of the message after reading.
+// bytes encodes or decodes a byte slice. The decoded slice aliases the input.
 func (c *codec) bytes(v *[]byte) {
 	if c.writing {
 		c.out = record.AppendBytes(c.out, *v)
@@ -116,57 +115,58 @@ func (c *codec) text(v *string) {
 	}
 }
 
-// list hands over the length of a list, whose elements take at least so many bytes each, and
-// makes room for them. The caller goes through them.
-func list[T any](c *codec, v *[]T, least int) {
+// list encodes the length of *v, or decodes it and allocates the slice. The caller then processes the
+// elements. minElemBytes is the smallest encoded size of an element, which bounds the allocation by the
+// size of the input.
+func list[T any](c *codec, v *[]T, minElemBytes int) {
 	if c.writing {
 		c.out = binary.AppendUvarint(c.out, uint64(len(*v)))
 		return
 	}
 	*v = nil
-	if n := c.CountOf(least); n > 0 {
+	if n := c.CountOf(minElemBytes); n > 0 {
 		*v = make([]T, n)
 	}
 }
 
-// limited is list for a request.
-func limited[T any](c *codec, v *[]T, least int, limit record.ListLimit) {
+// limitedList is list for a request. It checks the decoded length against limit.
+func limitedList[T any](c *codec, v *[]T, minElemBytes int, limit record.ListLimit) {
 	if !c.writing {
 		c.Within(limit)
 	}
-	list(c, v, least)
+	list(c, v, minElemBytes)
 }
 
-// optional makes room for a value that is there.
-func optional[T any](c *codec, v **T, there bool) bool {
+// optional returns present. While decoding, it also sets *v to a new value if present is true, and to nil otherwise.
+func optional[T any](c *codec, v **T, present bool) bool {
 	if !c.writing {
 		*v = nil
-		if there {
+		if present {
 			*v = new(T)
 		}
 	}
-	return there
+	return present
 }
 
 func (h *Header) fields(c *codec) {
-	isStale, known := h.Stale != nil, h.Stale != nil && h.Stale.LeaderKnown
-	c.flags(&isStale, &known)
+	isStale, leaderKnown := h.Stale != nil, h.Stale != nil && h.Stale.LeaderKnown
+	c.flags(&isStale, &leaderKnown)
 	c.uints(&h.Revision, &h.StoreRevision)
 	if optional(c, &h.Stale, isStale) {
 		c.uint(&h.Stale.Entries)
 		c.int((*int64)(&h.Stale.Age))
 		if !c.writing {
-			h.Stale.LeaderKnown = known
+			h.Stale.LeaderKnown = leaderKnown
 		}
 	}
 }
 
-// minKV is the least number of bytes of an encoded KV.
-const minKV = 11
+// minKVBytes is the minimum size of an encoded KV.
+const minKVBytes = 11
 
-// fields of a key; its value may be left out where only keys were asked for. Numbers that are
-// near to another are written as the difference. Lists are made of them, so this does without
-// the steps of the others.
+// fields encodes or decodes a KV, whose value is empty in a keys-only response. Related revisions and
+// times are delta-encoded. Responses contain many KVs, so this method bypasses the codec's per-field
+// helpers.
 func (kv *KV) fields(c *codec) {
 	if !c.writing {
 		kv.Deleted = c.Byte()&1 != 0
@@ -191,18 +191,18 @@ func (kv *KV) fields(c *codec) {
 }
 
 func (c *codec) kvs(v *[]KV) {
-	list(c, v, minKV)
+	list(c, v, minKVBytes)
 	if *v == nil && !c.writing {
-		*v = []KV{} // a list without keys is one
+		*v = []KV{} // an empty list decodes as non-nil
 	}
 	for i := range *v {
 		(*v)[i].fields(c)
 	}
 }
 
-// prev is the version before, where there is one.
-func (c *codec) prev(v **KV, there bool) {
-	if optional(c, v, there) {
+// prev encodes or decodes the previous version of a key, if present.
+func (c *codec) prev(v **KV, present bool) {
+	if optional(c, v, present) {
 		(*v).fields(c)
 	}
 }
@@ -251,7 +251,7 @@ func (r *WatchRequest) fields(c *codec) {
 func (r *WatchBatch) fields(c *codec) {
 	c.flags()
 	c.uint(&r.Revision)
-	list(c, &r.Events, minKV+4)
+	list(c, &r.Events, minKVBytes+4)
 	for i := range r.Events {
 		r.Events[i].fields(c)
 	}
@@ -260,7 +260,7 @@ func (r *WatchBatch) fields(c *codec) {
 func (e *Event) fields(c *codec) {
 	hasPrev, sub := e.Prev != nil, uint64(e.Sub)
 	c.byte((*byte)(&e.Kind))
-	c.refuse(e.Kind != EventPut && e.Kind != EventDelete)
+	c.failIf(e.Kind != EventPut && e.Kind != EventDelete)
 	c.flags(&hasPrev)
 	c.uints(&sub, &e.PrevRevision)
 	e.KV.fields(c)
@@ -272,14 +272,14 @@ func (e *Event) fields(c *codec) {
 
 func (s *FolderStep) fields(c *codec) {
 	c.uint(&s.Revision)
-	list(c, &s.Events, minKV+1)
+	list(c, &s.Events, minKVBytes+1)
 	for i := range s.Events {
 		c.text((*string)(&s.Events[i].Kind))
 		s.Events[i].KV.fields(c)
 	}
 }
 
-// Keys that are not UTF-8 would not survive JSON.
+// fields encodes or decodes a Lease. It needs a binary encoding because JSON would corrupt keys that are not UTF-8.
 func (l *Lease) fields(c *codec) {
 	c.flags()
 	c.uint(&l.ID)
@@ -292,8 +292,9 @@ func (l *Lease) fields(c *codec) {
 	}
 }
 
-// Append and Decode are the binary form of a message. Byte slices of what was decoded alias
-// b. Those of a get and a put make their codec themselves: it then costs no memory.
+// The Append and Decode methods below implement the binary encoding on the client port. Decoded byte
+// slices alias b. The methods for gets and puts bypass encode and decode, so that their codec is not
+// allocated on the heap.
 
 func (r *GetRequest) Append(b []byte) []byte {
 	c := codec{out: slices.Grow(b, 16+len(r.Key)), writing: true}
@@ -321,13 +322,13 @@ func (r *GetResult) Decode(b []byte) error {
 
 func (p *PutOp) Append(b []byte) []byte {
 	c := codec{out: slices.Grow(b, 40+len(p.Key)+len(p.Value)), writing: true}
-	p.alone(&c)
+	p.standaloneFields(&c)
 	return c.out
 }
 
 func (p *PutOp) Decode(b []byte) error {
 	c := codec{Reader: record.NewReader(b)}
-	p.alone(&c)
+	p.standaloneFields(&c)
 	return c.err("put")
 }
 
@@ -343,11 +344,11 @@ func (r *PutResult) Decode(b []byte) error {
 	return c.err("put response")
 }
 
-// deleteAlone is a delete that is no operation of a transaction.
-type deleteAlone DeleteOp
+// standaloneDelete is a DeleteOp outside a transaction. Its encoding includes the preconditions.
+type standaloneDelete DeleteOp
 
-func (o *DeleteOp) Append(b []byte) []byte       { return encode(b, (*deleteAlone)(o)) }
-func (o *DeleteOp) Decode(b []byte) error        { return decode(b, (*deleteAlone)(o), "delete") }
+func (o *DeleteOp) Append(b []byte) []byte       { return encode(b, (*standaloneDelete)(o)) }
+func (o *DeleteOp) Decode(b []byte) error        { return decode(b, (*standaloneDelete)(o), "delete") }
 func (r *DeleteResult) Append(b []byte) []byte   { return encode(b, r) }
 func (r *DeleteResult) Decode(b []byte) error    { return decode(b, r, "delete response") }
 func (r *RangeRequest) Append(b []byte) []byte   { return encode(b, r) }

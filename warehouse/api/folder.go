@@ -1,30 +1,29 @@
 package api
 
-// WatchFolderRequest asks for the keys below a path that ends with a slash, and for what
-// changes there.
+// WatchFolderRequest lists and then watches a folder, which is a key prefix that ends with a slash.
 type WatchFolderRequest struct {
-	Path string `json:"path" maxBytes:"16384" doc:"Folder to watch, including the trailing slash."`
-	// Revision goes on after it; 0 begins with the keys that exist.
+	Path     string `json:"path" maxBytes:"16384" doc:"Folder to watch, including the trailing slash."`
 	Revision uint64 `json:"revision,omitempty" doc:"Return the changes after this revision. If omitted, the existing keys are returned first."`
 }
 
-// FolderStep is one step of the watch of a folder. The first one without a revision holds
-// the keys that exist, none maybe. A step without events tells only how far it has come.
+// FolderStep is one message of a folder watch. If the request has no Revision, the first message lists
+// the existing keys, and may be empty. Any other message without events only reports progress up to
+// Revision.
 type FolderStep struct {
 	Revision uint64
 	Events   []FolderEvent
 }
 
-// FolderEvent is a key that exists, or one change.
+// FolderEvent is an existing key or a change to a key.
 type FolderEvent struct {
 	Kind FolderKind
 	KV   KV
 }
 
-// FolderKind says what happened to a key of the folder.
+// FolderKind is the type of a [FolderEvent].
 type FolderKind string
 
-// The kinds.
+// The types of folder events.
 const (
 	FolderExisting FolderKind = "existing"
 	FolderCreated  FolderKind = "created"

@@ -5,28 +5,28 @@ import (
 	"nekoq/services/operation"
 )
 
-const oneKey = route + "/kv/{key...}"
+const keyRoute = route + "/kv/{key...}"
 
 // The operations on keys.
 var (
 	Put = operation.Call[PutOp, PutResult]{
-		Name: "warehouse.put", Method: 0x0200, Effect: operation.Write, Route: "PUT " + oneKey, Summary: "Put a key",
+		Name: "warehouse.put", Method: 0x0200, Effect: operation.Write, Route: "PUT " + keyRoute, Summary: "Put a key",
 		Text:  "The request body is stored as the value, byte for byte.",
-		Needs: func(o *PutOp) []auth.Demand { return appendHolding(o.appendNeeds(nil), o.Holding) },
+		Needs: func(o *PutOp) []auth.Demand { return appendTokenNeeds(o.appendNeeds(nil), o.Holding) },
 	}
 	Get = operation.Call[GetRequest, GetResult]{
-		Name: "warehouse.get", Method: 0x0201, Route: "GET " + oneKey, Summary: "Get a key",
+		Name: "warehouse.get", Method: 0x0201, Route: "GET " + keyRoute, Summary: "Get a key",
 		Text:  "Returns JSON with the value in base64. With raw=true, returns the raw value, with the revisions in headers.",
 		Needs: func(r *GetRequest) []auth.Demand { return []auth.Demand{OnKey(auth.Read, r.Key)} },
 	}
 	WatchKey = operation.Stream[WatchKeyRequest, GetResult]{
-		Name: "warehouse.key_watch", Method: 0x0203, Route: "GET " + oneKey, Summary: "Wait for a key to change",
+		Name: "warehouse.key_watch", Method: 0x0203, Route: "GET " + keyRoute, Summary: "Wait for a key to change",
 		Text: "With wait, this is a long poll that returns when the key changes after revision or the wait expires. " +
 			"With Accept: text/event-stream, it streams the key after each change; intermediate versions may be skipped.",
 		Needs: func(r *WatchKeyRequest) []auth.Demand { return []auth.Demand{OnKey(auth.Watch, r.Key)} },
 	}
 	Delete = operation.Call[DeleteOp, DeleteResult]{
-		Name: "warehouse.delete", Method: 0x0202, Effect: operation.Write, Route: "DELETE " + oneKey, Summary: "Delete a key",
+		Name: "warehouse.delete", Method: 0x0202, Effect: operation.Write, Route: "DELETE " + keyRoute, Summary: "Delete a key",
 		Text: "Deleting a key that does not exist succeeds and changes nothing.", Needs: (*DeleteOp).needs,
 	}
 	DeleteRange = operation.Call[DeleteOp, DeleteResult]{
@@ -57,7 +57,7 @@ var (
 		Text:  "Returns the versions of a key, newest first and including deletions, each with its author, time and revision.",
 		Needs: func(r *HistoryRequest) []auth.Demand { return []auth.Demand{OnKey(auth.Read, r.Key)} },
 	}
-	// Transact carries a Txn out.
+	// Transact executes a Txn.
 	Transact = operation.Call[Txn, TxnResult]{
 		Name: "warehouse.txn", Joins: true, Method: 0x0209, Effect: operation.Write, Route: "POST " + route + "/txn", Summary: "Run a key-value transaction",
 		Text: "Runs the operations in the then branch if all conditions are true, and those in the else branch otherwise, atomically at one revision. Each key may be written only once. A transaction without writes is a read. " +
@@ -88,17 +88,17 @@ var (
 )
 
 func (o *DeleteOp) needs() []auth.Demand {
-	return appendHolding(o.appendNeeds(nil), o.Holding)
+	return appendTokenNeeds(o.appendNeeds(nil), o.Holding)
 }
 
 func (r *CopyRequest) needs() []auth.Demand {
 	from, to := r.Spans()
-	d := []auth.Demand{OnKeys(auth.Read, from), OnKeys(auth.Write, to)}
+	needs := []auth.Demand{OnKeys(auth.Read, from), OnKeys(auth.Write, to)}
 	if r.Move {
-		d = append(d, OnKeys(auth.Delete, from))
+		needs = append(needs, OnKeys(auth.Delete, from))
 	}
 	if r.DryRun {
-		d = append(d, OnKeys(auth.Read, to)) // it tells names
+		needs = append(needs, OnKeys(auth.Read, to)) // a dry run reveals key names
 	}
-	return d
+	return needs
 }

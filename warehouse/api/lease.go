@@ -4,7 +4,7 @@ import (
 	"nekoq/services/operation"
 )
 
-// GrantRequest asks for a lease.
+// GrantRequest creates a lease.
 type GrantRequest struct {
 	ID  uint64             `json:"id,string,omitempty" doc:"Lease ID, from 1 to 9223372036854775807. If omitted, the server chooses one."`
 	TTL operation.Duration `json:"ttl" doc:"Time to live, from 1s to 9000000000s."`
@@ -15,13 +15,14 @@ type LeaseRequest struct {
 	ID uint64 `json:"id,string" doc:"ID of the lease."`
 }
 
-// GetLeaseRequest asks what a lease has left.
+// GetLeaseRequest reads a lease and its remaining time.
 type GetLeaseRequest struct {
 	ID   uint64 `json:"id,string" doc:"ID of the lease."`
 	Keys bool   `json:"keys,omitempty" doc:"Include the keys attached to the lease."`
 }
 
-// Lease is a lease.
+// Lease is a renewable time to live. The keys, locks and election claims attached to it are removed when
+// it expires or is revoked.
 type Lease struct {
 	ID        uint64             `json:"id,string" doc:"ID of the lease."`
 	TTL       operation.Duration `json:"ttl" doc:"Time to live that the lease was granted with."`
@@ -31,14 +32,14 @@ type Lease struct {
 	Keys      []string           `json:"keys,omitzero" doc:"Keys attached to the lease, if requested."`
 }
 
-// ListLeasesRequest asks for a page of the leases.
+// ListLeasesRequest lists leases, sorted by ID.
 type ListLeasesRequest struct {
 	Detail bool `json:"detail,omitempty" doc:"Include each lease's remaining time and attached keys, locks and elections."`
 	Stale  bool `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 	operation.Page
 }
 
-// LeaseList is a page of the ids of leases.
+// LeaseList is a page of lease IDs.
 type LeaseList struct {
 	Leases   []string      `json:"leases" doc:"Lease IDs in ascending order."`
 	Details  []LeaseDetail `json:"details,omitzero" doc:"Details of the same leases, if detail was requested."`
@@ -46,7 +47,7 @@ type LeaseList struct {
 	operation.Next
 }
 
-// LeaseDetail is a lease in a list, with the first of its keys.
+// LeaseDetail describes a lease in a [LeaseList], with its first keys, its locks and its elections.
 type LeaseDetail struct {
 	Lease
 	KeyCount  uint64   `json:"key_count" doc:"Number of attached keys. The keys field lists the first 20."`

@@ -6,20 +6,18 @@ import (
 	"nekoq/services/operation"
 )
 
-// ClaimRequest asks for a lock, or stands for an election. Asking again with the same
-// lease changes nothing.
+// ClaimRequest acquires a lock or campaigns in an election. Repeating it with the same lease changes nothing.
 type ClaimRequest struct {
-	Kind   TokenKind `json:"-"` // TokenLock or TokenElection, which the operation says
-	Name   string    `json:"name" maxBytes:"512" doc:"Name of the lock or election."`
-	Holder string    `json:"holder" maxBytes:"1024" doc:"Name of the caller, such as host1:4711. Other clients can see it."`
-	Lease  uint64    `json:"lease,string,omitempty" doc:"Lease to attach the claim to. If omitted, the server grants a lease with the given ttl."`
-	// TTL is that of the lease that the server grants; nil is 10 s.
-	TTL  *operation.Duration `json:"ttl,omitempty" doc:"TTL of the lease that the server grants, from 1s to 24h. Default 10s. Cannot be combined with lease."`
-	Wait operation.Duration  `json:"wait,omitempty" doc:"Maximum time to wait in the queue, up to 1h. If omitted, the request returns immediately."`
-	Stay bool                `json:"stay,omitempty" doc:"Keep the place in the queue if the wait expires."`
+	Kind   TokenKind           `json:"-"` // TokenLock or TokenElection; implied by the operation
+	Name   string              `json:"name" maxBytes:"512" doc:"Name of the lock or election."`
+	Holder string              `json:"holder" maxBytes:"1024" doc:"Name of the caller, such as host1:4711. Other clients can see it."`
+	Lease  uint64              `json:"lease,string,omitempty" doc:"Lease to attach the claim to. If omitted, the server grants a lease with the given ttl."`
+	TTL    *operation.Duration `json:"ttl,omitempty" doc:"TTL of the lease that the server grants, from 1s to 24h. Default 10s. Cannot be combined with lease."`
+	Wait   operation.Duration  `json:"wait,omitempty" doc:"Maximum time to wait in the queue, up to 1h. If omitted, the request returns immediately."`
+	Stay   bool                `json:"stay,omitempty" doc:"Keep the place in the queue if the wait expires."`
 }
 
-// Waits is how long the request may take for that reason alone.
+// Waits returns how long the request may block in the queue of waiters. Request deadlines must allow for this time.
 func (r *ClaimRequest) Waits() time.Duration { return time.Duration(r.Wait) }
 
 // Claim is the state of a lock or election.
@@ -31,11 +29,11 @@ type Claim struct {
 	Lease   uint64    `json:"lease,string,omitempty" doc:"Lease of the caller's claim, which the caller must keep alive. Absent if the claim was withdrawn along with its server-granted lease. In a read, the holder's lease."`
 	Own     uint64    `json:"own_token,omitempty" doc:"Fencing token of the caller's claim, whether held or waiting."`
 	Waiting []string  `json:"waiting" doc:"Clients queued behind the holder."`
-	// Revision is the key revision that shows this state.
+	// Revision is the key revision at which this state was read.
 	Revision uint64 `json:"revision" doc:"Revision of the key-value store."`
 }
 
-// ReleaseRequest gives a lock back, or resigns.
+// ReleaseRequest releases a lock or resigns from an election.
 type ReleaseRequest struct {
 	Kind   TokenKind `json:"-"`
 	Name   string    `json:"name" maxBytes:"512" doc:"Name of the lock or election."`
@@ -44,28 +42,28 @@ type ReleaseRequest struct {
 	Revoke bool      `json:"revoke,omitempty" doc:"Also revoke the lease."`
 }
 
-// GetClaimRequest asks who holds a lock or leads.
+// GetClaimRequest reads the holder of a lock or the leader of an election.
 type GetClaimRequest struct {
 	Kind  TokenKind `json:"-"`
 	Name  string    `json:"name" maxBytes:"512" doc:"Name of the lock or election."`
 	Stale bool      `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
-// WatchClaimRequest asks for the state of a lock or election, and for each one after it.
+// WatchClaimRequest streams the state of a lock or election, starting with the current state.
 type WatchClaimRequest struct {
 	Kind  TokenKind `json:"-"`
 	Name  string    `json:"name" maxBytes:"512" doc:"Name of the lock or election."`
 	Token *uint64   `json:"token,omitempty" doc:"Last fencing token that the caller saw, or 0 for no holder. The watch first reports a holder that differs from it."`
 }
 
-// ListClaimsRequest asks for a page of the locks or elections that somebody holds.
+// ListClaimsRequest lists the locks or elections that are currently held.
 type ListClaimsRequest struct {
 	Kind  TokenKind `json:"-"`
 	Stale bool      `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 	operation.Page
 }
 
-// ClaimList answers it, in the order of the names.
+// ClaimList is a page of locks or elections, sorted by name.
 type ClaimList struct {
 	Claims []NamedClaim `json:"claims" doc:"Locks or elections that are currently held."`
 	operation.Next

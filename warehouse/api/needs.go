@@ -2,32 +2,32 @@ package api
 
 import "nekoq/services/auth"
 
-// What operations need of the authorizer. Doors of other protocols ask with the same.
+// This file computes the permissions that operations require. Listeners for other protocols use the same functions.
 
-// OnKey is an action on one key.
+// OnKey returns the permission required for an action on one key.
 func OnKey(a auth.Action, key []byte) auth.Demand {
 	return auth.Demand{Action: a, Resource: auth.Resource{Service: "warehouse", Kind: "kv", Name: string(key)}}
 }
 
-// OnKeys is an action on the keys of a span. One without an end ends at "\xff", which is
-// after every name.
+// OnKeys returns the permission required for an action on the keys of a span. An unbounded span gets the
+// end "\xff", which sorts after every name.
 func OnKeys(a auth.Action, s Span) auth.Demand {
 	if s.Single() {
 		return OnKey(a, s.Key)
 	}
 	start, end := s.Bounds()
-	d := OnKey(a, start)
-	if d.Resource.End = string(end); len(end) == 0 {
-		d.Resource.End = "\xff"
+	need := OnKey(a, start)
+	if need.Resource.End = string(end); len(end) == 0 {
+		need.Resource.End = "\xff"
 	}
-	return d
+	return need
 }
 
 func onAllKeys[Q any](a auth.Action) func(*Q) []auth.Demand {
 	return func(*Q) []auth.Demand { return []auth.Demand{OnKeys(a, FromKey(nil))} }
 }
 
-// OnLeases is an action on leases.
+// OnLeases returns the permission required for an action on leases.
 func OnLeases(a auth.Action) auth.Demand {
 	return auth.Demand{Action: a, Resource: auth.Resource{Service: "warehouse", Kind: "lease"}}
 }
@@ -36,67 +36,67 @@ func onLeases[Q any](a auth.Action) func(*Q) []auth.Demand {
 	return func(*Q) []auth.Demand { return []auth.Demand{OnLeases(a)} }
 }
 
-// OnToken is an action on the lock, election or key that a fencing token is of.
+// OnToken returns the permission required for an action on the lock, election or key that a fencing token belongs to.
 func OnToken(a auth.Action, kind TokenKind, name string) auth.Demand {
-	d := OnKey(a, []byte(name))
+	need := OnKey(a, []byte(name))
 	switch kind {
 	case TokenLock:
-		d.Resource.Kind = "lock"
+		need.Resource.Kind = "lock"
 	case TokenElection:
-		d.Resource.Kind = "election"
+		need.Resource.Kind = "election"
 	}
-	return d
+	return need
 }
 
-// Needs lists every key that a transaction may touch, in both its branches and those of
-// the transactions in it, and the tokens that it demands.
+// Needs returns the permissions for every key and fencing token that t may use, in both branches and in
+// nested transactions.
 func (t *Txn) Needs() []auth.Demand { return t.appendNeeds(nil) }
 
-func (t *Txn) appendNeeds(d []auth.Demand) []auth.Demand {
+func (t *Txn) appendNeeds(needs []auth.Demand) []auth.Demand {
 	for i := range t.If {
-		d = append(d, OnKeys(auth.Read, t.If[i].Span))
+		needs = append(needs, OnKeys(auth.Read, t.If[i].Span))
 	}
-	d = appendHolding(d, t.Holding)
+	needs = appendTokenNeeds(needs, t.Holding)
 
 	for _, ops := range [][]Op{t.Then, t.Else} {
 		for i := range ops {
 			switch o := &ops[i]; {
 			case o.Range != nil:
-				d = append(d, OnKeys(auth.Read, o.Range.Span))
+				needs = append(needs, OnKeys(auth.Read, o.Range.Span))
 			case o.Put != nil:
-				d = o.Put.appendNeeds(d)
+				needs = o.Put.appendNeeds(needs)
 			case o.Delete != nil:
-				d = o.Delete.appendNeeds(d)
+				needs = o.Delete.appendNeeds(needs)
 			case o.Txn != nil:
-				d = o.Txn.appendNeeds(d)
+				needs = o.Txn.appendNeeds(needs)
 			}
 		}
 	}
-	return d
+	return needs
 }
 
-func (o *PutOp) appendNeeds(d []auth.Demand) []auth.Demand {
-	d = append(d, OnKey(auth.Write, o.Key))
-	if o.Lease != 0 || o.TTL != 0 { // its end deletes the key
-		d = append(d, OnKey(auth.Delete, o.Key))
+func (o *PutOp) appendNeeds(needs []auth.Demand) []auth.Demand {
+	needs = append(needs, OnKey(auth.Write, o.Key))
+	if o.Lease != 0 || o.TTL != 0 { // expiry deletes the key
+		needs = append(needs, OnKey(auth.Delete, o.Key))
 	}
 	if o.Prev {
-		d = append(d, OnKey(auth.Read, o.Key))
+		needs = append(needs, OnKey(auth.Read, o.Key))
 	}
-	return d
+	return needs
 }
 
-func (o *DeleteOp) appendNeeds(d []auth.Demand) []auth.Demand {
-	d = append(d, OnKeys(auth.Delete, o.Span))
-	if o.Prev || o.DryRun { // they tell values and names
-		d = append(d, OnKeys(auth.Read, o.Span))
+func (o *DeleteOp) appendNeeds(needs []auth.Demand) []auth.Demand {
+	needs = append(needs, OnKeys(auth.Delete, o.Span))
+	if o.Prev || o.DryRun { // these options reveal values or key names
+		needs = append(needs, OnKeys(auth.Read, o.Span))
 	}
-	return d
+	return needs
 }
 
-func appendHolding(d []auth.Demand, tokens []Token) []auth.Demand {
+func appendTokenNeeds(needs []auth.Demand, tokens []Token) []auth.Demand {
 	for _, t := range tokens {
-		d = append(d, OnToken(auth.Read, t.Kind, t.Name))
+		needs = append(needs, OnToken(auth.Read, t.Kind, t.Name))
 	}
-	return d
+	return needs
 }

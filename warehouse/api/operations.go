@@ -32,7 +32,7 @@ var (
 	}
 )
 
-// Claims are the operations on locks, or on elections.
+// Claims is the set of operations on either locks or elections.
 type Claims struct {
 	Kind    TokenKind
 	List    operation.Call[ListClaimsRequest, ClaimList]
@@ -42,19 +42,21 @@ type Claims struct {
 	Watch   operation.Stream[WatchClaimRequest, Claim]
 }
 
-// Locks and Elections differ in their words alone.
+// Locks and Elections have the same operations under different names and routes.
 var (
-	Locks     = claims(TokenLock, 0x0210, 0x0222, "lock", "Get a lock", "Acquire a lock")
-	Elections = claims(TokenElection, 0x0214, 0x0223, "election", "Get the leader of an election", "Campaign in an election")
+	Locks     = newClaims(TokenLock, 0x0210, 0x0222, "lock", "Get a lock", "Acquire a lock")
+	Elections = newClaims(TokenElection, 0x0214, 0x0223, "election", "Get the leader of an election", "Campaign in an election")
 )
 
-func claims(kind TokenKind, first, list wire.Method, word, get, acquire string) Claims {
-	path := route + "/" + word + "s/{name}"
+// newClaims declares the operations for one kind of claim. Acquire, Release, Get and Watch get
+// consecutive method numbers, starting at firstMethod.
+func newClaims(kind TokenKind, firstMethod, listMethod wire.Method, noun, getSummary, acquireSummary string) Claims {
+	path := route + "/" + noun + "s/{name}"
 	on := func(a auth.Action, name string) []auth.Demand { return []auth.Demand{OnToken(a, kind, name)} }
 	return Claims{
 		Kind: kind,
 		List: operation.Call[ListClaimsRequest, ClaimList]{
-			Name: "warehouse." + word + "_list", Method: list, Effect: operation.ReadMuch, Route: "GET " + route + "/" + word + "s", Summary: "List " + word + "s",
+			Name: "warehouse." + noun + "_list", Method: listMethod, Effect: operation.ReadMuch, Route: "GET " + route + "/" + noun + "s", Summary: "List " + noun + "s",
 			Text: "Returns those that are currently held, each with its holder, fencing token and waiters.", Partial: true,
 			Needs: func(*ListClaimsRequest) []auth.Demand {
 				all := OnToken(auth.Read, kind, "")
@@ -63,22 +65,22 @@ func claims(kind TokenKind, first, list wire.Method, word, get, acquire string) 
 			},
 		},
 		Acquire: operation.Call[ClaimRequest, Claim]{
-			Name: "warehouse." + word + "_acquire", Method: first, Effect: operation.Repeat, Route: "PUT " + path, Summary: acquire,
+			Name: "warehouse." + noun + "_acquire", Method: firstMethod, Effect: operation.Repeat, Route: "PUT " + path, Summary: acquireSummary,
 			Text: "Returns the current holder; held reports whether that is the caller. The token is a fencing token that increases with each new holder. " +
 				"The claim lasts as long as its lease, which the caller must keep alive. Repeating the request with the same lease is idempotent.",
 			Needs: func(r *ClaimRequest) []auth.Demand { return on(auth.Write, r.Name) },
 		},
 		Release: operation.Call[ReleaseRequest, Changed]{
-			Name: "warehouse." + word + "_release", Method: first + 1, Effect: operation.Write, Route: "DELETE " + path, Summary: "Release a claim",
+			Name: "warehouse." + noun + "_release", Method: firstMethod + 1, Effect: operation.Write, Route: "DELETE " + path, Summary: "Release a claim",
 			Text:  "Releases the claim of the given lease and, if given, token. Returns not_leader if there is no such claim.",
 			Needs: func(r *ReleaseRequest) []auth.Demand { return on(auth.Write, r.Name) },
 		},
 		Get: operation.Call[GetClaimRequest, Claim]{
-			Name: "warehouse." + word + "_get", Method: first + 2, Route: "GET " + path, Summary: get, Text: "Returns the holder, its fencing token and the waiters.",
+			Name: "warehouse." + noun + "_get", Method: firstMethod + 2, Route: "GET " + path, Summary: getSummary, Text: "Returns the holder, its fencing token and the waiters.",
 			Needs: func(r *GetClaimRequest) []auth.Demand { return on(auth.Read, r.Name) },
 		},
 		Watch: operation.Stream[WatchClaimRequest, Claim]{
-			Name: "warehouse." + word + "_watch", Method: first + 3, Route: "GET " + path, Summary: "Watch the holder",
+			Name: "warehouse." + noun + "_watch", Method: firstMethod + 3, Route: "GET " + path, Summary: "Watch the holder",
 			Text:  "With wait, this is a long poll that returns when the holder's fencing token differs from token or the wait expires. With Accept: text/event-stream, it streams every change of holder.",
 			Needs: func(r *WatchClaimRequest) []auth.Demand { return on(auth.Watch, r.Name) },
 		},
@@ -103,11 +105,11 @@ var (
 		Text: "Restores the keys to their state at the revision, in one new revision. Keys that did not exist then are deleted. " +
 			`Example: {"prefix":"app/","revision":120}. With dry_run, reports the changes without applying them.`,
 		Needs: func(r *RollbackRequest) []auth.Demand {
-			d := []auth.Demand{OnKeys(auth.Write, r.Span), OnKeys(auth.Delete, r.Span)} // it deletes what did not exist then
+			needs := []auth.Demand{OnKeys(auth.Write, r.Span), OnKeys(auth.Delete, r.Span)} // a rollback deletes keys that were created later
 			if r.DryRun {
-				d = append(d, OnKeys(auth.Read, r.Span)) // it tells names
+				needs = append(needs, OnKeys(auth.Read, r.Span)) // a dry run reveals key names
 			}
-			return d
+			return needs
 		},
 	}
 	ListQuotas = operation.Call[operation.Empty, QuotaList]{

@@ -1,6 +1,6 @@
 package api
 
-// Quota is the quota of a prefix. A limit of 0 is none.
+// Quota limits the keys with a prefix. A limit of 0 means unlimited.
 type Quota struct {
 	Prefix     string `json:"prefix" maxBytes:"8192" doc:"Key prefix that the quota applies to. Empty means all keys."`
 	MaxBytes   uint64 `json:"max_bytes,omitempty" doc:"Maximum total size of the keys and their current values, in bytes."`
@@ -9,7 +9,7 @@ type Quota struct {
 	WriteRate  uint64 `json:"write_rate,omitempty" doc:"Maximum puts per second."`
 }
 
-// QuotaUse is a quota with what is used of it.
+// QuotaUse is a quota with its current usage.
 type QuotaUse struct {
 	Quota
 	Bytes   uint64 `json:"bytes" doc:"Size of the keys and their current values, in bytes."`
@@ -17,17 +17,17 @@ type QuotaUse struct {
 	Watches uint64 `json:"watches" doc:"Number of watches open on this node."`
 }
 
-// QuotaList is all quotas, in the order of their prefixes.
+// QuotaList holds all quotas, sorted by prefix.
 type QuotaList struct {
 	Quotas []QuotaUse `json:"quotas" doc:"Quotas, sorted by prefix."`
 }
 
-// SpaceLimit is the limit of the whole store.
+// SpaceLimit is the size limit of the whole key-value store.
 type SpaceLimit struct {
 	LimitBytes uint64 `json:"limit_bytes" doc:"Size limit of the store in bytes: at least 65536, or 0 for the default."`
 }
 
-// Space tells how large the store is, in bytes.
+// Space reports the storage usage of the key-value store.
 type Space struct {
 	Limit  int64    `json:"limit_bytes" doc:"Size limit of the store, in bytes."`
 	Used   int64    `json:"used_bytes" doc:"Size of keys, values and history, in bytes."`

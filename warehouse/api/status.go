@@ -1,11 +1,11 @@
 package api
 
-// StatusRequest asks for Status.
+// StatusRequest reads the [Status] of the key-value store.
 type StatusRequest struct {
 	Stale bool `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
-// Status is the state of the store.
+// Status holds the revisions and the size of the key-value store.
 type Status struct {
 	Header
 	CompactRevision uint64 `json:"compact_revision" doc:"Compaction revision. Reads at older revisions are rejected. 0 if the store was never compacted."`

@@ -6,20 +6,25 @@ import (
 	"nekoq/services/operation"
 )
 
-// Span is a key or a range of keys. End empty: Key alone. End = "\x00": every key
-// from Key on. Otherwise Key <= k < End. Key may be empty when End is not.
+// Span is a key or a range of keys, with the same conventions as in etcd:
+//
+//   - If End is empty, the span is the single key Key.
+//   - If End is "\x00", the span is all keys greater than or equal to Key.
+//   - Otherwise the span is [Key, End).
+//
+// Key may be empty if End is not.
 type Span struct {
 	Key []byte `json:"key,omitempty" maxBytes:"8192"`
 	End []byte `json:"end,omitempty" maxBytes:"8192"`
 }
 
-// One is the span of a single key.
+// One returns the span of a single key.
 func One(key []byte) Span { return Span{Key: key} }
 
-// FromKey is the span of every key from key on.
+// FromKey returns the span of all keys greater than or equal to key.
 func FromKey(key []byte) Span { return Span{Key: key, End: []byte{0}} }
 
-// Prefix is the span of every key that begins with prefix.
+// Prefix returns the span of all keys that begin with prefix.
 func Prefix(prefix []byte) Span {
 	end := PrefixEnd(prefix)
 	if end == nil {
@@ -28,10 +33,10 @@ func Prefix(prefix []byte) Span {
 	return Span{Key: prefix, End: end}
 }
 
-// Single tells whether the span is one key.
+// Single reports whether the span is a single key.
 func (s Span) Single() bool { return len(s.End) == 0 }
 
-// Bounds gives start and end as half-open bounds; end nil is no bound.
+// Bounds returns the span as the range [start, end). A nil end means no upper bound.
 func (s Span) Bounds() (start, end []byte) {
 	switch {
 	case len(s.End) == 0:
@@ -45,7 +50,7 @@ func (s Span) Bounds() (start, end []byte) {
 // SortTarget is the field by which a range is ordered.
 type SortTarget byte
 
-// The targets. Key is the order in which keys stand anyway.
+// The sort targets. SortByKey is the order in which keys are stored.
 const (
 	SortByKey SortTarget = iota
 	SortByVersion
@@ -54,10 +59,10 @@ const (
 	SortByValue
 )
 
-// SortOrder is the direction. Unsorted is key order.
+// SortOrder is the direction in which a range is sorted. Unsorted means key order.
 type SortOrder byte
 
-// The orders.
+// The sort orders.
 const (
 	Unsorted SortOrder = iota
 	Ascending
@@ -67,22 +72,24 @@ const (
 // RangeRequest reads the keys of a span.
 type RangeRequest struct {
 	Span
-	Limit     int64  // most items; 0 for no limit
-	Revision  uint64 // 0 for the newest
+	Limit     int64  // maximum number of items; 0 for no limit
+	Revision  uint64 // 0 for the latest revision
 	SortBy    SortTarget
 	Order     SortOrder
-	Stale     bool // answer from this node's own state
+	Stale     bool // allow a read from the node's local state
 	KeysOnly  bool
 	CountOnly bool
-	SkipCount bool // Count of the answer is of no use
-	// MaxBytes of keys and values end the answer, as Limit does; 0 is no bound. It goes with
-	// the order of the keys alone.
+	SkipCount bool // the caller does not need RangeResult.Count
+	// MaxBytes ends the response, as Limit does, once its keys and values reach this size. It applies
+	// only to results in key order. 0 means no limit.
 	MaxBytes int64
-	// Bounds on the items, both included; 0 is no bound. Count ignores them.
+	// Inclusive bounds on the mod and create revisions of the items; 0 means no bound. RangeResult.Count
+	// ignores them.
 	MinMod, MaxMod, MinCreate, MaxCreate uint64
 }
 
-// After is the request for what follows a page that r has given, at the same revision.
+// After returns the request for the next page, at the same revision. page must be a non-empty result of r
+// in key order.
 func (r RangeRequest) After(page *RangeResult) RangeRequest {
 	if r.Revision == 0 {
 		r.Revision = page.Revision
@@ -95,21 +102,21 @@ func (r RangeRequest) After(page *RangeResult) RangeRequest {
 	return r
 }
 
-// RangeResult answers it. Header.Revision is the newest key revision, also when
-// an older one was read.
+// RangeResult is the response to a [RangeRequest]. Header.Revision is the latest key revision, even if an
+// older revision was read.
 type RangeResult struct {
 	Header
 	Items []KV
-	More  bool // the limit left some out
+	More  bool // a limit cut the result short
 	operation.Part
-	Count uint64 // keys of the span at the revision, whatever the limit and the bounds
+	Count uint64 // number of keys in the span, ignoring limits and revision bounds
 }
 
 // CompareTarget is the field of a key that is compared.
 type CompareTarget byte
 
-// The targets. A key that does not exist has 0 in all numbers; its value compares
-// with nothing, so every comparison of it is false.
+// The compare targets. For a key that does not exist, all numeric targets are 0 and every comparison of
+// the value is false.
 const (
 	CompareVersion CompareTarget = iota
 	CompareCreate
@@ -118,10 +125,10 @@ const (
 	CompareLease
 )
 
-// CompareResult is the relation that must hold.
+// CompareResult is the operator of a [Compare].
 type CompareResult byte
 
-// The relations.
+// The comparison operators.
 const (
 	Equal CompareResult = iota
 	Greater
@@ -129,13 +136,13 @@ const (
 	NotEqual
 )
 
-// Compare is one condition of a transaction. Over a range it must hold for every key
-// of it; over a range without keys it is judged as of one missing key.
+// Compare is one condition of a transaction. For a range it must hold for every key in the range. A range
+// without keys is evaluated as one key that does not exist.
 type Compare struct {
 	Span
 	Target CompareTarget
 	Result CompareResult
-	Number int64  // for all targets but value
+	Number int64  // the operand for all targets except CompareValue
 	Value  []byte `maxBytes:"33554432" setting:"warehouse.max_value_bytes"`
 }
 
@@ -144,11 +151,11 @@ type PutOp struct {
 	Key         []byte `maxBytes:"8192" setting:"warehouse.max_key_bytes"`
 	Value       []byte `maxBytes:"33554432" setting:"warehouse.max_value_bytes"`
 	Lease       uint64
-	TTL         uint64 // milliseconds; not with Lease
-	Prev        bool   // answer with the version before
+	TTL         uint64 // in milliseconds; cannot be combined with Lease
+	Prev        bool   // return the previous version
 	IgnoreValue bool   // keep the value; the key must exist
 	IgnoreLease bool   // keep the lease; the key must exist
-	// If and Holding are demands of a put on its own. A transaction has its own.
+	// If and Holding are the preconditions of a standalone put. In a transaction, use Txn.If and Txn.Holding.
 	If      Condition
 	Holding []Token `maxCount:"10000"`
 }
@@ -157,14 +164,14 @@ type PutOp struct {
 type DeleteOp struct {
 	Span
 	Prev bool
-	// If and Holding are demands of a delete on its own. If is of a single key.
+	// If and Holding are the preconditions of a standalone delete. If requires a span of a single key.
 	If      Condition
 	Holding []Token `maxCount:"10000"`
-	// DryRun deletes nothing: the answer tells what a delete on its own would do.
+	// DryRun makes a standalone delete report its effect without deleting anything.
 	DryRun bool
 }
 
-// Op is one operation: exactly one field is set.
+// Op is one operation of a transaction. Exactly one field must be set.
 type Op struct {
 	Range  *RangeRequest
 	Put    *PutOp
@@ -172,14 +179,15 @@ type Op struct {
 	Txn    *Txn `maxDepth:"64"`
 }
 
-// Txn is a transaction. All conditions, nested ones too, are judged before
-// anything is written. A key is written at most once in it.
+// Txn is a transaction. It runs Then if all conditions in If hold, and Else otherwise. All conditions,
+// including those of nested transactions, are evaluated before anything is written. Each key may be
+// written at most once.
 type Txn struct {
 	If   []Compare `maxCount:"10000" setting:"warehouse.max_txn_ops"`
 	Then []Op      `maxCount:"10000" setting:"warehouse.max_txn_ops"`
 	Else []Op      `maxCount:"10000" setting:"warehouse.max_txn_ops"`
-	// Holding demands locks or elections: each names one and the token under which
-	// the writer holds it. When one is lost, the transaction is refused (stale_token).
+	// Holding lists the fencing tokens of the locks and elections that the writer must still hold. If any
+	// of them was lost, the transaction is rejected with stale_token.
 	Holding []Token `maxCount:"10000"`
 }
 
@@ -190,45 +198,45 @@ type Token struct {
 	Token uint64
 }
 
-// TokenKind says what a token belongs to.
+// TokenKind is the type of object that a fencing token belongs to.
 type TokenKind byte
 
-// The kinds. TokenKey is any key: its create revision is the token.
+// The token kinds. With TokenKey, any key acts as a lock whose token is its create revision.
 const (
 	TokenLock     TokenKind = 1
 	TokenElection TokenKind = 2
 	TokenKey      TokenKind = 3
 )
 
-// OpResult answers one operation, in the field of the same name.
+// OpResult is the result of an [Op]. The field that is set has the same name as in the Op.
 type OpResult struct {
-	Revision uint64 // key revision as the operation saw or left it
+	Revision uint64 // key revision that the operation read or produced
 	Range    *RangeResult
 	Put      *PutResult
 	Delete   *DeleteResult
 	Txn      *TxnResult
 }
 
-// PutResult answers a put.
+// PutResult is the result of a [PutOp].
 type PutResult struct {
 	Header
-	Prev           *KV    // when asked for and there was one
-	PrevRevision   uint64 // mod revision that was replaced, 0 for none; of a put on its own
+	Prev           *KV    // the previous version, if requested and the key existed
+	PrevRevision   uint64 // standalone put only: the replaced mod revision, or 0
 	CreateRevision uint64
 	Version        uint64
 	Lease          uint64
 }
 
-// DeleteResult answers a delete.
+// DeleteResult is the result of a [DeleteOp].
 type DeleteResult struct {
 	Header
 	Deleted      uint64
-	Prev         []KV   // when asked for; of a dry run the first keys, without their values
-	PrevRevision uint64 // mod revision that was deleted, 0 for none; of a single key on its own
+	Prev         []KV   // the deleted versions, if requested; in a dry run, the first keys without values
+	PrevRevision uint64 // standalone delete of one key only: its mod revision, or 0
 }
 
-// TxnResult answers a transaction. Header.Revision is the newest key revision: the
-// transaction's own, if it changed a key.
+// TxnResult is the result of a [Txn]. Succeeded reports whether its conditions held. Header.Revision is
+// the latest key revision, which is the transaction's own if it changed a key.
 type TxnResult struct {
 	Header
 	Succeeded bool

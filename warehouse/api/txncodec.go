@@ -20,21 +20,21 @@ func (s *Span) fields(c *codec) {
 }
 
 func (r *RangeRequest) fields(c *codec) {
-	limit, size := uint64(max(r.Limit, 0)), uint64(max(r.MaxBytes, 0))
-	bounded := size > 0
-	c.flags(&r.Stale, &r.KeysOnly, &r.CountOnly, &r.SkipCount, &bounded)
+	limit, maxBytes := uint64(max(r.Limit, 0)), uint64(max(r.MaxBytes, 0))
+	hasMaxBytes := maxBytes > 0
+	c.flags(&r.Stale, &r.KeysOnly, &r.CountOnly, &r.SkipCount, &hasMaxBytes)
 	c.byte((*byte)(&r.SortBy))
 	c.byte((*byte)(&r.Order))
 	c.uints(&limit, &r.Revision, &r.MinMod, &r.MaxMod, &r.MinCreate, &r.MaxCreate)
-	if bounded {
-		c.uint(&size)
+	if hasMaxBytes {
+		c.uint(&maxBytes)
 	}
 	r.Span.fields(c)
 
 	if !c.writing {
-		r.Limit, r.MaxBytes = int64(limit), int64(size)
+		r.Limit, r.MaxBytes = int64(limit), int64(maxBytes)
 	}
-	c.refuse(r.SortBy > SortByValue || r.Order > Descending || r.Limit < 0 || r.MaxBytes < 0)
+	c.failIf(r.SortBy > SortByValue || r.Order > Descending || r.Limit < 0 || r.MaxBytes < 0)
 }
 
 func (r *RangeResult) fields(c *codec) {
@@ -51,9 +51,9 @@ func (p *PutOp) fields(c *codec) {
 	c.bytes(&p.Value)
 }
 
-// alone is a put of its own: that of a transaction, after what it demands.
-func (p *PutOp) alone(c *codec) {
-	c.demands(&p.If, &p.Holding)
+// standaloneFields encodes or decodes a put outside a transaction: its preconditions, followed by the regular fields.
+func (p *PutOp) standaloneFields(c *codec) {
+	c.preconditions(&p.If, &p.Holding)
 	p.fields(c)
 }
 
@@ -70,8 +70,8 @@ func (o *DeleteOp) fields(c *codec) {
 	o.Span.fields(c)
 }
 
-func (o *deleteAlone) fields(c *codec) {
-	c.demands(&o.If, &o.Holding)
+func (o *standaloneDelete) fields(c *codec) {
+	c.preconditions(&o.If, &o.Holding)
 	(*DeleteOp)(o).fields(c)
 }
 
@@ -81,14 +81,14 @@ func (r *DeleteResult) fields(c *codec) {
 	c.kvs(&r.Prev)
 }
 
-func (c *codec) demands(cond *Condition, holding *[]Token) {
+func (c *codec) preconditions(cond *Condition, holding *[]Token) {
 	c.flags(&cond.Set, &cond.Exists)
 	c.uint(&cond.Revision)
 	c.tokens(holding)
 }
 
 func (c *codec) tokens(v *[]Token) {
-	limited(c, v, 3, maxHolding)
+	limitedList(c, v, 3, maxHolding)
 	for i := range *v {
 		t := &(*v)[i]
 		c.byte((*byte)(&t.Kind))
@@ -105,9 +105,9 @@ const (
 	opTxn
 )
 
-// kindOf gives the kind of the operation of which there is something; an empty one is a
-// transaction without operations.
-func kindOf(isRange, isPut, isDelete bool) byte {
+// opKind returns the kind of an operation, given which of its fields is set. An operation with no field
+// set is encoded as an empty transaction.
+func opKind(isRange, isPut, isDelete bool) byte {
 	switch {
 	case isRange:
 		return opRange
@@ -119,7 +119,7 @@ func kindOf(isRange, isPut, isDelete bool) byte {
 	return opTxn
 }
 
-// nested hands over a transaction, or the result of one, within another.
+// nested encodes or decodes a nested Txn or TxnResult. While decoding, it enforces maxDepth.
 func nested[T any, P interface {
 	*T
 	message
@@ -142,7 +142,7 @@ func nested[T any, P interface {
 }
 
 func (o *Op) fields(c *codec) {
-	kind := kindOf(o.Range != nil, o.Put != nil, o.Delete != nil)
+	kind := opKind(o.Range != nil, o.Put != nil, o.Delete != nil)
 	c.byte(&kind)
 	switch {
 	case optional(c, &o.Range, kind == opRange):
@@ -154,12 +154,12 @@ func (o *Op) fields(c *codec) {
 	case kind == opTxn:
 		nested(c, &o.Txn)
 	default:
-		c.refuse(true)
+		c.failIf(true)
 	}
 }
 
 func (c *codec) ops(v *[]Op, limit record.ListLimit) {
-	limited(c, v, 2, limit)
+	limitedList(c, v, 2, limit)
 	for i := range *v {
 		(*v)[i].fields(c)
 	}
@@ -167,15 +167,15 @@ func (c *codec) ops(v *[]Op, limit record.ListLimit) {
 
 func (t *Txn) fields(c *codec) {
 	c.flags()
-	limited(c, &t.If, 6, maxIf)
+	limitedList(c, &t.If, 6, maxIf)
 	for i := range t.If {
-		x := &t.If[i]
-		c.byte((*byte)(&x.Target))
-		c.byte((*byte)(&x.Result))
-		x.Span.fields(c)
-		c.int(&x.Number)
-		c.bytes(&x.Value)
-		c.refuse(x.Target > CompareLease || x.Result > NotEqual)
+		cond := &t.If[i]
+		c.byte((*byte)(&cond.Target))
+		c.byte((*byte)(&cond.Result))
+		cond.Span.fields(c)
+		c.int(&cond.Number)
+		c.bytes(&cond.Value)
+		c.failIf(cond.Target > CompareLease || cond.Result > NotEqual)
 	}
 	c.tokens(&t.Holding)
 	c.ops(&t.Then, maxThen)
@@ -183,7 +183,7 @@ func (t *Txn) fields(c *codec) {
 }
 
 func (o *OpResult) fields(c *codec) {
-	kind := kindOf(o.Range != nil, o.Put != nil, o.Delete != nil)
+	kind := opKind(o.Range != nil, o.Put != nil, o.Delete != nil)
 	c.byte(&kind)
 	c.uint(&o.Revision)
 
@@ -207,7 +207,7 @@ func (o *OpResult) fields(c *codec) {
 	case kind == opTxn:
 		nested(c, &o.Txn)
 	default:
-		c.refuse(true)
+		c.failIf(true)
 	}
 }
 

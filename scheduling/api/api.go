@@ -135,8 +135,8 @@ type HTTPTarget struct {
 	Redirects int               `json:"redirects,omitempty" minimum:"0" maximum:"10" doc:"Maximum redirects to follow. Default 0: a redirect is treated as the final response."`
 }
 
-// MessageTarget publishes a message. The run ID serves as the deduplication ID, so the topic stores the
-// message once even if the publish is retried.
+// MessageTarget publishes a message. Its deduplication ID is derived from the run ID, so the topic stores
+// the message once even if the publish is retried.
 type MessageTarget struct {
 	Topic   string            `json:"topic" maxBytes:"128" doc:"Name of the topic."`
 	Key     string            `json:"key,omitempty" maxBytes:"8192" doc:"Template of the routing key."`

@@ -10,7 +10,7 @@ import (
 const (
 	Waiting   = "waiting"   // for a worker, a concurrency limit, an earlier run or a retry
 	Running   = "running"   // a worker or node is executing the run
-	Succeeded = "succeeded" //
+	Succeeded = "succeeded" // the target reported success
 	Failed    = "failed"    // the target reported a failure or was unreachable
 	TimedOut  = "timed_out" // the run exceeded the job's timeout
 	Lost      = "lost"      // the worker or node disappeared

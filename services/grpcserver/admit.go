@@ -7,33 +7,34 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// LargeRequest is the size in bytes above which Options.Admit is asked.
+// LargeRequest is the message size in bytes above which Options.Admit is called.
 const LargeRequest = 64 << 10
 
-// needsAdmission reports whether the message with this prefix is large.
+// needsAdmission reports whether the message with this length prefix must pass Options.Admit.
 func (s *Server) needsAdmission(prefix []byte) bool {
 	return s.opts.Admit != nil && binary.BigEndian.Uint32(prefix[1:]) > LargeRequest
 }
 
-// admitEarly rejects a request while its message still arrives. It runs beside the reading goroutine,
-// which must not wait. If the message is complete first, its handler asks.
+// admitEarly calls Options.Admit while a large message is still arriving, and rejects the request if that
+// fails. It runs in its own goroutine, because the read loop must not block. stream.callUnary repeats the
+// check, in case the message is complete first.
 func (c *conn) admitEarly(s *stream) {
-	err := c.srv.guard(s.m.path, func() error { return c.srv.opts.Admit(s) })
+	err := c.srv.runRecovering(s.m.path, func() error { return c.srv.opts.Admit(s) })
 	if err == nil {
 		return
 	}
 
 	c.mu.Lock()
-	if s.begun || s.gone || c.closed {
+	if s.handlerStarted || s.removed || c.closed {
 		c.mu.Unlock()
 		return
 	}
 	c.removeLocked(s)
-	lone := len(c.streams) == 0
+	idle := len(c.streams) == 0
 	c.mu.Unlock()
 
 	st := status.Convert(err)
-	c.control(func(b []byte) []byte { return appendReset(c.appendFailure(b, s, st), s.id, http2.ErrCodeNo) })
-	c.note(s, st.Code())
-	c.left(lone)
+	c.writeControl(func(b []byte) []byte { return appendReset(c.appendErrorTrailers(b, s, st), s.id, http2.ErrCodeNo) })
+	c.reportResult(s, st.Code())
+	c.closeIfDrained(idle)
 }

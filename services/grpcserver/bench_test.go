@@ -66,8 +66,8 @@ func BenchmarkUnary(b *testing.B) {
 	}
 }
 
-// BenchmarkIdleConnections tells what a connection costs that was used once and now
-// waits: both ends in one process, but only the server's goroutines.
+// BenchmarkIdleConnections measures the cost of a connection that was used once and is now idle. Both
+// ends are in this process, but only the server has goroutines.
 func BenchmarkIdleConnections(b *testing.B) {
 	const n = 1000
 	for b.Loop() {

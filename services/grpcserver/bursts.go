@@ -6,58 +6,62 @@ import (
 	"google.golang.org/grpc"
 )
 
-// What handlers of streams with many small messages use beside grpc.ServerStream. ss
-// is a stream of this package's Server.
+// The functions in this file extend grpc.ServerStream for handlers that exchange many small messages. ss
+// must be a stream of this package's Server.
 
-// bursts is what stands behind these functions.
-type bursts interface {
-	sendHeld(m any) error
+// batchStream is implemented by the streams of both transports, stream and standardStream.
+type batchStream interface {
+	sendBuffered(m any) error
 	flush()
-	waitFor(ctx context.Context, m any) error
+	receiveContext(ctx context.Context, m any) error
 	tryReceive(m any) (ok bool, err error)
 }
 
-type burstsKey struct{}
+type batchStreamKey struct{}
 
-func burstsOf(ss grpc.ServerStream) bursts { return ss.Context().Value(burstsKey{}).(bursts) }
-
-// SendHeld is ss.SendMsg that leaves it to Flush to have the message written: a burst
-// of messages then costs few system calls, and a lone one no hop to another goroutine.
-func SendHeld(ss grpc.ServerStream, m any) error { return burstsOf(ss).sendHeld(m) }
-
-// Flush writes what SendHeld has left.
-func Flush(ss grpc.ServerStream) { burstsOf(ss).flush() }
-
-// Receive is ss.RecvMsg that also ends with ctx.
-func Receive(ctx context.Context, ss grpc.ServerStream, m any) error {
-	return burstsOf(ss).waitFor(ctx, m)
+func batchStreamOf(ss grpc.ServerStream) batchStream {
+	return ss.Context().Value(batchStreamKey{}).(batchStream)
 }
 
-// TryReceive receives a message that has come already.
-func TryReceive(ss grpc.ServerStream, m any) (ok bool, err error) { return burstsOf(ss).tryReceive(m) }
+// SendHeld is like ss.SendMsg, but buffers the message until Flush. A batch of messages then needs few
+// system calls, and a single message needs no handoff to the writer goroutine.
+func SendHeld(ss grpc.ServerStream, m any) error { return batchStreamOf(ss).sendBuffered(m) }
 
-func (s *stream) sendHeld(m any) error { return s.sendMsg(m, true) }
+// Flush writes the messages that SendHeld has buffered.
+func Flush(ss grpc.ServerStream) { batchStreamOf(ss).flush() }
+
+// Receive is like ss.RecvMsg, but also returns when ctx ends.
+func Receive(ctx context.Context, ss grpc.ServerStream, m any) error {
+	return batchStreamOf(ss).receiveContext(ctx, m)
+}
+
+// TryReceive receives a message if one has already arrived. It does not block.
+func TryReceive(ss grpc.ServerStream, m any) (ok bool, err error) {
+	return batchStreamOf(ss).tryReceive(m)
+}
+
+func (s *stream) sendBuffered(m any) error { return s.sendMsg(m, true) }
 
 func (s *stream) flush() {
 	c := s.c
 	c.mu.Lock()
-	lone := len(c.streams) == 1
+	onlyStream := len(c.streams) == 1
 	c.mu.Unlock()
-	c.w.Flush(lone)
+	c.w.Flush(onlyStream)
 }
 
-func (s *stream) waitFor(ctx context.Context, m any) error {
-	compressed, b, err := s.next(ctx.Done())
+func (s *stream) receiveContext(ctx context.Context, m any) error {
+	compressed, b, err := s.nextMessage(ctx.Done())
 	if err != nil {
 		return err
 	}
-	return s.receive(compressed, b, m)
+	return s.decodeMessage(compressed, b, m)
 }
 
 func (s *stream) tryReceive(m any) (ok bool, err error) {
-	compressed, b, ok, err := s.poll()
+	compressed, b, ok, err := s.pollMessage()
 	if err != nil || !ok {
 		return false, err
 	}
-	return true, s.receive(compressed, b, m)
+	return true, s.decodeMessage(compressed, b, m)
 }

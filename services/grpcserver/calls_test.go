@@ -147,7 +147,7 @@ func both(ctx context.Context, cc *grpc.ClientConn, n, size int) error {
 	return <-sent
 }
 
-func TestStreamsOfOneDirection(t *testing.T) {
+func TestClientAndServerStreaming(t *testing.T) {
 	e, ctx := &echo{}, wait.Context(t)
 	cc := pair(t, e, Options{})
 	e.stream = func(ss grpc.ServerStream) error {
@@ -204,7 +204,7 @@ func TestMetadataBothWays(t *testing.T) {
 		out := metadata.Pairs("many", "1", "many", "2", "some-bin", bin, "long", long)
 		out["got-bin"] = append(md["plain"], md["raw-bin"]...)
 		trailer(metadata.Pairs("end", "yes", "end-bin", bin))
-		if !overStandard { // which sends what its own client refuses
+		if !overStandard { // grpc-go sends a value that its own client rejects
 			if err := header(metadata.Pairs("bad", "\n")); status.Code(err) != codes.Internal {
 				return errors.New("a header that HTTP/2 forbids was taken")
 			}
@@ -267,7 +267,7 @@ func TestMetadataBothWays(t *testing.T) {
 	}
 }
 
-func TestHeaderFindsWhatTheClientSent(t *testing.T) {
+func TestHeaderReturnsClientMetadata(t *testing.T) {
 	e := &echo{unary: func(ctx context.Context, _ []byte) ([]byte, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -321,8 +321,8 @@ func TestStatuses(t *testing.T) {
 	require.Equal(t, status.Error(codes.DataLoss, "ä").Error(), err.Error())
 }
 
-// The words of refusals are those of grpc-go, since clients' tests look for them.
-func TestRefusalsAreWordedAsGRPCsOwn(t *testing.T) {
+// Error messages match grpc-go's, because the tests of clients check them.
+func TestErrorMessagesMatchGRPCGo(t *testing.T) {
 	_, addr := serve(t, &echo{}, Options{})
 	theirs := grpc.NewServer()
 	theirs.RegisterService(&echoDesc, &echo{})
@@ -432,7 +432,7 @@ func TestMessagesLargerThanTheLimit(t *testing.T) {
 	for range 3 {
 		_, err := call(ctx, cc, make([]byte, 2000))
 		require.Equal(t, status.Error(codes.ResourceExhausted, text).Error(), err.Error())
-		_, err = call(ctx, cc, make([]byte, 3<<20)) // goes on sending after the answer
+		_, err = call(ctx, cc, make([]byte, 3<<20)) // keeps sending after the response
 		require.Equal(t, codes.ResourceExhausted, status.Code(err))
 		require.Equal(t, codes.ResourceExhausted, status.Code(both(ctx, cc, 1, 2000)))
 		_, err = call(ctx, cc, make([]byte, 2000), grpc.UseCompressor(gzip.Name))
@@ -501,8 +501,7 @@ func TestPanicsEndTheCallOnly(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// A client may have only so many requests under way, and waits for its turn; one that
-// does not is refused.
+// A client waits when it reaches the stream limit. Streams beyond the limit are rejected.
 func TestMaxStreams(t *testing.T) {
 	var now, most atomic.Int64
 	e := &echo{unary: func(ctx context.Context, b []byte) ([]byte, error) {
@@ -536,7 +535,7 @@ func TestMaxStreams(t *testing.T) {
 	r.call(9)
 }
 
-func TestAfterIsToldOfEachRequest(t *testing.T) {
+func TestAfterIsCalledForEachRequest(t *testing.T) {
 	results := make(chan Result, 10)
 	e := &echo{}
 	cc, ctx := pair(t, e, Options{After: func(r Result) { results <- r }}), wait.Context(t)
@@ -554,9 +553,9 @@ func TestAfterIsToldOfEachRequest(t *testing.T) {
 	require.Equal(t, Result{Code: codes.Unimplemented, Duration: r.Duration}, r, "what a client makes up must not be kept")
 }
 
-// A handler answers together what has come together, and its wait for more ends with a
-// context of its own.
-func TestBursts(t *testing.T) {
+// A handler responds in one batch to messages that arrived together, and can cancel its wait for more
+// with its own context.
+func TestBatchedSendAndReceive(t *testing.T) {
 	stop := make(chan context.CancelFunc, 1)
 	e := &echo{stream: func(ss grpc.ServerStream) error {
 		ctx, cancel := context.WithCancel(ss.Context())

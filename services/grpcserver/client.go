@@ -6,16 +6,16 @@ import (
 	"nekoq/services/auth"
 )
 
-// SetClient records who sent the request of ctx. Clients and Reconnect then know its connection by
-// that name. It does nothing with Options.Standard.
-func SetClient(ctx context.Context, who auth.Principal) {
+// SetClient records the authenticated caller of the request of ctx. Server.Clients and Server.Reconnect
+// then identify the connection by that principal. It does nothing with Options.Standard.
+func SetClient(ctx context.Context, principal auth.Principal) {
 	if s, ok := ctx.Value(streamKey{}).(*stream); ok {
-		s.c.known.Store(&who)
+		s.c.client.Store(&principal)
 	}
 }
 
-// UntilDrain returns a context that also ends, with cause, when the client of the request is told to
-// reconnect. It is for streams that have no end of their own. Options.Standard does not support it.
+// UntilDrain returns a context that is also cancelled, with cause, when the request's connection starts
+// to drain. It is for streams that would otherwise never end. Options.Standard does not support it.
 func UntilDrain(ctx context.Context, cause error) (context.Context, context.CancelFunc) {
 	s, ok := ctx.Value(streamKey{}).(*stream)
 	if !ok {

@@ -24,11 +24,11 @@ type peerTable struct {
 	size   uint32 // the last one it gave
 }
 
-func (p *peerTable) allow(c *coder, n uint32) {
+func (p *peerTable) allow(c *headerEncoder, n uint32) {
 	p.owed = p.owed || n < p.size
 	p.allows = n
 	p.dec.SetAllowedMaxDynamicTableSize(n)
-	c.allow(n)
+	c.limitTableSize(n)
 }
 
 func (p *peerTable) decode(b []byte) []hpack.HeaderField {
@@ -37,14 +37,14 @@ func (p *peerTable) decode(b []byte) []hpack.HeaderField {
 	for len(b) > 0 { // the frames
 		n := int(b[0])<<16 | int(b[1])<<8 | int(b[2])
 		if typ := http2.FrameType(b[3]); typ == http2.FrameHeaders || typ == http2.FrameContinuation {
-			block = append(block, b[frameHead:frameHead+n]...)
+			block = append(block, b[frameHeaderSize:frameHeaderSize+n]...)
 			if http2.Flags(b[4])&http2.FlagHeadersEndHeaders == 0 {
-				require.Equal(p.t, maxFrame, n)
+				require.Equal(p.t, maxFrameSize, n)
 			}
 		}
-		b = b[frameHead+n:]
+		b = b[frameHeaderSize+n:]
 	}
-	if block[0]&0xe0 == hpSize {
+	if block[0]&0xe0 == hpSizeUpdate {
 		p.owed = false
 		p.size = uint32(block[0] & 31)
 		if p.size == 31 {
@@ -63,14 +63,13 @@ func (p *peerTable) decode(b []byte) []hpack.HeaderField {
 	return fields
 }
 
-// All that a connection may write, in any order that can happen, and tables of any
-// size, is read as it was meant.
-func TestHeadersOfAnswersAreReadAsTheyWereMeant(t *testing.T) {
+// Every header block decodes correctly, in any possible order and with any table size.
+func TestHeaderEncoderRoundTrip(t *testing.T) {
 	for seed := range uint64(40) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		srv := New(Options{})
 		c := &conn{srv: srv}
-		p := &peerTable{t: t, dec: hpack.NewDecoder(headerTable, nil), allows: headerTable, size: headerTable}
+		p := &peerTable{t: t, dec: hpack.NewDecoder(defaultTableSize, nil), allows: defaultTableSize, size: defaultTableSize}
 		text := func() string { return strings.Repeat(string(rune('a'+rnd.IntN(26))), rnd.IntN(300)) }
 		md := func() metadata.MD {
 			switch rnd.IntN(4) {
@@ -86,12 +85,12 @@ func TestHeadersOfAnswersAreReadAsTheyWereMeant(t *testing.T) {
 			switch rnd.IntN(6) {
 			case 0:
 				if rnd.IntN(20) == 0 {
-					sizes := []uint32{0, 1, 50, uint32(tableNeeded) - 1, uint32(tableNeeded), 200, 1000, 4095, 4096, 1 << 20}
-					p.allow(&c.coder, sizes[rnd.IntN(len(sizes))])
+					sizes := []uint32{0, 1, 50, uint32(minTableSize) - 1, uint32(minTableSize), 200, 1000, 4095, 4096, 1 << 20}
+					p.allow(&c.enc, sizes[rnd.IntN(len(sizes))])
 				}
 			case 1, 2:
-				s := &stream{c: c, id: 1, ended: true, headers: md(), opened: true}
-				f := p.decode(s.appendOpening(nil))
+				s := &stream{c: c, id: 1, clientEnded: true, headers: md(), headersSent: true}
+				f := p.decode(s.appendResponseHeaders(nil))
 				require.Equal(t, ":status=200 content-type=application/grpc", joined(f[:2]))
 				require.Len(t, f, 2+count(s.headers))
 				open = append(open, s)
@@ -104,17 +103,17 @@ func TestHeadersOfAnswersAreReadAsTheyWereMeant(t *testing.T) {
 				open = append(open[:i], open[i+1:]...)
 				s.trailers = md()
 				if rnd.IntN(3) > 0 {
-					f := p.decode(s.appendEnding(nil))
+					f := p.decode(s.appendOKTrailers(nil))
 					require.Equal(t, "grpc-status=0", joined(f[:1]))
 					require.Len(t, f, 1+count(s.trailers))
 					continue
 				}
-				f := p.decode(c.appendStatus(nil, s, status.New(codes.Aborted, "no")))
+				f := p.decode(c.appendErrorAndReset(nil, s, status.New(codes.Aborted, "no")))
 				require.Equal(t, "grpc-status=10 grpc-message=no", joined(f[:2]))
 				require.Len(t, f, 2+count(s.trailers))
 			case 5:
-				s := &stream{c: c, id: 1, ended: true, trailers: md()}
-				f := p.decode(c.appendStatus(nil, s, status.New(codes.NotFound, "")))
+				s := &stream{c: c, id: 1, clientEnded: true, trailers: md()}
+				f := p.decode(c.appendErrorAndReset(nil, s, status.New(codes.NotFound, "")))
 				require.Equal(t, ":status=200 content-type=application/grpc grpc-status=5 grpc-message=", joined(f[:4]))
 				require.Len(t, f, 4+count(s.trailers))
 			}
@@ -137,7 +136,7 @@ func joined(fields []hpack.HeaderField) string {
 	return strings.Join(out, " ")
 }
 
-// A client with a small table, or none, gets answers it can read.
+// A client with a small HPACK table, or none, can decode the responses.
 func TestSmallHeaderTables(t *testing.T) {
 	for _, size := range []uint32{0, 1, 103, 104, 4095} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
@@ -156,7 +155,7 @@ func TestSmallHeaderTables(t *testing.T) {
 	}
 }
 
-func TestPercent(t *testing.T) {
-	require.Equal(t, "plain ~", percent("plain ~"))
-	require.Equal(t, "%25%0A%C3%A4%7F", percent("%\nä\x7f"))
+func TestPercentEncode(t *testing.T) {
+	require.Equal(t, "plain ~", percentEncode("plain ~"))
+	require.Equal(t, "%25%0A%C3%A4%7F", percentEncode("%\nä\x7f"))
 }

@@ -22,104 +22,104 @@ import (
 )
 
 const (
-	// What a peer may send ahead of us: on one stream, and on all of a connection.
+	// The receive windows of each stream and of the connection.
 	streamWindow = 1 << 20
 	connWindow   = 16 << 20
-	// firstWindow is HTTP/2's before anything was said.
-	firstWindow = 65535
-	maxWindow   = math.MaxInt32
+	// defaultWindow is HTTP/2's window size before any SETTINGS or WINDOW_UPDATE frame.
+	defaultWindow = 65535
+	maxWindow     = math.MaxInt32
 
 	// handshakeTimeout bounds the wait for the first frames of a connection.
 	handshakeTimeout = 10 * time.Second
-	// drainPause is how long a drained client may go on opening streams that
-	// crossed our farewell.
-	drainPause = time.Second
-	// maxPending bounds the bytes of requests that have not been answered.
-	maxPending = 64 << 20
-	// idlePing is the pause between pings that a client without requests must keep,
-	// pingStrikes how many may come too soon. Both are grpc-go's.
-	idlePing    = 2 * time.Hour
-	pingStrikes = 2
+	// goAwayGrace is the maximum time between the two GOAWAY frames of a drain, during which new streams
+	// are still accepted.
+	goAwayGrace = time.Second
+	// maxPendingBytes limits the request bytes that one connection buffers.
+	maxPendingBytes = 64 << 20
+	// minIdlePingInterval is the minimum time between pings of a client without open streams.
+	// maxPingStrikes is the number of early pings that are tolerated. Both match grpc-go.
+	minIdlePingInterval = 2 * time.Hour
+	maxPingStrikes      = 2
 )
 
-// conn is one connection: one goroutine reads it and hands requests to workers.
+// conn is an HTTP/2 connection. Its read loop decodes frames and hands requests to worker goroutines.
 type conn struct {
-	srv       *Server
-	nc        net.Conn
-	principal auth.Principal
-	refused   *status.Status                 // what all requests get; nil serves them
-	known     atomic.Pointer[auth.Principal] // the same, for others
-	since     time.Time
-	goingAway chan struct{} // closed when draining is set
-	w         *link.Writer
-	coder     coder // under w
-	in        *reader
-	fr        *http2.Framer
-	dec       *hpack.Decoder
+	srv          *Server
+	nc           net.Conn
+	principal    auth.Principal
+	rejectStatus *status.Status                 // if not nil, every request fails with this status
+	client       atomic.Pointer[auth.Principal] // principal, or the one from SetClient; read by other goroutines
+	since        time.Time
+	goingAway    chan struct{} // closed when draining is set
+	w            *link.Writer
+	enc          headerEncoder // guarded by w
+	in           *reader
+	fr           *http2.Framer
+	dec          *hpack.Decoder
 
-	// Of the reading goroutine.
-	head        head
-	headID      uint32  // stream whose header block is being read, 0 for none
-	headOf      *stream // whose trailers that block is, nil for a new stream
-	headEnd     bool    // that block ends the stream
-	headBytes   int
-	block       []byte // the pieces of that block, if it has several
-	blockMemory link.Loan
-	recvLeft    int64 // what the peer may still send
-	settled     bool  // the peer's first settings came
-	lastPing    int64 // link.Nano()
-	caller      *limits.Caller
-	shown       string // the token by which caller is known
-	asked       bool   // caller is known
-	strikes     int
-	ackTimer    *time.Timer // flushes the acknowledgement of a ping; harmless once the connection is closed
+	// Owned by the read loop.
+	header           requestHeader
+	headerStreamID   uint32  // stream whose header block is being read, 0 for none
+	trailersOf       *stream // set if that block is the trailers of an open stream
+	headerEndsStream bool    // that block ends the stream
+	headerBytes      int
+	block            []byte // fragments of that block, if it spans several frames
+	blockMemory      link.Loan
+	recvWindow       int64 // bytes that the client may still send
+	gotSettings      bool  // the client's first SETTINGS frame has arrived
+	lastPing         int64 // link.Nano()
+	caller           *limits.Caller
+	callerToken      string // the token from which caller was resolved
+	callerResolved   bool
+	pingStrikes      int
+	ackTimer         *time.Timer // flushes the acknowledgement of a ping; harmless once the connection is closed
 
-	// Of the ticks.
-	unanswered, quiet time.Duration
-	pingSent          bool
+	// Owned by tick.
+	sincePingSent, sinceLastRead time.Duration
+	pingSent                     bool
 
-	silent atomic.Bool // nothing was sent since the last ping
-	heard  atomic.Bool // since the last tick
-	parted atomic.Bool // drained, and the last stream id was told; set under mu
+	silentSincePing atomic.Bool // no headers or data were sent since the client's last ping
+	readSinceTick   atomic.Bool
+	sentFinalGoAway atomic.Bool // set under mu
 
-	mu       sync.Mutex
-	streams  map[uint32]*stream
-	last     uint32    // highest stream id taken
-	pending  int       // bytes of requests under way
-	memory   link.Loan // for pending
-	window   int64     // what we may send
-	initial  int64     // what a new stream may send
-	room     chan struct{}
-	sweep    link.Sweeper
-	pool     link.Pool[*stream]
-	greeted  bool // both sides know that this is HTTP/2
-	orphans  int  // handlers that run and whose clients left
-	draining bool
-	closed   bool
-	timer    *time.Timer
-	parting  *time.Timer
+	mu                sync.Mutex
+	streams           map[uint32]*stream
+	lastStreamID      uint32    // highest stream ID that the client has opened
+	pendingBytes      int       // buffered request bytes of all streams
+	memory            link.Loan // reserves pendingBytes
+	sendWindow        int64     // bytes that the server may still send
+	initialSendWindow int64     // send window of a new stream
+	windowChanged     chan struct{}
+	deadlines         link.Sweeper
+	pool              link.Pool[*stream]
+	handshakeDone     bool // the preface was read and the server's SETTINGS are queued
+	orphans           int  // handlers that still run although their stream was reset
+	draining          bool
+	closed            bool
+	tickTimer         *time.Timer
+	drainTimer        *time.Timer
 }
 
 func newConn(s *Server, nc net.Conn) *conn {
 	c := &conn{
-		srv: s, nc: nc, streams: map[uint32]*stream{}, window: firstWindow, initial: firstWindow, recvLeft: connWindow, since: time.Now(),
+		srv: s, nc: nc, streams: map[uint32]*stream{}, sendWindow: defaultWindow, initialSendWindow: defaultWindow, recvWindow: connWindow, since: time.Now(),
 		goingAway: make(chan struct{}),
 	}
 	c.w = link.NewWriter(nc, c.fail)
 	c.w.Room.Share, c.memory.Share, c.blockMemory.Share = s.opts.Room, s.opts.Room, s.opts.Room
-	c.in = newReader(nc, c.noteHeard)
-	c.fr = http2.NewFramer(io.Discard, c.in) // reads only: we write with append
+	c.in = newReader(nc, c.markRead)
+	c.fr = http2.NewFramer(io.Discard, c.in) // only for reading; see frames.go for writing
 	c.fr.SetReuseFrames()
-	c.fr.SetMaxReadFrameSize(maxFrame)
-	c.dec = newDecoder(c.head.emit)
-	c.sweep.Run = c.expire
+	c.fr.SetMaxReadFrameSize(maxFrameSize)
+	c.dec = newDecoder(c.header.addField)
+	c.deadlines.Run = c.expireStreams
 	c.pool.Mu, c.pool.Serve = &c.mu, (*stream).serve
 	return c
 }
 
-func (c *conn) noteHeard() {
-	if !c.heard.Load() {
-		c.heard.Store(true)
+func (c *conn) markRead() {
+	if !c.readSinceTick.Load() {
+		c.readSinceTick.Store(true)
 	}
 	c.w.Heard()
 }
@@ -132,15 +132,15 @@ func (c *conn) serve() {
 		c.w.Run()
 	}()
 
-	err := c.greet()
+	err := c.handshake()
 	if err != nil {
 		c.srv.log.Debug("connection refused", "peer", c.nc.RemoteAddr().String(), "error", err)
 	} else {
-		c.principal, c.refused = c.srv.opts.Principal(c.nc), c.srv.opts.Refuse(c.nc)
-		c.known.Store(&c.principal)
+		c.principal, c.rejectStatus = c.srv.opts.Principal(c.nc), c.srv.opts.Refuse(c.nc)
+		c.client.Store(&c.principal)
 		c.startTicks()
-		err = c.read()
-		c.part(err)
+		err = c.readLoop()
+		c.sendErrorGoAway(err)
 	}
 
 	c.fail(err)
@@ -149,8 +149,8 @@ func (c *conn) serve() {
 	<-flushed
 }
 
-// greet reads the client's preface and sends our settings.
-func (c *conn) greet() error {
+// handshake reads the client's preface and sends the server's SETTINGS.
+func (c *conn) handshake() error {
 	preface := make([]byte, len(http2.ClientPreface))
 	if _, err := io.ReadFull(c.in, preface); err != nil {
 		return err
@@ -162,20 +162,20 @@ func (c *conn) greet() error {
 		http2.Setting{ID: http2.SettingMaxConcurrentStreams, Val: c.srv.opts.MaxStreams},
 		http2.Setting{ID: http2.SettingInitialWindowSize, Val: streamWindow},
 		http2.Setting{ID: http2.SettingMaxHeaderListSize, Val: maxHeaderBlock})
-	// The reading goroutine never writes itself: on a pipe without a buffer the client
-	// may have to write first.
-	c.control(func(b []byte) []byte { return append(b, appendWindowUpdate(out, 0, connWindow-firstWindow)...) })
+	// The read loop leaves writing to the writer goroutine. On an unbuffered pipe, a direct write could
+	// deadlock with a client that writes first.
+	c.writeControl(func(b []byte) []byte { return append(b, appendWindowUpdate(out, 0, connWindow-defaultWindow)...) })
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.greeted = true
+	c.handshakeDone = true
 	return nil
 }
 
-// read takes frames until the connection ends. An http2.ConnectionError is a
-// violation by the peer.
-func (c *conn) read() error {
+// readLoop handles frames until the connection ends. It returns an http2.ConnectionError if the client
+// violates the protocol.
+func (c *conn) readLoop() error {
 	var now int64
-	fresh := false // now belongs to what one read brought
+	sameRead := false // frames from one system call share one clock reading
 	for {
 		fh, err := c.fr.ReadFrameHeader()
 		if err != nil {
@@ -183,8 +183,8 @@ func (c *conn) read() error {
 		}
 
 		f, err := c.fr.ReadFrameForHeader(fh)
-		if se, ok := errors.AsType[http2.StreamError](err); ok && c.settled {
-			if err := c.misused(fh, se); err != nil {
+		if se, ok := errors.AsType[http2.StreamError](err); ok && c.gotSettings {
+			if err := c.handleStreamError(fh, se); err != nil {
 				return err
 			}
 			continue
@@ -193,89 +193,89 @@ func (c *conn) read() error {
 			return err
 		}
 
-		if !c.settled {
+		if !c.gotSettings {
 			if fh.Type != http2.FrameSettings || fh.Flags.Has(http2.FlagSettingsAck) {
 				return http2.ConnectionError(http2.ErrCodeProtocol)
 			}
-			c.settled = true
+			c.gotSettings = true
 			_ = c.nc.SetDeadline(time.Time{})
 		}
 
-		if !fresh {
+		if !sameRead {
 			now = link.Nano()
 		}
-		fresh = c.in.buffered()
-		if err := c.take(f, now); err != nil {
+		sameRead = c.in.buffered()
+		if err := c.handleFrame(f, now); err != nil {
 			return err
 		}
 	}
 }
 
-// misused ends the stream of a frame that is wrong.
-func (c *conn) misused(fh http2.FrameHeader, se http2.StreamError) error {
-	// A header block that was not decoded leaves the compression out of step.
-	if fh.Type == http2.FrameHeaders || c.idle(se.StreamID) {
+// handleStreamError resets the stream of a malformed frame, or returns a connection error if that is not enough.
+func (c *conn) handleStreamError(fh http2.FrameHeader, se http2.StreamError) error {
+	// Skipping a header block would desynchronize the HPACK tables.
+	if fh.Type == http2.FrameHeaders || c.isUnopened(se.StreamID) {
 		return http2.ConnectionError(se.Code)
 	}
-	c.reset(se.StreamID, se.Code)
+	c.resetStream(se.StreamID, se.Code)
 	return nil
 }
 
-// idle tells whether the client never opened that stream.
-func (c *conn) idle(id uint32) bool {
+// isUnopened reports whether the client never opened the stream, which RFC 9113 calls idle.
+func (c *conn) isUnopened(id uint32) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.idleLocked(id)
+	return c.isUnopenedLocked(id)
 }
 
-func (c *conn) idleLocked(id uint32) bool { return id > c.last || id%2 == 0 }
+func (c *conn) isUnopenedLocked(id uint32) bool { return id > c.lastStreamID || id%2 == 0 }
 
-func (c *conn) take(f http2.Frame, now int64) error {
+func (c *conn) handleFrame(f http2.Frame, now int64) error {
 	switch f := f.(type) {
 	case *http2.DataFrame:
-		return c.data(f)
+		return c.handleData(f)
 	case *http2.HeadersFrame:
-		return c.headers(f, now)
+		return c.handleHeaders(f, now)
 	case *http2.ContinuationFrame:
-		c.headBytes += fragmentCost
-		return c.fragment(f.HeaderBlockFragment(), f.HeadersEnded(), now)
+		c.headerBytes += continuationCost
+		return c.handleHeaderFragment(f.HeaderBlockFragment(), f.HeadersEnded(), now)
 	case *http2.WindowUpdateFrame:
-		return c.widen(f.StreamID, int64(f.Increment))
+		return c.handleWindowUpdate(f.StreamID, int64(f.Increment))
 	case *http2.RSTStreamFrame:
-		return c.dropped(f.StreamID)
+		return c.handleReset(f.StreamID)
 	case *http2.SettingsFrame:
-		return c.settings(f)
+		return c.handleSettings(f)
 	case *http2.PingFrame:
-		return c.ping(f, now)
+		return c.handlePing(f, now)
 	case *http2.PushPromiseFrame:
 		return http2.ConnectionError(http2.ErrCodeProtocol)
 	}
-	return nil // priority, the peer's farewell, and what is unknown
+	return nil // ignore PRIORITY, GOAWAY and unknown frames
 }
 
-// control appends small frames without waiting for room.
-func (c *conn) control(frames func(b []byte) []byte) {
+// writeControl queues the small frames that its argument appends, without waiting for buffer space.
+func (c *conn) writeControl(frames func(b []byte) []byte) {
 	if c.w.Begin(nil, nil, true) == nil {
 		c.w.Buf = frames(c.w.Buf)
 		c.w.End(false)
 	}
 }
 
-func (c *conn) settings(f *http2.SettingsFrame) error {
+func (c *conn) handleSettings(f *http2.SettingsFrame) error {
 	if f.IsAck() {
 		return nil
 	}
 
-	table := uint32(math.MaxUint32)
+	tableSize := uint32(math.MaxUint32)
 	err := f.ForeachSetting(func(s http2.Setting) error {
 		if err := s.Valid(); err != nil {
 			return err
 		}
 		switch s.ID {
 		case http2.SettingInitialWindowSize:
-			return c.resize(int64(s.Val))
+			return c.setInitialWindow(int64(s.Val))
 		case http2.SettingHeaderTableSize:
-			table = min(table, s.Val)
+			tableSize = min(tableSize, s.Val)
 		}
 		return nil
 	})
@@ -283,205 +283,204 @@ func (c *conn) settings(f *http2.SettingsFrame) error {
 		return err
 	}
 
-	c.control(func(b []byte) []byte {
-		c.coder.allow(table)
-		return appendFrameHead(b, 0, http2.FrameSettings, http2.FlagSettingsAck, 0)
+	c.writeControl(func(b []byte) []byte {
+		c.enc.limitTableSize(tableSize)
+		return appendFrameHeader(b, 0, http2.FrameSettings, http2.FlagSettingsAck, 0)
 	})
 	return nil
 }
 
-// resize changes the window that streams start with, and those of open streams by
-// as much.
-func (c *conn) resize(size int64) error {
+// setInitialWindow sets the send window of new streams, and adjusts open streams by the difference.
+func (c *conn) setInitialWindow(size int64) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delta := size - c.initial
-	c.initial = size
+	delta := size - c.initialSendWindow
+	c.initialSendWindow = size
 	for _, s := range c.streams {
-		if s.window += delta; s.window > maxWindow {
+		if s.sendWindow += delta; s.sendWindow > maxWindow {
 			return http2.ConnectionError(http2.ErrCodeFlowControl)
 		}
 	}
-	c.wakeLocked()
+	c.wakeSendersLocked()
 	return nil
 }
 
-// widen takes a window update.
-func (c *conn) widen(id uint32, n int64) error {
+// handleWindowUpdate adds n to the send window of a stream, or of the connection if id is 0.
+func (c *conn) handleWindowUpdate(id uint32, n int64) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	window := &c.window
+	window := &c.sendWindow
 	if id != 0 {
-		if c.idleLocked(id) {
+		if c.isUnopenedLocked(id) {
 			return http2.ConnectionError(http2.ErrCodeProtocol)
 		}
 		s := c.streams[id]
 		if s == nil {
-			return nil // it ended while this was on its way
+			return nil // the stream ended while the frame was in flight
 		}
-		window = &s.window
+		window = &s.sendWindow
 	}
 
-	// More than RFC 9113 allows on one stream ends the connection, which is simpler
-	// and as good: no client does it.
+	// RFC 9113 only requires resetting a stream whose window overflows. Closing the connection is
+	// simpler, and no real client causes an overflow.
 	if *window += n; *window > maxWindow {
 		return http2.ConnectionError(http2.ErrCodeFlowControl)
 	}
-	c.wakeLocked()
+	c.wakeSendersLocked()
 	return nil
 }
 
-func (c *conn) wakeLocked() {
-	if c.room != nil {
-		close(c.room)
-		c.room = nil
+func (c *conn) wakeSendersLocked() {
+	if c.windowChanged != nil {
+		close(c.windowChanged)
+		c.windowChanged = nil
 	}
 }
 
-// takeWindow waits until something may be sent on s and takes up to want bytes of
-// it.
-func (c *conn) takeWindow(s *stream, want int, msg *unread) (int, error) {
+// acquireWindow waits until the send windows of s and of the connection are both open, and takes up to
+// want bytes from them. It reserves memory for the message before it waits.
+func (c *conn) acquireWindow(s *stream, want int, reservation *sendReservation) (int, error) {
 	for {
 		c.mu.Lock()
-		if s.gone || c.closed {
+		if s.removed || c.closed {
 			c.mu.Unlock()
 			return 0, context.Canceled
 		}
 
-		if n := min(int64(want), s.window, c.window); n > 0 {
-			s.window -= n
-			c.window -= n
+		if n := min(int64(want), s.sendWindow, c.sendWindow); n > 0 {
+			s.sendWindow -= n
+			c.sendWindow -= n
 			c.mu.Unlock()
 			return int(n), nil
 		}
 
-		if c.room == nil {
-			c.room = make(chan struct{})
+		if c.windowChanged == nil {
+			c.windowChanged = make(chan struct{})
 		}
-		room := c.room
+		windowChanged := c.windowChanged
 		c.mu.Unlock()
 
-		if !msg.hold() {
-			return 0, errUnread.Err()
+		if !reservation.acquire() {
+			return 0, errSendBufferFull.Err()
 		}
-		c.w.Flush(false) // the peer makes room when it has what was held back
+		c.w.Flush(false) // the client extends the window only after it gets the buffered data
 		select {
-		case <-room:
+		case <-windowChanged:
 		case <-s.Done():
 			return 0, s.Err()
 		}
 	}
 }
 
-// returnWindow gives the connection back what was taken for a stream that has ended
-// since: the client, which never gets those bytes, would not make room for them again.
-func (c *conn) returnWindow(n int) {
+// releaseWindow returns n unsent bytes of an ended stream to the connection's send window. The client
+// never receives these bytes, so it would send no WINDOW_UPDATE for them.
+func (c *conn) releaseWindow(n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.window += int64(n)
-	c.wakeLocked()
+	c.sendWindow += int64(n)
+	c.wakeSendersLocked()
 }
 
-// data takes bytes of a message.
-func (c *conn) data(f *http2.DataFrame) error {
+// handleData applies flow control and memory limits to a DATA frame, and passes its payload to the stream.
+func (c *conn) handleData(f *http2.DataFrame) error {
 	n := int64(f.Length)
-	if c.recvLeft -= n; c.recvLeft < 0 {
+	if c.recvWindow -= n; c.recvWindow < 0 {
 		return http2.ConnectionError(http2.ErrCodeFlowControl)
 	}
 
-	// Room that was taken is given back in a few large steps.
-	if back := connWindow - c.recvLeft; back >= connWindow/4 {
-		c.recvLeft = connWindow
-		c.control(func(b []byte) []byte { return appendWindowUpdate(b, 0, uint32(back)) })
+	// Replenish the connection's window in a few large steps.
+	if increment := connWindow - c.recvWindow; increment >= connWindow/4 {
+		c.recvWindow = connWindow
+		c.writeControl(func(b []byte) []byte { return appendWindowUpdate(b, 0, uint32(increment)) })
 	}
 
 	c.mu.Lock()
-	s, idle, over := c.streams[f.StreamID], c.idleLocked(f.StreamID), false
+	s, unopened, overLimit := c.streams[f.StreamID], c.isUnopenedLocked(f.StreamID), false
 	if s != nil {
-		s.counted += len(f.Data())
-		c.pending += len(f.Data())
-		over = c.pending > maxPending || !c.memory.Set(int64(c.pending))
+		s.pendingBytes += len(f.Data())
+		c.pendingBytes += len(f.Data())
+		overLimit = c.pendingBytes > maxPendingBytes || !c.memory.Set(int64(c.pendingBytes))
 	}
 	c.mu.Unlock()
 
 	if s == nil {
-		if idle {
+		if unopened {
 			return http2.ConnectionError(http2.ErrCodeProtocol)
 		}
-		return nil // it ended while this was on its way
+		return nil // the stream ended while the frame was in flight
 	}
-	if s.ended {
-		c.reset(s.id, http2.ErrCodeStreamClosed)
+	if s.clientEnded {
+		c.resetStream(s.id, http2.ErrCodeStreamClosed)
 		return nil
 	}
 
-	if s.recvLeft.Add(-n) < 0 {
-		c.reset(s.id, http2.ErrCodeFlowControl)
+	if s.recvWindow.Add(-n) < 0 {
+		c.resetStream(s.id, http2.ErrCodeFlowControl)
 		return nil
 	}
-	s.ended = f.StreamEnded()
-	if !s.declared(len(f.Data())) {
-		c.reset(s.id, http2.ErrCodeProtocol)
+	s.clientEnded = f.StreamEnded()
+	if !s.checkContentLength(len(f.Data())) {
+		c.resetStream(s.id, http2.ErrCodeProtocol)
 		return nil
 	}
 
-	// A stream takes its messages as they arrive; a single request waits for its whole message.
+	// A streaming handler receives data as it arrives. A unary handler starts when its request is complete.
 	if s.m.stream != nil {
-		if over {
-			c.reset(s.id, http2.ErrCodeEnhanceYourCalm)
+		if overLimit {
+			c.resetStream(s.id, http2.ErrCodeEnhanceYourCalm)
 			return nil
 		}
-		s.arrived(f.Data(), n)
+		s.deliver(f.Data(), n)
 		return nil
 	}
-	if over {
-		c.refuse(s, errPending)
+	if overLimit {
+		c.reject(s, errPendingLimit)
 		return nil
 	}
-	c.collect(s, f.Data(), n)
+	c.bufferUnary(s, f.Data(), n)
 	return nil
 }
 
-// collect gathers the request of a method with one answer, and starts it when it is
-// whole.
-func (c *conn) collect(s *stream, data []byte, n int64) {
+// bufferUnary appends data to a unary request, and starts the handler when the request is complete. n is
+// the frame's length including padding.
+func (c *conn) bufferUnary(s *stream, data []byte, n int64) {
 	s.req = append(s.req, data...)
-	if len(s.req) >= prefixSize && !s.checked {
-		s.checked = true
+	if len(s.req) >= prefixSize && !s.prefixChecked {
+		s.prefixChecked = true
 		if st := c.srv.checkPrefix(s.req); st != nil {
-			c.refuse(s, st)
+			c.reject(s, st)
 			return
 		}
-		if !s.ended && c.srv.needsAdmission(s.req) {
+		if !s.clientEnded && c.srv.needsAdmission(s.req) {
 			c.srv.wg.Go(func() { c.admitEarly(s) })
 		}
 	}
 
-	if s.ended {
-		c.start(s)
+	if s.clientEnded {
+		c.startHandler(s)
 		return
 	}
-	if s.checked && len(s.req) > prefixSize+int(binary.BigEndian.Uint32(s.req[1:])) {
-		c.refuse(s, errMoreThanOne)
+	if s.prefixChecked && len(s.req) > prefixSize+int(binary.BigEndian.Uint32(s.req[1:])) {
+		c.reject(s, errNotOneMessage)
 		return
 	}
 
-	if s.back += n; s.back >= streamWindow/2 {
-		back := s.back
-		s.back = 0
-		s.recvLeft.Add(back)
-		c.control(func(b []byte) []byte { return appendWindowUpdate(b, s.id, uint32(back)) })
+	if s.reqCredit += n; s.reqCredit >= streamWindow/2 {
+		increment := s.reqCredit
+		s.reqCredit = 0
+		s.recvWindow.Add(increment)
+		c.writeControl(func(b []byte) []byte { return appendWindowUpdate(b, s.id, uint32(increment)) })
 	}
 }
 
-// taken: n bytes of a stream's messages wait no more.
-func (c *conn) taken(s *stream, n int) {
+// releasePending releases the memory reserved for n bytes that the handler of s has consumed.
+func (c *conn) releasePending(s *stream, n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !s.gone {
-		s.counted -= n
-		c.pending -= n
-		c.memory.Set(int64(c.pending))
+	if !s.removed {
+		s.pendingBytes -= n
+		c.pendingBytes -= n
+		c.memory.Set(int64(c.pendingBytes))
 	}
 }

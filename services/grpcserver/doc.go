@@ -1,18 +1,13 @@
-// Package grpcserver serves gRPC over HTTP/2 to doors whose clients
-// speak it. It takes the generated service descriptions of grpc-go and their
-// handlers as they are, and uses that module's statuses, metadata and codecs; what
-// is its own is the transport, because that was half of the processor time of a
-// small write. Frames and header compression are those of
+// Package grpcserver is a gRPC server with its own HTTP/2 transport. It serves the code that grpc-go
+// generates unchanged, and uses grpc-go's statuses, metadata and codecs. Only the transport is replaced,
+// because grpc-go's took half the CPU time of a small write. Frames and headers are decoded by
 // golang.org/x/net/http2.
 //
-// What it does to be quick: one goroutine reads a connection, requests are served by
-// warm goroutines, and answers of many requests leave in one system call, as in
-// services/wire.
+// As in services/wire, one goroutine reads each connection, pooled goroutines run the handlers, and the
+// responses to many requests share one system call.
 //
-// A Server is safe for concurrent use. Lock order: conn.mu, then the mutex of the
-// connection's link.Writer, then stream.mu; no lock is held over a handler or a
-// read. Everything above floor 2 may import it.
+// A Server is safe for concurrent use. The lock order is conn.mu, the mutex of the connection's
+// link.Writer, stream.mu. No lock is held during a handler or a read.
 //
-// Sources: RFC 9113 (HTTP/2), RFC 7541 (HPACK), the protocol text "gRPC over HTTP2"
-// of the gRPC project.
+// See RFC 9113 (HTTP/2), RFC 7541 (HPACK) and the gRPC project's "gRPC over HTTP2".
 package grpcserver

@@ -13,111 +13,115 @@ import (
 	"nekoq/services/internal/link"
 )
 
-// partingPing comes back when the client has seen our first farewell.
-var partingPing = [8]byte{'p', 'a', 'r', 't', 'i', 'n', 'g'}
+// drainPing is the payload of the ping that follows the first GOAWAY. Its acknowledgement proves that the
+// client has seen that frame.
+var drainPing = [8]byte{'p', 'a', 'r', 't', 'i', 'n', 'g'}
 
-// drain tells the client to open no more streams: first in words that let those
-// through which crossed ours, then for good (RFC 9113, 6.8).
+// drain starts a graceful shutdown of the connection (RFC 9113, 6.8). The first GOAWAY asks the client to
+// open no more streams, but still admits those in flight. The final GOAWAY follows when the client
+// acknowledges drainPing, or after goAwayGrace.
 func (c *conn) drain() {
 	c.mu.Lock()
 	if c.draining || c.closed {
 		c.mu.Unlock()
 		return
 	}
-	if !c.greeted { // nobody was promised anything yet
+	if !c.handshakeDone { // no request can have been accepted yet
 		c.mu.Unlock()
 		c.fail(net.ErrClosed)
 		return
 	}
 	c.draining = true
 	close(c.goingAway)
-	c.parting = time.AfterFunc(drainPause, c.farewell)
+	c.drainTimer = time.AfterFunc(goAwayGrace, c.sendFinalGoAway)
 	c.mu.Unlock()
-	c.control(func(b []byte) []byte {
-		return appendPing(appendGoAway(b, math.MaxInt32, http2.ErrCodeNo, "graceful_stop"), false, partingPing)
+	c.writeControl(func(b []byte) []byte {
+		return appendPing(appendGoAway(b, math.MaxInt32, http2.ErrCodeNo, "graceful_stop"), false, drainPing)
 	})
 }
 
-func (c *conn) farewell() {
+// sendFinalGoAway announces the last accepted stream. Later streams get REFUSED_STREAM.
+func (c *conn) sendFinalGoAway() {
 	c.mu.Lock()
-	if !c.draining || c.parted.Load() || c.closed {
+	if !c.draining || c.sentFinalGoAway.Load() || c.closed {
 		c.mu.Unlock()
 		return
 	}
-	c.parted.Store(true)
-	c.parting.Stop()
-	last, idle := c.last, len(c.streams) == 0
+	c.sentFinalGoAway.Store(true)
+	c.drainTimer.Stop()
+	last, idle := c.lastStreamID, len(c.streams) == 0
 	c.mu.Unlock()
-	c.control(func(b []byte) []byte { return appendGoAway(b, last, http2.ErrCodeNo, "graceful_stop") })
-	c.left(idle)
+	c.writeControl(func(b []byte) []byte { return appendGoAway(b, last, http2.ErrCodeNo, "graceful_stop") })
+	c.closeIfDrained(idle)
 }
 
-// lingerTime is the pause between looks at a connection that is drained and idle: an
-// answer may be on its way to the writer.
-const lingerTime = 20 * time.Millisecond
+// lingerInterval is how often a drained connection without streams checks whether it can close. A worker
+// may still be passing its response to the writer.
+const lingerInterval = 20 * time.Millisecond
 
-// left ends a connection that is drained when no request is left.
-func (c *conn) left(idle bool) {
-	if !idle || !c.parted.Load() {
+// closeIfDrained schedules the close of the connection if it has sent its final GOAWAY and is idle, which
+// means that it has no streams.
+func (c *conn) closeIfDrained(idle bool) {
+	if !idle || !c.sentFinalGoAway.Load() {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.closed {
-		c.parting.Stop()
-		c.parting = time.AfterFunc(lingerTime, c.depart)
+		c.drainTimer.Stop()
+		c.drainTimer = time.AfterFunc(lingerInterval, c.closeAfterWorkers)
 	}
 }
 
-// depart ends a connection once no worker has anything to say on it.
-func (c *conn) depart() {
+// closeAfterWorkers flushes and closes the connection once no worker is busy.
+func (c *conn) closeAfterWorkers() {
 	c.mu.Lock()
 	if c.closed {
 		c.mu.Unlock()
 		return
 	}
 	if c.pool.Busy() > 0 {
-		c.parting = time.AfterFunc(lingerTime, c.depart)
+		c.drainTimer = time.AfterFunc(lingerInterval, c.closeAfterWorkers)
 		c.mu.Unlock()
 		return
 	}
 	c.mu.Unlock()
-	// A peer that takes nothing is cut by the tick.
+	// If the client has stopped reading, tick closes the connection.
 	c.w.Part(net.ErrClosed, link.FinalWrite)
 }
 
-// part tells the peer what it did wrong, if it did.
-func (c *conn) part(err error) {
-	code, why := http2.ErrCode(0), ""
+// sendErrorGoAway sends a GOAWAY frame with the reason if err is a protocol violation by the client.
+func (c *conn) sendErrorGoAway(err error) {
+	code, debugData := http2.ErrCode(0), ""
 	if ce, ok := errors.AsType[http2.ConnectionError](err); ok {
 		code = http2.ErrCode(ce)
 	} else if errors.Is(err, errTooManyPings) {
-		code, why = http2.ErrCodeEnhanceYourCalm, errTooManyPings.Message
+		code, debugData = http2.ErrCodeEnhanceYourCalm, errTooManyPings.Message
 	} else if errors.Is(err, http2.ErrFrameTooLarge) {
 		code = http2.ErrCodeFrameSize
 	} else if errors.Is(err, io.ErrUnexpectedEOF) && !c.in.failed {
-		code = http2.ErrCodeFrameSize // too short for its fields, and all of it is here
+		code = http2.ErrCodeFrameSize // the frame arrived in full, but is too short for its fields
 	} else {
 		return
 	}
 
 	c.srv.log.Warn("connection closed", "peer", c.principal.Addr, "error", err)
 	c.mu.Lock()
-	last := c.last
+	last := c.lastStreamID
 	c.mu.Unlock()
 
 	if c.w.Begin(nil, nil, true) != nil {
 		return
 	}
-	c.w.Buf = appendGoAway(c.w.Buf, last, code, why)
+	c.w.Buf = appendGoAway(c.w.Buf, last, code, debugData)
 	c.w.End(false)
 	_ = c.nc.SetDeadline(time.Now().Add(link.FinalWrite))
 	c.w.Part(err, link.FinalWrite)
-	// Closing over unread bytes resets the connection, and the reason would be lost.
+	// Closing a socket with unread data sends a TCP reset, and the client could lose the GOAWAY.
 	_, _ = io.Copy(io.Discard, c.nc)
 }
 
-// fail closes the connection and ends every handler's context.
+// fail closes the connection and cancels the contexts of all its handlers.
 func (c *conn) fail(err error) {
 	if err == nil {
 		err = net.ErrClosed
@@ -132,14 +136,14 @@ func (c *conn) fail(err error) {
 	c.memory.Set(0)
 	c.memory.Share = nil
 	c.pool.End()
-	c.sweep.Stop()
+	c.deadlines.Stop()
 
-	for _, t := range []*time.Timer{c.timer, c.parting} {
+	for _, t := range []*time.Timer{c.tickTimer, c.drainTimer} {
 		if t != nil {
 			t.Stop()
 		}
 	}
-	c.wakeLocked()
+	c.wakeSendersLocked()
 	open := make([]*stream, 0, len(c.streams))
 	for _, s := range c.streams {
 		open = append(open, s)

@@ -72,7 +72,7 @@ func TestGracefulStopLetsCallsEnd(t *testing.T) {
 	})
 }
 
-// Streams that crossed our first farewell are served, those after the second refused.
+// Streams in flight during the first GOAWAY are served. Streams after the second are rejected.
 func TestStreamsDuringAGracefulStop(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		e := &echo{}
@@ -86,7 +86,7 @@ func TestStreamsDuringAGracefulStop(t *testing.T) {
 		go func() { srv.GracefulStop(); close(stopped) }()
 		r.until(http2.FrameGoAway)
 		r.call(5)
-		require.NoError(t, r.fr.WritePing(true, partingPing))
+		require.NoError(t, r.fr.WritePing(true, drainPing))
 		require.Equal(t, uint32(5), r.until(http2.FrameGoAway).(*http2.GoAwayFrame).LastStreamID)
 		r.headers(7, true, r.request(bothPath))
 		r.reset(7, http2.ErrCodeRefusedStream)
@@ -96,8 +96,8 @@ func TestStreamsDuringAGracefulStop(t *testing.T) {
 	})
 }
 
-// Whatever the server took on is answered, however many calls are under way.
-func TestNoAnswerIsLostDuringAGracefulStop(t *testing.T) {
+// Every accepted request gets a response, however many are in flight.
+func TestNoResponseIsLostDuringAGracefulStop(t *testing.T) {
 	payload := pattern(50 * 400)
 	for range 10 {
 		var served, refused, answered, lost atomic.Int64
@@ -144,7 +144,7 @@ func TestNoAnswerIsLostDuringAGracefulStop(t *testing.T) {
 	}
 }
 
-func TestStopCuts(t *testing.T) {
+func TestStopAbortsCalls(t *testing.T) {
 	e := &echo{}
 	began := hold(e)
 	srv, addr := serve(t, e, Options{})
@@ -163,7 +163,6 @@ func TestStopCuts(t *testing.T) {
 	require.ErrorIs(t, srv.Serve(ln), grpc.ErrServerStopped)
 }
 
-// A server that stops while a graceful stop waits.
 func TestStopDuringAGracefulStop(t *testing.T) {
 	e := &echo{}
 	began := hold(e)
@@ -265,7 +264,7 @@ func TestSlowPrefaces(t *testing.T) {
 	}
 }
 
-// The strikes of pings that come too often are grpc-go's.
+// Early pings are counted as in grpc-go.
 func TestTooManyPings(t *testing.T) {
 	ping := func(r *raw) {
 		require.NoError(r.t, r.fr.WritePing(false, [8]byte{1}))
@@ -341,8 +340,7 @@ func TestPingAckSharesTheNextWrite(t *testing.T) {
 	})
 }
 
-// A request that never becomes whole ends with its deadline.
-func TestDeadlineOfARequestThatIsNotWhole(t *testing.T) {
+func TestIncompleteRequestEndsAtDeadline(t *testing.T) {
 	var results chan Result
 	bubble(t, &echo{}, Options{After: func(r Result) { results <- r }}, func(r *raw) {
 		results = make(chan Result, 2)
@@ -358,9 +356,8 @@ func TestDeadlineOfARequestThatIsNotWhole(t *testing.T) {
 	})
 }
 
-// A request without a deadline ends when the server's limit passes, and its client gets
-// what the handler answers.
-func TestLimits(t *testing.T) {
+// A request without a deadline ends at the server's timeout, and the client gets the handler's response.
+func TestDefaultTimeout(t *testing.T) {
 	limited := false
 	e := &echo{unary: func(ctx context.Context, _ []byte) ([]byte, error) {
 		<-ctx.Done()

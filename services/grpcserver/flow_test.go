@@ -28,7 +28,7 @@ func (r *raw) sent(id uint32, n int) (last *http2.DataFrame) {
 	return last
 }
 
-// silent checks that no data comes before the answer to a ping.
+// silent checks that no data arrives before the acknowledgement of a ping.
 func (r *raw) silent() {
 	r.t.Helper()
 	require.NoError(r.t, r.fr.WritePing(false, [8]byte{9}))
@@ -48,7 +48,7 @@ func (r *raw) silent() {
 	}
 }
 
-func TestWindowsOfStreams(t *testing.T) {
+func TestStreamSendWindow(t *testing.T) {
 	r := rawPair(t, &echo{}, Options{}, http2.Setting{ID: http2.SettingInitialWindowSize, Val: 0})
 	want := message(30000)
 	size := len(want)
@@ -75,7 +75,7 @@ func TestWindowsOfStreams(t *testing.T) {
 	require.True(t, r.until(http2.FrameHeaders).(*http2.HeadersFrame).StreamEnded())
 }
 
-func TestWindowOfTheConnection(t *testing.T) {
+func TestConnectionSendWindow(t *testing.T) {
 	e := &echo{unary: func(context.Context, []byte) ([]byte, error) { return make([]byte, 100000), nil }}
 	r := rawPair(t, e, Options{}, http2.Setting{ID: http2.SettingInitialWindowSize, Val: 1 << 20})
 	for _, id := range []uint32{3, 5} {
@@ -91,19 +91,19 @@ func TestWindowOfTheConnection(t *testing.T) {
 		}
 		require.Equal(t, n, total())
 	}
-	take(firstWindow)
+	take(defaultWindow)
 	r.silent()
 	for n := 1; n < 10; n++ {
 		require.NoError(t, r.fr.WriteWindowUpdate(0, 100))
-		take(firstWindow + n*100)
+		take(defaultWindow + n*100)
 	}
 	r.silent()
 	require.NoError(t, r.fr.WriteWindowUpdate(0, 1<<20))
 	take(2 * (100000 + 4 + prefixSize))
 }
 
-// Messages that are held back are written before their sender waits for a window:
-// the client makes room when it has them.
+// Buffered messages are flushed before their sender waits for the window, because the client extends it
+// only after it has received them.
 func TestHeldMessagesDoNotWaitForTheWindow(t *testing.T) {
 	e := &echo{stream: func(ss grpc.ServerStream) error {
 		for range 10 {
@@ -123,9 +123,9 @@ func TestHeldMessagesDoNotWaitForTheWindow(t *testing.T) {
 	require.True(t, r.until(http2.FrameHeaders).(*http2.HeadersFrame).StreamEnded())
 }
 
-// The client may always send the rest of a message, padded or not, and gets back what
-// it sent on streams that ended.
-func TestRoomIsGivenBack(t *testing.T) {
+// The client can always send the rest of a message, padded or not, and regains the window that it spent
+// on ended streams.
+func TestReceiveWindowIsReplenished(t *testing.T) {
 	r := rawPair(t, &echo{}, Options{})
 	left, all := map[uint32]int64{}, int64(connWindow)
 	send := func(id uint32, end bool, b []byte, pad int) {
@@ -156,11 +156,11 @@ func TestRoomIsGivenBack(t *testing.T) {
 		r.headers(id, false, r.request(path))
 		want := message(3 << 20)
 		for b := want; len(b) > 0; {
-			n := min(len(b), maxFrame-300)
+			n := min(len(b), maxFrameSize-300)
 			send(id, n == len(b), b[:n], 100)
 			b = b[n:]
 		}
-		r.answer(id, want)
+		r.response(id, want)
 	}
 	// Padding alone comes back too.
 	left[7] = streamWindow
@@ -168,18 +168,18 @@ func TestRoomIsGivenBack(t *testing.T) {
 	for range 3 * streamWindow / 256 {
 		send(7, false, nil, 255)
 	}
-	// Nobody waits for this, and the connection's window must not shrink by it.
+	// No handler reads this data, and it must not shrink the connection's window.
 	r.headers(9, false, r.request("/none"))
 	left[9] = 1 << 40
-	for range 2 * connWindow / maxFrame {
-		send(9, false, make([]byte, maxFrame), 0)
+	for range 2 * connWindow / maxFrameSize {
+		send(9, false, make([]byte, maxFrameSize), 0)
 	}
 	require.NoError(t, r.fr.WriteRSTStream(7, http2.ErrCodeCancel))
 	r.call(11)
 }
 
-// Bytes of requests that nobody takes are bounded over all streams of a connection.
-func TestBytesUnderWayAreBounded(t *testing.T) {
+// Unconsumed request bytes are limited across all streams of a connection.
+func TestPendingBytesAreBounded(t *testing.T) {
 	e := &echo{}
 	hold(e)
 	r := rawPair(t, e, Options{MaxRequestBytes: 64 << 20})
@@ -197,10 +197,10 @@ func TestBytesUnderWayAreBounded(t *testing.T) {
 		}
 	}()
 	id := uint32(3)
-	for range maxPending/streamWindow + 4 {
+	for range maxPendingBytes/streamWindow + 4 {
 		r.headers(id, false, r.request(bothPath))
-		for range streamWindow / maxFrame {
-			r.data(id, false, make([]byte, maxFrame))
+		for range streamWindow / maxFrameSize {
+			r.data(id, false, make([]byte, maxFrameSize))
 		}
 		id += 2
 	}
@@ -210,7 +210,7 @@ func TestBytesUnderWayAreBounded(t *testing.T) {
 	}
 }
 
-// A client that never reads holds a bounded number of bytes, and no other connection.
+// A client that never reads uses bounded memory and blocks no other connection.
 func TestClientThatDoesNotRead(t *testing.T) {
 	var at atomic.Int64
 	e := &echo{unary: func(_ context.Context, b []byte) ([]byte, error) {
@@ -242,7 +242,7 @@ func TestClientThatDoesNotRead(t *testing.T) {
 	srv.mu.Unlock()
 }
 
-// A peer that makes us answer and does not read is cut: pings, settings, resets.
+// A client that provokes responses (pings, settings, resets) and does not read them is disconnected.
 func TestFloods(t *testing.T) {
 	var header []byte
 	for name, flood := range map[string]func(r *raw, i int) error{
@@ -274,7 +274,7 @@ func TestFloods(t *testing.T) {
 	})
 }
 
-// Streams that are opened and left at once do not pile up handlers.
+// Streams that are opened and reset immediately do not pile up handlers.
 func TestRapidResetIsBounded(t *testing.T) {
 	var now, most atomic.Int64
 	release := make(chan struct{})
@@ -318,7 +318,7 @@ func TestRapidResetIsBounded(t *testing.T) {
 		defer srv.mu.Unlock()
 		for c := range srv.conns {
 			c.mu.Lock()
-			n += c.orphans + c.pending
+			n += c.orphans + c.pendingBytes
 			c.mu.Unlock()
 		}
 		return n

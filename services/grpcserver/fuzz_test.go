@@ -54,10 +54,10 @@ func frames(in []byte) []byte {
 			if at&32 != 0 {
 				cut /= 2
 			}
-			cut = min(cut, maxFrame)
+			cut = min(cut, maxFrameSize)
 			_ = fr.WriteHeaders(http2.HeadersFrameParam{StreamID: id, BlockFragment: block[:cut], EndHeaders: cut == len(block), EndStream: at&128 != 0})
 			for block = block[cut:]; len(block) > 0; {
-				n := min(len(block), maxFrame)
+				n := min(len(block), maxFrameSize)
 				_ = fr.WriteContinuation(id, n == len(block), block[:n])
 				block = block[n:]
 			}

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// serverStream is a stream as handlers see it.
+// serverStream adapts a stream to grpc.ServerStream.
 type serverStream struct{ s *stream }
 
 var _ grpc.ServerStream = serverStream{}
@@ -27,7 +27,7 @@ func (x serverStream) SendHeader(md metadata.MD) error { return x.s.sendHeader(m
 // SetTrailer implements grpc.ServerStream.
 func (x serverStream) SetTrailer(md metadata.MD) { x.s.trailers = metadata.Join(x.s.trailers, md) }
 
-// transportStream is what grpc.SetHeader and its like look for in a context.
+// transportStream is the context value that grpc.SetHeader and related functions use.
 type transportStream struct{ s *stream }
 
 var _ grpc.ServerTransportStream = transportStream{}
@@ -48,12 +48,12 @@ func (x transportStream) SetTrailer(md metadata.MD) error {
 }
 
 func (s *stream) setHeader(md metadata.MD) error {
-	if s.opened {
+	if s.headersSent {
 		return status.Error(codes.Internal, "the headers were already sent")
 	}
 	for name, values := range md {
 		for _, v := range values {
-			if !printable(name, v) {
+			if !isValidMetadata(name, v) {
 				return status.Errorf(codes.Internal, "header key %q contains value with non-printable ASCII characters", name)
 			}
 		}
@@ -68,54 +68,53 @@ func (s *stream) sendHeader(md metadata.MD) error {
 	if err := s.setHeader(md); err != nil {
 		return err
 	}
-	return s.open()
+	return s.sendResponseHeaders()
 }
 
-// SendMsg implements grpc.ServerStream; v is a proto.Message or Raw. One goroutine
-// at a time sends.
+// SendMsg implements grpc.ServerStream. v is a proto.Message or Raw. It must not be called concurrently.
 func (x serverStream) SendMsg(v any) error { return x.s.sendMsg(v, false) }
 
-// RecvMsg implements grpc.ServerStream. One goroutine at a time receives.
+// RecvMsg implements grpc.ServerStream. It must not be called concurrently.
 func (x serverStream) RecvMsg(v any) error {
-	compressed, b, err := x.s.next(nil)
+	compressed, b, err := x.s.nextMessage(nil)
 	if err != nil {
 		return err
 	}
-	return x.s.receive(compressed, b, v)
+	return x.s.decodeMessage(compressed, b, v)
 }
 
-func (s *stream) receive(compressed byte, b []byte, v any) (err error) {
-	if b, err = s.plain(compressed, b); err != nil {
+func (s *stream) decodeMessage(compressed byte, b []byte, v any) (err error) {
+	if b, err = s.decompress(compressed, b); err != nil {
 		return err
 	}
 	return s.c.srv.decode(b, v)
 }
 
-func (s *stream) sendMsg(v any, hold bool) error {
-	a := answers.Get().(*answer)
-	out, err := s.c.srv.encode(append(a.b[:0], 0, 0, 0, 0, 0), v)
+func (s *stream) sendMsg(v any, buffered bool) error {
+	buf := responseBuffers.Get().(*responseBuffer)
+	out, err := s.c.srv.encode(append(buf.b[:0], 0, 0, 0, 0, 0), v)
 	if err == nil {
 		binary.BigEndian.PutUint32(out[1:], uint32(len(out)-prefixSize))
-		err = s.send(out, hold)
+		err = s.send(out, buffered)
 	}
-	if cap(out) <= keepAnswer {
-		a.b = out
-		answers.Put(a)
+	if cap(out) <= maxPooledBufferBytes {
+		buf.b = out
+		responseBuffers.Put(buf)
 	}
 	return err
 }
 
-// open sends the headers that open the answer.
-func (s *stream) open() error {
-	if s.opened {
+// sendResponseHeaders sends the response headers unless they have already been sent.
+func (s *stream) sendResponseHeaders() error {
+	if s.headersSent {
 		return nil
 	}
 	if err := s.c.w.Begin(s.Done(), nil, false); err != nil {
 		return status.FromContextError(context.Canceled).Err()
 	}
-	s.opened = true
-	s.c.w.Buf = s.appendOpening(s.c.w.Buf)
-	s.c.voice()
+	s.headersSent = true
+	s.c.w.Buf = s.appendResponseHeaders(s.c.w.Buf)
+	s.c.markSent()
 	s.c.w.End(false)
 	return nil
 }

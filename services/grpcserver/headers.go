@@ -10,31 +10,31 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// Limits of a header block: its encoded bytes, over all frames.
+// Limits of a header block. Sizes count the encoded bytes of all its frames.
 const (
-	// maxHeaderBlock is what a request may have. A larger one is refused.
+	// maxHeaderBlock is the size above which a request is rejected.
 	maxHeaderBlock = 64 << 10
-	// maxSkippedBlock is what is read of a request that is refused: the connection goes
-	// on with its other requests, as long as both sides agree on the compression. It is
-	// as much as grpc-go takes.
-	maxSkippedBlock = 16 << 20
-	maxHeaderFields = 256
-	headerTable     = 4 << 10 // HPACK's default dynamic table
+	// maxSkippedBlock is the size above which the connection is closed, and matches grpc-go's limit. Up
+	// to it, an oversized block is still decoded, so that the HPACK tables stay in sync and the
+	// connection's other requests can continue.
+	maxSkippedBlock  = 16 << 20
+	maxHeaderFields  = 256
+	defaultTableSize = 4 << 10 // HPACK's default dynamic table
 )
 
-// head is the header of a request.
-type head struct {
+// requestHeader is a decoded header block. custom holds the fields that become gRPC metadata.
+type requestHeader struct {
 	method, path, contentType, encoding string
-	authority, accepted                 string        // of requests that are no gRPC; accepted is accept-encoding
+	authority, acceptEncoding           string        // only used for plain HTTP requests
 	timeout                             time.Duration // 0 for none
-	length                              int64         // content-length, negative for none
-	own                                 []hpack.HeaderField
-	fields                              int
-	bad                                 string // what gRPC forbids in it
-	tooLarge                            bool   // it was not kept
-	malformed                           bool   // what HTTP/2 forbids is in it
-	regular                             bool   // a field came that is no pseudo header
-	pseudo                              uint8  // the pseudo headers that came
+	contentLength                       int64         // negative if absent
+	custom                              []hpack.HeaderField
+	numFields                           int
+	grpcError                           string // why the block is invalid for gRPC, or ""
+	tooLarge                            bool   // exceeds maxHeaderBlock; the fields were discarded
+	malformed                           bool   // violates HTTP/2
+	sawRegular                          bool   // a field other than a pseudo-header was seen
+	pseudo                              uint8  // bit set of the pseudo-headers seen
 }
 
 // The pseudo headers of a request.
@@ -46,17 +46,17 @@ const (
 	pseudoAll = pseudoMethod | pseudoPath | pseudoScheme | pseudoAuthority
 )
 
-// emit takes one decoded field.
-func (h *head) emit(f hpack.HeaderField) {
-	if h.fields++; h.fields > maxHeaderFields {
-		h.bad = "too many header fields"
+// addField validates and records a decoded field.
+func (h *requestHeader) addField(f hpack.HeaderField) {
+	if h.numFields++; h.numFields > maxHeaderFields {
+		h.grpcError = "too many header fields"
 		return
 	}
 	if f.IsPseudo() {
-		h.takePseudo(f)
+		h.addPseudoField(f)
 		return
 	}
-	h.regular = true
+	h.sawRegular = true
 
 	switch f.Name {
 	case "content-type":
@@ -66,31 +66,31 @@ func (h *head) emit(f hpack.HeaderField) {
 	case "grpc-timeout":
 		d, ok := parseTimeout(f.Value)
 		if !ok {
-			h.bad = "malformed grpc-timeout: " + f.Value
+			h.grpcError = "malformed grpc-timeout: " + f.Value
 		}
 		h.timeout = d
 	case "te":
 		h.malformed = h.malformed || f.Value != "trailers"
 	case "content-length":
 		n, err := strconv.ParseUint(f.Value, 10, 63)
-		h.malformed = h.malformed || err != nil || h.length >= 0 && h.length != int64(n)
-		h.length = int64(n)
+		h.malformed = h.malformed || err != nil || h.contentLength >= 0 && h.contentLength != int64(n)
+		h.contentLength = int64(n)
 	case "accept-encoding":
-		h.accepted = f.Value
+		h.acceptEncoding = f.Value
 	case "grpc-accept-encoding":
 	case "connection", "proxy-connection", "keep-alive", "transfer-encoding", "upgrade":
 		h.malformed = true
 	default:
-		if !sound(f) {
+		if !isValidField(f) {
 			h.malformed = true
 			return
 		}
-		h.own = append(h.own, f)
+		h.custom = append(h.custom, f)
 	}
 }
 
-// takePseudo takes a pseudo header: each comes once, and before all other fields.
-func (h *head) takePseudo(f hpack.HeaderField) {
+// addPseudoField records a pseudo-header. Each may appear once, and only before all regular fields.
+func (h *requestHeader) addPseudoField(f hpack.HeaderField) {
 	bit := uint8(0)
 	switch f.Name {
 	case ":method":
@@ -103,12 +103,12 @@ func (h *head) takePseudo(f hpack.HeaderField) {
 	case ":authority":
 		h.authority, bit = f.Value, pseudoAuthority
 	}
-	h.malformed = h.malformed || bit == 0 || h.regular || h.pseudo&bit != 0
+	h.malformed = h.malformed || bit == 0 || h.sawRegular || h.pseudo&bit != 0
 	h.pseudo |= bit
 }
 
-// sound tells whether HTTP/2 allows a field (RFC 9113, 8.2.1).
-func sound(f hpack.HeaderField) bool {
+// isValidField reports whether HTTP/2 allows the field (RFC 9113, 8.2.1).
+func isValidField(f hpack.HeaderField) bool {
 	for i := range len(f.Name) {
 		if c := f.Name[i]; c <= ' ' || c >= 0x7f || c == ':' || 'A' <= c && c <= 'Z' {
 			return false
@@ -122,8 +122,8 @@ func sound(f hpack.HeaderField) bool {
 	return f.Name != ""
 }
 
-// value gives the first value of a header.
-func value(fields []hpack.HeaderField, name string) (string, bool) {
+// fieldValue returns the value of the first field with the given name.
+func fieldValue(fields []hpack.HeaderField, name string) (string, bool) {
 	for _, f := range fields {
 		if f.Name == name {
 			return f.Value, true
@@ -132,8 +132,8 @@ func value(fields []hpack.HeaderField, name string) (string, bool) {
 	return "", false
 }
 
-// mdOf makes grpc's metadata of the fields.
-func mdOf(fields []hpack.HeaderField) metadata.MD {
+// toMetadata converts header fields to gRPC metadata. It skips binary fields that are not valid base64.
+func toMetadata(fields []hpack.HeaderField) metadata.MD {
 	md := make(metadata.MD, len(fields))
 	for _, f := range fields {
 		v := f.Value
@@ -149,11 +149,11 @@ func mdOf(fields []hpack.HeaderField) metadata.MD {
 	return md
 }
 
-// maxTimeout stands for every longer one: some clients say "never" with the largest
-// number there is, which no clock may be added to.
+// maxTimeout caps grpc-timeout. Some clients send the largest possible value to mean "never", which would
+// overflow when added to the current time.
 const maxTimeout = 100 * 365 * 24 * time.Hour
 
-// parseTimeout reads up to 8 digits and a unit.
+// parseTimeout parses a grpc-timeout value: up to 8 digits and a unit.
 func parseTimeout(v string) (time.Duration, bool) {
 	n := len(v) - 1
 	if n < 1 || n > 8 {
@@ -194,8 +194,8 @@ func parseTimeout(v string) (time.Duration, bool) {
 
 const upperhex = "0123456789ABCDEF"
 
-// percent encodes a status message as gRPC demands it.
-func percent(s string) string {
+// percentEncode encodes a status message for the grpc-message trailer.
+func percentEncode(s string) string {
 	plain := true
 	for i := range len(s) {
 		plain = plain && s[i] >= ' ' && s[i] <= '~' && s[i] != '%'

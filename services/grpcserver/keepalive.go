@@ -10,34 +10,35 @@ import (
 	"nekoq/services/internal/link"
 )
 
-// ping answers one, and sends a client away that asks too often.
-func (c *conn) ping(f *http2.PingFrame, now int64) error {
+// handlePing acknowledges a ping. It returns errTooManyPings if the client pings too often while the
+// server sends nothing.
+func (c *conn) handlePing(f *http2.PingFrame, now int64) error {
 	if f.IsAck() {
-		if f.Data == partingPing {
-			c.farewell()
+		if f.Data == drainPing {
+			c.sendFinalGoAway()
 		}
 		return nil
 	}
 
-	if !c.silent.Swap(true) {
+	if !c.silentSincePing.Swap(true) {
 		c.ackWithNextWrite(f.Data)
-		c.strikes, c.lastPing = 0, now
+		c.pingStrikes, c.lastPing = 0, now
 		return nil
 	}
-	c.control(func(b []byte) []byte { return appendPing(b, true, f.Data) })
+	c.writeControl(func(b []byte) []byte { return appendPing(b, true, f.Data) })
 
 	c.mu.Lock()
-	least := c.srv.opts.PingMinTime
+	minInterval := c.srv.opts.PingMinTime
 	if len(c.streams) == 0 {
-		least = idlePing
+		minInterval = minIdlePingInterval
 	}
 	c.mu.Unlock()
 
-	if c.lastPing != 0 && now-c.lastPing < int64(least) {
-		c.strikes++
+	if c.lastPing != 0 && now-c.lastPing < int64(minInterval) {
+		c.pingStrikes++
 	}
 	c.lastPing = now
-	if c.strikes > pingStrikes {
+	if c.pingStrikes > maxPingStrikes {
 		return errTooManyPings
 	}
 	return nil
@@ -65,22 +66,22 @@ func (c *conn) ackWithNextWrite(data [8]byte) {
 
 var errTooManyPings = errs.New(errs.TooManyRequests, "too_many_pings")
 
-// startTicks begins to look after the connection now and then.
+// startTicks schedules the first tick.
 func (c *conn) startTicks() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.closed {
-		c.timer = time.AfterFunc(c.period(), c.tick)
+		c.tickTimer = time.AfterFunc(c.tickInterval(), c.tick)
 	}
 }
 
-func (c *conn) period() time.Duration {
+func (c *conn) tickInterval() time.Duration {
 	o := &c.srv.opts
 	return max(min(o.PingInterval, o.PingTimeout, 20*time.Second)/2, time.Millisecond)
 }
 
-// tick pings a silent peer, cuts off one that does not answer or take what it is
-// sent, and lets go what an idle connection does not need.
+// tick does the connection's periodic maintenance. It pings a silent client, disconnects a client that
+// does not respond or has stopped reading, and frees idle buffers and workers.
 func (c *conn) tick() {
 	o := &c.srv.opts
 	c.w.Trim()
@@ -89,40 +90,40 @@ func (c *conn) tick() {
 		return
 	}
 
-	if c.heard.Swap(false) {
-		c.quiet, c.unanswered, c.pingSent = 0, 0, false
-	} else if c.quiet += c.period(); c.pingSent {
-		c.unanswered += c.period()
+	if c.readSinceTick.Swap(false) {
+		c.sinceLastRead, c.sincePingSent, c.pingSent = 0, 0, false
+	} else if c.sinceLastRead += c.tickInterval(); c.pingSent {
+		c.sincePingSent += c.tickInterval()
 	}
 
-	if c.pingSent && c.unanswered >= o.PingTimeout {
+	if c.pingSent && c.sincePingSent >= o.PingTimeout {
 		c.fail(errs.New(errs.Unavailable, "the peer did not respond to a ping within %s", o.PingTimeout))
 		return
 	}
-	if c.quiet >= o.PingInterval && !c.pingSent {
-		c.pingSent, c.unanswered = true, 0
-		c.control(func(b []byte) []byte { return appendPing(b, false, [8]byte{'a', 'l', 'i', 'v', 'e', '?'}) })
+	if c.sinceLastRead >= o.PingInterval && !c.pingSent {
+		c.pingSent, c.sincePingSent = true, 0
+		c.writeControl(func(b []byte) []byte { return appendPing(b, false, [8]byte{'a', 'l', 'i', 'v', 'e', '?'}) })
 	}
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.closed {
 		c.pool.Trim()
-		c.timer.Reset(c.period())
+		c.tickTimer.Reset(c.tickInterval())
 	}
 }
 
 // expire ends the requests whose deadline has passed.
-func (c *conn) expire() {
-	var late []*stream
+func (c *conn) expireStreams() {
+	var expired []*stream
 	c.mu.Lock()
 	if !c.closed {
-		link.Expire(&c.sweep, c.streams, func(s *stream) int64 { return s.DeadlineAt },
-			func(_ uint32, s *stream) { late = append(late, s) })
+		link.Expire(&c.deadlines, c.streams, func(s *stream) int64 { return s.DeadlineAt },
+			func(_ uint32, s *stream) { expired = append(expired, s) })
 	}
 	c.mu.Unlock()
-	for _, s := range late {
+	for _, s := range expired {
 		s.End(context.DeadlineExceeded, nil)
-		c.overdue(s)
+		c.expireIncomplete(s)
 	}
 }

@@ -98,7 +98,7 @@ func serve(tb testing.TB, e *echo, o Options) (*Server, string) {
 	return srv, ln.Addr().String()
 }
 
-// dial gives grpc-go's client of addr.
+// dial returns a grpc-go client for addr.
 func dial(tb testing.TB, addr string, o ...grpc.DialOption) *grpc.ClientConn {
 	tb.Helper()
 	o = append([]grpc.DialOption{
@@ -119,7 +119,7 @@ func pair(t *testing.T, e *echo, o Options) *grpc.ClientConn {
 	return dial(t, addr)
 }
 
-// call makes one call with one answer.
+// call makes a unary call.
 func call(ctx context.Context, cc *grpc.ClientConn, b []byte, o ...grpc.CallOption) ([]byte, error) {
 	out := &wrapperspb.BytesValue{}
 	err := cc.Invoke(ctx, unaryPath, wrapperspb.Bytes(b), out, o...)
@@ -133,7 +133,7 @@ func recv(t *testing.T, s interface{ RecvMsg(any) error }) []byte {
 	return m.Value
 }
 
-// pattern gives n bytes that no shift of theirs equals.
+// pattern returns n bytes that differ from every shifted copy of themselves.
 func pattern(n int) []byte {
 	b := make([]byte, n)
 	x := uint32(2463534242)

@@ -12,8 +12,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// A client that has sent half of a large request, or reads no answers, leaves others what
-// is small; and all that it held comes back when it leaves.
+// A client that has sent half of a large request, or reads no responses, does not block small requests of
+// others. Its memory is released when it disconnects.
 func TestUnfinishedRequestsShareMemory(t *testing.T) {
 	const share = 3<<20 + 128<<10 // of a budget of 4 MiB
 	for name, hold := range map[string]func(r *raw){
@@ -23,8 +23,8 @@ func TestUnfinishedRequestsShareMemory(t *testing.T) {
 		},
 		"half a header": func(r *raw) {
 			require.NoError(r.t, r.fr.WriteHeaders(http2.HeadersFrameParam{StreamID: 3, BlockFragment: r.request(unaryPath)}))
-			for range 5 << 19 / maxFrame {
-				require.NoError(r.t, r.fr.WriteContinuation(3, false, make([]byte, maxFrame)))
+			for range 5 << 19 / maxFrameSize {
+				require.NoError(r.t, r.fr.WriteContinuation(3, false, make([]byte, maxFrameSize)))
 			}
 		},
 		"answers without a window": func(r *raw) {

@@ -22,7 +22,7 @@ func hold(e *echo) chan struct{} {
 	return began
 }
 
-// What ends the connection, and the reason that is given (RFC 9113).
+// Connection errors of RFC 9113, and their GOAWAY codes.
 func TestViolationsEndTheConnection(t *testing.T) {
 	frame := func(typ http2.FrameType, flags http2.Flags, id uint32, b []byte) func(r *raw) {
 		return func(r *raw) { require.NoError(r.t, r.fr.WriteRawFrame(typ, flags, id, b)) }
@@ -56,8 +56,8 @@ func TestViolationsEndTheConnection(t *testing.T) {
 		}},
 		"window of a stream overflows by settings": {http2.ErrCodeFlowControl, func(r *raw) {
 			r.headers(5, false, r.request(bothPath))
-			require.NoError(r.t, r.fr.WriteWindowUpdate(5, maxWindow-firstWindow))
-			setting(http2.SettingInitialWindowSize, firstWindow+1)(r)
+			require.NoError(r.t, r.fr.WriteWindowUpdate(5, maxWindow-defaultWindow))
+			setting(http2.SettingInitialWindowSize, defaultWindow+1)(r)
 		}},
 		"reset on an idle stream":    {http2.ErrCodeProtocol, frame(http2.FrameRSTStream, 0, 9, make([]byte, 4))},
 		"reset on an even stream":    {http2.ErrCodeProtocol, frame(http2.FrameRSTStream, 0, 2, make([]byte, 4))},
@@ -71,8 +71,8 @@ func TestViolationsEndTheConnection(t *testing.T) {
 		"push promise":               {http2.ErrCodeProtocol, frame(http2.FramePushPromise, http2.FlagPushPromiseEndHeaders, 3, make([]byte, 4))},
 		"priority on no stream":      {http2.ErrCodeProtocol, frame(http2.FramePriority, 0, 0, make([]byte, 5))},
 		"priority of 4 bytes":        {http2.ErrCodeFrameSize, frame(http2.FramePriority, 0, 5, make([]byte, 4))},
-		"a frame too large":          {http2.ErrCodeFrameSize, frame(http2.FrameData, 0, 3, make([]byte, maxFrame+1))},
-		"an unknown frame too large": {http2.ErrCodeFrameSize, frame(99, 0, 3, make([]byte, maxFrame+1))},
+		"a frame too large":          {http2.ErrCodeFrameSize, frame(http2.FrameData, 0, 3, make([]byte, maxFrameSize+1))},
+		"an unknown frame too large": {http2.ErrCodeFrameSize, frame(99, 0, 3, make([]byte, maxFrameSize+1))},
 		"headers on no stream":       {http2.ErrCodeProtocol, frame(http2.FrameHeaders, http2.FlagHeadersEndHeaders, 0, nil)},
 		"headers on an even stream":  {http2.ErrCodeProtocol, func(r *raw) { r.headers(4, true, r.request(unaryPath)) }},
 		"headers on a lower stream":  {http2.ErrCodeProtocol, func(r *raw) { r.headers(1, true, r.request(unaryPath)) }},
@@ -112,13 +112,13 @@ func TestViolationsEndTheConnection(t *testing.T) {
 		}},
 		"a header without an end": {http2.ErrCodeEnhanceYourCalm, func(r *raw) {
 			frame(http2.FrameHeaders, 0, 5, r.request(unaryPath))(r)
-			for range maxSkippedBlock/maxFrame + 1 {
-				frame(http2.FrameContinuation, 0, 5, make([]byte, maxFrame))(r)
+			for range maxSkippedBlock/maxFrameSize + 1 {
+				frame(http2.FrameContinuation, 0, 5, make([]byte, maxFrameSize))(r)
 			}
 		}},
 		"a header of empty frames": {http2.ErrCodeEnhanceYourCalm, func(r *raw) {
 			frame(http2.FrameHeaders, 0, 5, r.request(unaryPath))(r)
-			for range maxSkippedBlock/fragmentCost + 1 {
+			for range maxSkippedBlock/continuationCost + 1 {
 				frame(http2.FrameContinuation, 0, 5, nil)(r)
 			}
 		}},
@@ -134,7 +134,7 @@ func TestViolationsEndTheConnection(t *testing.T) {
 	}
 }
 
-// What ends one stream, after which the connection goes on.
+// Stream errors, after which the connection stays usable.
 func TestViolationsEndTheStream(t *testing.T) {
 	bad := func(fields ...string) func(r *raw) { return func(r *raw) { r.headers(5, false, r.block(fields...)) } }
 	more := func(fields ...string) func(r *raw) {
@@ -166,8 +166,8 @@ func TestViolationsEndTheStream(t *testing.T) {
 		}},
 		"more data than the window": {http2.ErrCodeFlowControl, func(r *raw) {
 			r.headers(5, false, r.request(bothPath))
-			for range streamWindow/maxFrame + 1 {
-				r.data(5, false, make([]byte, maxFrame))
+			for range streamWindow/maxFrameSize + 1 {
+				r.data(5, false, make([]byte, maxFrameSize))
 			}
 		}},
 		"more padding than the window": {http2.ErrCodeFlowControl, func(r *raw) {
@@ -216,8 +216,7 @@ func TestViolationsEndTheStream(t *testing.T) {
 	}
 }
 
-// What looks odd and is allowed.
-func TestWhatIsAllowed(t *testing.T) {
+func TestUnusualButValidFrames(t *testing.T) {
 	ping := [8]byte{1, 2, 3}
 	for name, do := range map[string]func(r *raw){
 		"unknown frames": func(r *raw) {
@@ -241,7 +240,7 @@ func TestWhatIsAllowed(t *testing.T) {
 			f := r.until(http2.FramePing).(*http2.PingFrame)
 			require.True(r.t, f.IsAck())
 			require.Equal(r.t, ping, f.Data)
-			require.NoError(r.t, r.fr.WritePing(true, ping)) // an answer to nothing
+			require.NoError(r.t, r.fr.WritePing(true, ping)) // an unsolicited acknowledgement
 			r.call(3)
 		},
 		"priority of any stream": func(r *raw) {
@@ -261,7 +260,7 @@ func TestWhatIsAllowed(t *testing.T) {
 			require.NoError(r.t, r.fr.WriteDataPadded(3, false, m[:3], make([]byte, 255)))
 			require.NoError(r.t, r.fr.WriteDataPadded(3, false, nil, []byte{}))
 			require.NoError(r.t, r.fr.WriteDataPadded(3, true, m[3:], make([]byte, 1)))
-			r.answer(3, m)
+			r.response(3, m)
 		},
 		"a header in many frames": func(r *raw) {
 			block := r.request(unaryPath, "some", strings.Repeat("\"", 30<<10))
@@ -272,19 +271,19 @@ func TestWhatIsAllowed(t *testing.T) {
 			}
 			require.NoError(r.t, r.fr.WriteContinuation(3, true, block))
 			r.data(3, true, message(5))
-			r.answer(3, message(5))
+			r.response(3, message(5))
 		},
 		"trailers of a request": func(r *raw) {
 			for id, path := range map[uint32]string{3: unaryPath} {
 				r.headers(id, false, r.request(path))
 				r.data(id, false, message(5))
 				r.headers(id, true, r.block("some", "thing"))
-				r.answer(id, message(5))
+				r.response(id, message(5))
 			}
 			r.headers(5, false, r.request(bothPath))
 			r.data(5, false, message(5))
 			r.headers(5, true, r.block("some", "thing"))
-			r.answer(5, message(5))
+			r.response(5, message(5))
 		},
 		"frames on streams that ended": func(r *raw) {
 			r.call(3)
@@ -297,7 +296,7 @@ func TestWhatIsAllowed(t *testing.T) {
 			r.headers(3, false, r.request(unaryPath, "content-length", "107"))
 			require.Len(r.t, message(100), 107)
 			r.data(3, true, message(100))
-			r.answer(3, message(100))
+			r.response(3, message(100))
 		},
 		"a farewell": func(r *raw) {
 			require.NoError(r.t, r.fr.WriteGoAway(0, http2.ErrCodeNo, nil))
@@ -310,15 +309,15 @@ func TestWhatIsAllowed(t *testing.T) {
 				r.data(3, false, []byte{b})
 			}
 			r.data(3, true, nil)
-			r.answer(3, message(50))
+			r.response(3, message(50))
 		},
 	} {
 		t.Run(name, func(t *testing.T) { do(rawPair(t, &echo{}, Options{})) })
 	}
 }
 
-// What gRPC refuses on a stream of its own.
-func TestRequestsThatAreNoGRPC(t *testing.T) {
+// A request that is valid HTTP/2 but not valid gRPC fails only its own stream.
+func TestInvalidGRPCRequests(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		r := rawPair(t, &echo{}, Options{})
 		id := uint32(1)
@@ -390,16 +389,16 @@ func TestFirstFrames(t *testing.T) {
 	})
 }
 
-// Only the request whose header is too large is refused, and the fields of its block that
-// went into the compression's table can be referred to afterwards.
+// Only the request with oversized headers is rejected. Later requests can refer to the fields that it
+// added to the HPACK table.
 func TestHeadersTooLargeEndOneRequest(t *testing.T) {
 	for _, size := range []int{maxHeaderBlock, 4 << 20} {
 		r := rawPair(t, &echo{}, Options{})
 		r.headers(3, false, r.request(bothPath)) // such as a watch
 		block := r.request(unaryPath, "new", "field", "baggage", strings.Repeat("\"", size))
-		require.NoError(t, r.fr.WriteHeaders(http2.HeadersFrameParam{StreamID: 5, BlockFragment: block[:maxFrame]}))
-		for rest := block[maxFrame:]; len(rest) > 0; {
-			n := min(len(rest), maxFrame)
+		require.NoError(t, r.fr.WriteHeaders(http2.HeadersFrameParam{StreamID: 5, BlockFragment: block[:maxFrameSize]}))
+		for rest := block[maxFrameSize:]; len(rest) > 0; {
+			n := min(len(rest), maxFrameSize)
 			require.NoError(t, r.fr.WriteContinuation(5, n == len(rest), rest[:n]))
 			rest = rest[n:]
 		}
@@ -407,8 +406,8 @@ func TestHeadersTooLargeEndOneRequest(t *testing.T) {
 
 		r.headers(7, false, r.request(unaryPath, "new", "field"))
 		r.data(7, true, message(100))
-		r.answer(7, message(100))
+		r.response(7, message(100))
 		r.data(3, true, message(10))
-		r.answer(3, message(10))
+		r.response(3, message(10))
 	}
 }

@@ -113,8 +113,8 @@ func (r *raw) headers(id uint32, end bool, block []byte) {
 }
 
 func (r *raw) data(id uint32, end bool, b []byte) {
-	for ; len(b) > maxFrame; b = b[maxFrame:] {
-		require.NoError(r.t, r.fr.WriteData(id, false, b[:maxFrame]))
+	for ; len(b) > maxFrameSize; b = b[maxFrameSize:] {
+		require.NoError(r.t, r.fr.WriteData(id, false, b[:maxFrameSize]))
 	}
 	require.NoError(r.t, r.fr.WriteData(id, end, b))
 }
@@ -130,11 +130,11 @@ func (r *raw) call(id uint32) {
 	r.t.Helper()
 	r.headers(id, false, r.request(unaryPath))
 	r.data(id, true, message(100))
-	r.answer(id, message(100))
+	r.response(id, message(100))
 }
 
-// answer reads the answer on a stream.
-func (r *raw) answer(id uint32, want []byte) {
+// response reads the response on a stream.
+func (r *raw) response(id uint32, want []byte) {
 	r.t.Helper()
 	var got []byte
 	for {
@@ -175,10 +175,10 @@ func (r *raw) status(id uint32) string {
 		fields, err := r.dec.DecodeFull(h.HeaderBlockFragment())
 		require.NoError(r.t, err)
 		if h.StreamID == id && h.StreamEnded() {
-			if v, ok := value(fields, "grpc-status"); ok {
+			if v, ok := fieldValue(fields, "grpc-status"); ok {
 				return v
 			}
-			v, _ := value(fields, ":status")
+			v, _ := fieldValue(fields, ":status")
 			return "http " + v
 		}
 	}

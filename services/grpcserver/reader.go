@@ -2,34 +2,33 @@ package grpcserver
 
 import "io"
 
-// A connection starts with a small buffer, since many are idle, and gets the full
-// one when a read fills it.
+// A connection starts with a small read buffer, because many connections are idle. The buffer grows to
+// the maximum when a read fills it.
 const (
-	firstReadBuffer = 4 << 10
-	fullReadBuffer  = 64 << 10
+	initialReadBuffer = 4 << 10
+	maxReadBuffer     = 64 << 10
 )
 
-// reader buffers what a connection brings: one system call may bring hundreds of
-// frames.
+// reader buffers reads from a connection, so that one system call can return hundreds of frames.
 type reader struct {
 	src    io.Reader
-	onRead func() // after each read that brought something
+	onRead func() // called after each read from src that returned data
 	buf    []byte
 	r, w   int
-	failed bool // src gave an error
+	failed bool // src returned an error
 }
 
 func newReader(src io.Reader, onRead func()) *reader {
-	return &reader{src: src, onRead: onRead, buf: make([]byte, firstReadBuffer)}
+	return &reader{src: src, onRead: onRead, buf: make([]byte, initialReadBuffer)}
 }
 
-// buffered tells whether something is at hand without a system call.
+// buffered reports whether data is available without a system call.
 func (b *reader) buffered() bool { return b.r < b.w }
 
 func (b *reader) Read(p []byte) (int, error) {
 	if b.r == b.w {
-		if b.w == len(b.buf) && len(b.buf) < fullReadBuffer {
-			b.buf = make([]byte, fullReadBuffer)
+		if b.w == len(b.buf) && len(b.buf) < maxReadBuffer {
+			b.buf = make([]byte, maxReadBuffer)
 		}
 		b.r, b.w = 0, 0
 		n, err := b.src.Read(b.buf)

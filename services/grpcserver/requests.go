@@ -17,33 +17,33 @@ import (
 	"nekoq/services/limits"
 )
 
-var errPending = status.Newf(codes.ResourceExhausted, "pending requests on this connection exceed %d bytes, or %s", maxPending, link.ErrMemoryLimit.Message)
+var errPendingLimit = status.Newf(codes.ResourceExhausted, "pending requests on this connection exceed %d bytes, or %s", maxPendingBytes, link.ErrMemoryLimit.Message)
 
-// headers begins a request.
-func (c *conn) headers(f *http2.HeadersFrame, now int64) error {
+// handleHeaders starts a header block, which either opens a stream or holds its trailers.
+func (c *conn) handleHeaders(f *http2.HeadersFrame, now int64) error {
 	id := f.StreamID
-	if c.headID != 0 {
+	if c.headerStreamID != 0 {
 		return http2.ConnectionError(http2.ErrCodeProtocol)
 	}
 	c.mu.Lock()
-	s, idle := c.streams[id], c.idleLocked(id)
+	s, unopened := c.streams[id], c.isUnopenedLocked(id)
 	c.mu.Unlock()
-	if id%2 == 0 || s == nil && !idle {
+	if id%2 == 0 || s == nil && !unopened {
 		return http2.ConnectionError(http2.ErrCodeProtocol)
 	}
-	own := c.head.own[:0]
-	c.head = head{own: own, length: -1}
-	c.headOf, c.headID, c.headEnd, c.headBytes = s, id, f.StreamEnded(), 0
-	return c.fragment(f.HeaderBlockFragment(), f.HeadersEnded(), now)
+	custom := c.header.custom[:0]
+	c.header = requestHeader{custom: custom, contentLength: -1}
+	c.trailersOf, c.headerStreamID, c.headerEndsStream, c.headerBytes = s, id, f.StreamEnded(), 0
+	return c.handleHeaderFragment(f.HeaderBlockFragment(), f.HeadersEnded(), now)
 }
 
-// fragment takes a piece of a header block; the framer has seen to it that the
-// pieces of one block follow each other.
-func (c *conn) fragment(block []byte, end bool, now int64) error {
-	if c.headBytes += len(block); c.headBytes > maxSkippedBlock {
+// handleHeaderFragment buffers a fragment of a header block, and decodes the block after the last one.
+// The framer guarantees that the fragments of a block are consecutive.
+func (c *conn) handleHeaderFragment(block []byte, isLast bool, now int64) error {
+	if c.headerBytes += len(block); c.headerBytes > maxSkippedBlock {
 		return http2.ConnectionError(http2.ErrCodeEnhanceYourCalm)
 	}
-	if !end {
+	if !isLast {
 		c.block = append(c.block, block...)
 		if !c.blockMemory.Set(int64(cap(c.block))) {
 			return http2.ConnectionError(http2.ErrCodeEnhanceYourCalm)
@@ -56,9 +56,9 @@ func (c *conn) fragment(block []byte, end bool, now int64) error {
 		defer c.blockMemory.Set(0)
 	}
 
-	// Of a block that is too large only the compression's table is kept up to date.
-	c.head.tooLarge = c.headBytes > maxHeaderBlock
-	c.dec.SetEmitEnabled(!c.head.tooLarge)
+	// Decode an oversized block only to keep the HPACK table in sync.
+	c.header.tooLarge = c.headerBytes > maxHeaderBlock
+	c.dec.SetEmitEnabled(!c.header.tooLarge)
 	if _, err := c.dec.Write(block); err != nil {
 		return http2.ConnectionError(http2.ErrCodeCompression)
 	}
@@ -66,339 +66,341 @@ func (c *conn) fragment(block []byte, end bool, now int64) error {
 		return http2.ConnectionError(http2.ErrCodeCompression)
 	}
 
-	id, s := c.headID, c.headOf
-	c.headID, c.headOf = 0, nil
+	id, s := c.headerStreamID, c.trailersOf
+	c.headerStreamID, c.trailersOf = 0, nil
 	if s != nil {
-		c.end(s)
+		c.handleTrailers(s)
 		return nil
 	}
-	c.open(id, now)
+	c.openStream(id, now)
 	return nil
 }
 
-// fragmentCost is what each further frame of a header block counts for beside its bytes,
-// so that empty ones have an end too.
-const fragmentCost = 1 << 10
+// continuationCost is added to the size of a header block for each CONTINUATION frame, so that a flood of
+// empty frames also reaches the limit.
+const continuationCost = 1 << 10
 
-// end takes the trailers of a request: gRPC has none, and they end it.
-func (c *conn) end(s *stream) {
+// handleTrailers ends the client's side of s. gRPC requests have no trailers, so their fields are ignored.
+func (c *conn) handleTrailers(s *stream) {
 	switch {
-	case s.ended:
-		c.reset(s.id, http2.ErrCodeStreamClosed)
-	case !c.headEnd || c.head.pseudo != 0 || c.head.malformed:
-		c.reset(s.id, http2.ErrCodeProtocol)
+	case s.clientEnded:
+		c.resetStream(s.id, http2.ErrCodeStreamClosed)
+	case !c.headerEndsStream || c.header.pseudo != 0 || c.header.malformed:
+		c.resetStream(s.id, http2.ErrCodeProtocol)
 	default:
-		if s.ended = true; !s.declared(0) {
-			c.reset(s.id, http2.ErrCodeProtocol)
+		if s.clientEnded = true; !s.checkContentLength(0) {
+			c.resetStream(s.id, http2.ErrCodeProtocol)
 		} else if s.m.stream != nil {
-			s.arrived(nil, 0)
+			s.deliver(nil, 0)
 		} else {
-			c.start(s)
+			c.startHandler(s)
 		}
 	}
 }
 
-// declared tells whether n more bytes of a body are what its content-length says.
-func (s *stream) declared(n int) bool {
-	if s.length < 0 {
+// checkContentLength counts n more bytes of the body, and reports whether the body is still consistent
+// with content-length.
+func (s *stream) checkContentLength(n int) bool {
+	if s.contentLeft < 0 {
 		return true
 	}
-	s.length -= int64(n)
-	return s.length == 0 || s.length > 0 && !s.ended
+	s.contentLeft -= int64(n)
+	return s.contentLeft == 0 || s.contentLeft > 0 && !s.clientEnded
 }
 
-// open makes a stream of the header that was read, or refuses it.
-func (c *conn) open(id uint32, now int64) {
-	h := &c.head
-	if !h.tooLarge && (h.malformed || h.pseudo != pseudoMethod|pseudoPath|pseudoScheme && h.pseudo != pseudoAll || c.headEnd && h.length > 0) {
+// openStream creates a stream for the header block that was just decoded, or rejects the request. A
+// streaming handler starts immediately, and a unary one when its message has arrived.
+func (c *conn) openStream(id uint32, now int64) {
+	h := &c.header
+	if !h.tooLarge && (h.malformed || h.pseudo != pseudoMethod|pseudoPath|pseudoScheme && h.pseudo != pseudoAll || c.headerEndsStream && h.contentLength > 0) {
 		c.mu.Lock()
-		c.last = id
+		c.lastStreamID = id
 		c.mu.Unlock()
-		c.reset(id, http2.ErrCodeProtocol)
+		c.resetStream(id, http2.ErrCodeProtocol)
 		return
 	}
 
-	s := &stream{c: c, id: id, started: now, ended: c.headEnd, inEnd: c.headEnd, encoding: h.encoding, length: h.length}
-	s.recvLeft.Store(streamWindow)
-	if len(h.own) > 0 {
-		s.fields = append(s.ownFields[:0], h.own...)
+	s := &stream{c: c, id: id, started: now, clientEnded: c.headerEndsStream, inEnd: c.headerEndsStream, encoding: h.encoding, contentLeft: h.contentLength}
+	s.recvWindow.Store(streamWindow)
+	if len(h.custom) > 0 {
+		s.fields = append(s.fieldsBuf[:0], h.custom...)
 	}
 
 	s.m = c.srv.methods[h.path]
 	switch {
 	case h.timeout > 0:
 		s.DeadlineAt = now + int64(h.timeout)
-	case s.m != nil && s.m.limit > 0:
-		s.DeadlineAt, s.limited = now+int64(s.m.limit), true
+	case s.m != nil && s.m.defaultTimeout > 0:
+		s.DeadlineAt, s.serverDeadline = now+int64(s.m.defaultTimeout), true
 	}
 
-	st, http := h.check(c.srv, s.m)
+	st, httpStatus := h.validate(c.srv, s.m)
 	switch {
-	case c.refused != nil && http == 0:
-		st = c.refused
-	case c.refused == nil && http != 0 && c.srv.opts.HTTP != nil:
-		s.m, s.web, http = webMethod, webOf(h, c.headEnd), 0
-		s.DeadlineAt, s.limited = 0, false
+	case c.rejectStatus != nil && httpStatus == 0:
+		st = c.rejectStatus
+	case c.rejectStatus == nil && httpStatus != 0 && c.srv.opts.HTTP != nil:
+		s.m, s.web, httpStatus = webMethod, newWebRequest(h, c.headerEndsStream), 0
+		s.DeadlineAt, s.serverDeadline = 0, false
 	}
-	if st != nil || http != 0 {
+	if st != nil || httpStatus != 0 {
 		if s.m == nil {
-			s.m = &method{} // without a path: a client may make up any number of them
+			s.m = &method{} // report no path, because a client can invent any number of them
 		}
-		if c.enter(s) {
-			if http != 0 {
-				c.refuseHTTP(s, http)
+		if c.addStream(s) {
+			if httpStatus != 0 {
+				c.rejectHTTP(s, httpStatus)
 			} else {
-				c.refuse(s, st)
+				c.reject(s, st)
 			}
 		}
 		return
 	}
 
-	mayBegin := c.awaitTurn()
+	allowed := c.throttle()
 	if s.m.stream != nil {
-		s.more = make(chan struct{}, 1)
+		s.dataReady = make(chan struct{}, 1)
 	}
-	if !c.enter(s) {
+	if !c.addStream(s) {
 		return
 	}
 
 	switch {
-	case !mayBegin:
-		c.refuse(s, errRate)
+	case !allowed:
+		c.reject(s, errRateLimited)
 	case s.m.stream != nil:
-		c.start(s)
-	case s.ended:
-		c.refuse(s, errNoMessage)
+		c.startHandler(s)
+	case s.clientEnded:
+		c.reject(s, errNoMessage)
 	}
 }
 
 var (
-	errNoMessage   = status.New(codes.Internal, "the request has no message")
-	errMoreThanOne = status.New(codes.Internal, "the request is not exactly one complete message")
+	errNoMessage     = status.New(codes.Internal, "the request has no message")
+	errNotOneMessage = status.New(codes.Internal, "the request is not exactly one complete message")
 )
 
-// awaitTurn holds the reading of the connection up while the caller of the request whose header was
-// read is over its rate, and tells whether the request may begin then.
-func (c *conn) awaitTurn() bool {
-	if c.srv.opts.Caller == nil || strings.HasPrefix(c.head.path, healthService) {
+// throttle applies the caller's rate limit to the request whose headers were just read. It pauses the
+// read loop while the caller is over its rate, and reports whether the request may proceed.
+func (c *conn) throttle() bool {
+	if c.srv.opts.Caller == nil || strings.HasPrefix(c.header.path, healthService) {
 		return true
 	}
-	token, ok := value(c.head.own, "token")
+	token, ok := fieldValue(c.header.custom, "token")
 	if !ok {
-		token, _ = value(c.head.own, "authorization")
+		token, _ = fieldValue(c.header.custom, "authorization")
 	}
-	if !c.asked || token != c.shown {
-		c.caller, c.shown, c.asked = c.srv.opts.Caller(c.principal, token), token, true
+	if !c.callerResolved || token != c.callerToken {
+		c.caller, c.callerToken, c.callerResolved = c.srv.opts.Caller(c.principal, token), token, true
 	}
 
-	pause, mayBegin := c.caller.Take()
+	pause, allowed := c.caller.Take()
 	if pause > 0 {
 		limits.Pause(context.Background(), pause)
-		c.noteHeard() // that nothing was heard is our doing
+		c.markRead() // keepalive must not blame the client for this pause
 	}
-	return mayBegin
+	return allowed
 }
 
 const healthService = "/grpc.health.v1."
 
-var errRate = status.New(codes.ResourceExhausted, limits.Refused.Message)
+var errRateLimited = status.New(codes.ResourceExhausted, limits.Refused.Message)
 
-// check says what is wrong with a request's header: a gRPC status, or an HTTP
-// status for what is no gRPC.
-func (h *head) check(srv *Server, m *method) (*status.Status, int) {
+// validate returns a gRPC status if the request must be rejected, or an HTTP status code if it is not a gRPC request.
+func (h *requestHeader) validate(srv *Server, m *method) (*status.Status, int) {
 	switch {
 	case h.tooLarge:
 		return status.Newf(codes.ResourceExhausted, "the request headers exceed the limit of %d bytes", maxHeaderBlock), 0
-	case h.bad != "":
-		return status.New(codes.Internal, h.bad), 0
+	case h.grpcError != "":
+		return status.New(codes.Internal, h.grpcError), 0
 	case h.method != "POST":
 		return nil, 405
 	case h.contentType != contentType && !strings.HasPrefix(h.contentType, contentType+"+") && !strings.HasPrefix(h.contentType, contentType+";"):
 		return nil, 415
 	case m == nil:
-		return status.New(codes.Unimplemented, srv.unknown(h.path)), 0
+		return status.New(codes.Unimplemented, srv.unknownMethodMessage(h.path)), 0
 	case h.encoding != "" && h.encoding != encoding.Identity && encoding.GetCompressor(h.encoding) == nil:
 		return status.Newf(codes.Unimplemented, "grpc: Decompressor is not installed for grpc-encoding %q", h.encoding), 0
 	}
 	return nil, 0
 }
 
-// enter puts s into the table.
-func (c *conn) enter(s *stream) bool {
+// addStream registers s and reports whether it was accepted. It sends REFUSED_STREAM after the final
+// GOAWAY, or if a limit is reached.
+func (c *conn) addStream(s *stream) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
 		return false
 	}
 
-	c.last = s.id
-	if c.parted.Load() || len(c.streams) >= int(c.srv.opts.MaxStreams) || c.orphans >= maxOrphans || c.pending+c.headBytes > maxPending ||
-		c.w.Crowded() || !c.memory.Set(int64(c.pending+c.headBytes)) {
-		// The client may take a stream that was refused so to another server. The
-		// writer may end the connection, which takes our mutex.
+	c.lastStreamID = s.id
+	if c.sentFinalGoAway.Load() || len(c.streams) >= int(c.srv.opts.MaxStreams) || c.orphans >= maxOrphans || c.pendingBytes+c.headerBytes > maxPendingBytes ||
+		c.w.Crowded() || !c.memory.Set(int64(c.pendingBytes+c.headerBytes)) {
+		// REFUSED_STREAM lets the client retry on another server. Unlock first: the writer may close the
+		// connection, which locks c.mu.
 		c.mu.Unlock()
-		c.control(func(b []byte) []byte { return appendReset(b, s.id, http2.ErrCodeRefusedStream) })
+		c.writeControl(func(b []byte) []byte { return appendReset(b, s.id, http2.ErrCodeRefusedStream) })
 		c.mu.Lock()
 		return false
 	}
 
-	s.window = c.initial
-	s.counted = c.headBytes
-	c.pending += s.counted
+	s.sendWindow = c.initialSendWindow
+	s.pendingBytes = c.headerBytes
+	c.pendingBytes += s.pendingBytes
 	c.streams[s.id] = s
 	if s.DeadlineAt != 0 {
-		c.sweep.Note(s.DeadlineAt)
+		c.deadlines.Note(s.DeadlineAt)
 	}
 	return true
 }
 
-// maxOrphans bounds the handlers that run though their clients left: what a client
-// may have under way counts only those it waits for, so without this it could start
-// any number by leaving each at once.
+// maxOrphans limits the handlers that still run after their stream was reset. Options.MaxStreams counts
+// only open streams, so a client could otherwise start any number of handlers by resetting each stream
+// immediately (the "rapid reset" attack).
 const maxOrphans = 4096
 
-// leave takes s out of the table, because it is to be answered. gone says that it was
-// left before; lone that no other request is under way.
-func (c *conn) leave(s *stream) (gone, lone bool) {
+// finishStream unregisters s before its final frames are sent. removed is true if s was already
+// unregistered; the caller must then send nothing. idle is true if no streams remain.
+func (c *conn) finishStream(s *stream) (removed, idle bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if gone = s.gone; gone {
-		if s.begun {
+	if removed = s.removed; removed {
+		if s.handlerStarted {
 			c.orphans--
 		}
-		return gone, len(c.streams) == 0
+		return removed, len(c.streams) == 0
 	}
 	c.removeLocked(s)
-	return gone, len(c.streams) == 0
+	return removed, len(c.streams) == 0
 }
 
-// abandon takes s out of the table without an answer. gone says that it was left or
-// answered before.
-func (c *conn) abandon(s *stream) (gone, lone bool) {
+// abortStream unregisters and cancels s without a response. Its results are those of finishStream.
+func (c *conn) abortStream(s *stream) (removed, idle bool) {
 	c.mu.Lock()
-	if gone = s.gone; !gone {
-		if s.begun {
+	if removed = s.removed; !removed {
+		if s.handlerStarted {
 			c.orphans++
 		}
 		c.removeLocked(s)
-		c.wakeLocked()
+		c.wakeSendersLocked()
 	}
-	lone = len(c.streams) == 0
+	idle = len(c.streams) == 0
 	c.mu.Unlock()
-	if !gone {
+	if !removed {
 		s.End(context.Canceled, nil)
-		if !s.begun {
-			c.note(s, statusOf(s.Err()).Code())
+		if !s.handlerStarted {
+			c.reportResult(s, statusOf(s.Err()).Code())
 		}
 	}
-	return gone, lone
+	return removed, idle
 }
 
 func (c *conn) removeLocked(s *stream) {
-	s.gone = true
+	s.removed = true
 	delete(c.streams, s.id)
-	c.pending -= s.counted
-	c.memory.Set(int64(c.pending))
-	s.counted = 0
+	c.pendingBytes -= s.pendingBytes
+	c.memory.Set(int64(c.pendingBytes))
+	s.pendingBytes = 0
 }
 
-func (c *conn) start(s *stream) {
+func (c *conn) startHandler(s *stream) {
 	c.mu.Lock()
-	if s.gone || c.closed {
+	if s.removed || c.closed {
 		c.mu.Unlock()
 		return
 	}
-	s.begun = true
+	s.handlerStarted = true
 	w := c.pool.Take()
 	c.mu.Unlock()
 	c.pool.Start(w, s)
 }
 
-// dropped: the peer left a stream.
-func (c *conn) dropped(id uint32) error {
+// handleReset handles the client's RST_STREAM.
+func (c *conn) handleReset(id uint32) error {
 	c.mu.Lock()
-	if c.idleLocked(id) {
+	if c.isUnopenedLocked(id) {
 		c.mu.Unlock()
 		return http2.ConnectionError(http2.ErrCodeProtocol)
 	}
 	s := c.streams[id]
 	c.mu.Unlock()
 	if s != nil {
-		_, lone := c.abandon(s)
-		c.left(lone)
+		_, idle := c.abortStream(s)
+		c.closeIfDrained(idle)
 	}
 	return nil
 }
 
-// overdue ends a request whose deadline came before all of it did; a handler sees to
-// that itself. It runs beside the reading goroutine.
-func (c *conn) overdue(s *stream) {
+// expireIncomplete ends a request whose deadline passed before it had fully arrived. It does nothing once
+// the handler has started, because the handler then ends the stream. It runs concurrently with the read
+// loop.
+func (c *conn) expireIncomplete(s *stream) {
 	c.mu.Lock()
-	if s.begun || s.gone {
+	if s.handlerStarted || s.removed {
 		c.mu.Unlock()
 		return
 	}
 	c.removeLocked(s)
-	lone := len(c.streams) == 0
+	idle := len(c.streams) == 0
 	c.mu.Unlock()
 
-	c.control(func(b []byte) []byte {
-		if !s.limited {
+	c.writeControl(func(b []byte) []byte {
+		if !s.serverDeadline {
 			return appendReset(b, s.id, http2.ErrCodeCancel)
 		}
-		return appendReset(c.appendFailure(b, s, errLate), s.id, http2.ErrCodeNo) // its client waits for an answer
+		return appendReset(c.appendErrorTrailers(b, s, errRequestTimeout), s.id, http2.ErrCodeNo) // the client set no deadline, so it expects a status
 	})
-	c.note(s, codes.DeadlineExceeded)
-	c.left(lone)
+	c.reportResult(s, codes.DeadlineExceeded)
+	c.closeIfDrained(idle)
 }
 
-var errLate = status.New(codes.DeadlineExceeded, "the request did not arrive in time")
+var errRequestTimeout = status.New(codes.DeadlineExceeded, "the request did not arrive in time")
 
-// reset ends a stream that the peer used wrongly.
-func (c *conn) reset(id uint32, code http2.ErrCode) {
+// resetStream aborts a stream and sends RST_STREAM.
+func (c *conn) resetStream(id uint32, code http2.ErrCode) {
 	c.mu.Lock()
 	s := c.streams[id]
 	c.mu.Unlock()
 	if s != nil {
-		gone, lone := c.abandon(s)
-		defer c.left(lone)
-		if gone {
-			return // the answer is on its way
+		removed, idle := c.abortStream(s)
+		defer c.closeIfDrained(idle)
+		if removed {
+			return // the response is already being sent
 		}
 	}
-	c.control(func(b []byte) []byte { return appendReset(b, id, code) })
+	c.writeControl(func(b []byte) []byte { return appendReset(b, id, code) })
 }
 
-// refuse answers a request that no handler sees.
-func (c *conn) refuse(s *stream, st *status.Status) {
-	gone, idle := c.leave(s)
-	if !gone {
-		c.control(func(b []byte) []byte { return c.appendStatus(b, s, st) })
+// reject responds with st without running a handler.
+func (c *conn) reject(s *stream, st *status.Status) {
+	removed, idle := c.finishStream(s)
+	if !removed {
+		c.writeControl(func(b []byte) []byte { return c.appendErrorAndReset(b, s, st) })
 	}
-	c.note(s, st.Code())
-	c.left(idle)
+	c.reportResult(s, st.Code())
+	c.closeIfDrained(idle)
 }
 
-func (c *conn) refuseHTTP(s *stream, code int) {
-	gone, idle := c.leave(s)
-	if !gone {
-		c.control(func(b []byte) []byte {
-			block := appendField(c.coder.begin(nil), ":status", fmt.Sprint(code))
+func (c *conn) rejectHTTP(s *stream, code int) {
+	removed, idle := c.finishStream(s)
+	if !removed {
+		c.writeControl(func(b []byte) []byte {
+			block := appendField(c.enc.beginBlock(nil), ":status", fmt.Sprint(code))
 			b = appendHeaders(b, s.id, true, block)
-			return s.appendCut(b)
+			return s.appendResetIfOpen(b)
 		})
 	}
-	c.left(idle)
+	c.closeIfDrained(idle)
 }
 
-// note tells the hook that a request ended.
-func (c *conn) note(s *stream, code codes.Code) {
+// reportResult calls Options.After for a request that has ended.
+func (c *conn) reportResult(s *stream, code codes.Code) {
 	if f := c.srv.opts.After; f != nil {
 		f(Result{Method: s.m.path, Stream: s.m.stream != nil, Code: code, Duration: durationSince(s.started)})
 	}
 }
 
-// checkPrefix looks at the head of a message, as soon as it is there.
+// checkPrefix validates the compression flag and the length of a message, before the rest has arrived.
 func (s *Server) checkPrefix(b []byte) *status.Status {
 	if b[0] > 1 {
 		return status.Newf(codes.Internal, "grpc: received unexpected payload format %d", b[0])
@@ -409,13 +411,13 @@ func (s *Server) checkPrefix(b []byte) *status.Status {
 	return nil
 }
 
-// message gives the bytes of the one message in s.req.
-func (s *stream) message() ([]byte, error) {
+// unaryMessage returns the single message in s.req, decompressed.
+func (s *stream) unaryMessage() ([]byte, error) {
 	b := s.req
 	if len(b) < prefixSize || uint64(len(b)-prefixSize) != uint64(binary.BigEndian.Uint32(b[1:])) {
 		return nil, status.Error(codes.Internal, "the request is not exactly one complete message")
 	}
-	return s.plain(b[0], b[prefixSize:])
+	return s.decompress(b[0], b[prefixSize:])
 }
 
 func durationSince(start int64) time.Duration { return time.Duration(link.Nano() - start) }

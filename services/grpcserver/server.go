@@ -22,74 +22,71 @@ import (
 	"nekoq/services/memory"
 )
 
-// Options say how a Server behaves.
+// Options configure a Server.
 type Options struct {
-	// Standard serves with grpc-go's own server in place of this package's. It costs more
-	// processor time, and Room does not bound what is unfinished.
+	// Standard uses grpc-go's server instead of this package's transport. It needs more CPU time, and
+	// Room does not apply.
 	Standard bool
-	// MaxRequestBytes bounds one message of a client; 0 is 4 MiB.
+	// MaxRequestBytes limits one message from a client. The default is 4 MiB.
 	MaxRequestBytes int
-	// MaxStreams bounds the requests under way at once on one connection; 0 is 2^20.
+	// MaxStreams limits the concurrent requests on one connection. The default is 2^20.
 	MaxStreams uint32
-	// PingMinTime is the shortest pause between pings of a client; one that pings
-	// more often is sent away. 0 is 5 s.
+	// PingMinTime is the minimum time between a client's pings. A client that keeps pinging faster is
+	// disconnected. The default is 5 s.
 	PingMinTime time.Duration
-	// PingInterval is the silence after which a client is asked whether it lives,
-	// PingTimeout how long it may take to answer, and to take what is written to it.
-	// 0 is 2 h and 20 s.
+	// PingInterval is how long a client may be silent before the server pings it (default 2 h).
+	// PingTimeout is how long it may take to respond, or to read pending data (default 20 s).
 	PingInterval, PingTimeout time.Duration
-	// Principal says who is at the other end of a connection, asked once; nil is
-	// nobody in particular. Handlers find it under auth.ContextKey.
+	// Principal identifies the client, once per connection. Handlers find the result under
+	// auth.ContextKey. By default all clients are anonymous.
 	Principal func(net.Conn) auth.Principal
-	// Decode and Encode, if set, code messages by hand: Decode decodes b into a
-	// message and may keep b, Encode appends a message to b. With false they leave it
-	// to the general code.
+	// Decode and Encode are optional fast paths. Decode decodes b into m and may retain b. Encode appends
+	// m to b. Both return false to fall back to package proto.
 	Decode func(b []byte, m any) bool
 	Encode func(b []byte, m any) ([]byte, bool)
-	// Admit, if set, authenticates a request with one response before its message is decoded, if that
-	// is larger than LargeRequest. With Standard it is not asked.
+	// Admit, if set, authenticates a unary request larger than LargeRequest before it is decoded. It is
+	// not called with Standard.
 	Admit func(ctx context.Context) error
-	// Check, if set, sees each message before it is decoded into m.
+	// Check, if set, validates each encoded message before it is decoded into m.
 	Check func(b []byte, m any) error
-	// Limits gives how long a request of a method with one answer may take when its
-	// client set no deadline; 0 or nil is without end. Limited tells it from a deadline
-	// of the client.
+	// Limits returns the timeout of a unary method for requests without a deadline. Zero or a nil
+	// function means none. See also Limited.
 	Limits func(method string) time.Duration
-	// Room is the door's share of the memory for requests and answers that are under
-	// way; nil has no end.
+	// Room is this listener's share of the memory for buffered requests and responses; nil has no limit.
 	Room *link.Share
 	// Requests is the memory for decoded requests and for responses; nil has no limit.
 	Requests *memory.Budget
-	// HTTP, if set, serves the requests that are no gRPC. Without it, and with Standard, they are
-	// refused. TLSState gives what was agreed on with their client; nil is nothing.
+	// HTTP, if set, serves requests that are not gRPC. Without it, and with Standard, they are rejected.
+	// TLSState, if set, supplies their http.Request.TLS.
 	HTTP     http.Handler
 	TLSState func(net.Conn) *tls.ConnectionState
-	// Refuse, if set, is asked once for each connection: its requests are refused with the status
-	// that it gives, unless that is nil.
+	// Refuse, if set, is called once per connection. If it returns a status, all requests on the
+	// connection fail with it.
 	Refuse func(net.Conn) *status.Status
-	// Caller says whose rate a request counts for, by the token that its header shows, "" for none.
-	// It is asked when a connection shows another token than before; nil is for no limits.
+	// Caller, if set, returns the rate limiter for a request. token comes from the request's headers and
+	// may be empty. The result is cached per connection until the token changes. It is not called with
+	// Standard.
 	Caller func(p auth.Principal, token string) *limits.Caller
-	// After, if set, is told of each request that ended.
+	// After, if set, is called when a request has ended.
 	After  func(Result)
 	Logger *slog.Logger // nil discards
 }
 
 // Result describes a request that ended.
 type Result struct {
-	Method   string // as in "/etcdserverpb.KV/Put"; "" for one that is not served
+	Method   string // such as "/etcdserverpb.KV/Put"; "" for an unknown method
 	Stream   bool
 	Code     codes.Code
 	Duration time.Duration
 }
 
 func (o Options) withDefaults() Options {
-	set(&o.MaxRequestBytes, 4<<20)
-	set(&o.MaxStreams, 1<<20)
-	set(&o.PingMinTime, 5*time.Second)
-	set(&o.PingInterval, 2*time.Hour)
-	set(&o.PingTimeout, 20*time.Second)
-	set(&o.Logger, slog.New(slog.DiscardHandler))
+	setDefault(&o.MaxRequestBytes, 4<<20)
+	setDefault(&o.MaxStreams, 1<<20)
+	setDefault(&o.PingMinTime, 5*time.Second)
+	setDefault(&o.PingInterval, 2*time.Hour)
+	setDefault(&o.PingTimeout, 20*time.Second)
+	setDefault(&o.Logger, slog.New(slog.DiscardHandler))
 	if o.Limits == nil {
 		o.Limits = func(string) time.Duration { return 0 }
 	}
@@ -104,39 +101,38 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-func set[T comparable](v *T, def T) {
+func setDefault[T comparable](v *T, def T) {
 	var zero T
 	if *v == zero {
 		*v = def
 	}
 }
 
-// method is one of the registered ones.
+// method is a registered gRPC method. Either unary or stream is set.
 type method struct {
-	path   string
-	impl   any
-	unary  *grpc.MethodDesc
-	stream *grpc.StreamDesc
-	limit  time.Duration // of Options.Limits
+	path           string
+	impl           any
+	unary          *grpc.MethodDesc
+	stream         *grpc.StreamDesc
+	defaultTimeout time.Duration // from Options.Limits
 }
 
-// Server serves registered services. Services are registered before the first
-// connection.
+// Server serves gRPC services. All services must be registered before Serve is called.
 type Server struct {
 	opts     Options
 	log      *slog.Logger
 	methods  map[string]*method
 	services map[string]struct{}
-	standard *standard // nil unless Options.Standard
+	standard *standardServer // nil unless Options.Standard
 
 	mu        sync.Mutex
 	conns     map[*conn]struct{}
 	listeners map[net.Listener]struct{}
 	draining  bool
-	wg        sync.WaitGroup // connections
+	wg        sync.WaitGroup // counts connections and admitEarly goroutines
 }
 
-// New makes a server.
+// New returns a server without services.
 func New(o Options) *Server {
 	o = o.withDefaults()
 	s := &Server{
@@ -158,7 +154,7 @@ func (s *Server) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	for i := range desc.Methods {
 		m := &desc.Methods[i]
 		path := "/" + desc.ServiceName + "/" + m.MethodName
-		s.methods[path] = &method{path: path, impl: impl, unary: m, limit: s.opts.Limits(path)}
+		s.methods[path] = &method{path: path, impl: impl, unary: m, defaultTimeout: s.opts.Limits(path)}
 	}
 	for i := range desc.Streams {
 		m := &desc.Streams[i]
@@ -167,8 +163,8 @@ func (s *Server) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	}
 }
 
-// unknown words the refusal of a path as grpc-go does.
-func (s *Server) unknown(path string) string {
+// unknownMethodMessage returns grpc-go's error message for an unregistered path.
+func (s *Server) unknownMethodMessage(path string) string {
 	rest, ok := strings.CutPrefix(path, "/")
 	i := strings.LastIndexByte(rest, '/')
 	if !ok || i < 0 {
@@ -180,7 +176,7 @@ func (s *Server) unknown(path string) string {
 	return fmt.Sprintf("unknown method %s for service %s", rest[i+1:], rest[:i])
 }
 
-// Serve accepts until the listener closes or the server stops.
+// Serve accepts connections until the listener is closed or the server stops.
 func (s *Server) Serve(ln net.Listener) error {
 	if s.standard != nil {
 		return s.standard.Serve(ln)
@@ -210,18 +206,18 @@ func (s *Server) Serve(ln net.Listener) error {
 			return err
 		}
 		c := newConn(s, nc)
-		if !s.admit(c) {
+		if !s.addConn(c) {
 			_ = nc.Close()
 			continue
 		}
 		go func() {
-			defer s.release(c)
+			defer s.removeConn(c)
 			c.serve()
 		}()
 	}
 }
 
-func (s *Server) admit(c *conn) bool {
+func (s *Server) addConn(c *conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.draining {
@@ -232,14 +228,14 @@ func (s *Server) admit(c *conn) bool {
 	return true
 }
 
-func (s *Server) release(c *conn) {
+func (s *Server) removeConn(c *conn) {
 	s.mu.Lock()
 	delete(s.conns, c)
 	s.mu.Unlock()
 	s.wg.Done()
 }
 
-// Conns gives the number of open connections.
+// Conns returns the number of open connections.
 func (s *Server) Conns() int {
 	if s.standard != nil {
 		return int(s.standard.conns.Load())
@@ -249,24 +245,24 @@ func (s *Server) Conns() int {
 	return len(s.conns)
 }
 
-// Clients calls fn for each connection with who is at its other end, and since when.
+// Clients calls fn with the principal and start time of each connection. The server's lock is held during fn.
 func (s *Server) Clients(fn func(p auth.Principal, since time.Time)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.conns {
-		if who := c.known.Load(); who != nil {
-			fn(*who, c.since)
+		if principal := c.client.Load(); principal != nil {
+			fn(*principal, c.since)
 		}
 	}
 }
 
-// Reconnect has the clients for which which is true connect again: what they ask is answered, and
-// their streams end.
-func (s *Server) Reconnect(which func(p auth.Principal) bool) (told int) {
+// Reconnect drains the connections whose principal matches, so that their clients reconnect, and returns
+// their number. Running requests complete, and streams that use UntilDrain end.
+func (s *Server) Reconnect(match func(p auth.Principal) bool) (drained int) {
 	s.mu.Lock()
 	var conns []*conn
 	for c := range s.conns {
-		if who := c.known.Load(); who != nil && which(*who) {
+		if principal := c.client.Load(); principal != nil && match(*principal) {
 			conns = append(conns, c)
 		}
 	}
@@ -278,8 +274,8 @@ func (s *Server) Reconnect(which func(p auth.Principal) bool) (told int) {
 	return len(conns)
 }
 
-// close stops accepting and gives what is open.
-func (s *Server) close() []*conn {
+// stopAccepting closes the listeners and returns the open connections.
+func (s *Server) stopAccepting() []*conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.draining = true
@@ -293,26 +289,25 @@ func (s *Server) close() []*conn {
 	return out
 }
 
-// GracefulStop stops accepting, tells clients to go elsewhere, and waits until the
-// requests under way have ended.
+// GracefulStop stops accepting connections, drains the open ones, and waits for their requests to end.
 func (s *Server) GracefulStop() {
 	if s.standard != nil {
 		s.standard.GracefulStop()
 		return
 	}
-	for _, c := range s.close() {
+	for _, c := range s.stopAccepting() {
 		c.drain()
 	}
 	s.wg.Wait()
 }
 
-// Stop cuts all connections and waits until the handlers have ended.
+// Stop closes all connections and waits for the handlers to return.
 func (s *Server) Stop() {
 	if s.standard != nil {
 		s.standard.Stop()
 		return
 	}
-	for _, c := range s.close() {
+	for _, c := range s.stopAccepting() {
 		c.fail(net.ErrClosed)
 	}
 	s.wg.Wait()

@@ -21,81 +21,81 @@ import (
 	"nekoq/services/internal/link"
 )
 
-// standard is grpc-go's own server with the options of this package, for Options.Standard.
-type standard struct {
+// standardServer is grpc-go's server, configured from this package's Options. See Options.Standard.
+type standardServer struct {
 	*grpc.Server
 	s     *Server
 	conns atomic.Int64
 }
 
-func newStandard(s *Server) *standard {
+func newStandard(s *Server) *standardServer {
 	o := &s.opts
-	x := &standard{s: s}
+	x := &standardServer{s: s}
 	x.Server = grpc.NewServer(
 		grpc.ForceServerCodecV2(codec{s}),
-		grpc.Creds(greeter{insecure.NewCredentials(), o}),
-		grpc.MaxRecvMsgSize(o.MaxRequestBytes), grpc.MaxSendMsgSize(maxMessage),
+		grpc.Creds(principalCreds{insecure.NewCredentials(), o}),
+		grpc.MaxRecvMsgSize(o.MaxRequestBytes), grpc.MaxSendMsgSize(maxResponseBytes),
 		grpc.MaxConcurrentStreams(o.MaxStreams),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: o.PingMinTime}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: o.PingInterval, Timeout: o.PingTimeout}),
-		grpc.ConnectionTimeout(10*time.Second), // a stop waits for callers who have not finished their greeting
+		grpc.ConnectionTimeout(10*time.Second), // Stop waits for unfinished handshakes
 		grpc.WaitForHandlers(true),
 		grpc.StatsHandler(x),
 		grpc.UnaryInterceptor(x.serveUnary), grpc.StreamInterceptor(x.serveStream),
 		grpc.UnknownServiceHandler(func(_ any, ss grpc.ServerStream) error {
 			path, _ := grpc.MethodFromServerStream(ss)
-			return status.Error(codes.Unimplemented, s.unknown(path))
+			return status.Error(codes.Unimplemented, s.unknownMethodMessage(path))
 		}))
 	return x
 }
 
-func (x *standard) serveUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (reply any, err error) {
-	err = x.s.guard(info.FullMethod, func() (err error) {
+func (x *standardServer) serveUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (reply any, err error) {
+	err = x.s.runRecovering(info.FullMethod, func() (err error) {
 		reply, err = handler(ctx, req)
 		return err
 	})
 	return reply, err
 }
 
-func (x *standard) serveStream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-	return x.s.guard(info.FullMethod, func() error { return handler(srv, &standardStream{ServerStream: ss, s: x.s}) })
+func (x *standardServer) serveStream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+	return x.s.runRecovering(info.FullMethod, func() error { return handler(srv, &standardStream{ServerStream: ss, s: x.s}) })
 }
 
-// standardCall is what the context of a request has beside grpc-go's own.
+// standardCall is the per-request state that TagRPC passes to HandleRPC.
 type standardCall struct {
-	method  *method // nil for an unknown one
-	began   int64   // link.Nano()
-	cancel  context.CancelFunc
-	limited bool
+	method         *method // nil for an unknown method
+	started        int64   // link.Nano()
+	cancel         context.CancelFunc
+	serverDeadline bool
 }
 
-type standardKey struct{}
+type standardCallKey struct{}
 
-// TagRPC implements stats.Handler: it makes the context of a request.
-func (x *standard) TagRPC(ctx context.Context, info *stats.RPCTagInfo) context.Context {
-	c := &standardCall{method: x.s.methods[info.FullMethodName], began: link.Nano(), cancel: func() {}}
+// TagRPC implements stats.Handler. It adds the principal and the default timeout to a request's context.
+func (x *standardServer) TagRPC(ctx context.Context, info *stats.RPCTagInfo) context.Context {
+	c := &standardCall{method: x.s.methods[info.FullMethodName], started: link.Nano(), cancel: func() {}}
 	if p, ok := peer.FromContext(ctx); ok {
-		if who, ok := p.AuthInfo.(principalInfo); ok {
-			ctx = auth.NewContext(ctx, who.principal)
+		if principal, ok := p.AuthInfo.(principalInfo); ok {
+			ctx = auth.NewContext(ctx, principal.principal)
 		}
 	}
-	if _, has := ctx.Deadline(); !has && c.method != nil && c.method.limit > 0 {
-		c.limited = true
-		ctx, c.cancel = context.WithTimeout(ctx, c.method.limit)
+	if _, has := ctx.Deadline(); !has && c.method != nil && c.method.defaultTimeout > 0 {
+		c.serverDeadline = true
+		ctx, c.cancel = context.WithTimeout(ctx, c.method.defaultTimeout)
 	}
-	return context.WithValue(context.WithValue(ctx, limitedKey{}, c.limited), standardKey{}, c)
+	return context.WithValue(context.WithValue(ctx, serverDeadlineKey{}, c.serverDeadline), standardCallKey{}, c)
 }
 
-// HandleRPC implements stats.Handler: it sees the end of a request.
-func (x *standard) HandleRPC(ctx context.Context, s stats.RPCStats) {
+// HandleRPC implements stats.Handler. It calls Options.After when a request ends.
+func (x *standardServer) HandleRPC(ctx context.Context, s stats.RPCStats) {
 	end, ok := s.(*stats.End)
 	if !ok {
 		return
 	}
-	c := ctx.Value(standardKey{}).(*standardCall)
+	c := ctx.Value(standardCallKey{}).(*standardCall)
 	c.cancel()
 	if f := x.s.opts.After; f != nil {
-		r := Result{Code: status.Code(end.Error), Duration: time.Duration(link.Nano() - c.began)}
+		r := Result{Code: status.Code(end.Error), Duration: time.Duration(link.Nano() - c.started)}
 		if c.method != nil {
 			r.Method, r.Stream = c.method.path, c.method.stream != nil
 		}
@@ -104,10 +104,12 @@ func (x *standard) HandleRPC(ctx context.Context, s stats.RPCStats) {
 }
 
 // TagConn implements stats.Handler.
-func (x *standard) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context { return ctx }
+func (x *standardServer) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context {
+	return ctx
+}
 
 // HandleConn implements stats.Handler: it counts connections.
-func (x *standard) HandleConn(_ context.Context, s stats.ConnStats) {
+func (x *standardServer) HandleConn(_ context.Context, s stats.ConnStats) {
 	switch s.(type) {
 	case *stats.ConnBegin:
 		x.conns.Add(1)
@@ -116,8 +118,8 @@ func (x *standard) HandleConn(_ context.Context, s stats.ConnStats) {
 	}
 }
 
-// greeter asks who is at the other end of a connection.
-type greeter struct {
+// principalCreds calls Options.Refuse and Options.Principal during grpc-go's transport handshake.
+type principalCreds struct {
 	credentials.TransportCredentials
 	opts *Options
 }
@@ -130,14 +132,14 @@ type principalInfo struct {
 func (principalInfo) AuthType() string { return "nekoq" }
 
 // ServerHandshake implements credentials.TransportCredentials.
-func (g greeter) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	if st := g.opts.Refuse(c); st != nil {
+func (pc principalCreds) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	if st := pc.opts.Refuse(c); st != nil {
 		return nil, nil, st.Err()
 	}
-	return c, principalInfo{principal: g.opts.Principal(c)}, nil
+	return c, principalInfo{principal: pc.opts.Principal(c)}, nil
 }
 
-// codec codes messages as the other server does.
+// codec makes grpc-go encode and decode messages as this package's transport does.
 type codec struct{ s *Server }
 
 func (codec) Name() string { return "proto" }
@@ -156,32 +158,32 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	return c.s.decode(b, v)
 }
 
-// standardStream can also give what has come already (see TryReceive). From the first such
-// call on a goroutine reads ahead.
+// standardStream implements batchStream on a grpc-go stream. The first call of Receive or TryReceive
+// starts a goroutine that reads ahead.
 type standardStream struct {
 	grpc.ServerStream
 	s    *Server
 	once sync.Once
-	in   chan received
+	in   chan recvResult
 }
 
-type received struct {
+type recvResult struct {
 	msg Raw
 	err error
 }
 
-// Context gives the stream to burstsOf.
+// Context returns a context in which batchStreamOf finds the stream.
 func (x *standardStream) Context() context.Context {
-	return context.WithValue(x.ServerStream.Context(), burstsKey{}, x)
+	return context.WithValue(x.ServerStream.Context(), batchStreamKey{}, x)
 }
 
-func (x *standardStream) sendHeld(m any) error { return x.SendMsg(m) }
-func (x *standardStream) flush()               {}
+func (x *standardStream) sendBuffered(m any) error { return x.SendMsg(m) }
+func (x *standardStream) flush()                   {}
 
-func (x *standardStream) waitFor(ctx context.Context, m any) error {
+func (x *standardStream) receiveContext(ctx context.Context, m any) error {
 	select {
-	case r := <-x.read():
-		return x.take(r, m)
+	case r := <-x.readAhead():
+		return x.decode(r, m)
 	case <-ctx.Done():
 		return context.Canceled
 	case <-x.ServerStream.Context().Done():
@@ -191,27 +193,27 @@ func (x *standardStream) waitFor(ctx context.Context, m any) error {
 
 func (x *standardStream) tryReceive(m any) (ok bool, err error) {
 	select {
-	case r := <-x.read():
-		err = x.take(r, m)
+	case r := <-x.readAhead():
+		err = x.decode(r, m)
 		return err == nil, err
 	default:
 		return false, nil
 	}
 }
 
-func (x *standardStream) take(r received, m any) error {
+func (x *standardStream) decode(r recvResult, m any) error {
 	if r.err != nil {
 		return r.err
 	}
 	return x.s.decode(r.msg, m)
 }
 
-func (x *standardStream) read() <-chan received {
+func (x *standardStream) readAhead() <-chan recvResult {
 	x.once.Do(func() {
-		x.in = make(chan received)
+		x.in = make(chan recvResult)
 		go func() {
-			for r := (received{}); r.err == nil; {
-				r = received{}
+			for r := (recvResult{}); r.err == nil; {
+				r = recvResult{}
 				r.err = x.RecvMsg(&r.msg)
 				select {
 				case x.in <- r:

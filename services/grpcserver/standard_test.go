@@ -7,17 +7,17 @@ import (
 // overStandard makes serve start grpc-go's own server.
 var overStandard bool
 
-// What clients and handlers see is the same over grpc-go's own server.
+// Clients and handlers see the same behaviour with grpc-go's server.
 func TestOverTheStandardServer(t *testing.T) {
 	overStandard = true
 	defer func() { overStandard = false }()
 	for name, test := range map[string]func(*testing.T){
 		"calls of all kinds":       TestCallsOfAllKinds,
-		"streams of one direction": TestStreamsOfOneDirection,
+		"streams of one direction": TestClientAndServerStreaming,
 		"metadata":                 TestMetadataBothWays,
-		"headers":                  TestHeaderFindsWhatTheClientSent,
+		"headers":                  TestHeaderReturnsClientMetadata,
 		"statuses":                 TestStatuses,
-		"refusals":                 TestRefusalsAreWordedAsGRPCsOwn,
+		"refusals":                 TestErrorMessagesMatchGRPCGo,
 		"deadlines":                TestDeadlines,
 		"cancelled calls":          TestCancelledCallsEndTheirHandlers,
 		"big messages":             TestBigMessages,
@@ -25,11 +25,11 @@ func TestOverTheStandardServer(t *testing.T) {
 		"compressed requests":      TestCompressedRequests,
 		"health":                   TestHealthService,
 		"panics":                   TestPanicsEndTheCallOnly,
-		"results":                  TestAfterIsToldOfEachRequest,
+		"results":                  TestAfterIsCalledForEachRequest,
 		"stop while it drains":     TestStopDuringAGracefulStop,
-		"answers at a stop":        TestNoAnswerIsLostDuringAGracefulStop,
-		"stop":                     TestStopCuts,
-		"bursts":                   TestBursts,
+		"answers at a stop":        TestNoResponseIsLostDuringAGracefulStop,
+		"stop":                     TestStopAbortsCalls,
+		"bursts":                   TestBatchedSendAndReceive,
 	} {
 		t.Run(name, test)
 	}

@@ -28,61 +28,60 @@ import (
 	"nekoq/services/memory"
 )
 
-// stream is one request under way, and the context of its handler.
+// stream is an HTTP/2 stream, which carries one request. It is also the handler's context.
 type stream struct {
 	link.Context
-	c         *conn
-	m         *method
-	web       *webRequest // nil for gRPC
-	id        uint32
-	started   int64 // link.Nano()
-	limited   bool  // the deadline is ours
-	encoding  string
-	fields    []hpack.HeaderField // the client's own
-	ownFields [2]hpack.HeaderField
-	account   memory.Account
+	c              *conn
+	m              *method
+	web            *webRequest // nil for gRPC
+	id             uint32
+	started        int64 // link.Nano()
+	serverDeadline bool  // the deadline comes from Options.Limits
+	encoding       string
+	fields         []hpack.HeaderField // request metadata; stored in fieldsBuf if it fits
+	fieldsBuf      [2]hpack.HeaderField
+	account        memory.Account
 
-	// Of the reading goroutine, until the handler starts.
-	req     []byte // of a method with one answer: prefix and message
-	checked bool   // the prefix of req
-	ended   bool   // the client sends no more
-	back    int64  // of req: received, and not yet given back
-	length  int64  // what is left of content-length, negative for none
+	// Owned by the read loop. A unary handler takes these over when it starts.
+	req           []byte // a unary request: length prefix and message
+	prefixChecked bool
+	clientEnded   bool  // END_STREAM was received
+	reqCredit     int64 // bytes of req that no WINDOW_UPDATE has covered yet
+	contentLeft   int64 // remainder of content-length; negative if absent
 
-	recvLeft atomic.Int64 // what the client may still send
+	recvWindow atomic.Int64 // bytes that the client may still send
 
-	// Under conn.mu.
-	window  int64 // what may be sent
-	counted int   // bytes in conn.pending
-	gone    bool  // answered, or the client left
-	begun   bool  // a worker has it
+	// Guarded by conn.mu.
+	sendWindow     int64 // bytes that the server may still send
+	pendingBytes   int   // this stream's part of conn.pendingBytes
+	removed        bool  // finished or reset, and no longer in conn.streams
+	handlerStarted bool
 
-	mu     sync.Mutex
-	in     []byte // of a stream: received, not yet taken
-	inOff  int
-	inEnd  bool
-	credit int64         // received and not yet given back
-	more   chan struct{} // something arrived, cap 1
+	mu        sync.Mutex
+	in        []byte // input of a streaming handler, unread from inOff on
+	inOff     int
+	inEnd     bool
+	credit    int64         // received bytes that no WINDOW_UPDATE has covered yet
+	dataReady chan struct{} // signals new input; capacity 1
 
-	opened   bool // the opening headers are out; of the handler
-	headers  metadata.MD
-	trailers metadata.MD
+	headersSent bool // owned by the handler
+	headers     metadata.MD
+	trailers    metadata.MD
 }
 
-// limitedKey finds whether the deadline of a request is ours.
-type limitedKey struct{}
+// serverDeadlineKey is the context key for the result of Limited.
+type serverDeadlineKey struct{}
 
-// Limited tells whether the deadline of a request is that of Options.Limits.
+// Limited reports whether a request's deadline comes from Options.Limits and not from the client.
 func Limited(ctx context.Context) bool {
-	limited, _ := ctx.Value(limitedKey{}).(bool)
-	return limited
+	serverDeadline, _ := ctx.Value(serverDeadlineKey{}).(bool)
+	return serverDeadline
 }
 
-// streamKey finds the stream in a context made of it.
+// streamKey is the context key for the *stream.
 type streamKey struct{}
 
-// The keys under which grpc keeps the metadata of a request, its stream and the address
-// of its client.
+// These are grpc-go's private context keys for a request's metadata, stream and peer.
 var (
 	mdKey        = link.KeyOf(func(ctx context.Context) { metadata.FromIncomingContext(ctx) })
 	transportKey = link.KeyOf(func(ctx context.Context) { grpc.ServerTransportStreamFromContext(ctx) })
@@ -92,30 +91,29 @@ var (
 // Value implements context.Context.
 func (s *stream) Value(key any) any {
 	switch key {
-	case streamKey{}, burstsKey{}:
+	case streamKey{}, batchStreamKey{}:
 		return s
 	case auth.ContextKey:
 		return &s.c.principal
 	case memory.ContextKey:
 		return &s.account
 	case mdKey:
-		return mdOf(s.fields)
+		return toMetadata(s.fields)
 	case transportKey:
 		return transportStream{s}
-	case limitedKey{}:
-		return s.limited
+	case serverDeadlineKey{}:
+		return s.serverDeadline
 	case peerKey:
 		return &peer.Peer{Addr: s.c.nc.RemoteAddr(), LocalAddr: s.c.nc.LocalAddr()}
 	}
 	return nil
 }
 
-// Header gives the first value of a header of the request whose context ctx is, or
-// is made of. It costs less than grpc's metadata, and works for requests of grpc-go
-// as well.
+// Header returns the first value of a header of the request of ctx. It is cheaper than
+// metadata.FromIncomingContext, and also works with grpc-go's server.
 func Header(ctx context.Context, name string) (string, bool) {
 	if s, ok := ctx.Value(streamKey{}).(*stream); ok {
-		return value(s.fields, name)
+		return fieldValue(s.fields, name)
 	}
 	if v := metadata.ValueFromIncomingContext(ctx, name); len(v) > 0 {
 		return v[0], true
@@ -132,29 +130,28 @@ func (s *stream) serve() {
 	case s.web != nil:
 		s.serveWeb()
 	case s.m.stream != nil:
-		s.finish(s.c.srv.guard(s.m.path, func() error { return s.m.stream.Handler(s.m.impl, serverStream{s}) }))
+		s.finish(s.c.srv.runRecovering(s.m.path, func() error { return s.m.stream.Handler(s.m.impl, serverStream{s}) }))
 	default:
 		s.serveUnary()
 	}
 }
 
-// answers keeps buffers for answers.
-var answers = sync.Pool{New: func() any { return &answer{b: make([]byte, 0, 512)} }}
+var responseBuffers = sync.Pool{New: func() any { return &responseBuffer{b: make([]byte, 0, 512)} }}
 
-type answer struct{ b []byte }
+type responseBuffer struct{ b []byte }
 
-// keepAnswer is the largest buffer that goes back to the pool.
-const keepAnswer = 64 << 10
+// maxPooledBufferBytes is the largest buffer that is returned to responseBuffers.
+const maxPooledBufferBytes = 64 << 10
 
 func (s *stream) serveUnary() {
-	a := answers.Get().(*answer)
-	out := append(a.b[:0], 0, 0, 0, 0, 0)
-	err := s.c.srv.guard(s.m.path, func() (err error) {
-		out, err = s.handle(out)
+	buf := responseBuffers.Get().(*responseBuffer)
+	out := append(buf.b[:0], 0, 0, 0, 0, 0)
+	err := s.c.srv.runRecovering(s.m.path, func() (err error) {
+		out, err = s.callUnary(out)
 		return err
 	})
-	if err == nil && len(out)-prefixSize > maxMessage {
-		err = status.Errorf(codes.ResourceExhausted, "grpc: trying to send message larger than max (%d vs. %d)", len(out)-prefixSize, maxMessage)
+	if err == nil && len(out)-prefixSize > maxResponseBytes {
+		err = status.Errorf(codes.ResourceExhausted, "grpc: trying to send message larger than max (%d vs. %d)", len(out)-prefixSize, maxResponseBytes)
 	}
 	if err != nil {
 		s.finish(err)
@@ -163,18 +160,17 @@ func (s *stream) serveUnary() {
 		s.reply(out)
 	}
 
-	if cap(out) <= keepAnswer {
-		a.b = out
-		answers.Put(a)
+	if cap(out) <= maxPooledBufferBytes {
+		buf.b = out
+		responseBuffers.Put(buf)
 	}
 }
 
-// maxMessage is the longest answer in bytes.
-const maxMessage = 1<<31 - 1
+const maxResponseBytes = 1<<31 - 1
 
-// handle appends the answer to out.
-func (s *stream) handle(out []byte) ([]byte, error) {
-	msg, err := s.message()
+// callUnary admits and decodes the request, runs the handler, and appends the encoded response to out.
+func (s *stream) callUnary(out []byte) ([]byte, error) {
+	msg, err := s.unaryMessage()
 	if err != nil {
 		return out, err
 	}
@@ -236,34 +232,34 @@ func (s *Server) encode(out []byte, v any) ([]byte, error) {
 	return out, status.Errorf(codes.Internal, "grpc: %T is not a protobuf message", v)
 }
 
-// plain undoes the compression of a message.
-func (s *stream) plain(compressed byte, b []byte) ([]byte, error) {
+// decompress returns b, decompressed if the message's compression flag is set.
+func (s *stream) decompress(compressed byte, b []byte) ([]byte, error) {
 	if compressed == 0 {
 		return b, nil
 	}
 
-	z := encoding.GetCompressor(s.encoding)
-	if z == nil {
+	compressor := encoding.GetCompressor(s.encoding)
+	if compressor == nil {
 		return nil, status.Errorf(codes.Internal, "grpc: compressed flag set with identity or empty encoding")
 	}
-	r, err := z.Decompress(bytes.NewReader(b))
+	r, err := compressor.Decompress(bytes.NewReader(b))
 	if err != nil {
 		return nil, status.Errorf(codes.Internal, "grpc: failed to decompress the received message: %v", err)
 	}
 
-	most := s.c.srv.opts.MaxRequestBytes
-	out, err := io.ReadAll(io.LimitReader(r, int64(most)+1))
+	maxBytes := s.c.srv.opts.MaxRequestBytes
+	out, err := io.ReadAll(io.LimitReader(r, int64(maxBytes)+1))
 	switch {
 	case err != nil:
 		return nil, status.Errorf(codes.Internal, "grpc: failed to decompress the received message: %v", err)
-	case len(out) > most:
-		return nil, status.Errorf(codes.ResourceExhausted, "grpc: message after decompression larger than max %d", most)
+	case len(out) > maxBytes:
+		return nil, status.Errorf(codes.ResourceExhausted, "grpc: message after decompression larger than max %d", maxBytes)
 	}
 	return out, nil
 }
 
-// guard runs a handler; a panic ends the request and not the server.
-func (s *Server) guard(method string, handler func() error) (err error) {
+// runRecovering runs handler, and converts a panic into an Internal error for this request.
+func (s *Server) runRecovering(method string, handler func() error) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			s.log.Error("a handler panicked", "method", method, "panic", p, "stack", string(debug.Stack()))
@@ -273,40 +269,41 @@ func (s *Server) guard(method string, handler func() error) (err error) {
 	return handler()
 }
 
-// reply sends the answer of a method that has one: prefix and message.
+// reply sends a unary response; msg includes the length prefix. In the fast path, where msg fits into one
+// frame and both send windows, headers, data and trailers are queued in one step.
 func (s *stream) reply(msg []byte) {
 	c := s.c
 	c.mu.Lock()
 	n := int64(len(msg))
-	if s.gone || n > maxFrame || n > s.window || n > c.window || s.headers != nil || s.opened {
+	if s.removed || n > maxFrameSize || n > s.sendWindow || n > c.sendWindow || s.headers != nil || s.headersSent {
 		c.mu.Unlock()
-		s.replySlowly(msg)
+		s.replySlowPath(msg)
 		return
 	}
 
-	s.window -= n
-	c.window -= n
-	s.gone = true
+	s.sendWindow -= n
+	c.sendWindow -= n
+	s.removed = true
 	delete(c.streams, s.id)
-	c.pending -= s.counted
-	c.memory.Set(int64(c.pending))
-	lone := len(c.streams) == 0
+	c.pendingBytes -= s.pendingBytes
+	c.memory.Set(int64(c.pendingBytes))
+	idle := len(c.streams) == 0
 	c.mu.Unlock()
 
 	s.End(context.Canceled, nil)
-	if c.w.BeginAnswer(nil, len(msg)) == nil { // never too large
-		b := s.appendOpening(c.w.Buf)
-		b = append(appendFrameHead(b, len(msg), http2.FrameData, 0, s.id), msg...)
-		c.w.Buf = s.appendEnding(b)
-		c.voice()
-		c.w.End(lone)
+	if c.w.BeginAnswer(nil, len(msg)) == nil { // a single frame is never too large for the writer
+		b := s.appendResponseHeaders(c.w.Buf)
+		b = append(appendFrameHeader(b, len(msg), http2.FrameData, 0, s.id), msg...)
+		c.w.Buf = s.appendOKTrailers(b)
+		c.markSent()
+		c.w.End(idle)
 	}
 
-	c.note(s, codes.OK)
-	c.left(lone)
+	c.reportResult(s, codes.OK)
+	c.closeIfDrained(idle)
 }
 
-func (s *stream) replySlowly(msg []byte) {
+func (s *stream) replySlowPath(msg []byte) {
 	if err := s.send(msg, false); err != nil {
 		s.finish(err)
 		return
@@ -314,95 +311,96 @@ func (s *stream) replySlowly(msg []byte) {
 	s.finish(nil)
 }
 
-// voice notes that the peer hears from us (see ping).
-func (c *conn) voice() {
-	if c.silent.Load() {
-		c.silent.Store(false)
+// markSent records that headers or data were sent, so that handlePing does not count the client's next
+// ping as a strike.
+func (c *conn) markSent() {
+	if c.silentSincePing.Load() {
+		c.silentSincePing.Store(false)
 	}
 }
 
-// appendOpening appends the headers that come before the first message.
-func (s *stream) appendOpening(b []byte) []byte {
+// appendResponseHeaders appends the frames that precede the first message.
+func (s *stream) appendResponseHeaders(b []byte) []byte {
 	start := len(b)
-	b = appendFrameHead(b, 0, http2.FrameHeaders, http2.FlagHeadersEndHeaders, s.id)
-	b = s.c.coder.opening(b)
+	b = appendFrameHeader(b, 0, http2.FrameHeaders, http2.FlagHeadersEndHeaders, s.id)
+	b = s.c.enc.appendResponseFields(b)
 	if len(s.headers) > 0 {
-		block := appendMD(slices.Clone(b[start+frameHead:]), s.headers)
+		block := appendMetadata(slices.Clone(b[start+frameHeaderSize:]), s.headers)
 		return appendHeaders(b[:start], s.id, false, block)
 	}
-	b[start+2] = byte(len(b) - start - frameHead) // a few bytes
+	b[start+2] = byte(len(b) - start - frameHeaderSize) // patch the frame length, which fits into its last byte
 	return b
 }
 
-// appendEnding appends the trailers of success.
-func (s *stream) appendEnding(b []byte) []byte {
+// appendOKTrailers appends the trailers of a successful response.
+func (s *stream) appendOKTrailers(b []byte) []byte {
 	start := len(b)
-	b = appendFrameHead(b, 0, http2.FrameHeaders, http2.FlagHeadersEndHeaders|http2.FlagHeadersEndStream, s.id)
-	b = s.c.coder.ending(b)
+	b = appendFrameHeader(b, 0, http2.FrameHeaders, http2.FlagHeadersEndHeaders|http2.FlagHeadersEndStream, s.id)
+	b = s.c.enc.appendStatusOK(b)
 	if len(s.trailers) > 0 {
-		block := appendMD(slices.Clone(b[start+frameHead:]), s.trailers)
+		block := appendMetadata(slices.Clone(b[start+frameHeaderSize:]), s.trailers)
 		return appendHeaders(b[:start], s.id, true, block)
 	}
-	b[start+2] = byte(len(b) - start - frameHead)
+	b[start+2] = byte(len(b) - start - frameHeaderSize)
 	return b
 }
 
-// appendStatus appends what ends a stream that did not go well.
-func (c *conn) appendStatus(b []byte, s *stream, st *status.Status) []byte {
-	return s.appendCut(c.appendFailure(b, s, st))
+// appendErrorAndReset appends the trailers for st, and RST_STREAM if the client is still sending.
+func (c *conn) appendErrorAndReset(b []byte, s *stream, st *status.Status) []byte {
+	return s.appendResetIfOpen(c.appendErrorTrailers(b, s, st))
 }
 
-func (c *conn) appendFailure(b []byte, s *stream, st *status.Status) []byte {
+func (c *conn) appendErrorTrailers(b []byte, s *stream, st *status.Status) []byte {
 	var block []byte
 	switch {
-	case s.opened:
-		block = c.coder.begin(nil)
-	case len(s.headers) > 0: // they are no trailers
-		b = s.appendOpening(b)
-		block = c.coder.begin(nil)
-	default: // one block for both
-		block = c.coder.opening(nil)
+	case s.headersSent:
+		block = c.enc.beginBlock(nil)
+	case len(s.headers) > 0: // the handler's headers must not end up in the trailers
+		b = s.appendResponseHeaders(b)
+		block = c.enc.beginBlock(nil)
+	default: // a Trailers-Only response
+		block = c.enc.appendResponseFields(nil)
 	}
 
 	block = appendField(block, "grpc-status", strconv.Itoa(int(st.Code())))
-	block = appendField(block, "grpc-message", percent(st.Message()))
+	block = appendField(block, "grpc-message", percentEncode(st.Message()))
 	if p := st.Proto(); p != nil && len(p.Details) > 0 {
 		if details, err := proto.Marshal(p); err == nil {
 			block = appendField(block, "grpc-status-details-bin", base64.RawStdEncoding.EncodeToString(details))
 		}
 	}
-	block = appendMD(block, s.trailers)
+	block = appendMetadata(block, s.trailers)
 	return appendHeaders(b, s.id, true, block)
 }
 
-// appendCut tells a client that still sends to stop: the stream has been answered.
-func (s *stream) appendCut(b []byte) []byte {
+// appendResetIfOpen appends RST_STREAM if the client is still sending although the response is complete.
+func (s *stream) appendResetIfOpen(b []byte) []byte {
 	if s.halfClosed() {
 		return b
 	}
 	return appendReset(b, s.id, http2.ErrCodeNo)
 }
 
-// halfClosed tells whether the client has ended its side.
+// halfClosed reports whether the client has ended its side of the stream.
 func (s *stream) halfClosed() bool {
-	if s.more == nil {
-		return s.ended
+	if s.dataReady == nil {
+		return s.clientEnded
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.inEnd
 }
 
-func appendMD(b []byte, md metadata.MD) []byte {
+func appendMetadata(b []byte, md metadata.MD) []byte {
 	for name, values := range md {
-		if reserved(name) {
+		if isReservedHeader(name) {
 			continue
 		}
 		for _, v := range values {
 			if len(name) > 4 && name[len(name)-4:] == "-bin" {
 				v = base64.RawStdEncoding.EncodeToString([]byte(v))
 			}
-			if printable(name, v) { // a client may end the connection over such a trailer
+			if isValidMetadata(name, v) { // a client may close the connection on an invalid value
 				b = appendField(b, strings.ToLower(name), v)
 			}
 		}
@@ -410,10 +408,10 @@ func appendMD(b []byte, md metadata.MD) []byte {
 	return b
 }
 
-// printable tells whether a value may be sent under a name.
-func printable(name, v string) bool {
+// isValidMetadata reports whether gRPC allows the value under that name.
+func isValidMetadata(name, v string) bool {
 	if strings.HasSuffix(name, "-bin") {
-		return true // it is encoded
+		return true // sent as base64
 	}
 	for i := range len(v) {
 		if v[i] < ' ' || v[i] > '~' {
@@ -423,7 +421,7 @@ func printable(name, v string) bool {
 	return true
 }
 
-func reserved(name string) bool {
+func isReservedHeader(name string) bool {
 	switch name {
 	case "", "content-type", "grpc-status", "grpc-message", "grpc-status-details-bin", "grpc-encoding", "te":
 		return true
@@ -431,7 +429,7 @@ func reserved(name string) bool {
 	return name[0] == ':'
 }
 
-// statusOf makes a status of a handler's error as grpc-go does.
+// statusOf converts a handler's error to a status, as grpc-go does.
 func statusOf(err error) *status.Status {
 	if st, ok := status.FromError(err); ok {
 		return st
@@ -443,80 +441,81 @@ func statusOf(err error) *status.Status {
 func (s *stream) finish(err error) {
 	st := statusOf(err)
 	c := s.c
-	gone, lone := c.leave(s)
+	removed, idle := c.finishStream(s)
 	s.End(context.Canceled, nil)
 
-	if !gone && c.w.Begin(nil, nil, false) == nil {
+	if !removed && c.w.Begin(nil, nil, false) == nil {
 		if st.Code() == codes.OK {
 			b := c.w.Buf
-			if !s.opened {
-				b = s.appendOpening(b)
+			if !s.headersSent {
+				b = s.appendResponseHeaders(b)
 			}
-			c.w.Buf = s.appendCut(s.appendEnding(b))
+			c.w.Buf = s.appendResetIfOpen(s.appendOKTrailers(b))
 		} else {
-			c.w.Buf = c.appendStatus(c.w.Buf, s, st)
+			c.w.Buf = c.appendErrorAndReset(c.w.Buf, s, st)
 		}
-		c.voice()
-		c.w.End(lone)
+		c.markSent()
+		c.w.End(idle)
 	}
 
-	c.note(s, st.Code())
-	c.left(lone)
+	c.reportResult(s, st.Code())
+	c.closeIfDrained(idle)
 }
 
-// unread is a message that the client does not take: from then on it counts as such.
-type unread struct {
-	room *link.Share
-	size int64
-	held bool
+// sendReservation charges an outgoing message to Options.Room. It is acquired only if the message spans
+// several frames or must wait for the send window.
+type sendReservation struct {
+	share *link.Share
+	size  int64
+	held  bool
 }
 
-func (u *unread) hold() bool {
-	if !u.held {
-		u.held = u.room.Take(u.size)
+func (r *sendReservation) acquire() bool {
+	if !r.held {
+		r.held = r.share.Take(r.size)
 	}
-	return u.held
+	return r.held
 }
 
-func (u *unread) release() {
-	if u.held {
-		u.room.Return(u.size)
+func (r *sendReservation) release() {
+	if r.held {
+		r.share.Return(r.size)
 	}
 }
 
-// errUnread has the code after which clients resume a watch and repeat a read, and no write.
-var errUnread = status.New(codes.Unavailable, "the client is not reading, and the response cannot be buffered: "+link.ErrMemoryLimit.Message)
+// errSendBufferFull uses Unavailable, after which clients resume a watch or retry a read, but do not retry a write.
+var errSendBufferFull = status.New(codes.Unavailable, "the client is not reading, and the response cannot be buffered: "+link.ErrMemoryLimit.Message)
 
-// send sends one message with its prefix, in pieces if it must. hold leaves it to
-// the next message to have it written.
-func (s *stream) send(msg []byte, hold bool) error {
+// send writes msg as DATA frames, subject to flow control. A gRPC message must include its length prefix.
+// If buffered is true, the last frame waits for the next write or flush.
+func (s *stream) send(msg []byte, buffered bool) error {
 	c := s.c
-	unread := unread{room: c.srv.opts.Room, size: int64(len(msg))}
-	defer unread.release()
-	if len(msg) > maxFrame && !unread.hold() {
-		return errUnread.Err()
+	reservation := sendReservation{share: c.srv.opts.Room, size: int64(len(msg))}
+	defer reservation.release()
+	if len(msg) > maxFrameSize && !reservation.acquire() {
+		return errSendBufferFull.Err()
 	}
 
 	for len(msg) > 0 {
-		n, err := c.takeWindow(s, min(len(msg), maxFrame), &unread)
+		n, err := c.acquireWindow(s, min(len(msg), maxFrameSize), &reservation)
 		if err != nil {
 			return statusOf(err).Err()
 		}
 		if err := c.w.BeginAnswer(s.Done(), n); err != nil {
-			c.returnWindow(n)
+			c.releaseWindow(n)
 			return status.FromContextError(context.Canceled).Err()
 		}
 
 		b := c.w.Buf
-		if !s.opened {
-			s.opened = true
-			b = s.appendOpening(b)
+		if !s.headersSent {
+			s.headersSent = true
+			b = s.appendResponseHeaders(b)
 		}
-		c.w.Buf = append(appendFrameHead(b, n, http2.FrameData, 0, s.id), msg[:n]...)
+		c.w.Buf = append(appendFrameHeader(b, n, http2.FrameData, 0, s.id), msg[:n]...)
 
 		msg = msg[n:]
-		c.voice()
-		if hold && len(msg) == 0 {
+		c.markSent()
+		if buffered && len(msg) == 0 {
 			c.w.Hold()
 		} else {
 			c.w.End(false)
@@ -525,8 +524,8 @@ func (s *stream) send(msg []byte, hold bool) error {
 	return nil
 }
 
-// arrived takes bytes of a stream's messages; n is what they count for.
-func (s *stream) arrived(data []byte, n int64) {
+// deliver queues data for a streaming handler and wakes it. n is the frame's length including padding.
+func (s *stream) deliver(data []byte, n int64) {
 	s.mu.Lock()
 	if s.inOff == len(s.in) {
 		s.in, s.inOff = s.in[:0], 0
@@ -535,23 +534,23 @@ func (s *stream) arrived(data []byte, n int64) {
 	}
 	s.in = append(s.in, data...)
 	s.credit += n
-	s.inEnd = s.ended
+	s.inEnd = s.clientEnded
 	s.mu.Unlock()
 	select {
-	case s.more <- struct{}{}:
+	case s.dataReady <- struct{}{}:
 	default:
 	}
 }
 
-// next waits for the next message, until done is closed, which gives context.Canceled.
-func (s *stream) next(done <-chan struct{}) (compressed byte, msg []byte, err error) {
+// nextMessage blocks until a message arrives or the stream ends. It returns context.Canceled if done is closed first.
+func (s *stream) nextMessage(done <-chan struct{}) (compressed byte, msg []byte, err error) {
 	for {
-		compressed, msg, ok, err := s.poll()
+		compressed, msg, ok, err := s.pollMessage()
 		if ok || err != nil {
 			return compressed, msg, err
 		}
 		select {
-		case <-s.more:
+		case <-s.dataReady:
 		case <-s.Done():
 		case <-done:
 			return 0, nil, context.Canceled
@@ -559,8 +558,8 @@ func (s *stream) next(done <-chan struct{}) (compressed byte, msg []byte, err er
 	}
 }
 
-// poll gives the next message if it is there.
-func (s *stream) poll() (compressed byte, msg []byte, ok bool, err error) {
+// pollMessage returns the next message if it has fully arrived, and io.EOF after the last one.
+func (s *stream) pollMessage() (compressed byte, msg []byte, ok bool, err error) {
 	s.mu.Lock()
 	in := s.in[s.inOff:]
 	end := s.inEnd
@@ -574,13 +573,13 @@ func (s *stream) poll() (compressed byte, msg []byte, ok bool, err error) {
 			s.inOff += n
 			msg = slices.Clone(in[prefixSize:n])
 			compressed = in[0]
-			s.giveBack(s.credit - int64(len(s.in)-s.inOff))
-			s.c.taken(s, n)
+			s.returnCreditAndUnlock(s.credit - int64(len(s.in)-s.inOff))
+			s.c.releasePending(s, n)
 			return compressed, msg, true, nil
 		}
 	}
 
-	s.giveBack(s.credit) // the rest must be able to come, however long the message is
+	s.returnCreditAndUnlock(s.credit) // otherwise a message larger than the window could never complete
 	if err := s.Err(); err != nil {
 		return 0, nil, false, status.FromContextError(err).Err()
 	}
@@ -593,15 +592,15 @@ func (s *stream) poll() (compressed byte, msg []byte, ok bool, err error) {
 	return 0, nil, false, nil
 }
 
-// giveBack lets the client send n more bytes, if that is worth a frame: what is less
-// leaves it most of its window. mu is held on entry and released.
-func (s *stream) giveBack(n int64) {
+// returnCreditAndUnlock releases s.mu, which the caller holds, and sends a WINDOW_UPDATE for n bytes. It
+// skips an update of less than a quarter of the window, since the client then has most of it left.
+func (s *stream) returnCreditAndUnlock(n int64) {
 	if n < streamWindow/4 {
 		s.mu.Unlock()
 		return
 	}
 	s.credit -= n
 	s.mu.Unlock()
-	s.recvLeft.Add(n)
-	s.c.control(func(b []byte) []byte { return appendWindowUpdate(b, s.id, uint32(n)) })
+	s.recvWindow.Add(n)
+	s.c.writeControl(func(b []byte) []byte { return appendWindowUpdate(b, s.id, uint32(n)) })
 }

@@ -15,32 +15,32 @@ import (
 	"google.golang.org/grpc"
 )
 
-// Requests that are no gRPC, for Options.HTTP: curl and web servers speak HTTP/2 by themselves. They
-// are streams of the same connection; what differs is the form of their answers.
+// This file serves plain HTTP requests through Options.HTTP. They arrive here because clients such as
+// curl and web servers use HTTP/2 automatically. They are streams like any other, and differ only in the
+// format of their responses.
 
-// webRequest is what only such a request has of its header.
+// webRequest holds the header fields of a plain HTTP request that are not in stream.fields.
 type webRequest struct {
-	method, path, authority, contentType, accepted string
-	length                                         int64 // of the body; negative where it is not said
+	method, path, authority, contentType, acceptEncoding string
+	contentLength                                        int64 // negative if unknown
 }
 
-// webMethod has the bodies of such requests arrive as the messages of streams do.
+// webMethod treats a plain HTTP request as a streaming method, so that its body is delivered as it arrives.
 var webMethod = &method{stream: &grpc.StreamDesc{}}
 
-// webOf gives the request of a header that is no gRPC.
-func webOf(h *head, noBody bool) *webRequest {
-	q := &webRequest{method: h.method, path: h.path, authority: h.authority, contentType: h.contentType, accepted: h.accepted, length: h.length}
+func newWebRequest(h *requestHeader, noBody bool) *webRequest {
+	req := &webRequest{method: h.method, path: h.path, authority: h.authority, contentType: h.contentType, acceptEncoding: h.acceptEncoding, contentLength: h.contentLength}
 	if noBody {
-		q.length = 0
+		req.contentLength = 0
 	}
-	return q
+	return req
 }
 
-// serveWeb runs the handler in a worker.
+// serveWeb runs Options.HTTP and ends the stream.
 func (s *stream) serveWeb() {
 	c := s.c
 	w := &webWriter{s: s, header: http.Header{}}
-	err := c.srv.guard(s.web.method+" "+s.web.path, func() error {
+	err := c.srv.runRecovering(s.web.method+" "+s.web.path, func() error {
 		r, err := s.httpRequest()
 		if err != nil {
 			http.Error(w, "the path is not valid", http.StatusBadRequest)
@@ -52,23 +52,23 @@ func (s *stream) serveWeb() {
 	if err == nil {
 		err = w.finish()
 	}
-	if err != nil { // half an answer must not look like a whole one
-		c.reset(s.id, http2.ErrCodeInternal)
+	if err != nil { // a truncated response must not look complete
+		c.resetStream(s.id, http2.ErrCodeInternal)
 	}
 
-	gone, lone := c.leave(s)
+	removed, idle := c.finishStream(s)
 	s.End(context.Canceled, nil)
-	if !gone && c.w.Begin(nil, nil, false) == nil {
-		c.w.Buf = s.appendCut(appendFrameHead(c.w.Buf, 0, http2.FrameData, http2.FlagDataEndStream, s.id))
-		c.voice()
-		c.w.End(lone)
+	if !removed && c.w.Begin(nil, nil, false) == nil {
+		c.w.Buf = s.appendResetIfOpen(appendFrameHeader(c.w.Buf, 0, http2.FrameData, http2.FlagDataEndStream, s.id))
+		c.markSent()
+		c.w.End(idle)
 	}
-	c.left(lone)
+	c.closeIfDrained(idle)
 }
 
 func (s *stream) httpRequest() (*http.Request, error) {
-	q := s.web
-	u, err := url.ParseRequestURI(q.path)
+	req := s.web
+	u, err := url.ParseRequestURI(req.path)
 	if err != nil {
 		return nil, err
 	}
@@ -78,8 +78,8 @@ func (s *stream) httpRequest() (*http.Request, error) {
 		header.Add(f.Name, f.Value)
 	}
 	for name, v := range map[string]string{
-		"Content-Type": q.contentType, "Accept-Encoding": q.accepted,
-		"Cookie": strings.Join(header["Cookie"], "; "), // a client may send them apart (RFC 9113, 8.2.3)
+		"Content-Type": req.contentType, "Accept-Encoding": req.acceptEncoding,
+		"Cookie": strings.Join(header["Cookie"], "; "), // a client may split this header (RFC 9113, 8.2.3)
 	} {
 		if v != "" {
 			header.Set(name, v)
@@ -87,11 +87,11 @@ func (s *stream) httpRequest() (*http.Request, error) {
 	}
 
 	r := &http.Request{
-		Method: q.method, URL: u, Proto: "HTTP/2.0", ProtoMajor: 2, Header: header, Body: http.NoBody, ContentLength: q.length,
-		Host: q.authority, RemoteAddr: s.c.nc.RemoteAddr().String(), RequestURI: q.path,
+		Method: req.method, URL: u, Proto: "HTTP/2.0", ProtoMajor: 2, Header: header, Body: http.NoBody, ContentLength: req.contentLength,
+		Host: req.authority, RemoteAddr: s.c.nc.RemoteAddr().String(), RequestURI: req.path,
 	}
-	if q.length != 0 {
-		r.Body = &webBody{s: s, late: time.NewTimer(webBodyTime)}
+	if req.contentLength != 0 {
+		r.Body = &webBody{s: s, timeout: time.NewTimer(webBodyTimeout)}
 	}
 	if state := s.c.srv.opts.TLSState; state != nil {
 		r.TLS = state(s.c.nc)
@@ -99,13 +99,13 @@ func (s *stream) httpRequest() (*http.Request, error) {
 	return r.WithContext(s), nil
 }
 
-// webBodyTime is how long the body of a request may take to come.
-const webBodyTime = 30 * time.Second
+// webBodyTimeout limits the time for receiving a whole request body.
+const webBodyTimeout = 30 * time.Second
 
-// webBody reads what has come of a body, and waits for the rest.
+// webBody reads a request body from the stream's input buffer.
 type webBody struct {
-	s    *stream
-	late *time.Timer
+	s       *stream
+	timeout *time.Timer
 }
 
 func (b *webBody) Read(p []byte) (int, error) {
@@ -115,8 +115,8 @@ func (b *webBody) Read(p []byte) (int, error) {
 		if in := s.in[s.inOff:]; len(in) > 0 {
 			n := copy(p, in)
 			s.inOff += n
-			s.giveBack(s.credit - int64(len(s.in)-s.inOff)) // which unlocks
-			s.c.taken(s, n)
+			s.returnCreditAndUnlock(s.credit - int64(len(s.in)-s.inOff))
+			s.c.releasePending(s, n)
 			return n, nil
 		}
 		end := s.inEnd
@@ -129,37 +129,37 @@ func (b *webBody) Read(p []byte) (int, error) {
 			return 0, io.EOF
 		}
 		select {
-		case <-s.more:
+		case <-s.dataReady:
 		case <-s.Done():
-		case <-b.late.C:
-			b.late.Reset(0) // for the next read
+		case <-b.timeout.C:
+			b.timeout.Reset(0) // so that later reads time out too
 			return 0, os.ErrDeadlineExceeded
 		}
 	}
 }
 
 func (b *webBody) Close() error {
-	b.late.Stop()
+	b.timeout.Stop()
 	return nil
 }
 
-// webBuffer is how much of an answer is kept until it is written.
-const webBuffer = 16 << 10
+// webBufferBytes is how much of a response is buffered before it is sent.
+const webBufferBytes = 16 << 10
 
-// webWriter writes an answer. Trailers are left out.
+// webWriter is the http.ResponseWriter of a stream. It does not send trailers.
 type webWriter struct {
-	s      *stream
-	header http.Header
-	status int // 0 before it is known
-	sent   bool
-	buf    []byte
-	err    error // the client has left, or takes nothing
+	s          *stream
+	header     http.Header
+	status     int // 0 until WriteHeader
+	headerSent bool
+	buf        []byte
+	err        error // the client has disconnected or stopped reading
 }
 
 // Header implements http.ResponseWriter.
 func (w *webWriter) Header() http.Header { return w.header }
 
-// WriteHeader implements http.ResponseWriter. Preliminary answers are not sent.
+// WriteHeader implements http.ResponseWriter. Informational (1xx) responses are not sent.
 func (w *webWriter) WriteHeader(status int) {
 	if w.status == 0 && status >= 200 {
 		w.status = status
@@ -172,7 +172,7 @@ func (w *webWriter) Write(b []byte) (int, error) {
 	if w.s.web.method == http.MethodHead {
 		return len(b), nil
 	}
-	if len(w.buf)+len(b) <= webBuffer {
+	if len(w.buf)+len(b) <= webBufferBytes {
 		w.buf = append(w.buf, b...)
 		return len(b), w.err
 	}
@@ -186,10 +186,10 @@ func (w *webWriter) Write(b []byte) (int, error) {
 // Flush implements http.Flusher.
 func (w *webWriter) Flush() { _ = w.FlushError() }
 
-// FlushError is what http.ResponseController looks for.
+// FlushError is the variant of Flush that http.ResponseController calls.
 func (w *webWriter) FlushError() error {
 	w.WriteHeader(http.StatusOK)
-	if !w.sent && w.err == nil {
+	if !w.headerSent && w.err == nil {
 		w.err = w.sendHeader()
 	}
 	if len(w.buf) > 0 && w.err == nil {
@@ -199,16 +199,17 @@ func (w *webWriter) FlushError() error {
 	return w.err
 }
 
-// finish sends what is left. The length of a short answer is known now.
+// finish sends the rest of the response. It sets Content-Length if the whole response is still buffered.
 func (w *webWriter) finish() error {
-	if !w.sent && w.s.web.method != http.MethodHead && w.status != http.StatusNoContent && w.status != http.StatusNotModified {
+	if !w.headerSent && w.s.web.method != http.MethodHead && w.status != http.StatusNoContent && w.status != http.StatusNotModified {
 		w.header.Set("Content-Length", strconv.Itoa(len(w.buf)))
 	}
 	return w.FlushError()
 }
 
-// ofConnection are fields that HTTP/2 does not have (RFC 9113, 8.2.2), and those that announce trailers.
-var ofConnection = map[string]bool{
+// droppedHeaders are the connection-specific fields that HTTP/2 forbids (RFC 9113, 8.2.2), and the field
+// that announces trailers.
+var droppedHeaders = map[string]bool{
 	"connection": true, "proxy-connection": true, "keep-alive": true, "transfer-encoding": true, "upgrade": true, "trailer": true,
 }
 
@@ -220,19 +221,19 @@ func (w *webWriter) sendHeader() error {
 	if err := c.w.Begin(w.s.Done(), nil, false); err != nil {
 		return err
 	}
-	w.sent, w.s.opened = true, true
+	w.headerSent, w.s.headersSent = true, true
 
-	block := appendField(c.coder.begin(nil), ":status", strconv.Itoa(w.status))
+	block := appendField(c.enc.beginBlock(nil), ":status", strconv.Itoa(w.status))
 	for name, values := range w.header {
 		name = strings.ToLower(name)
 		for _, v := range values {
-			if !ofConnection[name] && sound(hpack.HeaderField{Name: name, Value: v}) {
+			if !droppedHeaders[name] && isValidField(hpack.HeaderField{Name: name, Value: v}) {
 				block = appendField(block, name, v)
 			}
 		}
 	}
 	c.w.Buf = appendHeaders(c.w.Buf, w.s.id, false, block)
-	c.voice()
+	c.markSent()
 	c.w.End(false)
 	return nil
 }

@@ -22,8 +22,8 @@ func overHTTP2(t *testing.T) *http.Client {
 	return &http.Client{Transport: tr, Timeout: wait.Timeout}
 }
 
-// Requests that are no gRPC get to the handler, beside gRPC on the same port: with bodies and
-// answers larger than any window, as streams, and with what a handler does wrong.
+// Plain HTTP requests reach the handler on the same port as gRPC. This covers bodies and responses larger
+// than any window, streaming, and faulty handlers.
 func TestWebRequests(t *testing.T) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /echo", func(w http.ResponseWriter, r *http.Request) {
@@ -39,7 +39,7 @@ func TestWebRequests(t *testing.T) {
 		<-r.Context().Done() // until the client leaves
 	})
 	mux.HandleFunc("GET /broken", func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = w.Write(make([]byte, 2*webBuffer))
+		_, _ = w.Write(make([]byte, 2*webBufferBytes))
 		panic("a defect")
 	})
 	_, addr := serve(t, &echo{}, Options{HTTP: mux})
@@ -90,8 +90,8 @@ func TestWebRequests(t *testing.T) {
 	require.Equal(t, "grpc", string(out))
 }
 
-// A connection that is refused is told why with each request.
-func TestRefusedConnections(t *testing.T) {
+// Every request on a rejected connection fails with the reason.
+func TestRejectedConnections(t *testing.T) {
 	_, addr := serve(t, &echo{}, Options{Refuse: func(net.Conn) *status.Status { return status.New(codes.FailedPrecondition, "requires TLS") }})
 	_, err := call(wait.Context(t), dial(t, addr), nil)
 	require.Equal(t, codes.FailedPrecondition, status.Code(err))

@@ -12,9 +12,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// A stream that ends while its next bytes wait for the writer gives the connection back
-// the window that it took for them.
-func TestStreamsThatEndKeepNoWindow(t *testing.T) {
+// A stream that ends while its next bytes wait for the writer returns their window to the connection.
+func TestEndedStreamReleasesConnectionWindow(t *testing.T) {
 	ended := make(chan error, 1)
 	srv := New(Options{})
 	srv.RegisterService(&echoDesc, &echo{stream: func(ss grpc.ServerStream) error {
@@ -25,11 +24,11 @@ func TestStreamsThatEndKeepNoWindow(t *testing.T) {
 			}
 		}
 	}})
-	ours, theirs := net.Pipe() // holds nothing: what nobody reads waits in the writer
+	ours, theirs := net.Pipe() // unbuffered, so unread data waits in the writer
 	c := newConn(srv, theirs)
-	require.True(t, srv.admit(c))
+	require.True(t, srv.addConn(c))
 	go func() {
-		defer srv.release(c)
+		defer srv.removeConn(c)
 		c.serve()
 	}()
 	t.Cleanup(srv.Stop)
@@ -38,7 +37,7 @@ func TestStreamsThatEndKeepNoWindow(t *testing.T) {
 	r := newRaw(t, ours)
 	const window = 1 << 30
 	r.greet(http2.Setting{ID: http2.SettingInitialWindowSize, Val: window})
-	require.NoError(t, r.fr.WriteWindowUpdate(0, window-firstWindow))
+	require.NoError(t, r.fr.WriteWindowUpdate(0, window-defaultWindow))
 	received := 0
 	for i := range uint32(8) {
 		id := 2*i + 1
@@ -68,5 +67,5 @@ func TestStreamsThatEndKeepNoWindow(t *testing.T) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	require.Equal(t, window, int(c.window)+received, "window that is neither left nor used")
+	require.Equal(t, window, int(c.sendWindow)+received, "window that is neither left nor used")
 }

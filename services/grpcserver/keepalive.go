@@ -113,7 +113,7 @@ func (c *conn) tick() {
 	}
 }
 
-// expire ends the requests whose deadline has passed.
+// expireStreams ends the requests whose deadline has passed.
 func (c *conn) expireStreams() {
 	var expired []*stream
 	c.mu.Lock()

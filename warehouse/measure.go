@@ -91,7 +91,7 @@ type measurement struct {
 }
 
 func (m *measurement) measureChosen(t *api.Txn) error {
-	b, err := table.Choose(m.q.R, &api.Txn{If: t.If})
+	b, err := table.ChooseBranch(m.q.R, &api.Txn{If: t.If})
 	if err != nil {
 		return nil
 	}

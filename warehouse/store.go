@@ -123,7 +123,7 @@ func (s *Service) Txn(ctx context.Context, t *api.Txn) (api.TxnResult, error) {
 	}
 	defer v.Release()
 	v.Until(ctx)
-	b, err := table.Choose(v.View, t)
+	b, err := table.ChooseBranch(v.View, t)
 	if err := v.whole(err); err != nil {
 		return api.TxnResult{}, err
 	}

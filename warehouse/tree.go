@@ -152,7 +152,7 @@ func (s *Service) planCopy(ctx context.Context, c *table.CopyCommand) (out api.C
 
 	// Existing keys are a result, so that the caller can choose what to do with them.
 	plan, err := c.Plan(v.View)
-	if err == nil && (len(plan.Existing) == 0 || c.IfExists != table.ExistRefuse) {
+	if err == nil && (len(plan.Existing) == 0 || c.IfExists != table.ExistReject) {
 		err = c.DryRun(v.View, plan.Keys)
 	}
 	if err := v.whole(err); err != nil {

@@ -51,7 +51,7 @@ func (s *Service) changedAfter(ctx context.Context, key []byte, after, seen uint
 	if after > max(seen, v.meta.Revision) {
 		return false, table.FutureRevision(after, seen)
 	}
-	if err := table.CheckSeen(v, after); err != nil {
+	if err := table.CheckNotLost(v, after); err != nil {
 		return false, err
 	}
 

@@ -143,7 +143,7 @@ func (w *Watcher) begin(ctx context.Context) error {
 		return w.overtaken(v.meta.Compact)
 	}
 	if w.behind {
-		return table.CheckSeen(v, w.req.After)
+		return table.CheckNotLost(v, w.req.After)
 	}
 	return nil
 }

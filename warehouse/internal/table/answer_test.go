@@ -11,7 +11,7 @@ import (
 // ranges: those that a limit leaves are not the first keys then.
 func TestBoundOfAnAnswerThatIsSortedOrFiltered(t *testing.T) {
 	s := openStore(t)
-	for _, p := range []PutCommand{{Key: []byte("a")}, {Key: []byte("b"), Value: make([]byte, MaxTxnAnswer/4)}, {Key: []byte("c")}} {
+	for _, p := range []PutCommand{{Key: []byte("a")}, {Key: []byte("b"), Value: make([]byte, MaxTxnResponseBytes/4)}, {Key: []byte("c")}} {
 		p.IfRevision = AnyRevision
 		if _, err := s.put(p); err != nil {
 			t.Fatal(err)
@@ -46,7 +46,7 @@ func TestBoundOfAnAnswerThatIsSortedOrFiltered(t *testing.T) {
 // So is what ranges answer of the puts before them.
 func TestBoundOfAnAnswerOfOwnPuts(t *testing.T) {
 	s := openStore(t)
-	value := string(make([]byte, MaxTxnAnswer/4))
+	value := string(make([]byte, MaxTxnResponseBytes/4))
 	for name, c := range map[string]struct {
 		req   api.RangeRequest
 		large bool
@@ -76,7 +76,7 @@ func TestBoundOfAnAnswerOfOwnPuts(t *testing.T) {
 // A put of what is there already may bring it into an answer.
 func TestBoundOfAnAnswerThatAPutComesInto(t *testing.T) {
 	s := openStore(t)
-	value := string(make([]byte, MaxTxnAnswer/4))
+	value := string(make([]byte, MaxTxnResponseBytes/4))
 	if _, err := s.txn(&api.Txn{Then: []api.Op{put("a", value)}}); err != nil {
 		t.Fatal(err)
 	}

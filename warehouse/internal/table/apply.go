@@ -11,14 +11,13 @@ import (
 	"nekoq/services/watch"
 )
 
-// Change is the event of watch.TopicKV. Row is the record as it stands in the
-// table, nil when it is larger than MaxEventRow: who wants it reads it from the
-// history, so that a full event ring stays small.
+// Change is the event of watch.TopicKV. Row is the encoded record, or nil if it is larger than
+// MaxEventRow. Watchers read such records from the history, which keeps the event ring small.
 type Change struct {
 	Kind     ChangeKind
 	Sub      uint32
 	Revision uint64 // key revision
-	Prev     uint64 // mod revision before; 0 for none
+	Prev     uint64 // previous mod revision; 0 if none
 	Key      []byte
 	Row      []byte
 }
@@ -26,8 +25,8 @@ type Change struct {
 // MaxEventRow is the largest record that an event carries, in bytes.
 const MaxEventRow = 8 << 10
 
-// Register declares warehouse's tables and appliers and its part in the end of a
-// lease.
+// Register declares the tables and appliers of the key-value store, and the hook that deletes keys when
+// their lease ends.
 func Register(reg *state.Registry, leases *leasetable.Owners) {
 	reg.Table(TableKV, "warehouse_kv")
 	reg.Table(TableHist, "warehouse_hist")
@@ -41,32 +40,32 @@ func Register(reg *state.Registry, leases *leasetable.Owners) {
 
 	reg.Handle(KindSweep, "warehouse_sweep", 1, applySweep)
 	reg.Handle(KindTxn, "warehouse_txn", 1, applyTxn)
-	reg.JudgeStep(KindTxn, judgeTxn)
+	reg.JudgeStep(KindTxn, requireSucceeded)
 	reg.Handle(KindQuota, "warehouse_quota", 1, applyQuota)
 	reg.Handle(KindLimit, "warehouse_limit", 1, applyLimit)
 	reg.Handle(KindRevert, "warehouse_revert", 1, applyRevert)
 	reg.Handle(KindCopy, "warehouse_copy", 1, applyCopy)
-	leases.OnRevoke(leasetable.OwnerWarehouse, leaseEnded)
+	leases.OnRevoke(leasetable.OwnerWarehouse, deleteLeasedKeys)
 	leases.Weigh(leasetable.OwnerWarehouse, weighKey)
 
 	reg.Audited(KindPut, KindDelete, KindTxn, KindRevert, KindCopy, KindCompact, KindQuota, KindLimit)
 	reg.Unaudited("it carries a compaction out", KindSweep)
-	reg.OnRestored(leaveGap)
+	reg.OnRestored(skipRevisions)
 }
 
 // writer changes keys within one write transaction: all changes share one key
 // revision.
 type writer struct {
-	tx    *state.Tx
-	view  *state.View // in place of tx in a dry run, which only checks growth
-	meta  Meta        // as it will be; Revision is this transaction's
-	time  int64
-	actor string
-	sub   uint32
-	used  []Quota  // quotas that the changes touched, as they will be
-	idle  []uint64 // leases that a key was untied from, and may be no more
+	tx         *state.Tx
+	view       *state.View // replaces tx in a dry run, which only checks limits
+	meta       Meta        // pending meta row; Revision is this transaction's
+	time       int64
+	actor      string
+	sub        uint32
+	quotas     []Quota  // pending state of the affected quotas
+	idleLeases []uint64 // leases that lost a key and may need closing
 
-	changes []Change // room for the events of many changes in one allocation
+	changes []Change // backs many events with one allocation
 }
 
 func newWriter(tx *state.Tx, time int64, actor string) (writer, error) {
@@ -75,25 +74,25 @@ func newWriter(tx *state.Tx, time int64, actor string) (writer, error) {
 	return writer{tx: tx, meta: m, time: time, actor: actor}, err
 }
 
-// resize follows a change of a key in the count index and in its quotas, before the
-// row is written.
-func (w *writer) resize(key []byte, keys, size int64) {
+// updateUsage records a key's change in the count index and in its quotas. keys and size are deltas. It
+// must be called before the row is written.
+func (w *writer) updateUsage(key []byte, keys, size int64) {
 	w.tx.Index(IndexCount).(*countIndex).resize(key, size)
-	w.account(key, keys, size)
+	w.updateQuotas(key, keys, size)
 }
 
-// finish writes what all changes share. It is called once when something changed.
+// finish writes the meta row and the quotas, and closes idle leases. It is called once, and only if a key changed.
 func (w *writer) finish() {
 	w.tx.Put(TableMeta, metaKey, w.meta.encode())
-	for i := range w.used {
-		w.used[i].write(w.tx)
+	for i := range w.quotas {
+		w.quotas[i].write(w.tx)
 	}
-	for _, id := range w.idle {
+	for _, id := range w.idleLeases {
 		leasetable.CloseIdle(w.tx, id)
 	}
 }
 
-// put writes a record over old, the key's row (nil for none).
+// put writes a new version of key. old and prev are the current row and its decoded record, or nil if the key is new.
 func (w *writer) put(key, value []byte, lease uint64, old []byte, prev *Record) Record {
 	r := Record{
 		CreateRevision: w.meta.Revision, ModRevision: w.meta.Revision, Version: 1, Lease: lease,
@@ -108,7 +107,7 @@ func (w *writer) put(key, value []byte, lease uint64, old []byte, prev *Record) 
 
 	size := len(key) + recordOverhead + len(w.actor) + len(value)
 	if prev == nil {
-		size += pastSize(key, &l, nil) // small: all rows in one allocation
+		size += historySize(key, &l, nil) // small, so all rows share one allocation
 	} else {
 		size += 2 * (len(prev.links) + mostLink)
 	}
@@ -116,60 +115,61 @@ func (w *writer) put(key, value []byte, lease uint64, old []byte, prev *Record) 
 	a := arena{b: make([]byte, 0, size)}
 	l.Key = a.add(key)
 	if prev != nil {
-		r.links = a.cut(func(b []byte) []byte {
+		r.links = a.build(func(b []byte) []byte {
 			b = appendLink(b, r.ModRevision-prev.ModRevision, w.sub)
 			if prev.Version%markEvery == 0 {
-				return b // prev has a mark
+				return b // prev gets a checkpoint, so the chain ends there
 			}
 			return append(b, prev.links...)
 		})
 	}
 
-	row := a.cut(func(b []byte) []byte { return appendRecord(b, &r) })
+	row := a.build(func(b []byte) []byte { return appendRecord(b, &r) })
 
-	// The counts follow before the row is written.
+	// Update the counts before writing the row.
 	if prev != nil {
 		w.meta.Bytes -= uint64(len(key) + len(prev.Value))
-		w.resize(key, 0, int64(len(value)-len(prev.Value)))
+		w.updateUsage(key, 0, int64(len(value)-len(prev.Value)))
 	} else {
 		w.meta.Keys++
-		w.resize(key, 1, int64(len(key)+len(value)))
+		w.updateUsage(key, 1, int64(len(key)+len(value)))
 	}
 	w.meta.Bytes += uint64(len(key) + len(value))
 
 	w.tx.Put(TableKV, l.Key, row)
-	w.note(state.SetAction(prev != nil), l.Key, prev, value)
-	w.writePast(a, &l, prev)
+	w.audit(state.SetAction(prev != nil), l.Key, prev, value)
+	w.writeHistory(a, &l, prev)
 	w.emit(&l, row)
 	return r
 }
 
-// remove deletes a key that exists: the log takes its record, and a tombstone that
-// says who deleted it and when.
+// remove deletes an existing key. Its record moves to the log, along with a tombstone that records who
+// deleted it and when.
 func (w *writer) remove(key, old []byte, prev *Record) {
 	l := w.buildDeletion(&arena{}, key, old, prev)
 	w.deleteLatest(&l, prev)
-	w.writePast(arena{}, &l, prev)
+	w.writeHistory(arena{}, &l, prev)
 	w.emit(&l, l.tombstone)
 }
 
-// buildDeletion makes the log row of the deletion of a key, and its event's parts in a.
+// buildDeletion audits a key's deletion and returns its log row. The key and the tombstone, which the
+// event retains, are allocated from a.
 func (w *writer) buildDeletion(a *arena, key, old []byte, prev *Record) Log {
 	t := Record{
 		CreateRevision: w.meta.Revision, ModRevision: w.meta.Revision, StoreRevision: w.tx.Next(),
 		Created: w.time, Modified: w.time, Deleted: true, Actor: []byte(w.actor),
 	}
 	l := Log{Kind: Delete, Prev: prev.ModRevision, old: old}
-	a.room(len(key) + recordOverhead + len(w.actor))
+	a.reserve(len(key) + recordOverhead + len(w.actor))
 	l.Key = a.add(key)
-	l.tombstone = a.cut(func(b []byte) []byte { return appendRecord(b, &t) })
-	w.note(state.Deleted, l.Key, prev, nil)
+	l.tombstone = a.build(func(b []byte) []byte { return appendRecord(b, &t) })
+	w.audit(state.Deleted, l.Key, prev, nil)
 	return l
 }
 
-// note tells the audit of a change of a key that was prev, nil for none. Keys of the system are
-// locks and elections, which come and go.
-func (w *writer) note(action string, key []byte, prev *Record, value []byte) {
+// audit records a key's change in the audit log. prev is nil for a new key. System keys are omitted,
+// because they are short-lived claims on locks and elections.
+func (w *writer) audit(action string, key []byte, prev *Record, value []byte) {
 	if bytes.HasPrefix(key, systemPrefix) {
 		w.tx.Note(state.Note{})
 		return
@@ -181,65 +181,64 @@ func (w *writer) note(action string, key []byte, prev *Record, value []byte) {
 	w.tx.Note(n)
 }
 
-// deleteLatest removes the key's row of kv.
+// deleteLatest removes the key from TableKV and updates the counts.
 func (w *writer) deleteLatest(l *Log, prev *Record) {
 	size := len(l.Key) + len(prev.Value)
-	w.resize(l.Key, -1, -int64(size))
+	w.updateUsage(l.Key, -1, -int64(size))
 	w.tx.DeleteFound(TableKV, l.Key)
 	w.meta.Keys--
 	w.meta.Bytes -= uint64(size)
 }
 
-// pastSize bounds the bytes that writePast writes.
-func pastSize(key []byte, l *Log, prev *Record) int {
+// historySize returns an upper bound on the bytes that writeHistory writes.
+func historySize(key []byte, l *Log, prev *Record) int {
 	n := logOverhead + len(key) + len(l.tombstone) + len(l.old)
-	if marked(l.Kind, prev) {
+	if needsCheckpoint(l.Kind, prev) {
 		n += markSize(key, prev.links)
 	}
 	return n
 }
 
-// marked tells whether a change writes a mark of the record that it supersedes.
-func marked(kind ChangeKind, prev *Record) bool {
+// needsCheckpoint reports whether the record that a change supersedes gets a checkpoint in TableHist.
+func needsCheckpoint(kind ChangeKind, prev *Record) bool {
 	return prev != nil && (kind == Delete || prev.Version%markEvery == 0)
 }
 
-// writePast writes a change to the log, with the record that it supersedes, and the mark of
-// that. The rows take what room a has, or an allocation of their own: events share that
-// of a, and should not keep what was superseded.
-func (w *writer) writePast(a arena, l *Log, prev *Record) {
+// writeHistory writes a change's log row and, if needed, a checkpoint for the superseded record. The rows
+// use the spare capacity of a, or else a new allocation. Callers leave no capacity for a superseded
+// record, because the event shares a's buffer and would keep it in memory.
+func (w *writer) writeHistory(a arena, l *Log, prev *Record) {
 	l.Revision, l.Sub = w.meta.Revision, w.sub
-	a.room(pastSize(l.Key, l, prev))
-	if marked(l.Kind, prev) {
-		w.writeMark(&a, l, prev)
+	a.reserve(historySize(l.Key, l, prev))
+	if needsCheckpoint(l.Kind, prev) {
+		w.writeCheckpoint(&a, l, prev)
 	}
 	w.writeLog(&a, l)
 }
 
-func (w *writer) writeMark(a *arena, l *Log, prev *Record) {
-	m := mark{mod: l.Prev, create: prev.CreateRevision, at: place{l.Revision, l.Sub}, links: prev.links}
-	k := a.cut(func(b []byte) []byte { return appendHistKey(b, l.Key, m.mod) })
-	v := a.cut(m.append)
+func (w *writer) writeCheckpoint(a *arena, l *Log, prev *Record) {
+	cp := mark{mod: l.Prev, create: prev.CreateRevision, at: place{l.Revision, l.Sub}, links: prev.links}
+	k := a.build(func(b []byte) []byte { return appendHistKey(b, l.Key, cp.mod) })
+	v := a.build(cp.append)
 	w.tx.Put(TableHist, k, v)
 	w.meta.Past += uint64(len(k) + len(v))
 }
 
 func (w *writer) writeLog(a *arena, l *Log) {
-	k := a.cut(func(b []byte) []byte { return appendLogKey(b, l.Revision, l.Sub) })
-	v := a.cut(l.append)
+	k := a.build(func(b []byte) []byte { return appendLogKey(b, l.Revision, l.Sub) })
+	v := a.build(l.append)
 	w.tx.Put(TableLog, k, v)
 	w.meta.Past += uint64(len(k) + len(v))
 }
 
-// emit tells watches of a change that wrote row.
+// emit notifies watchers of a change that wrote row, and advances the sub-revision.
 func (w *writer) emit(l *Log, row []byte) {
 	if len(w.changes) == cap(w.changes) {
 		w.changes = make([]Change, 0, 1)
 	}
 	key := l.Key
 	if len(row) > MaxEventRow {
-		// The key is part of the row's allocation: an event that waits for a watcher
-		// would keep all of it.
+		// The key shares the row's allocation, so a queued event would otherwise keep the whole row in memory.
 		key, row = bytes.Clone(key), nil
 	}
 	w.changes = append(w.changes, Change{Kind: l.Kind, Sub: l.Sub, Revision: l.Revision, Prev: l.Prev, Key: key, Row: row})
@@ -247,22 +246,24 @@ func (w *writer) emit(l *Log, row []byte) {
 	w.sub++
 }
 
-// arena hands out parts of one allocation, each with no room to grow into the next.
+// arena carves slices out of one allocation. Their capacity is clipped, so appending to a slice cannot
+// overwrite the next.
 type arena struct {
-	b     []byte
-	least int // size of an allocation
+	b        []byte
+	minAlloc int // minimum size of an allocation
 }
 
-// room makes sure that so many bytes fit, in an allocation of their own if they did not.
-func (a *arena) room(n int) {
+// reserve starts a new allocation unless n more bytes fit.
+func (a *arena) reserve(n int) {
 	if cap(a.b)-len(a.b) < n {
-		a.b = make([]byte, 0, max(n, a.least))
+		a.b = make([]byte, 0, max(n, a.minAlloc))
 	}
 }
 
-func (a *arena) cut(add func([]byte) []byte) []byte {
+// build returns the bytes that appendTo appends to the arena.
+func (a *arena) build(appendTo func([]byte) []byte) []byte {
 	n := len(a.b)
-	a.b = add(a.b)
+	a.b = appendTo(a.b)
 	return a.b[n:len(a.b):len(a.b)]
 }
 
@@ -285,14 +286,14 @@ func checkSize(key, value []byte) error {
 	return nil
 }
 
-// TooLarge is the refusal of a key or value over its limit.
+// TooLarge returns the error for a field whose size exceeds its limit.
 func TooLarge(field string, size int, limit int64) error {
 	return errs.New(errs.TooLarge, "%s: %d bytes, over the limit of %d", field, size, limit).
 		With(errs.Detail{Field: field, Value: strconv.Itoa(size) + " bytes", Limit: strconv.FormatInt(limit, 10) + " bytes"})
 }
 
-// latest gives a key's row and record from kv.
-func latest(r state.Reader, key []byte) (row []byte, rec Record, err error) {
+// latestRow returns a key's row in TableKV and the decoded record. row is nil if the key does not exist.
+func latestRow(r state.Reader, key []byte) (row []byte, rec Record, err error) {
 	row, ok := r.Get(TableKV, key)
 	if !ok {
 		return nil, Record{}, nil
@@ -310,8 +311,8 @@ func applyPut(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	// The key and its lease as they are now.
-	old, prev, err := latest(tx, c.Key)
+	// Check the precondition and the lease.
+	old, prev, err := latestRow(tx, c.Key)
 	if err != nil {
 		return nil, err
 	}
@@ -322,7 +323,7 @@ func applyPut(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	// What it adds must be within the limits.
+	// Check the limits and quotas.
 	w, err := newWriter(tx, cmd.Time, cmd.Actor)
 	if err != nil {
 		return nil, err
@@ -333,7 +334,7 @@ func applyPut(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	lease := w.rehang(&c, prev.Lease)
+	lease := w.assignLease(&c, prev.Lease)
 	var before *Record
 	if old != nil {
 		before = &prev
@@ -362,10 +363,10 @@ func checkLease(tx *state.Tx, c *PutCommand) error {
 	return nil
 }
 
-// rehang takes a key from the lease it hung on and hangs it on the one that the
-// command asks for. A key with a TTL has a lease of its own, which a new TTL
-// keeps. One that shares its lease gets another, so that the others keep their time.
-func (w *writer) rehang(c *PutCommand, old uint64) uint64 {
+// assignLease moves a key from the lease old to the lease that c requests, and returns that lease's ID. A
+// TTL is implemented by an automatic lease, which a later put with a TTL reuses. If other keys share that
+// lease, a new lease is granted so that their expiry does not change.
+func (w *writer) assignLease(c *PutCommand, old uint64) uint64 {
 	want := c.Lease
 	if c.TTL != 0 {
 		if l, ok := leasetable.Find(w.tx, old); old != 0 && ok && l.Auto && l.HoldsOnly(w.tx, leasetable.OwnerWarehouse, c.Key) {
@@ -376,26 +377,26 @@ func (w *writer) rehang(c *PutCommand, old uint64) uint64 {
 		want = g.Apply(w.tx).ID
 	}
 
-	w.hang(c.Key, old, want)
+	w.switchLease(c.Key, old, want)
 	return want
 }
 
-// hang takes a key from one lease and hangs it on another; 0 is none.
-func (w *writer) hang(key []byte, old, want uint64) {
+// switchLease detaches a key from the lease old and attaches it to want. 0 means no lease.
+func (w *writer) switchLease(key []byte, old, want uint64) {
 	if old == want {
 		return
 	}
-	w.untie(key, old)
+	w.detachLease(key, old)
 	if want != 0 {
 		leasetable.Attach(w.tx, want, leasetable.OwnerWarehouse, key)
 	}
 }
 
-// untie takes a key from its lease (0 for none). An Auto lease ends with its last key,
-// but not before all changes are made: another may hang a key on it.
-func (w *writer) untie(key []byte, lease uint64) {
+// detachLease detaches a key from its lease, if it has one. An automatic lease ends with its last key,
+// but only in finish, because a later change of the transaction may attach another key.
+func (w *writer) detachLease(key []byte, lease uint64) {
 	if lease != 0 && leasetable.Detach(w.tx, lease, leasetable.OwnerWarehouse, key) {
-		w.idle = append(w.idle, lease)
+		w.idleLeases = append(w.idleLeases, lease)
 	}
 }
 
@@ -408,7 +409,7 @@ func applyDelete(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	old, prev, err := latest(tx, c.Key)
+	old, prev, err := latestRow(tx, c.Key)
 	if err != nil {
 		return nil, err
 	}
@@ -425,11 +426,12 @@ func applyDelete(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 
 	w.remove(c.Key, old, &prev)
-	w.untie(c.Key, prev.Lease)
+	w.detachLease(c.Key, prev.Lease)
 	w.finish()
 	return Written{Revision: w.meta.Revision, PrevRevision: prev.ModRevision}.encode(), nil
 }
 
+// applyCompact only advances the compact revision. Later sweep commands delete the rows.
 func applyCompact(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	rev, err := decodeNumber(cmd)
 	if err != nil {
@@ -453,41 +455,41 @@ func applyCompact(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return Compacted{Revision: rev, More: true}.encode(), nil
 }
 
-// applySweep removes a bounded number of log rows below the compact revision, and
-// with each of them what it superseded. The rows at that revision stay, since a watch
-// may begin there, but what they superseded goes too.
+// applySweep deletes a bounded number of log rows below the compact revision, including the superseded
+// records in them. Rows at the compact revision remain, because a watch may start there, but lose their
+// superseded records.
 func applySweep(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	most, err := decodeNumber(cmd)
+	maxRows, err := decodeNumber(cmd)
 	if err != nil {
 		return nil, err
 	}
-	most = min(most, MaxSweep)
+	maxRows = min(maxRows, MaxSweep)
 
 	m, err := ReadMeta(tx)
 	if err != nil {
 		return nil, err
 	}
-	if m.SweepDone() || most == 0 {
+	if m.SweepDone() || maxRows == 0 {
 		return Compacted{Revision: m.Compact}.encode(), nil
 	}
 
-	// The rows before the compact revision go first, then those at it.
+	// Sweep the rows below the compact revision first, then the rows at it.
 	start, end := logKey(m.Swept, 0), logKey(m.Compact, 0)
-	last := m.Swept == m.Compact // the rows at the compact revision
-	if last {
+	atCompact := m.Swept == m.Compact
+	if atCompact {
 		start, end = logKey(m.Compact, uint32(m.SweptSub)), logKey(m.Compact+1, 0)
 	}
 
 	var swept sweep
-	if err := swept.run(tx, start, end, most, last); err != nil {
+	if err := swept.run(tx, start, end, maxRows, atCompact); err != nil {
 		return nil, err
 	}
 	m.Past -= swept.bytes
 
 	switch {
-	case last && swept.more:
+	case atCompact && swept.more:
 		m.SweptSub = uint64(swept.sub) + 1
-	case last:
+	case atCompact:
 		m.SweptSub = sweptAll
 	case swept.more:
 		m.Swept = swept.revision
@@ -499,21 +501,21 @@ func applySweep(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return Compacted{Revision: m.Compact, Rows: swept.rows, More: swept.more}.encode(), nil
 }
 
-// sweep is what one command of a compaction has removed.
+// sweep tracks the progress of one sweep command.
 type sweep struct {
 	rows, bytes uint64
-	revision    uint64 // of the last log row that it came to
+	revision    uint64 // revision of the last log row visited
 	sub         uint32
-	more        bool // there are log rows after it
+	more        bool // further log rows remain
 }
 
-// run removes the first most log rows of a part of the log, or, with keep, the
-// superseded records in them. Log rows are swept in their order, so of a key's older
-// records only the one is left that the row at hand superseded.
-func (s *sweep) run(tx *state.Tx, start, end []byte, most uint64, keep bool) (err error) {
+// run deletes up to maxRows log rows in [start, end), or with stripOnly just their superseded records.
+// The log is swept in order, so the record that a row superseded is always the oldest remaining version
+// of its key.
+func (s *sweep) run(tx *state.Tx, start, end []byte, maxRows uint64, stripOnly bool) (err error) {
 	n := uint64(0)
 	tx.Scan(TableLog, start, end, func(k, v []byte) bool {
-		if s.more = n == most || tx.OverBudget(); s.more {
+		if s.more = n == maxRows || tx.OverBudget(); s.more {
 			return false
 		}
 		n++
@@ -525,11 +527,11 @@ func (s *sweep) run(tx *state.Tx, start, end []byte, most uint64, keep bool) (er
 		}
 		s.revision, s.sub = l.Revision, l.Sub
 
-		if keep {
+		if stripOnly {
 			err = s.strip(tx, &l, len(v))
 			return err == nil
 		}
-		if err = s.forget(tx, &l); err != nil {
+		if err = s.deleteCheckpoint(tx, &l); err != nil {
 			return false
 		}
 
@@ -541,11 +543,11 @@ func (s *sweep) run(tx *state.Tx, start, end []byte, most uint64, keep bool) (er
 	return err
 }
 
-// strip leaves of a log row what a watch that begins with it needs. The mark of a
-// deleted key stays: it tells that the key was there, and when it went.
+// strip reduces a log row to what a watch that starts at it needs. The checkpoint of a deleted key
+// remains, because it records that the key existed and when it was deleted.
 func (s *sweep) strip(tx *state.Tx, l *Log, size int) error {
 	if l.Kind == Put {
-		if err := s.forget(tx, l); err != nil {
+		if err := s.deleteCheckpoint(tx, l); err != nil {
 			return err
 		}
 	}
@@ -562,10 +564,10 @@ func (s *sweep) strip(tx *state.Tx, l *Log, size int) error {
 	return nil
 }
 
-// forget removes the mark of the record that a change superseded.
-func (s *sweep) forget(tx *state.Tx, l *Log) error {
+// deleteCheckpoint deletes the checkpoint, if any, of the record that l superseded.
+func (s *sweep) deleteCheckpoint(tx *state.Tx, l *Log) error {
 	if l.Kind == Put {
-		// A row that was stripped has lost its mark then.
+		// If the row was stripped earlier, its checkpoint is already deleted.
 		old, ok, err := l.Superseded()
 		if err != nil || !ok || old.Version%markEvery != 0 {
 			return err
@@ -583,14 +585,14 @@ func (s *sweep) forget(tx *state.Tx, l *Log) error {
 	return nil
 }
 
-// FutureRevision is the refusal of a revision ahead of the store's.
+// FutureRevision returns the error for a revision that the store has not reached.
 func FutureRevision(want, have uint64) error {
 	return errs.New(errs.FutureRevision, "revision: %d is ahead of the store, which is at revision %d", want, have).
 		With(errs.Detail{Field: "revision", Value: strconv.FormatUint(want, 10), Limit: "at most " + strconv.FormatUint(have, 10)})
 }
 
-// CompactedError is the refusal of a revision whose history is gone. The detail's
-// limit starts with the compact revision.
+// CompactedError returns the error for a compacted revision. The Limit of its detail starts with the
+// compact revision.
 func CompactedError(want, compact uint64) error {
 	return errs.New(errs.Compacted, "revision: %d has been compacted; the oldest available revision is %d", want, compact).
 		With(errs.Detail{

@@ -272,7 +272,7 @@ func FuzzLogRow(f *testing.F) {
 			if err != nil || fmt.Sprintf("%+v", again) != fmt.Sprintf("%+v", l) {
 				t.Fatalf("%+v became %+v: %v", l, again, err)
 			}
-			if size := pastSize(l.Key, &l, nil); len(l.append(nil))+12 > size {
+			if size := historySize(l.Key, &l, nil); len(l.append(nil))+12 > size {
 				t.Fatalf("%+v takes more than %d bytes", l, size)
 			}
 		}

@@ -9,43 +9,43 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// Limits of one revision, which is one command. A change writes the old value into the history, and
-// its key into several rows, so a short delete or rollback can write very much.
+// Limits of one revision, which is one command. A change copies the old value into the history and its
+// key into several rows, so a small delete or rollback request can write a lot of data.
 const (
 	MaxRevisionKeys     = 250_000
 	MaxRevisionKeyBytes = 32 << 20
-	MaxRevisionBytes    = state.MaxAtomicBytes // of the new values, and again of the old ones
+	MaxRevisionBytes    = state.MaxAtomicBytes // applies separately to new and old values
 
 	// maxScannedKeys limits the keys that the conditions and ranges of a writing transaction read.
 	maxScannedKeys = 5_000_000
 )
 
-// load is the size of the changes of one revision.
-type load struct{ keys, keyBytes, newBytes, oldBytes int }
+// revisionSize sums the changes of one revision.
+type revisionSize struct{ keys, keyBytes, newBytes, oldBytes int }
 
-func (l *load) add(key []byte, size, old int) {
-	l.keys++
-	l.keyBytes += len(key)
-	l.newBytes += size
-	l.oldBytes += old
+func (s *revisionSize) add(key []byte, newSize, oldSize int) {
+	s.keys++
+	s.keyBytes += len(key)
+	s.newBytes += newSize
+	s.oldBytes += oldSize
 }
 
-func (l *load) exceeds() bool {
-	return l.keys > MaxRevisionKeys || l.keyBytes > MaxRevisionKeyBytes || max(l.newBytes, l.oldBytes) > MaxRevisionBytes
+func (s *revisionSize) exceedsLimits() bool {
+	return s.keys > MaxRevisionKeys || s.keyBytes > MaxRevisionKeyBytes || max(s.newBytes, s.oldBytes) > MaxRevisionBytes
 }
 
-// tooLarge reports whether the changes so far are too many for one revision. A scan can stop then.
-func (g *growth) tooLarge() bool { return g.load.exceeds() && g.w.budgeted() }
+// tooLarge reports whether the changes so far exceed the limits of one revision, so that a scan can stop early.
+func (g *growth) tooLarge() bool { return g.size.exceedsLimits() && g.w.budgeted() }
 
-func (g *growth) checkLoad() error {
+func (g *growth) checkRevisionSize() error {
 	if !g.tooLarge() {
 		return nil
 	}
 
 	limit := strconv.Itoa(MaxRevisionBytes) + " bytes of new or old values"
-	if g.load.keys > MaxRevisionKeys {
+	if g.size.keys > MaxRevisionKeys {
 		limit = strconv.Itoa(MaxRevisionKeys) + " keys"
-	} else if g.load.keyBytes > MaxRevisionKeyBytes {
+	} else if g.size.keyBytes > MaxRevisionKeyBytes {
 		limit = strconv.Itoa(MaxRevisionKeyBytes) + " bytes of keys"
 	}
 	return errs.New(errs.TooLarge, "keys: the request changes more than %s, the limit for one revision; change fewer keys per request", limit).
@@ -61,7 +61,7 @@ func checkScans(tx *state.Tx, t *api.Txn) error {
 		With(errs.Detail{Field: "if", Limit: strconv.Itoa(maxScannedKeys) + " keys"})
 }
 
-// scannedKeys counts, from the index, the keys of the spans that a transaction reads to their end.
+// scannedKeys uses the count index to sum the keys of the spans that a transaction may scan in full.
 func scannedKeys(tx *state.Tx, t *api.Txn) (keys uint64) {
 	count := func(span api.Span) {
 		if !span.Single() && keys <= maxScannedKeys {
@@ -86,7 +86,7 @@ func scannedKeys(tx *state.Tx, t *api.Txn) (keys uint64) {
 	return keys
 }
 
-// keyCost is about what a deleted key costs in memory beside its value, in bytes.
+// keyCost estimates the bytes of memory needed to delete keys, excluding their values.
 func keyCost(keys, keyBytes int) int { return 256*keys + 4*keyBytes }
 
 // weighKey is the cost of deleting a key when its lease ends.
@@ -95,7 +95,7 @@ func weighKey(r state.Reader, key []byte) int {
 	return keyCost(1, len(key)) + len(row)
 }
 
-// SpanCost is about what a command costs in memory that changes all keys of a span, in bytes.
+// SpanCost estimates the bytes of memory needed by a command that changes every key in span.
 func SpanCost(v *state.View, span api.Span) int {
 	start, end := span.Bounds()
 	sum := v.Frozen(IndexCount).(*Counts).Sum(v, start, end)
@@ -104,17 +104,17 @@ func SpanCost(v *state.View, span api.Span) int {
 
 // FitsRevision reports whether one revision can delete a span.
 func FitsRevision(r state.Reader, span api.Span) (fits bool, err error) {
-	var l load
+	var size revisionSize
 	start, end := span.Bounds()
 	err = VisibleRange(state.ReadHeads(r, true), start, end, func(k []byte, rec *Record) bool {
-		l.add(k, 0, len(rec.Value))
-		return !l.exceeds()
+		size.add(k, 0, len(rec.Value))
+		return !size.exceedsLimits()
 	})
-	return !l.exceeds(), err
+	return !size.exceedsLimits(), err
 }
 
-// CutSpan returns the key before which a delete of a span has used up state.CommandBudget, or nil if
-// it does not.
+// CutSpan returns the first key of span that a delete cannot reach within state.CommandBudget, or nil if
+// the whole span fits.
 func CutSpan(r state.Reader, span api.Span) (cut []byte, err error) {
 	cost := 0
 	start, end := span.Bounds()

@@ -8,13 +8,13 @@ import (
 	"nekoq/services/state"
 )
 
-// Tables and kinds of commands.
+// Table IDs and command kinds. The package comment describes the tables.
 const (
 	TableKV   state.TableID = 0x80
 	TableHist state.TableID = 0x81
 	TableLog  state.TableID = 0x82
 	TableMeta state.TableID = 0x83
-	// TableQuota: prefix (with a byte before it) -> quota and what it uses.
+	// TableQuota maps "q" + prefix to the prefix's quota and usage.
 	TableQuota state.TableID = 0x84
 
 	KindPut     command.Kind = 0x2000
@@ -28,8 +28,8 @@ const (
 	KindCopy    command.Kind = 0x2008
 )
 
-// Ceilings that no configuration lifts, so that every node refuses the same. An
-// escaped key of all zero bytes must fit bbolt's key limit of 32,768 bytes.
+// Hard limits. They are not configurable, so every node rejects the same commands. MaxKey ensures that a
+// key of all zero bytes, once escaped, fits bbolt's key limit of 32,768 bytes.
 const (
 	MaxKey   = 8 << 10
 	MaxValue = 32 << 20
@@ -42,7 +42,7 @@ const AnyRevision = ^uint64(0)
 // PutCommand is the payload of KindPut.
 type PutCommand struct {
 	Key, Value []byte
-	IfRevision uint64 // mod revision that the key must have; 0: it must not exist
+	IfRevision uint64 // required mod revision; 0 if the key must not exist
 	TTL        uint64 // milliseconds; 0 for none. Excludes Lease.
 	Lease      uint64 // 0 for none
 }
@@ -53,10 +53,10 @@ const (
 	flagLease = 1 << 2
 )
 
-// Encode gives the payload: flags, the numbers that the flags name, key, value. Every put
-// writes one, so it is done by hand.
+// Encode returns the payload: flags, the optional numbers that they announce, key and value. It is
+// hand-written because it runs for every put.
 func (c *PutCommand) Encode() []byte {
-	b := make([]byte, 1, 1+2*binary.MaxVarintLen64+2*binary.MaxVarintLen32+len(c.Key)+len(c.Value)) // no TTL with a lease
+	b := make([]byte, 1, 1+2*binary.MaxVarintLen64+2*binary.MaxVarintLen32+len(c.Key)+len(c.Value)) // TTL and Lease are mutually exclusive
 	if c.IfRevision != AnyRevision {
 		b[0] |= flagIf
 		b = binary.AppendUvarint(b, c.IfRevision)
@@ -72,7 +72,7 @@ func (c *PutCommand) Encode() []byte {
 	return record.AppendBytes(record.AppendBytes(b, c.Key), c.Value)
 }
 
-// DecodePut reads the payload of KindPut; Key and Value alias it.
+// DecodePut decodes the payload of KindPut. Key and Value alias b.
 func DecodePut(b []byte) (c PutCommand, err error) {
 	r := record.NewReader(b)
 	flags := r.Flags(flagIf | flagTTL | flagLease)
@@ -96,7 +96,7 @@ type DeleteCommand struct {
 	IfRevision uint64
 }
 
-// Encode gives the payload.
+// Encode returns the payload.
 func (c *DeleteCommand) Encode() []byte {
 	b := make([]byte, 1, 1+2*binary.MaxVarintLen64+len(c.Key))
 	if c.IfRevision != AnyRevision {
@@ -106,7 +106,7 @@ func (c *DeleteCommand) Encode() []byte {
 	return record.AppendBytes(b, c.Key)
 }
 
-// DecodeDelete reads the payload of KindDelete; Key aliases it.
+// DecodeDelete decodes the payload of KindDelete. Key aliases b.
 func DecodeDelete(b []byte) (c DeleteCommand, err error) {
 	r := record.NewReader(b)
 	c.IfRevision = AnyRevision
@@ -117,8 +117,8 @@ func DecodeDelete(b []byte) (c DeleteCommand, err error) {
 	return c, r.Err("a delete")
 }
 
-// EncodeNumber is the payload of KindCompact (the revision), KindSweep (the most rows) and
-// KindLimit (bytes).
+// EncodeNumber returns the payload of KindCompact (a revision), KindSweep (a maximum number of rows) or
+// KindLimit (a size in bytes).
 func EncodeNumber(n uint64) []byte { return record.AppendUints(nil, n) }
 
 func decodeNumber(cmd *command.Command) (n uint64, err error) {
@@ -128,9 +128,9 @@ func decodeNumber(cmd *command.Command) (n uint64, err error) {
 // Written is the result of KindPut and KindDelete.
 type Written struct {
 	Revision       uint64 // key revision after the command
-	CreateRevision uint64 // of the put record; 0 for a delete
-	Version        uint64 // of the put record; 0 for a delete
-	Lease          uint64 // that the record hangs on
+	CreateRevision uint64 // 0 for a delete
+	Version        uint64 // 0 for a delete
+	Lease          uint64 // lease that the key is attached to
 	PrevRevision   uint64 // mod revision that was replaced or deleted; 0 for none
 }
 
@@ -138,7 +138,7 @@ func (w Written) encode() []byte {
 	return record.AppendUints(make([]byte, 0, 24), w.Revision, w.CreateRevision, w.Version, w.Lease, w.PrevRevision)
 }
 
-// DecodeWritten reads the result of KindPut and KindDelete.
+// DecodeWritten decodes the result of KindPut and KindDelete.
 func DecodeWritten(b []byte) (w Written, err error) {
 	return w, record.DecodeUints("the result of a write", b, &w.Revision, &w.CreateRevision, &w.Version, &w.Lease, &w.PrevRevision)
 }
@@ -154,7 +154,7 @@ func (c Compacted) encode() []byte {
 	return record.AppendBool(record.AppendUints(make([]byte, 0, 12), c.Revision, c.Rows), c.More)
 }
 
-// DecodeCompacted reads the result of KindCompact and KindSweep.
+// DecodeCompacted decodes the result of KindCompact and KindSweep.
 func DecodeCompacted(b []byte) (c Compacted, err error) {
 	r := record.NewReader(b)
 	r.Uints(&c.Revision, &c.Rows)

@@ -2,8 +2,8 @@ package table
 
 import "nekoq/warehouse/api"
 
-// CheckRevision compares the demanded mod revision with the present one (0: the
-// key does not exist).
+// CheckRevision returns a mismatch error unless want is AnyRevision or equals have, the key's mod
+// revision. 0 means that the key does not exist.
 func CheckRevision(want, have uint64) error {
 	if want == AnyRevision || want == have {
 		return nil

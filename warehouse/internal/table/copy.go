@@ -11,30 +11,30 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// Bounds of one copy, whose changes are one revision.
+// Limits of one copy, whose changes form a single revision.
 const (
 	MaxCopy      = MaxRevert
-	MaxCopyBytes = 64 << 20 // of keys and values
+	MaxCopyBytes = 64 << 20 // total size of keys and values
 )
 
-// CopyCommand is the payload of KindCopy: a key, or what is below a folder, gets to stand
-// under another name, as one new revision.
+// CopyCommand is the payload of KindCopy. It copies or moves a key, or all keys in a folder, in one
+// revision. A folder is a prefix that ends with a slash.
 type CopyCommand struct {
 	From, To []byte // both end with a slash, or neither does
 	Move     bool
 	IfExists uint8  // one of the Exist constants
-	Seen     uint64 // refuse when a key that is copied or replaced has changed after it; 0 demands nothing
-	MaxKey   uint64 // bytes of a new key
+	Seen     uint64 // if not 0, no source or replaced key may have changed after this revision
+	MaxKey   uint64 // maximum length of a destination key
 }
 
-// What becomes of a key that stands under a new name already.
+// Actions for a destination key that already exists.
 const (
-	ExistRefuse  uint8 = 0
+	ExistReject  uint8 = 0
 	ExistSkip    uint8 = 1
 	ExistReplace uint8 = 2
 )
 
-// Fields of the payload.
+// Fields defines the stored format.
 func (c *CopyCommand) Fields(f *record.Codec) {
 	f.Bytes(&c.From)
 	f.Bytes(&c.To)
@@ -44,33 +44,33 @@ func (c *CopyCommand) Fields(f *record.Codec) {
 	f.Uint(&c.MaxKey)
 }
 
-// Copied is the result.
+// Copied is the result of KindCopy.
 type Copied struct {
 	Revision uint64 // key revision afterwards
-	Keys     uint64 // that were written
-	Existing uint64 // that stood under new names before
+	Keys     uint64 // keys written
+	Existing uint64 // destination keys that already existed
 }
 
-// Fields of the result.
+// Fields defines the stored format.
 func (r *Copied) Fields(f *record.Codec) {
 	f.Uint(&r.Revision)
 	f.Uint(&r.Keys)
 	f.Uint(&r.Existing)
 }
 
-// CopyPlan is what a copy would do.
+// CopyPlan lists the keys that a copy affects.
 type CopyPlan struct {
-	Keys     [][]byte // that are copied, by their old names
-	Existing [][]byte // new names that are taken; unless they are replaced, Keys is without them
+	Keys     [][]byte // source keys to copy
+	Existing [][]byte // existing destination keys; Keys has their sources only with ExistReplace
 }
 
-// Target is the new name of a key.
+// Target returns the destination of a source key.
 func (c *CopyCommand) Target(key []byte) []byte {
 	return append(bytes.Clone(c.To), key[len(c.From):]...)
 }
 
-// Plan looks at all keys of the copy and refuses what can't be done. Names that are taken are
-// the caller's to judge.
+// Plan lists and validates the keys to copy. Existing destination keys are not an error here: the caller
+// enforces ExistReject.
 func (c *CopyCommand) Plan(r state.Reader) (CopyPlan, error) {
 	span := api.One(c.From)
 	if bytes.HasSuffix(c.From, []byte("/")) {
@@ -78,21 +78,21 @@ func (c *CopyCommand) Plan(r state.Reader) (CopyPlan, error) {
 	}
 
 	var keys [][]byte
-	var changed error
+	var changedErr error
 	size := 0
 	start, end := span.Bounds()
 	err := VisibleRange(state.ReadHeads(r, true), start, end, func(k []byte, rec *Record) bool {
 		size += len(k) + len(rec.Value)
 		keys = append(keys, bytes.Clone(k))
-		changed = c.checkSeen(k, rec)
-		return changed == nil && len(keys) <= MaxCopy && size <= MaxCopyBytes
+		changedErr = c.checkUnchanged(k, rec)
+		return changedErr == nil && len(keys) <= MaxCopy && size <= MaxCopyBytes
 	})
 
 	switch {
 	case err != nil:
 		return CopyPlan{}, err
-	case changed != nil:
-		return CopyPlan{}, changed
+	case changedErr != nil:
+		return CopyPlan{}, changedErr
 	case len(keys) == 0:
 		return CopyPlan{}, errs.New(errs.NotFound, "from: key %q not found", c.From).With(errs.Detail{Field: "from", Value: string(c.From)})
 	case len(keys) > MaxCopy || size > MaxCopyBytes:
@@ -103,7 +103,7 @@ func (c *CopyCommand) Plan(r state.Reader) (CopyPlan, error) {
 	return c.planTargets(r, keys)
 }
 
-// planTargets looks up what stands under the new names.
+// planTargets validates the destination keys and checks which of them exist.
 func (c *CopyCommand) planTargets(r state.Reader, keys [][]byte) (p CopyPlan, err error) {
 	for _, k := range keys {
 		target := c.Target(k)
@@ -115,7 +115,7 @@ func (c *CopyCommand) planTargets(r state.Reader, keys [][]byte) (p CopyPlan, er
 				With(errs.Detail{Field: "to", Value: string(target), Limit: "a key without the prefix " + SystemPrefix})
 		}
 
-		row, rec, err := latest(r, target)
+		row, rec, err := latestRow(r, target)
 		if err != nil {
 			return p, err
 		}
@@ -124,7 +124,7 @@ func (c *CopyCommand) planTargets(r state.Reader, keys [][]byte) (p CopyPlan, er
 			if c.IfExists != ExistReplace {
 				continue
 			}
-			if err := c.checkSeen(target, &rec); err != nil {
+			if err := c.checkUnchanged(target, &rec); err != nil {
 				return p, err
 			}
 		}
@@ -133,8 +133,8 @@ func (c *CopyCommand) planTargets(r state.Reader, keys [][]byte) (p CopyPlan, er
 	return p, nil
 }
 
-// checkSeen refuses a key that has changed since the caller looked.
-func (c *CopyCommand) checkSeen(key []byte, rec *Record) error {
+// checkUnchanged rejects a key that changed after revision c.Seen.
+func (c *CopyCommand) checkUnchanged(key []byte, rec *Record) error {
 	if c.Seen == 0 || rec.ModRevision <= c.Seen {
 		return nil
 	}
@@ -151,12 +151,11 @@ func applyCopy(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(plan.Existing) > 0 && c.IfExists == ExistRefuse {
+	if len(plan.Existing) > 0 && c.IfExists == ExistReject {
 		return nil, errs.New(errs.AlreadyExists, "to: %d keys already exist, starting with %q; choose another name, or set if_exists to skip or replace", len(plan.Existing), plan.Existing[0]).
 			With(errs.Detail{Field: "to", Value: string(plan.Existing[0])})
 	}
 
-	// What it adds must be within the limits.
 	w, err := newWriter(tx, cmd.Time, cmd.Actor)
 	if err != nil {
 		return nil, err
@@ -181,21 +180,21 @@ func applyCopy(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 func (c *CopyCommand) checkGrowth(w *writer, keys [][]byte) error {
 	g := growth{w: w}
 	for _, k := range keys {
-		if err := c.grow(w.rows(), &g, k); err != nil {
+		if err := c.addGrowth(w.reader(), &g, k); err != nil {
 			return err
 		}
 	}
 	return g.check()
 }
 
-// grow counts one key of the copy toward the limits.
-func (c *CopyCommand) grow(r state.Reader, g *growth, key []byte) error {
-	_, source, err := latest(r, key)
+// addGrowth counts the copy of one key toward the limits.
+func (c *CopyCommand) addGrowth(r state.Reader, g *growth, key []byte) error {
+	_, source, err := latestRow(r, key)
 	if err != nil {
 		return err
 	}
 	target := c.Target(key)
-	old, replaced, err := latest(r, target)
+	old, replaced, err := latestRow(r, target)
 	if err != nil {
 		return err
 	}
@@ -207,28 +206,28 @@ func (c *CopyCommand) grow(r state.Reader, g *growth, key []byte) error {
 	return nil
 }
 
-// copyKey writes one key under its new name. It hangs on the lease that it hung on before.
+// copyKey copies or moves one key. The destination is attached to the source's lease.
 func (c *CopyCommand) copyKey(w *writer, key []byte) error {
-	row, source, err := latest(w.tx, key)
+	row, source, err := latestRow(w.tx, key)
 	if err != nil {
 		return err
 	}
 	target := c.Target(key)
-	old, replaced, err := latest(w.tx, target)
+	old, replaced, err := latestRow(w.tx, target)
 	if err != nil {
 		return err
 	}
 
 	if c.Move {
 		w.remove(key, row, &source)
-		w.untie(key, source.Lease)
+		w.detachLease(key, source.Lease)
 	}
 
 	var before *Record
 	if old != nil {
 		before = &replaced
 	}
-	w.hang(target, replaced.Lease, source.Lease)
+	w.switchLease(target, replaced.Lease, source.Lease)
 	w.put(target, source.Value, source.Lease, old, before)
 	return nil
 }

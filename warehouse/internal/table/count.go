@@ -10,9 +10,9 @@ import (
 // IndexCount names the index that counts keys.
 const IndexCount = "warehouse_count"
 
-// Counting: kv is cut into blocks of neighbouring keys, and the index holds the
-// first key, the number of keys and the bytes of each block, not the keys. A count
-// sums whole blocks and walks the two that the range cuts. A million keys are about 10,000 blocks.
+// The count index divides TableKV into blocks of adjacent keys, and stores only the first key, key count
+// and size of each block. Counting a range sums its whole blocks and scans the two partial blocks at its
+// ends. A million keys need about 10,000 blocks.
 const (
 	blockSplit = 128 // keys at which a block is halved
 	blockMerge = 24  // keys below which a block joins its neighbour
@@ -20,13 +20,13 @@ const (
 )
 
 type block struct {
-	first string // least key that belongs to it; "" for the first of all
-	bytes int64  // of keys and values
+	first string // inclusive lower bound; "" for the first block
+	bytes int64  // size of keys and values
 	keys  int32
 }
 
-// chunk is some neighbouring blocks, never empty. It is changed in place only while
-// its epoch is the index's, else copied first: frozen copies share it.
+// chunk is a non-empty run of adjacent blocks, and the unit of copy-on-write. If its epoch differs from
+// the index's, frozen copies share it and it must not be modified.
 type chunk struct {
 	epoch  uint64
 	keys   int
@@ -34,8 +34,8 @@ type chunk struct {
 	blocks []block
 }
 
-// sum makes the totals of the blocks.
-func (c *chunk) sum() {
+// updateTotals recomputes the chunk's totals from its blocks.
+func (c *chunk) updateTotals() {
 	c.keys, c.bytes = 0, 0
 	for i := range c.blocks {
 		c.keys += int(c.blocks[i].keys)
@@ -48,7 +48,7 @@ type Counts struct {
 	chunks []*chunk
 }
 
-// countIndex is the live one.
+// countIndex is the mutable index that appliers update.
 type countIndex struct {
 	Counts
 	epoch  uint64
@@ -66,7 +66,7 @@ func (x *countIndex) clear() {
 	x.shared = false
 }
 
-// Rebuild counts kv anew.
+// Rebuild recreates the index by scanning TableKV.
 func (x *countIndex) Rebuild(r state.Reader) {
 	x.clear()
 	var blocks []block
@@ -83,39 +83,39 @@ func (x *countIndex) Rebuild(r state.Reader) {
 	})
 	blocks = append(blocks, b)
 
-	// Chunks are filled to three quarters, so that the next keys split none.
-	const full = chunkSplit * 3 / 4
+	// Fill chunks to three quarters, so that the next inserts do not split them.
+	const blocksPerChunk = chunkSplit * 3 / 4
 	x.chunks = x.chunks[:0]
 	for len(blocks) > 0 {
-		n := min(full, len(blocks))
+		n := min(blocksPerChunk, len(blocks))
 		c := &chunk{epoch: x.epoch, blocks: append(make([]block, 0, chunkSplit+1), blocks[:n]...)}
-		c.sum()
+		c.updateTotals()
 		x.chunks = append(x.chunks, c)
 		blocks = blocks[n:]
 	}
 }
 
-// Freeze shares what there is; the next change copies what it touches.
+// Freeze returns an immutable snapshot. Later changes copy the chunks that they modify.
 func (x *countIndex) Freeze() any {
 	x.epoch++
 	x.shared = true
 	return &Counts{chunks: x.chunks}
 }
 
-// Save is for commands of several steps.
+// Save returns a function that rolls the index back, for commands with several steps.
 func (x *countIndex) Save() func() {
 	before := x.Freeze().(*Counts)
 	return func() { x.Counts, x.shared = *before, true }
 }
 
-// Change is not called: ChangeRow stands for it.
+// Change is never called, because the index implements ChangeRow.
 func (x *countIndex) Change(state.TableID, []byte, []byte) {
 	panic("warehouse: the count index requires a reader to track rows")
 }
 
-// ChangeRow follows a row of kv in the number of keys; resize does in the bytes,
-// since a row does not tell how large the one before it was. A put is of a new key
-// when its version is 1, and rows are deleted only where they are.
+// ChangeRow updates the key count for a changed row of TableKV. A row with version 1 is a new key, and
+// appliers delete only rows that exist. Sizes are updated by resize, because a row does not record its
+// previous size.
 func (x *countIndex) ChangeRow(r state.Reader, _ state.TableID, key, value []byte) {
 	switch {
 	case value == nil:
@@ -130,15 +130,15 @@ func isFirstVersion(row []byte) bool {
 	return err == nil && rec.Version == 1
 }
 
-// find gives the chunk and the block that key belongs to.
+// find returns the indexes of the chunk and the block that cover key.
 func (c *Counts) find(key []byte) (ci, bi int) {
 	ci = sort.Search(len(c.chunks), func(i int) bool { return c.chunks[i].blocks[0].first > string(key) }) - 1
 	bs := c.chunks[ci].blocks
 	return ci, sort.Search(len(bs), func(i int) bool { return bs[i].first > string(key) }) - 1
 }
 
-// own makes chunk ci changeable.
-func (x *countIndex) own(ci int) *chunk {
+// mutableChunk returns chunk ci, after copying it if a snapshot shares it.
+func (x *countIndex) mutableChunk(ci int) *chunk {
 	if x.shared {
 		x.chunks = append(make([]*chunk, 0, len(x.chunks)+8), x.chunks...)
 		x.shared = false
@@ -151,20 +151,20 @@ func (x *countIndex) own(ci int) *chunk {
 	return c
 }
 
-// resize follows the bytes of a key and its value, before the row is written.
+// resize adds n bytes to the block of key. It must be called before the row is written.
 func (x *countIndex) resize(key []byte, n int64) {
 	if n == 0 {
 		return
 	}
 	ci, bi := x.find(key)
-	c := x.own(ci)
+	c := x.mutableChunk(ci)
 	c.bytes += n
 	c.blocks[bi].bytes += n
 }
 
 func (x *countIndex) add(r state.Reader, key []byte, n int32) {
 	ci, bi := x.find(key)
-	c := x.own(ci)
+	c := x.mutableChunk(ci)
 	c.keys += int(n)
 	c.blocks[bi].keys += n
 	switch keys := c.blocks[bi].keys; {
@@ -182,8 +182,8 @@ func (x *countIndex) split(r state.Reader, ci, bi int) {
 	half, n, size := b.keys/2, int32(0), int64(0)
 	var middle string
 
-	// The first half of the rows stays.
-	state.ReadHeads(r, true).Scan(TableKV, []byte(b.first), x.after(ci, bi), func(k, v []byte) bool {
+	// Find the middle key and the size of the rows before it.
+	state.ReadHeads(r, true).Scan(TableKV, []byte(b.first), x.blockEnd(ci, bi), func(k, v []byte) bool {
 		if n == half {
 			middle = string(k)
 			return false
@@ -203,10 +203,10 @@ func (x *countIndex) split(r state.Reader, ci, bi int) {
 		return
 	}
 
-	// The chunk is full: its upper half becomes the next one.
+	// The chunk is full, so move its upper half to a new chunk.
 	at := len(c.blocks) / 2
 	upper := &chunk{epoch: x.epoch, blocks: append(make([]block, 0, chunkSplit+1), c.blocks[at:]...)}
-	upper.sum()
+	upper.updateTotals()
 	clear(c.blocks[at:])
 	c.blocks = c.blocks[:at]
 	c.keys -= upper.keys
@@ -217,9 +217,9 @@ func (x *countIndex) split(r state.Reader, ci, bi int) {
 	x.chunks[ci+1] = upper
 }
 
-// merge lets a small block join the one before it in its chunk, or the chunk's
-// second block the first. The last block of a chunk stays, unless the chunk is empty
-// and not the first.
+// merge joins a small block with its predecessor, or with its successor if it is first in the chunk,
+// unless the result would be too large. A chunk's only block is never merged. If that block is empty, the
+// chunk is removed, unless it is the first chunk.
 func (x *countIndex) merge(ci, bi int) {
 	c := x.chunks[ci]
 	if len(c.blocks) == 1 {
@@ -243,8 +243,8 @@ func (x *countIndex) merge(ci, bi int) {
 	c.blocks = c.blocks[:len(c.blocks)-1]
 }
 
-// after is where a block ends: nil for the last.
-func (c *Counts) after(ci, bi int) []byte {
+// blockEnd returns the exclusive upper bound of a block, or nil for the last block.
+func (c *Counts) blockEnd(ci, bi int) []byte {
 	if bs := c.chunks[ci].blocks; bi+1 < len(bs) {
 		return []byte(bs[bi+1].first)
 	}
@@ -254,13 +254,13 @@ func (c *Counts) after(ci, bi int) []byte {
 	return nil
 }
 
-// Count gives the number of kv rows in [start, end); end nil is no bound. r is the
-// reader that the counts belong to.
+// Count returns the number of keys in [start, end). A nil end is unbounded. r must read the same state
+// that c describes.
 func (c *Counts) Count(r state.Reader, start, end []byte) uint64 {
 	return c.Sum(r, start, end).Keys
 }
 
-// Sum is what a range holds: its keys, and the bytes of them and their values.
+// Sum is the number of keys in a range, and the size of those keys and their values.
 type Sum struct{ Keys, Bytes uint64 }
 
 func (s *Sum) add(keys int, bytes int64) {
@@ -268,8 +268,8 @@ func (s *Sum) add(keys int, bytes int64) {
 	s.Bytes += uint64(bytes)
 }
 
-// Sum adds the kv rows in [start, end) up; end nil is no bound. It reads the rows of
-// two blocks at most, some 250, however large the range is.
+// Sum returns the totals of [start, end). A nil end is unbounded. It scans at most two blocks, about 250
+// rows, regardless of the range's size.
 func (c *Counts) Sum(r state.Reader, start, end []byte) (s Sum) {
 	if end != nil && bytes.Compare(start, end) >= 0 {
 		return s
@@ -281,11 +281,11 @@ func (c *Counts) Sum(r state.Reader, start, end []byte) (s Sum) {
 		ec, eb = c.find(end)
 	}
 	if sc == ec && sb == eb {
-		return walk(r, start, end)
+		return sumRows(r, start, end)
 	}
 
-	// The head block from start on, whole blocks, the tail block up to end.
-	s = walk(r, start, c.after(sc, sb))
+	// Add the partial first block, the whole blocks, and the partial last block.
+	s = sumRows(r, start, c.blockEnd(sc, sb))
 	for i := sc; i <= ec && i < len(c.chunks); i++ {
 		bs := c.chunks[i].blocks
 		lo, hi := 0, len(bs)
@@ -306,13 +306,13 @@ func (c *Counts) Sum(r state.Reader, start, end []byte) (s Sum) {
 	}
 
 	if ec < len(c.chunks) {
-		tail := walk(r, []byte(c.chunks[ec].blocks[eb].first), end)
+		tail := sumRows(r, []byte(c.chunks[ec].blocks[eb].first), end)
 		s.add(int(tail.Keys), int64(tail.Bytes))
 	}
 	return s
 }
 
-func walk(r state.Reader, start, end []byte) (s Sum) {
+func sumRows(r state.Reader, start, end []byte) (s Sum) {
 	if len(start) == 0 {
 		start = nil
 	}

@@ -6,21 +6,22 @@ import (
 	"nekoq/services/state"
 )
 
-// dryWriter returns a writer that checks limits and quotas against a view. It has no time, so no write
-// rate is used up: waiting would resolve that.
-func dryWriter(v *state.View) (*writer, error) {
+// newDryRunWriter returns a writer that checks limits and quotas against a view. Its time is far in the
+// future, so write rates never reject a dry run: they only require waiting.
+func newDryRunWriter(v *state.View) (*writer, error) {
 	m, err := ReadMeta(v)
 	m.Revision++
 	return &writer{view: v, meta: m, time: math.MaxInt64}, err
 }
 
-func (w *writer) rows() state.Reader {
+func (w *writer) reader() state.Reader {
 	if w.view != nil {
 		return w.view
 	}
 	return w.tx
 }
 
+// budgeted reports whether the cluster version enforces the limits of one revision.
 func (w *writer) budgeted() bool {
 	if w.view != nil {
 		return w.view.ClusterVersion() >= 2
@@ -30,7 +31,7 @@ func (w *writer) budgeted() bool {
 
 // DryRun rejects a copy of the planned keys that exceeds a limit or a quota, as the applier would.
 func (c *CopyCommand) DryRun(v *state.View, keys [][]byte) error {
-	w, err := dryWriter(v)
+	w, err := newDryRunWriter(v)
 	if err != nil {
 		return err
 	}
@@ -39,7 +40,7 @@ func (c *CopyCommand) DryRun(v *state.View, keys [][]byte) error {
 
 // DryRun returns what the applier would change, or its error.
 func (c *RevertCommand) DryRun(v *state.View) ([]Difference, error) {
-	w, err := dryWriter(v)
+	w, err := newDryRunWriter(v)
 	if err != nil {
 		return nil, err
 	}

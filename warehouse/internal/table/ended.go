@@ -9,11 +9,11 @@ import (
 	"nekoq/services/state"
 )
 
-// doomed is a key whose lease has ended.
-type doomed struct {
+// leasedKey is a key to delete because its lease has ended.
+type leasedKey struct {
 	lease uint64
 	key   []byte
-	old   []byte // its row; nil for none
+	old   []byte // current row; nil if there is nothing to delete
 	prev  Record
 	log   Log
 }
@@ -21,51 +21,50 @@ type doomed struct {
 // arenaSize is the size of allocations that the rows of many keys share.
 const arenaSize = 4 << 10
 
-// leaseEnded deletes the keys of ended leases, those of each lease at a revision of
-// their own. It reads and deletes rows in the order of the keys, since neighbours share
-// pages and nodes, and writes the log in its own order.
-func leaseEnded(tx *state.Tx, ends []leasetable.End) error {
+// deleteLeasedKeys deletes the keys of ended leases, in one revision per lease. It reads and deletes rows
+// in key order, because adjacent keys share pages and tree nodes, and writes the log in revision order.
+func deleteLeasedKeys(tx *state.Tx, ends []leasetable.End) error {
 	w, err := newWriter(tx, ends[0].Time, "")
 	if err != nil {
 		return err
 	}
 
-	var all []doomed
+	var all []leasedKey
 	for i := range ends {
 		for _, k := range ends[i].Keys {
-			all = append(all, doomed{lease: ends[i].Lease, key: k})
+			all = append(all, leasedKey{lease: ends[i].Lease, key: k})
 		}
 	}
-	byKey, err := findDoomed(tx, all)
+	byKey, err := loadLeasedKeys(tx, all)
 	if err != nil {
 		return err
 	}
 
-	// The log rows, in the order of the leases.
+	// Write the log rows, lease by lease.
 	w.changes = make([]Change, 0, len(all))
-	before := w.meta.Revision
-	events, rows := arena{least: arenaSize}, arena{least: arenaSize}
+	firstRev := w.meta.Revision
+	events, rows := arena{minAlloc: arenaSize}, arena{minAlloc: arenaSize}
 	for i, from := 0, 0; i < len(ends); i++ {
 		to := from + len(ends[i].Keys)
-		w.end(&events, &rows, &ends[i], all[from:to])
+		w.logLeaseEnd(&events, &rows, &ends[i], all[from:to])
 		from = to
 	}
 
-	if w.meta.Revision == before {
+	if w.meta.Revision == firstRev {
 		return nil
 	}
-	w.meta.Revision-- // none was given to the lease after the last
+	w.meta.Revision-- // logLeaseEnd advanced it past the last revision used
 
-	// The keys' own rows and the marks, in the order of the keys.
-	for _, d := range byKey {
-		if d.old != nil {
-			w.deleteLatest(&d.log, &d.prev)
+	// Delete the rows and write the checkpoints in key order.
+	for _, lk := range byKey {
+		if lk.old != nil {
+			w.deleteLatest(&lk.log, &lk.prev)
 		}
 	}
-	for _, d := range byKey {
-		if d.old != nil {
-			rows.room(markSize(d.key, d.prev.links))
-			w.writeMark(&rows, &d.log, &d.prev)
+	for _, lk := range byKey {
+		if lk.old != nil {
+			rows.reserve(markSize(lk.key, lk.prev.links))
+			w.writeCheckpoint(&rows, &lk.log, &lk.prev)
 		}
 	}
 
@@ -73,19 +72,19 @@ func leaseEnded(tx *state.Tx, ends []leasetable.End) error {
 	return nil
 }
 
-// findDoomed reads the keys' rows, and gives the keys in order. A key that is not
-// there, or hangs on another lease by now, has no row.
-func findDoomed(tx *state.Tx, all []doomed) ([]*doomed, error) {
-	byKey := make([]*doomed, len(all))
+// loadLeasedKeys reads the keys' rows and returns the keys sorted. It leaves old nil if a key does not
+// exist or is now attached to another lease.
+func loadLeasedKeys(tx *state.Tx, all []leasedKey) ([]*leasedKey, error) {
+	byKey := make([]*leasedKey, len(all))
 	for i := range all {
 		byKey[i] = &all[i]
 	}
-	slices.SortFunc(byKey, func(a, b *doomed) int { return bytes.Compare(a.key, b.key) })
+	slices.SortFunc(byKey, func(a, b *leasedKey) int { return bytes.Compare(a.key, b.key) })
 
 	rows := tx.Lookup(TableKV)
 	defer rows.Close()
-	for _, d := range byKey {
-		v, ok := rows.Get(d.key)
+	for _, lk := range byKey {
+		v, ok := rows.Get(lk.key)
 		if !ok {
 			continue
 		}
@@ -94,31 +93,32 @@ func findDoomed(tx *state.Tx, all []doomed) ([]*doomed, error) {
 		if err != nil {
 			return nil, err
 		}
-		if rec.Lease == d.lease {
-			d.old, d.prev = v, rec
+		if rec.Lease == lk.lease {
+			lk.old, lk.prev = v, rec
 		}
 	}
 	return byKey, nil
 }
 
-// end logs the deletion of a lease's keys.
-func (w *writer) end(events, rows *arena, e *leasetable.End, keys []doomed) {
-	why := "lease-revoked:"
+// logLeaseEnd writes the log rows and events for the deletion of a lease's keys. If there are any, it
+// advances the revision.
+func (w *writer) logLeaseEnd(events, rows *arena, e *leasetable.End, keys []leasedKey) {
+	reason := "lease-revoked:"
 	if e.Expired {
-		why = "lease-expired:"
+		reason = "lease-expired:"
 	}
-	w.actor, w.sub = why+strconv.FormatUint(e.Lease, 10), 0
+	w.actor, w.sub = reason+strconv.FormatUint(e.Lease, 10), 0
 
 	for i := range keys {
-		d := &keys[i]
-		if d.old == nil {
+		lk := &keys[i]
+		if lk.old == nil {
 			continue
 		}
-		d.log = w.buildDeletion(events, d.key, d.old, &d.prev)
-		d.log.Revision, d.log.Sub = w.meta.Revision, w.sub
-		rows.room(pastSize(d.key, &d.log, nil))
-		w.writeLog(rows, &d.log)
-		w.emit(&d.log, d.log.tombstone)
+		lk.log = w.buildDeletion(events, lk.key, lk.old, &lk.prev)
+		lk.log.Revision, lk.log.Sub = w.meta.Revision, w.sub
+		rows.reserve(historySize(lk.key, &lk.log, nil))
+		w.writeLog(rows, &lk.log)
+		w.emit(&lk.log, lk.log.tombstone)
 	}
 
 	if w.sub > 0 {

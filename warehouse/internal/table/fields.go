@@ -5,8 +5,8 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// The stored forms of transactions. They name each field, so a field that the API gets
-// isn't stored unless it is added here, which the golden file of formats notices.
+// This file defines the stored formats of transactions. A new field of an API type is stored only once it
+// is listed here, and the golden file of TestFormats detects that change.
 
 // maxDepth bounds nested transactions, so that a damaged command can't exhaust the stack.
 const maxDepth = 64
@@ -14,7 +14,7 @@ const maxDepth = 64
 // Txn is the payload of KindTxn.
 type Txn api.Txn
 
-// Fields is the stored form.
+// Fields defines the stored format.
 func (t *Txn) Fields(c *record.Codec) { txnFields(c, (*api.Txn)(t), 0) }
 
 func txnFields(c *record.Codec, t *api.Txn, depth int) {
@@ -51,7 +51,7 @@ func tokenFields(c *record.Codec, t *api.Token) {
 	c.Uint(&t.Token)
 }
 
-// opKind says which field of an operation, or of its answer, is set.
+// opKind identifies which field of an operation, or of its result, is set.
 type opKind uint8
 
 const (
@@ -61,8 +61,9 @@ const (
 	opTxn
 )
 
-// either tells which of four pointers is set, and makes the one that is to be read.
-func either[R, P, D, T any](c *record.Codec, r **R, p **P, d **D, t **T) opKind {
+// opKindField encodes or decodes which of the four pointers is set. When decoding, it also allocates that
+// pointer's value.
+func opKindField[R, P, D, T any](c *record.Codec, r **R, p **P, d **D, t **T) opKind {
 	var kind opKind
 	switch {
 	case *r != nil:
@@ -95,7 +96,7 @@ func either[R, P, D, T any](c *record.Codec, r **R, p **P, d **D, t **T) opKind 
 }
 
 func opFields(c *record.Codec, o *api.Op, depth int) {
-	switch either(c, &o.Range, &o.Put, &o.Delete, &o.Txn) {
+	switch opKindField(c, &o.Range, &o.Put, &o.Delete, &o.Txn) {
 	case opRange:
 		rangeFields(c, o.Range)
 	case opPut:
@@ -132,10 +133,10 @@ func rangeFields(c *record.Codec, r *api.RangeRequest) {
 	}
 }
 
-// TxnResult is the result of KindTxn. Of the headers it has the revisions only.
+// TxnResult is the result of KindTxn. Revision is the only header field that is stored.
 type TxnResult api.TxnResult
 
-// Fields is the stored form.
+// Fields defines the stored format.
 func (r *TxnResult) Fields(c *record.Codec) { txnResultFields(c, (*api.TxnResult)(r), 0) }
 
 func txnResultFields(c *record.Codec, r *api.TxnResult, depth int) {
@@ -150,7 +151,7 @@ func txnResultFields(c *record.Codec, r *api.TxnResult, depth int) {
 
 func opResultFields(c *record.Codec, o *api.OpResult, depth int) {
 	c.Uint(&o.Revision)
-	switch either(c, &o.Range, &o.Put, &o.Delete, &o.Txn) {
+	switch opKindField(c, &o.Range, &o.Put, &o.Delete, &o.Txn) {
 	case opRange:
 		record.List(c, &o.Range.Items, kvFields)
 		c.Bool(&o.Range.More)

@@ -11,8 +11,8 @@ import (
 	"nekoq/services/state"
 )
 
-// SystemPrefix is the part of the key space that belongs to the system: users'
-// spans do not see it, and it counts toward no quota.
+// SystemPrefix starts the keys that are reserved for the system. They are hidden from users' ranges and
+// count toward no quota.
 const SystemPrefix = "/_sys/"
 
 var systemPrefix, systemEnd = []byte(SystemPrefix), []byte("/_sys0")
@@ -20,33 +20,33 @@ var systemPrefix, systemEnd = []byte(SystemPrefix), []byte("/_sys0")
 // DefaultLimit is the limit of the whole store in bytes until one is set.
 const DefaultLimit = 8 << 30
 
-// MaxQuotas bounds the prefixes with a quota.
+// MaxQuotas is the maximum number of prefixes with a quota.
 const MaxQuotas = 10_000
 
-// Quota is the quota of a prefix and what is used of it. A zero limit is none.
+// Quota holds the limits and the usage of a prefix. A zero limit means unlimited.
 type Quota struct {
 	Prefix     []byte
-	MaxBytes   uint64 // of latest keys and values
+	MaxBytes   uint64 // size of the current keys and values
 	MaxKeys    uint64
-	MaxWatches uint64 // open on one server
-	WriteRate  uint64 // puts a second, averaged; bursts of one second pass
+	MaxWatches uint64 // open watches per node
+	WriteRate  uint64 // puts per second, with a burst of one second
 
-	Bytes, Keys uint64 // used
-	tokens      uint64 // thousandths of a put that may be made now
-	at          int64  // Unix nanoseconds of tokens
+	Bytes, Keys uint64 // current usage
+	tokens      uint64 // token bucket of WriteRate, in thousandths of a put
+	refilledAt  int64  // Unix nanoseconds
 }
 
 func quotaKey(prefix []byte) []byte { return append([]byte{'q'}, prefix...) }
 
 func (q *Quota) write(tx *state.Tx) {
 	tx.Put(TableQuota, quotaKey(q.Prefix), record.AppendUints(make([]byte, 0, 48),
-		q.MaxBytes, q.MaxKeys, q.MaxWatches, q.WriteRate, q.Bytes, q.Keys, q.tokens, uint64(q.at)))
+		q.MaxBytes, q.MaxKeys, q.MaxWatches, q.WriteRate, q.Bytes, q.Keys, q.tokens, uint64(q.refilledAt)))
 }
 
 func decodeQuota(k, v []byte) (q Quota, err error) {
-	var at uint64
-	err = record.DecodeUints("a quota", v, &q.MaxBytes, &q.MaxKeys, &q.MaxWatches, &q.WriteRate, &q.Bytes, &q.Keys, &q.tokens, &at)
-	q.Prefix, q.at = bytes.Clone(k[1:]), int64(at)
+	var refilledAt uint64
+	err = record.DecodeUints("a quota", v, &q.MaxBytes, &q.MaxKeys, &q.MaxWatches, &q.WriteRate, &q.Bytes, &q.Keys, &q.tokens, &refilledAt)
+	q.Prefix, q.refilledAt = bytes.Clone(k[1:]), int64(refilledAt)
 	return q, err
 }
 
@@ -63,12 +63,12 @@ func Quotas(r state.Reader, fn func(q Quota) bool) error {
 	return err
 }
 
-// QuotasOf gives the quotas whose prefix begins key, the longest first.
+// QuotasOf returns the quotas that apply to key, longest prefix first.
 func QuotasOf(r state.Reader, key []byte) (out []Quota, err error) {
-	at := quotaKey(key)
+	candidate := quotaKey(key)
 	for {
 		var k, v []byte
-		r.ScanReverse(TableQuota, nil, append(bytes.Clone(at), 0), func(qk, qv []byte) bool {
+		r.ScanReverse(TableQuota, nil, append(bytes.Clone(candidate), 0), func(qk, qv []byte) bool {
 			k, v = qk, qv
 			return false
 		})
@@ -76,9 +76,10 @@ func QuotasOf(r state.Reader, key []byte) (out []Quota, err error) {
 			return out, nil
 		}
 
-		// No prefix of key lies between the row found and what the two share.
-		if n := common(k, at); n < len(k) {
-			at = at[:n] // no prefix of key is longer than what the two share
+		// If k is not a prefix of key, continue from their common prefix: no longer prefix of the
+		// candidate has a quota.
+		if n := commonPrefixLen(k, candidate); n < len(k) {
+			candidate = candidate[:n]
 			if n == 0 {
 				return out, nil
 			}
@@ -93,11 +94,11 @@ func QuotasOf(r state.Reader, key []byte) (out []Quota, err error) {
 		if len(k) == 1 {
 			return out, nil
 		}
-		at = at[:len(k)-1]
+		candidate = candidate[:len(k)-1]
 	}
 }
 
-func common(a, b []byte) int {
+func commonPrefixLen(a, b []byte) int {
 	n := min(len(a), len(b))
 	for i := range n {
 		if a[i] != b[i] {
@@ -107,12 +108,12 @@ func common(a, b []byte) int {
 	return n
 }
 
-// quotasOf gives the places in w.used of the quotas that key counts toward.
-func (w *writer) quotasOf(key []byte) []int {
+// loadQuotas loads the quotas that apply to key into w.quotas, and returns their indexes.
+func (w *writer) loadQuotas(key []byte) []int {
 	if w.meta.Quotas == 0 || bytes.HasPrefix(key, systemPrefix) {
 		return nil
 	}
-	found, err := QuotasOf(w.rows(), key)
+	found, err := QuotasOf(w.reader(), key)
 	if err != nil {
 		panic(err) // a damaged row halts the node
 	}
@@ -120,35 +121,35 @@ func (w *writer) quotasOf(key []byte) []int {
 	var out []int
 next:
 	for _, q := range found {
-		for i := range w.used {
-			if bytes.Equal(w.used[i].Prefix, q.Prefix) {
+		for i := range w.quotas {
+			if bytes.Equal(w.quotas[i].Prefix, q.Prefix) {
 				out = append(out, i)
 				continue next
 			}
 		}
-		w.used = append(w.used, q)
-		out = append(out, len(w.used)-1)
+		w.quotas = append(w.quotas, q)
+		out = append(out, len(w.quotas)-1)
 	}
 	return out
 }
 
-// account follows a change of a key in its quotas.
-func (w *writer) account(key []byte, keys, size int64) {
-	for _, i := range w.quotasOf(key) {
-		q := &w.used[i]
+// updateQuotas adds the deltas keys and size to the usage of the quotas that apply to key.
+func (w *writer) updateQuotas(key []byte, keys, size int64) {
+	for _, i := range w.loadQuotas(key) {
+		q := &w.quotas[i]
 		q.Keys = uint64(max(int64(q.Keys)+keys, 0))
 		q.Bytes = uint64(max(int64(q.Bytes)+size, 0))
 	}
 }
 
-// growth sums what a command will add before it writes anything.
+// growth sums what a command will add, so that limits can be checked before anything is written.
 type growth struct {
-	w     *writer
-	bytes int64   // of the whole store's latest keys and values
-	puts  int64   // a put also grows the history
-	of    []delta // by place in w.used
-	made  []made  // by a transaction
-	load  load
+	w       *writer
+	bytes   int64        // change in the size of all current keys and values
+	puts    int64        // counted because every put grows the history
+	byQuota []delta      // indexed like w.quotas
+	txnPuts []pendingPut // the transaction's puts so far
+	size    revisionSize
 }
 
 type delta struct{ keys, bytes, puts int64 }
@@ -156,33 +157,33 @@ type delta struct{ keys, bytes, puts int64 }
 func (g *growth) add(key []byte, d delta) {
 	g.bytes += d.bytes
 	g.puts += d.puts
-	for _, i := range g.w.quotasOf(key) {
-		for len(g.of) <= i {
-			g.of = append(g.of, delta{})
+	for _, i := range g.w.loadQuotas(key) {
+		for len(g.byQuota) <= i {
+			g.byQuota = append(g.byQuota, delta{})
 		}
-		g.of[i].keys += d.keys
-		g.of[i].bytes += d.bytes
-		g.of[i].puts += d.puts
+		g.byQuota[i].keys += d.keys
+		g.byQuota[i].bytes += d.bytes
+		g.byQuota[i].puts += d.puts
 	}
 }
 
-func (g *growth) put(key []byte, size int, exists bool, old int) {
-	g.load.add(key, size, old)
+func (g *growth) put(key []byte, size int, exists bool, oldSize int) {
+	g.size.add(key, size, oldSize)
 	if exists {
-		g.add(key, delta{bytes: int64(size - old), puts: 1})
+		g.add(key, delta{bytes: int64(size - oldSize), puts: 1})
 		return
 	}
 	g.add(key, delta{keys: 1, bytes: int64(len(key) + size), puts: 1})
 }
 
 func (g *growth) remove(key []byte, size int) {
-	g.load.add(key, 0, size)
+	g.size.add(key, 0, size)
 	g.add(key, delta{keys: -1, bytes: -int64(len(key) + size)})
 }
 
-// check refuses growth over a limit, and takes the puts off the rates' tokens.
+// check rejects growth that exceeds a limit or a quota. Otherwise it consumes the write-rate tokens for the puts.
 func (g *growth) check() error {
-	if err := g.checkLoad(); err != nil {
+	if err := g.checkRevisionSize(); err != nil {
 		return err
 	}
 
@@ -192,8 +193,8 @@ func (g *growth) check() error {
 			With(errs.Detail{Field: "store", Value: strconv.FormatUint(m.Used(), 10), Limit: strconv.FormatUint(limit, 10) + " bytes"})
 	}
 
-	for i, d := range g.of {
-		q := &g.w.used[i]
+	for i, d := range g.byQuota {
+		q := &g.w.quotas[i]
 		if d.bytes > 0 && q.MaxBytes > 0 && q.Bytes+uint64(d.bytes) > q.MaxBytes {
 			return quotaError(q, "bytes", q.Bytes, q.MaxBytes)
 		}
@@ -202,9 +203,9 @@ func (g *growth) check() error {
 		}
 	}
 
-	// Rates come last: their tokens are taken only from a command that is carried out.
-	for i, d := range g.of {
-		q := &g.w.used[i]
+	// Check rates last, so that a rejected command consumes no tokens.
+	for i, d := range g.byQuota {
+		q := &g.w.quotas[i]
 		if d.puts == 0 || q.WriteRate == 0 {
 			continue
 		}
@@ -214,35 +215,34 @@ func (g *growth) check() error {
 		}
 	}
 
-	for i, d := range g.of {
-		if q := &g.w.used[i]; q.WriteRate > 0 {
+	for i, d := range g.byQuota {
+		if q := &g.w.quotas[i]; q.WriteRate > 0 {
 			q.tokens -= min(q.tokens, 1000*uint64(max(d.puts, 0)))
 		}
 	}
 	return nil
 }
 
-func quotaError(q *Quota, what string, used, limit uint64) error {
-	return errs.New(errs.QuotaExceeded, "the quota of prefix %q is exhausted: %d of %d %s; delete keys with that prefix or raise the quota", q.Prefix, used, limit, what).
-		With(errs.Detail{Field: "max_" + what, Value: string(q.Prefix), Limit: strconv.FormatUint(limit, 10) + " " + what})
+func quotaError(q *Quota, unit string, used, limit uint64) error {
+	return errs.New(errs.QuotaExceeded, "the quota of prefix %q is exhausted: %d of %d %s; delete keys with that prefix or raise the quota", q.Prefix, used, limit, unit).
+		With(errs.Detail{Field: "max_" + unit, Value: string(q.Prefix), Limit: strconv.FormatUint(limit, 10) + " " + unit})
 }
 
-// refill adds the tokens of the time since the last look, and tells whether there
-// are enough for n puts. A bucket that is full lets any number pass once, so that a
-// transaction larger than the rate can be made at all.
+// refill adds the tokens accrued since the last refill, and reports whether there are enough for n puts.
+// A full bucket allows any number, or else a transaction larger than the rate could never run.
 func (q *Quota) refill(now int64, n uint64) bool {
 	full := 1000 * q.WriteRate
-	elapsed := uint64(max(now-q.at, 0))
-	if q.at == 0 || elapsed >= 1e9 {
+	elapsed := uint64(max(now-q.refilledAt, 0))
+	if q.refilledAt == 0 || elapsed >= 1e9 {
 		q.tokens = full
 	} else {
 		q.tokens = min(full, q.tokens+elapsed*q.WriteRate/1e6)
 	}
-	q.at = now
+	q.refilledAt = now
 	return q.tokens >= 1000*n || q.tokens == full
 }
 
-// Used is what the whole store takes: keys, values, history and log.
+// Used returns the size of the store in bytes, including its history.
 func (m *Meta) Used() uint64 { return m.Bytes + m.Past }
 
 func (m *Meta) limit() uint64 {
@@ -261,12 +261,12 @@ type QuotaCommand struct {
 	MaxBytes, MaxKeys, MaxWatches, WriteRate uint64
 }
 
-// Encode gives the payload.
+// Encode returns the payload.
 func (c *QuotaCommand) Encode() []byte {
 	return record.AppendBytes(record.AppendUints(nil, c.MaxBytes, c.MaxKeys, c.MaxWatches, c.WriteRate), c.Prefix)
 }
 
-// MaxWriteRate bounds the write rate of a quota, in puts a second.
+// MaxWriteRate is the maximum write rate of a quota, in puts per second.
 const MaxWriteRate = 1_000_000_000
 
 func applyQuota(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -310,7 +310,7 @@ func applyQuota(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		if m.Quotas >= MaxQuotas {
 			return nil, errs.New(errs.Exhausted, "too many quotas: the limit is %d", m.Quotas)
 		}
-		q.measure(tx)
+		q.initUsage(tx)
 		m.Quotas++
 		tx.Put(TableMeta, metaKey, m.encode())
 	}
@@ -320,13 +320,13 @@ func applyQuota(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, nil
 }
 
-// measure sums up what is below the prefix, when its quota is made, from the count
-// index: the largest prefix costs the reading of some hundred rows.
-func (q *Quota) measure(tx *state.Tx) {
+// initUsage computes the usage of a new quota from the count index. It reads at most a few hundred rows
+// for any prefix.
+func (q *Quota) initUsage(tx *state.Tx) {
 	counts := &tx.Index(IndexCount).(*countIndex).Counts
 	start, end := q.Prefix, prefixEnd(q.Prefix)
 	all := counts.Sum(tx, start, end)
-	from, to := start, end // the system's part of it
+	from, to := start, end // narrowed below to the system keys
 	if bytes.Compare(from, systemPrefix) < 0 {
 		from = systemPrefix
 	}
@@ -352,6 +352,7 @@ func applyLimit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, nil
 }
 
+// prefixEnd returns the smallest key after all keys with the prefix p, or nil if there is none.
 func prefixEnd(p []byte) []byte {
 	for i := len(p) - 1; i >= 0; i-- {
 		if p[i] < 0xff {

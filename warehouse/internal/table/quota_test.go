@@ -150,7 +150,7 @@ func TestCountIndex(t *testing.T) {
 			}
 			want := Sum{}
 			if to == nil || bytes.Compare(from, to) < 0 {
-				want = walk(v, from, to)
+				want = sumRows(v, from, to)
 			}
 			if a, b := frozenCounts(v).Sum(v, from, to), fresh.Sum(v, from, to); a != want || b != want {
 				rt.Fatalf("[%s,%s): %+v incrementally, %+v rebuilt, %+v by a walk", from, to, a, b, want)

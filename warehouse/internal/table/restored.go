@@ -7,25 +7,25 @@ import (
 	"nekoq/services/state"
 )
 
-// A restored store goes on with revisions far above those of its backup, since clients may have
-// seen newer ones that are lost. Its history stays. Who comes with one of the revisions between has
-// seen changes that never were, and has to read anew.
+// A restored store keeps its history, but continues with revisions far above those of the backup, because
+// clients may have seen later revisions that are now lost. A client that presents a revision from this
+// gap has seen changes that no longer exist, and must read its keys again.
 
 var (
 	gapKey = []byte("restored") // in TableMeta
-	// restoredKey is written by each restore, so that the first revision after it has a change, as
-	// any other has.
+	// restoredKey is written by each restore, so that the first revision after the gap has a change like
+	// every other revision.
 	restoredKey = []byte(SystemPrefix + "restored")
 )
 
-// gap is the revisions that are lost: those between from and to, which are there.
-type gap struct {
-	from, to           uint64 // of keys
-	storeFrom, storeTo uint64 // of the store
+// revisionGap is the range of revisions skipped by the last restore. Both bounds are exclusive.
+type revisionGap struct {
+	from, to           uint64 // key revisions
+	storeFrom, storeTo uint64 // store revisions
 }
 
-// leaveGap moves the key revision on as the restore has moved the store's.
-func leaveGap(tx *state.Tx, r *state.Restoration) error {
+// skipRevisions advances the key revision by as much as the restore advanced the store revision, and records the gap.
+func skipRevisions(tx *state.Tx, r *state.Restoration) error {
 	w, err := newWriter(tx, tx.Time(), "internal:restore")
 	if err != nil {
 		return err
@@ -33,7 +33,7 @@ func leaveGap(tx *state.Tx, r *state.Restoration) error {
 	from := w.meta.Revision - 1
 	w.meta.Revision += tx.Revision() - r.Revision
 
-	old, prev, err := latest(tx, restoredKey)
+	old, prev, err := latestRow(tx, restoredKey)
 	if err != nil {
 		return err
 	}
@@ -47,16 +47,15 @@ func leaveGap(tx *state.Tx, r *state.Restoration) error {
 	return nil
 }
 
-func readGap(r state.Reader) (g gap, err error) {
+func readGap(r state.Reader) (g revisionGap, err error) {
 	if row, ok := r.Get(TableMeta, gapKey); ok {
 		err = record.DecodeUints("the last restore of the store", row, &g.from, &g.to, &g.storeFrom, &g.storeTo)
 	}
 	return g, err
 }
 
-// CheckSeen refuses a revision that somebody has seen before the store was restored from a state that
-// did not have it.
-func CheckSeen(r state.Reader, revision uint64) error {
+// CheckNotLost returns a compaction error for a revision in the gap left by the last restore.
+func CheckNotLost(r state.Reader, revision uint64) error {
 	g, err := readGap(r)
 	if err == nil && revision > g.from && revision < g.to {
 		err = CompactedError(revision, g.to)

@@ -11,22 +11,22 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// MaxRevert bounds the keys that one rollback changes.
+// MaxRevert is the maximum number of keys that one rollback changes.
 const MaxRevert = 100_000
 
-// RevertCommand is the payload of KindRevert: the keys of a span become what they
-// were at a revision, as one ordinary new revision.
+// RevertCommand is the payload of KindRevert. It rolls the keys of a span back to their values at
+// Revision, by writing one ordinary new revision.
 type RevertCommand struct {
 	api.Span
 	Revision uint64
 }
 
-// Encode gives the payload.
+// Encode returns the payload.
 func (c *RevertCommand) Encode() []byte {
 	return record.AppendBytes(record.AppendBytes(record.AppendUints(nil, c.Revision), c.Key), c.End)
 }
 
-// Reverted is the result.
+// Reverted is the result of KindRevert.
 type Reverted struct {
 	Revision     uint64 // key revision afterwards
 	Put, Deleted uint64
@@ -36,13 +36,12 @@ func (r Reverted) encode() []byte {
 	return record.AppendUints(make([]byte, 0, 12), r.Revision, r.Put, r.Deleted)
 }
 
-// DecodeReverted reads it.
+// DecodeReverted decodes the result of KindRevert.
 func DecodeReverted(b []byte) (r Reverted, err error) {
 	return r, record.DecodeUints("the result of a rollback", b, &r.Revision, &r.Put, &r.Deleted)
 }
 
-// Difference is a key that is not the same at two revisions. A record that is nil
-// means that the key was not there.
+// Difference is a key that differs between two revisions. A nil record means that the key did not exist.
 type Difference struct {
 	Key       []byte
 	Then, Now *Record
@@ -56,11 +55,11 @@ func Diff(r state.Reader, start, end []byte, from, to uint64, fn func(d Differen
 		return nil
 	}
 	return visible(start, end, func(start, end []byte) error {
-		return diffPart(r, start, end, from, to, fn)
+		return diffRange(r, start, end, from, to, fn)
 	})
 }
 
-func diffPart(r state.Reader, start, end []byte, from, to uint64, fn func(d Difference) bool) error {
+func diffRange(r state.Reader, start, end []byte, from, to uint64, fn func(d Difference) bool) error {
 	return eachPast(r, start, end, min(from, to), max(from, to), func(k *pastKey) (more bool, err error) {
 		if from > to {
 			k.then, k.now = k.now, k.then
@@ -85,7 +84,7 @@ func diffPart(r state.Reader, start, end []byte, from, to uint64, fn func(d Diff
 	})
 }
 
-// TooManyToRevert is the refusal of a rollback of more than MaxRevert keys.
+// TooManyToRevert returns the error for a rollback of more than MaxRevert keys.
 func TooManyToRevert(prefix []byte) error {
 	return errs.New(errs.TooLarge, "prefix: the rollback would change more than %d keys; roll back smaller prefixes separately", MaxRevert).
 		With(errs.Detail{Field: "prefix", Value: string(prefix), Limit: strconv.Itoa(MaxRevert) + " keys"})
@@ -103,20 +102,20 @@ func applyRevert(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	todo, err := c.differences(&w)
+	diffs, err := c.differences(&w)
 	if err != nil {
 		return nil, err
 	}
 
 	out := Reverted{}
-	for _, d := range todo {
-		old, prev, err := latest(tx, d.Key)
+	for _, d := range diffs {
+		old, prev, err := latestRow(tx, d.Key)
 		if err != nil {
 			return nil, err
 		}
 		if d.Then == nil {
 			w.remove(d.Key, old, &prev)
-			w.untie(d.Key, prev.Lease)
+			w.detachLease(d.Key, prev.Lease)
 			out.Deleted++
 			continue
 		}
@@ -142,10 +141,10 @@ func (c *RevertCommand) differences(w *writer) ([]Difference, error) {
 		return nil, err
 	}
 
-	var todo []Difference
+	var diffs []Difference
 	g := growth{w: w}
 	start, end := c.Bounds()
-	err := Diff(w.rows(), start, end, c.Revision, m.Revision, func(d Difference) bool {
+	err := Diff(w.reader(), start, end, c.Revision, m.Revision, func(d Difference) bool {
 		switch {
 		case d.Then == nil:
 			g.remove(d.Key, len(d.Now.Value))
@@ -154,17 +153,17 @@ func (c *RevertCommand) differences(w *writer) ([]Difference, error) {
 		default:
 			g.put(d.Key, len(d.Then.Value), true, len(d.Now.Value))
 		}
-		todo = append(todo, d)
-		return len(todo) <= MaxRevert && !g.tooLarge()
+		diffs = append(diffs, d)
+		return len(diffs) <= MaxRevert && !g.tooLarge()
 	})
 	if err != nil {
 		return nil, err
 	}
-	if len(todo) > MaxRevert {
+	if len(diffs) > MaxRevert {
 		return nil, TooManyToRevert(c.Key)
 	}
 	if err := g.check(); err != nil {
 		return nil, err
 	}
-	return todo, nil
+	return diffs, nil
 }

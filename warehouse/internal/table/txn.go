@@ -11,43 +11,42 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// MaxTxnOps bounds the operations and conditions on one level of a transaction,
-// whatever the configuration says.
+// MaxTxnOps is the hard limit on the operations or conditions at one level of a transaction, regardless
+// of the configuration.
 const MaxTxnOps = 10_000
 
-// MaxTxnAnswer bounds the keys and values that a transaction with writes answers,
-// in bytes, and maxSessionAnswer those of one in a session, whose answer is
-// kept for retries.
+// MaxTxnResponseBytes limits the keys and values that a write transaction returns.
+// maxSessionResponseBytes applies instead within a session, which stores the response for retries.
 const (
-	MaxTxnAnswer     = 32 << 20
-	maxSessionAnswer = 1 << 20
+	MaxTxnResponseBytes     = 32 << 20
+	maxSessionResponseBytes = 1 << 20
 )
 
-// Counter counts the keys of a range at the newest revision; countIndex and Counts
-// are it.
+// Counter counts the keys of a range at the latest revision. countIndex and Counts implement it.
 type Counter interface {
 	Count(r state.Reader, start, end []byte) uint64
 }
 
-// Branch is the part of a transaction whose conditions came true.
+// Branch holds the operations that a transaction's conditions selected: either Then or Else.
 type Branch struct {
 	succeeded bool
 	ops       []api.Op
-	nested    []*Branch // by operation; nil where it is no transaction
+	nested    []*Branch // indexed like ops; set only for nested transactions
 }
 
 // Succeeded reports whether the conditions hold.
 func (b *Branch) Succeeded() bool { return b.succeeded }
 
-// Choose judges all conditions, nested ones too, before anything is written.
-func Choose(r state.Reader, t *api.Txn) (*Branch, error) {
+// ChooseBranch checks the fencing tokens and evaluates the conditions of t, including nested
+// transactions, before anything is written.
+func ChooseBranch(r state.Reader, t *api.Txn) (*Branch, error) {
 	if err := checkTokens(r, t.Holding); err != nil {
 		return nil, err
 	}
 
 	b := &Branch{succeeded: true, ops: t.Then}
 	for i := range t.If {
-		ok, err := holds(r, &t.If[i])
+		ok, err := evalCondition(r, &t.If[i])
 		if err != nil {
 			return nil, err
 		}
@@ -65,37 +64,38 @@ func Choose(r state.Reader, t *api.Txn) (*Branch, error) {
 			b.nested = make([]*Branch, len(b.ops))
 		}
 		var err error
-		if b.nested[i], err = Choose(r, b.ops[i].Txn); err != nil {
+		if b.nested[i], err = ChooseBranch(r, b.ops[i].Txn); err != nil {
 			return nil, err
 		}
 	}
 	return b, nil
 }
 
-// holds judges one condition. A missing key has only zeros, and no value to compare.
-func holds(r state.Reader, c *api.Compare) (bool, error) {
+// evalCondition reports whether c holds for every key in its span. An empty span is treated as a missing
+// key, whose numeric attributes are 0 and which fails every value comparison.
+func evalCondition(r state.Reader, c *api.Compare) (bool, error) {
 	if c.Single() {
 		rec, ok, err := Latest(r, c.Key)
 		if err != nil {
 			return false, err
 		}
-		return judge(c, &rec, ok), nil
+		return compareRecord(c, &rec, ok), nil
 	}
 
 	start, end := c.Bounds()
-	any, all := false, true
+	nonEmpty, all := false, true
 	err := VisibleRange(r, start, end, func(_ []byte, rec *Record) bool {
-		any = true
-		all = judge(c, rec, true)
+		nonEmpty = true
+		all = compareRecord(c, rec, true)
 		return all
 	})
-	if err != nil || any {
+	if err != nil || nonEmpty {
 		return all, err
 	}
-	return judge(c, &Record{}, false), nil
+	return compareRecord(c, &Record{}, false), nil
 }
 
-func judge(c *api.Compare, rec *Record, exists bool) bool {
+func compareRecord(c *api.Compare, rec *Record, exists bool) bool {
 	var order int
 	switch c.Target {
 	case api.CompareValue:
@@ -127,13 +127,13 @@ func judge(c *api.Compare, rec *Record, exists bool) bool {
 	return order != 0
 }
 
-// TokenPrefix is where the keys of locks and elections stand: their create revision
-// is the fencing token.
+// TokenPrefix returns the prefix of the claims on a lock or election. Each holder or waiter has one
+// claim, a key whose create revision is its fencing token.
 func TokenPrefix(kind api.TokenKind, name string) []byte {
 	return append(append(ClaimsPrefix(kind), name...), 0)
 }
 
-// ClaimsPrefix is where all locks stand, or all elections.
+// ClaimsPrefix returns the key prefix of all locks or of all elections.
 func ClaimsPrefix(kind api.TokenKind) []byte {
 	if kind == api.TokenElection {
 		return []byte(SystemPrefix + "elections/")
@@ -141,12 +141,11 @@ func ClaimsPrefix(kind api.TokenKind) []byte {
 	return []byte(SystemPrefix + "locks/")
 }
 
-// checkTokens refuses when a lock, election or key that the writer relies on is no
-// longer held under its token.
+// checkTokens returns an error if one of the fencing tokens is stale.
 func checkTokens(r state.Reader, tokens []api.Token) error {
 	for i := range tokens {
 		t := &tokens[i]
-		have, err := holder(r, t)
+		have, err := currentToken(r, t)
 		if err != nil {
 			return err
 		}
@@ -164,47 +163,47 @@ func checkTokens(r state.Reader, tokens []api.Token) error {
 	return nil
 }
 
-// holder gives the token under which a lock, election or key is held, 0 for none. The
-// holder of a lock is the claim with the least create revision.
-func holder(r state.Reader, t *api.Token) (uint64, error) {
+// currentToken returns the fencing token of a lock, election or key, or 0 if it is not held. The claim
+// with the lowest create revision holds a lock or election.
+func currentToken(r state.Reader, t *api.Token) (uint64, error) {
 	if t.Kind == api.TokenKey {
 		rec, _, err := Latest(r, []byte(t.Name))
 		return rec.CreateRevision, err
 	}
 	prefix := TokenPrefix(t.Kind, t.Name)
-	least := uint64(0)
+	oldest := uint64(0)
 	err := rangeLatest(r, prefix, prefixEnd(prefix), func(_ []byte, rec *Record) bool {
-		if least == 0 || rec.CreateRevision < least {
-			least = rec.CreateRevision
+		if oldest == 0 || rec.CreateRevision < oldest {
+			oldest = rec.CreateRevision
 		}
 		return true
 	})
-	return least, err
+	return oldest, err
 }
 
-// check refuses a branch that cannot be carried out, before anything is written, and
-// sums what it adds.
-func (b *Branch) check(tx *state.Tx, m Meta, g *growth, answer *int) error {
+// check validates the branch before anything is written. It adds the writes to g and the estimated size
+// of the response to respBytes.
+func (b *Branch) check(tx *state.Tx, m Meta, g *growth, respBytes *int) error {
 	for i := range b.ops {
 		var err error
 		switch o := &b.ops[i]; {
 		case o.Range != nil:
-			if err = checkRange(tx, m, o.Range, answer); err == nil {
-				*answer += g.shown(o.Range)
+			if err = checkRange(tx, m, o.Range, respBytes); err == nil {
+				*respBytes += g.extraResponseBytes(o.Range)
 			}
 		case o.Put != nil:
-			err = checkPut(tx, o.Put, g, answer)
+			err = checkPut(tx, o.Put, g, respBytes)
 		case o.Delete != nil:
 			start, end := o.Delete.Bounds()
 			err = VisibleRange(tx, start, end, func(k []byte, rec *Record) bool {
 				g.remove(k, len(rec.Value))
 				if o.Delete.Prev {
-					*answer += len(k) + len(rec.Value)
+					*respBytes += len(k) + len(rec.Value)
 				}
 				return !g.tooLarge()
 			})
 		case o.Txn != nil:
-			err = b.nested[i].check(tx, m, g, answer)
+			err = b.nested[i].check(tx, m, g, respBytes)
 		}
 
 		if err != nil {
@@ -214,7 +213,7 @@ func (b *Branch) check(tx *state.Tx, m Meta, g *growth, answer *int) error {
 	return nil
 }
 
-func checkRange(tx *state.Tx, m Meta, req *api.RangeRequest, answer *int) error {
+func checkRange(tx *state.Tx, m Meta, req *api.RangeRequest, respBytes *int) error {
 	if err := m.CheckQuery(req); err != nil || req.CountOnly {
 		return err
 	}
@@ -224,14 +223,14 @@ func checkRange(tx *state.Tx, m Meta, req *api.RangeRequest, answer *int) error 
 		rev = m.Revision
 	}
 
-	if filtering(req) || req.Limit > 0 && sorting(req) { // the first keys are not the answer
-		if *answer > MaxTxnAnswer {
+	if filtering(req) || req.Limit > 0 && sorting(req) { // the result is not simply the first keys
+		if *respBytes > MaxTxnResponseBytes {
 			return nil
 		}
 		q := Query{R: tx, Meta: m, Counts: liveCounts(tx)}
 		res, err := q.Range(req, func(b []byte) []byte { return b })
 		for i := range res.Items {
-			*answer += len(res.Items[i].Key) + len(res.Items[i].Value)
+			*respBytes += len(res.Items[i].Key) + len(res.Items[i].Value)
 		}
 		return err
 	}
@@ -239,15 +238,15 @@ func checkRange(tx *state.Tx, m Meta, req *api.RangeRequest, answer *int) error 
 	start, end := req.Bounds()
 	return VisibleRangeAt(tx, m, start, end, rev, func(k []byte, rec *Record) bool {
 		n++
-		*answer += len(k)
+		*respBytes += len(k)
 		if !req.KeysOnly {
-			*answer += len(rec.Value)
+			*respBytes += len(rec.Value)
 		}
-		return *answer <= MaxTxnAnswer && (req.Limit == 0 || n < req.Limit)
+		return *respBytes <= MaxTxnResponseBytes && (req.Limit == 0 || n < req.Limit)
 	})
 }
 
-func checkPut(tx *state.Tx, p *api.PutOp, g *growth, answer *int) error {
+func checkPut(tx *state.Tx, p *api.PutOp, g *growth, respBytes *int) error {
 	if err := checkSize(p.Key, p.Value); err != nil {
 		return err
 	}
@@ -271,57 +270,58 @@ func checkPut(tx *state.Tx, p *api.PutOp, g *growth, answer *int) error {
 		size = len(rec.Value)
 	}
 	if p.Prev && ok {
-		*answer += len(p.Key) + len(rec.Value)
+		*respBytes += len(p.Key) + len(rec.Value)
 	}
 
 	g.put(p.Key, size, ok, len(rec.Value))
-	g.made = append(g.made, made{p.Key, size, len(rec.Value), ok})
+	g.txnPuts = append(g.txnPuts, pendingPut{p.Key, size, len(rec.Value), ok})
 	return nil
 }
 
-// made is a put that the operations after it see.
-type made struct {
-	key       []byte
-	size, old int // of the values, in bytes
-	existed   bool
+// pendingPut is a put that later operations of the same transaction will see.
+type pendingPut struct {
+	key           []byte
+	size, oldSize int // value sizes in bytes
+	existed       bool
 }
 
-// shown bounds by how many bytes the puts so far make the answer of a range longer.
-func (g *growth) shown(req *api.RangeRequest) int {
+// extraResponseBytes returns an upper bound on the bytes that the transaction's earlier puts add to the
+// result of a range.
+func (g *growth) extraResponseBytes(req *api.RangeRequest) int {
 	if req.CountOnly || req.Revision != 0 {
 		return 0
 	}
 
 	start, end := req.Bounds()
-	part := req.Limit > 0 || filtering(req) // what was there may not have been in the answer
-	sum, most := 0, 0
-	for i := range g.made {
-		p, n := &g.made[i], 0
+	partial := req.Limit > 0 || filtering(req) // the old version may not have been counted
+	sum, largest := 0, 0
+	for i := range g.txnPuts {
+		p, n := &g.txnPuts[i], 0
 		if bytes.Compare(p.key, start) < 0 || end != nil && bytes.Compare(p.key, end) >= 0 {
 			continue
 		}
 
-		if !p.existed || part {
+		if !p.existed || partial {
 			n = len(p.key)
 		}
 		switch {
 		case req.KeysOnly:
-		case part:
+		case partial:
 			n += p.size
 		default:
-			n += max(p.size-p.old, 0)
+			n += max(p.size-p.oldSize, 0)
 		}
-		sum, most = sum+n, max(most, n)
+		sum, largest = sum+n, max(largest, n)
 	}
 
-	if req.Limit > 0 && int64(len(g.made)) > req.Limit {
-		sum = min(sum, int(req.Limit)*most)
+	if req.Limit > 0 && int64(len(g.txnPuts)) > req.Limit {
+		sum = min(sum, int(req.Limit)*largest)
 	}
 	return sum
 }
 
-// judgeTxn refuses a transaction over services when the conditions of the keys do not hold.
-func judgeTxn(_ *command.Command, result []byte) error {
+// requireSucceeded rejects a cross-service transaction if the conditions of its key-value step were false.
+func requireSucceeded(_ *command.Command, result []byte) error {
 	t, err := record.Decode[TxnResult](result)
 	if err == nil && !t.Succeeded {
 		err = errs.New(errs.FailedPrecond, "if: the conditions are not met").With(errs.Detail{Field: "if"})
@@ -343,25 +343,25 @@ func applyTxn(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	b, err := Choose(tx, &t)
+	b, err := ChooseBranch(tx, &t)
 	if err != nil {
 		return nil, err
 	}
 
-	// All is checked before anything is written, the size of the answer too.
+	// Check everything, including the size of the response, before writing.
 	before := w.meta
 	before.Revision--
-	g, answer := growth{w: &w}, 0
-	if err := b.check(tx, before, &g, &answer); err != nil {
+	g, respBytes := growth{w: &w}, 0
+	if err := b.check(tx, before, &g, &respBytes); err != nil {
 		return nil, err
 	}
 
-	most := MaxTxnAnswer
+	maxBytes := MaxTxnResponseBytes
 	if cmd.Session != 0 {
-		most = maxSessionAnswer
+		maxBytes = maxSessionResponseBytes
 	}
-	if answer > most {
-		return nil, TooLarge("answer", answer, int64(most))
+	if respBytes > maxBytes {
+		return nil, TooLarge("answer", respBytes, int64(maxBytes))
 	}
 	if err := g.check(); err != nil {
 		return nil, err
@@ -377,7 +377,7 @@ func applyTxn(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return record.Encode((*TxnResult)(&res)), nil
 }
 
-// revision is the key revision as an operation sees it.
+// revision returns the key revision that the next operation sees. It advances with the transaction's first change.
 func (w *writer) revision() uint64 {
 	if w.sub > 0 {
 		return w.meta.Revision
@@ -427,7 +427,7 @@ func (b *Branch) run(w *writer) (api.TxnResult, error) {
 }
 
 func (w *writer) putOp(p *api.PutOp) (*api.PutResult, error) {
-	old, prev, err := latest(w.tx, p.Key)
+	old, prev, err := latestRow(w.tx, p.Key)
 	if err != nil {
 		return nil, err
 	}
@@ -438,7 +438,7 @@ func (w *writer) putOp(p *api.PutOp) (*api.PutResult, error) {
 	}
 	lease := prev.Lease
 	if !p.IgnoreLease {
-		lease = w.rehang(&PutCommand{Key: p.Key, TTL: p.TTL, Lease: p.Lease}, prev.Lease)
+		lease = w.assignLease(&PutCommand{Key: p.Key, TTL: p.TTL, Lease: p.Lease}, prev.Lease)
 	}
 
 	out := &api.PutResult{}
@@ -457,8 +457,8 @@ func (w *writer) putOp(p *api.PutOp) (*api.PutResult, error) {
 	return out, nil
 }
 
-// found is a row that a delete has found.
-type found struct {
+// foundRow is a row to delete.
+type foundRow struct {
 	key, row []byte
 	rec      Record
 }
@@ -467,19 +467,19 @@ func (w *writer) deleteOp(d *api.DeleteOp) (*api.DeleteResult, error) {
 	out := &api.DeleteResult{}
 	start, end := d.Bounds()
 
-	// All rows are found before the first is deleted.
-	var rows []found
-	var bad error
+	// Collect all rows before deleting any.
+	var rows []foundRow
+	var decodeErr error
 	err := visible(start, end, func(start, end []byte) error {
 		w.tx.Scan(TableKV, start, end, func(k, v []byte) bool {
-			f := found{key: bytes.Clone(k), row: v}
-			if f.rec, bad = DecodeRecord(v); bad != nil {
+			f := foundRow{key: bytes.Clone(k), row: v}
+			if f.rec, decodeErr = DecodeRecord(v); decodeErr != nil {
 				return false
 			}
 			rows = append(rows, f)
 			return true
 		})
-		return bad
+		return decodeErr
 	})
 	if err != nil {
 		return nil, err
@@ -493,14 +493,14 @@ func (w *writer) deleteOp(d *api.DeleteOp) (*api.DeleteResult, error) {
 			out.Prev = append(out.Prev, kv)
 		}
 		w.remove(f.key, f.row, &f.rec)
-		w.untie(f.key, f.rec.Lease)
+		w.detachLease(f.key, f.rec.Lease)
 	}
 
 	out.Deleted = uint64(len(rows))
 	return out, nil
 }
 
-// ReadOnly carries a branch without writes out on a view.
+// ReadOnly executes a branch that contains no writes.
 func (b *Branch) ReadOnly(q *Query) (api.TxnResult, error) {
 	res := api.TxnResult{Succeeded: b.succeeded, Ops: make([]api.OpResult, len(b.ops))}
 	res.Revision = q.Meta.Revision

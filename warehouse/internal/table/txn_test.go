@@ -396,7 +396,7 @@ func TestCover(t *testing.T) {
 			start, end := s.Bounds()
 			return k >= string(start) && (end == nil || k < string(end))
 		})
-		if newCover(spans).has(k) != want {
+		if newSpanSet(spans).has(k) != want {
 			rt.Fatalf("%q in %q: want %v", k, spans, want)
 		}
 	})

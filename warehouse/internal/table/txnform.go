@@ -10,39 +10,39 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// CheckTxn refuses a transaction whose form is wrong: too many operations (nested
-// ones count on top of those around them), or a key that could be written twice.
-func CheckTxn(t *api.Txn, most int) error {
-	if err := countOps(t, most, most); err != nil {
+// CheckTxn rejects a transaction that could write a key twice or has more than maxOps operations. A
+// nested transaction's operations count together with those of the enclosing levels.
+func CheckTxn(t *api.Txn, maxOps int) error {
+	if err := countOps(t, maxOps, maxOps); err != nil {
 		return err
 	}
 	return CheckKeys(t)
 }
 
-// CheckKeys refuses a transaction that could write a key twice.
+// CheckKeys rejects a transaction that could write a key twice.
 func CheckKeys(t *api.Txn) error {
 	for _, ops := range [...][]api.Op{t.Then, t.Else} {
 		if len(ops) == 1 && ops[0].Txn == nil {
 			continue
 		}
-		if _, err := writes(ops); err != nil {
+		if _, err := collectWrites(ops); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func countOps(t *api.Txn, left, most int) error {
+func countOps(t *api.Txn, remaining, maxOps int) error {
 	n := max(len(t.If), len(t.Then), len(t.Else))
-	if n > left {
-		return errs.New(errs.TooManyOps, "the transaction has more than %d operations or conditions", most).
-			With(errs.Detail{Field: "operations", Limit: strconv.Itoa(most)})
+	if n > remaining {
+		return errs.New(errs.TooManyOps, "the transaction has more than %d operations or conditions", maxOps).
+			With(errs.Detail{Field: "operations", Limit: strconv.Itoa(maxOps)})
 	}
 
 	for _, ops := range [][]api.Op{t.Then, t.Else} {
 		for i := range ops {
 			if ops[i].Txn != nil {
-				if err := countOps(ops[i].Txn, left-n, most); err != nil {
+				if err := countOps(ops[i].Txn, remaining-n, maxOps); err != nil {
 					return err
 				}
 			}
@@ -51,31 +51,30 @@ func countOps(t *api.Txn, left, most int) error {
 	return nil
 }
 
-// written is what operations write: the keys they put, in order and as a set, and the
-// spans they delete.
-type written struct {
+// writeSet holds the keys that operations put, both in order and as a set, and the spans that they delete.
+type writeSet struct {
 	keys    []string
 	set     map[string]struct{}
 	dels    []api.Span
-	deleted cover // dels
+	deleted spanSet // dels, merged for lookups
 }
 
-func (w *written) has(key string) bool {
+func (w *writeSet) has(key string) bool {
 	_, ok := w.set[key]
 	return ok
 }
 
-func (w *written) remove(spans ...api.Span) {
+func (w *writeSet) remove(spans ...api.Span) {
 	if len(spans) > 0 {
 		w.dels = append(w.dels, spans...)
-		w.deleted = newCover(w.dels)
+		w.deleted = newSpanSet(w.dels)
 	}
 }
 
-// put notes a key; one that is put already, or deleted, is written twice.
-func (w *written) put(key string) error {
+// put adds a key. It returns an error if the key is already put or deleted.
+func (w *writeSet) put(key string) error {
 	if w.has(key) || w.deleted.has(key) {
-		return duplicate(key)
+		return duplicateKeyError(key)
 	}
 	if w.set == nil {
 		w.set = make(map[string]struct{})
@@ -85,9 +84,9 @@ func (w *written) put(key string) error {
 	return nil
 }
 
-// writes gives what ops write. A key may be put once, and not when the transaction
-// also deletes it; the two branches of a nested transaction exclude each other.
-func writes(ops []api.Op) (w written, err error) {
+// collectWrites returns the write set of ops. A key may be put only once, and not if the transaction also
+// deletes it. The two branches of a nested transaction do not conflict with each other.
+func collectWrites(ops []api.Op) (w writeSet, err error) {
 	var spans []api.Span
 	for i := range ops {
 		if d := ops[i].Delete; d != nil {
@@ -98,7 +97,7 @@ func writes(ops []api.Op) (w written, err error) {
 
 	for i := range ops {
 		if t := ops[i].Txn; t != nil {
-			if err := w.nested(t); err != nil {
+			if err := w.addNested(t); err != nil {
 				return w, err
 			}
 		}
@@ -114,32 +113,32 @@ func writes(ops []api.Op) (w written, err error) {
 	return w, nil
 }
 
-func (w *written) nested(t *api.Txn) error {
-	then, err := writes(t.Then)
+func (w *writeSet) addNested(t *api.Txn) error {
+	then, err := collectWrites(t.Then)
 	if err != nil {
 		return err
 	}
-	other, err := writes(t.Else)
+	otherwise, err := collectWrites(t.Else)
 	if err != nil {
 		return err
 	}
 
-	dels := slices.Concat(then.dels, other.dels)
-	if gone := newCover(dels); len(gone) > 0 { // what a transaction beside it has put
+	dels := slices.Concat(then.dels, otherwise.dels)
+	if deleted := newSpanSet(dels); len(deleted) > 0 { // check against the puts of sibling transactions
 		for _, k := range w.keys {
-			if gone.has(k) {
-				return duplicate(k)
+			if deleted.has(k) {
+				return duplicateKeyError(k)
 			}
 		}
 	}
 
-	// Only one branch is carried out, so both may write a key.
+	// Only one branch runs, so both may write the same key.
 	for _, k := range then.keys {
 		if err := w.put(k); err != nil {
 			return err
 		}
 	}
-	for _, k := range other.keys {
+	for _, k := range otherwise.keys {
 		if then.has(k) {
 			continue
 		}
@@ -152,13 +151,12 @@ func (w *written) nested(t *api.Txn) error {
 	return nil
 }
 
-// cover is a set of spans, sorted and merged, so that a look-up costs a binary
-// search however many deletes a transaction has.
-type cover []bounds
+// spanSet holds sorted and merged spans, so that a lookup is a binary search however many deletes a transaction has.
+type spanSet []bounds
 
-type bounds struct{ start, end []byte } // end nil is no bound
+type bounds struct{ start, end []byte } // a nil end is unbounded
 
-func newCover(spans []api.Span) cover {
+func newSpanSet(spans []api.Span) spanSet {
 	all := make([]bounds, 0, len(spans))
 	for _, s := range spans {
 		if start, end := s.Bounds(); end == nil || bytes.Compare(start, end) < 0 {
@@ -169,7 +167,7 @@ func newCover(spans []api.Span) cover {
 		return nil
 	}
 
-	// Spans that touch become one.
+	// Merge overlapping and adjacent spans.
 	slices.SortFunc(all, func(a, b bounds) int { return bytes.Compare(a.start, b.start) })
 	out := all[:1]
 
@@ -187,15 +185,15 @@ func newCover(spans []api.Span) cover {
 	return out
 }
 
-func (c cover) has(key string) bool {
-	at, exact := slices.BinarySearchFunc(c, key, func(b bounds, k string) int { return strings.Compare(string(b.start), k) })
+func (s spanSet) has(key string) bool {
+	at, exact := slices.BinarySearchFunc(s, key, func(b bounds, k string) int { return strings.Compare(string(b.start), k) })
 	if !exact {
 		at--
 	}
-	return at >= 0 && (c[at].end == nil || key < string(c[at].end))
+	return at >= 0 && (s[at].end == nil || key < string(s[at].end))
 }
 
-func duplicate(key string) error {
+func duplicateKeyError(key string) error {
 	return errs.New(errs.DuplicateKey, "key: %q is written twice in the transaction", key).
 		With(errs.Detail{Field: "key", Value: key[:min(len(key), 64)]})
 }

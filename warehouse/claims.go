@@ -57,7 +57,7 @@ func (s *Service) ListClaims(ctx context.Context, r *api.ListClaimsRequest) (*ap
 			}
 			name = of
 		}
-		kv := table.NoteKV(bytes.Clone(k), rec)
+		kv := table.NewKV(bytes.Clone(k), rec)
 		kv.Value = bytes.Clone(kv.Value)
 		line = append(line, kv)
 		return true

@@ -122,7 +122,7 @@ func (p *parts) collect(v *view) (full, met bool, err error) {
 			return false
 		}
 
-		item := table.NoteKV(keep.clone(k), rec)
+		item := table.NewKV(keep.clone(k), rec)
 		item.Value = nil
 		if !p.req.KeysOnly {
 			item.Value = keep.clone(rec.Value)

@@ -7,9 +7,8 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// What a transaction answers is bounded whatever the order and the filter of its
-// ranges: those that a limit leaves are not the first keys then.
-func TestBoundOfAnAnswerThatIsSortedOrFiltered(t *testing.T) {
+// A transaction's response is limited even if a sort or filter selects other keys than the first.
+func TestResponseLimitAppliesToSortedAndFilteredRanges(t *testing.T) {
 	s := openStore(t)
 	for _, p := range []PutCommand{{Key: []byte("a")}, {Key: []byte("b"), Value: make([]byte, MaxTxnResponseBytes/4)}, {Key: []byte("c")}} {
 		p.IfRevision = AnyRevision
@@ -43,8 +42,8 @@ func TestBoundOfAnAnswerThatIsSortedOrFiltered(t *testing.T) {
 	}
 }
 
-// So is what ranges answer of the puts before them.
-func TestBoundOfAnAnswerOfOwnPuts(t *testing.T) {
+// The limit includes values that a range reads from earlier puts of the same transaction.
+func TestResponseLimitCountsEarlierPuts(t *testing.T) {
 	s := openStore(t)
 	value := string(make([]byte, MaxTxnResponseBytes/4))
 	for name, c := range map[string]struct {
@@ -64,7 +63,7 @@ func TestBoundOfAnAnswerOfOwnPuts(t *testing.T) {
 			for range 5 {
 				ops = append(ops, api.Op{Range: &c.req})
 			}
-			ops = append(ops, del("a", "zz")) // for the next one; only doors refuse to write a key twice
+			ops = append(ops, del("a", "zz")) // for the next case; the applier does not reject duplicate keys
 			_, err := s.txn(&api.Txn{Then: ops})
 			if c.large != errs.Has(err, errs.TooLarge) || !c.large && err != nil {
 				t.Fatal(err)
@@ -73,8 +72,8 @@ func TestBoundOfAnAnswerOfOwnPuts(t *testing.T) {
 	}
 }
 
-// A put of what is there already may bring it into an answer.
-func TestBoundOfAnAnswerThatAPutComesInto(t *testing.T) {
+// Overwriting a key can bring it into the result of a range.
+func TestResponseLimitCountsOverwrittenKeys(t *testing.T) {
 	s := openStore(t)
 	value := string(make([]byte, MaxTxnResponseBytes/4))
 	if _, err := s.txn(&api.Txn{Then: []api.Op{put("a", value)}}); err != nil {

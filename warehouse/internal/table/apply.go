@@ -109,7 +109,7 @@ func (w *writer) put(key, value []byte, lease uint64, old []byte, prev *Record) 
 	if prev == nil {
 		size += historySize(key, &l, nil) // small, so all rows share one allocation
 	} else {
-		size += 2 * (len(prev.links) + mostLink)
+		size += 2 * (len(prev.links) + maxLinkBytes)
 	}
 
 	a := arena{b: make([]byte, 0, size)}
@@ -117,7 +117,7 @@ func (w *writer) put(key, value []byte, lease uint64, old []byte, prev *Record) 
 	if prev != nil {
 		r.links = a.build(func(b []byte) []byte {
 			b = appendLink(b, r.ModRevision-prev.ModRevision, w.sub)
-			if prev.Version%markEvery == 0 {
+			if prev.Version%checkpointInterval == 0 {
 				return b // prev gets a checkpoint, so the chain ends there
 			}
 			return append(b, prev.links...)
@@ -194,14 +194,14 @@ func (w *writer) deleteLatest(l *Log, prev *Record) {
 func historySize(key []byte, l *Log, prev *Record) int {
 	n := logOverhead + len(key) + len(l.tombstone) + len(l.old)
 	if needsCheckpoint(l.Kind, prev) {
-		n += markSize(key, prev.links)
+		n += checkpointSize(key, prev.links)
 	}
 	return n
 }
 
 // needsCheckpoint reports whether the record that a change supersedes gets a checkpoint in TableHist.
 func needsCheckpoint(kind ChangeKind, prev *Record) bool {
-	return prev != nil && (kind == Delete || prev.Version%markEvery == 0)
+	return prev != nil && (kind == Delete || prev.Version%checkpointInterval == 0)
 }
 
 // writeHistory writes a change's log row and, if needed, a checkpoint for the superseded record. The rows
@@ -217,7 +217,7 @@ func (w *writer) writeHistory(a arena, l *Log, prev *Record) {
 }
 
 func (w *writer) writeCheckpoint(a *arena, l *Log, prev *Record) {
-	cp := mark{mod: l.Prev, create: prev.CreateRevision, at: place{l.Revision, l.Sub}, links: prev.links}
+	cp := checkpoint{mod: l.Prev, create: prev.CreateRevision, pos: logPos{l.Revision, l.Sub}, links: prev.links}
 	k := a.build(func(b []byte) []byte { return appendHistKey(b, l.Key, cp.mod) })
 	v := a.build(cp.append)
 	w.tx.Put(TableHist, k, v)
@@ -569,7 +569,7 @@ func (s *sweep) deleteCheckpoint(tx *state.Tx, l *Log) error {
 	if l.Kind == Put {
 		// If the row was stripped earlier, its checkpoint is already deleted.
 		old, ok, err := l.Superseded()
-		if err != nil || !ok || old.Version%markEvery != 0 {
+		if err != nil || !ok || old.Version%checkpointInterval != 0 {
 			return err
 		}
 	}

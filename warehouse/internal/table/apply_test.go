@@ -20,7 +20,7 @@ func any1(key, value string) PutCommand {
 	return PutCommand{Key: []byte(key), Value: []byte(value), IfRevision: AnyRevision}
 }
 
-func TestRevisionsCountAsEtcd(t *testing.T) {
+func TestRevisionsMatchEtcd(t *testing.T) {
 	s := openStore(t)
 	if rev := s.meta().Revision; rev != 1 {
 		t.Fatalf("an empty store is at %d", rev)
@@ -43,7 +43,7 @@ func TestRevisionsCountAsEtcd(t *testing.T) {
 	}
 }
 
-func TestCeilings(t *testing.T) {
+func TestHardLimits(t *testing.T) {
 	s := openStore(t)
 	for _, c := range []struct {
 		put  PutCommand
@@ -119,7 +119,7 @@ func TestLeaseEndIsOneRevision(t *testing.T) {
 	}
 }
 
-// A key's own lease goes with it, and a new TTL keeps it.
+// A key's automatic lease is deleted with the key, and is reused for a new TTL.
 func TestTTLLeases(t *testing.T) {
 	s := openStore(t)
 	leases := func() int {
@@ -251,7 +251,7 @@ func FuzzHistKey(f *testing.F) {
 		if got := bytes.Compare(ka, kb); got != want {
 			t.Fatalf("%q@%d and %q@%d: %d, want %d", a, ra, b, rb, got, want)
 		}
-		if k, rev, err := splitHist(nil, ka); err != nil || !bytes.Equal(k, a) || rev != ra {
+		if k, rev, err := splitHistKey(nil, ka); err != nil || !bytes.Equal(k, a) || rev != ra {
 			t.Fatalf("split %q@%d: %q %d %v", a, ra, k, rev, err)
 		}
 		if len(ka) != escapedLen(a)+8 {
@@ -265,7 +265,7 @@ func FuzzLogRow(f *testing.F) {
 	f.Add(logKey(l.Revision, l.Sub), l.append(nil))
 	l.Kind, l.Prev, l.old, l.tombstone = Delete, 9, nil, []byte("tomb")
 	f.Add(logKey(l.Revision, l.Sub), l.append(nil))
-	f.Add(histKey([]byte("k"), 7), (&mark{mod: 7, create: 2, at: place{9, 1}, links: appendLink(nil, 3, 4)}).append(nil))
+	f.Add(histKey([]byte("k"), 7), (&checkpoint{mod: 7, create: 2, pos: logPos{9, 1}, links: appendLink(nil, 3, 4)}).append(nil))
 	f.Fuzz(func(t *testing.T, k, v []byte) {
 		if l, err := decodeLog(k, v); err == nil {
 			again, err := decodeLog(logKey(l.Revision, l.Sub), l.append(nil))
@@ -276,18 +276,18 @@ func FuzzLogRow(f *testing.F) {
 				t.Fatalf("%+v takes more than %d bytes", l, size)
 			}
 		}
-		if m, err := decodeMark(k, v); err == nil {
+		if m, err := decodeCheckpoint(k, v); err == nil {
 			b := m.append(nil)
-			again, err := decodeMark(k, b)
+			again, err := decodeCheckpoint(k, b)
 			if err != nil || fmt.Sprint(again) != fmt.Sprint(m) {
 				t.Fatalf("%+v became %+v: %v", m, again, err)
 			}
-			if size := markSize(nil, m.links); len(b)+10 > size {
+			if size := checkpointSize(nil, m.links); len(b)+10 > size {
 				t.Fatalf("%+v takes more than %d bytes", m, size)
 			}
-			for t := m.trail(); ; {
+			for t := m.chain(); ; {
 				before := t.mod
-				if _, ok := t.back(); !ok {
+				if _, ok := t.prev(); !ok {
 					break
 				}
 				if t.mod == 0 || t.mod >= before {
@@ -337,6 +337,6 @@ func FuzzCommands(f *testing.F) {
 }
 
 func splitHistOnly(b []byte) ([]byte, error) {
-	k, _, err := splitHist(nil, b)
+	k, _, err := splitHistKey(nil, b)
 	return k, err
 }

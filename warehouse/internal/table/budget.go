@@ -78,7 +78,7 @@ func scannedKeys(tx *state.Tx, t *api.Txn) (keys uint64) {
 			switch o := &ops[i]; {
 			case o.Txn != nil:
 				keys += scannedKeys(tx, o.Txn)
-			case o.Range != nil && (filtering(o.Range) || sorting(o.Range) || o.Range.Revision != 0):
+			case o.Range != nil && (hasFilters(o.Range) || needsSort(o.Range) || o.Range.Revision != 0):
 				count(o.Range.Span)
 			}
 		}

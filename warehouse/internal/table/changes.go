@@ -9,66 +9,65 @@ import (
 	"nekoq/services/state"
 )
 
-// finder looks rows of a table up whose keys come in order.
-type finder struct {
+// forwardCursor looks up rows of a table with a single cursor. Keys must be requested in ascending order.
+type forwardCursor struct {
 	r          state.Reader
-	t          state.TableID
-	c          *state.Cursor
-	key, value []byte // the row at hand
-	end        bool   // there is none
+	table      state.TableID
+	cursor     *state.Cursor
+	key, value []byte // the current row
+	atEnd      bool
 }
 
-func (f *finder) find(key []byte) (value []byte, ok bool) {
+func (f *forwardCursor) find(key []byte) (value []byte, ok bool) {
 	f.seek(key)
-	return f.value, !f.end && bytes.Equal(f.key, key)
+	return f.value, !f.atEnd && bytes.Equal(f.key, key)
 }
 
-// seek stands on the first row that is not before key.
-func (f *finder) seek(key []byte) {
+// seek advances to the first row at or after key.
+func (f *forwardCursor) seek(key []byte) {
 	switch {
-	case f.c == nil:
-		f.c = f.r.Cursor(f.t, key, nil)
+	case f.cursor == nil:
+		f.cursor = f.r.Cursor(f.table, key, nil)
 		f.next()
-	case !f.end && bytes.Compare(f.key, key) < 0:
-		f.c.Seek(key)
+	case !f.atEnd && bytes.Compare(f.key, key) < 0:
+		f.cursor.Seek(key)
 		f.next()
 	}
 }
 
-func (f *finder) next() {
+func (f *forwardCursor) next() {
 	var ok bool
-	f.key, f.value, ok = f.c.Next()
-	f.end = !ok
+	f.key, f.value, ok = f.cursor.Next()
+	f.atEnd = !ok
 }
 
-func (f *finder) close() {
-	if f.c != nil {
-		f.c.Close()
+func (f *forwardCursor) close() {
+	if f.cursor != nil {
+		f.cursor.Close()
 	}
 }
 
-// readChange is a change whose record has yet to be read.
-type readChange struct {
+// pendingChange is a change whose record has yet to be read.
+type pendingChange struct {
 	log     Log
 	wanted  bool
 	written version
 }
 
-// ReadChanges calls fn with the log rows from revision from to revision to, both
-// included, in order, until it returns false: with the records that those wrote which
-// want accepts, a tombstone for a delete, and nil for others. Both are valid during the
-// call only, their slices as all of r. It reads ahead, in the order in which records
-// stand.
+// ReadChanges calls fn with the log rows of the revisions [from, to], in order, until fn returns false.
+// If want accepts a row, rec is the record that the change wrote, which is a tombstone for a delete.
+// Otherwise rec is nil. l and rec are valid only during the call, but their slices are valid as long as
+// any slice read from r. Records are read ahead in batches, in storage order.
 func ReadChanges(r state.Reader, from, to uint64, want func(l *Log) bool, fn func(l *Log, rec *Record) bool) error {
 	c := r.Cursor(TableLog, logKey(from, 0), binary.BigEndian.AppendUint64(nil, to+1))
 	defer c.Close()
-	var changes []readChange
-	var rec Record // one for all: fn keeps none
-	old := false   // most changes of the last batch were superseded
+	var changes []pendingChange
+	var rec Record     // reused, because fn does not retain it
+	histFirst := false // most puts of the last batch were superseded
 
-	for most := firstBatch; ; most = min(2*most, mostChanges) {
+	for batchSize := initialBatch; ; batchSize = min(2*batchSize, maxChangeBatch) {
 		changes = changes[:0]
-		for len(changes) < most {
+		for len(changes) < batchSize {
 			k, v, ok := c.Next()
 			if !ok {
 				break
@@ -77,44 +76,43 @@ func ReadChanges(r state.Reader, from, to uint64, want func(l *Log) bool, fn fun
 			if err != nil {
 				return err
 			}
-			changes = append(changes, readChange{log: l, wanted: want(&l)})
+			changes = append(changes, pendingChange{log: l, wanted: want(&l)})
 		}
 
-		// The records come in the order in which they stand, the calls in that of the log.
+		// Read the records in storage order, then call fn in log order.
 		var err error
-		if old, err = readWritten(r, changes, old); err != nil {
+		if histFirst, err = readWritten(r, changes, histFirst); err != nil {
 			return err
 		}
 
 		for i := range changes {
 			ch := &changes[i]
-			var show *Record
+			var recOrNil *Record
 			if ch.wanted {
 				if rec, err = DecodeRecord(ch.written.row); err != nil {
 					return err
 				}
-				show = &rec
+				recOrNil = &rec
 			}
-			if !fn(&ch.log, show) {
+			if !fn(&ch.log, recOrNil) {
 				return nil
 			}
 		}
 
-		if len(changes) < most {
+		if len(changes) < batchSize {
 			return nil
 		}
 	}
 }
 
-// mostChanges bounds how many changes ReadChanges reads ahead: about what fills a step
-// of a watch with small values.
-const mostChanges = 1024
+// maxChangeBatch limits the read-ahead of ReadChanges. It is roughly one step of a watch on small values.
+const maxChangeBatch = 1024
 
-// readWritten reads the rows that changes wrote. Those that were superseded lie in
-// log, where hist says, the others in kv. It looks first where old says that most are,
-// and tells where most were.
-func readWritten(r state.Reader, changes []readChange, old bool) (mostOld bool, err error) {
-	var puts []*readChange
+// readWritten loads the rows that the wanted changes wrote. A current row is in TableKV. A superseded row
+// is in TableLog, and is located through TableKV or TableHist. histFirst selects which of the two to try
+// first, and mostlySuperseded is that hint for the next batch.
+func readWritten(r state.Reader, changes []pendingChange, histFirst bool) (mostlySuperseded bool, err error) {
+	var puts []*pendingChange
 	for i := range changes {
 		ch := &changes[i]
 		switch {
@@ -127,92 +125,92 @@ func readWritten(r state.Reader, changes []readChange, old bool) (mostOld bool, 
 	}
 
 	if len(puts) == 0 {
-		return old, nil
+		return histFirst, nil
 	}
 
-	before := func(a, b *readChange) int {
+	compare := func(a, b *pendingChange) int {
 		return cmp.Or(bytes.Compare(a.log.Key, b.log.Key), cmp.Compare(a.log.Revision, b.log.Revision))
 	}
-	if !slices.IsSortedFunc(puts, before) {
-		slices.SortFunc(puts, before)
+	if !slices.IsSortedFunc(puts, compare) {
+		slices.SortFunc(puts, compare)
 	}
 
-	w := writtenRows{kv: finder{r: r, t: TableKV}, hist: finder{r: r, t: TableHist}}
-	defer w.kv.close()
-	defer w.hist.close()
+	f := versionFinder{kv: forwardCursor{r: r, table: TableKV}, hist: forwardCursor{r: r, table: TableHist}}
+	defer f.kv.close()
+	defer f.hist.close()
 
-	var places []wanted
+	var reads []logRead
 	for _, ch := range puts {
 		ch.written.mod = ch.log.Revision
-		found := w.find(ch, old) || w.find(ch, !old)
-		if w.err != nil || !found {
-			return false, cmp.Or(w.err, ErrRecord)
+		found := f.find(ch, histFirst) || f.find(ch, !histFirst)
+		if f.err != nil || !found {
+			return false, cmp.Or(f.err, ErrRecord)
 		}
 		if ch.written.row == nil {
-			places = append(places, wanted{ch.log.Key, &ch.written})
+			reads = append(reads, logRead{ch.log.Key, &ch.written})
 		}
 	}
 
-	return len(places) > len(puts)/2, readPlaces(r, places)
+	return len(reads) > len(puts)/2, readFromLog(r, reads)
 }
 
-// writtenRows looks rows up that changes wrote.
-type writtenRows struct {
-	kv, hist finder
-	key      []byte // room for one
+// versionFinder locates the versions that changes wrote. The changes must be sorted by key and revision.
+type versionFinder struct {
+	kv, hist forwardCursor
+	keyBuf   []byte
 	err      error
 }
 
-// find finds the row that a change wrote, or its place: by the key's row of kv, or by
-// the first mark that is not before it.
-func (w *writtenRows) find(ch *readChange, old bool) bool {
+// find stores the row that ch wrote, or its position in the log, in ch.written, and reports whether it
+// succeeded. It starts from a checkpoint if inHist is set, and from the key's current row otherwise.
+func (f *versionFinder) find(ch *pendingChange, inHist bool) bool {
 	want := ch.written.mod
-	if !old {
-		row, ok := w.kv.find(ch.log.Key)
-		if !ok || w.err != nil {
+	if !inHist {
+		row, ok := f.kv.find(ch.log.Key)
+		if !ok || f.err != nil {
 			return false
 		}
-		mod, _, links, err := revisions(row)
+		mod, _, links, err := decodeRevisions(row)
 		if err == nil && mod == want {
 			ch.written.row = row
 			return true
 		}
-		return w.follow(trail{mod: mod, links: links, err: err}, ch)
+		return f.follow(versionChain{mod: mod, links: links, err: err}, ch)
 	}
 
-	// The first mark of the key that is not before the change.
-	w.key = appendHistKey(w.key[:0], ch.log.Key, want)
-	w.hist.seek(w.key)
-	own := w.key[:len(w.key)-8]
-	if w.hist.end || w.err != nil || len(w.hist.key) != len(w.key) || !bytes.HasPrefix(w.hist.key, own) {
+	// Seek the key's first checkpoint at or after the change.
+	f.keyBuf = appendHistKey(f.keyBuf[:0], ch.log.Key, want)
+	f.hist.seek(f.keyBuf)
+	prefix := f.keyBuf[:len(f.keyBuf)-8]
+	if f.hist.atEnd || f.err != nil || len(f.hist.key) != len(f.keyBuf) || !bytes.HasPrefix(f.hist.key, prefix) {
 		return false
 	}
 
-	m, err := decodeMark(w.hist.key, w.hist.value)
-	if err == nil && m.mod == want {
-		ch.written.at = m.at
+	cp, err := decodeCheckpoint(f.hist.key, f.hist.value)
+	if err == nil && cp.mod == want {
+		ch.written.pos = cp.pos
 		return true
 	}
 
-	t := m.trail()
-	t.err = err
-	return w.follow(t, ch)
+	chain := cp.chain()
+	chain.err = err
+	return f.follow(chain, ch)
 }
 
-// follow finds the change along a trail.
-func (w *writtenRows) follow(t trail, ch *readChange) bool {
-	v, ok := t.to(ch.written.mod)
-	if w.err = t.err; !ok || v.mod != ch.written.mod {
+// follow searches a version chain for the version that ch wrote.
+func (f *versionFinder) follow(chain versionChain, ch *pendingChange) bool {
+	v, ok := chain.seek(ch.written.mod)
+	if f.err = chain.err; !ok || v.mod != ch.written.mod {
 		return false
 	}
-	ch.written.at = v.at
+	ch.written.pos = v.pos
 	return true
 }
 
-// ChangedSince calls fn with the keys that changed after a store revision, the newest change
-// first, and whether that deleted the key. Each key comes once. It gives up, and says not ok,
-// when the log does not reach so far back, or after mostRows rows of it.
-func ChangedSince(r state.Reader, storeRevision uint64, mostRows int, fn func(key []byte, deleted bool)) (ok bool, err error) {
+// ChangedSince calls fn once for each key that changed after storeRevision, newest first. ok is false if
+// the list may be incomplete: the log does not reach back that far, the revision was lost in a restore,
+// or more than maxRows log rows would have to be read.
+func ChangedSince(r state.Reader, storeRevision uint64, maxRows int, fn func(key []byte, deleted bool)) (ok bool, err error) {
 	meta, err := ReadMeta(r)
 	if err != nil {
 		return false, err
@@ -228,14 +226,14 @@ func ChangedSince(r state.Reader, storeRevision uint64, mostRows int, fn func(ke
 		if l, err = decodeLog(k, v); err != nil {
 			return false
 		}
-		if rows++; rows > mostRows {
+		if rows++; rows > maxRows {
 			return false
 		}
 		if seen[string(l.Key)] {
 			return true
 		}
 
-		// This is the newest change of the key, so its record is at hand.
+		// This is the key's newest change, so it wrote either the tombstone or the current row.
 		row := l.tombstone
 		if l.Kind != Delete {
 			row, _ = r.Get(TableKV, l.Key)
@@ -251,5 +249,5 @@ func ChangedSince(r state.Reader, storeRevision uint64, mostRows int, fn func(ke
 		fn(l.Key, l.Kind == Delete)
 		return true
 	})
-	return err == nil && (reached || meta.Compact == 0 && rows <= mostRows), err
+	return err == nil && (reached || meta.Compact == 0 && rows <= maxRows), err
 }

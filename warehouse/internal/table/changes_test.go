@@ -42,7 +42,7 @@ func TestChangedSince(t *testing.T) {
 	require.Equal(t, " true", since(at[5], 100))
 	require.Equal(t, "b-c false", since(at[0], 2))
 
-	// What the compaction took is not known.
+	// Compacted changes cannot be listed.
 	s.apply(command.Command{Kind: KindCompact, Payload: EncodeNumber(4)})
 	for range 10 {
 		s.apply(command.Command{Kind: KindSweep, Payload: EncodeNumber(100)})

@@ -44,7 +44,7 @@ func (s *store) copy(c CopyCommand) (Copied, error) {
 	return done, nil
 }
 
-// all gives the keys with their values.
+// all returns the keys with their values.
 func (s *store) all() map[string]string {
 	s.t.Helper()
 	v := s.m.View()
@@ -63,7 +63,7 @@ func TestCopy(t *testing.T) {
 	keys := map[string]string{"a/1": "one", "a/b/2": "two", "a/": "itself", "a": "beside", "ab": "other", "c/1": "taken"}
 	for name, c := range map[string]struct {
 		do      CopyCommand
-		want    map[string]string // what changes; "" is deleted
+		want    map[string]string // expected changes; "" means deleted
 		refused errs.Code
 	}{
 		"a folder":             {do: CopyCommand{From: []byte("a/"), To: []byte("new/")}, want: map[string]string{"new/": "itself", "new/1": "one", "new/b/2": "two"}},
@@ -133,8 +133,8 @@ func TestCopyIsBounded(t *testing.T) {
 	}
 }
 
-// A copy goes with the lease of its original, and a moved key keeps its time. A new time of
-// the one doesn't end the other.
+// A copy shares the lease of its source, and a moved key keeps its expiry. A new TTL on either key does
+// not affect the other.
 func TestCopiesKeepTheirLease(t *testing.T) {
 	s := openStore(t)
 	for _, k := range []string{"a", "b"} {

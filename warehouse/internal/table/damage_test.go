@@ -13,9 +13,8 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// A damaged row is told as that, or does not matter: no read panics or goes on for ever,
-// and none that reads records takes that of another key or revision for the one it
-// looks for because a mark or a trail says so.
+// A corrupt row is either reported or harmless. No read panics or hangs, and a corrupt checkpoint or
+// chain never yields the record of another key or revision.
 func TestDamagedRows(t *testing.T) {
 	var inside func(tx *state.Tx)
 	reg := registry()
@@ -70,7 +69,7 @@ func TestDamagedRows(t *testing.T) {
 // compacts a part.
 func longLives(t *testing.T, s *store) {
 	t.Helper()
-	for i := range 5 * markEvery {
+	for i := range 5 * checkpointInterval {
 		ops := []api.Op{put("a", fmt.Sprint(i)), put("b", fmt.Sprint(i))}
 		if i%19 == 18 {
 			ops = []api.Op{del("a", "c")}
@@ -100,8 +99,8 @@ func damage(rnd *rand.Rand, row []byte) []byte {
 	return bad
 }
 
-// readAll gives what the reads of two keys that look for records tell, and goes through
-// the others. No read tells more than there is.
+// readAll returns the results of the record lookups for two keys, and also runs the other reads. No read
+// may return more than exists.
 func readAll(r state.Reader) (told []string, err error) {
 	meta, err := ReadMeta(r)
 	if err != nil {

@@ -1,50 +1,48 @@
-// Package table is warehouse's part of the replicated state: the layout of the
-// tables, the records in them, the appliers that change them, and the reads over
-// any state.Reader. Only package warehouse and its doors import it.
+// Package table is the key-value store's part of the replicated state: its tables and records, the
+// appliers that change them, and reads over any state.Reader. Only package warehouse and its listeners
+// import it.
 //
 // # Layout
 //
-//	kv    key                       -> latest record, with its trail
-//	log   revision, sub             -> kind of change, key, the record it superseded
-//	hist  escaped key, mod revision -> mark: where the record was superseded, its trail
+//	kv    key                       -> latest record, with its version chain
+//	log   revision, sub-revision    -> kind of change, key, superseded record
+//	hist  escaped key, mod revision -> checkpoint: the record's position in log, its version chain
 //	meta  "m"                       -> revision, compact revision, counts
 //
-// A latest value is one lookup and a range scan runs in key order. A change moves the
-// record that it supersedes from kv to its own row of log, so a record stands once, and
-// what is superseded lies in the order of time: rewriting many keys fills pages of log
-// one after the other.
+// Reading the latest value takes one lookup, and ranges scan kv in key order. A change moves the record
+// that it supersedes from kv into the change's log row. Each record is therefore stored once, and
+// rewriting many keys fills the pages of log sequentially.
 //
-// The trail of a record lists the last changes of its key, a few bytes each: where it
-// superseded the record before, and that one the one before it, back to the last
-// version that is a multiple of eight. That one has a mark in hist, with its own trail,
-// and so has the last record of a deleted key. So an eighth of the puts write a row of
-// hist, one read of log leads from the newest record to any of the eight before it, and
-// a lookup in hist to the eight about any other.
+// A record's version chain lists the log positions of the key's previous versions, in a few bytes each,
+// back to the last version whose number is a multiple of eight. That version has a checkpoint in hist,
+// which holds its own chain. So does the last version of a deleted key. Only one put in eight writes to
+// hist. A version on the latest record's chain costs one read of log, and any other version an additional
+// lookup in hist.
 //
-// A read at revision r takes the latest record when its mod revision is at most r. Else
-// the trail of it, or of the first mark after r, leads to the change that superseded
-// the record that it wants; where it does not, the key was created after r, and the
-// last mark at or before r tells whether it lived at r before, and its end. The log
-// row of a delete holds a tombstone too: who and when. A watch from a revision walks
-// log, and compaction walks it too: when the change at n goes, so do the record that it
-// superseded and the mark of that. Links to what a compaction has taken stay behind in
-// trails; no read of a revision that is left follows them.
+// A read at revision r returns the latest record if its mod revision is at most r. Otherwise it follows
+// the chain of that record, or of the first checkpoint after r. If neither reaches r, the key was deleted
+// or created again later, and the last checkpoint at or before r shows whether it existed at r.
 //
-// Two simpler layouts cost more. With superseded records stored by key, every commit touches pages
-// all over the table, and a put takes a fifth more CPU; with a row by key for each version, a
-// seventh more. Storing the latest record in the log, as etcd does, would store twice every key
-// that is written only once. The price of this layout is one more lookup for an old record, which
-// ranges offset by reading the log in batches, in its order.
+// The log row of a delete also holds a tombstone with the actor and the time. Watches from a past
+// revision scan log, and so does compaction: deleting a log row also deletes the superseded record and
+// its checkpoint. Chains keep dangling links to compacted records, but reads at the remaining revisions
+// never follow them.
+//
+// Two simpler layouts cost more. If superseded records are stored by key, every commit touches pages all
+// over the table, and a put takes a fifth more CPU. With a row by key for every version, it takes a
+// seventh more. Storing the latest record in the log, as etcd does, would store a key twice even if it is
+// written only once. The price of this layout is one more lookup for an old record, which ranges offset
+// by reading the log in sorted batches.
 //
 // # Revisions
 //
-// The key revision counts as etcd's: 1 for the empty store, one more for each write
-// transaction that changed a key, and changes within one are numbered by sub from
-// 0. Deleting nothing changes nothing. Beside it every record carries the store
-// revision of its command, the fencing token that is shared by all services.
+// The key revision works as in etcd. It is 1 for the empty store and increases with each write
+// transaction that changes a key, so a delete that matches nothing does not advance it. The changes
+// within a revision have sub-revisions, starting at 0. Every record also carries the store revision of
+// its command, the fencing token shared by all services.
 //
 // # Rules
 //
-// Appliers run on the one goroutine that applies, and read only the transaction, the
-// command and constants. Reads are safe wherever their Reader is.
+// Appliers run on a single goroutine, and read only the transaction, the command and constants. Reads are
+// as safe for concurrent use as their Reader.
 package table

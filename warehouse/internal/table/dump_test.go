@@ -8,8 +8,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// A dump has every change after the compaction and what stood at it, in order, each
-// place once, while a sweep may be half done.
+// A dump contains the records at the compact revision and every later change, in order and at unique
+// positions, even during a sweep.
 func TestDump(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		s, m := newModelled(rt, registry())
@@ -34,7 +34,7 @@ func TestDump(t *testing.T) {
 		var sub uint32
 		v := s.m.View()
 		defer v.Release()
-		most := rapid.SampledFrom([]int{1, 20, dumpPart}).Draw(rt, "most")
+		most := rapid.SampledFrom([]int{1, 20, dumpBatchBytes}).Draw(rt, "most")
 		err := dump(v, s.meta(), most, func(r uint64, n uint32, key []byte, rec *Record) error {
 			if r != rec.ModRevision || r < rev || r == rev && n != sub+1 || r > rev && n != 0 {
 				rt.Fatalf("%d/%d of %q at %d after %d/%d", r, n, key, rec.ModRevision, rev, sub)

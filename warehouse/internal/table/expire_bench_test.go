@@ -10,8 +10,8 @@ import (
 	"nekoq/services/command"
 )
 
-// What it costs to end a lease with one key: 100,000 that come up in the same second,
-// with keys in order or scattered, from the state's overlay and from its file.
+// Measures the expiry of 100,000 single-key leases in the same second, with ordered or scattered keys, in
+// the overlay or in the file.
 func BenchmarkExpire(b *testing.B) {
 	const leases = 100_000
 	inOrder := make([]int, leases)

@@ -60,8 +60,8 @@ func TestFormats(t *testing.T) {
 	})
 }
 
-// A flag that is added to a command of a kind that exists changes none of the samples.
-func TestFlagsAreClosed(t *testing.T) {
+// The golden samples would not detect a flag that is added to an existing command kind.
+func TestUnknownFlagsAreRejected(t *testing.T) {
 	for bit := range 8 {
 		flags := byte(1 << bit)
 		if _, err := DecodePut([]byte{flags, 1, 1, 'k', 0}); (err == nil) != (bit < 3) {

@@ -63,7 +63,7 @@ func deleteLeasedKeys(tx *state.Tx, ends []leasetable.End) error {
 	}
 	for _, lk := range byKey {
 		if lk.old != nil {
-			rows.reserve(markSize(lk.key, lk.prev.links))
+			rows.reserve(checkpointSize(lk.key, lk.prev.links))
 			w.writeCheckpoint(&rows, &lk.log, &lk.prev)
 		}
 	}

@@ -9,23 +9,23 @@ import (
 	"nekoq/services/state"
 )
 
-// markEvery is how many versions of a key share a row of hist. The records between two
-// of them are found by the trail of the one that follows.
-const markEvery = 8
+// checkpointInterval is the number of versions of a key per row of TableHist. The versions between two
+// checkpoints are found through the later checkpoint's version chain.
+const checkpointInterval = 8
 
-// place is where a record was superseded: the row of log that holds it.
-type place struct {
+// logPos identifies a row of TableLog. An old record is stored in the row of the change that superseded it.
+type logPos struct {
 	revision uint64
 	sub      uint32
 }
 
-// log gives the row, of the change that superseded the record (key, mod); not ok: a
-// compaction has taken it.
-func (p place) log(r state.Reader, key []byte, mod uint64) (l Log, ok bool, err error) {
+// readLog returns the log row at p, which must have superseded key's record with the mod revision mod. ok
+// is false if the row was compacted.
+func (p logPos) readLog(r state.Reader, key []byte, mod uint64) (l Log, ok bool, err error) {
 	k := logKey(p.revision, p.sub)
 	v, found := r.Get(TableLog, k)
 	if !found {
-		return Log{}, false, p.gone(r)
+		return Log{}, false, p.checkCompacted(r)
 	}
 	if l, err = decodeLog(k, v); err == nil && !l.supersedes(key, mod) {
 		err = ErrRecord
@@ -33,27 +33,26 @@ func (p place) log(r state.Reader, key []byte, mod uint64) (l Log, ok bool, err 
 	return l, err == nil, err
 }
 
-// supersedes tells whether the change superseded the record (key, mod). A damaged trail
-// or mark could lead to another.
+// supersedes reports whether l superseded key's record with the mod revision mod. This detects a corrupt
+// chain or checkpoint that points to the wrong row.
 func (l *Log) supersedes(key []byte, mod uint64) bool {
 	return l.Prev == mod && bytes.Equal(l.Key, key)
 }
 
-// record gives the record (key, mod) that was superseded there; not ok: a compaction has
-// taken it.
-func (p place) record(r state.Reader, key []byte, mod uint64) (rec Record, ok bool, err error) {
-	l, ok, err := p.log(r, key, mod)
+// readRecord returns the superseded record stored at p. ok is false if it was compacted.
+func (p logPos) readRecord(r state.Reader, key []byte, mod uint64) (rec Record, ok bool, err error) {
+	l, ok, err := p.readLog(r, key, mod)
 	if err != nil || !ok {
 		return Record{}, false, err
 	}
 	if rec, ok, err = l.Superseded(); err == nil && !ok {
-		err = p.gone(r)
+		err = p.checkCompacted(r)
 	}
 	return rec, ok, err
 }
 
-// gone is nil where a compaction may have taken the record.
-func (p place) gone(r state.Reader) error {
+// checkCompacted is called when the record at p is missing. It returns ErrRecord unless compaction explains that.
+func (p logPos) checkCompacted(r state.Reader) error {
 	m, err := ReadMeta(r)
 	if err == nil && p.revision > m.Compact {
 		err = ErrRecord
@@ -61,119 +60,121 @@ func (p place) gone(r state.Reader) error {
 	return err
 }
 
-// trail walks from a record to the ones before it, back to the last that has a mark, or
-// to the first of the key. A record's trail has one link for each change on the way,
-// the newest first: how far back the record lies that it superseded, with a bit that
-// tells whether its sub follows.
-type trail struct {
-	mod   uint64 // of the record at hand
+// versionChain iterates from a record to the key's earlier versions, back to the previous checkpoint or
+// the key's creation. It has one link per change, newest first. A link is a varint with the distance in
+// revisions to the superseded record. Its low bit says whether a second varint with the change's
+// sub-revision follows.
+type versionChain struct {
+	mod   uint64 // mod revision of the current version
 	links []byte
 	err   error
 }
 
-// mostLink bounds the bytes of a link.
-const mostLink = binary.MaxVarintLen64 + binary.MaxVarintLen32
+// maxLinkBytes is the maximum size of an encoded link.
+const maxLinkBytes = binary.MaxVarintLen64 + binary.MaxVarintLen32
 
-func appendLink(b []byte, back uint64, sub uint32) []byte {
+func appendLink(b []byte, distance uint64, sub uint32) []byte {
 	if sub == 0 {
-		return binary.AppendUvarint(b, back<<1)
+		return binary.AppendUvarint(b, distance<<1)
 	}
-	return binary.AppendUvarint(binary.AppendUvarint(b, back<<1|1), uint64(sub))
+	return binary.AppendUvarint(binary.AppendUvarint(b, distance<<1|1), uint64(sub))
 }
 
-// back goes to the record before, and gives where that was superseded.
-func (t *trail) back() (at place, ok bool) {
-	if len(t.links) == 0 || t.err != nil {
-		return place{}, false
+// prev moves to the previous version and returns the position of its record. ok is false at the end of
+// the chain or on an error.
+func (c *versionChain) prev() (pos logPos, ok bool) {
+	if len(c.links) == 0 || c.err != nil {
+		return logPos{}, false
 	}
-	back, n := binary.Uvarint(t.links)
+	distance, n := binary.Uvarint(c.links)
 	sub, m := uint64(0), 0
-	if n > 0 && back&1 != 0 {
-		sub, m = binary.Uvarint(t.links[n:])
+	if n > 0 && distance&1 != 0 {
+		sub, m = binary.Uvarint(c.links[n:])
 		if m <= 0 {
 			n = 0
 		}
 	}
 
-	if back >>= 1; n <= 0 || back == 0 || back >= t.mod || sub > math.MaxUint32 {
-		t.err = ErrRecord
-		return place{}, false
+	if distance >>= 1; n <= 0 || distance == 0 || distance >= c.mod || sub > math.MaxUint32 {
+		c.err = ErrRecord
+		return logPos{}, false
 	}
 
-	at = place{t.mod, uint32(sub)}
-	t.links, t.mod = t.links[n+m:], t.mod-back
-	return at, true
+	pos = logPos{c.mod, uint32(sub)}
+	c.links, c.mod = c.links[n+m:], c.mod-distance
+	return pos, true
 }
 
-// to goes back to the newest record at or before rev; not ok: the trail ends before it.
-func (t *trail) to(rev uint64) (v version, ok bool) {
-	for t.mod > rev {
-		if v.at, ok = t.back(); !ok {
+// seek moves back to the newest version at or before rev. ok is false if the chain ends first, or if it
+// did not have to move.
+func (c *versionChain) seek(rev uint64) (v version, ok bool) {
+	for c.mod > rev {
+		if v.pos, ok = c.prev(); !ok {
 			return version{}, false
 		}
 	}
-	v.mod = t.mod
+	v.mod = c.mod
 	return v, ok
 }
 
-// mark is a row of hist: a superseded record, which is the last one of the key before
-// it was deleted, or has a version that is a multiple of markEvery.
-type mark struct {
+// checkpoint is a row of TableHist. It locates a superseded record whose version is a multiple of
+// checkpointInterval, or which was the last before its key was deleted.
+type checkpoint struct {
 	mod    uint64
 	create uint64
-	at     place
-	links  []byte // of the record's trail
+	pos    logPos
+	links  []byte // the record's version chain
 }
 
-func (m *mark) trail() trail { return trail{mod: m.mod, links: m.links} }
+func (cp *checkpoint) chain() versionChain { return versionChain{mod: cp.mod, links: cp.links} }
 
-// append lays out the value.
-func (m *mark) append(b []byte) []byte {
-	b = binary.AppendUvarint(b, m.at.revision-m.mod)
-	b = binary.AppendUvarint(b, uint64(m.at.sub))
-	b = binary.AppendUvarint(b, m.mod-m.create)
-	return append(b, m.links...)
+// append appends the encoded value of the row to b.
+func (cp *checkpoint) append(b []byte) []byte {
+	b = binary.AppendUvarint(b, cp.pos.revision-cp.mod)
+	b = binary.AppendUvarint(b, uint64(cp.pos.sub))
+	b = binary.AppendUvarint(b, cp.mod-cp.create)
+	return append(b, cp.links...)
 }
 
-// markSize bounds the bytes of a row of hist.
-func markSize(key, links []byte) int {
+// checkpointSize returns an upper bound on the size of a row of TableHist.
+func checkpointSize(key, links []byte) int {
 	return escapedLen(key) + 8 + 2*binary.MaxVarintLen64 + binary.MaxVarintLen32 + len(links)
 }
 
-// decodeMark reads a row of hist, whose key is at least 10 bytes long. Only the first
-// record of a life has no links.
-func decodeMark(k, v []byte) (m mark, err error) {
+// decodeCheckpoint decodes a row of TableHist. k has at least 10 bytes: the key terminator and the mod
+// revision. Only a record that created its key has no links.
+func decodeCheckpoint(k, v []byte) (cp checkpoint, err error) {
 	if len(k) < 10 {
-		return mark{}, ErrRecord
+		return checkpoint{}, ErrRecord
 	}
-	m.mod = binary.BigEndian.Uint64(k[len(k)-8:])
+	cp.mod = binary.BigEndian.Uint64(k[len(k)-8:])
 	d := record.NewReader(v)
-	m.at.revision = m.mod + d.Uint()
-	sub, old := d.Uint(), d.Uint()
-	m.links = d.Rest()
-	if d.Failed() || sub > math.MaxUint32 || m.at.revision < m.mod || old >= m.mod || (old == 0) != (len(m.links) == 0) {
-		return mark{}, ErrRecord
+	cp.pos.revision = cp.mod + d.Uint()
+	sub, age := d.Uint(), d.Uint()
+	cp.links = d.Rest()
+	if d.Failed() || sub > math.MaxUint32 || cp.pos.revision < cp.mod || age >= cp.mod || (age == 0) != (len(cp.links) == 0) {
+		return checkpoint{}, ErrRecord
 	}
-	m.at.sub, m.create = uint32(sub), m.mod-old
-	return m, nil
+	cp.pos.sub, cp.create = uint32(sub), cp.mod-age
+	return cp, nil
 }
 
-// firstMark gives the key's first mark at or after rev.
-func firstMark(r state.Reader, key []byte, rev uint64) (m mark, ok bool, err error) {
+// firstCheckpoint returns the key's first checkpoint at or after rev.
+func firstCheckpoint(r state.Reader, key []byte, rev uint64) (cp checkpoint, ok bool, err error) {
 	r.Scan(TableHist, histKey(key, rev), histKey(key, math.MaxUint64), func(k, v []byte) bool {
-		m, err = decodeMark(k, v)
+		cp, err = decodeCheckpoint(k, v)
 		ok = err == nil
 		return false
 	})
-	return m, ok, err
+	return cp, ok, err
 }
 
-// lastMark gives the key's last mark before rev.
-func lastMark(r state.Reader, key []byte, rev uint64) (m mark, ok bool, err error) {
+// lastCheckpoint returns the key's last checkpoint before rev.
+func lastCheckpoint(r state.Reader, key []byte, rev uint64) (cp checkpoint, ok bool, err error) {
 	r.ScanReverse(TableHist, histKey(key, 0), histKey(key, rev), func(k, v []byte) bool {
-		m, err = decodeMark(k, v)
+		cp, err = decodeCheckpoint(k, v)
 		ok = err == nil
 		return false
 	})
-	return m, ok, err
+	return cp, ok, err
 }

@@ -8,11 +8,11 @@ import (
 	"nekoq/services/state"
 )
 
-// One version in markEvery has a mark, a trail has no more links than that, and a
-// compaction takes the marks of what it takes, at each of its steps.
-func TestMarks(t *testing.T) {
+// One version in checkpointInterval has a checkpoint, no chain is longer than that, and each sweep
+// deletes the checkpoints of the records that it deletes.
+func TestCheckpoints(t *testing.T) {
 	s := openStore(t)
-	const versions = 10*markEvery + 3
+	const versions = 10*checkpointInterval + 3
 	for i := range versions {
 		if _, err := s.put(PutCommand{Key: []byte("k"), Value: fmt.Append(nil, i), IfRevision: AnyRevision}); err != nil {
 			t.Fatal(err)
@@ -23,14 +23,14 @@ func TestMarks(t *testing.T) {
 			t.Fatal(ok, err)
 		}
 		links := 0
-		for tr := rec.trail(); ; links++ {
-			if _, ok := tr.back(); !ok {
+		for tr := rec.chain(); ; links++ {
+			if _, ok := tr.prev(); !ok {
 				break
 			}
 		}
 		want := i // down to the first version
-		if i >= markEvery {
-			want = i%markEvery + 1 // down to the one that has a mark
+		if i >= checkpointInterval {
+			want = i%checkpointInterval + 1 // down to the one that has a mark
 		}
 		if links != want {
 			t.Fatalf("version %d has %d links, want %d", i+1, links, want)
@@ -49,7 +49,7 @@ func TestMarks(t *testing.T) {
 		}
 		v := s.m.View()
 		marks := 0
-		for version := uint64(markEvery); version < versions; version += markEvery {
+		for version := uint64(checkpointInterval); version < versions; version += checkpointInterval {
 			if newest-versions+version+1 > compact { // where it was superseded
 				marks++
 			}
@@ -75,7 +75,7 @@ func histRows(r state.Reader) (n int) {
 	return n
 }
 
-// Rows that a compaction cannot have taken are missed.
+// A missing row is an error unless compaction explains it.
 func TestMissingLogRow(t *testing.T) {
 	s := openStore(t)
 	for range 3 {

@@ -34,7 +34,7 @@ type change struct {
 	leased bool
 }
 
-// at gives the newest change of key at or before rev, nil for none or a delete.
+// at returns the newest change of key at or before rev, or nil if there is none or it is a delete.
 func (m *model) at(key string, rev uint64) *change {
 	for i := len(m.changes) - 1; i >= 0; i-- {
 		if c := &m.changes[i]; c.key == key && c.rev <= rev {
@@ -83,7 +83,7 @@ func (m *model) del(key string) {
 // keyGen makes few, nasty keys: prefixes of each other, zero bytes, 0xff, escapes.
 var keyGen = rapid.SampledFrom([]string{"a", "a\x00", "a\x00\x00", "a\x00\x01", "a\x00\xff", "a\x01", "ab", "b", "\x00", "\xff", "\xff\xff", "a\xff", "/x/1", "/x/2"})
 
-// newModelled gives an empty store with its model, until the check ends.
+// newModelled returns an empty store and its model, which live until the check ends.
 func newModelled(rt *rapid.T, reg *state.Registry) (*store, *model) {
 	dir, err := os.MkdirTemp("", "kvmodel")
 	if err != nil {
@@ -339,7 +339,7 @@ func show(k string, r *Record) string {
 	return fmt.Sprintf("%q=%q@%d/%d v%d", k, r.Value, r.CreateRevision, r.ModRevision, r.Version)
 }
 
-// The events of the hub say the same as the log.
+// The hub's events match the log.
 func TestEventsEqualLog(t *testing.T) {
 	s := openStore(t)
 	for i := range 200 {

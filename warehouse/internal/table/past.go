@@ -9,15 +9,14 @@ import (
 	"nekoq/services/state"
 )
 
-// version is what a key was at a revision: its row of kv, or the place of its record in
-// log.
+// version locates the record that a key had at some revision: either its row of TableKV or a position in TableLog.
 type version struct {
-	mod uint64 // mod revision; 0: the key was not there
-	row []byte // nil until it is read from log
-	at  place
+	mod uint64 // mod revision; 0 if the key did not exist
+	row []byte // for a superseded record, nil until readFromLog loads it
+	pos logPos
 }
 
-// record gives the record of the row, nil when the key was not there.
+// record decodes the row. It returns nil if the key did not exist.
 func (v *version) record() (*Record, error) {
 	if v.mod == 0 {
 		return nil, nil
@@ -26,211 +25,212 @@ func (v *version) record() (*Record, error) {
 	return &rec, err
 }
 
-// leapRows is how many rows of one key pass walks through before it looks the rest up,
-// which costs as much as some 20 to 40 steps.
-const leapRows = 32
+// maxScanRows is the number of one key's checkpoints that brackets scans before it seeks instead. Seeking
+// costs as much as 20 to 40 cursor steps.
+const maxScanRows = 32
 
-// mostPatience is how many rows pass steps over that nobody asks for before it searches
-// the next key.
-const mostPatience = 8
+// maxSkipRows is the maximum of histCursor.skipLimit.
+const maxSkipRows = 8
 
-// past walks the keys of kv and hist side by side, and the marks of each.
-type past struct {
-	r    state.Reader
-	c    *state.Cursor
-	row  []byte // the mark under the cursor; nil at the end
-	held []byte // its value
-	err  error
+// histCursor iterates over the checkpoints in TableHist key by key, alongside a scan of TableKV. The
+// package comment describes both tables.
+type histCursor struct {
+	r      state.Reader
+	cursor *state.Cursor
+	rowKey []byte // key of the current row; nil at the end
+	value  []byte // value of the current row
+	err    error
 
-	// patience is how many rows that nobody asks for are stepped over: fewer and fewer
-	// while keys have more.
-	patience int
+	// skipLimit is the number of checkpoints newer than the requested revisions that brackets steps over
+	// before it seeks to the next key. It halves after a key that needed a seek, and doubles after any
+	// other.
+	skipLimit int
 
-	own    []byte // the key with its terminator, as its marks begin; nil at the end
-	key    []byte // the same without escapes
-	marked bool   // the key that is visited has marks, which nobody has looked at
+	prefix []byte // the escaped key and terminator, which start its rows; nil at the end
+	key    []byte // the unescaped key
+	unread bool   // the visited key has checkpoints that brackets has not consumed
 
-	after []byte // room for a row's key
+	prefixEnd []byte // reused buffer for the upper bound of the key's rows
 }
 
-// walkPast calls fn with the keys of [start, end) that kv or hist has, in order, and
-// their rows of kv (nil for none), until it returns false. p.about tells of the key's
-// marks, once. Keys stay valid as all slices of r.
-func walkPast(r state.Reader, start, end []byte, fn func(p *past, key, row []byte) bool) error {
-	p := past{r: r, patience: mostPatience, c: r.Cursor(TableHist, histStart(start), histEnd(end))}
-	defer p.c.Close()
-	p.next()
-	p.enter()
+// walkKeys calls fn, in order, with each key of [start, end) that is in TableKV or TableHist, until fn
+// returns false. row is the key's row of TableKV, or nil. If h.unread is set, fn may call h.brackets
+// once. Keys are valid as long as any slice read from r.
+func walkKeys(r state.Reader, start, end []byte, fn func(h *histCursor, key, row []byte) bool) error {
+	h := histCursor{r: r, skipLimit: maxSkipRows, cursor: r.Cursor(TableHist, histStart(start), histEnd(end))}
+	defer h.cursor.Close()
+	h.next()
+	h.loadKey()
 
 	more := true
-	visit := func(key, row []byte, marked bool) {
-		p.marked = marked
-		more = fn(&p, key, row)
-		if !marked {
+	visit := func(key, row []byte, hasCheckpoints bool) {
+		h.unread = hasCheckpoints
+		more = fn(&h, key, row)
+		if !hasCheckpoints {
 			return
 		}
-		if p.marked {
-			p.about(0, 0)
+		if h.unread {
+			h.brackets(0, 0)
 		}
-		p.enter()
+		h.loadKey()
 	}
 
-	// Keys that only hist has come between those of kv.
+	// Merge in the deleted keys, which are only in TableHist.
 	r.Scan(TableKV, start, end, func(k, v []byte) bool {
-		for more && p.own != nil && bytes.Compare(p.key, k) < 0 {
-			visit(p.key, nil, true)
+		for more && h.prefix != nil && bytes.Compare(h.key, k) < 0 {
+			visit(h.key, nil, true)
 		}
-		if more && p.err == nil {
-			visit(k, v, p.own != nil && bytes.Equal(p.key, k))
+		if more && h.err == nil {
+			visit(k, v, h.prefix != nil && bytes.Equal(h.key, k))
 		}
-		return more && p.err == nil
+		return more && h.err == nil
 	})
 
-	for more && p.own != nil {
-		visit(p.key, nil, true)
+	for more && h.prefix != nil {
+		visit(h.key, nil, true)
 	}
-	return p.err
+	return h.err
 }
 
-func (p *past) next() {
+func (h *histCursor) next() {
 	var ok bool
-	if p.row, p.held, ok = p.c.Next(); !ok {
-		p.row = nil
+	if h.rowKey, h.value, ok = h.cursor.Next(); !ok {
+		h.rowKey = nil
 	}
 }
 
-// enter takes the key of the row under the cursor for the next one that has marks.
-func (p *past) enter() {
-	p.own, p.key = nil, nil
-	if p.row == nil || p.err != nil {
+// loadKey sets h.prefix and h.key from the current row.
+func (h *histCursor) loadKey() {
+	h.prefix, h.key = nil, nil
+	if h.rowKey == nil || h.err != nil {
 		return
 	}
-	n := len(p.row) - 8
-	if n >= 2 && bytes.IndexByte(p.row[:n], 0) == n-2 && p.row[n-1] == 1 {
-		p.own, p.key = p.row[:n], p.row[:n-2] // nothing is escaped
+	n := len(h.rowKey) - 8
+	if n >= 2 && bytes.IndexByte(h.rowKey[:n], 0) == n-2 && h.rowKey[n-1] == 1 {
+		h.prefix, h.key = h.rowKey[:n], h.rowKey[:n-2] // nothing is escaped
 		return
 	}
-	if p.key, _, p.err = splitHist(nil, p.row); p.err == nil {
-		p.own = p.row[:n]
+	if h.key, _, h.err = splitHistKey(nil, h.rowKey); h.err == nil {
+		h.prefix = h.rowKey[:n]
 	}
 }
 
-// here tells whether the row under the cursor is of the present key.
-func (p *past) here() bool {
-	return len(p.row) == len(p.own)+8 && bytes.HasPrefix(p.row, p.own)
+// onKey reports whether the current row belongs to h.key.
+func (h *histCursor) onKey() bool {
+	return len(h.rowKey) == len(h.prefix)+8 && bytes.HasPrefix(h.rowKey, h.prefix)
 }
 
-// marks are the rows of hist about a revision: the last one of the key at or before it,
-// and the first one after it.
-type marks struct{ below, above struct{ row, held []byte } }
+// bracket holds a key's two checkpoints around a revision: the last at or before it, and the first after
+// it. row is the key in TableHist, or nil if there is no such checkpoint.
+type bracket struct{ below, above struct{ row, value []byte } }
 
-func (m *marks) note(p *past, mod, rev uint64) {
+func (b *bracket) add(h *histCursor, mod, rev uint64) {
 	if mod <= rev {
-		m.below.row, m.below.held = p.row, p.held
-	} else if m.above.row == nil {
-		m.above.row, m.above.held = p.row, p.held
+		b.below.row, b.below.value = h.rowKey, h.value
+	} else if b.above.row == nil {
+		b.above.row, b.above.value = h.rowKey, h.value
 	}
 }
 
-// about goes behind the present key's marks, and gives those about the revisions lo and
-// hi, lo <= hi; 0 where nothing is asked.
-func (p *past) about(lo, hi uint64) (then, now marks) {
-	p.marked = false
+// brackets advances past the current key's checkpoints, and returns the checkpoints around the revisions
+// lo and hi. A revision is 0 if its result is not needed; otherwise lo <= hi.
+func (h *histCursor) brackets(lo, hi uint64) (then, now bracket) {
+	h.unread = false
 	rows, newer := 0, 0
-	for ; p.here(); p.next() {
-		mod := binary.BigEndian.Uint64(p.row[len(p.own):])
-		then.note(p, mod, lo)
-		now.note(p, mod, hi)
+	for ; h.onKey(); h.next() {
+		mod := binary.BigEndian.Uint64(h.rowKey[len(h.prefix):])
+		then.add(h, mod, lo)
+		now.add(h, mod, hi)
 		if rows++; mod > max(lo, hi) {
 			newer++
 		}
 
-		if rows < leapRows && newer < p.patience {
+		if rows < maxScanRows && newer < h.skipLimit {
 			continue
 		}
 
-		// There are many marks: it is cheaper to look the ones about the revisions up.
-		p.after = append(p.after[:0], p.own...)
-		p.after[len(p.after)-1]++ // the terminator 0x00 0x01 becomes 0x00 0x02, below any 0x00 0xff
+		// The key has many checkpoints, so seeking is cheaper than scanning.
+		h.prefixEnd = append(h.prefixEnd[:0], h.prefix...)
+		h.prefixEnd[len(h.prefixEnd)-1]++ // the terminator 0x00 0x01 becomes 0x00 0x02, below any 0x00 0xff
 		if mod <= lo {
-			p.find(&then, lo)
+			h.seekBracket(&then, lo)
 		}
 		if mod <= hi {
-			p.find(&now, hi)
+			h.seekBracket(&now, hi)
 		}
-		p.c.Seek(p.after)
-		p.next()
-		p.patience = max(p.patience/2, 1)
+		h.cursor.Seek(h.prefixEnd)
+		h.next()
+		h.skipLimit = max(h.skipLimit/2, 1)
 		return then, now
 	}
 
-	p.patience = min(2*p.patience, mostPatience)
+	h.skipLimit = min(2*h.skipLimit, maxSkipRows)
 	return then, now
 }
 
-// find looks the marks about rev up, which is not before the row under the cursor.
-func (p *past) find(m *marks, rev uint64) {
-	next := binary.BigEndian.AppendUint64(bytes.Clone(p.own), rev+1)
-	p.r.ScanReverse(TableHist, p.row, next, func(k, v []byte) bool {
-		m.below.row, m.below.held = k, v
+// seekBracket looks up the checkpoints around rev, which must not precede the current row.
+func (h *histCursor) seekBracket(b *bracket, rev uint64) {
+	next := binary.BigEndian.AppendUint64(bytes.Clone(h.prefix), rev+1)
+	h.r.ScanReverse(TableHist, h.rowKey, next, func(k, v []byte) bool {
+		b.below.row, b.below.value = k, v
 		return false
 	})
-	p.r.Scan(TableHist, next, p.after, func(k, v []byte) bool {
-		m.above.row, m.above.held = k, v
+	h.r.Scan(TableHist, next, h.prefixEnd, func(k, v []byte) bool {
+		b.above.row, b.above.value = k, v
 		return false
 	})
 }
 
-// at gives what the key was at rev, where its row of kv does not tell.
-func (m *marks) at(rev uint64) (version, error) {
-	if m.above.row != nil {
-		above, err := decodeMark(m.above.row, m.above.held)
+// versionAt returns the key's version at rev. It is used when the key's row of TableKV does not lead there.
+func (b *bracket) versionAt(rev uint64) (version, error) {
+	if b.above.row != nil {
+		above, err := decodeCheckpoint(b.above.row, b.above.value)
 		if err != nil {
 			return version{}, err
 		}
-		t := above.trail()
-		if v, ok := t.to(rev); ok || t.err != nil {
-			return v, t.err
+		chain := above.chain()
+		if v, ok := chain.seek(rev); ok || chain.err != nil {
+			return v, chain.err
 		}
 	}
 
-	if m.below.row == nil {
+	if b.below.row == nil {
 		return version{}, nil
 	}
 
-	below, err := decodeMark(m.below.row, m.below.held)
-	if err != nil || below.at.revision <= rev { // it was deleted
+	below, err := decodeCheckpoint(b.below.row, b.below.value)
+	if err != nil || below.pos.revision <= rev { // the key was already deleted at rev
 		return version{}, err
 	}
-	return version{mod: below.mod, at: below.at}, nil
+	return version{mod: below.mod, pos: below.pos}, nil
 }
 
-// there tells whether the key was there at rev, where its row of kv does not tell.
-func (m *marks) there(rev uint64) (bool, error) {
-	if m.above.row != nil {
-		if above, err := decodeMark(m.above.row, m.above.held); err != nil || above.create <= rev {
+// existedAt reports whether the key existed at rev. It is used when the key is now deleted or was created after rev.
+func (b *bracket) existedAt(rev uint64) (bool, error) {
+	if b.above.row != nil {
+		if above, err := decodeCheckpoint(b.above.row, b.above.value); err != nil || above.create <= rev {
 			return true, err
 		}
 	}
-	if m.below.row == nil {
+	if b.below.row == nil {
 		return false, nil
 	}
-	below, err := decodeMark(m.below.row, m.below.held)
-	return below.at.revision > rev, err
+	below, err := decodeCheckpoint(b.below.row, b.below.value)
+	return below.pos.revision > rev, err
 }
 
-// versions calls fn with the keys of [start, end) that were there at one of the
-// revisions lo and hi, lo <= hi, in order, with what they were at both. It walks kv and
-// hist side by side, once. False ends it.
-func versions(r state.Reader, start, end []byte, lo, hi uint64, fn func(key []byte, then, now version) bool) error {
-	return walkPast(r, start, end, func(p *past, key, row []byte) bool {
+// walkVersions calls fn, in order, with each key of [start, end) that existed at revision lo or hi, until
+// fn returns false. then and now are its versions at lo and hi, where lo <= hi. It makes a single pass
+// over TableKV and TableHist.
+func walkVersions(r state.Reader, start, end []byte, lo, hi uint64, fn func(key []byte, then, now version) bool) error {
+	return walkKeys(r, start, end, func(h *histCursor, key, row []byte) bool {
 		var then, now version
-		from, to := lo, hi // what is not known yet; nothing was there at revision 0
+		from, to := lo, hi // revisions still to resolve; 0 once resolved
 
 		if row != nil {
 			var err error
-			if then, now, err = recent(row, lo, hi); err != nil {
-				p.err = err
+			if then, now, err = versionsFromRow(row, lo, hi); err != nil {
+				h.err = err
 				return false
 			}
 			if then.mod != 0 {
@@ -241,25 +241,25 @@ func versions(r state.Reader, start, end []byte, lo, hi uint64, fn func(key []by
 			}
 		}
 
-		// Marks tell what the row does not.
-		if p.marked && (from != 0 || to != 0) {
-			before, after := p.about(from, to)
-			if from != 0 && p.err == nil {
-				then, p.err = before.at(from)
+		// Resolve the remaining revisions from the checkpoints.
+		if h.unread && (from != 0 || to != 0) {
+			before, after := h.brackets(from, to)
+			if from != 0 && h.err == nil {
+				then, h.err = before.versionAt(from)
 			}
-			if to != 0 && p.err == nil {
-				now, p.err = after.at(to)
+			if to != 0 && h.err == nil {
+				now, h.err = after.versionAt(to)
 			}
 		}
 
-		return p.err == nil && (then.mod == 0 && now.mod == 0 || fn(key, then, now))
+		return h.err == nil && (then.mod == 0 && now.mod == 0 || fn(key, then, now))
 	})
 }
 
-// recent gives what a key was at the revisions lo and hi, lo <= hi, as far as its row of
-// kv tells.
-func recent(row []byte, lo, hi uint64) (then, now version, err error) {
-	mod, _, links, err := revisions(row)
+// versionsFromRow returns a key's versions at lo and hi, where lo <= hi, from its row of TableKV. A
+// version is zero if the row's chain does not reach it.
+func versionsFromRow(row []byte, lo, hi uint64) (then, now version, err error) {
+	mod, _, links, err := decodeRevisions(row)
 	if err != nil {
 		return then, now, err
 	}
@@ -269,57 +269,57 @@ func recent(row []byte, lo, hi uint64) (then, now version, err error) {
 		return latest, latest, nil
 	}
 
-	t := trail{mod: mod, links: links}
+	chain := versionChain{mod: mod, links: links}
 	if now = latest; mod > hi {
-		now, _ = t.to(hi)
+		now, _ = chain.seek(hi)
 	}
-	if then = now; t.mod > lo {
-		then, _ = t.to(lo)
+	if then = now; chain.mod > lo {
+		then, _ = chain.seek(lo)
 	}
 
-	return then, now, t.err
+	return then, now, chain.err
 }
 
-// Records that log holds are read a batch at a time, in the order of log: keys that
-// were written at about the same time share pages.
+// Superseded records are read in batches sorted by log position, because keys written at about the same
+// time share pages. Batches start small and double, because a limit may end the range early.
 const (
-	firstBatch = 32 // keys; each is twice the one before, since a limit may end the range
-	mostBatch  = 4096
+	initialBatch = 32 // keys
+	maxBatch     = 4096
 )
 
-// pastKey is a key at two revisions.
-type pastKey struct {
+// versionPair holds a key's versions at two revisions.
+type versionPair struct {
 	key       []byte
 	then, now version
 }
 
-// pastKeys gives keys away once their records are read.
-type pastKeys struct {
+// pairBatch buffers version pairs, loads their rows together, and passes them to fn.
+type pairBatch struct {
 	r     state.Reader
-	fn    func(k *pastKey) (more bool, err error)
-	keys  []pastKey
-	most  int
-	reads []wanted
+	fn    func(k *versionPair) (more bool, err error)
+	keys  []versionPair
+	limit int
+	reads []logRead
 	more  bool
 	err   error
 }
 
-// eachPast calls fn with what versions gives, and with the records of it, until it
-// returns false or an error. With lo = hi now is left out, else keys that have the same
-// record at both are.
-func eachPast(r state.Reader, start, end []byte, lo, hi uint64, fn func(k *pastKey) (more bool, err error)) error {
-	b := pastKeys{r: r, fn: fn, most: firstBatch, more: true}
+// forEachPair is like walkVersions, but also loads the rows. It stops when fn returns false or an error.
+// If lo equals hi, only k.then is set. Otherwise it skips keys that have the same version at both
+// revisions.
+func forEachPair(r state.Reader, start, end []byte, lo, hi uint64, fn func(k *versionPair) (more bool, err error)) error {
+	b := pairBatch{r: r, fn: fn, limit: initialBatch, more: true}
 
-	err := versions(r, start, end, lo, hi, func(key []byte, then, now version) bool {
+	err := walkVersions(r, start, end, lo, hi, func(key []byte, then, now version) bool {
 		if lo == hi {
 			now = version{}
 		} else if then.mod == now.mod {
 			return true
 		}
 
-		if b.keys = append(b.keys, pastKey{key, then, now}); len(b.keys) == b.most {
+		if b.keys = append(b.keys, versionPair{key, then, now}); len(b.keys) == b.limit {
 			b.flush()
-			b.most = min(2*b.most, mostBatch)
+			b.limit = min(2*b.limit, maxBatch)
 		}
 		return b.more && b.err == nil
 	})
@@ -330,49 +330,49 @@ func eachPast(r state.Reader, start, end []byte, lo, hi uint64, fn func(k *pastK
 	return cmp.Or(err, b.err)
 }
 
-func (b *pastKeys) flush() {
+func (b *pairBatch) flush() {
 	b.reads = b.reads[:0]
 	for i := range b.keys {
 		for _, v := range [...]*version{&b.keys[i].then, &b.keys[i].now} {
 			if v.mod != 0 && v.row == nil {
-				b.reads = append(b.reads, wanted{b.keys[i].key, v})
+				b.reads = append(b.reads, logRead{b.keys[i].key, v})
 			}
 		}
 	}
-	b.err = readPlaces(b.r, b.reads)
+	b.err = readFromLog(b.r, b.reads)
 	for i := 0; i < len(b.keys) && b.more && b.err == nil; i++ {
 		b.more, b.err = b.fn(&b.keys[i])
 	}
 	b.keys = b.keys[:0]
 }
 
-// wanted is a version of a key whose row is to be read from log.
-type wanted struct {
+// logRead is a version whose row must be read from TableLog.
+type logRead struct {
 	key []byte
 	v   *version
 }
 
-// readPlaces reads the rows of versions from log.
-func readPlaces(r state.Reader, ws []wanted) error {
-	if len(ws) == 0 {
+// readFromLog loads the rows of the given versions in log order.
+func readFromLog(r state.Reader, reads []logRead) error {
+	if len(reads) == 0 {
 		return nil
 	}
 
-	before := func(a, b wanted) int {
-		if c := cmp.Compare(a.v.at.revision, b.v.at.revision); c != 0 {
+	compare := func(a, b logRead) int {
+		if c := cmp.Compare(a.v.pos.revision, b.v.pos.revision); c != 0 {
 			return c
 		}
-		return cmp.Compare(a.v.at.sub, b.v.at.sub)
+		return cmp.Compare(a.v.pos.sub, b.v.pos.sub)
 	}
-	if !slices.IsSortedFunc(ws, before) {
-		slices.SortFunc(ws, before)
+	if !slices.IsSortedFunc(reads, compare) {
+		slices.SortFunc(reads, compare)
 	}
 
-	f := finder{r: r, t: TableLog}
+	f := forwardCursor{r: r, table: TableLog}
 	defer f.close()
 	var key []byte
-	for _, w := range ws {
-		key = appendLogKey(key[:0], w.v.at.revision, w.v.at.sub)
+	for _, read := range reads {
+		key = appendLogKey(key[:0], read.v.pos.revision, read.v.pos.sub)
 		row, ok := f.find(key)
 		if !ok {
 			return ErrRecord
@@ -382,44 +382,44 @@ func readPlaces(r state.Reader, ws []wanted) error {
 		if err != nil {
 			return err
 		}
-		if len(l.old) == 0 || !l.supersedes(w.key, w.v.mod) {
+		if len(l.old) == 0 || !l.supersedes(read.key, read.v.mod) {
 			return ErrRecord
 		}
-		w.v.row = l.old
+		read.v.row = l.old
 	}
 	return nil
 }
 
-// rangeAt is the range at an older revision.
+// rangeAt implements Range for a past revision.
 func rangeAt(r state.Reader, start, end []byte, rev uint64, fn Visit) error {
-	var rec Record // one for all: fn keeps none
-	return eachPast(r, start, end, rev, rev, func(k *pastKey) (more bool, err error) {
+	var rec Record // reused, because fn does not retain it
+	return forEachPair(r, start, end, rev, rev, func(k *versionPair) (more bool, err error) {
 		rec, err = DecodeRecord(k.then.row)
 		return err == nil && fn(k.key, &rec), err
 	})
 }
 
-// countAt counts the keys of rangeAt. It reads no record.
+// countAt counts the keys that rangeAt would visit, without reading superseded records.
 func countAt(r state.Reader, start, end []byte, rev uint64) (n uint64, err error) {
-	err = walkPast(r, start, end, func(p *past, _, row []byte) bool {
-		there := false
+	err = walkKeys(r, start, end, func(h *histCursor, _, row []byte) bool {
+		existed := false
 		if row != nil {
 			var create uint64
-			if _, create, _, p.err = revisions(row); p.err != nil {
+			if _, create, _, h.err = decodeRevisions(row); h.err != nil {
 				return false
 			}
-			there = create <= rev
+			existed = create <= rev
 		}
 
-		if !there && p.marked {
-			about, _ := p.about(rev, 0)
-			there, p.err = about.there(rev)
+		if !existed && h.unread {
+			b, _ := h.brackets(rev, 0)
+			existed, h.err = b.existedAt(rev)
 		}
 
-		if there {
+		if existed {
 			n++
 		}
-		return p.err == nil
+		return h.err == nil
 	})
 	return n, err
 }

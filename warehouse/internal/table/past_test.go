@@ -21,10 +21,9 @@ import (
 // kindInside lets a test look at the state from within a command.
 const kindInside command.Kind = 0xfffe
 
-// TestPast reads the past in all ways that there are, of keys with long and short
-// histories, from the file, from what is not in it yet, from a view that was taken
-// before, and from within a command that has written: and a naive model says the same.
-func TestPast(t *testing.T) {
+// Every kind of historical read matches a naive model, for long and short histories: from the file, from
+// the overlay, from an older view, and within a command that has written.
+func TestHistoricalReadsMatchModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		var inside func(tx *state.Tx)
 		reg := registry()
@@ -77,7 +76,7 @@ func burst(rt *rapid.T, s *store, m *model) {
 	k := keyGen.Draw(rt, "key")
 	deletes := rapid.IntRange(2, 50).Draw(rt, "deletes")
 	var cmds []command.Command
-	for i := range rapid.IntRange(1, 3*leapRows).Draw(rt, "times") {
+	for i := range rapid.IntRange(1, 3*maxScanRows).Draw(rt, "times") {
 		if i%deletes == deletes-1 {
 			cmds = append(cmds, command.Command{Kind: KindDelete, Payload: (&DeleteCommand{Key: []byte(k), IfRevision: AnyRevision}).Encode()})
 			m.del(k)
@@ -126,7 +125,7 @@ func writeInside(rt *rapid.T, tx *state.Tx, m *model) {
 	}
 }
 
-// then gives the keys at a revision, in order.
+// then returns the keys at a revision, in order.
 func (m *model) then(rev uint64) (out []*change) {
 	last := map[string]*change{}
 	for i := range m.changes {
@@ -214,7 +213,7 @@ func (m *model) lookRange(rt *rapid.T, q *Query) {
 	if res.Count != count || res.More != more || !slices.Equal(got, names) || res.Revision != m.rev {
 		rt.Fatalf("%+v\ngave %d more=%v %q\nmodel %d more=%v %q", req, res.Count, res.More, got, count, more, names)
 	}
-	if n, err := q.countWalk(start, end, req.Revision); err != nil || n != count {
+	if n, err := q.countByScan(start, end, req.Revision); err != nil || n != count {
 		rt.Fatalf("a walk of %q to %q at %d counts %d; model %d; %v", start, end, req.Revision, n, count, err)
 	}
 }
@@ -314,13 +313,13 @@ func (m *model) lookChanges(rt *rapid.T, r state.Reader) {
 	}
 }
 
-// Long ranges are read in several batches, their counts corrected by more changes than
-// are read, many at each revision. All is as key by key.
-func TestLongPast(t *testing.T) {
+// Ranges that need several batches, and counts that exceed the log budget with many changes per revision,
+// match key-by-key reads.
+func TestLargeHistoricalRanges(t *testing.T) {
 	s := openStore(t)
 	const keys = 1500
 	order := rand.New(rand.NewPCG(1, 2))
-	for round := range 2 * minRecount / keys {
+	for round := range 2 * minLogBudget / keys {
 		var ops []api.Op
 		for _, i := range order.Perm(keys) {
 			k := fmt.Appendf(nil, "k%04d", i)
@@ -333,7 +332,7 @@ func TestLongPast(t *testing.T) {
 		if _, err := s.txn(&api.Txn{Then: ops}); err != nil {
 			t.Fatal(err)
 		}
-		if round == minRecount/keys {
+		if round == minLogBudget/keys {
 			if err := s.m.Flush(t.Context()); err != nil {
 				t.Fatal(err)
 			}
@@ -375,7 +374,7 @@ func longRanges(t *testing.T, q *Query, rev uint64, now map[string]string) {
 	t.Helper()
 	want := slices.Collect(maps.Values(now))
 	slices.Sort(want)
-	for _, limit := range []int{0, 1, firstBatch - 1, firstBatch, firstBatch + 1, 3*firstBatch - 1, 3 * firstBatch, 3*firstBatch + 1, 10_000} {
+	for _, limit := range []int{0, 1, initialBatch - 1, initialBatch, initialBatch + 1, 3*initialBatch - 1, 3 * initialBatch, 3*initialBatch + 1, 10_000} {
 		part := want
 		if limit > 0 {
 			part = want[:min(limit, len(want))]
@@ -390,14 +389,14 @@ func longRanges(t *testing.T, q *Query, rev uint64, now map[string]string) {
 			t.Fatalf("at %d with limit %d: %d keys, %q, %v; want %d, %q", rev, limit, res.Count, got, err, len(want), part)
 		}
 	}
-	if n, err := q.countWalk([]byte("k"), nil, rev); err != nil || n != uint64(len(want)) {
+	if n, err := q.countByScan([]byte("k"), nil, rev); err != nil || n != uint64(len(want)) {
 		t.Fatalf("at %d a walk counts %d, %v; want %d", rev, n, err, len(want))
 	}
 }
 
-// An answer holds room for what it tells, not for the keys that a store has gained
-// since, nor for those that a limit cut off: a transaction may hold thousands of answers.
-func TestAnswerHoldsWhatItTells(t *testing.T) {
+// A result retains no capacity for keys that were created later or dropped by a limit, because a
+// transaction may hold thousands of results.
+func TestResultRetainsNoExcessCapacity(t *testing.T) {
 	s := openStore(t)
 	fill := func(from, to int) uint64 {
 		var cmds []command.Command
@@ -408,7 +407,7 @@ func TestAnswerHoldsWhatItTells(t *testing.T) {
 		s.apply(cmds...)
 		return s.meta().Revision
 	}
-	const few, many = 2 * longAnswer, 50 * longAnswer
+	const few, many = 2 * largeResultItems, 50 * largeResultItems
 	early := fill(0, few)
 	now := fill(few, many)
 	v := s.m.View()

@@ -8,9 +8,8 @@ import (
 	"nekoq/services/command"
 )
 
-// What an entry of puts costs the state: keys that are written over and over, in
-// entries of several sizes. The processor time is that of the whole process, the
-// commits to the file and the garbage collector included.
+// Measures log entries of several sizes that overwrite the same keys. The CPU time covers the whole
+// process, including commits to the file and garbage collection.
 func BenchmarkPuts(b *testing.B) {
 	const keys = 10_000
 	for _, size := range []int{1, 16, 64, 512} {

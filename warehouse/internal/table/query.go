@@ -10,18 +10,18 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// VisibleRange is the newest keys of [start, end) without the system's, unless the
-// range lies wholly among them.
+// VisibleRange calls fn with the latest records of [start, end). It skips system keys, unless the range
+// lies entirely within SystemPrefix.
 func VisibleRange(r state.Reader, start, end []byte, fn Visit) error {
 	return VisibleRangeAt(r, Meta{}, start, end, ^uint64(0), fn)
 }
 
 // VisibleRangeAt is VisibleRange at revision rev.
 func VisibleRangeAt(r state.Reader, m Meta, start, end []byte, rev uint64, fn Visit) error {
-	return visible(start, end, scanAt(r, m, rev, fn))
+	return forEachVisible(start, end, scanAt(r, m, rev, fn))
 }
 
-// scanAt reads a part of a range and gives errStop once fn has enough.
+// scanAt returns a function that scans a range at rev, and returns errStop once fn returns false.
 func scanAt(r state.Reader, m Meta, rev uint64, fn Visit) func(start, end []byte) error {
 	return func(start, end []byte) error {
 		more := true
@@ -36,34 +36,35 @@ func scanAt(r state.Reader, m Meta, rev uint64, fn Visit) func(start, end []byte
 	}
 }
 
-// errStop ends a range whose reader has enough.
+// errStop ends a scan early. It is not a failure.
 var errStop = errors.New("stop")
 
-// visible splits a range around the system's keys.
-func visible(start, end []byte, part func(start, end []byte) error) error {
-	err := splitVisible(start, end, part)
+// forEachVisible calls scan with the parts of [start, end) before and after the system keys, until scan
+// returns errStop or fails. A range entirely within SystemPrefix is passed unchanged.
+func forEachVisible(start, end []byte, scan func(start, end []byte) error) error {
+	err := splitVisible(start, end, scan)
 	if err == errStop {
 		return nil
 	}
 	return err
 }
 
-// system tells whether a range lies wholly among the system's keys, and so sees them.
-func system(start, end []byte) bool {
+// isSystemRange reports whether a range lies entirely within SystemPrefix. Only such ranges return system keys.
+func isSystemRange(start, end []byte) bool {
 	return bytes.HasPrefix(start, systemPrefix) && end != nil && bytes.Compare(end, systemEnd) <= 0
 }
 
-func splitVisible(start, end []byte, part func(start, end []byte) error) error {
+func splitVisible(start, end []byte, scan func(start, end []byte) error) error {
 	if end != nil && bytes.Compare(start, end) >= 0 {
 		return nil
 	}
-	if system(start, end) || bytes.Compare(start, systemEnd) >= 0 || (end != nil && bytes.Compare(end, systemPrefix) <= 0) {
-		return part(start, end)
+	if isSystemRange(start, end) || bytes.Compare(start, systemEnd) >= 0 || (end != nil && bytes.Compare(end, systemPrefix) <= 0) {
+		return scan(start, end)
 	}
 
-	// The range holds the system's keys: the parts before and behind them.
+	// The range overlaps the system keys, so scan the parts before and after them.
 	if bytes.Compare(start, systemPrefix) < 0 {
-		if err := part(start, systemPrefix); err != nil {
+		if err := scan(start, systemPrefix); err != nil {
 			return err
 		}
 	}
@@ -71,28 +72,28 @@ func splitVisible(start, end []byte, part func(start, end []byte) error) error {
 	if end != nil && bytes.Compare(end, systemEnd) <= 0 {
 		return nil
 	}
-	return part(systemEnd, end)
+	return scan(systemEnd, end)
 }
 
-// Query is where a range is read: the newest state with its counts.
+// Query reads ranges. R, Meta and Counts must describe the same state.
 type Query struct {
 	R      state.Reader
 	Meta   Meta
 	Counts Counter
-	// Take is asked before an answer takes so many more bytes of memory, and told with a
-	// negative number what it has let go. Its error ends the range. Nil is no bound.
+	// Take reserves n more bytes of memory for the response, or releases memory if n is negative. An
+	// error aborts the range. If Take is nil, memory is unlimited.
 	Take func(n int64) error
-	// Within is what the reader may see, in order and without overlap; nil is everything.
+	// Within lists the ranges that the caller may read, sorted and without overlap. Nil allows all keys.
 	Within []Bounds
 }
 
-// Bounds are the keys from Start up to End, which is not one of them. A nil End is none.
+// Bounds is the key range [Start, End). A nil End is unbounded.
 type Bounds struct{ Start, End []byte }
 
-// visible is the function visible for what the reader may see.
-func (q *Query) visible(start, end []byte, part func(start, end []byte) error) error {
+// forEachVisible is like the function of the same name, but restricted to q.Within.
+func (q *Query) forEachVisible(start, end []byte, scan func(start, end []byte) error) error {
 	if q.Within == nil {
-		return visible(start, end, part)
+		return forEachVisible(start, end, scan)
 	}
 
 	for _, w := range q.Within {
@@ -104,10 +105,10 @@ func (q *Query) visible(start, end []byte, part func(start, end []byte) error) e
 			to = w.End
 		}
 
-		if system(from, to) && !system(start, end) {
-			continue // a range shows the system's keys only when it asks for nothing else
+		if isSystemRange(from, to) && !isSystemRange(start, end) {
+			continue // narrowing a range must not expose system keys
 		}
-		switch err := splitVisible(from, to, part); {
+		switch err := splitVisible(from, to, scan); {
 		case err == errStop:
 			return nil
 		case err != nil:
@@ -117,45 +118,45 @@ func (q *Query) visible(start, end []byte, part func(start, end []byte) error) e
 	return nil
 }
 
-// sees tells whether the reader may see a key.
-func (q *Query) sees(key []byte) bool {
+// canSee reports whether the caller may read key.
+func (q *Query) canSee(key []byte) bool {
 	return q.Within == nil || slices.ContainsFunc(q.Within, func(w Bounds) bool {
 		return bytes.Compare(w.Start, key) <= 0 && (w.End == nil || bytes.Compare(key, w.End) < 0)
 	})
 }
 
-func (q *Query) take(n int64) error {
+func (q *Query) reserve(n int64) error {
 	if q.Take == nil {
 		return nil
 	}
 	return q.Take(n)
 }
 
-// CheckQuery refuses what Range would.
-func (m Meta) CheckQuery(q *api.RangeRequest) error {
-	if q.Revision == 0 {
+// CheckQuery rejects a request for a compacted or future revision.
+func (m Meta) CheckQuery(req *api.RangeRequest) error {
+	if req.Revision == 0 {
 		return nil
 	}
-	return m.CheckRevision(q.Revision)
+	return m.CheckRevision(req.Revision)
 }
 
-func within(req *api.RangeRequest, rec *Record) bool {
+func matchesFilters(req *api.RangeRequest, rec *Record) bool {
 	return rec.ModRevision >= req.MinMod && (req.MaxMod == 0 || rec.ModRevision <= req.MaxMod) &&
 		rec.CreateRevision >= req.MinCreate && (req.MaxCreate == 0 || rec.CreateRevision <= req.MaxCreate)
 }
 
-// filtering tells whether keys may be left out.
-func filtering(req *api.RangeRequest) bool {
+// hasFilters reports whether req filters keys by revision.
+func hasFilters(req *api.RangeRequest) bool {
 	return req.MinMod|req.MaxMod|req.MinCreate|req.MaxCreate != 0
 }
 
-// sorting tells whether key order is not the order asked for.
-func sorting(req *api.RangeRequest) bool {
+// needsSort reports whether req asks for an order other than ascending by key.
+func needsSort(req *api.RangeRequest) bool {
 	return req.SortBy != api.SortByKey || req.Order == api.Descending
 }
 
-// comparison gives the order that was asked for.
-func comparison(req *api.RangeRequest) func(a, b *api.KV) int {
+// comparator returns the comparison function for the requested order.
+func comparator(req *api.RangeRequest) func(a, b *api.KV) int {
 	by := func(a, b *api.KV) int {
 		switch req.SortBy {
 		case api.SortByVersion:
@@ -176,80 +177,79 @@ func comparison(req *api.RangeRequest) func(a, b *api.KV) int {
 	return by
 }
 
-// minRecount is how many log rows are read at least to correct a count for an older
-// revision, before the range is walked instead.
-const minRecount = 20_000
+// minLogBudget is the number of log rows that Count is willing to read even for a small range, before it
+// scans the range instead.
+const minLogBudget = 20_000
 
-// probeRows is after how many of them it is guessed how many there are.
+// probeRows is the number of log rows after which Count extrapolates their total.
 const probeRows = 512
 
-// Count counts the visible keys of [start, end) at rev. At the newest revision it
-// sums blocks; before it, it corrects that sum by the keys that came and went since,
-// unless walking the range seems cheaper.
+// Count returns the number of visible keys in [start, end) at rev. The count index has that number for
+// the latest revision. For an older revision, Count corrects it by the creations and deletions in the
+// log, unless scanning the range seems cheaper.
 func (q *Query) Count(start, end []byte, rev uint64) (uint64, error) {
-	n, err := q.countNow(start, end)
+	n, err := q.countLatest(start, end)
 	if err != nil || rev >= q.Meta.Revision {
 		return n, err
 	}
 
-	// A key of a range that is walked costs as much as some two to four log rows.
-	most := max(minRecount, 2*n)
-	if q.Meta.Revision-rev > most {
-		return q.countWalk(start, end, rev)
+	// Scanning one key costs as much as two to four log rows.
+	logBudget := max(minLogBudget, 2*n)
+	if q.Meta.Revision-rev > logBudget {
+		return q.countByScan(start, end, rev)
 	}
 
-	own, rows, enough := system(start, end), uint64(0), false
+	systemRange, rows, overBudget := isSystemRange(start, end), uint64(0), false
 	err = Changes(q.R, rev+1, q.Meta.Revision, func(l Log) bool {
 		rows++
-		if rows == probeRows { // transactions have many rows a revision
-			enough = (q.Meta.Revision-rev)/(l.Revision-rev) > most/rows
+		if rows == probeRows { // a transaction can have many rows per revision
+			overBudget = (q.Meta.Revision-rev)/(l.Revision-rev) > logBudget/rows
 		}
-		enough = enough || rows > most
-		came, went := l.Kind == Put && l.Prev == 0, l.Kind == Delete
-		if !came && !went || bytes.Compare(l.Key, start) < 0 || (end != nil && bytes.Compare(l.Key, end) >= 0) ||
-			bytes.HasPrefix(l.Key, systemPrefix) && !own || !q.sees(l.Key) {
-			return !enough
+		overBudget = overBudget || rows > logBudget
+		created, deleted := l.Kind == Put && l.Prev == 0, l.Kind == Delete
+		if !created && !deleted || bytes.Compare(l.Key, start) < 0 || (end != nil && bytes.Compare(l.Key, end) >= 0) ||
+			bytes.HasPrefix(l.Key, systemPrefix) && !systemRange || !q.canSee(l.Key) {
+			return !overBudget
 		}
 
-		if came {
+		if created {
 			n--
 		} else {
 			n++
 		}
-		return !enough
+		return !overBudget
 	})
 
-	if err == nil && enough {
-		return q.countWalk(start, end, rev)
+	if err == nil && overBudget {
+		return q.countByScan(start, end, rev)
 	}
 	return n, err
 }
 
-func (q *Query) countNow(start, end []byte) (n uint64, err error) {
-	err = q.visible(start, end, func(start, end []byte) error {
+func (q *Query) countLatest(start, end []byte) (n uint64, err error) {
+	err = q.forEachVisible(start, end, func(start, end []byte) error {
 		n += q.Counts.Count(q.R, start, end)
 		return nil
 	})
 	return n, err
 }
 
-func (q *Query) countWalk(start, end []byte, rev uint64) (n uint64, err error) {
-	err = q.visible(start, end, func(start, end []byte) error {
-		part, err := countAt(q.R, start, end, rev)
-		n += part
+func (q *Query) countByScan(start, end []byte, rev uint64) (n uint64, err error) {
+	err = q.forEachVisible(start, end, func(start, end []byte) error {
+		count, err := countAt(q.R, start, end, rev)
+		n += count
 		return err
 	})
 	return n, err
 }
 
-// liveCounts is the count index inside an applier.
+// liveCounts returns the count index for use in an applier.
 func liveCounts(tx *state.Tx) Counter { return &tx.Index(IndexCount).(*countIndex).Counts }
 
-// FrozenCounts is that of a view.
+// FrozenCounts returns the count index of a view.
 func FrozenCounts(v *state.View) Counter { return v.Frozen(IndexCount).(*Counts) }
 
-// FillKV makes kv the answer's form of a record. The value aliases it, the actor is
-// copied.
+// FillKV converts a record to its API form in kv. The key and the value are aliased, and the actor is copied.
 func FillKV(kv *api.KV, key []byte, r *Record) {
 	*kv = api.KV{
 		Key: key, Value: r.Value, CreateRevision: r.CreateRevision, ModRevision: r.ModRevision,
@@ -258,14 +258,13 @@ func FillKV(kv *api.KV, key []byte, r *Record) {
 	}
 }
 
-// NoteKV is FillKV of a new one.
-func NoteKV(key []byte, r *Record) (kv api.KV) {
+// NewKV is like FillKV, but returns a new KV.
+func NewKV(key []byte, r *Record) (kv api.KV) {
 	FillKV(&kv, key, r)
 	return kv
 }
 
-// actorName spares an allocation for the actors that nearly all writes have while
-// auth is off.
+// actorName converts b to a string. It avoids an allocation for the usual actors when authentication is disabled.
 func actorName(b []byte) string {
 	switch string(b) {
 	case "native:anonymous":

@@ -45,7 +45,7 @@ func TestQuotas(t *testing.T) {
 			t.Errorf("%s with %d: %v, want %q", c.key, c.size, err, c.code)
 		}
 	}
-	// A transaction is judged by what it leaves.
+	// Only the net effect of a transaction counts.
 	_, err := s.txn(&api.Txn{Then: []api.Op{del("a/0", "a/1"), put("a/9", "v")}})
 	if err != nil {
 		t.Errorf("one goes, one comes: %v", err)
@@ -76,8 +76,7 @@ func TestQuotas(t *testing.T) {
 	}
 }
 
-// At the limit of the store growth is refused, deletes and compaction are not, and
-// space that returns heals it.
+// A full store rejects growth but allows deletes and compaction, and recovers once space is freed.
 func TestStoreLimit(t *testing.T) {
 	s := openStore(t)
 	if err := s.apply(command.Command{Kind: KindLimit, Payload: EncodeNumber(100_000)})[0].Err; err != nil {
@@ -109,7 +108,7 @@ func TestStoreLimit(t *testing.T) {
 	}
 }
 
-// Rebuilt equals incremental, and both equal a walk, over splits and merges.
+// The rebuilt index and the incremental index both match a scan, across splits and merges.
 func TestCountIndex(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		s := newStore(rt, t.TempDir())
@@ -161,9 +160,8 @@ func TestCountIndex(t *testing.T) {
 
 func frozenCounts(v *state.View) *Counts { return v.Frozen(IndexCount).(*Counts) }
 
-// A quota over many keys is made without walking them: what it reads does not grow
-// with the prefix, and the system's keys below it do not count.
-func TestQuotaIsMadeWithoutAWalk(t *testing.T) {
+// Creating a quota reads a bounded number of rows for any prefix, and does not count system keys.
+func TestCreatingQuotaDoesNotScanKeys(t *testing.T) {
 	s := openStore(t)
 	const keys = 20_000
 	var batch []command.Command
@@ -218,9 +216,9 @@ func (r *countingReader) Scan(t state.TableID, start, end []byte, fn func(k, v [
 	})
 }
 
-// The count at an older revision is that of a walk, also where the range begins among
-// the system's keys and goes on behind them.
-func TestCountOfThePast(t *testing.T) {
+// The count at an older revision matches a scan, even if the range starts within the system keys and
+// extends past them.
+func TestCountAtOlderRevision(t *testing.T) {
 	s := openStore(t)
 	for _, k := range []string{"/_sys/b", "/a", "/b", "0"} {
 		if _, err := s.put(PutCommand{Key: []byte(k), IfRevision: AnyRevision}); err != nil {
@@ -238,7 +236,7 @@ func TestCountOfThePast(t *testing.T) {
 			}
 			for rev := uint64(1); rev <= q.Meta.Revision; rev++ {
 				got, err := q.Count([]byte(start), to, rev)
-				want, err2 := q.countWalk([]byte(start), to, rev)
+				want, err2 := q.countByScan([]byte(start), to, rev)
 				if err != nil || err2 != nil || got != want {
 					t.Errorf("[%q, %q) at %d: %d, a walk finds %d; %v %v", start, end, rev, got, want, err, err2)
 				}

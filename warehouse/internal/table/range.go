@@ -8,195 +8,194 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// longAnswer is how many items an answer has before it is worth to count how many there
-// will be.
-const longAnswer = 1024
+// largeResultItems is the number of items from which it pays to count the range and preallocate the result.
+const largeResultItems = 1024
 
-// firstItems is how many items a limited answer has room for at first.
-const firstItems = 32
+// initialItems caps the initial capacity of a result with a limit.
+const initialItems = 32
 
-// itemBytes is what an item takes in memory beside its key and its value.
+// itemBytes is the memory used by an item, excluding its key and value.
 const itemBytes = 160
 
-// Range answers a range request. Keys and values are copies made by keep.
-func (q *Query) Range(req *api.RangeRequest, keep func([]byte) []byte) (api.RangeResult, error) {
+// Range executes a range request. It uses clone to copy keys and values out of the state.
+func (q *Query) Range(req *api.RangeRequest, clone func([]byte) []byte) (api.RangeResult, error) {
 	rev := req.Revision
 	if rev == 0 {
 		rev = q.Meta.Revision
 	}
 	start, end := req.Bounds()
-	a := answer{q: q, req: req, keep: keep, rev: rev, res: api.RangeResult{Items: []api.KV{}}}
-	a.res.Revision = q.Meta.Revision
+	b := resultBuilder{q: q, req: req, clone: clone, rev: rev, res: api.RangeResult{Items: []api.KV{}}}
+	b.res.Revision = q.Meta.Revision
 
 	var err error
 	switch {
 	case req.CountOnly:
-		a.res.Count, err = q.Count(start, end, rev)
-		return a.res, err
+		b.res.Count, err = q.Count(start, end, rev)
+		return b.res, err
 	case req.Single():
-		return a.res, a.readOne()
+		return b.res, b.readOne()
 	}
 
-	a.inOrder, a.compare = !sorting(req) && !filtering(req), comparison(req)
-	if a.inOrder && req.Limit > 0 {
-		a.res.Items = make([]api.KV, 0, min(req.Limit, firstItems))
+	b.inOrder, b.compare = !needsSort(req) && !hasFilters(req), comparator(req)
+	if b.inOrder && req.Limit > 0 {
+		b.res.Items = make([]api.KV, 0, min(req.Limit, initialItems))
 	}
 	r := state.ReadHeads(q.R, req.KeysOnly && req.SortBy != api.SortByValue)
-	if err = q.visible(start, end, scanAt(r, q.Meta, rev, a.add)); err == nil {
-		err = a.err
+	if err = q.forEachVisible(start, end, scanAt(r, q.Meta, rev, b.add)); err == nil {
+		err = b.err
 	}
 	if err == nil {
-		err = a.finish()
+		err = b.finish()
 	}
-	return a.res, err
+	return b.res, err
 }
 
-// answer is the answer to a range that is being made.
-type answer struct {
-	q    *Query
-	req  *api.RangeRequest
-	keep func([]byte) []byte
-	rev  uint64
-	res  api.RangeResult
-	err  error
+// resultBuilder accumulates the result of a range request.
+type resultBuilder struct {
+	q     *Query
+	req   *api.RangeRequest
+	clone func([]byte) []byte
+	rev   uint64
+	res   api.RangeResult
+	err   error
 
-	inOrder bool  // the first keys are the answer
-	bytes   int64 // of the keys and values in it
+	inOrder bool  // no sort or filter, so the scan can stop at the limit
+	bytes   int64 // size of the keys and values added
 	compare func(a, b *api.KV) int
-	item    api.KV  // that is being added
-	last    *api.KV // with a limit: no item after it is in the answer; nil: not known
-	dropped bool    // the limit has cut items off
+	item    api.KV  // the item being added
+	cutoff  *api.KV // later items cannot make the limit; nil until the first truncation
+	dropped bool    // items were dropped because of the limit
 }
 
-func (a *answer) readOne() error {
-	rec, ok, err := At(a.q.R, a.req.Key, a.rev)
+func (b *resultBuilder) readOne() error {
+	rec, ok, err := At(b.q.R, b.req.Key, b.rev)
 	if err != nil || !ok || rec.Deleted {
 		return err
 	}
 
-	a.res.Count = 1
-	if !within(a.req, &rec) {
+	b.res.Count = 1
+	if !matchesFilters(b.req, &rec) {
 		return nil
 	}
-	item := NoteKV(a.req.Key, &rec)
+	item := NewKV(b.req.Key, &rec)
 	item.Value = nil
-	if !a.req.KeysOnly {
-		if err := a.q.take(itemBytes + int64(len(rec.Value))); err != nil {
+	if !b.req.KeysOnly {
+		if err := b.q.reserve(itemBytes + int64(len(rec.Value))); err != nil {
 			return err
 		}
-		item.Value = a.keep(rec.Value)
+		item.Value = b.clone(rec.Value)
 	}
-	a.res.Items = append(a.res.Items, item)
+	b.res.Items = append(b.res.Items, item)
 	return nil
 }
 
-// add takes the next key of the range. False ends it.
-func (a *answer) add(k []byte, rec *Record) bool {
-	if a.inOrder && (a.req.Limit > 0 && int64(len(a.res.Items)) == a.req.Limit || a.req.MaxBytes > 0 && a.bytes >= a.req.MaxBytes) {
-		a.res.More = true
+// add processes the next key of the range, and reports whether the scan should continue.
+func (b *resultBuilder) add(k []byte, rec *Record) bool {
+	if b.inOrder && (b.req.Limit > 0 && int64(len(b.res.Items)) == b.req.Limit || b.req.MaxBytes > 0 && b.bytes >= b.req.MaxBytes) {
+		b.res.More = true
 		return false
 	}
-	a.res.Count++
-	if !within(a.req, rec) {
+	b.res.Count++
+	if !matchesFilters(b.req, rec) {
 		return true
 	}
 
-	if a.req.KeysOnly && a.req.SortBy != api.SortByValue {
+	if b.req.KeysOnly && b.req.SortBy != api.SortByValue {
 		rec.Value = nil
 	}
-	FillKV(&a.item, k, rec)
-	if a.last != nil && a.compare(&a.item, a.last) >= 0 {
-		a.dropped = true
+	FillKV(&b.item, k, rec)
+	if b.cutoff != nil && b.compare(&b.item, b.cutoff) >= 0 {
+		b.dropped = true
 		return true
 	}
-	if a.err = a.makeRoom(); a.err != nil {
+	if b.err = b.reserveItem(); b.err != nil {
 		return false
 	}
-	a.item.Key, a.item.Value = a.keep(k), a.keep(rec.Value)
-	a.res.Items = append(a.res.Items, a.item)
-	a.bytes += int64(len(k) + len(rec.Value))
+	b.item.Key, b.item.Value = b.clone(k), b.clone(rec.Value)
+	b.res.Items = append(b.res.Items, b.item)
+	b.bytes += int64(len(k) + len(rec.Value))
 
-	// Twice the limit is enough to sort seldom and hold little.
-	if n := int64(len(a.res.Items)); !a.inOrder && a.req.Limit > 0 && n/2 >= max(a.req.Limit, longAnswer) {
-		a.err = a.cutOff()
+	// Truncating at twice the limit keeps sorts rare and memory bounded.
+	if n := int64(len(b.res.Items)); !b.inOrder && b.req.Limit > 0 && n/2 >= max(b.req.Limit, largeResultItems) {
+		b.err = b.sortAndTruncate()
 	}
-	return a.err == nil
+	return b.err == nil
 }
 
-// makeRoom asks for the memory of the item. Growing step by step would copy a long answer
-// several times, so it makes room for all that will come.
-func (a *answer) makeRoom() error {
-	if err := a.q.take(sizeOf(&a.item)); err != nil {
+// reserveItem reserves memory for b.item. When a large result is full, it also preallocates all expected
+// items, because growing in steps would copy the result several times.
+func (b *resultBuilder) reserveItem() error {
+	if err := b.q.reserve(sizeOf(&b.item)); err != nil {
 		return err
 	}
-	have := len(a.res.Items)
-	if have < longAnswer || have < cap(a.res.Items) || a.req.Limit > 0 || filtering(a.req) {
+	have := len(b.res.Items)
+	if have < largeResultItems || have < cap(b.res.Items) || b.req.Limit > 0 || hasFilters(b.req) {
 		return nil
 	}
 
-	start, end := a.req.Bounds()
-	all, err := a.q.countNow(start, end)
+	start, end := b.req.Bounds()
+	total, err := b.q.countLatest(start, end)
 	if err != nil {
 		return err
 	}
-	left, past := max(int(all)-have, 0), a.rev < a.q.Meta.Revision
-	if past { // there may have been far fewer keys
-		left = min(left, 3*have)
+	remaining, historical := max(int(total)-have, 0), b.rev < b.q.Meta.Revision
+	if historical { // there may have been far fewer keys
+		remaining = min(remaining, 3*have)
 	}
-	if err := a.q.take(int64(left) * itemBytes); past && err != nil {
+	if err := b.q.reserve(int64(remaining) * itemBytes); historical && err != nil {
 		return nil
 	} else if err != nil {
 		return err
 	}
-	a.res.Items = slices.Grow(a.res.Items, left)
-	return a.q.take(-int64(left) * itemBytes) // each item asks for its own
+	b.res.Items = slices.Grow(b.res.Items, remaining)
+	return b.q.reserve(-int64(remaining) * itemBytes) // each item reserves its own memory later
 }
 
 func sizeOf(item *api.KV) int64 { return itemBytes + int64(len(item.Key)+len(item.Value)) }
 
-// cutOff sorts what there is and lets go of what the limit leaves out.
-func (a *answer) cutOff() error {
-	items := a.res.Items
-	if sorting(a.req) {
-		sort.SliceStable(items, func(i, j int) bool { return a.compare(&items[i], &items[j]) < 0 })
+// sortAndTruncate sorts the items and releases those beyond the limit.
+func (b *resultBuilder) sortAndTruncate() error {
+	items := b.res.Items
+	if needsSort(b.req) {
+		sort.SliceStable(items, func(i, j int) bool { return b.compare(&items[i], &items[j]) < 0 })
 	}
-	if a.req.Limit == 0 || int64(len(items)) <= a.req.Limit {
+	if b.req.Limit == 0 || int64(len(items)) <= b.req.Limit {
 		return nil
 	}
 
-	rest, freed := items[a.req.Limit:], int64(0)
+	rest, freed := items[b.req.Limit:], int64(0)
 	for i := range rest {
 		freed += sizeOf(&rest[i])
 	}
 	clear(rest)
-	a.res.Items = items[:a.req.Limit]
-	last := items[a.req.Limit-1]
-	a.last, a.dropped = &last, true
-	return a.q.take(-freed)
+	b.res.Items = items[:b.req.Limit]
+	last := items[b.req.Limit-1]
+	b.cutoff, b.dropped = &last, true
+	return b.q.reserve(-freed)
 }
 
-// finish counts and sorts when all keys were seen.
-func (a *answer) finish() error {
-	if a.res.More && !a.req.SkipCount {
-		start, end := a.req.Bounds()
+// finish completes the count and sorts the result after the scan.
+func (b *resultBuilder) finish() error {
+	if b.res.More && !b.req.SkipCount {
+		start, end := b.req.Bounds()
 		var err error
-		if a.res.Count, err = a.q.Count(start, end, a.rev); err != nil {
+		if b.res.Count, err = b.q.Count(start, end, b.rev); err != nil {
 			return err
 		}
 	}
 
-	if !a.inOrder {
-		if err := a.cutOff(); err != nil {
+	if !b.inOrder {
+		if err := b.sortAndTruncate(); err != nil {
 			return err
 		}
-		if a.res.More = a.dropped; a.dropped {
-			a.res.Items = slices.Clone(a.res.Items) // what is cut off may go
+		if b.res.More = b.dropped; b.dropped {
+			b.res.Items = slices.Clone(b.res.Items) // frees the capacity of the dropped items
 		}
 	}
 
-	if a.req.KeysOnly {
-		for i := range a.res.Items {
-			a.res.Items[i].Value = nil
+	if b.req.KeysOnly {
+		for i := range b.res.Items {
+			b.res.Items[i].Value = nil
 		}
 	}
 	return nil

@@ -9,9 +9,8 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// What a range of a prefix costs at a revision since which all of its keys were written
-// again, once and many times: rows of 256 B from the file, and with the newest ones in
-// the state's overlay.
+// Measures a prefix range at an old revision after all keys were overwritten once or many times. Rows
+// have 256 B, and the newest are in the file or in the overlay.
 func BenchmarkRangeThen(b *testing.B) {
 	for _, keys := range []int{10_000, 50_000} {
 		for _, times := range []int{1, 4, 20} {
@@ -76,9 +75,8 @@ func benchRange(b *testing.B, s *store, req *api.RangeRequest, keys int) {
 	b.ReportMetric(float64((processCPU(b)-cpu).Microseconds())/1000/float64(b.N), "cpu-ms/op")
 }
 
-// What else reads the history of many keys: the changes since a revision with their
-// records, as a watch wants them that begins there, what differs between two revisions,
-// all of it and the first 100, and a rollback.
+// Measures the other bulk reads of history: a watch's catch-up, a diff (complete and the first 100 keys),
+// and a rollback.
 func BenchmarkPast(b *testing.B) {
 	const keys = 50_000
 	for _, times := range []int{1, 4, 20} {

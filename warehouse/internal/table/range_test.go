@@ -13,12 +13,12 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// A limit gives the beginning of what the same range gives without one, whatever the
-// order, and the answer never holds much more than it tells.
+// In every sort order, a limited range returns a prefix of the unlimited result, and holds little more
+// memory than that needs.
 func TestLimitOfSortedRanges(t *testing.T) {
 	s := openStore(t)
 	r := rand.New(rand.NewPCG(1, 2))
-	const keys = 10 * longAnswer
+	const keys = 10 * largeResultItems
 	var cmds []command.Command
 	for range 2 * keys {
 		c := PutCommand{Key: fmt.Appendf(nil, "k%06d", r.IntN(keys)), Value: fmt.Append(nil, r.IntN(100)), IfRevision: AnyRevision}
@@ -41,14 +41,14 @@ func TestLimitOfSortedRanges(t *testing.T) {
 				req := api.RangeRequest{Span: api.Prefix([]byte("k")), SortBy: by, Order: order, MinMod: oldest}
 				all, err := q.Range(&req, own)
 				require.NoError(t, err)
-				for _, limit := range []int{1, 7, 3 * longAnswer} {
+				for _, limit := range []int{1, 7, 3 * largeResultItems} {
 					req.Limit, held, most = int64(limit), 0, 0
 					got, err := q.Range(&req, own)
 					require.NoError(t, err)
 					require.Equal(t, all.Items[:limit], got.Items, "%+v", req)
 					require.True(t, got.More)
 					require.Equal(t, all.Count, got.Count)
-					require.LessOrEqual(t, most, int64(2*max(limit, longAnswer)+1)*(itemBytes+20), "%+v", req)
+					require.LessOrEqual(t, most, int64(2*max(limit, largeResultItems)+1)*(itemBytes+20), "%+v", req)
 					require.Equal(t, sizeOfAll(got.Items), held, "%+v", req)
 				}
 			}
@@ -63,10 +63,10 @@ func sizeOfAll(items []api.KV) (n int64) {
 	return n
 }
 
-// A range ends with the first item for which there is no room, and a long one before.
-func TestRangesAskForRoom(t *testing.T) {
+// A range fails at the first item for which no memory is available, and a large range fails earlier.
+func TestRangesReserveMemory(t *testing.T) {
 	s := openStore(t)
-	const keys = 8 * longAnswer
+	const keys = 8 * largeResultItems
 	var cmds []command.Command
 	for i := range keys {
 		c := PutCommand{Key: fmt.Appendf(nil, "k%06d", i), Value: make([]byte, 100), IfRevision: AnyRevision}
@@ -90,7 +90,7 @@ func TestRangesAskForRoom(t *testing.T) {
 		keep := func(b []byte) []byte { copied += len(b); return b }
 		_, err := q.Range(&api.RangeRequest{Span: api.Prefix([]byte("k"))}, keep)
 		require.ErrorIs(t, err, full)
-		require.LessOrEqual(t, copied, min(int(room), (longAnswer+1)*107))
+		require.LessOrEqual(t, copied, min(int(room), (largeResultItems+1)*107))
 	}
 }
 
@@ -104,7 +104,7 @@ func (s *scanned) Scan(t state.TableID, start, end []byte, fn func(key, value []
 	s.Reader.Scan(t, start, end, func(k, v []byte) bool { s.rows++; return fn(k, v) })
 }
 
-// A page with the count of all reads about as many rows of a large range as of a small one.
+// A page with a total count reads about as many rows for a large range as for a small one.
 func TestCountingReadsNoKeys(t *testing.T) {
 	s := openStore(t)
 	const keys = 20_000

@@ -6,7 +6,7 @@ import (
 	"nekoq/services/state"
 )
 
-// ReadMeta gives the meta row; an empty store is at revision 1.
+// ReadMeta returns the meta row. An empty store is at revision 1.
 func ReadMeta(r state.Reader) (Meta, error) {
 	row, ok := r.Get(TableMeta, metaKey)
 	if !ok {
@@ -15,7 +15,7 @@ func ReadMeta(r state.Reader) (Meta, error) {
 	return decodeMeta(row)
 }
 
-// Latest gives a key's newest record.
+// Latest returns a key's current record.
 func Latest(r state.Reader, key []byte) (rec Record, ok bool, err error) {
 	row, ok := r.Get(TableKV, key)
 	if !ok {
@@ -25,7 +25,7 @@ func Latest(r state.Reader, key []byte) (rec Record, ok bool, err error) {
 	return rec, err == nil, err
 }
 
-// CheckRevision tells whether the history at rev can be read.
+// CheckRevision returns an error if rev is compacted or in the future.
 func (m Meta) CheckRevision(rev uint64) error {
 	if rev > m.Revision {
 		return FutureRevision(rev, m.Revision)
@@ -36,45 +36,45 @@ func (m Meta) CheckRevision(rev uint64) error {
 	return nil
 }
 
-// At gives the record that a key had at revision rev, tombstones included (ok,
-// Deleted). The caller has checked rev.
+// At returns the record that a key had at revision rev. If the key had been deleted, that is its
+// tombstone, and ok is true. The caller must have validated rev.
 func At(r state.Reader, key []byte, rev uint64) (rec Record, ok bool, err error) {
 	rec, ok, err = Latest(r, key)
 	if err != nil || ok && rec.ModRevision <= rev {
 		return rec, ok, err
 	}
 	if ok {
-		t := rec.trail()
-		if v, found := t.to(rev); found || t.err != nil {
-			return v.found(r, key, t.err)
+		chain := rec.chain()
+		if v, found := chain.seek(rev); found || chain.err != nil {
+			return v.load(r, key, chain.err)
 		}
 	}
-	return histAt(r, key, rev)
+	return readFromCheckpoints(r, key, rev)
 }
 
-// histAt finds the record by the marks about rev: the trail of the one after it leads
-// there, or the key was deleted in between.
-func histAt(r state.Reader, key []byte, rev uint64) (rec Record, ok bool, err error) {
-	m, ok, err := firstMark(r, key, rev+1)
+// readFromCheckpoints implements At using the checkpoints around rev. The version chain of the next
+// checkpoint leads to the record, unless the key was deleted in between.
+func readFromCheckpoints(r state.Reader, key []byte, rev uint64) (rec Record, ok bool, err error) {
+	cp, ok, err := firstCheckpoint(r, key, rev+1)
 	if err != nil {
 		return Record{}, false, err
 	}
 	if ok {
-		t := m.trail()
-		if v, found := t.to(rev); found || t.err != nil {
-			return v.found(r, key, t.err)
+		chain := cp.chain()
+		if v, found := chain.seek(rev); found || chain.err != nil {
+			return v.load(r, key, chain.err)
 		}
 	}
 
-	// Else the last one before tells whether the key lived on.
-	if m, ok, err = lastMark(r, key, rev+1); err != nil || !ok {
+	// The previous checkpoint shows whether the key still existed at rev.
+	if cp, ok, err = lastCheckpoint(r, key, rev+1); err != nil || !ok {
 		return Record{}, false, err
 	}
-	if m.at.revision > rev {
-		return m.at.record(r, key, m.mod)
+	if cp.pos.revision > rev {
+		return cp.pos.readRecord(r, key, cp.mod)
 	}
 
-	l, ok, err := m.at.log(r, key, m.mod)
+	l, ok, err := cp.pos.readLog(r, key, cp.mod)
 	switch {
 	case err != nil || !ok:
 		return Record{}, false, err
@@ -84,16 +84,15 @@ func histAt(r state.Reader, key []byte, rev uint64) (rec Record, ok bool, err er
 	return l.Written(r)
 }
 
-// found gives the record that a trail has led to.
-func (v *version) found(r state.Reader, key []byte, err error) (Record, bool, error) {
+// load reads the record that a version chain led to. If err, the chain's error, is not nil, load returns it instead.
+func (v *version) load(r state.Reader, key []byte, err error) (Record, bool, error) {
 	if err != nil {
 		return Record{}, false, err
 	}
-	return v.at.record(r, key, v.mod)
+	return v.pos.readRecord(r, key, v.mod)
 }
 
-// Version gives the record that the change (key, rev) wrote: the newest one or a
-// superseded one.
+// Version returns the record, current or superseded, that was written to key exactly at revision rev.
 func Version(r state.Reader, key []byte, rev uint64) (rec Record, ok bool, err error) {
 	rec, ok, err = At(r, key, rev)
 	if ok && rec.ModRevision != rev {
@@ -102,8 +101,8 @@ func Version(r state.Reader, key []byte, rev uint64) (rec Record, ok bool, err e
 	return rec, ok, err
 }
 
-// Superseded gives the record that the change (rev, sub) superseded; not ok: there was
-// none, or a compaction has taken it.
+// Superseded returns the record that the change (rev, sub) superseded. ok is false if there was none or
+// it was compacted.
 func Superseded(r state.Reader, rev uint64, sub uint32) (rec Record, ok bool, err error) {
 	k := logKey(rev, sub)
 	v, found := r.Get(TableLog, k)
@@ -117,13 +116,11 @@ func Superseded(r state.Reader, rev uint64, sub uint32) (rec Record, ok bool, er
 	return l.Superseded()
 }
 
-// Visit takes a key and its record, both valid during the call only. False ends the
-// range.
+// Visit receives a key and its record, which are valid only during the call. It returns false to stop the scan.
 type Visit func(key []byte, rec *Record) bool
 
-// Range calls fn with the keys in [start, end) as they were at revision rev, in
-// order; end nil means to the last key. The caller has checked rev; meta is the
-// reader's own.
+// Range calls fn, in order, with the keys in [start, end) as of revision rev. A nil end is unbounded. The
+// caller must have validated rev, and m must have been read from r.
 func Range(r state.Reader, m Meta, start, end []byte, rev uint64, fn Visit) error {
 	if rev >= m.Revision {
 		return rangeLatest(r, start, end, fn)
@@ -133,7 +130,7 @@ func Range(r state.Reader, m Meta, start, end []byte, rev uint64, fn Visit) erro
 
 func rangeLatest(r state.Reader, start, end []byte, fn Visit) error {
 	var err error
-	var rec Record // one for all: fn keeps none
+	var rec Record // reused, because fn does not retain it
 	r.Scan(TableKV, start, end, func(k, v []byte) bool {
 		if rec, err = DecodeRecord(v); err != nil {
 			return false
@@ -143,8 +140,8 @@ func rangeLatest(r state.Reader, start, end []byte, fn Visit) error {
 	return err
 }
 
-// histStart and histEnd turn a bound of keys into one of hist rows. The key's rows
-// start with its escaped form and terminator.
+// histStart and histEnd convert the bounds of a key range to bounds in TableHist, whose rows start with
+// the escaped key and its terminator.
 func histStart(key []byte) []byte {
 	if len(key) == 0 {
 		return nil
@@ -159,13 +156,12 @@ func histEnd(key []byte) []byte {
 	return appendEscaped(nil, key)
 }
 
-// Changes calls fn with the log rows from revision from to revision to, both
-// included, in order, until it returns false.
+// Changes calls fn with the log rows of the revisions [from, to], in order, until fn returns false.
 func Changes(r state.Reader, from, to uint64, fn func(l Log) bool) error {
 	return ChangesFrom(r, from, 0, to, fn)
 }
 
-// ChangesFrom is Changes that starts within a revision.
+// ChangesFrom is like Changes, but starts at the sub-revision sub.
 func ChangesFrom(r state.Reader, from uint64, sub uint32, to uint64, fn func(l Log) bool) error {
 	var err error
 	r.Scan(TableLog, logKey(from, sub), binary.BigEndian.AppendUint64(nil, to+1), func(k, v []byte) bool {
@@ -178,10 +174,10 @@ func ChangesFrom(r state.Reader, from uint64, sub uint32, to uint64, fn func(l L
 	return err
 }
 
-// History calls fn with the versions of a key before revision before, newest first,
-// tombstones included, until it returns false.
+// History calls fn with the versions of a key that are older than the revision before, until fn returns
+// false. They come newest first and include tombstones.
 func History(r state.Reader, key []byte, before uint64, fn func(rec *Record) bool) error {
-	h := history{r: r, key: key, before: before, fn: fn}
+	h := historyWalker{r: r, key: key, before: before, fn: fn}
 	rec, ok, err := Latest(r, key)
 	switch {
 	case err != nil:
@@ -190,119 +186,118 @@ func History(r state.Reader, key []byte, before uint64, fn func(rec *Record) boo
 		if !fn(&rec) {
 			return nil
 		}
-	default: // from the next mark on, not all that came after before
-		m, found, err := firstMark(r, key, before)
+	default: // skip newer versions by starting at the next checkpoint
+		cp, found, err := firstCheckpoint(r, key, before)
 		if err != nil {
 			return err
 		}
 		if found {
-			ok, rec = true, Record{ModRevision: m.mod, CreateRevision: m.create, links: m.links}
+			ok, rec = true, Record{ModRevision: cp.mod, CreateRevision: cp.create, links: cp.links}
 		}
 	}
 
 	if ok {
-		h.from, h.create = rec.trail(), rec.CreateRevision
-		if more, err := h.follow(); !more || err != nil {
+		h.chain, h.create = rec.chain(), rec.CreateRevision
+		if more, err := h.visitChain(); !more || err != nil {
 			return err
 		}
 	}
 
-	// Older lives of the key, mark by mark.
+	// Continue from checkpoint to checkpoint, across deletions of the key.
 	for {
-		m, ok, err := h.mark()
+		cp, ok, err := h.nextCheckpoint()
 		if err != nil || !ok {
 			return err
 		}
-		h.from, h.create = m.trail(), m.create
-		if more, err := h.follow(); !more || err != nil {
+		h.chain, h.create = cp.chain(), cp.create
+		if more, err := h.visitChain(); !more || err != nil {
 			return err
 		}
 	}
 }
 
-// history walks the versions of a key back.
-type history struct {
+// historyWalker visits the versions of a key from newest to oldest.
+type historyWalker struct {
 	r      state.Reader
 	key    []byte
 	before uint64
 	fn     func(rec *Record) bool
 
-	from   trail
-	create uint64 // where the trail's key was created; 0 before the first trail
-	end    place  // where the record at which the trail has ended was superseded
+	chain   versionChain
+	create  uint64 // create revision of the chain's records; 0 before the first chain
+	lastPos logPos // position of the last record that the chain reached
 }
 
-// tell gives the record of mod, which was superseded at a place, to fn. A compaction has
-// taken everything before what it has taken.
-func (h *history) tell(at place, mod uint64) (more bool, err error) {
-	rec, ok, err := at.record(h.r, h.key, mod)
+// visit passes the record at pos to h.fn. It ends the walk at a compacted record, because all older
+// records are compacted too.
+func (h *historyWalker) visit(pos logPos, mod uint64) (more bool, err error) {
+	rec, ok, err := pos.readRecord(h.r, h.key, mod)
 	return err == nil && ok && h.fn(&rec), err
 }
 
-// follow tells what lies along the trail.
-func (h *history) follow() (more bool, err error) {
+// visitChain visits the versions on the current chain.
+func (h *historyWalker) visitChain() (more bool, err error) {
 	for {
-		at, ok := h.from.back()
+		pos, ok := h.chain.prev()
 		if !ok {
-			return h.from.err == nil, h.from.err
+			return h.chain.err == nil, h.chain.err
 		}
-		if h.end = at; h.from.mod >= h.before {
+		if h.lastPos = pos; h.chain.mod >= h.before {
 			continue
 		}
-		if more, err = h.tell(at, h.from.mod); !more || err != nil {
+		if more, err = h.visit(pos, h.chain.mod); !more || err != nil {
 			return false, err
 		}
 	}
 }
 
-// mark gives the mark from which on the walk continues: that of the record at which the
-// trail has ended, or, when that created the key, the last one before the key was
-// deleted, which it tells.
-func (h *history) mark() (m mark, ok bool, err error) {
-	if h.create != 0 && h.from.mod != h.create {
-		m, ok, err = lastMark(h.r, h.key, h.from.mod+1)
-		if ok = ok && m.mod == h.from.mod; !ok && err == nil {
-			err = h.end.gone(h.r)
+// nextCheckpoint returns the checkpoint at which the walk continues. Usually it belongs to the record
+// where the chain ended. If that record created the key, or there was no chain, it belongs to the last
+// record before an earlier deletion, and nextCheckpoint first visits the tombstone and that record.
+func (h *historyWalker) nextCheckpoint() (cp checkpoint, ok bool, err error) {
+	if h.create != 0 && h.chain.mod != h.create {
+		cp, ok, err = lastCheckpoint(h.r, h.key, h.chain.mod+1)
+		if ok = ok && cp.mod == h.chain.mod; !ok && err == nil {
+			err = h.lastPos.checkCompacted(h.r)
 		}
-		return m, ok, err
+		return cp, ok, err
 	}
 
 	end := h.before
 	if h.create != 0 {
 		end = min(end, h.create)
 	}
-	if m, ok, err = lastMark(h.r, h.key, end); err != nil || !ok {
-		return m, false, err
+	if cp, ok, err = lastCheckpoint(h.r, h.key, end); err != nil || !ok {
+		return cp, false, err
 	}
 
-	l, ok, err := m.at.log(h.r, h.key, m.mod)
+	l, ok, err := cp.pos.readLog(h.r, h.key, cp.mod)
 	switch {
 	case err != nil || !ok:
-		return m, false, err
+		return cp, false, err
 	case l.Kind != Delete:
-		return m, false, ErrRecord
+		return cp, false, ErrRecord
 	}
 
 	if l.Revision < h.before {
 		rec, _, err := l.Written(h.r)
 		if err != nil || !h.fn(&rec) {
-			return m, false, err
+			return cp, false, err
 		}
 	}
 
-	ok, err = h.tell(m.at, m.mod)
-	return m, ok, err
+	ok, err = h.visit(cp.pos, cp.mod)
+	return cp, ok, err
 }
 
-// TimeOf gives when revision rev was made, in Unix nanoseconds. The history at rev
-// must be there.
+// TimeOf returns the time of revision rev in Unix nanoseconds. The revision must not be compacted.
 func TimeOf(r state.Reader, rev uint64) (at int64, err error) {
 	g, err := readGap(r)
 	if err != nil {
 		return 0, err
 	}
 	if rev > g.from && rev < g.to {
-		rev = g.to // nothing was changed between them
+		rev = g.to // revisions skipped by a restore have no changes
 	}
 
 	found := false

@@ -17,26 +17,26 @@ type Record struct {
 	StoreRevision  uint64 // store revision of the command
 	Created        int64  // Unix nanoseconds of the leader's clock
 	Modified       int64
-	Deleted        bool   // a tombstone: only ModRevision, StoreRevision, Modified and Actor count
-	Actor          []byte // "door:principal" of the last write
+	Deleted        bool   // a tombstone: only ModRevision, StoreRevision, Modified and Actor are valid
+	Actor          []byte // "listener:principal" of the last write
 	Value          []byte
 
-	links []byte // of its trail
+	links []byte // encoded versionChain
 }
 
 const (
 	flagDeleted = 1 << 0
-	flagLinks   = 1 << 1 // the links of the trail, length-prefixed, stand after the create revision
+	flagLinks   = 1 << 1 // length-prefixed links follow the create revision
 
-	// A field that is added gets a flag, which commands of a new kind alone may set.
+	// A new field needs a new flag, which only commands of a new kind may set.
 	knownFlags = flagDeleted | flagLinks
 
-	// recordOverhead bounds a record's bytes beyond links, actor and value.
+	// recordOverhead is the maximum size of a record without its links, actor and value.
 	recordOverhead = 1 + 10*binary.MaxVarintLen64
 )
 
-// appendRecord lays out: flags, mod and create revision, links, other varints,
-// actor, value. Revisions and times that are mostly equal are stored as differences.
+// appendRecord encodes r as flags, mod and create revision, links, other varints, actor and value.
+// Revisions and times that are often equal are stored as differences.
 func appendRecord(b []byte, r *Record) []byte {
 	flags := byte(0)
 	if r.Deleted {
@@ -62,10 +62,10 @@ func appendRecord(b []byte, r *Record) []byte {
 	return append(b, r.Value...)
 }
 
-// ErrRecord is a row that cannot be decoded.
+// ErrRecord reports a corrupt row.
 var ErrRecord error = errs.Damaged("a key-value record", "its fields are inconsistent or truncated")
 
-// DecodeRecord reads a row of kv, or a superseded one.
+// DecodeRecord decodes a row of TableKV, or a record stored in a log row.
 func DecodeRecord(b []byte) (r Record, err error) {
 	d := record.NewReader(b)
 	flags := d.Flags(knownFlags)
@@ -89,10 +89,10 @@ func DecodeRecord(b []byte) (r Record, err error) {
 	return r, nil
 }
 
-func (r *Record) trail() trail { return trail{mod: r.ModRevision, links: r.links} }
+func (r *Record) chain() versionChain { return versionChain{mod: r.ModRevision, links: r.links} }
 
-// revisions reads only a row's mod and create revision and its links.
-func revisions(row []byte) (mod, create uint64, links []byte, err error) {
+// decodeRevisions decodes only a record's mod revision, create revision and links.
+func decodeRevisions(row []byte) (mod, create uint64, links []byte, err error) {
 	d := record.NewReader(row)
 	flags := d.Flags(knownFlags)
 	mod = d.Uint()
@@ -106,42 +106,40 @@ func revisions(row []byte) (mod, create uint64, links []byte, err error) {
 	return mod, create, links, err
 }
 
-// valueLen reads only how long a row's value is. A damaged row panics, which halts
-// an applier and fails the loading of a file.
+// valueLen returns the length of a record's value without decoding the record. It panics on a corrupt
+// row, which halts an applier or fails the loading of a file.
 func valueLen(row []byte) int {
 	if len(row) == 0 || row[0]&^knownFlags != 0 {
 		panic(ErrRecord)
 	}
-	at := skipVarints(row, 1, 2) // the revisions
+	off := skipVarints(row, 1, 2) // mod and create revision
 	if row[0]&flagLinks != 0 {
-		at = skipBlock(row, at)
+		off = skipLengthPrefixed(row, off)
 	}
-	at = skipBlock(row, skipVarints(row, at, 5)) // up to the actor
-	return len(row) - at
+	off = skipLengthPrefixed(row, skipVarints(row, off, 5)) // the other varints and the actor
+	return len(row) - off
 }
 
-func skipVarints(row []byte, at, n int) int {
+func skipVarints(row []byte, off, n int) int {
 	for range n {
-		for row[at] >= 0x80 {
-			at++
+		for row[off] >= 0x80 {
+			off++
 		}
-		at++
+		off++
 	}
-	return at
+	return off
 }
 
-func skipBlock(row []byte, at int) int {
-	u, n := binary.Uvarint(row[at:])
-	if n <= 0 || u > uint64(len(row)-at-n) {
+func skipLengthPrefixed(row []byte, off int) int {
+	u, n := binary.Uvarint(row[off:])
+	if n <= 0 || u > uint64(len(row)-off-n) {
 		panic(ErrRecord)
 	}
-	return at + n + int(u)
+	return off + n + int(u)
 }
 
-// Escaping keeps the order of keys and ends each with 0x00 0x01, so that the rows
-// of one key stand together: 0x00 becomes 0x00 0xff.
-
-// appendEscaped appends the escaped key with its terminator.
+// appendEscaped appends key, with each 0x00 replaced by 0x00 0xff, and then the terminator 0x00 0x01.
+// This preserves key order and keeps the TableHist rows of one key adjacent.
 func appendEscaped(b, key []byte) []byte {
 	for _, c := range key {
 		b = append(b, c)
@@ -152,7 +150,7 @@ func appendEscaped(b, key []byte) []byte {
 	return append(b, 0, 1)
 }
 
-// escapedLen is the length of what appendEscaped adds.
+// escapedLen returns the number of bytes that appendEscaped appends.
 func escapedLen(key []byte) int {
 	n := len(key) + 2
 	for _, c := range key {
@@ -163,9 +161,9 @@ func escapedLen(key []byte) int {
 	return n
 }
 
-// splitHist takes a hist row's key apart: it appends the key to dst, and gives the mod
-// revision.
-func splitHist(dst, row []byte) (key []byte, rev uint64, err error) {
+// splitHistKey decodes the key of a TableHist row into the unescaped key, which it appends to dst, and
+// the mod revision.
+func splitHistKey(dst, row []byte) (key []byte, rev uint64, err error) {
 	if len(row) < 10 {
 		return nil, 0, ErrRecord
 	}
@@ -200,7 +198,7 @@ func histKey(key []byte, rev uint64) []byte {
 	return appendHistKey(make([]byte, 0, escapedLen(key)+8), key, rev)
 }
 
-// Kind of a change.
+// ChangeKind says whether a change is a put or a delete.
 type ChangeKind byte
 
 const (
@@ -214,35 +212,34 @@ func appendLogKey(b []byte, rev uint64, sub uint32) []byte {
 
 func logKey(rev uint64, sub uint32) []byte { return appendLogKey(make([]byte, 0, 12), rev, sub) }
 
-// Log is one row of log: a change, and the record that it superseded. Its slices
-// belong to the state.
+// Log is a row of TableLog: a change and the record that it superseded. Its slices alias the state.
 type Log struct {
 	Revision uint64
 	Sub      uint32
 	Kind     ChangeKind
 	Key      []byte
-	Prev     uint64 // mod revision before; 0: the change created the key
+	Prev     uint64 // previous mod revision; 0 if the change created the key
 
-	tombstone []byte // row of a delete
-	old       []byte // superseded row; empty where there was none or a compaction took it
+	tombstone []byte // encoded tombstone, for a delete
+	old       []byte // encoded superseded record; empty if none or compacted
 }
 
-// append lays out: kind, key, tombstone of a delete, how far back the record before
-// lies (one more; 0 for none), that record.
+// append encodes l as kind, key, tombstone (for a delete), distance in revisions to the superseded record
+// plus one (0 if none), and that record.
 func (l *Log) append(b []byte) []byte {
 	b = append(b, byte(l.Kind))
 	b = append(binary.AppendUvarint(b, uint64(len(l.Key))), l.Key...)
 	if l.Kind == Delete {
 		b = append(binary.AppendUvarint(b, uint64(len(l.tombstone))), l.tombstone...)
 	}
-	back := uint64(0)
+	distance := uint64(0)
 	if l.Prev != 0 {
-		back = l.Revision - l.Prev + 1
+		distance = l.Revision - l.Prev + 1
 	}
-	return append(binary.AppendUvarint(b, back), l.old...)
+	return append(binary.AppendUvarint(b, distance), l.old...)
 }
 
-// logOverhead bounds a log row's bytes beyond its key, tombstone and record.
+// logOverhead is the maximum size of a log row without its Key, tombstone and record.
 const logOverhead = 12 + 1 + 3*binary.MaxVarintLen64
 
 func decodeLog(k, v []byte) (Log, error) {
@@ -258,10 +255,10 @@ func decodeLog(k, v []byte) (Log, error) {
 		l.tombstone = d.Bytes()
 	}
 
-	if back := d.Uint(); back > l.Revision {
+	if distance := d.Uint(); distance > l.Revision {
 		d.Fail("it supersedes a revision older than the store")
-	} else if back != 0 {
-		l.Prev = l.Revision - back + 1
+	} else if distance != 0 {
+		l.Prev = l.Revision - distance + 1
 	}
 	l.old = d.Rest()
 	if d.Failed() {
@@ -270,8 +267,7 @@ func decodeLog(k, v []byte) (Log, error) {
 	return l, nil
 }
 
-// Superseded gives the record before the change; not ok: there was none, or a
-// compaction has taken it.
+// Superseded returns the record before the change. ok is false if there was none or it was compacted.
 func (l *Log) Superseded() (rec Record, ok bool, err error) {
 	if len(l.old) == 0 {
 		return Record{}, false, nil
@@ -280,7 +276,7 @@ func (l *Log) Superseded() (rec Record, ok bool, err error) {
 	return rec, err == nil, err
 }
 
-// Written gives the record that the change wrote, a tombstone if it deleted.
+// Written returns the record that the change wrote, which is a tombstone for a delete.
 func (l *Log) Written(r state.Reader) (rec Record, ok bool, err error) {
 	if l.Kind == Delete {
 		rec, err = DecodeRecord(l.tombstone)
@@ -289,31 +285,31 @@ func (l *Log) Written(r state.Reader) (rec Record, ok bool, err error) {
 	return Version(r, l.Key, l.Revision)
 }
 
-// Meta is the one row of meta.
+// Meta is the row of TableMeta that holds the store's revisions and totals.
 type Meta struct {
-	Revision uint64 // of the last change; 1 for the empty store
-	Compact  uint64 // reads below it are refused; 0 when never compacted
-	Swept    uint64 // log rows below it are gone
-	Keys     uint64 // latest records
-	Bytes    uint64 // their keys and values
-	Past     uint64 // rows of hist and log, keys and values
+	Revision uint64 // key revision of the last change; 1 for the empty store
+	Compact  uint64 // reads below this revision are rejected; 0 if never compacted
+	Swept    uint64 // log rows below this revision are deleted
+	Keys     uint64 // number of current keys
+	Bytes    uint64 // size of the current keys and values
+	Past     uint64 // size of TableHist and TableLog
 	Quotas   uint64 // prefixes with a quota
-	Limit    uint64 // bytes that the whole store may take; 0: DefaultLimit
-	SweptSub uint64 // once Swept is at Compact: what changes of that revision below this sub superseded is gone
+	Limit    uint64 // size limit of the store; 0 means DefaultLimit
+	SweptSub uint64 // once Swept equals Compact, the next sub-revision to sweep
 }
 
-// sweptAll in SweptSub: of all changes.
+// sweptAll is the value of SweptSub once the whole compact revision is swept.
 const sweptAll = 1 << 32
 
-// SweepDone tells whether nothing is left that the compaction has made superfluous.
+// SweepDone reports whether all compacted history has been deleted.
 func (m Meta) SweepDone() bool {
 	return m.Swept > m.Compact || m.Swept == m.Compact && (m.Compact == 0 || m.SweptSub >= sweptAll)
 }
 
 var metaKey = []byte("m")
 
-// metaSize is that of nine numbers. Every command reads and writes the row, so they have a
-// fixed size.
+// metaSize is the size of the encoded Meta. Its nine numbers have a fixed width, because every command
+// reads and writes the row.
 const metaSize = 9 * 8
 
 func (m Meta) encode() []byte {
@@ -328,9 +324,9 @@ func decodeMeta(b []byte) (Meta, error) {
 	if len(b) != metaSize {
 		return Meta{}, ErrRecord
 	}
-	at := func(i int) uint64 { return binary.BigEndian.Uint64(b[8*i:]) }
+	field := func(i int) uint64 { return binary.BigEndian.Uint64(b[8*i:]) }
 	return Meta{
-		Revision: at(0), Compact: at(1), Swept: at(2), Keys: at(3), Bytes: at(4),
-		Past: at(5), Quotas: at(6), Limit: at(7), SweptSub: at(8),
+		Revision: field(0), Compact: field(1), Swept: field(2), Keys: field(3), Bytes: field(4),
+		Past: field(5), Quotas: field(6), Limit: field(7), SweptSub: field(8),
 	}, nil
 }

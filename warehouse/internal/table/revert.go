@@ -54,13 +54,13 @@ func Diff(r state.Reader, start, end []byte, from, to uint64, fn func(d Differen
 	if from == to {
 		return nil
 	}
-	return visible(start, end, func(start, end []byte) error {
+	return forEachVisible(start, end, func(start, end []byte) error {
 		return diffRange(r, start, end, from, to, fn)
 	})
 }
 
 func diffRange(r state.Reader, start, end []byte, from, to uint64, fn func(d Difference) bool) error {
-	return eachPast(r, start, end, min(from, to), max(from, to), func(k *pastKey) (more bool, err error) {
+	return forEachPair(r, start, end, min(from, to), max(from, to), func(k *versionPair) (more bool, err error) {
 		if from > to {
 			k.then, k.now = k.now, k.then
 		}

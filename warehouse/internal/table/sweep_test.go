@@ -10,9 +10,8 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// What the compact revision itself deleted takes no space once it is swept, though its
-// log rows stay for a watch from there: a store that is emptied by one request and
-// compacted at it is empty.
+// Sweeping frees the values deleted at the compact revision itself, although its log rows remain for
+// watches. A store that is cleared by one request and compacted at that revision is empty.
 func TestSweepAtTheCompactRevision(t *testing.T) {
 	s := openStore(t)
 	value := bytes.Repeat([]byte("v"), 1000)

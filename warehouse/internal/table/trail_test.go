@@ -17,10 +17,10 @@ import (
 // trailKeys are few, so that each lives long, dies and comes back.
 var trailKeys = []string{"a", "a\x00", "b", "/x/1"}
 
-// TestTrails keeps a few keys alive over many marks, changes several at each revision,
-// lets them end together, compacts and sweeps a part of it, and reads everything that
-// may be read at all revisions: now, and from a view that was taken before.
-func TestTrails(t *testing.T) {
+// TestVersionChains updates a few keys across many checkpoints, several per revision, deletes them
+// together, and compacts and sweeps part of the history. It checks all reads at all revisions, on the
+// current state and on an older view.
+func TestVersionChains(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		s, m := newModelled(rt, registry())
 		early, view := *m, s.m.View()
@@ -49,13 +49,13 @@ func TestTrails(t *testing.T) {
 		now := s.m.View()
 		defer now.Release()
 		m.lookTrails(rt, now)
-		m.sweepTrails(rt, s)
+		m.sweepChains(rt, s)
 	})
 }
 
-// sweepTrails compacts to now, a few rows at a time: what is left is the log of the
-// newest revision, without what it superseded, and the marks of what it deleted.
-func (m *model) sweepTrails(rt *rapid.T, s *store) {
+// sweepChains compacts to the latest revision, a few rows at a time. Only that revision's log rows,
+// without superseded records, and the checkpoints of its deletes may remain.
+func (m *model) sweepChains(rt *rapid.T, s *store) {
 	if m.rev > m.compact {
 		s.apply(command.Command{Kind: KindCompact, Payload: EncodeNumber(m.rev)})
 		m.compact = m.rev
@@ -93,7 +93,7 @@ func (m *model) sweepTrails(rt *rapid.T, s *store) {
 func (m *model) changeMany(rt *rapid.T, s *store) {
 	deletes := rapid.IntRange(1, 40).Draw(rt, "deletes") // one change in so many
 	var cmds []command.Command
-	for range rapid.IntRange(1, 4*markEvery).Draw(rt, "revisions") {
+	for range rapid.IntRange(1, 4*checkpointInterval).Draw(rt, "revisions") {
 		var t api.Txn
 		m.rev++
 		sub := uint32(0)
@@ -133,7 +133,7 @@ func (m *model) endTogether(rt *rapid.T, s *store) {
 	const id = 7
 	s.apply(command.Command{Kind: leasetable.KindGrant, Payload: (&leasetable.Grant{ID: id, TTL: 1000}).Encode()})
 	keys := rapid.SliceOfNDistinct(rapid.SampledFrom(trailKeys), 1, len(trailKeys), rapid.ID).Draw(rt, "keys")
-	for range rapid.IntRange(1, markEvery+2).Draw(rt, "times") {
+	for range rapid.IntRange(1, checkpointInterval+2).Draw(rt, "times") {
 		for _, k := range keys {
 			if _, err := s.put(PutCommand{Key: []byte(k), Lease: id, IfRevision: AnyRevision}); err != nil {
 				rt.Fatal(err)
@@ -202,7 +202,7 @@ func (m *model) lookAt(rt *rapid.T, r state.Reader, rev uint64) {
 	}
 }
 
-// last gives the newest change of key at or before rev, nil for none.
+// last returns the newest change of key at or before rev, or nil.
 func (m *model) last(key string, rev uint64) *change {
 	for i := len(m.changes) - 1; i >= 0; i-- {
 		if c := &m.changes[i]; c.key == key && c.rev <= rev {
@@ -233,8 +233,8 @@ func (m *model) lookVersions(rt *rapid.T, r state.Reader, key string) {
 		if before > m.compact && least < len(all) && (!all[least].del || all[least].rev == m.compact) {
 			least++ // it can be read at the compact revision
 		}
-		if before%markEvery != 1 {
-			least = min(least, 2*markEvery) // as a page
+		if before%checkpointInterval != 1 {
+			least = min(least, 2*checkpointInterval) // as a page
 		}
 		m.lookHistoryOf(rt, r, key, before, shown, least)
 		m.lookVersion(rt, r, key, before-1)
@@ -251,7 +251,7 @@ func (m *model) lookHistoryOf(rt *rapid.T, r state.Reader, key string, before ui
 			rt.Fatalf("history of %q before %d, compacted at %d: after %q comes %q; model %q", key, before, m.compact, was[:n], got, was[n:])
 		}
 		n++
-		return n < least+markEvery+2
+		return n < least+checkpointInterval+2
 	})
 	if err != nil || n < least {
 		rt.Fatalf("history of %q before %d, compacted at %d: %d of at least %d versions of %q; %v", key, before, m.compact, n, least, was, err)

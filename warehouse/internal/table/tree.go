@@ -6,26 +6,25 @@ import (
 	"nekoq/services/state"
 )
 
-// MaxFolderCount is where the count of a folder's keys ends.
+// MaxFolderCount caps the number of keys reported for a folder.
 const MaxFolderCount = 1000
 
-// Child is what stands directly below a prefix: a key, or a folder, which is all keys whose
-// names go on alike up to the next delimiter.
+// Child is a key or a folder directly below a prefix. A folder groups the keys that are identical up to
+// the next delimiter.
 type Child struct {
-	Name   []byte // what follows the prefix; of a folder with the delimiter at its end
+	Name   []byte // relative to the prefix; a folder's name ends with the delimiter
 	Folder bool
-	Keys   uint64 // of a folder, MaxFolderCount at most
-	More   bool   // the folder has more of them
+	Keys   uint64 // keys in the folder, capped at MaxFolderCount
+	More   bool   // Keys was capped
 
-	// Of a key.
+	// The remaining fields are set only for a key.
 	ModRevision uint64
-	Size        int // of the value in bytes
+	Size        int // size of the value in bytes
 	Lease       uint64
 }
 
-// Children calls fn with the children of a prefix whose names come after a name, in their
-// order, until it returns false. It jumps over the keys of each folder. A child is valid
-// during the call.
+// Children calls fn, in order, with the children of prefix whose names are greater than after, until fn
+// returns false. It seeks past the keys of each folder. A child is valid only during the call.
 func (q *Query) Children(prefix, delimiter, after []byte, fn func(c Child) bool) error {
 	start, end := prefix, prefixEnd(prefix)
 	if len(after) > 0 {
@@ -43,8 +42,7 @@ func (q *Query) Children(prefix, delimiter, after []byte, fn func(c Child) bool)
 	}
 }
 
-// afterChild gives the least key that can follow a child and all that is below it, nil for
-// none.
+// afterChild returns the smallest possible key after a child and its descendants, or nil if there is none.
 func afterChild(prefix, name, delimiter []byte) []byte {
 	key := append(bytes.Clone(prefix), name...)
 	if bytes.HasSuffix(name, delimiter) {
@@ -53,11 +51,10 @@ func afterChild(prefix, name, delimiter []byte) []byte {
 	return append(key, 0)
 }
 
-// firstChild gives the child to which the first key of a range belongs, nil when the range
-// is empty.
+// firstChild returns the child that contains the first key of [start, end), or nil if the range is empty.
 func (q *Query) firstChild(prefix, delimiter, start, end []byte) (c *Child, err error) {
 	heads := state.ReadHeads(q.R, true)
-	err = q.visible(start, end, func(start, end []byte) error {
+	err = q.forEachVisible(start, end, func(start, end []byte) error {
 		var err error
 		heads.Scan(TableKV, start, end, func(k, row []byte) bool {
 			name := k[len(prefix):]
@@ -82,7 +79,7 @@ func (q *Query) firstChild(prefix, delimiter, start, end []byte) (c *Child, err 
 	}
 
 	path := append(bytes.Clone(prefix), c.Name...)
-	if c.Keys, err = q.countNow(path, prefixEnd(path)); c.Keys > MaxFolderCount {
+	if c.Keys, err = q.countLatest(path, prefixEnd(path)); c.Keys > MaxFolderCount {
 		c.Keys, c.More = MaxFolderCount, true
 	}
 	return c, err

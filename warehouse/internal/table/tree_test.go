@@ -34,8 +34,7 @@ func children(t failer, q *Query, prefix, delimiter string, limit int) (all []Ch
 	}
 }
 
-// The tree is what one would make of the whole list of keys.
-func TestChildrenAreThoseOfAllKeys(t *testing.T) {
+func TestChildrenMatchFullKeyList(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		s := newStore(rt, t.TempDir())
 		defer func() { _ = s.m.Close() }()
@@ -97,7 +96,7 @@ func (r *reads) Scan(t state.TableID, start, end []byte, fn func(k, v []byte) bo
 	})
 }
 
-// A level costs what its children cost, not the keys below them.
+// The cost of listing a level depends on its children, not on the keys below them.
 func TestLargeFoldersCostNoMore(t *testing.T) {
 	const folders, keys = 20, 3000
 	s := openStore(t)

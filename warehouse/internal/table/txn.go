@@ -223,7 +223,7 @@ func checkRange(tx *state.Tx, m Meta, req *api.RangeRequest, respBytes *int) err
 		rev = m.Revision
 	}
 
-	if filtering(req) || req.Limit > 0 && sorting(req) { // the result is not simply the first keys
+	if hasFilters(req) || req.Limit > 0 && needsSort(req) { // the result is not simply the first keys
 		if *respBytes > MaxTxnResponseBytes {
 			return nil
 		}
@@ -293,7 +293,7 @@ func (g *growth) extraResponseBytes(req *api.RangeRequest) int {
 	}
 
 	start, end := req.Bounds()
-	partial := req.Limit > 0 || filtering(req) // the old version may not have been counted
+	partial := req.Limit > 0 || hasFilters(req) // the old version may not have been counted
 	sum, largest := 0, 0
 	for i := range g.txnPuts {
 		p, n := &g.txnPuts[i], 0
@@ -446,7 +446,7 @@ func (w *writer) putOp(p *api.PutOp) (*api.PutResult, error) {
 	if old != nil {
 		before = &prev
 		if p.Prev {
-			kv := NoteKV(p.Key, &prev)
+			kv := NewKV(p.Key, &prev)
 			kv.Value = bytes.Clone(kv.Value)
 			out.Prev = &kv
 		}
@@ -470,7 +470,7 @@ func (w *writer) deleteOp(d *api.DeleteOp) (*api.DeleteResult, error) {
 	// Collect all rows before deleting any.
 	var rows []foundRow
 	var decodeErr error
-	err := visible(start, end, func(start, end []byte) error {
+	err := forEachVisible(start, end, func(start, end []byte) error {
 		w.tx.Scan(TableKV, start, end, func(k, v []byte) bool {
 			f := foundRow{key: bytes.Clone(k), row: v}
 			if f.rec, decodeErr = DecodeRecord(v); decodeErr != nil {
@@ -488,7 +488,7 @@ func (w *writer) deleteOp(d *api.DeleteOp) (*api.DeleteResult, error) {
 	for i := range rows {
 		f := &rows[i]
 		if d.Prev {
-			kv := NoteKV(f.key, &f.rec)
+			kv := NewKV(f.key, &f.rec)
 			kv.Value = bytes.Clone(kv.Value)
 			out.Prev = append(out.Prev, kv)
 		}

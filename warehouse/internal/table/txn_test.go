@@ -301,7 +301,7 @@ func compareQuotas(t *rapid.T, r state.Reader, m *model) {
 	}
 }
 
-// Every condition of etcd's, on a key that exists, one that does not, and ranges.
+// Checks every etcd comparison on an existing key, a missing key and ranges.
 func TestConditions(t *testing.T) {
 	s := openStore(t)
 	for range 3 {
@@ -332,7 +332,7 @@ func TestConditions(t *testing.T) {
 		{value(api.Greater, "a"), true},
 		{missing, false}, // nothing compares with no value
 		{all(compareTo("a", api.CompareVersion, api.Equal, 3), "z"), true},
-		{all(compareTo("a", api.CompareVersion, api.Equal, 0), "b"), true}, // no keys: judged as a missing one
+		{all(compareTo("a", api.CompareVersion, api.Equal, 0), "b"), true}, // an empty range is treated as a missing key
 		{all(compareTo("a", api.CompareVersion, api.Greater, 3), "\x00"), false},
 	} {
 		r, err := s.txn(&api.Txn{If: []api.Compare{c.c}})
@@ -345,7 +345,7 @@ func TestConditions(t *testing.T) {
 	}
 }
 
-func TestTxnForm(t *testing.T) {
+func TestTxnValidation(t *testing.T) {
 	nested := func(ops ...api.Op) api.Op { return api.Op{Txn: &api.Txn{Then: ops}} }
 	for i, c := range []struct {
 		t    api.Txn
@@ -375,8 +375,8 @@ func TestTxnForm(t *testing.T) {
 	}
 }
 
-// A cover holds the keys that one of its spans holds, whichever way those overlap.
-func TestCover(t *testing.T) {
+// A spanSet is the union of its spans, however they overlap.
+func TestSpanSet(t *testing.T) {
 	key := rapid.StringOfN(rapid.RuneFrom([]rune("ab")), 1, 3, -1)
 	rapid.Check(t, func(rt *rapid.T) {
 		var spans []api.Span
@@ -402,8 +402,8 @@ func TestCover(t *testing.T) {
 	})
 }
 
-// What is refused within a transaction refuses all of it.
-func TestTxnRefusals(t *testing.T) {
+// One rejected operation rejects the whole transaction.
+func TestTxnIsRejectedAtomically(t *testing.T) {
 	s := openStore(t)
 	if _, err := s.txn(&api.Txn{Then: []api.Op{put("k", "v")}}); err != nil {
 		t.Fatal(err)
@@ -436,9 +436,9 @@ func TestTxnRefusals(t *testing.T) {
 	}
 }
 
-// A transaction that takes the last key off a lease of a TTL and hangs another on it
-// keeps the lease: the other key ends with it. Without another, the lease is gone.
-func TestTxnHangsAnotherKeyOnTheLeaseOfATTL(t *testing.T) {
+// A TTL lease survives a transaction that detaches its last key and attaches another, which then expires
+// with it. Without the other key, the lease is deleted.
+func TestTxnAttachesAnotherKeyToTTLLease(t *testing.T) {
 	with := func(k string, lease uint64) api.Op {
 		return api.Op{Put: &api.PutOp{Key: []byte(k), Value: []byte("v"), Lease: lease}}
 	}

@@ -2,33 +2,33 @@ package shape
 
 import "reflect"
 
-// Check returns the first limit that v exceeds. v has the shape's type, or points to it.
+// Check returns an error for the first limit that v exceeds. v has the shape's type, or points to it.
 func (s *Shape) Check(v any) error {
-	var t tally
+	var t totals
 	return t.check(s, reflect.ValueOf(v)).err()
 }
 
-// CheckCount is for a binary decoder, which knows the length of the list or map f before it reads
-// the items. total counts the items of the request so far, these included.
+// CheckCount checks the length of the list or map f. A binary decoder calls it before it reads the items.
+// total is the number of items in the request so far, including these.
 func (f *Field) CheckCount(count, total int) error {
 	switch {
 	case f.exceededBy(count):
-		return f.tooMany(count).in(f.Name).err()
+		return f.tooMany(count).inField(f.Name).err()
 	case total > MaxItems:
-		return tooManyInAll(total).in(f.Name).err()
+		return tooManyInRequest(total).inField(f.Name).err()
 	}
 	return nil
 }
 
-// CheckDepth is for a binary decoder that enters the recursive field f.
+// CheckDepth checks the nesting depth of the recursive field f. A binary decoder calls it before it descends.
 func (f *Field) CheckDepth(depth int) error {
 	if depth > f.MaxDepth {
-		return f.tooDeep().in(f.Name).err()
+		return f.tooDeep().inField(f.Name).err()
 	}
 	return nil
 }
 
-func (t *tally) check(s *Shape, v reflect.Value) *finding {
+func (t *totals) check(s *Shape, v reflect.Value) *violation {
 	for v.Kind() == reflect.Pointer {
 		if v.IsNil() {
 			return nil
@@ -51,22 +51,22 @@ func (t *tally) check(s *Shape, v reflect.Value) *finding {
 	return nil
 }
 
-func (t *tally) checkFields(s *Shape, v reflect.Value) *finding {
-	for i := range s.measured {
-		f := &s.measured[i]
+func (t *totals) checkFields(s *Shape, v reflect.Value) *violation {
+	for i := range s.checkedFields {
+		f := &s.checkedFields[i]
 		field, err := v.FieldByIndexErr(f.Index)
 		if err != nil {
-			continue // in an embedded pointer that is nil
+			continue // promoted through a nil embedded pointer
 		}
 
 		if f.MaxDepth > 0 {
 			if t.depth >= f.MaxDepth && !field.IsZero() {
-				return f.tooDeep().in(f.Name)
+				return f.tooDeep().inField(f.Name)
 			}
 			t.depth++
 		}
-		if bad := t.check(f.Shape, field); bad != nil {
-			return bad.in(f.Name)
+		if viol := t.check(f.Shape, field); viol != nil {
+			return viol.inField(f.Name)
 		}
 		if f.MaxDepth > 0 {
 			t.depth--
@@ -75,7 +75,7 @@ func (t *tally) checkFields(s *Shape, v reflect.Value) *finding {
 	return nil
 }
 
-func (t *tally) checkItems(s *Shape, v reflect.Value) *finding {
+func (t *totals) checkItems(s *Shape, v reflect.Value) *violation {
 	count, start := v.Len(), t.bytes
 	if count == 0 {
 		return nil
@@ -83,43 +83,43 @@ func (t *tally) checkItems(s *Shape, v reflect.Value) *finding {
 	if s.exceededBy(count) {
 		return s.tooMany(count)
 	}
-	if bad := t.addItems(count); bad != nil {
-		return bad
+	if viol := t.addItems(count); viol != nil {
+		return viol
 	}
 
 	switch s.Kind {
 	case List:
 		for i := range count {
-			if bad := t.check(s.Elem, v.Index(i)); bad != nil {
-				return bad.at(i)
+			if viol := t.check(s.Elem, v.Index(i)); viol != nil {
+				return viol.atIndex(i)
 			}
 		}
 	case Pairs:
 		for i := range count {
-			if bad := t.checkEntry(s, v.Index(i).Field(0), v.Index(i).Field(1)); bad != nil {
-				return bad
+			if viol := t.checkEntry(s, v.Index(i).Field(0), v.Index(i).Field(1)); viol != nil {
+				return viol
 			}
 		}
 	case Map:
-		// One key and one value for all entries: MapIter.Key and Value would allocate for each.
+		// Reuse one key and one value, because MapIter.Key and MapIter.Value would allocate for each entry.
 		key, value := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
 		for entries := v.MapRange(); entries.Next(); {
 			key.SetIterKey(entries)
 			value.SetIterValue(entries)
-			if bad := t.checkEntry(s, key, value); bad != nil {
-				return bad
+			if viol := t.checkEntry(s, key, value); viol != nil {
+				return viol
 			}
 		}
 	}
 	return t.checkTotal(s, start)
 }
 
-func (t *tally) checkEntry(s *Shape, key, value reflect.Value) *finding {
-	if bad := t.addKey(s, len(key.String())); bad != nil {
-		return bad
+func (t *totals) checkEntry(s *Shape, key, value reflect.Value) *violation {
+	if viol := t.addKey(s, len(key.String())); viol != nil {
+		return viol
 	}
-	if bad := t.check(s.Elem, value); bad != nil {
-		return bad.in(key.String())
+	if viol := t.check(s.Elem, value); viol != nil {
+		return viol.inField(key.String())
 	}
 	return nil
 }

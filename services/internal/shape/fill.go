@@ -2,20 +2,21 @@ package shape
 
 import "slices"
 
-// FillLists returns the JSON of a value with [] for each list that is null or absent, at any depth.
-// It returns text itself if there is none.
+// FillLists returns the JSON text with [] in place of each null or absent list, at any depth. It returns
+// text itself if nothing needs to change.
 func (s *Shape) FillLists(text []byte) []byte {
 	f := filler{lexer: lexer{text: text}}
-	f.value(s)
+	f.fillValue(s)
 	if f.filled == nil {
 		return text
 	}
 	return append(f.filled, text[f.copied:]...)
 }
 
+// filler rewrites JSON for FillLists. It starts copying at the first replacement.
 type filler struct {
 	lexer
-	filled []byte // of text[:copied]
+	filled []byte // the output for text[:copied]
 	copied int
 }
 
@@ -31,47 +32,47 @@ func (f *filler) replace(from, to int, parts ...string) {
 	f.copied = to
 }
 
-func (f *filler) value(s *Shape) {
+func (f *filler) fillValue(s *Shape) {
 	switch first := f.peek(); {
 	case s.Kind == List && first == 'n':
-		start := f.at
+		start := f.pos
 		f.skip()
-		f.replace(start, f.at, "[]")
+		f.replace(start, f.pos, "[]")
 	case s.Kind == List && first == '[':
-		for f.at++; f.more(']'); {
-			f.value(s.Elem)
+		for f.pos++; f.more(']'); {
+			f.fillValue(s.Elem)
 		}
 	case s.Kind == Map && first == '{':
-		for f.at++; f.more('}'); {
-			f.key()
-			f.value(s.Elem)
+		for f.pos++; f.more('}'); {
+			f.readKey()
+			f.fillValue(s.Elem)
 		}
 	case s.Kind == Struct && first == '{':
-		f.fields(s)
+		f.fillStruct(s)
 	default:
 		f.skip()
 	}
 }
 
-func (f *filler) fields(s *Shape) {
-	lists := make([]string, 0, 16) // those that it has
+func (f *filler) fillStruct(s *Shape) {
+	presentLists := make([]string, 0, 16)
 	separator := ""
-	for f.at++; f.more('}'); separator = "," {
-		key, _ := f.key()
+	for f.pos++; f.more('}'); separator = "," {
+		key, _ := f.readKey()
 		i := s.indexOf(key)
 		if i < 0 {
 			f.skip()
 			continue
 		}
 		if s.Fields[i].Kind == List {
-			lists = append(lists, s.Fields[i].Name)
+			presentLists = append(presentLists, s.Fields[i].Name)
 		}
-		f.value(s.Fields[i].Shape)
+		f.fillValue(s.Fields[i].Shape)
 	}
 
 	for i := range s.Fields {
-		if field := &s.Fields[i]; field.Kind == List && !field.nilIsAbsent && !slices.Contains(lists, field.Name) {
-			f.replace(f.at-1, f.at-1, separator, `"`, field.Name, `":[]`)
+		if field := &s.Fields[i]; field.Kind == List && !field.nilIsAbsent && !slices.Contains(presentLists, field.Name) {
+			f.replace(f.pos-1, f.pos-1, separator, `"`, field.Name, `":[]`)
 			separator = ","
 		}
 	}

@@ -9,113 +9,113 @@ import (
 	"nekoq/services/errs"
 )
 
-// finding is what is wrong with a value. Its path is put together on the way back up, so a request
-// that is within its limits costs no allocation.
-type finding struct {
+// violation describes an invalid value. Its field path is built while the recursion unwinds, so a valid
+// request causes no allocation.
+type violation struct {
 	code   errs.Code
 	text   string
 	detail errs.Detail
 }
 
-// in puts the name of a field or a map's key in front of the path.
-func (f *finding) in(name string) *finding {
-	const maxShown = 100
-	if len(name) > maxShown {
-		name = name[:maxShown] + "…"
+// inField prepends a field name or a map key to the path.
+func (v *violation) inField(name string) *violation {
+	const maxSegmentBytes = 100
+	if len(name) > maxSegmentBytes {
+		name = name[:maxSegmentBytes] + "…"
 	}
-	if path := f.detail.Field; path != "" && path[0] != '[' {
+	if path := v.detail.Field; path != "" && path[0] != '[' {
 		name += "."
 	}
-	f.detail.Field = strings.ToValidUTF8(name, "") + f.detail.Field
-	return f
+	v.detail.Field = strings.ToValidUTF8(name, "") + v.detail.Field
+	return v
 }
 
-// at puts the index of a list's item in front of the path.
-func (f *finding) at(i int) *finding { return f.in("[" + strconv.Itoa(i) + "]") }
+// atIndex prepends a list index to the path.
+func (v *violation) atIndex(i int) *violation { return v.inField("[" + strconv.Itoa(i) + "]") }
 
-func (f *finding) err() error {
-	if f == nil {
+func (v *violation) err() error {
+	if v == nil {
 		return nil
 	}
-	f.detail.Field = cmp.Or(f.detail.Field, "request")
-	return errs.New(f.code, "%s: %s", f.detail.Field, f.text).With(f.detail)
+	v.detail.Field = cmp.Or(v.detail.Field, "request")
+	return errs.New(v.code, "%s: %s", v.detail.Field, v.text).With(v.detail)
 }
 
-// over never shows the value, which may be a secret.
-func over(code errs.Code, size, limit int, unit, help string) *finding {
-	return &finding{
+// overLimit returns the violation for an exceeded limit. It reports only the size, because the value may be a secret.
+func overLimit(code errs.Code, size, limit int, unit, help string) *violation {
+	return &violation{
 		code: code, text: fmt.Sprintf("%d %s are over the limit of %d; %s", size, unit, limit, help),
 		detail: errs.Detail{Value: fmt.Sprint(size, " ", unit), Limit: fmt.Sprint(limit, " ", unit), Help: help},
 	}
 }
 
-func (s *Shape) help(text string) string {
+func (s *Shape) withSettingHint(text string) string {
 	if s.Setting == "" {
 		return text
 	}
 	return text + " (" + s.Setting + " may set a lower limit)"
 }
 
-// maxNameBytes separates names and short texts, which are invalid_argument when they are too long,
-// from payloads, which are too_large.
+// maxNameBytes selects the error code for a string that is too long. Fields with a limit up to this size
+// are names or short texts, and fail with invalid_argument. Others are payloads, and fail with too_large.
 const maxNameBytes = 4096
 
-func (s *Shape) tooLong(size int, unit string) *finding {
+func (s *Shape) tooLong(size int, unit string) *violation {
 	code := errs.InvalidArgument
 	if s.Max > maxNameBytes {
 		code = errs.TooLarge
 	}
-	return over(code, size, s.Max, unit, s.help("shorten it"))
+	return overLimit(code, size, s.Max, unit, s.withSettingHint("shorten it"))
 }
 
-func (s *Shape) tooMany(count int) *finding {
-	return over(errs.InvalidArgument, count, s.Max, "items", s.help("send fewer"))
+func (s *Shape) tooMany(count int) *violation {
+	return overLimit(errs.InvalidArgument, count, s.Max, "items", s.withSettingHint("send fewer"))
 }
 
-func tooManyInAll(count int) *finding {
-	return over(errs.TooLarge, count, MaxItems, "items in all lists and maps of the request", "split the request")
+func tooManyInRequest(count int) *violation {
+	return overLimit(errs.TooLarge, count, MaxItems, "items in all lists and maps of the request", "split the request")
 }
 
-func (f *Field) tooDeep() *finding {
-	return &finding{
+func (f *Field) tooDeep() *violation {
+	return &violation{
 		code: errs.InvalidArgument, text: fmt.Sprintf("it is nested deeper than the limit of %d levels; flatten it", f.MaxDepth),
 		detail: errs.Detail{Limit: fmt.Sprint(f.MaxDepth, " levels"), Help: "flatten it"},
 	}
 }
 
-// tally is what a walk through one request has seen so far.
-type tally struct{ items, bytes, depth int }
+// totals holds the running counts of a walk through one request.
+type totals struct{ items, bytes, depth int }
 
 func (s *Shape) exceededBy(n int) bool { return n > s.Max && s.Max > 0 }
 
-// addText counts a string.
-func (t *tally) addText(s *Shape, size int) *finding {
+// addText counts a string of size bytes and checks its limit.
+func (t *totals) addText(s *Shape, size int) *violation {
 	if t.bytes += size; s.exceededBy(size) {
 		return s.tooLong(size, "bytes")
 	}
 	return nil
 }
 
-// addKey counts a key of the map s.
-func (t *tally) addKey(s *Shape, size int) *finding {
+// addKey counts a key of the map s and checks its limit.
+func (t *totals) addKey(s *Shape, size int) *violation {
 	if t.bytes += size; s.Key.exceededBy(size) {
 		return s.Key.tooLong(size, "bytes in a key")
 	}
 	return nil
 }
 
-// addItems counts items of any list or map.
-func (t *tally) addItems(n int) *finding {
+// addItems counts n items of a list or map towards MaxItems.
+func (t *totals) addItems(n int) *violation {
 	if t.items += n; t.items > MaxItems {
-		return tooManyInAll(t.items)
+		return tooManyInRequest(t.items)
 	}
 	return nil
 }
 
-// checkTotal ends a list or map that began when the tally was at start bytes.
-func (t *tally) checkTotal(s *Shape, start int) *finding {
+// checkTotal checks maxTotalBytes at the end of a list or map. start is the value of t.bytes at its beginning.
+func (t *totals) checkTotal(s *Shape, start int) *violation {
 	if size := t.bytes - start; size > s.MaxTotal && s.MaxTotal > 0 {
-		return over(errs.TooLarge, size, s.MaxTotal, "bytes in total", s.help("send less"))
+		return overLimit(errs.TooLarge, size, s.MaxTotal, "bytes in total", s.withSettingHint("send less"))
 	}
 	return nil
 }

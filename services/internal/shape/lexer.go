@@ -7,32 +7,32 @@ import (
 	"unicode/utf8"
 )
 
-// lexer steps through JSON without allocating. It reads valid JSON exactly, and gets through
-// anything else in linear time without judging it.
+// lexer steps through JSON without allocating. It is exact for valid JSON. It does not detect invalid
+// JSON, but finishes it in linear time.
 type lexer struct {
 	text []byte
-	at   int
+	pos  int
 }
 
-// peek returns the first byte of the next token, 0 at the end.
+// peek skips whitespace and returns the first byte of the next token, or 0 at the end.
 func (l *lexer) peek() byte {
-	for ; l.at < len(l.text); l.at++ {
-		if c := l.text[l.at]; c != ' ' && c != '\n' && c != '\t' && c != '\r' {
+	for ; l.pos < len(l.text); l.pos++ {
+		if c := l.text[l.pos]; c != ' ' && c != '\n' && c != '\t' && c != '\r' {
 			return c
 		}
 	}
 	return 0
 }
 
-// more tells whether the array or object has another item. If not, it steps over the closing byte.
+// more reports whether the array or object has another item. It consumes the comma or the closing byte.
 func (l *lexer) more(closing byte) bool {
 	c := l.peek()
 	if c == ',' {
-		l.at++
+		l.pos++
 		c = l.peek()
 	}
 	if c == closing {
-		l.at++
+		l.pos++
 		return false
 	}
 	return c != 0
@@ -42,7 +42,7 @@ func (l *lexer) more(closing byte) bool {
 func (l *lexer) countRest(closing byte) (count int) {
 	for ok := true; ok; ok = l.more(closing) {
 		if closing == '}' {
-			l.key()
+			l.readKey()
 		}
 		l.skip()
 		count++
@@ -51,50 +51,50 @@ func (l *lexer) countRest(closing byte) (count int) {
 }
 
 // key reads the key of an object's next entry and the colon after it.
-func (l *lexer) key() (text []byte, size int) {
+func (l *lexer) readKey() (text []byte, size int) {
 	if l.peek() != '"' {
-		l.at = len(l.text)
+		l.pos = len(l.text)
 		return nil, 0
 	}
-	text, size = l.quoted()
+	text, size = l.readString()
 	if l.peek() == ':' {
-		l.at++
+		l.pos++
 	}
 	return text, size
 }
 
-// quoted reads the string that begins here. It returns what is between the quotes, and how many
-// bytes that is when it is decoded.
-func (l *lexer) quoted() (text []byte, size int) {
-	rest := l.text[l.at+1:]
+// readString consumes the string at the current position. It returns the raw bytes between the quotes,
+// and the decoded size.
+func (l *lexer) readString() (text []byte, size int) {
+	rest := l.text[l.pos+1:]
 	if end := bytes.IndexByte(rest, '"'); end >= 0 && bytes.IndexByte(rest[:end], '\\') < 0 {
-		l.at += end + 2
+		l.pos += end + 2
 		return rest[:end], end
 	}
 
 	end := 0
 	for end < len(rest) && rest[end] != '"' {
-		read, written := 1, 1
+		encodedLen, decodedLen := 1, 1
 		if rest[end] == '\\' {
-			read, written = escape(rest[end:])
+			encodedLen, decodedLen = measureEscape(rest[end:])
 		}
-		end, size = end+read, size+written
+		end, size = end+encodedLen, size+decodedLen
 	}
-	l.at = min(l.at+end+2, len(l.text))
+	l.pos = min(l.pos+end+2, len(l.text))
 	return rest[:end], size
 }
 
-// escape measures the escape sequence at the front of text.
-func escape(text []byte) (read, written int) {
+// measureEscape returns the encoded and decoded lengths of the escape sequence at the start of text.
+func measureEscape(text []byte) (encodedLen, decodedLen int) {
 	if len(text) < 6 || text[1] != 'u' {
 		return min(2, len(text)), 1
 	}
 	code, err := strconv.ParseUint(string(text[2:6]), 16, 16)
 	switch {
 	case err != nil:
-		return len(text), 0 // no JSON
+		return len(text), 0 // invalid JSON
 	case utf16.IsSurrogate(rune(code)):
-		return 6, 2 // half of a character of four bytes
+		return 6, 2 // a surrogate pair decodes to four bytes
 	}
 	return 6, utf8.RuneLen(rune(code))
 }
@@ -102,27 +102,27 @@ func escape(text []byte) (read, written int) {
 // skip steps over the next value, however deep, and returns its size.
 func (l *lexer) skip() int {
 	l.peek()
-	start := l.at
-	for depth := 0; l.at < len(l.text); {
-		switch l.text[l.at] {
+	start := l.pos
+	for depth := 0; l.pos < len(l.text); {
+		switch l.text[l.pos] {
 		case '"':
-			l.quoted()
+			l.readString()
 		case '[', '{':
-			l.at++
+			l.pos++
 			depth++
 		case ']', '}':
-			l.at++
+			l.pos++
 			depth--
 		default:
-			for l.at++; l.at < len(l.text) && !endsLiteral(l.text[l.at]); {
-				l.at++
+			for l.pos++; l.pos < len(l.text) && !endsLiteral(l.text[l.pos]); {
+				l.pos++
 			}
 		}
 		if depth <= 0 {
 			break
 		}
 	}
-	return l.at - start
+	return l.pos - start
 }
 
 func endsLiteral(c byte) bool {

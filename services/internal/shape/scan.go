@@ -8,33 +8,34 @@ import (
 	"nekoq/services/errs"
 )
 
-// maxMisfitBytes is how much of a request may be unknown fields, repeated fields and values of the
-// wrong type before Scan rejects it. Less is left to the decoder, which reports several at once.
-const maxMisfitBytes = 4096
+// maxMismatchBytes limits the bytes of unknown fields, duplicate fields and values of the wrong type that
+// Scan accepts. Smaller amounts are left to the decoder, which reports several errors at once.
+const maxMismatchBytes = 4096
 
-// Scan measures JSON without decoding it, and returns the first limit that it exceeds. After it,
-// decoding costs no more than the limits allow. Syntax errors are left to the decoder, which finds
-// them before it builds anything.
+// Scan checks JSON against the limits without decoding it, and returns an error for the first that it
+// exceeds. If it succeeds, the limits bound the cost of decoding. Syntax errors are left to the decoder,
+// which finds them before it allocates values.
 func (s *Shape) Scan(text []byte) error {
 	sc := scanner{lexer: lexer{text: text}}
-	return sc.value(s).err()
+	return sc.scanValue(s).err()
 }
 
-// Scan is that of its Shape, for JSON that is the value of the field alone.
+// Scan is like Shape.Scan for the JSON value of this field alone. Errors include the field's name.
 func (f *Field) Scan(text []byte) error {
 	sc := scanner{lexer: lexer{text: text}}
-	if bad := sc.value(f.Shape); bad != nil {
-		return bad.in(f.Name).err()
+	if viol := sc.scanValue(f.Shape); viol != nil {
+		return viol.inField(f.Name).err()
 	}
 	return nil
 }
 
-// Outline is Scan that also returns the JSON with {} in place of each Raw value, for a validator
-// that must not build what only a later decoder can measure, and with "0" for a number in a Word.
+// Outline is like Scan, but also returns simplified JSON for a schema validator. Each Raw value becomes
+// {}, because only a later decoder knows its limits and the validator must not build it. A number in a
+// Numeric field becomes "0".
 func (s *Shape) Outline(text []byte) ([]byte, error) {
-	sc := scanner{lexer: lexer{text: text}, outlines: true}
-	if bad := sc.value(s); bad != nil {
-		return nil, bad.err()
+	sc := scanner{lexer: lexer{text: text}, buildOutline: true}
+	if viol := sc.scanValue(s); viol != nil {
+		return nil, viol.err()
 	}
 	if sc.outline == nil {
 		return text, nil
@@ -42,108 +43,110 @@ func (s *Shape) Outline(text []byte) ([]byte, error) {
 	return append(sc.outline, text[sc.copied:]...), nil
 }
 
+// scanner walks JSON and a Shape together, for Scan and Outline.
 type scanner struct {
 	lexer
-	tally
-	misfits int // bytes
+	totals
+	mismatchBytes int
 
-	outlines bool
-	outline  []byte // of text[:copied]
-	copied   int
+	buildOutline bool
+	outline      []byte // the output for text[:copied]
+	copied       int
 }
 
-func (sc *scanner) value(s *Shape) *finding {
+func (sc *scanner) scanValue(s *Shape) *violation {
 	first := sc.peek()
 	switch {
 	case s.Kind == Raw:
-		return sc.opaque(s, "{}")
+		return sc.scanOpaque(s, "{}")
 	case s.Numeric && (first == '-' || '0' <= first && first <= '9'):
-		return sc.opaque(s, `"0"`)
+		return sc.scanOpaque(s, `"0"`)
 	case first == '"' && (s.Kind == Text || s.Kind == Word):
-		_, size := sc.quoted()
+		_, size := sc.readString()
 		return sc.addText(s, size)
 	case first == '"' && s.Kind == Base64:
-		text, size := sc.quoted()
+		text, size := sc.readString()
 		padding := min(len(text)-len(bytes.TrimRight(text, "=")), 2)
 		return sc.addText(s, (size-padding)*3/4)
 	case first == '[' && s.Kind == List:
-		return sc.list(s)
+		return sc.scanList(s)
 	case first == '{' && (s.Kind == Map || s.Kind == Pairs):
-		return sc.entries(s)
+		return sc.scanMap(s)
 	case first == '{' && s.Kind == Struct:
-		return sc.fields(s)
+		return sc.scanStruct(s)
 	}
 
 	size := sc.skip()
 	isLiteral := first != '"' && first != '[' && first != '{' && size <= maxWordBytes
-	if isLiteral && (s.Kind == Scalar || first == 'n') || sc.tolerates(size) {
+	if isLiteral && (s.Kind == Scalar || first == 'n') || sc.addMismatch(size) {
 		return nil
 	}
-	want := "want " + wanted[s.Kind]
-	return &finding{code: errs.InvalidArgument, text: want, detail: errs.Detail{Limit: want}}
+	want := "want " + expectedJSON[s.Kind]
+	return &violation{code: errs.InvalidArgument, text: want, detail: errs.Detail{Limit: want}}
 }
 
-var wanted = [...]string{
+var expectedJSON = [...]string{
 	Scalar: "a number, true or false", Word: "a string", Text: "a string", Base64: "a base64 string",
 	List: "an array", Pairs: "an object", Map: "an object", Struct: "an object",
 }
 
-// tolerates counts bytes that do not fit the shape.
-func (sc *scanner) tolerates(size int) bool {
-	sc.misfits += size
-	return sc.misfits <= maxMisfitBytes
+// addMismatch counts bytes that do not fit the shape, and reports whether their total is still acceptable.
+func (sc *scanner) addMismatch(size int) bool {
+	sc.mismatchBytes += size
+	return sc.mismatchBytes <= maxMismatchBytes
 }
 
-// opaque measures a value that only the decoder can judge, and outlines it as standIn.
-func (sc *scanner) opaque(s *Shape, standIn string) *finding {
-	start := sc.at
+// scanOpaque checks the size of a value that only its decoder can validate, and replaces it with
+// placeholder in the outline.
+func (sc *scanner) scanOpaque(s *Shape, placeholder string) *violation {
+	start := sc.pos
 	size := sc.skip()
-	if sc.outlines {
-		sc.outline = append(append(sc.outline, sc.text[sc.copied:start]...), standIn...)
-		sc.copied = sc.at
+	if sc.buildOutline {
+		sc.outline = append(append(sc.outline, sc.text[sc.copied:start]...), placeholder...)
+		sc.copied = sc.pos
 	}
 	return sc.addText(s, size)
 }
 
-func (sc *scanner) list(s *Shape) *finding {
+func (sc *scanner) scanList(s *Shape) *violation {
 	start := sc.bytes
-	sc.at++
+	sc.pos++
 	for count := 0; sc.more(']'); count++ {
 		if s.exceededBy(count + 1) {
 			return s.tooMany(count + sc.countRest(']'))
 		}
-		if bad := sc.addItems(1); bad != nil {
-			return bad
+		if viol := sc.addItems(1); viol != nil {
+			return viol
 		}
-		if bad := sc.value(s.Elem); bad != nil {
-			return bad.at(count)
+		if viol := sc.scanValue(s.Elem); viol != nil {
+			return viol.atIndex(count)
 		}
 	}
 	return sc.checkTotal(s, start)
 }
 
-func (sc *scanner) entries(s *Shape) *finding {
+func (sc *scanner) scanMap(s *Shape) *violation {
 	start := sc.bytes
-	sc.at++
+	sc.pos++
 	for count := 0; sc.more('}'); count++ {
 		if s.exceededBy(count + 1) {
 			return s.tooMany(count + sc.countRest('}'))
 		}
-		key, size := sc.key()
-		if bad := sc.addKey(s, size); bad != nil {
-			return bad
+		key, size := sc.readKey()
+		if viol := sc.addKey(s, size); viol != nil {
+			return viol
 		}
-		if bad := sc.addItems(1); bad != nil {
-			return bad
+		if viol := sc.addItems(1); viol != nil {
+			return viol
 		}
 
-		// A name of Pairs may have a list of values, each of which is an item.
-		value, before := s.Elem, sc.items
+		// In Pairs, a name may have a list of values. Each of them counts as an item.
+		elem, before := s.Elem, sc.items
 		if s.Kind == Pairs && sc.peek() == '[' {
-			value = &Shape{Kind: List, Max: s.Max, Elem: s.Elem}
+			elem = &Shape{Kind: List, Max: s.Max, Elem: s.Elem}
 		}
-		if bad := sc.value(value); bad != nil {
-			return bad.in(string(key))
+		if viol := sc.scanValue(elem); viol != nil {
+			return viol.inField(string(key))
 		}
 		if s.Kind == Pairs {
 			count += max(sc.items-before-1, 0)
@@ -152,50 +155,50 @@ func (sc *scanner) entries(s *Shape) *finding {
 	return sc.checkTotal(s, start)
 }
 
-func (sc *scanner) fields(s *Shape) *finding {
+func (sc *scanner) scanStruct(s *Shape) *violation {
 	var seen uint64 // a bit for each of the first 64 fields
-	sc.at++
+	sc.pos++
 	for sc.more('}') {
-		start := sc.at
-		key, _ := sc.key()
+		start := sc.pos
+		key, _ := sc.readKey()
 		i := s.indexOf(key)
 		if i < 0 {
-			if sc.skip(); !sc.tolerates(sc.at - start) {
-				return s.unknown(key)
+			if sc.skip(); !sc.addMismatch(sc.pos - start) {
+				return s.unknownField(key)
 			}
 			continue
 		}
 
 		f := &s.Fields[i]
-		if bad := sc.field(f); bad != nil {
-			return bad.in(f.Name)
+		if viol := sc.scanField(f); viol != nil {
+			return viol.inField(f.Name)
 		}
-		if seen&(1<<i) != 0 && !sc.tolerates(sc.at-start) {
-			return (&finding{code: errs.InvalidArgument, text: "it is given more than once", detail: errs.Detail{Limit: "each field once"}}).in(f.Name)
+		if seen&(1<<i) != 0 && !sc.addMismatch(sc.pos-start) {
+			return (&violation{code: errs.InvalidArgument, text: "it is given more than once", detail: errs.Detail{Limit: "each field once"}}).inField(f.Name)
 		}
 		seen |= 1 << i
 	}
 	return nil
 }
 
-func (sc *scanner) field(f *Field) *finding {
+func (sc *scanner) scanField(f *Field) *violation {
 	if f.MaxDepth == 0 {
-		return sc.value(f.Shape)
+		return sc.scanValue(f.Shape)
 	}
 	if sc.depth >= f.MaxDepth && sc.peek() != 'n' {
 		return f.tooDeep()
 	}
 
 	sc.depth++
-	bad := sc.value(f.Shape)
+	viol := sc.scanValue(f.Shape)
 	sc.depth--
-	return bad
+	return viol
 }
 
-// maxKeyBytes is more than any field's name takes, even with every letter escaped.
+// maxKeyBytes exceeds the length of every field name, even with all its letters escaped.
 const maxKeyBytes = 512
 
-// indexOf finds the field that encoding/json would decode a key into, -1 for none.
+// indexOf returns the index of the field that encoding/json would decode key into, or -1.
 func (s *Shape) indexOf(key []byte) int {
 	for i := range s.Fields {
 		if s.Fields[i].Name == string(key) {
@@ -218,7 +221,7 @@ func (s *Shape) indexOf(key []byte) int {
 	return -1
 }
 
-func (s *Shape) unknown(key []byte) *finding {
+func (s *Shape) unknownField(key []byte) *violation {
 	name := string(key[:min(len(key), maxKeyBytes)])
 	known := make([]string, len(s.Fields))
 	for i := range s.Fields {
@@ -229,5 +232,5 @@ func (s *Shape) unknown(key []byte) *finding {
 	if near := errs.Nearest(name, known); near != "" {
 		help = "did you mean " + near + "?"
 	}
-	return (&finding{code: errs.UnknownField, text: "unknown field; " + help, detail: errs.Detail{Help: help}}).in(name)
+	return (&violation{code: errs.UnknownField, text: "unknown field; " + help, detail: errs.Detail{Help: help}}).inField(name)
 }

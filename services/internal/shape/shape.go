@@ -1,17 +1,18 @@
-// Package shape compiles the limits that a request type declares in its struct tags, and checks
-// requests against them: JSON before it is decoded (Scan), and values of any origin (Check).
+// Package shape compiles the limits that a request type declares in its struct tags, and checks requests
+// against them: [Shape.Scan] checks JSON before it is decoded, and [Shape.Check] checks a decoded value.
+// The tags are:
 //
 //	maxBytes       bytes of a string, or of each string in a list or map
-//	maxCount       items of a list, entries of a map; also of the lists and maps within it
+//	maxCount       items of a list or map, and of each list or map nested in it
 //	maxKeyBytes    bytes of each key of a map
 //	maxTotalBytes  bytes of all strings in a list or map together
-//	maxDepth       how often a recursive field may be nested
-//	setting        the setting that may choose a lower limit; errors name it
+//	maxDepth       nesting depth of a recursive field
+//	setting        the setting that may impose a lower limit; errors name it
 //	stored         on a struct that identifies stored data: raises its limits to at least this
-//	               number, so that what an earlier release accepted can still be named
+//	               number, so that data accepted by an earlier release can still be addressed
 //
-// Enums, durations, times and numbers in strings need no tag. A Shape is immutable. That of a
-// response completes its JSON (FillLists).
+// Enums, durations, times and numbers in strings need no tag. A Shape is immutable. The shape of a
+// response type serves to replace its null lists ([Shape.FillLists]).
 package shape
 
 import (
@@ -37,7 +38,7 @@ type Kind byte
 
 const (
 	Scalar Kind = iota // a number or a boolean
-	Word               // a string in JSON that is none in Go, such as a duration
+	Word               // a JSON string that decodes to another Go type, such as a duration
 	Text               // a string
 	Base64             // bytes, which are base64 in JSON
 	Raw                // any JSON, kept as bytes for a later decoder
@@ -53,17 +54,17 @@ type Shape struct {
 	Max      int // bytes or items; 0 if none is declared
 	MaxTotal int
 	Setting  string
-	Numeric  bool // of a Word that may also be a JSON number, as a duration may
+	Numeric  bool // a Word that also accepts a JSON number, such as a duration
 
-	Key    *Shape  // of a Map or Pairs
-	Elem   *Shape  // of a List, a Map or Pairs
-	Fields []Field // of a Struct
+	Key    *Shape  // set for Map and Pairs
+	Elem   *Shape  // set for List, Map and Pairs
+	Fields []Field // set for Struct
 
-	measured  []Field  // the Fields that Check must look at
-	unlimited []string // see Unlimited
+	checkedFields []Field  // the Fields that Check must visit
+	missingLimits []string // see Unlimited
 }
 
-// Field is a field of a struct, or of one that it embeds.
+// Field is a struct field, possibly promoted from an embedded struct.
 type Field struct {
 	*Shape
 	Name     string // in JSON and in errors
@@ -73,7 +74,7 @@ type Field struct {
 	nilIsAbsent bool // a pointer, or omitzero: absent differs from empty
 }
 
-// Field returns the field with this name in JSON, nil if there is none.
+// Field returns the field with the given JSON name, or nil.
 func (s *Shape) Field(name string) *Field {
 	for i := range s.Fields {
 		if s.Fields[i].Name == name {
@@ -83,69 +84,71 @@ func (s *Shape) Field(name string) *Field {
 	return nil
 }
 
-// Unlimited lists the limits that the type given to Of fails to declare.
-func (s *Shape) Unlimited() []string { return s.unlimited }
+// Unlimited describes the limit tags that the type lacks. It is valid only for a shape returned by Of.
+func (s *Shape) Unlimited() []string { return s.missingLimits }
 
 var compiled sync.Map // reflect.Type → *Shape
 
-// Of returns the shape of a type, which is compiled once.
+// Of returns the shape of a type. The result is cached.
 func Of(t reflect.Type) *Shape {
 	if s, ok := compiled.Load(t); ok {
 		return s.(*Shape)
 	}
 
-	c := compiler{open: map[reflect.Type]openStruct{}}
-	s := c.compile(t, tags{at: t.String()})
-	s.unlimited = c.unlimited
+	c := compiler{enclosing: map[reflect.Type]enclosingStruct{}}
+	s := c.compile(t, fieldTags{location: t.String()})
+	s.missingLimits = c.missingLimits
 	compiled.Store(t, s)
 	return s
 }
 
-// OfField returns the shape of the struct field with this name in Go.
+// OfField returns the field of the struct t with the given Go name. It panics if there is none.
 func OfField(t reflect.Type, name string) Field {
 	f, ok := t.FieldByName(name)
 	if !ok {
 		panic("shape: " + t.String() + " has no field " + name)
 	}
-	c := compiler{open: map[reflect.Type]openStruct{}}
-	return c.field(t, f, 0)
+	c := compiler{enclosing: map[reflect.Type]enclosingStruct{}}
+	return c.compileField(t, f, 0)
 }
 
 type compiler struct {
-	open      map[reflect.Type]openStruct // the structs around the present field
-	guards    int                         // the fields with maxDepth around it
-	unlimited []string
+	enclosing     map[reflect.Type]enclosingStruct // structs being compiled, to detect recursion
+	depthLimits   int                              // number of enclosing fields with maxDepth
+	missingLimits []string
 }
 
-type openStruct struct {
-	shape  *Shape
-	guards int
+// enclosingStruct is a struct that is being compiled. If it recurs at the same depthLimits, no field of
+// the cycle has maxDepth.
+type enclosingStruct struct {
+	shape       *Shape
+	depthLimits int
 }
 
-// tags are the declarations of one field.
-type tags struct {
+// fieldTags holds the struct tags of one field. minLimit comes from an enclosing "stored" tag.
+type fieldTags struct {
 	reflect.StructTag
-	at     string // the field, for a programmer
-	stored int
+	location string // Type.Field, for diagnostics
+	minLimit int
 }
 
-func (t tags) number(name string) int {
+func (t fieldTags) limit(name string) int {
 	text, ok := t.Lookup(name)
 	if !ok {
 		return 0
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n <= 0 {
-		panic(fmt.Sprintf("shape: %s: the tag %s is %q, not a positive number", t.at, name, text))
+		panic(fmt.Sprintf("shape: %s: the tag %s is %q, not a positive number", t.location, name, text))
 	}
-	return max(n, t.stored)
+	return max(n, t.minLimit)
 }
 
-// required is number for a tag that the field must have.
-func (c *compiler) required(t tags, name string) int {
-	n := t.number(name)
+// requiredLimit returns the value of a limit tag, and records the tag as missing if the field lacks it.
+func (c *compiler) requiredLimit(t fieldTags, name string) int {
+	n := t.limit(name)
 	if n == 0 {
-		c.unlimited = append(c.unlimited, t.at+" has no tag "+name)
+		c.missingLimits = append(c.missingLimits, t.location+" has no tag "+name)
 	}
 	return n
 }
@@ -154,15 +157,15 @@ func implements[I any](t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(reflect.TypeFor[I]())
 }
 
-func (c *compiler) compile(t reflect.Type, tag tags) *Shape {
+func (c *compiler) compile(t reflect.Type, tag fieldTags) *Shape {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
 	kind, setting := t.Kind(), tag.Get("setting")
 	isBytes := kind == reflect.Slice && t.Elem().Kind() == reflect.Uint8
-	sized := func(k Kind) *Shape { return &Shape{Kind: k, Max: c.required(tag, "maxBytes"), Setting: setting} }
+	sized := func(k Kind) *Shape { return &Shape{Kind: k, Max: c.requiredLimit(tag, "maxBytes"), Setting: setting} }
 	counted := func(k Kind, key, elem *Shape) *Shape {
-		return &Shape{Kind: k, Max: c.required(tag, "maxCount"), MaxTotal: tag.number("maxTotalBytes"), Setting: setting, Key: key, Elem: elem}
+		return &Shape{Kind: k, Max: c.requiredLimit(tag, "maxCount"), MaxTotal: tag.limit("maxTotalBytes"), Setting: setting, Key: key, Elem: elem}
 	}
 
 	switch {
@@ -182,23 +185,23 @@ func (c *compiler) compile(t reflect.Type, tag tags) *Shape {
 	case kind == reflect.Slice, kind == reflect.Array:
 		return counted(List, nil, c.compile(t.Elem(), tag))
 	case kind == reflect.Map:
-		return counted(Map, &Shape{Kind: Text, Max: c.required(tag, "maxKeyBytes"), Setting: setting}, c.compile(t.Elem(), tag))
+		return counted(Map, &Shape{Kind: Text, Max: c.requiredLimit(tag, "maxKeyBytes"), Setting: setting}, c.compile(t.Elem(), tag))
 	case kind == reflect.Struct:
-		return c.structure(t, tag)
+		return c.compileStruct(t, tag)
 	}
 	return &Shape{Kind: Scalar}
 }
 
-func (c *compiler) structure(t reflect.Type, tag tags) *Shape {
-	if outer, recursive := c.open[t]; recursive {
-		if outer.guards == c.guards {
-			c.unlimited = append(c.unlimited, tag.at+" has no tag maxDepth")
+func (c *compiler) compileStruct(t reflect.Type, tag fieldTags) *Shape {
+	if outer, recursive := c.enclosing[t]; recursive {
+		if outer.depthLimits == c.depthLimits {
+			c.missingLimits = append(c.missingLimits, tag.location+" has no tag maxDepth")
 		}
 		return outer.shape
 	}
 	s := &Shape{Kind: Struct}
-	c.open[t] = openStruct{s, c.guards}
-	defer delete(c.open, t)
+	c.enclosing[t] = enclosingStruct{s, c.depthLimits}
+	defer delete(c.enclosing, t)
 
 	for _, f := range reflect.VisibleFields(t) {
 		name := f.Tag.Get("json")
@@ -206,19 +209,19 @@ func (c *compiler) structure(t reflect.Type, tag tags) *Shape {
 			continue
 		}
 
-		outermost := tags{StructTag: t.Field(f.Index[0]).Tag, at: t.String(), stored: tag.stored}
-		field := c.field(t, f, max(tag.stored, outermost.number("stored")))
+		outermost := fieldTags{StructTag: t.Field(f.Index[0]).Tag, location: t.String(), minLimit: tag.minLimit}
+		field := c.compileField(t, f, max(tag.minLimit, outermost.limit("stored")))
 		s.Fields = append(s.Fields, field)
 		if field.Kind != Scalar && field.Kind != Word {
-			s.measured = append(s.measured, field)
+			s.checkedFields = append(s.checkedFields, field)
 		}
 	}
 	return s
 }
 
-func (c *compiler) field(t reflect.Type, f reflect.StructField, stored int) Field {
-	tag := tags{StructTag: f.Tag, at: t.String() + "." + f.Name, stored: stored}
-	field := Field{Index: f.Index, MaxDepth: tag.number("maxDepth")}
+func (c *compiler) compileField(t reflect.Type, f reflect.StructField, minLimit int) Field {
+	tag := fieldTags{StructTag: f.Tag, location: t.String() + "." + f.Name, minLimit: minLimit}
+	field := Field{Index: f.Index, MaxDepth: tag.limit("maxDepth")}
 	if field.Name, _, _ = strings.Cut(f.Tag.Get("json"), ","); field.Name == "" {
 		field.Name = strings.ToLower(f.Name)
 	}
@@ -226,8 +229,8 @@ func (c *compiler) field(t reflect.Type, f reflect.StructField, stored int) Fiel
 	field.nilIsAbsent = f.Type.Kind() == reflect.Pointer || strings.Contains(f.Tag.Get("json"), ",omitzero")
 
 	if field.MaxDepth > 0 {
-		c.guards++
-		defer func() { c.guards-- }()
+		c.depthLimits++
+		defer func() { c.depthLimits-- }()
 	}
 	field.Shape = c.compile(f.Type, tag)
 	return field

@@ -80,8 +80,8 @@ func TestPairsCountEachValue(t *testing.T) {
 	require.ErrorContains(t, orders.Check(&order{Headers: headers{{"a", "12345"}}}), "headers.a: 5 bytes")
 }
 
-// A little of it is left to the decoder's errors. Much of it must not reach the decoder.
-func TestScanBoundsWhatDoesNotFit(t *testing.T) {
+// A little mismatched input is left for the decoder to report. A large amount must not reach the decoder.
+func TestScanLimitsMismatchedInput(t *testing.T) {
 	require.NoError(t, orders.Scan([]byte(`{"nmae":[{}],"count":"1","name":"a","name":"b"}`)))
 
 	many := "[" + strings.Repeat("{},", 2000) + "{}]"

@@ -50,7 +50,7 @@ func (l *lexer) countRest(closing byte) (count int) {
 	return count
 }
 
-// key reads the key of an object's next entry and the colon after it.
+// readKey reads the key of an object's next entry and the colon after it.
 func (l *lexer) readKey() (text []byte, size int) {
 	if l.peek() != '"' {
 		l.pos = len(l.text)

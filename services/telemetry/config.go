@@ -26,7 +26,7 @@ type Config struct {
 	TraceTimeout     time.Duration `koanf:"trace_timeout" doc:"Timeout of one trace export."`
 }
 
-// DefaultConfig gives the values that are used where nothing is set.
+// DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{
 		LogLevel: "info", LogFormat: FormatText, AccessLogFlush: 200 * time.Millisecond,
@@ -34,39 +34,39 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate gives every mistake, with the field relative to the section.
+// Validate returns an error for each invalid setting. Field paths are relative to the section.
 func (c Config) Validate() []error {
-	var out []error
-	bad := func(field string, value any, limit string) {
-		out = append(out, errs.Invalid(field, value, limit))
+	var problems []error
+	invalid := func(field string, value any, limit string) {
+		problems = append(problems, errs.Invalid(field, value, limit))
 	}
 
 	if _, err := ParseLevel(c.LogLevel); err != nil {
-		out = append(out, err)
+		problems = append(problems, err)
 	}
 
 	if c.LogFormat != FormatText && c.LogFormat != FormatJSON {
-		bad("log_format", c.LogFormat, "text or json")
+		invalid("log_format", c.LogFormat, "text or json")
 	}
 	if c.AccessLogFlush <= 0 {
-		bad("access_log_flush", c.AccessLogFlush, "a duration above 0, such as 200ms")
+		invalid("access_log_flush", c.AccessLogFlush, "a duration above 0, such as 200ms")
 	}
 	if c.TraceEndpoint != "" {
 		u, err := url.Parse(c.TraceEndpoint)
 		if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
-			bad("trace_endpoint", c.TraceEndpoint, "an http:// or https:// URL, or empty to disable tracing")
+			invalid("trace_endpoint", c.TraceEndpoint, "an http:// or https:// URL, or empty to disable tracing")
 		}
 	}
 	if !(c.TraceSampleRatio >= 0 && c.TraceSampleRatio <= 1) {
-		bad("trace_sample_ratio", c.TraceSampleRatio, "a number from 0 to 1")
+		invalid("trace_sample_ratio", c.TraceSampleRatio, "a number from 0 to 1")
 	}
 	if c.TraceTimeout <= 0 {
-		bad("trace_timeout", c.TraceTimeout, "a duration above 0, such as 10s")
+		invalid("trace_timeout", c.TraceTimeout, "a duration above 0, such as 10s")
 	}
-	return out
+	return problems
 }
 
-// ParseLevel reads a level's name.
+// ParseLevel parses the name of a log level, ignoring case.
 func ParseLevel(name string) (slog.Level, error) {
 	switch strings.ToLower(name) {
 	case "debug":

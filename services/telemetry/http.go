@@ -15,7 +15,7 @@ type HTTP struct {
 	seconds  *prometheus.HistogramVec
 }
 
-// NewHTTP makes the HTTP metrics; reg may be nil.
+// NewHTTP creates the HTTP metrics and registers them with reg, which may be nil.
 func NewHTTP(reg prometheus.Registerer) *HTTP {
 	h := &HTTP{
 		reg: reg,
@@ -33,7 +33,7 @@ func NewHTTP(reg prometheus.Registerer) *HTTP {
 	return h
 }
 
-// Gauge publishes a count that its owner keeps.
+// Gauge exports the current value of n as nekoq_http_<name>.
 func (h *HTTP) Gauge(name, help string, n *atomic.Int64) {
 	if h.reg != nil {
 		h.reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "nekoq_http_" + name, Help: help},
@@ -41,22 +41,22 @@ func (h *HTTP) Gauge(name, help string, n *atomic.Int64) {
 	}
 }
 
-// HTTPRoute is one route's metrics. Its series appear with its first request, since most routes of
-// a node are never used and every series adds to the cost of gathering. Later requests look nothing up.
+// HTTPRoute holds one route's metrics. Its series are created by its first request, because most routes
+// of a node are never used and every series slows down scraping. Later requests need no label lookup.
 type HTTPRoute struct{ series func() *routeSeries }
 
 type routeSeries struct {
-	class   [6]prometheus.Counter // by status / 100; 0 for anything odd
+	class   [6]prometheus.Counter // indexed by status / 100; 0 for invalid statuses
 	seconds prometheus.Observer
 }
 
-var classes = [6]string{"other", "1xx", "2xx", "3xx", "4xx", "5xx"}
+var statusClasses = [6]string{"other", "1xx", "2xx", "3xx", "4xx", "5xx"}
 
 // Route returns the metrics of one route.
 func (h *HTTP) Route(method, route string) HTTPRoute {
 	return HTTPRoute{sync.OnceValue(func() *routeSeries {
 		s := &routeSeries{seconds: h.seconds.WithLabelValues(method, route)}
-		for i, class := range classes {
+		for i, class := range statusClasses {
 			s.class[i] = h.requests.WithLabelValues(method, route, class)
 		}
 		return s
@@ -66,8 +66,9 @@ func (h *HTTP) Route(method, route string) HTTPRoute {
 // Publish creates the route's series, at zero, without waiting for a request.
 func (r *HTTPRoute) Publish() { r.series() }
 
-// Observe counts one finished request. The time of one that waited by intent says nothing.
-func (r *HTTPRoute) Observe(status int, took time.Duration, waited bool) {
+// Observe counts a finished request. waited marks a long poll or stream, whose duration is not latency
+// and is not recorded.
+func (r *HTTPRoute) Observe(status int, elapsed time.Duration, waited bool) {
 	class := status / 100
 	if class < 1 || class > 5 {
 		class = 0
@@ -76,6 +77,6 @@ func (r *HTTPRoute) Observe(status int, took time.Duration, waited bool) {
 	s := r.series()
 	s.class[class].Inc()
 	if !waited {
-		s.seconds.Observe(took.Seconds())
+		s.seconds.Observe(elapsed.Seconds())
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// newHandler makes the handler of one output. replace may be nil, which takes
-// slog's faster path: the access log has fixed attributes and needs no redaction.
+// newHandler returns a slog handler in the configured format. A nil replace enables slog's faster path;
+// the access log uses that, because its attributes are fixed and need no redaction.
 func newHandler(w io.Writer, cfg Config, level slog.Leveler, replace func([]string, slog.Attr) slog.Attr) slog.Handler {
 	opts := &slog.HandlerOptions{AddSource: cfg.LogSource, Level: level, ReplaceAttr: replace}
 	if cfg.LogFormat == FormatJSON {
@@ -18,11 +18,10 @@ func newHandler(w io.Writer, cfg Config, level slog.Leveler, replace func([]stri
 	return slog.NewTextHandler(w, opts)
 }
 
-// Redacted stands for a secret in the log.
+// Redacted replaces a secret in the log.
 const Redacted = "[redacted]"
 
-// redact keeps secrets out: an attribute whose name says that it is a secret is
-// not written, whatever its type.
+// redact hides the value of a string attribute whose name marks it as a secret.
 func redact(_ []string, a slog.Attr) slog.Attr {
 	if a.Value.Kind() == slog.KindString && IsSecretName(a.Key) {
 		a.Value = slog.StringValue(Redacted)
@@ -30,9 +29,8 @@ func redact(_ []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// IsSecretName tells whether a setting or attribute of that name is never to be
-// shown: passwords, secrets, private keys and tokens that open something. Fencing
-// and page tokens open nothing.
+// IsSecretName reports whether a setting or log attribute with this name must be hidden: passwords,
+// secrets, private keys and tokens that grant access. Fencing tokens and page tokens are not secret.
 func IsSecretName(name string) bool {
 	if i := strings.LastIndexByte(name, '.'); i >= 0 {
 		name = name[i+1:]
@@ -46,12 +44,11 @@ func IsSecretName(name string) bool {
 	return strings.HasSuffix(name, "_password") || strings.HasSuffix(name, "_secret") || strings.HasSuffix(name, "_token")
 }
 
-// lineBufferSize is how many bytes of lines are gathered before a write.
+// lineBufferSize is the capacity of a LineBuffer in bytes.
 const lineBufferSize = 32 << 10
 
-// LineBuffer gathers lines and writes them together: when the buffer is full, or
-// when the oldest line is delay old. It has no goroutine while it is empty.
-// After Close it writes through.
+// LineBuffer batches lines into fewer writes. It flushes when it is full or when its oldest line has
+// waited for the configured delay. No timer runs while it is empty. After Close it is unbuffered.
 type LineBuffer struct {
 	mu     sync.Mutex
 	w      io.Writer
@@ -61,12 +58,12 @@ type LineBuffer struct {
 	closed bool
 }
 
-// NewLineBuffer gathers lines for w.
+// NewLineBuffer returns a buffer that writes each line to w within delay.
 func NewLineBuffer(w io.Writer, delay time.Duration) *LineBuffer {
 	return &LineBuffer{w: w, delay: delay, buf: make([]byte, 0, 4<<10)}
 }
 
-// Write takes one or more whole lines.
+// Write buffers p, which must consist of whole lines.
 func (b *LineBuffer) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -91,7 +88,7 @@ func (b *LineBuffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Flush writes what is gathered.
+// Flush writes the buffered lines.
 func (b *LineBuffer) Flush() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -110,7 +107,7 @@ func (b *LineBuffer) flush() error {
 	return err
 }
 
-// Close flushes; later lines are written through.
+// Close flushes the buffer. Later lines are written immediately.
 func (b *LineBuffer) Close() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()

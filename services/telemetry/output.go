@@ -8,27 +8,26 @@ import (
 	"time"
 )
 
-// logPatience is how long one line waits for a reader of the log that takes nothing.
-const logPatience = time.Second
+// logWriteTimeout is how long a log call waits for a blocked output.
+const logWriteTimeout = time.Second
 
-// output is where all handlers write, one after the other. Nobody waits long for it: when
-// the reader of the log stands still, as a frozen journald or a pager does, lines are lost
-// until it reads on, and the node goes on.
+// output serializes the writes of all log handlers. If the log's reader stops reading, as a frozen
+// journald or a pager does, output drops lines until the reader resumes, so that the node keeps running.
 type output struct {
-	w        io.Writer
-	patience time.Duration
-	turn     chan struct{} // held while a line is being written
-	stalled  atomic.Bool   // the one that holds it is out of patience
-	lost     atomic.Int64
-	cfg      Config
-	tail     *Tail
+	w         io.Writer
+	timeout   time.Duration
+	writeLock chan struct{} // semaphore, held during a write to w
+	stalled   atomic.Bool   // the current write has timed out
+	dropped   atomic.Int64
+	cfg       Config
+	tail      *Tail
 }
 
 func newOutput(w io.Writer, cfg Config) *output {
-	return &output{w: w, patience: logPatience, turn: make(chan struct{}, 1), cfg: cfg, tail: newTail(cfg.LogFormat, time.Now())}
+	return &output{w: w, timeout: logWriteTimeout, writeLock: make(chan struct{}, 1), cfg: cfg, tail: newTail(cfg.LogFormat, time.Now())}
 }
 
-// Write never fails: there is no other place to tell of it.
+// Write never returns an error, because a logging failure could not be reported anywhere.
 func (o *output) Write(p []byte) (int, error) {
 	o.tail.add(p)
 	o.write(p)
@@ -36,15 +35,15 @@ func (o *output) Write(p []byte) (int, error) {
 }
 
 func (o *output) write(p []byte) {
-	timer := time.NewTimer(o.patience)
+	timer := time.NewTimer(o.timeout)
 	defer timer.Stop()
-	if !o.takeTurn(timer.C) {
-		o.lost.Add(1)
+	if !o.acquire(timer.C) {
+		o.dropped.Add(1)
 		return
 	}
 
-	var lines bytes.Buffer // the caller uses p again
-	if n := o.lost.Swap(0); n > 0 {
+	var lines bytes.Buffer // copy p, because the write may outlive this call
+	if n := o.dropped.Swap(0); n > 0 {
 		slog.New(newHandler(&lines, o.cfg, nil, nil)).Warn("log entries were dropped because the log output was blocked", "lost_writes", n)
 	}
 	lines.Write(p)
@@ -52,7 +51,7 @@ func (o *output) write(p []byte) {
 	go func() {
 		_, _ = o.w.Write(lines.Bytes())
 		o.stalled.Store(false)
-		<-o.turn
+		<-o.writeLock
 		close(done)
 	}()
 	select {
@@ -62,9 +61,10 @@ func (o *output) write(p []byte) {
 	}
 }
 
-func (o *output) takeTurn(late <-chan time.Time) bool {
+// acquire takes writeLock. It fails when expired fires, or immediately if the holder's write has already timed out.
+func (o *output) acquire(expired <-chan time.Time) bool {
 	select {
-	case o.turn <- struct{}{}:
+	case o.writeLock <- struct{}{}:
 		return true
 	default:
 	}
@@ -72,9 +72,9 @@ func (o *output) takeTurn(late <-chan time.Time) bool {
 		return false
 	}
 	select {
-	case o.turn <- struct{}{}:
+	case o.writeLock <- struct{}{}:
 		return true
-	case <-late:
+	case <-expired:
 		return false
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"nekoq/services/testkit/virtual"
 )
 
-// A reader of the log that stands still keeps nobody, and is told what it has missed.
-func TestStalledReaderOfTheLog(t *testing.T) {
+// A blocked log output does not block the node, and later gets a warning about the dropped lines.
+func TestBlockedOutputDropsLines(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		r, w := io.Pipe()
 		o := newOutput(w, DefaultConfig())
@@ -27,15 +27,15 @@ func TestStalledReaderOfTheLog(t *testing.T) {
 			defer close(read)
 			_, _ = io.Copy(&got, r)
 		}()
-		o.turn <- struct{}{} // the first line is written by now
-		<-o.turn
+		o.writeLock <- struct{}{} // the first line is written by now
+		<-o.writeLock
 		_, err := o.Write([]byte("four\n"))
 		require.NoError(t, err)
 		require.NoError(t, w.Close())
 		<-read
 		require.Regexp(t, `^one\ntime=\S+ level=WARN msg="log entries were dropped because the log output was blocked" lost_writes=2\nfour\n$`, got.String())
 
-		_, err = o.Write([]byte("five\n")) // nobody reads any more
+		_, err = o.Write([]byte("five\n")) // the reader has stopped
 		require.NoError(t, err)
 	})
 }

@@ -11,35 +11,35 @@ import (
 	"time"
 )
 
-// tailBytes is how much of the log stays in memory.
-const tailBytes = 512 << 10
+// maxTailBytes limits the log text that a Tail retains.
+const maxTailBytes = 512 << 10
 
-// Tail holds the last lines of the log in memory, as they were written. They are taken apart
-// only when somebody reads them, so that a line costs one copy.
+// Tail keeps the most recent log lines in memory. They are parsed only when they are read, so logging a
+// line costs one copy.
 //
-// Lines have numbers that rise over restarts too: the first one is the time of the start in
-// microseconds.
+// Line numbers start at the process's start time in microseconds, so they also increase across restarts.
 type Tail struct {
-	json bool
+	isJSON bool
 
-	mu     sync.Mutex
-	blocks []block // oldest first
-	bytes  int
-	next   uint64        // number of the next line
-	news   chan struct{} // closed with the next line; nil while nobody waits
+	mu       sync.Mutex
+	blocks   []block // oldest first
+	bytes    int
+	next     uint64        // number of the next line
+	appended chan struct{} // created by Read, and closed by the next add
 }
 
-// block is what was written at once: one line, or many of the access log.
+// block holds the lines of one write: a single line, or a batch from the access log. first is the number
+// of its first line.
 type block struct {
 	first uint64
 	lines string
 }
 
 func newTail(format string, start time.Time) *Tail {
-	return &Tail{json: format == FormatJSON, next: uint64(start.UnixMicro())}
+	return &Tail{isJSON: format == FormatJSON, next: uint64(start.UnixMicro())}
 }
 
-// add takes whole lines.
+// add appends whole lines, and evicts the oldest blocks above maxTailBytes. It always keeps the newest block.
 func (t *Tail) add(p []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -47,17 +47,17 @@ func (t *Tail) add(p []byte) {
 	t.next += uint64(bytes.Count(p, []byte{'\n'}))
 	t.bytes += len(p)
 
-	old := 0
-	for t.bytes > tailBytes && old < len(t.blocks)-1 {
-		t.bytes -= len(t.blocks[old].lines)
-		old++
+	evicted := 0
+	for t.bytes > maxTailBytes && evicted < len(t.blocks)-1 {
+		t.bytes -= len(t.blocks[evicted].lines)
+		evicted++
 	}
-	clear(t.blocks[:old])
-	t.blocks = t.blocks[old:]
+	clear(t.blocks[:evicted])
+	t.blocks = t.blocks[evicted:]
 
-	if t.news != nil {
-		close(t.news)
-		t.news = nil
+	if t.appended != nil {
+		close(t.appended)
+		t.appended = nil
 	}
 }
 
@@ -76,33 +76,34 @@ type Attribute struct {
 	Value string `json:"value"`
 }
 
-// LineFilter says which lines are wanted.
+// LineFilter selects log lines. Level is the minimum level.
 type LineFilter struct {
-	After uint64 // only later ones
+	After uint64 // only lines with a higher number
 	Level slog.Level
-	// Words must all be in the line, whatever their case, and those after a minus must not.
+	// Words is a space-separated list of words that a line must contain, ignoring case. A leading minus
+	// excludes a word.
 	Words string
-	// Limit is the most lines. Of more, the oldest ones are given where After is set, and
-	// else the newest.
+	// Limit is the maximum number of lines. If more match, Read returns the oldest ones if After is set,
+	// and otherwise the newest.
 	Limit int
 }
 
-// Read gives the lines that f wants, the oldest first, and the number up to which it has
-// looked. news is closed when there are more.
-func (t *Tail) Read(f LineFilter) (lines []Line, upTo uint64, news <-chan struct{}) {
+// Read returns the lines that match f, oldest first, and the number of the last line that it examined.
+// appended is closed when a new line is logged.
+func (t *Tail) Read(f LineFilter) (lines []Line, upTo uint64, appended <-chan struct{}) {
 	t.mu.Lock()
 	blocks := slices.Clone(t.blocks)
 	upTo = t.next - 1
-	if t.news == nil {
-		t.news = make(chan struct{})
+	if t.appended == nil {
+		t.appended = make(chan struct{})
 	}
-	news = t.news
+	appended = t.appended
 	t.mu.Unlock()
 
 	words := strings.Fields(strings.ToLower(f.Words))
 	if f.After > 0 {
 		for _, b := range blocks {
-			for number, text := range b.all() {
+			for number, text := range b.numberedLines() {
 				if number <= f.After {
 					continue
 				}
@@ -110,16 +111,16 @@ func (t *Tail) Read(f LineFilter) (lines []Line, upTo uint64, news <-chan struct
 					lines = append(lines, line)
 				}
 				if len(lines) == f.Limit {
-					return lines, number, news
+					return lines, number, appended
 				}
 			}
 		}
-		return lines, upTo, news
+		return lines, upTo, appended
 	}
 
 	for _, b := range slices.Backward(blocks) {
 		var found []Line
-		for number, text := range b.all() {
+		for number, text := range b.numberedLines() {
 			if line, ok := t.match(number, text, words, f.Level); ok {
 				found = append(found, line)
 			}
@@ -132,11 +133,11 @@ func (t *Tail) Read(f LineFilter) (lines []Line, upTo uint64, news <-chan struct
 		}
 	}
 	slices.Reverse(lines)
-	return lines, upTo, news
+	return lines, upTo, appended
 }
 
-// all gives the lines of a block with their numbers.
-func (b block) all() func(yield func(uint64, string) bool) {
+// numberedLines iterates over the block's lines and their numbers.
+func (b block) numberedLines() func(yield func(uint64, string) bool) {
 	return func(yield func(uint64, string) bool) {
 		number := b.first
 		for text := range strings.Lines(b.lines) {
@@ -148,27 +149,27 @@ func (b block) all() func(yield func(uint64, string) bool) {
 	}
 }
 
-func (t *Tail) match(number uint64, text string, words []string, least slog.Level) (line Line, ok bool) {
+func (t *Tail) match(number uint64, text string, words []string, minLevel slog.Level) (line Line, ok bool) {
 	if len(words) > 0 {
 		lower := strings.ToLower(text)
 		for _, w := range words {
-			without, not := strings.CutPrefix(w, "-")
-			if not && without != "" && strings.Contains(lower, without) || !not && !strings.Contains(lower, w) {
+			excluded, negated := strings.CutPrefix(w, "-")
+			if negated && excluded != "" && strings.Contains(lower, excluded) || !negated && !strings.Contains(lower, w) {
 				return line, false
 			}
 		}
 	}
 
 	line = Line{Number: number}
-	if t.json {
-		line.readJSON(text)
+	if t.isJSON {
+		line.parseJSON(text)
 	} else {
-		line.readText(text)
+		line.parseText(text)
 	}
-	return line, line.Level >= least
+	return line, line.Level >= minLevel
 }
 
-// set puts an attribute to its place.
+// set stores slog's built-in attributes in their fields, and all others in Attributes.
 func (l *Line) set(name, value string) {
 	switch name {
 	case slog.TimeKey:
@@ -182,27 +183,26 @@ func (l *Line) set(name, value string) {
 	}
 }
 
-// readText takes a line of slog.TextHandler apart: name=value, either of them quoted where
-// it must be.
-func (l *Line) readText(text string) {
-	part := func(end byte) string {
+// parseText parses a line of slog.TextHandler: name=value pairs, in which either side may be quoted.
+func (l *Line) parseText(text string) {
+	cutToken := func(end byte) string {
 		if quoted, err := strconv.QuotedPrefix(text); err == nil {
 			text = strings.TrimPrefix(text[len(quoted):], string(end))
-			plain, _ := strconv.Unquote(quoted)
-			return plain
+			unquoted, _ := strconv.Unquote(quoted)
+			return unquoted
 		}
 		before, after, _ := strings.Cut(text, string(end))
 		text = after
 		return before
 	}
 	for text != "" {
-		name := part('=')
-		l.set(name, part(' '))
+		name := cutToken('=')
+		l.set(name, cutToken(' '))
 	}
 }
 
-// readJSON takes a line of slog.JSONHandler apart.
-func (l *Line) readJSON(text string) {
+// parseJSON parses a line of slog.JSONHandler.
+func (l *Line) parseJSON(text string) {
 	dec := json.NewDecoder(strings.NewReader(text))
 	if _, err := dec.Token(); err != nil {
 		l.Message = text
@@ -215,7 +215,7 @@ func (l *Line) readJSON(text string) {
 			return
 		}
 		value := string(raw)
-		_ = json.Unmarshal(raw, &value) // what is no string stays as it is written
+		_ = json.Unmarshal(raw, &value) // a non-string value keeps its JSON text
 		l.set(name.(string), value)
 	}
 }

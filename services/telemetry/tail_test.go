@@ -19,8 +19,8 @@ func messages(lines []Line) string {
 	return strings.Join(out, ", ")
 }
 
-// What was logged comes back whole, in either format.
-func TestTailReadsWhatWasLogged(t *testing.T) {
+// Logged entries are read back intact in both formats.
+func TestTailRoundTrip(t *testing.T) {
 	for _, format := range []string{FormatText, FormatJSON} {
 		cfg := DefaultConfig()
 		cfg.LogFormat, cfg.LogLevel = format, "debug"
@@ -65,17 +65,17 @@ func TestTailFilters(t *testing.T) {
 	require.Equal(t, "four", read(LineFilter{After: upTo}))
 }
 
-// The memory of the tail has a bound, and one block that is larger shows still.
+// The tail's memory is limited, but the newest block is kept even if it exceeds the limit.
 func TestTailIsBounded(t *testing.T) {
 	tail := newTail(FormatText, time.UnixMicro(0))
 	for i := range 10_000 {
 		tail.add(fmt.Appendf(nil, "level=INFO msg=%d text=%s\n", i, strings.Repeat("x", 200)))
 	}
-	require.LessOrEqual(t, tail.bytes, tailBytes)
-	require.LessOrEqual(t, cap(tail.blocks), 2*tailBytes/200)
+	require.LessOrEqual(t, tail.bytes, maxTailBytes)
+	require.LessOrEqual(t, cap(tail.blocks), 2*maxTailBytes/200)
 	lines, _, _ := tail.Read(LineFilter{Limit: 1})
 	require.Equal(t, "9999", messages(lines))
-	tail.add([]byte("level=INFO msg=large text=" + strings.Repeat("x", 2*tailBytes) + "\n"))
+	tail.add([]byte("level=INFO msg=large text=" + strings.Repeat("x", 2*maxTailBytes) + "\n"))
 	lines, _, _ = tail.Read(LineFilter{Limit: 5})
 	require.Equal(t, "large", messages(lines))
 }

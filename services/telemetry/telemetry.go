@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 )
 
-// Info names the process in metrics and traces.
+// Info identifies the process in metrics and traces.
 type Info struct {
 	Version, Commit string
 	NodeID          string
@@ -20,23 +20,22 @@ type Info struct {
 
 // Telemetry is one process's log, metrics and traces.
 type Telemetry struct {
-	// Log writes each line at once. AccessLog has the same form and level and
-	// goes to the same output, but its lines are gathered and written together:
-	// one system call for many requests.
+	// Log writes each line immediately. AccessLog has the same format, level and output, but is buffered,
+	// so that many requests share one system call.
 	Log, AccessLog *slog.Logger
-	// Registry holds the process's metrics; Go, process and build metrics are in.
+	// Registry holds all metrics, including those of the Go runtime, the process and the build.
 	Registry *prometheus.Registry
 	// Tail has the last lines of both logs.
 	Tail *Tail
 	// Tracing is off, and costs nothing, unless an endpoint is configured.
 	Tracing *Tracing
 
-	level *slog.LevelVar
-	lines *LineBuffer
-	out   *output
+	level        *slog.LevelVar
+	accessBuffer *LineBuffer
+	out          *output
 }
 
-// New sets everything up. Log lines go to out, os.Stderr when nil.
+// New sets up logging, metrics and tracing. Logs go to out, or to os.Stderr if out is nil.
 func New(ctx context.Context, cfg Config, info Info, out io.Writer) (*Telemetry, error) {
 	if list := cfg.Validate(); len(list) > 0 {
 		return nil, errors.Join(list...)
@@ -46,13 +45,13 @@ func New(ctx context.Context, cfg Config, info Info, out io.Writer) (*Telemetry,
 	}
 
 	shared := newOutput(out, cfg)
-	t := &Telemetry{level: new(slog.LevelVar), lines: NewLineBuffer(shared, cfg.AccessLogFlush), Tail: shared.tail, out: shared}
+	t := &Telemetry{level: new(slog.LevelVar), accessBuffer: NewLineBuffer(shared, cfg.AccessLogFlush), Tail: shared.tail, out: shared}
 	if err := t.SetLevel(cfg.LogLevel); err != nil {
 		return nil, err
 	}
 
 	t.Log = slog.New(newHandler(shared, cfg, t.level, redact))
-	t.AccessLog = slog.New(newHandler(t.lines, cfg, t.level, nil))
+	t.AccessLog = slog.New(newHandler(t.accessBuffer, cfg, t.level, nil))
 	t.Registry = newRegistry(info)
 
 	tracing, err := newTracing(ctx, cfg, info, t.Log)
@@ -63,10 +62,10 @@ func New(ctx context.Context, cfg Config, info Info, out io.Writer) (*Telemetry,
 	return t, nil
 }
 
-// Print writes text for people to the log's output, as it is. It does not enter Tail.
+// Print writes unformatted text to the log output. The text is not added to Tail.
 func (t *Telemetry) Print(text string) { t.out.write([]byte(text)) }
 
-// SetLevel changes the least level that is logged: debug, info, warn or error.
+// SetLevel changes the minimum log level: debug, info, warn or error.
 func (t *Telemetry) SetLevel(name string) error {
 	l, err := ParseLevel(name)
 	if err != nil {
@@ -76,10 +75,9 @@ func (t *Telemetry) SetLevel(name string) error {
 	return nil
 }
 
-// Shutdown writes the gathered log lines and the traces not yet sent. Log can
-// still be used afterwards.
+// Shutdown flushes the access log and pending spans. Log remains usable.
 func (t *Telemetry) Shutdown(ctx context.Context) error {
-	return errors.Join(t.Tracing.shutdown(ctx), t.lines.Close())
+	return errors.Join(t.Tracing.shutdown(ctx), t.accessBuffer.Close())
 }
 
 func newRegistry(info Info) *prometheus.Registry {

@@ -68,7 +68,7 @@ func TestJSONAndSource(t *testing.T) {
 	}
 }
 
-func TestSecretsStayOut(t *testing.T) {
+func TestSecretsAreRedacted(t *testing.T) {
 	var out bytes.Buffer
 	log := newTelemetry(t, DefaultConfig(), &out).Log
 	log.Info("x", slog.String("password", "hunter2"), slog.String("join_token", "hunter2"), slog.Group("auth", slog.String("token", "hunter2")),
@@ -148,7 +148,7 @@ func TestLineBuffer(t *testing.T) {
 func TestLineBufferConcurrent(t *testing.T) {
 	var out counter
 	o := newOutput(&out, DefaultConfig())
-	o.patience = time.Minute
+	o.timeout = time.Minute
 	b := NewLineBuffer(o, time.Millisecond)
 	var wg sync.WaitGroup
 	for range 8 {

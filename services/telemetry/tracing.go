@@ -18,21 +18,20 @@ import (
 	"nekoq/services/errs"
 )
 
-// Tracing makes spans. A nil *Tracing is off.
+// Tracing creates OpenTelemetry spans. A nil *Tracing is disabled.
 type Tracing struct {
-	provider *sdktrace.TracerProvider
-	tracer   trace.Tracer
-	carry    propagation.TraceContext
+	provider   *sdktrace.TracerProvider
+	tracer     trace.Tracer
+	propagator propagation.TraceContext
 }
 
-// Enabled tells whether spans are made; callers keep nothing of it on their hot
-// path when it says no.
+// Enabled reports whether tracing is enabled. Hot paths use it to skip all tracing work.
 func (t *Tracing) Enabled() bool { return t != nil && t.provider != nil }
 
-// Request starts a server span, the child of the caller's when the request
-// carries a W3C traceparent. end takes the HTTP status.
+// Request starts a server span, as a child of the request's W3C traceparent if it has one. The returned
+// function ends the span with the HTTP status. Tracing must be enabled.
 func (t *Tracing) Request(ctx context.Context, r *http.Request, route string) (context.Context, func(status int)) {
-	ctx = t.carry.Extract(ctx, propagation.HeaderCarrier(r.Header))
+	ctx = t.propagator.Extract(ctx, propagation.HeaderCarrier(r.Header))
 	ctx, span := t.tracer.Start(ctx, r.Method+" "+route, trace.WithSpanKind(trace.SpanKindServer),
 		trace.WithAttributes(attribute.String("http.request.method", r.Method), attribute.String("http.route", route),
 			attribute.String("url.path", r.URL.Path), attribute.String("client.address", r.RemoteAddr)))
@@ -45,8 +44,8 @@ func (t *Tracing) Request(ctx context.Context, r *http.Request, route string) (c
 	}
 }
 
-// Start begins a span inside of a request or a background job. When tracing is
-// off it gives back ctx and a function that does nothing.
+// Start starts a span within a request or a background job, and returns the function that ends it. If
+// tracing is disabled, it returns ctx and a no-op.
 func (t *Tracing) Start(ctx context.Context, name string, attrs ...attribute.KeyValue) (context.Context, func(error)) {
 	if !t.Enabled() {
 		return ctx, func(error) {}
@@ -69,8 +68,8 @@ func newTracing(ctx context.Context, cfg Config, info Info, log *slog.Logger) (*
 	if err != nil {
 		return nil, errs.Invalid("trace_endpoint", cfg.TraceEndpoint, "a valid OTLP/HTTP endpoint").Wrap(err)
 	}
-	// The SDK reports a collector that cannot be reached through this one global
-	// hook; without it the text would go to stderr past the log.
+	// The SDK reports errors, such as an unreachable collector, through this global hook. By default they
+	// would bypass the log and go to stderr.
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { log.Warn("tracing", slog.Any("err", err)) }))
 	provider := sdktrace.NewTracerProvider(
 		sdktrace.WithBatcher(exporter),
@@ -82,8 +81,7 @@ func newTracing(ctx context.Context, cfg Config, info Info, log *slog.Logger) (*
 	return &Tracing{provider: provider, tracer: provider.Tracer("nekoq")}, nil
 }
 
-// tracesURL adds OTLP's default path to an address that has none; the exporter
-// would post to the root.
+// tracesURL adds OTLP's default path to an endpoint without a path. The exporter would otherwise post to the root.
 func tracesURL(endpoint string) string {
 	u, err := url.Parse(endpoint)
 	if err != nil || (u.Path != "" && u.Path != "/") {

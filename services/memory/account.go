@@ -12,18 +12,17 @@ import (
 // therefore served under any load, and callers on a hot path need not reserve less than this.
 const Small = 16 << 10
 
-// maxWait is how long a request that holds nothing waits for memory. One that holds some never
-// waits: two of them could wait for each other.
+// maxWait is how long a request that holds no memory waits for some. A request that already holds memory
+// never waits, because two such requests could deadlock.
 const maxWait = 2 * time.Second
 
-// Account is what one request holds of a Budget. A nil Account, and one without a Budget, grants
-// everything.
+// Account tracks one request's share of a Budget. A nil Account, or one without a Budget, grants every reservation.
 type Account struct {
 	Budget *Budget // set before the first use
 
 	mu       sync.Mutex
-	reserved int64 // bytes of data
-	held     int64 // bytes of the budget
+	reserved int64 // bytes of data that callers have reserved
+	held     int64 // bytes taken from Budget for them; see Copies
 	closed   bool
 }
 
@@ -32,7 +31,7 @@ type contextKey struct{}
 // ContextKey is the key under which a context returns its *Account.
 var ContextKey any = contextKey{}
 
-// NewContext returns a context that has the account.
+// NewContext returns a context that carries the account.
 func NewContext(ctx context.Context, a *Account) context.Context {
 	return context.WithValue(ctx, ContextKey, a)
 }
@@ -46,17 +45,18 @@ func FromContext(ctx context.Context) *Account {
 // Reserve calls Account.Reserve on the account of the request.
 func Reserve(ctx context.Context, n int) error { return FromContext(ctx).Reserve(ctx, int64(n)) }
 
-// Return gives back n reserved bytes of the request, for work that is done before the response.
-func Return(ctx context.Context, n int) { _ = Reserve(ctx, -n) } // less never fails
+// Return releases n bytes of the request's reservation, for work that ends before the response.
+func Return(ctx context.Context, n int) { _ = Reserve(ctx, -n) } // shrinking never fails
 
-// Reserve asks for the memory to handle n more bytes of data, until the response is sent. A negative
-// n returns memory. It fails with ErrBusy, or with too_large if the whole budget would not do.
+// Reserve reserves the memory to handle n more bytes of data until the response is sent. A negative n
+// releases memory. It may wait briefly, and fails with ErrBusy, or with too_large if the request needs
+// more than the whole budget.
 func (a *Account) Reserve(ctx context.Context, n int64) error {
 	if a == nil || a.Budget == nil {
 		return nil
 	}
 
-	freed, err := a.add(n)
+	freed, err := a.tryReserve(n)
 	if freed == nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func (a *Account) Reserve(ctx context.Context, n int64) error {
 	for freed != nil {
 		select {
 		case <-freed:
-			freed, err = a.add(n)
+			freed, err = a.tryReserve(n)
 		case <-timeout.C:
 			return err
 		case <-ctx.Done():
@@ -76,19 +76,20 @@ func (a *Account) Reserve(ctx context.Context, n int64) error {
 	return err
 }
 
-// add returns a channel with its error if the caller may wait.
-func (a *Account) add(n int64) (freed <-chan struct{}, err error) {
+// tryReserve changes the reservation by n without waiting. If it fails and the caller may wait, freed is
+// closed when a retry is worthwhile.
+func (a *Account) tryReserve(n int64) (freed <-chan struct{}, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	if freed, err = a.set(max(a.reserved+n, 0)); a.held > 0 {
+	if freed, err = a.setLocked(max(a.reserved+n, 0)); a.held > 0 {
 		freed = nil
 	}
 	return freed, err
 }
 
-// Cover raises the reservation to at least n bytes, for a response that exists already and has yet to
-// be encoded. It does not wait, since the response takes memory meanwhile.
+// Cover raises the reservation to at least n bytes, for a response that has been built but not yet
+// encoded. It does not wait, because the response already occupies memory.
 func (a *Account) Cover(n int64) error {
 	if a == nil || a.Budget == nil || n <= Small {
 		return nil
@@ -96,14 +97,15 @@ func (a *Account) Cover(n int64) error {
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	_, err := a.set(max(a.reserved, n))
+	_, err := a.setLocked(max(a.reserved, n))
 	return err
 }
 
-// Release returns everything. A stream calls it between two messages.
+// Release returns all reserved memory to the budget. A stream calls it between messages.
 func (a *Account) Release() { a.release(false) }
 
-// Close returns everything for good. Work that outlives its request is not counted.
+// Close releases all reserved memory. Later reservations, by work that outlives the request, succeed and
+// are not counted.
 func (a *Account) Close() { a.release(true) }
 
 func (a *Account) release(closing bool) {
@@ -113,12 +115,13 @@ func (a *Account) release(closing bool) {
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	_, _ = a.set(0) // less never fails
+	_, _ = a.setLocked(0) // shrinking never fails
 	a.closed = a.closed || closing
 }
 
-// set is called with the mutex held. The budget is asked in steps of Small.
-func (a *Account) set(reserved int64) (freed <-chan struct{}, err error) {
+// setLocked sets the reservation, and adjusts the memory held from the budget in steps of Small. The
+// caller holds a.mu.
+func (a *Account) setLocked(reserved int64) (freed <-chan struct{}, err error) {
 	if a.closed {
 		return nil, nil
 	}
@@ -126,11 +129,11 @@ func (a *Account) set(reserved int64) (freed <-chan struct{}, err error) {
 	want := max(reserved-1, 0) / Small * Small * Copies
 	switch {
 	case want > a.held:
-		if freed, err := a.Budget.take(a.held, want); err != nil {
+		if freed, err := a.Budget.acquire(a.held, want); err != nil {
 			return freed, err
 		}
 	case want < a.held:
-		a.Budget.give(a.held - want)
+		a.Budget.release(a.held - want)
 	}
 
 	a.reserved, a.held = reserved, want

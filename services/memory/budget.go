@@ -6,8 +6,8 @@ import (
 	"nekoq/services/errs"
 )
 
-// Copies is how many bytes of a Budget one reserved byte takes: data is read, converted and
-// encoded, and buffers grow in steps.
+// Copies is the factor by which a reservation is charged to a Budget. Data is copied as it is read,
+// converted and encoded, and buffers grow in steps.
 const Copies = 4
 
 // ErrBusy rejects a request while others hold the memory that it needs.
@@ -18,13 +18,13 @@ var ErrBusy = errs.New(errs.TooManyRequests, "other large requests are using all
 type Budget struct {
 	mu         sync.Mutex
 	size, used int64
-	freed      chan struct{} // closed when memory is returned; nil if nobody waits
+	freed      chan struct{} // closed when memory is released; nil until an acquire fails
 }
 
 // NewBudget returns a budget of size bytes.
 func NewBudget(size int64) *Budget { return &Budget{size: size} }
 
-// Resize changes the size. Requests keep what they hold.
+// Resize changes the size. Existing reservations are not affected.
 func (b *Budget) Resize(size int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -38,9 +38,9 @@ func (b *Budget) Usage() (used, size int64) {
 	return b.used, b.size
 }
 
-// take raises what a request holds from held to want. With ErrBusy it returns a channel that is
-// closed when another try is worthwhile.
-func (b *Budget) take(held, want int64) (freed <-chan struct{}, err error) {
+// acquire raises a request's share from held to want bytes. With ErrBusy, it returns a channel that is
+// closed when a retry is worthwhile.
+func (b *Budget) acquire(held, want int64) (freed <-chan struct{}, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
@@ -59,7 +59,7 @@ func (b *Budget) take(held, want int64) (freed <-chan struct{}, err error) {
 	return nil, nil
 }
 
-func (b *Budget) give(n int64) {
+func (b *Budget) release(n int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 

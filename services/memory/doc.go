@@ -1,9 +1,9 @@
-// Package memory keeps a node within the memory that its process may use.
+// Package memory keeps a node within the memory limit of its process.
 //
-// Detect finds the limit, from which the default budgets are derived. A Budget bounds what all
-// requests take together for decoded bodies and responses. Each listener puts an Account into the
-// context of a request, and code that is about to build something large calls Reserve first. In a
-// context without an Account nothing is counted.
+// Detect finds the limit, from which the default budgets are derived. A Budget limits the total memory
+// for decoded request bodies and responses. Each listener puts an Account into a request's context, and
+// code that is about to build a large value calls Reserve first. In a context without an Account, nothing
+// is counted.
 //
-// Everything is safe for concurrent use.
+// Everything except Scratch is safe for concurrent use.
 package memory

@@ -14,7 +14,8 @@ func CheckHeap() error {
 	return Detect().checkHeap(int64(heap[0].Value.Uint64()), int64(heap[1].Value.Uint64()))
 }
 
-// checkHeap gets the bytes that the last garbage collection found live, and those allocated now.
+// checkHeap compares the heap with the limit. live is the heap's size after the last garbage collection,
+// and allocated is its current size.
 func (l Limit) checkHeap(live, allocated int64) error {
 	maxLive := l.SoftLimit()
 	switch {

@@ -18,7 +18,7 @@ const (
 	SourceGo           = "GOMEMLIMIT"
 )
 
-// Limit is how much memory the process may use. The zero Limit is none.
+// Limit is how much memory the process may use. The zero value means unlimited.
 type Limit struct {
 	Bytes  int64
 	Source string
@@ -32,18 +32,18 @@ func Detect() Limit { return detected() }
 var detected = sync.OnceValue(func() Limit {
 	var l Limit
 	if n, err := memlimit.FromSystem(); err == nil {
-		l.lower(n, SourceMachine)
+		l.lowerTo(n, SourceMachine)
 	}
 	if n, err := memlimit.FromCgroup(); err == nil {
-		l.lower(n, SourceCgroup)
+		l.lowerTo(n, SourceCgroup)
 	}
 	l.applyRlimits()
-	l.lower(uint64(debug.SetMemoryLimit(-1)), SourceGo)
+	l.lowerTo(uint64(debug.SetMemoryLimit(-1)), SourceGo)
 	return l
 })
 
-// lower takes n if it is a limit, and the smallest so far.
-func (l *Limit) lower(n uint64, source string) {
+// lowerTo sets the limit to n if that is the smallest so far. It ignores the values that mean unlimited.
+func (l *Limit) lowerTo(n uint64, source string) {
 	if n > 0 && n < math.MaxInt64 && (l.Bytes == 0 || int64(n) < l.Bytes) {
 		l.Bytes, l.Source = int64(n), source
 	}

@@ -13,17 +13,17 @@ import (
 
 func TestSmallestLimitWins(t *testing.T) {
 	var l Limit
-	l.lower(8<<30, SourceMachine)
+	l.lowerTo(8<<30, SourceMachine)
 	require.Zero(t, l.SoftLimit())
 
-	l.lower(math.MaxUint64, SourceData)
-	l.lower(0, SourceData)
-	l.lower(512<<20, SourceCgroup)
-	l.lower(1<<30, SourceData)
+	l.lowerTo(math.MaxUint64, SourceData)
+	l.lowerTo(0, SourceData)
+	l.lowerTo(512<<20, SourceCgroup)
+	l.lowerTo(1<<30, SourceData)
 	require.Equal(t, Limit{Bytes: 512 << 20, Source: SourceCgroup}, l)
 	require.EqualValues(t, 384<<20, l.SoftLimit())
 
-	l.lower(256<<20, SourceGo)
+	l.lowerTo(256<<20, SourceGo)
 	require.Zero(t, l.SoftLimit(), "the user has set it")
 }
 

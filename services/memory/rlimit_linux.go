@@ -10,14 +10,14 @@ import (
 func (l *Limit) applyRlimits() {
 	var r syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_DATA, &r) == nil {
-		l.lower(r.Cur, SourceData)
+		l.lowerTo(r.Cur, SourceData)
 	}
 
 	// The runtime has reserved much address space already. The heap, the state file and the threads
 	// share the rest.
 	if syscall.Getrlimit(syscall.RLIMIT_AS, &r) == nil && r.Cur < math.MaxInt64 {
 		left := max(int64(r.Cur)-reservedAddressSpace(), 4)
-		l.lower(uint64(left/2), SourceAddressSpace)
+		l.lowerTo(uint64(left/2), SourceAddressSpace)
 		l.MapBytes = left / 4
 	}
 }

@@ -2,11 +2,11 @@ package memory
 
 import "reflect"
 
-// fieldBytes is what a number or the name of a field counts for.
+// fieldBytes is the estimated size of a field name. A number counts half as much.
 const fieldBytes = 16
 
-// SizeOf estimates the encoded size of a value without encoding it: its exported fields with all
-// that they refer to, counted as often as they are referred to. v must have no cycles.
+// SizeOf estimates the encoded size of v without encoding it. It follows exported fields recursively, and
+// counts shared data once per reference. v must have no cycles.
 func SizeOf(v any) int64 { return sizeOf(reflect.ValueOf(v)) }
 
 func sizeOf(v reflect.Value) (n int64) {

@@ -1,12 +1,12 @@
-// Package outgoing sends requests to addresses that users gave: webhooks, HTTP jobs, alarms and
-// checks of instances.
+// Package outgoing protects requests to user-supplied addresses, such as webhooks, HTTP jobs, alerts and
+// health checks. It prevents server-side request forgery, and redacts their secrets.
 //
-// It owns the rules which networks such requests may reach. They are judged when a connection is
-// opened, by the address that it goes to. So a redirect is judged too, and a name that leads
-// somewhere else the second time (DNS rebinding). Whoever sends such requests imports it; a test
-// of the architecture finds those who don't.
+// A Guard restricts the networks that these requests may reach. It checks the resolved IP address of each
+// new connection, which also covers redirects and DNS rebinding. test/archtest checks that code which
+// sends such requests imports this package.
 //
-// A Guard is safe for concurrent use. A nil one has no rules of its own, as in tests of one service.
+// A Guard is safe for concurrent use. A nil Guard, as in tests of a single service, blocks only
+// link-local and cloud metadata addresses.
 package outgoing
 
 import (
@@ -23,25 +23,25 @@ import (
 	"nekoq/services/errs"
 )
 
-// Config is the section [outgoing].
+// Config is the [outgoing] section.
 type Config struct {
 	Deny  []string `koanf:"deny" live:"true" doc:"Networks that webhooks, HTTP jobs, alerts and health checks may not reach, such as 10.0.0.0/8. Link-local and cloud metadata addresses are always blocked."`
 	Allow []string `koanf:"allow" live:"true" doc:"Networks that outgoing requests may reach even though outgoing.deny covers them. With deny = [\"0.0.0.0/0\", \"::/0\"], only these are reachable."`
 }
 
-// DefaultConfig gives the values that are used where nothing is set.
+// DefaultConfig returns the default settings.
 func DefaultConfig() Config { return Config{Deny: []string{}, Allow: []string{}} }
 
-// Validate gives every mistake, each with the path of the field relative to the section.
+// Validate returns an error for each invalid setting. Field paths are relative to the section.
 func (c Config) Validate() []error {
-	var bad errs.Limits
-	for field, networks := range map[string][]string{"deny": c.Deny, "allow": c.Allow} {
-		for _, text := range networks {
+	var problems errs.Limits
+	for field, texts := range map[string][]string{"deny": c.Deny, "allow": c.Allow} {
+		for _, text := range texts {
 			_, err := parseNetwork(text)
-			bad.Want(err == nil, field, text, "networks such as 10.0.0.0/8 or fd00::/8, or single addresses")
+			problems.Want(err == nil, field, text, "networks such as 10.0.0.0/8 or fd00::/8, or single addresses")
 		}
 	}
-	return bad
+	return problems
 }
 
 func parseNetwork(text string) (netip.Prefix, error) {
@@ -53,16 +53,16 @@ func parseNetwork(text string) (netip.Prefix, error) {
 	return p.Masked(), err
 }
 
-// never are the networks that no setting opens: whoever answers there trusts every program of
-// the machine. Beside link-local addresses they are those at which clouds tell a machine its
+// alwaysBlocked lists the networks that no setting can allow, because services there trust every process
+// on the machine. They are the link-local ranges, and the other metadata addresses at which clouds issue
 // credentials: AWS and Google over IPv6, Alibaba, Oracle and Azure.
-var never = networks(
+var alwaysBlocked = parseNetworks(
 	"169.254.0.0/16", "fe80::/10", "fd00:ec2::/32", "fd20:ce::254", "100.100.100.200", "192.0.0.192", "168.63.129.16",
 )
 
-func networks(texts ...string) (out []netip.Prefix) {
+func parseNetworks(texts ...string) (out []netip.Prefix) {
 	for _, text := range texts {
-		if p, err := parseNetwork(text); err == nil { // Validate has refused the others
+		if p, err := parseNetwork(text); err == nil { // Validate has already rejected invalid entries
 			out = append(out, p)
 		}
 	}
@@ -71,73 +71,72 @@ func networks(texts ...string) (out []netip.Prefix) {
 
 type rules struct{ deny, allow []netip.Prefix }
 
-// Guard knows which networks may be reached.
+// Guard restricts the networks that outgoing connections may reach.
 type Guard struct {
 	// Connect replaces TCP, for tests. It gets only IP addresses that the rules allow. Set it before
 	// the first Dial.
 	Connect func(ctx context.Context, address string) (net.Conn, error)
 
 	rules    atomic.Pointer[rules]
-	resolver *net.Resolver // nil is the system's
+	resolver *net.Resolver // nil uses the system resolver
 }
 
-// New makes a guard with the rules of the settings.
+// New returns a guard with the rules of cfg.
 func New(cfg Config) *Guard {
 	g := &Guard{}
 	g.SetConfig(cfg)
 	return g
 }
 
-// SetConfig takes other rules over.
+// SetConfig replaces the rules. Open connections are not affected.
 func (g *Guard) SetConfig(cfg Config) {
-	g.rules.Store(&rules{deny: networks(cfg.Deny...), allow: networks(cfg.Allow...)})
+	g.rules.Store(&rules{deny: parseNetworks(cfg.Deny...), allow: parseNetworks(cfg.Allow...)})
 }
 
-// Dial opens a connection. To a network that may not be reached it gives Forbidden, and sends
-// nothing there.
+// Dial opens a connection. For a blocked address, it fails with errs.Forbidden before it sends any packet there.
 func (g *Guard) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	if g != nil && g.Connect != nil {
-		if err := g.control(network, address, nil); err != nil {
+		if err := g.checkDial(network, address, nil); err != nil {
 			return nil, err
 		}
 		return g.Connect(ctx, address)
 	}
 
-	d := net.Dialer{Timeout: 30 * time.Second, KeepAlive: 30 * time.Second, Control: g.control}
+	d := net.Dialer{Timeout: 30 * time.Second, KeepAlive: 30 * time.Second, Control: g.checkDial}
 	if g != nil {
 		d.Resolver = g.resolver
 	}
 	return d.DialContext(ctx, network, address)
 }
 
-// Transport gives t with connections that the guard opens. It uses no proxy: of a request that
-// goes through one, only the proxy's address could be judged.
+// Transport makes t dial through the guard, and returns t. It disables proxies, because the guard would
+// see only the proxy's address.
 func (g *Guard) Transport(t *http.Transport) *http.Transport {
 	t.Proxy, t.DialContext = nil, g.Dial
 	return t
 }
 
-// control is called with the address that a name has led to, before anything is sent.
-func (g *Guard) control(_, address string, _ syscall.RawConn) error {
-	to, err := netip.ParseAddrPort(address)
+// checkDial is the net.Dialer.Control hook, which runs after name resolution and before connecting.
+func (g *Guard) checkDial(_, address string, _ syscall.RawConn) error {
+	target, err := netip.ParseAddrPort(address)
 	if err != nil {
 		return errs.New(errs.Forbidden, "%s is not an IP address and port", address)
 	}
-	return g.Check(to.Addr())
+	return g.Check(target.Addr())
 }
 
-// Check tells whether an address may be reached.
+// Check returns an errs.Forbidden error if the address is blocked.
 func (g *Guard) Check(a netip.Addr) error {
 	var r rules
 	if g != nil {
 		r = *g.rules.Load()
 	}
-	for _, a := range meanings(a) {
-		in := func(p netip.Prefix) bool { return p.Contains(a) }
-		if slices.ContainsFunc(never, in) {
+	for _, a := range equivalentAddrs(a) {
+		containsAddr := func(p netip.Prefix) bool { return p.Contains(a) }
+		if slices.ContainsFunc(alwaysBlocked, containsAddr) {
 			return errs.New(errs.Forbidden, "%s is a link-local or cloud metadata address, which user-supplied targets may never reach", a)
 		}
-		if i := slices.IndexFunc(r.deny, in); i >= 0 && !slices.ContainsFunc(r.allow, in) {
+		if i := slices.IndexFunc(r.deny, containsAddr); i >= 0 && !slices.ContainsFunc(r.allow, containsAddr) {
 			return errs.New(errs.Forbidden, "%s is in %s, which outgoing.deny blocks; add it to outgoing.allow to permit it", a, r.deny[i])
 		}
 	}
@@ -145,13 +144,13 @@ func (g *Guard) Check(a netip.Addr) error {
 }
 
 var (
-	nat64      = netip.MustParsePrefix("64:ff9b::/96")
-	sixToFour  = netip.MustParsePrefix("2002::/16")
-	compatible = netip.MustParsePrefix("::/96")
+	nat64          = netip.MustParsePrefix("64:ff9b::/96")
+	sixToFour      = netip.MustParsePrefix("2002::/16")
+	ipv4Compatible = netip.MustParsePrefix("::/96")
 )
 
-// CheckURL refuses a URL that names an address which may not be reached, before anything is stored. What
-// a host name leads to is seen when a connection is opened.
+// CheckURL rejects a URL whose host is a blocked IP address, so that callers can fail before they store
+// it. Host names are checked only when a connection is opened.
 func (g *Guard) CheckURL(u *url.URL) error {
 	a, err := netip.ParseAddr(u.Hostname())
 	if err != nil {
@@ -160,9 +159,10 @@ func (g *Guard) CheckURL(u *url.URL) error {
 	return g.Check(a)
 }
 
-// meanings gives an address in the forms in which rules can name it: without zone, and with the
-// IPv4 address that stands inside some of IPv6. Nothing at all (0.0.0.0) leads to the machine itself.
-func meanings(a netip.Addr) []netip.Addr {
+// equivalentAddrs returns the addresses that a connection to a may reach, all of which must be allowed: a
+// without its zone, and any IPv4 address embedded in it. The unspecified address (0.0.0.0 or ::) reaches
+// the loopback addresses.
+func equivalentAddrs(a netip.Addr) []netip.Addr {
 	a = a.Unmap().WithZone("")
 	if a.IsUnspecified() {
 		return []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback()}
@@ -171,7 +171,7 @@ func meanings(a netip.Addr) []netip.Addr {
 	b := a.As16()
 	switch {
 	case a.Is4() || a.IsLoopback():
-	case nat64.Contains(a), compatible.Contains(a):
+	case nat64.Contains(a), ipv4Compatible.Contains(a):
 		return []netip.Addr{a, netip.AddrFrom4([4]byte(b[12:]))}
 	case sixToFour.Contains(a):
 		return []netip.Addr{a, netip.AddrFrom4([4]byte(b[2:6]))}

@@ -51,9 +51,9 @@ func TestNetworks(t *testing.T) {
 	require.Len(t, Config{Deny: []string{"10.0.0.0"}, Allow: []string{"10.0.0.0/33", "shop"}}.Validate(), 2)
 }
 
-// A redirect, a name that changes its address and an IPv4 address in the clothes of IPv6 are
-// refused at the dial (MLflow issue 24179).
-func TestWaysAroundTheRules(t *testing.T) {
+// Redirects, DNS rebinding and IPv4 addresses embedded in IPv6 are rejected at dial time (compare MLflow
+// issue 24179).
+func TestRedirectsAndRebindingCannotBypassRules(t *testing.T) {
 	var asked atomic.Int64
 	far := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		asked.Add(1)

@@ -17,11 +17,12 @@ import (
 const (
 	// minSecretBytes keeps values such as "1" from garbling every text.
 	minSecretBytes = 3
-	// blockBytes is the unit in which long secrets are recognised, so that a truncated one is found too.
-	// Blocks don't slide: a user who can get text into an error could otherwise guess byte by byte.
+	// blockBytes is the size of the blocks by which long secrets are matched, so that a truncated secret
+	// is found too. Blocks are taken at fixed offsets of the secret. With every offset, a user who can
+	// get text into an error could guess the secret byte by byte.
 	blockBytes = 8
-	// maxNameBytes is the length up to which a host, user or database is recognised only as a whole word.
-	// Its blocks would be found in ordinary words.
+	// maxNameBytes is the length up to which the name of a host, user or database matches only as a whole
+	// word. Its blocks would also occur in ordinary words.
 	maxNameBytes = 15
 )
 
@@ -31,8 +32,8 @@ var (
 	assignment    = regexp.MustCompile(`\w"? ?[=:] ?["']?([^\s"';,&]+)`) // as in JSON or a connection string
 )
 
-// Redactor hides known secrets in texts that others wrote, such as the error of a driver, a response or
-// the output of a program. It also finds them escaped, encoded and truncated.
+// Redactor hides known secrets in external text, such as a driver's error, a response or a program's
+// output. It also finds them when they are escaped, encoded or truncated.
 //
 // Add all secrets first; it is then safe for concurrent use. A nil Redactor hides nothing.
 type Redactor struct {
@@ -43,7 +44,7 @@ type Redactor struct {
 	blocks []uint64 // sorted
 }
 
-// Add adds a value that is secret as a whole. Of a URL, that includes the host, the user and the path.
+// Add adds a value that is secret as a whole. For a URL, that includes the host, the user and the path.
 func (r *Redactor) Add(secret string) {
 	secret = strings.TrimSpace(secret)
 	if u, err := url.Parse(secret); err == nil && u.Scheme != "" && u.Host != "" {
@@ -52,7 +53,7 @@ func (r *Redactor) Add(secret string) {
 		return
 	}
 
-	secret = knownScheme.ReplaceAllString(secret, "") // of a malformed URL, whose error shows the right form
+	secret = knownScheme.ReplaceAllString(secret, "") // an error about a malformed URL must be able to show the scheme
 	if match := authorization.FindStringSubmatch(secret); match != nil {
 		secret = match[1]
 		if plain, err := base64.StdEncoding.DecodeString(secret); err == nil {
@@ -68,6 +69,7 @@ func (r *Redactor) Add(secret string) {
 	}
 }
 
+// addLocation adds the host, port, user, path segments and query of u as names to hide.
 func (r *Redactor) addLocation(u *url.URL) {
 	names := append(strings.Split(u.Path, "/"), u.User.Username(), u.Host, u.Hostname(), strings.ToLower(u.Hostname()), u.Port())
 	for option := range strings.SplitSeq(u.RawQuery, "&") {
@@ -75,21 +77,21 @@ func (r *Redactor) addLocation(u *url.URL) {
 		names = append(names, strconv.Quote(name), value, strings.ToUpper(value))
 	}
 
-	// The user postgres is no more secret than the connector of that name.
+	// Skip names that the scheme reveals anyway, such as the user postgres.
 	r.names = append(r.names, slices.DeleteFunc(names, func(name string) bool { return strings.HasPrefix(u.Scheme, name) || name == `""` })...)
 }
 
-// AddURL adds the parts of a URL that RedactURL hides, except for a user's name beside a password.
+// AddURL adds the parts of a URL that RedactURL hides, except for a user name that comes with a password.
 func (r *Redactor) AddURL(text string) {
-	for _, at := range secretSpans(text) {
-		part := text[at[0]:at[1]]
-		if strings.HasPrefix(text[at[1]:], "@") {
+	for _, sp := range secretSpans(text) {
+		part := text[sp[0]:sp[1]]
+		if strings.HasPrefix(text[sp[1]:], "@") {
 			user, password, _ := strings.Cut(part, ":")
 			if strings.HasPrefix(text, "http") {
 				r.secrets = append(r.secrets, base64.StdEncoding.EncodeToString([]byte(unescape(user)+":"+unescape(password))))
 			}
 			if part = password; password == "" && strings.HasPrefix(text, "http") {
-				part = user // it is an API key
+				part = user // a user name without a password is an API key
 			}
 		}
 		r.secrets = append(r.secrets, part, unescape(part))
@@ -112,19 +114,20 @@ func unescape(text string) string {
 	return text
 }
 
-// escaped returns the ways in which a text may be quoted.
-func escaped(text string) []string {
+// escapedForms returns text as it may appear in Go, JSON, URLs and HTML.
+func escapedForms(text string) []string {
 	inGo := strconv.Quote(text)
 	inASCII := strconv.QuoteToASCII(text)
-	inJSON, _ := json.Marshal(text) // it never fails for a string
+	inJSON, _ := json.Marshal(text) // never fails for a string
 	return []string{
 		text, inGo[1 : len(inGo)-1], inASCII[1 : len(inASCII)-1], string(inJSON[1 : len(inJSON)-1]), strings.ReplaceAll(text, "/", `\/`),
 		url.QueryEscape(text), strings.ReplaceAll(url.QueryEscape(text), "+", "%20"), url.PathEscape(text), html.EscapeString(text),
 	}
 }
 
-// encoded returns a text in hexadecimal and in Base64, the latter also as a part of a longer text.
-func encoded(text string) []string {
+// encodedForms returns text in hexadecimal and in base64. It includes the base64 alignments that occur
+// when text is part of a longer value.
+func encodedForms(text string) []string {
 	digits := hex.EncodeToString([]byte(text))
 	forms := []string{digits, strings.ToUpper(digits)}
 	for _, encoding := range []*base64.Encoding{base64.RawStdEncoding, base64.RawURLEncoding} {
@@ -136,18 +139,19 @@ func encoded(text string) []string {
 	return forms
 }
 
-// index runs at the first use, because most work never has a text to redact.
-func (r *Redactor) index() {
+// buildIndex computes the words and blocks to search for. It runs on first use, because most work never
+// has text to redact.
+func (r *Redactor) buildIndex() {
 	for _, name := range r.names {
 		if len(name) > maxNameBytes {
-			r.indexForms(escaped(name))
+			r.indexForms(escapedForms(name))
 		} else if len(name) >= minSecretBytes {
-			r.words = append(r.words, escaped(name)...)
+			r.words = append(r.words, escapedForms(name)...)
 		}
 	}
 	for _, secret := range r.secrets {
 		if len(secret) >= minSecretBytes {
-			r.indexForms(append(escaped(secret), encoded(secret)...))
+			r.indexForms(append(escapedForms(secret), encodedForms(secret)...))
 		}
 	}
 
@@ -177,14 +181,14 @@ func (r *Redactor) Text(text string) string {
 	if r == nil || text == "" || len(r.secrets)+len(r.names) == 0 {
 		return text
 	}
-	r.once.Do(r.index)
+	r.once.Do(r.buildIndex)
 
 	spans := append(r.findWords(text), r.findBlocks(text)...)
 	slices.SortFunc(spans, func(a, b span) int { return a[0] - b[0] })
 	return hideSpans(text, spans)
 }
 
-// findWords returns where short secrets stand on their own, outside longer words.
+// findWords returns the occurrences of short secrets that are not part of a longer word.
 func (r *Redactor) findWords(text string) (spans []span) {
 	for from := range len(text) {
 		if splitsWord(text, from) {
@@ -203,7 +207,8 @@ func (r *Redactor) findWords(text string) (spans []span) {
 	return spans
 }
 
-// findBlocks returns where blocks stand, each with the adjoining text that may be the rest of its secret.
+// findBlocks returns the occurrences of blocks. Each is extended over the adjacent token characters,
+// which may be the rest of the secret.
 func (r *Redactor) findBlocks(text string) (spans []span) {
 	end := 0
 	for i := 0; i+blockBytes <= len(text); i++ {
@@ -233,7 +238,7 @@ func isWordByte(c byte) bool {
 
 func isTokenByte(c byte) bool { return isWordByte(c) || strings.IndexByte("-+%~!$*#^", c) >= 0 }
 
-// Error returns an error that wraps err, and whose message has no secret.
+// Error redacts the message of err. The result is err itself or wraps it.
 func (r *Redactor) Error(err error) error {
 	if err == nil {
 		return nil

@@ -35,7 +35,7 @@ func (h redactingHandler) WithGroup(name string) slog.Handler {
 	return redactingHandler{h.Handler.WithGroup(name), h.redactor}
 }
 
-// redact keeps the type of a value that has no secret.
+// redact converts an attribute that contains a secret to a redacted string. Other attributes keep their type.
 func (h redactingHandler) redact(attr slog.Attr) slog.Attr {
 	text := attr.Value.Resolve().String()
 	if clean := h.redactor.Text(text); clean != text {

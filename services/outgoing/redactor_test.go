@@ -42,7 +42,7 @@ func TestRedactorFindsEveryForm(t *testing.T) {
 	}
 }
 
-func TestRedactorKeepsWhatResponsesShowOfAURL(t *testing.T) {
+func TestRedactorKeepsPublicPartsOfURL(t *testing.T) {
 	var r Redactor
 	r.AddURL("https://ann:tiger@shop.example/hook?key=lion")
 	require.Equal(t, "shop.example/hook: (hidden), (hidden), Basic (hidden)", r.Text("shop.example/hook: tiger, lion, Basic YW5uOnRpZ2Vy"))

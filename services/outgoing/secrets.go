@@ -20,8 +20,8 @@ var (
 	routingHeader  = regexp.MustCompile(`(?i)^(host|forwarded|x-forwarded-.*|x-original-.*|x-rewrite-.*)$`)
 	secretQueryKey = regexp.MustCompile(`(?i)key|sig|auth|code|pass|pw|pin|session`)
 	plainValue     = regexp.MustCompile(`^(?:[a-z]{0,8}|[0-9]{1,4})$`) // such as json or 100
-	word           = regexp.MustCompile(`[A-Za-z0-9]{10,}`)
-	action         = regexp.MustCompile(`(?s)\{\{.*?\}\}`)
+	longAlnumRun   = regexp.MustCompile(`[A-Za-z0-9]{10,}`)
+	templateAction = regexp.MustCompile(`(?s)\{\{.*?\}\}`)
 	literalRun     = regexp.MustCompile(`[^\x00]+`)
 	urlParts       = regexp.MustCompile(`(?s)^(?:[^/?#]*//)?(?:([^/?#]*)@)?[^/?#]*([^?#]*)(.*)$`) // user, path, query and fragment
 	pathSegment    = regexp.MustCompile(`[^/]+`)
@@ -38,12 +38,12 @@ func IsSecretName(name string) bool { return secretName.MatchString(name) }
 // isSecretHeader is IsSecretName, except for the fencing token that NekoQ adds to requests.
 func isSecretHeader(name string) bool { return IsSecretName(name) && name != "Nekoq-Token" }
 
-// ConfineSecrets removes the secrets from a redirected request, once any request of the chain has left
-// the scheme, host and port of the first.
-func ConfineSecrets(next *http.Request, before []*http.Request) {
-	first := before[0].URL
-	isElsewhere := func(r *http.Request) bool { return r.URL.Scheme != first.Scheme || r.URL.Host != first.Host }
-	if !isElsewhere(next) && !slices.ContainsFunc(before, isElsewhere) {
+// ConfineSecrets removes secret headers from a redirected request if any request of the chain has left
+// the scheme, host and port of the first. Call it from http.Client.CheckRedirect.
+func ConfineSecrets(next *http.Request, via []*http.Request) {
+	first := via[0].URL
+	isCrossOrigin := func(r *http.Request) bool { return r.URL.Scheme != first.Scheme || r.URL.Host != first.Host }
+	if !isCrossOrigin(next) && !slices.ContainsFunc(via, isCrossOrigin) {
 		return
 	}
 
@@ -54,35 +54,35 @@ func ConfineSecrets(next *http.Request, before []*http.Request) {
 	}
 }
 
-// IsRoutingHeader reports whether proxies choose a backend by a header, which makes it a part of the
-// destination of secrets.
+// IsRoutingHeader reports whether proxies may use the header to choose a backend. Changing such a header
+// changes where secrets are sent.
 func IsRoutingHeader(name string) bool { return routingHeader.MatchString(name) }
 
-// RedactURL replaces with Hidden the parts of a URL that may be secret: user and password, path
-// segments that look like tokens, and query values other than short words and numbers. The URL may be
-// a path alone, or a Go template, whose actions stay.
+// RedactURL replaces the possibly secret parts of a URL with Hidden: user and password, path segments
+// that look like tokens, and query values other than short words and numbers. The URL may be only a path,
+// or a Go template, whose actions are preserved.
 func RedactURL(text string) string { return hideSpans(text, secretSpans(text)) }
 
-// span is the start and the end of a part of a text.
+// span is a half-open range of byte offsets.
 type span [2]int
 
-// hideSpans replaces parts of a text with Hidden. They are sorted by their starts, and may overlap.
+// hideSpans replaces the spans of text with Hidden. They must be sorted by start, and may overlap.
 func hideSpans(text string, spans []span) string {
 	var out strings.Builder
 	copied := 0
-	for i, at := range spans {
-		if i == 0 || at[0] > copied {
-			out.WriteString(text[copied:at[0]])
+	for i, loc := range spans {
+		if i == 0 || loc[0] > copied {
+			out.WriteString(text[copied:loc[0]])
 			out.WriteString(Hidden)
 		}
-		copied = max(copied, at[1])
+		copied = max(copied, loc[1])
 	}
 	return out.String() + text[copied:]
 }
 
 // secretSpans returns the parts of a URL that may be secret.
 func secretSpans(text string) (spans []span) {
-	masked := action.ReplaceAllStringFunc(text, func(a string) string { return strings.Repeat("\x00", len(a)) })
+	masked := templateAction.ReplaceAllStringFunc(text, func(a string) string { return strings.Repeat("\x00", len(a)) })
 	parts := malformedURLParts.FindStringSubmatchIndex(masked)
 	if parts == nil {
 		parts = urlParts.FindStringSubmatchIndex(masked)
@@ -99,17 +99,17 @@ func secretSpans(text string) (spans []span) {
 	}
 
 	path := masked[parts[4]:parts[5]]
-	for _, at := range pathSegment.FindAllStringIndex(path, -1) {
-		if looksLikeToken(path[at[0]:at[1]]) {
-			hide(parts[4]+at[0], parts[4]+at[1])
+	for _, loc := range pathSegment.FindAllStringIndex(path, -1) {
+		if looksLikeToken(path[loc[0]:loc[1]]) {
+			hide(parts[4]+loc[0], parts[4]+loc[1])
 		}
 	}
 
 	query := masked[parts[6]:]
-	for _, at := range queryPair.FindAllStringSubmatchIndex(query, -1) {
-		key, value := query[at[0]:at[4]], strings.ReplaceAll(query[at[4]:at[5]], "\x00", "")
+	for _, loc := range queryPair.FindAllStringSubmatchIndex(query, -1) {
+		key, value := query[loc[0]:loc[4]], strings.ReplaceAll(query[loc[4]:loc[5]], "\x00", "")
 		if IsSecretName(key) || secretQueryKey.MatchString(key) || !plainValue.MatchString(value) {
-			hide(parts[6]+at[4], parts[6]+at[5])
+			hide(parts[6]+loc[4], parts[6]+loc[5])
 		}
 	}
 	return spans
@@ -119,7 +119,7 @@ func secretSpans(text string) (spans []span) {
 // mixes both.
 func looksLikeToken(segment string) bool {
 	const digits = "0123456789"
-	for _, run := range word.FindAllString(segment, -1) {
+	for _, run := range longAlnumRun.FindAllString(segment, -1) {
 		if len(run) >= 20 || strings.ContainsAny(run, digits) && strings.Trim(run, digits) != "" {
 			return true
 		}
@@ -127,8 +127,8 @@ func looksLikeToken(segment string) bool {
 	return false
 }
 
-// RestoreURL returns the URL to store for one that a caller sent. A URL with hidden parts must be the
-// stored one as RedactURL shows it.
+// RestoreURL returns the URL to store when a caller updates a definition. If sent contains Hidden, it
+// must equal RedactURL(stored), and the stored URL is kept.
 func RestoreURL(field, sent, stored string) (string, error) {
 	switch {
 	case !strings.Contains(sent, Hidden):
@@ -139,8 +139,8 @@ func RestoreURL(field, sent, stored string) (string, error) {
 	return "", ErrSecretNeeded(field, field)
 }
 
-// ErrSecretNeeded rejects a definition whose field says Hidden, although the field changed is not
-// what the secret was stored with.
+// ErrSecretNeeded returns the error for a definition that has Hidden in field although its destination
+// has changed. changed names the field that differs from the stored definition.
 func ErrSecretNeeded(field, changed string) error {
 	return errs.New(errs.InvalidArgument, "%s: %s keeps a stored secret only while its destination is unchanged, and %s is new or changed; send the secret again", field, Hidden, changed).
 		With(errs.Detail{Field: field, Value: Hidden, Help: "send the secret instead of " + Hidden})

@@ -1,5 +1,5 @@
-// Package notify sends notifications to a webhook or a topic, and signs requests as Standard Webhooks
-// does. It stores nothing: callers keep what is pending in their own tables.
+// Package notify sends notifications to a webhook or a topic, and signs requests according to Standard
+// Webhooks. It stores nothing: callers keep pending notifications in their own tables.
 //
 // The alert engine uses the Sender, which is safe for concurrent use. Queue webhooks, HTTP jobs and
 // pipelines use the signatures.
@@ -62,7 +62,7 @@ type Sender struct {
 	Clock     clock.Clock
 }
 
-// Send makes one attempt. Its error has no secret of the URL, and no text of the response.
+// Send makes one delivery attempt. Its error contains neither secrets from the URL nor the response body.
 func (s *Sender) Send(ctx context.Context, to Destination, n Notification) error {
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
@@ -85,41 +85,41 @@ func (s *Sender) Send(ctx context.Context, to Destination, n Notification) error
 	}
 	defer response.Body.Close()
 
-	_, _ = io.Copy(io.Discard, response.Body) // a receiver may stop its work when its client leaves
+	_, _ = io.Copy(io.Discard, response.Body) // a receiver may abort its work if the client disconnects
 	if response.StatusCode/100 != 2 {
 		return fmt.Errorf("the endpoint responded with %d %s", response.StatusCode, http.StatusText(response.StatusCode))
 	}
 	return nil
 }
 
-// Retry calls attempt until it succeeds, ctx ends or again returns false, and returns the last error.
-// The delay between attempts triples from 1 second up to 5 minutes.
-func (s *Sender) Retry(ctx context.Context, attempt func() error, again func(attempts int, err error) bool) error {
+// Retry calls attempt until it succeeds, ctx ends or shouldRetry returns false, and returns the last
+// error. The delay between attempts triples from 1 second up to 5 minutes.
+func (s *Sender) Retry(ctx context.Context, attempt func() error, shouldRetry func(attempts int, err error) bool) error {
 	retry := backoff.Backoff{Min: firstRetryDelay, Max: maxRetryDelay, Factor: 3}
 	for attempts := 1; ; attempts++ {
 		err := attempt()
-		if err == nil || ctx.Err() != nil || !again(attempts, err) || !sleep.On(ctx, s.Clock, retry.Next()) {
+		if err == nil || ctx.Err() != nil || !shouldRetry(attempts, err) || !sleep.On(ctx, s.Clock, retry.Next()) {
 			return err
 		}
 	}
 }
 
 var (
-	notInPath  = regexp.MustCompile(`[^\w!$&'()*+,;=:@\[\]%/.~-]+`)
-	notInQuery = regexp.MustCompile(`[^!-~]+`)
+	invalidInPath  = regexp.MustCompile(`[^\w!$&'()*+,;=:@\[\]%/.~-]+`)
+	invalidInQuery = regexp.MustCompile(`[^!-~]+`)
 )
 
-// NewRequest builds a request to a URL that a user wrote, with the default headers.
+// NewRequest builds a request to a user-supplied URL, with the default headers.
 func NewRequest(ctx context.Context, method, url, body string) (*http.Request, error) {
 	r, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
 	if err != nil {
 		return nil, outgoing.RedactError(err)
 	}
 
-	// People write spaces and letters of any script. net/http would send them unescaped in a query, and encode
-	// the path again, which turns %2F into a slash.
-	r.URL.RawPath = notInPath.ReplaceAllStringFunc(r.URL.RawPath, percentEncode)
-	r.URL.RawQuery = notInQuery.ReplaceAllStringFunc(r.URL.RawQuery, percentEncode)
+	// Escape spaces and non-ASCII characters here. net/http would send them unescaped in the query, and
+	// would re-encode the whole path, which turns %2F into a slash.
+	r.URL.RawPath = invalidInPath.ReplaceAllStringFunc(r.URL.RawPath, percentEncode)
+	r.URL.RawQuery = invalidInQuery.ReplaceAllStringFunc(r.URL.RawQuery, percentEncode)
 
 	r.Header.Set("User-Agent", "NekoQ")
 	if body != "" {

@@ -15,11 +15,12 @@ import (
 	"nekoq/services/errs"
 )
 
-// Key returns one entry of the header webhook-signature.
+// Key is a signing key. It signs the concatenation of content, and returns one entry of the webhook-signature header.
 type Key func(content iter.Seq[[]byte]) string
 
-// ParseKey reads a secret of Standard Webhooks: whsec_ and an HMAC key, or whsk_ and an Ed25519 private
-// key, each in base64. Any other text is itself an HMAC key. Errors name the field and not the secret.
+// ParseKey parses a Standard Webhooks secret: whsec_ followed by an HMAC key, or whsk_ followed by an
+// Ed25519 private key, each in base64. Any other text is itself an HMAC key. Errors name the field and
+// never quote the secret.
 func ParseKey(field, secret string) (Key, error) {
 	invalid := func(problem string) error {
 		return errs.New(errs.InvalidArgument, "%s: %s", field, problem).With(errs.Detail{Field: field})
@@ -44,12 +45,12 @@ func ParseKey(field, secret string) (Key, error) {
 	return HMACKey([]byte(secret)), nil
 }
 
-// HMACKey signs with HMAC-SHA256.
+// HMACKey returns a Key that signs with HMAC-SHA256.
 func HMACKey(key []byte) Key {
 	return func(content iter.Seq[[]byte]) string {
 		mac := hmac.New(sha256.New, key)
-		for piece := range content {
-			mac.Write(piece)
+		for chunk := range content {
+			mac.Write(chunk)
 		}
 		return "v1," + base64.StdEncoding.EncodeToString(mac.Sum(nil))
 	}
@@ -71,11 +72,11 @@ func Sign[T string | []byte](header http.Header, keys []Key, id string, now time
 		return
 	}
 
-	const pieceBytes = 4 << 10 // so that a large string is not copied as a whole
+	const chunkBytes = 4 << 10 // so that a large string is not copied as a whole
 	content := func(yield func([]byte) bool) {
 		more := yield([]byte(id + "." + timestamp + "."))
-		for at := 0; more && at < len(body); at += pieceBytes {
-			more = yield([]byte(body[at:min(at+pieceBytes, len(body))]))
+		for offset := 0; more && offset < len(body); offset += chunkBytes {
+			more = yield([]byte(body[offset:min(offset+chunkBytes, len(body))]))
 		}
 	}
 

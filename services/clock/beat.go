@@ -5,19 +5,19 @@ import (
 	"time"
 )
 
-// An idle node spends most of its processor time on waking up. So tickers whose period is a multiple
-// of a beat tick on whole beats of the wall clock, and share their wake-ups.
-var beats = []time.Duration{100 * time.Millisecond, 50 * time.Millisecond}
+// alignments are the wall-clock intervals to which tickers are aligned if their period is a multiple of
+// one. Aligned tickers share their wake-ups, on which an idle node spends most of its CPU time.
+var alignments = []time.Duration{100 * time.Millisecond, 50 * time.Millisecond}
 
-// UntilBeat gives the time until the next tenth of a second, when the node wakes up anyway.
-func UntilBeat() time.Duration { return untilBeat(time.Now(), 100*time.Millisecond) }
+// UntilBeat returns the time until the next whole tenth of a second, when aligned tickers wake the node anyway.
+func UntilBeat() time.Duration { return untilAligned(time.Now(), 100*time.Millisecond) }
 
-func untilBeat(now time.Time, beat time.Duration) time.Duration {
-	return (beat - time.Duration(now.Nanosecond())%beat) % beat
+func untilAligned(now time.Time, alignment time.Duration) time.Duration {
+	return (alignment - time.Duration(now.Nanosecond())%alignment) % alignment
 }
 
-// beatTicker is a ticker whose first tick is put off to the next beat.
-type beatTicker struct {
+// alignedTicker is a Ticker that delays its first tick so that all ticks fall on multiples of an alignment.
+type alignedTicker struct {
 	c      chan time.Time
 	period time.Duration
 
@@ -26,9 +26,9 @@ type beatTicker struct {
 	timer *time.Timer // nil when stopped
 }
 
-func newBeatTicker(period, beat time.Duration) *beatTicker {
+func newAlignedTicker(period, alignment time.Duration) *alignedTicker {
 	now := time.Now()
-	t := &beatTicker{c: make(chan time.Time, 1), period: period, next: now.Add(untilBeat(now, beat)).Add(period)}
+	t := &alignedTicker{c: make(chan time.Time, 1), period: period, next: now.Add(untilAligned(now, alignment)).Add(period)}
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -36,7 +36,7 @@ func newBeatTicker(period, beat time.Duration) *beatTicker {
 	return t
 }
 
-func (t *beatTicker) tick() {
+func (t *alignedTicker) tick() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.timer == nil {
@@ -54,9 +54,9 @@ func (t *beatTicker) tick() {
 	t.timer.Reset(time.Until(t.next))
 }
 
-func (t *beatTicker) C() <-chan time.Time { return t.c }
+func (t *alignedTicker) C() <-chan time.Time { return t.c }
 
-func (t *beatTicker) Stop() {
+func (t *alignedTicker) Stop() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.timer != nil {

@@ -1,8 +1,8 @@
-// Package clock is the one source of time outside the state machine, so that
-// tests can own it (the fake lives in services/testkit).
+// Package clock is the source of time outside the state machine, so that tests can replace it with the
+// fake in services/testkit.
 //
-// A Clock is safe for concurrent use. Every package may import it. Appliers
-// (*/internal/table) must not: their time is stamped into the command.
+// A Clock is safe for concurrent use. Appliers (*/internal/table) must not use one: they use the time
+// that the leader stamped into the command.
 package clock
 
 import (
@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Clock tells the time and waits.
+// Clock provides the current time, timers and tickers.
 type Clock interface {
 	Now() time.Time
 	// NewTimer and NewTicker work as in package time; d must be positive for a ticker.
@@ -19,7 +19,7 @@ type Clock interface {
 	NewTicker(d time.Duration) Ticker
 }
 
-// Timer fires once on C. Stop tells whether it stopped it in time.
+// Timer fires once on C. Stop and Reset work as in package time.
 type Timer interface {
 	C() <-chan time.Time
 	Stop() bool
@@ -32,7 +32,7 @@ type Ticker interface {
 	Stop()
 }
 
-// System is the machine's clock.
+// System returns the real clock.
 func System() Clock { return system{} }
 
 // Sleep waits for d on c, or returns the error of ctx if that ends first.
@@ -53,9 +53,9 @@ func (system) Now() time.Time                 { return time.Now() }
 func (system) NewTimer(d time.Duration) Timer { return sysTimer{time.NewTimer(d)} }
 
 func (system) NewTicker(d time.Duration) Ticker {
-	for _, beat := range beats {
-		if d > 0 && d%beat == 0 {
-			return newBeatTicker(d, beat)
+	for _, alignment := range alignments {
+		if d > 0 && d%alignment == 0 {
+			return newAlignedTicker(d, alignment)
 		}
 	}
 	return sysTicker{time.NewTicker(d)}

@@ -1,11 +1,11 @@
-// Package disk is the account of free space that all writers below a node's data directory share.
+// Package disk accounts for the free space that all writers in a node's data directory share.
 //
 // The reserve, and a headroom above it, are kept for the replicated state. Every other writer claims
-// space before it writes, and is rejected at the floor of its Class. When space runs short, for
-// whatever reason, the account deletes expendable data (reclaim.go).
+// space before it writes, and is rejected if it would leave less free space than its Class requires. When
+// space runs short for any reason, the Account deletes expendable data (reclaim.go).
 //
-// An Account is safe for concurrent use, and a nil one allows everything. Every server package that
-// creates files imports this one, or has an exemption in test/archtest.
+// An Account is safe for concurrent use, and a nil Account allows everything. Every server package that
+// creates files imports this package, or has an exemption in test/archtest.
 package disk
 
 import (
@@ -26,9 +26,9 @@ import (
 type Class int64
 
 const (
-	// Expendable data is deleted to make room: spans, logs, metrics and output.
+	// Expendable data is deleted when space runs short: spans, logs, metrics and output.
 	Expendable Class = 125
-	// Durable data is rejected and never deleted: packages, streams, backups and snapshots.
+	// Durable data is never deleted, so new writes are rejected instead: packages, streams, backups and snapshots.
 	Durable Class = 100
 	// Accepted data has been admitted elsewhere: replicas of streams, and discovery instances.
 	Accepted Class = 50
@@ -52,7 +52,7 @@ type Options struct {
 	Free    func(dir string) (int64, error) // replaces Free, for tests
 }
 
-// Account is the free space of one data directory.
+// Account tracks the free space of one data directory.
 type Account struct {
 	opts    Options
 	metrics metrics
@@ -60,10 +60,10 @@ type Account struct {
 	reclaimMu clock.Mutex // held while data is deleted; taken before mu
 
 	mu       sync.Mutex
-	claimed  int64 // by writes in progress
+	claimed  int64 // bytes claimed by writes in progress
 	stores   map[string]Store
 	dropped  map[string]time.Time // when each store last lost data
-	follower func(room func(Class) int64)
+	setLimit func(available func(Class) int64)
 }
 
 // New returns the account of an existing directory.
@@ -90,25 +90,26 @@ func Free(dir string) (int64, error) {
 	return free, err
 }
 
-func (a *Account) floor(c Class) int64 {
+// minFree returns the bytes that a writer of class c must leave free.
+func (a *Account) minFree(c Class) int64 {
 	return a.opts.Reserve + min(max(a.opts.Reserve/2, minHeadroom), maxHeadroom)*int64(c)/100
 }
 
-// measure adds a claim, and returns the free bytes that nobody has claimed. It asks the file system
-// every time, which costs less than the write that follows.
+// measure adds claim to the claimed bytes, and returns the unclaimed free space. It queries the file
+// system every time, which costs less than the write that follows.
 func (a *Account) measure(claim int64) int64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
 	free, err := a.opts.Free(a.opts.Dir)
 	if err != nil {
-		free = unlimited // the write reports what is wrong with the directory
+		free = unlimited // let the write itself report the problem
 	}
 	a.claimed += claim
 	unclaimed := free - a.claimed
 
-	if a.follower != nil {
-		a.follower(func(c Class) int64 { return unclaimed - a.floor(c) })
+	if a.setLimit != nil {
+		a.setLimit(func(c Class) int64 { return unclaimed - a.minFree(c) })
 	}
 	return unclaimed
 }
@@ -118,26 +119,26 @@ func (a *Account) Room(c Class) int64 {
 	if a == nil {
 		return unlimited
 	}
-	return a.measure(0) - a.floor(c)
+	return a.measure(0) - a.minFree(c)
 }
 
-// Follow is for a writer that cannot claim each write, but has a limit that can be moved. Every
-// measurement and claim calls setLimit, which must not block or use the account. It replaces the
-// previous function.
-func (a *Account) Follow(setLimit func(room func(Class) int64)) {
+// Follow is for a writer that cannot claim each write, but has an adjustable size limit. Every
+// measurement and claim calls setLimit with a function that returns the current result of Room. setLimit
+// must not block or use the account. It replaces any previous function.
+func (a *Account) Follow(setLimit func(available func(Class) int64)) {
 	if a == nil {
 		return
 	}
 	a.mu.Lock()
-	a.follower = setLimit
+	a.setLimit = setLimit
 	a.mu.Unlock()
 	a.measure(0)
 }
 
-// Check fails if so many durable bytes would not fit even in place of all expendable data.
+// Check fails if the given amount of Durable data would not fit even after deleting all expendable data.
 func (a *Account) Check(bytes int64) error {
-	if room := a.Room(Durable); bytes > room+a.ExpendableBytes() {
-		return a.reject("data", Durable, bytes, room)
+	if available := a.Room(Durable); bytes > available+a.ExpendableBytes() {
+		return a.fullError("data", Durable, bytes, available)
 	}
 	return nil
 }
@@ -156,18 +157,18 @@ func (a *Account) Claim(writer string, c Class, bytes int64) (release func(), er
 		defer a.mu.Unlock()
 		a.claimed -= claim
 	}
-	if a.measure(claim) >= a.floor(c) || a.makeRoom(c) {
+	if a.measure(claim) >= a.minFree(c) || a.reclaimFor(c) {
 		return release, nil
 	}
 
 	release()
 	a.metrics.rejected.WithLabelValues(writer).Inc()
-	return nil, a.reject(writer, c, bytes, a.Room(c))
+	return nil, a.fullError(writer, c, bytes, a.Room(c))
 }
 
-func (a *Account) reject(what string, c Class, bytes, room int64) error {
+func (a *Account) fullError(writer string, c Class, bytes, available int64) error {
 	return errs.New(errs.StorageFull, "the disk of the data directory has no room for %d bytes of %s: %d bytes are free, and %d must stay free (cluster.disk_reserve_bytes and its headroom); free some disk space",
-		bytes, what, max(room+a.floor(c), 0), a.floor(c))
+		bytes, writer, max(available+a.minFree(c), 0), a.minFree(c))
 }
 
 // Writer returns a writer that claims each write to f, unless f is on another file system.

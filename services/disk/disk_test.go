@@ -42,7 +42,7 @@ func (s *mebibytes) Shrink() (int64, bool) {
 	return 1 << 20, true
 }
 
-func TestTheLargestStoreMakesRoom(t *testing.T) {
+func TestLargestStoreShrinksFirst(t *testing.T) {
 	d := smalldisk.New(t, disk.Durable, 0)
 	d.Register("small", &mebibytes{d, 2})
 	d.Register("large", &mebibytes{d, 10})
@@ -58,7 +58,7 @@ func TestTheLargestStoreMakesRoom(t *testing.T) {
 	require.Equal(t, []string{"large"}, d.Dropped(time.Hour))
 }
 
-func TestWriterStopsAtItsFloor(t *testing.T) {
+func TestWriterStopsAtMinimumFreeSpace(t *testing.T) {
 	d := smalldisk.New(t, disk.Durable, 1<<20)
 	f, err := os.Create(filepath.Join(d.Dir, "backup"))
 	require.NoError(t, err)

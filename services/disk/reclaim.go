@@ -10,7 +10,7 @@ import (
 
 // Store holds expendable data.
 type Store interface {
-	// Bytes returns its size on disk.
+	// Bytes returns the store's size on disk.
 	Bytes() int64
 	// Shrink deletes a small part, the least valuable one. It returns the bytes freed, and false if
 	// it could delete nothing. It must work on a full disk, and must not claim space.
@@ -44,7 +44,8 @@ func (a *Account) ExpendableBytes() (bytes int64) {
 	return bytes
 }
 
-// Run reclaims what the state, streams and other programs use up, until stop is closed.
+// Run calls Reclaim periodically until stop is closed, because the state, streams and other programs use
+// space without claiming it.
 func (a *Account) Run(interval time.Duration, stop <-chan struct{}) {
 	ticker := clock.System().NewTicker(interval)
 	defer ticker.Stop()
@@ -58,7 +59,8 @@ func (a *Account) Run(interval time.Duration, stop <-chan struct{}) {
 	}
 }
 
-// Reclaim deletes the expendable data that is below its floor, and reports whether any space is free then.
+// Reclaim deletes expendable data until the free space required by the Expendable class is restored, or
+// nothing is left to delete. It reports whether the disk then has any unclaimed space.
 func (a *Account) Reclaim() bool {
 	if a.Room(Expendable) >= 0 {
 		return true
@@ -70,20 +72,22 @@ func (a *Account) Reclaim() bool {
 	return a.measure(0) > 0
 }
 
-// makeRoom deletes expendable data until the claims fit. It deletes nothing for a hopeless claim.
-func (a *Account) makeRoom(c Class) bool {
+// reclaimFor deletes expendable data until the current claims fit for class c, and reports whether they
+// do. It deletes nothing if there is too little to delete.
+func (a *Account) reclaimFor(c Class) bool {
 	a.reclaimMu.Lock()
 	defer a.reclaimMu.Unlock()
 
-	missing, limit := -a.Room(c), a.ExpendableBytes()
+	shortfall, limit := -a.Room(c), a.ExpendableBytes()
 	if c == Expendable {
 		limit /= 2 // one large batch must not replace everything else
 	}
-	return missing <= limit && a.shrink(missing)
+	return shortfall <= limit && a.shrink(shortfall)
 }
 
-// shrink frees bytes, always from the largest store. It trusts the stores' figures, since some file
-// systems report freed space late.
+// shrink frees the given number of bytes, always from the largest store, and reports whether it
+// succeeded. It relies on the sizes that the stores report, because some file systems show freed space
+// late.
 func (a *Account) shrink(bytes int64) bool {
 	for stores := a.listStores(); bytes > 0; {
 		largest, size := "", int64(0)

@@ -18,16 +18,16 @@ const (
 	StateHeader  = "tracestate"
 )
 
-// MaxStateBytes is the size of tracestate that the specification asks to pass on.
+// MaxStateBytes is the size of tracestate that the specification asks implementations to propagate.
 const MaxStateBytes = 512
 
 const parentBytes = len("00-") + 32 + len("-") + 16 + len("-00")
 
-// Trace is a position in a trace. The zero value is none.
+// Trace holds the values of traceparent and tracestate. The zero value means no trace.
 type Trace struct{ Parent, State string }
 
-// Parse validates the values of the headers. An invalid traceparent gives the zero value, and an
-// invalid tracestate is dropped. A longer tracestate loses its last members.
+// Parse validates the header values. It returns the zero value for an invalid traceparent, and drops an
+// invalid tracestate. A tracestate longer than MaxStateBytes loses its last entries.
 func Parse(parent, state string) Trace {
 	if len(parent) > parentBytes && parent[parentBytes] == '-' && parent[:2] != "00" {
 		parent = parent[:parentBytes] // later versions may add fields
@@ -53,7 +53,7 @@ func isHex(text string) bool { return strings.Trim(text, "0123456789abcdef") == 
 
 func isID(text string) bool { return isHex(text) && strings.Trim(text, "0") != "" }
 
-// New returns the position of a span.
+// New returns the Trace that identifies a span.
 func New(traceID [16]byte, spanID [8]byte, flags byte, state string) Trace {
 	b := append(make([]byte, 0, parentBytes), "00-"...)
 	b = append(hex.AppendEncode(b, traceID[:]), '-')
@@ -114,7 +114,7 @@ func (t Trace) SetHTTP(h http.Header) {
 
 type contextKey struct{}
 
-// NewContext returns a context for a request that arrived with a trace.
+// NewContext returns a context that carries t, or ctx itself if t is zero.
 func NewContext(ctx context.Context, t Trace) context.Context {
 	if t.IsZero() {
 		return ctx
@@ -122,7 +122,7 @@ func NewContext(ctx context.Context, t Trace) context.Context {
 	return context.WithValue(ctx, contextKey{}, t)
 }
 
-// FromContext returns what NewContext has stored.
+// FromContext returns the trace stored by NewContext, or the zero value.
 func FromContext(ctx context.Context) Trace {
 	t, _ := ctx.Value(contextKey{}).(Trace)
 	return t
